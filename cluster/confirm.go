@@ -179,3 +179,16 @@ func (n *Node) askTerm(ctx context.Context, server raft.Server) (uint64, clockRe
 	middle := sent.Add(received.Sub(sent) / 2)
 	return answer.Term, clockReading{true, time.UnixMilli(answer.WallUnixMs).Sub(middle)}, nil
 }
+
+// Confirm answers with the term after the question came in: no vote beyond it
+// was given before.
+func (s *internode) Confirm(ctx context.Context, _ *clusterpb.ConfirmRequest) (*clusterpb.ConfirmResponse, error) {
+	n := s.node
+	if !n.running.Load() {
+		return nil, errForming
+	}
+	return &clusterpb.ConfirmResponse{
+		Term:       n.raft.CurrentTerm(),
+		WallUnixMs: n.cfg.Now().UnixMilli(),
+	}, nil
+}

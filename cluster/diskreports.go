@@ -51,17 +51,19 @@ func (r *diskReports) withSpace(nodes []raft.Server, since, now, silence lease.I
 }
 
 // votersWithSpace is withSpace for the other voters of an open term.
-func (n *Node) votersWithSpace(t *openTerm) (free []raft.Server, full string) {
-	return n.diskReports.withSpace(t.others, t.opened, n.cfg.BootTime(), n.cfg.Timing.Lease)
+func (w *writer) votersWithSpace(t *openTerm) (free []raft.Server, full string) {
+	n := w.node
+	return w.disks.withSpace(t.others, t.opened, n.cfg.BootTime(), n.cfg.Timing.Lease)
 }
 
 // blockingDisk returns the node whose disk is why this leader takes no writes,
 // empty while it does.
-func (n *Node) blockingDisk(t *openTerm) string {
+func (w *writer) blockingDisk(t *openTerm) string {
+	n := w.node
 	if n.disk.Low() {
 		return n.cfg.NodeID
 	}
-	free, full := n.votersWithSpace(t)
+	free, full := w.votersWithSpace(t)
 	if full == "" || MajorityHasSpace(len(t.others)+1, len(free)+1) {
 		return ""
 	}
@@ -75,8 +77,9 @@ func MajorityHasSpace(voters, withSpace int) bool { return withSpace > voters/2 
 
 // leaveFullDisk hands leadership to a node whose disk has space, when this one's
 // stays low and a majority has space without it.
-func (n *Node) leaveFullDisk(t *openTerm) {
-	free, _ := n.votersWithSpace(t)
+func (w *writer) leaveFullDisk(t *openTerm) {
+	n := w.node
+	free, _ := w.votersWithSpace(t)
 	if !n.disk.StaysLow() || len(free) <= (len(t.others)+1)/2 {
 		return
 	}

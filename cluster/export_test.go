@@ -51,17 +51,17 @@ func (n *Node) Configurations() (latest, applied uint64) {
 // Unchecked has reads answered without a look at a lease, to measure what that
 // costs, until restore is called. No read may run meanwhile.
 func (n *Node) Unchecked() (restore func()) {
-	checked := n.freshness
-	n.freshness = unchecked{}
-	return func() { n.freshness = checked }
+	checked := n.reader.byLease
+	n.reader.byLease = unchecked{}
+	return func() { n.reader.byLease = checked }
 }
 
 // Overtaken has every read find its view too old, until restore is called. No
 // read may run meanwhile.
 func (n *Node) Overtaken() (restore func()) {
-	checked := n.freshness
-	n.freshness = overtaken{}
-	return func() { n.freshness = checked }
+	checked := n.reader.byLease
+	n.reader.byLease = overtaken{}
+	return func() { n.reader.byLease = checked }
 }
 
 type overtaken struct{ unchecked }

@@ -43,23 +43,6 @@ func (c noConnection) NewStream(context.Context, *grpc.StreamDesc, string, ...gr
 
 var errForming = status.Error(codes.Unavailable, "the node does not take part in Raft yet")
 
-func (s *internode) ReadIndex(ctx context.Context, _ *clusterpb.ReadIndexRequest) (*clusterpb.ReadIndexResponse, error) {
-	n := s.node
-	if !n.running.Load() || n.stopped() != nil || n.term() == nil {
-		return &clusterpb.ReadIndexResponse{}, nil
-	}
-	index, err := n.leaderReads.shared(ctx)
-	switch {
-	case err == nil:
-	case isPassing(err):
-		return &clusterpb.ReadIndexResponse{}, nil
-	default:
-		n.calmLog.Error("a read index was not found out", "error", err)
-		return nil, status.Error(codes.Internal, err.Error())
-	}
-	return &clusterpb.ReadIndexResponse{Leading: true, Index: index}, nil
-}
-
 // isPassing tells errors that an election, a stop or a peer that is away explain.
 func isPassing(err error) bool {
 	for _, passing := range []error{errNotLeading, errNoLeader, ErrStopped, store.ErrClosed, context.Canceled, context.DeadlineExceeded} {
@@ -72,19 +55,6 @@ func isPassing(err error) bool {
 		return true
 	}
 	return false
-}
-
-// Confirm answers with the term after the question came in: no vote beyond it
-// was given before.
-func (s *internode) Confirm(ctx context.Context, _ *clusterpb.ConfirmRequest) (*clusterpb.ConfirmResponse, error) {
-	n := s.node
-	if !n.running.Load() {
-		return nil, errForming
-	}
-	return &clusterpb.ConfirmResponse{
-		Term:       n.raft.CurrentTerm(),
-		WallUnixMs: n.cfg.Now().UnixMilli(),
-	}, nil
 }
 
 func (s *internode) Describe(_ context.Context, _ *clusterpb.DescribeRequest) (*clusterpb.DescribeResponse, error) {

@@ -34,7 +34,7 @@ func (n *Node) runLeaderJobs(t *openTerm) {
 		case <-t.ctx.Done():
 			return
 		}
-		n.leaveFullDisk(t)
+		n.writer.leaveFullDisk(t)
 		if !n.disk.Low() {
 			complain("the feature level was not raised", n.raiseSettledLevel(t))
 		}

@@ -14,7 +14,6 @@ type knownLeader struct {
 	id, address string // empty: no leader is known
 	ctx         context.Context
 	end         context.CancelFunc
-	forwards    forwards // of writes to this leader
 }
 
 // leaderWatch follows who leads.

@@ -41,12 +41,10 @@ type Node struct {
 	leaderWatch *leaderWatch
 	open        atomic.Pointer[openTerm]
 	writer      *writer
+	reader      *reader
 	unheard     *unheard
 	futures     futures
-	diskReports diskReports
-	freshness   freshness
 	leases      *leases
-	leaderReads *readIndex // shared by this node's reads and those that others ask for
 
 	*keys.Material // as far as it can be used now
 	keys           *keys.Keeper

@@ -54,7 +54,6 @@ func (n *Node) start(ctx context.Context) error {
 	n.spawn(func() { n.disk.Run(n.ctx) })
 	n.metrics = newMetrics(n)
 	n.writer, n.unheard = newWriter(n), &unheard{node: n}
-	n.leaderReads = &readIndex{node: n}
 
 	if err := n.metrics.register(n.cfg.Metrics); err != nil {
 		return err
@@ -129,7 +128,7 @@ func (n *Node) openLeases(d *dataAtStart) error {
 	if n.leases, err = newLeases(n); err != nil {
 		return err
 	}
-	n.freshness = n.leases
+	n.reader = newReader(n)
 	return nil
 }
 

@@ -45,9 +45,36 @@ func (n *Node) Read(ctx context.Context, f func(v *store.View) error) error {
 
 // ReadWith is Read with options.
 func (n *Node) ReadWith(ctx context.Context, o ReadOptions, f func(v *store.View) error) error {
-	fresh := n.freshness
+	return n.reader.read(ctx, o, f)
+}
+
+// freshness decides that a read shows every write that was acknowledged before
+// it began. It is the one seam between reads and the way in which that is known:
+// leases, as a rule, and a read index where a caller asks for it.
+type freshness interface {
+	// admit is called before the view is opened. It may wait; again is true when
+	// check has refused what the read came to before.
+	admit(ctx context.Context, again bool) error
+	// check is called after the work, before the answer, with the index of the
+	// view that was read. false: the read has to be done once more.
+	check(viewIndex uint64) bool
+}
+
+// reader takes a read from its arrival to its answer.
+type reader struct {
+	node     *Node
+	byLease  freshness
+	byLeader *readIndex // shared by this node's reads and those that others ask for
+}
+
+func newReader(n *Node) *reader {
+	return &reader{node: n, byLease: n.leases, byLeader: &readIndex{node: n}}
+}
+
+func (r *reader) read(ctx context.Context, o ReadOptions, f func(v *store.View) error) error {
+	n, fresh := r.node, r.byLease
 	if o.Linearizable {
-		fresh = n.leaderReads
+		fresh = r.byLeader
 	}
 	for try := range readTries {
 		if err := ctx.Err(); err != nil {
@@ -60,17 +87,17 @@ func (n *Node) ReadWith(ctx context.Context, o ReadOptions, f func(v *store.View
 			return err
 		}
 		if o.MinIndex > n.machine.applied.value.Load() {
-			if err := n.reach(ctx, o.MinIndex); err != nil {
+			if err := r.reach(ctx, o.MinIndex); err != nil {
 				return err
 			}
 		}
 		view, err := n.store.View()
 		if err != nil {
-			return n.readFailed(err)
+			return r.failed(err)
 		}
 		index := view.Index()
 		if err = probe(view, f); errors.Is(err, store.ErrDamaged) {
-			return n.readFailed(err)
+			return r.failed(err)
 		}
 		if fresh.check(index) {
 			return err
@@ -88,7 +115,8 @@ func probe(view *store.View, f func(v *store.View) error) error {
 }
 
 // reach waits until the state is at an index.
-func (n *Node) reach(ctx context.Context, index uint64) error {
+func (r *reader) reach(ctx context.Context, index uint64) error {
+	n := r.node
 	limit, cancel := context.WithTimeout(ctx, n.cfg.Timing.MinIndexWait)
 	defer cancel()
 	if n.machine.applied.wait(limit, index) == nil {
@@ -103,11 +131,11 @@ func (n *Node) reach(ctx context.Context, index uint64) error {
 	return fmt.Errorf("%w: it is at %d, asked for is %d", ErrBehind, n.machine.applied.value.Load(), index)
 }
 
-// readFailed sorts an error of the store itself: damage ends the process.
-func (n *Node) readFailed(err error) error {
+// failed sorts an error of the store itself: damage ends the process.
+func (r *reader) failed(err error) error {
 	if errors.Is(err, store.ErrClosed) {
 		return ErrStopped
 	}
-	n.fail(fmt.Errorf("reading the state: %w", err))
+	r.node.fail(fmt.Errorf("reading the state: %w", err))
 	return fmt.Errorf("%w: %w", ErrStopped, err)
 }

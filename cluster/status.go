@@ -111,7 +111,7 @@ func (n *Node) leadingStatus() *LeadingStatus {
 	if t == nil {
 		return &LeadingStatus{}
 	}
-	return &LeadingStatus{Commits: n.leases.layer.Live(), NoRoom: n.blockingDisk(t)}
+	return &LeadingStatus{Commits: n.leases.layer.Live(), NoRoom: n.writer.blockingDisk(t)}
 }
 
 func (n *Node) raftStatus(s *Status) {

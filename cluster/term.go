@@ -3,14 +3,12 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"meridian/cluster/lease"
-	"meridian/cluster/raftlog"
 	"meridian/cluster/wait"
 	"meridian/store"
 )
@@ -125,45 +123,3 @@ func (n *Node) closeTerm() {
 
 // errNotLeading: the node could not prove that it leads.
 var errNotLeading = errors.New("cluster: not the leader")
-
-// leaderIndex returns an index that covers every write acknowledged before the
-// call, and whatever a read on any node has shown before it. Order matters: the index is read first, and then the
-// proof that no later leader existed at that moment.
-func (n *Node) leaderIndex(ctx context.Context) (index uint64, err error) {
-	t := n.term()
-	if t == nil {
-		return 0, errNotLeading
-	}
-	if index, err = n.committedIndex(); err != nil {
-		return 0, err
-	}
-	if err := t.confirm.quorum(ctx, t.ctx); err != nil {
-		return 0, fmt.Errorf("%w: %w", errNotLeading, err)
-	}
-	if !n.leading(t.number) {
-		return 0, errNotLeading
-	}
-	return index, nil
-}
-
-// committedIndex is the FSM index of the newest entry that is known to be
-// committed, whether it is applied here or not: a follower may have applied it,
-// and shown it, before this leader.
-func (n *Node) committedIndex() (uint64, error) {
-	committed := n.raft.CommitIndex()
-	applied := n.machine.applied.value.Load()
-	for i := committed; i > applied; i-- {
-		var entry raft.Log
-		if err := n.raftLog.GetLog(i, &entry); err != nil {
-			if raftlog.IsMissing(err) {
-				break // compacted, so applied meanwhile
-			}
-			return 0, err
-		}
-		// No state machine reaches the index of any other entry.
-		if entry.Type == raft.LogCommand || entry.Type == raft.LogConfiguration {
-			return i, nil
-		}
-	}
-	return max(applied, n.machine.applied.value.Load()), nil
-}

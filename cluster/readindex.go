@@ -7,21 +7,14 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/raft"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"meridian/cluster/clusterpb"
+	"meridian/cluster/raftlog"
 	"meridian/cluster/wait"
 )
-
-// freshness decides that a read shows every write that was acknowledged before
-// it began. It is the one seam between reads and the way in which that is known:
-// leases, as a rule, and a read index where a caller asks for it.
-type freshness interface {
-	// admit is called before the view is opened. It may wait; again is true when
-	// check has refused what the read came to before.
-	admit(ctx context.Context, again bool) error
-	// check is called after the work, before the answer, with the index of the
-	// view that was read. false: the read has to be done once more.
-	check(viewIndex uint64) bool
-}
 
 // readIndex is freshness through the leader: it proves that it still leads and
 // names the index that its state had before the proof. Reads are linearizable.
@@ -129,7 +122,7 @@ func (r *readIndex) ask() (uint64, error) {
 	case "":
 		return 0, errNoLeader
 	case n.cfg.NodeID:
-		return n.leaderIndex(ctx)
+		return r.leaderIndex(ctx)
 	}
 	ctx, end := leader.bind(ctx)
 	defer end()
@@ -144,3 +137,64 @@ func (r *readIndex) ask() (uint64, error) {
 }
 
 var errNoLeader = errors.New("cluster: no leader is known")
+
+// leaderIndex returns an index that covers every write acknowledged before the
+// call, and whatever a read on any node has shown before it. Order matters: the index is read first, and then the
+// proof that no later leader existed at that moment.
+func (r *readIndex) leaderIndex(ctx context.Context) (index uint64, err error) {
+	n := r.node
+	t := n.term()
+	if t == nil {
+		return 0, errNotLeading
+	}
+	if index, err = r.committedIndex(); err != nil {
+		return 0, err
+	}
+	if err := t.confirm.quorum(ctx, t.ctx); err != nil {
+		return 0, fmt.Errorf("%w: %w", errNotLeading, err)
+	}
+	if !n.leading(t.number) {
+		return 0, errNotLeading
+	}
+	return index, nil
+}
+
+// committedIndex is the FSM index of the newest entry that is known to be
+// committed, whether it is applied here or not: a follower may have applied it,
+// and shown it, before this leader.
+func (r *readIndex) committedIndex() (uint64, error) {
+	n := r.node
+	committed := n.raft.CommitIndex()
+	applied := n.machine.applied.value.Load()
+	for i := committed; i > applied; i-- {
+		var entry raft.Log
+		if err := n.raftLog.GetLog(i, &entry); err != nil {
+			if raftlog.IsMissing(err) {
+				break // compacted, so applied meanwhile
+			}
+			return 0, err
+		}
+		// No state machine reaches the index of any other entry.
+		if entry.Type == raft.LogCommand || entry.Type == raft.LogConfiguration {
+			return i, nil
+		}
+	}
+	return max(applied, n.machine.applied.value.Load()), nil
+}
+
+func (s *internode) ReadIndex(ctx context.Context, _ *clusterpb.ReadIndexRequest) (*clusterpb.ReadIndexResponse, error) {
+	n := s.node
+	if !n.running.Load() || n.stopped() != nil || n.term() == nil {
+		return &clusterpb.ReadIndexResponse{}, nil
+	}
+	index, err := n.reader.byLeader.shared(ctx)
+	switch {
+	case err == nil:
+	case isPassing(err):
+		return &clusterpb.ReadIndexResponse{}, nil
+	default:
+		n.calmLog.Error("a read index was not found out", "error", err)
+		return nil, status.Error(codes.Internal, err.Error())
+	}
+	return &clusterpb.ReadIndexResponse{Leading: true, Index: index}, nil
+}

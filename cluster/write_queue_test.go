@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -19,14 +20,16 @@ func TestWritesGoInBatches(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var batches [][]string
 		answered := make(chan bool)
-		b := batcher{propose: func(batch []*proposal) {
+		var b queue
+		b.turn = func(*knownLeader) {
+			batch := b.take(maxWaiting, math.MaxInt)
 			var names []string
 			for _, p := range batch {
 				names = append(names, string(p.command))
 			}
 			batches = append(batches, names)
 			<-answered
-		}}
+		}
 		add := func(names ...string) {
 			for _, name := range names {
 				b.add(newProposal([]byte(name), time.Now()))
@@ -57,12 +60,14 @@ func TestAWriteIsTakenBackUntilItsTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		node, stop := context.WithCancel(t.Context())
 		stuck := make(chan bool)
-		b := batcher{propose: func(batch []*proposal) {
+		var b queue
+		b.turn = func(*knownLeader) {
+			batch := b.take(maxWaiting, math.MaxInt)
 			for _, p := range batch {
 				p.taken.Store(true)
 			}
 			<-stuck
-		}}
+		}
 		ends := func(ctx context.Context) (*proposal, chan attempt) {
 			p, out := newProposal(nil, time.Now()), make(chan attempt, 1)
 			b.add(p)
@@ -111,5 +116,37 @@ func TestStampedCommands(t *testing.T) {
 	}
 	if !slices.Equal(command, before) {
 		t.Error("stamping changed the command")
+	}
+}
+
+// A batch has what it may carry, in order, and is for one leader.
+func TestBatchesAreBounded(t *testing.T) {
+	first, next := new(knownLeader), new(knownLeader)
+	var q queue
+	add := func(to *knownLeader, sizes ...int) {
+		for _, size := range sizes {
+			q.waiting = append(q.waiting, &proposal{command: make([]byte, size), to: to})
+		}
+	}
+	add(first, slices.Repeat([]int{1}, maxForwarded+1)...)
+	add(nil, 1, 1, 1)
+	add(next, maxForward-maxCommand, maxCommand, 1)
+	rest := slices.Clone(q.waiting)
+	for _, want := range []int{maxForwarded, 1, 3, 2, 1, 0} {
+		if batch := q.take(maxForwarded, maxForward); !slices.Equal(batch, rest[:want]) {
+			t.Fatalf("of the last %d writes a batch has %d, want the first %d", len(rest), len(batch), want)
+		}
+		rest = rest[want:]
+	}
+}
+
+// Its caller was told that it was not begun.
+func TestAWriteThatWasTakenBackIsNotForwarded(t *testing.T) {
+	w := &writer{node: &Node{closed: true}}
+	p := &proposal{to: new(knownLeader)}
+	p.taken.Store(true)
+	w.queue.waiting = []*proposal{p}
+	if w.turn(p.to); w.calls.Load() != 0 || len(w.queue.waiting) != 0 {
+		t.Errorf("%d calls, %d writes wait", w.calls.Load(), len(w.queue.waiting))
 	}
 }

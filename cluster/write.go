@@ -2,16 +2,14 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"math"
 	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cluster/clusterpb"
 	"meridian/cluster/wait"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -19,27 +17,6 @@ import (
 
 // maxWaiting bounds the writes that wait at the leader.
 const maxWaiting = 4096
-
-// outcome is what one attempt to propose came to.
-type outcome = clusterpb.Proposed_Outcome
-
-const (
-	decided    = clusterpb.Proposed_OUTCOME_DECIDED
-	notLeader  = clusterpb.Proposed_OUTCOME_NOT_LEADER
-	unknown    = clusterpb.Proposed_OUTCOME_UNKNOWN
-	throttled  = clusterpb.Proposed_OUTCOME_THROTTLED
-	diskIsFull = clusterpb.Proposed_OUTCOME_DISK_FULL
-	refused    = clusterpb.Proposed_OUTCOME_REFUSED
-)
-
-// attempt is the outcome with what belongs to it.
-type attempt struct {
-	outcome outcome
-	result  *storepb.Result // of decided
-	term    uint64          // of the log entry, of decided
-	index   uint64          // the same
-	reason  error           // of all others
-}
 
 // Propose makes a write and returns its result, which may be a refusal, once it is
 // applied. It fills in the command's id, when it is empty, its version and its
@@ -87,18 +64,29 @@ func newCommandID() []byte {
 }
 
 // writer takes a write from its arrival to its answer: on the node that took it until the leader has an answer, and on the leader
-// into the log, and until no node can answer from before it.
+// into the log, and until no node can answer from before it. Either way it waits for its turn in the one queue.
 type writer struct {
 	node    *Node
 	stamps  *stamps
-	batcher batcher
-	waiting atomic.Int64 // under way at this leader
+	queue   queue
+	disks   diskReports
+	waiting atomic.Int64 // writes under way at this leader
+	calls   atomic.Int64 // under way to other leaders
 }
 
 func newWriter(n *Node) *writer {
 	w := &writer{node: n, stamps: newStamps(n.cfg.Now, n.cfg.BootTime)}
-	w.batcher.propose = w.proposeBatch
+	w.queue.turn = w.turn
 	return w
+}
+
+// turn passes on the writes at the head of the queue, which are for a leader; nil is this node.
+func (w *writer) turn(to *knownLeader) {
+	if to == nil {
+		w.commit(w.queue.take(maxWaiting, math.MaxInt))
+	} else {
+		w.forward(to)
+	}
 }
 
 // hold proposes until the outcome is definite or ctx ends. Once an attempt has
@@ -148,91 +136,23 @@ func (w *writer) hold(ctx context.Context, c *storepb.Command) (*storepb.Result,
 // data is c, encoded.
 func (w *writer) propose(ctx context.Context, leader *knownLeader, c *storepb.Command, data []byte) attempt {
 	n := w.node
+	p := newProposal(data, deadline(ctx))
 	switch leader.id {
 	case "":
 		return attempt{outcome: notLeader, reason: errNoLeader}
 	case n.cfg.NodeID:
-		p := newProposal(data, deadline(ctx))
 		if a, ok := w.submit(p, c); !ok {
 			return a
 		}
-		return p.wait(ctx, n.ctx)
+	default:
+		p.to = leader
+		w.queue.add(p)
 	}
-	return w.forward(ctx, leader, data)
+	return p.wait(ctx, n.ctx)
 }
 
 // deadline is that of a write, which always has one.
 func deadline(ctx context.Context) time.Time {
 	d, _ := ctx.Deadline()
 	return d
-}
-
-// submit gives a proposal its place before Raft, or says why it has none.
-func (w *writer) submit(p *proposal, c *storepb.Command) (a attempt, ok bool) {
-	n := w.node
-	t := n.term()
-	if t == nil {
-		return attempt{outcome: notLeader, reason: errNotLeading}, false
-	}
-	if err := n.stopped(); err != nil {
-		return attempt{outcome: notLeader, reason: err}, false
-	}
-	if full := n.blockingDisk(t); full != "" && !allowedOnLowDisk(c) {
-		return attempt{outcome: diskIsFull, reason: &DiskFullError{Leader: n.cfg.NodeID, Node: full}}, false
-	}
-	if a, ok := w.count(); !ok {
-		return a, false
-	}
-	w.batcher.add(p)
-	return attempt{}, true
-}
-
-// count enters a proposal among those that wait, until it is answered.
-func (w *writer) count() (a attempt, ok bool) {
-	if w.waiting.Add(1) > maxWaiting {
-		w.waiting.Add(-1)
-		return attempt{outcome: throttled, reason: ErrThrottled}, false
-	}
-	if !w.node.futures.begin() {
-		w.waiting.Add(-1)
-		return attempt{outcome: notLeader, reason: ErrStopped}, false
-	}
-	return attempt{}, true
-}
-
-// outcomeOf waits for a future and sorts its end into decided, not started and
-// unknown.
-func outcomeOf(f raft.ApplyFuture) attempt {
-	err := f.Error()
-	switch {
-	case err == nil:
-	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress), errors.Is(err, raft.ErrEnqueueTimeout):
-		// Raft did not take the entry: these are answered before it enters the log.
-		return attempt{outcome: notLeader, reason: err}
-	default:
-		return attempt{outcome: unknown, reason: err}
-	}
-	switch r := f.Response().(type) {
-	case applyResult:
-		return attempt{outcome: decided, result: r.result, term: r.term, index: f.Index()}
-	case error:
-		return attempt{outcome: unknown, reason: r}
-	default:
-		return attempt{outcome: unknown, reason: fmt.Errorf("state machine answered %T", r)}
-	}
-}
-
-// allowedOnLowDisk tells commands that must go through on a nearly full disk, because
-// they take material out of use or keep it from being destroyed. Destroying is
-// not among them: it cannot be taken back, and waits until there is room. Imported
-// material that is deleted, or expires, can come again.
-func allowedOnLowDisk(c *storepb.Command) bool {
-	switch b := c.Body.(type) {
-	case *storepb.Command_DisableKey, *storepb.Command_ScheduleKeyDeletion, *storepb.Command_CancelKeyDeletion,
-		*storepb.Command_DeleteAlias, *storepb.Command_DeleteKeyMaterial, *storepb.Command_ExpireKeyMaterial:
-		return true
-	case *storepb.Command_SetDeletionProtection:
-		return b.SetDeletionProtection.GetEnabled()
-	}
-	return false
 }

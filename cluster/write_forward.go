@@ -2,9 +2,9 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -17,17 +17,6 @@ import (
 	"meridian/cluster/wait"
 	"meridian/store/storepb"
 )
-
-// forwards sends writes to a leader. A write alone goes at once. While others are
-// under way it waits a moment for those that come with it, since a call costs the
-// more CPU the less it carries, and the leader has Raft take the writes in batches
-// anyway.
-type forwards struct {
-	mu      sync.Mutex
-	queue   []*proposal
-	calls   int  // under way
-	delayed bool // a call will take the queue in a moment
-}
 
 const (
 	// batchDelay is short beside the syncs that each write waits for.
@@ -45,69 +34,25 @@ const (
 	answerTime = 100 * time.Millisecond
 )
 
-// forward hands the command to the leader.
-func (w *writer) forward(ctx context.Context, leader *knownLeader, data []byte) attempt {
-	n := w.node
-	p := newProposal(data, deadline(ctx))
-	f := &leader.forwards
-	f.mu.Lock()
-	f.queue = append(f.queue, p)
-	switch {
-	case f.calls == 0:
-		f.calls++
-		n.spawn(func() { w.sendQueue(leader) })
-	case !f.delayed:
-		f.delayed = true
-		n.spawn(func() { w.sendSoon(leader) })
+// forward sends writes of the queue to a leader. A write alone goes at once. While others are under way it waits a moment for those
+// that come with it, since a call costs the more CPU the less it carries.
+func (w *writer) forward(leader *knownLeader) {
+	if w.calls.Load() > 0 {
+		_ = wait.Sleep(leader.ctx, batchDelay, nil) // who waits is told, also when the leader is gone
 	}
-	f.mu.Unlock()
-	// The calls end with the leader, this wait with its caller.
-	return p.wait(ctx, n.ctx)
-}
-
-func (w *writer) sendSoon(leader *knownLeader) {
-	_ = wait.Sleep(leader.ctx, batchDelay, nil) // who waits is told, also when the leader is gone
-	f := &leader.forwards
-	f.mu.Lock()
-	f.delayed = false
-	f.calls++
-	f.mu.Unlock()
-	w.sendQueue(leader)
-}
-
-// sendQueue sends what waits in as many calls as it takes.
-func (w *writer) sendQueue(leader *knownLeader) {
-	f := &leader.forwards
-	for {
-		f.mu.Lock()
-		batch := f.take()
-		if len(batch) == 0 {
-			f.calls--
-			f.mu.Unlock()
-			return
-		}
-		f.mu.Unlock()
-		for i, a := range w.send(leader, batch) {
+	givenUp := func(p *proposal) bool { return p.taken.Swap(true) }
+	batch := slices.DeleteFunc(w.queue.take(maxForwarded, maxForward), givenUp)
+	if len(batch) == 0 {
+		return
+	}
+	w.calls.Add(1)
+	w.node.spawn(func() { // or the node has stopped, which ends every wait
+		attempts := w.send(leader, batch)
+		w.calls.Add(-1)
+		for i, a := range attempts {
 			batch[i].done <- a
 		}
-	}
-}
-
-// take returns what goes into one call. The caller holds mu.
-func (f *forwards) take() (batch []*proposal) {
-	size := 0
-	for len(f.queue) > 0 && len(batch) < maxForwarded {
-		p := f.queue[0]
-		if size+len(p.command) > maxForward && len(batch) > 0 {
-			break
-		}
-		f.queue = f.queue[1:]
-		if !p.taken.Swap(true) { // else nobody waits for it
-			batch = append(batch, p)
-			size += len(p.command)
-		}
-	}
-	return batch
+	})
 }
 
 // send makes a call and returns an attempt for each proposal.
@@ -172,4 +117,67 @@ func attemptOf(leader string, p *clusterpb.Proposed) attempt {
 		return attempt{outcome: unknown, reason: fmt.Errorf("leader %s: %s", leader, p.Reason)}
 	}
 	return a
+}
+
+// Propose proposes all commands before it waits for the first, so that they go to
+// Raft together.
+func (s *internode) Propose(ctx context.Context, r *clusterpb.ProposeRequest) (*clusterpb.ProposeResponse, error) {
+	n := s.node
+	answer := &clusterpb.ProposeResponse{Proposed: make([]*clusterpb.Proposed, len(r.Commands))}
+	ctx, cancel := context.WithTimeout(ctx, min(time.Duration(r.HoldMs)*time.Millisecond, n.cfg.Timing.Hold))
+	defer cancel()
+	proposals := make([]*proposal, len(r.Commands))
+	for i, command := range r.Commands {
+		p := newProposal(command, deadline(ctx))
+		if a, ok := n.writer.submitFor(transport.Sender(ctx), p); ok {
+			proposals[i] = p
+		} else {
+			answer.Proposed[i] = a.proposed()
+		}
+	}
+	for i, p := range proposals {
+		if p != nil {
+			answer.Proposed[i] = p.wait(ctx, n.ctx).proposed()
+		}
+	}
+	return answer, nil
+}
+
+// submitFor is submit for a command that another node made.
+func (w *writer) submitFor(sender string, p *proposal) (a attempt, ok bool) {
+	var c storepb.Command
+	err := proto.Unmarshal(p.command, &c)
+	if err == nil {
+		err = checkFit(&c)
+	}
+	if err == nil && len(p.command) > maxCommand { // what enters the log is this, not c encoded anew
+		err = fmt.Errorf("command of %d bytes, at most %d", len(p.command), maxCommand)
+	}
+	if err == nil && c.GetOrigin().GetNode() != sender {
+		err = errors.New("the command's origin is not its sender")
+	}
+	if err != nil {
+		return attempt{outcome: refused, reason: err}, false
+	}
+	return w.submit(p, &c)
+}
+
+// proposed is an attempt as the node that took the write is told of it.
+func (a attempt) proposed() *clusterpb.Proposed {
+	p := &clusterpb.Proposed{Outcome: a.outcome}
+	if a.reason != nil {
+		p.Reason = a.reason.Error()
+	}
+	var full *DiskFullError
+	if errors.As(a.reason, &full) {
+		p.Reason = full.Node
+	}
+	if a.outcome == decided {
+		data, err := proto.Marshal(a.result)
+		if err != nil {
+			return &clusterpb.Proposed{Outcome: unknown, Reason: err.Error()}
+		}
+		p.Result = data
+	}
+	return p
 }
