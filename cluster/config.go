@@ -33,9 +33,11 @@ type Config struct {
 	Build   string  // of the program, for people
 	DataDir string  // made, 0700, when it is missing
 	Voters  []Voter // of the region, this node among them
+	// Restored lets a node whose disk has gone back go on without the voters that are away, and without what only they have.
+	Restored bool
 
 	// Transport is the cluster listener; Region, NodeID, Logger, PeerID,
-	// Member, Admit and Panicked are filled in here.
+	// Member and Panicked are filled in here, and Admit can only refuse more than the node does.
 	Transport transport.Config
 	// Seal holds the root key. Nil: the node replicates, but stays sealed.
 	Seal    seal.Provider
@@ -51,6 +53,8 @@ type Config struct {
 	// as "forming: waits for n3 (connection refused)", and "" when it goes on.
 	// Nil: nobody is.
 	Phase func(phase string)
+	// Listening is given the node during Open, once it answers the others. Its Status and Members can be asked from then on.
+	Listening func(*Node)
 
 	// KeyVersions bounds the key versions of the region: the leader makes none
 	// beyond for keys that are due to be rotated. Default: no bound.
@@ -137,6 +141,16 @@ func (c *Config) setDefaults() {
 	if c.Exit == nil {
 		c.Exit = func(error) { os.Exit(1) }
 	}
+}
+
+// address is where the node is by its own configuration. The region may have another.
+func (c *Config) address() string {
+	for _, v := range c.Voters {
+		if v.ID == c.NodeID && c.Transport.Advertise == "" {
+			return v.Address
+		}
+	}
+	return c.Transport.Advertise
 }
 
 // Validate reports every mistake in c at once.

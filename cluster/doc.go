@@ -10,8 +10,8 @@
 // ends the process; the replicated log decides what happened.
 //
 // The nouns: a [Node] has the state (a store.Store), the log (Raft) and a lease. Its opening takes it from its data folder to where
-// Raft can go on; its membership says who takes part; its writer takes a write, a proposal on its way into the log, from its arrival
-// to its answer. An open term is one that this node leads and for which it has applied all earlier writes; the known leader is the
+// Raft can go on; its book says who takes part, and its gate lets them in; its reader takes a read, and its writer a write (a proposal on
+// its way into the log), from arrival to answer. An open term is one that this node leads and for which it has applied all earlier writes; the known leader is the
 // node that leads as far as this one knows.
 //
 // It may import every other package here but those that answer callers (api, access, migrate), and knows neither HTTP nor the API.

@@ -6,7 +6,9 @@ import (
 
 	"meridian/cluster/disk"
 	"meridian/cluster/keys"
+	"meridian/cluster/members"
 	"meridian/cluster/raftlog"
+	"meridian/cluster/raftnet"
 )
 
 // What Propose, Read, Cipher and Wrap return besides errors of their callers.
@@ -33,6 +35,8 @@ var (
 	// ErrDiffers: a majority of the region has another state at the same index.
 	// The node stops, and fetches theirs when it starts again.
 	ErrDiffers = errors.New("cluster: the state differs from the other nodes'")
+	// ErrLogReplaced: the process ends so that Raft starts again from the leader's snapshot.
+	ErrLogReplaced = raftnet.ErrLogReplaced
 	// ErrStopped: the node is shutting down, or stopped after a fault.
 	ErrStopped = errors.New("cluster: the node is stopped")
 )
@@ -44,6 +48,8 @@ var (
 	ErrReplaced = errors.New("cluster: this node id belongs to other data")
 	// ErrNotMember: the region was formed without this node.
 	ErrNotMember = errors.New("cluster: this node is not a member of the region")
+	// ErrCopy: another process runs as this node, at the address that the region has for it.
+	ErrCopy = members.ErrCopy
 	// ErrLogTail: the state is ahead of the Raft log, which lost its end or
 	// belongs to another node.
 	ErrLogTail = errors.New("cluster: the Raft log ends before the state")

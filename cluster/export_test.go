@@ -221,3 +221,14 @@ func (n *Node) LastStamp() int64 {
 
 // Timeouts is how long Raft waits for a leader here.
 func (n *Node) Timeouts() time.Duration { return n.raft.ReloadableConfig().HeartbeatTimeout }
+
+// AddAndRemove makes a node a member for a moment, as the leader.
+func (n *Node) AddAndRemove(id, address string) error {
+	if err := n.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(address), 0, 0).Error(); err != nil {
+		return err
+	}
+	return n.raft.RemoveServer(raft.ServerID(id), 0, 0).Error()
+}
+
+// KnowsAsRemoved reports whether the node has applied the removal of another.
+func (n *Node) KnowsAsRemoved(id string) bool { return n.members.Removed(id) }

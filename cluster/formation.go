@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -17,7 +18,7 @@ import (
 	"meridian/store"
 )
 
-// A region is formed in three steps, each safe against a crash at any point.
+// formation is the first start of a node. A region is formed in three steps, each safe against a crash at any point.
 //
 //  1. Every voter's data folder has a random incarnation. A voter with an empty
 //     folder greets all others and takes part in Raft only after each of them has
@@ -27,6 +28,7 @@ import (
 //  2. The voters start Raft with the same configuration; one is elected.
 //  3. The leader makes the region (InitRegion), and every node registers its
 //     incarnation in the replicated state.
+type formation struct{ node *Node }
 
 const (
 	greetInterval = 200 * time.Millisecond
@@ -61,11 +63,36 @@ func (n *Node) registered(id string) ([]byte, error) {
 	})
 }
 
+// form gives a node that has never taken part the voters of the region, once it has met them.
+func (f formation) form(ctx context.Context) error {
+	n := f.node
+	if !n.identity.isFormed() {
+		if err := f.meet(ctx); err != nil {
+			return err
+		}
+	}
+	cfg := raft.DefaultConfig()
+	cfg.LocalID = raft.ServerID(n.cfg.NodeID)
+	err := raft.BootstrapCluster(cfg, n.raftLog, n.raftLog, n.raftLog.Snapshots, addressBook, raft.Configuration{Servers: firstServers(n.cfg.Voters)})
+	if err != nil && !errors.Is(err, raft.ErrCantBootstrap) { // it has them
+		return fmt.Errorf("forming the region: %w", err)
+	}
+	return nil
+}
+
+func firstServers(voters []Voter) (servers []raft.Server) {
+	for _, v := range voters {
+		servers = append(servers, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(v.ID), Address: raft.ServerAddress(v.Address)})
+	}
+	return servers
+}
+
 // meet greets every other voter until all have recorded this node, then marks it
 // as formed. It returns ErrReplaced when one of them knows other data under this
 // node's id, ErrNotMember when the region was formed without it, and the error of
 // ctx.
-func (n *Node) meet(ctx context.Context) error {
+func (f formation) meet(ctx context.Context) error {
+	n := f.node
 	pending := make(map[string]string) // id: why not yet
 	var others []Voter
 	for _, v := range n.cfg.Voters {
@@ -77,7 +104,7 @@ func (n *Node) meet(ctx context.Context) error {
 	n.setPhase(formingPhase(pending))
 	defer n.setPhase("")
 	for len(pending) > 0 {
-		for id, err := range n.greetAll(ctx, others, pending) {
+		for id, err := range f.greetAll(ctx, others, pending) {
 			if err == nil {
 				delete(pending, id)
 				continue
@@ -88,10 +115,10 @@ func (n *Node) meet(ctx context.Context) error {
 			if status.Code(err) == codes.FailedPrecondition {
 				return fmt.Errorf("%w: node %q answers: %s; adding a node is not built yet", ErrNotMember, id, status.Convert(err).Message())
 			}
-			reason, repair := whyNotMet(err)
+			reason, repair := transport.Explain(err)
 			if pending[id] != reason {
 				pending[id] = reason
-				n.log.Warn("forming the region: waits for a voter", "voter", id, "address", n.members.addressOf(id), "error", reason, "repair", repair)
+				n.log.Warn("forming the region: waits for a voter", "voter", id, "address", n.members.AddressOf(id), "error", reason, "repair", repair)
 			}
 		}
 		if len(pending) == 0 {
@@ -106,7 +133,7 @@ func (n *Node) meet(ctx context.Context) error {
 }
 
 // greetAll greets the voters that are pending, at the same time.
-func (n *Node) greetAll(ctx context.Context, voters []Voter, pending map[string]string) map[string]error {
+func (f formation) greetAll(ctx context.Context, voters []Voter, pending map[string]string) map[string]error {
 	ctx, cancel := context.WithTimeout(ctx, greetTimeout)
 	defer cancel()
 	var (
@@ -119,7 +146,7 @@ func (n *Node) greetAll(ctx context.Context, voters []Voter, pending map[string]
 			continue
 		}
 		wg.Go(func() {
-			err := n.greet(ctx, v)
+			err := f.greet(ctx, v)
 			mu.Lock()
 			answers[v.ID] = err
 			mu.Unlock()
@@ -129,7 +156,8 @@ func (n *Node) greetAll(ctx context.Context, voters []Voter, pending map[string]
 	return answers
 }
 
-func (n *Node) greet(ctx context.Context, v Voter) error {
+func (f formation) greet(ctx context.Context, v Voter) error {
+	n := f.node
 	answer, err := n.peer(v.ID, v.Address).Greet(ctx, &clusterpb.GreetRequest{Incarnation: n.identity.incarnation})
 	switch {
 	case err != nil:

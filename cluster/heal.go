@@ -25,7 +25,7 @@ func (o *opening) heal(ctx context.Context) error {
 		}
 		switch step {
 		case keepState:
-			return o.healed(last)
+			return errors.Join(n.raftLog.DropIfReplaced(), o.describeLog(), o.findMembers(), o.healed(last))
 		case restoreSnapshot:
 			err = o.restoreNewest()
 		case labelState:

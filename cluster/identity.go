@@ -35,10 +35,8 @@ const (
 	identityIncarnation = "meridian.incarnation"
 	identityFormed      = "meridian.formed"
 	identityCluster     = "meridian.cluster" // cluster id and data epoch
-	identityStart       = "meridian.start"   // counts the processes on this folder
 	identityFloor       = "meridian.floor"   // highest label of a snapshot that was set aside
 	identityBuild       = "meridian.build"   // a buildNote
-	raftTerm            = "CurrentTerm"      // Raft's own
 	identityPeer        = "meridian.peer."   // and the id of a voter: its incarnation
 )
 
@@ -47,9 +45,8 @@ const incarnationBytes = 16
 // identity is what a data folder knows about itself and, from before the region
 // was formed, about the data folders of the other voters.
 type identity struct {
-	stable  raft.StableStore
-	started bool   // the folder had taken part when it was opened
-	process uint64 // counts those on the folder
+	stable  raftlog.Values
+	started bool // the folder had taken part when it was opened
 	// buildSince is since when builds have run on the folder that know this one's feature level, and no others.
 	buildSince time.Time
 
@@ -69,8 +66,8 @@ func firstIdentity(node, region string) func(raft.StableStore) error {
 
 // loadIdentity reads the identity and checks that it is the configured node's.
 func loadIdentity(stable raft.StableStore, node, region string) (*identity, error) {
-	id := &identity{stable: stable}
-	name, err := id.get(identityNode)
+	id := &identity{stable: raftlog.Values{StableStore: stable}}
+	name, err := id.stable.Bytes(identityNode)
 	if err != nil {
 		return nil, err
 	}
@@ -80,62 +77,30 @@ func loadIdentity(stable raft.StableStore, node, region string) (*identity, erro
 	if want := region + "/" + node; string(name) != want {
 		return nil, fmt.Errorf("%w: it is the folder of %q, configured is %q", ErrForeignData, name, want)
 	}
-	if id.incarnation, err = id.get(identityIncarnation); err != nil {
+	if id.incarnation, err = id.stable.Bytes(identityIncarnation); err != nil {
 		return nil, err
 	}
 	if len(id.incarnation) != incarnationBytes {
 		return nil, fmt.Errorf("%w: %s has no incarnation", ErrForeignData, raftlog.File)
 	}
-	formed, err := id.get(identityFormed)
+	formed, err := id.stable.Bytes(identityFormed)
 	id.formed = len(formed) > 0
 	id.started = id.formed
 	return id, err
 }
 
 // Process is the number of this process among those that ran on the node's data folder.
-func (n *Node) Process() uint64 { return n.identity.process }
-
-// raiseStart counts a process that starts on this folder.
-func (id *identity) raiseStart() (uint64, error) {
-	start, err := id.number(identityStart)
-	if err != nil {
-		return 0, err
-	}
-	start++
-	return start, id.stable.SetUint64([]byte(identityStart), start)
-}
+func (n *Node) Process() uint64 { return n.gate.Load().Start() }
 
 // raiseSnapshotFloor records that this node has vouched for a log up to a
 // snapshot's label, before the snapshot is taken away.
 func (id *identity) raiseSnapshotFloor(label uint64) error {
-	known, err := id.number(identityFloor)
-	if err != nil || known >= label {
-		return err
-	}
-	return id.stable.SetUint64([]byte(identityFloor), label)
-}
-
-// number returns 0 when the key is not there.
-func (id *identity) number(key string) (uint64, error) {
-	value, err := id.stable.GetUint64([]byte(key))
-	if err != nil && raftlog.IsMissing(err) {
-		return 0, nil
-	}
-	return value, err
+	return id.stable.Raise(identityFloor, label)
 }
 
 // FirstStart reports whether no process before this one can have served from
 // the node's data folder.
 func (n *Node) FirstStart() bool { return !n.identity.started }
-
-// get returns nil when the key is not there.
-func (id *identity) get(key string) ([]byte, error) {
-	value, err := id.stable.Get([]byte(key))
-	if err != nil && raftlog.IsMissing(err) {
-		return nil, nil
-	}
-	return value, err
-}
 
 func (id *identity) isFormed() bool {
 	id.mu.Lock()
@@ -164,7 +129,7 @@ func (id *identity) admitPeer(peer string, incarnation []byte) (bool, error) {
 	}
 	id.mu.Lock()
 	defer id.mu.Unlock()
-	known, err := id.get(identityPeer + peer)
+	known, err := id.stable.Bytes(identityPeer + peer)
 	if err != nil {
 		return false, err
 	}
@@ -185,7 +150,7 @@ func (id *identity) admitPeer(peer string, incarnation []byte) (bool, error) {
 func (id *identity) bindCluster(clusterID, dataEpoch []byte) error {
 	id.mu.Lock()
 	defer id.mu.Unlock()
-	known, err := id.get(identityCluster)
+	known, err := id.stable.Bytes(identityCluster)
 	if err != nil {
 		return err
 	}

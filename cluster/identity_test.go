@@ -82,7 +82,7 @@ func TestIdentitySurvivesARestart(t *testing.T) {
 	if !again.isFormed() || !bytes.Equal(again.incarnation, id.incarnation) {
 		t.Errorf("formed %v, incarnation %x; was %x", again.isFormed(), again.incarnation, id.incarnation)
 	}
-	if bound, err := again.get(identityCluster); err != nil || !bytes.Equal(bound, append(cluster, epoch...)) {
+	if bound, err := again.stable.Bytes(identityCluster); err != nil || !bytes.Equal(bound, append(cluster, epoch...)) {
 		t.Errorf("bound to %x, %v", bound, err)
 	}
 	if err := again.bindCluster(bytes.Repeat([]byte{9}, 16), epoch); !errors.Is(err, ErrForeignData) {

@@ -18,6 +18,7 @@ func (s *internode) Renew(ctx context.Context, r *clusterpb.RenewRequest) (*clus
 		return nil, errForming
 	}
 	n.writer.disks.record(sender, r.DiskLow, n.cfg.BootTime())
+	n.gate.Load().Applied(sender, r.Applied)
 	g, ok := n.leases.layer.OnRenew(lease.NodeID(sender), lease.Renew{
 		Term: r.Term, Name: lease.Name{Start: r.Start, Seq: r.Seq}, Applied: r.Applied,
 		Echo: lease.Echo{Term: r.EchoTerm, Sent: lease.Instant(r.EchoSent)}, Age: time.Duration(r.Age),

@@ -10,6 +10,8 @@ import (
 
 	"meridian/cluster/clusterpb"
 	"meridian/cluster/lease"
+	"meridian/cluster/members"
+	"meridian/cluster/transport"
 	"meridian/cluster/wait"
 )
 
@@ -29,7 +31,7 @@ func newLeases(n *Node) (*leases, error) {
 	t, around := n.cfg.Timing, leaseSurroundings{n}
 	layer, err := lease.New(lease.Config{
 		Self:    lease.NodeID(n.cfg.NodeID),
-		Start:   n.identity.process,
+		Start:   n.Process(),
 		Length:  t.Lease,
 		Margin:  t.LeaseMargin,
 		Renewal: t.LeaseRenewal,
@@ -183,7 +185,7 @@ func (l *leases) renewed(leader *knownLeader, g *clusterpb.RenewResponse, err er
 	switch {
 	case err != nil:
 		n.metrics.renewals.WithLabelValues(renewalFailed).Inc()
-		reason, _ := whyNotMet(err)
+		reason, _ := transport.Explain(err)
 		text := fmt.Sprintf("%s at %s does not answer (%s)", leader.id, leader.address, reason)
 		if l.unanswered.Swap(&text) == nil && n.ctx.Err() == nil {
 			n.log.Warn("a renewal of the lease had no answer", "leader", leader.id, "address", leader.address, "error", err)
@@ -272,8 +274,7 @@ func (s leaseSurroundings) Term() uint64        { return s.n.raft.CurrentTerm() 
 func (s leaseSurroundings) Index() uint64       { return s.n.machine.applied.value.Load() }
 
 func (s leaseSurroundings) Configuration() (lease.Members, lease.Instant) {
-	applied := s.n.members.now.Load()
-	return applied.members, applied.since
+	return s.n.members.Applied()
 }
 
 func (s leaseSurroundings) Leading() uint64 {
@@ -286,19 +287,6 @@ func (s leaseSurroundings) Leading() uint64 {
 func (s leaseSurroundings) Latest() lease.Members {
 	// The log has shown what is newer than the state; after a start, or when a
 	// snapshot came, the state's own is the latest.
-	applied := s.n.members.now.Load().members.Index
-	return leaseMembers(s.n.servers(), max(applied, s.n.raftLog.NewestConfiguration()))
-}
-
-// leaseMembers orders a Raft configuration by suffrage.
-func leaseMembers(servers []raft.Server, index uint64) lease.Members {
-	m := lease.Members{Index: index}
-	for _, s := range servers {
-		if s.Suffrage == raft.Voter {
-			m.Voters = append(m.Voters, lease.NodeID(s.ID))
-		} else {
-			m.NonVoters = append(m.NonVoters, lease.NodeID(s.ID))
-		}
-	}
-	return m
+	applied, _ := s.n.members.Applied()
+	return members.BySuffrage(s.n.servers(), max(applied.Index, s.n.raftLog.NewestConfiguration()))
 }

@@ -172,7 +172,7 @@ func (id *identity) noteBuild(start uint64, level uint32, now, written time.Time
 	if now.Before(written) {
 		now = written
 	}
-	text, err := id.get(identityBuild)
+	text, err := id.stable.Bytes(identityBuild)
 	if err != nil {
 		return time.Time{}, err
 	}

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster/disk"
+	"meridian/cluster/members"
 	"meridian/cluster/raftlog"
 	"meridian/crypto"
 	"meridian/store"
@@ -37,7 +38,7 @@ type machine struct {
 	committed func(index, term uint64)
 	// moved is called when new views show a higher index.
 	moved   func()
-	members *membership
+	members *members.Book
 
 	ctx  context.Context // ends with the node
 	idle func() bool     // nobody is served, so that snapshots need not rest
@@ -116,7 +117,7 @@ func (m *machine) apply(logs []*raft.Log) ([]*storepb.Result, error) {
 	index, _ := m.store.Applied()
 	for _, e := range entries {
 		if e.Kind == store.Configuration {
-			if err := m.members.set(e.Index, e.Data); err != nil {
+			if err := m.members.Apply(e.Index, e.Data); err != nil {
 				return nil, m.broke(err)
 			}
 		}
@@ -234,11 +235,25 @@ func (m *machine) Restore(r io.ReadCloser) error {
 		}
 	}
 	m.changed()
-	if err := m.members.load(m.store); err != nil {
+	if err := loadMembers(m.members, m.store); err != nil {
 		return m.broke(err)
 	}
 	m.advance(index)
 	return nil
+}
+
+// loadMembers takes the configuration from a state that was opened or replaced.
+func loadMembers(book *members.Book, s *store.Store) error {
+	v, err := s.View()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	index, data, err := v.Configuration()
+	if err != nil || len(data) == 0 {
+		return err
+	}
+	return book.Apply(index, data)
 }
 
 // advance publishes an index that new views show.

@@ -12,6 +12,7 @@ import (
 
 	"meridian/cluster/boottime"
 	"meridian/cluster/disk"
+	"meridian/cluster/members"
 	"meridian/cluster/raftlog"
 	"meridian/crypto"
 	"meridian/store"
@@ -28,13 +29,13 @@ func newMachine(t *testing.T, s *store.Store, fail func(error)) *machine {
 		}
 		t.Cleanup(func() { _ = s.Close() })
 	}
-	members, err := openMembership(openIdentity(t, t.TempDir()), nil, boottime.Now)
+	book, err := members.OpenBook(openIdentity(t, t.TempDir()).stable, nil, boottime.Now)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return &machine{ctx: t.Context(), store: s, watch: disk.NewWatchdog(time.Second, nil), fail: fail,
 		found: func([]byte, []byte) error { return nil }, changed: func(...crypto.KeyID) {},
-		moved: func() {}, members: members, committed: func(uint64, uint64) {}, idle: func() bool { return true }}
+		moved: func() {}, members: book, committed: func(uint64, uint64) {}, idle: func() bool { return true }}
 }
 
 // noConfiguration is an entry that leaves the state as it is, but for the index.

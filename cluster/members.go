@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"meridian/cluster/clusterpb"
+	"meridian/cluster/members"
 )
 
 // memberTimeout bounds the question to one member.
@@ -37,18 +38,24 @@ type MemberStatus struct {
 // Members asks every member of the region for its state, all at once, and waits
 // for each at most two seconds. A member that does not answer has Error set.
 func (n *Node) Members(ctx context.Context) ([]MemberStatus, error) {
-	if !n.running.Load() {
+	if n.ctx.Err() != nil {
 		return nil, ErrStopped
 	}
-	servers := n.servers()
-	members := make([]MemberStatus, len(servers))
+	var known []members.Member
+	switch {
+	case n.running.Load():
+		known = members.Of(n.servers())
+	case n.identity.isFormed():
+		known = n.members.All()
+	}
+	answers := make([]MemberStatus, len(known))
 	var wg sync.WaitGroup
-	for i, server := range servers {
-		members[i] = MemberStatus{ID: string(server.ID), Address: string(server.Address), Voter: server.Suffrage == raft.Voter}
-		wg.Go(func() { n.describe(ctx, &members[i]) })
+	for i, m := range known {
+		answers[i] = MemberStatus{ID: m.ID, Address: m.Address, Voter: m.Voter}
+		wg.Go(func() { n.describe(ctx, &answers[i]) })
 	}
 	wg.Wait()
-	return members, nil
+	return answers, nil
 }
 
 func (n *Node) describe(ctx context.Context, m *MemberStatus) {

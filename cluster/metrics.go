@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"meridian/cluster/jobs"
+	"meridian/cluster/members"
 
 	gometrics "github.com/hashicorp/go-metrics/compat"
 	gometricsprom "github.com/hashicorp/go-metrics/compat/prometheus"
@@ -60,6 +61,7 @@ var outcomes = struct{ writes, readRounds, renewals, comparisons []string }{
 func newMetrics(n *Node) *metrics {
 	m := &metrics{all: prometheus.NewRegistry()}
 	m.makeCalls()
+	m.unheard = m.counters("meridian_cluster_unheard_total", "Times that this node gave leadership up because no majority of the others reached it at its address.", "address", nil).WithLabelValues(n.cfg.address())
 	m.jobs = jobs.NewMetrics(m.all)
 	m.makeState()
 	m.makeNode(n)
@@ -77,7 +79,6 @@ func (m *metrics) makeCalls() {
 		Name: "meridian_cluster_storage_seconds", Help: "Time of calls to the Raft log on disk.", Buckets: latencies,
 	}, []string{"operation"})
 	m.clocks = m.gauge("meridian_cluster_clock_alarm", "1 on a leader that rotates and destroys no keys, and has no material expire, because no quorum of the voters has a clock close to its own.")
-	m.unheard = m.counter("meridian_cluster_unheard_total", "Times that this node gave leadership up because no majority of the others reached it.")
 	m.leaseRefusals = m.counter("meridian_lease_refused_reads_total", "Reads refused because this node had no lease.")
 	m.renewals = m.counters("meridian_lease_renewals_total", "Lease renewals sent to the leader, by what became of them: granted, denied (it does not lead, or not yet), failed (no answer).", "outcome", outcomes.renewals)
 }
@@ -111,6 +112,16 @@ func (m *metrics) makeNode(n *Node) {
 		}
 		return max(0, (n.leases.layer.Until() - n.cfg.BootTime()).Seconds())
 	})
+	ofGate := func(value func(*members.Gate) int64) func() float64 {
+		return func() float64 {
+			if gate := n.gate.Load(); gate != nil {
+				return float64(value(gate))
+			}
+			return 0
+		}
+	}
+	gauge("meridian_cluster_rolled_back_timestamp_seconds", "When this process was let in with a disk that had gone back to an earlier state; 0: it was not.", ofGate((*members.Gate).RolledBack))
+	gauge("meridian_cluster_copies", "Members of which this node has turned a second process away in the last ten minutes.", ofGate((*members.Gate).Copies))
 	gauge("meridian_cluster_sealed", "1 while the keyring is not open.", func() float64 { return flag(n.Sealed()) })
 	gauge("meridian_cluster_healthy", "0 after a fault of storage.", func() float64 { return flag(n.fault.Load() == nil) })
 	gauge("meridian_cluster_writes_waiting", "Writes under way at this leader.", func() float64 { return float64(n.writer.waiting.Load()) })

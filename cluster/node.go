@@ -13,6 +13,7 @@ import (
 
 	"meridian/cluster/disk"
 	"meridian/cluster/keys"
+	"meridian/cluster/members"
 	"meridian/cluster/raftlog"
 	"meridian/cluster/transport"
 	"meridian/cluster/wait"
@@ -30,7 +31,8 @@ type Node struct {
 	disk      *disk.Folder
 	raftLog   *raftlog.Log
 	identity  *identity
-	members   *membership
+	members   *members.Book
+	gate      atomic.Pointer[members.Gate] // metrics may ask before it is there
 	store     *store.Store
 	machine   *machine
 	transport *transport.Transport
@@ -75,6 +77,15 @@ func (n *Node) spawn(f func()) bool {
 	}
 	n.wg.Go(f)
 	return true
+}
+
+// keep runs a part of the node until that stops; its error ends the process.
+func (n *Node) keep(run func(context.Context) error) {
+	n.spawn(func() {
+		if err := run(n.ctx); err != nil {
+			n.fail(err)
+		}
+	})
 }
 
 // stopped returns why the node takes no work, nil while it does.

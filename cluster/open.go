@@ -12,15 +12,15 @@ import (
 	"meridian/cluster/clusterpb"
 	"meridian/cluster/disk"
 	"meridian/cluster/keys"
+	"meridian/cluster/raftnet"
 	"meridian/cluster/transport"
 	"meridian/store"
 )
 
 // Open starts a node on its data folder and returns once it takes part in the
-// region, which may have no leader yet. As long as ctx allows it first waits, when
-// the folder is empty, until every other voter has recorded it, and when the state
-// is lost, until another node has given it one. Errors that refuse the folder:
-// ErrReplaced, ErrNotMember, ErrLogTail, ErrLogGap, ErrLogDamaged, ErrForeignData,
+// region, which may have no leader yet. As long as ctx allows it first waits: when the state is lost, until another node has given
+// it one; when the folder is empty, until every other voter has recorded it; and always until it is let in (package members).
+// Errors that refuse the folder: ErrReplaced, ErrNotMember, ErrCopy, ErrLogTail, ErrLogGap, ErrLogDamaged, ErrForeignData,
 // ErrNoLog, ErrInUse, ErrDisk.
 func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
@@ -68,9 +68,13 @@ func (n *Node) start(ctx context.Context) error {
 	if err := data.heal(ctx); err != nil {
 		return err
 	}
-	if err := n.members.load(n.store); err != nil {
+	if err := (formation{n}).form(ctx); err != nil {
 		return err
 	}
+	if err := n.gate.Load().Enter(ctx, func(why string) { n.setPhase("waiting: " + why) }); err != nil {
+		return err
+	}
+	n.setPhase("")
 	n.machine = &machine{
 		store: n.store, watch: n.disk.Watchdog, fail: n.fail, handed: data.snapshotFSM,
 		found: n.identity.bindCluster, changed: n.keys.Changed, moved: func() { n.leases.moved() }, members: n.members,
@@ -81,11 +85,6 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.openLeases(&data.dataAtStart); err != nil {
 		return err
 	}
-	if !n.identity.isFormed() {
-		if err := n.meet(ctx); err != nil {
-			return err
-		}
-	}
 	if err := n.startRaft(); err != nil {
 		return err
 	}
@@ -93,11 +92,8 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.checkAfterCrash(); err != nil {
 		return err
 	}
-	n.spawn(func() {
-		if err := n.keys.Run(n.ctx); err != nil {
-			n.fail(err)
-		}
-	})
+	n.keep(n.keys.Run)
+	n.keep(n.gate.Load().Stay)
 	n.spawn(n.keepRegistered)
 	n.spawn(n.keepSnapshots)
 	n.spawn(n.comparer.run)
@@ -106,21 +102,18 @@ func (n *Node) start(ctx context.Context) error {
 
 // openLeases makes the lease layer of this process.
 func (n *Node) openLeases(d *dataAtStart) error {
-	var err error
-	if n.identity.process, err = n.identity.raiseStart(); err != nil {
-		return err
-	}
 	written, err := store.FromView(n.store, lastStamp)
 	if err != nil {
 		return err
 	}
-	if n.identity.buildSince, err = n.identity.noteBuild(n.identity.process, store.FeatureLevel, n.cfg.Now(), written); err != nil {
+	if n.identity.buildSince, err = n.identity.noteBuild(n.Process(), store.FeatureLevel, n.cfg.Now(), written); err != nil {
 		return err
 	}
 	if d.last > 0 {
 		// Below a snapshot's label the log may have a gap: a snapshot that came
 		// from elsewhere can lie beyond its end.
-		from := max(d.first, d.snapshot+1, n.members.now.Load().members.Index+1)
+		applied, _ := n.members.Applied()
+		from := max(d.first, d.snapshot+1, applied.Index+1)
 		if err := n.raftLog.FindConfigurations(from, d.last); err != nil {
 			return err
 		}
@@ -135,15 +128,20 @@ func (n *Node) openLeases(d *dataAtStart) error {
 func (n *Node) openTransport() error {
 	cfg := n.cfg.Transport
 	cfg.Region, cfg.NodeID, cfg.Logger = n.cfg.Region, n.cfg.NodeID, n.calmLog
-	cfg.Advertise = cmp.Or(cfg.Advertise, n.members.addressOf(n.cfg.NodeID))
-	cfg.PeerID, cfg.Member = n.members.at, n.members.has
+	cfg.Advertise = cmp.Or(cfg.Advertise, n.members.AddressOf(n.cfg.NodeID))
+	// A follower that lags behind may not know its leader yet.
+	cfg.PeerID, cfg.Member = n.members.At, func(id string) bool { return !n.members.Removed(id) }
 	cfg.Admit, cfg.Panicked = n.admit, n.panicked
 	var err error
 	if n.transport, err = transport.Open(cfg); err != nil {
 		return err
 	}
+	n.gate.Store(newGate(n))
 	clusterpb.RegisterInternodeServer(n.transport.Server(), &internode{node: n})
 	n.transport.Start()
+	if n.cfg.Listening != nil {
+		n.cfg.Listening(n)
+	}
 	return nil
 }
 
@@ -180,15 +178,15 @@ func (n *Node) startRaft() error {
 		Logger:                  logger,
 	})
 	var running atomic.Pointer[raft.Raft]
-	peers := &retryTransport{NetworkTransport: n.raftNet, leading: func(term uint64) bool {
-		r := running.Load()
-		return r != nil && r.State() == raft.Leader && r.CurrentTerm() == term
-	}}
+	peers := raftnet.New(n.raftNet, raftnet.Config{
+		Electable: n.gate.Load().Electable, Snapshots: n.raftLog.Snapshots.List,
+		Leading: func(term uint64) bool {
+			r := running.Load()
+			return r != nil && r.State() == raft.Leader && r.CurrentTerm() == term
+		},
+	})
 	logs, err := raft.NewLogCache(512, n.raftLog)
 	if err != nil {
-		return err
-	}
-	if err := n.bootstrap(cfg, logs); err != nil {
 		return err
 	}
 	if n.raft, err = raft.NewRaft(cfg, n.machine, logs, n.raftLog, n.raftLog.Snapshots, peers); err != nil {
@@ -201,23 +199,6 @@ func (n *Node) startRaft() error {
 	n.spawn(func() { n.leases.run(n.ctx) })
 	n.spawn(func() { n.leases.sendAcks(n.ctx) })
 	n.running.Store(true)
-	return nil
-}
-
-// bootstrap gives a node that has never taken part the voters of the region.
-func (n *Node) bootstrap(cfg *raft.Config, logs raft.LogStore) error {
-	exists, err := raft.HasExistingState(logs, n.raftLog, n.raftLog.Snapshots)
-	if err != nil || exists {
-		return err
-	}
-	var configuration raft.Configuration
-	for _, v := range n.cfg.Voters {
-		configuration.Servers = append(configuration.Servers, raft.Server{
-			Suffrage: raft.Voter, ID: raft.ServerID(v.ID), Address: raft.ServerAddress(v.Address),
-		})
-	}
-	if err := raft.BootstrapCluster(cfg, logs, n.raftLog, n.raftLog.Snapshots, n.raftNet, configuration); err != nil {
-		return fmt.Errorf("forming the region: %w", err)
-	}
+	n.keep(peers.Run)
 	return nil
 }

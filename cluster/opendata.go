@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"meridian/cluster/members"
 	"meridian/cluster/raftlog"
 	"meridian/store"
 )
@@ -21,13 +22,18 @@ type opening struct {
 
 // openData opens the files, and describes what they hold.
 func (o *opening) openData(ctx context.Context) error {
-	for _, step := range []func() error{o.openLog, func() error { return o.openState(ctx) }, o.findSnapshot, o.describeLog, o.describeState} {
+	for _, step := range []func() error{
+		o.openLog, func() error { return o.openState(ctx) }, o.findSnapshot, o.describeLog, o.describeState, o.refuse, o.findMembers,
+	} {
 		if err := step(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
+
+// findMembers takes them from the state, for a folder of the first release has them nowhere else.
+func (o *opening) findMembers() error { return loadMembers(o.node.members, o.node.store) }
 
 func (o *opening) describeLog() (err error) {
 	n := o.node
@@ -37,7 +43,7 @@ func (o *opening) describeLog() (err error) {
 	if o.last, err = n.raftLog.LastIndex(); err != nil {
 		return err
 	}
-	o.term, err = n.identity.number(raftTerm)
+	o.term, err = n.identity.stable.Term()
 	return err
 }
 
@@ -61,7 +67,7 @@ func (o *opening) openLog() error {
 	if n.identity, err = loadIdentity(n.raftLog, n.cfg.NodeID, n.cfg.Region); err != nil {
 		return err
 	}
-	n.members, err = openMembership(n.identity, n.cfg.Voters, n.cfg.BootTime)
+	n.members, err = members.OpenBook(n.identity.stable, members.Of(firstServers(n.cfg.Voters)), n.cfg.BootTime)
 	return err
 }
 
@@ -172,7 +178,7 @@ func (o *opening) examineState(ctx context.Context, suspect bool) error {
 func (o *opening) findSnapshot() error {
 	n := o.node
 	var err error
-	if o.floor, err = n.identity.number(identityFloor); err != nil {
+	if o.floor, err = n.identity.stable.Number(identityFloor); err != nil {
 		return err
 	}
 	for {
@@ -224,7 +230,7 @@ func (o *opening) setSnapshotsAside() error {
 // region's or node's.
 func (o *opening) describeState() (err error) {
 	n := o.node
-	if o.logCluster, err = n.identity.get(identityCluster); err != nil {
+	if o.logCluster, err = n.identity.stable.Bytes(identityCluster); err != nil {
 		return err
 	}
 	o.applied, o.appliedTerm = n.store.Applied()

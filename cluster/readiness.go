@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"meridian/cluster/members"
 	"meridian/store"
 )
 
@@ -48,15 +49,31 @@ const (
 	RefusesNoRegion = "no_region" // it has not been made yet
 	RefusesSealed   = "sealed"    // the root key has not opened the keyring
 	RefusesAPI      = "api"       // for a reason of its own: Status.APIError
+
+	// It may not take part: Status.Obstacle.
+	RefusesWaiting     = members.Waiting
+	RefusesOldDisk     = members.OldDisk
+	RefusesUnreachable = members.Unreachable
 )
+
+// obstacle returns why the node may not take part, nil if nothing is known.
+func (n *Node) obstacle() *members.Obstacle {
+	if gate := n.gate.Load(); gate != nil {
+		return gate.Obstacle()
+	}
+	return nil
+}
 
 // refusals returns why the node refuses now, without waiting for anything.
 func (n *Node) refusals() []string {
+	obstacle := n.obstacle()
 	switch {
 	case n.fault.Load() != nil:
 		return []string{RefusesFault}
 	case n.stopping.Load():
 		return []string{RefusesStopping}
+	case !n.running.Load() && obstacle != nil:
+		return []string{obstacle.Reason, RefusesStarting}
 	case !n.running.Load():
 		return []string{RefusesStarting}
 	case n.removed():
@@ -69,6 +86,9 @@ func (n *Node) refusals() []string {
 		}
 	}
 	floor, live := n.leases.layer.Floor()
+	if obstacle != nil {
+		note(obstacle.Reason, !live)
+	}
 	note(RefusesNoLease, !live)
 	note(RefusesBehind, live && floor > n.Applied())
 	_, formed, err := n.store.Region()
@@ -95,6 +115,7 @@ func (r readiness) Collect(to chan<- prometheus.Metric) {
 	to <- prometheus.MustNewConstMetric(readyDesc, prometheus.GaugeValue, flag(len(why) == 0))
 	for _, reason := range []string{
 		RefusesStarting, RefusesStopping, RefusesFault, RefusesRemoved, RefusesNoLease, RefusesBehind, RefusesNoRegion, RefusesSealed, RefusesAPI,
+		RefusesWaiting, RefusesOldDisk, RefusesUnreachable,
 	} {
 		to <- prometheus.MustNewConstMetric(refusesDesc, prometheus.GaugeValue, flag(slices.Contains(why, reason)), reason)
 	}

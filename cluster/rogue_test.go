@@ -17,9 +17,9 @@ import (
 	"meridian/cluster/transport"
 )
 
-// A certificate of the region's CA does not make a node a member: one that was
-// retired, or never joined, is not heard as a leader and learns nothing.
-func TestRegionDoesNotListenToANodeThatIsNoMember(t *testing.T) {
+// A certificate of the region's CA does not make a node a member. One that is not known may open Raft's streams, for it may have
+// joined and become the leader while this node was away. One that was removed is not heard as a leader, and learns nothing.
+func TestRegionDoesNotListenToANodeThatWasRemoved(t *testing.T) {
 	r := clustertest.New(t, clustertest.Options{})
 	victim := r.Follower()
 	before := r.Node(victim).Status()
@@ -37,6 +37,14 @@ func TestRegionDoesNotListenToANodeThatIsNoMember(t *testing.T) {
 	})
 	defer func() { _ = net.Close() }()
 	var answer raft.AppendEntriesResponse
+	stale := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte(rogue), Addr: []byte(c.Address)}, Term: 1}
+	if err := net.AppendEntries(raft.ServerID(voter.ID), raft.ServerAddress(voter.Address), stale, &answer); err != nil || answer.Term < before.Term {
+		t.Fatalf("a node that is not known gets no answer of Raft: %+v, %v", answer, err)
+	}
+	net.CloseStreams()
+
+	waitFor(t, func() bool { return r.Node(r.Leader()).AddAndRemove(rogue, "127.0.0.1:1") == nil })
+	waitFor(t, func() bool { return r.Node(victim).KnowsAsRemoved(rogue) })
 	err = net.AppendEntries(raft.ServerID(voter.ID), raft.ServerAddress(voter.Address), &raft.AppendEntriesRequest{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte(rogue), Addr: []byte(c.Address)},
 		Term:      before.Term + 1000,
@@ -71,11 +79,11 @@ func TestRegionDoesNotAnswerAVoterThatNeverBecameAMember(t *testing.T) {
 	must(t, err)
 	tr.Start()
 	defer func() { _ = tr.Close() }()
-	refusesEveryCall(t, tr, r.Config(victim).Voters[victim])
+	refusesEveryCall(t, tr, r.Config(victim).Voters[victim], "Enter", "Identify")
 }
 
-// refusesEveryCall makes every call of the service with an empty message.
-func refusesEveryCall(t *testing.T, from *transport.Transport, to cluster.Voter) {
+// refusesEveryCall makes every call of the service but some with an empty message.
+func refusesEveryCall(t *testing.T, from *transport.Transport, to cluster.Voter, but ...string) {
 	t.Helper()
 	conn, err := from.Client(to.ID, to.Address)
 	must(t, err)
@@ -90,6 +98,9 @@ func refusesEveryCall(t *testing.T, from *transport.Transport, to cluster.Voter)
 		}
 	}
 	for _, m := range service.Methods {
+		if slices.Contains(but, m.MethodName) {
+			continue
+		}
 		refused(m.MethodName, conn.Invoke(ctx, "/"+service.ServiceName+"/"+m.MethodName, &clusterpb.AckRequest{}, &clusterpb.AckResponse{}))
 	}
 	for _, s := range service.Streams {

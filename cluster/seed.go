@@ -31,7 +31,7 @@ const (
 // as ctx allows: until one is there the node takes no part in the region.
 func (o *opening) seed(ctx context.Context) error {
 	n := o.node
-	others := n.members.others(n.cfg.NodeID)
+	others := n.members.Others(n.cfg.NodeID)
 	if len(others) == 0 {
 		return fmt.Errorf("%w: the log begins at %d, no usable snapshot or state ends there, and no other node has the state; restore a backup", ErrLogGap, o.first)
 	}

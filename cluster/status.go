@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/members"
 	"meridian/store"
 )
 
@@ -15,7 +16,7 @@ type Status struct {
 	NodeID        string       `json:"node_id"`
 	Region        string       `json:"region"`
 	ClusterID     string       `json:"cluster_id,omitempty"` // hex
-	Role          string       `json:"role"`                 // leader, follower, candidate, forming, rebuilding, stopped
+	Role          string       `json:"role"`                 // leader, follower, candidate, forming, rebuilding, waiting, stopped
 	Phase         string       `json:"phase,omitempty"`      // while forming: what it waits for
 	LeaderID      string       `json:"leader_id,omitempty"`
 	LeaderAddress string       `json:"leader_address,omitempty"`
@@ -31,11 +32,13 @@ type Status struct {
 	// Refuses is why the node refuses reads or cryptography, in the words of
 	// meridian_node_refuses: none if it answers them, nil if it does not tell, as
 	// nodes of earlier versions do not.
-	Refuses []string       `json:"refuses"`
-	Leading *LeadingStatus `json:"leading,omitempty"` // of the leader
-	Healthy bool           `json:"healthy"`
-	Fault   string         `json:"fault,omitempty"` // why the node is not healthy
-	Disk    DiskStatus     `json:"disk"`
+	Refuses  []string        `json:"refuses"`
+	Obstacle string          `json:"obstacle,omitempty"` // why it may not take part, and what to do
+	Strays   []members.Stray `json:"strays,omitempty"`   // processes that it has turned away lately
+	Leading  *LeadingStatus  `json:"leading,omitempty"`  // of the leader
+	Healthy  bool            `json:"healthy"`
+	Fault    string          `json:"fault,omitempty"` // why the node is not healthy
+	Disk     DiskStatus      `json:"disk"`
 	// How long the node answers without a leader, and how long it then holds a write.
 	Lease   time.Duration `json:"lease_ns"`
 	Hold    time.Duration `json:"hold_ns"`
@@ -55,11 +58,7 @@ type LeadingStatus struct {
 }
 
 // PeerStatus is a member of Raft's latest configuration.
-type PeerStatus struct {
-	ID      string `json:"id"`
-	Address string `json:"address"`
-	Voter   bool   `json:"voter"`
-}
+type PeerStatus = members.Member
 
 // DiskStatus is the state of the data folder's volume.
 type DiskStatus struct {
@@ -75,8 +74,11 @@ func (n *Node) Status() Status {
 		NodeID: n.cfg.NodeID, Region: n.cfg.Region, Role: "forming", Started: n.started,
 		Sealed: n.Sealed(), SealError: n.keys.Why(), Healthy: true, Lease: n.cfg.Timing.Lease, Hold: n.cfg.Timing.Hold,
 		Build: n.cfg.Build, BuildLevel: store.FeatureLevel,
-		Refuses: n.refusals(), Address: n.members.addressOf(n.cfg.NodeID),
-		Disk: n.diskStatus(),
+		Refuses: n.refusals(), Address: n.members.AddressOf(n.cfg.NodeID),
+		Disk: n.diskStatus(), Strays: n.gate.Load().Strays(),
+	}
+	if o := n.obstacle(); o != nil {
+		s.Obstacle = o.Text
 	}
 	if slices.Contains(s.Refuses, RefusesAPI) {
 		if err := n.cfg.API(); err != nil {
@@ -96,6 +98,8 @@ func (n *Node) Status() Status {
 		s.Role = "stopped"
 	} else if n.seeking.Load() {
 		s.Role = "rebuilding"
+	} else if s.Obstacle != "" {
+		s.Role = "waiting"
 	}
 	return s
 }
@@ -138,5 +142,5 @@ func (n *Node) raftStatus(s *Status) {
 			s.LastContact = time.Since(contact).Round(time.Millisecond).String()
 		}
 	}
-	s.Peers = peersOf(n.servers())
+	s.Peers = members.Of(n.servers())
 }

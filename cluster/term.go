@@ -76,8 +76,7 @@ func (n *Node) openTerm(ctx context.Context, number uint64) error {
 	if !ok || opening.Term != number {
 		return raft.ErrLeadershipLost
 	}
-	barrier := func() raft.Future { return n.raft.Barrier(n.cfg.Timing.Hold) }
-	if err := n.futures.give(ctx, barrier); err != nil {
+	if err := n.barrier(ctx); err != nil {
 		return err
 	}
 	if !n.leading(number) {
@@ -123,3 +122,8 @@ func (n *Node) closeTerm() {
 
 // errNotLeading: the node could not prove that it leads.
 var errNotLeading = errors.New("cluster: not the leader")
+
+// barrier returns once this leader has committed a new entry, and applied all before it.
+func (n *Node) barrier(ctx context.Context) error {
+	return n.futures.give(ctx, func() raft.Future { return n.raft.Barrier(n.cfg.Timing.Hold) })
+}

@@ -48,7 +48,7 @@ func (u *unheard) watch(t *openTerm) {
 		to := t.others[next%len(t.others)]
 		next++
 		why := "no majority reaches this leader, and nobody gets a lease: check whether the others can connect to its address"
-		if n.giveLeadership(t, to, why, "address", n.members.addressOf(n.cfg.NodeID)) {
+		if n.giveLeadership(t, to, why, "address", n.members.AddressOf(n.cfg.NodeID)) {
 			n.metrics.unheard.Inc()
 			u.campaignLate()
 		}

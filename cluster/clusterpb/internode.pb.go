@@ -909,6 +909,298 @@ func (x *GreetResponse) GetIncarnation() []byte {
 	return nil
 }
 
+// Run is one start of a node's process.
+type Run struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its number; 0 until it has been let in.
+	Start uint64 `protobuf:"varint,1,opt,name=start,proto3" json:"start,omitempty"`
+	// 16 random bytes.
+	Token         []byte `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Run) Reset() {
+	*x = Run{}
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Run) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Run) ProtoMessage() {}
+
+func (x *Run) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Run.ProtoReflect.Descriptor instead.
+func (*Run) Descriptor() ([]byte, []int) {
+	return file_cluster_clusterpb_internode_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Run) GetStart() uint64 {
+	if x != nil {
+		return x.Start
+	}
+	return 0
+}
+
+func (x *Run) GetToken() []byte {
+	if x != nil {
+		return x.Token
+	}
+	return nil
+}
+
+type IdentifyRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IdentifyRequest) Reset() {
+	*x = IdentifyRequest{}
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IdentifyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IdentifyRequest) ProtoMessage() {}
+
+func (x *IdentifyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IdentifyRequest.ProtoReflect.Descriptor instead.
+func (*IdentifyRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_clusterpb_internode_proto_rawDescGZIP(), []int{16}
+}
+
+type EnterRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Run   *Run                   `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
+	// Where the sender is, by its own configuration.
+	Address       string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EnterRequest) Reset() {
+	*x = EnterRequest{}
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EnterRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EnterRequest) ProtoMessage() {}
+
+func (x *EnterRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EnterRequest.ProtoReflect.Descriptor instead.
+func (*EnterRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_clusterpb_internode_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *EnterRequest) GetRun() *Run {
+	if x != nil {
+		return x.Run
+	}
+	return nil
+}
+
+func (x *EnterRequest) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+type EnterResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The receiver leads, and has committed a barrier since the request came.
+	LetIn bool `protobuf:"varint,1,opt,name=let_in,json=letIn,proto3" json:"let_in,omitempty"`
+	// The address that the receiver has for the sender, and has called.
+	Called string `protobuf:"bytes,2,opt,name=called,proto3" json:"called,omitempty"`
+	// Another process has answered there.
+	Copy bool `protobuf:"varint,3,opt,name=copy,proto3" json:"copy,omitempty"`
+	// Why nobody has answered there; empty: somebody has.
+	Unreached string `protobuf:"bytes,4,opt,name=unreached,proto3" json:"unreached,omitempty"`
+	// Nobody has, and the sender has named another address.
+	Moved bool `protobuf:"varint,5,opt,name=moved,proto3" json:"moved,omitempty"`
+	// The sender's last run that the receiver knows of, and an index that the
+	// sender had applied in it.
+	Remembered *Run   `protobuf:"bytes,6,opt,name=remembered,proto3" json:"remembered,omitempty"`
+	Applied    uint64 `protobuf:"varint,7,opt,name=applied,proto3" json:"applied,omitempty"`
+	// The receiver's own run, Raft term, end of the log, and leader.
+	Run           *Run   `protobuf:"bytes,8,opt,name=run,proto3" json:"run,omitempty"`
+	Term          uint64 `protobuf:"varint,9,opt,name=term,proto3" json:"term,omitempty"`
+	LastTerm      uint64 `protobuf:"varint,10,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"`
+	LastIndex     uint64 `protobuf:"varint,11,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
+	LeaderId      string `protobuf:"bytes,12,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"`
+	LeaderAddress string `protobuf:"bytes,13,opt,name=leader_address,json=leaderAddress,proto3" json:"leader_address,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EnterResponse) Reset() {
+	*x = EnterResponse{}
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EnterResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EnterResponse) ProtoMessage() {}
+
+func (x *EnterResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EnterResponse.ProtoReflect.Descriptor instead.
+func (*EnterResponse) Descriptor() ([]byte, []int) {
+	return file_cluster_clusterpb_internode_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *EnterResponse) GetLetIn() bool {
+	if x != nil {
+		return x.LetIn
+	}
+	return false
+}
+
+func (x *EnterResponse) GetCalled() string {
+	if x != nil {
+		return x.Called
+	}
+	return ""
+}
+
+func (x *EnterResponse) GetCopy() bool {
+	if x != nil {
+		return x.Copy
+	}
+	return false
+}
+
+func (x *EnterResponse) GetUnreached() string {
+	if x != nil {
+		return x.Unreached
+	}
+	return ""
+}
+
+func (x *EnterResponse) GetMoved() bool {
+	if x != nil {
+		return x.Moved
+	}
+	return false
+}
+
+func (x *EnterResponse) GetRemembered() *Run {
+	if x != nil {
+		return x.Remembered
+	}
+	return nil
+}
+
+func (x *EnterResponse) GetApplied() uint64 {
+	if x != nil {
+		return x.Applied
+	}
+	return 0
+}
+
+func (x *EnterResponse) GetRun() *Run {
+	if x != nil {
+		return x.Run
+	}
+	return nil
+}
+
+func (x *EnterResponse) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *EnterResponse) GetLastTerm() uint64 {
+	if x != nil {
+		return x.LastTerm
+	}
+	return 0
+}
+
+func (x *EnterResponse) GetLastIndex() uint64 {
+	if x != nil {
+		return x.LastIndex
+	}
+	return 0
+}
+
+func (x *EnterResponse) GetLeaderId() string {
+	if x != nil {
+		return x.LeaderId
+	}
+	return ""
+}
+
+func (x *EnterResponse) GetLeaderAddress() string {
+	if x != nil {
+		return x.LeaderAddress
+	}
+	return ""
+}
+
 type CompareStateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Index uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
@@ -922,7 +1214,7 @@ type CompareStateRequest struct {
 
 func (x *CompareStateRequest) Reset() {
 	*x = CompareStateRequest{}
-	mi := &file_cluster_clusterpb_internode_proto_msgTypes[15]
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -934,7 +1226,7 @@ func (x *CompareStateRequest) String() string {
 func (*CompareStateRequest) ProtoMessage() {}
 
 func (x *CompareStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_internode_proto_msgTypes[15]
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -947,7 +1239,7 @@ func (x *CompareStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareStateRequest.ProtoReflect.Descriptor instead.
 func (*CompareStateRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_internode_proto_rawDescGZIP(), []int{15}
+	return file_cluster_clusterpb_internode_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CompareStateRequest) GetIndex() uint64 {
@@ -983,7 +1275,7 @@ type CompareStateResponse struct {
 
 func (x *CompareStateResponse) Reset() {
 	*x = CompareStateResponse{}
-	mi := &file_cluster_clusterpb_internode_proto_msgTypes[16]
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -995,7 +1287,7 @@ func (x *CompareStateResponse) String() string {
 func (*CompareStateResponse) ProtoMessage() {}
 
 func (x *CompareStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_internode_proto_msgTypes[16]
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1008,7 +1300,7 @@ func (x *CompareStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompareStateResponse.ProtoReflect.Descriptor instead.
 func (*CompareStateResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_internode_proto_rawDescGZIP(), []int{16}
+	return file_cluster_clusterpb_internode_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CompareStateResponse) GetKnown() bool {
@@ -1042,7 +1334,7 @@ type FetchStateRequest struct {
 
 func (x *FetchStateRequest) Reset() {
 	*x = FetchStateRequest{}
-	mi := &file_cluster_clusterpb_internode_proto_msgTypes[17]
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1054,7 +1346,7 @@ func (x *FetchStateRequest) String() string {
 func (*FetchStateRequest) ProtoMessage() {}
 
 func (x *FetchStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_internode_proto_msgTypes[17]
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1067,7 +1359,7 @@ func (x *FetchStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchStateRequest.ProtoReflect.Descriptor instead.
 func (*FetchStateRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_internode_proto_rawDescGZIP(), []int{17}
+	return file_cluster_clusterpb_internode_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FetchStateRequest) GetMinIndex() uint64 {
@@ -1087,7 +1379,7 @@ type FetchStateResponse struct {
 
 func (x *FetchStateResponse) Reset() {
 	*x = FetchStateResponse{}
-	mi := &file_cluster_clusterpb_internode_proto_msgTypes[18]
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1099,7 +1391,7 @@ func (x *FetchStateResponse) String() string {
 func (*FetchStateResponse) ProtoMessage() {}
 
 func (x *FetchStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_internode_proto_msgTypes[18]
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1112,7 +1404,7 @@ func (x *FetchStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchStateResponse.ProtoReflect.Descriptor instead.
 func (*FetchStateResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_internode_proto_rawDescGZIP(), []int{18}
+	return file_cluster_clusterpb_internode_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *FetchStateResponse) GetHeader() *StateHeader {
@@ -1146,7 +1438,7 @@ type StateHeader struct {
 
 func (x *StateHeader) Reset() {
 	*x = StateHeader{}
-	mi := &file_cluster_clusterpb_internode_proto_msgTypes[19]
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1158,7 +1450,7 @@ func (x *StateHeader) String() string {
 func (*StateHeader) ProtoMessage() {}
 
 func (x *StateHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_internode_proto_msgTypes[19]
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1171,7 +1463,7 @@ func (x *StateHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateHeader.ProtoReflect.Descriptor instead.
 func (*StateHeader) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_internode_proto_rawDescGZIP(), []int{19}
+	return file_cluster_clusterpb_internode_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *StateHeader) GetIndex() uint64 {
@@ -1231,7 +1523,7 @@ type DescribeRequest struct {
 
 func (x *DescribeRequest) Reset() {
 	*x = DescribeRequest{}
-	mi := &file_cluster_clusterpb_internode_proto_msgTypes[20]
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1243,7 +1535,7 @@ func (x *DescribeRequest) String() string {
 func (*DescribeRequest) ProtoMessage() {}
 
 func (x *DescribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_internode_proto_msgTypes[20]
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1256,7 +1548,7 @@ func (x *DescribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeRequest.ProtoReflect.Descriptor instead.
 func (*DescribeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_internode_proto_rawDescGZIP(), []int{20}
+	return file_cluster_clusterpb_internode_proto_rawDescGZIP(), []int{24}
 }
 
 type DescribeResponse struct {
@@ -1269,7 +1561,7 @@ type DescribeResponse struct {
 
 func (x *DescribeResponse) Reset() {
 	*x = DescribeResponse{}
-	mi := &file_cluster_clusterpb_internode_proto_msgTypes[21]
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1281,7 +1573,7 @@ func (x *DescribeResponse) String() string {
 func (*DescribeResponse) ProtoMessage() {}
 
 func (x *DescribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_clusterpb_internode_proto_msgTypes[21]
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1294,7 +1586,7 @@ func (x *DescribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeResponse.ProtoReflect.Descriptor instead.
 func (*DescribeResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_clusterpb_internode_proto_rawDescGZIP(), []int{21}
+	return file_cluster_clusterpb_internode_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DescribeResponse) GetStatusJson() []byte {
@@ -1366,7 +1658,32 @@ const file_cluster_clusterpb_internode_proto_rawDesc = "" +
 	"\rGreetResponse\x12\x1a\n" +
 	"\baccepted\x18\x01 \x01(\bR\baccepted\x12\x1a\n" +
 	"\breplaced\x18\x02 \x01(\bR\breplaced\x12 \n" +
-	"\vincarnation\x18\x03 \x01(\fR\vincarnationJ\x04\b\x04\x10\x05\"^\n" +
+	"\vincarnation\x18\x03 \x01(\fR\vincarnationJ\x04\b\x04\x10\x05\"1\n" +
+	"\x03Run\x12\x14\n" +
+	"\x05start\x18\x01 \x01(\x04R\x05start\x12\x14\n" +
+	"\x05token\x18\x02 \x01(\fR\x05token\"\x11\n" +
+	"\x0fIdentifyRequest\"T\n" +
+	"\fEnterRequest\x12*\n" +
+	"\x03run\x18\x01 \x01(\v2\x18.meridian.cluster.v1.RunR\x03run\x12\x18\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress\"\x9a\x03\n" +
+	"\rEnterResponse\x12\x15\n" +
+	"\x06let_in\x18\x01 \x01(\bR\x05letIn\x12\x16\n" +
+	"\x06called\x18\x02 \x01(\tR\x06called\x12\x12\n" +
+	"\x04copy\x18\x03 \x01(\bR\x04copy\x12\x1c\n" +
+	"\tunreached\x18\x04 \x01(\tR\tunreached\x12\x14\n" +
+	"\x05moved\x18\x05 \x01(\bR\x05moved\x128\n" +
+	"\n" +
+	"remembered\x18\x06 \x01(\v2\x18.meridian.cluster.v1.RunR\n" +
+	"remembered\x12\x18\n" +
+	"\aapplied\x18\a \x01(\x04R\aapplied\x12*\n" +
+	"\x03run\x18\b \x01(\v2\x18.meridian.cluster.v1.RunR\x03run\x12\x12\n" +
+	"\x04term\x18\t \x01(\x04R\x04term\x12\x1b\n" +
+	"\tlast_term\x18\n" +
+	" \x01(\x04R\blastTerm\x12\x1d\n" +
+	"\n" +
+	"last_index\x18\v \x01(\x04R\tlastIndex\x12\x1b\n" +
+	"\tleader_id\x18\f \x01(\tR\bleaderId\x12%\n" +
+	"\x0eleader_address\x18\r \x01(\tR\rleaderAddress\"^\n" +
 	"\x13CompareStateRequest\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\fR\x04hash\x12\x1d\n" +
@@ -1395,7 +1712,7 @@ const file_cluster_clusterpb_internode_proto_rawDesc = "" +
 	"\x0fDescribeRequest\"3\n" +
 	"\x10DescribeResponse\x12\x1f\n" +
 	"\vstatus_json\x18\x01 \x01(\fR\n" +
-	"statusJson2\xe9\x06\n" +
+	"statusJson2\x85\b\n" +
 	"\tInternode\x12T\n" +
 	"\aPropose\x12#.meridian.cluster.v1.ProposeRequest\x1a$.meridian.cluster.v1.ProposeResponse\x12Z\n" +
 	"\tReadIndex\x12%.meridian.cluster.v1.ReadIndexRequest\x1a&.meridian.cluster.v1.ReadIndexResponse\x12T\n" +
@@ -1403,7 +1720,9 @@ const file_cluster_clusterpb_internode_proto_rawDesc = "" +
 	"\x05Renew\x12!.meridian.cluster.v1.RenewRequest\x1a\".meridian.cluster.v1.RenewResponse\x12H\n" +
 	"\x03Ack\x12\x1f.meridian.cluster.v1.AckRequest\x1a .meridian.cluster.v1.AckResponse\x12K\n" +
 	"\x04Left\x12 .meridian.cluster.v1.LeftRequest\x1a!.meridian.cluster.v1.LeftResponse\x12N\n" +
-	"\x05Greet\x12!.meridian.cluster.v1.GreetRequest\x1a\".meridian.cluster.v1.GreetResponse\x12c\n" +
+	"\x05Greet\x12!.meridian.cluster.v1.GreetRequest\x1a\".meridian.cluster.v1.GreetResponse\x12N\n" +
+	"\x05Enter\x12!.meridian.cluster.v1.EnterRequest\x1a\".meridian.cluster.v1.EnterResponse\x12J\n" +
+	"\bIdentify\x12$.meridian.cluster.v1.IdentifyRequest\x1a\x18.meridian.cluster.v1.Run\x12c\n" +
 	"\fCompareState\x12(.meridian.cluster.v1.CompareStateRequest\x1a).meridian.cluster.v1.CompareStateResponse\x12_\n" +
 	"\n" +
 	"FetchState\x12&.meridian.cluster.v1.FetchStateRequest\x1a'.meridian.cluster.v1.FetchStateResponse0\x01\x12W\n" +
@@ -1422,7 +1741,7 @@ func file_cluster_clusterpb_internode_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_clusterpb_internode_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_clusterpb_internode_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_cluster_clusterpb_internode_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_cluster_clusterpb_internode_proto_goTypes = []any{
 	(Proposed_Outcome)(0),        // 0: meridian.cluster.v1.Proposed.Outcome
 	(*ProposeRequest)(nil),       // 1: meridian.cluster.v1.ProposeRequest
@@ -1440,43 +1759,54 @@ var file_cluster_clusterpb_internode_proto_goTypes = []any{
 	(*LeftResponse)(nil),         // 13: meridian.cluster.v1.LeftResponse
 	(*GreetRequest)(nil),         // 14: meridian.cluster.v1.GreetRequest
 	(*GreetResponse)(nil),        // 15: meridian.cluster.v1.GreetResponse
-	(*CompareStateRequest)(nil),  // 16: meridian.cluster.v1.CompareStateRequest
-	(*CompareStateResponse)(nil), // 17: meridian.cluster.v1.CompareStateResponse
-	(*FetchStateRequest)(nil),    // 18: meridian.cluster.v1.FetchStateRequest
-	(*FetchStateResponse)(nil),   // 19: meridian.cluster.v1.FetchStateResponse
-	(*StateHeader)(nil),          // 20: meridian.cluster.v1.StateHeader
-	(*DescribeRequest)(nil),      // 21: meridian.cluster.v1.DescribeRequest
-	(*DescribeResponse)(nil),     // 22: meridian.cluster.v1.DescribeResponse
+	(*Run)(nil),                  // 16: meridian.cluster.v1.Run
+	(*IdentifyRequest)(nil),      // 17: meridian.cluster.v1.IdentifyRequest
+	(*EnterRequest)(nil),         // 18: meridian.cluster.v1.EnterRequest
+	(*EnterResponse)(nil),        // 19: meridian.cluster.v1.EnterResponse
+	(*CompareStateRequest)(nil),  // 20: meridian.cluster.v1.CompareStateRequest
+	(*CompareStateResponse)(nil), // 21: meridian.cluster.v1.CompareStateResponse
+	(*FetchStateRequest)(nil),    // 22: meridian.cluster.v1.FetchStateRequest
+	(*FetchStateResponse)(nil),   // 23: meridian.cluster.v1.FetchStateResponse
+	(*StateHeader)(nil),          // 24: meridian.cluster.v1.StateHeader
+	(*DescribeRequest)(nil),      // 25: meridian.cluster.v1.DescribeRequest
+	(*DescribeResponse)(nil),     // 26: meridian.cluster.v1.DescribeResponse
 }
 var file_cluster_clusterpb_internode_proto_depIdxs = []int32{
 	3,  // 0: meridian.cluster.v1.ProposeResponse.proposed:type_name -> meridian.cluster.v1.Proposed
 	0,  // 1: meridian.cluster.v1.Proposed.outcome:type_name -> meridian.cluster.v1.Proposed.Outcome
-	20, // 2: meridian.cluster.v1.FetchStateResponse.header:type_name -> meridian.cluster.v1.StateHeader
-	1,  // 3: meridian.cluster.v1.Internode.Propose:input_type -> meridian.cluster.v1.ProposeRequest
-	4,  // 4: meridian.cluster.v1.Internode.ReadIndex:input_type -> meridian.cluster.v1.ReadIndexRequest
-	6,  // 5: meridian.cluster.v1.Internode.Confirm:input_type -> meridian.cluster.v1.ConfirmRequest
-	8,  // 6: meridian.cluster.v1.Internode.Renew:input_type -> meridian.cluster.v1.RenewRequest
-	10, // 7: meridian.cluster.v1.Internode.Ack:input_type -> meridian.cluster.v1.AckRequest
-	12, // 8: meridian.cluster.v1.Internode.Left:input_type -> meridian.cluster.v1.LeftRequest
-	14, // 9: meridian.cluster.v1.Internode.Greet:input_type -> meridian.cluster.v1.GreetRequest
-	16, // 10: meridian.cluster.v1.Internode.CompareState:input_type -> meridian.cluster.v1.CompareStateRequest
-	18, // 11: meridian.cluster.v1.Internode.FetchState:input_type -> meridian.cluster.v1.FetchStateRequest
-	21, // 12: meridian.cluster.v1.Internode.Describe:input_type -> meridian.cluster.v1.DescribeRequest
-	2,  // 13: meridian.cluster.v1.Internode.Propose:output_type -> meridian.cluster.v1.ProposeResponse
-	5,  // 14: meridian.cluster.v1.Internode.ReadIndex:output_type -> meridian.cluster.v1.ReadIndexResponse
-	7,  // 15: meridian.cluster.v1.Internode.Confirm:output_type -> meridian.cluster.v1.ConfirmResponse
-	9,  // 16: meridian.cluster.v1.Internode.Renew:output_type -> meridian.cluster.v1.RenewResponse
-	11, // 17: meridian.cluster.v1.Internode.Ack:output_type -> meridian.cluster.v1.AckResponse
-	13, // 18: meridian.cluster.v1.Internode.Left:output_type -> meridian.cluster.v1.LeftResponse
-	15, // 19: meridian.cluster.v1.Internode.Greet:output_type -> meridian.cluster.v1.GreetResponse
-	17, // 20: meridian.cluster.v1.Internode.CompareState:output_type -> meridian.cluster.v1.CompareStateResponse
-	19, // 21: meridian.cluster.v1.Internode.FetchState:output_type -> meridian.cluster.v1.FetchStateResponse
-	22, // 22: meridian.cluster.v1.Internode.Describe:output_type -> meridian.cluster.v1.DescribeResponse
-	13, // [13:23] is the sub-list for method output_type
-	3,  // [3:13] is the sub-list for method input_type
-	3,  // [3:3] is the sub-list for extension type_name
-	3,  // [3:3] is the sub-list for extension extendee
-	0,  // [0:3] is the sub-list for field type_name
+	16, // 2: meridian.cluster.v1.EnterRequest.run:type_name -> meridian.cluster.v1.Run
+	16, // 3: meridian.cluster.v1.EnterResponse.remembered:type_name -> meridian.cluster.v1.Run
+	16, // 4: meridian.cluster.v1.EnterResponse.run:type_name -> meridian.cluster.v1.Run
+	24, // 5: meridian.cluster.v1.FetchStateResponse.header:type_name -> meridian.cluster.v1.StateHeader
+	1,  // 6: meridian.cluster.v1.Internode.Propose:input_type -> meridian.cluster.v1.ProposeRequest
+	4,  // 7: meridian.cluster.v1.Internode.ReadIndex:input_type -> meridian.cluster.v1.ReadIndexRequest
+	6,  // 8: meridian.cluster.v1.Internode.Confirm:input_type -> meridian.cluster.v1.ConfirmRequest
+	8,  // 9: meridian.cluster.v1.Internode.Renew:input_type -> meridian.cluster.v1.RenewRequest
+	10, // 10: meridian.cluster.v1.Internode.Ack:input_type -> meridian.cluster.v1.AckRequest
+	12, // 11: meridian.cluster.v1.Internode.Left:input_type -> meridian.cluster.v1.LeftRequest
+	14, // 12: meridian.cluster.v1.Internode.Greet:input_type -> meridian.cluster.v1.GreetRequest
+	18, // 13: meridian.cluster.v1.Internode.Enter:input_type -> meridian.cluster.v1.EnterRequest
+	17, // 14: meridian.cluster.v1.Internode.Identify:input_type -> meridian.cluster.v1.IdentifyRequest
+	20, // 15: meridian.cluster.v1.Internode.CompareState:input_type -> meridian.cluster.v1.CompareStateRequest
+	22, // 16: meridian.cluster.v1.Internode.FetchState:input_type -> meridian.cluster.v1.FetchStateRequest
+	25, // 17: meridian.cluster.v1.Internode.Describe:input_type -> meridian.cluster.v1.DescribeRequest
+	2,  // 18: meridian.cluster.v1.Internode.Propose:output_type -> meridian.cluster.v1.ProposeResponse
+	5,  // 19: meridian.cluster.v1.Internode.ReadIndex:output_type -> meridian.cluster.v1.ReadIndexResponse
+	7,  // 20: meridian.cluster.v1.Internode.Confirm:output_type -> meridian.cluster.v1.ConfirmResponse
+	9,  // 21: meridian.cluster.v1.Internode.Renew:output_type -> meridian.cluster.v1.RenewResponse
+	11, // 22: meridian.cluster.v1.Internode.Ack:output_type -> meridian.cluster.v1.AckResponse
+	13, // 23: meridian.cluster.v1.Internode.Left:output_type -> meridian.cluster.v1.LeftResponse
+	15, // 24: meridian.cluster.v1.Internode.Greet:output_type -> meridian.cluster.v1.GreetResponse
+	19, // 25: meridian.cluster.v1.Internode.Enter:output_type -> meridian.cluster.v1.EnterResponse
+	16, // 26: meridian.cluster.v1.Internode.Identify:output_type -> meridian.cluster.v1.Run
+	21, // 27: meridian.cluster.v1.Internode.CompareState:output_type -> meridian.cluster.v1.CompareStateResponse
+	23, // 28: meridian.cluster.v1.Internode.FetchState:output_type -> meridian.cluster.v1.FetchStateResponse
+	26, // 29: meridian.cluster.v1.Internode.Describe:output_type -> meridian.cluster.v1.DescribeResponse
+	18, // [18:30] is the sub-list for method output_type
+	6,  // [6:18] is the sub-list for method input_type
+	6,  // [6:6] is the sub-list for extension type_name
+	6,  // [6:6] is the sub-list for extension extendee
+	0,  // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_cluster_clusterpb_internode_proto_init() }
@@ -1490,7 +1820,7 @@ func file_cluster_clusterpb_internode_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_clusterpb_internode_proto_rawDesc), len(file_cluster_clusterpb_internode_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   22,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

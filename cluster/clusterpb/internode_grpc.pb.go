@@ -28,6 +28,8 @@ const (
 	Internode_Ack_FullMethodName          = "/meridian.cluster.v1.Internode/Ack"
 	Internode_Left_FullMethodName         = "/meridian.cluster.v1.Internode/Left"
 	Internode_Greet_FullMethodName        = "/meridian.cluster.v1.Internode/Greet"
+	Internode_Enter_FullMethodName        = "/meridian.cluster.v1.Internode/Enter"
+	Internode_Identify_FullMethodName     = "/meridian.cluster.v1.Internode/Identify"
 	Internode_CompareState_FullMethodName = "/meridian.cluster.v1.Internode/CompareState"
 	Internode_FetchState_FullMethodName   = "/meridian.cluster.v1.Internode/FetchState"
 	Internode_Describe_FullMethodName     = "/meridian.cluster.v1.Internode/Describe"
@@ -54,6 +56,11 @@ type InternodeClient interface {
 	Left(ctx context.Context, in *LeftRequest, opts ...grpc.CallOption) (*LeftResponse, error)
 	// Greet is exchanged before a node takes part in Raft for the first time.
 	Greet(ctx context.Context, in *GreetRequest, opts ...grpc.CallOption) (*GreetResponse, error)
+	// Enter is a node's greeting at each start, before it takes part in Raft, and
+	// while it hears no leader: see package members.
+	Enter(ctx context.Context, in *EnterRequest, opts ...grpc.CallOption) (*EnterResponse, error)
+	// Identify says which process of a node answers at an address.
+	Identify(ctx context.Context, in *IdentifyRequest, opts ...grpc.CallOption) (*Run, error)
 	// CompareState asks for the receiver's state hash at an index.
 	CompareState(ctx context.Context, in *CompareStateRequest, opts ...grpc.CallOption) (*CompareStateResponse, error)
 	// FetchState streams the receiver's state as a snapshot, for a node that lost
@@ -141,6 +148,26 @@ func (c *internodeClient) Greet(ctx context.Context, in *GreetRequest, opts ...g
 	return out, nil
 }
 
+func (c *internodeClient) Enter(ctx context.Context, in *EnterRequest, opts ...grpc.CallOption) (*EnterResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(EnterResponse)
+	err := c.cc.Invoke(ctx, Internode_Enter_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *internodeClient) Identify(ctx context.Context, in *IdentifyRequest, opts ...grpc.CallOption) (*Run, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(Run)
+	err := c.cc.Invoke(ctx, Internode_Identify_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *internodeClient) CompareState(ctx context.Context, in *CompareStateRequest, opts ...grpc.CallOption) (*CompareStateResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(CompareStateResponse)
@@ -201,6 +228,11 @@ type InternodeServer interface {
 	Left(context.Context, *LeftRequest) (*LeftResponse, error)
 	// Greet is exchanged before a node takes part in Raft for the first time.
 	Greet(context.Context, *GreetRequest) (*GreetResponse, error)
+	// Enter is a node's greeting at each start, before it takes part in Raft, and
+	// while it hears no leader: see package members.
+	Enter(context.Context, *EnterRequest) (*EnterResponse, error)
+	// Identify says which process of a node answers at an address.
+	Identify(context.Context, *IdentifyRequest) (*Run, error)
 	// CompareState asks for the receiver's state hash at an index.
 	CompareState(context.Context, *CompareStateRequest) (*CompareStateResponse, error)
 	// FetchState streams the receiver's state as a snapshot, for a node that lost
@@ -238,6 +270,12 @@ func (UnimplementedInternodeServer) Left(context.Context, *LeftRequest) (*LeftRe
 }
 func (UnimplementedInternodeServer) Greet(context.Context, *GreetRequest) (*GreetResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Greet not implemented")
+}
+func (UnimplementedInternodeServer) Enter(context.Context, *EnterRequest) (*EnterResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Enter not implemented")
+}
+func (UnimplementedInternodeServer) Identify(context.Context, *IdentifyRequest) (*Run, error) {
+	return nil, status.Error(codes.Unimplemented, "method Identify not implemented")
 }
 func (UnimplementedInternodeServer) CompareState(context.Context, *CompareStateRequest) (*CompareStateResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CompareState not implemented")
@@ -395,6 +433,42 @@ func _Internode_Greet_Handler(srv interface{}, ctx context.Context, dec func(int
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Internode_Enter_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(EnterRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(InternodeServer).Enter(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Internode_Enter_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(InternodeServer).Enter(ctx, req.(*EnterRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Internode_Identify_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(IdentifyRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(InternodeServer).Identify(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Internode_Identify_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(InternodeServer).Identify(ctx, req.(*IdentifyRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Internode_CompareState_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(CompareStateRequest)
 	if err := dec(in); err != nil {
@@ -476,6 +550,14 @@ var Internode_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Greet",
 			Handler:    _Internode_Greet_Handler,
+		},
+		{
+			MethodName: "Enter",
+			Handler:    _Internode_Enter_Handler,
+		},
+		{
+			MethodName: "Identify",
+			Handler:    _Internode_Identify_Handler,
 		},
 		{
 			MethodName: "CompareState",

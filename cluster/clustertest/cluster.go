@@ -1,6 +1,7 @@
 package clustertest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,12 +10,14 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"meridian/cluster"
 	"meridian/cluster/transport"
+	"meridian/cluster/wait"
 	"meridian/crypto/seal"
 	"meridian/store"
 )
@@ -62,7 +65,8 @@ type member struct {
 	mu     sync.Mutex
 	node   *cluster.Node
 	seal   seal.Provider
-	exited error // first reason that the node gave for ending its process
+	opened chan struct{} // closed when the start that is under way ends; nil: none is
+	exited error         // first reason that the node gave for ending its process
 }
 
 // New forms a region, waits until every node is ready, and stops all nodes when
@@ -205,41 +209,75 @@ func (m *member) exit(reason error) {
 	}
 }
 
-// Start starts a node that does not run. The first start of a region with
-// several nodes returns before the node is there, because its nodes wait for
-// each other; WaitReady waits for them and reports their errors.
+// Start starts a node that does not run. Nodes wait for each other, so it returns before the node is there at the first start of a
+// region, and while no majority is started; WaitReady waits for them and reports their errors.
 func (r *Cluster) Start(i int) error {
-	m := r.members[i]
-	c := r.Config(i)
+	m, c := r.members[i], r.Config(i)
+	_, err := os.Stat(filepath.Join(m.dir, "raft.db"))
+	forming := errors.Is(err, os.ErrNotExist) && len(r.members) > 1
+	alone, told := make(chan struct{}, 1), c.Phase
+	c.Phase = func(phase string) {
+		if told != nil {
+			told(phase)
+		}
+		if running, starts := r.started(); strings.HasPrefix(phase, "waiting") && running+len(starts) <= len(r.members)/2 {
+			wait.Signal(alone)
+		}
+	}
 	m.mu.Lock()
-	m.exited = nil
+	m.exited, m.opened = nil, make(chan struct{})
 	m.mu.Unlock()
-	root, err := seal.OpenFile(r.rootKey)
-	if err != nil {
-		return err
+	result := make(chan error, 1)
+	r.opening.Go(func() { result <- r.open(m, c) })
+	if forming {
+		return nil
 	}
-	if c.Seal == nil {
-		c.Seal = root
-	}
-	open := func() error {
-		ctx, cancel := context.WithTimeout(r.ctx, settleLimit)
-		defer cancel()
-		node, err := cluster.Open(ctx, c)
-		m.mu.Lock()
-		defer m.mu.Unlock()
+	select {
+	case <-alone:
+		return nil
+	case err := <-result:
 		if err != nil {
-			_ = root.Close()
-			m.exited = err
 			return err
 		}
-		m.node, m.seal = node, root
-		return nil
 	}
-	if _, err := os.Stat(filepath.Join(m.dir, "raft.db")); errors.Is(err, os.ErrNotExist) && len(r.members) > 1 {
-		r.opening.Go(func() { _ = open() })
-		return nil
+	_, starts := r.started() // those that have waited for this one
+	for _, opened := range starts {
+		<-opened
 	}
-	return open()
+	return nil
+}
+
+// started returns how many nodes run, and the starts that are under way.
+func (r *Cluster) started() (running int, starts []chan struct{}) {
+	for _, m := range r.members {
+		m.mu.Lock()
+		if m.node != nil {
+			running++
+		}
+		if m.opened != nil {
+			starts = append(starts, m.opened)
+		}
+		m.mu.Unlock()
+	}
+	return running, starts
+}
+
+func (r *Cluster) open(m *member, c cluster.Config) error {
+	ctx, cancel := context.WithTimeout(r.ctx, settleLimit)
+	defer cancel()
+	var node *cluster.Node
+	root, err := seal.OpenFile(r.rootKey)
+	if err == nil {
+		c.Seal = cmp.Or[seal.Provider](c.Seal, root)
+		if node, err = cluster.Open(ctx, c); err != nil {
+			err = errors.Join(err, root.Close())
+		}
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	close(m.opened)
+	m.node, m.seal, m.opened, m.exited = node, root, nil, cmp.Or(err, m.exited)
+	return err
 }
 
 // Kill ends a node as a crash would: nothing is handed over.

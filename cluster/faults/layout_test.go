@@ -32,6 +32,7 @@ type node struct {
 	api, cluster, ops string
 	config, data, log string
 	binary            string   // that it runs; empty: the suite's
+	args              []string // of its next starts, after the configuration
 	proc              *process // nil: never started
 }
 

@@ -85,6 +85,18 @@ func (l *links) isolate(n *node) error {
 	return nil
 }
 
+// lead has what the others dial for a node end at an address, and breaks their connections to it.
+func (l *links) lead(to *node, address string) error {
+	for key, p := range l.proxies {
+		if key[1] == to.id {
+			if err := p.Update(&toxiproxy.Proxy{Listen: p.Listen, Upstream: address, Enabled: true}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // slow delays everything on every link, each way.
 func (l *links) slow(delay, jitter time.Duration) error {
 	attributes := fmt.Sprintf(`"latency": %d, "jitter": %d`, delay.Milliseconds(), jitter.Milliseconds())

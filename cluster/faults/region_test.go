@@ -39,7 +39,7 @@ func eventually(within time.Duration, holds func() bool) bool {
 func (r *region) start(nodes ...*node) {
 	r.t.Helper()
 	for _, n := range nodes {
-		command := []string{cmp.Or(n.binary, *binary), "server", "--config", n.config}
+		command := append([]string{cmp.Or(n.binary, *binary), "server", "--config", n.config}, n.args...)
 		if r.prefix != nil {
 			command = append(r.prefix(n), command...)
 		}

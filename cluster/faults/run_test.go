@@ -3,6 +3,7 @@
 package faults
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -29,6 +30,7 @@ type scenario struct {
 	// request for cryptography answered.
 	smooth bool
 	load   sizes // zero: usual
+	nodes  int   // zero: three
 	root   bool  // needs root
 	tool   string
 	apart  bool // in a network namespace of its own
@@ -102,7 +104,7 @@ func (s scenario) start(t *testing.T) {
 	dir := t.TempDir()
 	r := &run{
 		TB: t, rand: rand.New(rand.NewPCG(*seed, 0)), probes: map[*node]*probe{}, numbers: map[string]string{},
-		region: layOut(t, dir, filepath.Join(dir, "data"), 3, s.set...),
+		region: layOut(t, dir, filepath.Join(dir, "data"), cmp.Or(s.nodes, 3), s.set...),
 	}
 	t.Logf("seed %d", *seed)
 	if s.prepare != nil {

@@ -113,6 +113,42 @@ var scenarios = []scenario{
 		pass: "all are ready again by themselves; nothing acknowledged is lost",
 		root: true, tool: "strace", overlap: 20, run: losePower,
 	},
+	{
+		name: "old disk", fault: "a folder put back to an earlier run: under a leader; after writes that one other node has, which starts last, or answers late",
+		pass: "it catches up and says so; without that node it waits and names it; nothing acknowledged is lost", load: light, run: restoreOldDisk,
+	},
+	{
+		name: "old disk of a leader", fault: "the leader's folder put back within one run, after writes that one other node has; that one hangs once it has answered",
+		pass: "the two others elect nobody meanwhile; nothing acknowledged is lost", load: light, run: restoreLeader,
+	},
+	{
+		name: "many restarts", fault: "with one node away the others restart on full disks, a hundred times; then all at once, and each twice in quick succession",
+		pass: "any majority goes on, and no disk is taken for an old one", load: light, run: restartOften,
+	},
+	{
+		name: "overwritten entries", fault: "of five nodes one follower has entries that the next leader overwrites; it restarts when a majority needs it",
+		pass: "it goes on, and its disk is not taken for an old one", nodes: 5, load: light, run: overwriteEntries,
+	},
+	{
+		name: "copied folder", fault: "a copy of a follower and of the leader started under another address, with the others up, one down, both down",
+		pass: "the copy ends and is named; cryptography on the others never fails", steady: true, load: light, run: startCopies,
+	},
+	{
+		name: "moved node", fault: "the leader started again under another address",
+		pass: "it waits and is named, and takes part once the others dial that address; cryptography on them never fails", steady: true, load: light, run: moveNode,
+	},
+	{
+		name: "unreachable leader", fault: "the others cannot connect to the leader, which reaches them; then its successor is killed",
+		pass: "it hands over and its address is named; nothing stale, nothing lost", load: light, run: deafenLeader,
+	},
+	{
+		name: "configuration taken back", fault: "a lost leader's log has other members, until the next leader overwrites that; then it loses its state",
+		pass: "it fetches the state from a true member", load: light, set: snapshotSettings, run: takeConfigurationBack,
+	},
+	{
+		name: "late snapshot", fault: "a follower is sent a snapshot below what it has acknowledged; then it and the leader are killed",
+		pass: "its log stays; nothing acknowledged is lost", load: light, run: sendLateSnapshot,
+	},
 }
 
 // clockSteps is TestClockSteps, which has a region of its own in one process.

@@ -1,22 +1,20 @@
 package lease
 
 import (
-	"encoding/json"
 	"flag"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
+
+	"meridian/cluster/mutant"
 )
 
 var tryMutants = flag.Bool("lease.mutants", false, "run the simulation with each mistake of TestMutants")
 
-// mutant is a mistake in the rules, or in what their owner has to do, that the
+// mistake is one in the rules, or in what their owner has to do, that the
 // simulation must catch.
-type mutant struct {
+type mistake struct {
 	name  string
 	edits []edit
 }
@@ -24,7 +22,7 @@ type mutant struct {
 // edit replaces a text that a file of this package has exactly once.
 type edit struct{ file, old, new string }
 
-var mutants = []mutant{
+var mutants = []mistake{
 	{"lease checked before the work only", []edit{
 		{"sim_walk_test.go", "case !r.active:", "case !r.active && !s.lease.MayAnswer(s.fsm):\ncase !r.active:"},
 		{"sim_walk_test.go", "if s.lease.MayAnswer(r.view) {", "if true {"},
@@ -131,7 +129,7 @@ var mutants = []mutant{
 // Without the flag it only checks that each can still be made.
 func TestMutants(t *testing.T) {
 	for name := range scripts {
-		if !slices.ContainsFunc(mutants, func(m mutant) bool { return m.name == name }) {
+		if !slices.ContainsFunc(mutants, func(m mistake) bool { return m.name == name }) {
 			t.Errorf("a schedule is named for no mistake: %s", name)
 		}
 	}
@@ -161,42 +159,11 @@ var staleAnswer = regexp.MustCompile(`.*(answered (from view|at index)|cannot an
 
 // overlay makes the mistake in copies of the files and returns what tells the go
 // command to take them instead.
-func (m mutant) overlay(t *testing.T) string {
+func (m mistake) overlay(t *testing.T) string {
 	t.Helper()
-	dir := t.TempDir()
-	texts := map[string]string{}
+	var edits []mutant.Edit
 	for _, e := range m.edits {
-		if texts[e.file] == "" {
-			text, err := os.ReadFile(e.file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			texts[e.file] = string(text)
-		}
-		if n := strings.Count(texts[e.file], e.old); n != 1 {
-			t.Fatalf("%s has %d times, not once: %s", e.file, n, e.old)
-		}
-		texts[e.file] = strings.Replace(texts[e.file], e.old, e.new, 1)
+		edits = append(edits, mutant.Edit{File: e.file, Old: e.old, New: e.new})
 	}
-	folder, err := os.Getwd()
-	if err != nil {
-		t.Fatal(err)
-	}
-	replace := map[string]string{filepath.Join(folder, "mutants_test.go"): ""} // left out: its imports take time to link
-	for name, text := range texts {
-		copied := filepath.Join(dir, name)
-		replace[filepath.Join(folder, name)] = copied
-		if err := os.WriteFile(copied, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	overlay, err := json.Marshal(map[string]any{"Replace": replace})
-	if err != nil {
-		t.Fatal(err)
-	}
-	path := filepath.Join(dir, "overlay.json")
-	if err := os.WriteFile(path, overlay, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
+	return mutant.Overlay(t, edits, "mutants_test.go") // left out: its imports take time to link
 }

@@ -48,7 +48,17 @@ func (t *Transport) Client(nodeID, address string) (*grpc.ClientConn, error) {
 	if conn, ok := t.clients[key]; ok {
 		return conn, nil
 	}
-	conn, err := grpc.NewClient("passthrough:///"+address,
+	conn, err := t.Connect(nodeID, address)
+	if err != nil {
+		return nil, err
+	}
+	t.clients[key] = conn
+	return conn, nil
+}
+
+// Connect is Client for a connection that is the caller's alone, who closes it.
+func (t *Transport) Connect(nodeID, address string) (*grpc.ClientConn, error) {
+	return grpc.NewClient("passthrough:///"+address,
 		grpc.WithTransportCredentials(&handshaken{nodeID: nodeID}),
 		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
 			return t.dial(ctx, address, nodeID, ProtocolRPC)
@@ -64,11 +74,6 @@ func (t *Transport) Client(nodeID, address string) (*grpc.ClientConn, error) {
 		grpc.WithDisableServiceConfig(),
 		grpc.WithIdleTimeout(0),
 	)
-	if err != nil {
-		return nil, err
-	}
-	t.clients[key] = conn
-	return conn, nil
 }
 
 // Sent tells whether a call left this node. A call that failed before is known

@@ -67,16 +67,20 @@ var layers = []layer{
 	{folder: "cluster/api/client", imports: []string{"cluster/api/batch", "crypto"}},
 	{folder: "cluster/api/batch", imports: []string{"crypto"}},
 	{folder: "cluster/access", imports: []string{"cluster", "store", "crypto"}},
-	{folder: "cluster", imports: []string{"cluster/clusterpb", "cluster/disk", "cluster/jobs", "cluster/keys", "cluster/lease", "cluster/raftlog", "cluster/transport", "cluster/wait", "store", "store/durable", "crypto", "crypto/seal"}, never: []string{"net/http"}},
+	{folder: "cluster", imports: []string{"cluster/clusterpb", "cluster/disk", "cluster/jobs", "cluster/keys", "cluster/lease", "cluster/members", "cluster/raftlog", "cluster/raftnet", "cluster/transport", "cluster/wait", "store", "store/durable", "crypto", "crypto/seal"}, never: []string{"net/http"}},
 	{folder: "cluster/jobs", imports: []string{"cluster/keys", "store", "crypto"}, never: []string{"net", "github.com/hashicorp"}},
 	{folder: "cluster/keys", imports: []string{"cluster/wait", "store", "crypto", "crypto/seal"}, never: []string{"net", "github.com/hashicorp"}},
+	{folder: "cluster/members", imports: []string{"cluster/clusterpb", "cluster/disk", "cluster/lease", "cluster/raftlog", "cluster/transport", "cluster/wait"}, never: []string{"net"}},
+	{folder: "cluster/raftnet", imports: []string{"cluster/transport"}},
+	{folder: "cluster/mutant"}, // for tests
 	{folder: "cluster/wait"},
 	{folder: "cluster/disk", imports: []string{"cluster/wait", "store/durable"}, never: []string{"net", "github.com/hashicorp"}},
 	{folder: "cluster/raftlog", imports: []string{"cluster/disk", "store", "store/durable"}, never: []string{"net"}},
 	{folder: "cluster/transport", imports: []string{"cluster/clusterpb", "store", "crypto"}, never: []string{"net/http"}},
-	{folder: "cluster/lease", never: []string{"net", "os", "github.com/hashicorp"}},
+	{folder: "cluster/lease", imports: []string{"cluster/mutant"}, never: []string{"net", "os", "github.com/hashicorp"}},
 	{folder: "cluster/clusterpb"},
-	{folder: "cluster/faults", imports: []string{"cluster/api/client", "cluster",
+	{folder: "cluster/simulation", imports: []string{"cluster", "cluster/clusterpb", "cluster/mutant", "cluster/transport", "store", "crypto", "crypto/seal"}}, // tests only
+	{folder: "cluster/faults", imports: []string{"cluster/mutant", "cluster/api/client", "cluster",
 		"cluster/migrate", "cluster/migrate/rowfile", "cluster/migrate/folder", "cluster/transport", "store", "crypto", "crypto/seal"}}, // tests only
 	{folder: "store/durable"}, // whoever keeps files may use it
 	{folder: "store", imports: []string{"crypto", "store/durable"}, never: []string{"net", "github.com/hashicorp", "google.golang.org/grpc"}},

@@ -73,8 +73,27 @@ groups:
         expr: increase(meridian_cluster_unheard_total[10m]) > 0
         labels: { severity: page }
         annotations:
-          summary: "{{ $labels.instance }} led and gave up, for the other nodes can't connect to it"
+          summary: "{{ $labels.instance }} led and gave up, for the other nodes can't connect to it at {{ $labels.address }}"
           runbook_url: docs/runbooks/no-lease.md
+      - alert: MeridianNodeNotLetIn
+        expr: meridian_node_refuses{reason="waiting"} == 1 or meridian_node_refuses{reason="old_disk"} == 1 or meridian_node_refuses{reason="unreachable"} == 1
+        for: 30s
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} may not take part ({{ $labels.reason }}): meridian status says what to do"
+          runbook_url: docs/runbooks/node-not-let-in.md
+      - alert: MeridianDiskRolledBack
+        expr: meridian_cluster_rolled_back_timestamp_seconds > 0 and time() - meridian_cluster_rolled_back_timestamp_seconds < 3600
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} was started on a disk that had gone back to an earlier state"
+          runbook_url: docs/runbooks/old-disk.md
+      - alert: MeridianNodeCopied
+        expr: max by (job) (meridian_cluster_copies) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "A copy of a node of {{ $labels.job }} was started and turned away: meridian status names it"
+          runbook_url: docs/runbooks/node-copied.md
       - alert: MeridianNoLeader
         expr: sum by (job) (meridian_raft_is_leader) == 0
         for: 15s

@@ -123,18 +123,53 @@ tests:
   # A leader that the others could not reach.
   - interval: 1m
     input_series:
-      - { series: 'meridian_cluster_unheard_total{job="meridian-a", instance="n1"}', values: "0x5 1x20" }
+      - { series: 'meridian_cluster_unheard_total{job="meridian-a", instance="n1", address="n1:9411"}', values: "0x5 1x20" }
       - { series: 'meridian_cluster_unheard_total{job="meridian-a", instance="n2"}', values: "0x25" }
     alert_rule_test:
       - { alertname: MeridianNodeUnreachable, eval_time: 5m, exp_alerts: [] }
       - alertname: MeridianNodeUnreachable
         eval_time: 7m
         exp_alerts:
-          - exp_labels: { severity: page, job: meridian-a, instance: n1 }
+          - exp_labels: { severity: page, job: meridian-a, instance: n1, address: "n1:9411" }
             exp_annotations:
-              summary: "n1 led and gave up, for the other nodes can't connect to it"
+              summary: "n1 led and gave up, for the other nodes can't connect to it at n1:9411"
               runbook_url: docs/runbooks/no-lease.md
       - { alertname: MeridianNodeUnreachable, eval_time: 20m, exp_alerts: [] }
+
+  # An old disk waits for five minutes and is let in; later a copy is turned away. A moment of waiting is no alert.
+  - interval: 1m
+    input_series:
+      - { series: 'meridian_node_refuses{job="meridian-a", instance="n1", reason="old_disk"}', values: "1x4 0x70" }
+      - { series: 'meridian_node_refuses{job="meridian-a", instance="n2", reason="waiting"}', values: "0 0 1 0x70" }
+      - { series: 'meridian_cluster_rolled_back_timestamp_seconds{job="meridian-a", instance="n1"}', values: "0x4 300x70" }
+      - { series: 'meridian_cluster_copies{job="meridian-a", instance="n1"}', values: "0x9 1x9 0x50" }
+      - { series: 'meridian_cluster_copies{job="meridian-a", instance="n2"}', values: "0x9 1x9 0x50" }
+    alert_rule_test:
+      - alertname: MeridianNodeNotLetIn
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { severity: page, job: meridian-a, instance: n1, reason: old_disk }
+            exp_annotations:
+              summary: "n1 may not take part (old_disk): meridian status says what to do"
+              runbook_url: docs/runbooks/node-not-let-in.md
+      - { alertname: MeridianNodeNotLetIn, eval_time: 6m, exp_alerts: [] }
+      - { alertname: MeridianDiskRolledBack, eval_time: 2m, exp_alerts: [] }
+      - alertname: MeridianDiskRolledBack
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian-a, instance: n1 }
+            exp_annotations:
+              summary: "n1 was started on a disk that had gone back to an earlier state"
+              runbook_url: docs/runbooks/old-disk.md
+      - { alertname: MeridianDiskRolledBack, eval_time: 66m, exp_alerts: [] }
+      - alertname: MeridianNodeCopied
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian-a }
+            exp_annotations:
+              summary: "A copy of a node of meridian-a was started and turned away: meridian status names it"
+              runbook_url: docs/runbooks/node-copied.md
+      - { alertname: MeridianNodeCopied, eval_time: 21m, exp_alerts: [] }
 
   # Two states at one index: at once.
   - interval: 1m

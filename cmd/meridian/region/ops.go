@@ -151,6 +151,7 @@ func opsView(answers ...*cli.OpsStatus) regionStatus {
 	for _, m := range members {
 		view.Problems = append(view.Problems, m.troubles(&t)...)
 	}
+	view.Problems = withStrays(view.Problems, members)
 	for _, s := range strangers {
 		view.Problems = append(view.Problems, fmt.Sprintf("--ops: %s of region %s is no member of region %s: ask nodes of one region at a time", s.Status.NodeID, s.Status.Region, view.ID))
 	}
@@ -174,6 +175,8 @@ func (m *member) view(t *tally, last uint64) nodeStatus {
 		}
 	case forming(m.Status):
 		n.Role = "forming"
+	case m.Status.Role == "waiting": // it has not tried its root key, nor told how far it is
+		n.DiskLow = m.Status.Disk.Low
 	default:
 		n.Applied, n.Lag, n.Sealed, n.DiskLow = m.Status.Applied, last-m.Status.Applied, m.Status.Sealed, m.Status.Disk.Low
 		if m == t.leader {
@@ -186,5 +189,5 @@ func (m *member) view(t *tally, last uint64) nodeStatus {
 // forming says that a node has no region yet: it waits for other voters, or for
 // the leader to make it. A sealed node is one that has a region and no key to it.
 func forming(s *cluster.Status) bool {
-	return s.Role == "forming" || s.Sealed && s.SealError == "" && s.ClusterID == "" && s.Role != "rebuilding"
+	return s.Role == "forming" || s.Sealed && s.SealError == "" && s.ClusterID == "" && s.Role != "rebuilding" && s.Role != "waiting"
 }

@@ -2,6 +2,7 @@ package region
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"meridian/cluster"
@@ -10,18 +11,21 @@ import (
 // refusalWords are the reasons for which a node refuses, as the screen's last
 // column has them.
 var refusalWords = map[string]string{
-	refusesDown:             "no answer",
-	refusesRebuilding:       "rebuilding",
-	refusesNotReady:         "not ready",
-	cluster.RefusesStarting: "forming",
-	cluster.RefusesNoRegion: "forming",
-	cluster.RefusesStopping: "stopping",
-	cluster.RefusesFault:    "fault",
-	cluster.RefusesRemoved:  "removed",
-	cluster.RefusesNoLease:  "no lease",
-	cluster.RefusesBehind:   "catching up",
-	cluster.RefusesSealed:   "sealed",
-	cluster.RefusesAPI:      "API refuses",
+	refusesDown:                "no answer",
+	refusesRebuilding:          "rebuilding",
+	refusesNotReady:            "not ready",
+	cluster.RefusesStarting:    "forming",
+	cluster.RefusesNoRegion:    "forming",
+	cluster.RefusesStopping:    "stopping",
+	cluster.RefusesFault:       "fault",
+	cluster.RefusesRemoved:     "removed",
+	cluster.RefusesNoLease:     "no lease",
+	cluster.RefusesBehind:      "catching up",
+	cluster.RefusesSealed:      "sealed",
+	cluster.RefusesAPI:         "API refuses",
+	cluster.RefusesWaiting:     "not let in",
+	cluster.RefusesOldDisk:     "old disk",
+	cluster.RefusesUnreachable: "unreachable",
 }
 
 // troubles says what is wrong with a member, and what to do about it.
@@ -47,6 +51,8 @@ func (m *member) trouble(led bool) string {
 		return "is rebuilding its state and takes part once it has one (" + phaseOf(m.Status) + ")"
 	case cluster.RefusesStarting, cluster.RefusesNoRegion:
 		return "is " + phaseOf(m.Status)
+	case cluster.RefusesWaiting, cluster.RefusesOldDisk, cluster.RefusesUnreachable:
+		return "may not take part: " + m.Status.Obstacle
 	case cluster.RefusesStopping:
 		return "is stopping"
 	case cluster.RefusesFault:
@@ -67,6 +73,21 @@ func (m *member) trouble(led bool) string {
 		return "is not ready: " + m.notReady
 	}
 	return ""
+}
+
+// withStrays adds the processes that members have turned away, unless a problem names them already.
+func withStrays(problems []string, members []*member) []string {
+	for _, m := range members {
+		if m.Status == nil {
+			continue
+		}
+		for _, stray := range m.Status.Strays {
+			if !slices.ContainsFunc(problems, func(text string) bool { return strings.HasSuffix(text, stray.String()) }) {
+				problems = append(problems, stray.String())
+			}
+		}
+	}
+	return problems
 }
 
 // leaderError says who does not answer a member, if it tells.

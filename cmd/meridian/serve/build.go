@@ -2,6 +2,7 @@ package serve
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -78,12 +79,13 @@ func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
 		voters[i] = cluster.Voter{ID: v.ID, Address: v.Address}
 	}
 	return cluster.Config{
-		NodeID:  cfg.Node.ID,
-		Region:  cfg.Region.ID,
-		Account: cfg.Region.Account,
-		Build:   cli.Version(),
-		DataDir: cfg.Node.Data,
-		Voters:  voters,
+		NodeID:   cfg.Node.ID,
+		Region:   cfg.Region.ID,
+		Account:  cfg.Region.Account,
+		Build:    cli.Version(),
+		DataDir:  cfg.Node.Data,
+		Voters:   voters,
+		Restored: s.restored,
 		Transport: clustertransport.Config{
 			Listen:    func(_, _ string) (net.Listener, error) { return s.bound.cluster, nil },
 			Address:   cfg.Listen.Cluster.Address,
@@ -115,10 +117,14 @@ func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
 		KeyVersions: cfg.Limits.KeyVersions,
 		API:         s.whyAPIRefuses,
 		Phase:       s.ops.phase,
+		Listening:   func(n *cluster.Node) { s.ops.report(n) },
 		Exit: func(reason error) {
 			text := "Storage failed; the process ends, and its log decides what happened once it runs again."
-			if lasts(reason) {
+			switch {
+			case lasts(reason):
 				text = "The node can't go on with this data; the process ends."
+			case errors.Is(reason, cluster.ErrLogReplaced):
+				text = "The process ends, and has to be started again."
 			}
 			s.log.Error(text, "event", "storage_failed", "error", joinLines(reason))
 			s.supervisor.failed(reason)

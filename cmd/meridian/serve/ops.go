@@ -33,7 +33,8 @@ type opsNode interface {
 // node does and ends after it.
 type opsServer struct {
 	node     atomic.Pointer[opsNode]        // nil: not open yet
-	before   atomic.Pointer[cluster.Status] // what is told of the node until it is open
+	reported atomic.Pointer[opsNode]        // the same, from when it can tell its status
+	before   atomic.Pointer[cluster.Status] // what is told of the node until then
 	stopping atomic.Bool
 	servers  []*http.Server
 }
@@ -102,8 +103,14 @@ func (o *opsServer) Close() {
 	}
 }
 
-// serve makes a node the one that is reported about.
-func (o *opsServer) serve(n opsNode) { o.node.Store(&n) }
+// report makes a node, open or not, the one whose status is told.
+func (o *opsServer) report(n opsNode) { o.reported.Store(&n) }
+
+// serve takes a node that is open.
+func (o *opsServer) serve(n opsNode) {
+	o.report(n)
+	o.node.Store(&n)
+}
 
 // describe sets what is told of the node until it is open.
 func (o *opsServer) describe(s cluster.Status) { o.before.Store(&s) }
@@ -183,7 +190,7 @@ func writeText(w http.ResponseWriter, text string) {
 func (o *opsServer) status(w http.ResponseWriter, r *http.Request) {
 	answer := cli.OpsStatus{Version: cli.Version(), Status: o.before.Load(), Members: []cluster.MemberStatus{}}
 	var wg sync.WaitGroup
-	if n := o.node.Load(); n != nil {
+	if n := o.reported.Load(); n != nil {
 		status := (*n).Status()
 		answer.Status = &status
 		wg.Go(func() { askMembers(r.Context(), &answer, *n) })

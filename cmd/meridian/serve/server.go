@@ -26,6 +26,7 @@ import (
 // NewCommand is `meridian server`.
 func NewCommand() *cobra.Command {
 	var flags cli.ConfigFlags
+	var restored bool
 	c := &cobra.Command{
 		Use:   "server --config FILE",
 		Short: "Run one node of a region",
@@ -34,6 +35,9 @@ reads certificates, secrets, the root key and parts of the configuration again.
 
 Health, metrics and status are on listen.ops: /healthz, /readyz (true only while
 the node can decrypt), /metrics, /status.
+
+A node takes part once the others have let it in. One whose disk has gone back to an
+earlier state waits for a leader or for all voters; --restored goes on with a majority.
 
 Under systemd it tells what it waits for (systemctl status), and ends with exit code 78
 when another start would end the same way.`,
@@ -56,17 +60,19 @@ when another start would end the same way.`,
 			}
 			ctx, stop := cli.Interruptible(c.Context())
 			defer stop()
-			return runServer(ctx, l, &flags, hangup, c.ErrOrStderr())
+			return runServer(ctx, l, &flags, restored, hangup, c.ErrOrStderr())
 		},
 	}
 	flags.AddTo(c)
+	c.Flags().BoolVar(&restored, "restored", false, "go on with an old disk without the voters that are away; what only they have is lost")
 	return c
 }
 
 // server is one running node with its listeners.
 type server struct {
-	cfg *config.Config
-	log *slog.Logger
+	cfg      *config.Config
+	restored bool // --restored
+	log      *slog.Logger
 	// flushLog waits a moment until the log is written; no line comes after it.
 	flushLog func()
 	level    *slog.LevelVar
@@ -87,8 +93,8 @@ type server struct {
 
 // runServer runs a node until ctx ends, then stops it in order. It writes its
 // log to w, why it failed too: then the error that it returns has no text.
-func runServer(ctx context.Context, l *config.Loaded, flags *cli.ConfigFlags, hangup <-chan os.Signal, w io.Writer) error {
-	s := &server{cfg: &l.Config, level: new(slog.LevelVar), metrics: newRegistry(), hangup: hangup}
+func runServer(ctx context.Context, l *config.Loaded, flags *cli.ConfigFlags, restored bool, hangup <-chan os.Signal, w io.Writer) error {
+	s := &server{cfg: &l.Config, restored: restored, level: new(slog.LevelVar), metrics: newRegistry(), hangup: hangup}
 	s.level.Set(logLevel(s.cfg.Log.Level))
 	queue := newLogQueue(w)
 	defer queue.Close()

@@ -8,6 +8,7 @@ import (
 
 	"meridian/cluster/boottime"
 	"meridian/cluster/clusterpb"
+	"meridian/cluster/members"
 )
 
 func TestEveryMethodSaysWhoseCallsItAnswers(t *testing.T) {
@@ -32,11 +33,11 @@ func TestEveryMethodSaysWhoseCallsItAnswers(t *testing.T) {
 }
 
 func TestBeforeRaftRunsTheConfiguredVotersAreHeard(t *testing.T) {
-	members, err := openMembership(openIdentity(t, t.TempDir()), []Voter{{ID: "a"}, {ID: "b"}}, boottime.Now)
+	book, err := members.OpenBook(openIdentity(t, t.TempDir()).stable, []members.Member{{ID: "a"}, {ID: "b"}}, boottime.Now)
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &Node{cfg: Config{NodeID: "a", Region: "r"}, members: members}
+	n := &Node{cfg: Config{NodeID: "a", Region: "r"}, members: book}
 	for _, test := range []struct {
 		sender, method string
 		want           codes.Code

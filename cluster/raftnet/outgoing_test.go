@@ -1,15 +1,15 @@
-package cluster
+package raftnet
 
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
 	"meridian/cluster/transport"
@@ -31,9 +31,9 @@ func TestReplicationWaitsForAPeerInsteadOfFailing(t *testing.T) {
 		var leads, failing atomic.Bool
 		leads.Store(true)
 		failing.Store(true)
-		p := &retryTransport{
+		p := &Transport{
 			NetworkTransport: new(raft.NetworkTransport), // open, for IsShutdown
-			leading:          func(term uint64) bool { return leads.Load() && term == 7 },
+			cfg:              Config{Leading: func(term uint64) bool { return leads.Load() && term == 7 }},
 		}
 		sent := 0
 		send := func() error {
@@ -75,9 +75,9 @@ func TestReplicationWaitsForAPeerInsteadOfFailing(t *testing.T) {
 
 func TestHeartbeatsAreNotHeldUp(t *testing.T) {
 	layer := deadEnd{dials: make(chan time.Time, 16)}
-	net := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{Stream: layer, Timeout: time.Second, Logger: newRaftLogger(slog.New(slog.DiscardHandler))})
+	net := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{Stream: layer, Timeout: time.Second, Logger: hclog.NewNullLogger()})
 	defer net.Close()
-	p := &retryTransport{NetworkTransport: net, leading: func(uint64) bool { return true }}
+	p := &Transport{NetworkTransport: net, cfg: Config{Leading: func(uint64) bool { return true }}}
 	err := p.AppendEntries("b", "b:1", &raft.AppendEntriesRequest{Term: 7}, new(raft.AppendEntriesResponse))
 	if !errors.Is(err, transport.ErrUnreachable) || len(layer.dials) != 1 {
 		t.Errorf("heartbeat: %v after %d attempts, want one", err, len(layer.dials))

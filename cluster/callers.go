@@ -19,7 +19,9 @@ type rule func(n *Node, sender string) error
 // admitted has a rule for every method of the service. Methods without one are
 // refused.
 var admitted = map[string]rule{
-	clusterpb.Internode_Greet_FullMethodName: configuredVoter,
+	clusterpb.Internode_Greet_FullMethodName:    configuredVoter,
+	clusterpb.Internode_Enter_FullMethodName:    notRemoved,
+	clusterpb.Internode_Identify_FullMethodName: notRemoved,
 
 	clusterpb.Internode_Propose_FullMethodName:      member,
 	clusterpb.Internode_ReadIndex_FullMethodName:    member,
@@ -34,6 +36,11 @@ var admitted = map[string]rule{
 }
 
 func (n *Node) admit(sender, method string) error {
+	if own := n.cfg.Transport.Admit; own != nil {
+		if err := own(sender, method); err != nil {
+			return err
+		}
+	}
 	holds, ok := admitted[method]
 	if !ok {
 		return status.Errorf(codes.PermissionDenied, "%s is open to nobody, %s included", method, sender)
@@ -48,7 +55,7 @@ func configuredVoter(n *Node, sender string) error {
 	switch {
 	case n.running.Load() && !n.isMember(sender):
 		return status.Errorf(codes.FailedPrecondition, "region %s is already formed, %s is not a member", n.cfg.Region, sender)
-	case !n.members.has(sender):
+	case !n.members.Has(sender):
 		return status.Errorf(codes.PermissionDenied, "node %q is not among the voters of node %q", sender, n.cfg.NodeID)
 	}
 	return nil
@@ -58,12 +65,20 @@ func configuredVoter(n *Node, sender string) error {
 // takes part in Raft it knows none; then those that it would form the region with
 // may learn that it is not there yet.
 func member(n *Node, sender string) error {
-	known := n.members.has
+	known := n.members.Has
 	if n.running.Load() {
 		known = n.isMember
 	}
 	if !known(sender) {
 		return status.Errorf(codes.PermissionDenied, "%s is not a member of region %s", sender, n.cfg.Region)
+	}
+	return nil
+}
+
+// notRemoved admits also those that may have joined while this node was away.
+func notRemoved(n *Node, sender string) error {
+	if n.members.Removed(sender) {
+		return status.Errorf(codes.PermissionDenied, "%s is not a member of region %s any more", sender, n.cfg.Region)
 	}
 	return nil
 }

@@ -1,0 +1,78 @@
+package clustertest
+
+import (
+	"errors"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"meridian/cluster"
+	"meridian/cluster/disk"
+	"meridian/cluster/raftlog"
+	"meridian/cluster/transport"
+)
+
+// AppendUncommitted appends entries to the log of a node that does not run, as it would have as a leader that was cut off.
+func AppendUncommitted(dir string, entries ...raft.Log) error {
+	log, err := raftlog.Open(dir, nil, raftlog.Options{
+		Logger: hclog.NewNullLogger(), Watch: disk.NewWatchdog(time.Minute, nil), Fail: func(error) {}, // each is returned as well
+	})
+	if err != nil {
+		return err
+	}
+	end, err := log.End()
+	if err == nil {
+		batch := make([]*raft.Log, len(entries))
+		for i, entry := range entries {
+			entry.Term, entry.Index = end.Term, end.Index+1+uint64(i)
+			batch[i] = &entry
+		}
+		err = log.StoreLogs(batch)
+	}
+	return errors.Join(err, log.Close())
+}
+
+// Configuration returns the entry that makes these the voters.
+func Configuration(voters ...cluster.Voter) raft.Log {
+	var c raft.Configuration
+	for _, v := range voters {
+		c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(v.ID), Address: raft.ServerAddress(v.Address)})
+	}
+	return raft.Log{Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c)}
+}
+
+// SendSnapshot sends the newest snapshot in a data folder to a node, as a message of the leader of a term that arrives late. The
+// leader's configuration names its own address in Advertise, and a free one to listen on.
+func SendSnapshot(leader transport.Config, term uint64, dir string, to cluster.Voter) error {
+	snapshots, err := raftlog.OpenSnapshots(dir, disk.Limits{}, hclog.NewNullLogger())
+	if err != nil {
+		return err
+	}
+	newest, _, err := snapshots.Newest()
+	if err != nil || newest == nil {
+		return errors.Join(errors.New("no snapshot to send"), err)
+	}
+	meta, data, err := snapshots.Open(newest.ID)
+	if err != nil {
+		return err
+	}
+	defer data.Close()
+	t, err := transport.Open(leader)
+	if err != nil {
+		return err
+	}
+	defer t.Close()
+	network := raft.NewNetworkTransportWithLogger(t.Raft(), 1, settleLimit, hclog.NewNullLogger())
+	defer network.Close()
+	var answer raft.InstallSnapshotResponse
+	err = network.InstallSnapshot(raft.ServerID(to.ID), raft.ServerAddress(to.Address), &raft.InstallSnapshotRequest{
+		RPCHeader:       raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.NodeID), Addr: []byte(leader.Advertise)},
+		SnapshotVersion: meta.Version, Term: term, LastLogIndex: meta.Index, LastLogTerm: meta.Term, Size: meta.Size,
+		Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex,
+	}, &answer, data)
+	if err == nil && !answer.Success {
+		err = errors.New("the snapshot was refused")
+	}
+	return err
+}

@@ -1,0 +1,42 @@
+package cluster
+
+import (
+	"context"
+
+	"meridian/cluster/clusterpb"
+	"meridian/cluster/members"
+	"meridian/cluster/transport"
+)
+
+// newGate makes the gate through which a node enters its region, and lets the others in.
+func newGate(n *Node) *members.Gate {
+	return members.NewGate(members.Config{
+		Self: n.cfg.NodeID, Address: n.cfg.address(), Restored: n.cfg.Restored, Heartbeat: n.cfg.Timing.Heartbeat,
+		Book: n.members, Log: n.raftLog, Logger: n.log, Connect: n.transport.Connect,
+		Leader: func() members.Member {
+			if !n.running.Load() {
+				return members.Member{}
+			}
+			address, id := n.raft.LeaderWithID()
+			return members.Member{ID: string(id), Address: string(address)}
+		},
+		Barrier: n.barrier,
+		Go:      func(f func(context.Context)) { n.spawn(func() { f(n.ctx) }) },
+	})
+}
+
+// Enter answers the greeting of a node that starts, or hears no leader.
+func (s *internode) Enter(ctx context.Context, r *clusterpb.EnterRequest) (*clusterpb.EnterResponse, error) {
+	if !s.node.identity.isFormed() { // a folder that was wiped would testify that nothing has happened
+		return nil, errForming
+	}
+	return s.node.gate.Load().Answer(ctx, transport.Sender(ctx), r)
+}
+
+// Identify says which process of this node answers here.
+func (s *internode) Identify(context.Context, *clusterpb.IdentifyRequest) (*clusterpb.Run, error) {
+	if !s.node.identity.isFormed() { // nor does it make a copy of the node that has the data
+		return nil, errForming
+	}
+	return s.node.gate.Load().Identify(), nil
+}

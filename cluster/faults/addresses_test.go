@@ -1,0 +1,99 @@
+//go:build faults
+
+package faults
+
+import (
+	"fmt"
+	"path/filepath"
+	"time"
+)
+
+// listenElsewhere gives a server another address for its peers, in its own configuration alone.
+func (r *run) listenElsewhere(n *node) string {
+	address := freePorts(r, 1)[0]
+	voters := ""
+	for _, other := range r.region.nodes {
+		if other.id != n.id {
+			voters += fmt.Sprintf(", {id: %s, address: %q}", other.id, other.cluster)
+		}
+	}
+	n.args = append(n.args, "--set", "listen.cluster.address="+address, "--set", fmt.Sprintf("bootstrap.voters=[{id: %s, address: %q}%s]", n.id, address, voters))
+	return address
+}
+
+// startCopy starts a folder as a node that runs already, and wants it to end.
+func (r *run) startCopy(of *node, folder string) (address string) {
+	r.Helper()
+	ports := freePorts(r, 2)
+	twin := &node{id: of.id, config: of.config, log: filepath.Join(r.TempDir(), "copy.log"), args: []string{
+		"--set", "node.data=" + folder, "--set", "listen.http.address=" + ports[0], "--set", "listen.ops.address=" + ports[1],
+	}}
+	address = r.listenElsewhere(twin)
+	r.region.start(twin)
+	defer twin.proc.kill()
+	eventually(patience, func() bool { return !twin.proc.running() || twin.logged(letIn) > 0 })
+	if twin.proc.running() || twin.logged("this node runs twice") == 0 {
+		r.Fatalf("the copy of %s is not refused%s", of.id, twin.logTail())
+	}
+	return address
+}
+
+func startCopies(r *run) {
+	for i := range rounds(2, 20) {
+		original := r.victim(i)
+		others, folder := r.region.without(original), r.save(original)
+		r.broken("copy", nil, func() {
+			address := r.startCopy(original, folder)
+			r.statusSays(original, "a copy of it was started as "+address)
+			r.metricSays(others[0], "meridian_cluster_copies")
+			r.probeWrites(r.region.nodes)
+		})
+		r.broken("copy with others down", r.region.nodes, func() {
+			for _, n := range others {
+				r.region.kill(n)
+				r.startCopy(original, folder)
+			}
+			r.back(others...)
+			r.probeWrites(r.region.nodes)
+			r.region.waitReady(r.region.nodes...)
+		})
+	}
+}
+
+func moveNode(r *run) {
+	moved, second, third := r.three()
+	r.broken("move", []*node{moved}, func() {
+		r.region.stop(moved)
+		address := r.listenElsewhere(moved)
+		r.region.start(moved)
+		for _, at := range []*node{moved, second} {
+			r.statusSays(at, fmt.Sprintf("%s runs at %s, but the others call it at %s", moved.id, address, moved.cluster))
+		}
+		r.probeWrites([]*node{second, third})
+		r.must(r.region.links.lead(moved, address))
+		r.region.waitReady(moved)
+	})
+}
+
+func deafenLeader(r *run) {
+	var took []time.Duration
+	for range rounds(1, 3) {
+		deaf := r.region.leader()
+		r.broken("unreachable leader", r.region.nodes, func() {
+			began := time.Now()
+			r.must(r.region.links.lead(deaf, freePorts(r, 1)[0]))
+			successor := r.region.leader(deaf)
+			r.region.waitReady(r.region.without(deaf)...)
+			took = append(took, time.Since(began))
+			r.statusSays(deaf, "does not reach it at "+deaf.cluster)
+			r.metricSays(deaf, fmt.Sprintf("meridian_cluster_unheard_total{address=%q}", deaf.cluster))
+			r.region.kill(successor)
+			r.must(r.region.links.lead(deaf, deaf.cluster))
+			r.region.leader(successor)
+			r.back(successor)
+			r.region.waitReady(r.region.nodes...)
+		})
+	}
+	_, longest := spread(took)
+	r.number("the others serve again, longest", "%v", longest)
+}

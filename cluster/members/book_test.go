@@ -1,0 +1,78 @@
+package members
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"meridian/cluster/disk"
+	"meridian/cluster/lease"
+	"meridian/cluster/raftlog"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func openLog(t *testing.T) *raftlog.Log {
+	t.Helper()
+	log, err := raftlog.Open(t.TempDir(), func(raft.StableStore) error { return nil }, raftlog.Options{
+		Logger: hclog.NewNullLogger(), Watch: disk.NewWatchdog(time.Minute, nil), Fail: func(err error) { t.Error(err) },
+	})
+	must(t, err)
+	t.Cleanup(func() { must(t, log.Close()) })
+	return log
+}
+
+func openBook(t *testing.T, log *raftlog.Log, first ...string) *Book {
+	t.Helper()
+	var members []Member
+	for _, id := range first {
+		members = append(members, Member{id, id + ":1", true})
+	}
+	b, err := OpenBook(raftlog.Values{StableStore: log}, members, func() lease.Instant { return 0 })
+	must(t, err)
+	return b
+}
+
+// The members are those of the latest configuration that was applied, also after a restart; before the first one those with which
+// the region is formed.
+func TestBookIsWhatWasApplied(t *testing.T) {
+	log := openLog(t)
+	b := openBook(t, log, "a", "b", "c")
+	if !b.Has("b") || b.AddressOf("b") != "b:1" || b.Has("x") {
+		t.Errorf("before the first configuration: %+v", b.All())
+	}
+	type ids = []string
+	for _, step := range []struct {
+		index                     uint64
+		applied, members, removed ids
+	}{
+		{5, ids{"a", "b", "x"}, ids{"a", "b", "x"}, nil},
+		{4, ids{"a"}, ids{"a", "b", "x"}, nil}, // an older one changes nothing
+		{9, ids{"a", "b"}, ids{"a", "b"}, ids{"x"}},
+		{12, ids{"a", "c"}, ids{"a", "c"}, ids{"x", "b"}},
+	} {
+		var c raft.Configuration
+		for _, id := range step.applied {
+			c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id + ":2")})
+		}
+		must(t, b.Apply(step.index, raft.EncodeConfiguration(c)))
+		for _, b := range []*Book{b, openBook(t, log, "a", "edited")} {
+			for _, id := range (ids{"a", "b", "c", "x", "edited"}) {
+				if b.Has(id) != slices.Contains(step.members, id) || b.Removed(id) != slices.Contains(step.removed, id) {
+					t.Errorf("at %d, of %s: %+v", step.index, id, b.page.Load())
+				}
+			}
+			if id, ok := b.At("a:2"); id != "a" || !ok {
+				t.Errorf("at %d: %q is at a:2", step.index, id)
+			}
+		}
+	}
+}

@@ -1,0 +1,44 @@
+package members
+
+import (
+	"testing"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"meridian/cluster/clusterpb"
+)
+
+func TestHistoryAtItsBound(t *testing.T) {
+	own := func(start uint64) run { return run{start, []byte{byte(start)}} }
+	forgotten := func(start uint64) run { return run{start, []byte("forgotten")} }
+	var h history
+	if h.lacks(run{}) || !h.lacks(forgotten(1)) {
+		t.Error("a folder without runs lacks all but none")
+	}
+	for last := uint64(1); last <= runsKept+2; last++ {
+		h.add(own(last))
+		h.add(own(last))
+		if want := min(int(last), runsKept); len(h.Runs) != want {
+			t.Fatalf("%d runs are kept, want %d", len(h.Runs), want)
+		}
+		if h.lacks(own(1)) || h.lacks(own(last)) || !h.lacks(forgotten(last)) || !h.lacks(forgotten(last+1)) {
+			t.Fatalf("after %d runs its own are not told from others", last)
+		}
+		if h.lacks(forgotten(1)) != (last < runsKept) {
+			t.Fatalf("after %d runs the oldest is judged wrongly", last)
+		}
+	}
+}
+
+// A node that is not known here is answered, but leaves nothing on the disk.
+func TestGreetingOfAStranger(t *testing.T) {
+	log := openLog(t)
+	g := NewGate(Config{Self: "a", Book: openBook(t, log, "a", "b"), Log: log, Leader: func() Member { return Member{ID: "a"} }})
+	for size, want := range map[int]codes.Code{0: codes.InvalidArgument, tokenBytes: codes.OK, tokenBytes + 1: codes.InvalidArgument} {
+		answer, err := g.Answer(t.Context(), "x", &clusterpb.EnterRequest{Run: &clusterpb.Run{Start: 7, Token: make([]byte, size)}})
+		if status.Code(err) != want || answer.GetLetIn() || answer.GetRemembered().GetStart() != 0 {
+			t.Errorf("token of %d bytes: %v, %v", size, answer, err)
+		}
+	}
+}

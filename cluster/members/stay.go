@@ -1,0 +1,72 @@
+package members
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"meridian/cluster/wait"
+)
+
+// greetAgain is the time between the greetings of a node that takes part, in heartbeat timeouts.
+const greetAgain = 4
+
+// Stay goes on after Enter, until ctx ends. It greets the members that have not noted this run, and all of them while no leader is
+// heard: they may be calling another process, or another address. Error: ErrCopy.
+func (g *Gate) Stay(ctx context.Context) error {
+	for leaderless := false; ; leaderless = g.cfg.Leader().ID == "" {
+		replies, err := g.greetAll(ctx, slices.DeleteFunc(g.cfg.Book.Others(g.cfg.Self), func(m Member) bool {
+			_, told := g.told.Load(m.ID)
+			return told && !leaderless
+		}))
+		if err != nil {
+			return err
+		}
+		if leaderless {
+			g.report(g.whyNoLeader(replies))
+		} else {
+			g.report(nil)
+		}
+		if wait.Sleep(ctx, greetAgain*g.cfg.Heartbeat, nil) != nil {
+			return nil
+		}
+	}
+}
+
+// greetAll tells members of this run, all at once. Error: ErrCopy.
+func (g *Gate) greetAll(ctx context.Context, members []Member) ([]reply, error) {
+	replies := make([]reply, len(members))
+	var wg sync.WaitGroup
+	for i, m := range members {
+		wg.Go(func() { replies[i] = g.greet(ctx, m) })
+	}
+	wg.Wait()
+	for _, r := range replies {
+		if err := r.copied(&g.cfg); err != nil {
+			return nil, err
+		}
+		// An older build learns of the run when it is upgraded, from the answer to its own greeting.
+		if g.run.Load().is(runOf(r.GetRemembered())) || knowsNoGreetings(r.err) {
+			g.told.Store(r.from, true)
+		}
+	}
+	return replies, nil
+}
+
+// whyNoLeader returns what about this node keeps a leader from it, nil if nothing is known.
+func (g *Gate) whyNoLeader(replies []reply) *Obstacle {
+	for _, r := range replies {
+		switch {
+		case r.GetMoved():
+			return &Obstacle{Unreachable, r.stray(&g.cfg).String()}
+		case r.GetUnreached() != "":
+			return &Obstacle{Unreachable, fmt.Sprintf("%s does not reach it at %s (%s). Check the firewall before that port, and cluster.dial of %[1]s", r.from, r.Called, r.Unreached)}
+		}
+	}
+	// The log has no end for a moment while a leader cuts it back; its other errors end the process.
+	if end, err := g.cfg.Log.End(); err == nil && g.floor.until.IsZero() && end.Before(g.floor.end) {
+		return &Obstacle{OldDisk, oldDiskAdvice(g.floor.at)}
+	}
+	return nil
+}

@@ -1,0 +1,81 @@
+package members
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+)
+
+// Stray is a process that has greeted as a member, but is not the one at the member's address.
+type Stray struct {
+	ID      string `json:"id"`
+	Address string `json:"address"`       // that it has named
+	Known   string `json:"known_address"` // that the region has
+	Copy    bool   `json:"copy"`          // another process answers there; else none does
+}
+
+// String says what is wrong, and what to do.
+func (s Stray) String() string {
+	if s.Copy {
+		return fmt.Sprintf("%s runs at %s, and a copy of it was started as %s. Keep the copy stopped, and delete its data folder", s.ID, s.Known, s.Address)
+	}
+	return fmt.Sprintf("%s runs at %s, but the others call it at %s. Give it that address back, or put `cluster: {dial: {%s: %q}}` into the configuration of each other node and restart them",
+		s.ID, s.Address, s.Known, s.ID, s.Address)
+}
+
+// For how long a stray is told of. A copy greets once and ends; a node that has moved greets again and again.
+const (
+	copyShown  = 10 * time.Minute
+	movedShown = 10 * time.Second
+)
+
+// strays are those that a node has turned away lately, at most one of each kind for a member.
+type strays struct {
+	mu    sync.Mutex
+	shown []shownStray
+}
+
+type shownStray struct {
+	Stray
+	until time.Time
+}
+
+// Strays returns the processes that this node has turned away lately.
+func (g *Gate) Strays() []Stray { return g.strays.list() }
+
+func (s *strays) list() (list []Stray) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, one := range s.shown {
+		if time.Now().Before(one.until) {
+			list = append(list, one.Stray)
+		}
+	}
+	return list
+}
+
+// Copies counts the copies among Strays.
+func (g *Gate) Copies() int64 {
+	return int64(len(slices.DeleteFunc(g.Strays(), func(one Stray) bool { return !one.Copy })))
+}
+
+// add reports whether the stray is news.
+func (s *strays) add(one Stray) bool {
+	news, shown := !slices.Contains(s.list(), one), movedShown
+	if one.Copy {
+		shown = copyShown
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.shown = slices.DeleteFunc(s.shown, func(old shownStray) bool { return old.ID == one.ID && old.Copy == one.Copy })
+	s.shown = append(s.shown, shownStray{one, time.Now().Add(shown)})
+	return news
+}
+
+// arrived takes back that a member has moved.
+func (s *strays) arrived(id string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.shown = slices.DeleteFunc(s.shown, func(old shownStray) bool { return old.ID == id && !old.Copy })
+}

@@ -1,0 +1,108 @@
+package raftnet
+
+import (
+	"context"
+	"errors"
+	"io"
+
+	"github.com/hashicorp/raft"
+)
+
+// ErrLogReplaced ends Run, and has to end the process: Raft has emptied its log for a snapshot, but remembers where the log
+// ended (hashicorp/raft issue 697). It would vote by that, and refuse every entry that follows the snapshot.
+var ErrLogReplaced = errors.New("cluster: the leader's snapshot has replaced entries that were never committed; the node goes on from it at its next start")
+
+// Consumer is where Raft takes its messages from.
+func (t *Transport) Consumer() <-chan raft.RPC { return t.incoming }
+
+// Run hands Raft what comes in, one message at a time as Raft takes them, until ctx ends. Error: ErrLogReplaced.
+func (t *Transport) Run(ctx context.Context) error {
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case rpc := <-t.NetworkTransport.Consumer():
+			switch m := rpc.Command.(type) {
+			case *raft.AppendEntriesRequest:
+				rpc.Respond(t.appendEntries(ctx, *m))
+			case *raft.RequestPreVoteRequest:
+				rpc.Respond(t.vote(ctx, m, m.LastLogTerm, m.LastLogIndex))
+			case *raft.RequestVoteRequest:
+				rpc.Respond(t.vote(ctx, m, m.LastLogTerm, m.LastLogIndex))
+			case *raft.InstallSnapshotRequest:
+				if err := t.installSnapshot(ctx, rpc, m); err != nil {
+					return err
+				}
+			default:
+				rpc.Respond(t.ask(ctx, m, nil))
+			}
+		}
+	}
+}
+
+// ask returns Raft's answer to a message.
+func (t *Transport) ask(ctx context.Context, message any, data io.Reader) (any, error) {
+	answer := make(chan raft.RPCResponse, 1)
+	select {
+	case t.incoming <- raft.RPC{Command: message, Reader: data, RespChan: answer}:
+		a := <-answer // Raft answers all that it takes
+		return a.Response, a.Error
+	case <-ctx.Done():
+		return nil, raft.ErrTransportShutdown
+	}
+}
+
+func (t *Transport) vote(ctx context.Context, request any, lastTerm, lastIndex uint64) (any, error) {
+	if !t.cfg.Electable(lastTerm, lastIndex) {
+		return nil, errOldLog
+	}
+	return t.ask(ctx, request, nil)
+}
+
+// appendEntries also takes entries that begin below the node's snapshot, where Raft has nothing left to compare them with.
+func (t *Transport) appendEntries(ctx context.Context, m raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
+	// Raft would apply up to the end of its own log, which beyond this message may be that of a lost leader.
+	m.LeaderCommitIndex = min(m.LeaderCommitIndex, m.PrevLogEntry+uint64(len(m.Entries)))
+	answer, err := t.askToAppend(ctx, m)
+	if err != nil || answer.Success {
+		return answer, err
+	}
+	snapshots, err := t.cfg.Snapshots()
+	if err != nil || len(snapshots) == 0 || snapshots[0].Index <= m.PrevLogEntry {
+		return answer, err
+	}
+	// What a snapshot covers is committed, so the same in every leader's log.
+	own := snapshots[0]
+	m.Entries = m.Entries[min(own.Index-m.PrevLogEntry, uint64(len(m.Entries))):]
+	m.PrevLogEntry, m.PrevLogTerm = own.Index, own.Term
+	return t.askToAppend(ctx, m)
+}
+
+func (t *Transport) askToAppend(ctx context.Context, m raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
+	answer, err := t.ask(ctx, &m, nil)
+	if err != nil {
+		return nil, err
+	}
+	return answer.(*raft.AppendEntriesResponse), nil
+}
+
+// installSnapshot keeps from Raft a snapshot whose last entry the node has: Raft would empty the log for it, and with that lose the
+// entries above, which the node may have acknowledged.
+func (t *Transport) installSnapshot(ctx context.Context, rpc raft.RPC, m *raft.InstallSnapshotRequest) error {
+	has, err := t.appendEntries(ctx, raft.AppendEntriesRequest{
+		RPCHeader: m.RPCHeader, Term: m.Term, PrevLogEntry: m.LastLogIndex, PrevLogTerm: m.LastLogTerm, LeaderCommitIndex: m.LastLogIndex,
+	})
+	if err != nil || has.Success {
+		go func() { // the sender listens only once it has sent all; this ends with the stream
+			_, broken := io.Copy(io.Discard, rpc.Reader)
+			rpc.Respond(&raft.InstallSnapshotResponse{Term: m.Term, Success: err == nil}, errors.Join(err, broken))
+		}()
+		return nil
+	}
+	answer, err := t.ask(ctx, m, rpc.Reader)
+	rpc.Respond(answer, err)
+	if err == nil && answer.(*raft.InstallSnapshotResponse).Success && has.LastLog >= m.LastLogIndex {
+		return ErrLogReplaced
+	}
+	return nil
+}

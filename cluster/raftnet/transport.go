@@ -1,0 +1,37 @@
+package raftnet
+
+import (
+	"errors"
+
+	"github.com/hashicorp/raft"
+)
+
+// Config is what a Transport has to know of its node.
+type Config struct {
+	// Leading reports whether the node still leads a term.
+	Leading func(term uint64) bool
+	// Electable reports whether a log that ends with this entry may get the node's vote, its own log too.
+	Electable func(term, index uint64) bool
+	// Snapshots lists the node's snapshots, the newest first.
+	Snapshots func() ([]*raft.SnapshotMeta, error)
+}
+
+// Transport is Raft's. Nothing but heartbeats comes in unless Run runs.
+type Transport struct {
+	*raft.NetworkTransport
+	cfg      Config
+	incoming chan raft.RPC
+}
+
+var (
+	_ raft.WithPreVote = (*Transport)(nil)
+	_ raft.WithClose   = (*Transport)(nil)
+)
+
+// New puts a Transport before a network.
+func New(network *raft.NetworkTransport, cfg Config) *Transport {
+	return &Transport{NetworkTransport: network, cfg: cfg, incoming: make(chan raft.RPC)}
+}
+
+// errOldLog answers a request for a vote that Config.Electable does not allow.
+var errOldLog = errors.New("another node has a newer log, and is to lead")

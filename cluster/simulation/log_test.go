@@ -1,0 +1,109 @@
+package simulation
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"meridian/cluster"
+	"meridian/cluster/clustertest"
+)
+
+// shortenLogs has every node keep hardly anything behind its snapshots, and make one after a few writes.
+func (r *region) shortenLogs() {
+	for _, n := range r.nodes {
+		n.configure = func(c *cluster.Config) {
+			c.Timing.SnapshotInterval, c.Timing.SnapshotThreshold, c.Timing.TrailingLogs = time.Second, 4, 2
+		}
+	}
+	r.restart(r.nodes...)
+	r.writeSome(r.nodes[0])
+}
+
+// writeSome writes enough for a snapshot of a short log, and leaves the time for it.
+func (r *region) writeSome(n *node) {
+	r.Helper()
+	for range 8 {
+		r.write(n)
+	}
+	r.pass(3 * time.Second)
+}
+
+// loseState kills a node, and leaves it nothing but its log.
+func (r *region) loseState(n *node) {
+	r.kill(n)
+	r.must(errors.Join(os.Remove(filepath.Join(n.dir, "state.db")), os.RemoveAll(filepath.Join(n.dir, "snapshots"))))
+}
+
+func TestConfigurationThatWasTakenBack(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		r.shortenLogs()
+		lost, gone, kept := r.three()
+		r.kill(lost)
+		r.must(clustertest.AppendUncommitted(lost.dir, clustertest.Configuration(lost.voter(), gone.voter())))
+		r.write(kept)
+		r.start(lost)
+		r.writeSome(lost)
+		r.loseState(lost)
+		r.kill(gone)
+		lost.configure = func(c *cluster.Config) { c.Voters = []cluster.Voter{lost.voter()} } // says nothing any more
+		r.start(lost)
+		r.write(lost)
+	})
+}
+
+func TestSnapshotBelowWhatWasAcknowledged(t *testing.T) {
+	t.Parallel()
+	for name, prepare := range map[string]func(*region){"in the log": func(*region) {}, "below its own snapshot": (*region).shortenLogs} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, 3, func(r *region) {
+				prepare(r)
+				leader, follower, away := r.three()
+				r.stop(away)
+				r.writeSome(leader)
+				r.write(leader)
+				late := leader.transport()
+				late.Address = "unused:1"
+				r.must(clustertest.SendSnapshot(late, leader.status().Term, away.dir, follower.voter()))
+				r.must(follower.ended())
+				r.kill(leader)
+				r.restart(follower, away)
+				r.write(follower)
+			})
+		})
+	}
+}
+
+// lostLeader leaves a node down whose log runs far past the others' snapshots, with entries that were never committed.
+func (r *region) lostLeader() *node {
+	r.shortenLogs()
+	lost, second, third := r.three()
+	r.kill(lost)
+	r.must(clustertest.AppendUncommitted(lost.dir, slices.Repeat([]raft.Log{{Type: raft.LogNoop}}, 100)...))
+	r.writeSome(second)
+	r.restart(second, third) // nobody still tries to send it the first entries
+	r.write(second)
+	return lost
+}
+
+func TestSnapshotAgainstALostLeadersLog(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		lost := r.lostLeader()
+		r.start(lost)
+		r.await("the process ends", func() bool { return lost.ended() != nil || strings.Count(r.log(), "Installed remote snapshot") > 1 })
+		if err := lost.ended(); !errors.Is(err, cluster.ErrLogReplaced) {
+			r.Fatalf("the snapshot is sent again: %v", err)
+		}
+		r.restart(lost)
+	})
+}
+
+func TestFetchedStateAgainstALostLeadersLog(t *testing.T) {
+	simulate(t, 3, func(r *region) { r.loseState(r.lostLeader()) })
+}

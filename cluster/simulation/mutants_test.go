@@ -1,0 +1,52 @@
+package simulation
+
+import (
+	"flag"
+	"os/exec"
+	"regexp"
+	"testing"
+
+	"meridian/cluster/mutant"
+)
+
+var tryMutants = flag.Bool("simulation.mutants", false, "run a schedule with each mistake of TestMutants")
+
+// catches has the schedule that each mistake fails, and how.
+var catches = map[string]struct{ test, failure string }{
+	"no barrier":                  {"TestLeaderNeedsAMajorityWithoutTheNewcomer", "answers without an acknowledged write"},
+	"a vote is left":              {"TestNoSecondVoteInAForgottenTerm", "has two leaders"},
+	"no step":                     {"TestForgottenTermIsNotUsedAgain", "has two leaders"},
+	"no memory":                   {"TestWitnessStartsLast", "answers without an acknowledged write"},
+	"any log gets a vote":         {"TestWitnessAnswersAndGoes", "answers without an acknowledged write"},
+	"a restart forgives":          {"TestWitnessAnswersAndGoes", "answers without an acknowledged write"},
+	"old runs object":             {"TestHundredRestartsOnAFullDisk", "never: n. serves"},
+	"the start is not raised":     {"TestOldDiskCatchesUpUnderALeader", "never: n. serves"},
+	"all voters have to be up":    {"TestTwoQuickRestarts", "never: n. serves"},
+	"the log is remembered":       {"TestOverwrittenEntriesAreNotMissed", "never: n. serves"},
+	"older builds object":         {"TestUpgradeFromABuildWithoutGreetings", "never: n. serves"},
+	"copies are let in":           {"TestCopies/follower,_0", "never: the copy ends"},
+	"any address is let in":       {"TestMovedNodeWaitsUntilItIsReached", "an address that nobody calls"},
+	"an unheard leader stays":     {"TestUnreachableLeader", "never: a leader"},
+	"members of the log count":    {"TestConfigurationThatWasTakenBack", "never: n. serves"},
+	"every snapshot is installed": {"TestSnapshotBelowWhatWasAcknowledged/in_the_log", "log ends before the state"},
+}
+
+// TestMutants runs each schedule with the mistake that it is there for. Without the flag it only checks that each can still be made.
+func TestMutants(t *testing.T) {
+	for name, edits := range mutant.Members {
+		t.Run(name, func(t *testing.T) {
+			overlay, by := mutant.Overlay(t, edits), catches[name]
+			if by.test == "" {
+				t.Fatal("no schedule is named for it")
+			}
+			if !*tryMutants {
+				return
+			}
+			t.Parallel()
+			out, err := exec.CommandContext(t.Context(), "go", "test", "-overlay", overlay, "-vet=off", "-run", by.test, ".").CombinedOutput()
+			if err == nil || !regexp.MustCompile(by.failure).Match(out) {
+				t.Errorf("%s does not fail with %q: %v\n%s", by.test, by.failure, err, out)
+			}
+		})
+	}
+}

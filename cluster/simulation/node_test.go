@@ -1,0 +1,148 @@
+package simulation
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing/synctest"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/clustertest"
+	"meridian/cluster/transport"
+)
+
+// node is a host with a data folder.
+type node struct {
+	region           *region
+	id, address, dir string
+	configure        func(*cluster.Config) // before each start
+	older            atomic.Bool           // its build knows no greetings
+	*process                               // the last one
+}
+
+// process is one start of a node.
+type process struct {
+	cancel context.CancelFunc
+	opened chan struct{}
+
+	listening, open atomic.Pointer[cluster.Node]
+
+	mu     sync.Mutex
+	reason error // for which it has ended by itself
+}
+
+func (p *process) exit(reason error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.reason = cmp.Or(p.reason, reason)
+}
+
+func (p *process) ended() error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.reason
+}
+
+func (n *node) voter() cluster.Voter { return cluster.Voter{ID: n.id, Address: n.address} }
+
+func (n *node) transport() transport.Config {
+	r, from := n.region, n.address
+	return transport.Config{
+		Region: regionName, NodeID: n.id, Address: from, Advertise: from,
+		CertFile: r.file(n.id + ".crt"), KeyFile: r.file(n.id + ".key"), CAFile: r.file("ca.crt"),
+		Listen: r.listen,
+		Dial:   func(ctx context.Context, _, to string) (net.Conn, error) { return r.dial(ctx, way{from, to}) },
+		Admit:  func(sender, method string) error { return r.betweenBuilds(n, sender, method) },
+	}
+}
+
+// start starts nodes, and returns when they have come as far as they can in no time.
+func (r *region) start(nodes ...*node) {
+	for _, n := range nodes {
+		ctx, cancel := context.WithCancel(r.Context())
+		p := &process{cancel: cancel, opened: make(chan struct{})}
+		c := cluster.Config{
+			NodeID: n.id, Region: regionName, Account: clustertest.Account, DataDir: n.dir, Voters: r.voters, Transport: n.transport(),
+			Seal: r.seal, Logger: slog.New(watcher{r, n.address}), Disk: cluster.Disk{MinFree: 1 << 20, Reserve: -1},
+			BootTime: func() time.Duration { return time.Hour + time.Since(r.began) }, Exit: p.exit, Listening: p.listening.Store,
+		}
+		if n.configure != nil {
+			n.configure(&c)
+		}
+		n.process = p
+		go func() {
+			defer close(p.opened)
+			node, err := cluster.Open(ctx, c)
+			p.open.Store(node)
+			if ctx.Err() == nil {
+				p.exit(err)
+			}
+		}()
+	}
+	synctest.Wait()
+}
+
+// end takes a node out of its start, and returns it if it has come through.
+func (p *process) end() *cluster.Node {
+	p.cancel()
+	<-p.opened
+	p.listening.Store(nil)
+	return p.open.Swap(nil)
+}
+
+// kill ends nodes as a crash does.
+func (r *region) kill(nodes ...*node) {
+	for _, n := range nodes {
+		if open := n.end(); open != nil {
+			r.must(open.Abort())
+		}
+	}
+}
+
+// stop ends a node in order, which leaves a snapshot.
+func (r *region) stop(n *node) { r.must(n.end().Shutdown(r.Context())) }
+
+func (r *region) restart(nodes ...*node) {
+	r.kill(nodes...)
+	r.start(nodes...)
+}
+
+// save copies a node's disk as it is at this instant.
+func (r *region) save(n *node) string {
+	synctest.Wait()
+	saved := filepath.Join(r.TempDir(), n.id)
+	r.must(os.CopyFS(saved, os.DirFS(n.dir)))
+	return saved
+}
+
+// restore kills a node, and gives it a disk that was saved.
+func (r *region) restore(n *node, saved string) {
+	r.kill(n)
+	n.dir = saved
+}
+
+func (p *process) status() cluster.Status {
+	if n := p.listening.Load(); n != nil {
+		return n.Status()
+	}
+	return cluster.Status{}
+}
+
+func (p *process) takesPart() bool { return p.open.Load() != nil }
+func (p *process) serves() bool    { return p.takesPart() && len(p.status().Refuses) == 0 }
+
+// says waits until a node refuses for a reason, with some words in its advice.
+func (r *region) says(n *node, reason, words string) {
+	r.Helper()
+	r.await(n.id+" says "+reason+": "+words, func() bool {
+		s := n.status()
+		return len(s.Refuses) > 0 && s.Refuses[0] == reason && strings.Contains(s.Obstacle, words)
+	})
+}

@@ -1,0 +1,249 @@
+package simulation
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster"
+)
+
+// earlierRun returns a node's disk from before a run that all others have noted.
+func (r *region) earlierRun(n *node) string {
+	r.kill(n)
+	saved := r.save(n)
+	r.start(n)
+	r.awaitService(r.nodes...)
+	return saved
+}
+
+// forgetAWrite leaves all nodes down, after a write that only the witness still has: one node was away, the other's disk has gone
+// back.
+func (r *region) forgetAWrite() (witness, away, old *node) {
+	witness, away, old = r.three()
+	saved := r.earlierRun(old)
+	r.kill(away)
+	r.write(witness)
+	r.kill(witness)
+	r.restore(old, saved)
+	return witness, away, old
+}
+
+func (r *region) namesItsOldDisk(n *node) {
+	r.Helper()
+	r.awaitService(n)
+	if !strings.Contains(r.log(), n.address+" the disk of this node had gone back") {
+		r.Errorf("%s does not say that its disk had gone back", n.id)
+	}
+}
+
+func TestWitnessStartsLast(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		witness, away, old := r.forgetAWrite()
+		r.start(away, old)
+		r.pass(elections)
+		r.says(old, cluster.RefusesOldDisk, "Start "+witness.id+" at "+witness.address+" (connection refused)")
+		r.start(witness)
+		r.namesItsOldDisk(old)
+	})
+}
+
+func TestWitnessAnswersLate(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		witness, away, old := r.forgetAWrite()
+		r.cut(witness, away, old)
+		r.start(witness, away, old)
+		r.pass(elections)
+		r.says(witness, cluster.RefusesWaiting, "too few voters answer")
+	})
+}
+
+// The node that was away campaigns already when all have answered, and the witness goes before it can.
+func TestWitnessAnswersAndGoes(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		witness, away, old := r.forgetAWrite()
+		r.start(away, old)
+		r.await("the node that was away goes on", away.takesPart)
+		r.start(witness)
+		r.await("the old disk is let in", old.takesPart)
+		r.kill(witness)
+		r.pass(elections)
+		r.says(old, cluster.RefusesOldDisk, "Start "+witness.id)
+		r.restart(old) // nobody remembers a run that it lacks now
+		r.pass(elections)
+	})
+}
+
+func TestRestoredGoesOnWithoutTheWitness(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		leader, _, _ := r.three()
+		r.write(leader)
+		before := r.save(leader)
+		witness, away, old := r.forgetAWrite()
+		r.restore(witness, before)
+		r.keys = r.keys[:1] // the operator gives the last one up
+		old.configure = func(c *cluster.Config) { c.Restored = true }
+		r.start(away, old)
+		r.write(old)
+		old.configure = nil
+		r.restart(old)
+		r.write(old)
+	})
+}
+
+// The leader has not noticed yet that it has no majority when the old disk comes back.
+func TestLeaderNeedsAMajorityWithoutTheNewcomer(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		leader, away, old := r.three()
+		saved := r.earlierRun(old)
+		r.cut(away, leader, old)
+		r.write(leader)
+		r.restore(old, saved)
+		r.block(leader, old)
+		r.start(old)
+		r.kill(leader)
+		r.join(away, old)
+		r.pass(elections)
+	})
+}
+
+// The leader takes no renewal of a lease from a run with a lower number than one before.
+func TestOldDiskCatchesUpUnderALeader(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		leader, _, old := r.three()
+		saved := r.earlierRun(old)
+		r.restart(old)
+		r.write(old)
+		r.restore(old, saved)
+		r.start(old)
+		r.namesItsOldDisk(old)
+		if now, _, _ := r.three(); now != leader {
+			r.Errorf("%s has lost the lead", leader.id)
+		}
+	})
+}
+
+func TestFollowerGoesBackWithinOneRun(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		leader, _, old := r.three()
+		saved := r.save(old)
+		r.write(leader)
+		r.pass(time.Second)
+		r.restore(old, saved)
+		r.start(old)
+		r.namesItsOldDisk(old)
+	})
+}
+
+// Nobody can know. But all answer, so the newest log leads.
+func TestLeaderGoesBackWithinOneRun(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		old, away, witness := r.three()
+		saved := r.save(old)
+		r.kill(away)
+		r.write(old)
+		r.kill(witness)
+		r.restore(old, saved)
+		r.start(r.nodes...)
+		r.await("all are let in", func() bool { return old.takesPart() && away.takesPart() })
+		r.cut(witness, old, away)
+		r.pass(3 * time.Second)
+	})
+}
+
+func TestAllDisksGoBack(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		var saved []string
+		for _, n := range r.nodes {
+			r.write(n)
+			saved = append(saved, r.earlierRun(n))
+		}
+		for i, n := range r.nodes {
+			r.restore(n, saved[i])
+		}
+		clear(r.leaders) // a term that all have forgotten is free
+	})
+}
+
+// forgetATerm leaves a node down that has forgotten a term which it led. Its voter runs, and so does a node that is one term behind
+// and cut off from the voter.
+func (r *region) forgetATerm() (voter, behind, old *node) {
+	first, behind, second := r.three()
+	saved := map[*node]string{first: r.save(first), second: r.save(second)}
+	r.cut(behind, first, second)
+	r.cut(first, second)
+	r.pass(2 * time.Second)
+	r.join(first, second)
+	old, others := r.leader(first, second)
+	r.awaitService(old)
+	r.restore(old, saved[old])
+	r.pass(2 * time.Second)
+	r.join(old, behind)
+	return others[0], behind, old
+}
+
+func TestNoSecondVoteInAForgottenTerm(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		voter, behind, old := r.forgetATerm()
+		r.start(old)
+		r.await("all voters let it in", old.takesPart)
+		r.kill(voter)
+		r.block(old, behind) // so that the other one is the candidate
+		r.leader(behind)
+	})
+}
+
+func TestForgottenTermIsNotUsedAgain(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		voter, behind, old := r.forgetATerm()
+		r.kill(voter)
+		r.start(old)
+		r.write(behind)
+	})
+}
+
+var seeds = flag.Uint64("simulation.seeds", 2, "how many random schedules are run")
+
+// One disk after another goes back to an earlier run, at some point among restarts, cuts and writes.
+func TestRandomSchedules(t *testing.T) {
+	t.Parallel()
+	for seed := range *seeds {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			random := rand.New(rand.NewPCG(seed, 0))
+			simulate(t, 3+2*int(seed%2), func(r *region) {
+				for range 2 {
+					old := r.nodes[random.IntN(len(r.nodes))]
+					saved := r.earlierRun(old)
+					r.shake(random)
+					r.restore(old, saved)
+					r.start(old)
+					r.shake(random)
+					r.mendAll()
+				}
+			})
+		})
+	}
+}
+
+func (r *region) shake(random *rand.Rand) {
+	for range 12 {
+		n, other := r.nodes[random.IntN(len(r.nodes))], r.nodes[random.IntN(len(r.nodes))]
+		switch random.IntN(6) {
+		case 0:
+			r.kill(n)
+		case 1, 2:
+			r.restart(n)
+		case 3:
+			r.cut(n, other)
+		case 4:
+			r.join(n, r.nodes...)
+		}
+		if other.serves() {
+			_ = r.tryWrite(other, 3*time.Second) // counts only if it is acknowledged
+		}
+		r.pass(time.Duration(random.IntN(3)) * time.Second)
+	}
+}

@@ -1,0 +1,110 @@
+package simulation
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster"
+)
+
+// These schedules forget nothing, and no rule may hold them up.
+
+func (r *region) nobodyIsBlamed() {
+	r.Helper()
+	if log := r.log(); strings.Contains(log, "gone back") || strings.Contains(log, "is not let in") {
+		r.Error("a node was taken for an old disk or a copy")
+	}
+}
+
+// The node that is away remembers runs that the others have long dropped from their lists.
+func TestHundredRestartsOnAFullDisk(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		away, second, third := r.three()
+		r.write(away)
+		r.kill(away)
+		full := func(c *cluster.Config) { c.Disk.Free = func(string) (uint64, error) { return 0, nil } }
+		second.configure, third.configure = full, full
+		for range 100 {
+			r.restart(second, third)
+			r.await("both are let in", func() bool { return second.takesPart() && third.takesPart() })
+		}
+		r.kill(second, third)
+		second.configure, third.configure = nil, nil
+		r.start(away, second)
+		r.write(second)
+		r.nobodyIsBlamed()
+	})
+}
+
+// A log may get shorter.
+func TestOverwrittenEntriesAreNotMissed(t *testing.T) {
+	simulate(t, 5, func(r *region) {
+		leader, others := r.leader(r.nodes...)
+		follower, rest := others[0], others[1:]
+		r.cut(leader, rest...)
+		r.cut(follower, rest...)
+		if r.tryWrite(leader, time.Second) == nil || follower.status().LastLog <= rest[0].status().LastLog {
+			r.Fatal("the write is not on the one follower alone")
+		}
+		r.write(rest[0])
+		r.join(follower, rest...)
+		r.write(follower)
+		r.kill(rest[1:]...)
+		r.restart(follower)
+		r.join(leader, rest...)
+		r.write(follower)
+		r.nobodyIsBlamed()
+	})
+}
+
+func TestAllStartAtOnce(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		r.write(r.nodes[0])
+		r.restart(r.nodes...)
+		r.pass(300 * time.Millisecond) // one more greeting, for a node that did not listen at the first
+		for _, n := range r.nodes {
+			if !n.takesPart() {
+				r.Errorf("%s waits although all have answered", n.id)
+			}
+		}
+		r.nobodyIsBlamed()
+	})
+}
+
+func TestTwoQuickRestarts(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		leader, second, third := r.three()
+		twice := func(n *node) {
+			r.restart(n)
+			r.restart(n)
+			r.write(n)
+		}
+		twice(second)
+		twice(leader)
+		r.kill(third)
+		twice(second)
+		r.nobodyIsBlamed()
+	})
+}
+
+func TestUpgradeFromABuildWithoutGreetings(t *testing.T) {
+	simulate(t, 5, func(r *region) {
+		for _, n := range r.nodes {
+			n.older.Store(true)
+		}
+		leader, others := r.leader(r.nodes...)
+		term := leader.status().Term
+		r.kill(others[3]) // stays away until its turn
+		for _, n := range append(others, leader) {
+			if now := leader.status().Term; now != term {
+				r.Fatalf("the upgrade of a follower has ended term %d; now it is %d", term, now)
+			}
+			r.kill(n)
+			n.older.Store(false)
+			r.start(n)
+			r.write(n)
+		}
+		r.nobodyIsBlamed()
+	})
+}
