@@ -152,7 +152,7 @@ What was encrypted under an asymmetric key, here or by openssl, names no key:
 		case dryRun:
 			return wouldCrypt(s, "decrypt")
 		}
-		return data.writePlaintext(s, answer)
+		return data.writePlaintext(s, answer, pair.key == "" && holdsText(blob))
 	})
 	v.AddTo(c)
 	data.addTo(c)

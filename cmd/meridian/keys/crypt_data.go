@@ -170,12 +170,27 @@ func writeEncoded(path string, s *cli.Session, text string, raw bool) error {
 	return writeTo(path, s.Out, data)
 }
 
+// holdsText says that Decrypt answers the plaintext of a blob as it is. The answer
+// does not tell, for a text may look much like Base64.
+func holdsText(blob []byte) bool {
+	parsed, err := crypto.ParseBlob(blob)
+	return err == nil && parsed.Text
+}
+
+// plaintextOf is what the Plaintext of an answer stands for.
+func plaintextOf(answered string, text bool) ([]byte, error) {
+	if text {
+		return []byte(answered), nil
+	}
+	return base64.StdEncoding.DecodeString(answered)
+}
+
 // writePlaintext writes a result whose point is a plaintext.
-func (f *dataFlags) writePlaintext(s *cli.Session, v cryptView) error {
+func (f *dataFlags) writePlaintext(s *cli.Session, v cryptView, text bool) error {
 	if !s.Human() {
 		return f.writeResult(s, v, nil)
 	}
-	plaintext, err := base64.StdEncoding.DecodeString(v.Plaintext)
+	plaintext, err := plaintextOf(v.Plaintext, text)
 	if err != nil {
 		return errors.New("the answer's plaintext is no Base64")
 	}
