@@ -83,9 +83,13 @@ func openIn(s *cli.Session, path, what string) (io.ReadCloser, error) {
 	return io.NopCloser(s.In), nil
 }
 
+// maxBlobText has room for the longest form: hexadecimal in UTF-16, four bytes for
+// one, and in lines.
+const maxBlobText = 5 * crypto.MaxBlobBytes
+
 // readBlob reads a ciphertext, Base64 or bytes.
 func (f *dataFlags) readBlob(s *cli.Session, arg []string) ([]byte, error) {
-	data, err := f.read(s, arg, "the ciphertext", base64.StdEncoding.EncodedLen(crypto.MaxBlobBytes)+1024)
+	data, err := f.read(s, arg, "the ciphertext", maxBlobText)
 	if err != nil {
 		return nil, err
 	}

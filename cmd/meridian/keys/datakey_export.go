@@ -52,11 +52,14 @@ func (f *exportFlags) addParams(params map[string]string) error {
 	return cli.UsageError("--to-public: %s holds no public key of %s (SubjectPublicKeyInfo, PEM or DER)", f.to, api.OrList(exportSpecs))
 }
 
-// publicKeyOf takes a public key out of PEM, of either form that an RSA key has there. What is no PEM stays as it is.
+// publicKeyOf takes a public key out of PEM or DER, of either form that an RSA key has. All else that is no PEM stays as it is.
 func publicKeyOf(text []byte) ([]byte, error) {
 	block, _ := pem.Decode(text)
 	switch {
 	case block == nil:
+		if key, err := x509.ParsePKCS1PublicKey(text); err == nil {
+			return x509.MarshalPKIXPublicKey(key)
+		}
 		return text, nil
 	case block.Type == "PUBLIC KEY":
 		return block.Bytes, nil

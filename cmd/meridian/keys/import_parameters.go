@@ -144,7 +144,7 @@ func pkeyoptOf(scheme crypto.EncryptionScheme) string {
 	return "-pkeyopt rsa_padding_mode:oaep -pkeyopt rsa_oaep_md:sha256 -pkeyopt rsa_mgf1_md:sha256"
 }
 
-// readWrapped reads wrapped material, as bytes or Base64.
+// readWrapped reads wrapped material, in any form of a ciphertext.
 func readWrapped(path string) ([]byte, error) {
 	data, err := readSmall("--wrapped", path)
 	if err != nil {
@@ -153,7 +153,7 @@ func readWrapped(path string) ([]byte, error) {
 	if len(data) == wrappedBytes {
 		return data, nil
 	}
-	decoded, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(string(data)), ""))
+	decoded, err := blobOf(data)
 	if err != nil || len(decoded) != wrappedBytes {
 		return nil, cli.UsageError("--wrapped: want the %d bytes that encryption under the public key gives, or their Base64; %s has %d bytes", wrappedBytes, path, len(data))
 	}
