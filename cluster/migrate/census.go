@@ -35,6 +35,7 @@ func (c *Census) Add(rows rowfile.Format) error {
 	if c.counts == nil {
 		c.counts = map[Count]int64{}
 	}
+	before, absent, why := c.Rows, int64(0), ""
 	for {
 		row, err := rows.Next()
 		if err == io.EOF {
@@ -43,22 +44,38 @@ func (c *Census) Add(rows rowfile.Format) error {
 		if err != nil {
 			return err
 		}
-		if row.Skip { // it has no value at all
-			continue
+		if c.count(row); row.Absent {
+			absent, why = absent+1, row.Fault.Reason
 		}
-		c.Rows++
-		if row.Fault != nil && row.Blob == nil && !row.Empty {
-			if c.Unreadable++; c.Unreadable == 1 {
-				c.Fault = fmt.Sprintf("row %d: %s", row.Number, row.Fault.Reason)
-			}
-		}
-		blob, err := crypto.ParseBlob(row.Blob)
-		if err != nil {
-			c.NotBlobs++
-			continue
-		}
-		c.counts[Count{Region: blob.Region, Key: blob.KeyID.String(), Version: blob.VersionID.String()}]++
 	}
+	if absent > 0 && absent == c.Rows-before { // some rows may lack a ciphertext; where all do, it has another name
+		c.Unreadable += absent
+		c.Fault = cmp.Or(c.Fault, "every row of a file: "+why+"; --col-ciphertext names the member")
+	}
+	c.list()
+	return nil
+}
+
+func (c *Census) count(row *rowfile.Row) {
+	if row.Skip { // it has no value at all
+		return
+	}
+	c.Rows++
+	if row.Fault != nil && row.Blob == nil && !row.Empty {
+		if c.Unreadable++; c.Unreadable == 1 {
+			c.Fault = fmt.Sprintf("row %d: %s", row.Number, row.Fault.Reason)
+		}
+	}
+	blob, err := crypto.ParseBlob(row.Blob)
+	if err != nil {
+		c.NotBlobs++
+		return
+	}
+	c.counts[Count{Region: blob.Region, Key: blob.KeyID.String(), Version: blob.VersionID.String()}]++
+}
+
+// list puts the counts in their order.
+func (c *Census) list() {
 	c.Counts = make([]Count, 0, len(c.counts))
 	for what, blobs := range c.counts {
 		what.Blobs = blobs
@@ -67,5 +84,4 @@ func (c *Census) Add(rows rowfile.Format) error {
 	slices.SortFunc(c.Counts, func(a, b Count) int {
 		return cmp.Or(cmp.Compare(a.Region, b.Region), cmp.Compare(a.Key, b.Key), cmp.Compare(a.Version, b.Version))
 	})
-	return nil
 }

@@ -49,7 +49,7 @@ func NewCSV(r io.Reader, separator byte, columns Columns) (*CSV, error) {
 	if string(c.input.peek(len(byteOrderMark))) == byteOrderMark {
 		c.input.pass(len(byteOrderMark))
 	}
-	if err := c.input.checkLineEnds(); err != nil {
+	if err := c.input.checkText(); err != nil {
 		return nil, err
 	}
 	c.findHeader()

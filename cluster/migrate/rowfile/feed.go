@@ -101,9 +101,13 @@ func (f *Feed) peekLines(n int) []byte {
 // ErrLineEnds says that lines end in a way in which no program of today writes them.
 var ErrLineEnds = errors.New("its lines end with a carriage return alone, as on old Macs; make others of them: tr '\\r' '\\n'")
 
-// checkLineEnds looks at the first line.
-func (f *Feed) checkLineEnds() error {
-	if first := f.peekLines(1); bytes.IndexByte(first, '\n') < 0 && bytes.IndexByte(bytes.TrimRight(first, "\r"), '\r') >= 0 {
+// checkText looks at the first line, so that what is no text in lines is refused before anything is written.
+func (f *Feed) checkText() error {
+	first := f.peekLines(1)
+	if errors.Is(f.err, ErrNoText) {
+		return f.err
+	}
+	if bytes.IndexByte(first, '\n') < 0 && bytes.IndexByte(bytes.TrimRight(first, "\r"), '\r') >= 0 {
 		return ErrLineEnds
 	}
 	return nil

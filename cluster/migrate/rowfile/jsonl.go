@@ -133,6 +133,7 @@ func (j *JSONLines) parse(r *jsonRow) {
 	r.second = (r.from[0] != span{} || r.status[0] != span{}) && !r.isOutcome()
 	if r.blob == (span{}) {
 		r.row.noBlob(j.columns.Blob)
+		r.row.Absent = r.row.Empty
 	}
 }
 
@@ -196,7 +197,7 @@ var ErrNotLines = errors.New("rows are one JSON object a line")
 
 // Check looks at the first rows: whether each is an object in one line, and has the members that somebody has named.
 func (j *JSONLines) Check() error {
-	if err := j.input.checkLineEnds(); err != nil {
+	if err := j.input.checkText(); err != nil {
 		return err
 	}
 	seen, o := map[string]bool{}, object{}

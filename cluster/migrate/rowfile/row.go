@@ -25,6 +25,7 @@ type Row struct {
 	InputRow int64
 
 	Empty   bool           // there is no ciphertext, which is something else than one that cannot be read
+	Absent  bool           // of an empty one: not even the member is there
 	form    *blobtext.Form // how its text holds the blob; the new one is written alike
 	size    int            // bytes that the row holds, about
 	Carried any            // what its format needs to write it again

@@ -2,6 +2,7 @@ package rowfile
 
 import (
 	"bytes"
+	"errors"
 	"io"
 )
 
@@ -14,4 +15,9 @@ func NewRows(r io.Reader, columns Columns) (Format, error) {
 	}
 	rows := NewJSONLines(input, columns)
 	return rows, rows.Check()
+}
+
+// IsRefusal says that an input is of a kind of which no row is read, so that somebody has to give another one, or other flags.
+func IsRefusal(err error) bool {
+	return errors.Is(err, ErrHeader) || errors.Is(err, ErrNoText) || errors.Is(err, ErrNotLines) || errors.Is(err, ErrLineEnds)
 }

@@ -84,7 +84,10 @@ func countPlaces(c *cobra.Command, census *migrate.Census, files *rowFlags, fold
 		return cli.UsageError("name files, a folder with --dir, or a table with --db")
 	}
 	for _, path := range args {
-		if err := files.count(c, census, path); err != nil {
+		switch err := files.count(c, census, path); {
+		case rowfile.IsRefusal(err): // as for some rows that cannot be read, so for all
+			return cli.Fail(cli.ExitFailedRows, err)
+		case err != nil:
 			return err
 		}
 	}

@@ -46,8 +46,8 @@ func tellOf(p *cli.Printer) func(*migrate.NoAnswerError) {
 
 // refusesRun says that a run was refused for what it was asked to do, before it did anything.
 func refusesRun(err error) bool {
-	return slices.ContainsFunc([]error{
-		migrate.ErrOtherRun, migrate.ErrInputChanged, os.ErrExist, rowfile.ErrHeader, migrate.ErrNoContexts, migrate.ErrRolledBack,
+	return rowfile.IsRefusal(err) || slices.ContainsFunc([]error{
+		migrate.ErrOtherRun, migrate.ErrInputChanged, os.ErrExist, migrate.ErrNoContexts, migrate.ErrRolledBack,
 		migrate.ErrInUse, migrate.ErrOutputInUse, migrate.ErrFolderInUse, folder.ErrInside,
 		migrate.ErrOutputChanged,
 	}, func(refusal error) bool { return errors.Is(err, refusal) })

@@ -160,7 +160,10 @@ func (f *retireFlags) count(c *cobra.Command, r *retirement) error {
 	var found []string
 	for _, path := range f.census {
 		var census migrate.Census
-		if err := f.rows.count(c, &census, path); err != nil {
+		switch err := f.rows.count(c, &census, path); {
+		case rowfile.IsRefusal(err):
+			return cli.UsageError("%w", err)
+		case err != nil:
 			return err
 		}
 		found = append(found, r.add(&census, path)...)
