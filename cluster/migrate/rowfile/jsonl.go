@@ -200,7 +200,6 @@ func (j *JSONLines) Check() error {
 	if err := j.input.checkText(); err != nil {
 		return err
 	}
-	seen, o := map[string]bool{}, object{}
 	first, _, _ := bytes.Cut(bytes.TrimLeft(j.input.peekLines(1), byteOrderMark+" \t\r\n"), []byte("\n"))
 	switch first = bytes.TrimSpace(first); {
 	case len(first) > 0 && first[0] == '[':
@@ -208,16 +207,13 @@ func (j *JSONLines) Check() error {
 	case string(first) == "{":
 		return fmt.Errorf("%w, and these have several: jq -c . makes one of them", ErrNotLines)
 	}
+	var seen memberNames
 	for line := range bytes.Lines(j.input.peekLines(1)) {
-		if o.split(TrimEnd(line)) == "" {
-			for _, m := range o.members {
-				seen[strings.ToLower(strings.TrimSpace(string(m.name)))] = true
-			}
-		}
+		seen.add(line)
 	}
 	for _, name := range j.columns.Said {
-		if len(seen) > 0 && !seen[strings.ToLower(name)] {
-			return fmt.Errorf("%w: no row has a %q; there are %s", ErrHeader, name, strings.Join(slices.Sorted(maps.Keys(seen)), ", "))
+		if len(seen.names) > 0 && !seen.has(name) {
+			return fmt.Errorf("%w a %q; there are %s", ErrNoMember, name, strings.Join(slices.Sorted(maps.Keys(seen.names)), ", "))
 		}
 	}
 	return nil

@@ -2,9 +2,11 @@ package move
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -135,7 +137,29 @@ func (f *rowFlags) parse(path string, r io.Reader) (rowfile.Format, error) {
 		}
 	}
 	slices.Sort(columns.Said)
-	switch format := f.formatOf(path); format {
+	rows, err := newRows(f.formatOf(path), r, columns)
+	if errors.Is(err, rowfile.ErrNoMember) && hasMembers(path, columns.Said) {
+		return rows, nil
+	}
+	return rows, err
+}
+
+// hasMembers looks through all of a file, if it is one that can be read twice.
+func hasMembers(path string, names []string) bool {
+	if info, err := os.Stat(path); path == stdStream || err != nil || !info.Mode().IsRegular() {
+		return false
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	return rowfile.HasMembers(rowfile.Unpack(file, path), names)
+}
+
+// newRows reads rows of a format; empty: of that which they turn out to have.
+func newRows(format string, r io.Reader, columns rowfile.Columns) (rowfile.Format, error) {
+	switch format {
 	case "":
 		return rowfile.NewRows(r, columns)
 	case "jsonl":
