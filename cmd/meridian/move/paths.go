@@ -153,7 +153,7 @@ func (f *runFlags) checkOut(input string) error {
 	}
 	_, inner := rowfile.CompressionOf(f.out)
 	is := f.formatOf(input)
-	if end := strings.TrimPrefix(filepath.Ext(inner), "."); is != "" && end != is && slices.Contains([]string{"jsonl", "csv", "tsv"}, end) {
+	if end := strings.ToLower(strings.TrimPrefix(filepath.Ext(inner), ".")); is != "" && end != is && slices.Contains([]string{"jsonl", "csv", "tsv"}, end) {
 		return cli.UsageError("--out: %s would hold %s, as the input does: the format stays; give it another name", f.out, is)
 	}
 	return nil

@@ -73,7 +73,10 @@ func (f *rowFlags) options(input string) map[string]string {
 
 // asRun takes from a journal's header what no flag has said.
 func (f *rowFlags) asRun(c *cobra.Command, input string, h migrate.Header) {
-	if had := h.Options[formatOption]; f.format == "" && had != cmp.Or(f.formatOf(input), "jsonl") {
+	had := h.Options[formatOption]
+	// Where the content told the format, the journal says jsonl whatever it was.
+	unknown := had == "jsonl" && f.formatOf(h.Input) == ""
+	if f.format == "" && !unknown && had != cmp.Or(f.formatOf(input), "jsonl") {
 		f.format = had
 	}
 	for name, column := range f.columnFlags() {
