@@ -283,7 +283,7 @@ func (f *Folder) readContext(row *rowfile.Row, file *folderFile) (refused *rowfi
 		return rowfile.FaultOf(rowfile.FaultContext, "the file of its context: %s", refused.Reason)
 	}
 	file.context = &folderContext{info, content}
-	row.ReadContext(content)
+	row.ReadContextFile(content)
 	return row.Fault
 }
 

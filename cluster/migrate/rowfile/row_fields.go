@@ -1,6 +1,9 @@
 package rowfile
 
 import (
+	"bytes"
+	"io"
+
 	"meridian/crypto/blobtext"
 )
 
@@ -26,6 +29,23 @@ func (r *Row) InColumn(column *blobtext.Column, blob []byte) (before, after []by
 
 // ReadContext takes the text of an encryption context, a JSON object of texts; null and empty are none.
 func (r *Row) ReadContext(text []byte) { r.Context, _ = r.parseContext(text) }
+
+// ReadContextFile takes a file that holds nothing else, as editors and shells write one: in any encoding that rows may have, and
+// with a line end.
+func (r *Row) ReadContextFile(content []byte) {
+	text, err := utf8Of(bytes.NewReader(content))
+	if err == nil {
+		content, err = io.ReadAll(text)
+	}
+	if err != nil {
+		r.Refuse(FaultContext, "%v", err)
+		return
+	}
+	if content = bytes.TrimSpace(bytes.TrimPrefix(content, []byte(byteOrderMark))); string(content) == `""` {
+		content = nil
+	}
+	r.ReadContext(content)
+}
 
 // noBlob notes that the row has no ciphertext where one belongs.
 func (r *Row) noBlob(column string) {
