@@ -135,6 +135,9 @@ func (f *materialFlags) lengthHint(text crypto.Secret, want int) string {
 			}
 		}
 	}
+	if bare := bytes.TrimSpace(text); (len(bare) == 32 || len(bare) == 64) && isDigits(bare) { // of a key of the other size
+		return fmt.Sprintf("; it is hexadecimal digits, of which --format hex reads %d", 2*want)
+	}
 	if len(text) == want+1 && text[want] == '\n' {
 		return "; a line break is behind it"
 	}
