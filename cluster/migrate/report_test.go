@@ -103,3 +103,17 @@ func TestReportOfPlaintext(t *testing.T) {
 		t.Errorf("%s, %v", page.String(), err)
 	}
 }
+
+// What users have written stays text, wherever the page shows it.
+func TestFormsOfTextsInAReport(t *testing.T) {
+	for text, want := range map[string]string{
+		"<b>x</b>": `\<b\>x\</b\>`, "[a](b)": `\[a\](b)`, "a|b": `a\|b`, "&amp;": `\&amp;`, "`a`_b_": "\\`a\\`\\_b\\_", "a\n# b": "a # b",
+	} {
+		r := Report{Codes: []CodeCount{{rowfile.FaultSyntax, 1}}, Failures: []Failure{{ID: text, Reason: text}}}
+		r.Input.Name, r.Output.Name = text, text
+		var page strings.Builder
+		if err := r.Markdown(&page); err != nil || strings.Count(page.String(), want) != 4 {
+			t.Errorf("%q: %v\n%s", text, err, &page)
+		}
+	}
+}
