@@ -106,6 +106,7 @@ var fileForms = map[string]rowsForm{
 	"CSV in .txt":            {place: "k.txt", text: sampleCSV},
 	"CSV on standard input":  {place: "-", text: sampleCSV},
 	"rows that were emptied": {place: "k.csv", text: sampleCSV + ",,«,,skipped»\n‹\n›3,<key>,c" + csvMoved, skipped: 1},
+	"a blank line first":     {place: "k.txt", text: "\n" + sampleCSV, saved: withMark},
 	"a title":                {place: "k.csv", text: "Keys of 2026,,\n\n" + sampleCSV},
 }
 
@@ -192,15 +193,16 @@ func contextFilesByVerb(u user) {
 type refusedFile struct{ place, text, says string }
 
 var refusedFiles = map[string]refusedFile{
-	"a workbook":          {"k.xlsx", "PK\x03\x04\x14\x00", "Excel workbook"},
-	"a zip named CSV":     {"k.csv", "PK\x03\x04\x14\x00", "zip archive"},
-	"a JSON array":        {"k.json", `[{"ciphertext":"AAAA"}]`, "jq -c '.[]'"},
-	"indented JSON":       {"k.json", "{\n  \"ciphertext\": \"AAAA\"\n}\n", "jq -c . "},
-	"returns alone":       {"k.csv", "id,ciphertext\r1,AAAA\r", "carriage return"},
-	"no ciphertexts":      {"k.csv", "id,dek\n1,AAAA\n", "there are id, dek"},
-	"an ambiguous name":   {"k.csv", "ciphertext,To,TO\nAAAA,a,b\n", `"to" is there twice`},
-	"a flag of no column": {"k.tsv --col-to target", "ciphertext\tkey\nAAAA\ta\n", "there are ciphertext, key"},
-	"a flag of no member": {"k.jsonl --col-to target", withMark(`{"ciphertext":"AAAA","key":"a"}`), "there are ciphertext, key"},
+	"a workbook":            {"k.xlsx", "PK\x03\x04\x14\x00", "Excel workbook"},
+	"a zip named CSV":       {"k.csv", "PK\x03\x04\x14\x00", "zip archive"},
+	"a JSON array":          {"k.json", `[{"ciphertext":"AAAA"}]`, "jq -c '.[]'"},
+	"an array further down": {"k.json", withMark("\n[]\n"), "jq -c '.[]'"},
+	"indented JSON":         {"k.json", "{\n  \"ciphertext\": \"AAAA\"\n}\n", "jq -c . "},
+	"returns alone":         {"k.csv", "id,ciphertext\r1,AAAA\r", "carriage return"},
+	"no ciphertexts":        {"k.csv", "id,dek\n1,AAAA\n", "there are id, dek"},
+	"an ambiguous name":     {"k.csv", "ciphertext,To,TO\nAAAA,a,b\n", `"to" is there twice`},
+	"a flag of no column":   {"k.tsv --col-to target", "ciphertext\tkey\nAAAA\ta\n", "there are ciphertext, key"},
+	"a flag of no member":   {"k.jsonl --col-to target", withMark(`{"ciphertext":"AAAA","key":"a"}`), "there are ciphertext, key"},
 }
 
 func (u user) isRefused(f refusedFile) {

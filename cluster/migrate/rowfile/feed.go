@@ -98,6 +98,17 @@ func (f *Feed) peekLines(n int) []byte {
 	return f.buffer[f.at:f.end]
 }
 
+// peekText is peekLines from the first line on that is not blank: a first read may bring nothing else than blank ones.
+func (f *Feed) peekText() []byte {
+	for {
+		text := bytes.TrimLeft(f.buffer[f.at:f.end], byteOrderMark+" \t\r\n")
+		if bytes.IndexByte(text, '\n') >= 0 || f.err != nil || f.end-f.at >= maxLine {
+			return text
+		}
+		f.fill()
+	}
+}
+
 // ErrLineEnds says that lines end in a way in which no program of today writes them.
 var ErrLineEnds = errors.New("its lines end with a carriage return alone, as on old Macs; make others of them: tr '\\r' '\\n'")
 

@@ -200,7 +200,7 @@ func (j *JSONLines) Check() error {
 	if err := j.input.checkText(); err != nil {
 		return err
 	}
-	first, _, _ := bytes.Cut(bytes.TrimLeft(j.input.peekLines(1), byteOrderMark+" \t\r\n"), []byte("\n"))
+	first, _, _ := bytes.Cut(j.input.peekText(), []byte("\n"))
 	switch first = bytes.TrimSpace(first); {
 	case len(first) > 0 && first[0] == '[':
 		return fmt.Errorf("%w, and this is an array: jq -c '.[]' makes them of it", ErrNotLines)
@@ -208,7 +208,7 @@ func (j *JSONLines) Check() error {
 		return fmt.Errorf("%w, and these have several: jq -c . makes one of them", ErrNotLines)
 	}
 	var seen memberNames
-	for line := range bytes.Lines(j.input.peekLines(1)) {
+	for line := range bytes.Lines(j.input.peekText()) {
 		seen.add(line)
 	}
 	for _, name := range j.columns.Said {
