@@ -30,6 +30,7 @@ type CSV struct {
 
 	ahead    *record // the first, if it was read already
 	aheadErr error
+	guessed  bool // from and status are taken for ours, and no row has proved it yet
 
 	blobs  blobtext.Column
 	text   arena
@@ -94,6 +95,11 @@ func (c *CSV) Next() (*Row, error) {
 		}
 		if row.Fault == nil && !rec.whole {
 			row.Fault = FaultOf(FaultSyntax, "it has %d values, and the header %d", len(rec.fields), len(c.header))
+		}
+		if c.guessed && row.Fault == nil {
+			if err := c.checkGuess(rec); err != nil {
+				return nil, err
+			}
 		}
 		if row.Fault == nil {
 			c.parse(row, rec)

@@ -101,7 +101,7 @@ func (c *CSV) understand() error {
 // Older understands the header as the first release did, which replaced the columns from and status whosever they were, and knew
 // names by their exact spelling. A run that it has begun goes on like that.
 func (c *CSV) Older() {
-	c.replace, c.added = nil, nil
+	c.replace, c.added, c.guessed = nil, nil, false
 	for i, name := range c.header {
 		if c.roles[i] = c.columns.role(name); c.roles[i] > roleNumber {
 			c.roles[i] = roleNone
@@ -155,7 +155,21 @@ func (c *CSV) areOurs(own [2]string) bool {
 		return true // there is no row that could lose something
 	}
 	fields := c.ahead.fields
-	return len(fields) == len(c.header) && isOutcome(string(c.ahead.bytes(fields[from])), string(c.ahead.bytes(fields[status])))
+	c.guessed = len(fields) == len(c.header) && isOutcome(string(c.ahead.bytes(fields[from])), string(c.ahead.bytes(fields[status])))
+	return c.guessed
+}
+
+// checkGuess refuses a row whose values would be lost because the rows before it looked like ours: an application may write
+// "failed" too. The first source key settles it.
+func (c *CSV) checkGuess(rec *record) error {
+	value := func(name string) string { return string(rec.bytes(rec.fields[slices.Index(c.header, name)])) }
+	from, status := value(ColumnFrom), value(ColumnStatus)
+	if from+status != "" && !isOutcome(from, status) {
+		return fmt.Errorf("line %d: the columns %q and %q are the application's, but above they look like those of an earlier run and would be replaced; rename one of them",
+			rec.row.Line, ColumnFrom, ColumnStatus)
+	}
+	c.guessed = from == ""
+	return nil
 }
 
 // nextRecord is the next record, which may have been read to understand the header.

@@ -235,3 +235,22 @@ func comesOutAsItWas(t *testing.T, text string, separator byte) {
 		}
 	}
 }
+
+// An application's own "failed" in the first row does not cost the other rows their values.
+func TestOwnColumnsThatBeginLikeOurs(t *testing.T) {
+	const source = "cn-a/0b5b7c3e-1d2f-4a6b-8c9d-0e1f2a3b4c5d/v"
+	for rows, want := range map[string]string{
+		"x,,failed\nx,,\nx,ann,sent\n":                  "line 4: ",
+		"x,,skipped\nx,,sent\n":                         "line 3: ",
+		"x,,failed\nx," + source + ",moved\nx,,again\n": "EOF",
+		"x,ann,sent\nx,,failed\n":                       "EOF",
+	} {
+		c, err := NewCSV(strings.NewReader("ciphertext,from,status\n"+rows), ',', Columns{Blob: "ciphertext"})
+		for err == nil {
+			_, err = c.Next()
+		}
+		if !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%q: %v, want %s", rows, err, want)
+		}
+	}
+}
