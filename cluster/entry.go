@@ -11,7 +11,7 @@ import (
 // newGate makes the gate through which a node enters its region, and lets the others in.
 func newGate(n *Node) *members.Gate {
 	return members.NewGate(members.Config{
-		Self: n.cfg.NodeID, Address: n.cfg.address(), Restored: n.cfg.Restored, Heartbeat: n.cfg.Timing.Heartbeat,
+		Self: n.cfg.NodeID, Address: n.cfg.address(), Via: n.cfg.Transport.Via, Restored: n.cfg.Restored, Heartbeat: n.cfg.Timing.Heartbeat,
 		Book: n.members, Log: n.raftLog, Logger: n.log, Connect: n.transport.Connect,
 		Leader: func() members.Member {
 			if !n.running.Load() {

@@ -37,6 +37,8 @@ var (
 	ErrDiffers = errors.New("cluster: the state differs from the other nodes'")
 	// ErrLogReplaced: the process ends so that Raft starts again from the leader's snapshot.
 	ErrLogReplaced = raftnet.ErrLogReplaced
+	// ErrForked: the node has applied writes that its region has lost. It ends, and leaves its data as it is.
+	ErrForked = raftnet.ErrForked
 	// ErrStopped: the node is shutting down, or stopped after a fault.
 	ErrStopped = errors.New("cluster: the node is stopped")
 )

@@ -17,6 +17,12 @@ func (s *internode) Renew(ctx context.Context, r *clusterpb.RenewRequest) (*clus
 	if !n.running.Load() {
 		return nil, errForming
 	}
+	if r.Applied > n.Applied() {
+		// Who has more than was committed is of another history, and ends at the next entries (ErrForked).
+		if committed, err := n.reader.byLeader.committedIndex(); err != nil || r.Applied > committed {
+			return &clusterpb.RenewResponse{}, err
+		}
+	}
 	n.writer.disks.record(sender, r.DiskLow, n.cfg.BootTime())
 	n.gate.Load().Applied(sender, r.Applied)
 	g, ok := n.leases.layer.OnRenew(lease.NodeID(sender), lease.Renew{

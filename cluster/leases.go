@@ -159,6 +159,7 @@ func (l *leases) renew(ctx context.Context) {
 		if err != nil || !g.Granted {
 			return
 		}
+		n.gate.Load().Applied(leader.id, g.MinView)
 		l.layer.OnGrant(lease.Grant{
 			Term: g.Term, Sent: lease.Instant(g.Sent), Name: lease.Name{Start: g.Start, Seq: g.Seq},
 			MinView: g.MinView, Length: time.Duration(g.Length),

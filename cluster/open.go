@@ -12,6 +12,7 @@ import (
 	"meridian/cluster/clusterpb"
 	"meridian/cluster/disk"
 	"meridian/cluster/keys"
+	"meridian/cluster/raftlog"
 	"meridian/cluster/raftnet"
 	"meridian/cluster/transport"
 	"meridian/store"
@@ -177,18 +178,19 @@ func (n *Node) startRaft() error {
 		MsgpackUseNewTimeFormat: true,
 		Logger:                  logger,
 	})
+	logs, err := raft.NewLogCache(512, n.raftLog)
+	if err != nil {
+		return err
+	}
 	var running atomic.Pointer[raft.Raft]
 	peers := raftnet.New(n.raftNet, raftnet.Config{
 		Electable: n.gate.Load().Electable, Snapshots: n.raftLog.Snapshots.List,
+		Applied: func() (raftlog.Position, uint64) { return n.lastApplied(logs), n.raft.CurrentTerm() },
 		Leading: func(term uint64) bool {
 			r := running.Load()
 			return r != nil && r.State() == raft.Leader && r.CurrentTerm() == term
 		},
 	})
-	logs, err := raft.NewLogCache(512, n.raftLog)
-	if err != nil {
-		return err
-	}
 	if n.raft, err = raft.NewRaft(cfg, n.machine, logs, n.raftLog, n.raftLog.Snapshots, peers); err != nil {
 		return fmt.Errorf("starting Raft: %w", err)
 	}
@@ -201,4 +203,14 @@ func (n *Node) startRaft() error {
 	n.running.Store(true)
 	n.keep(peers.Run)
 	return nil
+}
+
+// lastApplied is the last entry that the state has, or that Raft has passed on to it.
+func (n *Node) lastApplied(logs raft.LogStore) raftlog.Position {
+	index, term := n.store.Applied()
+	var entry raft.Log
+	if passed := n.raft.AppliedIndex(); passed > index && logs.GetLog(passed, &entry) == nil { // else a snapshot has it
+		index, term = entry.Index, entry.Term
+	}
+	return raftlog.Position{Term: term, Index: index}
 }

@@ -1076,6 +1076,8 @@ type EnterResponse struct {
 	LastIndex     uint64 `protobuf:"varint,11,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
 	LeaderId      string `protobuf:"bytes,12,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"`
 	LeaderAddress string `protobuf:"bytes,13,opt,name=leader_address,json=leaderAddress,proto3" json:"leader_address,omitempty"`
+	// It heals its state, and will ask to be let in after that.
+	Healing       bool `protobuf:"varint,14,opt,name=healing,proto3" json:"healing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1199,6 +1201,13 @@ func (x *EnterResponse) GetLeaderAddress() string {
 		return x.LeaderAddress
 	}
 	return ""
+}
+
+func (x *EnterResponse) GetHealing() bool {
+	if x != nil {
+		return x.Healing
+	}
+	return false
 }
 
 type CompareStateRequest struct {
@@ -1665,7 +1674,7 @@ const file_cluster_clusterpb_internode_proto_rawDesc = "" +
 	"\x0fIdentifyRequest\"T\n" +
 	"\fEnterRequest\x12*\n" +
 	"\x03run\x18\x01 \x01(\v2\x18.meridian.cluster.v1.RunR\x03run\x12\x18\n" +
-	"\aaddress\x18\x02 \x01(\tR\aaddress\"\x9a\x03\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress\"\xb4\x03\n" +
 	"\rEnterResponse\x12\x15\n" +
 	"\x06let_in\x18\x01 \x01(\bR\x05letIn\x12\x16\n" +
 	"\x06called\x18\x02 \x01(\tR\x06called\x12\x12\n" +
@@ -1683,7 +1692,8 @@ const file_cluster_clusterpb_internode_proto_rawDesc = "" +
 	"\n" +
 	"last_index\x18\v \x01(\x04R\tlastIndex\x12\x1b\n" +
 	"\tleader_id\x18\f \x01(\tR\bleaderId\x12%\n" +
-	"\x0eleader_address\x18\r \x01(\tR\rleaderAddress\"^\n" +
+	"\x0eleader_address\x18\r \x01(\tR\rleaderAddress\x12\x18\n" +
+	"\ahealing\x18\x0e \x01(\bR\ahealing\"^\n" +
 	"\x13CompareStateRequest\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\fR\x04hash\x12\x1d\n" +

@@ -180,7 +180,7 @@ func restartOften(r *run) {
 			r.region.kill(second, third)
 		}
 		second.args, third.args = nil, nil
-		r.back(away, second)
+		r.back(second, away)
 		r.region.kill(away, second)
 		r.back(r.region.nodes...)
 		for _, n := range r.region.nodes {

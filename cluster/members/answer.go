@@ -29,7 +29,11 @@ func (g *Gate) Answer(ctx context.Context, sender string, r *clusterpb.EnterRequ
 	if !g.cfg.Book.Has(sender) { // it may have joined while this node was away, and need this answer for a majority
 		return g.testify(sender, new(clusterpb.EnterResponse))
 	}
-	answer := g.callBack(ctx, sender, theirs)
+	known := Member{ID: sender, Address: g.cfg.Book.AddressOf(sender)}
+	if via, ok := g.cfg.Via[sender]; ok && via == r.Address { // it has moved, and this node was told
+		known.Address = via
+	}
+	answer := g.callBack(ctx, known, theirs)
 	if ctx.Err() != nil {
 		return nil, ctx.Err() // which says nothing about who is at the address
 	}
@@ -41,8 +45,10 @@ func (g *Gate) Answer(ctx context.Context, sender string, r *clusterpb.EnterRequ
 		return g.testify(sender, answer)
 	}
 	g.strays.arrived(sender)
-	if err := g.witness.note(sender, theirs); err != nil {
-		return nil, err
+	if answer.Unreached == "" { // else it may be a copy, for whose run the original would be blamed
+		if err := g.witness.note(sender, theirs); err != nil {
+			return nil, err
+		}
 	}
 	if theirs.Start == 0 && g.cfg.Leader().ID == g.cfg.Self {
 		// It fails if there is no majority without the newcomer. Then this node steps down, and is greeted again.
@@ -51,10 +57,10 @@ func (g *Gate) Answer(ctx context.Context, sender string, r *clusterpb.EnterRequ
 	return g.testify(sender, answer)
 }
 
-// callBack finds out whether it is a given process that answers at the address which the Book has for a member.
-func (g *Gate) callBack(ctx context.Context, id string, expected run) *clusterpb.EnterResponse {
-	answer := &clusterpb.EnterResponse{Called: g.cfg.Book.AddressOf(id)}
-	there, err := g.identify(ctx, id, answer.Called)
+// callBack finds out whether it is a given process that answers at a member's address.
+func (g *Gate) callBack(ctx context.Context, m Member, expected run) *clusterpb.EnterResponse {
+	answer := &clusterpb.EnterResponse{Called: m.Address}
+	there, err := g.identify(ctx, m.ID, m.Address)
 	if err == nil || knowsNoGreetings(err) {
 		answer.Copy = !there.is(expected)
 	} else {
@@ -88,6 +94,6 @@ func (g *Gate) testify(sender string, a *clusterpb.EnterResponse) (*clusterpb.En
 	leader := g.cfg.Leader()
 	a.Run, a.Remembered, a.Applied = g.Identify(), last.message(), applied
 	a.Term, a.LastTerm, a.LastIndex = term, end.Term, end.Index
-	a.LeaderId, a.LeaderAddress = leader.ID, leader.Address
+	a.LeaderId, a.LeaderAddress, a.Healing = leader.ID, leader.Address, !g.entering.Load()
 	return a, nil
 }

@@ -10,11 +10,11 @@
 //     was committed, so that what its disk has forgotten does no harm. (answer.go)
 //  3. Without a leader the node goes on once all voters have answered; or once a majority has for a while, and none remembers
 //     more of it than its disk has. (hearing.go)
-//  4. It then votes for no log, not even its own, that is older than the newest it has heard of: for a few elections, or for
-//     good where its disk is known to be old. (enter.go)
+//  4. It then votes for no log, not even its own, that is older than the newest it has heard of: for a few elections from when
+//     that log's node can stand, or for good where its own disk is known to be old. (enter.go, stay.go)
 //  5. Before Raft starts it gives up its vote in the highest term that it has heard of, for it may have forgotten one. If a voter
 //     is missing and nobody leads, it first steps ahead by a random number of terms, so that no forgotten term is used again.
-//     It notes the run, and so do the members. (enter.go, memory.go)
+//     It notes the run, and so do the members that reach it. (enter.go, memory.go)
 //  6. A build that knows no greetings counts as a member that has no objection. (hearing.go)
 //  7. A node goes on greeting those who have not noted its run, and all while it hears no leader. (stay.go)
 //

@@ -1,6 +1,7 @@
 package members
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,7 @@ const (
 // Enter greets the members until the node is let in, and readies its data folder for Raft. waits is told why not yet, whenever
 // that changes. Errors: ErrCopy, and those of ctx and the disk.
 func (g *Gate) Enter(ctx context.Context, waits func(why string)) error {
+	g.entering.Store(true)
 	h, err := g.newHearing()
 	if err != nil {
 		return err
@@ -55,6 +57,11 @@ func (g *Gate) newHearing() (*hearing, error) {
 	h.term, errTerm = g.values.Term()
 	err := errors.Join(errEnd, errTerm, g.values.Load(keyHistory, &h.history))
 	h.oldDisk = h.end.Before(h.history.Owed)
+	for i, m := range h.members {
+		if m.ID == g.cfg.Self { // if the folder is a copy, its original is where it ran last
+			h.members[i].Address = cmp.Or(h.history.Address, m.Address)
+		}
+	}
 	return h, err
 }
 
@@ -121,7 +128,7 @@ func (g *Gate) report(o *Obstacle) bool {
 func (g *Gate) greet(ctx context.Context, m Member) reply {
 	this := *g.run.Load()
 	if m.ID == g.cfg.Self {
-		return reply{m.ID, g.callBack(ctx, m.ID, this), nil}
+		return reply{m.ID, g.callBack(ctx, m, this), nil}
 	}
 	ctx, cancel := context.WithTimeout(ctx, greetingLimit)
 	defer cancel()
@@ -150,13 +157,14 @@ func (g *Gate) begin(h *hearing, grounds admission) error {
 	if err := g.values.Abstain(term); err != nil {
 		return err
 	}
-	h.history.Owed = raftlog.Position{}
+	h.history.Owed, h.history.Address = raftlog.Position{}, g.cfg.Address
 	switch {
 	case grounds == byLeader:
 	case h.oldDisk && !g.cfg.Restored:
-		g.floor, h.history.Owed = floor{end: h.newest, at: h.newestAt}, h.newest
+		h.history.Owed = h.newest
+		g.floor.Store(&floor{end: h.newest, at: h.newestAt})
 	default:
-		g.floor = floor{end: h.newest, until: time.Now().Add(preferNewest * g.cfg.Heartbeat)}
+		g.prefer(h.newest)
 	}
 	return g.beginRun(&h.history)
 }
@@ -189,8 +197,14 @@ type floor struct {
 	until time.Time // zero: for good
 }
 
-// Electable reports whether a log that ends with this entry may get the node's vote. It is for after Enter.
+// prefer keeps the node's vote for a log, for a while from now.
+func (g *Gate) prefer(end raftlog.Position) {
+	g.floor.Store(&floor{end: end, until: time.Now().Add(preferNewest * g.cfg.Heartbeat)})
+}
+
+// Electable reports whether a log that ends with this entry may get the node's vote.
 func (g *Gate) Electable(term, index uint64) bool {
-	lapsed := !g.floor.until.IsZero() && time.Now().After(g.floor.until)
-	return lapsed || !raftlog.Position{Term: term, Index: index}.Before(g.floor.end)
+	f := g.floor.Load()
+	lapsed := !f.until.IsZero() && time.Now().After(f.until)
+	return lapsed || !raftlog.Position{Term: term, Index: index}.Before(f.end)
 }

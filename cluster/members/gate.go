@@ -20,9 +20,10 @@ var ErrCopy = errors.New("cluster: this node runs twice")
 // Config is what a Gate has to know of its node.
 type Config struct {
 	Self      string
-	Address   string        // that it is configured with, which may not be the Book's
-	Restored  bool          // the operator wants it to go on although its disk is old
-	Heartbeat time.Duration // Raft's timeout, by which the waits here go
+	Address   string            // that it is configured with, which may not be the Book's
+	Via       map[string]string // where it dials members instead of at their addresses
+	Restored  bool              // the operator wants it to go on although its disk is old
+	Heartbeat time.Duration     // Raft's timeout, by which the waits here go
 
 	Book   *Book
 	Log    *raftlog.Log
@@ -46,7 +47,8 @@ type Gate struct {
 	strays  strays
 
 	run      atomic.Pointer[run]
-	floor    floor // set by Enter
+	entering atomic.Bool // Enter was called
+	floor    atomic.Pointer[floor]
 	obstacle atomic.Pointer[Obstacle]
 	told     sync.Map      // ids of the members that have noted this run
 	greeted  chan struct{} // somebody is there who may not have been before
@@ -63,6 +65,7 @@ func NewGate(cfg Config) *Gate {
 	this := &run{Token: make([]byte, tokenBytes)}
 	rand.Read(this.Token)
 	g.run.Store(this)
+	g.floor.Store(new(floor))
 	return g
 }
 

@@ -21,6 +21,11 @@ type reply struct {
 // counts reports whether the member is there and has nothing against the node's address.
 func (r reply) counts() bool { return knowsNoGreetings(r.err) || r.EnterResponse != nil && !r.Moved }
 
+// end is that of the member's log.
+func (r reply) end() raftlog.Position {
+	return raftlog.Position{Term: r.GetLastTerm(), Index: r.GetLastIndex()}
+}
+
 // whyNot says why the member has not let the node in.
 func (r reply) whyNot() string {
 	if r.err == nil {
@@ -67,7 +72,7 @@ const patience = 2
 func (h *hearing) take(r reply) {
 	h.replies[r.from] = r
 	h.term = max(h.term, r.GetTerm())
-	if end := (raftlog.Position{Term: r.GetLastTerm(), Index: r.GetLastIndex()}); h.newest.Before(end) {
+	if end := r.end(); h.newest.Before(end) {
 		h.newest, h.newestAt = end, r.from
 	}
 	remembered := runOf(r.GetRemembered())

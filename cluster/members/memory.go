@@ -32,7 +32,8 @@ func (r run) is(other run) bool       { return bytes.Equal(r.Token, other.Token)
 
 // history is what a data folder knows of its own runs.
 type history struct {
-	Runs []run `json:"runs"` // the oldest first, with those that members have named
+	Runs    []run  `json:"runs"`    // the oldest first, with those that members have named
+	Address string `json:"address"` // of the last one
 	// Owed is how far the log has to be before an old disk, let in without a leader, counts as whole again.
 	Owed raftlog.Position `json:"owed,omitzero"`
 }

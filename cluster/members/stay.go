@@ -1,6 +1,7 @@
 package members
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -24,7 +25,7 @@ func (g *Gate) Stay(ctx context.Context) error {
 			return err
 		}
 		if leaderless {
-			g.report(g.whyNoLeader(replies))
+			g.report(cmp.Or(g.unreached(replies), g.awaitNewest(replies)))
 		} else {
 			g.report(nil)
 		}
@@ -54,8 +55,8 @@ func (g *Gate) greetAll(ctx context.Context, members []Member) ([]reply, error) 
 	return replies, nil
 }
 
-// whyNoLeader returns what about this node keeps a leader from it, nil if nothing is known.
-func (g *Gate) whyNoLeader(replies []reply) *Obstacle {
+// unreached says who does not reach this node, if anybody has told.
+func (g *Gate) unreached(replies []reply) *Obstacle {
 	for _, r := range replies {
 		switch {
 		case r.GetMoved():
@@ -64,9 +65,24 @@ func (g *Gate) whyNoLeader(replies []reply) *Obstacle {
 			return &Obstacle{Unreachable, fmt.Sprintf("%s does not reach it at %s (%s). Check the firewall before that port, and cluster.dial of %[1]s", r.from, r.Called, r.Unreached)}
 		}
 	}
+	return nil
+}
+
+// awaitNewest says for whom the node keeps its vote, if it does. The time for that does not run while that member heals.
+func (g *Gate) awaitNewest(replies []reply) *Obstacle {
+	f := g.floor.Load()
 	// The log has no end for a moment while a leader cuts it back; its other errors end the process.
-	if end, err := g.cfg.Log.End(); err == nil && g.floor.until.IsZero() && end.Before(g.floor.end) {
-		return &Obstacle{OldDisk, oldDiskAdvice(g.floor.at)}
+	if end, err := g.cfg.Log.End(); err != nil || !end.Before(f.end) {
+		return nil
+	}
+	if f.until.IsZero() {
+		return &Obstacle{OldDisk, oldDiskAdvice(f.at)}
+	}
+	for _, r := range replies {
+		if r.GetHealing() && !r.end().Before(f.end) {
+			g.prefer(f.end)
+			return &Obstacle{Waiting, r.from + " has the newest log, and leads once it has rebuilt its state. To go on without what only it has, stop it"}
+		}
 	}
 	return nil
 }

@@ -18,7 +18,7 @@ type Stray struct {
 // String says what is wrong, and what to do.
 func (s Stray) String() string {
 	if s.Copy {
-		return fmt.Sprintf("%s runs at %s, and a copy of it was started as %s. Keep the copy stopped, and delete its data folder", s.ID, s.Known, s.Address)
+		return fmt.Sprintf("%s was running when a copy of it was started as %s, which was turned away. Keep one of the two stopped for good", s.ID, s.Address)
 	}
 	return fmt.Sprintf("%s runs at %s, but the others call it at %s. Give it that address back, or put `cluster: {dial: {%s: %q}}` into the configuration of each other node and restart them",
 		s.ID, s.Address, s.Known, s.ID, s.Address)

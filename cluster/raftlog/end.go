@@ -15,6 +15,11 @@ func (p Position) Before(q Position) bool {
 	return p.Term < q.Term || p.Term == q.Term && p.Index < q.Index
 }
 
+// Contradicts reports whether no log can have both entries: terms never fall along a log.
+func (p Position) Contradicts(q Position) bool {
+	return p.Index <= q.Index && p.Term > q.Term || p.Index >= q.Index && p.Term < q.Term
+}
+
 // End returns the last entry that the log or a snapshot has.
 func (s *Log) End() (Position, error) {
 	last, err := s.LastIndex()

@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
+
+	"meridian/cluster/raftlog"
 
 	"github.com/hashicorp/raft"
 )
@@ -12,10 +15,15 @@ import (
 // ended (hashicorp/raft issue 697). It would vote by that, and refuse every entry that follows the snapshot.
 var ErrLogReplaced = errors.New("cluster: the leader's snapshot has replaced entries that were never committed; the node goes on from it at its next start")
 
+// ErrForked ends Run too. The region has gone on without entries that were committed, as after --restored, and this node has applied
+// them. Raft would put the new entries in their place in the log, and leave the state as it is.
+var ErrForked = errors.New("cluster: this node has writes that its region has lost and gone on without. Copy its data folder to a safe place; " +
+	"to give those writes up and take part again, remove state.db and snapshots from it")
+
 // Consumer is where Raft takes its messages from.
 func (t *Transport) Consumer() <-chan raft.RPC { return t.incoming }
 
-// Run hands Raft what comes in, one message at a time as Raft takes them, until ctx ends. Error: ErrLogReplaced.
+// Run hands Raft what comes in, one message at a time as Raft takes them, until ctx ends. Errors: ErrForked, ErrLogReplaced.
 func (t *Transport) Run(ctx context.Context) error {
 	for {
 		select {
@@ -24,7 +32,10 @@ func (t *Transport) Run(ctx context.Context) error {
 		case rpc := <-t.NetworkTransport.Consumer():
 			switch m := rpc.Command.(type) {
 			case *raft.AppendEntriesRequest:
-				rpc.Respond(t.appendEntries(ctx, *m))
+				answer, err := t.appendEntries(ctx, *m)
+				if rpc.Respond(answer, err); errors.Is(err, ErrForked) {
+					return err
+				}
 			case *raft.RequestPreVoteRequest:
 				rpc.Respond(t.vote(ctx, m, m.LastLogTerm, m.LastLogIndex))
 			case *raft.RequestVoteRequest:
@@ -61,10 +72,15 @@ func (t *Transport) vote(ctx context.Context, request any, lastTerm, lastIndex u
 
 // appendEntries also takes entries that begin below the node's snapshot, where Raft has nothing left to compare them with.
 func (t *Transport) appendEntries(ctx context.Context, m raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
+	applied, term := t.cfg.Applied()
+	current := m.Term >= term // a deposed leader may have other entries
+	if current && contradicts(&m, applied) {
+		return nil, ErrForked
+	}
 	// Raft would apply up to the end of its own log, which beyond this message may be that of a lost leader.
 	m.LeaderCommitIndex = min(m.LeaderCommitIndex, m.PrevLogEntry+uint64(len(m.Entries)))
 	answer, err := t.askToAppend(ctx, m)
-	if err != nil || answer.Success {
+	if err != nil || answer.Success || !current {
 		return answer, err
 	}
 	snapshots, err := t.cfg.Snapshots()
@@ -72,10 +88,19 @@ func (t *Transport) appendEntries(ctx context.Context, m raft.AppendEntriesReque
 		return answer, err
 	}
 	// What a snapshot covers is committed, so the same in every leader's log.
-	own := snapshots[0]
+	own := raftlog.Position{Term: snapshots[0].Term, Index: snapshots[0].Index}
+	if contradicts(&m, own) {
+		return nil, ErrForked
+	}
 	m.Entries = m.Entries[min(own.Index-m.PrevLogEntry, uint64(len(m.Entries))):]
 	m.PrevLogEntry, m.PrevLogTerm = own.Index, own.Term
 	return t.askToAppend(ctx, m)
+}
+
+// contradicts reports whether a message comes from a log without a committed entry.
+func contradicts(m *raft.AppendEntriesRequest, committed raftlog.Position) bool {
+	return committed.Contradicts(raftlog.Position{Term: m.PrevLogTerm, Index: m.PrevLogEntry}) ||
+		slices.ContainsFunc(m.Entries, func(e *raft.Log) bool { return committed.Contradicts(raftlog.Position{Term: e.Term, Index: e.Index}) })
 }
 
 func (t *Transport) askToAppend(ctx context.Context, m raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
@@ -92,6 +117,9 @@ func (t *Transport) installSnapshot(ctx context.Context, rpc raft.RPC, m *raft.I
 	has, err := t.appendEntries(ctx, raft.AppendEntriesRequest{
 		RPCHeader: m.RPCHeader, Term: m.Term, PrevLogEntry: m.LastLogIndex, PrevLogTerm: m.LastLogTerm, LeaderCommitIndex: m.LastLogIndex,
 	})
+	if errors.Is(err, ErrForked) {
+		return err
+	}
 	if err != nil || has.Success {
 		go func() { // the sender listens only once it has sent all; this ends with the stream
 			_, broken := io.Copy(io.Discard, rpc.Reader)

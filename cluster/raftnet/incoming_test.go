@@ -1,15 +1,19 @@
 package raftnet
 
 import (
+	"context"
+	"errors"
 	"testing"
+
+	"meridian/cluster/raftlog"
 
 	"github.com/hashicorp/raft"
 )
 
 // Raft is told of no commit beyond what a message vouches for, and of nothing that the node's snapshot covers.
 func TestEntriesAsRaftGetsThem(t *testing.T) {
-	const snapshot, snapshotTerm, leaderTerm, committed = 100, 3, 2, 500
-	tr := New(nil, Config{Snapshots: func() ([]*raft.SnapshotMeta, error) {
+	const snapshot, snapshotTerm, leaderTerm, committed = 100, 3, 3, 500
+	tr := New(nil, Config{Applied: func() (raftlog.Position, uint64) { return raftlog.Position{}, 0 }, Snapshots: func() ([]*raft.SnapshotMeta, error) {
 		return []*raft.SnapshotMeta{{Index: snapshot, Term: snapshotTerm}}, nil
 	}})
 	defer close(tr.incoming)
@@ -33,9 +37,9 @@ func TestEntriesAsRaftGetsThem(t *testing.T) {
 		{0, 64, snapshot, snapshotTerm, 0, true},
 		{201, 210, 201, leaderTerm, 9, false},
 	} {
-		m := raft.AppendEntriesRequest{PrevLogEntry: c.previous, PrevLogTerm: leaderTerm, LeaderCommitIndex: committed}
+		m := raft.AppendEntriesRequest{PrevLogEntry: c.previous, PrevLogTerm: min(c.previous, leaderTerm), LeaderCommitIndex: committed}
 		for i := c.previous + 1; i <= c.last; i++ {
-			m.Entries = append(m.Entries, &raft.Log{Index: i})
+			m.Entries = append(m.Entries, &raft.Log{Index: i, Term: leaderTerm})
 		}
 		answer, err := tr.appendEntries(t.Context(), m)
 		if err != nil || answer.Success != c.taken {
@@ -44,6 +48,26 @@ func TestEntriesAsRaftGetsThem(t *testing.T) {
 		if got.PrevLogEntry != c.wantPrevious || got.PrevLogTerm != c.wantTerm || got.LeaderCommitIndex != c.last ||
 			uint64(len(got.Entries)) != c.wantEntries || c.wantEntries > 0 && got.Entries[0].Index != c.wantPrevious+1 {
 			t.Errorf("%+v: Raft gets %+v", c, got)
+		}
+	}
+}
+
+// Only a leader of the node's own term, or a later one, proves a fork.
+func TestForks(t *testing.T) {
+	tr := New(nil, Config{Applied: func() (raftlog.Position, uint64) { return raftlog.Position{Term: 5, Index: 40}, 8 }})
+	stopped, stop := context.WithCancel(t.Context()) // what is no fork goes on to a Raft that is not there
+	stop()
+	for _, c := range []struct {
+		leader, term, index uint64
+		fork                bool
+	}{{8, 5, 40, false}, {8, 4, 39, false}, {8, 6, 41, false}, {8, 6, 40, true}, {9, 6, 12, true}, {8, 4, 40, true}, {7, 6, 40, false}} {
+		for _, m := range []raft.AppendEntriesRequest{
+			{Term: c.leader, PrevLogTerm: c.term, PrevLogEntry: c.index},
+			{Term: c.leader, Entries: []*raft.Log{{Term: c.term, Index: c.index}}},
+		} {
+			if _, err := tr.appendEntries(stopped, m); errors.Is(err, ErrForked) != c.fork {
+				t.Errorf("%+v: %v", c, err)
+			}
 		}
 	}
 }

@@ -3,6 +3,8 @@ package raftnet
 import (
 	"errors"
 
+	"meridian/cluster/raftlog"
+
 	"github.com/hashicorp/raft"
 )
 
@@ -12,6 +14,8 @@ type Config struct {
 	Leading func(term uint64) bool
 	// Electable reports whether a log that ends with this entry may get the node's vote, its own log too.
 	Electable func(term, index uint64) bool
+	// Applied returns the last entry that the node has applied, and its current term, read after that.
+	Applied func() (last raftlog.Position, term uint64)
 	// Snapshots lists the node's snapshots, the newest first.
 	Snapshots func() ([]*raft.SnapshotMeta, error)
 }

@@ -71,6 +71,9 @@ func TestCopyThatWasLetInEnds(t *testing.T) {
 		r.says(twin, cluster.RefusesUnreachable, "does not reach it at "+original.address+" (connection refused)")
 		r.start(original)
 		r.endsAsACopy(twin)
+		if strings.Contains(r.log(), "gone back") {
+			r.Error("the original is blamed for the run of its copy")
+		}
 	})
 }
 
@@ -78,7 +81,8 @@ func TestMovedNodeWaitsUntilItIsReached(t *testing.T) {
 	simulate(t, 3, func(r *region) {
 		moved, second, third := r.three()
 		r.kill(r.nodes...)
-		moved.address = "elsewhere:1"
+		oldHost := r.copyOf(moved)
+		oldHost.address, moved.address = moved.address, "elsewhere:1"
 		r.start(r.nodes...)
 		if r.write(second); moved.takesPart() {
 			r.Fatal("a node takes part at an address that nobody calls")
@@ -92,6 +96,18 @@ func TestMovedNodeWaitsUntilItIsReached(t *testing.T) {
 			r.restart(n)
 			r.awaitService(n)
 		}
+		r.write(moved)
+
+		// From now on it is the old host that has the copy.
+		r.kill(moved)
+		r.start(oldHost)
+		defer r.kill(oldHost)
+		r.start(moved)
+		r.endsAsACopy(oldHost)
+
+		r.block(second, moved)
+		r.block(third, moved)
+		r.says(moved, cluster.RefusesUnreachable, "does not reach it at elsewhere:1")
 	})
 }
 

@@ -28,6 +28,8 @@ var catches = map[string]struct{ test, failure string }{
 	"any address is let in":       {"TestMovedNodeWaitsUntilItIsReached", "an address that nobody calls"},
 	"an unheard leader stays":     {"TestUnreachableLeader", "never: a leader"},
 	"members of the log count":    {"TestConfigurationThatWasTakenBack", "never: n. serves"},
+	"forks go unseen":             {"TestRestoredGoesOn/stopped16", "answers without an acknowledged write|never: the witness ends"},
+	"healing takes too long":      {"TestLeaderGoesBackWithinOneRun", "answers without an acknowledged write"},
 	"every snapshot is installed": {"TestSnapshotBelowWhatWasAcknowledged/in_the_log", "log ends before the state"},
 }
 

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -77,21 +78,42 @@ func TestWitnessAnswersAndGoes(t *testing.T) {
 	})
 }
 
+// The operator gives the witness up, and it turns up after all: started again, or from behind a partition.
 func TestRestoredGoesOnWithoutTheWitness(t *testing.T) {
-	simulate(t, 3, func(r *region) {
-		leader, _, _ := r.three()
-		r.write(leader)
-		before := r.save(leader)
-		witness, away, old := r.forgetAWrite()
-		r.restore(witness, before)
-		r.keys = r.keys[:1] // the operator gives the last one up
-		old.configure = func(c *cluster.Config) { c.Restored = true }
-		r.start(away, old)
-		r.write(old)
-		old.configure = nil
-		r.restart(old)
-		r.write(old)
-	})
+	t.Parallel()
+	for name, lose := range map[string]func(*region, *node){
+		"stopped": (*region).stop,
+		"cut off": func(r *region, n *node) { r.cut(n, r.nodes...) },
+	} {
+		for _, later := range []int{1, 16} { // writes: fewer than are lost, and more
+			t.Run(fmt.Sprint(name, later), func(t *testing.T) {
+				simulate(t, 3, func(r *region) {
+					witness, away, old := r.three()
+					saved := r.earlierRun(old)
+					r.kill(away)
+					r.writeSome(witness)
+					r.restore(old, saved)
+					lose(r, witness)
+					r.keys = nil
+					old.configure = func(c *cluster.Config) { c.Restored = true }
+					r.start(away, old)
+					for range later {
+						r.write(old)
+					}
+					r.endsAsForked(witness)
+				})
+			})
+		}
+	}
+}
+
+func (r *region) endsAsForked(n *node) {
+	if r.join(n, r.nodes...); !n.takesPart() {
+		r.start(n)
+	}
+	r.pass(2 * time.Second)
+	r.await("the witness ends", func() bool { return errors.Is(n.ended(), cluster.ErrForked) })
+	r.loseState(n) // as it advises
 }
 
 // The leader has not noticed yet that it has no majority when the old disk comes back.
@@ -126,19 +148,21 @@ func TestOldDiskCatchesUpUnderALeader(t *testing.T) {
 	})
 }
 
-func TestFollowerGoesBackWithinOneRun(t *testing.T) {
+func TestGoingBackWithinOneRunIsNamed(t *testing.T) {
 	simulate(t, 3, func(r *region) {
-		leader, _, old := r.three()
-		saved := r.save(old)
-		r.write(leader)
-		r.pass(time.Second)
-		r.restore(old, saved)
-		r.start(old)
-		r.namesItsOldDisk(old)
+		leader, follower, _ := r.three()
+		for _, old := range []*node{follower, leader} {
+			saved := r.save(old)
+			r.write(leader)
+			r.pass(time.Second)
+			r.restore(old, saved)
+			r.start(old)
+			r.namesItsOldDisk(old)
+		}
 	})
 }
 
-// Nobody can know. But all answer, so the newest log leads.
+// Nobody can know. But all answer, so the newest log leads, however long its node takes to heal.
 func TestLeaderGoesBackWithinOneRun(t *testing.T) {
 	simulate(t, 3, func(r *region) {
 		old, away, witness := r.three()
@@ -147,10 +171,13 @@ func TestLeaderGoesBackWithinOneRun(t *testing.T) {
 		r.write(old)
 		r.kill(witness)
 		r.restore(old, saved)
+		witness.configure = func(c *cluster.Config) {
+			listening := c.Listening
+			c.Listening = func(n *cluster.Node) { listening(n); time.Sleep(elections) }
+		}
 		r.start(r.nodes...)
-		r.await("all are let in", func() bool { return old.takesPart() && away.takesPart() })
-		r.cut(witness, old, away)
-		r.pass(3 * time.Second)
+		r.pass(elections - time.Second)
+		r.says(old, cluster.RefusesWaiting, witness.id+" has the newest log")
 	})
 }
 

@@ -71,7 +71,7 @@ var layers = []layer{
 	{folder: "cluster/jobs", imports: []string{"cluster/keys", "store", "crypto"}, never: []string{"net", "github.com/hashicorp"}},
 	{folder: "cluster/keys", imports: []string{"cluster/wait", "store", "crypto", "crypto/seal"}, never: []string{"net", "github.com/hashicorp"}},
 	{folder: "cluster/members", imports: []string{"cluster/clusterpb", "cluster/disk", "cluster/lease", "cluster/raftlog", "cluster/transport", "cluster/wait"}, never: []string{"net"}},
-	{folder: "cluster/raftnet", imports: []string{"cluster/transport"}},
+	{folder: "cluster/raftnet", imports: []string{"cluster/raftlog", "cluster/transport"}},
 	{folder: "cluster/mutant"}, // for tests
 	{folder: "cluster/wait"},
 	{folder: "cluster/disk", imports: []string{"cluster/wait", "store/durable"}, never: []string{"net", "github.com/hashicorp"}},

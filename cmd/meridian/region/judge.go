@@ -64,6 +64,7 @@ type tally struct {
 	counted          int     // voters that the leader can count on for a majority: they vote and hear it
 	roomy            int     // those of them whose disk has room
 	full             *member // a voter whose disk has none
+	outside          *member // one that answers, but waits to be let in
 	leader           *member // of the latest term
 	unheard          string  // what a voter says that got no answer from a leader
 }
@@ -84,6 +85,9 @@ func tallyOf(members []*member) tally {
 	for _, m := range members {
 		if m.Voter {
 			t.voters++
+		}
+		if m.Status != nil && m.Status.Role == "waiting" {
+			t.outside = m
 		}
 		if !m.votes() {
 			continue
@@ -168,6 +172,8 @@ func (r *regionStatus) writesRefused(t *tally, halted string) string {
 	switch {
 	case t.voters == 0:
 		return "the region is still being formed, or the nodes that were asked take no part in it yet: start all of bootstrap.voters, or ask another node (--ops)"
+	case t.voting < t.quorum() && t.outside != nil:
+		return fmt.Sprintf("no quorum: %d of %d voters must take part, and %s is not let in: %s", t.quorum(), t.voters, t.outside.ID, halted)
 	case t.voting < t.quorum():
 		return fmt.Sprintf("no quorum: %d of %d voters answers (need %d): %s. Start those that are down; if they run, ask another node (--ops): this one may be cut off", t.voting, t.voters, t.quorum(), halted)
 	case t.leader == nil:

@@ -28,6 +28,8 @@ var refusalWords = map[string]string{
 	cluster.RefusesUnreachable: "unreachable",
 }
 
+const noAnswer = "does not answer"
+
 // troubles says what is wrong with a member, and what to do about it.
 func (m *member) troubles(t *tally) []string {
 	var all []string
@@ -46,7 +48,7 @@ func (m *member) troubles(t *tally) []string {
 func (m *member) trouble(led bool) string {
 	switch m.refusal(led) {
 	case refusesDown:
-		return "does not answer (" + causeOf(m.Error) + "). Start it; if it runs, check the network to it (listen.cluster)"
+		return noAnswer + " (" + causeOf(m.Error) + "). Start it; if it runs, check the network to it (listen.cluster)"
 	case refusesRebuilding:
 		return "is rebuilding its state and takes part once it has one (" + phaseOf(m.Status) + ")"
 	case cluster.RefusesStarting, cluster.RefusesNoRegion:
@@ -82,6 +84,9 @@ func withStrays(problems []string, members []*member) []string {
 			continue
 		}
 		for _, stray := range m.Status.Strays {
+			if !stray.Copy { // it runs: nobody has to start it
+				problems = slices.DeleteFunc(problems, func(text string) bool { return strings.HasPrefix(text, stray.ID+" "+noAnswer) })
+			}
 			if !slices.ContainsFunc(problems, func(text string) bool { return strings.HasSuffix(text, stray.String()) }) {
 				problems = append(problems, stray.String())
 			}
