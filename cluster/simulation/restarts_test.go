@@ -44,7 +44,7 @@ func TestOverwrittenEntriesAreNotMissed(t *testing.T) {
 		follower, rest := others[0], others[1:]
 		r.cut(leader, rest...)
 		r.cut(follower, rest...)
-		if r.tryWrite(leader, time.Second) == nil || follower.status().LastLog <= rest[0].status().LastLog {
+		if r.tryWrite(leader, 100*time.Millisecond) == nil || follower.status().LastLog <= rest[0].status().LastLog {
 			r.Fatal("the write is not on the one follower alone")
 		}
 		r.write(rest[0])
