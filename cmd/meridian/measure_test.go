@@ -35,7 +35,11 @@ type measured struct {
 // load makes calls of one action to nodes for a round, over plain HTTP.
 func (r *regions) load(action string, params map[string]string, connections int, nodes ...*devregion.Node) measured {
 	r.t.Helper()
-	var cfg bench.Config
+	return r.loadAs(bench.Config{Connections: connections}, action, params, nodes)
+}
+
+func (r *regions) loadAs(cfg bench.Config, action string, params map[string]string, nodes []*devregion.Node) measured {
+	r.t.Helper()
 	var c bench.Case
 	key := bench.Key{ID: devregion.AccessKeyID, Secret: crypto.Secret(devregion.AccessKeySecret), Signature: client.V1}
 	for _, n := range nodes {
@@ -47,7 +51,7 @@ func (r *regions) load(action string, params map[string]string, connections int,
 		c.Signers = append(c.Signers, s)
 	}
 	c.Weight = 1
-	cfg.Cases, cfg.Connections, cfg.Duration, cfg.Timeout = []bench.Case{c}, connections, measureTime, clitest.Patience
+	cfg.Cases, cfg.Duration, cfg.Timeout = []bench.Case{c}, measureTime, clitest.Patience
 	before := r.cpu(nodes[0])
 	result, err := bench.Run(r.t.Context(), cfg)
 	if err != nil {
@@ -127,7 +131,7 @@ func medianRatio(a, b []float64) float64 {
 // BenchmarkRegionReads compares the CPU of a call to a region of one node, to all
 // of three nodes, to the leader of three and to a follower, leases and all idle
 // work included. A server with fewer connections sleeps more often for the same
-// number of calls, so one node is also loaded with a third of them.
+// number of calls, so one node is also loaded with a third of them. Roaming callers ask the three in turn.
 func BenchmarkRegionReads(b *testing.B) {
 	lone, three := startRegions(b, 1, 1), startRegions(b, 1, 3)
 	one := lone.layout.Nodes()[0]
@@ -138,14 +142,16 @@ func BenchmarkRegionReads(b *testing.B) {
 		return map[string]string{"KeyId": makeKey(b, r.client(r.layout.Regions[0])), "Plaintext": bench.RandomText(32)}
 	}
 	lonely, shared := params(lone), params(three)
-	var cpu [5][]float64
+	three.settle()
+	var cpu [6][]float64
 	for round := range measureRounds + 1 {
-		now := [5]measured{
+		now := [6]measured{
 			lone.load("Encrypt", lonely, 16, one),
 			three.load("Encrypt", shared, 16, all...),
 			three.load("Encrypt", shared, 16, leader),
 			three.load("Encrypt", shared, 16, follower),
 			lone.load("Encrypt", lonely, 5, one),
+			three.loadAs(bench.Config{Connections: 3 * 16, Roaming: true}, "Encrypt", shared, all),
 		}
 		if round == 0 {
 			continue // warms up
@@ -158,6 +164,7 @@ func BenchmarkRegionReads(b *testing.B) {
 	b.ReportMetric(middle(cpu[0]), "µs-one-node")
 	b.ReportMetric(medianRatio(cpu[1], cpu[0]), "all-three/one")
 	b.ReportMetric(medianRatio(cpu[1], cpu[4]), "all-three/one-with-5-connections")
+	b.ReportMetric(medianRatio(cpu[5], cpu[0]), "roaming/one")
 	b.ReportMetric(medianRatio(cpu[2], cpu[0]), "leader-of-three/one")
 	b.ReportMetric(medianRatio(cpu[3], cpu[2]), "follower/leader")
 }

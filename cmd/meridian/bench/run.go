@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,6 +22,8 @@ type Config struct {
 	Endpoints   []Endpoint // connections are spread over them
 	Cases       []Case
 	Connections int
+	// Roaming makes one caller of a connection to each endpoint, who uses them in turn. Else each connection is a caller.
+	Roaming bool
 	// The run ends after Duration or after Count calls, whichever comes first; one
 	// of them is zero if it does not count.
 	Duration time.Duration
@@ -83,8 +86,12 @@ func Run(ctx context.Context, cfg Config) (*Result, error) {
 	}
 	p := &pace{cfg: cfg, start: time.Now()}
 	var running sync.WaitGroup
-	for _, w := range workers {
-		running.Go(func() { w.run(ctx, p) })
+	each := 1
+	if cfg.Roaming {
+		each = len(cfg.Endpoints)
+	}
+	for caller := range slices.Chunk(workers, each) {
+		running.Go(func() { callInTurn(ctx, p, caller) })
 	}
 	running.Wait()
 	result := &Result{Cases: make([]CaseResult, len(cfg.Cases))}
@@ -211,8 +218,10 @@ type worker struct {
 // redial is the time between attempts at an endpoint that refuses connections.
 const redial = 50 * time.Millisecond
 
-func (w *worker) run(ctx context.Context, p *pace) {
-	for {
+// callInTurn is one caller.
+func callInTurn(ctx context.Context, p *pace, workers []*worker) {
+	for turn := rand.IntN(len(workers)); ; turn++ {
+		w := workers[turn%len(workers)]
 		intended, ok := p.wait(ctx)
 		if !ok {
 			return

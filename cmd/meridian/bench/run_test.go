@@ -140,3 +140,18 @@ func TestInterruptedRun(t *testing.T) {
 		t.Errorf("%v; %d answers, errors %v", err, r.Cases[0].Latency.Count(), r.Cases[0].Errors)
 	}
 }
+
+func TestRoamingCallerAsksEachEndpointInTurn(t *testing.T) {
+	cfg := Config{Cases: []Case{{Weight: 1}}, Connections: 3, Roaming: true, Count: 300}
+	var calls [3]atomic.Int64
+	for i := range calls {
+		endpoint, c := serve(t, func(http.ResponseWriter, *http.Request) { calls[i].Add(1) })
+		cfg.Endpoints, cfg.Cases[0].Signers = append(cfg.Endpoints, endpoint), append(cfg.Cases[0].Signers, c.Signers...)
+	}
+	run(t, cfg)
+	for i := range calls {
+		if got := calls[i].Load(); got != 100 {
+			t.Errorf("endpoint %d got %d calls of 300", i, got)
+		}
+	}
+}
