@@ -83,10 +83,10 @@ func (r *run) metricSays(n *node, name string) {
 	}
 }
 
-// mustNotElect gives two servers the time of an election.
-func (r *run) mustNotElect(one, other *node) {
+// mustNotElect gives two servers the time of an election from their start.
+func (r *run) mustNotElect(one, other *node, started time.Time) {
 	r.Helper()
-	if eventually(3*time.Second, func() bool { return one.leads() || other.leads() }) {
+	if eventually(3500*time.Millisecond-time.Since(started), func() bool { return one.leads() || other.leads() }) {
 		r.Fatalf("%s and %s elect a leader that lacks acknowledged writes", one.id, other.id)
 	}
 }
@@ -108,7 +108,7 @@ func restoreOldDisk(r *run) {
 				r.region.start(witness)
 			}
 			r.region.start(away, old)
-			r.mustNotElect(away, old)
+			r.mustNotElect(away, old, time.Now())
 			r.statusSays(away, old.id+" may not take part: its disk has gone back")
 			r.statusSays(old, "Start "+witness.id+" at "+witness.cluster)
 			r.metricSays(old, `meridian_node_refuses{reason="old_disk"}`)
@@ -151,12 +151,16 @@ func restoreLeader(r *run) {
 			r.restore(old, saved)
 			// It takes its time to campaign, so that it is the others' to get it wrong.
 			witness.args = []string{"--set", "raft.heartbeat_timeout=5s"}
-			r.enter(witness, old, away)
+			r.region.start(witness)
+			r.statusSays(witness, "no quorum")
+			began := time.Now() // they keep their votes for it for 5 s
+			r.enter(old, away)
 			witness.proc.signal(syscall.SIGSTOP)
-			r.mustNotElect(old, away)
+			r.mustNotElect(old, away, began)
 			r.region.kill(r.region.nodes...)
 			witness.args = nil
-			r.back(witness, old, away)
+			r.back(witness, away)
+			r.back(old)
 		})
 	}
 }
@@ -204,7 +208,7 @@ func overwriteEntries(r *run) {
 			r.region.kill(leader, follower)
 			r.must(clustertest.AppendUncommitted(follower.data, slices.Repeat([]raft.Log{{Type: raft.LogNoop}}, 500)...))
 			r.probeWrites(rest[:1])
-			if r.back(follower); follower.logged(overwritten) == before {
+			if r.back(follower); !eventually(patience, func() bool { return follower.logged(overwritten) > before }) {
 				r.Error("no entry was overwritten")
 			}
 			r.region.kill(follower, rest[1], rest[2])
