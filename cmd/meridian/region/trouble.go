@@ -48,7 +48,7 @@ func (m *member) troubles(t *tally) []string {
 func (m *member) trouble(led bool) string {
 	switch m.refusal(led) {
 	case refusesDown:
-		return noAnswer + " (" + causeOf(m.Error) + "). Start it; if it runs, check the network to it (listen.cluster)"
+		return noAnswer + " (" + causeOf(m.Error) + "). Start it; if it ends, its log says why; if it runs, check the network to it (listen.cluster)"
 	case refusesRebuilding:
 		return "is rebuilding its state and takes part once it has one (" + phaseOf(m.Status) + ")"
 	case cluster.RefusesStarting, cluster.RefusesNoRegion:
