@@ -18,7 +18,7 @@ var Members = map[string][]Edit{
 	"an unheard leader stays":  {{"../unheard.go", "if t.alone {", "if true {"}},
 	"members of the log count": {{"../open.go", "running.Store(n.raft)",
 		"running.Store(n.raft)\n_ = n.members.Apply(n.raftLog.NewestConfiguration(), raft.EncodeConfiguration(raft.Configuration{Servers: n.servers()}))"}},
-	"forks go unseen":        {{"../raftlog/end.go", "return p.Index <= q.Index && p.Term > q.Term ||", "return"}},
+	"forks go unseen":        {{"../raftlog/end.go", "p.Index <= q.Index && p.Term > q.Term || p.Index >= q.Index && p.Term < q.Term", "false"}},
 	"healing takes too long": {{"../members/stay.go", "g.prefer(f.end)", ""}},
 	"every snapshot is installed": {
 		{"../raftnet/incoming.go", "err != nil || has.Success", "err != nil"},
