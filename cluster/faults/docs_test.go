@@ -54,7 +54,7 @@ func TestDocs(t *testing.T) {
 }
 
 // tabled are all rows of the table.
-func tabled() []scenario { return append(slices.Clone(scenarios), clockSteps) }
+func tabled() []scenario { return append(slices.Clone(scenarios), clockSteps, rollingUpgrade) }
 
 func (s scenario) row() string { return "| " + s.name + " | " + s.fault + " | " + s.pass + " |" }
 

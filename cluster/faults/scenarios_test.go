@@ -157,6 +157,12 @@ var clockSteps = scenario{
 	pass: "nothing stale; writes and reads go on",
 }
 
+// rollingUpgrade is TestRollingUpgrade, which needs the binary of the first release.
+var rollingUpgrade = scenario{
+	name: "rolling upgrade", fault: "the first release, which knows no greetings, replaced on one node after the other; back; and again",
+	pass: "no call of a client fails; nothing stale, nothing lost",
+}
+
 // leaveAlone breaks nothing: what clients see of a region that works.
 func leaveAlone(r *run) {
 	r.settle(time.Duration(rounds(3, 60)) * time.Second)

@@ -27,7 +27,7 @@ func TestRollingUpgrade(t *testing.T) {
 		t.Fatal("-upgrade.from has to name the binary of an earlier release")
 	}
 	scenario{
-		name: "rolling upgrade", fault: "another build on one node after the other", steady: true, smooth: true, overlap: 1000,
+		name: rollingUpgrade.name, steady: true, smooth: true, overlap: 1000,
 		load:    sizes{writers: 2, readers: 2, crypto: 1, trials: 4, contenders: 2},
 		set:     []string{"raft.state_check=1s", "raft.snapshot_interval=1s", "raft.snapshot_threshold=20", "raft.trailing_logs=" + strconv.Itoa(trailingLogs)},
 		prepare: func(r *run) { r.install(*earlier, r.region.nodes...) },
