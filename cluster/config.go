@@ -27,12 +27,13 @@ type Voter struct {
 
 // Config describes one node. Zero durations and sizes mean their defaults.
 type Config struct {
-	NodeID  string // fixed for the life of the data folder
-	Region  string
-	Account string
-	Build   string  // of the program, for people
-	DataDir string  // made, 0700, when it is missing
-	Voters  []Voter // of the region, this node among them
+	NodeID   string // fixed for the life of the data folder
+	Region   string
+	Account  string
+	Build    string  // of the program, for people
+	Endpoint string  // URL of its API, which others are told
+	DataDir  string  // made, 0700, when it is missing
+	Voters   []Voter // of the region, this node among them
 	// Restored lets a node whose disk has gone back go on without the voters that are away, and without what only they have.
 	Restored bool
 

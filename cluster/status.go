@@ -40,10 +40,11 @@ type Status struct {
 	Fault    string          `json:"fault,omitempty"` // why the node is not healthy
 	Disk     DiskStatus      `json:"disk"`
 	// How long the node answers without a leader, and how long it then holds a write.
-	Lease   time.Duration `json:"lease_ns"`
-	Hold    time.Duration `json:"hold_ns"`
-	Started time.Time     `json:"started"`
-	Address string        `json:"address"` // advertised
+	Lease    time.Duration `json:"lease_ns"`
+	Hold     time.Duration `json:"hold_ns"`
+	Started  time.Time     `json:"started"`
+	Address  string        `json:"address"`            // advertised
+	Endpoint string        `json:"endpoint,omitempty"` // URL of its API
 
 	FeatureLevel uint32        `json:"feature_level,omitempty"` // of the region, as this node has it
 	Build        string        `json:"build,omitempty"`         // that the node runs
@@ -73,7 +74,7 @@ func (n *Node) Status() Status {
 	s := Status{
 		NodeID: n.cfg.NodeID, Region: n.cfg.Region, Role: "forming", Started: n.started,
 		Sealed: n.Sealed(), SealError: n.keys.Why(), Healthy: true, Lease: n.cfg.Timing.Lease, Hold: n.cfg.Timing.Hold,
-		Build: n.cfg.Build, BuildLevel: store.FeatureLevel,
+		Endpoint: n.cfg.Endpoint, Build: n.cfg.Build, BuildLevel: store.FeatureLevel,
 		Refuses: n.refusals(), Address: n.members.AddressOf(n.cfg.NodeID),
 		Disk: n.diskStatus(), Strays: n.gate.Load().Strays(),
 	}

@@ -11,6 +11,7 @@ const (
 	PurposeAccessKey Purpose = "access-key" // the secret of an access key
 	PurposeImport    Purpose = "import"     // the private key of an import token
 	PurposeTransport Purpose = "transport"  // the private half of a transport key; its version is the name
+	PurposeAuthority Purpose = "authority"  // the private key of a certificate authority; the hash of its certificates is the name
 	PurposeCanary    Purpose = "canary"     // a known text that shows that the keyring is the right one
 	PurposePlace     Purpose = "place"      // where the next answer of a list goes on
 )

@@ -267,6 +267,8 @@ func (a *applier) body(c *storepb.Command) (*storepb.Result, error) {
 		return a.addTransportKey(b.AddTransportKey)
 	case *storepb.Command_RaiseFeatureLevel:
 		return a.raiseFeatureLevel(b.RaiseFeatureLevel)
+	case *storepb.Command_SetRoster:
+		return a.setRoster(b.SetRoster)
 	}
 	return nil, fmt.Errorf("%w: body %T", ErrUnknownCommand, c.Body)
 }

@@ -22,12 +22,15 @@ import (
 //	1  what the first release wrote
 //	2  levels are raised
 //	3  nothing in the state, but what nodes seal: texts as texts, and contexts that came as numbered pairs
+//	4  the roster: members come and go; regions that are trusted
 const (
 	FirstFeatureLevel = 1
 	// SealingLevel is the one from which on every node opens what the third level seals.
 	SealingLevel = 3
+	// RosterLevel is the one from which on members come and go.
+	RosterLevel = 4
 	// FeatureLevel is the highest that this build knows.
-	FeatureLevel = 3
+	FeatureLevel = 4
 )
 
 // fieldLevels are the levels of fields that came after the first, in commands,
@@ -35,6 +38,31 @@ const (
 var fieldLevels = map[protoreflect.FullName]uint32{
 	"meridian.store.Command.raise_feature_level": 2,
 	"meridian.store.RaiseFeatureLevel.level":     2,
+
+	"meridian.store.Command.set_roster":   4,
+	"meridian.store.SetRoster.roster":     4,
+	"meridian.store.Roster.revision":      4,
+	"meridian.store.Roster.seats":         4,
+	"meridian.store.Roster.tokens":        4,
+	"meridian.store.Roster.nodes":         4,
+	"meridian.store.Roster.api":           4,
+	"meridian.store.Seat.id":              4,
+	"meridian.store.Seat.role":            4,
+	"meridian.store.Seat.address":         4,
+	"meridian.store.Seat.key":             4,
+	"meridian.store.Seat.arrive_by_ms":    4,
+	"meridian.store.Seat.replaces":        4,
+	"meridian.store.JoinToken.hash":       4,
+	"meridian.store.JoinToken.expires_ms": 4,
+	"meridian.store.JoinToken.uses":       4,
+	"meridian.store.JoinToken.used":       4,
+	"meridian.store.TokenUse.key":         4,
+	"meridian.store.TokenUse.node":        4,
+	"meridian.store.Authority.chain":      4,
+	"meridian.store.Authority.wrapped":    4,
+	"meridian.store.Authority.bridge":     4,
+	"meridian.store.Authority.previous":   4,
+	"meridian.store.Authority.since_ms":   4,
 }
 
 // LevelOf returns the feature level that a region needs for a command. That which

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"meridian/crypto"
+	"meridian/store/storepb"
 )
 
 // memos keep what the views of one state file have decoded. A restored file
@@ -16,6 +17,7 @@ type memos struct {
 	region   *memo[struct{}, *Region]
 	// transport keeps the keys under which data keys come in.
 	transport *memo[struct{}, []*TransportKey]
+	roster    *memo[struct{}, *storepb.Roster]
 }
 
 // versionName names a key version.
@@ -34,6 +36,7 @@ func newMemos() *memos {
 		aliases:   newMemo[string, crypto.KeyID](memoSlots),
 		region:    newMemo[struct{}, *Region](1),
 		transport: newMemo[struct{}, []*TransportKey](1),
+		roster:    newMemo[struct{}, *storepb.Roster](1),
 	}
 }
 

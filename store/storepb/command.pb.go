@@ -53,6 +53,7 @@ const (
 	Code_TOKEN_EXPIRED       Code = 21
 	Code_MATERIAL_DIFFERS    Code = 22 // not what was imported before
 	Code_IN_PAST             Code = 23 // ImportKeyMaterial: expires_ms is not after the stamp
+	Code_OVERTAKEN           Code = 24 // the record is not the one that the command was made from
 )
 
 // Enum value maps for Code.
@@ -81,6 +82,7 @@ var (
 		21: "TOKEN_EXPIRED",
 		22: "MATERIAL_DIFFERS",
 		23: "IN_PAST",
+		24: "OVERTAKEN",
 	}
 	Code_value = map[string]int32{
 		"CODE_UNSPECIFIED":    0,
@@ -106,6 +108,7 @@ var (
 		"TOKEN_EXPIRED":       21,
 		"MATERIAL_DIFFERS":    22,
 		"IN_PAST":             23,
+		"OVERTAKEN":           24,
 	}
 )
 
@@ -171,6 +174,7 @@ type Command struct {
 	//	*Command_AddKeyVersion
 	//	*Command_AddTransportKey
 	//	*Command_RaiseFeatureLevel
+	//	*Command_SetRoster
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -482,6 +486,15 @@ func (x *Command) GetRaiseFeatureLevel() *RaiseFeatureLevel {
 	return nil
 }
 
+func (x *Command) GetSetRoster() *SetRoster {
+	if x != nil {
+		if x, ok := x.Body.(*Command_SetRoster); ok {
+			return x.SetRoster
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -590,6 +603,10 @@ type Command_RaiseFeatureLevel struct {
 	RaiseFeatureLevel *RaiseFeatureLevel `protobuf:"bytes,42,opt,name=raise_feature_level,json=raiseFeatureLevel,proto3,oneof"`
 }
 
+type Command_SetRoster struct {
+	SetRoster *SetRoster `protobuf:"bytes,43,opt,name=set_roster,json=setRoster,proto3,oneof"`
+}
+
 func (*Command_InitRegion) isCommand_Body() {}
 
 func (*Command_RegisterNode) isCommand_Body() {}
@@ -641,6 +658,8 @@ func (*Command_AddKeyVersion) isCommand_Body() {}
 func (*Command_AddTransportKey) isCommand_Body() {}
 
 func (*Command_RaiseFeatureLevel) isCommand_Body() {}
+
+func (*Command_SetRoster) isCommand_Body() {}
 
 // Origin says where a command comes from.
 type Origin struct {
@@ -2390,6 +2409,52 @@ func (x *RaiseFeatureLevel) GetLevel() uint32 {
 	return 0
 }
 
+// SetRoster replaces the roster by its next revision; OVERTAKEN if another
+// change came first.
+type SetRoster struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Roster        *Roster                `protobuf:"bytes,1,opt,name=roster,proto3" json:"roster,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetRoster) Reset() {
+	*x = SetRoster{}
+	mi := &file_store_storepb_command_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetRoster) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetRoster) ProtoMessage() {}
+
+func (x *SetRoster) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetRoster.ProtoReflect.Descriptor instead.
+func (*SetRoster) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *SetRoster) GetRoster() *Roster {
+	if x != nil {
+		return x.Roster
+	}
+	return nil
+}
+
 // Result is what applying a command came to, the same on every node.
 type Result struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
@@ -2413,7 +2478,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_store_storepb_command_proto_msgTypes[29]
+	mi := &file_store_storepb_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2425,7 +2490,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[29]
+	mi := &file_store_storepb_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2438,7 +2503,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{29}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Result) GetCode() Code {
@@ -2543,7 +2608,7 @@ var File_store_storepb_command_proto protoreflect.FileDescriptor
 
 const file_store_storepb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1bstore/storepb/command.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\xdf\x10\n" +
+	"\x1bstore/storepb/command.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\x9b\x11\n" +
 	"\aCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\"\n" +
@@ -2580,7 +2645,9 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\x10use_import_token\x18' \x01(\v2\x1e.meridian.store.UseImportTokenH\x00R\x0euseImportToken\x12G\n" +
 	"\x0fadd_key_version\x18( \x01(\v2\x1d.meridian.store.AddKeyVersionH\x00R\raddKeyVersion\x12M\n" +
 	"\x11add_transport_key\x18) \x01(\v2\x1f.meridian.store.AddTransportKeyH\x00R\x0faddTransportKey\x12S\n" +
-	"\x13raise_feature_level\x18* \x01(\v2!.meridian.store.RaiseFeatureLevelH\x00R\x11raiseFeatureLevelB\x06\n" +
+	"\x13raise_feature_level\x18* \x01(\v2!.meridian.store.RaiseFeatureLevelH\x00R\x11raiseFeatureLevel\x12:\n" +
+	"\n" +
+	"set_roster\x18+ \x01(\v2\x19.meridian.store.SetRosterH\x00R\tsetRosterB\x06\n" +
 	"\x04bodyJ\x04\b\x1b\x10\x1c\"Y\n" +
 	"\x06Origin\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1d\n" +
@@ -2713,7 +2780,9 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\vDestroyKeys\x12\x17\n" +
 	"\akey_ids\x18\x01 \x03(\fR\x06keyIds\")\n" +
 	"\x11RaiseFeatureLevel\x12\x14\n" +
-	"\x05level\x18\x01 \x01(\rR\x05level\"\xd3\x03\n" +
+	"\x05level\x18\x01 \x01(\rR\x05level\";\n" +
+	"\tSetRoster\x12.\n" +
+	"\x06roster\x18\x01 \x01(\v2\x16.meridian.store.RosterR\x06roster\"\xd3\x03\n" +
 	"\x06Result\x12(\n" +
 	"\x04code\x18\x01 \x01(\x0e2\x14.meridian.store.CodeR\x04code\x12#\n" +
 	"\rcommand_index\x18\x02 \x01(\x04R\fcommandIndex\x12\x15\n" +
@@ -2732,7 +2801,7 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\n" +
 	"expires_ms\x18\f \x01(\x03R\texpiresMs\x12\x18\n" +
 	"\aexpired\x18\r \x03(\fR\aexpired\x12+\n" +
-	"\x11transport_version\x18\x0e \x01(\rR\x10transportVersion*\xa3\x03\n" +
+	"\x11transport_version\x18\x0e \x01(\rR\x10transportVersion*\xb2\x03\n" +
 	"\x04Code\x12\x14\n" +
 	"\x10CODE_UNSPECIFIED\x10\x00\x12\x06\n" +
 	"\x02OK\x10\x01\x12\x11\n" +
@@ -2759,7 +2828,8 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\rTOKEN_UNKNOWN\x10\x14\x12\x11\n" +
 	"\rTOKEN_EXPIRED\x10\x15\x12\x14\n" +
 	"\x10MATERIAL_DIFFERS\x10\x16\x12\v\n" +
-	"\aIN_PAST\x10\x17\"\x04\b\x05\x10\x05B\x18Z\x16meridian/store/storepbb\x06proto3"
+	"\aIN_PAST\x10\x17\x12\r\n" +
+	"\tOVERTAKEN\x10\x18\"\x04\b\x05\x10\x05B\x18Z\x16meridian/store/storepbb\x06proto3"
 
 var (
 	file_store_storepb_command_proto_rawDescOnce sync.Once
@@ -2774,7 +2844,7 @@ func file_store_storepb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_store_storepb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_store_storepb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_store_storepb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_store_storepb_command_proto_goTypes = []any{
 	(Code)(0),                     // 0: meridian.store.Code
 	(*Command)(nil),               // 1: meridian.store.Command
@@ -2806,11 +2876,13 @@ var file_store_storepb_command_proto_goTypes = []any{
 	(*AddTransportKey)(nil),       // 27: meridian.store.AddTransportKey
 	(*DestroyKeys)(nil),           // 28: meridian.store.DestroyKeys
 	(*RaiseFeatureLevel)(nil),     // 29: meridian.store.RaiseFeatureLevel
-	(*Result)(nil),                // 30: meridian.store.Result
-	(*WrappedKeyring)(nil),        // 31: meridian.store.WrappedKeyring
-	(*Tag)(nil),                   // 32: meridian.store.Tag
-	(*KeyRecord)(nil),             // 33: meridian.store.KeyRecord
-	(KeyState)(0),                 // 34: meridian.store.KeyState
+	(*SetRoster)(nil),             // 30: meridian.store.SetRoster
+	(*Result)(nil),                // 31: meridian.store.Result
+	(*WrappedKeyring)(nil),        // 32: meridian.store.WrappedKeyring
+	(*Tag)(nil),                   // 33: meridian.store.Tag
+	(*Roster)(nil),                // 34: meridian.store.Roster
+	(*KeyRecord)(nil),             // 35: meridian.store.KeyRecord
+	(KeyState)(0),                 // 36: meridian.store.KeyState
 }
 var file_store_storepb_command_proto_depIdxs = []int32{
 	2,  // 0: meridian.store.Command.origin:type_name -> meridian.store.Origin
@@ -2841,17 +2913,19 @@ var file_store_storepb_command_proto_depIdxs = []int32{
 	15, // 25: meridian.store.Command.add_key_version:type_name -> meridian.store.AddKeyVersion
 	27, // 26: meridian.store.Command.add_transport_key:type_name -> meridian.store.AddTransportKey
 	29, // 27: meridian.store.Command.raise_feature_level:type_name -> meridian.store.RaiseFeatureLevel
-	31, // 28: meridian.store.InitRegion.keyrings:type_name -> meridian.store.WrappedKeyring
-	32, // 29: meridian.store.CreateKey.tags:type_name -> meridian.store.Tag
-	32, // 30: meridian.store.TagKeys.tags:type_name -> meridian.store.Tag
-	0,  // 31: meridian.store.Result.code:type_name -> meridian.store.Code
-	33, // 32: meridian.store.Result.key:type_name -> meridian.store.KeyRecord
-	34, // 33: meridian.store.Result.state:type_name -> meridian.store.KeyState
-	34, // [34:34] is the sub-list for method output_type
-	34, // [34:34] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	30, // 28: meridian.store.Command.set_roster:type_name -> meridian.store.SetRoster
+	32, // 29: meridian.store.InitRegion.keyrings:type_name -> meridian.store.WrappedKeyring
+	33, // 30: meridian.store.CreateKey.tags:type_name -> meridian.store.Tag
+	33, // 31: meridian.store.TagKeys.tags:type_name -> meridian.store.Tag
+	34, // 32: meridian.store.SetRoster.roster:type_name -> meridian.store.Roster
+	0,  // 33: meridian.store.Result.code:type_name -> meridian.store.Code
+	35, // 34: meridian.store.Result.key:type_name -> meridian.store.KeyRecord
+	36, // 35: meridian.store.Result.state:type_name -> meridian.store.KeyState
+	36, // [36:36] is the sub-list for method output_type
+	36, // [36:36] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_command_proto_init() }
@@ -2887,6 +2961,7 @@ func file_store_storepb_command_proto_init() {
 		(*Command_AddKeyVersion)(nil),
 		(*Command_AddTransportKey)(nil),
 		(*Command_RaiseFeatureLevel)(nil),
+		(*Command_SetRoster)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -2894,7 +2969,7 @@ func file_store_storepb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_command_proto_rawDesc), len(file_store_storepb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   30,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

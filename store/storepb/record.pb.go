@@ -81,6 +81,61 @@ func (KeyState) EnumDescriptor() ([]byte, []int) {
 	return file_store_storepb_record_proto_rawDescGZIP(), []int{0}
 }
 
+type Seat_Role int32
+
+const (
+	Seat_VOTER     Seat_Role = 0
+	Seat_JOINER    Seat_Role = 1 // becomes a voter once it has kept up
+	Seat_NON_VOTER Seat_Role = 2
+	Seat_LEAVING   Seat_Role = 3
+	Seat_REMOVED   Seat_Role = 4
+)
+
+// Enum value maps for Seat_Role.
+var (
+	Seat_Role_name = map[int32]string{
+		0: "VOTER",
+		1: "JOINER",
+		2: "NON_VOTER",
+		3: "LEAVING",
+		4: "REMOVED",
+	}
+	Seat_Role_value = map[string]int32{
+		"VOTER":     0,
+		"JOINER":    1,
+		"NON_VOTER": 2,
+		"LEAVING":   3,
+		"REMOVED":   4,
+	}
+)
+
+func (x Seat_Role) Enum() *Seat_Role {
+	p := new(Seat_Role)
+	*p = x
+	return p
+}
+
+func (x Seat_Role) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Seat_Role) Descriptor() protoreflect.EnumDescriptor {
+	return file_store_storepb_record_proto_enumTypes[1].Descriptor()
+}
+
+func (Seat_Role) Type() protoreflect.EnumType {
+	return &file_store_storepb_record_proto_enumTypes[1]
+}
+
+func (x Seat_Role) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Seat_Role.Descriptor instead.
+func (Seat_Role) EnumDescriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{14, 0}
+}
+
 type KeyRecord struct {
 	state                         protoimpl.MessageState `protogen:"open.v1"`
 	State                         KeyState               `protobuf:"varint,1,opt,name=state,proto3,enum=meridian.store.KeyState" json:"state,omitempty"`
@@ -1033,6 +1088,369 @@ func (x *NodeRecord) GetRegisteredMs() int64 {
 	return 0
 }
 
+// Roster is who is to take part in the region, who may join it, and who vouches
+// for them. The leader makes Raft's configuration follow it.
+type Roster struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Revision uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"` // from 1
+	// Also those that were removed. A voter that formed the region has none until
+	// there is something to say of it.
+	Seats         []*Seat      `protobuf:"bytes,2,rep,name=seats,proto3" json:"seats,omitempty"`
+	Tokens        []*JoinToken `protobuf:"bytes,3,rep,name=tokens,proto3" json:"tokens,omitempty"`
+	Nodes         *Authority   `protobuf:"bytes,4,opt,name=nodes,proto3" json:"nodes,omitempty"` // none: certificates are the operator's
+	Api           *Authority   `protobuf:"bytes,5,opt,name=api,proto3" json:"api,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Roster) Reset() {
+	*x = Roster{}
+	mi := &file_store_storepb_record_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Roster) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Roster) ProtoMessage() {}
+
+func (x *Roster) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Roster.ProtoReflect.Descriptor instead.
+func (*Roster) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *Roster) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *Roster) GetSeats() []*Seat {
+	if x != nil {
+		return x.Seats
+	}
+	return nil
+}
+
+func (x *Roster) GetTokens() []*JoinToken {
+	if x != nil {
+		return x.Tokens
+	}
+	return nil
+}
+
+func (x *Roster) GetNodes() *Authority {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+func (x *Roster) GetApi() *Authority {
+	if x != nil {
+		return x.Api
+	}
+	return nil
+}
+
+// Seat is a node in the roster.
+type Seat struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Role          Seat_Role              `protobuf:"varint,2,opt,name=role,proto3,enum=meridian.store.Seat_Role" json:"role,omitempty"`
+	Address       string                 `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`                            // with which it joined
+	Key           []byte                 `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`                                    // SHA-256 of its public key, which counts in place of a certificate
+	ArriveByMs    int64                  `protobuf:"varint,5,opt,name=arrive_by_ms,json=arriveByMs,proto3" json:"arrive_by_ms,omitempty"` // it is taken out if it is silent then; 0: it has caught up once
+	Replaces      string                 `protobuf:"bytes,6,opt,name=replaces,proto3" json:"replaces,omitempty"`                          // a node that leaves for it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Seat) Reset() {
+	*x = Seat{}
+	mi := &file_store_storepb_record_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Seat) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Seat) ProtoMessage() {}
+
+func (x *Seat) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Seat.ProtoReflect.Descriptor instead.
+func (*Seat) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Seat) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Seat) GetRole() Seat_Role {
+	if x != nil {
+		return x.Role
+	}
+	return Seat_VOTER
+}
+
+func (x *Seat) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *Seat) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *Seat) GetArriveByMs() int64 {
+	if x != nil {
+		return x.ArriveByMs
+	}
+	return 0
+}
+
+func (x *Seat) GetReplaces() string {
+	if x != nil {
+		return x.Replaces
+	}
+	return ""
+}
+
+// JoinToken lets nodes join.
+type JoinToken struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Hash          []byte                 `protobuf:"bytes,1,opt,name=hash,proto3" json:"hash,omitempty"` // SHA-256 of the secret
+	ExpiresMs     int64                  `protobuf:"varint,2,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`
+	Uses          uint32                 `protobuf:"varint,3,opt,name=uses,proto3" json:"uses,omitempty"`
+	Used          []*TokenUse            `protobuf:"bytes,4,rep,name=used,proto3" json:"used,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JoinToken) Reset() {
+	*x = JoinToken{}
+	mi := &file_store_storepb_record_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JoinToken) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JoinToken) ProtoMessage() {}
+
+func (x *JoinToken) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
+func (*JoinToken) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *JoinToken) GetHash() []byte {
+	if x != nil {
+		return x.Hash
+	}
+	return nil
+}
+
+func (x *JoinToken) GetExpiresMs() int64 {
+	if x != nil {
+		return x.ExpiresMs
+	}
+	return 0
+}
+
+func (x *JoinToken) GetUses() uint32 {
+	if x != nil {
+		return x.Uses
+	}
+	return 0
+}
+
+func (x *JoinToken) GetUsed() []*TokenUse {
+	if x != nil {
+		return x.Used
+	}
+	return nil
+}
+
+type TokenUse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"` // SHA-256 of the joiner's public key
+	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TokenUse) Reset() {
+	*x = TokenUse{}
+	mi := &file_store_storepb_record_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TokenUse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TokenUse) ProtoMessage() {}
+
+func (x *TokenUse) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TokenUse.ProtoReflect.Descriptor instead.
+func (*TokenUse) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *TokenUse) GetKey() []byte {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *TokenUse) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+// Authority issues certificates.
+type Authority struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Chain         []byte                 `protobuf:"bytes,1,opt,name=chain,proto3" json:"chain,omitempty"`       // PEM: its certificate, then those above it
+	Wrapped       []byte                 `protobuf:"bytes,2,opt,name=wrapped,proto3" json:"wrapped,omitempty"`   // its private key, sealed under the region's KEK
+	Bridge        []byte                 `protobuf:"bytes,3,opt,name=bridge,proto3" json:"bridge,omitempty"`     // PEM: certificates by which earlier authorities vouch for it
+	Previous      []byte                 `protobuf:"bytes,4,opt,name=previous,proto3" json:"previous,omitempty"` // PEM: the root of the one before
+	SinceMs       int64                  `protobuf:"varint,5,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Authority) Reset() {
+	*x = Authority{}
+	mi := &file_store_storepb_record_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Authority) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Authority) ProtoMessage() {}
+
+func (x *Authority) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Authority.ProtoReflect.Descriptor instead.
+func (*Authority) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *Authority) GetChain() []byte {
+	if x != nil {
+		return x.Chain
+	}
+	return nil
+}
+
+func (x *Authority) GetWrapped() []byte {
+	if x != nil {
+		return x.Wrapped
+	}
+	return nil
+}
+
+func (x *Authority) GetBridge() []byte {
+	if x != nil {
+		return x.Bridge
+	}
+	return nil
+}
+
+func (x *Authority) GetPrevious() []byte {
+	if x != nil {
+		return x.Previous
+	}
+	return nil
+}
+
+func (x *Authority) GetSinceMs() int64 {
+	if x != nil {
+		return x.SinceMs
+	}
+	return 0
+}
+
 type NonceRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	CommandId     []byte                 `protobuf:"bytes,1,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`
@@ -1043,7 +1461,7 @@ type NonceRecord struct {
 
 func (x *NonceRecord) Reset() {
 	*x = NonceRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[13]
+	mi := &file_store_storepb_record_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1055,7 +1473,7 @@ func (x *NonceRecord) String() string {
 func (*NonceRecord) ProtoMessage() {}
 
 func (x *NonceRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[13]
+	mi := &file_store_storepb_record_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1068,7 +1486,7 @@ func (x *NonceRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NonceRecord.ProtoReflect.Descriptor instead.
 func (*NonceRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{13}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *NonceRecord) GetCommandId() []byte {
@@ -1097,7 +1515,7 @@ type ResultRecord struct {
 
 func (x *ResultRecord) Reset() {
 	*x = ResultRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[14]
+	mi := &file_store_storepb_record_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1109,7 +1527,7 @@ func (x *ResultRecord) String() string {
 func (*ResultRecord) ProtoMessage() {}
 
 func (x *ResultRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[14]
+	mi := &file_store_storepb_record_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1122,7 +1540,7 @@ func (x *ResultRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResultRecord.ProtoReflect.Descriptor instead.
 func (*ResultRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{14}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ResultRecord) GetResult() []byte {
@@ -1175,7 +1593,7 @@ type StateRecord struct {
 
 func (x *StateRecord) Reset() {
 	*x = StateRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[15]
+	mi := &file_store_storepb_record_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1187,7 +1605,7 @@ func (x *StateRecord) String() string {
 func (*StateRecord) ProtoMessage() {}
 
 func (x *StateRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[15]
+	mi := &file_store_storepb_record_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1200,7 +1618,7 @@ func (x *StateRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateRecord.ProtoReflect.Descriptor instead.
 func (*StateRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{15}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *StateRecord) GetFormat() uint32 {
@@ -1306,7 +1724,7 @@ type ConfigurationRecord struct {
 
 func (x *ConfigurationRecord) Reset() {
 	*x = ConfigurationRecord{}
-	mi := &file_store_storepb_record_proto_msgTypes[16]
+	mi := &file_store_storepb_record_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1318,7 +1736,7 @@ func (x *ConfigurationRecord) String() string {
 func (*ConfigurationRecord) ProtoMessage() {}
 
 func (x *ConfigurationRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[16]
+	mi := &file_store_storepb_record_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1331,7 +1749,7 @@ func (x *ConfigurationRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfigurationRecord.ProtoReflect.Descriptor instead.
 func (*ConfigurationRecord) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{16}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ConfigurationRecord) GetIndex() uint64 {
@@ -1364,7 +1782,7 @@ type SnapshotTrailer struct {
 
 func (x *SnapshotTrailer) Reset() {
 	*x = SnapshotTrailer{}
-	mi := &file_store_storepb_record_proto_msgTypes[17]
+	mi := &file_store_storepb_record_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1376,7 +1794,7 @@ func (x *SnapshotTrailer) String() string {
 func (*SnapshotTrailer) ProtoMessage() {}
 
 func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[17]
+	mi := &file_store_storepb_record_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1389,7 +1807,7 @@ func (x *SnapshotTrailer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTrailer.ProtoReflect.Descriptor instead.
 func (*SnapshotTrailer) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{17}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SnapshotTrailer) GetAppliedIndex() uint64 {
@@ -1532,7 +1950,43 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\n" +
 	"NodeRecord\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\fR\vincarnation\x12#\n" +
-	"\rregistered_ms\x18\x02 \x01(\x03R\fregisteredMs\"K\n" +
+	"\rregistered_ms\x18\x02 \x01(\x03R\fregisteredMs\"\xe1\x01\n" +
+	"\x06Roster\x12\x1a\n" +
+	"\brevision\x18\x01 \x01(\x04R\brevision\x12*\n" +
+	"\x05seats\x18\x02 \x03(\v2\x14.meridian.store.SeatR\x05seats\x121\n" +
+	"\x06tokens\x18\x03 \x03(\v2\x19.meridian.store.JoinTokenR\x06tokens\x12/\n" +
+	"\x05nodes\x18\x04 \x01(\v2\x19.meridian.store.AuthorityR\x05nodes\x12+\n" +
+	"\x03api\x18\x05 \x01(\v2\x19.meridian.store.AuthorityR\x03api\"\xf7\x01\n" +
+	"\x04Seat\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12-\n" +
+	"\x04role\x18\x02 \x01(\x0e2\x19.meridian.store.Seat.RoleR\x04role\x12\x18\n" +
+	"\aaddress\x18\x03 \x01(\tR\aaddress\x12\x10\n" +
+	"\x03key\x18\x04 \x01(\fR\x03key\x12 \n" +
+	"\farrive_by_ms\x18\x05 \x01(\x03R\n" +
+	"arriveByMs\x12\x1a\n" +
+	"\breplaces\x18\x06 \x01(\tR\breplaces\"F\n" +
+	"\x04Role\x12\t\n" +
+	"\x05VOTER\x10\x00\x12\n" +
+	"\n" +
+	"\x06JOINER\x10\x01\x12\r\n" +
+	"\tNON_VOTER\x10\x02\x12\v\n" +
+	"\aLEAVING\x10\x03\x12\v\n" +
+	"\aREMOVED\x10\x04\"\x80\x01\n" +
+	"\tJoinToken\x12\x12\n" +
+	"\x04hash\x18\x01 \x01(\fR\x04hash\x12\x1d\n" +
+	"\n" +
+	"expires_ms\x18\x02 \x01(\x03R\texpiresMs\x12\x12\n" +
+	"\x04uses\x18\x03 \x01(\rR\x04uses\x12,\n" +
+	"\x04used\x18\x04 \x03(\v2\x18.meridian.store.TokenUseR\x04used\"0\n" +
+	"\bTokenUse\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\fR\x03key\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\"\x8a\x01\n" +
+	"\tAuthority\x12\x14\n" +
+	"\x05chain\x18\x01 \x01(\fR\x05chain\x12\x18\n" +
+	"\awrapped\x18\x02 \x01(\fR\awrapped\x12\x16\n" +
+	"\x06bridge\x18\x03 \x01(\fR\x06bridge\x12\x1a\n" +
+	"\bprevious\x18\x04 \x01(\fR\bprevious\x12\x19\n" +
+	"\bsince_ms\x18\x05 \x01(\x03R\asinceMs\"K\n" +
 	"\vNonceRecord\x12\x1d\n" +
 	"\n" +
 	"command_id\x18\x01 \x01(\fR\tcommandId\x12\x1d\n" +
@@ -1595,38 +2049,50 @@ func file_store_storepb_record_proto_rawDescGZIP() []byte {
 	return file_store_storepb_record_proto_rawDescData
 }
 
-var file_store_storepb_record_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_store_storepb_record_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_store_storepb_record_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_store_storepb_record_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_store_storepb_record_proto_goTypes = []any{
 	(KeyState)(0),               // 0: meridian.store.KeyState
-	(*KeyRecord)(nil),           // 1: meridian.store.KeyRecord
-	(*VersionRecord)(nil),       // 2: meridian.store.VersionRecord
-	(*AliasRecord)(nil),         // 3: meridian.store.AliasRecord
-	(*Tag)(nil),                 // 4: meridian.store.Tag
-	(*TagRecord)(nil),           // 5: meridian.store.TagRecord
-	(*PolicyRecord)(nil),        // 6: meridian.store.PolicyRecord
-	(*Tombstone)(nil),           // 7: meridian.store.Tombstone
-	(*ImportTokenRecord)(nil),   // 8: meridian.store.ImportTokenRecord
-	(*WrappedKeyring)(nil),      // 9: meridian.store.WrappedKeyring
-	(*RegionRecord)(nil),        // 10: meridian.store.RegionRecord
-	(*TransportKeysRecord)(nil), // 11: meridian.store.TransportKeysRecord
-	(*TransportKeyRecord)(nil),  // 12: meridian.store.TransportKeyRecord
-	(*NodeRecord)(nil),          // 13: meridian.store.NodeRecord
-	(*NonceRecord)(nil),         // 14: meridian.store.NonceRecord
-	(*ResultRecord)(nil),        // 15: meridian.store.ResultRecord
-	(*StateRecord)(nil),         // 16: meridian.store.StateRecord
-	(*ConfigurationRecord)(nil), // 17: meridian.store.ConfigurationRecord
-	(*SnapshotTrailer)(nil),     // 18: meridian.store.SnapshotTrailer
+	(Seat_Role)(0),              // 1: meridian.store.Seat.Role
+	(*KeyRecord)(nil),           // 2: meridian.store.KeyRecord
+	(*VersionRecord)(nil),       // 3: meridian.store.VersionRecord
+	(*AliasRecord)(nil),         // 4: meridian.store.AliasRecord
+	(*Tag)(nil),                 // 5: meridian.store.Tag
+	(*TagRecord)(nil),           // 6: meridian.store.TagRecord
+	(*PolicyRecord)(nil),        // 7: meridian.store.PolicyRecord
+	(*Tombstone)(nil),           // 8: meridian.store.Tombstone
+	(*ImportTokenRecord)(nil),   // 9: meridian.store.ImportTokenRecord
+	(*WrappedKeyring)(nil),      // 10: meridian.store.WrappedKeyring
+	(*RegionRecord)(nil),        // 11: meridian.store.RegionRecord
+	(*TransportKeysRecord)(nil), // 12: meridian.store.TransportKeysRecord
+	(*TransportKeyRecord)(nil),  // 13: meridian.store.TransportKeyRecord
+	(*NodeRecord)(nil),          // 14: meridian.store.NodeRecord
+	(*Roster)(nil),              // 15: meridian.store.Roster
+	(*Seat)(nil),                // 16: meridian.store.Seat
+	(*JoinToken)(nil),           // 17: meridian.store.JoinToken
+	(*TokenUse)(nil),            // 18: meridian.store.TokenUse
+	(*Authority)(nil),           // 19: meridian.store.Authority
+	(*NonceRecord)(nil),         // 20: meridian.store.NonceRecord
+	(*ResultRecord)(nil),        // 21: meridian.store.ResultRecord
+	(*StateRecord)(nil),         // 22: meridian.store.StateRecord
+	(*ConfigurationRecord)(nil), // 23: meridian.store.ConfigurationRecord
+	(*SnapshotTrailer)(nil),     // 24: meridian.store.SnapshotTrailer
 }
 var file_store_storepb_record_proto_depIdxs = []int32{
 	0,  // 0: meridian.store.KeyRecord.state:type_name -> meridian.store.KeyState
-	9,  // 1: meridian.store.RegionRecord.keyrings:type_name -> meridian.store.WrappedKeyring
-	12, // 2: meridian.store.TransportKeysRecord.keys:type_name -> meridian.store.TransportKeyRecord
-	3,  // [3:3] is the sub-list for method output_type
-	3,  // [3:3] is the sub-list for method input_type
-	3,  // [3:3] is the sub-list for extension type_name
-	3,  // [3:3] is the sub-list for extension extendee
-	0,  // [0:3] is the sub-list for field type_name
+	10, // 1: meridian.store.RegionRecord.keyrings:type_name -> meridian.store.WrappedKeyring
+	13, // 2: meridian.store.TransportKeysRecord.keys:type_name -> meridian.store.TransportKeyRecord
+	16, // 3: meridian.store.Roster.seats:type_name -> meridian.store.Seat
+	17, // 4: meridian.store.Roster.tokens:type_name -> meridian.store.JoinToken
+	19, // 5: meridian.store.Roster.nodes:type_name -> meridian.store.Authority
+	19, // 6: meridian.store.Roster.api:type_name -> meridian.store.Authority
+	1,  // 7: meridian.store.Seat.role:type_name -> meridian.store.Seat.Role
+	18, // 8: meridian.store.JoinToken.used:type_name -> meridian.store.TokenUse
+	9,  // [9:9] is the sub-list for method output_type
+	9,  // [9:9] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_record_proto_init() }
@@ -1639,8 +2105,8 @@ func file_store_storepb_record_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_record_proto_rawDesc), len(file_store_storepb_record_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   18,
+			NumEnums:      2,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

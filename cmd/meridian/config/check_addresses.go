@@ -33,33 +33,17 @@ func anyHost(host string) bool {
 	return host == "" || ip != nil && ip.IsUnspecified()
 }
 
-// ownVoter refuses an entry for this node that leads to another address than
-// the one where it listens.
+// ownVoter refuses an entry for this node that leads to another address than the one where it listens.
 func (c *checker) ownVoter() {
 	const path = "bootstrap.voters"
 	cfg := &c.l.Config
-	for _, v := range cfg.Bootstrap.Voters {
-		if v.ID != cfg.Node.ID || v.Address == "" {
-			continue
+	entry, own := cfg.ownEntry(), &cfg.Listen.Cluster
+	switch {
+	case own.Advertise != "":
+		if _, _, err := net.SplitHostPort(entry); err == nil && !strings.EqualFold(own.Advertise, entry) {
+			c.fail(path, "has %s for this node, listen.cluster.advertise is %s; they must be the same", entry, own.Advertise)
 		}
-		host, port, err := net.SplitHostPort(v.Address)
-		if err != nil {
-			return // reported already
-		}
-		if own := cfg.Listen.Cluster.Advertise; own != "" {
-			if !strings.EqualFold(own, v.Address) {
-				c.fail(path, "has %s for this node, listen.cluster.advertise is %s; they must be the same", v.Address, own)
-			}
-			return
-		}
-		ownHost, ownPort, err := net.SplitHostPort(cfg.Listen.Cluster.Address)
-		if err != nil {
-			return
-		}
-		// A name may stand for the address that is listened on.
-		differs := net.ParseIP(host) != nil && net.ParseIP(ownHost) != nil && !anyHost(ownHost) && !net.ParseIP(host).Equal(net.ParseIP(ownHost))
-		if port != ownPort || differs {
-			c.fail(path, "has %s for this node, which listens on %s; if they mean the same, say so with listen.cluster.advertise", v.Address, cfg.Listen.Cluster.Address)
-		}
+	case leadsElsewhere(entry, own.Address):
+		c.fail(path, "has %s for this node, which listens on %s; if they mean the same, say so with listen.cluster.advertise", entry, own.Address)
 	}
 }

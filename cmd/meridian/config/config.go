@@ -73,10 +73,11 @@ type APIListener struct {
 	TLS     TLS    `key:"tls"`
 }
 
-// TLS names a certificate and its key, both PEM files.
+// TLS names a certificate, its key and its authority, all PEM files.
 type TLS struct {
 	Cert string `key:"cert" kind:"path" help:"PEM certificate chain, leaf first"`
 	Key  string `key:"key" kind:"path" help:"PEM private key"`
+	CA   string `key:"ca" kind:"path" help:"PEM certificate of the authority that clients trust, for the command line on this host; kept up to date where the region has the authority"`
 }
 
 // HTTPListener is the RPC API without TLS.
@@ -111,7 +112,7 @@ type PprofListener struct {
 
 // Bootstrap forms a new region.
 type Bootstrap struct {
-	Voters []Voter `key:"voters" help:"the region's first nodes, this one among them: id, address. The same list on each; read at the first start only"`
+	Voters []Voter `key:"voters" help:"the region's first nodes, this one among them: id, address. The same list on each; read at the first start only. None where init or join made the node"`
 }
 
 // Voter is one of the nodes that form a region.

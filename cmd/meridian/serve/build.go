@@ -83,6 +83,7 @@ func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
 		Region:   cfg.Region.ID,
 		Account:  cfg.Region.Account,
 		Build:    cli.Version(),
+		Endpoint: cfg.Endpoint(),
 		DataDir:  cfg.Node.Data,
 		Voters:   voters,
 		Restored: s.restored,

@@ -11,7 +11,7 @@ type Bucket uint8
 // The buckets, with what their keys and values are. id is a key's 16 bytes.
 const (
 	Meta         Bucket = iota // MetaState, MetaConfiguration: outside the state hash
-	Region                     // RegionKey -> RegionRecord, TransportKeys -> TransportKeysRecord
+	Region                     // RegionKey -> RegionRecord, and what else there is one of
 	Nodes                      // node id -> NodeRecord
 	Keys                       // id -> KeyRecord
 	Versions                   // id, version id -> VersionRecord
@@ -49,6 +49,7 @@ var (
 	MetaConfiguration = []byte("configuration") // -> ConfigurationRecord
 	RegionKey         = []byte("region")
 	TransportKeys     = []byte("transport-keys") // -> TransportKeysRecord
+	Roster            = []byte("roster")         // -> Roster
 )
 
 // The kinds of Due and Expiry, the first byte of their keys.
