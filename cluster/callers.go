@@ -20,7 +20,7 @@ type rule func(n *Node, sender string) error
 // refused.
 var admitted = map[string]rule{
 	clusterpb.Internode_Greet_FullMethodName:    configuredVoter,
-	clusterpb.Internode_Enter_FullMethodName:    notRemoved,
+	clusterpb.Internode_Enter_FullMethodName:    anybody, // one that was removed is told so
 	clusterpb.Internode_Identify_FullMethodName: notRemoved,
 
 	clusterpb.Internode_Propose_FullMethodName:      member,
@@ -33,6 +33,8 @@ var admitted = map[string]rule{
 	// A node that lost everything but its log is a member all the same.
 	clusterpb.Internode_FetchState_FullMethodName: member,
 	clusterpb.Internode_Describe_FullMethodName:   member,
+	clusterpb.Internode_HandOver_FullMethodName:   member,
+	clusterpb.Internode_Certify_FullMethodName:    member,
 }
 
 func (n *Node) admit(sender, method string) error {
@@ -61,15 +63,11 @@ func configuredVoter(n *Node, sender string) error {
 	return nil
 }
 
-// member admits the servers of Raft's latest configuration. Before this node
-// takes part in Raft it knows none; then those that it would form the region with
-// may learn that it is not there yet.
+func anybody(*Node, string) error { return nil }
+
+// member admits those of the Book, and the servers of Raft's latest configuration. A node that catches up has older ones for a while.
 func member(n *Node, sender string) error {
-	known := n.members.Has
-	if n.running.Load() {
-		known = n.isMember
-	}
-	if !known(sender) {
+	if !n.members.Has(sender) && (!n.running.Load() || !n.isMember(sender) || n.members.Removed(sender)) {
 		return status.Errorf(codes.PermissionDenied, "%s is not a member of region %s", sender, n.cfg.Region)
 	}
 	return nil

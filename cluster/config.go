@@ -14,6 +14,9 @@ import (
 
 	"meridian/cluster/boottime"
 	"meridian/cluster/disk"
+	"meridian/cluster/join"
+	"meridian/cluster/members"
+	"meridian/cluster/roster"
 	"meridian/cluster/transport"
 	"meridian/crypto"
 	"meridian/crypto/seal"
@@ -33,13 +36,16 @@ type Config struct {
 	Build    string  // of the program, for people
 	Endpoint string  // URL of its API, which others are told
 	DataDir  string  // made, 0700, when it is missing
-	Voters   []Voter // of the region, this node among them
+	Voters   []Voter // that form the region, this node among them; none for a folder that has taken part, or of Found or Joined
 	// Restored lets a node whose disk has gone back go on without the voters that are away, and without what only they have.
 	Restored bool
 
-	// Transport is the cluster listener; Region, NodeID, Logger, PeerID,
-	// Member and Panicked are filled in here, and Admit can only refuse more than the node does.
-	Transport transport.Config
+	// Transport is the cluster listener; all that is about the region and its members
+	// is filled in here, and Admit can only refuse more than the node does.
+	Transport    transport.Config
+	Certificates Certificates
+	// Settings returns what a joiner gets beside the state. Nil: nothing.
+	Settings func(withRootKey bool) (join.Settings, error)
 	// Seal holds the root key. Nil: the node replicates, but stays sealed.
 	Seal    seal.Provider
 	Logger  *slog.Logger          // default: slog.Default()
@@ -99,7 +105,7 @@ type Timing struct {
 type Disk = disk.Limits
 
 // MaxVoters bounds the voters of a region.
-const MaxVoters = 9
+const MaxVoters = roster.MaxVoters
 
 // DefaultTiming returns what a zero Timing means.
 func DefaultTiming() (t Timing) { t.setDefaults(); return t }
@@ -133,6 +139,9 @@ func (c *Config) setDefaults() {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
+	if c.Certificates.Now == nil {
+		c.Certificates.Now = c.Now
+	}
 	if c.BootTime == nil {
 		c.BootTime = boottime.Now
 	}
@@ -151,7 +160,14 @@ func (c *Config) address() string {
 			return v.Address
 		}
 	}
-	return c.Transport.Advertise
+	return cmp.Or(c.Transport.Advertise, c.Transport.Address)
+}
+
+func (c *Config) firstMembers() (first []members.Member) {
+	for _, v := range c.Voters {
+		first = append(first, members.Member{ID: v.ID, Address: v.Address, Voter: true})
+	}
+	return first
 }
 
 // Validate reports every mistake in c at once.
@@ -201,9 +217,6 @@ func (c *Config) Validate() error {
 func CheckVoters(node string, voters []Voter) []error {
 	var errs []error
 	wrong := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
-	if len(voters) == 0 {
-		return []error{errors.New("no voters: list every node of the region, this one among them")}
-	}
 	if len(voters) > MaxVoters {
 		wrong("%d voters, at most %d", len(voters), MaxVoters)
 	}
@@ -223,7 +236,7 @@ func CheckVoters(node string, voters []Voter) []error {
 		}
 		ids[v.ID], addresses[v.Address] = true, true
 	}
-	if !ids[node] {
+	if len(voters) > 0 && !ids[node] {
 		wrong("this node, %q, is not among the voters", node)
 	}
 	return errs

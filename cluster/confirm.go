@@ -21,14 +21,20 @@ import (
 // was called. After a pause of the process such an answer may be old, and the
 // proof with it.
 type confirmer struct {
-	need int // other voters that must confirm
+	voters func() []raft.Server // the others, now
+	begin  func(raft.ServerID)  // to ask one, for as long as the term is open
 
 	mu     sync.Mutex
-	round  uint64         // newest round asked for
-	wanted chan struct{}  // closed when round rises
-	moved  chan struct{}  // closed when a voter confirmed
-	done   []uint64       // for each other voter: newest round that it confirmed
-	clocks []clockReading // for each other voter: its clock in the round in done
+	round  uint64        // newest round asked for
+	wanted chan struct{} // closed when round rises
+	moved  chan struct{} // closed when a voter confirmed
+	done   map[raft.ServerID]confirmation
+}
+
+// confirmation is the newest round that a voter has confirmed, and its clock then.
+type confirmation struct {
+	round uint64
+	clock clockReading
 }
 
 // clockReading is how far a voter's wall clock was from this node's.
@@ -42,26 +48,17 @@ var (
 	errClocksDiffer = errors.New("cluster: the voters' clocks are not close to the leader's")
 )
 
-func newConfirmer(others int) *confirmer {
-	return &confirmer{
-		need:   (others + 1) / 2, // with this node a majority
-		wanted: make(chan struct{}), moved: make(chan struct{}),
-		done: make([]uint64, others), clocks: make([]clockReading, others),
-	}
+func newConfirmer(voters func() []raft.Server, begin func(raft.ServerID)) *confirmer {
+	return &confirmer{voters: voters, begin: begin, wanted: make(chan struct{}), moved: make(chan struct{}), done: make(map[raft.ServerID]confirmation)}
 }
+
+// withLeader reports whether so many of the other voters are a majority with the leader.
+func withLeader(some, others int) bool { return some >= (others+1)/2 }
 
 // quorum returns nil once a quorum has confirmed the term, having been asked
 // after the call began. It ends with either context.
 func (c *confirmer) quorum(ctx, term context.Context) error {
-	return c.ask(ctx, term, func(round uint64) (bool, error) {
-		confirmed := 0
-		for _, done := range c.done {
-			if done >= round {
-				confirmed++
-			}
-		}
-		return confirmed >= c.need, nil
-	})
+	return c.ask(ctx, term, func(answers []clockReading, others int) (bool, error) { return withLeader(len(answers), others), nil })
 }
 
 // clocksAgree returns nil once a quorum of the voters, this node included, has
@@ -69,37 +66,30 @@ func (c *confirmer) quorum(ctx, term context.Context) error {
 // call began. What they showed before says nothing: this node's clock may have
 // jumped since. It ends with either context, and when every voter has answered.
 func (c *confirmer) clocksAgree(ctx, term context.Context, limit time.Duration) error {
-	return c.ask(ctx, term, func(round uint64) (bool, error) {
-		answers, agree := 0, 0
-		for i, clock := range c.clocks {
-			if c.done[i] < round {
-				continue
-			}
-			answers++
+	return c.ask(ctx, term, func(answers []clockReading, others int) (bool, error) {
+		agree := 0
+		for _, clock := range answers {
 			if clock.known && clock.offset.Abs() <= limit {
 				agree++
 			}
 		}
-		if agree < c.need && answers == len(c.clocks) {
+		if !withLeader(agree, others) && len(answers) == others {
 			return false, errClocksDiffer
 		}
-		return agree >= c.need, nil
+		return withLeader(agree, others), nil
 	})
 }
 
 // ask begins a round and waits until enough, called with the lock held, is
 // content with the answers to it or fails.
-func (c *confirmer) ask(ctx, term context.Context, enough func(round uint64) (bool, error)) error {
-	if c.need <= 0 {
-		return nil
-	}
+func (c *confirmer) ask(ctx, term context.Context, enough func(answers []clockReading, others int) (bool, error)) error {
 	c.mu.Lock()
 	c.round++
 	round := c.round
 	close(c.wanted)
 	c.wanted = make(chan struct{})
 	for {
-		ok, err := enough(round)
+		ok, err := enough(c.answers(round))
 		moved := c.moved
 		c.mu.Unlock()
 		if ok || err != nil {
@@ -116,7 +106,23 @@ func (c *confirmer) ask(ctx, term context.Context, enough func(round uint64) (bo
 	}
 }
 
-// next waits until voter i has to be asked, and returns the round.
+// answers are those to a round, of the voters that there are now. The caller holds the lock.
+func (c *confirmer) answers(round uint64) (answers []clockReading, others int) {
+	voters := c.voters()
+	for _, v := range voters {
+		last, asked := c.done[v.ID]
+		if !asked {
+			c.done[v.ID] = last
+			c.begin(v.ID)
+		}
+		if last.round >= round {
+			answers = append(answers, last.clock)
+		}
+	}
+	return answers, len(voters)
+}
+
+// next waits until a voter has to be asked, and returns the round.
 func (c *confirmer) next(ctx context.Context, asked uint64) (round uint64, ok bool) {
 	for {
 		c.mu.Lock()
@@ -133,25 +139,25 @@ func (c *confirmer) next(ctx context.Context, asked uint64) (round uint64, ok bo
 	}
 }
 
-func (c *confirmer) confirmed(i int, round uint64, clock clockReading) {
+func (c *confirmer) confirmed(id raft.ServerID, round uint64, clock clockReading) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.done[i], c.clocks[i] = round, clock
+	c.done[id] = confirmation{round, clock}
 	close(c.moved)
 	c.moved = make(chan struct{})
 }
 
 // confirmWith asks one voter for as long as the term is open: at most one
 // question is under way, and it carries all rounds that began before it.
-func (n *Node) confirmWith(t *openTerm, i int, server raft.Server) {
+func (n *Node) confirmWith(t *openTerm, id raft.ServerID) {
 	var asked uint64
 	pause := time.Duration(0)
 	for {
 		round, ok := t.confirm.next(t.ctx, asked)
-		if !ok {
+		if !ok || n.members.Removed(string(id)) {
 			return
 		}
-		answer, clock, err := n.askTerm(t.ctx, server)
+		answer, clock, err := n.askTerm(t.ctx, id)
 		switch {
 		case err != nil: // the round stays open: ask again
 			pause = wait.NextPause(pause)
@@ -162,16 +168,16 @@ func (n *Node) confirmWith(t *openTerm, i int, server raft.Server) {
 			asked = round
 		default:
 			asked, pause = round, 0
-			t.confirm.confirmed(i, round, clock)
+			t.confirm.confirmed(id, round, clock)
 		}
 	}
 }
 
-func (n *Node) askTerm(ctx context.Context, server raft.Server) (uint64, clockReading, error) {
+func (n *Node) askTerm(ctx context.Context, id raft.ServerID) (uint64, clockReading, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.Heartbeat)
 	defer cancel()
 	sent := n.cfg.Now()
-	answer, err := n.peer(string(server.ID), string(server.Address)).Confirm(ctx, &clusterpb.ConfirmRequest{})
+	answer, err := n.peer(string(id)).Confirm(ctx, &clusterpb.ConfirmRequest{})
 	if err != nil {
 		return 0, clockReading{}, err
 	}

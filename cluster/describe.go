@@ -20,6 +20,12 @@ const memberTimeout = 2 * time.Second
 // never modify it.
 func (n *Node) servers() []raft.Server { return n.raft.GetConfiguration().Configuration().Servers }
 
+// otherVoters are those of the latest configuration, committed or not: only it has a quorum in common with every one that can elect
+// another leader. It changes within a term, so nobody keeps them.
+func (n *Node) otherVoters() []raft.Server {
+	return slices.DeleteFunc(slices.Clone(n.servers()), func(s raft.Server) bool { return s.Suffrage != raft.Voter || string(s.ID) == n.cfg.NodeID })
+}
+
 // isMember reports whether the latest configuration has a node.
 func (n *Node) isMember(id string) bool {
 	return slices.ContainsFunc(n.servers(), func(s raft.Server) bool { return string(s.ID) == id })
@@ -44,10 +50,14 @@ func (n *Node) Members(ctx context.Context) ([]MemberStatus, error) {
 	var known []members.Member
 	switch {
 	case n.running.Load():
-		known = members.Of(n.servers())
+		known = n.members.Located(members.Of(n.servers()))
 	case n.identity.isFormed():
 		known = n.members.All()
 	}
+	return n.describeAll(ctx, known), nil
+}
+
+func (n *Node) describeAll(ctx context.Context, known []members.Member) []MemberStatus {
 	answers := make([]MemberStatus, len(known))
 	var wg sync.WaitGroup
 	for i, m := range known {
@@ -55,7 +65,7 @@ func (n *Node) Members(ctx context.Context) ([]MemberStatus, error) {
 		wg.Go(func() { n.describe(ctx, &answers[i]) })
 	}
 	wg.Wait()
-	return answers, nil
+	return answers
 }
 
 func (n *Node) describe(ctx context.Context, m *MemberStatus) {
@@ -73,7 +83,7 @@ func (n *Node) describe(ctx context.Context, m *MemberStatus) {
 func (n *Node) askStatus(ctx context.Context, m *MemberStatus, status *Status) error {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
-	answer, err := n.peer(m.ID, m.Address).Describe(ctx, &clusterpb.DescribeRequest{})
+	answer, err := n.peer(m.ID).Describe(ctx, &clusterpb.DescribeRequest{})
 	if err != nil {
 		return err
 	}

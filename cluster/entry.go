@@ -17,8 +17,8 @@ func newGate(n *Node) *members.Gate {
 			if !n.running.Load() {
 				return members.Member{}
 			}
-			address, id := n.raft.LeaderWithID()
-			return members.Member{ID: string(id), Address: string(address)}
+			_, id := n.raft.LeaderWithID()
+			return members.Member{ID: string(id), Address: n.members.AddressOf(string(id))}
 		},
 		Barrier: n.barrier,
 		Go:      func(f func(context.Context)) { n.spawn(func() { f(n.ctx) }) },

@@ -50,6 +50,8 @@ var (
 	ErrReplaced = errors.New("cluster: this node id belongs to other data")
 	// ErrNotMember: the region was formed without this node.
 	ErrNotMember = errors.New("cluster: this node is not a member of the region")
+	// ErrRemoved: the region goes on without this node.
+	ErrRemoved = members.ErrRemoved
 	// ErrCopy: another process runs as this node, at the address that the region has for it.
 	ErrCopy = members.ErrCopy
 	// ErrLogTail: the state is ahead of the Raft log, which lost its end or

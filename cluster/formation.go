@@ -63,7 +63,8 @@ func (n *Node) registered(id string) ([]byte, error) {
 	})
 }
 
-// form gives a node that has never taken part the voters of the region, once it has met them.
+// form gives a node that has never taken part the voters of the region, once it has met them. One that has joined meets nobody, and
+// gets them from the leader.
 func (f formation) form(ctx context.Context) error {
 	n := f.node
 	if !n.identity.isFormed() {
@@ -71,18 +72,21 @@ func (f formation) form(ctx context.Context) error {
 			return err
 		}
 	}
+	if n.members.Formed() {
+		return nil
+	}
 	cfg := raft.DefaultConfig()
 	cfg.LocalID = raft.ServerID(n.cfg.NodeID)
-	err := raft.BootstrapCluster(cfg, n.raftLog, n.raftLog, n.raftLog.Snapshots, addressBook, raft.Configuration{Servers: firstServers(n.cfg.Voters)})
+	err := raft.BootstrapCluster(cfg, n.raftLog, n.raftLog, n.raftLog.Snapshots, addressBook, raft.Configuration{Servers: f.firstServers()})
 	if err != nil && !errors.Is(err, raft.ErrCantBootstrap) { // it has them
 		return fmt.Errorf("forming the region: %w", err)
 	}
 	return nil
 }
 
-func firstServers(voters []Voter) (servers []raft.Server) {
-	for _, v := range voters {
-		servers = append(servers, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(v.ID), Address: raft.ServerAddress(v.Address)})
+func (f formation) firstServers() (servers []raft.Server) {
+	for _, m := range f.node.members.All() {
+		servers = append(servers, raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(m.ID), Address: raft.ServerAddress(f.node.members.Label(m.ID))})
 	}
 	return servers
 }
@@ -113,7 +117,7 @@ func (f formation) meet(ctx context.Context) error {
 				return fmt.Errorf("%w: node %q knows node %q with another data folder; %s", ErrReplaced, id, n.cfg.NodeID, raftlog.StaysAway)
 			}
 			if status.Code(err) == codes.FailedPrecondition {
-				return fmt.Errorf("%w: node %q answers: %s; adding a node is not built yet", ErrNotMember, id, status.Convert(err).Message())
+				return fmt.Errorf("%w: node %q answers: %s; a host comes in by `meridian join TOKEN`, with --rejoin if it has had a node", ErrNotMember, id, status.Convert(err).Message())
 			}
 			reason, repair := transport.Explain(err)
 			if pending[id] != reason {
@@ -158,7 +162,7 @@ func (f formation) greetAll(ctx context.Context, voters []Voter, pending map[str
 
 func (f formation) greet(ctx context.Context, v Voter) error {
 	n := f.node
-	answer, err := n.peer(v.ID, v.Address).Greet(ctx, &clusterpb.GreetRequest{Incarnation: n.identity.incarnation})
+	answer, err := n.peer(v.ID).Greet(ctx, &clusterpb.GreetRequest{Incarnation: n.identity.incarnation})
 	switch {
 	case err != nil:
 		return err

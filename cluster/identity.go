@@ -34,10 +34,11 @@ const (
 	identityNode        = "meridian.node"
 	identityIncarnation = "meridian.incarnation"
 	identityFormed      = "meridian.formed"
-	identityCluster     = "meridian.cluster" // cluster id and data epoch
-	identityFloor       = "meridian.floor"   // highest label of a snapshot that was set aside
-	identityBuild       = "meridian.build"   // a buildNote
-	identityPeer        = "meridian.peer."   // and the id of a voter: its incarnation
+	identityCluster     = "meridian.cluster"  // cluster id and data epoch
+	identityFloor       = "meridian.floor"    // highest label of a snapshot that was set aside
+	identityBuild       = "meridian.build"    // a buildNote
+	identityFounding    = "meridian.founding" // the authorities of a new region, until its state has them
+	identityPeer        = "meridian.peer."    // and the id of a voter: its incarnation
 )
 
 const incarnationBytes = 16

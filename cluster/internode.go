@@ -22,8 +22,8 @@ type internode struct {
 
 // peer returns the client for calls to another node. All of them fail once the
 // transport is closed.
-func (n *Node) peer(id, address string) clusterpb.InternodeClient {
-	conn, err := n.transport.Client(id, address)
+func (n *Node) peer(id string) clusterpb.InternodeClient {
+	conn, err := n.transport.Client(id)
 	if err != nil {
 		return clusterpb.NewInternodeClient(noConnection{err})
 	}

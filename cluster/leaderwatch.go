@@ -11,9 +11,9 @@ import (
 // Its context ends when another leader, or none, is known: calls that wait for a
 // leader which is gone end with it.
 type knownLeader struct {
-	id, address string // empty: no leader is known
-	ctx         context.Context
-	end         context.CancelFunc
+	id  string // empty: no leader is known
+	ctx context.Context
+	end context.CancelFunc
 }
 
 // leaderWatch follows who leads.
@@ -28,23 +28,23 @@ type leaderWatch struct {
 
 func newLeaderWatch(base context.Context, ask func() (raft.ServerAddress, raft.ServerID), told func()) *leaderWatch {
 	w := &leaderWatch{base: base, ask: ask, told: told}
-	w.now = w.begin("", "")
+	w.now = w.begin("")
 	return w
 }
 
-func (w *leaderWatch) begin(id, address string) *knownLeader {
+func (w *leaderWatch) begin(id string) *knownLeader {
 	ctx, end := context.WithCancel(w.base)
-	return &knownLeader{id: id, address: address, ctx: ctx, end: end}
+	return &knownLeader{id: id, ctx: ctx, end: end}
 }
 
 // current asks Raft who leads, and ends what was known if that has changed.
 func (w *leaderWatch) current() *knownLeader {
-	address, id := w.ask()
+	_, id := w.ask()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.now.id != string(id) || w.now.address != string(address) {
+	if w.now.id != string(id) {
 		w.now.end()
-		w.now = w.begin(string(id), string(address))
+		w.now = w.begin(string(id))
 		w.told()
 	}
 	return w.now

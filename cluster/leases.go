@@ -172,7 +172,7 @@ func (l *leases) renew(ctx context.Context) {
 
 func (l *leases) askRenewal(ctx context.Context, leader *knownLeader, m lease.Renew) (*clusterpb.RenewResponse, error) {
 	n := l.node
-	return n.peer(leader.id, leader.address).Renew(ctx, &clusterpb.RenewRequest{
+	return n.peer(leader.id).Renew(ctx, &clusterpb.RenewRequest{
 		Term: m.Term, Start: m.Name.Start, Seq: m.Name.Seq, Applied: m.Applied,
 		EchoTerm: m.Echo.Term, EchoSent: int64(m.Echo.Sent), Age: int64(m.Age),
 		DiskLow: n.disk.Low(),
@@ -187,9 +187,10 @@ func (l *leases) renewed(leader *knownLeader, g *clusterpb.RenewResponse, err er
 	case err != nil:
 		n.metrics.renewals.WithLabelValues(renewalFailed).Inc()
 		reason, _ := transport.Explain(err)
-		text := fmt.Sprintf("%s at %s does not answer (%s)", leader.id, leader.address, reason)
+		address := n.members.AddressOf(leader.id)
+		text := fmt.Sprintf("%s at %s does not answer (%s)", leader.id, address, reason)
 		if l.unanswered.Swap(&text) == nil && n.ctx.Err() == nil {
-			n.log.Warn("a renewal of the lease had no answer", "leader", leader.id, "address", leader.address, "error", err)
+			n.log.Warn("a renewal of the lease had no answer", "leader", leader.id, "address", address, "error", err)
 		}
 		return
 	case g.Granted:
@@ -217,7 +218,7 @@ func (l *leases) sendAcks(ctx context.Context) {
 		ctx, end := leader.bind(ctx)
 		call, cancel := context.WithTimeout(ctx, n.cfg.Timing.LeaseRenewal)
 		// A lost ack is made up for by the next one, or by a renewal.
-		_, _ = n.peer(leader.id, leader.address).Ack(call, &clusterpb.AckRequest{Applied: n.machine.applied.value.Load()})
+		_, _ = n.peer(leader.id).Ack(call, &clusterpb.AckRequest{Applied: n.machine.applied.value.Load()})
 		cancel()
 		end()
 	}
@@ -240,7 +241,7 @@ func (l *leases) leave(ctx context.Context) {
 	if leader.id == "" || leader.id == n.cfg.NodeID {
 		return
 	}
-	_, err := n.peer(leader.id, leader.address).Left(ctx, &clusterpb.LeftRequest{Term: left.Term, Start: left.Name.Start, Seq: left.Name.Seq})
+	_, err := n.peer(leader.id).Left(ctx, &clusterpb.LeftRequest{Term: left.Term, Start: left.Name.Start, Seq: left.Name.Seq})
 	if err != nil {
 		n.log.Info("the leader was not told that this node leaves: writes may wait for its lease once", "error", err)
 	}

@@ -37,8 +37,10 @@ type machine struct {
 	// applied; it does not block.
 	committed func(index, term uint64)
 	// moved is called when new views show a higher index.
-	moved   func()
-	members *members.Book
+	moved func()
+	// reseated is called when the roster may have changed.
+	reseated func()
+	members  *members.Book
 
 	ctx  context.Context // ends with the node
 	idle func() bool     // nobody is served, so that snapshots need not rest
@@ -115,18 +117,32 @@ func (m *machine) apply(logs []*raft.Log) ([]*storepb.Result, error) {
 	m.handed = last.Index
 	m.dropCiphers(results)
 	index, _ := m.store.Applied()
-	for _, e := range entries {
-		if e.Kind == store.Configuration {
-			if err := m.members.Apply(e.Index, e.Data); err != nil {
-				return nil, m.broke(err)
-			}
-		}
+	if err := m.tellBook(entries, !knew); err != nil {
+		return nil, m.broke(err)
 	}
 	m.advance(index)
 	if !knew && m.regionKnown {
 		m.changed()
 	}
 	return results, nil
+}
+
+// tellBook passes on what entries have changed about the members; the roster first, which says where a new one is.
+func (m *machine) tellBook(entries []store.Entry, young bool) error {
+	if index := m.store.RosterChanged(); young || index >= entries[0].Index {
+		if err := loadRoster(m.members, m.store); err != nil {
+			return err
+		}
+		m.reseated()
+	}
+	for _, e := range entries {
+		if e.Kind == store.Configuration {
+			if err := m.members.Apply(e.Index, e.Data); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // broke ends the process; nothing is applied any more.
@@ -238,12 +254,28 @@ func (m *machine) Restore(r io.ReadCloser) error {
 	if err := loadMembers(m.members, m.store); err != nil {
 		return m.broke(err)
 	}
+	m.reseated()
 	m.advance(index)
 	return nil
 }
 
-// loadMembers takes the configuration from a state that was opened or replaced.
+func loadRoster(book *members.Book, s *store.Store) error {
+	region, ok, err := s.Region()
+	if err != nil || !ok {
+		return err
+	}
+	roster, err := store.FromView(s, (*store.View).Roster)
+	if err != nil {
+		return err
+	}
+	return book.ApplyRoster(slices.Concat(region.ClusterID, region.DataEpoch), roster)
+}
+
+// loadMembers takes roster and configuration from a state that was opened or replaced.
 func loadMembers(book *members.Book, s *store.Store) error {
+	if err := loadRoster(book, s); err != nil {
+		return err
+	}
 	v, err := s.View()
 	if err != nil {
 		return err

@@ -26,6 +26,7 @@ type metrics struct {
 	storageOps *prometheus.HistogramVec
 	clocks     prometheus.Gauge
 	unheard    prometheus.Counter
+	down       *prometheus.GaugeVec
 
 	jobs *jobs.Metrics
 
@@ -62,6 +63,7 @@ func newMetrics(n *Node) *metrics {
 	m := &metrics{all: prometheus.NewRegistry()}
 	m.makeCalls()
 	m.unheard = m.counters("meridian_cluster_unheard_total", "Times that this node gave leadership up because no majority of the others reached it at its address.", "address", nil).WithLabelValues(n.cfg.address())
+	m.down = promauto.With(m.all).NewGaugeVec(prometheus.GaugeOpts{Name: "meridian_cluster_member_down", Help: "1 on the leader for each member that does not answer it."}, []string{"member"})
 	m.jobs = jobs.NewMetrics(m.all)
 	m.makeState()
 	m.makeNode(n)
@@ -122,6 +124,7 @@ func (m *metrics) makeNode(n *Node) {
 	}
 	gauge("meridian_cluster_rolled_back_timestamp_seconds", "When this process was let in with a disk that had gone back to an earlier state; 0: it was not.", ofGate((*members.Gate).RolledBack))
 	gauge("meridian_cluster_copies", "Members of which this node has turned a second process away in the last ten minutes.", ofGate((*members.Gate).Copies))
+	gauge("meridian_cluster_foreign_nodes", "Nodes that have lately greeted or answered with the data of another region of the same name.", ofGate((*members.Gate).Foreigners))
 	gauge("meridian_cluster_sealed", "1 while the keyring is not open.", func() float64 { return flag(n.Sealed()) })
 	gauge("meridian_cluster_healthy", "0 after a fault of storage.", func() float64 { return flag(n.fault.Load() == nil) })
 	gauge("meridian_cluster_writes_waiting", "Writes under way at this leader.", func() float64 { return float64(n.writer.waiting.Load()) })

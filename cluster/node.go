@@ -48,6 +48,9 @@ type Node struct {
 	futures     futures
 	leases      *leases
 
+	membership   *Membership
+	certificates *certificates
+
 	*keys.Material // as far as it can be used now
 	keys           *keys.Keeper
 

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -15,13 +14,14 @@ import (
 	"meridian/cluster/raftlog"
 	"meridian/cluster/raftnet"
 	"meridian/cluster/transport"
+	"meridian/cluster/wait"
 	"meridian/store"
 )
 
 // Open starts a node on its data folder and returns once it takes part in the
 // region, which may have no leader yet. As long as ctx allows it first waits: when the state is lost, until another node has given
 // it one; when the folder is empty, until every other voter has recorded it; and always until it is let in (package members).
-// Errors that refuse the folder: ErrReplaced, ErrNotMember, ErrCopy, ErrLogTail, ErrLogGap, ErrLogDamaged, ErrForeignData,
+// Errors that refuse the folder: ErrReplaced, ErrNotMember, ErrRemoved, ErrCopy, ErrLogTail, ErrLogGap, ErrLogDamaged, ErrForeignData,
 // ErrNoLog, ErrInUse, ErrDisk.
 func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
@@ -30,6 +30,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	cfg.setDefaults()
 	n := &Node{cfg: cfg, log: cfg.Logger, started: cfg.Now()}
 	n.comparer = &comparer{node: n, due: make(chan struct{}, 1)}
+	n.membership, n.certificates = newMembership(n), newCertificates(n)
 	var err error
 	n.keys, err = keys.New(keys.Config{
 		Region: cfg.Region, Account: cfg.Account, Seal: cfg.Seal, Logger: cfg.Logger, State: func() *store.Store { return n.store },
@@ -79,6 +80,7 @@ func (n *Node) start(ctx context.Context) error {
 	n.machine = &machine{
 		store: n.store, watch: n.disk.Watchdog, fail: n.fail, handed: data.snapshotFSM,
 		found: n.identity.bindCluster, changed: n.keys.Changed, moved: func() { n.leases.moved() }, members: n.members,
+		reseated:  func() { wait.Signal(n.membership.changed); wait.Signal(n.certificates.due) },
 		committed: newAnnouncer(n).committed,
 		ctx:       n.ctx, idle: n.unserving,
 	}
@@ -96,6 +98,7 @@ func (n *Node) start(ctx context.Context) error {
 	n.keep(n.keys.Run)
 	n.keep(n.gate.Load().Stay)
 	n.spawn(n.keepRegistered)
+	n.spawn(n.certificates.run)
 	n.spawn(n.keepSnapshots)
 	n.spawn(n.comparer.run)
 	return nil
@@ -129,7 +132,7 @@ func (n *Node) openLeases(d *dataAtStart) error {
 func (n *Node) openTransport() error {
 	cfg := n.cfg.Transport
 	cfg.Region, cfg.NodeID, cfg.Logger = n.cfg.Region, n.cfg.NodeID, n.calmLog
-	cfg.Advertise = cmp.Or(cfg.Advertise, n.members.AddressOf(n.cfg.NodeID))
+	cfg.Label, cfg.Locate, cfg.Key, cfg.Join = n.members.Label(n.cfg.NodeID), n.members.Locate, n.members.Key, joins{n}.serve
 	// A follower that lags behind may not know its leader yet.
 	cfg.PeerID, cfg.Member = n.members.At, func(id string) bool { return !n.members.Removed(id) }
 	cfg.Admit, cfg.Panicked = n.admit, n.panicked
@@ -137,6 +140,7 @@ func (n *Node) openTransport() error {
 	if n.transport, err = transport.Open(cfg); err != nil {
 		return err
 	}
+	n.members.Gone = n.transport.Disconnect
 	n.gate.Store(newGate(n))
 	clusterpb.RegisterInternodeServer(n.transport.Server(), &internode{node: n})
 	n.transport.Start()

@@ -33,7 +33,18 @@ func (o *opening) openData(ctx context.Context) error {
 }
 
 // findMembers takes them from the state, for a folder of the first release has them nowhere else.
-func (o *opening) findMembers() error { return loadMembers(o.node.members, o.node.store) }
+func (o *opening) findMembers() error {
+	n := o.node
+	switch err := loadMembers(n.members, n.store); {
+	case err != nil:
+		return err
+	case n.members.Removed(n.cfg.NodeID):
+		return ErrRemoved
+	case len(n.members.All()) == 0:
+		return fmt.Errorf("%w: neither its data folder nor bootstrap.voters names any", ErrNotMember)
+	}
+	return nil
+}
 
 func (o *opening) describeLog() (err error) {
 	n := o.node
@@ -57,6 +68,9 @@ func (o *opening) openLog() error {
 	if missing(raftlog.File) && !missing(stateFile) {
 		return fmt.Errorf("%w: %s holds %s but no %s; %s", ErrNoLog, n.cfg.DataDir, stateFile, raftlog.File, raftlog.StaysAway)
 	}
+	if missing(raftlog.File) && len(n.cfg.Voters) == 0 { // it must not make a new region in place of its own
+		return fmt.Errorf("%w: %s is empty. If its disk is not merely unmounted, %s", ErrNoLog, n.cfg.DataDir, raftlog.StaysAway)
+	}
 	var err error
 	n.raftLog, err = raftlog.Open(n.cfg.DataDir, firstIdentity(n.cfg.NodeID, n.cfg.Region), raftlog.Options{
 		Limits: n.cfg.Disk, Logger: newRaftLogger(n.log), Watch: n.disk.Watchdog, Fail: n.fail, Observe: n.metrics.storage,
@@ -67,7 +81,7 @@ func (o *opening) openLog() error {
 	if n.identity, err = loadIdentity(n.raftLog, n.cfg.NodeID, n.cfg.Region); err != nil {
 		return err
 	}
-	n.members, err = members.OpenBook(n.identity.stable, members.Of(firstServers(n.cfg.Voters)), n.cfg.BootTime)
+	n.members, err = members.OpenBook(n.identity.stable, n.cfg.firstMembers(), n.cfg.BootTime)
 	return err
 }
 

@@ -26,14 +26,20 @@ func (n *Node) observe(data any, mute map[raft.ServerID]bool) {
 	case raft.LeaderObservation:
 		n.leaderWatch.current()
 		clear(mute) // whoever leads finds out anew
+		n.metrics.down.Reset()
+	case raft.PeerObservation: // added or removed
+		delete(mute, seen.Peer.ID)
+		n.metrics.down.DeleteLabelValues(string(seen.Peer.ID))
 	case raft.FailedHeartbeatObservation:
-		if !mute[seen.PeerID] && !n.stopping.Load() {
+		if !mute[seen.PeerID] && !n.stopping.Load() && n.raft.State() == raft.Leader && n.isMember(string(seen.PeerID)) {
+			n.metrics.down.WithLabelValues(string(seen.PeerID)).Set(1)
 			mute[seen.PeerID] = true
 			n.log.Warn("a peer does not answer", "peer", string(seen.PeerID))
 		}
 	case raft.ResumedHeartbeatObservation:
 		if mute[seen.PeerID] {
 			delete(mute, seen.PeerID)
+			n.metrics.down.DeleteLabelValues(string(seen.PeerID))
 			n.log.Info("a peer answers again", "peer", string(seen.PeerID))
 		}
 	}

@@ -38,7 +38,7 @@ type readRound struct {
 // admit returns once this node's state has reached the leader's index.
 func (r *readIndex) admit(ctx context.Context, _ bool) error {
 	n, caller := r.node, ctx
-	if t := n.term(); t != nil && t.alone {
+	if len(n.otherVoters()) == 0 && n.term() != nil {
 		// The only voter: nobody else can lead, and every acknowledged write is in
 		// the state already.
 		return nil
@@ -126,7 +126,7 @@ func (r *readIndex) ask() (uint64, error) {
 	}
 	ctx, end := leader.bind(ctx)
 	defer end()
-	answer, err := n.peer(leader.id, leader.address).ReadIndex(ctx, &clusterpb.ReadIndexRequest{})
+	answer, err := n.peer(leader.id).ReadIndex(ctx, &clusterpb.ReadIndexRequest{})
 	if err != nil {
 		return 0, err
 	}

@@ -1,26 +1,21 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"slices"
 
-	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"meridian/cluster/members"
 	"meridian/store"
 )
 
-// errRemoved: Raft has shut itself down because the region goes on without this
-// node.
-var errRemoved = errors.New("cluster: this node was removed from the region")
-
 // Ready returns nil if the node can decrypt now: a read is answered and the
 // keyring opens the region's canary. So it fails exactly while the node refuses.
 func (n *Node) Ready(ctx context.Context) error {
 	if n.removed() {
-		return errRemoved
+		return ErrRemoved
 	}
 	return n.Read(ctx, func(v *store.View) error {
 		region, ok := v.Region()
@@ -30,12 +25,12 @@ func (n *Node) Ready(ctx context.Context) error {
 		if err := n.keys.Check(region); err != nil {
 			return err
 		}
-		return n.cfg.API()
+		return cmp.Or(n.certificates.ready(), n.cfg.API())
 	})
 }
 
 func (n *Node) removed() bool {
-	return n.running.Load() && n.stopped() == nil && n.raft.State() == raft.Shutdown
+	return n.running.Load() && n.stopped() == nil && n.members.Removed(n.cfg.NodeID)
 }
 
 // Reasons for which a node refuses, as metrics and Status.Refuses name them.

@@ -74,7 +74,7 @@ func (o *opening) fetchFrom(ctx context.Context, v PeerStatus) error {
 	defer cancel(nil)
 	stall := time.AfterFunc(fetchStall, func() { cancel(errors.New("it does not go on sending")) })
 	defer stall.Stop()
-	stream, err := n.peer(v.ID, v.Address).FetchState(ctx, &clusterpb.FetchStateRequest{MinIndex: o.needs()})
+	stream, err := n.peer(v.ID).FetchState(ctx, &clusterpb.FetchStateRequest{MinIndex: o.needs()})
 	if err != nil {
 		return err
 	}

@@ -42,7 +42,7 @@ func (n *Node) Abort() error {
 // handOver gives leadership to another voter, so that an orderly stop costs no
 // election timeout.
 func (n *Node) handOver(ctx context.Context) {
-	if n.raft.State() != raft.Leader || len(n.servers()) == 1 {
+	if n.raft.State() != raft.Leader || len(n.otherVoters()) == 0 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, transferLimit)

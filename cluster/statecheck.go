@@ -118,7 +118,7 @@ func (c *comparer) compareState(ctx context.Context) {
 			continue
 		}
 		wg.Go(func() {
-			s := c.askState(ctx, string(server.ID), string(server.Address), question)
+			s := c.askState(ctx, string(server.ID), question)
 			mu.Lock()
 			defer mu.Unlock()
 			others = append(others, s)
@@ -144,10 +144,10 @@ func (c *comparer) compareState(ctx context.Context) {
 }
 
 // askState asks one member.
-func (c *comparer) askState(ctx context.Context, id, address string, question *clusterpb.CompareStateRequest) stateAt {
+func (c *comparer) askState(ctx context.Context, id string, question *clusterpb.CompareStateRequest) stateAt {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
-	answer, err := c.node.peer(id, address).CompareState(ctx, question)
+	answer, err := c.node.peer(id).CompareState(ctx, question)
 	if err != nil || !answer.Known || len(answer.Hash) != len(stateAt{}.hash) || !bytes.Equal(answer.DataEpoch, question.DataEpoch) {
 		return stateAt{}
 	}

@@ -46,6 +46,8 @@ type Status struct {
 	Address  string        `json:"address"`            // advertised
 	Endpoint string        `json:"endpoint,omitempty"` // URL of its API
 
+	Certificates *CertificateStatus `json:"certificates,omitempty"`
+
 	FeatureLevel uint32        `json:"feature_level,omitempty"` // of the region, as this node has it
 	Build        string        `json:"build,omitempty"`         // that the node runs
 	BuildLevel   uint32        `json:"build_level,omitempty"`   // the highest feature level that it knows
@@ -76,7 +78,7 @@ func (n *Node) Status() Status {
 		Sealed: n.Sealed(), SealError: n.keys.Why(), Healthy: true, Lease: n.cfg.Timing.Lease, Hold: n.cfg.Timing.Hold,
 		Endpoint: n.cfg.Endpoint, Build: n.cfg.Build, BuildLevel: store.FeatureLevel,
 		Refuses: n.refusals(), Address: n.members.AddressOf(n.cfg.NodeID),
-		Disk: n.diskStatus(), Strays: n.gate.Load().Strays(),
+		Certificates: n.certificates.status.Load(), Disk: n.diskStatus(), Strays: n.gate.Load().Strays(),
 	}
 	if o := n.obstacle(); o != nil {
 		s.Obstacle = o.Text
@@ -123,8 +125,8 @@ func (n *Node) raftStatus(s *Status) {
 	if region, ok, err := n.store.Region(); err == nil && ok {
 		s.ClusterID, s.FeatureLevel = hex.EncodeToString(region.ClusterID), region.FeatureLevel
 	}
-	address, id := n.raft.LeaderWithID()
-	s.LeaderID, s.LeaderAddress = string(id), string(address)
+	_, id := n.raft.LeaderWithID()
+	s.LeaderID, s.LeaderAddress = string(id), n.members.AddressOf(string(id))
 	s.Term, s.LastLog = n.raft.CurrentTerm(), n.raft.LastIndex()
 	s.Applied = n.machine.applied.value.Load()
 	switch n.raft.State() {
@@ -143,5 +145,5 @@ func (n *Node) raftStatus(s *Status) {
 			s.LastContact = time.Since(contact).Round(time.Millisecond).String()
 		}
 	}
-	s.Peers = members.Of(n.servers())
+	s.Peers = n.members.Located(members.Of(n.servers()))
 }

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -17,8 +16,6 @@ import (
 // that its state covers everything that earlier leaders can have acknowledged.
 type openTerm struct {
 	number  uint64
-	alone   bool          // the only voter
-	others  []raft.Server // the other voters
 	opened  lease.Instant
 	confirm *confirmer
 	ctx     context.Context
@@ -88,19 +85,9 @@ func (n *Node) openTerm(ctx context.Context, number uint64) error {
 	}
 	n.writer.stamps.raise(last)
 
-	// The latest configuration, committed or not: only it has a quorum in common
-	// with every one that can elect another leader. It changes through this
-	// leader alone, and whoever changes it has to open the term again. This node is
-	// one of its voters: no other can be elected.
-	others := slices.DeleteFunc(slices.Clone(n.servers()), func(s raft.Server) bool {
-		return s.Suffrage != raft.Voter || string(s.ID) == n.cfg.NodeID
-	})
-	t := &openTerm{number: number, alone: len(others) == 0, others: others, opened: n.cfg.BootTime()}
+	t := &openTerm{number: number, opened: n.cfg.BootTime()}
 	t.ctx, t.close = context.WithCancel(ctx)
-	t.confirm = newConfirmer(len(others))
-	for i, server := range others {
-		n.spawn(func() { n.confirmWith(t, i, server) })
-	}
+	t.confirm = newConfirmer(n.otherVoters, func(id raft.ServerID) { n.spawn(func() { n.confirmWith(t, id) }) })
 	if !n.leases.layer.OpenTerm(opening) {
 		t.close()
 		return raft.ErrLeadershipLost
@@ -110,6 +97,7 @@ func (n *Node) openTerm(ctx context.Context, number uint64) error {
 	n.log.Info("leading", "term", number, "applied", n.machine.applied.value.Load())
 	n.spawn(func() { n.unheard.watch(t) })
 	n.spawn(func() { n.runLeaderJobs(t) })
+	n.spawn(newSteward(n, t).run)
 	return nil
 }
 

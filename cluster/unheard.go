@@ -31,12 +31,10 @@ type unheard struct {
 // watch looks for as long as a term is open, and gives leadership to each of the others in turn, for one may be no better.
 func (u *unheard) watch(t *openTerm) {
 	n := u.node
-	if t.alone {
-		return
-	}
 	// Looks are counted, and no clock is read: a host that slept has heard nobody for long, and that means nothing.
 	for next, silent := 0, 0; wait.Sleep(t.ctx, n.cfg.Timing.Heartbeat, nil) == nil; {
-		if n.leases.layer.Live() {
+		others := n.otherVoters()
+		if len(others) == 0 || n.leases.layer.Live() {
 			silent = 0
 			u.wasHeard()
 			continue
@@ -45,7 +43,7 @@ func (u *unheard) watch(t *openTerm) {
 			continue
 		}
 		silent = 0
-		to := t.others[next%len(t.others)]
+		to := others[next%len(others)]
 		next++
 		why := "no majority reaches this leader, and nobody gets a lease: check whether the others can connect to its address"
 		if n.giveLeadership(t, to, why, "address", n.members.AddressOf(n.cfg.NodeID)) {

@@ -71,7 +71,7 @@ func (w *writer) send(leader *knownLeader, batch []*proposal) []attempt {
 	ctx, cancel := context.WithDeadline(leader.ctx, last)
 	defer cancel()
 	ctx, sent := transport.WatchSend(ctx)
-	answer, err := w.node.peer(leader.id, leader.address).Propose(ctx, request, grpc.MaxCallRecvMsgSize(maxForwarded*maxResult))
+	answer, err := w.node.peer(leader.id).Propose(ctx, request, grpc.MaxCallRecvMsgSize(maxForwarded*maxResult))
 	switch {
 	case status.Code(err) == codes.PermissionDenied: // before anything was done
 		return all(attempt{outcome: refused, reason: fmt.Errorf("%w: %w", ErrRefused, err)})

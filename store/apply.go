@@ -219,6 +219,8 @@ func (a *applier) body(c *storepb.Command) (*storepb.Result, error) {
 		return nil, err
 	}
 	switch b := c.Body.(type) {
+	case *storepb.Command_UseNonce:
+		return &storepb.Result{Code: storepb.Code_OK}, nil
 	case *storepb.Command_CreateKey:
 		return a.createKey(b.CreateKey)
 	case *storepb.Command_EnableKey:

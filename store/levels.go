@@ -39,6 +39,7 @@ var fieldLevels = map[protoreflect.FullName]uint32{
 	"meridian.store.Command.raise_feature_level": 2,
 	"meridian.store.RaiseFeatureLevel.level":     2,
 
+	"meridian.store.Command.use_nonce":    4,
 	"meridian.store.Command.set_roster":   4,
 	"meridian.store.SetRoster.roster":     4,
 	"meridian.store.Roster.revision":      4,

@@ -25,3 +25,10 @@ func (v *View) Roster() (*storepb.Roster, error) {
 		return r, err
 	})
 }
+
+// RosterChanged returns the index of the last entry that has changed the roster since the file was opened.
+func (s *Store) RosterChanged() uint64 {
+	s.write.Lock()
+	defer s.write.Unlock()
+	return s.memos.roster.slot(struct{}{}).touched.Load()
+}

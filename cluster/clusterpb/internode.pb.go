@@ -1004,7 +1004,9 @@ type EnterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Run   *Run                   `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
 	// Where the sender is, by its own configuration.
-	Address       string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	// What the sender knows of the members: see members.Book.
+	Book          []byte `protobuf:"bytes,3,opt,name=book,proto3" json:"book,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1053,6 +1055,13 @@ func (x *EnterRequest) GetAddress() string {
 	return ""
 }
 
+func (x *EnterRequest) GetBook() []byte {
+	if x != nil {
+		return x.Book
+	}
+	return nil
+}
+
 type EnterResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The receiver leads, and has committed a barrier since the request came.
@@ -1063,7 +1072,7 @@ type EnterResponse struct {
 	Copy bool `protobuf:"varint,3,opt,name=copy,proto3" json:"copy,omitempty"`
 	// Why nobody has answered there; empty: somebody has.
 	Unreached string `protobuf:"bytes,4,opt,name=unreached,proto3" json:"unreached,omitempty"`
-	// Nobody has, and the sender has named another address.
+	// Nobody has, and the sender has named another address, where it does not either.
 	Moved bool `protobuf:"varint,5,opt,name=moved,proto3" json:"moved,omitempty"`
 	// The sender's last run that the receiver knows of, and an index that the
 	// sender had applied in it.
@@ -1077,7 +1086,14 @@ type EnterResponse struct {
 	LeaderId      string `protobuf:"bytes,12,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"`
 	LeaderAddress string `protobuf:"bytes,13,opt,name=leader_address,json=leaderAddress,proto3" json:"leader_address,omitempty"`
 	// It heals its state, and will ask to be let in after that.
-	Healing       bool `protobuf:"varint,14,opt,name=healing,proto3" json:"healing,omitempty"`
+	Healing bool   `protobuf:"varint,14,opt,name=healing,proto3" json:"healing,omitempty"`
+	Book    []byte `protobuf:"bytes,15,opt,name=book,proto3" json:"book,omitempty"`
+	// The sender has named another address, and was reached.
+	NewAddress bool `protobuf:"varint,16,opt,name=new_address,json=newAddress,proto3" json:"new_address,omitempty"`
+	// That was through the receiver's cluster.dial.
+	Expected bool `protobuf:"varint,17,opt,name=expected,proto3" json:"expected,omitempty"`
+	// Members that wait to be let in at new addresses, by id.
+	Arriving      map[string]string `protobuf:"bytes,18,rep,name=arriving,proto3" json:"arriving,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1208,6 +1224,34 @@ func (x *EnterResponse) GetHealing() bool {
 		return x.Healing
 	}
 	return false
+}
+
+func (x *EnterResponse) GetBook() []byte {
+	if x != nil {
+		return x.Book
+	}
+	return nil
+}
+
+func (x *EnterResponse) GetNewAddress() bool {
+	if x != nil {
+		return x.NewAddress
+	}
+	return false
+}
+
+func (x *EnterResponse) GetExpected() bool {
+	if x != nil {
+		return x.Expected
+	}
+	return false
+}
+
+func (x *EnterResponse) GetArriving() map[string]string {
+	if x != nil {
+		return x.Arriving
+	}
+	return nil
 }
 
 type CompareStateRequest struct {
@@ -1605,6 +1649,228 @@ func (x *DescribeResponse) GetStatusJson() []byte {
 	return nil
 }
 
+type HandOverRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	To            string                 `protobuf:"bytes,1,opt,name=to,proto3" json:"to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HandOverRequest) Reset() {
+	*x = HandOverRequest{}
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HandOverRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HandOverRequest) ProtoMessage() {}
+
+func (x *HandOverRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HandOverRequest.ProtoReflect.Descriptor instead.
+func (*HandOverRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_clusterpb_internode_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *HandOverRequest) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+type HandOverResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HandOverResponse) Reset() {
+	*x = HandOverResponse{}
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HandOverResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HandOverResponse) ProtoMessage() {}
+
+func (x *HandOverResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HandOverResponse.ProtoReflect.Descriptor instead.
+func (*HandOverResponse) Descriptor() ([]byte, []int) {
+	return file_cluster_clusterpb_internode_proto_rawDescGZIP(), []int{27}
+}
+
+type CertifyRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What its state has to have first.
+	MinIndex uint64 `protobuf:"varint,1,opt,name=min_index,json=minIndex,proto3" json:"min_index,omitempty"`
+	// Renew them although they are not due.
+	Force         bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CertifyRequest) Reset() {
+	*x = CertifyRequest{}
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CertifyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CertifyRequest) ProtoMessage() {}
+
+func (x *CertifyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CertifyRequest.ProtoReflect.Descriptor instead.
+func (*CertifyRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_clusterpb_internode_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *CertifyRequest) GetMinIndex() uint64 {
+	if x != nil {
+		return x.MinIndex
+	}
+	return 0
+}
+
+func (x *CertifyRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
+type CertifyResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// DER; none of an API without TLS.
+	NodeCertificate []byte `protobuf:"bytes,1,opt,name=node_certificate,json=nodeCertificate,proto3" json:"node_certificate,omitempty"`
+	ApiCertificate  []byte `protobuf:"bytes,2,opt,name=api_certificate,json=apiCertificate,proto3" json:"api_certificate,omitempty"`
+	// Why it could not put others in their place; empty: it could.
+	NodeObstacle string `protobuf:"bytes,3,opt,name=node_obstacle,json=nodeObstacle,proto3" json:"node_obstacle,omitempty"`
+	ApiObstacle  string `protobuf:"bytes,4,opt,name=api_obstacle,json=apiObstacle,proto3" json:"api_obstacle,omitempty"`
+	// That the next one of its API would be for.
+	Hosts []string `protobuf:"bytes,5,rep,name=hosts,proto3" json:"hosts,omitempty"`
+	// Why a renewal has failed.
+	Error         string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CertifyResponse) Reset() {
+	*x = CertifyResponse{}
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CertifyResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CertifyResponse) ProtoMessage() {}
+
+func (x *CertifyResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CertifyResponse.ProtoReflect.Descriptor instead.
+func (*CertifyResponse) Descriptor() ([]byte, []int) {
+	return file_cluster_clusterpb_internode_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *CertifyResponse) GetNodeCertificate() []byte {
+	if x != nil {
+		return x.NodeCertificate
+	}
+	return nil
+}
+
+func (x *CertifyResponse) GetApiCertificate() []byte {
+	if x != nil {
+		return x.ApiCertificate
+	}
+	return nil
+}
+
+func (x *CertifyResponse) GetNodeObstacle() string {
+	if x != nil {
+		return x.NodeObstacle
+	}
+	return ""
+}
+
+func (x *CertifyResponse) GetApiObstacle() string {
+	if x != nil {
+		return x.ApiObstacle
+	}
+	return ""
+}
+
+func (x *CertifyResponse) GetHosts() []string {
+	if x != nil {
+		return x.Hosts
+	}
+	return nil
+}
+
+func (x *CertifyResponse) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
 var File_cluster_clusterpb_internode_proto protoreflect.FileDescriptor
 
 const file_cluster_clusterpb_internode_proto_rawDesc = "" +
@@ -1671,10 +1937,11 @@ const file_cluster_clusterpb_internode_proto_rawDesc = "" +
 	"\x03Run\x12\x14\n" +
 	"\x05start\x18\x01 \x01(\x04R\x05start\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\fR\x05token\"\x11\n" +
-	"\x0fIdentifyRequest\"T\n" +
+	"\x0fIdentifyRequest\"h\n" +
 	"\fEnterRequest\x12*\n" +
 	"\x03run\x18\x01 \x01(\v2\x18.meridian.cluster.v1.RunR\x03run\x12\x18\n" +
-	"\aaddress\x18\x02 \x01(\tR\aaddress\"\xb4\x03\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x12\n" +
+	"\x04book\x18\x03 \x01(\fR\x04book\"\x90\x05\n" +
 	"\rEnterResponse\x12\x15\n" +
 	"\x06let_in\x18\x01 \x01(\bR\x05letIn\x12\x16\n" +
 	"\x06called\x18\x02 \x01(\tR\x06called\x12\x12\n" +
@@ -1693,7 +1960,15 @@ const file_cluster_clusterpb_internode_proto_rawDesc = "" +
 	"last_index\x18\v \x01(\x04R\tlastIndex\x12\x1b\n" +
 	"\tleader_id\x18\f \x01(\tR\bleaderId\x12%\n" +
 	"\x0eleader_address\x18\r \x01(\tR\rleaderAddress\x12\x18\n" +
-	"\ahealing\x18\x0e \x01(\bR\ahealing\"^\n" +
+	"\ahealing\x18\x0e \x01(\bR\ahealing\x12\x12\n" +
+	"\x04book\x18\x0f \x01(\fR\x04book\x12\x1f\n" +
+	"\vnew_address\x18\x10 \x01(\bR\n" +
+	"newAddress\x12\x1a\n" +
+	"\bexpected\x18\x11 \x01(\bR\bexpected\x12L\n" +
+	"\barriving\x18\x12 \x03(\v20.meridian.cluster.v1.EnterResponse.ArrivingEntryR\barriving\x1a;\n" +
+	"\rArrivingEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"^\n" +
 	"\x13CompareStateRequest\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\fR\x04hash\x12\x1d\n" +
@@ -1722,7 +1997,20 @@ const file_cluster_clusterpb_internode_proto_rawDesc = "" +
 	"\x0fDescribeRequest\"3\n" +
 	"\x10DescribeResponse\x12\x1f\n" +
 	"\vstatus_json\x18\x01 \x01(\fR\n" +
-	"statusJson2\x85\b\n" +
+	"statusJson\"!\n" +
+	"\x0fHandOverRequest\x12\x0e\n" +
+	"\x02to\x18\x01 \x01(\tR\x02to\"\x12\n" +
+	"\x10HandOverResponse\"C\n" +
+	"\x0eCertifyRequest\x12\x1b\n" +
+	"\tmin_index\x18\x01 \x01(\x04R\bminIndex\x12\x14\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\"\xd9\x01\n" +
+	"\x0fCertifyResponse\x12)\n" +
+	"\x10node_certificate\x18\x01 \x01(\fR\x0fnodeCertificate\x12'\n" +
+	"\x0fapi_certificate\x18\x02 \x01(\fR\x0eapiCertificate\x12#\n" +
+	"\rnode_obstacle\x18\x03 \x01(\tR\fnodeObstacle\x12!\n" +
+	"\fapi_obstacle\x18\x04 \x01(\tR\vapiObstacle\x12\x14\n" +
+	"\x05hosts\x18\x05 \x03(\tR\x05hosts\x12\x14\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error2\xb4\t\n" +
 	"\tInternode\x12T\n" +
 	"\aPropose\x12#.meridian.cluster.v1.ProposeRequest\x1a$.meridian.cluster.v1.ProposeResponse\x12Z\n" +
 	"\tReadIndex\x12%.meridian.cluster.v1.ReadIndexRequest\x1a&.meridian.cluster.v1.ReadIndexResponse\x12T\n" +
@@ -1736,7 +2024,9 @@ const file_cluster_clusterpb_internode_proto_rawDesc = "" +
 	"\fCompareState\x12(.meridian.cluster.v1.CompareStateRequest\x1a).meridian.cluster.v1.CompareStateResponse\x12_\n" +
 	"\n" +
 	"FetchState\x12&.meridian.cluster.v1.FetchStateRequest\x1a'.meridian.cluster.v1.FetchStateResponse0\x01\x12W\n" +
-	"\bDescribe\x12$.meridian.cluster.v1.DescribeRequest\x1a%.meridian.cluster.v1.DescribeResponseB\x1cZ\x1ameridian/cluster/clusterpbb\x06proto3"
+	"\bDescribe\x12$.meridian.cluster.v1.DescribeRequest\x1a%.meridian.cluster.v1.DescribeResponse\x12W\n" +
+	"\bHandOver\x12$.meridian.cluster.v1.HandOverRequest\x1a%.meridian.cluster.v1.HandOverResponse\x12T\n" +
+	"\aCertify\x12#.meridian.cluster.v1.CertifyRequest\x1a$.meridian.cluster.v1.CertifyResponseB\x1cZ\x1ameridian/cluster/clusterpbb\x06proto3"
 
 var (
 	file_cluster_clusterpb_internode_proto_rawDescOnce sync.Once
@@ -1751,7 +2041,7 @@ func file_cluster_clusterpb_internode_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_clusterpb_internode_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_clusterpb_internode_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_cluster_clusterpb_internode_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_cluster_clusterpb_internode_proto_goTypes = []any{
 	(Proposed_Outcome)(0),        // 0: meridian.cluster.v1.Proposed.Outcome
 	(*ProposeRequest)(nil),       // 1: meridian.cluster.v1.ProposeRequest
@@ -1780,6 +2070,11 @@ var file_cluster_clusterpb_internode_proto_goTypes = []any{
 	(*StateHeader)(nil),          // 24: meridian.cluster.v1.StateHeader
 	(*DescribeRequest)(nil),      // 25: meridian.cluster.v1.DescribeRequest
 	(*DescribeResponse)(nil),     // 26: meridian.cluster.v1.DescribeResponse
+	(*HandOverRequest)(nil),      // 27: meridian.cluster.v1.HandOverRequest
+	(*HandOverResponse)(nil),     // 28: meridian.cluster.v1.HandOverResponse
+	(*CertifyRequest)(nil),       // 29: meridian.cluster.v1.CertifyRequest
+	(*CertifyResponse)(nil),      // 30: meridian.cluster.v1.CertifyResponse
+	nil,                          // 31: meridian.cluster.v1.EnterResponse.ArrivingEntry
 }
 var file_cluster_clusterpb_internode_proto_depIdxs = []int32{
 	3,  // 0: meridian.cluster.v1.ProposeResponse.proposed:type_name -> meridian.cluster.v1.Proposed
@@ -1787,36 +2082,41 @@ var file_cluster_clusterpb_internode_proto_depIdxs = []int32{
 	16, // 2: meridian.cluster.v1.EnterRequest.run:type_name -> meridian.cluster.v1.Run
 	16, // 3: meridian.cluster.v1.EnterResponse.remembered:type_name -> meridian.cluster.v1.Run
 	16, // 4: meridian.cluster.v1.EnterResponse.run:type_name -> meridian.cluster.v1.Run
-	24, // 5: meridian.cluster.v1.FetchStateResponse.header:type_name -> meridian.cluster.v1.StateHeader
-	1,  // 6: meridian.cluster.v1.Internode.Propose:input_type -> meridian.cluster.v1.ProposeRequest
-	4,  // 7: meridian.cluster.v1.Internode.ReadIndex:input_type -> meridian.cluster.v1.ReadIndexRequest
-	6,  // 8: meridian.cluster.v1.Internode.Confirm:input_type -> meridian.cluster.v1.ConfirmRequest
-	8,  // 9: meridian.cluster.v1.Internode.Renew:input_type -> meridian.cluster.v1.RenewRequest
-	10, // 10: meridian.cluster.v1.Internode.Ack:input_type -> meridian.cluster.v1.AckRequest
-	12, // 11: meridian.cluster.v1.Internode.Left:input_type -> meridian.cluster.v1.LeftRequest
-	14, // 12: meridian.cluster.v1.Internode.Greet:input_type -> meridian.cluster.v1.GreetRequest
-	18, // 13: meridian.cluster.v1.Internode.Enter:input_type -> meridian.cluster.v1.EnterRequest
-	17, // 14: meridian.cluster.v1.Internode.Identify:input_type -> meridian.cluster.v1.IdentifyRequest
-	20, // 15: meridian.cluster.v1.Internode.CompareState:input_type -> meridian.cluster.v1.CompareStateRequest
-	22, // 16: meridian.cluster.v1.Internode.FetchState:input_type -> meridian.cluster.v1.FetchStateRequest
-	25, // 17: meridian.cluster.v1.Internode.Describe:input_type -> meridian.cluster.v1.DescribeRequest
-	2,  // 18: meridian.cluster.v1.Internode.Propose:output_type -> meridian.cluster.v1.ProposeResponse
-	5,  // 19: meridian.cluster.v1.Internode.ReadIndex:output_type -> meridian.cluster.v1.ReadIndexResponse
-	7,  // 20: meridian.cluster.v1.Internode.Confirm:output_type -> meridian.cluster.v1.ConfirmResponse
-	9,  // 21: meridian.cluster.v1.Internode.Renew:output_type -> meridian.cluster.v1.RenewResponse
-	11, // 22: meridian.cluster.v1.Internode.Ack:output_type -> meridian.cluster.v1.AckResponse
-	13, // 23: meridian.cluster.v1.Internode.Left:output_type -> meridian.cluster.v1.LeftResponse
-	15, // 24: meridian.cluster.v1.Internode.Greet:output_type -> meridian.cluster.v1.GreetResponse
-	19, // 25: meridian.cluster.v1.Internode.Enter:output_type -> meridian.cluster.v1.EnterResponse
-	16, // 26: meridian.cluster.v1.Internode.Identify:output_type -> meridian.cluster.v1.Run
-	21, // 27: meridian.cluster.v1.Internode.CompareState:output_type -> meridian.cluster.v1.CompareStateResponse
-	23, // 28: meridian.cluster.v1.Internode.FetchState:output_type -> meridian.cluster.v1.FetchStateResponse
-	26, // 29: meridian.cluster.v1.Internode.Describe:output_type -> meridian.cluster.v1.DescribeResponse
-	18, // [18:30] is the sub-list for method output_type
-	6,  // [6:18] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	31, // 5: meridian.cluster.v1.EnterResponse.arriving:type_name -> meridian.cluster.v1.EnterResponse.ArrivingEntry
+	24, // 6: meridian.cluster.v1.FetchStateResponse.header:type_name -> meridian.cluster.v1.StateHeader
+	1,  // 7: meridian.cluster.v1.Internode.Propose:input_type -> meridian.cluster.v1.ProposeRequest
+	4,  // 8: meridian.cluster.v1.Internode.ReadIndex:input_type -> meridian.cluster.v1.ReadIndexRequest
+	6,  // 9: meridian.cluster.v1.Internode.Confirm:input_type -> meridian.cluster.v1.ConfirmRequest
+	8,  // 10: meridian.cluster.v1.Internode.Renew:input_type -> meridian.cluster.v1.RenewRequest
+	10, // 11: meridian.cluster.v1.Internode.Ack:input_type -> meridian.cluster.v1.AckRequest
+	12, // 12: meridian.cluster.v1.Internode.Left:input_type -> meridian.cluster.v1.LeftRequest
+	14, // 13: meridian.cluster.v1.Internode.Greet:input_type -> meridian.cluster.v1.GreetRequest
+	18, // 14: meridian.cluster.v1.Internode.Enter:input_type -> meridian.cluster.v1.EnterRequest
+	17, // 15: meridian.cluster.v1.Internode.Identify:input_type -> meridian.cluster.v1.IdentifyRequest
+	20, // 16: meridian.cluster.v1.Internode.CompareState:input_type -> meridian.cluster.v1.CompareStateRequest
+	22, // 17: meridian.cluster.v1.Internode.FetchState:input_type -> meridian.cluster.v1.FetchStateRequest
+	25, // 18: meridian.cluster.v1.Internode.Describe:input_type -> meridian.cluster.v1.DescribeRequest
+	27, // 19: meridian.cluster.v1.Internode.HandOver:input_type -> meridian.cluster.v1.HandOverRequest
+	29, // 20: meridian.cluster.v1.Internode.Certify:input_type -> meridian.cluster.v1.CertifyRequest
+	2,  // 21: meridian.cluster.v1.Internode.Propose:output_type -> meridian.cluster.v1.ProposeResponse
+	5,  // 22: meridian.cluster.v1.Internode.ReadIndex:output_type -> meridian.cluster.v1.ReadIndexResponse
+	7,  // 23: meridian.cluster.v1.Internode.Confirm:output_type -> meridian.cluster.v1.ConfirmResponse
+	9,  // 24: meridian.cluster.v1.Internode.Renew:output_type -> meridian.cluster.v1.RenewResponse
+	11, // 25: meridian.cluster.v1.Internode.Ack:output_type -> meridian.cluster.v1.AckResponse
+	13, // 26: meridian.cluster.v1.Internode.Left:output_type -> meridian.cluster.v1.LeftResponse
+	15, // 27: meridian.cluster.v1.Internode.Greet:output_type -> meridian.cluster.v1.GreetResponse
+	19, // 28: meridian.cluster.v1.Internode.Enter:output_type -> meridian.cluster.v1.EnterResponse
+	16, // 29: meridian.cluster.v1.Internode.Identify:output_type -> meridian.cluster.v1.Run
+	21, // 30: meridian.cluster.v1.Internode.CompareState:output_type -> meridian.cluster.v1.CompareStateResponse
+	23, // 31: meridian.cluster.v1.Internode.FetchState:output_type -> meridian.cluster.v1.FetchStateResponse
+	26, // 32: meridian.cluster.v1.Internode.Describe:output_type -> meridian.cluster.v1.DescribeResponse
+	28, // 33: meridian.cluster.v1.Internode.HandOver:output_type -> meridian.cluster.v1.HandOverResponse
+	30, // 34: meridian.cluster.v1.Internode.Certify:output_type -> meridian.cluster.v1.CertifyResponse
+	21, // [21:35] is the sub-list for method output_type
+	7,  // [7:21] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_cluster_clusterpb_internode_proto_init() }
@@ -1830,7 +2130,7 @@ func file_cluster_clusterpb_internode_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_clusterpb_internode_proto_rawDesc), len(file_cluster_clusterpb_internode_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   26,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -33,6 +33,8 @@ const (
 	Internode_CompareState_FullMethodName = "/meridian.cluster.v1.Internode/CompareState"
 	Internode_FetchState_FullMethodName   = "/meridian.cluster.v1.Internode/FetchState"
 	Internode_Describe_FullMethodName     = "/meridian.cluster.v1.Internode/Describe"
+	Internode_HandOver_FullMethodName     = "/meridian.cluster.v1.Internode/HandOver"
+	Internode_Certify_FullMethodName      = "/meridian.cluster.v1.Internode/Certify"
 )
 
 // InternodeClient is the client API for Internode service.
@@ -68,6 +70,10 @@ type InternodeClient interface {
 	FetchState(ctx context.Context, in *FetchStateRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FetchStateResponse], error)
 	// Describe returns the receiver's own state, for operators.
 	Describe(ctx context.Context, in *DescribeRequest, opts ...grpc.CallOption) (*DescribeResponse, error)
+	// HandOver asks the leader to give leadership to a voter.
+	HandOver(ctx context.Context, in *HandOverRequest, opts ...grpc.CallOption) (*HandOverResponse, error)
+	// Certify has the receiver look at its certificates now.
+	Certify(ctx context.Context, in *CertifyRequest, opts ...grpc.CallOption) (*CertifyResponse, error)
 }
 
 type internodeClient struct {
@@ -207,6 +213,26 @@ func (c *internodeClient) Describe(ctx context.Context, in *DescribeRequest, opt
 	return out, nil
 }
 
+func (c *internodeClient) HandOver(ctx context.Context, in *HandOverRequest, opts ...grpc.CallOption) (*HandOverResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HandOverResponse)
+	err := c.cc.Invoke(ctx, Internode_HandOver_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *internodeClient) Certify(ctx context.Context, in *CertifyRequest, opts ...grpc.CallOption) (*CertifyResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CertifyResponse)
+	err := c.cc.Invoke(ctx, Internode_Certify_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // InternodeServer is the server API for Internode service.
 // All implementations must embed UnimplementedInternodeServer
 // for forward compatibility.
@@ -240,6 +266,10 @@ type InternodeServer interface {
 	FetchState(*FetchStateRequest, grpc.ServerStreamingServer[FetchStateResponse]) error
 	// Describe returns the receiver's own state, for operators.
 	Describe(context.Context, *DescribeRequest) (*DescribeResponse, error)
+	// HandOver asks the leader to give leadership to a voter.
+	HandOver(context.Context, *HandOverRequest) (*HandOverResponse, error)
+	// Certify has the receiver look at its certificates now.
+	Certify(context.Context, *CertifyRequest) (*CertifyResponse, error)
 	mustEmbedUnimplementedInternodeServer()
 }
 
@@ -285,6 +315,12 @@ func (UnimplementedInternodeServer) FetchState(*FetchStateRequest, grpc.ServerSt
 }
 func (UnimplementedInternodeServer) Describe(context.Context, *DescribeRequest) (*DescribeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Describe not implemented")
+}
+func (UnimplementedInternodeServer) HandOver(context.Context, *HandOverRequest) (*HandOverResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method HandOver not implemented")
+}
+func (UnimplementedInternodeServer) Certify(context.Context, *CertifyRequest) (*CertifyResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Certify not implemented")
 }
 func (UnimplementedInternodeServer) mustEmbedUnimplementedInternodeServer() {}
 func (UnimplementedInternodeServer) testEmbeddedByValue()                   {}
@@ -516,6 +552,42 @@ func _Internode_Describe_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Internode_HandOver_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(HandOverRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(InternodeServer).HandOver(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Internode_HandOver_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(InternodeServer).HandOver(ctx, req.(*HandOverRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Internode_Certify_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CertifyRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(InternodeServer).Certify(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Internode_Certify_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(InternodeServer).Certify(ctx, req.(*CertifyRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Internode_ServiceDesc is the grpc.ServiceDesc for Internode service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -566,6 +638,14 @@ var Internode_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Describe",
 			Handler:    _Internode_Describe_Handler,
+		},
+		{
+			MethodName: "HandOver",
+			Handler:    _Internode_HandOver_Handler,
+		},
+		{
+			MethodName: "Certify",
+			Handler:    _Internode_Certify_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -25,24 +25,26 @@ func (g *Gate) Answer(ctx context.Context, sender string, r *clusterpb.EnterRequ
 	if len(theirs.Token) != tokenBytes {
 		return nil, status.Errorf(codes.InvalidArgument, "token of %d bytes", len(theirs.Token))
 	}
-	wait.Signal(g.greeted)
+	switch err := g.learn(sender, r.Address, r.Book); {
+	case errors.Is(err, errForeign), g.cfg.Book.Removed(sender):
+		return &clusterpb.EnterResponse{Book: g.cfg.Book.Tell()}, nil // in which it reads why
+	case err != nil:
+		return nil, err
+	}
+	defer wait.Signal(g.greeted)
 	if !g.cfg.Book.Has(sender) { // it may have joined while this node was away, and need this answer for a majority
 		return g.testify(sender, new(clusterpb.EnterResponse))
 	}
-	known := Member{ID: sender, Address: g.cfg.Book.AddressOf(sender)}
-	if via, ok := g.cfg.Via[sender]; ok && via == r.Address { // it has moved, and this node was told
-		known.Address = via
-	}
-	answer := g.callBack(ctx, known, theirs)
+	answer := g.locate(ctx, Member{ID: sender, Address: r.Address}, theirs)
 	if ctx.Err() != nil {
 		return nil, ctx.Err() // which says nothing about who is at the address
 	}
-	answer.Moved = answer.Unreached != "" && r.Address != answer.Called
 	if answer.Copy || answer.Moved {
-		if stray := (Stray{ID: sender, Address: r.Address, Known: answer.Called, Copy: answer.Copy}); g.strays.add(stray) {
-			g.cfg.Logger.Error("a node is not let in", "peer", sender, "why", stray.String())
-		}
+		g.turnAway(Stray{ID: sender, Address: r.Address, Known: answer.Called, Copy: answer.Copy})
 		return g.testify(sender, answer)
+	}
+	if err := g.follow(Member{ID: sender, Address: r.Address}, theirs, answer); err != nil {
+		return nil, err
 	}
 	g.strays.arrived(sender)
 	if answer.Unreached == "" { // else it may be a copy, for whose run the original would be blamed
@@ -57,7 +59,56 @@ func (g *Gate) Answer(ctx context.Context, sender string, r *clusterpb.EnterRequ
 	return g.testify(sender, answer)
 }
 
-// callBack finds out whether it is a given process that answers at a member's address.
+// learn takes what another node knows of the members.
+func (g *Gate) learn(id, address string, book []byte) error {
+	err := g.cfg.Book.Merge(book)
+	if errors.Is(err, errForeign) {
+		g.turnAway(Stray{ID: id, Address: address, Foreign: true})
+	}
+	return err
+}
+
+func (g *Gate) turnAway(stray Stray) {
+	if g.strays.add(stray) {
+		g.cfg.Logger.Error("a node is not let in", "peer", stray.ID, "why", stray.String())
+	}
+}
+
+// locate calls a node that greets: first where it is known to be, for there a copy has its original, then where it says it is.
+func (g *Gate) locate(ctx context.Context, says Member, theirs run) *clusterpb.EnterResponse {
+	answer := g.callBack(ctx, Member{ID: says.ID}, theirs)
+	answer.Called = g.cfg.Book.AddressOf(says.ID)
+	_, detour := g.cfg.Via[says.ID]
+	switch {
+	case answer.Copy, says.Address == answer.Called:
+	case detour && answer.Unreached == "":
+		answer.NewAddress, answer.Expected = true, true
+	default:
+		there := g.callBack(ctx, says, theirs)
+		if answer.NewAddress = there.Unreached == "" && !there.Copy; answer.NewAddress {
+			answer.Unreached = ""
+		}
+		answer.Moved = answer.Unreached != ""
+	}
+	return answer
+}
+
+// follow takes a node's new address once it has been let in. Until then it may be a copy that another member turns away, and the
+// address serves for greetings alone.
+func (g *Gate) follow(m Member, theirs run, answer *clusterpb.EnterResponse) error {
+	switch {
+	case !answer.NewAddress:
+		return nil
+	case theirs.Start == 0:
+		g.arriving.Store(m.ID, m.Address)
+		return nil
+	}
+	g.arriving.Delete(m.ID)
+	g.cfg.Logger.Info("a node has moved", "peer", m.ID, "address", m.Address, "before", answer.Called)
+	return g.cfg.Book.announce(m.ID, m.Address, theirs.Start)
+}
+
+// callBack finds out whether it is a given process that answers at an address; without one, wherever the member is dialled.
 func (g *Gate) callBack(ctx context.Context, m Member, expected run) *clusterpb.EnterResponse {
 	answer := &clusterpb.EnterResponse{Called: m.Address}
 	there, err := g.identify(ctx, m.ID, m.Address)
@@ -95,5 +146,9 @@ func (g *Gate) testify(sender string, a *clusterpb.EnterResponse) (*clusterpb.En
 	a.Run, a.Remembered, a.Applied = g.Identify(), last.message(), applied
 	a.Term, a.LastTerm, a.LastIndex = term, end.Term, end.Index
 	a.LeaderId, a.LeaderAddress, a.Healing = leader.ID, leader.Address, !g.entering.Load()
+	a.Book, a.Arriving = g.cfg.Book.Tell(), make(map[string]string)
+	for id, address := range g.arriving.Range {
+		a.Arriving[id.(string)] = address.(string)
+	}
 	return a, nil
 }

@@ -1,13 +1,20 @@
 package members
 
 import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"reflect"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
 	"meridian/cluster/lease"
 	"meridian/cluster/raftlog"
+	"meridian/store/storepb"
 )
 
 // Member is a node of a configuration.
@@ -17,15 +24,19 @@ type Member struct {
 	Voter   bool   `json:"voter"`
 }
 
-// Book is who takes part in the region: what the latest configuration says that was applied here, and before the first one
-// bootstrap.voters. It is kept beside Raft's log, for a node that has lost its state. A configuration that is only in the log does
-// not count: the next leader may take it back.
+// Book is who takes part in the region, and where: what the latest configuration says that was applied here or at a node that has
+// told of it, and before the first one bootstrap.voters. It is kept beside Raft's log, for a node that has lost its state. A
+// configuration that is only in the log does not count: the next leader may take it back.
 type Book struct {
+	// Gone is told of a node that has moved or was removed. It is set before others use the Book.
+	Gone func(id string)
+
 	boot   func() lease.Instant
 	values raftlog.Values
 
 	inState atomic.Pointer[appliedSince]
 	page    atomic.Pointer[page]
+	writing sync.Mutex
 }
 
 // appliedSince is a configuration that the state machine has applied, and since when this process knows that.
@@ -34,28 +45,42 @@ type appliedSince struct {
 	since   lease.Instant
 }
 
-// page is what is kept of a configuration.
-type page struct {
-	Index   uint64   `json:"index"` // 0: there was none yet
-	Members []Member `json:"members"`
-	Removed []string `json:"removed,omitempty"` // were members before
-}
-
 const keyMembers = "meridian.members"
 
-// OpenBook reads what a data folder knows of the members. first are those with which the region is formed.
+// OpenBook reads what a data folder knows of the members. first are those with which the region is formed, if it is by them.
 func OpenBook(values raftlog.Values, first []Member, boot func() lease.Instant) (*Book, error) {
 	p := new(page)
 	if err := values.Load(keyMembers, p); err != nil {
 		return nil, err
 	}
-	if p.Index == 0 {
+	if p.Index == 0 && len(first) > 0 {
 		p.Members = first
 	}
-	b := &Book{boot: boot, values: values}
+	b := &Book{Gone: func(string) {}, boot: boot, values: values}
 	b.inState.Store(&appliedSince{since: boot()})
-	b.page.Store(p)
+	b.page.Store(p.clone())
 	return b, nil
+}
+
+// change writes a changed page, and then shows it.
+func (b *Book) change(edit func(*page)) error {
+	b.writing.Lock()
+	defer b.writing.Unlock()
+	old := b.page.Load()
+	p := old.clone()
+	if edit(p); reflect.DeepEqual(p, old) {
+		return nil
+	}
+	if err := b.values.Save(keyMembers, p); err != nil {
+		return err
+	}
+	b.page.Store(p)
+	for _, m := range old.Members {
+		if p.addressOf(m.ID) != old.addressOf(m.ID) || p.find(m.ID).ID == "" {
+			b.Gone(m.ID)
+		}
+	}
+	return nil
 }
 
 // Apply takes a configuration that the state has, as Raft encodes it.
@@ -64,22 +89,54 @@ func (b *Book) Apply(index uint64, configuration []byte) error {
 	if b.inState.Load().members.Index < index {
 		b.inState.Store(&appliedSince{BySuffrage(servers, index), b.boot()})
 	}
-	old := b.page.Load()
-	if old.Index >= index {
+	return b.change(func(p *page) { p.configure(index, Of(servers)) })
+}
+
+// ApplyRoster takes the roster that the state has, and the region's cluster id and data epoch.
+func (b *Book) ApplyRoster(identity []byte, roster *storepb.Roster) error {
+	return b.change(func(p *page) {
+		p.Identity = identity
+		for _, seat := range roster.Seats {
+			p.seat(seat)
+		}
+	})
+}
+
+// announce takes the address that a run of a node has.
+func (b *Book) announce(id, address string, start uint64) error {
+	return b.change(func(p *page) {
+		if address != p.addressOf(id) {
+			p.learn(id, entry{Address: address, Start: max(start, p.Nodes[id].Start+1)})
+		}
+	})
+}
+
+// Tell returns the Book for another node, which gives it to Merge.
+func (b *Book) Tell() []byte {
+	text, _ := json.Marshal(b.page.Load()) // never fails for these types
+	return text
+}
+
+// errForeign is about a node with the same region's name and authority, but not its data.
+var errForeign = errors.New("it belongs to another region of this name")
+
+// Merge adds what another node knows; older builds tell nothing.
+func (b *Book) Merge(told []byte) error {
+	if len(told) == 0 {
 		return nil
 	}
-	p := &page{Index: index, Members: Of(servers), Removed: slices.Clone(old.Removed)}
-	if old.Index > 0 {
-		for _, m := range old.Members {
-			p.Removed = append(p.Removed, m.ID)
-		}
-	}
-	p.Removed = slices.DeleteFunc(p.Removed, func(id string) bool { return p.find(id).ID != "" })
-	if err := b.values.Save(keyMembers, p); err != nil {
+	theirs, own := new(page), b.page.Load()
+	if err := json.Unmarshal(told, theirs); err != nil {
 		return err
 	}
-	b.page.Store(p)
-	return nil
+	switch {
+	case len(own.Members) == 0: // a joiner
+	case own.Identity == nil || theirs.Identity == nil:
+		return nil
+	case !bytes.Equal(own.Identity, theirs.Identity):
+		return errForeign
+	}
+	return b.change(func(p *page) { p.merge(theirs) })
 }
 
 // Applied returns the configuration that the state has, and since when this process knows it.
@@ -88,13 +145,8 @@ func (b *Book) Applied() (lease.Members, lease.Instant) {
 	return applied.members, applied.since
 }
 
-// find returns a member, the zero one for another node.
-func (p *page) find(id string) Member {
-	if i := slices.IndexFunc(p.Members, func(m Member) bool { return m.ID == id }); i >= 0 {
-		return p.Members[i]
-	}
-	return Member{}
-}
+// Formed reports whether the members are those of a committed configuration.
+func (b *Book) Formed() bool { return b.page.Load().Index > 0 }
 
 // Has reports whether a node is a member.
 func (b *Book) Has(id string) bool { return b.page.Load().find(id).ID != "" }
@@ -102,21 +154,43 @@ func (b *Book) Has(id string) bool { return b.page.Load().find(id).ID != "" }
 // Removed reports whether a node was a member and is none any more.
 func (b *Book) Removed(id string) bool { return slices.Contains(b.page.Load().Removed, id) }
 
-// AddressOf returns the address of a member, "" of another node.
-func (b *Book) AddressOf(id string) string { return b.page.Load().find(id).Address }
+// Key returns the fingerprint of a node's public key, nil if the region has none.
+func (b *Book) Key(id string) []byte { return b.page.Load().Nodes[id].Key }
 
-// At returns the member with an address.
-func (b *Book) At(address string) (id string, ok bool) {
+// AddressOf returns where a node is, "" if that is not known.
+func (b *Book) AddressOf(id string) string { return b.page.Load().addressOf(id) }
+
+// Locate is AddressOf, and reports whether the node has moved there.
+func (b *Book) Locate(id string) (address string, moved bool) {
+	p := b.page.Load()
+	return p.addressOf(id), p.Nodes[id].Start > 0
+}
+
+// Label returns what Raft has as a member's address. That never changes and is nobody else's, for Raft remembers votes by it: the id,
+// or of a voter that formed the region its first address, which older builds dial.
+func (b *Book) Label(id string) string { return cmp.Or(b.page.Load().find(id).Address, id) }
+
+// At returns the node with a Label, and whether it is a member.
+func (b *Book) At(label string) (id string, ok bool) {
 	for _, m := range b.page.Load().Members {
-		if m.Address == address {
+		if m.Address == label {
 			return m.ID, true
 		}
 	}
-	return "", false
+	return label, false
 }
 
-// All returns the members.
-func (b *Book) All() []Member { return slices.Clone(b.page.Load().Members) }
+// All returns the members, each where it is.
+func (b *Book) All() []Member { return b.Located(b.page.Load().Members) }
+
+// Located returns the members of a configuration, each where it is.
+func (b *Book) Located(members []Member) (located []Member) {
+	for _, m := range members {
+		m.Address = cmp.Or(b.AddressOf(m.ID), m.Address)
+		located = append(located, m)
+	}
+	return located
+}
 
 // Others returns the members but one.
 func (b *Book) Others(self string) []Member {

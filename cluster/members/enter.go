@@ -1,13 +1,15 @@
 package members
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"meridian/cluster/clusterpb"
 	"meridian/cluster/raftlog"
@@ -24,7 +26,7 @@ const (
 )
 
 // Enter greets the members until the node is let in, and readies its data folder for Raft. waits is told why not yet, whenever
-// that changes. Errors: ErrCopy, and those of ctx and the disk.
+// that changes. Errors: ErrCopy, ErrRemoved, and those of ctx and the disk.
 func (g *Gate) Enter(ctx context.Context, waits func(why string)) error {
 	g.entering.Store(true)
 	h, err := g.newHearing()
@@ -51,17 +53,13 @@ func (g *Gate) Enter(ctx context.Context, waits func(why string)) error {
 }
 
 func (g *Gate) newHearing() (*hearing, error) {
-	h := &hearing{cfg: &g.cfg, members: g.cfg.Book.All(), replies: make(map[string]reply)}
+	h := &hearing{cfg: &g.cfg, began: time.Now(), replies: make(map[string]reply)}
 	var errEnd, errTerm error
 	h.end, errEnd = g.cfg.Log.End()
 	h.term, errTerm = g.values.Term()
 	err := errors.Join(errEnd, errTerm, g.values.Load(keyHistory, &h.history))
 	h.oldDisk = h.end.Before(h.history.Owed)
-	for i, m := range h.members {
-		if m.ID == g.cfg.Self { // if the folder is a copy, its original is where it ran last
-			h.members[i].Address = cmp.Or(h.history.Address, m.Address)
-		}
-	}
+	h.seat(g.cfg.Book.All())
 	return h, err
 }
 
@@ -97,13 +95,14 @@ func (g *Gate) hear(ctx context.Context, h *hearing, waits func(why string)) (ad
 			greet(false)
 		case r := <-replies:
 			delete(underWay, r.from)
-			if err := r.copied(&g.cfg); err != nil {
+			if err := g.ends(r); err != nil {
 				for range underWay { // it is the members who tell of a copy, so each has to see it
 					<-replies
 				}
 				return notYet, err
 			}
 			h.take(r)
+			h.seat(g.cfg.Book.All())
 		}
 		grounds, obstacle := h.decide(time.Now())
 		if grounds != notYet {
@@ -130,21 +129,49 @@ func (g *Gate) greet(ctx context.Context, m Member) reply {
 	if m.ID == g.cfg.Self {
 		return reply{m.ID, g.callBack(ctx, m, this), nil}
 	}
-	ctx, cancel := context.WithTimeout(ctx, greetingLimit)
-	defer cancel()
-	conn, err := g.cfg.Connect(m.ID, m.Address)
-	if err != nil {
-		return reply{from: m.ID, err: err}
+	answer, err := g.greetAt(ctx, m.ID, "")
+	if address, ok := g.arriving.Load(m.ID); ok && status.Code(err) == codes.Unavailable {
+		if answer, err = g.greetAt(ctx, m.ID, address.(string)); err != nil {
+			g.arriving.CompareAndDelete(m.ID, address)
+		}
 	}
-	defer conn.Close()
-	answer, err := clusterpb.NewInternodeClient(conn).Enter(ctx, &clusterpb.EnterRequest{Run: this.message(), Address: g.cfg.Address})
+	if err == nil {
+		err = g.learn(m.ID, m.Address, answer.Book)
+	}
 	if err == nil {
 		err = g.witness.note(m.ID, runOf(answer.Run))
 	}
 	if err != nil {
 		return reply{from: m.ID, err: err}
 	}
+	for id, address := range answer.Arriving {
+		if this.Start == 0 && id != g.cfg.Self { // nodes that have moved at once need each other's answers
+			g.arriving.LoadOrStore(id, address)
+		}
+	}
 	return reply{m.ID, answer, nil}
+}
+
+func (g *Gate) greetAt(ctx context.Context, id, address string) (*clusterpb.EnterResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, greetingLimit)
+	defer cancel()
+	conn, err := g.cfg.Connect(id, address)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	return clusterpb.NewInternodeClient(conn).Enter(ctx, &clusterpb.EnterRequest{Run: g.Identify(), Address: g.cfg.Address, Book: g.cfg.Book.Tell()})
+}
+
+// ends returns why the node can't go on after a reply: ErrRemoved, ErrCopy.
+func (g *Gate) ends(r reply) error {
+	switch {
+	case g.cfg.Book.Removed(g.cfg.Self):
+		return ErrRemoved
+	case r.GetCopy():
+		return fmt.Errorf("%w: %s", ErrCopy, r.stray(&g.cfg))
+	}
+	return nil
 }
 
 // begin writes what has to be on disk before Raft starts.
@@ -166,7 +193,10 @@ func (g *Gate) begin(h *hearing, grounds admission) error {
 	default:
 		g.prefer(h.newest)
 	}
-	return g.beginRun(&h.history)
+	if err := g.beginRun(&h.history); err != nil || slices.ContainsFunc(h.members, h.otherVoter) {
+		return err
+	}
+	return g.cfg.Book.announce(g.cfg.Self, g.cfg.Address, g.Start()) // else the members do, once they have reached it there
 }
 
 // beginRun numbers this run above all of a history, and adds it.

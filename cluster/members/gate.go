@@ -17,6 +17,10 @@ import (
 // ErrCopy says that another process runs as this node.
 var ErrCopy = errors.New("cluster: this node runs twice")
 
+// ErrRemoved says that the region goes on without this node.
+var ErrRemoved = errors.New("cluster: this node was removed from its region, and its id is never used again. " +
+	"To bring this host back: meridian join TOKEN --rejoin, with a token of `meridian cluster token` on a member")
+
 // Config is what a Gate has to know of its node.
 type Config struct {
 	Self      string
@@ -29,7 +33,7 @@ type Config struct {
 	Log    *raftlog.Log
 	Logger *slog.Logger
 
-	// Connect makes a new connection. One that is kept may lead to a process that is gone, or pause between its attempts.
+	// Connect makes a new connection, to wherever a member is dialled if address is empty. One that is kept may lead to a process that is gone, or pause between its attempts.
 	Connect func(id, address string) (*grpc.ClientConn, error)
 	// Go runs f in a goroutine, with a context that ends when the node stops.
 	Go func(f func(context.Context))
@@ -51,6 +55,7 @@ type Gate struct {
 	floor    atomic.Pointer[floor]
 	obstacle atomic.Pointer[Obstacle]
 	told     sync.Map      // ids of the members that have noted this run
+	arriving sync.Map      // id: a new address at which that member waits to be let in
 	greeted  chan struct{} // somebody is there who may not have been before
 
 	rolledBack atomic.Int64 // Unix seconds

@@ -1,8 +1,8 @@
 package members
 
 import (
+	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -38,7 +38,8 @@ func (r reply) whyNot() string {
 // hearing collects the replies to a node's greetings, and decides by them. It does no I/O.
 type hearing struct {
 	cfg     *Config
-	members []Member // the node among them, and leaders that it has not known
+	members []Member // the node among them
+	began   time.Time
 	history history
 	end     raftlog.Position // of the node's log
 
@@ -78,10 +79,19 @@ func (h *hearing) take(r reply) {
 	remembered := runOf(r.GetRemembered())
 	h.oldDisk = h.oldDisk || h.history.lacks(remembered) || h.end.Index < r.GetApplied()
 	h.history.add(remembered)
-	if id := r.GetLeaderId(); id != "" && !slices.ContainsFunc(h.members, func(m Member) bool { return m.ID == id }) {
-		h.members = append(h.members, Member{ID: id, Address: r.LeaderAddress})
+}
+
+// seat takes the members as they are known now: a node that was away learns of changes from the replies.
+func (h *hearing) seat(members []Member) {
+	h.members = members
+	for i, m := range members {
+		if m.ID == h.cfg.Self { // if the folder is a copy, its original is where it ran last
+			members[i].Address = cmp.Or(h.history.Address, m.Address)
+		}
 	}
 }
+
+func (h *hearing) otherVoter(m Member) bool { return m.Voter && m.ID != h.cfg.Self }
 
 // find returns the first reply of a kind.
 func (h *hearing) find(is func(reply) bool) (reply, bool) {
@@ -106,6 +116,8 @@ func (h *hearing) decide(now time.Time) (admission, *Obstacle) {
 	switch {
 	case hasLeader:
 		return notYet, h.obstacle(Waiting, h.awaitLeader(led))
+	case len(missing) == 0 && h.unasked() && now.Sub(h.began) < patience*h.cfg.Heartbeat:
+		return notYet, &Obstacle{Waiting, "for the non-voters, who may have become voters since this disk was written"}
 	case len(missing) == 0:
 		return byAll, nil
 	case h.oldDisk && !h.cfg.Restored:
@@ -128,7 +140,16 @@ func (h *hearing) missing() (missing []string, majority bool) {
 			missing = append(missing, fmt.Sprintf("%s at %s (%s)", m.ID, m.Address, r.whyNot()))
 		}
 	}
+	if _, moved := h.find(func(r reply) bool { return r.GetNewAddress() && !r.GetExpected() }); moved && 2*len(missing) >= voters-1 {
+		return missing, false // those that are missing could make a majority with its original
+	}
 	return missing, voters-len(missing) > voters/2
+}
+
+// unasked reports whether a first greeting is still under way.
+func (h *hearing) unasked() bool {
+	_, some := h.find(func(r reply) bool { return r.from == "" })
+	return some
 }
 
 func (h *hearing) awaitLeader(led reply) string {
@@ -150,14 +171,6 @@ func (h *hearing) obstacle(reason, text string) *Obstacle {
 // stray is the node as a member sees it that has turned it away.
 func (r reply) stray(cfg *Config) Stray {
 	return Stray{ID: cfg.Self, Address: cfg.Address, Known: r.Called, Copy: r.Copy}
-}
-
-// copied returns ErrCopy if the reply says so.
-func (r reply) copied(cfg *Config) error {
-	if !r.GetCopy() {
-		return nil
-	}
-	return fmt.Errorf("%w: %s", ErrCopy, r.stray(cfg))
 }
 
 func oldDiskAdvice(missing string) string {

@@ -14,12 +14,12 @@ import (
 const greetAgain = 4
 
 // Stay goes on after Enter, until ctx ends. It greets the members that have not noted this run, and all of them while no leader is
-// heard: they may be calling another process, or another address. Error: ErrCopy.
+// heard: they may be calling another process, or another address. Errors: ErrCopy, ErrRemoved.
 func (g *Gate) Stay(ctx context.Context) error {
 	for leaderless := false; ; leaderless = g.cfg.Leader().ID == "" {
 		replies, err := g.greetAll(ctx, slices.DeleteFunc(g.cfg.Book.Others(g.cfg.Self), func(m Member) bool {
 			_, told := g.told.Load(m.ID)
-			return told && !leaderless
+			return told && !leaderless && !g.cfg.Book.Removed(g.cfg.Self)
 		}))
 		if err != nil {
 			return err
@@ -35,7 +35,7 @@ func (g *Gate) Stay(ctx context.Context) error {
 	}
 }
 
-// greetAll tells members of this run, all at once. Error: ErrCopy.
+// greetAll tells members of this run, all at once. Errors: ErrCopy, ErrRemoved.
 func (g *Gate) greetAll(ctx context.Context, members []Member) ([]reply, error) {
 	replies := make([]reply, len(members))
 	var wg sync.WaitGroup
@@ -44,7 +44,7 @@ func (g *Gate) greetAll(ctx context.Context, members []Member) ([]reply, error) 
 	}
 	wg.Wait()
 	for _, r := range replies {
-		if err := r.copied(&g.cfg); err != nil {
+		if err := g.ends(r); err != nil {
 			return nil, err
 		}
 		// An older build learns of the run when it is upgraded, from the answer to its own greeting.

@@ -10,9 +10,10 @@ import (
 // Stray is a process that has greeted as a member, but is not the one at the member's address.
 type Stray struct {
 	ID      string `json:"id"`
-	Address string `json:"address"`       // that it has named
-	Known   string `json:"known_address"` // that the region has
-	Copy    bool   `json:"copy"`          // another process answers there; else none does
+	Address string `json:"address"`           // that it has named
+	Known   string `json:"known_address"`     // that the region has
+	Copy    bool   `json:"copy"`              // another process answers there; else none does
+	Foreign bool   `json:"foreign,omitempty"` // it has the data of another region
 }
 
 // String says what is wrong, and what to do.
@@ -20,8 +21,11 @@ func (s Stray) String() string {
 	if s.Copy {
 		return fmt.Sprintf("%s was running when a copy of it was started as %s, which was turned away. Keep one of the two stopped for good", s.ID, s.Address)
 	}
-	return fmt.Sprintf("%s runs at %s, but the others call it at %s. Give it that address back, or put `cluster: {dial: {%s: %q}}` into the configuration of each other node and restart them",
-		s.ID, s.Address, s.Known, s.ID, s.Address)
+	if s.Foreign {
+		return fmt.Sprintf("%s at %s belongs to another region of the same name, with other data. Stop the nodes of the one that is not to serve", s.ID, s.Address)
+	}
+	return fmt.Sprintf("%s announces %s, but is reached neither there nor at %s, where it was. Check its listen.cluster.advertise, and the firewall before that port",
+		s.ID, s.Address, s.Known)
 }
 
 // For how long a stray is told of. A copy greets once and ends; a node that has moved greets again and again.
@@ -58,6 +62,11 @@ func (s *strays) list() (list []Stray) {
 // Copies counts the copies among Strays.
 func (g *Gate) Copies() int64 {
 	return int64(len(slices.DeleteFunc(g.Strays(), func(one Stray) bool { return !one.Copy })))
+}
+
+// Foreigners counts the nodes of another region among Strays.
+func (g *Gate) Foreigners() int64 {
+	return int64(len(slices.DeleteFunc(g.Strays(), func(one Stray) bool { return !one.Foreign })))
 }
 
 // add reports whether the stray is news.

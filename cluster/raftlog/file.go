@@ -64,6 +64,11 @@ func options(path string) raftboltdb.Options {
 	}
 }
 
+// Make makes the log of a node that has never started, with the values that first sets.
+func Make(dir string, first func(raft.StableStore) error) error {
+	return makeFile(filepath.Join(dir, File), first)
+}
+
 func makeFile(path string, first func(raft.StableStore) error) error {
 	fresh := path + ".new"
 	if err := os.Remove(fresh); err != nil && !errors.Is(err, fs.ErrNotExist) {

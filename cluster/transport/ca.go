@@ -1,97 +1,35 @@
 package transport
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
-	"fmt"
-	"net"
-	"net/url"
 	"time"
+
+	"meridian/cluster/authority"
 )
 
-// Lifetimes of what CA makes. They suit development and tests; a joining node of
-// a real region gets short-lived certificates.
-const (
-	caLifetime   = 10 * 365 * 24 * time.Hour
-	nodeLifetime = 365 * 24 * time.Hour
-	backdate     = 10 * time.Minute // for clocks that differ
-)
-
-// CA issues the node certificates of one region.
+// CA makes keys and certificates that last a year, for regions of development and tests.
 type CA struct {
-	region string
-	key    *ecdsa.PrivateKey
-	cert   *x509.Certificate
+	region    string
+	authority *authority.Authority
 }
 
-// NewCA makes a CA with a fresh P-256 key.
+// NewCA makes a CA with a fresh key.
 func NewCA(region string) (*CA, error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return nil, err
-	}
-	template := &x509.Certificate{
-		Subject:               pkix.Name{CommonName: "Meridian region " + region},
-		NotBefore:             time.Now().Add(-backdate),
-		NotAfter:              time.Now().Add(caLifetime),
-		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
-		BasicConstraintsValid: true,
-		IsCA:                  true,
-		MaxPathLenZero:        true,
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-	if err != nil {
-		return nil, err
-	}
-	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		return nil, err
-	}
-	return &CA{region: region, key: key, cert: cert}, nil
+	a, err := authority.New(region, time.Now())
+	return &CA{region, a}, err
 }
 
 // CertPEM returns the CA certificate, the file that each node trusts.
-func (ca *CA) CertPEM() []byte {
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.cert.Raw})
-}
+func (ca *CA) CertPEM() []byte { return ca.authority.Chain() }
 
-// Issue makes a key and a certificate for a node. hosts are the names and
-// addresses under which it is dialled.
+// KeyPEM returns its private key.
+func (ca *CA) KeyPEM() ([]byte, error) { return ca.authority.Key() }
+
+// Issue makes a key and a certificate for a node. hosts are the names and addresses under which it is dialled.
 func (ca *CA) Issue(nodeID string, hosts []string) (certPEM, keyPEM []byte, err error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	key, keyPEM, err := authority.NewKey()
 	if err != nil {
 		return nil, nil, err
 	}
-	template := &x509.Certificate{
-		Subject:     pkix.Name{CommonName: nodeID},
-		URIs:        []*url.URL{{Scheme: spiffeScheme, Host: spiffeTrust, Path: "/" + ca.region + "/" + nodeID}},
-		NotBefore:   time.Now().Add(-backdate),
-		NotAfter:    time.Now().Add(nodeLifetime),
-		KeyUsage:    x509.KeyUsageDigitalSignature,
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-	}
-	for _, host := range hosts {
-		if ip := net.ParseIP(host); ip != nil {
-			template.IPAddresses = append(template.IPAddresses, ip)
-		} else {
-			template.DNSNames = append(template.DNSNames, host)
-		}
-	}
-	if _, _, err := nodeName(template); err != nil {
-		return nil, nil, fmt.Errorf("node id %q: %w", nodeID, err)
-	}
-	der, err := x509.CreateCertificate(rand.Reader, template, ca.cert, &key.PublicKey, ca.key)
-	if err != nil {
-		return nil, nil, err
-	}
-	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		return nil, nil, err
-	}
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}),
-		pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER}), nil
+	certs, err := ca.authority.Issue(authority.Subject{Key: key.Public(), Node: nodeID, Region: ca.region, Hosts: hosts}, time.Now(), 365*24*time.Hour)
+	return authority.Encode(certs...), keyPEM, err
 }

@@ -42,7 +42,8 @@ type peerConn struct {
 // leaves inbound streams open.
 type raftConn struct {
 	net.Conn
-	layer *RaftLayer
+	layer  *RaftLayer
+	nodeID string
 	// awaited: a read deadline stands until the first bytes came.
 	awaited atomic.Bool
 }

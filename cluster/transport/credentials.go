@@ -1,24 +1,22 @@
 package transport
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"os"
-	"strings"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"meridian/cluster/authority"
 )
 
 // ErrPeer means that the other side of a connection is not who it must be.
 var ErrPeer = errors.New("transport: peer refused")
-
-const (
-	spiffeScheme = "spiffe"
-	spiffeTrust  = "meridian"
-)
 
 // credentials are a node's certificate and the CA by which it judges others.
 // The certificate is read again when its file changed, so that it can be renewed
@@ -26,15 +24,19 @@ const (
 type credentials struct {
 	region, nodeID            string
 	certFile, keyFile, caFile string
-	roots                     atomic.Pointer[x509.CertPool]
+	roots                     atomic.Pointer[[]*x509.Certificate]
+	key                       func(nodeID string) []byte
 
-	mu       sync.Mutex
-	modified time.Time
-	cert     *tls.Certificate
+	mu   sync.Mutex
+	read os.FileInfo // of the file that cert is from
+	cert *tls.Certificate
 }
 
 func loadCredentials(cfg *Config) (*credentials, error) {
-	c := &credentials{region: cfg.Region, nodeID: cfg.NodeID, certFile: cfg.CertFile, keyFile: cfg.KeyFile, caFile: cfg.CAFile}
+	c := &credentials{region: cfg.Region, nodeID: cfg.NodeID, certFile: cfg.CertFile, keyFile: cfg.KeyFile, caFile: cfg.CAFile, key: cfg.Key}
+	if c.key == nil {
+		c.key = func(string) []byte { return nil }
+	}
 	if err := c.loadCA(); err != nil {
 		return nil, err
 	}
@@ -47,12 +49,15 @@ func (c *credentials) loadPair() (*tls.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	region, id, err := nodeName(cert.Leaf)
+	region, id, err := authority.NodeName(cert.Leaf)
 	if err != nil {
 		return nil, err
 	}
 	if region != c.region || id != c.nodeID {
 		return nil, fmt.Errorf("%s names node %q of region %q, this is node %q of region %q", c.certFile, id, region, c.nodeID, c.region)
+	}
+	if known := c.key(id); known != nil && !bytes.Equal(known, authority.Fingerprint(cert.Leaf)) {
+		return nil, fmt.Errorf("%s is not the key by which the region knows %s: put that back, or join under a new id (meridian join TOKEN --rejoin)", c.keyFile, id)
 	}
 	return &cert, nil
 }
@@ -60,24 +65,41 @@ func (c *credentials) loadPair() (*tls.Certificate, error) {
 // loadCA reads the CA. One that did not sign the node's own certificate changes
 // nothing: the node would be alone.
 func (c *credentials) loadCA() error {
-	pem, err := os.ReadFile(c.caFile)
+	roots, err := authority.ReadFile(c.caFile)
 	if err != nil {
 		return fmt.Errorf("cluster CA: %w", err)
 	}
-	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(pem) {
-		return fmt.Errorf("cluster CA: %s holds no certificate", c.caFile)
+	if _, err := c.anchor(roots); err != nil && (c.key(c.nodeID) == nil || !errors.Is(err, errNotGood)) {
+		return err
 	}
-	cert, err := c.certificate()
-	if err != nil {
-		return fmt.Errorf("cluster certificate: %w", err)
-	}
-	if _, err := cert.Leaf.Verify(verifyOptions(roots, nil, x509.ExtKeyUsageAny)); err != nil {
-		return fmt.Errorf("cluster certificate %s is not good with the CA %s: %w", c.certFile, c.caFile, err)
-	}
-	c.roots.Store(roots)
+	c.roots.Store(&roots)
 	return nil
 }
+
+var errNotGood = errors.New("is not good with the CA")
+
+// anchor returns the one of some CAs that vouches for the node's own certificate.
+func (c *credentials) anchor(roots []*x509.Certificate) (*x509.Certificate, error) {
+	cert, err := c.certificate()
+	if err != nil {
+		return nil, fmt.Errorf("cluster certificate: %w", err)
+	}
+	chain, err := x509.ParseCertificates(slices.Concat(cert.Certificate...))
+	if err != nil {
+		return nil, fmt.Errorf("cluster certificate: %w", err)
+	}
+	root, err := verify(chain, roots, x509.ExtKeyUsageAny)
+	if err != nil {
+		return nil, fmt.Errorf("cluster certificate %s %w %s: %w", c.certFile, errNotGood, c.caFile, err)
+	}
+	return root, nil
+}
+
+// Authorities returns the CAs that the node trusts.
+func (t *Transport) Authorities() []*x509.Certificate { return *t.credentials.roots.Load() }
+
+// Anchor returns the one of them that vouches for this node.
+func (t *Transport) Anchor() (*x509.Certificate, error) { return t.credentials.anchor(t.Authorities()) }
 
 // ReloadCA reads the region's CA again; connections from now on are judged by it. The node's own certificate is read when it
 // is needed: here it is only tried, for whoever has just changed it.
@@ -109,7 +131,7 @@ func (c *credentials) certificate() (*tls.Certificate, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	info, err := os.Stat(c.certFile)
-	if err == nil && c.cert != nil && info.ModTime().Equal(c.modified) {
+	if err == nil && c.cert != nil && os.SameFile(info, c.read) && info.ModTime().Equal(c.read.ModTime()) {
 		return c.cert, nil
 	}
 	var cert *tls.Certificate
@@ -122,94 +144,6 @@ func (c *credentials) certificate() (*tls.Certificate, error) {
 		}
 		return nil, err
 	}
-	c.cert, c.modified = cert, info.ModTime()
+	c.cert, c.read = cert, info
 	return c.cert, nil
-}
-
-// server is the configuration of one connection, which is judged by the CA of now.
-func (c *credentials) server() *tls.Config {
-	return &tls.Config{
-		MinVersion: tls.VersionTLS13,
-		NextProtos: []string{ProtocolRaft, ProtocolRPC},
-		ClientAuth: tls.RequireAndVerifyClientCert,
-		ClientCAs:  c.roots.Load(),
-		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-			return c.certificate()
-		},
-		VerifyConnection: func(state tls.ConnectionState) error {
-			_, err := c.identify(state)
-			return err
-		},
-		SessionTicketsDisabled: true, // every connection is judged anew
-	}
-}
-
-// client verifies the chain itself, because a node is known by its URI and not
-// by the host name that was dialled.
-func (c *credentials) client(nodeID, protocol string) *tls.Config {
-	return &tls.Config{
-		MinVersion:         tls.VersionTLS13,
-		NextProtos:         []string{protocol},
-		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection below does it
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			return c.certificate()
-		},
-		VerifyConnection: func(state tls.ConnectionState) error {
-			if len(state.PeerCertificates) == 0 {
-				return fmt.Errorf("%w: no certificate", ErrPeer)
-			}
-			leaf := state.PeerCertificates[0]
-			if _, err := leaf.Verify(verifyOptions(c.roots.Load(), state.PeerCertificates[1:], x509.ExtKeyUsageServerAuth)); err != nil {
-				return fmt.Errorf("%w: %w", ErrPeer, err)
-			}
-			id, err := c.identify(state)
-			if err != nil {
-				return err
-			}
-			if nodeID != "" && id != nodeID {
-				return fmt.Errorf("%w: node %q answers where %q was expected", ErrPeer, id, nodeID)
-			}
-			if state.NegotiatedProtocol != protocol {
-				return fmt.Errorf("%w: it does not speak %s", ErrPeer, protocol)
-			}
-			return nil
-		},
-	}
-}
-
-func verifyOptions(roots *x509.CertPool, chain []*x509.Certificate, usage x509.ExtKeyUsage) x509.VerifyOptions {
-	intermediates := x509.NewCertPool()
-	for _, cert := range chain {
-		intermediates.AddCert(cert)
-	}
-	return x509.VerifyOptions{Roots: roots, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{usage}}
-}
-
-// identify returns the node id of a verified peer of this region.
-func (c *credentials) identify(state tls.ConnectionState) (string, error) {
-	if len(state.PeerCertificates) == 0 {
-		return "", fmt.Errorf("%w: no certificate", ErrPeer)
-	}
-	region, id, err := nodeName(state.PeerCertificates[0])
-	if err != nil {
-		return "", fmt.Errorf("%w: %w", ErrPeer, err)
-	}
-	if region != c.region {
-		return "", fmt.Errorf("%w: node %q belongs to region %q, this is %q", ErrPeer, id, region, c.region)
-	}
-	return id, nil
-}
-
-// nodeName reads the one URI of a node certificate.
-func nodeName(cert *x509.Certificate) (region, id string, err error) {
-	if len(cert.URIs) != 1 {
-		return "", "", fmt.Errorf("certificate has %d URIs, a node's has exactly one", len(cert.URIs))
-	}
-	u := cert.URIs[0]
-	parts := strings.Split(strings.TrimPrefix(u.Path, "/"), "/")
-	if u.Scheme != spiffeScheme || u.Host != spiffeTrust || len(parts) != 2 || parts[0] == "" || parts[1] == "" ||
-		u.RawQuery != "" || u.Fragment != "" || u.User != nil {
-		return "", "", fmt.Errorf("certificate URI %q is not spiffe://meridian/<region>/<node id>", u)
-	}
-	return parts[0], parts[1], nil
 }

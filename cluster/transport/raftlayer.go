@@ -1,7 +1,9 @@
 package transport
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -56,16 +58,23 @@ func (l *RaftLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net
 	if l.transport.cfg.PeerID != nil {
 		nodeID, _ = l.transport.cfg.PeerID(string(address))
 	}
+	if err := l.admit(nodeID); err != nil {
+		return nil, err
+	}
+	if l.transport.cfg.Locate != nil {
+		address = "" // it only names the node
+	}
 	conn, err := l.transport.dial(ctx, string(address), nodeID, ProtocolRaft)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
-	return l.keep(conn)
+	return l.keep(conn, nodeID)
 }
 
-// Addr returns the advertised address, which is the node's address in Raft's
-// configuration.
-func (l *RaftLayer) Addr() net.Addr { return advertised(l.transport.cfg.Advertise) }
+// Addr returns the node's address in Raft's configuration.
+func (l *RaftLayer) Addr() net.Addr {
+	return advertised(cmp.Or(l.transport.cfg.Label, l.transport.cfg.Advertise))
+}
 
 // Close ends the layer and all its streams; the listener stays.
 func (l *RaftLayer) Close() error {
@@ -82,11 +91,29 @@ func (l *RaftLayer) Close() error {
 	return nil
 }
 
-func (l *RaftLayer) deliver(peer *peerConn) error {
-	if member := l.transport.cfg.Member; member != nil && !member(peer.nodeID) {
-		return fmt.Errorf("%w: node %q is not a member", ErrPeer, peer.nodeID)
+func (l *RaftLayer) admit(nodeID string) error {
+	if member := l.transport.cfg.Member; member != nil && !member(nodeID) {
+		return fmt.Errorf("%w: node %q is not a member", ErrPeer, nodeID)
 	}
-	conn, err := l.keep(peer)
+	return nil
+}
+
+// disconnect breaks the streams with a node; Raft closes them when it finds that.
+func (l *RaftLayer) disconnect(nodeID string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for conn := range l.conns {
+		if conn.nodeID == nodeID {
+			_ = conn.Conn.(*tls.Conn).NetConn().Close() // TLS would wait to say goodbye
+		}
+	}
+}
+
+func (l *RaftLayer) deliver(peer *peerConn) error {
+	if err := l.admit(peer.nodeID); err != nil {
+		return err
+	}
+	conn, err := l.keep(peer.Conn, peer.nodeID)
 	if err != nil {
 		return err
 	}
@@ -101,8 +128,8 @@ func (l *RaftLayer) deliver(peer *peerConn) error {
 	}
 }
 
-func (l *RaftLayer) keep(raw net.Conn) (*raftConn, error) {
-	conn := &raftConn{Conn: raw, layer: l}
+func (l *RaftLayer) keep(raw net.Conn, nodeID string) (*raftConn, error) {
+	conn := &raftConn{Conn: raw, layer: l, nodeID: nodeID}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.conns == nil {

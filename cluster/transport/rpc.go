@@ -20,8 +20,6 @@ import (
 // 100 KiB with all its tags and policies.
 const MaxMessage = 1 << 20
 
-type clientKey struct{ nodeID, address string }
-
 func newServer(t *Transport) *grpc.Server {
 	return grpc.NewServer(
 		grpc.Creds(&handshaken{}),
@@ -38,29 +36,28 @@ func newServer(t *Transport) *grpc.Server {
 
 // Client returns the connection for calls to one node. It is shared, connects
 // when first used, connects again after a failure, and is closed by Close.
-func (t *Transport) Client(nodeID, address string) (*grpc.ClientConn, error) {
-	key := clientKey{nodeID, address}
+func (t *Transport) Client(nodeID string) (*grpc.ClientConn, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
 		return nil, net.ErrClosed
 	}
-	if conn, ok := t.clients[key]; ok {
+	if conn, ok := t.clients[nodeID]; ok {
 		return conn, nil
 	}
-	conn, err := t.Connect(nodeID, address)
+	conn, err := t.Connect(nodeID, "")
 	if err != nil {
 		return nil, err
 	}
-	t.clients[key] = conn
+	t.clients[nodeID] = conn
 	return conn, nil
 }
 
-// Connect is Client for a connection that is the caller's alone, who closes it.
+// Connect is Client for a connection that is the caller's alone, who closes it. With an address it goes there and nowhere else.
 func (t *Transport) Connect(nodeID, address string) (*grpc.ClientConn, error) {
-	return grpc.NewClient("passthrough:///"+address,
+	return grpc.NewClient("passthrough:///"+nodeID,
 		grpc.WithTransportCredentials(&handshaken{nodeID: nodeID}),
-		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
 			return t.dial(ctx, address, nodeID, ProtocolRPC)
 		}),
 		// A peer that restarts must be found again within a fraction of an election.

@@ -19,6 +19,7 @@ import (
 const (
 	ProtocolRaft = "meridian-raft/1"
 	ProtocolRPC  = "meridian-rpc/1"
+	ProtocolJoin = "meridian-join/1"
 )
 
 // Limits on connections that have not authenticated yet.
@@ -36,13 +37,13 @@ type Config struct {
 
 	Address   string // host:port to listen on
 	Advertise string // host:port that peers dial; Address when empty
+	Label     string // the address of the node in Raft's configuration; Advertise when empty
 
 	CertFile string // the node's certificate, with intermediates if any
 	KeyFile  string
 	CAFile   string // the region's CA
 
-	// Via holds the addresses at which nodes are dialled instead of their own, by
-	// node id.
+	// Via holds the addresses at which nodes are dialled instead of their own, by node id; one that has moved is also tried there.
 	Via map[string]string
 
 	Logger *slog.Logger
@@ -50,6 +51,15 @@ type Config struct {
 	// PeerID tells which node is expected behind an address, so that a stream
 	// to another member is refused. Nil: any member of the region is accepted.
 	PeerID func(address string) (nodeID string, ok bool)
+
+	// Locate returns where a node is, and whether it has moved there. Nil: Raft's addresses are dialled as they are.
+	Locate func(nodeID string) (address string, moved bool)
+
+	// Key returns the fingerprint of the public key that the region has for a node. Nil, or nil from it: the CA decides.
+	Key func(nodeID string) []byte
+
+	// Join answers a host that wants to join. It has proven nothing, and what it may send is bounded. Nil: none is answered.
+	Join func(ctx context.Context, conn *tls.Conn) error
 
 	// Member tells which nodes may open Raft streams. Nil: any of the region.
 	Member func(nodeID string) bool
@@ -111,7 +121,7 @@ type Transport struct {
 
 	mu      sync.Mutex
 	closed  bool
-	clients map[clientKey]*grpc.ClientConn
+	clients map[string]*grpc.ClientConn
 }
 
 // Open reads the certificates and starts to listen. Nothing is accepted before
@@ -141,7 +151,7 @@ func Open(cfg Config) (*Transport, error) {
 		cfg: cfg, credentials: creds, listener: listener,
 		handshakes: semaphore.NewWeighted(handshakesAtOnce),
 		complaints: rate.NewLimiter(rate.Every(time.Second), 5),
-		clients:    make(map[clientKey]*grpc.ClientConn),
+		clients:    make(map[string]*grpc.ClientConn),
 	}
 	t.running, t.stop = context.WithCancel(context.Background())
 	t.raft = newRaftLayer(t)
@@ -232,18 +242,18 @@ func refusal(conn net.Conn, err error) (host, reason string) {
 // admit authenticates one connection and hands it to its protocol.
 func (t *Transport) admit(raw net.Conn) error {
 	limited := &limitedConn{Conn: raw, left: handshakeMaxBytes}
-	conn := tls.Server(limited, t.credentials.server())
+	var id string
+	conn := tls.Server(limited, t.serverTLS(&id))
 	ctx, cancel := context.WithTimeout(t.running, handshakeTimeout)
 	defer cancel()
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return err
 	}
-	limited.lifted = true
 	state := conn.ConnectionState()
-	id, err := t.credentials.identify(state)
-	if err != nil {
-		return err
+	if state.NegotiatedProtocol == ProtocolJoin {
+		return t.serveJoin(conn)
 	}
+	limited.lifted = true
 	peer := &peerConn{Conn: conn, nodeID: id}
 	switch state.NegotiatedProtocol {
 	case ProtocolRaft:
@@ -254,24 +264,13 @@ func (t *Transport) admit(raw net.Conn) error {
 	return fmt.Errorf("protocol %q is not served here", state.NegotiatedProtocol)
 }
 
-// dial opens an authenticated connection for one protocol. nodeID may be empty
-// when any member of the region will do.
-func (t *Transport) dial(ctx context.Context, address, nodeID, protocol string) (net.Conn, error) {
-	if via, ok := t.cfg.Via[nodeID]; ok {
-		address = via
+func (t *Transport) serveJoin(conn *tls.Conn) error {
+	defer conn.Close()
+	defer context.AfterFunc(t.running, func() { _ = conn.NetConn().Close() })()
+	if err := conn.SetReadDeadline(time.Now().Add(handshakeTimeout)); err != nil {
+		return err
 	}
-	raw, err := t.cfg.Dial(ctx, "tcp", address)
-	if err != nil {
-		return nil, err
-	}
-	conn := tls.Client(raw, t.credentials.client(nodeID, protocol))
-	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
-	defer cancel()
-	if err := conn.HandshakeContext(ctx); err != nil {
-		_ = raw.Close()
-		return nil, fmt.Errorf("%s: %w", address, err)
-	}
-	return conn, nil
+	return t.cfg.Join(t.running, conn)
 }
 
 // complain logs at a bounded rate: whoever reaches the port can cause these.

@@ -150,6 +150,7 @@ type Command struct {
 	//
 	//	*Command_InitRegion
 	//	*Command_RegisterNode
+	//	*Command_UseNonce
 	//	*Command_CreateKey
 	//	*Command_EnableKey
 	//	*Command_DisableKey
@@ -265,6 +266,15 @@ func (x *Command) GetRegisterNode() *RegisterNode {
 	if x != nil {
 		if x, ok := x.Body.(*Command_RegisterNode); ok {
 			return x.RegisterNode
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetUseNonce() *UseNonce {
+	if x != nil {
+		if x, ok := x.Body.(*Command_UseNonce); ok {
+			return x.UseNonce
 		}
 	}
 	return nil
@@ -507,6 +517,10 @@ type Command_RegisterNode struct {
 	RegisterNode *RegisterNode `protobuf:"bytes,17,opt,name=register_node,json=registerNode,proto3,oneof"`
 }
 
+type Command_UseNonce struct {
+	UseNonce *UseNonce `protobuf:"bytes,50,opt,name=use_nonce,json=useNonce,proto3,oneof"`
+}
+
 type Command_CreateKey struct {
 	CreateKey *CreateKey `protobuf:"bytes,18,opt,name=create_key,json=createKey,proto3,oneof"`
 }
@@ -610,6 +624,8 @@ type Command_SetRoster struct {
 func (*Command_InitRegion) isCommand_Body() {}
 
 func (*Command_RegisterNode) isCommand_Body() {}
+
+func (*Command_UseNonce) isCommand_Body() {}
 
 func (*Command_CreateKey) isCommand_Body() {}
 
@@ -929,6 +945,44 @@ func (x *RegisterNode) GetIncarnation() []byte {
 	return nil
 }
 
+// UseNonce changes nothing. It carries the nonce of a request whose work is not
+// one command.
+type UseNonce struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UseNonce) Reset() {
+	*x = UseNonce{}
+	mi := &file_store_storepb_command_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UseNonce) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UseNonce) ProtoMessage() {}
+
+func (x *UseNonce) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UseNonce.ProtoReflect.Descriptor instead.
+func (*UseNonce) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{5}
+}
+
 // CreateKey makes a key and, when wrapped is there, its first version. Without
 // wrapped the key starts as PendingImport.
 type CreateKey struct {
@@ -954,7 +1008,7 @@ type CreateKey struct {
 
 func (x *CreateKey) Reset() {
 	*x = CreateKey{}
-	mi := &file_store_storepb_command_proto_msgTypes[5]
+	mi := &file_store_storepb_command_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -966,7 +1020,7 @@ func (x *CreateKey) String() string {
 func (*CreateKey) ProtoMessage() {}
 
 func (x *CreateKey) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[5]
+	mi := &file_store_storepb_command_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -979,7 +1033,7 @@ func (x *CreateKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateKey.ProtoReflect.Descriptor instead.
 func (*CreateKey) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{5}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CreateKey) GetKeyId() []byte {
@@ -1096,7 +1150,7 @@ type EnableKey struct {
 
 func (x *EnableKey) Reset() {
 	*x = EnableKey{}
-	mi := &file_store_storepb_command_proto_msgTypes[6]
+	mi := &file_store_storepb_command_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1108,7 +1162,7 @@ func (x *EnableKey) String() string {
 func (*EnableKey) ProtoMessage() {}
 
 func (x *EnableKey) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[6]
+	mi := &file_store_storepb_command_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1121,7 +1175,7 @@ func (x *EnableKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnableKey.ProtoReflect.Descriptor instead.
 func (*EnableKey) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{6}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *EnableKey) GetKeyId() []byte {
@@ -1140,7 +1194,7 @@ type DisableKey struct {
 
 func (x *DisableKey) Reset() {
 	*x = DisableKey{}
-	mi := &file_store_storepb_command_proto_msgTypes[7]
+	mi := &file_store_storepb_command_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1152,7 +1206,7 @@ func (x *DisableKey) String() string {
 func (*DisableKey) ProtoMessage() {}
 
 func (x *DisableKey) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[7]
+	mi := &file_store_storepb_command_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1165,7 +1219,7 @@ func (x *DisableKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisableKey.ProtoReflect.Descriptor instead.
 func (*DisableKey) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{7}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DisableKey) GetKeyId() []byte {
@@ -1185,7 +1239,7 @@ type ScheduleKeyDeletion struct {
 
 func (x *ScheduleKeyDeletion) Reset() {
 	*x = ScheduleKeyDeletion{}
-	mi := &file_store_storepb_command_proto_msgTypes[8]
+	mi := &file_store_storepb_command_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1197,7 +1251,7 @@ func (x *ScheduleKeyDeletion) String() string {
 func (*ScheduleKeyDeletion) ProtoMessage() {}
 
 func (x *ScheduleKeyDeletion) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[8]
+	mi := &file_store_storepb_command_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1210,7 +1264,7 @@ func (x *ScheduleKeyDeletion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleKeyDeletion.ProtoReflect.Descriptor instead.
 func (*ScheduleKeyDeletion) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{8}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ScheduleKeyDeletion) GetKeyId() []byte {
@@ -1236,7 +1290,7 @@ type CancelKeyDeletion struct {
 
 func (x *CancelKeyDeletion) Reset() {
 	*x = CancelKeyDeletion{}
-	mi := &file_store_storepb_command_proto_msgTypes[9]
+	mi := &file_store_storepb_command_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1248,7 +1302,7 @@ func (x *CancelKeyDeletion) String() string {
 func (*CancelKeyDeletion) ProtoMessage() {}
 
 func (x *CancelKeyDeletion) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[9]
+	mi := &file_store_storepb_command_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1261,7 +1315,7 @@ func (x *CancelKeyDeletion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelKeyDeletion.ProtoReflect.Descriptor instead.
 func (*CancelKeyDeletion) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{9}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CancelKeyDeletion) GetKeyId() []byte {
@@ -1281,7 +1335,7 @@ type UpdateKeyDescription struct {
 
 func (x *UpdateKeyDescription) Reset() {
 	*x = UpdateKeyDescription{}
-	mi := &file_store_storepb_command_proto_msgTypes[10]
+	mi := &file_store_storepb_command_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1293,7 +1347,7 @@ func (x *UpdateKeyDescription) String() string {
 func (*UpdateKeyDescription) ProtoMessage() {}
 
 func (x *UpdateKeyDescription) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[10]
+	mi := &file_store_storepb_command_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1306,7 +1360,7 @@ func (x *UpdateKeyDescription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateKeyDescription.ProtoReflect.Descriptor instead.
 func (*UpdateKeyDescription) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{10}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *UpdateKeyDescription) GetKeyId() []byte {
@@ -1334,7 +1388,7 @@ type CreateAlias struct {
 
 func (x *CreateAlias) Reset() {
 	*x = CreateAlias{}
-	mi := &file_store_storepb_command_proto_msgTypes[11]
+	mi := &file_store_storepb_command_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1346,7 +1400,7 @@ func (x *CreateAlias) String() string {
 func (*CreateAlias) ProtoMessage() {}
 
 func (x *CreateAlias) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[11]
+	mi := &file_store_storepb_command_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1359,7 +1413,7 @@ func (x *CreateAlias) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateAlias.ProtoReflect.Descriptor instead.
 func (*CreateAlias) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{11}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CreateAlias) GetName() string {
@@ -1393,7 +1447,7 @@ type UpdateAlias struct {
 
 func (x *UpdateAlias) Reset() {
 	*x = UpdateAlias{}
-	mi := &file_store_storepb_command_proto_msgTypes[12]
+	mi := &file_store_storepb_command_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1405,7 +1459,7 @@ func (x *UpdateAlias) String() string {
 func (*UpdateAlias) ProtoMessage() {}
 
 func (x *UpdateAlias) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[12]
+	mi := &file_store_storepb_command_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1418,7 +1472,7 @@ func (x *UpdateAlias) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateAlias.ProtoReflect.Descriptor instead.
 func (*UpdateAlias) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{12}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *UpdateAlias) GetName() string {
@@ -1444,7 +1498,7 @@ type DeleteAlias struct {
 
 func (x *DeleteAlias) Reset() {
 	*x = DeleteAlias{}
-	mi := &file_store_storepb_command_proto_msgTypes[13]
+	mi := &file_store_storepb_command_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1456,7 +1510,7 @@ func (x *DeleteAlias) String() string {
 func (*DeleteAlias) ProtoMessage() {}
 
 func (x *DeleteAlias) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[13]
+	mi := &file_store_storepb_command_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1469,7 +1523,7 @@ func (x *DeleteAlias) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteAlias.ProtoReflect.Descriptor instead.
 func (*DeleteAlias) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{13}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DeleteAlias) GetName() string {
@@ -1499,7 +1553,7 @@ type AddKeyVersion struct {
 
 func (x *AddKeyVersion) Reset() {
 	*x = AddKeyVersion{}
-	mi := &file_store_storepb_command_proto_msgTypes[14]
+	mi := &file_store_storepb_command_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1511,7 +1565,7 @@ func (x *AddKeyVersion) String() string {
 func (*AddKeyVersion) ProtoMessage() {}
 
 func (x *AddKeyVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[14]
+	mi := &file_store_storepb_command_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1524,7 +1578,7 @@ func (x *AddKeyVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddKeyVersion.ProtoReflect.Descriptor instead.
 func (*AddKeyVersion) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{14}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AddKeyVersion) GetKeyId() []byte {
@@ -1601,7 +1655,7 @@ type SwitchPrimary struct {
 
 func (x *SwitchPrimary) Reset() {
 	*x = SwitchPrimary{}
-	mi := &file_store_storepb_command_proto_msgTypes[15]
+	mi := &file_store_storepb_command_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1613,7 +1667,7 @@ func (x *SwitchPrimary) String() string {
 func (*SwitchPrimary) ProtoMessage() {}
 
 func (x *SwitchPrimary) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[15]
+	mi := &file_store_storepb_command_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1626,7 +1680,7 @@ func (x *SwitchPrimary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwitchPrimary.ProtoReflect.Descriptor instead.
 func (*SwitchPrimary) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{15}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SwitchPrimary) GetKeyId() []byte {
@@ -1654,7 +1708,7 @@ type SetDeletionProtection struct {
 
 func (x *SetDeletionProtection) Reset() {
 	*x = SetDeletionProtection{}
-	mi := &file_store_storepb_command_proto_msgTypes[16]
+	mi := &file_store_storepb_command_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1666,7 +1720,7 @@ func (x *SetDeletionProtection) String() string {
 func (*SetDeletionProtection) ProtoMessage() {}
 
 func (x *SetDeletionProtection) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[16]
+	mi := &file_store_storepb_command_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1679,7 +1733,7 @@ func (x *SetDeletionProtection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetDeletionProtection.ProtoReflect.Descriptor instead.
 func (*SetDeletionProtection) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{16}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SetDeletionProtection) GetKeyId() []byte {
@@ -1713,7 +1767,7 @@ type UpdateRotationPolicy struct {
 
 func (x *UpdateRotationPolicy) Reset() {
 	*x = UpdateRotationPolicy{}
-	mi := &file_store_storepb_command_proto_msgTypes[17]
+	mi := &file_store_storepb_command_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1725,7 +1779,7 @@ func (x *UpdateRotationPolicy) String() string {
 func (*UpdateRotationPolicy) ProtoMessage() {}
 
 func (x *UpdateRotationPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[17]
+	mi := &file_store_storepb_command_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1738,7 +1792,7 @@ func (x *UpdateRotationPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateRotationPolicy.ProtoReflect.Descriptor instead.
 func (*UpdateRotationPolicy) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{17}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *UpdateRotationPolicy) GetKeyId() []byte {
@@ -1765,7 +1819,7 @@ type SetKeyPolicy struct {
 
 func (x *SetKeyPolicy) Reset() {
 	*x = SetKeyPolicy{}
-	mi := &file_store_storepb_command_proto_msgTypes[18]
+	mi := &file_store_storepb_command_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1777,7 +1831,7 @@ func (x *SetKeyPolicy) String() string {
 func (*SetKeyPolicy) ProtoMessage() {}
 
 func (x *SetKeyPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[18]
+	mi := &file_store_storepb_command_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1790,7 +1844,7 @@ func (x *SetKeyPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetKeyPolicy.ProtoReflect.Descriptor instead.
 func (*SetKeyPolicy) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{18}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SetKeyPolicy) GetKeyId() []byte {
@@ -1819,7 +1873,7 @@ type TagKeys struct {
 
 func (x *TagKeys) Reset() {
 	*x = TagKeys{}
-	mi := &file_store_storepb_command_proto_msgTypes[19]
+	mi := &file_store_storepb_command_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1831,7 +1885,7 @@ func (x *TagKeys) String() string {
 func (*TagKeys) ProtoMessage() {}
 
 func (x *TagKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[19]
+	mi := &file_store_storepb_command_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1844,7 +1898,7 @@ func (x *TagKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TagKeys.ProtoReflect.Descriptor instead.
 func (*TagKeys) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{19}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TagKeys) GetKeyIds() [][]byte {
@@ -1881,7 +1935,7 @@ type UntagKeys struct {
 
 func (x *UntagKeys) Reset() {
 	*x = UntagKeys{}
-	mi := &file_store_storepb_command_proto_msgTypes[20]
+	mi := &file_store_storepb_command_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1893,7 +1947,7 @@ func (x *UntagKeys) String() string {
 func (*UntagKeys) ProtoMessage() {}
 
 func (x *UntagKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[20]
+	mi := &file_store_storepb_command_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1906,7 +1960,7 @@ func (x *UntagKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UntagKeys.ProtoReflect.Descriptor instead.
 func (*UntagKeys) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{20}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *UntagKeys) GetKeyIds() [][]byte {
@@ -1947,7 +2001,7 @@ type CreateImportToken struct {
 
 func (x *CreateImportToken) Reset() {
 	*x = CreateImportToken{}
-	mi := &file_store_storepb_command_proto_msgTypes[21]
+	mi := &file_store_storepb_command_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1959,7 +2013,7 @@ func (x *CreateImportToken) String() string {
 func (*CreateImportToken) ProtoMessage() {}
 
 func (x *CreateImportToken) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[21]
+	mi := &file_store_storepb_command_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1972,7 +2026,7 @@ func (x *CreateImportToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateImportToken.ProtoReflect.Descriptor instead.
 func (*CreateImportToken) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{21}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CreateImportToken) GetKeyId() []byte {
@@ -2033,7 +2087,7 @@ type ImportKeyMaterial struct {
 
 func (x *ImportKeyMaterial) Reset() {
 	*x = ImportKeyMaterial{}
-	mi := &file_store_storepb_command_proto_msgTypes[22]
+	mi := &file_store_storepb_command_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2045,7 +2099,7 @@ func (x *ImportKeyMaterial) String() string {
 func (*ImportKeyMaterial) ProtoMessage() {}
 
 func (x *ImportKeyMaterial) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[22]
+	mi := &file_store_storepb_command_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2058,7 +2112,7 @@ func (x *ImportKeyMaterial) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportKeyMaterial.ProtoReflect.Descriptor instead.
 func (*ImportKeyMaterial) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{22}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ImportKeyMaterial) GetKeyId() []byte {
@@ -2122,7 +2176,7 @@ type UseImportToken struct {
 
 func (x *UseImportToken) Reset() {
 	*x = UseImportToken{}
-	mi := &file_store_storepb_command_proto_msgTypes[23]
+	mi := &file_store_storepb_command_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2134,7 +2188,7 @@ func (x *UseImportToken) String() string {
 func (*UseImportToken) ProtoMessage() {}
 
 func (x *UseImportToken) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[23]
+	mi := &file_store_storepb_command_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2147,7 +2201,7 @@ func (x *UseImportToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UseImportToken.ProtoReflect.Descriptor instead.
 func (*UseImportToken) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{23}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *UseImportToken) GetKeyId() []byte {
@@ -2174,7 +2228,7 @@ type DeleteKeyMaterial struct {
 
 func (x *DeleteKeyMaterial) Reset() {
 	*x = DeleteKeyMaterial{}
-	mi := &file_store_storepb_command_proto_msgTypes[24]
+	mi := &file_store_storepb_command_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2186,7 +2240,7 @@ func (x *DeleteKeyMaterial) String() string {
 func (*DeleteKeyMaterial) ProtoMessage() {}
 
 func (x *DeleteKeyMaterial) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[24]
+	mi := &file_store_storepb_command_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2199,7 +2253,7 @@ func (x *DeleteKeyMaterial) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteKeyMaterial.ProtoReflect.Descriptor instead.
 func (*DeleteKeyMaterial) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{24}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DeleteKeyMaterial) GetKeyId() []byte {
@@ -2220,7 +2274,7 @@ type ExpireKeyMaterial struct {
 
 func (x *ExpireKeyMaterial) Reset() {
 	*x = ExpireKeyMaterial{}
-	mi := &file_store_storepb_command_proto_msgTypes[25]
+	mi := &file_store_storepb_command_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2232,7 +2286,7 @@ func (x *ExpireKeyMaterial) String() string {
 func (*ExpireKeyMaterial) ProtoMessage() {}
 
 func (x *ExpireKeyMaterial) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[25]
+	mi := &file_store_storepb_command_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2245,7 +2299,7 @@ func (x *ExpireKeyMaterial) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireKeyMaterial.ProtoReflect.Descriptor instead.
 func (*ExpireKeyMaterial) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{25}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ExpireKeyMaterial) GetKeyIds() [][]byte {
@@ -2268,7 +2322,7 @@ type AddTransportKey struct {
 
 func (x *AddTransportKey) Reset() {
 	*x = AddTransportKey{}
-	mi := &file_store_storepb_command_proto_msgTypes[26]
+	mi := &file_store_storepb_command_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2280,7 +2334,7 @@ func (x *AddTransportKey) String() string {
 func (*AddTransportKey) ProtoMessage() {}
 
 func (x *AddTransportKey) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[26]
+	mi := &file_store_storepb_command_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2293,7 +2347,7 @@ func (x *AddTransportKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddTransportKey.ProtoReflect.Descriptor instead.
 func (*AddTransportKey) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{26}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *AddTransportKey) GetExpected() uint32 {
@@ -2328,7 +2382,7 @@ type DestroyKeys struct {
 
 func (x *DestroyKeys) Reset() {
 	*x = DestroyKeys{}
-	mi := &file_store_storepb_command_proto_msgTypes[27]
+	mi := &file_store_storepb_command_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2340,7 +2394,7 @@ func (x *DestroyKeys) String() string {
 func (*DestroyKeys) ProtoMessage() {}
 
 func (x *DestroyKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[27]
+	mi := &file_store_storepb_command_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2353,7 +2407,7 @@ func (x *DestroyKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyKeys.ProtoReflect.Descriptor instead.
 func (*DestroyKeys) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{27}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DestroyKeys) GetKeyIds() [][]byte {
@@ -2374,7 +2428,7 @@ type RaiseFeatureLevel struct {
 
 func (x *RaiseFeatureLevel) Reset() {
 	*x = RaiseFeatureLevel{}
-	mi := &file_store_storepb_command_proto_msgTypes[28]
+	mi := &file_store_storepb_command_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2386,7 +2440,7 @@ func (x *RaiseFeatureLevel) String() string {
 func (*RaiseFeatureLevel) ProtoMessage() {}
 
 func (x *RaiseFeatureLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[28]
+	mi := &file_store_storepb_command_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2399,7 +2453,7 @@ func (x *RaiseFeatureLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFeatureLevel.ProtoReflect.Descriptor instead.
 func (*RaiseFeatureLevel) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{28}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RaiseFeatureLevel) GetLevel() uint32 {
@@ -2420,7 +2474,7 @@ type SetRoster struct {
 
 func (x *SetRoster) Reset() {
 	*x = SetRoster{}
-	mi := &file_store_storepb_command_proto_msgTypes[29]
+	mi := &file_store_storepb_command_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2432,7 +2486,7 @@ func (x *SetRoster) String() string {
 func (*SetRoster) ProtoMessage() {}
 
 func (x *SetRoster) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[29]
+	mi := &file_store_storepb_command_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2445,7 +2499,7 @@ func (x *SetRoster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRoster.ProtoReflect.Descriptor instead.
 func (*SetRoster) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{29}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SetRoster) GetRoster() *Roster {
@@ -2478,7 +2532,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_store_storepb_command_proto_msgTypes[30]
+	mi := &file_store_storepb_command_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2490,7 +2544,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_command_proto_msgTypes[30]
+	mi := &file_store_storepb_command_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2503,7 +2557,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_store_storepb_command_proto_rawDescGZIP(), []int{30}
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Result) GetCode() Code {
@@ -2608,7 +2662,7 @@ var File_store_storepb_command_proto protoreflect.FileDescriptor
 
 const file_store_storepb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1bstore/storepb/command.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\x9b\x11\n" +
+	"\x1bstore/storepb/command.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\xd4\x11\n" +
 	"\aCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\"\n" +
@@ -2617,7 +2671,8 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\x05nonce\x18\x05 \x01(\v2\x15.meridian.store.NonceR\x05nonce\x12=\n" +
 	"\vinit_region\x18\x10 \x01(\v2\x1a.meridian.store.InitRegionH\x00R\n" +
 	"initRegion\x12C\n" +
-	"\rregister_node\x18\x11 \x01(\v2\x1c.meridian.store.RegisterNodeH\x00R\fregisterNode\x12:\n" +
+	"\rregister_node\x18\x11 \x01(\v2\x1c.meridian.store.RegisterNodeH\x00R\fregisterNode\x127\n" +
+	"\tuse_nonce\x182 \x01(\v2\x18.meridian.store.UseNonceH\x00R\buseNonce\x12:\n" +
 	"\n" +
 	"create_key\x18\x12 \x01(\v2\x19.meridian.store.CreateKeyH\x00R\tcreateKey\x12:\n" +
 	"\n" +
@@ -2671,7 +2726,9 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\rfeature_level\x18\a \x01(\rR\ffeatureLevel\"@\n" +
 	"\fRegisterNode\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
-	"\vincarnation\x18\x02 \x01(\fR\vincarnation\"\xd0\x03\n" +
+	"\vincarnation\x18\x02 \x01(\fR\vincarnation\"\n" +
+	"\n" +
+	"\bUseNonce\"\xd0\x03\n" +
 	"\tCreateKey\x12\x15\n" +
 	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12\x1d\n" +
 	"\n" +
@@ -2844,7 +2901,7 @@ func file_store_storepb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_store_storepb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_store_storepb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_store_storepb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_store_storepb_command_proto_goTypes = []any{
 	(Code)(0),                     // 0: meridian.store.Code
 	(*Command)(nil),               // 1: meridian.store.Command
@@ -2852,80 +2909,82 @@ var file_store_storepb_command_proto_goTypes = []any{
 	(*Nonce)(nil),                 // 3: meridian.store.Nonce
 	(*InitRegion)(nil),            // 4: meridian.store.InitRegion
 	(*RegisterNode)(nil),          // 5: meridian.store.RegisterNode
-	(*CreateKey)(nil),             // 6: meridian.store.CreateKey
-	(*EnableKey)(nil),             // 7: meridian.store.EnableKey
-	(*DisableKey)(nil),            // 8: meridian.store.DisableKey
-	(*ScheduleKeyDeletion)(nil),   // 9: meridian.store.ScheduleKeyDeletion
-	(*CancelKeyDeletion)(nil),     // 10: meridian.store.CancelKeyDeletion
-	(*UpdateKeyDescription)(nil),  // 11: meridian.store.UpdateKeyDescription
-	(*CreateAlias)(nil),           // 12: meridian.store.CreateAlias
-	(*UpdateAlias)(nil),           // 13: meridian.store.UpdateAlias
-	(*DeleteAlias)(nil),           // 14: meridian.store.DeleteAlias
-	(*AddKeyVersion)(nil),         // 15: meridian.store.AddKeyVersion
-	(*SwitchPrimary)(nil),         // 16: meridian.store.SwitchPrimary
-	(*SetDeletionProtection)(nil), // 17: meridian.store.SetDeletionProtection
-	(*UpdateRotationPolicy)(nil),  // 18: meridian.store.UpdateRotationPolicy
-	(*SetKeyPolicy)(nil),          // 19: meridian.store.SetKeyPolicy
-	(*TagKeys)(nil),               // 20: meridian.store.TagKeys
-	(*UntagKeys)(nil),             // 21: meridian.store.UntagKeys
-	(*CreateImportToken)(nil),     // 22: meridian.store.CreateImportToken
-	(*ImportKeyMaterial)(nil),     // 23: meridian.store.ImportKeyMaterial
-	(*UseImportToken)(nil),        // 24: meridian.store.UseImportToken
-	(*DeleteKeyMaterial)(nil),     // 25: meridian.store.DeleteKeyMaterial
-	(*ExpireKeyMaterial)(nil),     // 26: meridian.store.ExpireKeyMaterial
-	(*AddTransportKey)(nil),       // 27: meridian.store.AddTransportKey
-	(*DestroyKeys)(nil),           // 28: meridian.store.DestroyKeys
-	(*RaiseFeatureLevel)(nil),     // 29: meridian.store.RaiseFeatureLevel
-	(*SetRoster)(nil),             // 30: meridian.store.SetRoster
-	(*Result)(nil),                // 31: meridian.store.Result
-	(*WrappedKeyring)(nil),        // 32: meridian.store.WrappedKeyring
-	(*Tag)(nil),                   // 33: meridian.store.Tag
-	(*Roster)(nil),                // 34: meridian.store.Roster
-	(*KeyRecord)(nil),             // 35: meridian.store.KeyRecord
-	(KeyState)(0),                 // 36: meridian.store.KeyState
+	(*UseNonce)(nil),              // 6: meridian.store.UseNonce
+	(*CreateKey)(nil),             // 7: meridian.store.CreateKey
+	(*EnableKey)(nil),             // 8: meridian.store.EnableKey
+	(*DisableKey)(nil),            // 9: meridian.store.DisableKey
+	(*ScheduleKeyDeletion)(nil),   // 10: meridian.store.ScheduleKeyDeletion
+	(*CancelKeyDeletion)(nil),     // 11: meridian.store.CancelKeyDeletion
+	(*UpdateKeyDescription)(nil),  // 12: meridian.store.UpdateKeyDescription
+	(*CreateAlias)(nil),           // 13: meridian.store.CreateAlias
+	(*UpdateAlias)(nil),           // 14: meridian.store.UpdateAlias
+	(*DeleteAlias)(nil),           // 15: meridian.store.DeleteAlias
+	(*AddKeyVersion)(nil),         // 16: meridian.store.AddKeyVersion
+	(*SwitchPrimary)(nil),         // 17: meridian.store.SwitchPrimary
+	(*SetDeletionProtection)(nil), // 18: meridian.store.SetDeletionProtection
+	(*UpdateRotationPolicy)(nil),  // 19: meridian.store.UpdateRotationPolicy
+	(*SetKeyPolicy)(nil),          // 20: meridian.store.SetKeyPolicy
+	(*TagKeys)(nil),               // 21: meridian.store.TagKeys
+	(*UntagKeys)(nil),             // 22: meridian.store.UntagKeys
+	(*CreateImportToken)(nil),     // 23: meridian.store.CreateImportToken
+	(*ImportKeyMaterial)(nil),     // 24: meridian.store.ImportKeyMaterial
+	(*UseImportToken)(nil),        // 25: meridian.store.UseImportToken
+	(*DeleteKeyMaterial)(nil),     // 26: meridian.store.DeleteKeyMaterial
+	(*ExpireKeyMaterial)(nil),     // 27: meridian.store.ExpireKeyMaterial
+	(*AddTransportKey)(nil),       // 28: meridian.store.AddTransportKey
+	(*DestroyKeys)(nil),           // 29: meridian.store.DestroyKeys
+	(*RaiseFeatureLevel)(nil),     // 30: meridian.store.RaiseFeatureLevel
+	(*SetRoster)(nil),             // 31: meridian.store.SetRoster
+	(*Result)(nil),                // 32: meridian.store.Result
+	(*WrappedKeyring)(nil),        // 33: meridian.store.WrappedKeyring
+	(*Tag)(nil),                   // 34: meridian.store.Tag
+	(*Roster)(nil),                // 35: meridian.store.Roster
+	(*KeyRecord)(nil),             // 36: meridian.store.KeyRecord
+	(KeyState)(0),                 // 37: meridian.store.KeyState
 }
 var file_store_storepb_command_proto_depIdxs = []int32{
 	2,  // 0: meridian.store.Command.origin:type_name -> meridian.store.Origin
 	3,  // 1: meridian.store.Command.nonce:type_name -> meridian.store.Nonce
 	4,  // 2: meridian.store.Command.init_region:type_name -> meridian.store.InitRegion
 	5,  // 3: meridian.store.Command.register_node:type_name -> meridian.store.RegisterNode
-	6,  // 4: meridian.store.Command.create_key:type_name -> meridian.store.CreateKey
-	7,  // 5: meridian.store.Command.enable_key:type_name -> meridian.store.EnableKey
-	8,  // 6: meridian.store.Command.disable_key:type_name -> meridian.store.DisableKey
-	9,  // 7: meridian.store.Command.schedule_key_deletion:type_name -> meridian.store.ScheduleKeyDeletion
-	10, // 8: meridian.store.Command.cancel_key_deletion:type_name -> meridian.store.CancelKeyDeletion
-	11, // 9: meridian.store.Command.update_key_description:type_name -> meridian.store.UpdateKeyDescription
-	12, // 10: meridian.store.Command.create_alias:type_name -> meridian.store.CreateAlias
-	13, // 11: meridian.store.Command.update_alias:type_name -> meridian.store.UpdateAlias
-	14, // 12: meridian.store.Command.delete_alias:type_name -> meridian.store.DeleteAlias
-	28, // 13: meridian.store.Command.destroy_keys:type_name -> meridian.store.DestroyKeys
-	16, // 14: meridian.store.Command.switch_primary:type_name -> meridian.store.SwitchPrimary
-	17, // 15: meridian.store.Command.set_deletion_protection:type_name -> meridian.store.SetDeletionProtection
-	18, // 16: meridian.store.Command.update_rotation_policy:type_name -> meridian.store.UpdateRotationPolicy
-	19, // 17: meridian.store.Command.set_key_policy:type_name -> meridian.store.SetKeyPolicy
-	20, // 18: meridian.store.Command.tag_keys:type_name -> meridian.store.TagKeys
-	21, // 19: meridian.store.Command.untag_keys:type_name -> meridian.store.UntagKeys
-	22, // 20: meridian.store.Command.create_import_token:type_name -> meridian.store.CreateImportToken
-	23, // 21: meridian.store.Command.import_key_material:type_name -> meridian.store.ImportKeyMaterial
-	25, // 22: meridian.store.Command.delete_key_material:type_name -> meridian.store.DeleteKeyMaterial
-	26, // 23: meridian.store.Command.expire_key_material:type_name -> meridian.store.ExpireKeyMaterial
-	24, // 24: meridian.store.Command.use_import_token:type_name -> meridian.store.UseImportToken
-	15, // 25: meridian.store.Command.add_key_version:type_name -> meridian.store.AddKeyVersion
-	27, // 26: meridian.store.Command.add_transport_key:type_name -> meridian.store.AddTransportKey
-	29, // 27: meridian.store.Command.raise_feature_level:type_name -> meridian.store.RaiseFeatureLevel
-	30, // 28: meridian.store.Command.set_roster:type_name -> meridian.store.SetRoster
-	32, // 29: meridian.store.InitRegion.keyrings:type_name -> meridian.store.WrappedKeyring
-	33, // 30: meridian.store.CreateKey.tags:type_name -> meridian.store.Tag
-	33, // 31: meridian.store.TagKeys.tags:type_name -> meridian.store.Tag
-	34, // 32: meridian.store.SetRoster.roster:type_name -> meridian.store.Roster
-	0,  // 33: meridian.store.Result.code:type_name -> meridian.store.Code
-	35, // 34: meridian.store.Result.key:type_name -> meridian.store.KeyRecord
-	36, // 35: meridian.store.Result.state:type_name -> meridian.store.KeyState
-	36, // [36:36] is the sub-list for method output_type
-	36, // [36:36] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	6,  // 4: meridian.store.Command.use_nonce:type_name -> meridian.store.UseNonce
+	7,  // 5: meridian.store.Command.create_key:type_name -> meridian.store.CreateKey
+	8,  // 6: meridian.store.Command.enable_key:type_name -> meridian.store.EnableKey
+	9,  // 7: meridian.store.Command.disable_key:type_name -> meridian.store.DisableKey
+	10, // 8: meridian.store.Command.schedule_key_deletion:type_name -> meridian.store.ScheduleKeyDeletion
+	11, // 9: meridian.store.Command.cancel_key_deletion:type_name -> meridian.store.CancelKeyDeletion
+	12, // 10: meridian.store.Command.update_key_description:type_name -> meridian.store.UpdateKeyDescription
+	13, // 11: meridian.store.Command.create_alias:type_name -> meridian.store.CreateAlias
+	14, // 12: meridian.store.Command.update_alias:type_name -> meridian.store.UpdateAlias
+	15, // 13: meridian.store.Command.delete_alias:type_name -> meridian.store.DeleteAlias
+	29, // 14: meridian.store.Command.destroy_keys:type_name -> meridian.store.DestroyKeys
+	17, // 15: meridian.store.Command.switch_primary:type_name -> meridian.store.SwitchPrimary
+	18, // 16: meridian.store.Command.set_deletion_protection:type_name -> meridian.store.SetDeletionProtection
+	19, // 17: meridian.store.Command.update_rotation_policy:type_name -> meridian.store.UpdateRotationPolicy
+	20, // 18: meridian.store.Command.set_key_policy:type_name -> meridian.store.SetKeyPolicy
+	21, // 19: meridian.store.Command.tag_keys:type_name -> meridian.store.TagKeys
+	22, // 20: meridian.store.Command.untag_keys:type_name -> meridian.store.UntagKeys
+	23, // 21: meridian.store.Command.create_import_token:type_name -> meridian.store.CreateImportToken
+	24, // 22: meridian.store.Command.import_key_material:type_name -> meridian.store.ImportKeyMaterial
+	26, // 23: meridian.store.Command.delete_key_material:type_name -> meridian.store.DeleteKeyMaterial
+	27, // 24: meridian.store.Command.expire_key_material:type_name -> meridian.store.ExpireKeyMaterial
+	25, // 25: meridian.store.Command.use_import_token:type_name -> meridian.store.UseImportToken
+	16, // 26: meridian.store.Command.add_key_version:type_name -> meridian.store.AddKeyVersion
+	28, // 27: meridian.store.Command.add_transport_key:type_name -> meridian.store.AddTransportKey
+	30, // 28: meridian.store.Command.raise_feature_level:type_name -> meridian.store.RaiseFeatureLevel
+	31, // 29: meridian.store.Command.set_roster:type_name -> meridian.store.SetRoster
+	33, // 30: meridian.store.InitRegion.keyrings:type_name -> meridian.store.WrappedKeyring
+	34, // 31: meridian.store.CreateKey.tags:type_name -> meridian.store.Tag
+	34, // 32: meridian.store.TagKeys.tags:type_name -> meridian.store.Tag
+	35, // 33: meridian.store.SetRoster.roster:type_name -> meridian.store.Roster
+	0,  // 34: meridian.store.Result.code:type_name -> meridian.store.Code
+	36, // 35: meridian.store.Result.key:type_name -> meridian.store.KeyRecord
+	37, // 36: meridian.store.Result.state:type_name -> meridian.store.KeyState
+	37, // [37:37] is the sub-list for method output_type
+	37, // [37:37] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_command_proto_init() }
@@ -2937,6 +2996,7 @@ func file_store_storepb_command_proto_init() {
 	file_store_storepb_command_proto_msgTypes[0].OneofWrappers = []any{
 		(*Command_InitRegion)(nil),
 		(*Command_RegisterNode)(nil),
+		(*Command_UseNonce)(nil),
 		(*Command_CreateKey)(nil),
 		(*Command_EnableKey)(nil),
 		(*Command_DisableKey)(nil),
@@ -2969,7 +3029,7 @@ func file_store_storepb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_command_proto_rawDesc), len(file_store_storepb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   31,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

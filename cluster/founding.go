@@ -1,0 +1,162 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"crypto"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/hashicorp/raft"
+
+	"meridian/cluster/authority"
+	"meridian/cluster/join"
+	"meridian/cluster/members"
+	"meridian/cluster/raftlog"
+	"meridian/crypto/seal"
+	"meridian/store"
+	"meridian/store/durable"
+	"meridian/store/storepb"
+)
+
+// Found and Joined ready a host for the first start of a node: they write its certificates, and a data folder that knows the members.
+// The configuration names none, so a node whose disk is lost refuses to start, and does not form a new region in place of its own.
+
+// founding are the authorities of a new region. They wait beside the log, wrapped by the root key, until there is a keyring.
+type founding struct{ Nodes, API keyPair }
+
+type keyPair struct{ Chain, Key []byte }
+
+func foundingAAD(region string) []byte { return []byte("meridian/founding/1/" + region) }
+
+// Found makes the authorities of a new region, and readies its first node, which has these keys.
+func Found(ctx context.Context, cfg Config, nodeKey, apiKey crypto.PublicKey) error {
+	cfg.setDefaults()
+	var f founding
+	node, api := cfg.renewers()
+	forNode, errNode := f.Nodes.make(&cfg, node, nodeKey)
+	forAPI, errAPI := f.API.make(&cfg, api, apiKey)
+	plain, errPlain := json.Marshal(f)
+	defer clear(plain)
+	own, errOwn := authority.Decode(forNode.Certificate)
+	if err := cmp.Or(errNode, errAPI, errPlain, errOwn); err != nil {
+		return err
+	}
+	wrapped, err := cfg.Seal.Wrap(ctx, plain, foundingAAD(cfg.Region))
+	if err != nil {
+		return err
+	}
+	seat := &storepb.Seat{Id: cfg.NodeID, Address: cfg.address(), Key: authority.Fingerprint(own[0])}
+	cfg.Voters = []Voter{{ID: cfg.NodeID, Address: cfg.NodeID}}
+	return ready(&cfg, forNode, forAPI, func(values raftlog.Values, book *members.Book) error {
+		return errors.Join(values.Save(identityFounding, wrapped), book.ApplyRoster(nil, &storepb.Roster{Seats: []*storepb.Seat{seat}}))
+	})
+}
+
+// make makes an authority, and the first certificate by it.
+func (p *keyPair) make(cfg *Config, r *authority.Renewer, key crypto.PublicKey) (join.Issued, error) {
+	a, err := authority.New(fmt.Sprintf("%.58s %s", cfg.Region, r.Use), cfg.Certificates.Now())
+	if err == nil {
+		p.Key, err = a.Key()
+	}
+	if err != nil {
+		return join.Issued{}, err
+	}
+	p.Chain, r.Subject.Key = a.Chain(), key
+	return issueBy(a, p.Chain, r.Subject, cfg.Certificates.Now())
+}
+
+// Joined readies the node that a member has admitted.
+func Joined(cfg Config, a *join.Answer) error {
+	cfg.setDefaults()
+	return ready(&cfg, a.Nodes, a.API, func(_ raftlog.Values, book *members.Book) error { return book.Merge(a.Book) })
+}
+
+// HasData reports whether a node has ever started on a folder. What can't be looked at may have.
+func HasData(dir string) bool {
+	_, err := os.Lstat(filepath.Join(dir, stateFile))
+	_, errSnapshots := os.Lstat(filepath.Join(dir, "snapshots"))
+	return !errors.Is(err, fs.ErrNotExist) || !errors.Is(errSnapshots, fs.ErrNotExist)
+}
+
+// ready may be repeated until the node has started.
+func ready(cfg *Config, forNode, forAPI join.Issued, first func(raftlog.Values, *members.Book) error) error {
+	if err := os.MkdirAll(cfg.DataDir, 0o700); err != nil {
+		return err
+	}
+	if HasData(cfg.DataDir) {
+		return fmt.Errorf("%s has the data of a node: move it away if that is not needed any more, or name another folder with --set node.data=FOLDER", cfg.DataDir)
+	}
+	node, api := cfg.renewers()
+	if err := errors.Join(install(node, forNode), install(api, forAPI), durable.SyncDir(filepath.Dir(cfg.DataDir))); err != nil {
+		return err
+	}
+	return raftlog.Make(cfg.DataDir, func(stable raft.StableStore) error {
+		values := raftlog.Values{StableStore: stable}
+		book, err := members.OpenBook(values, cfg.firstMembers(), cfg.BootTime)
+		if err != nil {
+			return err
+		}
+		return errors.Join(firstIdentity(cfg.NodeID, cfg.Region)(stable), first(values, book))
+	})
+}
+
+func install(r *authority.Renewer, issued join.Issued) (err error) {
+	for path, text := range map[string][]byte{r.CertFile: issued.Certificate, r.CAFile: issued.Trusted} {
+		if path != "" && text != nil {
+			err = errors.Join(err, durable.WriteFile(path, text, 0o644))
+		}
+	}
+	if err != nil || issued.Authority == nil {
+		return err
+	}
+	return r.Note(issued.Authority)
+}
+
+// finishFounding moves the authorities into the state, on the first node of a region, which is alone until then.
+func finishFounding(n *Node) error {
+	var wrapped *seal.Wrapped
+	if err := n.identity.stable.Load(identityFounding, &wrapped); err != nil || wrapped == nil {
+		return err
+	}
+	plain, err := n.cfg.Seal.Unwrap(n.ctx, *wrapped, foundingAAD(n.cfg.Region))
+	if err != nil {
+		return err
+	}
+	defer plain.Wipe()
+	var f founding
+	if err := json.Unmarshal(plain, &f); err != nil {
+		return err
+	}
+	if _, err := n.Propose(n.ctx, &storepb.Command{Body: RaiseTo(store.RosterLevel)}); err != nil {
+		return err
+	}
+	if err := n.membership.edit(n.ctx, false, func(s *Survey) error { return f.enter(n, s) }); err != nil {
+		return err
+	}
+	return n.identity.stable.Save(identityFounding, nil)
+}
+
+func (f *founding) enter(n *Node, s *Survey) error {
+	if s.Nodes != nil {
+		return nil
+	}
+	seat := s.Seat(n.cfg.NodeID)
+	seat.Address, seat.Key = n.members.AddressOf(seat.Id), n.members.Key(seat.Id)
+	var errNodes, errAPI error
+	s.Nodes, errNodes = f.Nodes.seal(n)
+	s.Api, errAPI = f.API.seal(n)
+	return errors.Join(errNodes, errAPI)
+}
+
+func (p *keyPair) seal(n *Node) (*storepb.Authority, error) {
+	a, err := authority.Parse(p.Chain, p.Key, nil)
+	if err != nil {
+		return nil, err
+	}
+	return n.certificates.seal(a)
+}

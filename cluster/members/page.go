@@ -1,0 +1,91 @@
+package members
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"meridian/store/storepb"
+)
+
+// page is what a Book keeps and tells. All of it only grows or has a number that does, so pages merge in any order.
+type page struct {
+	Identity []byte           `json:"identity,omitempty"` // cluster id and data epoch
+	Index    uint64           `json:"index"`              // of the configuration; 0: there was none yet
+	Members  []Member         `json:"members"`            // with Raft's addresses
+	Removed  []string         `json:"removed,omitempty"`  // were members before
+	Nodes    map[string]entry `json:"nodes,omitempty"`
+}
+
+// entry is what Raft's configuration does not say of a node.
+type entry struct {
+	Address string `json:"address,omitempty"`
+	Start   uint64 `json:"start,omitempty"` // of the run that announced the address; 0: it joined with it
+	Key     []byte `json:"key,omitempty"`   // stays after a removal, so that the node can be told of that
+}
+
+func (p *page) clone() *page {
+	c := *p
+	c.Removed, c.Nodes = slices.Clone(p.Removed), make(map[string]entry)
+	maps.Copy(c.Nodes, p.Nodes)
+	return &c
+}
+
+// find returns a member, the zero one for another node.
+func (p *page) find(id string) Member {
+	if i := slices.IndexFunc(p.Members, func(m Member) bool { return m.ID == id }); i >= 0 {
+		return p.Members[i]
+	}
+	return Member{}
+}
+
+func (p *page) addressOf(id string) string { return cmp.Or(p.Nodes[id].Address, p.find(id).Address) }
+
+// configure takes a committed configuration, if it is newer.
+func (p *page) configure(index uint64, members []Member) {
+	if index <= p.Index {
+		return
+	}
+	before, formed := p.Members, p.Index > 0
+	p.Index, p.Members = index, members
+	for _, m := range before {
+		if formed && p.find(m.ID).ID == "" {
+			p.remove(m.ID)
+		}
+	}
+}
+
+func (p *page) remove(id string) {
+	if !slices.Contains(p.Removed, id) {
+		p.Removed = append(p.Removed, id)
+	}
+}
+
+func (p *page) learn(id string, news entry) {
+	e := p.Nodes[id]
+	if e.Address == "" || news.Start > e.Start {
+		e.Address, e.Start = news.Address, news.Start
+	}
+	if e.Key == nil {
+		e.Key = news.Key
+	}
+	p.Nodes[id] = e
+}
+
+func (p *page) seat(s *storepb.Seat) {
+	p.learn(s.Id, entry{Address: s.Address, Key: s.Key})
+	if s.Role == storepb.Seat_REMOVED {
+		p.remove(s.Id)
+	}
+}
+
+func (p *page) merge(theirs *page) {
+	p.Identity = theirs.Identity
+	p.configure(theirs.Index, theirs.Members)
+	for _, id := range theirs.Removed {
+		p.remove(id)
+	}
+	for id, e := range theirs.Nodes {
+		p.learn(id, e)
+	}
+}

@@ -1,0 +1,220 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"google.golang.org/protobuf/proto"
+
+	"meridian/cluster/authority"
+	"meridian/cluster/clusterpb"
+	"meridian/cluster/join"
+	"meridian/cluster/members"
+	"meridian/cluster/roster"
+	"meridian/cluster/wait"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+// Membership is what operators do about the members, at any node. What the rules forbid is a *roster.Refusal; the other errors are
+// those of Read and Propose.
+type Membership struct {
+	node    *Node
+	changed chan struct{} // the roster has, for the steward
+}
+
+func newMembership(n *Node) *Membership { return &Membership{node: n, changed: make(chan struct{}, 1)} }
+
+// Membership returns the region's members, to look at and change.
+func (n *Node) Membership() *Membership { return n.membership }
+
+// Survey is the roster and the configuration of one view of the state, and what the members say.
+type Survey struct {
+	roster.Region
+	Statuses []MemberStatus // in the order of Members
+
+	committed     *storepb.Roster // of which Region has a copy
+	configuration uint64          // its index
+}
+
+// surveyOf is a Survey for which nobody has been asked.
+func (m *Membership) surveyOf(v *store.View) (*Survey, error) {
+	n := m.node
+	committed, errRoster := v.Roster()
+	index, configuration, errConfiguration := v.Configuration()
+	if err := errors.Join(errRoster, errConfiguration); err != nil {
+		return nil, err
+	}
+	if index == 0 {
+		return nil, ErrUnavailable
+	}
+	s := &Survey{committed: committed, configuration: index}
+	s.Roster, s.Leader, s.Now = proto.CloneOf(committed), n.leaderWatch.current().id, n.cfg.Now()
+	for _, one := range n.members.Located(members.Of(raft.DecodeConfiguration(configuration).Servers)) {
+		s.Members = append(s.Members, roster.Node{ID: one.ID, Address: one.Address, Voter: one.Voter})
+	}
+	return s, nil
+}
+
+// read is surveyOf a fresh view.
+func (m *Membership) read(ctx context.Context) (s *Survey, err error) {
+	err = m.node.Read(ctx, func(v *store.View) (err error) {
+		s, err = m.surveyOf(v)
+		return err
+	})
+	return s, err
+}
+
+// Survey asks the members. It also works on a node without a lease, by what that knows.
+func (m *Membership) Survey(ctx context.Context) (*Survey, error) {
+	s, err := store.FromView(m.node.store, m.surveyOf)
+	if err == nil {
+		m.ask(ctx, s)
+	}
+	return s, err
+}
+
+func (m *Membership) ask(ctx context.Context, s *Survey) {
+	ctx, cancel := context.WithTimeout(ctx, max(2*m.node.cfg.Timing.Heartbeat, time.Second))
+	defer cancel()
+	var all []members.Member
+	for _, one := range s.Members {
+		all = append(all, members.Member{ID: one.ID, Address: one.Address, Voter: one.Voter})
+	}
+	s.Statuses = m.node.describeAll(ctx, all)
+	for i, answer := range s.Statuses {
+		s.Members[i].Silent, s.Members[i].Unfit = answer.Status == nil, whyUnfit(answer.Status)
+	}
+}
+
+// whyUnfit goes by the lease, which only a node gets that keeps up.
+func whyUnfit(s *Status) string {
+	switch {
+	case s == nil:
+		return "does not answer"
+	case slices.ContainsFunc(s.Refuses, func(why string) bool { return why != RefusesAPI && why != RefusesBehind && why != RefusesSealed }):
+		return "does not keep up"
+	case s.Sealed:
+		return "is sealed"
+	}
+	return ""
+}
+
+// errOvertaken: the roster has changed since it was read.
+var errOvertaken = errors.New("cluster: another change of the members came first")
+
+func (s *Survey) edited() bool { return !proto.Equal(s.Roster, s.committed) }
+
+// commit makes the roster of a survey the region's, and returns when this node shows it.
+func (m *Membership) commit(ctx context.Context, s *Survey) error {
+	s.Revision++
+	result, err := m.node.Propose(ctx, &storepb.Command{Body: &storepb.Command_SetRoster{SetRoster: &storepb.SetRoster{Roster: s.Roster}}})
+	if err != nil {
+		return err
+	}
+	if err := m.node.reader.reach(ctx, result.CommandIndex); err != nil {
+		return fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
+	}
+	switch result.Code {
+	case storepb.Code_OK:
+		return nil
+	case storepb.Code_OVERTAKEN:
+		return errOvertaken
+	}
+	return fmt.Errorf("%w: changing the roster: %s", ErrUnavailable, result.Code)
+}
+
+// edit changes the roster, again from the newer one while other changes come first. In a dry run it only finds out whether it could.
+func (m *Membership) edit(ctx context.Context, dryRun bool, change func(*Survey) error) error {
+	for {
+		s, err := m.read(ctx)
+		if err == nil {
+			err = m.node.needLevel(ctx, store.RosterLevel)
+		}
+		if err == nil {
+			err = change(s)
+		}
+		if err == nil && !dryRun && s.edited() {
+			err = m.commit(ctx, s)
+		}
+		if !errors.Is(err, errOvertaken) {
+			return err
+		}
+	}
+}
+
+// Invite makes a token for so many joins, and returns when it ends.
+func (m *Membership) Invite(ctx context.Context, uses int, dryRun bool) (token join.Token, end time.Time, err error) {
+	n := m.node
+	anchor, err := n.transport.Anchor()
+	if err != nil {
+		return token, end, roster.Refuse("%s can't prove itself to a joiner: %v. Renew its certificate, or ask another node", n.cfg.NodeID, err)
+	}
+	token = join.Token{Region: n.cfg.Region, Address: n.members.AddressOf(n.cfg.NodeID)}
+	copy(token.Authority[:], authority.Fingerprint(anchor))
+	rand.Read(token.Secret[:])
+	err = m.edit(ctx, dryRun, func(s *Survey) (err error) {
+		end, err = s.Invite(token.Secret[:], uses)
+		return err
+	})
+	return token, end, err
+}
+
+// Assign has a member become a voter, a non-voter, or leave. It returns once that is decided; the leader then brings it about.
+func (m *Membership) Assign(ctx context.Context, id string, role roster.Role, dryRun bool) error {
+	return m.edit(ctx, dryRun, func(s *Survey) error {
+		m.ask(ctx, s)
+		return s.Assign(id, role)
+	})
+}
+
+// TransferLeader gives leadership to a voter, to any other if to is empty, and returns which.
+func (m *Membership) TransferLeader(ctx context.Context, to string, dryRun bool) (string, error) {
+	n := m.node
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.Hold)
+	defer cancel()
+	s, err := m.Survey(ctx)
+	if err != nil {
+		return "", err
+	}
+	if to, err = s.Successor(to); err != nil || dryRun {
+		return to, err
+	}
+	for leader := n.leaderWatch.current(); leader.id != to; leader = n.leaderWatch.current() {
+		switch leader.id {
+		case "":
+		case n.cfg.NodeID:
+			err = m.handOver(ctx, to)
+		default:
+			_, err = n.peer(leader.id).HandOver(ctx, &clusterpb.HandOverRequest{To: to})
+		}
+		if wait.Sleep(ctx, n.cfg.Timing.Heartbeat, leader.ctx.Done()) != nil {
+			return "", fmt.Errorf("%w: %s was not elected: %v", ErrUnavailable, to, cmp.Or(err, ctx.Err()))
+		}
+	}
+	return to, nil
+}
+
+// handOver is the leader's part.
+func (m *Membership) handOver(ctx context.Context, to string) error {
+	n := m.node
+	for _, v := range n.otherVoters() {
+		if string(v.ID) == to {
+			return n.futures.give(ctx, func() raft.Future { return n.raft.LeadershipTransferToServer(v.ID, v.Address) })
+		}
+	}
+	return raft.ErrNotVoter
+}
+
+func (s *internode) HandOver(ctx context.Context, r *clusterpb.HandOverRequest) (*clusterpb.HandOverResponse, error) {
+	if !s.node.running.Load() {
+		return nil, errForming
+	}
+	return &clusterpb.HandOverResponse{}, s.node.membership.handOver(ctx, r.To)
+}

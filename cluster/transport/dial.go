@@ -1,0 +1,89 @@
+package transport
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"time"
+
+	"meridian/cluster/authority"
+)
+
+// connectTimeout bounds the wait for an address that is gone without a word.
+const connectTimeout = 2 * time.Second
+
+// dial opens an authenticated connection to a node for one protocol: at an address, or if that is empty wherever the node is.
+func (t *Transport) dial(ctx context.Context, address, nodeID, protocol string) (net.Conn, error) {
+	config := t.clientTLS(protocol, t.expect(nodeID))
+	if address != "" {
+		return t.handshake(ctx, address, config)
+	}
+	address, moved := t.cfg.Locate(nodeID)
+	via, detour := t.cfg.Via[nodeID]
+	switch {
+	case detour && moved && via != address:
+		first, cancel := halfOf(ctx)
+		defer cancel()
+		if conn, err := t.handshake(first, via, config); err == nil {
+			return conn, nil
+		}
+	case detour:
+		address = via
+	case address == "":
+		return nil, fmt.Errorf("the address of %s is not known yet", nodeID)
+	}
+	return t.handshake(ctx, address, config)
+}
+
+// halfOf leaves time for a second attempt.
+func halfOf(ctx context.Context) (context.Context, context.CancelFunc) {
+	if end, ok := ctx.Deadline(); ok {
+		return context.WithTimeout(ctx, time.Until(end)/2)
+	}
+	return context.WithCancel(ctx)
+}
+
+func (t *Transport) handshake(ctx context.Context, address string, config *tls.Config) (net.Conn, error) {
+	connecting, cancel := context.WithTimeout(ctx, connectTimeout)
+	defer cancel()
+	raw, err := t.cfg.Dial(connecting, "tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	conn := tls.Client(raw, config)
+	ctx, cancel = context.WithTimeout(ctx, handshakeTimeout)
+	defer cancel()
+	if err := conn.HandshakeContext(ctx); err != nil {
+		_ = raw.Close()
+		return nil, fmt.Errorf("%s: %w", address, err)
+	}
+	return conn, nil
+}
+
+// ReachJoiner says why the holder of a key does not answer at the address with which it wants to join.
+func (t *Transport) ReachJoiner(ctx context.Context, address string, key []byte) error {
+	conn, err := t.handshake(ctx, address, t.clientTLS(ProtocolJoin, func(chain []*x509.Certificate) error {
+		if !bytes.Equal(key, authority.Fingerprint(chain[0])) {
+			return fmt.Errorf("%w: node %q answers there", ErrPeer, chain[0].Subject.CommonName)
+		}
+		return nil
+	}))
+	if err == nil {
+		_ = conn.Close() // the joiner may have been first
+	}
+	return err
+}
+
+// Disconnect closes the connections to a node that has moved or was removed. An address that is gone closes none.
+func (t *Transport) Disconnect(nodeID string) {
+	t.raft.disconnect(nodeID)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if client := t.clients[nodeID]; client != nil {
+		delete(t.clients, nodeID)
+		t.wg.Go(func() { _ = client.Close() }) // it waits until it has said so
+	}
+}
