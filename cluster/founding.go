@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"github.com/hashicorp/raft"
 
@@ -76,11 +77,37 @@ func Joined(cfg Config, a *join.Answer) error {
 	return ready(&cfg, a.Nodes, a.API, func(_ raftlog.Values, book *members.Book) error { return book.Merge(a.Book) })
 }
 
-// HasData reports whether a node has ever started on a folder. What can't be looked at may have.
+// HasData reports whether a node has ever started on a folder.
 func HasData(dir string) bool {
 	_, err := os.Lstat(filepath.Join(dir, stateFile))
 	_, errSnapshots := os.Lstat(filepath.Join(dir, "snapshots"))
-	return !errors.Is(err, fs.ErrNotExist) || !errors.Is(errSnapshots, fs.ErrNotExist)
+	return err == nil || errSnapshots == nil
+}
+
+// Unused refuses such a folder to a new node.
+func Unused(dir string) error {
+	if HasData(dir) {
+		return fmt.Errorf("%s has the data of a node: move it away if that is not needed any more, or name another folder with --set node.data=FOLDER", dir)
+	}
+	return nil
+}
+
+// InUse reports whether a node runs on a folder.
+func InUse(dir string) bool {
+	f, err := os.Open(filepath.Join(dir, raftlog.File))
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	return errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK) // bbolt's lock
+}
+
+// NeedLog refuses an empty data folder to a node that is not to form a region.
+func NeedLog(dir string) error {
+	if _, err := os.Stat(filepath.Join(dir, raftlog.File)); !errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return fmt.Errorf("%w: %s has none, and no bootstrap.voters are to form a region. Mount its disk; if that is lost, %s", ErrNoLog, dir, raftlog.StaysAway)
 }
 
 // ready may be repeated until the node has started.
@@ -88,8 +115,8 @@ func ready(cfg *Config, forNode, forAPI join.Issued, first func(raftlog.Values, 
 	if err := os.MkdirAll(cfg.DataDir, 0o700); err != nil {
 		return err
 	}
-	if HasData(cfg.DataDir) {
-		return fmt.Errorf("%s has the data of a node: move it away if that is not needed any more, or name another folder with --set node.data=FOLDER", cfg.DataDir)
+	if err := Unused(cfg.DataDir); err != nil {
+		return err
 	}
 	node, api := cfg.renewers()
 	if err := errors.Join(install(node, forNode), install(api, forAPI), durable.SyncDir(filepath.Dir(cfg.DataDir))); err != nil {

@@ -68,8 +68,8 @@ func (o *opening) openLog() error {
 	if missing(raftlog.File) && !missing(stateFile) {
 		return fmt.Errorf("%w: %s holds %s but no %s; %s", ErrNoLog, n.cfg.DataDir, stateFile, raftlog.File, raftlog.StaysAway)
 	}
-	if missing(raftlog.File) && len(n.cfg.Voters) == 0 { // it must not make a new region in place of its own
-		return fmt.Errorf("%w: %s is empty. If its disk is not merely unmounted, %s", ErrNoLog, n.cfg.DataDir, raftlog.StaysAway)
+	if err := NeedLog(n.cfg.DataDir); err != nil && len(n.cfg.Voters) == 0 {
+		return err
 	}
 	var err error
 	n.raftLog, err = raftlog.Open(n.cfg.DataDir, firstIdentity(n.cfg.NodeID, n.cfg.Region), raftlog.Options{

@@ -44,6 +44,8 @@ type Backend interface {
 	NewTransportKey(expected uint32) (*storepb.AddTransportKey, error)
 	// Levels asks the nodes which feature levels their builds know.
 	Levels(ctx context.Context) (cluster.Levels, error)
+	// Membership returns the nodes of the region, to look at and change.
+	Membership() *cluster.Membership
 }
 
 // Limits bounds what callers may use. Zero values mean the defaults below.

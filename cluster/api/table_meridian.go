@@ -35,7 +35,7 @@ var levelMembers = []Member{
 
 // meridianActions is the table of the actions that no other service has: data keys in batches between two regions, and
 // what a region's builds may do.
-var meridianActions = []Action{
+var meridianActions = slices.Concat([]Action{
 	{
 		Name: "GetTransportKey", Kind: KindRead, Handle: handleGetTransportKey, RAM: RAM{onAll("GetTransportKey")},
 		Summary: "Returns the public half of the key pair under which data keys come in from other regions.",
@@ -87,4 +87,4 @@ var meridianActions = []Action{
 		Answers: levelMembers,
 		Errors:  []string{CodeUnsupportedOperation},
 	},
-}
+}, clusterActions)

@@ -6,6 +6,7 @@ import (
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/sha256"
+	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -23,6 +24,19 @@ func NewKey() (crypto.Signer, []byte, error) {
 	}
 	text, err := encodeKey(key)
 	return key, text, err
+}
+
+// ParseKey reads what NewKey has written.
+func ParseKey(text []byte) (crypto.Signer, error) {
+	block, _ := pem.Decode(text)
+	if block == nil {
+		return nil, errors.New("no key in PEM")
+	}
+	key, err := x509.ParsePKCS8PrivateKey(block.Bytes)
+	if signer, ok := key.(crypto.Signer); ok {
+		return signer, nil
+	}
+	return nil, errors.Join(errors.New("no key that signs"), err)
 }
 
 func encodeKey(key crypto.Signer) ([]byte, error) {
@@ -43,6 +57,15 @@ func Encode(certs ...*x509.Certificate) (text []byte) {
 		text = append(text, pem.EncodeToMemory(&pem.Block{Type: certificateBlock, Bytes: cert.Raw})...)
 	}
 	return text
+}
+
+// EncodePair writes certificates and their key as PEM.
+func EncodePair(pair tls.Certificate) (chain, key []byte, err error) {
+	for _, der := range pair.Certificate {
+		chain = append(chain, Encode(&x509.Certificate{Raw: der})...)
+	}
+	key, err = encodeKey(pair.PrivateKey.(crypto.Signer))
+	return chain, key, err
 }
 
 // Decode reads the certificates in PEM, of which there is at least one.

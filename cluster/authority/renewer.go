@@ -106,6 +106,11 @@ func (r *Renewer) Renew(a *Authority, trusted []byte, now time.Time, force bool)
 	if r.Use == API && known && !a.Signed(cert) {
 		return Foreign, nil
 	}
+	if !Renews(r.DataDir, r.Use) { // first: after a crash the files may not fit each other
+		if err := writeIfChanged(notePath(r.DataDir, r.Use), []byte("{}")); err != nil {
+			return Fresh, err
+		}
+	}
 	if r.CAFile != "" {
 		if err := replaceCertificates(r.CAFile, trusted); err != nil {
 			return Fresh, err

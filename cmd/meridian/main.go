@@ -16,6 +16,7 @@ import (
 	"meridian/cmd/meridian/move"
 	"meridian/cmd/meridian/region"
 	"meridian/cmd/meridian/serve"
+	"meridian/cmd/meridian/setup"
 )
 
 func main() {
@@ -50,6 +51,8 @@ Every verb ends with one of these exit codes: 0 done, 1 failed, 2 usage, 3 not f
 	root.AddCommand(
 		dev.NewCommand(),
 		dev.NewDemoCommand(),
+		setup.NewInitCommand(serve.Run),
+		setup.NewJoinCommand(serve.Run),
 		serve.NewCommand(),
 		region.NewStatusCommand(),
 		keys.NewCommand(move.NewCensusCommand, move.NewRetireCommand),

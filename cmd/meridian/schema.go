@@ -12,6 +12,7 @@ import (
 	"meridian/cmd/meridian/load"
 	"meridian/cmd/meridian/move"
 	"meridian/cmd/meridian/region"
+	"meridian/cmd/meridian/setup"
 )
 
 // schemaNode is a JSON Schema (draft 2020-12), as far as results need it.
@@ -31,7 +32,7 @@ type schemaNode struct {
 // lists are one line an item.
 func results() map[string]any {
 	all := map[string]any{"version": versionView{}}
-	for _, of := range []map[string]any{keys.Results(), region.Results(), move.Results(), load.Results()} {
+	for _, of := range []map[string]any{keys.Results(), region.Results(), move.Results(), load.Results(), setup.Results()} {
 		maps.Copy(all, of)
 	}
 	return all

@@ -246,6 +246,7 @@ var readActions = []string{
 	"ListResourceTags", "ListTagResources", "DescribeRegions", "DescribeAccountKmsStatus", "OpenKmsService",
 	"Encrypt", "Decrypt", "ReEncrypt", "GenerateDataKey", "GenerateDataKeyWithoutPlaintext", "ExportDataKey", "GenerateAndExportDataKey",
 	"AsymmetricEncrypt", "AsymmetricDecrypt", "AsymmetricSign", "AsymmetricVerify", "GetRandomPassword",
+	"DescribeCluster",
 	"DescribeFeatureLevel", "GetTransportKey", "ExportDataKeys", "ImportDataKeys", "TagDataKeys",
 }
 

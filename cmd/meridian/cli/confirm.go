@@ -65,6 +65,11 @@ func (f *ConfirmFlags) Confirm(ctx context.Context, s *Session, k Key, name, doi
 	if !asks {
 		return nil
 	}
+	return s.WantTyped(name, doing)
+}
+
+// WantTyped asks for a name to be typed.
+func (s *Session) WantTyped(name, doing string) error {
 	fmt.Fprintf(s.Err, "\nType %s to %s: ", name, doing)
 	line, err := bufio.NewReader(s.In).ReadString('\n')
 	if err != nil && !errors.Is(err, io.EOF) {

@@ -148,10 +148,10 @@ func AnsweredBy(r client.Response) Answered {
 }
 
 // CallOwn calls an action of Meridian's own.
-func (s *Session) CallOwn(ctx context.Context, action string, out any) (client.Response, error) {
+func (s *Session) CallOwn(ctx context.Context, action string, params map[string]string, out any) (client.Response, error) {
 	if s.Explain {
-		return client.Response{}, s.print(s.Client.ExplainOwn(action, nil))
+		return client.Response{}, s.print(s.Client.ExplainOwn(action, params))
 	}
-	resp, err := untilTaken(ctx, func() (client.Response, error) { return s.Client.CallOwn(ctx, action, nil, out) })
+	resp, err := untilTaken(ctx, func() (client.Response, error) { return s.Client.CallOwn(ctx, action, params, out) })
 	return resp, s.CallError(err, resp.Node)
 }

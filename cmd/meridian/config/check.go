@@ -155,19 +155,12 @@ func (c *checker) address(path, address string) bool {
 
 func (c *checker) cluster() {
 	const path = "bootstrap.voters"
-	voters := c.l.Config.Bootstrap.Voters
-	if len(voters) == 0 {
-		c.fail(path, "is missing: the nodes that form the region, id and address of each")
-		return
-	}
-	list := make([]cluster.Voter, len(voters))
-	for i, v := range voters {
-		list[i] = cluster.Voter{ID: v.ID, Address: v.Address}
-	}
-	for _, err := range cluster.CheckVoters(c.l.Config.Node.ID, list) {
+	for _, err := range cluster.CheckVoters(c.l.Config.Node.ID, c.l.Config.voters()) {
 		c.fail(path, "cannot form a region: %v", err)
 	}
-	c.ownVoter()
+	if !cluster.HasData(c.l.Config.Node.Data) { // later the node may move
+		c.ownVoter()
+	}
 }
 
 // dial checks the addresses at which other nodes are reached.

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -19,6 +20,7 @@ const EnvPrefix = "MERIDIAN_"
 // Options says what to read.
 type Options struct {
 	File    string   // the YAML file; empty: none
+	Dir     string   // that relative paths count from without one; empty: the working folder
 	Environ []string // as os.Environ answers it
 	Set     []string // PATH=VALUE, over everything else
 	Ignore  []string // variables with EnvPrefix that are not the server's
@@ -43,11 +45,11 @@ func (l *Loaded) Origin(path string) string {
 // mistake found, or one of reading the file.
 func Load(o Options) (*Loaded, error) {
 	l := &Loaded{Config: Defaults(), origins: map[string]string{}}
-	path, err := filepath.Abs(o.File)
+	path, err := filepath.Abs(cmp.Or(o.File, o.Dir))
 	if err != nil {
 		return nil, err
 	}
-	dir := path // that relative paths count from: without a file the working folder
+	dir := path // that relative paths count from
 	var layers []*reader
 	if o.File != "" {
 		text, err := os.ReadFile(path)

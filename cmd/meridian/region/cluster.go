@@ -2,12 +2,15 @@ package region
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/cli"
 )
 
@@ -16,11 +19,40 @@ func NewClusterCommand() *cobra.Command {
 	v := &cli.Verb{}
 	c := &cobra.Command{
 		Use:   "cluster",
-		Short: "Change what the nodes of a region do together",
+		Short: "The nodes of a region: who they are, their certificates and builds",
 	}
 	v.AddTo(c)
-	c.AddCommand(newClusterUpgradeCommand(v))
+	c.AddCommand(
+		newMembersCommand(v), newTokenCommand(v), newPromoteCommand(v), newDemoteCommand(v), newRemoveCommand(v), newTransferCommand(v),
+		newRenewCommand(v), newAuthorityCommand(v), newClusterUpgradeCommand(v),
+	)
 	return c
+}
+
+// errWould is what a dry run comes to that found nothing wrong.
+var errWould = errors.New("it would be done")
+
+// change calls an action that changes the members. Errors besides the call's: errWould, cli.ErrExplained.
+func change(ctx context.Context, s *cli.Session, action string, params map[string]string, dryRun bool, out any) (cli.Answered, error) {
+	params["DryRun"] = strconv.FormatBool(dryRun)
+	resp, err := s.CallOwn(ctx, action, params, out)
+	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == "DryRunOperationError" {
+		err = errWould
+	} else if err == nil && s.Explain {
+		err = cli.ErrExplained
+	}
+	return cli.AnsweredBy(resp), err
+}
+
+// result ends a verb after change: with its error, with what it would have done, or with what it has.
+func result(s *cli.Session, err error, view any, would string, done func(io.Writer)) error {
+	if errors.Is(err, errWould) {
+		err, done = nil, func(w io.Writer) { fmt.Fprintln(w, would+"; nothing was done") }
+	}
+	if err != nil {
+		return err
+	}
+	return s.Value(view, done)
 }
 
 // levelView is what a region and its nodes know of feature levels.
@@ -59,7 +91,7 @@ not answer has to be upgraded before it can take part again.`,
 			FeatureLevel, KnownLevel int
 			OlderNodes, SilentNodes  nodes
 		}
-		resp, err := s.CallOwn(ctx, action, &answer)
+		resp, err := s.CallOwn(ctx, action, nil, &answer)
 		if err != nil || s.Explain {
 			return err
 		}

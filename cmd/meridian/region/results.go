@@ -1,10 +1,16 @@
 package region
 
+import "meridian/cmd/meridian/cli"
+
 // Results is what each verb prints under --output json, for the schema.
 func Results() map[string]any {
 	return map[string]any{
-		"status":               statusView{},
-		"cluster upgrade":      levelView{},
-		"region transport-key": transportKeyView{},
+		"status":         statusView{},
+		"cluster status": cli.Members{},
+		"cluster token":  tokenView{},
+		"cluster promote, demote, remove, transfer-leader": roleView{},
+		"cluster renew, authority import":                  certifiedView{},
+		"cluster upgrade":                                  levelView{},
+		"region transport-key":                             transportKeyView{},
 	}
 }

@@ -50,7 +50,7 @@ new one in the other regions (SIGHUP reads it), and take the old one out there a
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
 		if rotate && !dryRun {
-			if _, err := s.CallOwn(ctx, "RotateTransportKey", nil); err != nil {
+			if _, err := s.CallOwn(ctx, "RotateTransportKey", nil, nil); err != nil {
 				return err
 			}
 		}
@@ -58,7 +58,7 @@ new one in the other regions (SIGHUP reads it), and take the old one out there a
 			TransportKeyVersion       int
 			Fingerprint, CreationDate string
 		}
-		resp, err := s.CallOwn(ctx, "GetTransportKey", &k)
+		resp, err := s.CallOwn(ctx, "GetTransportKey", nil, &k)
 		if err != nil || s.Explain {
 			return err
 		}

@@ -40,6 +40,9 @@ func (m *member) troubles(t *tally) []string {
 		d := m.Status.Disk
 		all = append(all, fmt.Sprintf("%s has a disk that is nearly full: %d MiB are left and disk.min_free is %d MiB. Free space on the volume of %s", m.ID, d.Free>>20, d.LowWater>>20, d.Dir))
 	}
+	if m.Status != nil && m.Status.Certificates != nil && m.Status.Certificates.Error != "" {
+		all = append(all, notRenewed(m.ID, m.Status.Certificates.Error))
+	}
 	return all
 }
 
@@ -48,7 +51,7 @@ func (m *member) troubles(t *tally) []string {
 func (m *member) trouble(led bool) string {
 	switch m.refusal(led) {
 	case refusesDown:
-		return noAnswer + " (" + causeOf(m.Error) + "). Start it; if it ends, its log says why; if it runs, check the network to it (listen.cluster)"
+		return noAnswer + " (" + causeOf(m.Error) + "). Start it; if it ends, its log says why; if it runs, check the network to it (listen.cluster). " + ifLost(m.ID)
 	case refusesRebuilding:
 		return "is rebuilding its state and takes part once it has one (" + phaseOf(m.Status) + ")"
 	case cluster.RefusesStarting, cluster.RefusesNoRegion:

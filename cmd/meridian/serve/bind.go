@@ -50,16 +50,9 @@ func (b *bound) Close() {
 
 // formingStatus is what is told of the node before it is open.
 func (s *server) formingStatus() cluster.Status {
-	status := cluster.Status{
-		NodeID: s.cfg.Node.ID, Region: s.cfg.Region.ID, Role: "forming", Healthy: true, Sealed: true,
-		Started: time.Now(), Address: s.cfg.Listen.Cluster.Advertise,
+	return cluster.Status{
+		NodeID: s.cfg.Node.ID, Region: s.cfg.Region.ID, Role: "forming", Healthy: true, Sealed: true, Started: time.Now(), Address: s.cfg.Advertised(),
 	}
-	for _, v := range s.cfg.Bootstrap.Voters {
-		if v.ID == s.cfg.Node.ID {
-			status.Address = v.Address
-		}
-	}
-	return status
 }
 
 // bindTCP listens on the address of a setting.

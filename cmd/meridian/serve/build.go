@@ -18,7 +18,7 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/api"
-	clustertransport "meridian/cluster/transport"
+	"meridian/cluster/join"
 	"meridian/cmd/meridian/cli"
 	"meridian/cmd/meridian/config"
 	"meridian/crypto"
@@ -74,65 +74,67 @@ func (s *server) warnUnlocked(locked bool, err error) {
 // clusterConfig is the node's part of the configuration.
 func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
 	cfg := s.cfg
-	voters := make([]cluster.Voter, len(cfg.Bootstrap.Voters))
-	for i, v := range cfg.Bootstrap.Voters {
-		voters[i] = cluster.Voter{ID: v.ID, Address: v.Address}
+	c := cfg.Member()
+	c.Build, c.Restored, c.Seal, c.Logger, c.Metrics = cli.Version(), s.restored, provider, s.log, s.metrics
+	c.Transport.Listen = func(_, _ string) (net.Listener, error) { return s.bound.cluster, nil }
+	c.Timing = cluster.Timing{
+		Heartbeat:         cfg.Raft.HeartbeatTimeout,
+		Commit:            cfg.Raft.CommitTimeout,
+		Hold:              cfg.Raft.Hold,
+		SnapshotInterval:  cfg.Raft.SnapshotInterval,
+		SnapshotThreshold: uint64(cfg.Raft.SnapshotThreshold),
+		SnapshotMaxAge:    cfg.Raft.SnapshotMaxAge,
+		TrailingLogs:      uint64(cfg.Raft.TrailingLogs),
+		StateCheck:        cfg.Raft.StateCheck,
 	}
-	return cluster.Config{
-		NodeID:   cfg.Node.ID,
-		Region:   cfg.Region.ID,
-		Account:  cfg.Region.Account,
-		Build:    cli.Version(),
-		Endpoint: cfg.Endpoint(),
-		DataDir:  cfg.Node.Data,
-		Voters:   voters,
-		Restored: s.restored,
-		Transport: clustertransport.Config{
-			Listen:    func(_, _ string) (net.Listener, error) { return s.bound.cluster, nil },
-			Address:   cfg.Listen.Cluster.Address,
-			Advertise: cfg.Listen.Cluster.Advertise,
-			CertFile:  cfg.Listen.Cluster.TLS.Cert,
-			KeyFile:   cfg.Listen.Cluster.TLS.Key,
-			CAFile:    cfg.Listen.Cluster.TLS.CA,
-			Via:       cfg.Cluster.Dial,
-		},
-		Seal:    provider,
-		Logger:  s.log,
-		Metrics: s.metrics,
-		Timing: cluster.Timing{
-			Heartbeat:         cfg.Raft.HeartbeatTimeout,
-			Commit:            cfg.Raft.CommitTimeout,
-			Hold:              cfg.Raft.Hold,
-			SnapshotInterval:  cfg.Raft.SnapshotInterval,
-			SnapshotThreshold: uint64(cfg.Raft.SnapshotThreshold),
-			SnapshotMaxAge:    cfg.Raft.SnapshotMaxAge,
-			TrailingLogs:      uint64(cfg.Raft.TrailingLogs),
-			StateCheck:        cfg.Raft.StateCheck,
-		},
-		Disk: cluster.Disk{
-			StallLimit:   cfg.Disk.StallLimit,
-			MinFree:      cmp.Or(uint64(cfg.Disk.MinFree), 1), // zero is the node's default,
-			Reserve:      cmp.Or(int64(cfg.Disk.Reserve), -1), // and none in the configuration
-			MaxStateSize: int(cfg.Disk.MaxState),
-		},
-		KeyVersions: cfg.Limits.KeyVersions,
-		API:         s.whyAPIRefuses,
-		Phase:       s.ops.phase,
-		Listening:   func(n *cluster.Node) { s.ops.report(n) },
-		Exit: func(reason error) {
-			text := "Storage failed; the process ends, and its log decides what happened once it runs again."
-			switch {
-			case lasts(reason):
-				text = "The node can't go on with this data; the process ends."
-			case errors.Is(reason, cluster.ErrLogReplaced):
-				text = "The process ends, and has to be started again."
-			}
-			s.log.Error(text, "event", "storage_failed", "error", joinLines(reason))
-			s.supervisor.failed(reason)
-			s.flushLog()
-			os.Exit(exitOfServer(reason))
-		},
+	c.Disk = cluster.Disk{
+		StallLimit:   cfg.Disk.StallLimit,
+		MinFree:      cmp.Or(uint64(cfg.Disk.MinFree), 1), // zero is the node's default,
+		Reserve:      cmp.Or(int64(cfg.Disk.Reserve), -1), // and none in the configuration
+		MaxStateSize: int(cfg.Disk.MaxState),
 	}
+	c.KeyVersions = cfg.Limits.KeyVersions
+	c.API, c.Phase, c.Settings, c.Exit = s.whyAPIRefuses, s.ops.phase, s.joinerSettings, s.exit
+	c.Listening = func(n *cluster.Node) { s.ops.report(n) }
+	if s.certificate != nil {
+		c.Certificates.Renewed = s.certificate.Reload
+	}
+	return c
+}
+
+// exit ends the process for a reason that the node has found.
+func (s *server) exit(reason error) {
+	text, event := "Storage failed; the process ends, and its log decides what happened once it runs again.", "storage_failed"
+	switch {
+	case errors.Is(reason, cluster.ErrRemoved):
+		text, event = "The node was removed; the process ends.", "node_removed"
+	case lasts(reason):
+		text = "The node can't go on with this data; the process ends."
+	case errors.Is(reason, cluster.ErrLogReplaced):
+		text = "The process ends, and has to be started again."
+	}
+	s.log.Error(text, "event", event, "error", joinLines(reason))
+	s.supervisor.failed(reason)
+	s.flushLog()
+	os.Exit(exitOfServer(reason))
+}
+
+// joinerSettings are what a new node gets of this one's configuration.
+func (s *server) joinerSettings(withRootKey bool) (settings join.Settings, err error) {
+	s.reloading.Lock()
+	cfg := *s.cfg
+	s.reloading.Unlock()
+	keys, err := rootKeys(&cfg.Access.Root)
+	if err != nil {
+		return settings, err
+	}
+	if settings.RootSecret = keys[0].Secret; len(keys) > 1 {
+		settings.PreviousSecret = keys[1].Secret
+	}
+	if settings.Values, err = cfg.Shared(); err == nil && withRootKey {
+		settings.RootKey, err = os.ReadFile(cfg.Seal.Path)
+	}
+	return settings, err
 }
 
 // readRootKey reads the access keys of the account's root.
@@ -189,7 +191,7 @@ func (s *server) openAPI() (err error) {
 			NoncesPerKey: cfg.Limits.NoncesPerKey, ConnectionsPerAddress: cfg.Limits.Connections,
 			KeyVersions: cfg.Limits.KeyVersions, VersionInterval: cmp.Or(cfg.Limits.VersionInterval, -1), // there zero is the default, here none
 		},
-		Hosts:      ownNames(cfg.Listen.Names, cfg.Listen.API.Address, cfg.Listen.HTTP.Address),
+		Hosts:      ownNames(cfg.Hosts(), cfg.Listen.API.Address, cfg.Listen.HTTP.Address),
 		NonceFile:  filepath.Join(cfg.Node.Data, "seen-nonces"),
 		Process:    s.node.Process(),
 		FirstStart: s.node.FirstStart(),

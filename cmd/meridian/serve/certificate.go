@@ -32,9 +32,11 @@ type certificate struct {
 // openCertificate reads the pair and registers its expiry with metrics.
 func openCertificate(certFile, keyFile string, log *slog.Logger, metrics prometheus.Registerer) (*certificate, error) {
 	c := &certificate{certFile: certFile, keyFile: keyFile, log: log}
-	if err := c.load(); err != nil {
+	pair, err := clustertransport.LoadPair(certFile, keyFile) // one that has ended is refused before, unless the node renews it
+	if err != nil {
 		return nil, err
 	}
+	c.current.Store(&pair)
 	expiry := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name:        "meridian_certificate_not_after_seconds",
 		Help:        "When the listener's certificate expires, in seconds since 1970.",

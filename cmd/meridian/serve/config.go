@@ -13,7 +13,9 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"meridian/cluster"
 	"meridian/cluster/access"
+	"meridian/cluster/authority"
 	clustertransport "meridian/cluster/transport"
 	"meridian/cmd/meridian/cli"
 	"meridian/cmd/meridian/config"
@@ -111,6 +113,9 @@ func checkFiles(l *config.Loaded) error {
 	}
 	report("seal.path", err)
 	report("node.data", checkFolder(cfg.Node.Data))
+	if len(cfg.Bootstrap.Voters) == 0 {
+		report("bootstrap.voters", cluster.NeedLog(cfg.Node.Data))
+	}
 	if len(problems) > 0 {
 		return problems
 	}
@@ -141,20 +146,29 @@ func certificateProblems(l *config.Loaded) (problems config.Problems) {
 	report := reporter(l, &problems)
 	cfg := &l.Config
 	if cfg.Listen.API.Address != "" {
-		_, err := loadPair(cfg.Listen.API.TLS.Cert, cfg.Listen.API.TLS.Key)
-		report("listen.api.tls.cert", err)
+		report("listen.api.tls.cert", checkPair(cfg.Listen.API.TLS.Cert, cfg.Listen.API.TLS.Key, authority.Renews(cfg.Node.Data, authority.API)))
 	}
-	_, pairErr := loadPair(cfg.Listen.Cluster.TLS.Cert, cfg.Listen.Cluster.TLS.Key)
+	renews := authority.Renews(cfg.Node.Data, authority.Nodes)
+	pairErr := checkPair(cfg.Listen.Cluster.TLS.Cert, cfg.Listen.Cluster.TLS.Key, renews)
 	caErr := checkCA(cfg.Listen.Cluster.TLS.CA)
 	report("listen.cluster.tls.cert", pairErr)
 	report("listen.cluster.tls.ca", caErr)
-	if pairErr == nil && caErr == nil {
+	if pairErr == nil && caErr == nil && !renews {
 		report("listen.cluster.tls.cert", clustertransport.CheckCertificate(clustertransport.Config{
 			Region: cfg.Region.ID, NodeID: cfg.Node.ID,
 			CertFile: cfg.Listen.Cluster.TLS.Cert, KeyFile: cfg.Listen.Cluster.TLS.Key, CAFile: cfg.Listen.Cluster.TLS.CA,
 		}))
 	}
 	return problems
+}
+
+// checkPair minds the end of a certificate only where the node does not renew it.
+func checkPair(certFile, keyFile string, renews bool) error {
+	pair, err := clustertransport.LoadPair(certFile, keyFile)
+	if err != nil || renews {
+		return err
+	}
+	return expired(certFile, &pair)
 }
 
 func checkCA(path string) error {

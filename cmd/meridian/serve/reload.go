@@ -35,6 +35,8 @@ func (s *server) reload(flags *cli.ConfigFlags) {
 		s.log.Error("The configuration was not reloaded; the old one stays.", "event", "config_reload_failed", "error", joinLines(err))
 		return
 	}
+	s.reloading.Lock()
+	defer s.reloading.Unlock()
 	taken := s.reloadAccess(&l.Config)
 	var restart []string
 	for _, path := range config.Changed(s.cfg, &l.Config) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"os"
 	"os/signal"
@@ -28,10 +29,11 @@ func NewCommand() *cobra.Command {
 	var flags cli.ConfigFlags
 	var restored bool
 	c := &cobra.Command{
-		Use:   "server --config FILE",
+		Use:   "server [--config FILE]",
 		Short: "Run one node of a region",
 		Long: `Runs one node of a region until SIGTERM or SIGINT, which stop it cleanly. SIGHUP
 reads certificates, secrets, the root key and parts of the configuration again.
+Without --config it is the node that init or join has made on this host.
 
 Health, metrics and status are on listen.ops: /healthz, /readyz (true only while
 the node can decrypt), /metrics, /status.
@@ -49,18 +51,14 @@ when another start would end the same way.`,
 		},
 		RunE: func(c *cobra.Command, _ []string) error {
 			if flags.File == "" {
-				return cli.UsageError("which configuration? meridian server --config FILE")
+				var err error
+				if flags.File, err = cli.HostConfig(); errors.Is(err, fs.ErrNotExist) {
+					return cli.UsageError("which configuration? meridian server --config FILE")
+				} else if err != nil {
+					return err
+				}
 			}
-			hangup := make(chan os.Signal, 1)
-			signal.Notify(hangup, syscall.SIGHUP) // before anything else: it would end the process
-			defer signal.Stop(hangup)
-			l, err := flags.Load()
-			if err != nil {
-				return refuseConfiguration(err)
-			}
-			ctx, stop := cli.Interruptible(c.Context())
-			defer stop()
-			return runServer(ctx, l, &flags, restored, hangup, c.ErrOrStderr())
+			return loadAndRun(c.Context(), &flags, restored, c.ErrOrStderr())
 		},
 	}
 	flags.AddTo(c)
@@ -68,11 +66,30 @@ when another start would end the same way.`,
 	return c
 }
 
+// Run is `meridian server --config FILE` within another verb, until ctx ends.
+func Run(ctx context.Context, file string, log io.Writer) error {
+	return loadAndRun(ctx, &cli.ConfigFlags{File: file}, false, log)
+}
+
+func loadAndRun(ctx context.Context, flags *cli.ConfigFlags, restored bool, log io.Writer) error {
+	hangup := make(chan os.Signal, 1)
+	signal.Notify(hangup, syscall.SIGHUP) // before anything else: it would end the process
+	defer signal.Stop(hangup)
+	l, err := flags.Load()
+	if err != nil {
+		return refuseConfiguration(err)
+	}
+	ctx, stop := cli.Interruptible(ctx)
+	defer stop()
+	return runServer(ctx, l, flags, restored, hangup, log)
+}
+
 // server is one running node with its listeners.
 type server struct {
-	cfg      *config.Config
-	restored bool // --restored
-	log      *slog.Logger
+	cfg       *config.Config
+	reloading sync.Mutex // guards what reload changes in cfg
+	restored  bool       // --restored
+	log       *slog.Logger
 	// flushLog waits a moment until the log is written; no line comes after it.
 	flushLog func()
 	level    *slog.LevelVar

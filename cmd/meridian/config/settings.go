@@ -1,0 +1,45 @@
+package config
+
+import (
+	"errors"
+	"io"
+	"slices"
+	"strings"
+)
+
+// Settings returns, as PATH=VALUE, the values at or below some paths that are not the defaults.
+func (c *Config) Settings(paths ...string) (settings []string, err error) {
+	defaults := Defaults()
+	for _, path := range Changed(&defaults, c) {
+		if !slices.ContainsFunc(paths, func(above string) bool { return strings.HasPrefix(path+".", above+".") }) {
+			continue
+		}
+		f := fieldAt(schema(), path)
+		text, bad := yamlText(f.in(c), f.kind)
+		if f.kind == kindText || f.kind == kindSecret {
+			text = f.in(c).String()
+		}
+		settings, err = append(settings, path+"="+text), errors.Join(err, bad)
+	}
+	return settings, err
+}
+
+// Shared are the Settings that all nodes of a region should have alike.
+func (c *Config) Shared() ([]string, error) {
+	return c.Settings("region", "listen.names", "access.root.id", "access.root.min_signature", "access.root.previous.id", "limits", "export", "peers", "raft")
+}
+
+// WriteSet writes the values that somebody has set, as YAML.
+func (l *Loaded) WriteSet(w io.Writer) error {
+	return writeYAML(w, &l.Config, l.onlySet(schema()), "", func(*field) string { return "" })
+}
+
+func (l *Loaded) onlySet(fields []*field) []*field {
+	return slices.DeleteFunc(fields, func(f *field) bool {
+		if f.kind != kindSection {
+			return l.origins[f.path] == ""
+		}
+		f.fields = l.onlySet(f.fields)
+		return len(f.fields) == 0
+	})
+}

@@ -1,0 +1,164 @@
+package setup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+
+	"meridian/cluster/authority"
+	"meridian/cmd/meridian/cli"
+	"meridian/cmd/meridian/config"
+	"meridian/crypto/seal"
+	"meridian/store/durable"
+)
+
+const rootKeyFile = "root.key"
+
+// staging is the folder of a command that has not come to its end.
+func (h *host) staging(name ...string) string {
+	return filepath.Join(append([]string{h.dir, "unfinished"}, name...)...)
+}
+
+// stage makes that folder, and keeps a second command out of it until release.
+func (h *host) stage() (release func() error, err error) {
+	if err := os.MkdirAll(h.staging(), 0o700); err != nil {
+		return nil, fmt.Errorf("%w: run this as a user who may write there, or name another folder with --dir", err)
+	}
+	folder, err := os.Open(h.dir)
+	if err != nil {
+		return nil, err
+	}
+	err = errors.Join(durable.Sync(folder), durable.SyncDir(filepath.Dir(h.dir)))
+	if errors.Is(syscall.Flock(int(folder.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
+		err = fmt.Errorf("another init or join is at work in %s: wait for it", h.dir)
+	}
+	if err != nil {
+		return nil, errors.Join(err, folder.Close())
+	}
+	return folder.Close, nil
+}
+
+// key is a private key, and its file.
+type key struct {
+	crypto.Signer
+	text []byte
+}
+
+// stagedKey returns the key of this name, which is on disk. Those of a host's next node have other names than its last one's.
+func (h *host) stagedKey(name string) (k key, err error) {
+	if h.node != nil {
+		name += "-after-" + h.node.Node.ID
+	}
+	path := h.staging(name + ".key")
+	switch k.text, err = os.ReadFile(path); {
+	case errors.Is(err, fs.ErrNotExist):
+		if k.Signer, k.text, err = authority.NewKey(); err == nil {
+			err = durable.WriteFile(path, k.text, 0o600)
+		}
+	case err == nil:
+		if k.Signer, err = authority.ParseKey(k.text); err != nil {
+			err = fmt.Errorf("%s: %w; remove it", path, err)
+		}
+	}
+	return k, err
+}
+
+// readRootKey returns the file of --root-key, and the id of its key. It is judged by a copy: whose the original is does not matter.
+func (h *host) readRootKey(ctx context.Context) (text []byte, id string, err error) {
+	if text, err = os.ReadFile(h.rootKey); err != nil {
+		return nil, "", cli.UsageError("--root-key: %w", err)
+	}
+	path := h.staging(rootKeyFile)
+	if err := durable.WriteFile(path, text, 0o600); err != nil {
+		return nil, "", err
+	}
+	defer func() { err = errors.Join(err, os.Remove(path)) }()
+	provider, err := seal.OpenFile(path)
+	if err != nil {
+		return nil, "", cli.UsageError("--root-key: %s", strings.ReplaceAll(err.Error(), path, h.rootKey))
+	}
+	defer provider.Close()
+	wrapped, err := provider.Wrap(ctx, []byte("probe"), nil)
+	return text, wrapped.KeyID, err
+}
+
+// files are contents by path.
+type files map[string][]byte
+
+// write keeps a file with other content under another name: it may be the only root key of some region.
+func (f files) write() error {
+	for path, text := range f {
+		if text == nil {
+			continue
+		}
+		old, err := os.ReadFile(path)
+		if err == nil && !bytes.Equal(bytes.TrimSpace(old), bytes.TrimSpace(text)) {
+			err = durable.WriteFile(path+time.Now().UTC().Format(".before-20060102T150405.000"), old, 0o600)
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		if err := errors.Join(durable.WriteFile(path, text, 0o600), os.Chmod(path, 0o600)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// heading is the first line of a configuration, by which the command that wrote it knows it again.
+func heading(command string) string {
+	return "# Written by meridian " + command + ". Every setting: meridian config show --defaults\n"
+}
+
+func (h *host) writtenBy(command string) bool {
+	text, err := os.ReadFile(h.file)
+	return err == nil && bytes.HasPrefix(text, []byte(heading(command)))
+}
+
+// commit writes the configuration. It takes the place of a former one in one step, and gets its own name afterwards.
+func (h *host) commit(l *config.Loaded, command string) error {
+	text := bytes.NewBufferString(heading(command))
+	if err := l.WriteSet(text); err != nil {
+		return err
+	}
+	h.node = &l.Config
+	h.file = cmp.Or(h.file, h.ownFile())
+	return files{h.file: text.Bytes()}.write()
+}
+
+func (h *host) ownFile() string { return filepath.Join(h.dir, h.node.Node.ID+".yaml") }
+
+// setDataAside moves what the former node has left into a folder within its own, which may be a disk, and returns that.
+func (h *host) setDataAside() (string, error) {
+	const prefix = "removed-"
+	dir := h.node.Node.Data
+	aside := filepath.Join(dir, prefix+h.node.Node.ID)
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	if err != nil || exists(aside) {
+		return aside, err
+	}
+	partial := aside + ".partial"
+	if err := os.MkdirAll(partial, 0o700); err != nil {
+		return "", err
+	}
+	for _, e := range entries {
+		if name := e.Name(); name != "lost+found" && !strings.HasPrefix(name, prefix) {
+			if err := os.Rename(filepath.Join(dir, name), filepath.Join(partial, name)); err != nil {
+				return "", err
+			}
+		}
+	}
+	return aside, errors.Join(durable.SyncDir(partial), os.Rename(partial, aside), durable.SyncDir(dir))
+}

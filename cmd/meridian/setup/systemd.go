@@ -1,0 +1,95 @@
+package setup
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+
+	"meridian/cmd/meridian/config"
+	"meridian/deploy/systemd"
+	"meridian/store/durable"
+)
+
+// What the unit counts on.
+const (
+	unitFile   = "/etc/systemd/system/meridian@.service"
+	unitBinary = "/usr/local/bin/meridian"
+	unitUser   = "meridian"
+)
+
+func (h *host) unit() string { return "meridian@" + strings.TrimSuffix(filepath.Base(h.file), ".yaml") }
+
+// bySystemd is how to do something to the node, for the end of a message.
+func (h *host) bySystemd(verb string) string {
+	if !h.systemd {
+		return ""
+	}
+	return ": systemctl " + verb + " " + h.unit()
+}
+
+// checkForUnit refuses what the unit could not run.
+func checkForUnit(cfg *config.Config) error {
+	if !strings.HasPrefix(cfg.Node.Data+"/", systemData+"/") && !exists(unitFile+".d") {
+		return fmt.Errorf("the unit may write below %s alone: mount the disk there, or first allow ReadWritePaths=%s in %s.d/", systemData, cfg.Node.Data, unitFile)
+	}
+	_, err := missingBinary()
+	return err
+}
+
+// missingBinary returns this program, unless it is where the unit starts it.
+func missingBinary() ([]byte, error) {
+	own, err := os.ReadFile("/proc/self/exe")
+	if err != nil {
+		return nil, err
+	}
+	switch there, err := os.ReadFile(unitBinary); {
+	case errors.Is(err, fs.ErrNotExist):
+		return own, nil
+	case err != nil || bytes.Equal(own, there):
+		return nil, err
+	}
+	return nil, fmt.Errorf("%s, which the unit starts, is another build than this one: run that, or put this one in its place", unitBinary)
+}
+
+// installUnit gives the host user, program and unit, and the user the node's files.
+func (h *host) installUnit(ctx context.Context) error {
+	binary, err := missingBinary()
+	if binary != nil {
+		err = durable.WriteFile(unitBinary, binary, 0o755)
+	}
+	if err == nil && command(ctx, "id", unitUser) != nil {
+		err = command(ctx, "useradd", "--system", "--user-group", "--home-dir", systemData, "--shell", "/usr/sbin/nologin", unitUser)
+	}
+	if err == nil {
+		err = files{unitFile: systemd.Unit}.write()
+	}
+	if err != nil {
+		return err
+	}
+	return errors.Join(
+		os.Chmod(unitBinary, 0o755), os.Chmod(unitFile, 0o644),
+		command(ctx, "chown", "-hR", unitUser+":"+unitUser, h.dir+"/", h.node.Node.Data+"/"), command(ctx, "systemctl", "daemon-reload"),
+	)
+}
+
+// unitSays is why the node does not run, in its own last words if systemd has them.
+func (h *host) unitSays(ctx context.Context, cause error) error {
+	said, err := exec.CommandContext(ctx, "systemctl", "show", "--property", "StatusText", "--value", h.unit()).Output()
+	if said = bytes.TrimSpace(said); err != nil || len(said) == 0 {
+		return fmt.Errorf("%s does not run (%w): see journalctl -u %[1]s", h.unit(), cause)
+	}
+	return fmt.Errorf("%s %s", h.unit(), said)
+}
+
+func command(ctx context.Context, words ...string) error {
+	if said, err := exec.CommandContext(ctx, words[0], words[1:]...).CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w: %s", strings.Join(words, " "), err, bytes.TrimSpace(said))
+	}
+	return nil
+}
