@@ -5,12 +5,15 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 
 	"meridian/cluster/boottime"
 	"meridian/cluster/lease"
@@ -93,9 +96,38 @@ func TestIndexWatch(t *testing.T) {
 	})
 }
 
+func numberedVoters(count int) func() []raft.Server {
+	return func() (voters []raft.Server) {
+		for i := range count {
+			voters = append(voters, raft.Server{ID: raft.ServerID(strconv.Itoa(i))})
+		}
+		return voters
+	}
+}
+
+func confirmerOf(others int) *confirmer {
+	return newConfirmer(numberedVoters(others), func(raft.ServerID) {})
+}
+
+func TestQuorumFollowsTheVoters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := confirmerOf(0)
+		c.confirmed("0", math.MaxUint64, clockReading{})
+		c.confirmed("demoted", math.MaxUint64, clockReading{})
+		for others, want := range []bool{true, true, true, false, false} {
+			c.voters = numberedVoters(others)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			if err := c.quorum(ctx, t.Context()); (err == nil) != want {
+				t.Errorf("one of %d others has confirmed: %v", others, err)
+			}
+			cancel()
+		}
+	})
+}
+
 func TestQuorumCountsOnlyLaterQuestions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newConfirmer(4)
+		c := confirmerOf(4)
 		ask := func() chan error {
 			done := make(chan error, 1)
 			go func() { done <- c.quorum(t.Context(), t.Context()) }()
@@ -107,25 +139,25 @@ func TestQuorumCountsOnlyLaterQuestions(t *testing.T) {
 			return len(done) == 0
 		}
 		first := ask()
-		c.confirmed(0, 1, clockReading{})
+		c.confirmed("0", 1, clockReading{})
 		if !pending(first) {
 			t.Fatal("two of five are no quorum")
 		}
 		second := ask()
-		c.confirmed(1, 1, clockReading{}) // asked before the second began
+		c.confirmed("1", 1, clockReading{}) // asked before the second began
 		if err := <-first; err != nil {
 			t.Fatal(err)
 		}
-		c.confirmed(2, 1, clockReading{})
-		c.confirmed(3, 1, clockReading{})
+		c.confirmed("2", 1, clockReading{})
+		c.confirmed("3", 1, clockReading{})
 		if !pending(second) {
 			t.Fatal("answers to questions from before the read count")
 		}
-		c.confirmed(3, 2, clockReading{})
+		c.confirmed("3", 2, clockReading{})
 		if !pending(second) {
 			t.Fatal("two of five are no quorum")
 		}
-		c.confirmed(1, 2, clockReading{})
+		c.confirmed("1", 2, clockReading{})
 		if err := <-second; err != nil {
 			t.Fatal(err)
 		}
@@ -133,7 +165,7 @@ func TestQuorumCountsOnlyLaterQuestions(t *testing.T) {
 }
 
 func TestQuorumEndsWithTheTerm(t *testing.T) {
-	c := newConfirmer(2)
+	c := confirmerOf(2)
 	term, end := context.WithCancel(t.Context())
 	end()
 	if err := c.quorum(t.Context(), term); !errors.Is(err, errTermClosed) {
@@ -160,9 +192,9 @@ func TestDueWorkNeedsClocksThatAgree(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := newConfirmer(len(test.clocks))
+				c := confirmerOf(len(test.clocks))
 				for i := range test.clocks { // of an earlier round: nobody's count
-					c.confirmed(i, 0, near)
+					c.confirmed(c.voters()[i].ID, 0, near)
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
@@ -171,7 +203,7 @@ func TestDueWorkNeedsClocksThatAgree(t *testing.T) {
 				synctest.Wait()
 				for i, clock := range test.clocks {
 					if clock.known {
-						c.confirmed(i, 1, clock)
+						c.confirmed(c.voters()[i].ID, 1, clock)
 					}
 				}
 				if err := <-done; !errors.Is(err, test.want) {

@@ -85,7 +85,7 @@ func TestRegionDoesNotAnswerAVoterThatNeverBecameAMember(t *testing.T) {
 // refusesEveryCall makes every call of the service but some with an empty message.
 func refusesEveryCall(t *testing.T, from *transport.Transport, to cluster.Voter, but ...string) {
 	t.Helper()
-	conn, err := from.Client(to.ID, to.Address)
+	conn, err := from.Connect(to.ID, to.Address)
 	must(t, err)
 	ctx, service := within(t, 30*time.Second), clusterpb.Internode_ServiceDesc
 	refused := func(name string, err error) {
@@ -97,6 +97,7 @@ func refusesEveryCall(t *testing.T, from *transport.Transport, to cluster.Voter,
 			t.Errorf("%s: %v; want PermissionDenied", name, err)
 		}
 	}
+	t.Cleanup(func() { _ = conn.Close() })
 	for _, m := range service.Methods {
 		if slices.Contains(but, m.MethodName) {
 			continue

@@ -76,6 +76,9 @@ func newTestRegion(tb testing.TB, now func() time.Time) *testRegion {
 	return r
 }
 
+// Membership is for tests with real nodes.
+func (r *testRegion) Membership() *cluster.Membership { return nil }
+
 func (r *testRegion) Levels(context.Context) (cluster.Levels, error) { return r.levels, r.levelsErr }
 
 func (r *testRegion) TransportKey(v *store.View, version uint32) (*crypto.TransportKey, error) {

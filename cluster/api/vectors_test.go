@@ -101,6 +101,7 @@ func (noRegion) PrivateKey(*store.View, *store.Key, crypto.VersionID) (*crypto.P
 func (noRegion) TransportKey(*store.View, uint32) (*crypto.TransportKey, error) {
 	return nil, cluster.ErrUnavailable
 }
+func (noRegion) Membership() *cluster.Membership { return nil }
 func (noRegion) Levels(context.Context) (cluster.Levels, error) {
 	return cluster.Levels{}, cluster.ErrUnavailable
 }

@@ -38,7 +38,7 @@ func brittlePair(t *testing.T, configure func(*Config)) clusterpb.InternodeClien
 	clusterpb.RegisterInternodeServer(b.Server(), brittle{})
 	b.Start()
 	t.Cleanup(func() { _ = b.Close() })
-	conn, err := a.Client("b", b.Addr().String())
+	conn, err := connect(t, a, "b", b.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -42,8 +42,8 @@ type peerConn struct {
 // leaves inbound streams open.
 type raftConn struct {
 	net.Conn
-	layer  *RaftLayer
-	nodeID string
+	layer *RaftLayer
+	to    string // the node that was dialled; empty: the stream came in
 	// awaited: a read deadline stands until the first bytes came.
 	awaited atomic.Bool
 }

@@ -98,12 +98,12 @@ func (l *RaftLayer) admit(nodeID string) error {
 	return nil
 }
 
-// disconnect breaks the streams with a node; Raft closes them when it finds that.
+// disconnect breaks the streams to a node; Raft closes them when it finds that.
 func (l *RaftLayer) disconnect(nodeID string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for conn := range l.conns {
-		if conn.nodeID == nodeID {
+		if conn.to == nodeID {
 			_ = conn.Conn.(*tls.Conn).NetConn().Close() // TLS would wait to say goodbye
 		}
 	}
@@ -113,7 +113,7 @@ func (l *RaftLayer) deliver(peer *peerConn) error {
 	if err := l.admit(peer.nodeID); err != nil {
 		return err
 	}
-	conn, err := l.keep(peer.Conn, peer.nodeID)
+	conn, err := l.keep(peer, "")
 	if err != nil {
 		return err
 	}
@@ -128,8 +128,8 @@ func (l *RaftLayer) deliver(peer *peerConn) error {
 	}
 }
 
-func (l *RaftLayer) keep(raw net.Conn, nodeID string) (*raftConn, error) {
-	conn := &raftConn{Conn: raw, layer: l, nodeID: nodeID}
+func (l *RaftLayer) keep(raw net.Conn, to string) (*raftConn, error) {
+	conn := &raftConn{Conn: raw, layer: l, to: to}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.conns == nil {

@@ -37,7 +37,7 @@ func TestAuthorityIsExchanged(t *testing.T) {
 		}
 		caller.Start()
 		defer caller.Close()
-		conn, err := caller.Client(to, nodes[to].Addr().String())
+		conn, err := connect(t, caller, to, nodes[to].Addr().String())
 		if err != nil {
 			t.Fatalf("%s: %v", step, err)
 		}
@@ -84,7 +84,7 @@ func TestAuthorityIsExchanged(t *testing.T) {
 	call("the old authority gone", "a", "b")
 	call("the old authority gone", "b", "a")
 	stranger, _ := open(t, before.config("c"))
-	conn, err := stranger.Client("a", nodes["a"].Addr().String())
+	conn, err := connect(t, stranger, "a", nodes["a"].Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,9 +16,11 @@ import (
 
 	"github.com/hashicorp/raft"
 	"go.uber.org/goleak"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"meridian/cluster/authority"
 	"meridian/cluster/clusterpb"
 )
 
@@ -82,11 +84,20 @@ func open(t *testing.T, cfg Config) (*Transport, *echo) {
 	return tr, e
 }
 
+// connect is Connect for as long as a test lasts.
+func connect(t *testing.T, from *Transport, id, address string) (*grpc.ClientConn, error) {
+	conn, err := from.Connect(id, address)
+	if err == nil {
+		t.Cleanup(func() { _ = conn.Close() })
+	}
+	return conn, err
+}
+
 func TestCallNamesItsSenderByCertificate(t *testing.T) {
 	ca := newTestCA(t, "r1")
 	a, _ := open(t, ca.config("a"))
 	b, e := open(t, ca.config("b"))
-	conn, err := a.Client("b", b.Addr().String())
+	conn, err := connect(t, a, "b", b.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -211,7 +222,7 @@ func TestPeersAreRefused(t *testing.T) {
 		"TLS 1.2":          func(c *tls.Config) { c.MinVersion, c.MaxVersion = tls.VersionTLS12, tls.VersionTLS12 },
 	} {
 		t.Run(name, func(t *testing.T) {
-			cfg := member.credentials.client("", ProtocolRPC)
+			cfg := member.clientTLS(ProtocolRPC, member.expect(""))
 			cfg.VerifyConnection = nil
 			adapt(cfg)
 			conn, err := tls.Dial("tcp", address, cfg)
@@ -246,6 +257,7 @@ func TestDialGoesByWay(t *testing.T) {
 	const unreachable = "127.0.0.1:1"
 	cfg := ca.config("a")
 	cfg.PeerID = func(string) (string, bool) { return "b", true }
+	cfg.Locate = func(string) (string, bool) { return unreachable, false }
 	cfg.Via = map[string]string{"b": b.Addr().String()}
 	a, _ := open(t, cfg)
 	conn, err := a.Raft().Dial(unreachable, 5*time.Second)
@@ -253,7 +265,7 @@ func TestDialGoesByWay(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = conn.Close()
-	rpc, err := a.Client("b", unreachable)
+	rpc, err := a.Client("b")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -275,7 +287,7 @@ func TestCallThatNeverLeft(t *testing.T) {
 	}
 	address := gone.Addr().String()
 	_ = gone.Close()
-	conn, err := a.Client("b", address)
+	conn, err := connect(t, a, "b", address)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -452,7 +464,7 @@ func FuzzNodeName(f *testing.F) {
 		if err != nil {
 			return
 		}
-		region, id, err := nodeName(&x509.Certificate{URIs: []*url.URL{u}})
+		region, id, err := authority.NodeName(&x509.Certificate{URIs: []*url.URL{u}})
 		if err != nil {
 			return
 		}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -36,8 +37,7 @@ func ConfigIn(dir string) (string, error) {
 	}
 	var found []string
 	for _, e := range entries {
-		id, ok := strings.CutSuffix(e.Name(), ".yaml")
-		if !ok {
+		if filepath.Ext(e.Name()) != ".yaml" {
 			continue
 		}
 		path := filepath.Join(dir, e.Name())
@@ -46,7 +46,7 @@ func ConfigIn(dir string) (string, error) {
 			return "", err
 		}
 		var file struct{ Node struct{ ID string } }
-		if yaml.Unmarshal(text, &file) != nil || file.Node.ID == id { // whoever reads a broken one says what is wrong with it
+		if yaml.Unmarshal(text, &file) != nil || file.Node.ID != "" { // whoever reads a broken one says what is wrong with it
 			found = append(found, path)
 		}
 	}
@@ -57,4 +57,14 @@ func ConfigIn(dir string) (string, error) {
 		return found[0], nil
 	}
 	return "", UsageError("%s has several nodes: %s", dir, strings.Join(found, ", "))
+}
+
+// HostConfig returns the configuration of this host's node. Error: fs.ErrNotExist.
+func HostConfig() (path string, err error) {
+	for _, dir := range NodeDirs() {
+		if path, err = ConfigIn(dir); !errors.Is(err, fs.ErrNotExist) {
+			break
+		}
+	}
+	return path, err
 }

@@ -94,13 +94,16 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// defaultName is the first part of the host's name, if that can be a node's.
-func defaultName() string {
+// nodeName is the name to ask for: --name, else the one that the host's former node was given, else the first part of the host's own.
+func (h *host) nodeName() string {
 	name, err := os.Hostname()
 	if name, _, _ = strings.Cut(name, "."); err != nil || !cluster.ValidNodeID(name) {
-		return "node"
+		name = "node"
 	}
-	return name
+	if h.node != nil && !strings.HasPrefix(h.node.Node.ID, name+"-") {
+		name = h.node.Node.ID
+	}
+	return cmp.Or(h.name, name)
 }
 
 // compose makes the configuration of a new node. What a former node of this host had set for the host stays, under the flags.

@@ -18,7 +18,10 @@ import (
 	"meridian/crypto/seal"
 )
 
-const defaultAccount = "100000000000001"
+const (
+	defaultAccount = "100000000000001"
+	firstAlias     = "alias/default"
+)
 
 // founder is the host on which a region begins.
 type founder struct {
@@ -33,8 +36,8 @@ func NewInitCommand(server Server) *cobra.Command {
 		Use:   "init --address HOST",
 		Short: "Make a new region, with this host as its first node",
 		Long: `Makes the region's authorities, root key and access key, and this node's certificates and
-configuration. Then it starts the node, waits until it can decrypt, and prints the line with
-which two more hosts join.
+configuration. Then it starts the node, waits until it can decrypt, makes a first key
+(` + firstAlias + `), and prints the line with which two more hosts join.
 
 ` + howItStarts,
 		Example: "  meridian init --address 10.0.1.11 --region cn-hangzhou-self",
@@ -64,7 +67,7 @@ func (f *founder) write(ctx context.Context) error {
 	if !crypto.ValidRegion(region) {
 		return cli.UsageError("--region %q: take 1 to %d lower-case letters, digits or hyphens", region, crypto.MaxRegionBytes)
 	}
-	l, err := f.compose(cmp.Or(f.name, defaultName()), "region.id="+region, "region.account="+f.account, "access.root.id=root")
+	l, err := f.compose(f.nodeName(), "region.id="+region, "region.account="+f.account, "access.root.id=root")
 	if err == nil {
 		err = cmp.Or(cluster.Unused(l.Config.Node.Data), f.check(&l.Config))
 	}
@@ -110,15 +113,32 @@ func (f *founder) found(ctx context.Context, cfg *config.Config) error {
 	return cluster.Found(ctx, member, node.Public(), api.Public())
 }
 
-// report makes the token, where the node runs.
+// makeFirstKey makes it unless an init that was broken off has.
+func makeFirstKey(ctx context.Context, s *cli.Session) error {
+	_, err := s.Send(ctx, "DescribeKey", map[string]string{"KeyId": firstAlias}, nil)
+	if cli.ExitOf(err) != cli.ExitNotFound {
+		return err
+	}
+	var made struct{ KeyMetadata struct{ KeyId string } }
+	if _, err = s.Send(ctx, "CreateKey", map[string]string{"Description": "the region's first key"}, &made); err == nil {
+		_, err = s.Send(ctx, "CreateAlias", map[string]string{"KeyId": made.KeyMetadata.KeyId, "AliasName": firstAlias}, nil)
+	}
+	return err
+}
+
+// report makes the first key and the token, where the node runs.
 func (f *founder) report(ctx context.Context, s *cli.Session) error {
 	view := f.view()
 	if s != nil {
 		var answer struct{ Token string }
-		if _, err := s.CallOwn(ctx, "CreateJoinToken", map[string]string{"Uses": "2"}, &answer); err != nil {
-			return cli.FailAfter(err, "the region is made, but its first token is not, which the same command makes: ")
+		_, err := s.CallOwn(ctx, "CreateJoinToken", map[string]string{"Uses": "2"}, &answer)
+		if err == nil {
+			err = makeFirstKey(ctx, s)
 		}
-		view.Token = answer.Token
+		if err != nil {
+			return cli.FailAfter(err, "the region is made, and the same command goes on to its first key and token: ")
+		}
+		view.Token, view.Key = answer.Token, firstAlias
 	}
 	return f.Value(view, func(w io.Writer) {
 		if f.Quiet {
@@ -128,7 +148,7 @@ func (f *founder) report(ctx context.Context, s *cli.Session) error {
 		view.write(w, f.dir)
 		fmt.Fprintf(w, "\n! Keep a copy of %s away from these hosts: without it every key of the region is lost.\n\n", view.RootKeyFile)
 		if s == nil {
-			fmt.Fprintf(w, "Start it with: %s\nThen, for other hosts to join: meridian cluster token --uses 2\n", f.startLine())
+			fmt.Fprintf(w, "Start it with: %s\nFor other hosts to join: meridian cluster token --uses 2\nFor a first key: meridian key create --alias %s\n", f.startLine(), firstAlias)
 			return
 		}
 		fmt.Fprintf(w, "On two more hosts, within 15 minutes, with --address HOST behind it:\n\nmeridian join %s\n", view.Token)

@@ -111,7 +111,7 @@ func (j *joiner) write(ctx context.Context) error {
 	if err := cmp.Or(j.occupied(), j.findAddress()); err != nil {
 		return err
 	}
-	draft, err := j.compose(cmp.Or(j.name, defaultName()), "region.id="+j.token.Region, "region.account="+defaultAccount, "access.root.id=root")
+	draft, err := j.compose(j.nodeName(), "region.id="+j.token.Region, "region.account="+defaultAccount, "access.root.id=root")
 	if err == nil {
 		err = j.check(&draft.Config)
 	}

@@ -20,6 +20,7 @@ type nodeView struct {
 	AccessKeyID string   `json:"access_key_id"`
 	SecretFile  string   `json:"access_key_secret_file"`
 	RootKeyFile string   `json:"root_key_file"`
+	Key         string   `json:"key,omitempty"`         // of init: the alias of the first one
 	Token       string   `json:"token,omitempty"`       // of init
 	FormerData  string   `json:"former_data,omitempty"` // that was set aside
 	Problems    []string `json:"problems,omitempty"`
@@ -42,5 +43,5 @@ func (v *nodeView) write(w io.Writer, dir string) {
 		shell = fmt.Sprintf("export %s=%s", cli.DirVariable, cli.ShellQuote(dir))
 	}
 	cli.Fields(w, "region", v.Region, "node", v.Node, "endpoint", v.Endpoint, "clients trust", v.CAFile,
-		"access key", v.AccessKeyID+", its secret is in "+v.SecretFile, "configuration", v.Config, "old data", v.FormerData, "for other verbs", shell)
+		"access key", v.AccessKeyID+", its secret is in "+v.SecretFile, "first key", v.Key, "configuration", v.Config, "old data", v.FormerData, "for other verbs", shell)
 }
