@@ -131,7 +131,7 @@ func (u user) types(line string, code int, says string) string {
 	}
 	var out, said strings.Builder
 	c.Dir, c.Stdin, c.Stdout, c.Stderr = u.dir, strings.NewReader(u.stdin), &out, &said
-	c.Env = append([]string{"HOME=" + u.dir, "XDG_RUNTIME_DIR=" + u.dir}, u.env...)
+	c.Env = append([]string{"HOME=" + u.dir, "XDG_RUNTIME_DIR=" + u.dir, "MERIDIAN_DIR=" + os.Getenv("MERIDIAN_DIR")}, u.env...)
 	if err := c.Run(); c.ProcessState.ExitCode() != code || !strings.Contains(out.String()+said.String(), says) {
 		u.Fatalf("%s: %v, want exit code %d and %q:\n%s%s", line, err, code, says, &out, &said)
 	}

@@ -35,6 +35,10 @@ func buildAndRun(m *testing.M) int {
 		fmt.Fprintf(os.Stderr, "building meridian: %v\n%s", err, out)
 		return 1
 	}
+	if err := os.Setenv("MERIDIAN_DIR", dir); err != nil { // not the node of the host that runs the tests
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
 	return m.Run()
 }
 
@@ -51,6 +55,7 @@ func TestScripts(t *testing.T) {
 			}
 			e.Setenv("PATH", filepath.Dir(binary)+string(filepath.ListSeparator)+e.Getenv("PATH"))
 			e.Setenv("XDG_RUNTIME_DIR", runtime)
+			e.Setenv("MERIDIAN_DIR", runtime)
 			e.Setenv("HOME", e.WorkDir)
 			e.Setenv("NO_COLOR", "1")
 			return nil

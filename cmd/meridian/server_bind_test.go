@@ -42,7 +42,7 @@ func TestFormingServer(t *testing.T) {
 		for _, url := range ops {
 			cmd.Args = append(cmd.Args, "--ops", url)
 		}
-		cmd.Env = []string{"HOME=" + t.TempDir(), "XDG_RUNTIME_DIR=" + t.TempDir()}
+		cmd.Env = []string{"HOME=" + t.TempDir(), "XDG_RUNTIME_DIR=" + t.TempDir(), "MERIDIAN_DIR=" + t.TempDir()}
 		out, err := cmd.CombinedOutput()
 		return string(out), err
 	}

@@ -31,7 +31,7 @@ func (r *regions) status(args ...string) (out string, code int) {
 	ctx, cancel := context.WithTimeout(r.t.Context(), statusLimit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, binary, append([]string{"status"}, args...)...)
-	cmd.Env = []string{"HOME=" + r.t.TempDir(), "XDG_RUNTIME_DIR=" + r.t.TempDir()}
+	cmd.Env = []string{"HOME=" + r.t.TempDir(), "XDG_RUNTIME_DIR=" + r.t.TempDir(), "MERIDIAN_DIR=" + r.t.TempDir()}
 	text, err := cmd.Output()
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) || ctx.Err() != nil {

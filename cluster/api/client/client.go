@@ -54,6 +54,7 @@ type Config struct {
 	AccessKeyID string        //
 	Secret      crypto.Secret // of the access key
 	CA          []byte        // PEM certificates to trust besides the system's; optional
+	OnlyCA      bool          // trust CA alone, not the system's
 	Signature   Signature
 	Timeout     time.Duration // of one attempt; default DefaultTimeout
 	// Linearizable and MinIndex ask Meridian's nodes for more than every answer gives: one that has the leader asked,
@@ -114,17 +115,8 @@ func New(cfg Config) (*Client, error) {
 	if len(cfg.Secret) > 0 && len(cfg.Secret) < minFIPSSecret && fips140.Enforced() {
 		problems = append(problems, fmt.Errorf("client: the secret is shorter than the %d bytes that the FIPS-only mode of this process takes for HMAC", minFIPSSecret))
 	}
-	tlsConfig := &tls.Config{MinVersion: tls.VersionTLS12}
-	if len(cfg.CA) > 0 {
-		pool, err := x509.SystemCertPool()
-		if err != nil {
-			pool = x509.NewCertPool()
-		}
-		if !pool.AppendCertsFromPEM(cfg.CA) {
-			problems = append(problems, errors.New("client: the CA holds no PEM certificate"))
-		}
-		tlsConfig.RootCAs = pool
-	}
+	tlsConfig, err := cfg.TLS()
+	problems = append(problems, err)
 	if err := errors.Join(problems...); err != nil {
 		return nil, err
 	}
@@ -149,6 +141,24 @@ func New(cfg Config) (*Client, error) {
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	return c, nil
+}
+
+// TLS trusts the servers that the configuration trusts.
+func (cfg *Config) TLS() (*tls.Config, error) {
+	trust := &tls.Config{MinVersion: tls.VersionTLS12}
+	if len(cfg.CA) == 0 && !cfg.OnlyCA {
+		return trust, nil
+	}
+	trust.RootCAs = x509.NewCertPool()
+	if !cfg.OnlyCA {
+		if system, err := x509.SystemCertPool(); err == nil { // a system may have none
+			trust.RootCAs = system
+		}
+	}
+	if len(cfg.CA) > 0 && !trust.RootCAs.AppendCertsFromPEM(cfg.CA) {
+		return nil, errors.New("client: the CA holds no PEM certificate")
+	}
+	return trust, nil
 }
 
 // proxyAnswered names a proxy that does not let a call through: nobody else says who has refused.

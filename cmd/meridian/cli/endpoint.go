@@ -21,7 +21,7 @@ import (
 
 // ClientFlags say which endpoint to call and as whom. What is not given comes
 // from the environment, then the official CLI's profile; without any endpoint
-// it is the running dev instance with its access key.
+// it is this host's node or the running dev instance, with its access key.
 type ClientFlags struct {
 	Endpoints   []string
 	Region      string
@@ -63,6 +63,7 @@ type Target struct {
 	Known     *ReadyRegion // the region as a ready file describes it, nil when only its endpoints are known
 
 	caFile string // of CA, PEM; empty: none
+	host   *host  // nil unless it is the target
 }
 
 // TargetIn is a region of a file, for a run that calls more than one. Where the
@@ -109,14 +110,35 @@ func (f *ClientFlags) resolve(in io.Reader) (*Target, error) {
 	if err := f.findEndpoint(t); err != nil {
 		return nil, err
 	}
-	err = f.findKey(t, in)
+	err = f.findCredentials(t, in)
 	if errors.Is(err, ErrNoAccessKey) {
 		return nil, UsageError("%w: set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET, or give --access-key-id and --access-key-secret-file, or --profile", err)
 	}
-	if err != nil {
-		return nil, err
+	return t, err
+}
+
+// findCredentials finds whom to trust and as whom to call. This host's node gives what nothing else does.
+func (f *ClientFlags) findCredentials(t *Target, in io.Reader) error {
+	if err := t.readCA(); err != nil {
+		return err
 	}
-	return t, t.readCA()
+	if t.OnHost() && !f.namesKey() {
+		return t.signAs(t.host)
+	}
+	err := f.findKey(t, in)
+	switch {
+	case t.Known != nil:
+	case errors.Is(err, ErrNoAccessKey):
+		return t.borrowKey()
+	case len(t.CA) == 0:
+		t.borrowCA()
+	}
+	return err
+}
+
+// namesKey says that flags or environment ask for an access key. A profile that merely exists is for elsewhere.
+func (f *ClientFlags) namesKey() bool {
+	return cmp.Or(f.accessKeyID, f.secretFile, f.profile, f.profileFile, firstEnv(idVariables...), firstEnv(profileVariables...)) != ""
 }
 
 // Scheme is how requests are to be signed; false for a word that is no scheme.
@@ -132,8 +154,8 @@ func (f *ClientFlags) Scheme() (s client.Signature, ok bool) {
 	return client.V3, false
 }
 
-// findEndpoint takes the flag, a regions file, the environment, or the dev
-// instance. Where the flag or the environment names endpoints of the dev
+// findEndpoint takes the flag, a regions file, the environment, or what runs
+// on this host. Where the flag or the environment names endpoints of the dev
 // instance, that is known too, with its CA.
 func (f *ClientFlags) findEndpoint(t *Target) error {
 	switch {
@@ -151,18 +173,8 @@ func (f *ClientFlags) findEndpoint(t *Target) error {
 		t.Endpoints = strings.Split(firstEnv("MERIDIAN_ENDPOINT"), ",")
 	}
 	t.caFile = cmp.Or(t.caFile, firstEnv("MERIDIAN_CA_FILE"))
-	dev, err := ReadDevFile()
 	if len(t.Endpoints) == 0 {
-		if errors.Is(err, fs.ErrNotExist) {
-			return UsageError("no endpoint: give --endpoint or MERIDIAN_ENDPOINT, or start one here: meridian dev")
-		}
-		if errors.Is(err, errDevDied) {
-			return err
-		}
-		if err != nil {
-			return fmt.Errorf("the dev instance's file: %w", err)
-		}
-		return t.use(dev, f.Region, "the dev instance")
+		return f.useLocal(t)
 	}
 	for i, e := range t.Endpoints {
 		e = strings.TrimSpace(e)
@@ -176,6 +188,7 @@ func (f *ClientFlags) findEndpoint(t *Target) error {
 		}
 		t.Endpoints[i] = strings.TrimSuffix(e, "/")
 	}
+	dev, err := ReadDevFile()
 	if err == nil { // another's broken dev file is of no interest here
 		t.recognize(dev)
 	}
@@ -189,6 +202,21 @@ func (f *ClientFlags) findEndpoint(t *Target) error {
 	return UsageError("--region chooses among the regions of --regions or of the dev instance; an endpoint names one by itself")
 }
 
+// useLocal makes this host's node or the dev instance the target.
+func (f *ClientFlags) useLocal(t *Target) error {
+	h, dev, err := findLocal()
+	switch {
+	case err != nil:
+		return err
+	case h == nil:
+		return t.use(dev, f.Region, "the dev instance")
+	case f.Region != "" && f.Region != h.Region.ID:
+		return Fail(ExitNotFound, fmt.Errorf("this host's node is of region %s, not of %q", h.Region.ID, f.Region))
+	}
+	t.useHost(h)
+	return nil
+}
+
 // redacted is an endpoint as it was typed, without a password in it.
 func redacted(u *url.URL, typed string) string {
 	if u != nil && u.User != nil {
@@ -200,6 +228,9 @@ func redacted(u *url.URL, typed string) string {
 // InRegion is the same session with another region of a file.
 func (v *Verb) InRegion(s *Session, r *ReadyRegion) (*Session, error) {
 	t := *s.Target
+	if t.OnHost() && r.ID == t.Known.ID {
+		return s.With(&t)
+	}
 	t.CA, t.caFile = nil, v.Flags.ca
 	t.take(r, "the file of regions")
 	if err := t.readCA(); err != nil {
@@ -274,6 +305,9 @@ func (t *Target) recognize(file *ReadyFile) {
 // command knows.
 var ErrNoAccessKey = errors.New("no access key")
 
+// idVariables hold the id of an access key, the first that is set.
+var idVariables = []string{"ALIBABA_CLOUD_ACCESS_KEY_ID", "ALIBABACLOUD_ACCESS_KEY_ID", "ALICLOUD_ACCESS_KEY_ID"}
+
 // secretVariables hold the secret of an access key, the first that is set.
 var secretVariables = []string{"ALIBABA_CLOUD_ACCESS_KEY_SECRET", "ALIBABACLOUD_ACCESS_KEY_SECRET", "ALICLOUD_ACCESS_KEY_SECRET"}
 
@@ -283,8 +317,7 @@ func NamesSecret(name string) bool { return slices.Contains(secretVariables, nam
 // findKey takes the access key from the flags; or keeps what the region's file
 // said; or takes it from the environment, or from the profile.
 func (f *ClientFlags) findKey(t *Target, in io.Reader) error {
-	envID, envSecret := firstEnv("ALIBABA_CLOUD_ACCESS_KEY_ID", "ALIBABACLOUD_ACCESS_KEY_ID", "ALICLOUD_ACCESS_KEY_ID"),
-		firstEnv(secretVariables...)
+	envID, envSecret := firstEnv(idVariables...), firstEnv(secretVariables...)
 	switch {
 	case f.accessKeyID != "" || f.secretFile != "":
 		t.AccessKeyID, t.KeySource = cmp.Or(f.accessKeyID, envID), "the flags"

@@ -19,6 +19,9 @@ type cliProfile struct {
 	AccessKeySecret string `json:"access_key_secret"`
 }
 
+// profileVariables name a profile, the first that is set.
+var profileVariables = []string{"ALIBABA_CLOUD_PROFILE", "ALIBABACLOUD_PROFILE"}
+
 // readProfile reads the profile that the flags or the environment choose. It is
 // nil where nothing asked for one and there is none.
 func (f *ClientFlags) readProfile() (*cliProfile, error) {
@@ -43,7 +46,7 @@ func (f *ClientFlags) readProfile() (*cliProfile, error) {
 	}
 	name := f.profile
 	if name == "" {
-		name = firstEnv("ALIBABA_CLOUD_PROFILE", "ALIBABACLOUD_PROFILE")
+		name = firstEnv(profileVariables...)
 	}
 	return parseProfiles(text, path, name)
 }

@@ -12,6 +12,7 @@ func Isolate(t *testing.T) (home string) {
 	home = t.TempDir()
 	t.Setenv("HOME", home)
 	t.Setenv("XDG_RUNTIME_DIR", filepath.Join(home, "run"))
+	t.Setenv("MERIDIAN_DIR", t.TempDir()) // not the node of the host that runs the tests
 	for _, name := range []string{
 		"MERIDIAN_ENDPOINT", "MERIDIAN_CA_FILE", "ALIBABA_CLOUD_ACCESS_KEY_ID", "ALIBABA_CLOUD_ACCESS_KEY_SECRET", "ALIBABA_CLOUD_PROFILE",
 		"ALIBABA_CLOUD_IGNORE_PROFILE", "ALIBABACLOUD_ACCESS_KEY_ID", "ALIBABACLOUD_ACCESS_KEY_SECRET", "ALICLOUD_ACCESS_KEY_ID", "ALICLOUD_ACCESS_KEY_SECRET",

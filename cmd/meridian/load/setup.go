@@ -3,7 +3,6 @@ package load
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -44,7 +43,7 @@ func (b *benchRun) aim(v *cli.Verb) error {
 		if u.Scheme == "https" {
 			port = "443"
 			if trust == nil {
-				if trust, err = tlsConfig(b.Target); err != nil {
+				if trust, err = b.Target.TLS(); err != nil {
 					return err
 				}
 			}
@@ -58,23 +57,6 @@ func (b *benchRun) aim(v *cli.Verb) error {
 		b.hosts = append(b.hosts, u.Host)
 	}
 	return nil
-}
-
-// tlsConfig trusts what the target trusts.
-func tlsConfig(t *cli.Target) (*tls.Config, error) {
-	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
-	if len(t.CA) == 0 {
-		return cfg, nil
-	}
-	pool, err := x509.SystemCertPool()
-	if err != nil {
-		pool = x509.NewCertPool()
-	}
-	if !pool.AppendCertsFromPEM(t.CA) {
-		return nil, cli.UsageError("the CA file holds no PEM certificate")
-	}
-	cfg.RootCAs = pool
-	return cfg, nil
 }
 
 // findProcesses finds the server processes whose CPU time is measured, and tries

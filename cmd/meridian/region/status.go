@@ -90,7 +90,7 @@ func statusRegions(s *cli.Session, v *cli.Verb) []statusRegion {
 		return []statusRegion{{s: s}}
 	}
 	regions := []cli.ReadyRegion{*known}
-	if v.Flags.Region == "" && len(v.Flags.Endpoints) == 0 {
+	if v.Flags.Region == "" && len(v.Flags.Endpoints) == 0 && !s.Target.OnHost() {
 		file, err := cli.ReadDevFile()
 		if v.Flags.RegionsFile != "" {
 			file, err = cli.ReadRegionsFile(v.Flags.RegionsFile)
