@@ -3,6 +3,7 @@ package simulation
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,7 +13,7 @@ import (
 
 // copyOf is another host with a node's disk as it is now.
 func (r *region) copyOf(n *node) *node {
-	return &node{region: r, id: n.id, address: "elsewhere:1", dir: r.save(n)}
+	return &node{region: r, id: n.id, address: "elsewhere:1", dir: r.save(n), key: n.key}
 }
 
 func (r *region) endsAsACopy(n *node) {
@@ -83,31 +84,109 @@ func TestMovedNodeWaitsUntilItIsReached(t *testing.T) {
 		r.kill(r.nodes...)
 		oldHost := r.copyOf(moved)
 		oldHost.address, moved.address = moved.address, "elsewhere:1"
+		r.block(second, moved)
+		r.block(third, moved)
 		r.start(r.nodes...)
 		if r.write(second); moved.takesPart() {
 			r.Fatal("a node takes part at an address that nobody calls")
 		}
-		r.says(moved, cluster.RefusesUnreachable, fmt.Sprintf(`dial: {%s: "elsewhere:1"}`, moved.id))
+		r.says(moved, cluster.RefusesUnreachable, "announces elsewhere:1, but is reached neither there nor at "+oldHost.address)
 		if s := third.status().Strays; len(s) != 1 || s[0].Copy || s[0].Address != moved.address {
 			r.Errorf("%s has turned away %v", third.id, s)
 		}
-		for _, n := range []*node{second, third} {
-			n.configure = func(c *cluster.Config) { c.Transport.Via = map[string]string{moved.id: moved.address} }
-			r.restart(n)
-			r.awaitService(n)
-		}
+		r.join(moved, second, third)
 		r.write(moved)
 
 		// From now on it is the old host that has the copy.
-		r.kill(moved)
 		r.start(oldHost)
 		defer r.kill(oldHost)
-		r.start(moved)
 		r.endsAsACopy(oldHost)
 
 		r.block(second, moved)
 		r.block(third, moved)
 		r.says(moved, cluster.RefusesUnreachable, "does not reach it at elsewhere:1")
+	})
+}
+
+// knowWhereAllAre waits until every node has every other's address.
+func (r *region) knowWhereAllAre() {
+	r.Helper()
+	for _, n := range r.nodes {
+		r.write(n)
+		r.await(n.id+" knows where all are", func() bool {
+			return slices.EqualFunc(n.status().Peers, r.nodes, func(m cluster.PeerStatus, n *node) bool { return m.Address == n.address })
+		})
+	}
+}
+
+func TestAllAddressesChangeOneByOne(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		move := func(n *node) {
+			r.stop(n)
+			n.address = "new-" + n.address
+			r.start(n)
+			r.knowWhereAllAre()
+			r.await("a certificate for "+n.address, func() bool {
+				return slices.Equal(r.certificates(n.id + "-api.crt")[0].DNSNames, n.config().Certificates.Hosts)
+			})
+		}
+		move(r.nodes[0]) // while it is alone
+		r.grownToThree()
+		for _, n := range r.nodes {
+			move(n)
+		}
+		r.restart(r.nodes...)
+		r.knowWhereAllAre()
+		r.tookSteps("promote n3")
+		r.nobodyIsBlamed()
+	})
+}
+
+func TestTwoNodesExchangeTheirAddresses(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		leader, second, third := r.three()
+		third.configure = func(c *cluster.Config) { c.Transport.Via = map[string]string{leader.id: leader.id + ":1"} } // soon out of date
+		r.restart(third)
+		for range 2 { // and back
+			r.write(third)
+			r.kill(leader, second)
+			leader.address, second.address = second.address, leader.address
+			r.start(leader, second)
+			r.knowWhereAllAre()
+		}
+	})
+}
+
+func TestAllAddressesChangeAtOnce(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		r.kill(r.nodes...)
+		for _, n := range r.nodes {
+			n.address = "new-" + n.address
+		}
+		r.nodes[0].configure = func(c *cluster.Config) { c.Transport.Via = map[string]string{"n2": "new-n2:1", "n3": "new-n3:1"} }
+		r.start(r.nodes...)
+		r.knowWhereAllAre()
+		r.nodes[0].configure = nil
+		r.restart(r.nodes...)
+	})
+}
+
+// The copy looks like a move to the one node that it reaches, with which it would be a majority.
+func TestCopyBehindAPartitionIsNoMove(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		leader, original, third := r.three()
+		twin := r.copyOf(original)
+		r.cut(third, leader, original)
+		r.cut(twin, leader, original)
+		r.write(leader)
+		r.start(twin)
+		defer r.kill(twin)
+		if r.pass(elections); twin.takesPart() {
+			r.Fatal("the copy has taken part")
+		}
+		r.join(third, leader, original)
+		r.endsAsACopy(twin)
+		r.knowWhereAllAre()
 	})
 }
 

@@ -3,6 +3,7 @@ package simulation
 import (
 	"cmp"
 	"context"
+	"crypto"
 	"log/slog"
 	"net"
 	"os"
@@ -22,6 +23,7 @@ import (
 type node struct {
 	region           *region
 	id, address, dir string
+	key              crypto.Signer         // of one that init or join has made
 	configure        func(*cluster.Config) // before each start
 	older            atomic.Bool           // its build knows no greetings
 	*process                               // the last one
@@ -63,16 +65,29 @@ func (n *node) transport() transport.Config {
 	}
 }
 
+func (n *node) config() cluster.Config {
+	r := n.region
+	c := cluster.Config{
+		NodeID: n.id, Region: regionName, Account: clustertest.Account, DataDir: n.dir, Voters: r.voters, Transport: n.transport(),
+		Seal: r.seal, Logger: slog.New(watcher{r, n.address}), Disk: cluster.Disk{MinFree: 1 << 20, Reserve: -1},
+		BootTime: func() time.Duration { return time.Hour + time.Since(r.began) },
+	}
+	if n.key != nil {
+		c.Voters, c.Transport.CAFile = nil, r.file(n.id+"-nodes.crt")
+	}
+	if n.key != nil && r.voters == nil {
+		c.Certificates = cluster.Certificates{APIFile: r.file(n.id + "-api.crt"), CAFile: r.file(n.id + "-ca.crt"), Hosts: []string{strings.TrimSuffix(n.address, ":1")}}
+	}
+	return c
+}
+
 // start starts nodes, and returns when they have come as far as they can in no time.
 func (r *region) start(nodes ...*node) {
 	for _, n := range nodes {
 		ctx, cancel := context.WithCancel(r.Context())
 		p := &process{cancel: cancel, opened: make(chan struct{})}
-		c := cluster.Config{
-			NodeID: n.id, Region: regionName, Account: clustertest.Account, DataDir: n.dir, Voters: r.voters, Transport: n.transport(),
-			Seal: r.seal, Logger: slog.New(watcher{r, n.address}), Disk: cluster.Disk{MinFree: 1 << 20, Reserve: -1},
-			BootTime: func() time.Duration { return time.Hour + time.Since(r.began) }, Exit: p.exit, Listening: p.listening.Store,
-		}
+		c := n.config()
+		c.Exit, c.Listening = p.exit, p.listening.Store
 		if n.configure != nil {
 			n.configure(&c)
 		}

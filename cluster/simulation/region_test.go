@@ -46,14 +46,19 @@ type region struct {
 	dir    string
 	began  time.Time
 	seal   seal.Provider
+	ca     *transport.CA // of a region that is formed by hand
 	voters []cluster.Voter
 	nodes  []*node
 	keys   []crypto.KeyID // whose making was acknowledged
 
 	mu      sync.Mutex
 	lines   []string
-	leaders map[string]string // term: address
+	leaders map[string]string         // term: address
+	onStep  func(leader, step string) // before a leader changes the members
 }
+
+// byInit in place of a number of voters is a region of one, as init makes it.
+const byInit = 0
 
 // simulate forms a region, runs a schedule and checks what it has left.
 func simulate(t *testing.T, nodes int, schedule func(*region)) {
@@ -77,6 +82,9 @@ func (r *region) layOut(nodes int) {
 	r.must(seal.GenerateFile(r.file("root.key")))
 	r.seal, err = seal.OpenFile(r.file("root.key"))
 	r.must(err)
+	if r.ca = ca; nodes == byInit {
+		r.found()
+	}
 	for i := range nodes {
 		id := fmt.Sprint("n", i+1)
 		n := &node{region: r, id: id, address: id + ":1", dir: r.file(id)}
@@ -213,6 +221,8 @@ func (r *region) mendAll() {
 // betweenBuilds leaves greetings unanswered where one side is of an older build. It comes to the same whether that sends none, or
 // none is understood.
 func (r *region) betweenBuilds(to *node, sender, method string) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	older := to.older.Load() || slices.ContainsFunc(r.nodes, func(n *node) bool { return n.id == sender && n.older.Load() })
 	if older && method == clusterpb.Internode_Enter_FullMethodName {
 		return status.Error(codes.Unimplemented, "unknown method")
@@ -243,6 +253,9 @@ func (w watcher) Handle(_ context.Context, record slog.Record) error {
 	line := fmt.Sprintf("%7.3f %s %s", time.Since(r.began).Seconds(), w.address, record.Message)
 	for a := range record.Attrs {
 		line += " " + a.String()
+		if a.Key == "step" && r.onStep != nil {
+			r.onStep(w.address, a.Value.String())
+		}
 		if term := a.Value.String(); record.Message == "leading" && a.Key == "term" {
 			if first := r.leaders[term]; first != "" {
 				r.Errorf("term %s has two leaders: %s, then %s", term, first, w.address)

@@ -85,7 +85,7 @@ var layers = []layer{
 	{folder: "cluster/transport", imports: []string{"cluster/authority", "cluster/clusterpb", "store", "crypto"}, never: []string{"net/http"}},
 	{folder: "cluster/lease", imports: []string{"cluster/mutant"}, never: []string{"net", "os", "github.com/hashicorp"}},
 	{folder: "cluster/clusterpb"},
-	{folder: "cluster/simulation", imports: []string{"cluster/authority", "cluster/join", "cluster/roster", "cluster", "cluster/clusterpb", "cluster/mutant", "cluster/transport", "store", "crypto", "crypto/seal"}}, // tests only
+	{folder: "cluster/simulation", imports: []string{"cluster/members", "cluster/authority", "cluster/join", "cluster/roster", "cluster", "cluster/clusterpb", "cluster/mutant", "cluster/transport", "store", "crypto", "crypto/seal"}}, // tests only
 	{folder: "cluster/faults", imports: []string{"cluster/mutant", "cluster/api/client", "cluster",
 		"cluster/migrate", "cluster/migrate/rowfile", "cluster/migrate/folder", "cluster/transport", "store", "crypto", "crypto/seal"}}, // tests only
 	{folder: "store/durable"}, // whoever keeps files may use it

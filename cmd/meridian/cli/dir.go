@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -57,14 +56,4 @@ func ConfigIn(dir string) (string, error) {
 		return found[0], nil
 	}
 	return "", UsageError("%s has several nodes: %s", dir, strings.Join(found, ", "))
-}
-
-// HostConfig returns the configuration of this host's node. Error: fs.ErrNotExist.
-func HostConfig() (path string, err error) {
-	for _, dir := range NodeDirs() {
-		if path, err = ConfigIn(dir); !errors.Is(err, fs.ErrNotExist) {
-			break
-		}
-	}
-	return path, err
 }
