@@ -155,7 +155,7 @@ func (l *leases) renew(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.Lease)
 		defer cancel()
 		g, err := l.askRenewal(ctx, leader, m)
-		l.renewed(leader, g, err)
+		l.renewed(members.Member{ID: leader.id, Address: n.members.AddressOf(leader.id)}, g, err)
 		if err != nil || !g.Granted {
 			return
 		}
@@ -181,16 +181,15 @@ func (l *leases) askRenewal(ctx context.Context, leader *knownLeader, m lease.Re
 
 // renewed counts what became of a renewal, and logs the first in a row that had no
 // answer.
-func (l *leases) renewed(leader *knownLeader, g *clusterpb.RenewResponse, err error) {
+func (l *leases) renewed(leader members.Member, g *clusterpb.RenewResponse, err error) {
 	n := l.node
 	switch {
 	case err != nil:
 		n.metrics.renewals.WithLabelValues(renewalFailed).Inc()
 		reason, _ := transport.Explain(err)
-		address := n.members.AddressOf(leader.id)
-		text := fmt.Sprintf("%s at %s does not answer (%s)", leader.id, address, reason)
+		text := fmt.Sprintf("%s at %s does not answer (%s)", leader.ID, leader.Address, reason)
 		if l.unanswered.Swap(&text) == nil && n.ctx.Err() == nil {
-			n.log.Warn("a renewal of the lease had no answer", "leader", leader.id, "address", address, "error", err)
+			n.log.Warn("a renewal of the lease had no answer", "leader", leader.ID, "address", leader.Address, "error", err)
 		}
 		return
 	case g.Granted:

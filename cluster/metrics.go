@@ -64,6 +64,7 @@ func newMetrics(n *Node) *metrics {
 	m.makeCalls()
 	m.unheard = m.counters("meridian_cluster_unheard_total", "Times that this node gave leadership up because no majority of the others reached it at its address.", "address", nil).WithLabelValues(n.cfg.address())
 	m.down = promauto.With(m.all).NewGaugeVec(prometheus.GaugeOpts{Name: "meridian_cluster_member_down", Help: "1 on the leader for each member that does not answer it."}, []string{"member"})
+	m.down.WithLabelValues(n.cfg.NodeID) // so that the family is always there
 	m.jobs = jobs.NewMetrics(m.all)
 	m.makeState()
 	m.makeNode(n)

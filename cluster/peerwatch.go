@@ -25,8 +25,10 @@ func (n *Node) observe(data any, mute map[raft.ServerID]bool) {
 	switch seen := data.(type) {
 	case raft.LeaderObservation:
 		n.leaderWatch.current()
+		for id := range mute {
+			n.metrics.down.DeleteLabelValues(string(id))
+		}
 		clear(mute) // whoever leads finds out anew
-		n.metrics.down.Reset()
 	case raft.PeerObservation: // added or removed
 		delete(mute, seen.Peer.ID)
 		n.metrics.down.DeleteLabelValues(string(seen.Peer.ID))

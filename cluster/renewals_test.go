@@ -20,9 +20,9 @@ func TestRenewalsAreCountedAndTheFirstFailureOfARowIsLogged(t *testing.T) {
 	gone := errors.New("nobody there")
 	for _, answer := range []*clusterpb.RenewResponse{nil, nil, {Granted: true}, {}, nil} {
 		if answer == nil {
-			l.renewed(&knownLeader{id: "b", address: "b:1"}, nil, gone)
+			l.renewed(PeerStatus{ID: "b", Address: "b:1"}, nil, gone)
 		} else {
-			l.renewed(&knownLeader{id: "b"}, answer, nil)
+			l.renewed(PeerStatus{ID: "b"}, answer, nil)
 		}
 	}
 	counts := prometheus.NewRegistry()

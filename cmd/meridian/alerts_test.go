@@ -91,7 +91,7 @@ func TestAlertsHaveRunbooks(t *testing.T) {
 }
 
 // promWords are the words of expressions that are no metrics.
-var promWords = strings.Fields("and or unless by on ignoring group_left group_right sum max min count rate increase changes time histogram_quantile up job instance le")
+var promWords = strings.Fields("and or unless by on ignoring group_left group_right sum max min count rate increase changes time histogram_quantile up job instance member le")
 
 var (
 	promMatchers = regexp.MustCompile(`([a-zA-Z_:][a-zA-Z0-9_:]*)\{([^}]*)\}`)

@@ -50,6 +50,14 @@ var explained = []struct{ line, actions string }{
 	{"region transport-key --rotate", "RotateTransportKey GetTransportKey"},
 	{"cluster upgrade", "RaiseFeatureLevel"},
 	{"cluster upgrade --dry-run", "DescribeFeatureLevel"},
+	{"cluster status", "DescribeCluster"},
+	{"cluster token", "CreateJoinToken"},
+	{"cluster promote n1", "SetNodeRole"},
+	{"cluster demote n1", "SetNodeRole"},
+	{"cluster remove n1", "SetNodeRole"},
+	{"cluster transfer-leader", "TransferLeadership"},
+	{"cluster renew", "RenewCertificates"},
+	{"cluster authority import --cert AUTHORITY --key AUTHORITY", "ImportAuthority"},
 	{"public-key alias/a --out OUT", "ListKeyVersions GetPublicKey"},
 	{"alias create alias/a alias/b", "DescribeKey CreateAlias"},
 	{"alias retarget alias/a alias/b", "DescribeKey UpdateAlias"},
@@ -106,7 +114,7 @@ func TestExplainSendsNothing(t *testing.T) {
 			if got := strings.Join(actionsIn(printed.String()), " "); got != tc.actions {
 				t.Errorf("printed %q, want %q", got, tc.actions)
 			}
-			if strings.Contains(printed.String(), "the-secret-of-someone") || strings.Contains(printed.String(), "bWF0ZXJpYWw") {
+			if strings.Contains(printed.String(), "the-secret-of-someone") || strings.Contains(printed.String(), "bWF0ZXJpYWw") || strings.Contains(printed.String(), "PRIVATE") {
 				t.Error("a secret is in what was printed")
 			}
 			if _, err := os.Stat(out); err == nil {
@@ -139,7 +147,8 @@ func explainFiles(t *testing.T) map[string]string {
 	}
 	files := map[string]string{}
 	for name, data := range map[string][]byte{
-		"JSON": []byte("{}"), "MATERIAL": []byte("material of thirty-two bytes ..."), "WRAPPED": make([]byte, 256),
+		"AUTHORITY": newAuthority(t),
+		"JSON":      []byte("{}"), "MATERIAL": []byte("material of thirty-two bytes ..."), "WRAPPED": make([]byte, 256),
 		"TOKEN": []byte(base64.StdEncoding.EncodeToString([]byte("token"))), "PUBLIC": pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}),
 	} {
 		files[name] = filepath.Join(t.TempDir(), name)

@@ -70,9 +70,14 @@ func TestScripts(t *testing.T) {
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
 			"waitfile": waitFile,
 			"exits":    exits,
-			"gone":     gone,
-			"signed":   signedBy,
-			"wrap":     wrapMaterial,
+			"ports":    portRows,
+			"until":    until,
+			"authority": func(ts *testscript.TestScript, _ bool, args []string) {
+				ts.Check(os.WriteFile(ts.MkAbs(args[0]), newAuthority(t), 0o600))
+			},
+			"gone":   gone,
+			"signed": signedBy,
+			"wrap":   wrapMaterial,
 		},
 		RequireExplicitExec: true,
 		RequireUniqueNames:  true,

@@ -43,6 +43,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer: the region bears one fault less"
           runbook_url: docs/runbooks/node-down.md
+      - alert: MeridianMemberDown
+        expr: max by (job, member) (meridian_cluster_member_down) == 1
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.member }} of {{ $labels.job }} is down and stays a member. If it is lost: meridian cluster token, then on a new host: meridian join TOKEN --replace {{ $labels.member }}"
+          runbook_url: docs/runbooks/node-down.md
       - alert: MeridianNodeRestarts
         expr: changes(process_start_time_seconds{job=~"meridian.*"}[15m]) > 2
         labels: { severity: page }
@@ -94,6 +101,12 @@ groups:
         annotations:
           summary: "A copy of a node of {{ $labels.job }} was started and turned away: meridian status names it"
           runbook_url: docs/runbooks/node-copied.md
+      - alert: MeridianForeignNode
+        expr: max by (job) (meridian_cluster_foreign_nodes) > 0
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.job }} has met a node of another region of the same name: meridian status names it"
+          runbook_url: docs/runbooks/foreign-node.md
       - alert: MeridianNoLeader
         expr: sum by (job) (meridian_raft_is_leader) == 0
         for: 15s

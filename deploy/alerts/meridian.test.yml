@@ -512,3 +512,27 @@ tests:
               summary: "meridian-a refuses writes: its leader, or a majority of it, has no room on the disk"
               runbook_url: docs/runbooks/disk-low.md
       - { alertname: MeridianOneFaultAway, eval_time: 2m, exp_alerts: [] }
+
+  - name: a lost member is named with the line to type, whoever leads; one that reboots is not
+    interval: 1m
+    input_series:
+      - { series: 'meridian_cluster_member_down{job="meridian", instance="n1", member="hz-3"}', values: "1x3 stale" }
+      - { series: 'meridian_cluster_member_down{job="meridian", instance="n2", member="hz-3"}', values: "_x4 1x4" }
+      - { series: 'meridian_cluster_member_down{job="meridian", instance="n2", member="hz-1"}', values: "_x4 1x2 stale" }
+      - { series: 'meridian_cluster_foreign_nodes{job="meridian", instance="n2"}', values: "0x4 1x4" }
+    alert_rule_test:
+      - alertname: MeridianMemberDown
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: page, job: meridian, member: hz-3 }
+            exp_annotations:
+              summary: "hz-3 of meridian is down and stays a member. If it is lost: meridian cluster token, then on a new host: meridian join TOKEN --replace hz-3"
+              runbook_url: docs/runbooks/node-down.md
+      - { alertname: MeridianForeignNode, eval_time: 3m, exp_alerts: [] }
+      - alertname: MeridianForeignNode
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: page, job: meridian }
+            exp_annotations:
+              summary: "meridian has met a node of another region of the same name: meridian status names it"
+              runbook_url: docs/runbooks/foreign-node.md

@@ -1,0 +1,38 @@
+package members
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"meridian/cluster/lease"
+	"meridian/cluster/raftlog"
+	"meridian/store/storepb"
+)
+
+func bookOf(t *testing.T, identity string) *Book {
+	t.Helper()
+	b, err := OpenBook(raftlog.Values{StableStore: openLog(t)}, []Member{{"a", "a:1", true}, {"b", "b:1", true}}, func() lease.Instant { return 0 })
+	must(t, err)
+	must(t, b.ApplyRoster([]byte(identity), new(storepb.Roster)))
+	return b
+}
+
+func TestBooksMergeInAnyOrder(t *testing.T) {
+	news := []*Book{bookOf(t, "r"), bookOf(t, "r"), bookOf(t, "r")}
+	must(t, news[0].announce("a", "earlier:1", 4))
+	must(t, news[1].announce("a", "later:1", 5))
+	must(t, news[2].ApplyRoster([]byte("r"), &storepb.Roster{Seats: []*storepb.Seat{{Id: "a", Address: "first:1", Key: []byte("k")}, {Id: "b", Role: storepb.Seat_REMOVED}}}))
+	for _, order := range [][]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
+		b := bookOf(t, "r")
+		for _, i := range order {
+			must(t, b.Merge(news[i].Tell()))
+		}
+		if got := fmt.Sprintf("%s %s %s %v", b.AddressOf("a"), b.Label("a"), b.Key("a"), b.Removed("b")); got != "later:1 a:1 k true" {
+			t.Errorf("in the order %v: %s", order, got)
+		}
+	}
+	if b := bookOf(t, "another"); !errors.Is(b.Merge(news[2].Tell()), errForeign) || b.Removed("b") {
+		t.Error("another region is believed")
+	}
+}

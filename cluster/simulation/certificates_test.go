@@ -1,0 +1,118 @@
+package simulation
+
+import (
+	"bytes"
+	"crypto/x509"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/authority"
+)
+
+const day = 24 * time.Hour
+
+func (r *region) company() *authority.Authority {
+	a, err := authority.New("company", time.Now())
+	r.must(err)
+	return a
+}
+
+func (r *region) bringIn(at *node, a *authority.Authority) error {
+	_, err := at.members().ImportAuthority(r.Context(), cluster.Import{Authority: a, Nodes: true, API: r.voters == nil})
+	return err
+}
+
+func (r *region) certificates(file string) []*x509.Certificate {
+	r.Helper()
+	certs, err := authority.ReadFile(r.file(file))
+	r.must(err)
+	return certs
+}
+
+// awaitFresh waits until each node has a certificate, made today, that a client with one root takes.
+func (r *region) awaitFresh(suffix string, root *x509.Certificate) {
+	r.Helper()
+	for _, n := range r.nodes {
+		r.await("a fresh "+n.id+suffix, func() bool {
+			shown := r.certificates(n.id + suffix)
+			_, err := shown[0].Verify(x509.VerifyOptions{Roots: authority.Pool(root), Intermediates: authority.Pool(shown[1:]...)})
+			return err == nil && time.Until(shown[0].NotAfter).Round(day) == 90*day
+		})
+	}
+}
+
+func TestAllHostsOffFor100Days(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n1, _, n3 := r.grownToThree()
+		nodes, api := r.certificates("n1-nodes.crt")[0], r.certificates("n1-ca.crt")[0]
+		r.write(n1)
+		r.kill(r.nodes...)
+		time.Sleep(100 * day)
+		r.must(os.Remove(filepath.Join(n3.dir, "state.db")))
+		r.start(r.nodes...)
+		r.awaitFresh(".crt", nodes)
+		r.awaitFresh("-api.crt", api)
+		if !strings.Contains(r.log(), "has run out") {
+			r.Error("nobody has warned")
+		}
+	})
+}
+
+func TestCertificatesAreRenewedWhileTheNodeRuns(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n1, first := r.nodes[0], r.certificates("n1.crt")[0]
+		r.kill(n1)
+		time.Sleep(time.Until(first.NotAfter) - 30*day - 20*time.Second)
+		r.start(n1)
+		if r.pass(15 * time.Second); !r.certificates("n1.crt")[0].Equal(first) {
+			r.Error("renewed more than 30 days before its end")
+		}
+		r.awaitFresh(".crt", r.certificates("n1-nodes.crt")[0])
+	})
+}
+
+func TestAuthorityIsExchangedWhileANodeIsAway(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n1, n2, away := r.grownToThree()
+		old, company := r.certificates("n1-ca.crt")[0], r.company()
+		r.kill(away)
+		r.must(r.bringIn(n2, company))
+		n4 := r.grow(n1, "n4")[0] // of whom it knows neither key nor authority
+		_, err := n1.members().TransferLeader(r.Context(), n4.id, false)
+		r.must(err)
+		r.start(away)
+		r.awaitFresh(".crt", company.Root())
+		r.awaitFresh("-api.crt", company.Root())
+		r.awaitFresh("-api.crt", old)
+
+		key, err := company.Key()
+		r.must(err)
+		for _, file := range []string{"state.db", "raft.db"} {
+			data, err := os.ReadFile(filepath.Join(n1.dir, file))
+			if r.must(err); bytes.Contains(data, key[:100]) || bytes.Contains(data, []byte("PRIVATE KEY")) {
+				r.Errorf("%s has an authority's key in clear", file)
+			}
+		}
+	})
+}
+
+func TestRegionFormedByHandGetsAnAuthority(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		leader, second, third := r.three()
+		company := r.company()
+		_, err := r.ask(r.host("n4"), r.token(second))
+		r.refused(err, "issues no certificates: give --node-cert")
+		r.kill(third)
+		r.refused(r.bringIn(second, company), "while all members serve, and "+third.id+" does not")
+		r.start(third)
+		r.awaitService(third)
+		r.must(r.bringIn(second, company))
+		r.awaitFresh(".crt", company.Root())
+		r.grow(leader, "n4")
+		r.restart(r.nodes...)
+	})
+}

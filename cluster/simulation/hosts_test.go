@@ -1,0 +1,161 @@
+package simulation
+
+import (
+	"crypto/x509"
+	"errors"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/authority"
+	"meridian/cluster/join"
+	"meridian/cluster/roster"
+	"meridian/store"
+)
+
+// What init, join and the operator do.
+
+// host is one with a key, and nothing else.
+func (r *region) host(id string) *node {
+	key, text, err := authority.NewKey()
+	r.must(errors.Join(err, os.WriteFile(r.file(id+".key"), text, 0o600)))
+	return &node{region: r, id: id, address: id + ":1", dir: r.file(id), key: key}
+}
+
+func (r *region) found() {
+	n := r.host("n1")
+	r.must(cluster.Found(r.Context(), n.config(), n.key.Public(), n.key.Public()))
+	r.nodes = append(r.nodes, n)
+}
+
+func (n *node) members() *cluster.Membership { return n.open.Load().Membership() }
+
+func (r *region) token(at *node) join.Token {
+	r.Helper()
+	r.awaitService(at)
+	token, _, err := at.members().Invite(r.Context(), 1, false)
+	r.must(err)
+	return token
+}
+
+// ask has a host ask to join.
+func (r *region) ask(n *node, token join.Token, edits ...func(*join.Request)) (*join.Answer, error) {
+	own, errOwn := join.SelfSigned(n.key)
+	listener, errListener := r.listen("", n.address)
+	request := join.Request{Application: roster.Application{Name: n.id, Address: n.address}, Time: time.Now(), Level: store.FeatureLevel}
+	r.must(errors.Join(errOwn, errListener))
+	if r.voters == nil {
+		request.APIKey, errOwn = x509.MarshalPKIXPublicKey(n.key.Public())
+		r.must(errOwn)
+	}
+	for _, edit := range edits {
+		edit(&request)
+	}
+	return join.Host{Certificate: own, Listener: listener, Dial: n.transport().Dial}.Ask(r.Context(), token, request)
+}
+
+func replacing(n *node) func(*join.Request) { return func(r *join.Request) { r.Replaces = n.id } }
+
+// enter is the whole of a join.
+func (r *region) enter(n *node, token join.Token, edits ...func(*join.Request)) *node {
+	r.Helper()
+	answer, err := r.ask(n, token, edits...)
+	r.must(err)
+	r.must(cluster.Joined(n.config(), answer))
+	r.setNodes(append(r.nodes, n))
+	r.start(n)
+	r.awaitService(n)
+	return n
+}
+
+func (r *region) setNodes(nodes []*node) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.nodes = nodes
+}
+
+// grow has hosts join, and promotes them at once.
+func (r *region) grow(at *node, ids ...string) (added []*node) {
+	r.Helper()
+	for _, id := range ids {
+		n := r.enter(r.host(id), r.token(at))
+		r.assign(at, n, roster.Voter)
+		r.await(id+" votes", func() bool { return slices.Contains(strings.Fields(n.lineup()), id) })
+		added = append(added, n)
+	}
+	return added
+}
+
+// grownToThree returns the first node, which leads, and two that have joined it.
+func (r *region) grownToThree() (n1, n2, n3 *node) {
+	r.Helper()
+	r.grow(r.nodes[0], "n2", "n3")
+	return r.nodes[0], r.nodes[1], r.nodes[2]
+}
+
+func (r *region) assign(at, n *node, role roster.Role) {
+	r.Helper()
+	r.must(at.members().Assign(r.Context(), n.id, role, false))
+}
+
+// lineup is a node's latest configuration, the non-voters in brackets.
+func (n *node) lineup() string {
+	var ids []string
+	for _, m := range n.status().Peers {
+		if !m.Voter {
+			m.ID = "(" + m.ID + ")"
+		}
+		ids = append(ids, m.ID)
+	}
+	return strings.Join(ids, " ")
+}
+
+func (r *region) awaitLineup(at *node, want string) {
+	r.Helper()
+	r.await(at.id+" has "+want, func() bool { return at.lineup() == want })
+}
+
+// endsAsRemoved waits until a node has learnt of its removal, which it then knows by itself; the schedule goes on without it.
+func (r *region) endsAsRemoved(n *node) {
+	r.Helper()
+	r.await(n.id+" ends as removed", func() bool { return errors.Is(n.ended(), cluster.ErrRemoved) })
+	if r.restart(n); !errors.Is(n.ended(), cluster.ErrRemoved) || n.listening.Load() != nil {
+		r.Errorf("%s starts again: %v", n.id, n.ended())
+	}
+	r.forget(n)
+}
+
+func (r *region) forget(n *node) {
+	r.kill(n)
+	r.setNodes(slices.DeleteFunc(slices.Clone(r.nodes), func(other *node) bool { return other == n }))
+}
+
+func (r *region) beforeSteps(f func(leader, step string)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.onStep = f
+}
+
+var stepLine = regexp.MustCompile(`step=(.*) member=(.*)`)
+
+// tookSteps wants these to be the last ones.
+func (r *region) tookSteps(want string) {
+	r.Helper()
+	var steps []string
+	for _, found := range stepLine.FindAllStringSubmatch(r.log(), -1) {
+		steps = append(steps, found[1]+" "+found[2])
+	}
+	if got := strings.Join(slices.Compact(steps), ", "); !strings.HasSuffix(got, want) {
+		r.Errorf("the steps were %s; want at the end %s", got, want)
+	}
+}
+
+func (r *region) refused(err error, words string) {
+	r.Helper()
+	if err == nil || !strings.Contains(err.Error(), words) || strings.Contains(err.Error(), "\n") {
+		r.Errorf("got %v; want one line with %q", err, words)
+	}
+}

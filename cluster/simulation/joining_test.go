@@ -1,0 +1,260 @@
+package simulation
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/join"
+	"meridian/cluster/members"
+	"meridian/cluster/roster"
+	"meridian/store"
+)
+
+func TestRegionOfOneIsJoinedByAHostThatRebootsAndByAThird(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n1 := r.nodes[0]
+		n2 := r.enter(r.host("n2"), r.token(n1))
+		r.pass(elections)
+		r.kill(n2)
+		r.restart(n1)
+		r.write(n1)
+		alone := r.save(n1)
+		r.start(n2)
+		n3 := r.enter(r.host("n3"), r.token(n2)) // which is no voter
+		if r.pass(9 * time.Second); n1.lineup() != "n1 (n2) (n3)" {
+			r.Fatalf("before two have kept up for 10 s: %s", n1.lineup())
+		}
+		r.awaitLineup(n3, "n1 n2 n3")
+
+		// The term was opened by the only voter, who needed nobody's word.
+		r.cut(n1, n2, n3)
+		if n1.open.Load().ReadWith(r.Context(), cluster.ReadOptions{Linearizable: true}, func(*store.View) error { return nil }) == nil {
+			r.Error("a leader that is cut off proves that it leads")
+		}
+		r.write(n2)
+
+		// Nor does its disk of that time make it the only one again.
+		r.restore(n1, alone)
+		r.kill(n3)
+		r.pass(3 * time.Second)
+		r.join(n1, n2, n3)
+		r.start(n1)
+		r.pass(5 * time.Second)
+	})
+}
+
+func TestJoinerGetsASnapshot(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n1 := r.nodes[0]
+		n1.configure = func(c *cluster.Config) { c.Timing.TrailingLogs = 1 }
+		r.restart(n1)
+		r.write(n1)
+		r.stop(n1)
+		r.start(n1)
+		if r.grow(n1, "n2"); !strings.Contains(r.log(), "Installed remote snapshot") {
+			r.Error("the joiner got no snapshot")
+		}
+	})
+}
+
+func TestJoinsThatAreRefused(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n1, n2 := r.nodes[0], r.host("n2")
+		token := r.token(n1)
+		refuses := func(n *node, token join.Token, words string, edits ...func(*join.Request)) {
+			r.Helper()
+			_, err := r.ask(n, token, edits...)
+			r.refused(err, words)
+		}
+		for words, edit := range map[string]func(*join.Request){
+			"clock of this host is off by 5m1s":  func(q *join.Request) { q.Time = q.Time.Add(5*time.Minute + time.Second) },
+			"clock of this host is off by -5m1s": func(q *join.Request) { q.Time = q.Time.Add(-5*time.Minute - time.Second) },
+			"the name n1 is taken":               func(q *join.Request) { q.Name = "n1" },
+			"is not a node's id":                 func(q *join.Request) { q.Name = "../n2" },
+			"this build knows feature level 3":   func(q *join.Request) { q.Level = 3 },
+			"not the root key of":                func(q *join.Request) { q.RootKey = "another" },
+			`no node "n9"`:                       func(q *join.Request) { q.Replaces = "n9" },
+			`node "n1" answers there`:            func(q *join.Request) { q.Address = n1.address },
+			"can't make a certificate":           func(q *join.Request) { q.Hosts = []string{"bücher"} },
+			"has not answered":                   func(q *join.Request) { q.Former = strings.Repeat("x", 64<<10) },
+		} {
+			refuses(n2, token, words, edit)
+		}
+		guessed, foreign := token, token
+		guessed.Secret[0]++
+		foreign.Authority[0]++
+		refuses(n2, guessed, "does not know this token")
+		refuses(n2, foreign, "of another region")
+		r.block(n1, n2)
+		refuses(n2, token, "n1 does not reach it at n2:1")
+		r.block(n2, n1)
+		refuses(n2, token, "does not reach the member at n1:1")
+		r.join(n1, n2)
+
+		// None of that has used the token.
+		r.enter(n2, token, func(q *join.Request) { q.Time = q.Time.Add(5 * time.Minute) })
+		refuses(r.host("n3"), token, "used up, by n2")
+
+		// A node that has taken part does not come again with an empty disk.
+		r.pass(time.Second)
+		r.kill(n2)
+		refuses(n2, token, "has used the token before")
+		wiped := r.copyOf(n2)
+		wiped.dir = r.TempDir()
+		if r.start(wiped); !errors.Is(wiped.ended(), cluster.ErrNoLog) {
+			r.Errorf("a node without its disk: %v", wiped.ended())
+		}
+	})
+}
+
+func TestJoinerIsKilledAtEachStep(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n1, n2, lost := r.nodes[0], r.host("n2"), r.host("lost")
+		token := r.token(n1)
+		for _, written := range []bool{false, true} {
+			answer, err := r.ask(n2, token)
+			if r.must(err); written {
+				r.must(cluster.Joined(n2.config(), answer))
+			}
+			r.restart(n1)
+			r.awaitService(n1)
+		}
+		r.enter(n2, token)
+		r.restart(n2)
+
+		// One never comes back while its token lasts; another is merely off then.
+		token = r.token(n1)
+		answer, err := r.ask(lost, token)
+		r.must(err)
+		r.must(cluster.Joined(lost.config(), answer))
+		r.pass(2 * time.Second)
+		r.kill(n1, n2)
+		time.Sleep(roster.TokenLife - 10*time.Second)
+		r.start(n1)
+		if r.pass(7 * time.Second); n1.lineup() != "n1 (n2) (lost)" {
+			r.Fatalf("before the token ends: %s", n1.lineup())
+		}
+		r.awaitLineup(n1, "n1 (n2)")
+		_, err = r.ask(lost, token)
+		r.refused(err, "the token has ended")
+		r.start(lost)
+		r.endsAsRemoved(lost)
+	})
+}
+
+func TestReplacements(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n1, n2, n3 := r.grownToThree()
+		r.write(n3)
+		r.forget(n3)
+		r.refused(n2.members().Assign(r.Context(), n1.id, roster.Leaving, false), "1 of 2 voters would be up, and a majority is 2: n3 does not answer")
+		n4, token := r.host("n4"), r.token(n2)
+		n4.address = n3.address
+		_, err := r.ask(n4, token)
+		r.refused(err, "add: --replace n3")
+		r.enter(n4, token, replacing(n3))
+		r.awaitLineup(n2, "n1 n2 n4")
+		r.tookSteps("demote n3, remove n3, add n4, promote n4")
+
+		r.enter(r.host("n5"), r.token(n4), replacing(n1)) // which leads
+		r.endsAsRemoved(n1)
+		r.tookSteps("add n5, promote n5, hand over n2, demote n1, remove n1")
+	})
+}
+
+// The next leader knows nothing of the node, and does not wait for its lease.
+func TestRemovedWhileCutOff(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n1, n2, n3 := r.grownToThree()
+		r.beforeSteps(func(_, step string) {
+			if step == "remove" {
+				r.cut(n3, n1, n2)
+			}
+		})
+		r.assign(n2, n3, roster.Leaving)
+		r.awaitLineup(n2, "n1 n2")
+		_, err := n2.members().TransferLeader(r.Context(), n2.id, false)
+		r.must(err)
+		r.write(n2)
+		r.pass(5 * time.Second)
+		term := n2.status().Term
+		r.join(n3, n1, n2)
+		if r.endsAsRemoved(n3); n2.status().Term != term {
+			r.Error("the removed node has caused an election")
+		}
+	})
+}
+
+// Each step gets into the log of its leader alone, and then all nodes lose their power.
+func TestPowerFailsAtEachStep(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n1 := r.nodes[0]
+		n2 := r.enter(r.host("n2"), r.token(n1))
+		for _, change := range []struct {
+			of           *node
+			role         roster.Role
+			step, lineup string
+		}{
+			{n2, roster.Voter, "promote", "n1 n2"}, {n1, roster.NonVoter, "demote", "(n1) n2"}, {n1, roster.Voter, "promote", "n1 n2"}, {n2, roster.Leaving, "remove", "n1"},
+		} {
+			var hit atomic.Bool
+			r.beforeSteps(func(_, step string) {
+				if step == change.step && !hit.Swap(true) {
+					r.cut(n1, n2)
+				}
+			})
+			r.write(n1)
+			r.write(n2)
+			if err := n1.members().Assign(r.Context(), change.of.id, change.role, false); !errors.Is(err, cluster.ErrOutcomeUnknown) {
+				r.must(err)
+			}
+			r.await(change.step, hit.Load)
+			r.kill(n1, n2)
+			r.join(n1, n2)
+			r.start(n1, n2)
+			r.awaitLineup(n1, change.lineup)
+		}
+		r.endsAsRemoved(n2)
+		r.refused(n1.members().Assign(r.Context(), n1.id, roster.NonVoter, false), "n1 is the last voter")
+	})
+}
+
+func TestAwayWhileAllOthersWereReplaced(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n1, n2, away := r.grownToThree()
+		r.kill(away)
+		n4 := r.grow(n1, "n4", "n5")[0]
+		for _, n := range []*node{n2, n1} {
+			r.assign(n4, n, roster.Leaving)
+			r.endsAsRemoved(n)
+		}
+		r.write(n4)
+	})
+}
+
+// The only voter of bootstrap.voters forms a region anew when its disk is wiped.
+func TestAnotherIdentityIsNotBelieved(t *testing.T) {
+	simulate(t, 1, func(r *region) {
+		n1 := r.nodes[0]
+		r.must(r.bringIn(n1, r.company()))
+		n2 := r.enter(r.host("n2"), r.token(n1))
+		own := r.save(n1)
+		r.restore(n1, r.TempDir())
+		clear(r.leaders) // the terms of another region
+		r.start(n1)
+		r.await("both tell of the other", func() bool {
+			return slices.ContainsFunc(n1.status().Strays, foreign) && slices.ContainsFunc(n2.status().Strays, foreign)
+		})
+		if n2.ended() != nil || n1.lineup() != "n1" {
+			r.Errorf("n2 ends with %v, n1 has %s", n2.ended(), n1.lineup())
+		}
+		r.restore(n1, own)
+	})
+}
+
+func foreign(s members.Stray) bool { return s.Foreign }
