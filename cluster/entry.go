@@ -2,8 +2,11 @@ package cluster
 
 import (
 	"context"
+	"slices"
+	"time"
 
 	"meridian/cluster/clusterpb"
+	"meridian/cluster/lease"
 	"meridian/cluster/members"
 	"meridian/cluster/transport"
 )
@@ -39,4 +42,26 @@ func (s *internode) Identify(context.Context, *clusterpb.IdentifyRequest) (*clus
 		return nil, errForming
 	}
 	return s.node.gate.Load().Identify(), nil
+}
+
+// never is a timeout of Raft's that does not come.
+const never = 100_000 * time.Hour
+
+// outgrown returns the index of the region's configuration if the node's disk lacks that, and is from when it was the only voter.
+// It would elect itself without asking anybody, so that no rule about votes could stop it.
+func (n *Node) outgrown() uint64 {
+	own, _ := n.members.Applied()
+	alone := slices.Equal(own.Voters, []lease.NodeID{lease.NodeID(n.cfg.NodeID)})
+	others := slices.ContainsFunc(n.members.Others(n.cfg.NodeID), func(m members.Member) bool { return m.Voter })
+	if index := n.members.Index(); alone && others && index > n.raftLog.NewestConfiguration() {
+		return index
+	}
+	return 0
+}
+
+// campaignFrom gives Raft its usual timeouts once the state has reached an index.
+func (n *Node) campaignFrom(index uint64) {
+	if n.machine.applied.wait(n.ctx, index) == nil {
+		n.unheard.reload(n.cfg.Timing.Heartbeat)
+	}
 }

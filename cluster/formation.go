@@ -72,7 +72,7 @@ func (f formation) form(ctx context.Context) error {
 			return err
 		}
 	}
-	if n.members.Formed() {
+	if n.members.Index() > 0 {
 		return nil
 	}
 	cfg := raft.DefaultConfig()

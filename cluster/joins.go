@@ -106,7 +106,7 @@ func (j joins) examine(ctx context.Context, a *applicant) error {
 	case a.RootKey != "" && !slices.ContainsFunc(region.Keyrings, func(k store.WrappedKeyring) bool { return k.KeyID == a.RootKey }):
 		return roster.Refuse("--root-key is not the root key of %s: copy root.key from a member", n.cfg.Region)
 	}
-	if err := n.keys.Try(ctx); err != nil { // the joiner would get a file that is not the root key
+	if err := n.keys.Try(ctx); err != nil && a.RootKey == "" { // the joiner would get a file that is not the root key
 		return err
 	}
 	if err := n.transport.ReachJoiner(ctx, a.Address, a.key()); err != nil {

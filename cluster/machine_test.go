@@ -35,7 +35,7 @@ func newMachine(t *testing.T, s *store.Store, fail func(error)) *machine {
 	}
 	return &machine{ctx: t.Context(), store: s, watch: disk.NewWatchdog(time.Second, nil), fail: fail,
 		found: func([]byte, []byte) error { return nil }, changed: func(...crypto.KeyID) {},
-		moved: func() {}, members: book, committed: func(uint64, uint64) {}, idle: func() bool { return true }}
+		reseated: func() {}, moved: func() {}, members: book, committed: func(uint64, uint64) {}, idle: func() bool { return true }}
 }
 
 // noConfiguration is an entry that leaves the state as it is, but for the index.

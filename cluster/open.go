@@ -171,6 +171,10 @@ func (n *Node) startRaft() error {
 	cfg.NoLegacyTelemetry = true
 	cfg.Logger = logger
 	cfg.NotifyCh = notify
+	outgrown := n.outgrown()
+	if outgrown > 0 {
+		cfg.HeartbeatTimeout, cfg.ElectionTimeout = never, never
+	}
 
 	n.raftNet = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  n.transport.Raft(),
@@ -206,6 +210,9 @@ func (n *Node) startRaft() error {
 	n.spawn(func() { n.leases.sendAcks(n.ctx) })
 	n.running.Store(true)
 	n.keep(peers.Run)
+	if outgrown > 0 {
+		n.spawn(func() { n.campaignFrom(outgrown) })
+	}
 	return nil
 }
 

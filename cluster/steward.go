@@ -28,39 +28,37 @@ func newSteward(n *Node, t *openTerm) *steward {
 
 func (w *steward) run() {
 	n, ctx := w.node, w.term.ctx
-	for ctx.Err() == nil {
-		moved, err := w.advance()
-		if err != nil && ctx.Err() == nil && !errors.Is(err, errOvertaken) {
+	for pause := time.Duration(0); wait.Sleep(ctx, pause, n.membership.changed) == nil; {
+		var err error
+		if pause, err = w.advance(); err != nil && ctx.Err() == nil && !errors.Is(err, errOvertaken) {
 			n.calmLog.Warn("a change of the members is tried again", "error", err)
-		}
-		if !moved || err != nil {
-			_ = wait.Sleep(ctx, n.cfg.Timing.Heartbeat, n.membership.changed) // the loop looks at ctx
+			pause = n.cfg.Timing.Heartbeat
 		}
 	}
 }
 
-// advance does one thing, if there is one to do now.
-func (w *steward) advance() (moved bool, err error) {
+// advance does one thing, if there is one to do now, and returns when to look again.
+func (w *steward) advance() (time.Duration, error) {
 	n, m := w.node, w.node.membership
 	s, err := store.FromView(n.store, m.surveyOf)
 	if err != nil || s.Settled() {
 		clear(w.fitSince)
-		return false, err
+		return n.cfg.Timing.Jobs, err
 	}
 	m.ask(w.term.ctx, s)
 	if n.term() != w.term || !n.leases.layer.Live() { // to a leader that is cut off all seem dead
-		return false, nil
+		return n.cfg.Timing.Heartbeat, nil
 	}
 	w.watch(s.Members)
 	if s.Update(); s.edited() {
-		return true, m.commit(w.term.ctx, s)
+		return 0, m.commit(w.term.ctx, s)
 	}
 	step, id := s.Next()
 	if step == roster.Wait {
-		return false, nil
+		return n.cfg.Timing.Heartbeat, nil
 	}
 	n.log.Info("the members change", "step", string(step), "member", id)
-	return true, w.take(step, id, s.configuration)
+	return 0, w.take(step, id, s.configuration)
 }
 
 // watch marks the members that have kept up at every look for long enough.

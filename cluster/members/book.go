@@ -145,8 +145,8 @@ func (b *Book) Applied() (lease.Members, lease.Instant) {
 	return applied.members, applied.since
 }
 
-// Formed reports whether the members are those of a committed configuration.
-func (b *Book) Formed() bool { return b.page.Load().Index > 0 }
+// Index is that of the configuration which the members are from; 0 before the first.
+func (b *Book) Index() uint64 { return b.page.Load().Index }
 
 // Has reports whether a node is a member.
 func (b *Book) Has(id string) bool { return b.page.Load().find(id).ID != "" }

@@ -31,7 +31,7 @@ func (r *Region) Update() {
 		n := r.Member(s.Id)
 		switch {
 		case s.Role == Leaving && n.ID == "":
-			s.Role, s.Address, s.ArriveByMs, s.Replaces = Removed, "", 0, ""
+			*s = storepb.Seat{Id: s.Id, Role: Removed}
 		case s.Role == Joiner && n.Voter:
 			s.Role = Voter
 		case s.ArriveByMs != 0 && n.ID != "" && n.Unfit == "":

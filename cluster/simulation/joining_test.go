@@ -40,11 +40,15 @@ func TestRegionOfOneIsJoinedByAHostThatRebootsAndByAThird(t *testing.T) {
 
 		// Nor does its disk of that time make it the only one again.
 		r.restore(n1, alone)
-		r.kill(n3)
+		r.cut(n2, n3)
 		r.pass(3 * time.Second)
 		r.join(n1, n2, n3)
 		r.start(n1)
 		r.pass(5 * time.Second)
+		r.mendAll()
+		leader, _ := r.leader(n2, n3)
+		r.kill(leader)
+		r.write(n1)
 	})
 }
 

@@ -176,7 +176,7 @@ func TestPeersAreRefused(t *testing.T) {
 	foreign := newTestCA(t, "r2")
 	// A certificate of the right CA which names another region.
 	misissued := newTestCA(t, "r1")
-	misissued.ca = &CA{"r2", ca.ca.authority}
+	misissued.ca = &CA{"r9", ca.ca.authority}
 
 	for _, test := range []struct {
 		name string

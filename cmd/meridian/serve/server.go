@@ -68,7 +68,11 @@ when another start would end the same way.`,
 
 // Run is `meridian server --config FILE` within another verb, until ctx ends.
 func Run(ctx context.Context, file string, log io.Writer) error {
-	return loadAndRun(ctx, &cli.ConfigFlags{File: file}, false, log)
+	flags := &cli.ConfigFlags{File: file}
+	if cli.IsTerminal(log) { // what that verb prints must not scroll away
+		flags.Set = []string{"log.level=warn"}
+	}
+	return loadAndRun(ctx, flags, false, log)
 }
 
 func loadAndRun(ctx context.Context, flags *cli.ConfigFlags, restored bool, log io.Writer) error {
