@@ -271,6 +271,10 @@ func (a *applier) body(c *storepb.Command) (*storepb.Result, error) {
 		return a.raiseFeatureLevel(b.RaiseFeatureLevel)
 	case *storepb.Command_SetRoster:
 		return a.setRoster(b.SetRoster)
+	case *storepb.Command_TrustRegion:
+		return a.trustRegion(b.TrustRegion)
+	case *storepb.Command_UntrustRegion:
+		return a.untrustRegion(b.UntrustRegion)
 	}
 	return nil, fmt.Errorf("%w: body %T", ErrUnknownCommand, c.Body)
 }

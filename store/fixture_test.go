@@ -240,6 +240,14 @@ func setBody(c *storepb.Command, body any) {
 		c.Body = &storepb.Command_AddTransportKey{AddTransportKey: b}
 	case *storepb.RaiseFeatureLevel:
 		c.Body = &storepb.Command_RaiseFeatureLevel{RaiseFeatureLevel: b}
+	case *storepb.SetRoster:
+		c.Body = &storepb.Command_SetRoster{SetRoster: b}
+	case *storepb.UseNonce:
+		c.Body = &storepb.Command_UseNonce{UseNonce: b}
+	case *storepb.TrustRegion:
+		c.Body = &storepb.Command_TrustRegion{TrustRegion: b}
+	case *storepb.UntrustRegion:
+		c.Body = &storepb.Command_UntrustRegion{UntrustRegion: b}
 	case *storepb.DestroyKeys:
 		c.Body = &storepb.Command_DestroyKeys{DestroyKeys: b}
 	default:

@@ -29,6 +29,8 @@ const (
 	SealingLevel = 3
 	// RosterLevel is the one from which on members come and go.
 	RosterLevel = 4
+	// TrustLevel is the one from which on regions are trusted.
+	TrustLevel = 4
 	// FeatureLevel is the highest that this build knows.
 	FeatureLevel = 4
 )
@@ -64,6 +66,17 @@ var fieldLevels = map[protoreflect.FullName]uint32{
 	"meridian.store.Authority.bridge":     4,
 	"meridian.store.Authority.previous":   4,
 	"meridian.store.Authority.since_ms":   4,
+
+	"meridian.store.Command.trust_region":        4,
+	"meridian.store.Command.untrust_region":      4,
+	"meridian.store.TrustRegion.region":          4,
+	"meridian.store.TrustRegion.limit":           4,
+	"meridian.store.UntrustRegion.id":            4,
+	"meridian.store.TrustRecord.regions":         4,
+	"meridian.store.TrustedRegion.id":            4,
+	"meridian.store.TrustedRegion.transport_key": 4,
+	"meridian.store.TrustedRegion.endpoints":     4,
+	"meridian.store.TrustedRegion.ca":            4,
 }
 
 // LevelOf returns the feature level that a region needs for a command. That which

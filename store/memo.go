@@ -18,6 +18,7 @@ type memos struct {
 	// transport keeps the keys under which data keys come in.
 	transport *memo[struct{}, []*TransportKey]
 	roster    *memo[struct{}, *storepb.Roster]
+	trusted   *memo[struct{}, []*storepb.TrustedRegion]
 }
 
 // versionName names a key version.
@@ -37,6 +38,7 @@ func newMemos() *memos {
 		region:    newMemo[struct{}, *Region](1),
 		transport: newMemo[struct{}, []*TransportKey](1),
 		roster:    newMemo[struct{}, *storepb.Roster](1),
+		trusted:   newMemo[struct{}, []*storepb.TrustedRegion](1),
 	}
 }
 

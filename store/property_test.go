@@ -102,7 +102,7 @@ func drawBody(rt *rapid.T) any {
 	n := rapid.IntRange(1, 4).Draw(rt, "key")
 	name := rapid.SampledFrom([]string{"alias/a", "alias/b", "alias/c", ""}).Draw(rt, "name")
 	limit := rapid.SampledFrom([]uint64{0, 0, 1, 3}).Draw(rt, "limit")
-	switch rapid.IntRange(0, 30).Draw(rt, "body") {
+	switch rapid.IntRange(0, 34).Draw(rt, "body") {
 	case 0, 1:
 		c := createKey(n)
 		c.Limit, c.VersionLimit = limit, rapid.SampledFrom([]uint64{0, 0, 3}).Draw(rt, "version limit")
@@ -177,6 +177,14 @@ func drawBody(rt *rapid.T) any {
 		return addTransportKey(rapid.SampledFrom([]int{0, 1, 2}).Draw(rt, "transport"))
 	case 30:
 		return &storepb.RaiseFeatureLevel{Level: rapid.SampledFrom([]uint32{0, 1, FeatureLevel}).Draw(rt, "level")}
+	case 31:
+		return seating(rapid.Uint64Range(0, 2).Draw(rt, "revision"), name)
+	case 32:
+		return &storepb.UseNonce{}
+	case 33:
+		return trusting(fmt.Sprint("r", n), int(limit))
+	case 34:
+		return &storepb.UntrustRegion{Id: fmt.Sprint("r", n)}
 	case 27:
 		return &storepb.ExpireKeyMaterial{KeyIds: [][]byte{idOf(n), idOf(n%4 + 1)}}
 	}

@@ -176,6 +176,8 @@ type Command struct {
 	//	*Command_AddTransportKey
 	//	*Command_RaiseFeatureLevel
 	//	*Command_SetRoster
+	//	*Command_TrustRegion
+	//	*Command_UntrustRegion
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -505,6 +507,24 @@ func (x *Command) GetSetRoster() *SetRoster {
 	return nil
 }
 
+func (x *Command) GetTrustRegion() *TrustRegion {
+	if x != nil {
+		if x, ok := x.Body.(*Command_TrustRegion); ok {
+			return x.TrustRegion
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetUntrustRegion() *UntrustRegion {
+	if x != nil {
+		if x, ok := x.Body.(*Command_UntrustRegion); ok {
+			return x.UntrustRegion
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -621,6 +641,14 @@ type Command_SetRoster struct {
 	SetRoster *SetRoster `protobuf:"bytes,43,opt,name=set_roster,json=setRoster,proto3,oneof"`
 }
 
+type Command_TrustRegion struct {
+	TrustRegion *TrustRegion `protobuf:"bytes,44,opt,name=trust_region,json=trustRegion,proto3,oneof"`
+}
+
+type Command_UntrustRegion struct {
+	UntrustRegion *UntrustRegion `protobuf:"bytes,45,opt,name=untrust_region,json=untrustRegion,proto3,oneof"`
+}
+
 func (*Command_InitRegion) isCommand_Body() {}
 
 func (*Command_RegisterNode) isCommand_Body() {}
@@ -676,6 +704,10 @@ func (*Command_AddTransportKey) isCommand_Body() {}
 func (*Command_RaiseFeatureLevel) isCommand_Body() {}
 
 func (*Command_SetRoster) isCommand_Body() {}
+
+func (*Command_TrustRegion) isCommand_Body() {}
+
+func (*Command_UntrustRegion) isCommand_Body() {}
 
 // Origin says where a command comes from.
 type Origin struct {
@@ -2658,11 +2690,109 @@ func (x *Result) GetTransportVersion() uint32 {
 	return 0
 }
 
+// TrustRegion pins another region, in place of what was pinned of it.
+type TrustRegion struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Region        *TrustedRegion         `protobuf:"bytes,1,opt,name=region,proto3" json:"region,omitempty"`
+	Limit         uint32                 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"` // of trusted regions
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrustRegion) Reset() {
+	*x = TrustRegion{}
+	mi := &file_store_storepb_command_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrustRegion) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrustRegion) ProtoMessage() {}
+
+func (x *TrustRegion) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrustRegion.ProtoReflect.Descriptor instead.
+func (*TrustRegion) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *TrustRegion) GetRegion() *TrustedRegion {
+	if x != nil {
+		return x.Region
+	}
+	return nil
+}
+
+func (x *TrustRegion) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+// UntrustRegion takes the pin out, if there is one.
+type UntrustRegion struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UntrustRegion) Reset() {
+	*x = UntrustRegion{}
+	mi := &file_store_storepb_command_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UntrustRegion) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UntrustRegion) ProtoMessage() {}
+
+func (x *UntrustRegion) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UntrustRegion.ProtoReflect.Descriptor instead.
+func (*UntrustRegion) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *UntrustRegion) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
 var File_store_storepb_command_proto protoreflect.FileDescriptor
 
 const file_store_storepb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1bstore/storepb/command.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\xd4\x11\n" +
+	"\x1bstore/storepb/command.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\xde\x12\n" +
 	"\aCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\"\n" +
@@ -2702,7 +2832,9 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\x11add_transport_key\x18) \x01(\v2\x1f.meridian.store.AddTransportKeyH\x00R\x0faddTransportKey\x12S\n" +
 	"\x13raise_feature_level\x18* \x01(\v2!.meridian.store.RaiseFeatureLevelH\x00R\x11raiseFeatureLevel\x12:\n" +
 	"\n" +
-	"set_roster\x18+ \x01(\v2\x19.meridian.store.SetRosterH\x00R\tsetRosterB\x06\n" +
+	"set_roster\x18+ \x01(\v2\x19.meridian.store.SetRosterH\x00R\tsetRoster\x12@\n" +
+	"\ftrust_region\x18, \x01(\v2\x1b.meridian.store.TrustRegionH\x00R\vtrustRegion\x12F\n" +
+	"\x0euntrust_region\x18- \x01(\v2\x1d.meridian.store.UntrustRegionH\x00R\runtrustRegionB\x06\n" +
 	"\x04bodyJ\x04\b\x1b\x10\x1c\"Y\n" +
 	"\x06Origin\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1d\n" +
@@ -2858,7 +2990,12 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\n" +
 	"expires_ms\x18\f \x01(\x03R\texpiresMs\x12\x18\n" +
 	"\aexpired\x18\r \x03(\fR\aexpired\x12+\n" +
-	"\x11transport_version\x18\x0e \x01(\rR\x10transportVersion*\xb2\x03\n" +
+	"\x11transport_version\x18\x0e \x01(\rR\x10transportVersion\"Z\n" +
+	"\vTrustRegion\x125\n" +
+	"\x06region\x18\x01 \x01(\v2\x1d.meridian.store.TrustedRegionR\x06region\x12\x14\n" +
+	"\x05limit\x18\x02 \x01(\rR\x05limit\"\x1f\n" +
+	"\rUntrustRegion\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id*\xb2\x03\n" +
 	"\x04Code\x12\x14\n" +
 	"\x10CODE_UNSPECIFIED\x10\x00\x12\x06\n" +
 	"\x02OK\x10\x01\x12\x11\n" +
@@ -2901,7 +3038,7 @@ func file_store_storepb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_store_storepb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_store_storepb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
+var file_store_storepb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_store_storepb_command_proto_goTypes = []any{
 	(Code)(0),                     // 0: meridian.store.Code
 	(*Command)(nil),               // 1: meridian.store.Command
@@ -2936,11 +3073,14 @@ var file_store_storepb_command_proto_goTypes = []any{
 	(*RaiseFeatureLevel)(nil),     // 30: meridian.store.RaiseFeatureLevel
 	(*SetRoster)(nil),             // 31: meridian.store.SetRoster
 	(*Result)(nil),                // 32: meridian.store.Result
-	(*WrappedKeyring)(nil),        // 33: meridian.store.WrappedKeyring
-	(*Tag)(nil),                   // 34: meridian.store.Tag
-	(*Roster)(nil),                // 35: meridian.store.Roster
-	(*KeyRecord)(nil),             // 36: meridian.store.KeyRecord
-	(KeyState)(0),                 // 37: meridian.store.KeyState
+	(*TrustRegion)(nil),           // 33: meridian.store.TrustRegion
+	(*UntrustRegion)(nil),         // 34: meridian.store.UntrustRegion
+	(*WrappedKeyring)(nil),        // 35: meridian.store.WrappedKeyring
+	(*Tag)(nil),                   // 36: meridian.store.Tag
+	(*Roster)(nil),                // 37: meridian.store.Roster
+	(*KeyRecord)(nil),             // 38: meridian.store.KeyRecord
+	(KeyState)(0),                 // 39: meridian.store.KeyState
+	(*TrustedRegion)(nil),         // 40: meridian.store.TrustedRegion
 }
 var file_store_storepb_command_proto_depIdxs = []int32{
 	2,  // 0: meridian.store.Command.origin:type_name -> meridian.store.Origin
@@ -2973,18 +3113,21 @@ var file_store_storepb_command_proto_depIdxs = []int32{
 	28, // 27: meridian.store.Command.add_transport_key:type_name -> meridian.store.AddTransportKey
 	30, // 28: meridian.store.Command.raise_feature_level:type_name -> meridian.store.RaiseFeatureLevel
 	31, // 29: meridian.store.Command.set_roster:type_name -> meridian.store.SetRoster
-	33, // 30: meridian.store.InitRegion.keyrings:type_name -> meridian.store.WrappedKeyring
-	34, // 31: meridian.store.CreateKey.tags:type_name -> meridian.store.Tag
-	34, // 32: meridian.store.TagKeys.tags:type_name -> meridian.store.Tag
-	35, // 33: meridian.store.SetRoster.roster:type_name -> meridian.store.Roster
-	0,  // 34: meridian.store.Result.code:type_name -> meridian.store.Code
-	36, // 35: meridian.store.Result.key:type_name -> meridian.store.KeyRecord
-	37, // 36: meridian.store.Result.state:type_name -> meridian.store.KeyState
-	37, // [37:37] is the sub-list for method output_type
-	37, // [37:37] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	33, // 30: meridian.store.Command.trust_region:type_name -> meridian.store.TrustRegion
+	34, // 31: meridian.store.Command.untrust_region:type_name -> meridian.store.UntrustRegion
+	35, // 32: meridian.store.InitRegion.keyrings:type_name -> meridian.store.WrappedKeyring
+	36, // 33: meridian.store.CreateKey.tags:type_name -> meridian.store.Tag
+	36, // 34: meridian.store.TagKeys.tags:type_name -> meridian.store.Tag
+	37, // 35: meridian.store.SetRoster.roster:type_name -> meridian.store.Roster
+	0,  // 36: meridian.store.Result.code:type_name -> meridian.store.Code
+	38, // 37: meridian.store.Result.key:type_name -> meridian.store.KeyRecord
+	39, // 38: meridian.store.Result.state:type_name -> meridian.store.KeyState
+	40, // 39: meridian.store.TrustRegion.region:type_name -> meridian.store.TrustedRegion
+	40, // [40:40] is the sub-list for method output_type
+	40, // [40:40] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_command_proto_init() }
@@ -3022,6 +3165,8 @@ func file_store_storepb_command_proto_init() {
 		(*Command_AddTransportKey)(nil),
 		(*Command_RaiseFeatureLevel)(nil),
 		(*Command_SetRoster)(nil),
+		(*Command_TrustRegion)(nil),
+		(*Command_UntrustRegion)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -3029,7 +3174,7 @@ func file_store_storepb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_command_proto_rawDesc), len(file_store_storepb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   32,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

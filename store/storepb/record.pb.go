@@ -1859,6 +1859,120 @@ func (x *SnapshotTrailer) GetDatabaseBytes() uint64 {
 	return 0
 }
 
+// TrustRecord has the regions to which data keys may be exported.
+type TrustRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Regions       []*TrustedRegion       `protobuf:"bytes,1,rep,name=regions,proto3" json:"regions,omitempty"` // in the order of their ids
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrustRecord) Reset() {
+	*x = TrustRecord{}
+	mi := &file_store_storepb_record_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrustRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrustRecord) ProtoMessage() {}
+
+func (x *TrustRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrustRecord.ProtoReflect.Descriptor instead.
+func (*TrustRecord) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *TrustRecord) GetRegions() []*TrustedRegion {
+	if x != nil {
+		return x.Regions
+	}
+	return nil
+}
+
+// TrustedRegion is what is pinned of another region. Nothing of it is secret.
+type TrustedRegion struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	TransportKey  []byte                 `protobuf:"bytes,2,opt,name=transport_key,json=transportKey,proto3" json:"transport_key,omitempty"` // SHA-256 of the public half
+	Endpoints     []string               `protobuf:"bytes,3,rep,name=endpoints,proto3" json:"endpoints,omitempty"`                           // https://host:port
+	Ca            string                 `protobuf:"bytes,4,opt,name=ca,proto3" json:"ca,omitempty"`                                         // PEM, vouches for the endpoints; empty: the system's authorities do
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrustedRegion) Reset() {
+	*x = TrustedRegion{}
+	mi := &file_store_storepb_record_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrustedRegion) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrustedRegion) ProtoMessage() {}
+
+func (x *TrustedRegion) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrustedRegion.ProtoReflect.Descriptor instead.
+func (*TrustedRegion) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *TrustedRegion) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *TrustedRegion) GetTransportKey() []byte {
+	if x != nil {
+		return x.TransportKey
+	}
+	return nil
+}
+
+func (x *TrustedRegion) GetEndpoints() []string {
+	if x != nil {
+		return x.Endpoints
+	}
+	return nil
+}
+
+func (x *TrustedRegion) GetCa() string {
+	if x != nil {
+		return x.Ca
+	}
+	return ""
+}
+
 var File_store_storepb_record_proto protoreflect.FileDescriptor
 
 const file_store_storepb_record_proto_rawDesc = "" +
@@ -2029,7 +2143,14 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\rfeature_level\x18\x05 \x01(\rR\ffeatureLevel\x12\x1d\n" +
 	"\n" +
 	"state_hash\x18\x06 \x01(\fR\tstateHash\x12%\n" +
-	"\x0edatabase_bytes\x18\a \x01(\x04R\rdatabaseBytes*j\n" +
+	"\x0edatabase_bytes\x18\a \x01(\x04R\rdatabaseBytes\"F\n" +
+	"\vTrustRecord\x127\n" +
+	"\aregions\x18\x01 \x03(\v2\x1d.meridian.store.TrustedRegionR\aregions\"r\n" +
+	"\rTrustedRegion\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
+	"\rtransport_key\x18\x02 \x01(\fR\ftransportKey\x12\x1c\n" +
+	"\tendpoints\x18\x03 \x03(\tR\tendpoints\x12\x0e\n" +
+	"\x02ca\x18\x04 \x01(\tR\x02ca*j\n" +
 	"\bKeyState\x12\x19\n" +
 	"\x15KEY_STATE_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aENABLED\x10\x01\x12\f\n" +
@@ -2050,7 +2171,7 @@ func file_store_storepb_record_proto_rawDescGZIP() []byte {
 }
 
 var file_store_storepb_record_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_store_storepb_record_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_store_storepb_record_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_store_storepb_record_proto_goTypes = []any{
 	(KeyState)(0),               // 0: meridian.store.KeyState
 	(Seat_Role)(0),              // 1: meridian.store.Seat.Role
@@ -2077,6 +2198,8 @@ var file_store_storepb_record_proto_goTypes = []any{
 	(*StateRecord)(nil),         // 22: meridian.store.StateRecord
 	(*ConfigurationRecord)(nil), // 23: meridian.store.ConfigurationRecord
 	(*SnapshotTrailer)(nil),     // 24: meridian.store.SnapshotTrailer
+	(*TrustRecord)(nil),         // 25: meridian.store.TrustRecord
+	(*TrustedRegion)(nil),       // 26: meridian.store.TrustedRegion
 }
 var file_store_storepb_record_proto_depIdxs = []int32{
 	0,  // 0: meridian.store.KeyRecord.state:type_name -> meridian.store.KeyState
@@ -2088,11 +2211,12 @@ var file_store_storepb_record_proto_depIdxs = []int32{
 	19, // 6: meridian.store.Roster.api:type_name -> meridian.store.Authority
 	1,  // 7: meridian.store.Seat.role:type_name -> meridian.store.Seat.Role
 	18, // 8: meridian.store.JoinToken.used:type_name -> meridian.store.TokenUse
-	9,  // [9:9] is the sub-list for method output_type
-	9,  // [9:9] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	26, // 9: meridian.store.TrustRecord.regions:type_name -> meridian.store.TrustedRegion
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_record_proto_init() }
@@ -2106,7 +2230,7 @@ func file_store_storepb_record_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_record_proto_rawDesc), len(file_store_storepb_record_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   23,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

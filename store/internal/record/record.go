@@ -50,6 +50,7 @@ var (
 	RegionKey         = []byte("region")
 	TransportKeys     = []byte("transport-keys") // -> TransportKeysRecord
 	Roster            = []byte("roster")         // -> Roster
+	Trust             = []byte("trust")          // -> TrustRecord
 )
 
 // The kinds of Due and Expiry, the first byte of their keys.
