@@ -113,7 +113,7 @@ func outcomeOf(f raft.ApplyFuture) attempt {
 func allowedOnLowDisk(c *storepb.Command) bool {
 	switch b := c.Body.(type) {
 	case *storepb.Command_DisableKey, *storepb.Command_ScheduleKeyDeletion, *storepb.Command_CancelKeyDeletion,
-		*storepb.Command_DeleteAlias, *storepb.Command_DeleteKeyMaterial, *storepb.Command_ExpireKeyMaterial:
+		*storepb.Command_UntrustRegion, *storepb.Command_DeleteAlias, *storepb.Command_DeleteKeyMaterial, *storepb.Command_ExpireKeyMaterial:
 		return true
 	case *storepb.Command_SetDeletionProtection:
 		return b.SetDeletionProtection.GetEnabled()

@@ -23,7 +23,7 @@ func handleExportDataKeys(ctx context.Context, c *Call) error {
 	defer tagKey.Wipe()
 	var inside []byte
 	return c.onRows(ctx, func(b *batchCall) error {
-		if err := b.allowExportTo(public.Fingerprint()); err != nil {
+		if err := b.allowExportTo(b.view, public.Fingerprint()); err != nil {
 			return err
 		}
 		if inside == nil {

@@ -23,7 +23,7 @@ func handleExportDataKey(ctx context.Context, c *Call) (err error) {
 		if err != nil {
 			return err
 		}
-		if err := w.allowExport(w.target); err != nil {
+		if err := w.allowExport(v, w.target); err != nil {
 			return err
 		}
 		if w.blob.Text {
@@ -66,7 +66,7 @@ func handleGenerateAndExportDataKey(ctx context.Context, c *Call) (err error) {
 		if err != nil {
 			return err
 		}
-		if err := w.allowExport(w.target); err != nil {
+		if err := w.allowExport(v, w.target); err != nil {
 			return err
 		}
 		rand.Read(w.plaintext)

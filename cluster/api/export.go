@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"meridian/crypto"
+	"meridian/store"
 )
 
 // paramPublicKey is the parameter with the public key to export to.
@@ -40,15 +41,24 @@ func (c *Call) exportTarget() (*target, error) {
 }
 
 // allowExport refuses a target that belongs to no pinned region, where only those may be exported to.
-func (c *Call) allowExport(t *target) error {
-	return c.allowExportTo(sha256.Sum256(t.public.DER()))
+func (c *Call) allowExport(v *store.View, t *target) error {
+	return c.allowExportTo(v, sha256.Sum256(t.public.DER()))
 }
 
 // allowExportTo is allowExport for the hash of a public key.
-func (c *Call) allowExportTo(hash [sha256.Size]byte) error {
+func (c *Call) allowExportTo(v *store.View, hash [sha256.Size]byte) error {
 	peers := c.server.peers.Load()
 	if peers.ExportToAny || slices.Contains(peers.Pinned, hash) {
 		return nil
+	}
+	trusted, err := v.TrustedRegions()
+	if err != nil {
+		return err
+	}
+	for _, r := range trusted {
+		if slices.Equal(r.TransportKey, hash[:]) {
+			return nil
+		}
 	}
 	return newError(CodeForbiddenExportNotAllowed)
 }

@@ -3,7 +3,7 @@ package api
 var accountActions = []Action{
 	{
 		Name: "DescribeRegions", Kind: KindRead, Handle: handleDescribeRegions,
-		Summary: "Lists the regions that this deployment knows, itself first.",
+		Summary: "Lists the regions that this deployment knows, itself first. A node without a leader leaves out those of TrustRegion.",
 		Answers: []Member{{"Regions.Region[].RegionId", "string", ""}},
 	},
 	{

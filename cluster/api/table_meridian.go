@@ -87,4 +87,4 @@ var meridianActions = slices.Concat([]Action{
 		Answers: levelMembers,
 		Errors:  []string{CodeUnsupportedOperation},
 	},
-}, clusterActions)
+}, regionActions, clusterActions)

@@ -169,6 +169,9 @@ func proxyAnswered(_ context.Context, proxy *url.URL, _ *http.Request, answer *h
 	return fmt.Errorf("the proxy %s (HTTPS_PROXY) refuses: %s; NO_PROXY names hosts that are asked without it", proxy.Redacted(), answer.Status)
 }
 
+// Endpoint is the one that answered last.
+func (c *Client) Endpoint() string { return c.cfg.Endpoints[c.current.Load()] }
+
 // Close closes idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
@@ -253,7 +256,7 @@ func IsWrite(action string) bool {
 // readActions are the actions that change nothing.
 var readActions = []string{
 	"DescribeKey", "ListKeys", "DescribeKeyVersion", "ListKeyVersions", "ListAliases", "ListAliasesByKeyId", "GetPublicKey", "GetKeyPolicy",
-	"ListResourceTags", "ListTagResources", "DescribeRegions", "DescribeAccountKmsStatus", "OpenKmsService",
+	"ListResourceTags", "ListTagResources", "DescribeRegions", "ListTrustedRegions", "DescribeAccountKmsStatus", "OpenKmsService",
 	"Encrypt", "Decrypt", "ReEncrypt", "GenerateDataKey", "GenerateDataKeyWithoutPlaintext", "ExportDataKey", "GenerateAndExportDataKey",
 	"AsymmetricEncrypt", "AsymmetricDecrypt", "AsymmetricSign", "AsymmetricVerify", "GetRandomPassword",
 	"DescribeCluster",

@@ -1,0 +1,98 @@
+package api
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"strings"
+	"testing"
+
+	"meridian/cluster"
+	"meridian/cluster/transport"
+	"meridian/store"
+)
+
+// newTrusting is a region that exports to nobody, and the parameters that pin its transport key as another's.
+func newTrusting(t *testing.T) (*batches, params) {
+	b := newBatches(t)
+	b.server.SetPeers(Peers{Regions: []string{"configured"}})
+	p := params{"Region": "other", "Fingerprint": fmt.Sprintf("sha256:%x", sha256.Sum256(b.public)), "Endpoints": "https://a:1,https://b"}
+	b.own(t, CodeUnsupportedOperation, "TrustRegion", with(p, paramDryRun, "true"))
+	b.levels = cluster.Levels{Region: 1, Common: store.TrustLevel}
+	b.own(t, noRefusal, "RaiseFeatureLevel", nil)
+	return b, p
+}
+
+const noRefusal = "<nil>"
+
+// own calls an action of Meridian's own and wants a code.
+func (b *batches) own(t *testing.T, code, action string, p params) {
+	t.Helper()
+	if _, err := b.client.CallOwn(t.Context(), action, p, nil); refusal(err) != code {
+		t.Errorf("%s %.80v: %v; want %s", action, p, err, code)
+	}
+}
+
+func TestTrustDecidesAboutExports(t *testing.T) {
+	b, p := newTrusting(t)
+	body := b.exportBody(t, sealed{b.encrypt(t, b.newKey(t), "x"), ``})
+	want := func(code, others string) {
+		t.Helper()
+		if _, err := b.rows(t, "ExportDataKeys", body); refusal(err) != code {
+			t.Errorf("export: %v; want %s", err, code)
+		}
+		if got := b.ok(t, "DescribeRegions", nil).list("Regions", "Region", "RegionId"); strings.Join(got[1:], " ") != others {
+			t.Errorf("regions %v; want its own and %s", got, others)
+		}
+	}
+	b.own(t, CodeDryRunOperationError, "TrustRegion", with(p, paramDryRun, "true"))
+	want(CodeForbiddenExportNotAllowed, "configured")
+	b.own(t, noRefusal, "TrustRegion", p)
+	want(noRefusal, "configured other")
+	b.readErr = cluster.ErrUnavailable
+	want(CodeServiceUnavailableTemporary, "configured")
+	b.readErr = nil
+	b.own(t, noRefusal, "UntrustRegion", p)
+	want(CodeForbiddenExportNotAllowed, "configured")
+	b.own(t, noRefusal, "TrustRegion", with(p, "Region", "configured"))
+	want(noRefusal, "configured")
+	b.own(t, noRefusal, "TrustRegion", with(p, "Region", "configured", "Fingerprint", "sha256:"+strings.Repeat("0", 64)))
+	want(CodeForbiddenExportNotAllowed, "configured")
+
+	b.identity.Root = false
+	defer func() { b.identity.Root = true }()
+	for _, a := range regionActions {
+		b.own(t, CodeForbiddenNoPermission, a.Name, p)
+	}
+}
+
+func TestTrustAtItsLimits(t *testing.T) {
+	b, p := newTrusting(t)
+	ca, err := transport.NewCA("other")
+	if err != nil {
+		t.Fatal(err)
+	}
+	cert, key, err := ca.Issue("n1", []string{"a"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	fill := func(text string, n int) string { return text + strings.Repeat("x", n-len(text)) }
+	p = with(p, "Region", fill("", 63), "Endpoints", fill("https://", maxTrustedEndpoints), "CA", fill(string(cert), maxTrustedCA))
+	for name, values := range map[string][]string{
+		"Region":      {p["Region"] + "x", testRegionID, "../a"},
+		"Fingerprint": {p["Fingerprint"] + "00", p["Fingerprint"][7:], "sha256:zz"},
+		"Endpoints":   {p["Endpoints"] + "x", "http://a", "https://a,", "https://u:p@a", "https://a/path"},
+		"CA":          {p["CA"] + "x", "no PEM", string(cert) + string(key)},
+	} {
+		for _, value := range values {
+			b.own(t, CodeInvalidParameter, "TrustRegion", with(p, name, value))
+		}
+	}
+	b.own(t, noRefusal, "TrustRegion", p)
+	for i := range maxTrustedRegions - 1 {
+		b.own(t, noRefusal, "TrustRegion", with(p, "Region", fmt.Sprint("r", i)))
+	}
+	for dry, again := range map[string]string{"true": CodeDryRunOperationError, "false": noRefusal} {
+		b.own(t, CodeRejectedLimitExceeded, "TrustRegion", with(p, "Region", "one-more", paramDryRun, dry))
+		b.own(t, again, "TrustRegion", with(p, paramDryRun, dry))
+	}
+}
