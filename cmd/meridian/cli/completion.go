@@ -67,18 +67,18 @@ func (v *Verb) CompleteOfKey(list func(ctx context.Context, s *Session, id strin
 
 // ask asks the region for completions, for as long as a shell waits.
 func (v *Verb) ask(c *cobra.Command, question func(ctx context.Context, s *Session) ([]cobra.Completion, error)) ([]cobra.Completion, cobra.ShellCompDirective) {
-	s, err := v.open(c)
-	if err != nil {
-		return nil, cobra.ShellCompDirectiveError
-	}
-	defer s.Client.Close()
-	s.Explain = false // what is completed may have the flag
 	ctx := c.Context()
 	if ctx == nil {
 		ctx = context.Background()
 	}
 	ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 	defer cancel()
+	s, err := v.open(ctx, c)
+	if err != nil {
+		return nil, cobra.ShellCompDirectiveError
+	}
+	defer s.Client.Close()
+	s.Explain = false // what is completed may have the flag
 	found, err := question(ctx, s)
 	if err != nil && len(found) == 0 {
 		return nil, cobra.ShellCompDirectiveError

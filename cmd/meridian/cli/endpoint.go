@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -32,7 +33,7 @@ type ClientFlags struct {
 	profileFile string
 	profile     string
 	Signature   string
-	timeout     time.Duration
+	Timeout     time.Duration
 	consistency string
 	minIndex    uint64
 }
@@ -41,7 +42,7 @@ type ClientFlags struct {
 func (f *ClientFlags) addTo(c *cobra.Command) {
 	p := c.PersistentFlags()
 	p.StringSliceVar(&f.Endpoints, "endpoint", nil, "`URL` of a node, or several of one region (MERIDIAN_ENDPOINT)")
-	p.StringVar(&f.Region, "region", "", "`ID` of the region, where --regions or the dev instance has several")
+	p.StringVar(&f.Region, "region", "", "`ID` of the region: one that this host's trusts, or one of --regions or the dev instance")
 	p.StringVar(&f.RegionsFile, "regions", "", "`FILE` that describes regions (YAML or JSON), such as a ready file")
 	p.StringVar(&f.accessKeyID, "access-key-id", "", "`ID` of the access key (ALIBABA_CLOUD_ACCESS_KEY_ID)")
 	p.StringVar(&f.secretFile, "access-key-secret-file", "", "`FILE` with its secret, - for stdin (ALIBABA_CLOUD_ACCESS_KEY_SECRET)")
@@ -51,7 +52,7 @@ func (f *ClientFlags) addTo(c *cobra.Command) {
 	p.StringVar(&f.Signature, "signature", "v3", "`SCHEME` by which requests are signed: v3, v1 or v1-sha256")
 	p.StringVar(&f.consistency, "consistency", "default", "`LEVEL` of reads: default (nothing from before an acknowledged write) or linearizable")
 	p.Uint64Var(&f.minIndex, "min-index", 0, "`INDEX` of an earlier answer, which reads must not be behind")
-	p.DurationVar(&f.timeout, "timeout", client.DefaultTimeout, "limit of one attempt at one node")
+	p.DurationVar(&f.Timeout, "timeout", client.DefaultTimeout, "limit of one attempt at one node")
 	CompleteFlag(c, "signature", []string{"v3", "v1", "v1-sha256"})
 	CompleteFlag(c, "consistency", []string{"default", "linearizable"})
 }
@@ -61,28 +62,16 @@ type Target struct {
 	client.Config
 	KeySource string       // where the access key came from, for error texts
 	Known     *ReadyRegion // the region as a ready file describes it, nil when only its endpoints are known
+	File      *ReadyFile   // that Known is from; nil for this host's node
 
-	caFile string // of CA, PEM; empty: none
-	host   *host  // nil unless it is the target
-}
-
-// TargetIn is a region of a file, for a run that calls more than one. Where the
-// file has no access key for it, the environment or the profile does.
-func TargetIn(file *ReadyFile, id, signature string, timeout time.Duration, in io.Reader) (*Target, error) {
-	f := ClientFlags{Signature: signature, timeout: timeout}
-	t, err := f.target()
-	if err != nil {
-		return nil, err
-	}
-	if err := t.use(file, id, "the file of regions"); err != nil {
-		return nil, err
-	}
-	return t, errors.Join(f.findKey(t, in), t.readCA())
+	caFile string  // of CA, PEM; empty: none
+	host   *host   // nil unless it is the target
+	home   *Target // through which it was found, if it was
 }
 
 // target is what the flags alone say of it.
 func (f *ClientFlags) target() (*Target, error) {
-	t := &Target{Config: client.Config{Timeout: f.timeout, MinIndex: f.minIndex}, caFile: f.ca}
+	t := &Target{Config: client.Config{Timeout: f.Timeout, MinIndex: f.minIndex}, caFile: f.ca}
 	var ok bool
 	if t.Signature, ok = f.Scheme(); !ok {
 		return nil, UsageError("--signature %q: want v3, v1 or v1-sha256", f.Signature)
@@ -94,21 +83,34 @@ func (f *ClientFlags) target() (*Target, error) {
 	default:
 		return nil, UsageError("--consistency %q: want default or linearizable", f.consistency)
 	}
-	if f.timeout <= 0 {
+	if f.Timeout <= 0 {
 		return nil, UsageError("--timeout must be above zero")
 	}
 	return t, nil
 }
 
-// resolve finds the target. The secret may be read from in, or asked for on a
-// terminal.
-func (f *ClientFlags) resolve(in io.Reader) (*Target, error) {
+// locate finds where the target is, and not yet as whom to call it.
+func (f *ClientFlags) locate() (*Target, error) {
 	t, err := f.target()
 	if err != nil {
 		return nil, err
 	}
-	if err := f.findEndpoint(t); err != nil {
+	return t, f.findEndpoint(t)
+}
+
+// resolve finds the target. The secret may be read from in, or asked for on a
+// terminal.
+func (v *Verb) resolve(ctx context.Context, in io.Reader) (*Target, error) {
+	f := &v.Flags
+	t, err := f.locate()
+	if err != nil {
 		return nil, err
+	}
+	if t.OnHost() && f.Region != "" && f.Region != t.Known.ID {
+		if v.Explain {
+			return nil, errExplainTrusted
+		}
+		return f.resolveTrusted(ctx, t, in)
 	}
 	err = f.findCredentials(t, in)
 	if errors.Is(err, ErrNoAccessKey) {
@@ -138,7 +140,11 @@ func (f *ClientFlags) findCredentials(t *Target, in io.Reader) error {
 
 // namesKey says that flags or environment ask for an access key. A profile that merely exists is for elsewhere.
 func (f *ClientFlags) namesKey() bool {
-	return cmp.Or(f.accessKeyID, f.secretFile, f.profile, f.profileFile, firstEnv(idVariables...), firstEnv(profileVariables...)) != ""
+	return f.flagsNameKey() || cmp.Or(firstEnv(idVariables...), firstEnv(profileVariables...)) != ""
+}
+
+func (f *ClientFlags) flagsNameKey() bool {
+	return cmp.Or(f.accessKeyID, f.secretFile, f.profile, f.profileFile) != ""
 }
 
 // Scheme is how requests are to be signed; false for a word that is no scheme.
@@ -199,7 +205,7 @@ func (f *ClientFlags) findEndpoint(t *Target) error {
 		t.caFile = f.ca // each region has its own
 		return t.use(dev, f.Region, "the dev instance")
 	}
-	return UsageError("--region chooses among the regions of --regions or of the dev instance; an endpoint names one by itself")
+	return UsageError("--region chooses among the regions of --regions, of the dev instance, or that this host's node trusts; an endpoint names one by itself")
 }
 
 // useLocal makes this host's node or the dev instance the target.
@@ -210,8 +216,6 @@ func (f *ClientFlags) useLocal(t *Target) error {
 		return err
 	case h == nil:
 		return t.use(dev, f.Region, "the dev instance")
-	case f.Region != "" && f.Region != h.Region.ID:
-		return Fail(ExitNotFound, fmt.Errorf("this host's node is of region %s, not of %q", h.Region.ID, f.Region))
 	}
 	t.useHost(h)
 	return nil
@@ -259,13 +263,14 @@ func (t *Target) readCA() error {
 func (t *Target) use(file *ReadyFile, id, source string) error {
 	r, err := PickRegion(file, id, source)
 	if err == nil {
+		t.File = file
 		t.take(r, source)
 	}
 	return err
 }
 
 func (t *Target) take(r *ReadyRegion, source string) {
-	t.Known = r
+	t.Known, t.CA = r, []byte(r.CA)
 	t.Endpoints = r.Endpoints
 	if len(t.Endpoints) == 0 {
 		t.Endpoints = r.HTTPEndpoints
@@ -295,7 +300,7 @@ func (t *Target) recognize(file *ReadyFile) {
 		r := &file.Regions[i]
 		ours := func(e string) bool { return slices.Contains(r.Endpoints, e) || slices.Contains(r.HTTPEndpoints, e) }
 		if !slices.ContainsFunc(t.Endpoints, func(e string) bool { return !ours(e) }) {
-			t.Known, t.caFile = r, cmp.Or(t.caFile, r.CAFile)
+			t.File, t.Known, t.caFile = file, r, cmp.Or(t.caFile, r.CAFile)
 			return
 		}
 	}
@@ -314,13 +319,15 @@ var secretVariables = []string{"ALIBABA_CLOUD_ACCESS_KEY_SECRET", "ALIBABACLOUD_
 // NamesSecret says whether a variable of the environment is one for the secret of an access key.
 func NamesSecret(name string) bool { return slices.Contains(secretVariables, name) }
 
+const fromFlags = "the flags"
+
 // findKey takes the access key from the flags; or keeps what the region's file
 // said; or takes it from the environment, or from the profile.
 func (f *ClientFlags) findKey(t *Target, in io.Reader) error {
 	envID, envSecret := firstEnv(idVariables...), firstEnv(secretVariables...)
 	switch {
 	case f.accessKeyID != "" || f.secretFile != "":
-		t.AccessKeyID, t.KeySource = cmp.Or(f.accessKeyID, envID), "the flags"
+		t.AccessKeyID, t.KeySource = cmp.Or(f.accessKeyID, envID), fromFlags
 		if t.AccessKeyID == "" {
 			return UsageError("--access-key-secret-file needs --access-key-id")
 		}

@@ -11,7 +11,7 @@ import (
 )
 
 func newClientFlags() *ClientFlags {
-	return &ClientFlags{Signature: "v3", timeout: client.DefaultTimeout}
+	return &ClientFlags{Signature: "v3", Timeout: client.DefaultTimeout}
 }
 
 // writeProfiles writes the profile file of the official command line.
@@ -111,7 +111,7 @@ func TestWhomToCall(t *testing.T) {
 			home := clitest.Isolate(t)
 			f := newClientFlags()
 			tc.setUp(t, home, f)
-			got, err := f.resolve(strings.NewReader("stdinsecret\r\n"))
+			got, err := (&Verb{Flags: *f}).resolve(t.Context(), strings.NewReader("stdinsecret\r\n"))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -138,7 +138,7 @@ func TestRegionOfAnEndpoint(t *testing.T) {
 	writeDev(t, home)
 	f := newClientFlags()
 	f.Endpoints, f.Region = []string{"https://elsewhere:1"}, "two"
-	if _, err := f.resolve(strings.NewReader("")); ExitOf(err) != ExitUsage || !strings.Contains(err.Error(), "--region chooses among") {
+	if _, err := (&Verb{Flags: *f}).resolve(t.Context(), strings.NewReader("")); ExitOf(err) != ExitUsage || !strings.Contains(err.Error(), "--region chooses among") {
 		t.Errorf("%v", err)
 	}
 }

@@ -31,7 +31,7 @@ func CallError(err error, node, keySource string, now time.Time) error {
 		return Fail(refusalExit(refused), &refusal{text, refused})
 	}
 	if text, ok := wrongPortText(err); ok {
-		return Fail(ExitFailed, errors.New(text))
+		return Fail(ExitFailed, &refusal{text, err})
 	}
 	switch {
 	case errors.Is(err, context.Canceled):
@@ -45,15 +45,15 @@ func CallError(err error, node, keySource string, now time.Time) error {
 	return err
 }
 
-// refusal is an answer that is an error, in words for people.
+// refusal is what a call failed with, in words for people.
 type refusal struct {
-	text   string
-	answer *client.Error
+	text  string
+	cause error
 }
 
 func (r *refusal) Error() string { return r.text }
 
-func (r *refusal) Unwrap() error { return r.answer }
+func (r *refusal) Unwrap() error { return r.cause }
 
 // refusalExit is the exit code for an answer that is an error.
 func refusalExit(e *client.Error) int {

@@ -28,12 +28,15 @@ func keyText(e *client.Error) (string, bool) {
 	case "Forbidden.KeyVersionNotFound":
 		text += ". Those there are: meridian key versions " + id
 	case "Forbidden.ExportNotAllowed":
-		text += ". The region allows it by peers and export.allow of its configuration"
+		text += ". meridian region trust pins the transport key of a region, anew after a rotation; other public keys need peers or export.allow of the configuration"
 	case "Unsupported.Origin":
 		text += originText(text)
 	case "InvalidImportToken", "ExpiredImportToken":
 		text += ". A token is good for one import within 24 hours; another one: meridian key import KEY --parameters-only DIR"
 	case "Rejected.UnsupportedOperation", "UnsupportedOperation":
+		if strings.Contains(text, "needs feature level") {
+			text += ". Once all its nodes run this build: meridian cluster upgrade"
+		}
 		if strings.Contains(text, "is younger than") {
 			text += "; limits.version_interval of the region says how young"
 		}

@@ -38,7 +38,7 @@ func wrongPortText(err error) (string, bool) {
 	}
 	switch {
 	case errors.As(err, &unknown):
-		return fmt.Sprintf("The certificate of %s is from an authority that is not trusted here. Name the authority that signed it: --ca FILE or MERIDIAN_CA_FILE, or ca_file in a file of regions", at), true
+		return fmt.Sprintf("The certificate of %s is from an authority that is not trusted here. Name the authority that signed it: --ca FILE or MERIDIAN_CA_FILE, or ca_file in a file of regions; of a trusted region, meridian region trust takes the new one", at), true
 	case errors.As(err, &invalid):
 		return fmt.Sprintf("The certificate of %s is not valid: %s", at, invalid.Error()), true
 	case certificateWanted(err):

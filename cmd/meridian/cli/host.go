@@ -62,18 +62,18 @@ func authorityOf(api config.APIListener) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	certificates := Certificates(text)
+	found := certificates(text)
 	switch {
-	case len(certificates) == 0:
+	case len(found) == 0:
 		return nil, fmt.Errorf("%s holds no PEM certificate", path)
 	case api.TLS.CA == "":
-		return certificates[0], nil
+		return found[0], nil
 	}
 	return text, nil
 }
 
-// Certificates are those of a PEM file, each in PEM, without a key that may lie among them.
-func Certificates(text []byte) (all [][]byte) {
+// certificates are those of a PEM file, each in PEM, without a key that may lie among them.
+func certificates(text []byte) (all [][]byte) {
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type == "CERTIFICATE" {
 			all = append(all, pem.EncodeToMemory(block))
@@ -142,7 +142,7 @@ func (t *Target) signAs(h *host) error {
 // borrowKey signs as this host for endpoints that were named without an access key, unless they are plainly not of
 // its region. Error: ErrNoAccessKey.
 func (t *Target) borrowKey() error {
-	if slices.ContainsFunc(t.Endpoints, func(e string) bool { return !strings.HasPrefix(e, "https://") }) {
+	if slices.ContainsFunc(t.Endpoints, WithoutTLS) {
 		return ErrNoAccessKey
 	}
 	h, err := findHost()

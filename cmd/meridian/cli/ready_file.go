@@ -43,6 +43,10 @@ type ReadyRegion struct {
 	AccessKeyID     string      `json:"access_key_id" yaml:"access_key_id"`
 	AccessKeySecret string      `json:"access_key_secret" yaml:"access_key_secret"`
 	Nodes           []ReadyNode `json:"nodes"`
+
+	// Of a Description.
+	CA           string `json:"ca,omitempty"`
+	TransportKey string `json:"transport_key,omitempty" yaml:"transport_key"`
 }
 
 // ReadyNode is one server process of a ReadyRegion.

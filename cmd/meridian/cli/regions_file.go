@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,7 +14,17 @@ import (
 // ReadRegionsFile reads the file of --regions, YAML or JSON, such as a ready file.
 // Relative paths in it count from its folder. Every mistake is reported.
 func ReadRegionsFile(path string) (*ReadyFile, error) {
-	text, err := os.ReadFile(path)
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	return ReadRegions(file, path)
+}
+
+// ReadRegions reads such a file from a stream.
+func ReadRegions(in io.Reader, path string) (*ReadyFile, error) {
+	text, err := io.ReadAll(in)
 	if err != nil {
 		return nil, err
 	}

@@ -49,7 +49,7 @@ func (v *Verb) Run(do func(ctx context.Context, s *Session, args []string) error
 	return func(c *cobra.Command, args []string) error {
 		ctx, stop := Interruptible(c.Context())
 		defer stop()
-		s, err := v.open(c)
+		s, err := v.open(ctx, c)
 		if err != nil {
 			return err
 		}
@@ -68,11 +68,11 @@ func (v *Verb) Run(do func(ctx context.Context, s *Session, args []string) error
 }
 
 // open makes the session of a run.
-func (v *Verb) open(c *cobra.Command) (*Session, error) {
+func (v *Verb) open(ctx context.Context, c *cobra.Command) (*Session, error) {
 	if err := v.Output.Check(c); err != nil {
 		return nil, err
 	}
-	t, err := v.Flags.resolve(c.InOrStdin())
+	t, err := v.resolve(ctx, c.InOrStdin())
 	if err != nil {
 		return nil, err
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 
 	"github.com/spf13/cobra"
 
@@ -41,11 +40,11 @@ does, names no key: --from-key does.
 
 With --to-region the ciphertext is decrypted in the region that it is from and
 encrypted in the other one, under its key KEY: the plaintext passes through
-this process, and never touches a disk. The regions come from --regions FILE,
-or are those of the running dev instance.`,
+this process, and never touches a disk. The regions are this host's and those
+that it trusts, or those of --regions FILE or of the running dev instance.`,
 		Example: `  meridian reencrypt alias/new --in old.enc --out new.enc --context app=pay
   meridian reencrypt alias/pay --from-key alias/transport --in key.sh --out key.enc
-  meridian reencrypt alias/pay --to-region sh-prod --regions regions.yaml < hz.enc > sh.enc`,
+  meridian reencrypt alias/pay --to-region sh-prod < hz.enc > sh.enc`,
 		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: v.CompleteKeys,
 	}
@@ -142,7 +141,7 @@ func (f *reencryptFlags) fromPair(ctx context.Context, s *cli.Session, params ma
 
 // across decrypts in one region and encrypts in the other.
 func (f *reencryptFlags) across(ctx context.Context, v *cli.Verb, s *cli.Session, ref string, blob []byte) error {
-	from, to, err := f.regions(v, s, blob)
+	from, to, err := f.regions(ctx, v, s, blob)
 	if err != nil {
 		return err
 	}
@@ -198,20 +197,32 @@ func explainAcross(ctx context.Context, from, to *cli.Session, ref string, open,
 
 // regions opens sessions with both regions. The source is the region that the
 // flags name, else the one that the ciphertext names.
-func (f *reencryptFlags) regions(v *cli.Verb, s *cli.Session, blob []byte) (from, to *cli.Session, err error) {
-	path := v.Flags.RegionsFile
-	var file *cli.ReadyFile
-	if path != "" {
-		file, err = cli.ReadRegionsFile(path)
-	} else if file, err = cli.ReadDevFile(); errors.Is(err, fs.ErrNotExist) {
-		return nil, nil, cli.UsageError("--to-region needs --regions FILE that describes both regions, or a dev instance that runs them")
-	}
-	if err != nil {
-		return nil, nil, cli.UsageError("regions: %w", err)
-	}
-	var source *cli.ReadyRegion // nil: the one that the flags name
+func (f *reencryptFlags) regions(ctx context.Context, v *cli.Verb, s *cli.Session, blob []byte) (from, to *cli.Session, err error) {
+	id := "" // the one that the flags name
 	if b, err := crypto.ParseBlob(blob); err == nil && v.Flags.Region == "" && len(v.Flags.Endpoints) == 0 {
-		source, _ = cli.PickRegion(file, b.Region, "")
+		id = b.Region
+	}
+	if s.Target.File != nil {
+		return f.regionsOfFile(v, s, id)
+	}
+	targets, err := s.Reach(ctx, id, f.toRegion)
+	if err != nil {
+		return nil, nil, err
+	}
+	if v.Flags.Region != "" {
+		targets[0] = s.Target
+	}
+	if from, err = s.With(targets[0]); err == nil {
+		to, err = s.With(targets[1])
+	}
+	return from, to, err
+}
+
+func (f *reencryptFlags) regionsOfFile(v *cli.Verb, s *cli.Session, id string) (from, to *cli.Session, err error) {
+	file := s.Target.File
+	var source *cli.ReadyRegion // nil: the one that the flags name
+	if id != "" {
+		source, _ = cli.PickRegion(file, id, "")
 	}
 	if source != nil {
 		from, err = v.InRegion(s, source)

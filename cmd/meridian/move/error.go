@@ -23,7 +23,7 @@ func (f *migrateFlags) callError(err error) error {
 		if silent.Last != nil {
 			hint = cli.PortHint(silent.Last)
 		}
-		return cli.Fail(cli.ExitUnavailable, fmt.Errorf("%w. Check the addresses in the file of regions and that the servers run%s", silent, hint))
+		return cli.Fail(cli.ExitUnavailable, fmt.Errorf("%w. Check the addresses (meridian region list, or the file of regions) and that the servers run%s", silent, hint))
 	case errors.As(err, &called):
 		return cli.CallError(err, called.Region, f.keySources[called.Region], time.Now())
 	}

@@ -1,8 +1,8 @@
 package move
 
 import (
+	"context"
 	"errors"
-	"io/fs"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -44,7 +44,7 @@ type migrateFlags struct {
 
 func (f *migrateFlags) addTo(c *cobra.Command) {
 	fl := c.Flags()
-	fl.StringVar(&f.regionsFile, "regions", "", "`FILE` that describes both regions (YAML or JSON), such as a ready file (default: the dev instance)")
+	fl.StringVar(&f.regionsFile, "regions", "", "`FILE` that describes both regions (YAML or JSON), such as a ready file (default: this host's region and those that it trusts, or the dev instance)")
 	fl.StringVar(&f.from, "from", "", "`ID` of the region that the ciphertexts are from")
 	fl.StringVar(&f.to, "to", "", "`ID` of the region that they go to")
 	fl.StringVar(&f.signature, "signature", "v3", "`SCHEME` by which requests are signed: v3, v1 or v1-sha256")
@@ -52,40 +52,32 @@ func (f *migrateFlags) addTo(c *cobra.Command) {
 }
 
 // open makes the two sides.
-func (f *migrateFlags) open(c *cobra.Command) (from, to *migrate.Region, err error) {
+func (f *migrateFlags) open(ctx context.Context, c *cobra.Command) (from, to *migrate.Region, err error) {
 	switch {
 	case f.from == "" || f.to == "":
 		return nil, nil, cli.UsageError("name both regions: --from ID --to ID")
 	case f.from == f.to:
 		return nil, nil, cli.UsageError("--from and --to are one region")
 	}
-	var file *cli.ReadyFile
-	if f.regionsFile != "" {
-		file, err = cli.ReadRegionsFile(f.regionsFile)
-	} else if file, err = cli.ReadDevFile(); errors.Is(err, fs.ErrNotExist) {
-		return nil, nil, cli.UsageError("give --regions FILE that describes both regions, or start a dev instance that runs them")
+	flags := cli.ClientFlags{RegionsFile: f.regionsFile, Signature: f.signature, Timeout: f.timeout}
+	targets, err := flags.Targets(ctx, c.InOrStdin(), f.from, f.to)
+	if errors.Is(err, cli.ErrNoEndpoint) {
+		return nil, nil, cli.UsageError("run this on a host of a region that trusts the other (meridian region trust), or give --regions FILE that describes both, or start a dev instance that runs them")
 	}
 	if err != nil {
-		return nil, nil, cli.UsageError("regions: %w", err)
-	}
-	if from, err = f.side(c, file, f.from); err != nil {
 		return nil, nil, err
 	}
-	if to, err = f.side(c, file, f.to); err != nil {
+	if from, err = f.side(f.from, targets[0]); err != nil {
+		return nil, nil, err
+	}
+	if to, err = f.side(f.to, targets[1]); err != nil {
 		from.Close()
 	}
 	return from, to, err
 }
 
-// side makes one of them. Where the file has no access key for it, the environment or the profile does.
-func (f *migrateFlags) side(c *cobra.Command, file *cli.ReadyFile, id string) (*migrate.Region, error) {
-	t, err := cli.TargetIn(file, id, f.signature, f.timeout, c.InOrStdin())
-	if errors.Is(err, cli.ErrNoAccessKey) {
-		return nil, cli.UsageError("%w for region %s: give it access_key_id and access_key_secret in the file of regions, or set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET, or make a profile of the official command line", err, id)
-	}
-	if err != nil {
-		return nil, err
-	}
+// side makes one of them.
+func (f *migrateFlags) side(id string, t *cli.Target) (*migrate.Region, error) {
 	if f.keySources == nil {
 		f.keySources = map[string]string{}
 	}

@@ -59,7 +59,8 @@ Between two regions of Meridian data keys travel in batches, sealed to the trans
 of the destination (meridian region transport-key), and every new ciphertext is opened
 and compared before it counts. Where one side is another service, --transport-key names
 an RSA_2048 key of the destination for ENCRYPT/DECRYPT; a data key has 190 bytes at most
-then. The source has to allow exports to either (export.allow, peers).
+then. The source has to allow exports: to a region by "meridian region trust", to an RSA
+key by its configuration (export.allow, peers).
 
 With --dir DIR --glob PATTERN the rows are files that hold one ciphertext each, in Base64
 or as it is. They are replaced where they are, each at once and with its mode, owner and

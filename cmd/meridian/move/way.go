@@ -104,7 +104,7 @@ func (f *wayFlags) open(ctx context.Context, c *cobra.Command, p *cli.Printer) (
 	if err != nil {
 		return nil, cli.UsageError("--map-context: %w", err)
 	}
-	from, to, err := f.sides.open(c)
+	from, to, err := f.sides.open(ctx, c)
 	if err != nil {
 		return nil, err
 	}

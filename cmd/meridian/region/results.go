@@ -11,6 +11,10 @@ func Results() map[string]any {
 		"cluster promote, demote, remove, transfer-leader": roleView{},
 		"cluster renew, authority import":                  certifiedView{},
 		"cluster upgrade":                                  levelView{},
+		"region describe":                                  descriptionView{},
+		"region trust":                                     trustView{},
+		"region list":                                      regionsView{},
+		"region untrust":                                   untrustView{},
 		"region transport-key":                             transportKeyView{},
 	}
 }

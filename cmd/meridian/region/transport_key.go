@@ -15,13 +15,13 @@ func NewCommand() *cobra.Command {
 	v := &cli.Verb{}
 	c := &cobra.Command{
 		Use:   "region",
-		Short: "What a region shows to other regions",
-		Long: `Shows what other regions have to know of a region. Data keys come in from them sealed
-to its transport key, and leave for those alone whose transport keys are pinned in the
-configuration (peers, unless export.allow is any).`,
+		Short: "Let regions know each other",
+		Long: `Data keys come in from other regions sealed to a region's transport key, and leave for
+those alone that it trusts, or that its configuration allows (peers, export.allow).`,
+		Example: "  " + cli.TrustLine,
 	}
 	v.AddTo(c)
-	c.AddCommand(newRegionTransportKeyCommand(v))
+	c.AddCommand(newRegionDescribeCommand(v), newRegionTrustCommand(v), newRegionListCommand(v), newRegionUntrustCommand(v), newRegionTransportKeyCommand(v))
 	return c
 }
 
@@ -39,11 +39,10 @@ func newRegionTransportKeyCommand(v *cli.Verb) *cobra.Command {
 		Use:   "transport-key",
 		Short: "Show the key under which data keys come in, as other regions pin it",
 		Long: `Shows the fingerprint of the key pair under which data keys come in from other regions.
-Their configuration pins it: peers: [{region: ID, transport_key: FINGERPRINT}], and takes
-the old and the new one with a blank between while it is rotated.
+They pin it with "meridian region trust".
 
---rotate makes a new one. What is on its way under the one before still opens; so pin the
-new one in the other regions (SIGHUP reads it), and take the old one out there afterwards.`,
+--rotate makes a new one. What is on its way under the one before still opens; for new
+runs the other regions have to trust this one again.`,
 		Example: `  meridian region transport-key --region cn-local-2
   meridian region transport-key --rotate --region cn-local-2`,
 		Args: cobra.NoArgs,
