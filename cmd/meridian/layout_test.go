@@ -19,7 +19,7 @@ import (
 const modulePath = "meridian"
 
 // codeFolders are the only top-level folders that may hold Go files.
-var codeFolders = []string{"cmd", "crypto", "store", "cluster"}
+var codeFolders = []string{"cmd", "crypto", "store", "cluster", "deploy"}
 
 // layer is a folder with everything below it that is no layer of its own.
 type layer struct {

@@ -167,7 +167,7 @@ type Limits struct {
 
 // Export says where ExportDataKey may send data keys.
 type Export struct {
-	Allow string `key:"allow" help:"pinned-peers: only to public keys that peers pins; any: to whatever public key a caller with the right sends"`
+	Allow string `key:"allow" help:"pinned-peers: only to trusted regions, and to public keys that peers pins; any: to whatever public key a caller with the right sends"`
 }
 
 // Words of Export.Allow.
