@@ -59,6 +59,9 @@ func (l *leases) admit(ctx context.Context, again bool) error {
 // await waits until the state is where a live grant wants it.
 func (l *leases) await(ctx context.Context) error {
 	n := l.node
+	if !l.layer.Live() && n.removed() {
+		return errLeaving
+	}
 	caller := ctx
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.LeaseWait)
 	defer cancel()

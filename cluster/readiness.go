@@ -3,13 +3,17 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"meridian/cluster/members"
+	"meridian/cluster/roster"
 	"meridian/store"
 )
+
+var errLeaving = fmt.Errorf("%w: %w", ErrStopped, ErrRemoved)
 
 // Ready returns nil if the node can decrypt now: a read is answered and the
 // keyring opens the region's canary. So it fails exactly while the node refuses.
@@ -29,8 +33,15 @@ func (n *Node) Ready(ctx context.Context) error {
 	})
 }
 
+// removed is true from when a node that leaves has given up its vote. It then takes no more writes, whose answers it might not
+// hear, and answers reads while its lease lasts, in which a balancer can turn away from it.
 func (n *Node) removed() bool {
-	return n.running.Load() && n.stopped() == nil && n.members.Removed(n.cfg.NodeID)
+	id := n.cfg.NodeID
+	if n.members.Votes(id) {
+		return false
+	}
+	seats, err := store.FromView(n.store, (*store.View).Roster) // a state that can't be read refuses by itself
+	return n.members.Removed(id) || err == nil && (&roster.Region{Roster: seats}).Role(id) == roster.Leaving
 }
 
 // Reasons for which a node refuses, as metrics and Status.Refuses name them.

@@ -28,6 +28,9 @@ func (n *Node) Propose(ctx context.Context, c *storepb.Command) (*storepb.Result
 	if err := n.stopped(); err != nil {
 		return nil, err
 	}
+	if n.removed() {
+		return nil, errLeaving
+	}
 	if len(c.Id) == 0 {
 		c.Id = newCommandID()
 	}

@@ -151,6 +151,9 @@ func (b *Book) Index() uint64 { return b.page.Load().Index }
 // Has reports whether a node is a member.
 func (b *Book) Has(id string) bool { return b.page.Load().find(id).ID != "" }
 
+// Votes reports whether it is a voter.
+func (b *Book) Votes(id string) bool { return b.page.Load().find(id).Voter }
+
 // Removed reports whether a node was a member and is none any more.
 func (b *Book) Removed(id string) bool { return slices.Contains(b.page.Load().Removed, id) }
 

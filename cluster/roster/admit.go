@@ -3,6 +3,7 @@ package roster
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"meridian/store/storepb"
@@ -94,9 +95,12 @@ func (r *Region) freeName(a Application) (string, error) {
 	if r.taken(a.Name) && !a.AnyName {
 		return "", Refuse("the name %s is taken: a node has or had it, and ids are never used again. Give another with --name", a.Name)
 	}
-	id := a.Name
+	id, stem := a.Name, a.Name
+	if first, numbered := strings.CutSuffix(strings.TrimRight(id, "0123456789"), "-"); numbered && r.taken(first) {
+		stem = first // after hz-3-2 comes hz-3-3
+	}
 	for i := 2; r.taken(id); i++ {
-		id = fmt.Sprintf("%.58s-%d", a.Name, i)
+		id = fmt.Sprintf("%.58s-%d", stem, i)
 	}
 	return id, nil
 }

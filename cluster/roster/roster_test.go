@@ -132,6 +132,10 @@ func TestWhatOperatorsMayDo(t *testing.T) {
 	}
 	_, err := r.join(Application{Name: "n4"})
 	wantIn(t, r.outcome(err), "the name n4 is taken")
+	for _, names := range [][2]string{{"n4", "n4-2"}, {"n4-2", "n4-3"}} {
+		_, err = r.join(Application{Name: names[0], AnyName: true, NonVoter: true})
+		wantIn(t, r.outcome(err), "[add "+names[1]+"]")
+	}
 
 	r = regionOf(MaxVoters)
 	_, err = r.join(Application{Name: "x"})

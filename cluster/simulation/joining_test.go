@@ -166,6 +166,11 @@ func TestReplacements(t *testing.T) {
 		r.tookSteps("demote n3, remove n3, add n4, promote n4")
 
 		r.enter(r.host("n5"), r.token(n4), replacing(n1)) // which leads
+		r.await("n1 is not ready", func() bool { return slices.Contains(n1.status().Refuses, cluster.RefusesRemoved) })
+		if err := r.tryWrite(n1, patience); !errors.Is(err, cluster.ErrStopped) {
+			r.Errorf("a write at a node that leaves: %v", err)
+		}
+		r.hasAll(n1)
 		r.endsAsRemoved(n1)
 		r.tookSteps("add n5, promote n5, hand over n2, demote n1, remove n1")
 	})
@@ -176,7 +181,7 @@ func TestRemovedWhileCutOff(t *testing.T) {
 	simulate(t, byInit, func(r *region) {
 		n1, n2, n3 := r.grownToThree()
 		r.beforeSteps(func(_, step string) {
-			if step == "remove" {
+			if step == "demote" {
 				r.cut(n3, n1, n2)
 			}
 		})

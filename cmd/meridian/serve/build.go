@@ -108,6 +108,9 @@ func (s *server) exit(reason error) {
 	switch {
 	case errors.Is(reason, cluster.ErrRemoved):
 		text, event = "The node was removed; the process ends.", "node_removed"
+		if s.serving.Load() {
+			s.drain()
+		}
 	case lasts(reason):
 		text = "The node can't go on with this data; the process ends."
 	case errors.Is(reason, cluster.ErrLogReplaced):

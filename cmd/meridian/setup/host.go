@@ -100,7 +100,7 @@ func (h *host) nodeName() string {
 	if name, _, _ = strings.Cut(name, "."); err != nil || !cluster.ValidNodeID(name) {
 		name = "node"
 	}
-	if h.node != nil && !strings.HasPrefix(h.node.Node.ID, name+"-") {
+	if h.node != nil {
 		name = h.node.Node.ID
 	}
 	return cmp.Or(h.name, name)
