@@ -18,7 +18,7 @@ import (
 )
 
 // A certificate of the region's CA does not make a node a member. One that is not known may open Raft's streams, for it may have
-// joined and become the leader while this node was away. One that was removed is not heard as a leader, and learns nothing.
+// joined and become the leader while this node was away. One that was removed is not heard as a leader, and learns nothing else.
 func TestRegionDoesNotListenToANodeThatWasRemoved(t *testing.T) {
 	r := clustertest.New(t, clustertest.Options{})
 	victim := r.Follower()
@@ -56,7 +56,14 @@ func TestRegionDoesNotListenToANodeThatWasRemoved(t *testing.T) {
 		t.Errorf("term %d of leader %q; before %d", after.Term, after.LeaderID, before.Term)
 	}
 
-	refusesEveryCall(t, tr, voter)
+	refusesEveryCall(t, tr, voter, "Enter")
+	conn, err := tr.Connect(voter.ID, voter.Address)
+	must(t, err)
+	defer conn.Close()
+	told, err := clusterpb.NewInternodeClient(conn).Enter(t.Context(), new(clusterpb.EnterRequest))
+	if must(t, err); told.Term != 0 || !strings.HasSuffix(string(told.Book), `"members":null,"removed":["`+rogue+`"]}`) {
+		t.Errorf("its greeting gets %v", told)
+	}
 }
 
 // Nor does a place among the voters that a node was configured with.

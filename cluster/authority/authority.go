@@ -118,8 +118,13 @@ func (a *Authority) sign(template *x509.Certificate, key crypto.PublicKey) (*x50
 // shown are the certificates that go with each that it issues.
 func (a *Authority) shown(now time.Time) []*x509.Certificate {
 	return slices.DeleteFunc(slices.Concat(a.chain, a.bridge), func(c *x509.Certificate) bool {
-		return now.After(c.NotAfter) || bytes.Equal(c.RawIssuer, c.RawSubject) && c.CheckSignatureFrom(c) == nil
+		return now.After(c.NotAfter) || isRoot(c)
 	})
+}
+
+// isRoot does not ask the signature, which on old roots is of a kind that Go refuses.
+func isRoot(c *x509.Certificate) bool {
+	return bytes.Equal(c.RawIssuer, c.RawSubject) && (c.AuthorityKeyId == nil || bytes.Equal(c.AuthorityKeyId, c.SubjectKeyId))
 }
 
 // Succeed has the authority before this one vouch for it, so that clients which trust only that go on, and reports whether they
@@ -162,7 +167,14 @@ func Verify(shown []*x509.Certificate, root *x509.Certificate) error {
 
 // Usable says why an authority that is brought in would not do for long.
 func (a *Authority) Usable(now time.Time) error {
+	for i, above := range a.chain[1:] {
+		if err := a.chain[i].CheckSignatureFrom(above); err != nil {
+			return fmt.Errorf("%q is followed by %q, which has not signed it (%w): put each certificate before its issuer's, and no others", a.chain[i].Subject, above.Subject, err)
+		}
+	}
 	switch {
+	case !isRoot(a.Root()): // Go would take it for one, and OpenSSL would not
+		return fmt.Errorf("its chain does not go up to a root: append the certificate of %q", a.Root().Issuer)
 	case slices.ContainsFunc(a.chain, func(c *x509.Certificate) bool { return now.Before(c.NotBefore) }):
 		return errors.New("it is not valid yet")
 	case a.End().Sub(now) < renewBefore:

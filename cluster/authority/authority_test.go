@@ -86,6 +86,18 @@ func TestAuthoritiesThatWillNotDo(t *testing.T) {
 	}
 }
 
+func TestChainsGoUpToTheirRoot(t *testing.T) {
+	a, other := must(intermediate(func(*x509.Certificate) {})), must(New("other", now))
+	for want, chain := range map[string][]byte{
+		"append the certificate of": Encode(a.Certificate()),
+		"which has not signed it":   Encode(a.Certificate(), a.Root(), other.Root()),
+	} {
+		if err := must(Parse(chain, must(a.Key()), nil)).Usable(now); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}
+
 func TestRenewals(t *testing.T) {
 	dir := t.TempDir()
 	a, theirs := must(intermediate(func(*x509.Certificate) {})), must(New("theirs", now))

@@ -57,6 +57,9 @@ func (h Host) Ask(ctx context.Context, t Token, r Request) (*Answer, error) {
 	if errors.Is(err, errOtherRegion) {
 		return nil, fmt.Errorf("the token is of another region than the node at %s, or the authority of %s was exchanged since; make another on a member: meridian cluster token", t.Address, t.Region)
 	}
+	if alert, ok := errors.AsType[*net.OpError](err); ok && alert.Op == "remote error" || errors.As(err, new(tls.RecordHeaderError)) {
+		return nil, fmt.Errorf("what answers at %s takes no joins (%w): name the listen.cluster of a member, as a rule port 9411, with --via HOST:PORT", t.Address, err)
+	}
 	if err != nil {
 		reason, _ := transport.Explain(err)
 		return nil, PassingError{fmt.Errorf("this host does not reach the member at %s (%s): open that port for it, or name another member with --via HOST:PORT", t.Address, reason)}

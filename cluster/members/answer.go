@@ -21,13 +21,16 @@ func (g *Gate) Identify() *clusterpb.Run { return g.run.Load().message() }
 
 // Answer answers a node's greeting.
 func (g *Gate) Answer(ctx context.Context, sender string, r *clusterpb.EnterRequest) (*clusterpb.EnterResponse, error) {
+	if g.cfg.Book.Removed(sender) {
+		return g.farewell(sender), nil
+	}
 	theirs := runOf(r.Run)
 	if len(theirs.Token) != tokenBytes {
 		return nil, status.Errorf(codes.InvalidArgument, "token of %d bytes", len(theirs.Token))
 	}
 	switch err := g.learn(sender, r.Address, r.Book); {
-	case errors.Is(err, errForeign), g.cfg.Book.Removed(sender):
-		return &clusterpb.EnterResponse{Book: g.cfg.Book.Tell()}, nil // in which it reads why
+	case errors.Is(err, errForeign):
+		return g.farewell(), nil
 	case err != nil:
 		return nil, err
 	}
@@ -57,6 +60,12 @@ func (g *Gate) Answer(ctx context.Context, sender string, r *clusterpb.EnterRequ
 		answer.LetIn = g.cfg.Barrier(ctx) == nil
 	}
 	return g.testify(sender, answer)
+}
+
+// farewell tells no more than which region this is, and who was removed.
+func (g *Gate) farewell(removed ...string) *clusterpb.EnterResponse {
+	p := &page{Identity: g.cfg.Book.page.Load().Identity, Removed: removed}
+	return &clusterpb.EnterResponse{Book: p.text()}
 }
 
 // learn takes what another node knows of the members.

@@ -112,10 +112,7 @@ func (b *Book) announce(id, address string, start uint64) error {
 }
 
 // Tell returns the Book for another node, which gives it to Merge.
-func (b *Book) Tell() []byte {
-	text, _ := json.Marshal(b.page.Load()) // never fails for these types
-	return text
-}
+func (b *Book) Tell() []byte { return b.page.Load().text() }
 
 // errForeign is about a node with the same region's name and authority, but not its data.
 var errForeign = errors.New("it belongs to another region of this name")

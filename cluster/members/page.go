@@ -2,6 +2,7 @@ package members
 
 import (
 	"cmp"
+	"encoding/json"
 	"maps"
 	"slices"
 
@@ -22,6 +23,11 @@ type entry struct {
 	Address string `json:"address,omitempty"`
 	Start   uint64 `json:"start,omitempty"` // of the run that announced the address; 0: it joined with it
 	Key     []byte `json:"key,omitempty"`   // stays after a removal, so that the node can be told of that
+}
+
+func (p *page) text() []byte {
+	text, _ := json.Marshal(p) // never fails for these types
+	return text
 }
 
 func (p *page) clone() *page {

@@ -19,9 +19,9 @@ func LoadPair(certFile, keyFile string) (tls.Certificate, error) {
 	switch {
 	case certErr != nil || keyErr != nil: // err names the file
 	case hasPassword(key):
-		err = fmt.Errorf("%s has a password, which nobody types when a server starts: openssl pkey -in %s -out FILE writes it without one", keyFile, keyFile)
+		err = fmt.Errorf("%s has a password, which Meridian does not ask for: openssl pkey -in %s -out FILE writes it without one", keyFile, keyFile)
 	case ownIsLater(chain, key):
-		err = fmt.Errorf("%s begins with the certificate of an authority: the server's own comes first, then those that signed it", certFile)
+		err = fmt.Errorf("%s begins with the certificate of an authority: the one of this key comes first, then those that signed it", certFile)
 	default:
 		err = fmt.Errorf("%s and %s: %w", certFile, keyFile, err)
 	}

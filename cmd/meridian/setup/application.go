@@ -54,7 +54,7 @@ func (j *joiner) apply(ctx context.Context, draft *config.Config) (*application,
 		return nil, err
 	}
 	r.Name, r.AnyName, r.Address, r.NonVoter, r.Replaces = draft.Node.ID, j.name == "", draft.Advertised(), j.nonVoter, j.replace
-	if r.Level, r.Hosts = store.FeatureLevel, draft.Hosts(); j.node != nil && j.node.Region.ID == j.token.Region {
+	if r.Level, r.Hosts = store.FeatureLevel, draft.Hosts(); j.node != nil {
 		r.Former = j.node.Node.ID
 	}
 	return a, a.goByCertificates()

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -114,19 +115,17 @@ func (f files) write() error {
 	return nil
 }
 
-// heading is the first line of a configuration, by which the command that wrote it knows it again.
-func heading(command string) string {
-	return "# Written by meridian " + command + ". Every setting: meridian config show --defaults\n"
-}
-
-func (h *host) writtenBy(command string) bool {
+// begin reports whether a verb with the same flags has written the folder's configuration, whose first line says so.
+func (h *host) begin(verb string, flags ...any) bool {
+	sum := sha256.Sum256(fmt.Appendln(nil, h.address, h.name, h.port, h.set, flags))
+	h.heading = fmt.Sprintf("# Written by meridian %s (%x). Every setting: meridian config show --defaults\n", verb, sum[:6])
 	text, err := os.ReadFile(h.file)
-	return err == nil && bytes.HasPrefix(text, []byte(heading(command)))
+	return err == nil && bytes.HasPrefix(text, []byte(h.heading))
 }
 
 // commit writes the configuration. It takes the place of a former one in one step, and gets its own name afterwards.
-func (h *host) commit(l *config.Loaded, command string) error {
-	text := bytes.NewBufferString(heading(command))
+func (h *host) commit(l *config.Loaded) error {
+	text := bytes.NewBufferString(h.heading)
 	if err := l.WriteSet(text); err != nil {
 		return err
 	}

@@ -36,6 +36,7 @@ type host struct {
 
 	*cli.Printer
 	server  Server
+	heading string         // of the configuration that this command writes
 	systemd bool           // runs the node
 	file    string         // the configuration in dir; empty: none
 	node    *config.Config // what that says

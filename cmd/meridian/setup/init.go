@@ -56,10 +56,10 @@ configuration. Then it starts the node, waits until it can decrypt, makes a firs
 }
 
 func (f *founder) write(ctx context.Context) error {
+	if f.begin("init", f.region, f.account) && exists(f.staging("node.key")) {
+		return nil
+	}
 	if f.node != nil {
-		if f.writtenBy("init") && exists(f.staging("node.key")) && f.sameAsBefore() && cmp.Or(f.region, f.node.Region.ID) == f.node.Region.ID {
-			return nil
-		}
 		return fmt.Errorf("%s has node %s of region %s already: start it with `%s`; for a new region name another folder with --dir", f.dir, f.node.Node.ID, f.node.Region.ID, f.startLine())
 	}
 	// Two regions of one name could not move data keys to each other.
@@ -82,7 +82,7 @@ func (f *founder) write(ctx context.Context) error {
 	if err := f.found(ctx, &l.Config); err != nil {
 		return err
 	}
-	return f.commit(l, "init")
+	return f.commit(l)
 }
 
 // found writes all but the configuration. A root key or a secret that lies in the folder is taken.

@@ -3,7 +3,6 @@ package setup
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"io"
 	"net"
@@ -84,28 +83,22 @@ func (j *joiner) readToken(text string, in io.Reader) (err error) {
 	return nil
 }
 
-// command tells this one from other joins.
-func (j *joiner) command() string {
-	sum := sha256.Sum256(fmt.Append(nil, j.token.Secret, j.rejoin, j.replace))
-	return fmt.Sprintf("join (%x)", sum[:6])
-}
-
 // occupied refuses a host that has a node, unless that is to make way.
 func (j *joiner) occupied() error {
 	switch {
-	case j.node == nil, j.rejoin:
+	case j.node == nil:
 		return nil
 	case j.node.Region.ID != j.token.Region:
-		return fmt.Errorf("the token is of another region, %s: this host has node %s of %s. Take a token of that one, name another folder with --dir, or give the node up with --rejoin",
-			j.token.Region, j.node.Node.ID, j.node.Region.ID)
-	case j.replace == j.node.Node.ID:
+		return fmt.Errorf("the token is of another region, %s: this host has node %s of %s. Take a token of that one, or to give it up, move %s away",
+			j.token.Region, j.node.Node.ID, j.node.Region.ID, j.dir)
+	case j.rejoin, j.replace == j.node.Node.ID:
 		return nil
 	}
-	return fmt.Errorf("this host has joined already, as %s: start it with `%s`; if it was removed or has lost its data, add --rejoin", j.node.Node.ID, j.startLine())
+	return fmt.Errorf("this host has joined already, as %s: start it with `%s`; if it was removed, has lost its data or is to join in another way, take a new token and add --rejoin", j.node.Node.ID, j.startLine())
 }
 
 func (j *joiner) write(ctx context.Context) error {
-	if j.writtenBy(j.command()) && j.sameAsBefore() {
+	if j.begin("join", j.token.Secret, j.rejoin, j.replace, j.nonVoter) {
 		return nil
 	}
 	if err := cmp.Or(j.occupied(), j.findAddress()); err != nil {
@@ -177,7 +170,7 @@ func (j *joiner) install(ctx context.Context, a *application, answer *join.Answe
 	if err := cluster.Joined(l.Config.Member(), answer); err != nil {
 		return err
 	}
-	return j.commit(l, j.command())
+	return j.commit(l)
 }
 
 // makeWay retires the host's former node.

@@ -7,10 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -59,13 +57,6 @@ func (h *host) run(c *cobra.Command, write func(context.Context) error, report r
 		return cli.Fail(cli.ExitInterrupted, errors.New("interrupted; the same command goes on"))
 	}
 	return err
-}
-
-// sameAsBefore reports whether the flags describe the node that is there.
-func (h *host) sameAsBefore() bool {
-	host, _, _ := net.SplitHostPort(h.node.Advertised()) // checked with the configuration
-	overridden := slices.ContainsFunc(h.set, func(s string) bool { return strings.HasPrefix(s, "listen.cluster.advertise=") })
-	return cmp.Or(h.name, h.node.Node.ID) == h.node.Node.ID && (overridden || cmp.Or(h.address, host) == host)
 }
 
 // settle gives the configuration its name, and the files to whom they belong.
