@@ -2,13 +2,15 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"slices"
-	"time"
 
 	"meridian/cluster/clusterpb"
 	"meridian/cluster/lease"
 	"meridian/cluster/members"
+	"meridian/cluster/raftlog"
 	"meridian/cluster/transport"
+	"meridian/cluster/wait"
 )
 
 // newGate makes the gate through which a node enters its region, and lets the others in.
@@ -44,24 +46,21 @@ func (s *internode) Identify(context.Context, *clusterpb.IdentifyRequest) (*clus
 	return s.node.gate.Load().Identify(), nil
 }
 
-// never is a timeout of Raft's that does not come.
-const never = 100_000 * time.Hour
-
-// outgrown returns the index of the region's configuration if the node's disk lacks that, and is from when it was the only voter.
-// It would elect itself without asking anybody, so that no rule about votes could stop it.
-func (n *Node) outgrown() uint64 {
-	own, _ := n.members.Applied()
-	alone := slices.Equal(own.Voters, []lease.NodeID{lease.NodeID(n.cfg.NodeID)})
+// outgrown returns ErrOutgrown if the node's log has it as the only voter, and lacks the configuration by which others vote. It elects
+// itself without asking anybody, so that no rule about votes can stop it, and may have done so already.
+func (n *Node) outgrown() error {
+	index := n.members.Index()
 	others := slices.ContainsFunc(n.members.Others(n.cfg.NodeID), func(m members.Member) bool { return m.Voter })
-	if index := n.members.Index(); alone && others && index > n.raftLog.NewestConfiguration() {
-		return index
+	if own := (leaseSurroundings{n}).Latest(); others && index > own.Index && slices.Equal(own.Voters, []lease.NodeID{lease.NodeID(n.cfg.NodeID)}) {
+		return fmt.Errorf("%w; %s", ErrOutgrown, raftlog.StaysAway)
 	}
-	return 0
+	return nil
 }
 
-// campaignFrom gives Raft its usual timeouts once the state has reached an index.
-func (n *Node) campaignFrom(index uint64) {
-	if n.machine.applied.wait(n.ctx, index) == nil {
-		n.unheard.reload(n.cfg.Timing.Heartbeat)
+// watchOutgrown is for a disk that knows of no others, and hears of them when they greet it.
+func (n *Node) watchOutgrown(ctx context.Context) (err error) {
+	for err == nil && wait.Sleep(ctx, n.cfg.Timing.Heartbeat, nil) == nil {
+		err = n.outgrown()
 	}
+	return err
 }

@@ -52,6 +52,8 @@ var (
 	ErrNotMember = errors.New("cluster: this node is not a member of the region")
 	// ErrRemoved: the region goes on without this node.
 	ErrRemoved = members.ErrRemoved
+	// ErrOutgrown: the disk has gone back to when the node was the only voter.
+	ErrOutgrown = errors.New("cluster: this data folder is from before the other voters joined, and would make a region of its own")
 	// ErrCopy: another process runs as this node, at the address that the region has for it.
 	ErrCopy = members.ErrCopy
 	// ErrLogTail: the state is ahead of the Raft log, which lost its end or

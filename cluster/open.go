@@ -21,7 +21,7 @@ import (
 // Open starts a node on its data folder and returns once it takes part in the
 // region, which may have no leader yet. As long as ctx allows it first waits: when the state is lost, until another node has given
 // it one; when the folder is empty, until every other voter has recorded it; and always until it is let in (package members).
-// Errors that refuse the folder: ErrReplaced, ErrNotMember, ErrRemoved, ErrCopy, ErrLogTail, ErrLogGap, ErrLogDamaged, ErrForeignData,
+// Errors that refuse the folder: ErrReplaced, ErrNotMember, ErrRemoved, ErrOutgrown, ErrCopy, ErrLogTail, ErrLogGap, ErrLogDamaged, ErrForeignData,
 // ErrNoLog, ErrInUse, ErrDisk.
 func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
@@ -171,10 +171,6 @@ func (n *Node) startRaft() error {
 	cfg.NoLegacyTelemetry = true
 	cfg.Logger = logger
 	cfg.NotifyCh = notify
-	outgrown := n.outgrown()
-	if outgrown > 0 {
-		cfg.HeartbeatTimeout, cfg.ElectionTimeout = never, never
-	}
 
 	n.raftNet = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  n.transport.Raft(),
@@ -202,6 +198,9 @@ func (n *Node) startRaft() error {
 	if n.raft, err = raft.NewRaft(cfg, n.machine, logs, n.raftLog, n.raftLog.Snapshots, peers); err != nil {
 		return fmt.Errorf("starting Raft: %w", err)
 	}
+	if err := n.outgrown(); err != nil { // a heartbeat timeout before Raft would campaign
+		return err
+	}
 	running.Store(n.raft)
 	n.leaderWatch = newLeaderWatch(n.ctx, n.raft.LeaderWithID, n.leases.leaderChanged)
 	n.observeRaft()
@@ -210,9 +209,7 @@ func (n *Node) startRaft() error {
 	n.spawn(func() { n.leases.sendAcks(n.ctx) })
 	n.running.Store(true)
 	n.keep(peers.Run)
-	if outgrown > 0 {
-		n.spawn(func() { n.campaignFrom(outgrown) })
-	}
+	n.keep(n.watchOutgrown)
 	return nil
 }
 

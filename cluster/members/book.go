@@ -130,7 +130,7 @@ func (b *Book) Merge(told []byte) error {
 	case len(own.Members) == 0: // a joiner
 	case own.Identity == nil || theirs.Identity == nil:
 		return nil
-	case !bytes.Equal(own.Identity, theirs.Identity):
+	case !bytes.Equal(own.Identity, theirs.Identity), theirs.forkedFrom(own), own.forkedFrom(theirs):
 		return errForeign
 	}
 	return b.change(func(p *page) { p.merge(theirs) })

@@ -16,7 +16,7 @@
 //     is missing and nobody leads, it first steps ahead by a random number of terms, so that no forgotten term is used again.
 //     It notes the run, and so do the members that reach it. (enter.go, memory.go)
 //  6. A build that knows no greetings counts as a member that has no objection. (hearing.go)
-//  7. A node goes on greeting those who have not noted its run, and all while it hears no leader. (stay.go)
+//  7. A node goes on greeting those who have not noted its run, all while it hears no leader, and as the leader the silent ones. (stay.go)
 //  8. Greetings and answers carry the Book. So a node that was away learns who has come, gone and moved, and that it was removed
 //     itself; but only from a node of its own cluster id and data epoch. (page.go)
 //

@@ -178,7 +178,9 @@ func (g *Gate) ends(r reply) error {
 func (g *Gate) begin(h *hearing, grounds admission) error {
 	term := h.term
 	// An older build does not tell of its leader, whom a step would depose.
-	if _, older := h.find(func(r reply) bool { return knowsNoGreetings(r.err) }); grounds == byMajority && !older {
+	_, older := h.find(func(r reply) bool { return knowsNoGreetings(r.err) })
+	// A node that knows no others can't know whether some have joined since its disk was written.
+	if alone := len(h.members) == 1 && len(h.history.Runs) > 0; alone || grounds == byMajority && !older {
 		term += 1 + rand.Uint64N(termStep)
 	}
 	if err := g.values.Abstain(term); err != nil {

@@ -55,6 +55,7 @@ type Gate struct {
 	floor    atomic.Pointer[floor]
 	obstacle atomic.Pointer[Obstacle]
 	told     sync.Map      // ids of the members that have noted this run
+	heard    sync.Map      // ids of those that have renewed a lease since Stay last looked
 	arriving sync.Map      // id: a new address at which that member waits to be let in
 	greeted  chan struct{} // somebody is there who may not have been before
 
@@ -81,7 +82,10 @@ func (g *Gate) Start() uint64 { return g.run.Load().Start }
 func (g *Gate) RolledBack() int64 { return g.rolledBack.Load() }
 
 // Applied takes a member's word for how far it is. A disk that comes back with less has gone back, also within one run.
-func (g *Gate) Applied(id string, index uint64) { g.witness.applied.Store(id, index) }
+func (g *Gate) Applied(id string, index uint64) {
+	g.witness.applied.Store(id, index)
+	g.heard.Store(id, true)
+}
 
 // Obstacle is why a node may not take part.
 type Obstacle struct {

@@ -85,6 +85,14 @@ func (p *page) seat(s *storepb.Seat) {
 	}
 }
 
+// forkedFrom reports whether p is further than another page and has never heard of one of its members. It would read as their removal.
+func (p *page) forkedFrom(other *page) bool {
+	return other.Index > 0 && p.Index >= other.Index && slices.ContainsFunc(other.Members, func(m Member) bool {
+		_, seated := p.Nodes[m.ID]
+		return !seated && p.find(m.ID).ID == "" && !slices.Contains(p.Removed, m.ID)
+	})
+}
+
 func (p *page) merge(theirs *page) {
 	p.Identity = theirs.Identity
 	p.configure(theirs.Index, theirs.Members)

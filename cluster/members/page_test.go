@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/hashicorp/raft"
+
 	"meridian/cluster/lease"
 	"meridian/cluster/raftlog"
 	"meridian/store/storepb"
@@ -34,5 +36,15 @@ func TestBooksMergeInAnyOrder(t *testing.T) {
 	}
 	if b := bookOf(t, "another"); !errors.Is(b.Merge(news[2].Tell()), errForeign) || b.Removed("b") {
 		t.Error("another region is believed")
+	}
+}
+
+// A first node that has gone back to when it was alone, and was joined by others then.
+func TestAnotherHistoryRemovesNobody(t *testing.T) {
+	own, forked := bookOf(t, "r"), bookOf(t, "r")
+	must(t, own.Apply(10, raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: "a"}, {ID: "b"}}})))
+	must(t, forked.Apply(20, raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: "a"}, {ID: "x"}}})))
+	if !errors.Is(own.Merge(forked.Tell()), errForeign) || !errors.Is(forked.Merge(own.Tell()), errForeign) || !own.Has("b") {
+		t.Errorf("the members are %v", own.All())
 	}
 }

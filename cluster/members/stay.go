@@ -14,11 +14,15 @@ import (
 const greetAgain = 4
 
 // Stay goes on after Enter, until ctx ends. It greets the members that have not noted this run, and all of them while no leader is
-// heard: they may be calling another process, or another address. Errors: ErrCopy, ErrRemoved.
+// heard: they may be calling another process, or another address. A leader also greets those that ask it for no lease: their
+// disks may not know of it. Errors: ErrCopy, ErrRemoved.
 func (g *Gate) Stay(ctx context.Context) error {
 	for leaderless := false; ; leaderless = g.cfg.Leader().ID == "" {
 		replies, err := g.greetAll(ctx, slices.DeleteFunc(g.cfg.Book.Others(g.cfg.Self), func(m Member) bool {
 			_, told := g.told.Load(m.ID)
+			if _, heard := g.heard.LoadAndDelete(m.ID); !heard && g.cfg.Leader().ID == g.cfg.Self {
+				return false
+			}
 			return told && !leaderless && !g.cfg.Book.Removed(g.cfg.Self)
 		}))
 		if err != nil {

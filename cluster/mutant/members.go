@@ -22,7 +22,7 @@ var Members = map[string][]Edit{
 	"two voters":                   {{"../roster/steps.go", "voters == 1 && ready < 2", "ready < 0"}},
 	"one voter vouches for a move": {{"../members/hearing.go", "moved && 2*len(missing) >= voters-1", "moved && false"}},
 	"dates count":                  {{"../transport/handshake.go", "case known == nil:", "case true:"}},
-	"once alone, always alone":     {{"../entry.go", "alone && others &&", "alone && others && false &&"}},
+	"once alone, always alone":     {{"../entry.go", "others && index > own.Index", "others && index < 0"}},
 	"forks go unseen":              {{"../raftlog/end.go", "p.Index <= q.Index && p.Term > q.Term || p.Index >= q.Index && p.Term < q.Term", "false"}},
 	"healing takes too long":       {{"../members/stay.go", "g.prefer(f.end)", ""}},
 	"every snapshot is installed": {

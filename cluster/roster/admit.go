@@ -93,7 +93,7 @@ func (r *Region) replaceable(a Application) error {
 
 func (r *Region) freeName(a Application) (string, error) {
 	if r.taken(a.Name) && !a.AnyName {
-		return "", Refuse("the name %s is taken: a node has or had it, and ids are never used again. Give another with --name", a.Name)
+		return "", Refuse("the name %s is taken: a node has or had it, and ids are never used again. Give another with --name, or in a ready certificate", a.Name)
 	}
 	id, stem := a.Name, a.Name
 	if first, numbered := strings.CutSuffix(strings.TrimRight(id, "0123456789"), "-"); numbered && r.taken(first) {

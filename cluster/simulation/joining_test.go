@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -23,7 +24,6 @@ func TestRegionOfOneIsJoinedByAHostThatRebootsAndByAThird(t *testing.T) {
 		r.kill(n2)
 		r.restart(n1)
 		r.write(n1)
-		alone := r.save(n1)
 		r.start(n2)
 		n3 := r.enter(r.host("n3"), r.token(n2)) // which is no voter
 		if r.pass(9 * time.Second); n1.lineup() != "n1 (n2) (n3)" {
@@ -37,19 +37,54 @@ func TestRegionOfOneIsJoinedByAHostThatRebootsAndByAThird(t *testing.T) {
 			r.Error("a leader that is cut off proves that it leads")
 		}
 		r.write(n2)
-
-		// Nor does its disk of that time make it the only one again.
-		r.restore(n1, alone)
-		r.cut(n2, n3)
-		r.pass(3 * time.Second)
-		r.join(n1, n2, n3)
-		r.start(n1)
-		r.pass(5 * time.Second)
-		r.mendAll()
-		leader, _ := r.leader(n2, n3)
-		r.kill(leader)
-		r.write(n1)
 	})
+}
+
+func TestFirstNodeGoesBackToWhenItWasTheOnlyVoter(t *testing.T) {
+	t.Parallel()
+	endsForGood := func(r *region, n *node) {
+		r.await("it ends", func() bool {
+			return errors.Is(n.ended(), cluster.ErrOutgrown) || errors.Is(n.ended(), cluster.ErrForked)
+		})
+		r.forget(n)
+	}
+	t.Run("a non-voter tells it", func(t *testing.T) {
+		simulate(t, byInit, func(r *region) {
+			n1 := r.nodes[0]
+			n2 := r.enter(r.host("n2"), r.token(n1))
+			alone, n3 := r.save(n1), r.grow(n1, "n3")[0]
+			r.assign(n1, n2, roster.Voter)
+			r.awaitLineup(n2, "n1 n2 n3")
+			r.write(n2)
+			r.restore(n1, alone)
+			r.cut(n2, n3)
+			r.pass(3 * time.Second)
+			r.start(n1)
+			r.pass(3 * time.Second)
+			endsForGood(r, n1)
+		})
+	})
+	for _, writes := range []int{0, 30} { // with which its log covers the joins
+		t.Run(fmt.Sprint("it knows nobody and writes ", writes), func(t *testing.T) {
+			simulate(t, byInit, func(r *region) {
+				alone := r.save(r.nodes[0])
+				n1, n2, n3 := r.grownToThree()
+				r.restore(n1, alone)
+				r.write(n2)
+				r.cut(n1, n2, n3)
+				r.start(n1)
+				r.awaitService(n1)
+				for range writes {
+					r.write(n1)
+				}
+				r.keys = r.keys[:1] // the others are lost
+				r.join(n1, n2, n3)
+				if time.Sleep(5 * time.Second); writes > 0 || n1.ended() != nil { // else the leader was first, and it has caught up
+					endsForGood(r, n1)
+				}
+			})
+		})
+	}
 }
 
 func TestJoinerGetsASnapshot(t *testing.T) {

@@ -28,13 +28,13 @@ func NodeDirs() []string {
 	return []string{SystemDir}
 }
 
-// ConfigIn returns the configuration of the node in a folder: the file NODE.yaml. Error: fs.ErrNotExist.
+// ConfigIn returns the configuration of the node in a folder: NODE.yaml, or else the one under another name. Error: fs.ErrNotExist.
 func ConfigIn(dir string) (string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return "", err
 	}
-	var found []string
+	var found, named []string
 	for _, e := range entries {
 		if filepath.Ext(e.Name()) != ".yaml" {
 			continue
@@ -48,6 +48,12 @@ func ConfigIn(dir string) (string, error) {
 		if yaml.Unmarshal(text, &file) != nil || file.Node.ID != "" { // whoever reads a broken one says what is wrong with it
 			found = append(found, path)
 		}
+		if e.Name() == file.Node.ID+".yaml" {
+			named = append(named, path)
+		}
+	}
+	if len(named) > 0 {
+		found = named
 	}
 	switch len(found) {
 	case 0:

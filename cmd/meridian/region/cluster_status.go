@@ -49,6 +49,10 @@ func certificatesOf(m cli.Member) string {
 
 func writeAdvice(w io.Writer, all *cli.Members) {
 	fmt.Fprintf(w, "\n%s\n", majorityOf(all))
+	if voters, answering := countVoters(all, func(m cli.Member) bool { return m.Answers }); answering <= voters/2 {
+		fmt.Fprintf(w, "! no majority: %d of %d voters answer this node, and %d have to before members can change. Start the others, or ask one of them\n", answering, voters, voters/2+1)
+		return
+	}
 	for _, m := range all.Nodes {
 		if !m.Answers {
 			fmt.Fprintf(w, "! %s does not answer: start it. %s\n", m.ID, ifLost(m.ID))
@@ -69,14 +73,18 @@ func notRenewed(id, why string) string {
 
 // majorityOf says how the voters stand.
 func majorityOf(all *cli.Members) string {
-	voters, up := 0, 0
+	voters, up := countVoters(all, func(m cli.Member) bool { return m.Trouble == "" })
+	return fmt.Sprintf("voters: %d of %d up, %d may fail", up, voters, max(0, up-voters/2-1))
+}
+
+func countVoters(all *cli.Members, are func(cli.Member) bool) (voters, such int) {
 	for _, m := range all.Nodes {
 		if m.Role == "non-voter" {
 			continue
 		}
-		if voters++; m.Trouble == "" {
-			up++
+		if voters++; are(m) {
+			such++
 		}
 	}
-	return fmt.Sprintf("voters: %d of %d up, %d may fail", up, voters, max(0, up-voters/2-1))
+	return voters, such
 }

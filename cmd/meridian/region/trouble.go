@@ -51,7 +51,11 @@ func (m *member) troubles(t *tally) []string {
 func (m *member) trouble(led bool) string {
 	switch m.refusal(led) {
 	case refusesDown:
-		return noAnswer + " (" + causeOf(m.Error) + "). Start it; if it ends, its log says why; if it runs, check the network to it (listen.cluster). " + ifLost(m.ID)
+		text := noAnswer + " (" + causeOf(m.Error) + "). Start it; if it ends, its log says why; if it runs, check the network to it (listen.cluster)"
+		if led {
+			text += ". " + ifLost(m.ID)
+		}
+		return text
 	case refusesRebuilding:
 		return "is rebuilding its state and takes part once it has one (" + phaseOf(m.Status) + ")"
 	case cluster.RefusesStarting, cluster.RefusesNoRegion:

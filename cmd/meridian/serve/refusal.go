@@ -17,7 +17,7 @@ const exitRefused = 78
 
 // lastingRefusals are the reasons for which a node refuses its data folder until somebody does something about it.
 var lastingRefusals = []error{
-	cluster.ErrReplaced, cluster.ErrNotMember, cluster.ErrRemoved, cluster.ErrCopy, cluster.ErrForked, cluster.ErrLogTail, cluster.ErrLogGap, cluster.ErrLogDamaged,
+	cluster.ErrReplaced, cluster.ErrNotMember, cluster.ErrRemoved, cluster.ErrOutgrown, cluster.ErrCopy, cluster.ErrForked, cluster.ErrLogTail, cluster.ErrLogGap, cluster.ErrLogDamaged,
 	cluster.ErrForeignData, cluster.ErrNoLog, store.ErrFeatureLevel, store.ErrUnknownCommand,
 }
 

@@ -98,7 +98,7 @@ func (j *joiner) occupied() error {
 }
 
 func (j *joiner) write(ctx context.Context) error {
-	if j.begin("join", j.token.Secret, j.rejoin, j.replace, j.nonVoter) {
+	if j.begin("join", j.token.Secret, j.rejoin, j.replace, j.nonVoter, j.ready) {
 		return nil
 	}
 	if err := cmp.Or(j.occupied(), j.findAddress()); err != nil {
