@@ -65,13 +65,19 @@ func moveNode(r *run) {
 	r.broken("move", []*node{moved}, func() {
 		r.region.stop(moved)
 		address := r.listenElsewhere(moved)
+		moved.args = append(moved.args, "--set", "listen.cluster.advertise="+address, "--set", "listen.cluster.address="+freePorts(r, 1)[0])
 		r.region.start(moved)
 		for _, at := range []*node{moved, second} {
-			r.statusSays(at, fmt.Sprintf("%s runs at %s, but the others call it at %s", moved.id, address, moved.cluster))
+			r.statusSays(at, fmt.Sprintf("%s announces %s, but is reached neither there nor at %s", moved.id, address, moved.cluster))
 		}
 		r.probeWrites([]*node{second, third})
-		r.must(r.region.links.lead(moved, address))
-		r.region.waitReady(moved)
+		r.region.kill(moved)
+		moved.args = nil
+		address = r.listenElsewhere(moved)
+		r.back(moved) // while the proxies lead to where it was
+		for _, at := range []*node{second, third} {
+			r.until(func() error { return same("address at "+at.id, r.members(at)[moved.id].Address, address) })
+		}
 	})
 }
 

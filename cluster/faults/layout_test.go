@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"go.yaml.in/yaml/v3"
@@ -26,7 +27,7 @@ const (
 	secret    = "faults-suite-only"
 )
 
-// node is one server of a region. Addresses are host:port.
+// node is one host of a region, and its server. Addresses are host:port.
 type node struct {
 	id                string
 	api, cluster, ops string
@@ -34,33 +35,41 @@ type node struct {
 	binary            string   // that it runs; empty: the suite's
 	args              []string // of its next starts, after the configuration
 	proc              *process // nil: never started
+
+	member   string // its id in the region: id at first, another with each join
+	joins    int
+	nonVoter bool
+	https    string      // of the API, once it has joined
+	vacant   atomic.Bool // it is no member, or on its way in or out
 }
 
 // region is three servers with a proxy between every ordered pair of them.
 type region struct {
 	t        testing.TB
 	dir      string
-	nodes    []*node
+	nodes    []*node // the members
+	spare    []*node // the other hosts
+	ca       *transport.CA
 	links    *links
 	launcher *launcher
 	prefix   func(n *node) []string // program and arguments that servers run below
 }
 
-// layOut writes the files of a region of count nodes whose data lies below
-// dataDir, with further configuration as PATH=VALUE settings.
-func layOut(t testing.TB, dir, dataDir string, count int, set ...string) *region {
+// layOut writes the files of a region of count nodes and some spare hosts, whose data
+// lies below dataDir, with further configuration as PATH=VALUE settings.
+func layOut(t testing.TB, dir, dataDir string, count, spare int, set ...string) *region {
 	t.Helper()
 	r := &region{t: t, dir: dir}
 	var err error
 	if r.launcher, err = newLauncher(); err != nil {
 		t.Fatal(err)
 	}
-	ports := freePorts(t, 3*count)
+	ports := freePorts(t, 4*(count+spare))
 	take := func() string { p := ports[0]; ports = ports[1:]; return p }
-	for i := range count {
+	for i := range count + spare {
 		id := fmt.Sprintf("n%d", i+1)
 		r.nodes = append(r.nodes, &node{
-			id: id, api: take(), cluster: take(), ops: take(),
+			id: id, member: id, https: take(), api: take(), cluster: take(), ops: take(),
 			config: filepath.Join(dir, id+".yaml"), data: filepath.Join(dataDir, id), log: filepath.Join(dir, id+".log"),
 		})
 	}
@@ -68,25 +77,27 @@ func layOut(t testing.TB, dir, dataDir string, count int, set ...string) *region
 		t.Fatal(err)
 	}
 	t.Cleanup(r.end)
+	for _, n := range r.nodes[count:] {
+		r.vacate(n)
+	}
 	if err := r.write(set); err != nil {
 		t.Fatal(err)
 	}
 	return r
 }
 
-func (r *region) write(set []string) error {
-	ca, err := transport.NewCA(regionID)
-	if err != nil {
+func (r *region) write(set []string) (err error) {
+	if r.ca, err = transport.NewCA(regionID); err != nil {
 		return err
 	}
 	file := func(name string, text []byte) error { return os.WriteFile(filepath.Join(r.dir, name), text, 0o600) }
 	errs := []error{
-		file("ca.pem", ca.CertPEM()),
+		file("ca.pem", r.ca.CertPEM()),
 		file("root.secret", []byte(secret+"\n")),
 		seal.GenerateFile(filepath.Join(r.dir, "root.key")),
 	}
 	for _, n := range r.nodes {
-		cert, key, issued := ca.Issue(n.id, []string{"127.0.0.1"})
+		cert, key, issued := r.ca.Issue(n.id, []string{"127.0.0.1"})
 		text, written := r.configuration(n, set)
 		errs = append(errs, issued, written, file(n.id+".crt", cert), file(n.id+".key", key), os.MkdirAll(n.data, 0o700),
 			file(n.id+".yaml", text))
@@ -96,12 +107,9 @@ func (r *region) write(set []string) error {
 
 // configuration is a server's file.
 func (r *region) configuration(n *node, set []string) ([]byte, error) {
-	voters, dial := []any{}, map[string]any{}
+	var voters []any
 	for _, other := range r.nodes {
 		voters = append(voters, map[string]any{"id": other.id, "address": other.cluster})
-		if other != n {
-			dial[other.id] = r.links.address(n, other)
-		}
 	}
 	values := map[string]any{}
 	for path, value := range map[string]any{
@@ -109,7 +117,7 @@ func (r *region) configuration(n *node, set []string) ([]byte, error) {
 		"listen.api.address": "", "listen.http.address": n.api, "listen.ops.address": n.ops,
 		"listen.cluster.address": n.cluster,
 		"listen.cluster.tls":     map[string]any{"cert": n.id + ".crt", "key": n.id + ".key", "ca": "ca.pem"},
-		"bootstrap.voters":       voters, "cluster.dial": dial,
+		"bootstrap.voters":       voters, "cluster.dial": r.dial(n),
 		"access.root.id": accessKey, "access.root.secret": "file://root.secret", "seal.path": "root.key",
 		"limits.aliases": 1_000_000, "limits.keys": 1_000_000, "limits.key_versions": 1_000_000,
 		"disk.min_free": "16MiB", "disk.reserve": "1MiB", "shutdown.grace": "5s",
@@ -121,6 +129,27 @@ func (r *region) configuration(n *node, set []string) ([]byte, error) {
 		place(values, path, text)
 	}
 	return yaml.Marshal(values)
+}
+
+// maxJoins is how often a host can join.
+const maxJoins = 40
+
+// name is the id under which a host joins for the i-th time.
+func (n *node) name(i int) string { return fmt.Sprintf("%sj%d", n.id, i) }
+
+// dial leads a node through its proxies, also to the members that are yet to come.
+func (r *region) dial(n *node) map[string]string {
+	dial := map[string]string{}
+	for _, other := range r.hosts() {
+		if other == n {
+			continue
+		}
+		dial[other.id] = r.links.address(n, other)
+		for i := 1; i <= maxJoins && len(r.spare) > 0; i++ {
+			dial[other.name(i)] = dial[other.id]
+		}
+	}
+	return dial
 }
 
 // place puts a value at a dotted path.

@@ -57,7 +57,7 @@ func (l *load) caller(name string) *caller {
 	l.streams++
 	stream := l.streams
 	l.mu.Unlock()
-	c, err := newCaller(name, l.region.nodes, l.history, rand.New(rand.NewPCG(l.seed, stream)))
+	c, err := newCaller(name, l.region.hosts(), l.history, rand.New(rand.NewPCG(l.seed, stream)))
 	if err != nil {
 		l.t.Fatal(err)
 	}
@@ -90,7 +90,7 @@ func (l *load) begin(s sizes) {
 	start(s.readers, "reader", l.readCounters)
 	start(s.trials, "trial", l.tryVisibility)
 	start(s.contenders, "contender", l.contend)
-	for _, n := range l.region.nodes {
+	for _, n := range l.region.hosts() {
 		start(s.crypto, "crypto-"+n.id+"-", func(ctx context.Context, c *caller) { l.pinnedCrypto(ctx, c, n) })
 	}
 	start(s.crypto, "roaming", l.roamingCrypto)
@@ -144,7 +144,9 @@ func (l *load) check(ctx context.Context, o op) {
 // see of faults elsewhere.
 func (l *load) pinnedCrypto(ctx context.Context, c *caller, n *node) {
 	for i := 0; ctx.Err() == nil; i++ {
-		l.oneCrypto(i, func(o op, params map[string]string, out *answer) op { return c.try(ctx, n, o, params, out) })
+		if !n.vacant.Load() {
+			l.oneCrypto(i, func(o op, params map[string]string, out *answer) op { return c.try(ctx, n, o, params, out) })
+		}
 		c.pause(ctx, 4*time.Millisecond)
 	}
 }

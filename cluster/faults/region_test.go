@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -157,6 +158,21 @@ next:
 	return list
 }
 
+// hosts are all that clients call: one that is no member must not answer from the past either.
+func (r *region) hosts() []*node { return slices.Concat(r.nodes, r.spare) }
+
+// vacate counts a member as a spare host.
+func (r *region) vacate(n *node) {
+	n.vacant.Store(true)
+	r.nodes, r.spare = r.without(n), append(r.spare, n)
+}
+
+// occupy counts a spare host as a member.
+func (r *region) occupy(n *node) {
+	n.vacant.Store(false)
+	r.nodes, r.spare = append(r.nodes, n), slices.DeleteFunc(r.spare, func(s *node) bool { return s == n })
+}
+
 // kill ends servers with SIGKILL, as nearly at one instant as can be.
 func (r *region) kill(nodes ...*node) {
 	for _, n := range nodes {
@@ -202,7 +218,7 @@ func (n *node) logged(text string) int {
 }
 
 func (r *region) end() {
-	for _, n := range r.nodes {
+	for _, n := range r.hosts() {
 		if n.proc != nil {
 			n.proc.signal(syscall.SIGCONT)
 			n.proc.kill()

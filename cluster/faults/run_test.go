@@ -31,6 +31,7 @@ type scenario struct {
 	smooth bool
 	load   sizes // zero: usual
 	nodes  int   // zero: three
+	spare  int   // hosts that may join
 	root   bool  // needs root
 	tool   string
 	apart  bool // in a network namespace of its own
@@ -104,7 +105,7 @@ func (s scenario) start(t *testing.T) {
 	dir := t.TempDir()
 	r := &run{
 		TB: t, rand: rand.New(rand.NewPCG(*seed, 0)), probes: map[*node]*probe{}, numbers: map[string]string{},
-		region: layOut(t, dir, filepath.Join(dir, "data"), cmp.Or(s.nodes, 3), s.set...),
+		region: layOut(t, dir, filepath.Join(dir, "data"), cmp.Or(s.nodes, 3), s.spare, s.set...),
 	}
 	t.Logf("seed %d", *seed)
 	if s.prepare != nil {

@@ -134,8 +134,8 @@ var scenarios = []scenario{
 		pass: "the copy ends and is named; cryptography on the others never fails", steady: true, load: light, run: startCopies,
 	},
 	{
-		name: "moved node", fault: "the leader started again under another address",
-		pass: "it waits and is named, and takes part once the others dial that address; cryptography on them never fails", steady: true, load: light, run: moveNode,
+		name: "moved node", fault: "the leader started again under another address: first one at which nobody reaches it",
+		pass: "there it waits and is named; to the other they follow by themselves; cryptography on them never fails", steady: true, load: light, run: moveNode,
 	},
 	{
 		name: "unreachable leader", fault: "the others cannot connect to the leader, which reaches them; then its successor is killed",
@@ -149,6 +149,19 @@ var scenarios = []scenario{
 		name: "late snapshot", fault: "a follower is sent a snapshot below what it has acknowledged; then it and the leader are killed",
 		pass: "its log stays; nothing acknowledged is lost", load: light, run: sendLateSnapshot,
 	},
+	{
+		name: "members come and go", fault: "join, promote, demote, remove, the leader too, and replace of a running and of a lost node, by chance; during each a node is killed, stopped or cut off, or links are slow",
+		pass: "each change ends with just the members that are wanted; a removed node ends and says why; nothing stale, nothing lost", spare: 2, load: light, overlap: 500, run: mixMembers,
+	},
+	{
+		name: "killed during a change", fault: "kill -9 of the leader, and of the node concerned, within each step: add, promote, hand over, demote, remove",
+		pass: "the change comes to its end while that node is down; nothing stale, nothing lost", spare: 1, load: light, overlap: 500, run: killInSteps,
+	},
+	{
+		name: "join killed", fault: "kill -9 of `init`, `join` and `join --rejoin`: before the request, at each of their files, as the node starts and when it serves",
+		pass:   "the same command goes on, and makes exactly one member; cryptography on the others never fails",
+		steady: true, tool: "strace", spare: 1, load: light, overlap: 500, run: killCommands,
+	},
 }
 
 // clockSteps is TestClockSteps, which has a region of its own in one process.
@@ -159,8 +172,8 @@ var clockSteps = scenario{
 
 // rollingUpgrade is TestRollingUpgrade, which needs the binary of the first release.
 var rollingUpgrade = scenario{
-	name: "rolling upgrade", fault: "the first release, which knows no greetings, replaced on one node after the other; back; and again",
-	pass: "no call of a client fails; nothing stale, nothing lost",
+	name: "rolling upgrade", fault: "the first release, which knows no greetings, replaced on one node after the other; back; and again; then `cluster upgrade`, joins before and after `authority import`, and a first voter removed",
+	pass: "no token before `cluster upgrade`; no call of a client fails; nothing stale, nothing lost",
 }
 
 // leaveAlone breaks nothing: what clients see of a region that works.

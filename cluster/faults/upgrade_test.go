@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"flag"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -21,13 +22,13 @@ import (
 var earlier = flag.String("upgrade.from", "", "the meridian binary of the release that a region is upgraded from")
 
 // TestRollingUpgrade upgrades a region of an earlier release node by node and
-// under load, goes back, and upgrades it again.
+// under load, goes back, upgrades it again, and changes its members.
 func TestRollingUpgrade(t *testing.T) {
 	if *earlier == "" {
 		t.Fatal("-upgrade.from has to name the binary of an earlier release")
 	}
 	scenario{
-		name: rollingUpgrade.name, steady: true, smooth: true, overlap: 1000,
+		name: rollingUpgrade.name, steady: true, smooth: true, overlap: 1000, spare: 2,
 		load:    sizes{writers: 2, readers: 2, crypto: 1, trials: 4, contenders: 2},
 		set:     []string{"raft.state_check=1s", "raft.snapshot_interval=1s", "raft.snapshot_threshold=20", "raft.trailing_logs=" + strconv.Itoa(trailingLogs)},
 		prepare: func(r *run) { r.install(*earlier, r.region.nodes...) },
@@ -45,7 +46,9 @@ func upgradeThereAndBack(r *run) {
 	u.replaceAll(*binary)
 	u.replaceAll(*earlier)
 	u.replaceAll(*binary)
+	u.refuseToken()
 	u.raiseLevel()
+	u.changeMembers()
 	u.clients.end()
 	r.countUnanswered(r.rounds) // a server may close an idle connection as a request comes
 }
@@ -87,13 +90,8 @@ func (u *upgrade) replaceAll(build string) {
 // earlier build ends with one line that says why.
 func (u *upgrade) raiseLevel() {
 	u.Helper()
-	c := u.load.caller("operator")
-	defer c.close()
-	var level struct{ FeatureLevel int }
-	_, err := c.clients[u.region.nodes[0]].CallOwn(context.Background(), "RaiseFeatureLevel", nil, &level)
-	u.must(err)
-	if level.FeatureLevel != store.FeatureLevel {
-		u.Errorf("the region has feature level %d, want %d", level.FeatureLevel, store.FeatureLevel)
+	if said := u.operate("upgrade"); !strings.HasPrefix(said, fmt.Sprintf("feature level %d,", store.FeatureLevel)) {
+		u.Errorf("the region has %s; want %d", said, store.FeatureLevel)
 	}
 	n := u.region.nodes[0]
 	u.broken("go back too late with", []*node{n}, func() {
@@ -110,6 +108,38 @@ func (u *upgrade) raiseLevel() {
 	})
 	u.exchange()
 	u.sameState()
+}
+
+// refuseToken wants no join while a node may still go back to a build that knows none.
+func (u *upgrade) refuseToken() {
+	said, err := u.verb(u.region.nodes[0], "token")
+	if err == nil || !strings.Contains(said, "meridian cluster upgrade") || strings.Contains(said, "\n") {
+		u.Errorf("a token before the level is raised: %v, %q; want one line that says what to do", err, said)
+	}
+}
+
+// changeMembers does what the earlier release could not, to a region that it has formed.
+func (u *upgrade) changeMembers() {
+	cert, key, err := u.region.ca.Issue(u.region.spare[0].name(1), []string{"127.0.0.1"})
+	u.must(err)
+	certFile, keyFile := u.file("ready.crt", cert), u.file("ready.key", key)
+	u.addVoter("--node-cert", certFile, "--node-key", keyFile, "--api-cert", certFile, "--api-key", keyFile)
+	u.importAuthority()
+	u.addVoter()
+	first := u.region.nodes[0]
+	u.broken("remove", []*node{first}, func() { u.remove(first) })
+	u.awaitMembers()
+	u.exchange()
+	u.sameState()
+}
+
+func (u *upgrade) addVoter(flags ...string) {
+	n := u.region.spare[0]
+	u.broken("join", []*node{n}, func() {
+		u.join(n, flags...)
+		u.waitUsable(n)
+	})
+	u.promote(n)
 }
 
 // outrun waits until the leader's log no longer has all that a stopped node lacks.

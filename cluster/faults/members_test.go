@@ -1,0 +1,107 @@
+//go:build faults
+
+package faults
+
+import (
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// memberChange is something that an operator does about a host.
+type memberChange struct {
+	name string
+	fits func(n *node) bool
+	do   func(n *node)
+	done int
+}
+
+// changes leave two voters at least, so that a fault also takes the majority away in the middle of some.
+func (r *run) changes() []*memberChange {
+	is := func(role string) func(*node) bool { return func(n *node) bool { return n.role() == role } }
+	dispensable := func(n *node) bool { return n.role() == voter && len(those(r.region.nodes, is(voter))) > 2 }
+	replaceable := func(n *node) bool { return dispensable(n) && len(r.region.spare) > 0 }
+	return []*memberChange{
+		{name: "join", fits: is(removed), do: func(n *node) { r.join(n, "--non-voter") }},
+		{name: "promote", fits: is(nonVoter), do: r.promote},
+		{name: "demote", fits: dispensable, do: r.demote},
+		{name: "remove", fits: func(n *node) bool { return dispensable(n) || n.role() == nonVoter }, do: r.remove},
+		{name: "remove the leader", fits: func(n *node) bool { return dispensable(n) && n.leads() }, do: r.remove},
+		{name: "replace", fits: replaceable, do: func(n *node) { r.replace(n); r.endsRemoved(n) }},
+		{name: "replace a lost node", fits: replaceable, do: func(n *node) { r.region.kill(n); r.replace(n) }},
+	}
+}
+
+func those(nodes []*node, are func(*node) bool) []*node {
+	return slices.DeleteFunc(slices.Clone(nodes), func(n *node) bool { return !are(n) })
+}
+
+func oneOf[T any](r *run, list []T) T { return list[r.rand.IntN(len(list))] }
+
+// replace has a spare host join for a voter. Only the long form has the 10 s after which the leader promotes by itself.
+func (r *run) replace(old *node) {
+	n := r.region.spare[0]
+	r.region.vacate(old)
+	r.join(n, "--replace", old.member)
+	if n.nonVoter = false; *short {
+		r.promote(n)
+	}
+}
+
+func mixMembers(r *run) {
+	r.importAuthority()
+	changes := r.changes()
+	for range rounds(5, 60) {
+		c, n := r.nextChange(changes)
+		fault, disturb := r.disturbance(n)
+		r.Logf("%s: %s, with %s", c.name, n.id, fault)
+		r.broken(c.name+", with "+fault+":", []*node{n}, func() {
+			var meanwhile sync.WaitGroup
+			defer meanwhile.Wait()
+			meanwhile.Go(disturb)
+			c.do(n)
+		})
+		r.awaitMembers()
+		c.done++
+		r.number(c.name, "%d", c.done)
+	}
+}
+
+// nextChange is one of those that are possible and were done least often, and its host.
+func (r *run) nextChange(changes []*memberChange) (*memberChange, *node) {
+	r.rand.Shuffle(len(changes), func(i, j int) { changes[i], changes[j] = changes[j], changes[i] })
+	slices.SortStableFunc(changes, func(a, b *memberChange) int { return a.done - b.done })
+	for _, c := range changes {
+		if hosts := those(r.region.hosts(), c.fits); len(hosts) > 0 {
+			return c, oneOf(r, hosts)
+		}
+	}
+	panic("a host can always join or leave")
+}
+
+// disturbance draws a fault that comes and goes. It may hit the links of the node concerned, whose process is for killInSteps.
+func (r *run) disturbance(concerned *node) (name string, disturb func()) {
+	links, other := r.region.links, oneOf(r, r.region.without(concerned))
+	either := oneOf(r, []*node{other, concerned})
+	f := oneOf(r, []struct {
+		name  string
+		begin func() error
+		end   func()
+	}{
+		{other.id + " killed", func() error { r.region.kill(other); return nil }, func() { r.region.start(other) }},
+		{other.id + " stopped", func() error { other.proc.signal(syscall.SIGSTOP); return nil }, func() { other.proc.signal(syscall.SIGCONT) }},
+		{either.id + " cut off", func() error { return links.isolate(either) }, links.heal},
+		{"a cut from " + other.id, func() error { return links.cut(other, concerned) }, links.heal},
+		{"slow links", func() error { return links.slow(stepDelay, stepDelay/2) }, links.heal},
+	})
+	after, lasts := r.between(0, 150*time.Millisecond), r.between(200*time.Millisecond, 3*time.Second)
+	return f.name, func() {
+		r.settle(after)
+		if err := f.begin(); err != nil {
+			r.Error(err)
+		}
+		r.settle(lasts)
+		f.end()
+	}
+}
