@@ -33,15 +33,13 @@ var (
 		naming("data/OLD/raft.db", "data/OLD/state.db", "data/OLD/removed-OLD"), outfit, naming("OLD.yaml"), starting)
 )
 
-// killCommands first kills each command at all its points, one after the other. Each further round has a single one.
+// killCommands has one host join and join again, and another make a region of its own.
 func killCommands(r *run) {
 	r.importAuthority()
 	n, kills := r.region.spare[0], 0
-	for round := range rounds(1, 1+len(rejoinPoints)) {
+	for round := range rounds(2, 1+len(rejoinPoints)) {
 		some := func(points []point) []point {
-			if round > 0 {
-				points = []point{points[(round-1)%len(points)]}
-			}
+			points = r.pointsOf(round, points)
 			kills += len(points)
 			return points
 		}
@@ -57,6 +55,20 @@ func killCommands(r *run) {
 		})
 	}
 	r.number("kills at their point", "%d", kills)
+}
+
+// pointsOf are at first all, one after the other, or a third of them in the short form. Then each has a round to itself.
+func (r *run) pointsOf(round int, all []point) (points []point) {
+	switch {
+	case round > 0:
+		return []point{all[(round-1)%len(all)]}
+	case !*short:
+		return all
+	}
+	for three := range slices.Chunk(all, 3) {
+		points = append(points, oneOf(r, three))
+	}
+	return points
 }
 
 // killInit makes another region, which has to use its first key.

@@ -26,9 +26,10 @@ var steps = []step{
 func killInSteps(r *run) {
 	r.importAuthority()
 	n, hits, late := r.region.spare[0], 0, 0
-	for round := range rounds(2, 8) {
-		for _, s := range steps {
-			for !r.killInStep(s, n, round%2 == 0) {
+	first := r.rand.IntN(2) // two rounds have both victims at each step
+	for round := range rounds(1, 8) {
+		for i, s := range steps {
+			for !r.killInStep(s, n, (first+round+i)%2 == 0) {
 				if late++; late > 10+hits {
 					r.Fatalf("%d kills came too late, the last for %q", late, s.name)
 				}
@@ -41,10 +42,7 @@ func killInSteps(r *run) {
 
 // killInStep says whether the victim was dead after the leader had logged a step, and before a survivor showed it as taken.
 func (r *run) killInStep(s step, n *node, ofLeader bool) (hit bool) {
-	t0 := time.Now()
 	leader := r.before(s, n)
-	t1 := time.Now()
-	defer func() { r.Log("DEBUG", s, ofLeader, hit, t1.Sub(t0), time.Since(t1)) }()
 	r.broken("kill at "+s.name, r.region.hosts(), func() {
 		next := r.watchFor(s)
 		finish := r.begin(s, n, r.region.without(leader, n)[0])

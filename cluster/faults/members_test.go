@@ -39,12 +39,12 @@ func those(nodes []*node, are func(*node) bool) []*node {
 
 func oneOf[T any](r *run, list []T) T { return list[r.rand.IntN(len(list))] }
 
-// replace has a spare host join for a voter. Only the long form has the 10 s after which the leader promotes by itself.
+// replace has a spare host join for a voter. Mostly the operator does not wait the 10 s after which the leader promotes it.
 func (r *run) replace(old *node) {
 	n := r.region.spare[0]
 	r.region.vacate(old)
 	r.join(n, "--replace", old.member)
-	if n.nonVoter = false; *short {
+	if n.nonVoter = false; r.rand.IntN(4) > 0 {
 		r.promote(n)
 	}
 }
@@ -52,7 +52,7 @@ func (r *run) replace(old *node) {
 func mixMembers(r *run) {
 	r.importAuthority()
 	changes := r.changes()
-	for range rounds(5, 60) {
+	for range rounds(len(changes), 60) {
 		c, n := r.nextChange(changes)
 		fault, disturb := r.disturbance(n)
 		r.Logf("%s: %s, with %s", c.name, n.id, fault)

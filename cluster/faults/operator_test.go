@@ -57,9 +57,6 @@ func (r *run) operate(args ...string) (said string) {
 	r.until(func() (err error) {
 		next++
 		said, err = r.verb(r.region.nodes[next%len(r.region.nodes)], args...)
-		if err != nil {
-			r.Log("DEBUG", err)
-		}
 		return err
 	})
 	return said
@@ -204,7 +201,6 @@ func (r *run) finish(n *node, line []string) {
 			return nil
 		case n.proc.running():
 		case n.proc.ending() == "exit status 5":
-			r.Log("DEBUG", n.logTail())
 			r.launch(n, line)
 		default:
 			r.Fatalf("%s of %s ended with %s%s", line[1], n.member, n.proc.ending(), n.logTail())
@@ -240,8 +236,6 @@ func (r *run) remove(n *node) {
 // endsRemoved wants a server to end by itself, and to say why.
 func (r *run) endsRemoved(n *node) {
 	r.Helper()
-	t0 := time.Now()
-	defer func() { r.Log("DEBUG ends", time.Since(t0)) }()
 	if !eventually(patience, func() bool { return !n.proc.running() }) || n.logged("this node was removed") == 0 {
 		r.Fatalf("%s does not end as one that was removed%s", n.member, n.logTail())
 	}
