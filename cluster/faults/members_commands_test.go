@@ -37,7 +37,7 @@ var (
 func killCommands(r *run) {
 	r.importAuthority()
 	n, kills := r.region.spare[0], 0
-	for round := range rounds(2, 1+len(rejoinPoints)) {
+	for round := range rounds(1, 1+len(rejoinPoints)) {
 		some := func(points []point) []point {
 			points = r.pointsOf(round, points)
 			kills += len(points)

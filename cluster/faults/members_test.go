@@ -52,7 +52,7 @@ func (r *run) replace(old *node) {
 func mixMembers(r *run) {
 	r.importAuthority()
 	changes := r.changes()
-	for range rounds(len(changes), 60) {
+	for slices.ContainsFunc(changes, func(c *memberChange) bool { return c.done < rounds(1, 6) }) {
 		c, n := r.nextChange(changes)
 		fault, disturb := r.disturbance(n)
 		r.Logf("%s: %s, with %s", c.name, n.id, fault)
