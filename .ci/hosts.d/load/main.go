@@ -1,0 +1,184 @@
+// Load calls a region as the access key root, with ca.crt and root.secret of the current folder. The first call that fails ends it.
+//
+//	load run FILE ENDPOINT...    calls each until SIGTERM, and adds to FILE what was acknowledged; prints a line once all have answered
+//	load datakeys FILE ENDPOINT  adds 10,000 data keys to FILE
+//	load check FILE ENDPOINT...  has each open every ciphertext of FILE, and describe every key
+//
+// Endpoints with commas between them are those of one client, which goes on to the next when one is away.
+package main
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"fmt"
+	"log"
+	"os"
+	"os/signal"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"meridian/cluster/api/client"
+)
+
+const (
+	firstKey = "alias/default"
+	dataKeys = 10_000
+	pause    = 40 * time.Millisecond // between two rounds of Encrypt and Decrypt
+	rounds   = 10                    // to a connection, and to a key
+)
+
+// row is a ciphertext, as `meridian migrate` reads and writes it, or a key.
+type row struct {
+	ID         string `json:"id,omitempty"` // the digest of the plaintext
+	Ciphertext string `json:"ciphertext,omitempty"`
+	Key        string `json:"key,omitempty"`
+}
+
+func digest(plaintext string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(plaintext))) }
+
+func main() {
+	log.SetFlags(log.Lmicroseconds)
+	verbs := map[string]func(*os.File, []caller){"run": run, "datakeys": makeDataKeys, "check": check}
+	if len(os.Args) < 4 || verbs[os.Args[1]] == nil {
+		log.Fatal("usage: load run|datakeys|check FILE ENDPOINT...")
+	}
+	var callers []caller
+	for _, endpoints := range os.Args[3:] {
+		callers = append(callers, newCaller(strings.Split(endpoints, ",")))
+	}
+	verbs[os.Args[1]](must(os.OpenFile(os.Args[2], os.O_RDWR|os.O_CREATE|os.O_APPEND, 0o600)), callers)
+}
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		log.Fatal(err)
+	}
+	return value
+}
+
+func add(file *os.File, r row) { must(file.Write(append(must(json.Marshal(r)), '\n'))) }
+
+type caller struct {
+	*client.Client
+	endpoints []string
+}
+
+func newCaller(endpoints []string) caller {
+	return caller{must(client.New(client.Config{
+		Endpoints: endpoints, CA: must(os.ReadFile("ca.crt")), OnlyCA: true,
+		AccessKeyID: "root", Secret: bytes.TrimSpace(must(os.ReadFile("root.secret"))),
+	})), endpoints}
+}
+
+type params = map[string]string
+
+type answer struct {
+	Plaintext, CiphertextBlob string
+	KeyMetadata               struct{ KeyId string }
+}
+
+func (c caller) call(action string, p params) (a answer) {
+	if _, err := c.Call(context.Background(), action, p, &a); err != nil {
+		log.Fatalf("%s at %s FAILED: %v", action, c.endpoints, err)
+	}
+	return a
+}
+
+func (c caller) verify(r row) {
+	if r.Key != "" {
+		c.call("DescribeKey", params{"KeyId": r.Key})
+	} else if digest(c.call("Decrypt", params{"CiphertextBlob": r.Ciphertext}).Plaintext) != r.ID {
+		log.Fatalf("%s opens %s as something else", c.endpoints, r.Ciphertext)
+	}
+}
+
+// use seals and opens over a new connection, so that the certificate of the moment is judged.
+func (c caller) use(file *os.File) {
+	defer c.Close()
+	for range rounds {
+		c.verify(c.seal(file, firstKey))
+		time.Sleep(pause)
+	}
+}
+
+func (c caller) seal(file *os.File, key string) row {
+	plaintext := base64.StdEncoding.EncodeToString([]byte(rand.Text()))
+	r := row{ID: digest(plaintext), Ciphertext: c.call("Encrypt", params{"KeyId": key, "Plaintext": plaintext}).CiphertextBlob}
+	add(file, r)
+	return r
+}
+
+// write makes a key, and seals with it.
+func (c caller) write(file *os.File) {
+	key := c.call("CreateKey", nil).KeyMetadata.KeyId
+	add(file, row{Key: key})
+	c.seal(file, key)
+	time.Sleep(rounds * pause)
+}
+
+func run(file *os.File, callers []caller) {
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	var begun, ended sync.WaitGroup
+	repeat := func(work func(*os.File)) {
+		begun.Add(1)
+		ended.Go(func() {
+			work(file)
+			for begun.Done(); ctx.Err() == nil; {
+				work(file)
+			}
+		})
+	}
+	for _, c := range callers {
+		repeat(c.use)
+		// Apart from the uses, which go on while a write waits for a leader. A write to a node that stops may be left without an answer.
+		if len(c.endpoints) == 1 {
+			repeat(newCaller(c.endpoints).write)
+		}
+	}
+	begun.Wait()
+	fmt.Println("begun")
+	ended.Wait()
+}
+
+func makeDataKeys(file *os.File, callers []caller) {
+	for range dataKeys {
+		a := callers[0].call("GenerateDataKey", params{"KeyId": firstKey})
+		add(file, row{ID: digest(a.Plaintext), Ciphertext: a.CiphertextBlob})
+	}
+}
+
+func check(file *os.File, callers []caller) {
+	var rows []row
+	ciphertexts, keys := map[string]bool{}, 0
+	for line := range bytes.Lines(must(os.ReadFile(file.Name()))) {
+		var r row
+		if err := json.Unmarshal(line, &r); err != nil {
+			log.Fatal(err)
+		}
+		if rows = append(rows, r); r.Key != "" {
+			keys++
+		} else {
+			ciphertexts[r.ID] = true
+		}
+	}
+	if len(ciphertexts) == 0 {
+		log.Fatalf("%s has no ciphertext", file.Name())
+	}
+	var wg sync.WaitGroup
+	for _, c := range callers {
+		wg.Go(func() {
+			for _, r := range rows {
+				c.verify(r)
+			}
+		})
+	}
+	wg.Wait()
+	fmt.Printf("%d ciphertexts open and %d keys are there, on each of %d nodes\n", len(ciphertexts), keys, len(callers))
+}

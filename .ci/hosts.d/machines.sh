@@ -1,0 +1,115 @@
+# shellcheck shell=bash
+# A host is systemd in namespaces of its own: processes, mounts, users' files, hostname, and a network with the address that the
+# pages give it. What it writes is in memory. So the unit runs as it does anywhere, with its user, limits and mounts. There is no
+# sshd: ssh and scp of bin are stand-ins that enter a host.
+declare ci folder cgroups
+declare -A address=() # of each host that runs
+
+make_network() {
+  mkdir -p /run/netns "$folder/pids"
+  mount -t tmpfs tmpfs /run/netns
+  ip link set lo up
+  ip link add switch address 02:00:00:00:00:01 type bridge # else it takes that of a port, and ports come and go
+  ip address add 10.0.0.1/16 dev switch
+  ip link set switch up
+  export PIDS=$folder/pids PATH=$ci/hosts.d/bin:$PATH
+}
+
+# host NAME DISK goes from the first process of the namespaces to systemd.
+host() {
+  local name=$1 disk=$2
+  mount -t tmpfs tmpfs "$disk"
+  mkdir "$disk/changes" "$disk/work" "$disk/root"
+  mount -t overlay overlay -o "lowerdir=/,upperdir=$disk/changes,workdir=$disk/work" "$disk/root"
+  cd "$disk/root"
+  mount -t proc proc proc
+  mount --bind proc/sys proc/sys
+  mount -o remount,bind,ro proc/sys
+  mount -t sysfs -o ro sysfs sys
+  mount -t cgroup2 cgroup2 sys/fs/cgroup
+  mount -t tmpfs tmpfs run
+  mount -t tmpfs tmpfs tmp
+  mount -t tmpfs -o mode=755 tmpfs dev
+  mkdir dev/pts dev/shm
+  mount -t devpts -o newinstance,ptmxmode=0666 devpts dev/pts
+  mount -t tmpfs tmpfs dev/shm
+  ln -s pts/ptmx dev/ptmx
+  for device in null zero full random urandom tty; do
+    touch "dev/$device"
+    mount --bind "/dev/$device" "dev/$device"
+  done
+  # Of this machine's own services and disks a fresh host has none.
+  mount -t tmpfs -o mode=755 tmpfs usr/local/bin
+  mount -t tmpfs -o mode=755 tmpfs etc/systemd/system
+  rm -f etc/fstab etc/machine-id
+  tr -d - </proc/sys/kernel/random/uuid >etc/machine-id # without one systemd enables every unit that it has
+  mkdir -p old
+  for unit in dev-hugepages.mount dev-mqueue.mount sys-kernel-debug.mount sys-kernel-tracing.mount sys-fs-fuse-connections.mount; do
+    ln -s /dev/null "etc/systemd/system/$unit"
+  done
+  printf '[Unit]\nRequires=dbus.socket systemd-journald.service\nAfter=dbus.socket systemd-journald.service\n' >etc/systemd/system/host.target
+  echo "$name" >etc/hostname
+  pivot_root . old
+  umount --lazy /old
+  exec setpriv --bounding-set -sys_module,-sys_time,-sys_rawio,-syslog env -i container=meridian-ci \
+    PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \
+    /usr/lib/systemd/systemd --system --unit=host.target --log-target=journal --show-status=false
+}
+
+# start_hosts NAME...: hz-N is 10.0.1.1N, sh-N is 10.0.2.1N.
+start_hosts() {
+  local name
+  local -A net=([hz]=1 [sh]=2)
+  for name; do
+    address[$name]=10.0.${net[${name%-*}]}.1${name#*-}
+    ip netns add "$name"
+    ip link add "$name" type veth peer name eth0 netns "$name"
+    ip link set "$name" master switch up
+    ip -n "$name" address add "${address[$name]}/16" dev eth0
+    ip -n "$name" link set lo up
+    ip -n "$name" link set eth0 up
+    mkdir "$cgroups/$name" "$folder/$name"
+    (
+      echo "$BASHPID" >"$cgroups/$name/cgroup.procs"
+      exec ip netns exec "$name" unshare --mount --pid --uts --ipc --cgroup --fork --kill-child \
+        "$ci/hosts" host "$name" "$folder/$name"
+    ) </dev/null &
+    disown
+    eventually pgrep --parent "$!" --exact systemd
+    pgrep --parent "$!" --exact systemd >"$PIDS/${address[$name]}"
+  done
+  for name; do
+    eventually on "$name" "systemctl is-active host.target"
+  done
+}
+
+# lose_host NAME: its cable goes first, so that nobody is told; its disk goes with its processes.
+lose_host() {
+  ip link delete "$1"
+  kill -KILL "$(<"$PIDS/${address[$1]}")"
+  eventually grep -qx 'populated 0' "$cgroups/$1/cgroup.events"
+  unset "address[$1]"
+}
+
+# move_host NAME ADDRESS
+move_host() {
+  ip -n "$1" address delete "${address[$1]}/16" dev eth0
+  ip -n "$1" address add "$2/16" dev eth0
+  mv "$PIDS/${address[$1]}" "$PIDS/$2"
+  address[$1]=$2
+}
+
+# on HOST COMMAND runs a command there, as $login or root.
+on() { timeout --foreground 3m ssh -n "${login:-root}@${address[$1]}" "$2"; }
+
+# eventually COMMAND... tries a command until it succeeds, for a minute.
+eventually() {
+  local end=$((SECONDS + 60))
+  until "$@" >"$folder/tried" 2>&1; do
+    if ((SECONDS > end)); then
+      echo "still failing: $*" | cat - "$folder/tried" >&2
+      return 1
+    fi
+    sleep 0.3
+  done
+}
