@@ -186,7 +186,7 @@ func (j *joiner) makeWay(ctx context.Context) (err error) {
 		return nil
 	}
 	if j.systemd && exists(unitFile) {
-		err = command(ctx, "systemctl", "disable", "--now", j.unit())
+		err = j.retireUnit(ctx)
 	}
 	if err == nil {
 		j.aside, err = j.setDataAside()

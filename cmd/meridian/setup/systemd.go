@@ -78,6 +78,15 @@ func (h *host) installUnit(ctx context.Context) error {
 	)
 }
 
+// retireUnit has systemd forget the node. One that was removed has failed, for which the host would count as degraded.
+func (h *host) retireUnit(ctx context.Context) error {
+	err := command(ctx, "systemctl", "disable", "--now", h.unit())
+	if err == nil && command(ctx, "systemctl", "is-failed", h.unit()) == nil {
+		err = command(ctx, "systemctl", "reset-failed", h.unit())
+	}
+	return err
+}
+
 // unitSays is why the node does not run, in its own last words if systemd has them.
 func (h *host) unitSays(ctx context.Context, cause error) error {
 	said, err := exec.CommandContext(ctx, "systemctl", "show", "--property", "StatusText", "--value", h.unit()).Output()
