@@ -86,7 +86,7 @@ start_hosts() {
 # lose_host NAME: its cable goes first, so that nobody is told; its disk goes with its processes.
 lose_host() {
   ip link delete "$1"
-  kill -KILL "$(<"$PIDS/${address[$1]}")"
+  kill -KILL "$(ps -o ppid:1= "$(<"$PIDS/${address[$1]}")")" # unshare, with which systemd dies
   eventually grep -qx 'populated 0' "$cgroups/$1/cgroup.events"
   unset "address[$1]"
 }

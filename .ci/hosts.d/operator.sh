@@ -38,7 +38,7 @@ follow() {
 # typed PAGE NAME [HOST] types each line of a block on the host that its comment names; or only the lines of one host. TOKEN is the
 # last one that was printed.
 typed() {
-  local block line name said count=0 where='# on ([a-z]+-[0-9])(; it stays)?$' printed='meridian join ([^ [:space:]]{40,})'
+  local block line name said count=0 where='# on ([a-z]+-[0-9])(; it stays)?$' printed='meridian join ([^[:space:]]{40,})'
   step "$1: ${*:2}"
   block=$("$ci/blocks" "$root/$1" "$2")
   while read -r line; do
@@ -48,7 +48,7 @@ typed() {
     count=$((count + 1)) said=$folder/$2-$name-$count.log
     if [[ -n ${BASH_REMATCH[2]} ]]; then
       ssh -n "${login:-root}@${address[$name]}" "$line" >"$said" 2>&1 &
-      eventually says '*The node runs here until Ctrl-C*' cat "$said" || return
+      eventually says '*@(meridian join |has caught up)*' cat "$said" || return
     else
       on "$name" "$line" >"$said" 2>&1 || fail "$(<"$said")" || return
     fi
