@@ -21,7 +21,7 @@ host() {
   mount -t tmpfs tmpfs "$disk"
   mkdir "$disk/changes" "$disk/work" "$disk/root"
   mount -t overlay overlay -o "lowerdir=/,upperdir=$disk/changes,workdir=$disk/work" "$disk/root"
-  cd "$disk/root"
+  cd "$disk/root" || return
   mount -t proc proc proc
   mount --bind proc/sys proc/sys
   mount -o remount,bind,ro proc/sys
