@@ -18,6 +18,7 @@ import (
 	"log"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -31,6 +32,7 @@ const (
 	dataKeys = 10_000
 	pause    = 40 * time.Millisecond // between two rounds of Encrypt and Decrypt
 	rounds   = 10                    // to a connection, and to a key
+	checkers = 8                     // of one node, at once
 )
 
 // row is a ciphertext, as `meridian migrate` reads and writes it, or a key.
@@ -173,11 +175,13 @@ func check(file *os.File, callers []caller) {
 	}
 	var wg sync.WaitGroup
 	for _, c := range callers {
-		wg.Go(func() {
-			for _, r := range rows {
-				c.verify(r)
-			}
-		})
+		for some := range slices.Chunk(rows, len(rows)/checkers+1) {
+			wg.Go(func() {
+				for _, r := range some {
+					c.verify(r)
+				}
+			})
+		}
 	}
 	wg.Wait()
 	fmt.Printf("%d ciphertexts open and %d keys are there, on each of %d nodes\n", len(ciphertexts), keys, len(callers))
