@@ -104,7 +104,7 @@ load_on() {
     eventually test -s "$begun"
   fi
   if [[ -n $before ]]; then
-    kill -TERM "$before"
+    kill -TERM "$before" 2>/dev/null || fail "a call of the load has failed, see above"
     wait "$before"
   fi
 }

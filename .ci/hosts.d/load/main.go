@@ -177,8 +177,9 @@ func check(file *os.File, callers []caller) {
 	for _, c := range callers {
 		for some := range slices.Chunk(rows, len(rows)/checkers+1) {
 			wg.Go(func() {
+				own := newCaller(c.endpoints) // a shared one dials spare connections, which a node closes when no request comes
 				for _, r := range some {
-					c.verify(r)
+					own.verify(r)
 				}
 			})
 		}
