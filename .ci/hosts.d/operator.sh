@@ -6,8 +6,8 @@ loads=0
 
 # make_operator makes the trusted machine: a checkout in the home folder, and a name for all nodes.
 make_operator() {
-  GOMODCACHE=$(go env GOMODCACHE) GOCACHE=$(go env GOCACHE)
-  export GOMODCACHE GOCACHE GOPROXY=off HOME=$folder/home PATH=$PATH:$built
+  GOMODCACHE=$(go env GOMODCACHE) GOCACHE=$(go env GOCACHE) GOFLAGS=$(go env GOFLAGS)
+  export GOMODCACHE GOCACHE GOFLAGS GOPROXY=off HOME=$folder/home PATH=$PATH:$built
   mkdir -p "$HOME/region"
   ln -s "$root" "$HOME/meridian"
   { cat /etc/hosts && echo "10.0.1.12 kms.example.internal"; } >"$folder/etc-hosts"
