@@ -215,17 +215,20 @@ func TestReplacements(t *testing.T) {
 func TestRemovedWhileCutOff(t *testing.T) {
 	simulate(t, byInit, func(r *region) {
 		n1, n2, n3 := r.grownToThree()
+		r.pass(3 * time.Second) // all have leases of full length, and nothing is left to write
 		r.beforeSteps(func(_, step string) {
 			if step == "demote" {
 				r.cut(n3, n1, n2)
 			}
 		})
-		r.assign(n2, n3, roster.Leaving)
+		decided := make(chan error, 1) // as every write, that waits for the node's lease
+		go func() { decided <- n2.members().Assign(r.Context(), n3.id, roster.Leaving, false) }()
 		r.awaitLineup(n2, "n1 n2")
 		_, err := n2.members().TransferLeader(r.Context(), n2.id, false)
 		r.must(err)
 		r.write(n2)
 		r.pass(5 * time.Second)
+		r.must(<-decided)
 		term := n2.status().Term
 		r.join(n3, n1, n2)
 		if r.endsAsRemoved(n3); n2.status().Term != term {
