@@ -190,6 +190,8 @@ func (n *Node) startRaft() error {
 	peers := raftnet.New(n.raftNet, raftnet.Config{
 		Electable: n.gate.Load().Electable, Snapshots: n.raftLog.Snapshots.List,
 		Applied: func() (raftlog.Position, uint64) { return n.lastApplied(logs), n.raft.CurrentTerm() },
+		Member:  n.members.Has,
+		Voters:  func() ([]raft.ServerID, uint64) { return votersOf(running.Load()) },
 		Leading: func(term uint64) bool {
 			r := running.Load()
 			return r != nil && r.State() == raft.Leader && r.CurrentTerm() == term
@@ -221,4 +223,17 @@ func (n *Node) lastApplied(logs raft.LogStore) raftlog.Position {
 		index, term = entry.Index, entry.Term
 	}
 	return raftlog.Position{Term: term, Index: index}
+}
+
+// votersOf returns those of Raft's latest configuration, and its commit index; nothing while it starts.
+func votersOf(r *raft.Raft) (ids []raft.ServerID, committed uint64) {
+	if r == nil {
+		return nil, 0
+	}
+	for _, s := range r.GetConfiguration().Configuration().Servers {
+		if s.Suffrage == raft.Voter {
+			ids = append(ids, s.ID)
+		}
+	}
+	return ids, r.CommitIndex()
 }

@@ -37,9 +37,9 @@ func (t *Transport) Run(ctx context.Context) error {
 					return err
 				}
 			case *raft.RequestPreVoteRequest:
-				rpc.Respond(t.vote(ctx, m, m.LastLogTerm, m.LastLogIndex))
+				rpc.Respond(t.vote(ctx, m, &m.RPCHeader, m.LastLogTerm, m.LastLogIndex))
 			case *raft.RequestVoteRequest:
-				rpc.Respond(t.vote(ctx, m, m.LastLogTerm, m.LastLogIndex))
+				rpc.Respond(t.vote(ctx, m, &m.RPCHeader, m.LastLogTerm, m.LastLogIndex))
 			case *raft.InstallSnapshotRequest:
 				if err := t.installSnapshot(ctx, rpc, m); err != nil {
 					return err
@@ -63,9 +63,14 @@ func (t *Transport) ask(ctx context.Context, message any, data io.Reader) (any, 
 	}
 }
 
-func (t *Transport) vote(ctx context.Context, request any, lastTerm, lastIndex uint64) (any, error) {
+// vote has a candidate judged by its log alone, as the algorithm wants it. The library also refuses an id that is no voter here, and so
+// a node that has missed a promotion would keep the only one who can win from winning. Votes are noted by address, not by this id.
+func (t *Transport) vote(ctx context.Context, request any, from *raft.RPCHeader, lastTerm, lastIndex uint64) (any, error) {
 	if !t.cfg.Electable(lastTerm, lastIndex) {
 		return nil, errOldLog
+	}
+	if voters, _ := t.cfg.Voters(); len(voters) > 0 && !slices.Contains(voters, raft.ServerID(from.ID)) && t.cfg.Member(string(from.ID)) {
+		from.ID = []byte(voters[0])
 	}
 	return t.ask(ctx, request, nil)
 }

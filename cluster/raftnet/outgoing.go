@@ -3,6 +3,7 @@ package raftnet
 import (
 	"errors"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -23,7 +24,24 @@ func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, a
 	if args.PrevLogEntry == 0 && args.LeaderCommitIndex == 0 && len(args.Entries) == 0 {
 		return send()
 	}
+	for ; t.premature(id, args.Entries); time.Sleep(retryPause) {
+		if t.IsShutdown() || !t.cfg.Leading(args.Term) {
+			return raft.ErrLeadershipLost
+		}
+	}
 	return t.retry(args.Term, send)
+}
+
+// premature reports whether entries would tell a non-voter of a configuration that is not committed, which does not need it. A node
+// that alone had its own demotion would neither stand nor vote for the shorter logs of the others, who would still need its vote.
+func (t *Transport) premature(to raft.ServerID, entries []*raft.Log) bool {
+	return slices.ContainsFunc(entries, func(e *raft.Log) bool {
+		if e.Type != raft.LogConfiguration {
+			return false
+		}
+		voters, committed := t.cfg.Voters()
+		return e.Index > committed && !slices.Contains(voters, to)
+	})
 }
 
 // InstallSnapshot may repeat the call with the same data: nothing of it is read

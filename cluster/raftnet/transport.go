@@ -16,6 +16,10 @@ type Config struct {
 	Electable func(term, index uint64) bool
 	// Applied returns the last entry that the node has applied, and its current term, read after that.
 	Applied func() (last raftlog.Position, term uint64)
+	// Voters returns those of the node's latest configuration, and the index up to which it knows its log to be committed.
+	Voters func() (ids []raft.ServerID, committed uint64)
+	// Member reports whether a node is known to be one, perhaps only from greetings.
+	Member func(id string) bool
 	// Snapshots lists the node's snapshots, the newest first.
 	Snapshots func() ([]*raft.SnapshotMeta, error)
 }

@@ -305,3 +305,39 @@ func TestAnotherIdentityIsNotBelieved(t *testing.T) {
 }
 
 func foreign(s members.Stray) bool { return s.Foreign }
+
+// Three of four are left in both schedules, and the one with the longest log is a voter to some of them only.
+
+func TestLeaderIsLostWhileItDemotes(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n1, n2, n3 := r.grownToThree()
+		n4 := r.grow(n1, "n4")[0]
+		r.pass(time.Second)
+		r.beforeSteps(func(leader, _ string) {
+			if leader == n1.address {
+				r.cut(n1, n2, n3)
+			}
+		})
+		decided := make(chan error, 1)
+		go func() { decided <- n2.members().Assign(r.Context(), n4.id, roster.NonVoter, false) }()
+		r.awaitLineup(n1, "n1 n2 n3 (n4)")
+		r.kill(n1)
+		r.awaitLineup(n2, "n1 n2 n3 (n4)")
+		<-decided // its answer may have gone with the leader
+	})
+}
+
+func TestLeaderIsLostAfterAPromotionThatOneHasMissed(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n1, n2, n3 := r.grownToThree()
+		r.cut(n1, n3)
+		n4 := r.grow(n1, "n4")[0]
+		r.write(n4)
+		r.cut(n1, n2)
+		if r.tryWrite(n1, 100*time.Millisecond) == nil || n4.status().LastLog <= n2.status().LastLog {
+			r.Fatal("the write is not on the new voter alone")
+		}
+		r.kill(n1)
+		r.write(n3)
+	})
+}
