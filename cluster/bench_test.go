@@ -106,10 +106,10 @@ func BenchmarkLeaseCheck(b *testing.B) {
 	}
 	read := func(v *store.View) error { _, err := v.Key(key); return err }
 	const batch = 1000
-	reads := func() time.Duration {
+	reads := func(by func(context.Context, func(*store.View) error) error) time.Duration {
 		began := time.Now()
 		for range batch {
-			if err := n.Read(b.Context(), read); err != nil {
+			if err := by(b.Context(), read); err != nil {
 				b.Fatal(err)
 			}
 		}
@@ -117,10 +117,7 @@ func BenchmarkLeaseCheck(b *testing.B) {
 	}
 	var with, without []time.Duration
 	for b.Loop() {
-		with = append(with, reads())
-		restore := n.Unchecked()
-		without = append(without, reads())
-		restore()
+		with, without = append(with, reads(n.Read)), append(without, reads(n.ReadUnchecked))
 	}
 	slices.Sort(with)
 	slices.Sort(without)

@@ -12,6 +12,7 @@ import (
 
 	"meridian/cluster/jobs"
 	"meridian/crypto"
+	"meridian/store"
 	"meridian/store/storepb"
 )
 
@@ -48,20 +49,14 @@ func (n *Node) Configurations() (latest, applied uint64) {
 	return leaseSurroundings{n}.Latest().Index, members.Index
 }
 
-// Unchecked has reads answered without a look at a lease, to measure what that
-// costs, until restore is called. No read may run meanwhile.
-func (n *Node) Unchecked() (restore func()) {
-	checked := n.reader.byLease
-	n.reader.byLease = unchecked{}
-	return func() { n.reader.byLease = checked }
+// ReadUnchecked is Read without a look at a lease, to measure what that costs.
+func (n *Node) ReadUnchecked(ctx context.Context, f func(*store.View) error) error {
+	return (&reader{node: n, byLease: unchecked{}}).read(ctx, ReadOptions{}, f)
 }
 
-// Overtaken has every read find its view too old, until restore is called. No
-// read may run meanwhile.
-func (n *Node) Overtaken() (restore func()) {
-	checked := n.reader.byLease
-	n.reader.byLease = overtaken{}
-	return func() { n.reader.byLease = checked }
+// ReadOvertaken is a Read that finds each of its views too old.
+func (n *Node) ReadOvertaken(ctx context.Context, f func(*store.View) error) error {
+	return (&reader{node: n, byLease: overtaken{}}).read(ctx, ReadOptions{}, f)
 }
 
 type overtaken struct{ unchecked }

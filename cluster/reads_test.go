@@ -206,14 +206,13 @@ func TestOvertakenReadEnds(t *testing.T) {
 	r := clustertest.New(t, clustertest.Options{Nodes: 1, Configure: func(_ int, c *cluster.Config) { calm(c) }})
 	n := r.Node(0)
 	ctx, cancel := context.WithCancel(within(t, time.Minute))
-	defer n.Overtaken()()
 	tries := 0
-	err := n.Read(ctx, func(*store.View) error { tries++; return nil })
+	err := n.ReadOvertaken(ctx, func(*store.View) error { tries++; return nil })
 	if !errors.Is(err, cluster.ErrUnavailable) || tries != cluster.ReadTries {
 		t.Errorf("%v after %d tries", err, tries)
 	}
 	tries = 0
-	err = n.Read(ctx, func(*store.View) error {
+	err = n.ReadOvertaken(ctx, func(*store.View) error {
 		if tries++; tries == 2 {
 			cancel()
 		}
