@@ -10,7 +10,6 @@ import (
 
 	"meridian/cluster/authority"
 	"meridian/cluster/clusterpb"
-	"meridian/cluster/join"
 	"meridian/cluster/wait"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -43,6 +42,7 @@ const lookEvery = time.Minute
 
 // certificates keeps a node's certificates fresh. It asks nobody: every node that is unsealed can open the authorities.
 type certificates struct {
+	authorities
 	node   *Node
 	due    chan struct{}
 	status atomic.Pointer[CertificateStatus] // nil before the first look
@@ -51,7 +51,7 @@ type certificates struct {
 }
 
 func newCertificates(n *Node) *certificates {
-	return &certificates{node: n, due: make(chan struct{}, 1)}
+	return &certificates{authorities: authorities{&n.cfg, n.Material}, node: n, due: make(chan struct{}, 1)}
 }
 
 // renewers are those of a node's certificates, its own first.
@@ -169,15 +169,6 @@ func (c *certificates) renew(r *authority.Renewer, roster *storepb.Roster, force
 		n.cfg.Certificates.Renewed()
 	}
 	return outcome, err
-}
-
-// issue makes a joiner's certificate.
-func (c *certificates) issue(roster *storepb.Roster, use authority.Use, s authority.Subject) (join.Issued, error) {
-	a, trusted, err := c.open(roster, use)
-	if err != nil {
-		return join.Issued{}, err
-	}
-	return issueBy(a, trusted, s, c.node.cfg.Certificates.Now())
 }
 
 func (s *internode) Certify(ctx context.Context, r *clusterpb.CertifyRequest) (*clusterpb.CertifyResponse, error) {

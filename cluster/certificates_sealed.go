@@ -1,14 +1,13 @@
 package cluster
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
+	"fmt"
 	"time"
 
 	"meridian/cluster/authority"
 	"meridian/cluster/join"
+	"meridian/cluster/keys"
 	"meridian/cluster/roster"
-	"meridian/crypto"
 	"meridian/store/storepb"
 )
 
@@ -22,29 +21,42 @@ func recordOf(r *storepb.Roster, use authority.Use) *storepb.Authority {
 	return r.Api
 }
 
-// binding is the place of an authority's key.
-func (c *certificates) binding(chain []byte) crypto.Binding {
-	sum := sha256.Sum256(chain)
-	return crypto.Binding{Region: c.node.cfg.Region, Purpose: crypto.PurposeAuthority, Name: hex.EncodeToString(sum[:])}
+// authorities seals and opens those of a roster.
+type authorities struct {
+	cfg  *Config
+	ring keys.Ring
+}
+
+// issue makes a new node's certificate.
+func (c authorities) issue(roster *storepb.Roster, use authority.Use, s authority.Subject) (join.Issued, error) {
+	a, trusted, err := c.open(roster, use)
+	if err != nil {
+		return join.Issued{}, err
+	}
+	return issueBy(a, trusted, s, c.cfg.Certificates.Now())
+}
+
+func newAuthority(cfg *Config, use authority.Use) (*authority.Authority, error) {
+	return authority.New(fmt.Sprintf("%.58s %s", cfg.Region, use), cfg.Certificates.Now())
 }
 
 // seal makes the record of an authority.
-func (c *certificates) seal(a *authority.Authority) (*storepb.Authority, error) {
+func (c authorities) seal(a *authority.Authority) (*storepb.Authority, error) {
 	key, err := a.Key()
 	if err != nil {
 		return nil, err
 	}
 	defer clear(key)
-	record := &storepb.Authority{Chain: a.Chain(), Bridge: a.Bridge(), SinceMs: c.node.cfg.Now().UnixMilli()}
-	record.Wrapped, err = c.node.Wrap(c.binding(record.Chain), key)
+	record := &storepb.Authority{Chain: a.Chain(), Bridge: a.Bridge(), SinceMs: c.cfg.Now().UnixMilli()}
+	record.Wrapped, err = c.ring.Wrap(keys.AuthorityBinding(c.cfg.Region, record.Chain), key)
 	return record, err
 }
 
 // open returns an authority that the roster has, and what is to be trusted for it. Between nodes that is not its root, under which
 // a company has others.
-func (c *certificates) open(r *storepb.Roster, use authority.Use) (a *authority.Authority, trusted []byte, err error) {
+func (c authorities) open(r *storepb.Roster, use authority.Use) (a *authority.Authority, trusted []byte, err error) {
 	record := recordOf(r, use)
-	key, err := c.node.Unwrap(c.binding(record.Chain), record.Wrapped)
+	key, err := c.ring.Unwrap(keys.AuthorityBinding(c.cfg.Region, record.Chain), record.Wrapped)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -54,7 +66,7 @@ func (c *certificates) open(r *storepb.Roster, use authority.Use) (a *authority.
 		return nil, nil, err
 	case use == authority.Nodes:
 		return a, authority.Encode(a.Certificate()), nil
-	case c.node.cfg.Now().Sub(time.UnixMilli(record.SinceMs)) < overlap:
+	case c.cfg.Now().Sub(time.UnixMilli(record.SinceMs)) < overlap:
 		return a, append(authority.Encode(a.Root()), record.Previous...), nil
 	}
 	return a, authority.Encode(a.Root()), nil
@@ -66,4 +78,16 @@ func issueBy(a *authority.Authority, trusted []byte, s authority.Subject, now ti
 		return join.Issued{}, roster.Refuse("the authority can't make a certificate for %s %v: %v. Give other names, or import another authority", s.Node, s.Hosts, err)
 	}
 	return join.Issued{Certificate: authority.Encode(certs...), Trusted: trusted, Authority: authority.Fingerprint(a.Certificate())}, nil
+}
+
+// besideReady is what a node gets that has its own certificate: it leaves that alone as long as this is the authority, or none is.
+func besideReady(record *storepb.Authority) (join.Issued, error) {
+	if record == nil {
+		return join.Issued{}, nil
+	}
+	chain, err := authority.Decode(record.Chain)
+	if err != nil {
+		return join.Issued{}, err
+	}
+	return join.Issued{Authority: authority.Fingerprint(chain[0])}, nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"meridian/cluster/backup"
 	"meridian/cluster/boottime"
 	"meridian/cluster/disk"
 	"meridian/cluster/join"
@@ -44,15 +45,16 @@ type Config struct {
 	// is filled in here, and Admit can only refuse more than the node does.
 	Transport    transport.Config
 	Certificates Certificates
-	// Settings returns what a joiner gets beside the state. Nil: nothing.
+	// Settings returns what a joiner gets, and a backup has, beside the state. Nil: nothing.
 	Settings func(withRootKey bool) (join.Settings, error)
 	// Seal holds the root key. Nil: the node replicates, but stays sealed.
 	Seal    seal.Provider
 	Logger  *slog.Logger          // default: slog.Default()
 	Metrics prometheus.Registerer // nil: none
 
-	Timing Timing
-	Disk   Disk
+	Timing  Timing
+	Disk    Disk
+	Backups backup.Schedule // at the start; see Backups.Schedule
 
 	// API says why the node's API refuses calls, if it does for a reason that the node does not know; nil: never.
 	API func() error
@@ -161,6 +163,14 @@ func (c *Config) address() string {
 		}
 	}
 	return cmp.Or(c.Transport.Advertise, c.Transport.Address)
+}
+
+// transportBy is the Transport with what a Book knows.
+func (c *Config) transportBy(book *members.Book) transport.Config {
+	t := c.Transport
+	t.Region, t.NodeID = c.Region, c.NodeID
+	t.Label, t.Locate, t.Key, t.Identity = book.Label(c.NodeID), book.Locate, book.Key, book.Identity
+	return t
 }
 
 func (c *Config) firstMembers() (first []members.Member) {

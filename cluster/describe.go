@@ -70,22 +70,25 @@ func (n *Node) describeAll(ctx context.Context, known []members.Member) []Member
 
 func (n *Node) describe(ctx context.Context, m *MemberStatus) {
 	started := time.Now()
-	status := new(Status)
+	var err error
 	if m.ID == n.cfg.NodeID {
-		*status = n.Status()
-	} else if err := n.askStatus(ctx, m, status); err != nil {
-		m.Error = err.Error()
-		status = nil
+		m.Status = new(n.Status())
+	} else {
+		m.Status, err = askStatus(ctx, n.peer(m.ID))
 	}
-	m.Status, m.Took = status, time.Since(started)
+	m.Error, m.Took = textOf(err), time.Since(started)
 }
 
-func (n *Node) askStatus(ctx context.Context, m *MemberStatus, status *Status) error {
+func askStatus(ctx context.Context, peer clusterpb.InternodeClient) (*Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
-	answer, err := n.peer(m.ID).Describe(ctx, &clusterpb.DescribeRequest{})
-	if err != nil {
-		return err
+	status := new(Status)
+	answer, err := peer.Describe(ctx, &clusterpb.DescribeRequest{})
+	if err == nil {
+		err = json.Unmarshal(answer.StatusJson, status)
 	}
-	return json.Unmarshal(answer.StatusJson, status)
+	if err != nil {
+		return nil, err
+	}
+	return status, nil
 }

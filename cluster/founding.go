@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -54,13 +55,13 @@ func Found(ctx context.Context, cfg Config, nodeKey, apiKey crypto.PublicKey) er
 	seat := &storepb.Seat{Id: cfg.NodeID, Address: cfg.address(), Key: authority.Fingerprint(own[0])}
 	cfg.Voters = []Voter{{ID: cfg.NodeID, Address: cfg.NodeID}}
 	return ready(&cfg, forNode, forAPI, func(values raftlog.Values, book *members.Book) error {
-		return errors.Join(values.Save(identityFounding, wrapped), book.ApplyRoster(nil, &storepb.Roster{Seats: []*storepb.Seat{seat}}))
+		return errors.Join(values.Save(identityFounding, wrapped), book.ApplyRoster(nil, time.Time{}, &storepb.Roster{Seats: []*storepb.Seat{seat}}))
 	})
 }
 
 // make makes an authority, and the first certificate by it.
 func (p *keyPair) make(cfg *Config, r *authority.Renewer, key crypto.PublicKey) (join.Issued, error) {
-	a, err := authority.New(fmt.Sprintf("%.58s %s", cfg.Region, r.Use), cfg.Certificates.Now())
+	a, err := newAuthority(cfg, r.Use)
 	if err == nil {
 		p.Key, err = a.Key()
 	}
@@ -84,6 +85,12 @@ func HasData(dir string) bool {
 	return err == nil || errSnapshots == nil
 }
 
+// present reports whether a file may be there. Whoever opens it learns what else is wrong.
+func present(path ...string) bool {
+	_, err := os.Stat(filepath.Join(path...))
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
 // Unused refuses such a folder to a new node.
 func Unused(dir string) error {
 	if HasData(dir) {
@@ -104,7 +111,7 @@ func InUse(dir string) bool {
 
 // NeedLog refuses an empty data folder to a node that is not to form a region.
 func NeedLog(dir string) error {
-	if _, err := os.Stat(filepath.Join(dir, raftlog.File)); !errors.Is(err, fs.ErrNotExist) {
+	if present(dir, raftlog.File) || present(dir, successorDir) {
 		return nil
 	}
 	return fmt.Errorf("%w: %s has none, and no bootstrap.voters are to form a region. Mount its disk; if that is lost, %s", ErrNoLog, dir, raftlog.StaysAway)
@@ -112,14 +119,7 @@ func NeedLog(dir string) error {
 
 // ready may be repeated until the node has started.
 func ready(cfg *Config, forNode, forAPI join.Issued, first func(raftlog.Values, *members.Book) error) error {
-	if err := os.MkdirAll(cfg.DataDir, 0o700); err != nil {
-		return err
-	}
-	if err := Unused(cfg.DataDir); err != nil {
-		return err
-	}
-	node, api := cfg.renewers()
-	if err := errors.Join(install(node, forNode), install(api, forAPI), durable.SyncDir(filepath.Dir(cfg.DataDir))); err != nil {
+	if err := furnish(cfg, forNode, forAPI); err != nil {
 		return err
 	}
 	return raftlog.Make(cfg.DataDir, func(stable raft.StableStore) error {
@@ -130,6 +130,15 @@ func ready(cfg *Config, forNode, forAPI join.Issued, first func(raftlog.Values, 
 		}
 		return errors.Join(firstIdentity(cfg.NodeID, cfg.Region)(stable), first(values, book))
 	})
+}
+
+// furnish gives a new node its certificates, and a data folder without what a restore has left that was broken off.
+func furnish(cfg *Config, forNode, forAPI join.Issued) error {
+	if err := cmp.Or(os.MkdirAll(cfg.DataDir, 0o700), Unused(cfg.DataDir)); err != nil {
+		return err
+	}
+	node, api := cfg.renewers()
+	return cmp.Or(discardSuccessor(cfg.DataDir), install(node, forNode), install(api, forAPI), durable.SyncDir(filepath.Dir(cfg.DataDir)))
 }
 
 func install(r *authority.Renewer, issued join.Issued) (err error) {

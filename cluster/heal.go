@@ -30,7 +30,7 @@ func (o *opening) heal(ctx context.Context) error {
 			err = o.restoreNewest()
 		case labelState:
 			n.log.Warn("no snapshot connects the log to the state: one is made of the state", "applied", o.applied, "log_begins", o.first)
-			err = n.snapshotState(n.store)
+			err = snapshotState(n.ctx, n.store, n.raftLog.Snapshots, n.unserving)
 		case fetchState:
 			if err = o.seed(ctx); err == nil {
 				o.distrusted = false
@@ -96,7 +96,7 @@ func (o *opening) restoreNewest() error {
 
 // snapshotState makes a Raft snapshot of the state as it is, labelled with the
 // entry that was applied last.
-func (n *Node) snapshotState(s *store.Store) (err error) {
+func snapshotState(ctx context.Context, s *store.Store, to *raftlog.Snapshots, idle func() bool) error {
 	sn, err := s.Snapshot()
 	if err != nil {
 		return err
@@ -109,11 +109,11 @@ func (n *Node) snapshotState(s *store.Store) (err error) {
 	if len(configuration) == 0 {
 		return fmt.Errorf("%w: the state at %d knows no members", ErrLogGap, sn.Index())
 	}
-	sink, err := n.raftLog.Snapshots.Create(raft.SnapshotVersionMax, sn.Index(), sn.Term(), raft.DecodeConfiguration(configuration), index, addressBook)
+	sink, err := to.Create(raft.SnapshotVersionMax, sn.Index(), sn.Term(), raft.DecodeConfiguration(configuration), index, addressBook)
 	if err != nil {
 		return err
 	}
-	return machineSnapshot{sn, n.ctx, n.unserving}.Persist(sink)
+	return machineSnapshot{sn, ctx, idle}.Persist(sink)
 }
 
 // unserving says that nobody is served now, before the node takes part or while

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -103,6 +104,9 @@ func (id *identity) raiseSnapshotFloor(label uint64) error {
 // the node's data folder.
 func (n *Node) FirstStart() bool { return !n.identity.started }
 
+// Restored is when the region was last restored or recovered; zero: never.
+func (n *Node) Restored() time.Time { return n.members.Restored() }
+
 func (id *identity) isFormed() bool {
 	id.mu.Lock()
 	defer id.mu.Unlock()
@@ -146,8 +150,7 @@ func (id *identity) admitPeer(peer string, incarnation []byte) (bool, error) {
 	return true, nil
 }
 
-// bindCluster records the cluster that the log belongs to, once for ever for the
-// id; the data epoch changes when a user restores a backup.
+// bindCluster records the cluster and the data epoch that the log belongs to, once for ever.
 func (id *identity) bindCluster(clusterID, dataEpoch []byte) error {
 	id.mu.Lock()
 	defer id.mu.Unlock()
@@ -155,12 +158,12 @@ func (id *identity) bindCluster(clusterID, dataEpoch []byte) error {
 	if err != nil {
 		return err
 	}
-	bound := append(append(make([]byte, 0, 32), clusterID...), dataEpoch...)
+	bound := slices.Concat(clusterID, dataEpoch)
 	if bytes.Equal(known, bound) {
 		return nil
 	}
-	if len(known) > 0 && !bytes.HasPrefix(known, clusterID) {
-		return fmt.Errorf("%w: the log is of cluster %x, the state of %x", ErrForeignData, known[:min(16, len(known))], clusterID)
+	if len(known) > 0 {
+		return fmt.Errorf("%w: the log is of cluster %x, the state of %x", ErrForeignData, known, bound)
 	}
 	return id.stable.Set([]byte(identityCluster), bound)
 }

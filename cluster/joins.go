@@ -151,16 +151,10 @@ func (j joins) nodeCertificate(s *Survey, a *applicant, id string) (join.Issued,
 func (j joins) apiCertificate(s *Survey, a *applicant, id string) (join.Issued, error) {
 	n := j.node
 	switch {
-	case s.Api == nil && a.APIKey == nil:
-		return join.Issued{}, nil
+	case a.APIKey == nil:
+		return besideReady(s.Api)
 	case s.Api == nil:
 		return join.Issued{}, roster.Refuse("%s issues no certificates for its API: give --api-cert and --api-key, %s", n.cfg.Region, bringAuthority)
-	case a.APIKey == nil: // it has its own, which it leaves alone as long as this is the authority
-		chain, err := authority.Decode(s.Api.Chain)
-		if err != nil {
-			return join.Issued{}, err
-		}
-		return join.Issued{Authority: authority.Fingerprint(chain[0])}, nil
 	}
 	key, err := x509.ParsePKIXPublicKey(a.APIKey)
 	if err != nil {

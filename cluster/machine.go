@@ -15,6 +15,7 @@ import (
 	"meridian/cluster/disk"
 	"meridian/cluster/members"
 	"meridian/cluster/raftlog"
+	"meridian/cluster/wait"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -41,6 +42,7 @@ type machine struct {
 	// reseated is called when the roster may have changed.
 	reseated func()
 	members  *members.Book
+	backups  *Backups
 
 	ctx  context.Context // ends with the node
 	idle func() bool     // nobody is served, so that snapshots need not rest
@@ -121,6 +123,9 @@ func (m *machine) apply(logs []*raft.Log) ([]*storepb.Result, error) {
 		return nil, m.broke(err)
 	}
 	m.advance(index)
+	if slices.ContainsFunc(results, store.ChangesWithdrawals) {
+		m.backups.scheduler.Withdrawn()
+	}
 	if !knew && m.regionKnown {
 		m.changed()
 	}
@@ -225,6 +230,7 @@ func (m *machine) Restore(r io.ReadCloser) error {
 	if m.lent != nil {
 		m.lent.takeBack()
 	}
+	defer m.backups.suspend()()
 	// Not watched: a copy of the state takes as long as it takes.
 	if err := m.store.Restore(r); err != nil {
 		if v, unusable := m.store.View(); unusable == nil {
@@ -268,7 +274,7 @@ func loadRoster(book *members.Book, s *store.Store) error {
 	if err != nil {
 		return err
 	}
-	return book.ApplyRoster(slices.Concat(region.ClusterID, region.DataEpoch), roster)
+	return book.ApplyRoster(region.Identity(), region.Restored, roster)
 }
 
 // loadMembers takes roster and configuration from a state that was opened or replaced.
@@ -302,7 +308,7 @@ type machineSnapshot struct {
 }
 
 func (s machineSnapshot) Persist(sink raft.SnapshotSink) error {
-	if err := s.snapshot.Persist(newThrottledWriter(s.ctx, sink, s.idle)); err != nil {
+	if err := s.snapshot.Persist(wait.Throttle(s.ctx, sink, 1<<20, s.idle)); err != nil {
 		return errors.Join(err, sink.Cancel())
 	}
 	return sink.Close()

@@ -3,8 +3,10 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
+	"meridian/cluster/backup"
 	"meridian/cluster/jobs"
 	"meridian/cluster/members"
 
@@ -68,6 +70,7 @@ func newMetrics(n *Node) *metrics {
 	m.jobs = jobs.NewMetrics(m.all)
 	m.makeState()
 	m.makeNode(n)
+	m.makeBackups(n)
 	m.all.MustRegister(readiness{n})
 	return m
 }
@@ -98,9 +101,7 @@ func (m *metrics) makeState() {
 
 // makeNode makes the figures that are read off the node when they are asked for.
 func (m *metrics) makeNode(n *Node) {
-	gauge := func(name, help string, value func() float64) {
-		promauto.With(m.all).NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value)
-	}
+	gauge := m.gaugeFunc
 	gauge("meridian_raft_is_leader", "1 on the leader, 0 elsewhere.", func() float64 { return flag(n.running.Load() && n.raft.State() == raft.Leader) })
 	gauge("meridian_raft_term", "Raft's current term.", func() float64 {
 		if !n.running.Load() {
@@ -141,6 +142,22 @@ func (m *metrics) makeNode(n *Node) {
 		return float64(n.transport.CertificateEnd().Unix())
 	})
 	gauge("meridian_cluster_disk_low", "1 while the disk is nearly full: as a leader the node then refuses writes, and so does the region if no majority has room.", func() float64 { return flag(n.disk.Low()) })
+}
+
+func (m *metrics) makeBackups(n *Node) {
+	status := func() backup.Status { return n.backups.scheduler.Status() }
+	m.gaugeFunc("meridian_backup_age_seconds", "Age of the region's newest scheduled backup that was checked, as far as this node knows; +Inf: there is none.", func() float64 {
+		if newest := status().Newest.Time; !newest.IsZero() {
+			return max(0, n.cfg.Now().Sub(newest).Seconds())
+		}
+		return math.Inf(1)
+	})
+	m.gaugeFunc("meridian_backup_interval_seconds", "backups.every of this node; 0: it makes no backups.", func() float64 { return status().Every.Seconds() })
+	m.gaugeFunc("meridian_backup_failing", "1 while this node's last backup, or its last list of destroyed keys, has failed.", func() float64 { return flag(status().Error != "") })
+}
+
+func (m *metrics) gaugeFunc(name, help string, value func() float64) {
+	promauto.With(m.all).NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value)
 }
 
 func (m *metrics) counters(name, help, label string, values []string) *prometheus.CounterVec {

@@ -28,17 +28,18 @@ type Node struct {
 	started time.Time
 	metrics *metrics
 
-	disk      *disk.Folder
-	raftLog   *raftlog.Log
-	identity  *identity
-	members   *members.Book
-	gate      atomic.Pointer[members.Gate] // metrics may ask before it is there
-	store     *store.Store
-	machine   *machine
-	transport *transport.Transport
-	raftNet   *raft.NetworkTransport
-	raft      *raft.Raft
-	running   atomic.Bool // raft may be used by calls from outside
+	disk       *disk.Folder
+	raftLog    *raftlog.Log
+	endAtStart raftlog.Position // of that
+	identity   *identity
+	members    *members.Book
+	gate       atomic.Pointer[members.Gate] // metrics may ask before it is there
+	store      *store.Store
+	machine    *machine
+	transport  *transport.Transport
+	raftNet    *raft.NetworkTransport
+	raft       *raft.Raft
+	running    atomic.Bool // raft may be used by calls from outside
 
 	leaderWatch *leaderWatch
 	open        atomic.Pointer[openTerm]
@@ -50,6 +51,7 @@ type Node struct {
 
 	membership   *Membership
 	certificates *certificates
+	backups      *Backups
 
 	*keys.Material // as far as it can be used now
 	keys           *keys.Keeper

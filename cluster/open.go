@@ -30,7 +30,6 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 	cfg.setDefaults()
 	n := &Node{cfg: cfg, log: cfg.Logger, started: cfg.Now()}
 	n.comparer = &comparer{node: n, due: make(chan struct{}, 1)}
-	n.membership, n.certificates = newMembership(n), newCertificates(n)
 	var err error
 	n.keys, err = keys.New(keys.Config{
 		Region: cfg.Region, Account: cfg.Account, Seal: cfg.Seal, Logger: cfg.Logger, State: func() *store.Store { return n.store },
@@ -39,6 +38,7 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 		return nil, err
 	}
 	n.Material = &n.keys.Material
+	n.membership, n.certificates, n.backups = newMembership(n), newCertificates(n), newBackups(n)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.calmLog = newCalmLogger(n.log, time.Now, func() bool { return n.stopping.Load() || n.ctx.Err() != nil })
 	if err := n.start(ctx); err != nil {
@@ -64,6 +64,9 @@ func (n *Node) start(ctx context.Context) error {
 	if err := data.openData(ctx); err != nil {
 		return err
 	}
+	if n.endAtStart, err = n.raftLog.End(); err != nil {
+		return err
+	}
 	if err := n.openTransport(); err != nil {
 		return err
 	}
@@ -79,7 +82,7 @@ func (n *Node) start(ctx context.Context) error {
 	n.setPhase("")
 	n.machine = &machine{
 		store: n.store, watch: n.disk.Watchdog, fail: n.fail, handed: data.snapshotFSM,
-		found: n.identity.bindCluster, changed: n.keys.Changed, moved: func() { n.leases.moved() }, members: n.members,
+		found: n.identity.bindCluster, changed: n.keys.Changed, moved: func() { n.leases.moved() }, members: n.members, backups: n.backups,
 		reseated:  func() { wait.Signal(n.membership.changed); wait.Signal(n.certificates.due) },
 		committed: newAnnouncer(n).committed,
 		ctx:       n.ctx, idle: n.unserving,
@@ -101,6 +104,8 @@ func (n *Node) start(ctx context.Context) error {
 	n.spawn(n.certificates.run)
 	n.spawn(n.keepSnapshots)
 	n.spawn(n.comparer.run)
+	n.spawn(func() { n.backups.scheduler.Run(n.ctx) })
+	n.spawn(n.membership.watchFormer)
 	return nil
 }
 
@@ -130,9 +135,8 @@ func (n *Node) openLeases(d *dataAtStart) error {
 }
 
 func (n *Node) openTransport() error {
-	cfg := n.cfg.Transport
-	cfg.Region, cfg.NodeID, cfg.Logger = n.cfg.Region, n.cfg.NodeID, n.calmLog
-	cfg.Label, cfg.Locate, cfg.Key, cfg.Join = n.members.Label(n.cfg.NodeID), n.members.Locate, n.members.Key, joins{n}.serve
+	cfg := n.cfg.transportBy(n.members)
+	cfg.Logger, cfg.Join = n.calmLog, joins{n}.serve
 	// A follower that lags behind may not know its leader yet.
 	cfg.PeerID, cfg.Member = n.members.At, func(id string) bool { return !n.members.Removed(id) }
 	cfg.Admit, cfg.Panicked = n.admit, n.panicked

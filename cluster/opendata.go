@@ -61,17 +61,20 @@ func (o *opening) describeLog() (err error) {
 // openLog opens Raft's log, and reads whose it is.
 func (o *opening) openLog() error {
 	n := o.node
-	missing := func(name string) bool {
-		_, err := os.Stat(filepath.Join(n.cfg.DataDir, name))
-		return errors.Is(err, fs.ErrNotExist)
+	folder, err := lockFolder(n.cfg.DataDir)
+	if err != nil {
+		return err
 	}
-	if missing(raftlog.File) && !missing(stateFile) {
+	defer folder.Close() // from then on the log's own lock keeps others out
+	if err := folder.changeOver(); err != nil {
+		return err
+	}
+	if !present(n.cfg.DataDir, raftlog.File) && present(n.cfg.DataDir, stateFile) {
 		return fmt.Errorf("%w: %s holds %s but no %s; %s", ErrNoLog, n.cfg.DataDir, stateFile, raftlog.File, raftlog.StaysAway)
 	}
 	if err := NeedLog(n.cfg.DataDir); err != nil && len(n.cfg.Voters) == 0 {
 		return err
 	}
-	var err error
 	n.raftLog, err = raftlog.Open(n.cfg.DataDir, firstIdentity(n.cfg.NodeID, n.cfg.Region), raftlog.Options{
 		Limits: n.cfg.Disk, Logger: newRaftLogger(n.log), Watch: n.disk.Watchdog, Fail: n.fail, Observe: n.metrics.storage,
 	})
@@ -257,7 +260,7 @@ func (o *opening) describeState() (err error) {
 	if !ok {
 		return nil
 	}
-	o.stateCluster = append(append(make([]byte, 0, 32), region.ClusterID...), region.DataEpoch...)
+	o.stateCluster = region.Identity()
 	if region.Region != n.cfg.Region || region.Account != n.cfg.Account {
 		return fmt.Errorf("%w: the state is of region %q, account %q; configured are %q and %q",
 			ErrForeignData, region.Region, region.Account, n.cfg.Region, n.cfg.Account)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	mathrand "math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -33,7 +34,7 @@ func (o *opening) seed(ctx context.Context) error {
 	n := o.node
 	others := n.members.Others(n.cfg.NodeID)
 	if len(others) == 0 {
-		return fmt.Errorf("%w: the log begins at %d, no usable snapshot or state ends there, and no other node has the state; restore a backup", ErrLogGap, o.first)
+		return fmt.Errorf("%w: the log begins at %d, no usable snapshot or state ends there, and no other node has the state; restore a backup: meridian backup restore", ErrLogGap, o.first)
 	}
 	n.metrics.seeding.Set(1)
 	defer n.metrics.seeding.Set(0)
@@ -105,8 +106,8 @@ func acceptHeader(h *clusterpb.StateHeader, d *dataAtStart) (c raft.Configuratio
 	switch {
 	case h == nil:
 		return c, errors.New("no header")
-	case len(h.ClusterId) == 0 || d.logCluster != nil && !bytes.HasPrefix(d.logCluster, h.ClusterId):
-		return c, fmt.Errorf("%w: it is of cluster %x", ErrForeignData, h.ClusterId)
+	case len(h.ClusterId) == 0 || d.logCluster != nil && !bytes.Equal(d.logCluster, slices.Concat(h.ClusterId, h.DataEpoch)):
+		return c, fmt.Errorf("%w: it is of cluster %x, data epoch %x", ErrForeignData, h.ClusterId, h.DataEpoch)
 	case h.Index < d.needs():
 		return c, fmt.Errorf("it is at %d", h.Index)
 	case len(h.Configuration) == 0:
@@ -210,7 +211,7 @@ func (n *Node) snapshotCovering(ctx context.Context, index uint64) (*raft.Snapsh
 	if err != nil || meta == nil || meta.Index < index {
 		// Raft makes none while it replays its log, and has no leader for that
 		// if the node that asks is needed for one.
-		made := n.snapshotState(n.store)
+		made := snapshotState(n.ctx, n.store, n.raftLog.Snapshots, n.unserving)
 		if meta, _, err = n.raftLog.Snapshots.Newest(); err != nil || meta == nil {
 			return nil, errors.Join(errors.New("this node has no snapshot to give"), made, err)
 		}

@@ -3,32 +3,37 @@ package cluster
 import (
 	"encoding/hex"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/backup"
 	"meridian/cluster/members"
+	"meridian/cluster/raftlog"
 	"meridian/store"
 )
 
 // Status is what a node knows of itself, without asking others.
 type Status struct {
-	NodeID        string       `json:"node_id"`
-	Region        string       `json:"region"`
-	ClusterID     string       `json:"cluster_id,omitempty"` // hex
-	Role          string       `json:"role"`                 // leader, follower, candidate, forming, rebuilding, waiting, stopped
-	Phase         string       `json:"phase,omitempty"`      // while forming: what it waits for
-	LeaderID      string       `json:"leader_id,omitempty"`
-	LeaderAddress string       `json:"leader_address,omitempty"`
-	LeaderError   string       `json:"leader_error,omitempty"` // who did not answer the node's last question to a leader, and why
-	Term          uint64       `json:"term"`
-	Applied       uint64       `json:"applied"`      // index of the last applied command
-	LastLog       uint64       `json:"last_log"`     // index of the last entry of the Raft log
-	LastContact   string       `json:"last_contact"` // time since the leader was heard, for people only
-	Peers         []PeerStatus `json:"peers"`
-	Sealed        bool         `json:"sealed"`
-	SealError     string       `json:"seal_error,omitempty"`
-	APIError      string       `json:"api_error,omitempty"` // why its API refuses calls
+	NodeID        string           `json:"node_id"`
+	Region        string           `json:"region"`
+	ClusterID     string           `json:"cluster_id,omitempty"` // hex
+	DataEpoch     string           `json:"data_epoch,omitempty"` // hex
+	Role          string           `json:"role"`                 // leader, follower, candidate, forming, rebuilding, waiting, stopped
+	Phase         string           `json:"phase,omitempty"`      // while forming: what it waits for
+	LeaderID      string           `json:"leader_id,omitempty"`
+	LeaderAddress string           `json:"leader_address,omitempty"`
+	LeaderError   string           `json:"leader_error,omitempty"` // who did not answer the node's last question to a leader, and why
+	Term          uint64           `json:"term"`
+	Applied       uint64           `json:"applied"`          // index of the last applied command
+	LastLog       uint64           `json:"last_log"`         // index of the last entry of the Raft log
+	LogEnd        raftlog.Position `json:"log_end,omitzero"` // with its term, also before Raft runs
+	LastContact   string           `json:"last_contact"`     // time since the leader was heard, for people only
+	Peers         []PeerStatus     `json:"peers"`
+	Sealed        bool             `json:"sealed"`
+	SealError     string           `json:"seal_error,omitempty"`
+	APIError      string           `json:"api_error,omitempty"` // why its API refuses calls
 	// Refuses is why the node refuses reads or cryptography, in the words of
 	// meridian_node_refuses: none if it answers them, nil if it does not tell, as
 	// nodes of earlier versions do not.
@@ -47,6 +52,7 @@ type Status struct {
 	Endpoint string        `json:"endpoint,omitempty"` // URL of its API
 
 	Certificates *CertificateStatus `json:"certificates,omitempty"`
+	Backups      backup.Status      `json:"backups,omitzero"`
 
 	FeatureLevel uint32        `json:"feature_level,omitempty"` // of the region, as this node has it
 	Build        string        `json:"build,omitempty"`         // that the node runs
@@ -79,6 +85,7 @@ func (n *Node) Status() Status {
 		Endpoint: n.cfg.Endpoint, Build: n.cfg.Build, BuildLevel: store.FeatureLevel,
 		Refuses: n.refusals(), Address: n.members.AddressOf(n.cfg.NodeID),
 		Certificates: n.certificates.status.Load(), Disk: n.diskStatus(), Strays: n.gate.Load().Strays(),
+		DataEpoch: dataEpochIn(n.members), LogEnd: n.logEnd(), Backups: n.backups.scheduler.Status(),
 	}
 	if o := n.obstacle(); o != nil {
 		s.Obstacle = o.Text
@@ -105,6 +112,28 @@ func (n *Node) Status() Status {
 		s.Role = "waiting"
 	}
 	return s
+}
+
+func dataEpochIn(book *members.Book) string {
+	identity := book.Identity()
+	return hex.EncodeToString(identity[len(identity)/2:])
+}
+
+// logEnd does not ask the disk, which may hang.
+func (n *Node) logEnd() raftlog.Position {
+	if !n.running.Load() {
+		return n.endAtStart
+	}
+	stats := n.raft.Stats()
+	last := func(what string) (p raftlog.Position) {
+		p.Term, _ = strconv.ParseUint(stats[what+"_term"], 10, 64) // Raft has them as numbers, but tells them only so
+		p.Index, _ = strconv.ParseUint(stats[what+"_index"], 10, 64)
+		return p
+	}
+	if entry := last("last_log"); entry.Index > last("last_snapshot").Index {
+		return entry
+	}
+	return last("last_snapshot")
 }
 
 func (n *Node) diskStatus() DiskStatus {

@@ -14,6 +14,7 @@ const (
 	PurposeAuthority Purpose = "authority"  // the private key of a certificate authority; the hash of its certificates is the name
 	PurposeCanary    Purpose = "canary"     // a known text that shows that the keyring is the right one
 	PurposePlace     Purpose = "place"      // where the next answer of a list goes on
+	PurposeBackup    Purpose = "backup"     // a part of a backup, which is the name
 )
 
 // Binding is the place that wrapped bytes belong to. Bytes wrapped for one place cannot be unwrapped for another, even

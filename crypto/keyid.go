@@ -3,6 +3,7 @@ package crypto
 import (
 	"crypto/rand"
 	"encoding/hex"
+	"fmt"
 )
 
 // KeyID names a customer master key: a UUID (RFC 9562). The zero value names no key.
@@ -40,6 +41,15 @@ func (id KeyID) AppendTo(dst []byte) []byte { return appendUUID(dst, id) }
 
 // MarshalText implements [encoding.TextMarshaler] with the text form.
 func (id KeyID) MarshalText() ([]byte, error) { return id.AppendTo(nil), nil }
+
+// UnmarshalText implements [encoding.TextUnmarshaler].
+func (id *KeyID) UnmarshalText(text []byte) error {
+	var ok bool
+	if *id, ok = ParseKeyID(string(text)); !ok {
+		return fmt.Errorf("crypto: %.40q is no key id", text)
+	}
+	return nil
+}
 
 // String returns the text form in lower case.
 func (id VersionID) String() string { return string(id.AppendTo(make([]byte, 0, uuidTextBytes))) }

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"meridian/store/internal/record"
+	"meridian/store/storepb"
 )
 
 // checkSuffix marks the copy that Check makes of the file.
@@ -111,38 +113,61 @@ func checkPages(tx *bbolt.Tx) error {
 
 // checkRecords reads every record.
 func (v *View) checkRecords(ctx context.Context) error {
-	return guarded(func() error { return v.readRecords(ctx) })
+	return v.walk(func(Record) error { return ctx.Err() })
 }
 
-func (v *View) readRecords(ctx context.Context) error {
-	var hash record.Digest
-	var counts [record.Buckets]uint64
-	for id := range record.Buckets {
-		t, err := v.table(id)
-		if err != nil {
-			return err
-		}
-		err = t.scan(nil, func(key, message []byte) (bool, error) {
-			if counts[id]++; counts[id]%1024 == 0 && ctx.Err() != nil {
-				return false, ctx.Err()
+// walk checks every record, and then gives it to f, which must not panic.
+func (v *View) walk(f func(Record) error) error {
+	return guarded(func() error {
+		var all tally
+		for id := range record.Buckets {
+			t, err := v.table(id)
+			if err != nil {
+				return err
 			}
-			if id != record.Meta {
-				hash.Add(record.DigestOf(id, key, message))
+			c := t.b.Cursor()
+			for key, value := c.First(); key != nil; key, value = c.Next() {
+				r := Record{id, key, value}
+				if err := all.add(r); err != nil {
+					return err
+				}
+				if err := f(r); err != nil {
+					return err
+				}
 			}
-			return true, nil
-		})
-		if err != nil {
-			return err
 		}
+		return all.check(v.state)
+	})
+}
+
+// tally adds up the records of a state, which come in order.
+type tally struct {
+	hash   record.Digest
+	counts [record.Buckets]uint64
+	last   Record
+}
+
+func (t *tally) add(r Record) error {
+	_, digest, err := table{id: r.bucket}.open(r.key, r.value)
+	if err != nil {
+		return err
 	}
-	if hash != record.Digest(v.state.StateHash) {
+	if r.Compare(t.last) <= 0 {
+		return damaged("%s record %x is out of order", r.bucket.Name(), r.key)
+	}
+	t.last = Record{bucket: r.bucket, key: append(t.last.key[:0], r.key...)}
+	if t.counts[r.bucket]++; r.bucket != record.Meta {
+		t.hash.Add(digest)
+	}
+	return nil
+}
+
+// check compares the state's hash and counters with what there is.
+func (t *tally) check(state *storepb.StateRecord) error {
+	if !bytes.Equal(t.hash[:], state.StateHash) {
 		return damaged("state hash differs")
 	}
-	return v.checkCounts(counts)
-}
-
-// checkCounts compares the counters with what there is.
-func (v *View) checkCounts(counts [record.Buckets]uint64) error {
+	counts := t.counts
 	var records uint64
 	for id, n := range counts {
 		if record.Bucket(id) != record.Meta {
@@ -153,18 +178,18 @@ func (v *View) checkCounts(counts [record.Buckets]uint64) error {
 		what      string
 		want, got uint64
 	}{
-		{"records", v.state.Records, records},
-		{"keys", v.state.Keys, counts[record.Keys]},
-		{"keys in order", v.state.Keys, counts[record.Created]},
-		{"versions", v.state.Versions, counts[record.Versions]},
-		{"aliases", v.state.Aliases, counts[record.Aliases]},
-		{"alias names", v.state.Aliases, counts[record.AliasNames]},
-		{"aliases of keys", v.state.Aliases, counts[record.KeyAliases]},
-		{"tombstones", v.state.Tombstones, counts[record.Tombstones]},
-		{"nonces", v.state.Nonces, counts[record.Nonces]},
-		{"results", v.state.Results, counts[record.Results]},
-		{"import tokens", v.state.ImportTokens, counts[record.ImportTokens]},
-		{"expiries", v.state.Nonces + v.state.Results + v.state.ImportTokens, counts[record.Expiry]},
+		{"records", state.Records, records},
+		{"keys", state.Keys, counts[record.Keys]},
+		{"keys in order", state.Keys, counts[record.Created]},
+		{"versions", state.Versions, counts[record.Versions]},
+		{"aliases", state.Aliases, counts[record.Aliases]},
+		{"alias names", state.Aliases, counts[record.AliasNames]},
+		{"aliases of keys", state.Aliases, counts[record.KeyAliases]},
+		{"tombstones", state.Tombstones, counts[record.Tombstones]},
+		{"nonces", state.Nonces, counts[record.Nonces]},
+		{"results", state.Results, counts[record.Results]},
+		{"import tokens", state.ImportTokens, counts[record.ImportTokens]},
+		{"expiries", state.Nonces + state.Results + state.ImportTokens, counts[record.Expiry]},
 	} {
 		if c.want != c.got {
 			return fmt.Errorf("%w: %d %s, counted %d", ErrDamaged, c.want, c.what, c.got)

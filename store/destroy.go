@@ -64,8 +64,7 @@ func (a *applier) destroyKey(id crypto.KeyID, k *storepb.KeyRecord) {
 		versions = [][]byte{record.VersionKey(id, crypto.VersionID(none))}
 	}
 	for _, key := range versions {
-		a.state.Tombstones++
-		a.put(record.Tombstones, key, &storepb.Tombstone{Index: a.index, DestroyedMs: a.stamp})
+		a.putTombstone(key)
 	}
 	for _, key := range a.keysUnder(record.KeyAliases, id) {
 		a.removeAlias(id, string(key[record.IDBytes:]))
@@ -84,6 +83,11 @@ func (a *applier) destroyKey(id crypto.KeyID, k *storepb.KeyRecord) {
 	a.remove(record.Keys, id[:])
 }
 
+func (a *applier) putTombstone(version []byte) {
+	a.state.Tombstones++
+	a.put(record.Tombstones, version, &storepb.Tombstone{Index: a.index, DestroyedMs: a.stamp})
+}
+
 // removeVersions removes the versions of a key and returns their keys in
 // Versions.
 func (a *applier) removeVersions(id crypto.KeyID, k *storepb.KeyRecord) [][]byte {
@@ -97,10 +101,12 @@ func (a *applier) removeVersions(id crypto.KeyID, k *storepb.KeyRecord) [][]byte
 	return versions
 }
 
-// keysUnder collects the keys of a table that begin with a key's id. Deleting
-// while a cursor runs would skip some.
-func (a *applier) keysUnder(b record.Bucket, id crypto.KeyID) (keys [][]byte) {
-	a.fail(a.tables[b].scan(id[:], func(key, _ []byte) (bool, error) {
+// keysUnder collects the keys of a table that begin with a key's id.
+func (a *applier) keysUnder(b record.Bucket, id crypto.KeyID) [][]byte { return a.keysWith(b, id[:]) }
+
+// keysWith collects those with a prefix. Deleting while a cursor runs would skip some.
+func (a *applier) keysWith(b record.Bucket, prefix []byte) (keys [][]byte) {
+	a.fail(a.tables[b].scan(prefix, func(key, _ []byte) (bool, error) {
 		keys = append(keys, bytes.Clone(key))
 		return true, nil
 	}))

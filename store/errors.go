@@ -31,7 +31,7 @@ var (
 	ErrClosed = errors.New("store: closed")
 	// ErrSnapshot: a snapshot stream is truncated, altered, or no snapshot.
 	ErrSnapshot = errors.New("store: not a complete snapshot")
-	// ErrForeignSnapshot: the snapshot is of another region's cluster.
+	// ErrForeignSnapshot: the snapshot is of another region's cluster, or of another data epoch.
 	ErrForeignSnapshot = errors.New("store: snapshot of another cluster")
 )
 

@@ -22,7 +22,7 @@ import (
 //	1  what the first release wrote
 //	2  levels are raised
 //	3  nothing in the state, but what nodes seal: texts as texts, and contexts that came as numbered pairs
-//	4  the roster: members come and go; regions that are trusted
+//	4  the roster: members come and go; regions that are trusted; regions that were restored
 const (
 	FirstFeatureLevel = 1
 	// SealingLevel is the one from which on every node opens what the third level seals.
@@ -77,6 +77,8 @@ var fieldLevels = map[protoreflect.FullName]uint32{
 	"meridian.store.TrustedRegion.transport_key": 4,
 	"meridian.store.TrustedRegion.endpoints":     4,
 	"meridian.store.TrustedRegion.ca":            4,
+
+	"meridian.store.RegionRecord.restored_ms": 4,
 }
 
 // LevelOf returns the feature level that a region needs for a command. That which

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"slices"
 	"time"
 
 	"meridian/store/internal/record"
@@ -11,20 +12,24 @@ import (
 // never modify it.
 type Region struct {
 	ClusterID    []byte // 16 bytes, random, for ever
-	DataEpoch    []byte // 16 bytes, random, new at each restore by a user
+	DataEpoch    []byte // 16 bytes, random, new with each Succession
 	Region       string
 	Account      string
 	Keyrings     []WrappedKeyring // the same keyring under each root key
 	Canary       []byte           // known text sealed under the KEK
 	FeatureLevel uint32
 	Created      time.Time
+	Restored     time.Time // of the last Succession; zero: there was none
 }
+
+// Identity is what the nodes of one region have in common, and its successor has not.
+func (r Region) Identity() []byte { return slices.Concat(r.ClusterID, r.DataEpoch) }
 
 // WrappedKeyring is the region's keyring wrapped by a root key.
 type WrappedKeyring struct {
-	Provider   string // name of the seal provider
-	KeyID      string // root key, or its version, that wrapped it
-	Ciphertext []byte
+	Provider   string `json:"provider"` // name of the seal provider
+	KeyID      string `json:"key_id"`   // root key, or its version, that wrapped it
+	Ciphertext []byte `json:"ciphertext"`
 }
 
 // NodeRecord binds a node id to the data it was registered with.
@@ -102,6 +107,7 @@ func regionOf(r *storepb.RegionRecord) *Region {
 		Canary:       r.Canary,
 		FeatureLevel: r.FeatureLevel,
 		Created:      timeOf(r.CreatedMs),
+		Restored:     timeOf(r.RestoredMs),
 	}
 	for _, k := range r.Keyrings {
 		region.Keyrings = append(region.Keyrings, WrappedKeyring{k.Provider, k.KeyId, k.Ciphertext})

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"go.etcd.io/bbolt"
 
@@ -19,7 +20,7 @@ import (
 // file's place; until then the state stays as it is, also through a crash.
 // Readers go on meanwhile and see the old state or the new one.
 //
-// State only goes forward: a snapshot of the same data epoch at or below the
+// State only goes forward: a snapshot at or below the
 // applied index is skipped, without an error, so that no acknowledged write is
 // taken back.
 //
@@ -70,11 +71,10 @@ func (s *Store) judge(t *storepb.SnapshotTrailer) (stale bool, err error) {
 	}
 	defer v.Close()
 	now, ok := v.Region()
-	if ok && len(t.ClusterId) > 0 && !bytes.Equal(now.ClusterID, t.ClusterId) {
+	if ok && len(t.ClusterId) > 0 && !bytes.Equal(now.Identity(), slices.Concat(t.ClusterId, t.DataEpoch)) {
 		return false, ErrForeignSnapshot
 	}
-	sameEpoch := bytes.Equal(now.DataEpoch, t.DataEpoch) || len(t.DataEpoch) == 0
-	if sameEpoch && t.AppliedIndex <= v.Index() {
+	if t.AppliedIndex <= v.Index() {
 		s.cfg.Logger.Info("skipped a snapshot that is not newer than the state",
 			"snapshot", t.AppliedIndex, "applied", v.Index())
 		return true, nil

@@ -33,7 +33,7 @@ func openTable(tx *bbolt.Tx, id record.Bucket) (table, error) {
 func (t table) open(key, value []byte) (message []byte, d record.Digest, err error) {
 	message, d, ok := record.Open(t.id, key, value)
 	if !ok {
-		return nil, d, damaged("%s record %x has a wrong checksum", t.id.Name(), key)
+		return nil, d, damaged("%s record %.64x has a wrong checksum", t.id.Name(), key)
 	}
 	return message, d, nil
 }

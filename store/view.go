@@ -123,12 +123,12 @@ func (v *View) LastStamp() time.Time { return timeOf(v.state.LastStampMs) }
 
 // Totals counts what a region has.
 type Totals struct {
-	Keys, Versions, ImportTokens uint64
+	Keys, Versions, Aliases, ImportTokens uint64
 }
 
 // Totals returns the counters of the region's limits, without looking at keys.
 func (v *View) Totals() Totals {
-	return Totals{Keys: v.state.Keys, Versions: v.state.Versions, ImportTokens: v.state.ImportTokens}
+	return Totals{Keys: v.state.Keys, Versions: v.state.Versions, Aliases: v.state.Aliases, ImportTokens: v.state.ImportTokens}
 }
 
 // Region returns what the region is; false before InitRegion was applied.

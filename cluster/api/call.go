@@ -1,6 +1,7 @@
 package api
 
 import (
+	"io"
 	"strings"
 	"time"
 
@@ -22,7 +23,8 @@ type Call struct {
 	Wanted    cluster.ReadOptions
 	Answer    *Answer
 
-	crypto  *cryptoCall // for what uses key material
+	crypto  *cryptoCall   // for what uses key material
+	stream  io.ReadCloser // is the answer, if the action sets it
 	server  *Server
 	scratch []byte
 	retired [][]byte // scratch that became too small, still to be wiped

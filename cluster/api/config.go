@@ -46,6 +46,8 @@ type Backend interface {
 	Levels(ctx context.Context) (cluster.Levels, error)
 	// Membership returns the nodes of the region, to look at and change.
 	Membership() *cluster.Membership
+	// Backups returns what makes them.
+	Backups() *cluster.Backups
 }
 
 // Limits bounds what callers may use. Zero values mean the defaults below.
@@ -114,9 +116,11 @@ type Config struct {
 	// FirstStart says that the node has never served before. Otherwise, without a NonceFile, reads and cryptography are
 	// refused to requests that are dated before New.
 	FirstStart bool
-	Now        func() time.Time      // default time.Now
-	Logger     *slog.Logger          // default: discard
-	Metrics    prometheus.Registerer // default: none
+	// Restored is when the region lost the nonces of its last writes: all requests dated before are refused. Zero: never.
+	Restored time.Time
+	Now      func() time.Time      // default time.Now
+	Logger   *slog.Logger          // default: discard
+	Metrics  prometheus.Registerer // default: none
 }
 
 // check sets defaults and reports every mistake at once.

@@ -47,6 +47,7 @@ type nonceConfig struct {
 	path          string // where nonces are kept between a clean stop and the next start; empty: nowhere
 	process       uint64 // counts the processes of the node
 	first         bool   // the node never served before
+	restored      time.Time
 	perKey, total int
 	now           func() time.Time
 	logger        *slog.Logger
@@ -112,7 +113,7 @@ func (g *nonceGuard) use(accessKeyID, nonce string, stamp, now time.Time, write 
 		return nonceClosed
 	case table.has(hash, at):
 		return nonceUsed
-	case !write && date < g.floor(now):
+	case !write && date < g.floor(now), date < g.regionFloor(now):
 		return nonceForgotten
 	case g.all.live(at) >= g.total:
 		return nonceFull
@@ -144,6 +145,14 @@ func (g *nonceGuard) floor(now time.Time) int64 {
 	return max(g.dropped, now.Add(-g.elapsed(now)).Unix()+1)
 }
 
+// regionFloor is the floor of writes too: the second after a restore. That was before this start, whatever its clock said.
+func (g *nonceGuard) regionFloor(now time.Time) int64 {
+	if g.restored.IsZero() {
+		return 0
+	}
+	return min(g.restored.Unix(), now.Add(-g.elapsed(now)).Unix()) + 1
+}
+
 // followClock takes back a floor that is beyond every request which can come now. It is of a clock that was wrong, maybe by a
 // year: then only what can have been taken until now is refused, which is over in a quarter of an hour.
 func (g *nonceGuard) followClock(now int64) {
@@ -159,7 +168,7 @@ func (g *nonceGuard) since(now time.Time) time.Time {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.followClock(now.Unix())
-	return time.Unix(g.floor(now), 0).UTC()
+	return time.Unix(max(g.floor(now), g.regionFloor(now)), 0).UTC()
 }
 
 // key returns the counts of an access key.

@@ -27,6 +27,7 @@ type Server struct {
 	keyPairs  *keyPairLimits
 	// asymmetric bounds the work with asymmetric keys.
 	asymmetric *asymmetricSlots
+	backups    atomic.Int32 // that are being sent
 	peers      atomic.Pointer[Peers]
 	region     []string // header values that never change
 	node       []string
@@ -44,7 +45,8 @@ func New(cfg Config) (*Server, error) {
 	s := &Server{cfg: cfg, hosts: hosts, region: []string{cfg.RegionID}, node: []string{cfg.NodeID}}
 	s.SetPeers(cfg.Peers)
 	s.nonces, err = openNonces(nonceConfig{
-		path: cfg.NonceFile, process: cfg.Process, first: cfg.FirstStart, perKey: cfg.Limits.NoncesPerKey, total: cfg.Limits.Nonces, now: cfg.Now, logger: cfg.Logger,
+		path: cfg.NonceFile, process: cfg.Process, first: cfg.FirstStart, restored: cfg.Restored,
+		perKey: cfg.Limits.NoncesPerKey, total: cfg.Limits.Nonces, now: cfg.Now, logger: cfg.Logger,
 	})
 	if err != nil {
 		return nil, err
@@ -115,6 +117,10 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		x.answer.fail(failure, x.call.RequestID, r.Host)
 	}
 	s.metrics.observe(x.call.Action, code, time.Since(began))
+	if stream := x.call.stream; stream != nil {
+		s.send(w, x.call.RequestID, stream)
+		return
+	}
 	s.write(w, x, failure)
 }
 

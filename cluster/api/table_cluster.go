@@ -40,6 +40,11 @@ var clusterActions = []Action{
 		}),
 	},
 	{
+		Name: "SaveBackup", Kind: KindRead, Handle: handleSaveBackup, RAM: RAM{onAll("SaveBackup")},
+		Summary: "Answers with a backup of the region, as `" + backupType + "`: it has all that any node has answered before. A node sends two at a time, and breaks one off that is not read for a minute.",
+		Params:  []ParamSpec{{Name: "AllowStale", Type: TypeBoolean, Default: "false", Note: "without a leader, send what this node has; the manifest says so"}},
+	},
+	{
 		Name: "CreateJoinToken", Kind: KindWrite, DryRun: true, Handle: onMembers(createJoinToken), RAM: RAM{onAll("CreateJoinToken")},
 		Summary: "Makes a token with which hosts join for 15 minutes. Its holder gets the root key and the root's access key.",
 		Params:  []ParamSpec{{Name: "Uses", Type: TypeInteger, Default: "1", Min: 1, Max: roster.MaxVoters - 1, Note: "how many may"}, dryRunParam},

@@ -174,9 +174,14 @@ func (k *Keeper) open(ctx context.Context, region store.Region) (*crypto.Keyring
 	if k.cfg.Seal == nil {
 		return nil, store.WrappedKeyring{}, fmt.Errorf("%w: no root key is configured", ErrSealed)
 	}
+	return OpenKeyring(ctx, k.cfg.Seal, region)
+}
+
+// OpenKeyring returns a region's keyring, which the caller closes, and the wrapping that the root key has opened.
+func OpenKeyring(ctx context.Context, root seal.Provider, region store.Region) (*crypto.Keyring, store.WrappedKeyring, error) {
 	var errs []error
 	for _, w := range region.Keyrings {
-		ring, err := k.unwrap(ctx, region, w)
+		ring, err := unwrapKeyring(ctx, root, region, w)
 		if err == nil {
 			return ring, w, nil
 		}
@@ -185,11 +190,11 @@ func (k *Keeper) open(ctx context.Context, region store.Region) (*crypto.Keyring
 	return nil, store.WrappedKeyring{}, errors.Join(append(errs, ErrSealed)...)
 }
 
-func (k *Keeper) unwrap(ctx context.Context, region store.Region, w store.WrappedKeyring) (*crypto.Keyring, error) {
-	if w.Provider != k.cfg.Seal.Name() {
-		return nil, fmt.Errorf("the keyring is wrapped by %q, configured is %q", w.Provider, k.cfg.Seal.Name())
+func unwrapKeyring(ctx context.Context, root seal.Provider, region store.Region, w store.WrappedKeyring) (*crypto.Keyring, error) {
+	if w.Provider != root.Name() {
+		return nil, fmt.Errorf("the keyring is wrapped by %q, configured is %q", w.Provider, root.Name())
 	}
-	plain, err := k.cfg.Seal.Unwrap(ctx, seal.Wrapped{Provider: w.Provider, KeyID: w.KeyID, Ciphertext: w.Ciphertext},
+	plain, err := root.Unwrap(ctx, seal.Wrapped{Provider: w.Provider, KeyID: w.KeyID, Ciphertext: w.Ciphertext},
 		seal.KeyringAAD(region.Region, region.ClusterID))
 	if err != nil {
 		return nil, err

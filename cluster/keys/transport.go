@@ -17,7 +17,7 @@ func (m *Material) TransportKey(v *store.View, version uint32) (*crypto.Transpor
 	if err != nil {
 		return nil, err
 	}
-	material, err := m.Unwrap(transportBinding(m.region, record.Version), record.Wrapped)
+	material, err := m.Unwrap(TransportBinding(m.region, record.Version), record.Wrapped)
 	if errors.Is(err, ErrSealed) {
 		return nil, err
 	}
@@ -47,14 +47,14 @@ func (m *Material) NewTransportKey(expected uint32) (*storepb.AddTransportKey, e
 		return nil, err
 	}
 	defer material.Wipe()
-	wrapped, err := m.Wrap(transportBinding(m.region, expected+1), material)
+	wrapped, err := m.Wrap(TransportBinding(m.region, expected+1), material)
 	if err != nil {
 		return nil, err
 	}
 	return &storepb.AddTransportKey{Expected: expected, Public: k.Public().Bytes(), Wrapped: wrapped}, nil
 }
 
-// transportBinding is the place of the private half of a transport key.
-func transportBinding(region string, version uint32) crypto.Binding {
+// TransportBinding is the place of the private half of a transport key.
+func TransportBinding(region string, version uint32) crypto.Binding {
 	return crypto.Binding{Region: region, Purpose: crypto.PurposeTransport, Name: strconv.FormatUint(uint64(version), 10)}
 }

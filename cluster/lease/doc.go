@@ -67,8 +67,8 @@
 //     nothing, rule 11's assumption included. (leave.go)
 //  16. Laggards. A grant has length only for a server that has applied what
 //     the leader had applied when it answered the renewal before. (grant.go)
-//  17. Restore by a user: the leader stops granting until nobody holds
-//     anything. (leave.go)
+//  17. No state is restored into a region that runs: a backup makes a new one,
+//     and a recover waits until no grant can be left. (the owner)
 //
 // # Why it holds
 //

@@ -58,7 +58,7 @@ func (t *table) note(from NodeID, r *record, m Renew, now Instant) {
 // mayGrant tells whether a server may hold a lease of this leader (rules 7 and
 // 16). The caller holds mu.
 func (n *Node) mayGrant(id NodeID, r *record, applied uint64) bool {
-	if n.suspended || applied < r.fsmAtPrevious {
+	if applied < r.fsmAtPrevious {
 		return false
 	}
 	members, _ := n.cfg.Machine.Configuration()
@@ -95,7 +95,7 @@ func (n *Node) SelfGrant() {
 	n.noteClocks(now)
 	n.renewAt = now + n.cfg.Renewal
 	x, leads := n.authority(now)
-	if !leads || n.suspended || x == Never || x+n.cfg.Length <= now {
+	if !leads || x == Never || x+n.cfg.Length <= now {
 		return
 	}
 	n.addGrant(now, grant{x + n.cfg.Length, n.table.minView})

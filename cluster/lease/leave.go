@@ -80,26 +80,3 @@ func (n *Node) Removable(id NodeID) (bool, error) {
 	now := n.cfg.Clock.Boot()
 	return now >= n.holdEnd(t, id, now), nil
 }
-
-// Suspend stops granting, to this server too, before a restore by a user (rule
-// 17), and tells when nobody can hold anything any more. Resume ends it.
-func (n *Node) Suspend() (quiet Instant, err error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	t := n.table
-	if t == nil || n.cfg.Raft.Leading() != t.term {
-		return 0, ErrNotLeader
-	}
-	n.suspended = true
-	now := n.cfg.Clock.Boot()
-	quiet = max(now, n.Until())
-	n.eachHolder(t, now, func(_ uint64, end Instant) { quiet = max(quiet, end) })
-	return quiet, nil
-}
-
-// Resume lets grants go out again.
-func (n *Node) Resume() {
-	n.mu.Lock()
-	n.suspended = false
-	n.mu.Unlock()
-}

@@ -99,7 +99,6 @@ type Node struct {
 	renewAt     Instant         // when the next renewal is due
 	lastTerm    uint64          // Raft term at the last renewal
 	stopped     bool            // set by Leave
-	suspended   bool            // set by Suspend
 	opening     Opening         // the term it last saw itself lead
 	table       *table          // the term it has opened; nil if none
 	early       map[NodeID]Left // the newest message of each server that has stopped

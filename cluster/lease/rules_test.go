@@ -357,28 +357,6 @@ func TestRule16LaggardsGetNoLease(t *testing.T) {
 	}
 }
 
-func TestRule17SuspendedLeaderGrantsNothing(t *testing.T) {
-	s := leased(t)
-	quiet, err := s.servers[0].lease.Suspend()
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.tick(quiet - s.servers[0].boot)
-	for n := range 3 {
-		s.renewal(n, 0)
-		if s.servers[n].lease.Live() {
-			t.Errorf("%s holds a grant when all must be quiet", s.servers[n].id)
-		}
-	}
-	s.servers[0].lease.Resume()
-	for range 2 {
-		s.renewal(1, 0)
-	}
-	if !s.servers[1].lease.Live() {
-		t.Error("no grants after the end of the suspension")
-	}
-}
-
 func TestFirstLeaseBeforeAnyCommand(t *testing.T) {
 	s := newScript(t, 3, 3, 0)
 	for range 3 {

@@ -21,6 +21,10 @@ func (g *Gate) Identify() *clusterpb.Run { return g.run.Load().message() }
 
 // Answer answers a node's greeting.
 func (g *Gate) Answer(ctx context.Context, sender string, r *clusterpb.EnterRequest) (*clusterpb.EnterResponse, error) {
+	if transport.Foreign(ctx) {
+		g.Foreigner(sender, r.Address)
+		return g.farewell(), nil
+	}
 	if g.cfg.Book.Removed(sender) {
 		return g.farewell(sender), nil
 	}
@@ -72,9 +76,14 @@ func (g *Gate) farewell(removed ...string) *clusterpb.EnterResponse {
 func (g *Gate) learn(id, address string, book []byte) error {
 	err := g.cfg.Book.Merge(book)
 	if errors.Is(err, errForeign) {
-		g.turnAway(Stray{ID: id, Address: address, Foreign: true})
+		g.Foreigner(id, address)
 	}
 	return err
+}
+
+// Foreigner tells of a node of another region of this name, for some seconds.
+func (g *Gate) Foreigner(id, address string) {
+	g.turnAway(Stray{ID: id, Address: address, Foreign: true})
 }
 
 func (g *Gate) turnAway(stray Stray) {

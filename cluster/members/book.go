@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -92,10 +93,10 @@ func (b *Book) Apply(index uint64, configuration []byte) error {
 	return b.change(func(p *page) { p.configure(index, Of(servers)) })
 }
 
-// ApplyRoster takes the roster that the state has, and the region's cluster id and data epoch.
-func (b *Book) ApplyRoster(identity []byte, roster *storepb.Roster) error {
+// ApplyRoster takes the roster that the state has, and the region's cluster id and data epoch, which began with a restore or not.
+func (b *Book) ApplyRoster(identity []byte, restored time.Time, roster *storepb.Roster) error {
 	return b.change(func(p *page) {
-		p.Identity = identity
+		p.Identity, p.Restored = identity, restored
 		for _, seat := range roster.Seats {
 			p.seat(seat)
 		}
@@ -141,6 +142,12 @@ func (b *Book) Applied() (lease.Members, lease.Instant) {
 	applied := b.inState.Load()
 	return applied.members, applied.since
 }
+
+// Identity is the region's cluster id and data epoch; nil before they are known.
+func (b *Book) Identity() []byte { return b.page.Load().Identity }
+
+// Restored is when that epoch began; zero: with the region. A joiner knows it before it has the state.
+func (b *Book) Restored() time.Time { return b.page.Load().Restored }
 
 // Index is that of the configuration which the members are from; 0 before the first.
 func (b *Book) Index() uint64 { return b.page.Load().Index }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"time"
 
 	"meridian/store/storepb"
 )
@@ -12,9 +13,10 @@ import (
 // page is what a Book keeps and tells. All of it only grows or has a number that does, so pages merge in any order.
 type page struct {
 	Identity []byte           `json:"identity,omitempty"` // cluster id and data epoch
-	Index    uint64           `json:"index"`              // of the configuration; 0: there was none yet
-	Members  []Member         `json:"members"`            // with Raft's addresses
-	Removed  []string         `json:"removed,omitempty"`  // were members before
+	Restored time.Time        `json:"restored,omitzero"`
+	Index    uint64           `json:"index"`             // of the configuration; 0: there was none yet
+	Members  []Member         `json:"members"`           // with Raft's addresses
+	Removed  []string         `json:"removed,omitempty"` // were members before
 	Nodes    map[string]entry `json:"nodes,omitempty"`
 }
 
@@ -94,7 +96,7 @@ func (p *page) forkedFrom(other *page) bool {
 }
 
 func (p *page) merge(theirs *page) {
-	p.Identity = theirs.Identity
+	p.Identity, p.Restored = theirs.Identity, theirs.Restored
 	p.configure(theirs.Index, theirs.Members)
 	for _, id := range theirs.Removed {
 		p.remove(id)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -16,7 +17,7 @@ func bookOf(t *testing.T, identity string) *Book {
 	t.Helper()
 	b, err := OpenBook(raftlog.Values{StableStore: openLog(t)}, []Member{{"a", "a:1", true}, {"b", "b:1", true}}, func() lease.Instant { return 0 })
 	must(t, err)
-	must(t, b.ApplyRoster([]byte(identity), new(storepb.Roster)))
+	must(t, b.ApplyRoster([]byte(identity), time.Time{}, new(storepb.Roster)))
 	return b
 }
 
@@ -24,7 +25,7 @@ func TestBooksMergeInAnyOrder(t *testing.T) {
 	news := []*Book{bookOf(t, "r"), bookOf(t, "r"), bookOf(t, "r")}
 	must(t, news[0].announce("a", "earlier:1", 4))
 	must(t, news[1].announce("a", "later:1", 5))
-	must(t, news[2].ApplyRoster([]byte("r"), &storepb.Roster{Seats: []*storepb.Seat{{Id: "a", Address: "first:1", Key: []byte("k")}, {Id: "b", Role: storepb.Seat_REMOVED}}}))
+	must(t, news[2].ApplyRoster([]byte("r"), time.Time{}, &storepb.Roster{Seats: []*storepb.Seat{{Id: "a", Address: "first:1", Key: []byte("k")}, {Id: "b", Role: storepb.Seat_REMOVED}}}))
 	for _, order := range [][]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
 		b := bookOf(t, "r")
 		for _, i := range order {

@@ -22,7 +22,7 @@ func (s Stray) String() string {
 		return fmt.Sprintf("%s was running when a copy of it was started as %s, which was turned away. Keep one of the two stopped for good", s.ID, s.Address)
 	}
 	if s.Foreign {
-		return fmt.Sprintf("%s at %s belongs to another region of the same name, with other data. Stop the nodes of the one that is not to serve", s.ID, s.Address)
+		return fmt.Sprintf("%s at %s belongs to another region of the same name, with other data, as after a restore or a recover. Stop the nodes of the one that is not to serve", s.ID, s.Address)
 	}
 	return fmt.Sprintf("%s announces %s, but is reached neither there nor at %s, where it was. Check its listen.cluster.advertise, and the firewall before that port",
 		s.ID, s.Address, s.Known)

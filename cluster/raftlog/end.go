@@ -35,18 +35,23 @@ func (s *Log) End() (Position, error) {
 	return Position{entry.Term, entry.Index}, err
 }
 
-// DropIfReplaced empties a log that the newest snapshot contradicts, before Raft runs. Such a log is a lost leader's: the
+// Replaced reports whether the newest snapshot contradicts the log. Such a log is a lost leader's: the
 // process ended while it installed the snapshot, or the snapshot was fetched for a lost state.
-func (s *Log) DropIfReplaced() error {
+func (s *Log) Replaced() (bool, error) {
 	label, err := s.Snapshots.label()
 	if err != nil {
-		return err
+		return false, err
 	}
 	var entry raft.Log
-	switch err := s.GetLog(label.Index, &entry); {
-	case IsMissing(err):
-		return nil
-	case err != nil || entry.Term == label.Term:
+	if err = s.GetLog(label.Index, &entry); IsMissing(err) {
+		return false, nil
+	}
+	return entry.Term != label.Term, err
+}
+
+// DropIfReplaced empties such a log, before Raft runs.
+func (s *Log) DropIfReplaced() error {
+	if replaced, err := s.Replaced(); err != nil || !replaced {
 		return err
 	}
 	last, err := s.LastIndex()

@@ -61,7 +61,7 @@ func (r *Region) newSeat(a Application, key []byte) (*storepb.Seat, error) {
 	if a.Replaces == "" && r.Member(a.Former).Silent {
 		a.Replaces = a.Former
 	}
-	id, err := r.freeName(a)
+	id, err := r.FreeName(a)
 	if err = cmp.Or(r.replaceable(a), err, r.room(a)); err != nil {
 		return nil, err
 	}
@@ -91,7 +91,8 @@ func (r *Region) replaceable(a Application) error {
 	return r.Known(a.Replaces)
 }
 
-func (r *Region) freeName(a Application) (string, error) {
+// FreeName returns the id that an applicant gets.
+func (r *Region) FreeName(a Application) (string, error) {
 	if r.taken(a.Name) && !a.AnyName {
 		return "", Refuse("the name %s is taken: a node has or had it, and ids are never used again. Give another with --name, or in a ready certificate", a.Name)
 	}

@@ -6,6 +6,9 @@ func (r *Region) Assign(id string, role Role) error {
 		return err
 	}
 	switch n := r.Member(id); {
+	case r.Role(id) == Removed && role == Leaving:
+		r.Seat(id).Address = "" // it is not Watched any more
+		return nil
 	case r.Role(id) == role, r.leaves(id) && role == Leaving:
 		return nil
 	case r.leaves(id):

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"runtime/debug"
 
+	"meridian/cluster/clusterpb"
+
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/peer"
@@ -20,9 +22,17 @@ type senderKey struct{}
 // Sender returns the id of the node that made a call and was admitted to it,
 // from its certificate; empty outside of calls.
 func Sender(ctx context.Context) string {
-	id, _ := ctx.Value(senderKey{}).(string)
-	return id
+	info, _ := ctx.Value(senderKey{}).(authInfo)
+	return info.nodeID
 }
+
+// Foreign reports whether a greeting is from a node with another Identity.
+func Foreign(ctx context.Context) bool {
+	info, _ := ctx.Value(senderKey{}).(authInfo)
+	return info.foreign
+}
+
+const isForeign = "belongs to another region of this name"
 
 // admitCall returns the context of a call that may go on.
 func (t *Transport) admitCall(ctx context.Context, method string) (context.Context, error) {
@@ -34,12 +44,15 @@ func (t *Transport) admitCall(ctx context.Context, method string) (context.Conte
 	if !ok || info.nodeID == "" {
 		return nil, status.Error(codes.Unauthenticated, "no sender")
 	}
+	if info.foreign && method != clusterpb.Internode_Enter_FullMethodName {
+		return nil, status.Errorf(codes.PermissionDenied, "%s %s", info.nodeID, isForeign)
+	}
 	if t.cfg.Admit != nil {
 		if err := t.cfg.Admit(info.nodeID, method); err != nil {
 			return nil, err
 		}
 	}
-	return context.WithValue(ctx, senderKey{}, info.nodeID), nil
+	return context.WithValue(ctx, senderKey{}, info), nil
 }
 
 func (t *Transport) unary(ctx context.Context, request any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (answer any, err error) {

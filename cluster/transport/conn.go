@@ -35,7 +35,8 @@ func (c *limitedConn) Read(p []byte) (int, error) {
 // peerConn is an authenticated inbound connection.
 type peerConn struct {
 	net.Conn
-	nodeID string
+	nodeID  string
+	foreign bool // it has named another identity
 }
 
 // raftConn is a Raft stream that its layer closes at shutdown: Raft itself

@@ -19,7 +19,7 @@ const connectTimeout = 2 * time.Second
 func (t *Transport) dial(ctx context.Context, address, nodeID, protocol string) (net.Conn, error) {
 	config := t.clientTLS(protocol, t.expect(nodeID))
 	if address != "" {
-		return t.handshake(ctx, address, config)
+		return t.cfg.handshake(ctx, address, config)
 	}
 	address, moved := t.cfg.Locate(nodeID)
 	via, detour := t.cfg.Via[nodeID]
@@ -27,7 +27,7 @@ func (t *Transport) dial(ctx context.Context, address, nodeID, protocol string) 
 	case detour && moved && via != address:
 		first, cancel := halfOf(ctx)
 		defer cancel()
-		if conn, err := t.handshake(first, via, config); err == nil {
+		if conn, err := t.cfg.handshake(first, via, config); err == nil {
 			return conn, nil
 		}
 	case detour:
@@ -35,7 +35,7 @@ func (t *Transport) dial(ctx context.Context, address, nodeID, protocol string) 
 	case address == "":
 		return nil, fmt.Errorf("the address of %s is not known yet", nodeID)
 	}
-	return t.handshake(ctx, address, config)
+	return t.cfg.handshake(ctx, address, config)
 }
 
 // halfOf leaves time for a second attempt.
@@ -46,10 +46,14 @@ func halfOf(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithCancel(ctx)
 }
 
-func (t *Transport) handshake(ctx context.Context, address string, config *tls.Config) (net.Conn, error) {
+func (c *Config) handshake(ctx context.Context, address string, config *tls.Config) (net.Conn, error) {
+	dial := c.Dial
+	if dial == nil {
+		dial = (&net.Dialer{KeepAlive: 15 * time.Second}).DialContext
+	}
 	connecting, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	raw, err := t.cfg.Dial(connecting, "tcp", address)
+	raw, err := dial(connecting, "tcp", address)
 	if err != nil {
 		return nil, err
 	}
@@ -63,9 +67,24 @@ func (t *Transport) handshake(ctx context.Context, address string, config *tls.C
 	return conn, nil
 }
 
+// Probe returns the id and the key's fingerprint of the node of a region that answers at an address; no id if there is none. It
+// shows no certificate and trusts none, so it tells no more than that something runs there which says so.
+func (c *Config) Probe(ctx context.Context, region, address string) (id string, key []byte) {
+	conn, err := c.handshake(ctx, address, &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{ProtocolRPC}, InsecureSkipVerify: true}) //nolint:gosec // nothing is sent
+	if err != nil {
+		return "", nil
+	}
+	defer conn.Close()
+	shown := conn.(*tls.Conn).ConnectionState().PeerCertificates[0]
+	if named, id, err := authority.NodeName(shown); err == nil && named == region {
+		return id, authority.Fingerprint(shown)
+	}
+	return "", nil
+}
+
 // ReachJoiner says why the holder of a key does not answer at the address with which it wants to join.
 func (t *Transport) ReachJoiner(ctx context.Context, address string, key []byte) error {
-	conn, err := t.handshake(ctx, address, t.clientTLS(ProtocolJoin, func(chain []*x509.Certificate) error {
+	conn, err := t.cfg.handshake(ctx, address, t.clientTLS(ProtocolJoin, func(chain []*x509.Certificate) error {
 		if !bytes.Equal(key, authority.Fingerprint(chain[0])) {
 			return fmt.Errorf("%w: node %q answers there", ErrPeer, chain[0].Subject.CommonName)
 		}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/base32"
 	"fmt"
 	"slices"
 	"time"
@@ -47,6 +48,7 @@ func (t *Transport) clientTLS(protocol string, verify func([]*x509.Certificate) 
 	return &tls.Config{
 		MinVersion:           tls.VersionTLS13,
 		NextProtos:           []string{protocol},
+		ServerName:           t.identityName(),
 		InsecureSkipVerify:   true, //nolint:gosec // VerifyConnection below does it
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return t.credentials.certificate() },
 		VerifyConnection: func(state tls.ConnectionState) error {
@@ -56,6 +58,19 @@ func (t *Transport) clientTLS(protocol string, verify func([]*x509.Certificate) 
 			return fmt.Errorf("%w: it does not speak %s", ErrPeer, protocol)
 		},
 	}
+}
+
+// identityName is the Identity as a caller names it, in the place of a host's name. The first release names none, and looks at none.
+func (t *Transport) identityName() string {
+	if t.cfg.Identity == nil {
+		return ""
+	}
+	return base32.HexEncoding.WithPadding(base32.NoPadding).EncodeToString(t.cfg.Identity())
+}
+
+func (t *Transport) foreign(named string) bool {
+	own := t.identityName()
+	return named != "" && own != "" && named != own
 }
 
 // expect verifies a node; any of the region, if nodeID is empty.

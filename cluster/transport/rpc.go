@@ -146,7 +146,8 @@ func (l *rpcListener) Addr() net.Addr { return l.address }
 // authInfo carries the peer's name into a call.
 type authInfo struct {
 	grpccredentials.CommonAuthInfo
-	nodeID string
+	nodeID  string
+	foreign bool
 }
 
 func (authInfo) AuthType() string { return "meridian-mtls" }
@@ -171,7 +172,9 @@ func (h *handshaken) ServerHandshake(conn net.Conn) (net.Conn, grpccredentials.A
 	if !ok {
 		return nil, nil, errors.New("transport: connection was not authenticated")
 	}
-	return p, h.info(p.nodeID), nil
+	info := h.info(p.nodeID)
+	info.foreign = p.foreign
+	return p, info, nil
 }
 
 func (h *handshaken) Info() grpccredentials.ProtocolInfo {

@@ -58,6 +58,9 @@ type Config struct {
 	// Key returns the fingerprint of the public key that the region has for a node. Nil, or nil from it: the CA decides.
 	Key func(nodeID string) []byte
 
+	// Identity returns the region's cluster id and data epoch. A node that names another may greet, and no more. Nil, or nil from it: not known.
+	Identity func() []byte
+
 	// Join answers a host that wants to join. It has proven nothing, and what it may send is bounded. Nil: none is answered.
 	Join func(ctx context.Context, conn *tls.Conn) error
 
@@ -136,28 +139,34 @@ func Open(cfg Config) (*Transport, error) {
 	if cfg.Listen == nil {
 		cfg.Listen = net.Listen
 	}
-	if cfg.Dial == nil {
-		cfg.Dial = (&net.Dialer{KeepAlive: 15 * time.Second}).DialContext
-	}
-	creds, err := loadCredentials(&cfg)
+	t, err := newTransport(cfg)
 	if err != nil {
 		return nil, err
 	}
-	listener, err := cfg.Listen("tcp", cfg.Address)
-	if err != nil {
+	if t.listener, err = cfg.Listen("tcp", cfg.Address); err != nil {
 		return nil, fmt.Errorf("cluster listener: %w", err)
-	}
-	t := &Transport{
-		cfg: cfg, credentials: creds, listener: listener,
-		handshakes: semaphore.NewWeighted(handshakesAtOnce),
-		complaints: rate.NewLimiter(rate.Every(time.Second), 5),
-		clients:    make(map[string]*grpc.ClientConn),
 	}
 	t.running, t.stop = context.WithCancel(context.Background())
 	t.raft = newRaftLayer(t)
-	t.rpc = newRPCListener(listener.Addr())
+	t.rpc = newRPCListener(t.listener.Addr())
 	t.server = newServer(t)
 	return t, nil
+}
+
+func newTransport(cfg Config) (*Transport, error) {
+	creds, err := loadCredentials(&cfg)
+	return &Transport{
+		cfg: cfg, credentials: creds,
+		handshakes: semaphore.NewWeighted(handshakesAtOnce),
+		complaints: rate.NewLimiter(rate.Every(time.Second), 5),
+		clients:    make(map[string]*grpc.ClientConn),
+	}, err
+}
+
+// Caller returns Connect for a node that does not run.
+func Caller(cfg Config) (connect func(nodeID, address string) (*grpc.ClientConn, error), err error) {
+	t, err := newTransport(cfg)
+	return t.Connect, err
 }
 
 // Server returns the gRPC server, for services to be registered before Start.
@@ -254,9 +263,12 @@ func (t *Transport) admit(raw net.Conn) error {
 		return t.serveJoin(conn)
 	}
 	limited.lifted = true
-	peer := &peerConn{Conn: conn, nodeID: id}
+	peer := &peerConn{Conn: conn, nodeID: id, foreign: t.foreign(state.ServerName)}
 	switch state.NegotiatedProtocol {
 	case ProtocolRaft:
+		if peer.foreign {
+			return fmt.Errorf("%w: %s %s", ErrPeer, id, isForeign)
+		}
 		return t.raft.deliver(peer)
 	case ProtocolRPC:
 		return t.rpc.deliver(peer)

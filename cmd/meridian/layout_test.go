@@ -34,43 +34,46 @@ type layer struct {
 //
 // and within the command
 //
-//	main -> {keys,region,move,serve,setup,dev,load} -> cli -> {config,devregion}
+//	main -> {keys,region,move,serve,setup,backups,dev,load} -> cli -> {config,devregion}
 //
 // The client is what command line and migration speak through; it stands alone so that they carry no server.
 var layers = []layer{
 	{folder: "cmd/meridian", imports: []string{ // all but the packages of verbs, cli and seal is for tests of the whole program
-		"cmd/meridian/keys", "cmd/meridian/region", "cmd/meridian/move", "cmd/meridian/serve", "cmd/meridian/setup", "cmd/meridian/dev", "cmd/meridian/load", "cmd/meridian/cli",
+		"cmd/meridian/keys", "cmd/meridian/region", "cmd/meridian/move", "cmd/meridian/serve", "cmd/meridian/setup", "cmd/meridian/backups", "cmd/meridian/dev", "cmd/meridian/load", "cmd/meridian/cli",
 		"cmd/meridian/clitest", "cmd/meridian/bench", "cmd/meridian/config", "cmd/meridian/devregion",
 		"cluster/api/batch", "cluster/api/client", "cluster/migrate", "cluster/migrate/rowfile", "cluster", "cluster/authority", "store", "crypto", "crypto/seal"}},
 	{folder: "cmd/meridian/keys", imports: []string{"cmd/meridian/cli", "cmd/meridian/clitest", "cluster/api", "cluster/api/client", "crypto"}},
-	{folder: "cmd/meridian/region", imports: []string{"cluster/authority", "cluster/transport", "cluster/wait", "cmd/meridian/cli", "cluster/api", "cluster/api/client", "cluster"}},
+	{folder: "cmd/meridian/region", imports: []string{"cluster/backup", "cluster/authority", "cluster/transport", "cluster/wait", "cmd/meridian/cli", "cluster/api", "cluster/api/client", "cluster"}},
 	{folder: "cmd/meridian/move", imports: []string{"cmd/meridian/cli", "cmd/meridian/config", "cluster/api/client",
 		"cluster/migrate", "cluster/migrate/rowfile", "cluster/migrate/folder", "cluster/migrate/program", "cluster/migrate/table", "crypto"}},
-	{folder: "cmd/meridian/serve", imports: []string{"cluster/authority", "cluster/join",
+	{folder: "cmd/meridian/serve", imports: []string{"cluster/backup", "cluster/authority", "cluster/join",
 		"cmd/meridian/cli", "cmd/meridian/clitest", "cmd/meridian/config", "cmd/meridian/devregion",
 		"cluster/api", "cluster/access", "cluster", "cluster/transport", "store", "crypto", "crypto/seal"}},
 	{folder: "cmd/meridian/dev", imports: []string{"cmd/meridian/cli", "cmd/meridian/devregion", "cluster/api/batch", "cluster/api/client", "cluster/migrate", "cluster/migrate/rowfile", "crypto"}},
 	{folder: "cmd/meridian/load", imports: []string{
 		"cmd/meridian/cli", "cmd/meridian/bench", "cmd/meridian/config", "cmd/meridian/devregion", "cluster/api", "cluster/api/client", "crypto"}},
-	{folder: "cmd/meridian/cli", imports: []string{"cmd/meridian/clitest", "cmd/meridian/config", "cmd/meridian/devregion", "cluster/api/client", "cluster", "crypto"}},
+	{folder: "cmd/meridian/cli", imports: []string{"cluster/backup", "crypto/seal", "cmd/meridian/clitest", "cmd/meridian/config", "cmd/meridian/devregion", "cluster/api/client", "cluster", "crypto"}},
 	{folder: "cmd/meridian/clitest"},
-	{folder: "cmd/meridian/setup", imports: []string{"cmd/meridian/cli", "cmd/meridian/config", "deploy/systemd",
+	{folder: "cmd/meridian/setup", imports: []string{"cluster/backup", "cluster/disk", "cluster/roster", "cmd/meridian/cli", "cmd/meridian/config", "deploy/systemd",
 		"cluster/api/client", "cluster", "cluster/authority", "cluster/join", "cluster/transport", "cluster/wait", "store", "store/durable", "crypto", "crypto/seal"}},
+	{folder: "cmd/meridian/backups", imports: []string{"cmd/meridian/cli", "cluster/api", "cluster/api/client", "cluster/access",
+		"cluster", "cluster/authority", "cluster/backup", "cluster/disk", "cluster/members", "cluster/wait", "store", "crypto"}},
 	{folder: "deploy/systemd"},
 	{folder: "cmd/meridian/bench", imports: []string{"cmd/meridian/devregion", "cluster/api/client", "crypto"}},
 	{folder: "cmd/meridian/devregion", imports: []string{"cmd/meridian/config", "cluster/api/client", "cluster/transport", "crypto", "crypto/seal"}},
-	{folder: "cmd/meridian/config", imports: []string{"cluster/api", "cluster/access", "cluster", "crypto"}},
+	{folder: "cmd/meridian/config", imports: []string{"cluster/backup", "cluster/api", "cluster/access", "cluster", "crypto"}},
 	{folder: "cluster/migrate", imports: []string{"cluster/migrate/rowfile", "cluster/migrate/migratetest", "cluster/api/batch", "cluster/api/client", "cluster", "store", "store/durable", "crypto"}},
 	{folder: "cluster/migrate/folder", imports: []string{"cluster/migrate", "cluster/migrate/rowfile", "cluster/migrate/migratetest", "store/durable", "crypto"}},
 	{folder: "cluster/migrate/program", imports: []string{"cluster/migrate", "cluster/migrate/rowfile", "cluster/migrate/migratetest"}},
 	{folder: "cluster/migrate/table", imports: []string{"cluster/migrate", "cluster/migrate/rowfile", "crypto"}},
 	{folder: "cluster/migrate/rowfile", imports: []string{"crypto"}},
 	{folder: "cluster/migrate/migratetest", imports: []string{"cluster/migrate/rowfile"}}, // for tests
-	{folder: "cluster/api", imports: []string{"cluster/authority", "cluster/roster", "cluster/access", "cluster/api/batch", "cluster/api/client", "cluster", "cluster/keys", "cluster/lease", "cluster/transport", "store", "store/durable", "crypto", "crypto/seal"}},
+	{folder: "cluster/api", imports: []string{"cluster/backup", "cluster/authority", "cluster/roster", "cluster/access", "cluster/api/batch", "cluster/api/client", "cluster", "cluster/keys", "cluster/lease", "cluster/transport", "store", "store/durable", "crypto", "crypto/seal"}},
 	{folder: "cluster/api/client", imports: []string{"cluster/api/batch", "crypto"}},
 	{folder: "cluster/api/batch", imports: []string{"crypto"}},
 	{folder: "cluster/access", imports: []string{"cluster", "store", "crypto"}},
-	{folder: "cluster", imports: []string{"cluster/authority", "cluster/join", "cluster/roster", "cluster/clusterpb", "cluster/disk", "cluster/jobs", "cluster/keys", "cluster/lease", "cluster/members", "cluster/raftlog", "cluster/raftnet", "cluster/transport", "cluster/wait", "store", "store/durable", "crypto", "crypto/seal"}, never: []string{"net/http"}},
+	{folder: "cluster", imports: []string{"cluster/backup", "cluster/authority", "cluster/join", "cluster/roster", "cluster/clusterpb", "cluster/disk", "cluster/jobs", "cluster/keys", "cluster/lease", "cluster/members", "cluster/raftlog", "cluster/raftnet", "cluster/transport", "cluster/wait", "store", "store/durable", "crypto", "crypto/seal"}, never: []string{"net/http"}},
+	{folder: "cluster/backup", imports: []string{"cluster/disk", "cluster/join", "cluster/keys", "cluster/members", "cluster/wait", "store", "store/durable", "crypto", "crypto/seal"}, never: []string{"net", "github.com/hashicorp"}},
 	{folder: "cluster/jobs", imports: []string{"cluster/keys", "store", "crypto"}, never: []string{"net", "github.com/hashicorp"}},
 	{folder: "cluster/keys", imports: []string{"cluster/wait", "store", "crypto", "crypto/seal"}, never: []string{"net", "github.com/hashicorp"}},
 	{folder: "cluster/members", imports: []string{"store", "cluster/clusterpb", "cluster/disk", "cluster/lease", "cluster/raftlog", "cluster/transport", "cluster/wait"}, never: []string{"net"}},
@@ -85,7 +88,7 @@ var layers = []layer{
 	{folder: "cluster/transport", imports: []string{"cluster/authority", "cluster/clusterpb", "store", "crypto"}, never: []string{"net/http"}},
 	{folder: "cluster/lease", imports: []string{"cluster/mutant"}, never: []string{"net", "os", "github.com/hashicorp"}},
 	{folder: "cluster/clusterpb"},
-	{folder: "cluster/simulation", imports: []string{"cluster/members", "cluster/authority", "cluster/join", "cluster/roster", "cluster", "cluster/clusterpb", "cluster/mutant", "cluster/transport", "store", "crypto", "crypto/seal"}}, // tests only
+	{folder: "cluster/simulation", imports: []string{"cluster/backup", "cluster/members", "cluster/authority", "cluster/join", "cluster/roster", "cluster", "cluster/clusterpb", "cluster/mutant", "cluster/transport", "store", "crypto", "crypto/seal"}}, // tests only
 	{folder: "cluster/faults", imports: []string{"cluster/mutant", "cluster/api/client", "cluster",
 		"cluster/migrate", "cluster/migrate/rowfile", "cluster/migrate/folder", "cluster/transport", "store", "crypto", "crypto/seal"}}, // tests only
 	{folder: "store/durable"}, // whoever keeps files may use it

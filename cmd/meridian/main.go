@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cmd/meridian/backups"
 	"meridian/cmd/meridian/cli"
 	"meridian/cmd/meridian/dev"
 	"meridian/cmd/meridian/keys"
@@ -67,6 +68,8 @@ Every verb ends with one of these exit codes: 0 done, 1 failed, 2 usage, 3 not f
 		move.NewCommand(),
 		region.NewCommand(),
 		region.NewClusterCommand(),
+		backups.NewCommand(setup.NewRestoreCommand(serve.Run)),
+		setup.NewRecoverCommand(serve.Run),
 		serve.NewConfigCommand(),
 		newSealCommand(),
 		load.NewCommand(),

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"meridian/cmd/meridian/backups"
 	"meridian/cmd/meridian/keys"
 	"meridian/cmd/meridian/load"
 	"meridian/cmd/meridian/move"
@@ -32,7 +33,7 @@ type schemaNode struct {
 // lists are one line an item.
 func results() map[string]any {
 	all := map[string]any{"version": versionView{}}
-	for _, of := range []map[string]any{keys.Results(), region.Results(), move.Results(), load.Results(), setup.Results()} {
+	for _, of := range []map[string]any{keys.Results(), region.Results(), move.Results(), load.Results(), setup.Results(), backups.Results()} {
 		maps.Copy(all, of)
 	}
 	return all

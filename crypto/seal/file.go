@@ -1,6 +1,7 @@
 package seal
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -25,8 +26,14 @@ const fileWrapped = 1
 // OpenFile reads a root key that GenerateFile made. Refused, with a [*FileError] that says what to do: a file that is
 // open to others ([crypto.ClosedToOthers]), that belongs to another user (but root), that is not regular, that is a symbolic link out of its directory, that is
 // cut short, damaged or something else. Links within the directory are followed, as mounted secrets use them.
-func OpenFile(path string) (Provider, error) {
-	key, err := readFile(path)
+func OpenFile(path string) (Provider, error) { return providerOf(readFile(path)) }
+
+// OpenCopy is OpenFile for the content of a copy that an operator brings, from wherever it is kept: whose that is does not matter.
+func OpenCopy(path string, text []byte) (Provider, error) {
+	return providerOf(readKey(path, bytes.NewReader(text)))
+}
+
+func providerOf(key crypto.Secret, err error) (Provider, error) {
 	if err != nil {
 		return nil, err
 	}

@@ -165,7 +165,11 @@ func readFile(path string) (crypto.Secret, error) {
 	if err := checkFile(path, info); err != nil {
 		return nil, err
 	}
+	return readKey(path, f)
+}
 
+// readKey reads the key from the content of a file.
+func readKey(path string, f io.Reader) (crypto.Secret, error) {
 	text := make(crypto.Secret, maxKeyFileBytes+1)
 	defer text.Wipe()
 	n, err := io.ReadFull(f, text)

@@ -832,6 +832,7 @@ type RegionRecord struct {
 	Canary        []byte                 `protobuf:"bytes,6,opt,name=canary,proto3" json:"canary,omitempty"`
 	FeatureLevel  uint32                 `protobuf:"varint,7,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
 	CreatedMs     int64                  `protobuf:"varint,8,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
+	RestoredMs    int64                  `protobuf:"varint,9,opt,name=restored_ms,json=restoredMs,proto3" json:"restored_ms,omitempty"` // when the data epoch began; 0: with the region
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -918,6 +919,13 @@ func (x *RegionRecord) GetFeatureLevel() uint32 {
 func (x *RegionRecord) GetCreatedMs() int64 {
 	if x != nil {
 		return x.CreatedMs
+	}
+	return 0
+}
+
+func (x *RegionRecord) GetRestoredMs() int64 {
+	if x != nil {
+		return x.RestoredMs
 	}
 	return 0
 }
@@ -1173,7 +1181,7 @@ type Seat struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	Role          Seat_Role              `protobuf:"varint,2,opt,name=role,proto3,enum=meridian.store.Seat_Role" json:"role,omitempty"`
-	Address       string                 `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`                            // with which it joined
+	Address       string                 `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`                            // with which it joined; of a removed one: where it may still serve an earlier data epoch
 	Key           []byte                 `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`                                    // SHA-256 of its public key, which counts in place of a certificate
 	ArriveByMs    int64                  `protobuf:"varint,5,opt,name=arrive_by_ms,json=arriveByMs,proto3" json:"arrive_by_ms,omitempty"` // it is taken out if it is silent then; 0: it has caught up once
 	Replaces      string                 `protobuf:"bytes,6,opt,name=replaces,proto3" json:"replaces,omitempty"`                          // a node that leaves for it
@@ -2040,7 +2048,7 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\x06key_id\x18\x02 \x01(\tR\x05keyId\x12\x1e\n" +
 	"\n" +
 	"ciphertext\x18\x03 \x01(\fR\n" +
-	"ciphertext\"\x96\x02\n" +
+	"ciphertext\"\xb7\x02\n" +
 	"\fRegionRecord\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\fR\tclusterId\x12\x1d\n" +
@@ -2052,7 +2060,9 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\x06canary\x18\x06 \x01(\fR\x06canary\x12#\n" +
 	"\rfeature_level\x18\a \x01(\rR\ffeatureLevel\x12\x1d\n" +
 	"\n" +
-	"created_ms\x18\b \x01(\x03R\tcreatedMs\"M\n" +
+	"created_ms\x18\b \x01(\x03R\tcreatedMs\x12\x1f\n" +
+	"\vrestored_ms\x18\t \x01(\x03R\n" +
+	"restoredMs\"M\n" +
 	"\x13TransportKeysRecord\x126\n" +
 	"\x04keys\x18\x01 \x03(\v2\".meridian.store.TransportKeyRecordR\x04keys\"\x7f\n" +
 	"\x12TransportKeyRecord\x12\x18\n" +

@@ -75,11 +75,12 @@ type Client struct {
 // Response is what an answer says beside its members.
 type Response struct {
 	RequestID string
-	Region    string // X-Meridian-Region; empty from other services
-	Node      string // X-Meridian-Node
-	Index     uint64 // X-Meridian-Index: the state the answer is from; zero if not told
-	Endpoint  string // that answered
-	Body      []byte // the whole answer
+	Region    string        // X-Meridian-Region; empty from other services
+	Node      string        // X-Meridian-Node
+	Index     uint64        // X-Meridian-Index: the state the answer is from; zero if not told
+	Endpoint  string        // that answered
+	Body      []byte        // the whole answer
+	Stream    io.ReadCloser // in its place, from Download; the caller closes it
 }
 
 // New makes a client and reports every mistake in its configuration.
@@ -201,6 +202,7 @@ type call struct {
 	action, version string
 	params          map[string]string
 	rows            []byte // of a batch action; the parameters travel in the query then
+	stream          bool
 }
 
 func (c *Client) call(ctx context.Context, asked *call, out any) (Response, error) {
@@ -259,7 +261,7 @@ var readActions = []string{
 	"ListResourceTags", "ListTagResources", "DescribeRegions", "ListTrustedRegions", "DescribeAccountKmsStatus", "OpenKmsService",
 	"Encrypt", "Decrypt", "ReEncrypt", "GenerateDataKey", "GenerateDataKeyWithoutPlaintext", "ExportDataKey", "GenerateAndExportDataKey",
 	"AsymmetricEncrypt", "AsymmetricDecrypt", "AsymmetricSign", "AsymmetricVerify", "GetRandomPassword",
-	"DescribeCluster",
+	"DescribeCluster", "SaveBackup",
 	"DescribeFeatureLevel", "GetTransportKey", "ExportDataKeys", "ImportDataKeys", "TagDataKeys",
 }
 
@@ -268,9 +270,16 @@ var errAnswer = errors.New("the answer cannot be read")
 
 // attempt sends one request to one endpoint.
 func (c *Client) attempt(ctx context.Context, endpoint *url.URL, asked *call, out any) (Response, error) {
-	action := asked.action
+	if asked.stream {
+		return c.attemptStream(ctx, endpoint, asked)
+	}
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
+	return c.exchange(ctx, endpoint, asked, out)
+}
+
+func (c *Client) exchange(ctx context.Context, endpoint *url.URL, asked *call, out any) (Response, error) {
+	action := asked.action
 	signed := c.sign(endpoint, asked)
 	req, err := signed.request(ctx)
 	if err != nil {
@@ -282,14 +291,18 @@ func (c *Client) attempt(ctx context.Context, endpoint *url.URL, asked *call, ou
 	if err != nil {
 		return resp, transportError(action, endpoint, used.explain(err))
 	}
+	resp.RequestID = answer.Header.Get("X-Acs-Request-Id")
+	resp.Region, resp.Node = answer.Header.Get("X-Meridian-Region"), answer.Header.Get("X-Meridian-Node")
+	resp.Index, _ = strconv.ParseUint(answer.Header.Get("X-Meridian-Index"), 10, 64)
+	if asked.stream && answer.StatusCode == http.StatusOK {
+		resp.Stream = answer.Body
+		return resp, nil
+	}
 	defer answer.Body.Close()
 	resp.Body, err = readAnswer(answer)
 	if err != nil {
 		return resp, transportError(action, endpoint, err)
 	}
-	resp.RequestID = answer.Header.Get("X-Acs-Request-Id")
-	resp.Region, resp.Node = answer.Header.Get("X-Meridian-Region"), answer.Header.Get("X-Meridian-Node")
-	resp.Index, _ = strconv.ParseUint(answer.Header.Get("X-Meridian-Index"), 10, 64)
 	if len(resp.Body) > maxAnswerBytes {
 		return resp, fmt.Errorf("%s: %w: it is over 8 MiB", endpoint, errAnswer)
 	}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -154,4 +155,13 @@ func (s *Session) CallOwn(ctx context.Context, action string, params map[string]
 	}
 	resp, err := untilTaken(ctx, func() (client.Response, error) { return s.Client.CallOwn(ctx, action, params, out) })
 	return resp, s.CallError(err, resp.Node)
+}
+
+// Download is CallOwn for an answer of any length, which the caller closes. Under --explain-api it ends the verb.
+func (s *Session) Download(ctx context.Context, action string, params map[string]string) (io.ReadCloser, error) {
+	if s.Explain {
+		return nil, cmp.Or(s.print(s.Client.ExplainOwn(action, params)), ErrExplained)
+	}
+	resp, err := untilTaken(ctx, func() (client.Response, error) { return s.Client.Download(ctx, action, params) })
+	return resp.Stream, s.CallError(err, resp.Node)
 }

@@ -26,3 +26,14 @@ func Grouped(n uint64) string {
 	}
 	return text
 }
+
+// Moment is a time as messages name it.
+func Moment(t time.Time) string { return t.UTC().Format(time.DateTime) + " UTC" }
+
+// Counted is a number and what it counts, such as "1,024 keys".
+func Counted(n uint64, one, many string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return Grouped(n) + " " + many
+}

@@ -44,6 +44,7 @@ func (l *Loaded) check(file string, unread map[string]bool) Problems {
 	c.access()
 	c.limits()
 	c.peers()
+	c.backups()
 	c.timings()
 	return c.problems
 }
@@ -268,6 +269,17 @@ func (c *checker) peers() {
 	}
 	if allow := c.l.Config.Export.Allow; allow != ExportPinned && allow != ExportAny {
 		c.fail("export.allow", "is %q; it is %s or %s", allow, ExportPinned, ExportAny)
+	}
+}
+
+func (c *checker) backups() {
+	b := c.l.Config.Backups
+	if b.Every != 0 && b.Every < time.Second {
+		c.fail("backups.every", "is %s; at least 1s, or 0s for none", b.Every)
+	}
+	c.between("backups.keep", b.Keep, 1, 10_000)
+	if set := c.l.origins; set["backups.to"] == "" && set["backups.every"]+set["backups.keep"] != "" && b.Every != 0 {
+		c.required("backups.to", b.To, "the folder for the backups")
 	}
 }
 

@@ -38,6 +38,7 @@ type Config struct {
 	Limits    Limits    `key:"limits"`
 	Export    Export    `key:"export"`
 	Peers     []Peer    `key:"peers" help:"the other regions: region, and transport_key (sha256:HEX of its public key, of several with blanks between) where data keys may be exported to it"`
+	Backups   Backups   `key:"backups"`
 	Raft      Raft      `key:"raft"`
 	Disk      Disk      `key:"disk"`
 	Memory    Memory    `key:"memory"`
@@ -199,6 +200,13 @@ func (p Peer) TransportKeyHashes() (hashes [][sha256.Size]byte, ok bool) {
 	return hashes, true
 }
 
+// Backups are those that the nodes make by themselves, in turns.
+type Backups struct {
+	Every time.Duration `key:"every" help:"time between two backups of the region, which its nodes make in turns; 0s: only the list of destroyed keys is written"`
+	Keep  int           `key:"keep" help:"backups that stay in the folder"`
+	To    string        `key:"to" kind:"path" help:"folder for them and for that list, best on another machine; empty: nothing is written"`
+}
+
 // Raft holds the consensus timings; the same on every node of a region.
 type Raft struct {
 	HeartbeatTimeout  time.Duration `key:"heartbeat_timeout" help:"silence after which a follower suspects its leader; 500ms in one place, 1s up to 50ms apart"`
@@ -253,7 +261,8 @@ func Defaults() Config {
 			NoncesPerKey: api.DefaultNoncesPerKey, Connections: api.DefaultConnectionsPerAddress,
 			KeyVersions: api.DefaultKeyVersions, VersionInterval: api.DefaultVersionInterval,
 		},
-		Export: Export{Allow: ExportPinned},
+		Export:  Export{Allow: ExportPinned},
+		Backups: Backups{Every: time.Hour, Keep: 48},
 		Raft: Raft{
 			HeartbeatTimeout: timing.Heartbeat, CommitTimeout: timing.Commit,
 			SnapshotInterval: timing.SnapshotInterval, SnapshotThreshold: int(timing.SnapshotThreshold), SnapshotMaxAge: timing.SnapshotMaxAge,

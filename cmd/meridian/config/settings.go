@@ -26,7 +26,11 @@ func (c *Config) Settings(paths ...string) (settings []string, err error) {
 
 // Shared are the Settings that all nodes of a region should have alike.
 func (c *Config) Shared() ([]string, error) {
-	return c.Settings("region", "listen.names", "access.root.id", "access.root.min_signature", "access.root.previous.id", "limits", "export", "peers", "raft")
+	paths := []string{"region", "listen.names", "access.root.id", "access.root.min_signature", "access.root.previous.id", "limits", "export", "peers", "raft"}
+	if c.Backups.To != "" {
+		paths = append(paths, "backups")
+	}
+	return c.Settings(paths...)
 }
 
 // WriteSet writes the values that somebody has set, as YAML.

@@ -50,7 +50,7 @@ func certificatesOf(m cli.Member) string {
 func writeAdvice(w io.Writer, all *cli.Members) {
 	fmt.Fprintf(w, "\n%s\n", majorityOf(all))
 	if voters, answering := countVoters(all, func(m cli.Member) bool { return m.Answers }); answering <= voters/2 {
-		fmt.Fprintf(w, "! no majority: %d of %d voters answer this node, and %d have to before members can change. Start the others, or ask one of them\n", answering, voters, voters/2+1)
+		fmt.Fprintf(w, "! no majority: %d of %d voters answer this node, and %d have to before members can change. Start the others, or ask one of them"+ifMajorityLost+"\n", answering, voters, voters/2+1)
 		return
 	}
 	for _, m := range all.Nodes {

@@ -166,6 +166,8 @@ func (r *regionStatus) judge(t *tally, halted string) {
 	}
 }
 
+const ifMajorityLost = ". If a majority is gone for good: meridian recover"
+
 // writesRefused sets whether writes are taken and returns why they are not.
 func (r *regionStatus) writesRefused(t *tally, halted string) string {
 	r.Writes = writesRefused
@@ -173,9 +175,9 @@ func (r *regionStatus) writesRefused(t *tally, halted string) string {
 	case t.voters == 0:
 		return "the region is still being formed, or the nodes that were asked take no part in it yet: start all of bootstrap.voters, or ask another node (--ops)"
 	case t.voting < t.quorum() && t.outside != nil:
-		return fmt.Sprintf("no quorum: %d of %d voters must take part, and %s is not let in: %s", t.quorum(), t.voters, t.outside.ID, halted)
+		return fmt.Sprintf("no quorum: %d of %d voters must take part, and %s is not let in: %s"+ifMajorityLost, t.quorum(), t.voters, t.outside.ID, halted)
 	case t.voting < t.quorum():
-		return fmt.Sprintf("no quorum: %d of %d voters answers (need %d): %s. Start those that are down; if they run, ask another node (--ops): this one may be cut off", t.voting, t.voters, t.quorum(), halted)
+		return fmt.Sprintf("no quorum: %d of %d voters answers (need %d): %s. Start those that are down; if they run, ask another node (--ops): this one may be cut off"+ifMajorityLost, t.voting, t.voters, t.quorum(), halted)
 	case t.leader == nil:
 		r.electing = true
 		return "no leader is elected: writes are held and then refused. If that lasts, check the network between the nodes (listen.cluster), their certificates and disks"

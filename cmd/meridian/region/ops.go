@@ -152,6 +152,7 @@ func opsView(answers ...*cli.OpsStatus) regionStatus {
 		view.Problems = append(view.Problems, m.troubles(&t)...)
 	}
 	view.Problems = withStrays(view.Problems, members)
+	view.noteBackups(members, time.Now())
 	for _, s := range strangers {
 		view.Problems = append(view.Problems, fmt.Sprintf("--ops: %s of region %s is no member of region %s: ask nodes of one region at a time", s.Status.NodeID, s.Status.Region, view.ID))
 	}

@@ -21,26 +21,27 @@ type statusView struct {
 // regionStatus is what is known of one region. Source is ops where a node told
 // about all of them, api where only the API was asked: that tells less.
 type regionStatus struct {
-	ID           string       `json:"id"`
-	Source       string       `json:"source"`
-	Healthy      bool         `json:"healthy"` // reads and writes are answered: State is not refused
-	State        string       `json:"state"`   // ok (full strength), reduced, refused
-	Reads        string       `json:"reads"`   // who answers reads and cryptography: all nodes, some, none
-	Writes       string       `json:"writes"`  // taken, refused, unknown
-	Answering    int          `json:"answering"`
-	MayFail      *mayFail     `json:"may_fail,omitempty"` // missing where it is not known
-	Unknown      []string     `json:"unknown,omitempty"`  // what could not be found out from there
-	ClusterID    string       `json:"cluster_id,omitempty"`
-	Voters       int          `json:"voters,omitempty"`
-	Quorum       int          `json:"quorum,omitempty"`
-	Leader       string       `json:"leader,omitempty"`
-	Term         uint64       `json:"term,omitempty"`
-	Unsealed     int          `json:"unsealed"`
-	FeatureLevel uint32       `json:"feature_level,omitempty"` // that the region has
-	NewestLevel  uint32       `json:"newest_level,omitempty"`  // that the build of any of its nodes knows
-	Nodes        []nodeStatus `json:"nodes"`
-	Peers        []string     `json:"peer_regions,omitempty"`
-	Problems     []string     `json:"problems"` // why it is not at full strength, and what to do; the worst first
+	ID           string         `json:"id"`
+	Source       string         `json:"source"`
+	Healthy      bool           `json:"healthy"` // reads and writes are answered: State is not refused
+	State        string         `json:"state"`   // ok (full strength), reduced, refused
+	Reads        string         `json:"reads"`   // who answers reads and cryptography: all nodes, some, none
+	Writes       string         `json:"writes"`  // taken, refused, unknown
+	Answering    int            `json:"answering"`
+	MayFail      *mayFail       `json:"may_fail,omitempty"` // missing where it is not known
+	Unknown      []string       `json:"unknown,omitempty"`  // what could not be found out from there
+	ClusterID    string         `json:"cluster_id,omitempty"`
+	Voters       int            `json:"voters,omitempty"`
+	Quorum       int            `json:"quorum,omitempty"`
+	Leader       string         `json:"leader,omitempty"`
+	Term         uint64         `json:"term,omitempty"`
+	Unsealed     int            `json:"unsealed"`
+	FeatureLevel uint32         `json:"feature_level,omitempty"` // that the region has
+	NewestLevel  uint32         `json:"newest_level,omitempty"`  // that the build of any of its nodes knows
+	Backups      *backupsStatus `json:"backups,omitempty"`       // missing where none are scheduled, or that is not known
+	Nodes        []nodeStatus   `json:"nodes"`
+	Peers        []string       `json:"peer_regions,omitempty"`
+	Problems     []string       `json:"problems"` // why it is not at full strength, and what to do; the worst first
 
 	led      bool // has a leader with a majority
 	electing bool // has none, and may have one in a moment
@@ -201,6 +202,7 @@ func (r *regionStatus) write(w io.Writer, p *cli.Printer) {
 	fmt.Fprintln(w, strings.Join(append(head, r.service()...), "   "))
 	if r.Source == "ops" && len(r.Nodes) > 0 {
 		fmt.Fprintf(w, "seal     unsealed on %d of %d\n", r.Unsealed, len(r.Nodes))
+		fmt.Fprintf(w, "backup   %s\n", cli.Printable(r.Backups.words()))
 	}
 	if r.FeatureLevel > 0 && r.NewestLevel > r.FeatureLevel {
 		fmt.Fprintf(w, "builds   feature level %d of %d: raised once every node has run such a build for 24 h, or by meridian cluster upgrade\n", r.FeatureLevel, r.NewestLevel)

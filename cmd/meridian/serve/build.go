@@ -73,27 +73,9 @@ func (s *server) warnUnlocked(locked bool, err error) {
 
 // clusterConfig is the node's part of the configuration.
 func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
-	cfg := s.cfg
-	c := cfg.Member()
+	c := s.cfg.Member()
 	c.Build, c.Restored, c.Seal, c.Logger, c.Metrics = cli.Version(), s.restored, provider, s.log, s.metrics
 	c.Transport.Listen = func(_, _ string) (net.Listener, error) { return s.bound.cluster, nil }
-	c.Timing = cluster.Timing{
-		Heartbeat:         cfg.Raft.HeartbeatTimeout,
-		Commit:            cfg.Raft.CommitTimeout,
-		Hold:              cfg.Raft.Hold,
-		SnapshotInterval:  cfg.Raft.SnapshotInterval,
-		SnapshotThreshold: uint64(cfg.Raft.SnapshotThreshold),
-		SnapshotMaxAge:    cfg.Raft.SnapshotMaxAge,
-		TrailingLogs:      uint64(cfg.Raft.TrailingLogs),
-		StateCheck:        cfg.Raft.StateCheck,
-	}
-	c.Disk = cluster.Disk{
-		StallLimit:   cfg.Disk.StallLimit,
-		MinFree:      cmp.Or(uint64(cfg.Disk.MinFree), 1), // zero is the node's default,
-		Reserve:      cmp.Or(int64(cfg.Disk.Reserve), -1), // and none in the configuration
-		MaxStateSize: int(cfg.Disk.MaxState),
-	}
-	c.KeyVersions = cfg.Limits.KeyVersions
 	c.API, c.Phase, c.Settings, c.Exit = s.whyAPIRefuses, s.ops.phase, s.joinerSettings, s.exit
 	c.Listening = func(n *cluster.Node) { s.ops.report(n) }
 	if s.certificate != nil {
@@ -198,6 +180,7 @@ func (s *server) openAPI() (err error) {
 		NonceFile:  filepath.Join(cfg.Node.Data, "seen-nonces"),
 		Process:    s.node.Process(),
 		FirstStart: s.node.FirstStart(),
+		Restored:   s.node.Restored(),
 		Logger:     s.log,
 		Metrics:    s.metrics,
 	})

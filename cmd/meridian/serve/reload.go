@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"meridian/cluster/backup"
 	"meridian/cmd/meridian/cli"
 	"meridian/cmd/meridian/config"
 )
@@ -12,7 +13,7 @@ import (
 // over. Beside them it reads again what the files hold that the configuration
 // names.
 var reloadable = []string{
-	"log.level", "peers", "export.allow",
+	"log.level", "peers", "export.allow", "backups.every", "backups.keep", "backups.to",
 	"access.root.id", "access.root.secret", "access.root.min_signature", "access.root.previous.id", "access.root.previous.secret",
 }
 
@@ -46,7 +47,8 @@ func (s *server) reload(flags *cli.ConfigFlags) {
 	}
 	s.level.Set(logLevel(l.Config.Log.Level))
 	s.cfg.Log.Level = l.Config.Log.Level
-	s.cfg.Peers, s.cfg.Export = l.Config.Peers, l.Config.Export
+	s.cfg.Peers, s.cfg.Export, s.cfg.Backups = l.Config.Peers, l.Config.Export, l.Config.Backups
+	s.node.Backups().Schedule(backup.Schedule(s.cfg.Backups))
 	s.api.SetPeers(peersOf(s.cfg))
 	if len(restart) > 0 {
 		s.log.Warn("Some changes need a restart: "+strings.Join(restart, ", "), "event", "config_needs_restart", "keys", restart)

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto"
-	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -13,7 +12,6 @@ import (
 
 	"meridian/cluster/authority"
 	"meridian/cluster/join"
-	"meridian/cluster/transport"
 	"meridian/cluster/wait"
 	"meridian/cmd/meridian/cli"
 	"meridian/cmd/meridian/config"
@@ -30,22 +28,12 @@ type application struct {
 	apiCA, rootKey []byte
 }
 
-// pair is a key as PEM, with its certificates if they came ready.
-type pair struct {
-	shown      tls.Certificate
-	chain, key []byte
-}
-
 func (j *joiner) apply(ctx context.Context, draft *config.Config) (*application, error) {
 	a := new(application)
 	var errNode, errAPI, errCA, errRoot error
 	a.node, errNode = j.pair("node", j.ready.nodeCert, j.ready.nodeKey)
-	a.api, errAPI = j.pair("api", j.ready.apiCert, j.ready.apiKey)
-	if j.ready.apiCA != "" {
-		var roots []*x509.Certificate
-		roots, errCA = authority.ReadFile(j.ready.apiCA)
-		a.apiCA = authority.Encode(roots...)
-	}
+	a.api, errAPI = j.pair("api", j.api.cert, j.api.key)
+	a.apiCA, errCA = j.api.authority()
 	r := &a.request
 	if j.rootKey != "" {
 		a.rootKey, r.RootKey, errRoot = j.readRootKey(ctx)
@@ -88,17 +76,7 @@ func (j *joiner) pair(use, certFile, keyFile string) (p pair, err error) {
 		}
 		return p, err
 	}
-	if certFile == "" || keyFile == "" {
-		return p, cli.UsageError("--%s-cert and --%[1]s-key go together", use)
-	}
-	if p.shown, err = transport.LoadPair(certFile, keyFile); err == nil && time.Now().After(p.shown.Leaf.NotAfter) {
-		err = fmt.Errorf("%s has run out: have a new one made, or set this host's clock", certFile)
-	}
-	if err != nil {
-		return p, cli.UsageError("--%s-cert: %w", use, err)
-	}
-	p.chain, p.key, err = authority.EncodePair(p.shown)
-	return p, err
+	return readPair(use, certFile, keyFile)
 }
 
 // ask sends the application, while the host listens where its node will.

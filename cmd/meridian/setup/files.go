@@ -12,13 +12,13 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"time"
 
 	"meridian/cluster/authority"
+	"meridian/cluster/disk"
+	"meridian/cluster/join"
 	"meridian/cmd/meridian/cli"
 	"meridian/cmd/meridian/config"
-	"meridian/crypto/seal"
 	"meridian/store/durable"
 )
 
@@ -39,8 +39,8 @@ func (h *host) stage() (release func() error, err error) {
 		return nil, err
 	}
 	err = errors.Join(durable.Sync(folder), durable.SyncDir(filepath.Dir(h.dir)))
-	if errors.Is(syscall.Flock(int(folder.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
-		err = fmt.Errorf("another init or join is at work in %s: wait for it", h.dir)
+	if !disk.TryLock(folder) {
+		err = fmt.Errorf("another init, join or restore is at work in %s: wait for it", h.dir)
 	}
 	if err != nil {
 		return nil, errors.Join(err, folder.Close())
@@ -73,23 +73,25 @@ func (h *host) stagedKey(name string) (k key, err error) {
 	return k, err
 }
 
-// readRootKey returns the file of --root-key, and the id of its key. It is judged by a copy: whose the original is does not matter.
+// readRootKey returns the file of --root-key, and the id of its key.
 func (h *host) readRootKey(ctx context.Context) (text []byte, id string, err error) {
-	if text, err = os.ReadFile(h.rootKey); err != nil {
-		return nil, "", cli.UsageError("--root-key: %w", err)
-	}
-	path := h.staging(rootKeyFile)
-	if err := durable.WriteFile(path, text, 0o600); err != nil {
+	k, err := cli.ReadRootKey(h.rootKey)
+	if err != nil {
 		return nil, "", err
 	}
-	defer func() { err = errors.Join(err, os.Remove(path)) }()
-	provider, err := seal.OpenFile(path)
-	if err != nil {
-		return nil, "", cli.UsageError("--root-key: %s", strings.ReplaceAll(err.Error(), path, h.rootKey))
+	defer k.Close()
+	wrapped, err := k.Wrap(ctx, []byte("probe"), nil)
+	return k.Text, wrapped.KeyID, err
+}
+
+// inherit returns the files and the values of what the nodes of a region have alike.
+func (h *host) inherit(s join.Settings) (files, []string) {
+	all := files{filepath.Join(h.dir, "root.secret"): append(s.RootSecret, '\n')}
+	if s.PreviousSecret != nil {
+		all[filepath.Join(h.dir, "previous.secret")] = append(s.PreviousSecret, '\n')
+		s.Values = append(s.Values, "access.root.previous.secret=file://previous.secret")
 	}
-	defer provider.Close()
-	wrapped, err := provider.Wrap(ctx, []byte("probe"), nil)
-	return text, wrapped.KeyID, err
+	return all, s.Values
 }
 
 // files are contents by path.
@@ -135,6 +137,20 @@ func (h *host) commit(l *config.Loaded) error {
 }
 
 func (h *host) ownFile() string { return filepath.Join(h.dir, h.node.Node.ID+".yaml") }
+
+// makeWay retires the host's former node.
+func (h *host) makeWay(ctx context.Context) (err error) {
+	if h.node == nil {
+		return nil
+	}
+	if h.systemd && exists(unitFile) {
+		err = h.retireUnit(ctx)
+	}
+	if err == nil {
+		h.aside, err = h.setDataAside()
+	}
+	return err
+}
 
 // setDataAside moves what the former node has left into a folder within its own, which may be a disk, and returns that.
 func (h *host) setDataAside() (string, error) {

@@ -40,6 +40,7 @@ type host struct {
 	systemd bool           // runs the node
 	file    string         // the configuration in dir; empty: none
 	node    *config.Config // what that says
+	aside   string         // where a former node's data is
 }
 
 func (h *host) addFlags(c *cobra.Command) {
@@ -77,7 +78,7 @@ func (h *host) open(c *cobra.Command) (err error) {
 	if h.dir, err = filepath.Abs(cmp.Or(h.dir, cli.NodeDirs()[0])); err != nil {
 		return err
 	}
-	h.systemd = h.dir == cli.SystemDir && os.Geteuid() == 0 && exists("/run/systemd/system")
+	h.systemd = unitRuns(h.dir)
 	if h.file, err = cli.ConfigIn(h.dir); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
@@ -134,7 +135,7 @@ func (h *host) compose(id string, ofRegion ...string) (*config.Loaded, error) {
 var reserved = [][2]string{
 	{"node.id", "give --name"}, {"region.", "init takes --region and --account"}, {"bootstrap.", "that is for regions formed by hand"},
 	{"seal.", "give --root-key"}, {"access.root.secret", "change it in the configuration afterwards"},
-	{"listen.api.tls.", "join takes --api-cert, or change it in the configuration afterwards"}, {"listen.cluster.tls.", "join takes --node-cert"},
+	{"listen.api.tls.", "join and restore take --api-cert, or change it in the configuration afterwards"}, {"listen.cluster.tls.", "join takes --node-cert"},
 }
 
 // check finds what would keep a node of this configuration from starting, before anything is written or a token is used.

@@ -126,19 +126,24 @@ func makeFirstKey(ctx context.Context, s *cli.Session) error {
 	return err
 }
 
+func inviteTwo(ctx context.Context, s *cli.Session) (string, error) {
+	var answer struct{ Token string }
+	_, err := s.CallOwn(ctx, "CreateJoinToken", map[string]string{"Uses": "2"}, &answer)
+	return answer.Token, err
+}
+
 // report makes the first key and the token, where the node runs.
 func (f *founder) report(ctx context.Context, s *cli.Session) error {
 	view := f.view()
 	if s != nil {
-		var answer struct{ Token string }
-		_, err := s.CallOwn(ctx, "CreateJoinToken", map[string]string{"Uses": "2"}, &answer)
+		token, err := inviteTwo(ctx, s)
 		if err == nil {
 			err = makeFirstKey(ctx, s)
 		}
 		if err != nil {
 			return cli.FailAfter(err, "the region is made, and the same command goes on to its first key and token: ")
 		}
-		view.Token, view.Key = answer.Token, firstAlias
+		view.Token, view.Key = token, firstAlias
 	}
 	return f.Value(view, func(w io.Writer) {
 		if f.Quiet {

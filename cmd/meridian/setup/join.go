@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -22,9 +21,8 @@ type joiner struct {
 	token            join.Token
 	via, replace     string
 	rejoin, nonVoter bool
-	ready            struct{ nodeCert, nodeKey, apiCert, apiKey, apiCA string }
-
-	aside string // where the former node's data is
+	ready            struct{ nodeCert, nodeKey string }
+	api              readyAPI
 }
 
 // NewJoinCommand is `meridian join`.
@@ -59,9 +57,7 @@ that this host had, or from which it reaches the member.
 	f.StringVar(&j.via, "via", "", "`HOST:PORT` (listen.cluster) of the member to ask, in place of the one that made the token")
 	f.StringVar(&j.ready.nodeCert, "node-cert", "", "PEM `FILE` with a ready certificate of this node, for a region that issues none")
 	f.StringVar(&j.ready.nodeKey, "node-key", "", "PEM `FILE` with its key")
-	f.StringVar(&j.ready.apiCert, "api-cert", "", "PEM `FILE` with a ready certificate for the API")
-	f.StringVar(&j.ready.apiKey, "api-key", "", "PEM `FILE` with its key")
-	f.StringVar(&j.ready.apiCA, "api-ca", "", "PEM `FILE` with its authority, for the command line on this host")
+	j.api.addFlags(c)
 	return c
 }
 
@@ -98,7 +94,7 @@ func (j *joiner) occupied() error {
 }
 
 func (j *joiner) write(ctx context.Context) error {
-	if j.begin("join", j.token.Secret, j.rejoin, j.replace, j.nonVoter, j.ready) {
+	if j.begin("join", j.token.Secret, j.rejoin, j.replace, j.nonVoter, j.ready, j.api) {
 		return nil
 	}
 	if err := cmp.Or(j.occupied(), j.findAddress()); err != nil {
@@ -145,16 +141,11 @@ func (j *joiner) findAddress() error {
 
 // install writes what a member has answered.
 func (j *joiner) install(ctx context.Context, a *application, answer *join.Answer) error {
-	s := &answer.Settings
-	all := files{filepath.Join(j.dir, "root.secret"): append(s.RootSecret, '\n')}
-	if s.PreviousSecret != nil {
-		all[filepath.Join(j.dir, "previous.secret")] = append(s.PreviousSecret, '\n')
-		s.Values = append(s.Values, "access.root.previous.secret=file://previous.secret")
-	}
+	all, values := j.inherit(answer.Settings)
 	if answer.API.Trusted == nil && a.apiCA == nil {
-		s.Values = append(s.Values, "listen.api.tls.ca=")
+		values = append(values, "listen.api.tls.ca=")
 	}
-	l, err := j.compose(answer.Node, s.Values...)
+	l, err := j.compose(answer.Node, values...)
 	if err == nil {
 		err = j.makeWay(ctx)
 	}
@@ -163,7 +154,7 @@ func (j *joiner) install(ctx context.Context, a *application, answer *join.Answe
 	}
 	node, api := l.Config.Listen.Cluster.TLS, l.Config.Listen.API.TLS
 	all[node.Key], all[node.Cert], all[api.Key], all[api.Cert], all[api.CA] = a.node.key, a.node.chain, a.api.key, a.api.chain, a.apiCA
-	all[l.Config.Seal.Path] = append(a.rootKey, s.RootKey...) // there is one of them
+	all[l.Config.Seal.Path] = append(a.rootKey, answer.Settings.RootKey...) // there is one of them
 	if err := all.write(); err != nil {
 		return err
 	}
@@ -173,23 +164,8 @@ func (j *joiner) install(ctx context.Context, a *application, answer *join.Answe
 	return j.commit(l)
 }
 
-// makeWay retires the host's former node.
-func (j *joiner) makeWay(ctx context.Context) (err error) {
-	if j.node == nil {
-		return nil
-	}
-	if j.systemd && exists(unitFile) {
-		err = j.retireUnit(ctx)
-	}
-	if err == nil {
-		j.aside, err = j.setDataAside()
-	}
-	return err
-}
-
 func (j *joiner) report(ctx context.Context, s *cli.Session) error {
 	view := j.view()
-	view.FormerData = j.aside
 	next := "Start it within the 15 minutes of its token, or it is taken out: " + j.startLine()
 	if s != nil {
 		var role string

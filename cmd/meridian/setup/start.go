@@ -34,29 +34,35 @@ type Server func(ctx context.Context, file string, log io.Writer) error
 // report prints the result; the session is nil where the node was not started.
 type report func(context.Context, *cli.Session) error
 
-// run is what both verbs do around writing a node's files.
+// run is what the verbs that make a node do around writing its files.
 func (h *host) run(c *cobra.Command, write func(context.Context) error, report report) error {
-	ctx, stop := cli.Interruptible(c.Context())
-	defer stop()
-	err := h.open(c)
-	if err == nil {
-		err = write(ctx)
-	}
-	if err == nil {
-		err = h.settle(ctx)
-	}
-	if err == nil {
-		err = h.start(ctx, func(ctx context.Context, s *cli.Session) error {
+	return inSteps(c, func(context.Context) error { return h.open(c) }, write, h.settle, func(ctx context.Context) error {
+		return h.start(ctx, func(ctx context.Context, s *cli.Session) error {
 			if err := report(ctx, s); err != nil {
 				return err
 			}
 			return os.RemoveAll(h.staging())
 		})
+	})
+}
+
+// errDryRun ends a command that has said what it would do.
+var errDryRun = errors.New("dry run")
+
+func inSteps(c *cobra.Command, steps ...func(context.Context) error) error {
+	ctx, stop := cli.Interruptible(c.Context())
+	defer stop()
+	for _, step := range steps {
+		switch err := step(ctx); {
+		case err == errDryRun:
+			return nil
+		case err != nil && ctx.Err() != nil:
+			return cli.Fail(cli.ExitInterrupted, errors.New("interrupted; the same command goes on"))
+		case err != nil:
+			return err
+		}
 	}
-	if err != nil && ctx.Err() != nil {
-		return cli.Fail(cli.ExitInterrupted, errors.New("interrupted; the same command goes on"))
-	}
-	return err
+	return nil
 }
 
 // settle gives the configuration its name, and the files to whom they belong.

@@ -2,6 +2,7 @@ package setup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"meridian/cmd/meridian/cli"
 	"meridian/cmd/meridian/config"
 	"meridian/deploy/systemd"
 	"meridian/store/durable"
@@ -24,6 +26,11 @@ const (
 )
 
 func (h *host) unit() string { return "meridian@" + strings.TrimSuffix(filepath.Base(h.file), ".yaml") }
+
+// unitRuns reports whether the node of a folder is for the unit to run, and this command may see to that.
+func unitRuns(dir string) bool {
+	return dir == cli.SystemDir && os.Geteuid() == 0 && exists("/run/systemd/system")
+}
 
 // bySystemd is how to do something to the node, for the end of a message.
 func (h *host) bySystemd(verb string) string {
@@ -67,7 +74,7 @@ func (h *host) installUnit(ctx context.Context) error {
 		err = command(ctx, "useradd", "--system", "--user-group", "--home-dir", systemData, "--shell", "/usr/sbin/nologin", unitUser)
 	}
 	if err == nil {
-		err = files{unitFile: systemd.Unit}.write()
+		err = cmp.Or(files{unitFile: systemd.Unit}.write(), h.allowBackups(ctx))
 	}
 	if err != nil {
 		return err
@@ -76,6 +83,22 @@ func (h *host) installUnit(ctx context.Context) error {
 		os.Chmod(unitBinary, 0o755), os.Chmod(unitFile, 0o644),
 		command(ctx, "chown", "-hR", unitUser+":"+unitUser, h.dir+"/", h.node.Node.Data+"/"), command(ctx, "systemctl", "daemon-reload"),
 	)
+}
+
+// allowBackups lets the unit write in backups.to. A folder that is there already keeps its owner.
+func (h *host) allowBackups(ctx context.Context) error {
+	to := h.node.Backups.To
+	if to == "" || strings.HasPrefix(to, systemData+"/") {
+		return nil
+	}
+	if !exists(to) {
+		if err := command(ctx, "install", "-d", "-m", "0700", "-o", unitUser, "-g", unitUser, to); err != nil {
+			fmt.Fprintln(h.Err, "! there will be no backups on this host:", err) // which is no reason not to serve
+		}
+	}
+	dropIns := filepath.Join(filepath.Dir(unitFile), h.unit()+".service.d")
+	text := fmt.Appendf(nil, "[Service]\nReadWritePaths=%q\n", "-"+strings.ReplaceAll(to, "%", "%%"))
+	return cmp.Or(os.MkdirAll(dropIns, 0o755), os.Chmod(dropIns, 0o755), durable.WriteFile(filepath.Join(dropIns, "backups.conf"), text, 0o644))
 }
 
 // retireUnit has systemd forget the node. One that was removed has failed, for which the host would count as degraded.

@@ -21,19 +21,21 @@ type nodeView struct {
 	SecretFile  string   `json:"access_key_secret_file"`
 	RootKeyFile string   `json:"root_key_file"`
 	Key         string   `json:"key,omitempty"`         // of init: the alias of the first one
-	Token       string   `json:"token,omitempty"`       // of init
+	Token       string   `json:"token,omitempty"`       // for two hosts to join; not of join
 	FormerData  string   `json:"former_data,omitempty"` // that was set aside
 	Problems    []string `json:"problems,omitempty"`
 }
 
 // Results is what each verb prints under --output json, for the schema.
-func Results() map[string]any { return map[string]any{"init, join": nodeView{}} }
+func Results() map[string]any {
+	return map[string]any{"init, join": nodeView{}, "backup restore, recover": successorView{}}
+}
 
 func (h *host) view() nodeView {
 	c := h.node
 	return nodeView{
 		Region: c.Region.ID, Node: c.Node.ID, Started: !h.noStart, Endpoint: c.Endpoint(), Config: h.file, CAFile: c.Listen.API.TLS.CA,
-		AccessKeyID: c.Access.Root.ID, SecretFile: strings.TrimPrefix(string(c.Access.Root.Secret), "file://"), RootKeyFile: c.Seal.Path,
+		AccessKeyID: c.Access.Root.ID, SecretFile: strings.TrimPrefix(string(c.Access.Root.Secret), "file://"), RootKeyFile: c.Seal.Path, FormerData: h.aside,
 	}
 }
 

@@ -1,4 +1,4 @@
-package cluster
+package wait
 
 import (
 	"bytes"
@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 )
+
+const burstBytes = 1 << 20
 
 func TestThrottledWriterRestsForAMultipleOfItsWork(t *testing.T) {
 	for _, tc := range []struct {
@@ -22,7 +24,7 @@ func TestThrottledWriterRestsForAMultipleOfItsWork(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			slow := writerFunc(func(b []byte) (int, error) { time.Sleep(tc.work); return len(b), nil })
 			began := time.Now()
-			w := newThrottledWriter(t.Context(), slow, func() bool { return tc.idle })
+			w := Throttle(t.Context(), slow, burstBytes, func() bool { return tc.idle })
 			const chunks = 4
 			for range chunks {
 				if n, err := w.Write(make([]byte, burstBytes)); n != burstBytes || err != nil {
@@ -40,7 +42,7 @@ func TestThrottledWriterEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	var out bytes.Buffer
-	w := newThrottledWriter(ctx, &out, func() bool { return false })
+	w := Throttle(ctx, &out, burstBytes, func() bool { return false })
 	if _, err := w.Write(make([]byte, burstBytes)); !errors.Is(err, context.Canceled) {
 		t.Errorf("error %v", err)
 	}

@@ -1,0 +1,105 @@
+package backup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"meridian/cluster/keys"
+)
+
+const (
+	backupSuffix = ".backup"
+	listSuffix   = ".destroyed"
+)
+
+// Made is a backup that was made on schedule, and checked.
+type Made struct {
+	Node  string    `json:"node"`
+	File  string    `json:"file"`
+	Index uint64    `json:"index"`
+	Time  time.Time `json:"time"`
+}
+
+// Folder is where scheduled backups go. Nodes and regions may share one.
+type Folder string
+
+func (f Folder) path(name string) string { return filepath.Join(string(f), name) }
+
+// dated is the name of a file that is not replaced.
+func (f Folder) dated(o Origin, suffix string) string {
+	return f.path(o.Region + o.Time.UTC().Format("-20060102T150405Z") + suffix)
+}
+
+// Backups returns those of a data epoch that still have the name which they were given, the oldest first.
+func (f Folder) Backups(of Origin) (all []Made, err error) {
+	entries, err := os.ReadDir(string(f))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	for _, e := range entries {
+		if !e.Type().IsRegular() || !strings.HasPrefix(e.Name(), of.Region+"-") || !strings.HasSuffix(e.Name(), backupSuffix) {
+			continue
+		}
+		path := f.path(e.Name())
+		// What can't be read is not known to be ours.
+		if m, unread := ManifestIn(path); unread == nil && m.DataEpoch == of.DataEpoch && path == f.dated(m.Origin, backupSuffix) {
+			all = append(all, Made{m.Node, path, m.Index, m.Time})
+		}
+	}
+	slices.SortFunc(all, func(a, b Made) int { return cmp.Or(cmp.Compare(a.Index, b.Index), a.Time.Compare(b.Time)) })
+	return all, err
+}
+
+// prune leaves the backup that was just made, and so many in all. Those from before a restore stay: it may have been of the wrong one.
+func (f Folder) prune(made Origin, keep int) error {
+	others, err := f.Backups(made)
+	others = slices.DeleteFunc(others, func(m Made) bool { return m.File == f.dated(made, backupSuffix) })
+	for _, old := range others[:max(0, len(others)+1-keep)] {
+		if failed := os.Remove(old.File); !errors.Is(failed, fs.ErrNotExist) {
+			err = cmp.Or(err, failed)
+		}
+	}
+	return err
+}
+
+// begin makes a partial file that is one node's.
+func (f Folder) begin(region, node, suffix string) (*Partial, error) {
+	if err := os.MkdirAll(string(f), 0o700); err != nil {
+		return nil, err
+	}
+	return Begin(f.path(region + "." + node + suffix))
+}
+
+// putList replaces the list, unless another node has written a later one. That of an earlier data epoch is kept.
+func (f Folder) putList(l *List, node string, ring keys.Ring) (err error) {
+	p, err := f.begin(l.Region, node, listSuffix)
+	if err != nil {
+		return err
+	}
+	defer func() { err = cmp.Or(err, p.Close()) }()
+	if err := l.Write(p, ring); err != nil {
+		return err
+	}
+	path := f.path(l.Region + listSuffix)
+	switch old, err := ReadList(path); {
+	case errors.Is(err, fs.ErrNotExist), errors.As(err, new(Flaw)):
+	case err != nil:
+		return err
+	case l.Before(old.Origin) && old.DataEpoch == l.DataEpoch:
+		return nil
+	case l.Before(old.Origin):
+		return fmt.Errorf("%s is of a region of this name that began later: stop the one that is not to serve, or give each a folder of its own", path)
+	case old.DataEpoch != l.DataEpoch:
+		if err := os.Rename(path, f.dated(old.Origin, listSuffix)); err != nil {
+			return err
+		}
+	}
+	return p.Commit(path)
+}

@@ -1,0 +1,55 @@
+package backup
+
+import (
+	"cmp"
+	"time"
+)
+
+const (
+	// retryAfter is how long a node waits at most after a failure.
+	retryAfter = time.Minute
+	// stalledAfter is when the others go on beside a node whose folder hangs.
+	stalledAfter = time.Minute
+	// clocksDiffer is by how much a time may lie ahead. One beyond it is of a clock that was wrong, and holds nobody up.
+	clocksDiffer = time.Minute
+)
+
+// Status is what a node says about its scheduled backups. The nodes take turns by it, so that it takes no write, and a folder that
+// fails on one host holds up no other.
+type Status struct {
+	Every  time.Duration `json:"every_ns,omitempty"` // 0: it makes none
+	Newest Made          `json:"newest,omitzero"`    // of the region, as far as it knows
+	Tried  time.Time     `json:"tried,omitzero"`     // when its last turn began
+	Busy   time.Time     `json:"busy,omitzero"`      // while it works in its folder: when it last got on
+	Error  string        `json:"error,omitempty"`
+}
+
+// within reports whether less than d has passed since a time.
+func within(d time.Duration, since, now time.Time) bool {
+	return now.Sub(since) < d && since.Sub(now) < clocksDiffer
+}
+
+// Newest returns the newest backup that any node knows of, the zero one if there is none.
+func Newest(nodes map[string]Status, now time.Time) (newest Made) {
+	for _, s := range nodes {
+		if s.Newest.Time.After(newest.Time) && s.Newest.Time.Sub(now) < clocksDiffer {
+			newest = s.Newest
+		}
+	}
+	return newest
+}
+
+// whoseTurn returns the node that is to make a backup now, if any is: the one that has not tried for longest.
+func whoseTurn(nodes map[string]Status, now time.Time) (next string) {
+	newest := Newest(nodes, now)
+	for id, s := range nodes {
+		switch {
+		case within(stalledAfter, s.Busy, now):
+			return ""
+		case s.Every == 0, !s.Busy.IsZero(), within(s.Every, newest.Time, now), within(min(s.Every, retryAfter), s.Tried, now):
+		case next == "" || cmp.Or(s.Tried.Compare(nodes[next].Tried), cmp.Compare(id, next)) < 0:
+			next = id
+		}
+	}
+	return next
+}

@@ -1,0 +1,180 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+	"google.golang.org/protobuf/proto"
+
+	"meridian/cluster/backup"
+	"meridian/cluster/disk"
+	"meridian/cluster/members"
+	"meridian/cluster/raftlog"
+	"meridian/cluster/roster"
+	"meridian/store"
+	"meridian/store/durable"
+	"meridian/store/storepb"
+)
+
+// indexStep is how far above the last known index the log of a successor begins, so that it meets the min-index of answers that are lost.
+const indexStep = 1 << 32
+
+// Succession is what came of a restore or a recover: a region of one node with the keys of the former, under a new data epoch.
+type Succession struct {
+	At       time.Time `json:"at"`
+	Index    uint64    `json:"index"`    // of the former region, up to which it has everything
+	Complete time.Time `json:"complete"` // writes that were acknowledged later may be lost
+	Known    time.Time `json:"known"`    // keys that were destroyed or disabled later are in use again
+	Keys     uint64    `json:"keys"`
+	Former   []string  `json:"former"` // nodes that are refused from now on
+	backup.Changes
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// untoldFile has the Succession until a command has shown it.
+const untoldFile = "succession.json"
+
+// Untold returns the Succession of a data folder whose command was broken off or is still at work, nil if there is none.
+func Untold(dir string) (s *Succession, err error) {
+	for _, in := range []string{filepath.Join(dir, successorDir, arrivingDir), dir} {
+		if text, err := os.ReadFile(filepath.Join(in, untoldFile)); !errors.Is(err, fs.ErrNotExist) {
+			err = cmp.Or(err, json.Unmarshal(text, &s))
+			return s, err
+		}
+	}
+	return nil, nil
+}
+
+// ChangeOver moves the files of a Succession into place, as the start of the node would.
+func ChangeOver(dir string) error {
+	if !present(dir, successorDir) {
+		return nil
+	}
+	folder, err := lockFolder(dir)
+	if err != nil {
+		return err
+	}
+	defer folder.Close()
+	return folder.changeOver()
+}
+
+// Told notes, after ChangeOver, that the Succession has been shown.
+func Told(dir string) error { return os.RemoveAll(filepath.Join(dir, untoldFile)) }
+
+// successor is the first node of a region that is restored or recovered, while its files are made.
+type successor struct {
+	cfg *Config
+	Succession
+	roster      *roster.Region // as it is to be
+	beyond      uint64         // an index that the former region is known to have reached
+	withdrawals []store.Withdrawal
+}
+
+// formerRegion is a roster, to be changed, with the members that there were.
+func formerRegion(seats *storepb.Roster, all []members.Member) *roster.Region {
+	r := &roster.Region{Roster: proto.CloneOf(seats)}
+	for _, m := range all {
+		r.Members = append(r.Members, roster.Node{ID: m.ID, Address: m.Address, Voter: m.Voter})
+	}
+	return r
+}
+
+// takeOver makes the node the only one of a region.
+func (s *successor) takeOver(r *roster.Region) {
+	s.roster, s.Former = r, []string{}
+	for _, m := range r.Members {
+		if m.ID != s.cfg.NodeID {
+			s.Former = append(s.Former, m.ID)
+		}
+	}
+	r.Succeed(s.cfg.NodeID, s.cfg.address())
+}
+
+// build writes the node's files into an empty folder; fill gives it the former state.
+func (s *successor) build(ctx context.Context, dir string, fill func(*store.Store) error) (err error) {
+	state, err := store.Open(store.Config{Path: filepath.Join(dir, stateFile)})
+	if err != nil {
+		return err
+	}
+	defer func() { err = cmp.Or(err, state.Close()) }()
+	for _, step := range []func(*store.Store) error{fill, s.succeed, func(*store.Store) error { return s.makeLog(ctx, dir, state) }} {
+		if err := step(state); err != nil {
+			return err
+		}
+	}
+	text, err := json.Marshal(s.Succession)
+	return cmp.Or(err, durable.WriteFile(filepath.Join(dir, untoldFile), text, 0o600), ctx.Err())
+}
+
+func (s *successor) date() {
+	s.At = s.cfg.Now().UTC().Truncate(time.Millisecond)
+	s.Changes = s.Changes.At(s.At)
+}
+
+func (s *successor) succeed(state *store.Store) error {
+	s.date()
+	index, term := state.Applied()
+	epoch, id := make([]byte, 16), s.cfg.NodeID
+	rand.Read(epoch)
+	alone := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(id)}}}
+	return state.Succeed(&store.Succession{
+		DataEpoch: epoch, Index: max(index, s.beyond) + indexStep, Term: term + 1, At: s.At,
+		Configuration: raft.EncodeConfiguration(alone), Roster: s.roster.Roster, Withdrawals: s.withdrawals,
+	})
+}
+
+// makeLog makes an empty log behind a snapshot of the state.
+func (s *successor) makeLog(ctx context.Context, dir string, state *store.Store) (err error) {
+	region, _, err := state.Region()
+	if err != nil {
+		return err
+	}
+	log, id, err := openIdleLog(s.cfg, dir)
+	if err != nil {
+		return err
+	}
+	defer func() { err = cmp.Or(err, log.Close()) }()
+	book, err := members.OpenBook(id.stable, nil, s.cfg.BootTime)
+	if err != nil {
+		return err
+	}
+	_, term := state.Applied()
+	if err := cmp.Or(id.setFormed(), id.bindCluster(region.ClusterID, region.DataEpoch), id.stable.Abstain(term), loadMembers(book, state)); err != nil {
+		return err
+	}
+	return snapshotState(ctx, state, log.Snapshots, func() bool { return true })
+}
+
+// openIdleLog opens the log of a node that does not run, whose errors are only returned.
+func openIdleLog(cfg *Config, dir string) (*raftlog.Log, *identity, error) {
+	unheeded := func(error) {}
+	log, err := raftlog.Open(dir, firstIdentity(cfg.NodeID, cfg.Region), raftlog.Options{
+		Limits: cfg.Disk, Logger: hclog.NewNullLogger(), Watch: disk.NewWatchdog(0, unheeded), Fail: unheeded,
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	id, err := loadIdentity(log, cfg.NodeID, cfg.Region)
+	if err != nil {
+		return nil, nil, errors.Join(err, log.Close())
+	}
+	return log, id, nil
+}
+
+// checkClock refuses one that is far behind: once it was set, the reprieve of keys that wait for their deletion might be over.
+func checkClock(now, known time.Time) error {
+	if known.Sub(now) > 24*time.Hour {
+		return fmt.Errorf("the clock of this host says %s, and the data is of %s: set it (timedatectl set-ntp true)", now.UTC().Format(time.DateOnly), known.UTC().Format(time.DateOnly))
+	}
+	return nil
+}

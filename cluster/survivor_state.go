@@ -1,0 +1,123 @@
+package cluster
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/hashicorp/raft"
+
+	"meridian/cluster/backup"
+	"meridian/cluster/raftlog"
+	"meridian/store"
+)
+
+// fill gives an empty state all that the survivor has, and tells the successor about it.
+func (s *Survivor) fill(ctx context.Context, state *store.Store, next *successor) error {
+	// Of state file and snapshot either may be damaged: what is missing in the end, replay finds.
+	damage := s.copyState(ctx, state)
+	if damage != nil && !errors.Is(damage, store.ErrDamaged) {
+		return damage
+	}
+	has, err := s.copySnapshot(state)
+	if err == nil {
+		err = s.replay(state, has)
+	}
+	if err != nil {
+		return errors.Join(damage, err)
+	}
+	v, err := state.View()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	return s.describe(v, next)
+}
+
+// copyState goes record by record, so that damage to what bbolt keeps for itself does not count.
+func (s *Survivor) copyState(ctx context.Context, into *store.Store) (err error) {
+	if !present(s.folder.path(stateFile)) {
+		return nil
+	}
+	old, err := store.Open(store.Config{Path: s.folder.path(stateFile)})
+	if err != nil {
+		return err
+	}
+	defer func() { err = cmp.Or(err, old.Close()) }()
+	v, err := old.Snapshot()
+	if err != nil {
+		return err
+	}
+	defer v.Close()
+	return into.Copy(ctx, v)
+}
+
+// copySnapshot takes the newest one if the state is behind it, and returns the last entry that the state covers then.
+func (s *Survivor) copySnapshot(into *store.Store) (has raftlog.Position, err error) {
+	has.Index, has.Term = into.Applied()
+	meta, inside, unread := s.log.Snapshots.Newest()
+	if meta == nil || unread != nil || meta.Index <= has.Index {
+		return has, nil
+	}
+	if inside > has.Index {
+		_, content, unread := s.log.Snapshots.Open(meta.ID) // checks all of it
+		if unread != nil {
+			return has, nil
+		}
+		defer content.Close()
+		err = into.Restore(content)
+	}
+	return raftlog.Position{Term: meta.Term, Index: meta.Index}, err
+}
+
+// replay applies the rest of the log. What the node does not know to be committed may have been acknowledged all the same.
+func (s *Survivor) replay(into *store.Store, has raftlog.Position) error {
+	first, errFirst := s.log.FirstIndex()
+	floor, errFloor := raftlog.Values{StableStore: s.log}.Number(identityFloor)
+	replaced, errReplaced := s.log.Replaced()
+	switch err := cmp.Or(errFirst, errFloor, errReplaced); {
+	case err != nil:
+		return err
+	case first > has.Index+1, max(s.end.Index, has.Index) < floor, (first == 0 || replaced) && has.Before(s.end):
+		return fmt.Errorf("neither the state of %s nor its snapshot can be used: %s", s.cfg.NodeID, elsewhere)
+	case replaced:
+		return nil
+	}
+	var batch []store.Entry
+	flush := func() error {
+		_, err := into.Apply(batch)
+		batch = nil
+		return err
+	}
+	err := s.eachEntry(has.Index+1, func(entry *raft.Log) error {
+		if entry.Type == raft.LogCommand {
+			batch = append(batch, store.Entry{Index: entry.Index, Term: entry.Term, Data: entry.Data})
+		}
+		if len(batch) < 256 {
+			return nil
+		}
+		return flush()
+	})
+	return cmp.Or(err, flush())
+}
+
+func (s *Survivor) describe(v *store.View, next *successor) (err error) {
+	region, _ := v.Region()
+	bound, errBound := raftlog.Values{StableStore: s.log}.Bytes(identityCluster)
+	seats, errSeats := v.Roster()
+	next.Changes, err = backup.ChangesOf(v)
+	if err := cmp.Or(errBound, errSeats, err, checkClock(s.cfg.Now(), v.LastStamp())); err != nil {
+		return err
+	}
+	if region.Region != s.cfg.Region || bound != nil && !bytes.Equal(bound, region.Identity()) {
+		return fmt.Errorf("%w: its state is not of the region of its log; %s", ErrForeignData, elsewhere)
+	}
+	next.Index, next.Complete, next.Known, next.Keys = s.end.Index, v.LastStamp(), v.LastStamp(), v.Totals().Keys
+	next.takeOver(formerRegion(seats, s.members))
+	if seat := next.roster.Seat(s.cfg.NodeID); seat.Key == nil { // a joiner that had not caught up as far as its own seat
+		seat.Key = s.book.Key(seat.Id)
+	}
+	return nil
+}

@@ -1,0 +1,52 @@
+package region
+
+import (
+	"fmt"
+	"time"
+
+	"meridian/cluster/backup"
+)
+
+// backupsStatus is about the scheduled backups of a region.
+type backupsStatus struct {
+	Every  float64      `json:"every_seconds"`
+	Newest *backup.Made `json:"newest,omitempty"` // that was checked
+
+	age time.Duration
+}
+
+// backupLate is by how much two intervals are exceeded before that is a problem, as in the alert.
+const backupLate = 10 * time.Minute
+
+func (r *regionStatus) noteBackups(members []*member, now time.Time) {
+	all, every := make(map[string]backup.Status), time.Duration(0)
+	for _, m := range members {
+		if m.Status == nil {
+			continue
+		}
+		s := m.Status.Backups
+		if all[m.ID], every = s, max(every, s.Every); s.Error != "" {
+			r.Problems = append(r.Problems, m.ID+" fails at its backups: "+s.Error)
+		}
+	}
+	if every == 0 {
+		return
+	}
+	r.Backups = &backupsStatus{Every: every.Seconds()}
+	if newest := backup.Newest(all, now); newest.File != "" {
+		r.Backups.Newest, r.Backups.age = &newest, max(0, now.Sub(newest.Time)).Round(time.Second)
+	}
+	if r.Backups.age > 2*every+backupLate {
+		r.Problems = append(r.Problems, fmt.Sprintf("the newest backup is %v old, and one is due every %v. Meanwhile: meridian backup save FILE", r.Backups.age, every))
+	}
+}
+
+func (b *backupsStatus) words() string {
+	switch {
+	case b == nil:
+		return "none is scheduled (backups.to)"
+	case b.Newest == nil:
+		return "scheduled, and none is known yet"
+	}
+	return fmt.Sprintf("%v ago, checked: %s on %s", b.age, b.Newest.File, b.Newest.Node)
+}

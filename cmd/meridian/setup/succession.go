@@ -1,0 +1,99 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"meridian/cluster"
+	"meridian/cmd/meridian/cli"
+)
+
+// successorView is the node of a region that was restored or recovered.
+type successorView struct {
+	nodeView
+	DryRun     bool                `json:"dry_run"`
+	Holdings   []cluster.Holding   `json:"holdings,omitempty"` // of recover
+	Succession *cluster.Succession `json:"succession,omitempty"`
+}
+
+// foretell ends a dry run.
+func (h *host) foretell(view successorView) error {
+	view.nodeView, view.DryRun = h.view(), true
+	view.Started = false
+	return cmp.Or(h.Value(view, func(w io.Writer) {
+		fmt.Fprintf(w, "%s would be the only node of %s. Nothing was changed.\n", view.Node, view.Region)
+		if view.Succession != nil {
+			writeSuccession(w, view.Succession)
+		}
+	}), errDryRun)
+}
+
+// tell says what has come back and what has not, and makes the token where the node runs.
+func (h *host) tell(ctx context.Context, s *cli.Session, view successorView) (err error) {
+	view.nodeView = h.view()
+	if view.Succession, err = cluster.Untold(h.node.Node.Data); view.Succession == nil || err != nil {
+		return cmp.Or(err, errors.New("another command has finished this meanwhile: look at `meridian status`"))
+	}
+	next := "Start it with: " + h.startLine() + "\nFor other hosts to join: meridian cluster token --uses 2"
+	if s != nil {
+		if view.Token, err = inviteTwo(ctx, s); err != nil {
+			view.Problems = []string{"There is no token: " + err.Error()} // which must not end a node that serves
+			next = "! " + cli.Printable(view.Problems[0]) + "\nOnce that is mended: meridian cluster token --uses 2"
+		} else {
+			next = "On two more hosts, within 15 minutes, with --address HOST behind it, or --rejoin where one has a node:\n\nmeridian join " + view.Token
+		}
+	}
+	err = h.Value(view, func(w io.Writer) {
+		if h.Quiet {
+			writeSuccession(h.Err, view.Succession) // nothing comes back to life silently
+			fmt.Fprintln(w, cmp.Or(view.Token, view.Config))
+			return
+		}
+		view.write(w, h.dir)
+		writeSuccession(w, view.Succession)
+		fmt.Fprintf(w, "\n%s\n", next)
+	})
+	if err != nil {
+		return err
+	}
+	return cluster.Told(h.node.Node.Data)
+}
+
+func writeSuccession(w io.Writer, s *cluster.Succession) {
+	fmt.Fprintf(w, "\nIt has %s, and every write up to %s (index %d).\n", cli.Counted(s.Keys, "key", "keys"), cli.Moment(s.Complete), s.Index)
+	list := func(heading string, lines []string) {
+		if len(lines) > 0 {
+			fmt.Fprintf(w, "%s:\n  %s\n", heading, strings.Join(lines, "\n  "))
+		}
+	}
+	list("Destroyed since, and taken out", s.Destroyed)
+	list("Disabled since, or to be deleted, and back as disabled", s.Disabled)
+	list("Back without their imported material, which was deleted since", s.WithoutMaterial)
+	list("! To be destroyed, unless you cancel that (meridian key undelete KEY)", deletionLines(s))
+	fmt.Fprintln(w, "! Keys and versions that were made later are lost, with what was encrypted under them. Aliases and policies are as they were then.")
+	fmt.Fprintf(w, "! It cannot know what was destroyed or disabled after %s: such keys are in use again.\n", cli.Moment(s.Known))
+	if len(s.Former) > 0 {
+		fmt.Fprintf(w, "! Refused from now on: %s. Keep them stopped, for a majority of them would serve as a second region.\n", strings.Join(s.Former, ", "))
+	}
+	for _, warning := range s.Warnings {
+		fmt.Fprintln(w, "!", cli.Printable(warning))
+	}
+}
+
+func deletionLines(s *cluster.Succession) (lines []string) {
+	for _, d := range s.Deletions {
+		line := d.Key + "  on " + cli.Moment(d.Due)
+		if !d.Due.Equal(d.WasDue) {
+			line += ", moved from " + cli.Moment(d.WasDue)
+		}
+		if d.Cancelled {
+			line += "; that was CANCELLED after the backup: cancel it again"
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
