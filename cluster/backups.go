@@ -32,7 +32,8 @@ func newBackups(n *Node) *Backups {
 	b := &Backups{node: n, streams: make(map[*io.PipeWriter]bool)}
 	b.scheduler = backup.NewScheduler(backup.Config{
 		Node: n.cfg.NodeID, Ring: n.Material, Logger: n.log, Now: n.cfg.Now, Room: b.room, Origin: b.origin, List: b.list, Others: b.others,
-		Open: func(ctx context.Context) (io.ReadCloser, error) { return b.Open(ctx, false) },
+		Reconfigured: func() uint64 { return n.members.Index() },
+		Open:         func(ctx context.Context) (io.ReadCloser, error) { return b.Open(ctx, false) },
 	})
 	b.Schedule(n.cfg.Backups)
 	return b
@@ -163,7 +164,7 @@ func (b *Backups) list(ctx context.Context) (*backup.List, error) {
 	}
 	return store.FromView(b.node.store, func(v *store.View) (*backup.List, error) {
 		all, err := v.Withdrawals()
-		return &backup.List{Origin: backup.OriginOf(v, fresh.Time), Withdrawals: all}, b.judge(err)
+		return &backup.List{Origin: backup.OriginOf(v, fresh.Time), Members: b.node.members.All(), Withdrawals: all}, b.judge(err)
 	})
 }
 

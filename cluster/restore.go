@@ -6,6 +6,7 @@ import (
 	"crypto"
 	"fmt"
 	"io"
+	"slices"
 
 	"meridian/cluster/authority"
 	"meridian/cluster/backup"
@@ -18,7 +19,7 @@ import (
 
 // RestoredName returns the id of the node on which a backup is restored, as a joiner would get it.
 func RestoredName(b *backup.Checked, a roster.Application) (string, error) {
-	return formerRegion(b.Roster, append([]members.Member{{ID: a.Former}}, b.Members...)).FreeName(a)
+	return formerRegion(b.Roster, slices.Concat([]members.Member{{ID: a.Former}}, b.Members, b.Sequel.Members)).FreeName(a)
 }
 
 // Restore readies a host for the first start of a region from a backup. Nothing is written before Do.
@@ -32,17 +33,18 @@ type Restore struct {
 func PlanRestore(ctx context.Context, cfg Config, b *backup.Checked, nodeKey, apiKey crypto.PublicKey) (*Restore, error) {
 	cfg.setDefaults()
 	var addresses []string
-	for _, m := range b.Members {
+	former := slices.Concat(b.Members, b.Sequel.Members)
+	for _, m := range former {
 		addresses = append(addresses, m.Address)
 	}
-	if seen := cfg.Sight(ctx, addresses); len(seen) > 0 {
-		return nil, fmt.Errorf("%s still answers for region %s at %s, and a restore would make a second one. If it has its data, `meridian recover` there loses less; else stop it first",
+	if seen := cfg.Sight(ctx, slices.Compact(slices.Sorted(slices.Values(addresses)))); len(seen) > 0 {
+		return nil, fmt.Errorf("%s still answers for region %s at %s, and a restore would make a second one. If it serves, join it; if it has its data, `meridian recover` there loses less; else stop it first",
 			seen[0].ID, cfg.Region, seen[0].Address)
 	}
 	if err := cmp.Or(ctx.Err(), checkClock(cfg.Now(), b.Time)); err != nil {
 		return nil, err
 	}
-	return planRestore(&cfg, b, formerRegion(b.Roster, b.Members), nodeKey, apiKey)
+	return planRestore(&cfg, b, formerRegion(b.Roster, former), nodeKey, apiKey)
 }
 
 // PlanDrill is PlanRestore for a node that knows nothing of the region's others, and has no certificate that they would take.
@@ -52,12 +54,8 @@ func PlanDrill(cfg Config, b *backup.Checked, nodeKey crypto.PublicKey) (*Restor
 }
 
 func planRestore(cfg *Config, b *backup.Checked, former *roster.Region, nodeKey, apiKey crypto.PublicKey) (*Restore, error) {
-	r := &Restore{backup: b, successor: successor{cfg: cfg, Succession: Succession{
-		Index: b.Index, Complete: b.Complete(), Known: b.Known(), Keys: b.Keys - uint64(len(b.Changes.Destroyed)), Changes: b.Changes,
-	}}}
-	if b.List != nil {
-		r.beyond, r.withdrawals = b.List.Index, b.List.Withdrawals
-	}
+	r := &Restore{backup: b, successor: successor{cfg: cfg}}
+	r.inherit(&b.Manifest, b.Changes, b.Sequel)
 	if err := b.Unopened(); err != nil {
 		r.Warnings = append(r.Warnings, backup.Named("The backup", err).Error())
 	}

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -75,18 +76,29 @@ func Told(dir string) error { return os.RemoveAll(filepath.Join(dir, untoldFile)
 type successor struct {
 	cfg *Config
 	Succession
-	roster      *roster.Region // as it is to be
-	beyond      uint64         // an index that the former region is known to have reached
-	withdrawals []store.Withdrawal
+	roster *roster.Region // as it is to be
+	later  backup.Sequel
 }
 
-// formerRegion is a roster, to be changed, with the members that there were.
+// formerRegion is a roster, to be changed, with the members that there were; of one that is named twice the last counts.
 func formerRegion(seats *storepb.Roster, all []members.Member) *roster.Region {
 	r := &roster.Region{Roster: proto.CloneOf(seats)}
 	for _, m := range all {
+		r.Members = slices.DeleteFunc(r.Members, func(n roster.Node) bool { return n.ID == m.ID })
 		r.Members = append(r.Members, roster.Node{ID: m.ID, Address: m.Address, Voter: m.Voter})
 	}
 	return r
+}
+
+// inherit notes how far the former state goes, and what is known of the time after it.
+func (s *successor) inherit(m *backup.Manifest, changes backup.Changes, later backup.Sequel) {
+	s.Index, s.Complete, s.Keys, s.Changes, s.later = m.Index, m.Complete(), m.Keys-uint64(len(changes.Destroyed)), changes, later
+	if s.Known = s.Complete; later.Known.After(s.Known) {
+		s.Known = later.Known
+	}
+	if !later.Restored.IsZero() {
+		s.Warnings = append(s.Warnings, "The region was restored or recovered once more after this data, on "+later.Restored.UTC().Format(time.DateTime)+" UTC: a backup from after that may have more")
+	}
 }
 
 // takeOver makes the node the only one of a region.
@@ -123,13 +135,13 @@ func (s *successor) date() {
 
 func (s *successor) succeed(state *store.Store) error {
 	s.date()
-	index, term := state.Applied()
+	_, term := state.Applied()
 	epoch, id := make([]byte, 16), s.cfg.NodeID
 	rand.Read(epoch)
 	alone := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(id)}}}
 	return state.Succeed(&store.Succession{
-		DataEpoch: epoch, Index: max(index, s.beyond) + indexStep, Term: term + 1, At: s.At,
-		Configuration: raft.EncodeConfiguration(alone), Roster: s.roster.Roster, Withdrawals: s.withdrawals,
+		DataEpoch: epoch, Index: max(s.Index, s.later.Index) + indexStep, Term: term + 1, At: s.At,
+		Configuration: raft.EncodeConfiguration(alone), Roster: s.roster.Roster, Withdrawals: s.later.Withdrawals(), Cancelled: s.Cancelled,
 	})
 }
 

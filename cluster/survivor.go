@@ -1,13 +1,18 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"strings"
 	"sync"
+	"syscall"
 
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/backup"
 	"meridian/cluster/clusterpb"
 	"meridian/cluster/members"
 	"meridian/cluster/raftlog"
@@ -18,21 +23,22 @@ import (
 
 // Survivor is the data folder of a node that is stopped, and can't start until Close.
 type Survivor struct {
-	cfg     Config
-	folder  lockedFolder
-	log     *raftlog.Log
-	book    *members.Book
-	members []members.Member
-	end     raftlog.Position
+	cfg        Config
+	folder     lockedFolder
+	log        *raftlog.Log
+	book       *members.Book
+	members    []members.Member
+	end        raftlog.Position
+	withoutLog bool
 }
 
-// OpenSurvivor opens the folder of a node. Errors: ErrInUse, and those by which Open refuses one.
-func OpenSurvivor(cfg Config) (s *Survivor, err error) {
+// OpenSurvivor opens the folder of a node; withoutLog, its state file alone. Errors: ErrInUse, and those by which Open refuses one.
+func OpenSurvivor(cfg Config, withoutLog bool) (s *Survivor, err error) {
 	cfg.setDefaults()
-	if !present(cfg.DataDir, raftlog.File) && !present(cfg.DataDir, successorDir) {
-		return nil, fmt.Errorf("%s has no %s: mount its disk, or %s", cfg.DataDir, raftlog.File, elsewhere)
+	if !HasData(cfg.DataDir) && !present(cfg.DataDir, successorDir) {
+		return nil, fmt.Errorf("%s has no data: mount its disk, or %s", cfg.DataDir, elsewhere)
 	}
-	s = &Survivor{cfg: cfg}
+	s = &Survivor{cfg: cfg, withoutLog: withoutLog}
 	if s.folder, err = lockFolder(cfg.DataDir); err != nil {
 		return nil, err
 	}
@@ -48,24 +54,59 @@ func (s *Survivor) open() (err error) {
 	if err := s.folder.changeOver(); err != nil {
 		return err
 	}
-	var id *identity
-	if s.log, id, err = openIdleLog(&s.cfg, s.cfg.DataDir); err != nil {
-		return err
+	switch {
+	case s.withoutLog:
+		err = s.openStandIn()
+	case !present(s.folder.path(raftlog.File)):
+		err = s.unusableLog(ErrNoLog)
+	default:
+		err = s.unusableLog(s.openLog(s.cfg.DataDir))
 	}
-	if s.book, err = members.OpenBook(id.stable, s.cfg.firstMembers(), s.cfg.BootTime); err != nil {
-		return err
-	}
-	switch s.end, err = s.log.End(); {
+	switch {
 	case err != nil:
 		return err
 	case s.book.Removed(s.cfg.NodeID):
 		return ErrRemoved
 	case s.end.Index == 0:
-		return fmt.Errorf("%s has never had the region's data: %s", s.cfg.NodeID, elsewhere)
+		return fmt.Errorf("%s has none of the region's data: %s", s.cfg.NodeID, elsewhere)
 	case present(s.cfg.DataDir, differsMarker):
 		return fmt.Errorf("the state of %s was found to differ from the others': %s", s.cfg.NodeID, elsewhere)
 	}
 	return s.findMembers()
+}
+
+func (s *Survivor) openLog(dir string) (err error) {
+	var id *identity
+	if s.log, id, err = openIdleLog(&s.cfg, dir); err != nil {
+		return err
+	}
+	if s.book, err = members.OpenBook(id.stable, s.cfg.firstMembers(), s.cfg.BootTime); err == nil {
+		s.end, err = s.log.End()
+	}
+	return err
+}
+
+// standInDir has an empty log, in the place of one that can't be read.
+const standInDir = "log.partial"
+
+func (s *Survivor) openStandIn() error {
+	dir := s.folder.path(standInDir)
+	if err := cmp.Or(os.RemoveAll(dir), os.Mkdir(dir, 0o700), s.openLog(dir)); err != nil {
+		return err
+	}
+	return s.withState(func(state *store.Store) error {
+		s.end.Index, s.end.Term = state.Applied()
+		return loadMembers(s.book, state)
+	})
+}
+
+// unusableLog gives an error of the log the advice for a node that has no others.
+func (s *Survivor) unusableLog(err error) error {
+	if err == nil || errors.Is(err, ErrInUse) || errors.Is(err, ErrForeignData) || errors.As(err, new(syscall.Errno)) {
+		return err
+	}
+	return fmt.Errorf("%s. Recover on another node, or give up the last writes that %s has not applied: --without-log",
+		strings.TrimSuffix(err.Error(), "; "+raftlog.StaysAway), s.cfg.NodeID)
 }
 
 // findMembers goes by the latest configuration, committed or not, as an election does.
@@ -75,21 +116,19 @@ func (s *Survivor) findMembers() error {
 	if err != nil {
 		return err
 	}
-	return s.eachEntry(max(first, s.book.Index()+1), func(entry *raft.Log) error {
-		if entry.Type == raft.LogConfiguration {
+	return s.eachEntry(max(first, s.book.Index()+1), func(entry *raft.Log, unread error) error {
+		if unread == nil && entry.Type == raft.LogConfiguration { // replay tells of one that is needed
 			s.members = s.book.Located(members.Of(raft.DecodeConfiguration(entry.Data).Servers))
 		}
 		return nil
 	})
 }
 
-func (s *Survivor) eachEntry(from uint64, f func(*raft.Log) error) error {
+func (s *Survivor) eachEntry(from uint64, f func(entry *raft.Log, unread error) error) error {
 	last, err := s.log.LastIndex()
 	for ; from <= last && err == nil; from++ {
 		var entry raft.Log
-		if err = s.log.GetLog(from, &entry); err == nil {
-			err = f(&entry)
-		}
+		err = f(&entry, s.log.GetLog(from, &entry))
 	}
 	return err
 }
@@ -99,7 +138,7 @@ func (s *Survivor) Close() error {
 	if s.log == nil {
 		return s.folder.Close()
 	}
-	return errors.Join(s.log.Close(), s.folder.Close())
+	return errors.Join(s.log.Close(), os.RemoveAll(s.folder.path(standInDir)), s.folder.Close())
 }
 
 // RollCall asks the other members in the node's name.
@@ -113,6 +152,7 @@ func (s *Survivor) RollCall(ctx context.Context) (*RollCall, error) {
 	for i, m := range s.members {
 		answers[i] = MemberStatus{ID: m.ID, Address: m.Address, Voter: m.Voter}
 		if m.ID == s.cfg.NodeID {
+			answers[i].Voter = m.Voter && !s.withoutLog
 			answers[i].Status = &Status{Role: "stopped", DataEpoch: dataEpochIn(s.book), LogEnd: s.end}
 			continue
 		}
@@ -130,14 +170,15 @@ func (s *Survivor) RollCall(ctx context.Context) (*RollCall, error) {
 }
 
 // Recover makes the node a region of one, with all that it has, unless the RollCall refuses. ChangeOver, or the node's start, puts that in place.
-func (s *Survivor) Recover(ctx context.Context, lost []string) error {
+// lists may be nil; else the Config needs its Seal.
+func (s *Survivor) Recover(ctx context.Context, lost []string, lists *backup.Lists) error {
 	// A leader may have counted on this node until it stopped, and until a lease later have granted more.
 	if err := wait.Sleep(ctx, 2*(s.cfg.Timing.Lease+s.cfg.Timing.LeaseMargin), nil); err != nil {
 		return err
 	}
 	return s.folder.decide(func(dir string) error {
-		next := &successor{cfg: &s.cfg, beyond: s.end.Index}
-		if err := next.build(ctx, dir, func(state *store.Store) error { return s.fill(ctx, state, next) }); err != nil {
+		next := &successor{cfg: &s.cfg}
+		if err := next.build(ctx, dir, func(state *store.Store) error { return s.fill(ctx, state, next, lists) }); err != nil {
 			return err
 		}
 		call, err := s.RollCall(ctx) // last, for a lost node may have come back meanwhile

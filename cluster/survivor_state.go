@@ -6,16 +6,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/hashicorp/raft"
 
 	"meridian/cluster/backup"
+	"meridian/cluster/keys"
 	"meridian/cluster/raftlog"
 	"meridian/store"
 )
 
 // fill gives an empty state all that the survivor has, and tells the successor about it.
-func (s *Survivor) fill(ctx context.Context, state *store.Store, next *successor) error {
+func (s *Survivor) fill(ctx context.Context, state *store.Store, next *successor, lists *backup.Lists) error {
 	// Of state file and snapshot either may be damaged: what is missing in the end, replay finds.
 	damage := s.copyState(ctx, state)
 	if damage != nil && !errors.Is(damage, store.ErrDamaged) {
@@ -33,11 +35,26 @@ func (s *Survivor) fill(ctx context.Context, state *store.Store, next *successor
 		return err
 	}
 	defer v.Close()
-	return s.describe(v, next)
+	if err := s.checkState(v); err != nil {
+		return err
+	}
+	later, err := s.sequel(ctx, v, lists)
+	if err != nil {
+		return err
+	}
+	return s.describe(v, next, later)
 }
 
 // copyState goes record by record, so that damage to what bbolt keeps for itself does not count.
-func (s *Survivor) copyState(ctx context.Context, into *store.Store) (err error) {
+func (s *Survivor) copyState(ctx context.Context, into *store.Store) error {
+	return s.withState(func(old *store.Store) error {
+		_, err := store.FromView(old, func(v *store.View) (any, error) { return nil, into.Copy(ctx, v) })
+		return err
+	})
+}
+
+// withState opens the survivor's state file, if it has one.
+func (s *Survivor) withState(use func(*store.Store) error) error {
 	if !present(s.folder.path(stateFile)) {
 		return nil
 	}
@@ -45,13 +62,7 @@ func (s *Survivor) copyState(ctx context.Context, into *store.Store) (err error)
 	if err != nil {
 		return err
 	}
-	defer func() { err = cmp.Or(err, old.Close()) }()
-	v, err := old.Snapshot()
-	if err != nil {
-		return err
-	}
-	defer v.Close()
-	return into.Copy(ctx, v)
+	return cmp.Or(use(old), old.Close())
 }
 
 // copySnapshot takes the newest one if the state is behind it, and returns the last entry that the state covers then.
@@ -91,7 +102,10 @@ func (s *Survivor) replay(into *store.Store, has raftlog.Position) error {
 		batch = nil
 		return err
 	}
-	err := s.eachEntry(has.Index+1, func(entry *raft.Log) error {
+	err := s.eachEntry(has.Index+1, func(entry *raft.Log, unread error) error {
+		if unread != nil {
+			return s.unusableLog(unread)
+		}
 		if entry.Type == raft.LogCommand {
 			batch = append(batch, store.Entry{Index: entry.Index, Term: entry.Term, Data: entry.Data})
 		}
@@ -103,19 +117,42 @@ func (s *Survivor) replay(into *store.Store, has raftlog.Position) error {
 	return cmp.Or(err, flush())
 }
 
-func (s *Survivor) describe(v *store.View, next *successor) (err error) {
+func (s *Survivor) checkState(v *store.View) error {
 	region, _ := v.Region()
-	bound, errBound := raftlog.Values{StableStore: s.log}.Bytes(identityCluster)
-	seats, errSeats := v.Roster()
-	next.Changes, err = backup.ChangesOf(v)
-	if err := cmp.Or(errBound, errSeats, err, checkClock(s.cfg.Now(), v.LastStamp())); err != nil {
-		return err
-	}
+	bound, err := raftlog.Values{StableStore: s.log}.Bytes(identityCluster)
 	if region.Region != s.cfg.Region || bound != nil && !bytes.Equal(bound, region.Identity()) {
 		return fmt.Errorf("%w: its state is not of the region of its log; %s", ErrForeignData, elsewhere)
 	}
-	next.Index, next.Complete, next.Known, next.Keys = s.end.Index, v.LastStamp(), v.LastStamp(), v.Totals().Keys
-	next.takeOver(formerRegion(seats, s.members))
+	return cmp.Or(err, checkClock(s.cfg.Now(), v.LastStamp()))
+}
+
+// sequel is what the others have listed while the survivor was away.
+func (s *Survivor) sequel(ctx context.Context, v *store.View, lists *backup.Lists) (backup.Sequel, error) {
+	if lists == nil {
+		return backup.Sequel{}, nil
+	}
+	region, _ := v.Region()
+	ring, _, err := keys.OpenKeyring(ctx, s.cfg.Seal, region)
+	if err != nil {
+		return backup.Sequel{}, err
+	}
+	defer ring.Close()
+	return lists.After(backup.OriginOf(v, v.LastStamp()), ring)
+}
+
+func (s *Survivor) describe(v *store.View, next *successor, later backup.Sequel) error {
+	seats, errSeats := v.Roster()
+	changes, err := backup.ChangesOf(v, &later)
+	if err := cmp.Or(errSeats, err); err != nil {
+		return err
+	}
+	m := backup.ManifestOf(v, v.LastStamp())
+	m.Index = max(m.Index, s.end.Index)
+	next.inherit(m, changes, later)
+	next.takeOver(formerRegion(seats, slices.Concat(s.members, later.Members)))
+	if seats.Nodes == nil || seats.Api == nil {
+		next.Warnings = append(next.Warnings, "The region was formed by hand: give the joins ready certificates (--node-cert, --api-cert), "+bringAuthority)
+	}
 	if seat := next.roster.Seat(s.cfg.NodeID); seat.Key == nil { // a joiner that had not caught up as far as its own seat
 		seat.Key = s.book.Key(seat.Id)
 	}

@@ -215,27 +215,16 @@ func TestOldSnapshotIsSkipped(t *testing.T) {
 	a.ok(createKey(2))
 }
 
-// A snapshot of another data epoch was restored by a user: it may go back.
-func TestSnapshotOfANewEpochIsTaken(t *testing.T) {
+// A snapshot of another data epoch is of the region before a restore, or after one.
+func TestSnapshotOfAnotherEpochIsRefused(t *testing.T) {
 	user := emptyStore(t)
 	init := initRegion()
 	init.DataEpoch = []byte("data epoch 00002")
 	user.ok(init)
-	a := newRegion(t)
-	for n := range 5 {
-		a.ok(createKey(n))
+	user.ok(createKey(1))
+	if err := newRegion(t).restore(user.snapshot()); !errors.Is(err, ErrForeignSnapshot) {
+		t.Error(err)
 	}
-	if err := a.restore(user.snapshot()); err != nil {
-		t.Fatal(err)
-	}
-	if now, _ := a.store.Applied(); now != 1 {
-		t.Errorf("applied %d", now)
-	}
-	a.read(func(v *View) {
-		if _, err := v.Key(id(1)); !errors.Is(err, ErrKeyNotFound) { // the memo forgot as well
-			t.Error(err)
-		}
-	})
 }
 
 // Whatever is no complete snapshot of this region is refused, and the state
@@ -288,7 +277,7 @@ func TestBadSnapshotsAreRefused(t *testing.T) {
 		{"trailer with another term", altered(func(t *storepb.SnapshotTrailer) { t.AppliedTerm++ }), ErrSnapshot},
 		{"trailer with another hash", altered(func(t *storepb.SnapshotTrailer) { t.StateHash = bytes.Repeat([]byte{1}, 32) }), ErrSnapshot},
 		{"trailer with another level", altered(func(t *storepb.SnapshotTrailer) { t.FeatureLevel = 0 }), ErrSnapshot},
-		{"trailer with another epoch", altered(func(t *storepb.SnapshotTrailer) { t.DataEpoch = nil }), ErrSnapshot},
+		{"trailer with another epoch", altered(func(t *storepb.SnapshotTrailer) { t.DataEpoch = nil }), ErrForeignSnapshot},
 		{"trailer with another size", altered(func(t *storepb.SnapshotTrailer) { t.DatabaseBytes-- }), ErrSnapshot},
 		{"trailer of another cluster", altered(func(t *storepb.SnapshotTrailer) { t.ClusterId = []byte("x") }), ErrForeignSnapshot},
 		{"no database", assemble(t, nil, &storepb.SnapshotTrailer{AppliedIndex: 100}), ErrDamaged},

@@ -24,31 +24,33 @@ type Succession struct {
 	At            time.Time
 	Configuration []byte // Raft's
 	Roster        *storepb.Roster
-	Withdrawals   []Withdrawal // of a later state
+	Withdrawals   []Withdrawal   // of a later state
+	Cancelled     []crypto.KeyID // keys whose deletion was cancelled in it
 }
 
 // Succeed takes several transactions. Nobody else may use the store, which after an error is to be thrown away.
 func (s *Store) Succeed(c *Succession) error {
-	for some := range slices.Chunk(c.Withdrawals, maxDestroyed) {
-		if err := amendEach(s, c, some, (*applier).withdraw); err != nil {
-			return err
-		}
-	}
 	until := c.At.Add(Reprieve)
-	due, err := FromView(s, func(v *View) ([]crypto.KeyID, error) { return v.DueDeletions(until, math.MaxInt) })
-	if err != nil {
-		return err
-	}
-	for some := range slices.Chunk(due, maxDestroyed) {
-		if err := amendEach(s, c, some, func(a *applier, id crypto.KeyID) { a.postpone(id, until) }); err != nil {
-			return err
-		}
-	}
-	return amendEach(s, c, []*Succession{c}, (*applier).succeed)
+	err := cmp.Or(amendEach(s, c, c.Withdrawals, (*applier).withdraw), amendEach(s, c, c.Cancelled, (*applier).spare))
+	due, errDue := FromView(s, func(v *View) ([]crypto.KeyID, error) { return v.DueDeletions(until, math.MaxInt) })
+	return cmp.Or(err, errDue,
+		amendEach(s, c, due, func(a *applier, id crypto.KeyID) { a.postpone(id, until) }),
+		s.amend(c, func(a *applier) { a.succeed(c) }))
 }
 
-// amendEach is one transaction of a succession.
 func amendEach[T any](s *Store, c *Succession, items []T, amend func(*applier, T)) (err error) {
+	for some := range slices.Chunk(items, maxDestroyed) {
+		err = s.amend(c, func(a *applier) {
+			for _, item := range some {
+				amend(a, item)
+			}
+		})
+	}
+	return err
+}
+
+// amend is one transaction of a succession. After one has failed, all fail with its error.
+func (s *Store) amend(c *Succession, amend func(*applier)) (err error) {
 	s.write.Lock()
 	defer s.write.Unlock()
 	db, err := s.beginWrite()
@@ -62,15 +64,20 @@ func amendEach[T any](s *Store, c *Succession, items []T, amend func(*applier, T
 			return err
 		}
 		a.index, a.stamp, a.principal = c.Index, max(c.At.UnixMilli(), a.state.LastStampMs), "restore"
-		for _, item := range items {
-			amend(a, item)
-		}
+		amend(a)
 		return cmp.Or(a.err, a.saveState())
 	})
 	if err != nil {
 		return err
 	}
 	return s.install(db)
+}
+
+// spare cancels a deletion, and leaves the key out of use.
+func (a *applier) spare(id crypto.KeyID) {
+	_, err := a.cancelKeyDeletion(&storepb.CancelKeyDeletion{KeyId: id[:]})
+	a.fail(err)
+	a.withdraw(Withdrawal{Key: id, State: Disabled.String()})
 }
 
 func (a *applier) postpone(id crypto.KeyID, until time.Time) {

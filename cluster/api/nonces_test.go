@@ -327,3 +327,19 @@ func BenchmarkNonce(b *testing.B) {
 		}
 	}
 }
+
+// The nonces of the last writes before a restore are lost with them, also on a node that joins afterwards.
+func TestWritesFromBeforeARestoreAreRefused(t *testing.T) {
+	for name, test := range map[string]struct{ restored, floor time.Duration }{
+		"a minute before the start": {-time.Minute, -59 * time.Second},
+		"by a clock that was ahead": {365 * 24 * time.Hour, time.Second},
+	} {
+		settings := nonceSettings("", nonceStart)
+		settings.restored = nonceStart.Add(test.restored)
+		g, floor, now := mustOpenNonces(t, settings), nonceStart.Add(test.floor), nonceStart.Add(time.Minute)
+		before, at := g.use("key", "a", floor.Add(-time.Second), now, true), g.use("key", "b", floor, now, true)
+		if before != nonceForgotten || at != nonceFresh || !g.since(now).Equal(floor) {
+			t.Errorf("%s: %d before the floor, %d at it, which is %v", name, before, at, g.since(now))
+		}
+	}
+}

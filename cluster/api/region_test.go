@@ -76,8 +76,9 @@ func newTestRegion(tb testing.TB, now func() time.Time) *testRegion {
 	return r
 }
 
-// Membership is for tests with real nodes.
+// Membership and Backups are for tests with real nodes.
 func (r *testRegion) Membership() *cluster.Membership { return nil }
+func (r *testRegion) Backups() *cluster.Backups       { return nil }
 
 func (r *testRegion) Levels(context.Context) (cluster.Levels, error) { return r.levels, r.levelsErr }
 

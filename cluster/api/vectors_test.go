@@ -102,6 +102,7 @@ func (noRegion) TransportKey(*store.View, uint32) (*crypto.TransportKey, error) 
 	return nil, cluster.ErrUnavailable
 }
 func (noRegion) Membership() *cluster.Membership { return nil }
+func (noRegion) Backups() *cluster.Backups       { return nil }
 func (noRegion) Levels(context.Context) (cluster.Levels, error) {
 	return cluster.Levels{}, cluster.ErrUnavailable
 }

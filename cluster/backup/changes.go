@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"math"
 	"slices"
 	"time"
 
@@ -11,47 +10,45 @@ import (
 
 // Changes are the keys that do not come back as they were, or not for long.
 type Changes struct {
-	Destroyed       []string   `json:"destroyed,omitempty"`
-	Disabled        []string   `json:"disabled,omitempty"`
-	WithoutMaterial []string   `json:"without_material,omitempty"`
-	Deletions       []Deletion `json:"deletions,omitempty"` // all that wait: any of them may have been cancelled
+	Destroyed       []crypto.KeyID `json:"destroyed,omitempty"`
+	Disabled        []crypto.KeyID `json:"disabled,omitempty"`
+	WithoutMaterial []crypto.KeyID `json:"without_material,omitempty"`
+	Cancelled       []crypto.KeyID `json:"cancelled,omitempty"` // their deletion was: they are disabled instead
+	Deletions       []Deletion     `json:"deletions,omitempty"` // all that wait: any of them may have been cancelled
 }
 
 // Deletion is a key that waits to be destroyed.
 type Deletion struct {
-	Key       string    `json:"key"`
-	Due       time.Time `json:"due"`
-	WasDue    time.Time `json:"was_due"`
-	Cancelled bool      `json:"cancelled,omitempty"` // later, as the list shows
+	Key    crypto.KeyID `json:"key"`
+	Due    time.Time    `json:"due"`
+	WasDue time.Time    `json:"was_due"`
 }
 
-// note takes a key; listed is nil without a list.
-func (c *Changes) note(k *store.Key, listed map[crypto.KeyID]store.Withdrawal) {
-	w := listed[k.ID]
-	switch w.On(k.State, k.Versions) {
+func (c *Changes) note(k *store.Key, later *Sequel) {
+	switch later.withdrawals[k.ID].On(k.State, k.Versions) {
 	case store.Destroys:
-		c.Destroyed = append(c.Destroyed, k.ID.String())
+		c.Destroyed = append(c.Destroyed, k.ID)
 		return
 	case store.Disables:
-		c.Disabled = append(c.Disabled, k.ID.String())
+		c.Disabled = append(c.Disabled, k.ID)
 	case store.TakesMaterial:
-		c.WithoutMaterial = append(c.WithoutMaterial, k.ID.String())
+		c.WithoutMaterial = append(c.WithoutMaterial, k.ID)
 	}
-	if k.State == store.PendingDeletion {
-		c.Deletions = append(c.Deletions, Deletion{Key: k.ID.String(), WasDue: k.DeleteAt, Cancelled: listed != nil && w.State != k.State.String()})
+	switch {
+	case k.State != store.PendingDeletion:
+	case later.cancels(k):
+		c.Cancelled = append(c.Cancelled, k.ID)
+	default:
+		c.Deletions = append(c.Deletions, Deletion{Key: k.ID, WasDue: k.DeleteAt})
 	}
 }
 
-// ChangesOf returns those of a state for which there is no list.
-func ChangesOf(v *store.View) (c Changes, err error) {
-	waiting, err := v.DueDeletions(time.UnixMilli(math.MaxInt64), math.MaxInt)
-	for _, id := range waiting {
-		k, err := v.Key(id)
-		if err != nil {
-			return c, err
-		}
-		c.note(k, nil)
-	}
+// ChangesOf returns those of a state that is no backup.
+func ChangesOf(v *store.View, later *Sequel) (c Changes, err error) {
+	_, _, err = v.Keys(0, 0, func(k *store.Key) bool {
+		c.note(k, later)
+		return false
+	})
 	return c, err
 }
 

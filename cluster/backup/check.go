@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"time"
 
 	"meridian/cluster/join"
 	"meridian/cluster/keys"
@@ -22,18 +21,17 @@ type Checked struct {
 	Bytes    int64
 	Settings join.Settings
 	Roster   *storepb.Roster
-	List     *List   // that a restore goes by; nil: none, or one that is older than the backup
-	Changes  Changes // that it makes
+	Sequel   Sequel
+	Changes  Changes // that a restore makes
 
 	ring     keys.Ring
 	close    func()
 	sum      []byte
-	listed   map[crypto.KeyID]store.Withdrawal
 	unopened []string
 }
 
-// Check reads every record of a backup and opens every secret in it. list may be nil. The caller closes the result.
-func Check(ctx context.Context, from io.Reader, root seal.Provider, list *List) (*Checked, error) {
+// Check reads every record of a backup and opens every secret in it. lists may be nil. The caller closes the result.
+func Check(ctx context.Context, from io.Reader, root seal.Provider, lists *Lists) (*Checked, error) {
 	r, err := NewReader(ctx, from)
 	if err != nil {
 		return nil, err
@@ -42,7 +40,7 @@ func Check(ctx context.Context, from io.Reader, root seal.Provider, list *List) 
 	if err != nil {
 		return nil, err
 	}
-	c, err := r.check(ring, list)
+	c, err := r.check(ring, lists)
 	if err != nil {
 		ring.Close()
 		return nil, err
@@ -57,9 +55,9 @@ func (c *Checked) Close() { c.close() }
 // Ring is the region's keyring, until Close.
 func (c *Checked) Ring() keys.Ring { return c.ring }
 
-func (r *Reader) check(ring keys.Ring, list *List) (c *Checked, err error) {
+func (r *Reader) check(ring keys.Ring, lists *Lists) (c *Checked, err error) {
 	r.ring, c = ring, &Checked{Manifest: r.Manifest, Roster: new(storepb.Roster), ring: ring}
-	if err := c.goBy(list); err != nil {
+	if c.Sequel, err = lists.After(c.Origin, ring); err != nil {
 		return nil, err
 	}
 	if err := r.Each(c.look); err != nil {
@@ -70,20 +68,6 @@ func (r *Reader) check(ring keys.Ring, list *List) (c *Checked, err error) {
 	return c, err
 }
 
-func (c *Checked) goBy(list *List) error {
-	if list == nil {
-		return nil
-	}
-	if err := list.isOf(c.Origin, c.ring); err != nil || list.Before(c.Origin) { // what it names may be in use again
-		return err
-	}
-	c.List, c.listed = list, make(map[crypto.KeyID]store.Withdrawal, len(list.Withdrawals))
-	for _, w := range list.Withdrawals {
-		c.listed[w.Key] = w
-	}
-	return nil
-}
-
 func (c *Checked) look(r store.Record) error {
 	decoded, err := r.Decode()
 	if err != nil {
@@ -91,7 +75,7 @@ func (c *Checked) look(r store.Record) error {
 	}
 	switch d := decoded.(type) {
 	case *store.Key:
-		c.Changes.note(d, c.listed)
+		c.Changes.note(d, &c.Sequel)
 	case *store.Version:
 		err = c.open(crypto.MaterialOf(c.Region, d.KeyID, d.ID, d.Algorithm), d.Wrapped)
 	case *storepb.TransportKeysRecord:
@@ -128,14 +112,6 @@ func (c *Checked) Unopened() error {
 		return nil
 	}
 	return Flaw(fmt.Sprintf("is whole, but has material that did not open in the region either: %s (%d in all)", c.unopened[0], len(c.unopened)))
-}
-
-// Known is the time up to which a restore knows what was destroyed or disabled.
-func (c *Checked) Known() time.Time {
-	if c.List != nil && c.List.Time.After(c.Complete()) {
-		return c.List.Time
-	}
-	return c.Complete()
 }
 
 // Load reads the backup once more, into an empty store.

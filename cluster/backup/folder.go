@@ -32,9 +32,9 @@ type Folder string
 
 func (f Folder) path(name string) string { return filepath.Join(string(f), name) }
 
-// dated is the name of a file that is not replaced.
-func (f Folder) dated(o Origin, suffix string) string {
-	return f.path(o.Region + o.Time.UTC().Format("-20060102T150405Z") + suffix)
+// dated is the name of a backup.
+func (f Folder) dated(o Origin) string {
+	return f.path(o.Region + o.Time.UTC().Format("-20060102T150405Z") + backupSuffix)
 }
 
 // Backups returns those of a data epoch that still have the name which they were given, the oldest first.
@@ -49,7 +49,7 @@ func (f Folder) Backups(of Origin) (all []Made, err error) {
 		}
 		path := f.path(e.Name())
 		// What can't be read is not known to be ours.
-		if m, unread := ManifestIn(path); unread == nil && m.DataEpoch == of.DataEpoch && path == f.dated(m.Origin, backupSuffix) {
+		if m, unread := ManifestIn(path); unread == nil && m.DataEpoch == of.DataEpoch && path == f.dated(m.Origin) {
 			all = append(all, Made{m.Node, path, m.Index, m.Time})
 		}
 	}
@@ -60,7 +60,7 @@ func (f Folder) Backups(of Origin) (all []Made, err error) {
 // prune leaves the backup that was just made, and so many in all. Those from before a restore stay: it may have been of the wrong one.
 func (f Folder) prune(made Origin, keep int) error {
 	others, err := f.Backups(made)
-	others = slices.DeleteFunc(others, func(m Made) bool { return m.File == f.dated(made, backupSuffix) })
+	others = slices.DeleteFunc(others, func(m Made) bool { return m.File == f.dated(made) })
 	for _, old := range others[:max(0, len(others)+1-keep)] {
 		if failed := os.Remove(old.File); !errors.Is(failed, fs.ErrNotExist) {
 			err = cmp.Or(err, failed)
@@ -77,29 +77,31 @@ func (f Folder) begin(region, node, suffix string) (*Partial, error) {
 	return Begin(f.path(region + "." + node + suffix))
 }
 
-// putList replaces the list, unless another node has written a later one. That of an earlier data epoch is kept.
+// Lists is where a region's are.
+func (f Folder) Lists(region string) string { return f.path(region + listSuffix) }
+
+// putList writes a list, unless another node has written a later one.
 func (f Folder) putList(l *List, node string, ring keys.Ring) (err error) {
 	p, err := f.begin(l.Region, node, listSuffix)
 	if err != nil {
 		return err
 	}
 	defer func() { err = cmp.Or(err, p.Close()) }()
-	if err := l.Write(p, ring); err != nil {
-		return err
-	}
-	path := f.path(l.Region + listSuffix)
-	switch old, err := ReadList(path); {
+	path := f.Lists(l.Region)
+	old, err := ReadLists(path)
+	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.As(err, new(Flaw)):
+		old = new(Lists)
 	case err != nil:
 		return err
-	case l.Before(old.Origin) && old.DataEpoch == l.DataEpoch:
+	case !l.Before(old.all[0].Origin):
+	case l.DataEpoch == old.all[0].DataEpoch:
 		return nil
-	case l.Before(old.Origin):
+	default:
 		return fmt.Errorf("%s is of a region of this name that began later: stop the one that is not to serve, or give each a folder of its own", path)
-	case old.DataEpoch != l.DataEpoch:
-		if err := os.Rename(path, f.dated(old.Origin, listSuffix)); err != nil {
-			return err
-		}
+	}
+	if err := old.write(p, l, ring); err != nil {
+		return err
 	}
 	return p.Commit(path)
 }

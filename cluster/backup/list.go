@@ -1,108 +1,123 @@
 package backup
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"meridian/cluster/keys"
+	"meridian/cluster/members"
 	"meridian/store"
 )
 
-// The file of a List is JSON lines: the head, one for each key, and the keyring's fingerprint of the SHA-256 of those.
-const listFormat = "meridian-destroyed/1"
+// A List is JSON lines: the head, one for each key, and the keyring's fingerprint of the SHA-256 of those.
+const (
+	listFormat  = "meridian-destroyed/1"
+	listTrailer = `{"fingerprint":"%x"}` + "\n"
+)
+
+// List names all keys of a state that are out of use, and the members, who may be others than at the last backup.
+type List struct {
+	Origin
+	Members     []members.Member   `json:"members"`
+	Withdrawals []store.Withdrawal `json:"-"`
+
+	text, fingerprint []byte // once it is sealed or read
+}
 
 type listHead struct {
 	Format string `json:"format"`
-	Origin
-	Keys int `json:"keys"`
+	*List
+	Keys    int `json:"keys"`
+	Earlier int `json:"earlier"` // lists that follow it in its file
 }
 
-type listTrailer struct {
-	Fingerprint []byte `json:"fingerprint"`
-}
-
-// List names all keys of a state that are out of use.
-type List struct {
-	Origin
-	Withdrawals []store.Withdrawal
-
-	// Of one that was read.
-	name    string
-	sum     []byte
-	trailer listTrailer
-}
-
-// Write writes its file.
-func (l *List) Write(w io.Writer, ring keys.Ring) error {
-	sum, out := sha256.New(), bufio.NewWriter(w)
-	lines := json.NewEncoder(io.MultiWriter(out, sum))
-	err := lines.Encode(listHead{listFormat, l.Origin, len(l.Withdrawals)})
-	for i := 0; i < len(l.Withdrawals) && err == nil; i++ {
-		err = lines.Encode(l.Withdrawals[i])
+// seal makes its text, for the beginning of a file.
+func (l *List) seal(earlier int, ring keys.Ring) (err error) {
+	var text bytes.Buffer
+	lines := json.NewEncoder(&text)
+	errText := lines.Encode(listHead{listFormat, l, len(l.Withdrawals), earlier})
+	for _, w := range l.Withdrawals {
+		errText = cmp.Or(errText, lines.Encode(w))
 	}
-	fingerprint, errRing := ring.Fingerprint(l.binding("list"), sum.Sum(nil))
-	return cmp.Or(err, errRing, lines.Encode(listTrailer{fingerprint}), out.Flush())
+	l.text = text.Bytes()
+	l.fingerprint, err = ring.Fingerprint(l.binding("list"), l.sum())
+	return cmp.Or(errText, err)
 }
 
-// ReadList reads a file. Whether the region has written it, Check finds out.
-func ReadList(path string) (*List, error) {
-	f, err := os.Open(path)
+func (l *List) sum() []byte {
+	sum := sha256.Sum256(l.text)
+	return sum[:]
+}
+
+// Lists is the file of destroyed keys: the last List of each data epoch, the newest first. So a restore that was made without the
+// file, or of the wrong backup, can be made again.
+type Lists struct {
+	name string
+	all  []*List
+}
+
+// write writes them, with a List in the place of its epoch's.
+func (f *Lists) write(w io.Writer, newest *List, ring keys.Ring) error {
+	earlier := f.all
+	if len(earlier) > 0 && earlier[0].DataEpoch == newest.DataEpoch {
+		earlier = earlier[1:]
+	}
+	err := newest.seal(len(earlier), ring)
+	for _, l := range append([]*List{newest}, earlier...) {
+		if err == nil {
+			_, err = fmt.Fprintf(w, "%s"+listTrailer, l.text, l.fingerprint)
+		}
+	}
+	return err
+}
+
+// Has reports whether there is one of a data epoch.
+func (f *Lists) Has(epoch string) bool {
+	return slices.ContainsFunc(f.all, func(l *List) bool { return l.DataEpoch == epoch })
+}
+
+// ReadLists reads a file. Whether the region has written it is found out when it is used.
+func ReadLists(path string) (*Lists, error) {
+	text, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close()
-	l := &List{name: path}
-	return l, Named(path, l.read(f))
+	return parseLists(path, text)
 }
 
-func (l *List) read(from io.Reader) error {
-	lines, sum := bufio.NewScanner(from), sha256.New()
-	next := func(into any) bool {
-		ok := lines.Scan()
-		line := bytes.TrimPrefix(lines.Bytes(), []byte("\ufeff")) // of an editor, as are other line ends
-		fmt.Fprintf(sum, "%s\n", line)
-		return ok && json.Unmarshal(line, into) == nil
+func parseLists(name string, text []byte) (*Lists, error) {
+	text = bytes.TrimPrefix(text, []byte("\ufeff")) // of an editor, as are other line ends
+	if !bytes.HasPrefix(text, []byte(`{"format":"`+listFormat+`"`)) {
+		return nil, Named(name, Flaw("is damaged, or no list of destroyed keys: that is REGION"+listSuffix+", beside the scheduled backups"))
 	}
-	var head listHead
-	isList := next(&head) && head.Format == listFormat
-	whole := isList
-	for whole && len(l.Withdrawals) < head.Keys {
+	f, rest := &Lists{name: name}, bytes.NewBuffer(append(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), '\n'))
+	for more := true; more; {
+		head, whole := parseList(rest)
+		if more = head.Earlier > 0; !whole || !more && len(bytes.TrimSpace(rest.Bytes())) > 0 {
+			return nil, Named(name, Flaw("is cut short or damaged: take another copy"))
+		}
+		f.all = append(f.all, head.List)
+	}
+	return f, nil
+}
+
+func parseList(rest *bytes.Buffer) (head listHead, whole bool) {
+	line := func() []byte { return rest.Next(bytes.IndexByte(rest.Bytes(), '\n') + 1) }
+	l := &List{text: rest.Bytes()}
+	head.List = l
+	for whole = json.Unmarshal(line(), &head) == nil; whole && len(l.Withdrawals) < head.Keys; {
 		var w store.Withdrawal
-		whole = next(&w)
+		whole = json.Unmarshal(line(), &w) == nil
 		l.Withdrawals = append(l.Withdrawals, w)
 	}
-	l.Origin, l.sum = head.Origin, sum.Sum(nil)
-	switch whole = whole && next(&l.trailer); {
-	case lines.Err() != nil && !errors.Is(lines.Err(), bufio.ErrTooLong):
-		return lines.Err()
-	case !isList:
-		return Flaw("is damaged, or no list of destroyed keys: that is REGION" + listSuffix + ", beside the scheduled backups")
-	case !whole:
-		return Flaw("is cut short or damaged: take another copy")
-	}
-	for lines.Scan() {
-		if len(bytes.TrimSpace(lines.Bytes())) > 0 {
-			return errForged
-		}
-	}
-	return lines.Err()
-}
-
-// isOf refuses a list that the region of a backup has not written.
-func (l *List) isOf(backup Origin, ring keys.Ring) error {
-	if l.ClusterID != backup.ClusterID {
-		return Named(l.name, otherCluster(l.Origin, "the backup", backup))
-	}
-	return Named(l.name, authentic(ring, l.binding("list"), l.trailer.Fingerprint, l.sum))
-}
-
-func otherCluster(own Origin, what string, other Origin) error {
-	return Flaw(fmt.Sprintf("is of region %s, cluster %s; %s is of region %s, cluster %s", own.Region, own.ClusterID, what, other.Region, other.ClusterID))
+	l.text = l.text[:len(l.text)-rest.Len()]
+	trailer := string(line())
+	_, err := fmt.Sscanf(trailer, listTrailer, &l.fingerprint)
+	return head, whole && err == nil && trailer == fmt.Sprintf(listTrailer, l.fingerprint)
 }

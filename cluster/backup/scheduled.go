@@ -12,6 +12,7 @@ import (
 // make writes a backup beside the others, reads it back, and only then gives it its name.
 func (s *Scheduler) make(ctx context.Context, schedule Schedule, region string) (err error) {
 	to := Folder(schedule.To)
+	s.cfg.Logger.Info("a backup begins", "event", "backup_begins", "folder", schedule.To)
 	p, err := to.begin(region, s.cfg.Node, backupSuffix)
 	if err != nil {
 		return err
@@ -25,7 +26,7 @@ func (s *Scheduler) make(ctx context.Context, schedule Schedule, region string) 
 	if err != nil {
 		return Named("the backup", err)
 	}
-	made := Made{s.cfg.Node, to.dated(c.Origin, backupSuffix), c.Index, c.Time}
+	made := Made{s.cfg.Node, to.dated(c.Origin), c.Index, c.Time}
 	if err := p.Commit(made.File); err != nil {
 		return err
 	}

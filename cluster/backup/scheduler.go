@@ -24,11 +24,12 @@ type Schedule struct {
 
 // Config is what a Scheduler has to know of its node.
 type Config struct {
-	Node   string
-	Ring   keys.Ring
-	Logger *slog.Logger
-	Now    func() time.Time
-	Room   func(dir string) error // says why no more may be written there
+	Node         string
+	Ring         keys.Ring
+	Logger       *slog.Logger
+	Now          func() time.Time
+	Room         func(dir string) error // says why no more may be written there
+	Reconfigured func() uint64          // the index at which the members have last changed
 
 	// These fail while the node does not serve.
 	Origin func(context.Context) (Origin, error)
@@ -187,7 +188,7 @@ func (s *Scheduler) claim(ctx context.Context) bool {
 		nodes, now := s.cfg.Others(ctx), s.cfg.Now()
 		nodes[s.cfg.Node] = own
 		s.learn(Newest(nodes, now))
-		if whoseTurn(nodes, now) != s.cfg.Node {
+		if whoseTurn(nodes, s.cfg.Reconfigured(), now) != s.cfg.Node {
 			return false
 		}
 		s.getOn()

@@ -39,9 +39,13 @@ func Newest(nodes map[string]Status, now time.Time) (newest Made) {
 	return newest
 }
 
-// whoseTurn returns the node that is to make a backup now, if any is: the one that has not tried for longest.
-func whoseTurn(nodes map[string]Status, now time.Time) (next string) {
+// whoseTurn returns the node that is to make a backup now, if any is: the one that has not tried for longest. One is due early when the
+// members have changed, at an index: a restore looks for the region where the backup says that it is.
+func whoseTurn(nodes map[string]Status, reconfigured uint64, now time.Time) (next string) {
 	newest := Newest(nodes, now)
+	if newest.Index < reconfigured {
+		newest = Made{}
+	}
 	for id, s := range nodes {
 		switch {
 		case within(stalledAfter, s.Busy, now):

@@ -36,7 +36,9 @@ func openFile(dir string, first func(raft.StableStore) error) (db *raftboltdb.Bo
 			return nil, fmt.Errorf("making %s: %w", path, err)
 		}
 	}
-	db, err = raftboltdb.New(options(path))
+	if err = wholeFile(path); err == nil {
+		db, err = raftboltdb.New(options(path))
+	}
 	if errors.Is(err, bolterrors.ErrTimeout) {
 		return nil, fmt.Errorf("%w: %s is locked; stop the other one, or give this node a folder of its own", ErrInUse, path)
 	}
@@ -47,6 +49,25 @@ func openFile(dir string, first func(raft.StableStore) error) (db *raftboltdb.Bo
 		return nil, fmt.Errorf("opening %s: %w", path, err)
 	}
 	return db, nil
+}
+
+// wholeFile finds a file that is cut short. To write, bbolt would walk all pages in a goroutine of its own, and end the process.
+func wholeFile(path string) error {
+	if info, err := os.Stat(path); err != nil || info.Size() == 0 {
+		return err
+	}
+	db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true, Timeout: time.Second})
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	return db.View(func(tx *bbolt.Tx) error {
+		info, err := os.Stat(path)
+		if err == nil && info.Size() < tx.Size() {
+			err = fmt.Errorf("%w: it ends after %d of %d bytes", bolterrors.ErrInvalid, info.Size(), tx.Size())
+		}
+		return err
+	})
 }
 
 // options never has NoSync, in either place: a vote, a term or an entry that

@@ -175,7 +175,7 @@ func (s *Snapshots) checkSpace() error {
 		return err
 	}
 	if left < s.keep {
-		return fmt.Errorf("cluster: no room for a snapshot: %d bytes are free, %d must stay free", left, s.keep)
+		return fmt.Errorf("cluster: no room for a snapshot: %d bytes are free, %d must stay free: free space on the volume of %s", left, s.keep, s.dir)
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ import (
 func (r *region) host(id string) *node {
 	key, text, err := authority.NewKey()
 	r.must(errors.Join(err, os.WriteFile(r.file(id+".key"), text, 0o600)))
-	return &node{region: r, id: id, address: id + ":1", dir: r.file(id), key: key}
+	return &node{region: r, id: id, address: id + ":1", dir: r.file(id), key: key, era: r.era}
 }
 
 func (r *region) found() {

@@ -25,6 +25,7 @@ type node struct {
 	id, address, dir string
 	key              crypto.Signer         // of one that init or join has made
 	configure        func(*cluster.Config) // before each start
+	era              int                   // counts the restores before it: terms begin anew
 	older            atomic.Bool           // its build knows no greetings
 	*process                               // the last one
 }
@@ -69,7 +70,7 @@ func (n *node) config() cluster.Config {
 	r := n.region
 	c := cluster.Config{
 		NodeID: n.id, Region: regionName, Account: clustertest.Account, DataDir: n.dir, Voters: r.voters, Transport: n.transport(),
-		Seal: r.seal, Logger: slog.New(watcher{r, n.address}), Disk: cluster.Disk{MinFree: 1 << 20, Reserve: -1},
+		Seal: r.seal, Logger: slog.New(watcher{r, n.address, n.era}), Disk: cluster.Disk{MinFree: 1 << 20, Reserve: -1},
 		BootTime: func() time.Duration { return time.Hour + time.Since(r.began) },
 	}
 	if n.key != nil {

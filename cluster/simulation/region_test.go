@@ -50,6 +50,8 @@ type region struct {
 	voters []cluster.Voter
 	nodes  []*node
 	keys   []crypto.KeyID // whose making was acknowledged
+	era    int
+	former []*node // of earlier eras
 
 	mu      sync.Mutex
 	lines   []string
@@ -97,7 +99,7 @@ func (r *region) layOut(nodes int) {
 }
 
 func (r *region) end() {
-	r.kill(r.nodes...)
+	r.kill(append(r.former, r.nodes...)...)
 	time.Sleep(patience) // the clock stops with the schedule: every timeout has to be over
 	r.must(r.seal.Close())
 	if r.Failed() {
@@ -240,6 +242,7 @@ func (r *region) log() string {
 type watcher struct {
 	region  *region
 	address string
+	era     int
 }
 
 func (w watcher) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelInfo }
@@ -256,7 +259,7 @@ func (w watcher) Handle(_ context.Context, record slog.Record) error {
 		if a.Key == "step" && r.onStep != nil {
 			r.onStep(w.address, a.Value.String())
 		}
-		if term := a.Value.String(); record.Message == "leading" && a.Key == "term" {
+		if term := fmt.Sprint(w.era, "/", a.Value); record.Message == "leading" && a.Key == "term" {
 			if first := r.leaders[term]; first != "" {
 				r.Errorf("term %s has two leaders: %s, then %s", term, first, w.address)
 			}

@@ -167,6 +167,33 @@ func TestRaftStreamOfNoMemberIsRefused(t *testing.T) {
 	}
 }
 
+// A node that joined the former region is on no list of its successor, and has a good certificate.
+func TestNodeOfAnotherIdentityIsRefused(t *testing.T) {
+	ca := newTestCA(t, "r1")
+	node := func(id, identity string) *Transport {
+		cfg := ca.config(id)
+		cfg.Identity = func() []byte { return []byte(identity) }
+		opened, _ := open(t, cfg)
+		return opened
+	}
+	address := node("b", "new").Addr().String()
+	for identity, want := range map[string]codes.Code{"old": codes.PermissionDenied, "new": codes.OK, "": codes.OK} {
+		conn, err := connect(t, node("a", identity), "b", address)
+		if err == nil {
+			_, err = clusterpb.NewInternodeClient(conn).ReadIndex(t.Context(), new(clusterpb.ReadIndexRequest))
+		}
+		if status.Code(err) != want {
+			t.Errorf("a call that names %q: %v", identity, err)
+		}
+	}
+	if out, err := node("a", "old").Raft().Dial(raft.ServerAddress(address), time.Second); err == nil {
+		_ = out.SetReadDeadline(time.Now().Add(10 * time.Second))
+		if _, err := out.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("its Raft stream stays open: %v", err)
+		}
+	}
+}
+
 func TestPeersAreRefused(t *testing.T) {
 	ca := newTestCA(t, "r1")
 	server, _ := open(t, ca.config("server"))

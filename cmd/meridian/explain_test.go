@@ -54,6 +54,8 @@ var explained = []struct{ line, actions string }{
 	{"region transport-key --rotate", "RotateTransportKey GetTransportKey"},
 	{"cluster upgrade", "RaiseFeatureLevel"},
 	{"cluster upgrade --dry-run", "DescribeFeatureLevel"},
+	{"backup save OUT", "SaveBackup"},
+	{"backup diff JSON", "SaveBackup"},
 	{"cluster status", "DescribeCluster"},
 	{"cluster token", "CreateJoinToken"},
 	{"cluster promote n1", "SetNodeRole"},

@@ -53,7 +53,7 @@ func BenchmarkMillionKeys(b *testing.B) {
 	r.waitReady(node)
 	c := r.client(region)
 	loadManyKeys(b, c)
-	anonymous := anonymousMemory(b, r.running[node].PID())
+	anonymous := anonymousMemory(r.running[node].PID())
 	info, err := os.Stat(state)
 	if err != nil {
 		b.Fatal(err)
@@ -66,7 +66,7 @@ func BenchmarkMillionKeys(b *testing.B) {
 	b.ReportMetric((full - empty).Seconds(), "s-difference")
 	b.ReportMetric(float64(anonymous)/1e6, "MB-anonymous")
 	b.ReportMetric(float64(info.Size())/(1<<30), "GiB-disk")
-	if anonymous > 150e6 {
+	if anonymous == 0 || anonymous > 150e6 {
 		b.Errorf("%d bytes of anonymous memory after the load, at most 150 MB", anonymous)
 	}
 	if limit := 1.3 * float64(1<<30); float64(info.Size()) > limit {
@@ -196,22 +196,11 @@ func loadManyKeys(b *testing.B, c *client.Client) {
 }
 
 // anonymousMemory is RssAnon of a process in bytes: without the page cache that
-// the state file is mapped from.
-func anonymousMemory(b *testing.B, pid int) int64 {
-	b.Helper()
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
-		b.Fatal(err)
-	}
-	for line := range strings.Lines(string(text)) {
-		if rest, ok := strings.CutPrefix(line, "RssAnon:"); ok {
-			kb, err := strconv.ParseInt(strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(rest), "kB")), 10, 64)
-			if err != nil {
-				b.Fatal(err)
-			}
-			return kb * 1024
-		}
-	}
-	b.Fatal("no RssAnon")
-	return 0
+// the state file is mapped from. It is 0 once the process has ended.
+func anonymousMemory(pid int) int64 {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	_, rest, _ := strings.Cut(string(text), "RssAnon:")
+	var kb int64
+	_, _ = fmt.Sscan(rest, &kb)
+	return kb * 1024
 }

@@ -1,12 +1,12 @@
 package main
 
 import (
+	"encoding"
 	"encoding/json"
 	"io"
 	"maps"
 	"reflect"
 	"strings"
-	"time"
 
 	"meridian/cmd/meridian/backups"
 	"meridian/cmd/meridian/keys"
@@ -57,8 +57,8 @@ func writeSchema(w io.Writer) error {
 
 // schemaOf describes a type as encoding/json writes it.
 func schemaOf(t reflect.Type) *schemaNode {
-	if t == reflect.TypeFor[time.Time]() {
-		return &schemaNode{Type: "string"} // RFC 3339
+	if t.Implements(reflect.TypeFor[encoding.TextMarshaler]()) { // times and ids
+		return &schemaNode{Type: "string"}
 	}
 	switch t.Kind() {
 	case reflect.Pointer:

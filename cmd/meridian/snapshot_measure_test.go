@@ -30,14 +30,16 @@ func BenchmarkMillionSnapshot(b *testing.B) {
 	fillState(b, filepath.Join(region.Dir, "root.key"), filepath.Join(node.DataDir, "state.db"))
 	r.start(node)
 	r.waitReady(node)
+	r.compareCalls(b, key, "snapshot", func() []span { return awaitLogged(b, node, 5, "starting snapshot up to", "snapshot complete up to") })
+}
 
+// compareCalls makes calls while work goes on, and compares those that overlap its stretches with the others.
+func (r *regions) compareCalls(b *testing.B, key, name string, work func() []span) {
+	region := r.layout.Regions[0]
 	const (
-		callers, rest  = 8, 3 * time.Millisecond // about half of two cores
-		writePause     = 50 * time.Millisecond   // a snapshot every ten seconds or so
-		wantSnapshots  = 5
-		longestMeasure = 5 * time.Minute
+		callers, rest = 8, 3 * time.Millisecond // about half of two cores
+		writePause    = 50 * time.Millisecond   // a snapshot every ten seconds or so
 	)
-	began := time.Now()
 	done := make(chan struct{})
 	var callersDone sync.WaitGroup
 	crypto := make([][]span, callers)
@@ -52,27 +54,32 @@ func BenchmarkMillionSnapshot(b *testing.B) {
 	callersDone.Go(func() {
 		writes = repeat(b, done, writer, writePause, "UpdateKeyDescription", map[string]string{"KeyId": key, "Description": "another"})
 	})
-	for len(snapshotsTaken(b, node, began)) < wantSnapshots && time.Since(began) < longestMeasure {
-		time.Sleep(time.Second)
-	}
-	close(done)
-	callersDone.Wait()
-	snapshots := snapshotsTaken(b, node, began)
-	if len(snapshots) < wantSnapshots {
-		b.Fatalf("%d snapshots only", len(snapshots))
-	}
+	stop := sync.OnceFunc(func() { close(done); callersDone.Wait() })
+	defer stop()
+	stretches := work()
+	stop()
 
-	during, apart := split(slices.Concat(crypto...), snapshots)
-	writesDuring, writesApart := split(writes, snapshots)
+	during, apart := split(slices.Concat(crypto...), stretches)
+	writesDuring, writesApart := split(writes, stretches)
 	b.ReportMetric(0, "ns/op")
-	b.ReportMetric(snapshots[0].to.Sub(snapshots[0].from).Seconds(), "s-snapshot")
-	b.ReportMetric(quantileMs(apart, 0.99), "ms-crypto-p99")
-	b.ReportMetric(quantileMs(during, 0.99), "ms-crypto-p99-snapshot")
-	b.ReportMetric(quantileMs(during, 0.99)/quantileMs(apart, 0.99), "crypto-p99-ratio")
-	b.ReportMetric(quantileMs(writesApart, 0.99), "ms-write-p99")
-	b.ReportMetric(quantileMs(writesApart, 1), "ms-write-max")
-	b.ReportMetric(quantileMs(writesDuring, 0.99), "ms-write-p99-snapshot")
-	b.ReportMetric(quantileMs(writesDuring, 1), "ms-write-max-snapshot")
+	b.ReportMetric(stretches[0].to.Sub(stretches[0].from).Seconds(), "s-"+name)
+	b.ReportMetric(quantileMs(during, 0.99)/quantileMs(apart, 0.99), "crypto-p99-ratio-"+name)
+	for when, calls := range map[string][2][]time.Duration{name: {during, writesDuring}, "no-" + name: {apart, writesApart}} {
+		b.ReportMetric(quantileMs(calls[0], 0.99), "ms-crypto-p99-"+when)
+		b.ReportMetric(quantileMs(calls[1], 0.99), "ms-write-p99-"+when)
+		b.ReportMetric(quantileMs(calls[1], 1), "ms-write-max-"+when)
+	}
+}
+
+// awaitLogged waits until a server's log has so many more stretches between two messages.
+func awaitLogged(b *testing.B, n *devregion.Node, count int, begins, ends string) []span {
+	for began := time.Now(); time.Since(began) < 5*time.Minute; time.Sleep(time.Second) {
+		if all := stretchesLogged(b, n, began, begins, ends); len(all) >= count {
+			return all
+		}
+	}
+	b.Fatalf("%q is not logged %d times", ends, count)
+	return nil
 }
 
 // repeat makes a call again and again until done, and returns when each ran.
@@ -93,8 +100,7 @@ func repeat(b *testing.B, done <-chan struct{}, c *client.Client, rest time.Dura
 	}
 }
 
-// snapshotsTaken reads from a server's log when Raft took its snapshots.
-func snapshotsTaken(b *testing.B, n *devregion.Node, since time.Time) []span {
+func stretchesLogged(b *testing.B, n *devregion.Node, since time.Time, begins, ends string) []span {
 	b.Helper()
 	text, err := os.ReadFile(n.LogFile)
 	if err != nil {
@@ -107,13 +113,13 @@ func snapshotsTaken(b *testing.B, n *devregion.Node, since time.Time) []span {
 			Time time.Time
 			Msg  string
 		}
-		if json.Unmarshal([]byte(line), &entry) != nil || entry.Time.Before(since) {
+		if json.Unmarshal([]byte(line), &entry) != nil {
 			continue
 		}
 		switch {
-		case strings.Contains(entry.Msg, "starting snapshot up to"):
+		case strings.Contains(entry.Msg, begins):
 			from = entry.Time
-		case strings.Contains(entry.Msg, "snapshot complete up to") && !from.IsZero():
+		case strings.Contains(entry.Msg, ends) && entry.Time.After(since):
 			all = append(all, span{from, entry.Time})
 		}
 	}

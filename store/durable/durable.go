@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 
 	"github.com/google/renameio/v2"
 )
@@ -27,4 +28,18 @@ func WriteFile(path string, content []byte, mode os.FileMode) error {
 		return err
 	}
 	return SyncDir(dir)
+}
+
+// temporary is a name that renameio gives: a dot, the file's own, and 63 random bits. No date has as many digits.
+var temporary = regexp.MustCompile(`^\..*[0-9]{15}$`)
+
+// Sweep removes what WriteFile has left in a folder when it was killed. Nobody may be writing there.
+func Sweep(dir string) error {
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		if e.Type().IsRegular() && temporary.MatchString(e.Name()) {
+			err = errors.Join(err, os.Remove(filepath.Join(dir, e.Name())))
+		}
+	}
+	return err
 }

@@ -19,6 +19,7 @@ func NewCommand(restore *cobra.Command) *cobra.Command {
 		Short: "Save, check and restore backups of a region",
 		Long: `A backup is one file with all keys, aliases, authorities and the root's access key. Its
 secrets open only with the region's root key, which is not in it: keep that elsewhere.
+Names, descriptions, tags and policies are in clear.
 With backups.to in their configuration the nodes make them on schedule.`,
 	}
 	c.AddCommand(newSaveCommand(), newCheckCommand(), newDiffCommand(), restore, newDrillCommand())

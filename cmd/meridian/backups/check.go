@@ -47,6 +47,9 @@ func offlineCommand(c *cobra.Command, then func(context.Context, *offline) error
 		if err := o.checked.Unopened(); err != nil {
 			return cli.BackupError(o.file.Name, err)
 		}
+		if destroyed != "" && o.checked.Sequel.Index == 0 {
+			fmt.Fprintf(o.Err, "! %s is whole, but older than the backup: a restore would not use it\n", destroyed)
+		}
 		return then(c.Context(), o)
 	}
 	return c

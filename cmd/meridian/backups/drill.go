@@ -37,6 +37,9 @@ are enabled for that. The node calls nobody, so this may run beside the region.`
 		if err != nil {
 			return cli.BackupError(o.file.Name, cmp.Or(ctx.Err(), err))
 		}
+		if o.checked.Roster.Api == nil {
+			fmt.Fprintln(o.Err, "! The API's authority is not in the backup. For clients to go on after a restore, keep it or a certificate of it (--api-cert), or: meridian cluster authority import")
+		}
 		return o.Value(view, view.write)
 	})
 	c.Flags().StringVar(&scratch, "scratch", "", "`FOLDER` with room for three times the backup (default: TMPDIR)")

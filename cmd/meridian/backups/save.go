@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api"
 	"meridian/cluster/api/client"
 	"meridian/cluster/backup"
 	"meridian/cmd/meridian/cli"
@@ -95,6 +96,9 @@ func fromRegion(ctx context.Context, s *cli.Session) (io.ReadCloser, error) {
 	stream, err := s.Download(ctx, "SaveBackup", nil)
 	if err != nil && cli.ExitOf(err) == cli.ExitUnavailable {
 		return s.Download(ctx, "SaveBackup", map[string]string{"AllowStale": "true"})
+	}
+	if answer, ok := errors.AsType[*client.Error](err); ok && answer.Code == api.CodeInvalidActionNotFound {
+		err = fmt.Errorf("%s runs a build that makes no backups: upgrade one node of the region, and ask that", s.Client.Endpoint())
 	}
 	return stream, err
 }

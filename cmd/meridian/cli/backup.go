@@ -90,9 +90,9 @@ func (b *Backup) Close() { _, _ = b.File.Close(), b.RootKey.Close() }
 
 // Check reads it to its end, with the list of --destroyed if that names one. The caller closes the result.
 func (b *Backup) Check(ctx context.Context, destroyed string) (c *backup.Checked, err error) {
-	var list *backup.List
+	var list *backup.Lists
 	if destroyed != "" {
-		list, err = backup.ReadList(destroyed)
+		list, err = backup.ReadLists(destroyed)
 	}
 	if err == nil {
 		c, err = backup.Check(ctx, b.File, b.RootKey.Provider, list)

@@ -133,6 +133,9 @@ func (h *host) commit(l *config.Loaded) error {
 	}
 	h.node = &l.Config
 	h.file = cmp.Or(h.file, h.ownFile())
+	if err := cmp.Or(durable.Sweep(h.dir), durable.Sweep(h.node.Node.Data)); err != nil { // copies of secrets among them
+		return err
+	}
 	return files{h.file: text.Bytes()}.write()
 }
 

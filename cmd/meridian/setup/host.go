@@ -133,7 +133,7 @@ func (h *host) compose(id string, ofRegion ...string) (*config.Loaded, error) {
 
 // reserved are the settings that --set must leave alone, each with what to do instead.
 var reserved = [][2]string{
-	{"node.id", "give --name"}, {"region.", "init takes --region and --account"}, {"bootstrap.", "that is for regions formed by hand"},
+	{"node.id", "give --name"}, {"region.", "only init chooses that, by --region and --account"}, {"bootstrap.", "that is for regions formed by hand"},
 	{"seal.", "give --root-key"}, {"access.root.secret", "change it in the configuration afterwards"},
 	{"listen.api.tls.", "join and restore take --api-cert, or change it in the configuration afterwards"}, {"listen.cluster.tls.", "join takes --node-cert"},
 }

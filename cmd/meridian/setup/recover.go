@@ -15,18 +15,21 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster"
+	"meridian/cluster/backup"
 	"meridian/cmd/meridian/cli"
 )
 
 // recoverer is the host of a node that has outlived its region's majority.
 type recoverer struct {
 	host
-	flags   cli.ConfigFlags
-	lost    []string
-	confirm cli.ConfirmFlags
-	in      io.Reader
+	flags      cli.ConfigFlags
+	lost       []string
+	destroyed  string
+	withoutLog bool
+	confirm    cli.ConfirmFlags
+	in         io.Reader
 
-	holdings []cluster.Holding // that were shown
+	call cluster.RollCall // that was shown
 }
 
 // NewRecoverCommand is `meridian recover`.
@@ -56,6 +59,8 @@ foreground. If the command is broken off, the same one goes on.`,
 	cli.AddDryRun(c, &r.confirm.DryRun)
 	f := c.Flags()
 	f.StringSliceVar(&r.lost, "lost", nil, "`NODES` that are gone for good, with commas between")
+	f.StringVar(&r.destroyed, "destroyed", "", "`FILE` with the list of destroyed keys, or none (default: the one in backups.to)")
+	f.BoolVar(&r.withoutLog, "without-log", false, "go by the state file alone, where raft.db is damaged or missing")
 	f.BoolVarP(&r.confirm.Yes, "yes", "y", false, "do not ask on a terminal")
 	f.BoolVar(&r.noStart, "no-start", false, "only write the files")
 	return c
@@ -134,7 +139,12 @@ func (r *recoverer) stop(ctx context.Context) error {
 }
 
 func (r *recoverer) rebuild(ctx context.Context) (err error) {
-	survivor, err := cluster.OpenSurvivor(r.node.Member())
+	member := r.node.Member()
+	rootKey, errKey := cli.ReadRootKey(r.node.Seal.Path) // only for the list
+	if member.Seal = rootKey.Provider; errKey == nil {
+		defer rootKey.Close()
+	}
+	survivor, err := cluster.OpenSurvivor(member, r.withoutLog)
 	if err != nil {
 		return err
 	}
@@ -142,15 +152,25 @@ func (r *recoverer) rebuild(ctx context.Context) (err error) {
 	if err := r.agree(ctx, survivor); err != nil {
 		return err
 	}
-	r.Hint("Waiting until no lease can be left, then copying the data.")
-	if err := survivor.Recover(ctx, r.lost); err != nil {
+	lists, err := r.lists()
+	if err == nil && lists != nil && errKey != nil {
+		err = fmt.Errorf("the list of destroyed keys takes the root key: put that back as %s, or give --destroyed none", r.node.Seal.Path)
+	}
+	if err == nil {
+		r.Hint("Waiting until no lease can be left, then copying the data.")
+		err = survivor.Recover(ctx, r.lost, lists)
+	}
+	if errors.As(err, new(backup.Flaw)) {
+		err = fmt.Errorf("%w, or give --destroyed none", err)
+	}
+	if err != nil {
 		return cli.FailAfter(err, "%s is as it was, and stopped: ", r.node.Node.ID)
 	}
 	return nil
 }
 
 func (r *recoverer) agree(ctx context.Context, survivor *cluster.Survivor) error {
-	if r.holdings != nil {
+	if r.call.Nodes != nil {
 		return nil
 	}
 	call, err := survivor.RollCall(ctx)
@@ -165,7 +185,7 @@ func (r *recoverer) agree(ctx context.Context, survivor *cluster.Survivor) error
 
 // judge shows a roll call, and ends the command unless it is to go on.
 func (r *recoverer) judge(call *cluster.RollCall) error {
-	if r.holdings = call.Nodes; r.Human() && !r.Quiet {
+	if r.call = *call; r.Human() && !r.Quiet {
 		r.showRollCall(call)
 	}
 	if r.confirm.DryRun && len(r.lost) == 0 {
@@ -174,7 +194,7 @@ func (r *recoverer) judge(call *cluster.RollCall) error {
 	if err := call.Allows(r.lost); err != nil || !r.confirm.DryRun {
 		return err
 	}
-	return r.foretell(successorView{Holdings: r.holdings})
+	return r.foretell(successorView{Holdings: r.call.Nodes})
 }
 
 func (r *recoverer) ask() error {
@@ -189,5 +209,5 @@ func (r *recoverer) report(ctx context.Context, s *cli.Session) error {
 	if len(former) > 0 {
 		r.aside = filepath.Join(r.node.Node.Data, slices.Max(former))
 	}
-	return cmp.Or(err, r.tell(ctx, s, successorView{Holdings: r.holdings}))
+	return cmp.Or(err, r.tell(ctx, s, successorView{Holdings: r.call.Nodes}))
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto"
 	"fmt"
+	"os"
 
 	"github.com/spf13/cobra"
 
@@ -31,8 +32,8 @@ func NewRestoreCommand(server Server) *cobra.Command {
 		Use:   "restore BACKUP --root-key FILE --address HOST",
 		Short: "Make a region from a backup, with this host as its first node",
 		Long: `Checks the backup, and makes a region of one with the same id, keys, authorities and access
-key, so that clients and other regions go on. Nodes from before can't take part in it; it is
-refused while one of them answers. It prints the line with which two more hosts join.
+key, so that clients go on. Nodes from before can't take part in it; it is
+refused while one of them answers. Do it on one host: it prints the line with which two more join.
 
 Without --destroyed, keys that were destroyed or disabled after the backup are in use again.
 No key is destroyed in the first seven days. If a node still has its data, "meridian recover"
@@ -45,7 +46,7 @@ loses less.
 			if r.path = args[0]; r.address == "" && r.replace == "" {
 				return cli.UsageError("how do other hosts reach this one? meridian backup restore BACKUP --root-key FILE --address HOST")
 			}
-			return r.run(c, r.write, func(ctx context.Context, s *cli.Session) error { return r.tell(ctx, s, successorView{}) })
+			return r.run(c, r.write, r.report)
 		},
 	}
 	r.addFlags(c)
@@ -84,12 +85,20 @@ func (r *restorer) write(ctx context.Context) error {
 	return r.restore(ctx, file, checked)
 }
 
+// report comes last of all: until it is over the same command goes on.
+func (r *restorer) report(ctx context.Context, s *cli.Session) error {
+	if err := os.RemoveAll(r.staging()); err != nil {
+		return err
+	}
+	return r.tell(ctx, s, successorView{})
+}
+
 func (r *restorer) occupied() error {
 	switch {
 	case r.node == nil && r.replace != "":
 		return cli.UsageError("--replace %s: %s has no node; leave it out", r.replace, r.dir)
 	case r.node != nil && r.replace != r.node.Node.ID:
-		return fmt.Errorf("this host has node %s of region %s already, which `%s` starts. To set its data aside for the backup, add --replace %[1]s", r.node.Node.ID, r.node.Region.ID, r.startLine())
+		return fmt.Errorf("this host has node %s of region %s already, which `%s` starts; if its data is whole, `meridian recover` loses less. To set that data aside for the backup, add --replace %[1]s", r.node.Node.ID, r.node.Region.ID, r.startLine())
 	}
 	return nil
 }
@@ -154,14 +163,19 @@ func (r *restorer) plan(ctx context.Context, cfg *config.Config, b *backup.Check
 		return nil, err
 	}
 	plan, err := cluster.PlanRestore(ctx, cfg.Member(), b, node, api)
-	switch {
-	case err != nil:
-	case r.destroyed == "":
-		plan.Warnings = append(plan.Warnings, "No list of destroyed keys was given: the region kept one beside its scheduled backups, for --destroyed "+b.Region+".destroyed")
-	case b.List == nil:
-		plan.Warnings = append(plan.Warnings, r.destroyed+" is older than the backup, and adds nothing to it")
+	if err != nil {
+		return nil, err
 	}
-	return plan, err
+	plan.Warnings = append(plan.Warnings,
+		"The access key, the settings and the transport key are those of the backup: if you have changed any since, do so again",
+		"Where the addresses are new, give them to the clients, and to regions that trust this one (meridian region trust)")
+	switch {
+	case r.destroyed == "" && cfg.Backups.To != "":
+		plan.Warnings = append(plan.Warnings, "No list of destroyed keys was given. The region kept one, for --destroyed: "+backup.Folder(cfg.Backups.To).Lists(b.Region))
+	case r.destroyed != "" && b.Sequel.Index == 0:
+		plan.Warnings = append(plan.Warnings, r.destroyed+" is older than the backup, and was not used")
+	}
+	return plan, nil
 }
 
 // apiKey returns none where the certificate comes ready.

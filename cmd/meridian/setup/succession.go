@@ -55,6 +55,9 @@ func (h *host) tell(ctx context.Context, s *cli.Session, view successorView) (er
 		}
 		view.write(w, h.dir)
 		writeSuccession(w, view.Succession)
+		if view.FormerData != "" {
+			fmt.Fprintln(w, "! Remove the old data once all is well: keys that are destroyed from now on would live on in it.")
+		}
 		fmt.Fprintf(w, "\n%s\n", next)
 	})
 	if err != nil {
@@ -65,16 +68,12 @@ func (h *host) tell(ctx context.Context, s *cli.Session, view successorView) (er
 
 func writeSuccession(w io.Writer, s *cluster.Succession) {
 	fmt.Fprintf(w, "\nIt has %s, and every write up to %s (index %d).\n", cli.Counted(s.Keys, "key", "keys"), cli.Moment(s.Complete), s.Index)
-	list := func(heading string, lines []string) {
-		if len(lines) > 0 {
-			fmt.Fprintf(w, "%s:\n  %s\n", heading, strings.Join(lines, "\n  "))
-		}
-	}
-	list("Destroyed since, and taken out", s.Destroyed)
-	list("Disabled since, or to be deleted, and back as disabled", s.Disabled)
-	list("Back without their imported material, which was deleted since", s.WithoutMaterial)
-	list("! To be destroyed, unless you cancel that (meridian key undelete KEY)", deletionLines(s))
-	fmt.Fprintln(w, "! Keys and versions that were made later are lost, with what was encrypted under them. Aliases and policies are as they were then.")
+	list(w, "Destroyed since, and taken out", s.Destroyed)
+	list(w, "Disabled since, or to be deleted, and back as disabled", s.Disabled)
+	list(w, "Back without their imported material, which was deleted since", s.WithoutMaterial)
+	list(w, "! Their deletion was cancelled since; back as disabled (meridian key enable KEY)", s.Cancelled)
+	list(w, "! To be destroyed, unless you cancel that (meridian key undelete KEY)", deletionLines(s))
+	fmt.Fprintln(w, "! Keys and versions that were made later are lost, with what was encrypted under them. All else is as it was then.")
 	fmt.Fprintf(w, "! It cannot know what was destroyed or disabled after %s: such keys are in use again.\n", cli.Moment(s.Known))
 	if len(s.Former) > 0 {
 		fmt.Fprintf(w, "! Refused from now on: %s. Keep them stopped, for a majority of them would serve as a second region.\n", strings.Join(s.Former, ", "))
@@ -84,14 +83,20 @@ func writeSuccession(w io.Writer, s *cluster.Succession) {
 	}
 }
 
+func list[T any](w io.Writer, heading string, items []T) {
+	for i, item := range items {
+		if i == 0 {
+			fmt.Fprintf(w, "%s:\n", heading)
+		}
+		fmt.Fprintln(w, " ", item)
+	}
+}
+
 func deletionLines(s *cluster.Succession) (lines []string) {
 	for _, d := range s.Deletions {
-		line := d.Key + "  on " + cli.Moment(d.Due)
+		line := d.Key.String() + "  on " + cli.Moment(d.Due)
 		if !d.Due.Equal(d.WasDue) {
 			line += ", moved from " + cli.Moment(d.WasDue)
-		}
-		if d.Cancelled {
-			line += "; that was CANCELLED after the backup: cancel it again"
 		}
 		lines = append(lines, line)
 	}

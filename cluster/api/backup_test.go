@@ -1,0 +1,69 @@
+package api
+
+import (
+	"errors"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+
+	"meridian/cluster/api/client"
+)
+
+// stalledWriter is the connection of a caller who does not read.
+type stalledWriter struct {
+	*httptest.ResponseRecorder
+	arrived, gone chan struct{}
+}
+
+func (w stalledWriter) Write([]byte) (int, error) {
+	w.arrived <- struct{}{}
+	<-w.gone
+	return 0, io.ErrClosedPipe
+}
+
+func TestTwoBackupsAtATime(t *testing.T) {
+	t.Parallel()
+	_, _, servers := regionOfThree(t)
+	arrived, gone := make(chan struct{}), make(chan struct{})
+	stalled := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		servers[0].ServeHTTP(stalledWriter{httptest.NewRecorder(), arrived, gone}, r)
+	}))
+	defer stalled.Close()
+	web := httptest.NewServer(servers[0])
+	defer web.Close()
+	save := func(url string) (string, error) {
+		c, err := client.New(client.Config{Endpoints: []string{url}, AccessKeyID: testAccessKey, Secret: []byte(testSecret)})
+		if err != nil {
+			return "", err
+		}
+		defer c.Close()
+		resp, err := c.Download(t.Context(), "SaveBackup", map[string]string{"AllowStale": "true"})
+		if err != nil {
+			return "", err
+		}
+		defer resp.Stream.Close()
+		text, err := io.ReadAll(resp.Stream)
+		return string(text), err
+	}
+	var callers sync.WaitGroup
+	for range backupsAtOnce {
+		callers.Go(func() {
+			if _, err := save(stalled.URL); err == nil {
+				t.Error("a backup that was broken off ends like a whole one")
+			}
+		})
+		<-arrived
+	}
+	_, err := save(web.URL)
+	if refusal, ok := errors.AsType[*client.Error](err); !ok || refusal.Status != http.StatusTooManyRequests {
+		t.Errorf("one more: %v", err)
+	}
+	close(gone)
+	callers.Wait()
+	if text, err := save(web.URL); err != nil || !strings.HasPrefix(text, "MERIBAK1") {
+		t.Errorf("afterwards: %.20q, %v", text, err)
+	}
+}

@@ -1,0 +1,145 @@
+package backup
+
+import (
+	"bytes"
+	"crypto/rand"
+	"errors"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"meridian/cluster/join"
+	"meridian/cluster/keys"
+	"meridian/crypto"
+	"meridian/crypto/seal"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+const rootSecret = "the secret of the root's access key"
+
+// region is a state with its keys, and no node.
+type region struct {
+	testing.TB
+	state *store.Store
+	root  seal.Provider
+	ring  *crypto.Keyring
+	now   time.Time
+}
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+func (r *region) ok(err error) {
+	r.Helper()
+	if err != nil {
+		r.Fatal(err)
+	}
+}
+
+func random(n int) []byte {
+	b := make([]byte, n)
+	rand.Read(b)
+	return b
+}
+
+func newRegion(t testing.TB) *region {
+	r, dir := &region{TB: t, now: time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)}, t.TempDir()
+	r.ok(seal.GenerateFile(filepath.Join(dir, "root.key")))
+	r.root, r.state = must(seal.OpenFile(filepath.Join(dir, "root.key"))), must(store.Open(store.Config{Path: filepath.Join(dir, "state.db")}))
+	keeper, cluster := must(keys.New(keys.Config{Region: "r1", Seal: r.root})), random(16)
+	defer keeper.Close()
+	w, canary, err := keeper.Generate(t.Context(), cluster)
+	r.ok(err)
+	r.apply(&storepb.Command{Body: &storepb.Command_InitRegion{InitRegion: &storepb.InitRegion{
+		ClusterId: cluster, DataEpoch: random(16), Region: "r1", Account: "1", Canary: canary, FeatureLevel: 1,
+		Keyrings: []*storepb.WrappedKeyring{{Provider: w.Provider, KeyId: w.KeyID, Ciphertext: w.Ciphertext}},
+	}}})
+	r.ring = must(r.manifest().unlock(t.Context(), r.root))
+	t.Cleanup(func() { r.ring.Close(); r.ok(r.state.Close()) })
+	return r
+}
+
+func (r *region) apply(c *storepb.Command) {
+	r.Helper()
+	r.now = r.now.Add(time.Second)
+	c.Version, c.Id, c.StampUnixMs = store.CommandVersion, random(16), r.now.UnixMilli()
+	index, _ := r.state.Applied()
+	if result := must(r.state.Apply([]store.Entry{{Index: index + 1, Term: 1, Data: must(proto.Marshal(c))}}))[0]; result.Code != storepb.Code_OK {
+		r.Fatal(result)
+	}
+}
+
+// key makes one whose material is wrapped for a region, and whose version has the same id.
+func (r *region) key(n byte, wrappedFor string) crypto.KeyID {
+	id := crypto.KeyID{n}
+	r.apply(&storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: &storepb.CreateKey{
+		KeyId: id[:], VersionId: id[:], Algorithm: uint32(crypto.AlgorithmXAES256GCM),
+		Wrapped: must(r.ring.Wrap(crypto.MaterialOf(wrappedFor, id, crypto.VersionID(id), crypto.AlgorithmXAES256GCM), random(32))),
+	}}})
+	return id
+}
+
+func (r *region) disable(id crypto.KeyID) {
+	r.apply(&storepb.Command{Body: &storepb.Command_DisableKey{DisableKey: &storepb.DisableKey{KeyId: id[:]}}})
+}
+
+func (r *region) destroy(id crypto.KeyID) {
+	r.apply(&storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{ScheduleKeyDeletion: &storepb.ScheduleKeyDeletion{KeyId: id[:], Days: 7}}})
+	r.now = r.now.AddDate(0, 0, 7)
+	r.apply(&storepb.Command{Body: &storepb.Command_DestroyKeys{DestroyKeys: &storepb.DestroyKeys{KeyIds: [][]byte{id[:]}}}})
+}
+
+func (r *region) manifest() *Manifest {
+	v := must(r.state.View())
+	defer v.Close()
+	return ManifestOf(v, r.now)
+}
+
+func (r *region) backup(edits ...func(*Manifest)) []byte {
+	v, m := must(r.state.View()), r.manifest()
+	defer v.Close()
+	r.ok(m.SetSettings(r.ring, join.Settings{RootSecret: []byte(rootSecret)}))
+	for _, edit := range edits {
+		edit(m)
+	}
+	var b bytes.Buffer
+	r.ok(Write(&b, m, v, r.ring))
+	return b.Bytes()
+}
+
+func (r *region) list() *List {
+	return &List{Origin: r.manifest().Origin, Withdrawals: must(store.FromView(r.state, (*store.View).Withdrawals))}
+}
+
+func (r *region) listFile() []byte {
+	var b bytes.Buffer
+	r.ok(new(Lists).write(&b, r.list(), r.ring))
+	return b.Bytes()
+}
+
+// check takes the files; list may be nil.
+func (r *region) check(backup, list []byte) (_ *Checked, err error) {
+	var l *Lists
+	if list != nil {
+		if l, err = parseLists("list", list); err != nil {
+			return nil, err
+		}
+	}
+	c, err := Check(r.Context(), bytes.NewReader(backup), r.root, l)
+	if err == nil {
+		c.Close()
+	}
+	return c, err
+}
+
+func isFlaw(err error, words string) bool {
+	return errors.As(err, new(Flaw)) && strings.Contains(err.Error(), words) && !strings.Contains(err.Error(), "\n")
+}

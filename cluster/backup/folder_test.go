@@ -1,0 +1,102 @@
+package backup
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestPruneLeavesWhatIsNotItsOwn(t *testing.T) {
+	r, f := newRegion(t), Folder(t.TempDir())
+	put := func(suffix string, edits ...func(*Manifest)) string {
+		r.now = r.now.Add(time.Hour)
+		path := strings.TrimSuffix(f.dated(r.manifest().Origin), backupSuffix) + suffix
+		r.ok(os.WriteFile(path, r.backup(edits...), 0o600))
+		return path
+	}
+	want := []string{put(backupSuffix, func(m *Manifest) { m.DataEpoch = "before a restore" }), put("-keep" + backupSuffix)}
+	put(backupSuffix)
+	put(backupSuffix)
+	want = append(want, put(backupSuffix))
+	r.now = r.now.AddDate(-1, 0, 0) // the clock is set
+	want = append([]string{put(backupSuffix)}, want...)
+	r.ok(f.prune(r.manifest().Origin, 2))
+	if got := must(filepath.Glob(f.path("*"))); !slices.Equal(got, want) {
+		t.Errorf("left %v, want %v", got, want)
+	}
+}
+
+func TestListInASharedFolderGoesForward(t *testing.T) {
+	r, f := newRegion(t), Folder(t.TempDir())
+	key := r.key(1, "r1")
+	backup, lagging := r.backup(), r.list()
+	r.disable(key)
+	r.ok(f.putList(r.list(), "a", r.ring))
+	r.ok(f.putList(lagging, "b", r.ring))
+	restored := *lagging
+	restored.DataEpoch, restored.Began, restored.Time = "next", r.now, r.now.Add(time.Hour)
+	r.ok(f.putList(&restored, "c", r.ring))
+	r.ok(f.putList(&restored, "d", r.ring))
+	if f.putList(r.list(), "a", r.ring) == nil {
+		t.Error("the former region writes over the list of its successor")
+	}
+	// The restore was made without the list, and is made again with it.
+	file := must(os.ReadFile(f.Lists("r1")))
+	if c := must(r.check(backup, file)); len(c.Changes.Disabled) != 1 || !c.Sequel.Known.Equal(r.now) || c.Sequel.Restored.IsZero() || c.Sequel.lists != 2 {
+		t.Errorf("%+v, %+v", c.Changes, c.Sequel)
+	}
+	if _, err := r.check(backup, file[:bytes.LastIndex(file, []byte(`{"format"`))]); !isFlaw(err, "cut short") {
+		t.Errorf("cut between two lists: %v", err)
+	}
+}
+
+func TestWhatASavedBackupReplaces(t *testing.T) {
+	r, path := newRegion(t), filepath.Join(t.TempDir(), "file")
+	earlier := r.backup()
+	r.key(1, "r1")
+	by := r.manifest().Origin
+	r.key(2, "r1")
+	for content, want := range map[string]string{
+		"": "<nil>", string(earlier): "<nil>", "a root key": "no backup", string(r.backup()): "newer", string(newRegion(t).backup()): "another region",
+	} {
+		r.ok(os.WriteFile(path, []byte(content), 0o600))
+		if err := Replaceable(path, by); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%v, want %s", err, want)
+		}
+	}
+	first := must(Begin(path))
+	if _, err := Begin(path); err == nil {
+		t.Error("two write one file")
+	}
+	r.ok(first.Close())
+}
+
+func TestWhoseTurn(t *testing.T) {
+	now := time.Now()
+	ago := func(d time.Duration) time.Time { return now.Add(-d) }
+	const every = time.Hour
+	for name, test := range map[string]struct {
+		a    Status
+		want string
+	}{
+		"has never tried":            {Status{Every: every}, "a"},
+		"tried later than the other": {Status{Every: every, Tried: ago(every)}, "b"},
+		"makes none":                 {Status{}, "b"},
+		"knows one that is not due":  {Status{Newest: Made{Index: 7, Time: ago(every - 1)}}, ""},
+		"knows one that is due":      {Status{Newest: Made{Index: 7, Time: ago(every)}}, "b"},
+		"knows one from the future":  {Status{Newest: Made{Index: 7, Time: ago(-every)}}, "b"},
+		"wants them less often":      {Status{Every: 2 * every, Newest: Made{Index: 7, Time: ago(every)}}, "b"},
+		"knows one of other members": {Status{Newest: Made{Index: 6, Time: now}}, "b"},
+		"is at work":                 {Status{Every: every, Busy: ago(stalledAfter - 1)}, ""},
+		"hangs":                      {Status{Every: every, Busy: ago(stalledAfter)}, "b"},
+	} {
+		if got := whoseTurn(map[string]Status{"a": test.a, "b": {Every: every, Tried: ago(2 * every)}}, 7, now); got != test.want {
+			t.Errorf("a %s: %q, want %q", name, got, test.want)
+		}
+	}
+}

@@ -1,0 +1,169 @@
+package simulation
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/backup"
+	"meridian/cluster/clustertest"
+	"meridian/cluster/roster"
+	"meridian/store"
+)
+
+// tryRecover stops a node for it.
+func (r *region) tryRecover(n *node, lost ...*node) error {
+	r.kill(n)
+	var ids []string
+	for _, l := range lost {
+		ids = append(ids, l.id)
+	}
+	s, err := cluster.OpenSurvivor(n.config(), false)
+	if err != nil {
+		return err
+	}
+	return errors.Join(s.Recover(r.Context(), ids, r.lists()), s.Close())
+}
+
+func (r *region) recover(n *node, lost ...*node) {
+	r.Helper()
+	r.must(r.tryRecover(n, lost...))
+	r.goOnWith(n)
+	r.hasAll(n)
+}
+
+func TestRecoverWhileTheOthersLiveBehindAPartition(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n1, n2, n3 := r.grownToThree()
+		r.write(n1)
+		r.cut(n3, n1, n2)
+		unknown := r.host("n4") // of which the survivor never hears
+		r.cut(n3, unknown)
+		r.assign(n1, r.enter(unknown, r.token(n1)), roster.Voter)
+		r.awaitLineup(unknown, "n1 n2 n3 n4")
+		for _, to := range []string{"n4", "n2", "n1", "n4"} { // to a higher term than the successor's
+			r.awaitService(n1, n2, unknown)
+			_, err := n1.members().TransferLeader(r.Context(), to, false)
+			r.must(err)
+		}
+		r.recover(n3, n1, n2)
+		r.write(n3)
+		term := n3.status().Term
+
+		r.join(n3, n1, n2, unknown)
+		r.awaitForeigners(n3, "n1", "n2", "n4")
+		r.awaitForeigners(unknown, "n3")
+		if r.pass(elections); n3.status().Term != term || !n3.serves() || !n1.serves() || r.key(n1, r.keys[1]) != nil {
+			r.Errorf("the two regions disturb each other:\n%+v\n%+v", n3.status(), n1.status())
+		}
+		r.kill(n2, unknown)
+		r.refused(r.tryRecover(n1, n2, n3, unknown), "If the region goes on there, join it")
+		r.grow(n3, "n5", "n6")
+		r.awaitForeigners(n3)
+	})
+}
+
+func TestRecoverIsRefused(t *testing.T) {
+	simulate(t, 5, func(r *region) {
+		newest, others := r.leader(r.nodes...)
+		older, lost := others[0], others[1:]
+		r.refused(r.tryRecover(older, lost...), "the region has a leader")
+		r.write(newest)
+		r.kill(lost[1:]...)
+		r.refused(r.tryRecover(older, lost[1:]...), "3 of 5 voters are there")
+		r.kill(lost[0])
+		r.refused(r.tryRecover(older, lost...), newest.id+" has more")
+		r.restart(newest) // it tells that also while it waits to be let in
+		r.refused(r.tryRecover(older, lost...), newest.id+" has more")
+		r.start(older)
+		r.refused(r.tryRecover(newest, lost[1:]...), "may still be serving")
+		r.refused(r.tryRecover(newest, others...), older.id+" is not lost")
+		r.refused(r.tryRecover(newest, r.host("n9")), `no node "n9"`)
+		r.recover(newest, lost...)
+		if r.awaitForeigners(older, newest.id); older.takesPart() {
+			r.Error("the other survivor is let in")
+		}
+	})
+}
+
+// The second voter is lost before its promotion is committed, for which it is needed.
+func TestRecoverFromAPromotion(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n1 := r.nodes[0]
+		n2 := r.enter(r.host("n2"), r.token(n1))
+		r.write(n1)
+		r.beforeSteps(func(string, string) { r.cut(n1, n2) })
+		_ = n1.members().Assign(r.Context(), n2.id, roster.Voter, false) // its answer may not come any more
+		r.awaitLineup(n1, "n1 n2")
+		r.recover(n1, n2)
+	})
+}
+
+func TestRecoverTakesAllThatTheSurvivorHas(t *testing.T) {
+	garbage := func(r *region, pattern string) {
+		files, err := filepath.Glob(pattern)
+		for _, file := range files {
+			err = errors.Join(err, os.WriteFile(file, make([]byte, 1<<16), 0o600))
+		}
+		r.must(err)
+	}
+	for name, damaged := range map[string][]string{
+		"state behind the log": nil, "no state": {"state.db"}, "no snapshot": {"snapshots/*/state.bin"}, "neither": {"state.db", "snapshots/*/state.bin"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, 3, func(r *region) {
+				leader, second, n := r.three()
+				n.configure = func(c *cluster.Config) { c.Timing.TrailingLogs = 1 }
+				r.restart(n)
+				r.write(n)
+				r.stop(n)
+				before := r.save(n)
+				r.start(n)
+				r.write(n)
+				r.kill(r.nodes...)
+				r.must(os.Rename(filepath.Join(before, "state.db"), filepath.Join(n.dir, "state.db")))
+				for _, pattern := range damaged {
+					garbage(r, filepath.Join(n.dir, pattern))
+				}
+				if name != "neither" {
+					r.recover(n, leader, second)
+				} else if err := r.tryRecover(n, leader, second); err == nil || !strings.Contains(err.Error(), "restore a backup") {
+					r.Error(err)
+				}
+			})
+		})
+	}
+}
+
+func TestRecoverWithoutTheLog(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n := r.nodes[0]
+		r.write(n)
+		r.kill(n)
+		r.must(os.Truncate(filepath.Join(n.dir, "raft.db"), 10_000))
+		r.refused(r.tryRecover(n), "--without-log")
+		s, err := cluster.OpenSurvivor(n.config(), true)
+		r.must(err)
+		r.must(errors.Join(s.Recover(r.Context(), nil, nil), s.Close()))
+		r.goOnWith(n)
+	})
+}
+
+func TestRecoverGoesByTheList(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		leader, second, away := r.three()
+		leader.backups().Schedule(backup.Schedule{To: r.file("backups")})
+		r.write(away)
+		r.kill(away)
+		r.propose(leader, clustertest.Disable(r.keys[0]))
+		r.pass(time.Second)
+		r.kill(leader, second)
+		if r.recover(away, leader, second); r.key(away, r.keys[0]).State != store.Disabled {
+			r.Error("a key is in use again")
+		}
+	})
+}
