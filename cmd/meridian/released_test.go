@@ -62,6 +62,8 @@ const newestSnapshot = "snapshots/3-*"
 type releasedRegions struct {
 	*regions
 	file string // that describes them
+
+	reprieve time.Duration // within which a restore has put deletions off
 }
 
 // startReleased starts regions on the data of a release, without some files of each node, in a copy of the release's folder
@@ -96,7 +98,7 @@ func startReleased(t *testing.T, release string, without ...string) *releasedReg
 	folder := t.TempDir()
 	must(os.CopyFS(folder, os.DirFS(release)))
 	t.Chdir(folder)
-	return &releasedRegions{r, r.regionsFile()}
+	return &releasedRegions{regions: r, file: r.regionsFile()}
 }
 
 // waitUsable waits until a region uses keys: without its memory of nonces a node refuses to for a moment.
@@ -156,11 +158,11 @@ type releasedAnswer struct {
 func (r *releasedRegions) compareAnswers() {
 	r.t.Helper()
 	answers := r.readAnswers()
-	destroyed := destroyedSince(r.t, answers)
+	destroyed := dueBy(r.t, answers, time.Now().Add(r.reprieve))
 	for _, before := range answers {
 		args := append(slices.Clone(before.Run), "--regions", r.file, "--output", "json")
 		if slices.ContainsFunc(before.Run, func(arg string) bool { return slices.Contains(destroyed, arg) }) {
-			if !clitest.Eventually(func() bool { code, _, _ := r.run(args...); return code == cli.ExitNotFound }) {
+			if r.reprieve == 0 && !clitest.Eventually(func() bool { code, _, _ := r.run(args...); return code == cli.ExitNotFound }) {
 				r.t.Errorf("%q: the key had to be destroyed by now", before.Run)
 			}
 			continue
@@ -191,8 +193,8 @@ func (r *releasedRegions) readAnswers() (answers []releasedAnswer) {
 	return answers
 }
 
-// destroyedSince are the ids of keys that waited to be deleted, and whose time has come.
-func destroyedSince(t testing.TB, answers []releasedAnswer) (ids []string) {
+// dueBy are the ids of keys that waited to be deleted, and whose time has come by then.
+func dueBy(t testing.TB, answers []releasedAnswer, then time.Time) (ids []string) {
 	t.Helper()
 	for _, a := range answers {
 		at, ok := a.Answer["delete_at"].(string)
@@ -203,7 +205,7 @@ func destroyedSince(t testing.TB, answers []releasedAnswer) (ids []string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if time.Now().After(end) {
+		if then.After(end) {
 			ids = append(ids, a.Answer["key_id"].(string))
 		}
 	}
@@ -211,7 +213,7 @@ func destroyedSince(t testing.TB, answers []releasedAnswer) (ids []string) {
 }
 
 // ofTheCall are members of answers that say something of the call alone.
-var ofTheCall = []string{"request_id", "index", "versions_tried"}
+var ofTheCall = []string{"request_id", "index", "node", "versions_tried"}
 
 // holds says whether now has all that before had, but for ofTheCall.
 func holds(now, before any) bool {
