@@ -54,7 +54,9 @@ func TestDocs(t *testing.T) {
 }
 
 // tabled are all rows of the table.
-func tabled() []scenario { return append(slices.Clone(scenarios), clockSteps, rollingUpgrade) }
+func tabled() []scenario {
+	return append(slices.Concat(scenarios, sideBySide), clockSteps, rollingUpgrade)
+}
 
 func (s scenario) row() string { return "| " + s.name + " | " + s.fault + " | " + s.pass + " |" }
 

@@ -23,28 +23,34 @@ const (
 // mountVolumes gives each node a volume of its own.
 func mountVolumes(r *run) {
 	for _, n := range r.region.nodes {
-		r.must(syscall.Mount("tmpfs", n.data, "tmpfs", 0, "mode=0700,size="+strconv.Itoa(volumeBytes)))
-		r.Cleanup(func() {
-			// What still runs on it ends when the region does; the volume goes then.
-			if err := syscall.Unmount(n.data, syscall.MNT_DETACH); err != nil {
-				r.Errorf("unmounting %s: %v", n.data, err)
-			}
-		})
+		r.mount(n.data, volumeBytes)
 	}
 }
 
-func filler(n *node) string { return filepath.Join(n.data, "filler") }
+// mount makes a folder a volume of its own.
+func (r *run) mount(dir string, size int) {
+	r.must(os.MkdirAll(dir, 0o700))
+	r.must(syscall.Mount("tmpfs", dir, "tmpfs", 0, "mode=0700,size="+strconv.Itoa(size)))
+	r.Cleanup(func() {
+		// What still runs on it ends when the region does; the volume goes then.
+		if err := syscall.Unmount(dir, syscall.MNT_DETACH); err != nil {
+			r.Errorf("unmounting %s: %v", dir, err)
+		}
+	})
+}
 
-// fill takes space of a node's volume until only so much is left.
-func (r *run) fill(n *node, leave uint64) {
+func filler(volume string) string { return filepath.Join(volume, "filler") }
+
+// fill takes space of a volume until only so much is left.
+func (r *run) fill(volume string, leave uint64) {
 	r.Helper()
-	f, err := os.OpenFile(filler(n), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+	f, err := os.OpenFile(filler(volume), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	r.must(err)
 	defer f.Close()
 	chunk := make([]byte, 1<<20)
 	for {
 		var st syscall.Statfs_t
-		r.must(syscall.Statfs(n.data, &st))
+		r.must(syscall.Statfs(volume, &st))
 		free := st.Bavail * uint64(st.Bsize)
 		if free <= leave {
 			return
@@ -73,7 +79,7 @@ func fullDisk(r *run) {
 		key := r.load.mustCreateKey(c)
 		r.broken("nearly full leader", nil, func() {
 			began := time.Now()
-			r.fill(leader, lowWater/2)
+			r.fill(leader.data, lowWater/2)
 			if !eventually(patience, func() bool { return r.writeAt(c, leader, key).Outcome == unavailable }) {
 				r.Errorf("writes go on with a disk below its low-water mark")
 			}
@@ -84,7 +90,7 @@ func fullDisk(r *run) {
 			}
 			r.load.judgeEverywhere(c, expectation{after: "DisableKey", use: key, code: "Rejected.Disabled"})
 			r.settle(time.Second)
-			r.must(os.Remove(filler(leader)))
+			r.must(os.Remove(filler(leader.data)))
 			began = time.Now()
 			if !eventually(patience, func() bool { return r.writeAt(c, leader, key).Outcome == done }) {
 				r.Errorf("writes are still refused after the disk has room again")
@@ -95,9 +101,9 @@ func fullDisk(r *run) {
 		leader = r.region.leader()
 		victim := r.region.without(leader)[r.rand.IntN(2)]
 		r.broken("full follower", []*node{victim}, func() {
-			r.fill(victim, 0)
+			r.fill(victim.data, 0)
 			r.settle(r.between(time.Second, 8*time.Second))
-			r.must(os.Remove(filler(victim)))
+			r.must(os.Remove(filler(victim.data)))
 			if victim.proc.dead() {
 				r.number("followers that ended for want of space", "yes")
 				r.region.start(victim)

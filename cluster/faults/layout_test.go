@@ -9,8 +9,8 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -167,6 +167,9 @@ func place(values map[string]any, path string, value any) {
 	place(inner, rest, value)
 }
 
+// givenPorts keeps regions that run side by side from the ports of each other's stopped nodes.
+var givenPorts sync.Map
+
 // freePorts returns addresses on loopback that nobody listens on, below the
 // range from which the system takes the ports of outgoing connections.
 func freePorts(t testing.TB, count int) []string {
@@ -174,7 +177,7 @@ func freePorts(t testing.TB, count int) []string {
 	var addresses []string
 	for range 1000 * count {
 		address := fmt.Sprintf("127.0.0.1:%d", 15_000+rand.IntN(17_000))
-		if slices.Contains(addresses, address) {
+		if _, given := givenPorts.LoadOrStore(address, true); given {
 			continue
 		}
 		l, err := net.Listen("tcp", address)

@@ -44,6 +44,9 @@ var usual = sizes{writers: 4, readers: 4, crypto: 2, trials: 16, contenders: 3}
 // light is for scenarios whose point is an order of steps, which a busy machine would blur.
 var light = sizes{writers: 2, readers: 2, crypto: 1, trials: 2, contenders: 1}
 
+// trickle is for scenarios that run side by side.
+var trickle = sizes{writers: 1}
+
 func newLoad(t testing.TB, r *region, seed uint64) *load {
 	l := &load{t: t, region: r, history: newHistory(), seed: seed, counters: &counters{}}
 	l.ctx, l.stop = context.WithCancel(context.Background())

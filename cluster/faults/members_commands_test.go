@@ -13,6 +13,15 @@ import (
 // NEW and OLD stand for the ids of the host's nodes. A count of calls would not do, for strace keeps one for each thread.
 type point struct{ calls, file string }
 
+// strace is what a command runs below to get a signal there.
+func (p point) strace(dir, signal string) []string {
+	line := []string{"strace", "-f", "-qq", "-e", "signal=none", "-e", "trace=" + p.calls, "-e", "inject=" + p.calls + ":signal=" + signal}
+	if p.file != "" {
+		line = append(line, "-P", filepath.Join(dir, p.file))
+	}
+	return line
+}
+
 // naming are the points just before files get or lose their names.
 func naming(files ...string) (points []point) {
 	for _, f := range files {
@@ -100,11 +109,8 @@ func (r *run) killRejoin(n *node, points []point) {
 func (r *run) killAt(points []point, n *node, old string, line []string) {
 	r.Helper()
 	for _, p := range points {
-		strace := []string{"strace", "-f", "-qq", "-e", "signal=none", "-e", "trace=" + p.calls, "-e", "inject=" + p.calls + ":signal=KILL"}
-		if p.file != "" {
-			strace = append(strace, "-P", filepath.Join(filepath.Dir(n.config), strings.NewReplacer("NEW", n.member, "OLD", old).Replace(p.file)))
-		}
-		r.launch(n, append(strace, line...))
+		p.file = strings.NewReplacer("NEW", n.member, "OLD", old).Replace(p.file)
+		r.launch(n, append(p.strace(filepath.Dir(n.config), "KILL"), line...))
 		if !eventually(patience, func() bool { return !n.proc.running() || n.finished() }) || n.proc.running() {
 			_ = syscall.Kill(-n.proc.pid, syscall.SIGKILL) // strace, and the command below it
 			r.Fatalf("%s of %s does not come by %v%s", line[1], n.member, p, n.logTail())

@@ -44,10 +44,15 @@ func meridian(env []string, args ...string) (string, error) {
 
 // verb runs `meridian cluster` against a node.
 func (r *run) verb(at *node, args ...string) (string, error) {
-	return meridian([]string{
+	return meridian(r.environment(at), append([]string{"cluster"}, args...)...)
+}
+
+// environment leads the command line to a node.
+func (r *run) environment(at *node) []string {
+	return []string{
 		"HOME=" + r.region.dir, "MERIDIAN_ENDPOINT=http://" + at.api,
 		"ALIBABA_CLOUD_ACCESS_KEY_ID=" + accessKey, "ALIBABA_CLOUD_ACCESS_KEY_SECRET=" + secret,
-	}, append([]string{"cluster"}, args...)...)
+	}
 }
 
 // operate repeats a verb at one member after the other, as an operator does whom a fault gets in the way of.

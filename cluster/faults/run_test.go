@@ -88,6 +88,11 @@ func TestFaults(t *testing.T) {
 	for _, s := range scenarios {
 		t.Run(strings.ReplaceAll(s.name, " ", "-"), func(t *testing.T) { s.start(t) })
 	}
+	var all sync.WaitGroup // t.Parallel would run no more than there are cores
+	for _, s := range sideBySide {
+		all.Go(func() { t.Run(strings.ReplaceAll(s.name, " ", "-"), s.start) })
+	}
+	all.Wait()
 }
 
 func (s scenario) start(t *testing.T) {

@@ -164,6 +164,43 @@ var scenarios = []scenario{
 	},
 }
 
+// sideBySide are scenarios that mostly wait, and judge no times.
+var sideBySide = []scenario{
+	{
+		name: "save killed", fault: "kill -9 of `backup save` at each step, and of the node while it sends",
+		pass: "the earlier file is intact or the new one whole; the same command goes on and leaves nothing else", tool: "strace", nodes: 1, load: trickle, run: killSave,
+	},
+	{
+		name: "scheduled backup killed", fault: "kill -9 of a node at each step of a backup and of the list beside it",
+		pass: "every backup checks, with the list; the next one is made and leaves nothing else", root: true, tool: "strace", nodes: 1, load: trickle, prepare: scheduleBackups, run: killScheduled,
+	},
+	{
+		name: "restore killed", fault: "kill -9 of `backup restore` at each step, and as its node starts",
+		pass: "the same command goes on; nothing lost, nothing left over", tool: "strace", nodes: 1, spare: 1, load: trickle, run: killRestore,
+	},
+	{
+		name: "replacing restore killed", fault: "kill -9 of `backup restore --replace` at each step",
+		pass: "the same command goes on; nothing lost, nothing left over; the former data is set aside unchanged", tool: "strace", nodes: 1, spare: 1, load: trickle, run: killReplace,
+	},
+	{
+		name: "recover killed", fault: "kill -9 of `recover` at each step",
+		pass: "the same command goes on; nothing lost, nothing left over", tool: "strace", load: trickle, run: killRecover,
+	},
+	{
+		name: "start within a recover", fault: "kill -9 of `recover` at each step, then `meridian server`",
+		pass: "it is wholly the old node or wholly the new; the same command goes on after it", tool: "strace", load: trickle, run: startWithinRecover,
+	},
+	{
+		name: "no room for backups", fault: "a full volume for one node's scheduled backups; for `backup save`, `recover` and `backup restore` with more and more room",
+		pass: "the node serves, `status` names it, others take its turn; a command says so in one line, leaves nothing half done, and goes on with room",
+		root: true, spare: 1, load: trickle, prepare: mountForBackups, run: fillForBackups,
+	},
+	{
+		name: "recovered behind a partition", fault: "a node that is cut off is recovered while the other two serve; both regions have load, and the partition heals",
+		pass: "no request to the new region fails; it keeps its term and its one member, and reports the two; nothing stale or lost in either", load: trickle, run: recoverBehindPartition,
+	},
+}
+
 // clockSteps is TestClockSteps, which has a region of its own in one process.
 var clockSteps = scenario{
 	name: "clock steps", fault: "wall clocks of all step by up to a day, boot clocks of followers by up to 30 s",
