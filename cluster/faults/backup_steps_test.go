@@ -73,11 +73,11 @@ func (r *run) stepsOf(c command) (points []point) {
 	return points
 }
 
-// drawn are all points, or in the short form one of each half.
+// drawn are all points, or in the short form two: one is of the last quarter, where files are moved into place.
 func (r *run) drawn(all []point) []point {
 	points := all
 	if *short {
-		points = []point{oneOf(r, all[:len(all)/2]), oneOf(r, all[len(all)/2:])}
+		points = []point{oneOf(r, all[:len(all)*3/4]), oneOf(r, all[len(all)*3/4:])}
 	}
 	r.number("steps killed at", "%d of %d", len(points), len(all))
 	return points
