@@ -231,3 +231,17 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} answered {{ $value | humanize }} calls with InternalFailure after a panic"
           runbook_url: docs/runbooks/handler-panicked.md
+      - alert: MeridianBackupTooOld
+        expr: min by (job) (meridian_backup_age_seconds) > 2 * max by (job) (meridian_backup_interval_seconds > 0) + 600
+        for: 10m # the age is +Inf while the first one is made
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.job }} has missed two scheduled backups, or has none"
+          runbook_url: docs/runbooks/backups-fail.md
+      - alert: MeridianBackupFailing
+        expr: meridian_backup_failing == 1
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} fails to write its backups or the list of destroyed keys"
+          runbook_url: docs/runbooks/backups-fail.md

@@ -536,3 +536,54 @@ tests:
             exp_annotations:
               summary: "meridian has met a node of another region of the same name: meridian status names it"
               runbook_url: docs/runbooks/foreign-node.md
+
+  # Backups: the node that knows the newest counts, and a region without a schedule, or at its first one, is left alone.
+  - interval: 4m
+    input_series:
+      - { series: 'meridian_backup_interval_seconds{job="meridian-late", instance="n1"}', values: "3600x6" }
+      - { series: 'meridian_backup_age_seconds{job="meridian-late", instance="n1"}', values: "7200+240x6" }
+      - { series: 'meridian_backup_interval_seconds{job="meridian-well", instance="n1"}', values: "3600x6" }
+      - { series: 'meridian_backup_age_seconds{job="meridian-well", instance="n1"}', values: "0+240x6" }
+      - { series: 'meridian_backup_interval_seconds{job="meridian-well", instance="n2"}', values: "3600x6" }
+      - { series: 'meridian_backup_age_seconds{job="meridian-well", instance="n2"}', values: "+Inf +Inf +Inf +Inf +Inf +Inf +Inf" }
+      - { series: 'meridian_backup_interval_seconds{job="meridian-never", instance="n1"}', values: "3600x6" }
+      - { series: 'meridian_backup_age_seconds{job="meridian-never", instance="n1"}', values: "+Inf +Inf +Inf +Inf +Inf +Inf +Inf" }
+      - { series: 'meridian_backup_interval_seconds{job="meridian-first", instance="n1"}', values: "3600x6" }
+      - { series: 'meridian_backup_age_seconds{job="meridian-first", instance="n1"}', values: "+Inf +Inf 0+240x4" }
+      - { series: 'meridian_backup_interval_seconds{job="meridian-off", instance="n1"}', values: "0x6" }
+      - { series: 'meridian_backup_age_seconds{job="meridian-off", instance="n1"}', values: "+Inf +Inf +Inf +Inf +Inf +Inf +Inf" }
+    alert_rule_test:
+      - { alertname: MeridianBackupTooOld, eval_time: 7m, exp_alerts: [] }
+      - alertname: MeridianBackupTooOld
+        eval_time: 21m
+        exp_alerts:
+          - exp_labels: { severity: page, job: meridian-never }
+            exp_annotations:
+              summary: "meridian-never has missed two scheduled backups, or has none"
+              runbook_url: docs/runbooks/backups-fail.md
+      - alertname: MeridianBackupTooOld
+        eval_time: 23m
+        exp_alerts:
+          - exp_labels: { severity: page, job: meridian-never }
+            exp_annotations:
+              summary: "meridian-never has missed two scheduled backups, or has none"
+              runbook_url: docs/runbooks/backups-fail.md
+          - exp_labels: { severity: page, job: meridian-late }
+            exp_annotations:
+              summary: "meridian-late has missed two scheduled backups, or has none"
+              runbook_url: docs/runbooks/backups-fail.md
+
+  # A failure that the next try mends is not told of.
+  - interval: 1m
+    input_series:
+      - { series: 'meridian_backup_failing{job="meridian", instance="n1"}', values: "0 1x8" }
+      - { series: 'meridian_backup_failing{job="meridian", instance="n2"}', values: "0 1 1 0x6" }
+    alert_rule_test:
+      - { alertname: MeridianBackupFailing, eval_time: 2m, exp_alerts: [] }
+      - alertname: MeridianBackupFailing
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian, instance: n1 }
+            exp_annotations:
+              summary: "n1 fails to write its backups or the list of destroyed keys"
+              runbook_url: docs/runbooks/backups-fail.md
