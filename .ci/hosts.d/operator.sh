@@ -81,6 +81,12 @@ form() {
   unprivileged meridian hz-1 hz-2 hz-3
 }
 
+# trusting HOST makes a region of one there, which trusts that of hz-1.
+trusting() {
+  on "$1" "meridian init --address ${address[$1]} --region cn-shanghai-self --quiet" >/dev/null
+  on hz-1 "meridian region describe --with-access-key" | ssh "root@${address[$1]}" "meridian region trust - --quiet" >/dev/null
+}
+
 # --- the load, with ca.crt and root.secret as they were copied at the beginning
 
 # endpoints HOST... prints a line for each client. HOST,HOST is one that knows both.
@@ -117,6 +123,25 @@ nothing_lost() {
   load check acknowledged.jsonl "${nodes[@]}"
 }
 
+# outage HOST... pulls their cables in the midst of the load, which ends with that.
+outage() {
+  local name
+  kill -0 "$load" 2>/dev/null || fail "a call of the load has failed, see above"
+  for name; do
+    ip link set "$name" down
+  done
+  { kill -KILL "$load" && wait "$load"; } 2>/dev/null || true
+  load=
+}
+
+# back_to FILE, a copy of what was acknowledged before a backup, gives up the keys that were made later and their ciphertexts.
+back_to() {
+  { echo alias/default && grep -oP '"key":"\K[^"]+(?=")' "$1"; } >kept-keys
+  grep -Ff kept-keys acknowledged.jsonl >kept.jsonl
+  (($(wc -l <kept.jsonl) >= $(wc -l <"$1")))
+  mv kept.jsonl acknowledged.jsonl
+}
+
 # --- checks
 
 # says PATTERN COMMAND...: it succeeds, and prints that.
@@ -148,6 +173,21 @@ members() {
   table=$(on "$1" "meridian cluster status") || return
   awk '$3 ~ /:9411$/ { print $1 }' <<<"$table" | sort | tr '\n' ' '
   grep ^voters: <<<"$table"
+}
+
+# foreign HOST prints the nodes that its status reports as those of another region.
+foreign() {
+  on "$1" "meridian status" | grep -oP '\S+(?= at \S+ belongs to another region)' | sort -u | paste -sd' '
+}
+
+# data_key_arrives FROM TO: one that the trusting region moves is the same on a host of the first.
+data_key_arrives() {
+  local moved
+  printf '{"id":"1","ciphertext":"%s"}\n' "$(on "$1" "meridian datakey alias/default --plaintext-out key")" >one.jsonl
+  scp one.jsonl "root@${address[$1]}:/root/"
+  on "$1" "meridian migrate run one.jsonl --out moved.jsonl --from cn-shanghai-self --to cn-hangzhou-self --quiet" >/dev/null
+  moved=$(on "$1" "cat moved.jsonl" | grep -oP '"ciphertext":"\K[^"]+')
+  says "$(on "$1" "cksum <key")" on "$2" "echo $moved | meridian decrypt | cksum"
 }
 
 # unprivileged USER HOST...: one node runs on each, as that user, and neither has a capability nor can get one.

@@ -39,6 +39,7 @@ const (
 type row struct {
 	ID         string `json:"id,omitempty"` // the digest of the plaintext
 	Ciphertext string `json:"ciphertext,omitempty"`
+	Under      string `json:"under,omitempty"` // the key of a ciphertext
 	Key        string `json:"key,omitempty"`
 }
 
@@ -111,7 +112,7 @@ func (c caller) use(file *os.File) {
 
 func (c caller) seal(file *os.File, key string) row {
 	plaintext := base64.StdEncoding.EncodeToString([]byte(rand.Text()))
-	r := row{ID: digest(plaintext), Ciphertext: c.call("Encrypt", params{"KeyId": key, "Plaintext": plaintext}).CiphertextBlob}
+	r := row{ID: digest(plaintext), Under: key, Ciphertext: c.call("Encrypt", params{"KeyId": key, "Plaintext": plaintext}).CiphertextBlob}
 	add(file, r)
 	return r
 }
