@@ -40,7 +40,7 @@ func BenchmarkMillionBackup(b *testing.B) {
 	stop()
 	r.stop(node)
 
-	r.launcher.Args = []string{"--set", "backups.to=" + dir, "--set", "backups.every=40s", "--set", "backups.keep=1"}
+	r.launcher.Args = []string{"--set", "backups.to=" + dir, "--set", "backups.every=80s", "--set", "backups.keep=1"}
 	r.start(node)
 	r.waitReady(node)
 	stop = watchMemory(b, "node-scheduled", r.running[node].PID())
@@ -51,7 +51,9 @@ func BenchmarkMillionBackup(b *testing.B) {
 	measureVerb(b, "check", file, "--root-key", rootKey)
 	_, port, _ := net.SplitHostPort(node.HTTP)
 	measureVerb(b, "restore", file, "--root-key", rootKey, "--address", "127.0.0.2", "--port", port, "--dir", filepath.Join(dir, "new"), "--no-start")
-	measureVerb(b, "drill", file, "--root-key", rootKey)
+	if !testing.Short() { // two million calls
+		measureVerb(b, "drill", file, "--root-key", rootKey)
+	}
 	info, err := os.Stat(file)
 	if err != nil {
 		b.Fatal(err)
