@@ -33,7 +33,7 @@ func newMachine(t *testing.T, s *store.Store, fail func(error)) *machine {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &machine{ctx: t.Context(), store: s, watch: disk.NewWatchdog(time.Second, nil), fail: fail,
+	return &machine{backups: newBackups(new(Node)), ctx: t.Context(), store: s, watch: disk.NewWatchdog(time.Second, nil), fail: fail,
 		found: func([]byte, []byte) error { return nil }, changed: func(...crypto.KeyID) {},
 		reseated: func() {}, moved: func() {}, members: book, committed: func(uint64, uint64) {}, idle: func() bool { return true }}
 }

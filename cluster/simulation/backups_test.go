@@ -140,6 +140,7 @@ func TestRestoreAfterACancelledDeletionWasDue(t *testing.T) {
 		r.kill(old)
 		time.Sleep(100 * day) // beyond every certificate, too
 		n, told := r.restoreOn("new", b)
+		r.hasAll(n)
 		if due := r.key(n, kept).DeleteAt; len(told.Deletions) != 2 || !told.Deletions[0].Due.Equal(due) || due.Sub(told.At) != 7*day {
 			r.Errorf("due %v; told %+v", due, told)
 		}
