@@ -199,20 +199,21 @@ func restartOften(r *run) {
 
 func overwriteEntries(r *run) {
 	for range rounds(1, 5) {
-		leader := r.region.leader()
-		follower := r.region.without(leader)[0]
-		rest := r.region.without(leader, follower)
+		// It leads until then: behind a shorter log, made-up entries would have the term and index of true ones, and pass for them.
+		follower := r.region.leader()
+		other := r.region.without(follower)[0]
+		rest := r.region.without(other, follower)
 		r.broken("overwritten entries", r.region.nodes, func() {
 			const overwritten = "clearing log suffix"
 			before := follower.logged(overwritten)
-			r.region.kill(leader, follower)
+			r.region.kill(other, follower)
 			r.must(clustertest.AppendUncommitted(follower.data, slices.Repeat([]raft.Log{{Type: raft.LogNoop}}, 500)...))
 			r.probeWrites(rest[:1])
 			if r.back(follower); !eventually(patience, func() bool { return follower.logged(overwritten) > before }) {
 				r.Error("no entry was overwritten")
 			}
 			r.region.kill(follower, rest[1], rest[2])
-			r.back(follower, leader)
+			r.back(follower, other)
 			r.back(rest[1:]...)
 		})
 	}
