@@ -178,7 +178,7 @@ func (n *Node) startRaft() error {
 
 	n.raftNet = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream:  n.transport.Raft(),
-		MaxPool: 3,
+		MaxPool: raftnet.KeptStreams,
 		Timeout: 10 * time.Second,
 		// No pipelining: a follower that answers "no" to a pipelined request can
 		// wedge its replication for good while heartbeats look healthy.

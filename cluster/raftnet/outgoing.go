@@ -67,7 +67,7 @@ func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, 
 	if !t.cfg.Electable(args.LastLogTerm, args.LastLogIndex) {
 		return errOldLog
 	}
-	return t.NetworkTransport.RequestPreVote(id, target, args, resp)
+	return pastDeadStreams(func() error { return t.NetworkTransport.RequestPreVote(id, target, args, resp) })
 }
 
 // RequestVote holds also against a leader's request that was meant for an earlier process.
@@ -75,5 +75,18 @@ func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, arg
 	if !t.cfg.Electable(args.LastLogTerm, args.LastLogIndex) {
 		return errOldLog
 	}
-	return t.NetworkTransport.RequestVote(id, target, args, resp)
+	return pastDeadStreams(func() error { return t.NetworkTransport.RequestVote(id, target, args, resp) })
+}
+
+// KeptStreams is how many idle streams Raft keeps to each node.
+const KeptStreams = 3
+
+// pastDeadStreams asks again where a kept stream has failed at once. Followers don't talk, so they find out in an election that the
+// other has restarted or moved, and each such stream would cost a round. A vote may be asked for twice.
+func pastDeadStreams(ask func() error) error {
+	for kept, began := KeptStreams, time.Now(); ; kept-- {
+		if err := ask(); err == nil || kept == 0 || errors.Is(err, transport.ErrUnreachable) || time.Since(began) > time.Second {
+			return err
+		}
+	}
 }
