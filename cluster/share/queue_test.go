@@ -1,0 +1,107 @@
+package share
+
+import (
+	"context"
+	"maps"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+type outcome struct {
+	took time.Duration
+	err  error
+}
+
+// ask queues pieces that take so long, one behind the other.
+func ask(ctx context.Context, q *Queue, owner Owner, pieces int, each time.Duration) chan outcome {
+	done, began := make(chan outcome, pieces), time.Now()
+	for range pieces {
+		go func() {
+			err := q.Do(ctx, owner, func() { time.Sleep(each) })
+			done <- outcome{time.Since(began), err}
+		}()
+		synctest.Wait()
+	}
+	return done
+}
+
+func wantOutcomes(t *testing.T, done chan outcome, want map[outcome]int) {
+	t.Helper()
+	got := map[outcome]int{}
+	for range cap(done) {
+		got[<-done]++
+	}
+	if !maps.Equal(got, want) {
+		t.Errorf("%v, want %v", got, want)
+	}
+}
+
+const ms = time.Millisecond
+
+// The flood is refused at once beyond its places, and after the patience within them. The other takes every second turn, and does not
+// give up while more of the flood waits.
+func TestOwnersTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := &Queue{Slots: 1, Places: 80, Patience: 7 * ms, Group: 8}
+		running := ask(t.Context(), q, "flood", 1, 2*ms)
+		other := ask(t.Context(), q, "other", 3, 2*ms)
+		time.Sleep(ms / 2)
+		flood := ask(t.Context(), q, "flood", 100, 2*ms)
+		wantOutcomes(t, running, map[outcome]int{{2 * ms, nil}: 1})
+		wantOutcomes(t, other, map[outcome]int{{4 * ms, nil}: 1, {8 * ms, nil}: 1, {10 * ms, nil}: 1})
+		wantOutcomes(t, flood, map[outcome]int{{0, ErrBusy}: 33, {5*ms + ms/2, nil}: 1, {7 * ms, ErrBusy}: 66})
+	})
+}
+
+func TestGroups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := &Queue{Slots: 1, Places: 80, Patience: time.Hour, Group: 4}
+		wantOutcomes(t, ask(t.Context(), q, "a", 11, ms), map[outcome]int{{ms, nil}: 1, {5 * ms, nil}: 4, {8 * ms, nil}: 3, {10 * ms, nil}: 2, {11 * ms, nil}: 1})
+		synctest.Wait()
+		wantOutcomes(t, ask(t.Context(), q, "a", 4, groupTime), map[outcome]int{{10 * ms, nil}: 1, {20 * ms, nil}: 1, {30 * ms, nil}: 1, {40 * ms, nil}: 1})
+	})
+}
+
+func TestWorkThatIsBegunIsAwaited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 3*ms)
+		defer cancel()
+		q := &Queue{Slots: 2, Places: 80, Patience: time.Hour}
+		wantOutcomes(t, ask(ctx, q, "a", 7, 2*ms), map[outcome]int{{2 * ms, nil}: 2, {4 * ms, nil}: 2, {3 * ms, context.DeadlineExceeded}: 3})
+	})
+}
+
+func TestQueueAddsUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := &Queue{Slots: 3, Places: 16, Patience: 4 * ms, Group: 4}
+		var running atomic.Int32
+		var all sync.WaitGroup
+		for caller := range 24 {
+			all.Go(func() {
+				for i := range 100 {
+					ctx, cancel := context.WithTimeout(t.Context(), time.Duration(i%9)*ms)
+					done := false
+					err := q.Do(ctx, Owner(strconv.Itoa(caller%3)), func() {
+						if running.Add(1) > 3 {
+							t.Error("more work than slots")
+						}
+						time.Sleep(ms)
+						running.Add(-1)
+						done = true
+					})
+					if cancel(); done != (err == nil) {
+						t.Errorf("done: %v, error %v", done, err)
+					}
+				}
+			})
+		}
+		all.Wait()
+		if synctest.Wait(); q.running != 0 || q.waiting != 0 || len(q.lines) != 0 {
+			t.Errorf("left: %d running, %d waiting in %d lines", q.running, q.waiting, len(q.lines))
+		}
+	})
+}
