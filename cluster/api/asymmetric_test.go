@@ -10,9 +10,12 @@ import (
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/pem"
+	"runtime"
 	"strings"
+	"sync"
 	"testing"
 
+	"meridian/cluster/api/wire"
 	meridian "meridian/crypto"
 )
 
@@ -112,19 +115,19 @@ func TestEncryptionWithPairs(t *testing.T) {
 		if opened := h.ok(t, "AsymmetricDecrypt", with(p, "CiphertextBlob", b64(string(blob)))); string(unb64(t, opened.text("Plaintext"))) != plaintext {
 			t.Errorf("%v: opened as something else", c)
 		}
-		if r := h.fails(t, CodeInvalidParameter, "AsymmetricEncrypt", with(p, "Plaintext", b64(plaintext+"x"))); !strings.Contains(r.message(), decimal(int64(c.most))) {
+		if r := h.fails(t, wire.CodeInvalidParameter, "AsymmetricEncrypt", with(p, "Plaintext", b64(plaintext+"x"))); !strings.Contains(r.message(), decimal(int64(c.most))) {
 			t.Errorf("%v: %s", c, r.message())
 		}
 		for what, text := range map[string]string{
 			"a changed bit": b64(string(flipped(blob))), "cut short": b64(string(blob[:len(blob)-1])), "a byte too many": b64(string(blob) + "x"),
 			"one byte": "AA==", "zeros": zeros(int64(len(blob))),
 		} {
-			if r := h.fails(t, CodeInvalidParameter, "AsymmetricDecrypt", with(p, "CiphertextBlob", text)); r.message() != errNotDecrypted().Message {
+			if r := h.fails(t, wire.CodeInvalidParameter, "AsymmetricDecrypt", with(p, "CiphertextBlob", text)); r.message() != notDecrypted {
 				t.Errorf("%v, %s: %s", c, what, r.message())
 			}
 		}
 		for _, text := range []string{"AA=", "A?==", "AB==", "AA=\n=\n\n\n"} { // says nothing about the ciphertext
-			if r := h.fails(t, CodeInvalidParameter, "AsymmetricDecrypt", with(p, "CiphertextBlob", text)); !strings.Contains(r.message(), errBase64) {
+			if r := h.fails(t, wire.CodeInvalidParameter, "AsymmetricDecrypt", with(p, "CiphertextBlob", text)); !strings.Contains(r.message(), errBase64) {
 				t.Errorf("%v, %q: %s", c, text, r.message())
 			}
 		}
@@ -138,7 +141,7 @@ func TestEncryptionWithPairs(t *testing.T) {
 	if r := h.ok(t, "AsymmetricDecrypt", with(p, "CiphertextBlob", b64(string(blob)))); string(unb64(t, r.text("Plaintext"))) != "hello" {
 		t.Error(r.raw)
 	}
-	if r := h.fails(t, CodeInvalidParameter, "AsymmetricDecrypt", with(p, "CiphertextBlob", b64(string(blob)), "Algorithm", "RSAES_OAEP_SHA_1")); r.message() != errNotDecrypted().Message {
+	if r := h.fails(t, wire.CodeInvalidParameter, "AsymmetricDecrypt", with(p, "CiphertextBlob", b64(string(blob)), "Algorithm", "RSAES_OAEP_SHA_1")); r.message() != notDecrypted {
 		t.Error(r.message())
 	}
 }
@@ -154,18 +157,18 @@ func TestPairsDoOnlyWhatTheyAreFor(t *testing.T) {
 		p      params
 		code   string
 	}{
-		{"AsymmetricSign", with(sealing, "Algorithm", "RSA_PSS_SHA_256", "Digest", testDigest), CodeRejectedUnsupportedOperation},
-		{"AsymmetricVerify", with(sealing, "Algorithm", "RSA_PSS_SHA_256", "Digest", testDigest, "Value", "AA=="), CodeRejectedUnsupportedOperation},
-		{"AsymmetricEncrypt", with(signing, "Algorithm", "RSAES_OAEP_SHA_256", "Plaintext", "AA=="), CodeRejectedUnsupportedOperation},
-		{"AsymmetricDecrypt", with(signing, "Algorithm", "RSAES_OAEP_SHA_256", "CiphertextBlob", "AA=="), CodeRejectedUnsupportedOperation},
-		{"AsymmetricSign", with(signing, "Algorithm", "ECDSA_SHA_256", "Digest", testDigest), CodeInvalidParameter},
-		{"AsymmetricSign", with(signing, "Algorithm", "SM2DSA", "Digest", testDigest), CodeInvalidParameter},
-		{"AsymmetricVerify", with(signing, "Algorithm", "SM2DSA", "Digest", testDigest, "Value", "AA=="), CodeInvalidParameter},
-		{"AsymmetricEncrypt", with(sealing, "Algorithm", "SM2PKE", "Plaintext", "AA=="), CodeInvalidParameter},
-		{"AsymmetricDecrypt", with(sealing, "Algorithm", "SM2PKE", "CiphertextBlob", "AA=="), CodeInvalidParameter},
-		{"GetPublicKey", params{"KeyId": symmetric, "KeyVersionId": version}, CodeRejectedUnsupportedOperation},
-		{"AsymmetricSign", params{"KeyId": symmetric, "KeyVersionId": version, "Algorithm": "ECDSA_SHA_256", "Digest": testDigest}, CodeRejectedUnsupportedOperation},
-		{"AsymmetricSign", with(signing, "KeyVersionId", version, "Algorithm", "RSA_PSS_SHA_256", "Digest", testDigest), CodeForbiddenKeyVersionNotFound},
+		{"AsymmetricSign", with(sealing, "Algorithm", "RSA_PSS_SHA_256", "Digest", testDigest), wire.CodeRejectedUnsupportedOperation},
+		{"AsymmetricVerify", with(sealing, "Algorithm", "RSA_PSS_SHA_256", "Digest", testDigest, "Value", "AA=="), wire.CodeRejectedUnsupportedOperation},
+		{"AsymmetricEncrypt", with(signing, "Algorithm", "RSAES_OAEP_SHA_256", "Plaintext", "AA=="), wire.CodeRejectedUnsupportedOperation},
+		{"AsymmetricDecrypt", with(signing, "Algorithm", "RSAES_OAEP_SHA_256", "CiphertextBlob", "AA=="), wire.CodeRejectedUnsupportedOperation},
+		{"AsymmetricSign", with(signing, "Algorithm", "ECDSA_SHA_256", "Digest", testDigest), wire.CodeInvalidParameter},
+		{"AsymmetricSign", with(signing, "Algorithm", "SM2DSA", "Digest", testDigest), wire.CodeInvalidParameter},
+		{"AsymmetricVerify", with(signing, "Algorithm", "SM2DSA", "Digest", testDigest, "Value", "AA=="), wire.CodeInvalidParameter},
+		{"AsymmetricEncrypt", with(sealing, "Algorithm", "SM2PKE", "Plaintext", "AA=="), wire.CodeInvalidParameter},
+		{"AsymmetricDecrypt", with(sealing, "Algorithm", "SM2PKE", "CiphertextBlob", "AA=="), wire.CodeInvalidParameter},
+		{"GetPublicKey", params{"KeyId": symmetric, "KeyVersionId": version}, wire.CodeRejectedUnsupportedOperation},
+		{"AsymmetricSign", params{"KeyId": symmetric, "KeyVersionId": version, "Algorithm": "ECDSA_SHA_256", "Digest": testDigest}, wire.CodeRejectedUnsupportedOperation},
+		{"AsymmetricSign", with(signing, "KeyVersionId", version, "Algorithm", "RSA_PSS_SHA_256", "Digest", testDigest), wire.CodeForbiddenKeyVersionNotFound},
 	} {
 		h.fails(t, c.code, c.action, c.p)
 	}
@@ -188,24 +191,24 @@ func TestReEncryptFromPair(t *testing.T) {
 	if string(unb64(t, opened.text("Plaintext"))) != "hello" {
 		t.Error(opened.raw)
 	}
-	h.fails(t, CodeDryRunOperationError, "ReEncrypt", with(move, "DryRun", "true"))
+	h.fails(t, wire.CodeDryRunOperationError, "ReEncrypt", with(move, "DryRun", "true"))
 	for _, name := range []string{"SourceKeyId", "SourceKeyVersionId", "SourceEncryptionAlgorithm"} {
-		if r := h.fails(t, CodeMissingParameter, "ReEncrypt", with(move, name, "-")); !strings.Contains(r.message(), name) {
+		if r := h.fails(t, wire.CodeMissingParameter, "ReEncrypt", with(move, name, "-")); !strings.Contains(r.message(), name) {
 			t.Error(r.message())
 		}
 	}
-	if r := h.fails(t, CodeInvalidParameter, "ReEncrypt", with(move, "CiphertextBlob", b64(string(flipped(unb64(t, blob)))))); r.message() != errNotDecrypted().Message {
+	if r := h.fails(t, wire.CodeInvalidParameter, "ReEncrypt", with(move, "CiphertextBlob", b64(string(flipped(unb64(t, blob)))))); r.message() != notDecrypted {
 		t.Error(r.message())
 	}
-	h.fails(t, CodeForbiddenKeyVersionNotFound, "ReEncrypt", with(move, "SourceKeyVersionId", "11111111-2222-4333-8444-555555555555"))
-	h.fails(t, CodeForbiddenKeyVersionNotFound, "ReEncrypt", with(move, "SourceKeyVersionId", "none"))
-	h.fails(t, CodeInvalidParameter, "ReEncrypt", with(move, "SourceEncryptionContext", `{"a":"b"}`))
-	h.fails(t, CodeInvalidParameter, "ReEncrypt", with(move, "SourceEncryptionAlgorithm", "SM2PKE"))
-	h.fails(t, CodeUnsupportedOperation, "ReEncrypt", with(move, "DestinationKeyId", p["KeyId"]))
+	h.fails(t, wire.CodeForbiddenKeyVersionNotFound, "ReEncrypt", with(move, "SourceKeyVersionId", "11111111-2222-4333-8444-555555555555"))
+	h.fails(t, wire.CodeForbiddenKeyVersionNotFound, "ReEncrypt", with(move, "SourceKeyVersionId", "none"))
+	h.fails(t, wire.CodeInvalidParameter, "ReEncrypt", with(move, "SourceEncryptionContext", `{"a":"b"}`))
+	h.fails(t, wire.CodeInvalidParameter, "ReEncrypt", with(move, "SourceEncryptionAlgorithm", "SM2PKE"))
+	h.fails(t, wire.CodeUnsupportedOperation, "ReEncrypt", with(move, "DestinationKeyId", p["KeyId"]))
 	signing := h.pair(t, "RSA_2048", usageSign, "")
-	h.fails(t, CodeUnsupportedOperation, "ReEncrypt", with(move, "SourceKeyId", signing["KeyId"], "SourceKeyVersionId", signing["KeyVersionId"]))
+	h.fails(t, wire.CodeUnsupportedOperation, "ReEncrypt", with(move, "SourceKeyId", signing["KeyId"], "SourceKeyVersionId", signing["KeyVersionId"]))
 	// Anything that is not wholly a blob of ours is a ciphertext of the pair's.
-	h.fails(t, CodeInvalidParameter, "ReEncrypt", with(move, "CiphertextBlob", h.encrypt(t, destination, "hello")))
+	h.fails(t, wire.CodeInvalidParameter, "ReEncrypt", with(move, "CiphertextBlob", h.encrypt(t, destination, "hello")))
 }
 
 // Versions of a pair: each signs, none is the primary one, and a signature is of its version alone.
@@ -229,17 +232,7 @@ func TestVersionsOfPairs(t *testing.T) {
 	}
 }
 
-// No spec is without an algorithm, and each is made with each of its usages.
 func TestKeySpecs(t *testing.T) {
-	for _, spec := range keySpecs {
-		possible := usages(spec.algorithm)
-		if len(possible) == 0 || spec.algorithm.Symmetric() != (spec.name == specAES256 || spec.name == specSM4) {
-			t.Errorf("%s: %v", spec.name, possible)
-		}
-	}
-	if algorithmOf("none") != 0 || algorithmOf(specRSA3072) != meridian.AlgorithmRSA3072 {
-		t.Error("algorithmOf")
-	}
 	h := newHarness(t, Limits{})
 	for spec, want := range map[string]string{
 		"Aliyun_AES_256": usageEncrypt, "Aliyun_SM4": usageEncrypt, "RSA_2048": usageEncrypt, "EC_P256": usageSign, "EC_P256K": usageSign, "EC_SM2": usageEncrypt,
@@ -255,7 +248,7 @@ func TestKeySpecs(t *testing.T) {
 	if r := h.ok(t, "Decrypt", params{"CiphertextBlob": blob, "EncryptionContext": `{"a":"b"}`}); r.text("Plaintext") != b64("hello") || r.text("KeyId") != key {
 		t.Error(r.raw)
 	}
-	h.fails(t, CodeInvalidParameter, "Decrypt", params{"CiphertextBlob": blob})
+	h.fails(t, wire.CodeInvalidParameter, "Decrypt", params{"CiphertextBlob": blob})
 	if strict, err := base64.StdEncoding.DecodeString(blob); err != nil || strict[1] != byte(meridian.AlgorithmXSM4GCM) {
 		t.Errorf("%v %v", strict[:2], err)
 	}
@@ -265,29 +258,22 @@ func TestKeySpecs(t *testing.T) {
 func TestRefusalsTakeNoSlot(t *testing.T) {
 	h := newHarness(t, Limits{})
 	p := with(h.pair(t, "EC_P256", usageSign, "ECDSA_SHA_256"), "Digest", testDigest)
-	slots := h.server.asymmetric
-	for range slots.slots {
-		if _, err := slots.take(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-	}
-	h.fails(t, CodeForbiddenKeyNotFound, "AsymmetricSign", with(p, "KeyId", "11111111-2222-4333-8444-555555555555"))
-	h.fails(t, CodeInvalidParameter, "AsymmetricSign", with(p, "Algorithm", "SM2DSA"))
-	h.fails(t, CodeDryRunOperationError, "AsymmetricSign", with(p, "DryRun", "true"))
+	symmetric, release := h.newKey(t), h.takeSlots(t)
+	h.fails(t, wire.CodeForbiddenKeyNotFound, "AsymmetricSign", with(p, "KeyId", "11111111-2222-4333-8444-555555555555"))
+	h.fails(t, wire.CodeInvalidParameter, "AsymmetricSign", with(p, "Algorithm", "SM2DSA"))
+	h.fails(t, wire.CodeDryRunOperationError, "AsymmetricSign", with(p, "DryRun", "true"))
 	h.ok(t, "GetPublicKey", with(p, "Algorithm", "-", "Digest", "-"))
-	h.ok(t, "Encrypt", params{"KeyId": h.newKey(t), "Plaintext": "AA=="})
+	h.ok(t, "Encrypt", params{"KeyId": symmetric, "Plaintext": "AA=="})
 	h.identity.Root = false
-	h.fails(t, CodeForbiddenNoPermission, "AsymmetricSign", p)
+	h.fails(t, wire.CodeForbiddenNoPermission, "AsymmetricSign", p)
 	h.identity.Root = true
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	r := h.request(wire{method: "POST"}, "AsymmetricSign", p).WithContext(ctx)
-	if got := h.send(t, h.server, wire{method: "POST"}, r); got.code != CodeServiceUnavailableTemporary {
+	r := h.request(way{method: "POST"}, "AsymmetricSign", p).WithContext(ctx)
+	if got := h.send(t, h.server, way{method: "POST"}, r); got.code != wire.CodeServiceUnavailableTemporary {
 		t.Errorf("who may sign waits for a slot: %s", got.raw)
 	}
-	for range slots.slots {
-		slots.release()
-	}
+	release()
 	h.ok(t, "AsymmetricSign", p)
 }
 
@@ -297,12 +283,24 @@ func TestStateIsJudgedAfterTheWork(t *testing.T) {
 	for _, action := range []string{"AsymmetricSign", "AsymmetricEncrypt", "AsymmetricDecrypt", "GetPublicKey"} {
 		p := scenes[action](t, h)
 		h.between = func() { h.between = nil; h.ok(t, "DisableKey", params{"KeyId": p["KeyId"]}) }
-		h.fails(t, CodeRejectedDisabled, action, p)
+		h.fails(t, wire.CodeRejectedDisabled, action, p)
 	}
 	p := h.pair(t, "RSA_2048", usageEncrypt, "RSAES_OAEP_SHA_256")
 	blob := h.ok(t, "AsymmetricEncrypt", with(p, "Plaintext", b64("hello"))).text("CiphertextBlob")
 	h.between = func() { h.between = nil; h.ok(t, "DisableKey", params{"KeyId": p["KeyId"]}) }
-	h.fails(t, CodeRejectedDisabled, "ReEncrypt", params{
+	h.fails(t, wire.CodeRejectedDisabled, "ReEncrypt", params{
 		"CiphertextBlob": blob, "SourceKeyId": p["KeyId"], "SourceKeyVersionId": p["KeyVersionId"], "SourceEncryptionAlgorithm": p["Algorithm"], "DestinationKeyId": h.newKey(t),
 	})
+}
+
+// takeSlots keeps all slots of asymmetric work busy, with the checks of new keys.
+func (h *harness) takeSlots(t *testing.T) (release func()) {
+	taken, free := make(chan struct{}), make(chan struct{})
+	h.checking = func() { taken <- struct{}{}; <-free }
+	var makers sync.WaitGroup
+	for range max(1, runtime.GOMAXPROCS(0)-1) {
+		makers.Go(func() { h.newKeyOf(t, "EC_P256", usageSign) })
+		<-taken
+	}
+	return func() { close(free); makers.Wait(); h.checking = nil }
 }

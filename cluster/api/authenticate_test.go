@@ -4,6 +4,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha1"
 	"encoding/base64"
+	"encoding/xml"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -14,6 +15,8 @@ import (
 	"time"
 
 	"meridian/cluster/access"
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/wire"
 	"meridian/crypto"
 )
 
@@ -28,8 +31,8 @@ var faceNow = time.Date(2026, 11, 24, 8, 0, 0, 0, time.UTC)
 // faceParams are the parameters of a whole V1 request.
 func faceParams(changes ...string) params {
 	p := params{
-		"Action": "ListKeys", "Version": KMSVersion, "AccessKeyId": faceKey, "SignatureMethod": "HMAC-SHA1", "SignatureVersion": "1.0",
-		"SignatureNonce": newNonce(), "Timestamp": faceNow.Format(timeLayout),
+		"Action": "ListKeys", "Version": actions.KMSVersion, "AccessKeyId": faceKey, "SignatureMethod": "HMAC-SHA1", "SignatureVersion": "1.0",
+		"SignatureNonce": newNonce(), "Timestamp": faceNow.Format(wire.TimeLayout),
 	}
 	return with(p, changes...)
 }
@@ -37,7 +40,7 @@ func faceParams(changes ...string) params {
 // signFace signs a GET with V1.
 func signFace(p params, secret string) *http.Request {
 	mac := hmac.New(sha1.New, []byte(secret+"&"))
-	mac.Write([]byte("GET&%2F&" + naiveEncode(query(p))))
+	mac.Write([]byte("GET&%2F&" + escape(query(p))))
 	r := httptest.NewRequest(http.MethodGet, "/?"+query(with(p, "Signature", base64.StdEncoding.EncodeToString(mac.Sum(nil)))), nil)
 	r.Host = faceHost
 	return r
@@ -48,7 +51,7 @@ func TestAuthenticationRules(t *testing.T) {
 		access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)},
 		access.Key{ID: "inactive", Secret: crypto.Secret(faceSecret), Inactive: true},
 		access.Key{ID: "onlyV3", Secret: crypto.Secret(faceSecret), MinSignature: access.V3})
-	const passed = CodeServiceUnavailableTemporary // what an authenticated request gets from a region that cannot answer
+	const passed = wire.CodeServiceUnavailableTemporary // what an authenticated request gets from a region that cannot answer
 	for _, tc := range []struct {
 		name    string
 		changes []string
@@ -57,24 +60,24 @@ func TestAuthenticationRules(t *testing.T) {
 		says    string
 	}{
 		{"as it should be", nil, faceSecret, passed, ""},
-		{"inactive key", []string{"AccessKeyId", "inactive"}, faceSecret, CodeForbiddenAccessKey, "inactive"},
-		{"inactive key, wrong secret", []string{"AccessKeyId", "inactive"}, "x", CodeSignatureDoesNotMatch, ""},
-		{"key that wants V3", []string{"AccessKeyId", "onlyV3"}, faceSecret, CodeInvalidSignatureMethod, "V3"},
-		{"key that wants V3, wrong secret", []string{"AccessKeyId", "onlyV3"}, "x", CodeSignatureDoesNotMatch, ""},
-		{"unknown key", []string{"AccessKeyId", "nobody"}, faceSecret, CodeInvalidAccessKeyIdNotFound, "nobody"},
-		{"security token", []string{"SecurityToken", "x"}, faceSecret, CodeInvalidSecurityToken, ""},
+		{"inactive key", []string{"AccessKeyId", "inactive"}, faceSecret, wire.CodeForbiddenAccessKey, "inactive"},
+		{"inactive key, wrong secret", []string{"AccessKeyId", "inactive"}, "x", wire.CodeSignatureDoesNotMatch, ""},
+		{"key that wants V3", []string{"AccessKeyId", "onlyV3"}, faceSecret, wire.CodeInvalidSignatureMethod, "V3"},
+		{"key that wants V3, wrong secret", []string{"AccessKeyId", "onlyV3"}, "x", wire.CodeSignatureDoesNotMatch, ""},
+		{"unknown key", []string{"AccessKeyId", "nobody"}, faceSecret, wire.CodeInvalidAccessKeyIdNotFound, "nobody"},
+		{"security token", []string{"SecurityToken", "x"}, faceSecret, wire.CodeInvalidSecurityToken, ""},
 		{"empty security token", []string{"SecurityToken", ""}, faceSecret, passed, ""},
 		{"nonce of 128 bytes", []string{"SignatureNonce", strings.Repeat("n", 128)}, faceSecret, passed, ""},
-		{"nonce of 129 bytes", []string{"SignatureNonce", strings.Repeat("n", 129)}, faceSecret, CodeInvalidParameter, "SignatureNonce"},
-		{"method in other case", []string{"SignatureMethod", "hmac-sha1"}, faceSecret, CodeInvalidSignatureMethod, "HMAC-SHA256"},
-		{"format", []string{"Format", "YAML"}, faceSecret, CodeInvalidParameterFormat, ""},
-		{"format, wrong secret", []string{"Format", "YAML"}, "x", CodeSignatureDoesNotMatch, ""},
+		{"nonce of 129 bytes", []string{"SignatureNonce", strings.Repeat("n", 129)}, faceSecret, wire.CodeInvalidParameter, "SignatureNonce"},
+		{"method in other case", []string{"SignatureMethod", "hmac-sha1"}, faceSecret, wire.CodeInvalidSignatureMethod, "HMAC-SHA256"},
+		{"format", []string{"Format", "YAML"}, faceSecret, wire.CodeInvalidParameterFormat, ""},
+		{"format, wrong secret", []string{"Format", "YAML"}, "x", wire.CodeSignatureDoesNotMatch, ""},
 		{"format in other case", []string{"Format", "jSoN"}, faceSecret, passed, ""},
-		{"version", []string{"Version", "2010-01-01"}, faceSecret, CodeInvalidVersion, "2010-01-01"},
-		{"action", []string{"Action", "listKeys"}, faceSecret, CodeInvalidActionNotFound, "listKeys"},
-		{"action, wrong time", []string{"Action", "listKeys", "Timestamp", "now"}, faceSecret, CodeInvalidTimeStampFormat, "Timestamp"},
-		{"leap second", []string{"Timestamp", "2026-11-24T07:59:60Z"}, faceSecret, CodeInvalidTimeStampFormat, "Timestamp"},
-		{"empty Action", []string{"Action", ""}, faceSecret, CodeMissingParameter, "Action"},
+		{"version", []string{"Version", "2010-01-01"}, faceSecret, wire.CodeInvalidVersion, "2010-01-01"},
+		{"action", []string{"Action", "listKeys"}, faceSecret, wire.CodeInvalidActionNotFound, "listKeys"},
+		{"action, wrong time", []string{"Action", "listKeys", "Timestamp", "now"}, faceSecret, wire.CodeInvalidTimeStampFormat, "Timestamp"},
+		{"leap second", []string{"Timestamp", "2026-11-24T07:59:60Z"}, faceSecret, wire.CodeInvalidTimeStampFormat, "Timestamp"},
+		{"empty Action", []string{"Action", ""}, faceSecret, wire.CodeMissingParameter, "Action"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			w, e := serve(t, s, signFace(faceParams(tc.changes...), tc.secret))
@@ -90,41 +93,19 @@ func TestFormatOfRefusals(t *testing.T) {
 	s := newFace(t, faceNow, []string{faceHost}, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
 	for _, format := range []string{"xml", "XML"} {
 		for name, r := range map[string]*http.Request{
-			CodeSignatureDoesNotMatch:          signFace(faceParams("Format", format), "x"),
-			CodeInvalidActionNotFound:          signFace(faceParams("Format", format, "Action", "None"), faceSecret),
-			CodeParseRequestParameterException: httptest.NewRequest(http.MethodGet, "/?Format="+format+"&a=%", nil),
+			wire.CodeSignatureDoesNotMatch:          signFace(faceParams("Format", format), "x"),
+			wire.CodeInvalidActionNotFound:          signFace(faceParams("Format", format, "Action", "None"), faceSecret),
+			wire.CodeParseRequestParameterException: httptest.NewRequest(http.MethodGet, "/?Format="+format+"&a=%", nil),
 		} {
 			w, e := serve(t, s, r)
-			if e.Code != name || w.Header().Get("Content-Type") != "text/xml;charset=utf-8" || !strings.HasPrefix(w.Body.String(), xmlProlog+"<Error><RequestId>") {
+			if e.Code != name || w.Header().Get("Content-Type") != "text/xml;charset=utf-8" || !strings.HasPrefix(w.Body.String(), xml.Header+"<Error><RequestId>") {
 				t.Errorf("%s: %s", name, w.Body)
 			}
 		}
 	}
 	w, e := serve(t, s, signFace(faceParams("Format", "YAML"), faceSecret))
-	if e.Code != CodeInvalidParameterFormat || w.Header().Get("Content-Type") != "application/json;charset=utf-8" {
+	if e.Code != wire.CodeInvalidParameterFormat || w.Header().Get("Content-Type") != "application/json;charset=utf-8" {
 		t.Errorf("%s", w.Body)
-	}
-}
-
-func TestHosts(t *testing.T) {
-	set, err := newHostSet([]string{"kms.example.test", "Balancer.Example.Test", "10.0.0.1", "[2001:db8::1]", "::ffff:10.0.0.2"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for host, want := range map[string]bool{
-		"kms.example.test": true, "kms.example.test:7101": true, "KMS.Example.Test:1": true, "kms.example.test.": true, "balancer.example.test": true,
-		"10.0.0.1": true, "10.0.0.1:80": true, "[2001:db8::1]": true, "[2001:db8::1]:443": true, "[2001:0db8:0::1]:443": true, "10.0.0.2:80": true,
-		"": false, ":80": false, "other.test": false, "example.test": false, "x.kms.example.test": false, "10.0.0.3": false, "[2001:db8::2]": false,
-		"kms.example.test:7101:7101x": true, "[kms.example.test": false, "kms.example.test@evil.test": false,
-	} {
-		if got := set.ours(&http.Request{Host: host}); got != want {
-			t.Errorf("%q: %v, want %v", host, got, want)
-		}
-	}
-	for _, bad := range []string{"", "kms.example.test:7101", "http://kms", "a b"} {
-		if _, err := newHostSet([]string{bad}); err == nil {
-			t.Errorf("%q was taken as a name", bad)
-		}
 	}
 }
 
@@ -156,7 +137,7 @@ func TestReplayIsRefusedEverywhere(t *testing.T) {
 	p := faceParams()
 	for range 2 {
 		s := newFace(t, faceNow, []string{faceHost}, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
-		for _, want := range []string{CodeServiceUnavailableTemporary, CodeSignatureNonceUsed} {
+		for _, want := range []string{wire.CodeServiceUnavailableTemporary, wire.CodeSignatureNonceUsed} {
 			if _, e := serve(t, s, signFace(p, faceSecret)); e.Code != want {
 				t.Errorf("%+v, want %s", e, want)
 			}
@@ -169,58 +150,13 @@ func TestRefusedRequestKeepsItsNonce(t *testing.T) {
 	s := newFace(t, faceNow, []string{faceHost}, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
 	p := faceParams()
 	for _, r := range []*http.Request{signFace(p, "wrong"), signFace(with(p, "Timestamp", "2026-11-24T09:00:00Z"), faceSecret)} {
-		if _, e := serve(t, s, r); e.Code != CodeSignatureDoesNotMatch && e.Code != CodeInvalidTimeStampExpired {
+		if _, e := serve(t, s, r); e.Code != wire.CodeSignatureDoesNotMatch && e.Code != wire.CodeInvalidTimeStampExpired {
 			t.Errorf("%+v", e)
 		}
 	}
-	if _, e := serve(t, s, signFace(p, faceSecret)); e.Code != CodeServiceUnavailableTemporary {
+	if _, e := serve(t, s, signFace(p, faceSecret)); e.Code != wire.CodeServiceUnavailableTemporary {
 		t.Errorf("%+v", e)
 	}
-}
-
-func TestParseAuthorization(t *testing.T) {
-	for header, want := range map[string]string{
-		"ACS3-HMAC-SHA256 Credential=a,SignedHeaders=b;c,Signature=d":    "",
-		"ACS3-HMAC-SHA256 Credential=a, SignedHeaders=b;c , Signature=d": "",
-		"ACS3-HMAC-SHA256 Signature=d,Credential=a,SignedHeaders=b;c":    "",
-		"ACS3-HMAC-SHA256": "no Credential",
-		"ACS3-HMAC-SHA256 Credential=a,SignedHeaders=b":  "no Signature",
-		"ACS3-HMAC-SHA256 Credential=a,Signature=d":      "no SignedHeaders",
-		"ACS3-HMAC-SHA256 Credential=,SignedHeaders=b":   "no Credential",
-		"ACS3-HMAC-SHA256 Credential=a,Credential=a":     "Credential twice",
-		"ACS3-HMAC-SHA256 Credential=a,Other=b":          "not Credential",
-		"ACS3-HMAC-SHA256 Credential=a,,SignedHeaders=b": "not Credential",
-	} {
-		var c claim
-		algorithm, reason := c.parseAuthorization(header)
-		if algorithm != v3Algorithm || (reason == "") != (want == "") || !strings.Contains(reason, want) {
-			t.Errorf("%q: %q %q, want %q", header, algorithm, reason, want)
-		}
-		if want == "" && (c.accessKeyID != "a" || c.signed != "b;c" || c.signature != "d") {
-			t.Errorf("%q: %+v", header, c)
-		}
-	}
-}
-
-// FuzzAuthorization sends any Authorization and any x-acs- header: the answer is a refusal and never a fault.
-func FuzzAuthorization(f *testing.F) {
-	f.Add("ACS3-HMAC-SHA256 Credential=faceAccessKey,SignedHeaders=host;x-acs-action,Signature=00", "ListKeys")
-	f.Add("ACS3-HMAC-SHA256 Credential=a,SignedHeaders=;;host;;,Signature=zz", "")
-	f.Add("ACS3-", "x")
-	f.Add("ACS3-HMAC-SHA256 Credential=faceAccessKey,SignedHeaders=host;x-acs-action;x-acs-content-sha256;x-acs-date;x-acs-signature-nonce;x-acs-version,Signature="+strings.Repeat("0", 64), "ListKeys")
-	s := newFace(f, faceNow, []string{faceHost}, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
-	f.Fuzz(func(t *testing.T, authorization, action string) {
-		r := httptest.NewRequest(http.MethodPost, "/", nil)
-		r.Host = faceHost
-		r.Header = http.Header{
-			"Authorization": {authorization}, "X-Acs-Action": {action}, "X-Acs-Version": {KMSVersion}, "X-Acs-Date": {faceNow.Format(timeLayout)},
-			"X-Acs-Signature-Nonce": {"n"}, "X-Acs-Content-Sha256": {emptyHash},
-		}
-		w, e := serve(t, s, r)
-		if w.Code >= 500 || !authenticationCodes[e.Code] {
-			t.Fatalf("%q: %d %+v", authorization, w.Code, e)
-		}
-	})
 }
 
 // TestFIPSOnly runs the vectors of V1 in a process that forbids SHA-1: they are refused by code, and nothing panics.
@@ -240,7 +176,7 @@ func TestFIPSOnly(t *testing.T) {
 		}
 		_, e := serve(t, s, v.request(t))
 		sha1 := v.Scheme == "V1" && v.ID != "v1-hmac-sha256"
-		if sha1 != (e.Code == CodeInvalidSignatureMethod) || e.Code == CodeInternalFailure {
+		if sha1 != (e.Code == wire.CodeInvalidSignatureMethod) || e.Code == wire.CodeInternalFailure {
 			t.Errorf("%s: %+v", v.ID, e)
 		}
 		if sha1 && strings.Contains(e.Message, "HMAC-SHA1 and") {
@@ -248,4 +184,25 @@ func TestFIPSOnly(t *testing.T) {
 		}
 	}
 	fmt.Println("--- PASS")
+}
+
+// FuzzAuthorization sends any Authorization and any x-acs- header: the answer is a refusal and never a fault.
+func FuzzAuthorization(f *testing.F) {
+	f.Add("ACS3-HMAC-SHA256 Credential=faceAccessKey,SignedHeaders=host;x-acs-action,Signature=00", "ListKeys")
+	f.Add("ACS3-HMAC-SHA256 Credential=a,SignedHeaders=;;host;;,Signature=zz", "")
+	f.Add("ACS3-", "x")
+	f.Add("ACS3-HMAC-SHA256 Credential=faceAccessKey,SignedHeaders=host;x-acs-action;x-acs-content-sha256;x-acs-date;x-acs-signature-nonce;x-acs-version,Signature="+strings.Repeat("0", 64), "ListKeys")
+	s := newFace(f, faceNow, []string{faceHost}, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
+	f.Fuzz(func(t *testing.T, authorization, action string) {
+		r := httptest.NewRequest(http.MethodPost, "/", nil)
+		r.Host = faceHost
+		r.Header = http.Header{
+			"Authorization": {authorization}, "X-Acs-Action": {action}, "X-Acs-Version": {actions.KMSVersion}, "X-Acs-Date": {faceNow.Format(wire.TimeLayout)},
+			"X-Acs-Signature-Nonce": {"n"}, "X-Acs-Content-Sha256": {hexSHA256("")},
+		}
+		w, e := serve(t, s, r)
+		if w.Code >= 500 || !authenticationCodes[e.Code] {
+			t.Fatalf("%q: %d %+v", authorization, w.Code, e)
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"meridian/cluster/api/actions"
 	"meridian/cluster/api/client"
 )
 
@@ -49,7 +50,7 @@ func TestTwoBackupsAtATime(t *testing.T) {
 		return string(text), err
 	}
 	var callers sync.WaitGroup
-	for range backupsAtOnce {
+	for range actions.BackupsAtOnce {
 		callers.Go(func() {
 			if _, err := save(stalled.URL); err == nil {
 				t.Error("a backup that was broken off ends like a whole one")

@@ -12,8 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"meridian/cluster/api/actions"
 	"meridian/cluster/api/batch"
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store/storepb"
 )
@@ -61,7 +63,7 @@ func (b *batches) rotateTransport(tb testing.TB) {
 
 // rows calls a batch action. Its parameters are those of a move within the region, with changes.
 func (b *batches) rows(tb testing.TB, action string, body []byte, changes ...string) ([]byte, error) {
-	p := with(params{paramFrom: testRegionID, paramTo: testRegionID, paramTransportVersion: "1"}, changes...)
+	p := with(params{"From": testRegionID, "To": testRegionID, "TransportKeyVersion": "1"}, changes...)
 	response, err := b.client.CallRows(tb.Context(), action, p, body)
 	return response.Body, err
 }
@@ -164,11 +166,11 @@ func TestDataKeysMoveInBatches(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b.again = again
 			defer func() { b.again = nil }()
-			from, sm4, to := b.newKey(t), b.newKeyOf(t, specSM4, ""), b.newKey(t)
+			from, sm4, to := b.newKey(t), b.newKeyOf(t, "Aliyun_SM4", ""), b.newKey(t)
 			disabled := b.newKey(t)
 			ofDisabled := b.encrypt(t, disabled, "x")
 			b.ok(t, "DisableKey", params{"KeyId": disabled})
-			large := strings.Repeat("k", DefaultPlaintext)
+			large := strings.Repeat("k", actions.DefaultPlaintext)
 			rows := []sealed{
 				{b.encrypt(t, from, "first", "EncryptionContext", `{"a":"1","b":"2"}`), `{"b":"2","a":"1"}`},
 				{"no blob", ``},
@@ -178,7 +180,7 @@ func TestDataKeysMoveInBatches(t *testing.T) {
 				{b.encrypt(t, from, large), `{}`},
 			}
 			message, exported := b.export(t, b.exportBody(t, rows...))
-			wantCodes := []string{"", CodeInvalidParameter, "", CodeInvalidParameter, CodeRejectedDisabled, ""}
+			wantCodes := []string{"", wire.CodeInvalidParameter, "", wire.CodeInvalidParameter, wire.CodeRejectedDisabled, ""}
 			for i, o := range exported {
 				if o.code != wantCodes[i] {
 					t.Errorf("row %d: %q; want %q", i, o.code, wantCodes[i])
@@ -213,9 +215,9 @@ func TestImportRefusesRows(t *testing.T) {
 	b := newBatches(t)
 	from, to := b.newKey(t), b.newKey(t)
 	refused := map[string]string{
-		b.keyIn(t, "Disabled"): CodeRejectedDisabled, b.keyIn(t, "PendingDeletion"): CodeRejectedPendingDeletion,
-		b.keyIn(t, "PendingImport"): CodeRejectedPendingImport, b.newKeyOf(t, specECP256, ""): CodeUnsupportedOperation,
-		"00000000-0000-4000-8000-000000000000": CodeForbiddenKeyNotFound,
+		b.keyIn(t, "Disabled"): wire.CodeRejectedDisabled, b.keyIn(t, "PendingDeletion"): wire.CodeRejectedPendingDeletion,
+		b.keyIn(t, "PendingImport"): wire.CodeRejectedPendingImport, b.newKeyOf(t, "EC_P256", ""): wire.CodeUnsupportedOperation,
+		"00000000-0000-4000-8000-000000000000": wire.CodeForbiddenKeyNotFound,
 	}
 	for key, code := range refused {
 		blob := sealed{b.encrypt(t, from, "x"), ``}
@@ -227,7 +229,7 @@ func TestImportRefusesRows(t *testing.T) {
 		if all := outcomes(t, batch.NewReader(answer), true); len(all) != 2 || all[0].code != code || all[1].code != "" {
 			t.Errorf("%s: %+v; want %s for the first alone", key, all, code)
 		}
-		if _, err := b.rows(t, "ImportDataKeys", importBody(t, message, sealedFor{key, ``}, sealedFor{to, ``}), paramDryRun, "true"); refusal(err) != code {
+		if _, err := b.rows(t, "ImportDataKeys", importBody(t, message, sealedFor{key, ``}, sealedFor{to, ``}), "DryRun", "true"); refusal(err) != code {
 			t.Errorf("dry run of %s: %v; want %s", key, err, code)
 		}
 	}
@@ -239,7 +241,7 @@ func TestImportRefusesRows(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if all := outcomes(t, batch.NewReader(answer), true); len(all) != 1 || all[0].code != CodeInvalidParameter {
+	if all := outcomes(t, batch.NewReader(answer), true); len(all) != 1 || all[0].code != wire.CodeInvalidParameter {
 		t.Errorf("a broken context: %+v", all)
 	}
 }
@@ -248,7 +250,7 @@ func TestTagsTellDataKeysApart(t *testing.T) {
 	b := newBatches(t)
 	key := b.newKey(t)
 	one, same, other := b.encrypt(t, key, "one"), b.encrypt(t, key, "one", "EncryptionContext", `{"a":"b"}`), b.encrypt(t, key, "other")
-	message, source := b.export(t, b.exportBody(t, sealed{one, ``}, sealed{one, ``}, sealed{one, ``}), paramCarries, carriesTags)
+	message, source := b.export(t, b.exportBody(t, sealed{one, ``}, sealed{one, ``}, sealed{one, ``}), "Carries", "tags")
 	if len(message) != crypto.TransportOverhead+crypto.TagKeyBytes {
 		t.Errorf("a message of %d bytes carries more than the key of tags", len(message))
 	}
@@ -257,7 +259,7 @@ func TestTagsTellDataKeysApart(t *testing.T) {
 		t.Fatal(err)
 	}
 	destination := outcomes(t, batch.NewReader(answer), false)
-	if destination[0].tag != source[0].tag || destination[1].tag == source[1].tag || destination[2].code != CodeInvalidParameter {
+	if destination[0].tag != source[0].tag || destination[1].tag == source[1].tag || destination[2].code != wire.CodeInvalidParameter {
 		t.Errorf("tags %+v and %+v", source, destination)
 	}
 	if source[0].tag == source[1].tag {
@@ -270,8 +272,8 @@ func TestBatchMessagesAreBound(t *testing.T) {
 	key := b.newKey(t)
 	row := sealed{b.encrypt(t, key, "x"), ``}
 	message, _ := b.export(t, b.exportBody(t, row))
-	tagKey, _ := b.export(t, b.exportBody(t, row), paramCarries, carriesTags)
-	elsewhere, _ := b.export(t, b.exportBody(t, row), paramTo, "cn-shanghai")
+	tagKey, _ := b.export(t, b.exportBody(t, row), "Carries", "tags")
+	elsewhere, _ := b.export(t, b.exportBody(t, row), "To", "cn-shanghai")
 	flipped := bytes.Clone(message)
 	flipped[len(flipped)-1] ^= 1
 	target := sealedFor{key, ``}
@@ -281,18 +283,18 @@ func TestBatchMessagesAreBound(t *testing.T) {
 		changes []string
 		code    string
 	}{
-		"changed":                {"ImportDataKeys", importBody(t, flipped, target), nil, CodeParseRequestParameterException},
-		"for another region":     {"ImportDataKeys", importBody(t, elsewhere, target), nil, CodeParseRequestParameterException},
-		"from another region":    {"ImportDataKeys", importBody(t, message, target), []string{paramFrom, "cn-shanghai"}, CodeParseRequestParameterException},
-		"of another version":     {"ImportDataKeys", importBody(t, message, target), []string{paramTransportVersion, "2"}, CodeInvalidParameter},
-		"tags as data keys":      {"ImportDataKeys", importBody(t, tagKey, target), nil, CodeParseRequestParameterException},
-		"data keys as tags":      {"TagDataKeys", append(batch.AppendMessage(nil, message), sealedBody(t, row)...), nil, CodeParseRequestParameterException},
-		"more rows than keys":    {"ImportDataKeys", importBody(t, message, target, target), nil, CodeParseRequestParameterException},
-		"fewer rows than keys":   {"ImportDataKeys", importBody(t, message), nil, CodeParseRequestParameterException},
-		"no message":             {"ImportDataKeys", []byte{1}, nil, CodeParseRequestParameterException},
-		"a version that is none": {"ImportDataKeys", importBody(t, message, target), []string{paramTransportVersion, "0"}, CodeInvalidParameter},
-		"no source":              {"ImportDataKeys", importBody(t, message, target), []string{paramFrom, "-"}, CodeMissingParameter},
-		"no transport key":       {"ExportDataKeys", sealedBody(t, row), nil, CodeParseRequestParameterException},
+		"changed":                {"ImportDataKeys", importBody(t, flipped, target), nil, wire.CodeParseRequestParameterException},
+		"for another region":     {"ImportDataKeys", importBody(t, elsewhere, target), nil, wire.CodeParseRequestParameterException},
+		"from another region":    {"ImportDataKeys", importBody(t, message, target), []string{"From", "cn-shanghai"}, wire.CodeParseRequestParameterException},
+		"of another version":     {"ImportDataKeys", importBody(t, message, target), []string{"TransportKeyVersion", "2"}, wire.CodeInvalidParameter},
+		"tags as data keys":      {"ImportDataKeys", importBody(t, tagKey, target), nil, wire.CodeParseRequestParameterException},
+		"data keys as tags":      {"TagDataKeys", append(batch.AppendMessage(nil, message), sealedBody(t, row)...), nil, wire.CodeParseRequestParameterException},
+		"more rows than keys":    {"ImportDataKeys", importBody(t, message, target, target), nil, wire.CodeParseRequestParameterException},
+		"fewer rows than keys":   {"ImportDataKeys", importBody(t, message), nil, wire.CodeParseRequestParameterException},
+		"no message":             {"ImportDataKeys", []byte{1}, nil, wire.CodeParseRequestParameterException},
+		"a version that is none": {"ImportDataKeys", importBody(t, message, target), []string{"TransportKeyVersion", "0"}, wire.CodeInvalidParameter},
+		"no source":              {"ImportDataKeys", importBody(t, message, target), []string{"From", "-"}, wire.CodeMissingParameter},
+		"no transport key":       {"ExportDataKeys", sealedBody(t, row), nil, wire.CodeParseRequestParameterException},
 	} {
 		if _, err := b.rows(t, try.action, try.body, try.changes...); refusal(err) != try.code {
 			t.Errorf("%s: %v; want %s", name, err, try.code)
@@ -300,7 +302,7 @@ func TestBatchMessagesAreBound(t *testing.T) {
 	}
 	whole := b.exportBody(t, row)
 	for n := len(whole) - 60; n < len(whole); n++ {
-		if _, err := b.rows(t, "ExportDataKeys", whole[:n]); refusal(err) != CodeParseRequestParameterException {
+		if _, err := b.rows(t, "ExportDataKeys", whole[:n]); refusal(err) != wire.CodeParseRequestParameterException {
 			t.Fatalf("cut after %d of %d bytes: %v", n, len(whole), err)
 		}
 	}
@@ -314,14 +316,14 @@ func TestRowsOfAKeyStandAlone(t *testing.T) {
 	raw[1] = byte(crypto.AlgorithmXSM4GCM)
 	wrong := base64.StdEncoding.EncodeToString(raw)
 	for _, rows := range [][]sealed{{{wrong, ``}, {right, ``}}, {{right, ``}, {wrong, ``}, {right, ``}}} {
-		message, exported := b.export(t, b.exportBody(t, rows...), paramCarries, carriesTags)
+		message, exported := b.export(t, b.exportBody(t, rows...), "Carries", "tags")
 		answer, err := b.rows(t, "TagDataKeys", append(batch.AppendMessage(nil, message), sealedBody(t, rows...)...))
 		if err != nil {
 			t.Fatal(err)
 		}
 		for action, all := range map[string][]outcome{"ExportDataKeys": exported, "TagDataKeys": outcomes(t, batch.NewReader(answer), false)} {
 			for i, row := range rows {
-				if want := map[string]string{wrong: CodeInvalidParameter}[row.blob]; all[i].code != want {
+				if want := map[string]string{wrong: wire.CodeInvalidParameter}[row.blob]; all[i].code != want {
 					t.Errorf("%s: row %d of %d: %q; want %q", action, i, len(rows), all[i].code, want)
 				}
 			}
@@ -334,7 +336,7 @@ func TestBatchAfterRotationOfTheTransportKey(t *testing.T) {
 	b := newBatches(t)
 	key := b.newKey(t)
 	message, _ := b.export(t, b.exportBody(t, sealed{b.encrypt(t, key, "x"), ``}))
-	for rotations, want := range []string{"<nil>", "<nil>", CodeInvalidParameter} {
+	for rotations, want := range []string{"<nil>", "<nil>", wire.CodeInvalidParameter} {
 		if rotations > 0 {
 			b.rotateTransport(t)
 		}
@@ -354,7 +356,7 @@ func TestBatchLimits(t *testing.T) {
 	if _, all := b.export(t, b.exportBody(t, many[:batch.MaxRows]...)); len(all) != batch.MaxRows {
 		t.Errorf("%d outcomes of %d rows", len(all), batch.MaxRows)
 	}
-	if _, err := b.rows(t, "ExportDataKeys", b.exportBody(t, many...)); refusal(err) != CodeParseRequestParameterException {
+	if _, err := b.rows(t, "ExportDataKeys", b.exportBody(t, many...)); refusal(err) != wire.CodeParseRequestParameterException {
 		t.Errorf("a row too many: %v", err)
 	}
 	// What is no blob is refused row by row; the body is read all the same.
@@ -375,16 +377,16 @@ func TestBatchLimits(t *testing.T) {
 
 func TestBatchesNeedRows(t *testing.T) {
 	b := newBatches(t)
-	if _, err := b.client.CallOwn(t.Context(), "ExportDataKeys", params{paramTo: "x", paramTransportVersion: "1"}, nil); refusal(err) != CodeParseRequestParameterException {
+	if _, err := b.client.CallOwn(t.Context(), "ExportDataKeys", params{"To": "x", "TransportKeyVersion": "1"}, nil); refusal(err) != wire.CodeParseRequestParameterException {
 		t.Errorf("a form: %v", err)
 	}
-	if _, err := b.rows(t, "GetTransportKey", []byte("rows")); refusal(err) != CodeParseRequestParameterException {
+	if _, err := b.rows(t, "GetTransportKey", []byte("rows")); refusal(err) != wire.CodeParseRequestParameterException {
 		t.Errorf("rows for an action without: %v", err)
 	}
-	if _, err := b.client.CallOwn(t.Context(), "Encrypt", nil, nil); refusal(err) != CodeInvalidActionNotFound {
+	if _, err := b.client.CallOwn(t.Context(), "Encrypt", nil, nil); refusal(err) != wire.CodeInvalidActionNotFound {
 		t.Errorf("an action of the other version: %v", err)
 	}
-	if r := b.call(t, "ExportDataKeys", nil); r.code != CodeInvalidActionNotFound {
+	if r := b.call(t, "ExportDataKeys", nil); r.code != wire.CodeInvalidActionNotFound {
 		t.Errorf("the other way: %s", r.raw)
 	}
 }
@@ -394,19 +396,19 @@ func TestBatchesLeaveForPinnedPeersOnly(t *testing.T) {
 	b := newBatches(t)
 	body := b.exportBody(t, sealed{b.encrypt(t, b.newKey(t), "x"), ``})
 	for _, pinned := range []bool{false, true} {
-		b.peers = Peers{Pinned: [][sha256.Size]byte{sha256.Sum256([]byte("another"))}}
+		b.peers = actions.Peers{Pinned: [][sha256.Size]byte{sha256.Sum256([]byte("another"))}}
 		if pinned {
 			b.peers.Pinned = append(b.peers.Pinned, sha256.Sum256(b.public))
 		}
 		b.server, b.identity = b.newServer(t, Limits{})
 		b.serve(t)
-		want := map[string]string{"false": CodeForbiddenExportNotAllowed, "true": CodeForbiddenExportNotAllowed}
+		want := map[string]string{"false": wire.CodeForbiddenExportNotAllowed, "true": wire.CodeForbiddenExportNotAllowed}
 		if pinned {
-			want = map[string]string{"false": "<nil>", "true": CodeDryRunOperationError}
+			want = map[string]string{"false": "<nil>", "true": wire.CodeDryRunOperationError}
 		}
 		for dry, code := range want {
-			for _, carries := range []string{carriesDataKeys, carriesTags} {
-				if _, err := b.rows(t, "ExportDataKeys", body, paramDryRun, dry, paramCarries, carries); refusal(err) != code {
+			for _, carries := range []string{"data-keys", "tags"} {
+				if _, err := b.rows(t, "ExportDataKeys", body, "DryRun", dry, "Carries", carries); refusal(err) != code {
 					t.Errorf("pinned %v, dry run %s, %s: %v; want %s", pinned, dry, carries, err, code)
 				}
 			}
@@ -431,12 +433,12 @@ func TestBatchesAreAuthorizedByRow(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, o := range append(all, outcomes(t, batch.NewReader(answer), true)...) {
-		if o.code != CodeForbiddenNoPermission {
+		if o.code != wire.CodeForbiddenNoPermission {
 			t.Errorf("row %d: %+v", i, o)
 		}
 	}
 	for _, action := range []string{"GetTransportKey", "RotateTransportKey"} {
-		if _, err := b.client.CallOwn(t.Context(), action, nil, nil); refusal(err) != CodeForbiddenNoPermission {
+		if _, err := b.client.CallOwn(t.Context(), action, nil, nil); refusal(err) != wire.CodeForbiddenNoPermission {
 			t.Errorf("%s: %v", action, err)
 		}
 	}
@@ -448,19 +450,19 @@ func TestBatchOfASealedNode(t *testing.T) {
 	body := b.exportBody(t, sealed{b.encrypt(t, b.newKey(t), "x"), ``})
 	b.sealed = true
 	defer func() { b.sealed = false }()
-	if _, err := b.rows(t, "ExportDataKeys", body); refusal(err) != CodeServiceUnavailableTemporary {
-		t.Errorf("%v; want %s", err, CodeServiceUnavailableTemporary)
+	if _, err := b.rows(t, "ExportDataKeys", body); refusal(err) != wire.CodeServiceUnavailableTemporary {
+		t.Errorf("%v; want %s", err, wire.CodeServiceUnavailableTemporary)
 	}
 }
 
 func TestRegionWithoutTransportKey(t *testing.T) {
 	b := &batches{harness: newHarness(t, Limits{})}
 	b.serve(t)
-	if _, err := b.client.CallOwn(t.Context(), "GetTransportKey", nil, nil); refusal(err) != CodeServiceUnavailableTemporary {
-		t.Errorf("%v; want %s", err, CodeServiceUnavailableTemporary)
+	if _, err := b.client.CallOwn(t.Context(), "GetTransportKey", nil, nil); refusal(err) != wire.CodeServiceUnavailableTemporary {
+		t.Errorf("%v; want %s", err, wire.CodeServiceUnavailableTemporary)
 	}
 	b.proposed = func() *storepb.Result { return &storepb.Result{Code: storepb.Code_PRIMARY_CHANGED} }
-	if _, err := b.client.CallOwn(t.Context(), "RotateTransportKey", nil, nil); refusal(err) != CodeRejectedThrottling {
-		t.Errorf("a rotation that came second: %v; want %s", err, CodeRejectedThrottling)
+	if _, err := b.client.CallOwn(t.Context(), "RotateTransportKey", nil, nil); refusal(err) != wire.CodeRejectedThrottling {
+		t.Errorf("a rotation that came second: %v; want %s", err, wire.CodeRejectedThrottling)
 	}
 }

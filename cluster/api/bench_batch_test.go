@@ -9,7 +9,7 @@ import (
 // benchmarkRows times a batch action of 500 data keys of 32 bytes, client and HTTP included, and reports what a row takes.
 func benchmarkRows(b *testing.B, prepare func(h *batches, rows []sealed) (action string, body []byte, changes []string)) {
 	h := newBatches(b)
-	h.server.nonces.perKey, h.server.nonces.total = DefaultNoncesPerKey, DefaultNonces
+	h.server.nonces.PerKey, h.server.nonces.Total = DefaultNoncesPerKey, DefaultNoncesPerKey
 	row := sealed{h.encrypt(b, h.newKey(b), "0123456789abcdef0123456789abcdef", "EncryptionContext", `{"app":"pay"}`), `{"app":"pay"}`}
 	rows := make([]sealed, batch.MaxRows)
 	for i := range rows {
@@ -45,7 +45,7 @@ func BenchmarkImportDataKeys(b *testing.B) {
 
 func BenchmarkTagDataKeys(b *testing.B) {
 	benchmarkRows(b, func(h *batches, rows []sealed) (string, []byte, []string) {
-		message, _ := h.export(b, h.exportBody(b, rows...), paramCarries, carriesTags)
+		message, _ := h.export(b, h.exportBody(b, rows...), "Carries", "tags")
 		return "TagDataKeys", append(batch.AppendMessage(nil, message), sealedBody(b, rows...)...), nil
 	})
 }

@@ -8,16 +8,19 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/wire"
 )
 
 // commonCodes are those that every action may answer, beside its own: the documents' every_action and the codes of
 // their authentication stage, and what comes before the action is known.
 var commonCodes = []string{
-	CodeMissingParameter, CodeInvalidParameter, CodeForbiddenNoPermission, CodeRejectedThrottling, CodeServiceUnavailableTemporary, CodeInternalFailure,
-	CodeUnsupportedHTTPMethod, CodeParseRequestParameterException, CodeIllegalTimestamp, CodeIncompleteSignature, CodeInvalidSignatureMethod,
-	CodeInvalidAccessKeyIdNotFound, CodeForbiddenAccessKey, CodeSignatureDoesNotMatch, CodeInvalidTimeStampFormat, CodeInvalidTimeStampExpired,
-	CodeSignatureNonceUsed, CodeInvalidSecurityToken,
-	CodeInvalidParameterFormat, CodeInvalidVersion, CodeInvalidActionNotFound,
+	wire.CodeMissingParameter, wire.CodeInvalidParameter, wire.CodeForbiddenNoPermission, wire.CodeRejectedThrottling, wire.CodeServiceUnavailableTemporary, wire.CodeInternalFailure,
+	wire.CodeUnsupportedHTTPMethod, wire.CodeParseRequestParameterException, wire.CodeIllegalTimestamp, wire.CodeIncompleteSignature, wire.CodeInvalidSignatureMethod,
+	wire.CodeInvalidAccessKeyIdNotFound, wire.CodeForbiddenAccessKey, wire.CodeSignatureDoesNotMatch, wire.CodeInvalidTimeStampFormat, wire.CodeInvalidTimeStampExpired,
+	wire.CodeSignatureNonceUsed, wire.CodeInvalidSecurityToken,
+	wire.CodeInvalidParameterFormat, wire.CodeInvalidVersion, wire.CodeInvalidActionNotFound,
 }
 
 // unreached are the codes that the documents list and that no call can be answered with yet, with the reason.
@@ -38,11 +41,11 @@ func checkCode(tb testing.TB, action, code string) {
 		answeredCodes.of[action] = map[string]bool{}
 	}
 	answeredCodes.of[action][code] = true
-	a, known := kmsByName[action]
-	if code == "" || !known || slices.Contains(a.Errors, code) || slices.Contains(commonCodes, code) {
+	a := entry(action)
+	if code == "" || a == nil || slices.Contains(a.Errors, code) || slices.Contains(commonCodes, code) {
 		return
 	}
-	if code == CodeInvalidParameterWrongRegion && slices.ContainsFunc(a.Params, func(p ParamSpec) bool { return p.Type == TypeKeyID || p.Name == "ResourceId" }) {
+	if code == wire.CodeInvalidParameterWrongRegion && slices.ContainsFunc(a.Params, func(p actions.ParamSpec) bool { return p.Type == actions.TypeKeyID || p.Name == "ResourceId" }) {
 		return // an ARN of another region, on every action that takes one
 	}
 	tb.Errorf("%s is answered with %s, which its entry of the table does not list", action, code)
@@ -72,7 +75,7 @@ func wholeRun() bool {
 
 // unseenCodes compares what the table lists with what was answered.
 func unseenCodes() (faults []string) {
-	for _, a := range Actions() {
+	for _, a := range actions.KMS() {
 		for _, code := range a.Errors {
 			place := a.Name + " " + code
 			seen := answeredCodes.of[a.Name][code]
@@ -86,7 +89,7 @@ func unseenCodes() (faults []string) {
 	}
 	for place := range unreached {
 		name, code, _ := strings.Cut(place, " ")
-		if a := kmsByName[name]; a == nil || !slices.Contains(a.Errors, code) {
+		if a := entry(name); a == nil || !slices.Contains(a.Errors, code) {
 			faults = append(faults, place+" is not listed by any entry of the table")
 		}
 	}

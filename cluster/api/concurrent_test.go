@@ -5,6 +5,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"meridian/cluster/api/wire"
 )
 
 // Requests at the same time share pools and views, but never what is in them: each opens what it sealed, in its own context,
@@ -19,7 +21,7 @@ func TestConcurrentRequests(t *testing.T) {
 			for round := range rounds {
 				plaintext := strings.Repeat(fmt.Sprintf("%d-%d ", caller, round), 1+caller*40)
 				name := fmt.Sprintf(`{"caller":"%d"}`, caller)
-				w := wires[(caller+round)%len(wires)]
+				w := ways[(caller+round)%len(ways)]
 				sealed := h.callBy(t, w, "Encrypt", params{"KeyId": key, "Plaintext": b64(plaintext), "EncryptionContext": name})
 				opened := h.callBy(t, w, "Decrypt", params{"CiphertextBlob": sealed.text("CiphertextBlob"), "EncryptionContext.caller": fmt.Sprint(caller)})
 				if opened.text("Plaintext") != b64(plaintext) {
@@ -36,7 +38,7 @@ func TestConcurrentRequests(t *testing.T) {
 	wait.Go(func() {
 		for range rounds {
 			h.call(t, "DisableKey", params{"KeyId": toggled})
-			if r := h.call(t, "Encrypt", params{"KeyId": toggled, "Plaintext": "AA=="}); r.code != CodeRejectedDisabled {
+			if r := h.call(t, "Encrypt", params{"KeyId": toggled, "Plaintext": "AA=="}); r.code != wire.CodeRejectedDisabled {
 				t.Errorf("a disabled key answers %s", r.raw)
 			}
 			h.call(t, "EnableKey", params{"KeyId": toggled})

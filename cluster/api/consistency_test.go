@@ -9,7 +9,9 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/access"
+	"meridian/cluster/api/actions"
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/wire"
 	"meridian/cluster/clustertest"
 )
 
@@ -20,28 +22,28 @@ func TestConsistencyHeadersAreChecked(t *testing.T) {
 		name, value string
 		good        bool
 	}{
-		{HeaderConsistency, "linearizable", true},
-		{HeaderConsistency, "strong", false},
-		{HeaderConsistency, "", false},
-		{HeaderMinIndex, "0", true},
-		{HeaderMinIndex, "1", true},
-		{HeaderMinIndex, "", false},
-		{HeaderMinIndex, "-1", false},
-		{HeaderMinIndex, "1.5", false},
-		{HeaderMinIndex, "18446744073709551616", false},
+		{actions.HeaderConsistency, "linearizable", true},
+		{actions.HeaderConsistency, "strong", false},
+		{actions.HeaderConsistency, "", false},
+		{actions.HeaderMinIndex, "0", true},
+		{actions.HeaderMinIndex, "1", true},
+		{actions.HeaderMinIndex, "", false},
+		{actions.HeaderMinIndex, "-1", false},
+		{actions.HeaderMinIndex, "1.5", false},
+		{actions.HeaderMinIndex, "18446744073709551616", false},
 	} {
-		for _, w := range []wire{{method: http.MethodGet}, {method: http.MethodPost, v3: true}} {
+		for _, w := range []way{{method: http.MethodGet}, {method: http.MethodPost, v3: true}} {
 			request := h.request(w, "DescribeKey", params{"KeyId": key})
 			request.Header.Set(test.name, test.value)
 			r := h.send(t, h.server, w, request)
-			if test.good && r.status != http.StatusOK || !test.good && (r.code != CodeInvalidParameter || r.status != http.StatusBadRequest) {
+			if test.good && r.status != http.StatusOK || !test.good && (r.code != wire.CodeInvalidParameter || r.status != http.StatusBadRequest) {
 				t.Errorf("%s: %q, %s: %d %s", test.name, test.value, w, r.status, r.raw)
 			}
 		}
 	}
-	request := h.request(wire{method: http.MethodGet}, "DescribeKey", params{"KeyId": key})
-	request.Header[HeaderMinIndex] = []string{"1", "2"}
-	if r := h.send(t, h.server, wire{}, request); r.code != CodeInvalidParameter {
+	request := h.request(way{method: http.MethodGet}, "DescribeKey", params{"KeyId": key})
+	request.Header[actions.HeaderMinIndex] = []string{"1", "2"}
+	if r := h.send(t, h.server, way{}, request); r.code != wire.CodeInvalidParameter {
 		t.Errorf("two values: %s", r.raw)
 	}
 }
@@ -50,14 +52,14 @@ func TestConsistencyHeadersAreChecked(t *testing.T) {
 func TestEveryAnswerNamesItsIndex(t *testing.T) {
 	h := newHarness(t, Limits{})
 	key := h.newKey(t)
-	good := h.request(wire{method: http.MethodGet}, "DescribeKey", params{"KeyId": key})
-	unknown := h.request(wire{method: http.MethodGet}, "DescribeKey", params{"KeyId": "00000000-0000-4000-8000-000000000000"})
-	forged := h.request(wire{method: http.MethodGet}, "DescribeKey", params{"KeyId": key})
+	good := h.request(way{method: http.MethodGet}, "DescribeKey", params{"KeyId": key})
+	unknown := h.request(way{method: http.MethodGet}, "DescribeKey", params{"KeyId": "00000000-0000-4000-8000-000000000000"})
+	forged := h.request(way{method: http.MethodGet}, "DescribeKey", params{"KeyId": key})
 	forged.URL.RawQuery += "&More=1"
 	unsigned := newRequest(http.MethodGet, "Action=DescribeKey")
-	write := h.request(wire{method: http.MethodGet}, "DisableKey", params{"KeyId": key})
+	write := h.request(way{method: http.MethodGet}, "DisableKey", params{"KeyId": key})
 	for name, request := range map[string]*http.Request{"good": good, "unknown key": unknown, "forged": forged, "unsigned": unsigned, "write": write} {
-		r := h.send(t, h.server, wire{}, request)
+		r := h.send(t, h.server, way{}, request)
 		index, err := strconv.ParseUint(r.header.Get("X-Meridian-Index"), 10, 64)
 		if err != nil || index == 0 || index > h.Applied() || r.header.Get("X-Meridian-Region") == "" || r.header.Get("X-Meridian-Node") == "" {
 			t.Errorf("%s: %v", name, r.header)
@@ -116,7 +118,7 @@ func regionOfThree(t *testing.T) (*harness, *clustertest.Cluster, []*Server) {
 
 func TestConsistencyOnThreeNodes(t *testing.T) {
 	h, region, servers := regionOfThree(t)
-	w := wire{method: http.MethodPost, v3: true}
+	w := way{method: http.MethodPost, v3: true}
 	ask := func(at int, action string, p params, header ...string) reply {
 		t.Helper()
 		request := h.request(w, action, p)
@@ -136,9 +138,9 @@ func TestConsistencyOnThreeNodes(t *testing.T) {
 		for j := range servers {
 			for _, header := range [][]string{
 				nil,
-				{HeaderMinIndex, index},
-				{HeaderConsistency, ConsistencyLinearizable},
-				{HeaderConsistency, ConsistencyLinearizable, HeaderMinIndex, index},
+				{actions.HeaderMinIndex, index},
+				{actions.HeaderConsistency, actions.ConsistencyLinearizable},
+				{actions.HeaderConsistency, actions.ConsistencyLinearizable, actions.HeaderMinIndex, index},
 			} {
 				r := ask(j, "DescribeKey", params{"KeyId": key}, header...)
 				at, _ := strconv.ParseUint(r.header.Get("X-Meridian-Index"), 10, 64)
@@ -146,7 +148,7 @@ func TestConsistencyOnThreeNodes(t *testing.T) {
 				if r.text("KeyMetadata.KeyState") != "Disabled" || at < least {
 					t.Errorf("disabled on %d at %s, read on %d with %v: at %d, %s", i, index, j, header, at, r.raw)
 				}
-				if r := ask(j, "Encrypt", params{"KeyId": key, "Plaintext": b64("x")}, header...); r.code != CodeRejectedDisabled {
+				if r := ask(j, "Encrypt", params{"KeyId": key, "Plaintext": b64("x")}, header...); r.code != wire.CodeRejectedDisabled {
 					t.Errorf("encrypted on %d with %v: %s", j, header, r.raw)
 				}
 			}
@@ -157,16 +159,16 @@ func TestConsistencyOnThreeNodes(t *testing.T) {
 	}
 
 	far := strconv.FormatUint(region.Node(0).Applied()+1_000_000, 10)
-	r := ask(0, "DescribeKey", params{"KeyId": key}, HeaderMinIndex, far)
-	if r.status != http.StatusServiceUnavailable || r.code != CodeServiceUnavailableTemporary || r.header.Get("Retry-After") == "" || r.header.Get("X-Meridian-Index") == "" {
+	r := ask(0, "DescribeKey", params{"KeyId": key}, actions.HeaderMinIndex, far)
+	if r.status != http.StatusServiceUnavailable || r.code != wire.CodeServiceUnavailableTemporary || r.header.Get("Retry-After") == "" || r.header.Get("X-Meridian-Index") == "" {
 		t.Errorf("an index that is far off: %d %s %v", r.status, r.raw, r.header)
 	}
 
 	for i := 1; i < region.Len(); i++ {
 		region.Kill(i)
 	}
-	r = ask(0, "DescribeKey", params{"KeyId": key}, HeaderConsistency, ConsistencyLinearizable)
-	if r.status != http.StatusServiceUnavailable || r.code != CodeServiceUnavailableTemporary || r.header.Get("Retry-After") == "" {
+	r = ask(0, "DescribeKey", params{"KeyId": key}, actions.HeaderConsistency, actions.ConsistencyLinearizable)
+	if r.status != http.StatusServiceUnavailable || r.code != wire.CodeServiceUnavailableTemporary || r.header.Get("Retry-After") == "" {
 		t.Errorf("linearizable without a majority: %d %s", r.status, r.raw)
 	}
 }

@@ -3,6 +3,9 @@ package api
 import (
 	"strings"
 	"testing"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/wire"
 )
 
 // A dry run always fails: the code says whether the call would have succeeded.
@@ -16,56 +19,56 @@ func TestDryRun(t *testing.T) {
 	}
 	for action, p := range good {
 		p = with(p, "DryRun", "true")
-		r := h.fails(t, CodeDryRunOperationError, action, p)
+		r := h.fails(t, wire.CodeDryRunOperationError, action, p)
 		if r.status != 412 || strings.Contains(r.raw, `"CiphertextBlob"`) || strings.Contains(r.raw, `"Plaintext"`) {
 			t.Errorf("%s: %d %s", action, r.status, r.raw)
 		}
 		for name := range good[action] {
-			if r := h.fails(t, CodeValidationError, action, with(p, name, "-")); r.status != 400 || !strings.Contains(r.message(), name) {
+			if r := h.fails(t, wire.CodeValidationError, action, with(p, name, "-")); r.status != 400 || !strings.Contains(r.message(), name) {
 				t.Errorf("%s without %s: %s", action, name, r.raw)
 			}
 		}
-		h.fails(t, CodeInvalidParameter, action, with(p, "DryRun", "TRUE"))
-		h.fails(t, CodeInvalidParameter, action, with(p, "DryRun", "1"))
+		h.fails(t, wire.CodeInvalidParameter, action, with(p, "DryRun", "TRUE"))
+		h.fails(t, wire.CodeInvalidParameter, action, with(p, "DryRun", "1"))
 		h.ok(t, action, with(p, "DryRun", "false"))
 		h.ok(t, action, with(p, "DryRun", ""))
 		h.identity.Root = false
-		r = h.fails(t, CodeAccessDeniedError, action, p)
+		r = h.fails(t, wire.CodeAccessDeniedError, action, p)
 		if r.status != 403 || !strings.Contains(r.message(), "kms:"+action) {
 			t.Errorf("%s: %s", action, r.raw)
 		}
 		h.identity.Root = true
 	}
-	h.fails(t, CodeRejectedDisabled, "Encrypt", params{"KeyId": disabled, "Plaintext": "AA==", "DryRun": "true"})
-	h.fails(t, CodeForbiddenAliasNotFound, "Encrypt", params{"KeyId": "alias/none", "Plaintext": "AA==", "DryRun": "true"})
-	h.fails(t, CodeValidationError, "Encrypt", params{"KeyId": key, "Plaintext": "AA==", "DryRun": "true", "EncryptionContext": "[]"})
-	h.fails(t, CodeValidationError, "Encrypt", params{"KeyId": key, "Plaintext": "AB==", "DryRun": "true"})
-	h.fails(t, CodeValidationError, "Decrypt", params{"CiphertextBlob": "AAAA", "DryRun": "true"})
-	h.fails(t, CodeValidationError, "Encrypt", params{"KeyId": "acs:kms:x:1:key/" + key, "Plaintext": "AA==", "DryRun": "true"})
+	h.fails(t, wire.CodeRejectedDisabled, "Encrypt", params{"KeyId": disabled, "Plaintext": "AA==", "DryRun": "true"})
+	h.fails(t, wire.CodeForbiddenAliasNotFound, "Encrypt", params{"KeyId": "alias/none", "Plaintext": "AA==", "DryRun": "true"})
+	h.fails(t, wire.CodeValidationError, "Encrypt", params{"KeyId": key, "Plaintext": "AA==", "DryRun": "true", "EncryptionContext": "[]"})
+	h.fails(t, wire.CodeValidationError, "Encrypt", params{"KeyId": key, "Plaintext": "AB==", "DryRun": "true"})
+	h.fails(t, wire.CodeValidationError, "Decrypt", params{"CiphertextBlob": "AAAA", "DryRun": "true"})
+	h.fails(t, wire.CodeValidationError, "Encrypt", params{"KeyId": "acs:kms:x:1:key/" + key, "Plaintext": "AA==", "DryRun": "true"})
 	for spec, scheme := range map[string]string{"RSA_2048": "RSAES_OAEP_SHA_256", "EC_SM2": "SM2PKE"} {
 		pair := h.sharedKey(t, spec, "ENCRYPT/DECRYPT")
 		version := h.newestVersion(t, pair)
-		h.fails(t, CodeValidationError, "AsymmetricDecrypt", params{"KeyId": pair, "KeyVersionId": version, "Algorithm": scheme, "CiphertextBlob": "AAAA", "DryRun": "true"})
-		h.fails(t, CodeValidationError, "ReEncrypt", params{
+		h.fails(t, wire.CodeValidationError, "AsymmetricDecrypt", params{"KeyId": pair, "KeyVersionId": version, "Algorithm": scheme, "CiphertextBlob": "AAAA", "DryRun": "true"})
+		h.fails(t, wire.CodeValidationError, "ReEncrypt", params{
 			"SourceKeyId": pair, "SourceKeyVersionId": version, "SourceEncryptionAlgorithm": scheme, "CiphertextBlob": "AAAA", "DestinationKeyId": key, "DryRun": "true",
 		})
 	}
 	h.sealed = true
-	h.fails(t, CodeServiceUnavailableTemporary, "Encrypt", params{"KeyId": key, "Plaintext": "AA==", "DryRun": "true"})
+	h.fails(t, wire.CodeServiceUnavailableTemporary, "Encrypt", params{"KeyId": key, "Plaintext": "AA==", "DryRun": "true"})
 }
 
 // Every action with a dry run stops short of its work, and answers nothing of it.
 func TestEveryDryRun(t *testing.T) {
 	h := newHarness(t, Limits{})
-	for i := range Actions() {
-		a := &Actions()[i]
+	for i := range actions.KMS() {
+		a := &actions.KMS()[i]
 		if !a.DryRun {
 			continue
 		}
-		for _, w := range wires {
+		for _, w := range ways {
 			p := with(scenes[a.Name](t, h), "DryRun", "true")
 			r := h.callBy(t, w, a.Name, p)
-			if r.code != CodeDryRunOperationError {
+			if r.code != wire.CodeDryRunOperationError {
 				t.Errorf("%s %v: %s", a.Name, w, r.raw)
 			}
 			for _, m := range a.Answers {
@@ -77,13 +80,13 @@ func TestEveryDryRun(t *testing.T) {
 		p := with(scenes[a.Name](t, h), "DryRun", "true")
 		for _, spec := range a.Params {
 			if spec.Required {
-				if r := h.fails(t, CodeValidationError, a.Name, with(p, spec.Name, "-")); !strings.Contains(r.message(), spec.Name) {
+				if r := h.fails(t, wire.CodeValidationError, a.Name, with(p, spec.Name, "-")); !strings.Contains(r.message(), spec.Name) {
 					t.Errorf("%s without %s: %s", a.Name, spec.Name, r.raw)
 				}
 			}
 		}
 		h.identity.Root = false
-		h.fails(t, CodeAccessDeniedError, a.Name, p)
+		h.fails(t, wire.CodeAccessDeniedError, a.Name, p)
 		h.identity.Root = true
 	}
 }
@@ -91,12 +94,12 @@ func TestEveryDryRun(t *testing.T) {
 // A dry run uses up its nonce.
 func TestDryRunUsesNonce(t *testing.T) {
 	h := newHarness(t, Limits{})
-	w := wire{method: "GET"}
+	w := way{method: "GET"}
 	r := h.request(w, "GenerateDataKey", params{"KeyId": h.newKey(t), "DryRun": "true"})
-	if got := h.send(t, h.server, w, r.Clone(t.Context())); got.code != CodeDryRunOperationError {
+	if got := h.send(t, h.server, w, r.Clone(t.Context())); got.code != wire.CodeDryRunOperationError {
 		t.Fatal(got.raw)
 	}
-	if got := h.send(t, h.server, w, r); got.code != CodeSignatureNonceUsed {
+	if got := h.send(t, h.server, w, r); got.code != wire.CodeSignatureNonceUsed {
 		t.Error(got.raw)
 	}
 }

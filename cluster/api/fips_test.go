@@ -7,11 +7,12 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"slices"
 	"strings"
 	"testing"
 
+	"meridian/cluster/api/actions"
 	"meridian/cluster/api/batch"
+	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -35,16 +36,16 @@ func TestInFIPSMode(t *testing.T) {
 		t.Skip("run by TestFIPS")
 	}
 	h := newHarness(t, Limits{})
-	for i := range Actions() {
-		a := &Actions()[i]
-		for _, w := range wires {
+	for i := range actions.KMS() {
+		a := &actions.KMS()[i]
+		for _, w := range ways {
 			if r := h.callBy(t, w, a.Name, scenes[a.Name](t, h)); r.code != alwaysRefused[a.Name] {
 				t.Errorf("%s %v: %s", a.Name, w, r.raw)
 			}
 		}
 	}
 	for _, s := range keySpecs {
-		for _, usage := range usages(s.algorithm) {
+		for _, usage := range s.usages {
 			h.newKeyOf(t, s.name, usage)
 		}
 	}
@@ -58,8 +59,8 @@ func TestInFIPSOnlyMode(t *testing.T) {
 	h := newHarness(t, Limits{})
 	call := func(action string, p params) reply {
 		t.Helper()
-		r := h.callBy(t, wire{method: http.MethodPost, v3: true}, action, p)
-		if r.code == CodeInternalFailure {
+		r := h.callBy(t, way{method: http.MethodPost, v3: true}, action, p)
+		if r.code == wire.CodeInternalFailure {
 			t.Errorf("%s: %s", action, r.raw)
 		}
 		return r
@@ -74,17 +75,17 @@ func TestInFIPSOnlyMode(t *testing.T) {
 		return call("ListKeyVersions", params{"KeyId": key}).list("KeyVersions", "KeyVersion", "KeyVersionId")[0]
 	}
 	for _, s := range keySpecs {
-		if !approvedSpecs[s.name] {
-			refused(CodeInvalidParameter, s.name, "CreateKey", params{"KeySpec": s.name})
+		if !s.approved {
+			refused(wire.CodeInvalidParameter, s.name, "CreateKey", params{"KeySpec": s.name})
 			old := h.keyFromBefore(t, s)
 			if s.algorithm.Symmetric() {
-				refused(CodeUnsupportedOperation, s.name, "Encrypt", params{"KeyId": old, "Plaintext": "AA=="})
+				refused(wire.CodeUnsupportedOperation, s.name, "Encrypt", params{"KeyId": old, "Plaintext": "AA=="})
 				continue
 			}
-			refused(CodeRejectedUnsupportedOperation, s.name, "GetPublicKey", params{"KeyId": old, "KeyVersionId": versionOf(old)})
+			refused(wire.CodeRejectedUnsupportedOperation, s.name, "GetPublicKey", params{"KeyId": old, "KeyVersionId": versionOf(old)})
 			continue
 		}
-		for _, usage := range usages(s.algorithm) {
+		for _, usage := range s.usages {
 			key := call("CreateKey", params{"KeySpec": s.name, "KeyUsage": usage}).text("KeyMetadata.KeyId")
 			p := params{"KeyId": key, "KeyVersionId": versionOf(key)}
 			switch {
@@ -94,8 +95,8 @@ func TestInFIPSOnlyMode(t *testing.T) {
 					t.Error(r.raw)
 				}
 			case usage == usageSign:
-				for _, algorithm := range words(s.algorithm.SignatureSchemes()) {
-					p := with(p, "Algorithm", algorithm, "Digest", testDigest)
+				for _, algorithm := range s.algorithm.SignatureSchemes() {
+					p := with(p, "Algorithm", string(algorithm), "Digest", testDigest)
 					value := call("AsymmetricSign", p).text("Value")
 					if r := call("AsymmetricVerify", with(p, "Value", value)); r.body["Value"] != true {
 						t.Errorf("%s: %s", algorithm, r.raw)
@@ -106,8 +107,8 @@ func TestInFIPSOnlyMode(t *testing.T) {
 				if r := call("AsymmetricDecrypt", with(p, "Algorithm", "RSAES_OAEP_SHA_256", "CiphertextBlob", blob)); r.text("Plaintext") != "AA==" {
 					t.Error(r.raw)
 				}
-				refused(CodeInvalidParameter, "RSAES_OAEP_SHA_1", "AsymmetricEncrypt", with(p, "Algorithm", "RSAES_OAEP_SHA_1", "Plaintext", "AA=="))
-				refused(CodeInvalidParameter, "RSAES_OAEP_SHA_1", "AsymmetricDecrypt", with(p, "Algorithm", "RSAES_OAEP_SHA_1", "CiphertextBlob", blob))
+				refused(wire.CodeInvalidParameter, "RSAES_OAEP_SHA_1", "AsymmetricEncrypt", with(p, "Algorithm", "RSAES_OAEP_SHA_1", "Plaintext", "AA=="))
+				refused(wire.CodeInvalidParameter, "RSAES_OAEP_SHA_1", "AsymmetricDecrypt", with(p, "Algorithm", "RSAES_OAEP_SHA_1", "CiphertextBlob", blob))
 				if r := call("ReEncrypt", params{
 					"CiphertextBlob": blob, "SourceKeyId": key, "SourceKeyVersionId": p["KeyVersionId"], "SourceEncryptionAlgorithm": "RSAES_OAEP_SHA_256",
 					"DestinationKeyId": call("CreateKey", nil).text("KeyMetadata.KeyId"),
@@ -124,10 +125,10 @@ func TestInFIPSOnlyMode(t *testing.T) {
 	if r := call("ExportDataKey", export); r.code != "" {
 		t.Error(r.raw)
 	}
-	refused(CodeInvalidParameter, "RSAES_OAEP_SHA_1", "ExportDataKey", with(export, "WrappingAlgorithm", "RSAES_OAEP_SHA_1"))
-	refused(CodeInvalidParameter, "EC_SM2", "ExportDataKey", with(export, "WrappingKeySpec", "EC_SM2", "WrappingAlgorithm", "SM2PKE"))
+	refused(wire.CodeInvalidParameter, "RSAES_OAEP_SHA_1", "ExportDataKey", with(export, "WrappingAlgorithm", "RSAES_OAEP_SHA_1"))
+	refused(wire.CodeInvalidParameter, "EC_SM2", "ExportDataKey", with(export, "WrappingKeySpec", "EC_SM2", "WrappingAlgorithm", "SM2PKE"))
 	for i := range keySpecs {
-		if s := keySpecs[i]; (s.algorithm.Available() == nil) != approvedSpecs[s.name] {
+		if s := keySpecs[i]; (s.algorithm.Available() == nil) != s.approved {
 			t.Errorf("%s: %v", s.name, s.algorithm.Available())
 		}
 	}
@@ -159,7 +160,7 @@ func (h *harness) batchesInFIPSOnlyMode(t *testing.T, call func(string, params) 
 		if message, err = public.Seal(journey, make([]byte, n)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := b.rows(t, "ImportDataKeys", importBody(t, message, sealedFor{key, ``})); refusal(err) != CodeParseRequestParameterException {
+		if _, err := b.rows(t, "ImportDataKeys", importBody(t, message, sealedFor{key, ``})); refusal(err) != wire.CodeParseRequestParameterException {
 			t.Errorf("a message of %d bytes: %v", n, err)
 		}
 	}
@@ -183,7 +184,7 @@ func (h *harness) importInFIPSOnlyMode(t *testing.T, call func(string, params) r
 		t.Error(imported.raw)
 	}
 	for _, scheme := range []string{"RSAES_OAEP_SHA_1", "RSAES_PKCS1_V1_5"} {
-		refused(CodeInvalidParameter, scheme, "GetParametersForImport", with(wrapping, "WrappingAlgorithm", scheme))
+		refused(wire.CodeInvalidParameter, scheme, "GetParametersForImport", with(wrapping, "WrappingAlgorithm", scheme))
 	}
 }
 
@@ -197,8 +198,8 @@ func (h *harness) keyFromBefore(tb testing.TB, s keySpec) string {
 		tb.Fatal(err)
 	}
 	h.mustPropose(tb, &storepb.Command{Version: store.CommandVersion, Body: &storepb.Command_CreateKey{CreateKey: &storepb.CreateKey{
-		KeyId: id[:], VersionId: version[:], Algorithm: uint32(s.algorithm), Wrapped: wrapped, Spec: s.name, Usage: slices.Clone(usages(s.algorithm))[0],
-		Origin: originOwn, ProtectionLevel: levelSoftware, Creator: testAccount,
+		KeyId: id[:], VersionId: version[:], Algorithm: uint32(s.algorithm), Wrapped: wrapped, Spec: s.name, Usage: s.usages[0],
+		Origin: "Aliyun_KMS", ProtectionLevel: "SOFTWARE", Creator: testAccount,
 	}}})
 	return id.String()
 }

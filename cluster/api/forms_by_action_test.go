@@ -11,6 +11,9 @@ import (
 	"testing"
 
 	"github.com/emmansun/gmsm/sm2"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/wire"
 )
 
 // formScene has a ciphertext of "hello" in a context, and for each action that reads a context a call that succeeds.
@@ -94,7 +97,8 @@ func TestFormsOfContextsByAction(t *testing.T) {
 		"a name beside":  {"1.Key=a 1.Value=b c=d", `{"1.Key":"a","1.Value":"b","c":"d"}`},
 	} {
 		s := newFormScene(t, h, key, form.means)
-		for action, entry := range kmsByName {
+		for _, entry := range actions.KMS() {
+			action := entry.Name
 			for _, spec := range entry.Params {
 				if strings.HasSuffix(spec.Name, "EncryptionContext") {
 					t.Run(name+"/"+action+"/"+spec.Name, func(t *testing.T) {
@@ -117,7 +121,7 @@ func TestOlderPairsByAction(t *testing.T) {
 	h.raise(t)
 	for action, name := range openingActions {
 		s.answers(t, action, spelledOut(s.calls[action], name, "1.Key=app 1.Value=pay"), bound)
-		h.fails(t, CodeInvalidParameter, action, spelledOut(s.calls[action], name, "1.Key=app 1.Value=shop"))
+		h.fails(t, wire.CodeInvalidParameter, action, spelledOut(s.calls[action], name, "1.Key=app 1.Value=shop"))
 	}
 }
 
@@ -135,7 +139,7 @@ func TestFormsOfCiphertextsByAction(t *testing.T) {
 		"no padding": base64.RawStdEncoding.EncodeToString(blob), "URL": base64.URLEncoding.EncodeToString(blob),
 	} {
 		for action := range openingActions {
-			if r := h.fails(t, CodeInvalidParameter, action, with(s.calls[action], "CiphertextBlob", form)); !strings.Contains(r.message(), errBase64) {
+			if r := h.fails(t, wire.CodeInvalidParameter, action, with(s.calls[action], "CiphertextBlob", form)); !strings.Contains(r.message(), errBase64) {
 				t.Errorf("%s, %s: %s", name, action, r.message())
 			}
 		}
@@ -201,7 +205,7 @@ func TestLongestPageByAction(t *testing.T) {
 		if got := h.ok(t, action, with(tt.p, "PageSize", "101")).list(tt.outer, tt.inner, "KeyId"); len(got) != tt.rows {
 			t.Errorf("%s: %d rows, want %d", action, len(got), tt.rows)
 		}
-		if r := h.fails(t, CodeInvalidParameter, action, with(tt.p, "PageSize", "102")); r.number("HttpStatus") != 400 {
+		if r := h.fails(t, wire.CodeInvalidParameter, action, with(tt.p, "PageSize", "102")); r.number("HttpStatus") != 400 {
 			t.Errorf("%s: %s", action, r.raw)
 		}
 	}

@@ -23,6 +23,8 @@ import (
 	"time"
 
 	"meridian/cluster/access"
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/wire"
 )
 
 const (
@@ -37,7 +39,7 @@ type harness struct {
 	server   *Server
 	identity *access.Identity
 	clock    *testClock
-	peers    Peers // of servers that are started from now on
+	peers    actions.Peers // of servers that are started from now on
 	shared   map[string]string
 }
 
@@ -51,7 +53,7 @@ func newHarness(tb testing.TB, limits Limits) *harness {
 	tb.Helper()
 	clock := new(testClock)
 	clock.at.Store(time.Date(2026, 11, 24, 8, 0, 0, 0, time.UTC).UnixNano())
-	h := &harness{testRegion: newTestRegion(tb, clock.now), clock: clock, peers: Peers{Regions: []string{"cn-shanghai-self"}, ExportToAny: true}, shared: map[string]string{}}
+	h := &harness{testRegion: newTestRegion(tb, clock.now), clock: clock, peers: actions.Peers{Regions: []string{"cn-shanghai-self"}, ExportToAny: true}, shared: map[string]string{}}
 	h.server, h.identity = h.newServer(tb, limits)
 	return h
 }
@@ -79,14 +81,14 @@ func (h *harness) newServer(tb testing.TB, limits Limits) (*Server, *access.Iden
 	return s, identity
 }
 
-// wire says how a request travels and how its answer comes back.
-type wire struct {
+// way says how a request travels and how its answer comes back.
+type way struct {
 	method string
 	v3     bool
 	xml    bool
 }
 
-func (w wire) String() string {
+func (w way) String() string {
 	text := w.method + " V1 JSON"
 	if w.v3 {
 		text = w.method + " V3"
@@ -96,8 +98,8 @@ func (w wire) String() string {
 	return text
 }
 
-// wires are all the ways to send a request.
-var wires = []wire{
+// ways are all the ways to send a request.
+var ways = []way{
 	{method: http.MethodGet}, {method: http.MethodPost}, {method: http.MethodGet, xml: true}, {method: http.MethodPost, xml: true},
 	{method: http.MethodGet, v3: true}, {method: http.MethodPost, v3: true},
 }
@@ -162,10 +164,10 @@ func (r reply) list(outer, inner, member string) []string {
 // call sends an action the usual way: POST, V1, JSON.
 func (h *harness) call(tb testing.TB, action string, p params) reply {
 	tb.Helper()
-	return h.callBy(tb, wire{method: http.MethodPost}, action, p)
+	return h.callBy(tb, way{method: http.MethodPost}, action, p)
 }
 
-func (h *harness) callBy(tb testing.TB, w wire, action string, p params) reply {
+func (h *harness) callBy(tb testing.TB, w way, action string, p params) reply {
 	tb.Helper()
 	r := h.send(tb, h.server, w, h.request(w, action, p))
 	// On a busy machine a key pair may take longer than a caller waits.
@@ -197,7 +199,7 @@ func (h *harness) fails(tb testing.TB, code, action string, p params) reply {
 }
 
 // send lets a server answer and reads the answer.
-func (h *harness) send(tb testing.TB, s *Server, w wire, request *http.Request) reply {
+func (h *harness) send(tb testing.TB, s *Server, w way, request *http.Request) reply {
 	tb.Helper()
 	recorder := httptest.NewRecorder()
 	s.ServeHTTP(recorder, request)
@@ -225,7 +227,7 @@ func newNonce() string {
 }
 
 // request makes a signed request.
-func (h *harness) request(w wire, action string, p params) *http.Request {
+func (h *harness) request(w way, action string, p params) *http.Request {
 	if w.v3 {
 		return h.requestV3(w, action, p)
 	}
@@ -234,12 +236,12 @@ func (h *harness) request(w wire, action string, p params) *http.Request {
 
 // requestWithNonce makes a GET request with a nonce of the test's choice.
 func (h *harness) requestWithNonce(nonce, action string, p params) *http.Request {
-	return h.requestV1(wire{method: http.MethodGet}, nonce, action, p)
+	return h.requestV1(way{method: http.MethodGet}, nonce, action, p)
 }
 
-func (h *harness) requestV1(w wire, nonce, action string, p params) *http.Request {
-	all := with(p, "Action", action, "Version", KMSVersion, "AccessKeyId", testAccessKey, "SignatureMethod", "HMAC-SHA1",
-		"SignatureVersion", "1.0", "SignatureNonce", nonce, "Timestamp", h.clock.now().Format(timeLayout))
+func (h *harness) requestV1(w way, nonce, action string, p params) *http.Request {
+	all := with(p, "Action", action, "Version", actions.KMSVersion, "AccessKeyId", testAccessKey, "SignatureMethod", "HMAC-SHA1",
+		"SignatureVersion", "1.0", "SignatureNonce", nonce, "Timestamp", h.clock.now().Format(wire.TimeLayout))
 	if w.xml {
 		all["Format"] = "XML"
 	}
@@ -259,14 +261,14 @@ func newRequest(method, encoded string) *http.Request {
 	return r
 }
 
-func (h *harness) requestV3(w wire, action string, p params) *http.Request {
+func (h *harness) requestV3(w way, action string, p params) *http.Request {
 	r := newRequest(w.method, query(p))
 	body := ""
 	if w.method == http.MethodPost {
 		body = query(p)
 	}
 	signed := map[string]string{
-		"host": testHost, "x-acs-action": action, "x-acs-version": KMSVersion, "x-acs-date": h.clock.now().Format(timeLayout),
+		"host": testHost, "x-acs-action": action, "x-acs-version": actions.KMSVersion, "x-acs-date": h.clock.now().Format(wire.TimeLayout),
 		"x-acs-signature-nonce": newNonce(), "x-acs-content-sha256": hexSHA256(body),
 	}
 	if body != "" {
@@ -449,4 +451,14 @@ func unb64(tb testing.TB, text string) []byte {
 		tb.Fatalf("not Base64: %q", text)
 	}
 	return b
+}
+
+// makesNoPair fails if a key pair is made from now on, which would be wrapped.
+func (h *harness) makesNoPair(t *testing.T) {
+	before := h.wraps.Load()
+	t.Cleanup(func() {
+		if h.wraps.Load() != before {
+			t.Error("a key pair was made for a request that is refused")
+		}
+	})
 }

@@ -8,17 +8,19 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"meridian/cluster/access"
+	"meridian/cluster/api/wire"
 	"meridian/crypto"
 )
 
 // listen serves a face on loopback within the limits of HTTPServer.
-func listen(t *testing.T, s *Server) string {
+func listen(t *testing.T, s *Server, proxies ...netip.Prefix) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -26,7 +28,7 @@ func listen(t *testing.T, s *Server) string {
 	}
 	server := s.HTTPServer()
 	done := make(chan error, 1)
-	go func() { done <- server.Serve(l) }()
+	go func() { done <- server.Serve(s.Listener(l, proxies)) }()
 	t.Cleanup(func() {
 		_ = server.Close()
 		if err := <-done; err != http.ErrServerClosed {
@@ -71,43 +73,6 @@ func TestHeaderLimit(t *testing.T) {
 		status, err := ask(t, dial(t, addr), fmt.Sprintf(head, strings.Repeat("x", size-len(head)+2)))
 		if err != nil || status != want {
 			t.Errorf("head of %d bytes: %d, %v; want %d", size, status, err, want)
-		}
-	}
-}
-
-// TestConnectionLimit opens as many connections as an address may have, and one more.
-func TestConnectionLimit(t *testing.T) {
-	ids, err := access.NewRoot("1", access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	const limit = 3
-	s, err := New(Config{Backend: noRegion{}, RegionID: "r", Account: "1", NodeID: "n", Identities: ids, Limits: Limits{ConnectionsPerAddress: limit}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(s.Close)
-	addr := listen(t, s)
-	const request = "PUT / HTTP/1.1\r\nHost: x\r\n\r\n"
-	var open []net.Conn
-	for i := range limit {
-		c := dial(t, addr)
-		if status, err := ask(t, c, request); err != nil || status != http.StatusForbidden {
-			t.Fatalf("connection %d: %d, %v", i, status, err)
-		}
-		open = append(open, c)
-	}
-	if status, err := ask(t, dial(t, addr), request); err == nil {
-		t.Errorf("one past the limit: %d", status)
-	}
-	// A connection that ends makes room, once the server has seen it end.
-	open[0].Close()
-	for deadline := time.Now().Add(10 * time.Second); ; {
-		if status, err := ask(t, dial(t, addr), request); err == nil && status == http.StatusForbidden {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatal("a connection that ended makes no room")
 		}
 	}
 }
@@ -159,14 +124,14 @@ func TestHTTP2(t *testing.T) {
 func TestWrongRequestsGetTheProtocolsErrors(t *testing.T) {
 	addr := listen(t, newFace(t, faceNow, []string{faceHost}))
 	for request, want := range map[string]string{
-		"GET /console":     CodeInvalidActionNotFound,
-		"GET //":           CodeInvalidActionNotFound,
-		"GET /x/../":       CodeInvalidActionNotFound,
-		"POST /index.html": CodeInvalidActionNotFound,
-		"PUT /":            CodeUnsupportedHTTPMethod,
-		"DELETE /x":        CodeUnsupportedHTTPMethod,
-		"OPTIONS *":        CodeUnsupportedHTTPMethod,
-		"CONNECT h:1":      CodeUnsupportedHTTPMethod,
+		"GET /console":     wire.CodeInvalidActionNotFound,
+		"GET //":           wire.CodeInvalidActionNotFound,
+		"GET /x/../":       wire.CodeInvalidActionNotFound,
+		"POST /index.html": wire.CodeInvalidActionNotFound,
+		"PUT /":            wire.CodeUnsupportedHTTPMethod,
+		"DELETE /x":        wire.CodeUnsupportedHTTPMethod,
+		"OPTIONS *":        wire.CodeUnsupportedHTTPMethod,
+		"CONNECT h:1":      wire.CodeUnsupportedHTTPMethod,
 	} {
 		c := dial(t, addr)
 		if _, err := io.WriteString(c, request+" HTTP/1.1\r\nHost: "+faceHost+"\r\nContent-Length: 0\r\n\r\n"); err != nil {
@@ -181,5 +146,13 @@ func TestWrongRequestsGetTheProtocolsErrors(t *testing.T) {
 		if err != nil || body.Code != want || body.RequestId == "" || answer.Header.Get("Content-Type") != "application/json;charset=utf-8" {
 			t.Errorf("%s: status %d, %+v, %v; want %s", request, answer.StatusCode, body, err, want)
 		}
+	}
+}
+
+// TestOptionsOfTheServer asks for the server as a whole: that is a method that is not served.
+func TestOptionsOfTheServer(t *testing.T) {
+	addr := listen(t, newFace(t, faceNow, []string{faceHost}))
+	if status, err := ask(t, dial(t, addr), "OPTIONS * HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil || status != http.StatusForbidden {
+		t.Errorf("%d, %v", status, err)
 	}
 }

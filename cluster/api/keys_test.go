@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"meridian/cluster/api/wire"
 )
 
 func TestCreateKey(t *testing.T) {
@@ -50,36 +52,36 @@ func TestCreateKeyRefusals(t *testing.T) {
 		code string
 		name string // in the message
 	}{
-		{params{"KeySpec": "EC_P256", "KeyUsage": "ENCRYPT/DECRYPT"}, CodeInvalidParameter, "KeyUsage"},
-		{params{"KeySpec": "Aliyun_SM4", "KeyUsage": "SIGN/VERIFY"}, CodeInvalidParameter, "KeyUsage"},
-		{params{"KeySpec": "EC_P256", "Origin": "EXTERNAL"}, CodeInvalidParameter, "Origin"},
-		{params{"KeySpec": "EC_SM2", "EnableAutomaticRotation": "true", "RotationInterval": "7d"}, CodeInvalidParameter, "EnableAutomaticRotation"},
-		{params{"KeyUsage": "SIGN/VERIFY"}, CodeInvalidParameter, "KeyUsage"},
-		{params{"Origin": "external"}, CodeInvalidParameter, "Origin"},
-		{params{"ProtectionLevel": "HSM"}, CodeUnsupportedProtectionLevel, "HSM"},
-		{params{"EnableAutomaticRotation": "true"}, CodeMissingParameter, "RotationInterval"},
-		{params{"EnableAutomaticRotation": "true", "RotationInterval": "7d", "Origin": "EXTERNAL"}, CodeInvalidParameter, "EnableAutomaticRotation"},
-		{params{"Tags": tags(twentyOne...)}, CodeInvalidParameter, "Tags"},
-		{params{"Tags": tags(tag("a", "1"), tag("a", "2"))}, CodeInvalidParameter, "Tags"},
-		{params{"Tags": tags(tag("", "1"))}, CodeInvalidParameter, "the key must"},
-		{params{"Tags": tags(tag(strings.Repeat("é", 129), "1"))}, CodeInvalidParameter, "the key must"},
-		{params{"Tags": tags(tag("k", strings.Repeat("é", 129)))}, CodeInvalidParameter, "the value must"},
-		{params{"Tags": tags(tag("a#b", "1"))}, CodeInvalidParameter, "Tags"},
-		{params{"Tags": tags(tag("a", "<"))}, CodeInvalidParameter, "Tags"},
-		{params{"Tags": tags(tag("aliyun-x", "1"))}, CodeInvalidParameter, "aliyun"},
-		{params{"Tags": tags(tag("acs:x", "1"))}, CodeInvalidParameter, "acs:"},
-		{params{"Tags": tags(`{"TagKey":"a","TagValue":1}`)}, CodeInvalidParameter, "TagValue"},
-		{params{"Tags": tags(`{"tagkey":"a"}`)}, CodeInvalidParameter, "Tags"},
-		{params{"Tags": "null"}, CodeInvalidParameter, "Tags"},
-		{params{"Policy": policy("[]")}, CodeInvalidParameter, "Policy"},
-		{params{"Policy": `{"Version":"2","Statement":[` + statement + `]}`}, CodeInvalidParameter, "Policy"},
-		{params{"Policy": policy(`[` + strings.Replace(statement, "Allow", "Maybe", 1) + `]`)}, CodeInvalidParameter, "Effect"},
-		{params{"Policy": policy(`[{"Effect":"Allow","Principal":{"RAM":[]},"Action":"*","Resource":"*"}]`)}, CodeInvalidParameter, "Principal"},
-		{params{"Policy": policy(`[{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*"}]`)}, CodeInvalidParameter, "Principal"},
-		{params{"Policy": policy(`[{"Effect":"Allow","Principal":{"RAM":["a"]},"Resource":"*"}]`)}, CodeInvalidParameter, "Action"},
-		{params{"Policy": policy(`[{"Effect":"Allow","Principal":{"RAM":["a"]},"Action":"*","Resource":"*","Condition":{}}]`)}, CodeInvalidParameter, "Condition"},
-		{params{"Policy": policy(`[` + statement + `,{"Effect":"Deny","Principal":{"RAM":["a"]},"Action":"*","Resource":"*"}]`)}, CodeInvalidParameter, "Deny is not served"},
-		{params{"Policy": policy(`[`+statement+`]`) + strings.Repeat("x", 32768)}, CodeInvalidParameter, "Policy"},
+		{params{"KeySpec": "EC_P256", "KeyUsage": "ENCRYPT/DECRYPT"}, wire.CodeInvalidParameter, "KeyUsage"},
+		{params{"KeySpec": "Aliyun_SM4", "KeyUsage": "SIGN/VERIFY"}, wire.CodeInvalidParameter, "KeyUsage"},
+		{params{"KeySpec": "EC_P256", "Origin": "EXTERNAL"}, wire.CodeInvalidParameter, "Origin"},
+		{params{"KeySpec": "EC_SM2", "EnableAutomaticRotation": "true", "RotationInterval": "7d"}, wire.CodeInvalidParameter, "EnableAutomaticRotation"},
+		{params{"KeyUsage": "SIGN/VERIFY"}, wire.CodeInvalidParameter, "KeyUsage"},
+		{params{"Origin": "external"}, wire.CodeInvalidParameter, "Origin"},
+		{params{"ProtectionLevel": "HSM"}, wire.CodeUnsupportedProtectionLevel, "HSM"},
+		{params{"EnableAutomaticRotation": "true"}, wire.CodeMissingParameter, "RotationInterval"},
+		{params{"EnableAutomaticRotation": "true", "RotationInterval": "7d", "Origin": "EXTERNAL"}, wire.CodeInvalidParameter, "EnableAutomaticRotation"},
+		{params{"Tags": tags(twentyOne...)}, wire.CodeInvalidParameter, "Tags"},
+		{params{"Tags": tags(tag("a", "1"), tag("a", "2"))}, wire.CodeInvalidParameter, "Tags"},
+		{params{"Tags": tags(tag("", "1"))}, wire.CodeInvalidParameter, "the key must"},
+		{params{"Tags": tags(tag(strings.Repeat("é", 129), "1"))}, wire.CodeInvalidParameter, "the key must"},
+		{params{"Tags": tags(tag("k", strings.Repeat("é", 129)))}, wire.CodeInvalidParameter, "the value must"},
+		{params{"Tags": tags(tag("a#b", "1"))}, wire.CodeInvalidParameter, "Tags"},
+		{params{"Tags": tags(tag("a", "<"))}, wire.CodeInvalidParameter, "Tags"},
+		{params{"Tags": tags(tag("aliyun-x", "1"))}, wire.CodeInvalidParameter, "aliyun"},
+		{params{"Tags": tags(tag("acs:x", "1"))}, wire.CodeInvalidParameter, "acs:"},
+		{params{"Tags": tags(`{"TagKey":"a","TagValue":1}`)}, wire.CodeInvalidParameter, "TagValue"},
+		{params{"Tags": tags(`{"tagkey":"a"}`)}, wire.CodeInvalidParameter, "Tags"},
+		{params{"Tags": "null"}, wire.CodeInvalidParameter, "Tags"},
+		{params{"Policy": policy("[]")}, wire.CodeInvalidParameter, "Policy"},
+		{params{"Policy": `{"Version":"2","Statement":[` + statement + `]}`}, wire.CodeInvalidParameter, "Policy"},
+		{params{"Policy": policy(`[` + strings.Replace(statement, "Allow", "Maybe", 1) + `]`)}, wire.CodeInvalidParameter, "Effect"},
+		{params{"Policy": policy(`[{"Effect":"Allow","Principal":{"RAM":[]},"Action":"*","Resource":"*"}]`)}, wire.CodeInvalidParameter, "Principal"},
+		{params{"Policy": policy(`[{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*"}]`)}, wire.CodeInvalidParameter, "Principal"},
+		{params{"Policy": policy(`[{"Effect":"Allow","Principal":{"RAM":["a"]},"Resource":"*"}]`)}, wire.CodeInvalidParameter, "Action"},
+		{params{"Policy": policy(`[{"Effect":"Allow","Principal":{"RAM":["a"]},"Action":"*","Resource":"*","Condition":{}}]`)}, wire.CodeInvalidParameter, "Condition"},
+		{params{"Policy": policy(`[` + statement + `,{"Effect":"Deny","Principal":{"RAM":["a"]},"Action":"*","Resource":"*"}]`)}, wire.CodeInvalidParameter, "Deny is not served"},
+		{params{"Policy": policy(`[`+statement+`]`) + strings.Repeat("x", 32768)}, wire.CodeInvalidParameter, "Policy"},
 	} {
 		if r := h.fails(t, tt.code, "CreateKey", tt.p); !strings.Contains(r.message(), tt.name) {
 			t.Errorf("%v: message %q does not name %s", tt.p, r.message(), tt.name)
@@ -97,11 +99,11 @@ func TestLimits(t *testing.T) {
 	h := newHarness(t, Limits{Keys: 2, Aliases: 1})
 	key := h.newKey(t)
 	h.newKey(t)
-	if r := h.fails(t, CodeRejectedLimitExceeded, "CreateKey", nil); !strings.Contains(r.message(), "2 keys") || r.status != 400 {
+	if r := h.fails(t, wire.CodeRejectedLimitExceeded, "CreateKey", nil); !strings.Contains(r.message(), "2 keys") || r.status != 400 {
 		t.Error(r.raw)
 	}
 	h.ok(t, "CreateAlias", params{"AliasName": "alias/a", "KeyId": key})
-	if r := h.fails(t, CodeRejectedLimitExceeded, "CreateAlias", params{"AliasName": "alias/b", "KeyId": key}); !strings.Contains(r.message(), "1 aliases") {
+	if r := h.fails(t, wire.CodeRejectedLimitExceeded, "CreateAlias", params{"AliasName": "alias/b", "KeyId": key}); !strings.Contains(r.message(), "1 aliases") {
 		t.Error(r.raw)
 	}
 	h.ok(t, "DeleteAlias", params{"AliasName": "alias/a"})
@@ -115,7 +117,7 @@ func TestLifeOfAKey(t *testing.T) {
 	state := func() string { return h.ok(t, "DescribeKey", params{"KeyId": key}).text("KeyMetadata.KeyState") }
 	h.clock.advance(time.Hour)
 	h.ok(t, "DisableKey", params{"KeyId": key})
-	r := h.fails(t, CodeRejectedDisabled, "Decrypt", params{"CiphertextBlob": blob})
+	r := h.fails(t, wire.CodeRejectedDisabled, "Decrypt", params{"CiphertextBlob": blob})
 	if want := "Key " + key + " is Disabled since 2026-11-24T09:00:00Z by acs:ram::1234567890123456:root."; r.message() != want {
 		t.Errorf("message %q", r.message())
 	}
@@ -124,18 +126,18 @@ func TestLifeOfAKey(t *testing.T) {
 	}
 	h.clock.advance(time.Hour)
 	h.ok(t, "DisableKey", params{"KeyId": key}) // stays as it is
-	if r := h.fails(t, CodeRejectedDisabled, "Encrypt", params{"KeyId": key, "Plaintext": "AA=="}); !strings.Contains(r.message(), "T09:00:00Z") {
+	if r := h.fails(t, wire.CodeRejectedDisabled, "Encrypt", params{"KeyId": key, "Plaintext": "AA=="}); !strings.Contains(r.message(), "T09:00:00Z") {
 		t.Errorf("message %q", r.message())
 	}
 	h.ok(t, "ScheduleKeyDeletion", params{"KeyId": key, "PendingWindowInDays": "7"})
-	r = h.fails(t, CodeRejectedPendingDeletion, "Decrypt", params{"CiphertextBlob": blob})
+	r = h.fails(t, wire.CodeRejectedPendingDeletion, "Decrypt", params{"CiphertextBlob": blob})
 	if want := "Key " + key + " is waiting since 2026-11-24T10:00:00Z by acs:ram::1234567890123456:root to be deleted at 2026-12-01T10:00:00Z."; r.message() != want {
 		t.Errorf("message %q", r.message())
 	}
 	if got := h.ok(t, "DescribeKey", params{"KeyId": key}).text("KeyMetadata.DeleteDate"); got != "2026-12-01T10:00:00Z" {
 		t.Errorf("deleted at %q", got)
 	}
-	r = h.fails(t, CodeRejectedStateModifiedFailed, "EnableKey", params{"KeyId": key})
+	r = h.fails(t, wire.CodeRejectedStateModifiedFailed, "EnableKey", params{"KeyId": key})
 	if want := "Key " + key + " is PendingDeletion since 2026-11-24T10:00:00Z by acs:ram::1234567890123456:root; EnableKey is not possible then."; r.message() != want {
 		t.Errorf("message %q", r.message())
 	}
@@ -161,10 +163,10 @@ func TestDestroyedKeyIsGone(t *testing.T) {
 	h.ok(t, "ScheduleKeyDeletion", params{"KeyId": key, "PendingWindowInDays": "7"})
 	h.clock.advance(7*24*time.Hour + time.Second)
 	h.destroy(t, key)
-	h.fails(t, CodeForbiddenKeyNotFound, "DescribeKey", params{"KeyId": key})
-	h.fails(t, CodeForbiddenAliasNotFound, "DescribeKey", params{"KeyId": "alias/doomed"})
-	h.fails(t, CodeForbiddenKeyNotFound, "Decrypt", params{"CiphertextBlob": blob})
-	h.fails(t, CodeForbiddenKeyNotFound, "CancelKeyDeletion", params{"KeyId": key})
+	h.fails(t, wire.CodeForbiddenKeyNotFound, "DescribeKey", params{"KeyId": key})
+	h.fails(t, wire.CodeForbiddenAliasNotFound, "DescribeKey", params{"KeyId": "alias/doomed"})
+	h.fails(t, wire.CodeForbiddenKeyNotFound, "Decrypt", params{"CiphertextBlob": blob})
+	h.fails(t, wire.CodeForbiddenKeyNotFound, "CancelKeyDeletion", params{"KeyId": key})
 	if n := h.ok(t, "ListKeys", nil).number("TotalCount"); n != 0 {
 		t.Errorf("%d keys are listed", n)
 	}

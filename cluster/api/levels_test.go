@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"meridian/cluster"
+	"meridian/cluster/api/wire"
 	"meridian/store"
 )
 
@@ -34,14 +35,14 @@ func TestRaiseFeatureLevel(t *testing.T) {
 
 	b.levelsErr = cluster.ErrUnavailable
 	for _, action := range []string{"DescribeFeatureLevel", "RaiseFeatureLevel"} {
-		if err := call(action); refusal(err) != CodeServiceUnavailableTemporary {
+		if err := call(action); refusal(err) != wire.CodeServiceUnavailableTemporary {
 			t.Errorf("%s without a majority: %v", action, err)
 		}
 	}
 	b.levelsErr = nil
 
 	b.levels = cluster.Levels{Region: 1, Common: 1, Highest: 2}
-	if err := call("RaiseFeatureLevel"); refusal(err) != CodeUnsupportedOperation || !strings.Contains(err.Error(), "older builds run on") {
+	if err := call("RaiseFeatureLevel"); refusal(err) != wire.CodeUnsupportedOperation || !strings.Contains(err.Error(), "older builds run on") {
 		t.Errorf("with an older node: %v", err)
 	}
 	b.levels = cluster.Levels{Region: 1, Common: 2, Highest: 2, Silent: []string{"n3"}}
@@ -60,7 +61,7 @@ func TestRaiseFeatureLevel(t *testing.T) {
 	b.identity.Root = false
 	defer func() { b.identity.Root = true }()
 	for _, action := range []string{"DescribeFeatureLevel", "RaiseFeatureLevel"} {
-		if err := call(action); refusal(err) != CodeForbiddenNoPermission {
+		if err := call(action); refusal(err) != wire.CodeForbiddenNoPermission {
 			t.Errorf("%s without the right: %v", action, err)
 		}
 	}
@@ -71,7 +72,7 @@ func TestCommandOfAHigherLevel(t *testing.T) {
 	h := newHarness(t, Limits{})
 	key := h.newKey(t)
 	h.proposeErr = &cluster.LevelError{Needed: 3, Levels: cluster.Levels{Region: 2, Silent: []string{"hz-3"}}}
-	r := h.fails(t, CodeUnsupportedOperation, "UpdateRotationPolicy", params{"KeyId": key, "EnableAutomaticRotation": "false"})
+	r := h.fails(t, wire.CodeUnsupportedOperation, "UpdateRotationPolicy", params{"KeyId": key, "EnableAutomaticRotation": "false"})
 	if r.status != http.StatusBadRequest || !strings.Contains(r.message(), "needs feature level 3, the region has 2; without an answer: hz-3") {
 		t.Errorf("answered %d %s", r.status, r.raw)
 	}

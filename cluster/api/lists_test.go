@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"meridian/cluster/api/wire"
 )
 
 func TestListKeys(t *testing.T) {
@@ -13,7 +15,7 @@ func TestListKeys(t *testing.T) {
 	if r := h.ok(t, "ListKeys", nil); !strings.Contains(r.raw, `"Keys":{"Key":[]}`) || r.number("TotalCount") != 0 {
 		t.Errorf("no keys: %s", r.raw)
 	}
-	if r := h.callBy(t, wire{method: "GET", xml: true}, "ListKeys", nil); !strings.Contains(r.raw, "<Keys></Keys>") {
+	if r := h.callBy(t, way{method: "GET", xml: true}, "ListKeys", nil); !strings.Contains(r.raw, "<Keys></Keys>") {
 		t.Errorf("no keys: %s", r.raw)
 	}
 	var all []string
@@ -84,7 +86,7 @@ func checkFilters(t *testing.T, h *harness, all []string) {
 		`[{"Key":"KeyState","Values":[` + strings.Repeat(value+",", 10) + value + `]}]`,
 		`[` + strings.Repeat(`{"Key":"KeyState","Values":["Enabled"]},`, 10) + `{"Key":"KeyState","Values":["Enabled"]}]`, `[{"Key":"KeyState","Values":["Enabled"]}] x`,
 	} {
-		if r := h.fails(t, CodeInvalidParameter, "ListKeys", params{"Filters": bad}); !strings.Contains(r.message(), "Filters") {
+		if r := h.fails(t, wire.CodeInvalidParameter, "ListKeys", params{"Filters": bad}); !strings.Contains(r.message(), "Filters") {
 			t.Errorf("%s: %s", bad, r.message())
 		}
 	}

@@ -3,6 +3,9 @@ package api
 import (
 	"strings"
 	"testing"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/wire"
 )
 
 // Every action that takes a key tells a key, an alias and a version that are not there apart from those that are, and
@@ -10,8 +13,8 @@ import (
 func TestNamesThatAreNotThere(t *testing.T) {
 	h := newHarness(t, Limits{})
 	const gone = "11111111-2222-4333-8444-555555555555"
-	for i := range Actions() {
-		a := &Actions()[i]
+	for i := range actions.KMS() {
+		a := &actions.KMS()[i]
 		for _, spec := range a.Params {
 			name := a.Name + " " + spec.Name
 			ask := func(value, code string) {
@@ -20,42 +23,42 @@ func TestNamesThatAreNotThere(t *testing.T) {
 				if a.Name == "SetDeletionProtection" { // the ARN would contradict
 					p = with(p, "ProtectedResourceArn", "-", spec.Name, value)
 				}
-				if r := h.fails(t, code, a.Name, p); !strings.Contains(r.message(), value) && code != CodeUnsupportedAlias && code != CodeInvalidParameter {
+				if r := h.fails(t, code, a.Name, p); !strings.Contains(r.message(), value) && code != wire.CodeUnsupportedAlias && code != wire.CodeInvalidParameter {
 					t.Errorf("%s: message %q does not name %s", name, r.message(), value)
 				}
 			}
 			switch {
-			case spec.Type == TypeKeyID && spec.Name != "SourceKeyId" && spec.Name != "ProtectedResourceArn":
-				ask(gone, CodeForbiddenKeyNotFound)
+			case spec.Type == actions.TypeKeyID && spec.Name != "SourceKeyId" && spec.Name != "ProtectedResourceArn":
+				ask(gone, wire.CodeForbiddenKeyNotFound)
 				if spec.Alias {
-					ask("alias/not-there", CodeForbiddenAliasNotFound)
+					ask("alias/not-there", wire.CodeForbiddenAliasNotFound)
 				} else {
-					ask("alias/not-there", CodeUnsupportedAlias)
+					ask("alias/not-there", wire.CodeUnsupportedAlias)
 				}
-			case spec.Type == TypeVersionID:
-				ask(gone, CodeForbiddenKeyVersionNotFound)
+			case spec.Type == actions.TypeVersionID:
+				ask(gone, wire.CodeForbiddenKeyVersionNotFound)
 			case spec.Name == "ResourceId" && spec.Required:
 				spec.Name = "ResourceId.1"
-				ask(gone, CodeForbiddenKeyNotFound)
-				ask("alias/not-there", CodeInvalidParameter)
+				ask(gone, wire.CodeForbiddenKeyNotFound)
+				ask("alias/not-there", wire.CodeInvalidParameter)
 			}
 		}
 	}
 	// A blob may name a key that is gone.
 	for _, action := range []string{"Decrypt", "ReEncrypt", "ExportDataKey"} {
 		p := with(scenes[action](t, h), "CiphertextBlob", blobNaming(t, gone), "SourceKeyId", "-", "EncryptionContext", "-")
-		h.fails(t, CodeForbiddenKeyNotFound, action, p)
+		h.fails(t, wire.CodeForbiddenKeyNotFound, action, p)
 	}
 	p := with(scenes["ExportDataKey"](t, h), "CiphertextBlob", blobOf(t, "cn-shanghai-self", gone))
-	h.fails(t, CodeInvalidParameterWrongRegion, "ExportDataKey", p)
+	h.fails(t, wire.CodeInvalidParameterWrongRegion, "ExportDataKey", p)
 }
 
 // Nobody learns by any action whether a key is there that he may not see.
 func TestPermissionComesFirstEverywhere(t *testing.T) {
 	h := newHarness(t, Limits{})
 	const gone = "11111111-2222-4333-8444-555555555555"
-	for i := range Actions() {
-		a := &Actions()[i]
+	for i := range actions.KMS() {
+		a := &actions.KMS()[i]
 		if len(a.RAM) == 0 {
 			continue
 		}
@@ -75,7 +78,7 @@ func TestPermissionComesFirstEverywhere(t *testing.T) {
 			if len(there.list("TagResources", "TagResource", "TagKey")) != 0 || absent.code != "" {
 				t.Errorf("%s: %s, %s", a.Name, there.raw, absent.raw)
 			}
-		case there.code != CodeForbiddenNoPermission || absent.code != there.code || absent.message() != there.message():
+		case there.code != wire.CodeForbiddenNoPermission || absent.code != there.code || absent.message() != there.message():
 			t.Errorf("%s: %s, %s", a.Name, there.raw, absent.raw)
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"meridian/cluster/api/actions"
 )
 
 const (
@@ -21,7 +23,6 @@ type metrics struct {
 	duration *prometheus.HistogramVec
 	inFlight prometheus.Gauge
 	panics   prometheus.Counter
-	refused  prometheus.Counter // connections over the limit of an address
 
 	unknown *actionMetrics
 	actions sync.Map // *Action to *actionMetrics
@@ -34,7 +35,7 @@ type actionMetrics struct {
 	duration prometheus.Observer
 }
 
-func newMetrics(registry prometheus.Registerer, liveNonces func() int) (*metrics, error) {
+func newMetrics(s *Server) (*metrics, error) {
 	m := &metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "meridian_api_requests_total", Help: "Requests answered, by action and error code (OK for none).",
@@ -49,19 +50,25 @@ func newMetrics(registry prometheus.Registerer, liveNonces func() int) (*metrics
 		panics: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "meridian_api_panics_total", Help: "Requests whose handler panicked.",
 		}),
-		refused: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "meridian_api_connections_refused_total", Help: "Connections closed because their address had too many.",
-		}),
 	}
 	m.unknown = m.newAction(actionUnknown)
+	registry := s.cfg.Metrics
 	if registry == nil {
 		return m, nil
 	}
-	nonces := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "meridian_api_nonces", Help: "Nonces that this node remembers.",
-	}, func() float64 { return float64(liveNonces()) })
+	gauge := func(name, help string, value func() int) prometheus.Collector {
+		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value()) })
+	}
 	var problems []error
-	for _, c := range []prometheus.Collector{m.requests, m.duration, m.inFlight, m.panics, m.refused, nonces} {
+	for _, c := range []prometheus.Collector{
+		m.requests, m.duration, m.inFlight, m.panics,
+		gauge("meridian_api_nonces", "Nonces that this node remembers.", func() int { return s.nonces.Live(s.cfg.Now()) }),
+		gauge("meridian_api_connections", "Open connections, of limits.connections.", s.guard.Open),
+		gauge("meridian_api_request_memory_bytes", "What requests and answers under way are charged, of limits.request_memory.", s.memory.Used),
+		prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "meridian_api_connections_refused_total", Help: "Connections refused: their address had too many or held too much, or a proxy did not name it.",
+		}, func() float64 { return float64(s.guard.Refused()) }),
+	} {
 		problems = append(problems, registry.Register(c))
 	}
 	return m, errors.Join(problems...)
@@ -72,7 +79,7 @@ func (m *metrics) newAction(name string) *actionMetrics {
 }
 
 // observe counts one request; the action is nil if none was found.
-func (m *metrics) observe(a *Action, code string, took time.Duration) {
+func (m *metrics) observe(a *actions.Action, code string, took time.Duration) {
 	am := m.unknown
 	if a != nil {
 		found, ok := m.actions.Load(a)

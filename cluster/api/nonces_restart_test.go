@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"meridian/cluster/api/wire"
 )
 
 // TestRequestsFromBeforeTheStart sends requests to a node that was killed and started again: what is dated before its
@@ -15,7 +17,7 @@ import (
 func TestRequestsFromBeforeTheStart(t *testing.T) {
 	h := newHarness(t, Limits{})
 	key := h.newKey(t)
-	w := wire{method: http.MethodPost, v3: true}
+	w := way{method: http.MethodPost, v3: true}
 	const behind = 4 * time.Second
 	early := map[string]*http.Request{}
 	for _, action := range []string{"Encrypt", "DescribeKey", "DisableKey"} {
@@ -42,7 +44,7 @@ func TestRequestsFromBeforeTheStart(t *testing.T) {
 			}
 			continue
 		}
-		if r.code != CodeServiceUnavailableTemporary || r.status != http.StatusServiceUnavailable || r.header.Get("Retry-After") != "5" {
+		if r.code != wire.CodeServiceUnavailableTemporary || r.status != http.StatusServiceUnavailable || r.header.Get("Retry-After") != "5" {
 			t.Errorf("%s: %d, Retry-After %q, %s", action, r.status, r.header.Get("Retry-After"), r.raw)
 		}
 		if !strings.Contains(r.message(), "dated 2026-11-24T08:00:00Z") || !strings.Contains(r.text("Recommend"), "Sign the request again") {
@@ -54,7 +56,7 @@ func TestRequestsFromBeforeTheStart(t *testing.T) {
 	}
 
 	r := h.send(t, killed, w, h.request(w, "DescribeKey", params{"KeyId": key}))
-	if r.code != CodeServiceUnavailableTemporary || r.header.Get("Retry-After") != "1" {
+	if r.code != wire.CodeServiceUnavailableTemporary || r.header.Get("Retry-After") != "1" {
 		t.Errorf("a request of the second of the start: Retry-After %q, %s", r.header.Get("Retry-After"), r.raw)
 	}
 	h.clock.advance(600 * time.Millisecond) // the next second begins
@@ -65,7 +67,7 @@ func TestRequestsFromBeforeTheStart(t *testing.T) {
 		t.Errorf("a request of the next second: %s", r.raw)
 	}
 	killed.Close()
-	if r := h.send(t, killed, w, h.request(w, "DescribeKey", params{"KeyId": key})); r.code != CodeServiceUnavailableTemporary {
+	if r := h.send(t, killed, w, h.request(w, "DescribeKey", params{"KeyId": key})); r.code != wire.CodeServiceUnavailableTemporary {
 		t.Errorf("after its nonces were written the node answers %s", r.raw)
 	}
 }
@@ -75,13 +77,13 @@ func TestTooManyNonces(t *testing.T) {
 	for _, tt := range []struct {
 		perKey, total int
 		want          string
-	}{{2, 3, "access key " + testAccessKey + " has too many live nonces"}, {3, 2, "this node holds as many live nonces as it may"}} {
+	}{{2, 3, "access key " + testAccessKey + " has too many live nonces"}, {3, 2, "this node has little room for nonces left"}} {
 		h := newHarness(t, Limits{})
-		h.server.nonces.perKey, h.server.nonces.total = tt.perKey, tt.total
+		h.server.nonces.PerKey, h.server.nonces.Total = tt.perKey, tt.total
 		for range 2 {
 			h.ok(t, "ListKeys", nil)
 		}
-		r := h.fails(t, CodeRejectedThrottling, "ListKeys", nil)
+		r := h.fails(t, wire.CodeRejectedThrottling, "ListKeys", nil)
 		if r.status != http.StatusTooManyRequests || r.header.Get("Retry-After") != "60" || !strings.Contains(r.message(), tt.want) {
 			t.Errorf("%d, Retry-After %q, %s; want %q", r.status, r.header.Get("Retry-After"), r.raw, tt.want)
 		}
@@ -101,7 +103,7 @@ func countedRefusals(t *testing.T, registry *prometheus.Registry) string {
 			continue
 		}
 		for _, m := range family.GetMetric() {
-			if l := m.GetLabel(); l[1].GetValue() == CodeServiceUnavailableTemporary {
+			if l := m.GetLabel(); l[1].GetValue() == wire.CodeServiceUnavailableTemporary {
 				actions = append(actions, l[0].GetValue())
 			}
 		}

@@ -5,21 +5,24 @@ import (
 	"maps"
 	"strings"
 	"testing"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/wire"
 )
 
 // TestParameters walks the table: every parameter of every action, absent, empty, at its limits and past them.
 func TestParameters(t *testing.T) {
 	h := newHarness(t, Limits{})
-	for i := range Actions() {
-		a := &Actions()[i]
+	for i := range actions.KMS() {
+		a := &actions.KMS()[i]
 		for _, spec := range a.Params {
 			t.Run(a.Name+" "+spec.Name, func(t *testing.T) { walkParameter(t, h, a, spec) })
 		}
 	}
 }
 
-func walkParameter(t *testing.T, h *harness, a *Action, spec ParamSpec) {
-	if spec.Type == TypeList || spec.Type == TypeStructList {
+func walkParameter(t *testing.T, h *harness, a *actions.Action, spec actions.ParamSpec) {
+	if spec.Type == actions.TypeList || spec.Type == actions.TypeStructList {
 		walkList(t, h, a, spec)
 		return
 	}
@@ -32,48 +35,48 @@ func walkParameter(t *testing.T, h *harness, a *Action, spec ParamSpec) {
 	}
 	missing, empty := "", ""
 	if spec.Required {
-		missing, empty = CodeMissingParameter, CodeMissingParameter
+		missing, empty = wire.CodeMissingParameter, wire.CodeMissingParameter
 	}
 	if spec.AllowEmpty {
 		empty = ""
 	}
 	if spec.Name == "KeyId" && (a.Name == "TagResource" || a.Name == "UntagResource") {
-		missing, empty = CodeMissingParameter, CodeMissingParameter // one of three, of which only it is served
+		missing, empty = wire.CodeMissingParameter, wire.CodeMissingParameter // one of three, of which only it is served
 	}
 	expect(t, h, a, spec, "absent", prepare("-"), missing)
 	expect(t, h, a, spec, "empty", prepare(""), empty)
 	for _, value := range badValues(spec) {
-		expect(t, h, a, spec, "value "+shorten(value), prepare(value), refusalOf(a, spec))
+		expect(t, h, a, spec, "value "+wire.Shorten(value), prepare(value), refusalOf(a, spec))
 	}
 	for _, value := range goodValues(spec) {
 		if a.Name == "GenerateAndExportDataKey" && spec.Name == "NumberOfBytes" {
 			value = decimal(min(spec.Max, 190)) // more does not fit the public key: see TestExportFits
 		}
-		expect(t, h, a, spec, "value "+shorten(value), prepare(value), "")
+		expect(t, h, a, spec, "value "+wire.Shorten(value), prepare(value), "")
 	}
 }
 
-func refusalOf(a *Action, spec ParamSpec) string {
+func refusalOf(a *actions.Action, spec actions.ParamSpec) string {
 	switch {
 	case spec.Refused != "":
-		return CodeUnsupportedOperation
+		return wire.CodeUnsupportedOperation
 	case a.Name == "SetKeyPolicy" && spec.Name == "Policy":
-		return CodeMalformedPolicyDocument
+		return wire.CodeMalformedPolicyDocument
 	}
-	return CodeInvalidParameter
+	return wire.CodeInvalidParameter
 }
 
 // walkList sends a numbered list absent, with an empty entry, with a gap, not numbered, at its limit and one past it.
-func walkList(t *testing.T, h *harness, a *Action, spec ParamSpec) {
+func walkList(t *testing.T, h *harness, a *actions.Action, spec actions.ParamSpec) {
 	whole := scenes[a.Name](t, h)
 	p := maps.Clone(whole)
 	maps.DeleteFunc(p, func(name, _ string) bool { return strings.HasPrefix(name, spec.Name+".") })
 	missing := ""
 	if spec.Required {
-		missing = CodeMissingParameter
+		missing = wire.CodeMissingParameter
 	}
 	expect(t, h, a, spec, "absent", p, missing)
-	expect(t, h, a, spec, "not numbered", with(whole, spec.Name, "x"), CodeInvalidParameter)
+	expect(t, h, a, spec, "not numbered", with(whole, spec.Name, "x"), wire.CodeInvalidParameter)
 	fill := func(p params, from, to int64) params {
 		p = maps.Clone(p)
 		for i := from; i <= to; i++ {
@@ -89,20 +92,20 @@ func walkList(t *testing.T, h *harness, a *Action, spec ParamSpec) {
 		}
 		return p
 	}
-	expect(t, h, a, spec, "a gap", fill(p, 2, 2), CodeInvalidParameter)
-	expect(t, h, a, spec, "from zero", fill(p, 0, 1), CodeInvalidParameter)
+	expect(t, h, a, spec, "a gap", fill(p, 2, 2), wire.CodeInvalidParameter)
+	expect(t, h, a, spec, "from zero", fill(p, 0, 1), wire.CodeInvalidParameter)
 	expect(t, h, a, spec, "at its limit", fill(p, 1, spec.Max), "")
-	expect(t, h, a, spec, "one past its limit", fill(p, 1, spec.Max+1), CodeInvalidParameter)
+	expect(t, h, a, spec, "one past its limit", fill(p, 1, spec.Max+1), wire.CodeInvalidParameter)
 	field := ""
-	if spec.Type == TypeStructList {
+	if spec.Type == actions.TypeStructList {
 		field = ".Key"
-		expect(t, h, a, spec, "a field that is none", with(fill(p, 1, 1), spec.Name+".1.Colour", "red"), CodeInvalidParameter)
+		expect(t, h, a, spec, "a field that is none", with(fill(p, 1, 1), spec.Name+".1.Colour", "red"), wire.CodeInvalidParameter)
 	}
-	expect(t, h, a, spec, "an empty entry", with(fill(p, 1, 2), spec.Name+".2"+field, ""), CodeInvalidParameter)
+	expect(t, h, a, spec, "an empty entry", with(fill(p, 1, 2), spec.Name+".2"+field, ""), wire.CodeInvalidParameter)
 }
 
 // expect sends a request and wants a code, and the parameter named where the code is about one.
-func expect(t *testing.T, h *harness, a *Action, spec ParamSpec, what string, p params, code string) {
+func expect(t *testing.T, h *harness, a *actions.Action, spec actions.ParamSpec, what string, p params, code string) {
 	t.Helper()
 	r := h.call(t, a.Name, p)
 	if code == "" {
@@ -123,7 +126,7 @@ func expect(t *testing.T, h *harness, a *Action, spec ParamSpec, what string, p 
 }
 
 // badValues are values just past what a parameter may be.
-func badValues(spec ParamSpec) []string {
+func badValues(spec actions.ParamSpec) []string {
 	switch {
 	case spec.Refused != "":
 		return []string{"{}"}
@@ -133,22 +136,22 @@ func badValues(spec ParamSpec) []string {
 		return []string{"none of them", strings.ToLower(spec.Enum[0]) + "x", spec.Enum[0] + " "}
 	}
 	switch spec.Type {
-	case TypeString:
+	case actions.TypeString:
 		if spec.Max > 0 {
 			return []string{strings.Repeat("é", int(spec.Max)+1), "bell\a"}
 		}
 		return []string{"bell\a"}
-	case TypeVersionID:
+	case actions.TypeVersionID:
 		return []string{"x", "2AB1A983-7072-4BBC-A582-584B5BD8A8F6", "2ab1a98370724bbca582584b5bd8a8f6"}
-	case TypeInteger, TypeLong:
+	case actions.TypeInteger, actions.TypeLong:
 		bad := []string{decimal(spec.Min - 1), "1.0", "+7", " 7", "seven", "99999999999999999999"}
 		if spec.Max > 0 {
 			bad = append(bad, decimal(spec.Max+1))
 		}
 		return bad
-	case TypeBoolean:
+	case actions.TypeBoolean:
 		return []string{"yes", "1"}
-	case TypeBase64:
+	case actions.TypeBase64:
 		bad := []string{"aGVsbG8", "aGVs\nbG8=", "aGVsbG8=\r\n", "aGVs bG8=", "aGVsbG9=", "a-_=", "===="}
 		if spec.Max > 0 {
 			bad = append(bad, zeros(highest(spec)+1))
@@ -157,14 +160,14 @@ func badValues(spec ParamSpec) []string {
 			bad = append(bad, zeros(spec.Min-1))
 		}
 		return bad
-	case TypeDuration:
+	case actions.TypeDuration:
 		return []string{"6d", "604799s", "731d", "63072001s", "30", "d", "030d", "30w", "-30d", "30D", "1.5d", "99999999999999d"}
-	case TypeContext:
+	case actions.TypeContext:
 		return []string{`{"a":"` + strings.Repeat("x", 8192) + `"}`, "[]", `{"a":1}`}
-	case TypeJSON:
+	case actions.TypeJSON:
 		bad := []string{"{", "7", `"text"`}
 		return bad
-	case TypeAliasName:
+	case actions.TypeAliasName:
 		return []string{"alias/", "alias/" + strings.Repeat("x", 256), "alias/a b", "alias/ä", "name", "Alias/x", "alias/acs/x", "alias/acsx", "acs:kms:cn-hangzhou:1234567890123456:alias/x"}
 	}
 	return nil
@@ -174,41 +177,41 @@ func badValues(spec ParamSpec) []string {
 func zeros(n int64) string { return base64.StdEncoding.EncodeToString(make([]byte, n)) }
 
 // highest is the limit of a parameter as the harness is set.
-func highest(spec ParamSpec) int64 {
-	if spec.Max == MaxPlaintext {
-		return DefaultPlaintext
+func highest(spec actions.ParamSpec) int64 {
+	if spec.Max == actions.MaxPlaintext {
+		return actions.DefaultPlaintext
 	}
 	return spec.Max
 }
 
 // goodValues are values just within what a parameter may be.
-func goodValues(spec ParamSpec) []string {
+func goodValues(spec actions.ParamSpec) []string {
 	switch {
 	case len(spec.Enum) > 0 || spec.Refused != "" || spec.Unserved != "":
 		return nil
 	}
 	switch spec.Type {
-	case TypeString:
+	case actions.TypeString:
 		if spec.Max > 0 {
 			return []string{strings.Repeat("é", int(spec.Max)), "tab\tand\r\nlines & <tags> \"quotes\""}
 		}
-	case TypeInteger:
+	case actions.TypeInteger:
 		good := []string{decimal(spec.Min)}
 		if spec.Max > 0 {
 			return append(good, decimal(spec.Max))
 		}
 		return append(good, "2147483647")
-	case TypeBoolean:
+	case actions.TypeBoolean:
 		return []string{"TRUE", "True", "true", "false", "FALSE"}
-	case TypeBase64:
+	case actions.TypeBase64:
 		if spec.Max > 0 {
 			return []string{zeros(spec.Min), zeros(highest(spec))}
 		}
-	case TypeLong:
+	case actions.TypeLong:
 		return []string{decimal(spec.Min)}
-	case TypeDuration:
+	case actions.TypeDuration:
 		return []string{"7d", "604800s", "168h", "10080m", "730d", "63072000s"}
-	case TypeAliasName:
+	case actions.TypeAliasName:
 		return nil // an alias is good once; see TestAliasNames
 	}
 	return nil

@@ -3,7 +3,11 @@ package api
 import (
 	"strings"
 	"testing"
+
+	"meridian/cluster/api/wire"
 )
+
+var passwordKinds = []string{"abcdefghijklmnopqrstuvwxyz", "ABCDEFGHIJKLMNOPQRSTUVWXYZ", "0123456789", "!\"#$%&'()*+,-./:;<=>?@[\\]^_`{|}~"}
 
 func TestRandomPassword(t *testing.T) {
 	h := newHarness(t, Limits{})
@@ -19,25 +23,25 @@ func TestRandomPassword(t *testing.T) {
 		}
 		seen[password] = true
 		for _, kind := range passwordKinds {
-			if !strings.ContainsAny(password, kind.characters) {
-				t.Errorf("%q has none of %s", password, kind.characters)
+			if !strings.ContainsAny(password, kind) {
+				t.Errorf("%q has none of %s", password, kind)
 			}
 		}
-		if short := ask("PasswordLength", "8", "ExcludePunctuation", "true"); len(short) != 8 || !strings.ContainsAny(short, "0123456789") || strings.ContainsAny(short, passwordKinds[3].characters) {
+		if short := ask("PasswordLength", "8", "ExcludePunctuation", "true"); len(short) != 8 || !strings.ContainsAny(short, "0123456789") || strings.ContainsAny(short, passwordKinds[3]) {
 			t.Errorf("%q", short)
 		}
 	}
 	if got := ask("PasswordLength", "128", "ExcludeLowercase", "true", "ExcludeUppercase", "true", "ExcludePunctuation", "true", "ExcludeCharacters", "012345678"); got != strings.Repeat("9", 128) {
 		t.Errorf("%q", got)
 	}
-	if got := ask("ExcludeCharacters", passwordKinds[0].characters+passwordKinds[3].characters, "RequireEachIncludedType", "false"); strings.ContainsAny(got, passwordKinds[0].characters+passwordKinds[3].characters) {
+	if got := ask("ExcludeCharacters", passwordKinds[0]+passwordKinds[3], "RequireEachIncludedType", "false"); strings.ContainsAny(got, passwordKinds[0]+passwordKinds[3]) {
 		t.Errorf("%q", got)
 	}
 	for _, p := range []params{
 		{"PasswordLength": "7"}, {"PasswordLength": "129"}, {"PasswordLength": "x"}, {"ExcludeCharacters": "é"}, {"ExcludeCharacters": "a\tb"},
 		{"ExcludeLowercase": "true", "ExcludeUppercase": "true", "ExcludeNumbers": "true", "ExcludePunctuation": "true"},
-		{"ExcludeUppercase": "true", "ExcludeNumbers": "true", "ExcludePunctuation": "true", "ExcludeCharacters": passwordKinds[0].characters},
+		{"ExcludeUppercase": "true", "ExcludeNumbers": "true", "ExcludePunctuation": "true", "ExcludeCharacters": passwordKinds[0]},
 	} {
-		h.fails(t, CodeInvalidParameter, "GetRandomPassword", p)
+		h.fails(t, wire.CodeInvalidParameter, "GetRandomPassword", p)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -46,6 +47,10 @@ type testRegion struct {
 	checkErr    error    // of SelfCheck
 	checkStored error    // of SelfCheck of a version that is in the state
 	ready       sync.Map // version id -> crypto.Cipher or *crypto.PrivateKey
+
+	fixed    *storepb.Result // that every write comes to
+	checking func()          // runs in SelfCheck
+	wraps    atomic.Int32
 }
 
 func newTestRegion(tb testing.TB, now func() time.Time) *testRegion {
@@ -147,6 +152,9 @@ func (r *testRegion) view(f func(v *store.View) error) error {
 }
 
 func (r *testRegion) Propose(_ context.Context, c *storepb.Command) (*storepb.Result, error) {
+	if r.fixed != nil {
+		return r.fixed, nil
+	}
 	if r.proposeErr != nil {
 		return nil, r.proposeErr
 	}
@@ -213,6 +221,7 @@ func (r *testRegion) binding(id crypto.KeyID, version crypto.VersionID) crypto.B
 }
 
 func (r *testRegion) Wrap(b crypto.Binding, material []byte) ([]byte, error) {
+	r.wraps.Add(1)
 	if r.sealed {
 		return nil, cluster.ErrSealed
 	}
@@ -227,6 +236,9 @@ func (r *testRegion) Unwrap(b crypto.Binding, wrapped []byte) (crypto.Secret, er
 }
 
 func (r *testRegion) SelfCheck(b crypto.Binding, wrapped []byte) error {
+	if r.checking != nil {
+		r.checking()
+	}
 	if r.checkErr != nil {
 		return r.checkErr
 	}

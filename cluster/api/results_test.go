@@ -1,23 +1,13 @@
 package api
 
 import (
-	"context"
 	"strings"
 	"testing"
 
+	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store/storepb"
 )
-
-// fixedResult is a region whose every write comes to one result.
-type fixedResult struct {
-	*testRegion
-	result *storepb.Result
-}
-
-func (r fixedResult) Propose(context.Context, *storepb.Command) (*storepb.Result, error) {
-	return r.result, nil
-}
 
 // Every code that applying a command can come to has its answer; those that only a fault of ours brings about are told
 // as one, without their cause.
@@ -27,7 +17,7 @@ func TestResultsOfCommands(t *testing.T) {
 	id, _ := crypto.ParseKeyID(key)
 	for value, name := range storepb.Code_name {
 		result := &storepb.Result{Code: storepb.Code(value), What: "things", Limit: 7, State: storepb.KeyState_PENDING_DELETION}
-		h.server.cfg.Backend = fixedResult{h.testRegion, result}
+		h.fixed = result
 		action := "UpdateAlias"
 		switch result.Code {
 		case storepb.Code_ALIAS_EXISTS, storepb.Code_LIMIT:
@@ -36,21 +26,20 @@ func TestResultsOfCommands(t *testing.T) {
 			action = "ScheduleKeyDeletion"
 		}
 		r := h.call(t, action, params{"AliasName": "alias/a", "KeyId": key, "PendingWindowInDays": "7"})
-		h.server.cfg.Backend = h.testRegion
 		want := map[storepb.Code]string{
 			storepb.Code_OK:                  "",
-			storepb.Code_KEY_NOT_FOUND:       CodeForbiddenKeyNotFound,
-			storepb.Code_ALIAS_NOT_FOUND:     CodeForbiddenAliasNotFound,
-			storepb.Code_ALIAS_EXISTS:        CodeAliasAlreadyExists,
-			storepb.Code_KEY_STATE:           CodeRejectedPendingDeletion,
-			storepb.Code_LIMIT:               CodeRejectedLimitExceeded,
-			storepb.Code_NONCE_USED:          CodeSignatureNonceUsed,
-			storepb.Code_DELETION_PROTECTION: CodeRejectedDeletionProtection,
-			storepb.Code_REGION_MISSING:      CodeServiceUnavailableTemporary,
+			storepb.Code_KEY_NOT_FOUND:       wire.CodeForbiddenKeyNotFound,
+			storepb.Code_ALIAS_NOT_FOUND:     wire.CodeForbiddenAliasNotFound,
+			storepb.Code_ALIAS_EXISTS:        wire.CodeAliasAlreadyExists,
+			storepb.Code_KEY_STATE:           wire.CodeRejectedPendingDeletion,
+			storepb.Code_LIMIT:               wire.CodeRejectedLimitExceeded,
+			storepb.Code_NONCE_USED:          wire.CodeSignatureNonceUsed,
+			storepb.Code_DELETION_PROTECTION: wire.CodeRejectedDeletionProtection,
+			storepb.Code_REGION_MISSING:      wire.CodeServiceUnavailableTemporary,
 		}
 		code, known := want[result.Code]
 		if !known {
-			code = CodeInternalFailure
+			code = wire.CodeInternalFailure
 		}
 		if r.code != code {
 			t.Errorf("%s: answered %s, want code %q", name, r.raw, code)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"maps"
 	"testing"
+
+	"meridian/cluster/api/wire"
 )
 
 // scene prepares what an action needs and returns parameters with which it succeeds, all optional ones included. Each
@@ -153,7 +155,7 @@ var scenes = map[string]scene{
 }
 
 // alwaysRefused are the actions that have no answer but an error.
-var alwaysRefused = map[string]string{"OpenKmsService": CodeForbiddenOpened}
+var alwaysRefused = map[string]string{"OpenKmsService": wire.CodeForbiddenOpened}
 
 // What scenes send.
 const (

@@ -16,6 +16,8 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/access"
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
 )
@@ -62,7 +64,7 @@ func TestPanicBecomesInternalFailure(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s, log, _ := newFaultyFace(t, tc.panics)
 			w, e := serve(t, s, signFace(faceParams("Plain", canary), faceSecret))
-			if w.Code != http.StatusInternalServerError || e.Code != CodeInternalFailure || !strings.Contains(e.Message, e.RequestId) {
+			if w.Code != http.StatusInternalServerError || e.Code != wire.CodeInternalFailure || !strings.Contains(e.Message, e.RequestId) {
 				t.Errorf("%d %+v", w.Code, e)
 			}
 			for _, want := range []string{e.RequestId, tc.logged, "ListKeys", "faultyRegion"} {
@@ -74,7 +76,7 @@ func TestPanicBecomesInternalFailure(t *testing.T) {
 				t.Errorf("the log holds what was in the request: %s", log)
 			}
 			// The server goes on.
-			if _, e := serve(t, s, signFace(faceParams("Action", "None"), faceSecret)); e.Code != CodeInvalidActionNotFound {
+			if _, e := serve(t, s, signFace(faceParams("Action", "None"), faceSecret)); e.Code != wire.CodeInvalidActionNotFound {
 				t.Errorf("%+v", e)
 			}
 		})
@@ -84,7 +86,7 @@ func TestPanicBecomesInternalFailure(t *testing.T) {
 func TestFaultIsLoggedAndNotTold(t *testing.T) {
 	s, log, _ := newFaultyFace(t, func() error { return errors.New("bucket of keys is torn") })
 	w, e := serve(t, s, signFace(faceParams(), faceSecret))
-	if w.Code != http.StatusInternalServerError || e.Code != CodeInternalFailure || strings.Contains(w.Body.String(), "torn") {
+	if w.Code != http.StatusInternalServerError || e.Code != wire.CodeInternalFailure || strings.Contains(w.Body.String(), "torn") {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 	if !strings.Contains(log.String(), "torn") || !strings.Contains(log.String(), e.RequestId) {
@@ -116,12 +118,12 @@ func TestMethodsAndPaths(t *testing.T) {
 	s, _, _ := newFaultyFace(t, func() error { return cluster.ErrUnavailable })
 	for _, method := range []string{"PUT", "HEAD", "DELETE", "OPTIONS", "get"} {
 		r := httptest.NewRequest(method, "/", nil)
-		if w, e := serve(t, s, r); w.Code != http.StatusForbidden || e.Code != CodeUnsupportedHTTPMethod {
+		if w, e := serve(t, s, r); w.Code != http.StatusForbidden || e.Code != wire.CodeUnsupportedHTTPMethod {
 			t.Errorf("%s: %d %+v", method, w.Code, e)
 		}
 	}
 	for _, path := range []string{"/x", "//", "/index.html", "/%2F"} {
-		if w, e := serve(t, s, httptest.NewRequest(http.MethodGet, path, nil)); w.Code != http.StatusNotFound || e.Code != CodeInvalidActionNotFound {
+		if w, e := serve(t, s, httptest.NewRequest(http.MethodGet, path, nil)); w.Code != http.StatusNotFound || e.Code != wire.CodeInvalidActionNotFound {
 			t.Errorf("%s: %d %+v", path, w.Code, e)
 		}
 	}
@@ -177,7 +179,7 @@ func TestMetricLabels(t *testing.T) {
 }
 
 func TestConfigReportsEveryMistake(t *testing.T) {
-	_, err := New(Config{Limits: Limits{Plaintext: MaxPlaintext + 1, NoncesPerKey: 10, Nonces: 5, Keys: -1}})
+	_, err := New(Config{Limits: Limits{Plaintext: actions.MaxPlaintext + 1, NoncesPerKey: 10, Nonces: 5, Keys: -1}})
 	if err == nil {
 		t.Fatal("an empty configuration was taken")
 	}
@@ -219,7 +221,7 @@ func TestAllocations(t *testing.T) {
 		"Decrypt":         {"CiphertextBlob": h.encrypt(t, key, strings.Repeat("x", 4096))},
 		"GenerateDataKey": {"KeyId": key},
 	} {
-		for _, form := range []wire{{method: http.MethodGet}, {method: http.MethodPost, v3: true}, {method: http.MethodPost, xml: true}} {
+		for _, form := range []way{{method: http.MethodGet}, {method: http.MethodPost, v3: true}, {method: http.MethodPost, xml: true}} {
 			const runs = 200
 			requests := make([]*http.Request, 0, runs+1)
 			for range runs + 1 {

@@ -10,7 +10,7 @@ import (
 func TestShape(t *testing.T) {
 	h := newHarness(t, Limits{})
 	for _, doc := range readDocuments(t).Actions {
-		for _, w := range wires {
+		for _, w := range ways {
 			t.Run(doc.Name+" "+w.String(), func(t *testing.T) {
 				r := h.callBy(t, w, doc.Name, scenes[doc.Name](t, h))
 				if r.code != alwaysRefused[doc.Name] {

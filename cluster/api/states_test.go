@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"meridian/cluster/api/actions"
 	"meridian/crypto"
 )
 
@@ -17,7 +18,8 @@ func TestStates(t *testing.T) {
 	h := newHarness(t, Limits{})
 	seen := map[string]bool{}
 	for _, row := range readDocuments(t).States {
-		for _, name := range texts(row["actions"]) {
+		for _, listed := range row["actions"].([]any) {
+			name := listed.(string)
 			name, _, _ = strings.Cut(name, " (")
 			if scenes[name] == nil {
 				continue
@@ -29,8 +31,8 @@ func TestStates(t *testing.T) {
 			}
 		}
 	}
-	for i := range Actions() {
-		if a := &Actions()[i]; !seen[a.Name] && !slices.Contains(withoutKey, a.Name) {
+	for i := range actions.KMS() {
+		if a := &actions.KMS()[i]; !seen[a.Name] && !slices.Contains(withoutKey, a.Name) {
 			t.Errorf("the state matrix says nothing of %s", a.Name)
 		}
 	}
@@ -132,7 +134,7 @@ func (h *harness) moveTo(tb testing.TB, key, state string) {
 	case "PendingDeletion":
 		h.ok(tb, "ScheduleKeyDeletion", params{"KeyId": key, "PendingWindowInDays": "30"})
 	case "PendingImport":
-		if h.key(tb, key).Origin == originExternal {
+		if h.key(tb, key).Origin == "EXTERNAL" {
 			h.ok(tb, "DeleteKeyMaterial", params{"KeyId": key})
 		}
 	}

@@ -5,9 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/access"
+	"meridian/cluster/api/wire"
 	"meridian/crypto"
-	"meridian/store"
 )
 
 // tagged is a region with more tags than an answer lists, and what asks for them.
@@ -46,21 +45,6 @@ func TestTagTokenTellsNothing(t *testing.T) {
 	if again := r.text("NextToken"); again == token || len(again) != len(token) {
 		t.Errorf("tokens of the same place are %q and %q", token, again)
 	}
-	c := h.tagCall(h.identity.Principal)
-	for _, tagKey := range []string{"a", strings.Repeat("𠀀", maxTagKeyChars)} {
-		long, err := c.tagToken(store.TagPosition{TagKey: tagKey})
-		if err != nil || len(long) != len(token) {
-			t.Errorf("%d characters for a tag key of %d bytes, want %d: %v", len(long), len(tagKey), len(token), err)
-		}
-		if at, err := c.parseTagToken(long); err != nil || at.TagKey != tagKey {
-			t.Errorf("%v, %v", at, err)
-		}
-	}
-}
-
-// tagCall is a call of ListTagResources without parameters.
-func (h *harness) tagCall(principal string) *Call {
-	return &Call{Action: kmsByName["ListTagResources"], Identity: &access.Identity{Principal: principal}, server: h.server}
 }
 
 // A token that one node gave is taken by another, after a rotation of the region's KEK too, for the query that it was given
@@ -90,7 +74,7 @@ func TestTagTokenIsTakenForItsQueryOnly(t *testing.T) {
 	refused := func(what string, changes ...string) {
 		t.Helper()
 		r := h.call(t, "ListTagResources", with(with(all, "NextToken", token), changes...))
-		if r.code != CodeInvalidParameter || !strings.Contains(r.message(), "NextToken") {
+		if r.code != wire.CodeInvalidParameter || !strings.Contains(r.message(), "NextToken") {
 			t.Errorf("%s: %s", what, r.raw)
 		}
 	}
@@ -116,12 +100,8 @@ func TestTagTokenIsTakenForItsQueryOnly(t *testing.T) {
 
 // A token is good for the caller to whom it was given.
 func TestTagTokenIsOfItsCaller(t *testing.T) {
-	h, _, token := tagged(t)
-	if _, err := h.tagCall(h.identity.Principal).parseTagToken(token); err != nil {
-		t.Fatal(err)
-	}
-	other := h.tagCall("acs:ram::" + testAccount + ":user/else")
-	if _, err := other.parseTagToken(token); err == nil || apiError(other, err).Code != CodeInvalidParameter {
-		t.Errorf("another caller: %v", err)
-	}
+	h, all, token := tagged(t)
+	h.ok(t, "ListTagResources", with(all, "NextToken", token))
+	h.identity.Principal = "acs:ram::" + testAccount + ":user/else"
+	h.fails(t, wire.CodeInvalidParameter, "ListTagResources", with(all, "NextToken", token))
 }

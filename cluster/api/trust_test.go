@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"meridian/cluster"
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/wire"
 	"meridian/cluster/transport"
 	"meridian/store"
 )
@@ -14,9 +16,9 @@ import (
 // newTrusting is a region that exports to nobody, and the parameters that pin its transport key as another's.
 func newTrusting(t *testing.T) (*batches, params) {
 	b := newBatches(t)
-	b.server.SetPeers(Peers{Regions: []string{"configured"}})
+	b.server.SetPeers(actions.Peers{Regions: []string{"configured"}})
 	p := params{"Region": "other", "Fingerprint": fmt.Sprintf("sha256:%x", sha256.Sum256(b.public)), "Endpoints": "https://a:1,https://b"}
-	b.own(t, CodeUnsupportedOperation, "TrustRegion", with(p, paramDryRun, "true"))
+	b.own(t, wire.CodeUnsupportedOperation, "TrustRegion", with(p, "DryRun", "true"))
 	b.levels = cluster.Levels{Region: 1, Common: store.TrustLevel}
 	b.own(t, noRefusal, "RaiseFeatureLevel", nil)
 	return b, p
@@ -44,24 +46,25 @@ func TestTrustDecidesAboutExports(t *testing.T) {
 			t.Errorf("regions %v; want its own and %s", got, others)
 		}
 	}
-	b.own(t, CodeDryRunOperationError, "TrustRegion", with(p, paramDryRun, "true"))
-	want(CodeForbiddenExportNotAllowed, "configured")
+	b.own(t, wire.CodeDryRunOperationError, "TrustRegion", with(p, "DryRun", "true"))
+	want(wire.CodeForbiddenExportNotAllowed, "configured")
 	b.own(t, noRefusal, "TrustRegion", p)
 	want(noRefusal, "configured other")
 	b.readErr = cluster.ErrUnavailable
-	want(CodeServiceUnavailableTemporary, "configured")
+	want(wire.CodeServiceUnavailableTemporary, "configured")
 	b.readErr = nil
 	b.own(t, noRefusal, "UntrustRegion", p)
-	want(CodeForbiddenExportNotAllowed, "configured")
+	want(wire.CodeForbiddenExportNotAllowed, "configured")
 	b.own(t, noRefusal, "TrustRegion", with(p, "Region", "configured"))
 	want(noRefusal, "configured")
 	b.own(t, noRefusal, "TrustRegion", with(p, "Region", "configured", "Fingerprint", "sha256:"+strings.Repeat("0", 64)))
-	want(CodeForbiddenExportNotAllowed, "configured")
+	want(wire.CodeForbiddenExportNotAllowed, "configured")
 
 	b.identity.Root = false
 	defer func() { b.identity.Root = true }()
-	for _, a := range regionActions {
-		b.own(t, CodeForbiddenNoPermission, a.Name, p)
+	for _, name := range []string{"TrustRegion", "UntrustRegion", "ListTrustedRegions"} {
+		a, _ := actions.Lookup(actions.MeridianVersion, name)
+		b.own(t, wire.CodeForbiddenNoPermission, a.Name, p)
 	}
 }
 
@@ -84,15 +87,15 @@ func TestTrustAtItsLimits(t *testing.T) {
 		"CA":          {p["CA"] + "x", "no PEM", string(cert) + string(key)},
 	} {
 		for _, value := range values {
-			b.own(t, CodeInvalidParameter, "TrustRegion", with(p, name, value))
+			b.own(t, wire.CodeInvalidParameter, "TrustRegion", with(p, name, value))
 		}
 	}
 	b.own(t, noRefusal, "TrustRegion", p)
 	for i := range maxTrustedRegions - 1 {
 		b.own(t, noRefusal, "TrustRegion", with(p, "Region", fmt.Sprint("r", i)))
 	}
-	for dry, again := range map[string]string{"true": CodeDryRunOperationError, "false": noRefusal} {
-		b.own(t, CodeRejectedLimitExceeded, "TrustRegion", with(p, "Region", "one-more", paramDryRun, dry))
-		b.own(t, again, "TrustRegion", with(p, paramDryRun, dry))
+	for dry, again := range map[string]string{"true": wire.CodeDryRunOperationError, "false": noRefusal} {
+		b.own(t, wire.CodeRejectedLimitExceeded, "TrustRegion", with(p, "Region", "one-more", "DryRun", dry))
+		b.own(t, again, "TrustRegion", with(p, "DryRun", dry))
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"encoding/xml"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -14,6 +15,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/access"
+	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -159,10 +161,10 @@ func serve(t testing.TB, s *Server, r *http.Request) (*httptest.ResponseRecorder
 
 // authenticationCodes are the codes with which a request is refused before its action is looked at.
 var authenticationCodes = map[string]bool{
-	CodeUnsupportedHTTPMethod: true, CodeParseRequestParameterException: true, CodeMissingParameter: true, CodeIllegalTimestamp: true,
-	CodeIncompleteSignature: true, CodeInvalidSignatureMethod: true, CodeInvalidAccessKeyIdNotFound: true, CodeForbiddenAccessKey: true,
-	CodeSignatureDoesNotMatch: true, CodeInvalidTimeStampFormat: true, CodeInvalidTimeStampExpired: true, CodeSignatureNonceUsed: true,
-	CodeInvalidSecurityToken: true, CodeInternalFailure: true, CodeRejectedThrottling: true,
+	wire.CodeUnsupportedHTTPMethod: true, wire.CodeParseRequestParameterException: true, wire.CodeMissingParameter: true, wire.CodeIllegalTimestamp: true,
+	wire.CodeIncompleteSignature: true, wire.CodeInvalidSignatureMethod: true, wire.CodeInvalidAccessKeyIdNotFound: true, wire.CodeForbiddenAccessKey: true,
+	wire.CodeSignatureDoesNotMatch: true, wire.CodeInvalidTimeStampFormat: true, wire.CodeInvalidTimeStampExpired: true, wire.CodeSignatureNonceUsed: true,
+	wire.CodeInvalidSecurityToken: true, wire.CodeInternalFailure: true, wire.CodeRejectedThrottling: true,
 }
 
 func TestSignatureVectors(t *testing.T) {
@@ -182,7 +184,7 @@ func TestSignatureVectors(t *testing.T) {
 			w, e := serve(t, s, v.request(t))
 			if v.Verdict == "accept" {
 				// An action may miss a parameter; that comes after authentication.
-				if authenticationCodes[e.Code] && !(e.Code == CodeMissingParameter && !commonParameter(e.Message)) {
+				if authenticationCodes[e.Code] && !(e.Code == wire.CodeMissingParameter && !commonParameter(e.Message)) {
 					t.Errorf("refused: %+v", e)
 				}
 				return
@@ -190,7 +192,7 @@ func TestSignatureVectors(t *testing.T) {
 			if e.Code != v.Code || w.Code != v.HTTP {
 				t.Errorf("%s %d, want %s %d: %s", e.Code, w.Code, v.Code, v.HTTP, e.Message)
 			}
-			if v.Code == CodeSignatureDoesNotMatch {
+			if v.Code == wire.CodeSignatureDoesNotMatch {
 				checkServerText(t, v, e.Message)
 			}
 		})
@@ -234,36 +236,23 @@ func TestSignatureTexts(t *testing.T) {
 			continue
 		}
 		t.Run(v.ID, func(t *testing.T) {
-			canonical, text := signedTexts(t, v.request(t))
+			text := signedText(t, v.KeyID, v.request(t))
 			if text != v.Server.StringToSign {
 				t.Errorf("string to sign\n%q, want\n%q", text, v.Server.StringToSign)
-			}
-			if v.Scheme == "V3" && canonical != v.Server.Canonical {
-				t.Errorf("canonical request\n%q, want\n%q", canonical, v.Server.Canonical)
 			}
 		})
 	}
 }
 
-// signedTexts returns the canonical request (V3) and the string to sign that the face makes of a request.
-func signedTexts(t testing.TB, r *http.Request) (canonical, text string) {
+// signedText returns the string to sign that a server with another secret tells. That of V3 has the hash of the canonical request.
+func signedText(t testing.TB, keyID string, r *http.Request) string {
 	t.Helper()
-	var pool exchangePool
-	x := pool.take()
-	defer pool.release(x)
-	if err := x.parse(r); err != nil {
-		t.Fatal(err)
+	w, e := serve(t, newFace(t, faceNow, nil, access.Key{ID: keyID, Secret: crypto.Secret("a secret that nobody signs with")}), r)
+	if e.Message == "" {
+		if err := xml.Unmarshal(w.Body.Bytes(), &e); err != nil {
+			t.Fatal(err)
+		}
 	}
-	if err := x.readClaim(r); err != nil {
-		t.Fatal(err)
-	}
-	if x.claim.v3 {
-		x.signer.begin(nil)
-		x.writeCanonical(r)
-		canonical = string(x.signer.text)
-		x.signer.digest.Reset()
-		x.signer.begin(x.signer.digest)
-		x.writeCanonical(r)
-	}
-	return canonical, x.textToSign(r)
+	_, text, _ := strings.Cut(e.Message, "server string to sign is:")
+	return text
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"meridian/cluster/access"
+	"meridian/cluster/api/wire"
 	"meridian/crypto"
 )
 
@@ -64,37 +65,30 @@ func TestWireSamples(t *testing.T) {
 func checkWireSample(t *testing.T, key access.Key, sample wireSample) {
 	q := sample.Request
 	r := rawRequest(t, q.Method, q.Target, q.Headers, q.Body)
-	var pool exchangePool
-	x := pool.take()
-	defer pool.release(x)
-	if err := x.parse(r); err != nil {
+	var x wire.Request
+	if err := x.Parse(r, func(int) *wire.Error { return nil }); err != nil {
 		t.Fatal(err)
 	}
 	got := make(map[string]string)
-	for _, p := range x.call.Params {
+	for _, p := range x.Params {
 		got[p.Name] = p.Value
 	}
 	if !maps.Equal(got, sample.DecodedParams) {
 		t.Errorf("parameters\n%v, want\n%v", got, sample.DecodedParams)
 	}
-	canonical, text := signedTexts(t, rawRequest(t, q.Method, q.Target, q.Headers, q.Body))
-	if text != sample.Signature.StringToSign || canonical != sample.Signature.Canonical {
-		t.Errorf("texts\n%q\n%q, want\n%q\n%q", canonical, text, sample.Signature.Canonical, sample.Signature.StringToSign)
+	if text := signedText(t, x.Claim.AccessKeyID, rawRequest(t, q.Method, q.Target, q.Headers, q.Body)); text != sample.Signature.StringToSign {
+		t.Errorf("text\n%q, want\n%q", text, sample.Signature.StringToSign)
 	}
-
-	if err := x.readClaim(r); err != nil {
-		t.Fatal(err)
+	if x.Claim.Action != sample.Action {
+		t.Errorf("action %q, want %q", x.Claim.Action, sample.Action)
 	}
-	if x.claim.action != sample.Action {
-		t.Errorf("action %q, want %q", x.claim.action, sample.Action)
-	}
-	stamp, ok := parseTime(x.claim.timestamp)
-	if !ok {
-		t.Fatalf("time %q", x.claim.timestamp)
+	stamp, err := time.Parse(wire.TimeLayout, x.Claim.Timestamp)
+	if err != nil {
+		t.Fatalf("time %q", x.Claim.Timestamp)
 	}
 	s := newFace(t, stamp.Add(time.Second), []string{"127.0.0.1"}, key)
 	_, e := serve(t, s, rawRequest(t, q.Method, q.Target, q.Headers, q.Body))
-	if sample.Signature.Valid == authenticationCodes[e.Code] && !(e.Code == CodeMissingParameter && !commonParameter(e.Message)) {
+	if sample.Signature.Valid == authenticationCodes[e.Code] && !(e.Code == wire.CodeMissingParameter && !commonParameter(e.Message)) {
 		t.Errorf("answer %+v, recorded as valid: %v", e, sample.Signature.Valid)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"meridian/cluster"
+	"meridian/cluster/api/auth"
+	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -24,7 +26,7 @@ func (h *harness) destroy(tb testing.TB, key string) {
 func TestWriteIsGoodOnce(t *testing.T) {
 	h := newHarness(t, Limits{})
 	other, _ := h.newServer(t, Limits{})
-	for _, w := range wires {
+	for _, w := range ways {
 		request := h.request(w, "CreateKey", nil)
 		again := cloneRequest(t, request)
 		first := h.send(t, h.server, w, request)
@@ -32,31 +34,31 @@ func TestWriteIsGoodOnce(t *testing.T) {
 			t.Fatalf("%v: %s", w, first.raw)
 		}
 		second := h.send(t, other, w, again)
-		if second.code != CodeSignatureNonceUsed || second.status != 400 {
+		if second.code != wire.CodeSignatureNonceUsed || second.status != 400 {
 			t.Errorf("%v: another node answers %s", w, second.raw)
 		}
 	}
-	if n := h.ok(t, "ListKeys", nil).number("TotalCount"); n != len(wires) {
-		t.Errorf("%d keys after %d writes", n, len(wires))
+	if n := h.ok(t, "ListKeys", nil).number("TotalCount"); n != len(ways) {
+		t.Errorf("%d keys after %d writes", n, len(ways))
 	}
 }
 
 // A write that was captured is good nowhere either when the leader's clock is ahead of the nodes', or once was.
 func TestWriteIsGoodOnceWhenTheLeaderIsAhead(t *testing.T) {
-	for _, ahead := range []time.Duration{time.Second, NonceWindow, time.Hour} {
+	for _, ahead := range []time.Duration{time.Second, auth.NonceWindow, time.Hour} {
 		h := newHarness(t, Limits{})
 		other, _ := h.newServer(t, Limits{})
 		key := h.newKey(t)
 		h.testRegion.stamp = h.clock.now().Add(ahead)
-		request := h.request(wires[0], "EnableKey", params{"KeyId": key})
+		request := h.request(ways[0], "EnableKey", params{"KeyId": key})
 		again := cloneRequest(t, request)
-		if r := h.send(t, h.server, wires[0], request); r.code != "" {
+		if r := h.send(t, h.server, ways[0], request); r.code != "" {
 			t.Fatalf("%v ahead: %s", ahead, r.raw)
 		}
-		h.clock.advance(NonceWindow) // the last moment at which a node takes it
+		h.clock.advance(auth.NonceWindow) // the last moment at which a node takes it
 		h.testRegion.stamp = h.clock.now().Add(ahead)
 		h.ok(t, "DisableKey", params{"KeyId": key})
-		if r := h.send(t, other, wires[0], again); r.code != CodeSignatureNonceUsed {
+		if r := h.send(t, other, ways[0], again); r.code != wire.CodeSignatureNonceUsed {
 			t.Errorf("%v ahead: another node answers %s", ahead, r.raw)
 		}
 		if state := h.ok(t, "DescribeKey", params{"KeyId": key}).text("KeyMetadata.KeyState"); state != "Disabled" {
@@ -75,19 +77,19 @@ func TestWriteOutcomes(t *testing.T) {
 		status int
 		says   string
 	}{
-		{cluster.ErrUnavailable, CodeServiceUnavailableTemporary, 503, "leader"},
-		{cluster.ErrOutcomeUnknown, CodeInternalFailure, 500, "unknown"},
-		{context.DeadlineExceeded, CodeInternalFailure, 500, "unknown"},
-		{context.Canceled, CodeInternalFailure, 500, "unknown"},
-		{cluster.ErrThrottled, CodeRejectedThrottling, 429, "writes"},
-		{cluster.ErrDiskFull, CodeServiceUnavailableTemporary, 503, "disk"},
-		{&cluster.DiskFullError{Leader: "n7"}, CodeServiceUnavailableTemporary, 503, "node n7, which leads"},
-		{&cluster.DiskFullError{Leader: "n7", Node: "n7"}, CodeServiceUnavailableTemporary, 503, "node n7, which leads"},
-		{&cluster.DiskFullError{Leader: "n7", Node: "n8"}, CodeServiceUnavailableTemporary, 503, "node n8 among them"},
-		{cluster.ErrSealed, CodeServiceUnavailableTemporary, 503, "sealed"},
-		{cluster.ErrStopped, CodeServiceUnavailableTemporary, 503, "shutting down"},
-		{cluster.ErrRefused, CodeInternalFailure, 500, "inside the service"},
-		{errors.New("secret detail"), CodeInternalFailure, 500, "inside the service"},
+		{cluster.ErrUnavailable, wire.CodeServiceUnavailableTemporary, 503, "leader"},
+		{cluster.ErrOutcomeUnknown, wire.CodeInternalFailure, 500, "unknown"},
+		{context.DeadlineExceeded, wire.CodeInternalFailure, 500, "unknown"},
+		{context.Canceled, wire.CodeInternalFailure, 500, "unknown"},
+		{cluster.ErrThrottled, wire.CodeRejectedThrottling, 429, "writes"},
+		{cluster.ErrDiskFull, wire.CodeServiceUnavailableTemporary, 503, "disk"},
+		{&cluster.DiskFullError{Leader: "n7"}, wire.CodeServiceUnavailableTemporary, 503, "node n7, which leads"},
+		{&cluster.DiskFullError{Leader: "n7", Node: "n7"}, wire.CodeServiceUnavailableTemporary, 503, "node n7, which leads"},
+		{&cluster.DiskFullError{Leader: "n7", Node: "n8"}, wire.CodeServiceUnavailableTemporary, 503, "node n8 among them"},
+		{cluster.ErrSealed, wire.CodeServiceUnavailableTemporary, 503, "sealed"},
+		{cluster.ErrStopped, wire.CodeServiceUnavailableTemporary, 503, "shutting down"},
+		{cluster.ErrRefused, wire.CodeInternalFailure, 500, "inside the service"},
+		{errors.New("secret detail"), wire.CodeInternalFailure, 500, "inside the service"},
 	} {
 		h.proposeErr = tt.err
 		r := h.fails(t, tt.code, "DisableKey", params{"KeyId": key})
@@ -129,16 +131,16 @@ func TestPermissionComesBeforeExistence(t *testing.T) {
 		{"ListKeys", nil, "key"}, {"ListAliases", nil, "alias"}, {"CreateKey", nil, "key"},
 		{"ListAliasesByKeyId", params{"KeyId": gone}, "key/" + gone},
 	} {
-		r := h.fails(t, CodeForbiddenNoPermission, tt.action, tt.p)
+		r := h.fails(t, wire.CodeForbiddenNoPermission, tt.action, tt.p)
 		want := "acs:ram::1234567890123456:root may not do kms:" + tt.action + " on " + arn + tt.resource + "."
 		if r.status != 403 || r.message() != want {
 			t.Errorf("%s %v: %d %q, want %q", tt.action, tt.p, r.status, r.message(), want)
 		}
 	}
-	if r := h.fails(t, CodeForbiddenNoPermission, "Decrypt", params{"CiphertextBlob": blob}); !strings.Contains(r.message(), "kms:Decrypt") {
+	if r := h.fails(t, wire.CodeForbiddenNoPermission, "Decrypt", params{"CiphertextBlob": blob}); !strings.Contains(r.message(), "kms:Decrypt") {
 		t.Error(r.raw)
 	}
-	if r := h.fails(t, CodeForbiddenNoPermission, "ReEncrypt", params{"CiphertextBlob": blob, "DestinationKeyId": key}); !strings.Contains(r.message(), "kms:ReEncryptFrom") {
+	if r := h.fails(t, wire.CodeForbiddenNoPermission, "ReEncrypt", params{"CiphertextBlob": blob, "DestinationKeyId": key}); !strings.Contains(r.message(), "kms:ReEncryptFrom") {
 		t.Error(r.raw)
 	}
 }

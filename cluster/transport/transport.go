@@ -10,9 +10,10 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
+
+	"meridian/cluster/share"
 )
 
 // Protocols of the listener, as ALPN values.
@@ -26,7 +27,7 @@ const (
 const (
 	handshakeTimeout  = 5 * time.Second
 	handshakeMaxBytes = 64 << 10
-	handshakesAtOnce  = 64
+	handshakesAtOnce  = 128 // beyond, the oldest of the address with the most gives way
 	// A peer that opened a Raft stream must use it within this time.
 	firstFrameTimeout = 10 * time.Second
 )
@@ -114,7 +115,7 @@ type Transport struct {
 	server      *grpc.Server
 	raft        *RaftLayer
 	rpc         *rpcListener
-	handshakes  *semaphore.Weighted
+	handshakes  share.Pool
 	complaints  *rate.Limiter
 
 	running context.Context // until Close
@@ -157,7 +158,7 @@ func newTransport(cfg Config) (*Transport, error) {
 	creds, err := loadCredentials(&cfg)
 	return &Transport{
 		cfg: cfg, credentials: creds,
-		handshakes: semaphore.NewWeighted(handshakesAtOnce),
+		handshakes: share.Pool{Size: handshakesAtOnce},
 		complaints: rate.NewLimiter(rate.Every(time.Second), 5),
 		clients:    make(map[string]*grpc.ClientConn),
 	}, err
@@ -219,13 +220,14 @@ func (t *Transport) accept() {
 				continue
 			}
 		}
-		if !t.handshakes.TryAcquire(1) {
+		place := new(share.Claim)
+		if !t.handshakes.Hold(place, share.Address(conn.RemoteAddr()), 1, func() { _ = conn.Close() }) {
 			_ = conn.Close()
 			t.complain("too many connections wait to authenticate", "remote", conn.RemoteAddr())
 			continue
 		}
 		t.wg.Go(func() {
-			defer t.handshakes.Release(1)
+			defer t.handshakes.Release(place)
 			if err := t.admit(conn); err != nil {
 				_ = conn.Close()
 				host, reason := refusal(conn, err)

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api"
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/wire"
 	"meridian/cluster/backup"
 	"meridian/cmd/meridian/cli"
 	"meridian/store"
@@ -97,7 +97,7 @@ func fromRegion(ctx context.Context, s *cli.Session) (io.ReadCloser, error) {
 	if err != nil && cli.ExitOf(err) == cli.ExitUnavailable {
 		return s.Download(ctx, "SaveBackup", map[string]string{"AllowStale": "true"})
 	}
-	if answer, ok := errors.AsType[*client.Error](err); ok && answer.Code == api.CodeInvalidActionNotFound {
+	if answer, ok := errors.AsType[*client.Error](err); ok && answer.Code == wire.CodeInvalidActionNotFound {
 		err = fmt.Errorf("%s runs a build that makes no backups: upgrade one node of the region, and ask that", s.Client.Endpoint())
 	}
 	return stream, err

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net"
@@ -14,7 +15,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/access"
-	"meridian/cluster/api"
+	"meridian/cluster/api/actions"
 	"meridian/crypto"
 )
 
@@ -120,6 +121,8 @@ func (c *checker) listeners() {
 	c.required("listen.cluster.tls.cert", l.Cluster.TLS.Cert, "this node's certificate by the region's CA")
 	c.required("listen.cluster.tls.key", l.Cluster.TLS.Key, "the key of listen.cluster.tls.cert")
 	c.required("listen.cluster.tls.ca", l.Cluster.TLS.CA, "the certificate of the region's CA")
+	c.networks("listen.api.proxies", l.API.Proxies)
+	c.networks("listen.http.proxies", l.HTTP.Proxies)
 	for i, name := range l.Names {
 		if name == "" || strings.ContainsAny(name, "/:@ ") && net.ParseIP(name) == nil {
 			c.fail("listen.names", "[%d] is %q; write a host name or address without port", i, name)
@@ -195,6 +198,9 @@ func (c *checker) access() {
 	if _, known := access.ParseSignature(a.MinSignature); !known {
 		c.fail("access.root.min_signature", "is %q; it is v1 or v3", a.MinSignature)
 	}
+	if _, known := access.ParseSignature(cmp.Or(a.Previous.MinSignature, "v1")); !known {
+		c.fail("access.root.previous.min_signature", "is %q; it is v1 or v3", a.Previous.MinSignature)
+	}
 	s := &c.l.Config.Seal
 	if s.Type != SealFile {
 		c.fail("seal.type", "is %q; it is file", s.Type)
@@ -227,6 +233,12 @@ func followLinks(path string) string {
 	return filepath.Join(followLinks(parent), filepath.Base(path))
 }
 
+func (c *checker) networks(path string, networks []string) {
+	if _, err := Prefixes(networks); err != nil {
+		c.fail(path, "%v", err)
+	}
+}
+
 func (c *checker) limits() {
 	l := &c.l.Config.Limits
 	c.between("limits.keys", l.Keys, 1, 100_000_000)
@@ -235,9 +247,15 @@ func (c *checker) limits() {
 	if v := l.VersionInterval; v < 0 || v > 366*24*time.Hour {
 		c.fail("limits.version_interval", "is %s; from 0s to 8784h", v)
 	}
-	c.between("limits.plaintext", l.Plaintext, 1, api.MaxPlaintext)
+	c.between("limits.plaintext", l.Plaintext, 1, actions.MaxPlaintext)
 	c.between("limits.nonces_per_key", l.NoncesPerKey, 1000, 1_000_000_000)
 	c.between("limits.connections_per_address", l.Connections, 1, 1_000_000)
+	if l.AllConnections != 0 {
+		c.between("limits.connections", l.AllConnections, 16, 2_000_000)
+	}
+	if l.RequestMemory < 8*MiB {
+		c.fail("limits.request_memory", "is %s; at least 8MiB, so that the largest request fits", l.RequestMemory)
+	}
 	m := &c.l.Config.Memory
 	c.between("memory.gogc", m.GOGC, 10, 10_000)
 	if m.Limit != 0 && m.Limit < 64*MiB {

@@ -15,11 +15,14 @@ package config
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"fmt"
+	"net/netip"
 	"strings"
 	"time"
 
 	"meridian/cluster"
 	"meridian/cluster/api"
+	"meridian/cluster/api/actions"
 )
 
 // Config is the whole configuration of one server. The zero value is not
@@ -70,8 +73,9 @@ type Listen struct {
 
 // APIListener is the RPC API over TLS.
 type APIListener struct {
-	Address string `key:"address" help:"host:port of the API over TLS; empty: off"`
-	TLS     TLS    `key:"tls"`
+	Address string   `key:"address" help:"host:port of the API over TLS; empty: off"`
+	TLS     TLS      `key:"tls"`
+	Proxies []string `key:"proxies" help:"networks of balancers, as 10.0.0.0/24: connections from these, and only these, begin with the PROXY protocol"`
 }
 
 // TLS names a certificate, its key and its authority, all PEM files.
@@ -83,7 +87,20 @@ type TLS struct {
 
 // HTTPListener is the RPC API without TLS.
 type HTTPListener struct {
-	Address string `key:"address" help:"host:port of the API without TLS; empty: off. A request on it can be read and, on another node, replayed"`
+	Address string   `key:"address" help:"host:port of the API without TLS; empty: off. A request on it can be read and, on another node, replayed"`
+	Proxies []string `key:"proxies" help:"as listen.api.proxies"`
+}
+
+// Prefixes reads networks in the notation of CIDR.
+func Prefixes(networks []string) (all []netip.Prefix, err error) {
+	for i, text := range networks {
+		p, err := netip.ParsePrefix(text)
+		if err != nil || p.Addr().Is4In6() {
+			return nil, fmt.Errorf("[%d] is %q; write a network such as 10.0.0.0/24, or 10.0.0.7/32 for one address", i, text)
+		}
+		all = append(all, p)
+	}
+	return all, nil
 }
 
 // ClusterListener carries the traffic between the nodes of the region.
@@ -144,8 +161,9 @@ type RootKey struct {
 
 // PreviousKey is the access key that the account's root had before.
 type PreviousKey struct {
-	ID     string    `key:"id" help:"access key id that is taken as well while clients change over; it may be the same; empty: none"`
-	Secret SecretRef `key:"secret" help:"its secret: file://PATH or env://NAME"`
+	ID           string    `key:"id" help:"access key id that is taken as well while clients change over; it may be the same; empty: none"`
+	Secret       SecretRef `key:"secret" help:"its secret: file://PATH or env://NAME"`
+	MinSignature string    `key:"min_signature" help:"v1 or v3; empty: as access.root.min_signature"`
 }
 
 // Seal says what holds the root key that wraps the region's keyring.
@@ -156,12 +174,14 @@ type Seal struct {
 
 // Limits bounds what callers can use up.
 type Limits struct {
-	Keys         int `key:"keys" help:"keys in the region"`
-	Aliases      int `key:"aliases" help:"aliases in the region"`
-	KeyVersions  int `key:"key_versions" help:"key versions in the region, of all keys together; beyond, no key is made but for import, and none gets another version, by rotation neither"`
-	Plaintext    int `key:"plaintext" help:"bytes that one Encrypt takes, at most 6144"`
-	NoncesPerKey int `key:"nonces_per_key" help:"nonces of one access key that this node remembers; beyond, requests are throttled"`
-	Connections  int `key:"connections_per_address" help:"API connections from one address"`
+	Keys           int  `key:"keys" help:"keys in the region"`
+	Aliases        int  `key:"aliases" help:"aliases in the region"`
+	KeyVersions    int  `key:"key_versions" help:"key versions in the region, of all keys together; beyond, no key is made but for import, and none gets another version, by rotation neither"`
+	Plaintext      int  `key:"plaintext" help:"bytes that one Encrypt takes, at most 6144"`
+	NoncesPerKey   int  `key:"nonces_per_key" help:"nonces of one access key that this node remembers; beyond, requests are throttled"`
+	Connections    int  `key:"connections_per_address" help:"API connections from one address"`
+	AllConnections int  `key:"connections" help:"API connections in all, as far as the limit of open files allows; 0: 10000, or twice connections_per_address if that is more"`
+	RequestMemory  Size `key:"request_memory" help:"memory for requests and answers that are under way"`
 
 	VersionInterval time.Duration `key:"version_interval" help:"least time between two versions of a key that CreateKeyVersion makes; 0s: none"`
 }
@@ -230,7 +250,7 @@ type Disk struct {
 // Memory tunes the garbage collector. GOGC and GOMEMLIMIT in the environment
 // win over both.
 type Memory struct {
-	GOGC  int  `key:"gogc" help:"heap growth in percent between collections; the live heap is small, so high is cheap"`
+	GOGC  int  `key:"gogc" help:"heap growth in percent between collections; the live heap is small, so high is cheap. Up to 400, a server's grows by no more than 96MiB or a quarter"`
 	Limit Size `key:"limit" help:"heap size from which the collector works harder; 0: three quarters of what the machine or its cgroup has"`
 }
 
@@ -257,9 +277,9 @@ func Defaults() Config {
 		Access: Access{Root: RootKey{MinSignature: "v1"}},
 		Seal:   Seal{Type: SealFile},
 		Limits: Limits{
-			Keys: api.DefaultKeys, Aliases: api.DefaultAliases, Plaintext: api.DefaultPlaintext,
-			NoncesPerKey: api.DefaultNoncesPerKey, Connections: api.DefaultConnectionsPerAddress,
-			KeyVersions: api.DefaultKeyVersions, VersionInterval: api.DefaultVersionInterval,
+			Keys: actions.DefaultKeys, Aliases: actions.DefaultAliases, Plaintext: actions.DefaultPlaintext,
+			NoncesPerKey: api.DefaultNoncesPerKey, Connections: api.DefaultConnectionsPerAddress, RequestMemory: api.DefaultRequestMemory,
+			KeyVersions: actions.DefaultKeyVersions, VersionInterval: actions.DefaultVersionInterval,
 		},
 		Export:  Export{Allow: ExportPinned},
 		Backups: Backups{Every: time.Hour, Keep: 48},

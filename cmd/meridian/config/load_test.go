@@ -12,8 +12,9 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"meridian/cluster/api"
+	"meridian/cluster/api/actions"
 )
 
 // loadText loads a configuration from text, as a file called meridian.yaml in
@@ -329,7 +330,7 @@ func TestShownConfigurationReadsBack(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v\n%s", err, text.String())
 	}
-	if diff := cmp.Diff(l.Config, again.Config); diff != "" {
+	if diff := cmp.Diff(l.Config, again.Config, cmpopts.EquateEmpty()); diff != "" {
 		t.Errorf("after a round (-want +got):\n%s", diff)
 	}
 }
@@ -378,7 +379,7 @@ func TestSocketSparesFiles(t *testing.T) {
 
 // TestPlaintextInHelp: a struct tag cannot name a constant.
 func TestPlaintextInHelp(t *testing.T) {
-	if help := fieldAt(schema(), "limits.plaintext").help; !strings.HasSuffix(help, "at most "+strconv.Itoa(api.MaxPlaintext)) {
+	if help := fieldAt(schema(), "limits.plaintext").help; !strings.HasSuffix(help, "at most "+strconv.Itoa(actions.MaxPlaintext)) {
 		t.Errorf("help says %q", help)
 	}
 }

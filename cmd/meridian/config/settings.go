@@ -26,7 +26,8 @@ func (c *Config) Settings(paths ...string) (settings []string, err error) {
 
 // Shared are the Settings that all nodes of a region should have alike.
 func (c *Config) Shared() ([]string, error) {
-	paths := []string{"region", "listen.names", "access.root.id", "access.root.min_signature", "access.root.previous.id", "limits", "export", "peers", "raft"}
+	paths := []string{"region", "listen.names", "listen.api.proxies", "limits", "export", "peers", "raft",
+		"access.root.id", "access.root.min_signature", "access.root.previous.id", "access.root.previous.min_signature"}
 	if c.Backups.To != "" {
 		paths = append(paths, "backups")
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api"
+	"meridian/cluster/api/actions"
 	"meridian/cmd/meridian/cli"
 )
 
@@ -57,7 +57,7 @@ func (f *keyCreateFlags) addTo(c *cobra.Command) {
 	fl := c.Flags()
 	fl.StringVar(&f.description, "description", "", "`TEXT` that says what the key is for")
 	fl.StringVar(&f.alias, "alias", "", "also give it this alias (`alias/NAME`)")
-	fl.StringVar(&f.spec, "spec", "Aliyun_AES_256", "`SPEC` of the key: "+api.OrList(keySpecNames()))
+	fl.StringVar(&f.spec, "spec", "Aliyun_AES_256", "`SPEC` of the key: "+actions.OrList(keySpecNames()))
 	fl.StringVar(&f.usage, "usage", "", "`USAGE`: encrypt or sign (default: encrypt where the spec can, else sign)")
 	fl.StringVar(&f.origin, "origin", "kms", "`ORIGIN` of its material: kms makes it, external has it imported")
 	fl.StringVar(&f.rotation, "rotate-every", "", "rotate it after this `TIME`, 7d to 730d")

@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api"
+	"meridian/cluster/api/actions"
 	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/cli"
 	"meridian/crypto"
@@ -56,7 +56,7 @@ it is set to another number, at most %d. Larger data is encrypted with a data
 key: meridian datakey.
 
 Under an asymmetric key the ciphertext is what RSA or SM2 makes, without a word
-of the key: "meridian decrypt --key KEY" opens it. RSA_2048 takes 190 bytes.`, api.DefaultPlaintext, api.MaxPlaintext),
+of the key: "meridian decrypt --key KEY" opens it. RSA_2048 takes 190 bytes.`, actions.DefaultPlaintext, actions.MaxPlaintext),
 		Example: `  meridian encrypt alias/demo hello
   meridian encrypt alias/payments --in card.json --out card.enc --context app=pay`,
 		Args:              cobra.RangeArgs(1, 2),
@@ -71,7 +71,7 @@ of the key: "meridian decrypt --key KEY" opens it. RSA_2048 takes 190 bytes.`, a
 		if err != nil {
 			return err
 		}
-		plaintext, err := data.read(s, args[1:], "the plaintext", api.MaxPlaintext)
+		plaintext, err := data.read(s, args[1:], "the plaintext", actions.MaxPlaintext)
 		if err != nil {
 			return err
 		}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api"
+	"meridian/cluster/api/actions"
 	"meridian/cmd/meridian/cli"
 	"meridian/crypto"
 )
@@ -49,7 +49,7 @@ func (f *exportFlags) addParams(params map[string]string) error {
 		params["PublicKeyBlob"], params["WrappingKeySpec"], params["WrappingAlgorithm"] = base64.StdEncoding.EncodeToString(der), spec, scheme
 		return err
 	}
-	return cli.UsageError("--to-public: %s holds no public key of %s (SubjectPublicKeyInfo, PEM or DER)", f.to, api.OrList(exportSpecs))
+	return cli.UsageError("--to-public: %s holds no public key of %s (SubjectPublicKeyInfo, PEM or DER)", f.to, actions.OrList(exportSpecs))
 }
 
 // publicKeyOf takes a public key out of PEM or DER, of either form that an RSA key has. All else that is no PEM stays as it is.

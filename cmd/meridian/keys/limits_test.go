@@ -11,15 +11,15 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api"
+	"meridian/cluster/api/actions"
 	"meridian/cmd/meridian/cli"
 	"meridian/crypto"
 )
 
 // apiParam is a parameter as the action table of the server has it.
-func apiParam(t *testing.T, action, name string) api.ParamSpec {
+func apiParam(t *testing.T, action, name string) actions.ParamSpec {
 	t.Helper()
-	for _, a := range api.Actions() {
+	for _, a := range actions.KMS() {
 		for _, p := range a.Params {
 			if a.Name == action && p.Name == name {
 				return p
@@ -27,7 +27,7 @@ func apiParam(t *testing.T, action, name string) api.ParamSpec {
 		}
 	}
 	t.Fatalf("%s has no parameter %s", action, name)
-	return api.ParamSpec{}
+	return actions.ParamSpec{}
 }
 
 // What the command line knows of the API's words and limits is what the API has.

@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"meridian/cluster/api"
+	"meridian/cluster/api/actions"
 	"meridian/cmd/meridian/cli"
 	"meridian/crypto"
 )
@@ -39,7 +39,7 @@ func (f *materialFlags) read(s *cli.Session, spec string) (crypto.Secret, error)
 	want := cli.AlgorithmOf(spec).MaterialBytes()
 	switch {
 	case !slices.Contains(materialFormats, f.format):
-		return nil, cli.UsageError("--format %q: want %s", f.format, api.OrList(materialFormats))
+		return nil, cli.UsageError("--format %q: want %s", f.format, actions.OrList(materialFormats))
 	case want == 0:
 		return nil, cli.Fail(cli.ExitFailed, fmt.Errorf("keys of spec %s take no material that this program knows of", spec))
 	}

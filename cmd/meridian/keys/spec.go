@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/api"
+	"meridian/cluster/api/actions"
 	"meridian/cmd/meridian/cli"
 	"meridian/crypto"
 )
@@ -39,7 +39,7 @@ func choose(flag, text string, words []word) (string, error) {
 			return w.api, nil
 		}
 	}
-	return "", cli.UsageError("%s %q: want %s", flag, text, api.OrList(typedWords(words)))
+	return "", cli.UsageError("%s %q: want %s", flag, text, actions.OrList(typedWords(words)))
 }
 
 func typedWords(words []word) (all []string) {
@@ -56,7 +56,7 @@ func chooseName(flag, text string, names []string) (string, error) {
 	}
 	i := slices.IndexFunc(names, func(name string) bool { return strings.EqualFold(text, name) })
 	if i < 0 {
-		return "", cli.UsageError("%s %q: want %s", flag, text, api.OrList(names))
+		return "", cli.UsageError("%s %q: want %s", flag, text, actions.OrList(names))
 	}
 	return names[i], nil
 }

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"meridian/cluster/api"
+	"meridian/cluster/api/actions"
 	"meridian/cmd/meridian/bench"
 	"meridian/cmd/meridian/cli"
 )
@@ -74,14 +74,14 @@ func benchActionNames() []string {
 // benchCases reads ACTION and ACTION=WEIGHT and combines them with the sizes. A
 // size that an action cannot have is left out, and note told, unless nothing
 // would be left.
-func benchCases(actions []string, sizes []int, note func(string)) ([]benchCase, error) {
+func benchCases(asked []string, sizes []int, note func(string)) ([]benchCase, error) {
 	for _, size := range sizes {
-		if size < 1 || size > api.MaxPlaintext {
-			return nil, cli.UsageError("--size %d: take 1 to %d", size, api.MaxPlaintext)
+		if size < 1 || size > actions.MaxPlaintext {
+			return nil, cli.UsageError("--size %d: take 1 to %d", size, actions.MaxPlaintext)
 		}
 	}
 	var cases []benchCase
-	for _, text := range actions {
+	for _, text := range asked {
 		name, weightText, weighted := strings.Cut(strings.TrimSpace(text), "=")
 		weight := 1
 		if weighted {
@@ -112,7 +112,7 @@ func benchCases(actions []string, sizes []int, note func(string)) ([]benchCase, 
 		}
 	}
 	if len(cases) == 0 {
-		return nil, cli.UsageError("no action of %s can have the size %v", strings.Join(actions, ", "), sizes)
+		return nil, cli.UsageError("no action of %s can have the size %v", strings.Join(asked, ", "), sizes)
 	}
 	return cases, nil
 }

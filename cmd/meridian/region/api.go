@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api"
+	"meridian/cluster/api/actions"
 	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/cli"
 )
@@ -105,7 +105,7 @@ func tryEndpoint(ctx context.Context, s *cli.Session, endpoint string) endpointA
 		return f.down(err)
 	}
 	f.leading = unavailable(leader) == ""
-	if why := unavailable(crypto); why != "" && !strings.Contains(why, api.NoTransportKey) {
+	if why := unavailable(crypto); why != "" && !strings.Contains(why, actions.NoTransportKey) {
 		f.node.Refuses, f.node.Sealed = refusesNotReady, strings.Contains(why, "sealed")
 		if f.node.Sealed {
 			f.node.Refuses = cluster.RefusesSealed

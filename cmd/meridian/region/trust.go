@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api"
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/wire"
 	"meridian/cmd/meridian/cli"
 )
 
@@ -137,7 +137,7 @@ func setPins(ctx context.Context, pins []pin, dryRun bool) error {
 			"Region": p.Trusts.ID, "Fingerprint": p.Trusts.TransportKey, "Endpoints": strings.Join(p.Trusts.Endpoints, ","),
 			"CA": p.Trusts.CA, "DryRun": strconv.FormatBool(dryRun),
 		}, nil)
-		if answer, ok := errors.AsType[*client.Error](err); ok && answer.Code == api.CodeDryRunOperationError {
+		if answer, ok := errors.AsType[*client.Error](err); ok && answer.Code == wire.CodeDryRunOperationError {
 			continue
 		}
 		if err != nil {

@@ -18,6 +18,7 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/api"
+	"meridian/cluster/api/actions"
 	"meridian/cluster/join"
 	"meridian/cmd/meridian/cli"
 	"meridian/cmd/meridian/config"
@@ -47,6 +48,7 @@ func (s *server) prepareProcess() {
 	}
 	s.warnUnlocked(keyMemoryLocked())
 	cli.TuneMemory(s.cfg.Memory)
+	boundGarbage(s.cfg.Memory.GOGC)
 }
 
 // keyMemoryLocked tries whether memory for keys can be kept out of swap.
@@ -145,14 +147,15 @@ func rootKeys(cfg *config.RootKey) ([]access.Key, error) {
 		if secret, err = cfg.Previous.Secret.Read(os.LookupEnv); err != nil {
 			return nil, fmt.Errorf("access.root.previous.secret: %w", err)
 		}
+		signature, _ = access.ParseSignature(cmp.Or(cfg.Previous.MinSignature, cfg.MinSignature))
 		keys = append(keys, access.Key{ID: cfg.Previous.ID, Secret: secret, MinSignature: signature})
 	}
 	return keys, nil
 }
 
 // peersOf is what the API knows of the other regions.
-func peersOf(cfg *config.Config) api.Peers {
-	peers := api.Peers{ExportToAny: cfg.Export.Allow == config.ExportAny}
+func peersOf(cfg *config.Config) actions.Peers {
+	peers := actions.Peers{ExportToAny: cfg.Export.Allow == config.ExportAny}
 	for _, p := range cfg.Peers {
 		peers.Regions = append(peers.Regions, p.Region)
 		hashes, _ := p.TransportKeyHashes() // checked with the configuration
@@ -164,6 +167,10 @@ func peersOf(cfg *config.Config) api.Peers {
 // openAPI makes the API and puts it on its listeners.
 func (s *server) openAPI() (err error) {
 	cfg := s.cfg
+	connections, err := s.connections()
+	if err != nil {
+		return err
+	}
 	s.api, err = api.New(api.Config{
 		Backend:    s.node,
 		RegionID:   cfg.Region.ID,
@@ -173,7 +180,7 @@ func (s *server) openAPI() (err error) {
 		Identities: s.identities,
 		Limits: api.Limits{
 			Keys: cfg.Limits.Keys, Aliases: cfg.Limits.Aliases, Plaintext: cfg.Limits.Plaintext,
-			NoncesPerKey: cfg.Limits.NoncesPerKey, ConnectionsPerAddress: cfg.Limits.Connections,
+			NoncesPerKey: cfg.Limits.NoncesPerKey, ConnectionsPerAddress: cfg.Limits.Connections, Connections: connections, RequestMemory: int(cfg.Limits.RequestMemory),
 			KeyVersions: cfg.Limits.KeyVersions, VersionInterval: cmp.Or(cfg.Limits.VersionInterval, -1), // there zero is the default, here none
 		},
 		Hosts:      ownNames(cfg.Hosts(), cfg.Listen.API.Address, cfg.Listen.HTTP.Address),
@@ -189,12 +196,12 @@ func (s *server) openAPI() (err error) {
 	}
 	s.awaitPresent()
 	if l := s.bound.api; l != nil {
-		if err := s.listen("api", l, s.certificate.TLS()); err != nil {
+		if err := s.listen("api", l, s.certificate.TLS(), cfg.Listen.API.Proxies); err != nil {
 			return err
 		}
 	}
 	if l := s.bound.http; l != nil {
-		return s.listen("http", l, nil)
+		return s.listen("http", l, nil, cfg.Listen.HTTP.Proxies)
 	}
 	return nil
 }

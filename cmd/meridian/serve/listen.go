@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"sync/atomic"
 	"time"
+
+	"meridian/cmd/meridian/config"
 )
 
 // linger bounds how long clients are given to leave when a server stops.
@@ -26,12 +28,13 @@ type listener struct {
 }
 
 // listen puts the API on a bound address, to be served later.
-func (s *server) listen(name string, l *gate, config *tls.Config) error {
+func (s *server) listen(name string, l *gate, secured *tls.Config, proxies []string) error {
+	networks, _ := config.Prefixes(proxies) // checked with the configuration
 	bound, err := l.Open()
 	if err != nil {
 		return err
 	}
-	s.listeners = append(s.listeners, newListener(name, bound, s.api.HTTPServer(), config))
+	s.listeners = append(s.listeners, newListener(name, s.api.Listener(bound, networks), s.api.HTTPServer(), secured))
 	return nil
 }
 

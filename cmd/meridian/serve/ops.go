@@ -18,6 +18,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"meridian/cluster"
+	"meridian/cluster/api/conns"
+	"meridian/cluster/share"
 	"meridian/cmd/meridian/cli"
 	"meridian/cmd/meridian/config"
 )
@@ -52,7 +54,8 @@ func startOps(cfg config.Listen, metrics *prometheus.Registry, log *slog.Logger)
 		if err != nil {
 			return nil, err
 		}
-		o.start(l, o.handler(metrics), log)
+		guard := conns.NewGuard(opsConnections, opsConnections, &share.Pool{Size: opsMemory}, log.With("listener", "ops"))
+		o.start(guard.Listener(l, nil), counted(o.handler(metrics)), log)
 	}
 	if socket := cfg.Pprof.Socket; socket != "" {
 		if err := removeSocket(socket); err != nil {
@@ -83,12 +86,26 @@ func removeSocket(path string) error {
 	return os.Remove(path)
 }
 
+// counted refuses requests on connections that are too many.
+func counted(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		c := conns.Of(r)
+		defer c.End(opsHeadBytes, false)
+		if _, err := c.Begin(r); err != nil {
+			w.Header().Set("Connection", "close")
+			http.Error(w, err.Error(), http.StatusTooManyRequests)
+			return
+		}
+		h.ServeHTTP(w, r)
+	})
+}
+
 func (o *opsServer) start(l net.Listener, h http.Handler, log *slog.Logger) {
 	s := &http.Server{
 		Handler: h, ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 15 * time.Second, IdleTimeout: 60 * time.Second,
-		MaxHeaderBytes: 16 << 10, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
+		MaxHeaderBytes: opsHeadBytes, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
-	o.servers = append(o.servers, s)
+	o.servers = append(o.servers, conns.Watch(s))
 	go func() {
 		if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 			log.Error("Health and metrics are no longer served.", "event", "ops_failed", "error", err.Error())

@@ -14,7 +14,7 @@ import (
 // names.
 var reloadable = []string{
 	"log.level", "peers", "export.allow", "backups.every", "backups.keep", "backups.to",
-	"access.root.id", "access.root.secret", "access.root.min_signature", "access.root.previous.id", "access.root.previous.secret",
+	"access.root.id", "access.root.secret", "access.root.min_signature", "access.root.previous.id", "access.root.previous.secret", "access.root.previous.min_signature",
 }
 
 // reload reads the configuration again, and the certificates, secrets and root key

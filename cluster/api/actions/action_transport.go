@@ -1,0 +1,77 @@
+package actions
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"time"
+
+	"meridian/cluster/api/wire"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+func handleGetTransportKey(ctx context.Context, c *Call) error {
+	if err := c.authorizeContainer(); err != nil {
+		return err
+	}
+	return c.read(ctx, func(v *store.View) error {
+		if _, made := v.Region(); !made {
+			return wire.Unavailable("the region has not been made yet", time.Second)
+		}
+		record, err := v.TransportKey(0)
+		if errors.Is(err, store.ErrNoTransportKey) {
+			return wire.Unavailable(NoTransportKey, time.Second)
+		}
+		if err != nil {
+			return err
+		}
+		key, err := c.service.cfg.Backend.TransportKey(v, record.Version)
+		if err != nil {
+			return err
+		}
+		fingerprint := key.Public().Fingerprint()
+		c.Answer.Text("RegionId", c.service.cfg.RegionID)
+		c.Answer.Number(paramTransportVersion, int64(record.Version))
+		c.Answer.Base64("PublicKey", key.Public().Bytes())
+		c.Answer.Text("Fingerprint", "sha256:"+hex.EncodeToString(fingerprint[:]))
+		c.Answer.Time("CreationDate", record.Created)
+		return nil
+	})
+}
+
+func handleRotateTransportKey(ctx context.Context, c *Call) error {
+	if err := c.authorizeContainer(); err != nil {
+		return err
+	}
+	expected := uint32(0)
+	err := c.read(ctx, func(v *store.View) error {
+		record, err := v.TransportKey(0)
+		if errors.Is(err, store.ErrNoTransportKey) {
+			return nil
+		}
+		if err == nil {
+			expected = record.Version
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	command, err := c.service.cfg.Backend.NewTransportKey(expected)
+	if err != nil {
+		return err
+	}
+	result, err := c.propose(ctx, &storepb.Command{Body: &storepb.Command_AddTransportKey{AddTransportKey: command}}, subject{refusals: refusals{
+		storepb.Code_PRIMARY_CHANGED: wire.Throttled("another rotation of the transport key came first", time.Second),
+	}})
+	if err != nil {
+		return err
+	}
+	c.Answer.Number(paramTransportVersion, int64(result.TransportVersion))
+	return nil
+}
+
+// NoTransportKey is said by a region whose leader has not made the first transport key yet, which it puts off while its disk is
+// nearly full: no node refuses cryptography for that.
+const NoTransportKey = "the region has no transport key yet"

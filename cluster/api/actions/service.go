@@ -1,0 +1,117 @@
+package actions
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"meridian/cluster/access"
+	"meridian/cluster/api/batch"
+	"meridian/cluster/api/wire"
+	"meridian/cluster/share"
+	"meridian/crypto"
+)
+
+// Limits that are not configured, and the most that one may be.
+const (
+	DefaultKeys            = 10_000
+	DefaultAliases         = 300
+	DefaultKeyVersions     = 50_000
+	DefaultVersionInterval = 7 * 24 * time.Hour
+	DefaultPlaintext       = 4096
+	MaxPlaintext           = 6144
+)
+
+// Limits bounds what the region holds and what one call carries.
+type Limits struct {
+	Keys, Aliases, KeyVersions, Plaintext int
+	VersionInterval                       time.Duration
+}
+
+// Peers are the other regions, and say where data keys may be exported to.
+type Peers struct {
+	Regions     []string // for DescribeRegions
+	ExportToAny bool     // to whatever public key a caller sends
+	// Pinned are the SHA-256 hashes of public keys of other regions: of a SubjectPublicKeyInfo in DER, or of the public
+	// half of a transport key.
+	Pinned [][sha256.Size]byte
+}
+
+// Config is what actions work with. All of it is needed.
+type Config struct {
+	Backend           Backend
+	RegionID, Account string
+	Identities        *access.Identities
+	Limits            Limits
+	Now               func() time.Time
+	Logger            *slog.Logger
+	Panicked          func() // counts
+}
+
+// Service runs the calls of one node.
+type Service struct {
+	cfg                Config
+	peers              atomic.Pointer[Peers]
+	asymmetric, writes *turns
+	pairs              *pairStock
+	backups            share.Pool // that are being sent
+}
+
+// NewService starts one; Close ends it.
+func NewService(cfg Config, peers Peers) *Service {
+	s := &Service{cfg: cfg, asymmetric: asymmetricTurns(), writes: writeTurns(), pairs: newPairStock(crypto.GenerateKey), backups: share.Pool{Size: BackupsAtOnce}}
+	s.SetPeers(peers)
+	return s
+}
+
+// SetPeers changes what is known of the other regions: for requests that come from now on, and for those under way that
+// have not looked yet. It keeps peers, which must not change any more.
+func (s *Service) SetPeers(peers Peers) { s.peers.Store(&peers) }
+
+// Drain makes ready for the end of a node: who waits for a key pair to be made is refused with 503 now, rather than after its
+// time. All else is answered as before.
+func (s *Service) Drain() { s.pairs.stop() }
+
+// Close ends the making of keys.
+func (s *Service) Close() { s.pairs.close() }
+
+// Run does what an authenticated request asks for. It leaves the finished answer in the call, or returns the error to answer with.
+func (c *Call) Run(x *wire.Request) (failure *wire.Error) {
+	if x.Format == wire.UnknownFormat {
+		return wire.NewError(wire.CodeInvalidParameterFormat)
+	}
+	if c.Wanted, failure = readOptions(x.HTTP.Header); failure != nil {
+		return failure
+	}
+	if c.Action == nil {
+		_, failure = Lookup(x.Claim.Version, x.Claim.Action)
+		return failure
+	}
+	if c.Params = x.Params; c.Action.Kind != KindCrypto {
+		c.ownParams()
+	}
+	if failure = cmp.Or(checkParams(c.Action, c.Params), c.takeRows(x)); failure != nil {
+		return failure
+	}
+	c.Answer.Begin(x)
+	if err := c.Action.Handle(x.HTTP.Context(), c); err != nil {
+		return dryRunRefusal(c.Action, c.Params, c.failure(err))
+	}
+	c.Answer.Finish(c.RequestID)
+	return nil
+}
+
+// takeRows demands rows for the actions that take them, and for no other.
+func (c *Call) takeRows(x *wire.Request) *wire.Error {
+	switch {
+	case x.Rows && !c.Action.Rows:
+		return wire.Unreadable("the body of " + c.Action.Name + " must be of type " + wire.FormType)
+	case !x.Rows && c.Action.Rows:
+		return wire.Unreadable(c.Action.Name + " needs a body of type " + batch.ContentType + ", signed with V3")
+	case x.Rows:
+		c.Body = x.Body
+	}
+	return nil
+}

@@ -1,0 +1,88 @@
+package actions
+
+import (
+	"slices"
+
+	"meridian/cluster/api/wire"
+	"meridian/cluster/roster"
+)
+
+// maxPEM bounds the certificates, and the key, of an authority that is imported.
+const maxPEM = 16 << 10
+
+var (
+	nodeParam = ParamSpec{Name: "NodeId", Max: 64}
+
+	clusterErrors = slices.Concat([]string{wire.CodeUnsupportedOperation}, dryRunErrors)
+	nodeErrors    = slices.Concat([]string{wire.CodeForbiddenResourceNotFound}, clusterErrors)
+
+	certifiedMembers = []Member{
+		{"Nodes.Node[].NodeId", "string", ""},
+		{"Nodes.Node[].CertificateEnd", "timestamp", "of the one between the nodes; empty: not known"},
+		{"Nodes.Node[].ApiCertificateEnd", "timestamp", ""},
+		{"Nodes.Node[].CertificateError", "string", "why they may not have been renewed"},
+	}
+)
+
+// clusterActions is the table of the actions on a region's nodes.
+var clusterActions = []Action{
+	{
+		Name: "DescribeCluster", Kind: KindRead, Handle: handleDescribeCluster, RAM: RAM{onAll("DescribeCluster")},
+		Summary: "Returns the members of the region, as they answer this node now; also while it has no leader.",
+		Answers: slices.Concat(certifiedMembers, []Member{
+			{"Nodes.Node[].RenewsCertificates", "boolean", "false: the operator does, at least one"},
+			{"Nodes.Node[].Role", "string", "leader, voter or non-voter"},
+			{"Nodes.Node[].Address", "string", "for the other nodes"},
+			{"Nodes.Node[].Endpoint", "string", "URL of its API"},
+			{"Nodes.Node[].Answers", "boolean", ""},
+			{"Nodes.Node[].Trouble", "string", "why the region can't count on it; empty: it keeps up"},
+			{"Nodes.Node[].Pending", "string", "the change that it waits for"},
+			{"RemovedNodes.NodeId[]", "string", "ids that are never used again"},
+		}),
+	},
+	{
+		Name: "SaveBackup", Kind: KindRead, Handle: handleSaveBackup, RAM: RAM{onAll("SaveBackup")},
+		Summary: "Answers with a backup of the region, as `" + BackupType + "`: it has all that any node has answered before. A node sends two at a time, and breaks one off that is not read for a minute.",
+		Params:  []ParamSpec{{Name: "AllowStale", Type: TypeBoolean, Default: "false", Note: "without a leader, send what this node has; the manifest says so"}},
+	},
+	{
+		Name: "CreateJoinToken", Kind: KindWrite, DryRun: true, Handle: onMembers(createJoinToken), RAM: RAM{onAll("CreateJoinToken")},
+		Summary: "Makes a token with which hosts join for 15 minutes. Its holder gets the root key and the root's access key.",
+		Params:  []ParamSpec{{Name: "Uses", Type: TypeInteger, Default: "1", Min: 1, Max: roster.MaxVoters - 1, Note: "how many may"}, dryRunParam},
+		Answers: []Member{{"Token", "string", "for meridian join"}, {"ExpireTime", "timestamp", ""}},
+		Errors:  clusterErrors,
+	},
+	{
+		Name: "SetNodeRole", Kind: KindWrite, DryRun: true, Handle: onMembers(setNodeRole), RAM: RAM{onAll("SetNodeRole")},
+		Summary: "Decides that a node is promoted, demoted or removed, unless that would cost the majority. DescribeCluster tells when the leader has done it.",
+		Params:  []ParamSpec{required(nodeParam), {Name: "Role", Required: true, Enum: []string{"voter", "non-voter", "removed"}}, dryRunParam},
+		Errors:  nodeErrors,
+	},
+	{
+		Name: "TransferLeadership", Kind: KindWrite, DryRun: true, Handle: onMembers(transferLeadership), RAM: RAM{onAll("TransferLeadership")},
+		Summary: "Has a voter lead the region; without NodeId, any other than the present one.",
+		Params:  []ParamSpec{nodeParam, dryRunParam},
+		Answers: []Member{{"NodeId", "string", "that leads now"}},
+		Errors:  nodeErrors,
+	},
+	{
+		Name: "RenewCertificates", Kind: KindWrite, DryRun: true, Handle: onMembers(renewCertificates), RAM: RAM{onAll("RenewCertificates")},
+		Summary: "Has a node make new certificates now; without NodeId, all of them.",
+		Params:  []ParamSpec{nodeParam, dryRunParam},
+		Answers: certifiedMembers,
+		Errors:  nodeErrors,
+	},
+	{
+		Name: "ImportAuthority", Kind: KindWrite, DryRun: true, Handle: onMembers(importAuthority), RAM: RAM{onAll("ImportAuthority")},
+		Summary: "Makes a certificate authority the region's. The nodes take their certificates from it at once.",
+		Params: []ParamSpec{
+			{Name: "Certificates", Required: true, Max: maxPEM, Note: "PEM: its own, then those above it up to the root"},
+			{Name: "PrivateKey", Required: true, Max: maxPEM, Note: "PEM, without a password"},
+			{Name: "For", Default: "both", Enum: []string{"both", "nodes", "api"}},
+			{Name: "ClientsTrustIt", Type: TypeBoolean, Default: "false", Note: "go on although the API's present authority can't vouch for it"},
+			dryRunParam,
+		},
+		Answers: certifiedMembers,
+		Errors:  clusterErrors,
+	},
+}

@@ -1,0 +1,51 @@
+package actions
+
+import (
+	"slices"
+
+	"meridian/cluster/api/wire"
+	"meridian/crypto"
+)
+
+// Limits of trust, which is one record of the state.
+const (
+	maxTrustedRegions   = 32
+	maxTrustedEndpoints = 4096     // characters, of all together
+	maxTrustedCA        = 16 << 10 // characters
+)
+
+var otherRegionParam = ParamSpec{Name: "Region", Required: true, Max: crypto.MaxRegionBytes, Note: "id of the other region"}
+
+// regionActions is the table of the actions by which regions know each other.
+var regionActions = []Action{
+	{
+		Name: "TrustRegion", Kind: KindWrite, DryRun: true, Handle: handleTrustRegion, RAM: RAM{onAll("TrustRegion")},
+		Summary: "Lets data keys be exported to another region and notes where it is, in place of what was noted before. At most " + decimal(maxTrustedRegions) + " regions are trusted.",
+		Params: []ParamSpec{
+			otherRegionParam,
+			{Name: "Fingerprint", Required: true, Note: "of its transport key, as GetTransportKey answers it"},
+			{Name: "Endpoints", Required: true, Max: maxTrustedEndpoints, Note: "https://HOST:PORT of its nodes, with commas between"},
+			{Name: "CA", Max: maxTrustedCA, Note: "PEM certificates that vouch for them; without: the system's authorities"},
+			dryRunParam,
+		},
+		Errors: slices.Concat([]string{wire.CodeRejectedLimitExceeded, wire.CodeUnsupportedOperation}, dryRunErrors),
+	},
+	{
+		Name: "UntrustRegion", Kind: KindWrite, Handle: handleUntrustRegion, RAM: RAM{onAll("UntrustRegion")},
+		Summary: "Takes TrustRegion back, on every node by the time of the answer. It may be repeated. What the configuration allows stays.",
+		Params:  []ParamSpec{otherRegionParam},
+		Errors:  []string{wire.CodeUnsupportedOperation},
+	},
+	{
+		Name: "ListTrustedRegions", Kind: KindRead, Handle: handleListTrustedRegions, RAM: RAM{onAll("ListTrustedRegions")},
+		Summary: "Lists the trusted regions, and what the configuration of the node that answers adds to them.",
+		Answers: []Member{
+			{"Regions.Region[].RegionId", "string", ""},
+			{"Regions.Region[].Fingerprint", "string", "of the transport key that is pinned"},
+			{"Regions.Region[].Endpoints", "string", "with commas between"},
+			{"Regions.Region[].CA", "string", "PEM, or empty"},
+			{"Peers.RegionId[]", "string", "the setting peers"},
+			{"ExportToAny", "boolean", "export.allow is any"},
+		},
+	},
+}

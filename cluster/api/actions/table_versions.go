@@ -1,0 +1,38 @@
+package actions
+
+import (
+	"slices"
+
+	"meridian/cluster/api/wire"
+)
+
+var versionActions = []Action{
+	{
+		Name: "CreateKeyVersion", Kind: KindWrite, Handle: handleCreateKeyVersion, RAM: RAM{onKey("CreateKeyVersion")},
+		Summary: "Adds a version: a symmetric key seals under it from then on, one of an asymmetric key can be named in calls.",
+		Params:  []ParamSpec{anyKeyParam},
+		States:  cryptoStates,
+		Answers: versionAnswer("KeyVersion"),
+		Errors: slices.Concat(aliasOrKeyErrors, cryptoStateErrors,
+			[]string{wire.CodeUnsupportedOrigin, wire.CodeRejectedUnsupportedOperation, wire.CodeRejectedLimitExceeded}),
+	},
+	{
+		Name: "DescribeKeyVersion", Kind: KindRead, Handle: handleDescribeKeyVersion, RAM: RAM{onKey("DescribeKeyVersion")},
+		Summary: "Tells about one version of a key.",
+		Params:  []ParamSpec{anyKeyParam, versionParam},
+		Answers: versionAnswer("KeyVersion"),
+		Errors:  slices.Concat(aliasOrKeyErrors, []string{wire.CodeForbiddenKeyVersionNotFound}),
+	},
+	{
+		Name: "ListKeyVersions", Kind: KindRead, Handle: handleListKeyVersions, RAM: RAM{onKey("ListKeyVersions")},
+		Summary: "Lists the versions of a key, newest first.",
+		Params:  []ParamSpec{anyKeyParam, pageNumber, pageSize},
+		Answers: slices.Concat(versionAnswer("KeyVersions.KeyVersion[]"), pageAnswers),
+		Errors:  slices.Concat(aliasOrKeyErrors, []string{wire.CodeInvalidParameter}),
+	},
+}
+
+// versionAnswer is what is told of a key version.
+func versionAnswer(at string) []Member {
+	return []Member{{at + ".KeyId", "string", ""}, {at + ".KeyVersionId", "string", ""}, {at + ".CreationDate", "timestamp", ""}}
+}

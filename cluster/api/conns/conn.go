@@ -1,0 +1,182 @@
+package conns
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+
+	"meridian/cluster/share"
+)
+
+// net/http shows a head when it is whole, and TLS hides it until then. So bytes that no request has explained are charged as what
+// takes most: headers of five bytes, each an entry of a map.
+const (
+	headFactor = 24
+	freeBytes  = 512
+	mostBytes  = 64 << 10 // no head is longer
+)
+
+// Conn is a connection that is counted. One that has no request under way gives way.
+type Conn struct {
+	net.Conn
+	guard      *Guard
+	abort      func() // Abort, made once
+	proxied    bool
+	introduced sync.Once // has set from and reader
+	from       net.Addr
+	reader     io.Reader
+	greeting   atomic.Bool  // the first write is still to come, and ends the client's first part of TLS
+	received   atomic.Int64 // bytes that are not explained
+
+	mu                     sync.Mutex
+	owner                  share.Owner
+	place, spare, memory   share.Claim
+	charged                int
+	served, active, closed bool
+	multiplexed, vouched   bool
+}
+
+// enter finds the connection a place, a spare one unless it may be served, or ends it.
+func (c *Conn) enter(serve bool) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.owner = share.Address(c.from)
+	entered := serve && c.takePlace() || !c.closed && c.guard.spare.Hold(&c.spare, c.owner, 1, c.abort)
+	if !entered {
+		c.drop(c.errTooMany())
+	}
+	return entered
+}
+
+func (c *Conn) takePlace() bool {
+	giveWay, before := c.abort, c.served
+	if c.active {
+		giveWay = nil
+	}
+	if c.served = !c.closed && c.guard.open.Hold(&c.place, c.owner, 1, giveWay); c.served && !before {
+		c.guard.spare.Release(&c.spare)
+	}
+	return c.served
+}
+
+func (c *Conn) errTooMany() error {
+	return fmt.Errorf("%s has as many connections as it may (connections_per_address is %d, of %d for all)", c.owner, c.guard.open.Each, c.guard.open.Size)
+}
+
+func (c *Conn) setActive(active bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.active = active
+	c.takePlace()
+	c.charge()
+}
+
+// charge pays for a head that may be on its way. Over HTTP/2 one may come beside other requests.
+func (c *Conn) charge() {
+	bytes := max(0, int(min(c.received.Load(), mostBytes))-freeBytes) * headFactor
+	if c.closed || bytes == c.charged || c.active && (!c.multiplexed || c.vouched) {
+		return
+	}
+	if c.charged = bytes; bytes == 0 {
+		c.guard.memory.Release(&c.memory)
+	} else if !c.guard.memory.Hold(&c.memory, c.owner, bytes, c.abort) {
+		c.drop(fmt.Errorf("unfinished requests of %s hold their share of limits.request_memory", c.owner))
+	}
+}
+
+func (c *Conn) Read(b []byte) (int, error) {
+	c.introduced.Do(c.introduce)
+	c.mu.Lock()
+	c.charge()
+	c.mu.Unlock()
+	n, err := c.reader.Read(b)
+	c.received.Add(int64(n))
+	return n, err
+}
+
+func (c *Conn) Write(b []byte) (int, error) {
+	if c.greeting.CompareAndSwap(true, false) {
+		c.received.Store(0)
+	}
+	return c.Conn.Write(b)
+}
+
+// Begin returns who a request is counted for, and an error if its connection is one too many.
+func (c *Conn) Begin(r *http.Request) (share.Owner, error) {
+	if c == nil {
+		return "", nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.multiplexed = r.ProtoMajor > 1; !c.served {
+		return c.owner, c.guard.refuse(c.errTooMany())
+	}
+	c.charge()
+	return c.owner, nil
+}
+
+// Vouch says that a request is authenticated: its caller pays from now on.
+func (c *Conn) Vouch() {
+	if c == nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.vouched = true; c.charged > 0 {
+		c.guard.memory.Release(&c.memory)
+		c.charged = 0
+	}
+}
+
+// End explains the bytes of a request. One that is signed is also believed about their framing, and about headers that HTTP/2 has packed.
+func (c *Conn) End(bytes int, signed bool) {
+	if c == nil {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if signed {
+		bytes += bytes/32 + 256
+	} else if c.multiplexed {
+		return
+	}
+	c.received.Add(-min(int64(bytes), c.received.Load()))
+}
+
+func (c *Conn) drop(reason error) {
+	_ = c.guard.refuse(reason) // nobody can be told
+	c.Abort()
+}
+
+// Abort ends the connection at once, with what the kernel holds of it. net/http notices and calls Close.
+func (c *Conn) Abort() {
+	if c == nil {
+		return
+	}
+	if tcp, ok := c.Conn.(*net.TCPConn); ok {
+		_ = tcp.SetLinger(0) // both fail if it has ended already
+	}
+	_ = c.Conn.Close()
+}
+
+// CloseWrite lets net/http see an answer off before it closes on what it has not read.
+func (c *Conn) CloseWrite() error {
+	if tcp, ok := c.Conn.(*net.TCPConn); ok {
+		return tcp.CloseWrite()
+	}
+	return errors.ErrUnsupported
+}
+
+func (c *Conn) Close() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.closed = true
+	c.guard.open.Release(&c.place)
+	c.guard.spare.Release(&c.spare)
+	c.guard.memory.Release(&c.memory)
+	return c.Conn.Close()
+}

@@ -1,0 +1,77 @@
+package api
+
+import (
+	"encoding/json"
+	"errors"
+	"os"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/actions"
+	"meridian/crypto"
+)
+
+// The words and limits of the API as its callers know them.
+const (
+	usageEncrypt, usageSign = "ENCRYPT/DECRYPT", "SIGN/VERIFY"
+	maxVersions, maxTags    = 50, 20
+	tagRows, tagScan        = 200, 1000
+	digestBytes             = 32
+	importTokenBytes        = 32
+	importTokenTime         = 24 * time.Hour
+	maxImportTokens         = 10_000
+	maxTrustedRegions       = 32
+	maxTrustedEndpoints     = 4096
+	maxTrustedCA            = 16 << 10
+	errBase64               = "it must be standard Base64 with padding and without line breaks"
+	notDecrypted            = "CiphertextBlob does not decrypt: it is damaged, or was made with another key, version or algorithm."
+)
+
+type keySpec struct {
+	name      string
+	algorithm crypto.Algorithm
+	usages    []string
+	approved  bool // by FIPS 140
+}
+
+var keySpecs = []keySpec{
+	{"Aliyun_AES_256", crypto.AlgorithmXAES256GCM, []string{usageEncrypt}, true},
+	{"Aliyun_SM4", crypto.AlgorithmXSM4GCM, []string{usageEncrypt}, false},
+	{"RSA_2048", crypto.AlgorithmRSA2048, []string{usageEncrypt, usageSign}, true},
+	{"RSA_3072", crypto.AlgorithmRSA3072, []string{usageEncrypt, usageSign}, true},
+	{"EC_P256", crypto.AlgorithmECP256, []string{usageSign}, true},
+	{"EC_P256K", crypto.AlgorithmECP256K, []string{usageSign}, false},
+	{"EC_SM2", crypto.AlgorithmSM2, []string{usageEncrypt, usageSign}, false},
+}
+
+// documents is what testdata/actions.json says of answers and of states.
+type documents struct {
+	Actions []documentedAction
+	States  []map[string]any `json:"state_matrix"`
+}
+
+type documentedAction struct {
+	Name     string
+	Later    bool
+	Response []struct{ Path, Type, Note string }
+}
+
+func readDocuments(tb testing.TB) (d documents) {
+	tb.Helper()
+	data, err := os.ReadFile("testdata/actions.json")
+	if err := errors.Join(err, json.Unmarshal(data, &d)); err != nil {
+		tb.Fatal(err)
+	}
+	d.Actions = slices.DeleteFunc(d.Actions, func(a documentedAction) bool { return a.Later })
+	return d
+}
+
+// entry is that of the action table, or nil.
+func entry(name string) *actions.Action {
+	a, _ := actions.Lookup(actions.KMSVersion, name)
+	return a
+}
+
+func decimal(n int64) string { return strconv.FormatInt(n, 10) }

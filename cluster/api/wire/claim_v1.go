@@ -1,0 +1,72 @@
+package wire
+
+import (
+	"crypto/fips140"
+	"unicode/utf8"
+)
+
+const (
+	methodSHA1   = "HMAC-SHA1"
+	methodSHA256 = "HMAC-SHA256"
+
+	// MaxNonceBytes bounds a nonce.
+	MaxNonceBytes = 128
+)
+
+// readV1 takes the claim out of the parameters of a V1 request and checks that it is whole.
+func (x *Request) readV1() *Error {
+	p, c := x.Params, &x.Claim
+	c.Action, c.Version = p.Value("Action"), p.Value("Version")
+	c.AccessKeyID, c.Nonce = p.Value("AccessKeyId"), p.Value("SignatureNonce")
+	c.Timestamp, c.Signature = p.Value("Timestamp"), p.Value("Signature")
+	method, version := p.Value("SignatureMethod"), p.Value("SignatureVersion")
+	switch {
+	case c.Action == "":
+		return Missing("Action")
+	case c.Version == "":
+		return Missing("Version")
+	case c.AccessKeyID == "":
+		return Missing("AccessKeyId")
+	case method == "":
+		return Missing("SignatureMethod")
+	case version == "":
+		return Missing("SignatureVersion")
+	case c.Nonce == "":
+		return Missing("SignatureNonce")
+	case c.Timestamp == "":
+		return NewError(CodeIllegalTimestamp)
+	case c.Signature == "":
+		return NewError(CodeIncompleteSignature, "there is no Signature")
+	}
+	switch c.SHA1 = method == methodSHA1; {
+	case c.SHA1 && fips140.Enforced(), !c.SHA1 && method != methodSHA256:
+		return errSignatureMethod(method)
+	case version != "1.0":
+		return Invalid("SignatureVersion", "it must be 1.0")
+	case p.Value("SignatureType") != "":
+		return Invalid("SignatureType", "it must be empty")
+	case p.Value("SecurityToken") != "":
+		return NewError(CodeInvalidSecurityToken)
+	}
+	return checkNonceText("SignatureNonce", c.Nonce)
+}
+
+// errSignatureMethod refuses a method and names those that are served.
+func errSignatureMethod(method string) *Error {
+	served := "ACS3-HMAC-SHA256 (V3), HMAC-SHA256 and HMAC-SHA1 (V1)"
+	if fips140.Enforced() {
+		served = "ACS3-HMAC-SHA256 (V3) and HMAC-SHA256 (V1)"
+	}
+	return NewError(CodeInvalidSignatureMethod, Shorten(method), served)
+}
+
+// checkNonceText bounds a nonce, and refuses bytes that are not UTF-8.
+func checkNonceText(name, nonce string) *Error {
+	if len(nonce) > MaxNonceBytes {
+		return Invalid(name, "it is longer than 128 bytes")
+	}
+	if !utf8.ValidString(nonce) {
+		return Invalid(name, "it is not UTF-8")
+	}
+	return nil
+}

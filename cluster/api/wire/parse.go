@@ -1,0 +1,137 @@
+package wire
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math/bits"
+	"slices"
+	"strings"
+	"unicode/utf8"
+)
+
+// MaxParams bounds the parameters of a request.
+const MaxParams = 256
+
+// decode splits text on & and the first = of each pair, and appends the decoded pairs to the parameters. A semicolon is
+// an ordinary byte; empty pairs are skipped. x.decoded has room for all of it: decoding never makes text longer.
+func (x *Request) decode(text []byte, form bool) *Error {
+	for len(text) > 0 {
+		var pair []byte
+		if i := bytes.IndexByte(text, '&'); i >= 0 {
+			pair, text = text[:i], text[i+1:]
+		} else {
+			pair, text = text, nil
+		}
+		if len(pair) == 0 {
+			continue
+		}
+		if len(x.Params) == MaxParams {
+			return Unreadable("it has more than 256 parameters")
+		}
+		name, value := pair, pair[len(pair):]
+		if i := bytes.IndexByte(pair, '='); i >= 0 {
+			name, value = pair[:i], pair[i+1:]
+		}
+		p := Param{Form: form}
+		var ok bool
+		if p.Name, ok = x.unescape(name); !ok {
+			return Unreadable("the name of a parameter has a bad escape or is not UTF-8")
+		}
+		if p.Value, ok = x.unescape(value); !ok {
+			return Unreadable("the value of " + Shorten(p.Name) + " has a bad escape or is not UTF-8")
+		}
+		x.Params = append(x.Params, p)
+	}
+	return nil
+}
+
+// unescape appends decoded text to x.decoded and returns it: + is a space, % and two hex digits are a byte. It reports
+// false for a bad escape and for bytes that are not UTF-8.
+func (x *Request) unescape(s []byte) (string, bool) {
+	start := len(x.decoded)
+	out := x.decoded
+	defer func() { x.decoded = out }()
+	for len(s) > 0 {
+		n := plainRun(s)
+		out = append(out, s[:n]...)
+		if s = s[n:]; len(s) == 0 {
+			break
+		}
+		if s[0] == '+' {
+			out = append(out, ' ')
+			s = s[1:]
+			continue
+		}
+		if len(s) < 3 {
+			return "", false
+		}
+		high, low := unhex[s[1]], unhex[s[2]]
+		if high|low > 15 {
+			return "", false
+		}
+		out = append(out, high<<4|low)
+		s = s[3:]
+	}
+	text := out[start:]
+	return StringOf(text), utf8.Valid(text)
+}
+
+// plainRun returns the length of the run before the first % or +, eight bytes at a time.
+func plainRun(s []byte) int {
+	const ones, highs = 0x0101010101010101, 0x8080808080808080
+	i := 0
+	for ; i+8 <= len(s); i += 8 {
+		w := binary.LittleEndian.Uint64(s[i:])
+		percent, plus := w^(ones*'%'), w^(ones*'+')
+		// A byte of zero borrows into its high bit; the lowest hit is exact.
+		if hit := ((percent - ones) &^ percent & highs) | ((plus - ones) &^ plus & highs); hit != 0 {
+			return i + bits.TrailingZeros64(hit)/8
+		}
+	}
+	for ; i < len(s); i++ {
+		if s[i] == '%' || s[i] == '+' {
+			return i
+		}
+	}
+	return i
+}
+
+// unhex gives the value of a hex digit, 0xff for other bytes.
+var unhex = func() (t [256]byte) {
+	for i := range t {
+		t[i] = 0xff
+	}
+	for i := range byte(10) {
+		t['0'+i] = i
+	}
+	for i := range byte(6) {
+		t['a'+i], t['A'+i] = 10+i, 10+i
+	}
+	return t
+}()
+
+// sortParams sorts the parameters by name and refuses names that occur twice.
+func (x *Request) sortParams() *Error {
+	slices.SortFunc(x.Params, func(a, b Param) int { return strings.Compare(a.Name, b.Name) })
+	for i := 1; i < len(x.Params); i++ {
+		if x.Params[i].Name == x.Params[i-1].Name {
+			return Unreadable("parameter " + Shorten(x.Params[i].Name) + " is given twice")
+		}
+	}
+	return nil
+}
+
+// maxQuoted bounds how much of a name or value that the caller made up is said back to it.
+const maxQuoted = 64
+
+// Shorten cuts text of the caller's to a length that is safe to repeat in a message.
+func Shorten(name string) string {
+	if len(name) <= maxQuoted {
+		return name
+	}
+	cut := maxQuoted
+	for cut > 0 && !utf8.RuneStart(name[cut]) {
+		cut--
+	}
+	return name[:cut] + "…"
+}

@@ -1,0 +1,19 @@
+package wire
+
+import (
+	"encoding/binary"
+	"math/rand/v2"
+
+	"github.com/google/uuid"
+)
+
+// NewRequestID returns a random UUID, version 4, in lower case. Request ids name requests in logs and are no secret, so
+// they come from the runtime's own ChaCha8 generator, which the system seeds.
+func NewRequestID() string {
+	var id uuid.UUID
+	binary.LittleEndian.PutUint64(id[:8], rand.Uint64())
+	binary.LittleEndian.PutUint64(id[8:], rand.Uint64())
+	id[6] = id[6]&0x0f | 0x40
+	id[8] = id[8]&0x3f | 0x80
+	return id.String()
+}
