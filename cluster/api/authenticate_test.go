@@ -16,6 +16,7 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
+	"meridian/cluster/api/auth"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 )
@@ -205,4 +206,52 @@ func FuzzAuthorization(f *testing.F) {
 			t.Fatalf("%q: %d %+v", authorization, w.Code, e)
 		}
 	})
+}
+
+func TestTextToSignIsToldWholeOrNotAtAll(t *testing.T) {
+	s := newFace(t, faceNow, nil, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
+	text := func(p params) string { return "GET&%2F&" + escape(query(p)) }
+	for size, whole := range map[int]bool{32 << 10: true, 32<<10 + 1: false} {
+		p := faceParams("Filling", "")
+		p["Filling"] = strings.Repeat("x", size-len(text(p)))
+		r := signFace(p, "wrong")
+		r.Host = strings.Repeat("h", 10_000)
+		w, e := serve(t, s, r)
+		_, told, found := strings.Cut(e.Message, "server string to sign is:")
+		if e.Code != wire.CodeSignatureDoesNotMatch || found != whole || whole && told != text(p) || w.Body.Len() > len(told)+1000 {
+			t.Errorf("%d bytes to sign: %d told in an answer of %d, %.200s", size, len(told), w.Body.Len(), e.Message)
+		}
+	}
+}
+
+// The table of docs/security.md: a write that one region has done is sent to another that has the same access key.
+func TestWhereARequestCanBeRepeated(t *testing.T) {
+	for _, test := range []struct {
+		v3, sharedName bool
+		least          access.Signature
+		want           string
+	}{
+		{false, true, access.V1, ""}, {false, false, access.V1, ""}, {false, true, access.V3, wire.CodeInvalidSignatureMethod},
+		{true, true, access.V3, ""}, {true, false, access.V1, wire.CodeSignatureDoesNotMatch},
+	} {
+		here, there, w := newHarness(t, Limits{}), newHarness(t, Limits{}), way{method: http.MethodPost, v3: test.v3}
+		r := here.request(w, "CreateKey", params{"RegionId": "cn-any"})
+		asItWas, again := cloneRequest(t, r), cloneRequest(t, r)
+		if got := here.send(t, here.server, w, r); got.code != "" {
+			t.Fatal(got.raw)
+		}
+		if there.identity.MinSignature = test.least; !test.sharedName {
+			again.Host = "kms.there.test"
+			var err error
+			if there.server.verifier, err = auth.NewVerifier(there.server.cfg.Identities, []string{again.Host}); err != nil {
+				t.Fatal(err)
+			}
+			if got := there.send(t, there.server, w, asItWas); got.code != wire.CodeInvalidParameter {
+				t.Errorf("%+v, with the first Host: %s", test, got.raw)
+			}
+		}
+		if got := there.send(t, there.server, w, again); got.code != test.want {
+			t.Errorf("%+v: %s", test, got.raw)
+		}
+	}
 }

@@ -444,3 +444,12 @@ func TestSealedAndUnavailable(t *testing.T) {
 		t.Errorf("a fault of ours is told: %s", r.raw)
 	}
 }
+
+func TestEncryptNamesTheLimitThatHolds(t *testing.T) {
+	h := newHarness(t, Limits{})
+	for _, size := range []int{4097, 6144, 6145, 20_000} {
+		if r := h.fails(t, wire.CodeInvalidParameter, "Encrypt", params{"KeyId": "alias/a", "Plaintext": b64(strings.Repeat("x", size))}); !strings.Contains(r.message(), " 4096 bytes") {
+			t.Errorf("%d bytes: %s", size, r.message())
+		}
+	}
+}
