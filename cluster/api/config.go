@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
+	"meridian/crypto"
 )
 
 // Limits bounds what callers may use. Zero values mean the defaults below.
@@ -74,6 +75,8 @@ type Config struct {
 	Now      func() time.Time      // default time.Now
 	Logger   *slog.Logger          // default: discard
 	Metrics  prometheus.Registerer // default: none
+
+	generateKey func(crypto.Algorithm) (*crypto.PrivateKey, error) // tests have a quicker one
 }
 
 // check sets defaults and reports every mistake at once.
@@ -99,6 +102,9 @@ func (cfg *Config) check() error {
 	need(cfg.Limits.ConnectionsPerAddress > 0, "limit of connections an address: %d is not above zero", cfg.Limits.ConnectionsPerAddress)
 	need(cfg.Limits.Connections > 0, "limit of connections: %d is not above zero", cfg.Limits.Connections)
 	need(cfg.Limits.RequestMemory > 0, "limit of memory for requests: %d is not above zero", cfg.Limits.RequestMemory)
+	if cfg.generateKey == nil {
+		cfg.generateKey = crypto.GenerateKey
+	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}

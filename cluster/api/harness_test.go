@@ -71,7 +71,7 @@ func (h *harness) newServer(tb testing.TB, limits Limits) (*Server, *access.Iden
 	}
 	s, err := New(Config{
 		Backend: h.testRegion, RegionID: testRegionID, Account: testAccount, NodeID: "hz-1", Peers: h.peers,
-		Identities: ids, Limits: limits, Hosts: []string{testHost}, Now: h.clock.now,
+		Identities: ids, Limits: limits, Hosts: []string{testHost}, Now: h.clock.now, generateKey: fewPairs(),
 	})
 	if err != nil {
 		tb.Fatal(err)

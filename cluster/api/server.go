@@ -56,7 +56,8 @@ func New(cfg Config) (_ *Server, err error) {
 		return nil, err
 	}
 	s.service = actions.NewService(actions.Config{
-		Backend: cfg.Backend, RegionID: cfg.RegionID, Account: cfg.Account, Identities: cfg.Identities, Now: cfg.Now, Logger: cfg.Logger, Panicked: s.metrics.panics.Inc,
+		Backend: cfg.Backend, RegionID: cfg.RegionID, Account: cfg.Account, Identities: cfg.Identities, Now: cfg.Now, Logger: cfg.Logger,
+		GenerateKey: cfg.generateKey, Panicked: s.metrics.panics.Inc,
 		Limits: actions.Limits{Keys: l.Keys, Aliases: l.Aliases, KeyVersions: l.KeyVersions, Plaintext: l.Plaintext, VersionInterval: l.VersionInterval},
 	}, cfg.Peers)
 	s.exchanges.New = func() any { return newExchange(s) }

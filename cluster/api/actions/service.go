@@ -47,6 +47,7 @@ type Config struct {
 	Limits            Limits
 	Now               func() time.Time
 	Logger            *slog.Logger
+	GenerateKey       func(crypto.Algorithm) (*crypto.PrivateKey, error)
 	Panicked          func() // counts
 }
 
@@ -61,7 +62,7 @@ type Service struct {
 
 // NewService starts one; Close ends it.
 func NewService(cfg Config, peers Peers) *Service {
-	s := &Service{cfg: cfg, asymmetric: asymmetricTurns(), writes: writeTurns(), pairs: newPairStock(crypto.GenerateKey), backups: share.Pool{Size: BackupsAtOnce}}
+	s := &Service{cfg: cfg, asymmetric: asymmetricTurns(), writes: writeTurns(), pairs: newPairStock(cfg.GenerateKey), backups: share.Pool{Size: BackupsAtOnce}}
 	s.SetPeers(peers)
 	return s
 }
