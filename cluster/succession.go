@@ -23,6 +23,7 @@ import (
 	"meridian/cluster/raftlog"
 	"meridian/cluster/roster"
 	"meridian/store"
+	"meridian/store/bounded"
 	"meridian/store/durable"
 	"meridian/store/storepb"
 )
@@ -45,10 +46,13 @@ type Succession struct {
 // untoldFile has the Succession until a command has shown it.
 const untoldFile = "succession.json"
 
+// maxUntold bounds it: it may name millions of keys.
+const maxUntold = 1 << 30
+
 // Untold returns the Succession of a data folder whose command was broken off or is still at work, nil if there is none.
 func Untold(dir string) (s *Succession, err error) {
 	for _, in := range []string{filepath.Join(dir, successorDir, arrivingDir), dir} {
-		if text, err := os.ReadFile(filepath.Join(in, untoldFile)); !errors.Is(err, fs.ErrNotExist) {
+		if text, err := bounded.ReadFile(filepath.Join(in, untoldFile), maxUntold); !errors.Is(err, fs.ErrNotExist) {
 			err = cmp.Or(err, json.Unmarshal(text, &s))
 			return s, err
 		}

@@ -11,7 +11,8 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"os"
+
+	"meridian/store/bounded"
 )
 
 const certificateBlock = "CERTIFICATE"
@@ -87,7 +88,7 @@ func Decode(text []byte) (certs []*x509.Certificate, err error) {
 
 // ReadFile is Decode for a file.
 func ReadFile(path string) ([]*x509.Certificate, error) {
-	text, err := os.ReadFile(path)
+	text, err := bounded.ReadFile(path, bounded.Settings)
 	if err != nil {
 		return nil, err
 	}

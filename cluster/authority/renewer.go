@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"meridian/store/bounded"
 	"meridian/store/durable"
 )
 
@@ -64,7 +65,7 @@ func (r *Renewer) Note(authority []byte) error {
 
 func (r *Renewer) lastNote() (last note, err error) {
 	path := notePath(r.DataDir, r.Use)
-	text, err := os.ReadFile(path)
+	text, err := bounded.ReadFile(path, bounded.Settings)
 	if errors.Is(err, fs.ErrNotExist) {
 		return last, nil
 	}
@@ -139,7 +140,7 @@ func due(cert *x509.Certificate, a *Authority, now time.Time) bool {
 
 // replaceCertificates leaves a key that lies in the same file.
 func replaceCertificates(path string, certs []byte) error {
-	old, err := os.ReadFile(path)
+	old, err := bounded.ReadFile(path, bounded.Settings)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -152,7 +153,7 @@ func replaceCertificates(path string, certs []byte) error {
 }
 
 func writeIfChanged(path string, text []byte) error {
-	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, text) {
+	if old, err := bounded.ReadFile(path, bounded.Settings); err == nil && bytes.Equal(old, text) {
 		return nil
 	}
 	return durable.WriteFile(path, text, 0o600)

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"crypto/sha256"
@@ -13,6 +14,7 @@ import (
 	"meridian/cluster/keys"
 	"meridian/cluster/members"
 	"meridian/store"
+	"meridian/store/bounded"
 )
 
 // A List is JSON lines: the head, one for each key, and the keyring's fingerprint of the SHA-256 of those.
@@ -82,18 +84,36 @@ func (f *Lists) Has(epoch string) bool {
 	return slices.ContainsFunc(f.all, func(l *List) bool { return l.DataEpoch == epoch })
 }
 
+// maxLists bounds the file: it has room for millions of keys.
+const maxLists = 1 << 30
+
 // ReadLists reads a file. Whether the region has written it is found out when it is used.
 func ReadLists(path string) (*Lists, error) {
-	text, err := os.ReadFile(path)
+	f, err := os.Open(path)
 	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	in := bufio.NewReader(f)
+	text, err := in.Peek(in.Size())
+	if _, isList := listText(text); isList && err == nil { // of another file the beginning is enough to refuse it
+		text, err = bounded.Read(in, path, maxLists)
+	}
+	if err != nil && err != io.EOF {
 		return nil, err
 	}
 	return parseLists(path, text)
 }
 
-func parseLists(name string, text []byte) (*Lists, error) {
-	text = bytes.TrimPrefix(text, []byte("\ufeff")) // of an editor, as are other line ends
-	if !bytes.HasPrefix(text, []byte(`{"format":"`+listFormat+`"`)) {
+// listText returns the text of a file, and whether it begins as a list does.
+func listText(file []byte) ([]byte, bool) {
+	text := bytes.TrimPrefix(file, []byte("\ufeff")) // of an editor, as are other line ends
+	return text, bytes.HasPrefix(text, []byte(`{"format":"`+listFormat+`"`))
+}
+
+func parseLists(name string, file []byte) (*Lists, error) {
+	text, isList := listText(file)
+	if !isList {
 		return nil, Named(name, Flaw("is damaged, or no list of destroyed keys: that is REGION"+listSuffix+", beside the scheduled backups"))
 	}
 	f, rest := &Lists{name: name}, bytes.NewBuffer(append(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), '\n'))

@@ -160,7 +160,7 @@ var scenarios = []scenario{
 	{
 		name: "join killed", fault: "kill -9 of `init`, `join` and `join --rejoin`: before the request, at each of their files, as the node starts and when it serves",
 		pass:   "the same command goes on, and makes exactly one member; cryptography on the others never fails",
-		steady: true, tool: "strace", spare: 1, load: light, overlap: 500, run: killCommands,
+		steady: true, root: true, tool: "strace", spare: 1, load: light, overlap: 500, run: killCommands,
 	},
 }
 
@@ -168,7 +168,7 @@ var scenarios = []scenario{
 var sideBySide = []scenario{
 	{
 		name: "save killed", fault: "kill -9 of `backup save` at each step, and of the node while it sends",
-		pass: "the earlier file is intact or the new one whole; the same command goes on and leaves nothing else", tool: "strace", nodes: 1, load: trickle, run: killSave,
+		pass: "the earlier file is intact or the new one whole; the same command goes on and leaves nothing else", root: true, tool: "strace", nodes: 1, load: trickle, run: killSave,
 	},
 	{
 		name: "scheduled backup killed", fault: "kill -9 of a node at each step of a backup and of the list beside it",
@@ -176,19 +176,19 @@ var sideBySide = []scenario{
 	},
 	{
 		name: "restore killed", fault: "kill -9 of `backup restore` at each step, and as its node starts",
-		pass: "the same command goes on; nothing lost, nothing left over", tool: "strace", nodes: 1, spare: 1, load: trickle, run: killRestore,
+		pass: "the same command goes on; nothing lost, nothing left over", root: true, tool: "strace", nodes: 1, spare: 1, load: trickle, run: killRestore,
 	},
 	{
 		name: "replacing restore killed", fault: "kill -9 of `backup restore --replace` at each step",
-		pass: "the same command goes on; nothing lost, nothing left over; the former data is set aside unchanged", tool: "strace", nodes: 1, spare: 1, load: trickle, run: killReplace,
+		pass: "the same command goes on; nothing lost, nothing left over; the former data is set aside unchanged", root: true, tool: "strace", nodes: 1, spare: 1, load: trickle, run: killReplace,
 	},
 	{
 		name: "recover killed", fault: "kill -9 of `recover` at each step",
-		pass: "the same command goes on; nothing lost, nothing left over", tool: "strace", load: trickle, run: killRecover,
+		pass: "the same command goes on; nothing lost, nothing left over", root: true, tool: "strace", load: trickle, run: killRecover,
 	},
 	{
 		name: "start within a recover", fault: "kill -9 of `recover` at each step, then `meridian server`",
-		pass: "it is wholly the old node or wholly the new; the same command goes on after it", tool: "strace", load: trickle, run: startWithinRecover,
+		pass: "it is wholly the old node or wholly the new; the same command goes on after it", root: true, tool: "strace", load: trickle, run: startWithinRecover,
 	},
 	{
 		name: "no room for backups", fault: "a full volume for one node's scheduled backups; for `backup save`, `recover` and `backup restore` with more and more room",

@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"bytes"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -40,7 +39,7 @@ func (p *Plaintext) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Ou
 // open has the source decrypt a row's blob.
 func (p *Plaintext) open(ctx context.Context, row *rowfile.Row) (opened, *rowfile.RowError, error) {
 	var decrypted struct {
-		Plaintext           answeredText
+		Plaintext           client.Plaintext
 		KeyId, KeyVersionId string
 	}
 	err := p.from.Call(ctx, "Decrypt", decrypting(row), &decrypted)
@@ -49,16 +48,6 @@ func (p *Plaintext) open(ctx context.Context, row *rowfile.Row) (opened, *rowfil
 		err = fmt.Errorf("%s: Decrypt answered with no plaintext", p.from.ID)
 	}
 	return opened{plaintext: crypto.Secret(decrypted.Plaintext), key: decrypted.KeyId, version: decrypted.KeyVersionId}, refused, err
-}
-
-// answeredText is a plaintext as an answer has it: Base64 of a data key, or the text that was sealed as one. The destination
-// is given the same.
-type answeredText []byte
-
-// UnmarshalText keeps the text where it can be wiped.
-func (t *answeredText) UnmarshalText(text []byte) error {
-	*t = bytes.Clone(text)
-	return nil
 }
 
 // decrypting is what the source is asked for a row.
@@ -77,7 +66,7 @@ func (p *Plaintext) seal(ctx context.Context, row *rowfile.Row, target string, o
 		CiphertextBlob      []byte
 		KeyId, KeyVersionId string
 	}
-	err := p.to.callSecret(ctx, "Encrypt", encrypting(row, target, string(o.plaintext)), &made)
+	err := p.to.callSecret(ctx, "Encrypt", encrypting(row, target, client.Plaintext(o.plaintext).Param()), &made)
 	if refused, err := refusal(err); refused != nil || err != nil {
 		return sealed{}, refused, err
 	}

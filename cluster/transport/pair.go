@@ -1,23 +1,26 @@
 package transport
 
 import (
+	"cmp"
 	"crypto/tls"
 	"encoding/pem"
 	"fmt"
-	"os"
 	"strings"
+
+	"meridian/store/bounded"
 )
 
 // LoadPair reads a certificate and its key, and says what to do about files that other servers take.
 func LoadPair(certFile, keyFile string) (tls.Certificate, error) {
-	pair, err := tls.LoadX509KeyPair(certFile, keyFile)
-	if err == nil {
-		return pair, nil
+	chain, certErr := bounded.ReadFile(certFile, bounded.Settings)
+	key, keyErr := bounded.ReadFile(keyFile, bounded.Settings)
+	defer clear(key)
+	if err := cmp.Or(certErr, keyErr); err != nil {
+		return tls.Certificate{}, err
 	}
-	chain, certErr := os.ReadFile(certFile)
-	key, keyErr := os.ReadFile(keyFile)
+	pair, err := tls.X509KeyPair(chain, key)
 	switch {
-	case certErr != nil || keyErr != nil: // err names the file
+	case err == nil:
 	case hasPassword(key):
 		err = fmt.Errorf("%s has a password, which Meridian does not ask for: openssl pkey -in %s -out FILE writes it without one", keyFile, keyFile)
 	case ownIsLater(chain, key):

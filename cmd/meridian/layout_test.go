@@ -21,6 +21,9 @@ const modulePath = "meridian"
 // codeFolders are the only top-level folders that may hold Go files.
 var codeFolders = []string{"cmd", "crypto", "store", "cluster", "deploy"}
 
+// forAll is the layer that every other may import.
+const forAll = "store/bounded"
+
 // layer is a folder with everything below it that is no layer of its own.
 type layer struct {
 	folder  string
@@ -99,6 +102,7 @@ var layers = []layer{
 	{folder: "cluster/faults", imports: []string{"cluster/mutant", "cluster/api/client", "cluster",
 		"cluster/migrate", "cluster/migrate/rowfile", "cluster/migrate/folder", "cluster/transport", "store", "crypto", "crypto/seal"}}, // tests only
 	{folder: "store/durable"}, // whoever keeps files may use it
+	{folder: forAll},
 	{folder: "store", imports: []string{"crypto", "store/durable"}, never: []string{"net", "github.com/hashicorp", "google.golang.org/grpc"}},
 	{folder: "crypto/seal", imports: []string{"crypto", "store/durable"}},
 	{folder: "crypto", never: []string{"net", "go.etcd.io", "github.com/hashicorp", "google.golang.org"}},
@@ -193,7 +197,7 @@ func importFault(own layer, imported string) string {
 	switch {
 	case !ok:
 		return fmt.Sprintf("imports %s, which is in no layer", imported)
-	case target.folder == own.folder || slices.Contains(own.imports, target.folder):
+	case target.folder == own.folder || target.folder == forAll || slices.Contains(own.imports, target.folder):
 		return ""
 	}
 	return fmt.Sprintf("%s may not import %s: imports run from cmd inwards to crypto", own.folder, imported)

@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"syscall"
 
@@ -24,6 +25,10 @@ func main() {
 	// Before anything can create a file: what this program writes is for its
 	// own user only, whatever a library asks for.
 	syscall.Umask(0o077)
+	// Nearly every verb holds a secret, if only that of an access key.
+	if err := cli.Harden(); err != nil {
+		fmt.Fprintln(os.Stderr, "Warning: a core dump or a debugger may show what this process holds:", err)
+	}
 	os.Exit(run(os.Args[1:]))
 }
 
@@ -40,6 +45,9 @@ func newRoot() *cobra.Command {
 		Use:   "meridian",
 		Short: "A key service that speaks the Alibaba Cloud KMS API",
 		Long: `A key service that speaks the Alibaba Cloud KMS API.
+
+Other users of a host can read the arguments of a command: give real secrets on
+stdin or in a file.
 
 Every verb ends with one of these exit codes: 0 done, 1 failed, 2 usage, 3 not found,
 4 denied, 5 unavailable or sealed, 6 verification failed, 7 some rows failed,

@@ -120,22 +120,23 @@ func lookInto(t *testing.T, p *os.Process) []byte {
 	return memoryOf(t, p.Pid)
 }
 
-// memoryOf is what a stopped process has in its writable memory.
+// memoryOf is what a stopped process has in its writable memory; nil if this user may not see it.
 func memoryOf(t *testing.T, pid int) []byte {
 	t.Helper()
 	maps, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", pid))
-	if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrPermission) {
 		t.Fatal(err)
 	}
 	mem, err := os.Open(fmt.Sprintf("/proc/%d/mem", pid))
 	if errors.Is(err, fs.ErrPermission) {
-		t.Skip("this user may not read the memory of its own processes")
+		t.Log("memory is not searched: the process is closed to all but root")
+		return nil
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer mem.Close()
-	var all []byte
+	all := []byte{}
 	for line := range strings.Lines(string(maps)) {
 		place, rest, _ := strings.Cut(line, " ")
 		low, high, _ := strings.Cut(place, "-")
@@ -228,7 +229,7 @@ func TestBlindWays(t *testing.T) {
 				_ = c.Process.Kill()
 				t.Fatalf("it does not end: %v", <-ended)
 			}
-			if !bytes.Contains(memory, []byte("a mark to be found")) {
+			if memory != nil && !bytes.Contains(memory, []byte("a mark to be found")) {
 				t.Error("what was read of the mover's memory does not even have its rows")
 			}
 			passed := append(recorders[0].recorded(), recorders[1].recorded()...)

@@ -20,6 +20,7 @@ import (
 
 	"meridian/cluster/api/batch"
 	"meridian/crypto"
+	"meridian/store/bounded"
 )
 
 // Signature is the scheme by which requests are signed.
@@ -44,7 +45,7 @@ const (
 
 	dialTimeout    = 3 * time.Second
 	maxAnswerBytes = 8 << 20
-	idlePerHost    = 256
+	idlePerHost    = 1024
 	minFIPSSecret  = 14 // bytes; crypto/hmac wants 112 bits, or panics
 )
 
@@ -79,7 +80,7 @@ type Response struct {
 	Node      string        // X-Meridian-Node
 	Index     uint64        // X-Meridian-Index: the state the answer is from; zero if not told
 	Endpoint  string        // that answered
-	Body      []byte        // the whole answer
+	Body      []byte        // the whole answer; who asks for a plaintext wipes it
 	Stream    io.ReadCloser // in its place, from Download; the caller closes it
 }
 
@@ -281,13 +282,19 @@ func (c *Client) attempt(ctx context.Context, endpoint *url.URL, asked *call, ou
 func (c *Client) exchange(ctx context.Context, endpoint *url.URL, asked *call, out any) (Response, error) {
 	action := asked.action
 	signed := c.sign(endpoint, asked)
+	defer clear(signed.stringToSign)
+	var sent wiper
+	if asked.rows == nil { // rows are the caller's
+		sent.form = signed.body
+	}
+	defer sent.end()
 	req, err := signed.request(ctx)
 	if err != nil {
 		return Response{}, err
 	}
 	resp := Response{Endpoint: endpoint.String()}
 	var used connection
-	answer, err := c.http.Do(used.follow(req))
+	answer, err := c.http.Do(used.follow(sent.follow(req)))
 	if err != nil {
 		return resp, transportError(action, endpoint, used.explain(err))
 	}
@@ -299,12 +306,12 @@ func (c *Client) exchange(ctx context.Context, endpoint *url.URL, asked *call, o
 		return resp, nil
 	}
 	defer answer.Body.Close()
-	resp.Body, err = readAnswer(answer)
-	if err != nil {
-		return resp, transportError(action, endpoint, err)
-	}
-	if len(resp.Body) > maxAnswerBytes {
+	switch resp.Body, err = readAnswer(answer); {
+	case errors.Is(err, bounded.ErrTooLong):
 		return resp, fmt.Errorf("%s: %w: it is over 8 MiB", endpoint, errAnswer)
+	case err != nil:
+		clear(resp.Body)
+		return resp, transportError(action, endpoint, err)
 	}
 	if asked.rows != nil && answer.StatusCode == http.StatusOK {
 		if t := answer.Header.Get("Content-Type"); t != batch.ContentType {
@@ -322,7 +329,7 @@ func readAnswer(answer *http.Response) ([]byte, error) {
 		_, err := io.ReadFull(answer.Body, b)
 		return b, err
 	}
-	return io.ReadAll(io.LimitReader(answer.Body, maxAnswerBytes+1))
+	return bounded.Read(answer.Body, "the answer", maxAnswerBytes)
 }
 
 // decode reads the members of an answer.

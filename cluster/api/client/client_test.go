@@ -329,14 +329,14 @@ func TestSignaturesAgainstVectors(t *testing.T) {
 			params := decodeVector(t, rawQuery+"&"+v.Body)
 			newHash := hashOf(params["SignatureMethod"])
 			delete(params, "Signature")
-			got := textV1(v.Method, params)
+			got := string(textV1(v.Method, params))
 			if signature := macBase64(newHash, append(slices.Clone(secret), '&'), got); got != v.Server.StringToSign || signature != v.Given {
 				t.Errorf("%s: %q, %s", v.ID, got, signature)
 			}
 			continue
 		}
 		headers, bodyHash := signedOfVector(t, v.Headers)
-		canonical, _ := canonicalV3(v.Method, encodeParams(decodeVector(t, rawQuery)), headers, bodyHash)
+		canonical, _ := canonicalV3(v.Method, string(encodeParams(decodeVector(t, rawQuery))), headers, bodyHash)
 		got := textV3(canonical)
 		if signature := macHex(secret, got); canonical != v.Server.Canonical || got != v.Server.StringToSign || !strings.EqualFold(signature, v.Given) {
 			t.Errorf("%s: %q, %s", v.ID, canonical, signature)

@@ -61,7 +61,7 @@ func readError(resp *Response, status int, signed *signedRequest) error {
 	e := &Error{Code: body.Code, Message: body.Message, Recommend: body.Recommend, RequestID: resp.RequestID,
 		HostID: body.HostId, Status: status, Endpoint: resp.Endpoint}
 	if body.Code == "SignatureDoesNotMatch" {
-		e.Signed = signed.stringToSign
+		e.Signed = string(signed.stringToSign)
 	}
 	return e
 }

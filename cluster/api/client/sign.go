@@ -33,7 +33,7 @@ type signedRequest struct {
 	headers      [][2]string // without Host, lower-case names
 	body         []byte
 	canonical    string // V3 only
-	stringToSign string
+	stringToSign []byte
 }
 
 // sign signs one attempt at an action, with a nonce of its own.
@@ -57,11 +57,15 @@ func (c *Client) signV1(endpoint *url.URL, asked *call, nonce, at string) *signe
 	}
 	maps.Copy(all, asked.params)
 	text := textV1(http.MethodPost, all)
-	signature := base64.StdEncoding.EncodeToString(mac(newHash, append(append([]byte{}, c.cfg.Secret...), '&'), text))
+	key := slices.Concat(c.cfg.Secret, []byte("&"))
+	defer clear(key)
+	form := encodeParams(all)
+	defer clear(form)
+	signature := base64.StdEncoding.EncodeToString(mac(newHash, key, text))
 	return &signedRequest{
 		endpoint:     endpoint,
 		headers:      append([][2]string{{"content-type", formType}}, c.wanted()...),
-		body:         []byte(encodeParams(all) + "&Signature=" + escape(signature)),
+		body:         slices.Concat(form, appendEscaped([]byte("&Signature="), signature)),
 		stringToSign: text,
 	}
 }
@@ -70,9 +74,9 @@ func (c *Client) signV3(endpoint *url.URL, asked *call, nonce, at string) *signe
 	s := &signedRequest{endpoint: endpoint}
 	contentType := formType
 	if asked.rows != nil {
-		s.query, s.body, contentType = encodeParams(asked.params), asked.rows, batch.ContentType
+		s.query, s.body, contentType = string(encodeParams(asked.params)), asked.rows, batch.ContentType
 	} else {
-		s.body = []byte(encodeParams(asked.params))
+		s.body = encodeParams(asked.params)
 	}
 	sum := sha256.Sum256(s.body)
 	bodyHash := hex.EncodeToString(sum[:])
@@ -91,7 +95,7 @@ func (c *Client) signV3(endpoint *url.URL, asked *call, nonce, at string) *signe
 	slices.SortFunc(signed, func(a, b [2]string) int { return strings.Compare(a[0], b[0]) })
 	var names string
 	s.canonical, names = canonicalV3(http.MethodPost, s.query, signed, bodyHash)
-	s.stringToSign = textV3(s.canonical)
+	s.stringToSign = []byte(textV3(s.canonical))
 	signature := hex.EncodeToString(mac(sha256.New, c.cfg.Secret, s.stringToSign))
 	s.headers = append(s.headers, [2]string{"authorization",
 		"ACS3-HMAC-SHA256 Credential=" + c.cfg.AccessKeyID + ",SignedHeaders=" + names + ",Signature=" + signature})
@@ -110,8 +114,10 @@ func (c *Client) wanted() (headers [][2]string) {
 }
 
 // textV1 is the text that V1 signs. Parameters are without Signature.
-func textV1(method string, params map[string]string) string {
-	return method + "&%2F&" + escape(encodeParams(params))
+func textV1(method string, params map[string]string) []byte {
+	form := encodeParams(params)
+	defer clear(form)
+	return appendEscaped(slices.Grow([]byte(method+"&%2F&"), 3*len(form)), form)
 }
 
 // canonicalV3 is the canonical request of V3, and its list of signed headers. Headers are sorted, with lower-case names.
@@ -132,26 +138,41 @@ func textV3(canonical string) string {
 	return "ACS3-HMAC-SHA256\n" + hex.EncodeToString(sum[:])
 }
 
-func mac(newHash func() hash.Hash, key []byte, text string) []byte {
+func mac(newHash func() hash.Hash, key []byte, text []byte) []byte {
 	h := hmac.New(newHash, key)
-	h.Write([]byte(text))
+	h.Write(text)
 	return h.Sum(nil)
 }
 
-// encodeParams joins the parameters, sorted by name, with all bytes encoded but A-Z a-z 0-9 - _ . ~.
-func encodeParams(params map[string]string) string {
-	form := make(url.Values, len(params))
+// encodeParams joins the parameters, sorted by name. Unlike net/url it leaves no copy but the one that it returns.
+func encodeParams(params map[string]string) []byte {
+	room := 0
 	for name, value := range params {
-		form.Set(name, value)
+		room += 3*(len(name)+len(value)) + len("&=")
 	}
-	return spaces.Replace(form.Encode())
+	form := make([]byte, 0, room)
+	for i, name := range slices.Sorted(maps.Keys(params)) {
+		if i > 0 {
+			form = append(form, '&')
+		}
+		form = appendEscaped(append(appendEscaped(form, name), '='), params[name])
+	}
+	return form
 }
 
-// escape encodes one text as encodeParams does.
-func escape(s string) string { return spaces.Replace(url.QueryEscape(s)) }
-
-// spaces writes them as signatures have them: net/url makes each a plus sign, and no other byte.
-var spaces = strings.NewReplacer("+", "%20")
+// appendEscaped appends a text with all bytes encoded but A-Z a-z 0-9 - _ . ~.
+func appendEscaped[T string | []byte](b []byte, text T) []byte {
+	const digits = "0123456789ABCDEF"
+	for i := range len(text) {
+		switch c := text[i]; {
+		case 'A' <= c && c <= 'Z', 'a' <= c && c <= 'z', '0' <= c && c <= '9', c == '-', c == '_', c == '.', c == '~':
+			b = append(b, c)
+		default:
+			b = append(b, '%', digits[c>>4], digits[c&15])
+		}
+	}
+	return b
+}
 
 // request makes the HTTP request. Always POST: the transport would repeat a GET by itself, with the same nonce.
 func (s *signedRequest) request(ctx context.Context) (*http.Request, error) {

@@ -18,6 +18,7 @@ import (
 	"meridian/cluster/migrate/rowfile"
 	"meridian/crypto"
 	"meridian/crypto/blobtext"
+	"meridian/store/bounded"
 	"meridian/store/durable"
 )
 
@@ -303,12 +304,12 @@ func readSmall(root *os.Root, at string, info fs.FileInfo, most int) ([]byte, *r
 	if opened, err := file.Stat(); err != nil || !opened.Mode().IsRegular() || !os.SameFile(info, opened) {
 		return nil, rowfile.FaultOf(rowfile.FaultChanged, "another writer replaced it meanwhile")
 	}
-	content, err := io.ReadAll(io.LimitReader(file, int64(most)+1))
+	content, err := bounded.Read(file, "it", most)
 	switch {
+	case errors.Is(err, bounded.ErrTooLong):
+		return nil, rowfile.FaultOf(rowfile.FaultNoBlob, "%v", err)
 	case err != nil:
 		return nil, rowfile.FaultOf(FaultFile, "%v", err)
-	case len(content) > most:
-		return nil, rowfile.FaultOf(rowfile.FaultNoBlob, "it is longer than %d bytes", most)
 	}
 	return content, nil
 }

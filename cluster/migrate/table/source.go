@@ -18,6 +18,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
+
+	"meridian/store/bounded"
 )
 
 // Source is a database to connect to. It may hold a password, and shows none.
@@ -179,7 +181,7 @@ func parseMySQL(text string) (*Source, error) {
 
 // trusting is TLS that believes the authorities of a file alone.
 func trusting(file, host string) (*tls.Config, error) {
-	text, err := os.ReadFile(file)
+	text, err := bounded.ReadFile(file, bounded.Settings)
 	if err != nil {
 		return nil, fmt.Errorf("ssl-ca: %w", err)
 	}

@@ -3,11 +3,12 @@ package bench
 import (
 	"bytes"
 	"fmt"
-	"os"
 	"strconv"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"meridian/store/bounded"
 )
 
 // clockTicks is USER_HZ, in which /proc counts; 100 on every Linux that Go runs on.
@@ -34,7 +35,7 @@ func CPU(pid int) (time.Duration, error) {
 }
 
 func statCPU(pid int) (time.Duration, error) {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	text, err := bounded.ReadFile(fmt.Sprintf("/proc/%d/stat", pid), bounded.Settings)
 	if err != nil {
 		return 0, err
 	}

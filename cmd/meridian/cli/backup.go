@@ -10,6 +10,7 @@ import (
 	"meridian/cluster/backup"
 	"meridian/cmd/meridian/config"
 	"meridian/crypto/seal"
+	"meridian/store/bounded"
 )
 
 // RootKey is a copy of a root key, which the caller closes.
@@ -21,12 +22,7 @@ type RootKey struct {
 // ReadRootKey reads the file of --root-key.
 func ReadRootKey(path string) (k RootKey, err error) {
 	const most = 64 << 10 // it may be the backup, by mistake
-	f, err := os.Open(path)
-	if err == nil {
-		defer f.Close()
-		k.Text, err = io.ReadAll(io.LimitReader(f, most))
-	}
-	if err == nil {
+	if k.Text, err = bounded.ReadFile(path, most); err == nil {
 		k.Provider, err = seal.OpenCopy(path, k.Text)
 	}
 	if err != nil {

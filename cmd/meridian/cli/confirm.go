@@ -71,12 +71,19 @@ func (f *ConfirmFlags) Confirm(ctx context.Context, s *Session, k Key, name, doi
 // WantTyped asks for a name to be typed.
 func (s *Session) WantTyped(name, doing string) error {
 	fmt.Fprintf(s.Err, "\nType %s to %s: ", name, doing)
-	line, err := bufio.NewReader(s.In).ReadString('\n')
-	if err != nil && !errors.Is(err, io.EOF) {
+	line, err := ReadLine(s.In)
+	if err != nil {
 		return err
 	}
-	if strings.TrimSpace(line) != name {
+	if line != name {
 		return Fail(ExitFailed, errors.New("that is something else; nothing was changed"))
 	}
 	return nil
+}
+
+// ReadLine reads the answer to a question, without blanks around it.
+func ReadLine(in io.Reader) (string, error) {
+	lines := bufio.NewScanner(in) // which bounds a line
+	lines.Scan()
+	return strings.TrimSpace(lines.Text()), lines.Err()
 }

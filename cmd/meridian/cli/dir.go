@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"meridian/store/bounded"
 )
 
 const (
@@ -40,7 +42,7 @@ func ConfigIn(dir string) (string, error) {
 			continue
 		}
 		path := filepath.Join(dir, e.Name())
-		text, err := os.ReadFile(path)
+		text, err := bounded.ReadFile(path, bounded.Settings)
 		if err != nil {
 			return "", err
 		}

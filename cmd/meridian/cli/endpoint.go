@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -18,6 +19,7 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/crypto"
+	"meridian/store/bounded"
 )
 
 // ClientFlags say which endpoint to call and as whom. What is not given comes
@@ -248,7 +250,7 @@ func (t *Target) readCA() error {
 	if t.caFile == "" {
 		return nil
 	}
-	pem, err := os.ReadFile(t.caFile)
+	pem, err := bounded.ReadFile(t.caFile, bounded.Settings)
 	if errors.Is(err, fs.ErrNotExist) && t.caFile == firstEnv("MERIDIAN_CA_FILE") {
 		return UsageError(`MERIDIAN_CA_FILE names a file that is gone: %s. If "meridian dev env" set it, dev was started anew since: eval it again`, t.caFile)
 	}
@@ -391,15 +393,15 @@ func (f *ClientFlags) readSecret(sameAsEnv bool, envSecret string, in io.Reader)
 
 // ReadSecretFrom reads the one line of a secret; name is for errors.
 func ReadSecretFrom(r io.Reader, name string) (crypto.Secret, error) {
-	text, err := io.ReadAll(io.LimitReader(r, maxSecret+1))
-	if err != nil {
-		return nil, err
-	}
-	secret := strings.TrimRight(string(text), "\r\n")
-	if secret == "" || len(text) > maxSecret {
+	text, err := bounded.Read(r, name, maxSecret)
+	secret := bytes.TrimRight(text, "\r\n")
+	switch {
+	case errors.Is(err, bounded.ErrTooLong):
+		return nil, UsageError("%w: want one line with the secret", err)
+	case err == nil && len(secret) == 0:
 		return nil, UsageError("%s: want one line with the secret", name)
 	}
-	return crypto.Secret(secret), nil
+	return secret, err
 }
 
 // firstEnv is the first variable that is set, without a line end behind it, as files and `echo` leave one.

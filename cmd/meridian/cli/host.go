@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"meridian/cmd/meridian/config"
+	"meridian/store/bounded"
 )
 
 // HostConfig returns the configuration of this host's node, the first in NodeDirs. Error: fs.ErrNotExist.
@@ -58,7 +59,7 @@ func authorityOf(api config.APIListener) ([]byte, error) {
 		return nil, nil
 	}
 	path := cmp.Or(api.TLS.CA, api.TLS.Cert)
-	text, err := os.ReadFile(path)
+	text, err := bounded.ReadFile(path, bounded.Settings)
 	if err != nil {
 		return nil, err
 	}

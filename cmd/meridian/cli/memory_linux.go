@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"meridian/store/bounded"
 )
 
 // machineMemory is what the process may use, in bytes: its cgroup's limit, else
@@ -28,13 +30,13 @@ func machineMemory() int64 {
 // ReadCgroup reads a value of this process's cgroup (version 2), without the
 // line end.
 func ReadCgroup(name string) (string, error) {
-	self, err := os.ReadFile("/proc/self/cgroup")
+	self, err := bounded.ReadFile("/proc/self/cgroup", bounded.Settings)
 	if err != nil {
 		return "", err
 	}
 	for line := range strings.Lines(string(self)) {
 		if path, ok := strings.CutPrefix(strings.TrimSpace(line), "0::"); ok {
-			text, err := os.ReadFile(filepath.Join("/sys/fs/cgroup", path, name))
+			text, err := bounded.ReadFile(filepath.Join("/sys/fs/cgroup", path, name), bounded.Settings)
 			return strings.TrimSpace(string(text)), err
 		}
 	}

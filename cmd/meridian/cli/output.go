@@ -91,13 +91,13 @@ func (p *Printer) Value(v any, table func(w io.Writer)) error {
 		if err != nil {
 			return err
 		}
-		b.Write(append(text, '\n'))
+		moveLine(&b, text)
 	case "jsonl":
 		text, err := json.Marshal(v)
 		if err != nil {
 			return err
 		}
-		b.Write(append(text, '\n'))
+		moveLine(&b, text)
 	case "yaml":
 		if err := writeYAML(&b, v); err != nil {
 			return err
@@ -105,8 +105,17 @@ func (p *Printer) Value(v any, table func(w io.Writer)) error {
 	default:
 		table(&b)
 	}
+	defer clear(b.Bytes())
 	_, err := p.Out.Write(b.Bytes())
 	return err
+}
+
+// moveLine makes a line of a text, and leaves no other copy: it may hold a plaintext.
+func moveLine(b *bytes.Buffer, text []byte) {
+	b.Grow(len(text) + 1)
+	b.Write(text)
+	b.WriteByte('\n')
+	clear(text)
 }
 
 // Rows writes a list: one object with everything for json and yaml, one line an
@@ -201,6 +210,7 @@ func writeYAML(w io.Writer, v any) error {
 	if err != nil {
 		return err
 	}
+	defer clear(text)
 	var node yaml.Node
 	if err := yaml.Unmarshal(text, &node); err != nil {
 		return err

@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"meridian/store/bounded"
 )
 
 // cliProfile is the part of a profile of the official CLI that is used here
@@ -37,7 +39,7 @@ func (f *ClientFlags) readProfile() (*cliProfile, error) {
 		}
 		path = filepath.Join(home, ".aliyun", "config.json")
 	}
-	text, err := os.ReadFile(path)
+	text, err := bounded.ReadFile(path, bounded.Settings)
 	if errors.Is(err, fs.ErrNotExist) && !asked {
 		return nil, nil
 	}

@@ -12,6 +12,8 @@ import (
 	"syscall"
 
 	"github.com/google/renameio/v2"
+
+	"meridian/store/bounded"
 )
 
 // ReadyFile describes running regions: where they listen, what to trust and
@@ -99,7 +101,7 @@ func ReadPrivateFile(path string) (*ReadyFile, error) {
 			return nil, err
 		}
 	}
-	text, err := os.ReadFile(path)
+	text, err := bounded.ReadFile(path, bounded.Settings)
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"meridian/cmd/meridian/config"
+	"meridian/store/bounded"
 )
 
 // ReadRegionsFile reads the file of --regions, YAML or JSON, such as a ready file.
@@ -24,7 +25,7 @@ func ReadRegionsFile(path string) (*ReadyFile, error) {
 
 // ReadRegions reads such a file from a stream.
 func ReadRegions(in io.Reader, path string) (*ReadyFile, error) {
-	text, err := io.ReadAll(in)
+	text, err := bounded.Read(in, path, bounded.Settings)
 	if err != nil {
 		return nil, err
 	}

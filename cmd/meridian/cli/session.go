@@ -100,6 +100,7 @@ func (s *Session) Send(ctx context.Context, action string, params map[string]str
 		return client.Response{}, s.print(s.Client.Explain(action, params))
 	}
 	resp, err := untilTaken(ctx, func() (client.Response, error) { return s.Client.Call(ctx, action, params, out) })
+	clear(resp.Body) // it may hold a plaintext
 	return resp, s.CallError(err, resp.Node)
 }
 

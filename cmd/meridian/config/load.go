@@ -5,13 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"meridian/store/bounded"
 )
 
 // EnvPrefix starts the name of every environment variable that sets a value.
@@ -52,7 +53,7 @@ func Load(o Options) (*Loaded, error) {
 	dir := path // that relative paths count from
 	var layers []*reader
 	if o.File != "" {
-		text, err := os.ReadFile(path)
+		text, err := bounded.ReadFile(path, bounded.Settings)
 		if err != nil {
 			return nil, err
 		}

@@ -4,13 +4,13 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 
 	"meridian/crypto"
+	"meridian/store/bounded"
 )
 
 // SecretRef says where a secret is: file://PATH or env://NAME. It is never the
@@ -68,12 +68,9 @@ func (r SecretRef) Read(lookup func(string) (string, bool)) (crypto.Secret, erro
 	if !crypto.ClosedToOthers(info) {
 		return nil, fmt.Errorf("%s is open to others (mode %04o): chmod go= %s", path, info.Mode().Perm(), path)
 	}
-	text, err := io.ReadAll(io.LimitReader(f, maxSecretBytes+1))
+	text, err := bounded.Read(f, path, maxSecretBytes)
 	if err != nil {
 		return nil, err
-	}
-	if len(text) > maxSecretBytes {
-		return nil, fmt.Errorf("%s is longer than %d bytes", path, maxSecretBytes)
 	}
 	text = bytes.TrimRight(text, "\r\n")
 	if len(text) == 0 {

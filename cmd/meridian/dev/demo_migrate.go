@@ -16,6 +16,7 @@ import (
 	"meridian/cmd/meridian/cli"
 	"meridian/cmd/meridian/devregion"
 	"meridian/crypto"
+	"meridian/store/bounded"
 )
 
 // demoRows is how many data keys the demo moves in bulk.
@@ -86,7 +87,7 @@ func (d *demo) makeRows(ctx context.Context, r *devregion.Region, path string) (
 
 // demoSide is a region as a migration sees it.
 func demoSide(r *devregion.Region) (*migrate.Region, error) {
-	ca, err := os.ReadFile(r.CAFile)
+	ca, err := bounded.ReadFile(r.CAFile, bounded.Settings)
 	if err != nil {
 		return nil, err
 	}

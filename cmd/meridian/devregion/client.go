@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"time"
 
 	"meridian/cluster/api/client"
 	"meridian/crypto"
+	"meridian/store/bounded"
 )
 
 // DemoAlias names the key that every development region has once it serves.
@@ -18,7 +18,7 @@ const DemoAlias = "alias/demo"
 
 // Client calls nodes of the region, in the order given.
 func (r *Region) Client(nodes ...*Node) (*client.Client, error) {
-	ca, err := os.ReadFile(r.CAFile)
+	ca, err := bounded.ReadFile(r.CAFile, bounded.Settings)
 	if err != nil {
 		return nil, err
 	}

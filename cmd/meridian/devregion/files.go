@@ -1,7 +1,6 @@
 package devregion
 
 import (
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -79,7 +78,7 @@ func (r *Region) certificatesGood() bool {
 	for _, n := range r.Nodes {
 		for _, kind := range []string{".api", ".cluster"} {
 			base := filepath.Join(r.Dir, n.ID+kind)
-			pair, err := tls.LoadX509KeyPair(base+".crt", base+".key")
+			pair, err := transport.LoadPair(base+".crt", base+".key")
 			if err != nil || time.Until(pair.Leaf.NotAfter) < renewBefore {
 				return false
 			}

@@ -26,6 +26,8 @@ import (
 	"syscall"
 
 	"github.com/google/renameio/v2"
+
+	"meridian/store/bounded"
 )
 
 // The access key of every development region. It is fixed, so that examples
@@ -172,7 +174,7 @@ func Prepare(o Options) (l *Layout, err error) {
 }
 
 func reopen(dir string) (*Layout, error) {
-	text, err := os.ReadFile(filepath.Join(dir, layoutFile))
+	text, err := bounded.ReadFile(filepath.Join(dir, layoutFile), bounded.Settings)
 	if err != nil {
 		return nil, err
 	}

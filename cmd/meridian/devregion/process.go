@@ -13,6 +13,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"meridian/store/bounded"
 )
 
 // ParentPipe is the environment variable by which a server knows the pipe that
@@ -233,10 +235,24 @@ func (n *Node) notReady(ctx context.Context, client *http.Client) string {
 // LogTail is the end of the node's log, to be put behind a message; "" if there
 // is none.
 func (n *Node) LogTail() string {
-	text, err := os.ReadFile(n.LogFile)
+	text, err := endOf(n.LogFile, 64<<10)
 	if err != nil || len(text) == 0 {
 		return ""
 	}
 	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
 	return "; the end of " + n.LogFile + ":\n  " + strings.Join(lines[max(0, len(lines)-5):], "\n  ")
+}
+
+// endOf reads the last bytes of a file.
+func endOf(path string, most int64) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	size, err := f.Seek(0, io.SeekEnd)
+	if err != nil {
+		return nil, err
+	}
+	return bounded.Read(io.NewSectionReader(f, max(0, size-most), most), path, int(most))
 }

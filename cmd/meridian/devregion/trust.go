@@ -1,9 +1,10 @@
 package devregion
 
 import (
-	"os"
 	"path/filepath"
 	"slices"
+
+	"meridian/store/bounded"
 )
 
 // systemBundles is where systems keep the authorities that they trust, in one
@@ -24,7 +25,7 @@ func TrustFile(caFile string) string { return filepath.Join(filepath.Dir(caFile)
 // nothing but the region.
 func trustBundle(ca []byte) []byte {
 	for _, path := range systemBundles {
-		if system, err := os.ReadFile(path); err == nil {
+		if system, err := bounded.ReadFile(path, bounded.Settings); err == nil {
 			return slices.Concat(system, []byte("\n"), ca)
 		}
 	}

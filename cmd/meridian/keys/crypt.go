@@ -1,7 +1,6 @@
 package keys
 
 import (
-	"bufio"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -16,21 +15,21 @@ import (
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/cli"
-	"meridian/crypto"
 )
 
 // cipherAnswer is what the crypto actions answer, each a part of it.
 type cipherAnswer struct {
-	KeyId, KeyVersionId, CiphertextBlob, Plaintext, ExportedDataKey string
+	KeyId, KeyVersionId, CiphertextBlob, ExportedDataKey string
+	Plaintext                                            client.Plaintext
 }
 
 // cryptView is the result of a crypto verb for programs.
 type cryptView struct {
-	KeyID      string `json:"key_id"`
-	Version    string `json:"key_version_id"`
-	Ciphertext string `json:"ciphertext_blob,omitempty"`   // Base64
-	Plaintext  string `json:"plaintext,omitempty"`         // Base64
-	Exported   string `json:"exported_data_key,omitempty"` // Base64, under a public key
+	KeyID      string           `json:"key_id"`
+	Version    string           `json:"key_version_id"`
+	Ciphertext string           `json:"ciphertext_blob,omitempty"`   // Base64
+	Plaintext  client.Plaintext `json:"plaintext,omitempty"`         // Base64
+	Exported   string           `json:"exported_data_key,omitempty"` // Base64, under a public key
 	cli.Answered
 }
 
@@ -55,9 +54,13 @@ or stdin, and writes the ciphertext as Base64. A region takes %d bytes unless
 it is set to another number, at most %d. Larger data is encrypted with a data
 key: meridian datakey.
 
+Other users of this host can read the argument, and a shell keeps it in its
+history: give a real secret on stdin or in a file.
+
 Under an asymmetric key the ciphertext is what RSA or SM2 makes, without a word
 of the key: "meridian decrypt --key KEY" opens it. RSA_2048 takes 190 bytes.`, actions.DefaultPlaintext, actions.MaxPlaintext),
 		Example: `  meridian encrypt alias/demo hello
+  meridian encrypt alias/payments < password.txt > password.enc
   meridian encrypt alias/payments --in card.json --out card.enc --context app=pay`,
 		Args:              cobra.RangeArgs(1, 2),
 		ValidArgsFunction: v.CompleteKeys,
@@ -75,8 +78,10 @@ of the key: "meridian decrypt --key KEY" opens it. RSA_2048 takes 190 bytes.`, a
 		if err != nil {
 			return err
 		}
-		defer crypto.Secret(plaintext).Wipe()
-		params["KeyId"], params["Plaintext"] = key, base64.StdEncoding.EncodeToString(plaintext)
+		encoded := client.PlaintextOf(plaintext)
+		clear(plaintext)
+		defer encoded.Wipe()
+		params["KeyId"], params["Plaintext"] = key, encoded.Param()
 		var answer cryptView
 		if pair.given() {
 			answer, err = pair.encrypt(ctx, s, params, dryRun)
@@ -146,6 +151,7 @@ What was encrypted under an asymmetric key, here or by openssl, names no key:
 		} else {
 			answer, err = crypt(ctx, s, "Decrypt", params, dryRun)
 		}
+		defer answer.Plaintext.Wipe()
 		switch {
 		case err != nil:
 			return err
@@ -200,7 +206,8 @@ func probe(ctx context.Context, s *cli.Session, action string, params map[string
 		_, err := s.Call(ctx, action, params, nil)
 		return err
 	}
-	_, err := s.Client.Call(ctx, action, params, nil)
+	resp, err := s.Client.Call(ctx, action, params, nil)
+	clear(resp.Body)
 	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == "DryRunOperationError" {
 		return nil
 	}
@@ -227,10 +234,6 @@ func askTerminal(s *cli.Session, question string) (bool, error) {
 		in = tty
 	}
 	fmt.Fprintf(s.Err, "%s [y/N] ", question)
-	line, err := bufio.NewReader(in).ReadString('\n')
-	if err != nil && !errors.Is(err, io.EOF) {
-		return false, err
-	}
-	answer := strings.ToLower(strings.TrimSpace(line))
-	return answer == "y" || answer == "yes", nil
+	line, err := cli.ReadLine(in)
+	return strings.EqualFold(line, "y") || strings.EqualFold(line, "yes"), err
 }

@@ -14,9 +14,11 @@ import (
 	"github.com/google/renameio/v2"
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/cli"
 	"meridian/crypto"
 	"meridian/crypto/blobtext"
+	"meridian/store/bounded"
 )
 
 // dataFlags say where the data of a crypto verb comes from and goes to.
@@ -38,34 +40,43 @@ func (f *dataFlags) addOutTo(c *cobra.Command) {
 // read takes the data from the argument, the file or stdin, and refuses more
 // than limit bytes and nothing at all.
 func (f *dataFlags) read(s *cli.Session, arg []string, what string, limit int) ([]byte, error) {
-	var data []byte
-	switch {
-	case len(arg) == 1 && f.in != "":
-		return nil, cli.UsageError("%s is given twice, as an argument and by --in", what)
-	case len(arg) == 1:
-		data = []byte(arg[0])
-	default:
-		var err error
-		if data, err = f.readStream(s, what, limit); err != nil {
-			return nil, err
-		}
-	}
-	if len(data) > limit {
-		return nil, cli.UsageError("%s is longer than %d bytes. Encrypt larger data with a data key: meridian datakey", what, limit)
-	}
-	if len(data) == 0 {
-		return nil, cli.UsageError("%s is empty", what)
-	}
-	return data, nil
-}
-
-func (f *dataFlags) readStream(s *cli.Session, what string, limit int) ([]byte, error) {
-	from, err := openIn(s, f.in, what)
+	from, err := f.open(s, arg, what)
 	if err != nil {
 		return nil, err
 	}
 	defer from.Close()
-	return io.ReadAll(io.LimitReader(from, int64(limit)+1))
+	data, err := bounded.Read(from, what, limit)
+	switch {
+	case errors.Is(err, bounded.ErrTooLong):
+		return nil, cli.UsageError("%w. Encrypt larger data with a data key: meridian datakey", err)
+	case err == nil && len(data) == 0:
+		return nil, cli.UsageError("%s is empty", what)
+	}
+	return data, err
+}
+
+func (f *dataFlags) open(s *cli.Session, arg []string, what string) (io.ReadCloser, error) {
+	switch {
+	case len(arg) == 0:
+		return openIn(s, f.in, what)
+	case f.in != "":
+		return nil, cli.UsageError("%s is given twice, as an argument and by --in", what)
+	}
+	return io.NopCloser(strings.NewReader(arg[0])), nil
+}
+
+// readIn reads what openIn opens.
+func readIn(s *cli.Session, path, what string, limit int) ([]byte, error) {
+	from, err := openIn(s, path, what)
+	if err != nil {
+		return nil, err
+	}
+	defer from.Close()
+	data, err := bounded.Read(from, what, limit)
+	if errors.Is(err, bounded.ErrTooLong) {
+		return nil, cli.UsageError("%w", err)
+	}
+	return data, err
 }
 
 // openIn opens what --in names, or stdin, where a terminal is told what to type.
@@ -182,11 +193,11 @@ func holdsText(blob []byte) bool {
 }
 
 // plaintextOf is what the Plaintext of an answer stands for.
-func plaintextOf(answered string, text bool) ([]byte, error) {
+func plaintextOf(answered client.Plaintext, text bool) ([]byte, error) {
 	if text {
-		return []byte(answered), nil
+		return answered, nil
 	}
-	return base64.StdEncoding.DecodeString(answered)
+	return answered.Decode()
 }
 
 // writePlaintext writes a result whose point is a plaintext.
@@ -201,6 +212,7 @@ func (f *dataFlags) writePlaintext(s *cli.Session, v cryptView, text bool) error
 	defer crypto.Secret(plaintext).Wipe()
 	if f.out == "" && cli.IsTerminal(s.Out) && !bytes.HasSuffix(plaintext, []byte("\n")) {
 		plaintext = append(plaintext, '\n') // for the prompt
+		defer clear(plaintext)              // it may have moved
 	}
 	return f.write(s, plaintext)
 }
@@ -214,6 +226,7 @@ func (f *dataFlags) writeResult(s *cli.Session, v any, table func(w io.Writer)) 
 	if err := p.Value(v, table); err != nil {
 		return err
 	}
+	defer clear(b.Bytes())
 	return f.write(s, b.Bytes())
 }
 

@@ -2,7 +2,6 @@ package keys
 
 import (
 	"context"
-	"encoding/base64"
 	"errors"
 	"strconv"
 
@@ -48,6 +47,7 @@ has the private half.`,
 			return err
 		}
 		answer, err := crypt(ctx, s, action, params, f.dryRun)
+		defer answer.Plaintext.Wipe()
 		switch {
 		case err != nil:
 			return err
@@ -126,7 +126,7 @@ func (f *datakeyFlags) check(s *cli.Session) error {
 // write writes the data key in the forms that were asked for.
 func (f *datakeyFlags) write(s *cli.Session, answer cryptView) error {
 	if f.plaintextOut != "" {
-		opened, err := base64.StdEncoding.DecodeString(answer.Plaintext)
+		opened, err := answer.Plaintext.Decode()
 		if err != nil {
 			return errors.New("the answer's plaintext is no Base64")
 		}
@@ -141,7 +141,7 @@ func (f *datakeyFlags) write(s *cli.Session, answer cryptView) error {
 		}
 	}
 	if !f.plaintext {
-		answer.Plaintext = ""
+		answer.Plaintext = nil
 	}
 	return f.data.writeBlob(s, answer, f.raw)
 }

@@ -81,7 +81,9 @@ func (f *messageFlags) read(s *cli.Session, hashes ...hash.Hash) error {
 	for _, h := range hashes {
 		all = append(all, h)
 	}
-	_, err = io.Copy(io.MultiWriter(all...), from)
+	buffer := make([]byte, 32<<10)
+	defer clear(buffer)
+	_, err = io.CopyBuffer(io.MultiWriter(all...), struct{ io.Reader }{from}, buffer) // a file would bring its own buffer
 	return err
 }
 

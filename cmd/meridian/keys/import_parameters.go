@@ -19,6 +19,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/cli"
 	"meridian/crypto"
+	"meridian/store/bounded"
 )
 
 // Files that `meridian key import --parameters-only` writes.
@@ -178,17 +179,9 @@ const maxSmallFile = 64 << 10
 
 // readSmall reads a file that a flag names.
 func readSmall(flag, path string) ([]byte, error) {
-	file, err := os.Open(path)
+	data, err := bounded.ReadFile(path, maxSmallFile)
 	if err != nil {
 		return nil, cli.UsageError("%s: %w", flag, err)
-	}
-	defer file.Close()
-	data, err := io.ReadAll(io.LimitReader(file, maxSmallFile+1))
-	if err != nil {
-		return nil, cli.UsageError("%s: %w", flag, err)
-	}
-	if len(data) > maxSmallFile {
-		return nil, cli.UsageError("%s: %s is longer than %d bytes", flag, path, maxSmallFile)
 	}
 	return data, nil
 }

@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/hex"
-	"errors"
 	"fmt"
-	"io"
 	"os"
 	"slices"
 	"strings"
@@ -79,22 +77,7 @@ func (f *materialFlags) readText(s *cli.Session) (crypto.Secret, error) {
 		fmt.Fprintln(s.Err)
 		return text, err
 	}
-	from, err := openIn(s, f.in, "the material")
-	if err != nil {
-		return nil, err
-	}
-	defer from.Close()
-	text := make(crypto.Secret, maxMaterialText+1)
-	n, err := io.ReadFull(from, text)
-	switch {
-	case err == nil:
-		text.Wipe()
-		return nil, cli.UsageError("the material is longer than %d bytes", maxMaterialText)
-	case !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, io.EOF):
-		text.Wipe()
-		return nil, err
-	}
-	return text[:n], nil
+	return readIn(s, f.in, "the material", maxMaterialText)
 }
 
 // decode turns text into bytes of its own.

@@ -98,12 +98,10 @@ The region judges what is in it.`,
 
 // readPolicy reads the text of a policy.
 func (f *dataFlags) readPolicy(s *cli.Session) (string, error) {
-	text, err := f.readStream(s, "the policy", maxPolicyBytes)
+	text, err := readIn(s, f.in, "the policy", maxPolicyBytes)
 	switch {
 	case err != nil:
 		return "", err
-	case len(text) > maxPolicyBytes:
-		return "", cli.UsageError("the policy is longer than %d bytes", maxPolicyBytes)
 	case !json.Valid(text):
 		return "", cli.UsageError("the policy is no JSON: %w", json.Unmarshal(text, new(any)))
 	}

@@ -174,7 +174,8 @@ func (f *reencryptFlags) across(ctx context.Context, v *cli.Verb, s *cli.Session
 	if _, err := from.Call(ctx, "Decrypt", open, &opened); err != nil {
 		return cli.FailAfter(err, "source: ")
 	}
-	seal["Plaintext"] = opened.Plaintext
+	defer opened.Plaintext.Wipe()
+	seal["Plaintext"] = opened.Plaintext.Param()
 	resp, err := to.Call(ctx, "Encrypt", seal, &sealed)
 	if err != nil {
 		return cli.FailAfter(err, "destination %s: ", f.toRegion)

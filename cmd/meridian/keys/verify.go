@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/cli"
+	"meridian/store/bounded"
 )
 
 // verifyView is the result of `meridian verify`.
@@ -88,12 +89,9 @@ func readSignature(s *cli.Session, path string, stdinTaken bool) ([]byte, error)
 	if stdinTaken {
 		return nil, cli.UsageError("--signature-file - and the message cannot both come from stdin")
 	}
-	data, err := io.ReadAll(io.LimitReader(s.In, maxSmallFile+1))
-	switch {
-	case err != nil:
-		return nil, err
-	case len(data) > maxSmallFile:
-		return nil, cli.UsageError("--signature-file -: stdin is longer than %d bytes", maxSmallFile)
+	data, err := bounded.Read(s.In, "stdin", maxSmallFile)
+	if err != nil {
+		return nil, cli.UsageError("--signature-file -: %w", err)
 	}
 	return signatureOf(data)
 }

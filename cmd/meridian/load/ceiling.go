@@ -42,7 +42,7 @@ func serveCeiling(in io.Reader, out io.Writer) error {
 		return cli.UsageError("the ceiling server checks one HMAC-SHA1, which GODEBUG=fips140=only forbids")
 	}
 	lines := bufio.NewReader(in)
-	line, err := lines.ReadBytes('\n')
+	line, err := lines.ReadSlice('\n')
 	if err != nil {
 		return cli.UsageError("this verb is for meridian bench --ceiling alone")
 	}

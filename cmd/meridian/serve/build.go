@@ -24,6 +24,7 @@ import (
 	"meridian/cmd/meridian/config"
 	"meridian/crypto"
 	"meridian/crypto/seal"
+	"meridian/store/bounded"
 )
 
 func newRegistry() *prometheus.Registry {
@@ -39,7 +40,7 @@ func newRegistry() *prometheus.Registry {
 
 // prepareProcess sets what holds for the whole process.
 func (s *server) prepareProcess() {
-	if err := harden(); err != nil {
+	if err := cli.HardenForGood(); err != nil {
 		s.log.Warn("The process's memory is not protected as it should be.", "event", "hardening_failed", "error", err.Error())
 	}
 	if devices := swapInUse(); len(devices) > 0 {
@@ -119,7 +120,7 @@ func (s *server) joinerSettings(withRootKey bool) (settings join.Settings, err e
 		settings.PreviousSecret = keys[1].Secret
 	}
 	if settings.Values, err = cfg.Shared(); err == nil && withRootKey {
-		settings.RootKey, err = os.ReadFile(cfg.Seal.Path)
+		settings.RootKey, err = bounded.ReadFile(cfg.Seal.Path, bounded.Settings)
 	}
 	return settings, err
 }

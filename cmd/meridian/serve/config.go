@@ -20,6 +20,7 @@ import (
 	"meridian/cmd/meridian/cli"
 	"meridian/cmd/meridian/config"
 	"meridian/crypto/seal"
+	"meridian/store/bounded"
 )
 
 // NewConfigCommand is `meridian config`.
@@ -172,7 +173,7 @@ func checkPair(certFile, keyFile string, renews bool) error {
 }
 
 func checkCA(path string) error {
-	text, err := os.ReadFile(path)
+	text, err := bounded.ReadFile(path, bounded.Settings)
 	if err != nil {
 		return err
 	}

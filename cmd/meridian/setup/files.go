@@ -19,6 +19,7 @@ import (
 	"meridian/cluster/join"
 	"meridian/cmd/meridian/cli"
 	"meridian/cmd/meridian/config"
+	"meridian/store/bounded"
 	"meridian/store/durable"
 )
 
@@ -60,7 +61,7 @@ func (h *host) stagedKey(name string) (k key, err error) {
 		name += "-after-" + h.node.Node.ID
 	}
 	path := h.staging(name + ".key")
-	switch k.text, err = os.ReadFile(path); {
+	switch k.text, err = bounded.ReadFile(path, bounded.Settings); {
 	case errors.Is(err, fs.ErrNotExist):
 		if k.Signer, k.text, err = authority.NewKey(); err == nil {
 			err = durable.WriteFile(path, k.text, 0o600)
@@ -103,7 +104,7 @@ func (f files) write() error {
 		if text == nil {
 			continue
 		}
-		old, err := os.ReadFile(path)
+		old, err := bounded.ReadFile(path, bounded.Settings)
 		if err == nil && !bytes.Equal(bytes.TrimSpace(old), bytes.TrimSpace(text)) {
 			err = durable.WriteFile(path+time.Now().UTC().Format(".before-20060102T150405.000"), old, 0o600)
 		}
@@ -121,7 +122,7 @@ func (f files) write() error {
 func (h *host) begin(verb string, flags ...any) bool {
 	sum := sha256.Sum256(fmt.Appendln(nil, h.address, h.name, h.port, h.set, flags))
 	h.heading = fmt.Sprintf("# Written by meridian %s (%x). Every setting: meridian config show --defaults\n", verb, sum[:6])
-	text, err := os.ReadFile(h.file)
+	text, err := bounded.ReadFile(h.file, bounded.Settings)
 	return err == nil && bytes.HasPrefix(text, []byte(h.heading))
 }
 

@@ -37,8 +37,12 @@ when two have joined. TOKEN is printed by "meridian init" and "meridian cluster 
 it from stdin. With --root-key the root key does not travel. Without --address it is the one
 that this host had, or from which it reaches the member.
 
+Other users of this host can read arguments, and a token lets its holder into the region:
+where there are any, give it on stdin.
+
 ` + howItStarts,
 		Example: `  meridian join TOKEN --address 10.0.1.12
+  meridian join - --address 10.0.1.13 < token.txt
   meridian join TOKEN --address 10.0.1.14 --replace hz-3
   meridian join TOKEN --rejoin`,
 		Args: cobra.ExactArgs(1),
@@ -67,6 +71,7 @@ func (j *joiner) readToken(text string, in io.Reader) (err error) {
 		if err != nil {
 			return err
 		}
+		defer line.Wipe()
 		text = string(line)
 	}
 	if j.token, err = join.ParseToken(strings.TrimPrefix(text, "meridian join ")); err != nil {

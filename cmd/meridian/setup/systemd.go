@@ -15,6 +15,7 @@ import (
 	"meridian/cmd/meridian/cli"
 	"meridian/cmd/meridian/config"
 	"meridian/deploy/systemd"
+	"meridian/store/bounded"
 	"meridian/store/durable"
 )
 
@@ -49,13 +50,16 @@ func checkForUnit(cfg *config.Config) error {
 	return err
 }
 
+// maxBinary is many times the size of this program.
+const maxBinary = 512 << 20
+
 // missingBinary returns this program, unless it is where the unit starts it.
 func missingBinary() ([]byte, error) {
-	own, err := os.ReadFile("/proc/self/exe")
+	own, err := bounded.ReadFile("/proc/self/exe", maxBinary)
 	if err != nil {
 		return nil, err
 	}
-	switch there, err := os.ReadFile(unitBinary); {
+	switch there, err := bounded.ReadFile(unitBinary, maxBinary); {
 	case errors.Is(err, fs.ErrNotExist):
 		return own, nil
 	case err != nil || bytes.Equal(own, there):

@@ -1,0 +1,6 @@
+//go:build !linux
+
+package cli
+
+// undumpable is known on Linux only.
+func undumpable() error { return nil }
