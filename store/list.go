@@ -1,7 +1,8 @@
 package store
 
 import (
-	"bytes"
+	"crypto/sha256"
+	"fmt"
 	"time"
 
 	"meridian/crypto"
@@ -9,86 +10,25 @@ import (
 	"meridian/store/storepb"
 )
 
-// listChunk is how many keys are read between two rounds of calls of match.
-const listChunk = 128
+// KeyFilter lets the keys pass that have one of the values of each list, in the
+// words of the API. A nil list lets all pass, an empty one none.
+type KeyFilter struct {
+	States, Specs, Usages, ProtectionLevels []string
+
+	Now time.Time // of the states, see StateAt
+}
+
+// digest is the same for the same lists.
+func (f KeyFilter) digest() [sha256.Size]byte {
+	f.Now = time.Time{}
+	return sha256.Sum256(fmt.Appendf(nil, "%#v", f))
+}
 
 // Keys lists keys by creation, then id: limit of those after the first offset,
-// and how many there are in all. With match it lists and counts those that
-// match accepts, and has to look at every key; without, the total is a
-// counter.
-func (v *View) Keys(offset, limit int, match func(*Key) bool) (page []*Key, total int, err error) {
-	if match == nil {
-		page, err = read(func() ([]*Key, error) { return v.keyPage(offset, limit) })
-		return page, int(v.state.Keys), err
-	}
-	var from []byte
-	for {
-		var chunk []*Key
-		err := guarded(func() (err error) {
-			chunk, from, err = v.keyChunk(from)
-			return err
-		})
-		if err != nil {
-			return nil, 0, err
-		}
-		if len(chunk) == 0 {
-			return page, total, nil
-		}
-		for _, k := range chunk { // outside guarded: match is not ours
-			if !match(k) {
-				continue
-			}
-			if total >= offset && len(page) < limit {
-				page = append(page, k)
-			}
-			total++
-		}
-	}
-}
-
-// keyPage reads a page without looking at the keys before it.
-func (v *View) keyPage(offset, limit int) (page []*Key, err error) {
-	created, err := v.table(record.Created)
-	if err != nil || limit <= 0 || uint64(max(offset, 0)) >= v.state.Keys {
-		return nil, err
-	}
-	c := created.b.Cursor()
-	key, value := c.First()
-	for skip := offset; skip > 0 && key != nil; skip-- {
-		key, value = c.Next()
-	}
-	for ; key != nil && len(page) < limit; key, value = c.Next() {
-		if _, _, err := created.open(key, value); err != nil {
-			return nil, err
-		}
-		k, err := v.createdKey(key)
-		if err != nil {
-			return nil, err
-		}
-		page = append(page, k)
-	}
-	return page, nil
-}
-
-// keyChunk reads the keys that were created after the entry from of Created,
-// nil for the first. It returns the entry of the last one.
-func (v *View) keyChunk(from []byte) (chunk []*Key, last []byte, err error) {
-	created, err := v.table(record.Created)
-	if err != nil {
-		return nil, nil, err
-	}
-	err = created.scanFrom(from, nil, func(key, _ []byte) (bool, error) {
-		if bytes.Equal(key, from) {
-			return true, nil
-		}
-		k, err := v.createdKey(key)
-		if err != nil {
-			return false, err
-		}
-		chunk, last = append(chunk, k), bytes.Clone(key)
-		return len(chunk) < listChunk, nil
-	})
-	return chunk, last, err
+// and how many there are in all. With a filter the first page has to look at
+// every key; the others go on from where one ended.
+func (v *View) Keys(offset, limit int, filter *KeyFilter) (page []*Key, total int, err error) {
+	return pageOf(v, record.Created, nil, filter, offset, limit, v.createdKey)
 }
 
 // createdKey reads the key of an entry of Created.
@@ -116,45 +56,17 @@ func (v *View) peekKey(id crypto.KeyID) (*Key, error) {
 // Aliases lists names in order: limit of those after the first offset, and how
 // many there are in all.
 func (v *View) Aliases(offset, limit int) (page []Alias, total int, err error) {
-	err = guarded(func() error {
-		aliases, err := v.table(record.Aliases)
-		if err != nil || limit <= 0 || uint64(max(offset, 0)) >= v.state.Aliases {
-			return err
-		}
-		n := 0
-		return aliases.scan(nil, func(key, message []byte) (bool, error) {
-			n++
-			if n <= offset {
-				return true, nil
-			}
-			r := new(storepb.AliasRecord)
-			if err := aliases.decode(key, message, r); err != nil {
-				return false, err
-			}
-			id, err := aliasKey(string(key), r)
-			page = append(page, Alias{Name: string(key), KeyID: id})
-			return len(page) < limit, err
-		})
+	return pageOf(v, record.Aliases, nil, nil, offset, limit, func(row []byte) (Alias, error) {
+		id, err := v.readAlias(string(row))
+		return Alias{Name: string(row), KeyID: id}, err
 	})
-	return page, int(v.state.Aliases), err
 }
 
 // AliasesOf lists the names of one key, in order, as Aliases does.
 func (v *View) AliasesOf(id crypto.KeyID, offset, limit int) (page []Alias, total int, err error) {
-	err = guarded(func() error {
-		names, err := v.table(record.KeyAliases)
-		if err != nil {
-			return err
-		}
-		return names.scan(id[:], func(key, _ []byte) (bool, error) {
-			if total >= offset && len(page) < limit {
-				page = append(page, Alias{Name: string(key[record.IDBytes:]), KeyID: id})
-			}
-			total++
-			return true, nil
-		})
+	return pageOf(v, record.KeyAliases, id[:], nil, offset, limit, func(row []byte) (Alias, error) {
+		return Alias{Name: string(row[record.IDBytes:]), KeyID: id}, nil
 	})
-	return page, total, err
 }
 
 // Policy returns the policy of a key, empty if it has none; ErrKeyNotFound.

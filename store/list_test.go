@@ -3,6 +3,8 @@ package store
 import (
 	"fmt"
 	"testing"
+
+	"meridian/store/storepb"
 )
 
 func TestKeysAreListedByCreationThenID(t *testing.T) {
@@ -11,6 +13,9 @@ func TestKeysAreListedByCreationThenID(t *testing.T) {
 	for i := range n {
 		r.stamp += int64(i % 3 / 2) // three keys share a millisecond
 		r.ok(createKey(i))
+		if i%2 == 0 {
+			r.ok(&storepb.DisableKey{KeyId: idOf(i)})
+		}
 	}
 	r.read(func(v *View) {
 		var all []*Key
@@ -27,15 +32,15 @@ func TestKeysAreListedByCreationThenID(t *testing.T) {
 				t.Fatalf("%s at %s comes before %s at %s", a.ID, a.Created, b.ID, b.Created)
 			}
 		}
-		even := func(k *Key) bool { return k.ID[15]%2 == 0 }
+		disabled := &KeyFilter{States: []string{"Disabled"}}
 		var want []*Key
 		for _, k := range all {
-			if even(k) {
+			if k.State == Disabled {
 				want = append(want, k)
 			}
 		}
 		for _, c := range []struct{ offset, limit int }{{0, n}, {0, 0}, {5, 10}, {len(want) - 1, 10}, {len(want), 10}, {n * 2, 1}} {
-			page, total, err := v.Keys(c.offset, c.limit, even)
+			page, total, err := v.Keys(c.offset, c.limit, disabled)
 			if err != nil || total != len(want) {
 				t.Fatalf("total %d, %v; want %d", total, err, len(want))
 			}

@@ -19,6 +19,12 @@ type memos struct {
 	transport *memo[struct{}, []*TransportKey]
 	roster    *memo[struct{}, *storepb.Roster]
 	trusted   *memo[struct{}, []*storepb.TrustedRegion]
+
+	// What lets a page of a list go on from the one before.
+	versionLists *memo[crypto.KeyID, []ListedVersion]
+	marks        marks
+	changes      changeLog
+	rowsListed   atomic.Uint64 // how many rows lists have read: their cost
 }
 
 // versionName names a key version.
@@ -39,6 +45,8 @@ func newMemos() *memos {
 		transport: newMemo[struct{}, []*TransportKey](1),
 		roster:    newMemo[struct{}, *storepb.Roster](1),
 		trusted:   newMemo[struct{}, []*storepb.TrustedRegion](1),
+
+		versionLists: newMemo[crypto.KeyID, []ListedVersion](versionListsKept),
 	}
 }
 

@@ -61,21 +61,32 @@ func (t table) checkGap(key []byte) error {
 			return damaged("%s record %x is out of order", t.id.Name(), next)
 		}
 	}
-	var prev []byte
+	_, err := t.stepBack(c, key, next)
+	return err
+}
+
+// before returns the last key below key, nil if there is none.
+func (t table) before(key []byte) ([]byte, error) {
+	c := t.b.Cursor()
+	next, _ := c.Seek(key)
+	return t.stepBack(c, key, next)
+}
+
+// stepBack is before for a cursor that has sought key and found next.
+func (t table) stepBack(c *bbolt.Cursor, key, next []byte) ([]byte, error) {
+	step := c.Prev
 	if next == nil {
-		prev, value = c.Last()
-	} else {
-		prev, value = c.Prev()
+		step = c.Last
 	}
-	if prev != nil {
-		if _, _, err := t.open(prev, value); err != nil {
-			return err
-		}
-		if bytes.Compare(prev, key) >= 0 {
-			return damaged("%s record %x is out of order", t.id.Name(), prev)
-		}
+	prev, value := step()
+	if prev == nil {
+		return nil, nil
 	}
-	return nil
+	_, _, err := t.open(prev, value)
+	if err == nil && bytes.Compare(prev, key) >= 0 {
+		err = damaged("%s record %x is out of order", t.id.Name(), prev)
+	}
+	return prev, err
 }
 
 // load decodes the message under key into m and reports whether it is there.

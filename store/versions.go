@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"slices"
+	"time"
 
 	"meridian/crypto"
 	"meridian/store/internal/record"
@@ -30,6 +31,29 @@ func (v *View) Versions(id crypto.KeyID) (versions []*Version, err error) {
 		return bytes.Compare(b.ID[:], a.ID[:])
 	})
 	return versions, nil
+}
+
+// versionListsKept is of how many keys the order of versions is kept: the file
+// has them by id.
+const versionListsKept = 256
+
+// ListedVersion is what a list tells of a version.
+type ListedVersion struct {
+	ID      crypto.VersionID
+	Created time.Time
+}
+
+// VersionList is Versions for those who show a page at a time. It is shared
+// between readers: never modify it.
+func (v *View) VersionList(k *Key) ([]ListedVersion, error) {
+	return recall(v, v.memos.versionLists, k.ID, func() (list []ListedVersion, err error) {
+		versions, err := v.Versions(k.ID)
+		v.memos.rowsListed.Add(uint64(len(versions)))
+		for _, version := range versions {
+			list = append(list, ListedVersion{version.ID, version.Created})
+		}
+		return list, err
+	})
 }
 
 func (v *View) readVersions(id crypto.KeyID) (versions []*Version, err error) {

@@ -77,7 +77,8 @@ func (a *applier) put(id record.Bucket, key []byte, m proto.Message) {
 		}
 	}
 	t := a.tables[id]
-	if old := t.b.Get(key); old != nil {
+	old := t.b.Get(key)
+	if old != nil {
 		_, d, err := t.open(key, old)
 		if err != nil {
 			a.err = err
@@ -89,7 +90,8 @@ func (a *applier) put(id record.Bucket, key []byte, m proto.Message) {
 	}
 	value, d := record.Seal(id, key, message)
 	a.hash.Add(d)
-	a.err = stored(t.b.Put(key, value))
+	a.noteRow(id, key, old, value)
+	a.fail(stored(t.b.Put(key, value)))
 }
 
 // remove takes a record out. One that is missing is damage: commands remove
@@ -111,7 +113,8 @@ func (a *applier) remove(id record.Bucket, key []byte) {
 	}
 	a.hash.Add(d)
 	a.state.Records--
-	a.err = stored(t.b.Delete(key))
+	a.noteRow(id, key, old, nil)
+	a.fail(stored(t.b.Delete(key)))
 }
 
 // load decodes a record into m and reports whether it is there.

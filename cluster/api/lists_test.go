@@ -92,6 +92,28 @@ func checkFilters(t *testing.T, h *harness, all []string) {
 	}
 }
 
+func TestDescribeKeys(t *testing.T) {
+	b, _ := newTrusting(t)
+	longest := strings.Repeat("é", 8192)
+	for range 100 {
+		b.ok(t, "CreateKey", params{"Description": longest, "Origin": "EXTERNAL"})
+	}
+	b.newKey(t)
+	var answer struct {
+		Keys struct {
+			Key []struct{ KeyMetadata map[string]string }
+		}
+		TotalCount int
+	}
+	_, err := b.client.CallOwn(t.Context(), "DescribeKeys", params{"PageSize": "100", "Filters": `[{"Key":"KeyState","Values":["PendingImport"]}]`}, &answer)
+	if keys := answer.Keys.Key; err != nil || answer.TotalCount != 100 || len(keys) != 100 || keys[99].KeyMetadata["Description"] != longest {
+		t.Errorf("a page of long descriptions has %d keys of %d, %v", len(keys), answer.TotalCount, err)
+	}
+	b.identity.Root = false
+	defer func() { b.identity.Root = true }()
+	b.own(t, wire.CodeForbiddenNoPermission, "DescribeKeys", nil)
+}
+
 func TestListAliases(t *testing.T) {
 	h := newHarness(t, Limits{})
 	first, second := h.newKey(t), h.newKey(t)

@@ -45,11 +45,16 @@ func (c *Changes) note(k *store.Key, later *Sequel) {
 
 // ChangesOf returns those of a state that is no backup.
 func ChangesOf(v *store.View, later *Sequel) (c Changes, err error) {
-	_, _, err = v.Keys(0, 0, func(k *store.Key) bool {
-		c.note(k, later)
-		return false
-	})
-	return c, err
+	const pageSize = 1000
+	for offset := 0; ; offset += pageSize {
+		keys, _, err := v.Keys(offset, pageSize, nil)
+		if len(keys) == 0 {
+			return c, err
+		}
+		for _, k := range keys {
+			c.note(k, later)
+		}
+	}
 }
 
 // At returns them with the dates of a succession at a time.

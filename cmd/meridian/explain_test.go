@@ -24,7 +24,7 @@ import (
 // that it calls.
 var explained = []struct{ line, actions string }{
 	{"key create --alias alias/a --protect", "DescribeKey CreateKey CreateAlias SetDeletionProtection"},
-	{"key list", "ListKeys ListAliases"},
+	{"key list", "DescribeKeys ListAliases"},
 	{"key describe alias/a", "DescribeKey ListAliasesByKeyId"},
 	{"key versions alias/a", "DescribeKey ListKeyVersions"},
 	{"key rotate alias/a", "CreateKeyVersion"},

@@ -7,6 +7,25 @@ import (
 )
 
 func handleListKeys(ctx context.Context, c *Call) error {
+	return c.listKeys(ctx, func(k *store.Key) error {
+		c.Answer.Text("KeyId", k.ID.String())
+		c.Answer.Text("KeyArn", c.keyARN(k.ID))
+		return nil
+	})
+}
+
+func handleDescribeKeys(ctx context.Context, c *Call) error {
+	return c.listKeys(ctx, func(k *store.Key) error {
+		if err := c.authorizeKey(c.Action.RAM[1].Action, k.ID); err != nil {
+			return err
+		}
+		c.keyMetadata(k)
+		return nil
+	})
+}
+
+// listKeys answers a page of keys, each with the members that item adds.
+func (c *Call) listKeys(ctx context.Context, item func(*store.Key) error) error {
 	filters, err := parseFilters(c.Params.Value("Filters"))
 	if err != nil {
 		return err
@@ -16,15 +35,16 @@ func handleListKeys(ctx context.Context, c *Call) error {
 	}
 	p := c.page()
 	return c.read(ctx, func(v *store.View) error {
-		keys, total, err := v.Keys(p.offset(), int(p.size), filters.match(c.service.cfg.Now()))
+		keys, total, err := v.Keys(p.offset(), int(p.size), filters.at(c.service.cfg.Now()))
 		if err != nil {
 			return err
 		}
 		c.Answer.List("Keys", "Key")
 		for _, k := range keys {
 			c.Answer.Item()
-			c.Answer.Text("KeyId", k.ID.String())
-			c.Answer.Text("KeyArn", c.keyARN(k.ID))
+			if err := item(k); err != nil {
+				return err
+			}
 			c.Answer.EndItem()
 		}
 		c.Answer.EndList()

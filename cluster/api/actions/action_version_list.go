@@ -42,7 +42,7 @@ func (c *Call) findVersion(v *store.View, id crypto.KeyID, param string) (*store
 func handleListKeyVersions(ctx context.Context, c *Call) error {
 	p := c.page()
 	return c.readKey(ctx, func(v *store.View, k *store.Key) error {
-		versions, err := v.Versions(k.ID)
+		versions, err := v.VersionList(k)
 		if err != nil {
 			return err
 		}

@@ -76,7 +76,7 @@ func FuzzFilters(f *testing.F) {
 			t.Errorf("%d filters", len(list))
 		}
 		for _, one := range list {
-			if one.property == nil || len(one.values) == 0 || len(one.values) > maxFilterValues {
+			if one.property == "" || len(one.values) == 0 || len(one.values) > maxFilterValues {
 				t.Errorf("%q: a filter of %d values", text, len(one.values))
 			}
 		}

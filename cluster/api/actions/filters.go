@@ -20,18 +20,12 @@ type filters []filter
 
 // filter lets a key pass whose property has one of the values.
 type filter struct {
-	property func(*store.Key, time.Time) string
+	property string
 	values   []string
 }
 
 // filterProperties are the properties that a filter may name.
-var filterProperties = map[string]func(k *store.Key, now time.Time) string{
-	"KeyState":        func(k *store.Key, now time.Time) string { return k.StateAt(now).String() },
-	"KeySpec":         func(k *store.Key, _ time.Time) string { return k.Spec },
-	"KeyUsage":        func(k *store.Key, _ time.Time) string { return k.Usage },
-	"ProtectionLevel": func(k *store.Key, _ time.Time) string { return k.ProtectionLevel },
-	"CreatorType":     func(*store.Key, time.Time) string { return "User" }, // no service makes keys here
-}
+var filterProperties = []string{"KeyState", "KeySpec", "KeyUsage", "ProtectionLevel", "CreatorType"}
 
 // parseFilters reads [{"Key":"KeyState","Values":["Enabled"]}].
 func parseFilters(text string) (filters, error) {
@@ -63,8 +57,7 @@ func parseFilter(row map[string]any) (f filter, fault string) {
 			return f, "only Key and Values belong in it"
 		}
 	}
-	key, _ := row["Key"].(string)
-	if f.property = filterProperties[key]; f.property == nil {
+	if f.property, _ = row["Key"].(string); !slices.Contains(filterProperties, f.property) {
 		return f, "Key must be KeyState, KeySpec, KeyUsage, ProtectionLevel or CreatorType"
 	}
 	values, ok := row["Values"].([]any)
@@ -81,17 +74,28 @@ func parseFilter(row map[string]any) (f filter, fault string) {
 	return f, ""
 }
 
-// match is the predicate for the store, for keys as they are now; nil if every key passes, so that no key is read for nothing.
-func (fs filters) match(now time.Time) func(*store.Key) bool {
+// at is the filter for the store, for keys as they are now; nil if every key passes, so that no key is read for nothing.
+func (fs filters) at(now time.Time) *store.KeyFilter {
 	if len(fs) == 0 {
 		return nil
 	}
-	return func(k *store.Key) bool {
-		for _, f := range fs {
-			if !slices.Contains(f.values, f.property(k, now)) {
-				return false
-			}
-		}
-		return true
+	if creators := fs.allowed("CreatorType"); creators != nil && !slices.Contains(creators, "User") { // no service makes keys here
+		return &store.KeyFilter{States: []string{}}
 	}
+	return &store.KeyFilter{Now: now,
+		States: fs.allowed("KeyState"), Specs: fs.allowed("KeySpec"), Usages: fs.allowed("KeyUsage"), ProtectionLevels: fs.allowed("ProtectionLevel")}
+}
+
+// allowed are the values that all filters of a property have; nil if there is no such filter.
+func (fs filters) allowed(property string) (values []string) {
+	for _, f := range fs {
+		if f.property != property {
+			continue
+		}
+		if values == nil {
+			values = slices.Sorted(slices.Values(f.values))
+		}
+		values = slices.DeleteFunc(values, func(v string) bool { return !slices.Contains(f.values, v) })
+	}
+	return values
 }

@@ -17,7 +17,7 @@ import (
 // Limits that are not configured, and the most that one may be.
 const (
 	DefaultKeys            = 10_000
-	DefaultAliases         = 300
+	DefaultAliases         = 20_000
 	DefaultKeyVersions     = 50_000
 	DefaultVersionInterval = 7 * 24 * time.Hour
 	DefaultPlaintext       = 4096

@@ -78,6 +78,13 @@ var meridianActions = slices.Concat([]Action{
 			cryptoStateErrors, dryRunErrors),
 	},
 	{
+		Name: "DescribeKeys", Kind: KindRead, Handle: handleDescribeKeys, RAM: RAM{onKeys("ListKeys"), onKey("DescribeKey")},
+		Summary: "Lists the keys as ListKeys does, each with its metadata.",
+		Params:  []ParamSpec{pageNumber, pageSize, {Name: "Filters", Type: TypeJSON, Note: "as for ListKeys"}},
+		Answers: slices.Concat([]Member{{"Keys.Key[].KeyMetadata", "object", "as DescribeKey answers it"}}, pageAnswers),
+		Errors:  []string{wire.CodeInvalidParameter},
+	},
+	{
 		Name: "DescribeFeatureLevel", Kind: KindRead, Handle: handleDescribeFeatureLevel, RAM: RAM{onAll("DescribeFeatureLevel")},
 		Summary: "Returns the region's feature level, and which its nodes know.",
 		Answers: levelMembers,

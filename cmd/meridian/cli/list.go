@@ -116,6 +116,29 @@ func (s *Session) EachKey(ctx context.Context, f func(id, arn string) bool) erro
 	}
 }
 
+// DescribeKeys describes all keys, in that order, by one call for each page.
+func (s *Session) DescribeKeys(ctx context.Context) ([]Key, error) {
+	keys := []Key{}
+	for page := 1; ; page++ {
+		var answer struct {
+			Keys struct {
+				Key []struct{ KeyMetadata KeyMetadata }
+			}
+			TotalCount int
+		}
+		resp, err := s.CallOwn(ctx, "DescribeKeys", pageParams(page, listPage), &answer)
+		if err != nil {
+			return nil, err
+		}
+		for _, k := range answer.Keys.Key {
+			keys = append(keys, k.KeyMetadata.View(resp))
+		}
+		if len(answer.Keys.Key) == 0 || page*listPage >= answer.TotalCount {
+			return keys, nil
+		}
+	}
+}
+
 func pageParams(page, size int) map[string]string {
 	return map[string]string{"PageNumber": strconv.Itoa(page), "PageSize": strconv.Itoa(size)}
 }

@@ -98,7 +98,7 @@ func TestLayersInOrder(t *testing.T) {
 		"log.level":        {"error", "MERIDIAN_LOG__LEVEL"},
 		"limits.keys":      {900, "--set limits.keys"},
 		"limits.plaintext": {6144, "meridian.yaml:15"},
-		"limits.aliases":   {300, "default"},
+		"limits.aliases":   {20000, "default"},
 		"listen.names":     {"a.example b.example", "MERIDIAN_LISTEN__NAMES"},
 		"peers":            {"cn-x", "--set peers"},
 		"raft.hold":        {3 * time.Second, "--set raft.hold"},

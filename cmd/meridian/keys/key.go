@@ -55,11 +55,7 @@ func listKeys(ctx context.Context, s *cli.Session, states []string) error {
 			return cli.UsageError("--state %q: want Enabled, Disabled, PendingDeletion or PendingImport", state)
 		}
 	}
-	keys := []cli.Key{}
-	err := s.EachKey(ctx, func(id, arn string) bool {
-		keys = append(keys, cli.Key{ID: id, ARN: arn})
-		return true
-	})
+	keys, err := allKeys(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -72,10 +68,10 @@ func listKeys(ctx context.Context, s *cli.Session, states []string) error {
 		return err
 	}
 	if s.Explain {
-		return cli.ErrExplained // and one DescribeKey for each key that is listed
+		return cli.ErrExplained
 	}
-	if keys, err = describeAll(ctx, s, keys, names); err != nil {
-		return err
+	for i, k := range keys {
+		keys[i].Aliases = append(k.Aliases, names[k.ID]...)
 	}
 	keys = slices.DeleteFunc(keys, func(k cli.Key) bool {
 		return k.ID == "" || len(states) > 0 && !slices.Contains(states, k.State)

@@ -3,19 +3,39 @@ package keys
 import (
 	"cmp"
 	"context"
+	"errors"
+	"net/http"
 
 	"golang.org/x/sync/errgroup"
 
+	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/cli"
 )
 
-// describeWorkers bounds the DescribeKey calls that a list makes at once: the
-// API's list of keys has ids only.
+// allKeys describes the keys of the region, without their aliases.
+func allKeys(ctx context.Context, s *cli.Session) ([]cli.Key, error) {
+	keys, err := s.DescribeKeys(ctx)
+	// Older nodes and other services have codes of their own for an action or a version that they do not know.
+	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Status/100 == 4 && refused.Status != http.StatusTooManyRequests {
+		return describeEach(ctx, s)
+	}
+	return keys, err
+}
+
+// describeWorkers bounds the calls that describeEach makes at once.
 const describeWorkers = 8
 
-// describeAll fills in what the list of keys does not tell. A key that went away
-// meanwhile is left empty.
-func describeAll(ctx context.Context, s *cli.Session, keys []cli.Key, aliases map[string][]string) ([]cli.Key, error) {
+// describeEach is allKeys by the KMS API alone, whose list has only ids. A key
+// that went away meanwhile is left empty.
+func describeEach(ctx context.Context, s *cli.Session) ([]cli.Key, error) {
+	keys := []cli.Key{}
+	err := s.EachKey(ctx, func(id, _ string) bool {
+		keys = append(keys, cli.Key{ID: id})
+		return true
+	})
+	if err != nil {
+		return nil, err
+	}
 	workers, working := errgroup.WithContext(ctx)
 	workers.SetLimit(describeWorkers)
 	for i := range keys {
@@ -23,7 +43,6 @@ func describeAll(ctx context.Context, s *cli.Session, keys []cli.Key, aliases ma
 			k, err := s.Describe(working, keys[i].ID)
 			switch {
 			case err == nil:
-				k.Aliases = append(k.Aliases, aliases[k.ID]...)
 				keys[i] = k
 			case cli.ExitOf(err) == cli.ExitNotFound:
 				keys[i] = cli.Key{}
@@ -33,7 +52,7 @@ func describeAll(ctx context.Context, s *cli.Session, keys []cli.Key, aliases ma
 			return nil
 		})
 	}
-	err := workers.Wait()
+	err = workers.Wait()
 	return keys, cmp.Or(context.Cause(ctx), err)
 }
 
