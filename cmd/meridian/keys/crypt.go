@@ -15,6 +15,7 @@ import (
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/cli"
+	"meridian/store/bounded"
 )
 
 // cipherAnswer is what the crypto actions answer, each a part of it.
@@ -75,7 +76,10 @@ of the key: "meridian decrypt --key KEY" opens it. RSA_2048 takes 190 bytes.`, a
 			return err
 		}
 		plaintext, err := data.read(s, args[1:], "the plaintext", actions.MaxPlaintext)
-		if err != nil {
+		tooLong := errors.Is(err, bounded.ErrTooLong)
+		if tooLong { // for any key: the region's refusal names the limit that holds
+			plaintext = make([]byte, actions.MaxPlaintext+1)
+		} else if err != nil {
 			return err
 		}
 		encoded := client.PlaintextOf(plaintext)
@@ -89,6 +93,8 @@ of the key: "meridian decrypt --key KEY" opens it. RSA_2048 takes 190 bytes.`, a
 			answer, err = pair.encryptInstead(ctx, s, params, dryRun, err)
 		}
 		switch {
+		case tooLong:
+			return errTooLong(err)
 		case err != nil:
 			return err
 		case dryRun:

@@ -48,7 +48,7 @@ func (f *dataFlags) read(s *cli.Session, arg []string, what string, limit int) (
 	data, err := bounded.Read(from, what, limit)
 	switch {
 	case errors.Is(err, bounded.ErrTooLong):
-		return nil, cli.UsageError("%w. Encrypt larger data with a data key: meridian datakey", err)
+		return nil, cli.UsageError("%w", err)
 	case err == nil && len(data) == 0:
 		return nil, cli.UsageError("%s is empty", what)
 	}
@@ -233,4 +233,13 @@ func (f *dataFlags) writeResult(s *cli.Session, v any, table func(w io.Writer)) 
 // addContextFlag declares --context, which cli.AddContext reads.
 func addContextFlag(c *cobra.Command, to *[]string) {
 	c.Flags().StringArrayVar(to, "context", nil, "encryption context, `NAME=VALUE`; may be repeated")
+}
+
+// errTooLong refuses a plaintext that no region takes, with what this one has answered to as many bytes.
+func errTooLong(answered error) error {
+	reason := "the plaintext is longer than any region takes."
+	if refusal, ok := errors.AsType[*client.Error](answered); ok && strings.Contains(refusal.Message, "Plaintext") {
+		reason = refusal.Message
+	}
+	return cli.UsageError("%s Encrypt larger data with a data key: meridian datakey", reason)
 }
