@@ -62,10 +62,10 @@ func TestRotationStopsAtTheLimitOfVersions(t *testing.T) {
 			continue
 		}
 		must(t, clustertest.Decide(n.Propose(ctx, &storepb.Command{Body: &storepb.Command_ScheduleKeyDeletion{
-			ScheduleKeyDeletion: &storepb.ScheduleKeyDeletion{KeyId: key[:], Days: 1},
+			ScheduleKeyDeletion: &storepb.ScheduleKeyDeletion{KeyId: key[:], Days: 7},
 		}})))
 		break
 	}
-	clock.offset.Store(int64(week + 26*time.Hour))
+	clock.offset.Store(int64(2*week + 2*time.Hour))
 	waitFor(t, func() bool { return rotated() == 2 && gather(t, registry)["meridian_cluster_rotations_held"] == 0 })
 }

@@ -96,7 +96,7 @@ func formerRegion(seats *storepb.Roster, all []members.Member) *roster.Region {
 
 // inherit notes how far the former state goes, and what is known of the time after it.
 func (s *successor) inherit(m *backup.Manifest, changes backup.Changes, later backup.Sequel) {
-	s.Index, s.Complete, s.Keys, s.Changes, s.later = m.Index, m.Complete(), m.Keys-uint64(len(changes.Destroyed)), changes, later
+	s.Index, s.Complete, s.Keys, s.Changes, s.later = m.Index, m.Complete(), changes.KeysOf(m.Keys), changes, later
 	if s.Known = s.Complete; later.Known.After(s.Known) {
 		s.Known = later.Known
 	}

@@ -245,6 +245,12 @@ func (a *applier) body(c *storepb.Command) (*storepb.Result, error) {
 		return a.switchPrimary(b.SwitchPrimary)
 	case *storepb.Command_DestroyKeys:
 		return a.destroyKeys(b.DestroyKeys)
+	case *storepb.Command_PurgeKeys:
+		return a.purgeKeys(b.PurgeKeys)
+	case *storepb.Command_UndeleteKey:
+		return a.undeleteKey(b.UndeleteKey)
+	case *storepb.Command_RevokeNode:
+		return a.revokeNode(b.RevokeNode)
 	case *storepb.Command_SetDeletionProtection:
 		return a.setDeletionProtection(b.SetDeletionProtection)
 	case *storepb.Command_UpdateRotationPolicy:

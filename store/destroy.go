@@ -17,15 +17,20 @@ const maxDestroyed = 1024
 // the result; keys that are gone already are passed over.
 func (a *applier) destroyKeys(c *storepb.DestroyKeys) (*storepb.Result, error) {
 	r := &storepb.Result{Code: storepb.Code_OK}
+	remove := a.destroyKey
+	if a.level() >= GuardLevel {
+		remove = a.setAside
+	}
 	var err error
-	r.Destroyed, err = a.eachDue(r, c.KeyIds, deletionDue, a.destroyKey)
+	r.Destroyed, err = a.eachDue(r, c.KeyIds, a.liveKey, deletionDue, remove)
 	return r, err
 }
 
 // eachDue does f to every key of ids that is due by the command's stamp, and
 // returns which these were. Keys that are not due stay and are listed in r, whose
 // code says so if there are no others; keys that are gone are passed over.
-func (a *applier) eachDue(r *storepb.Result, ids [][]byte, due func(*storepb.KeyRecord) int64, f func(crypto.KeyID, *storepb.KeyRecord)) (done [][]byte, err error) {
+func (a *applier) eachDue(r *storepb.Result, ids [][]byte, find func(crypto.KeyID) *storepb.KeyRecord,
+	due func(*storepb.KeyRecord) int64, f func(crypto.KeyID, *storepb.KeyRecord)) (done [][]byte, err error) {
 	if len(ids) > maxDestroyed {
 		return nil, invalid("%d keys", len(ids))
 	}
@@ -36,8 +41,8 @@ func (a *applier) eachDue(r *storepb.Result, ids [][]byte, due func(*storepb.Key
 	}
 	for _, rawID := range ids {
 		id := crypto.KeyID(rawID)
-		k := new(storepb.KeyRecord)
-		if !a.load(record.Keys, id[:], k) {
+		k := find(id)
+		if k == nil {
 			continue
 		}
 		if at := due(k); at == 0 || at > a.stamp {
@@ -66,16 +71,21 @@ func (a *applier) destroyKey(id crypto.KeyID, k *storepb.KeyRecord) {
 	for _, key := range versions {
 		a.putTombstone(key)
 	}
-	for _, key := range a.keysUnder(record.KeyAliases, id) {
-		a.removeAlias(id, string(key[record.IDBytes:]))
-	}
 	for _, key := range a.keysUnder(record.Tags, id) {
 		a.remove(record.Tags, key)
 	}
-	a.dropTokens(k.ImportTokens)
 	if k.Policy {
 		a.remove(record.Policies, id[:])
 	}
+	a.unlist(id, k)
+}
+
+// unlist removes the record of a key, and all that leads to it.
+func (a *applier) unlist(id crypto.KeyID, k *storepb.KeyRecord) {
+	for _, key := range a.keysUnder(record.KeyAliases, id) {
+		a.removeAlias(id, string(key[record.IDBytes:]))
+	}
+	a.dropTokens(k.ImportTokens)
 	a.moveDues(id, k, nil)
 	a.remove(record.Created, record.CreatedKey(k.CreatedMs, id))
 	a.state.Keys--

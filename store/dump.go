@@ -41,9 +41,13 @@ func (r Record) Equal(other Record) bool {
 	return r.Compare(other) == 0 && bytes.Equal(r.value, other.value)
 }
 
-// Decode returns a *Key, *Version, Alias, *storepb.Roster or *storepb.TransportKeysRecord, and nil for other records.
+// Decode returns a *Key, *Version, Alias, *storepb.Roster or *storepb.TransportKeysRecord, and nil for other records. Deleted keys and
+// their versions are among them.
 func (r Record) Decode() (any, error) {
 	const id = record.IDBytes
+	if from, key, aside := record.ParseAsideKey(r.key); aside && r.bucket == record.Region {
+		r.bucket, r.key = from, key
+	}
 	switch {
 	case r.bucket == record.Keys && len(r.key) == id:
 		k := new(storepb.KeyRecord)

@@ -250,6 +250,12 @@ func setBody(c *storepb.Command, body any) {
 		c.Body = &storepb.Command_UntrustRegion{UntrustRegion: b}
 	case *storepb.DestroyKeys:
 		c.Body = &storepb.Command_DestroyKeys{DestroyKeys: b}
+	case *storepb.PurgeKeys:
+		c.Body = &storepb.Command_PurgeKeys{PurgeKeys: b}
+	case *storepb.UndeleteKey:
+		c.Body = &storepb.Command_UndeleteKey{UndeleteKey: b}
+	case *storepb.RevokeNode:
+		c.Body = &storepb.Command_RevokeNode{RevokeNode: b}
 	default:
 		panic("no such body")
 	}

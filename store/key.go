@@ -21,6 +21,9 @@ const (
 	PendingImport   = KeyState(storepb.KeyState_PENDING_IMPORT)
 )
 
+// Deleted is the state of a key that is gone for the API, and can be undeleted until DeleteAt.
+const Deleted = KeyState(storepb.KeyState_DELETED)
+
 // String returns the word of the API.
 func (s KeyState) String() string {
 	switch s {
@@ -32,6 +35,8 @@ func (s KeyState) String() string {
 		return "PendingDeletion"
 	case PendingImport:
 		return "PendingImport"
+	case Deleted:
+		return "Deleted"
 	}
 	return fmt.Sprintf("KeyState(%d)", uint8(s))
 }
@@ -57,7 +62,7 @@ type Key struct {
 	Creator         string // account id
 
 	Created        time.Time
-	DeleteAt       time.Time        // zero unless PendingDeletion
+	DeleteAt       time.Time        // zero unless PendingDeletion or Deleted
 	PrimaryVersion crypto.VersionID // zero: none
 	NextVersion    crypto.VersionID // added, and about to become the primary one; zero: none
 	Versions       int              // with the next one
@@ -164,7 +169,7 @@ func keyOf(id crypto.KeyID, r *storepb.KeyRecord) (*Key, error) {
 			return nil, damaged("key %s: %s version of %d bytes", id, version.what, len(version.raw))
 		}
 	}
-	if k.State < Enabled || k.State > PendingImport {
+	if k.State < Enabled || k.State > Deleted {
 		return nil, damaged("key %s: state %d", id, r.State)
 	}
 	return k, nil

@@ -15,6 +15,9 @@ import (
 // allows, so that no sum of times can overflow.
 const maxDays = 3660
 
+// LeastDays is the API's shortest window, which applying enforces from GuardLevel on.
+const LeastDays = 7
+
 // createKey makes a key with its first version, tags and policy. A key that
 // brings no material waits for it.
 func (a *applier) createKey(c *storepb.CreateKey) (*storepb.Result, error) {
@@ -25,7 +28,7 @@ func (a *applier) createKey(c *storepb.CreateKey) (*storepb.Result, error) {
 	if err := checkNewKey(c); err != nil {
 		return nil, err
 	}
-	if a.has(record.Keys, id[:]) || len(a.keysUnder(record.Tombstones, id)) > 0 { // there is a key of this id, or was one
+	if a.has(record.Keys, id[:]) || a.deletedKey(id) != nil || len(a.keysUnder(record.Tombstones, id)) > 0 { // there is a key of this id, or was one
 		return nil, refuse(storepb.Code_KEY_EXISTS)
 	}
 	switch {
@@ -129,7 +132,7 @@ func (a *applier) switchKey(rawID []byte, to storepb.KeyState) (*storepb.Result,
 
 // scheduleKeyDeletion sets a key to PendingDeletion.
 func (a *applier) scheduleKeyDeletion(c *storepb.ScheduleKeyDeletion) (*storepb.Result, error) {
-	if c.Days == 0 || c.Days > maxDays {
+	if c.Days == 0 || c.Days > maxDays || c.Days < LeastDays && a.level() >= GuardLevel {
 		return nil, invalid("window of %d days", c.Days)
 	}
 	return a.changeKey(c.KeyId, func(k *storepb.KeyRecord) error {

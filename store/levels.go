@@ -23,6 +23,7 @@ import (
 //	2  levels are raised
 //	3  nothing in the state, but what nodes seal: texts as texts, and contexts that came as numbered pairs
 //	4  the roster: members come and go; regions that are trusted; regions that were restored
+//	5  against a stolen certificate: the least wait, confirmed stamps, destruction in two commands, revocation, keyed join tokens
 const (
 	FirstFeatureLevel = 1
 	// SealingLevel is the one from which on every node opens what the third level seals.
@@ -31,8 +32,10 @@ const (
 	RosterLevel = 4
 	// TrustLevel is the one from which on regions are trusted.
 	TrustLevel = 4
+	// GuardLevel is the one from which on a region guards against a stolen certificate.
+	GuardLevel = 5
 	// FeatureLevel is the highest that this build knows.
-	FeatureLevel = 4
+	FeatureLevel = 5
 )
 
 // fieldLevels are the levels of fields that came after the first, in commands,
@@ -79,6 +82,13 @@ var fieldLevels = map[protoreflect.FullName]uint32{
 	"meridian.store.TrustedRegion.ca":            4,
 
 	"meridian.store.RegionRecord.restored_ms": 4,
+
+	"meridian.store.Command.purge_keys":   5,
+	"meridian.store.Command.undelete_key": 5,
+	"meridian.store.Command.revoke_node":  5,
+	"meridian.store.PurgeKeys.key_ids":    5,
+	"meridian.store.UndeleteKey.key_id":   5,
+	"meridian.store.RevokeNode.id":        5,
 }
 
 // LevelOf returns the feature level that a region needs for a command. That which
@@ -123,4 +133,11 @@ func (a *applier) raiseFeatureLevel(c *storepb.RaiseFeatureLevel) (*storepb.Resu
 		a.put(record.Region, record.RegionKey, r)
 	}
 	return &storepb.Result{Code: storepb.Code_OK}, nil
+}
+
+// level is the region's at the entry at hand.
+func (a *applier) level() uint32 {
+	r := new(storepb.RegionRecord)
+	a.load(record.Region, record.RegionKey, r)
+	return r.FeatureLevel
 }

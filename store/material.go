@@ -33,7 +33,7 @@ func (a *applier) deleteKeyMaterial(c *storepb.DeleteKeyMaterial) (*storepb.Resu
 func (a *applier) expireKeyMaterial(c *storepb.ExpireKeyMaterial) (*storepb.Result, error) {
 	r := &storepb.Result{Code: storepb.Code_OK}
 	var err error
-	r.Expired, err = a.eachDue(r, c.KeyIds, expiryDue, func(id crypto.KeyID, k *storepb.KeyRecord) { a.removeMaterial(id, k) })
+	r.Expired, err = a.eachDue(r, c.KeyIds, a.liveKey, expiryDue, func(id crypto.KeyID, k *storepb.KeyRecord) { a.removeMaterial(id, k) })
 	return r, err
 }
 

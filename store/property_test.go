@@ -69,6 +69,13 @@ func drawEntries(rt *rapid.T, r *region) []Entry {
 			commands = append(commands, r.command(body))
 		}
 	}
+	if rapid.Bool().Draw(rt, "guarded") { // with a key that is deleted, and one that is due
+		commands = append(commands, r.command(&storepb.RaiseFeatureLevel{Level: GuardLevel}))
+		n := rapid.IntRange(1, 4).Draw(rt, "deleted")
+		commands = append(commands, r.command(schedule(n, 7)), r.command(schedule(n%4+1, 7)))
+		r.stamp += 7 * dayMs
+		commands = append(commands, r.command(destroy(n)))
+	}
 	for range rapid.IntRange(5, 40).Draw(rt, "commands") {
 		r.stamp += rapid.SampledFrom([]int64{0, 0, 1, -1, 1000, minuteMs, resultMs, 7 * dayMs, 30 * dayMs}).Draw(rt, "stamp")
 		if rapid.IntRange(0, 7).Draw(rt, "repeat") == 0 {
@@ -102,7 +109,7 @@ func drawBody(rt *rapid.T) any {
 	n := rapid.IntRange(1, 4).Draw(rt, "key")
 	name := rapid.SampledFrom([]string{"alias/a", "alias/b", "alias/c", ""}).Draw(rt, "name")
 	limit := rapid.SampledFrom([]uint64{0, 0, 1, 3}).Draw(rt, "limit")
-	switch rapid.IntRange(0, 34).Draw(rt, "body") {
+	switch rapid.IntRange(0, 39).Draw(rt, "body") {
 	case 0, 1:
 		c := createKey(n)
 		c.Limit, c.VersionLimit = limit, rapid.SampledFrom([]uint64{0, 0, 3}).Draw(rt, "version limit")
@@ -119,7 +126,7 @@ func drawBody(rt *rapid.T) any {
 	case 4:
 		return &storepb.DisableKey{KeyId: idOf(n)}
 	case 5, 6:
-		return &storepb.ScheduleKeyDeletion{KeyId: idOf(n), Days: rapid.SampledFrom([]uint32{7, 30, 0}).Draw(rt, "days")}
+		return &storepb.ScheduleKeyDeletion{KeyId: idOf(n), Days: rapid.SampledFrom([]uint32{7, 30, 6, 0}).Draw(rt, "days")}
 	case 7:
 		return &storepb.CancelKeyDeletion{KeyId: idOf(n)}
 	case 8:
@@ -185,6 +192,12 @@ func drawBody(rt *rapid.T) any {
 		return trusting(fmt.Sprint("r", n), int(limit))
 	case 34:
 		return &storepb.UntrustRegion{Id: fmt.Sprint("r", n)}
+	case 35, 36:
+		return purge(n)
+	case 37, 38:
+		return &storepb.UndeleteKey{KeyId: idOf(n)}
+	case 39:
+		return &storepb.RevokeNode{Id: name}
 	case 27:
 		return &storepb.ExpireKeyMaterial{KeyIds: [][]byte{idOf(n), idOf(n%4 + 1)}}
 	}

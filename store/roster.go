@@ -1,6 +1,8 @@
 package store
 
 import (
+	"slices"
+
 	"meridian/store/internal/record"
 	"meridian/store/storepb"
 )
@@ -12,9 +14,40 @@ func (a *applier) setRoster(c *storepb.SetRoster) (*storepb.Result, error) {
 	if c.Roster.GetRevision() != old.Revision+1 {
 		return nil, refuse(storepb.Code_OVERTAKEN)
 	}
+	if a.level() >= GuardLevel {
+		for _, was := range old.Seats {
+			if removed(old, was.Id) && !removed(c.Roster, was.Id) {
+				return nil, invalid("node %q was removed", was.Id)
+			}
+		}
+	}
 	a.memos.roster.touch(struct{}{}, a.index)
 	a.put(record.Region, record.Roster, c.Roster)
 	return &storepb.Result{Code: storepb.Code_OK}, nil
+}
+
+func removed(r *storepb.Roster, id string) bool {
+	return seatOf(r, id).GetRole() == storepb.Seat_REMOVED
+}
+
+func seatOf(r *storepb.Roster, id string) *storepb.Seat {
+	if i := slices.IndexFunc(r.GetSeats(), func(s *storepb.Seat) bool { return s.Id == id }); i >= 0 {
+		return r.Seats[i]
+	}
+	return nil
+}
+
+// revokeNode is no SetRoster, which the holder of the certificate could overtake for ever. The seat keeps its key, for nobody to join with.
+func (a *applier) revokeNode(c *storepb.RevokeNode) (*storepb.Result, error) {
+	if c.Id == "" || len(c.Id) > maxNameBytes {
+		return nil, invalid("node id of %d bytes", len(c.Id))
+	}
+	r := new(storepb.Roster)
+	a.load(record.Region, record.Roster, r)
+	revoked := &storepb.Seat{Id: c.Id, Role: storepb.Seat_REMOVED, Key: seatOf(r, c.Id).GetKey()}
+	r.Seats = append(slices.DeleteFunc(r.Seats, func(s *storepb.Seat) bool { return s.Id == c.Id }), revoked)
+	r.Revision, r.Tokens = r.Revision+1, nil
+	return a.setRoster(&storepb.SetRoster{Roster: r})
 }
 
 // Roster returns the region's roster, an empty one before the first. It is shared between readers: never modify it.

@@ -25,16 +25,17 @@ type Succession struct {
 	Configuration []byte // Raft's
 	Roster        *storepb.Roster
 	Withdrawals   []Withdrawal   // of a later state
-	Cancelled     []crypto.KeyID // keys whose deletion was cancelled in it
+	Cancelled     []crypto.KeyID // keys whose deletion was cancelled or undone in it
 }
 
 // Succeed takes several transactions. Nobody else may use the store, which after an error is to be thrown away.
 func (s *Store) Succeed(c *Succession) error {
 	until := c.At.Add(Reprieve)
-	err := cmp.Or(amendEach(s, c, c.Withdrawals, (*applier).withdraw), amendEach(s, c, c.Cancelled, (*applier).spare))
+	err := cmp.Or(amendEach(s, c, c.Cancelled, (*applier).spare), amendEach(s, c, c.Withdrawals, (*applier).withdraw))
 	due, errDue := FromView(s, func(v *View) ([]crypto.KeyID, error) { return v.DueDeletions(until, math.MaxInt) })
-	return cmp.Or(err, errDue,
-		amendEach(s, c, due, func(a *applier, id crypto.KeyID) { a.postpone(id, until) }),
+	deleted, errDeleted := FromView(s, func(v *View) ([]crypto.KeyID, error) { return v.DuePurges(until, math.MaxInt) })
+	return cmp.Or(err, errDue, errDeleted,
+		amendEach(s, c, append(due, deleted...), func(a *applier, id crypto.KeyID) { a.postpone(id, until) }),
 		s.amend(c, func(a *applier) { a.succeed(c) }))
 }
 
@@ -75,12 +76,20 @@ func (s *Store) amend(c *Succession, amend func(*applier)) (err error) {
 
 // spare cancels a deletion, and leaves the key out of use.
 func (a *applier) spare(id crypto.KeyID) {
-	_, err := a.cancelKeyDeletion(&storepb.CancelKeyDeletion{KeyId: id[:]})
-	a.fail(err)
+	if a.deletedKey(id) == nil {
+		_, err := a.cancelKeyDeletion(&storepb.CancelKeyDeletion{KeyId: id[:]})
+		a.fail(err)
+	}
 	a.withdraw(Withdrawal{Key: id, State: Disabled.String()})
 }
 
 func (a *applier) postpone(id crypto.KeyID, until time.Time) {
+	if k := a.deletedKey(id); k != nil {
+		a.removeDeleted(id, k)
+		k.DeleteAtMs = until.UnixMilli()
+		a.putDeleted(id, k)
+		return
+	}
 	_, err := a.changeKey(id[:], func(k *storepb.KeyRecord) error {
 		k.DeleteAtMs = until.UnixMilli()
 		return nil

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"math"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -21,7 +22,7 @@ type Withdrawal struct {
 // Destroyed is the State of a key of which only tombstones are left.
 const Destroyed = "Destroyed"
 
-// Withdrawals returns the keys that were destroyed or are not enabled. It looks at every key.
+// Withdrawals returns the keys that were destroyed or deleted, or are not enabled. It looks at every key.
 func (v *View) Withdrawals() (all []Withdrawal, err error) {
 	var (
 		stone storepb.Tombstone
@@ -34,6 +35,13 @@ func (v *View) Withdrawals() (all []Withdrawal, err error) {
 	})
 	if err != nil {
 		return nil, err
+	}
+	deleted, err := v.DeletedKeys(crypto.KeyID{}, math.MaxInt)
+	if err != nil {
+		return nil, err
+	}
+	for _, k := range deleted {
+		all = append(all, Withdrawal{k.ID, k.State.String(), k.Versions == 0, k.StateChanged})
 	}
 	err = v.eachOfKeys(record.Keys, &k, func(id crypto.KeyID) {
 		if k.State != storepb.KeyState_ENABLED && k.StateChangedMs != 0 { // else it has never had material
@@ -89,7 +97,13 @@ func (w Withdrawal) On(state KeyState, versions int) Effect {
 	return NoEffect
 }
 
+// Deletes reports whether the key is deleted as well, after the effect.
+func (w Withdrawal) Deletes() bool { return w.State == Deleted.String() }
+
 func (a *applier) withdraw(w Withdrawal) {
+	if k := a.deletedKey(w.Key); k != nil { // the later state decides
+		a.bringBack(w.Key, k)
+	}
 	old := new(storepb.KeyRecord)
 	if !a.load(record.Keys, w.Key[:], old) {
 		if w.State == Destroyed && len(a.keysUnder(record.Tombstones, w.Key)) == 0 { // another backup may have it
@@ -106,5 +120,10 @@ func (a *applier) withdraw(w Withdrawal) {
 		k := proto.CloneOf(old)
 		a.setState(k, storepb.KeyState_DISABLED)
 		a.putKey(w.Key, old, k)
+	}
+	if w.Deletes() && a.err == nil {
+		a.setAside(w.Key, a.liveKey(w.Key))
+		_, err := a.raiseFeatureLevel(&storepb.RaiseFeatureLevel{Level: GuardLevel}) // the later state had it
+		a.fail(err)
 	}
 }

@@ -110,7 +110,7 @@ func TestList(t *testing.T) {
 	backup := r.backup()
 	r.disable(off)
 	r.destroy(gone)
-	list, want := r.listFile(), Changes{Destroyed: []crypto.KeyID{gone}, Disabled: []crypto.KeyID{off}}
+	list, want := r.listFile(), Changes{Destroyed: []crypto.KeyID{gone}, Disabled: []crypto.KeyID{off}, gained: -1}
 	for _, saved := range [][]byte{list, append([]byte("\ufeff"), bytes.ReplaceAll(list, []byte("\n"), []byte("\r\n"))...)} {
 		if c := must(r.check(backup, saved)); !reflect.DeepEqual(c.Changes, want) || !c.Sequel.Known.Equal(r.now) {
 			t.Errorf("%+v, known until %v", c.Changes, c.Sequel.Known)

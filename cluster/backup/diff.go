@@ -3,6 +3,7 @@ package backup
 import (
 	"cmp"
 	"io"
+	"slices"
 
 	"meridian/store"
 )
@@ -33,7 +34,7 @@ func Diff(backup, region Records) ([]Difference, error) {
 	sides := [2]side{{from: backup, used: true}, {from: region, used: true}}
 	for a, b := &sides[0], &sides[1]; ; {
 		if err := cmp.Or(a.advance(), b.advance()); err != nil || a.ended && b.ended {
-			return all, err
+			return paired(all), err
 		}
 		order := a.record.Compare(b.record)
 		a.used, b.used = !a.ended && (b.ended || order <= 0), !b.ended && (a.ended || order >= 0)
@@ -48,6 +49,20 @@ func Diff(backup, region Records) ([]Difference, error) {
 			all = append(all, d)
 		}
 	}
+}
+
+// paired makes one of the two differences of what is deleted on one side only, and so lies in another place there.
+func paired(all []Difference) []Difference {
+	first := make(map[string]*Difference)
+	for i, d := range all {
+		if other := first[d.Name]; other != nil && other.Kind == d.Kind {
+			all[i].Backup, all[i].Region = cmp.Or(d.Backup, other.Backup), cmp.Or(d.Region, other.Region)
+			*other = Difference{}
+		} else {
+			first[d.Name] = &all[i]
+		}
+	}
+	return slices.DeleteFunc(all, func(d Difference) bool { return d.Backup == d.Region })
 }
 
 type side struct {

@@ -61,6 +61,12 @@ func (s *Sequel) add(l *List, state Origin) {
 		s.withdrawals = make(map[crypto.KeyID]store.Withdrawal, len(l.Withdrawals))
 		s.waiting = make(map[deletion]int)
 	}
+	for id, w := range s.withdrawals {
+		if w.Deletes() { // unless this list says so too, it may have been undeleted
+			w.State = store.Disabled.String()
+			s.withdrawals[id] = w
+		}
+	}
 	for _, w := range l.Withdrawals {
 		if earlier := s.withdrawals[w.Key]; earlier.State != store.Destroyed {
 			w.NoMaterial = w.NoMaterial || earlier.NoMaterial

@@ -9,7 +9,7 @@ import (
 	"meridian/store/storepb"
 )
 
-// destroyDue destroys keys whose waiting time is over.
+// destroyDue deletes keys whose waiting time is over; below store.GuardLevel that destroys them.
 func (j *Jobs) destroyDue(now time.Time) error {
 	ids, err := j.due(now, (*store.View).DueDeletions)
 	if err != nil || len(ids) == 0 {
@@ -21,12 +21,45 @@ func (j *Jobs) destroyDue(now time.Time) error {
 	}
 	switch result.Code {
 	case storepb.Code_OK:
-		j.Logger.Info("keys destroyed", "keys", len(result.Destroyed))
+		j.Logger.Info("keys deleted", "keys", len(result.Destroyed))
 	case storepb.Code_NOT_DUE, storepb.Code_KEY_NOT_FOUND:
 	default:
 		return fmt.Errorf("destroying keys: %s", result.Code)
 	}
 	return nil
+}
+
+// purgeDue destroys deleted keys whose grace is over.
+func (j *Jobs) purgeDue(now time.Time) error {
+	ids, err := j.due(now, (*store.View).DuePurges)
+	if err != nil || len(ids) == 0 {
+		return err
+	}
+	result, err := j.Propose(j.ctx, &storepb.Command{Body: &storepb.Command_PurgeKeys{PurgeKeys: &storepb.PurgeKeys{KeyIds: ids}}})
+	if err != nil {
+		return err
+	}
+	switch result.Code {
+	case storepb.Code_OK:
+		j.Logger.Info("keys destroyed", "keys", len(result.Destroyed))
+	case storepb.Code_NOT_DUE:
+	default:
+		return fmt.Errorf("purging keys: %s", result.Code)
+	}
+	return nil
+}
+
+// keepTime stamps a state that nobody has written to for an hour. A false leader can date commands back to the last stamp: after ten
+// quiet days a whole destruction would fit between that and now.
+func (j *Jobs) keepTime(now time.Time) error {
+	stale, err := store.FromView(j.Store, func(v *store.View) (bool, error) {
+		region, _ := v.Region()
+		return region.FeatureLevel >= store.GuardLevel && now.Sub(v.LastStamp()) > time.Hour, nil
+	})
+	if stale {
+		_, err = j.Propose(j.ctx, &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}})
+	}
+	return err
 }
 
 // expireDue takes imported material out where it has expired.

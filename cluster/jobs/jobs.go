@@ -64,7 +64,7 @@ func (j *Jobs) Do(now time.Time, agreed bool) error {
 	}
 	errs = append(errs, j.EnsureTransportKey(), j.finishSwitches())
 	if agreed {
-		errs = append(errs, j.rotateDue(now), j.destroyDue(now))
+		errs = append(errs, j.rotateDue(now), j.destroyDue(now), j.purgeDue(now), j.keepTime(now))
 	}
 	return errors.Join(errs...)
 }

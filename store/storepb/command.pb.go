@@ -178,6 +178,9 @@ type Command struct {
 	//	*Command_SetRoster
 	//	*Command_TrustRegion
 	//	*Command_UntrustRegion
+	//	*Command_PurgeKeys
+	//	*Command_UndeleteKey
+	//	*Command_RevokeNode
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -525,6 +528,33 @@ func (x *Command) GetUntrustRegion() *UntrustRegion {
 	return nil
 }
 
+func (x *Command) GetPurgeKeys() *PurgeKeys {
+	if x != nil {
+		if x, ok := x.Body.(*Command_PurgeKeys); ok {
+			return x.PurgeKeys
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetUndeleteKey() *UndeleteKey {
+	if x != nil {
+		if x, ok := x.Body.(*Command_UndeleteKey); ok {
+			return x.UndeleteKey
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRevokeNode() *RevokeNode {
+	if x != nil {
+		if x, ok := x.Body.(*Command_RevokeNode); ok {
+			return x.RevokeNode
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -649,6 +679,18 @@ type Command_UntrustRegion struct {
 	UntrustRegion *UntrustRegion `protobuf:"bytes,45,opt,name=untrust_region,json=untrustRegion,proto3,oneof"`
 }
 
+type Command_PurgeKeys struct {
+	PurgeKeys *PurgeKeys `protobuf:"bytes,46,opt,name=purge_keys,json=purgeKeys,proto3,oneof"`
+}
+
+type Command_UndeleteKey struct {
+	UndeleteKey *UndeleteKey `protobuf:"bytes,47,opt,name=undelete_key,json=undeleteKey,proto3,oneof"`
+}
+
+type Command_RevokeNode struct {
+	RevokeNode *RevokeNode `protobuf:"bytes,48,opt,name=revoke_node,json=revokeNode,proto3,oneof"`
+}
+
 func (*Command_InitRegion) isCommand_Body() {}
 
 func (*Command_RegisterNode) isCommand_Body() {}
@@ -708,6 +750,12 @@ func (*Command_SetRoster) isCommand_Body() {}
 func (*Command_TrustRegion) isCommand_Body() {}
 
 func (*Command_UntrustRegion) isCommand_Body() {}
+
+func (*Command_PurgeKeys) isCommand_Body() {}
+
+func (*Command_UndeleteKey) isCommand_Body() {}
+
+func (*Command_RevokeNode) isCommand_Body() {}
 
 // Origin says where a command comes from.
 type Origin struct {
@@ -2405,6 +2453,7 @@ func (x *AddTransportKey) GetWrapped() []byte {
 
 // DestroyKeys removes keys whose deletion is due by the command's stamp, with
 // versions, aliases, tags and policies. Tombstones of the versions stay.
+// From feature level 5 on all but the aliases is set aside until PurgeKeys.
 type DestroyKeys struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	KeyIds        [][]byte               `protobuf:"bytes,1,rep,name=key_ids,json=keyIds,proto3" json:"key_ids,omitempty"`
@@ -2553,7 +2602,7 @@ type Result struct {
 	What             string                 `protobuf:"bytes,7,opt,name=what,proto3" json:"what,omitempty"`                                                   // with LIMIT: what is limited; with INVALID: why
 	VersionId        []byte                 `protobuf:"bytes,8,opt,name=version_id,json=versionId,proto3" json:"version_id,omitempty"`                        // of CreateKey, AddKeyVersion, SwitchPrimary and ImportKeyMaterial
 	AliasKeyId       []byte                 `protobuf:"bytes,9,opt,name=alias_key_id,json=aliasKeyId,proto3" json:"alias_key_id,omitempty"`                   // the key that the alias named before, of UpdateAlias and DeleteAlias
-	Destroyed        [][]byte               `protobuf:"bytes,10,rep,name=destroyed,proto3" json:"destroyed,omitempty"`                                        // of DestroyKeys
+	Destroyed        [][]byte               `protobuf:"bytes,10,rep,name=destroyed,proto3" json:"destroyed,omitempty"`                                        // of DestroyKeys and PurgeKeys
 	NotDue           [][]byte               `protobuf:"bytes,11,rep,name=not_due,json=notDue,proto3" json:"not_due,omitempty"`                                // of DestroyKeys and ExpireKeyMaterial
 	ExpiresMs        int64                  `protobuf:"varint,12,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`                      // of CreateImportToken: when the token does
 	Expired          [][]byte               `protobuf:"bytes,13,rep,name=expired,proto3" json:"expired,omitempty"`                                            // of ExpireKeyMaterial: whose material is gone
@@ -2788,11 +2837,147 @@ func (x *UntrustRegion) GetId() string {
 	return ""
 }
 
+// PurgeKeys destroys deleted keys whose grace is over by the command's stamp.
+type PurgeKeys struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	KeyIds        [][]byte               `protobuf:"bytes,1,rep,name=key_ids,json=keyIds,proto3" json:"key_ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PurgeKeys) Reset() {
+	*x = PurgeKeys{}
+	mi := &file_store_storepb_command_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PurgeKeys) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PurgeKeys) ProtoMessage() {}
+
+func (x *PurgeKeys) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PurgeKeys.ProtoReflect.Descriptor instead.
+func (*PurgeKeys) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *PurgeKeys) GetKeyIds() [][]byte {
+	if x != nil {
+		return x.KeyIds
+	}
+	return nil
+}
+
+// UndeleteKey gives a deleted key back, disabled and without aliases.
+type UndeleteKey struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	KeyId         []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UndeleteKey) Reset() {
+	*x = UndeleteKey{}
+	mi := &file_store_storepb_command_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UndeleteKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UndeleteKey) ProtoMessage() {}
+
+func (x *UndeleteKey) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UndeleteKey.ProtoReflect.Descriptor instead.
+func (*UndeleteKey) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *UndeleteKey) GetKeyId() []byte {
+	if x != nil {
+		return x.KeyId
+	}
+	return nil
+}
+
+// RevokeNode has the roster name a node as removed, whatever its revision, and
+// ends all join tokens.
+type RevokeNode struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RevokeNode) Reset() {
+	*x = RevokeNode{}
+	mi := &file_store_storepb_command_proto_msgTypes[36]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RevokeNode) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RevokeNode) ProtoMessage() {}
+
+func (x *RevokeNode) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[36]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RevokeNode.ProtoReflect.Descriptor instead.
+func (*RevokeNode) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{36}
+}
+
+func (x *RevokeNode) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
 var File_store_storepb_command_proto protoreflect.FileDescriptor
 
 const file_store_storepb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1bstore/storepb/command.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\xde\x12\n" +
+	"\x1bstore/storepb/command.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\x9b\x14\n" +
 	"\aCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\"\n" +
@@ -2834,7 +3019,12 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\n" +
 	"set_roster\x18+ \x01(\v2\x19.meridian.store.SetRosterH\x00R\tsetRoster\x12@\n" +
 	"\ftrust_region\x18, \x01(\v2\x1b.meridian.store.TrustRegionH\x00R\vtrustRegion\x12F\n" +
-	"\x0euntrust_region\x18- \x01(\v2\x1d.meridian.store.UntrustRegionH\x00R\runtrustRegionB\x06\n" +
+	"\x0euntrust_region\x18- \x01(\v2\x1d.meridian.store.UntrustRegionH\x00R\runtrustRegion\x12:\n" +
+	"\n" +
+	"purge_keys\x18. \x01(\v2\x19.meridian.store.PurgeKeysH\x00R\tpurgeKeys\x12@\n" +
+	"\fundelete_key\x18/ \x01(\v2\x1b.meridian.store.UndeleteKeyH\x00R\vundeleteKey\x12=\n" +
+	"\vrevoke_node\x180 \x01(\v2\x1a.meridian.store.RevokeNodeH\x00R\n" +
+	"revokeNodeB\x06\n" +
 	"\x04bodyJ\x04\b\x1b\x10\x1c\"Y\n" +
 	"\x06Origin\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1d\n" +
@@ -2995,6 +3185,13 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\x06region\x18\x01 \x01(\v2\x1d.meridian.store.TrustedRegionR\x06region\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\rR\x05limit\"\x1f\n" +
 	"\rUntrustRegion\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"$\n" +
+	"\tPurgeKeys\x12\x17\n" +
+	"\akey_ids\x18\x01 \x03(\fR\x06keyIds\"$\n" +
+	"\vUndeleteKey\x12\x15\n" +
+	"\x06key_id\x18\x01 \x01(\fR\x05keyId\"\x1c\n" +
+	"\n" +
+	"RevokeNode\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id*\xb2\x03\n" +
 	"\x04Code\x12\x14\n" +
 	"\x10CODE_UNSPECIFIED\x10\x00\x12\x06\n" +
@@ -3038,7 +3235,7 @@ func file_store_storepb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_store_storepb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_store_storepb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_store_storepb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_store_storepb_command_proto_goTypes = []any{
 	(Code)(0),                     // 0: meridian.store.Code
 	(*Command)(nil),               // 1: meridian.store.Command
@@ -3075,12 +3272,15 @@ var file_store_storepb_command_proto_goTypes = []any{
 	(*Result)(nil),                // 32: meridian.store.Result
 	(*TrustRegion)(nil),           // 33: meridian.store.TrustRegion
 	(*UntrustRegion)(nil),         // 34: meridian.store.UntrustRegion
-	(*WrappedKeyring)(nil),        // 35: meridian.store.WrappedKeyring
-	(*Tag)(nil),                   // 36: meridian.store.Tag
-	(*Roster)(nil),                // 37: meridian.store.Roster
-	(*KeyRecord)(nil),             // 38: meridian.store.KeyRecord
-	(KeyState)(0),                 // 39: meridian.store.KeyState
-	(*TrustedRegion)(nil),         // 40: meridian.store.TrustedRegion
+	(*PurgeKeys)(nil),             // 35: meridian.store.PurgeKeys
+	(*UndeleteKey)(nil),           // 36: meridian.store.UndeleteKey
+	(*RevokeNode)(nil),            // 37: meridian.store.RevokeNode
+	(*WrappedKeyring)(nil),        // 38: meridian.store.WrappedKeyring
+	(*Tag)(nil),                   // 39: meridian.store.Tag
+	(*Roster)(nil),                // 40: meridian.store.Roster
+	(*KeyRecord)(nil),             // 41: meridian.store.KeyRecord
+	(KeyState)(0),                 // 42: meridian.store.KeyState
+	(*TrustedRegion)(nil),         // 43: meridian.store.TrustedRegion
 }
 var file_store_storepb_command_proto_depIdxs = []int32{
 	2,  // 0: meridian.store.Command.origin:type_name -> meridian.store.Origin
@@ -3115,19 +3315,22 @@ var file_store_storepb_command_proto_depIdxs = []int32{
 	31, // 29: meridian.store.Command.set_roster:type_name -> meridian.store.SetRoster
 	33, // 30: meridian.store.Command.trust_region:type_name -> meridian.store.TrustRegion
 	34, // 31: meridian.store.Command.untrust_region:type_name -> meridian.store.UntrustRegion
-	35, // 32: meridian.store.InitRegion.keyrings:type_name -> meridian.store.WrappedKeyring
-	36, // 33: meridian.store.CreateKey.tags:type_name -> meridian.store.Tag
-	36, // 34: meridian.store.TagKeys.tags:type_name -> meridian.store.Tag
-	37, // 35: meridian.store.SetRoster.roster:type_name -> meridian.store.Roster
-	0,  // 36: meridian.store.Result.code:type_name -> meridian.store.Code
-	38, // 37: meridian.store.Result.key:type_name -> meridian.store.KeyRecord
-	39, // 38: meridian.store.Result.state:type_name -> meridian.store.KeyState
-	40, // 39: meridian.store.TrustRegion.region:type_name -> meridian.store.TrustedRegion
-	40, // [40:40] is the sub-list for method output_type
-	40, // [40:40] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	35, // 32: meridian.store.Command.purge_keys:type_name -> meridian.store.PurgeKeys
+	36, // 33: meridian.store.Command.undelete_key:type_name -> meridian.store.UndeleteKey
+	37, // 34: meridian.store.Command.revoke_node:type_name -> meridian.store.RevokeNode
+	38, // 35: meridian.store.InitRegion.keyrings:type_name -> meridian.store.WrappedKeyring
+	39, // 36: meridian.store.CreateKey.tags:type_name -> meridian.store.Tag
+	39, // 37: meridian.store.TagKeys.tags:type_name -> meridian.store.Tag
+	40, // 38: meridian.store.SetRoster.roster:type_name -> meridian.store.Roster
+	0,  // 39: meridian.store.Result.code:type_name -> meridian.store.Code
+	41, // 40: meridian.store.Result.key:type_name -> meridian.store.KeyRecord
+	42, // 41: meridian.store.Result.state:type_name -> meridian.store.KeyState
+	43, // 42: meridian.store.TrustRegion.region:type_name -> meridian.store.TrustedRegion
+	43, // [43:43] is the sub-list for method output_type
+	43, // [43:43] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_command_proto_init() }
@@ -3167,6 +3370,9 @@ func file_store_storepb_command_proto_init() {
 		(*Command_SetRoster)(nil),
 		(*Command_TrustRegion)(nil),
 		(*Command_UntrustRegion)(nil),
+		(*Command_PurgeKeys)(nil),
+		(*Command_UndeleteKey)(nil),
+		(*Command_RevokeNode)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -3174,7 +3380,7 @@ func file_store_storepb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_command_proto_rawDesc), len(file_store_storepb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   34,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

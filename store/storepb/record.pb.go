@@ -34,6 +34,7 @@ const (
 	KeyState_DISABLED              KeyState = 2
 	KeyState_PENDING_DELETION      KeyState = 3
 	KeyState_PENDING_IMPORT        KeyState = 4
+	KeyState_DELETED               KeyState = 5 // only of records that are set aside, until delete_at_ms
 )
 
 // Enum value maps for KeyState.
@@ -44,6 +45,7 @@ var (
 		2: "DISABLED",
 		3: "PENDING_DELETION",
 		4: "PENDING_IMPORT",
+		5: "DELETED",
 	}
 	KeyState_value = map[string]int32{
 		"KEY_STATE_UNSPECIFIED": 0,
@@ -51,6 +53,7 @@ var (
 		"DISABLED":              2,
 		"PENDING_DELETION":      3,
 		"PENDING_IMPORT":        4,
+		"DELETED":               5,
 	}
 )
 
@@ -2160,13 +2163,14 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\rtransport_key\x18\x02 \x01(\fR\ftransportKey\x12\x1c\n" +
 	"\tendpoints\x18\x03 \x03(\tR\tendpoints\x12\x0e\n" +
-	"\x02ca\x18\x04 \x01(\tR\x02ca*j\n" +
+	"\x02ca\x18\x04 \x01(\tR\x02ca*w\n" +
 	"\bKeyState\x12\x19\n" +
 	"\x15KEY_STATE_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aENABLED\x10\x01\x12\f\n" +
 	"\bDISABLED\x10\x02\x12\x14\n" +
 	"\x10PENDING_DELETION\x10\x03\x12\x12\n" +
-	"\x0ePENDING_IMPORT\x10\x04B\x18Z\x16meridian/store/storepbb\x06proto3"
+	"\x0ePENDING_IMPORT\x10\x04\x12\v\n" +
+	"\aDELETED\x10\x05B\x18Z\x16meridian/store/storepbb\x06proto3"
 
 var (
 	file_store_storepb_record_proto_rawDescOnce sync.Once

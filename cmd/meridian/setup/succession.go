@@ -98,6 +98,9 @@ func deletionLines(s *cluster.Succession) (lines []string) {
 		if !d.Due.Equal(d.WasDue) {
 			line += ", moved from " + cli.Moment(d.WasDue)
 		}
+		if d.Deleted {
+			line += "; deleted already"
+		}
 		lines = append(lines, line)
 	}
 	return lines

@@ -1,6 +1,7 @@
 package record
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
 
@@ -54,4 +55,20 @@ func NonceKey(accessKeyID, nonce string) [IDBytes]byte {
 	in = append(in, accessKeyID...)
 	sum := sha256.Sum256(append(in, nonce...))
 	return [IDBytes]byte(sum[:])
+}
+
+const asidePrefix = "deleted/"
+
+// AsideKey is where in Region a record of a deleted key lies. A bucket for them would be a new format of files, snapshots and backups.
+func AsideKey(from Bucket, key []byte) []byte {
+	return append(append([]byte(asidePrefix), byte(from)), key...)
+}
+
+// ParseAsideKey says where such a record came from.
+func ParseAsideKey(aside []byte) (from Bucket, key []byte, ok bool) {
+	rest, ok := bytes.CutPrefix(aside, []byte(asidePrefix))
+	if !ok || len(rest) == 0 || Bucket(rest[0]) >= Buckets {
+		return 0, nil, false
+	}
+	return Bucket(rest[0]), rest[1:], true
 }

@@ -11,7 +11,7 @@ type Bucket uint8
 // The buckets, with what their keys and values are. id is a key's 16 bytes.
 const (
 	Meta         Bucket = iota // MetaState, MetaConfiguration: outside the state hash
-	Region                     // RegionKey -> RegionRecord, and what else there is one of
+	Region                     // RegionKey -> RegionRecord, and what else there is one of; AsideKey
 	Nodes                      // node id -> NodeRecord
 	Keys                       // id -> KeyRecord
 	Versions                   // id, version id -> VersionRecord
@@ -21,7 +21,7 @@ const (
 	KeyAliases                 // id, name
 	Tags                       // id, tag key -> TagRecord
 	Policies                   // id -> PolicyRecord
-	Due                        // kind, due ms, id: DueDeletion, DueRotation, DueSwitch, DueExpiry
+	Due                        // kind, due ms, id: DueDeletion, DueRotation, DueSwitch, DueExpiry, DuePurge
 	Tombstones                 // id, version id -> Tombstone
 	Nonces                     // hash of access key id and nonce -> NonceRecord
 	Results                    // command id -> ResultRecord
@@ -59,6 +59,7 @@ const (
 	DueRotation
 	DueSwitch // from the time on at which the next version was added
 	DueExpiry
+	DuePurge
 )
 const (
 	ExpireNonce byte = iota + 1
