@@ -55,7 +55,7 @@ func (n *Node) admit(sender, method string) error {
 // told so: it has nothing to wait for.
 func configuredVoter(n *Node, sender string) error {
 	switch {
-	case n.running.Load() && !n.isMember(sender):
+	case n.members.Removed(sender), n.running.Load() && !n.isMember(sender):
 		return status.Errorf(codes.FailedPrecondition, "region %s is already formed, %s is not a member", n.cfg.Region, sender)
 	case !n.members.Has(sender):
 		return status.Errorf(codes.PermissionDenied, "node %q is not among the voters of node %q", sender, n.cfg.NodeID)
@@ -67,7 +67,7 @@ func anybody(*Node, string) error { return nil }
 
 // member admits those of the Book, and the servers of Raft's latest configuration. A node that catches up has older ones for a while.
 func member(n *Node, sender string) error {
-	if !n.members.Has(sender) && (!n.running.Load() || !n.isMember(sender) || n.members.Removed(sender)) {
+	if n.members.Removed(sender) || !n.members.Has(sender) && (!n.running.Load() || !n.isMember(sender)) {
 		return status.Errorf(codes.PermissionDenied, "%s is not a member of region %s", sender, n.cfg.Region)
 	}
 	return nil

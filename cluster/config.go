@@ -169,7 +169,7 @@ func (c *Config) address() string {
 func (c *Config) transportBy(book *members.Book) transport.Config {
 	t := c.Transport
 	t.Region, t.NodeID = c.Region, c.NodeID
-	t.Label, t.Locate, t.Key, t.Identity = book.Label(c.NodeID), book.Locate, book.Key, book.Identity
+	t.Label, t.Locate, t.Key, t.Identity = book.Label(c.NodeID), book.Locate, book.Pin, book.Identity
 	return t
 }
 

@@ -193,8 +193,13 @@ func (s *internode) Confirm(ctx context.Context, _ *clusterpb.ConfirmRequest) (*
 	if !n.running.Load() {
 		return nil, errForming
 	}
+	horizon, err := n.horizon.own()
+	if err != nil {
+		return nil, err
+	}
 	return &clusterpb.ConfirmResponse{
-		Term:       n.raft.CurrentTerm(),
-		WallUnixMs: n.cfg.Now().UnixMilli(),
+		Term:          n.raft.CurrentTerm(),
+		WallUnixMs:    n.cfg.Now().UnixMilli(),
+		HorizonUnixMs: horizon,
 	}, nil
 }

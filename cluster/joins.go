@@ -59,6 +59,9 @@ func (j joins) answer(ctx context.Context, a *applicant) (answer *join.Answer, e
 	}
 	s, err := n.membership.read(ctx)
 	if err == nil {
+		a.Secret, err = n.membership.keyed(a.Secret)
+	}
+	if err == nil {
 		_, err = s.Token(a.Secret, a.key()) // first: who has none learns nothing, and has nobody called
 	}
 	if err == nil {

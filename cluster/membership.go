@@ -159,8 +159,11 @@ func (m *Membership) Invite(ctx context.Context, uses int, dryRun bool) (token j
 	token = join.Token{Region: n.cfg.Region, Address: n.members.AddressOf(n.cfg.NodeID)}
 	copy(token.Authority[:], authority.Fingerprint(anchor))
 	rand.Read(token.Secret[:])
-	err = m.edit(ctx, dryRun, func(s *Survey) (err error) {
-		end, err = s.Invite(token.Secret[:], uses)
+	err = m.edit(ctx, dryRun, func(s *Survey) error {
+		secret, err := m.keyed(token.Secret[:])
+		if err == nil {
+			end, err = s.Invite(secret, uses)
+		}
 		return err
 	})
 	return token, end, err

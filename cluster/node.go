@@ -44,6 +44,7 @@ type Node struct {
 	leaderWatch *leaderWatch
 	open        atomic.Pointer[openTerm]
 	writer      *writer
+	horizon     *horizon
 	reader      *reader
 	unheard     *unheard
 	futures     futures

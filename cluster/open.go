@@ -55,7 +55,7 @@ func (n *Node) start(ctx context.Context) error {
 	}
 	n.spawn(func() { n.disk.Run(n.ctx) })
 	n.metrics = newMetrics(n)
-	n.writer, n.unheard = newWriter(n), &unheard{node: n}
+	n.writer, n.horizon, n.unheard = newWriter(n), &horizon{node: n}, &unheard{node: n}
 
 	if err := n.metrics.register(n.cfg.Metrics); err != nil {
 		return err
@@ -144,7 +144,7 @@ func (n *Node) openTransport() error {
 	if n.transport, err = transport.Open(cfg); err != nil {
 		return err
 	}
-	n.members.Gone = n.transport.Disconnect
+	n.members.Gone, n.members.Barred = n.transport.Disconnect, n.transport.Expel
 	n.gate.Store(newGate(n))
 	clusterpb.RegisterInternodeServer(n.transport.Server(), &internode{node: n})
 	n.transport.Start()
@@ -195,6 +195,7 @@ func (n *Node) startRaft() error {
 		Electable: n.gate.Load().Electable, Snapshots: n.raftLog.Snapshots.List,
 		Applied: func() (raftlog.Position, uint64) { return n.lastApplied(logs), n.raft.CurrentTerm() },
 		Member:  n.members.Has,
+		Judge:   n.horizon.judge,
 		Voters:  func() ([]raft.ServerID, uint64) { return votersOf(running.Load()) },
 		Leading: func(term uint64) bool {
 			r := running.Load()

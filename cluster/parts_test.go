@@ -26,12 +26,12 @@ func TestStampsNeverFall(t *testing.T) {
 	s := newStamps(func() time.Time { return now }, boottime.Now)
 	for _, step := range []struct{ clock, want int64 }{{5_000, 5_000}, {7_000, 7_000}, {6_000, 7_000}, {7_001, 7_001}} {
 		now = time.UnixMilli(step.clock)
-		if got := s.next(); got != step.want {
+		if got := s.unlimited(); got != step.want {
 			t.Errorf("clock %d: stamp %d, want %d", step.clock, got, step.want)
 		}
 	}
 	s.raise(time.UnixMilli(9_000)) // of an earlier leader
-	if got := s.next(); got != 9_000 {
+	if got := s.unlimited(); got != 9_000 {
 		t.Errorf("stamp %d below one in the state", got)
 	}
 }
@@ -61,7 +61,7 @@ func TestStampsDoNotLeapWithTheClock(t *testing.T) {
 		if step.agreed {
 			s.follow(now)
 		}
-		if got, want := s.next(), step.want.Milliseconds(); got != want {
+		if got, want := s.unlimited(), step.want.Milliseconds(); got != want {
 			t.Errorf("%v after the start the clock shows %v: stamp %v, want %v", step.boot, step.wall, time.Duration(got)*time.Millisecond, step.want)
 		}
 	}
@@ -307,4 +307,9 @@ func TestWhyAReadWasNotAdmitted(t *testing.T) {
 			t.Errorf("until %v: %q, want %q", until, got, want)
 		}
 	}
+}
+
+func (s *stamps) unlimited() int64 {
+	stamp, _ := s.next(func(wanted int64) (int64, error) { return wanted, nil })
+	return stamp
 }

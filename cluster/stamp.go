@@ -60,12 +60,24 @@ func (s *stamps) raise(t time.Time) {
 	}
 }
 
-// next returns the next stamp.
-func (s *stamps) next() (unixMs int64) {
+// next returns the next stamp. The clock may have been ahead from the start: where limit lowers its time, that of the majority is
+// followed instead.
+func (s *stamps) next(limit func(unixMs int64) (int64, error)) (int64, error) {
+	s.mu.Lock()
+	wanted := s.time().UnixMilli()
+	s.mu.Unlock()
+	stamp, err := limit(wanted)
+	if err != nil {
+		return 0, err
+	}
+	if stamp < wanted {
+		stamp -= stampLead.Milliseconds()
+		s.follow(time.UnixMilli(stamp))
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.last = max(s.last, s.time().UnixMilli())
-	return s.last
+	s.last = max(s.last, stamp)
+	return s.last, nil
 }
 
 // stampField is the number of a command's stamp in its message.
@@ -78,4 +90,20 @@ func stamped(command []byte, unixMs int64) []byte {
 	out := append(make([]byte, 0, len(command)+most), command...)
 	out = protowire.AppendTag(out, stampField, protowire.VarintType)
 	return protowire.AppendVarint(out, uint64(unixMs))
+}
+
+// stampOf reads the stamp of an encoded command, and no more of it. What is malformed is never applied.
+func stampOf(command []byte) (unixMs int64) {
+	for {
+		number, kind, size := protowire.ConsumeField(command)
+		if size < 0 {
+			return unixMs
+		}
+		if number == stampField && kind == protowire.VarintType {
+			_, _, tag := protowire.ConsumeTag(command)
+			value, _ := protowire.ConsumeVarint(command[tag:])
+			unixMs = int64(value)
+		}
+		command = command[size:]
+	}
 }

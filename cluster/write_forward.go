@@ -15,6 +15,8 @@ import (
 	"meridian/cluster/clusterpb"
 	"meridian/cluster/transport"
 	"meridian/cluster/wait"
+	"meridian/crypto"
+	"meridian/store"
 	"meridian/store/storepb"
 )
 
@@ -156,10 +158,28 @@ func (w *writer) submitFor(sender string, p *proposal) (a attempt, ok bool) {
 	if err == nil && c.GetOrigin().GetNode() != sender {
 		err = errors.New("the command's origin is not its sender")
 	}
+	if err == nil {
+		err = w.checkForwarded(&c)
+	}
 	if err != nil {
 		return attempt{outcome: refused, reason: err}, false
 	}
+	if key := c.GetScheduleKeyDeletion().GetKeyId(); len(key) == len(crypto.KeyID{}) { // the record has the principal, which a node can make up
+		w.node.log.Info("a node asks for the deletion of a key", "peer", sender, "key", crypto.KeyID(key).String(), "principal", c.Origin.Principal)
+	}
 	return w.submit(p, &c)
+}
+
+// checkForwarded refuses what no honest node asks its leader for.
+func (w *writer) checkForwarded(c *storepb.Command) error {
+	if level := max(c.GetRaiseFeatureLevel().GetLevel(), c.GetInitRegion().GetFeatureLevel()); level > store.FeatureLevel {
+		return fmt.Errorf("feature level %d, the leader knows %d", level, store.FeatureLevel) // applying it would end every node
+	}
+	switch c.Body.(type) {
+	case *storepb.Command_DestroyKeys, *storepb.Command_PurgeKeys, *storepb.Command_ExpireKeyMaterial:
+		return errors.New("what is due the leader finds itself, by the clocks of a quorum")
+	}
+	return nil
 }
 
 // proposed is an attempt as the node that took the write is told of it.

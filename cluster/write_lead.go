@@ -23,6 +23,11 @@ func (w *writer) submit(p *proposal, c *storepb.Command) (a attempt, ok bool) {
 	if full := w.blockingDisk(t); full != "" && !allowedOnLowDisk(c) {
 		return attempt{outcome: diskIsFull, reason: &DiskFullError{Leader: n.cfg.NodeID, Node: full}}, false
 	}
+	if c.GetScheduleKeyDeletion() != nil {
+		if err := n.mayBeginWait(t); err != nil {
+			return attempt{outcome: notLeader, reason: err}, false
+		}
+	}
 	if a, ok := w.count(); !ok {
 		return a, false
 	}
@@ -48,13 +53,18 @@ func (w *writer) count() (a attempt, ok bool) {
 // the other nodes, and the next batch does not.
 func (w *writer) commit(batch []*proposal) {
 	n := w.node
+	stamp, unconfirmed := w.stamps.next(func(wanted int64) (int64, error) { return n.horizon.limit(n.ctx, wanted) })
 	futures := make([]raft.ApplyFuture, len(batch))
 	for i, p := range batch {
 		if p.taken.Swap(true) { // nobody waits for it
 			w.answered(p, attempt{})
 			continue
 		}
-		data := stamped(p.command, w.stamps.next())
+		if unconfirmed != nil {
+			w.answered(p, attempt{outcome: notLeader, reason: unconfirmed})
+			continue
+		}
+		data := stamped(p.command, stamp)
 		futures[i] = n.raft.Apply(data, max(time.Until(p.deadline), time.Millisecond)) // 0 would be no limit
 	}
 	for i, p := range batch {
@@ -112,7 +122,7 @@ func outcomeOf(f raft.ApplyFuture) attempt {
 // material that is deleted, or expires, can come again.
 func allowedOnLowDisk(c *storepb.Command) bool {
 	switch b := c.Body.(type) {
-	case *storepb.Command_DisableKey, *storepb.Command_ScheduleKeyDeletion, *storepb.Command_CancelKeyDeletion,
+	case *storepb.Command_DisableKey, *storepb.Command_ScheduleKeyDeletion, *storepb.Command_CancelKeyDeletion, *storepb.Command_UndeleteKey, *storepb.Command_RevokeNode,
 		*storepb.Command_UntrustRegion, *storepb.Command_DeleteAlias, *storepb.Command_DeleteKeyMaterial, *storepb.Command_ExpireKeyMaterial:
 		return true
 	case *storepb.Command_SetDeletionProtection:

@@ -15,6 +15,7 @@ const (
 	PurposeCanary    Purpose = "canary"     // a known text that shows that the keyring is the right one
 	PurposePlace     Purpose = "place"      // where the next answer of a list goes on
 	PurposeBackup    Purpose = "backup"     // a part of a backup, which is the name
+	PurposeJoin      Purpose = "join"       // the secret of a join token
 )
 
 // Binding is the place that wrapped bytes belong to. Bytes wrapped for one place cannot be unwrapped for another, even

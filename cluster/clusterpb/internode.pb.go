@@ -380,8 +380,10 @@ func (*ConfirmRequest) Descriptor() ([]byte, []int) {
 type ConfirmResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The receiver's Raft term, read after the request came in.
-	Term          uint64 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
-	WallUnixMs    int64  `protobuf:"varint,2,opt,name=wall_unix_ms,json=wallUnixMs,proto3" json:"wall_unix_ms,omitempty"`
+	Term       uint64 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
+	WallUnixMs int64  `protobuf:"varint,2,opt,name=wall_unix_ms,json=wallUnixMs,proto3" json:"wall_unix_ms,omitempty"`
+	// The latest stamp that the receiver takes; 0 from builds below feature level 5.
+	HorizonUnixMs int64 `protobuf:"varint,4,opt,name=horizon_unix_ms,json=horizonUnixMs,proto3" json:"horizon_unix_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -426,6 +428,13 @@ func (x *ConfirmResponse) GetTerm() uint64 {
 func (x *ConfirmResponse) GetWallUnixMs() int64 {
 	if x != nil {
 		return x.WallUnixMs
+	}
+	return 0
+}
+
+func (x *ConfirmResponse) GetHorizonUnixMs() int64 {
+	if x != nil {
+		return x.HorizonUnixMs
 	}
 	return 0
 }
@@ -1897,11 +1906,12 @@ const file_cluster_clusterpb_internode_proto_rawDesc = "" +
 	"\x11ReadIndexResponse\x12\x18\n" +
 	"\aleading\x18\x01 \x01(\bR\aleading\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05indexJ\x04\b\x03\x10\x04\"\x16\n" +
-	"\x0eConfirmRequestJ\x04\b\x01\x10\x02\"M\n" +
+	"\x0eConfirmRequestJ\x04\b\x01\x10\x02\"u\n" +
 	"\x0fConfirmResponse\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12 \n" +
 	"\fwall_unix_ms\x18\x02 \x01(\x03R\n" +
-	"wallUnixMsJ\x04\b\x03\x10\x04\"\xcb\x01\n" +
+	"wallUnixMs\x12&\n" +
+	"\x0fhorizon_unix_ms\x18\x04 \x01(\x03R\rhorizonUnixMsJ\x04\b\x03\x10\x04\"\xcb\x01\n" +
 	"\fRenewRequest\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x14\n" +
 	"\x05start\x18\x02 \x01(\x04R\x05start\x12\x10\n" +

@@ -31,6 +31,8 @@ type Member struct {
 type Book struct {
 	// Gone is told of a node that has moved or was removed. It is set before others use the Book.
 	Gone func(id string)
+	// Barred is told of one that is Removed, likewise.
+	Barred func(id string)
 
 	boot   func() lease.Instant
 	values raftlog.Values
@@ -57,7 +59,7 @@ func OpenBook(values raftlog.Values, first []Member, boot func() lease.Instant) 
 	if p.Index == 0 && len(first) > 0 {
 		p.Members = first
 	}
-	b := &Book{Gone: func(string) {}, boot: boot, values: values}
+	b := &Book{Gone: func(string) {}, Barred: func(string) {}, boot: boot, values: values}
 	b.inState.Store(&appliedSince{since: boot()})
 	b.page.Store(p.clone())
 	return b, nil
@@ -76,6 +78,9 @@ func (b *Book) change(edit func(*page)) error {
 		return err
 	}
 	b.page.Store(p)
+	for _, id := range p.Removed[len(old.Removed):] {
+		b.Barred(id)
+	}
 	for _, m := range old.Members {
 		if p.addressOf(m.ID) != old.addressOf(m.ID) || p.find(m.ID).ID == "" {
 			b.Gone(m.ID)
@@ -158,11 +163,20 @@ func (b *Book) Has(id string) bool { return b.page.Load().find(id).ID != "" }
 // Votes reports whether it is a voter.
 func (b *Book) Votes(id string) bool { return b.page.Load().find(id).Voter }
 
-// Removed reports whether a node was a member and is none any more.
+// Removed reports whether a node is out for good. One that was revoked is, while the configuration still has it.
 func (b *Book) Removed(id string) bool { return slices.Contains(b.page.Load().Removed, id) }
 
 // Key returns the fingerprint of a node's public key, nil if the region has none.
 func (b *Book) Key(id string) []byte { return b.page.Load().Nodes[id].Key }
+
+// Pin is Key where that counts in place of a certificate: for members, and for those to be told of their removal. Any node can tell
+// of a key for a made-up id, with which it would outlast its revocation.
+func (b *Book) Pin(id string) []byte {
+	if !b.Has(id) && !b.Removed(id) {
+		return nil
+	}
+	return b.Key(id)
+}
 
 // AddressOf returns where a node is, "" if that is not known.
 func (b *Book) AddressOf(id string) string { return b.page.Load().addressOf(id) }

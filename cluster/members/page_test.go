@@ -49,3 +49,10 @@ func TestAnotherHistoryRemovesNobody(t *testing.T) {
 		t.Errorf("the members are %v", own.All())
 	}
 }
+
+func TestKeyOfAMadeUpIDIsNoPin(t *testing.T) {
+	b := bookOf(t, "region")
+	if err := b.change(func(p *page) { p.learn("made-up", entry{Key: []byte("k")}) }); err != nil || b.Pin("made-up") != nil {
+		t.Errorf("pin %q, %v", b.Pin("made-up"), err)
+	}
+}

@@ -32,6 +32,10 @@ func (t *Transport) Run(ctx context.Context) error {
 		case rpc := <-t.NetworkTransport.Consumer():
 			switch m := rpc.Command.(type) {
 			case *raft.AppendEntriesRequest:
+				if err := t.cfg.Judge(ctx, m.Entries); err != nil {
+					rpc.Respond(nil, err)
+					continue
+				}
 				answer, err := t.appendEntries(ctx, *m)
 				if rpc.Respond(answer, err); errors.Is(err, ErrForked) {
 					return err

@@ -1,6 +1,7 @@
 package raftnet
 
 import (
+	"context"
 	"errors"
 
 	"meridian/cluster/raftlog"
@@ -20,6 +21,8 @@ type Config struct {
 	Voters func() (ids []raft.ServerID, committed uint64)
 	// Member reports whether a node is known to be one, perhaps only from greetings.
 	Member func(id string) bool
+	// Judge says why entries are not to enter the log.
+	Judge func(context.Context, []*raft.Log) error
 	// Snapshots lists the node's snapshots, the newest first.
 	Snapshots func() ([]*raft.SnapshotMeta, error)
 }

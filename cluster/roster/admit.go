@@ -31,6 +31,8 @@ func (r *Region) Admit(a Application, key []byte) (string, error) {
 	}
 	seat := r.unfinished(key)
 	switch use := useBy(token, key); {
+	case r.revoked(key):
+		return "", Refuse("the key of this host was revoked: join with a new one")
 	case seat == nil && use != nil: // it may have voted, or was turned out
 		return "", Refuse("this host has used the token before, as %s; %s", use.Node, anotherToken)
 	case seat == nil:

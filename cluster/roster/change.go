@@ -1,5 +1,12 @@
 package roster
 
+import (
+	"bytes"
+	"slices"
+
+	"meridian/store/storepb"
+)
+
 // Assign gives a member the role of Voter, NonVoter or Leaving, as an operator wants it. The same again changes nothing.
 func (r *Region) Assign(id string, role Role) error {
 	if err := r.Known(id); err != nil {
@@ -74,4 +81,21 @@ func (r *Region) Successor(wanted string) (string, error) {
 		return "", Refuse("%s %s: name another voter, or none", wanted, n.Unfit)
 	}
 	return wanted, nil
+}
+
+// Revocable refuses to cut a voter off without which the others could not even remove it.
+func (r *Region) Revocable(id string) error {
+	if !r.Member(id).Voter || r.Role(id) == Removed {
+		return nil
+	}
+	up := r.those(func(n Node) bool { return n.Voter && n.ID != id && !n.Silent })
+	if voters := len(r.voters()); len(up) <= voters/2 {
+		return Refuse("without %s, %d of %d voters would answer, which is no majority: first start the others, join more, or meridian cluster demote %[1]s", id, len(up), voters)
+	}
+	return nil
+}
+
+// revoked reports whether a key is that of a node which was. Seats that a succession has removed keep an address besides.
+func (r *Region) revoked(key []byte) bool {
+	return slices.ContainsFunc(r.Seats, func(s *storepb.Seat) bool { return s.Role == Removed && s.Address == "" && bytes.Equal(s.Key, key) })
 }

@@ -17,6 +17,19 @@ const connectTimeout = 2 * time.Second
 
 // dial opens an authenticated connection to a node for one protocol: at an address, or if that is empty wherever the node is.
 func (t *Transport) dial(ctx context.Context, address, nodeID, protocol string) (net.Conn, error) {
+	conn, err := t.reach(ctx, address, nodeID, protocol)
+	if err != nil {
+		return nil, err
+	}
+	tracked := t.track(conn, nodeID)
+	if err := t.member(nodeID); err != nil {
+		_ = tracked.Close()
+		return nil, err
+	}
+	return tracked, nil
+}
+
+func (t *Transport) reach(ctx context.Context, address, nodeID, protocol string) (net.Conn, error) {
 	config := t.clientTLS(protocol, t.expect(nodeID))
 	if address != "" {
 		return t.cfg.handshake(ctx, address, config)

@@ -3,7 +3,6 @@ package transport
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -58,7 +57,7 @@ func (l *RaftLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net
 	if l.transport.cfg.PeerID != nil {
 		nodeID, _ = l.transport.cfg.PeerID(string(address))
 	}
-	if err := l.admit(nodeID); err != nil {
+	if err := l.transport.member(nodeID); err != nil {
 		return nil, err
 	}
 	if l.transport.cfg.Locate != nil {
@@ -91,26 +90,19 @@ func (l *RaftLayer) Close() error {
 	return nil
 }
 
-func (l *RaftLayer) admit(nodeID string) error {
-	if member := l.transport.cfg.Member; member != nil && !member(nodeID) {
-		return fmt.Errorf("%w: node %q is not a member", ErrPeer, nodeID)
-	}
-	return nil
-}
-
 // disconnect breaks the streams to a node; Raft closes them when it finds that.
 func (l *RaftLayer) disconnect(nodeID string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for conn := range l.conns {
 		if conn.to == nodeID {
-			_ = conn.Conn.(*tls.Conn).NetConn().Close() // TLS would wait to say goodbye
+			_ = conn.Conn.(*standing).raw.Close()
 		}
 	}
 }
 
 func (l *RaftLayer) deliver(peer *peerConn) error {
-	if err := l.admit(peer.nodeID); err != nil {
+	if err := l.transport.member(peer.nodeID); err != nil {
 		return err
 	}
 	conn, err := l.keep(peer, "")

@@ -65,7 +65,7 @@ type Config struct {
 	// Join answers a host that wants to join. It has proven nothing, and what it may send is bounded. Nil: none is answered.
 	Join func(ctx context.Context, conn *tls.Conn) error
 
-	// Member tells which nodes may open Raft streams. Nil: any of the region.
+	// Member tells which nodes may open Raft streams, and are dialled. Nil: any of the region.
 	Member func(nodeID string) bool
 
 	// Admit returns the gRPC status with which a node's call of a method, by its
@@ -122,6 +122,8 @@ type Transport struct {
 	stop    context.CancelFunc
 	wg      sync.WaitGroup
 	once    sync.Once
+
+	standing sync.Map // of *standing
 
 	mu      sync.Mutex
 	closed  bool
@@ -265,17 +267,25 @@ func (t *Transport) admit(raw net.Conn) error {
 		return t.serveJoin(conn)
 	}
 	limited.lifted = true
-	peer := &peerConn{Conn: conn, nodeID: id, foreign: t.foreign(state.ServerName)}
-	switch state.NegotiatedProtocol {
+	tracked := t.track(conn, id)
+	err := t.deliver(&peerConn{Conn: tracked, nodeID: id, foreign: t.foreign(state.ServerName)}, state.NegotiatedProtocol)
+	if err != nil {
+		t.standing.Delete(tracked)
+	}
+	return err
+}
+
+func (t *Transport) deliver(peer *peerConn, protocol string) error {
+	switch protocol {
 	case ProtocolRaft:
 		if peer.foreign {
-			return fmt.Errorf("%w: %s %s", ErrPeer, id, isForeign)
+			return fmt.Errorf("%w: %s %s", ErrPeer, peer.nodeID, isForeign)
 		}
 		return t.raft.deliver(peer)
 	case ProtocolRPC:
 		return t.rpc.deliver(peer)
 	}
-	return fmt.Errorf("protocol %q is not served here", state.NegotiatedProtocol)
+	return fmt.Errorf("protocol %q is not served here", protocol)
 }
 
 func (t *Transport) serveJoin(conn *tls.Conn) error {

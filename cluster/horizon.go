@@ -1,0 +1,117 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"meridian/cluster/clusterpb"
+	"meridian/cluster/members"
+	"meridian/store"
+)
+
+// stampLead is how far a stamp may be ahead of a clock that confirms it.
+const stampLead = 3 * clockTolerance
+
+// horizon keeps the region's time from running ahead of a majority's clocks, from store.GuardLevel on. Anybody with a node's
+// certificate can speak as a leader, so followers judge the stamps of entries before Raft sees them; and a leader gives none that
+// they would refuse. Times are Unix milliseconds.
+type horizon struct {
+	node      *Node
+	promised  highWater // by this node. It holds when the clock is set back: a leader counts on it
+	confirmed highWater // by a majority of the voters
+}
+
+type highWater struct{ atomic.Int64 }
+
+func (w *highWater) raise(to int64) int64 {
+	for {
+		if old := w.Load(); old >= to || w.CompareAndSwap(old, to) {
+			return max(old, to)
+		}
+	}
+}
+
+// guarded reports whether the region has store.GuardLevel.
+func (n *Node) guarded() (bool, error) {
+	region, _, err := n.store.Region()
+	return region.FeatureLevel >= store.GuardLevel, err
+}
+
+func (h *horizon) byClock() int64 {
+	return h.promised.raise(h.node.cfg.Now().Add(stampLead).UnixMilli())
+}
+
+// own returns the latest stamp that this node confirms. One that its state has reached moves nothing.
+func (h *horizon) own() (int64, error) {
+	last, err := store.FromView(h.node.store, lastStamp)
+	return max(h.byClock(), last.UnixMilli()), err
+}
+
+var errNoClocks = errors.New("cluster: no majority of the voters has told its time")
+
+// limit returns a stamp if a majority confirms it, else the latest that one does. It asks only where it has to.
+func (h *horizon) limit(ctx context.Context, stamp int64) (int64, error) {
+	n := h.node
+	if stamp <= h.confirmed.Load() {
+		return stamp, nil
+	}
+	if on, err := n.guarded(); !on {
+		return stamp, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.Heartbeat)
+	defer cancel()
+	voters := slices.DeleteFunc(n.members.All(), func(m members.Member) bool { return !m.Voter })
+	answers, told, reached := make(chan int64, len(voters)), make([]int64, len(voters)), int64(0)
+	for _, v := range voters {
+		n.spawn(func() { answers <- h.of(ctx, v.ID) })
+	}
+	for left := len(voters); left > 0 && reached < stamp; left-- {
+		select {
+		case told[0] = <-answers: // in place of one of the zeros
+		case <-ctx.Done():
+		}
+		slices.Sort(told)
+		reached = told[(len(told)-1)/2]
+	}
+	if reached == 0 {
+		return 0, errNoClocks
+	}
+	return min(stamp, h.confirmed.raise(reached)), nil
+}
+
+// of returns the latest stamp that a voter confirms, 0 if it does not say.
+func (h *horizon) of(ctx context.Context, id string) int64 {
+	if id != h.node.cfg.NodeID {
+		if answer, err := h.node.peer(id).Confirm(ctx, new(clusterpb.ConfirmRequest)); err == nil {
+			return max(answer.HorizonUnixMs, 0)
+		}
+	} else if own, err := h.own(); err == nil {
+		return own
+	}
+	return 0
+}
+
+// judge refuses entries with a stamp that neither this node confirms nor a majority: one clock that is slow stops nothing.
+func (h *horizon) judge(ctx context.Context, entries []*raft.Log) error {
+	var latest int64
+	for _, e := range entries {
+		if e.Type == raft.LogCommand {
+			latest = max(latest, stampOf(e.Data))
+		}
+	}
+	if latest <= h.byClock() {
+		return nil
+	}
+	limit, err := h.limit(ctx, latest)
+	if err == nil && limit < latest {
+		err = fmt.Errorf("cluster: no majority of the voters' clocks confirms the stamp %s", time.UnixMilli(latest).UTC().Format(time.RFC3339))
+		h.node.calmLog.Error("entries from the future are refused: clocks are wrong, or a node's certificate is stolen", "error", err)
+	}
+	return err
+}
