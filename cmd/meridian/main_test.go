@@ -75,6 +75,7 @@ func TestScripts(t *testing.T) {
 			"authority": func(ts *testscript.TestScript, _ bool, args []string) {
 				ts.Check(os.WriteFile(ts.MkAbs(args[0]), newAuthority(t), 0o600))
 			},
+			"lapse":  lapse,
 			"gone":   gone,
 			"signed": signedBy,
 			"wrap":   wrapMaterial,

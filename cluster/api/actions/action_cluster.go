@@ -105,6 +105,14 @@ func setNodeRole(ctx context.Context, c *Call, m *cluster.Membership) error {
 	return m.Assign(ctx, c.value("NodeId"), role, c.dryRun())
 }
 
+func revokeNode(ctx context.Context, c *Call, m *cluster.Membership) error {
+	err := m.Revoke(ctx, c.value("NodeId"), isTrue(c.value("NeverJoined")), c.dryRun())
+	if errors.Is(err, cluster.ErrRevokesItself) {
+		return wire.Unavailable("it is the node to be revoked, which is for another to do", time.Second)
+	}
+	return err
+}
+
 func transferLeadership(ctx context.Context, c *Call, m *cluster.Membership) error {
 	leader, err := m.TransferLeader(ctx, c.value("NodeId"), c.dryRun())
 	c.Answer.Text("NodeId", leader)

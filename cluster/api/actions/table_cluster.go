@@ -59,6 +59,12 @@ var clusterActions = []Action{
 		Errors:  nodeErrors,
 	},
 	{
+		Name: "RevokeNode", Kind: KindWrite, DryRun: true, Handle: onMembers(revokeNode), RAM: RAM{onAll("RevokeNode")},
+		Summary: "Ends all certificates and connections of a node, and all join tokens; then the leader removes it. The node itself answers 503.",
+		Params:  []ParamSpec{required(nodeParam), {Name: "NeverJoined", Type: TypeBoolean, Default: "false", Note: "take an id that the region does not know"}, dryRunParam},
+		Errors:  nodeErrors,
+	},
+	{
 		Name: "TransferLeadership", Kind: KindWrite, DryRun: true, Handle: onMembers(transferLeadership), RAM: RAM{onAll("TransferLeadership")},
 		Summary: "Has a voter lead the region; without NodeId, any other than the present one.",
 		Params:  []ParamSpec{nodeParam, dryRunParam},

@@ -262,7 +262,7 @@ var readActions = []string{
 	"ListResourceTags", "ListTagResources", "DescribeRegions", "ListTrustedRegions", "DescribeAccountKmsStatus", "OpenKmsService",
 	"Encrypt", "Decrypt", "ReEncrypt", "GenerateDataKey", "GenerateDataKeyWithoutPlaintext", "ExportDataKey", "GenerateAndExportDataKey",
 	"AsymmetricEncrypt", "AsymmetricDecrypt", "AsymmetricSign", "AsymmetricVerify", "GetRandomPassword",
-	"DescribeCluster", "SaveBackup",
+	"DescribeCluster", "SaveBackup", "ListDeletedKeys",
 	"DescribeKeys", "DescribeFeatureLevel", "GetTransportKey", "ExportDataKeys", "ImportDataKeys", "TagDataKeys",
 }
 

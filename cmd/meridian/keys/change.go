@@ -118,9 +118,9 @@ func newKeyDeleteCommand(v *cli.Verb) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "delete KEY",
 		Short: "Destroy a key after a number of days",
-		Long: `The key is unusable at once and destroyed, with its material and aliases, after
-the number of days. What was encrypted under it is then lost for good. Until
-then "meridian key undelete" keeps it.`,
+		Long: `The key is unusable at once and gone, with its aliases, after the number of days.
+Until then "meridian key undelete" keeps it; from feature level 5 on the root can
+get it back for three days more. Then what was encrypted under it is lost for good.`,
 	}
 	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		if days < cli.MinDeletionDays || days > cli.MaxDeletionDays {

@@ -24,7 +24,7 @@ beginning of an id is enough.`,
 	c.AddCommand(
 		newKeyCreateCommand(v), newKeyListCommand(v), newKeyDescribeCommand(v), newKeyVersionsCommand(v), newKeyRotateCommand(v),
 		newKeySimpleCommand(v, "enable", "Make a disabled key usable again", "EnableKey", "enabled", "Enabled", "PendingDeletion", "PendingImport"),
-		newKeySimpleCommand(v, "undelete", "Keep a key that waits to be deleted", "CancelKeyDeletion", "kept", "", "Enabled", "Disabled", "PendingImport"),
+		newKeyUndeleteCommand(v), newKeyDeletedCommand(v),
 		newKeyDisableCommand(v), newKeyDeleteCommand(v), newKeyProtectCommand(v),
 		newKeyUpdateCommand(v), newKeyTagCommand(v), newKeyPolicyCommand(v), newKeyExportPublicCommand(v), newKeyImportCommand(v), newKeyDeleteMaterialCommand(v),
 	)

@@ -8,6 +8,7 @@ func Results() map[string]any {
 		"key create, key describe":      cli.Key{},
 		"key list":                      keyList{},
 		"key versions":                  versionList{},
+		"key deleted":                   deletedList{},
 		"key tag KEY":                   tagList{},
 		"key policy get":                policyView{},
 		"key import --parameters-only":  importParametersView{},

@@ -23,7 +23,7 @@ func NewClusterCommand() *cobra.Command {
 	}
 	v.AddTo(c)
 	c.AddCommand(
-		newMembersCommand(v), newTokenCommand(v), newPromoteCommand(v), newDemoteCommand(v), newRemoveCommand(v), newTransferCommand(v),
+		newMembersCommand(v), newTokenCommand(v), newPromoteCommand(v), newDemoteCommand(v), newRemoveCommand(v), newRevokeCommand(v), newTransferCommand(v),
 		newRenewCommand(v), newAuthorityCommand(v), newClusterUpgradeCommand(v),
 	)
 	return c

@@ -65,7 +65,7 @@ func roleCommand(v *cli.Verb, role, words string, c *cobra.Command) *cobra.Comma
 		view := roleView{ID: args[0], Role: role, DryRun: flags.DryRun}
 		params := flags.Params(map[string]string{"NodeId": view.ID, "Role": role})
 		if role == "removed" && !flags.DryRun && !s.Explain {
-			if s, err = beforeRemoval(ctx, s, params, !flags.Yes && cli.IsTerminal(s.In)); err != nil {
+			if s, err = beforeRemoval(ctx, s, "SetNodeRole", params, !flags.Yes && cli.IsTerminal(s.In)); err != nil {
 				return err
 			}
 			defer s.Client.Close()
@@ -77,18 +77,22 @@ func roleCommand(v *cli.Verb, role, words string, c *cobra.Command) *cobra.Comma
 		return result(s, err, view, view.ID+" would be "+words, func(w io.Writer) { fmt.Fprintf(w, "%s is %s; %s\n", view.ID, words, majorityOf(all)) })
 	})
 	if cli.AddDryRun(c, &flags.DryRun); role == "removed" {
-		c.Flags().BoolVarP(&flags.Yes, "yes", "y", false, "do not ask")
-		c.Flags().StringVar(&flags.Reason, "reason", "", "`TEXT` that says why, for the record")
+		addRemovalFlags(c, &flags)
 	}
 	return c
 }
 
+func addRemovalFlags(c *cobra.Command, flags *cli.ConfirmFlags) {
+	c.Flags().BoolVarP(&flags.Yes, "yes", "y", false, "do not ask")
+	c.Flags().StringVar(&flags.Reason, "reason", "", "`TEXT` that says why, for the record")
+}
+
 // beforeRemoval asks whoever sits there, and returns a session that goes on when the node has ended.
-func beforeRemoval(ctx context.Context, s *cli.Session, params map[string]string, ask bool) (*cli.Session, error) {
+func beforeRemoval(ctx context.Context, s *cli.Session, action string, params map[string]string, ask bool) (*cli.Session, error) {
 	id := params["NodeId"]
 	all, err := s.Members(ctx)
 	if err == nil && ask {
-		if _, err = change(ctx, s, "SetNodeRole", params, true, nil); errors.Is(err, errWould) {
+		if _, err = change(ctx, s, action, params, true, nil); errors.Is(err, errWould) {
 			fmt.Fprintf(s.Err, "Now %s. %s can come back only under a new id.\n", majorityOf(all), id)
 			err = s.WantTyped(id, "remove it")
 		}

@@ -7,6 +7,7 @@ func Results() map[string]any {
 	return map[string]any{
 		"status":         statusView{},
 		"cluster status": cli.Members{},
+		"cluster revoke": roleView{},
 		"cluster token":  tokenView{},
 		"cluster promote, demote, remove, transfer-leader": roleView{},
 		"cluster renew, authority import":                  certifiedView{},

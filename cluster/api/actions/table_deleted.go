@@ -1,0 +1,24 @@
+package actions
+
+// deletedActions is the table of the actions on keys whose deletion window is over. Their permissions are on all: they are the root's.
+var deletedActions = []Action{
+	{
+		Name: "ListDeletedKeys", Kind: KindRead, Handle: handleListDeletedKeys, RAM: RAM{onAll("ListDeletedKeys")},
+		Summary: "Lists the keys that are gone for all other actions and can still be undeleted, " + decimal(deletedPage) + " at a time in the order of their ids.",
+		Params:  []ParamSpec{{Name: "From", Max: 36, Note: "the key id to begin at"}},
+		Answers: []Member{
+			{"Keys.Key[].KeyId", "string", ""},
+			{"Keys.Key[].Description", "string", ""},
+			{"Keys.Key[].DeleteDate", "timestamp", "since when it is gone"},
+			{"Keys.Key[].DestroyDate", "timestamp", "until when it is kept"},
+			{"Next", "string", "From of the next call; empty: these are all"},
+		},
+	},
+	{
+		Name: "UndeleteKey", Kind: KindWrite, Handle: handleUndeleteKey, RAM: RAM{onAll("UndeleteKey")},
+		Summary: "Gives a key of ListDeletedKeys back, with its versions, tags and policy and without aliases, also beyond the region's limits.",
+		Params:  []ParamSpec{keyIDParam},
+		Answers: []Member{{"KeyState", "string", "Disabled, or PendingImport without material"}},
+		Errors:  keyErrors(),
+	},
+}

@@ -1,0 +1,64 @@
+package api
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/api/wire"
+	"meridian/store"
+)
+
+func TestDeletedKeysAreOnlyTheRootsToSee(t *testing.T) {
+	b := newBatches(t)
+	b.levels = cluster.Levels{Region: 1, Common: store.GuardLevel}
+	b.own(t, noRefusal, "RaiseFeatureLevel", nil)
+	before := b.ok(t, "ListKeys", nil).number("TotalCount")
+	var keys []string
+	for range 101 {
+		keys = append(keys, b.newKey(t))
+	}
+	one, blob := params{"KeyId": keys[0]}, params{"CiphertextBlob": b.encrypt(t, keys[0], "x")}
+	b.ok(t, "TagResource", with(one, "Tags", `[{"TagKey":"team","TagValue":"blue"}]`))
+	for _, key := range keys {
+		b.ok(t, "ScheduleKeyDeletion", params{"KeyId": key, "PendingWindowInDays": "7"})
+	}
+	b.clock.advance(7 * 24 * time.Hour)
+	for _, key := range keys {
+		b.destroy(t, key)
+	}
+	for _, action := range []string{"DescribeKey", "ListKeyVersions", "ListResourceTags", "CancelKeyDeletion"} {
+		b.fails(t, wire.CodeForbiddenKeyNotFound, action, one)
+	}
+	b.fails(t, wire.CodeForbiddenKeyNotFound, "Decrypt", blob)
+	if n := b.ok(t, "ListKeys", nil).number("TotalCount"); n != before {
+		t.Errorf("%d keys are listed; want %d", n, before)
+	}
+	page := func(from string, want int, more bool) string {
+		t.Helper()
+		var got struct {
+			Keys struct{ Key []struct{} }
+			Next string
+		}
+		if _, err := b.client.CallOwn(t.Context(), "ListDeletedKeys", params{"From": from}, &got); err != nil || len(got.Keys.Key) != want || more != (got.Next != "") {
+			t.Errorf("%d keys, then %q, %v", len(got.Keys.Key), got.Next, err)
+		}
+		return got.Next
+	}
+	page(page("", 100, true), 1, false)
+	b.own(t, wire.CodeInvalidParameter, "ListDeletedKeys", params{"From": "x"})
+
+	b.identity.Root = false
+	for _, action := range []string{"ListDeletedKeys", "UndeleteKey", "RevokeNode"} {
+		b.own(t, wire.CodeForbiddenNoPermission, action, with(one, "NodeId", "n1"))
+	}
+	b.identity.Root = true
+	b.own(t, noRefusal, "UndeleteKey", one)
+	b.own(t, wire.CodeForbiddenKeyNotFound, "UndeleteKey", one)
+	b.fails(t, wire.CodeRejectedDisabled, "Decrypt", blob)
+	page("", 100, false)
+	if tags := b.ok(t, "ListResourceTags", one).raw; !strings.Contains(tags, "blue") {
+		t.Errorf("tags: %s", tags)
+	}
+}
