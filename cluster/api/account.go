@@ -35,7 +35,7 @@ type account struct {
 }
 
 func (a *account) init(s *Server) {
-	a.server, a.hangUp = s, func() { a.conn.Abort() }
+	a.server, a.hangUp = s, func() { go a.conn.Abort() }
 	a.arriving = func(bytes int) *wire.Error { return a.hold(a.kept+bytes, a.stopReading) }
 	a.stopReading = func() {
 		if line, ok := a.w.(responseControl); ok {
@@ -75,7 +75,7 @@ func (a *account) hold(bytes int, giveWay func()) *wire.Error {
 // working charges the caller, also for a copy of what it has sent and for the answer.
 func (a *account) working(caller share.Owner, x *wire.Request) *wire.Error {
 	a.owner, a.signed = caller, true
-	a.conn.Vouch()
+	a.conn.Vouch(caller)
 	return a.hold(max(a.kept, wire.KeptBuffer)+x.Size()+a.text+len(x.Body), nil)
 }
 
@@ -86,7 +86,7 @@ func (a *account) leaving(bytes int) bool { return a.hold(bytes, a.hangUp) == ni
 // refusing is leaving for an answer that found no room. Who does not read even these loses the connection.
 func (a *account) refusing(bytes int) {
 	if !a.server.refusals.Hold(&a.claimOfRefusal, a.owner, a.head+bytes, a.hangUp) {
-		a.hangUp()
+		a.conn.Abort()
 	}
 }
 

@@ -1,6 +1,7 @@
 package conns
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -31,21 +32,29 @@ type Conn struct {
 	reader     io.Reader
 	greeting   atomic.Bool  // the first write is still to come, and ends the client's first part of TLS
 	received   atomic.Int64 // bytes that are not explained
+	vouched    atomic.Bool
+	turn       atomic.Pointer[chan struct{}] // closed to end it
+	filled     bool                          // the last read left no room, so more has come
+	deadline   deadline                      // of reading
+	alive      context.Context
+	end        context.CancelFunc
 
 	mu                     sync.Mutex
 	owner                  share.Owner
+	signer, payer          share.Owner // of the last signed request; for the next until it is authenticated
 	place, spare, memory   share.Claim
 	charged                int
 	served, active, closed bool
-	multiplexed, vouched   bool
+	multiplexed            bool
 }
 
 // enter finds the connection a place, a spare one unless it may be served, or ends it.
-func (c *Conn) enter(serve bool) bool {
+func (c *Conn) enter() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.owner = share.Address(c.from)
-	entered := serve && c.takePlace() || !c.closed && c.guard.spare.Hold(&c.spare, c.owner, 1, c.abort)
+	c.payer = c.owner
+	entered := c.takePlace() || !c.closed && c.guard.spare.Hold(&c.spare, c.owner, 1, c.abort)
 	if !entered {
 		c.drop(c.errTooMany())
 	}
@@ -78,13 +87,13 @@ func (c *Conn) setActive(active bool) {
 // charge pays for a head that may be on its way. Over HTTP/2 one may come beside other requests.
 func (c *Conn) charge() {
 	bytes := max(0, int(min(c.received.Load(), mostBytes))-freeBytes) * headFactor
-	if c.closed || bytes == c.charged || c.active && (!c.multiplexed || c.vouched) {
+	if c.closed || bytes == c.charged || c.active && (!c.multiplexed || c.vouched.Load()) {
 		return
 	}
 	if c.charged = bytes; bytes == 0 {
 		c.guard.memory.Release(&c.memory)
-	} else if !c.guard.memory.Hold(&c.memory, c.owner, bytes, c.abort) {
-		c.drop(fmt.Errorf("unfinished requests of %s hold their share of limits.request_memory", c.owner))
+	} else if !c.guard.memory.Hold(&c.memory, c.payer, bytes, func() { go c.Abort() }) {
+		c.drop(fmt.Errorf("unfinished requests of %s hold their share of limits.request_memory", c.payer))
 	}
 }
 
@@ -93,14 +102,22 @@ func (c *Conn) Read(b []byte) (int, error) {
 	c.mu.Lock()
 	c.charge()
 	c.mu.Unlock()
+	if !c.filled {
+		c.endTurn()
+	}
 	n, err := c.reader.Read(b)
 	c.received.Add(int64(n))
+	if c.filled = n == len(b); n > 0 && c.awaitTurn() != nil {
+		c.Abort()
+		return 0, net.ErrClosed
+	}
 	return n, err
 }
 
 func (c *Conn) Write(b []byte) (int, error) {
 	if c.greeting.CompareAndSwap(true, false) {
 		c.received.Store(0)
+		c.setActive(false) // idle from now: until here it was the client who waited
 	}
 	return c.Conn.Write(b)
 }
@@ -116,17 +133,22 @@ func (c *Conn) Begin(r *http.Request) (share.Owner, error) {
 		return c.owner, c.guard.refuse(c.errTooMany())
 	}
 	c.charge()
-	return c.owner, nil
+	return c.payer, nil
 }
 
-// Vouch says that a request is authenticated: its caller pays from now on.
-func (c *Conn) Vouch() {
+// Vouch says that a request is authenticated: its caller pays from now on. What comes next is counted apart from
+// strangers and other access keys at the address.
+func (c *Conn) Vouch(signer share.Owner) {
 	if c == nil {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.vouched = true; c.charged > 0 {
+	if signer != c.signer {
+		c.signer, c.payer = signer, signer+" at "+c.owner
+		c.vouched.Store(true)
+	}
+	if c.endTurn(); c.charged > 0 {
 		c.guard.memory.Release(&c.memory)
 		c.charged = 0
 	}
@@ -152,7 +174,8 @@ func (c *Conn) drop(reason error) {
 	c.Abort()
 }
 
-// Abort ends the connection at once, with what the kernel holds of it. net/http notices and calls Close.
+// Abort ends the connection at once, with what the kernel holds of it. net/http notices and calls Close. It waits for
+// whoever reads or writes to be scheduled: a pool of files needs that, one of memory cannot afford it.
 func (c *Conn) Abort() {
 	if c == nil {
 		return
@@ -161,10 +184,12 @@ func (c *Conn) Abort() {
 		_ = tcp.SetLinger(0) // both fail if it has ended already
 	}
 	_ = c.Conn.Close()
+	c.end()
 }
 
 // CloseWrite lets net/http see an answer off before it closes on what it has not read.
 func (c *Conn) CloseWrite() error {
+	c.endTurn()
 	if tcp, ok := c.Conn.(*net.TCPConn); ok {
 		return tcp.CloseWrite()
 	}
@@ -175,6 +200,7 @@ func (c *Conn) Close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true
+	c.end()
 	c.guard.open.Release(&c.place)
 	c.guard.spare.Release(&c.spare)
 	c.guard.memory.Release(&c.memory)

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"runtime"
 	"sync/atomic"
 	"time"
 
@@ -25,6 +26,7 @@ const HeadTimeout = 5 * time.Second
 type Guard struct {
 	open, spare share.Pool // spare: of those that wait for a PROXY header, or to be told that they are too many
 	memory      *share.Pool
+	strangers   share.Queue // the processors, for connections on which nothing was signed yet
 	log         *slog.Logger
 	complaints  rate.Sometimes
 	refused     atomic.Int64
@@ -34,7 +36,8 @@ type Guard struct {
 func NewGuard(total, perAddress int, memory *share.Pool, log *slog.Logger) *Guard {
 	return &Guard{
 		open: share.Pool{Size: total, Each: perAddress, Grace: HeadTimeout}, spare: share.Pool{Size: max(1, total/4), Grace: HeadTimeout},
-		memory: memory, log: log, complaints: rate.Sometimes{Interval: time.Minute},
+		strangers: share.Queue{Slots: max(1, runtime.GOMAXPROCS(0)/2), Places: 2 * total, Patience: time.Minute},
+		memory:    memory, log: log, complaints: rate.Sometimes{Interval: time.Minute},
 	}
 }
 
@@ -74,9 +77,13 @@ func (l *listener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		c := &Conn{Conn: raw, guard: l.guard, from: raw.RemoteAddr(), proxied: isProxy(raw.RemoteAddr(), l.proxies)}
-		if c.abort = c.Abort; c.enter(!c.proxied) {
-			return c, nil
+		c.alive, c.end = context.WithCancel(context.Background())
+		if c.abort = c.Abort; c.proxied {
+			c.awaitSpare()
+		} else if !c.enter() {
+			continue
 		}
+		return c, nil
 	}
 }
 

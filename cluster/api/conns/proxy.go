@@ -9,11 +9,20 @@ import (
 	"time"
 
 	"github.com/pires/go-proxyproto"
+
+	"meridian/cluster/share"
 )
 
 func isProxy(from net.Addr, proxies []netip.Prefix) bool {
 	tcp, ok := from.(*net.TCPAddr)
 	return ok && slices.ContainsFunc(proxies, func(p netip.Prefix) bool { return p.Contains(tcp.AddrPort().Addr().Unmap().WithZone("")) })
+}
+
+// awaitSpare holds up the listener rather than refuse a connection that may be anybody's. Those before it have HeadTimeout.
+func (c *Conn) awaitSpare() {
+	for c.owner = share.Address(c.from); !c.guard.spare.Hold(&c.spare, c.owner, 1, nil); {
+		time.Sleep(time.Millisecond)
+	}
 }
 
 // RemoteAddr is the caller's address, also behind a proxy. net/http asks for it first, in the connection's own goroutine.
@@ -40,7 +49,7 @@ func (c *Conn) introduce() {
 	if from, _, ok := header.TCPAddrs(); ok && header.Command.IsProxy() { // else the proxy speaks for itself
 		c.from = from
 	}
-	if c.enter(true) {
+	if c.enter() {
 		c.reader = reader
 	}
 }
