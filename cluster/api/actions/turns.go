@@ -16,7 +16,7 @@ const (
 	WaitingAsymmetric = 2048
 	WaitingPairs      = 256
 	WaitingWrites     = 4096
-	WritesAtOnce      = 512 // those of seven nodes stay below what a leader takes
+	WritesAtOnce      = 128 // a follower that takes longer than a renewal to apply them loses its lease
 	// Patience lets a write that waits, and is then held for an election, be answered before clients give up, after 15 to 30 s.
 	Patience = 6 * time.Second
 )

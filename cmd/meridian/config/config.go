@@ -250,7 +250,7 @@ type Disk struct {
 // Memory tunes the garbage collector. GOGC and GOMEMLIMIT in the environment
 // win over both.
 type Memory struct {
-	GOGC  int  `key:"gogc" help:"heap growth in percent between collections; the live heap is small, so high is cheap. Up to 400, a server's grows by no more than 96MiB or a quarter"`
+	GOGC  int  `key:"gogc" help:"heap growth in percent between collections; the live heap is small, so high is cheap. Up to 400, a server's grows by no more than 64MiB or a quarter"`
 	Limit Size `key:"limit" help:"heap size from which the collector works harder; 0: three quarters of what the machine or its cgroup has"`
 }
 

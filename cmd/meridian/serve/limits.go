@@ -24,7 +24,7 @@ const (
 	opsHeadBytes   = 16 << 10
 	opsMemory      = 4 << 20
 	// mostGarbage is what the heap grows by between two collections, or a quarter if that is more.
-	mostGarbage = 96 << 20
+	mostGarbage = 64 << 20
 )
 
 // connections is how many the API serves.
