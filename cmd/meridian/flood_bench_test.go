@@ -13,14 +13,14 @@ import (
 
 const (
 	floodRounds = 3
-	floodLook   = 600 * time.Millisecond
+	floodLook   = 500 * time.Millisecond
 )
 
 // BenchmarkFloods prints the table of docs/limits.md: what another caller notices of a flood, in rounds that take turns.
 //
 //	go test -tags measure -run '^$' -bench Floods -benchtime 1x ./cmd/meridian
 func BenchmarkFloods(b *testing.B) {
-	table := "| flood | the other's call | quiet | 200 connections | 2,000 connections | server CPU until 200 / 2,000 are there, ms |\n" + strings.Repeat("| --- ", 6) + "|\n"
+	table := "| flood | the other's call | quiet | 200 connections | 2,000 connections | server CPU until 200 / 2,000 are there (5 s at most) |\n" + strings.Repeat("| --- ", 6) + "|\n"
 	for _, name := range []string{"idle", "slow heads", "slow bodies", "unread answers", "h2 unread answers"} {
 		b.Run(name, func(b *testing.B) {
 			f := startFlooded(b, 1, roomyLimit)

@@ -21,6 +21,7 @@ import (
 
 	"meridian/cluster/api/batch"
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/conns"
 	"meridian/cluster/api/wire"
 	"meridian/cmd/meridian/bench"
 	"meridian/cmd/meridian/devregion"
@@ -115,17 +116,22 @@ func (s streams) bytes() []byte {
 	return out.Bytes()
 }
 
-// pester keeps so many connections at an address, and returns when as many have been made.
+// pester keeps so many connections at an address, and returns when as many have had their say, or have waited for their
+// turn for HeadTimeout.
 func (f *flooded) pester(n nuisance, to string, connections int) (stop func()) {
-	var made atomic.Int64
+	var dialed, made atomic.Int64
+	began := time.Now()
 	stop = crowd(f.t, connections, floodPause, func(ctx context.Context) {
 		if raw, err := f.dial(ctx, floodAddress, to); err == nil {
+			dialed.Add(1)
 			defer raw.Close()
 			defer context.AfterFunc(ctx, func() { _ = raw.Close() })()
 			n.play(ctx, raw, &made)
 		}
 	})
-	f.await("the flood has connected", func() bool { return made.Load() >= int64(connections) || !f.running[f.node].Running() })
+	f.await("the flood has connected", func() bool {
+		return made.Load() >= int64(connections) || dialed.Load() >= int64(connections) && time.Since(began) > conns.HeadTimeout
+	})
 	return stop
 }
 
