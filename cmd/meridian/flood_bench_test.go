@@ -21,7 +21,7 @@ const (
 //	go test -tags measure -run '^$' -bench Floods -benchtime 1x ./cmd/meridian
 func BenchmarkFloods(b *testing.B) {
 	table := "| flood | the other's call | quiet | 200 connections | 2,000 connections | server CPU until 200 / 2,000 are there (5 s at most) |\n" + strings.Repeat("| --- ", 6) + "|\n"
-	for _, name := range []string{"idle", "slow heads", "slow bodies", "unread answers", "h2 unread answers"} {
+	for _, name := range []string{"idle", "slow heads", "slow bodies", "unread answers"} {
 		b.Run(name, func(b *testing.B) {
 			f := startFlooded(b, 1, roomyLimit)
 			table += f.compare(name, f.encryption(32), func(size int) func() { return f.pester(nuisanceNamed(name), f.node.API, size) })
