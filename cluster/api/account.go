@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"meridian/cluster/api/batch"
 	"meridian/cluster/api/conns"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/share"
@@ -12,7 +13,7 @@ import (
 
 const (
 	requestBytes  = 16 << 10    // what any request takes: its goroutine, and what net/http keeps of it
-	headerBytes   = 128         // what a header takes besides its text, each time that it is sent
+	streamBytes   = 32 << 10    // and a stranger's over HTTP/2, which come and go by the hundred
 	refusalMemory = 16 << 20    // for telling requests that there is no room for them
 	slowRequest   = time.Second // after which a request that waits for its caller gives way
 )
@@ -36,7 +37,7 @@ type account struct {
 
 func (a *account) init(s *Server) {
 	a.server, a.hangUp = s, func() { go a.conn.Abort() }
-	a.arriving = func(bytes int) *wire.Error { return a.hold(a.kept+bytes, a.stopReading) }
+	a.arriving = func(bytes int) *wire.Error { return a.hold(a.kept+2*bytes, a.stopReading) } // with what they outgrew
 	a.stopReading = func() {
 		if line, ok := a.w.(responseControl); ok {
 			a.interrupted.Store(true)
@@ -48,15 +49,17 @@ func (a *account) init(s *Server) {
 func (a *account) open(w http.ResponseWriter, r *http.Request, kept int) {
 	a.w, a.conn, a.kept, a.signed, a.refusal = w, conns.Of(r), kept, false, nil
 	a.interrupted.Store(false)
-	a.text, a.head = len(r.Method)+len(r.RequestURI)+len(r.Host), requestBytes+len(r.URL.Path)+len(r.Trailer)*headerBytes
+	a.text, a.head = len(r.Method)+len(r.RequestURI)+len(r.Host), requestBytes+r.ProtoMajor/2*streamBytes+len(r.URL.Path)+len(r.Trailer)*conns.HeaderBytes
 	for name, values := range r.Header {
 		for _, v := range values {
-			a.text, a.head = a.text+len(name)+len(v)+len(":\n"), a.head+headerBytes
+			a.text, a.head = a.text+len(name)+len(v)+len(":\n"), a.head+conns.HeaderBytes
 		}
 	}
 	a.head += a.text
 	var err error
-	a.owner, err = a.conn.Begin(r)
+	if a.owner, err = a.conn.Begin(r); wire.Header(r, "Content-Type") == batch.ContentType {
+		a.owner += " with batches" // a mover pushes out no neighbour
+	}
 	if a.surplus = err != nil; a.surplus {
 		a.refusal = wire.Throttled(err.Error(), time.Second)
 	}
@@ -74,7 +77,7 @@ func (a *account) hold(bytes int, giveWay func()) *wire.Error {
 
 // working charges the caller, also for a copy of what it has sent and for the answer.
 func (a *account) working(caller share.Owner, x *wire.Request) *wire.Error {
-	a.owner, a.signed = caller, true
+	a.owner, a.signed, a.head = caller, true, a.head-x.HTTP.ProtoMajor/2*streamBytes
 	a.conn.Vouch(caller)
 	return a.hold(max(a.kept, wire.KeptBuffer)+x.Size()+a.text+len(x.Body), nil)
 }

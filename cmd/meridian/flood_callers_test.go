@@ -160,7 +160,7 @@ func (t *tally) String() string {
 func (f *flooded) standBy(flood func(), questions ...question) {
 	calls := newTally()
 	var stops []func()
-	for _, h := range []habit{{UsualAddress: true}, {Reconnects: true, Query: true}, {HTTP2: true, Query: true, UsualAddress: true}, {HTTP2: true, Reconnects: true}} {
+	for _, h := range []habit{{UsualAddress: true}, {Reconnects: true, Query: true, UsualAddress: true}, {HTTP2: true, Query: true, UsualAddress: true}, {HTTP2: true, Reconnects: true}} {
 		caller := f.honest(h)
 		f.check(caller.ask(f.encryption(32)))
 		round := func(context.Context) {

@@ -32,7 +32,7 @@ func inShortForm(t *testing.T, is bool) {
 func TestFloodWithoutKey(t *testing.T) {
 	for _, n := range nuisances() {
 		t.Run(n.name, func(t *testing.T) {
-			inShortForm(t, slices.Contains([]string{"distinct headers", "slow batches", "unread answers", "h2 idle"}, n.name))
+			inShortForm(t, slices.Contains([]string{"slow heads", "slow bodies", "unread answers", "h2 idle"}, n.name))
 			startFlooded(t, 1, roomyLimit).withstand(n)
 		})
 	}

@@ -16,9 +16,10 @@ import (
 // net/http shows a head when it is whole, and TLS hides it until then. So bytes that no request has explained are charged as what
 // takes most: headers of five bytes, each an entry of a map.
 const (
-	headFactor = 24
-	freeBytes  = 512
-	mostBytes  = 64 << 10 // no head is longer
+	HeaderBytes = 120 // what a header takes besides its text, each time that it is sent
+	headFactor  = HeaderBytes / 5
+	freeBytes   = 512
+	mostBytes   = 64 << 10 // no head is longer
 )
 
 // Conn is a connection that is counted. One that has no request under way gives way.
@@ -87,10 +88,14 @@ func (c *Conn) setActive(active bool) {
 // charge pays for a head that may be on its way. Over HTTP/2 one may come beside other requests.
 func (c *Conn) charge() {
 	bytes := max(0, int(min(c.received.Load(), mostBytes))-freeBytes) * headFactor
-	if c.closed || bytes == c.charged || c.active && (!c.multiplexed || c.vouched.Load()) {
+	if bytes == c.charged || c.active && (!c.multiplexed || c.vouched.Load()) {
 		return
 	}
-	if c.charged = bytes; bytes == 0 {
+	c.pay(bytes)
+}
+
+func (c *Conn) pay(bytes int) {
+	if c.charged = bytes; bytes == 0 || c.closed {
 		c.guard.memory.Release(&c.memory)
 	} else if !c.guard.memory.Hold(&c.memory, c.payer, bytes, func() { go c.Abort() }) {
 		c.drop(fmt.Errorf("unfinished requests of %s hold their share of limits.request_memory", c.payer))
@@ -132,7 +137,9 @@ func (c *Conn) Begin(r *http.Request) (share.Owner, error) {
 	if c.multiplexed = r.ProtoMajor > 1; !c.served {
 		return c.owner, c.guard.refuse(c.errTooMany())
 	}
-	c.charge()
+	if c.charge(); !c.multiplexed && c.charged > 0 {
+		c.pay(min(c.charged, len(r.Header)*HeaderBytes)) // which net/http may keep beyond the answer
+	}
 	return c.payer, nil
 }
 
@@ -149,8 +156,7 @@ func (c *Conn) Vouch(signer share.Owner) {
 		c.vouched.Store(true)
 	}
 	if c.endTurn(); c.charged > 0 {
-		c.guard.memory.Release(&c.memory)
-		c.charged = 0
+		c.pay(0)
 	}
 }
 

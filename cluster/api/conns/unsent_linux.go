@@ -23,5 +23,8 @@ func boundUnsent(l net.Listener) (failed error) {
 		failed = errors.Join(unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes),
 			unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, milliseconds))
 	})
+	if errors.Is(failed, unix.ENOPROTOOPT) || errors.Is(failed, unix.EOPNOTSUPP) {
+		failed = nil // Multipath TCP, which net.Listen prefers, lacks some. The API's sockets are plain
+	}
 	return errors.Join(err, failed)
 }
