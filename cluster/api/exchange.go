@@ -153,7 +153,9 @@ func (x *exchange) write(w http.ResponseWriter, r *http.Request, out *result) {
 			_ = line.SetReadDeadline(now.Add(slowRequest))
 			defer r.Body.Close()
 		}
-		defer line.Flush()
+		if r.ProtoMajor > 1 || out.unread || x.account.head > 2*requestBytes { // else Write leaves no more than the connection's own buffer holds
+			defer line.Flush()
+		}
 	}
 	w.WriteHeader(out.status)
 	_, _ = w.Write(body)

@@ -60,12 +60,14 @@ type Claim struct {
 func (p *Pool) Hold(c *Claim, owner Owner, amount int, giveWay func()) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	has := c.holder != nil && c.holder.owner == owner && amount <= c.amount
-	p.remove(c)
-	if c.gaveWay || !has && !p.makeRoom(owner, amount) {
+	h, more := c.holder, amount-c.amount
+	if h != nil && h.owner == owner && (more <= 0 || p.Each == 0 && Admits(p.Size, p.used, h.held, more)) {
+		p.empty(c) // as most calls do: the map is spared
+	} else if p.remove(c); !c.gaveWay && p.makeRoom(owner, amount) {
+		h = p.holder(owner)
+	} else {
 		return false
 	}
-	h := p.holder(owner)
 	c.holder, c.amount, c.giveWay = h, amount, giveWay
 	h.held, p.used = h.held+amount, p.used+amount
 	if giveWay != nil {
@@ -103,17 +105,19 @@ func (p *Pool) holder(owner Owner) *holder {
 }
 
 func (p *Pool) remove(c *Claim) {
-	h := c.holder
-	if h == nil {
-		return
+	if h := c.holder; h != nil {
+		if p.empty(c); h.held == 0 {
+			delete(p.holders, h.owner)
+			spareHolders.Put(h)
+		}
 	}
+}
+
+func (p *Pool) empty(c *Claim) {
 	if c.giveWay != nil {
 		c.prev.next, c.next.prev = c.next, c.prev
 	}
-	if h.held, p.used = h.held-c.amount, p.used-c.amount; h.held == 0 {
-		delete(p.holders, h.owner)
-		spareHolders.Put(h)
-	}
+	c.holder.held, p.used = c.holder.held-c.amount, p.used-c.amount
 	*c = Claim{}
 }
 

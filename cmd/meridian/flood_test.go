@@ -133,6 +133,7 @@ func TestFloodOfOneKey(t *testing.T) {
 	for _, name := range labours {
 		run(name, 1)
 	}
+	run("symmetric", 3)
 	run("writes", 3)
 }
 
