@@ -15,13 +15,14 @@ func handleListKeys(ctx context.Context, c *Call) error {
 }
 
 func handleDescribeKeys(ctx context.Context, c *Call) error {
-	return c.listKeys(ctx, func(k *store.Key) error {
+	describe := func(k *store.Key) error {
 		if err := c.authorizeKey(c.Action.RAM[1].Action, k.ID); err != nil {
 			return err
 		}
 		c.keyMetadata(k)
 		return nil
-	})
+	}
+	return c.largeRead(ctx, func() error { return c.listKeys(ctx, describe) })
 }
 
 // listKeys answers a page of keys, each with the members that item adds.

@@ -35,9 +35,9 @@ type readyRow struct {
 	err    *wire.Error
 }
 
-// onRows does a batch action in a slot of the asymmetric work, for a batch takes as long as that, on one view of the state.
+// onRows does a batch action on one view of the state.
 func (c *Call) onRows(ctx context.Context, work func(*batchCall) error) error {
-	return c.inTurn(ctx, c.service.asymmetric, c.Owner(), func() error { return c.doRows(ctx, work) })
+	return c.largeRead(ctx, func() error { return c.doRows(ctx, work) })
 }
 
 func (c *Call) doRows(ctx context.Context, work func(*batchCall) error) error {

@@ -2,6 +2,7 @@ package actions
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"log/slog"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/share"
@@ -79,4 +81,24 @@ func TestPanicInTurn(t *testing.T) {
 			t.Errorf("afterwards: %v", err)
 		}
 	})
+}
+
+// behind never reaches an index that is asked for.
+type behind struct{ Backend }
+
+func (behind) ReadWith(context.Context, cluster.ReadOptions, func(*store.View) error) error {
+	return cluster.ErrBehind
+}
+
+func TestWaitingForAnIndexTakesNoSlot(t *testing.T) {
+	s := &Service{cfg: Config{Backend: behind{}}, asymmetric: new(turns)} // which refuse everybody
+	for _, name := range []string{"ImportDataKeys", "TagDataKeys", "DescribeKeys"} {
+		for index, want := range map[uint64]error{0: wire.Throttled("", 0), 1 << 60: cluster.ErrBehind} {
+			c := s.testCall("", "root")
+			c.Action, c.Wanted.MinIndex = meridianByName[name], index
+			if err := c.Action.Handle(t.Context(), c); !errors.Is(err, want) {
+				t.Errorf("%s from index %d: %v", name, index, err)
+			}
+		}
+	}
 }

@@ -3,6 +3,7 @@ package actions
 import (
 	"context"
 
+	"meridian/cluster"
 	"meridian/store"
 )
 
@@ -25,4 +26,16 @@ func (c *Call) readKey(ctx context.Context, f func(*store.View, *store.Key) erro
 		}
 		return f(v, k)
 	})
+}
+
+// largeRead does work that reads much, or answers megabytes, in a slot of the asymmetric work. What the caller wants to wait for
+// is waited for first: an index that never comes must not hold a slot.
+func (c *Call) largeRead(ctx context.Context, work func() error) error {
+	if c.Wanted != (cluster.ReadOptions{}) {
+		if err := c.read(ctx, func(*store.View) error { return nil }); err != nil {
+			return err
+		}
+		c.Wanted = cluster.ReadOptions{MinIndex: c.Index}
+	}
+	return c.inTurn(ctx, c.service.asymmetric, c.Owner(), work)
 }
