@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"meridian/cluster/api/actions"
+	"meridian/cluster/api/wire"
 )
 
 const (
@@ -52,6 +53,7 @@ func newMetrics(s *Server) (*metrics, error) {
 		}),
 	}
 	m.unknown = m.newAction(actionUnknown)
+	m.requests.WithLabelValues(actionUnknown, wire.CodeRejectedThrottling) // from zero, for an alert
 	registry := s.cfg.Metrics
 	if registry == nil {
 		return m, nil

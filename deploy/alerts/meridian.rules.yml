@@ -225,6 +225,13 @@ groups:
         annotations:
           summary: "The {{ $labels.listener }} certificate of {{ $labels.instance }} expires within a day, or has"
           runbook_url: docs/runbooks/certificate-ends.md
+      - alert: MeridianCallersThrottled
+        expr: sum by (job, instance) (rate(meridian_api_requests_total{code="Rejected.Throttling"}[5m])) > 0 or sum by (job, instance) (rate(meridian_api_connections_refused_total[5m])) > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} keeps refusing a caller that wants more than its share"
+          runbook_url: docs/runbooks/callers-throttled.md
       - alert: MeridianHandlerPanicked
         expr: increase(meridian_api_panics_total[10m]) > 0
         labels: { severity: ticket }

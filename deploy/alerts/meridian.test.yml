@@ -587,3 +587,19 @@ tests:
             exp_annotations:
               summary: "n1 fails to write its backups or the list of destroyed keys"
               runbook_url: docs/runbooks/backups-fail.md
+
+  - name: a burst beyond a share is no alert, a flood is
+    interval: 1m
+    input_series:
+      - series: meridian_api_requests_total{job="meridian", instance="a", action="Encrypt", code="Rejected.Throttling"}
+        values: 0+60x20
+      - series: meridian_api_requests_total{job="meridian", instance="b", action="Encrypt", code="Rejected.Throttling"}
+        values: 0x12 900x7
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: MeridianCallersThrottled
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian, instance: a }
+            exp_annotations:
+              summary: a keeps refusing a caller that wants more than its share
+              runbook_url: docs/runbooks/callers-throttled.md
