@@ -35,6 +35,7 @@ var admitted = map[string]rule{
 	clusterpb.Internode_Describe_FullMethodName:   member,
 	clusterpb.Internode_HandOver_FullMethodName:   member,
 	clusterpb.Internode_Certify_FullMethodName:    member,
+	clusterpb.Internode_Recall_FullMethodName:     member,
 }
 
 func (n *Node) admit(sender, method string) error {

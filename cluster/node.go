@@ -63,6 +63,7 @@ type Node struct {
 
 	phase    atomic.Pointer[string] // of the start, "" once it is over
 	fault    atomic.Pointer[error]
+	memory   atomic.Pointer[Memory]
 	stopping atomic.Bool
 
 	ctx    context.Context

@@ -8,8 +8,8 @@ import (
 	"meridian/store"
 )
 
-// ReadOptions ask for more than every read gives. The zero value asks for
-// nothing.
+// ReadOptions ask for something else than every read gives. The zero value asks
+// for nothing.
 type ReadOptions struct {
 	// Linearizable has the leader asked how far the region is, after it proved
 	// that it leads: the read shows whatever any read on any node has shown
@@ -19,6 +19,10 @@ type ReadOptions struct {
 	// MinIndex is the FSM index, as an earlier answer told it, that the read must
 	// not be behind. It is waited for, up to Timing.MinIndexWait; then ErrBehind.
 	MinIndex uint64
+	// AtOnce fails where a read would be held for a lease.
+	AtOnce bool
+	// Stale reads what the node has, without a lease. No answer may rest on it.
+	Stale bool
 }
 
 // Applied returns the FSM index: that of the last command or configuration that
@@ -60,6 +64,26 @@ type freshness interface {
 	check(viewIndex uint64) bool
 }
 
+type atOnce struct{ *leases }
+
+func (l atOnce) admit(context.Context, bool) error {
+	if !l.layer.Promising(l.node.machine.applied.value.Load()) {
+		return ErrUnavailable
+	}
+	return nil
+}
+
+type stale struct{ node *Node }
+
+func (stale) check(uint64) bool { return true }
+
+func (s stale) admit(context.Context, bool) error {
+	if !s.node.running.Load() {
+		return ErrUnavailable
+	}
+	return nil
+}
+
 // reader takes a read from its arrival to its answer.
 type reader struct {
 	node     *Node
@@ -73,8 +97,13 @@ func newReader(n *Node) *reader {
 
 func (r *reader) read(ctx context.Context, o ReadOptions, f func(v *store.View) error) error {
 	n, fresh := r.node, r.byLease
-	if o.Linearizable {
+	switch {
+	case o.Linearizable:
 		fresh = r.byLeader
+	case o.AtOnce:
+		fresh = atOnce{n.leases}
+	case o.Stale:
+		fresh = stale{n}
 	}
 	for try := range readTries {
 		if err := ctx.Err(); err != nil {

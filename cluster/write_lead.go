@@ -127,6 +127,8 @@ func allowedOnLowDisk(c *storepb.Command) bool {
 		return true
 	case *storepb.Command_SetDeletionProtection:
 		return b.SetDeletionProtection.GetEnabled()
+	case *storepb.Command_SetUser:
+		return b.SetUser.GetWithdraws()
 	case *storepb.Command_SetRoster, *storepb.Command_UseNonce: // a node with a larger disk may be the way out
 		return true
 	}

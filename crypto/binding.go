@@ -34,6 +34,11 @@ func MaterialOf(region string, key KeyID, version VersionID, algorithm Algorithm
 	return Binding{Region: region, KeyID: key, VersionID: version, Algorithm: algorithm, Purpose: PurposeMaterial}
 }
 
+// AccessKeyOf returns the place of the secret of a user's access key.
+func AccessKeyOf(region, userID, accessKeyID string) Binding {
+	return Binding{Region: region, Purpose: PurposeAccessKey, Name: userID + "/" + accessKeyID}
+}
+
 // wrapDomain separates the AAD of wrapped bytes from every other use of a key.
 const wrapDomain = "meridian/wrapped/1"
 

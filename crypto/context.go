@@ -147,6 +147,18 @@ func cutText(b []byte) (text, rest []byte, ok bool) {
 // is shared: never modify it.
 func (c Context) Canonical() []byte { return c.canonical }
 
+// Value returns that of a name. It is shared: never modify it.
+func (c Context) Value(name string) (value []byte, ok bool) {
+	for rest := c.canonical[min(4, len(c.canonical)):]; len(rest) > 0; {
+		var found []byte
+		found, rest, _ = cutText(rest)
+		if value, rest, _ = cutText(rest); string(found) == name {
+			return value, true
+		}
+	}
+	return nil, false
+}
+
 // Empty says that there is no context.
 func (c Context) Empty() bool { return len(c.canonical) == 0 }
 

@@ -197,6 +197,9 @@ func (a *applier) command(c *storepb.Command) (*storepb.Result, error) {
 
 // once applies a command that has not been applied before.
 func (a *applier) once(id [CommandIDBytes]byte, c *storepb.Command) (*storepb.Result, error) {
+	if a.overtaken(c) {
+		return &storepb.Result{Code: storepb.Code_OVERTAKEN}, nil
+	}
 	if !a.useNonce(id, c.Nonce) {
 		return &storepb.Result{Code: storepb.Code_NONCE_USED}, nil
 	}
@@ -281,6 +284,10 @@ func (a *applier) body(c *storepb.Command) (*storepb.Result, error) {
 		return a.trustRegion(b.TrustRegion)
 	case *storepb.Command_UntrustRegion:
 		return a.untrustRegion(b.UntrustRegion)
+	case *storepb.Command_SetUser:
+		return a.setUser(b.SetUser)
+	case *storepb.Command_SetNamedPolicy:
+		return a.setNamedPolicy(b.SetNamedPolicy)
 	}
 	return nil, fmt.Errorf("%w: body %T", ErrUnknownCommand, c.Body)
 }

@@ -208,7 +208,7 @@ func readAll(path string, keys int, index uint64) (noticed, opened bool, wrong e
 			},
 			func() error {
 				policy, err := v.Policy(id(n))
-				if err == nil && policy == "" {
+				if err == nil && policy == nil {
 					return errors.New("no policy")
 				}
 				return err

@@ -71,6 +71,7 @@ func (a *applier) bringBack(id crypto.KeyID, k *storepb.KeyRecord) {
 		}
 	}
 	a.removeDeleted(id, k)
+	a.changeTerms(id, k) // it had none meanwhile
 	if k.DeleteAtMs = 0; len(k.PrimaryVersion) == 0 {
 		a.setState(k, storepb.KeyState_PENDING_IMPORT)
 	} else {

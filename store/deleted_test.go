@@ -63,7 +63,7 @@ func TestDeletedKeyIsGoneAndComesBackWhole(t *testing.T) {
 			tags, errTags := v.Tags(id(1))
 			policy, errPolicy := v.Policy(id(1))
 			r.must(errors.Join(errVersions, errFirst, errTags, errPolicy))
-			all = []any{versions, first, tags, policy}
+			all = []any{versions, first, tags, policy.GetPolicy()}
 		})
 		return all
 	}

@@ -15,7 +15,7 @@ func TestKeyPolicy(t *testing.T) {
 			t.Errorf("%q: the result carries %+v", policy, k)
 		}
 		r.read(func(v *View) {
-			if got, err := v.Policy(id(1)); err != nil || got != policy {
+			if got, err := v.Policy(id(1)); err != nil || got.GetPolicy() != policy {
 				t.Errorf("policy %q, %v; want %q", got, err, policy)
 			}
 		})

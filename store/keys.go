@@ -61,7 +61,7 @@ func (a *applier) createKey(c *storepb.CreateKey) (*storepb.Result, error) {
 		a.put(record.Tags, record.Under(id, tag.Key), &storepb.TagRecord{Value: tag.Value})
 	}
 	if k.Policy {
-		a.put(record.Policies, id[:], &storepb.PolicyRecord{Policy: c.Policy})
+		a.put(record.Policies, id[:], &storepb.PolicyRecord{Policy: c.Policy, Principals: c.Principals})
 	}
 	a.put(record.Created, record.CreatedKey(k.CreatedMs, id), nil)
 	a.state.Keys++

@@ -45,7 +45,7 @@ func TestCreateKey(t *testing.T) {
 		if want := []Tag{{"env", ""}, {"team", "blue"}}; err != nil || fmt.Sprint(tags) != fmt.Sprint(want) {
 			t.Errorf("tags: %v, %v; want %v", tags, err, want)
 		}
-		if policy, err := v.Policy(id(1)); err != nil || policy != c.Policy {
+		if policy, err := v.Policy(id(1)); err != nil || policy.GetPolicy() != c.Policy {
 			t.Errorf("policy: %q, %v", policy, err)
 		}
 	})
@@ -97,7 +97,7 @@ func TestNothingIsFoundThatIsNotThere(t *testing.T) {
 		if _, err := v.Policy(id(2)); !errors.Is(err, ErrKeyNotFound) {
 			t.Errorf("policy: %v", err)
 		}
-		if policy, err := v.Policy(id(1)); err != nil || policy != "" {
+		if policy, err := v.Policy(id(1)); err != nil || policy.GetPolicy() != "" {
 			t.Errorf("policy of a key without one: %q, %v", policy, err)
 		}
 	})

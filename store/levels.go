@@ -24,6 +24,7 @@ import (
 //	3  nothing in the state, but what nodes seal: texts as texts, and contexts that came as numbered pairs
 //	4  the roster: members come and go; regions that are trusted; regions that were restored
 //	5  against a stolen certificate: the least wait, confirmed stamps, destruction in two commands, revocation, keyed join tokens
+//	6  users, their access keys and policies; key policies that are judged
 const (
 	FirstFeatureLevel = 1
 	// SealingLevel is the one from which on every node opens what the third level seals.
@@ -34,8 +35,10 @@ const (
 	TrustLevel = 4
 	// GuardLevel is the one from which on a region guards against a stolen certificate.
 	GuardLevel = 5
+	// AccessLevel is the one from which on there are users.
+	AccessLevel = 6
 	// FeatureLevel is the highest that this build knows.
-	FeatureLevel = 5
+	FeatureLevel = 6
 )
 
 // fieldLevels are the levels of fields that came after the first, in commands,
@@ -89,6 +92,73 @@ var fieldLevels = map[protoreflect.FullName]uint32{
 	"meridian.store.PurgeKeys.key_ids":    5,
 	"meridian.store.UndeleteKey.key_id":   5,
 	"meridian.store.RevokeNode.id":        5,
+
+	"meridian.store.Command.grounds":             6,
+	"meridian.store.Command.set_user":            6,
+	"meridian.store.Command.set_named_policy":    6,
+	"meridian.store.CreateKey.principals":        6,
+	"meridian.store.SetKeyPolicy.principals":     6,
+	"meridian.store.SetKeyPolicy.seen_at":        6,
+	"meridian.store.KeyRecord.terms_changed":     6,
+	"meridian.store.PolicyRecord.principals":     6,
+	"meridian.store.StateRecord.access_index":    6,
+	"meridian.store.Grounds.access_key_id":       6,
+	"meridian.store.Grounds.user":                6,
+	"meridian.store.Grounds.index":               6,
+	"meridian.store.Grounds.key_ids":             6,
+	"meridian.store.SetUser.name":                6,
+	"meridian.store.SetUser.revision":            6,
+	"meridian.store.SetUser.user":                6,
+	"meridian.store.SetUser.limit":               6,
+	"meridian.store.SetUser.withdraws":           6,
+	"meridian.store.SetNamedPolicy.name":         6,
+	"meridian.store.SetNamedPolicy.revision":     6,
+	"meridian.store.SetNamedPolicy.policy":       6,
+	"meridian.store.SetNamedPolicy.limit":        6,
+	"meridian.store.User.id":                     6,
+	"meridian.store.User.name":                   6,
+	"meridian.store.User.display_name":           6,
+	"meridian.store.User.mobile_phone":           6,
+	"meridian.store.User.email":                  6,
+	"meridian.store.User.comments":               6,
+	"meridian.store.User.created_ms":             6,
+	"meridian.store.User.updated_ms":             6,
+	"meridian.store.User.access_keys":            6,
+	"meridian.store.User.policies":               6,
+	"meridian.store.User.disabled":               6,
+	"meridian.store.User.rates":                  6,
+	"meridian.store.User.revision":               6,
+	"meridian.store.User.rights_changed":         6,
+	"meridian.store.AccessKey.id":                6,
+	"meridian.store.AccessKey.wrapped":           6,
+	"meridian.store.AccessKey.inactive":          6,
+	"meridian.store.AccessKey.only_v3":           6,
+	"meridian.store.AccessKey.created_ms":        6,
+	"meridian.store.AccessKey.expires_ms":        6,
+	"meridian.store.AccessKey.exported_to":       6,
+	"meridian.store.AccessKey.imported_from":     6,
+	"meridian.store.AccessKey.changed":           6,
+	"meridian.store.AccessKeyOwner.user":         6,
+	"meridian.store.Attachment.name":             6,
+	"meridian.store.Attachment.system":           6,
+	"meridian.store.Attachment.attached_ms":      6,
+	"meridian.store.Rates.symmetric":             6,
+	"meridian.store.Rates.asymmetric":            6,
+	"meridian.store.Rates.key_making":            6,
+	"meridian.store.NamedPolicy.name":            6,
+	"meridian.store.NamedPolicy.description":     6,
+	"meridian.store.NamedPolicy.created_ms":      6,
+	"meridian.store.NamedPolicy.updated_ms":      6,
+	"meridian.store.NamedPolicy.versions":        6,
+	"meridian.store.NamedPolicy.default_version": 6,
+	"meridian.store.NamedPolicy.last_version":    6,
+	"meridian.store.NamedPolicy.revision":        6,
+	"meridian.store.PolicyVersion.number":        6,
+	"meridian.store.PolicyVersion.document":      6,
+	"meridian.store.PolicyVersion.created_ms":    6,
+	"meridian.store.Principals.users":            6,
+	"meridian.store.Principal.name":              6,
+	"meridian.store.Principal.id":                6,
 }
 
 // LevelOf returns the feature level that a region needs for a command. That which

@@ -7,7 +7,6 @@ import (
 
 	"meridian/crypto"
 	"meridian/store/internal/record"
-	"meridian/store/storepb"
 )
 
 // KeyFilter lets the keys pass that have one of the values of each list, in the
@@ -67,23 +66,6 @@ func (v *View) AliasesOf(id crypto.KeyID, offset, limit int) (page []Alias, tota
 	return pageOf(v, record.KeyAliases, id[:], nil, offset, limit, func(row []byte) (Alias, error) {
 		return Alias{Name: string(row[record.IDBytes:]), KeyID: id}, nil
 	})
-}
-
-// Policy returns the policy of a key, empty if it has none; ErrKeyNotFound.
-func (v *View) Policy(id crypto.KeyID) (policy string, err error) {
-	k, err := v.Key(id)
-	if err != nil || !k.policy {
-		return "", err
-	}
-	r := new(storepb.PolicyRecord)
-	found, err := v.loadGuarded(record.Policies, id[:], r)
-	if err != nil {
-		return "", err
-	}
-	if !found {
-		return "", damaged("key %s has no policy record", id)
-	}
-	return r.Policy, nil
 }
 
 // DueDeletions returns up to limit keys that are to be destroyed at now, the

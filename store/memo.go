@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"meridian/crypto"
+	"meridian/store/policy"
 	"meridian/store/storepb"
 )
 
@@ -19,6 +20,8 @@ type memos struct {
 	transport *memo[struct{}, []*TransportKey]
 	roster    *memo[struct{}, *storepb.Roster]
 	trusted   *memo[struct{}, []*storepb.TrustedRegion]
+	terms     *memo[crypto.KeyID, Terms]
+	policies  *memo[string, *policy.Policy]
 
 	// What lets a page of a list go on from the one before.
 	versionLists *memo[crypto.KeyID, []ListedVersion]
@@ -45,6 +48,8 @@ func newMemos() *memos {
 		transport: newMemo[struct{}, []*TransportKey](1),
 		roster:    newMemo[struct{}, *storepb.Roster](1),
 		trusted:   newMemo[struct{}, []*storepb.TrustedRegion](1),
+		terms:     newMemo[crypto.KeyID, Terms](memoSlots),
+		policies:  newMemo[string, *policy.Policy](memoSlots),
 
 		versionLists: newMemo[crypto.KeyID, []ListedVersion](versionListsKept),
 	}

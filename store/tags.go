@@ -113,7 +113,7 @@ func (a *applier) applyTags(t taggedKey) {
 	for _, key := range t.remove {
 		a.remove(record.Tags, key)
 	}
-	if t.before.Tags != t.after.Tags {
+	if a.changeTerms(t.id, t.after); !proto.Equal(t.before, t.after) {
 		a.putKey(t.id, t.before, t.after)
 	}
 }

@@ -3,10 +3,16 @@ package access
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
+	"meridian/cluster/share"
 	"meridian/crypto"
+	"meridian/store/policy"
+	"meridian/store/storepb"
 )
 
 // Signature names a scheme by which requests are signed.
@@ -55,20 +61,29 @@ type Identity struct {
 	Active       bool
 	MinSignature Signature
 	Account      string
-	Principal    string // ARN, acs:ram::ACCOUNT:root
-	Root         bool   // may do everything
+	Principal    string      // ARN, acs:ram::ACCOUNT:root or acs:ram::ACCOUNT:user/NAME
+	Root         bool        // may do everything
+	Owner        share.Owner // who its share of a node is counted for
+
+	// Of a user.
+	UserID, UserName string
+	Ends             time.Time // zero: never
+	Policies         []*policy.Policy
+	Rates            *storepb.Rates
+	index            uint64 // the access index as of which all this holds
+
 	// Before has the secret that the access key had before, as long as that is taken too; else nil.
 	Before *Identity
 	macs   [macKinds]sync.Pool // keyed hashes whose key is already worked in, one for each request under way
 }
 
-// Identities holds the identities of one account. It is safe for concurrent use.
+// Identities holds those of an account's root. It is safe for concurrent use.
 type Identities struct {
 	byKey atomic.Pointer[map[string]*Identity]
 	dummy *Identity
 }
 
-// NewRoot returns the identities of an account that has only its root. See SetRoot.
+// NewRoot returns them. See SetRoot.
 func NewRoot(account string, keys ...Key) (*Identities, error) {
 	ids := &Identities{dummy: &Identity{AccessKeyID: "unknown", Secret: make(crypto.Secret, 2*MinSecretBytes)}}
 	if err := ids.SetRoot(account, keys...); err != nil {
@@ -89,6 +104,8 @@ func (ids *Identities) SetRoot(account string, keys ...Key) error {
 		switch {
 		case !ValidKeyID(k.ID):
 			problems = append(problems, fmt.Errorf("access: access key id %q: want 1 to 128 of A-Z a-z 0-9 . _ -", k.ID))
+		case IsUserKeyID(k.ID):
+			problems = append(problems, fmt.Errorf("access: access key id %s has the form of a user's: give the root another", k.ID))
 		case CheckSecret(k.Secret) != nil:
 			problems = append(problems, fmt.Errorf("access: secret of %s: %w", k.ID, CheckSecret(k.Secret)))
 		case byKey[k.ID] != nil && byKey[k.ID].Before != nil:
@@ -96,7 +113,7 @@ func (ids *Identities) SetRoot(account string, keys ...Key) error {
 		default:
 			id := &Identity{
 				AccessKeyID: k.ID, Secret: k.Secret, Active: !k.Inactive, MinSignature: k.MinSignature,
-				Account: account, Principal: "acs:ram::" + account + ":root", Root: true,
+				Account: account, Principal: policy.RootARN(account), Root: true, Owner: share.Owner(k.ID),
 			}
 			if now := byKey[k.ID]; now != nil {
 				now.Before = id
@@ -118,15 +135,12 @@ func (ids *Identities) Lookup(accessKeyID string) (*Identity, bool) {
 	return id, ok
 }
 
+// IDs returns those of the access keys.
+func (ids *Identities) IDs() []string { return slices.Collect(maps.Keys(*ids.byKey.Load())) }
+
 // Dummy is an identity that nobody has: a request with an unknown access key is checked against it, so that the refusal
 // takes as long as one for a wrong signature.
 func (ids *Identities) Dummy() *Identity { return ids.dummy }
-
-// Authorize reports whether an identity may do action (such as kms:Encrypt) on a resource (an ARN). So far there is only
-// the root, which may do everything: neither action nor resource is looked at yet, nor the policy of a key.
-func (ids *Identities) Authorize(id *Identity, action, resource string) bool {
-	return id != nil && id.Root
-}
 
 // CheckSecret says what is wrong with the secret of an access key. It never repeats it.
 func CheckSecret(secret crypto.Secret) error {

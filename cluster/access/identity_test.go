@@ -26,11 +26,8 @@ func TestRootMayDoEverything(t *testing.T) {
 	if !ok || !id.Active || id.Principal != "acs:ram::100000000000001:root" || id.MinSignature != access.V1 {
 		t.Errorf("%+v, %v", id, ok)
 	}
-	if !ids.Authorize(id, "kms:Decrypt", "acs:kms:r:100000000000001:key/x") {
-		t.Error("root was refused")
-	}
-	if ids.Authorize(ids.Dummy(), "kms:Decrypt", "x") || ids.Authorize(nil, "kms:Decrypt", "x") {
-		t.Error("nobody was allowed")
+	if !id.Root || ids.Dummy().Root {
+		t.Error("the root is not the one root")
 	}
 	if old, ok := ids.Lookup("old"); !ok || old.Active || old.MinSignature != access.V3 {
 		t.Errorf("%+v, %v", old, ok)

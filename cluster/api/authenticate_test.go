@@ -243,7 +243,7 @@ func TestWhereARequestCanBeRepeated(t *testing.T) {
 		if there.identity.MinSignature = test.least; !test.sharedName {
 			again.Host = "kms.there.test"
 			var err error
-			if there.server.verifier, err = auth.NewVerifier(there.server.cfg.Identities, []string{again.Host}); err != nil {
+			if there.server.verifier, err = auth.NewVerifier(there.server.cfg.Identities, nil, []string{again.Host}); err != nil {
 				t.Fatal(err)
 			}
 			if got := there.send(t, there.server, w, asItWas); got.code != wire.CodeInvalidParameter {

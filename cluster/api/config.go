@@ -57,7 +57,7 @@ type Config struct {
 	Account    string             // digits
 	NodeID     string             // sent as X-Meridian-Node
 	Peers      actions.Peers      // at the start, see Server.SetPeers
-	Identities *access.Identities // who may call
+	Identities *access.Identities // of the root
 	Limits     Limits
 	// Hosts are the names and addresses by which clients may call this node, without ports; an IPv6 address may
 	// stand in brackets. The address on which a connection arrived always counts.
@@ -65,6 +65,8 @@ type Config struct {
 	// NonceFile is where Close writes used nonces, with mode 0600, and New takes them from. Empty: a request captured
 	// within the last half hour can be repeated after a restart.
 	NonceFile string
+	// LastUsedFile keeps when access keys were last used. Empty: that is forgotten at a stop.
+	LastUsedFile string
 	// Process counts the processes of the node: a NonceFile is for the next one alone.
 	Process uint64
 	// FirstStart says that the node has never served before. Otherwise, without a NonceFile, reads and cryptography are

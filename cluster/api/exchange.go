@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/wire"
 )
@@ -61,14 +62,16 @@ func (x *exchange) run(r *http.Request) (failure *wire.Error) {
 		return failure
 	}
 	now := s.cfg.Now()
-	if c.Caller, failure = s.verifier.Verify(&x.request, now); failure != nil {
-		return failure
+	var err error
+	if c.Caller, err = s.verifier.Verify(&x.request, now); err != nil {
+		return c.Failure(err)
 	}
 	c.Action, _ = actions.Lookup(x.request.Claim.Version, x.request.Claim.Action) // one that is unknown is told later
 	if failure = s.nonces.Use(c.Caller, now, x.writes()); failure != nil {
 		return failure
 	}
 	// Only now: anybody can repeat a request.
+	s.seen.Used(c.Identity.AccessKeyID, now)
 	if failure = x.account.working(c.Owner(), &x.request); failure != nil {
 		return failure
 	}
@@ -77,6 +80,28 @@ func (x *exchange) run(r *http.Request) (failure *wire.Error) {
 
 func (x *exchange) writes() bool {
 	return x.call.Action != nil && x.call.Action.Kind == actions.KindWrite
+}
+
+// remember keeps the refusal of a known access key, or of a row of its batch. Floods that are throttled would only push others out.
+func (x *exchange) remember(failure *wire.Error) {
+	c, code := x.call, wire.CodeForbiddenNoPermission
+	switch {
+	case c.Identity == nil, failure == nil && c.Denial == nil:
+		return
+	case failure == nil:
+	case failure.Status >= http.StatusTooManyRequests || failure.Code == wire.CodeDryRunOperationError:
+		return
+	default:
+		code = failure.Code
+	}
+	r := &access.Refusal{
+		RequestID: c.RequestID, AccessKeyID: c.Identity.AccessKeyID, Principal: c.Identity.Principal,
+		Code: code, Source: c.Source, Time: c.Arrived, Dated: c.Time, Denial: c.Denial,
+	}
+	if a, _ := actions.Lookup(x.request.Claim.Version, x.request.Claim.Action); a != nil {
+		r.Action = a.Name
+	}
+	x.server.seen.Refused(r)
 }
 
 // result is what is left of a request while its answer is written.
@@ -101,6 +126,7 @@ func (x *exchange) conclude(r *http.Request, failure *wire.Error) result {
 	if failure != nil {
 		fail(failure)
 	}
+	x.remember(failure)
 	x.account.arrived(len(x.request.Body))
 	x.request.Wipe()
 	c.Wipe()

@@ -48,8 +48,9 @@ type testRegion struct {
 	checkStored error    // of SelfCheck of a version that is in the state
 	ready       sync.Map // version id -> crypto.Cipher or *crypto.PrivateKey
 
-	fixed    *storepb.Result // that every write comes to
-	checking func()          // runs in SelfCheck
+	fixed    *storepb.Result  // that every write comes to
+	checking func()           // runs in SelfCheck
+	memories []cluster.Memory // of its servers
 	wraps    atomic.Int32
 }
 
@@ -300,4 +301,14 @@ func (r *testRegion) mustPropose(tb testing.TB, c *storepb.Command) {
 	if err != nil || result.Code != storepb.Code_OK {
 		tb.Fatalf("propose: %v, %v", result, err)
 	}
+}
+
+func (r *testRegion) SetMemory(m cluster.Memory) { r.memories = append(r.memories, m) }
+
+func (r *testRegion) Recall(_ context.Context, question []byte) (all []cluster.Recalled) {
+	for i, m := range r.memories {
+		answer, err := m(question)
+		all = append(all, cluster.Recalled{Node: "hz-" + decimal(int64(i+1)), Answer: answer, Err: err})
+	}
+	return all
 }

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/auth"
 	"meridian/cluster/api/conns"
@@ -16,18 +17,20 @@ import (
 
 // Server serves the API of one node of a region.
 type Server struct {
-	cfg       Config
-	guard     *conns.Guard
-	verifier  *auth.Verifier
-	nonces    *auth.Nonces
-	service   *actions.Service
-	metrics   *metrics
-	exchanges sync.Pool
-	memory    share.Pool // of requests, from the first byte until the answer has left
-	refusals  share.Pool // the same, of those for which there is no room in memory
-	crowded   rate.Sometimes
-	region    []string // header values that never change
-	node      []string
+	cfg        Config
+	guard      *conns.Guard
+	verifier   *auth.Verifier
+	nonces     *auth.Nonces
+	seen       *access.Memory
+	stopSaving func() // what was seen
+	service    *actions.Service
+	metrics    *metrics
+	exchanges  sync.Pool
+	memory     share.Pool // of requests, from the first byte until the answer has left
+	refusals   share.Pool // the same, of those for which there is no room in memory
+	crowded    rate.Sometimes
+	region     []string // header values that never change
+	node       []string
 }
 
 // New makes a server out of a configuration that is complete. Close ends it.
@@ -41,7 +44,8 @@ func New(cfg Config) (_ *Server, err error) {
 		memory: share.Pool{Size: l.RequestMemory, Grace: slowRequest}, refusals: share.Pool{Size: refusalMemory, Grace: slowRequest},
 	}
 	s.guard = conns.NewGuard(l.Connections, l.ConnectionsPerAddress, &s.memory, cfg.Logger)
-	if s.verifier, err = auth.NewVerifier(cfg.Identities, cfg.Hosts); err != nil {
+	users := access.NewUsers(cfg.Backend)
+	if s.verifier, err = auth.NewVerifier(cfg.Identities, users, cfg.Hosts); err != nil {
 		return nil, err
 	}
 	s.nonces, err = auth.OpenNonces(auth.NonceConfig{
@@ -56,16 +60,23 @@ func New(cfg Config) (_ *Server, err error) {
 		return nil, err
 	}
 	s.service = actions.NewService(actions.Config{
-		Backend: cfg.Backend, RegionID: cfg.RegionID, Account: cfg.Account, Identities: cfg.Identities, Now: cfg.Now, Logger: cfg.Logger,
+		Backend: cfg.Backend, RegionID: cfg.RegionID, Account: cfg.Account, Users: users, Now: cfg.Now, Logger: cfg.Logger,
 		GenerateKey: cfg.generateKey, Panicked: s.metrics.panics.Inc,
 		Limits: actions.Limits{Keys: l.Keys, Aliases: l.Aliases, KeyVersions: l.KeyVersions, Plaintext: l.Plaintext, VersionInterval: l.VersionInterval},
 	}, cfg.Peers)
+	if s.seen, s.stopSaving = access.NewMemory(cfg.Now()), func() {}; cfg.LastUsedFile != "" {
+		s.stopSaving = s.seen.Keep(cfg.LastUsedFile, cfg.Backend, cfg.Logger)
+	}
+	cfg.Backend.SetMemory(s.seen.Answer)
 	s.exchanges.New = func() any { return newExchange(s) }
 	return s, nil
 }
 
 // SetPeers changes what is known of the other regions, as [actions.Service.SetPeers] does.
 func (s *Server) SetPeers(peers actions.Peers) { s.service.SetPeers(peers) }
+
+// RootUsed returns when the root last signed a request to this node; zero if it has not.
+func (s *Server) RootUsed() time.Time { return s.seen.LastUsed(s.cfg.Identities.IDs()...) }
 
 // Drain makes ready for the end of a server whose node stops, as [actions.Service.Drain] does.
 func (s *Server) Drain() { s.service.Drain() }
@@ -95,4 +106,5 @@ func (s *Server) CloseForOlder() {
 func (s *Server) close(now time.Time, older bool) {
 	s.service.Close()
 	s.nonces.Close(now, older)
+	s.stopSaving()
 }

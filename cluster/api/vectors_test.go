@@ -84,13 +84,18 @@ func (v vector) request(t testing.TB) *http.Request {
 	return rawRequest(t, v.Method, v.Target, v.Headers, v.Body)
 }
 
-// noRegion is a region that cannot answer: what gets as far as its action is told so.
-type noRegion struct{}
+// noRegion is a region that knows only that it has no users: what gets as far as its action is told so.
+type noRegion struct{ empty *testRegion }
 
-func (noRegion) ReadWith(context.Context, cluster.ReadOptions, func(*store.View) error) error {
+func (r noRegion) ReadWith(_ context.Context, o cluster.ReadOptions, f func(*store.View) error) error {
+	if r.empty != nil && (o.Stale || o.AtOnce) {
+		return r.empty.view(f)
+	}
 	return cluster.ErrUnavailable
 }
-func (noRegion) Applied() uint64 { return 7 }
+func (noRegion) SetMemory(cluster.Memory)                          {}
+func (noRegion) Recall(context.Context, []byte) []cluster.Recalled { return nil }
+func (noRegion) Applied() uint64                                   { return 7 }
 func (noRegion) Propose(context.Context, *storepb.Command) (*storepb.Result, error) {
 	return nil, cluster.ErrUnavailable
 }
@@ -131,7 +136,7 @@ func newFace(t testing.TB, now time.Time, hosts []string, keys ...access.Key) *S
 		t.Fatal(err)
 	}
 	s, err := New(Config{
-		Backend: noRegion{}, RegionID: "cn-test-1", Account: "100000000000001", NodeID: "n1", Identities: ids, Hosts: hosts,
+		Backend: noRegion{newTestRegion(t, time.Now)}, RegionID: "cn-test-1", Account: "100000000000001", NodeID: "n1", Identities: ids, Hosts: hosts,
 		Now: func() time.Time { return now },
 	})
 	if err != nil {

@@ -1880,6 +1880,95 @@ func (x *CertifyResponse) GetError() string {
 	return ""
 }
 
+// Both are JSON: see access.Question.
+type RecallRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Question      []byte                 `protobuf:"bytes,1,opt,name=question,proto3" json:"question,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecallRequest) Reset() {
+	*x = RecallRequest{}
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecallRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecallRequest) ProtoMessage() {}
+
+func (x *RecallRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecallRequest.ProtoReflect.Descriptor instead.
+func (*RecallRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_clusterpb_internode_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *RecallRequest) GetQuestion() []byte {
+	if x != nil {
+		return x.Question
+	}
+	return nil
+}
+
+type RecallResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Answer        []byte                 `protobuf:"bytes,1,opt,name=answer,proto3" json:"answer,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecallResponse) Reset() {
+	*x = RecallResponse{}
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecallResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecallResponse) ProtoMessage() {}
+
+func (x *RecallResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_clusterpb_internode_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecallResponse.ProtoReflect.Descriptor instead.
+func (*RecallResponse) Descriptor() ([]byte, []int) {
+	return file_cluster_clusterpb_internode_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *RecallResponse) GetAnswer() []byte {
+	if x != nil {
+		return x.Answer
+	}
+	return nil
+}
+
 var File_cluster_clusterpb_internode_proto protoreflect.FileDescriptor
 
 const file_cluster_clusterpb_internode_proto_rawDesc = "" +
@@ -2020,7 +2109,12 @@ const file_cluster_clusterpb_internode_proto_rawDesc = "" +
 	"\rnode_obstacle\x18\x03 \x01(\tR\fnodeObstacle\x12!\n" +
 	"\fapi_obstacle\x18\x04 \x01(\tR\vapiObstacle\x12\x14\n" +
 	"\x05hosts\x18\x05 \x03(\tR\x05hosts\x12\x14\n" +
-	"\x05error\x18\x06 \x01(\tR\x05error2\xb4\t\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\"+\n" +
+	"\rRecallRequest\x12\x1a\n" +
+	"\bquestion\x18\x01 \x01(\fR\bquestion\"(\n" +
+	"\x0eRecallResponse\x12\x16\n" +
+	"\x06answer\x18\x01 \x01(\fR\x06answer2\x87\n" +
+	"\n" +
 	"\tInternode\x12T\n" +
 	"\aPropose\x12#.meridian.cluster.v1.ProposeRequest\x1a$.meridian.cluster.v1.ProposeResponse\x12Z\n" +
 	"\tReadIndex\x12%.meridian.cluster.v1.ReadIndexRequest\x1a&.meridian.cluster.v1.ReadIndexResponse\x12T\n" +
@@ -2036,7 +2130,8 @@ const file_cluster_clusterpb_internode_proto_rawDesc = "" +
 	"FetchState\x12&.meridian.cluster.v1.FetchStateRequest\x1a'.meridian.cluster.v1.FetchStateResponse0\x01\x12W\n" +
 	"\bDescribe\x12$.meridian.cluster.v1.DescribeRequest\x1a%.meridian.cluster.v1.DescribeResponse\x12W\n" +
 	"\bHandOver\x12$.meridian.cluster.v1.HandOverRequest\x1a%.meridian.cluster.v1.HandOverResponse\x12T\n" +
-	"\aCertify\x12#.meridian.cluster.v1.CertifyRequest\x1a$.meridian.cluster.v1.CertifyResponseB\x1cZ\x1ameridian/cluster/clusterpbb\x06proto3"
+	"\aCertify\x12#.meridian.cluster.v1.CertifyRequest\x1a$.meridian.cluster.v1.CertifyResponse\x12Q\n" +
+	"\x06Recall\x12\".meridian.cluster.v1.RecallRequest\x1a#.meridian.cluster.v1.RecallResponseB\x1cZ\x1ameridian/cluster/clusterpbb\x06proto3"
 
 var (
 	file_cluster_clusterpb_internode_proto_rawDescOnce sync.Once
@@ -2051,7 +2146,7 @@ func file_cluster_clusterpb_internode_proto_rawDescGZIP() []byte {
 }
 
 var file_cluster_clusterpb_internode_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_cluster_clusterpb_internode_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_cluster_clusterpb_internode_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_cluster_clusterpb_internode_proto_goTypes = []any{
 	(Proposed_Outcome)(0),        // 0: meridian.cluster.v1.Proposed.Outcome
 	(*ProposeRequest)(nil),       // 1: meridian.cluster.v1.ProposeRequest
@@ -2084,7 +2179,9 @@ var file_cluster_clusterpb_internode_proto_goTypes = []any{
 	(*HandOverResponse)(nil),     // 28: meridian.cluster.v1.HandOverResponse
 	(*CertifyRequest)(nil),       // 29: meridian.cluster.v1.CertifyRequest
 	(*CertifyResponse)(nil),      // 30: meridian.cluster.v1.CertifyResponse
-	nil,                          // 31: meridian.cluster.v1.EnterResponse.ArrivingEntry
+	(*RecallRequest)(nil),        // 31: meridian.cluster.v1.RecallRequest
+	(*RecallResponse)(nil),       // 32: meridian.cluster.v1.RecallResponse
+	nil,                          // 33: meridian.cluster.v1.EnterResponse.ArrivingEntry
 }
 var file_cluster_clusterpb_internode_proto_depIdxs = []int32{
 	3,  // 0: meridian.cluster.v1.ProposeResponse.proposed:type_name -> meridian.cluster.v1.Proposed
@@ -2092,7 +2189,7 @@ var file_cluster_clusterpb_internode_proto_depIdxs = []int32{
 	16, // 2: meridian.cluster.v1.EnterRequest.run:type_name -> meridian.cluster.v1.Run
 	16, // 3: meridian.cluster.v1.EnterResponse.remembered:type_name -> meridian.cluster.v1.Run
 	16, // 4: meridian.cluster.v1.EnterResponse.run:type_name -> meridian.cluster.v1.Run
-	31, // 5: meridian.cluster.v1.EnterResponse.arriving:type_name -> meridian.cluster.v1.EnterResponse.ArrivingEntry
+	33, // 5: meridian.cluster.v1.EnterResponse.arriving:type_name -> meridian.cluster.v1.EnterResponse.ArrivingEntry
 	24, // 6: meridian.cluster.v1.FetchStateResponse.header:type_name -> meridian.cluster.v1.StateHeader
 	1,  // 7: meridian.cluster.v1.Internode.Propose:input_type -> meridian.cluster.v1.ProposeRequest
 	4,  // 8: meridian.cluster.v1.Internode.ReadIndex:input_type -> meridian.cluster.v1.ReadIndexRequest
@@ -2108,22 +2205,24 @@ var file_cluster_clusterpb_internode_proto_depIdxs = []int32{
 	25, // 18: meridian.cluster.v1.Internode.Describe:input_type -> meridian.cluster.v1.DescribeRequest
 	27, // 19: meridian.cluster.v1.Internode.HandOver:input_type -> meridian.cluster.v1.HandOverRequest
 	29, // 20: meridian.cluster.v1.Internode.Certify:input_type -> meridian.cluster.v1.CertifyRequest
-	2,  // 21: meridian.cluster.v1.Internode.Propose:output_type -> meridian.cluster.v1.ProposeResponse
-	5,  // 22: meridian.cluster.v1.Internode.ReadIndex:output_type -> meridian.cluster.v1.ReadIndexResponse
-	7,  // 23: meridian.cluster.v1.Internode.Confirm:output_type -> meridian.cluster.v1.ConfirmResponse
-	9,  // 24: meridian.cluster.v1.Internode.Renew:output_type -> meridian.cluster.v1.RenewResponse
-	11, // 25: meridian.cluster.v1.Internode.Ack:output_type -> meridian.cluster.v1.AckResponse
-	13, // 26: meridian.cluster.v1.Internode.Left:output_type -> meridian.cluster.v1.LeftResponse
-	15, // 27: meridian.cluster.v1.Internode.Greet:output_type -> meridian.cluster.v1.GreetResponse
-	19, // 28: meridian.cluster.v1.Internode.Enter:output_type -> meridian.cluster.v1.EnterResponse
-	16, // 29: meridian.cluster.v1.Internode.Identify:output_type -> meridian.cluster.v1.Run
-	21, // 30: meridian.cluster.v1.Internode.CompareState:output_type -> meridian.cluster.v1.CompareStateResponse
-	23, // 31: meridian.cluster.v1.Internode.FetchState:output_type -> meridian.cluster.v1.FetchStateResponse
-	26, // 32: meridian.cluster.v1.Internode.Describe:output_type -> meridian.cluster.v1.DescribeResponse
-	28, // 33: meridian.cluster.v1.Internode.HandOver:output_type -> meridian.cluster.v1.HandOverResponse
-	30, // 34: meridian.cluster.v1.Internode.Certify:output_type -> meridian.cluster.v1.CertifyResponse
-	21, // [21:35] is the sub-list for method output_type
-	7,  // [7:21] is the sub-list for method input_type
+	31, // 21: meridian.cluster.v1.Internode.Recall:input_type -> meridian.cluster.v1.RecallRequest
+	2,  // 22: meridian.cluster.v1.Internode.Propose:output_type -> meridian.cluster.v1.ProposeResponse
+	5,  // 23: meridian.cluster.v1.Internode.ReadIndex:output_type -> meridian.cluster.v1.ReadIndexResponse
+	7,  // 24: meridian.cluster.v1.Internode.Confirm:output_type -> meridian.cluster.v1.ConfirmResponse
+	9,  // 25: meridian.cluster.v1.Internode.Renew:output_type -> meridian.cluster.v1.RenewResponse
+	11, // 26: meridian.cluster.v1.Internode.Ack:output_type -> meridian.cluster.v1.AckResponse
+	13, // 27: meridian.cluster.v1.Internode.Left:output_type -> meridian.cluster.v1.LeftResponse
+	15, // 28: meridian.cluster.v1.Internode.Greet:output_type -> meridian.cluster.v1.GreetResponse
+	19, // 29: meridian.cluster.v1.Internode.Enter:output_type -> meridian.cluster.v1.EnterResponse
+	16, // 30: meridian.cluster.v1.Internode.Identify:output_type -> meridian.cluster.v1.Run
+	21, // 31: meridian.cluster.v1.Internode.CompareState:output_type -> meridian.cluster.v1.CompareStateResponse
+	23, // 32: meridian.cluster.v1.Internode.FetchState:output_type -> meridian.cluster.v1.FetchStateResponse
+	26, // 33: meridian.cluster.v1.Internode.Describe:output_type -> meridian.cluster.v1.DescribeResponse
+	28, // 34: meridian.cluster.v1.Internode.HandOver:output_type -> meridian.cluster.v1.HandOverResponse
+	30, // 35: meridian.cluster.v1.Internode.Certify:output_type -> meridian.cluster.v1.CertifyResponse
+	32, // 36: meridian.cluster.v1.Internode.Recall:output_type -> meridian.cluster.v1.RecallResponse
+	22, // [22:37] is the sub-list for method output_type
+	7,  // [7:22] is the sub-list for method input_type
 	7,  // [7:7] is the sub-list for extension type_name
 	7,  // [7:7] is the sub-list for extension extendee
 	0,  // [0:7] is the sub-list for field type_name
@@ -2140,7 +2239,7 @@ func file_cluster_clusterpb_internode_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_clusterpb_internode_proto_rawDesc), len(file_cluster_clusterpb_internode_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   31,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -35,6 +35,7 @@ const (
 	Internode_Describe_FullMethodName     = "/meridian.cluster.v1.Internode/Describe"
 	Internode_HandOver_FullMethodName     = "/meridian.cluster.v1.Internode/HandOver"
 	Internode_Certify_FullMethodName      = "/meridian.cluster.v1.Internode/Certify"
+	Internode_Recall_FullMethodName       = "/meridian.cluster.v1.Internode/Recall"
 )
 
 // InternodeClient is the client API for Internode service.
@@ -74,6 +75,8 @@ type InternodeClient interface {
 	HandOver(ctx context.Context, in *HandOverRequest, opts ...grpc.CallOption) (*HandOverResponse, error)
 	// Certify has the receiver look at its certificates now.
 	Certify(ctx context.Context, in *CertifyRequest, opts ...grpc.CallOption) (*CertifyResponse, error)
+	// Recall asks for what the receiver alone remembers of its callers.
+	Recall(ctx context.Context, in *RecallRequest, opts ...grpc.CallOption) (*RecallResponse, error)
 }
 
 type internodeClient struct {
@@ -233,6 +236,16 @@ func (c *internodeClient) Certify(ctx context.Context, in *CertifyRequest, opts 
 	return out, nil
 }
 
+func (c *internodeClient) Recall(ctx context.Context, in *RecallRequest, opts ...grpc.CallOption) (*RecallResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RecallResponse)
+	err := c.cc.Invoke(ctx, Internode_Recall_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // InternodeServer is the server API for Internode service.
 // All implementations must embed UnimplementedInternodeServer
 // for forward compatibility.
@@ -270,6 +283,8 @@ type InternodeServer interface {
 	HandOver(context.Context, *HandOverRequest) (*HandOverResponse, error)
 	// Certify has the receiver look at its certificates now.
 	Certify(context.Context, *CertifyRequest) (*CertifyResponse, error)
+	// Recall asks for what the receiver alone remembers of its callers.
+	Recall(context.Context, *RecallRequest) (*RecallResponse, error)
 	mustEmbedUnimplementedInternodeServer()
 }
 
@@ -321,6 +336,9 @@ func (UnimplementedInternodeServer) HandOver(context.Context, *HandOverRequest) 
 }
 func (UnimplementedInternodeServer) Certify(context.Context, *CertifyRequest) (*CertifyResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Certify not implemented")
+}
+func (UnimplementedInternodeServer) Recall(context.Context, *RecallRequest) (*RecallResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Recall not implemented")
 }
 func (UnimplementedInternodeServer) mustEmbedUnimplementedInternodeServer() {}
 func (UnimplementedInternodeServer) testEmbeddedByValue()                   {}
@@ -588,6 +606,24 @@ func _Internode_Certify_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Internode_Recall_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RecallRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(InternodeServer).Recall(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Internode_Recall_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(InternodeServer).Recall(ctx, req.(*RecallRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Internode_ServiceDesc is the grpc.ServiceDesc for Internode service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -646,6 +682,10 @@ var Internode_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Certify",
 			Handler:    _Internode_Certify_Handler,
+		},
+		{
+			MethodName: "Recall",
+			Handler:    _Internode_Recall_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

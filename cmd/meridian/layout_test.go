@@ -75,14 +75,14 @@ var layers = []layer{
 	{folder: "cluster/api", imports: []string{"cluster/api/actions", "cluster/api/auth", "cluster/api/wire", "cluster/api/conns", "cluster/share", "cluster/access", // the rest is for tests
 		"cluster/api/batch", "cluster/api/client", "cluster", "cluster/keys", "cluster/transport", "store", "crypto", "crypto/seal"}},
 	{folder: "cluster/api/actions", imports: []string{"cluster/api/auth", "cluster/api/wire", "cluster/api/batch", "cluster/api/client", "cluster/access", "cluster/share", "cluster/wait",
-		"cluster", "cluster/authority", "cluster/backup", "cluster/keys", "cluster/roster", "store", "crypto"}},
+		"cluster", "cluster/authority", "cluster/backup", "cluster/keys", "cluster/roster", "store", "store/policy", "crypto"}},
 	{folder: "cluster/api/auth", imports: []string{"cluster/api/wire", "cluster/access", "cluster/share", "store/durable"}},
 	{folder: "cluster/api/wire", imports: []string{"cluster/api/batch"}},
 	{folder: "cluster/api/conns", imports: []string{"cluster/share"}},
 	{folder: "cluster/share"},
 	{folder: "cluster/api/client", imports: []string{"cluster/api/batch", "crypto"}},
 	{folder: "cluster/api/batch", imports: []string{"crypto"}},
-	{folder: "cluster/access", imports: []string{"cluster", "store", "crypto"}},
+	{folder: "cluster/access", imports: []string{"cluster", "cluster/share", "cluster/wait", "store", "store/durable", "store/policy", "crypto"}},
 	{folder: "cluster", imports: []string{"cluster/backup", "cluster/authority", "cluster/join", "cluster/roster", "cluster/clusterpb", "cluster/disk", "cluster/jobs", "cluster/keys", "cluster/lease", "cluster/members", "cluster/raftlog", "cluster/raftnet", "cluster/transport", "cluster/wait", "store", "store/durable", "crypto", "crypto/seal"}, never: []string{"net/http"}},
 	{folder: "cluster/backup", imports: []string{"cluster/disk", "cluster/join", "cluster/keys", "cluster/members", "cluster/wait", "store", "store/durable", "crypto", "crypto/seal"}, never: []string{"net", "github.com/hashicorp"}},
 	{folder: "cluster/jobs", imports: []string{"cluster/keys", "store", "crypto"}, never: []string{"net", "github.com/hashicorp"}},
@@ -104,7 +104,8 @@ var layers = []layer{
 		"cluster/migrate", "cluster/migrate/rowfile", "cluster/migrate/folder", "cluster/transport", "store", "crypto", "crypto/seal"}}, // tests only
 	{folder: "store/durable"}, // whoever keeps files may use it
 	{folder: forAll},
-	{folder: "store", imports: []string{"crypto", "store/durable"}, never: []string{"net", "github.com/hashicorp", "google.golang.org/grpc"}},
+	{folder: "store/policy", imports: []string{"crypto"}},
+	{folder: "store", imports: []string{"store/policy", "crypto", "store/durable"}, never: []string{"net", "github.com/hashicorp", "google.golang.org/grpc"}},
 	{folder: "crypto/seal", imports: []string{"crypto", "store/durable"}},
 	{folder: "crypto", never: []string{"net", "go.etcd.io", "github.com/hashicorp", "google.golang.org"}},
 }

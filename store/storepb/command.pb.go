@@ -145,7 +145,8 @@ type Command struct {
 	Id          []byte                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`                                         // 16 bytes; the same id is applied once
 	StampUnixMs int64                  `protobuf:"varint,3,opt,name=stamp_unix_ms,json=stampUnixMs,proto3" json:"stamp_unix_ms,omitempty"` // the leader's wall clock when it proposed
 	Origin      *Origin                `protobuf:"bytes,4,opt,name=origin,proto3" json:"origin,omitempty"`
-	Nonce       *Nonce                 `protobuf:"bytes,5,opt,name=nonce,proto3" json:"nonce,omitempty"` // of the request that asked for the write, if any
+	Nonce       *Nonce                 `protobuf:"bytes,5,opt,name=nonce,proto3" json:"nonce,omitempty"`     // of the request that asked for the write, if any
+	Grounds     *Grounds               `protobuf:"bytes,6,opt,name=grounds,proto3" json:"grounds,omitempty"` // if a user asked for it
 	// Types that are valid to be assigned to Body:
 	//
 	//	*Command_InitRegion
@@ -181,6 +182,8 @@ type Command struct {
 	//	*Command_PurgeKeys
 	//	*Command_UndeleteKey
 	//	*Command_RevokeNode
+	//	*Command_SetUser
+	//	*Command_SetNamedPolicy
 	Body          isCommand_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -247,6 +250,13 @@ func (x *Command) GetOrigin() *Origin {
 func (x *Command) GetNonce() *Nonce {
 	if x != nil {
 		return x.Nonce
+	}
+	return nil
+}
+
+func (x *Command) GetGrounds() *Grounds {
+	if x != nil {
+		return x.Grounds
 	}
 	return nil
 }
@@ -555,6 +565,24 @@ func (x *Command) GetRevokeNode() *RevokeNode {
 	return nil
 }
 
+func (x *Command) GetSetUser() *SetUser {
+	if x != nil {
+		if x, ok := x.Body.(*Command_SetUser); ok {
+			return x.SetUser
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetSetNamedPolicy() *SetNamedPolicy {
+	if x != nil {
+		if x, ok := x.Body.(*Command_SetNamedPolicy); ok {
+			return x.SetNamedPolicy
+		}
+	}
+	return nil
+}
+
 type isCommand_Body interface {
 	isCommand_Body()
 }
@@ -691,6 +719,14 @@ type Command_RevokeNode struct {
 	RevokeNode *RevokeNode `protobuf:"bytes,48,opt,name=revoke_node,json=revokeNode,proto3,oneof"`
 }
 
+type Command_SetUser struct {
+	SetUser *SetUser `protobuf:"bytes,51,opt,name=set_user,json=setUser,proto3,oneof"`
+}
+
+type Command_SetNamedPolicy struct {
+	SetNamedPolicy *SetNamedPolicy `protobuf:"bytes,52,opt,name=set_named_policy,json=setNamedPolicy,proto3,oneof"`
+}
+
 func (*Command_InitRegion) isCommand_Body() {}
 
 func (*Command_RegisterNode) isCommand_Body() {}
@@ -756,6 +792,10 @@ func (*Command_PurgeKeys) isCommand_Body() {}
 func (*Command_UndeleteKey) isCommand_Body() {}
 
 func (*Command_RevokeNode) isCommand_Body() {}
+
+func (*Command_SetUser) isCommand_Body() {}
+
+func (*Command_SetNamedPolicy) isCommand_Body() {}
 
 // Origin says where a command comes from.
 type Origin struct {
@@ -1082,6 +1122,7 @@ type CreateKey struct {
 	Policy             string                 `protobuf:"bytes,13,opt,name=policy,proto3" json:"policy,omitempty"`
 	Limit              uint64                 `protobuf:"varint,14,opt,name=limit,proto3" json:"limit,omitempty"`                                   // keys of the region; 0: none
 	VersionLimit       uint64                 `protobuf:"varint,15,opt,name=version_limit,json=versionLimit,proto3" json:"version_limit,omitempty"` // versions of the region, with wrapped; 0: none
+	Principals         *Principals            `protobuf:"bytes,16,opt,name=principals,proto3" json:"principals,omitempty"`                          // of policy
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -1219,6 +1260,13 @@ func (x *CreateKey) GetVersionLimit() uint64 {
 		return x.VersionLimit
 	}
 	return 0
+}
+
+func (x *CreateKey) GetPrincipals() *Principals {
+	if x != nil {
+		return x.Principals
+	}
+	return nil
 }
 
 type EnableKey struct {
@@ -1890,9 +1938,13 @@ func (x *UpdateRotationPolicy) GetIntervalMs() int64 {
 }
 
 type SetKeyPolicy struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	KeyId         []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
-	Policy        string                 `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"` // empty: none
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	KeyId      []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
+	Policy     string                 `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"` // empty: none
+	Principals *Principals            `protobuf:"bytes,3,opt,name=principals,proto3" json:"principals,omitempty"`
+	// If not 0, the key may be in any state, and the command is OVERTAKEN if its
+	// tags or policy have changed after this index.
+	SeenAt        uint64 `protobuf:"varint,4,opt,name=seen_at,json=seenAt,proto3" json:"seen_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1939,6 +1991,20 @@ func (x *SetKeyPolicy) GetPolicy() string {
 		return x.Policy
 	}
 	return ""
+}
+
+func (x *SetKeyPolicy) GetPrincipals() *Principals {
+	if x != nil {
+		return x.Principals
+	}
+	return nil
+}
+
+func (x *SetKeyPolicy) GetSeenAt() uint64 {
+	if x != nil {
+		return x.SeenAt
+	}
+	return 0
 }
 
 // TagKeys gives tags to keys, to all of them or to none.
@@ -2973,17 +3039,237 @@ func (x *RevokeNode) GetId() string {
 	return ""
 }
 
+// Grounds say what a user's write was allowed by. It is OVERTAKEN if the access
+// key, the user, its policies, or tags or policy of one of the keys have changed
+// after the index.
+type Grounds struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	AccessKeyId   string                 `protobuf:"bytes,1,opt,name=access_key_id,json=accessKeyId,proto3" json:"access_key_id,omitempty"`
+	User          string                 `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
+	Index         uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
+	KeyIds        [][]byte               `protobuf:"bytes,4,rep,name=key_ids,json=keyIds,proto3" json:"key_ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Grounds) Reset() {
+	*x = Grounds{}
+	mi := &file_store_storepb_command_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Grounds) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Grounds) ProtoMessage() {}
+
+func (x *Grounds) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Grounds.ProtoReflect.Descriptor instead.
+func (*Grounds) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *Grounds) GetAccessKeyId() string {
+	if x != nil {
+		return x.AccessKeyId
+	}
+	return ""
+}
+
+func (x *Grounds) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+func (x *Grounds) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *Grounds) GetKeyIds() [][]byte {
+	if x != nil {
+		return x.KeyIds
+	}
+	return nil
+}
+
+// SetUser replaces a user. It is OVERTAKEN if that has another revision, a new
+// name or access key id is taken, or a policy is missing.
+type SetUser struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`            // before
+	Revision      uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`   // 0: there is no such user
+	User          *User                  `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`            // none: it is deleted
+	Limit         uint64                 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`         // users of the region
+	Withdraws     bool                   `protobuf:"varint,5,opt,name=withdraws,proto3" json:"withdraws,omitempty"` // it takes access away, and so may pass a nearly full disk
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetUser) Reset() {
+	*x = SetUser{}
+	mi := &file_store_storepb_command_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetUser) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetUser) ProtoMessage() {}
+
+func (x *SetUser) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetUser.ProtoReflect.Descriptor instead.
+func (*SetUser) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *SetUser) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SetUser) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *SetUser) GetUser() *User {
+	if x != nil {
+		return x.User
+	}
+	return nil
+}
+
+func (x *SetUser) GetLimit() uint64 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *SetUser) GetWithdraws() bool {
+	if x != nil {
+		return x.Withdraws
+	}
+	return false
+}
+
+// SetNamedPolicy replaces a policy. It is OVERTAKEN if that has another revision,
+// or is to go while a user has it.
+type SetNamedPolicy struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Revision      uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"` // 0: there is no such policy
+	Policy        *NamedPolicy           `protobuf:"bytes,3,opt,name=policy,proto3" json:"policy,omitempty"`      // none: it is deleted
+	Limit         uint64                 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`       // policies of the region
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetNamedPolicy) Reset() {
+	*x = SetNamedPolicy{}
+	mi := &file_store_storepb_command_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetNamedPolicy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetNamedPolicy) ProtoMessage() {}
+
+func (x *SetNamedPolicy) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_command_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetNamedPolicy.ProtoReflect.Descriptor instead.
+func (*SetNamedPolicy) Descriptor() ([]byte, []int) {
+	return file_store_storepb_command_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *SetNamedPolicy) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SetNamedPolicy) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *SetNamedPolicy) GetPolicy() *NamedPolicy {
+	if x != nil {
+		return x.Policy
+	}
+	return nil
+}
+
+func (x *SetNamedPolicy) GetLimit() uint64 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
 var File_store_storepb_command_proto protoreflect.FileDescriptor
 
 const file_store_storepb_command_proto_rawDesc = "" +
 	"\n" +
-	"\x1bstore/storepb/command.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\x9b\x14\n" +
+	"\x1bstore/storepb/command.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\xd0\x15\n" +
 	"\aCommand\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\fR\x02id\x12\"\n" +
 	"\rstamp_unix_ms\x18\x03 \x01(\x03R\vstampUnixMs\x12.\n" +
 	"\x06origin\x18\x04 \x01(\v2\x16.meridian.store.OriginR\x06origin\x12+\n" +
-	"\x05nonce\x18\x05 \x01(\v2\x15.meridian.store.NonceR\x05nonce\x12=\n" +
+	"\x05nonce\x18\x05 \x01(\v2\x15.meridian.store.NonceR\x05nonce\x121\n" +
+	"\agrounds\x18\x06 \x01(\v2\x17.meridian.store.GroundsR\agrounds\x12=\n" +
 	"\vinit_region\x18\x10 \x01(\v2\x1a.meridian.store.InitRegionH\x00R\n" +
 	"initRegion\x12C\n" +
 	"\rregister_node\x18\x11 \x01(\v2\x1c.meridian.store.RegisterNodeH\x00R\fregisterNode\x127\n" +
@@ -3024,7 +3310,9 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"purge_keys\x18. \x01(\v2\x19.meridian.store.PurgeKeysH\x00R\tpurgeKeys\x12@\n" +
 	"\fundelete_key\x18/ \x01(\v2\x1b.meridian.store.UndeleteKeyH\x00R\vundeleteKey\x12=\n" +
 	"\vrevoke_node\x180 \x01(\v2\x1a.meridian.store.RevokeNodeH\x00R\n" +
-	"revokeNodeB\x06\n" +
+	"revokeNode\x124\n" +
+	"\bset_user\x183 \x01(\v2\x17.meridian.store.SetUserH\x00R\asetUser\x12J\n" +
+	"\x10set_named_policy\x184 \x01(\v2\x1e.meridian.store.SetNamedPolicyH\x00R\x0esetNamedPolicyB\x06\n" +
 	"\x04bodyJ\x04\b\x1b\x10\x1c\"Y\n" +
 	"\x06Origin\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x1d\n" +
@@ -3050,7 +3338,7 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\fR\vincarnation\"\n" +
 	"\n" +
-	"\bUseNonce\"\xd0\x03\n" +
+	"\bUseNonce\"\x8c\x04\n" +
 	"\tCreateKey\x12\x15\n" +
 	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12\x1d\n" +
 	"\n" +
@@ -3068,7 +3356,10 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\x04tags\x18\f \x03(\v2\x13.meridian.store.TagR\x04tags\x12\x16\n" +
 	"\x06policy\x18\r \x01(\tR\x06policy\x12\x14\n" +
 	"\x05limit\x18\x0e \x01(\x04R\x05limit\x12#\n" +
-	"\rversion_limit\x18\x0f \x01(\x04R\fversionLimit\"\"\n" +
+	"\rversion_limit\x18\x0f \x01(\x04R\fversionLimit\x12:\n" +
+	"\n" +
+	"principals\x18\x10 \x01(\v2\x1a.meridian.store.PrincipalsR\n" +
+	"principals\"\"\n" +
 	"\tEnableKey\x12\x15\n" +
 	"\x06key_id\x18\x01 \x01(\fR\x05keyId\"#\n" +
 	"\n" +
@@ -3113,10 +3404,14 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\x14UpdateRotationPolicy\x12\x15\n" +
 	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12\x1f\n" +
 	"\vinterval_ms\x18\x02 \x01(\x03R\n" +
-	"intervalMs\"=\n" +
+	"intervalMs\"\x92\x01\n" +
 	"\fSetKeyPolicy\x12\x15\n" +
 	"\x06key_id\x18\x01 \x01(\fR\x05keyId\x12\x16\n" +
-	"\x06policy\x18\x02 \x01(\tR\x06policy\"a\n" +
+	"\x06policy\x18\x02 \x01(\tR\x06policy\x12:\n" +
+	"\n" +
+	"principals\x18\x03 \x01(\v2\x1a.meridian.store.PrincipalsR\n" +
+	"principals\x12\x17\n" +
+	"\aseen_at\x18\x04 \x01(\x04R\x06seenAt\"a\n" +
 	"\aTagKeys\x12\x17\n" +
 	"\akey_ids\x18\x01 \x03(\fR\x06keyIds\x12'\n" +
 	"\x04tags\x18\x02 \x03(\v2\x13.meridian.store.TagR\x04tags\x12\x14\n" +
@@ -3192,7 +3487,23 @@ const file_store_storepb_command_proto_rawDesc = "" +
 	"\x06key_id\x18\x01 \x01(\fR\x05keyId\"\x1c\n" +
 	"\n" +
 	"RevokeNode\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id*\xb2\x03\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"p\n" +
+	"\aGrounds\x12\"\n" +
+	"\raccess_key_id\x18\x01 \x01(\tR\vaccessKeyId\x12\x12\n" +
+	"\x04user\x18\x02 \x01(\tR\x04user\x12\x14\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x17\n" +
+	"\akey_ids\x18\x04 \x03(\fR\x06keyIds\"\x97\x01\n" +
+	"\aSetUser\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\x04R\brevision\x12(\n" +
+	"\x04user\x18\x03 \x01(\v2\x14.meridian.store.UserR\x04user\x12\x14\n" +
+	"\x05limit\x18\x04 \x01(\x04R\x05limit\x12\x1c\n" +
+	"\twithdraws\x18\x05 \x01(\bR\twithdraws\"\x8b\x01\n" +
+	"\x0eSetNamedPolicy\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\x04R\brevision\x123\n" +
+	"\x06policy\x18\x03 \x01(\v2\x1b.meridian.store.NamedPolicyR\x06policy\x12\x14\n" +
+	"\x05limit\x18\x04 \x01(\x04R\x05limit*\xb2\x03\n" +
 	"\x04Code\x12\x14\n" +
 	"\x10CODE_UNSPECIFIED\x10\x00\x12\x06\n" +
 	"\x02OK\x10\x01\x12\x11\n" +
@@ -3235,7 +3546,7 @@ func file_store_storepb_command_proto_rawDescGZIP() []byte {
 }
 
 var file_store_storepb_command_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_store_storepb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
+var file_store_storepb_command_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_store_storepb_command_proto_goTypes = []any{
 	(Code)(0),                     // 0: meridian.store.Code
 	(*Command)(nil),               // 1: meridian.store.Command
@@ -3275,62 +3586,75 @@ var file_store_storepb_command_proto_goTypes = []any{
 	(*PurgeKeys)(nil),             // 35: meridian.store.PurgeKeys
 	(*UndeleteKey)(nil),           // 36: meridian.store.UndeleteKey
 	(*RevokeNode)(nil),            // 37: meridian.store.RevokeNode
-	(*WrappedKeyring)(nil),        // 38: meridian.store.WrappedKeyring
-	(*Tag)(nil),                   // 39: meridian.store.Tag
-	(*Roster)(nil),                // 40: meridian.store.Roster
-	(*KeyRecord)(nil),             // 41: meridian.store.KeyRecord
-	(KeyState)(0),                 // 42: meridian.store.KeyState
-	(*TrustedRegion)(nil),         // 43: meridian.store.TrustedRegion
+	(*Grounds)(nil),               // 38: meridian.store.Grounds
+	(*SetUser)(nil),               // 39: meridian.store.SetUser
+	(*SetNamedPolicy)(nil),        // 40: meridian.store.SetNamedPolicy
+	(*WrappedKeyring)(nil),        // 41: meridian.store.WrappedKeyring
+	(*Tag)(nil),                   // 42: meridian.store.Tag
+	(*Principals)(nil),            // 43: meridian.store.Principals
+	(*Roster)(nil),                // 44: meridian.store.Roster
+	(*KeyRecord)(nil),             // 45: meridian.store.KeyRecord
+	(KeyState)(0),                 // 46: meridian.store.KeyState
+	(*TrustedRegion)(nil),         // 47: meridian.store.TrustedRegion
+	(*User)(nil),                  // 48: meridian.store.User
+	(*NamedPolicy)(nil),           // 49: meridian.store.NamedPolicy
 }
 var file_store_storepb_command_proto_depIdxs = []int32{
 	2,  // 0: meridian.store.Command.origin:type_name -> meridian.store.Origin
 	3,  // 1: meridian.store.Command.nonce:type_name -> meridian.store.Nonce
-	4,  // 2: meridian.store.Command.init_region:type_name -> meridian.store.InitRegion
-	5,  // 3: meridian.store.Command.register_node:type_name -> meridian.store.RegisterNode
-	6,  // 4: meridian.store.Command.use_nonce:type_name -> meridian.store.UseNonce
-	7,  // 5: meridian.store.Command.create_key:type_name -> meridian.store.CreateKey
-	8,  // 6: meridian.store.Command.enable_key:type_name -> meridian.store.EnableKey
-	9,  // 7: meridian.store.Command.disable_key:type_name -> meridian.store.DisableKey
-	10, // 8: meridian.store.Command.schedule_key_deletion:type_name -> meridian.store.ScheduleKeyDeletion
-	11, // 9: meridian.store.Command.cancel_key_deletion:type_name -> meridian.store.CancelKeyDeletion
-	12, // 10: meridian.store.Command.update_key_description:type_name -> meridian.store.UpdateKeyDescription
-	13, // 11: meridian.store.Command.create_alias:type_name -> meridian.store.CreateAlias
-	14, // 12: meridian.store.Command.update_alias:type_name -> meridian.store.UpdateAlias
-	15, // 13: meridian.store.Command.delete_alias:type_name -> meridian.store.DeleteAlias
-	29, // 14: meridian.store.Command.destroy_keys:type_name -> meridian.store.DestroyKeys
-	17, // 15: meridian.store.Command.switch_primary:type_name -> meridian.store.SwitchPrimary
-	18, // 16: meridian.store.Command.set_deletion_protection:type_name -> meridian.store.SetDeletionProtection
-	19, // 17: meridian.store.Command.update_rotation_policy:type_name -> meridian.store.UpdateRotationPolicy
-	20, // 18: meridian.store.Command.set_key_policy:type_name -> meridian.store.SetKeyPolicy
-	21, // 19: meridian.store.Command.tag_keys:type_name -> meridian.store.TagKeys
-	22, // 20: meridian.store.Command.untag_keys:type_name -> meridian.store.UntagKeys
-	23, // 21: meridian.store.Command.create_import_token:type_name -> meridian.store.CreateImportToken
-	24, // 22: meridian.store.Command.import_key_material:type_name -> meridian.store.ImportKeyMaterial
-	26, // 23: meridian.store.Command.delete_key_material:type_name -> meridian.store.DeleteKeyMaterial
-	27, // 24: meridian.store.Command.expire_key_material:type_name -> meridian.store.ExpireKeyMaterial
-	25, // 25: meridian.store.Command.use_import_token:type_name -> meridian.store.UseImportToken
-	16, // 26: meridian.store.Command.add_key_version:type_name -> meridian.store.AddKeyVersion
-	28, // 27: meridian.store.Command.add_transport_key:type_name -> meridian.store.AddTransportKey
-	30, // 28: meridian.store.Command.raise_feature_level:type_name -> meridian.store.RaiseFeatureLevel
-	31, // 29: meridian.store.Command.set_roster:type_name -> meridian.store.SetRoster
-	33, // 30: meridian.store.Command.trust_region:type_name -> meridian.store.TrustRegion
-	34, // 31: meridian.store.Command.untrust_region:type_name -> meridian.store.UntrustRegion
-	35, // 32: meridian.store.Command.purge_keys:type_name -> meridian.store.PurgeKeys
-	36, // 33: meridian.store.Command.undelete_key:type_name -> meridian.store.UndeleteKey
-	37, // 34: meridian.store.Command.revoke_node:type_name -> meridian.store.RevokeNode
-	38, // 35: meridian.store.InitRegion.keyrings:type_name -> meridian.store.WrappedKeyring
-	39, // 36: meridian.store.CreateKey.tags:type_name -> meridian.store.Tag
-	39, // 37: meridian.store.TagKeys.tags:type_name -> meridian.store.Tag
-	40, // 38: meridian.store.SetRoster.roster:type_name -> meridian.store.Roster
-	0,  // 39: meridian.store.Result.code:type_name -> meridian.store.Code
-	41, // 40: meridian.store.Result.key:type_name -> meridian.store.KeyRecord
-	42, // 41: meridian.store.Result.state:type_name -> meridian.store.KeyState
-	43, // 42: meridian.store.TrustRegion.region:type_name -> meridian.store.TrustedRegion
-	43, // [43:43] is the sub-list for method output_type
-	43, // [43:43] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	38, // 2: meridian.store.Command.grounds:type_name -> meridian.store.Grounds
+	4,  // 3: meridian.store.Command.init_region:type_name -> meridian.store.InitRegion
+	5,  // 4: meridian.store.Command.register_node:type_name -> meridian.store.RegisterNode
+	6,  // 5: meridian.store.Command.use_nonce:type_name -> meridian.store.UseNonce
+	7,  // 6: meridian.store.Command.create_key:type_name -> meridian.store.CreateKey
+	8,  // 7: meridian.store.Command.enable_key:type_name -> meridian.store.EnableKey
+	9,  // 8: meridian.store.Command.disable_key:type_name -> meridian.store.DisableKey
+	10, // 9: meridian.store.Command.schedule_key_deletion:type_name -> meridian.store.ScheduleKeyDeletion
+	11, // 10: meridian.store.Command.cancel_key_deletion:type_name -> meridian.store.CancelKeyDeletion
+	12, // 11: meridian.store.Command.update_key_description:type_name -> meridian.store.UpdateKeyDescription
+	13, // 12: meridian.store.Command.create_alias:type_name -> meridian.store.CreateAlias
+	14, // 13: meridian.store.Command.update_alias:type_name -> meridian.store.UpdateAlias
+	15, // 14: meridian.store.Command.delete_alias:type_name -> meridian.store.DeleteAlias
+	29, // 15: meridian.store.Command.destroy_keys:type_name -> meridian.store.DestroyKeys
+	17, // 16: meridian.store.Command.switch_primary:type_name -> meridian.store.SwitchPrimary
+	18, // 17: meridian.store.Command.set_deletion_protection:type_name -> meridian.store.SetDeletionProtection
+	19, // 18: meridian.store.Command.update_rotation_policy:type_name -> meridian.store.UpdateRotationPolicy
+	20, // 19: meridian.store.Command.set_key_policy:type_name -> meridian.store.SetKeyPolicy
+	21, // 20: meridian.store.Command.tag_keys:type_name -> meridian.store.TagKeys
+	22, // 21: meridian.store.Command.untag_keys:type_name -> meridian.store.UntagKeys
+	23, // 22: meridian.store.Command.create_import_token:type_name -> meridian.store.CreateImportToken
+	24, // 23: meridian.store.Command.import_key_material:type_name -> meridian.store.ImportKeyMaterial
+	26, // 24: meridian.store.Command.delete_key_material:type_name -> meridian.store.DeleteKeyMaterial
+	27, // 25: meridian.store.Command.expire_key_material:type_name -> meridian.store.ExpireKeyMaterial
+	25, // 26: meridian.store.Command.use_import_token:type_name -> meridian.store.UseImportToken
+	16, // 27: meridian.store.Command.add_key_version:type_name -> meridian.store.AddKeyVersion
+	28, // 28: meridian.store.Command.add_transport_key:type_name -> meridian.store.AddTransportKey
+	30, // 29: meridian.store.Command.raise_feature_level:type_name -> meridian.store.RaiseFeatureLevel
+	31, // 30: meridian.store.Command.set_roster:type_name -> meridian.store.SetRoster
+	33, // 31: meridian.store.Command.trust_region:type_name -> meridian.store.TrustRegion
+	34, // 32: meridian.store.Command.untrust_region:type_name -> meridian.store.UntrustRegion
+	35, // 33: meridian.store.Command.purge_keys:type_name -> meridian.store.PurgeKeys
+	36, // 34: meridian.store.Command.undelete_key:type_name -> meridian.store.UndeleteKey
+	37, // 35: meridian.store.Command.revoke_node:type_name -> meridian.store.RevokeNode
+	39, // 36: meridian.store.Command.set_user:type_name -> meridian.store.SetUser
+	40, // 37: meridian.store.Command.set_named_policy:type_name -> meridian.store.SetNamedPolicy
+	41, // 38: meridian.store.InitRegion.keyrings:type_name -> meridian.store.WrappedKeyring
+	42, // 39: meridian.store.CreateKey.tags:type_name -> meridian.store.Tag
+	43, // 40: meridian.store.CreateKey.principals:type_name -> meridian.store.Principals
+	43, // 41: meridian.store.SetKeyPolicy.principals:type_name -> meridian.store.Principals
+	42, // 42: meridian.store.TagKeys.tags:type_name -> meridian.store.Tag
+	44, // 43: meridian.store.SetRoster.roster:type_name -> meridian.store.Roster
+	0,  // 44: meridian.store.Result.code:type_name -> meridian.store.Code
+	45, // 45: meridian.store.Result.key:type_name -> meridian.store.KeyRecord
+	46, // 46: meridian.store.Result.state:type_name -> meridian.store.KeyState
+	47, // 47: meridian.store.TrustRegion.region:type_name -> meridian.store.TrustedRegion
+	48, // 48: meridian.store.SetUser.user:type_name -> meridian.store.User
+	49, // 49: meridian.store.SetNamedPolicy.policy:type_name -> meridian.store.NamedPolicy
+	50, // [50:50] is the sub-list for method output_type
+	50, // [50:50] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_command_proto_init() }
@@ -3373,6 +3697,8 @@ func file_store_storepb_command_proto_init() {
 		(*Command_PurgeKeys)(nil),
 		(*Command_UndeleteKey)(nil),
 		(*Command_RevokeNode)(nil),
+		(*Command_SetUser)(nil),
+		(*Command_SetNamedPolicy)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
@@ -3380,7 +3706,7 @@ func file_store_storepb_command_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_command_proto_rawDesc), len(file_store_storepb_command_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   37,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -167,6 +167,7 @@ type KeyRecord struct {
 	ImportVersion                 []byte                 `protobuf:"bytes,24,opt,name=import_version,json=importVersion,proto3" json:"import_version,omitempty"`                // 16 bytes: the version that it is, or none; stays, too
 	ImportCreatedMs               int64                  `protobuf:"varint,25,opt,name=import_created_ms,json=importCreatedMs,proto3" json:"import_created_ms,omitempty"`       // when that version was made; stays, too
 	ImportTokens                  [][]byte               `protobuf:"bytes,26,rep,name=import_tokens,json=importTokens,proto3" json:"import_tokens,omitempty"`                   // hashes of those that were given out and not used, the oldest first
+	TermsChanged                  uint64                 `protobuf:"varint,27,opt,name=terms_changed,json=termsChanged,proto3" json:"terms_changed,omitempty"`                  // index of the last change to tags or policy
 	unknownFields                 protoimpl.UnknownFields
 	sizeCache                     protoimpl.SizeCache
 }
@@ -381,6 +382,13 @@ func (x *KeyRecord) GetImportTokens() [][]byte {
 		return x.ImportTokens
 	}
 	return nil
+}
+
+func (x *KeyRecord) GetTermsChanged() uint64 {
+	if x != nil {
+		return x.TermsChanged
+	}
+	return 0
 }
 
 type VersionRecord struct {
@@ -602,6 +610,7 @@ func (x *TagRecord) GetValue() string {
 type PolicyRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Policy        string                 `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
+	Principals    *Principals            `protobuf:"bytes,2,opt,name=principals,proto3" json:"principals,omitempty"` // none: the policy is not judged
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -641,6 +650,13 @@ func (x *PolicyRecord) GetPolicy() string {
 		return x.Policy
 	}
 	return ""
+}
+
+func (x *PolicyRecord) GetPrincipals() *Principals {
+	if x != nil {
+		return x.Principals
+	}
+	return nil
 }
 
 // Tombstone outlives a destroyed key version, for ever.
@@ -1598,6 +1614,7 @@ type StateRecord struct {
 	Results       uint64                 `protobuf:"varint,11,opt,name=results,proto3" json:"results,omitempty"`
 	Records       uint64                 `protobuf:"varint,12,opt,name=records,proto3" json:"records,omitempty"` // all that state_hash combines
 	ImportTokens  uint64                 `protobuf:"varint,13,opt,name=import_tokens,json=importTokens,proto3" json:"import_tokens,omitempty"`
+	AccessIndex   uint64                 `protobuf:"varint,14,opt,name=access_index,json=accessIndex,proto3" json:"access_index,omitempty"` // of the last change to users or their policies
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1719,6 +1736,13 @@ func (x *StateRecord) GetRecords() uint64 {
 func (x *StateRecord) GetImportTokens() uint64 {
 	if x != nil {
 		return x.ImportTokens
+	}
+	return 0
+}
+
+func (x *StateRecord) GetAccessIndex() uint64 {
+	if x != nil {
+		return x.AccessIndex
 	}
 	return 0
 }
@@ -1984,11 +2008,694 @@ func (x *TrustedRegion) GetCa() string {
 	return ""
 }
 
+// User is who calls with access keys of its own.
+type User struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // digits, never given again
+	Name        string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	DisplayName string                 `protobuf:"bytes,3,opt,name=display_name,json=displayName,proto3" json:"display_name,omitempty"`
+	MobilePhone string                 `protobuf:"bytes,4,opt,name=mobile_phone,json=mobilePhone,proto3" json:"mobile_phone,omitempty"`
+	Email       string                 `protobuf:"bytes,5,opt,name=email,proto3" json:"email,omitempty"`
+	Comments    string                 `protobuf:"bytes,6,opt,name=comments,proto3" json:"comments,omitempty"`
+	CreatedMs   int64                  `protobuf:"varint,7,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
+	UpdatedMs   int64                  `protobuf:"varint,8,opt,name=updated_ms,json=updatedMs,proto3" json:"updated_ms,omitempty"`
+	AccessKeys  []*AccessKey           `protobuf:"bytes,9,rep,name=access_keys,json=accessKeys,proto3" json:"access_keys,omitempty"`
+	Policies    []*Attachment          `protobuf:"bytes,10,rep,name=policies,proto3" json:"policies,omitempty"`
+	Disabled    bool                   `protobuf:"varint,11,opt,name=disabled,proto3" json:"disabled,omitempty"`
+	Rates       *Rates                 `protobuf:"bytes,12,opt,name=rates,proto3" json:"rates,omitempty"`
+	// Indexes, which applying sets.
+	Revision      uint64 `protobuf:"varint,13,opt,name=revision,proto3" json:"revision,omitempty"`                                // of the last change
+	RightsChanged uint64 `protobuf:"varint,14,opt,name=rights_changed,json=rightsChanged,proto3" json:"rights_changed,omitempty"` // of the last to policies or disabled
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *User) Reset() {
+	*x = User{}
+	mi := &file_store_storepb_record_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *User) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*User) ProtoMessage() {}
+
+func (x *User) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use User.ProtoReflect.Descriptor instead.
+func (*User) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *User) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *User) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *User) GetDisplayName() string {
+	if x != nil {
+		return x.DisplayName
+	}
+	return ""
+}
+
+func (x *User) GetMobilePhone() string {
+	if x != nil {
+		return x.MobilePhone
+	}
+	return ""
+}
+
+func (x *User) GetEmail() string {
+	if x != nil {
+		return x.Email
+	}
+	return ""
+}
+
+func (x *User) GetComments() string {
+	if x != nil {
+		return x.Comments
+	}
+	return ""
+}
+
+func (x *User) GetCreatedMs() int64 {
+	if x != nil {
+		return x.CreatedMs
+	}
+	return 0
+}
+
+func (x *User) GetUpdatedMs() int64 {
+	if x != nil {
+		return x.UpdatedMs
+	}
+	return 0
+}
+
+func (x *User) GetAccessKeys() []*AccessKey {
+	if x != nil {
+		return x.AccessKeys
+	}
+	return nil
+}
+
+func (x *User) GetPolicies() []*Attachment {
+	if x != nil {
+		return x.Policies
+	}
+	return nil
+}
+
+func (x *User) GetDisabled() bool {
+	if x != nil {
+		return x.Disabled
+	}
+	return false
+}
+
+func (x *User) GetRates() *Rates {
+	if x != nil {
+		return x.Rates
+	}
+	return nil
+}
+
+func (x *User) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *User) GetRightsChanged() uint64 {
+	if x != nil {
+		return x.RightsChanged
+	}
+	return 0
+}
+
+type AccessKey struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Wrapped       []byte                 `protobuf:"bytes,2,opt,name=wrapped,proto3" json:"wrapped,omitempty"` // the secret, sealed under the region's KEK
+	Inactive      bool                   `protobuf:"varint,3,opt,name=inactive,proto3" json:"inactive,omitempty"`
+	OnlyV3        bool                   `protobuf:"varint,4,opt,name=only_v3,json=onlyV3,proto3" json:"only_v3,omitempty"`
+	CreatedMs     int64                  `protobuf:"varint,5,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
+	ExpiresMs     int64                  `protobuf:"varint,6,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`   // 0: never
+	ExportedTo    []string               `protobuf:"bytes,7,rep,name=exported_to,json=exportedTo,proto3" json:"exported_to,omitempty"` // regions
+	ImportedFrom  string                 `protobuf:"bytes,8,opt,name=imported_from,json=importedFrom,proto3" json:"imported_from,omitempty"`
+	Changed       uint64                 `protobuf:"varint,9,opt,name=changed,proto3" json:"changed,omitempty"` // an index, which applying sets
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AccessKey) Reset() {
+	*x = AccessKey{}
+	mi := &file_store_storepb_record_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AccessKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AccessKey) ProtoMessage() {}
+
+func (x *AccessKey) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AccessKey.ProtoReflect.Descriptor instead.
+func (*AccessKey) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *AccessKey) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *AccessKey) GetWrapped() []byte {
+	if x != nil {
+		return x.Wrapped
+	}
+	return nil
+}
+
+func (x *AccessKey) GetInactive() bool {
+	if x != nil {
+		return x.Inactive
+	}
+	return false
+}
+
+func (x *AccessKey) GetOnlyV3() bool {
+	if x != nil {
+		return x.OnlyV3
+	}
+	return false
+}
+
+func (x *AccessKey) GetCreatedMs() int64 {
+	if x != nil {
+		return x.CreatedMs
+	}
+	return 0
+}
+
+func (x *AccessKey) GetExpiresMs() int64 {
+	if x != nil {
+		return x.ExpiresMs
+	}
+	return 0
+}
+
+func (x *AccessKey) GetExportedTo() []string {
+	if x != nil {
+		return x.ExportedTo
+	}
+	return nil
+}
+
+func (x *AccessKey) GetImportedFrom() string {
+	if x != nil {
+		return x.ImportedFrom
+	}
+	return ""
+}
+
+func (x *AccessKey) GetChanged() uint64 {
+	if x != nil {
+		return x.Changed
+	}
+	return 0
+}
+
+// AccessKeyOwner leads from the id of an access key to its user.
+type AccessKeyOwner struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	User          string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"` // its name; empty: the access key was deleted
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AccessKeyOwner) Reset() {
+	*x = AccessKeyOwner{}
+	mi := &file_store_storepb_record_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AccessKeyOwner) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AccessKeyOwner) ProtoMessage() {}
+
+func (x *AccessKeyOwner) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AccessKeyOwner.ProtoReflect.Descriptor instead.
+func (*AccessKeyOwner) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *AccessKeyOwner) GetUser() string {
+	if x != nil {
+		return x.User
+	}
+	return ""
+}
+
+// Attachment gives a user a policy.
+type Attachment struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	System        bool                   `protobuf:"varint,2,opt,name=system,proto3" json:"system,omitempty"` // it comes with the build
+	AttachedMs    int64                  `protobuf:"varint,3,opt,name=attached_ms,json=attachedMs,proto3" json:"attached_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Attachment) Reset() {
+	*x = Attachment{}
+	mi := &file_store_storepb_record_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Attachment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Attachment) ProtoMessage() {}
+
+func (x *Attachment) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Attachment.ProtoReflect.Descriptor instead.
+func (*Attachment) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *Attachment) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Attachment) GetSystem() bool {
+	if x != nil {
+		return x.System
+	}
+	return false
+}
+
+func (x *Attachment) GetAttachedMs() int64 {
+	if x != nil {
+		return x.AttachedMs
+	}
+	return 0
+}
+
+// Rates are calls a second on each node; 0: any number.
+type Rates struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Symmetric     uint32                 `protobuf:"varint,1,opt,name=symmetric,proto3" json:"symmetric,omitempty"`
+	Asymmetric    uint32                 `protobuf:"varint,2,opt,name=asymmetric,proto3" json:"asymmetric,omitempty"`
+	KeyMaking     uint32                 `protobuf:"varint,3,opt,name=key_making,json=keyMaking,proto3" json:"key_making,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Rates) Reset() {
+	*x = Rates{}
+	mi := &file_store_storepb_record_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Rates) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Rates) ProtoMessage() {}
+
+func (x *Rates) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Rates.ProtoReflect.Descriptor instead.
+func (*Rates) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *Rates) GetSymmetric() uint32 {
+	if x != nil {
+		return x.Symmetric
+	}
+	return 0
+}
+
+func (x *Rates) GetAsymmetric() uint32 {
+	if x != nil {
+		return x.Asymmetric
+	}
+	return 0
+}
+
+func (x *Rates) GetKeyMaking() uint32 {
+	if x != nil {
+		return x.KeyMaking
+	}
+	return 0
+}
+
+// NamedPolicy is a policy for users.
+type NamedPolicy struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Name           string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Description    string                 `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
+	CreatedMs      int64                  `protobuf:"varint,3,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
+	UpdatedMs      int64                  `protobuf:"varint,4,opt,name=updated_ms,json=updatedMs,proto3" json:"updated_ms,omitempty"`
+	Versions       []*PolicyVersion       `protobuf:"bytes,5,rep,name=versions,proto3" json:"versions,omitempty"` // the oldest first
+	DefaultVersion uint32                 `protobuf:"varint,6,opt,name=default_version,json=defaultVersion,proto3" json:"default_version,omitempty"`
+	LastVersion    uint32                 `protobuf:"varint,7,opt,name=last_version,json=lastVersion,proto3" json:"last_version,omitempty"` // that was ever made
+	Revision       uint64                 `protobuf:"varint,8,opt,name=revision,proto3" json:"revision,omitempty"`                          // the index of the last change, which applying sets
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *NamedPolicy) Reset() {
+	*x = NamedPolicy{}
+	mi := &file_store_storepb_record_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NamedPolicy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NamedPolicy) ProtoMessage() {}
+
+func (x *NamedPolicy) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NamedPolicy.ProtoReflect.Descriptor instead.
+func (*NamedPolicy) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *NamedPolicy) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *NamedPolicy) GetDescription() string {
+	if x != nil {
+		return x.Description
+	}
+	return ""
+}
+
+func (x *NamedPolicy) GetCreatedMs() int64 {
+	if x != nil {
+		return x.CreatedMs
+	}
+	return 0
+}
+
+func (x *NamedPolicy) GetUpdatedMs() int64 {
+	if x != nil {
+		return x.UpdatedMs
+	}
+	return 0
+}
+
+func (x *NamedPolicy) GetVersions() []*PolicyVersion {
+	if x != nil {
+		return x.Versions
+	}
+	return nil
+}
+
+func (x *NamedPolicy) GetDefaultVersion() uint32 {
+	if x != nil {
+		return x.DefaultVersion
+	}
+	return 0
+}
+
+func (x *NamedPolicy) GetLastVersion() uint32 {
+	if x != nil {
+		return x.LastVersion
+	}
+	return 0
+}
+
+func (x *NamedPolicy) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+type PolicyVersion struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Number        uint32                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Document      string                 `protobuf:"bytes,2,opt,name=document,proto3" json:"document,omitempty"`
+	CreatedMs     int64                  `protobuf:"varint,3,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PolicyVersion) Reset() {
+	*x = PolicyVersion{}
+	mi := &file_store_storepb_record_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PolicyVersion) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PolicyVersion) ProtoMessage() {}
+
+func (x *PolicyVersion) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PolicyVersion.ProtoReflect.Descriptor instead.
+func (*PolicyVersion) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *PolicyVersion) GetNumber() uint32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *PolicyVersion) GetDocument() string {
+	if x != nil {
+		return x.Document
+	}
+	return ""
+}
+
+func (x *PolicyVersion) GetCreatedMs() int64 {
+	if x != nil {
+		return x.CreatedMs
+	}
+	return 0
+}
+
+// Principals are the users that a key's policy named when it was written.
+type Principals struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Users         []*Principal           `protobuf:"bytes,1,rep,name=users,proto3" json:"users,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Principals) Reset() {
+	*x = Principals{}
+	mi := &file_store_storepb_record_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Principals) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Principals) ProtoMessage() {}
+
+func (x *Principals) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Principals.ProtoReflect.Descriptor instead.
+func (*Principals) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *Principals) GetUsers() []*Principal {
+	if x != nil {
+		return x.Users
+	}
+	return nil
+}
+
+type Principal struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Principal) Reset() {
+	*x = Principal{}
+	mi := &file_store_storepb_record_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Principal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Principal) ProtoMessage() {}
+
+func (x *Principal) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Principal.ProtoReflect.Descriptor instead.
+func (*Principal) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *Principal) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Principal) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
 var File_store_storepb_record_proto protoreflect.FileDescriptor
 
 const file_store_storepb_record_proto_rawDesc = "" +
 	"\n" +
-	"\x1astore/storepb/record.proto\x12\x0emeridian.store\"\xe3\a\n" +
+	"\x1astore/storepb/record.proto\x12\x0emeridian.store\"\x88\b\n" +
 	"\tKeyRecord\x12.\n" +
 	"\x05state\x18\x01 \x01(\x0e2\x18.meridian.store.KeyStateR\x05state\x12\x12\n" +
 	"\x04spec\x18\x02 \x01(\tR\x04spec\x12\x14\n" +
@@ -2018,7 +2725,8 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\x12import_fingerprint\x18\x17 \x01(\fR\x11importFingerprint\x12%\n" +
 	"\x0eimport_version\x18\x18 \x01(\fR\rimportVersion\x12*\n" +
 	"\x11import_created_ms\x18\x19 \x01(\x03R\x0fimportCreatedMs\x12#\n" +
-	"\rimport_tokens\x18\x1a \x03(\fR\fimportTokens\"f\n" +
+	"\rimport_tokens\x18\x1a \x03(\fR\fimportTokens\x12#\n" +
+	"\rterms_changed\x18\x1b \x01(\x04R\ftermsChanged\"f\n" +
 	"\rVersionRecord\x12\x1d\n" +
 	"\n" +
 	"created_ms\x18\x01 \x01(\x03R\tcreatedMs\x12\x1c\n" +
@@ -2034,9 +2742,12 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value\"!\n" +
 	"\tTagRecord\x12\x14\n" +
-	"\x05value\x18\x01 \x01(\tR\x05value\"&\n" +
+	"\x05value\x18\x01 \x01(\tR\x05value\"b\n" +
 	"\fPolicyRecord\x12\x16\n" +
-	"\x06policy\x18\x01 \x01(\tR\x06policy\"D\n" +
+	"\x06policy\x18\x01 \x01(\tR\x06policy\x12:\n" +
+	"\n" +
+	"principals\x18\x02 \x01(\v2\x1a.meridian.store.PrincipalsR\n" +
+	"principals\"D\n" +
 	"\tTombstone\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12!\n" +
 	"\fdestroyed_ms\x18\x02 \x01(\x03R\vdestroyedMs\"{\n" +
@@ -2124,7 +2835,7 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\n" +
 	"expires_ms\x18\x02 \x01(\x03R\texpiresMs\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x1b\n" +
-	"\tbody_hash\x18\x04 \x01(\fR\bbodyHash\"\x8b\x03\n" +
+	"\tbody_hash\x18\x04 \x01(\fR\bbodyHash\"\xae\x03\n" +
 	"\vStateRecord\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12#\n" +
 	"\rapplied_index\x18\x02 \x01(\x04R\fappliedIndex\x12!\n" +
@@ -2142,7 +2853,8 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	" \x01(\x04R\x06nonces\x12\x18\n" +
 	"\aresults\x18\v \x01(\x04R\aresults\x12\x18\n" +
 	"\arecords\x18\f \x01(\x04R\arecords\x12#\n" +
-	"\rimport_tokens\x18\r \x01(\x04R\fimportTokens\"?\n" +
+	"\rimport_tokens\x18\r \x01(\x04R\fimportTokens\x12!\n" +
+	"\faccess_index\x18\x0e \x01(\x04R\vaccessIndex\"?\n" +
 	"\x13ConfigurationRecord\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\"\x82\x02\n" +
@@ -2163,7 +2875,76 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\rtransport_key\x18\x02 \x01(\fR\ftransportKey\x12\x1c\n" +
 	"\tendpoints\x18\x03 \x03(\tR\tendpoints\x12\x0e\n" +
-	"\x02ca\x18\x04 \x01(\tR\x02ca*w\n" +
+	"\x02ca\x18\x04 \x01(\tR\x02ca\"\xe0\x03\n" +
+	"\x04User\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12!\n" +
+	"\fdisplay_name\x18\x03 \x01(\tR\vdisplayName\x12!\n" +
+	"\fmobile_phone\x18\x04 \x01(\tR\vmobilePhone\x12\x14\n" +
+	"\x05email\x18\x05 \x01(\tR\x05email\x12\x1a\n" +
+	"\bcomments\x18\x06 \x01(\tR\bcomments\x12\x1d\n" +
+	"\n" +
+	"created_ms\x18\a \x01(\x03R\tcreatedMs\x12\x1d\n" +
+	"\n" +
+	"updated_ms\x18\b \x01(\x03R\tupdatedMs\x12:\n" +
+	"\vaccess_keys\x18\t \x03(\v2\x19.meridian.store.AccessKeyR\n" +
+	"accessKeys\x126\n" +
+	"\bpolicies\x18\n" +
+	" \x03(\v2\x1a.meridian.store.AttachmentR\bpolicies\x12\x1a\n" +
+	"\bdisabled\x18\v \x01(\bR\bdisabled\x12+\n" +
+	"\x05rates\x18\f \x01(\v2\x15.meridian.store.RatesR\x05rates\x12\x1a\n" +
+	"\brevision\x18\r \x01(\x04R\brevision\x12%\n" +
+	"\x0erights_changed\x18\x0e \x01(\x04R\rrightsChanged\"\x88\x02\n" +
+	"\tAccessKey\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
+	"\awrapped\x18\x02 \x01(\fR\awrapped\x12\x1a\n" +
+	"\binactive\x18\x03 \x01(\bR\binactive\x12\x17\n" +
+	"\aonly_v3\x18\x04 \x01(\bR\x06onlyV3\x12\x1d\n" +
+	"\n" +
+	"created_ms\x18\x05 \x01(\x03R\tcreatedMs\x12\x1d\n" +
+	"\n" +
+	"expires_ms\x18\x06 \x01(\x03R\texpiresMs\x12\x1f\n" +
+	"\vexported_to\x18\a \x03(\tR\n" +
+	"exportedTo\x12#\n" +
+	"\rimported_from\x18\b \x01(\tR\fimportedFrom\x12\x18\n" +
+	"\achanged\x18\t \x01(\x04R\achanged\"$\n" +
+	"\x0eAccessKeyOwner\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\"Y\n" +
+	"\n" +
+	"Attachment\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
+	"\x06system\x18\x02 \x01(\bR\x06system\x12\x1f\n" +
+	"\vattached_ms\x18\x03 \x01(\x03R\n" +
+	"attachedMs\"d\n" +
+	"\x05Rates\x12\x1c\n" +
+	"\tsymmetric\x18\x01 \x01(\rR\tsymmetric\x12\x1e\n" +
+	"\n" +
+	"asymmetric\x18\x02 \x01(\rR\n" +
+	"asymmetric\x12\x1d\n" +
+	"\n" +
+	"key_making\x18\x03 \x01(\rR\tkeyMaking\"\xa4\x02\n" +
+	"\vNamedPolicy\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
+	"\vdescription\x18\x02 \x01(\tR\vdescription\x12\x1d\n" +
+	"\n" +
+	"created_ms\x18\x03 \x01(\x03R\tcreatedMs\x12\x1d\n" +
+	"\n" +
+	"updated_ms\x18\x04 \x01(\x03R\tupdatedMs\x129\n" +
+	"\bversions\x18\x05 \x03(\v2\x1d.meridian.store.PolicyVersionR\bversions\x12'\n" +
+	"\x0fdefault_version\x18\x06 \x01(\rR\x0edefaultVersion\x12!\n" +
+	"\flast_version\x18\a \x01(\rR\vlastVersion\x12\x1a\n" +
+	"\brevision\x18\b \x01(\x04R\brevision\"b\n" +
+	"\rPolicyVersion\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\rR\x06number\x12\x1a\n" +
+	"\bdocument\x18\x02 \x01(\tR\bdocument\x12\x1d\n" +
+	"\n" +
+	"created_ms\x18\x03 \x01(\x03R\tcreatedMs\"=\n" +
+	"\n" +
+	"Principals\x12/\n" +
+	"\x05users\x18\x01 \x03(\v2\x19.meridian.store.PrincipalR\x05users\"/\n" +
+	"\tPrincipal\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id*w\n" +
 	"\bKeyState\x12\x19\n" +
 	"\x15KEY_STATE_UNSPECIFIED\x10\x00\x12\v\n" +
 	"\aENABLED\x10\x01\x12\f\n" +
@@ -2185,7 +2966,7 @@ func file_store_storepb_record_proto_rawDescGZIP() []byte {
 }
 
 var file_store_storepb_record_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_store_storepb_record_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_store_storepb_record_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_store_storepb_record_proto_goTypes = []any{
 	(KeyState)(0),               // 0: meridian.store.KeyState
 	(Seat_Role)(0),              // 1: meridian.store.Seat.Role
@@ -2214,23 +2995,38 @@ var file_store_storepb_record_proto_goTypes = []any{
 	(*SnapshotTrailer)(nil),     // 24: meridian.store.SnapshotTrailer
 	(*TrustRecord)(nil),         // 25: meridian.store.TrustRecord
 	(*TrustedRegion)(nil),       // 26: meridian.store.TrustedRegion
+	(*User)(nil),                // 27: meridian.store.User
+	(*AccessKey)(nil),           // 28: meridian.store.AccessKey
+	(*AccessKeyOwner)(nil),      // 29: meridian.store.AccessKeyOwner
+	(*Attachment)(nil),          // 30: meridian.store.Attachment
+	(*Rates)(nil),               // 31: meridian.store.Rates
+	(*NamedPolicy)(nil),         // 32: meridian.store.NamedPolicy
+	(*PolicyVersion)(nil),       // 33: meridian.store.PolicyVersion
+	(*Principals)(nil),          // 34: meridian.store.Principals
+	(*Principal)(nil),           // 35: meridian.store.Principal
 }
 var file_store_storepb_record_proto_depIdxs = []int32{
 	0,  // 0: meridian.store.KeyRecord.state:type_name -> meridian.store.KeyState
-	10, // 1: meridian.store.RegionRecord.keyrings:type_name -> meridian.store.WrappedKeyring
-	13, // 2: meridian.store.TransportKeysRecord.keys:type_name -> meridian.store.TransportKeyRecord
-	16, // 3: meridian.store.Roster.seats:type_name -> meridian.store.Seat
-	17, // 4: meridian.store.Roster.tokens:type_name -> meridian.store.JoinToken
-	19, // 5: meridian.store.Roster.nodes:type_name -> meridian.store.Authority
-	19, // 6: meridian.store.Roster.api:type_name -> meridian.store.Authority
-	1,  // 7: meridian.store.Seat.role:type_name -> meridian.store.Seat.Role
-	18, // 8: meridian.store.JoinToken.used:type_name -> meridian.store.TokenUse
-	26, // 9: meridian.store.TrustRecord.regions:type_name -> meridian.store.TrustedRegion
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	34, // 1: meridian.store.PolicyRecord.principals:type_name -> meridian.store.Principals
+	10, // 2: meridian.store.RegionRecord.keyrings:type_name -> meridian.store.WrappedKeyring
+	13, // 3: meridian.store.TransportKeysRecord.keys:type_name -> meridian.store.TransportKeyRecord
+	16, // 4: meridian.store.Roster.seats:type_name -> meridian.store.Seat
+	17, // 5: meridian.store.Roster.tokens:type_name -> meridian.store.JoinToken
+	19, // 6: meridian.store.Roster.nodes:type_name -> meridian.store.Authority
+	19, // 7: meridian.store.Roster.api:type_name -> meridian.store.Authority
+	1,  // 8: meridian.store.Seat.role:type_name -> meridian.store.Seat.Role
+	18, // 9: meridian.store.JoinToken.used:type_name -> meridian.store.TokenUse
+	26, // 10: meridian.store.TrustRecord.regions:type_name -> meridian.store.TrustedRegion
+	28, // 11: meridian.store.User.access_keys:type_name -> meridian.store.AccessKey
+	30, // 12: meridian.store.User.policies:type_name -> meridian.store.Attachment
+	31, // 13: meridian.store.User.rates:type_name -> meridian.store.Rates
+	33, // 14: meridian.store.NamedPolicy.versions:type_name -> meridian.store.PolicyVersion
+	35, // 15: meridian.store.Principals.users:type_name -> meridian.store.Principal
+	16, // [16:16] is the sub-list for method output_type
+	16, // [16:16] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_record_proto_init() }
@@ -2244,7 +3040,7 @@ func file_store_storepb_record_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_record_proto_rawDesc), len(file_store_storepb_record_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   25,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -9,6 +9,8 @@ import (
 const (
 	// KMSVersion is the API version of every key management action.
 	KMSVersion = "2016-01-20"
+	// RAMVersion and STSVersion are those of the actions about users.
+	RAMVersion, STSVersion = "2015-05-01", "2015-04-01"
 	// MeridianVersion is the API version of the actions that are Meridian's own.
 	MeridianVersion = "2026-11-01"
 )
@@ -45,6 +47,10 @@ type Action struct {
 	// Handle finds the key, judges permission and state, does the work and appends the answer. It returns
 	// nil, an *wire.Error, or an error of the region that apiError turns into one.
 	Handle func(ctx context.Context, c *Call) error
+
+	// These follow from the above, and from the table that it is in.
+	Version, xmlRoot string
+	onKeysOnly       bool
 }
 
 // Member is a member of an answer. Dots in Path are nested objects, [] a list, as the API's documents write it; Type is
@@ -64,11 +70,16 @@ type Permission struct {
 type Resource string
 
 const (
-	ResourceKeys    Resource = "acs:kms:REGION:ACCOUNT:key" // the container of all keys
-	ResourceKey     Resource = "acs:kms:REGION:ACCOUNT:key/KEYID"
-	ResourceAliases Resource = "acs:kms:REGION:ACCOUNT:alias" // the container of all aliases
-	ResourceAlias   Resource = "acs:kms:REGION:ACCOUNT:alias/NAME"
-	ResourceAll     Resource = "*" // the account as a whole
+	ResourceKeys     Resource = "acs:kms:REGION:ACCOUNT:key" // the container of all keys
+	ResourceKey      Resource = "acs:kms:REGION:ACCOUNT:key/KEYID"
+	ResourceAliases  Resource = "acs:kms:REGION:ACCOUNT:alias" // the container of all aliases
+	ResourceAlias    Resource = "acs:kms:REGION:ACCOUNT:alias/NAME"
+	ResourceAll      Resource = "*" // the account as a whole
+	ResourceUsers    Resource = "acs:ram:*:ACCOUNT:user/*"
+	ResourceUser     Resource = "acs:ram:*:ACCOUNT:user/USERNAME"
+	ResourcePolicies Resource = "acs:ram:*:ACCOUNT:policy/*"
+	ResourcePolicy   Resource = "acs:ram:*:ACCOUNT:policy/POLICYNAME"
+	ResourceRegion   Resource = "the region" // for the root alone
 )
 
 // StateRule gives, for each state of a key, the error code with which the action is refused; empty: it works.
@@ -136,6 +147,7 @@ type ParamSpec struct {
 	Default    string   // what an absent value means
 	Enum       []string // the only values allowed, if there are any
 	Min, Max   int64    // in the unit of Type; Max 0: no upper bound here
+	Marks      string   // TypeString: if there are any, it holds only these, and letters and digits of ASCII
 	OrText     bool     // TypeBase64: what is none is a text that stands for itself
 	Refused    string   // any value is refused with UnsupportedOperation, for this reason
 	Unserved   string   // any value is refused with InvalidParameter, for this reason

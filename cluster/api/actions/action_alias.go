@@ -22,15 +22,11 @@ func handleUpdateAlias(ctx context.Context, c *Call) error {
 	})
 }
 
-// pointAlias judges the permission on the key and on the alias of the request, and proposes the command.
+// pointAlias judges the permission on the key of the request, and proposes the command.
 func (c *Call) pointAlias(ctx context.Context, command func(string, crypto.KeyID) *storepb.Command) error {
-	onKey, onAlias := c.Action.RAM[0], c.Action.RAM[1]
 	alias := c.Params.Value("AliasName")
-	id, err := c.writtenKey("KeyId", onKey)
+	id, err := c.writtenKey(ctx, "KeyId", c.Action.RAM[0])
 	if err != nil {
-		return err
-	}
-	if err := c.authorizeAlias(onAlias.Action, alias); err != nil {
 		return err
 	}
 	_, err = c.propose(ctx, command(alias, id), subject{key: id, alias: alias})
@@ -40,17 +36,13 @@ func (c *Call) pointAlias(ctx context.Context, command func(string, crypto.KeyID
 // handleDeleteAlias takes a name away from its key. Permission is needed on the key behind it as well, so that is looked
 // up first.
 func handleDeleteAlias(ctx context.Context, c *Call) error {
-	onKey, onAlias := c.Action.RAM[0], c.Action.RAM[1]
 	alias := c.Params.Value("AliasName")
-	if err := c.authorizeAlias(onAlias.Action, alias); err != nil {
-		return err
-	}
 	err := c.read(ctx, func(v *store.View) error {
-		id, err := c.aliasTarget(v, alias, onAlias.Action)
+		id, err := c.aliasTarget(v, alias, c.Action.RAM[0].Action)
 		if err != nil {
 			return err
 		}
-		return c.authorizeKey(onKey.Action, id)
+		return c.authorizeKey(v, c.Action.RAM[0].Action, id, alias)
 	})
 	if err != nil {
 		return err

@@ -7,9 +7,6 @@ import (
 )
 
 func handleListAliases(ctx context.Context, c *Call) error {
-	if err := c.authorizeContainer(); err != nil {
-		return err
-	}
 	p := c.page()
 	return c.read(ctx, func(v *store.View) error {
 		aliases, total, err := v.Aliases(p.offset(), int(p.size))

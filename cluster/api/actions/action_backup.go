@@ -16,9 +16,6 @@ const BackupsAtOnce = 2
 const BackupType = "application/octet-stream"
 
 func handleSaveBackup(ctx context.Context, c *Call) (err error) {
-	if err := c.authorizeContainer(); err != nil {
-		return err
-	}
 	b := &sentBackup{all: &c.service.backups}
 	if !b.all.Hold(&b.place, c.Owner(), 1, nil) {
 		return wire.Throttled("this node is sending as many backups as it may", time.Second)

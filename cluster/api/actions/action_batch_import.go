@@ -64,7 +64,7 @@ func (b *batchCall) importRow(place int, id crypto.KeyID, canonical, dataKey []b
 	if refused := contextRefusal("EncryptionContext", err); refused != nil {
 		return refused, nil
 	}
-	found, err := b.sealing(id)
+	found, err := b.sealing(id, sealing)
 	switch {
 	case err != nil || found.err != nil:
 		return found.err, err

@@ -15,9 +15,6 @@ import (
 )
 
 func handleDescribeCluster(ctx context.Context, c *Call) error {
-	if err := c.authorizeContainer(); err != nil {
-		return err
-	}
 	s, err := c.service.cfg.Backend.Membership().Survey(ctx)
 	if err != nil {
 		return err
@@ -68,8 +65,8 @@ func (c *Call) answerCertificates(id string, node, api time.Time, fault string) 
 // in one of its own: a request that is sent again to another node must not get a token.
 func onMembers(do func(context.Context, *Call, *cluster.Membership) error) func(context.Context, *Call) error {
 	return func(ctx context.Context, c *Call) error {
-		err := c.authorizeContainer()
-		if err == nil && !c.dryRun() {
+		var err error
+		if !c.dryRun() {
 			_, err = c.propose(ctx, &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}, subject{})
 		}
 		if err == nil {

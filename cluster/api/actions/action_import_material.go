@@ -90,7 +90,11 @@ func (c *Call) importMaterial(ctx context.Context, im *importing, material crypt
 		}
 		body.ExpiresMs = expires
 		command := &storepb.Command{Body: &storepb.Command_ImportKeyMaterial{ImportKeyMaterial: body}}
-		if _, err = propose(ctx, command, im.subject()); err != errPrimaryChanged {
+		switch _, err = propose(ctx, command, im.subject()); err {
+		case errPrimaryChanged:
+			propose = c.proposeOwn // the nonce is used
+		case errOvertaken: // the handler can't begin anew: the token may be used
+		default:
 			return err
 		}
 		err = c.read(ctx, func(v *store.View) error {
@@ -100,7 +104,6 @@ func (c *Call) importMaterial(ctx context.Context, im *importing, material crypt
 		if err != nil {
 			return err
 		}
-		propose = c.proposeOwn // the nonce is used
 	}
 }
 

@@ -17,8 +17,10 @@ func handleCreateKey(ctx context.Context, c *Call) error {
 	if err != nil {
 		return err
 	}
-	if err := c.authorizeContainer(); err != nil {
-		return err
+	if body.Policy = c.value(paramPolicy); body.Policy != "" {
+		if body.Principals, err = c.readKeyPolicy(ctx, wire.CodeInvalidParameter); err != nil {
+			return err
+		}
 	}
 	if body.Origin == originOwn {
 		if err := c.roomForPair(ctx, body); err != nil {
@@ -71,11 +73,6 @@ func (c *Call) newKey() (*storepb.CreateKey, error) {
 	var err error
 	if body.Tags, err = parseTags(p.Value("Tags")); err != nil {
 		return nil, err
-	}
-	if body.Policy = p.Value(paramPolicy); body.Policy != "" {
-		if fault := policyFault(body.Policy); fault != "" {
-			return nil, wire.Invalid(paramPolicy, fault)
-		}
 	}
 	return body, nil
 }

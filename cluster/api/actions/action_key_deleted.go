@@ -15,9 +15,6 @@ import (
 const deletedPage = 100
 
 func handleListDeletedKeys(ctx context.Context, c *Call) error {
-	if err := c.authorizeContainer(); err != nil {
-		return err
-	}
 	from, ok := crypto.ParseKeyID(cmp.Or(c.value("From"), crypto.KeyID{}.String()))
 	if !ok {
 		return wire.Invalid("From", "it is no key id")
@@ -47,10 +44,7 @@ func handleListDeletedKeys(ctx context.Context, c *Call) error {
 }
 
 func handleUndeleteKey(ctx context.Context, c *Call) error {
-	if err := c.authorizeContainer(); err != nil {
-		return err
-	}
-	id, err := c.writtenKey("KeyId", c.Action.RAM[0])
+	id, err := c.writtenKey(ctx, "KeyId", c.Action.RAM[0])
 	if err != nil {
 		return err
 	}

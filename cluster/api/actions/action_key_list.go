@@ -7,7 +7,7 @@ import (
 )
 
 func handleListKeys(ctx context.Context, c *Call) error {
-	return c.listKeys(ctx, func(k *store.Key) error {
+	return c.listKeys(ctx, func(_ *store.View, k *store.Key) error {
 		c.Answer.Text("KeyId", k.ID.String())
 		c.Answer.Text("KeyArn", c.keyARN(k.ID))
 		return nil
@@ -15,23 +15,25 @@ func handleListKeys(ctx context.Context, c *Call) error {
 }
 
 func handleDescribeKeys(ctx context.Context, c *Call) error {
-	describe := func(k *store.Key) error {
-		if err := c.authorizeKey(c.Action.RAM[1].Action, k.ID); err != nil {
-			return err
+	describe := func(v *store.View, k *store.Key) error {
+		may, err := c.maySee(v, c.Action.RAM[1].Action, k.ID)
+		if may {
+			c.keyMetadata(k)
+			return nil
 		}
-		c.keyMetadata(k)
-		return nil
+		c.Answer.Object("KeyMetadata")
+		c.Answer.Text("KeyId", k.ID.String())
+		c.Answer.Text("Arn", c.keyARN(k.ID))
+		c.Answer.End()
+		return err
 	}
 	return c.largeRead(ctx, func() error { return c.listKeys(ctx, describe) })
 }
 
 // listKeys answers a page of keys, each with the members that item adds.
-func (c *Call) listKeys(ctx context.Context, item func(*store.Key) error) error {
+func (c *Call) listKeys(ctx context.Context, item func(*store.View, *store.Key) error) error {
 	filters, err := parseFilters(c.Params.Value("Filters"))
 	if err != nil {
-		return err
-	}
-	if err := c.authorizeContainer(); err != nil {
 		return err
 	}
 	p := c.page()
@@ -43,7 +45,7 @@ func (c *Call) listKeys(ctx context.Context, item func(*store.Key) error) error 
 		c.Answer.List("Keys", "Key")
 		for _, k := range keys {
 			c.Answer.Item()
-			if err := item(k); err != nil {
+			if err := item(v, k); err != nil {
 				return err
 			}
 			c.Answer.EndItem()

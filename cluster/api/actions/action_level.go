@@ -37,11 +37,8 @@ func handleRaiseFeatureLevel(ctx context.Context, c *Call) error {
 	return nil
 }
 
-// levels asks the nodes, for whoever may know.
+// levels asks the nodes.
 func (c *Call) levels(ctx context.Context) (cluster.Levels, error) {
-	if err := c.authorizeContainer(); err != nil {
-		return cluster.Levels{}, err
-	}
 	levels, err := c.service.cfg.Backend.Levels(ctx)
 	if errors.Is(err, cluster.ErrUnavailable) {
 		return levels, wire.Unavailable("no majority of the nodes tells which build it runs", time.Second)
@@ -56,10 +53,4 @@ func (c *Call) answerLevels(levels *cluster.Levels) {
 	c.answerNodes("SilentNodes", levels.Silent)
 }
 
-func (c *Call) answerNodes(name string, ids []string) {
-	c.Answer.List(name, "NodeId")
-	for _, id := range ids {
-		c.Answer.ItemText(id)
-	}
-	c.Answer.EndList()
-}
+func (c *Call) answerNodes(name string, ids []string) { c.answerTexts(name, "NodeId", ids) }

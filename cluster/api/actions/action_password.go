@@ -24,9 +24,6 @@ var passwordKinds = []struct{ exclude, characters string }{
 }
 
 func handleGetRandomPassword(_ context.Context, c *Call) error {
-	if err := c.authorizeContainer(); err != nil {
-		return err
-	}
 	length, err := c.passwordLength()
 	if err != nil {
 		return err

@@ -5,13 +5,14 @@ import (
 	"context"
 
 	"meridian/cluster/api/wire"
-	"meridian/crypto"
 	"meridian/store"
+	"meridian/store/policy"
 	"meridian/store/storepb"
 )
 
 // Key policies have one name.
 const (
+	paramPolicy       = "Policy"
 	paramPolicyName   = "PolicyName"
 	defaultPolicyName = "default"
 )
@@ -21,29 +22,73 @@ func handleGetKeyPolicy(ctx context.Context, c *Call) error {
 		if name := c.value(paramPolicyName); name != defaultPolicyName {
 			return wire.NewError(wire.CodeForbiddenResourceNotFound, "policy", quoted(wire.Shorten(name)))
 		}
-		policy, err := v.Policy(k.ID)
+		stored, err := v.Policy(k.ID)
 		if err != nil {
 			return err
 		}
-		c.Answer.Text(paramPolicy, cmp.Or(policy, c.defaultPolicy()))
+		c.Answer.Text(paramPolicy, cmp.Or(stored.GetPolicy(), c.defaultPolicy()))
 		return nil
 	})
 }
 
-// defaultPolicy is what a key without a policy of its own goes by: the account has every right.
+// defaultPolicy is what a key without a policy of its own goes by: it gives no user anything.
 func (c *Call) defaultPolicy() string {
 	return `{"Version":"1","Statement":[{"Sid":"default","Effect":"Allow","Principal":{"RAM":["acs:ram::` + c.service.cfg.Account +
 		`:*"]},"Action":["kms:*"],"Resource":["*"]}]}`
 }
 
 func handleSetKeyPolicy(ctx context.Context, c *Call) error {
-	policy := c.Params.Value(paramPolicy)
-	if fault := policyFault(policy); fault != "" {
-		malformed := wire.NewError(wire.CodeMalformedPolicyDocument)
-		malformed.Message = wire.Invalid(paramPolicy, fault).Message
-		return malformed
+	id, err := c.writtenKey(ctx, paramKeyID, c.Action.RAM[0])
+	if err != nil {
+		return err
 	}
-	return c.changeKey(ctx, func(id crypto.KeyID) (*storepb.Command, refusals) {
-		return &storepb.Command{Body: &storepb.Command_SetKeyPolicy{SetKeyPolicy: &storepb.SetKeyPolicy{KeyId: idBytes(id), Policy: policy}}}, nil
+	body := &storepb.SetKeyPolicy{KeyId: idBytes(id), Policy: c.value(paramPolicy)}
+	if body.Principals, err = c.readKeyPolicy(ctx, wire.CodeMalformedPolicyDocument); err != nil {
+		return err
+	}
+	_, err = c.propose(ctx, &storepb.Command{Body: &storepb.Command_SetKeyPolicy{SetKeyPolicy: body}}, subject{key: id})
+	return err
+}
+
+// readKeyPolicy checks the request's policy, refusing it with a code, and returns the users that it names. A plain one stays unjudged
+// where that makes no difference, or the region can't judge yet.
+func (c *Call) readKeyPolicy(ctx context.Context, code string) (principals *storepb.Principals, _ error) {
+	refuse := func(reason string) error {
+		e := wire.Invalid(paramPolicy, reason)
+		e.Code = code
+		return e
+	}
+	p, err := policy.ParseKey(c.value(paramPolicy))
+	if err != nil {
+		return nil, refuse(err.Error())
+	}
+	names := p.Users(c.service.cfg.Account)
+	if p.Plain() && len(names) == 0 {
+		return nil, nil
+	}
+	err = c.read(ctx, func(v *store.View) (err error) {
+		if region, _ := v.Region(); region.FeatureLevel >= store.AccessLevel {
+			principals, err = findPrincipals(v, names)
+		} else if !p.Plain() {
+			err = refuse("Deny, Condition, NotAction and NotResource need feature level " + decimal(store.AccessLevel) + " of the region")
+		}
+		return err
 	})
+	if vain := p.Bind(c.service.cfg.Account, principals.IDs()); err == nil && len(vain) > 0 {
+		err = refuse("a Deny names " + quoted(vain[0]) + ", which is neither the account nor one of its users")
+	}
+	return principals, err
+}
+
+// findPrincipals leaves out the names that no user has.
+func findPrincipals(v *store.View, names []string) (*storepb.Principals, error) {
+	found := new(storepb.Principals)
+	for _, name := range names {
+		if u, err := v.User(name); err != nil {
+			return nil, err
+		} else if u != nil {
+			found.Users = append(found.Users, &storepb.Principal{Name: name, Id: u.Id})
+		}
+	}
+	return found, nil
 }

@@ -16,7 +16,7 @@ func handleDescribeRegions(ctx context.Context, c *Call) error {
 		trusted, err = v.TrustedRegions()
 		return err
 	})
-	if errors.Is(err, cluster.ErrUnavailable) && c.Wanted == (cluster.ReadOptions{}) {
+	if errors.Is(err, cluster.ErrUnavailable) && c.Identity.Root && c.Wanted == (cluster.ReadOptions{}) {
 		trusted = nil // a node without a leader still says who it is
 	} else if err != nil {
 		return err

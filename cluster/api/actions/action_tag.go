@@ -17,7 +17,7 @@ func handleTagResource(ctx context.Context, c *Call) error {
 	if len(tags) == 0 {
 		return wire.Invalid("Tags", "it holds no tag")
 	}
-	id, err := c.taggedKey()
+	id, err := c.taggedKey(ctx)
 	if err != nil {
 		return err
 	}
@@ -29,7 +29,7 @@ func handleTagResources(ctx context.Context, c *Call) error {
 	if err != nil {
 		return err
 	}
-	ids, err := c.resourceKeys()
+	ids, err := c.resourceKeys(ctx)
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func handleUntagResource(ctx context.Context, c *Call) error {
 	if err != nil {
 		return err
 	}
-	id, err := c.taggedKey()
+	id, err := c.taggedKey(ctx)
 	if err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func handleUntagResources(ctx context.Context, c *Call) error {
 	if len(keys) == 0 && !all {
 		return wire.Missing("TagKey.1")
 	}
-	ids, err := c.resourceKeys()
+	ids, err := c.resourceKeys(ctx)
 	if err != nil {
 		return err
 	}
@@ -70,11 +70,11 @@ func handleUntagResources(ctx context.Context, c *Call) error {
 }
 
 // taggedKey returns the one key that the request is about, allowed.
-func (c *Call) taggedKey() (crypto.KeyID, error) {
+func (c *Call) taggedKey(ctx context.Context) (crypto.KeyID, error) {
 	if c.Params.Value(paramKeyID) == "" {
 		return crypto.KeyID{}, wire.Missing(paramKeyID)
 	}
-	return c.writtenKey(paramKeyID, c.Action.RAM[0])
+	return c.writtenKey(ctx, paramKeyID, c.Action.RAM[0])
 }
 
 func (c *Call) tagKeys(ctx context.Context, ids []crypto.KeyID, tags []*storepb.Tag) error {

@@ -2,10 +2,12 @@ package actions
 
 import (
 	"context"
+	"slices"
 
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
+	"meridian/store/policy"
 )
 
 const (
@@ -43,13 +45,18 @@ func handleListTagResources(ctx context.Context, c *Call) error {
 		return err
 	}
 	return c.read(ctx, func(v *store.View) error {
+		if err := c.authorizeTagQuery(v, query.Keys); err != nil {
+			return err
+		}
 		rows, next, more, err := v.TagRows(query)
 		if err != nil {
 			return err
 		}
 		c.Answer.List("TagResources", "TagResource")
 		for _, row := range rows {
-			if c.authorizeKey(c.Action.RAM[0].Action, row.KeyID) != nil {
+			if may, err := c.maySee(v, c.Action.RAM[0].Action, row.KeyID); err != nil {
+				return err
+			} else if !may {
 				continue // its tags are not for this caller
 			}
 			c.Answer.Item()
@@ -70,6 +77,20 @@ func handleListTagResources(ctx context.Context, c *Call) error {
 		c.Answer.Text(paramNextToken, token)
 		return nil
 	})
+}
+
+// authorizeTagQuery wants the permission on each key that is named. Who names none needs it on some key, by a policy of its own.
+func (c *Call) authorizeTagQuery(v *store.View, named []crypto.KeyID) error {
+	action := c.Action.RAM[0].Action
+	for _, id := range named {
+		if err := c.authorizeKey(v, action, id, ""); err != nil {
+			return err
+		}
+	}
+	if len(named) > 0 || slices.ContainsFunc(c.Identity.Policies, func(p *policy.Policy) bool { return p.Offers(action) }) {
+		return nil
+	}
+	return c.authorize(v, action, c.arn(keyPrefix, "*"))
 }
 
 // tagQuery reads which rows are asked for.

@@ -12,9 +12,6 @@ import (
 )
 
 func handleGetTransportKey(ctx context.Context, c *Call) error {
-	if err := c.authorizeContainer(); err != nil {
-		return err
-	}
 	return c.read(ctx, func(v *store.View) error {
 		if _, made := v.Region(); !made {
 			return wire.Unavailable("the region has not been made yet", time.Second)
@@ -41,9 +38,6 @@ func handleGetTransportKey(ctx context.Context, c *Call) error {
 }
 
 func handleRotateTransportKey(ctx context.Context, c *Call) error {
-	if err := c.authorizeContainer(); err != nil {
-		return err
-	}
 	expected := uint32(0)
 	err := c.read(ctx, func(v *store.View) error {
 		record, err := v.TransportKey(0)

@@ -18,9 +18,6 @@ import (
 )
 
 func handleTrustRegion(ctx context.Context, c *Call) error {
-	if err := c.authorizeContainer(); err != nil {
-		return err
-	}
 	region, err := c.regionToTrust()
 	if err != nil {
 		return err
@@ -85,18 +82,12 @@ func onlyCertificates(text string) (string, error) {
 }
 
 func handleUntrustRegion(ctx context.Context, c *Call) error {
-	if err := c.authorizeContainer(); err != nil {
-		return err
-	}
 	body := &storepb.UntrustRegion{Id: c.value("Region")}
 	_, err := c.propose(ctx, &storepb.Command{Body: &storepb.Command_UntrustRegion{UntrustRegion: body}}, subject{})
 	return err
 }
 
 func handleListTrustedRegions(ctx context.Context, c *Call) error {
-	if err := c.authorizeContainer(); err != nil {
-		return err
-	}
 	return c.read(ctx, func(v *store.View) error {
 		trusted, err := v.TrustedRegions()
 		if err != nil {

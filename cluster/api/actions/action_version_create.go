@@ -124,6 +124,7 @@ func (c *Call) switchPrimary(ctx context.Context, id crypto.KeyID, version crypt
 	if err := c.selfCheck(ctx, binding, wrapped); err != nil {
 		return err
 	}
+	c.grounds = nil // what was allowed is done
 	_, err = c.proposeOwn(ctx, keys.SwitchPrimary(binding), subject{key: id, refusals: refusals{
 		storepb.Code_PRIMARY_CHANGED: errPrimaryChanged,
 	}})

@@ -63,10 +63,29 @@ Written from the action table, which drives the service: what stands here is wha
 	for i := range KMS() {
 		documentAction(&b, &KMS()[i])
 	}
+	documentRAM(&b)
 	documentOwn(&b)
 	documentSpecs(&b)
 	documentErrors(&b)
 	return b.String()
+}
+
+func documentRAM(b *strings.Builder) {
+	fmt.Fprintf(b, `
+## Users and policies
+
+These are RAM's actions, version %s, and GetCallerIdentity of STS, version %s, on the same endpoint. A missing permission is %s. [access.md](access.md) says how they are judged.
+
+| action | kind | permission |
+| --- | --- | --- |
+`, RAMVersion, STSVersion, codeList([]string{wire.CodeNoPermission}))
+	all := slices.Concat(ramActions, stsActions)
+	for _, a := range all {
+		fmt.Fprintf(b, "| [%s](#%s) | %s | %s |\n", a.Name, strings.ToLower(a.Name), a.Kind, permissions(a.RAM))
+	}
+	for i := range all {
+		documentAction(b, &all[i])
+	}
 }
 
 // documentOwn writes what no other service has.
@@ -151,6 +170,9 @@ func values(p ParamSpec) string {
 	case p.Max > 0:
 		parts = append(parts, "at most "+decimal(p.Max)+" "+unit(p.Type))
 	}
+	if p.Marks != "" {
+		parts = append(parts, "letters, digits and `"+p.Marks+"`")
+	}
 	if p.Note != "" {
 		parts = append(parts, p.Note)
 	}
@@ -173,6 +195,9 @@ func unit(t ParamType) string {
 func permissions(need RAM) string {
 	var all []string
 	for _, p := range need {
+		if p.Resource == ResourceRegion {
+			return "the root alone"
+		}
 		all = append(all, "`"+p.Action+"` on `"+string(p.Resource)+"`")
 	}
 	if all == nil {

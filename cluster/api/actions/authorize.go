@@ -1,41 +1,169 @@
 package actions
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"strings"
 
+	"meridian/cluster/access"
+	"meridian/cluster/api/auth"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/policy"
+	"meridian/store/storepb"
 )
 
-// authorize judges whether the caller may do action on a resource, and answers with what the caller may be told if not:
-// nothing about whether the resource exists.
-func (c *Call) authorize(action, resource string) error {
-	if c.service.cfg.Identities.Authorize(c.Identity, action, resource) {
+// A user is judged as of a view: its access key, its policies and the key's terms. Permissions on a key are judged where the handler
+// finds the key, all others before the handler runs. The root is judged by nothing, and needs no view for it.
+
+// judging runs f, which does nothing but judge, on a view; for the root on nil.
+func (c *Call) judging(ctx context.Context, f func(*store.View) error) error {
+	if c.Identity.Root {
+		return f(nil)
+	}
+	return c.service.cfg.Backend.ReadWith(ctx, c.Wanted, f)
+}
+
+// confirmCaller takes the identity that a view has for the access key.
+func (c *Call) confirmCaller(v *store.View) error {
+	if c.Identity.Root {
 		return nil
 	}
-	return c.errDenied(action, resource)
-}
-
-func (c *Call) errDenied(action, resource string) error {
-	if c.dryRun() {
-		return wire.NewError(wire.CodeAccessDeniedError, c.Identity.Principal, action)
+	id, err := c.service.cfg.Users.As(v, c.Identity)
+	if err != nil {
+		return err
 	}
-	return wire.NewError(wire.CodeForbiddenNoPermission, c.Identity.Principal, action, resource)
+	if refused := auth.Usable(id, c.Identity.AccessKeyID, c.Arrived); refused != nil {
+		return refused
+	}
+	if c.Identity = id; c.Action.Kind == KindWrite && c.grounds == nil { // as of the first view
+		c.grounds = &storepb.Grounds{AccessKeyId: id.AccessKeyID, User: id.UserName, Index: v.Index()}
+	}
+	return nil
 }
 
-// authorizeKey judges action on one key.
-func (c *Call) authorizeKey(action string, id crypto.KeyID) error {
-	return c.authorize(action, c.keyARN(id))
+// authorizeAhead judges the permissions of the action that are not on a key.
+func (c *Call) authorizeAhead(v *store.View) error {
+	if err := c.confirmCaller(v); err != nil || c.Identity.Root {
+		return err
+	}
+	for _, need := range c.Action.RAM {
+		switch need.Resource {
+		case ResourceKey:
+		case ResourceRegion:
+			c.Denial = &access.Denial{Action: need.Action, Resource: string(need.Resource), RootOnly: true}
+			return c.errDenied(need.Action, "the region: that is for the root alone")
+		default:
+			if err := c.authorize(v, need.Action, c.resource(need.Resource)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
-// authorizeAlias judges action on one alias, named with its prefix.
-func (c *Call) authorizeAlias(action, alias string) error {
-	return c.authorize(action, c.arn("", alias))
+// resource puts what the request names in place of the words of a form.
+func (c *Call) resource(form Resource) string {
+	switch form {
+	case ResourceAlias:
+		return c.arn("", c.value("AliasName"))
+	case ResourceUser:
+		return c.userResource(c.userName())
+	case ResourcePolicy:
+		if c.isSystemPolicy() {
+			return "acs:ram:*:system:policy/" + c.value(paramPolicyName)
+		}
+		return "acs:ram:*:" + c.service.cfg.Account + ":policy/" + c.value(paramPolicyName)
+	}
+	return strings.Replace(strings.Replace(string(form), "REGION", c.service.cfg.RegionID, 1), "ACCOUNT", c.service.cfg.Account, 1)
 }
 
-// authorizeContainer judges the action's one permission, which is on a container of keys or aliases, or on everything.
-func (c *Call) authorizeContainer() error {
-	need := c.Action.RAM[0]
-	words := strings.NewReplacer("REGION", c.service.cfg.RegionID, "ACCOUNT", c.service.cfg.Account)
-	return c.authorize(need.Action, words.Replace(string(need.Resource)))
+func (c *Call) userResource(name string) string {
+	return "acs:ram:*:" + c.service.cfg.Account + ":user/" + name
+}
+
+// authorize judges an action on what is no key.
+func (c *Call) authorize(v *store.View, action, resource string) error {
+	if err := c.confirmCaller(v); err != nil || c.Identity.Root {
+		return err
+	}
+	if r := c.request(action, resource, nil); !policy.Allowed(&r, c.Identity.Policies, nil) {
+		c.noteDenial(&r, crypto.KeyID{}, nil)
+		return c.errDenied(action, resource)
+	}
+	return nil
+}
+
+// authorizeKey judges an action on a key, whether it exists or not. If the caller named it by an alias, so does the refusal.
+func (c *Call) authorizeKey(v *store.View, action string, id crypto.KeyID, alias string) error {
+	if c.Identity.Root {
+		return nil
+	}
+	terms, err := v.Terms(id)
+	if err = cmp.Or(err, c.confirmCaller(v)); err != nil {
+		return err
+	}
+	if c.grounds != nil {
+		c.grounds.KeyIds = append(c.grounds.KeyIds, idBytes(id))
+	}
+	r := c.request(action, c.keyARN(id), terms.Tags)
+	if policy.Allowed(&r, c.Identity.Policies, terms.Policy) {
+		return nil
+	}
+	if c.noteDenial(&r, id, terms.Policy); alias != "" {
+		return c.errDenied(action, c.arn("", alias))
+	}
+	return c.errDenied(action, r.Resource)
+}
+
+// maySee is authorizeKey for a part of an answer, which is left out and not refused.
+func (c *Call) maySee(v *store.View, action string, id crypto.KeyID) (bool, error) {
+	err := c.authorizeKey(v, action, id, "")
+	if c.Denial = nil; errors.Is(err, &wire.Error{Code: wire.CodeForbiddenNoPermission}) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+func (c *Call) request(action, resource string, tags map[string]string) policy.Request {
+	given := &c.crypto.context
+	if action == "kms:ReEncryptFrom" {
+		given = &c.crypto.source
+	}
+	return policy.Request{
+		User: c.Identity.UserID, Action: action, Resource: resource, Source: c.Source, Time: c.Arrived, Secure: c.Secure, Tags: tags, Context: given.Context,
+	}
+}
+
+// noteDenial keeps the first of a batch.
+func (c *Call) noteDenial(r *policy.Request, key crypto.KeyID, ofKey *policy.Policy) {
+	if c.Denial == nil {
+		c.Denial = &access.Denial{Action: r.Action, Resource: excerpt(r.Resource), Key: key, Reason: policy.Explain(r, c.Identity.Policies, ofKey)}
+		c.Denial.Text = excerpt(c.Denial.Text)
+	}
+}
+
+// excerpt is a copy that is short enough to be kept by the thousand.
+func excerpt(text string) string {
+	const most = 1024
+	if len(text) > most {
+		return strings.ToValidUTF8(text[:most], "") + "…"
+	}
+	return strings.Clone(text)
+}
+
+// errDenied is all that the caller is told: nothing of policies, or of whether the resource exists.
+func (c *Call) errDenied(action, resource string) error {
+	code := wire.CodeForbiddenNoPermission
+	switch {
+	case c.dryRun():
+		code = wire.CodeAccessDeniedError
+	case c.Action.Version == RAMVersion:
+		code = wire.CodeNoPermission
+	}
+	e := wire.NewError(code, c.Identity.Principal, action, resource)
+	e.Recommend = "Whoever may read policies sees why: meridian explain " + c.RequestID
+	return e
 }

@@ -37,6 +37,9 @@ type Backend interface {
 	Levels(ctx context.Context) (cluster.Levels, error)
 	// Membership returns the nodes of the region, to look at and change.
 	Membership() *cluster.Membership
+	// Recall asks what each node remembers of its callers, and SetMemory says what answers here.
+	Recall(ctx context.Context, question []byte) []cluster.Recalled
+	SetMemory(cluster.Memory)
 	// Backups returns what makes them.
 	Backups() *cluster.Backups
 }

@@ -48,6 +48,9 @@ func (c *Call) doRows(ctx context.Context, work func(*batchCall) error) error {
 		// A second view may show keys in other states.
 		b.view, b.ciphers = v, map[versionName]readyRow{}
 		defer func() { b.tags.Wipe() }() // those of this try
+		if err := c.confirmCaller(v); err != nil {
+			return err
+		}
 		return work(b)
 	})
 }
@@ -61,16 +64,25 @@ func (b *batchCall) rowError(err error) (*wire.Error, error) {
 	return e, nil
 }
 
+// authorizeRow comes before anything that rows of one key share, for each has its own context.
+func (b *batchCall) authorizeRow(id crypto.KeyID, sealing crypto.Context) error {
+	b.context.Context = sealing
+	return b.authorizeKey(b.view, b.Action.RAM[0].Action, id, "")
+}
+
 // opening returns the cipher that opens a blob, with the refusal of its row if there is none.
-func (b *batchCall) opening(blob *crypto.Blob) (crypto.Cipher, *wire.Error, error) {
-	if err := b.ownBlob(blob); err != nil {
+func (b *batchCall) opening(blob *crypto.Blob, sealing crypto.Context) (crypto.Cipher, *wire.Error, error) {
+	err := b.ownBlob(blob)
+	if err == nil {
+		err = b.authorizeRow(blob.KeyID, sealing)
+	}
+	if err != nil {
 		refused, err := b.rowError(err)
 		return nil, refused, err
 	}
 	name := versionName{blob.KeyID, blob.VersionID, blob.Algorithm}
 	found, ok := b.ciphers[name]
 	if !ok {
-		var err error
 		b.blob = *blob
 		found.key, found.cipher, err = b.openingKey(b.view, b.Action.RAM[0])
 		if err != nil {
@@ -84,7 +96,11 @@ func (b *batchCall) opening(blob *crypto.Blob) (crypto.Cipher, *wire.Error, erro
 }
 
 // sealing returns the cipher of the primary version of a key, with the refusal of its row if there is none.
-func (b *batchCall) sealing(id crypto.KeyID) (readyRow, error) {
+func (b *batchCall) sealing(id crypto.KeyID, sealing crypto.Context) (readyRow, error) {
+	if err := b.authorizeRow(id, sealing); err != nil {
+		refused, err := b.rowError(err)
+		return readyRow{err: refused}, err
+	}
 	name := versionName{key: id} // under which no blob's version is
 	if found, ok := b.ciphers[name]; ok {
 		return found, nil
@@ -100,7 +116,7 @@ func (b *batchCall) sealing(id crypto.KeyID) (readyRow, error) {
 }
 
 func (b *batchCall) findSealing(id crypto.KeyID) (found readyRow, err error) {
-	if found.key, err = b.keyByID(b.view, id, b.Action.RAM[0].Action); err != nil {
+	if found.key, err = b.existingKey(b.view, id); err != nil {
 		return found, err
 	}
 	if err := b.checkKey(found.key); err != nil {
@@ -123,7 +139,7 @@ func sealedRow(r *batch.Reader) (blob crypto.Blob, sealing crypto.Context, refus
 
 // openRow opens a blob of a row into the room for one data key. A dry run stops short of that.
 func (b *batchCall) openRow(blob *crypto.Blob, sealing crypto.Context) ([]byte, *wire.Error, error) {
-	x, refused, err := b.opening(blob)
+	x, refused, err := b.opening(blob, sealing)
 	if refused != nil || err != nil || b.dryRun() {
 		return nil, refused, err
 	}

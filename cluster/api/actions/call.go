@@ -5,9 +5,11 @@ import (
 	"strings"
 
 	"meridian/cluster"
+	"meridian/cluster/access"
 	"meridian/cluster/api/auth"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/share"
+	"meridian/store/storepb"
 )
 
 // Call is one authenticated request on its way to an answer. It, its parameters and its scratch space are wiped and used
@@ -21,9 +23,11 @@ type Call struct {
 	Index     uint64 // index of the view that was answered from, sent as X-Meridian-Index; zero: of the node's state
 	Wanted    cluster.ReadOptions
 	Answer    *wire.Answer
-	Stream    io.ReadCloser // is the answer, if the action sets it; who sends it closes it
+	Stream    io.ReadCloser  // is the answer, if the action sets it; who sends it closes it
+	Denial    *access.Denial // the permission that was missing
 
-	crypto  *cryptoCall // for what uses key material
+	grounds *storepb.Grounds // of a user's write
+	crypto  *cryptoCall      // for what uses key material
 	service *Service
 	scratch []byte
 	retired [][]byte // scratch that became too small, still to be wiped
@@ -37,7 +41,7 @@ func (s *Service) NewCall(answer *wire.Answer) *Call {
 }
 
 // Owner is who the call's share of the node is counted for.
-func (c *Call) Owner() share.Owner { return share.Owner(c.Identity.AccessKeyID) }
+func (c *Call) Owner() share.Owner { return c.Identity.Owner }
 
 // Size is the memory of the scratch space.
 func (c *Call) Size() int { return cap(c.scratch) }

@@ -39,7 +39,7 @@ func newTestService(tb testing.TB) *Service {
 
 func (s *Service) testCall(action, caller string) *Call {
 	c := s.NewCall(new(wire.Answer))
-	c.Action, c.Identity = kmsByName[action], &access.Identity{AccessKeyID: caller, Principal: caller}
+	c.Action, c.Identity = kmsByName[action], &access.Identity{AccessKeyID: caller, Principal: caller, Owner: share.Owner(caller)}
 	return c
 }
 

@@ -1,6 +1,7 @@
 package actions
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"strings"
@@ -48,7 +49,7 @@ func checkParam(a *Action, spec *ParamSpec, p wire.Params) *wire.Error {
 		return wire.Invalid(spec.Name, spec.Unserved)
 	}
 	if reason := valueFault(spec, value); reason != "" {
-		return wire.Invalid(spec.Name, reason)
+		return errInvalid(a, spec, value, reason)
 	}
 	if spec.Type == TypeKeyID && !spec.Alias && isAlias(value) {
 		return wire.NewError(wire.CodeUnsupportedAlias, a.Name)
@@ -66,7 +67,7 @@ func valueFault(spec *ParamSpec, value string) string {
 	}
 	switch spec.Type {
 	case TypeString:
-		return textFault(value, spec.Max)
+		return cmp.Or(nameFault(spec, value), textFault(value, spec.Max))
 	case TypeInteger:
 		return wholeFault(value, spec.Min, spec.Max, math.MaxInt32)
 	case TypeLong:

@@ -27,7 +27,7 @@ func newCryptoCall(c *Call) *cryptoCall {
 	w.onView = func(v *store.View) error {
 		// The view may be of an older state than allowed by the time the work is done; then all of it is done again.
 		w.Answer.Reset()
-		w.Index = v.Index()
+		w.Index, w.Denial = v.Index(), nil
 		return w.work(w, v)
 	}
 	return w

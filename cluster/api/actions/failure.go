@@ -10,13 +10,13 @@ import (
 	"meridian/cluster/api/wire"
 )
 
-// failure turns what an action returned into an answer. Faults of ours are logged with the request id and answered
+// Failure turns any error into an answer. Faults of ours are logged with the request id and answered
 // without their cause.
-func (c *Call) failure(err error) *wire.Error {
+func (c *Call) Failure(err error) *wire.Error {
 	e := apiError(c, err)
 	if e.Code == wire.CodeInternalFailure {
 		c.service.cfg.Logger.Error("request failed", slog.String("event", "api.failure"), slog.String("request_id", c.RequestID),
-			slog.String("action", c.Action.Name), slog.String("error", err.Error()))
+			slog.String("action", c.actionName()), slog.String("error", err.Error()))
 	}
 	return e
 }
@@ -24,16 +24,13 @@ func (c *Call) failure(err error) *wire.Error {
 // Recovered is for the deferred function that has recovered p. It logs where that was: functions and lines, but no arguments, which
 // hold what was in the request. What the panic said is kept only if it came from the runtime, which quotes no data but indexes and types.
 func (c *Call) Recovered(p any) *wire.Error {
-	text, action := fmt.Sprintf("%T", p), "unknown"
+	text := fmt.Sprintf("%T", p)
 	var fault runtime.Error
 	if err, ok := p.(error); ok && errors.As(err, &fault) {
 		text = fault.Error()
 	}
-	if c.Action != nil {
-		action = c.Action.Name
-	}
 	c.service.cfg.Logger.Error("handler panicked", slog.String("event", "api.panic"), slog.String("request_id", c.RequestID),
-		slog.String("action", action), slog.String("panic", text), slog.String("at", panicFrames()))
+		slog.String("action", c.actionName()), slog.String("panic", text), slog.String("at", panicFrames()))
 	c.service.cfg.Panicked()
 	return wire.Internal(c.RequestID)
 }
@@ -51,4 +48,11 @@ func panicFrames() string {
 			return strings.TrimSpace(b.String())
 		}
 	}
+}
+
+func (c *Call) actionName() string {
+	if c.Action == nil {
+		return "unknown"
+	}
+	return c.Action.Name
 }

@@ -1,20 +1,32 @@
 package actions
 
-import "meridian/cluster/api/wire"
+import (
+	"slices"
 
-// KMS returns the action table of the KMS API, for documents and tests. It is shared and never modified.
+	"meridian/cluster/api/wire"
+)
+
+// KMS returns the action table of the KMS API, and All those of all versions. They are shared and never modified.
 func KMS() []Action { return kmsActions }
+func All() []Action { return slices.Concat(kmsActions, ramActions, stsActions, meridianActions) }
 
 // The indexes of the tables.
 var (
-	kmsByName      = byName(kmsActions)
-	meridianByName = byName(meridianActions)
+	kmsByName      = byName(KMSVersion, kmsActions)
+	ramByName      = byName(RAMVersion, ramActions)
+	stsByName      = byName(STSVersion, stsActions)
+	meridianByName = byName(MeridianVersion, meridianActions)
 )
 
-func byName(actions []Action) map[string]*Action {
+// byName also completes the entries.
+func byName(version string, actions []Action) map[string]*Action {
 	index := make(map[string]*Action, len(actions))
 	for i := range actions {
-		index[actions[i].Name] = &actions[i]
+		a := &actions[i]
+		if index[a.Name], a.Version, a.xmlRoot = a, version, "KMS"; version == RAMVersion || version == STSVersion {
+			a.xmlRoot = a.Name + "Response"
+		}
+		a.onKeysOnly = len(a.RAM) > 0 && !slices.ContainsFunc(a.RAM, func(p Permission) bool { return p.Resource != ResourceKey })
 	}
 	return index
 }
@@ -26,10 +38,14 @@ func Lookup(version, name string) (*Action, *wire.Error) {
 	switch version {
 	case KMSVersion:
 		index = kmsByName
+	case RAMVersion:
+		index = ramByName
+	case STSVersion:
+		index = stsByName
 	case MeridianVersion:
 		index = meridianByName
 	default:
-		return nil, wire.NewError(wire.CodeInvalidVersion, wire.Shorten(version), KMSVersion)
+		return nil, wire.NewError(wire.CodeInvalidVersion, wire.Shorten(version), KMSVersion+" (KMS), "+RAMVersion+" (RAM), "+STSVersion+" (STS)")
 	}
 	if action, ok := index[name]; ok {
 		return action, nil

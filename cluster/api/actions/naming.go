@@ -1,6 +1,7 @@
 package actions
 
 import (
+	"context"
 	"errors"
 	"regexp"
 	"strings"
@@ -111,19 +112,19 @@ func (c *Call) findKey(v *store.View, param string, need Permission) (*store.Key
 		if err != nil {
 			return nil, err
 		}
-		if c.authorizeKey(need.Action, id) != nil {
-			return nil, c.errDenied(need.Action, c.arn("", name.alias)) // as if there were no such alias
+		if err := c.authorizeKey(v, need.Action, id, name.alias); err != nil {
+			return nil, err
 		}
 		return c.existingKey(v, id)
 	case nameID:
 		return c.keyByID(v, name.id, need.Action)
 	}
-	return nil, c.nameRefusal(name, param, need.Action)
+	return nil, c.nameRefusal(v, name, param, need.Action)
 }
 
 // keyByID finds a key and judges the permission on it, whether it exists or not.
 func (c *Call) keyByID(v *store.View, id crypto.KeyID, action string) (*store.Key, error) {
-	if err := c.authorizeKey(action, id); err != nil {
+	if err := c.authorizeKey(v, action, id, ""); err != nil {
 		return nil, err
 	}
 	return c.existingKey(v, id)
@@ -145,7 +146,7 @@ func (c *Call) aliasTarget(v *store.View, alias, action string) (crypto.KeyID, e
 		id, err = v.Alias(alias)
 	}
 	if errors.Is(err, store.ErrAliasNotFound) {
-		if denied := c.authorizeAlias(action, alias); denied != nil {
+		if denied := c.authorize(v, action, c.arn("", alias)); denied != nil {
 			return id, denied
 		}
 		return id, c.errAliasNotFound(alias)
@@ -155,16 +156,22 @@ func (c *Call) aliasTarget(v *store.View, alias, action string) (crypto.KeyID, e
 
 // writtenKey returns the id that a parameter of a write names, which takes no alias, and judges the permission on it.
 // Whether the key exists is decided when the command is applied.
-func (c *Call) writtenKey(param string, need Permission) (crypto.KeyID, error) {
+func (c *Call) writtenKey(ctx context.Context, param string, need Permission) (crypto.KeyID, error) {
 	name := c.keyName(param)
-	if name.kind != nameID {
-		return name.id, c.nameRefusal(name, param, need.Action)
-	}
-	return name.id, c.authorizeKey(need.Action, name.id)
+	return name.id, c.authorizeWritten(ctx, name, param, need.Action)
+}
+
+func (c *Call) authorizeWritten(ctx context.Context, name keyName, param, action string) error {
+	return c.judging(ctx, func(v *store.View) error {
+		if name.kind != nameID {
+			return c.nameRefusal(v, name, param, action)
+		}
+		return c.authorizeKey(v, action, name.id, "")
+	})
 }
 
 // nameRefusal is the answer to a name that can be of no key of this region, judged as written first.
-func (c *Call) nameRefusal(name keyName, param, action string) error {
+func (c *Call) nameRefusal(v *store.View, name keyName, param, action string) error {
 	if name.kind == nameElsewhere {
 		return wire.NewError(wire.CodeInvalidParameterWrongRegion, param, quoted(name.region), c.service.cfg.RegionID)
 	}
@@ -172,7 +179,7 @@ func (c *Call) nameRefusal(name keyName, param, action string) error {
 	if name.kind == nameNothing {
 		resource = c.arn(keyPrefix, name.text)
 	}
-	if err := c.authorize(action, resource); err != nil {
+	if err := c.authorize(v, action, resource); err != nil {
 		return err
 	}
 	return c.errKeyNotFound(name.text)

@@ -12,7 +12,11 @@ import (
 func (c *Call) read(ctx context.Context, f func(v *store.View) error) error {
 	return c.service.cfg.Backend.ReadWith(ctx, c.Wanted, func(v *store.View) error {
 		c.Answer.Reset()
-		c.Index = v.Index()
+		if c.Index, c.Denial = v.Index(), nil; c.Action.Kind != KindWrite { // which has its grounds
+			if err := c.authorizeAhead(v); err != nil {
+				return err
+			}
+		}
 		return f(v)
 	})
 }
@@ -28,14 +32,19 @@ func (c *Call) readKey(ctx context.Context, f func(*store.View, *store.Key) erro
 	})
 }
 
-// largeRead does work that reads much, or answers megabytes, in a slot of the asymmetric work. What the caller wants to wait for
-// is waited for first: an index that never comes must not hold a slot.
+// largeRead does work that reads much, or answers megabytes, in a slot of the asymmetric work.
 func (c *Call) largeRead(ctx context.Context, work func() error) error {
-	if c.Wanted != (cluster.ReadOptions{}) {
-		if err := c.read(ctx, func(*store.View) error { return nil }); err != nil {
-			return err
-		}
-		c.Wanted = cluster.ReadOptions{MinIndex: c.Index}
+	if err := c.awaitWanted(ctx); err != nil {
+		return err
 	}
 	return c.inTurn(ctx, c.service.asymmetric, c.Owner(), work)
+}
+
+// awaitWanted comes before a slot is taken: an index that never comes must not hold one.
+func (c *Call) awaitWanted(ctx context.Context) (err error) {
+	if c.Wanted != (cluster.ReadOptions{}) {
+		err = c.read(ctx, func(*store.View) error { return nil })
+		c.Wanted = cluster.ReadOptions{MinIndex: c.Index}
+	}
+	return err
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"meridian/cluster"
 	"meridian/cluster/api/auth"
 	"meridian/cluster/api/wire"
@@ -26,9 +28,15 @@ type subject struct {
 // refusals are the errors for codes that only one action's commands come to, or that mean something else for them.
 type refusals map[storepb.Code]error
 
+// errOvertaken says that something has changed which a command was made from or allowed by: it is to be judged and made anew.
+var errOvertaken = errors.New("api: a write was overtaken")
+
 // propose carries a command of this request to the region and turns a refusal by the state into an *wire.Error. The nonce goes
 // with it: a write is answered once in the region, however often it is sent.
 func (c *Call) propose(ctx context.Context, command *storepb.Command, about subject) (*storepb.Result, error) {
+	if c.grounds == nil && !c.Identity.Root {
+		return nil, errors.New("api: a write was not judged")
+	}
 	command.Nonce = &storepb.Nonce{
 		AccessKeyId:   c.Identity.AccessKeyID,
 		Nonce:         c.Nonce,
@@ -40,7 +48,7 @@ func (c *Call) propose(ctx context.Context, command *storepb.Command, about subj
 // proposeOwn carries a command of the service's own, for this request: one before or after the command that the request
 // asks for, which has the nonce.
 func (c *Call) proposeOwn(ctx context.Context, command *storepb.Command, about subject) (*storepb.Result, error) {
-	command.Version = store.CommandVersion
+	command.Version, command.Grounds = store.CommandVersion, proto.CloneOf(c.grounds)
 	command.Origin = &storepb.Origin{RequestId: c.RequestID, Principal: c.Identity.Principal}
 	var result *storepb.Result
 	err := c.inTurn(ctx, c.service.writes, c.Owner(), func() (err error) {
@@ -68,6 +76,9 @@ func (c *Call) resultError(ctx context.Context, result *storepb.Result, about su
 	switch result.Code {
 	case storepb.Code_OK:
 		return nil
+	case storepb.Code_OVERTAKEN:
+		c.grounds = nil
+		return errOvertaken
 	case storepb.Code_KEY_NOT_FOUND:
 		return c.errKeyNotFound(about.key.String())
 	case storepb.Code_ALIAS_NOT_FOUND:
@@ -120,7 +131,7 @@ func apiError(c *Call, err error) *wire.Error {
 	var full *cluster.DiskFullError
 	var level *cluster.LevelError
 	switch {
-	case errors.Is(err, cluster.ErrOutcomeUnknown), c.Action.Kind == KindWrite && isContextError(err):
+	case errors.Is(err, cluster.ErrOutcomeUnknown), c.Action != nil && c.Action.Kind == KindWrite && isContextError(err):
 		return errOutcomeUnknown(c.RequestID)
 	case errors.Is(err, cluster.ErrUnavailable):
 		return wire.Unavailable("it has no contact with a leader of the region", time.Second)

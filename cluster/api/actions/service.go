@@ -2,8 +2,10 @@ package actions
 
 import (
 	"cmp"
+	"context"
 	"crypto/sha256"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -43,7 +45,7 @@ type Peers struct {
 type Config struct {
 	Backend           Backend
 	RegionID, Account string
-	Identities        *access.Identities
+	Users             *access.Users
 	Limits            Limits
 	Now               func() time.Time
 	Logger            *slog.Logger
@@ -53,16 +55,17 @@ type Config struct {
 
 // Service runs the calls of one node.
 type Service struct {
-	cfg                Config
-	peers              atomic.Pointer[Peers]
-	asymmetric, writes *turns
-	pairs              *pairStock
-	backups            share.Pool // that are being sent
+	cfg                         Config
+	peers                       atomic.Pointer[Peers]
+	asymmetric, writes, changes *turns
+	limiters                    sync.Map // rated to *rate.Limiter
+	pairs                       *pairStock
+	backups                     share.Pool // that are being sent
 }
 
 // NewService starts one; Close ends it.
 func NewService(cfg Config, peers Peers) *Service {
-	s := &Service{cfg: cfg, asymmetric: asymmetricTurns(), writes: writeTurns(), pairs: newPairStock(cfg.GenerateKey), backups: share.Pool{Size: BackupsAtOnce}}
+	s := &Service{cfg: cfg, asymmetric: asymmetricTurns(), writes: writeTurns(), changes: changeTurns(), pairs: newPairStock(cfg.GenerateKey), backups: share.Pool{Size: BackupsAtOnce}}
 	s.SetPeers(peers)
 	return s
 }
@@ -93,15 +96,32 @@ func (c *Call) Run(x *wire.Request) (failure *wire.Error) {
 	if c.Params = x.Params; c.Action.Kind != KindCrypto {
 		c.ownParams()
 	}
-	if failure = cmp.Or(checkParams(c.Action, c.Params), c.takeRows(x)); failure != nil {
+	if failure = cmp.Or(checkParams(c.Action, c.Params), c.takeRows(x), c.checkRate()); failure != nil {
 		return failure
 	}
-	c.Answer.Begin(x)
-	if err := c.Action.Handle(x.HTTP.Context(), c); err != nil {
-		return dryRunRefusal(c.Action, c.Params, c.failure(err))
+	c.Answer.Begin(x, c.Action.xmlRoot)
+	if err := c.handle(x.HTTP.Context()); err != nil {
+		return dryRunRefusal(c.Action, c.Params, c.Failure(err))
 	}
 	c.Answer.Finish(c.RequestID)
 	return nil
+}
+
+// handle judges and does the action, and again while it is overtaken.
+func (c *Call) handle(ctx context.Context) error {
+	for {
+		if !c.Identity.Root && !c.Action.onKeysOnly {
+			if err := c.judging(ctx, c.authorizeAhead); err != nil {
+				return err
+			}
+		}
+		if err := c.Action.Handle(ctx, c); err != errOvertaken {
+			return err
+		}
+		if c.Answer.Reset(); c.service.cfg.Now().Sub(c.Arrived) > Patience {
+			return wire.Throttled("what this write depends on keeps changing", time.Second)
+		}
+	}
 }
 
 // takeRows demands rows for the actions that take them, and for no other.

@@ -1,9 +1,9 @@
 package actions
 
-// deletedActions is the table of the actions on keys whose deletion window is over. Their permissions are on all: they are the root's.
+// deletedActions is the table of the actions on keys whose deletion window is over.
 var deletedActions = []Action{
 	{
-		Name: "ListDeletedKeys", Kind: KindRead, Handle: handleListDeletedKeys, RAM: RAM{onAll("ListDeletedKeys")},
+		Name: "ListDeletedKeys", Kind: KindRead, Handle: handleListDeletedKeys, RAM: RAM{rootOnly("ListDeletedKeys")},
 		Summary: "Lists the keys that are gone for all other actions and can still be undeleted, " + decimal(deletedPage) + " at a time in the order of their ids.",
 		Params:  []ParamSpec{{Name: "From", Max: 36, Note: "the key id to begin at"}},
 		Answers: []Member{
@@ -15,7 +15,7 @@ var deletedActions = []Action{
 		},
 	},
 	{
-		Name: "UndeleteKey", Kind: KindWrite, Handle: handleUndeleteKey, RAM: RAM{onAll("UndeleteKey")},
+		Name: "UndeleteKey", Kind: KindWrite, Handle: handleUndeleteKey, RAM: RAM{rootOnly("UndeleteKey")},
 		Summary: "Gives a key of ListDeletedKeys back, with its versions, tags and policy and without aliases, also beyond the region's limits.",
 		Params:  []ParamSpec{keyIDParam},
 		Answers: []Member{{"KeyState", "string", "Disabled, or PendingImport without material"}},

@@ -49,7 +49,7 @@ var meridianActions = slices.Concat([]Action{
 		},
 	},
 	{
-		Name: "RotateTransportKey", Kind: KindWrite, Handle: handleRotateTransportKey, RAM: RAM{onAll("RotateTransportKey")},
+		Name: "RotateTransportKey", Kind: KindWrite, Handle: handleRotateTransportKey, RAM: RAM{rootOnly("RotateTransportKey")},
 		Summary: "Makes a new transport key. The one before it still opens what is on its way; peers that pin have to pin the new one.",
 		Answers: []Member{{"TransportKeyVersion", "integer", "the new one"}},
 	},
@@ -81,7 +81,7 @@ var meridianActions = slices.Concat([]Action{
 		Name: "DescribeKeys", Kind: KindRead, Handle: handleDescribeKeys, RAM: RAM{onKeys("ListKeys"), onKey("DescribeKey")},
 		Summary: "Lists the keys as ListKeys does, each with its metadata.",
 		Params:  []ParamSpec{pageNumber, pageSize, {Name: "Filters", Type: TypeJSON, Note: "as for ListKeys"}},
-		Answers: slices.Concat([]Member{{"Keys.Key[].KeyMetadata", "object", "as DescribeKey answers it"}}, pageAnswers),
+		Answers: slices.Concat([]Member{{"Keys.Key[].KeyMetadata", "object", "as DescribeKey answers it; without that permission KeyId and Arn alone"}}, pageAnswers),
 		Errors:  []string{wire.CodeInvalidParameter},
 	},
 	{
@@ -90,9 +90,9 @@ var meridianActions = slices.Concat([]Action{
 		Answers: levelMembers,
 	},
 	{
-		Name: "RaiseFeatureLevel", Kind: KindWrite, Handle: handleRaiseFeatureLevel, RAM: RAM{onAll("RaiseFeatureLevel")},
+		Name: "RaiseFeatureLevel", Kind: KindWrite, Handle: handleRaiseFeatureLevel, RAM: RAM{rootOnly("RaiseFeatureLevel")},
 		Summary: "Gives the region the highest feature level that its nodes know, so that what is new in their builds comes into use. Older builds can't take part any more.",
 		Answers: levelMembers,
 		Errors:  []string{wire.CodeUnsupportedOperation},
 	},
-}, regionActions, clusterActions, deletedActions)
+}, regionActions, clusterActions, deletedActions, accessActions)

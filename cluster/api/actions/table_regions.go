@@ -19,7 +19,7 @@ var otherRegionParam = ParamSpec{Name: "Region", Required: true, Max: crypto.Max
 // regionActions is the table of the actions by which regions know each other.
 var regionActions = []Action{
 	{
-		Name: "TrustRegion", Kind: KindWrite, DryRun: true, Handle: handleTrustRegion, RAM: RAM{onAll("TrustRegion")},
+		Name: "TrustRegion", Kind: KindWrite, DryRun: true, Handle: handleTrustRegion, RAM: RAM{rootOnly("TrustRegion")},
 		Summary: "Lets data keys be exported to another region and notes where it is, in place of what was noted before. At most " + decimal(maxTrustedRegions) + " regions are trusted.",
 		Params: []ParamSpec{
 			otherRegionParam,
@@ -31,7 +31,7 @@ var regionActions = []Action{
 		Errors: slices.Concat([]string{wire.CodeRejectedLimitExceeded, wire.CodeUnsupportedOperation}, dryRunErrors),
 	},
 	{
-		Name: "UntrustRegion", Kind: KindWrite, Handle: handleUntrustRegion, RAM: RAM{onAll("UntrustRegion")},
+		Name: "UntrustRegion", Kind: KindWrite, Handle: handleUntrustRegion, RAM: RAM{rootOnly("UntrustRegion")},
 		Summary: "Takes TrustRegion back, on every node by the time of the answer. It may be repeated. What the configuration allows stays.",
 		Params:  []ParamSpec{otherRegionParam},
 		Errors:  []string{wire.CodeUnsupportedOperation},

@@ -1,6 +1,7 @@
 package actions
 
 import (
+	"context"
 	"strings"
 	"unicode/utf8"
 
@@ -72,7 +73,7 @@ func (c *Call) numberedTags() ([]*storepb.Tag, error) {
 
 // resourceKeys reads ResourceId.N, which name keys by id or ARN, and judges the permission on each. A key that is named
 // twice counts once.
-func (c *Call) resourceKeys() (ids []crypto.KeyID, err error) {
+func (c *Call) resourceKeys(ctx context.Context) (ids []crypto.KeyID, err error) {
 	if err := c.onlyKeys(); err != nil {
 		return nil, err
 	}
@@ -87,13 +88,10 @@ func (c *Call) resourceKeys() (ids []crypto.KeyID, err error) {
 		if fault := textFault(text, maxKeyIDChars); fault != "" {
 			return nil, wire.Invalid(param, fault)
 		}
-		switch {
-		case name.kind == nameAlias:
+		if name.kind == nameAlias {
 			return nil, wire.Invalid(param, "it must be a key id or key ARN, not an alias")
-		case name.kind != nameID:
-			return nil, c.nameRefusal(name, param, c.Action.RAM[0].Action)
 		}
-		if err := c.authorizeKey(c.Action.RAM[0].Action, name.id); err != nil {
+		if err := c.authorizeWritten(ctx, name, param, c.Action.RAM[0].Action); err != nil {
 			return nil, err
 		}
 		if !seen[name.id] {

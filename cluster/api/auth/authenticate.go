@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"time"
 
 	"meridian/cluster/access"
@@ -13,39 +14,76 @@ const NonceWindow = 15 * time.Minute
 
 // Verifier judges what requests claim.
 type Verifier struct {
-	identities *access.Identities
-	hosts      hostSet
+	root  *access.Identities
+	users *access.Users
+	hosts hostSet
 }
 
 // NewVerifier makes one for a node that has these names and addresses, without ports.
-func NewVerifier(identities *access.Identities, hosts []string) (*Verifier, error) {
+func NewVerifier(root *access.Identities, users *access.Users, hosts []string) (*Verifier, error) {
 	set, err := newHostSet(hosts)
-	return &Verifier{identities, set}, err
+	return &Verifier{root, users, set}, err
 }
 
-// Caller is who signed a request, and when.
+// Caller is who signed a request, when and where.
 type Caller struct {
-	Identity *access.Identity
+	Identity *access.Identity // that of a user may be stale: see access.Users.As
 	Nonce    string
 	Time     time.Time // the request's Timestamp
+	Arrived  time.Time // by the node's clock
+	Source   string    // address and port
+	Secure   bool      // it came over TLS
 }
 
 // Verify demands, in this order, a known access key, a right signature, an active key, a host that is ours, and a time within
-// the window. Nonces.Use comes next.
-func (v *Verifier) Verify(x *wire.Request, now time.Time) (Caller, *wire.Error) {
-	id, err := v.signedBy(x)
-	switch {
+// the window. Nonces.Use comes next. Beside an error, a *wire.Error or one of the region, the caller is only who the request claims to be.
+func (v *Verifier) Verify(x *wire.Request, now time.Time) (c Caller, err error) {
+	stamp, untimely := checkTime(x, now)
+	c = Caller{Nonce: x.Claim.Nonce, Time: stamp, Arrived: now, Source: x.HTTP.RemoteAddr, Secure: x.HTTP.TLS != nil}
+	switch c.Identity, err = v.identify(x, now); {
 	case err != nil:
-		return Caller{}, err
-	case !id.Active:
-		return Caller{}, wire.NewError(wire.CodeForbiddenAccessKey, id.AccessKeyID)
-	case id.MinSignature == access.V3 && !x.V3:
-		return Caller{}, wire.NewError(wire.CodeInvalidSignatureMethod, "of V1 with access key "+id.AccessKeyID, "those of V3")
+		return c, err
 	case !v.hosts.ours(x.HTTP):
-		return Caller{}, wire.Invalid("Host", "this node has no such name; call it by one of its own, or add the name to its configuration")
+		return c, wire.Invalid("Host", "this node has no such name; call it by one of its own, or add the name to its configuration")
+	case untimely != nil:
+		return c, untimely
 	}
-	stamp, err := checkTime(x, now)
-	return Caller{id, x.Claim.Nonce, stamp}, err
+	return c, nil
+}
+
+// identify knows the root without the state. Anybody else it refuses only under a lease, and waits for none.
+func (v *Verifier) identify(x *wire.Request, now time.Time) (*access.Identity, error) {
+	if id, ok := v.root.Lookup(x.Claim.AccessKeyID); ok {
+		return id, v.signedBy(x, id, now)
+	}
+	const tries = 3
+	for range tries {
+		id, index, err := v.users.Guess(x.HTTP.Context(), x.Claim.AccessKeyID)
+		if err != nil {
+			return nil, err
+		}
+		refused := v.signedBy(x, id, now)
+		if refused == nil {
+			return id, nil
+		}
+		if fresh, err := v.users.Fresh(x.HTTP.Context(), index); fresh || err != nil {
+			return id, cmp.Or(err, refused)
+		}
+	}
+	return nil, wire.Unavailable("access keys are changing", time.Second)
+}
+
+// Usable refuses an access key that has no identity, is switched off or has ended.
+func Usable(id *access.Identity, accessKeyID string, now time.Time) error {
+	switch {
+	case id == nil:
+		return wire.NewError(wire.CodeInvalidAccessKeyIdNotFound, wire.Shorten(accessKeyID))
+	case !id.Active:
+		return wire.NewError(wire.CodeForbiddenAccessKey, id.AccessKeyID)
+	case !id.Ends.IsZero() && !now.Before(id.Ends):
+		return wire.NewError(wire.CodeForbiddenAccessKey, id.AccessKeyID+", which ended at "+id.Ends.UTC().Format(wire.TimeLayout)+",")
+	}
+	return nil
 }
 
 // checkTime reads the time of a request and compares it with the node's clock.
@@ -59,7 +97,7 @@ func checkTime(x *wire.Request, now time.Time) (time.Time, *wire.Error) {
 		return time.Time{}, wire.NewError(wire.CodeInvalidTimeStampFormat, name)
 	}
 	if off := now.Sub(stamp); off > NonceWindow || off < -NonceWindow {
-		return time.Time{}, wire.NewError(wire.CodeInvalidTimeStampExpired, name, now.UTC().Format(wire.TimeLayout))
+		return stamp, wire.NewError(wire.CodeInvalidTimeStampExpired, name, now.UTC().Format(wire.TimeLayout))
 	}
 	return stamp, nil
 }
@@ -75,7 +113,7 @@ func parseTime(s string) (time.Time, bool) {
 
 // Use takes the nonce of a request for good, until the request's time is out of the window.
 func (g *Nonces) Use(c Caller, now time.Time, write bool) *wire.Error {
-	switch g.use(c.Identity.AccessKeyID, c.Nonce, c.Time, now, write) {
+	switch g.use(string(c.Identity.Owner), c.Identity.AccessKeyID, c.Nonce, c.Time, now, write) {
 	case nonceFresh:
 		return nil
 	case nonceUsed:
@@ -83,11 +121,11 @@ func (g *Nonces) Use(c Caller, now time.Time, write bool) *wire.Error {
 	case nonceForgotten:
 		return errForgotten(c.Time, g.Since(now))
 	case nonceKeyFull:
-		return wire.Throttled("access key "+c.Identity.AccessKeyID+" has too many live nonces on this node", nonceRetry)
+		return wire.Throttled(string(c.Identity.Owner)+" has too many live nonces on this node", nonceRetry)
 	case nonceClosed:
 		return wire.Unavailable("it is shutting down", time.Second)
 	default:
-		return wire.Throttled("this node has little room for nonces left, and access key "+c.Identity.AccessKeyID+" has its share", nonceRetry)
+		return wire.Throttled("this node has little room for nonces left, and "+string(c.Identity.Owner)+" has its share", nonceRetry)
 	}
 }
 

@@ -105,7 +105,7 @@ const (
 
 // use judges the nonce of a request dated stamp, and takes it if it is fresh. The floor is not for writes: their nonces
 // are in the state of the region too, which outlives every process.
-func (g *Nonces) use(accessKeyID, nonce string, stamp, now time.Time, write bool) nonceVerdict {
+func (g *Nonces) use(owner, accessKeyID, nonce string, stamp, now time.Time, write bool) nonceVerdict {
 	hash := g.hash(accessKeyID, nonce)
 	date, at := stamp.Unix(), now.Unix()
 	g.mu.Lock()
@@ -120,7 +120,7 @@ func (g *Nonces) use(accessKeyID, nonce string, stamp, now time.Time, write bool
 	case !write && date < g.floor(now), date < g.regionFloor(now):
 		return nonceForgotten
 	}
-	key := g.key(accessKeyID)
+	key := g.key(owner)
 	switch held := key.live(at); {
 	case !share.Admits(g.Total, g.all.live(at), held, 1):
 		return nonceFull

@@ -36,7 +36,7 @@ func mustOpenNonces(t testing.TB, cfg NonceConfig) *Nonces {
 // wantNonce uses a nonce of a read.
 func wantNonce(t testing.TB, g *Nonces, want nonceVerdict, nonce string, stamp, now time.Time) {
 	t.Helper()
-	if got := g.use("key", nonce, stamp, now, false); got != want {
+	if got := g.use("key", "key", nonce, stamp, now, false); got != want {
 		t.Errorf("nonce %s dated %v at %v: %d, want %d", nonce, stamp, now, got, want)
 	}
 }
@@ -45,7 +45,7 @@ func wantNonce(t testing.TB, g *Nonces, want nonceVerdict, nonce string, stamp, 
 func fillNonces(t testing.TB, g *Nonces, now time.Time) {
 	t.Helper()
 	for i := range 50 * len(g.tables) {
-		if got := g.use("key", now.String()+strconv.Itoa(i), now, now, true); got != nonceFresh {
+		if got := g.use("key", "key", now.String()+strconv.Itoa(i), now, now, true); got != nonceFresh {
 			t.Fatalf("nonce %d: %d", i, got)
 		}
 	}
@@ -72,7 +72,7 @@ func TestNoncesAgainstModel(t *testing.T) {
 		if end, ok := ends[key+" "+nonce]; ok && !now.Truncate(time.Second).After(end) {
 			want = nonceUsed
 		}
-		got := g.use(key, nonce, stamp, now, false)
+		got := g.use(key, key, nonce, stamp, now, false)
 		if got != want {
 			t.Fatalf("step %d, %s %s at %v dated %v: %d, want %d", i, key, nonce, now, stamp, got, want)
 		}
@@ -102,7 +102,7 @@ func TestNonceCaps(t *testing.T) {
 	g := mustOpenNonces(t, settings)
 	use := func(want nonceVerdict, key string, i int, now time.Time) {
 		t.Helper()
-		if got := g.use(key, strconv.Itoa(i), now, now, false); got != want {
+		if got := g.use(key, key, strconv.Itoa(i), now, now, false); got != want {
 			t.Fatalf("%s %d: %d, want %d", key, i, got, want)
 		}
 	}
@@ -172,7 +172,7 @@ func TestNonceFloor(t *testing.T) {
 	wantNonce(t, g, nonceForgotten, "a", nonceStart, opened)
 	wantNonce(t, g, nonceForgotten, "a", nonceStart, next)
 	wantNonce(t, g, nonceFresh, "a", next, next) // refusing it did not take it
-	if got := g.use("key", "write", nonceStart, opened, true); got != nonceFresh {
+	if got := g.use("key", "key", "write", nonceStart, opened, true); got != nonceFresh {
 		t.Errorf("a write, whose nonce is in the state: %d", got)
 	}
 	if !strings.Contains(log.String(), "api.nonces_lost") {
@@ -268,7 +268,7 @@ func TestNonceClockFarAhead(t *testing.T) {
 		wantNonce(t, g, nonceFresh, "a", ahead, nonceStart)
 		fillNonces(t, g, year)
 		wantNonce(t, g, nonceForgotten, "a", ahead, nonceStart)
-		if got := g.use("key", "write", soon, soon, true); got != nonceFresh {
+		if got := g.use("key", "key", "write", soon, soon, true); got != nonceFresh {
 			t.Errorf("a write: %d", got)
 		}
 		good := ahead.Add(time.Second)
@@ -294,7 +294,7 @@ func TestNoncesConcurrently(t *testing.T) {
 			wg.Go(func() {
 				for i := range n {
 					reached(i)
-					if g.use("key", strconv.Itoa(i), nonceStart, nonceStart, false) == nonceFresh {
+					if g.use("key", "key", strconv.Itoa(i), nonceStart, nonceStart, false) == nonceFresh {
 						granted.Add(1)
 					}
 				}
@@ -327,7 +327,7 @@ func BenchmarkNonce(b *testing.B) {
 	for i := 0; b.Loop(); i++ {
 		nonce = strconv.AppendInt(nonce[:0], int64(i), 10)
 		now := nonceStart.Add(time.Duration(i) * 50 * time.Microsecond)
-		if got := g.use("key", wire.StringOf(nonce), now, now, false); got != nonceFresh {
+		if got := g.use("key", "key", wire.StringOf(nonce), now, now, false); got != nonceFresh {
 			b.Fatal(got)
 		}
 	}
@@ -342,7 +342,7 @@ func TestWritesFromBeforeARestoreAreRefused(t *testing.T) {
 		settings := nonceSettings("", nonceStart)
 		settings.Restored = nonceStart.Add(test.restored)
 		g, floor, now := mustOpenNonces(t, settings), nonceStart.Add(test.floor), nonceStart.Add(time.Minute)
-		before, at := g.use("key", "a", floor.Add(-time.Second), now, true), g.use("key", "b", floor, now, true)
+		before, at := g.use("key", "key", "a", floor.Add(-time.Second), now, true), g.use("key", "key", "b", floor, now, true)
 		if before != nonceForgotten || at != nonceFresh || !g.Since(now).Equal(floor) {
 			t.Errorf("%s: %d before the floor, %d at it, which is %v", name, before, at, g.Since(now))
 		}

@@ -1,10 +1,12 @@
 package auth
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"hash"
 	"strings"
 	"sync"
+	"time"
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/wire"
@@ -16,29 +18,26 @@ const MaxToldText = 32 << 10
 
 var signers = sync.Pool{New: func() any { return &signer{digest: sha256.New()} }}
 
-// signedBy finds the identity whose secret gives the request's signature.
-func (v *Verifier) signedBy(x *wire.Request) (*access.Identity, *wire.Error) {
+// signedBy demands the signature of an identity that may use it. For none at all it takes the same steps.
+func (v *Verifier) signedBy(x *wire.Request, id *access.Identity, now time.Time) error {
 	e := signers.Get().(*signer)
 	defer signers.Put(e)
 	defer e.wipe()
-	id, known := v.identities.Lookup(x.Claim.AccessKeyID)
-	if !known {
-		id = v.identities.Dummy()
-	}
-	signed := e.verify(x, id)
-	if !signed && id.Before != nil {
+	signed := e.verify(x, cmp.Or(id, v.root.Dummy()))
+	if !signed && id != nil && id.Before != nil {
 		id = id.Before
 		signed = e.verify(x, id)
 	}
 	switch {
-	case !known:
-		return nil, wire.NewError(wire.CodeInvalidAccessKeyIdNotFound, wire.Shorten(x.Claim.AccessKeyID))
+	case id == nil:
 	case !signed:
-		return nil, e.errSignature(x)
+		return e.errSignature(x)
 	case x.V3 && !bodyFits(x):
-		return nil, e.errBody(x)
+		return e.errBody(x)
+	case id.Active && id.MinSignature == access.V3 && !x.V3:
+		return wire.NewError(wire.CodeInvalidSignatureMethod, "of V1 with access key "+id.AccessKeyID, "those of V3")
 	}
-	return id, nil
+	return Usable(id, x.Claim.AccessKeyID, now)
 }
 
 // verify computes the MAC of the request under the secret of id and compares it with the one that was sent.

@@ -38,6 +38,8 @@ const (
 const (
 	// DefaultVersion is the API version of every KMS action.
 	DefaultVersion = "2016-01-20"
+	// RAMVersion and STSVersion are those of the actions about users.
+	RAMVersion, STSVersion = "2015-05-01", "2015-04-01"
 	// MeridianVersion is the API version of the actions that are Meridian's own.
 	MeridianVersion = "2026-11-01"
 	// DefaultTimeout bounds one attempt: a node may hold a write for 8 s while the region elects a leader.
@@ -192,6 +194,11 @@ func (c *Client) CallOwn(ctx context.Context, action string, params map[string]s
 	return c.call(ctx, &call{action: action, version: MeridianVersion, params: params}, out)
 }
 
+// CallVersion is Call for an action of any API version.
+func (c *Client) CallVersion(ctx context.Context, version, action string, params map[string]string, out any) (Response, error) {
+	return c.call(ctx, &call{action: action, version: version, params: params}, out)
+}
+
 // CallRows calls a batch action of Meridian's own, with rows as package batch of cluster/api describes them; the body of
 // the response is rows, too. It is always signed with V3.
 func (c *Client) CallRows(ctx context.Context, action string, params map[string]string, rows []byte) (Response, error) {
@@ -262,6 +269,8 @@ var readActions = []string{
 	"ListResourceTags", "ListTagResources", "DescribeRegions", "ListTrustedRegions", "DescribeAccountKmsStatus", "OpenKmsService",
 	"Encrypt", "Decrypt", "ReEncrypt", "GenerateDataKey", "GenerateDataKeyWithoutPlaintext", "ExportDataKey", "GenerateAndExportDataKey",
 	"AsymmetricEncrypt", "AsymmetricDecrypt", "AsymmetricSign", "AsymmetricVerify", "GetRandomPassword",
+	"GetUser", "ListUsers", "ListGroupsForUser", "DeleteLoginProfile", "UnbindMFADevice", "ListAccessKeys", "GetAccessKeyLastUsed", "GetCallerIdentity",
+	"GetPolicy", "ListPolicies", "GetPolicyVersion", "ListPolicyVersions", "ListPoliciesForUser", "ListEntitiesForPolicy", "ExplainRefusal",
 	"DescribeCluster", "SaveBackup", "ListDeletedKeys",
 	"DescribeKeys", "DescribeFeatureLevel", "GetTransportKey", "ExportDataKeys", "ImportDataKeys", "TagDataKeys",
 }

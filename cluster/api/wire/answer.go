@@ -31,12 +31,12 @@ func (a *Answer) Reset() {
 }
 
 // Begin starts the answer to a request that has come as far as its action.
-func (a *Answer) Begin(x *Request) {
+func (a *Answer) Begin(x *Request, xmlRoot string) {
 	if cap(a.buf) < KeptBuffer { // enough for all plaintext: a buffer that is outgrown is left behind as it is
 		a.buf = make([]byte, 0, KeptBuffer)
 	}
 	if a.rows = x.Rows; !a.rows {
-		a.begin(x.Format == XML, "KMS")
+		a.begin(x.Format == XML, xmlRoot)
 	}
 }
 

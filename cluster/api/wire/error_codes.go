@@ -55,6 +55,40 @@ const (
 	CodeForbiddenExportNotAllowed      = "Forbidden.ExportNotAllowed"
 )
 
+// Codes of RAM.
+const (
+	CodeNoPermission                            = "NoPermission"
+	CodeEntityNotExistUser                      = "EntityNotExist.User"
+	CodeEntityNotExistUserLoginProfile          = "EntityNotExist.User.LoginProfile"
+	CodeEntityNotExistUserMFADevice             = "EntityNotExist.User.MFADevice"
+	CodeEntityNotExistUserAccessKey             = "EntityNotExist.User.AccessKey"
+	CodeEntityNotExistUserPolicy                = "EntityNotExist.User.Policy"
+	CodeEntityNotExistPolicy                    = "EntityNotExist.Policy"
+	CodeEntityNotExistPolicyVersion             = "EntityNotExist.Policy.Version"
+	CodeEntityAlreadyExistsUser                 = "EntityAlreadyExists.User"
+	CodeEntityAlreadyExistsPolicy               = "EntityAlreadyExists.Policy"
+	CodeEntityAlreadyExistsUserPolicy           = "EntityAlreadyExists.User.Policy"
+	CodeDeleteConflictUserAccessKey             = "DeleteConflict.User.AccessKey"
+	CodeDeleteConflictUserPolicy                = "DeleteConflict.User.Policy"
+	CodeDeleteConflictPolicyUser                = "DeleteConflict.Policy.User"
+	CodeDeleteConflictPolicyVersion             = "DeleteConflict.Policy.Version"
+	CodeDeleteConflictPolicyVersionDefault      = "DeleteConflict.Policy.Version.Default"
+	CodeLimitExceededUser                       = "LimitExceeded.User"
+	CodeLimitExceededUserAccessKey              = "LimitExceeded.User.AccessKey"
+	CodeLimitExceededUserPolicy                 = "LimitExceeded.User.Policy"
+	CodeLimitExceededPolicy                     = "LimitExceeded.Policy"
+	CodeLimitExceededPolicyVersion              = "LimitExceeded.Policy.Version"
+	CodeInvalidParameterUserNameInvalidChars    = "InvalidParameter.UserName.InvalidChars"
+	CodeInvalidParameterUserNameLength          = "InvalidParameter.UserName.Length"
+	CodeInvalidParameterNewUserNameInvalidChars = "InvalidParameter.NewUserName.InvalidChars"
+	CodeInvalidParameterNewUserNameLength       = "InvalidParameter.NewUserName.Length"
+	CodeInvalidParameterPolicyNameInvalidChars  = "InvalidParameter.PolicyName.InvalidChars"
+	CodeInvalidParameterPolicyNameLength        = "InvalidParameter.PolicyName.Length"
+	CodeInvalidParameterPolicyType              = "InvalidParameter.PolicyType"
+	CodeInvalidParameterPolicyDocumentLength    = "InvalidParameter.PolicyDocument.Length"
+	CodeInvalidParameterDescriptionLength       = "InvalidParameter.Description.Length"
+)
+
 // errorKind is one row of the table of errors.
 type errorKind struct {
 	status    int    // HTTP status
@@ -113,4 +147,35 @@ var errorKinds = map[string]errorKind{
 	CodeServiceUnavailableTemporary:    {http.StatusServiceUnavailable, "This node cannot answer now: {reason}.", "Ask another node, or wait as long as Retry-After says."},
 	CodeInternalFailure:                {http.StatusInternalServerError, "An error inside the service; look for {request id} in its log.", ""},
 	CodeForbiddenExportNotAllowed:      {http.StatusForbidden, "Export to this public key is not allowed: it belongs to no pinned peer region.", ""},
+
+	CodeNoPermission:                            {http.StatusForbidden, "{principal} may not do {action} on {resource}.", ""},
+	CodeEntityNotExistUser:                      {http.StatusNotFound, "There is no user {name}.", ""},
+	CodeEntityNotExistUserLoginProfile:          {http.StatusNotFound, "User {name} has no login profile.", ""},
+	CodeEntityNotExistUserMFADevice:             {http.StatusNotFound, "User {name} has no MFA device.", ""},
+	CodeEntityNotExistUserAccessKey:             {http.StatusNotFound, "User {name} has no access key {id}.", ""},
+	CodeEntityNotExistUserPolicy:                {http.StatusNotFound, "Policy {policy} is not attached to user {name}.", ""},
+	CodeEntityNotExistPolicy:                    {http.StatusNotFound, "There is no {type} policy {name}.", ""},
+	CodeEntityNotExistPolicyVersion:             {http.StatusNotFound, "Policy {name} has no version {version}.", ""},
+	CodeEntityAlreadyExistsUser:                 {http.StatusConflict, "User {name} exists already.", ""},
+	CodeEntityAlreadyExistsPolicy:               {http.StatusConflict, "Policy {name} exists already.", ""},
+	CodeEntityAlreadyExistsUserPolicy:           {http.StatusConflict, "Policy {policy} is attached to user {name} already.", ""},
+	CodeDeleteConflictUserAccessKey:             {http.StatusConflict, "User {name} still has access keys.", ""},
+	CodeDeleteConflictUserPolicy:                {http.StatusConflict, "User {name} still has policies.", ""},
+	CodeDeleteConflictPolicyUser:                {http.StatusConflict, "Policy {name} is still attached to users.", ""},
+	CodeDeleteConflictPolicyVersion:             {http.StatusConflict, "Policy {name} still has other versions.", ""},
+	CodeDeleteConflictPolicyVersionDefault:      {http.StatusConflict, "Version {version} is the default version.", ""},
+	CodeLimitExceededUser:                       {http.StatusConflict, "The limit of {limit} users is reached.", ""},
+	CodeLimitExceededUserAccessKey:              {http.StatusConflict, "The limit of {limit} access keys a user is reached.", ""},
+	CodeLimitExceededUserPolicy:                 {http.StatusConflict, "The limit of {limit} policies a user is reached.", ""},
+	CodeLimitExceededPolicy:                     {http.StatusConflict, "The limit of {limit} policies is reached.", ""},
+	CodeLimitExceededPolicyVersion:              {http.StatusConflict, "The limit of {limit} versions a policy is reached.", ""},
+	CodeInvalidParameterUserNameInvalidChars:    {http.StatusBadRequest, "UserName has a character that is not allowed.", ""},
+	CodeInvalidParameterUserNameLength:          {http.StatusBadRequest, "UserName must have 1 to 64 characters.", ""},
+	CodeInvalidParameterNewUserNameInvalidChars: {http.StatusBadRequest, "NewUserName has a character that is not allowed.", ""},
+	CodeInvalidParameterNewUserNameLength:       {http.StatusBadRequest, "NewUserName must have 1 to 64 characters.", ""},
+	CodeInvalidParameterPolicyNameInvalidChars:  {http.StatusBadRequest, "PolicyName has a character that is not allowed.", ""},
+	CodeInvalidParameterPolicyNameLength:        {http.StatusBadRequest, "PolicyName must have 1 to 128 characters.", ""},
+	CodeInvalidParameterPolicyType:              {http.StatusBadRequest, "PolicyType must be System or Custom.", ""},
+	CodeInvalidParameterPolicyDocumentLength:    {http.StatusBadRequest, "PolicyDocument is longer than 6144 bytes.", ""},
+	CodeInvalidParameterDescriptionLength:       {http.StatusBadRequest, "Description is too long.", ""},
 }

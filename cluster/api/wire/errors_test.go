@@ -5,16 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 	"testing"
 	"time"
 )
-
-// otherProducts are the codes of RAM and STS, which are not served yet.
-var otherProducts = []string{
-	"NoPermission", "EntityNotExist.", "EntityAlreadyExists.", "DeleteConflict.", "LimitExceeded.", "InvalidParameter.UserName.", "InvalidParameter.NewUserName.",
-	"InvalidParameter.PolicyName.", "InvalidParameter.PolicyType", "InvalidParameter.PolicyDocument.", "InvalidParameter.Description.", "MalformedPolicyDocument",
-}
 
 // TestErrorTable compares the table with the published one: codes, status and messages.
 func TestErrorTable(t *testing.T) {
@@ -36,13 +29,7 @@ func TestErrorTable(t *testing.T) {
 	for _, want := range file.Errors {
 		kind, ok := errorKinds[want.Code]
 		if !ok {
-			other := false
-			for _, prefix := range otherProducts {
-				other = other || strings.HasPrefix(want.Code, prefix)
-			}
-			if !other {
-				t.Errorf("%s is missing", want.Code)
-			}
+			t.Errorf("%s is missing", want.Code)
 			continue
 		}
 		known++

@@ -225,7 +225,7 @@ func TestBuffersAreWiped(t *testing.T) {
 		t.Fatal(err)
 	}
 	var a Answer
-	a.Begin(&x)
+	a.Begin(&x, "KMS")
 	a.Text("Plaintext", canary)
 	a.Reset()
 	buffers := [][]byte{x.decoded, x.Body, a.buf}

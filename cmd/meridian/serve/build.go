@@ -184,13 +184,14 @@ func (s *server) openAPI() (err error) {
 			NoncesPerKey: cfg.Limits.NoncesPerKey, ConnectionsPerAddress: cfg.Limits.Connections, Connections: connections, RequestMemory: int(cfg.Limits.RequestMemory),
 			KeyVersions: cfg.Limits.KeyVersions, VersionInterval: cmp.Or(cfg.Limits.VersionInterval, -1), // there zero is the default, here none
 		},
-		Hosts:      ownNames(cfg.Hosts(), cfg.Listen.API.Address, cfg.Listen.HTTP.Address),
-		NonceFile:  filepath.Join(cfg.Node.Data, "seen-nonces"),
-		Process:    s.node.Process(),
-		FirstStart: s.node.FirstStart(),
-		Restored:   s.node.Restored(),
-		Logger:     s.log,
-		Metrics:    s.metrics,
+		Hosts:        ownNames(cfg.Hosts(), cfg.Listen.API.Address, cfg.Listen.HTTP.Address),
+		NonceFile:    filepath.Join(cfg.Node.Data, "seen-nonces"),
+		LastUsedFile: filepath.Join(cfg.Node.Data, "last-used"),
+		Process:      s.node.Process(),
+		FirstStart:   s.node.FirstStart(),
+		Restored:     s.node.Restored(),
+		Logger:       s.log,
+		Metrics:      s.metrics,
 	})
 	if err != nil {
 		return err

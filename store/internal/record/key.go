@@ -72,3 +72,8 @@ func ParseAsideKey(aside []byte) (from Bucket, key []byte, ok bool) {
 	}
 	return Bucket(rest[0]), rest[1:], true
 }
+
+// UserKey, OwnerKey and NamedPolicyKey lie in Region too.
+func UserKey(name string) []byte         { return []byte("user/" + name) }
+func OwnerKey(accessKeyID string) []byte { return []byte("access-key/" + accessKeyID) }
+func NamedPolicyKey(name string) []byte  { return []byte("policy/" + name) }

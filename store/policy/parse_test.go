@@ -1,4 +1,4 @@
-package actions
+package policy
 
 import (
 	"strings"
@@ -27,7 +27,7 @@ func TestKeyPolicyOfAnotherMeaningIsRefused(t *testing.T) {
 		{with(`{"Version"`, `{"version":"2","Version"`), unknown},
 		{with(`{"Version"`, `{"Condition":{},"Version"`), unknown},
 		{with(`"Effect"`, `"effect"`), "statement 1: only Sid, Effect"},
-		{with(`"RAM"`, `"ram"`), "statement 1: Principal must be"},
+		{with(`"RAM"`, `"ram"`), "statement 1: its Principal must be"},
 		{with(`"1"`, `1`), "its Version must be"},
 		{with(`"1"`, `null`), "its Version must be"},
 		{`{"Version":"1","Statement":` + statement + `}`, "its Statement must be a list"},
@@ -35,15 +35,18 @@ func TestKeyPolicyOfAnotherMeaningIsRefused(t *testing.T) {
 		{`null`, "its Version must be"},
 		{testPolicy + `{}`, "not the JSON text"},
 		{testPolicy + `x`, "not the JSON text"},
-		{sid(`\u0000`), "statement 1: Sid: it holds a control character"},
-		{sid(`\u001b`), "statement 1: Sid: it holds a control character"},
-		{sid("\x7f"), "statement 1: Sid: it holds a control character"},
-		{sid(`\uffff`), "statement 1: Sid: it holds a control character"},
+		{sid(`\u0000`), "statement 1: its Sid must be"},
+		{sid(`\u001b`), "statement 1: its Sid must be"},
+		{sid("\x7f"), "statement 1: its Sid must be"},
+		{sid(`\uffff`), "statement 1: its Sid must be"},
 		{sid(strings.Repeat("x", maxSidChars)), ""},
-		{sid(strings.Repeat("x", maxSidChars+1)), "statement 1: Sid: it has more than 128 characters"},
-		{with(`{"Effect"`, `{"Sid":1,"Effect"`), "statement 1: Sid must be a text"},
+		{sid(strings.Repeat("x", maxSidChars+1)), "statement 1: its Sid must be"},
+		{with(`{"Effect"`, `{"Sid":1,"Effect"`), "statement 1: its Sid must be"},
 	} {
-		fault := policyFault(test.text)
+		fault := ""
+		if _, err := ParseKey(test.text); err != nil {
+			fault = err.Error()
+		}
 		if (fault == "") != (test.fault == "") || !strings.Contains(fault, test.fault) {
 			t.Errorf("%s: %q, want %q", test.text, fault, test.fault)
 		}

@@ -1,0 +1,62 @@
+package access
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"meridian/store/storepb"
+)
+
+// System policies name each action, so that none gets into them unseen.
+var (
+	reading = prefixed("kms:", `DescribeAccountKmsStatus DescribeKey DescribeKeyVersion GetKeyPolicy GetPublicKey ListAliases ListAliasesByKeyId
+		ListKeyVersions ListKeys ListResourceTags ListTagResources`)
+	using = prefixed("kms:", `AsymmetricDecrypt AsymmetricEncrypt AsymmetricSign AsymmetricVerify Decrypt DescribeKey Encrypt GenerateDataKey
+		GenerateDataKeyWithoutPlaintext GetPublicKey GetRandomPassword ListKeyVersions ReEncryptFrom ReEncryptTo`)
+	managing = prefixed("kms:", `CancelKeyDeletion CreateAlias CreateKey CreateKeyVersion DeleteAlias DeleteKeyMaterial DescribeFeatureLevel DisableKey
+		EnableKey ExportDataKey GenerateAndExportDataKey GetParametersForImport GetTransportKey ImportKeyMaterial ListTrustedRegions OpenKmsService
+		ScheduleKeyDeletion SetDeletionProtection SetKeyPolicy TagResource TagResources UntagResource UntagResources UpdateAlias UpdateKeyDescription
+		UpdateRotationPolicy`)
+	readingRAM = prefixed("ram:", `GetAccessKeyLastUsed GetPolicy GetPolicyVersion GetUser ListAccessKeys ListEntitiesForPolicy ListGroupsForUser
+		ListPolicies ListPoliciesForUser ListPolicyVersions ListUsers`)
+	managingRAM = prefixed("ram:", `AttachPolicyToUser CreateAccessKey CreatePolicy CreatePolicyVersion CreateUser DeleteAccessKey DeleteLoginProfile
+		DeletePolicy DeletePolicyVersion DeleteUser DetachPolicyFromUser RestrictUser SetDefaultPolicyVersion UnbindMFADevice UpdateAccessKey UpdateUser`)
+	operating = prefixed("meridian:", `DescribeCluster SaveBackup`)
+)
+
+// SystemPolicies are in the order of their names, and never modified.
+var SystemPolicies = []*storepb.NamedPolicy{
+	system("AdministratorAccess", "Everything that is not for the root alone.", reading, using, managing, readingRAM, managingRAM, operating),
+	system("AliyunKMSCryptoUserAccess", "Use every key.", using),
+	system("AliyunKMSFullAccess", "Manage and use every key.", reading, using, managing),
+	system("AliyunKMSReadOnlyAccess", "Look at every key.", reading),
+	system("AliyunRAMReadOnlyAccess", "Look at users and policies, and have refusals explained.", readingRAM),
+}
+
+// SystemPolicy returns the one of a name, or nil.
+func SystemPolicy(name string) *storepb.NamedPolicy {
+	for _, p := range SystemPolicies {
+		if p.Name == name {
+			return p
+		}
+	}
+	return nil
+}
+
+func prefixed(prefix, names string) (actions []string) {
+	for name := range strings.FieldsSeq(names) {
+		actions = append(actions, `"`+prefix+name+`"`)
+	}
+	return actions
+}
+
+func system(name, description string, groups ...[]string) *storepb.NamedPolicy {
+	actions := slices.Compact(slices.Sorted(slices.Values(slices.Concat(groups...))))
+	document := `{"Version":"1","Statement":[{"Effect":"Allow","Action":[` + strings.Join(actions, ",") + `],"Resource":"*"}]}`
+	made := time.Date(2026, 12, 25, 0, 0, 0, 0, time.UTC).UnixMilli()
+	return &storepb.NamedPolicy{
+		Name: name, Description: description, CreatedMs: made, UpdatedMs: made, DefaultVersion: 1, LastVersion: 1,
+		Versions: []*storepb.PolicyVersion{{Number: 1, Document: document, CreatedMs: made}},
+	}
+}

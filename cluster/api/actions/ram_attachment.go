@@ -1,0 +1,70 @@
+package actions
+
+import (
+	"time"
+
+	"meridian/cluster/api/wire"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+func attachPolicy(c *Call, v *store.View, set *storepb.SetUser) error {
+	p, err := c.findPolicy(v)
+	if err != nil {
+		return err
+	}
+	switch u := set.User; {
+	case u.Attachment(p.Name, isSystem(p)) != nil:
+		return wire.NewError(wire.CodeEntityAlreadyExistsUserPolicy, p.Name, u.Name)
+	case !isSystem(p) && count(u.Policies, func(a *storepb.Attachment) bool { return !a.System }) >= MaxUserPolicies:
+		return wire.NewError(wire.CodeLimitExceededUserPolicy, MaxUserPolicies)
+	}
+	set.User.Policies = append(set.User.Policies, &storepb.Attachment{Name: p.Name, System: isSystem(p), AttachedMs: c.Arrived.UnixMilli()})
+	return nil
+}
+
+func detachPolicy(c *Call, v *store.View, set *storepb.SetUser) error {
+	p, err := c.findPolicy(v)
+	if err != nil {
+		return err
+	}
+	a := set.User.Attachment(p.Name, isSystem(p))
+	if a == nil {
+		return wire.NewError(wire.CodeEntityNotExistUserPolicy, p.Name, set.Name)
+	}
+	set.User.Policies, set.Withdraws = without(set.User.Policies, a), true
+	return nil
+}
+
+func listPoliciesForUser(c *Call, v *store.View, u *storepb.User) error {
+	var policies []*storepb.NamedPolicy
+	for _, a := range u.Policies {
+		p, err := namedPolicy(v, a.Name, a.System)
+		if err != nil {
+			return err
+		}
+		policies = append(policies, p)
+	}
+	answerList(c, "Policies", "Policy", policies, func(p *storepb.NamedPolicy) {
+		c.policyMembers(p)
+		c.answerAttached(u, p)
+	})
+	return nil
+}
+
+func listEntitiesForPolicy(c *Call, v *store.View, p *storepb.NamedPolicy) error {
+	users, err := holders(v)
+	answerList(c, "Users", "User", users[typedName(p)], func(u *storepb.User) {
+		c.Answer.Text("UserId", u.Id)
+		c.Answer.Text("UserName", u.Name)
+		c.Answer.Text("DisplayName", u.DisplayName)
+		c.answerAttached(u, p)
+	})
+	c.answerNone("Groups", "Group")
+	c.answerNone("Roles", "Role")
+	return err
+}
+
+func (c *Call) answerAttached(u *storepb.User, p *storepb.NamedPolicy) {
+	c.Answer.Time("AttachDate", time.UnixMilli(u.Attachment(p.Name, isSystem(p)).AttachedMs))
+}

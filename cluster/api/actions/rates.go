@@ -1,0 +1,46 @@
+package actions
+
+import (
+	"strings"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"meridian/cluster/api/wire"
+)
+
+// rated names a limiter of this node.
+type rated struct{ user, kind string }
+
+// rate returns what kind of call this is, and how many of it the caller may make in a second; 0: any number.
+func (c *Call) rate() (kind string, perSecond uint32) {
+	switch a, rates := c.Action, c.Identity.Rates; {
+	case rates == nil:
+	case a.Name == "CreateKey", a.Name == "CreateKeyVersion", a.Name == "GetParametersForImport":
+		return "key-making", rates.KeyMaking
+	case a.Rows, strings.HasPrefix(a.Name, "Asymmetric"), strings.HasSuffix(a.Name, "ExportDataKey"), a.Name == "ImportKeyMaterial",
+		a.Name == "ReEncrypt" && c.Params.Value(paramSourceAlgorithm) != "":
+		return "asymmetric", rates.Asymmetric
+	case a.Kind == KindCrypto:
+		return "symmetric", rates.Symmetric
+	}
+	return "", 0
+}
+
+// checkRate lets a second's calls come at once.
+func (c *Call) checkRate() *wire.Error {
+	kind, perSecond := c.rate()
+	if perSecond == 0 {
+		return nil
+	}
+	name, limiters := rated{c.Identity.UserID, kind}, &c.service.limiters
+	found, ok := limiters.Load(name)
+	if !ok || found.(*rate.Limiter).Burst() != int(perSecond) {
+		limiters.CompareAndDelete(name, found)
+		found, _ = limiters.LoadOrStore(name, rate.NewLimiter(rate.Limit(perSecond), int(perSecond)))
+	}
+	if found.(*rate.Limiter).AllowN(c.service.cfg.Now(), 1) {
+		return nil
+	}
+	return wire.Throttled(string(c.Owner())+" may make "+decimal(int64(perSecond))+" "+kind+" calls a second on a node", time.Second)
+}

@@ -1,0 +1,40 @@
+package actions
+
+import "meridian/cluster/api/wire"
+
+func rateParam(name, calls string) ParamSpec {
+	return ParamSpec{Name: name, Type: TypeInteger, Max: 1_000_000, Note: "calls a second on each node, 0 for any number: " + calls}
+}
+
+// accessActions is the table of the actions about users that RAM does not have.
+var accessActions = []Action{
+	{
+		Name: "RestrictUser", Kind: KindWrite, Handle: changingUser(restrictUser), RAM: ram("RestrictUser", ResourceUser),
+		Summary: "Switches all access keys of a user off or on, each keeping its own status, and sets its rates. What is absent stays.",
+		Params: []ParamSpec{
+			userParam, statusParam,
+			rateParam("SymmetricRate", "the crypto actions that use no key pair"),
+			rateParam("AsymmetricRate", "those that do, batches and exports among them, and ImportKeyMaterial"),
+			rateParam("KeyMakingRate", "CreateKey, CreateKeyVersion, GetParametersForImport"),
+		},
+		Answers: under("User", userAnswer),
+		Errors:  []string{wire.CodeEntityNotExistUser},
+	},
+	{
+		Name: "ExplainRefusal", Kind: KindRead, Handle: handleExplainRefusal, RAM: ram("GetPolicy", ResourcePolicies),
+		Summary: "Says why a request, or the first row of a batch that lacked a permission, was refused on any node.",
+		Params:  []ParamSpec{{Name: "Request", Required: true, Max: 36, Note: "its RequestId"}},
+		Answers: append([]Member{
+			{"NodeId", "string", ""}, {"Time", "timestamp", "by that node's clock"}, {"CallerTime", "timestamp", "the request's date; empty: unreadable"},
+			{"AccessKeyId", "string", ""}, {"Principal", "string", ""}, {"Source", "string", "address and port"},
+			{"Action", "string", "empty: there is no such"}, {"RefusedWith", "string", "the code"},
+		}, under("Permission", []Member{
+			{"Action", "string", "only if one was missing"}, {"Resource", "string", "as it was judged: the key behind an alias"},
+			{"Decision", "string", "Denied by the statement; NotAllowed by any, and the statement came nearest; RootOnly"},
+			{"PolicyName", "string", "empty: the key's policy"}, {"StatementNumber", "integer", "from 1; 0: none allows the user anything"},
+			{"Statement", "string", "its first 1024 bytes; of a key's policy only with kms:GetKeyPolicy"},
+			{"Mismatches.Mismatch[]", "string", "Action, Resource, or operator and key of a condition"},
+		})...),
+		Errors: []string{wire.CodeForbiddenResourceNotFound},
+	},
+}

@@ -1,0 +1,108 @@
+package actions
+
+import "meridian/cluster/api/wire"
+
+var namedPolicyActions = []Action{
+	{
+		Name: "CreatePolicy", Kind: KindWrite, Handle: handleCreatePolicy, RAM: ram("CreatePolicy", ResourcePolicies),
+		Summary: "Makes a custom policy with the version v1.",
+		Params:  []ParamSpec{policyNameParam, {Name: "Description", Max: 1024}, documentParam},
+		Answers: under("Policy", policyAnswer),
+		Errors: []string{
+			wire.CodeEntityAlreadyExistsPolicy, wire.CodeLimitExceededPolicy, wire.CodeMalformedPolicyDocument,
+			wire.CodeInvalidParameterPolicyDocumentLength, wire.CodeInvalidParameterDescriptionLength, wire.CodeInvalidParameterPolicyNameInvalidChars,
+			wire.CodeInvalidParameterPolicyNameLength, wire.CodeUnsupportedOperation,
+		},
+	},
+	{
+		Name: "GetPolicy", Kind: KindRead, Handle: onPolicy(getPolicy), RAM: ram("GetPolicy", ResourcePolicy),
+		Summary: "Returns a policy with the version that counts.",
+		Params:  []ParamSpec{policyNameParam, required(policyTypeParam)},
+		Answers: append(under("Policy", policyAnswer, attachmentCount), under("DefaultPolicyVersion", policyVersionAnswer)...),
+		Errors:  []string{wire.CodeEntityNotExistPolicy, wire.CodeInvalidParameterPolicyType},
+	},
+	{
+		Name: "ListPolicies", Kind: KindRead, Handle: scanning(listPolicies), RAM: ram("ListPolicies", ResourcePolicies),
+		Summary: "Lists the system policies, then the custom ones, in the order of their names.",
+		Params:  []ParamSpec{policyTypeParam, markerParam, maxItemsParam},
+		Answers: append(under("Policies.Policy[]", policyAnswer, attachmentCount), markerAnswer...),
+		Errors:  []string{wire.CodeInvalidParameterPolicyType},
+	},
+	{
+		Name: "DeletePolicy", Kind: KindWrite, Handle: changingPolicy(deletePolicy), RAM: ram("DeletePolicy", ResourcePolicy),
+		Summary: "Deletes a custom policy that no user has.",
+		Params:  []ParamSpec{policyNameParam, {Name: "CascadingDelete", Type: TypeBoolean, Default: "false", Note: "also if it has several versions"}},
+		Errors:  []string{wire.CodeEntityNotExistPolicy, wire.CodeDeleteConflictPolicyUser, wire.CodeDeleteConflictPolicyVersion},
+	},
+	{
+		Name: "CreatePolicyVersion", Kind: KindWrite, Handle: changingPolicy(createPolicyVersion), RAM: ram("CreatePolicyVersion", ResourcePolicy),
+		Summary: "Gives a custom policy another version.",
+		Params: []ParamSpec{
+			policyNameParam, documentParam, {Name: "SetAsDefault", Type: TypeBoolean, Default: "false"},
+			{Name: "RotateStrategy", Default: "None", Enum: []string{"None", "DeleteOldestNonDefaultVersionWhenLimitExceeded"}},
+		},
+		Answers: under("PolicyVersion", policyVersionAnswer),
+		Errors: []string{
+			wire.CodeEntityNotExistPolicy, wire.CodeMalformedPolicyDocument, wire.CodeInvalidParameterPolicyDocumentLength,
+			wire.CodeLimitExceededPolicyVersion,
+		},
+	},
+	{
+		Name: "GetPolicyVersion", Kind: KindRead, Handle: onPolicy(getPolicyVersion), RAM: ram("GetPolicyVersion", ResourcePolicy),
+		Summary: "Returns a version.",
+		Params:  []ParamSpec{policyNameParam, required(policyTypeParam), versionIDParam},
+		Answers: under("PolicyVersion", policyVersionAnswer),
+		Errors:  []string{wire.CodeEntityNotExistPolicy, wire.CodeEntityNotExistPolicyVersion, wire.CodeInvalidParameterPolicyType},
+	},
+	{
+		Name: "ListPolicyVersions", Kind: KindRead, Handle: onPolicy(listPolicyVersions), RAM: ram("ListPolicyVersions", ResourcePolicy),
+		Summary: "Lists the versions, the oldest first.",
+		Params:  []ParamSpec{policyNameParam, required(policyTypeParam)},
+		Answers: under("PolicyVersions.PolicyVersion[]", policyVersionAnswer),
+		Errors:  []string{wire.CodeEntityNotExistPolicy, wire.CodeInvalidParameterPolicyType},
+	},
+	{
+		Name: "SetDefaultPolicyVersion", Kind: KindWrite, Handle: changingPolicy(setDefaultPolicyVersion), RAM: ram("SetDefaultPolicyVersion", ResourcePolicy),
+		Summary: "Says which version counts.",
+		Params:  []ParamSpec{policyNameParam, versionIDParam},
+		Errors:  []string{wire.CodeEntityNotExistPolicy, wire.CodeEntityNotExistPolicyVersion},
+	},
+	{
+		Name: "DeletePolicyVersion", Kind: KindWrite, Handle: changingPolicy(deletePolicyVersion), RAM: ram("DeletePolicyVersion", ResourcePolicy),
+		Summary: "Deletes a version that does not count.",
+		Params:  []ParamSpec{policyNameParam, versionIDParam},
+		Errors:  []string{wire.CodeEntityNotExistPolicy, wire.CodeEntityNotExistPolicyVersion, wire.CodeDeleteConflictPolicyVersionDefault},
+	},
+	{
+		Name: "AttachPolicyToUser", Kind: KindWrite, Handle: changingUser(attachPolicy), RAM: ram("AttachPolicyToUser", ResourceUser, ResourcePolicy),
+		Summary: "Gives a user a policy. The resource of a system policy has system in place of the account.",
+		Params:  attachParams,
+		Errors: []string{
+			wire.CodeEntityNotExistUser, wire.CodeEntityNotExistPolicy, wire.CodeInvalidParameterPolicyType,
+			wire.CodeEntityAlreadyExistsUserPolicy, wire.CodeLimitExceededUserPolicy,
+		},
+	},
+	{
+		Name: "DetachPolicyFromUser", Kind: KindWrite, Handle: changingUser(detachPolicy), RAM: ram("DetachPolicyFromUser", ResourceUser, ResourcePolicy),
+		Summary: "Takes it away.",
+		Params:  attachParams,
+		Errors: []string{
+			wire.CodeEntityNotExistUser, wire.CodeEntityNotExistPolicy, wire.CodeInvalidParameterPolicyType,
+			wire.CodeEntityNotExistUserPolicy,
+		},
+	},
+	{
+		Name: "ListPoliciesForUser", Kind: KindRead, Handle: onUser(listPoliciesForUser), RAM: ram("ListPoliciesForUser", ResourceUser),
+		Summary: "Lists the policies that a user has.",
+		Params:  []ParamSpec{userParam},
+		Answers: under("Policies.Policy[]", policyAnswer, attachDate),
+		Errors:  []string{wire.CodeEntityNotExistUser},
+	},
+	{
+		Name: "ListEntitiesForPolicy", Kind: KindRead, Handle: onPolicy(listEntitiesForPolicy), RAM: ram("ListEntitiesForPolicy", ResourcePolicy),
+		Summary: "Lists the users that have a policy.",
+		Params:  []ParamSpec{policyNameParam, required(policyTypeParam)},
+		Answers: append(under("Users.User[]", userAnswer[:3], attachDate), noGroups, Member{"Roles.Role[]", "list", "empty"}),
+		Errors:  []string{wire.CodeEntityNotExistPolicy, wire.CodeInvalidParameterPolicyType},
+	},
+}

@@ -1,0 +1,50 @@
+package storepb
+
+import "time"
+
+// AccessKey returns the user's of that id, or nil.
+func (u *User) AccessKey(id string) *AccessKey {
+	for _, k := range u.GetAccessKeys() {
+		if k.Id == id {
+			return k
+		}
+	}
+	return nil
+}
+
+// Attachment returns that of a policy to the user, or nil.
+func (u *User) Attachment(policy string, system bool) *Attachment {
+	for _, a := range u.GetPolicies() {
+		if a.Name == policy && a.System == system {
+			return a
+		}
+	}
+	return nil
+}
+
+// Ended reports whether the access key's time is over.
+func (k *AccessKey) Ended(now time.Time) bool {
+	return k.GetExpiresMs() != 0 && now.UnixMilli() >= k.ExpiresMs
+}
+
+// Version returns the policy's of that number, or nil.
+func (p *NamedPolicy) Version(number uint32) *PolicyVersion {
+	for _, v := range p.GetVersions() {
+		if v.Number == number {
+			return v
+		}
+	}
+	return nil
+}
+
+// Default returns the version that counts.
+func (p *NamedPolicy) Default() *PolicyVersion { return p.Version(p.GetDefaultVersion()) }
+
+// IDs returns those of the users by the names that they had.
+func (p *Principals) IDs() map[string]string {
+	ids := make(map[string]string, len(p.GetUsers()))
+	for _, u := range p.GetUsers() {
+		ids[u.Name] = u.Id
+	}
+	return ids
+}
