@@ -199,6 +199,11 @@ func (c *Client) ExplainOwn(action string, params map[string]string) (string, er
 	return c.explain(&call{action: action, version: MeridianVersion, params: params})
 }
 
+// ExplainVersion is Explain for an action of any API version.
+func (c *Client) ExplainVersion(version, action string, params map[string]string) (string, error) {
+	return c.explain(&call{action: action, version: version, params: params})
+}
+
 func (c *Client) explain(asked *call) (string, error) {
 	s := c.sign(c.endpoints[c.current.Load()], asked)
 	var b bytes.Buffer
