@@ -3,4 +3,4 @@
 // of the project. Numbers of fields are never used again.
 package storepb
 
-//go:generate protoc --go_out=../.. --go_opt=module=meridian -I ../.. store/storepb/record.proto store/storepb/command.proto
+//go:generate protoc --go_out=../.. --go_opt=module=meridian -I ../.. store/storepb/record.proto store/storepb/command.proto store/storepb/parcel.proto

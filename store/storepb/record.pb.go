@@ -2026,6 +2026,7 @@ type User struct {
 	// Indexes, which applying sets.
 	Revision      uint64 `protobuf:"varint,13,opt,name=revision,proto3" json:"revision,omitempty"`                                // of the last change
 	RightsChanged uint64 `protobuf:"varint,14,opt,name=rights_changed,json=rightsChanged,proto3" json:"rights_changed,omitempty"` // of the last to policies or disabled
+	FirstId       string `protobuf:"bytes,20,opt,name=first_id,json=firstId,proto3" json:"first_id,omitempty"`                    // if it was imported: its id where it was made
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2156,6 +2157,13 @@ func (x *User) GetRightsChanged() uint64 {
 		return x.RightsChanged
 	}
 	return 0
+}
+
+func (x *User) GetFirstId() string {
+	if x != nil {
+		return x.FirstId
+	}
+	return ""
 }
 
 type AccessKey struct {
@@ -2317,6 +2325,7 @@ type Attachment struct {
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	System        bool                   `protobuf:"varint,2,opt,name=system,proto3" json:"system,omitempty"` // it comes with the build
 	AttachedMs    int64                  `protobuf:"varint,3,opt,name=attached_ms,json=attachedMs,proto3" json:"attached_ms,omitempty"`
+	ImportedFrom  string                 `protobuf:"bytes,4,opt,name=imported_from,json=importedFrom,proto3" json:"imported_from,omitempty"` // a region
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2370,6 +2379,13 @@ func (x *Attachment) GetAttachedMs() int64 {
 		return x.AttachedMs
 	}
 	return 0
+}
+
+func (x *Attachment) GetImportedFrom() string {
+	if x != nil {
+		return x.ImportedFrom
+	}
+	return ""
 }
 
 // Rates are calls a second on each node; 0: any number.
@@ -2539,6 +2555,7 @@ type PolicyVersion struct {
 	Number        uint32                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
 	Document      string                 `protobuf:"bytes,2,opt,name=document,proto3" json:"document,omitempty"`
 	CreatedMs     int64                  `protobuf:"varint,3,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
+	ImportedFrom  string                 `protobuf:"bytes,4,opt,name=imported_from,json=importedFrom,proto3" json:"imported_from,omitempty"` // a region
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2592,6 +2609,13 @@ func (x *PolicyVersion) GetCreatedMs() int64 {
 		return x.CreatedMs
 	}
 	return 0
+}
+
+func (x *PolicyVersion) GetImportedFrom() string {
+	if x != nil {
+		return x.ImportedFrom
+	}
+	return ""
 }
 
 // Principals are the users that a key's policy named when it was written.
@@ -2875,7 +2899,7 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\rtransport_key\x18\x02 \x01(\fR\ftransportKey\x12\x1c\n" +
 	"\tendpoints\x18\x03 \x03(\tR\tendpoints\x12\x0e\n" +
-	"\x02ca\x18\x04 \x01(\tR\x02ca\"\xe0\x03\n" +
+	"\x02ca\x18\x04 \x01(\tR\x02ca\"\xfb\x03\n" +
 	"\x04User\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12!\n" +
@@ -2894,7 +2918,8 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\bdisabled\x18\v \x01(\bR\bdisabled\x12+\n" +
 	"\x05rates\x18\f \x01(\v2\x15.meridian.store.RatesR\x05rates\x12\x1a\n" +
 	"\brevision\x18\r \x01(\x04R\brevision\x12%\n" +
-	"\x0erights_changed\x18\x0e \x01(\x04R\rrightsChanged\"\x88\x02\n" +
+	"\x0erights_changed\x18\x0e \x01(\x04R\rrightsChanged\x12\x19\n" +
+	"\bfirst_id\x18\x14 \x01(\tR\afirstId\"\x88\x02\n" +
 	"\tAccessKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\awrapped\x18\x02 \x01(\fR\awrapped\x12\x1a\n" +
@@ -2909,13 +2934,14 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\rimported_from\x18\b \x01(\tR\fimportedFrom\x12\x18\n" +
 	"\achanged\x18\t \x01(\x04R\achanged\"$\n" +
 	"\x0eAccessKeyOwner\x12\x12\n" +
-	"\x04user\x18\x01 \x01(\tR\x04user\"Y\n" +
+	"\x04user\x18\x01 \x01(\tR\x04user\"~\n" +
 	"\n" +
 	"Attachment\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06system\x18\x02 \x01(\bR\x06system\x12\x1f\n" +
 	"\vattached_ms\x18\x03 \x01(\x03R\n" +
-	"attachedMs\"d\n" +
+	"attachedMs\x12#\n" +
+	"\rimported_from\x18\x04 \x01(\tR\fimportedFrom\"d\n" +
 	"\x05Rates\x12\x1c\n" +
 	"\tsymmetric\x18\x01 \x01(\rR\tsymmetric\x12\x1e\n" +
 	"\n" +
@@ -2933,12 +2959,13 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\bversions\x18\x05 \x03(\v2\x1d.meridian.store.PolicyVersionR\bversions\x12'\n" +
 	"\x0fdefault_version\x18\x06 \x01(\rR\x0edefaultVersion\x12!\n" +
 	"\flast_version\x18\a \x01(\rR\vlastVersion\x12\x1a\n" +
-	"\brevision\x18\b \x01(\x04R\brevision\"b\n" +
+	"\brevision\x18\b \x01(\x04R\brevision\"\x87\x01\n" +
 	"\rPolicyVersion\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x1a\n" +
 	"\bdocument\x18\x02 \x01(\tR\bdocument\x12\x1d\n" +
 	"\n" +
-	"created_ms\x18\x03 \x01(\x03R\tcreatedMs\"=\n" +
+	"created_ms\x18\x03 \x01(\x03R\tcreatedMs\x12#\n" +
+	"\rimported_from\x18\x04 \x01(\tR\fimportedFrom\"=\n" +
 	"\n" +
 	"Principals\x12/\n" +
 	"\x05users\x18\x01 \x03(\v2\x19.meridian.store.PrincipalR\x05users\"/\n" +
