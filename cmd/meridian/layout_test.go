@@ -37,16 +37,17 @@ type layer struct {
 //
 // and within the command
 //
-//	main -> {keys,region,move,serve,setup,backups,dev,load} -> cli -> {config,devregion}
+//	main -> {keys,users,region,move,serve,setup,backups,dev,load} -> cli -> {config,devregion}
 //
 // The client is what command line and migration speak through; it stands alone so that they carry no server.
 var layers = []layer{
 	{folder: "cmd/meridian", imports: []string{ // all but the packages of verbs, cli and seal is for tests of the whole program
-		"cmd/meridian/keys", "cmd/meridian/region", "cmd/meridian/move", "cmd/meridian/serve", "cmd/meridian/setup", "cmd/meridian/backups", "cmd/meridian/dev", "cmd/meridian/load", "cmd/meridian/cli",
+		"cmd/meridian/keys", "cmd/meridian/users", "cmd/meridian/region", "cmd/meridian/move", "cmd/meridian/serve", "cmd/meridian/setup", "cmd/meridian/backups", "cmd/meridian/dev", "cmd/meridian/load", "cmd/meridian/cli",
 		"cmd/meridian/clitest", "cmd/meridian/bench", "cmd/meridian/config", "cmd/meridian/devregion", "cluster/backup",
 		"cluster/api", "cluster/api/conns", "cluster/api/wire",
 		"cluster/api/batch", "cluster/api/client", "cluster/migrate", "cluster/migrate/rowfile", "cluster", "cluster/authority", "store", "crypto", "crypto/seal"}},
 	{folder: "cmd/meridian/keys", imports: []string{"cmd/meridian/cli", "cmd/meridian/clitest", "cluster/api/actions", "cluster/api/wire", "cluster/api/client", "crypto"}},
+	{folder: "cmd/meridian/users", imports: []string{"cmd/meridian/cli", "cluster/api/actions", "cluster/api/client", "cluster/access", "store/policy"}},
 	{folder: "cmd/meridian/region", imports: []string{"cluster/backup", "cluster/authority", "cluster/transport", "cluster/wait", "cmd/meridian/cli", "cluster/api/actions", "cluster/api/wire", "cluster/api/client", "cluster"}},
 	{folder: "cmd/meridian/move", imports: []string{"cmd/meridian/cli", "cmd/meridian/config", "cluster/api/client",
 		"cluster/migrate", "cluster/migrate/rowfile", "cluster/migrate/folder", "cluster/migrate/program", "cluster/migrate/table", "crypto"}},

@@ -19,6 +19,7 @@ import (
 	"meridian/cmd/meridian/region"
 	"meridian/cmd/meridian/serve"
 	"meridian/cmd/meridian/setup"
+	"meridian/cmd/meridian/users"
 )
 
 func main() {
@@ -73,6 +74,10 @@ Every verb ends with one of these exit codes: 0 done, 1 failed, 2 usage, 3 not f
 		keys.NewSignCommand(),
 		keys.NewVerifyCommand(),
 		keys.NewPublicKeyCommand(),
+		users.NewCommand(),
+		users.NewAccessKeyCommand(),
+		users.NewPolicyCommand(),
+		users.NewExplainCommand(),
 		move.NewCommand(),
 		region.NewCommand(),
 		region.NewClusterCommand(),

@@ -14,6 +14,7 @@ import (
 	"meridian/cmd/meridian/move"
 	"meridian/cmd/meridian/region"
 	"meridian/cmd/meridian/setup"
+	"meridian/cmd/meridian/users"
 )
 
 // schemaNode is a JSON Schema (draft 2020-12), as far as results need it.
@@ -33,7 +34,7 @@ type schemaNode struct {
 // lists are one line an item.
 func results() map[string]any {
 	all := map[string]any{"version": versionView{}}
-	for _, of := range []map[string]any{keys.Results(), region.Results(), move.Results(), load.Results(), setup.Results(), backups.Results()} {
+	for _, of := range []map[string]any{keys.Results(), region.Results(), move.Results(), load.Results(), setup.Results(), backups.Results(), users.Results()} {
 		maps.Copy(all, of)
 	}
 	return all

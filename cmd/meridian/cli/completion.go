@@ -65,6 +65,13 @@ func (v *Verb) CompleteOfKey(list func(ctx context.Context, s *Session, id strin
 	}
 }
 
+// Complete completes with the names that list finds.
+func (v *Verb) Complete(list func(ctx context.Context, s *Session) ([]cobra.Completion, error)) cobra.CompletionFunc {
+	return func(c *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		return v.ask(c, list)
+	}
+}
+
 // ask asks the region for completions, for as long as a shell waits.
 func (v *Verb) ask(c *cobra.Command, question func(ctx context.Context, s *Session) ([]cobra.Completion, error)) ([]cobra.Completion, cobra.ShellCompDirective) {
 	ctx := c.Context()

@@ -55,12 +55,20 @@ func (f *ConfirmFlags) Check(s *Session) error {
 // is about to be changed, and lines: before that question, and otherwise where somebody
 // reads it. doing is such as "disable it".
 func (f *ConfirmFlags) Confirm(ctx context.Context, s *Session, k Key, name, doing string, lines ...string) (err error) {
-	if k.Aliases, err = s.AliasesOf(ctx, k.ID); err != nil || s.Explain {
+	if k.Aliases, err = s.AliasesShown(ctx, k.ID); err != nil {
 		return err
+	}
+	return f.Ask(s, name, doing, func(w io.Writer) { k.preview(w, name, lines) })
+}
+
+// Ask is Confirm for what is no key; preview shows it.
+func (f *ConfirmFlags) Ask(s *Session, name, doing string, preview func(io.Writer)) error {
+	if s.Explain {
+		return nil
 	}
 	asks := !f.Yes && !f.DryRun
 	if asks || !s.Quiet && s.Human() && (f.DryRun || IsTerminal(s.Err)) {
-		k.preview(s.Err, name, lines)
+		preview(s.Err)
 	}
 	if !asks {
 		return nil

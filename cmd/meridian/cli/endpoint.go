@@ -48,7 +48,7 @@ func (f *ClientFlags) addTo(c *cobra.Command) {
 	p.StringVar(&f.RegionsFile, "regions", "", "`FILE` that describes regions (YAML or JSON), such as a ready file")
 	p.StringVar(&f.accessKeyID, "access-key-id", "", "`ID` of the access key (ALIBABA_CLOUD_ACCESS_KEY_ID)")
 	p.StringVar(&f.secretFile, "access-key-secret-file", "", "`FILE` with its secret, - for stdin (ALIBABA_CLOUD_ACCESS_KEY_SECRET)")
-	p.StringVar(&f.ca, "ca", "", "PEM `FILE` of an authority to trust besides the system's (MERIDIAN_CA_FILE)")
+	p.StringVar(&f.ca, "ca", "", "PEM `FILE` of an authority to trust besides the system's (MERIDIAN_CA_FILE, or as Base64 in MERIDIAN_CA)")
 	p.StringVar(&f.profileFile, "config", "", "the official CLI's profile `FILE` (default ~/.aliyun/config.json)")
 	p.StringVar(&f.profile, "profile", "", "`NAME` of the profile in it (ALIBABA_CLOUD_PROFILE; default: its current one)")
 	p.StringVar(&f.Signature, "signature", "v3", "`SCHEME` by which requests are signed: v3, v1 or v1-sha256")
@@ -67,6 +67,7 @@ type Target struct {
 	File      *ReadyFile   // that Known is from; nil for this host's node
 
 	caFile string  // of CA, PEM; empty: none
+	caText []byte  // of caVariable, trusted beside it
 	host   *host   // nil unless it is the target
 	home   *Target // through which it was found, if it was
 }
@@ -184,6 +185,9 @@ func (f *ClientFlags) findEndpoint(t *Target) error {
 	if len(t.Endpoints) == 0 {
 		return f.useLocal(t)
 	}
+	if err := t.readCAVariable(); err != nil {
+		return err
+	}
 	for i, e := range t.Endpoints {
 		e = strings.TrimSpace(e)
 		typed := e
@@ -257,7 +261,9 @@ func (t *Target) readCA() error {
 	if err != nil {
 		return UsageError("CA: %w", err)
 	}
-	t.CA = pem
+	if t.CA = pem; len(t.caText) > 0 {
+		t.CA = slices.Concat(pem, []byte("\n"), t.caText)
+	}
 	return nil
 }
 

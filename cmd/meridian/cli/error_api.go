@@ -78,6 +78,17 @@ func refusalExit(e *client.Error) int {
 	return ExitFailed
 }
 
+// Forbidden says that a call lacked a permission.
+func Forbidden(err error) bool {
+	refused, ok := errors.AsType[*client.Error](err)
+	return ok && lacksPermission(refused)
+}
+
+// lacksPermission knows the codes of KMS, of its dry runs, and of RAM.
+func lacksPermission(e *client.Error) bool {
+	return e.Code == "Forbidden.NoPermission" || e.Code == "AccessDeniedError" || e.Code == "NoPermission"
+}
+
 // blobRefused says that a ciphertext did not open.
 func blobRefused(e *client.Error) bool {
 	return strings.HasPrefix(e.Message, "CiphertextBlob does not open") || strings.Contains(e.Message, "of CiphertextBlob is not allowed")

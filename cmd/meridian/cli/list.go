@@ -28,6 +28,16 @@ func (s *Session) AliasesOf(ctx context.Context, id string) ([]string, error) {
 	return names, err
 }
 
+// AliasesShown is AliasesOf for a verb that only shows them: a caller who may not list them is told so, and gets none.
+func (s *Session) AliasesShown(ctx context.Context, id string) ([]string, error) {
+	names, err := s.AliasesOf(ctx, id)
+	if Forbidden(err) {
+		s.Warn("Aliases are not shown: you lack kms:ListAliasesByKeyId on the key.")
+		return names, nil
+	}
+	return names, err
+}
+
 // EachAliasOf is EachAlias for another action that lists aliases.
 func (s *Session) EachAliasOf(ctx context.Context, action string, params map[string]string, f func(Alias) bool) error {
 	for page := 1; ; page++ {

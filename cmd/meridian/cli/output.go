@@ -82,6 +82,13 @@ func (p *Printer) Hint(format string, args ...any) {
 	}
 }
 
+// Warn is Hint for what should reach a log too.
+func (p *Printer) Warn(format string, args ...any) {
+	if !p.Quiet {
+		fmt.Fprintln(p.Err, Printable(fmt.Sprintf(format, args...)))
+	}
+}
+
 // Value writes one result: v for programs, what table writes for people.
 func (p *Printer) Value(v any, table func(w io.Writer)) error {
 	var b bytes.Buffer

@@ -151,10 +151,20 @@ func AnsweredBy(r client.Response) Answered {
 
 // CallOwn calls an action of Meridian's own.
 func (s *Session) CallOwn(ctx context.Context, action string, params map[string]string, out any) (client.Response, error) {
+	return s.callVersion(ctx, client.MeridianVersion, action, params, out)
+}
+
+// CallRAM is CallOwn for an action of RAM.
+func (s *Session) CallRAM(ctx context.Context, action string, params map[string]string, out any) (client.Response, error) {
+	return s.callVersion(ctx, client.RAMVersion, action, params, out)
+}
+
+func (s *Session) callVersion(ctx context.Context, version, action string, params map[string]string, out any) (client.Response, error) {
 	if s.Explain {
-		return client.Response{}, s.print(s.Client.ExplainOwn(action, params))
+		return client.Response{}, s.print(s.Client.ExplainVersion(version, action, params))
 	}
-	resp, err := untilTaken(ctx, func() (client.Response, error) { return s.Client.CallOwn(ctx, action, params, out) })
+	resp, err := untilTaken(ctx, func() (client.Response, error) { return s.Client.CallVersion(ctx, version, action, params, out) })
+	clear(resp.Body) // it may hold the secret of an access key
 	return resp, s.CallError(err, resp.Node)
 }
 

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"os/exec"
 	"strings"
 	"syscall"
@@ -15,39 +14,10 @@ import (
 	"meridian/cmd/meridian/devregion"
 )
 
-// devEnviron is the environment by which clients reach a development region:
-// ours, the official command line and SDKs, Terraform, the seal of OpenBao and
-// Vault, and programs in Go, C and Node.js.
-func devEnviron(r *cli.ReadyRegion) []string {
-	endpoint := strings.TrimPrefix(r.Endpoints[0], "https://")
-	environ := []string{
-		"ALIBABA_CLOUD_ACCESS_KEY_ID=" + r.AccessKeyID,
-		"ALIBABA_CLOUD_ACCESS_KEY_SECRET=" + r.AccessKeySecret,
-		"ALIBABA_CLOUD_REGION_ID=" + r.ID,
-		"ALIBABA_CLOUD_ENDPOINT=" + endpoint,
-		"ALIBABA_CLOUD_IGNORE_PROFILE=TRUE",
-		"ALIBABA_CLOUD_REGION=" + r.ID,
-		"ALIBABA_CLOUD_ACCOUNT_ID=" + r.Account,
-		"ALIBABA_CLOUD_ACCOUNT_TYPE=Domestic", // else Terraform asks the public cloud
-		"ALICLOUD_REGION=" + r.ID,
-		"ALICLOUD_DOMAIN=" + endpoint,
-		"ALICLOUD_ACCESS_KEY=" + r.AccessKeyID,
-		"ALICLOUD_SECRET_KEY=" + r.AccessKeySecret,
-		"MERIDIAN_ENDPOINT=" + strings.Join(r.Endpoints, ","),
-		"MERIDIAN_CA_FILE=" + r.CAFile,
-		"NODE_EXTRA_CA_CERTS=" + r.CAFile,
-	}
-	trust := devregion.TrustFile(r.CAFile)
-	if _, err := os.Stat(trust); err == nil {
-		environ = append(environ, "SSL_CERT_FILE="+trust)
-	}
-	return environ
-}
-
-// commandEnviron is devEnviron for a program that ends before the region does.
+// commandEnviron is cli.Environ for a program that ends before the region does.
 // Python's requests would refuse all work in a shell that outlived the file.
 func commandEnviron(r *cli.ReadyRegion) []string {
-	return append(devEnviron(r), "REQUESTS_CA_BUNDLE="+devregion.TrustFile(r.CAFile))
+	return append(cli.Environ(r), "REQUESTS_CA_BUNDLE="+devregion.TrustFile(r.CAFile))
 }
 
 func newDevEnvCommand() *cobra.Command {
@@ -62,7 +32,7 @@ func newDevEnvCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			for _, pair := range devEnviron(r) {
+			for _, pair := range cli.Environ(r) {
 				name, value, _ := strings.Cut(pair, "=")
 				fmt.Fprintf(c.OutOrStdout(), "export %s=%s\n", name, cli.ShellQuote(value))
 			}

@@ -1,0 +1,91 @@
+package users
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/cli"
+)
+
+// attachments are the policies that a user has.
+func attachments(ctx context.Context, s *cli.Session, user string) ([]attachment, error) {
+	var answer struct{ Policies struct{ Policy []ramPolicy } }
+	_, err := s.CallRAM(ctx, "ListPoliciesForUser", ofUser(user, nil), &answer)
+	if s.Explain {
+		return []attachment{{cli.Told("PolicyName", "ListPoliciesForUser"), custom}}, err
+	}
+	return each(answer.Policies.Policy, func(p ramPolicy) attachment { return p.view().attachment }), err
+}
+
+// holdersOf are the names of the users that have a policy.
+func holdersOf(ctx context.Context, s *cli.Session, policy string) ([]string, error) {
+	var answer struct{ Users struct{ User []ramUser } }
+	_, err := s.CallRAM(ctx, "ListEntitiesForPolicy", named(policy).params(), &answer)
+	return each(answer.Users.User, func(u ramUser) string { return u.UserName }), err
+}
+
+// onAttachment makes c a verb with the arguments POLICY and USER. has says that the user has the policy.
+func onAttachment(v *cli.Verb, c *cobra.Command, do func(ctx context.Context, s *cli.Session, policy, user string, has bool) error) *cobra.Command {
+	c.Args, c.ValidArgsFunction = cobra.ExactArgs(2), completing(completePolicies(v), completeUsers(v))
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
+		had, err := attachments(ctx, s, args[1])
+		if err != nil {
+			return err
+		}
+		return do(ctx, s, args[0], args[1], slices.Contains(had, named(args[0])))
+	})
+	return c
+}
+
+func newPolicyAttachCommand(v *cli.Verb) *cobra.Command {
+	var dryRun bool
+	c := &cobra.Command{
+		Use:     "attach POLICY USER",
+		Short:   "Give a user a policy",
+		Example: `  meridian policy attach AliyunKMSReadOnlyAccess auditor`,
+	}
+	cli.AddDryRun(c, &dryRun)
+	return onAttachment(v, c, func(ctx context.Context, s *cli.Session, policy, user string, has bool) error {
+		did, what := change{Done: "attached", User: user, Policy: policy}, "policy "+policy+" of user "+user
+		if has {
+			did.Done = "attached already"
+			return did.report(s, what, false)
+		}
+		if stopsShort(s, dryRun) {
+			if _, _, err := getPolicy(ctx, s, policy); err != nil {
+				return err
+			}
+		}
+		return did.carryOut(ctx, s, "AttachPolicyToUser", ofUser(user, named(policy).params()), what, dryRun)
+	})
+}
+
+func newPolicyDetachCommand(v *cli.Verb) *cobra.Command {
+	var f cli.ConfirmFlags
+	c := &cobra.Command{
+		Use:     "detach POLICY USER",
+		Short:   "Take a policy away from a user",
+		Example: `  meridian policy detach AliyunKMSReadOnlyAccess auditor --yes --reason "the audit is over"`,
+	}
+	f.AddTo(c)
+	return onAttachment(v, c, func(ctx context.Context, s *cli.Session, policy, user string, has bool) error {
+		if err := f.Check(s); err != nil {
+			return err
+		}
+		if !has && !s.Explain {
+			return cli.Fail(cli.ExitNotFound, fmt.Errorf("user %s has no policy %s; those it has: meridian user describe %[1]s", user, policy))
+		}
+		err := f.Ask(s, policy, "detach it", func(w io.Writer) {
+			cli.Fields(w, "policy", policy, "user", user, "takes effect", takesEffect+"; nothing is lost: meridian policy attach")
+		})
+		if err != nil {
+			return err
+		}
+		did := change{Done: "detached", User: user, Policy: policy, Reason: f.Reason}
+		return did.carryOut(ctx, s, "DetachPolicyFromUser", f.Params(ofUser(user, named(policy).params())), "policy "+policy+" of user "+user, f.DryRun)
+	})
+}
