@@ -3,7 +3,6 @@ package policy
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -55,11 +54,14 @@ func (k kind) read(s string) (v value, ok bool) {
 	var err error
 	switch k {
 	case number:
-		if v.whole, err = strconv.ParseInt(s, 10, 64); err == nil {
-			v.isWhole = true
+		if strings.TrimLeft(s, "0123456789+-.eE") != "" { // ParseFloat takes NaN, Inf and 0x1p3 too
+			return v, false
+		}
+		if !strings.ContainsAny(s, ".eE") {
+			v.whole, err = strconv.ParseInt(s, 10, 64)
+			v.isWhole = err == nil
 		}
 		v.number, err = strconv.ParseFloat(s, 64)
-		return v, err == nil && !math.IsNaN(v.number)
 	case date:
 		v.time, err = time.Parse(time.RFC3339, s)
 	case address:

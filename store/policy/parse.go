@@ -50,10 +50,12 @@ func statementsOf(document string) (statements []json.RawMessage, _ error) {
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		return nil, fmt.Errorf("it is not the JSON text of a policy, in line %d", 1+strings.Count(document[:syntax.Offset], "\n"))
 	}
+	members := json.NewDecoder(strings.NewReader(document))
+	members.UseNumber() // one that is too large is another fault
 	switch {
 	case err != nil:
 		return nil, errors.New("it is not the JSON text of a policy")
-	case !membersDiffer(json.NewDecoder(strings.NewReader(document))):
+	case !membersDiffer(members):
 		return nil, errors.New("a member is given twice")
 	case !top.hasOnly("Version", "Statement"):
 		return nil, errors.New("only Version and Statement belong in it")

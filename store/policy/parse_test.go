@@ -52,3 +52,116 @@ func TestKeyPolicyOfAnotherMeaningIsRefused(t *testing.T) {
 		}
 	}
 }
+
+// refusals are policies for users, with a part of what is said of each; nothing: it is taken.
+func refusals() map[string]string {
+	like := func(after ...int) string {
+		var statements []string
+		for _, n := range after {
+			statements = append(statements, allowAll+when("StringNotLike", KeyTag+"a", `'before*`+strings.Repeat("x", n)+`'`))
+		}
+		return document(statements...)
+	}
+	condition := func(operator, key, values string) string { return document(allowAll + when(operator, key, values)) }
+	const form = "its Condition must be"
+	return map[string]string{
+		"":                           "not the JSON text of a policy, in line 1",
+		"{\n\"Version\":\"1\",\n]\n": "in line 3",
+		"[]":                         "not the JSON text",
+
+		`{"Version":"1","Statement":[1]}`:    "statement 1: it must be an object",
+		`{"Version":"1","Statement":[null]}`: "its Effect must be",
+
+		document(allowAll, `'Effect':'allow','Action':'*','Resource':'*'`):            "statement 2: its Effect must be",
+		document(allowAll + to("*")):                                                  "a Principal belongs in the policy of a key only",
+		document(allowAll + `,'NotAction':'kms:Decrypt'`):                             "either Action or NotAction",
+		document(`'Effect':'Allow','Action':'*'`):                                     "either Resource or NotResource",
+		document(`'Effect':'Allow','NotAction':[],'Resource':'*'`):                    "NotAction must be a text or a list",
+		document(`'Effect':'Allow','Action':['*',''],'Resource':'*'`):                 "Action must be a text or a list",
+		document(`'Effect':'Deny','Action':'Decrypt','Resource':'*'`):                 "is none such as kms:Decrypt",
+		document(`'Effect':'Deny','Action':'kms:Encrypt,kms:Decrypt','Resource':'*'`): "is none such as kms:Decrypt",
+		document(`'Effect':'Allow','Action':'*','NotResource':'alias/a'`):             "is no ARN",
+
+		document(allowAll + `,'Condition':[]`):          form,
+		document(allowAll + `,'Condition':{'Bool':{}}`): form,
+
+		condition("StringEquals", KeyTag+"a", `[]`):               form,
+		condition("StringEquals", KeyTag+"a", `null`):             form,
+		condition("StringEquals", KeyTag+"a", `['a',['b']]`):      form,
+		condition("stringequals", KeyTag+"a", `'a'`):              "there is no operator",
+		condition("ForAnyValue:StringEquals", KeyTag+"a", `'a'`):  "there is no operator",
+		condition("Bool", "acs:MFAPresent", `true`):               "there is no condition key",
+		condition("IpAddress", "acs:sourceip", `'10.0.0.1'`):      "there is no condition key",
+		condition("StringEquals", KeyTag, `'a'`):                  "there is no condition key",
+		condition("StringEquals", KeyContext, `'a'`):              "there is no condition key",
+		condition("StringLike", KeySource, `'10.*'`):              "does not compare acs:SourceIp",
+		condition("IpAddress", KeySource, `'10.0.0.0/32'`):        "",
+		condition("IpAddress", KeySource, `'10.0.0.0/33'`):        "is not an address",
+		condition("NotIpAddress", KeySource, `'::ffff:10.0.0.1'`): "is not an address",
+		condition("DateLessThan", KeyTime, `'2027-01-31'`):        "is not a time",
+		condition("NumericLessThan", KeyTag+"a", `'Inf'`):         "is not a number",
+		condition("NumericLessThan", KeyTag+"a", `1e999`):         "is not a number",
+		condition("Bool", KeySecure, `'yes'`):                     "is not true or false",
+
+		like(MaxSearched-1, 1): "",
+		like(MaxSearched-1, 2): "more than 512 bytes follow a *",
+	}
+}
+
+func TestRefusals(t *testing.T) {
+	for text, want := range refusals() {
+		if _, err := Parse("p", text); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", text, err, want)
+		}
+	}
+}
+
+// The first release took any texts in an Allow. They are stored, and are sent again.
+func TestKeyPoliciesOfTheFirstReleaseAreTaken(t *testing.T) {
+	for _, statement := range []string{
+		`'Effect':'Allow','Principal':{'RAM':'anybody'},'Action':'Decrypt, Encrypt','Resource':'alias/a'`,
+		`'Sid':null,'Effect':'Allow','Principal':{'RAM':[' ','\u0000']},'Action':['?','\ud800'],'Resource':['acs:ram::',' ']`,
+		`'Sid':'` + strings.Repeat("ä", maxSidChars) + `',` + allowAll + to("acs:ram::2:role/r"),
+		"'Sid' : '' ,\n'Effect':'\\u0041llow','Action':'*" + strings.Repeat("x", 2*MaxSearched) + "','Resource':'\xff'" + to("*"),
+	} {
+		if p, err := ParseKey(" " + document(statement, statement) + "\n"); err != nil || !p.Plain() {
+			t.Errorf("%s: %+v, %v", statement, p, err)
+		}
+	}
+	for _, statement := range []string{
+		denyAll, allowAll + when("Bool", KeySecure, "true"), `'Effect':'Allow','NotAction':'*','Resource':'*'`, `'Effect':'Allow','Action':'*','NotResource':'*'`,
+	} {
+		if p, _ := bound(statement + to("*")); p.Plain() {
+			t.Errorf("%s is plain", statement)
+		}
+	}
+	if _, err := ParseKey(document(`'Effect':'Deny','Action':'Decrypt','Resource':'*'` + to("*"))); err == nil {
+		t.Error("a Deny of what is no action is taken")
+	}
+}
+
+// FuzzParse wants one line for what is refused, and of what is taken an explanation that agrees with the judgement.
+func FuzzParse(f *testing.F) {
+	for text := range refusals() {
+		f.Add(text)
+	}
+	f.Add(document(allowAll+to(UserARN("1", "ann")), denyAll+to("*")+when("StringLike", KeyTag+"a", `'*?b'`)))
+	f.Fuzz(func(t *testing.T, text string) {
+		for _, ofKey := range []bool{false, true} {
+			p, err := parse("p", text, ofKey)
+			if err != nil {
+				if strings.Contains(err.Error(), "\n") {
+					t.Errorf("%q", err)
+				}
+				continue
+			}
+			p.Bind("1", map[string]string{"ann": "id-ann"})
+			r := decrypt()
+			r.Tags = map[string]string{"a": "aab"}
+			why := Explain(r, nil, p)
+			if nothingAmiss := !why.Denied && why.Statement > 0 && why.Mismatch == nil; Allowed(r, nil, p) != nothingAmiss {
+				t.Errorf("allowed %v, explained by %+v", !nothingAmiss, why)
+			}
+		}
+	})
+}

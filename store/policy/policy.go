@@ -1,4 +1,5 @@
-// Package policy reads RAM's language of policies, and judges requests by it. Judging takes no lock and allocates nothing.
+// Package policy reads RAM's language of policies, and judges requests by it. Judging takes no lock and allocates nothing, but for the
+// error of a tag or context that a condition can't read as its number, time or address.
 package policy
 
 import (
