@@ -96,6 +96,7 @@ func (s *Store) applyBatch(db *bbolt.DB, entries []Entry, results []*storepb.Res
 	if err := tx.Commit(); err != nil {
 		return nil, fmt.Errorf("store: commit: %w", err)
 	}
+	s.accessIndex.Store(a.state.AccessIndex)
 	return hashes, nil
 }
 

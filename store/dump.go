@@ -41,8 +41,8 @@ func (r Record) Equal(other Record) bool {
 	return r.Compare(other) == 0 && bytes.Equal(r.value, other.value)
 }
 
-// Decode returns a *Key, *Version, Alias, *storepb.Roster or *storepb.TransportKeysRecord, and nil for other records. Deleted keys and
-// their versions are among them.
+// Decode returns a *Key, *Version, Alias, Ownership, or a *storepb.User, NamedPolicy, Roster or TransportKeysRecord, and nil for other
+// records. Deleted keys and their versions are among them.
 func (r Record) Decode() (any, error) {
 	const id = record.IDBytes
 	if from, key, aside := record.ParseAsideKey(r.key); aside && r.bucket == record.Region {
@@ -70,8 +70,25 @@ func (r Record) Decode() (any, error) {
 	case r.is(record.Region, record.TransportKeys):
 		keys := new(storepb.TransportKeysRecord)
 		return keys, r.decode(keys)
+	case r.under(record.UserKey("")):
+		u := new(storepb.User)
+		return u, r.decode(u)
+	case r.under(record.NamedPolicyKey("")):
+		p := new(storepb.NamedPolicy)
+		return p, r.decode(p)
+	case r.under(record.OwnerKey("")):
+		owner := new(storepb.AccessKeyOwner)
+		err := r.decode(owner)
+		return Ownership{string(r.key[len(record.OwnerKey("")):]), owner.User}, err
 	}
 	return nil, nil
+}
+
+// Ownership names the user of an access key; none if that is deleted.
+type Ownership struct{ AccessKeyID, User string }
+
+func (r Record) under(prefix []byte) bool {
+	return r.bucket == record.Region && bytes.HasPrefix(r.key, prefix)
 }
 
 func (r Record) is(bucket record.Bucket, key []byte) bool {

@@ -256,6 +256,10 @@ func setBody(c *storepb.Command, body any) {
 		c.Body = &storepb.Command_UndeleteKey{UndeleteKey: b}
 	case *storepb.RevokeNode:
 		c.Body = &storepb.Command_RevokeNode{RevokeNode: b}
+	case *storepb.SetUser:
+		c.Body = &storepb.Command_SetUser{SetUser: b}
+	case *storepb.SetNamedPolicy:
+		c.Body = &storepb.Command_SetNamedPolicy{SetNamedPolicy: b}
 	default:
 		panic("no such body")
 	}

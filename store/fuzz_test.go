@@ -29,8 +29,12 @@ func FuzzApply(f *testing.F) {
 	r.ok(rotateKey(1, 1, 100))
 	r.stamp += 8 * dayMs
 	r.ok(createToken(4, 4))
+	r.ok(newPolicy("p"))
+	r.ok(newUser("ann", "A1"))
 	withNonce := r.withNonce(createKey(5), "x", 15)
 	for _, c := range []*storepb.Command{
+		r.command(newUser("bob", "B1")), r.command(r.editUser("ann", attach("p"))), r.command(r.editUser("ann", nil)), r.command(r.choosing("p", 0)),
+		r.grounded(&storepb.Grounds{User: "ann", AccessKeyId: "A1", Index: r.index, KeyIds: [][]byte{idOf(1)}}),
 		withNonce, r.command(initRegion()), r.command(&storepb.RegisterNode{Id: "n1", Incarnation: make([]byte, 16)}),
 		r.command(&storepb.EnableKey{KeyId: idOf(2)}), r.command(&storepb.DisableKey{KeyId: idOf(1)}),
 		r.command(&storepb.ScheduleKeyDeletion{KeyId: idOf(1), Days: 7}), r.command(&storepb.CancelKeyDeletion{KeyId: idOf(3)}),

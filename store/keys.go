@@ -63,6 +63,9 @@ func (a *applier) createKey(c *storepb.CreateKey) (*storepb.Result, error) {
 	if k.Policy {
 		a.put(record.Policies, id[:], &storepb.PolicyRecord{Policy: c.Policy, Principals: c.Principals})
 	}
+	if k.Policy || k.Tags > 0 { // a write may have been judged for this id before it had any
+		a.changeTerms(id, k)
+	}
 	a.put(record.Created, record.CreatedKey(k.CreatedMs, id), nil)
 	a.state.Keys++
 	a.putKey(id, nil, k)

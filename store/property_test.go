@@ -76,6 +76,11 @@ func drawEntries(rt *rapid.T, r *region) []Entry {
 		r.stamp += 7 * dayMs
 		commands = append(commands, r.command(destroy(n)))
 	}
+	var users history
+	if rapid.Bool().Draw(rt, "users") {
+		commands = append(commands, r.command(&storepb.RaiseFeatureLevel{Level: AccessLevel}))
+		users = history{}
+	}
 	for range rapid.IntRange(5, 40).Draw(rt, "commands") {
 		r.stamp += rapid.SampledFrom([]int64{0, 0, 1, -1, 1000, minuteMs, resultMs, 7 * dayMs, 30 * dayMs}).Draw(rt, "stamp")
 		if rapid.IntRange(0, 7).Draw(rt, "repeat") == 0 {
@@ -85,6 +90,9 @@ func drawEntries(rt *rapid.T, r *region) []Entry {
 			continue
 		}
 		c := r.command(drawBody(rt))
+		if index := uint64(len(commands) + 1); users != nil {
+			users.draw(rt, c, index)
+		}
 		if rapid.Bool().Draw(rt, "nonce") {
 			c.Nonce = &storepb.Nonce{
 				AccessKeyId:   rapid.SampledFrom([]string{"", "AK1", "AK2"}).Draw(rt, "access key"),
@@ -97,12 +105,42 @@ func drawEntries(rt *rapid.T, r *region) []Entry {
 	var entries []Entry
 	for _, c := range commands {
 		entries = append(entries, r.entry(c))
-		if rapid.IntRange(0, 19).Draw(rt, "configuration") == 0 {
+		if users == nil && rapid.IntRange(0, 19).Draw(rt, "configuration") == 0 { // revisions count on the indexes
 			r.index++
 			entries = append(entries, Entry{Index: r.index, Term: 2, Kind: Configuration, Data: []byte{byte(r.index)}})
 		}
 	}
 	return entries
+}
+
+// history has the index of the last command for each user and policy, which is its revision unless it was refused.
+type history map[string]uint64
+
+// draw may give the command at an index grounds, or a body that changes a user or policy.
+func (h history) draw(rt *rapid.T, c *storepb.Command, index uint64) {
+	name := rapid.SampledFrom([]string{"ann", "bob"}).Draw(rt, "user")
+	accessKey := rapid.SampledFrom([]string{name + "1", name + "1", name + "2", "shared"}).Draw(rt, "access key id")
+	limit, deletes := rapid.SampledFrom([]uint64{roomy, roomy, 1}).Draw(rt, "room"), rapid.IntRange(0, 4).Draw(rt, "deletes") == 4
+	switch rapid.IntRange(0, 5).Draw(rt, "access") {
+	case 1, 2:
+		set := newUser(name, accessKey)
+		set.Revision, set.Limit, h[name] = h[name], limit, index
+		set.User.Disabled, set.User.AccessKeys[0].ImportedFrom = rapid.Bool().Draw(rt, "disabled"), rapid.SampledFrom([]string{"", "r2"}).Draw(rt, "from")
+		if h["p"] != 0 {
+			attach("p")(set.User)
+		}
+		if setBody(c, set); deletes {
+			set.User, h[name] = nil, 0
+		}
+	case 3:
+		set := newPolicy("p")
+		set.Revision, set.Limit, h["p"] = h["p"], limit, index
+		if setBody(c, set); deletes {
+			set.Policy, h["p"] = nil, 0
+		}
+	case 4:
+		c.Grounds = &storepb.Grounds{User: name, AccessKeyId: accessKey, Index: index - rapid.Uint64Range(1, 3).Draw(rt, "age"), KeyIds: [][]byte{idOf(1)}}
+	}
 }
 
 func drawBody(rt *rapid.T) any {

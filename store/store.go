@@ -20,6 +20,8 @@ type Store struct {
 	shared  atomic.Pointer[View] // at the applied index; nil while the state changes, and until someone asks
 	applied atomic.Pointer[position]
 
+	accessIndex atomic.Uint64 // of the state after the last batch
+
 	mu     sync.Mutex // guards what follows
 	db     *bbolt.DB
 	memos  *memos

@@ -26,12 +26,14 @@ type Succession struct {
 	Roster        *storepb.Roster
 	Withdrawals   []Withdrawal   // of a later state
 	Cancelled     []crypto.KeyID // keys whose deletion was cancelled or undone in it
+	Lockouts      []Lockout
 }
 
 // Succeed takes several transactions. Nobody else may use the store, which after an error is to be thrown away.
 func (s *Store) Succeed(c *Succession) error {
 	until := c.At.Add(Reprieve)
-	err := cmp.Or(amendEach(s, c, c.Cancelled, (*applier).spare), amendEach(s, c, c.Withdrawals, (*applier).withdraw))
+	err := cmp.Or(amendEach(s, c, c.Cancelled, (*applier).spare), amendEach(s, c, c.Withdrawals, (*applier).withdraw),
+		amendEach(s, c, c.Lockouts, (*applier).lockOut))
 	due, errDue := FromView(s, func(v *View) ([]crypto.KeyID, error) { return v.DueDeletions(until, math.MaxInt) })
 	deleted, errDeleted := FromView(s, func(v *View) ([]crypto.KeyID, error) { return v.DuePurges(until, math.MaxInt) })
 	return cmp.Or(err, errDue, errDeleted,

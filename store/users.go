@@ -17,6 +17,8 @@ import (
 func (a *applier) setUser(c *storepb.SetUser) (*storepb.Result, error) {
 	old := a.user(c.Name)
 	switch {
+	case c.User == nil && old == nil:
+		return nil, invalid("no user to delete")
 	case c.User != nil && (!isName(c.User.Name) || c.User.Id == "" || old != nil && old.Id != c.User.Id):
 		return nil, invalid("a user without a name, or without its id")
 	case !distinctAccessKeys(c.User):
@@ -56,7 +58,7 @@ func (a *applier) putUser(old, u *storepb.User) {
 	for _, k := range old.GetAccessKeys() {
 		switch {
 		case u.AccessKey(k.Id) != nil:
-		case k.ImportedFrom != "" || len(k.ExportedTo) > 0: // no import may bring it back
+		case (k.ImportedFrom != "" || len(k.ExportedTo) > 0) && !k.Ended(timeOf(a.stamp)): // no import may bring it back
 			a.put(record.Region, record.OwnerKey(k.Id), new(storepb.AccessKeyOwner))
 		default:
 			a.remove(record.Region, record.OwnerKey(k.Id))
