@@ -222,3 +222,45 @@ func TestOvertakenReadEnds(t *testing.T) {
 		t.Errorf("whose caller has gone: %v after %d tries", err, tries)
 	}
 }
+
+func TestNodeWithoutALeaseReadsStaleAndFailsAtOnce(t *testing.T) {
+	t.Parallel()
+	// A read that was held would outlast the test.
+	r := clustertest.New(t, clustertest.Options{Configure: func(_ int, c *cluster.Config) { c.Timing.LeaseWait = time.Hour }})
+	ctx := within(t, time.Minute)
+	key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
+	must(t, err)
+	away := r.Follower()
+	read := func(o cluster.ReadOptions) (state store.KeyState, err error) {
+		err = r.Node(away).ReadWith(ctx, o, func(v *store.View) error {
+			k, err := v.Key(key)
+			if err == nil {
+				state = k.State
+			}
+			return err
+		})
+		return state, err
+	}
+	readsAtOnce := func(want store.KeyState) {
+		t.Helper()
+		var state store.KeyState
+		waitFor(t, func() bool {
+			state, err = read(cluster.ReadOptions{AtOnce: true})
+			return !errors.Is(err, cluster.ErrUnavailable)
+		})
+		if err != nil || state != want {
+			t.Fatalf("with a lease: %v, %v; want %v", state, err, want)
+		}
+	}
+	readsAtOnce(store.Enabled)
+	r.Cut(away)
+	must(t, clustertest.Settle(ctx, r.Node((away+1)%r.Len()), clustertest.Disable(key)))
+	if state, err := read(cluster.ReadOptions{AtOnce: true}); !errors.Is(err, cluster.ErrUnavailable) {
+		t.Errorf("at once: %v, %v", state, err)
+	}
+	if state, err := read(cluster.ReadOptions{Stale: true}); err != nil || state != store.Enabled {
+		t.Errorf("stale: %v, %v", state, err)
+	}
+	r.Mend(away)
+	readsAtOnce(store.Disabled)
+}

@@ -329,6 +329,11 @@ func TestDiskNearlyFullRefusesWritesButNotTheirUndoing(t *testing.T) {
 	}
 	imported, err := clustertest.ImportKey(ctx, r.Node(0), regionName, time.Time{})
 	must(t, err)
+	setUser := func(c *storepb.SetUser) (*storepb.Result, error) {
+		return r.Node(0).Propose(ctx, &storepb.Command{Body: &storepb.Command_SetUser{SetUser: c}})
+	}
+	made, err := setUser(&storepb.SetUser{Name: "ann", User: &storepb.User{Id: "1", Name: "ann"}, Limit: 1})
+	must(t, clustertest.Decide(made, err))
 	free.Store(40 << 20)
 	if err := r.Stop(0); err != nil { // the next start looks at once
 		t.Fatal(err)
@@ -357,6 +362,12 @@ func TestDiskNearlyFullRefusesWritesButNotTheirUndoing(t *testing.T) {
 	}
 	if err := clustertest.Decide(r.Node(0).Propose(ctx, clustertest.DeleteMaterial(imported))); err != nil {
 		t.Errorf("deleting material: %v", err)
+	}
+	if _, err := setUser(&storepb.SetUser{Name: "bob", User: &storepb.User{Id: "2", Name: "bob"}, Limit: 2}); !errors.Is(err, cluster.ErrDiskFull) {
+		t.Errorf("making a user: %v, want ErrDiskFull", err)
+	}
+	if err := clustertest.Decide(setUser(&storepb.SetUser{Name: "ann", Revision: made.CommandIndex, Withdraws: true})); err != nil {
+		t.Errorf("deleting a user: %v", err)
 	}
 	if s := r.Node(0).Status(); !s.Disk.Low || s.Disk.Free != 40<<20 {
 		t.Errorf("status says %+v", s.Disk)
