@@ -163,8 +163,9 @@ func (b *Backups) list(ctx context.Context) (*backup.List, error) {
 		return nil, err
 	}
 	return store.FromView(b.node.store, func(v *store.View) (*backup.List, error) {
-		all, err := v.Withdrawals()
-		return &backup.List{Origin: backup.OriginOf(v, fresh.Time), Members: b.node.members.All(), Withdrawals: all}, b.judge(err)
+		l, err := backup.ListOf(v, fresh.Time)
+		l.Members = b.node.members.All()
+		return l, b.judge(err)
 	})
 }
 

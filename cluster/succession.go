@@ -36,7 +36,7 @@ type Succession struct {
 	At       time.Time `json:"at"`
 	Index    uint64    `json:"index"`    // of the former region, up to which it has everything
 	Complete time.Time `json:"complete"` // writes that were acknowledged later may be lost
-	Known    time.Time `json:"known"`    // keys that were destroyed or disabled later are in use again
+	Known    time.Time `json:"known"`    // keys and access keys that were destroyed or disabled later are in use again
 	Keys     uint64    `json:"keys"`
 	Former   []string  `json:"former"` // nodes that are refused from now on
 	backup.Changes
@@ -146,6 +146,7 @@ func (s *successor) succeed(state *store.Store) error {
 	return state.Succeed(&store.Succession{
 		DataEpoch: epoch, Index: max(s.Index, s.later.Index) + indexStep, Term: term + 1, At: s.At,
 		Configuration: raft.EncodeConfiguration(alone), Roster: s.roster.Roster, Withdrawals: s.later.Withdrawals(), Cancelled: s.Cancelled,
+		Lockouts: s.Lockouts,
 	})
 }
 

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"time"
@@ -9,13 +10,14 @@ import (
 	"meridian/store"
 )
 
-// Changes are the keys that do not come back as they were, or not for long.
+// Changes are the keys and users that do not come back as they were, or not for long.
 type Changes struct {
-	Destroyed       []crypto.KeyID `json:"destroyed,omitempty"`
-	Disabled        []crypto.KeyID `json:"disabled,omitempty"`
-	WithoutMaterial []crypto.KeyID `json:"without_material,omitempty"`
-	Cancelled       []crypto.KeyID `json:"cancelled,omitempty"` // their deletion was: they are disabled instead
-	Deletions       []Deletion     `json:"deletions,omitempty"` // all that wait: any of them may have been cancelled
+	Destroyed       []crypto.KeyID  `json:"destroyed,omitempty"`
+	Disabled        []crypto.KeyID  `json:"disabled,omitempty"`
+	WithoutMaterial []crypto.KeyID  `json:"without_material,omitempty"`
+	Cancelled       []crypto.KeyID  `json:"cancelled,omitempty"` // their deletion was: they are disabled instead
+	Deletions       []Deletion      `json:"deletions,omitempty"` // all that wait: any of them may have been cancelled
+	Lockouts        []store.Lockout `json:"lockouts,omitempty"`
 
 	gained int // keys that the API shows, against the state
 }
@@ -73,8 +75,12 @@ func (c *Changes) noteEffect(k *store.Key, later *Sequel) {
 // ChangesOf returns those of a state that is no backup.
 func ChangesOf(v *store.View, later *Sequel) (c Changes, err error) {
 	deleted, err := v.DeletedKeys(crypto.KeyID{}, math.MaxInt)
-	if err != nil {
+	users, errUsers := v.Users("", math.MaxInt)
+	if err := cmp.Or(err, errUsers); err != nil {
 		return c, err
+	}
+	for _, u := range users {
+		c.noteUser(u, later)
 	}
 	for _, k := range deleted {
 		c.note(k, later)

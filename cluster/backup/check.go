@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path"
 
 	"meridian/cluster/join"
 	"meridian/cluster/keys"
@@ -23,6 +24,8 @@ type Checked struct {
 	Roster   *storepb.Roster
 	Sequel   Sequel
 	Changes  Changes // that a restore makes
+
+	Users, AccessKeys uint64
 
 	ring     keys.Ring
 	close    func()
@@ -82,6 +85,12 @@ func (c *Checked) look(r store.Record) error {
 		for _, k := range d.Keys {
 			err = errors.Join(err, c.open(keys.TransportBinding(c.Region, k.Version), k.Wrapped))
 		}
+	case *storepb.User:
+		c.Users, c.AccessKeys = c.Users+1, c.AccessKeys+uint64(len(d.AccessKeys))
+		c.Changes.noteUser(d, &c.Sequel)
+		for _, k := range d.AccessKeys {
+			err = errors.Join(err, c.open(crypto.AccessKeyOf(c.Region, d.Id, k.Id), k.Wrapped))
+		}
 	case *storepb.Roster:
 		c.Roster = d
 		for _, a := range []*storepb.Authority{d.Nodes, d.Api} {
@@ -100,6 +109,8 @@ func (c *Checked) open(b crypto.Binding, wrapped []byte) error {
 		return err
 	case b.Purpose == crypto.PurposeMaterial:
 		c.unopened = append(c.unopened, fmt.Sprintf("version %s of key %s", b.VersionID, b.KeyID))
+	case b.Purpose == crypto.PurposeAccessKey:
+		c.unopened = append(c.unopened, "access key "+path.Base(b.Name))
 	default:
 		c.unopened = append(c.unopened, fmt.Sprintf("%s key %s", b.Purpose, b.Name))
 	}

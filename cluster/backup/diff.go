@@ -2,17 +2,20 @@ package backup
 
 import (
 	"cmp"
+	"fmt"
 	"io"
 	"slices"
 
 	"meridian/store"
+	"meridian/store/storepb"
 )
 
-// Difference is a key, version or alias that a backup and a region do not have alike.
+// Difference is something that a backup and a region do not have alike.
 type Difference struct {
-	Kind string `json:"kind"` // key, version or alias
+	Kind string `json:"kind"` // key, version, alias, user, access key or policy
 	Name string `json:"name"` // of a version: KEY/VERSION
-	// What each side has: the state of a key, "there" for a version, the key of an alias. Empty: it lacks it.
+	// What each side has: the state of a key or user, "there" for a version, the key of an alias, the user of an access key, the
+	// default version of a policy. Empty: it lacks it.
 	Backup string `json:"backup"`
 	Region string `json:"region"`
 }
@@ -53,13 +56,14 @@ func Diff(backup, region Records) ([]Difference, error) {
 
 // paired makes one of the two differences of what is deleted on one side only, and so lies in another place there.
 func paired(all []Difference) []Difference {
-	first := make(map[string]*Difference)
+	first := make(map[[2]string]*Difference)
 	for i, d := range all {
-		if other := first[d.Name]; other != nil && other.Kind == d.Kind {
+		name := [2]string{d.Kind, d.Name}
+		if other := first[name]; other != nil {
 			all[i].Backup, all[i].Region = cmp.Or(d.Backup, other.Backup), cmp.Or(d.Region, other.Region)
 			*other = Difference{}
 		} else {
-			first[d.Name] = &all[i]
+			first[name] = &all[i]
 		}
 	}
 	return slices.DeleteFunc(all, func(d Difference) bool { return d.Backup == d.Region })
@@ -96,6 +100,14 @@ func (s *side) describe(d *Difference, has *string) error {
 		d.Kind, d.Name, *has = "version", it.KeyID.String()+"/"+it.ID.String(), "there"
 	case store.Alias:
 		d.Kind, d.Name, *has = "alias", it.Name, it.KeyID.String()
+	case *storepb.User:
+		if d.Kind, d.Name, *has = "user", it.Name, "Enabled"; it.Disabled {
+			*has = "Disabled"
+		}
+	case store.Ownership:
+		d.Kind, d.Name, *has = "access key", it.AccessKeyID, it.User
+	case *storepb.NamedPolicy:
+		d.Kind, d.Name, *has = "policy", it.Name, fmt.Sprint("v", it.DefaultVersion)
 	}
 	return nil
 }

@@ -116,7 +116,7 @@ func (r *region) backup(edits ...func(*Manifest)) []byte {
 }
 
 func (r *region) list() *List {
-	return &List{Origin: r.manifest().Origin, Withdrawals: must(store.FromView(r.state, (*store.View).Withdrawals))}
+	return must(store.FromView(r.state, func(v *store.View) (*List, error) { return ListOf(v, r.now) }))
 }
 
 func (r *region) listFile() []byte {

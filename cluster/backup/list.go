@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"time"
 
 	"meridian/cluster/keys"
 	"meridian/cluster/members"
@@ -23,13 +24,21 @@ const (
 	listTrailer = `{"fingerprint":"%x"}` + "\n"
 )
 
-// List names all keys of a state that are out of use, and the members, who may be others than at the last backup.
+// List names all keys of a state that are out of use, all its users, and the members, who may be others than at the last backup.
 type List struct {
 	Origin
 	Members     []members.Member   `json:"members"`
+	Users       []store.Standing   `json:"users,omitzero"` // in the head, where older builds pass them over
 	Withdrawals []store.Withdrawal `json:"-"`
 
 	text, fingerprint []byte // once it is sealed or read
+}
+
+// ListOf is what a view tells of a List.
+func ListOf(v *store.View, now time.Time) (*List, error) {
+	all, err := v.Withdrawals()
+	users, errUsers := v.Standings()
+	return &List{Origin: OriginOf(v, now), Users: users, Withdrawals: all}, cmp.Or(err, errUsers)
 }
 
 type listHead struct {

@@ -23,6 +23,7 @@ type Sequel struct {
 	withdrawals map[crypto.KeyID]store.Withdrawal
 	lists       int
 	waiting     map[deletion]int // in so many of them
+	standings   []standings      // of those that tell of users
 }
 
 // deletion is a key, and when that was scheduled.
@@ -56,6 +57,9 @@ func (s *Sequel) add(l *List, state Origin) {
 		s.Known = l.Time
 	} else {
 		s.Restored = l.Began
+	}
+	if l.Users != nil {
+		s.standings = append(s.standings, standingsOf(l, state))
 	}
 	if s.withdrawals == nil {
 		s.withdrawals = make(map[crypto.KeyID]store.Withdrawal, len(l.Withdrawals))

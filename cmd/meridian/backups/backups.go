@@ -17,8 +17,8 @@ func NewCommand(restore *cobra.Command) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "backup",
 		Short: "Save, check and restore backups of a region",
-		Long: `A backup is one file with all keys, aliases, authorities and the root's access key. Its
-secrets open only with the region's root key, which is not in it: keep that elsewhere.
+		Long: `A backup is one file with all keys, aliases, users, authorities and the root's access key.
+Its secrets open only with the region's root key, which is not in it: keep that elsewhere.
 Names, descriptions, tags and policies are in clear.
 With backups.to in their configuration the nodes make them on schedule.`,
 	}
@@ -44,16 +44,21 @@ type backupView struct {
 	Keys       uint64           `json:"keys"`
 	Versions   uint64           `json:"versions"`
 	Aliases    uint64           `json:"aliases"`
+	Users      uint64           `json:"users,omitempty"`       // not of save
+	AccessKeys uint64           `json:"access_keys,omitempty"` // theirs
 }
 
 func viewOf(file string, m *backup.Manifest, bytes int64) backupView {
-	return backupView{file, bytes, m.Origin, m.StaleSince, m.Node, m.Build, m.RootKeys(), m.Members, m.Keys, m.Versions, m.Aliases}
+	return backupView{file, bytes, m.Origin, m.StaleSince, m.Node, m.Build, m.RootKeys(), m.Members, m.Keys, m.Versions, m.Aliases, 0, 0}
 }
 
 // line says what it has.
 func (v backupView) line(is string) string {
 	text := fmt.Sprintf("%s %s: %s at %s, index %d; %s, %s, %s", v.File, is, v.Region, cli.Moment(v.Time), v.Index,
 		cli.Counted(v.Keys, "key", "keys"), cli.Counted(v.Versions, "version", "versions"), cli.Counted(v.Aliases, "alias", "aliases"))
+	if v.Users > 0 {
+		text += ", " + cli.Counted(v.Users, "user", "users") + ", " + cli.Counted(v.AccessKeys, "access key", "access keys")
+	}
 	return cli.Printable(text)
 }
 

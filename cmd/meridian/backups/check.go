@@ -55,14 +55,18 @@ func offlineCommand(c *cobra.Command, then func(context.Context, *offline) error
 	return c
 }
 
-func (o *offline) view() backupView { return viewOf(o.file.Name, &o.checked.Manifest, o.checked.Bytes) }
+func (o *offline) view() backupView {
+	view := viewOf(o.file.Name, &o.checked.Manifest, o.checked.Bytes)
+	view.Users, view.AccessKeys = o.checked.Users, o.checked.AccessKeys
+	return view
+}
 
 func newCheckCommand() *cobra.Command {
 	return offlineCommand(&cobra.Command{
 		Use:   "check BACKUP --root-key FILE",
 		Short: "Prove that a backup is whole and that every key in it opens",
-		Long: `Reads every record and opens every key version, without a server and without writing
-anything; - is stdin. Exit code 6: it is damaged, was changed, or needs another root key.`,
+		Long: `Reads every record and opens every key version and access key, without a server and without
+writing anything; - is stdin. Exit code 6: it is damaged, was changed, or needs another root key.`,
 		Example: "  meridian backup check hz.backup --root-key root.key",
 	}, func(_ context.Context, o *offline) error {
 		view := o.view()

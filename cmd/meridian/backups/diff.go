@@ -24,8 +24,9 @@ func newDiffCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "diff FILE",
 		Short: "Compare a backup with the region as it is now",
-		Long: `Lists the keys, versions and aliases that one side lacks, keys in another state, and aliases
-that name another key. It needs no root key. Differences are no failure: the exit code is 0.`,
+		Long: `Lists the keys, versions, aliases, users, access keys and policies that one side lacks, keys
+and users in another state, aliases that name another key, and policies with another default
+version. It needs no root key. Differences are no failure: the exit code is 0.`,
 		Example: "  meridian backup diff hz.backup",
 		Args:    cobra.ExactArgs(1),
 		RunE: v.Run(func(ctx context.Context, s *cli.Session, args []string) error {

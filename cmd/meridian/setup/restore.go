@@ -35,7 +35,8 @@ func NewRestoreCommand(server Server) *cobra.Command {
 key, so that clients go on. Nodes from before can't take part in it; it is
 refused while one of them answers. Do it on one host: it prints the line with which two more join.
 
-Without --destroyed, keys that were destroyed or disabled after the backup are in use again.
+Without --destroyed, keys, users and access keys that were destroyed, deleted or disabled after
+the backup are in use again. Policies are those of the backup in any case.
 No key is destroyed in the first seven days. If a node still has its data, "meridian recover"
 loses less.
 

@@ -71,10 +71,12 @@ func writeSuccession(w io.Writer, s *cluster.Succession) {
 	list(w, "Destroyed since, and taken out", s.Destroyed)
 	list(w, "Disabled since, or to be deleted, and back as disabled", s.Disabled)
 	list(w, "Back without their imported material, which was deleted since", s.WithoutMaterial)
+	list(w, "Users and access keys that were out of use since, and stay so", lockoutLines(s))
 	list(w, "! Their deletion was cancelled since; back as disabled (meridian key enable KEY)", s.Cancelled)
 	list(w, "! To be destroyed, unless you cancel that (meridian key undelete KEY)", deletionLines(s))
 	fmt.Fprintln(w, "! Keys and versions that were made later are lost, with what was encrypted under them. All else is as it was then.")
-	fmt.Fprintf(w, "! It cannot know what was destroyed or disabled after %s: such keys are in use again.\n", cli.Moment(s.Known))
+	fmt.Fprintf(w, "! It cannot know what was destroyed or disabled after %s: such keys are in use again, and so are such users and access keys.\n", cli.Moment(s.Known))
+	fmt.Fprintf(w, "! Policies, of users and of keys, are as of %s: rights that were taken away later are back.\n", cli.Moment(s.Complete))
 	if len(s.Former) > 0 {
 		fmt.Fprintf(w, "! Refused from now on: %s. Keep them stopped, for a majority of them would serve as a second region.\n", strings.Join(s.Former, ", "))
 	}
@@ -90,6 +92,18 @@ func list[T any](w io.Writer, heading string, items []T) {
 		}
 		fmt.Fprintln(w, " ", item)
 	}
+}
+
+func lockoutLines(s *cluster.Succession) (lines []string) {
+	for _, l := range s.Lockouts {
+		if l.Fate != "" {
+			lines = append(lines, cli.Printable("user "+l.User+"  "+l.Fate))
+		}
+		for _, k := range l.AccessKeys {
+			lines = append(lines, cli.Printable(k.ID+" of "+l.User+"  "+cmp.Or(k.Fate, "disabled with its user")))
+		}
+	}
+	return lines
 }
 
 func deletionLines(s *cluster.Succession) (lines []string) {

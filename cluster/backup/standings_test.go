@@ -1,0 +1,153 @@
+package backup
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+func (r *region) setUser(c *storepb.SetUser) {
+	r.apply(&storepb.Command{Body: &storepb.Command_SetUser{SetUser: c}})
+}
+
+func (r *region) user(name string, accessKeys ...string) {
+	u := &storepb.User{Id: fmt.Sprintf("%x", random(8)), Name: name}
+	for _, id := range accessKeys {
+		u.AccessKeys = append(u.AccessKeys, &storepb.AccessKey{Id: id, Wrapped: must(r.ring.Wrap(crypto.AccessKeyOf("r1", u.Id, id), random(40)))})
+	}
+	r.setUser(&storepb.SetUser{Name: name, User: u, Limit: 100})
+}
+
+// editUser deletes the user if edit is nil.
+func (r *region) editUser(name string, edit func(*storepb.User)) {
+	u := must(store.FromView(r.state, func(v *store.View) (*storepb.User, error) { return v.User(name) }))
+	c := &storepb.SetUser{Name: name, Revision: u.Revision}
+	if edit != nil {
+		c.User = u
+		edit(u)
+	}
+	r.setUser(c)
+}
+
+func disable(u *storepb.User) { u.Disabled = true }
+
+func (r *region) wantLockouts(backup, list []byte, want string) {
+	r.Helper()
+	if got := fmt.Sprint(must(r.check(backup, list)).Changes.Lockouts); got != want {
+		r.Errorf("locked out: %s\nwant %s", got, want)
+	}
+}
+
+func TestListTellsOfUsersAndAccessKeys(t *testing.T) {
+	r := newRegion(t)
+	r.user("ann", "kept", "off", "gone", "was-off", "on-again", "ended", "ends")
+	r.editUser("ann", func(u *storepb.User) {
+		k := u.AccessKeys
+		k[3].Inactive, k[4].Inactive, k[5].ExpiresMs, k[6].ExpiresMs = true, true, r.now.Add(time.Hour).UnixMilli(), r.now.Add(2*time.Hour).UnixMilli()
+	})
+	r.user("bob", "B1")
+	r.user("eve", "E1")
+	r.user("joe", "J1")
+	r.editUser("joe", disable)
+	older := r.listFile()
+	r.user("kim", "K1")
+	backup := r.backup()
+	r.wantLockouts(backup, r.listFile(), "[]")
+	r.now = r.now.Add(time.Hour)
+	r.editUser("ann", func(u *storepb.User) {
+		k := u.AccessKeys
+		k[1].Inactive, k[4].Inactive = true, false
+		u.Name, u.AccessKeys = "anna", []*storepb.AccessKey{k[0], k[1], k[3], k[4]}
+	})
+	r.editUser("bob", disable)
+	r.editUser("eve", nil)
+	r.user("eve", "E2")
+	r.wantLockouts(backup, r.listFile(), "[{ann  [{off disabled} {gone deleted} {ends deleted}]} {bob disabled [{B1 }]} {eve deleted [{E1 deleted}]}]")
+	r.wantLockouts(backup, older, "[]")
+	r.wantLockouts(backup, nil, "[]")
+}
+
+func TestListOfARegionWhoseLastUserIsDeleted(t *testing.T) {
+	r := newRegion(t)
+	if list := r.listFile(); bytes.Contains(list, []byte("users")) {
+		t.Errorf("before there were users: %s", list)
+	}
+	r.user("ann", "A1")
+	backup := r.backup()
+	r.editUser("ann", nil)
+	r.wantLockouts(backup, r.listFile(), "[{ann deleted [{A1 deleted}]}]")
+}
+
+// What a later data epoch lacks it may never have had.
+func TestListOfALaterEpochOnlyDisables(t *testing.T) {
+	r := newRegion(t)
+	r.user("ann", "A1", "A2", "A3")
+	backup := r.backup()
+	r.editUser("ann", func(u *storepb.User) { u.AccessKeys = u.AccessKeys[1:] })
+	own := must(parseLists("list", r.listFile()))
+	withLater := func() []byte {
+		var file bytes.Buffer
+		later := r.list()
+		later.DataEpoch, later.Began = "later", r.now
+		r.ok(own.write(&file, later, r.ring))
+		return file.Bytes()
+	}
+	r.editUser("ann", func(u *storepb.User) { u.AccessKeys = u.AccessKeys[1:] })
+	r.wantLockouts(backup, withLater(), "[{ann  [{A1 deleted} {A2 disabled}]}]")
+	r.editUser("ann", nil)
+	r.wantLockouts(backup, withLater(), "[{ann disabled [{A1 deleted} {A2 disabled} {A3 disabled}]}]")
+}
+
+// Older builds read the head, as many lines as it counts keys, and the fingerprint.
+func TestUsersAddNoLineToTheList(t *testing.T) {
+	r := newRegion(t)
+	r.disable(r.key(1, "r1"))
+	r.user("ann", "A1")
+	var head struct {
+		Format string
+		Keys   int
+	}
+	lines := slices.Collect(bytes.Lines(r.listFile()))
+	if r.ok(json.Unmarshal(lines[0], &head)); head.Format != "meridian-destroyed/1" || head.Keys != 1 || len(lines) != 3 {
+		t.Errorf("%s", lines)
+	}
+}
+
+func TestCheckOpensAccessKeys(t *testing.T) {
+	r := newRegion(t)
+	r.user("ann", "A1", "A2")
+	r.user("bob", "B1")
+	if c := must(r.check(r.backup(), nil)); c.Users != 2 || c.AccessKeys != 3 || c.Unopened() != nil {
+		t.Errorf("%d users, %d access keys, %v", c.Users, c.AccessKeys, c.Unopened())
+	}
+	r.editUser("ann", func(u *storepb.User) { u.AccessKeys[1].Wrapped = u.AccessKeys[0].Wrapped })
+	if err := must(r.check(r.backup(), nil)).Unopened(); !isFlaw(err, ": access key A2 (1 in all)") {
+		t.Error(err)
+	}
+}
+
+func TestDiffOfUsers(t *testing.T) {
+	r := newRegion(t)
+	r.user("ann", "A1", "A2")
+	r.user("bob", "B1")
+	before := r.backup()
+	r.editUser("ann", func(u *storepb.User) { u.AccessKeys, u.Disabled = u.AccessKeys[1:], true })
+	r.editUser("bob", func(u *storepb.User) { u.Comments = "no difference" })
+	r.user("eve", "E1")
+	r.apply(&storepb.Command{Body: &storepb.Command_SetNamedPolicy{SetNamedPolicy: &storepb.SetNamedPolicy{
+		Name: "ann", Limit: 1, Policy: &storepb.NamedPolicy{Name: "ann", DefaultVersion: 2, Versions: []*storepb.PolicyVersion{{Number: 2}}},
+	}}})
+	read := func(file []byte) *Reader { return must(NewReader(t.Context(), bytes.NewReader(file))) }
+	if got := must(Diff(read(before), read(r.backup()))); !slices.Equal(got, []Difference{
+		{"access key", "A1", "ann", ""}, {"access key", "E1", "", "eve"}, {"policy", "ann", "", "v2"}, {"user", "ann", "Enabled", "Disabled"}, {"user", "eve", "", "Enabled"},
+	}) {
+		t.Error(got)
+	}
+}

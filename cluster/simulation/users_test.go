@@ -1,0 +1,116 @@
+package simulation
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/backup"
+	"meridian/cluster/clustertest"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+// setUser makes or replaces ann, with access keys whose secrets are their ids.
+func (r *region) setUser(n *node, accessKeys ...string) {
+	r.Helper()
+	c := &storepb.SetUser{Name: "ann", User: &storepb.User{Id: "1", Name: "ann"}, Limit: 1}
+	for _, id := range accessKeys {
+		wrapped, err := n.open.Load().Wrap(crypto.AccessKeyOf(regionName, "1", id), []byte(id))
+		r.must(err)
+		c.User.AccessKeys = append(c.User.AccessKeys, &storepb.AccessKey{Id: id, Wrapped: wrapped})
+	}
+	r.must(n.open.Load().Read(r.Context(), func(v *store.View) error {
+		old, err := v.User("ann")
+		c.Revision = old.GetRevision()
+		return err
+	}))
+	r.propose(n, &storepb.Command{Body: &storepb.Command_SetUser{SetUser: c}})
+}
+
+// works reports whether there is an access key, and has it open and write.
+func (r *region) works(n *node, accessKey string) bool {
+	r.Helper()
+	var u *storepb.User
+	write := clustertest.Describe(r.keys[0], accessKey)
+	r.must(n.open.Load().Read(r.Context(), func(v *store.View) (err error) {
+		write.Grounds = &storepb.Grounds{AccessKeyId: accessKey, User: "ann", Index: v.Index()}
+		u, _, err = v.Owner(accessKey)
+		return err
+	}))
+	if u == nil {
+		return false
+	}
+	r.propose(n, write)
+	secret, err := n.open.Load().Unwrap(crypto.AccessKeyOf(regionName, u.Id, accessKey), u.AccessKey(accessKey).Wrapped)
+	r.must(err)
+	return string(secret) == accessKey
+}
+
+func TestAccessKeyThatWasDeletedSinceDoesNotComeBack(t *testing.T) {
+	for _, way := range []string{"restore", "recover"} {
+		t.Run(way, func(t *testing.T) {
+			simulate(t, 3, func(r *region) {
+				leader, second, n := r.three()
+				leader.backups().Schedule(backup.Schedule{To: r.file("backups")})
+				r.write(n)
+				r.setUser(n, "kept", "leaked")
+				b := r.backUp(n, false)
+				r.kill(n)
+				r.pass(time.Second)
+				r.setUser(leader, "kept")
+				r.pass(time.Second)
+				r.kill(leader, second)
+				var told *cluster.Succession
+				if way == "restore" {
+					n, told = r.restoreOn("new", r.check(b.file, r.lists()))
+				} else {
+					r.must(r.tryRecover(n, leader, second))
+					told = r.goOnWith(n)
+				}
+				if !r.works(n, "kept") || r.works(n, "leaked") || fmt.Sprint(told.Lockouts) != "[{ann  [{leaked deleted}]}]" {
+					r.Errorf("other access keys work; told %+v", told.Lockouts)
+				}
+				if r.setUser(n, "new"); r.works(n, "kept") || !r.works(n, "new") {
+					r.Error("access keys are not exchanged afterwards")
+				}
+			})
+		})
+	}
+}
+
+func TestDeletedKeyIsUndeletedAfterRestoreAndRecover(t *testing.T) {
+	for _, way := range []string{"restore", "recover"} {
+		t.Run(way, func(t *testing.T) {
+			simulate(t, 3, func(r *region) {
+				n, lost := r.leader(r.nodes...)
+				r.write(n)
+				key := r.keys[0]
+				r.propose(n, deletion(key, 7))
+				r.keys = nil
+				r.offFor(7 * day)
+				r.await("it is deleted", func() bool { return r.key(n, key) == nil })
+				b := r.backUp(n, false)
+				r.kill(r.nodes...)
+				var told *cluster.Succession
+				if way == "restore" {
+					n, told = r.restoreOn("new", b)
+				} else {
+					r.must(r.tryRecover(n, lost...))
+					told = r.goOnWith(n)
+				}
+				if len(told.Deletions) != 1 || !told.Deletions[0].Deleted || r.key(n, key) != nil {
+					r.Errorf("told %+v", told)
+				}
+				r.offFor(store.Grace + day)
+				r.pass(2 * elections)
+				r.propose(n, &storepb.Command{Body: &storepb.Command_UndeleteKey{UndeleteKey: &storepb.UndeleteKey{KeyId: key[:]}}})
+				r.propose(n, clustertest.Enable(key))
+				r.keys = []crypto.KeyID{key}
+				r.hasAll(n)
+			})
+		})
+	}
+}
