@@ -264,9 +264,7 @@ func TestRefusalsTakeNoSlot(t *testing.T) {
 	h.fails(t, wire.CodeDryRunOperationError, "AsymmetricSign", with(p, "DryRun", "true"))
 	h.ok(t, "GetPublicKey", with(p, "Algorithm", "-", "Digest", "-"))
 	h.ok(t, "Encrypt", params{"KeyId": symmetric, "Plaintext": "AA=="})
-	h.identity.Root = false
-	h.fails(t, wire.CodeForbiddenNoPermission, "AsymmetricSign", p)
-	h.identity.Root = true
+	h.newUser(t).fails(t, wire.CodeForbiddenNoPermission, "AsymmetricSign", p)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	r := h.request(way{method: "POST"}, "AsymmetricSign", p).WithContext(ctx)

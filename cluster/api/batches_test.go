@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/base64"
 	"errors"
@@ -40,12 +41,23 @@ func (b *batches) serve(tb testing.TB) {
 	tb.Helper()
 	listener := httptest.NewServer(b.server)
 	tb.Cleanup(listener.Close)
-	c, err := client.New(client.Config{Endpoints: []string{listener.URL}, AccessKeyID: testAccessKey, Secret: crypto.Secret(testSecret), Now: b.clock.now})
+	c, err := client.New(client.Config{
+		Endpoints: []string{listener.URL}, Now: b.clock.now,
+		AccessKeyID: cmp.Or(b.accessKey, testAccessKey), Secret: crypto.Secret(cmp.Or(b.secret, testSecret)),
+	})
 	if err != nil {
 		tb.Fatal(err)
 	}
 	tb.Cleanup(c.Close)
 	b.client = c
+}
+
+// as is the same region as a user asks it.
+func (b *batches) as(tb testing.TB, user *harness) *batches {
+	tb.Helper()
+	other := &batches{harness: user, public: b.public}
+	other.serve(tb)
+	return other
 }
 
 // rotateTransport makes a new transport key.
@@ -386,8 +398,8 @@ func TestBatchesNeedRows(t *testing.T) {
 	if _, err := b.client.CallOwn(t.Context(), "Encrypt", nil, nil); refusal(err) != wire.CodeInvalidActionNotFound {
 		t.Errorf("an action of the other version: %v", err)
 	}
-	if r := b.call(t, "ExportDataKeys", nil); r.code != wire.CodeInvalidActionNotFound {
-		t.Errorf("the other way: %s", r.raw)
+	if _, err := b.client.Call(t.Context(), "ExportDataKeys", nil, nil); refusal(err) != wire.CodeInvalidActionNotFound {
+		t.Errorf("the other way: %v", err)
 	}
 }
 
@@ -425,8 +437,7 @@ func TestBatchesAreAuthorizedByRow(t *testing.T) {
 	b.clock.advance(8 * 24 * time.Hour)
 	b.destroy(t, gone)
 	message, _ := b.export(t, b.exportBody(t, sealed{there, ``}))
-	b.identity.Root = false
-	defer func() { b.identity.Root = true }()
+	b = b.as(t, b.newUser(t))
 	_, all := b.export(t, b.exportBody(t, sealed{there, ``}, sealed{absent, ``}))
 	answer, err := b.rows(t, "ImportDataKeys", importBody(t, message, sealedFor{key, ``}))
 	if err != nil {

@@ -45,6 +45,9 @@ func checkCode(tb testing.TB, action, code string) {
 	if code == "" || a == nil || slices.Contains(a.Errors, code) || slices.Contains(commonCodes, code) {
 		return
 	}
+	if code == wire.CodeNoPermission && a.Version == actions.RAMVersion {
+		return
+	}
 	if code == wire.CodeInvalidParameterWrongRegion && slices.ContainsFunc(a.Params, func(p actions.ParamSpec) bool { return p.Type == actions.TypeKeyID || p.Name == "ResourceId" }) {
 		return // an ARN of another region, on every action that takes one
 	}

@@ -68,10 +68,21 @@ func readDocuments(tb testing.TB) (d documents) {
 	return d
 }
 
-// entry is that of the action table, or nil.
+// entry is that of any action table, or nil.
 func entry(name string) *actions.Action {
-	a, _ := actions.Lookup(actions.KMSVersion, name)
-	return a
+	for _, version := range []string{actions.KMSVersion, actions.RAMVersion, actions.STSVersion, actions.MeridianVersion} {
+		if a, _ := actions.Lookup(version, name); a != nil {
+			return a
+		}
+	}
+	return nil
+}
+
+func versionOf(action string) string {
+	if a := entry(action); a != nil {
+		return a.Version
+	}
+	return actions.KMSVersion
 }
 
 func decimal(n int64) string { return strconv.FormatInt(n, 10) }

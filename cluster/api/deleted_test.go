@@ -49,11 +49,10 @@ func TestDeletedKeysAreOnlyTheRootsToSee(t *testing.T) {
 	page(page("", 100, true), 1, false)
 	b.own(t, wire.CodeInvalidParameter, "ListDeletedKeys", params{"From": "x"})
 
-	b.identity.Root = false
+	user := b.as(t, b.newUser(t, allow("*", "*")))
 	for _, action := range []string{"ListDeletedKeys", "UndeleteKey", "RevokeNode"} {
-		b.own(t, wire.CodeForbiddenNoPermission, action, with(one, "NodeId", "n1"))
+		user.own(t, wire.CodeForbiddenNoPermission, action, with(one, "NodeId", "n1"))
 	}
-	b.identity.Root = true
 	b.own(t, noRefusal, "UndeleteKey", one)
 	b.own(t, wire.CodeForbiddenKeyNotFound, "UndeleteKey", one)
 	b.fails(t, wire.CodeRejectedDisabled, "Decrypt", blob)

@@ -32,12 +32,6 @@ func TestDryRun(t *testing.T) {
 		h.fails(t, wire.CodeInvalidParameter, action, with(p, "DryRun", "1"))
 		h.ok(t, action, with(p, "DryRun", "false"))
 		h.ok(t, action, with(p, "DryRun", ""))
-		h.identity.Root = false
-		r = h.fails(t, wire.CodeAccessDeniedError, action, p)
-		if r.status != 403 || !strings.Contains(r.message(), "kms:"+action) {
-			t.Errorf("%s: %s", action, r.raw)
-		}
-		h.identity.Root = true
 	}
 	h.fails(t, wire.CodeRejectedDisabled, "Encrypt", params{"KeyId": disabled, "Plaintext": "AA==", "DryRun": "true"})
 	h.fails(t, wire.CodeForbiddenAliasNotFound, "Encrypt", params{"KeyId": "alias/none", "Plaintext": "AA==", "DryRun": "true"})
@@ -60,6 +54,7 @@ func TestDryRun(t *testing.T) {
 // Every action with a dry run stops short of its work, and answers nothing of it.
 func TestEveryDryRun(t *testing.T) {
 	h := newHarness(t, Limits{})
+	user := h.newUser(t)
 	for i := range actions.KMS() {
 		a := &actions.KMS()[i]
 		if !a.DryRun {
@@ -85,9 +80,9 @@ func TestEveryDryRun(t *testing.T) {
 				}
 			}
 		}
-		h.identity.Root = false
-		h.fails(t, wire.CodeAccessDeniedError, a.Name, p)
-		h.identity.Root = true
+		if r := user.fails(t, wire.CodeAccessDeniedError, a.Name, p); r.status != 403 || !strings.Contains(r.message(), a.RAM[0].Action) {
+			t.Errorf("%s: %s", a.Name, r.raw)
+		}
 	}
 }
 

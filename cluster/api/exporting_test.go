@@ -131,9 +131,7 @@ func TestExportIsAllowedToPinnedPeersOnly(t *testing.T) {
 			t.Error(r.raw)
 		}
 		h.fails(t, wire.CodeForbiddenExportNotAllowed, action, with(p, "PublicKeyBlob", other, "DryRun", "true"))
-		h.identity.Root = false
-		h.fails(t, wire.CodeForbiddenNoPermission, action, with(p, "PublicKeyBlob", other))
-		h.identity.Root = true
+		h.newUser(t).fails(t, wire.CodeForbiddenNoPermission, action, with(p, "PublicKeyBlob", other))
 	}
 }
 
@@ -152,10 +150,8 @@ func TestExportOfWhatAKeyCannotHaveSealed(t *testing.T) {
 			}
 		}
 	}
-	h.identity.Root = false
-	if r := h.fails(t, wire.CodeForbiddenNoPermission, "ExportDataKey", p); strings.Contains(r.message(), "EC_P256") {
+	if r := h.newUser(t).fails(t, wire.CodeForbiddenNoPermission, "ExportDataKey", p); strings.Contains(r.message(), "EC_P256") {
 		t.Error(r.message())
 	}
-	h.identity.Root = true
 	h.fails(t, wire.CodeInvalidParameter, "GenerateAndExportDataKey", with(p, "KeyId", pair))
 }

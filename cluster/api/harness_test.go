@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha1"
@@ -24,6 +25,7 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
+	"meridian/cluster/api/batch"
 	"meridian/cluster/api/wire"
 )
 
@@ -41,6 +43,8 @@ type harness struct {
 	clock    *testClock
 	peers    actions.Peers // of servers that are started from now on
 	shared   map[string]string
+	// Who signs: the root, unless they are set.
+	user, accessKey, secret string
 }
 
 // testClock is a clock that stands until it is moved.
@@ -205,9 +209,11 @@ func (h *harness) send(tb testing.TB, s *Server, w way, request *http.Request) r
 	s.ServeHTTP(recorder, request)
 	r := reply{status: recorder.Code, raw: recorder.Body.String(), header: recorder.Header()}
 	var err error
-	if w.xml {
+	switch {
+	case r.header.Get("Content-Type") == batch.ContentType:
+	case w.xml:
 		r.body, err = readXML(r.raw)
-	} else {
+	default:
 		err = json.Unmarshal(recorder.Body.Bytes(), &r.body)
 	}
 	if err != nil {
@@ -226,8 +232,16 @@ func newNonce() string {
 	return hex.EncodeToString(b)
 }
 
+// rowsParam is not sent as a parameter: it is the body of a batch.
+const rowsParam = "(rows)"
+
 // request makes a signed request.
 func (h *harness) request(w way, action string, p params) *http.Request {
+	if rows, ok := p[rowsParam]; ok {
+		r := httptest.NewRequest(http.MethodPost, "http://"+testHost+"/?"+query(with(p, rowsParam, "-")), strings.NewReader(rows))
+		r.Header.Set("Content-Type", batch.ContentType)
+		return h.signV3(r, action, rows)
+	}
 	if w.v3 {
 		return h.requestV3(w, action, p)
 	}
@@ -240,12 +254,12 @@ func (h *harness) requestWithNonce(nonce, action string, p params) *http.Request
 }
 
 func (h *harness) requestV1(w way, nonce, action string, p params) *http.Request {
-	all := with(p, "Action", action, "Version", actions.KMSVersion, "AccessKeyId", testAccessKey, "SignatureMethod", "HMAC-SHA1",
+	all := with(p, "Action", action, "Version", versionOf(action), "AccessKeyId", cmp.Or(h.accessKey, testAccessKey), "SignatureMethod", "HMAC-SHA1",
 		"SignatureVersion", "1.0", "SignatureNonce", nonce, "Timestamp", h.clock.now().Format(wire.TimeLayout))
 	if w.xml {
 		all["Format"] = "XML"
 	}
-	mac := hmac.New(sha1.New, []byte(testSecret+"&"))
+	mac := hmac.New(sha1.New, []byte(cmp.Or(h.secret, testSecret)+"&"))
 	io.WriteString(mac, w.method+"&%2F&"+escape(query(all)))
 	all["Signature"] = base64.StdEncoding.EncodeToString(mac.Sum(nil))
 	return newRequest(w.method, query(all))
@@ -262,20 +276,23 @@ func newRequest(method, encoded string) *http.Request {
 }
 
 func (h *harness) requestV3(w way, action string, p params) *http.Request {
-	r := newRequest(w.method, query(p))
 	body := ""
 	if w.method == http.MethodPost {
 		body = query(p)
 	}
+	return h.signV3(newRequest(w.method, query(p)), action, body)
+}
+
+func (h *harness) signV3(r *http.Request, action, body string) *http.Request {
 	signed := map[string]string{
-		"host": testHost, "x-acs-action": action, "x-acs-version": actions.KMSVersion, "x-acs-date": h.clock.now().Format(wire.TimeLayout),
+		"host": testHost, "x-acs-action": action, "x-acs-version": versionOf(action), "x-acs-date": h.clock.now().Format(wire.TimeLayout),
 		"x-acs-signature-nonce": newNonce(), "x-acs-content-sha256": hexSHA256(body),
 	}
 	if body != "" {
-		signed["content-type"] = "application/x-www-form-urlencoded"
+		signed["content-type"] = r.Header.Get("Content-Type")
 	}
 	names := slices.Sorted(maps.Keys(signed))
-	canonical := w.method + "\n/\n" + r.URL.RawQuery + "\n"
+	canonical := r.Method + "\n/\n" + r.URL.RawQuery + "\n"
 	for _, name := range names {
 		canonical += name + ":" + signed[name] + "\n"
 		if name != "host" {
@@ -284,9 +301,9 @@ func (h *harness) requestV3(w way, action string, p params) *http.Request {
 	}
 	list := strings.Join(names, ";")
 	canonical += "\n" + list + "\n" + signed["x-acs-content-sha256"]
-	mac := hmac.New(sha256.New, []byte(testSecret))
+	mac := hmac.New(sha256.New, []byte(cmp.Or(h.secret, testSecret)))
 	io.WriteString(mac, "ACS3-HMAC-SHA256\n"+hexSHA256(canonical))
-	r.Header.Set("Authorization", "ACS3-HMAC-SHA256 Credential="+testAccessKey+",SignedHeaders="+list+",Signature="+hex.EncodeToString(mac.Sum(nil)))
+	r.Header.Set("Authorization", "ACS3-HMAC-SHA256 Credential="+cmp.Or(h.accessKey, testAccessKey)+",SignedHeaders="+list+",Signature="+hex.EncodeToString(mac.Sum(nil)))
 	return r
 }
 
@@ -330,7 +347,7 @@ func readXML(text string) (map[string]any, error) {
 			if err != nil {
 				return nil, err
 			}
-			if root.Name.Local != "KMS" && root.Name.Local != "Error" {
+			if root.Name.Local != "KMS" && root.Name.Local != "Error" && !strings.HasSuffix(root.Name.Local, "Response") {
 				return nil, errors.New("root " + root.Name.Local)
 			}
 			object, ok := value.(map[string]any)
@@ -345,6 +362,8 @@ func readXML(text string) (map[string]any, error) {
 // xmlLists are the lists of the answers, outer name to inner.
 var xmlLists = map[string]string{
 	"Keys": "Key", "Aliases": "Alias", "Regions": "Region", "KeyVersions": "KeyVersion", "Tags": "Tag", "TagResources": "TagResource",
+	"Users": "User", "AccessKeys": "AccessKey", "Policies": "Policy", "PolicyVersions": "PolicyVersion", "Groups": "Group", "Roles": "Role",
+	"ExportedTo": "RegionId", "SilentNodes": "NodeId",
 }
 
 // readElement reads up to the end of an element: a text, or a map of its children.

@@ -79,8 +79,8 @@ func TestCreateKeyRefusals(t *testing.T) {
 		{params{"Policy": policy(`[{"Effect":"Allow","Principal":{"RAM":[]},"Action":"*","Resource":"*"}]`)}, wire.CodeInvalidParameter, "Principal"},
 		{params{"Policy": policy(`[{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*"}]`)}, wire.CodeInvalidParameter, "Principal"},
 		{params{"Policy": policy(`[{"Effect":"Allow","Principal":{"RAM":["a"]},"Resource":"*"}]`)}, wire.CodeInvalidParameter, "Action"},
-		{params{"Policy": policy(`[{"Effect":"Allow","Principal":{"RAM":["a"]},"Action":"*","Resource":"*","Condition":{}}]`)}, wire.CodeInvalidParameter, "Condition"},
-		{params{"Policy": policy(`[` + statement + `,{"Effect":"Deny","Principal":{"RAM":["a"]},"Action":"*","Resource":"*"}]`)}, wire.CodeInvalidParameter, "Deny is not served"},
+		{params{"Policy": policy(`[{"Effect":"Allow","Principal":{"RAM":["a"]},"Action":"*","Resource":"*","Condition":[]}]`)}, wire.CodeInvalidParameter, "Condition"},
+		{params{"Policy": policy(`[` + statement + `,{"Effect":"Deny","Principal":{"RAM":["a"]},"Action":"*","Resource":"*"}]`)}, wire.CodeInvalidParameter, "feature level 6"},
 		{params{"Policy": policy(`[`+statement+`]`) + strings.Repeat("x", 32768)}, wire.CodeInvalidParameter, "Policy"},
 	} {
 		if r := h.fails(t, tt.code, "CreateKey", tt.p); !strings.Contains(r.message(), tt.name) {

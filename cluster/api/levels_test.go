@@ -7,7 +7,6 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/api/wire"
-	"meridian/store"
 )
 
 // TestRaiseFeatureLevel raises the level of a region whose nodes know more, know no more, or do not answer.
@@ -21,16 +20,6 @@ func TestRaiseFeatureLevel(t *testing.T) {
 	call := func(action string) error {
 		_, err := b.client.CallOwn(t.Context(), action, nil, &answer)
 		return err
-	}
-	level := func() (level uint32) {
-		if err := b.ReadWith(t.Context(), cluster.ReadOptions{}, func(v *store.View) error {
-			region, _ := v.Region()
-			level = region.FeatureLevel
-			return nil
-		}); err != nil {
-			t.Fatal(err)
-		}
-		return level
 	}
 
 	b.levelsErr = cluster.ErrUnavailable
@@ -46,11 +35,11 @@ func TestRaiseFeatureLevel(t *testing.T) {
 		t.Errorf("with an older node: %v", err)
 	}
 	b.levels = cluster.Levels{Region: 1, Common: 2, Highest: 2, Silent: []string{"n3"}}
-	if err := call("DescribeFeatureLevel"); err != nil || answer.FeatureLevel != 1 || answer.KnownLevel != 2 || level() != 1 {
-		t.Errorf("described as %+v, %v; the region has level %d", answer, err, level())
+	if err := call("DescribeFeatureLevel"); err != nil || answer.FeatureLevel != 1 || answer.KnownLevel != 2 || b.level(t) != 1 {
+		t.Errorf("described as %+v, %v; the region has level %d", answer, err, b.level(t))
 	}
-	if err := call("RaiseFeatureLevel"); err != nil || answer.FeatureLevel != 2 || strings.Join(answer.SilentNodes.NodeId, " ") != "n3" || level() != 2 {
-		t.Errorf("raised to %+v, %v; the region has level %d", answer, err, level())
+	if err := call("RaiseFeatureLevel"); err != nil || answer.FeatureLevel != 2 || strings.Join(answer.SilentNodes.NodeId, " ") != "n3" || b.level(t) != 2 {
+		t.Errorf("raised to %+v, %v; the region has level %d", answer, err, b.level(t))
 	}
 	b.levels = cluster.Levels{Region: 2, Common: 2, Highest: 2}
 	before := b.Applied()
@@ -58,8 +47,7 @@ func TestRaiseFeatureLevel(t *testing.T) {
 		t.Errorf("raised once more: %+v, %v", answer, err)
 	}
 
-	b.identity.Root = false
-	defer func() { b.identity.Root = true }()
+	b = b.as(t, b.newUser(t))
 	for _, action := range []string{"DescribeFeatureLevel", "RaiseFeatureLevel"} {
 		if err := call(action); refusal(err) != wire.CodeForbiddenNoPermission {
 			t.Errorf("%s without the right: %v", action, err)

@@ -109,8 +109,7 @@ func TestDescribeKeys(t *testing.T) {
 	if keys := answer.Keys.Key; err != nil || answer.TotalCount != 100 || len(keys) != 100 || keys[99].KeyMetadata["Description"] != longest {
 		t.Errorf("a page of long descriptions has %d keys of %d, %v", len(keys), answer.TotalCount, err)
 	}
-	b.identity.Root = false
-	defer func() { b.identity.Root = true }()
+	b = b.as(t, b.newUser(t))
 	b.own(t, wire.CodeForbiddenNoPermission, "DescribeKeys", nil)
 }
 
@@ -156,8 +155,7 @@ func TestListAliases(t *testing.T) {
 }
 
 func TestDescribeRegions(t *testing.T) {
-	h := newHarness(t, Limits{})
-	h.identity.Root = false // needs no permission
+	h := newHarness(t, Limits{}).newUser(t) // needs no permission
 	if got := h.ok(t, "DescribeRegions", nil).list("Regions", "Region", "RegionId"); !slices.Equal(got, []string{testRegionID, "cn-shanghai-self"}) {
 		t.Errorf("regions %v", got)
 	}

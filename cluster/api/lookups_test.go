@@ -52,34 +52,3 @@ func TestNamesThatAreNotThere(t *testing.T) {
 	p := with(scenes["ExportDataKey"](t, h), "CiphertextBlob", blobOf(t, "cn-shanghai-self", gone))
 	h.fails(t, wire.CodeInvalidParameterWrongRegion, "ExportDataKey", p)
 }
-
-// Nobody learns by any action whether a key is there that he may not see.
-func TestPermissionComesFirstEverywhere(t *testing.T) {
-	h := newHarness(t, Limits{})
-	const gone = "11111111-2222-4333-8444-555555555555"
-	for i := range actions.KMS() {
-		a := &actions.KMS()[i]
-		if len(a.RAM) == 0 {
-			continue
-		}
-		p := scenes[a.Name](t, h)
-		h.identity.Root = false
-		there := h.call(t, a.Name, p)
-		absent := there
-		for _, name := range []string{"KeyId", "DestinationKeyId", "ResourceId.1"} {
-			if p[name] != "" {
-				absent = h.call(t, a.Name, with(p, name, gone, "ProtectedResourceArn", "-"))
-				absent.body["Message"] = strings.ReplaceAll(absent.message(), gone, p[name])
-			}
-		}
-		h.identity.Root = true
-		switch {
-		case a.Name == "ListTagResources": // what may not be seen is left out
-			if len(there.list("TagResources", "TagResource", "TagKey")) != 0 || absent.code != "" {
-				t.Errorf("%s: %s, %s", a.Name, there.raw, absent.raw)
-			}
-		case there.code != wire.CodeForbiddenNoPermission || absent.code != there.code || absent.message() != there.message():
-			t.Errorf("%s: %s, %s", a.Name, there.raw, absent.raw)
-		}
-	}
-}

@@ -82,6 +82,15 @@ func newTestRegion(tb testing.TB, now func() time.Time) *testRegion {
 	return r
 }
 
+func (r *testRegion) level(tb testing.TB) uint32 {
+	tb.Helper()
+	region, _, err := r.store.Region()
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return region.FeatureLevel
+}
+
 // Membership and Backups are for tests with real nodes.
 func (r *testRegion) Membership() *cluster.Membership { return nil }
 func (r *testRegion) Backups() *cluster.Backups       { return nil }

@@ -17,6 +17,9 @@ func TestResultsOfCommands(t *testing.T) {
 	id, _ := crypto.ParseKeyID(key)
 	for value, name := range storepb.Code_name {
 		result := &storepb.Result{Code: storepb.Code(value), What: "things", Limit: 7, State: storepb.KeyState_PENDING_DELETION}
+		if result.Code == storepb.Code_OVERTAKEN { // is no answer: the write is made anew
+			continue
+		}
 		h.fixed = result
 		action := "UpdateAlias"
 		switch result.Code {

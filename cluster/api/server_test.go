@@ -167,7 +167,7 @@ func TestMetricLabels(t *testing.T) {
 	}
 	for labels, want := range map[string]float64{
 		"ListKeys ServiceUnavailableTemporary ": 1, "unknown InvalidAction.NotFound ": 1, "unknown InvalidVersion ": 1, "unknown SignatureDoesNotMatch ": 1,
-		"unknown InvalidAccessKeyId.NotFound ": 1, "unknown UnsupportedHTTPMethod ": 1,
+		"unknown ServiceUnavailableTemporary ": 1, "unknown UnsupportedHTTPMethod ": 1,
 	} {
 		if counted[labels] != want {
 			t.Errorf("%s counted %v times, want %v", labels, counted[labels], want)

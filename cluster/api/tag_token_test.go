@@ -102,6 +102,5 @@ func TestTagTokenIsTakenForItsQueryOnly(t *testing.T) {
 func TestTagTokenIsOfItsCaller(t *testing.T) {
 	h, all, token := tagged(t)
 	h.ok(t, "ListTagResources", with(all, "NextToken", token))
-	h.identity.Principal = "acs:ram::" + testAccount + ":user/else"
-	h.fails(t, wire.CodeInvalidParameter, "ListTagResources", with(all, "NextToken", token))
+	h.newUser(t, allow("kms:*", "*")).fails(t, wire.CodeInvalidParameter, "ListTagResources", with(all, "NextToken", token))
 }

@@ -60,8 +60,7 @@ func TestTrustDecidesAboutExports(t *testing.T) {
 	b.own(t, noRefusal, "TrustRegion", with(p, "Region", "configured", "Fingerprint", "sha256:"+strings.Repeat("0", 64)))
 	want(wire.CodeForbiddenExportNotAllowed, "configured")
 
-	b.identity.Root = false
-	defer func() { b.identity.Root = true }()
+	b = b.as(t, b.newUser(t))
 	for _, name := range []string{"TrustRegion", "UntrustRegion", "ListTrustedRegions"} {
 		a, _ := actions.Lookup(actions.MeridianVersion, name)
 		b.own(t, wire.CodeForbiddenNoPermission, a.Name, p)

@@ -108,7 +108,7 @@ func TestPermissionComesBeforeExistence(t *testing.T) {
 	key, gone := h.keyIn(t, "Disabled"), "11111111-2222-4333-8444-555555555555"
 	h.ok(t, "CreateAlias", params{"AliasName": "alias/there", "KeyId": key})
 	blob := scenes["Decrypt"](t, h)["CiphertextBlob"]
-	h.identity.Root = false
+	h = h.newUser(t)
 	arn := "acs:kms:cn-hangzhou:1234567890123456:"
 	for _, tt := range []struct {
 		action   string
@@ -125,14 +125,14 @@ func TestPermissionComesBeforeExistence(t *testing.T) {
 		{"GenerateDataKey", params{"KeyId": gone}, "key/" + gone},
 		{"EnableKey", params{"KeyId": key}, "key/" + key},
 		{"EnableKey", params{"KeyId": gone}, "key/" + gone},
-		{"CreateAlias", params{"AliasName": "alias/there", "KeyId": gone}, "key/" + gone},
+		{"CreateAlias", params{"AliasName": "alias/there", "KeyId": gone}, "alias/there"},
 		{"DeleteAlias", params{"AliasName": "alias/there"}, "alias/there"},
 		{"DeleteAlias", params{"AliasName": "alias/none"}, "alias/none"},
 		{"ListKeys", nil, "key"}, {"ListAliases", nil, "alias"}, {"CreateKey", nil, "key"},
 		{"ListAliasesByKeyId", params{"KeyId": gone}, "key/" + gone},
 	} {
 		r := h.fails(t, wire.CodeForbiddenNoPermission, tt.action, tt.p)
-		want := "acs:ram::1234567890123456:root may not do kms:" + tt.action + " on " + arn + tt.resource + "."
+		want := principal + "user/" + h.user + " may not do kms:" + tt.action + " on " + arn + tt.resource + "."
 		if r.status != 403 || r.message() != want {
 			t.Errorf("%s %v: %d %q, want %q", tt.action, tt.p, r.status, r.message(), want)
 		}

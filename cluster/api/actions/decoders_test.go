@@ -12,6 +12,7 @@ import (
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
+	"meridian/store/policy"
 )
 
 // Decoders of what callers send: none panics, and what they accept is what they say.
@@ -88,7 +89,7 @@ func FuzzKeyPolicy(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if policyFault(text) == "" && !json.Valid([]byte(text)) {
+		if _, err := policy.ParseKey(text); err == nil && !json.Valid([]byte(text)) {
 			t.Errorf("%q is taken for a policy", text)
 		}
 	})

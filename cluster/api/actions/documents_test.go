@@ -224,7 +224,8 @@ func TestLookup(t *testing.T) {
 		{KMSVersion, "encrypt", wire.CodeInvalidActionNotFound},
 		{KMSVersion, "", wire.CodeInvalidActionNotFound},
 		{KMSVersion, "CreateSecret", wire.CodeInvalidActionNotFound},
-		{"2015-05-01", "Encrypt", wire.CodeInvalidVersion},
+		{RAMVersion, "Encrypt", wire.CodeInvalidActionNotFound},
+		{"2015-05-02", "Encrypt", wire.CodeInvalidVersion},
 		{"", "Encrypt", wire.CodeInvalidVersion},
 	} {
 		a, refusal := Lookup(tt.version, tt.name)

@@ -1,0 +1,109 @@
+package api
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"meridian/cluster"
+	"meridian/cluster/api/wire"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+const (
+	kmsARN    = "acs:kms:" + testRegionID + ":" + testAccount + ":"
+	ramARN    = "acs:ram:*:" + testAccount + ":"
+	principal = "acs:ram::" + testAccount + ":"
+	absentKey = "11111111-2222-4333-8444-555555555555"
+	forbidden = wire.CodeForbiddenNoPermission
+)
+
+// freshName is one that no test used before.
+func freshName() string { return "n" + newNonce()[:12] }
+
+// root is the harness as the root signs.
+func (h *harness) root() *harness {
+	root := *h
+	root.user, root.accessKey, root.secret = "", "", ""
+	return &root
+}
+
+// allowUsers gives the region the feature level for them. A real one has it.
+func (h *harness) allowUsers(tb testing.TB) {
+	tb.Helper()
+	if h.testRegion != nil && h.level(tb) < store.AccessLevel {
+		h.mustPropose(tb, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(store.AccessLevel)})
+	}
+}
+
+// newUser is the harness as a new user signs, who has a policy of these statements if there are any.
+func (h *harness) newUser(tb testing.TB, statements ...string) *harness {
+	tb.Helper()
+	u := h.userNamed(tb, freshName())
+	if len(statements) > 0 {
+		u.may(tb, statements...)
+	}
+	return u
+}
+
+func (h *harness) userNamed(tb testing.TB, name string) *harness {
+	tb.Helper()
+	h.allowUsers(tb)
+	u := h.root()
+	u.ok(tb, "CreateUser", params{"UserName": name})
+	u.user = name
+	return u.newAccessKey(tb)
+}
+
+// newAccessKey is the harness as its user signs with another one.
+func (h *harness) newAccessKey(tb testing.TB, more ...string) *harness {
+	tb.Helper()
+	u := h.root()
+	r := u.ok(tb, "CreateAccessKey", with(h.named(), more...))
+	u.user, u.accessKey, u.secret = h.user, r.text("AccessKey.AccessKeyId"), r.text("AccessKey.AccessKeySecret")
+	return u
+}
+
+// named has the parameters that name the user, its access key, and its policy, which has the user's name.
+func (h *harness) named(more ...string) params {
+	return with(params{"UserName": h.user, "UserAccessKeyId": h.accessKey, "PolicyName": h.user, "PolicyType": "Custom"}, more...)
+}
+
+// may has the root make these the statements of the user's policy.
+func (h *harness) may(tb testing.TB, statements ...string) {
+	tb.Helper()
+	root, p := h.root(), h.named("PolicyDocument", document(statements...), "SetAsDefault", "true", "RotateStrategy", rotateOldest)
+	if root.call(tb, "CreatePolicyVersion", p).code != "" {
+		root.ok(tb, "CreatePolicy", p)
+		root.ok(tb, "AttachPolicyToUser", p)
+	}
+}
+
+const rotateOldest = "DeleteOldestNonDefaultVersionWhenLimitExceeded"
+
+func document(statements ...string) string {
+	return `{"Version":"1","Statement":[` + strings.Join(statements, ",") + `]}`
+}
+
+// allow is a statement; actions and resources have blanks between them, more are other members.
+func allow(actions, resources string, more ...string) string {
+	list := func(words string) string { return `["` + strings.ReplaceAll(words, " ", `","`) + `"]` }
+	return "{" + strings.Join(append([]string{`"Effect":"Allow"`, `"Action":` + list(actions), `"Resource":` + list(resources)}, more...), ",") + "}"
+}
+
+func deny(actions, resources string, more ...string) string {
+	return strings.Replace(allow(actions, resources, more...), "Allow", "Deny", 1)
+}
+
+func when(operator, key, value string) string {
+	return fmt.Sprintf(`"Condition":{%q:{%q:%q}}`, operator, key, value)
+}
+
+// whom is the Principal of a key's policy: *, root or user/NAME.
+func whom(name string) string { return `"Principal":{"RAM":["` + principal + name + `"]}` }
+
+func (h *harness) setKeyPolicy(tb testing.TB, key string, statements ...string) {
+	tb.Helper()
+	h.ok(tb, "SetKeyPolicy", params{"KeyId": key, "Policy": document(statements...)})
+}
