@@ -19,9 +19,10 @@ var (
 		ScheduleKeyDeletion SetDeletionProtection SetKeyPolicy TagResource TagResources UntagResource UntagResources UpdateAlias UpdateKeyDescription
 		UpdateRotationPolicy`)
 	readingRAM = prefixed("ram:", `GetAccessKeyLastUsed GetPolicy GetPolicyVersion GetUser ListAccessKeys ListEntitiesForPolicy ListGroupsForUser
-		ListPolicies ListPoliciesForUser ListPolicyVersions ListUsers`)
+		ListPolicies ListPoliciesForUser ListPolicyVersions ListTagResources ListUsers`)
 	managingRAM = prefixed("ram:", `AttachPolicyToUser CreateAccessKey CreatePolicy CreatePolicyVersion CreateUser DeleteAccessKey DeleteLoginProfile
-		DeletePolicy DeletePolicyVersion DeleteUser DetachPolicyFromUser RestrictUser SetDefaultPolicyVersion UnbindMFADevice UpdateAccessKey UpdateUser`)
+		DeletePolicy DeletePolicyVersion DeleteUser DetachPolicyFromUser RestrictUser SetDefaultPolicyVersion UnbindMFADevice UpdateAccessKey
+		UpdatePolicyDescription UpdateUser`)
 	operating = prefixed("meridian:", `DescribeCluster SaveBackup`)
 )
 

@@ -115,6 +115,19 @@ func createPolicyVersion(c *Call, _ *store.View, set *storepb.SetNamedPolicy) er
 	return nil
 }
 
+func updatePolicyDescription(c *Call, _ *store.View, set *storepb.SetNamedPolicy) error {
+	set.Policy.Description = c.value("NewDescription")
+	c.Answer.Object("Policy")
+	c.policyMembers(set.Policy)
+	c.Answer.End()
+	return nil
+}
+
+func listNoTags(_ context.Context, c *Call) error {
+	c.Answer.Text("NextToken", "")
+	return nil
+}
+
 func versionWord(number uint32) string { return "v" + decimal(int64(number)) }
 
 func (c *Call) findPolicyVersion(p *storepb.NamedPolicy) (*storepb.PolicyVersion, error) {

@@ -29,6 +29,18 @@ var namedPolicyActions = []Action{
 		Errors:  []string{wire.CodeInvalidParameterPolicyType},
 	},
 	{
+		Name: "UpdatePolicyDescription", Kind: KindWrite, Handle: changingPolicy(updatePolicyDescription), RAM: ram("UpdatePolicyDescription", ResourcePolicy),
+		Summary: "Changes the description of a custom policy.",
+		Params:  []ParamSpec{policyNameParam, {Name: "NewDescription", Required: true, AllowEmpty: true, Max: 1024}},
+		Answers: under("Policy", policyAnswer),
+		Errors:  []string{wire.CodeEntityNotExistPolicy},
+	},
+	{
+		Name: "ListTagResources", Kind: KindRead, Handle: listNoTags, RAM: ram("ListTagResources", ResourcePolicies),
+		Summary: "Answers no tags, for policies and users have none. Terraform asks whenever it reads a policy.",
+		Answers: []Member{{"NextToken", "string", "empty"}},
+	},
+	{
 		Name: "DeletePolicy", Kind: KindWrite, Handle: changingPolicy(deletePolicy), RAM: ram("DeletePolicy", ResourcePolicy),
 		Summary: "Deletes a custom policy that no user has.",
 		Params:  []ParamSpec{policyNameParam, {Name: "CascadingDelete", Type: TypeBoolean, Default: "false", Note: "also if it has several versions"}},
