@@ -1,11 +1,14 @@
 package classic
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/aliyun/alibaba-cloud-sdk-go/sdk"
 	"github.com/aliyun/alibaba-cloud-sdk-go/sdk/auth/credentials"
 	"github.com/aliyun/alibaba-cloud-sdk-go/services/kms"
+	"github.com/aliyun/alibaba-cloud-sdk-go/services/ram"
+	"github.com/aliyun/alibaba-cloud-sdk-go/services/sts"
 )
 
 // TestActions has every node of a region do every action of the contract. Each call goes to the node after the one before,
@@ -50,16 +53,33 @@ type caller struct {
 	variant
 	region    region
 	client    *kms.Client
+	ram       *ram.Client
+	sts       *sts.Client
 	transport *recorder
 	next      int // the node of the next call
 }
 
 func newCaller(t *testing.T, v variant, r region, start int, transport *recorder) *caller {
 	t.Helper()
-	client, err := kms.NewClientWithOptions(r.ID, sdk.NewConfig(), credentials.NewAccessKeyCredential(r.AccessKeyID, r.AccessKeySecret))
-	if err != nil {
+	key := credentials.NewAccessKeyCredential(r.AccessKeyID, r.AccessKeySecret)
+	c := &caller{T: t, variant: v, region: r, transport: transport, next: start % len(r.Endpoints)}
+	var errKMS, errRAM, errSTS error
+	c.client, errKMS = kms.NewClientWithOptions(r.ID, sdk.NewConfig(), key)
+	c.ram, errRAM = ram.NewClientWithOptions(r.ID, sdk.NewConfig(), key)
+	c.sts, errSTS = sts.NewClientWithOptions(r.ID, sdk.NewConfig(), key)
+	if err := errors.Join(errKMS, errRAM, errSTS); err != nil {
 		t.Fatal(err)
 	}
-	client.SetTransport(transport)
-	return &caller{T: t, variant: v, region: r, client: client, transport: transport, next: start % len(r.Endpoints)}
+	c.client.SetTransport(transport)
+	c.ram.SetTransport(transport)
+	c.sts.SetTransport(transport)
+	return c
+}
+
+// as is the caller with another access key.
+func (c *caller) as(key ram.AccessKey) *caller {
+	c.Helper()
+	r := c.region
+	r.AccessKeyID, r.AccessKeySecret = key.AccessKeyId, key.AccessKeySecret
+	return newCaller(c.T, c.variant, r, c.next, c.transport)
 }

@@ -65,7 +65,13 @@ func untyped(c, _ *caller) {
 // ask sends a request to the next node and reads the answer.
 func (c *caller) ask(action, place string, parameters map[string]string, answer any) {
 	c.Helper()
-	response, err := c.client.ProcessCommonRequest(c.common(action, place, parameters))
+	c.askFor(c.common(action, place, parameters), answer)
+}
+
+func (c *caller) askFor(request *requests.CommonRequest, answer any) {
+	c.Helper()
+	action := request.ApiName
+	response, err := c.client.ProcessCommonRequest(request)
 	if err != nil {
 		c.Fatalf("%s: %v", action, err)
 	}
@@ -80,6 +86,17 @@ func (c *caller) ask(action, place string, parameters map[string]string, answer 
 	if err != nil {
 		c.Fatalf("%s answers %s: %v", action, response.GetHttpContentString(), err)
 	}
+}
+
+// Versions of the APIs beside that of KMS.
+const ramVersion, ownVersion = "2015-05-01", "2026-11-01"
+
+// commonOf is common for another API.
+func (c *caller) commonOf(version, action, place string, parameters map[string]string) *requests.CommonRequest {
+	c.Helper()
+	request := c.common(action, place, parameters)
+	request.Version = version
+	return request
 }
 
 // common makes a request for the next node, with its parameters in the query, in the form, or in turns in both.

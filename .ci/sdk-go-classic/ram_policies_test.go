@@ -1,0 +1,130 @@
+package classic
+
+import (
+	"slices"
+
+	"github.com/aliyun/alibaba-cloud-sdk-go/sdk/requests"
+	"github.com/aliyun/alibaba-cloud-sdk-go/services/ram"
+)
+
+const (
+	describing = `{"Version":"1","Statement":[{"Effect":"Allow","Action":"kms:DescribeKey","Resource":"*"}]}`
+	// Terraform compares a document with what it wrote.
+	indented = "{\n\t\"Statement\": [{\"Action\": [\"kms:List*\"], \"Effect\": \"Allow\", \"Resource\": [\"*\"]}],\n\t\"Version\": \"1\"\n}\n"
+)
+
+// namedPolicies follows a policy for users from its making to its deletion.
+func namedPolicies(c *caller) {
+	create := ram.CreateCreatePolicyRequest()
+	create.PolicyName, create.Description, create.PolicyDocument = "classic-"+randomHex(8), "keys & <names>", describing
+	policy := must(c, c.ram.CreatePolicy, create.RpcRequest, create).Policy
+	same(c, "CreatePolicy", policy, ram.Policy{
+		PolicyName: create.PolicyName, PolicyType: "Custom", Description: create.Description, DefaultVersion: "v1",
+		CreateDate: c.recent(policy.CreateDate), UpdateDate: policy.CreateDate,
+	})
+	got := c.getPolicy("Custom", policy.PolicyName)
+	same(c, "GetPolicy", got.Policy, policy)
+	same(c, "its version", got.DefaultPolicyVersion,
+		ram.DefaultPolicyVersion{VersionId: "v1", IsDefaultVersion: true, PolicyDocument: describing, CreateDate: policy.CreateDate})
+	all := c.listPolicies()
+	for _, want := range []ram.Policy{policy, c.getPolicy("System", "AliyunKMSFullAccess").Policy} {
+		same(c, "ListPolicies has "+want.PolicyName, slices.Contains(all, want), true)
+	}
+	attachments(c, policy)
+	policyVersions(c, policy.PolicyName)
+
+	remove := ram.CreateDeletePolicyRequest()
+	remove.PolicyName = policy.PolicyName
+	must(c, c.ram.DeletePolicy, remove.RpcRequest, remove)
+	same(c, "policies that are left", len(c.listPolicies()), len(all)-1)
+}
+
+func attachments(c *caller, policy ram.Policy) {
+	name := c.newUser()
+	c.attach(name, policy.PolicyName)
+	same(c, "AttachmentCount", c.getPolicy("Custom", policy.PolicyName).Policy.AttachmentCount, 1)
+	held := only(c, "policies of the user", c.policiesOf(name))
+	policy.AttachDate = c.recent(held.AttachDate)
+	same(c, "ListPoliciesForUser", held, policy)
+
+	list := ram.CreateListEntitiesForPolicyRequest()
+	list.PolicyType, list.PolicyName = "Custom", policy.PolicyName
+	entities := must(c, c.ram.ListEntitiesForPolicy, list.RpcRequest, list)
+	holder := only(c, "users of the policy", entities.Users.User)
+	same(c, "ListEntitiesForPolicy", holder, ram.User{UserId: holder.UserId, UserName: name, AttachDate: held.AttachDate})
+	same(c, "groups and roles", len(entities.Groups.Group)+len(entities.Roles.Role), 0)
+
+	detach := ram.CreateDetachPolicyFromUserRequest()
+	detach.UserName, detach.PolicyType, detach.PolicyName = name, "Custom", policy.PolicyName
+	must(c, c.ram.DetachPolicyFromUser, detach.RpcRequest, detach)
+	same(c, "policies that the user still has", len(c.policiesOf(name)), 0)
+}
+
+func policyVersions(c *caller, name string) {
+	second := c.createPolicyVersion(name, indented)
+	same(c, "CreatePolicyVersion", second, ram.PolicyVersion{VersionId: "v2", PolicyDocument: indented, CreateDate: c.recent(second.CreateDate)})
+	get := ram.CreateGetPolicyVersionRequest()
+	get.PolicyType, get.PolicyName, get.VersionId = "Custom", name, "v2"
+	same(c, "GetPolicyVersion", must(c, c.ram.GetPolicyVersion, get.RpcRequest, get).PolicyVersion, second)
+
+	set := ram.CreateSetDefaultPolicyVersionRequest()
+	set.PolicyName, set.VersionId = name, "v2"
+	must(c, c.ram.SetDefaultPolicyVersion, set.RpcRequest, set)
+	remove := ram.CreateDeletePolicyVersionRequest()
+	remove.PolicyName, remove.VersionId = name, "v1"
+	must(c, c.ram.DeletePolicyVersion, remove.RpcRequest, remove)
+
+	list := ram.CreateListPolicyVersionsRequest()
+	list.PolicyType, list.PolicyName = "Custom", name
+	second.IsDefaultVersion = true
+	same(c, "ListPolicyVersions", only(c, "versions", must(c, c.ram.ListPolicyVersions, list.RpcRequest, list).PolicyVersions.PolicyVersion), second)
+}
+
+func (c *caller) createPolicy(document string) string {
+	c.Helper()
+	request := ram.CreateCreatePolicyRequest()
+	request.PolicyName, request.PolicyDocument = "classic-"+randomHex(8), document
+	return must(c, c.ram.CreatePolicy, request.RpcRequest, request).Policy.PolicyName
+}
+
+func (c *caller) getPolicy(kind, name string) *ram.GetPolicyResponse {
+	c.Helper()
+	request := ram.CreateGetPolicyRequest()
+	request.PolicyType, request.PolicyName = kind, name
+	return must(c, c.ram.GetPolicy, request.RpcRequest, request)
+}
+
+func (c *caller) listPolicies() (all []ram.Policy) {
+	c.Helper()
+	for marker, more := "", true; more; {
+		request := ram.CreateListPoliciesRequest()
+		request.Marker, request.MaxItems = marker, requests.NewInteger(3)
+		page := must(c, c.ram.ListPolicies, request.RpcRequest, request)
+		if page.IsTruncated && (len(page.Policies.Policy) != 3 || page.Marker == marker) {
+			c.Fatalf("ListPolicies from %q: %s", marker, page.GetHttpContentString())
+		}
+		all, marker, more = append(all, page.Policies.Policy...), page.Marker, page.IsTruncated
+	}
+	return all
+}
+
+func (c *caller) createPolicyVersion(name, document string) ram.PolicyVersion {
+	c.Helper()
+	request := ram.CreateCreatePolicyVersionRequest()
+	request.PolicyName, request.PolicyDocument = name, document
+	return must(c, c.ram.CreatePolicyVersion, request.RpcRequest, request).PolicyVersion
+}
+
+func (c *caller) attach(user, policy string) {
+	c.Helper()
+	request := ram.CreateAttachPolicyToUserRequest()
+	request.UserName, request.PolicyType, request.PolicyName = user, "Custom", policy
+	must(c, c.ram.AttachPolicyToUser, request.RpcRequest, request)
+}
+
+func (c *caller) policiesOf(user string) []ram.Policy {
+	c.Helper()
+	request := ram.CreateListPoliciesForUserRequest()
+	request.UserName = user
+	return must(c, c.ram.ListPoliciesForUser, request.RpcRequest, request).Policies.Policy
+}
