@@ -23,11 +23,18 @@ func (a *applier) overtaken(c *storepb.Command) bool {
 	case *storepb.Command_SetKeyPolicy:
 		p := b.SetKeyPolicy
 		return p.SeenAt != 0 && a.termsChanged(p.KeyId) > p.SeenAt
-	case *storepb.Command_DeleteAlias: // it was judged for the key behind the alias
-		_, id, err := a.alias(b.DeleteAlias.Name)
-		return c.Grounds != nil && err == nil && !slices.ContainsFunc(c.Grounds.KeyIds, func(judged []byte) bool { return bytes.Equal(judged, id[:]) })
+	case *storepb.Command_DeleteAlias:
+		return a.aliasMoved(b.DeleteAlias.Name, c.Grounds)
+	case *storepb.Command_UpdateAlias:
+		return a.aliasMoved(b.UpdateAlias.Name, c.Grounds)
 	}
 	return false
+}
+
+// aliasMoved reports whether an alias is of a key that a user's command was not judged for.
+func (a *applier) aliasMoved(name string, g *storepb.Grounds) bool {
+	_, id, err := a.alias(name)
+	return g != nil && err == nil && !slices.ContainsFunc(g.KeyIds, func(judged []byte) bool { return bytes.Equal(judged, id[:]) })
 }
 
 // stand reports whether access key, user, its policies and the terms of the keys are as they were judged.

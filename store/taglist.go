@@ -17,6 +17,8 @@ type TagQuery struct {
 	From  TagPosition    // only rows behind it
 	Limit int            // of the rows of one answer
 	Scan  int            // of the keys looked at for one answer without Keys; 0: no limit
+	// Shown, if set, leaves out keys as Have does: the pages tell nothing of their tags.
+	Shown func(crypto.KeyID) (bool, error)
 }
 
 // TagMatch is what a tag is compared with.
@@ -174,7 +176,13 @@ func (l *tagList) addKey(id crypto.KeyID) error {
 	if err != nil {
 		return err
 	}
-	if !hasAll(tags, l.query.Have) {
+	listed := hasAll(tags, l.query.Have)
+	if listed && l.query.Shown != nil {
+		if listed, err = l.query.Shown(id); err != nil {
+			return err
+		}
+	}
+	if !listed {
 		if n := len(tags); n > 0 && l.next.behind(id, tags[n-1].Key) {
 			l.next = TagPosition{id, tags[n-1].Key}
 		}
