@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"maps"
+	"slices"
 	"time"
 
 	"meridian/cluster"
@@ -61,14 +62,24 @@ func (m *Memory) load(path string) error {
 	if err == nil {
 		err = json.Unmarshal(text, &u)
 	}
+	if err == nil && !u.plausible() {
+		err = errors.New(path + " holds a time that is none")
+	}
 	if err != nil {
 		return err
 	}
-	m.since = u.Since
+	m.since = u.Since.UTC()
 	for id, at := range u.Used {
 		m.Used(id, time.Unix(at, 0))
 	}
 	return nil
+}
+
+// plausible is false for a file that would make a node claim to know what it does not, or that JSON can't answer from.
+func (u uses) plausible() bool {
+	const year9999 = 253370764800
+	times := append(slices.Collect(maps.Values(u.Used)), u.Since.Unix())
+	return slices.Min(times) > 0 && slices.Max(times) < year9999
 }
 
 func (m *Memory) uses() uses {

@@ -3,8 +3,10 @@ package access
 import (
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
+	"meridian/store/policy"
 	"meridian/store/storepb"
 )
 
@@ -34,6 +36,15 @@ var SystemPolicies = []*storepb.NamedPolicy{
 	system("AliyunKMSReadOnlyAccess", "Look at every key.", reading),
 	system("AliyunRAMReadOnlyAccess", "Look at users and policies, and have refusals explained.", readingRAM),
 }
+
+// compiledSystem spares each identity its own, which it would need anew after any change to any user.
+var compiledSystem = func() map[string]func() (*policy.Policy, error) {
+	all := map[string]func() (*policy.Policy, error){}
+	for _, p := range SystemPolicies {
+		all[p.Name] = sync.OnceValues(func() (*policy.Policy, error) { return policy.Parse(p.Name, p.Default().Document) })
+	}
+	return all
+}()
 
 // SystemPolicy returns the one of a name, or nil.
 func SystemPolicy(name string) *storepb.NamedPolicy {

@@ -44,31 +44,28 @@ func NewUsers(state State) *Users {
 	return u
 }
 
-// Guess returns the identity of an access key, or nil, by what this node has, and the access index of that. It needs no lease, and
-// nothing may be answered from it: As confirms it, or Fresh a refusal.
-func (u *Users) Guess(ctx context.Context, accessKeyID string) (*Identity, uint64, error) {
+// Guess returns the identity of an access key, or nil, by what this node has. It needs no lease, and nothing may be answered from
+// it: As confirms it, or Find a refusal. The first call after a write opens a view.
+func (u *Users) Guess(ctx context.Context, accessKeyID string) (*Identity, error) {
 	if g := u.newest.Load(); g.seen.Load() == u.state.Applied() {
 		if id, ok := g.byKey.Load(accessKeyID); ok {
-			return id.(*Identity), g.index, nil
+			return id.(*Identity), nil
 		}
 	}
-	var id *Identity
-	var index uint64
-	err := u.state.ReadWith(ctx, cluster.ReadOptions{Stale: true}, func(v *store.View) (err error) {
-		index = v.AccessIndex()
+	return u.read(ctx, cluster.ReadOptions{Stale: true}, accessKeyID)
+}
+
+// Find returns the identity that the region has for an access key, or nil. Without a lease it fails at once.
+func (u *Users) Find(ctx context.Context, accessKeyID string) (*Identity, error) {
+	return u.read(ctx, cluster.ReadOptions{AtOnce: true}, accessKeyID)
+}
+
+func (u *Users) read(ctx context.Context, o cluster.ReadOptions, accessKeyID string) (id *Identity, err error) {
+	err = u.state.ReadWith(ctx, o, func(v *store.View) (err error) {
 		id, err = u.find(v, accessKeyID)
 		return err
 	})
-	return id, index, err
-}
-
-// Fresh reports whether the region has an access index still. Without a lease it fails at once.
-func (u *Users) Fresh(ctx context.Context, index uint64) (fresh bool, err error) {
-	err = u.state.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) error {
-		fresh = v.AccessIndex() == index
-		return nil
-	})
-	return fresh, err
+	return id, err
 }
 
 // As returns a user's identity as a view has it; nil if the access key is gone.
@@ -129,8 +126,8 @@ func attached(v *store.View, a *storepb.Attachment) (*policy.Policy, error) {
 	if !a.System {
 		return v.AttachedPolicy(a.Name)
 	}
-	if p := SystemPolicy(a.Name); p != nil {
-		return policy.Parse(p.Name, p.Default().Document)
+	if compiled := compiledSystem[a.Name]; compiled != nil {
+		return compiled()
 	}
 	return nil, fmt.Errorf("access: this build has no system policy %s", a.Name)
 }

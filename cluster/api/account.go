@@ -18,7 +18,7 @@ const (
 	slowRequest   = time.Second // after which a request that waits for its caller gives way
 )
 
-// account is the memory that one request holds: for its address until it is authenticated, then for its access key. While the
+// account is the memory that one request holds: for its address until it is authenticated, then for its user or access key. While the
 // request waits for its caller, that gives way.
 type account struct {
 	server                *Server

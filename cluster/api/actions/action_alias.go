@@ -2,34 +2,43 @@ package actions
 
 import (
 	"context"
+	"errors"
 
-	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
 )
 
 func handleCreateAlias(ctx context.Context, c *Call) error {
-	return c.pointAlias(ctx, func(name string, id crypto.KeyID) *storepb.Command {
-		return &storepb.Command{Body: &storepb.Command_CreateAlias{CreateAlias: &storepb.CreateAlias{
-			Name: name, KeyId: idBytes(id), Limit: uint64(c.service.cfg.Limits.Aliases),
-		}}}
-	})
-}
-
-func handleUpdateAlias(ctx context.Context, c *Call) error {
-	return c.pointAlias(ctx, func(name string, id crypto.KeyID) *storepb.Command {
-		return &storepb.Command{Body: &storepb.Command_UpdateAlias{UpdateAlias: &storepb.UpdateAlias{Name: name, KeyId: idBytes(id)}}}
-	})
-}
-
-// pointAlias judges the permission on the key of the request, and proposes the command.
-func (c *Call) pointAlias(ctx context.Context, command func(string, crypto.KeyID) *storepb.Command) error {
 	alias := c.Params.Value("AliasName")
 	id, err := c.writtenKey(ctx, "KeyId", c.Action.RAM[0])
 	if err != nil {
 		return err
 	}
-	_, err = c.propose(ctx, command(alias, id), subject{key: id, alias: alias})
+	body := &storepb.CreateAlias{Name: alias, KeyId: idBytes(id), Limit: uint64(c.service.cfg.Limits.Aliases)}
+	_, err = c.propose(ctx, &storepb.Command{Body: &storepb.Command_CreateAlias{CreateAlias: body}}, subject{key: id, alias: alias})
+	return err
+}
+
+// handleUpdateAlias needs the permission on the key that loses the name too: who takes it has its users seal under another key.
+func handleUpdateAlias(ctx context.Context, c *Call) error {
+	alias := c.Params.Value("AliasName")
+	id, err := c.writtenKey(ctx, "KeyId", c.Action.RAM[0])
+	if err == nil && !c.Identity.Root {
+		err = c.judging(ctx, func(v *store.View) error {
+			loser, err := v.Alias(alias)
+			if errors.Is(err, store.ErrAliasNotFound) { // which applying tells
+				return nil
+			} else if err != nil {
+				return err
+			}
+			return c.authorizeKey(v, c.Action.RAM[0].Action, loser, alias)
+		})
+	}
+	if err != nil {
+		return err
+	}
+	body := &storepb.UpdateAlias{Name: alias, KeyId: idBytes(id)}
+	_, err = c.propose(ctx, &storepb.Command{Body: &storepb.Command_UpdateAlias{UpdateAlias: body}}, subject{key: id, alias: alias})
 	return err
 }
 

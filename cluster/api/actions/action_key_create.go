@@ -17,7 +17,11 @@ func handleCreateKey(ctx context.Context, c *Call) error {
 	if err != nil {
 		return err
 	}
-	if body.Policy = c.value(paramPolicy); body.Policy != "" {
+	body.Policy = c.value(paramPolicy)
+	if err := c.authorizeTerms(ctx, body); err != nil {
+		return err
+	}
+	if body.Policy != "" {
 		if body.Principals, err = c.readKeyPolicy(ctx, wire.CodeInvalidParameter); err != nil {
 			return err
 		}
@@ -41,6 +45,23 @@ func handleCreateKey(ctx context.Context, c *Call) error {
 	}
 	c.keyMetadata(k)
 	return nil
+}
+
+// authorizeTerms judges tags and policy of a new key as if they were set afterwards, for both give rights. Conditions see the new tags.
+func (c *Call) authorizeTerms(ctx context.Context, body *storepb.CreateKey) error {
+	tags := map[string]string{}
+	for _, tag := range body.Tags {
+		tags[tag.Key] = tag.Value
+	}
+	return c.judging(ctx, func(v *store.View) (err error) {
+		if len(tags) > 0 {
+			err = c.authorizeTagged(v, "kms:TagResource", c.arn(keyPrefix, "*"), tags)
+		}
+		if err == nil && body.Policy != "" {
+			err = c.authorizeTagged(v, "kms:SetKeyPolicy", c.arn(keyPrefix, "*"), tags)
+		}
+		return err
+	})
 }
 
 // newKey reads what kind of key is asked for, and refuses what does not fit together.

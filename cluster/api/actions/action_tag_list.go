@@ -48,17 +48,13 @@ func handleListTagResources(ctx context.Context, c *Call) error {
 		if err := c.authorizeTagQuery(v, query.Keys); err != nil {
 			return err
 		}
+		query.Shown = func(id crypto.KeyID) (bool, error) { return c.maySee(v, c.Action.RAM[0].Action, id) }
 		rows, next, more, err := v.TagRows(query)
 		if err != nil {
 			return err
 		}
 		c.Answer.List("TagResources", "TagResource")
 		for _, row := range rows {
-			if may, err := c.maySee(v, c.Action.RAM[0].Action, row.KeyID); err != nil {
-				return err
-			} else if !may {
-				continue // its tags are not for this caller
-			}
 			c.Answer.Item()
 			c.Answer.Text("ResourceId", row.KeyID.String())
 			c.Answer.Text("ResourceType", "key")

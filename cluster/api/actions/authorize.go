@@ -23,7 +23,10 @@ func (c *Call) judging(ctx context.Context, f func(*store.View) error) error {
 	if c.Identity.Root {
 		return f(nil)
 	}
-	return c.service.cfg.Backend.ReadWith(ctx, c.Wanted, f)
+	return c.service.cfg.Backend.ReadWith(ctx, c.Wanted, func(v *store.View) error {
+		c.Denial = nil // of a view that proved too old
+		return f(v)
+	})
 }
 
 // confirmCaller takes the identity that a view has for the access key.
@@ -72,10 +75,7 @@ func (c *Call) resource(form Resource) string {
 	case ResourceUser:
 		return c.userResource(c.userName())
 	case ResourcePolicy:
-		if c.isSystemPolicy() {
-			return "acs:ram:*:system:policy/" + c.value(paramPolicyName)
-		}
-		return "acs:ram:*:" + c.service.cfg.Account + ":policy/" + c.value(paramPolicyName)
+		return c.policyResource(c.value(paramPolicyName), c.isSystemPolicy())
 	}
 	return strings.Replace(strings.Replace(string(form), "REGION", c.service.cfg.RegionID, 1), "ACCOUNT", c.service.cfg.Account, 1)
 }
@@ -84,12 +84,23 @@ func (c *Call) userResource(name string) string {
 	return "acs:ram:*:" + c.service.cfg.Account + ":user/" + name
 }
 
+func (c *Call) policyResource(name string, system bool) string {
+	if system {
+		return "acs:ram:*:system:policy/" + name
+	}
+	return "acs:ram:*:" + c.service.cfg.Account + ":policy/" + name
+}
+
 // authorize judges an action on what is no key.
 func (c *Call) authorize(v *store.View, action, resource string) error {
+	return c.authorizeTagged(v, action, resource, nil)
+}
+
+func (c *Call) authorizeTagged(v *store.View, action, resource string, tags map[string]string) error {
 	if err := c.confirmCaller(v); err != nil || c.Identity.Root {
 		return err
 	}
-	if r := c.request(action, resource, nil); !policy.Allowed(&r, c.Identity.Policies, nil) {
+	if r := c.request(action, resource, tags); !policy.Allowed(&r, c.Identity.Policies, nil) {
 		c.noteDenial(&r, crypto.KeyID{}, nil)
 		return c.errDenied(action, resource)
 	}
@@ -105,11 +116,11 @@ func (c *Call) authorizeKey(v *store.View, action string, id crypto.KeyID, alias
 	if err = cmp.Or(err, c.confirmCaller(v)); err != nil {
 		return err
 	}
-	if c.grounds != nil {
-		c.grounds.KeyIds = append(c.grounds.KeyIds, idBytes(id))
-	}
 	r := c.request(action, c.keyARN(id), terms.Tags)
 	if policy.Allowed(&r, c.Identity.Policies, terms.Policy) {
+		if c.grounds != nil {
+			c.grounds.KeyIds = append(c.grounds.KeyIds, idBytes(id))
+		}
 		return nil
 	}
 	if c.noteDenial(&r, id, terms.Policy); alias != "" {
@@ -120,11 +131,14 @@ func (c *Call) authorizeKey(v *store.View, action string, id crypto.KeyID, alias
 
 // maySee is authorizeKey for a part of an answer, which is left out and not refused.
 func (c *Call) maySee(v *store.View, action string, id crypto.KeyID) (bool, error) {
-	err := c.authorizeKey(v, action, id, "")
-	if c.Denial = nil; errors.Is(err, &wire.Error{Code: wire.CodeForbiddenNoPermission}) {
+	return c.unlessDenied(c.authorizeKey(v, action, id, ""))
+}
+
+func (c *Call) unlessDenied(verdict error) (allowed bool, _ error) {
+	if c.Denial = nil; errors.Is(verdict, &wire.Error{Code: wire.CodeForbiddenNoPermission}) {
 		return false, nil
 	}
-	return err == nil, err
+	return verdict == nil, verdict
 }
 
 func (c *Call) request(action, resource string, tags map[string]string) policy.Request {

@@ -180,6 +180,9 @@ func (c *Call) nameRefusal(v *store.View, name keyName, param, action string) er
 		resource = c.arn(keyPrefix, name.text)
 	}
 	if err := c.authorize(v, action, resource); err != nil {
+		if c.Denial != nil && name.kind == nameNothing { // it may be a secret in the wrong place
+			c.Denial.Resource = c.arn(keyPrefix, "(no key id)")
+		}
 		return err
 	}
 	return c.errKeyNotFound(name.text)

@@ -88,18 +88,24 @@ func (c *Call) answerRefusal(ctx context.Context, node string, r *access.Refusal
 	return c.answerDenial(ctx, r.Denial)
 }
 
+// hideStatement takes the text out of a denial unless the caller may read the policy that it is of.
+func (c *Call) hideStatement(v *store.View, d *access.Denial) error {
+	var verdict error
+	if d.Policy == "" {
+		verdict = c.authorizeKey(v, "kms:GetKeyPolicy", d.Key, "")
+	} else {
+		verdict = c.authorize(v, "ram:GetPolicy", c.policyResource(d.Policy, access.SystemPolicy(d.Policy) != nil))
+	}
+	may, err := c.unlessDenied(verdict)
+	if !may {
+		d.Text = ""
+	}
+	return err
+}
+
 func (c *Call) answerDenial(ctx context.Context, d *access.Denial) error {
-	if d.Statement > 0 && d.Policy == "" {
-		err := c.judging(ctx, func(v *store.View) error {
-			may, err := c.maySee(v, "kms:GetKeyPolicy", d.Key)
-			if !may {
-				d.Text = ""
-			}
-			return err
-		})
-		if err != nil {
-			return err
-		}
+	if err := c.judging(ctx, func(v *store.View) error { return c.hideStatement(v, d) }); err != nil {
+		return err
 	}
 	a, decision := c.Answer, "NotAllowed"
 	if d.RootOnly {

@@ -37,10 +37,21 @@ func (c *Call) checkRate() *wire.Error {
 	found, ok := limiters.Load(name)
 	if !ok || found.(*rate.Limiter).Burst() != int(perSecond) {
 		limiters.CompareAndDelete(name, found)
+		c.service.dropIdleLimiters()
 		found, _ = limiters.LoadOrStore(name, rate.NewLimiter(rate.Limit(perSecond), int(perSecond)))
 	}
 	if found.(*rate.Limiter).AllowN(c.service.cfg.Now(), 1) {
 		return nil
 	}
 	return wire.Throttled(string(c.Owner())+" may make "+decimal(int64(perSecond))+" "+kind+" calls a second on a node", time.Second)
+}
+
+// dropIdleLimiters keeps those of users that are gone from piling up. One that has been full for a minute is as good as a new one.
+func (s *Service) dropIdleLimiters() {
+	before := s.cfg.Now().Add(-time.Minute)
+	for name, found := range s.limiters.Range {
+		if l := found.(*rate.Limiter); l.TokensAt(before) >= float64(l.Burst()) {
+			s.limiters.CompareAndDelete(name, found)
+		}
+	}
 }

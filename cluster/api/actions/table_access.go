@@ -32,7 +32,7 @@ var accessActions = []Action{
 			{"Action", "string", "only if one was missing"}, {"Resource", "string", "as it was judged: the key behind an alias"},
 			{"Decision", "string", "Denied by the statement; NotAllowed by any, and the statement came nearest; RootOnly"},
 			{"PolicyName", "string", "empty: the key's policy"}, {"StatementNumber", "integer", "from 1; 0: none allows the user anything"},
-			{"Statement", "string", "its first 1024 bytes; of a key's policy only with kms:GetKeyPolicy"},
+			{"Statement", "string", "its first 1024 bytes; only with ram:GetPolicy on that policy, or kms:GetKeyPolicy on the key"},
 			{"Mismatches.Mismatch[]", "string", "Action, Resource, or operator and key of a condition"},
 		})...),
 		Errors: []string{wire.CodeForbiddenResourceNotFound},

@@ -15,7 +15,7 @@ var aliasActions = []Action{
 	},
 	{
 		Name: "UpdateAlias", Kind: KindWrite, Handle: handleUpdateAlias, RAM: RAM{onKey("UpdateAlias"), onAlias("UpdateAlias")},
-		Summary: "Moves a name to another key.",
+		Summary: "Moves a name to another key. The permission is needed on both keys.",
 		Params:  []ParamSpec{aliasParam, keyIDParam}, States: editStates,
 		Errors: keyErrors(wire.CodeForbiddenAliasNotFound, wire.CodeRejectedPendingDeletion, wire.CodeInvalidParameter),
 	},

@@ -9,7 +9,7 @@ import (
 var keyActions = []Action{
 	{
 		Name: "CreateKey", Kind: KindWrite, Handle: handleCreateKey, RAM: RAM{onKeys("CreateKey")},
-		Summary: "Makes a key and, unless its material is to be imported, its first version.",
+		Summary: "Makes a key and, unless its material is to be imported, its first version. Tags need kms:TagResource and Policy needs kms:SetKeyPolicy, on all keys that have those tags.",
 		Params: []ParamSpec{
 			description,
 			{Name: "KeySpec", Default: specAES256, Enum: keySpecNames},

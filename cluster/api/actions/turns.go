@@ -47,7 +47,7 @@ func (c *Call) inTurn(ctx context.Context, t *turns, owner share.Owner, work fun
 		failed = work()
 	})
 	if errors.Is(err, share.ErrBusy) {
-		return wire.Throttled(t.what+" of this access key come faster than this node does them", time.Second)
+		return wire.Throttled(t.what+" of "+string(c.Owner())+" come faster than this node does them", time.Second)
 	}
 	return cmp.Or(err, failed)
 }

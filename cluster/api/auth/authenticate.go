@@ -1,7 +1,6 @@
 package auth
 
 import (
-	"cmp"
 	"time"
 
 	"meridian/cluster/access"
@@ -56,21 +55,22 @@ func (v *Verifier) identify(x *wire.Request, now time.Time) (*access.Identity, e
 	if id, ok := v.root.Lookup(x.Claim.AccessKeyID); ok {
 		return id, v.signedBy(x, id, now)
 	}
-	const tries = 3
-	for range tries {
-		id, index, err := v.users.Guess(x.HTTP.Context(), x.Claim.AccessKeyID)
-		if err != nil {
-			return nil, err
-		}
-		refused := v.signedBy(x, id, now)
-		if refused == nil {
-			return id, nil
-		}
-		if fresh, err := v.users.Fresh(x.HTTP.Context(), index); fresh || err != nil {
-			return id, cmp.Or(err, refused)
-		}
+	guess, err := v.users.Guess(x.HTTP.Context(), x.Claim.AccessKeyID)
+	if err != nil {
+		return nil, err
 	}
-	return nil, wire.Unavailable("access keys are changing", time.Second)
+	refused := v.signedBy(x, guess, now)
+	if refused == nil {
+		return guess, nil
+	}
+	id, err := v.users.Find(x.HTTP.Context(), x.Claim.AccessKeyID)
+	switch {
+	case err != nil:
+		return nil, err
+	case id != guess:
+		refused = v.signedBy(x, id, now)
+	}
+	return id, refused
 }
 
 // Usable refuses an access key that has no identity, is switched off or has ended.
