@@ -78,7 +78,10 @@ func wholeRun() bool {
 
 // unseenCodes compares what the table lists with what was answered.
 func unseenCodes() (faults []string) {
-	for _, a := range actions.KMS() {
+	for _, a := range actions.All() {
+		if a.Version == actions.MeridianVersion { // most are called through the client, which notes nothing
+			continue
+		}
 		for _, code := range a.Errors {
 			place := a.Name + " " + code
 			seen := answeredCodes.of[a.Name][code]

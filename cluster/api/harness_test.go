@@ -63,7 +63,7 @@ func newHarness(tb testing.TB, limits Limits) *harness {
 }
 
 // newServer starts another node on the same region.
-func (h *harness) newServer(tb testing.TB, limits Limits) (*Server, *access.Identity) {
+func (h *harness) newServer(tb testing.TB, limits Limits, changes ...func(*Config)) (*Server, *access.Identity) {
 	tb.Helper()
 	ids, err := access.NewRoot(testAccount, access.Key{ID: testAccessKey, Secret: []byte(testSecret)})
 	if err != nil {
@@ -73,16 +73,28 @@ func (h *harness) newServer(tb testing.TB, limits Limits) (*Server, *access.Iden
 	if limits.VersionInterval == 0 {
 		limits.VersionInterval = -1
 	}
-	s, err := New(Config{
+	cfg := Config{
 		Backend: h.testRegion, RegionID: testRegionID, Account: testAccount, NodeID: "hz-1", Peers: h.peers,
 		Identities: ids, Limits: limits, Hosts: []string{testHost}, Now: h.clock.now, generateKey: fewPairs(),
-	})
+	}
+	for _, change := range changes {
+		change(&cfg)
+	}
+	s, err := New(cfg)
 	if err != nil {
 		tb.Fatal(err)
 	}
 	tb.Cleanup(s.Close)
 	identity, _ := ids.Lookup(testAccessKey)
 	return s, identity
+}
+
+// elsewhere is the harness as it asks a new node.
+func (h *harness) elsewhere(tb testing.TB, changes ...func(*Config)) *harness {
+	tb.Helper()
+	other := *h
+	other.server, other.identity = h.newServer(tb, Limits{}, changes...)
+	return &other
 }
 
 // way says how a request travels and how its answer comes back.
@@ -210,7 +222,7 @@ func (h *harness) send(tb testing.TB, s *Server, w way, request *http.Request) r
 	r := reply{status: recorder.Code, raw: recorder.Body.String(), header: recorder.Header()}
 	var err error
 	switch {
-	case r.header.Get("Content-Type") == batch.ContentType:
+	case r.header.Get("Content-Type") == batch.ContentType, r.header.Get("Content-Type") == actions.BackupType:
 	case w.xml:
 		r.body, err = readXML(r.raw)
 	default:

@@ -20,7 +20,7 @@ import (
 )
 
 // listen serves a face on loopback within the limits of HTTPServer.
-func listen(t *testing.T, s *Server, proxies ...netip.Prefix) string {
+func listen(t testing.TB, s *Server, proxies ...netip.Prefix) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -38,7 +38,7 @@ func listen(t *testing.T, s *Server, proxies ...netip.Prefix) string {
 	return l.Addr().String()
 }
 
-func dial(t *testing.T, addr string) net.Conn {
+func dial(t testing.TB, addr string) net.Conn {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)
 	if err != nil {

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"path/filepath"
@@ -26,6 +27,7 @@ const (
 // wrapped by a real keyring.
 type testRegion struct {
 	store   *store.Store
+	path    string // of the state
 	keyring *crypto.Keyring
 	now     func() time.Time
 
@@ -52,11 +54,17 @@ type testRegion struct {
 	checking func()           // runs in SelfCheck
 	memories []cluster.Memory // of its servers
 	wraps    atomic.Int32
+
+	steps     *[]string              // if set, gets what is asked of the region
+	proposing func(*storepb.Command) // runs between judging and applying
+	behind    *store.View            // what the node has, for reads that need no lease
+	noLease   bool
 }
 
 func newTestRegion(tb testing.TB, now func() time.Time) *testRegion {
 	tb.Helper()
-	s, err := store.Open(store.Config{Path: filepath.Join(tb.TempDir(), "state.db")})
+	path := filepath.Join(tb.TempDir(), "state.db")
+	s, err := store.Open(store.Config{Path: path})
 	if err != nil {
 		tb.Fatalf("open store: %v", err)
 	}
@@ -70,7 +78,7 @@ func newTestRegion(tb testing.TB, now func() time.Time) *testRegion {
 			tb.Errorf("close store: %v", err)
 		}
 	})
-	r := &testRegion{store: s, keyring: keyring, now: now}
+	r := &testRegion{store: s, path: path, keyring: keyring, now: now}
 	result, err := r.Propose(tb.Context(), &storepb.Command{Version: store.CommandVersion, Body: &storepb.Command_InitRegion{InitRegion: &storepb.InitRegion{
 		ClusterId: randomID(), DataEpoch: randomID(), Region: testRegionID, Account: testAccount, FeatureLevel: 1,
 		Keyrings: []*storepb.WrappedKeyring{{Provider: "test", KeyId: "root", Ciphertext: []byte("wrapped keyring")}},
@@ -133,13 +141,48 @@ func randomID() []byte {
 }
 
 func (r *testRegion) Applied() uint64 {
+	if r.behind != nil {
+		return r.behind.Index()
+	}
 	index, _ := r.store.Applied()
 	return index
 }
 
-func (r *testRegion) ReadWith(_ context.Context, _ cluster.ReadOptions, f func(v *store.View) error) error {
-	if r.readErr != nil {
+// The steps that are reads.
+const staleRead, readAtOnce, heldRead = "stale read", "read at once", "read that may be held"
+
+func (r *testRegion) step(name string) {
+	if r.steps != nil {
+		*r.steps = append(*r.steps, name)
+	}
+}
+
+// stepsOf returns what f asks of the region.
+func (r *testRegion) stepsOf(f func()) (steps []string) {
+	r.steps = &steps
+	f()
+	r.steps = nil
+	return steps
+}
+
+func (r *testRegion) ReadWith(_ context.Context, o cluster.ReadOptions, f func(v *store.View) error) error {
+	switch {
+	case o.Stale:
+		r.step(staleRead)
+	case o.AtOnce:
+		r.step(readAtOnce)
+	default:
+		r.step(heldRead)
+	}
+	switch {
+	case r.readErr != nil:
 		return r.readErr
+	case o.Stale && r.behind != nil:
+		return f(r.behind)
+	case o.Stale:
+		return r.view(f)
+	case r.noLease:
+		return cluster.ErrUnavailable
 	}
 	if r.again != nil {
 		_ = r.view(f) // too old: its answer and its error do not count
@@ -162,6 +205,9 @@ func (r *testRegion) view(f func(v *store.View) error) error {
 }
 
 func (r *testRegion) Propose(_ context.Context, c *storepb.Command) (*storepb.Result, error) {
+	if r.step("propose"); r.proposing != nil {
+		r.proposing(c)
+	}
 	if r.fixed != nil {
 		return r.fixed, nil
 	}
@@ -170,6 +216,11 @@ func (r *testRegion) Propose(_ context.Context, c *storepb.Command) (*storepb.Re
 	}
 	if r.proposed != nil {
 		return r.proposed(), nil
+	}
+	if store.LevelOf(c) == store.AccessLevel {
+		if region, _, err := r.store.Region(); err != nil || region.FeatureLevel < store.AccessLevel {
+			return nil, cmp.Or[error](err, &cluster.LevelError{Needed: store.AccessLevel, Levels: cluster.Levels{Region: region.FeatureLevel}})
+		}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -205,7 +256,7 @@ func (r *testRegion) PrivateKey(v *store.View, k *store.Key, version crypto.Vers
 
 // ready makes a key version ready to use, once.
 func ready[T any](r *testRegion, v *store.View, k *store.Key, version crypto.VersionID, make func(crypto.Algorithm, []byte) (T, error)) (key T, err error) {
-	if r.sealed {
+	if r.step("use material"); r.sealed {
 		return key, cluster.ErrSealed
 	}
 	if key, ok := r.ready.Load(version); ok {
@@ -232,14 +283,14 @@ func (r *testRegion) binding(id crypto.KeyID, version crypto.VersionID) crypto.B
 
 func (r *testRegion) Wrap(b crypto.Binding, material []byte) ([]byte, error) {
 	r.wraps.Add(1)
-	if r.sealed {
+	if r.step("wrap"); r.sealed {
 		return nil, cluster.ErrSealed
 	}
 	return r.keyring.Wrap(b, material)
 }
 
 func (r *testRegion) Unwrap(b crypto.Binding, wrapped []byte) (crypto.Secret, error) {
-	if r.sealed {
+	if r.step("unwrap"); r.sealed {
 		return nil, cluster.ErrSealed
 	}
 	return r.keyring.Unwrap(b, wrapped)
@@ -310,6 +361,38 @@ func (r *testRegion) mustPropose(tb testing.TB, c *storepb.Command) {
 	if err != nil || result.Code != storepb.Code_OK {
 		tb.Fatalf("propose: %v, %v", result, err)
 	}
+}
+
+// fill applies many commands in one transaction.
+func (r *testRegion) fill(tb testing.TB, n int, command func(name string) *storepb.Command) {
+	tb.Helper()
+	var entries []store.Entry
+	for i := range n {
+		c := command("filling-" + decimal(int64(i)))
+		c.Version, c.Id, c.StampUnixMs = store.CommandVersion, randomID(), r.now().UnixMilli()
+		data, err := proto.Marshal(c)
+		if err != nil {
+			tb.Fatal(err)
+		}
+		r.index++
+		entries = append(entries, store.Entry{Index: r.index, Term: 1, Kind: store.Command, Data: data})
+	}
+	if results, err := r.store.Apply(entries); err != nil {
+		tb.Fatal(err)
+	} else if results[n-1].Code != storepb.Code_OK {
+		tb.Fatal(results[n-1])
+	}
+}
+
+// fallBehind keeps the node at the present state, as far as it reads without a lease.
+func (r *testRegion) fallBehind(tb testing.TB) {
+	tb.Helper()
+	v, err := r.store.Snapshot()
+	if err != nil {
+		tb.Fatal(err)
+	}
+	tb.Cleanup(func() { v.Close() })
+	r.behind = v
 }
 
 func (r *testRegion) SetMemory(m cluster.Memory) { r.memories = append(r.memories, m) }

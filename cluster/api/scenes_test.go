@@ -37,7 +37,7 @@ func aliasScene(exists, moved bool) scene {
 	}
 }
 
-// scenes has one entry for each action.
+// scenes has one entry for each action of KMS; moreScenes has the others.
 var scenes = map[string]scene{
 	"CreateKey": func(testing.TB, *harness) params {
 		return params{
@@ -155,7 +155,9 @@ var scenes = map[string]scene{
 }
 
 // alwaysRefused are the actions that have no answer but an error.
-var alwaysRefused = map[string]string{"OpenKmsService": wire.CodeForbiddenOpened}
+var alwaysRefused = map[string]string{
+	"OpenKmsService": wire.CodeForbiddenOpened, "DeleteLoginProfile": wire.CodeEntityNotExistUserLoginProfile, "UnbindMFADevice": wire.CodeEntityNotExistUserMFADevice,
+}
 
 // What scenes send.
 const (

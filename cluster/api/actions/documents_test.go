@@ -16,16 +16,21 @@ import (
 type documents struct {
 	Actions []documentedAction
 	States  []map[string]any `json:"state_matrix"`
+	Limits  map[string]any
 }
 
 type documentedAction struct {
 	Name     string
+	Version  string
 	Kind     string
 	Later    bool
 	Params   []documentedParam
 	Response []struct{ Path, Type, Note string }
-	Errors   []struct{ Code string }
-	RAM      struct{ Action, Resource any }
+	Errors   []struct {
+		Code string
+		HTTP int
+	}
+	RAM struct{ Action, Resource any }
 }
 
 type documentedParam struct {
@@ -35,6 +40,7 @@ type documentedParam struct {
 	Default     any
 	Constraints struct {
 		Enum         []string
+		Pattern      string
 		Min, Max     any
 		MinBytes     int64 `json:"min_bytes"`
 		MaxBytes     int64 `json:"max_bytes"`
@@ -50,7 +56,14 @@ type documentedParam struct {
 
 func readDocuments(tb testing.TB) documents {
 	tb.Helper()
-	data, err := os.ReadFile("../testdata/actions.json")
+	d := readDocumentsOf(tb, "actions.json")
+	d.Actions = slices.DeleteFunc(d.Actions, func(a documentedAction) bool { return a.Later })
+	return d
+}
+
+func readDocumentsOf(tb testing.TB, name string) documents {
+	tb.Helper()
+	data, err := os.ReadFile("../testdata/" + name)
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -58,7 +71,6 @@ func readDocuments(tb testing.TB) documents {
 	if err := json.Unmarshal(data, &d); err != nil {
 		tb.Fatal(err)
 	}
-	d.Actions = slices.DeleteFunc(d.Actions, func(a documentedAction) bool { return a.Later })
 	return d
 }
 

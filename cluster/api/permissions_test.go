@@ -1,0 +1,305 @@
+package api
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"testing"
+
+	"meridian/cluster/access"
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/batch"
+	"meridian/cluster/api/wire"
+	"meridian/crypto"
+)
+
+// These tests are driven by the action tables: a new action fails here until it has a permission and a scene.
+
+// eachAction runs f for the actions that need a permission.
+func eachAction(t *testing.T, f func(t *testing.T, a *actions.Action)) {
+	for _, a := range actions.All() {
+		if free := a.Name == "DescribeRegions" || a.Name == "GetCallerIdentity"; free != (len(a.RAM) == 0) {
+			t.Errorf("%s needs %v", a.Name, a.RAM)
+		} else if !free {
+			t.Run(a.Name, func(t *testing.T) { f(t, &a) })
+		}
+	}
+}
+
+// try is call, but takes the refusal of a batch's first row for the answer.
+func (h *harness) try(tb testing.TB, action string, p params) reply {
+	tb.Helper()
+	r := h.call(tb, action, p)
+	if r.header.Get("Content-Type") == batch.ContentType {
+		rows := batch.NewReader([]byte(r.raw))
+		if action == "ExportDataKeys" {
+			rows.Message()
+		}
+		if _, why := rows.Outcome(); why != nil {
+			r.code, r.raw, r.body = why.Code, why.Message, map[string]any{"Message": why.Message}
+		} else if rows.Err() != nil {
+			tb.Fatal(rows.Err())
+		}
+	}
+	return r
+}
+
+func deniedCode(a *actions.Action) string {
+	if a.Version == actions.RAMVersion {
+		return wire.CodeNoPermission
+	}
+	return forbidden
+}
+
+// refused wants a request to be denied, and no more to be asked of the region than reads, which it returns.
+func (h *harness) refused(t *testing.T, a *actions.Action, p params) (r reply, steps []string) {
+	t.Helper()
+	h.ok(t, "GetCallerIdentity", nil) // has the node find the identity
+	steps = h.stepsOf(func() { r = h.try(t, a.Name, p) })
+	if r.code != deniedCode(a) || slices.Contains(steps, "propose") || slices.Contains(steps, "wrap") {
+		t.Errorf("answered %.300q after %q", r.raw, steps)
+	}
+	return r, steps
+}
+
+// naming is a request about a key that exists, the same about one that does not, and the resources that refusals may name.
+type naming struct {
+	there, absent         params
+	resource, absentNamed string
+}
+
+// namings are all the ways in which an action can name the key of its scene.
+func namings(t *testing.T, h *harness, a *actions.Action, p params) (all []naming) {
+	p = with(p, "ProtectedResourceArn", "-", "SourceKeyId", "-")
+	for _, spec := range a.Params {
+		name := strings.Replace(spec.Name, "ResourceId", "ResourceId.1", 1)
+		key := p[name]
+		switch name {
+		case "ProtectedResourceArn":
+			key = p["KeyId"]
+		case "SourceKeyId": // that of the blob would be refused for the blob
+			key = h.newKey(t)
+		}
+		if key == "" || spec.Type != actions.TypeKeyID && name != "ResourceId.1" {
+			continue
+		}
+		add := func(prefix, there, absent, kind string) {
+			rest := with(p, "KeyId", "-")
+			all = append(all, naming{with(rest, name, prefix+there), with(rest, name, prefix+absent), kmsARN + kind + there, kmsARN + kind + absent})
+		}
+		if add(kmsARN+"key/", key, absentKey, "key/"); name != "ProtectedResourceArn" {
+			add("", key, absentKey, "key/")
+		}
+		if spec.Alias {
+			alias := freshAlias()
+			h.ok(t, "CreateAlias", params{"AliasName": alias, "KeyId": key})
+			add("", alias, "alias/absent", "")
+			add(kmsARN, alias, "alias/absent", "")
+		}
+	}
+	if a.Name == "DeleteAlias" {
+		all = append(all, naming{p, with(p, "AliasName", "alias/absent"), kmsARN + p["AliasName"], kmsARN + "alias/absent"})
+	}
+	if key := keyOfBlob(t, p); key != "" {
+		blob := b64(otherKeyIn(string(unb64(t, p["CiphertextBlob"])), key))
+		all = append(all, naming{p, with(p, "CiphertextBlob", blob), kmsARN + "key/" + key, kmsARN + "key/" + absentKey})
+	}
+	if key := p["KeyId"]; a.Rows && key != "" {
+		all = append(all, naming{p, with(p, rowsParam, otherKeyIn(p[rowsParam], key)), kmsARN + "key/" + key, kmsARN + "key/" + absentKey})
+	}
+	return all
+}
+
+func keyOfBlob(t *testing.T, p params) string {
+	if blob, err := crypto.ParseBlob(unb64(t, p["CiphertextBlob"])); err == nil {
+		return blob.KeyID.String()
+	}
+	return ""
+}
+
+// otherKeyIn has bytes name the absent key in place of one.
+func otherKeyIn(raw, key string) string {
+	id, _ := crypto.ParseKeyID(key)
+	absent, _ := crypto.ParseKeyID(absentKey)
+	return strings.Replace(raw, string(id[:]), string(absent[:]), 1)
+}
+
+// Who may not use a key can't tell it from one that is not there: neither by the words, nor by the steps that the node takes.
+func TestEveryActionIsRefusedWithoutPermission(t *testing.T) {
+	h := newHarness(t, Limits{})
+	nobody, almost := h.newUser(t), h.newUser(t)
+	eachAction(t, func(t *testing.T, a *actions.Action) {
+		p := sceneOf(t, h, a)
+		if r, _ := nobody.refused(t, a, p); !strings.HasPrefix(r.message(), principal+"user/"+nobody.user+" may not do ") {
+			t.Error(r.raw)
+		}
+		if forRootAlone(a) {
+			return
+		}
+		all := namings(t, h, a, p)
+		if onKey := a.RAM[0].Resource == actions.ResourceKey; onKey && len(all) == 0 {
+			t.Error("the scene names no key")
+		}
+		for _, n := range all {
+			// All else is allowed, so that it is this name which is refused.
+			denied := n.resource + " " + n.absentNamed
+			if strings.Contains(n.resource, ":alias/") && a.Name != "DeleteAlias" { // which needs the permission on the name itself
+				denied = kmsARN + "key/" + h.ok(t, "DescribeKey", params{"KeyId": n.resource}).text("KeyMetadata.KeyId") + " " + n.absentNamed
+			}
+			almost.may(t, allow("*", "*"), deny("*", denied))
+			for _, u := range []*harness{nobody, almost} {
+				there, stepsThere := u.refused(t, a, n.there)
+				absent, stepsAbsent := u.refused(t, a, n.absent)
+				if strings.Replace(absent.message(), n.absentNamed, n.resource, 1) != there.message() || absent.status != there.status {
+					t.Errorf("a key that is there: %s\none that is not: %s", there.raw, absent.raw)
+				}
+				if u == almost && !strings.HasSuffix(there.message(), " on "+n.resource+".") {
+					t.Errorf("%q does not name %s", there.message(), n.resource)
+				}
+				if !slices.Equal(stepsThere, stepsAbsent) {
+					t.Errorf("steps for %s: %q, for %s: %q", n.resource, stepsThere, n.absentNamed, stepsAbsent)
+				}
+			}
+		}
+	})
+}
+
+// grant is a permission on what a request names.
+type grant struct{ action, resource string }
+
+// grantsFor are those that the table asks for a request.
+func grantsFor(t *testing.T, h *harness, a *actions.Action, p params) (all []grant) {
+	words := strings.NewReplacer("REGION", testRegionID, "ACCOUNT", testAccount, "alias/NAME", p["AliasName"], "USERNAME", p["UserName"], "POLICYNAME", p["PolicyName"])
+	for _, need := range a.RAM {
+		keys := []string{p["KeyId"], p["ResourceId.1"], keyOfBlob(t, p)}
+		switch {
+		case need.Resource != actions.ResourceKey:
+			all, keys = append(all, grant{need.Action, words.Replace(string(need.Resource))}), nil
+		case need.Action == "kms:ReEncryptTo":
+			keys = []string{p["DestinationKeyId"]}
+		case p["AliasName"] != "":
+			keys = append(keys, h.call(t, "DescribeKey", params{"KeyId": p["AliasName"]}).text("KeyMetadata.KeyId"))
+		}
+		for _, key := range without(keys, "") {
+			all = append(all, grant{need.Action, kmsARN + "key/" + key})
+		}
+	}
+	return all
+}
+
+func without(texts []string, text string) []string {
+	return slices.DeleteFunc(texts, func(other string) bool { return other == text })
+}
+
+// needNodes are done in TestUsersOnThreeNodes.
+var needNodes = []string{"DescribeCluster", "SaveBackup"}
+
+func TestEveryActionNeedsExactlyItsPermissions(t *testing.T) {
+	h := newHarness(t, Limits{})
+	u := h.newUser(t)
+	eachAction(t, func(t *testing.T, a *actions.Action) {
+		p := sceneOf(t, h, a)
+		if forRootAlone(a) {
+			u.may(t, allow("* meridian:* "+a.RAM[0].Action, "*"))
+			if r, _ := u.refused(t, a, p); !strings.Contains(r.message(), "for the root alone") {
+				t.Error(r.raw)
+			}
+			return
+		}
+		if a.Name == "CreateKey" { // see TestTermsOfANewKeyNeedPermissions
+			p = with(p, "Tags", "-", "Policy", "-")
+		}
+		var exactly []string
+		for _, g := range grantsFor(t, h, a, p) {
+			exactly = append(exactly, allow(g.action, g.resource))
+			u.may(t, strings.Replace(allow(g.action, "*"), `"Action"`, `"NotAction"`, 1), strings.Replace(allow(g.action, g.resource), `"Resource"`, `"NotResource"`, 1))
+			if r, _ := u.refused(t, a, p); !strings.Contains(r.message(), " "+g.action+" ") {
+				t.Errorf("without %v: %s", g, r.raw)
+			}
+		}
+		if u.may(t, exactly...); !slices.Contains(needNodes, a.Name) {
+			if r := u.try(t, a.Name, p); r.code != alwaysRefused[a.Name] {
+				t.Errorf("with %s: %s", exactly, r.raw)
+			}
+		}
+	})
+}
+
+func TestSystemPolicies(t *testing.T) {
+	var grantable []string
+	for _, a := range actions.All() {
+		for _, need := range a.RAM {
+			if !forRootAlone(&a) {
+				grantable = append(grantable, need.Action)
+			}
+		}
+	}
+	h := newHarness(t, Limits{})
+	encrypt := params{"KeyId": h.newKey(t), "Plaintext": "AA=="}
+	allowed := map[string]string{
+		"AdministratorAccess": "Encrypt ListKeys CreateKey ListUsers", "AliyunKMSFullAccess": "Encrypt ListKeys CreateKey",
+		"AliyunKMSCryptoUserAccess": "Encrypt", "AliyunKMSReadOnlyAccess": "ListKeys", "AliyunRAMReadOnlyAccess": "ListUsers",
+	}
+	for _, p := range access.SystemPolicies {
+		var d struct{ Statement []struct{ Action []string } }
+		if err := json.Unmarshal([]byte(p.Default().Document), &d); err != nil {
+			t.Fatal(err)
+		}
+		for _, action := range d.Statement[0].Action {
+			if !slices.Contains(grantable, action) {
+				t.Errorf("%s names %s, which no action asks of a user", p.Name, action)
+			}
+		}
+		for _, a := range actions.All() {
+			named := len(a.RAM) > 0 && !slices.ContainsFunc(a.RAM, func(need actions.Permission) bool { return !slices.Contains(d.Statement[0].Action, need.Action) })
+			if p.Name == "AdministratorAccess" && !named && len(a.RAM) > 0 && !forRootAlone(&a) || strings.Contains(p.Name, "ReadOnly") && named && a.Kind != actions.KindRead {
+				t.Errorf("%s allows %s: %v", p.Name, a.Name, named)
+			}
+		}
+		u := h.newUser(t)
+		h.ok(t, "AttachPolicyToUser", u.named("PolicyName", p.Name, "PolicyType", "System"))
+		for _, action := range strings.Fields(allowed["AdministratorAccess"]) {
+			if r := u.call(t, action, encrypt); (r.code == "") != strings.Contains(allowed[p.Name], action) {
+				t.Errorf("%s with %s: %s", action, p.Name, r.raw)
+			}
+		}
+	}
+}
+
+// Tags and a policy give rights: who may only make keys sets neither.
+func TestTermsOfANewKeyNeedPermissions(t *testing.T) {
+	h := newHarness(t, Limits{})
+	u, create := h.newUser(t), entry("CreateKey")
+	blue := params{"Tags": `[{"TagKey":"team","TagValue":"blue"}]`}
+	own := document(allow("kms:*", "*", whom("user/"+u.user)))
+	u.may(t, allow("kms:CreateKey", "*"))
+	u.ok(t, "CreateKey", params{"Tags": "[]"})
+	u.refused(t, create, blue)
+	u.refused(t, create, params{"Policy": own})
+	u.refused(t, create, params{"Policy": document(deny("kms:*", "*", whom("user/absent")))}) // which would tell who is a user
+
+	u.may(t, allow("kms:CreateKey", "*"), allow("kms:TagResource kms:SetKeyPolicy", kmsARN+"key/*", when("StringEquals", "kms:tag/team", "blue")))
+	u.refused(t, create, params{"Tags": `[{"TagKey":"team","TagValue":"red"}]`})
+	u.refused(t, create, params{"Policy": own})
+	u.encrypt(t, u.ok(t, "CreateKey", with(blue, "Policy", own)).text("KeyMetadata.KeyId"), "x")
+}
+
+// An access key that nobody has takes the steps of a wrong signature.
+func TestUnknownAccessKeyTakesTheSameSteps(t *testing.T) {
+	h := newHarness(t, Limits{})
+	wrong := h.newUser(t)
+	wrong.ok(t, "GetCallerIdentity", nil)
+	wrong.secret = testSecret
+	unknown := *wrong
+	unknown.accessKey, _ = access.NewAccessKey()
+	for code, u := range map[string]*harness{wire.CodeSignatureDoesNotMatch: wrong, wire.CodeInvalidAccessKeyIdNotFound: &unknown} {
+		h.newKey(t) // after a write the node has to look for both
+		var r reply
+		if steps := h.stepsOf(func() { r = u.fails(t, code, "ListKeys", nil) }); !slices.Equal(steps, []string{staleRead, readAtOnce}) {
+			t.Errorf("%s after %q", code, steps)
+		}
+		if !strings.Contains(r.message(), u.accessKey) || strings.Contains(r.raw, u.user) {
+			t.Errorf("%s does not name what the caller wrote, and that alone", r.raw)
+		}
+	}
+}

@@ -1,0 +1,314 @@
+package api
+
+import (
+	"bytes"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"meridian/cluster/access"
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/wire"
+	"meridian/store/storepb"
+)
+
+func eachRAMAction(t *testing.T, f func(t *testing.T, a *actions.Action)) {
+	for _, a := range actions.All() {
+		if a.Version == actions.RAMVersion || a.Version == actions.STSVersion {
+			t.Run(a.Name, func(t *testing.T) { f(t, &a) })
+		}
+	}
+}
+
+// Answers have the members of the tables, which package actions compares with the documents.
+func TestShapeOfRAM(t *testing.T) {
+	h := newHarness(t, Limits{})
+	h.allowUsers(t)
+	eachRAMAction(t, func(t *testing.T, a *actions.Action) {
+		for _, w := range []way{{method: "POST", v3: true}, {method: "GET", xml: true}} {
+			r := h.callBy(t, w, a.Name, sceneOf(t, h, a))
+			if r.code != alwaysRefused[a.Name] || r.code == "" && w.xml && !strings.HasSuffix(r.raw, "</"+a.Name+"Response>") {
+				t.Fatal(r.raw)
+			} else if r.code != "" {
+				continue
+			}
+			listed := []string{"RequestId"}
+			for _, m := range a.Answers {
+				listed = append(listed, m.Path)
+				values := membersAt(r.body, strings.Split(m.Path, "."))
+				if len(values) == 0 && !strings.HasSuffix(m.Path, "[]") && m.Path != "Marker" {
+					t.Errorf("no %s in %s", m.Path, r.raw)
+				}
+				for _, v := range values {
+					if v != "" || !strings.Contains(m.Note, "empty") {
+						checkMember(t, m.Path, m.Type, v, w.xml)
+					}
+				}
+			}
+			for _, path := range membersOf("", r.body) {
+				if !slices.Contains(listed, path) {
+					t.Errorf("undocumented member %s in %s", path, r.raw)
+				}
+			}
+		}
+	})
+}
+
+// Each code that one parameter brings about, in each action that lists it. TestMain sees to it that none is left out.
+func TestCodesOfRAMParameters(t *testing.T) {
+	h := newHarness(t, Limits{})
+	h.allowUsers(t)
+	causes := map[string][]string{
+		wire.CodeEntityNotExistUser:                      {"UserName", "absent"},
+		wire.CodeEntityNotExistUserAccessKey:             {"UserAccessKeyId", h.newUser(t).accessKey},
+		wire.CodeEntityNotExistPolicy:                    {"PolicyName", "AdministratorAccess"}, // is no custom one
+		wire.CodeEntityNotExistPolicyVersion:             {"VersionId", "v3"},
+		wire.CodeEntityNotExistUserPolicy:                {"PolicyName", "AdministratorAccess", "PolicyType", "System"},
+		wire.CodeEntityAlreadyExistsPolicy:               {"PolicyName", "AdministratorAccess"},
+		wire.CodeDeleteConflictPolicyVersionDefault:      {"VersionId", "v2"},
+		wire.CodeMalformedPolicyDocument:                 {"PolicyDocument", document(allow("*", "*", when("StringEquals", "kms:Colour", "red")))},
+		wire.CodeInvalidParameter:                        {"Status", "active"},
+		wire.CodeInvalidParameterPolicyType:              {"PolicyType", "custom"},
+		wire.CodeInvalidParameterUserNameInvalidChars:    {"UserName", "a*b"},
+		wire.CodeInvalidParameterUserNameLength:          {"UserName", strings.Repeat("x", 65)},
+		wire.CodeInvalidParameterNewUserNameInvalidChars: {"NewUserName", "a/b"},
+		wire.CodeInvalidParameterNewUserNameLength:       {"NewUserName", strings.Repeat("x", 65)},
+		wire.CodeInvalidParameterPolicyNameInvalidChars:  {"PolicyName", "a_b"},
+		wire.CodeInvalidParameterPolicyNameLength:        {"PolicyName", strings.Repeat("x", 129)},
+		wire.CodeInvalidParameterDescriptionLength:       {"Description", strings.Repeat("é", 1025)},
+		wire.CodeInvalidParameterPolicyDocumentLength:    {"PolicyDocument", documentOf(6145)},
+	}
+	eachRAMAction(t, func(t *testing.T, a *actions.Action) {
+		p := sceneOf(t, h, a)
+		before := h.Applied()
+		for _, code := range a.Errors {
+			if causes[code] != nil {
+				h.fails(t, code, a.Name, with(p, causes[code]...))
+			}
+		}
+		for _, spec := range a.Params {
+			if spec.Required || spec.Name == "UserName" { // the root is no user
+				h.fails(t, wire.CodeMissingParameter, a.Name, with(p, spec.Name, "-"))
+			}
+			if past := strings.Repeat("1", int(min(spec.Max, 2000))+1); spec.Type == actions.TypeString && spec.Max > 0 {
+				if r := h.call(t, a.Name, with(p, spec.Name, past)); !strings.HasPrefix(r.code, wire.CodeInvalidParameter) || !strings.Contains(r.message(), spec.Name) {
+					t.Errorf("%s past its limit: %s", spec.Name, r.raw)
+				}
+			}
+		}
+		if h.Applied() != before {
+			t.Error("a refusal has changed the state")
+		}
+	})
+}
+
+func documentOf(bytes int) string {
+	text := document(allow("kms:*", "*"))
+	return text + strings.Repeat(" ", bytes-len(text))
+}
+
+func TestUsersAndPoliciesGoInOrder(t *testing.T) {
+	h := newHarness(t, Limits{})
+	p := userScene()(t, h)
+	taken := h.newUser(t).user
+	h.fails(t, wire.CodeEntityAlreadyExistsUser, "CreateUser", p)
+	h.fails(t, wire.CodeEntityAlreadyExistsUser, "UpdateUser", with(p, "NewUserName", taken))
+	h.fails(t, wire.CodeEntityAlreadyExistsPolicy, "CreatePolicy", with(p, "PolicyDocument", documentOf(100)))
+	h.fails(t, wire.CodeEntityAlreadyExistsUserPolicy, "AttachPolicyToUser", p)
+	h.fails(t, wire.CodeDeleteConflictUserAccessKey, "DeleteUser", p)
+	h.ok(t, "DeleteAccessKey", p)
+	h.fails(t, wire.CodeDeleteConflictUserPolicy, "DeleteUser", p)
+	h.fails(t, wire.CodeDeleteConflictPolicyUser, "DeletePolicy", p)
+	h.ok(t, "DetachPolicyFromUser", p)
+	h.fails(t, wire.CodeDeleteConflictPolicyVersion, "DeletePolicy", p)
+	h.ok(t, "DeletePolicy", with(p, "CascadingDelete", "true"))
+	h.ok(t, "DeleteUser", p)
+	h.fails(t, wire.CodeEntityNotExistUser, "GetUser", p)
+	h.fails(t, wire.CodeEntityNotExistPolicy, "GetPolicy", p)
+}
+
+// pages returns the names of a list, page by page.
+func (h *harness) pages(t *testing.T, action, inner string, p params) (all [][]string) {
+	t.Helper()
+	for more := true; more; {
+		r := h.ok(t, action, p)
+		all = append(all, r.list(strings.TrimPrefix(action, "List"), inner, inner+"Name"))
+		more, p = r.body["IsTruncated"] == true, with(p, "Marker", r.text("Marker"))
+	}
+	return all
+}
+
+func TestLimitsOfUsers(t *testing.T) {
+	h := newHarness(t, Limits{})
+	h.allowUsers(t)
+	h.fill(t, 999, func(name string) *storepb.Command {
+		return &storepb.Command{Body: &storepb.Command_SetUser{SetUser: &storepb.SetUser{Name: name, User: &storepb.User{Id: name, Name: name}, Limit: 999}}}
+	})
+	longest, text := strings.Repeat("x", 64), strings.Repeat("é", 128)
+	h.ok(t, "CreateUser", params{"UserName": longest, "DisplayName": text, "MobilePhone": text, "Email": text, "Comments": text})
+	h.fails(t, wire.CodeLimitExceededUser, "CreateUser", params{"UserName": "more"})
+	r := h.ok(t, "UpdateUser", params{"UserName": longest, "NewUserName": strings.Repeat("y", 64), "NewComments": ""}) // needs no room
+	if r.text("User.Email") != text || r.text("User.Comments") != "" {
+		t.Error(r.raw)
+	}
+	whole, paged := h.pages(t, "ListUsers", "User", params{"MaxItems": "1000"}), h.pages(t, "ListUsers", "User", nil)
+	if len(whole) != 1 || len(whole[0]) != 1000 || len(paged) != 10 || !slices.Equal(slices.Concat(paged...), whole[0]) || !slices.IsSorted(whole[0]) {
+		t.Errorf("%d users on %d pages, and %d pages of 100", len(whole[0]), len(whole), len(paged))
+	}
+	for _, items := range []string{"0", "1001"} {
+		h.fails(t, wire.CodeInvalidParameter, "ListUsers", params{"MaxItems": items})
+	}
+}
+
+func TestLimitsOfPolicies(t *testing.T) {
+	h := newHarness(t, Limits{})
+	u := h.newUser(t)
+	h.fill(t, 1499, func(name string) *storepb.Command {
+		p := &storepb.NamedPolicy{Name: name, DefaultVersion: 1, LastVersion: 1, Versions: []*storepb.PolicyVersion{{Number: 1, Document: documentOf(100)}}}
+		return &storepb.Command{Body: &storepb.Command_SetNamedPolicy{SetNamedPolicy: &storepb.SetNamedPolicy{Name: name, Policy: p, Limit: 1499}}}
+	})
+	p := u.named("PolicyName", strings.Repeat("x", 128), "Description", strings.Repeat("é", 1024), "PolicyDocument", documentOf(6144))
+	h.ok(t, "CreatePolicy", p)
+	h.fails(t, wire.CodeLimitExceededPolicy, "CreatePolicy", with(p, "PolicyName", "more"))
+
+	for range 4 {
+		h.ok(t, "CreatePolicyVersion", p)
+	}
+	h.fails(t, wire.CodeLimitExceededPolicyVersion, "CreatePolicyVersion", p)
+	h.ok(t, "CreatePolicyVersion", with(p, "RotateStrategy", rotateOldest))
+	if got := h.ok(t, "ListPolicyVersions", p).list("PolicyVersions", "PolicyVersion", "VersionId"); strings.Join(got, " ") != "v1 v3 v4 v5 v6" {
+		t.Errorf("versions %v, want the default and the newest", got)
+	}
+
+	for i := range int64(10) {
+		h.ok(t, "AttachPolicyToUser", with(p, "PolicyName", "filling-"+decimal(i)))
+	}
+	h.fails(t, wire.CodeLimitExceededUserPolicy, "AttachPolicyToUser", p)
+	h.ok(t, "AttachPolicyToUser", with(p, "PolicyName", "AdministratorAccess", "PolicyType", "System"))
+
+	system := slices.Concat(h.pages(t, "ListPolicies", "Policy", params{"PolicyType": "System", "MaxItems": "2"})...)
+	custom := slices.Concat(h.pages(t, "ListPolicies", "Policy", params{"PolicyType": "Custom", "MaxItems": "1000"})...)
+	all := slices.Concat(h.pages(t, "ListPolicies", "Policy", params{"MaxItems": "500"})...)
+	if len(system) != len(access.SystemPolicies) || len(custom) != 1500 || !slices.Equal(all, append(system, custom...)) {
+		t.Errorf("%d system and %d custom policies, %d in all", len(system), len(custom), len(all))
+	}
+}
+
+func TestAccessKeysThatEnd(t *testing.T) {
+	const days90 = 90 * 24 * 3600
+	h := newHarness(t, Limits{})
+	u := h.newUser(t, allow("ram:CreateAccessKey", "*"))
+	u.newAccessKey(t)
+	h.fails(t, wire.CodeLimitExceededUserAccessKey, "CreateAccessKey", u.named())
+	for _, seconds := range []int64{0, days90 + 1} {
+		h.fails(t, wire.CodeInvalidParameter, "CreateAccessKey", u.named("DurationSeconds", decimal(seconds)))
+	}
+	u.newAccessKey(t, "DurationSeconds", decimal(days90))
+	job := u.newAccessKey(t, "DurationSeconds", "60")
+	for _, outlasting := range []string{"", "61"} {
+		job.fails(t, wire.CodeInvalidParameter, "CreateAccessKey", params{"UserName": h.newUser(t).user, "DurationSeconds": outlasting})
+	}
+	job.ok(t, "CreateAccessKey", params{"DurationSeconds": "60"})
+	for range 200 - 3 {
+		u.newAccessKey(t, "DurationSeconds", "1")
+	}
+	h.fails(t, wire.CodeLimitExceededUserAccessKey, "CreateAccessKey", u.named("DurationSeconds", "1"))
+
+	end := h.clock.now().Add(61 * time.Second) // the second in which it was made does not count
+	h.clock.advance(61*time.Second - 1)
+	job.ok(t, "GetCallerIdentity", nil)
+	h.clock.advance(1)
+	if r := job.fails(t, wire.CodeForbiddenAccessKey, "GetCallerIdentity", nil); !strings.Contains(r.message(), "ended at "+end.Format(wire.TimeLayout)) {
+		t.Error(r.raw)
+	}
+	h.fails(t, wire.CodeEntityNotExistUserAccessKey, "UpdateAccessKey", job.named("Status", "Active"))
+	u.newAccessKey(t, "DurationSeconds", "1")
+	if left := h.ok(t, "ListAccessKeys", u.named()).list("AccessKeys", "AccessKey", "AccessKeyId"); len(left) != 4 {
+		t.Errorf("%d access keys are left, want 4", len(left))
+	}
+	job.fails(t, wire.CodeInvalidAccessKeyIdNotFound, "GetCallerIdentity", nil)
+}
+
+func TestAccessKeyForV3Only(t *testing.T) {
+	u := newHarness(t, Limits{}).newUser(t).newAccessKey(t, "MinSignature", "v3")
+	u.fails(t, wire.CodeInvalidSignatureMethod, "GetCallerIdentity", nil)
+	if r := u.callBy(t, way{method: "POST", v3: true}, "GetCallerIdentity", nil); r.text("Arn") != principal+"user/"+u.user || r.text("IdentityType") != "RAMUser" {
+		t.Error(r.raw)
+	}
+}
+
+// Who may manage its own access keys and texts gets at no other user's, by no parameter.
+func TestUsersManageThemselvesAlone(t *testing.T) {
+	h := newHarness(t, Limits{})
+	u, other := h.newUser(t), h.newUser(t)
+	u.may(t, allow("ram:*", principal+"user/"+u.user+" acs:ram:*:system:policy/*"))
+	u.ok(t, "CreateAccessKey", nil)
+	if keys := u.ok(t, "ListAccessKeys", nil).list("AccessKeys", "AccessKey", "AccessKeyId"); len(keys) != 2 || keys[0] != u.accessKey {
+		t.Errorf("its own access keys: %v", keys)
+	}
+	u.fails(t, wire.CodeEntityNotExistUserAccessKey, "DeleteAccessKey", params{"UserAccessKeyId": other.accessKey})
+	for _, name := range []string{other.user, "absent"} {
+		if r, _ := u.refused(t, entry("UpdateUser"), u.named("NewUserName", name)); !strings.HasSuffix(r.message(), ramARN+"user/"+name+".") {
+			t.Error(r.raw)
+		}
+	}
+	// The action has no PolicyType, and would change the custom policy.
+	u.refused(t, entry("CreatePolicyVersion"), u.named("PolicyType", "System", "PolicyDocument", documentOf(100), "SetAsDefault", "true"))
+}
+
+func TestSecretIsShownOnce(t *testing.T) {
+	var kept bytes.Buffer // all that the node logs, proposes, remembers and answers later
+	h := newHarness(t, Limits{}).elsewhere(t, func(c *Config) {
+		c.Logger = slog.New(slog.NewTextHandler(&kept, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	})
+	h.proposing = func(c *storepb.Command) {
+		data, err := proto.Marshal(c)
+		if kept.Write(data); err != nil {
+			t.Error(err)
+		}
+	}
+	u := h.newUser(t)
+	refusal := u.fails(t, forbidden, "ListKeys", nil)
+	for _, action := range []string{"GetUser", "ListUsers", "ListAccessKeys", "GetAccessKeyLastUsed", "UpdateAccessKey", "ExplainRefusal"} {
+		kept.WriteString(h.ok(t, action, u.named("Status", "Active", "Request", refusal.text("RequestId"))).raw)
+	}
+	state, err := os.ReadFile(h.path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for where, text := range map[string]string{"the state": string(state), "logs and answers": kept.String() + refusal.raw} {
+		if !strings.Contains(text, u.accessKey) || strings.Contains(text, u.secret) || strings.Contains(text, b64(u.secret[:30])) {
+			t.Errorf("%s must hold the access key's id, and not its secret", where)
+		}
+	}
+	// Neither can hide the other.
+	if _, err := access.NewRoot(testAccount, access.Key{ID: u.accessKey, Secret: []byte(testSecret)}); err == nil || !strings.Contains(err.Error(), "give the root another") {
+		t.Errorf("the root with a user's access key id: %v", err)
+	}
+}
+
+func TestUsersNeedTheirFeatureLevel(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key := h.newKey(t)
+	before := h.Applied()
+	for action, code := range map[string]string{
+		"CreateUser": wire.CodeUnsupportedOperation, "CreatePolicy": wire.CodeUnsupportedOperation,
+		"SetKeyPolicy": wire.CodeMalformedPolicyDocument, "CreateKey": wire.CodeInvalidParameter,
+	} {
+		p := with(newPolicyScene(t, h), "UserName", "a", "KeyId", key, "Policy", document(deny("kms:*", "*", whom("*"))))
+		if action == "SetKeyPolicy" {
+			delete(p, "PolicyName")
+		}
+		if r := h.fails(t, code, action, p); !strings.Contains(r.message(), "feature level 6") {
+			t.Error(r.raw)
+		}
+	}
+	if users := h.ok(t, "ListUsers", nil).list("Users", "User", "UserName"); len(users) > 0 || h.Applied() != before {
+		t.Errorf("users %v, %d writes", users, h.Applied()-before)
+	}
+}

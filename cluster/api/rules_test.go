@@ -1,0 +1,260 @@
+package api
+
+import (
+	"crypto/tls"
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/batch"
+	"meridian/cluster/api/wire"
+)
+
+// encrypts wants Encrypt to be allowed, or denied.
+func (h *harness) encrypts(t *testing.T, allowed bool, key string, more ...string) {
+	t.Helper()
+	h.fails(t, map[bool]string{false: forbidden}[allowed], "Encrypt", with(params{"KeyId": key, "Plaintext": "AA=="}, more...))
+}
+
+func TestPrincipalsOfKeyPolicies(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key := h.newKey(t)
+	named, other, mighty := h.newUser(t), h.newUser(t), h.newUser(t, allow("kms:*", "*"))
+	for _, tt := range []struct {
+		statements           []string
+		named, other, mighty bool
+	}{
+		{[]string{allow("kms:*", "*", whom("*")), allow("kms:*", "*", whom("root")), allow("kms:*", "*", `"Principal":{"RAM":"*"}`)}, false, false, true},
+		{[]string{allow("kms:*", "*", whom("*"), when("Bool", "acs:SecureTransport", "false")), allow("kms:*", "*", whom("user/*"))}, false, false, true},
+		{[]string{allow("kms:Encrypt", "*", whom("user/"+named.user))}, true, false, true},
+		{[]string{allow("kms:Decrypt", "*", whom("user/"+named.user))}, false, false, true},
+		{[]string{allow("kms:*", "*", `"Principal":{"RAM":"acs:ram::1:user/`+named.user+`"}`)}, false, false, true},
+		{[]string{allow("kms:*", "*", whom("user/"+named.user)), deny("kms:Encrypt", "*", whom("user/"+mighty.user))}, true, false, false},
+		{[]string{allow("kms:*", "*", whom("user/"+named.user)), deny("kms:*", "*", whom("*"))}, false, false, false},
+		{[]string{allow("kms:*", "*", whom("user/"+named.user)), deny("kms:*", "*", whom("root"))}, false, false, false},
+	} {
+		t.Log(tt.statements)
+		h.setKeyPolicy(t, key, tt.statements...)
+		named.encrypts(t, tt.named, key)
+		other.encrypts(t, tt.other, key)
+		mighty.encrypts(t, tt.mighty, key)
+		h.encrypts(t, true, key)
+	}
+	// A key's policy gives nothing beyond that key, and a Deny of the user's own wins over it.
+	h.setKeyPolicy(t, key, allow("*", "*", whom("user/"+named.user)))
+	named.encrypts(t, false, h.newKey(t))
+	named.fails(t, forbidden, "ListKeys", nil)
+	named.fails(t, forbidden, "CreateAlias", params{"KeyId": key, "AliasName": "alias/a"})
+	named.may(t, deny("kms:Encrypt", "*"))
+	named.encrypts(t, false, key)
+	h.fails(t, wire.CodeMalformedPolicyDocument, "SetKeyPolicy", params{"KeyId": key, "Policy": document(deny("kms:*", "*", whom("user/absent")))})
+}
+
+func TestKeyPolicyIsBoundToTheUser(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key, first := h.newKey(t), h.userNamed(t, "app")
+	statements := []string{allow("kms:Encrypt", "*", whom("user/app")), allow("kms:Encrypt", "*", whom("user/coming"))}
+	h.setKeyPolicy(t, key, statements...)
+	h.userNamed(t, "coming").encrypts(t, false, key)
+
+	h.ok(t, "UpdateUser", first.named("NewUserName", "renamed"))
+	second := h.userNamed(t, "app")
+	first.encrypts(t, true, key)
+	second.encrypts(t, false, key)
+
+	h.setKeyPolicy(t, key, statements...)
+	first.encrypts(t, false, key)
+	second.encrypts(t, true, key)
+
+	h.ok(t, "DeleteAccessKey", second.named())
+	h.ok(t, "DeleteUser", second.named())
+	h.userNamed(t, "app").encrypts(t, false, key)
+}
+
+func TestOlderKeyPolicyIsNotJudged(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key, statement := h.newKey(t), allow("kms:*", "*", whom("user/app"))
+	h.setKeyPolicy(t, key, statement)
+	u := h.userNamed(t, "app")
+	u.encrypts(t, false, key)
+	h.setKeyPolicy(t, key, statement)
+	u.encrypts(t, true, key)
+}
+
+func TestConditionsOnTheCall(t *testing.T) {
+	h := newHarness(t, Limits{})
+	u, p := h.newUser(t), params{"KeyId": h.newKey(t), "Plaintext": "AA=="}
+	want := func(status int, change func(*http.Request)) {
+		t.Helper()
+		request := u.request(ways[0], "Encrypt", p)
+		change(request)
+		if r := u.send(t, u.server, ways[0], request); r.status != status {
+			t.Errorf("%s, want status %d", r.raw, status)
+		}
+	}
+	u.may(t, allow("kms:Encrypt", "*", when("IpAddress", "acs:SourceIp", "10.0.0.0/8")))
+	want(200, func(r *http.Request) { r.RemoteAddr = "10.1.2.3:1" })
+	want(200, func(r *http.Request) { r.RemoteAddr = "[::ffff:10.1.2.3]:1" })
+	want(403, func(r *http.Request) { r.Header.Set("X-Forwarded-For", "10.1.2.3") })
+	proxy := listen(t, u.server, loopback)
+	for header, wanted := range map[string]int{"TCP4 10.1.2.3 192.0.2.9 1 9410": 200, "TCP4 192.0.2.1 10.1.2.3 1 9410": 403, "UNKNOWN": 403} {
+		if status, err := ask(t, dial(t, proxy), "PROXY "+header+"\r\n"+headOf(u.request(ways[0], "Encrypt", p))); status != wanted {
+			t.Errorf("PROXY %s: %d, %v", header, status, err)
+		}
+	}
+
+	u.may(t, allow("kms:Encrypt", "*", when("Bool", "acs:SecureTransport", "true")))
+	want(200, func(r *http.Request) { r.TLS = new(tls.ConnectionState) })
+	want(403, func(r *http.Request) { r.Header.Set("X-Forwarded-Proto", "https") })
+
+	u.may(t, allow("kms:Encrypt", "*", when("DateLessThan", "acs:CurrentTime", h.clock.now().Add(time.Second).Format(time.RFC3339))))
+	want(200, func(*http.Request) {})
+	want(403, func(*http.Request) { h.clock.advance(time.Second) }) // the request's own date is in time
+}
+
+// headOf is a GET as it travels.
+func headOf(r *http.Request) string {
+	return "GET " + r.URL.RequestURI() + " HTTP/1.1\r\nHost: " + testHost + "\r\n\r\n"
+}
+
+func TestConditionsOnTags(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key := h.newKey(t)
+	blue, notRed := h.newUser(t, allow("kms:*", "*", when("StringEquals", "kms:tag/team", "blue"))), h.newUser(t, allow("kms:*", "*", when("StringNotEquals", "kms:tag/team", "red")))
+	for _, team := range []string{"", "blue", "red", ""} {
+		if team == "" {
+			h.ok(t, "UntagResource", params{"KeyId": key, "TagKeys": `["team"]`})
+		} else {
+			h.ok(t, "TagResource", params{"KeyId": key, "Tags": `[{"TagKey":"team","TagValue":"` + team + `"}]`})
+		}
+		blue.encrypts(t, team == "blue", key)
+		notRed.encrypts(t, team != "red", key)
+	}
+	blue.fails(t, forbidden, "TagResource", params{"KeyId": key, "Tags": `[{"TagKey":"team","TagValue":"blue"}]`})
+}
+
+const pay, shop = `{"app":"pay"}`, `{"app":"shop"}`
+
+func forApp(name string) string { return when("StringEquals", "kms:EncryptionContext:app", name) }
+
+func TestConditionsOnTheContext(t *testing.T) {
+	h := newHarness(t, Limits{})
+	u, key := h.newUser(t, allow("kms:*", "*", forApp("pay"))), h.newKey(t)
+	u.encrypts(t, true, key, "EncryptionContext", `{"a":"","app":"p\u0061y","z":""}`)
+	u.encrypts(t, true, key, "EncryptionContext.app", "pay")
+	u.encrypts(t, true, key, "EncryptionContext.1.Key", "app", "EncryptionContext.1.Value", "pay")
+	u.encrypts(t, false, key, "EncryptionContext", `{"App":"pay"}`)
+	u.encrypts(t, false, key, "SourceEncryptionContext", pay)
+	theirs := params{"CiphertextBlob": h.encrypt(t, key, "x", "EncryptionContext", shop)}
+	u.fails(t, forbidden, "Decrypt", with(theirs, "EncryptionContext", shop))
+	u.fails(t, wire.CodeInvalidParameter, "Decrypt", with(theirs, "EncryptionContext", pay))
+
+	// An action without a context has none: neither one that is sent along, nor that of the call before.
+	for _, action := range []string{"DescribeKey", "DisableKey", "ListKeys", "AsymmetricSign", "GetRandomPassword"} {
+		p := with(scenes[action](t, h), "EncryptionContext", pay)
+		u.encrypts(t, true, key, "EncryptionContext", pay)
+		u.fails(t, forbidden, action, p)
+	}
+}
+
+func TestAliasesAreJudgedByTheirKey(t *testing.T) {
+	h := newHarness(t, Limits{})
+	ours, theirs := h.newKey(t), h.newKey(t)
+	u := h.newUser(t, allow("kms:*", kmsARN+"key/"+ours+" "+kmsARN+"alias/*"))
+	move := func(key string) params { return params{"AliasName": "alias/a", "KeyId": key} }
+	u.fails(t, wire.CodeForbiddenAliasNotFound, "UpdateAlias", move(ours))
+	u.ok(t, "CreateAlias", move(ours))
+	u.encrypts(t, true, "alias/a")
+	h.ok(t, "UpdateAlias", move(theirs))
+	for action, p := range map[string]params{"Encrypt": {"KeyId": "alias/a", "Plaintext": "AA=="}, "UpdateAlias": move(ours), "DeleteAlias": move(ours)} {
+		if r := u.fails(t, forbidden, action, p); !strings.Contains(r.message(), "alias/a") || strings.Contains(r.raw, theirs) {
+			t.Error(r.raw)
+		}
+	}
+}
+
+func TestReEncryptIsJudgedOnBothSides(t *testing.T) {
+	h := newHarness(t, Limits{})
+	from, to, pair := h.newKey(t), h.newKey(t), h.pair(t, "EC_SM2", usageEncrypt, "SM2PKE")
+	u := h.newUser(t, allow("kms:ReEncryptFrom", kmsARN+"key/"+from, forApp("pay")), allow("kms:ReEncryptTo", kmsARN+"key/"+to, forApp("shop")))
+	p := params{"CiphertextBlob": h.encrypt(t, from, "x", "EncryptionContext", pay), "SourceEncryptionContext": pay, "DestinationKeyId": to, "DestinationEncryptionContext": shop}
+	lacks := func(action string, p params) {
+		t.Helper()
+		if r := u.fails(t, forbidden, "ReEncrypt", p); !strings.Contains(r.message(), action) {
+			t.Error(r.raw)
+		}
+	}
+	u.ok(t, "ReEncrypt", p)
+	lacks("ReEncryptTo", with(p, "DestinationEncryptionContext", pay))
+	lacks("ReEncryptTo", with(p, "DestinationKeyId", from))
+	lacks("ReEncryptFrom", with(p, "SourceEncryptionContext", shop, "DestinationEncryptionContext", pay))
+	lacks("ReEncryptFrom", with(p, "CiphertextBlob", h.encrypt(t, to, "x", "EncryptionContext", pay), "SourceKeyId", from))
+
+	// What came under a key pair has no context, and needs no AsymmetricDecrypt.
+	p = with(p, "SourceEncryptionContext", "-", "SourceKeyId", pair["KeyId"], "SourceKeyVersionId", pair["KeyVersionId"], "SourceEncryptionAlgorithm", "SM2PKE",
+		"CiphertextBlob", h.ok(t, "AsymmetricEncrypt", with(pair, "Plaintext", "AA==")).text("CiphertextBlob"))
+	u.may(t, allow("kms:*", "*", forApp("shop")))
+	lacks("ReEncryptFrom", p)
+	u.may(t, allow("kms:ReEncryptFrom", kmsARN+"key/"+pair["KeyId"]), allow("kms:ReEncryptTo", "*", forApp("shop")))
+	lacks("ReEncryptTo", with(p, "DestinationEncryptionContext", pay))
+	u.ok(t, "ReEncrypt", p)
+}
+
+func TestEachRowIsJudgedForItsContext(t *testing.T) {
+	root := newBatches(t)
+	key := root.newKey(t)
+	b := root.as(t, root.newUser(t, allow("kms:*", "*", forApp("pay"))))
+	var rows []sealed
+	var targets []sealedFor
+	contexts := []string{shop, pay, shop, ``, pay}
+	for _, context := range contexts {
+		rows, targets = append(rows, sealed{root.encrypt(t, key, "x", "EncryptionContext", context), context}), append(targets, sealedFor{key, context})
+	}
+	answered := func(action string, body []byte) []outcome {
+		answer, err := b.rows(t, action, body, "EncryptionContext", pay)
+		if _, dry := b.rows(t, action, body, "DryRun", "true"); err != nil || refusal(dry) != wire.CodeAccessDeniedError {
+			t.Fatalf("%s: %v; as a dry run: %v", action, err, dry)
+		}
+		return outcomes(t, batch.NewReader(answer), action == "ImportDataKeys")
+	}
+	message, _ := root.export(t, root.exportBody(t, rows...))
+	tagKey, exported := b.export(t, b.exportBody(t, rows...), "Carries", "tags")
+	for action, all := range map[string][]outcome{
+		"ExportDataKeys": exported,
+		"ImportDataKeys": answered("ImportDataKeys", importBody(t, message, targets...)),
+		"TagDataKeys":    answered("TagDataKeys", append(batch.AppendMessage(nil, tagKey), sealedBody(t, rows...)...)),
+	} {
+		for i, context := range contexts {
+			if want := map[bool]string{false: forbidden}[context == pay]; all[i].code != want {
+				t.Errorf("%s, row %d: %q, want %q", action, i, all[i].code, want)
+			}
+		}
+	}
+}
+
+func TestListsLeaveOut(t *testing.T) {
+	h, all, _ := tagged(t)
+	ours := h.ok(t, "CreateKey", params{"Description": "ours", "Tags": `[{"TagKey":"k0","TagValue":"ours"}]`}).text("KeyMetadata.KeyId")
+	u := h.newUser(t, allow("kms:ListKeys", "*"), allow("kms:DescribeKey kms:ListTagResources", kmsARN+"key/"+ours))
+	// A NextToken would tell that others have the tag.
+	for _, p := range []params{all, with(all, "Tag.1.Key", "k0")} {
+		if r := u.ok(t, "ListTagResources", p); !slices.Equal(r.list("TagResources", "TagResource", "TagValue"), []string{"ours"}) || r.text("NextToken") != "" {
+			t.Errorf("%.300s", r.raw)
+		}
+	}
+	h.newUser(t).fails(t, forbidden, "ListTagResources", all)
+
+	r := u.ok(t, "DescribeKeys", params{"PageSize": "100"})
+	if strings.Count(r.raw, `"KeyState"`) != 1 || !strings.Contains(r.raw, `"ours"`) || strings.Count(r.raw, `"Arn"`) != r.number("TotalCount") {
+		t.Error(r.raw)
+	}
+	h.fails(t, wire.CodeForbiddenResourceNotFound, "ExplainRefusal", params{"Request": r.text("RequestId")}) // what is left out is not refused
+}
+
+func TestSeveralKeysAreTaggedAllOrNone(t *testing.T) {
+	h := newHarness(t, Limits{})
+	p := tagScene(t, h)
+	h.newUser(t, allow("kms:*", kmsARN+"key/"+p["ResourceId.1"])).refused(t, entry("TagResources"), with(p, "ResourceId.2", h.newKey(t)))
+}

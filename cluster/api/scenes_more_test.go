@@ -1,0 +1,133 @@
+package api
+
+import (
+	"testing"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/batch"
+)
+
+// userScene is a user with an access key and a policy of two versions, the second of which counts.
+func userScene(more ...string) scene {
+	return func(tb testing.TB, h *harness) params {
+		u := h.newUser(tb, allow("kms:ListKeys", "*"))
+		u.may(tb, allow("kms:ListAliases", "*"))
+		return u.named(more...)
+	}
+}
+
+// after is a scene in which an action has been done.
+func after(s scene, action string) scene {
+	return func(tb testing.TB, h *harness) params {
+		p := s(tb, h)
+		h.ok(tb, action, p)
+		return p
+	}
+}
+
+func emptyScene(testing.TB, *harness) params { return nil }
+
+func newUserScene(testing.TB, *harness) params {
+	return params{"UserName": freshName(), "DisplayName": "Pay <&> 支付", "MobilePhone": "86-1", "Email": "a@b", "Comments": "none"}
+}
+
+func newPolicyScene(testing.TB, *harness) params {
+	return params{"PolicyName": freshName(), "PolicyType": "Custom", "Description": "any", "PolicyDocument": document(allow("kms:*", "*"))}
+}
+
+// rowScene is a batch of one row, whose key KeyId names for the tests alone. Its body is made of a blob, and of a message if
+// that carries anything.
+func rowScene(carries string, body func(tb testing.TB, message []byte, key string, row sealed) []byte) scene {
+	return func(tb testing.TB, h *harness) params {
+		if h.call(tb, "GetTransportKey", nil).code != "" {
+			h.ok(tb, "RotateTransportKey", nil)
+		}
+		key, public := h.newKey(tb), unb64(tb, h.ok(tb, "GetTransportKey", nil).text("PublicKey"))
+		row := sealed{h.encrypt(tb, key, "x"), ``}
+		p := params{"KeyId": key, "From": testRegionID, "To": testRegionID, "TransportKeyVersion": "1", "Carries": carries}
+		if p[rowsParam] = string(append(batch.AppendBytes(nil, public), sealedBody(tb, row)...)); body != nil {
+			p[rowsParam] = string(body(tb, batch.NewReader([]byte(h.ok(tb, "ExportDataKeys", p).raw)).Message(), key, row))
+		}
+		return p
+	}
+}
+
+// moreScenes are of RAM, STS and Meridian's own actions. One that is for the root alone needs none.
+var moreScenes = map[string]scene{
+	"CreateUser":              newUserScene,
+	"GetUser":                 userScene(),
+	"UpdateUser":              userScene("NewComments", "other"),
+	"ListUsers":               userScene(),
+	"DeleteUser":              after(newUserScene, "CreateUser"),
+	"ListGroupsForUser":       userScene(),
+	"DeleteLoginProfile":      userScene(),
+	"UnbindMFADevice":         userScene(),
+	"CreateAccessKey":         userScene(),
+	"ListAccessKeys":          userScene(),
+	"UpdateAccessKey":         userScene("Status", "Inactive"),
+	"DeleteAccessKey":         userScene(),
+	"GetAccessKeyLastUsed":    userScene(),
+	"CreatePolicy":            newPolicyScene,
+	"GetPolicy":               userScene(),
+	"ListPolicies":            userScene(),
+	"DeletePolicy":            after(newPolicyScene, "CreatePolicy"),
+	"CreatePolicyVersion":     after(newPolicyScene, "CreatePolicy"),
+	"GetPolicyVersion":        userScene("VersionId", "v1"),
+	"ListPolicyVersions":      userScene(),
+	"SetDefaultPolicyVersion": userScene("VersionId", "v1"),
+	"DeletePolicyVersion":     userScene("VersionId", "v1"),
+	"AttachPolicyToUser":      after(userScene(), "DetachPolicyFromUser"),
+	"DetachPolicyFromUser":    userScene(),
+	"ListPoliciesForUser":     userScene(),
+	"ListEntitiesForPolicy":   userScene(),
+	"GetCallerIdentity":       emptyScene,
+
+	"RestrictUser": userScene("Status", "Inactive"),
+	"ExplainRefusal": func(tb testing.TB, h *harness) params {
+		return params{"Request": h.newUser(tb).fails(tb, forbidden, "ListKeys", nil).text("RequestId")}
+	},
+	"GetTransportKey": func(tb testing.TB, h *harness) params {
+		return with(rowScene("", nil)(tb, h), rowsParam, "-", "KeyId", "-")
+	},
+	"ExportDataKeys": rowScene("data-keys", nil),
+	"ImportDataKeys": rowScene("data-keys", func(tb testing.TB, message []byte, key string, _ sealed) []byte {
+		return importBody(tb, message, sealedFor{key, ``})
+	}),
+	"TagDataKeys": rowScene("tags", func(tb testing.TB, message []byte, _ string, row sealed) []byte {
+		return append(batch.AppendMessage(nil, message), sealedBody(tb, row)...)
+	}),
+	"DescribeKeys":         emptyScene,
+	"DescribeFeatureLevel": emptyScene,
+	"ListTrustedRegions":   emptyScene,
+	"DescribeCluster":      emptyScene,
+	"SaveBackup":           func(testing.TB, *harness) params { return params{"AllowStale": "true"} },
+}
+
+func forRootAlone(a *actions.Action) bool {
+	return len(a.RAM) > 0 && a.RAM[0].Resource == actions.ResourceRegion
+}
+
+// sceneOf is that of any action. For one of the root's it may be no more than parameters that pass the table.
+func sceneOf(tb testing.TB, h *harness, a *actions.Action) params {
+	tb.Helper()
+	for _, all := range []map[string]scene{scenes, moreScenes} {
+		if s := all[a.Name]; s != nil {
+			return s(tb, h.root())
+		}
+	}
+	if !forRootAlone(a) {
+		tb.Fatalf("%s has no scene", a.Name)
+	}
+	p := params{}
+	for _, spec := range a.Params {
+		if spec.Required && spec.Enum != nil {
+			p[spec.Name] = spec.Enum[0]
+		} else if spec.Required {
+			p[spec.Name] = "1111" // a text, a number and Base64
+		}
+	}
+	if a.Rows {
+		p[rowsParam] = "rows"
+	}
+	return p
+}
