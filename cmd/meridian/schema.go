@@ -94,7 +94,7 @@ func (n *schemaNode) addFields(t reflect.Type) {
 			continue
 		}
 		n.Properties[name] = schemaOf(f.Type)
-		if !strings.Contains(options, "omitempty") {
+		if !strings.Contains(options, "omitempty") && !strings.Contains(options, "omitzero") {
 			n.Required = append(n.Required, name)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 // clientVariables are the environment variables with the configuration's prefix
 // that are not values of it.
 var clientVariables = []string{
-	"MERIDIAN_ENDPOINT", "MERIDIAN_CA_FILE", DirVariable, DevFileVariable, devregion.ParentPipe,
+	"MERIDIAN_ENDPOINT", "MERIDIAN_CA_FILE", caVariable, DirVariable, DevFileVariable, devregion.ParentPipe,
 }
 
 // ConfigFlags are the flags of every verb that reads a server's configuration.

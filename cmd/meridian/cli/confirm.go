@@ -55,7 +55,7 @@ func (f *ConfirmFlags) Check(s *Session) error {
 // is about to be changed, and lines: before that question, and otherwise where somebody
 // reads it. doing is such as "disable it".
 func (f *ConfirmFlags) Confirm(ctx context.Context, s *Session, k Key, name, doing string, lines ...string) (err error) {
-	if k.Aliases, err = s.AliasesShown(ctx, k.ID); err != nil {
+	if k.Aliases, err = s.AliasesOf(ctx, k.ID); err != nil {
 		return err
 	}
 	return f.Ask(s, name, doing, func(w io.Writer) { k.preview(w, name, lines) })

@@ -67,15 +67,21 @@ func (t *Target) readCAVariable() (err error) {
 	return nil
 }
 
-// Whereabouts is the region as another host would call it, without an access key.
-func (s *Session) Whereabouts(ctx context.Context) (*ReadyRegion, error) {
+// Account asks for the ids of account and region, which takes no permission.
+func (s *Session) Account(ctx context.Context) (account, region string, err error) {
 	var caller struct{ AccountId string }
 	resp, err := s.callVersion(ctx, client.STSVersion, "GetCallerIdentity", nil, &caller)
+	return caller.AccountId, resp.Region, err
+}
+
+// Whereabouts is the region as another host would call it, without an access key.
+func (s *Session) Whereabouts(ctx context.Context) (*ReadyRegion, error) {
+	account, region, err := s.Account(ctx)
 	if err != nil {
 		return nil, err
 	}
 	t := s.Target
-	r := &ReadyRegion{ID: resp.Region, Account: caller.AccountId, Endpoints: t.Endpoints}
+	r := &ReadyRegion{ID: region, Account: account, Endpoints: t.Endpoints}
 	if t.OnHost() { // which is one node of several
 		if all, err := s.currentEndpoints(ctx); err == nil {
 			r.Endpoints = all

@@ -25,7 +25,11 @@ func CallError(err error, node, keySource string, now time.Time) error {
 			node = "the node"
 		}
 		text := refusalText(refused, node, keySource, now)
-		if refused.RequestID != "" {
+		switch {
+		case refused.RequestID == "":
+		case lacksPermission(refused), refused.Code == "Forbidden.AccessKey":
+			text += ". Whoever may read policies sees why: meridian explain " + refused.RequestID
+		default:
 			text += " (request " + refused.RequestID + ")"
 		}
 		return Fail(refusalExit(refused), &refusal{text, refused})
@@ -101,6 +105,9 @@ func PairRefused(e *client.Error) bool {
 
 // refusalText is what happened, why and what to do, without the request id.
 func refusalText(e *client.Error, node, keySource string, now time.Time) string {
+	if lacksPermission(e) {
+		return "Denied: " + PlainMessage(e)
+	}
 	switch e.Code {
 	case "SignatureDoesNotMatch":
 		return signatureText(e, node, keySource)
@@ -112,8 +119,12 @@ func refusalText(e *client.Error, node, keySource string, now time.Time) string 
 		return fmt.Sprintf("%s does not know the access key%s. Check the key and the endpoint %s", strings.Replace(node, "the node", "The node", 1), fromSource(keySource), e.Endpoint)
 	case "Forbidden.AccessKey":
 		return fmt.Sprintf("The access key%s is not active", fromSource(keySource))
-	case "Forbidden.NoPermission":
-		return "Denied: " + PlainMessage(e)
+	case "EntityNotExist.User":
+		return PlainMessage(e) + ". Those there are: meridian user list"
+	case "EntityNotExist.Policy":
+		return PlainMessage(e) + ". Those there are: meridian policy list"
+	case "LimitExceeded.User.AccessKey":
+		return PlainMessage(e) + ". Delete one that is used no more: meridian ak list"
 	case "InvalidParameter":
 		if PairRefused(e) {
 			return PlainMessage(e)

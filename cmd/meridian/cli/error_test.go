@@ -34,6 +34,8 @@ func TestRefusals(t *testing.T) {
 			ExitDenied, "hz-1 does not know the access key (from the environment). Check the key and the endpoint https://h:1"},
 		{"no permission", client.Error{Code: "Forbidden.NoPermission", Status: 403, Message: "acs:ram::1:user/a may not do kms:Decrypt on x."},
 			ExitDenied, "Denied: acs:ram::1:user/a may not do kms:Decrypt on x"},
+		{"no permission in RAM", client.Error{Code: "NoPermission", Status: 403, RequestID: "r", Message: "a may not do ram:GetUser on x.", Recommend: "meridian explain r"},
+			ExitDenied, "Denied: a may not do ram:GetUser on x. Whoever may read policies sees why: meridian explain r"},
 		{"no key", client.Error{Code: "Forbidden.KeyNotFound", Status: 404, Message: "There is no key k in region r."},
 			ExitNotFound, "There is no key k in region r. Those there are: meridian key list"},
 		{"disabled", client.Error{Code: "Rejected.Disabled", Status: 409, Message: "Key " + id + " is Disabled since x by y.", RequestID: "r"},

@@ -18,19 +18,13 @@ func (s *Session) EachAlias(ctx context.Context, f func(Alias) bool) error {
 	return s.EachAliasOf(ctx, "ListAliases", nil, f)
 }
 
-// AliasesOf is the names of a key.
+// AliasesOf is the names of a key, to be shown: a caller who may not list them is told so, and gets none.
 func (s *Session) AliasesOf(ctx context.Context, id string) ([]string, error) {
 	names := []string{}
 	err := s.EachAliasOf(ctx, "ListAliasesByKeyId", map[string]string{"KeyId": id}, func(a Alias) bool {
 		names = append(names, a.Name)
 		return true
 	})
-	return names, err
-}
-
-// AliasesShown is AliasesOf for a verb that only shows them: a caller who may not list them is told so, and gets none.
-func (s *Session) AliasesShown(ctx context.Context, id string) ([]string, error) {
-	names, err := s.AliasesOf(ctx, id)
 	if Forbidden(err) {
 		s.Warn("Aliases are not shown: you lack kms:ListAliasesByKeyId on the key.")
 		return names, nil

@@ -17,6 +17,14 @@ type OpsStatus struct {
 	Status   *cluster.Status        `json:"status,omitempty"`    // until the node is open: who it is and what it waits for
 	Members  []cluster.MemberStatus `json:"members"`             // what each member answers about itself
 	Error    string                 `json:"error,omitempty"`     // why members are missing
+	Root     *RootUse               `json:"root_access_key,omitempty"`
+}
+
+// RootUse is what the members of a region remember of the root's access key.
+type RootUse struct {
+	LastUsed    time.Time `json:"last_used,omitzero"`
+	KnownSince  time.Time `json:"known_since,omitzero"`   // an earlier use may be forgotten
+	SilentNodes []string  `json:"silent_nodes,omitempty"` // they may know of a later one
 }
 
 // WithoutQuorum is what a region without a majority does, in the times that a

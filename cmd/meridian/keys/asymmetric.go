@@ -64,13 +64,21 @@ func pairKey(ctx context.Context, s *cli.Session, text, algorithm string, use pa
 	}
 	k, err := s.Describe(ctx, key)
 	if err != nil {
-		return "", "", err
+		return "", "", orName(err, "the key's algorithm")
 	}
 	if s.Explain {
 		return k.ID, cli.Told("Algorithm", "the key's KeySpec"), nil
 	}
 	scheme, err = use.defaultFor(k)
 	return k.ID, scheme, err
+}
+
+// orName tells a caller who may not ask for something that naming it spares the question.
+func orName(err error, what string) error {
+	if cli.Forbidden(err) {
+		return cli.FailAfter(err, "%s can't be looked up, so name it by its flag (--help): ", what)
+	}
+	return err
 }
 
 // defaultFor is the algorithm of a key if none is named; a key that cannot do what

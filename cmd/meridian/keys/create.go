@@ -40,6 +40,7 @@ A key that rotates gets a new version each time; older ones still decrypt.`,
 		if err := aliasFree(ctx, s, f.alias); err != nil {
 			return err
 		}
+		warnOfStrangers(ctx, s, params["Policy"])
 		if f.dryRun && !s.Explain {
 			return wouldDo(s, "create", "a key of spec "+params["KeySpec"], f.alias)
 		}

@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -64,7 +65,9 @@ func listKeys(ctx context.Context, s *cli.Session, states []string) error {
 		names[a.KeyID] = append(names[a.KeyID], a.Name)
 		return true
 	})
-	if err != nil {
+	if cli.Forbidden(err) {
+		s.Warn("Aliases are not shown: you lack kms:ListAliases.")
+	} else if err != nil {
 		return err
 	}
 	if s.Explain {
@@ -73,11 +76,14 @@ func listKeys(ctx context.Context, s *cli.Session, states []string) error {
 	for i, k := range keys {
 		keys[i].Aliases = append(k.Aliases, names[k.ID]...)
 	}
+	if slices.ContainsFunc(keys, func(k cli.Key) bool { return k.ID != "" && k.State == "" }) {
+		s.Warn("The state of some keys is not known: you lack kms:DescribeKey on them.")
+	}
 	keys = slices.DeleteFunc(keys, func(k cli.Key) bool {
 		return k.ID == "" || len(states) > 0 && !slices.Contains(states, k.State)
 	})
 	return cli.Rows(s.Printer, keyList{keys, len(keys)}, keys, []string{"KEY", "STATE", "SPEC", "CREATED", "ALIASES", "DESCRIPTION"}, func(k cli.Key) []string {
-		return []string{k.ID, k.State, k.Spec, cli.Day(k.Created), joinShort(k.Aliases, 3), cli.Printable(cut(k.Description, 40))}
+		return []string{k.ID, cmp.Or(k.State, "?"), cmp.Or(k.Spec, "?"), cmp.Or(cli.Day(k.Created), "?"), joinShort(k.Aliases, 3), cli.Printable(cut(k.Description, 40))}
 	})
 }
 

@@ -26,11 +26,11 @@ func allKeys(ctx context.Context, s *cli.Session) ([]cli.Key, error) {
 const describeWorkers = 8
 
 // describeEach is allKeys by the KMS API alone, whose list has only ids. A key
-// that went away meanwhile is left empty.
+// that went away meanwhile is left empty, one that may not be described has its id.
 func describeEach(ctx context.Context, s *cli.Session) ([]cli.Key, error) {
 	keys := []cli.Key{}
-	err := s.EachKey(ctx, func(id, _ string) bool {
-		keys = append(keys, cli.Key{ID: id})
+	err := s.EachKey(ctx, func(id, arn string) bool {
+		keys = append(keys, cli.Key{ID: id, ARN: arn, Aliases: []string{}})
 		return true
 	})
 	if err != nil {
@@ -46,7 +46,7 @@ func describeEach(ctx context.Context, s *cli.Session) ([]cli.Key, error) {
 				keys[i] = k
 			case cli.ExitOf(err) == cli.ExitNotFound:
 				keys[i] = cli.Key{}
-			default:
+			case !cli.Forbidden(err):
 				return err
 			}
 			return nil

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/cli"
+	"meridian/store/policy"
 )
 
 // maxPolicyBytes is the longest policy of a key (API page SetKeyPolicy).
@@ -70,7 +71,8 @@ func newKeyPolicyPutCommand(v *cli.Verb) *cobra.Command {
 		Use:   "put KEY",
 		Short: "Replace the policy of a key",
 		Long: `Replaces the policy of a key by one from a file or stdin: JSON, up to 32768 bytes.
-The region judges what is in it.`,
+The region judges what is in it. A user gets what it grants only if that user exists
+now: one that is made later gains nothing until the policy is put again.`,
 		Example: `  meridian key policy put alias/payments --in policy.json`,
 	}
 	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
@@ -87,13 +89,38 @@ The region judges what is in it.`,
 			if err != nil {
 				return err
 			}
+			warnOfStrangers(ctx, s, policy)
 			return wouldDo(s, "replace", "the policy of key "+k.ID, "")
 		}
-		return carryOut(ctx, s, "SetKeyPolicy", map[string]string{"KeyId": id, "Policy": policy}, change{Done: "policy replaced", Key: id}, fmt.Sprintf("key %s has the policy", id))
+		err = carryOut(ctx, s, "SetKeyPolicy", map[string]string{"KeyId": id, "Policy": policy}, change{Done: "policy replaced", Key: id}, fmt.Sprintf("key %s has the policy", id))
+		if err == nil {
+			warnOfStrangers(ctx, s, policy)
+		}
+		return err
 	})
 	file.addInTo(c)
 	cli.AddDryRun(c, &dryRun)
 	return c
+}
+
+// warnOfStrangers names the users in a key's policy that the region does not have.
+func warnOfStrangers(ctx context.Context, s *cli.Session, document string) {
+	p, err := policy.ParseKey(document) // the region says what is wrong with it
+	if err != nil || !strings.Contains(document, ":user") {
+		return
+	}
+	account, _, err := s.Account(ctx)
+	for _, name := range p.Users(account) {
+		if _, err = s.CallRAM(ctx, "GetUser", map[string]string{"UserName": name}, nil); cli.ExitOf(err) == cli.ExitNotFound || cli.ExitOf(err) == cli.ExitUsage {
+			s.Warn("There is no user %s: it gains nothing, nor does one that is made later, until the policy is put again.", name)
+			err = nil
+		} else if err != nil {
+			break
+		}
+	}
+	if err != nil {
+		s.Warn("Users that do not exist gain nothing; whether those in the policy do is not known: %v", err)
+	}
 }
 
 // readPolicy reads the text of a policy.

@@ -51,7 +51,7 @@ func chosenVersion(ctx context.Context, s *cli.Session, key, named string) (stri
 	newest, _, err := s.VersionPage(ctx, key, 1, 1)
 	switch {
 	case err != nil:
-		return "", err
+		return "", orName(err, "the key's version")
 	case s.Explain:
 		return cli.Told("KeyVersionId", "ListKeyVersions"), nil
 	case len(newest) == 0:
@@ -72,7 +72,7 @@ func versionsToTry(ctx context.Context, s *cli.Session, key, named string) (ids 
 	for _, v := range versions {
 		ids = append(ids, v.ID)
 	}
-	return ids, err
+	return ids, orName(err, "the key's version")
 }
 
 // versionIDs are the versions of a key, for a shell.

@@ -129,6 +129,7 @@ func opsView(answers ...*cli.OpsStatus) regionStatus {
 	base, members, strangers := membersOf(answers)
 	own := base.Status
 	view := regionStatus{ID: own.Region, Source: "ops", ClusterID: own.ClusterID, Leader: own.LeaderID, Term: own.Term, Problems: []string{}, Nodes: []nodeStatus{}}
+	view.Root = base.Root
 	t := tallyOf(members)
 	if t.leader != nil {
 		view.Leader, view.Term = t.leader.ID, t.leader.Status.Term

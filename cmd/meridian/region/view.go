@@ -36,9 +36,10 @@ type regionStatus struct {
 	Leader       string         `json:"leader,omitempty"`
 	Term         uint64         `json:"term,omitempty"`
 	Unsealed     int            `json:"unsealed"`
-	FeatureLevel uint32         `json:"feature_level,omitempty"` // that the region has
-	NewestLevel  uint32         `json:"newest_level,omitempty"`  // that the build of any of its nodes knows
-	Backups      *backupsStatus `json:"backups,omitempty"`       // missing where none are scheduled, or that is not known
+	FeatureLevel uint32         `json:"feature_level,omitempty"`   // that the region has
+	NewestLevel  uint32         `json:"newest_level,omitempty"`    // that the build of any of its nodes knows
+	Backups      *backupsStatus `json:"backups,omitempty"`         // missing where none are scheduled, or that is not known
+	Root         *cli.RootUse   `json:"root_access_key,omitempty"` // missing where it is not known
 	Nodes        []nodeStatus   `json:"nodes"`
 	Peers        []string       `json:"peer_regions,omitempty"`
 	Problems     []string       `json:"problems"` // why it is not at full strength, and what to do; the worst first
@@ -204,6 +205,9 @@ func (r *regionStatus) write(w io.Writer, p *cli.Printer) {
 		fmt.Fprintf(w, "seal     unsealed on %d of %d\n", r.Unsealed, len(r.Nodes))
 		fmt.Fprintf(w, "backup   %s\n", cli.Printable(r.Backups.words()))
 	}
+	if r.Root != nil {
+		fmt.Fprintf(w, "root     access key %s\n", cli.Printable(rootWords(r.Root)))
+	}
 	if r.FeatureLevel > 0 && r.NewestLevel > r.FeatureLevel {
 		fmt.Fprintf(w, "builds   feature level %d of %d: raised once every node has run such a build for 24 h, or by meridian cluster upgrade\n", r.FeatureLevel, r.NewestLevel)
 	}
@@ -223,6 +227,17 @@ func (r *regionStatus) write(w io.Writer, p *cli.Printer) {
 		}
 		fmt.Fprintf(w, "! %s\n", cli.Printable(text))
 	}
+}
+
+func rootWords(use *cli.RootUse) string {
+	text := "last used " + cli.Moment(use.LastUsed)
+	if use.LastUsed.IsZero() {
+		text = "not used since " + cli.Moment(use.KnownSince)
+	}
+	if len(use.SilentNodes) > 0 {
+		text += " (no answer from " + strings.Join(use.SilentNodes, ", ") + ")"
+	}
+	return text
 }
 
 func (r *regionStatus) writeNodes(w io.Writer, p *cli.Printer) {

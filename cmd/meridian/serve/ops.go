@@ -34,9 +34,10 @@ type opsNode interface {
 // opsServer answers health, readiness, metrics and status. It starts before the
 // node does and ends after it.
 type opsServer struct {
-	node     atomic.Pointer[opsNode]        // nil: not open yet
-	reported atomic.Pointer[opsNode]        // the same, from when it can tell its status
-	before   atomic.Pointer[cluster.Status] // what is told of the node until then
+	node     atomic.Pointer[opsNode]                            // nil: not open yet
+	reported atomic.Pointer[opsNode]                            // the same, from when it can tell its status
+	before   atomic.Pointer[cluster.Status]                     // what is told of the node until then
+	rootUse  atomic.Pointer[func(context.Context) *cli.RootUse] // nil: the API is not open yet
 	stopping atomic.Bool
 	servers  []*http.Server
 }
@@ -211,6 +212,9 @@ func (o *opsServer) status(w http.ResponseWriter, r *http.Request) {
 		status := (*n).Status()
 		answer.Status = &status
 		wg.Go(func() { askMembers(r.Context(), &answer, *n) })
+	}
+	if ask := o.rootUse.Load(); ask != nil {
+		wg.Go(func() { answer.Root = (*ask)(r.Context()) })
 	}
 	notReady := o.notReady(r.Context())
 	wg.Wait()

@@ -170,6 +170,7 @@ func (s *server) run(ctx context.Context, flags *cli.ConfigFlags) (err error) {
 	if s.node, err = cluster.Open(ctx, s.clusterConfig(sealed)); err != nil {
 		return fmt.Errorf("node %s: %w", s.cfg.Node.ID, err)
 	}
+	s.ops.rootUse.Store(new(func(ctx context.Context) *cli.RootUse { return rootUse(ctx, s.node.Recall, s.identities.IDs()) }))
 	s.ops.serve(s.node)
 	defer func() { err = errors.Join(err, s.stop()) }()
 
