@@ -46,6 +46,8 @@ const (
 	CarriesDataKeys JourneyPurpose = 1
 	// CarriesTagKey is a message with the key of tags alone.
 	CarriesTagKey JourneyPurpose = 2
+	// CarriesUser is a message with a user, its policies and the secrets of its access keys.
+	CarriesUser JourneyPurpose = 3
 )
 
 // info is what HPKE binds a message to:

@@ -22,7 +22,7 @@ var (
 		UpdateRotationPolicy`)
 	readingRAM = prefixed("ram:", `GetAccessKeyLastUsed GetPolicy GetPolicyVersion GetUser ListAccessKeys ListEntitiesForPolicy ListGroupsForUser
 		ListPolicies ListPoliciesForUser ListPolicyVersions ListTagResources ListUsers`)
-	managingRAM = prefixed("ram:", `AttachPolicyToUser CreateAccessKey CreatePolicy CreatePolicyVersion CreateUser DeleteAccessKey DeleteLoginProfile
+	managingRAM = prefixed("ram:", `AttachPolicyToUser CheckPolicy CreateAccessKey CreatePolicy CreatePolicyVersion CreateUser DeleteAccessKey DeleteLoginProfile
 		DeletePolicy DeletePolicyVersion DeleteUser DetachPolicyFromUser RestrictUser SetDefaultPolicyVersion UnbindMFADevice UpdateAccessKey
 		UpdatePolicyDescription UpdateUser`)
 	operating = prefixed("meridian:", `DescribeCluster SaveBackup`)

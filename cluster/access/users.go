@@ -111,15 +111,23 @@ func (u *Users) build(v *store.View, user *storepb.User, k *storepb.AccessKey) (
 	if k.ExpiresMs != 0 {
 		id.Ends = time.UnixMilli(k.ExpiresMs)
 	}
+	if id.Policies, err = Policies(v, user); err != nil {
+		return nil, err
+	}
+	id.Secret, err = u.state.Unwrap(crypto.AccessKeyOf(region.Region, user.Id, k.Id), k.Wrapped)
+	return id, err
+}
+
+// Policies returns those of a user, in the order of its attachments.
+func Policies(v *store.View, user *storepb.User) (all []*policy.Policy, _ error) {
 	for _, a := range user.Policies {
 		p, err := attached(v, a)
 		if err != nil {
 			return nil, err
 		}
-		id.Policies = append(id.Policies, p)
+		all = append(all, p)
 	}
-	id.Secret, err = u.state.Unwrap(crypto.AccessKeyOf(region.Region, user.Id, k.Id), k.Wrapped)
-	return id, err
+	return all, nil
 }
 
 func attached(v *store.View, a *storepb.Attachment) (*policy.Policy, error) {

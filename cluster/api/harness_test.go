@@ -54,10 +54,14 @@ func (c *testClock) now() time.Time          { return time.Unix(0, c.at.Load()).
 func (c *testClock) advance(d time.Duration) { c.at.Add(int64(d)) }
 
 func newHarness(tb testing.TB, limits Limits) *harness {
+	return newHarnessOf(tb, limits, testRegionID, testAccount)
+}
+
+func newHarnessOf(tb testing.TB, limits Limits, region, account string) *harness {
 	tb.Helper()
 	clock := new(testClock)
 	clock.at.Store(time.Date(2026, 11, 24, 8, 0, 0, 0, time.UTC).UnixNano())
-	h := &harness{testRegion: newTestRegion(tb, clock.now), clock: clock, peers: actions.Peers{Regions: []string{"cn-shanghai-self"}, ExportToAny: true}, shared: map[string]string{}}
+	h := &harness{testRegion: newRegionOf(tb, clock.now, region, account), clock: clock, peers: actions.Peers{Regions: []string{"cn-shanghai-self"}, ExportToAny: true}, shared: map[string]string{}}
 	h.server, h.identity = h.newServer(tb, limits)
 	return h
 }
@@ -65,7 +69,7 @@ func newHarness(tb testing.TB, limits Limits) *harness {
 // newServer starts another node on the same region.
 func (h *harness) newServer(tb testing.TB, limits Limits, changes ...func(*Config)) (*Server, *access.Identity) {
 	tb.Helper()
-	ids, err := access.NewRoot(testAccount, access.Key{ID: testAccessKey, Secret: []byte(testSecret)})
+	ids, err := access.NewRoot(h.account, access.Key{ID: testAccessKey, Secret: []byte(testSecret)})
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -74,7 +78,7 @@ func (h *harness) newServer(tb testing.TB, limits Limits, changes ...func(*Confi
 		limits.VersionInterval = -1
 	}
 	cfg := Config{
-		Backend: h.testRegion, RegionID: testRegionID, Account: testAccount, NodeID: "hz-1", Peers: h.peers,
+		Backend: h.testRegion, RegionID: h.id, Account: h.account, NodeID: "hz-1", Peers: h.peers,
 		Identities: ids, Limits: limits, Hosts: []string{testHost}, Now: h.clock.now, generateKey: fewPairs(),
 	}
 	for _, change := range changes {

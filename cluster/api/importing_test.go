@@ -5,6 +5,7 @@ import (
 	"crypto/rsa"
 	"crypto/sha256"
 	"crypto/x509"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -334,16 +335,8 @@ func TestTokensAreBounded(t *testing.T) {
 // fillTokens gives the region as many import tokens as it may have, ten to a key, and returns the ids of the keys.
 func (h *harness) fillTokens(t *testing.T) (keys []string) {
 	t.Helper()
-	var entries []store.Entry
-	add := func(c *storepb.Command) {
-		c.Version, c.Id, c.StampUnixMs = store.CommandVersion, randomID(), h.clock.now().UnixMilli()
-		data, err := proto.Marshal(c)
-		if err != nil {
-			t.Fatal(err)
-		}
-		h.index++
-		entries = append(entries, store.Entry{Index: h.index, Term: 1, Kind: store.Command, Data: data})
-	}
+	var commands []*storepb.Command
+	add := func(c *storepb.Command) { commands = append(commands, c) }
 	for i := range maxImportTokens {
 		if i%10 == 0 {
 			id := crypto.NewKeyID()
@@ -355,16 +348,34 @@ func (h *harness) fillTokens(t *testing.T) (keys []string) {
 			KeyId: id[:], TokenHash: randomID(), Wrapped: []byte("private key"), Scheme: "RSAES_OAEP_SHA_256", TtlMs: importTokenTime.Milliseconds(),
 		}}})
 	}
-	results, err := h.store.Apply(entries)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, r := range results {
-		if r.Code != storepb.Code_OK {
-			t.Fatal(r)
+	h.applyAll(t, commands)
+	return keys
+}
+
+// applyAll is quicker than a proposal for each. bbolt splits no page before it commits, so one transaction for all would be slow.
+func (h *harness) applyAll(t *testing.T, commands []*storepb.Command) {
+	t.Helper()
+	for some := range slices.Chunk(commands, 250) {
+		var entries []store.Entry
+		for _, c := range some {
+			c.Version, c.Id, c.StampUnixMs = store.CommandVersion, randomID(), h.clock.now().UnixMilli()
+			data, err := proto.Marshal(c)
+			if err != nil {
+				t.Fatal(err)
+			}
+			h.index++
+			entries = append(entries, store.Entry{Index: h.index, Term: 1, Kind: store.Command, Data: data})
+		}
+		results, err := h.store.Apply(entries)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, r := range results {
+			if r.Code != storepb.Code_OK {
+				t.Fatal(r)
+			}
 		}
 	}
-	return keys
 }
 
 // A region that is full of tokens gives a key that has some another for its oldest, and spends no RSA pair on one that has

@@ -26,6 +26,8 @@ const (
 // testRegion is a region of one node without a log: commands are applied to a real store at once, and material is
 // wrapped by a real keyring.
 type testRegion struct {
+	id, account string
+
 	store   *store.Store
 	path    string // of the state
 	keyring *crypto.Keyring
@@ -62,6 +64,10 @@ type testRegion struct {
 }
 
 func newTestRegion(tb testing.TB, now func() time.Time) *testRegion {
+	return newRegionOf(tb, now, testRegionID, testAccount)
+}
+
+func newRegionOf(tb testing.TB, now func() time.Time, id, account string) *testRegion {
 	tb.Helper()
 	path := filepath.Join(tb.TempDir(), "state.db")
 	s, err := store.Open(store.Config{Path: path})
@@ -78,9 +84,9 @@ func newTestRegion(tb testing.TB, now func() time.Time) *testRegion {
 			tb.Errorf("close store: %v", err)
 		}
 	})
-	r := &testRegion{store: s, path: path, keyring: keyring, now: now}
+	r := &testRegion{id: id, account: account, store: s, path: path, keyring: keyring, now: now}
 	result, err := r.Propose(tb.Context(), &storepb.Command{Version: store.CommandVersion, Body: &storepb.Command_InitRegion{InitRegion: &storepb.InitRegion{
-		ClusterId: randomID(), DataEpoch: randomID(), Region: testRegionID, Account: testAccount, FeatureLevel: 1,
+		ClusterId: randomID(), DataEpoch: randomID(), Region: id, Account: account, FeatureLevel: 1,
 		Keyrings: []*storepb.WrappedKeyring{{Provider: "test", KeyId: "root", Ciphertext: []byte("wrapped keyring")}},
 		Canary:   []byte("canary"),
 	}}})
@@ -266,7 +272,7 @@ func ready[T any](r *testRegion, v *store.View, k *store.Key, version crypto.Ver
 	if err != nil {
 		return key, err
 	}
-	material, err := r.keyring.Unwrap(crypto.MaterialOf(testRegionID, k.ID, version, record.Algorithm), record.Wrapped)
+	material, err := r.keyring.Unwrap(crypto.MaterialOf(r.id, k.ID, version, record.Algorithm), record.Wrapped)
 	if err != nil {
 		return key, err
 	}

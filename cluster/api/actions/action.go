@@ -36,7 +36,7 @@ type Action struct {
 	Params  []ParamSpec
 	Answers []Member // beside RequestId, which every answer has
 	RAM     RAM
-	// Rows says that the action takes and answers rows in the body, see package batch.
+	// Rows says that the action takes rows in the body, see package batch. A crypto action answers rows too.
 	Rows bool
 	// DryRun says that the action can be asked for everything but its work; Params has the parameter then.
 	DryRun bool

@@ -12,7 +12,7 @@ import (
 func handleImportDataKeys(ctx context.Context, c *Call) error {
 	return c.onRows(ctx, func(b *batchCall) error {
 		r := batch.NewReader(b.Body)
-		inside, err := b.openMessage(r, crypto.CarriesDataKeys)
+		inside, err := b.openMessage(b.view, r, crypto.CarriesDataKeys)
 		if err != nil {
 			return err
 		}

@@ -11,7 +11,7 @@ import (
 func handleTagDataKeys(ctx context.Context, c *Call) error {
 	return c.onRows(ctx, func(b *batchCall) error {
 		r := batch.NewReader(b.Body)
-		inside, err := b.openMessage(r, crypto.CarriesTagKey)
+		inside, err := b.openMessage(b.view, r, crypto.CarriesTagKey)
 		if err != nil {
 			return err
 		}

@@ -206,19 +206,19 @@ func errMalformedRows() *wire.Error { return wire.Unreadable("the body is cut sh
 func (c *Call) transportVersion() uint32 { return uint32(c.integer(paramTransportVersion)) }
 
 // openMessage opens what another region sealed for this one.
-func (b *batchCall) openMessage(r *batch.Reader, purpose crypto.JourneyPurpose) (crypto.Secret, error) {
+func (c *Call) openMessage(v *store.View, r *batch.Reader, purpose crypto.JourneyPurpose) (crypto.Secret, error) {
 	message := r.Message()
 	if r.Err() != nil {
 		return nil, errMalformedRows()
 	}
-	k, err := b.service.cfg.Backend.TransportKey(b.view, b.transportVersion())
+	k, err := c.service.cfg.Backend.TransportKey(v, c.transportVersion())
 	if errors.Is(err, store.ErrNoTransportKey) {
 		return nil, wire.Invalid(paramTransportVersion, "this region has no such transport key any more, or never had: ask for the newest")
 	}
 	if err != nil {
 		return nil, err
 	}
-	journey := crypto.Journey{From: b.Params.Value(paramFrom), To: b.service.cfg.RegionID, Version: b.transportVersion(), Purpose: purpose}
+	journey := crypto.Journey{From: c.Params.Value(paramFrom), To: c.service.cfg.RegionID, Version: c.transportVersion(), Purpose: purpose}
 	plaintext, err := k.Open(journey, message)
 	if err != nil {
 		return nil, wire.Unreadable("the message does not open under the transport key: it is damaged, of another region, or for another one or another version")

@@ -25,6 +25,8 @@ func byName(version string, actions []Action) map[string]*Action {
 		a := &actions[i]
 		if index[a.Name], a.Version, a.xmlRoot = a, version, "KMS"; version == RAMVersion || version == STSVersion {
 			a.xmlRoot = a.Name + "Response"
+		} else if a.Rows && a.Kind == KindCrypto {
+			a.xmlRoot = ""
 		}
 		a.onKeysOnly = len(a.RAM) > 0 && !slices.ContainsFunc(a.RAM, func(p Permission) bool { return p.Resource != ResourceKey })
 	}

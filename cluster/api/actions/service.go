@@ -59,6 +59,7 @@ type Service struct {
 	peers                       atomic.Pointer[Peers]
 	asymmetric, writes, changes *turns
 	limiters                    sync.Map // rated to *rate.Limiter
+	permissions                 map[Resource][]string
 	pairs                       *pairStock
 	backups                     share.Pool // that are being sent
 }
@@ -66,6 +67,7 @@ type Service struct {
 // NewService starts one; Close ends it.
 func NewService(cfg Config, peers Peers) *Service {
 	s := &Service{cfg: cfg, asymmetric: asymmetricTurns(), writes: writeTurns(), changes: changeTurns(), pairs: newPairStock(cfg.GenerateKey), backups: share.Pool{Size: BackupsAtOnce}}
+	s.permissions = permissionsByForm()
 	s.SetPeers(peers)
 	return s
 }

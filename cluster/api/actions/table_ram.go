@@ -29,17 +29,18 @@ const (
 )
 
 var (
-	userParam       = ParamSpec{Name: paramUser, Required: true, Max: 64, Marks: "._-"}
-	ownUserParam    = ParamSpec{Name: paramUser, Max: 64, Marks: "._-", Note: "absent: the caller, if it is a user"}
-	accessKeyParam  = ParamSpec{Name: paramAccessKey, Required: true, Max: 128}
-	statusParam     = ParamSpec{Name: paramStatus, Enum: []string{wordActive, wordInactive}}
-	policyNameParam = ParamSpec{Name: paramPolicyName, Required: true, Max: 128, Marks: "-"}
-	policyTypeParam = ParamSpec{Name: paramPolicyType, Enum: []string{wordSystem, wordCustom}}
-	documentParam   = ParamSpec{Name: paramDocument, Type: TypeJSON, Required: true, Max: MaxPolicyBytes}
-	versionIDParam  = ParamSpec{Name: "VersionId", Required: true, Max: 16, Note: "such as v1"}
-	markerParam     = ParamSpec{Name: paramMarker, Max: 256, Note: "from the answer before"}
-	maxItemsParam   = ParamSpec{Name: "MaxItems", Type: TypeInteger, Default: "100", Min: 1, Max: 1000}
-	attachParams    = []ParamSpec{required(policyTypeParam), policyNameParam, userParam, {Name: "ResourceGroupId", Unserved: "there are no resource groups"}}
+	userParam              = ParamSpec{Name: paramUser, Required: true, Max: 64, Marks: "._-"}
+	ownUserParam           = ParamSpec{Name: paramUser, Max: 64, Marks: "._-", Note: "absent: the caller, if it is a user"}
+	accessKeyParam         = ParamSpec{Name: paramAccessKey, Required: true, Max: 128}
+	statusParam            = ParamSpec{Name: paramStatus, Enum: []string{wordActive, wordInactive}}
+	policyNameParam        = ParamSpec{Name: paramPolicyName, Required: true, Max: 128, Marks: "-"}
+	policyTypeParam        = ParamSpec{Name: paramPolicyType, Enum: []string{wordSystem, wordCustom}}
+	policyDescriptionParam = ParamSpec{Name: "Description", Max: 1024}
+	documentParam          = ParamSpec{Name: paramDocument, Type: TypeJSON, Required: true, Max: MaxPolicyBytes}
+	versionIDParam         = ParamSpec{Name: "VersionId", Required: true, Max: 16, Note: "such as v1"}
+	markerParam            = ParamSpec{Name: paramMarker, Max: 256, Note: "from the answer before"}
+	maxItemsParam          = ParamSpec{Name: "MaxItems", Type: TypeInteger, Default: "100", Min: 1, Max: 1000}
+	attachParams           = []ParamSpec{required(policyTypeParam), policyNameParam, userParam, {Name: "ResourceGroupId", Unserved: "there are no resource groups"}}
 )
 
 func userTexts(prefix string) (all []ParamSpec) {

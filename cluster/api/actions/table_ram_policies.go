@@ -6,7 +6,7 @@ var namedPolicyActions = []Action{
 	{
 		Name: "CreatePolicy", Kind: KindWrite, Handle: handleCreatePolicy, RAM: ram("CreatePolicy", ResourcePolicies),
 		Summary: "Makes a custom policy with the version v1.",
-		Params:  []ParamSpec{policyNameParam, {Name: "Description", Max: 1024}, documentParam},
+		Params:  []ParamSpec{policyNameParam, policyDescriptionParam, documentParam},
 		Answers: under("Policy", policyAnswer),
 		Errors: []string{
 			wire.CodeEntityAlreadyExistsPolicy, wire.CodeLimitExceededPolicy, wire.CodeMalformedPolicyDocument,

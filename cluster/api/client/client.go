@@ -205,6 +205,11 @@ func (c *Client) CallRows(ctx context.Context, action string, params map[string]
 	return c.call(ctx, &call{action: action, version: MeridianVersion, params: params, rows: rows}, nil)
 }
 
+// SendRows is CallRows for an action that answers with members.
+func (c *Client) SendRows(ctx context.Context, action string, params map[string]string, rows []byte, out any) (Response, error) {
+	return c.call(ctx, &call{action: action, version: MeridianVersion, params: params, rows: rows}, out)
+}
+
 // call is one call of an action.
 type call struct {
 	action, version string
@@ -270,7 +275,7 @@ var readActions = []string{
 	"Encrypt", "Decrypt", "ReEncrypt", "GenerateDataKey", "GenerateDataKeyWithoutPlaintext", "ExportDataKey", "GenerateAndExportDataKey",
 	"AsymmetricEncrypt", "AsymmetricDecrypt", "AsymmetricSign", "AsymmetricVerify", "GetRandomPassword",
 	"GetUser", "ListUsers", "ListGroupsForUser", "DeleteLoginProfile", "UnbindMFADevice", "ListAccessKeys", "GetAccessKeyLastUsed", "GetCallerIdentity",
-	"GetPolicy", "ListPolicies", "GetPolicyVersion", "ListPolicyVersions", "ListPoliciesForUser", "ListEntitiesForPolicy", "ExplainRefusal",
+	"GetPolicy", "ListPolicies", "GetPolicyVersion", "ListPolicyVersions", "ListPoliciesForUser", "ListEntitiesForPolicy", "ExplainRefusal", "CheckPolicy",
 	"DescribeCluster", "SaveBackup", "ListDeletedKeys",
 	"DescribeKeys", "DescribeFeatureLevel", "GetTransportKey", "ExportDataKeys", "ImportDataKeys", "TagDataKeys",
 }
@@ -322,7 +327,7 @@ func (c *Client) exchange(ctx context.Context, endpoint *url.URL, asked *call, o
 		clear(resp.Body)
 		return resp, transportError(action, endpoint, err)
 	}
-	if asked.rows != nil && answer.StatusCode == http.StatusOK {
+	if asked.rows != nil && out == nil && answer.StatusCode == http.StatusOK {
 		if t := answer.Header.Get("Content-Type"); t != batch.ContentType {
 			return resp, fmt.Errorf("%s: %w: it is of type %q, not rows", endpoint, errAnswer, t)
 		}

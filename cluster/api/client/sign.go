@@ -204,6 +204,11 @@ func (c *Client) ExplainVersion(version, action string, params map[string]string
 	return c.explain(&call{action: action, version: version, params: params})
 }
 
+// ExplainRows is Explain for SendRows. The rows are not shown.
+func (c *Client) ExplainRows(action string, params map[string]string) (string, error) {
+	return c.explain(&call{action: action, version: MeridianVersion, params: params, rows: []byte("{rows}")})
+}
+
 func (c *Client) explain(asked *call) (string, error) {
 	s := c.sign(c.endpoints[c.current.Load()], asked)
 	var b bytes.Buffer

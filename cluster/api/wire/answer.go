@@ -30,12 +30,12 @@ func (a *Answer) Reset() {
 	a.open = a.open[:0]
 }
 
-// Begin starts the answer to a request that has come as far as its action.
+// Begin starts the answer to a request that has come as far as its action. One without a root element is rows.
 func (a *Answer) Begin(x *Request, xmlRoot string) {
 	if cap(a.buf) < KeptBuffer { // enough for all plaintext: a buffer that is outgrown is left behind as it is
 		a.buf = make([]byte, 0, KeptBuffer)
 	}
-	if a.rows = x.Rows; !a.rows {
+	if a.rows = xmlRoot == ""; !a.rows {
 		a.begin(x.Format == XML, xmlRoot)
 	}
 }

@@ -1,0 +1,197 @@
+package actions
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/policy"
+	"meridian/store/storepb"
+)
+
+const (
+	// MaxDifferences bounds the rows that CheckPolicy answers, and the keys to be judged.
+	MaxDifferences = 1000
+	namedResources = 5 // of a row
+)
+
+// impact gathers who gains and loses what.
+type impact struct {
+	call      *Call
+	holders   []holder
+	rows      map[rowName]*impactRow
+	toJudge   []*judgedPolicy
+	truncated bool
+
+	before, after policy.Bearing
+	compared      map[comparison][]policy.Difference // most keys are alike, and many users
+}
+
+// holder is a user with its policies before and after the change.
+type holder struct {
+	user          *storepb.User
+	before, after []*policy.Policy
+}
+
+// checkedKey is a key with its policy before and after the change.
+type checkedKey struct {
+	id            crypto.KeyID
+	tags          map[string]string
+	before, after *policy.Policy
+	judged        *judgedPolicy
+}
+
+type comparison struct {
+	form          Resource
+	before, after uint64
+}
+
+type rowName struct{ user, actions, before, after string }
+
+type impactRow struct {
+	resources []string
+	count     int
+}
+
+func newImpact(c *Call) impact {
+	return impact{call: c, rows: map[rowName]*impactRow{}, compared: map[comparison][]policy.Difference{}}
+}
+
+// permissionsByForm returns the actions of all tables by the form of their resource.
+func permissionsByForm() map[Resource][]string {
+	all := map[Resource][]string{}
+	for _, a := range All() {
+		for _, p := range a.RAM {
+			all[p.Resource] = append(all[p.Resource], p.Action)
+		}
+	}
+	delete(all, ResourceRegion)
+	for form, actions := range all {
+		all[form] = slices.Compact(slices.Sorted(slices.Values(actions)))
+	}
+	return all
+}
+
+func (im *impact) compareKeys(keys []checkedKey) {
+	for _, k := range keys {
+		if im.truncated = im.truncated || len(im.toJudge) == MaxDifferences; im.truncated {
+			return
+		}
+		if k.judged != nil {
+			im.toJudge = append(im.toJudge, k.judged)
+		}
+		arn := im.call.arn(keyPrefix, k.id.String())
+		for i := range im.holders {
+			im.compare(&im.holders[i], ResourceKey, arn, k)
+		}
+	}
+}
+
+// compareOtherResources tries each name that a user's policies have for aliases, users and policies. With a * it stands for those
+// that are still to be made, as key/* does.
+func (im *impact) compareOtherResources(holders []holder) {
+	c := im.call
+	prefixes := map[Resource][]string{
+		ResourceAlias: {c.arn(aliasPrefix, "")}, ResourceUser: {c.userResource("")},
+		ResourcePolicy: {strings.TrimSuffix(c.resource(ResourcePolicies), "*"), "acs:ram:*:system:policy/"},
+	}
+	for i := range holders {
+		h := &holders[i]
+		for _, form := range []Resource{ResourceKeys, ResourceAliases, ResourceUsers, ResourcePolicies, ResourceAll} {
+			im.compare(h, form, c.resource(form), checkedKey{})
+		}
+		im.compare(h, ResourceKey, c.arn(keyPrefix, "*"), checkedKey{})
+		for _, form := range slices.Sorted(maps.Keys(prefixes)) {
+			for _, prefix := range prefixes[form] {
+				for _, name := range h.names(prefix[strings.LastIndex(prefix, ":"):]) {
+					im.compare(h, form, prefix+name, checkedKey{})
+				}
+			}
+		}
+	}
+}
+
+// names returns * and what follows kind, such as :alias/, in the user's policies.
+func (h *holder) names(kind string) []string {
+	names := []string{"*"}
+	for _, p := range slices.Concat(h.before, h.after) {
+		for _, resource := range p.Resources() {
+			if _, name, found := strings.Cut(resource, kind); found {
+				names = append(names, name)
+			}
+		}
+	}
+	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
+
+func (im *impact) compare(h *holder, form Resource, resource string, k checkedKey) {
+	r := policy.Request{User: h.user.Id, Resource: resource, Tags: k.tags}
+	im.before.Of(&r, h.before, k.before)
+	im.after.Of(&r, h.after, k.after)
+	what := comparison{form, im.before.Sum(), im.after.Sum()}
+	differences, known := im.compared[what]
+	if !known && what.before != what.after {
+		if differences = policy.Compare(im.before, im.after, im.call.service.permissions[form]); len(im.compared) == MaxDifferences {
+			clear(im.compared)
+		}
+		for i, d := range differences {
+			differences[i] = policy.Difference{Actions: []string{strings.Join(d.Actions, ",")}, Before: excerpt(d.Before), After: excerpt(d.After)}
+		}
+		im.compared[what] = differences
+	}
+	for _, d := range differences {
+		im.note(rowName{h.user.Name, d.Actions[0], d.Before, d.After}, resource)
+	}
+}
+
+func (im *impact) note(name rowName, resource string) {
+	row := im.rows[name]
+	if row == nil {
+		if len(im.rows) == MaxDifferences {
+			im.truncated = true
+			return
+		}
+		row = new(impactRow)
+		im.rows[name] = row
+	}
+	if row.count++; len(row.resources) < namedResources {
+		row.resources = append(row.resources, excerpt(resource))
+	}
+}
+
+func (im *impact) answer(v *store.View) (err error) {
+	c := im.call
+	names := slices.SortedFunc(maps.Keys(im.rows), func(a, b rowName) int {
+		return cmp.Or(cmp.Compare(a.user, b.user), cmp.Compare(a.actions, b.actions), cmp.Compare(a.before, b.before), cmp.Compare(a.after, b.after))
+	})
+	answerList(c, "Differences", "Difference", names, func(name rowName) {
+		c.Answer.Text(paramUser, name.user)
+		c.answerTexts("Actions", "Action", strings.Split(name.actions, ","))
+		c.Answer.Text("Before", name.before)
+		c.Answer.Text("After", name.after)
+		c.Answer.Number("ResourceCount", int64(im.rows[name].count))
+		answerList(c, "Resources", "Resource", im.rows[name].resources, func(resource string) {
+			c.Answer.Text("Arn", resource)
+			err = cmp.Or(err, c.answerFirstAlias(v, resource))
+		})
+	})
+	answerList(c, "KeysToJudge", "Key", im.toJudge, func(j *judgedPolicy) {
+		c.Answer.Text(paramKeyID, j.key.String())
+		c.Answer.Text(paramDigest, j.digest)
+		c.answerTexts("UnknownUsers", paramUser, j.unknown)
+	})
+	c.Answer.Bool("IsTruncated", im.truncated)
+	return err
+}
+
+func (c *Call) answerFirstAlias(v *store.View, resource string) (err error) {
+	aliases := []store.Alias{}
+	if _, id, named := cutKeyID(resource); named {
+		aliases, _, err = v.AliasesOf(id, 0, 1)
+	}
+	c.Answer.Text("AliasName", append(aliases, store.Alias{})[0].Name)
+	return err
+}

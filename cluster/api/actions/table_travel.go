@@ -1,0 +1,39 @@
+package actions
+
+import (
+	"meridian/cluster/api/wire"
+	"meridian/crypto"
+)
+
+const paramTransportKey, paramWithKeys, paramApply = "TransportKey", "WithAccessKeys", "Apply"
+
+// travelActions is the table of the actions by which users get into other regions.
+var travelActions = []Action{
+	{
+		Name: "ExportUser", Kind: KindWrite, Handle: changingUser(exportUser), RAM: RAM{rootOnly("ExportUser")},
+		Summary: "Seals a user, its access keys, its policies and the aliases of their keys for another region, and notes in the access keys where they went.",
+		Params: []ParamSpec{
+			userParam, {Name: paramTo, Required: true, Max: crypto.MaxRegionBytes, Note: "region that it goes to"}, transportVersion,
+			{Name: paramTransportKey, Type: TypeBase64, Required: true, Max: crypto.TransportPublicBytes, Note: "as GetTransportKey answers it there; it has to be pinned, whatever export.allow says"},
+			{Name: paramWithKeys, Type: TypeBoolean, Default: "true"},
+		},
+		Answers: []Member{{"Parcel", "base64", "for ImportUser; it is not signed"}},
+		Errors:  []string{wire.CodeEntityNotExistUser, wire.CodeForbiddenExportNotAllowed, wire.CodeUnsupportedOperation},
+	},
+	{
+		Name: "ImportUser", Kind: KindWrite, Rows: true, Handle: handleImportUser, RAM: RAM{rootOnly("ImportUser")},
+		Summary: "Says what a parcel of ExportUser changes here, and does it. The body is the parcel behind its length in four bytes; the answer has members.",
+		Params: []ParamSpec{
+			{Name: paramFrom, Required: true, Max: crypto.MaxRegionBytes, Note: "region that it comes from"}, transportVersion,
+			{Name: paramApply, Type: TypeBoolean, Default: "false", Note: "without it nothing changes"},
+		},
+		Answers: []Member{
+			{"UserName", "string", ""}, {"ExportDate", "timestamp", ""},
+			{"Changes.Change[]", "string", "in words"}, {"LeftOut.Item[]", "string", "what can't be mapped, or stays as it is here, and why"},
+		},
+		Errors: []string{
+			wire.CodeEntityAlreadyExistsUser, wire.CodeEntityAlreadyExistsPolicy, wire.CodeEntityNotExistPolicy, wire.CodeMalformedPolicyDocument,
+			wire.CodeLimitExceededUserPolicy, wire.CodeRejectedLimitExceeded, wire.CodeUnsupportedOperation, wire.CodeParseRequestParameterException,
+		},
+	},
+}

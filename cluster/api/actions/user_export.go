@@ -1,0 +1,134 @@
+package actions
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"math"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"meridian/cluster/api/batch"
+	"meridian/cluster/api/wire"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/policy"
+	"meridian/store/storepb"
+)
+
+// exportUser answers a parcel only once the access keys in it say where they went.
+func exportUser(c *Call, v *store.View, set *storepb.SetUser) error {
+	public, err := c.pinnedTransportKey(v)
+	if err != nil {
+		return err
+	}
+	p := &storepb.Parcel{Account: c.service.cfg.Account, MadeMs: c.Arrived.UnixMilli(), User: proto.CloneOf(set.User), WithAccessKeys: isTrue(c.value(paramWithKeys))}
+	defer wipeParcel(p)
+	if err := cmp.Or(c.packAccessKeys(p, set.User), packPolicies(v, p)); err != nil {
+		return err
+	}
+	plaintext, err := proto.Marshal(p)
+	defer clear(plaintext)
+	if err != nil {
+		return err
+	}
+	if len(plaintext) > batch.MaxBytes/2 {
+		return wire.NewError(wire.CodeUnsupportedOperation, c.Action.Name, "the keys that the user's policies name have too many aliases to travel with them")
+	}
+	message, err := public.Seal(crypto.Journey{From: c.service.cfg.RegionID, To: c.value(paramTo), Version: c.transportVersion(), Purpose: crypto.CarriesUser}, plaintext)
+	c.Answer.Base64("Parcel", message)
+	return err
+}
+
+// pinnedTransportKey reads the request's public key. Secrets of users go to no other than a pinned one, whatever export.allow says.
+func (c *Call) pinnedTransportKey(v *store.View) (*crypto.TransportPublic, error) {
+	b, err := c.readBase64(paramTransportKey)
+	if err != nil {
+		return nil, err
+	}
+	public, err := crypto.ParseTransportPublic(b)
+	if err != nil {
+		return nil, wire.Invalid(paramTransportKey, "it is not the public half of a transport key")
+	}
+	to, hash, peers := c.value(paramTo), public.Fingerprint(), c.service.peers.Load()
+	trusted, err := v.TrustedRegions()
+	pins := func(r *storepb.TrustedRegion) bool { return r.Id == to && [sha256.Size]byte(r.TransportKey) == hash }
+	if err == nil && !slices.ContainsFunc(trusted, pins) && !(slices.Contains(peers.Regions, to) && slices.Contains(peers.Pinned, hash)) {
+		err = wire.NewError(wire.CodeForbiddenExportNotAllowed)
+	}
+	return public, err
+}
+
+// packAccessKeys also notes the journey in the user's record.
+func (c *Call) packAccessKeys(p *storepb.Parcel, u *storepb.User) (err error) {
+	if !p.WithAccessKeys {
+		p.User.AccessKeys = nil
+		return nil
+	}
+	p.Secrets = map[string][]byte{}
+	for i, k := range u.AccessKeys {
+		if p.Secrets[k.Id], err = c.service.cfg.Backend.Unwrap(crypto.AccessKeyOf(c.service.cfg.RegionID, u.Id, k.Id), k.Wrapped); err != nil {
+			return err
+		}
+		if p.User.AccessKeys[i].Wrapped = nil; !slices.Contains(k.ExportedTo, c.value(paramTo)) {
+			k.ExportedTo = append(k.ExportedTo, c.value(paramTo))
+		}
+	}
+	return nil
+}
+
+func wipeParcel(p *storepb.Parcel) {
+	for _, secret := range p.Secrets {
+		clear(secret)
+	}
+}
+
+func packPolicies(v *store.View, p *storepb.Parcel) error {
+	p.Aliases = map[string]*storepb.Aliases{}
+	for _, a := range p.User.Policies {
+		if a.System {
+			continue
+		}
+		named, err := namedPolicy(v, a.Name, false)
+		if err != nil {
+			return err
+		}
+		named.Versions = []*storepb.PolicyVersion{named.Default()}
+		p.Policies = append(p.Policies, named)
+		compiled, err := v.AttachedPolicy(a.Name)
+		if err == nil {
+			err = packAliases(v, p, compiled)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	keys, err := v.KeysNaming(p.User.Id)
+	for _, id := range keys {
+		p.KeyPolicies = append(p.KeyPolicies, id.String())
+	}
+	return err
+}
+
+func packAliases(v *store.View, p *storepb.Parcel, of *policy.Policy) error {
+	for _, resource := range of.Resources() {
+		_, id, named := cutKeyID(resource)
+		if !named {
+			continue
+		}
+		if _, err := v.Key(id); errors.Is(err, store.ErrKeyNotFound) {
+			continue
+		}
+		aliases, _, err := v.AliasesOf(id, 0, math.MaxInt32)
+		if err != nil {
+			return err
+		}
+		names := new(storepb.Aliases)
+		for _, a := range aliases {
+			names.Names = append(names.Names, a.Name)
+		}
+		p.Aliases[id.String()] = names
+	}
+	return nil
+}

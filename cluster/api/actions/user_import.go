@@ -1,0 +1,230 @@
+package actions
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protopath"
+	"google.golang.org/protobuf/reflect/protorange"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"meridian/cluster"
+	"meridian/cluster/access"
+	"meridian/cluster/api/batch"
+	"meridian/cluster/api/wire"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+// handleImportUser changes policies first and the user last, so that one which broke off goes on by being repeated.
+func handleImportUser(ctx context.Context, c *Call) error {
+	if !isTrue(c.value(paramApply)) {
+		_, err := c.planImport(ctx)
+		return err
+	}
+	if _, err := c.propose(ctx, &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}, subject{}); err != nil {
+		return err
+	}
+	for c.service.cfg.Now().Sub(c.Arrived) <= Patience {
+		commands, err := c.planImport(ctx)
+		for i := 0; err == nil && i < len(commands); i++ {
+			_, err = c.proposeOwn(ctx, commands[i], subject{})
+		}
+		if err != errOvertaken { // else the handler would begin anew, with a nonce that is used
+			return err
+		}
+	}
+	return wire.Throttled("what this import depends on keeps changing", time.Second)
+}
+
+// planImport answers what the parcel would change, and returns the commands for it.
+func (c *Call) planImport(ctx context.Context) (commands []*storepb.Command, _ error) {
+	err := c.read(ctx, func(v *store.View) error {
+		if region, _ := v.Region(); region.FeatureLevel < store.AccessLevel {
+			return &cluster.LevelError{Needed: store.AccessLevel, Levels: cluster.Levels{Region: region.FeatureLevel}}
+		}
+		a := &arrival{Call: c, view: v, from: c.value(paramFrom), parcel: new(storepb.Parcel)}
+		defer wipeParcel(a.parcel)
+		if err := a.open(); err != nil {
+			return err
+		}
+		if err := a.plan(); err != nil {
+			return err
+		}
+		c.Answer.Text(paramUser, a.user.Name)
+		c.Answer.Time("ExportDate", time.UnixMilli(a.parcel.MadeMs))
+		c.answerTexts("Changes", "Change", a.changes)
+		c.answerTexts("LeftOut", "Item", a.leftOut)
+		commands = a.commands
+		return nil
+	})
+	return commands, err
+}
+
+// arrival holds a parcel against a view.
+type arrival struct {
+	*Call
+	view   *store.View
+	from   string
+	parcel *storepb.Parcel
+
+	user             *storepb.User // as it will be
+	commands         []*storepb.Command
+	changes, leftOut []string
+}
+
+func (a *arrival) does(format string, args ...any) {
+	a.changes = append(a.changes, fmt.Sprintf(format, args...))
+}
+
+func (a *arrival) leaves(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(a.leftOut, text) {
+		a.leftOut = append(a.leftOut, text)
+	}
+}
+
+func (a *arrival) open() error {
+	if !crypto.ValidRegion(a.from) {
+		return wire.Invalid(paramFrom, "it must be lower-case letters, digits and hyphens")
+	}
+	plaintext, err := a.openMessage(a.view, batch.NewReader(a.Body), crypto.CarriesUser)
+	if err != nil {
+		return err
+	}
+	defer plaintext.Wipe()
+	if proto.Unmarshal(plaintext, a.parcel) != nil || !wellFormed(a.parcel) {
+		return wire.Unreadable("the message holds no user")
+	}
+	return protorange.Range(a.parcel.ProtoReflect(), func(at protopath.Values) error {
+		if m, ok := at.Index(-1).Value.Interface().(protoreflect.Message); ok && len(m.GetUnknown()) > 0 {
+			return wire.NewError(wire.CodeUnsupportedOperation, a.Action.Name, "the user has something that this build does not know; upgrade this region first")
+		}
+		return nil
+	})
+}
+
+// wellFormed holds a parcel to what the actions that make users and policies would take.
+func wellFormed(p *storepb.Parcel) bool {
+	fits := func(spec ParamSpec, value string) bool {
+		return (value != "" || !spec.Required) && valueFault(&spec, value) == ""
+	}
+	u := p.GetUser()
+	ok := fits(userParam, u.GetName()) && fits(userParam, cmp.Or(u.GetFirstId(), u.GetId())) &&
+		len(u.AccessKeys) <= MaxAccessKeys+MaxEndingAccessKeys && len(u.Policies) <= MaxUserPolicies+len(access.SystemPolicies)
+	for _, text := range []string{u.GetDisplayName(), u.GetMobilePhone(), u.GetEmail(), u.GetComments()} {
+		ok = ok && fits(userTexts("")[0], text)
+	}
+	for _, k := range u.GetAccessKeys() {
+		ok = ok && access.IsUserKeyID(k.Id) && u.AccessKey(k.Id) == k && access.CheckSecret(p.Secrets[k.Id]) == nil
+	}
+	for _, at := range u.GetPolicies() {
+		named := parcelPolicy(p, at.Name)
+		ok = ok && fits(policyNameParam, at.Name) && u.Attachment(at.Name, at.System) == at &&
+			(at.System || named.Default() != nil && fits(policyDescriptionParam, named.Description))
+	}
+	return ok
+}
+
+func parcelPolicy(p *storepb.Parcel, name string) *storepb.NamedPolicy {
+	for _, named := range p.Policies {
+		if named.Name == name {
+			return named
+		}
+	}
+	return nil
+}
+
+func (a *arrival) plan() error {
+	before, err := a.planUser()
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(a.planAccessKeys(), a.planPolicies()); err != nil {
+		return err
+	}
+	if !proto.Equal(before, a.user) {
+		a.user.UpdatedMs = a.Arrived.UnixMilli()
+		set := &storepb.SetUser{Name: a.user.Name, Revision: a.user.Revision, User: a.user, Limit: MaxUsers}
+		a.commands = append(a.commands, &storepb.Command{Body: &storepb.Command_SetUser{SetUser: set}})
+	}
+	return nil
+}
+
+// planUser returns the user as it is. Another one of the same name must not come to the parcel's access keys, nor they to its rights.
+func (a *arrival) planUser() (*storepb.User, error) {
+	came, now := a.parcel.User, a.Arrived.UnixMilli()
+	first := cmp.Or(came.FirstId, came.Id)
+	before, err := a.view.User(came.Name)
+	switch a.user = proto.CloneOf(before); {
+	case err != nil:
+		return nil, err
+	case before == nil:
+		a.user = &storepb.User{
+			Id: newUserID(), FirstId: first, Name: came.Name, CreatedMs: now, Rates: came.Rates,
+			DisplayName: came.DisplayName, MobilePhone: came.MobilePhone, Email: came.Email, Comments: came.Comments,
+		}
+		a.does("the user is made")
+	case cmp.Or(before.FirstId, before.Id) != first:
+		return nil, conflict(wire.CodeEntityAlreadyExistsUser, "User %s of this region is another than that of %s; delete or rename one of them.", came.Name, a.from)
+	}
+	a.user.AccessKeys = slices.DeleteFunc(a.user.AccessKeys, func(k *storepb.AccessKey) bool { return k.Ended(a.Arrived) })
+	if came.Disabled && !a.user.Disabled {
+		a.user.Disabled = true
+		a.does("the user is disabled, as in %s", a.from)
+	} else if a.user.Disabled && !came.Disabled {
+		a.leaves("the user stays disabled")
+	}
+	return before, nil
+}
+
+func conflict(code, format string, args ...any) error {
+	e := wire.NewError(code, "")
+	e.Message = fmt.Sprintf(format, args...)
+	return e
+}
+
+// planAccessKeys passes on what was withdrawn there, and takes back nothing that was withdrawn here.
+func (a *arrival) planAccessKeys() error {
+	for _, k := range a.user.AccessKeys {
+		came := a.parcel.User.AccessKey(k.Id)
+		gone := came == nil && a.parcel.WithAccessKeys && k.ImportedFrom == a.from && k.CreatedMs < a.parcel.MadeMs
+		switch {
+		case !k.Inactive && (gone || came.GetInactive()):
+			k.Inactive = true
+			a.does("access key %s is disabled: it no longer works in %s", k.Id, a.from)
+		case k.Inactive && came != nil && !came.Inactive:
+			a.leaves("access key %s stays disabled", k.Id)
+		}
+	}
+	for _, came := range a.parcel.User.AccessKeys {
+		if a.user.AccessKey(came.Id) == nil && !came.Ended(a.Arrived) {
+			if err := a.planAccessKey(came); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (a *arrival) planAccessKey(came *storepb.AccessKey) error {
+	k := &storepb.AccessKey{Id: came.Id, Inactive: came.Inactive, OnlyV3: came.OnlyV3, CreatedMs: came.CreatedMs, ExpiresMs: came.ExpiresMs, ImportedFrom: a.from}
+	owner, spent, err := a.view.Owner(k.Id)
+	switch {
+	case err != nil:
+	case owner != nil:
+		err = conflict(wire.CodeEntityAlreadyExistsUser, "Access key %s is that of user %s in this region; give the user one name in both.", k.Id, owner.Name)
+	case spent:
+		a.leaves("access key %s was deleted here, and stays so", k.Id)
+	case addAccessKey(a.user, k) != nil:
+		a.leaves("access key %s: the user has as many as it may; delete one and import again", k.Id)
+	default:
+		a.does("access key %s is added (%s)", k.Id, statusWord(k.Inactive))
+		k.Wrapped, err = a.service.cfg.Backend.Wrap(crypto.AccessKeyOf(a.service.cfg.RegionID, a.user.Id, k.Id), a.parcel.Secrets[k.Id])
+	}
+	return err
+}
