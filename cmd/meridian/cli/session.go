@@ -168,6 +168,15 @@ func (s *Session) callVersion(ctx context.Context, version, action string, param
 	return resp, s.CallError(err, resp.Node)
 }
 
+// SendRows is CallOwn for an action that takes rows.
+func (s *Session) SendRows(ctx context.Context, action string, params map[string]string, rows []byte, out any) (client.Response, error) {
+	if s.Explain {
+		return client.Response{}, s.print(s.Client.ExplainRows(action, params))
+	}
+	resp, err := untilTaken(ctx, func() (client.Response, error) { return s.Client.SendRows(ctx, action, params, rows, out) })
+	return resp, s.CallError(err, resp.Node)
+}
+
 // Download is CallOwn for an answer of any length, which the caller closes. Under --explain-api it ends the verb.
 func (s *Session) Download(ctx context.Context, action string, params map[string]string) (io.ReadCloser, error) {
 	if s.Explain {

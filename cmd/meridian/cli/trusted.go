@@ -125,6 +125,22 @@ func (s *Session) Reach(ctx context.Context, ids ...string) ([]*Target, error) {
 	return new(ClientFlags).reach(ctx, *cmp.Or(s.Target.home, s.Target), s.In, ids...)
 }
 
+// Other is a session with another region: one of the same file, or else as Reach finds it.
+func (v *Verb) Other(ctx context.Context, s *Session, id string) (*Session, error) {
+	if file := s.Target.File; file != nil {
+		r, err := PickRegion(file, id, "the file of regions")
+		if err != nil {
+			return nil, err
+		}
+		return v.InRegion(s, r)
+	}
+	targets, err := s.Reach(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	return s.With(targets[0])
+}
+
 // Targets finds the regions of a run that calls more than one: in --regions or the dev instance, or else as Reach
 // does, with the nodes that they have now.
 func (f *ClientFlags) Targets(ctx context.Context, in io.Reader, ids ...string) ([]*Target, error) {

@@ -204,7 +204,7 @@ func (f *reencryptFlags) regions(ctx context.Context, v *cli.Verb, s *cli.Sessio
 		id = b.Region
 	}
 	if s.Target.File != nil {
-		return f.regionsOfFile(v, s, id)
+		return f.regionsOfFile(ctx, v, s, id)
 	}
 	targets, err := s.Reach(ctx, id, f.toRegion)
 	if err != nil {
@@ -219,7 +219,7 @@ func (f *reencryptFlags) regions(ctx context.Context, v *cli.Verb, s *cli.Sessio
 	return from, to, err
 }
 
-func (f *reencryptFlags) regionsOfFile(v *cli.Verb, s *cli.Session, id string) (from, to *cli.Session, err error) {
+func (f *reencryptFlags) regionsOfFile(ctx context.Context, v *cli.Verb, s *cli.Session, id string) (from, to *cli.Session, err error) {
 	file := s.Target.File
 	var source *cli.ReadyRegion // nil: the one that the flags name
 	if id != "" {
@@ -233,11 +233,7 @@ func (f *reencryptFlags) regionsOfFile(v *cli.Verb, s *cli.Session, id string) (
 	if err != nil {
 		return nil, nil, err
 	}
-	destination, err := cli.PickRegion(file, f.toRegion, "the file of regions")
-	if err == nil {
-		to, err = v.InRegion(s, destination)
-	}
-	if err != nil {
+	if to, err = v.Other(ctx, s, f.toRegion); err != nil {
 		from.Client.Close()
 	}
 	return from, to, err

@@ -22,7 +22,7 @@ func NewPolicyCommand() *cobra.Command {
 	v.AddTo(c)
 	c.AddCommand(
 		newPolicyPutCommand(v), newPolicyGetCommand(v), newPolicyDiffCommand(v), newPolicyListCommand(v), newPolicyVersionsCommand(v),
-		newPolicyDeleteCommand(v), newPolicyAttachCommand(v), newPolicyDetachCommand(v),
+		newPolicyDeleteCommand(v), newPolicyAttachCommand(v), newPolicyDetachCommand(v), newPolicyCheckCommand(v),
 	)
 	return c
 }

@@ -25,6 +25,7 @@ func NewCommand() *cobra.Command {
 	c.AddCommand(
 		newUserCreateCommand(v), newUserListCommand(v), newUserDescribeCommand(v),
 		newUserEnableCommand(v), newUserDisableCommand(v), newUserLimitCommand(v), newUserDeleteCommand(v),
+		newUserExportCommand(v), newUserImportCommand(v),
 	)
 	return c
 }

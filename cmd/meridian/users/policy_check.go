@@ -1,0 +1,225 @@
+package users
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/api/actions"
+	"meridian/cmd/meridian/cli"
+	"meridian/store/policy"
+)
+
+// checked is the result of `meridian policy check`.
+type checked struct {
+	Differences []rightsChange `json:"differences"`
+	Keys        []keyToJudge   `json:"keys_to_judge,omitempty"`
+	Truncated   bool           `json:"truncated"` // there is more
+	Judged      bool           `json:"judged"`    // else nothing was changed
+}
+
+type rightsChange struct {
+	User      string   `json:"user"`
+	Effect    string   `json:"effect"` // gains, loses, changes
+	Actions   []string `json:"actions"`
+	Resources []string `json:"resources"` // the first few; keys by an alias, if they have one
+	Count     int      `json:"resource_count"`
+	Before    string   `json:"before"` // always, never, or conditions in words
+	After     string   `json:"after"`
+}
+
+type keyToJudge struct {
+	KeyID   string   `json:"key_id"`
+	Unknown []string `json:"unknown_users,omitempty"` // who gain nothing
+	digest  string
+}
+
+type checkFlags struct {
+	in                        *string
+	attach, detach, key, user string
+	judge, all                bool
+	confirm                   cli.ConfirmFlags
+}
+
+func newPolicyCheckCommand(v *cli.Verb) *cobra.Command {
+	var f checkFlags
+	c := &cobra.Command{
+		Use:   "check [POLICY]",
+		Short: "Show who would gain and lose what by a change",
+		Long: `Holds the rights of each user on each key before a change against those after it. A change
+is a new text for a policy, attaching or detaching one, or a new policy for a key. It changes
+nothing, but for --judge.
+
+Key policies that were stored before the region had users give nobody anything until they are
+judged. --judge shows what they would give and, once that is confirmed, has them judged.`,
+		Example: `  meridian policy check payments-app --in policy.json
+  meridian policy check AliyunKMSReadOnlyAccess --attach payments-app
+  meridian policy check --key alias/payments --in key-policy.json
+  meridian policy check --judge alias/payments
+  meridian policy check --judge --all`,
+		Args: cobra.MaximumNArgs(1), ValidArgsFunction: completing(completePolicies(v)),
+	}
+	fl := c.Flags()
+	f.in = addIn(c)
+	fl.StringVar(&f.attach, "attach", "", "`USER` who is to get the policy")
+	fl.StringVar(&f.detach, "detach", "", "`USER` who is to lose it")
+	fl.StringVar(&f.key, "key", "", "`KEY` whose policy the text is to be")
+	fl.StringVar(&f.user, "user", "", "show this `USER` alone")
+	fl.BoolVar(&f.judge, "judge", false, "have the stored policy of the KEY that follows judged")
+	fl.BoolVar(&f.all, "all", false, "with --judge: those of all keys")
+	f.confirm.AddTo(c)
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
+		return f.run(ctx, s, append(args, "")[0])
+	})
+	return c
+}
+
+func (f *checkFlags) run(ctx context.Context, s *cli.Session, name string) error {
+	params, err := f.change(ctx, s, name)
+	if err != nil {
+		return err
+	}
+	result, err := checkPolicy(ctx, s, params)
+	switch {
+	case err != nil:
+		return err
+	case len(result.Keys) > 0 || s.Explain && params["Change"] == "Judge":
+		return result.judge(ctx, s, &f.confirm)
+	case params["Change"] == "Judge":
+		return show(s, result, func(w io.Writer) { fmt.Fprintln(w, "no key policy that names users is left to be judged") })
+	}
+	return show(s, result, result.write)
+}
+
+// change returns the parameters of the one change that flags and argument name.
+func (f *checkFlags) change(ctx context.Context, s *cli.Session, name string) (params map[string]string, err error) {
+	judges, user := f.judge || f.all, f.attach+f.detach
+	switch {
+	case judges && *f.in+user+f.key == "" && f.all == (name == ""):
+		if f.user != "" {
+			return nil, cli.UsageError("--judge shows what every user gains: leave --user out")
+		}
+		if params = map[string]string{"Change": "Judge"}; !f.all {
+			params["KeyId"], err = s.KeyRef(ctx, name)
+		}
+		return params, cmp.Or(err, showsOnly(s, &f.confirm))
+	case judges, (f.key == "") == (name == ""), user != "" && *f.in+f.key+f.user != "", f.attach != "" && f.detach != "":
+		return nil, cli.UsageError("name one change: POLICY [--in FILE], POLICY --attach USER, POLICY --detach USER, --key KEY [--in FILE], --judge KEY, or --judge --all")
+	case f.confirm.Yes:
+		return nil, cli.UsageError("--yes is for --judge; other changes are made by policy put, attach, detach and key policy put")
+	case f.key != "":
+		return f.keyChange(ctx, s)
+	}
+	params = ofUser(cmp.Or(user, f.user), named(name).params())
+	switch {
+	case f.attach != "":
+		params["Change"] = "Attach"
+	case f.detach != "":
+		params["Change"] = "Detach"
+	default:
+		if err := checkCustom(name); err != nil {
+			return nil, err
+		}
+		params["Change"] = "PolicyVersion"
+		params["PolicyDocument"], err = readDocument(s, *f.in)
+	}
+	return params, err
+}
+
+func (f *checkFlags) keyChange(ctx context.Context, s *cli.Session) (map[string]string, error) {
+	text, err := readFile(s, *f.in)
+	if err == nil {
+		_, err = policy.ParseKey(string(text))
+	}
+	if err != nil {
+		return nil, cli.UsageError("the policy: %w", err)
+	}
+	key, err := s.KeyRef(ctx, f.key)
+	return ofUser(f.user, map[string]string{"Change": "KeyPolicy", "KeyId": key, "Policy": strings.TrimSpace(string(text))}), err
+}
+
+type ramDifference struct {
+	UserName, Before, After string
+	ResourceCount           int
+	Actions                 struct{ Action []string }
+	Resources               struct{ Resource []ramResource }
+}
+
+type ramResource struct{ Arn, AliasName string }
+
+func (d ramDifference) view() rightsChange {
+	effect := "changes"
+	switch {
+	case d.Before == policy.Never || d.After == policy.Always:
+		effect = "gains"
+	case d.After == policy.Never || d.Before == policy.Always:
+		effect = "loses"
+	}
+	resources := each(d.Resources.Resource, func(r ramResource) string { return cmp.Or(r.AliasName, r.Arn) })
+	return rightsChange{d.UserName, effect, d.Actions.Action, resources, d.ResourceCount, d.Before, d.After}
+}
+
+func checkPolicy(ctx context.Context, s *cli.Session, params map[string]string) (*checked, error) {
+	type ramKey struct {
+		KeyId, Digest string
+		UnknownUsers  struct{ UserName []string }
+	}
+	var answer struct {
+		Differences struct{ Difference []ramDifference }
+		KeysToJudge struct{ Key []ramKey }
+		IsTruncated bool
+	}
+	_, err := s.CallOwn(ctx, "CheckPolicy", params, &answer)
+	return &checked{
+		Differences: each(answer.Differences.Difference, ramDifference.view), Truncated: answer.IsTruncated,
+		Keys: each(answer.KeysToJudge.Key, func(k ramKey) keyToJudge { return keyToJudge{k.KeyId, k.UnknownUsers.UserName, k.Digest} }),
+	}, err
+}
+
+func (c *checked) judge(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags) error {
+	policies := cli.Counted(uint64(len(c.Keys)), "key policy", "key policies")
+	if s.Explain {
+		c.Keys = []keyToJudge{{KeyID: cli.Told("KeyId", "CheckPolicy"), digest: cli.Told("Digest", "CheckPolicy")}}
+	} else if f.DryRun {
+		return show(s, c, func(w io.Writer) { c.write(w); fmt.Fprintf(w, "%s to be judged: %s\n", policies, notConfirmed) })
+	} else if !f.Yes {
+		if err := f.Ask(s, "judge", "have "+policies+" judged", c.write); err != nil {
+			return err
+		}
+	}
+	for i, k := range c.Keys {
+		if _, err := s.CallOwn(ctx, "JudgeKeyPolicy", f.Params(map[string]string{"KeyId": k.KeyID, "Digest": k.digest}), nil); err != nil {
+			return cli.FailAfter(err, "%d of %s judged, and the same command goes on; key %s: ", i, policies, k.KeyID)
+		}
+	}
+	c.Judged = true
+	return show(s, c, func(w io.Writer) { c.write(w); fmt.Fprintln(w, policies, "judged from now on") })
+}
+
+func (c *checked) write(w io.Writer) {
+	for _, d := range c.Differences {
+		on := strings.Join(d.Resources, ", ")
+		if more := d.Count - len(d.Resources); more > 0 {
+			on += fmt.Sprintf(" and %d more", more)
+		}
+		fmt.Fprintln(w, cli.Printable(d.User+" "+d.Effect+" "+strings.Join(d.Actions, ", ")))
+		cli.Fields(w, "  on", on, "  before", d.Before, "  after", d.After)
+	}
+	if len(c.Differences) == 0 {
+		fmt.Fprintln(w, "no user gains or loses anything")
+	}
+	for _, k := range c.Keys {
+		if len(k.Unknown) > 0 {
+			fmt.Fprintln(w, cli.Printable("key "+k.KeyID+" names "+strings.Join(k.Unknown, ", ")+": no such user, and one that is made later gains nothing"))
+		}
+	}
+	if c.Truncated && len(c.Keys) > 0 {
+		fmt.Fprintf(w, "these are the first %d differences or keys: once they are judged, the same command goes on\n", actions.MaxDifferences)
+	} else if c.Truncated {
+		fmt.Fprintf(w, "THERE IS MORE than these %d differences: --user shows those of one\n", actions.MaxDifferences)
+	}
+}
