@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -21,16 +20,12 @@ func TestKeyListCallsOnceForAPage(t *testing.T) {
 	d := startDev(t)
 	region := d.ready().Regions[0]
 	c := d.client(region)
-	var made sync.WaitGroup
 	for i := range 100 { // with alias/demo, one more than a page
-		made.Go(func() {
-			params := map[string]string{"Description": fmt.Sprint(i), "Origin": []string{"Aliyun_KMS", "EXTERNAL"}[i%2]}
-			if _, err := c.Call(t.Context(), "CreateKey", params, nil); err != nil {
-				t.Error(err)
-			}
-		})
+		params := map[string]string{"Description": fmt.Sprint(i), "Origin": []string{"Aliyun_KMS", "EXTERNAL"}[i%2]}
+		if _, err := c.Call(t.Context(), "CreateKey", params, nil); err != nil {
+			t.Fatal(err)
+		}
 	}
-	made.Wait()
 	list, calls := keyListWithout(t, region, "nothing")
 	if keys := strings.Count(list, `"key_id"`); calls != 3 || keys != 101 || !strings.Contains(list, "alias/demo") {
 		t.Errorf("%d calls for %d keys, want two for them and one for the aliases:\n%.2000s", calls, keys, list)
