@@ -23,7 +23,7 @@ func withStock(t *testing.T, failure error, test func(t *testing.T, s *Service, 
 		})}
 		test(t, s, &made)
 		s.Close()
-		time.Sleep(time.Second) // a caller's pair may be under way
+		time.Sleep(time.Second) // a pair may be under way
 	})
 }
 
@@ -47,6 +47,19 @@ func TestPairsAreMadeAhead(t *testing.T) {
 				}
 				given[pair] = true
 			}
+		}
+	})
+}
+
+func TestNobodyWaitsForAPairThatIsMadeAhead(t *testing.T) {
+	withStock(t, nil, func(t *testing.T, s *Service, _ *atomic.Int32) {
+		time.Sleep(stockRest + time.Millisecond)
+		if _, took, err := s.askForPair("a"); err != nil || took != time.Second {
+			t.Errorf("a caller, after %v: %v", took, err)
+		}
+		began := time.Now()
+		if s.Close(); time.Since(began) != 0 {
+			t.Errorf("the stop took %v", time.Since(began))
 		}
 	})
 }
