@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/base64"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"net/http"
@@ -239,7 +240,7 @@ func TestServersOfARegion(t *testing.T) {
 			}, nil)
 			answered <- outcome{err, time.Since(began)}
 		}()
-		if !clitest.Eventually(func() bool { return requestsInFlight(survivors[0]) || len(answered) > 0 }) {
+		if !clitest.Eventually(func() bool { return requestsInFlight(survivors[0]) > 0 || len(answered) > 0 }) {
 			t.Fatal("the call did not arrive")
 		}
 		r.stop(survivors[0])
@@ -249,9 +250,10 @@ func TestServersOfARegion(t *testing.T) {
 	})
 }
 
-// requestsInFlight says whether a server works on a request.
-func requestsInFlight(n *devregion.Node) bool {
+// requestsInFlight counts those that a server works on; none if it does not answer.
+func requestsInFlight(n *devregion.Node) (count int) {
 	_, text := tryGet(n.OpsURL() + "/metrics")
-	_, rest, ok := strings.Cut(text, "\nmeridian_api_requests_in_flight ")
-	return ok && !strings.HasPrefix(rest, "0\n")
+	_, rest, _ := strings.Cut(text, "\nmeridian_api_requests_in_flight ")
+	_, _ = fmt.Sscan(rest, &count)
+	return count
 }
