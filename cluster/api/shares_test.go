@@ -165,6 +165,15 @@ func TestOnlyProxiesSpeakForOthers(t *testing.T) {
 	}
 }
 
+// Of four connections one may wait for its header. The others are anybody's, and so wait for that place.
+func TestProxyWaitsForAPlace(t *testing.T) {
+	c := newCrowd(t, Limits{Connections: 4}, noRegion{}, loopback)
+	silent, slow, last := dial(t, c.addr), dial(t, c.addr), c.from("192.0.2.1")
+	silent.Close()
+	c.served(c.say(slow, "PROXY UNKNOWN\r\n"))
+	c.served(last)
+}
+
 func TestSlowBodiesGiveWay(t *testing.T) {
 	c := newCrowd(t, Limits{RequestMemory: 1 << 20}, noRegion{}, loopback)
 	var slow []net.Conn

@@ -79,7 +79,7 @@ var layers = []layer{
 		"cluster", "cluster/authority", "cluster/backup", "cluster/keys", "cluster/roster", "store", "store/policy", "crypto"}},
 	{folder: "cluster/api/auth", imports: []string{"cluster/api/wire", "cluster/access", "cluster/share", "store/durable"}},
 	{folder: "cluster/api/wire", imports: []string{"cluster/api/batch"}},
-	{folder: "cluster/api/conns", imports: []string{"cluster/share"}},
+	{folder: "cluster/api/conns", imports: []string{"cluster/share", "cluster/wait"}},
 	{folder: "cluster/share"},
 	{folder: "cluster/api/client", imports: []string{"cluster/api/batch", "crypto"}},
 	{folder: "cluster/api/batch", imports: []string{"crypto"}},

@@ -53,6 +53,7 @@ type Conn struct {
 func (c *Conn) enter() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	defer c.guard.wakeListener() // a proxy's place is another's now, or free
 	c.owner = share.Address(c.from)
 	c.payer = c.owner
 	entered := c.takePlace() || !c.closed && c.guard.spare.Hold(&c.spare, c.owner, 1, c.abort)
@@ -69,6 +70,7 @@ func (c *Conn) takePlace() bool {
 	}
 	if c.served = !c.closed && c.guard.open.Hold(&c.place, c.owner, 1, giveWay); c.served && !before {
 		c.guard.spare.Release(&c.spare)
+		c.guard.wakeListener()
 	}
 	return c.served
 }
@@ -209,6 +211,7 @@ func (c *Conn) Close() error {
 	c.end()
 	c.guard.open.Release(&c.place)
 	c.guard.spare.Release(&c.spare)
+	c.guard.wakeListener()
 	c.guard.memory.Release(&c.memory)
 	return c.Conn.Close()
 }

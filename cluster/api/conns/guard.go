@@ -25,6 +25,7 @@ const HeadTimeout = 5 * time.Second
 // Guard counts the connections of some listeners.
 type Guard struct {
 	open, spare share.Pool // spare: of those that wait for a PROXY header, or to be told that they are too many
+	spareFreed  chan struct{}
 	memory      *share.Pool
 	strangers   share.Queue // the processors, for connections on which nothing was signed yet
 	log         *slog.Logger
@@ -36,8 +37,8 @@ type Guard struct {
 func NewGuard(total, perAddress int, memory *share.Pool, log *slog.Logger) *Guard {
 	return &Guard{
 		open: share.Pool{Size: total, Each: perAddress, Grace: HeadTimeout}, spare: share.Pool{Size: max(1, total/4), Grace: HeadTimeout},
-		strangers: share.Queue{Slots: max(1, runtime.GOMAXPROCS(0)/2), Places: 2 * total, Patience: time.Minute},
-		memory:    memory, log: log, complaints: rate.Sometimes{Interval: time.Minute},
+		strangers:  share.Queue{Slots: max(1, runtime.GOMAXPROCS(0)/2), Places: 2 * total, Patience: time.Minute},
+		spareFreed: make(chan struct{}, 1), memory: memory, log: log, complaints: rate.Sometimes{Interval: time.Minute},
 	}
 }
 

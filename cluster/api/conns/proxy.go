@@ -11,6 +11,7 @@ import (
 	"github.com/pires/go-proxyproto"
 
 	"meridian/cluster/share"
+	"meridian/cluster/wait"
 )
 
 func isProxy(from net.Addr, proxies []netip.Prefix) bool {
@@ -21,9 +22,12 @@ func isProxy(from net.Addr, proxies []netip.Prefix) bool {
 // awaitSpare holds up the listener rather than refuse a connection that may be anybody's. Those before it have HeadTimeout.
 func (c *Conn) awaitSpare() {
 	for c.owner = share.Address(c.from); !c.guard.spare.Hold(&c.spare, c.owner, 1, nil); {
-		time.Sleep(time.Millisecond)
+		<-c.guard.spareFreed
 	}
 }
+
+// wakeListener wakes one that awaits a spare place. The connection that it takes will wake the next.
+func (g *Guard) wakeListener() { wait.Signal(g.spareFreed) }
 
 // RemoteAddr is the caller's address, also behind a proxy. net/http asks for it first, in the connection's own goroutine.
 func (c *Conn) RemoteAddr() net.Addr {
