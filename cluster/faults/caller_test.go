@@ -3,6 +3,7 @@
 package faults
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"time"
@@ -17,6 +18,8 @@ type answer struct {
 	CiphertextBlob string
 	Plaintext      string
 	KeyMetadata    struct{ KeyId, KeyState, Description string }
+	AccessKey      struct{ AccessKeyId, AccessKeySecret string }
+	Aliases        struct{ Alias []struct{ AliasName string } }
 }
 
 // caller makes requests for one worker and records each.
@@ -32,16 +35,21 @@ type caller struct {
 // newCaller makes a caller with connections of its own to each node.
 func newCaller(name string, nodes []*node, h *history, source *rand.Rand) (*caller, error) {
 	c := &caller{name: name, nodes: nodes, history: h, part: h.part(), clients: map[*node]*client.Client{}, rand: source}
-	for _, n := range nodes {
+	return c, c.signAs(accessKey, secret)
+}
+
+// signAs gives a caller that has not called yet its access key.
+func (c *caller) signAs(id, secret string) error {
+	for _, n := range c.nodes {
 		one, err := client.New(client.Config{
-			Endpoints: []string{"http://" + n.api}, AccessKeyID: accessKey, Secret: crypto.Secret(secret), Timeout: 20 * time.Second,
+			Endpoints: []string{"http://" + n.api}, AccessKeyID: id, Secret: crypto.Secret(secret), Timeout: 20 * time.Second,
 		})
 		if err != nil {
-			return nil, err
+			return err
 		}
 		c.clients[n] = one
 	}
-	return c, nil
+	return nil
 }
 
 func (c *caller) close() {
@@ -59,7 +67,7 @@ func (c *caller) call(ctx context.Context, n *node, o op, params map[string]stri
 	c.history.gate.RLock()
 	defer c.history.gate.RUnlock()
 	o.Start = c.history.now()
-	resp, err := c.clients[n].Call(ctx, o.Action, params, out)
+	resp, err := c.clients[n].CallVersion(ctx, cmp.Or(o.Version, client.DefaultVersion), o.Action, params, out)
 	o.End = c.history.now()
 	o.settle(resp, err)
 	return o

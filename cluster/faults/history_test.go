@@ -34,6 +34,7 @@ const (
 type op struct {
 	Worker  string  `json:"worker"`
 	Action  string  `json:"action"`
+	Version string  `json:"-"`      // of the API; empty: that of KMS
 	Object  string  `json:"object"` // key id or alias
 	Node    string  `json:"node"`
 	Value   int64   `json:"value"` // of a counter: written or read

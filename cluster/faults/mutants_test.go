@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"testing"
 
 	"meridian/cluster/mutant"
@@ -15,7 +16,13 @@ import (
 
 var tryMutants = flag.Bool("faults.mutants", false, "run TestMutants")
 
-// TestMutants runs each scenario about members with a server from which its mend is taken out.
+// accessMistakes are in the judging of users.
+var accessMistakes = map[string][]mutant.Edit{
+	"writes are judged once": {{File: "../../store/overtaken.go", Old: "!a.stand(c.Grounds)", New: "false"}},
+	"refusals need no lease": {{File: "../access/users.go", Old: "cluster.ReadOptions{AtOnce: true}", New: "cluster.ReadOptions{Stale: true}"}},
+}
+
+// TestMutants runs each scenario about members or users with a server from which its mend is taken out.
 func TestMutants(t *testing.T) {
 	if !*tryMutants {
 		t.Skip("takes ten minutes: -faults.mutants")
@@ -30,11 +37,13 @@ func TestMutants(t *testing.T) {
 		{"unreachable-leader", "an unheard leader stays", "no node leads"},
 		{"configuration-taken-back", "members of the log count", "is not ready"},
 		{"late-snapshot", "every snapshot is installed", "log ends before the state"},
+		{"rights-withdrawn", "writes are judged once", "was applied at index"},
+		{"rights-withdrawn", "refusals need no lease", "alone for longer than a lease, answered"},
 	} {
 		t.Run(c.scenario, func(t *testing.T) {
 			t.Parallel()
 			server := filepath.Join(t.TempDir(), "meridian")
-			build := exec.CommandContext(t.Context(), "go", "build", "-overlay", mutant.Overlay(t, mutant.Members[c.mistake]), "-o", server, "meridian/cmd/meridian")
+			build := exec.CommandContext(t.Context(), "go", "build", "-overlay", mutant.Overlay(t, slices.Concat(mutant.Members[c.mistake], accessMistakes[c.mistake])), "-o", server, "meridian/cmd/meridian")
 			if out, err := build.CombinedOutput(); err != nil {
 				t.Fatalf("%v\n%s", err, out)
 			}

@@ -78,6 +78,11 @@ var scenarios = []scenario{
 		steady: true, smooth: true, root: true, tool: "nft", apart: true, overlap: 500, run: dropPackets,
 	},
 	{
+		name: "rights withdrawn", fault: "a user's access key disabled and deleted, its policy replaced and detached, its key's policy made to deny, and each undone; meanwhile a node killed, stopped or cut off, the leader too",
+		pass: "no node allows what is withdrawn or refuses what is granted; just the writes that were answered as done are applied; another user notices nothing; without a lease strangers get 503 at once",
+		load: trickle, overlap: 100, set: []string{"limits.aliases=1000000"}, run: withdrawRights,
+	},
+	{
 		name: "slow disk", fault: "20 to 200 ms more for each sync of one node, leader and follower in turn",
 		pass:   "cryptography on the others never fails; nothing stale",
 		steady: true, smooth: true, root: true, tool: "strace", overlap: 200, run: slowDisk,
@@ -210,7 +215,7 @@ var clockSteps = scenario{
 // rollingUpgrade is TestRollingUpgrade, which needs the binary of the first release.
 var rollingUpgrade = scenario{
 	name: "rolling upgrade", fault: "the first release, which knows no greetings, replaced on one node after the other; back; and again; then `cluster upgrade`, joins before and after `authority import`, and a first voter removed",
-	pass: "no token before `cluster upgrade`; no call of a client fails; nothing stale, nothing lost",
+	pass: "no token and no user before `cluster upgrade`; a key policy from before grants nothing; no call of a client fails; nothing stale, nothing lost",
 }
 
 // leaveAlone breaks nothing: what clients see of a region that works.

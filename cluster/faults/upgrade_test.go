@@ -43,11 +43,15 @@ const trailingLogs = 100
 func upgradeThereAndBack(r *run) {
 	u := &upgrade{run: r, clients: startClients(r)}
 	u.exchange()
+	promised := u.promiseKey()
 	u.replaceAll(*binary)
 	u.replaceAll(*earlier)
 	u.replaceAll(*binary)
 	u.refuseToken()
+	u.refuseUser()
 	u.raiseLevel()
+	user := u.newUser(newcomer, u.load.stable)
+	u.tryUser(user, promised)
 	u.changeMembers()
 	u.clients.end()
 	r.countUnanswered(r.rounds) // a server may close an idle connection as a request comes

@@ -1,0 +1,230 @@
+//go:build faults
+
+package faults
+
+import (
+	"context"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+)
+
+// The users of withdrawRights. The bystander's rights never change.
+const subject, bystander = "subject", "bystander"
+
+// leaseWait is how long a node holds a read for a lease.
+const leaseWait = time.Second
+
+// rights takes a user's rights away and gives them back, in one way after the other.
+type rights struct {
+	*run
+	key     string
+	user    atomic.Pointer[caller] // with its newest access key
+	at      []*node                // that work
+	changes []ruling
+	aliases atomic.Int64
+}
+
+// withdrawRights does so without a fault, and then with each: the first withdrawal meets the broken node's lease, and the last
+// its return.
+func withdrawRights(r *run) {
+	setup := r.load.caller("setup")
+	defer setup.close()
+	g := &rights{run: r, key: r.load.mustCreateKey(setup), at: r.region.nodes}
+	othersKey := r.load.mustCreateKey(setup)
+	other := r.newUser(bystander, othersKey)
+	g.user.Store(r.newUser(subject, g.key))
+	r.administer(g.at, ram("CreatePolicyVersion"), map[string]string{"PolicyName": subject, "PolicyDocument": allowing("acs:kms:*:*:key/"+othersKey, "acs:kms:*:*:alias/*")}, nil)
+	g.changes = []ruling{{what: "CreateAccessKey", accessKey: g.user.Load().name}}
+	func() {
+		defer g.keepCalling(other, othersKey)()
+		for range rounds(1, 30) {
+			g.everyWay()
+			first := r.rand.IntN(2) // the leader is killed or cut off
+			g.during("kill", first == 0, func(n *node) { r.region.kill(n) }, func(n *node) { r.region.start(n) })
+			g.during("pause", !*short && r.rand.IntN(2) == 0, func(n *node) { n.proc.signal(syscall.SIGSTOP) }, func(n *node) { n.proc.signal(syscall.SIGCONT) })
+			var cut time.Time
+			g.during("cut off", first == 1, func(n *node) {
+				r.must(r.region.links.isolate(n))
+				cut = time.Now()
+			}, func(n *node) {
+				time.Sleep(time.Until(cut.Add(leaseLength + leaseMargin)))
+				g.askAsStrangers(n, other.name)
+				r.region.links.heal()
+			})
+		}
+	}()
+	v := verifyRights(r.load.history.all(), g.changes, other.name, g.aliasesOf(setup, g.key, othersKey))
+	for _, text := range v.violations {
+		r.load.fail(text)
+	}
+	r.load.trials += v.allowed + v.forbidden
+	r.number("changes of rights", "%d", len(g.changes))
+	r.number("writes that raced a withdrawal", "%d", v.raced)
+	if least := len(g.changes); v.allowed < least || v.forbidden < least || v.raced == 0 || v.bystanding == 0 {
+		r.Errorf("%d calls allowed and %d forbidden after %d changes, %d writes raced, %d of the other user: the run does not count",
+			v.allowed, v.forbidden, least, v.raced, v.bystanding)
+	}
+}
+
+// during goes through every way while a node is broken.
+func (g *rights) during(fault string, leads bool, harm, repair func(*node)) {
+	n := g.region.leader()
+	if !leads {
+		n = g.region.without(n)[g.rand.IntN(2)]
+	}
+	g.broken(fault, []*node{n}, func() {
+		harm(n)
+		g.at = g.region.without(n)
+		g.everyWay()
+		grant := g.withdraw(g.rand.IntN(ways))
+		var waiting sync.WaitGroup
+		waiting.Go(func() { g.tryAt(n) })
+		repair(n)
+		waiting.Wait()
+		g.region.waitReady(n)
+		g.at = g.region.nodes
+		g.tryAt(n)
+		grant()
+	})
+}
+
+const ways = 5
+
+func (g *rights) everyWay() {
+	for _, way := range g.rand.Perm(ways) {
+		g.withdraw(way)()
+	}
+}
+
+// withdraw takes all rights away in one of the ways, and returns what gives them back.
+func (g *rights) withdraw(way int) (grant func()) {
+	const denied = "Forbidden.NoPermission"
+	undone := func(code string, take op, taking map[string]string, give op, giving map[string]string) func() {
+		g.change(code, take, taking)
+		return func() { g.change("", give, giving) }
+	}
+	accessKey := func(status string) map[string]string {
+		return map[string]string{"UserName": subject, "UserAccessKeyId": g.user.Load().name, "Status": status}
+	}
+	version := func(id string) map[string]string { return map[string]string{"PolicyName": subject, "VersionId": id} }
+	switch way {
+	case 0:
+		return undone("Forbidden.AccessKey", ram("UpdateAccessKey"), accessKey("Inactive"), ram("UpdateAccessKey"), accessKey("Active"))
+	case 1:
+		return undone("InvalidAccessKeyId.NotFound", ram("DeleteAccessKey"), accessKey(""), ram("CreateAccessKey"), newAccessKey(subject))
+	case 2:
+		return undone(denied, ram("SetDefaultPolicyVersion"), version("v2"), ram("SetDefaultPolicyVersion"), version("v1"))
+	case 3:
+		return undone(denied, ram("DetachPolicyFromUser"), attachment(subject), ram("AttachPolicyToUser"), attachment(subject))
+	}
+	set := op{Action: "SetKeyPolicy", Object: g.key}
+	return undone(denied, set, keyPolicy(g.key, "Deny", subject), set, keyPolicy(g.key, "Deny", bystander))
+}
+
+// change makes one, and has the user call the nodes that work as soon as it is acknowledged.
+func (g *rights) change(code string, o op, params map[string]string) {
+	var out answer
+	start := g.load.history.now()
+	last, exact := g.administer(g.at, o, params, &out)
+	if made := out.AccessKey; made.AccessKeyId != "" {
+		g.user.Store(g.signingWith(made.AccessKeyId, made.AccessKeySecret))
+	}
+	g.changes = append(g.changes, ruling{o.Action, g.user.Load().name, code, start, last.End, last.Index, exact})
+	g.tryAt(g.at...)
+}
+
+// tryAt has the user read, encrypt and write at nodes, all at once.
+func (g *rights) tryAt(nodes ...*node) {
+	var group sync.WaitGroup
+	for _, n := range nodes {
+		for _, kind := range []int{reading, encrypting, writing} {
+			group.Go(func() { g.use(g.user.Load(), n, g.key, kind) })
+		}
+	}
+	group.Wait()
+}
+
+const reading, encrypting, writing = 0, 1, 2
+
+// use makes one call. A write makes an alias of its own, which tells later whether it was applied.
+func (g *rights) use(c *caller, n *node, key string, kind int) {
+	o, params := op{Action: "DescribeKey", Object: key}, map[string]string{"KeyId": key}
+	switch kind {
+	case encrypting:
+		o.Action, params["Plaintext"] = "Encrypt", plaintext
+	case writing:
+		o.Action, o.Object = "CreateAlias", "alias/written-"+strconv.FormatInt(g.aliases.Add(1), 10)
+		params["AliasName"] = o.Object
+	}
+	c.try(context.Background(), n, o, params, nil)
+}
+
+// keepCalling has both users call each node until it is stopped.
+func (g *rights) keepCalling(other *caller, othersKey string) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var workers sync.WaitGroup
+	repeat := func(pause time.Duration, call func()) {
+		pace := g.load.caller("pace")
+		workers.Go(func() {
+			for ; ctx.Err() == nil; pace.pause(ctx, pause) {
+				call()
+			}
+		})
+	}
+	for _, n := range g.region.nodes {
+		repeat(20*time.Millisecond, func() { g.use(g.user.Load(), n, g.key, reading) })
+		repeat(10*time.Millisecond, func() { g.use(g.user.Load(), n, g.key, encrypting) })
+		repeat(5*time.Millisecond, func() { g.use(g.user.Load(), n, g.key, writing) })
+		repeat(20*time.Millisecond, func() { g.use(other, n, othersKey, writing) })
+	}
+	return func() {
+		cancel()
+		workers.Wait()
+	}
+}
+
+// askAsStrangers asks a node whose lease has ended with access keys that the others refuse. The quickest of several answers shows
+// that none is held, on a busy machine too.
+func (g *rights) askAsStrangers(alone *node, othersAccessKey string) {
+	for id, code := range map[string]string{"MRDUAAAAAAAAAAAAAAAAAAAA": "InvalidAccessKeyId.NotFound", othersAccessKey: "SignatureDoesNotMatch"} {
+		c := g.signingWith(id, "not the secret of anybody")
+		c.name = "stranger"
+		ask := func(n *node) op {
+			return c.try(context.Background(), n, op{Action: "DescribeKey", Object: g.key}, map[string]string{"KeyId": g.key}, nil)
+		}
+		g.until(func() error { return same("a stranger at a node that works", ask(g.at[0]).Code, code) })
+		quickest := patience
+		for range 5 {
+			o := ask(alone)
+			if quickest = min(quickest, time.Duration(o.End-o.Start)); o.Code != "ServiceUnavailableTemporary" {
+				g.Errorf("%s, alone for longer than a lease, answered a stranger: %s %s", alone.id, o.Outcome, o.Code)
+			}
+		}
+		if quickest >= leaseWait {
+			g.Errorf("%s held a stranger for %v", alone.id, quickest)
+		}
+	}
+}
+
+// aliasesOf returns the aliases that keys have.
+func (g *rights) aliasesOf(c *caller, keys ...string) map[string]bool {
+	const pageSize = 100
+	names := map[string]bool{}
+	for _, key := range keys {
+		for page, more := 1, true; more; page++ {
+			var out answer
+			params := map[string]string{"KeyId": key, "PageNumber": strconv.Itoa(page), "PageSize": strconv.Itoa(pageSize)}
+			g.until(func() error {
+				return same("ListAliasesByKeyId", c.try(context.Background(), c.any(), op{Action: "ListAliasesByKeyId", Object: key}, params, &out).Outcome, done)
+			})
+			for _, alias := range out.Aliases.Alias {
+				names[alias.AliasName] = true
+			}
+			more = len(out.Aliases.Alias) == pageSize
+		}
+	}
+	return names
+}

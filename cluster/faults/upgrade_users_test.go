@@ -1,0 +1,54 @@
+//go:build faults && upgrade
+
+package faults
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"meridian/cluster/api/client"
+	"meridian/store"
+)
+
+// newcomer is the first user of an upgraded region.
+const newcomer = "newcomer"
+
+// promiseKey has the earlier release, which judges no policy, store one that grants a key to the newcomer's name.
+func (u *upgrade) promiseKey() string {
+	c := u.load.caller("promise")
+	defer c.close()
+	key := u.load.mustCreateKey(c)
+	u.administer(u.region.nodes, op{Action: "SetKeyPolicy", Object: key}, keyPolicy(key, "Allow", newcomer), nil)
+	return key
+}
+
+// refuseUser wants no user while a node may still go back to a build that knows none.
+func (u *upgrade) refuseUser() {
+	c := u.load.caller("early")
+	defer c.close()
+	for _, n := range u.region.nodes {
+		_, err := c.clients[n].CallVersion(u.Context(), client.RAMVersion, "CreateUser", map[string]string{"UserName": newcomer}, nil)
+		var refusal *client.Error
+		if !errors.As(err, &refusal) || refusal.Code != "UnsupportedOperation" || !strings.Contains(refusal.Message, fmt.Sprintf("needs feature level %d,", store.AccessLevel)) {
+			u.Errorf("CreateUser at %s before the level is raised: %v; want a refusal that names the level", n.id, err)
+		}
+	}
+}
+
+// tryUser wants the user to have its own key on every node, and the promised one only when that policy is written anew.
+func (u *upgrade) tryUser(user *caller, promised string) {
+	everywhere := func(what, key, code string) {
+		for _, n := range u.region.nodes {
+			o := user.try(context.Background(), n, op{Action: "Encrypt", Object: key}, map[string]string{"KeyId": key, "Plaintext": plaintext}, nil)
+			if o.Code != code || code == "" && o.Outcome != done {
+				u.Errorf("a user's Encrypt with %s at %s: %s %s %s, want code %q", what, n.id, o.Outcome, o.Code, o.Error, code)
+			}
+		}
+	}
+	everywhere("its own key", u.load.stable, "")
+	everywhere("a key whose policy is from before", promised, "Forbidden.NoPermission")
+	u.administer(u.region.nodes, op{Action: "SetKeyPolicy", Object: promised}, keyPolicy(promised, "Allow", newcomer), nil)
+	everywhere("a key whose policy is written anew", promised, "")
+}
