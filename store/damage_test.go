@@ -33,6 +33,7 @@ func TestDamageIsNeverAnAnswer(t *testing.T) {
 		c.Tags = []*storepb.Tag{{Key: "team", Value: "blue"}}
 		r.ok(c)
 		r.ok(&storepb.CreateAlias{Name: aliasOf(n), KeyId: idOf(n)})
+		r.ok(newUser(id(n).String(), version(n).String()))
 	}
 	for n := range keys / 2 {
 		r.ok(&storepb.DisableKey{KeyId: idOf(n)})
@@ -210,6 +211,13 @@ func readAll(path string, keys int, index uint64) (noticed, opened bool, wrong e
 				policy, err := v.Policy(id(n))
 				if err == nil && policy == nil {
 					return errors.New("no policy")
+				}
+				return err
+			},
+			func() error {
+				u, _, err := v.Owner(version(n).String())
+				if err == nil && u.GetName() != id(n).String() {
+					return errors.New("an access key of nobody, or of another user")
 				}
 				return err
 			},

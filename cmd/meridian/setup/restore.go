@@ -168,7 +168,7 @@ func (r *restorer) plan(ctx context.Context, cfg *config.Config, b *backup.Check
 		return nil, err
 	}
 	plan.Warnings = append(plan.Warnings,
-		"The access key, the settings and the transport key are those of the backup: if you have changed any since, do so again",
+		"The root's access key, the settings and the transport key are those of the backup: if you have changed any since, do so again",
 		"Where the addresses are new, give them to the clients, and to regions that trust this one (meridian region trust)")
 	switch {
 	case r.destroyed == "" && cfg.Backups.To != "":
