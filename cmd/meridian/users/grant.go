@@ -30,8 +30,8 @@ var words = []word{
 	{"public-key", "", "", "GetPublicKey" + findVersion},
 	{"describe", "key describe, key versions", "DescribeKey DescribeKeyVersion ListAliasesByKeyId ListKeyVersions", "DescribeKey DescribeKeyVersion ListAliasesByKeyId ListKeyVersions"},
 	{"list", "key list, alias list: ids and aliases of all keys", "ListAliases ListKeys", "ListAliases ListKeys"},
-	{"move-out", "migrate, in the source; its verify needs decrypt too", "DescribeKey ExportDataKey GetTransportKey ListAliasesByKeyId", ""},
-	{"move-in", "migrate, in the destination; likewise", "DescribeKey Encrypt GetTransportKey ListAliasesByKeyId", ""},
+	{"move-out", "migrate, in the source; its verify needs decrypt too", "DescribeKey ExportDataKey GetTransportKey ListAliasesByKeyId ListTrustedRegions", ""},
+	{"move-in", "migrate, in the destination; likewise", "DescribeKey Encrypt GetTransportKey ListAliasesByKeyId ListTrustedRegions", ""},
 }
 
 func wordNames() []string { return each(words, func(w word) string { return w.name }) }
