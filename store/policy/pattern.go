@@ -7,22 +7,25 @@ import (
 
 // pattern is a text in which * stands for any characters and ? for one.
 type pattern struct {
-	head, rest string // rest begins with the first of them
-	anyCase    bool   // of ASCII letters
+	head, rest, tail string // rest is from the first of them to the last; the ARNs of keys differ in the tail
+	anyCase          bool   // of ASCII letters
 }
 
 func newPattern(text string, anyCase bool) pattern {
-	at := strings.IndexAny(text+"*", "*?")
-	return pattern{text[:at], text[at:], anyCase}
+	from := strings.IndexAny(text+"*", "*?")
+	to := max(from, strings.LastIndexAny(text, "*?")+1)
+	return pattern{text[:from], text[from:to], text[to:], anyCase}
 }
 
 func (p *pattern) match(text string) bool {
-	n := len(p.head)
-	if len(text) < n || p.rest == "" && len(text) > n {
+	from, to := len(p.head), len(text)-len(p.tail)
+	if to < from || p.rest == "" && to > from {
 		return false
 	}
-	return (text[:n] == p.head || p.anyCase && strings.EqualFold(text[:n], p.head)) && p.matchRest(text[n:])
+	return p.same(text[:from], p.head) && p.same(text[to:], p.tail) && p.matchRest(text[from:to])
 }
+
+func (p *pattern) same(a, b string) bool { return a == b || p.anyCase && strings.EqualFold(a, b) }
 
 // matchRest goes back to the last * only, which is enough: it takes no longer than the product of both lengths.
 func (p *pattern) matchRest(text string) bool {
