@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"errors"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -33,10 +34,11 @@ type testRegion struct {
 	keyring *crypto.Keyring
 	now     func() time.Time
 
-	mu     sync.Mutex
-	index  uint64
-	stamp  time.Time
-	sealed bool
+	mu      sync.Mutex
+	index   uint64
+	settled uint64 // the last index that was not overtaken
+	stamp   time.Time
+	sealed  bool
 	// again makes every read do its work twice, as a node does whose first view proved too old; it is called between.
 	again func()
 	// between is called when a read is over.
@@ -248,6 +250,11 @@ func (r *testRegion) Propose(_ context.Context, c *storepb.Command) (*storepb.Re
 	results, err := r.store.Apply([]store.Entry{{Index: r.index, Term: 1, Kind: store.Command, Data: data}})
 	if err != nil {
 		return nil, err
+	}
+	if results[0].Code != storepb.Code_OVERTAKEN {
+		r.settled = r.index
+	} else if r.index > r.settled+100 { // the clock stands, so the write's patience would never end
+		return nil, errors.New("a write is overtaken for ever")
 	}
 	return results[0], nil
 }
