@@ -78,7 +78,7 @@ func wholeRun() bool {
 
 // unseenCodes compares what the table lists with what was answered.
 func unseenCodes() (faults []string) {
-	for _, a := range actions.All() {
+	for _, a := range allActions() {
 		if a.Version == actions.MeridianVersion { // most are called through the client, which notes nothing
 			continue
 		}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -68,15 +69,29 @@ func readDocuments(tb testing.TB) (d documents) {
 	return d
 }
 
+// allActions are those of all tables. Where two have one name, tests call the second NAME@VERSION.
+func allActions() []actions.Action {
+	all := actions.All()
+	for i, a := range all {
+		if entry(a.Name).Version != a.Version {
+			all[i].Name += "@" + a.Version
+		}
+	}
+	return all
+}
+
 // entry is that of any action table, or nil.
-func entry(name string) *actions.Action {
-	for _, version := range []string{actions.KMSVersion, actions.RAMVersion, actions.STSVersion, actions.MeridianVersion} {
+func entry(action string) *actions.Action {
+	name, named, _ := strings.Cut(action, "@")
+	for _, version := range []string{named, actions.KMSVersion, actions.RAMVersion, actions.STSVersion, actions.MeridianVersion} {
 		if a, _ := actions.Lookup(version, name); a != nil {
 			return a
 		}
 	}
 	return nil
 }
+
+func nameOf(action string) string { return strings.Split(action, "@")[0] }
 
 func versionOf(action string) string {
 	if a := entry(action); a != nil {

@@ -45,7 +45,7 @@ func TestNoActionRestsOnAStaleIdentity(t *testing.T) {
 	h := newHarness(t, Limits{})
 	gone, back, later := h.newUser(t, allow("*", "*")), h.newUser(t), h.newUser(t)
 	requests := map[string]params{}
-	for _, a := range actions.All() {
+	for _, a := range allActions() {
 		requests[a.Name] = sceneOf(t, h, &a)
 	}
 	h.ok(t, "RestrictUser", back.named("Status", "Inactive"))

@@ -270,7 +270,7 @@ func (h *harness) requestWithNonce(nonce, action string, p params) *http.Request
 }
 
 func (h *harness) requestV1(w way, nonce, action string, p params) *http.Request {
-	all := with(p, "Action", action, "Version", versionOf(action), "AccessKeyId", cmp.Or(h.accessKey, testAccessKey), "SignatureMethod", "HMAC-SHA1",
+	all := with(p, "Action", nameOf(action), "Version", versionOf(action), "AccessKeyId", cmp.Or(h.accessKey, testAccessKey), "SignatureMethod", "HMAC-SHA1",
 		"SignatureVersion", "1.0", "SignatureNonce", nonce, "Timestamp", h.clock.now().Format(wire.TimeLayout))
 	if w.xml {
 		all["Format"] = "XML"
@@ -301,7 +301,7 @@ func (h *harness) requestV3(w way, action string, p params) *http.Request {
 
 func (h *harness) signV3(r *http.Request, action, body string) *http.Request {
 	signed := map[string]string{
-		"host": testHost, "x-acs-action": action, "x-acs-version": versionOf(action), "x-acs-date": h.clock.now().Format(wire.TimeLayout),
+		"host": testHost, "x-acs-action": nameOf(action), "x-acs-version": versionOf(action), "x-acs-date": h.clock.now().Format(wire.TimeLayout),
 		"x-acs-signature-nonce": newNonce(), "x-acs-content-sha256": hexSHA256(body),
 	}
 	if body != "" {

@@ -17,7 +17,7 @@ import (
 
 // eachAction runs f for the actions that need a permission.
 func eachAction(t *testing.T, f func(t *testing.T, a *actions.Action)) {
-	for _, a := range actions.All() {
+	for _, a := range allActions() {
 		if free := a.Name == "DescribeRegions" || a.Name == "GetCallerIdentity"; free != (len(a.RAM) == 0) {
 			t.Errorf("%s needs %v", a.Name, a.RAM)
 		} else if !free {
@@ -227,7 +227,7 @@ func TestEveryActionNeedsExactlyItsPermissions(t *testing.T) {
 
 func TestSystemPolicies(t *testing.T) {
 	var grantable []string
-	for _, a := range actions.All() {
+	for _, a := range allActions() {
 		for _, need := range a.RAM {
 			if !forRootAlone(&a) {
 				grantable = append(grantable, need.Action)
@@ -250,7 +250,7 @@ func TestSystemPolicies(t *testing.T) {
 				t.Errorf("%s names %s, which no action asks of a user", p.Name, action)
 			}
 		}
-		for _, a := range actions.All() {
+		for _, a := range allActions() {
 			named := len(a.RAM) > 0 && !slices.ContainsFunc(a.RAM, func(need actions.Permission) bool { return !slices.Contains(d.Statement[0].Action, need.Action) })
 			if p.Name == "AdministratorAccess" && !named && len(a.RAM) > 0 && !forRootAlone(&a) || strings.Contains(p.Name, "ReadOnly") && named && a.Kind != actions.KindRead {
 				t.Errorf("%s allows %s: %v", p.Name, a.Name, named)

@@ -18,7 +18,7 @@ import (
 )
 
 func eachRAMAction(t *testing.T, f func(t *testing.T, a *actions.Action)) {
-	for _, a := range actions.All() {
+	for _, a := range allActions() {
 		if a.Version == actions.RAMVersion || a.Version == actions.STSVersion {
 			t.Run(a.Name, func(t *testing.T) { f(t, &a) })
 		}
@@ -32,7 +32,7 @@ func TestShapeOfRAM(t *testing.T) {
 	eachRAMAction(t, func(t *testing.T, a *actions.Action) {
 		for _, w := range []way{{method: "POST", v3: true}, {method: "GET", xml: true}} {
 			r := h.callBy(t, w, a.Name, sceneOf(t, h, a))
-			if r.code != alwaysRefused[a.Name] || r.code == "" && w.xml && !strings.HasSuffix(r.raw, "</"+a.Name+"Response>") {
+			if r.code != alwaysRefused[a.Name] || r.code == "" && w.xml && !strings.HasSuffix(r.raw, "</"+nameOf(a.Name)+"Response>") {
 				t.Fatal(r.raw)
 			} else if r.code != "" {
 				continue
@@ -141,6 +141,16 @@ func (h *harness) pages(t *testing.T, action, inner string, p params) (all [][]s
 		more, p = r.body["IsTruncated"] == true, with(p, "Marker", r.text("Marker"))
 	}
 	return all
+}
+
+// fill applies a command for each of n names.
+func (h *harness) fill(t *testing.T, n int64, command func(name string) *storepb.Command) {
+	t.Helper()
+	var commands []*storepb.Command
+	for i := range n {
+		commands = append(commands, command("filling-"+decimal(i)))
+	}
+	h.applyAll(t, commands)
 }
 
 func TestLimitsOfUsers(t *testing.T) {

@@ -376,27 +376,6 @@ func (r *testRegion) mustPropose(tb testing.TB, c *storepb.Command) {
 	}
 }
 
-// fill applies many commands in one transaction.
-func (r *testRegion) fill(tb testing.TB, n int, command func(name string) *storepb.Command) {
-	tb.Helper()
-	var entries []store.Entry
-	for i := range n {
-		c := command("filling-" + decimal(int64(i)))
-		c.Version, c.Id, c.StampUnixMs = store.CommandVersion, randomID(), r.now().UnixMilli()
-		data, err := proto.Marshal(c)
-		if err != nil {
-			tb.Fatal(err)
-		}
-		r.index++
-		entries = append(entries, store.Entry{Index: r.index, Term: 1, Kind: store.Command, Data: data})
-	}
-	if results, err := r.store.Apply(entries); err != nil {
-		tb.Fatal(err)
-	} else if results[n-1].Code != storepb.Code_OK {
-		tb.Fatal(results[n-1])
-	}
-}
-
 // fallBehind keeps the node at the present state, as far as it reads without a lease.
 func (r *testRegion) fallBehind(tb testing.TB) {
 	tb.Helper()

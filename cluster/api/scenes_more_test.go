@@ -80,8 +80,12 @@ var moreScenes = map[string]scene{
 	"DetachPolicyFromUser":    userScene(),
 	"ListPoliciesForUser":     userScene(),
 	"ListEntitiesForPolicy":   userScene(),
+	"UpdatePolicyDescription": userScene("NewDescription", "other"),
 	"GetCallerIdentity":       emptyScene,
 
+	"ListTagResources@" + actions.RAMVersion: emptyScene,
+
+	"CheckPolicy":  userScene("Change", "Detach"),
 	"RestrictUser": userScene("Status", "Inactive"),
 	"ExplainRefusal": func(tb testing.TB, h *harness) params {
 		return params{"Request": h.newUser(tb).fails(tb, forbidden, "ListKeys", nil).text("RequestId")}

@@ -12,7 +12,7 @@ import (
 // The tables of RAM and STS have all that testdata/ram-actions.json says. They may have more, which no client has to know of.
 func TestRAMTablesAgreeWithDocuments(t *testing.T) {
 	d := readDocumentsOf(t, "ram-actions.json")
-	served := []string{"ListGroupsForUser", "DeleteLoginProfile", "UnbindMFADevice"} // for Terraform
+	served := []string{"ListGroupsForUser", "DeleteLoginProfile", "UnbindMFADevice", "UpdatePolicyDescription", "ListTagResources"} // for Terraform
 	for _, doc := range d.Actions {
 		a, refusal := Lookup(doc.Version, doc.Name)
 		if refusal != nil {
