@@ -120,7 +120,7 @@ func Compare(before, after Bearing, actions []string) (all []Difference) {
 func (p *Policy) Resources() (all []string) {
 	for _, s := range p.Statements {
 		for _, r := range s.resources.any {
-			all = append(all, r.head+r.rest)
+			all = append(all, r.head+r.rest+r.tail)
 		}
 	}
 	return all
