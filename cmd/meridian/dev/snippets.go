@@ -110,7 +110,10 @@ Terraform (aliyun/alicloud)
       account_id   = "{{.Account}}"
       account_type = "Domestic"
       skip_region_validation = true
-      endpoints { kms = "{{.HTTP}}" }
+      endpoints {
+        kms = "{{.HTTP}}"
+        ram = "{{.HTTP}}"
+      }
     }
 
 With TLS instead: endpoint {{.HTTPS}}, protocol HTTPS, and {{.CA}} among the trusted CAs.
