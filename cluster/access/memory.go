@@ -54,13 +54,11 @@ func (m *Memory) Used(accessKeyID string, now time.Time) {
 	}
 }
 
-// LastUsed returns when any of the access keys last has; zero if none has.
-func (m *Memory) LastUsed(accessKeyIDs ...string) time.Time {
+// LastUsed returns when it last has; zero if never.
+func (m *Memory) LastUsed(accessKeyID string) time.Time {
 	var last int64
-	for _, id := range accessKeyIDs {
-		if found, ok := m.used.Load(id); ok {
-			last = max(last, found.(*atomic.Int64).Load())
-		}
+	if found, ok := m.used.Load(accessKeyID); ok {
+		last = found.(*atomic.Int64).Load()
 	}
 	if last == 0 {
 		return time.Time{}

@@ -114,8 +114,8 @@ func TestLastUse(t *testing.T) {
 	u.secret = testSecret
 	u.fails(t, wire.CodeSignatureDoesNotMatch, "ListKeys", nil)
 	want(used)
-	if !h.server.RootUsed().Equal(h.clock.now()) || !u.server.RootUsed().IsZero() {
-		t.Errorf("the root was last used at %v, and at %v on a node that it never asked", h.server.RootUsed(), u.server.RootUsed())
+	if here, there := h.server.seen.LastUsed(testAccessKey), u.server.seen.LastUsed(testAccessKey); !here.Equal(h.clock.now()) || !there.IsZero() {
+		t.Errorf("the root was last used at %v, and at %v on a node that it never asked", here, there)
 	}
 
 	u.server.Close()

@@ -75,9 +75,6 @@ func New(cfg Config) (_ *Server, err error) {
 // SetPeers changes what is known of the other regions, as [actions.Service.SetPeers] does.
 func (s *Server) SetPeers(peers actions.Peers) { s.service.SetPeers(peers) }
 
-// RootUsed returns when the root last signed a request to this node; zero if it has not.
-func (s *Server) RootUsed() time.Time { return s.seen.LastUsed(s.cfg.Identities.IDs()...) }
-
 // Drain makes ready for the end of a server whose node stops, as [actions.Service.Drain] does.
 func (s *Server) Drain() { s.service.Drain() }
 

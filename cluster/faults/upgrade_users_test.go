@@ -37,7 +37,7 @@ func (u *upgrade) refuseUser() {
 	}
 }
 
-// tryUser wants the user to have its own key on every node, and the promised one only when that policy is written anew.
+// tryUser wants the user to have its own key on every node, and the promised one only when that policy is judged.
 func (u *upgrade) tryUser(user *caller, promised string) {
 	everywhere := func(what, key, code string) {
 		for _, n := range u.region.nodes {
@@ -48,7 +48,14 @@ func (u *upgrade) tryUser(user *caller, promised string) {
 		}
 	}
 	everywhere("its own key", u.load.stable, "")
+	judge := func(want string, flags ...string) {
+		said, err := u.verb(u.region.nodes[0], append([]string{"policy", "check", "--judge", "--all"}, flags...)...)
+		if err != nil || !strings.Contains(said, newcomer+" gains ") || !strings.Contains(said, want) {
+			u.Errorf("policy check: %s, %v; want what %s gains, and %q", said, err, newcomer, want)
+		}
+	}
+	judge("nothing was changed")
 	everywhere("a key whose policy is from before", promised, "Forbidden.NoPermission")
-	u.administer(u.region.nodes, op{Action: "SetKeyPolicy", Object: promised}, keyPolicy(promised, "Allow", newcomer), nil)
-	everywhere("a key whose policy is written anew", promised, "")
+	judge("1 key policy judged", "--yes", "--reason", "upgraded")
+	everywhere("a key whose policy is judged", promised, "")
 }

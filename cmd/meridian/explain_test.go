@@ -85,6 +85,8 @@ var explained = []struct{ line, actions string }{
 	{"sign alias/a --in JSON --algorithm SM2DSA", "ListKeyVersions GetPublicKey AsymmetricSign"},
 	{"verify alias/a --in JSON --signature-file TOKEN", "DescribeKey ListKeyVersions AsymmetricVerify"},
 	{"user create app --key alias/a --allow encrypt --policy p", "DescribeKey GetUser GetPolicy GetPolicy GetCallerIdentity CreateUser CreatePolicy AttachPolicyToUser AttachPolicyToUser CreateAccessKey"},
+	{"user export app --to other", "GetUser ExportUser"},
+	{"user import USERS", "ImportUser ImportUser"},
 	{"user list", "ListUsers"},
 	{"user describe app", "GetUser ListPoliciesForUser ListAccessKeys GetAccessKeyLastUsed"},
 	{"user enable app", "RestrictUser"},
@@ -99,6 +101,8 @@ var explained = []struct{ line, actions string }{
 	{"policy put p --in POLICY", "GetPolicy CreatePolicyVersion"},
 	{"policy get p", "GetPolicy"},
 	{"policy diff p v1 v2", "GetPolicyVersion GetPolicyVersion"},
+	{"policy check p --in POLICY", "CheckPolicy"},
+	{"policy check --judge --all", "CheckPolicy JudgeKeyPolicy"},
 	{"policy list", "ListPolicies"},
 	{"policy versions p", "ListPolicyVersions"},
 	{"policy delete p", "ListEntitiesForPolicy DeletePolicy"},
@@ -177,6 +181,7 @@ func explainFiles(t *testing.T) map[string]string {
 	files := map[string]string{}
 	for name, data := range map[string][]byte{
 		"AUTHORITY": newAuthority(t),
+		"USERS":     []byte(`{"format":"meridian-users/1","users":[{"user":"app"}]}`),
 		"POLICY":    []byte(`{"Version":"1","Statement":[{"Effect":"Allow","Action":"kms:Encrypt","Resource":"*"}]}`),
 		"JSON":      []byte("{}"), "MATERIAL": []byte("material of thirty-two bytes ..."), "WRAPPED": make([]byte, 256),
 		"TOKEN": []byte(base64.StdEncoding.EncodeToString([]byte("token"))), "PUBLIC": pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}),

@@ -47,7 +47,7 @@ var layers = []layer{
 		"cluster/api", "cluster/api/conns", "cluster/api/wire",
 		"cluster/api/batch", "cluster/api/client", "cluster/migrate", "cluster/migrate/rowfile", "cluster", "cluster/authority", "store", "crypto", "crypto/seal"}},
 	{folder: "cmd/meridian/keys", imports: []string{"cmd/meridian/cli", "cmd/meridian/clitest", "cluster/api/actions", "cluster/api/wire", "cluster/api/client", "store/policy", "crypto"}},
-	{folder: "cmd/meridian/users", imports: []string{"cmd/meridian/cli", "cluster/api/actions", "cluster/api/client", "cluster/access", "store/policy"}},
+	{folder: "cmd/meridian/users", imports: []string{"cmd/meridian/cli", "cluster/api/actions", "cluster/api/batch", "cluster/api/client", "cluster/access", "store/policy"}},
 	{folder: "cmd/meridian/region", imports: []string{"cluster/backup", "cluster/authority", "cluster/transport", "cluster/wait", "cmd/meridian/cli", "cluster/api/actions", "cluster/api/wire", "cluster/api/client", "cluster"}},
 	{folder: "cmd/meridian/move", imports: []string{"cmd/meridian/cli", "cmd/meridian/config", "cluster/api/client",
 		"cluster/migrate", "cluster/migrate/rowfile", "cluster/migrate/folder", "cluster/migrate/program", "cluster/migrate/table", "crypto"}},
