@@ -49,7 +49,7 @@ func (u *upgrade) tryUser(user *caller, promised string) {
 	}
 	everywhere("its own key", u.load.stable, "")
 	judge := func(want string, flags ...string) {
-		said, err := u.verb(u.region.nodes[0], append([]string{"policy", "check", "--judge", "--all"}, flags...)...)
+		said, err := meridian(u.environment(u.region.nodes[0]), append([]string{"policy", "check", "--judge", "--all"}, flags...)...)
 		if err != nil || !strings.Contains(said, newcomer+" gains ") || !strings.Contains(said, want) {
 			u.Errorf("policy check: %s, %v; want what %s gains, and %q", said, err, newcomer, want)
 		}
