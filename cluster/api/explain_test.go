@@ -60,6 +60,16 @@ func TestExplainRefusal(t *testing.T) {
 	reader.explain(t, byKey).has(t, params{"Permission.Statement": denying})
 }
 
+func TestLittleIsKeptOfARefusal(t *testing.T) {
+	h := newHarness(t, Limits{})
+	u, key := h.newUser(t), h.newKey(t)
+	h.setKeyPolicy(t, key, allow("kms:*", "*", whom("user/"+u.user), when("StringEquals", "kms:tag/"+strings.Repeat("x", 30_000), "x")))
+	r := u.fails(t, forbidden, "DescribeKey", params{"KeyId": key})
+	if kept, err := h.server.seen.Answer([]byte(`{"RequestID":"` + r.text("RequestId") + `"}`)); err != nil || len(kept) > 4<<10 {
+		t.Errorf("%d bytes, %v", len(kept), err)
+	}
+}
+
 func TestWhichRefusalsAreKept(t *testing.T) {
 	const canary = "Canary"
 	h := newHarness(t, Limits{})

@@ -139,6 +139,14 @@ const pay, shop = `{"app":"pay"}`, `{"app":"shop"}`
 
 func forApp(name string) string { return when("StringEquals", "kms:EncryptionContext:app", name) }
 
+func TestDenyHoldsForContextsOfTheFirstRelease(t *testing.T) {
+	h := newHarness(t, Limits{})
+	old := params{"CiphertextBlob": h.encrypt(t, h.newKey(t), "x", "EncryptionContext.1.Key", "app", "EncryptionContext.1.Value", "pay")}
+	old["EncryptionContext"] = `{"1.Key":"app","1.Value":"pay"}`
+	h.newUser(t, allow("kms:Decrypt", "*", forApp("pay"))).ok(t, "Decrypt", old)
+	h.newUser(t, allow("kms:Decrypt", "*"), deny("kms:Decrypt", "*", forApp("pay"))).fails(t, forbidden, "Decrypt", old)
+}
+
 func TestConditionsOnTheContext(t *testing.T) {
 	h := newHarness(t, Limits{})
 	u, key := h.newUser(t, allow("kms:*", "*", forApp("pay"))), h.newKey(t)

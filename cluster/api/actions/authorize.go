@@ -147,7 +147,7 @@ func (c *Call) request(action, resource string, tags map[string]string) policy.R
 		given = &c.crypto.source
 	}
 	return policy.Request{
-		User: c.Identity.UserID, Action: action, Resource: resource, Source: c.Source, Time: c.Arrived, Secure: c.Secure, Tags: tags, Context: given.Context,
+		User: c.Identity.UserID, Action: action, Resource: resource, Source: c.Source, Time: c.Arrived, Secure: c.Secure, Tags: tags, Context: meant(given.Context),
 	}
 }
 
@@ -156,6 +156,9 @@ func (c *Call) noteDenial(r *policy.Request, key crypto.KeyID, ofKey *policy.Pol
 	if c.Denial == nil {
 		c.Denial = &access.Denial{Action: r.Action, Resource: excerpt(r.Resource), Key: key, Reason: policy.Explain(r, c.Identity.Policies, ofKey)}
 		c.Denial.Text = excerpt(c.Denial.Text)
+		for i, mismatch := range c.Denial.Mismatch {
+			c.Denial.Mismatch[i] = excerpt(mismatch)
+		}
 	}
 }
 

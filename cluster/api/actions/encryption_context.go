@@ -74,6 +74,20 @@ func flattenedContext(prefix string, flattened wire.Params) (givenContext, error
 	return givenContext{Context: asNames}, err
 }
 
+// meant is the context that policies judge. One of the names 1.Key, 1.Value and so on opens what the first release sealed for the
+// pairs that they list, and must not get past a Deny of those.
+func meant(context crypto.Context) crypto.Context {
+	if _, numbered := context.Value("1.Key"); !numbered {
+		return context
+	}
+	if listed, ok := listedPairs(context.Pairs()); ok {
+		if pairs, err := crypto.NewContext(listed); err == nil {
+			return pairs
+		}
+	}
+	return context
+}
+
 // listedPairs are the pairs that the names N.Key and N.Value stand for: only if there are no others, from 1 on without a gap.
 func listedPairs(named []crypto.Pair) (listed []crypto.Pair, ok bool) {
 	listed = make([]crypto.Pair, len(named)/2)
