@@ -52,6 +52,17 @@ func (v *View) Policy(id crypto.KeyID) (*storepb.PolicyRecord, error) {
 	return r, err
 }
 
+// KeysWithJudgedPolicy looks at every policy.
+func (v *View) KeysWithJudgedPolicy() (keys []crypto.KeyID, _ error) {
+	var r storepb.PolicyRecord
+	err := v.eachOfKeys(record.Policies, &r, func(id crypto.KeyID) {
+		if r.Principals != nil {
+			keys = append(keys, id)
+		}
+	})
+	return keys, err
+}
+
 // Terms are what a key adds to the judging of a request. They are shared between readers: never modify them.
 type Terms struct {
 	Tags   map[string]string

@@ -82,6 +82,11 @@ func TestCheckSaysWhoGainsAndLoses(t *testing.T) {
 		"ann kms:CreateAlias alias/ann-*: never > always", "ann kms:CreateKey key: never > always",
 		"ann meridian:DescribeCluster,meridian:SaveBackup *: never > always", "ann ram:CreateAccessKey user/bob: never > always")
 
+	admins := h.userNamed(t, "team-admin")
+	admins.may(t, allow("ram:CreateAccessKey", ramARN+"user/team-*"), deny("ram:*", "*-admin"), allow("kms:DeleteAlias", "*"), deny("kms:*", "*/b"))
+	h.check(t, admins.named("Change", "PolicyVersion", "PolicyDocument", document(allow("ram:CreateAccessKey", ramARN+"user/team-*"), allow("kms:DeleteAlias", "*"))),
+		"team-admin kms:DeleteAlias alias/b: never > always", "team-admin ram:CreateAccessKey user/team-admin: never > always")
+
 	h.check(t, params{"Change": "Attach", "PolicyName": "ann", "UserName": "bob"}, "bob kms:Encrypt alias/a: never > always")
 	h.check(t, params{"Change": "Detach", "PolicyName": "ann", "UserName": "bob"})
 	h.check(t, params{"Change": "Detach", "PolicyName": "ann", "UserName": "ann"}, "ann kms:Decrypt,kms:Encrypt alias/a: always > never")
@@ -139,6 +144,31 @@ func TestStoredKeyPoliciesAreJudgedOnceTheyWereShown(t *testing.T) {
 		t.Errorf("%+v", left)
 	}
 	h.fails(t, wire.CodeInvalidParameter, "JudgeKeyPolicy", shown)
+}
+
+func TestKeyWhoseGainsAreCutOffIsNotToBeJudged(t *testing.T) {
+	h := newHarness(t, Limits{})
+	h.allowUsers(t)
+	const users = actions.MaxDifferences/2 + 1
+	var commands []*storepb.Command
+	var names []string
+	for i := range users {
+		u := &storepb.User{Id: fmt.Sprint(i), Name: fmt.Sprint("u", i)}
+		commands = append(commands, &storepb.Command{Body: &storepb.Command_SetUser{SetUser: &storepb.SetUser{Name: u.Name, User: u, Limit: users}}})
+		names = append(names, principal+"user/"+u.Name)
+	}
+	h.applyAll(t, commands)
+	for _, action := range []string{"kms:Encrypt", "kms:Decrypt"} {
+		h.manyKeys(t, 1, document(allow(action, "*", `"Principal":{"RAM":["`+strings.Join(names, `","`)+`"]}`)))
+	}
+	if a := h.check(t, params{"Change": "Judge"}); !a.IsTruncated || len(a.Differences.Difference) != actions.MaxDifferences || len(a.KeysToJudge.Key) != 1 {
+		t.Errorf("%d differences, %d keys, truncated: %v", len(a.Differences.Difference), len(a.KeysToJudge.Key), a.IsTruncated)
+	}
+
+	// Lists of names go on from turn to turn.
+	u := h.userNamed(t, "admin")
+	u.may(t, allow("ram:GetUser", ramARN+"user/u*"))
+	h.check(t, u.named("Change", "Detach"), fmt.Sprintf("admin ram:GetUser %d: always > never", users+1))
 }
 
 func TestCheckAtItsLimits(t *testing.T) {

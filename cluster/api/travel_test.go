@@ -144,6 +144,12 @@ func TestWhatCannotBeMappedIsListed(t *testing.T) {
 		{resource: principal + "user/x", becomes: "acs:ram::" + farAccount + ":user/x"},
 		{resource: "acs:kms:*:*:key/" + both, becomes: "acs:kms:*:*:key/" + farBoth},
 		{resource: "*/" + both, becomes: "*/" + farBoth},
+		{resource: "acs:kms:*:key/" + both, becomes: "acs:kms:*:key/" + farBoth},
+		{resource: "acs:*:key/" + both, becomes: "acs:*:key/" + farBoth},
+		{resource: "acs:kms:*:*:*" + both + "*", becomes: "acs:kms:*:*:*" + farBoth + "*"},
+		{resource: "*:" + testRegionID + ":*", becomes: "*:" + farRegion + ":*"},
+		{resource: "*" + testRegionID + "*", why: "it fits " + testRegionID},
+		{resource: "*" + both[:8] + "*", why: "a part of their ids"},
 		{resource: kmsARN + "key/" + bare, why: "no alias names that key"},
 		{resource: kmsARN + "key/" + absentKey, why: "no alias names that key"},
 		{resource: kmsARN + "key/" + lone, why: "this region has no alias/lone"},
@@ -153,7 +159,7 @@ func TestWhatCannotBeMappedIsListed(t *testing.T) {
 	} {
 		u := j.here.newUser(t, allow("kms:Encrypt", test.resource), deny("kms:Decrypt", test.resource))
 		if test.why != "" {
-			j.carry(t, u, "allows nothing here", "FORBIDS NOTHING here", test.why)
+			j.carry(t, u, "allow nothing here", "FORBID NOTHING here", test.why)
 		} else {
 			j.carry(t, u, `"LeftOut":{"Item":[]}`)
 		}
@@ -166,7 +172,11 @@ func TestWhatCannotBeMappedIsListed(t *testing.T) {
 	}
 	u := j.here.newUser(t, strings.Replace(allow("kms:*", kmsARN+"key/"+lone), "Resource", "NotResource", 1))
 	j.here.setKeyPolicy(t, both, allow("kms:Encrypt", "*", whom("user/"+u.user)))
-	j.carry(t, u, "FORBIDS NOTHING here", "the policy of key "+both)
+	j.here.setKeyPolicy(t, split, allow("kms:Encrypt", "*", whom("user/"+j.here.newUser(t).user)))
+	j.carry(t, u, "FORBID NOTHING here", "those of 1 allow or deny the user something: "+both)
+	j.here.setKeyPolicy(t, lone, deny("kms:Decrypt", "*", whom("*")))
+	u.may(t, deny("kms:*", "*", when("StringEquals", "kms:tag/env", "prod")))
+	j.carry(t, u, "those of 2 allow or deny", "depends on tags", " says {")
 }
 
 func TestImportRevivesNothing(t *testing.T) {
@@ -218,7 +228,21 @@ func TestWithdrawalsTravel(t *testing.T) {
 	// The way back revives nothing either.
 	back := &journey{here: j.there, there: j.here, key: j.there.pin(t, j.here)}
 	j.there.clock.at.Store(j.here.clock.at.Load())
-	back.carry(t, u, second.accessKey+" was deleted here")
+	j.here.ok(t, "DeleteAccessKey", third.named())
+	j.there.ok(t, "DeleteAccessKey", u.named())
+	back.carry(t, j.abroad(u).newAccessKey(t), second.accessKey+" was deleted here", "TO A USER THAT WAS MADE HERE")
+}
+
+func TestAccessKeyOfAThirdRegionIsNamed(t *testing.T) {
+	j := newJourney(t)
+	u := j.here.newUser(t)
+	j.carry(t, u)
+	third := newHarnessOf(t, Limits{}, "eu-1", testAccount)
+	onward := &journey{here: j.there, there: third, key: j.there.pin(t, third)}
+	onward.carry(t, u)
+	j.here.ok(t, "DeleteAccessKey", u.named())
+	direct := &journey{here: j.here, there: third, key: j.here.pin(t, third)}
+	direct.carry(t, u, "came from "+farRegion+" and goes on working")
 }
 
 func TestUserTravelsWithoutAccessKeys(t *testing.T) {
@@ -241,8 +265,12 @@ func TestImportTakesOverNothing(t *testing.T) {
 
 	u = j.here.newUser(t, allow("kms:ListKeys", "*"))
 	j.carry(t, u)
+	u.may(t, allow("kms:*", "*"))
+	j.carry(t, u)
+	j.there.ok(t, "SetDefaultPolicyVersion", u.named("VersionId", "v1"))
+	j.carry(t, u, noChanges, "stays as it was changed here")
 	j.abroad(u).may(t, allow("kms:ListAliases", "*"))
-	j.carry(t, u, noChanges, "stays as it was written here")
+	j.carry(t, u, noChanges, "stays as it was changed here")
 	j.here.ok(t, "UpdateUser", u.named("NewUserName", "renamed"))
 	says(t, j.there.fails(t, wire.CodeEntityAlreadyExistsUser, "ImportUser", j.export(t, u, "UserName", "renamed")), "one name in both")
 }

@@ -77,6 +77,11 @@ func (s *Statement) unmet(r *Request) *Condition {
 	return nil
 }
 
+// IsFor reports whether a key's policy, which may be nil, allows or denies a user anything.
+func (p *Policy) IsFor(user string) bool {
+	return p != nil && slices.ContainsFunc(p.Statements, func(s Statement) bool { return s.isFor(user) })
+}
+
 // Offers reports whether a statement allows an action on anything.
 func (p *Policy) Offers(action string) bool {
 	return slices.ContainsFunc(p.Statements, func(s Statement) bool { return !s.Deny && s.actions.match(action) })

@@ -33,7 +33,10 @@ type Parcel struct {
 	Secrets        map[string][]byte      `protobuf:"bytes,5,rep,name=secrets,proto3" json:"secrets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by access key
 	Policies       []*NamedPolicy         `protobuf:"bytes,6,rep,name=policies,proto3" json:"policies,omitempty"`                                                                         // the custom ones, with the default version alone
 	Aliases        map[string]*Aliases    `protobuf:"bytes,7,rep,name=aliases,proto3" json:"aliases,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by the id of each key that they name
-	KeyPolicies    []string               `protobuf:"bytes,8,rep,name=key_policies,json=keyPolicies,proto3" json:"key_policies,omitempty"`                                                // keys whose own policies name the user; those stay
+	// The first few keys whose own policies allow or deny the user something, and
+	// how many there are. Those policies stay.
+	KeyPolicies    []string `protobuf:"bytes,8,rep,name=key_policies,json=keyPolicies,proto3" json:"key_policies,omitempty"`
+	KeyPolicyCount uint32   `protobuf:"varint,9,opt,name=key_policy_count,json=keyPolicyCount,proto3" json:"key_policy_count,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -124,6 +127,13 @@ func (x *Parcel) GetKeyPolicies() []string {
 	return nil
 }
 
+func (x *Parcel) GetKeyPolicyCount() uint32 {
+	if x != nil {
+		return x.KeyPolicyCount
+	}
+	return 0
+}
+
 type Aliases struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Names         []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
@@ -172,7 +182,7 @@ var File_store_storepb_parcel_proto protoreflect.FileDescriptor
 
 const file_store_storepb_parcel_proto_rawDesc = "" +
 	"\n" +
-	"\x1astore/storepb/parcel.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\xfa\x03\n" +
+	"\x1astore/storepb/parcel.proto\x12\x0emeridian.store\x1a\x1astore/storepb/record.proto\"\xa4\x04\n" +
 	"\x06Parcel\x12\x18\n" +
 	"\aaccount\x18\x01 \x01(\tR\aaccount\x12\x17\n" +
 	"\amade_ms\x18\x02 \x01(\x03R\x06madeMs\x12(\n" +
@@ -181,7 +191,8 @@ const file_store_storepb_parcel_proto_rawDesc = "" +
 	"\asecrets\x18\x05 \x03(\v2#.meridian.store.Parcel.SecretsEntryR\asecrets\x127\n" +
 	"\bpolicies\x18\x06 \x03(\v2\x1b.meridian.store.NamedPolicyR\bpolicies\x12=\n" +
 	"\aaliases\x18\a \x03(\v2#.meridian.store.Parcel.AliasesEntryR\aaliases\x12!\n" +
-	"\fkey_policies\x18\b \x03(\tR\vkeyPolicies\x1a:\n" +
+	"\fkey_policies\x18\b \x03(\tR\vkeyPolicies\x12(\n" +
+	"\x10key_policy_count\x18\t \x01(\rR\x0ekeyPolicyCount\x1a:\n" +
 	"\fSecretsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value:\x028\x01\x1aS\n" +

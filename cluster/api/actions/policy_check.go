@@ -3,6 +3,7 @@ package actions
 import (
 	"context"
 	"math"
+	"path"
 	"slices"
 
 	"meridian/cluster/access"
@@ -13,8 +14,8 @@ import (
 	"meridian/store/storepb"
 )
 
-// keysInTurn are read from one view, and compared in one turn.
-const keysInTurn = 100
+// inOneTurn is how many resources are read from one view, and compared at once.
+const inOneTurn = 100
 
 // The changes that CheckPolicy looks at.
 const (
@@ -36,38 +37,71 @@ type policyCheck struct {
 	impact
 	change    string
 	keyPolicy *policy.Policy // that is to be put
-	keys      []checkedKey   // of the last view
-	allKeys   int            // that are still to be looked at
+
+	// What the last view had, and whether there is more of that list.
+	keys  []checkedKey
+	named []namedResource
+	more  bool
 }
 
-// handleCheckPolicy takes the keys a few at a time, so that it holds neither a view nor a processor for long.
+// handleCheckPolicy takes resources a few at a time, so that it holds neither a view nor a processor for long.
 func handleCheckPolicy(ctx context.Context, c *Call) error {
 	pc := &policyCheck{Call: c, impact: newImpact(c), change: c.value(paramChange)}
-	if err := pc.readParams(ctx); err != nil {
-		return err
+	err := pc.readParams(ctx)
+	if err == nil {
+		err = pc.step(ctx, pc.readChange)
 	}
-	step := func(read func(*store.View) error) error {
-		return c.largeRead(ctx, func() error {
-			err := c.read(ctx, func(v *store.View) error { pc.keys = nil; return read(v) })
-			if err == nil {
-				pc.compareKeys(pc.keys)
-			}
-			return err
-		})
+	for _, list := range pc.lists() {
+		pc.more = true
+		for at := (place{}); err == nil && pc.more && !pc.truncated; at = pc.after(at) {
+			err = pc.step(ctx, func(v *store.View) error { return list(v, at) })
+		}
 	}
-	err := step(pc.readChange)
-	for offset := 0; err == nil && offset < pc.allKeys && !pc.truncated; offset += keysInTurn {
-		err = step(func(v *store.View) error { return pc.readKeys(v, offset) })
-	}
-	for some := range slices.Chunk(pc.holders, keysInTurn/10) {
+	for some := range slices.Chunk(pc.holders, inOneTurn/10) {
 		if err == nil && !pc.ofKeys() {
-			err = c.largeRead(ctx, func() error { pc.compareOtherResources(some); return nil })
+			err = c.largeRead(ctx, func() error { pc.compareWhatMayCome(some); return nil })
 		}
 	}
 	if err != nil {
 		return err
 	}
-	return step(pc.answer)
+	return pc.step(ctx, pc.answer)
+}
+
+func (pc *policyCheck) step(ctx context.Context, read func(*store.View) error) error {
+	return pc.largeRead(ctx, func() error {
+		err := pc.read(ctx, func(v *store.View) error { pc.keys, pc.named = nil, nil; return read(v) })
+		if err == nil {
+			pc.compareKeys(pc.keys)
+			pc.compareNamed(pc.named)
+		}
+		return err
+	})
+}
+
+// place is where a list goes on: by number, or by name.
+type place struct {
+	offset int
+	from   string
+}
+
+func (pc *policyCheck) after(at place) place {
+	next := place{offset: at.offset + inOneTurn}
+	if n := len(pc.named); n > 0 {
+		next.from = path.Base(pc.named[n-1].arn) + "\x00"
+	}
+	return next
+}
+
+// lists are those of the resources on which the change may bear.
+func (pc *policyCheck) lists() []func(*store.View, place) error {
+	switch {
+	case pc.ofKeys() && pc.value(paramKeyID) != "", len(pc.holders) == 0 && pc.change != changeJudge:
+		return nil
+	case pc.ofKeys():
+		return []func(*store.View, place) error{pc.listKeys}
+	}
+	return []func(*store.View, place) error{pc.listKeys, pc.listAliases, pc.listUsers, pc.listPolicies}
 }
 
 func (pc *policyCheck) ofKeys() bool { return pc.change == changeKeyPolicy || pc.change == changeJudge }
@@ -101,9 +135,6 @@ func (pc *policyCheck) readChange(v *store.View) error {
 			return err
 		}
 		return pc.readKey(v, k.ID)
-	}
-	if len(pc.holders) > 0 || pc.change == changeJudge {
-		pc.allKeys = int(v.Totals().Keys)
 	}
 	return nil
 }
@@ -167,12 +198,42 @@ func (pc *policyCheck) readPolicy(v *store.View) (*storepb.NamedPolicy, *policy.
 	return named, next, nil
 }
 
-func (pc *policyCheck) readKeys(v *store.View, offset int) error {
-	keys, _, err := v.Keys(offset, keysInTurn, nil)
+func (pc *policyCheck) listKeys(v *store.View, at place) error {
+	keys, _, err := v.Keys(at.offset, inOneTurn, nil)
+	pc.more = len(keys) == inOneTurn
 	for i := 0; err == nil && i < len(keys); i++ {
 		err = pc.readKey(v, keys[i].ID)
 	}
 	return err
+}
+
+func (pc *policyCheck) listAliases(v *store.View, at place) error {
+	aliases, _, err := v.Aliases(at.offset, inOneTurn)
+	listed(pc, ResourceAlias, aliases, func(a store.Alias) string { return pc.arn("", a.Name) })
+	return err
+}
+
+func (pc *policyCheck) listUsers(v *store.View, at place) error {
+	users, err := v.Users(at.from, inOneTurn)
+	listed(pc, ResourceUser, users, func(u *storepb.User) string { return pc.userResource(u.Name) })
+	return err
+}
+
+// listPolicies ends with those of the system.
+func (pc *policyCheck) listPolicies(v *store.View, at place) error {
+	policies, err := v.NamedPolicies(at.from, inOneTurn)
+	arn := func(p *storepb.NamedPolicy) string { return pc.policyResource(p.Name, isSystem(p)) }
+	if listed(pc, ResourcePolicy, policies, arn); !pc.more {
+		listed(pc, ResourcePolicy, access.SystemPolicies, arn)
+	}
+	return err
+}
+
+func listed[T any](pc *policyCheck, form Resource, items []T, arn func(T) string) {
+	for _, item := range items {
+		pc.named = append(pc.named, namedResource{form, arn(item)})
+	}
+	pc.more = len(items) == inOneTurn
 }
 
 func (pc *policyCheck) readKey(v *store.View, id crypto.KeyID) error {

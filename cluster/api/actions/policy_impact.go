@@ -80,19 +80,33 @@ func (im *impact) compareKeys(keys []checkedKey) {
 		if im.truncated = im.truncated || len(im.toJudge) == MaxDifferences; im.truncated {
 			return
 		}
-		if k.judged != nil {
-			im.toJudge = append(im.toJudge, k.judged)
-		}
 		arn := im.call.arn(keyPrefix, k.id.String())
 		for i := range im.holders {
 			im.compare(&im.holders[i], ResourceKey, arn, k)
 		}
+		if k.judged != nil && !im.truncated { // else not all that it gives is shown
+			im.toJudge = append(im.toJudge, k.judged)
+		}
 	}
 }
 
-// compareOtherResources tries each name that a user's policies have for aliases, users and policies. With a * it stands for those
-// that are still to be made, as key/* does.
-func (im *impact) compareOtherResources(holders []holder) {
+// namedResource is an alias, a user or a policy that exists.
+type namedResource struct {
+	form Resource
+	arn  string
+}
+
+func (im *impact) compareNamed(resources []namedResource) {
+	for _, r := range resources {
+		for i := range im.holders {
+			im.compare(&im.holders[i], r.form, r.arn, checkedKey{})
+		}
+	}
+}
+
+// compareWhatMayCome tries the containers, and each name that a user's policies have for aliases, users and policies. With a * it
+// stands for those that are still to be made, as key/* does.
+func (im *impact) compareWhatMayCome(holders []holder) {
 	c := im.call
 	prefixes := map[Resource][]string{
 		ResourceAlias: {c.arn(aliasPrefix, "")}, ResourceUser: {c.userResource("")},
@@ -157,6 +171,9 @@ func (im *impact) note(name rowName, resource string) {
 		row = new(impactRow)
 		im.rows[name] = row
 	}
+	if slices.Contains(row.resources, resource) { // it exists, and a policy names it
+		return
+	}
 	if row.count++; len(row.resources) < namedResources {
 		row.resources = append(row.resources, excerpt(resource))
 	}
@@ -189,7 +206,7 @@ func (im *impact) answer(v *store.View) (err error) {
 
 func (c *Call) answerFirstAlias(v *store.View, resource string) (err error) {
 	aliases := []store.Alias{}
-	if _, id, named := cutKeyID(resource); named {
+	if _, id, _, named := cutKeyID(resource); named {
 		aliases, _, err = v.AliasesOf(id, 0, 1)
 	}
 	c.Answer.Text("AliasName", append(aliases, store.Alias{})[0].Name)

@@ -104,16 +104,30 @@ func packPolicies(v *store.View, p *storepb.Parcel) error {
 			return err
 		}
 	}
-	keys, err := v.KeysNaming(p.User.Id)
+	return packKeyPolicies(v, p)
+}
+
+// packKeyPolicies names a few of those that have a say about the user.
+func packKeyPolicies(v *store.View, p *storepb.Parcel) error {
+	const named = 10
+	keys, err := v.KeysWithJudgedPolicy()
 	for _, id := range keys {
-		p.KeyPolicies = append(p.KeyPolicies, id.String())
+		terms, err := v.Terms(id)
+		if err != nil {
+			return err
+		}
+		if terms.Policy.IsFor(p.User.Id) {
+			if p.KeyPolicyCount++; p.KeyPolicyCount <= named {
+				p.KeyPolicies = append(p.KeyPolicies, id.String())
+			}
+		}
 	}
 	return err
 }
 
 func packAliases(v *store.View, p *storepb.Parcel, of *policy.Policy) error {
 	for _, resource := range of.Resources() {
-		_, id, named := cutKeyID(resource)
+		_, id, _, named := cutKeyID(resource)
 		if !named {
 			continue
 		}

@@ -127,7 +127,10 @@ func wellFormed(p *storepb.Parcel) bool {
 		ok = ok && fits(policyNameParam, at.Name) && u.Attachment(at.Name, at.System) == at &&
 			(at.System || named.Default() != nil && fits(policyDescriptionParam, named.Description))
 	}
-	return ok
+	for _, aliases := range p.GetAliases() {
+		ok = ok && !slices.ContainsFunc(aliases.GetNames(), func(name string) bool { return !isAliasName(name) })
+	}
+	return ok && !slices.ContainsFunc(p.GetKeyPolicies(), func(id string) bool { return wholeKeyID.FindString(id) != id })
 }
 
 func parcelPolicy(p *storepb.Parcel, name string) *storepb.NamedPolicy {
@@ -182,6 +185,14 @@ func (a *arrival) planUser() (*storepb.User, error) {
 	return before, nil
 }
 
+// toWhom warns where a parcel, which nobody has signed, gives something to a user that it has not brought.
+func (a *arrival) toWhom() string {
+	if a.user.FirstId == "" {
+		return " TO A USER THAT WAS MADE HERE"
+	}
+	return ""
+}
+
 func conflict(code, format string, args ...any) error {
 	e := wire.NewError(code, "")
 	e.Message = fmt.Sprintf(format, args...)
@@ -199,6 +210,8 @@ func (a *arrival) planAccessKeys() error {
 			a.does("access key %s is disabled: it no longer works in %s", k.Id, a.from)
 		case k.Inactive && came != nil && !came.Inactive:
 			a.leaves("access key %s stays disabled", k.Id)
+		case !k.Inactive && came == nil && a.parcel.WithAccessKeys && k.ImportedFrom != "" && k.ImportedFrom != a.from:
+			a.leaves("access key %s, which %s does not have, came from %s and goes on working", k.Id, a.from, k.ImportedFrom)
 		}
 	}
 	for _, came := range a.parcel.User.AccessKeys {
@@ -223,7 +236,7 @@ func (a *arrival) planAccessKey(came *storepb.AccessKey) error {
 	case addAccessKey(a.user, k) != nil:
 		a.leaves("access key %s: the user has as many as it may; delete one and import again", k.Id)
 	default:
-		a.does("access key %s is added (%s)", k.Id, statusWord(k.Inactive))
+		a.does("access key %s is added (%s)%s", k.Id, statusWord(k.Inactive), a.toWhom())
 		k.Wrapped, err = a.service.cfg.Backend.Wrap(crypto.AccessKeyOf(a.service.cfg.RegionID, a.user.Id, k.Id), a.parcel.Secrets[k.Id])
 	}
 	return err

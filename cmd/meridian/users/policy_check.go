@@ -89,6 +89,8 @@ func (f *checkFlags) run(ctx context.Context, s *cli.Session, name string) error
 		return err
 	case len(result.Keys) > 0 || s.Explain && params["Change"] == "Judge":
 		return result.judge(ctx, s, &f.confirm)
+	case params["Change"] == "Judge" && result.Truncated:
+		return fmt.Errorf("the next key's policy makes more than %d differences, too many to show: look at it by meridian key policy get, and have it judged by putting it anew", actions.MaxDifferences)
 	case params["Change"] == "Judge":
 		return show(s, result, func(w io.Writer) { fmt.Fprintln(w, "no key policy that names users is left to be judged") })
 	}
@@ -193,6 +195,7 @@ func (c *checked) judge(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags
 	}
 	for i, k := range c.Keys {
 		if _, err := s.CallOwn(ctx, "JudgeKeyPolicy", f.Params(map[string]string{"KeyId": k.KeyID, "Digest": k.digest}), nil); err != nil {
+			c.write(s.Err) // the next run no longer shows what those before give
 			return cli.FailAfter(err, "%d of %s judged, and the same command goes on; key %s: ", i, policies, k.KeyID)
 		}
 	}
@@ -210,7 +213,7 @@ func (c *checked) write(w io.Writer) {
 		cli.Fields(w, "  on", on, "  before", d.Before, "  after", d.After)
 	}
 	if len(c.Differences) == 0 {
-		fmt.Fprintln(w, "no user gains or loses anything")
+		fmt.Fprintln(w, "no user gains or loses anything on what exists now")
 	}
 	for _, k := range c.Keys {
 		if len(k.Unknown) > 0 {

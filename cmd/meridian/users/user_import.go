@@ -143,6 +143,8 @@ func (file *export) send(ctx context.Context, s *cli.Session, params map[string]
 			u.Refused = refused.Message
 		case err != nil:
 			return result, cli.FailAfter(err, "user %q: ", p.User)
+		case u.User != p.User:
+			return result, cli.Fail(cli.ExitVerification, fmt.Errorf("the file was changed: what it calls user %q is %q", p.User, u.User))
 		}
 		result.Users = append(result.Users, u)
 	}
