@@ -101,7 +101,7 @@ func (s *Server) CloseForOlder() {
 }
 
 func (s *Server) close(now time.Time, older bool) {
-	s.service.Close()
+	s.service.Drain()
 	s.nonces.Close(now, older)
 	s.stopSaving()
 }

@@ -2,7 +2,6 @@ package actions
 
 import (
 	"context"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -22,61 +21,35 @@ type pairStock struct {
 	generate func(crypto.Algorithm) (*crypto.PrivateKey, error)
 	ready    map[crypto.Algorithm]chan *crypto.PrivateKey
 	running  context.Context
-	stop     context.CancelFunc // ends the making and the waiting
-	fillers  sync.WaitGroup
-	filling  chan struct{} // one at a time
-	callers  atomic.Int32  // that found none ready
+	stop     context.CancelFunc // ends the making and the waiting. A pair under way can't be broken off, and is not waited for
+	taken    chan struct{}
+	callers  atomic.Int32 // that found none ready
 }
 
 func newPairStock(generate func(crypto.Algorithm) (*crypto.PrivateKey, error)) *pairStock {
 	s := &pairStock{
-		turns: turns{share.Queue{Slots: 1, Places: WaitingPairs, Patience: Patience}, "requests for RSA keys"}, generate: generate,
-		filling: make(chan struct{}, 1),
-		ready: map[crypto.Algorithm]chan *crypto.PrivateKey{ // and one that each filler holds out
-			crypto.AlgorithmRSA2048: make(chan *crypto.PrivateKey, 3), crypto.AlgorithmRSA3072: make(chan *crypto.PrivateKey, 1),
-		},
+		turns: turns{share.Queue{Slots: 1, Places: WaitingPairs, Patience: Patience}, "requests for RSA keys"}, generate: generate, taken: make(chan struct{}, 1),
+		ready: map[crypto.Algorithm]chan *crypto.PrivateKey{crypto.AlgorithmRSA2048: make(chan *crypto.PrivateKey, 4), crypto.AlgorithmRSA3072: make(chan *crypto.PrivateKey, 2)},
 	}
 	s.running, s.stop = context.WithCancel(context.Background())
-	for a := range s.ready {
-		s.fillers.Go(func() { s.fill(a) })
-	}
+	go s.fill()
 	return s
 }
 
-// close ends the making. A pair under way can't be broken off, and is not waited for.
-func (s *pairStock) close() {
-	s.stop()
-	s.fillers.Wait()
-}
-
-// fill keeps pairs of one kind ready. It rests while callers make their own, and after a failure, whose reason they will hear.
-func (s *pairStock) fill(a crypto.Algorithm) {
-	for wait.Sleep(s.running, stockRest, nil) == nil {
-		for s.running.Err() == nil && s.callers.Load() == 0 {
-			pair, err := s.makeAhead(a)
-			if err != nil {
-				break
-			}
-			select {
-			case s.ready[a] <- pair:
-			case <-s.running.Done():
+// fill takes no turn, or a caller would be refused for waiting behind a slow pair of another kind. It rests while callers make their
+// own, and after a failure, whose reason they will hear.
+func (s *pairStock) fill() {
+	for wait.Sleep(s.running, stockRest, s.taken) == nil {
+		for a, ready := range s.ready {
+			for len(ready) < cap(ready) && s.callers.Load() == 0 && s.running.Err() == nil {
+				pair, err := s.generate(a)
+				if err != nil {
+					break
+				}
+				ready <- pair
 			}
 		}
 	}
-}
-
-// makeAhead takes no turn, or a caller would wait for a pair that may be of another kind, and be refused for it.
-func (s *pairStock) makeAhead(a crypto.Algorithm) (*crypto.PrivateKey, error) {
-	s.filling <- struct{}{}
-	defer func() { <-s.filling }()
-	if err := s.running.Err(); err != nil {
-		return nil, err
-	}
-	var pair *crypto.PrivateKey
-	if err := wait.InTime(s.running, func() (err error) { pair, err = s.generate(a); return err }); err != nil {
-		return nil, err
-	}
-	return pair, nil
 }
 
 // newKeyPair returns a pair that nobody else gets.
@@ -87,6 +60,7 @@ func (c *Call) newKeyPair(ctx context.Context, a crypto.Algorithm) (pair *crypto
 	}
 	select {
 	case pair = <-s.ready[a]:
+		wait.Signal(s.taken)
 		return pair, nil
 	default:
 	}

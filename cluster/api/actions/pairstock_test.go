@@ -22,7 +22,7 @@ func withStock(t *testing.T, failure error, test func(t *testing.T, s *Service, 
 			return new(crypto.PrivateKey), failure
 		})}
 		test(t, s, &made)
-		s.Close()
+		s.Drain()
 		time.Sleep(time.Second) // a pair may be under way
 	})
 }
@@ -52,14 +52,14 @@ func TestPairsAreMadeAhead(t *testing.T) {
 }
 
 func TestNobodyWaitsForAPairThatIsMadeAhead(t *testing.T) {
-	withStock(t, nil, func(t *testing.T, s *Service, _ *atomic.Int32) {
+	withStock(t, nil, func(t *testing.T, s *Service, made *atomic.Int32) {
 		time.Sleep(stockRest + time.Millisecond)
 		if _, took, err := s.askForPair("a"); err != nil || took != time.Second {
 			t.Errorf("a caller, after %v: %v", took, err)
 		}
-		began := time.Now()
-		if s.Close(); time.Since(began) != 0 {
-			t.Errorf("the stop took %v", time.Since(began))
+		s.Drain()
+		if time.Sleep(time.Hour); made.Load() > 2 {
+			t.Errorf("%d pairs were made, some while a caller waited or after the stop", made.Load())
 		}
 	})
 }

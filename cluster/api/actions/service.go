@@ -64,7 +64,7 @@ type Service struct {
 	backups                     share.Pool // that are being sent
 }
 
-// NewService starts one; Close ends it.
+// NewService starts one; Drain ends what it does by itself.
 func NewService(cfg Config, peers Peers) *Service {
 	s := &Service{cfg: cfg, asymmetric: asymmetricTurns(), writes: writeTurns(), changes: changeTurns(), pairs: newPairStock(cfg.GenerateKey), backups: share.Pool{Size: BackupsAtOnce}}
 	s.permissions = permissionsByForm()
@@ -79,9 +79,6 @@ func (s *Service) SetPeers(peers Peers) { s.peers.Store(&peers) }
 // Drain makes ready for the end of a node: who waits for a key pair to be made is refused with 503 now, rather than after its
 // time. All else is answered as before.
 func (s *Service) Drain() { s.pairs.stop() }
-
-// Close ends the making of keys.
-func (s *Service) Close() { s.pairs.close() }
 
 // Run does what an authenticated request asks for. It leaves the finished answer in the call, or returns the error to answer with.
 func (c *Call) Run(x *wire.Request) (failure *wire.Error) {
