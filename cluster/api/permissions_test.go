@@ -36,7 +36,11 @@ func (h *harness) try(tb testing.TB, action string, p params) reply {
 			rows.Message()
 		}
 		if _, why := rows.Outcome(); why != nil {
-			r.code, r.raw, r.body = why.Code, why.Message, map[string]any{"Message": why.Message}
+			message, explained := strings.CutSuffix(why.Message, " Whoever may read policies sees why: meridian explain "+r.header.Get("X-Acs-Request-Id"))
+			if explained != (why.Code == forbidden) {
+				tb.Errorf("a row is refused with %s: %s", why.Code, why.Message)
+			}
+			r.code, r.raw, r.body = why.Code, message, map[string]any{"Message": message}
 		} else if rows.Err() != nil {
 			tb.Fatal(rows.Err())
 		}

@@ -81,7 +81,11 @@ These are RAM's actions, version %s, and GetCallerIdentity of STS, version %s, o
 `, RAMVersion, STSVersion, codeList([]string{wire.CodeNoPermission}))
 	all := slices.Concat(ramActions, stsActions)
 	for _, a := range all {
-		fmt.Fprintf(b, "| [%s](#%s) | %s | %s |\n", a.Name, strings.ToLower(a.Name), a.Kind, permissions(a.RAM))
+		anchor := strings.ToLower(a.Name)
+		if kmsByName[a.Name] != nil { // the second heading of that name
+			anchor += "-1"
+		}
+		fmt.Fprintf(b, "| [%s](#%s) | %s | %s |\n", a.Name, anchor, a.Kind, permissions(a.RAM))
 	}
 	for i := range all {
 		documentAction(b, &all[i])

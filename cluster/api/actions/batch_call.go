@@ -61,6 +61,9 @@ func (b *batchCall) rowError(err error) (*wire.Error, error) {
 	if e.Status >= http.StatusInternalServerError || e.Status == http.StatusTooManyRequests {
 		return nil, err
 	}
+	if e.Code == wire.CodeForbiddenNoPermission { // a row has no Recommend, and no request id of its own
+		e.Message += " " + e.Recommend
+	}
 	return e, nil
 }
 
