@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Owner is who something is counted for: an access key's id, or what Address returns.
+// Owner is who something is counted for: a user, an access key of the root, or what Address returns.
 type Owner string
 
 // Address is the owner of what comes from there: an IPv4 address, or the /64 of which an IPv6 host may use any.

@@ -178,7 +178,7 @@ type Limits struct {
 	Aliases        int  `key:"aliases" help:"aliases in the region"`
 	KeyVersions    int  `key:"key_versions" help:"key versions in the region, of all keys together; beyond, no key is made but for import, and none gets another version, by rotation neither"`
 	Plaintext      int  `key:"plaintext" help:"bytes that one Encrypt takes, at most 6144"`
-	NoncesPerKey   int  `key:"nonces_per_key" help:"nonces of one access key that this node remembers; beyond, requests are throttled"`
+	NoncesPerKey   int  `key:"nonces_per_key" help:"nonces of one user, or access key of the root, that this node remembers; beyond, requests are throttled"`
 	Connections    int  `key:"connections_per_address" help:"API connections from one address"`
 	AllConnections int  `key:"connections" help:"API connections in all, as far as the limit of open files allows; 0: 10000, or twice connections_per_address if that is more"`
 	RequestMemory  Size `key:"request_memory" help:"memory for requests and answers that are under way"`
