@@ -33,6 +33,7 @@ type Conn struct {
 	reader     io.Reader
 	greeting   atomic.Bool  // the first write is still to come, and ends the client's first part of TLS
 	received   atomic.Int64 // bytes that are not explained
+	asked      atomic.Bool  // a request has begun
 	vouched    atomic.Bool
 	turn       atomic.Pointer[chan struct{}] // closed to end it
 	filled     bool                          // the last read left no room, so more has come
@@ -82,7 +83,9 @@ func (c *Conn) errTooMany() error {
 func (c *Conn) setActive(active bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.active = active
+	if c.active = active; active {
+		c.asked.Store(true)
+	}
 	c.takePlace()
 	c.charge()
 }

@@ -37,9 +37,13 @@ func (c *Conn) awaitTurn() error {
 func (c *Conn) excuse(since time.Time) {
 	c.deadline.Lock()
 	defer c.deadline.Unlock()
-	if !c.deadline.at.IsZero() {
-		c.deadline.at = c.deadline.at.Add(time.Since(since))
-		_ = c.Conn.SetReadDeadline(c.deadline.at) // fails if it has ended
+	if c.deadline.at.IsZero() {
+		return
+	}
+	c.deadline.at = c.deadline.at.Add(time.Since(since))
+	_ = c.Conn.SetReadDeadline(c.deadline.at) // both fail if it has ended
+	if !c.asked.Load() {
+		_ = c.Conn.SetWriteDeadline(c.deadline.at) // a handshake has one time for both ways
 	}
 }
 

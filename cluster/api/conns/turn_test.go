@@ -1,0 +1,51 @@
+package conns
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"meridian/cluster/share"
+)
+
+func TestWaitForATurnIsNotHeldAgainstAHandshake(t *testing.T) {
+	for _, asked := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			g := NewGuard(8, 8, &share.Pool{Size: 1 << 20}, slog.New(slog.DiscardHandler))
+			for range g.strangers.Slots {
+				go g.strangers.Do(t.Context(), "others", func() { time.Sleep(3 * HeadTimeout) })
+			}
+			synctest.Wait()
+			ours, theirs := net.Pipe()
+			c := &Conn{Conn: ours, guard: g, from: ours.RemoteAddr()}
+			c.alive, c.end = context.WithCancel(t.Context())
+			c.abort = c.Abort
+			defer c.Close()
+			go io.Copy(io.Discard, theirs)
+			go theirs.Write([]byte("hello"))
+			c.setActive(asked)
+
+			limit := time.Now().Add(HeadTimeout)
+			if err := errors.Join(c.SetReadDeadline(limit), c.SetWriteDeadline(limit)); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := c.Read(make([]byte, 16)); err != nil || time.Now().Before(limit) {
+				t.Fatalf("%v, %v after the limit", err, time.Since(limit))
+			}
+			// An answer that is not taken gains no time by what the caller sends meanwhile.
+			if _, err := c.Write([]byte("hello")); errors.Is(err, os.ErrDeadlineExceeded) != asked {
+				t.Errorf("after a request: %v; writing: %v", asked, err)
+			}
+			began := time.Now()
+			if _, err := c.Read(make([]byte, 16)); !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) != HeadTimeout {
+				t.Errorf("a caller that says no more: %v after %v", err, time.Since(began))
+			}
+		})
+	}
+}
