@@ -44,7 +44,7 @@ func NewRegion(id string, cfg client.Config) (*Region, error) {
 	}
 	for _, endpoint := range cfg.Endpoints {
 		own := cfg
-		own.Endpoints = []string{endpoint}
+		own.Endpoints, own.HasOthers = []string{endpoint}, len(cfg.Endpoints) > 1
 		c, err := client.New(own)
 		if err != nil {
 			return nil, err

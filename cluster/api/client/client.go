@@ -60,6 +60,7 @@ type Config struct {
 	OnlyCA      bool          // trust CA alone, not the system's
 	Signature   Signature
 	Timeout     time.Duration // of one attempt; default DefaultTimeout
+	HasOthers   bool          // the caller itself turns to other nodes than Endpoints
 	// Linearizable and MinIndex ask Meridian's nodes for more than every answer gives: one that has the leader asked,
 	// and one that is not from before an index of an earlier answer. Zero: not asked for.
 	Linearizable bool
@@ -136,7 +137,7 @@ func New(cfg Config) (*Client, error) {
 			OnProxyConnectResponse: proxyAnswered,
 			DialContext:            (&net.Dialer{Timeout: dialTimeout}).DialContext,
 			TLSClientConfig:        tlsConfig,
-			TLSHandshakeTimeout:    dialTimeout,
+			TLSHandshakeTimeout:    c.cfg.handshakeTimeout(),
 			MaxIdleConnsPerHost:    idlePerHost,
 			IdleConnTimeout:        45 * time.Second, // below the server's 60 s, so that it is seldom the server who closes
 			DisableCompression:     true,
@@ -145,6 +146,14 @@ func New(cfg Config) (*Client, error) {
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	return c, nil
+}
+
+// handshakeTimeout is longer where there is no other node to turn to: giving up on a busy one only sends it one more handshake.
+func (cfg *Config) handshakeTimeout() time.Duration {
+	if len(cfg.Endpoints) > 1 || cfg.HasOthers {
+		return dialTimeout
+	}
+	return max(dialTimeout, cfg.Timeout*2/3)
 }
 
 // TLS trusts the servers that the configuration trusts.

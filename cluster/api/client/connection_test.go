@@ -9,6 +9,7 @@ import (
 	"net/http/httptrace"
 	"strings"
 	"testing"
+	"time"
 
 	"meridian/crypto"
 )
@@ -109,5 +110,27 @@ func TestNodeGoneUnderAWrite(t *testing.T) {
 	_, err = c.Call(ctx, "CreateKey", nil, nil)
 	if err != nil {
 		t.Errorf("the second node is not asked: %v", err)
+	}
+}
+
+func TestOnlyNodeHasLongerForItsHandshake(t *testing.T) {
+	const a, b = "https://a:1", "https://b:1"
+	for _, test := range []struct {
+		cfg  Config
+		want time.Duration
+	}{
+		{Config{Endpoints: []string{a}}, 10 * time.Second},
+		{Config{Endpoints: []string{a}, Timeout: time.Second}, dialTimeout},
+		{Config{Endpoints: []string{a}, HasOthers: true}, dialTimeout},
+		{Config{Endpoints: []string{a, b}}, dialTimeout},
+	} {
+		test.cfg.AccessKeyID, test.cfg.Secret = "id", crypto.Secret("secret")
+		c, err := New(test.cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := c.http.Transport.(*http.Transport).TLSHandshakeTimeout; got != test.want {
+			t.Errorf("%+v: %v, want %v", test.cfg, got, test.want)
+		}
 	}
 }
