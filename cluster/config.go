@@ -64,6 +64,8 @@ type Config struct {
 	Phase func(phase string)
 	// Listening is given the node during Open, once it answers the others. Its Status and Members can be asked from then on.
 	Listening func(*Node)
+	// Recorder is told what the node does by itself. Nil: nobody is. Whoever has made it closes it.
+	Recorder Recorder
 
 	// KeyVersions bounds the key versions of the region: the leader makes none
 	// beyond for keys that are due to be rotated. Default: no bound.

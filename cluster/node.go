@@ -63,7 +63,7 @@ type Node struct {
 
 	phase    atomic.Pointer[string] // of the start, "" once it is over
 	fault    atomic.Pointer[error]
-	memory   atomic.Pointer[Memory]
+	memories sync.Map // Topic to Memory
 	stopping atomic.Bool
 
 	ctx    context.Context

@@ -91,6 +91,11 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.openLeases(&data.dataAtStart); err != nil {
 		return err
 	}
+	if n.cfg.Recorder != nil {
+		if err := n.cfg.Recorder.Open(n); err != nil {
+			return err
+		}
+	}
 	if err := n.startRaft(); err != nil {
 		return err
 	}

@@ -284,9 +284,9 @@ func TestConfigReportsEveryMistake(t *testing.T) {
 
 // TestCommandIDsAscend: ids made one after the other lie in this order.
 func TestCommandIDsAscend(t *testing.T) {
-	last := newCommandID()
+	last := NewCommandID()
 	for range 1000 {
-		next := newCommandID()
+		next := NewCommandID()
 		if len(next) != store.CommandIDBytes || bytes.Compare(last, next) >= 0 {
 			t.Fatalf("%x comes after %x", next, last)
 		}

@@ -2,16 +2,20 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"sync"
 
 	"meridian/cluster/clusterpb"
 )
 
-// Memory answers from what one node has seen of its callers, which is no part of the state.
-type Memory func(question []byte) (answer []byte, err error)
+// Topic names one of a node's memories.
+type Topic string
 
-// SetMemory gives the node its own.
-func (n *Node) SetMemory(m Memory) { n.memory.Store(&m) }
+// Memory answers from what one node has seen, which is no part of the state.
+type Memory func(ctx context.Context, question []byte) (answer []byte, err error)
+
+// SetMemory gives the node its own of a topic.
+func (n *Node) SetMemory(topic Topic, m Memory) { n.memories.Store(topic, m) }
 
 // Recalled is what a member said to a question.
 type Recalled struct {
@@ -20,35 +24,51 @@ type Recalled struct {
 	Err    error
 }
 
+// MemberIDs returns those of the region's nodes, this one among them.
+func (n *Node) MemberIDs() (ids []string) {
+	for _, m := range n.members.All() {
+		ids = append(ids, m.ID)
+	}
+	return ids
+}
+
 // Recall asks the memories of all members at once, and waits for each at most two seconds.
-func (n *Node) Recall(ctx context.Context, question []byte) []Recalled {
+func (n *Node) Recall(ctx context.Context, topic Topic, question []byte) []Recalled {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
-	known := n.members.All()
-	all := make([]Recalled, len(known))
+	ids := n.MemberIDs()
+	all := make([]Recalled, len(ids))
 	var wg sync.WaitGroup
-	for i, m := range known {
+	for i, id := range ids {
 		wg.Go(func() {
-			answer, err := n.recallAt(ctx, m.ID, question)
-			all[i] = Recalled{m.ID, answer, err}
+			answer, err := n.RecallAt(ctx, id, topic, question)
+			all[i] = Recalled{id, answer, err}
 		})
 	}
 	wg.Wait()
 	return all
 }
 
-func (n *Node) recallAt(ctx context.Context, id string, question []byte) ([]byte, error) {
-	if id != n.cfg.NodeID {
-		r, err := n.peer(id).Recall(ctx, &clusterpb.RecallRequest{Question: question})
-		return r.GetAnswer(), err
+// RecallAt asks one member. Question and answer have less than transport.MaxMessage bytes.
+func (n *Node) RecallAt(ctx context.Context, id string, topic Topic, question []byte) ([]byte, error) {
+	if id == n.cfg.NodeID {
+		if m, ok := n.memories.Load(topic); ok {
+			return m.(Memory)(ctx, question)
+		}
+		return nil, errNoMemory(id, topic)
 	}
-	if m := n.memory.Load(); m != nil {
-		return (*m)(question)
+	r, err := n.peer(id).Recall(ctx, &clusterpb.RecallRequest{Topic: string(topic), Question: question})
+	if err == nil && r.Topic != string(topic) {
+		return nil, errNoMemory(id, topic)
 	}
-	return nil, errForming
+	return r.GetAnswer(), err
+}
+
+func errNoMemory(id string, topic Topic) error {
+	return fmt.Errorf("cluster: node %s starts, or keeps no %q", id, topic)
 }
 
 func (s *internode) Recall(ctx context.Context, r *clusterpb.RecallRequest) (*clusterpb.RecallResponse, error) {
-	answer, err := s.node.recallAt(ctx, s.node.cfg.NodeID, r.Question)
-	return &clusterpb.RecallResponse{Answer: answer}, err
+	answer, err := s.node.RecallAt(ctx, s.node.cfg.NodeID, Topic(r.Topic), r.Question)
+	return &clusterpb.RecallResponse{Topic: r.Topic, Answer: answer}, err
 }

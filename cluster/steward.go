@@ -58,7 +58,7 @@ func (w *steward) advance() (time.Duration, error) {
 		return n.cfg.Timing.Heartbeat, nil
 	}
 	n.log.Info("the members change", "step", string(step), "member", id)
-	return 0, w.take(step, id, s.configuration)
+	return 0, n.stepRecorded(step, id, func() error { return w.take(step, id, s.configuration) })
 }
 
 // watch marks the members that have kept up at every look for long enough.

@@ -32,13 +32,13 @@ func (n *Node) Propose(ctx context.Context, c *storepb.Command) (*storepb.Result
 		return nil, errLeaving
 	}
 	if len(c.Id) == 0 {
-		c.Id = newCommandID()
+		c.Id = NewCommandID()
 	}
 	if c.Version == 0 {
 		c.Version = store.CommandVersion
 	}
 	if c.Origin == nil { // nobody asked for it but the region itself
-		c.Origin = &storepb.Origin{Principal: "meridian"}
+		c.Origin = &storepb.Origin{Principal: Principal}
 	}
 	c.Origin.Node = n.cfg.NodeID
 	if err := checkFit(c); err != nil {
@@ -51,7 +51,7 @@ func (n *Node) Propose(ctx context.Context, c *storepb.Command) (*storepb.Result
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.Hold)
 	defer cancel()
 	started := time.Now()
-	result, err := n.writer.hold(ctx, c)
+	result, err := n.holdRecorded(ctx, c)
 	if err != nil && caller.Err() != nil {
 		err = fmt.Errorf("%w: %w", err, caller.Err())
 	}
@@ -59,9 +59,9 @@ func (n *Node) Propose(ctx context.Context, c *storepb.Command) (*storepb.Result
 	return result, err
 }
 
-// newCommandID is unique and begins with the time, so that the results of recent
+// NewCommandID is unique and begins with the time, so that the results of recent
 // commands lie beside each other in the state: fewer pages to write for a batch.
-func newCommandID() []byte {
+func NewCommandID() []byte {
 	id := uuid.Must(uuid.NewV7()) // fails with the system's random source only
 	return id[:]
 }

@@ -18,6 +18,12 @@ const (
 	PurposeJoin      Purpose = "join"       // the secret of a join token
 )
 
+// What is derived from a keyring.
+const (
+	PurposeCheckpoint Purpose = "checkpoint" // signs those of the audit trail
+	PurposeDigest     Purpose = "digest"     // stands there for the values of encryption contexts
+)
+
 // Binding is the place that wrapped bytes belong to. Bytes wrapped for one place cannot be unwrapped for another, even
 // by someone who may write to the store. Fields that do not apply are zero.
 type Binding struct {

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"iter"
 	"slices"
 	"unicode/utf8"
+	"unsafe"
 )
 
 // MaxContextBytes bounds the JSON text of an encryption context, in bytes.
@@ -157,6 +159,20 @@ func (c Context) Value(name string) (value []byte, ok bool) {
 		}
 	}
 	return nil, false
+}
+
+// Encoded yields each name, with its pair as [Blob] encodes it. Both are shared: never modify or keep them.
+func (c Context) Encoded() iter.Seq2[string, []byte] {
+	return func(yield func(string, []byte) bool) {
+		for pair := c.canonical[min(4, len(c.canonical)):]; len(pair) > 0; {
+			name, rest, _ := cutText(pair)
+			_, rest, _ = cutText(rest)
+			if !yield(unsafe.String(&name[0], len(name)), pair[:len(pair)-len(rest)]) { // no name is empty
+				return
+			}
+			pair = rest
+		}
+	}
 }
 
 // Empty says that there is no context.

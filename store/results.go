@@ -43,6 +43,15 @@ func (a *applier) rememberedResult(id [record.IDBytes]byte, hash []byte) *storep
 	return result
 }
 
+// Result returns what a command came to; nil if it was not applied, or is forgotten.
+func (v *View) Result(id [CommandIDBytes]byte) (*storepb.Result, error) {
+	r := new(storepb.ResultRecord)
+	if found, err := v.loadGuarded(record.Results, id[:], r); err != nil || !found {
+		return nil, err
+	}
+	return decodeResult(r)
+}
+
 func decodeResult(r *storepb.ResultRecord) (*storepb.Result, error) {
 	result := new(storepb.Result)
 	if err := proto.Unmarshal(r.Result, result); err != nil {

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"context"
 	"encoding/json"
 	"sync"
 	"sync/atomic"
@@ -84,6 +85,9 @@ func (m *Memory) refusal(requestID string) *Refusal {
 	return nil
 }
 
+// Topic is that of a Memory among those of its node. It has no name, for it was the first.
+const Topic = ""
+
 // Question is what nodes ask each other's memory, as JSON: one of both.
 type Question struct{ RequestID, AccessKeyID string }
 
@@ -94,7 +98,7 @@ type Answer struct {
 }
 
 // Answer is a cluster.Memory.
-func (m *Memory) Answer(question []byte) ([]byte, error) {
+func (m *Memory) Answer(_ context.Context, question []byte) ([]byte, error) {
 	var q Question
 	if err := json.Unmarshal(question, &q); err != nil {
 		return nil, err

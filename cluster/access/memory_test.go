@@ -24,7 +24,7 @@ func ask(t *testing.T, m *Memory, q Question) (a Answer) {
 	t.Helper()
 	text, err := json.Marshal(q)
 	if err == nil {
-		text, err = m.Answer(text)
+		text, err = m.Answer(t.Context(), text)
 	}
 	if err == nil {
 		err = json.Unmarshal(text, &a)
@@ -47,7 +47,7 @@ func TestTheLastRefusalsAreKept(t *testing.T) {
 	if m.Refused(&Refusal{RequestID: "10000"}); kept(0) || !kept(1) || !kept(10_000) {
 		t.Error("one more does not take the place of the oldest")
 	}
-	if _, err := m.Answer([]byte("?")); err == nil {
+	if _, err := m.Answer(t.Context(), []byte("?")); err == nil {
 		t.Error("what is no question is answered")
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
+	"meridian/cluster/audit"
 	"meridian/crypto"
 )
 
@@ -59,6 +60,7 @@ type Config struct {
 	Peers      actions.Peers      // at the start, see Server.SetPeers
 	Identities *access.Identities // of the root
 	Limits     Limits
+	Audit      *audit.Recorder // nil: no trail is written
 	// Hosts are the names and addresses by which clients may call this node, without ports; an IPv6 address may
 	// stand in brackets. The address on which a connection arrived always counts.
 	Hosts []string

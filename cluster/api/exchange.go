@@ -36,11 +36,12 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	x.account.open(w, r, x.call.Size()+cap(x.answer.Bytes()))
 	defer func() {
 		x.answer.Wipe()
+		x.call.Record.Reset()
 		x.account.close()
 		s.exchanges.Put(x)
 		s.metrics.inFlight.Dec()
 	}()
-	out := x.conclude(r, x.run(r))
+	out := x.conclude(r, began, x.run(r))
 	s.metrics.observe(out.action, out.code, time.Since(began))
 	if out.stream != nil {
 		s.send(w, out.requestID, out.stream)
@@ -53,6 +54,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (x *exchange) run(r *http.Request) (failure *wire.Error) {
 	s, c := x.server, x.call
 	c.RequestID = wire.NewRequestID()
+	c.Record.RequestID, c.Record.From = c.RequestID, r.RemoteAddr
 	defer func() {
 		if p := recover(); p != nil {
 			failure = c.Recovered(p)
@@ -64,10 +66,12 @@ func (x *exchange) run(r *http.Request) (failure *wire.Error) {
 	now := s.cfg.Now()
 	var err error
 	if c.Caller, err = s.verifier.Verify(&x.request, now); err != nil {
+		c.RecordCaller(&x.request, false)
 		return c.Failure(err)
 	}
 	c.Action, _ = actions.Lookup(x.request.Claim.Version, x.request.Claim.Action) // one that is unknown is told later
-	if failure = s.nonces.Use(c.Caller, now, x.writes()); failure != nil {
+	failure = s.nonces.Use(c.Caller, now, x.writes())
+	if c.RecordCaller(&x.request, failure == nil || failure.Code != wire.CodeSignatureNonceUsed); failure != nil {
 		return failure
 	}
 	// Only now: anybody can repeat a request.
@@ -115,8 +119,8 @@ type result struct {
 	unread          bool // some of the body
 }
 
-// conclude gives back all but the answer, for which it finds room.
-func (x *exchange) conclude(r *http.Request, failure *wire.Error) result {
+// conclude gives back all but the answer, for which it finds room, and returns when the request has its line in the audit trail.
+func (x *exchange) conclude(r *http.Request, began time.Time, failure *wire.Error) result {
 	c, format, writes := x.call, x.request.Format, x.writes()
 	out := result{requestID: c.RequestID, code: codeOK, action: c.Action, status: http.StatusOK, index: c.Index, stream: c.Stream, unread: !x.request.Whole}
 	fail := func(e *wire.Error) {
@@ -127,6 +131,7 @@ func (x *exchange) conclude(r *http.Request, failure *wire.Error) result {
 		fail(failure)
 	}
 	x.remember(failure)
+	x.server.cfg.Audit.Describe(c.Record)
 	x.account.arrived(len(x.request.Body))
 	x.request.Wipe()
 	c.Wipe()
@@ -136,6 +141,17 @@ func (x *exchange) conclude(r *http.Request, failure *wire.Error) result {
 			fail(x.account.refusal)
 		}
 		x.account.refusing(size())
+	}
+	if x.server.cfg.Audit.Conclude(c.Record, out.code, time.Since(began)) != nil { // the trail has logged why
+		if out.stream != nil {
+			_ = out.stream.Close() // nothing of it is wanted
+			out.stream = nil
+		}
+		if c.Record.Begun() {
+			fail(actions.ErrOutcomeUnknown(out.requestID))
+		} else {
+			fail(actions.ErrUnrecorded())
+		}
 	}
 	return out
 }

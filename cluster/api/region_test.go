@@ -54,9 +54,9 @@ type testRegion struct {
 	checkStored error    // of SelfCheck of a version that is in the state
 	ready       sync.Map // version id -> crypto.Cipher or *crypto.PrivateKey
 
-	fixed    *storepb.Result  // that every write comes to
-	checking func()           // runs in SelfCheck
-	memories []cluster.Memory // of its servers
+	fixed    *storepb.Result                    // that every write comes to
+	checking func()                             // runs in SelfCheck
+	memories map[cluster.Topic][]cluster.Memory // of its servers
 	wraps    atomic.Int32
 
 	steps     *[]string              // if set, gets what is asked of the region
@@ -387,11 +387,16 @@ func (r *testRegion) fallBehind(tb testing.TB) {
 	r.behind = v
 }
 
-func (r *testRegion) SetMemory(m cluster.Memory) { r.memories = append(r.memories, m) }
+func (r *testRegion) SetMemory(topic cluster.Topic, m cluster.Memory) {
+	if r.memories == nil {
+		r.memories = map[cluster.Topic][]cluster.Memory{}
+	}
+	r.memories[topic] = append(r.memories[topic], m)
+}
 
-func (r *testRegion) Recall(_ context.Context, question []byte) (all []cluster.Recalled) {
-	for i, m := range r.memories {
-		answer, err := m(question)
+func (r *testRegion) Recall(ctx context.Context, topic cluster.Topic, question []byte) (all []cluster.Recalled) {
+	for i, m := range r.memories[topic] {
+		answer, err := m(ctx, question)
 		all = append(all, cluster.Recalled{Node: "hz-" + decimal(int64(i+1)), Answer: answer, Err: err})
 	}
 	return all

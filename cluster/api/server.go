@@ -60,14 +60,14 @@ func New(cfg Config) (_ *Server, err error) {
 		return nil, err
 	}
 	s.service = actions.NewService(actions.Config{
-		Backend: cfg.Backend, RegionID: cfg.RegionID, Account: cfg.Account, Users: users, Now: cfg.Now, Logger: cfg.Logger,
+		Backend: cfg.Backend, RegionID: cfg.RegionID, Account: cfg.Account, Users: users, Audit: cfg.Audit, Now: cfg.Now, Logger: cfg.Logger,
 		GenerateKey: cfg.generateKey, Panicked: s.metrics.panics.Inc,
 		Limits: actions.Limits{Keys: l.Keys, Aliases: l.Aliases, KeyVersions: l.KeyVersions, Plaintext: l.Plaintext, VersionInterval: l.VersionInterval},
 	}, cfg.Peers)
 	if s.seen, s.stopSaving = access.NewMemory(cfg.Now()), func() {}; cfg.LastUsedFile != "" {
 		s.stopSaving = s.seen.Keep(cfg.LastUsedFile, cfg.Backend, cfg.Logger)
 	}
-	cfg.Backend.SetMemory(s.seen.Answer)
+	cfg.Backend.SetMemory(access.Topic, s.seen.Answer)
 	s.exchanges.New = func() any { return newExchange(s) }
 	return s, nil
 }
@@ -85,7 +85,7 @@ func (s *Server) Ready() error {
 	if since := s.nonces.Since(now); now.Before(since) {
 		return fmt.Errorf("requests dated before %s are refused: they may have been answered already", since.Format(wire.TimeLayout))
 	}
-	return nil
+	return s.cfg.Audit.Err()
 }
 
 // Close ends the making of keys and writes the nonces down for the next start. A request that is still under way is

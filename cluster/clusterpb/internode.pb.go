@@ -1884,6 +1884,7 @@ func (x *CertifyResponse) GetError() string {
 type RecallRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Question      []byte                 `protobuf:"bytes,1,opt,name=question,proto3" json:"question,omitempty"`
+	Topic         string                 `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1925,9 +1926,17 @@ func (x *RecallRequest) GetQuestion() []byte {
 	return nil
 }
 
+func (x *RecallRequest) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
 type RecallResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Answer        []byte                 `protobuf:"bytes,1,opt,name=answer,proto3" json:"answer,omitempty"`
+	Topic         string                 `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"` // a build that knows no topics answers from its only memory
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1967,6 +1976,13 @@ func (x *RecallResponse) GetAnswer() []byte {
 		return x.Answer
 	}
 	return nil
+}
+
+func (x *RecallResponse) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
 }
 
 var File_cluster_clusterpb_internode_proto protoreflect.FileDescriptor
@@ -2109,11 +2125,13 @@ const file_cluster_clusterpb_internode_proto_rawDesc = "" +
 	"\rnode_obstacle\x18\x03 \x01(\tR\fnodeObstacle\x12!\n" +
 	"\fapi_obstacle\x18\x04 \x01(\tR\vapiObstacle\x12\x14\n" +
 	"\x05hosts\x18\x05 \x03(\tR\x05hosts\x12\x14\n" +
-	"\x05error\x18\x06 \x01(\tR\x05error\"+\n" +
+	"\x05error\x18\x06 \x01(\tR\x05error\"A\n" +
 	"\rRecallRequest\x12\x1a\n" +
-	"\bquestion\x18\x01 \x01(\fR\bquestion\"(\n" +
+	"\bquestion\x18\x01 \x01(\fR\bquestion\x12\x14\n" +
+	"\x05topic\x18\x02 \x01(\tR\x05topic\">\n" +
 	"\x0eRecallResponse\x12\x16\n" +
-	"\x06answer\x18\x01 \x01(\fR\x06answer2\x87\n" +
+	"\x06answer\x18\x01 \x01(\fR\x06answer\x12\x14\n" +
+	"\x05topic\x18\x02 \x01(\tR\x05topic2\x87\n" +
 	"\n" +
 	"\tInternode\x12T\n" +
 	"\aPropose\x12#.meridian.cluster.v1.ProposeRequest\x1a$.meridian.cluster.v1.ProposeResponse\x12Z\n" +

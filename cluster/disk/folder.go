@@ -37,7 +37,7 @@ func (l *Limits) SetDefaults() {
 	l.MinFree = cmp.Or(l.MinFree, 256<<20)
 	l.Reserve = cmp.Or(l.Reserve, 64<<20)
 	if l.Free == nil {
-		l.Free = freeBytes
+		l.Free = FreeBytes
 	}
 }
 

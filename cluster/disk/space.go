@@ -9,8 +9,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"meridian/cluster/wait"
 	"meridian/store/durable"
 )
@@ -114,7 +112,7 @@ func (f *Folder) giveUp() error {
 // once: on one that hangs, nothing but the probe has a limit.
 func (f *Folder) probe(ctx context.Context) error {
 	err := probeDisk(ctx, f.path, f.limits.StallLimit)
-	if !errors.Is(err, unix.ENOSPC) && !errors.Is(err, unix.EDQUOT) {
+	if !IsFull(err) {
 		return err
 	}
 	if err := f.giveUp(); err != nil {

@@ -77,6 +77,11 @@ func (m *Material) SameMaterial(b crypto.Binding, fingerprint, material []byte) 
 	return withRing(m, func(ring *crypto.Keyring) (bool, error) { return ring.SameMaterial(b, fingerprint, material) })
 }
 
+// Derive returns the region's key for a purpose. The caller wipes it. Error: ErrSealed.
+func (m *Material) Derive(purpose crypto.Purpose) (crypto.Secret, error) {
+	return withRing(m, func(ring *crypto.Keyring) (crypto.Secret, error) { return ring.Derive(purpose) })
+}
+
 // withRing uses the open keyring. One that is closed meanwhile is sealed as well.
 func withRing[T any](m *Material, use func(*crypto.Keyring) (T, error)) (result T, err error) {
 	ring, err := m.openRing()

@@ -43,7 +43,7 @@ type layer struct {
 var layers = []layer{
 	{folder: "cmd/meridian", imports: []string{ // all but the packages of verbs, cli and seal is for tests of the whole program
 		"cmd/meridian/keys", "cmd/meridian/users", "cmd/meridian/region", "cmd/meridian/move", "cmd/meridian/serve", "cmd/meridian/setup", "cmd/meridian/backups", "cmd/meridian/dev", "cmd/meridian/load", "cmd/meridian/cli",
-		"cmd/meridian/clitest", "cmd/meridian/bench", "cmd/meridian/config", "cmd/meridian/devregion", "cluster/backup",
+		"cmd/meridian/auditing", "cluster/audit/trail", "cluster/audit/verify", "cmd/meridian/clitest", "cmd/meridian/bench", "cmd/meridian/config", "cmd/meridian/devregion", "cluster/backup",
 		"cluster/api", "cluster/api/conns", "cluster/api/wire",
 		"cluster/api/batch", "cluster/api/client", "cluster/migrate", "cluster/migrate/rowfile", "cluster", "cluster/authority", "store", "crypto", "crypto/seal"}},
 	{folder: "cmd/meridian/keys", imports: []string{"cmd/meridian/cli", "cmd/meridian/clitest", "cluster/api/actions", "cluster/api/wire", "cluster/api/client", "store/policy", "crypto"}},
@@ -51,7 +51,7 @@ var layers = []layer{
 	{folder: "cmd/meridian/region", imports: []string{"cluster/backup", "cluster/authority", "cluster/transport", "cluster/wait", "cmd/meridian/cli", "cluster/api/actions", "cluster/api/wire", "cluster/api/client", "cluster"}},
 	{folder: "cmd/meridian/move", imports: []string{"cmd/meridian/cli", "cmd/meridian/config", "cluster/api/client",
 		"cluster/migrate", "cluster/migrate/rowfile", "cluster/migrate/folder", "cluster/migrate/program", "cluster/migrate/table", "crypto"}},
-	{folder: "cmd/meridian/serve", imports: []string{"cluster/backup", "cluster/authority", "cluster/join",
+	{folder: "cmd/meridian/serve", imports: []string{"cluster/audit", "cluster/audit/trail", "cluster/backup", "cluster/authority", "cluster/join",
 		"cmd/meridian/cli", "cmd/meridian/clitest", "cmd/meridian/config", "cmd/meridian/devregion",
 		"cluster/api", "cluster/api/actions", "cluster/api/conns", "cluster/share", "cluster/access", "cluster", "cluster/transport", "store", "crypto", "crypto/seal"}},
 	{folder: "cmd/meridian/dev", imports: []string{"cmd/meridian/cli", "cmd/meridian/devregion", "cluster/api/batch", "cluster/api/client", "cluster/migrate", "cluster/migrate/rowfile", "crypto"}},
@@ -59,6 +59,7 @@ var layers = []layer{
 		"cmd/meridian/cli", "cmd/meridian/bench", "cmd/meridian/config", "cmd/meridian/devregion", "cluster/api", "cluster/api/actions", "cluster/api/client", "crypto"}},
 	{folder: "cmd/meridian/cli", imports: []string{"cluster/backup", "crypto/seal", "cmd/meridian/clitest", "cmd/meridian/config", "cmd/meridian/devregion", "cluster/api/client", "cluster", "crypto"}},
 	{folder: "cmd/meridian/clitest"},
+	{folder: "cmd/meridian/auditing", imports: []string{"cmd/meridian/cli", "cluster/api/actions", "cluster/api/client", "cluster/audit", "cluster/audit/trail", "cluster/audit/verify", "store/durable"}},
 	{folder: "cmd/meridian/setup", imports: []string{"cluster/backup", "cluster/disk", "cluster/roster", "cmd/meridian/cli", "cmd/meridian/config", "deploy/systemd",
 		"cluster/api/client", "cluster", "cluster/authority", "cluster/join", "cluster/transport", "cluster/wait", "store", "store/durable", "crypto", "crypto/seal"}},
 	{folder: "cmd/meridian/backups", imports: []string{"cmd/meridian/cli", "cluster/api", "cluster/api/wire", "cluster/api/client", "cluster/access",
@@ -66,16 +67,16 @@ var layers = []layer{
 	{folder: "deploy/systemd"},
 	{folder: "cmd/meridian/bench", imports: []string{"cmd/meridian/devregion", "cluster/api/client", "crypto"}},
 	{folder: "cmd/meridian/devregion", imports: []string{"cmd/meridian/config", "cluster/api/client", "cluster/transport", "crypto", "crypto/seal"}},
-	{folder: "cmd/meridian/config", imports: []string{"cluster/backup", "cluster/api", "cluster/api/actions", "cluster/access", "cluster", "crypto"}},
+	{folder: "cmd/meridian/config", imports: []string{"cluster/audit/trail", "cluster/backup", "cluster/api", "cluster/api/actions", "cluster/access", "cluster", "crypto"}},
 	{folder: "cluster/migrate", imports: []string{"cluster/migrate/rowfile", "cluster/migrate/migratetest", "cluster/api/batch", "cluster/api/client", "cluster", "store", "store/durable", "crypto"}},
 	{folder: "cluster/migrate/folder", imports: []string{"cluster/migrate", "cluster/migrate/rowfile", "cluster/migrate/migratetest", "store/durable", "crypto"}},
 	{folder: "cluster/migrate/program", imports: []string{"cluster/migrate", "cluster/migrate/rowfile", "cluster/migrate/migratetest"}},
 	{folder: "cluster/migrate/table", imports: []string{"cluster/migrate", "cluster/migrate/rowfile", "crypto"}},
 	{folder: "cluster/migrate/rowfile", imports: []string{"crypto"}},
 	{folder: "cluster/migrate/migratetest", imports: []string{"cluster/migrate/rowfile"}}, // for tests
-	{folder: "cluster/api", imports: []string{"cluster/api/actions", "cluster/api/auth", "cluster/api/wire", "cluster/api/conns", "cluster/share", "cluster/access", // the rest is for tests
+	{folder: "cluster/api", imports: []string{"cluster/api/actions", "cluster/api/auth", "cluster/api/wire", "cluster/api/conns", "cluster/share", "cluster/access", "cluster/audit", "cluster/audit/trail", "cluster/audit/usage", "cluster/audit/verify", // the rest is for tests
 		"cluster/api/batch", "cluster/api/client", "cluster", "cluster/keys", "cluster/transport", "store", "crypto", "crypto/seal"}},
-	{folder: "cluster/api/actions", imports: []string{"cluster/api/auth", "cluster/api/wire", "cluster/api/batch", "cluster/api/client", "cluster/access", "cluster/share", "cluster/wait",
+	{folder: "cluster/api/actions", imports: []string{"cluster/api/auth", "cluster/api/wire", "cluster/api/batch", "cluster/api/client", "cluster/access", "cluster/share", "cluster/wait", "cluster/audit", "cluster/audit/trail", "cluster/audit/usage",
 		"cluster", "cluster/authority", "cluster/backup", "cluster/keys", "cluster/roster", "store", "store/policy", "crypto"}},
 	{folder: "cluster/api/auth", imports: []string{"cluster/api/wire", "cluster/access", "cluster/share", "store/durable"}},
 	{folder: "cluster/api/wire", imports: []string{"cluster/api/batch"}},
@@ -83,6 +84,14 @@ var layers = []layer{
 	{folder: "cluster/share"},
 	{folder: "cluster/api/client", imports: []string{"cluster/api/batch", "crypto"}},
 	{folder: "cluster/api/batch", imports: []string{"crypto"}},
+	{folder: "cluster/audit", imports: []string{"cluster/audit/trail", "cluster", "cluster/disk", "cluster/wait", "store", "crypto"}, never: []string{"net/http"}},
+
+	{folder: "cluster/audit/trail", imports: []string{"cluster/disk", "cluster/wait", "store/durable"}, never: []string{"net"}},
+
+	{folder: "cluster/audit/verify", imports: []string{"cluster/audit/trail"}, never: []string{"net"}},
+
+	{folder: "cluster/audit/usage", imports: []string{"cluster", "cluster/disk", "cluster/wait", "store", "store/durable", "crypto"}, never: []string{"net"}},
+
 	{folder: "cluster/access", imports: []string{"cluster", "cluster/share", "cluster/wait", "store", "store/durable", "store/policy", "crypto"}},
 	{folder: "cluster", imports: []string{"cluster/backup", "cluster/authority", "cluster/join", "cluster/roster", "cluster/clusterpb", "cluster/disk", "cluster/jobs", "cluster/keys", "cluster/lease", "cluster/members", "cluster/raftlog", "cluster/raftnet", "cluster/transport", "cluster/wait", "store", "store/durable", "crypto", "crypto/seal"}, never: []string{"net/http"}},
 	{folder: "cluster/backup", imports: []string{"cluster/disk", "cluster/join", "cluster/keys", "cluster/members", "cluster/wait", "store", "store/durable", "crypto", "crypto/seal"}, never: []string{"net", "github.com/hashicorp"}},
@@ -101,7 +110,7 @@ var layers = []layer{
 	{folder: "cluster/lease", imports: []string{"cluster/mutant"}, never: []string{"net", "os", "github.com/hashicorp"}},
 	{folder: "cluster/clusterpb"},
 	{folder: "cluster/simulation", imports: []string{"cluster/backup", "cluster/members", "cluster/authority", "cluster/join", "cluster/roster", "cluster", "cluster/clusterpb", "cluster/mutant", "cluster/transport", "store", "crypto", "crypto/seal"}}, // tests only
-	{folder: "cluster/faults", imports: []string{"cluster/mutant", "cluster/api/client", "cluster",
+	{folder: "cluster/faults", imports: []string{"cluster/audit/trail", "cluster/audit/verify", "cluster/mutant", "cluster/api/client", "cluster",
 		"cluster/migrate", "cluster/migrate/rowfile", "cluster/migrate/folder", "cluster/transport", "store", "crypto", "crypto/seal"}}, // tests only
 	{folder: "store/durable"}, // whoever keeps files may use it
 	{folder: forAll},

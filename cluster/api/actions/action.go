@@ -40,6 +40,8 @@ type Action struct {
 	Rows bool
 	// DryRun says that the action can be asked for everything but its work; Params has the parameter then.
 	DryRun bool
+	// Lasting says that the audit trail keeps it with the changes, although it is no write.
+	Lasting bool
 	// States are the codes with which a key in a given state is refused.
 	States StateRule
 	// Errors are the codes of this action's own, beside those that every action has.
@@ -51,6 +53,7 @@ type Action struct {
 	// These follow from the above, and from the table that it is in.
 	Version, xmlRoot string
 	onKeysOnly       bool
+	recorded         []string
 }
 
 // Member is a member of an answer. Dots in Path are nested objects, [] a list, as the API's documents write it; Type is

@@ -43,6 +43,9 @@ func (b *batchCall) importRows(r, carried *batch.Reader) error {
 			return wire.Unreadable("the body has more rows than the message has data keys")
 		}
 		refused, err := b.importRow(at, id, canonical, dataKey)
+		if refused != nil {
+			b.tally.count(id, crypto.VersionID{}, refused)
+		}
 		switch {
 		case err != nil:
 			return err
@@ -87,6 +90,7 @@ func (b *batchCall) importRow(place int, id crypto.KeyID, canonical, dataKey []b
 	if err != nil {
 		return nil, err
 	}
+	b.tally.count(id, header.VersionID, nil)
 	b.tags.Append(out[:tagAt], place, again)
 	b.Answer.SetRows(out)
 	return nil, nil

@@ -66,6 +66,7 @@ func (p *pairCall) stillAllowed(v *store.View, need Permission) error {
 	if err != nil {
 		return err
 	}
+	p.Record.Used(k.ID, p.version)
 	return p.checkState(k)
 }
 

@@ -38,8 +38,8 @@ type Backend interface {
 	// Membership returns the nodes of the region, to look at and change.
 	Membership() *cluster.Membership
 	// Recall asks what each node remembers of its callers, and SetMemory says what answers here.
-	Recall(ctx context.Context, question []byte) []cluster.Recalled
-	SetMemory(cluster.Memory)
+	Recall(ctx context.Context, topic cluster.Topic, question []byte) []cluster.Recalled
+	SetMemory(cluster.Topic, cluster.Memory)
 	// Backups returns what makes them.
 	Backups() *cluster.Backups
 }

@@ -17,6 +17,7 @@ type batchCall struct {
 	*cryptoCall
 	view    *store.View
 	ciphers map[versionName]readyRow
+	tally   rowTally
 	tags    *crypto.DataKeyTags
 	room    []byte // for one data key, wiped after use
 }
@@ -46,7 +47,8 @@ func (c *Call) doRows(ctx context.Context, work func(*batchCall) error) error {
 	defer func() { clear(b.room[:cap(b.room)]) }()
 	return w.onOneView(ctx, func(_ *cryptoCall, v *store.View) error {
 		// A second view may show keys in other states.
-		b.view, b.ciphers = v, map[versionName]readyRow{}
+		b.view, b.ciphers, b.tally = v, map[versionName]readyRow{}, rowTally{}
+		defer b.tally.record(c.Record)
 		defer func() { b.tags.Wipe() }() // those of this try
 		if err := c.confirmCaller(v); err != nil {
 			return err
@@ -173,6 +175,9 @@ func (b *batchCall) openRows(r *batch.Reader, carried bool, work func(row int, d
 			if dataKey, refused, err = b.openRow(&blob, sealing); err != nil {
 				return err
 			}
+		}
+		if blob.Region != "" { // else it names no key
+			b.tally.count(blob.KeyID, blob.VersionID, refused)
 		}
 		switch {
 		case !b.dryRun():

@@ -8,6 +8,7 @@ import (
 	"meridian/cluster/access"
 	"meridian/cluster/api/auth"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/audit"
 	"meridian/cluster/share"
 	"meridian/store/storepb"
 )
@@ -25,6 +26,7 @@ type Call struct {
 	Answer    *wire.Answer
 	Stream    io.ReadCloser  // is the answer, if the action sets it; who sends it closes it
 	Denial    *access.Denial // the permission that was missing
+	Record    *audit.Record  // it outlasts Wipe
 
 	grounds *storepb.Grounds // of a user's write
 	crypto  *cryptoCall      // for what uses key material
@@ -35,7 +37,7 @@ type Call struct {
 
 // NewCall makes a call for one request after the other, with Wipe between them.
 func (s *Service) NewCall(answer *wire.Answer) *Call {
-	c := &Call{Answer: answer, service: s}
+	c := &Call{Answer: answer, Record: new(audit.Record), service: s}
 	c.crypto = newCryptoCall(c)
 	return c
 }
@@ -46,14 +48,14 @@ func (c *Call) Owner() share.Owner { return c.Identity.Owner }
 // Size is the memory of the scratch space.
 func (c *Call) Size() int { return cap(c.scratch) }
 
-// Wipe clears all but the answer.
+// Wipe clears all but the answer and the record.
 func (c *Call) Wipe() {
 	wire.Wipe(&c.scratch)
 	for _, b := range c.retired {
 		clear(b)
 	}
 	*c.crypto = cryptoCall{Call: c, onView: c.crypto.onView}
-	*c = Call{Answer: c.Answer, crypto: c.crypto, service: c.service, scratch: c.scratch}
+	*c = Call{Answer: c.Answer, Record: c.Record, crypto: c.crypto, service: c.service, scratch: c.scratch}
 }
 
 // Scratch returns an empty slice with room for n bytes that no other part of the request uses. It is wiped when the

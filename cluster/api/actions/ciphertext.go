@@ -75,6 +75,7 @@ func (w *cryptoCall) openingKey(v *store.View, need Permission) (*store.Key, cry
 	if version.Algorithm != w.blob.Algorithm {
 		return nil, nil, errBlob()
 	}
+	w.Record.Used(k.ID, version.ID)
 	x, err := w.service.cfg.Backend.Cipher(v, k, version.ID)
 	return k, x, err
 }

@@ -27,7 +27,7 @@ func newCryptoCall(c *Call) *cryptoCall {
 	w.onView = func(v *store.View) error {
 		// The view may be of an older state than allowed by the time the work is done; then all of it is done again.
 		w.Answer.Reset()
-		w.Index, w.Denial = v.Index(), nil
+		w.Index, w.Denial, w.Record.Keys = v.Index(), nil, w.Record.Keys[:0]
 		return w.work(w, v)
 	}
 	return w
@@ -89,6 +89,7 @@ func (w *cryptoCall) sealFor(v *store.View, k *store.Key) error {
 
 // answerKeyVersion says which key and version did the work.
 func (c *Call) answerKeyVersion(id crypto.KeyID, version crypto.VersionID) {
+	c.Record.Used(id, version)
 	text := id.AppendTo(c.Scratch(keyIDChars))
 	c.Answer.Text("KeyId", wire.StringOf(text))
 	text = version.AppendTo(text[:0])

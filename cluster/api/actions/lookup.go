@@ -28,6 +28,7 @@ func byName(version string, actions []Action) map[string]*Action {
 		} else if a.Rows && a.Kind == KindCrypto {
 			a.xmlRoot = ""
 		}
+		a.recorded = recordedOf(a)
 		a.onKeysOnly = len(a.RAM) > 0 && !slices.ContainsFunc(a.RAM, func(p Permission) bool { return p.Resource != ResourceKey })
 	}
 	return index

@@ -112,6 +112,7 @@ func (c *Call) findKey(v *store.View, param string, need Permission) (*store.Key
 		if err != nil {
 			return nil, err
 		}
+		c.Record.Named(id)
 		if err := c.authorizeKey(v, need.Action, id, name.alias); err != nil {
 			return nil, err
 		}
@@ -124,6 +125,7 @@ func (c *Call) findKey(v *store.View, param string, need Permission) (*store.Key
 
 // keyByID finds a key and judges the permission on it, whether it exists or not.
 func (c *Call) keyByID(v *store.View, id crypto.KeyID, action string) (*store.Key, error) {
+	c.Record.Named(id)
 	if err := c.authorizeKey(v, action, id, ""); err != nil {
 		return nil, err
 	}
@@ -143,6 +145,7 @@ func (c *Call) aliasTarget(v *store.View, alias, action string) (crypto.KeyID, e
 	err := store.ErrAliasNotFound
 	var id crypto.KeyID
 	if isAliasName(alias) {
+		c.Record.Alias = alias
 		id, err = v.Alias(alias)
 	}
 	if errors.Is(err, store.ErrAliasNotFound) {
@@ -162,6 +165,9 @@ func (c *Call) writtenKey(ctx context.Context, param string, need Permission) (c
 }
 
 func (c *Call) authorizeWritten(ctx context.Context, name keyName, param, action string) error {
+	if name.kind == nameID {
+		c.Record.Named(name.id)
+	}
 	return c.judging(ctx, func(v *store.View) error {
 		if name.kind != nameID {
 			return c.nameRefusal(v, name, param, action)

@@ -25,6 +25,7 @@ func createAccessKey(c *Call, _ *store.View, set *storepb.SetUser) (err error) {
 		return err
 	}
 	k.Wrapped, err = c.service.cfg.Backend.Wrap(crypto.AccessKeyOf(c.service.cfg.RegionID, set.User.Id, id), secret)
+	c.Record.Made = id
 	c.Answer.Object("AccessKey")
 	c.accessKeyMembers(k)
 	c.Answer.Text("AccessKeySecret", wire.StringOf(secret))

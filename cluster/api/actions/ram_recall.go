@@ -16,7 +16,7 @@ import (
 func (c *Call) recall(ctx context.Context, q access.Question) (answers map[string]access.Answer, silent []string) {
 	question, _ := json.Marshal(q) // texts can't fail
 	answers = map[string]access.Answer{}
-	for _, r := range c.service.cfg.Backend.Recall(ctx, question) {
+	for _, r := range c.service.cfg.Backend.Recall(ctx, access.Topic, question) {
 		var a access.Answer
 		if r.Err != nil || json.Unmarshal(r.Answer, &a) != nil {
 			silent = append(silent, r.Node)

@@ -50,14 +50,19 @@ func (c *Call) propose(ctx context.Context, command *storepb.Command, about subj
 func (c *Call) proposeOwn(ctx context.Context, command *storepb.Command, about subject) (*storepb.Result, error) {
 	command.Version, command.Grounds = store.CommandVersion, proto.CloneOf(c.grounds)
 	command.Origin = &storepb.Origin{RequestId: c.RequestID, Principal: c.Identity.Principal}
+	command.Id = cluster.NewCommandID()
 	var result *storepb.Result
 	err := c.inTurn(ctx, c.service.writes, c.Owner(), func() (err error) {
+		if c.service.cfg.Audit.Begin(c.Record, command) != nil { // the trail has logged why
+			return ErrUnrecorded()
+		}
 		result, err = c.service.cfg.Backend.Propose(ctx, command)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
+	c.Record.NamedBytes(result.AliasKeyId)
 	if err := c.resultError(ctx, result, about); err != nil {
 		return nil, err
 	}
@@ -132,7 +137,8 @@ func apiError(c *Call, err error) *wire.Error {
 	var level *cluster.LevelError
 	switch {
 	case errors.Is(err, cluster.ErrOutcomeUnknown), c.Action != nil && c.Action.Kind == KindWrite && isContextError(err):
-		return errOutcomeUnknown(c.RequestID)
+		c.Record.Unknown = true
+		return ErrOutcomeUnknown(c.RequestID)
 	case errors.Is(err, cluster.ErrUnavailable):
 		return wire.Unavailable("it has no contact with a leader of the region", time.Second)
 	case errors.As(err, &level):
@@ -157,8 +163,13 @@ func apiError(c *Call, err error) *wire.Error {
 	return wire.Internal(c.RequestID)
 }
 
-// errOutcomeUnknown is the answer to a write that may or may not have been done. It is never reported as failed.
-func errOutcomeUnknown(requestID string) *wire.Error {
+// ErrUnrecorded is the answer while the audit trail can't be written.
+func ErrUnrecorded() *wire.Error {
+	return wire.Unavailable("its disk does not take the audit trail", time.Second)
+}
+
+// ErrOutcomeUnknown is the answer to a write that may or may not have been done. It is never reported as failed.
+func ErrOutcomeUnknown(requestID string) *wire.Error {
 	e := wire.Internal(requestID)
 	e.Message = "Whether this write was done is unknown; look before you repeat it. Request " + requestID + "."
 	e.Recommend = "Ask for the state (DescribeKey, ListAliases) before you repeat the call."

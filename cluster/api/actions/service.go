@@ -12,6 +12,7 @@ import (
 	"meridian/cluster/access"
 	"meridian/cluster/api/batch"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/audit"
 	"meridian/cluster/share"
 	"meridian/crypto"
 )
@@ -46,6 +47,7 @@ type Config struct {
 	Backend           Backend
 	RegionID, Account string
 	Users             *access.Users
+	Audit             *audit.Recorder // nil: there is no trail
 	Limits            Limits
 	Now               func() time.Time
 	Logger            *slog.Logger
@@ -95,10 +97,14 @@ func (c *Call) Run(x *wire.Request) (failure *wire.Error) {
 	if c.Params = x.Params; c.Action.Kind != KindCrypto {
 		c.ownParams()
 	}
-	if failure = cmp.Or(checkParams(c.Action, c.Params), c.takeRows(x), c.checkRate()); failure != nil {
+	if failure = checkParams(c.Action, c.Params); failure == nil {
+		c.recordParams()
+	}
+	if failure = cmp.Or(failure, c.takeRows(x), c.checkRate()); failure != nil {
 		return failure
 	}
 	c.Answer.Begin(x, c.Action.xmlRoot)
+	defer c.recordContexts()
 	if err := c.handle(x.HTTP.Context()); err != nil {
 		return dryRunRefusal(c.Action, c.Params, c.Failure(err))
 	}

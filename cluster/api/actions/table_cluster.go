@@ -41,7 +41,7 @@ var clusterActions = []Action{
 		}),
 	},
 	{
-		Name: "SaveBackup", Kind: KindRead, Handle: handleSaveBackup, RAM: RAM{operating("SaveBackup")},
+		Name: "SaveBackup", Kind: KindRead, Lasting: true, Handle: handleSaveBackup, RAM: RAM{operating("SaveBackup")},
 		Summary: "Answers with a backup of the region, as `" + BackupType + "`: it has all that any node has answered before. A node sends two at a time, and breaks one off that is not read for a minute.",
 		Params:  []ParamSpec{{Name: "AllowStale", Type: TypeBoolean, Default: "false", Note: "without a leader, send what this node has; the manifest says so"}},
 	},

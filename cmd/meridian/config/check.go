@@ -16,6 +16,7 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
+	"meridian/cluster/audit/trail"
 	"meridian/crypto"
 )
 
@@ -46,6 +47,7 @@ func (l *Loaded) check(file string, unread map[string]bool) Problems {
 	c.limits()
 	c.peers()
 	c.backups()
+	c.audit()
 	c.timings()
 	return c.problems
 }
@@ -269,6 +271,12 @@ func (c *checker) between(path string, n, low, high int) {
 	}
 }
 
+func (c *checker) either(path, value, one, other string) {
+	if value != one && value != other {
+		c.fail(path, "is %q; write %s or %s", value, one, other)
+	}
+}
+
 func (c *checker) peers() {
 	seen := map[string]bool{}
 	for i, p := range c.l.Config.Peers {
@@ -287,6 +295,18 @@ func (c *checker) peers() {
 	}
 	if allow := c.l.Config.Export.Allow; allow != ExportPinned && allow != ExportAny {
 		c.fail("export.allow", "is %q; it is %s or %s", allow, ExportPinned, ExportAny)
+	}
+}
+
+func (c *checker) audit() {
+	a := c.l.Config.Audit
+	c.either("audit.trail", a.Trail, AuditOn, AuditOff)
+	c.either("audit.sync", a.Sync, SyncAtCheckpoint, SyncAlways)
+	if a.Keep.Changes < trail.MinKeepChanges {
+		c.fail("audit.keep.changes", "is %s; at least %s", durationText(a.Keep.Changes), durationText(trail.MinKeepChanges))
+	}
+	if a.Keep.Uses < trail.MinKeepUses {
+		c.fail("audit.keep.uses", "is %s; at least %s", a.Keep.Uses, Size(trail.MinKeepUses))
 	}
 }
 

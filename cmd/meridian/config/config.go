@@ -23,6 +23,7 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/api"
 	"meridian/cluster/api/actions"
+	"meridian/cluster/audit/trail"
 )
 
 // Config is the whole configuration of one server. The zero value is not
@@ -42,6 +43,7 @@ type Config struct {
 	Export    Export    `key:"export"`
 	Peers     []Peer    `key:"peers" help:"the other regions: region, and transport_key (sha256:HEX of its public key, of several with blanks between) where data keys may be exported to it"`
 	Backups   Backups   `key:"backups"`
+	Audit     Audit     `key:"audit"`
 	Raft      Raft      `key:"raft"`
 	Disk      Disk      `key:"disk"`
 	Memory    Memory    `key:"memory"`
@@ -227,6 +229,31 @@ type Backups struct {
 	To    string        `key:"to" kind:"path" help:"folder for them and for that list, best on another machine; empty: nothing is written"`
 }
 
+// Audit is the node's trail of who did what.
+type Audit struct {
+	Trail string    `key:"trail" help:"on, or off: nothing is written, and nothing removed"`
+	Dir   string    `key:"dir" kind:"path" help:"folder of this node's trail; empty: audit in node.data"`
+	Sync  string    `key:"sync" help:"checkpoint: lines are synced every few seconds, and a loss of power takes the last ones; always: before the answer"`
+	Keep  AuditKeep `key:"keep"`
+}
+
+// AuditKeep says when lines are removed.
+type AuditKeep struct {
+	Changes time.Duration `key:"changes" help:"for how long writes and changes of members stay, at least 24h"`
+	Uses    Size          `key:"uses" help:"room for reads, uses of keys and refusals, at least 4MiB"`
+}
+
+// Words of Audit.Trail and Audit.Sync.
+const (
+	AuditOn          = "on"
+	AuditOff         = "off"
+	SyncAtCheckpoint = "checkpoint"
+	SyncAlways       = "always"
+)
+
+// AuditFolder is that of a trail in its node's data folder.
+const AuditFolder = "audit"
+
 // Raft holds the consensus timings; the same on every node of a region.
 type Raft struct {
 	HeartbeatTimeout  time.Duration `key:"heartbeat_timeout" help:"silence after which a follower suspects its leader; 500ms in one place, 1s up to 50ms apart"`
@@ -283,6 +310,7 @@ func Defaults() Config {
 		},
 		Export:  Export{Allow: ExportPinned},
 		Backups: Backups{Every: time.Hour, Keep: 48},
+		Audit:   Audit{Trail: AuditOn, Sync: SyncAtCheckpoint, Keep: AuditKeep{Changes: trail.DefaultKeepChanges, Uses: trail.DefaultKeepUses}},
 		Raft: Raft{
 			HeartbeatTimeout: timing.Heartbeat, CommitTimeout: timing.Commit,
 			SnapshotInterval: timing.SnapshotInterval, SnapshotThreshold: int(timing.SnapshotThreshold), SnapshotMaxAge: timing.SnapshotMaxAge,

@@ -31,6 +31,9 @@ func (c *Config) Shared() ([]string, error) {
 	if c.Backups.To != "" {
 		paths = append(paths, "backups")
 	}
+	if c.Audit != Defaults().Audit { // a build without these settings refuses them
+		paths = append(paths, "audit.trail", "audit.sync", "audit.keep")
+	}
 	return c.Settings(paths...)
 }
 

@@ -107,6 +107,9 @@ func quoted(text string) *yaml.Node {
 
 // durationText drops the zero units of time.Duration's own form: 2m, not 2m0s.
 func durationText(d time.Duration) string {
+	if day := 24 * time.Hour; d > 30*day && d%day == 0 {
+		return fmt.Sprintf("%dd", d/day)
+	}
 	text := d.String()
 	if rest, ok := strings.CutSuffix(text, "m0s"); ok {
 		text = rest + "m"

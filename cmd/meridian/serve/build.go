@@ -19,6 +19,8 @@ import (
 	"meridian/cluster/access"
 	"meridian/cluster/api"
 	"meridian/cluster/api/actions"
+	"meridian/cluster/audit"
+	"meridian/cluster/audit/trail"
 	"meridian/cluster/join"
 	"meridian/cmd/meridian/cli"
 	"meridian/cmd/meridian/config"
@@ -81,10 +83,34 @@ func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
 	c.Transport.Listen = func(_, _ string) (net.Listener, error) { return s.bound.cluster, nil }
 	c.API, c.Phase, c.Settings, c.Exit = s.whyAPIRefuses, s.ops.phase, s.joinerSettings, s.exit
 	c.Listening = func(n *cluster.Node) { s.ops.report(n) }
+	if s.audit != nil {
+		c.Recorder = s.audit
+	}
 	if s.certificate != nil {
 		c.Certificates.Renewed = s.certificate.Reload
 	}
 	return c
+}
+
+// newRecorder is nil where the trail is off.
+func (s *server) newRecorder() *audit.Recorder {
+	cfg := s.cfg
+	if cfg.Audit.Trail == config.AuditOff {
+		s.log.Warn("No audit trail is written (audit.trail).", "event", "audit_off")
+		return nil
+	}
+	return audit.New(audit.Config{Region: cfg.Region.ID, Metrics: s.metrics, Config: trail.Config{
+		Dir: cmp.Or(cfg.Audit.Dir, filepath.Join(cfg.Node.Data, config.AuditFolder)), Node: cfg.Node.ID, Logger: s.log,
+		KeepChanges: cfg.Audit.Keep.Changes, KeepUses: int64(cfg.Audit.Keep.Uses), SyncAlways: cfg.Audit.Sync == config.SyncAlways,
+		MinFree: uint64(cfg.Disk.MinFree),
+	}})
+}
+
+// closeTrail ends the audit trail. What keeps it from that does not change how the process ends.
+func (s *server) closeTrail() {
+	if err := s.audit.Close(); err != nil {
+		s.log.Warn("The last lines of the audit trail have no checkpoint.", "event", "audit_not_closed", "error", err.Error())
+	}
 }
 
 // exit ends the process for a reason that the node has found.
@@ -95,6 +121,7 @@ func (s *server) exit(reason error) {
 		text, event = "The node was removed; the process ends.", "node_removed"
 		if s.serving.Load() {
 			s.drain()
+			s.closeTrail()
 		}
 	case lasts(reason):
 		text = "The node can't go on with this data; the process ends."
@@ -179,6 +206,7 @@ func (s *server) openAPI() (err error) {
 		NodeID:     cfg.Node.ID,
 		Peers:      peersOf(cfg),
 		Identities: s.identities,
+		Audit:      s.audit,
 		Limits: api.Limits{
 			Keys: cfg.Limits.Keys, Aliases: cfg.Limits.Aliases, Plaintext: cfg.Limits.Plaintext,
 			NoncesPerKey: cfg.Limits.NoncesPerKey, ConnectionsPerAddress: cfg.Limits.Connections, Connections: connections, RequestMemory: int(cfg.Limits.RequestMemory),

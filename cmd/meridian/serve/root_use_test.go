@@ -21,9 +21,9 @@ func TestRootUseIsGatheredOverNodes(t *testing.T) {
 		memories[i].Used("root", at(hour))
 		memories[i].Used("a user's", at(9))
 	}
-	recall := func(_ context.Context, question []byte) (all []cluster.Recalled) {
+	recall := func(_ context.Context, _ cluster.Topic, question []byte) (all []cluster.Recalled) {
 		for _, m := range memories {
-			answer, err := m.Answer(question)
+			answer, err := m.Answer(t.Context(), question)
 			all = append(all, cluster.Recalled{Answer: answer, Err: err})
 		}
 		return append(all, cluster.Recalled{Node: "n4", Err: errors.New("down")})

@@ -19,6 +19,7 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/api"
+	"meridian/cluster/audit"
 	"meridian/cmd/meridian/cli"
 	"meridian/cmd/meridian/config"
 	"meridian/store"
@@ -105,6 +106,7 @@ type server struct {
 	hangup     <-chan os.Signal // SIGHUP
 
 	node        *cluster.Node
+	audit       *audit.Recorder // nil: off
 	identities  *access.Identities
 	api         *api.Server
 	certificate *certificate // nil without a TLS listener
@@ -167,6 +169,8 @@ func (s *server) run(ctx context.Context, flags *cli.ConfigFlags) (err error) {
 	}
 	defer sealed.Close()
 
+	s.audit = s.newRecorder()
+	defer s.closeTrail()
 	if s.node, err = cluster.Open(ctx, s.clusterConfig(sealed)); err != nil {
 		return fmt.Errorf("node %s: %w", s.cfg.Node.ID, err)
 	}
@@ -242,6 +246,7 @@ func (s *server) stop() error {
 	ctx, cancel := context.WithTimeout(context.Background(), s.cfg.Shutdown.Grace)
 	defer cancel()
 	mayGoBack := s.node.Status().FeatureLevel == store.FirstFeatureLevel
+	s.audit.Publish(ctx)
 	err := s.node.Shutdown(ctx)
 	switch {
 	case s.api == nil:

@@ -156,7 +156,8 @@ func (h *host) makeWay(ctx context.Context) (err error) {
 	return err
 }
 
-// setDataAside moves what the former node has left into a folder within its own, which may be a disk, and returns that.
+// setDataAside moves what the former node has left into a folder within its own, which may be a disk, and returns that. Its audit
+// trail stays, for the next node to search and to keep.
 func (h *host) setDataAside() (string, error) {
 	const prefix = "removed-"
 	dir := h.node.Node.Data
@@ -173,7 +174,7 @@ func (h *host) setDataAside() (string, error) {
 		return "", err
 	}
 	for _, e := range entries {
-		if name := e.Name(); name != "lost+found" && !strings.HasPrefix(name, prefix) {
+		if name := e.Name(); name != "lost+found" && name != config.AuditFolder && !strings.HasPrefix(name, prefix) {
 			if err := os.Rename(filepath.Join(dir, name), filepath.Join(partial, name)); err != nil {
 				return "", err
 			}

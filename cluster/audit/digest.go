@@ -1,0 +1,40 @@
+package audit
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/base64"
+	"hash"
+
+	"meridian/cluster/audit/trail"
+	"meridian/crypto"
+)
+
+// digestBytes is how much of an HMAC a line has.
+const digestBytes = 15
+
+// digestKey makes the digests of the values of encryption contexts: HMAC-SHA-256 of the pair as a blob encodes it. They are the same
+// on all nodes of a region, and tell nothing to whoever has no keyring but which are equal.
+type digestKey crypto.Secret
+
+func (k *digestKey) newMAC() hash.Hash { return hmac.New(sha256.New, *k) }
+
+func appendDigest(b []byte, mac hash.Hash, room *[sha256.Size]byte, pair []byte) []byte {
+	mac.Reset()
+	mac.Write(pair)
+	return base64.RawURLEncoding.AppendEncode(b, mac.Sum(room[:0])[:digestBytes])
+}
+
+// Digests returns the members that a line has for the pairs of a context: "NAME":"DIGEST". Error: [trail.ErrSealed].
+func (r *Recorder) Digests(context crypto.Context) (members []string, err error) {
+	k := r.keys()
+	if k == nil {
+		return nil, trail.ErrSealed
+	}
+	mac := k.digests.newMAC()
+	for name, pair := range context.Encoded() {
+		member := appendDigest(append(trail.Quote(nil, name), `:"`...), mac, new([sha256.Size]byte), pair)
+		members = append(members, string(member)+`"`)
+	}
+	return members, nil
+}

@@ -1,0 +1,38 @@
+package audit
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"meridian/cluster/audit/trail"
+)
+
+// metrics reads the trail's own figures when they are asked for.
+type metrics struct{ recorder *Recorder }
+
+func byFile(name, help string) *prometheus.Desc {
+	return prometheus.NewDesc("meridian_audit_"+name, help, []string{"file"}, nil)
+}
+
+var (
+	linesDesc   = byFile("lines_total", "Lines written to the audit trail.")
+	bytesDesc   = byFile("bytes", "Room that the audit trail takes on disk.")
+	failingDesc = byFile("failing", "1 while the disk takes no lines.")
+	gaveWayDesc = prometheus.NewDesc("meridian_audit_gave_way_total", "Files of uses that were removed for want of room on the disk.", nil, nil)
+)
+
+// Describe implements prometheus.Collector.
+func (m metrics) Describe(to chan<- *prometheus.Desc) { prometheus.DescribeByCollect(m, to) }
+
+// Collect implements prometheus.Collector.
+func (m metrics) Collect(to chan<- prometheus.Metric) {
+	for _, kind := range trail.Kinds {
+		s, failing := m.recorder.trail.Stats(kind), 0.0
+		if s.Failing {
+			failing = 1
+		}
+		to <- prometheus.MustNewConstMetric(linesDesc, prometheus.CounterValue, float64(s.Lines), string(kind))
+		to <- prometheus.MustNewConstMetric(bytesDesc, prometheus.GaugeValue, float64(s.Bytes), string(kind))
+		to <- prometheus.MustNewConstMetric(failingDesc, prometheus.GaugeValue, failing, string(kind))
+	}
+	to <- prometheus.MustNewConstMetric(gaveWayDesc, prometheus.CounterValue, float64(m.recorder.trail.Stats(trail.Uses).GaveWay))
+}
