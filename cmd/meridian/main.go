@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cmd/meridian/auditing"
 	"meridian/cmd/meridian/backups"
 	"meridian/cmd/meridian/cli"
 	"meridian/cmd/meridian/dev"
@@ -78,6 +79,7 @@ Every verb ends with one of these exit codes: 0 done, 1 failed, 2 usage, 3 not f
 		users.NewAccessKeyCommand(),
 		users.NewPolicyCommand(),
 		users.NewExplainCommand(),
+		auditing.NewCommand(),
 		move.NewCommand(),
 		region.NewCommand(),
 		region.NewClusterCommand(),
