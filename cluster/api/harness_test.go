@@ -79,7 +79,7 @@ func (h *harness) newServer(tb testing.TB, limits Limits, changes ...func(*Confi
 	}
 	cfg := Config{
 		Backend: h.testRegion, RegionID: h.id, Account: h.account, NodeID: "hz-1", Peers: h.peers,
-		Identities: ids, Limits: limits, Hosts: []string{testHost}, Now: h.clock.now, generateKey: fewPairs(),
+		Identities: ids, Limits: limits, Hosts: []string{testHost}, Now: h.clock.now, generateKey: fewPairs(), Audit: h.newRecorder(tb),
 	}
 	for _, change := range changes {
 		change(&cfg)
@@ -239,6 +239,7 @@ func (h *harness) send(tb testing.TB, s *Server, w way, request *http.Request) r
 	if (r.code == "") != (r.status == http.StatusOK) {
 		tb.Fatalf("status %d with code %q", r.status, r.code)
 	}
+	checkLines(tb, s, r)
 	return r
 }
 

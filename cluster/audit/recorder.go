@@ -42,9 +42,12 @@ type Node interface {
 // Config is that of the trail, without what the node knows.
 type Config struct {
 	trail.Config
-	Region   string
+	Region  string
+	Metrics prometheus.Registerer // default: none
+
+	// Seams for tests.
 	Interval time.Duration
-	Metrics  prometheus.Registerer // default: none
+	Sample   *rate.Limiter // of refusals before authentication
 }
 
 // Recorder writes the trail of a node. One that is nil writes nothing.
@@ -76,7 +79,7 @@ func New(cfg Config) *Recorder {
 	}
 	return &Recorder{
 		cfg: cfg, calm: rate.Sometimes{Interval: time.Minute}, peers: peers{told: map[string]string{}},
-		strangers: strangers{limiter: rate.NewLimiter(SampleRate, SampleBurst), counts: map[string]uint64{}},
+		strangers: strangers{limiter: cmp.Or(cfg.Sample, rate.NewLimiter(SampleRate, SampleBurst)), counts: map[string]uint64{}},
 	}
 }
 

@@ -1,0 +1,186 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"meridian/cluster"
+	"meridian/cluster/audit"
+	"meridian/cluster/audit/trail"
+	"meridian/crypto"
+	"meridian/store"
+)
+
+// Every server of a harness writes a trail, and every answer that a test reads is looked for in it.
+
+// trailNode is the node of one server, as its recorder sees it.
+type trailNode struct {
+	region   *testRegion
+	id, dir  string
+	memories sync.Map
+
+	mu    sync.Mutex
+	read  map[string]int64 // bytes of each file
+	lines map[string][]line
+}
+
+// line is one of the trail, with the file that has it.
+type line struct {
+	File                               trail.Kind
+	Event, Request, Action, Outcome    string
+	Who, From, Key, Version, Alias     string
+	Reason, Command, Change, Made, Raw string
+	AccessKey                          string            `json:"access_key"`
+	SourceContext                      map[string]string `json:"source_context"`
+	Context, Params                    map[string]string
+	Keys                               []lineKey
+}
+
+type lineKey struct {
+	Key, Version  string
+	Rows, Refused int
+}
+
+// trailNodes has that of each recorder.
+var trailNodes sync.Map
+
+func (r *testRegion) newRecorder(tb testing.TB) *audit.Recorder {
+	tb.Helper()
+	n := &trailNode{region: r, dir: tb.TempDir(), read: map[string]int64{}, lines: map[string][]line{}}
+	r.mu.Lock()
+	n.id, r.trails = "hz-"+strconv.Itoa(len(r.trails)+1), append(r.trails, n)
+	r.mu.Unlock()
+	recorder := audit.New(audit.Config{Region: r.id, Interval: time.Hour, Sample: rate.NewLimiter(rate.Inf, 0), Config: trail.Config{Dir: n.dir, Node: n.id, Now: r.now}})
+	if err := recorder.Start(n); err != nil {
+		tb.Fatal(err)
+	}
+	trailNodes.Store(recorder, n)
+	tb.Cleanup(func() {
+		trailNodes.Delete(recorder)
+		if err := recorder.Abort(); err != nil {
+			tb.Error(err)
+		}
+	})
+	return recorder
+}
+
+func (n *trailNode) Incarnation() []byte                         { return []byte("disk") }
+func (n *trailNode) SetMemory(t cluster.Topic, m cluster.Memory) { n.memories.Store(t, m) }
+func (n *trailNode) Watched(_ string, call func() error) error   { return call() }
+
+func (n *trailNode) Derive(p crypto.Purpose) (crypto.Secret, error) {
+	return n.region.keyring.Derive(p)
+}
+
+func (n *trailNode) members() []*trailNode {
+	n.region.mu.Lock()
+	defer n.region.mu.Unlock()
+	return n.region.trails
+}
+
+func (n *trailNode) MemberIDs() (ids []string) {
+	for _, m := range n.members() {
+		ids = append(ids, m.id)
+	}
+	return ids
+}
+
+func (n *trailNode) RecallAt(ctx context.Context, id string, topic cluster.Topic, question []byte) ([]byte, error) {
+	for _, m := range n.members() {
+		if memory, ok := m.memories.Load(topic); ok && m.id == id {
+			return memory.(cluster.Memory)(ctx, question)
+		}
+	}
+	return nil, errors.New("no answer")
+}
+
+func (n *trailNode) ReadWith(_ context.Context, _ cluster.ReadOptions, f func(*store.View) error) error {
+	_, err := store.FromView(n.region.store, func(v *store.View) (any, error) { return nil, f(v) })
+	return err
+}
+
+// linesOf returns those of a request that a server has answered.
+func linesOf(tb testing.TB, s *Server, r reply) []line {
+	tb.Helper()
+	found, _ := trailNodes.Load(s.cfg.Audit)
+	n := found.(*trailNode)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	chains, err := trail.Chains(n.dir)
+	for _, kind := range trail.Kinds {
+		files, errFiles := trail.Files(filepath.Join(n.dir, chains[0]), kind)
+		for _, f := range trail.Distinct(files) {
+			err = errors.Join(err, errFiles, n.readOn(f, kind))
+		}
+	}
+	if err != nil {
+		tb.Fatal(err)
+	}
+	return n.lines[r.header.Get("X-Acs-Request-Id")]
+}
+
+// readOn takes the lines of a file that are new.
+func (n *trailNode) readOn(f trail.File, kind trail.Kind) (err error) {
+	name := string(kind) + strconv.FormatUint(f.First, 10)
+	var text []byte
+	switch file, notPlain := os.Open(f.Path); {
+	case n.read[name] < 0:
+		return file.Close()
+	case notPlain == nil && !f.Packed():
+		text, err = io.ReadAll(io.NewSectionReader(file, n.read[name], 1<<30))
+		text, err = text[:bytes.LastIndexByte(text, '\n')+1], errors.Join(err, file.Close())
+		n.read[name] += int64(len(text))
+	default:
+		_ = file.Close()
+		if text, err = f.Read(); err != nil {
+			return err
+		}
+		text, n.read[name] = text[n.read[name]:], -1
+	}
+	for raw := range bytes.Lines(text) {
+		l := line{File: kind, Raw: string(raw)}
+		parsed, errLine := trail.ParseLine(raw)
+		if err = errors.Join(err, errLine, parsed.Body.Decode(&l)); l.Request != "" {
+			n.lines[l.Request] = append(n.lines[l.Request], l)
+		}
+	}
+	return err
+}
+
+// checkLines demands one line of a request, or those of its commands and one behind them, with the outcome that it was told.
+func checkLines(tb testing.TB, s *Server, r reply) {
+	tb.Helper()
+	if _, ours := trailNodes.Load(s.cfg.Audit); !ours || s.cfg.Audit.Err() != nil {
+		return
+	}
+	lines := linesOf(tb, s, r)
+	if len(lines) == 0 {
+		tb.Errorf("the trail has no line of %.200s", r.raw)
+		return
+	}
+	want, last := line{Event: audit.EventRequest, File: trail.Uses, Outcome: r.code}, lines[len(lines)-1]
+	for _, l := range lines[:len(lines)-1] {
+		if want.Event, want.File = audit.EventEnded, trail.Changes; l.Event != audit.EventBegun || l.File != trail.Changes || l.Command == "" {
+			tb.Errorf("before the last line of a request stands %s", l.Raw)
+		}
+	}
+	if r.code == "" {
+		want.Outcome = audit.OutcomeOK
+	} else if strings.Contains(r.raw, "Whether this write was done is unknown") {
+		want.Outcome = audit.OutcomeUnknown
+	}
+	if last.Event != want.Event || last.Outcome != want.Outcome || last.File != want.File && r.code != "" {
+		tb.Errorf("%s has %s for the answer %.200s", last.File, last.Raw, r.raw)
+	}
+}
