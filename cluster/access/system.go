@@ -18,23 +18,25 @@ var (
 		GenerateDataKeyWithoutPlaintext GetPublicKey GetRandomPassword ListKeyVersions ReEncryptFrom ReEncryptTo`)
 	managing = prefixed("kms:", `CancelKeyDeletion CreateAlias CreateKey CreateKeyVersion DeleteAlias DeleteKeyMaterial DescribeFeatureLevel DisableKey
 		EnableKey ExportDataKey GenerateAndExportDataKey GetParametersForImport GetTransportKey ImportKeyMaterial ListTrustedRegions OpenKmsService
-		ScheduleKeyDeletion SetDeletionProtection SetKeyPolicy TagResource TagResources UntagResource UntagResources UpdateAlias UpdateKeyDescription
+		RecordReport ScheduleKeyDeletion SetDeletionProtection SetKeyPolicy TagResource TagResources UntagResource UntagResources UpdateAlias UpdateKeyDescription
 		UpdateRotationPolicy`)
 	readingRAM = prefixed("ram:", `GetAccessKeyLastUsed GetPolicy GetPolicyVersion GetUser ListAccessKeys ListEntitiesForPolicy ListGroupsForUser
 		ListPolicies ListPoliciesForUser ListPolicyVersions ListTagResources ListUsers`)
 	managingRAM = prefixed("ram:", `AttachPolicyToUser CheckPolicy CreateAccessKey CreatePolicy CreatePolicyVersion CreateUser DeleteAccessKey DeleteLoginProfile
 		DeletePolicy DeletePolicyVersion DeleteUser DetachPolicyFromUser RestrictUser SetDefaultPolicyVersion UnbindMFADevice UpdateAccessKey
 		UpdatePolicyDescription UpdateUser`)
+	auditing  = prefixed("meridian:", `GetAuditCheckpoints SearchAuditTrail`)
 	operating = prefixed("meridian:", `DescribeCluster SaveBackup`)
 )
 
 // SystemPolicies are in the order of their names, and never modified.
 var SystemPolicies = []*storepb.NamedPolicy{
-	system("AdministratorAccess", "Everything that is not for the root alone.", reading, using, managing, readingRAM, managingRAM, operating),
+	system("AdministratorAccess", "Everything that is not for the root alone.", reading, using, managing, readingRAM, managingRAM, auditing, operating),
 	system("AliyunKMSCryptoUserAccess", "Use every key.", using),
 	system("AliyunKMSFullAccess", "Manage and use every key.", reading, using, managing),
 	system("AliyunKMSReadOnlyAccess", "Look at every key.", reading),
 	system("AliyunRAMReadOnlyAccess", "Look at users and policies, and have refusals explained.", readingRAM),
+	system("MeridianAuditAccess", "Read the audit trail, and have it signed.", auditing),
 }
 
 // compiledSystem spares each identity its own, which it would need anew after any change to any user.

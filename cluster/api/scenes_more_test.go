@@ -1,6 +1,7 @@
 package api
 
 import (
+	"strings"
 	"testing"
 
 	"meridian/cluster/api/actions"
@@ -100,6 +101,11 @@ var moreScenes = map[string]scene{
 	"TagDataKeys": rowScene("tags", func(tb testing.TB, message []byte, _ string, row sealed) []byte {
 		return append(batch.AppendMessage(nil, message), sealedBody(tb, row)...)
 	}),
+	"SearchAuditTrail": func(tb testing.TB, h *harness) params {
+		return params{"KeyId": h.newKey(tb), "Who": "root", "Since": "2026-01-01T00:00:00Z"}
+	},
+	"RecordReport":         func(testing.TB, *harness) params { return params{"Digest": strings.Repeat("0f", 32)} },
+	"GetAuditCheckpoints":  emptyScene,
 	"DescribeKeys":         emptyScene,
 	"DescribeFeatureLevel": emptyScene,
 	"ListTrustedRegions":   emptyScene,

@@ -102,6 +102,7 @@ func (r *Recorder) Start(n Node) (err error) {
 	}
 	r.complain(r.trail.Tend())
 	n.SetMemory(topicCheckpoints, r.answerPeer)
+	r.answerReaders()
 	var ctx context.Context
 	ctx, r.stop = context.WithCancel(context.Background())
 	r.running.Go(func() { r.keepSigning(ctx) })

@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"strings"
 
+	"meridian/cmd/meridian/auditing"
 	"meridian/cmd/meridian/backups"
 	"meridian/cmd/meridian/keys"
 	"meridian/cmd/meridian/load"
@@ -34,7 +35,7 @@ type schemaNode struct {
 // lists are one line an item.
 func results() map[string]any {
 	all := map[string]any{"version": versionView{}}
-	for _, of := range []map[string]any{keys.Results(), region.Results(), move.Results(), load.Results(), setup.Results(), backups.Results(), users.Results()} {
+	for _, of := range []map[string]any{keys.Results(), region.Results(), move.Results(), load.Results(), setup.Results(), backups.Results(), users.Results(), auditing.Results()} {
 		maps.Copy(all, of)
 	}
 	return all

@@ -60,6 +60,7 @@ type Service struct {
 	cfg                         Config
 	peers                       atomic.Pointer[Peers]
 	asymmetric, writes, changes *turns
+	searches                    *turns
 	limiters                    sync.Map // rated to *rate.Limiter
 	permissions                 map[Resource][]string
 	pairs                       *pairStock
@@ -69,7 +70,7 @@ type Service struct {
 // NewService starts one; Drain ends what it does by itself.
 func NewService(cfg Config, peers Peers) *Service {
 	s := &Service{cfg: cfg, asymmetric: asymmetricTurns(), writes: writeTurns(), changes: changeTurns(), pairs: newPairStock(cfg.GenerateKey), backups: share.Pool{Size: BackupsAtOnce}}
-	s.permissions = permissionsByForm()
+	s.permissions, s.searches = permissionsByForm(), searchTurns()
 	s.SetPeers(peers)
 	return s
 }

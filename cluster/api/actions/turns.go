@@ -17,6 +17,8 @@ const (
 	WaitingPairs      = 256
 	WaitingWrites     = 4096
 	WritesAtOnce      = 128 // a follower that takes longer than a renewal to apply them loses its lease
+	WaitingSearches   = 64
+	SearchesAtOnce    = 4 // each holds what all members have answered
 	// Patience lets a write that waits, and is then held for an election, be answered before clients give up, after 15 to 30 s.
 	Patience = 6 * time.Second
 )
@@ -34,6 +36,11 @@ func asymmetricTurns() *turns {
 
 func writeTurns() *turns {
 	return &turns{share.Queue{Slots: WritesAtOnce, Places: WaitingWrites, Patience: Patience}, "writes"}
+}
+
+// searchTurns are their own: a search waits for other nodes, and must keep nothing else waiting.
+func searchTurns() *turns {
+	return &turns{share.Queue{Slots: SearchesAtOnce, Places: WaitingSearches, Patience: Patience}, "searches of the audit trail"}
 }
 
 // inTurn does work, maybe in another goroutine, when it is the turn of owner.

@@ -285,7 +285,7 @@ var readActions = []string{
 	"AsymmetricEncrypt", "AsymmetricDecrypt", "AsymmetricSign", "AsymmetricVerify", "GetRandomPassword",
 	"GetUser", "ListUsers", "ListGroupsForUser", "DeleteLoginProfile", "UnbindMFADevice", "ListAccessKeys", "GetAccessKeyLastUsed", "GetCallerIdentity",
 	"GetPolicy", "ListPolicies", "GetPolicyVersion", "ListPolicyVersions", "ListPoliciesForUser", "ListEntitiesForPolicy", "ExplainRefusal", "CheckPolicy",
-	"DescribeCluster", "SaveBackup", "ListDeletedKeys",
+	"SearchAuditTrail", "GetAuditCheckpoints", "DescribeCluster", "SaveBackup", "ListDeletedKeys",
 	"DescribeKeys", "DescribeFeatureLevel", "GetTransportKey", "ExportDataKeys", "ImportDataKeys", "TagDataKeys",
 }
 

@@ -1,0 +1,178 @@
+package actions
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/api/wire"
+	"meridian/cluster/audit"
+	"meridian/cluster/audit/trail"
+	"meridian/store"
+	"meridian/store/policy"
+	"meridian/store/storepb"
+)
+
+// trail is the node's recorder, if it has one.
+func (c *Call) trail() (*audit.Recorder, error) {
+	if c.service.cfg.Audit == nil {
+		return nil, wire.NewError(wire.CodeUnsupportedOperation, c.Action.Name, "this node keeps no audit trail; ask one that does")
+	}
+	return c.service.cfg.Audit, nil
+}
+
+func handleSearchAuditTrail(ctx context.Context, c *Call) error {
+	r, err := c.trail()
+	if err != nil {
+		return err
+	}
+	q := audit.Query{Node: c.value("NodeId"), Kind: trail.Kind(c.value("File")), BestEffort: isTrue(c.value("BestEffort"))}
+	if err := c.searchBounds(&q); err != nil {
+		return err
+	}
+	if err := c.searchFilter(r, &q.Filter); err != nil {
+		return err
+	}
+	key, err := c.searchedKey(ctx, &q.Filter)
+	if err != nil {
+		return err
+	}
+	return c.inTurn(ctx, c.service.searches, c.Owner(), func() error {
+		page, err := r.Search(ctx, q)
+		if errors.Is(err, audit.ErrNoMember) {
+			return wire.NewError(wire.CodeForbiddenResourceNotFound, "member", quoted(q.Node))
+		} else if err == nil {
+			c.answerLines(page, key)
+		}
+		return err
+	})
+}
+
+func (c *Call) searchBounds(q *audit.Query) (err error) {
+	if q.After, err = audit.ParseCursor(c.value("Cursor")); err != nil {
+		return wire.Invalid("Cursor", "it must be as an answer has given it")
+	}
+	switch {
+	case c.value("Cursor") != "":
+	case c.value("Since") == "":
+		q.Last = uint64(c.integer("Last"))
+	default:
+		if q.After.Since, err = c.moment("Since"); err != nil {
+			return err
+		}
+	}
+	q.Filter.Until, err = c.moment("Until")
+	return err
+}
+
+// moment reads a time; zero if there is none.
+func (c *Call) moment(param string) (time.Time, error) {
+	t, err := time.Parse(time.RFC3339, c.value(param))
+	if t = t.UTC(); c.value(param) != "" && (err != nil || t.Year() < 1970 || t.Year() > 9999) {
+		return t, wire.Invalid(param, "it must be a time from 1970 on, such as 2026-12-25T08:00:00Z")
+	}
+	return t, nil
+}
+
+// searchFilter has digests in place of the values of a context, which go no further.
+func (c *Call) searchFilter(r *audit.Recorder, f *audit.Filter) error {
+	f.Outcome, f.Requests = c.value("Outcome"), isTrue(c.value("OnlyRequests"))
+	f.Want(audit.Member("request", strings.ToLower(c.value("Request"))))
+	f.Want(audit.Member("action", c.value("ActionName")))
+	f.Want(audit.Member("Digest", strings.ToLower(c.value("ReportDigest"))))
+	if who, account := c.value("Who"), c.service.cfg.Account; who == "root" {
+		f.Want(audit.Member("who", policy.RootARN(account)))
+	} else if who == cluster.Principal {
+		f.Want(audit.Member("who", who))
+	} else if who != "" {
+		f.Want(audit.Member("who", who), audit.Member("who", policy.UserARN(account, who)), audit.Member("access_key", who))
+	}
+	given, err := c.encryptionContext(contextOfBlob)
+	if err != nil || given.Empty() {
+		return err
+	}
+	pairs, err := r.Digests(meant(given.Context))
+	if err != nil {
+		return wire.Unavailable("it is sealed", time.Second)
+	}
+	for _, pair := range pairs {
+		f.Want(pair)
+	}
+	return nil
+}
+
+// searchedKey wants the lines with a key's id. A Decrypt has no alias, and an alias may have named another key.
+func (c *Call) searchedKey(ctx context.Context, f *audit.Filter) (id string, err error) {
+	name := c.keyName(paramKeyID)
+	switch {
+	case name.text == "":
+	case name.kind == nameID:
+		id = name.id.String()
+	case name.kind == nameAlias && isAliasName(name.alias):
+		err = c.read(ctx, func(v *store.View) error {
+			key, err := v.Alias(name.alias)
+			if id = key.String(); errors.Is(err, store.ErrAliasNotFound) {
+				id, err = "", nil
+			}
+			return err
+		})
+	case name.kind == nameElsewhere:
+		err = wire.NewError(wire.CodeInvalidParameterWrongRegion, paramKeyID, quoted(name.region), c.service.cfg.RegionID)
+	default:
+		err = wire.Invalid(paramKeyID, "it must be a key id, an alias, or the ARN of one in this account")
+	}
+	f.Want(audit.Member("key", id), audit.Member("alias", name.alias))
+	return id, err
+}
+
+func (c *Call) answerLines(p *audit.Page, key string) {
+	a := c.Answer
+	c.answerTexts("Lines", "Line", p.Lines)
+	a.Bool("More", p.More)
+	a.Text("Cursor", p.Start.String())
+	a.Text("NextCursor", p.Next.String())
+	a.Text(paramKeyID, key)
+	c.answerNodes("SilentNodes", p.Silent)
+	a.List("Gaps", "Gap")
+	for _, g := range p.Gaps {
+		a.Item()
+		a.Text("Stream", g.Stream.String())
+		a.Number("From", int64(g.From))
+		a.Number("To", int64(g.To))
+		a.Text("Why", g.Why)
+		a.Time("Before", g.Before)
+		a.EndItem()
+	}
+	a.EndList()
+}
+
+func handleGetAuditCheckpoints(ctx context.Context, c *Call) error {
+	r, err := c.trail()
+	if err != nil {
+		return err
+	}
+	return c.inTurn(ctx, c.service.searches, c.Owner(), func() error {
+		all, silent := r.Checkpoints(ctx)
+		c.Answer.List("Checkpoints", "Checkpoint")
+		for _, one := range all {
+			c.Answer.ItemText(one.Note)
+		}
+		c.Answer.EndList()
+		c.answerNodes("SilentNodes", silent)
+		return nil
+	})
+}
+
+// handleRecordReport has nothing to do but to be a write: its lines have the digest.
+func handleRecordReport(ctx context.Context, c *Call) error {
+	if digest := c.value("Digest"); len(digest) != digestChars || strings.Trim(digest, "0123456789abcdef") != "" {
+		return wire.Invalid("Digest", "it must be "+decimal(digestChars)+" hex digits in lower case")
+	}
+	if _, err := c.trail(); err != nil {
+		return err
+	}
+	_, err := c.propose(ctx, &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}, subject{})
+	return err
+}

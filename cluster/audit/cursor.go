@@ -1,0 +1,77 @@
+package audit
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"meridian/cluster/audit/trail"
+)
+
+// MaxCursorBytes bounds the text of a cursor: that is some hundred chains.
+const MaxCursorBytes = 16 << 10
+
+// Cursor is how far a reader has come in all streams of a region. As a text it is, with commas between, CHAIN:CHANGES:USES for each
+// chain, and since=TIME while a node has not been heard yet.
+type Cursor struct {
+	Lines map[trail.Stream]uint64 // the last that was passed
+	Since time.Time               // where a stream begins that it does not name; zero: with its first line
+}
+
+// ErrCursor says that a text is none.
+var ErrCursor = errors.New("not a cursor of the audit trail")
+
+const sincePrefix = "since="
+
+func (c Cursor) String() string {
+	chains := map[string]bool{}
+	for s := range c.Lines {
+		chains[s.Chain] = true
+	}
+	var b []byte
+	for _, chain := range slices.Sorted(maps.Keys(chains)) {
+		b = append(append(b, ','), chain...)
+		for _, kind := range trail.Kinds {
+			b = append(b, ':')
+			if n, ok := c.Lines[trail.Stream{Chain: chain, Kind: kind}]; ok {
+				b = strconv.AppendUint(b, n, 10)
+			}
+		}
+	}
+	if !c.Since.IsZero() {
+		b = c.Since.UTC().AppendFormat(append(b, ","+sincePrefix...), trail.TimeLayout)
+	}
+	return strings.TrimPrefix(string(b), ",")
+}
+
+// ParseCursor reads what String returns, and nothing else. The empty text is before all lines.
+func ParseCursor(text string) (Cursor, error) {
+	if len(text) > MaxCursorBytes {
+		return Cursor{}, ErrCursor
+	}
+	c := Cursor{Lines: map[trail.Stream]uint64{}}
+	for entry := range strings.SplitSeq(text, ",") { // what is not understood is missed at the end
+		if stamp, ok := strings.CutPrefix(entry, sincePrefix); ok {
+			c.Since, _ = time.Parse(trail.TimeLayout, stamp)
+		} else if fields := strings.Split(entry, ":"); len(fields) == 1+len(trail.Kinds) && trail.NodeOf(fields[0]) != "" {
+			for i, kind := range trail.Kinds {
+				if n, err := strconv.ParseUint(fields[1+i], 10, 63); err == nil {
+					c.Lines[trail.Stream{Chain: fields[0], Kind: kind}] = n
+				}
+			}
+		}
+	}
+	if c.String() != text {
+		return Cursor{}, ErrCursor
+	}
+	return c, nil
+}
+
+func (c Cursor) clone() Cursor {
+	lines := make(map[trail.Stream]uint64, len(c.Lines))
+	maps.Copy(lines, c.Lines)
+	return Cursor{lines, c.Since}
+}

@@ -1,0 +1,228 @@
+package audit
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/audit/trail"
+	"meridian/store"
+)
+
+const (
+	// PageBytes bounds the lines of a page.
+	PageBytes = 1 << 20
+	// askTimeout is for a member that may have to wait for other searches, and for its disk.
+	askTimeout = 6 * time.Second
+	// newcomerTime is for how long a chain may be of a member that this node has not heard of.
+	newcomerTime = time.Minute
+)
+
+// Query asks for lines of all members.
+type Query struct {
+	Filter Filter
+	Node   string     // only this member
+	Kind   trail.Kind // only these
+	After  Cursor
+	Last   uint64 // streams that After does not name begin so many lines before their ends
+	// BestEffort takes from a disk that fails also what is not synced, and passes over files that it can't read.
+	BestEffort bool
+}
+
+// Page is the next lines that a query asks for: those of a stream in their order, and all by their times.
+type Page struct {
+	Lines       []string // as the files have them, without line feeds
+	Start, Next Cursor   // before the first, and behind all that was looked at
+	More        bool     // also if there are no lines: each node looks at so much
+	Silent      []string // members whose lines come when they answer
+	Gaps        []Gap
+}
+
+// Gap is lines that a reader would have come to, and that are not there.
+type Gap struct {
+	Stream   trail.Stream
+	From, To uint64 // To is zero if nobody knows
+	Why      string
+	Before   time.Time // of the next line that is there, if it is known
+}
+
+// Why lines are not there.
+const (
+	GapRemoved  = "removed"   // the oldest that are kept are later ones
+	GapDamaged  = "damaged"   // or missing between others
+	GapGone     = "gone"      // no member has the chain
+	GapWentBack = "went back" // the cursor is ahead of the chain, which gives these numbers again
+)
+
+// ErrNoMember says that a query names a node that is none.
+var ErrNoMember = errors.New("no member of the region")
+
+// Search returns a page.
+func (r *Recorder) Search(ctx context.Context, q Query) (*Page, error) {
+	members := r.node.MemberIDs()
+	asked := members
+	if q.Node != "" {
+		if asked = []string{q.Node}; !slices.Contains(members, q.Node) {
+			return nil, ErrNoMember
+		}
+	}
+	p := &Page{Start: q.After.clone()}
+	if q.Last > 0 { // for who is silent
+		p.Start.Since = r.now()
+	}
+	question := scanQuestion{q.Filter, trail.Kinds[:], p.Start.String(), q.Last, q.BestEffort}
+	if q.Kind != "" {
+		question.Kinds = []trail.Kind{q.Kind}
+	}
+	text, err := json.Marshal(question)
+	if err != nil {
+		return nil, err
+	}
+	var runs []*merging
+	runs, p.Silent = askAll(ctx, r.node, asked, topicLines, text, parseRuns)
+	there := map[string]bool{}
+	for _, run := range runs {
+		for _, at := range run.Spans {
+			p.Start.Lines[at.Stream], there[at.Stream.Chain] = at.From, true
+		}
+	}
+	if len(p.Silent) == 0 {
+		p.Start.Since = time.Time{}
+	}
+	if q.Node == "" {
+		r.forgetGone(ctx, p, members, there)
+	}
+	p.merge(runs)
+	return p, ctx.Err()
+}
+
+// askAll asks members at once, and returns what their answers hold, and those that gave none.
+func askAll[T any](ctx context.Context, n Node, ids []string, topic cluster.Topic, question []byte, parse func([]byte) ([]T, error)) (all []T, silent []string) {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	answers, errs := make([][]T, len(ids)), make([]error, len(ids))
+	var wg sync.WaitGroup
+	for i, id := range ids {
+		wg.Go(func() {
+			var answer []byte
+			if answer, errs[i] = n.RecallAt(ctx, id, topic, question); errs[i] == nil {
+				answers[i], errs[i] = parse(answer)
+			}
+		})
+	}
+	wg.Wait()
+	for i, id := range ids {
+		if errs[i] != nil { // it is away, keeps no trail, or can't read it
+			silent = append(silent, id)
+		} else {
+			all = append(all, answers[i]...)
+		}
+	}
+	return all, silent
+}
+
+// forgetGone takes the chains out of the cursor that no member has any more.
+func (r *Recorder) forgetGone(ctx context.Context, p *Page, members []string, there map[string]bool) {
+	knowsMembers := sync.OnceValue(func() bool {
+		ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+		defer cancel()
+		return r.node.ReadWith(ctx, cluster.ReadOptions{Linearizable: true}, func(*store.View) error { return nil }) == nil &&
+			slices.Equal(members, r.node.MemberIDs())
+	})
+	for _, s := range slices.SortedFunc(maps.Keys(p.Start.Lines), func(a, b trail.Stream) int { return strings.Compare(a.String(), b.String()) }) {
+		node := trail.NodeOf(s.Chain)
+		if there[s.Chain] || slices.Contains(p.Silent, node) ||
+			!slices.Contains(members, node) && (len(p.Silent) > 0 || r.now().Sub(trail.Begun(s.Chain)) < newcomerTime || !knowsMembers()) {
+			continue
+		}
+		if signed, held := r.signedLines(s); !held || signed > p.Start.Lines[s] {
+			p.Gaps = append(p.Gaps, Gap{Stream: s, From: p.Start.Lines[s] + 1, To: signed, Why: GapGone})
+		}
+		delete(p.Start.Lines, s)
+	}
+}
+
+// merging is a run with the lines that are not in the page yet.
+type merging struct {
+	run
+	left []foundLine
+}
+
+type foundLine struct {
+	trail.Line
+	text []byte
+}
+
+func parseRuns(answer []byte) (all []*merging, err error) {
+	var runs []run
+	if err := json.Unmarshal(answer, &runs); err != nil {
+		return nil, err
+	}
+	for _, run := range runs {
+		m := &merging{run: run}
+		for raw := range bytes.Lines(run.Text) {
+			l, err := trail.ParseLine(raw)
+			if err != nil {
+				return nil, err
+			}
+			m.left = append(m.left, foundLine{l, raw[:len(raw)-1]})
+		}
+		all = append(all, m)
+	}
+	return all, nil
+}
+
+// merge takes lines by their times, and none later than the slowest run has come: that may have earlier ones. The slowest gives
+// all its own, so that a clock that was set back stops nothing.
+func (p *Page) merge(runs []*merging) {
+	var slowest *merging
+	for _, m := range runs {
+		if m.More && (slowest == nil || m.Reached.Before(slowest.Reached)) {
+			slowest = m
+		}
+	}
+	p.Next = p.Start.clone()
+	for size := 0; ; {
+		var next *merging
+		for _, m := range runs {
+			due := len(m.left) > 0 && (slowest == nil || m == slowest || !m.left[0].Time.After(slowest.Reached))
+			if due && (next == nil || m.left[0].Time.Before(next.left[0].Time)) {
+				next = m
+			}
+		}
+		if next == nil || size+len(next.left[0].text) > PageBytes {
+			break
+		}
+		l := next.left[0]
+		if next.left = next.left[1:]; l.Number > p.Next.Lines[l.Stream] { // two members may have the folder of a former one
+			p.Lines, p.Next.Lines[l.Stream], size = append(p.Lines, string(l.text)), l.Number, size+len(l.text)
+		}
+	}
+	for _, m := range runs {
+		p.conclude(m)
+	}
+}
+
+// conclude moves the cursor up to the first line that is left of a run, and takes the gaps that it has passed.
+func (p *Page) conclude(m *merging) {
+	p.More = p.More || m.More || len(m.left) > 0
+	for _, at := range m.Spans {
+		if len(m.left) > 0 && m.left[0].Stream == at.Stream {
+			p.Next.Lines[at.Stream] = max(p.Next.Lines[at.Stream], m.left[0].Number-1)
+			break
+		}
+		p.Next.Lines[at.Stream] = max(p.Next.Lines[at.Stream], at.To)
+	}
+	for _, g := range m.Gaps {
+		if g.To <= p.Next.Lines[g.Stream] || g.Why == GapWentBack {
+			p.Gaps = append(p.Gaps, g)
+		}
+	}
+}
