@@ -90,9 +90,7 @@ func (r *Recorder) Proposes(c *storepb.Command) (ended func(*storepb.Result, err
 			}
 		}
 		outcome := result.GetCode().String()
-		if errors.Is(err, cluster.ErrOutcomeUnknown) {
-			outcome = OutcomeUnknown
-		} else if err != nil {
+		if record.Unknown = errors.Is(err, cluster.ErrOutcomeUnknown); err != nil {
 			outcome = outcomeNotSent
 		}
 		r.ended(record, outcome, began)

@@ -15,6 +15,7 @@ const (
 	EventRequest  = "request"  // one that has sent no command
 	EventBegun    = "begun"    // a command, before it goes to the leader
 	EventEnded    = "ended"    // a request that has sent some
+	EventSettled  = "settled"  // one that has ended as unknown, when the region knows more
 	EventRefusals = "refusals" // before authentication, which have no lines of their own
 )
 

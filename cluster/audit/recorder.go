@@ -57,6 +57,7 @@ type Recorder struct {
 	trail     *trail.Trail
 	derived   atomic.Pointer[derived]
 	strangers strangers
+	doubts    doubts
 	peers     peers
 	calm      rate.Sometimes
 
@@ -89,7 +90,7 @@ func (r *Recorder) Open(n *cluster.Node) error { return r.Start(n) }
 // Start opens the trail. Nothing but Close comes before it.
 func (r *Recorder) Start(n Node) (err error) {
 	cfg := r.cfg.Config
-	r.node, cfg.Incarnation, cfg.Members, cfg.Key = n, n.Incarnation(), n.MemberIDs, r.signingKey
+	r.node, cfg.Incarnation, cfg.Members, cfg.Watched, cfg.Key = n, n.Incarnation(), n.MemberIDs, n.Watched, r.signingKey
 	if r.trail, err = trail.Open(cfg); err != nil {
 		return fmt.Errorf("audit trail: %w", err)
 	}
@@ -108,8 +109,8 @@ func (r *Recorder) Start(n Node) (err error) {
 	r.running.Go(func() { r.keepSigning(ctx) })
 	r.running.Go(func() { r.keepTending(ctx) })
 	r.running.Go(func() {
-		retry := wait.Backoff{Least: 50 * time.Millisecond, Most: time.Second}
-		for len(open) > 0 && (r.keys() == nil || r.finish(ctx, open) != nil) && retry.Wait(ctx) { // until the node has a leader
+		for r.finish(ctx, open); wait.Sleep(ctx, r.cfg.Interval, nil) == nil; {
+			r.settle(ctx)
 		}
 	})
 	return nil
@@ -169,9 +170,7 @@ func (r *Recorder) keepSigning(ctx context.Context) {
 	}
 }
 
-func (r *Recorder) checkpoint() error {
-	return r.node.Watched("audit: checkpoint", func() error { return errors.Join(r.countStrangers(), r.trail.Checkpoint()) })
-}
+func (r *Recorder) checkpoint() error { return errors.Join(r.countStrangers(), r.trail.Checkpoint()) }
 
 // keepTending does not wait for checkpoints, nor they for it.
 func (r *Recorder) keepTending(ctx context.Context) {

@@ -35,6 +35,9 @@ func (r *Recorder) Conclude(record *Record, outcome string, took time.Duration) 
 	case r == nil:
 		return nil
 	case record.Begun():
+		if record.Unknown {
+			r.doubt(record)
+		}
 		return r.trail.Owe(trail.Changes, record.conclude(outcome, took))
 	case record.Lasting && outcome == OutcomeOK:
 		return r.trail.Write(trail.Changes, record.conclude(outcome, took))

@@ -6,24 +6,27 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/google/uuid"
 
 	"meridian/cluster"
 	"meridian/cluster/audit/trail"
+	"meridian/cluster/wait"
 	"meridian/store"
 	"meridian/store/storepb"
 )
 
-// unfinished is a write that an earlier process has begun and not ended.
+// unfinished is a write whose outcome is wanted.
 type unfinished struct {
 	Action, Who     string
 	Command, Change string
 	rest            trail.Members // of its last line, behind the event
+	looks           int           // for its result, in vain
 }
 
-// findUnfinished reads the last changes, as they are before this process has begun any. A start gives them their outcomes before it
-// could fill a file, and may itself begin one.
+// findUnfinished returns those that an earlier process has begun and not ended. They are in the last files: a node that can fill
+// one has a leader, and has given the older ones their outcomes.
 func findUnfinished(dir string) (open []unfinished, err error) {
 	const lastFiles = 3
 	chains, err := trail.Chains(dir)
@@ -56,7 +59,7 @@ func findUnfinished(dir string) (open []unfinished, err error) {
 	}
 	for _, request := range order {
 		if body, ok := byRequest[request]; ok {
-			u := unfinished{rest: slices.Clone(body[len(trail.Members{}.Event(EventBegun)):])}
+			u := unfinished{rest: behindEvent(body, EventBegun)}
 			if err := body.Decode(&u); err != nil {
 				return nil, err
 			}
@@ -73,8 +76,30 @@ func requestOf(body trail.Members) string {
 	return string(id)
 }
 
-// finish gives the unfinished writes the outcomes that the region remembers, as of a state that has all that is committed.
-func (r *Recorder) finish(ctx context.Context, open []unfinished) error {
+func behindEvent(body trail.Members, event string) trail.Members {
+	return slices.Clone(body[len(trail.Members{}.Event(event)):])
+}
+
+// finish gives the unfinished writes their outcomes, as soon as the region has a leader.
+func (r *Recorder) finish(ctx context.Context, open []unfinished) {
+	retry := wait.Backoff{Least: 50 * time.Millisecond, Most: time.Second}
+	for len(open) > 0 && retry.Wait(ctx) {
+		results, err := r.results(ctx, open)
+		if err != nil {
+			continue
+		}
+		for i, u := range open {
+			r.complain(r.trail.Owe(trail.Changes, u.line(EventEnded, results[i]).Flag("recovered", true)))
+		}
+		return
+	}
+}
+
+// results returns what the region remembers of each command, as of a state that has all that is committed.
+func (r *Recorder) results(ctx context.Context, open []unfinished) ([]*storepb.Result, error) {
+	if r.keys() == nil {
+		return nil, trail.ErrSealed
+	}
 	results := make([]*storepb.Result, len(open))
 	err := r.node.ReadWith(ctx, cluster.ReadOptions{Linearizable: true}, func(v *store.View) (err error) {
 		for i, u := range open {
@@ -85,23 +110,22 @@ func (r *Recorder) finish(ctx context.Context, open []unfinished) error {
 		return err
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for i, u := range open {
-		m := append(trail.Members{}.Event(EventEnded), u.rest...)
-		r.complain(r.trail.Owe(trail.Changes, u.appendOutcome(m, results[i]).Flag("recovered", true)))
-	}
-	return nil
+	return results, nil
 }
 
-// preparing are the changes after which a request may go on with others.
+// preparing are the changes after which a request may go on with others, and so are all of importUser.
 var preparing = []string{"UseNonce", "UseImportToken", "AddKeyVersion"}
 
-func (u *unfinished) appendOutcome(m trail.Members, result *storepb.Result) trail.Members {
-	if result == nil {
+const importUser = "ImportUser"
+
+func (u *unfinished) line(event string, result *storepb.Result) trail.Members {
+	m := append(trail.Members{}.Event(event), u.rest...)
+	switch {
+	case result == nil:
 		return m.Text("outcome", OutcomeUnknown)
-	}
-	if u.Who != cluster.Principal && result.Code == storepb.Code_OK && (slices.Contains(preparing, u.Change) || u.Action == "ImportUser") {
+	case u.Who != cluster.Principal && result.Code == storepb.Code_OK && (slices.Contains(preparing, u.Change) || u.Action == importUser):
 		return m.Text("outcome", OutcomeUnknown).Text("command_outcome", OutcomeOK)
 	}
 	return m.Text("outcome", result.Code.String())

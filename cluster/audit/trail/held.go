@@ -37,7 +37,10 @@ func (t *Trail) save() error {
 	if t.saved {
 		return nil
 	}
-	err := durable.WriteFile(filepath.Join(t.cfg.Dir, t.chain, CheckpointsFile), FormatCheckpoints(slices.Collect(maps.Values(t.held))), 0o600)
+	text := FormatCheckpoints(slices.Collect(maps.Values(t.held)))
+	err := t.cfg.Watched("audit trail: checkpoints", func() error {
+		return durable.WriteFile(filepath.Join(t.cfg.Dir, t.chain, CheckpointsFile), text, 0o600)
+	})
 	t.saved = err == nil
 	return err
 }

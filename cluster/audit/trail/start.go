@@ -121,7 +121,11 @@ func (t *Trail) resume(rebooted bool) error {
 		if err := t.writer(tail.stream.Kind).resume(&tail); err != nil {
 			return err
 		}
-		if cause := map[bool]string{true: LostPower, false: LostTorn}[rebooted]; rebooted || tail.torn {
+		cause := LostTorn
+		if rebooted {
+			cause = LostPower
+		}
+		if rebooted || tail.torn {
 			lost := Members{}.Event(EventLost).Text("cause", cause).Number("after", tail.end.lines).Time("since", tail.time)
 			t.owe(tail.stream.Kind, lost.Number("seen", max(tail.seen, tail.end.lines)), owed)
 		}

@@ -36,6 +36,8 @@ type Config struct {
 	Key func() *Key
 	// Members returns those of the region.
 	Members func() []string
+	// Watched makes a call that must not hang. Default: it may.
+	Watched func(name string, call func() error) error
 	Logger  *slog.Logger
 
 	// Seams for tests.
@@ -52,6 +54,9 @@ func (c *Config) setDefaults() {
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	if c.Now == nil {
 		c.Now = time.Now
+	}
+	if c.Watched == nil {
+		c.Watched = func(_ string, call func() error) error { return call() }
 	}
 	if c.Free == nil {
 		c.Free = disk.FreeBytes

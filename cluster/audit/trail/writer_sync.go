@@ -14,7 +14,8 @@ import (
 func (w *writer) sync() (Stream, mark, error) {
 	w.syncing.Lock()
 	defer w.syncing.Unlock()
-	w.writing.Lock()
+	watched := w.trail.cfg.Watched
+	_ = watched("audit trail: write", func() error { w.writing.Lock(); return nil }) // in place of each write, which it would slow
 	stream, end, files, f := w.stream, w.end, w.files(), w.failure.Load()
 	var copies []openFile // as they are now
 	for _, f := range files {
@@ -27,7 +28,7 @@ func (w *writer) sync() (Stream, mark, error) {
 	var err error
 	for _, f := range copies {
 		if err == nil && (f.synced < f.size || !f.listed) {
-			err = f.sync()
+			err = watched("audit trail: sync", f.sync)
 		}
 	}
 	w.writing.Lock()
