@@ -69,6 +69,8 @@ type Config struct {
 	NonceFile string
 	// LastUsedFile keeps when access keys were last used. Empty: that is forgotten at a stop.
 	LastUsedFile string
+	// UsageFile keeps who has used which key. Empty: likewise.
+	UsageFile string
 	// Process counts the processes of the node: a NonceFile is for the next one alone.
 	Process uint64
 	// FirstStart says that the node has never served before. Otherwise, without a NonceFile, reads and cryptography are

@@ -153,7 +153,25 @@ func (x *exchange) conclude(r *http.Request, began time.Time, failure *wire.Erro
 			fail(actions.ErrUnrecorded())
 		}
 	}
+	x.countUses(&out)
 	return out
+}
+
+// countUses counts the versions that a crypto call has used, and of a batch the rows that were done.
+func (x *exchange) countUses(out *result) {
+	if out.code != codeOK || out.action.Kind != actions.KindCrypto {
+		return
+	}
+	r, now := x.call.Record, x.server.cfg.Now()
+	for _, u := range r.Keys {
+		calls := 1
+		if r.Batch {
+			calls = u.Rows
+		}
+		if calls > 0 && !u.Version.IsZero() {
+			x.server.uses.Count(u.Key, u.Version, r.Who, calls, now)
+		}
+	}
 }
 
 var (

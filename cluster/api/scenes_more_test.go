@@ -86,8 +86,9 @@ var moreScenes = map[string]scene{
 
 	"ListTagResources@" + actions.RAMVersion: emptyScene,
 
-	"CheckPolicy":  userScene("Change", "Detach"),
-	"RestrictUser": userScene("Status", "Inactive"),
+	"CheckPolicy":    userScene("Change", "Detach"),
+	"RestrictUser":   userScene("Status", "Inactive"),
+	"DescribeKeyUse": keyScene("Enabled", "WithPolicies", "true"),
 	"ExplainRefusal": func(tb testing.TB, h *harness) params {
 		return params{"Request": h.newUser(tb).fails(tb, forbidden, "ListKeys", nil).text("RequestId")}
 	},

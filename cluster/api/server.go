@@ -12,6 +12,7 @@ import (
 	"meridian/cluster/api/auth"
 	"meridian/cluster/api/conns"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/audit/usage"
 	"meridian/cluster/share"
 )
 
@@ -23,6 +24,7 @@ type Server struct {
 	nonces     *auth.Nonces
 	seen       *access.Memory
 	stopSaving func() // what was seen
+	uses       *usage.Counter
 	service    *actions.Service
 	metrics    *metrics
 	exchanges  sync.Pool
@@ -68,6 +70,8 @@ func New(cfg Config) (_ *Server, err error) {
 		s.stopSaving = s.seen.Keep(cfg.LastUsedFile, cfg.Backend, cfg.Logger)
 	}
 	cfg.Backend.SetMemory(access.Topic, s.seen.Answer)
+	s.uses = usage.Open(usage.Config{Path: cfg.UsageFile, Process: cfg.Process, First: cfg.FirstStart, State: cfg.Backend, Now: cfg.Now, Logger: cfg.Logger})
+	cfg.Backend.SetMemory(usage.Topic, s.uses.Answer)
 	s.exchanges.New = func() any { return newExchange(s) }
 	return s, nil
 }
@@ -104,4 +108,5 @@ func (s *Server) close(now time.Time, older bool) {
 	s.service.Drain()
 	s.nonces.Close(now, older)
 	s.stopSaving()
+	s.uses.Close()
 }

@@ -57,7 +57,7 @@ var layers = []layer{
 	{folder: "cmd/meridian/dev", imports: []string{"cmd/meridian/cli", "cmd/meridian/devregion", "cluster/api/batch", "cluster/api/client", "cluster/migrate", "cluster/migrate/rowfile", "crypto"}},
 	{folder: "cmd/meridian/load", imports: []string{
 		"cmd/meridian/cli", "cmd/meridian/bench", "cmd/meridian/config", "cmd/meridian/devregion", "cluster/api", "cluster/api/actions", "cluster/api/client", "crypto"}},
-	{folder: "cmd/meridian/cli", imports: []string{"cluster/backup", "crypto/seal", "cmd/meridian/clitest", "cmd/meridian/config", "cmd/meridian/devregion", "cluster/api/client", "cluster", "crypto"}},
+	{folder: "cmd/meridian/cli", imports: []string{"store/policy", "cluster/backup", "crypto/seal", "cmd/meridian/clitest", "cmd/meridian/config", "cmd/meridian/devregion", "cluster/api/client", "cluster", "crypto"}},
 	{folder: "cmd/meridian/clitest"},
 	{folder: "cmd/meridian/auditing", imports: []string{"cmd/meridian/cli", "cluster/api/actions", "cluster/api/client", "cluster/audit", "cluster/audit/trail", "cluster/audit/verify", "store/durable"}},
 	{folder: "cmd/meridian/setup", imports: []string{"cluster/backup", "cluster/disk", "cluster/roster", "cmd/meridian/cli", "cmd/meridian/config", "deploy/systemd",

@@ -48,6 +48,11 @@ type policyCheck struct {
 func handleCheckPolicy(ctx context.Context, c *Call) error {
 	pc := &policyCheck{Call: c, impact: newImpact(c), change: c.value(paramChange)}
 	err := pc.readParams(ctx)
+	if err == nil && isTrue(c.value(paramWithUses)) {
+		if err = c.largeRead(ctx, func() error { return pc.readAnew(ctx, pc.readChange) }); err == nil {
+			err = pc.gatherUses(ctx, pc.keys)
+		}
+	}
 	if err == nil {
 		err = pc.step(ctx, pc.readChange)
 	}
@@ -70,13 +75,17 @@ func handleCheckPolicy(ctx context.Context, c *Call) error {
 
 func (pc *policyCheck) step(ctx context.Context, read func(*store.View) error) error {
 	return pc.largeRead(ctx, func() error {
-		err := pc.read(ctx, func(v *store.View) error { pc.keys, pc.named = nil, nil; return read(v) })
+		err := pc.readAnew(ctx, read)
 		if err == nil {
 			pc.compareKeys(pc.keys)
 			pc.compareNamed(pc.named)
 		}
 		return err
 	})
+}
+
+func (pc *policyCheck) readAnew(ctx context.Context, read func(*store.View) error) error {
+	return pc.read(ctx, func(v *store.View) error { pc.keys, pc.named = nil, nil; return read(v) })
 }
 
 // place is where a list goes on: by number, or by name.

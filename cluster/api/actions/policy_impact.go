@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"meridian/cluster/audit/usage"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/policy"
@@ -25,6 +26,7 @@ type impact struct {
 	rows      map[rowName]*impactRow
 	toJudge   []*judgedPolicy
 	truncated bool
+	recent    recentUses
 
 	before, after policy.Bearing
 	compared      map[comparison][]policy.Difference // most keys are alike, and many users
@@ -52,12 +54,14 @@ type comparison struct {
 type rowName struct{ user, actions, before, after string }
 
 type impactRow struct {
-	resources []string
-	count     int
+	resources  []string
+	count      int
+	keys, used int // of those
+	uses       []usage.Use
 }
 
 func newImpact(c *Call) impact {
-	return impact{call: c, rows: map[rowName]*impactRow{}, compared: map[comparison][]policy.Difference{}}
+	return impact{call: c, recent: recentUses{Report: new(usage.Report)}, rows: map[rowName]*impactRow{}, compared: map[comparison][]policy.Difference{}}
 }
 
 // permissionsByForm returns the actions of all tables by the form of their resource.
@@ -157,11 +161,11 @@ func (im *impact) compare(h *holder, form Resource, resource string, k checkedKe
 		im.compared[what] = differences
 	}
 	for _, d := range differences {
-		im.note(rowName{h.user.Name, d.Actions[0], d.Before, d.After}, resource)
+		im.note(rowName{h.user.Name, d.Actions[0], d.Before, d.After}, resource, k.id)
 	}
 }
 
-func (im *impact) note(name rowName, resource string) {
+func (im *impact) note(name rowName, resource string, key crypto.KeyID) {
 	row := im.rows[name]
 	if row == nil {
 		if len(im.rows) == MaxDifferences {
@@ -176,6 +180,10 @@ func (im *impact) note(name rowName, resource string) {
 	}
 	if row.count++; len(row.resources) < namedResources {
 		row.resources = append(row.resources, excerpt(resource))
+	}
+	if key != (crypto.KeyID{}) {
+		row.keys++
+		im.noteUse(row, name.user, key)
 	}
 }
 
@@ -194,6 +202,7 @@ func (im *impact) answer(v *store.View) (err error) {
 			c.Answer.Text("Arn", resource)
 			err = cmp.Or(err, c.answerFirstAlias(v, resource))
 		})
+		err = cmp.Or(err, im.answerUses(v, im.rows[name]))
 	})
 	answerList(c, "KeysToJudge", "Key", im.toJudge, func(j *judgedPolicy) {
 		c.Answer.Text(paramKeyID, j.key.String())
@@ -201,6 +210,7 @@ func (im *impact) answer(v *store.View) (err error) {
 		c.answerTexts("UnknownUsers", paramUser, j.unknown)
 	})
 	c.Answer.Bool("IsTruncated", im.truncated)
+	c.answerCounted(im.recent.Report)
 	return err
 }
 

@@ -1,6 +1,10 @@
 package actions
 
-import "meridian/cluster/api/wire"
+import (
+	"slices"
+
+	"meridian/cluster/api/wire"
+)
 
 const paramChange, paramDigest = "Change", "Digest"
 
@@ -16,17 +20,21 @@ var checkActions = []Action{
 			{Name: paramUser, Max: userParam.Max, Marks: userParam.Marks, Note: "for Attach and Detach; else it leaves all other users out"},
 			{Name: paramKeyID, Type: TypeKeyID, Alias: true, Note: "for KeyPolicy; Judge without it is about all keys"},
 			{Name: paramPolicy, Type: TypeJSON, Max: policyParam.Max, Note: "for KeyPolicy"},
+			{Name: paramWithUses, Type: TypeBoolean, Default: "false", Note: "asks all nodes which of the keys the users have used, as DescribeKeyUse does"},
 		},
-		Answers: append(under("Differences.Difference[]", []Member{
+		Answers: slices.Concat(under("Differences.Difference[]", []Member{
 			{"UserName", "string", ""}, {"Actions.Action[]", "string", ""},
 			{"Before", "string", "always, never, or conditions in words"}, {"After", "string", "likewise"}, {"ResourceCount", "integer", ""},
 			{"Resources.Resource[].Arn", "string", "the first " + decimal(namedResources) + "; with a * those of such a name, also later ones"},
 			{"Resources.Resource[].AliasName", "string", "one of a key's, or empty"},
+			{"KeyCount", "integer", "how many of the resources are keys that exist"}, {"UsedKeyCount", "integer", "how many of those the user has used; with WithUses"},
+			{"Uses.Use[].KeyId", "string", "the " + decimal(namedResources) + " that it has used last, for whatever action"}, {"Uses.Use[].AliasName", "string", ""},
+			{"Uses.Use[].Calls", "integer", ""}, {"Uses.Use[].LastUsedDate", "timestamp", ""},
 		}), []Member{
 			{"KeysToJudge.Key[].KeyId", "string", "whose policy names users and is not judged"}, {"KeysToJudge.Key[].Digest", "string", "for JudgeKeyPolicy"},
 			{"KeysToJudge.Key[].UnknownUsers.UserName[]", "string", "who will gain nothing"},
 			{"IsTruncated", "boolean", "there are more than " + decimal(MaxDifferences) + " differences or keys"},
-		}...),
+		}, countedAnswer),
 		Errors: []string{wire.CodeEntityNotExistUser, wire.CodeEntityNotExistPolicy, wire.CodeMalformedPolicyDocument, wire.CodeForbiddenKeyNotFound, wire.CodeForbiddenAliasNotFound},
 	},
 	{

@@ -95,4 +95,4 @@ var meridianActions = slices.Concat([]Action{
 		Answers: levelMembers,
 		Errors:  []string{wire.CodeUnsupportedOperation},
 	},
-}, regionActions, clusterActions, deletedActions, accessActions, travelActions, checkActions, auditActions)
+}, regionActions, clusterActions, deletedActions, accessActions, travelActions, checkActions, usageActions, auditActions)

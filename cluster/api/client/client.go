@@ -286,7 +286,7 @@ var readActions = []string{
 	"GetUser", "ListUsers", "ListGroupsForUser", "DeleteLoginProfile", "UnbindMFADevice", "ListAccessKeys", "GetAccessKeyLastUsed", "GetCallerIdentity",
 	"GetPolicy", "ListPolicies", "GetPolicyVersion", "ListPolicyVersions", "ListPoliciesForUser", "ListEntitiesForPolicy", "ExplainRefusal", "CheckPolicy",
 	"SearchAuditTrail", "GetAuditCheckpoints", "DescribeCluster", "SaveBackup", "ListDeletedKeys",
-	"DescribeKeys", "DescribeFeatureLevel", "GetTransportKey", "ExportDataKeys", "ImportDataKeys", "TagDataKeys",
+	"DescribeKeys", "DescribeKeyUse", "DescribeFeatureLevel", "GetTransportKey", "ExportDataKeys", "ImportDataKeys", "TagDataKeys",
 }
 
 // errAnswer marks answers that arrived and cannot be read.

@@ -16,6 +16,8 @@ type ConfirmFlags struct {
 	Yes    bool
 	Reason string
 	DryRun bool
+
+	unasked bool
 }
 
 // AddTo declares the flags on a verb.
@@ -30,9 +32,7 @@ func AddDryRun(c *cobra.Command, to *bool) {
 	c.Flags().BoolVar(to, "dry-run", false, "say what would be done, and do nothing")
 }
 
-// Params adds the reason to the parameters of a request. The API has no such
-// parameter and ignores it; it is signed, and so is part of what an audit trail
-// may record.
+// Params adds the reason to the parameters of a request. It is signed, and goes into the audit trail.
 func (f *ConfirmFlags) Params(p map[string]string) map[string]string {
 	if f.Reason != "" {
 		p["Reason"] = f.Reason
@@ -51,14 +51,43 @@ func (f *ConfirmFlags) Check(s *Session) error {
 	return nil
 }
 
+// CheckLeniently is Check for a change that scripts may make unconfirmed: it is asked for on a terminal alone.
+func (f *ConfirmFlags) CheckLeniently(s *Session) error {
+	f.unasked = !f.Yes && !IsTerminal(s.In)
+	if f.unasked {
+		return nil
+	}
+	return f.Check(s)
+}
+
+func (f *ConfirmFlags) asks() bool { return !f.Yes && !f.DryRun && !f.unasked }
+
+func (f *ConfirmFlags) shows(s *Session) bool {
+	return f.asks() || !s.Quiet && s.Human() && (f.DryRun || IsTerminal(s.Err))
+}
+
+// Looks says that a preview is wanted. Who does not look does not wait for silent nodes either.
+func (f *ConfirmFlags) Looks(s *Session) bool { return f.shows(s) || f.DryRun || s.Explain }
+
 // Confirm wants name typed, unless --yes or --dry-run is given. It shows the key that
-// is about to be changed, and lines: before that question, and otherwise where somebody
-// reads it. doing is such as "disable it".
-func (f *ConfirmFlags) Confirm(ctx context.Context, s *Session, k Key, name, doing string, lines ...string) (err error) {
-	if k.Aliases, err = s.AliasesOf(ctx, k.ID); err != nil {
+// is about to be changed, who uses it, and lines: before that question, and otherwise where somebody
+// reads it. doing is such as "disable it". k gets what was found.
+func (f *ConfirmFlags) Confirm(ctx context.Context, s *Session, k *Key, name, doing string, lines ...string) error {
+	if err := f.LookAt(ctx, s, k); err != nil {
 		return err
 	}
-	return f.Ask(s, name, doing, func(w io.Writer) { k.preview(w, name, lines) })
+	return f.Ask(s, name, doing, func(w io.Writer) { k.Preview(w, name, lines...) })
+}
+
+// LookAt gives a key its aliases and its use, if a preview is wanted.
+func (f *ConfirmFlags) LookAt(ctx context.Context, s *Session, k *Key) (err error) {
+	if !f.Looks(s) {
+		return nil
+	}
+	if k.Aliases, err = s.AliasesOf(ctx, k.ID); err == nil {
+		k.Use, err = s.UseOf(ctx, *k, true)
+	}
+	return err
 }
 
 // Ask is Confirm for what is no key; preview shows it.
@@ -66,11 +95,10 @@ func (f *ConfirmFlags) Ask(s *Session, name, doing string, preview func(io.Write
 	if s.Explain {
 		return nil
 	}
-	asks := !f.Yes && !f.DryRun
-	if asks || !s.Quiet && s.Human() && (f.DryRun || IsTerminal(s.Err)) {
+	if f.shows(s) {
 		preview(s.Err)
 	}
-	if !asks {
+	if !f.asks() {
 		return nil
 	}
 	return s.WantTyped(name, doing)

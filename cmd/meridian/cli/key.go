@@ -41,6 +41,7 @@ type Key struct {
 	ProtectedBecause   string   `json:"deletion_protection_description,omitempty"`
 	MaterialExpires    string   `json:"material_expires,omitempty"`
 	Aliases            []string `json:"aliases"`
+	Use                *KeyUse  `json:"use,omitempty"` // of key describe
 	Answered
 }
 
@@ -61,6 +62,10 @@ func (k Key) Write(w io.Writer) {
 	if k.RotationInterval != "" {
 		rotation += " every " + wholeDays(k.RotationInterval)
 	}
+	var used, gaps string
+	if k.Use != nil {
+		used, gaps = k.Use.When(k.Use.LastUse), k.Use.Gaps()
+	}
 	Fields(w,
 		"key", k.ID,
 		"arn", k.ARN,
@@ -77,6 +82,8 @@ func (k Key) Write(w io.Writer) {
 		"last rotation", k.LastRotation,
 		"next rotation", k.NextRotation,
 		"deletion", k.protection(),
+		"last used", used,
+		"not counted", gaps,
 	)
 }
 
@@ -108,14 +115,17 @@ func (k Key) short() string {
 	return k.ID[:8] + "…"
 }
 
-// preview shows what a verb is about to change.
-func (k Key) preview(w io.Writer, ref string, lines []string) {
+// Preview shows what a verb is about to change.
+func (k Key) Preview(w io.Writer, ref string, lines ...string) {
 	fmt.Fprintf(w, "%s  (key %s, %s)\n\n", ref, k.short(), k.State)
 	aliases := "none"
 	if len(k.Aliases) > 0 {
 		aliases = strings.Join(k.Aliases, ", ")
 	}
 	pairs := []string{"  aliases", aliases, "  description", k.Description, "  created", k.Created}
+	if k.Use != nil {
+		pairs = append(pairs, k.Use.preview()...)
+	}
 	Fields(w, append(pairs, lines...)...)
 }
 

@@ -146,12 +146,12 @@ func newAliasDeleteCommand(v *cli.Verb) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := f.Confirm(ctx, s, k, name, "delete the alias",
+		if err := f.Confirm(ctx, s, &k, name, "delete the alias",
 			"  callers", "that use "+name+" fail once this command returns; the key stays, and what is encrypted under it"); err != nil {
 			return err
 		}
 		if f.DryRun && !s.Explain {
-			return wouldDo(s, "delete", name, "")
+			return change{Use: k.Use}.would(s, "delete", name)
 		}
 		return carryOut(ctx, s, "DeleteAlias", f.Params(map[string]string{"AliasName": name}), change{Done: "deleted", Alias: name, Key: k.ID, Reason: f.Reason}, name+" is deleted")
 	})

@@ -16,21 +16,29 @@ import (
 
 // change is what a verb did to a key, or would do.
 type change struct {
-	Done    string `json:"done"` // enabled, disabled, ... ; would ... in a dry run
-	Key     string `json:"key_id,omitempty"`
-	Version string `json:"key_version_id,omitempty"`
-	Alias   string `json:"alias,omitempty"`
-	State   string `json:"state,omitempty"`
-	At      string `json:"delete_at,omitempty"`
-	Expires string `json:"material_expires,omitempty"`
-	Reason  string `json:"reason,omitempty"`
+	Done    string      `json:"done"` // enabled, disabled, ... ; would ... in a dry run
+	Key     string      `json:"key_id,omitempty"`
+	Version string      `json:"key_version_id,omitempty"`
+	Alias   string      `json:"alias,omitempty"`
+	State   string      `json:"state,omitempty"`
+	At      string      `json:"delete_at,omitempty"`
+	Expires string      `json:"material_expires,omitempty"`
+	Reason  string      `json:"reason,omitempty"`
+	Use     *cli.KeyUse `json:"use,omitempty"`    // of a dry run
+	Rights  *cli.Rights `json:"rights,omitempty"` // likewise
 	cli.Answered
 }
 
 // wouldDo is the result of a dry run.
 func wouldDo(s *cli.Session, verb, what, alias string) error {
-	return s.Value(change{Done: "would " + verb, Alias: alias}, func(w io.Writer) {
-		fmt.Fprintf(w, "would %s %s; nothing was done\n", verb, strings.TrimSpace(what+" "+alias))
+	return change{Alias: alias}.would(s, verb, what)
+}
+
+// would is wouldDo with what the preview has found.
+func (c change) would(s *cli.Session, verb, what string) error {
+	c.Done = "would " + verb
+	return s.Value(c, func(w io.Writer) {
+		fmt.Fprintf(w, "would %s %s; nothing was done\n", verb, strings.TrimSpace(what+" "+c.Alias))
 	})
 }
 
@@ -168,11 +176,11 @@ func takeKeyAway(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, ref s
 			return err
 		}
 	}
-	if err := f.Confirm(ctx, s, k, ref, verb.typed, verb.lines...); err != nil {
+	if err := f.Confirm(ctx, s, &k, ref, verb.typed, verb.lines...); err != nil {
 		return err
 	}
 	if f.DryRun && !s.Explain {
-		return wouldDo(s, verb.verb, "key "+k.ID, "")
+		return change{Use: k.Use}.would(s, verb.verb, "key "+k.ID)
 	}
 	params := f.Params(map[string]string{"KeyId": k.ID})
 	maps.Copy(params, verb.params)

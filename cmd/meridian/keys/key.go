@@ -88,7 +88,7 @@ func listKeys(ctx context.Context, s *cli.Session, states []string) error {
 }
 
 func newKeyDescribeCommand(v *cli.Verb) *cobra.Command {
-	c := &cobra.Command{Use: "describe KEY", Short: "Show a key"}
+	c := &cobra.Command{Use: "describe KEY", Short: "Show a key, and when it was last used"}
 	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		_, k, err := s.Find(ctx, key)
 		if err != nil {
@@ -96,6 +96,11 @@ func newKeyDescribeCommand(v *cli.Verb) *cobra.Command {
 		}
 		if k.Aliases, err = s.AliasesOf(ctx, k.ID); err != nil {
 			return err
+		}
+		if !s.Quiet || !s.Human() {
+			if k.Use, err = s.UseOf(ctx, k, false); err != nil {
+				return err
+			}
 		}
 		return showKey(s, k)
 	})

@@ -66,13 +66,15 @@ func newKeyPolicyGetCommand(v *cli.Verb) *cobra.Command {
 
 func newKeyPolicyPutCommand(v *cli.Verb) *cobra.Command {
 	var file dataFlags
-	var dryRun bool
+	var f cli.ConfirmFlags
 	c := &cobra.Command{
 		Use:   "put KEY",
 		Short: "Replace the policy of a key",
 		Long: `Replaces the policy of a key by one from a file or stdin: JSON, up to 32768 bytes.
 The region judges what is in it. A user gets what it grants only if that user exists
-now: one that is made later gains nothing until the policy is put again.`,
+now: one that is made later gains nothing until the policy is put again.
+
+On a terminal it first shows who uses the key and who gains and loses what, and asks.`,
 		Example: `  meridian key policy put alias/payments --in policy.json`,
 	}
 	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
@@ -80,27 +82,60 @@ now: one that is made later gains nothing until the policy is put again.`,
 		if err != nil {
 			return err
 		}
-		id, err := s.KeyID(ctx, key)
-		if err != nil {
-			return err
-		}
-		if dryRun && !s.Explain {
-			k, err := possible(ctx, s, id, "put policy", "PendingDeletion")
-			if err != nil {
-				return err
-			}
-			warnOfStrangers(ctx, s, policy)
-			return wouldDo(s, "replace", "the policy of key "+k.ID, "")
-		}
-		err = carryOut(ctx, s, "SetKeyPolicy", map[string]string{"KeyId": id, "Policy": policy}, change{Done: "policy replaced", Key: id}, fmt.Sprintf("key %s has the policy", id))
-		if err == nil {
-			warnOfStrangers(ctx, s, policy)
-		}
-		return err
+		return putKeyPolicy(ctx, s, &f, key, policy)
 	})
 	file.addInTo(c)
-	cli.AddDryRun(c, &dryRun)
+	f.AddTo(c)
 	return c
+}
+
+func putKeyPolicy(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, ref, policy string) error {
+	if err := f.CheckLeniently(s); err != nil {
+		return err
+	}
+	ref, err := s.KeyRef(ctx, ref)
+	if err != nil {
+		return err
+	}
+	k, seen := cli.Key{ID: ref}, change{}
+	if cli.IsAliasRef(ref) || f.Looks(s) {
+		described, err := possible(ctx, s, ref, "put policy", "PendingDeletion")
+		if err == nil {
+			k = described
+		} else if cli.IsAliasRef(ref) || f.DryRun || !cli.Forbidden(err) { // who may set the policy need not be allowed to see the key
+			return err
+		}
+	}
+	if f.Looks(s) {
+		if seen, err = confirmKeyPolicy(ctx, s, f, k, ref, policy); err != nil {
+			return err
+		}
+	}
+	if f.DryRun && !s.Explain {
+		warnOfStrangers(ctx, s, policy)
+		return seen.would(s, "replace", "the policy of key "+k.ID)
+	}
+	err = carryOut(ctx, s, "SetKeyPolicy", f.Params(map[string]string{"KeyId": k.ID, "Policy": policy}),
+		change{Done: "policy replaced", Key: k.ID, Reason: f.Reason}, fmt.Sprintf("key %s has the policy", k.ID))
+	if err == nil {
+		warnOfStrangers(ctx, s, policy)
+	}
+	return err
+}
+
+func confirmKeyPolicy(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, k cli.Key, ref, policy string) (seen change, err error) {
+	if err := f.LookAt(ctx, s, &k); err != nil {
+		return seen, err
+	}
+	seen.Use = k.Use
+	if seen.Rights, err = s.RightsAfter(ctx, map[string]string{"Change": "KeyPolicy", "KeyId": k.ID, "Policy": policy}); err != nil {
+		return seen, err
+	}
+	return seen, f.Ask(s, ref, "replace its policy", func(w io.Writer) {
+		k.Preview(w, ref)
+		fmt.Fprintln(w)
+		seen.Rights.Preview(w)
+	})
 }
 
 // warnOfStrangers names the users in a key's policy that the region does not have.

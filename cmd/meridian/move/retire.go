@@ -29,10 +29,11 @@ type retirement struct {
 	At          string   `json:"checked"`
 	// Destroyed says that the key, of which this is the only version, waits to be deleted. A region destroys no single
 	// version of a key.
-	Destroyed bool   `json:"key_deleted"`
-	DeleteAt  string `json:"delete_at,omitempty"`
-	Reason    string `json:"reason,omitempty"`
-	DryRun    bool   `json:"dry_run,omitempty"`
+	Destroyed bool        `json:"key_deleted"`
+	DeleteAt  string      `json:"delete_at,omitempty"`
+	Reason    string      `json:"reason,omitempty"`
+	DryRun    bool        `json:"dry_run,omitempty"`
+	Use       *cli.KeyUse `json:"use,omitempty"` // of the key
 	cli.Answered
 	places bool     // one of them is a folder or a table
 	empty  []string // of them, without a row
@@ -119,6 +120,9 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 		return err
 	}
 	if err := f.count(c, r); err != nil {
+		return err
+	}
+	if r.Use, err = s.UseOf(ctx, k, false); err != nil {
 		return err
 	}
 	r.Answered = k.Answered
@@ -227,7 +231,7 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 		}
 	}
 	at := time.Now().UTC().AddDate(0, 0, f.days).Format("2006-01-02T15:04:05Z")
-	if err := f.Confirm(ctx, s, k, ref, "delete it", "  version", fmt.Sprintf("%d is its only one: retiring it deletes the key", r.Number),
+	if err := f.Confirm(ctx, s, &k, ref, "delete it", "  version", fmt.Sprintf("%d is its only one: retiring it deletes the key", r.Number),
 		"  census", r.read(), "  destroyed", cli.Day(at)+"; until then: meridian key undelete"); err != nil {
 		return err
 	}
@@ -277,7 +281,7 @@ func (r *retirement) statement(w io.Writer) {
 		is = "would be"
 	}
 	fmt.Fprintf(w, "Version %d of key %s %s retired.\n\n", r.Number, r.Key, is)
-	cli.Fields(w, "  version", r.Version, "  created", r.Created, "  checked", r.At, "  census", r.read(), "  files", strings.Join(r.Census, ", "), "  last use", "not known: no region keeps a record of it yet")
+	cli.Fields(w, "  version", r.Version, "  created", r.Created, "  checked", r.At, "  census", r.read(), "  files", strings.Join(r.Census, ", "), "  last use", r.Use.OfVersion(r.Version))
 	switch {
 	case r.Destroyed:
 		fmt.Fprintf(w, "\nIt was the only version: the key is unusable now and destroyed on %s. Until then: meridian key undelete %s\n", cli.Day(r.DeleteAt), r.Key)

@@ -215,6 +215,7 @@ func (s *server) openAPI() (err error) {
 		Hosts:        ownNames(cfg.Hosts(), cfg.Listen.API.Address, cfg.Listen.HTTP.Address),
 		NonceFile:    filepath.Join(cfg.Node.Data, "seen-nonces"),
 		LastUsedFile: filepath.Join(cfg.Node.Data, "last-used"),
+		UsageFile:    filepath.Join(cfg.Node.Data, "usage.db"),
 		Process:      s.node.Process(),
 		FirstStart:   s.node.FirstStart(),
 		Restored:     s.node.Restored(),

@@ -41,26 +41,41 @@ func onAttachment(v *cli.Verb, c *cobra.Command, do func(ctx context.Context, s 
 	return c
 }
 
+// attachmentChange is what CheckPolicy is asked.
+func attachmentChange(change, policy, user string) map[string]string {
+	params := ofUser(user, named(policy).params())
+	params["Change"] = change
+	return params
+}
+
 func newPolicyAttachCommand(v *cli.Verb) *cobra.Command {
-	var dryRun bool
+	var f cli.ConfirmFlags
 	c := &cobra.Command{
 		Use:     "attach POLICY USER",
 		Short:   "Give a user a policy",
+		Long:    "If the user would lose something by a Deny, it shows what and when that was last used, and wants it confirmed.",
 		Example: `  meridian policy attach AliyunKMSReadOnlyAccess auditor`,
 	}
-	cli.AddDryRun(c, &dryRun)
+	f.AddTo(c)
 	return onAttachment(v, c, func(ctx context.Context, s *cli.Session, policy, user string, has bool) error {
-		did, what := change{Done: "attached", User: user, Policy: policy}, "policy "+policy+" of user "+user
+		if err := checkReason(s, &f); err != nil {
+			return err
+		}
+		did, what := change{Done: "attached", User: user, Policy: policy, Reason: f.Reason}, "policy "+policy+" of user "+user
 		if has {
 			did.Done = "attached already"
 			return did.report(s, what, false)
 		}
-		if stopsShort(s, dryRun) {
+		if stopsShort(s, f.DryRun) {
 			if _, _, err := getPolicy(ctx, s, policy); err != nil {
 				return err
 			}
 		}
-		return did.carryOut(ctx, s, "AttachPolicyToUser", ofUser(user, named(policy).params()), what, dryRun)
+		var err error
+		if did.Rights, err = confirmLosses(ctx, s, &f, attachmentChange("Attach", policy, user), policy, "attach it"); err != nil {
+			return err
+		}
+		return did.carryOut(ctx, s, "AttachPolicyToUser", f.Params(ofUser(user, named(policy).params())), what, f.DryRun)
 	})
 }
 
@@ -79,13 +94,21 @@ func newPolicyDetachCommand(v *cli.Verb) *cobra.Command {
 		if !has && !s.Explain {
 			return cli.Fail(cli.ExitNotFound, fmt.Errorf("user %s has no policy %s; those it has: meridian user describe %[1]s", user, policy))
 		}
-		err := f.Ask(s, policy, "detach it", func(w io.Writer) {
+		did := change{Done: "detached", User: user, Policy: policy, Reason: f.Reason}
+		var err error
+		if f.Looks(s) {
+			if did.Rights, err = s.RightsAfter(ctx, attachmentChange("Detach", policy, user)); err != nil {
+				return err
+			}
+		}
+		err = f.Ask(s, policy, "detach it", func(w io.Writer) {
 			cli.Fields(w, "policy", policy, "user", user, "takes effect", takesEffect+"; nothing is lost: meridian policy attach")
+			fmt.Fprintln(w)
+			did.Rights.Preview(w)
 		})
 		if err != nil {
 			return err
 		}
-		did := change{Done: "detached", User: user, Policy: policy, Reason: f.Reason}
 		return did.carryOut(ctx, s, "DetachPolicyFromUser", f.Params(ofUser(user, named(policy).params())), "policy "+policy+" of user "+user, f.DryRun)
 	})
 }

@@ -16,20 +16,9 @@ import (
 
 // checked is the result of `meridian policy check`.
 type checked struct {
-	Differences []rightsChange `json:"differences"`
-	Keys        []keyToJudge   `json:"keys_to_judge,omitempty"`
-	Truncated   bool           `json:"truncated"` // there is more
-	Judged      bool           `json:"judged"`    // else nothing was changed
-}
-
-type rightsChange struct {
-	User      string   `json:"user"`
-	Effect    string   `json:"effect"` // gains, loses, changes
-	Actions   []string `json:"actions"`
-	Resources []string `json:"resources"` // the first few; keys by an alias, if they have one
-	Count     int      `json:"resource_count"`
-	Before    string   `json:"before"` // always, never, or conditions in words
-	After     string   `json:"after"`
+	cli.Rights
+	Keys   []keyToJudge `json:"keys_to_judge,omitempty"`
+	Judged bool         `json:"judged"` // else nothing was changed
 }
 
 type keyToJudge struct {
@@ -144,41 +133,20 @@ func (f *checkFlags) keyChange(ctx context.Context, s *cli.Session) (map[string]
 	return ofUser(f.user, map[string]string{"Change": "KeyPolicy", "KeyId": key, "Policy": strings.TrimSpace(string(text))}), err
 }
 
-type ramDifference struct {
-	UserName, Before, After string
-	ResourceCount           int
-	Actions                 struct{ Action []string }
-	Resources               struct{ Resource []ramResource }
-}
-
-type ramResource struct{ Arn, AliasName string }
-
-func (d ramDifference) view() rightsChange {
-	effect := "changes"
-	switch {
-	case d.Before == policy.Never || d.After == policy.Always:
-		effect = "gains"
-	case d.After == policy.Never || d.Before == policy.Always:
-		effect = "loses"
-	}
-	resources := each(d.Resources.Resource, func(r ramResource) string { return cmp.Or(r.AliasName, r.Arn) })
-	return rightsChange{d.UserName, effect, d.Actions.Action, resources, d.ResourceCount, d.Before, d.After}
-}
-
 func checkPolicy(ctx context.Context, s *cli.Session, params map[string]string) (*checked, error) {
 	type ramKey struct {
 		KeyId, Digest string
 		UnknownUsers  struct{ UserName []string }
 	}
 	var answer struct {
-		Differences struct{ Difference []ramDifference }
+		cli.RightsAnswer
 		KeysToJudge struct{ Key []ramKey }
-		IsTruncated bool
 	}
+	params["WithUses"] = "true"
 	_, err := s.CallOwn(ctx, "CheckPolicy", params, &answer)
 	return &checked{
-		Differences: each(answer.Differences.Difference, ramDifference.view), Truncated: answer.IsTruncated,
-		Keys: each(answer.KeysToJudge.Key, func(k ramKey) keyToJudge { return keyToJudge{k.KeyId, k.UnknownUsers.UserName, k.Digest} }),
+		Rights: answer.Rights(),
+		Keys:   each(answer.KeysToJudge.Key, func(k ramKey) keyToJudge { return keyToJudge{k.KeyId, k.UnknownUsers.UserName, k.Digest} }),
 	}, err
 }
 
@@ -204,17 +172,7 @@ func (c *checked) judge(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags
 }
 
 func (c *checked) write(w io.Writer) {
-	for _, d := range c.Differences {
-		on := strings.Join(d.Resources, ", ")
-		if more := d.Count - len(d.Resources); more > 0 {
-			on += fmt.Sprintf(" and %d more", more)
-		}
-		fmt.Fprintln(w, cli.Printable(d.User+" "+d.Effect+" "+strings.Join(d.Actions, ", ")))
-		cli.Fields(w, "  on", on, "  before", d.Before, "  after", d.After)
-	}
-	if len(c.Differences) == 0 {
-		fmt.Fprintln(w, "no user gains or loses anything on what exists now")
-	}
+	c.Rights.Write(w)
 	for _, k := range c.Keys {
 		if len(k.Unknown) > 0 {
 			fmt.Fprintln(w, cli.Printable("key "+k.KeyID+" names "+strings.Join(k.Unknown, ", ")+": no such user, and one that is made later gains nothing"))

@@ -27,44 +27,50 @@ func checkCustom(name string) error {
 }
 
 func newPolicyPutCommand(v *cli.Verb) *cobra.Command {
-	var dryRun bool
+	var f cli.ConfirmFlags
 	c := &cobra.Command{
 		Use:   "put POLICY",
 		Short: "Make a policy, or give it a new version",
 		Long: `Reads a policy from a file or stdin: JSON, up to 6144 bytes without its blanks. The new
 version counts on every node when this command returns; the last five are kept. A text that
-says what the policy says already changes nothing.`,
+says what the policy says already changes nothing.
+
+If a user would lose something, it shows what and when that was last used, and wants it confirmed.`,
 		Example: `  meridian policy diff payments-app --in policy.json
   meridian policy put payments-app --in policy.json`,
 	}
 	in := addIn(c)
-	cli.AddDryRun(c, &dryRun)
+	f.AddTo(c)
 	return onOne(v, c, completePolicies(v), func(ctx context.Context, s *cli.Session, name string) error {
-		if err := checkCustom(name); err != nil {
+		if err := cmp.Or(checkCustom(name), checkReason(s, &f)); err != nil {
 			return err
 		}
 		document, err := readDocument(s, *in)
 		if err != nil {
 			return err
 		}
-		return putPolicy(ctx, s, name, document, dryRun)
+		return putPolicy(ctx, s, name, document, &f)
 	})
 }
 
-func putPolicy(ctx context.Context, s *cli.Session, name, document string, dryRun bool) error {
-	did, params := change{Policy: name}, map[string]string{"PolicyName": name, "PolicyDocument": document}
+func putPolicy(ctx context.Context, s *cli.Session, name, document string, f *cli.ConfirmFlags) error {
+	did, params := change{Policy: name, Reason: f.Reason}, f.Params(map[string]string{"PolicyName": name, "PolicyDocument": document})
 	_, stored, err := getPolicy(ctx, s, name)
 	switch {
 	case cli.ExitOf(err) == cli.ExitNotFound:
 		did.Done, did.Version = "created", "v1"
-		return did.carryOut(ctx, s, "CreatePolicy", params, "policy "+name, dryRun)
+		return did.carryOut(ctx, s, "CreatePolicy", params, "policy "+name, f.DryRun)
 	case err != nil:
 		return err
 	case normal(stored.Document) == normal(document):
 		did.Done, did.Version = "unchanged", stored.Version
 		return did.report(s, "policy "+name, false)
 	}
-	if did.Done = "replaced"; stopsShort(s, dryRun) {
+	check := map[string]string{"Change": "PolicyVersion", "PolicyName": name, "PolicyDocument": document}
+	if did.Rights, err = confirmLosses(ctx, s, f, check, name, "replace it"); err != nil {
+		return err
+	}
+	if did.Done = "replaced"; stopsShort(s, f.DryRun) {
 		return did.report(s, "policy "+name, true)
 	}
 	params["SetAsDefault"], params["RotateStrategy"] = "true", "DeleteOldestNonDefaultVersionWhenLimitExceeded"

@@ -29,14 +29,15 @@ func Results() map[string]any {
 
 // change is what a verb did to a user, an access key or a policy, or would do.
 type change struct {
-	Done      string   `json:"done"` // enabled, disabled, ... ; would be ... in a dry run
-	User      string   `json:"user,omitempty"`
-	AccessKey string   `json:"access_key_id,omitempty"`
-	Policy    string   `json:"policy,omitempty"`
-	Version   string   `json:"version,omitempty"`
-	Document  string   `json:"document,omitempty"`      // that user create would write
-	Elsewhere []string `json:"other_regions,omitempty"` // that may have the access keys, and are not changed
-	Reason    string   `json:"reason,omitempty"`
+	Done      string      `json:"done"` // enabled, disabled, ... ; would be ... in a dry run
+	User      string      `json:"user,omitempty"`
+	AccessKey string      `json:"access_key_id,omitempty"`
+	Policy    string      `json:"policy,omitempty"`
+	Version   string      `json:"version,omitempty"`
+	Document  string      `json:"document,omitempty"`      // that user create would write
+	Elsewhere []string    `json:"other_regions,omitempty"` // that may have the access keys, and are not changed
+	Reason    string      `json:"reason,omitempty"`
+	Rights    *cli.Rights `json:"rights,omitempty"` // that a preview has found
 	cli.Answered
 }
 
