@@ -38,23 +38,10 @@ func usualCalls(tb testing.TB) (root, user *harness, calls map[string]params) {
 // A user's call allocates what the root's does, and asks as much of the region: policies are ready in memory.
 func TestPoliciesAddNoStepAndNoAllocation(t *testing.T) {
 	root, user, calls := usualCalls(t)
-	for range 10_000 { // or most nonces would be the first of their table, which allocates
-		if err := root.server.nonces.Use(auth.Caller{Identity: root.identity, Nonce: newNonce(), Time: root.clock.now()}, root.clock.now(), false); err != nil {
-			t.Fatal(err)
-		}
-	}
+	useNonces(t, root)
 	for action, p := range calls {
 		cost := func(h *harness) (float64, []string) {
-			w, allocations := &discardWriter{header: make(http.Header)}, math.Inf(1)
-			for range 20 { // the least counts: a pool may have been emptied
-				requests := []*http.Request{h.request(ways[0], action, p), h.request(ways[0], action, p)}
-				allocations = min(allocations, testing.AllocsPerRun(1, func() {
-					w.reset()
-					h.server.ServeHTTP(w, requests[0])
-					requests = requests[1:]
-				}))
-			}
-			return allocations, h.stepsOf(func() { h.ok(t, action, p) })
+			return leastAllocations(h, action, p), h.stepsOf(func() { h.ok(t, action, p) })
 		}
 		ofRoot, rootSteps := cost(root)
 		ofUser, userSteps := cost(user)
@@ -65,25 +52,52 @@ func TestPoliciesAddNoStepAndNoAllocation(t *testing.T) {
 	}
 }
 
+// useNonces comes before allocations are counted, or most nonces would be the first of their table, which allocates.
+func useNonces(t *testing.T, h *harness) {
+	for range 10_000 {
+		if err := h.server.nonces.Use(auth.Caller{Identity: h.identity, Nonce: newNonce(), Time: h.clock.now()}, h.clock.now(), false); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// leastAllocations is the least of some calls: a pool may have been emptied.
+func leastAllocations(h *harness, action string, p params) float64 {
+	w, allocations := &discardWriter{header: make(http.Header)}, math.Inf(1)
+	for range 20 {
+		requests := []*http.Request{h.request(ways[0], action, p), h.request(ways[0], action, p)}
+		allocations = min(allocations, testing.AllocsPerRun(1, func() {
+			w.reset()
+			h.server.ServeHTTP(w, requests[0])
+			requests = requests[1:]
+		}))
+	}
+	return allocations
+}
+
 // BenchmarkPolicies reports the server's CPU time for a user's call over loopback, the root's, and their ratio. Batches of both
 // take turns, so that what else the machine does falls on both; the medians count.
 func BenchmarkPolicies(b *testing.B) {
 	root, user, calls := usualCalls(b)
-	address := listen(b, root.server)
+	compareCalls(b, "root", root, "user", user, calls)
+}
+
+func compareCalls(b *testing.B, baseName string, base *harness, otherName string, other *harness, calls map[string]params) {
+	addresses := map[*harness]string{base: listen(b, base.server), other: listen(b, other.server)}
 	for _, action := range []string{"Encrypt", "Decrypt", "GenerateDataKey"} {
 		b.Run(action, func(b *testing.B) {
-			line := blockingLine(b, address)
-			var ofRoot, ofUser, ratios []float64
+			lines := map[*harness]io.ReadWriter{base: blockingLine(b, addresses[base]), other: blockingLine(b, addresses[other])}
+			var ofBase, ofOther, ratios []float64
 			for i := 0; b.Loop(); i++ {
-				order := []*harness{root, user, root}[i%2:][:2]
+				order := []*harness{base, other, base}[i%2:][:2]
 				took := map[*harness]float64{}
 				for _, h := range order {
-					took[h] = serverTime(b, line, h, action, calls[action])
+					took[h] = serverTime(b, lines[h], h, action, calls[action])
 				}
-				ofRoot, ofUser, ratios = append(ofRoot, took[root]), append(ofUser, took[user]), append(ratios, took[user]/took[root])
+				ofBase, ofOther, ratios = append(ofBase, took[base]), append(ofOther, took[other]), append(ratios, took[other]/took[base])
 			}
 			b.ReportMetric(0, "ns/op")
-			for unit, values := range map[string][]float64{"ns-root": ofRoot, "ns-user": ofUser, "user/root": ratios} {
+			for unit, values := range map[string][]float64{"ns-" + baseName: ofBase, "ns-" + otherName: ofOther, otherName + "/" + baseName: ratios} {
 				slices.Sort(values)
 				b.ReportMetric(values[len(values)/2], unit)
 			}

@@ -84,7 +84,7 @@ var layers = []layer{
 	{folder: "cluster/share"},
 	{folder: "cluster/api/client", imports: []string{"cluster/api/batch", "crypto"}},
 	{folder: "cluster/api/batch", imports: []string{"crypto"}},
-	{folder: "cluster/audit", imports: []string{"cluster/audit/trail", "cluster", "cluster/disk", "cluster/wait", "store", "crypto"}, never: []string{"net/http"}},
+	{folder: "cluster/audit", imports: []string{"cluster/roster", "cluster/audit/trail", "cluster", "cluster/disk", "cluster/wait", "store", "crypto"}, never: []string{"net/http"}},
 
 	{folder: "cluster/audit/trail", imports: []string{"cluster/disk", "cluster/wait", "store/durable"}, never: []string{"net"}},
 

@@ -225,3 +225,31 @@ func BenchmarkRegionIdle(b *testing.B) {
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(100*used.Seconds()/look.Seconds(), "%-of-a-core")
 }
+
+// BenchmarkRegionTrail compares the CPU of a call to a node that writes its audit trail, packing and checkpoints included, with that
+// of one to a node that does not; and the median time of a caller who is alone.
+func BenchmarkRegionTrail(b *testing.B) {
+	nodes := [2]*regions{startRegions(b, 1, 1, "audit.trail=off"), startRegions(b, 1, 1)}
+	var calls [2]map[string]string
+	for i, r := range nodes {
+		calls[i] = map[string]string{
+			"KeyId": makeKey(b, r.client(r.layout.Regions[0])), "Plaintext": bench.RandomText(32), "EncryptionContext": `{"app":"pay","customer":"42"}`,
+		}
+	}
+	nodes[1].settle()
+	var cpu, alone [2][]float64
+	for round := range 2*measureRounds + 1 {
+		for _, i := range []int{round % 2, 1 - round%2} {
+			node := nodes[i].layout.Nodes()[0]
+			cpu[i] = append(cpu[i], float64(nodes[i].load("Encrypt", calls[i], 16, node).cpu.Nanoseconds())/1e3)
+			if round%3 == 0 {
+				alone[i] = append(alone[i], float64(nodes[i].load("Encrypt", calls[i], 1, node).p50.Nanoseconds())/1e3)
+			}
+		}
+	}
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(middle(cpu[0]), "µs-off")
+	b.ReportMetric(medianRatio(cpu[1], cpu[0]), "on/off")
+	b.ReportMetric(middle(alone[0]), "µs-alone-off")
+	b.ReportMetric(middle(alone[1]), "µs-alone-on")
+}

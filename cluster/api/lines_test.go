@@ -1,0 +1,219 @@
+package api
+
+import (
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/base64"
+	"net/http"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"meridian/cluster"
+	"meridian/cluster/api/actions"
+	"meridian/cluster/api/batch"
+	"meridian/cluster/api/wire"
+	"meridian/cluster/audit"
+	"meridian/cluster/audit/trail"
+	"meridian/crypto"
+	"meridian/store/storepb"
+)
+
+func (h *harness) lastLine(tb testing.TB, r reply) line {
+	tb.Helper()
+	lines := linesOf(tb, h.server, r)
+	if len(lines) == 0 {
+		tb.Fatalf("no line of %s", r.raw)
+	}
+	return lines[len(lines)-1]
+}
+
+// This is driven by the action tables. That each answer has the right lines is checked wherever a test reads one.
+func TestEveryActionLeavesItsLines(t *testing.T) {
+	h := newHarness(t, Limits{})
+	nobody, stranger := h.newUser(t), *h
+	stranger.secret = "anotherSecretThanTheRootHas00001"
+	needNodes := []string{"DescribeCluster", "SaveBackup"} // as do the changes of members; the fault suite looks for their lines
+	for _, a := range allActions() {
+		t.Run(a.Name, func(t *testing.T) {
+			p := with(sceneOf(t, h, &a), "Reason", "ticket 7")
+			if l := h.lastLine(t, stranger.call(t, a.Name, p)); l.Action != nameOf(a.Name) || l.Who+l.Reason+l.Key != "" || l.AccessKey != testAccessKey {
+				t.Errorf("a stranger: %s", l.Raw)
+			}
+			if l := h.lastLine(t, nobody.call(t, a.Name, p)); l.Action != nameOf(a.Name) || !strings.HasSuffix(l.Who, nobody.user) || l.File != trail.Uses {
+				t.Errorf("without permission: %s", l.Raw)
+			}
+			if slices.Contains(needNodes, a.Name) || forRootAlone(&a) && a.DryRun {
+				return
+			}
+			var commands int
+			h.proposing = func(*storepb.Command) { commands++ }
+			r := h.call(t, a.Name, p)
+			h.proposing = nil
+			lines := linesOf(t, h.server, r)
+			if len(lines) != commands+1 {
+				t.Fatalf("%d lines for %d commands", len(lines), commands)
+			}
+			isChange := commands > 0 || a.Kind == actions.KindWrite && r.code == ""
+			for _, l := range lines {
+				if l.Action != nameOf(a.Name) || l.Who != h.identity.Principal || l.Reason != "ticket 7" || l.From == "" || (l.File == trail.Changes) != isChange {
+					t.Errorf("%s has %s", l.File, l.Raw)
+				}
+				checkSubject(t, &a, p, r, l)
+			}
+		})
+	}
+}
+
+// checkSubject demands the key of an action that is judged on one, with its version if it is used, and whom a write is about.
+func checkSubject(t *testing.T, a *actions.Action, p params, r reply, l line) {
+	t.Helper()
+	if r.code != "" {
+		return
+	}
+	onKey := len(a.RAM) > 0 && a.RAM[0].Resource == actions.ResourceKey
+	if key := p["KeyId"]; onKey && key != "" && !strings.Contains(l.Raw, `"key":"`+key+`"`) {
+		t.Errorf("no key %s in %s", key, l.Raw)
+	}
+	if onKey && a.Kind == actions.KindCrypto && !strings.Contains(l.Raw, `"version":"`+r.text("KeyVersionId")) {
+		t.Errorf("no version in %s", l.Raw)
+	}
+	named := func(s actions.ParamSpec) bool { return slices.Contains([]string{"UserName", "PolicyName", "AliasName"}, s.Name) }
+	for _, spec := range a.Params {
+		if value := p[spec.Name]; named(spec) && value != "" && !strings.Contains(l.Raw, `"`+value+`"`) {
+			t.Errorf("no %s in %s", spec.Name, l.Raw)
+		}
+	}
+}
+
+func TestABegunLineIsThereBeforeItsCommand(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key := h.newKey(t)
+	h.proposing = func(c *storepb.Command) {
+		lines := linesOf(t, h.server, reply{header: http.Header{"X-Acs-Request-Id": {c.Origin.RequestId}}})
+		if len(lines) != 1 || lines[0].Command != crypto.KeyID(c.Id).String() || lines[0].Change != "DisableKey" || lines[0].Key != key {
+			t.Errorf("%+v", lines)
+		}
+	}
+	h.ok(t, "DisableKey", params{"KeyId": key})
+	h.proposeErr = cluster.ErrOutcomeUnknown
+	if l := h.lastLine(t, h.call(t, "DisableKey", params{"KeyId": key})); l.Outcome != audit.OutcomeUnknown {
+		t.Error(l.Raw)
+	}
+}
+
+func (h *harness) digest(tb testing.TB, name, value string) string {
+	key, err := h.keyring.Derive(crypto.PurposeDigest)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	mac := hmac.New(sha256.New, key)
+	mac.Write(slices.Concat([]byte{0, 0, 0, byte(len(name))}, []byte(name), []byte{0, 0, 0, byte(len(value))}, []byte(value)))
+	return base64.RawURLEncoding.EncodeToString(mac.Sum(nil)[:15])
+}
+
+func TestALineHasKeysAliasAndDigests(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key, other := h.newKey(t), h.newKey(t)
+	h.ok(t, "CreateAlias", params{"AliasName": "alias/pay", "KeyId": key})
+	const odd = "\"\n\x1b<é"
+	want := map[string]string{"customer": h.digest(t, "customer", "42"), odd: h.digest(t, odd, "")}
+	context := `{"customer":"42","\"\n\u001b<é":""}`
+	sealed := h.ok(t, "Encrypt", params{"KeyId": "alias/pay", "Plaintext": "eA==", "EncryptionContext": context})
+	if l := h.lastLine(t, sealed); l.Key != key || l.Version != sealed.text("KeyVersionId") || l.Alias != "alias/pay" || !reflect.DeepEqual(l.Context, want) {
+		t.Error(l.Raw)
+	}
+	blob := params{"CiphertextBlob": sealed.text("CiphertextBlob")}
+	if l := h.lastLine(t, h.fails(t, wire.CodeInvalidParameter, "Decrypt", with(blob, "EncryptionContext.customer", "42"))); l.Key != key || l.Context["customer"] != want["customer"] {
+		t.Error(l.Raw)
+	}
+	moved := h.ok(t, "ReEncrypt", with(blob, "SourceEncryptionContext", context, "DestinationKeyId", other, "DestinationEncryptionContext", `{"customer":"43"}`))
+	keys := []lineKey{{Key: key, Version: sealed.text("KeyVersionId")}, {Key: other, Version: moved.text("KeyVersionId")}}
+	if l := h.lastLine(t, moved); !slices.Equal(l.Keys, keys) || !reflect.DeepEqual(l.SourceContext, want) || l.Context["customer"] != h.digest(t, "customer", "43") {
+		t.Error(l.Raw)
+	}
+	if l := h.lastLine(t, h.ok(t, "UpdateAlias", params{"AliasName": "alias/pay", "KeyId": other})); !slices.Equal(l.Keys, []lineKey{{Key: other}, {Key: key}}) {
+		t.Errorf("not both keys: %s", l.Raw)
+	}
+	made := h.ok(t, "CreateAccessKey", params{"UserName": h.newUser(t).user})
+	if l := h.lastLine(t, made); l.Made != made.text("AccessKey.AccessKeyId") {
+		t.Error(l.Raw)
+	}
+}
+
+func TestAReasonIsCutAtItsLimit(t *testing.T) {
+	h := newHarness(t, Limits{})
+	most := strings.Repeat("x", audit.MaxReasonBytes)
+	for reason, want := range map[string]string{most: most, most + "y": most + "…", most[1:] + "é": most[1:] + "…", "a\n\"}\x1b": "a\n\"}\x1b"} {
+		if l := h.lastLine(t, h.call(t, "ListKeys", params{"Reason": reason})); l.Reason != want {
+			t.Errorf("%.20q: %s", reason, l.Raw)
+		}
+	}
+}
+
+func TestABatchHasOneLineWithItsRows(t *testing.T) {
+	h := newHarness(t, Limits{})
+	p := rowScene("data-keys", nil)(t, h)
+	key, disabled := p["KeyId"], h.newKey(t)
+	old, first, off := sealed{h.encrypt(t, key, "x"), ``}, h.newestVersion(t, key), sealed{h.encrypt(t, disabled, "x"), ``}
+	h.ok(t, "CreateKeyVersion", params{"KeyId": key})
+	h.ok(t, "DisableKey", params{"KeyId": disabled})
+	public := batch.NewReader([]byte(p[rowsParam])).Bytes()
+	p[rowsParam] = string(append(batch.AppendBytes(nil, public), sealedBody(t, old, off, sealed{h.encrypt(t, key, "x"), ``}, old, sealed{old.blob, `{"a":"b"}`})...))
+	h.again = func() {} // which must not count twice
+	l := h.lastLine(t, h.ok(t, "ExportDataKeys", p))
+	for _, want := range []lineKey{{key, first, 2, 1}, {key, h.newestVersion(t, key), 1, 0}, {disabled, "", 0, 1}} {
+		if len(l.Keys) != 3 || !slices.Contains(l.Keys, want) || l.Context != nil || l.Params["To"] != testRegionID {
+			t.Errorf("no %v in %s", want, l.Raw)
+		}
+	}
+}
+
+func TestARepeatedRequestIsAStrangers(t *testing.T) {
+	h := newHarness(t, Limits{})
+	h.send(t, h.server, ways[0], h.requestWithNonce("once-only-0123456789", "ListKeys", nil))
+	if l := h.lastLine(t, h.send(t, h.server, ways[0], h.requestWithNonce("once-only-0123456789", "ListKeys", nil))); l.Outcome != wire.CodeSignatureNonceUsed || l.Who != "" {
+		t.Error(l.Raw)
+	}
+}
+
+func TestNothingIsAnsweredWithoutItsLine(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key := h.newKey(t)
+	blob := h.encrypt(t, key, "hello")
+	h.proposing = func(*storepb.Command) { _ = h.server.cfg.Audit.Abort() }
+	if r := h.call(t, "UpdateKeyDescription", params{"KeyId": key, "Description": "x"}); !strings.Contains(r.message(), "unknown") {
+		t.Errorf("a write that was done: %s", r.raw)
+	}
+	h.proposing = func(*storepb.Command) { t.Error("a command was sent without its line") }
+	h.fails(t, wire.CodeServiceUnavailableTemporary, "DisableKey", params{"KeyId": key})
+	if r := h.fails(t, wire.CodeServiceUnavailableTemporary, "Decrypt", params{"CiphertextBlob": blob}); strings.Contains(r.raw, "aGVsbG8") || h.server.Ready() == nil {
+		t.Errorf("%s, ready: %v", r.raw, h.server.Ready())
+	}
+}
+
+// Without a trail, the same calls allocate what they do with one.
+func TestLinesAllocateNothing(t *testing.T) {
+	if raceEnabled {
+		t.Skip("pools forget")
+	}
+	h, _, calls := usualCalls(t)
+	without := h.elsewhere(t, func(c *Config) { c.Audit = nil })
+	useNonces(t, h)
+	useNonces(t, without)
+	for action, p := range calls {
+		if on, off := leastAllocations(h, action, p), leastAllocations(without, action, p); on > off {
+			t.Errorf("%s: %v allocations, without a trail %v", action, on, off)
+		}
+	}
+}
+
+// BenchmarkTrail reports the server's CPU time for a call over loopback with its line, and without, as BenchmarkPolicies does. Each
+// line is a write of its own. Packing and checkpoints come too seldom for a median: the benchmark of a real server has them.
+func BenchmarkTrail(b *testing.B) {
+	on, _, calls := usualCalls(b)
+	off := on.elsewhere(b, func(c *Config) { c.Audit = nil })
+	off.server.nonces.PerKey, off.server.nonces.Total = DefaultNoncesPerKey, DefaultNoncesPerKey
+	compareCalls(b, "off", off, "on", on, calls)
+}
