@@ -252,3 +252,16 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} fails to write its backups or the list of destroyed keys"
           runbook_url: docs/runbooks/backups-fail.md
+      - alert: MeridianAuditFailing
+        expr: max by (job, instance) (meridian_audit_failing) == 1
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} can't write its audit trail, and refuses requests"
+          runbook_url: docs/runbooks/audit-trail.md
+      - alert: MeridianAuditGivesWay
+        expr: increase(meridian_audit_gave_way_total[10m]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} removes uses from its audit trail for want of room"
+          runbook_url: docs/runbooks/audit-trail.md

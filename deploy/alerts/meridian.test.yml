@@ -603,3 +603,27 @@ tests:
             exp_annotations:
               summary: a keeps refusing a caller that wants more than its share
               runbook_url: docs/runbooks/callers-throttled.md
+
+  - name: an audit trail that fails for a minute, and one that gives way
+    interval: 1m
+    input_series:
+      - { series: 'meridian_audit_failing{job="meridian", instance="n1", file="uses"}', values: "0 1x4" }
+      - { series: 'meridian_audit_failing{job="meridian", instance="n1", file="changes"}', values: "0 1x4" }
+      - { series: 'meridian_audit_failing{job="meridian", instance="n2", file="uses"}', values: "0 0 0 1 0" }
+      - { series: 'meridian_audit_gave_way_total{job="meridian", instance="n1"}', values: "7x4" }
+      - { series: 'meridian_audit_gave_way_total{job="meridian", instance="n2"}', values: "0 0 3 3 3" }
+    alert_rule_test:
+      - alertname: MeridianAuditFailing
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: page, job: meridian, instance: n1 }
+            exp_annotations:
+              summary: "n1 can't write its audit trail, and refuses requests"
+              runbook_url: docs/runbooks/audit-trail.md
+      - alertname: MeridianAuditGivesWay
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian, instance: n2 }
+            exp_annotations:
+              summary: "n2 removes uses from its audit trail for want of room"
+              runbook_url: docs/runbooks/audit-trail.md
