@@ -111,6 +111,7 @@ var explained = []struct{ line, actions string }{
 	{"audit search --key alias/a --since 24h", "SearchAuditTrail"},
 	{"audit tail --follow", "SearchAuditTrail"},
 	{"audit checkpoint", "GetAuditCheckpoints"},
+	{"audit verify JSON", "SearchAuditTrail"},
 	{"explain ID", "ExplainRefusal"},
 	{"status", "DescribeRegions"},
 	{"bench --actions Decrypt --signature v3", "CreateKey Encrypt Decrypt ScheduleKeyDeletion"},

@@ -12,6 +12,6 @@ func NewCommand() *cobra.Command {
 itself. The lines are chained by hashes, which signed checkpoints vouch for.`,
 		Example: "  meridian audit search --key alias/payments --since 24h",
 	}
-	c.AddCommand(newSearchCommand(), newTailCommand(), newCheckpointCommand())
+	c.AddCommand(newSearchCommand(), newTailCommand(), newCheckpointCommand(), newVerifyCommand())
 	return c
 }

@@ -5,5 +5,6 @@ func Results() map[string]any {
 	return map[string]any{
 		"audit search":     searchView{},
 		"audit checkpoint": checkpointsView{},
+		"audit verify":     verifyView{},
 	}
 }
