@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"path/filepath"
 	"slices"
@@ -52,13 +53,19 @@ type span struct {
 // scanner reads a node's folder for those who search.
 type scanner struct {
 	*Recorder
-	turn chan struct{}           // one at a time, so that searches take one processor at the most
-	ends map[trail.Stream]uint64 // of former chains, which take no more lines
+	turn  chan struct{}           // one at a time, so that searches take one processor at the most
+	ends  map[trail.Stream]uint64 // of former chains, which take no more lines
+	begun map[trail.Kind]unpacked // in which the last run has stopped: a file has many pages
+}
+
+type unpacked struct {
+	path string
+	text []byte
 }
 
 // answerReaders has the node answer searches, and who asks for checkpoints.
 func (r *Recorder) answerReaders() {
-	s := &scanner{Recorder: r, turn: make(chan struct{}, 1), ends: map[trail.Stream]uint64{}}
+	s := &scanner{Recorder: r, turn: make(chan struct{}, 1), ends: map[trail.Stream]uint64{}, begun: map[trail.Kind]unpacked{}}
 	r.node.SetMemory(topicLines, s.answer)
 	r.node.SetMemory(topicSigned, r.answerSigned)
 }
@@ -257,18 +264,27 @@ func (s *scan) pass(at *span, to uint64, why string, before time.Time) {
 	}
 }
 
+func (s *scan) read(kind trail.Kind, f trail.File) ([]byte, error) {
+	if begun := s.begun[kind]; begun.path == f.Path {
+		delete(s.begun, kind)
+		return begun.text, nil
+	}
+	return f.Read()
+}
+
 func (s *scan) file(at *span, f trail.File, last uint64) error {
-	text, err := f.Read()
+	text, err := s.read(at.Stream.Kind, f)
 	if errors.Is(err, fs.ErrNotExist) {
 		s.pass(at, last, GapRemoved, time.Time{})
 	} else if err != nil && !errors.Is(err, trail.ErrUnreadable) && !s.BestEffort { // it may be read another time
 		return err
 	}
 	s.scanned += len(text)
-	if known := bytes.Index(text, []byte(trail.ID(at.Stream, at.To)+`","time":"`)); known > 0 {
-		text = text[known:] // what is left of that line is none
+	known := 0
+	if at.To >= f.First { // what is left of that line is none
+		known = max(0, bytes.Index(text, fmt.Appendf(nil, `/%s/%d","time":"`, at.Stream.Kind, at.To)))
 	}
-	for raw := range bytes.Lines(text) {
+	for raw := range bytes.Lines(text[known:]) {
 		l, err := trail.ParseLine(raw)
 		if err != nil || l.Stream != at.Stream || l.Number <= at.To || l.Number > last || len(raw) > runBytes {
 			continue
@@ -276,6 +292,9 @@ func (s *scan) file(at *span, f trail.File, last uint64) error {
 		s.pass(at, l.Number-1, GapDamaged, l.Time)
 		wanted := s.Filter.matches(l)
 		if s.Reached, s.More = l.Time, len(s.Gaps) >= runGaps || wanted && len(s.Text)+len(raw) > runBytes; s.More {
+			if f.Packed() {
+				s.begun[at.Stream.Kind] = unpacked{f.Path, text}
+			}
 			return nil
 		}
 		if at.To = l.Number; wanted {

@@ -1,0 +1,97 @@
+package api
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// searches returns the requests of the lines that a search finds.
+func (h *harness) searches(t *testing.T, p params) (requests []string) {
+	t.Helper()
+	var answer struct{ Lines struct{ Line []string } }
+	if err := json.Unmarshal([]byte(h.ok(t, "SearchAuditTrail", with(p, "OnlyRequests", "true")).raw), &answer); err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range answer.Lines.Line {
+		var l struct{ Request string }
+		if err := json.Unmarshal([]byte(text), &l); err != nil {
+			t.Fatal(err)
+		}
+		requests = append(requests, l.Request)
+	}
+	return slices.Compact(requests)
+}
+
+func TestSearchesFindWhatTheyAskFor(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key, other, u := h.newKey(t), h.newKey(t), h.newUser(t, allow("kms:Decrypt kms:RecordReport", "*"))
+	h.ok(t, "CreateAlias", params{"KeyId": key, "AliasName": "alias/pay"})
+	h.ok(t, "CreateAlias", params{"KeyId": other, "AliasName": "alias/payments"})
+	id := func(r reply) string {
+		h.clock.advance(time.Second)
+		return r.text("RequestId")
+	}
+	h.clock.advance(time.Second)
+	since, context, digest := h.clock.now(), `{"app":"pay","customer":"42"}`, strings.Repeat("0f", 32)
+	sealed := h.ok(t, "Encrypt", params{"KeyId": "alias/pay", "Plaintext": "AA==", "EncryptionContext": context})
+	encrypt := id(sealed)
+	decrypt := id(u.ok(t, "Decrypt", params{"CiphertextBlob": sealed.text("CiphertextBlob"), "EncryptionContext": context}))
+	denied := id(u.fails(t, forbidden, "Encrypt", params{"KeyId": key, "Plaintext": "AA=="}))
+	second := id(h.ok(t, "Encrypt", params{"KeyId": "alias/payments", "Plaintext": "AA==", "EncryptionContext": `{"app":"pay","customer":"43"}`}))
+	deleted := id(h.ok(t, "DeleteAlias", params{"AliasName": "alias/payments"}))
+	recorded := id(u.ok(t, "RecordReport", params{"Digest": digest}))
+	until := h.clock.now()
+	for _, tc := range []struct {
+		p    params
+		want []string
+	}{
+		{params{"KeyId": "alias/pay"}, []string{encrypt, decrypt, denied}},
+		{params{"KeyId": kmsARN + "key/" + key, "ActionName": "Encrypt"}, []string{encrypt, denied}},
+		{params{"KeyId": "alias/payments"}, []string{second, deleted}},
+		{params{"Who": u.user}, []string{decrypt, denied, recorded}},
+		{params{"Who": u.accessKey, "Outcome": "OK"}, []string{decrypt, recorded}},
+		{params{"Who": "acs:ram::" + h.account + ":user/" + u.user, "File": "changes"}, []string{recorded}},
+		{params{"Who": "root", "File": "uses"}, []string{encrypt, second}},
+		{params{"Who": "meridian"}, nil},
+		{params{"Request": strings.ToUpper(decrypt)}, []string{decrypt}},
+		{params{"Outcome": "refused"}, []string{denied}},
+		{params{"EncryptionContext": `{"customer":"42"}`}, []string{encrypt, decrypt}},
+		{params{"EncryptionContext.app": "pay", "EncryptionContext.customer": "43"}, []string{second}},
+		{params{"EncryptionContext": `{"app":"42"}`}, nil},
+		{params{"ReportDigest": digest}, []string{recorded}},
+		{params{"ReportDigest": digest[:63]}, nil},
+		{params{"Until": since.Add(time.Second).Format(time.RFC3339Nano)}, []string{encrypt}},
+	} {
+		p := params{"Since": since.Format(time.RFC3339Nano), "Until": until.Format(time.RFC3339Nano)}
+		for name, value := range tc.p {
+			p[name] = value
+		}
+		if got := h.searches(t, p); !slices.Equal(got, tc.want) {
+			t.Errorf("%v: found %v, want %v", tc.p, got, tc.want)
+		}
+	}
+}
+
+func TestAuditActionsRefuse(t *testing.T) {
+	h := newHarness(t, Limits{})
+	for _, p := range []params{
+		{"Cursor": "x"}, {"Since": "24h"}, {"Until": "1969-12-31T23:59:59Z"}, {"Since": "9999-12-31T23:59:59-01:00"}, {"KeyId": "pay"}, {"KeyId": "alias/a b"},
+		{"EncryptionContext": "customer=42"},
+	} {
+		h.fails(t, "InvalidParameter", "SearchAuditTrail", p)
+	}
+	h.fails(t, "InvalidParameter.WrongRegion", "SearchAuditTrail", params{"KeyId": "acs:kms:elsewhere:1:alias/pay"})
+	h.fails(t, "Forbidden.ResourceNotFound", "SearchAuditTrail", params{"NodeId": "none"})
+	for _, digest := range []string{strings.Repeat("a", 63), strings.Repeat("a", 65), strings.Repeat("A", 64), "a" + strings.Repeat("x", 62) + "a"} {
+		h.fails(t, "InvalidParameter", "RecordReport", params{"Digest": digest})
+	}
+	u, without := h.newUser(t, allow("kms:*", "*")), h.elsewhere(t, func(c *Config) { c.Audit = nil })
+	for _, action := range []string{"SearchAuditTrail", "GetAuditCheckpoints"} {
+		u.fails(t, forbidden, action, nil)
+		without.fails(t, "UnsupportedOperation", action, nil)
+	}
+	without.fails(t, "UnsupportedOperation", "RecordReport", params{"Digest": strings.Repeat("a", 64)})
+}

@@ -1,0 +1,340 @@
+package audit
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"meridian/cluster/audit/trail"
+	"meridian/crypto"
+)
+
+func TestSearchMergesPagesOfAllNodesByTime(t *testing.T) {
+	r := newSearched(t, "a", "b", "c")
+	for range 8 {
+		r.write("a", trail.Uses, 5, 30<<10)
+		r.write("b", trail.Uses, 1, 150<<10)
+		r.write("c", trail.Uses, 3, 0) // which has all in its first answer
+		r.write("a", trail.Changes, 2, 40<<10)
+		r.write("c", trail.Changes, 1, 100<<10)
+	}
+	if !r.files("a", trail.Uses)[0].Packed() {
+		t.Fatal("nothing is packed")
+	}
+	f := r.finds(Query{}, r.written, 0)
+	if f.pages < 4 {
+		t.Errorf("%d pages", f.pages)
+	}
+	r.finds(Query{After: f.Next}, nil, 0)
+	r.finds(Query{Node: "b"}, of(r.written, "b"), 0)
+	if got := r.search(Query{Node: "c", Kind: trail.Changes}); len(got.requests) != 8 {
+		t.Errorf("changes of c: %v", got.requests)
+	}
+	if _, err := r.node("a").Search(t.Context(), Query{Node: "d"}); !errors.Is(err, ErrNoMember) {
+		t.Errorf("a node that is none: %v", err)
+	}
+}
+
+func of(requests []string, nodes ...string) []string {
+	return slices.DeleteFunc(slices.Clone(requests), func(r string) bool { return !slices.Contains(nodes, r[:1]) })
+}
+
+func TestAReaderGoesOnBehindEachLine(t *testing.T) {
+	r := newSearched(t, "a", "b")
+	for disk := range byte(2) {
+		r.write("a", trail.Uses, 3, 60<<10)
+		r.write("b", trail.Changes, 2, 0)
+		r.write("b", trail.Uses, 2, 150<<10)
+		r.start("b", r.node("b").dir, 2+disk)
+		r.start("a", r.node("a").dir, 1)
+	}
+	for i, cursor := range r.finds(Query{}, r.written, 0).cursors {
+		r.finds(Query{After: cursor}, r.written[i+1:], 0)
+	}
+}
+
+func TestAReaderFollowsWhileFilesArePacked(t *testing.T) {
+	r := newSearched(t, "a")
+	const count = 40
+	var writing sync.WaitGroup
+	defer writing.Wait()
+	writing.Go(func() {
+		for range count {
+			r.write("a", trail.Uses, 1, 40<<10)
+		}
+	})
+	var f found
+	var got []string
+	for len(got) < count && !t.Failed() {
+		if f = r.search(Query{After: f.Next}); len(f.Gaps)+len(f.Silent) > 0 {
+			t.Errorf("gaps %v, silent %v", f.Gaps, f.Silent)
+		}
+		got = append(got, f.requests...)
+	}
+	if writing.Wait(); !slices.Equal(got, r.written) {
+		t.Errorf("found %v", got)
+	}
+}
+
+func TestSearchByTime(t *testing.T) {
+	r := newSearched(t, "a")
+	var times []time.Time // before each line
+	for range 9 {
+		r.clock.Add(int64(400 * time.Millisecond))
+		times = append(times, r.now())
+		r.write("a", trail.Uses, 1, 30<<10)
+	}
+	for i, at := range times {
+		r.finds(Query{After: Cursor{Since: at}}, r.written[i:], 0)
+		r.finds(Query{Filter: Filter{Until: at}}, r.written[:i], 0)
+	}
+	end := r.finds(Query{After: Cursor{Since: r.now()}}, nil, 0).Next
+
+	// A clock that is set back hides nothing from who reads on, and stops nobody.
+	r.clock.Add(int64(-time.Hour))
+	r.write("a", trail.Uses, 12, 30<<10)
+	r.finds(Query{After: end}, r.written[9:], 0)
+	r.finds(Query{}, r.written, 0)
+	r.finds(Query{Filter: Filter{Until: times[0]}}, r.written[9:], 0)
+}
+
+func TestLinesOfANodeThatWasAwayComeLater(t *testing.T) {
+	r := newSearched(t, "a", "b")
+	r.write("b", trail.Uses, 2, 0)
+	first := r.finds(Query{}, r.written, 0)
+	r.node("b").away.Store(true)
+	last := r.search(Query{Last: 1})
+	r.write("b", trail.Uses, 2, 0)
+	r.write("a", trail.Uses, 1, 0)
+	var cursors []Cursor
+	for _, before := range []found{first, last} {
+		f := r.finds(Query{After: before.Next}, r.written[4:], 0)
+		if cursors = append(cursors, f.cursors[0]); !slices.Equal(f.Silent, []string{"b"}) {
+			t.Errorf("silent: %v", f.Silent)
+		}
+	}
+	r.node("b").away.Store(false)
+	for _, cursor := range cursors {
+		if f := r.finds(Query{After: cursor}, r.written[2:4], 0); len(f.Silent) > 0 || !f.Next.Since.IsZero() {
+			t.Errorf("silent: %v; cursor: %s", f.Silent, f.Next)
+		}
+	}
+}
+
+func TestACursorFollowsTheMembers(t *testing.T) {
+	r := newSearched(t, "a", "b", "c")
+	r.write("b", trail.Uses, 1, 0)
+	r.write("c", trail.Uses, 1, 0)
+	cursor := r.finds(Query{}, r.written, 0).Next
+	r.write("b", trail.Uses, 2, 0)
+	lost, left := trail.Stream{Chain: r.node("b").trail.Chain(), Kind: trail.Uses}, r.node("c").trail.Chain()
+	r.node("b").Publish(t.Context())
+	r.start("b", t.TempDir(), 2)
+	r.remove("c")
+	r.start("d", t.TempDir(), 1)
+	r.write("b", trail.Uses, 1, 0)
+	r.write("d", trail.Changes, 1, 0)
+
+	f := r.search(Query{After: cursor})
+	if !slices.Equal(f.requests, r.written[4:]) || strings.Contains(f.Next.String(), lost.Chain) {
+		t.Errorf("found %v, up to %s", f.requests, f.Next)
+	}
+	if !slices.ContainsFunc(f.Gaps, func(g Gap) bool {
+		return g.Stream == lost && g.Why == GapGone && g.From == cursor.Lines[lost]+1 && g.To > g.From
+	}) {
+		t.Errorf("gaps: %v", f.Gaps)
+	}
+	// A stranger may be a member that this node has not heard of.
+	for _, tc := range []struct {
+		later            time.Duration
+		leaderless, kept bool
+	}{{0, false, true}, {newcomerTime, true, true}, {0, false, false}} {
+		r.clock.Add(int64(tc.later))
+		r.leaderless.Store(tc.leaderless)
+		if next := r.search(Query{After: f.Next}).Next; strings.Contains(next.String(), left) != tc.kept {
+			t.Errorf("%+v: %s", tc, next)
+		}
+	}
+}
+
+func TestLinesThatAreNotThereAreNamed(t *testing.T) {
+	r := newSearched(t, "a")
+	r.write("a", trail.Uses, 11, 45<<10) // two to a file
+	r.write("a", trail.Uses, 2, 0)
+	whole, files := r.finds(Query{}, r.written, 0), r.files("a", trail.Uses)
+	r.must(os.Remove(files[0].Path))
+	r.must(os.Remove(files[2].Path))
+	r.must(os.WriteFile(files[3].Path, []byte("no zstd"), 0o600))
+	r.change(files[5], `"a-11"`, `"a-99"`)
+	f := r.search(Query{Kind: trail.Uses})
+	if want := []string{"a-2", "a-3", "a-8", "a-9", "a-10", "a-12"}; !slices.Equal(f.requests, want) {
+		t.Errorf("found %v, want %v", f.requests, want)
+	}
+	stream := trail.Stream{Chain: r.node("a").trail.Chain(), Kind: trail.Uses}
+	changed := whole.cursors[11].Lines[stream]
+	want := fmt.Sprintf("removed 1-%d damaged %d-%d damaged %d-%d damaged %d-%[6]d ",
+		files[1].First-1, files[2].First, files[3].First-1, files[3].First, files[4].First-1, changed)
+	got := ""
+	for _, g := range f.Gaps {
+		got += fmt.Sprintf("%s %d-%d ", g.Why, g.From, g.To)
+	}
+	if got != want {
+		t.Errorf("gaps are %s, want %s", got, want)
+	}
+	r.finds(Query{After: f.Next, Kind: trail.Uses}, nil, 0)
+
+	f.Next.Lines[stream] += 1000
+	if ahead := r.finds(Query{After: f.Next, Kind: trail.Uses}, nil, 1); ahead.Gaps[0].Why != GapWentBack || ahead.Next.Lines[stream] >= 1000 {
+		t.Errorf("a cursor that is ahead: %v, %s", ahead.Gaps, ahead.Next)
+	}
+}
+
+func TestEachOfManyGapsIsNamedOnce(t *testing.T) {
+	r := newSearched(t, "a")
+	var whole []string
+	for range runGaps + 1 {
+		r.write("a", trail.Uses, 1, 1)
+		r.write("a", trail.Uses, 1, 0)
+		whole = append(whole, r.written[len(r.written)-1])
+	}
+	r.change(r.files("a", trail.Uses)[0], `"x"`, `"y"`)
+	if f := r.finds(Query{}, whole, runGaps+1); f.pages != 2 {
+		t.Errorf("%d pages", f.pages)
+	}
+}
+
+func TestAShipperGetsOnlyWhatIsSynced(t *testing.T) {
+	r := newSearched(t, "a")
+	r.write("a", trail.Uses, 2, 0)
+	r.node("a").Publish(t.Context())
+	r.write("a", trail.Uses, 1, 0)
+	r.must(r.node("a").Abort()) // now no sync works
+	r.finds(Query{}, r.written[:2], 0)
+	r.finds(Query{BestEffort: true}, r.written, 0)
+}
+
+func TestAShipperWaitsForAFileThatCantBeRead(t *testing.T) {
+	r := newSearched(t, "a")
+	r.write("a", trail.Uses, 3, 45<<10)
+	path := r.files("a", trail.Uses)[0].Path
+	r.must(os.Remove(path))
+	r.must(os.Symlink(filepath.Base(path), path))
+	if f := r.finds(Query{}, nil, 0); !slices.Equal(f.Silent, []string{"a"}) {
+		t.Errorf("silent: %v", f.Silent)
+	}
+	r.finds(Query{BestEffort: true}, r.written[2:], 1)
+}
+
+// Users choose the names in a context, and the texts of reasons.
+func TestFiltersAreNotFooled(t *testing.T) {
+	r := newSearched(t, "a")
+	context, err := crypto.ParseContext([]byte(`{"a":"","key":"k","outcome":"OK","refused":"1","x\"action":"Decrypt"}`))
+	r.must(err)
+	for _, one := range []struct {
+		Record
+		outcome string
+	}{
+		{Record{RequestID: "sly", Context: context, Reason: `","action":"Decrypt","outcome":"Denied",,"refused":1`}, OutcomeOK},
+		{Record{RequestID: "denied", Action: "Decrypt", Context: context}, "Denied"},
+		{Record{RequestID: "rows", Batch: true, Keys: []Use{{Rows: 1}, {Refused: 1}}, Context: context}, OutcomeOK},
+		{Record{RequestID: "unknown", Unknown: true}, OutcomeOK},
+	} {
+		one.Who = "somebody"
+		r.node("a").Describe(&one.Record)
+		r.must(r.node("a").Conclude(&one.Record, one.outcome, 0))
+	}
+	r.must(r.node("a").begin(&Record{RequestID: "begun", Context: context}, commandID{change: "Any"}))
+	for outcome, want := range map[string][]string{"ok": {"sly", "rows"}, "Denied": {"denied"}, OutcomeRefused: {"denied", "rows"}, OutcomeUnknown: {"unknown"}} {
+		r.finds(Query{Filter: Filter{Outcome: outcome}}, want, 0)
+	}
+	r.finds(Query{Filter: Filter{Members: [][]string{{Member("action", "Decrypt")}}}}, []string{"denied"}, 0)
+}
+
+func TestCheckpointsOfAllMembers(t *testing.T) {
+	r := newSearched(t, "a", "b", "c")
+	former, gone := r.node("a").trail.Chain(), r.node("c").trail.Chain()
+	r.node("c").Publish(t.Context())
+	r.start("a", r.node("a").dir, 2)
+	r.start("c", t.TempDir(), 2).Publish(t.Context())
+	r.node("c").away.Store(true)
+	r.write("b", trail.Uses, 3, 0)
+	stream, lines, err := r.node("b").trail.Sync(trail.Uses)
+	r.must(err)
+	all, silent := r.node("a").Checkpoints(t.Context())
+	var chains []string
+	for _, c := range all {
+		if chains = append(chains, c.Stream.Chain); c.Stream == stream && c.Lines < lines {
+			t.Errorf("%d of %d lines are signed", c.Lines, lines)
+		}
+	}
+	want := []string{former, r.node("a").trail.Chain(), stream.Chain, r.node("c").trail.Chain()}
+	if len(all) != 2*len(want) || !slices.Equal(slices.Compact(chains), want) || !slices.Equal(silent, []string{"c"}) {
+		t.Errorf("checkpoints of %v, silent %v; want %v and not %s", chains, silent, want, gone)
+	}
+}
+
+func TestCursorTexts(t *testing.T) {
+	const chain = "a.00000001.mjk0"
+	long := func(n int) string { return strings.Repeat("a", n-len(chain+":1:2")) + chain + ":1:2" }
+	for text, ok := range map[string]bool{
+		"": true, chain + ":0:7": true, chain + "::7,b" + chain + ":1:,since=2026-12-25T08:00:00.000000Z": true, long(MaxCursorBytes): true,
+		long(MaxCursorBytes + 1): false, chain + ":1": false, chain + ":1:-2": false, chain + ":1:2,": false, "../x:1:2": false, "since=today": false,
+		chain + ":1:2," + chain + ":3:4": false, chain + "/uses/7": false,
+	} {
+		if _, err := ParseCursor(text); (err == nil) != ok {
+			t.Errorf("%.80q: %v", text, err)
+		}
+	}
+}
+
+// FuzzSearchMessages gives a text to all that reads what a caller or another node has sent.
+func FuzzSearchMessages(f *testing.F) {
+	f.Add("a.00000001.mjk0:1:2,since=2026-12-25T08:00:00.000000Z")
+	f.Add(`[{"Text":"e30K","Spans":[{"Stream":{"Chain":"a","Kind":"uses"},"To":2}],"More":true,"Gaps":[{"To":1}]}]`)
+	f.Add(`{"Chains":["a"],"Checkpoints":"a\n1\n\n— r x\n"}`)
+	f.Fuzz(func(t *testing.T, text string) {
+		if c, err := ParseCursor(text); err == nil && c.String() != text {
+			t.Errorf("%q is read as %q", text, c)
+		}
+		if runs, err := parseRuns([]byte(text)); err == nil {
+			new(Page).merge(runs)
+		}
+		_, _ = parseSigned([]byte(text))
+		hasOutcome([]byte(text), OutcomeRefused)
+	})
+}
+
+// BenchmarkSearch goes through 100 MB of packed lines, for none of them and for all.
+func BenchmarkSearch(b *testing.B) {
+	r := newSearched(b)
+	r.fileBytes = 4 << 20
+	n := r.start("a", b.TempDir(), 1)
+	context, err := crypto.ParseContext([]byte(`{"customer":"42"}`))
+	r.must(err)
+	size := 0
+	for i := 0; size < 100e6; i++ {
+		record := Record{RequestID: fmt.Sprintf("%036d", i), Action: "Decrypt", Who: "acs:ram::100000000000001:user/app", AccessKeyID: "LTAI0123456789abcdefghij",
+			From: "127.0.0.1:57260", Keys: []Use{{Key: crypto.KeyID{1}, Version: crypto.VersionID{1}}}, Context: context}
+		n.Describe(&record)
+		r.must(n.Conclude(&record, OutcomeOK, time.Millisecond))
+		size += len(record.line) + 160
+	}
+	r.files("a", trail.Uses)
+	for name, action := range map[string]string{"none": "Encrypt", "all": "Decrypt"} {
+		b.Run(name, func(b *testing.B) {
+			b.SetBytes(int64(size))
+			for b.Loop() {
+				for p := (&Page{More: true}); p.More; {
+					p, err = n.Search(b.Context(), Query{After: p.Next, Filter: Filter{Members: [][]string{{Member("action", action)}}}})
+					r.must(err)
+				}
+			}
+		})
+	}
+}
