@@ -161,7 +161,7 @@ func (r *reading) missing(gap span) {
 // judgeNames names the files that begin with another line than they say, unless a fault of that line is why.
 func (r *reading) judgeNames() {
 	wholeFile := func(f Finding) bool {
-		return f.Kind == Moved && slices.ContainsFunc(r.files, func(in file) bool { return in.holds == span{f.First, f.Last} && f.First < f.Last })
+		return f.Kind == Moved && slices.ContainsFunc(r.files, func(in file) bool { return in.holds == span{f.First, f.Last} })
 	}
 	var misnamed []file
 	for _, f := range r.files {

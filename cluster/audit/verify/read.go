@@ -73,7 +73,9 @@ func (v *verifier) read(ctx context.Context, c *chain, kind trail.Kind) (*readin
 		if err != nil {
 			return nil, err
 		}
-		v.gatherRemovals(s)
+		if len(files) == 0 || files[0].First > 1 && v.signed.streams[s].removalIn(span{files[0].First - 1, files[0].First - 1}) == nil {
+			v.gatherRemovals(s)
+		}
 		r := &reading{verifier: v, chain: c, stream: s, marks: v.signed.streams[s], matches: map[*mark]bool{}, times: map[uint64]time.Time{}}
 		r.due = r.lastDue()
 		if err := r.readFiles(ctx, files, n < maxReadings); !errors.Is(err, fs.ErrNotExist) {

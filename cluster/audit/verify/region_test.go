@@ -1,0 +1,192 @@
+package verify
+
+import (
+	"bytes"
+	"fmt"
+	"hash/crc32"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/klauspost/compress/zstd"
+
+	"meridian/cluster/audit/trail"
+)
+
+var nodes = []string{"n1", "n2", "n3"}
+
+// reportDigest is that of the line "report".
+const reportDigest = "331d26d6d8f862e46ba900811be8a7a1e4dbaa229b14c99becfd5e5151490d95"
+
+func must[T any](v T, err error) T {
+	check(err)
+	return v
+}
+
+// check is for what sets a test up.
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+// region writes trails as nodes do. Two that do the same write the same bytes.
+type region struct {
+	dir    string
+	now    time.Time
+	key    *trail.Key
+	boot   string
+	trails map[string]*trail.Trail
+	kept   [][]trail.Checkpoint // by an auditor, after each round
+}
+
+func newRegion(dir string, seed byte) *region {
+	r := &region{dir: dir, now: time.Date(2026, 12, 1, 8, 0, 0, 0, time.UTC), boot: "first", trails: map[string]*trail.Trail{}}
+	r.key = must(trail.NewKey("cn-test", bytes.Repeat([]byte{seed}, 32)))
+	for _, node := range nodes {
+		r.open(node, 1)
+	}
+	return r
+}
+
+func (r *region) open(node string, disk byte) {
+	r.trails[node] = must(trail.Open(trail.Config{
+		Dir: filepath.Join(r.dir, node), Node: node, Incarnation: []byte{disk, 0, 0, 0}, KeepChanges: trail.MinKeepChanges, FileBytes: 2500, Boot: r.boot,
+		Key: func() *trail.Key { return r.key }, Members: func() []string { return nodes }, Now: func() time.Time { return r.now },
+		Free: func(string) (uint64, error) { return 1 << 40, nil },
+	}))
+}
+
+func request(who string) trail.Members { return trail.Members{}.Event("request").Text("who", who) }
+
+// round has each node write a line of each kind, sign, and tell the others.
+func (r *region) round(whoAtN1 string) {
+	r.now = r.now.Add(time.Minute)
+	var signed []trail.Checkpoint
+	for _, node := range nodes {
+		t, who := r.trails[node], "alice"
+		if node == "n1" {
+			who = whoAtN1
+		}
+		check(t.Write(trail.Changes, request(who)))
+		check(t.Write(trail.Uses, request("alice")))
+		check(t.Checkpoint())
+		signed = append(signed, slices.DeleteFunc(t.Held(), func(c trail.Checkpoint) bool { return c.Stream.Chain != t.Chain() })...)
+	}
+	for _, t := range r.trails {
+		check(t.Hold(signed))
+		check(t.Tend())
+	}
+	r.kept = append(r.kept, signed)
+}
+
+// group writes lines at once: they wait while the next file can't be begun.
+func (r *region) group(node string) {
+	t := r.trails[node]
+	dir := filepath.Join(t.Dir(), t.Chain())
+	check(os.Rename(dir, dir+"-away"))
+	for t.Owe(trail.Uses, request(strings.Repeat("b", 1500))) == nil {
+	}
+	for range 2 {
+		if t.Owe(trail.Uses, request("carol")) == nil {
+			panic("a line is written without a folder")
+		}
+	}
+	check(os.Rename(dir+"-away", dir))
+	check(t.Tend())
+}
+
+func (r *region) close() *region {
+	for _, t := range r.trails {
+		check(t.Close())
+	}
+	return r
+}
+
+// story has packed files, a group of three lines on n2, a report on n3, and a removal on n3. One change on n1 is by who.
+// It is moved out of the folder in which it was written, whose name a line has.
+func story(t testing.TB, dir string, seed byte, who string) *region {
+	defer func() { check(os.RemoveAll(dir)) }()
+	r := newRegion(dir, seed)
+	r.round("alice")
+	r.now = r.now.Add(72 * time.Hour)
+	r.group("n2")
+	ended := trail.Members{}.Event("ended").Text("action", "RecordReport").Text("who", "dora")
+	ended = append(append(ended.Name("params"), '{').Text("Digest", reportDigest), '}')
+	check(r.trails["n3"].Write(trail.Changes, slices.Clone(ended).Text("outcome", "Forbidden")))
+	check(r.trails["n3"].Write(trail.Changes, ended.Text("outcome", "OK")))
+	r.round(who)
+	check(r.trails["n3"].Trim(r.now))
+	r.round("alice")
+	return r.close().copy(t)
+}
+
+func (r *region) chainDir(node string) string {
+	return filepath.Join(r.dir, node, r.trails[node].Chain())
+}
+
+func (r *region) stream(node string, kind trail.Kind) string {
+	return trail.Stream{Chain: r.trails[node].Chain(), Kind: kind}.String()
+}
+
+func (r *region) files(node string, kind trail.Kind) []trail.File {
+	return must(trail.Files(r.chainDir(node), kind))
+}
+
+// verify takes the checkpoints of some rounds, counted from 0.
+func (r *region) verify(rounds ...int) *Result {
+	o := Options{Reports: []string{reportDigest}}
+	for _, round := range rounds {
+		o.Checkpoints = append(o.Checkpoints, r.kept[round]...)
+	}
+	return verifyFolders(o, r.dir)
+}
+
+// copy is one that a test may spoil.
+func (r *region) copy(t testing.TB) *region {
+	c := *r
+	c.dir = t.TempDir()
+	check(os.CopyFS(c.dir, os.DirFS(r.dir)))
+	return &c
+}
+
+func linesOf(f trail.File) [][]byte { return slices.Collect(bytes.Lines(must(f.Read()))) }
+
+var packer = must(zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1)))
+
+func writeLines(f trail.File, lines ...[]byte) {
+	text := slices.Concat(lines...)
+	if f.Packed() {
+		text = packer.EncodeAll(text, nil)
+	}
+	check(os.WriteFile(f.Path, text, 0o600))
+}
+
+// withCRC makes the sum of a line anew.
+func withCRC(line []byte) []byte {
+	text := line[:bytes.LastIndex(line, []byte(`,"crc":"`))]
+	return fmt.Appendf(nil, `%s,"crc":"%08x"}`+"\n", text, crc32.Checksum(text, crc32.MakeTable(crc32.Castagnoli)))
+}
+
+// rehash edits the lines of a stream that begins with line 1, and makes sums and hashes anew.
+func rehash(files []trail.File, edit func(number uint64, line []byte) []byte) {
+	var hash trail.Hash
+	var group []byte
+	for _, f := range files {
+		lines := linesOf(f)
+		for i := range lines {
+			lines[i] = withCRC(edit(f.First+uint64(i), lines[i]))
+			l := must(trail.ParseLine(lines[i]))
+			if l.Hashed == 0 {
+				group = append(group, lines[i]...)
+				continue
+			}
+			hash, group = trail.GroupHash(hash, append(group, lines[i][:l.Hashed]...)), nil
+			lines[i] = withCRC(bytes.Replace(lines[i], []byte(`"hash":"`+l.Hash.String()), []byte(`"hash":"`+hash.String()), 1))
+		}
+		writeLines(f, lines...)
+	}
+}
