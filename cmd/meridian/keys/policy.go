@@ -99,7 +99,7 @@ func putKeyPolicy(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, ref,
 	}
 	k, seen := cli.Key{ID: ref}, change{}
 	if cli.IsAliasRef(ref) || f.Looks(s) {
-		described, err := possible(ctx, s, ref, "put policy", "PendingDeletion")
+		described, err := s.Describe(ctx, ref)
 		if err == nil {
 			k = described
 		} else if cli.IsAliasRef(ref) || f.DryRun || !cli.Forbidden(err) { // who may set the policy need not be allowed to see the key
@@ -124,6 +124,9 @@ func putKeyPolicy(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, ref,
 }
 
 func confirmKeyPolicy(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, k cli.Key, ref, policy string) (seen change, err error) {
+	if err := cli.RefuseStates(k, "put policy", "PendingDeletion"); err != nil {
+		return seen, err
+	}
 	if err := f.LookAt(ctx, s, &k); err != nil {
 		return seen, err
 	}
