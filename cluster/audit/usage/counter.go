@@ -95,7 +95,7 @@ func Open(cfg Config) *Counter {
 	if cfg.Path != "" {
 		c.complain(c.load())
 	}
-	if !cfg.First && (c.head.closedBy == 0 || c.head.closedBy+1 != cfg.Process) {
+	if first := cfg.First && c.onDisk == nil; !first && (c.head.closedBy == 0 || c.head.closedBy+1 != cfg.Process) {
 		c.noteGap()
 	}
 	if c.head.closedBy = 0; cfg.Path != "" {

@@ -28,6 +28,7 @@ type Report struct {
 	Silent []string
 
 	versions rows
+	removed  uint64 // nodes that Since allows for
 }
 
 // LastUse is zero for a version of which none is known.
@@ -48,6 +49,11 @@ func Gather(ctx context.Context, region Region, q Question) (*Report, error) {
 	r := merge(recalled)
 	// Afterwards, for a node may have left meanwhile.
 	return r, region.ReadWith(ctx, cluster.ReadOptions{}, func(v *store.View) error {
+		if removed, err := countRemoved(v); err != nil {
+			return err
+		} else if removed > r.removed && v.LastStamp().After(r.Since) {
+			r.Since = v.LastStamp()
+		}
 		roster, err := v.Roster()
 		for _, s := range roster.GetSeats() {
 			asked := slices.ContainsFunc(recalled, func(a cluster.Recalled) bool { return a.Node == s.Id })
@@ -65,7 +71,6 @@ func Gather(ctx context.Context, region Region, q Question) (*Report, error) {
 func merge(recalled []cluster.Recalled) *Report {
 	r, s := new(Report), newSums()
 	var since, left int64
-	var removed uint64
 	for _, said := range recalled {
 		var a answer
 		if said.Err != nil || json.Unmarshal(said.Answer, &a) != nil {
@@ -73,8 +78,8 @@ func merge(recalled []cluster.Recalled) *Report {
 			continue
 		}
 		// A node that was away, or joined later, has noticed a removal late: the first to notice the last one counts.
-		if a.Removed > removed || a.Removed == removed && a.Left < left {
-			removed, left = a.Removed, a.Left
+		if a.Removed > r.removed || a.Removed == r.removed && a.Left < left {
+			r.removed, left = a.Removed, a.Left
 		}
 		since, s.truncated = max(since, a.Since), s.truncated || a.Truncated
 		for _, u := range a.Uses {

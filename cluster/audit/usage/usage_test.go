@@ -38,6 +38,7 @@ type region struct {
 	index uint64
 	now   time.Time
 	nodes []*node
+	asked func() // runs when all have answered
 }
 
 type node struct {
@@ -131,6 +132,9 @@ func (r *region) Recall(ctx context.Context, _ cluster.Topic, question []byte) (
 			answer, err = nil, errors.New("away")
 		}
 		all = append(all, cluster.Recalled{Node: fmt.Sprint("n", i), Answer: answer, Err: err})
+	}
+	if r.asked != nil {
+		r.asked()
 	}
 	return all
 }
@@ -230,7 +234,8 @@ func TestANodeThatLeavesTakesItsCounts(t *testing.T) {
 	if report := r.want("", always); !slices.Equal(report.Silent, []string{"old"}) {
 		t.Errorf("%+v", report)
 	}
-	r.seat(2, storepb.Seat_REMOVED)
+	r.asked = func() { r.asked = nil; r.seat(2, storepb.Seat_REMOVED) }
+	r.want("", began)
 	must(t, r.nodes[0].tend(t.Context()))
 	r.now = r.now.Add(day)
 	r.join() // which notices it only now

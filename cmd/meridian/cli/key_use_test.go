@@ -1,0 +1,62 @@
+package cli
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/client"
+	"meridian/crypto"
+)
+
+// answering is a session with a node that has one answer.
+func answering(t *testing.T, status int, answer string) *Session {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(status)
+		if _, err := io.WriteString(w, answer); err != nil {
+			t.Error(err)
+		}
+	}))
+	t.Cleanup(node.Close)
+	target := &Target{Config: client.Config{Endpoints: []string{node.URL}, AccessKeyID: "someone", Secret: crypto.Secret("secret")}}
+	s, err := new(Session).With(target)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { s.Client.Close() })
+	return s
+}
+
+func TestAPreviewSaysNoMoreThanIsKnown(t *testing.T) {
+	callers := func(n int) string {
+		return `{"Callers":{"Caller":[` + strings.Repeat(`{"Principal":"acs:ram::1:user/a\u001b","Calls":1200},`, n-1) + `{"Principal":"acs:ram::1:root"}]}}`
+	}
+	for _, tt := range []struct {
+		status       int
+		answer, want string
+	}{
+		{200, `{"NeverUsed":true}`, "last used never callers 30 d none policies none names it"},
+		{200, `{"KnownSince":"2019-01-01T00:00:00Z","LastUsedDate":"9999-01-01T00:00:00Z"}`, "last used 9999-01-01T00:00:00Z callers 30 d none policies"},
+		{200, `{"KnownSince":"2021-01-01T00:00:00Z"}`, "no use known since 2021-01-01T00:00:00Z callers 30 d none not counted some uses before 2021"},
+		{200, `{"KnownSince":"9999-01-01T00:00:00Z"}`, "callers 30 d none known not counted some uses before 9999"},
+		{200, `{"SilentNodes":{"NodeId":["hz-2"]}}`, "last used no use known callers 30 d none known not counted uses on hz-2"},
+		{200, `{"Calls":2,"Withheld":{"Permission":["ram:ListPolicies"]}}`, "callers 30 d 2 calls not shown what takes ram:ListPolicies"},
+		{200, callers(shownAtMost), `a\u001b: 1 200 calls, the last root: 0 calls, the last policies`},
+		{200, callers(shownAtMost + 1), "the last and 1 more"},
+		{404, `{"Code":"InvalidAction.NotFound","Message":"No."}`, "last used not known: the node that answered can't tell"},
+		{403, `{"Code":"Forbidden.NoPermission","Message":"You may not."}`, "last used not known: "},
+	} {
+		k := Key{ID: "id", Created: "2020-01-01T00:00:00Z"}
+		var err error
+		if k.Use, err = answering(t, tt.status, tt.answer).UseOf(t.Context(), k, true); err != nil {
+			t.Fatal(err)
+		}
+		var shown strings.Builder
+		if k.Preview(&shown, "alias/a"); !strings.Contains(strings.Join(strings.Fields(shown.String()), " "), tt.want) {
+			t.Errorf("%s: want %q in\n%s", tt.answer, tt.want, &shown)
+		}
+	}
+}
