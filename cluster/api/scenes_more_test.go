@@ -102,8 +102,8 @@ var moreScenes = map[string]scene{
 	"TagDataKeys": rowScene("tags", func(tb testing.TB, message []byte, _ string, row sealed) []byte {
 		return append(batch.AppendMessage(nil, message), sealedBody(tb, row)...)
 	}),
-	"SearchAuditTrail": func(tb testing.TB, h *harness) params {
-		return params{"KeyId": h.newKey(tb), "Who": "root", "Since": "2026-01-01T00:00:00Z"}
+	"SearchAuditTrail": func(testing.TB, *harness) params { // without a key: the permission is on the whole trail
+		return params{"Who": "root", "Since": "2026-01-01T00:00:00Z"}
 	},
 	"RecordReport":         func(testing.TB, *harness) params { return params{"Digest": strings.Repeat("0f", 32)} },
 	"GetAuditCheckpoints":  emptyScene,
