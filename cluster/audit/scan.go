@@ -18,7 +18,7 @@ import (
 
 const topicLines cluster.Topic = "audit lines"
 
-// What a node does for one question, in each kind. Two runs fit into a message, in Base64.
+// What a node does for one question, in each kind. Two runs fit into a message.
 const (
 	runBytes  = 320 << 10
 	runGaps   = 100
@@ -37,7 +37,7 @@ type scanQuestion struct {
 
 // run is what a node has found in the streams of one kind, chain after chain.
 type run struct {
-	Text    []byte // the lines
+	Text    []byte `json:"-"` // the lines
 	Spans   []span // of each chain, also of those that it has not come to
 	Gaps    []Gap
 	More    bool
@@ -99,7 +99,16 @@ func (s *scanner) answer(ctx context.Context, question []byte) ([]byte, error) {
 			runs = append(runs, sc.run)
 		}
 	}
-	return json.Marshal(runs)
+	return formatRuns(runs)
+}
+
+// formatRuns is JSON, and then each text behind a zero, which no line has. Decoding them would cost as much as all else.
+func formatRuns(runs []run) ([]byte, error) {
+	answer, err := json.Marshal(runs)
+	for _, run := range runs {
+		answer = append(append(answer, 0), run.Text...)
+	}
+	return answer, err
 }
 
 // ownChains are those of the folder, without copies of what another member writes.

@@ -162,12 +162,16 @@ type foundLine struct {
 
 func parseRuns(answer []byte) (all []*merging, err error) {
 	var runs []run
-	if err := json.Unmarshal(answer, &runs); err != nil {
+	parts := bytes.Split(answer, []byte{0})
+	if err := json.Unmarshal(parts[0], &runs); err != nil {
 		return nil, err
 	}
-	for _, run := range runs {
+	if len(parts) != 1+len(runs) {
+		return nil, trail.ErrCut
+	}
+	for i, run := range runs {
 		m := &merging{run: run}
-		for raw := range bytes.Lines(run.Text) {
+		for raw := range bytes.Lines(parts[1+i]) {
 			l, err := trail.ParseLine(raw)
 			if err != nil {
 				return nil, err

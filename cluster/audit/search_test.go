@@ -296,7 +296,7 @@ func TestCursorTexts(t *testing.T) {
 // FuzzSearchMessages gives a text to all that reads what a caller or another node has sent.
 func FuzzSearchMessages(f *testing.F) {
 	f.Add("a.00000001.mjk0:1:2,since=2026-12-25T08:00:00.000000Z")
-	f.Add(`[{"Text":"e30K","Spans":[{"Stream":{"Chain":"a","Kind":"uses"},"To":2}],"More":true,"Gaps":[{"To":1}]}]`)
+	f.Add(`[{"Spans":[{"Stream":{"Chain":"a","Kind":"uses"},"To":2}],"More":true,"Gaps":[{"To":1}]}]` + "\x00")
 	f.Add(`{"Chains":["a"],"Checkpoints":"a\n1\n\n— r x\n"}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		if c, err := ParseCursor(text); err == nil && c.String() != text {
