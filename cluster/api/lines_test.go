@@ -79,7 +79,9 @@ func checkSubject(t *testing.T, a *actions.Action, p params, r reply, l line) {
 	if onKey && a.Kind == actions.KindCrypto && !strings.Contains(l.Raw, `"version":"`+r.text("KeyVersionId")) {
 		t.Errorf("no version in %s", l.Raw)
 	}
-	named := func(s actions.ParamSpec) bool { return slices.Contains([]string{"UserName", "PolicyName", "AliasName"}, s.Name) }
+	named := func(s actions.ParamSpec) bool {
+		return slices.Contains([]string{"UserName", "PolicyName", "AliasName"}, s.Name)
+	}
 	for _, spec := range a.Params {
 		if value := p[spec.Name]; named(spec) && value != "" && !strings.Contains(l.Raw, `"`+value+`"`) {
 			t.Errorf("no %s in %s", spec.Name, l.Raw)

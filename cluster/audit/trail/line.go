@@ -133,13 +133,26 @@ func ParseID(id string) (s Stream, number uint64, ok bool) {
 	return s, number, ok && err == nil && number > 0
 }
 
-// appendHead begins a line; its body comes next.
-func appendHead(b []byte, s Stream, node string, number uint64, now time.Time) []byte {
-	b = append(append(b, lineOpening...), s.Chain...)
-	b = append(append(append(b, '/'), s.Kind...), '/')
-	b = strconv.AppendUint(b, number, 10)
-	b = now.UTC().AppendFormat(append(b, timeOpening...), TimeLayout)
-	return append(append(append(b, nodeOpening...), node...), `",`...)
+// head begins the lines of a stream. What stays the same for a second is formatted once.
+type head struct {
+	stream Stream
+	node   string
+	second int64
+	time   []byte // from the end of the id to that second
+}
+
+// appendTo begins a line; its body comes next.
+func (h *head) appendTo(b []byte, number uint64, now time.Time) []byte {
+	if now.Unix() != h.second || h.time == nil {
+		h.second, h.time = now.Unix(), now.UTC().AppendFormat(append(h.time[:0], timeOpening...), "2006-01-02T15:04:05")
+	}
+	b = append(append(b, lineOpening...), h.stream.Chain...)
+	b = append(append(append(b, '/'), h.stream.Kind...), '/')
+	b = append(strconv.AppendUint(b, number, 10), h.time...)
+	dot := len(b)
+	b = strconv.AppendInt(b, 1e6+int64(now.Nanosecond()/1e3), 10) // with its zeros
+	b[dot] = '.'
+	return append(append(append(b, "Z"+nodeOpening...), h.node...), `",`...)
 }
 
 func appendHash(b []byte, h Hash) []byte {

@@ -18,7 +18,7 @@ const goldenLine = `{"line":"hz.1.6469736b.abc/uses/1","time":"2026-12-25T08:00:
 func TestLineIsAsSpecified(t *testing.T) {
 	s := Stream{"hz.1.6469736b.abc", Uses}
 	at := time.Date(2026, 12, 25, 8, 0, 0, 0, time.UTC)
-	text := append(appendHead(nil, s, "hz.1", 1, at), use("x")...)
+	text := append((&head{stream: s, node: "hz.1"}).appendTo(nil, 1, at), use("x")...)
 	hashed, hash := len(text), GroupHash(Hash{}, text)
 	text = appendHash(text, hash)
 	if text = appendCRC(text, text); string(text) != goldenLine {

@@ -37,7 +37,7 @@ type writer struct {
 	filled  []*openFile // not yet synced and closed
 
 	mu      sync.Mutex
-	stream  Stream
+	head    // of the stream that is written
 	pending group
 	number  uint64 // of the last line that was taken
 	news    uint64
@@ -124,7 +124,7 @@ func (w *writer) take(body Members, p priority) (ticket uint64) {
 		w.news = w.number
 	}
 	g.last = len(g.text)
-	g.text = append(appendHead(g.text, w.stream, w.trail.cfg.Node, w.number, now), body...)
+	g.text = append(w.head.appendTo(g.text, w.number, now), body...)
 	w.taken++
 	return w.taken
 }
