@@ -35,7 +35,7 @@ func (f *Filter) Want(oneOf ...string) {
 func (f *Filter) tooLate(t time.Time) bool { return !f.Until.IsZero() && !t.Before(f.Until) }
 
 func (f *Filter) matches(l trail.Line) bool {
-	concluded := l.Body.Is(EventRequest) || l.Body.Is(EventEnded)
+	concluded := l.Body.Is(EventRequest) || l.Body.Is(EventEnded) || l.Body.Is(EventSettled)
 	if f.tooLate(l.Time) || f.Requests && !concluded && !l.Body.Is(EventBegun) {
 		return false
 	}

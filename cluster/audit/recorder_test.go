@@ -223,6 +223,10 @@ func TestAnUnknownOutcomeIsSettled(t *testing.T) {
 	if got := r.lines(0, trail.Changes, func(l recordedLine) bool { return l.Event == EventSettled }); len(got) != 1 || got[0].Request != "done" || got[0].Outcome != OutcomeOK {
 		t.Errorf("%+v", got)
 	}
+	p, err := recorder.Search(t.Context(), Query{Filter: Filter{Requests: true, Outcome: OutcomeOK, Members: [][]string{{Member("request", "done")}}}})
+	if err != nil || len(p.Lines) != 1 {
+		t.Errorf("a search finds %+v, %v", p, err)
+	}
 	if recorder.doubts.add(make([]unfinished, maxDoubts+1)...); len(recorder.doubts.open) != maxDoubts {
 		t.Errorf("%d doubts", len(recorder.doubts.open))
 	}
