@@ -13,10 +13,12 @@
 package config
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"net/netip"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -253,6 +255,11 @@ const (
 
 // AuditFolder is that of a trail in its node's data folder.
 const AuditFolder = "audit"
+
+// TrailDir is where the node's audit trail is.
+func (c *Config) TrailDir() string {
+	return cmp.Or(c.Audit.Dir, filepath.Join(c.Node.Data, AuditFolder))
+}
 
 // Raft holds the consensus timings; the same on every node of a region.
 type Raft struct {

@@ -100,7 +100,7 @@ func (s *server) newRecorder() *audit.Recorder {
 		return nil
 	}
 	return audit.New(audit.Config{Region: cfg.Region.ID, Metrics: s.metrics, Config: trail.Config{
-		Dir: cmp.Or(cfg.Audit.Dir, filepath.Join(cfg.Node.Data, config.AuditFolder)), Node: cfg.Node.ID, Logger: s.log,
+		Dir: cfg.TrailDir(), Node: cfg.Node.ID, Logger: s.log,
 		KeepChanges: cfg.Audit.Keep.Changes, KeepUses: int64(cfg.Audit.Keep.Uses), SyncAlways: cfg.Audit.Sync == config.SyncAlways,
 		MinFree: uint64(cfg.Disk.MinFree),
 	}})

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"time"
 
 	"meridian/cluster/authority"
@@ -132,6 +133,9 @@ func (h *host) commit(l *config.Loaded) error {
 	if err := l.WriteSet(text); err != nil {
 		return err
 	}
+	if err := h.passTrailOn(&l.Config); err != nil {
+		return err
+	}
 	h.node = &l.Config
 	h.file = cmp.Or(h.file, h.ownFile())
 	if err := cmp.Or(durable.Sweep(h.dir), durable.Sweep(h.node.Node.Data)); err != nil { // copies of secrets among them
@@ -174,11 +178,29 @@ func (h *host) setDataAside() (string, error) {
 		return "", err
 	}
 	for _, e := range entries {
-		if name := e.Name(); name != "lost+found" && name != config.AuditFolder && !strings.HasPrefix(name, prefix) {
+		if name := e.Name(); name != "lost+found" && filepath.Join(dir, name) != h.node.TrailDir() && !strings.HasPrefix(name, prefix) {
 			if err := os.Rename(filepath.Join(dir, name), filepath.Join(partial, name)); err != nil {
 				return "", err
 			}
 		}
 	}
 	return aside, errors.Join(durable.SyncDir(partial), os.Rename(partial, aside), durable.SyncDir(dir))
+}
+
+// passTrailOn moves the audit trail of the host's former node to a next one that has another data folder. It comes last before that
+// one's configuration, so that a join which is given up hardly ever takes it along.
+func (h *host) passTrailOn(next *config.Config) error {
+	if h.node == nil {
+		return nil
+	}
+	from, to := h.node.TrailDir(), next.TrailDir()
+	if from == to || !exists(from) {
+		return nil
+	}
+	err := os.Rename(from, to)
+	if errors.Is(err, syscall.EXDEV) || errors.Is(err, syscall.EBUSY) || errors.Is(err, fs.ErrExist) || errors.Is(err, fs.ErrNotExist) {
+		fmt.Fprintf(h.Err, "! the audit trail of %s stays in %s, where no node searches it: archive it\n", h.node.Node.ID, from)
+		return nil
+	}
+	return cmp.Or(err, durable.SyncDir(filepath.Dir(to)), durable.SyncDir(filepath.Dir(from)))
 }

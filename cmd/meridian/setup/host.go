@@ -114,7 +114,7 @@ func (h *host) compose(id string, ofRegion ...string) (*config.Loaded, error) {
 	if h.node != nil {
 		var err error
 		former, err = h.node.Settings("listen.api.address", "listen.http", "listen.cluster.address", "listen.cluster.advertise", "listen.ops",
-			"listen.pprof", "listen.names", "cluster", "disk", "memory", "shutdown", "log")
+			"listen.pprof", "listen.names", "cluster", "audit.dir", "disk", "memory", "shutdown", "log")
 		if err != nil {
 			return nil, err
 		}

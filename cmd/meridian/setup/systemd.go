@@ -43,8 +43,10 @@ func (h *host) bySystemd(verb string) string {
 
 // checkForUnit refuses what the unit could not run.
 func checkForUnit(cfg *config.Config) error {
-	if !strings.HasPrefix(cfg.Node.Data+"/", systemData+"/") && !exists(unitFile+".d") {
-		return fmt.Errorf("the unit may write below %s alone: mount the disk there, or first allow ReadWritePaths=%s in %s.d/", systemData, cfg.Node.Data, unitFile)
+	for _, dir := range []string{cfg.Node.Data, cfg.TrailDir()} {
+		if !strings.HasPrefix(dir+"/", systemData+"/") && !exists(unitFile+".d") {
+			return fmt.Errorf("the unit may write below %s alone: mount the disk there, or first allow ReadWritePaths=%s in %s.d/", systemData, dir, unitFile)
+		}
 	}
 	_, err := missingBinary()
 	return err
