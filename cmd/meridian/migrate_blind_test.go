@@ -236,6 +236,12 @@ func TestBlindWays(t *testing.T) {
 			if !bytes.Contains(passed, []byte("Credential=")) {
 				t.Error("no request was recorded")
 			}
+			for _, region := range ready.Regions {
+				lines := trailOf(t, region.Nodes[0].Data)
+				if forms := needle.findIn(lines); forms != nil || !bytes.Contains(lines, []byte(`"event":"request"`)) {
+					t.Errorf("the audit trail of %s has no request, or holds the data key (%s)", region.ID, strings.Join(forms, ", "))
+				}
+			}
 			if way.name == migrate.WayPlaintext {
 				if needle.findIn(passed) == nil {
 					t.Error("the data key is not even found where it passes in clear")

@@ -4,12 +4,15 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/hex"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"meridian/cluster/audit/trail"
 )
 
 // secret is a value that must not be found, and its forms.
@@ -56,7 +59,7 @@ func (s secret) findIn(text []byte) []string {
 }
 
 // searchFiles reports every file below dir that holds a secret, apart from those
-// that keep says are there to hold one.
+// that keep says are there to hold one. Those of an audit trail are unpacked.
 func searchFiles(t *testing.T, dir string, secrets []secret, keep func(path string) bool) (files int) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -64,7 +67,12 @@ func searchFiles(t *testing.T, dir string, secrets []secret, keep func(path stri
 			return err
 		}
 		text, err := os.ReadFile(path)
-		if err != nil {
+		if packed := (trail.File{Path: path}); packed.Packed() {
+			text, err = packed.Read()
+		}
+		if errors.Is(err, fs.ErrNotExist) { // a node that runs has renamed it
+			return nil
+		} else if err != nil {
 			return err
 		}
 		files++
@@ -104,4 +112,21 @@ func TestSecretIsFoundInEachForm(t *testing.T) {
 	if found := s.findIn([]byte("secret of another length")); found != nil {
 		t.Errorf("found %v where it is not", found)
 	}
+}
+
+// trailOf returns all lines of a node's audit trail.
+func trailOf(t *testing.T, dataDir string) (text []byte) {
+	t.Helper()
+	paths, err := filepath.Glob(filepath.Join(dataDir, "audit", "*", "[cu]*.jsonl*"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range paths {
+		lines, err := trail.File{Path: path}.Read()
+		if err != nil {
+			t.Fatal(err)
+		}
+		text = append(text, lines...)
+	}
+	return text
 }

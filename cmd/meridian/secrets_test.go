@@ -23,13 +23,13 @@ import (
 // TestNoSecretLeavesTheServers runs a region through calls of every kind, good
 // and bad, through kill -9, restart and a clean stop, and then looks for every
 // secret it has seen, and for the region's own keys, in all that was written:
-// logs, files, metrics, status, errors, and what systemd is told.
+// logs, files, the audit trail, metrics, status, errors, and what systemd is told.
 func TestNoSecretLeavesTheServers(t *testing.T) {
 	if !oneByOne {
 		t.Skip("one process after the other")
 	}
 	t.Parallel()
-	r := startRegions(t, 1, 3, "log.level=debug")
+	r := startRegions(t, 1, 3, "log.level=debug", "audit.keep.uses=4MiB")
 	region := r.layout.Regions[0]
 	var secrets []secret
 	plant := func(name string, value []byte) string {
@@ -41,7 +41,8 @@ func TestNoSecretLeavesTheServers(t *testing.T) {
 
 	c := r.client(region)
 	id := makeKey(t, c)
-	context1 := fmt.Sprintf(`{"app":%q}`, plant("an encryption context", randomLetters(24)))
+	app := plant("an encryption context", randomLetters(24))
+	context1 := fmt.Sprintf(`{"app":%q}`, app)
 	plaintext := plant("a plaintext", randomBytes(64))
 	blob := must[cryptAnswer](t, c, "Encrypt", map[string]string{"KeyId": id, "Plaintext": plaintext, "EncryptionContext": context1}).CiphertextBlob
 	dataKey := must[cryptAnswer](t, c, "GenerateDataKey", map[string]string{"KeyId": id, "EncryptionContext": context1})
@@ -72,6 +73,9 @@ func TestNoSecretLeavesTheServers(t *testing.T) {
 	refuse("Encrypt", map[string]string{"KeyId": id, "Plaintext": plant("a plaintext for a disabled key", randomBytes(40))})
 	must[keyAnswer](t, c, "EnableKey", map[string]string{"KeyId": id})
 	said.WriteString(strangers(t, region, plant))
+	misplace(t, c, region, id, plant)
+	secrets = append(secrets, newSecret("a ciphertext", []byte(blob)), newSecret("a user's secret", userSecret(t, c)))
+	packTrail(t, c, region, id)
 
 	// Faults: a kill, a restart, an election.
 	leader := r.leader(region)
@@ -87,6 +91,8 @@ func TestNoSecretLeavesTheServers(t *testing.T) {
 		}
 		r.reload(event, leader)
 	}
+	said.WriteString(auditSays(t, r, "search", "--context", "app="+app, "--output", "jsonl"))
+	said.WriteString(auditSays(t, r, "tail", "--since", "1h"))
 	for _, n := range region.Nodes {
 		for _, path := range []string{"/metrics", "/status", "/healthz", "/readyz"} {
 			_, text := r.get(n, path)
@@ -94,6 +100,7 @@ func TestNoSecretLeavesTheServers(t *testing.T) {
 		}
 	}
 	r.stop(region.Nodes...)
+	wantInTrail(t, region, `"action":"Encrypt"`, `"context":{"app":"`, `"outcome":"Rejected.Disabled"`, `"outcome":"SignatureDoesNotMatch"`, `"action":"CreateAccessKey"`)
 	said.WriteString(strings.Join(supervisor.told(), "\n"))
 
 	secrets = append(secrets, regionKeys(t, region)...)
