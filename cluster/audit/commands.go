@@ -38,6 +38,9 @@ func (r *Recorder) begin(record *Record, command commandID) error {
 	record.command = command
 	record.describe(EventBegun, r.digestKey())
 	err := r.trail.Write(trail.Changes, record.line)
+	if errors.Is(err, trail.ErrLate) && before.change == "" { // else the request ends as one that has begun
+		r.ended(record, outcomeNotSent, time.Now())
+	}
 	if err != nil {
 		record.command = before
 	}
@@ -97,7 +100,7 @@ func (r *Recorder) Proposes(c *storepb.Command) (ended func(*storepb.Result, err
 	}, nil
 }
 
-// outcomeNotSent is that of a command of the region's own which has not reached the log.
+// outcomeNotSent is that of a command which has not reached the log.
 const outcomeNotSent = "NOT_SENT"
 
 // Steps implements [cluster.Recorder].

@@ -112,7 +112,7 @@ func (t *Trail) writer(kind Kind) *writer {
 	return t.uses
 }
 
-// Write returns when a line is written. After an error it may be later, and what it tells of must not be done or answered.
+// Write returns when a line is written. After an error ([ErrLate]: it will be) what it tells of must not be done or answered.
 func (t *Trail) Write(kind Kind, body Members) error { return t.writer(kind).write(body, refusable) }
 
 // Owe is Write for what has happened already: while the disk fails the line waits in memory, if there is room.

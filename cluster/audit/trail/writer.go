@@ -24,6 +24,9 @@ const (
 // ErrClosed says that the trail takes no more lines.
 var ErrClosed = errors.New("the audit trail is closed")
 
+// ErrLate is beside the error of a line that is written all the same, once the disk takes it.
+var ErrLate = errors.New("a line waits")
+
 // writer writes the lines of one kind. Whoever finds it idle writes at once; what comes meanwhile is the next group.
 type writer struct {
 	trail *Trail
@@ -109,7 +112,11 @@ func (w *writer) write(body Members, p priority) error {
 	}
 	ticket := w.take(body, p)
 	w.mu.Unlock()
-	return w.await(ticket)
+	err := w.await(ticket)
+	if err != nil {
+		return fmt.Errorf("%w; %w", err, ErrLate)
+	}
+	return nil
 }
 
 // take adds a line to the next group.
