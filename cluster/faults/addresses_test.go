@@ -41,7 +41,7 @@ func (r *run) startCopy(of *node, folder string) (address string) {
 func startCopies(r *run) {
 	for i := range rounds(2, 20) {
 		original := r.victim(i)
-		others, folder := r.region.without(original), r.save(original)
+		others, folder := r.region.without(original), r.save(original).dir
 		r.broken("copy", nil, func() {
 			address := r.startCopy(original, folder)
 			r.statusSays(original, "a copy of it was started as "+address)

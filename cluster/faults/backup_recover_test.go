@@ -100,6 +100,7 @@ func recoverBehindPartition(r *run) {
 
 	next, n := r.split(survivor)
 	next.comesBack(n, recovery, all)
+	survivor.proc = n.proc
 	term := r.statusOf(n).Term
 	defer next.load.end()
 	next.load.begin(sizes{writers: 1, readers: 1, crypto: 1, trials: 1})

@@ -104,10 +104,12 @@ func killReplace(r *run) {
 	data := func(dir string) string { return r.content(dir+"/raft.db") + r.content(dir+"/state.db") }
 	former, aside := data(n.data), filepath.Join(n.data, "removed-"+n.member)
 	replace := r.restoreCommand(n, "--dir", restore.dir, "--replace", n.member)
-	n.become(restore.dir, n.member+"-2")
+	old := n.member
+	n.become(restore.dir, old+"-2")
 	r.survivesKills(n, replace, all, func() {
 		r.succeeds(replace)
 		r.must(same("the former data is set aside", data(aside) == former, true))
+		r.wantTrailOf(old, n)
 		r.must(same("configurations", r.matching(replace.dir, "*.yaml"), []string{n.config}))
 	})
 }

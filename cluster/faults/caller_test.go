@@ -5,7 +5,10 @@ package faults
 import (
 	"cmp"
 	"context"
+	"maps"
 	"math/rand/v2"
+	"strconv"
+	"sync/atomic"
 	"time"
 
 	"meridian/cluster/api/client"
@@ -30,6 +33,7 @@ type caller struct {
 	history *history
 	part    *part
 	rand    *rand.Rand
+	user    bool
 }
 
 // newCaller makes a caller with connections of its own to each node.
@@ -40,6 +44,7 @@ func newCaller(name string, nodes []*node, h *history, source *rand.Rand) (*call
 
 // signAs gives a caller that has not called yet its access key.
 func (c *caller) signAs(id, secret string) error {
+	c.user = id != accessKey
 	for _, n := range c.nodes {
 		one, err := client.New(client.Config{
 			Endpoints: []string{"http://" + n.api}, AccessKeyID: id, Secret: crypto.Secret(secret), Timeout: 20 * time.Second,
@@ -58,9 +63,18 @@ func (c *caller) close() {
 	}
 }
 
+// writes numbers them.
+var writes atomic.Uint64
+
 // call makes one request to one node. out may be nil.
 func (c *caller) call(ctx context.Context, n *node, o op, params map[string]string, out *answer) op {
-	o.Worker, o.Node = c.name, n.id
+	o.Worker, o.Node, o.User = c.name, n.id, c.user
+	if o.write() {
+		o.Reason = "write " + strconv.FormatUint(writes.Add(1), 10)
+		given := params
+		params = map[string]string{"Reason": o.Reason}
+		maps.Copy(params, given)
+	}
 	if out == nil {
 		out = new(answer)
 	}

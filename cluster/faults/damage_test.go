@@ -70,7 +70,7 @@ func damageFiles(r *run) {
 			r.settle(r.between(time.Second, 2*time.Second)) // so that older is older
 			r.broken(d.name, []*node{n}, func() {
 				r.region.kill(n)
-				whole := filepath.Join(r.region.dir, "whole")
+				whole, killed := filepath.Join(r.region.dir, "whole"), time.Now()
 				r.must(errors.Join(os.RemoveAll(whole), copyFolder(n.data, whole)))
 				r.must(d.do(r, n, older))
 				began := time.Now()
@@ -84,6 +84,7 @@ func damageFiles(r *run) {
 				}
 				r.mustNotStart(n, d.name)
 				r.must(errors.Join(os.RemoveAll(n.data), copyFolder(whole, n.data)))
+				r.wentBack(n, killed)
 				r.supervise(n, d.name+", undone")
 			})
 			r.settle(r.between(200*time.Millisecond, time.Second))

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"meridian/cluster/audit/trail"
 )
 
 // The calls by which bbolt writes a page and makes pages durable.
@@ -86,7 +88,7 @@ func hangDisk(r *run) {
 
 // failDisk answers one write or sync of one node with EIO: each of the first
 // ones, in turn. Its process ends, and what it had not acknowledged is decided by
-// the others.
+// the others. Then the same happens to its audit trail, which it survives.
 func failDisk(r *run) {
 	steps := 12 // of some commits, one after the other
 	if *short {
@@ -116,5 +118,10 @@ func failDisk(r *run) {
 				r.settle(r.between(200*time.Millisecond, time.Second))
 			}
 		}
+	}
+	for i := range rounds(1, 8) {
+		key := map[string]string{"KeyId": r.load.stable}
+		r.failTrail(r.victim(i), trail.Uses, "GenerateDataKey", key)
+		r.failTrail(r.victim(i+1), trail.Changes, "EnableKey", key)
 	}
 }

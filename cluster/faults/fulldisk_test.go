@@ -20,11 +20,13 @@ const (
 	lowWater    = 32 << 20
 )
 
-// mountVolumes gives each node a volume of its own.
+// mountVolumes gives each node a volume of its own, and the first another for its audit trail: a node does not outlive a full one
+// for its log.
 func mountVolumes(r *run) {
 	for _, n := range r.region.nodes {
 		r.mount(n.data, volumeBytes)
 	}
+	r.mount(trailIn(r.region.nodes[0].data), trailVolumeBytes)
 }
 
 // mount makes a folder a volume of its own.
@@ -69,7 +71,7 @@ func (r *run) writeAt(c *caller, n *node, key string) op {
 }
 
 // fullDisk fills the leader's volume below the low-water mark and frees it
-// again, and then a follower's to the last byte.
+// again, and then a follower's to the last byte, and that of a trail.
 func fullDisk(r *run) {
 	c := r.load.caller("full")
 	defer c.close()
@@ -99,7 +101,7 @@ func fullDisk(r *run) {
 		})
 
 		leader = r.region.leader()
-		victim := r.region.without(leader)[r.rand.IntN(2)]
+		victim := oneOf(r, r.region.without(leader, r.region.nodes[0]))
 		r.broken("full follower", []*node{victim}, func() {
 			r.fill(victim.data, 0)
 			r.settle(r.between(time.Second, 8*time.Second))
@@ -110,7 +112,7 @@ func fullDisk(r *run) {
 			}
 			r.region.waitReady(victim)
 		})
-		r.settle(time.Second)
+		r.fillTrail(r.region.nodes[0])
 	}
 	_, longest := spread(refusal)
 	r.number("writes refused after", "%v", longest)

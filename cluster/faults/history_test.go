@@ -41,10 +41,13 @@ type op struct {
 	Start   int64   `json:"start"`
 	End     int64   `json:"end"`
 	Outcome outcome `json:"outcome"`
-	Code    string  `json:"code,omitempty"`  // of an error answer
-	Error   string  `json:"error,omitempty"` // of no answer
-	Reset   bool    `json:"reset,omitempty"` // no answer, on a connection that was new
-	Index   uint64  `json:"index,omitempty"` // X-Meridian-Index
+	Code    string  `json:"code,omitempty"`    // of an error answer
+	Error   string  `json:"error,omitempty"`   // of no answer
+	Reset   bool    `json:"reset,omitempty"`   // no answer, on a connection that was new
+	Index   uint64  `json:"index,omitempty"`   // X-Meridian-Index
+	Request string  `json:"request,omitempty"` // the id that the answer had
+	Reason  string  `json:"reason,omitempty"`  // of a write: no other has it
+	User    bool    `json:"user,omitempty"`    // not signed by the root
 }
 
 func (o *op) write() bool { return client.IsWrite(o.Action) }
@@ -144,7 +147,8 @@ func (h *history) save(path string) error {
 
 // settle fills in what an answer came to.
 func (o *op) settle(resp client.Response, err error) {
-	o.Index, o.Reset = resp.Index, errors.Is(err, client.ErrReset)
+	o.Index, o.Request, o.Reset = resp.Index, resp.RequestID, errors.Is(err, client.ErrReset)
+	o.Code, o.Error = "", "" // of an earlier attempt
 	var answer *client.Error
 	var dial *net.OpError
 	switch {

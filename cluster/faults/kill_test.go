@@ -4,7 +4,10 @@ package faults
 
 import (
 	"context"
+	"syscall"
 	"time"
+
+	verifier "meridian/cluster/audit/verify"
 )
 
 // The sizes of a region in one place, from the lease protocol: length, margin.
@@ -82,11 +85,16 @@ func killFollower(r *run) {
 	}
 }
 
-// killAll kills all servers at one instant.
+// killAll kills all servers at one instant. Every other time a follower has stood still before, so that writes are committed and
+// not answered.
 func killAll(r *run) {
 	var back []time.Duration
-	for range rounds(2, 40) {
+	for i := range rounds(2, 40) {
 		r.broken("kill all", r.region.nodes, func() {
+			if i%2 == 1 {
+				r.victim(i).proc.signal(syscall.SIGSTOP)
+				r.settle(leaseLength / 4)
+			}
 			r.region.kill(r.region.nodes...)
 			began := time.Now()
 			r.region.start(r.region.nodes...)
@@ -98,6 +106,12 @@ func killAll(r *run) {
 	median, longest := spread(back)
 	r.number("all ready again, median", "%v", median)
 	r.number("all ready again, longest", "%v", longest)
+}
+
+func wantRecovered(r *run, _ *verifier.Result) {
+	if r.recovered == 0 {
+		r.Error("no write was found done by the start after a kill")
+	}
 }
 
 // killTwo kills two of three. The one that is left refuses once its lease has

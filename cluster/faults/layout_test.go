@@ -38,6 +38,7 @@ type node struct {
 
 	member   string // its id in the region: id at first, another with each join
 	joins    int
+	former   []string // data folders of the members that it has been
 	nonVoter bool
 	https    string      // of the API, once it has joined
 	vacant   atomic.Bool // it is no member, or on its way in or out

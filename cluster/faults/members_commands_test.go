@@ -39,7 +39,7 @@ var (
 	initPoints   = slices.Concat(ownKeys, outfit, starting)
 	joinPoints   = slices.Concat(ownKeys, request, outfit, starting)
 	rejoinPoints = slices.Concat(naming("unfinished/node-after-OLD.key", "unfinished/api-after-OLD.key"), request,
-		naming("data/OLD/raft.db", "data/OLD/state.db", "data/OLD/removed-OLD"), outfit, naming("OLD.yaml"), starting)
+		naming("data/OLD/raft.db", "data/OLD/state.db", "data/OLD/removed-OLD"), outfit, naming("data/OLD/audit", "OLD.yaml"), starting)
 )
 
 // killCommands has one host join and join again, and another make a region of its own.
@@ -99,6 +99,8 @@ func (r *run) killRejoin(n *node, points []point) {
 	r.killAt(points, n, old, []string{*binary, "join", r.token(), "--dir", dir, "--rejoin"})
 	r.region.occupy(n)
 	r.awaitMembers()
+	r.did("AddMember", n)
+	r.wantTrailOf(old, n)
 	aside := filepath.Join(oldData, "removed-"+old)
 	kept, err := filepath.Glob(aside + "/*.db")
 	r.must(err)
@@ -121,4 +123,10 @@ func (r *run) killAt(points []point, n *node, old string, line []string) {
 	}
 	r.launch(n, line)
 	r.finish(n, line)
+}
+
+// wantTrailOf wants a node to have taken over the audit trail of its host's former one.
+func (r *run) wantTrailOf(former string, n *node) {
+	r.Helper()
+	r.must(same("chains of "+former+" at "+n.member, len(r.matching(trailIn(n.data), former+".*")), 1))
 }

@@ -3,6 +3,7 @@
 package faults
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"os/exec"
@@ -14,6 +15,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/audit/trail"
+	verifier "meridian/cluster/audit/verify"
 	"meridian/cluster/clustertest"
 )
 
@@ -48,19 +51,26 @@ func (r *run) enter(nodes ...*node) {
 	}
 }
 
+// savedFolder is a copy of a server's.
+type savedFolder struct {
+	dir  string
+	time time.Time
+}
+
 // save copies a server's folder at one instant, as a snapshot of its disk does.
-func (r *run) save(n *node) string {
-	saved := filepath.Join(r.TempDir(), n.id)
+func (r *run) save(n *node) savedFolder {
+	saved := savedFolder{filepath.Join(r.TempDir(), n.id), time.Now()}
 	n.proc.signal(syscall.SIGSTOP)
 	defer n.proc.signal(syscall.SIGCONT)
-	r.must(copyFolder(n.data, saved))
+	r.must(copyFolder(n.data, saved.dir))
 	return saved
 }
 
 // restore kills a server and puts a folder back.
-func (r *run) restore(n *node, saved string) {
+func (r *run) restore(n *node, saved savedFolder) {
 	r.region.kill(n)
-	r.must(errors.Join(os.RemoveAll(n.data), copyFolder(saved, n.data)))
+	r.must(errors.Join(os.RemoveAll(n.data), copyFolder(saved.dir, n.data)))
+	r.wentBack(n, saved.time)
 }
 
 // statusSays waits until `meridian status`, asked at a node, prints a text.
@@ -98,6 +108,7 @@ func restoreOldDisk(r *run) {
 			r.region.stop(old)
 			saved := r.save(old)
 			r.back(old)
+			r.awaitWitness(old, witness)
 			r.region.stop(away)
 			r.probeWrites([]*node{witness})
 			r.region.kill(witness)
@@ -123,6 +134,26 @@ func restoreOldDisk(r *run) {
 		})
 	}
 	giveANodeUp(r)
+}
+
+// awaitWitness waits until a node holds a checkpoint of another's present run.
+func (r *run) awaitWitness(of, witness *node) {
+	r.Helper()
+	r.until(func() error {
+		held, err := trail.ReadCheckpoints(r.lastChain(witness))
+		return cmp.Or(err, same(witness.id+" holds a new checkpoint of "+of.id, slices.ContainsFunc(held, func(c trail.Checkpoint) bool {
+			return trail.NodeOf(c.Stream.Chain) == of.member && c.Time.After(of.proc.began)
+		}), true))
+	})
+}
+
+// wantChainBehind wants verify to say that a disk has gone back.
+func wantChainBehind(r *run, verdict *verifier.Result) {
+	if !slices.ContainsFunc(verdict.Findings, func(f verifier.Finding) bool {
+		return f.Kind == verifier.Began && strings.Contains(f.Text, trail.BeganBehind)
+	}) {
+		r.Errorf("no chain has begun because its disk had gone back: %v", verdict.Findings)
+	}
 }
 
 // giveANodeUp has an old disk go on without a node, which had nothing of its own.

@@ -169,6 +169,7 @@ func (r *run) newHost(n *node) []string {
 
 // become notes where init and join put a member's files.
 func (n *node) become(dir, id string) {
+	n.former = append(n.former, n.data)
 	n.member, n.config, n.data = id, filepath.Join(dir, id+".yaml"), filepath.Join(dir, "data", id)
 	n.log = filepath.Join(filepath.Dir(dir), id+".log")
 }
@@ -220,16 +221,19 @@ func (r *run) join(n *node, flags ...string) {
 	r.launch(n, line)
 	r.finish(n, line)
 	r.region.occupy(n)
+	r.did("AddMember", n)
 }
 
 func (r *run) promote(n *node) {
 	r.operate("promote", n.member)
 	n.nonVoter = false
+	r.did("PromoteMember", n)
 }
 
 func (r *run) demote(n *node) {
 	r.operate("demote", n.member)
 	n.nonVoter = true
+	r.did("DemoteMember", n)
 }
 
 func (r *run) remove(n *node) {
@@ -244,4 +248,5 @@ func (r *run) endsRemoved(n *node) {
 	if !eventually(patience, func() bool { return !n.proc.running() }) || n.logged("this node was removed") == 0 {
 		r.Fatalf("%s does not end as one that was removed%s", n.member, n.logTail())
 	}
+	r.did("RemoveMember", n)
 }

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	verifier "meridian/cluster/audit/verify"
 )
 
 // losePower has all three machines lose power at one instant under load: what
@@ -15,6 +17,8 @@ import (
 func losePower(r *run) {
 	variants := rounds(2, 8)
 	lost, files := 0, 0
+	careful := r.region.nodes[0]
+	careful.args, r.syncsAlways = []string{"--set", "audit.sync=always"}, careful.member
 	for range rounds(1, 10) {
 		r.broken("lose power", r.region.nodes, func() {
 			r.load.history.hold(func() {
@@ -27,15 +31,20 @@ func losePower(r *run) {
 				r.region.prefix = nil
 				r.region.waitReady(r.region.nodes...)
 			})
-			r.settle(r.between(2*time.Second, 6*time.Second))
+			// Some lines of the load have a checkpoint, and some have none.
+			n := oneOf(r, r.region.without(careful))
+			signed := r.signedUses(n)
+			r.until(func() error { return same("a new checkpoint of "+n.id, r.signedUses(n) > signed+100, true) })
+			r.settle(r.between(200*time.Millisecond, time.Second))
 			r.region.kill(r.region.nodes...)
 			r.load.history.hold(func() {
 				recordings := map[*node]map[string]*recording{}
 				for _, n := range r.region.nodes {
 					recordings[n] = r.recorded(n)
-					for _, f := range recordings[n] {
+					r.must(copyFresh(n.data, n.data+".end"))
+					for _, path := range stateFiles(n) {
 						files++
-						if f.durable < len(f.changes) {
+						if f := recordings[n][path]; f.durable < len(f.changes) {
 							lost++
 						}
 					}
@@ -43,15 +52,15 @@ func losePower(r *run) {
 				for variant := range variants {
 					for _, n := range r.region.nodes {
 						r.must(copyFresh(n.data+".base", n.data))
-						for path, f := range recordings[n] {
-							r.must(f.rebuild(path, r.rand))
+						for _, path := range stateFiles(n) {
+							r.must(recordings[n][path].rebuild(path, r.rand))
 						}
+						r.rebuildTrail(n, n.data+".base", n.data+".end", recordings[n])
 					}
 					r.region.start(r.region.nodes...)
 					r.region.waitReady(r.region.nodes...)
 					if variant < variants-1 {
 						r.judgeVariant()
-						r.region.kill(r.region.nodes...)
 					}
 				}
 			})
@@ -61,18 +70,20 @@ func losePower(r *run) {
 	r.number("files with writes lost", "%d of %d", lost, files)
 }
 
-// judgeVariant reads all counters on what was rebuilt. What was not acknowledged
+// judgeVariant reads all counters on what was rebuilt, and kills it. What was not acknowledged
 // may be there in one variant and not in the next: each is judged by itself.
 func (r *run) judgeVariant() {
 	r.Helper()
 	after := &history{began: r.load.history.began}
 	r.readAll(after)
-	for _, text := range verify(append(r.load.history.all(), after.all()...)).violations {
+	ops := append(r.load.history.all(), after.all()...)
+	for _, text := range verify(ops).violations {
 		r.Error(text)
 	}
+	r.judgeTrails(ops)
 }
 
-// recorded is what happened to the files that bbolt writes on one node.
+// recorded is what happened to the files of one node.
 func (r *run) recorded(n *node) map[string]*recording {
 	r.Helper()
 	log, err := os.Open(n.log + ".record")
@@ -80,16 +91,19 @@ func (r *run) recorded(n *node) map[string]*recording {
 	defer log.Close()
 	all, err := replay(log)
 	r.must(err)
-	files := map[string]*recording{}
 	for _, path := range stateFiles(n) {
-		if f := all[path]; f != nil {
-			files[path] = f
+		if all[path] == nil {
+			r.Fatalf("nothing that %s wrote to %s was recorded", n.id, path)
 		}
 	}
-	if len(files) == 0 {
-		r.Fatalf("nothing that %s wrote was recorded", n.id)
+	return all
+}
+
+// wantLinesLost shows that the trails were hit.
+func wantLinesLost(r *run, _ *verifier.Result) {
+	if r.missing == 0 {
+		r.Error("no line of a trail was lost")
 	}
-	return files
 }
 
 // copyFresh makes to a copy of from and nothing else.

@@ -52,10 +52,11 @@ func (l *launcher) close() {
 
 // process is a running or ended program.
 type process struct {
-	cmd  *exec.Cmd
-	pid  int // of the server itself, which may run below another program
-	done chan struct{}
-	err  error // of Wait, once done
+	cmd   *exec.Cmd
+	pid   int // of the server itself, which may run below another program
+	began time.Time
+	done  chan struct{}
+	err   error // of Wait, once done
 }
 
 // start runs a command, its output appended to a file.
@@ -75,7 +76,7 @@ func (l *launcher) start(logFile string, name string, args ...string) (*process,
 	if err := <-started; err != nil {
 		return nil, err
 	}
-	p := &process{cmd: cmd, pid: cmd.Process.Pid, done: make(chan struct{})}
+	p := &process{cmd: cmd, pid: cmd.Process.Pid, began: time.Now(), done: make(chan struct{})}
 	go func() {
 		p.err = cmd.Wait()
 		close(p.done)

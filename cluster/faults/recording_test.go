@@ -15,7 +15,7 @@ import (
 	"strings"
 )
 
-// recordedCalls are the calls that change or sync the files that bbolt writes.
+// recordedCalls are the calls that change or sync the files of bbolt and of the audit trail.
 const recordedCalls = "pwrite64,ftruncate,fsync,fdatasync"
 
 // record is the command below which a server runs so that every change of its

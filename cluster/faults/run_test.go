@@ -16,6 +16,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	verifier "meridian/cluster/audit/verify"
 )
 
 // scenario is one line of the table.
@@ -39,6 +41,7 @@ type scenario struct {
 	overlap int
 	prepare func(r *run) // before the servers start
 	run     func(r *run)
+	after   func(r *run, verdict *verifier.Result) // once the trails are judged
 }
 
 // run is one scenario under way.
@@ -53,6 +56,12 @@ type run struct {
 	breaks  []breakage
 	numbers map[string]string // measured, for the result
 	rounds  int
+
+	// Of the audit trails.
+	gaps               []gap
+	deeds              []deed
+	syncsAlways        string // a member
+	missing, recovered int    // requests that lie in gaps; writes without an answer that a start has found done
 }
 
 // breakage is a time in which nodes were broken, nil for links.
@@ -131,7 +140,10 @@ func (s scenario) start(t *testing.T) {
 	}()
 	r.readAll(r.load.history)
 	res := r.judge(s, time.Since(began))
-	r.report(res)
+	defer r.report(res)
+	if verdict := r.judgeTrails(r.load.history.all()); s.after != nil {
+		s.after(r, verdict)
+	}
 }
 
 // rounds is how often a scenario repeats its fault.

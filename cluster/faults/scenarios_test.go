@@ -11,9 +11,9 @@ import (
 // as they stand here.
 var scenarios = []scenario{
 	{
-		name: "no fault", fault: "none",
-		pass:   "no request fails",
-		steady: true, smooth: true, overlap: 0, run: leaveAlone,
+		name: "no fault", fault: "none; afterwards lines and files of the audit trails are changed, cut, moved and removed",
+		pass:   "no request fails; `audit verify` says which",
+		steady: true, smooth: true, overlap: 0, run: leaveAlone, after: tamper,
 	},
 	{
 		name: "leader killed", fault: "kill -9 of the leader, again and again",
@@ -27,7 +27,7 @@ var scenarios = []scenario{
 	},
 	{
 		name: "all killed", fault: "kill -9 of all three at one instant",
-		pass: "nothing acknowledged is lost; all are ready again by themselves", overlap: 0, run: killAll,
+		pass: "nothing acknowledged is lost; all are ready again by themselves", overlap: 0, run: killAll, after: wantRecovered,
 	},
 	{
 		name: "two killed", fault: "kill -9 of two of three",
@@ -93,15 +93,15 @@ var scenarios = []scenario{
 		steady: true, smooth: true, root: true, tool: "strace", overlap: 500, set: []string{"disk.stall_limit=2s"}, run: hangDisk,
 	},
 	{
-		name: "failing disk", fault: "EIO once, at each of the first writes and syncs, leader and follower in turn",
-		pass:   "its process ends and comes back; nothing acknowledged is lost",
+		name: "failing disk", fault: "EIO once, at each of the first writes and syncs, leader and follower in turn; then for a while on the audit trail",
+		pass:   "its process ends and comes back; nothing acknowledged is lost; without its trail it refuses, says why, and goes on by itself",
 		steady: true, smooth: true, root: true, tool: "strace", overlap: 500, run: failDisk,
 	},
 	{
-		name: "full disk", fault: "the leader's volume nearly full, then a follower's to the last byte, then room again",
-		pass:   "writes are refused before it is full, DisableKey is not; cryptography never fails; all recovers by itself",
+		name: "full disk", fault: "the leader's volume nearly full, then a follower's to the last byte, then room again; then a trail's, for five files of uses",
+		pass:   "writes are refused before it is full, DisableKey is not; cryptography never fails; old uses give way; all recovers by itself",
 		steady: true, smooth: true, root: true, overlap: 500, prepare: mountVolumes,
-		set: []string{"disk.min_free=32MiB", "disk.reserve=8MiB"}, run: fullDisk,
+		set: []string{"disk.min_free=32MiB", "disk.reserve=8MiB", "audit.keep.uses=4MiB"}, run: fullDisk,
 	},
 	{
 		name: "damaged files", fault: "state deleted, truncated, emptied, older, bits flipped, without snapshots; log deleted, emptied, older, foreign; leftovers",
@@ -115,12 +115,12 @@ var scenarios = []scenario{
 	},
 	{
 		name: "power loss", fault: "all lose power at one instant under load: unsynced writes lost in part, the last one torn, rebuilt several ways",
-		pass: "all are ready again by themselves; nothing acknowledged is lost",
-		root: true, tool: "strace", overlap: 20, run: losePower,
+		pass: "all are ready again by themselves; nothing acknowledged is lost; `verify` says which lines are, and with `audit.sync: always` none is",
+		root: true, tool: "strace", overlap: 20, run: losePower, after: wantLinesLost,
 	},
 	{
 		name: "old disk", fault: "a folder put back to an earlier run: under a leader; after writes that one other node has, which starts last, or answers late",
-		pass: "it catches up and says so; without that node it waits and names it; nothing acknowledged is lost", load: light, run: restoreOldDisk,
+		pass: "it catches up and says so; without that node it waits and names it; nothing acknowledged is lost", load: light, run: restoreOldDisk, after: wantChainBehind,
 	},
 	{
 		name: "old disk of a leader", fault: "the leader's folder put back within one run, after writes that one other node has; that one hangs once it has answered",

@@ -47,6 +47,9 @@ func upgradeThereAndBack(r *run) {
 	u.replaceAll(*binary)
 	u.replaceAll(*earlier)
 	u.replaceAll(*binary)
+	for _, n := range r.region.nodes { // the earlier build writes no trail
+		r.gaps = append(r.gaps, gap{member: n.member, until: time.Now()})
+	}
 	u.refuseToken()
 	u.refuseUser()
 	u.raiseLevel()
