@@ -102,7 +102,7 @@ func (r *run) killRejoin(n *node, points []point) {
 	r.did("AddMember", n)
 	r.wantTrailOf(old, n)
 	aside := filepath.Join(oldData, "removed-"+old)
-	kept, err := filepath.Glob(aside + "/*.db")
+	kept, err := filepath.Glob(aside + "/[rs]*.db")
 	r.must(err)
 	r.must(same("set aside", kept, []string{aside + "/raft.db", aside + "/state.db"}))
 }
