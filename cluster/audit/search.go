@@ -91,13 +91,14 @@ func (r *Recorder) Search(ctx context.Context, q Query) (*Page, error) {
 	for _, run := range runs {
 		for _, at := range run.Spans {
 			p.Start.Lines[at.Stream], there[at.Stream.Chain] = at.From, true
+			delete(p.Start.Gone, at.Stream.Chain)
 		}
 	}
 	if len(p.Silent) == 0 {
 		p.Start.Since = time.Time{}
 	}
 	if q.Node == "" {
-		r.forgetGone(ctx, p, members, there)
+		r.markGone(ctx, p, members, there)
 	}
 	p.merge(runs)
 	return p, ctx.Err()
@@ -128,8 +129,10 @@ func askAll[T any](ctx context.Context, n Node, ids []string, topic cluster.Topi
 	return all, silent
 }
 
-// forgetGone takes the chains out of the cursor that no member has any more.
-func (r *Recorder) forgetGone(ctx context.Context, p *Page, members []string, there map[string]bool) {
+// markGone tells once of each chain in the cursor that no member has any more.
+func (r *Recorder) markGone(ctx context.Context, p *Page, members []string, there map[string]bool) {
+	told := maps.Clone(p.Start.Gone)
+	defer p.Start.forgetOldest()
 	knowsMembers := sync.OnceValue(func() bool {
 		ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 		defer cancel()
@@ -138,14 +141,14 @@ func (r *Recorder) forgetGone(ctx context.Context, p *Page, members []string, th
 	})
 	for _, s := range slices.SortedFunc(maps.Keys(p.Start.Lines), func(a, b trail.Stream) int { return strings.Compare(a.String(), b.String()) }) {
 		node := trail.NodeOf(s.Chain)
-		if there[s.Chain] || slices.Contains(p.Silent, node) ||
+		if there[s.Chain] || told[s.Chain] || slices.Contains(p.Silent, node) ||
 			!slices.Contains(members, node) && (len(p.Silent) > 0 || r.now().Sub(trail.Begun(s.Chain)) < newcomerTime || !knowsMembers()) {
 			continue
 		}
 		if signed, held := r.signedLines(s); !held || signed > p.Start.Lines[s] {
 			p.Gaps = append(p.Gaps, Gap{Stream: s, From: p.Start.Lines[s] + 1, To: signed, Why: GapGone})
 		}
-		delete(p.Start.Lines, s)
+		p.Start.Gone[s.Chain] = true
 	}
 }
 

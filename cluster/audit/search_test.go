@@ -136,13 +136,14 @@ func TestACursorFollowsTheMembers(t *testing.T) {
 	lost, left := trail.Stream{Chain: r.node("b").trail.Chain(), Kind: trail.Uses}, r.node("c").trail.Chain()
 	r.node("b").Publish(t.Context())
 	r.start("b", t.TempDir(), 2)
+	leftDir := r.node("c").trail.Dir()
 	r.remove("c")
 	r.start("d", t.TempDir(), 1)
 	r.write("b", trail.Uses, 1, 0)
 	r.write("d", trail.Changes, 1, 0)
 
 	f := r.search(Query{After: cursor})
-	if !slices.Equal(f.requests, r.written[4:]) || strings.Contains(f.Next.String(), lost.Chain) {
+	if !slices.Equal(f.requests, r.written[4:]) || !f.Next.Gone[lost.Chain] {
 		t.Errorf("found %v, up to %s", f.requests, f.Next)
 	}
 	if !slices.ContainsFunc(f.Gaps, func(g Gap) bool {
@@ -157,9 +158,23 @@ func TestACursorFollowsTheMembers(t *testing.T) {
 	}{{0, false, true}, {newcomerTime, true, true}, {0, false, false}} {
 		r.clock.Add(int64(tc.later))
 		r.leaderless.Store(tc.leaderless)
-		if next := r.search(Query{After: f.Next}).Next; strings.Contains(next.String(), left) != tc.kept {
+		if next := r.search(Query{After: f.Next}).Next; next.Gone[left] == tc.kept {
 			t.Errorf("%+v: %s", tc, next)
 		}
+	}
+	// Its host rejoins with the trail.
+	after := r.search(Query{After: f.Next}).Next
+	r.start("e", leftDir, 2)
+	if again := r.search(Query{After: after}); len(again.requests)+len(again.Gaps) > 0 || again.Next.Gone[left] {
+		t.Errorf("found again %v, %v, up to %s", again.requests, again.Gaps, again.Next)
+	}
+	for i := range maxGone {
+		chain := fmt.Sprintf("x.00000000.%d", i+1)
+		after.Gone[chain], after.Lines[trail.Stream{Chain: chain, Kind: trail.Uses}] = true, 1
+	}
+	after.forgetOldest()
+	if read, err := ParseCursor(after.String()); err != nil || strings.Count(read.String(), goneSuffix) != maxGone || !read.Gone[left] {
+		t.Errorf("%s: %v", after, err)
 	}
 }
 

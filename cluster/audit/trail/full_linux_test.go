@@ -28,6 +28,9 @@ func TestAFullDiskRefusesNoLine(t *testing.T) {
 		if n.fill(Uses, 1); i%20 == 0 {
 			n.fill(Changes, 1)
 		}
+		if i%100 == 99 { // each file would be too old
+			n.clock.Add(int64(fileSpan))
+		}
 		if i == 500 {
 			must(t, n.Abort())
 			n.open()

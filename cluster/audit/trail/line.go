@@ -141,6 +141,8 @@ type head struct {
 	time   []byte // from the end of the id to that second
 }
 
+func headOf(s Stream) head { return head{stream: s, node: NodeOf(s.Chain)} }
+
 // appendTo begins a line; its body comes next.
 func (h *head) appendTo(b []byte, number uint64, now time.Time) []byte {
 	if now.Unix() != h.second || h.time == nil {

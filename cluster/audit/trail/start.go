@@ -58,19 +58,15 @@ func (t *Trail) start() error {
 	if len(chains) > 0 {
 		t.chain = chains[len(chains)-1]
 		t.load()
-	}
-	if node, incarnation, _ := splitChain(t.chain); node == t.cfg.Node && incarnation == hex.EncodeToString(t.cfg.Incarnation[:4]) {
 		rebooted := slices.ContainsFunc(markers, func(m string) bool { return m != t.runningMarker() || t.cfg.Boot == "" })
-		if why, err = "", t.resume(rebooted); errors.Is(err, errDamaged) {
-			t.cfg.Logger.Error("The audit trail is damaged. It stays as it is, and a new chain begins.", "event", "audit_damaged", "error", err.Error())
-			why, err = BeganDamaged, nil
+		if why, err = t.resume(rebooted); err != nil {
+			return err
 		}
 	}
 	if why != "" {
-		err = t.begin(why)
-	}
-	if err != nil {
-		return err
+		if err := t.begin(why); err != nil {
+			return err
+		}
 	}
 	t.owe(Changes, Members{}.Event(EventStarted).Flag("after_crash", len(markers) > 0), owed)
 	return t.markRunning(markers)
@@ -100,37 +96,46 @@ func (t *Trail) markRunning(older []string) error {
 	return durable.SyncDir(t.cfg.Dir)
 }
 
-// resume goes on behind the last whole group of each stream. It changes nothing unless both have all that was signed.
-func (t *Trail) resume(rebooted bool) error {
-	dir := filepath.Join(t.cfg.Dir, t.chain)
-	var tails [len(Kinds)]tail
-	for i, kind := range Kinds {
-		tails[i].stream = Stream{t.chain, kind}
-		if err := tails[i].find(dir); err != nil {
-			return err
-		}
-		signed := t.held[heldAs{tails[i].stream, false}]
-		if tails[i].end.lines < signed.Lines {
-			return fmt.Errorf("%w: %s", errDamaged, ID(tails[i].stream, tails[i].end.lines+1))
-		}
-		if tails[i].end.news = tails[i].end.lines; tails[i].end.lines == signed.Lines {
-			tails[i].end.news = signed.News
+// resume goes on behind the last whole group of each stream, and returns why the chain ends there, if it does.
+func (t *Trail) resume(rebooted bool) (why string, err error) {
+	if node, incarnation, _ := splitChain(t.chain); node != t.cfg.Node || incarnation != hex.EncodeToString(t.cfg.Incarnation[:4]) {
+		why = BeganNew
+	}
+	for _, kind := range Kinds {
+		if err := t.resumeStream(Stream{t.chain, kind}, rebooted); errors.Is(err, errDamaged) {
+			t.cfg.Logger.Error("The audit trail is damaged. It stays as it is, and a new chain begins.", "event", "audit_damaged", "error", err.Error())
+			why = BeganDamaged
+		} else if err != nil {
+			return "", err
 		}
 	}
-	for _, tail := range tails {
-		if err := t.writer(tail.stream.Kind).resume(&tail); err != nil {
-			return err
-		}
-		cause := LostTorn
-		if rebooted {
-			cause = LostPower
-		}
-		if rebooted || tail.torn {
-			lost := Members{}.Event(EventLost).Text("cause", cause).Number("after", tail.end.lines).Time("since", tail.time)
-			t.owe(tail.stream.Kind, lost.Number("seen", max(tail.seen, tail.end.lines)), owed)
-		}
+	return why, durable.Sweep(filepath.Join(t.cfg.Dir, t.chain))
+}
+
+// resumeStream changes nothing unless the stream has all that was signed.
+func (t *Trail) resumeStream(s Stream, rebooted bool) error {
+	tail, signed := tail{stream: s}, t.held[heldAs{s, false}]
+	if err := tail.find(filepath.Join(t.cfg.Dir, s.Chain)); err != nil {
+		return err
 	}
-	return durable.Sweep(dir)
+	if tail.end.lines < signed.Lines {
+		return fmt.Errorf("%w: %s", errDamaged, ID(s, tail.end.lines+1))
+	}
+	if tail.end.news = tail.end.lines; tail.end.lines == signed.Lines {
+		tail.end.news = signed.News
+	}
+	if err := t.writer(s.Kind).resume(&tail); err != nil {
+		return err
+	}
+	cause := LostTorn
+	if rebooted {
+		cause = LostPower
+	}
+	if rebooted || tail.torn {
+		lost := Members{}.Event(EventLost).Text("cause", cause).Number("after", tail.end.lines).Time("since", tail.time)
+		t.owe(s.Kind, lost.Number("seen", max(tail.seen, tail.end.lines)), owed)
+	}
+	return nil
 }
 
 // tail is how a stream ends.
@@ -203,7 +208,7 @@ func (t *tail) follow(text []byte, hashUnknown bool) (whole int) {
 
 // resume takes the files of a tail over, without what does not count. That is overwritten: the room stays the file's.
 func (w *writer) resume(t *tail) error {
-	w.stream, w.end, w.number, w.news = t.stream, t.end, t.end.lines, t.end.news
+	w.head, w.end, w.number, w.news = headOf(t.stream), t.end, t.end.lines, t.end.news
 	for _, f := range t.files {
 		if f.whole == 0 {
 			if err := os.Remove(f.Path); err != nil {
@@ -239,7 +244,7 @@ func (t *Trail) begin(why string) error {
 		return err
 	}
 	for _, kind := range Kinds {
-		if err := t.writer(kind).begin(chain, Members{}.Event(EventBegan).Text("why", why)); err != nil && !disk.IsFull(err) {
+		if err := t.writer(kind).begin(chain, Members{}.Event(EventBegan).Text("why", why)); err != nil {
 			return err
 		}
 	}

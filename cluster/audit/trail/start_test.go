@@ -137,3 +137,17 @@ func TestAnotherDiskOrNodeHasAnotherChain(t *testing.T) {
 		}
 	}
 }
+
+func TestAFormerChainEndsWholeAndTellsItsLoss(t *testing.T) {
+	n, files := unsynced(t)
+	edit(t, files[1].Path, func(b []byte) []byte { return b[:len(b)-9] })
+	n.config.Node, n.config.Boot = "b", "second"
+	n.open()
+	must(t, n.Tend())
+	text, err := files[1].Read()
+	must(t, err)
+	last, err := files[1].lastLine()
+	if lines := slices.Collect(bytes.Lines(text)); err != nil || last.Number != 25 || !last.Body.Is(EventLost) || !bytes.Contains(lines[len(lines)-1], []byte(`"node":"a"`)) {
+		t.Errorf("it ends in %q, %v", lines[len(lines)-1], err)
+	}
+}

@@ -148,8 +148,11 @@ func (t *Trail) Trim(now time.Time) error {
 func (t *Trail) trimChanges(now time.Time) error {
 	files, _, err := t.measure(t.changes)
 	old := 0
-	for old < len(files) && now.Sub(files[old].Began) > t.cfg.KeepChanges+fileSpan {
-		old++
+	for ; err == nil && old < len(files) && now.Sub(files[old].Began) > t.cfg.KeepChanges+fileSpan; old++ {
+		var last Line
+		if last, err = files[old].lastLine(); err != nil || now.Sub(last.Time) <= t.cfg.KeepChanges { // on a full disk it took lines for longer
+			break
+		}
 	}
 	return errors.Join(err, t.remove(files[:old], RemovedByKeep, os.Remove))
 }
@@ -219,13 +222,9 @@ func (t *Trail) announce(f restingFile, why string) error {
 	if key == nil {
 		return ErrSealed
 	}
-	text, err := f.Read()
-	if err != nil && !errors.Is(err, ErrUnreadable) {
+	last, err := f.lastLine()
+	if err != nil {
 		return err
-	}
-	last := Line{Number: f.First, Time: f.Began} // of a file that is damaged, and stays so for whoever verifies what follows
-	if l, err := ParseLine(text[bytes.LastIndexByte(text[:max(len(text), 1)-1], '\n')+1:]); err == nil {
-		last = l
 	}
 	c, err := key.Signed(Checkpoint{Stream: f.stream, Lines: last.Number, Hash: last.Hash, Time: t.cfg.Now(), Removed: why, Until: last.Time})
 	if err != nil {
@@ -238,6 +237,22 @@ func (t *Trail) announce(f restingFile, why string) error {
 	defer t.mu.Unlock()
 	t.hold(c)
 	return errors.Join(ignoreFull(err), ignoreFull(t.save()))
+}
+
+// lastLine is the last that has a hash. A file that has none stays damaged for whoever verifies what follows.
+func (f File) lastLine() (Line, error) {
+	text, err := f.Read()
+	if err != nil && !errors.Is(err, ErrUnreadable) {
+		return Line{}, err
+	}
+	for len(text) > 0 {
+		at := bytes.LastIndexByte(text[:len(text)-1], '\n') + 1
+		if l, _ := ParseLine(text[at:]); l.Hashed > 0 {
+			return l, nil
+		}
+		text = text[:at]
+	}
+	return Line{Number: f.First, Time: f.Began}, nil
 }
 
 // removeEmpty removes the folders of former chains that have no lines any more.

@@ -93,7 +93,7 @@ func Open(cfg Config) (*Trail, error) {
 	t := &Trail{
 		cfg: cfg, folder: folder, spares: spares{dir: cfg.Dir, bytes: cfg.FileBytes}, due: make(chan struct{}, 1), held: map[heldAs]Checkpoint{},
 	}
-	t.changes, t.uses = &writer{trail: t, kind: Changes, head: head{node: cfg.Node}}, &writer{trail: t, kind: Uses, head: head{node: cfg.Node}}
+	t.changes, t.uses = &writer{trail: t, kind: Changes}, &writer{trail: t, kind: Uses}
 	if !disk.TryLock(folder) {
 		err = fmt.Errorf("another node writes its audit trail to %s", cfg.Dir)
 	} else {

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"meridian/cluster/disk"
 	"meridian/cluster/wait"
 )
 
@@ -169,8 +170,9 @@ func (w *writer) put() error {
 		g.text = appendHash(g.text, g.end.hash)
 		g.text = appendCRC(g.text, g.text[g.last:])
 	}
-	if f := w.file; f == nil || f.size > 0 && (f.size+int64(len(g.text)) > w.trail.cfg.FileBytes || g.began.Sub(f.Began) >= fileSpan) {
-		if err := w.nextFile(); err != nil {
+	fits := w.file != nil && (w.file.size == 0 || w.file.size+int64(len(g.text)) <= w.trail.cfg.FileBytes)
+	if !fits || w.file.size > 0 && g.began.Sub(w.file.Began) >= fileSpan {
+		if err := w.nextFile(); err != nil && !(fits && disk.IsFull(err)) { // age is no reason to refuse
 			return err
 		}
 	}

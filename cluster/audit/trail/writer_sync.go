@@ -121,9 +121,9 @@ func (w *writer) begin(chain string, first Members) error {
 		return err
 	}
 	w.leaveFile()
-	w.stream, w.end, w.number, w.news = Stream{chain, w.kind}, mark{}, 0, 0
+	w.head, w.end, w.number, w.news = headOf(Stream{chain, w.kind}), mark{}, 0, 0
 	w.take(first, owed)
-	return w.failed(w.drain())
+	return ignoreFull(w.failed(w.drain())) // it is repaired as any line is
 }
 
 // open returns the files that are not at rest.

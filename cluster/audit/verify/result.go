@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"meridian/cluster/audit/trail"
 )
 
 // MaxFindings is how many a result lists.
@@ -17,6 +19,7 @@ type Result struct {
 	Key        string    `json:"key"`        // that signs the checkpoints; empty: there are none
 	Checkpoint bool      `json:"checkpoint"` // it is the auditor's; else only the trail's own word
 	Streams    []Stream  `json:"streams"`
+	Trimmed    bool      `json:"trimmed"` // changes were removed
 	Faults     int       `json:"faults"`
 	Findings   []Finding `json:"findings"` // the faults first
 	Omitted    int       `json:"omitted"`  // findings beyond MaxFindings
@@ -104,7 +107,7 @@ const (
 
 // Notes.
 const (
-	Removed  Kind = "removed"  // by a signed removal
+	Removed  Kind = "removed"  // by a signed removal; a fault for changes that went for another reason than their age
 	Leftover Kind = "leftover" // lines that were removed and are there, but lead to no others
 	Torn     Kind = "torn"     // the last write
 	Lost     Kind = "lost"     // see Loss
@@ -136,9 +139,14 @@ func (r *Result) add(findings ...Finding) {
 	for _, f := range findings {
 		f.Text = printable(f.Text)
 		at := len(r.Findings)
+		if f.Kind == Removed && strings.HasSuffix(f.Stream, "/"+string(trail.Changes)) {
+			r.Trimmed = true
+		}
 		if f.Fault {
 			at = min(r.Faults, at)
 			r.Faults++
+		} else if f.Kind == Removed || f.Kind == Unproved { // no flood of other notes may hide them
+			at = min(r.Faults, at)
 		}
 		if r.Findings = slices.Insert(r.Findings, at, f); len(r.Findings) > MaxFindings {
 			r.Findings = r.Findings[:MaxFindings]

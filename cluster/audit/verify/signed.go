@@ -85,7 +85,7 @@ func (ms marks) removalIn(s span) *Removal {
 
 func (r *Removal) finding(s trail.Stream) Finding {
 	return Finding{
-		Kind: Removed, Stream: s.String(), First: 1, Last: r.Last,
+		Kind: Removed, Fault: s.Kind == trail.Changes && r.Why != trail.RemovedByKeep, Stream: s.String(), First: 1, Last: r.Last,
 		Text: fmt.Sprintf("written until %s, removed at %s (%s)", stamp(r.Until), stamp(r.Time), r.Why),
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"meridian/cluster/audit/trail"
 )
@@ -15,6 +16,7 @@ import (
 type Options struct {
 	Checkpoints []trail.Checkpoint // that were kept elsewhere
 	Reports     []string           // SHA-256 in lower-case hex, whose records are looked for
+	Now         time.Time          // by the auditor's clock
 }
 
 // Why there is no verdict.
@@ -126,26 +128,21 @@ func replaced(chain string, among []trail.Stream) bool {
 }
 
 // unproved names the auditor's checkpoints of lines that are removed. Whoever has the key can sign a removal, and write what he likes
-// behind it: that must not pass for changes, unless the auditor has seen their chain end.
+// behind it or in a new chain. That must not pass for changes, unless all of the chain is gone and the auditor's own checkpoint of it is
+// older than changes are kept by default.
 func (v *verifier) unproved(s trail.Stream, removed uint64) (findings []Finding) {
-	var streams []trail.Stream
-	var newest trail.Checkpoint
-	var lines uint64
+	var last trail.Checkpoint
 	for _, c := range v.Checkpoints {
-		if streams = append(streams, c.Stream); c.Removed == "" && c.Time.After(newest.Time) {
-			newest = c
-		}
-		if c.Stream == s && c.Removed == "" && c.Lines <= removed {
-			lines = max(lines, c.Lines)
+		if c.Stream == s && c.Removed == "" && c.Lines <= removed && c.Lines > last.Lines {
+			last = c
 		}
 	}
-	if lines == 0 {
+	if last.Lines == 0 {
 		return nil
 	}
-	ended := replaced(s.Chain, streams) || !slices.Contains(newest.Members, trail.NodeOf(s.Chain))
-	gone := v.signed.streams[s].last(anyMark) <= removed
+	expired := v.signed.streams[s].last(anyMark) <= removed && v.Now.Sub(last.Time) > trail.DefaultKeepChanges
 	return []Finding{{
-		Kind: Unproved, Fault: s.Kind == trail.Changes && !(ended && gone), Stream: s.String(), First: 1, Last: lines,
+		Kind: Unproved, Fault: s.Kind == trail.Changes && !expired, Stream: s.String(), First: 1, Last: last.Lines,
 		Text: fmt.Sprintf("all that your checkpoint covers is removed: it proves nothing of what follows line %d", removed),
 	}}
 }

@@ -492,3 +492,48 @@ func FuzzFile(f *testing.F) {
 		}
 	})
 }
+
+// Whoever has the key drops a chain that the auditor knows, signs that it was removed, and goes on with another.
+func TestADroppedChainIsAFaultUntilItsChangesExpire(t *testing.T) {
+	t.Parallel()
+	r := newRegion(t.TempDir(), 1)
+	r.round("alice")
+	check(r.trails["n1"].Close())
+	dropped, held := r.chainDir("n1"), must(trail.ReadCheckpoints(r.chainDir("n1")))
+	check(os.RemoveAll(dropped))
+	r.now = r.now.Add(time.Hour)
+	r.open("n1", 2)
+	r.round("alice")
+	r.close()
+	for i := range MaxFindings { // which must not hide it
+		check(os.WriteFile(filepath.Join(r.chainDir("n1"), fmt.Sprint("stray", i)), nil, 0o600))
+	}
+	path := filepath.Join(r.chainDir("n1"), trail.CheckpointsFile)
+	honest := must(trail.ReadCheckpoints(r.chainDir("n1")))
+	for _, c := range []struct {
+		why   string
+		later time.Duration
+		want  []Kind
+	}{
+		{trail.RemovedByKeep, 0, []Kind{Unproved}},
+		{trail.RemovedByKeep, trail.DefaultKeepChanges, nil},
+		{trail.RemovedDiskFull, trail.DefaultKeepChanges, []Kind{Removed}},
+	} {
+		all := slices.Clone(honest)
+		for _, last := range held {
+			if last.Stream.Chain == filepath.Base(dropped) {
+				last.Removed = c.why
+				all = append(all, must(r.key.Signed(last)))
+			}
+		}
+		check(os.WriteFile(path, trail.FormatCheckpoints(all), 0o600))
+		got := must(Folders(t.Context(), []string{r.dir}, Options{Checkpoints: slices.Concat(r.kept...), Now: r.now.Add(c.later)}))
+		var faults []Kind
+		for _, f := range got.Findings[:got.Faults] {
+			faults = append(faults, f.Kind)
+		}
+		if !slices.Equal(faults, c.want) || !got.Trimmed || !slices.ContainsFunc(got.Findings, func(f Finding) bool { return f.Kind == Removed }) {
+			t.Errorf("%+v: %v", c, got.Findings[:got.Faults+2])
+		}
+	}
+}

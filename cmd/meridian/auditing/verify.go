@@ -127,7 +127,7 @@ func digestOf(path string) (string, error) {
 }
 
 func (v *verifyView) read(ctx context.Context, folders, kept []string) error {
-	var o verify.Options
+	o := verify.Options{Now: time.Now()}
 	for _, path := range kept {
 		all, err := readKept(path)
 		if err != nil {
@@ -185,11 +185,14 @@ func (v *verifyView) ask(ctx context.Context, s *cli.Session, _ []string) error 
 	return v.conclude(s.Printer)
 }
 
+// counts is false for a line behind the auditor's checkpoint: anybody may have appended it.
+func (v *verifyView) counts(r verify.Record) bool { return r.Proved || !v.Checkpoint }
+
 // conclude prints the view, and returns what it has to fail with.
 func (v *verifyView) conclude(p *cli.Printer) error {
 	var unrecorded []string
 	for i, r := range v.Reports {
-		v.Reports[i].Recorded = slices.ContainsFunc(v.Records, func(record verify.Record) bool { return record.Digest == r.Digest })
+		v.Reports[i].Recorded = slices.ContainsFunc(v.Records, func(record verify.Record) bool { return record.Digest == r.Digest && v.counts(record) })
 		if !v.Reports[i].Recorded {
 			unrecorded = append(unrecorded, cli.Printable(r.File))
 		}
@@ -202,6 +205,8 @@ func (v *verifyView) conclude(p *cli.Printer) error {
 		return cli.Fail(cli.ExitVerification, fmt.Errorf("the trail does not verify: %s", cli.Counted(uint64(v.Faults), "fault", "faults")))
 	case reports != "" && len(v.SilentNodes) > 0:
 		return cli.Fail(cli.ExitUnavailable, fmt.Errorf("no record of %s was found, but there is %s", reports, silence(v.SilentNodes)))
+	case reports != "" && slices.ContainsFunc(v.Records, func(r verify.Record) bool { return !v.counts(r) }):
+		return cli.Fail(cli.ExitVerification, fmt.Errorf("no record of %s is proved: take a checkpoint after it, and copy the folders again", reports))
 	case reports != "":
 		return cli.Fail(cli.ExitVerification, fmt.Errorf("this trail has no record of %s: the file was changed, or recorded elsewhere, or never", reports))
 	}

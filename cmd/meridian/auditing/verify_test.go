@@ -6,9 +6,11 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
+	"meridian/cluster/audit/trail"
 	"meridian/cmd/meridian/cli"
 )
 
@@ -26,18 +28,24 @@ func TestVerify(t *testing.T) {
 	); err != nil {
 		t.Fatal(err)
 	}
+	kept, err := readKept("golden.txt")
+	kept = slices.DeleteFunc(kept, func(c trail.Checkpoint) bool { return c.Stream.Chain != n1 })
+	if err := cmp.Or(err, os.WriteFile("early.txt", trail.FormatCheckpoints(kept), 0o600)); err != nil {
+		t.Fatal(err)
+	}
 	for _, test := range []struct {
 		line string
 		exit int
 		says string
 	}{
 		{"golden", 0, `(?s)/changes +1-\d+ +2026-12-01T08:00:00Z +- +\d+ +0 +0\n.*note  removed: n3.*Key: cn-test\+.*only the trail's own word`},
-		{"golden --checkpoint golden.txt", 0, `No fault in \d+ lines. Your checkpoint proves \d+ lines.\n$`},
+		{"golden --checkpoint golden.txt", 0, `No fault in \d+ lines. Older changes were removed: .* Your checkpoint proves \d+ lines.\n$`},
 		{"golden --checkpoint golden/" + n1 + "/CHECKPOINTS --checkpoint golden.txt -q", 0, `^$`},
 		{"cut -q", cli.ExitVerification, `^FAULT missing: ` + n1 + `/uses lines 1-5: a whole file.*\nmeridian: the trail does not verify: 1 fault\n$`},
 		{"cut --output jsonl", cli.ExitVerification, `"faults":1,"findings":\[{"kind":"missing","fault":true,"stream":"` + n1 + `/uses","first":1,"last":5,`},
 		{"report golden --checkpoint golden.txt", 0, `report was recorded by dora at 2026-12-04T08:01:00Z, in n3.*/changes/\d+. Your checkpoint proves that line.`},
 		{"report golden", 0, `A checkpoint of the trail's own covers that line.`},
+		{"report golden --checkpoint early.txt", cli.ExitVerification, `no record of report is proved`},
 		{"report changed golden", cli.ExitVerification, `no record of changed: `},
 		{"empty", cli.ExitUsage, `empty: no audit trail is in it`},
 		{"nowhere", cli.ExitUsage, `"nowhere" is not there`},

@@ -79,6 +79,9 @@ func (v *verifyView) writeVerdict(w io.Writer) {
 	if uncovered > 0 {
 		fmt.Fprintf(w, "No checkpoint covers %s. ", cli.Counted(uncovered, "last line", "last lines"))
 	}
+	if v.Trimmed {
+		fmt.Fprint(w, "Older changes were removed: compare SINCE with what is to be kept. ")
+	}
 	if v.Checkpoint {
 		fmt.Fprintf(w, "Your checkpoint proves %s.\n", cli.Counted(proved, "line", "lines"))
 	} else {
