@@ -79,25 +79,21 @@ func leastAllocations(h *harness, action string, p params) float64 {
 // take turns, so that what else the machine does falls on both; the medians count.
 func BenchmarkPolicies(b *testing.B) {
 	root, user, calls := usualCalls(b)
-	compareCalls(b, "root", root, "user", user, calls)
-}
-
-func compareCalls(b *testing.B, baseName string, base *harness, otherName string, other *harness, calls map[string]params) {
-	addresses := map[*harness]string{base: listen(b, base.server), other: listen(b, other.server)}
+	address := listen(b, root.server)
 	for _, action := range []string{"Encrypt", "Decrypt", "GenerateDataKey"} {
 		b.Run(action, func(b *testing.B) {
-			lines := map[*harness]io.ReadWriter{base: blockingLine(b, addresses[base]), other: blockingLine(b, addresses[other])}
-			var ofBase, ofOther, ratios []float64
+			line := blockingLine(b, address)
+			var ofRoot, ofUser, ratios []float64
 			for i := 0; b.Loop(); i++ {
-				order := []*harness{base, other, base}[i%2:][:2]
+				order := []*harness{root, user, root}[i%2:][:2]
 				took := map[*harness]float64{}
 				for _, h := range order {
-					took[h] = serverTime(b, lines[h], h, action, calls[action])
+					took[h] = serverTime(b, line, h, action, calls[action])
 				}
-				ofBase, ofOther, ratios = append(ofBase, took[base]), append(ofOther, took[other]), append(ratios, took[other]/took[base])
+				ofRoot, ofUser, ratios = append(ofRoot, took[root]), append(ofUser, took[user]), append(ratios, took[user]/took[root])
 			}
 			b.ReportMetric(0, "ns/op")
-			for unit, values := range map[string][]float64{"ns-" + baseName: ofBase, "ns-" + otherName: ofOther, otherName + "/" + baseName: ratios} {
+			for unit, values := range map[string][]float64{"ns-root": ofRoot, "ns-user": ofUser, "user/root": ratios} {
 				slices.Sort(values)
 				b.ReportMetric(values[len(values)/2], unit)
 			}

@@ -210,12 +210,3 @@ func TestLinesAllocateNothing(t *testing.T) {
 		}
 	}
 }
-
-// BenchmarkTrail reports the server's CPU time for a call over loopback with its line, and without, as BenchmarkPolicies does. Each
-// line is a write of its own. Packing and checkpoints come too seldom for a median: the benchmark of a real server has them.
-func BenchmarkTrail(b *testing.B) {
-	on, _, calls := usualCalls(b)
-	off := on.elsewhere(b, func(c *Config) { c.Audit = nil })
-	off.server.nonces.PerKey, off.server.nonces.Total = DefaultNoncesPerKey, DefaultNoncesPerKey
-	compareCalls(b, "off", off, "on", on, calls)
-}

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"slices"
 	"testing"
 	"time"
@@ -27,9 +28,10 @@ const (
 
 // measured is what one round of load came to.
 type measured struct {
-	cpu  time.Duration // of the server processes, for each call
-	rate float64       // calls a second
-	p50  time.Duration
+	cpu   time.Duration // of the server processes, for each call
+	rate  float64       // calls a second
+	p50   time.Duration
+	calls int64
 }
 
 // load makes calls of one action to nodes for a round, over plain HTTP.
@@ -41,17 +43,18 @@ func (r *regions) load(action string, params map[string]string, connections int,
 func (r *regions) loadAs(cfg bench.Config, action string, params map[string]string, nodes []*devregion.Node) measured {
 	r.t.Helper()
 	var c bench.Case
+	cfg.Duration = cmp.Or(cfg.Duration, measureTime)
 	key := bench.Key{ID: devregion.AccessKeyID, Secret: crypto.Secret(devregion.AccessKeySecret), Signature: client.V1}
 	for _, n := range nodes {
 		cfg.Endpoints = append(cfg.Endpoints, bench.Endpoint{Address: n.HTTP})
 		s := bench.NewSigner(n.HTTP, key, bench.Call{Action: action, Params: params})
 		if action != "UpdateKeyDescription" {
-			s.Prepare(int(measureTime.Seconds()) * 30_000 / len(nodes))
+			s.Prepare(int(cfg.Duration.Milliseconds()) * 30 / len(nodes))
 		}
 		c.Signers = append(c.Signers, s)
 	}
 	c.Weight = 1
-	cfg.Cases, cfg.Duration, cfg.Timeout = []bench.Case{c}, measureTime, clitest.Patience
+	cfg.Cases, cfg.Timeout = []bench.Case{c}, clitest.Patience
 	before := r.cpu(nodes[0])
 	result, err := bench.Run(r.t.Context(), cfg)
 	if err != nil {
@@ -62,9 +65,10 @@ func (r *regions) loadAs(cfg bench.Config, action string, params map[string]stri
 		r.t.Errorf("%d calls failed: %v", n, result.Cases[0].Errors)
 	}
 	return measured{
-		cpu:  used / time.Duration(result.Calls()),
-		rate: float64(result.Calls()) / result.Elapsed.Seconds(),
-		p50:  result.Cases[0].Latency.Quantile(0.5),
+		cpu:   used / time.Duration(result.Calls()),
+		rate:  float64(result.Calls()) / result.Elapsed.Seconds(),
+		calls: int64(result.Calls()),
+		p50:   result.Cases[0].Latency.Quantile(0.5),
 	}
 }
 
@@ -230,26 +234,29 @@ func BenchmarkRegionIdle(b *testing.B) {
 // of one to a node that does not; and the median time of a caller who is alone.
 func BenchmarkRegionTrail(b *testing.B) {
 	nodes := [2]*regions{startRegions(b, 1, 1, "audit.trail=off"), startRegions(b, 1, 1)}
-	var calls [2]map[string]string
-	for i, r := range nodes {
-		calls[i] = map[string]string{
-			"KeyId": makeKey(b, r.client(r.layout.Regions[0])), "Plaintext": bench.RandomText(32), "EncryptionContext": `{"app":"pay","customer":"42"}`,
-		}
-	}
+	keys := [2]string{makeKey(b, nodes[0].client(nodes[0].layout.Regions[0])), makeKey(b, nodes[1].client(nodes[1].layout.Regions[0]))}
 	nodes[1].settle()
-	var cpu, alone [2][]float64
-	for round := range 2*measureRounds + 1 {
-		for _, i := range []int{round % 2, 1 - round%2} {
-			node := nodes[i].layout.Nodes()[0]
-			cpu[i] = append(cpu[i], float64(nodes[i].load("Encrypt", calls[i], 16, node).cpu.Nanoseconds())/1e3)
-			if round%3 == 0 {
-				alone[i] = append(alone[i], float64(nodes[i].load("Encrypt", calls[i], 1, node).p50.Nanoseconds())/1e3)
-			}
+	round := func(i, connections int, context string) measured {
+		call := map[string]string{"KeyId": keys[i], "Plaintext": bench.RandomText(32), "EncryptionContext": context}
+		return nodes[i].loadAs(bench.Config{Connections: connections, Duration: 300 * time.Millisecond}, "Encrypt", call, nodes[i].layout.Nodes())
+	}
+	used := func(i int) float64 { return float64(nodes[i].cpu(nodes[i].layout.Nodes()[0]).Microseconds()) }
+	for name, context := range map[string]string{"plain": "", "context": `{"app":"pay","customer":"42"}`} {
+		// All CPU counts, also that between the rounds: files are packed behind the calls.
+		before, made := [2]float64{used(0), used(1)}, [2]float64{}
+		for n := range 120 {
+			i := (n + 1) / 2 % 2
+			made[i] += float64(round(i, 16, context).calls)
 		}
+		off, on := (used(0)-before[0])/made[0], (used(1)-before[1])/made[1]
+		b.ReportMetric(off, name+"-µs-off")
+		b.ReportMetric(on/off, name+"-on/off")
+	}
+	var alone [2][]float64
+	for n := range 30 {
+		alone[n%2] = append(alone[n%2], float64(round(n%2, 1, "").p50.Nanoseconds())/1e3)
 	}
 	b.ReportMetric(0, "ns/op")
-	b.ReportMetric(middle(cpu[0]), "µs-off")
-	b.ReportMetric(medianRatio(cpu[1], cpu[0]), "on/off")
 	b.ReportMetric(middle(alone[0]), "µs-alone-off")
 	b.ReportMetric(middle(alone[1]), "µs-alone-on")
 }

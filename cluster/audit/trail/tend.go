@@ -3,10 +3,10 @@ package trail
 import (
 	"bytes"
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -91,9 +91,9 @@ func (t *Trail) packAll(w *writer) error {
 		if f.Packed() {
 			continue
 		}
-		err := pack(f.File)
+		err := t.pack(f.File)
 		if oldest := files[0]; disk.IsFull(err) && w.kind == Uses && oldest.Packed() { // about as much as it takes
-			return errors.Join(t.remove(files[:1], RemovedDiskFull, os.Remove), ignoreFull(pack(f.File)))
+			return errors.Join(t.remove(files[:1], RemovedDiskFull, os.Remove), ignoreFull(t.pack(f.File)))
 		}
 		if err != nil {
 			return ignoreFull(err)
@@ -110,23 +110,50 @@ func ignoreFull(err error) error {
 	return err
 }
 
-var packer = sync.OnceValues(func() (*zstd.Encoder, error) {
-	return zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(128<<10))
-})
-
-func pack(f File) error {
-	zst, err := packer()
+// pack writes a file anew, without the zeros at its end. It goes block by block, which keeps the caches of those who answer.
+func (t *Trail) pack(f File) error {
+	fd, err := os.Open(f.Path)
 	if err != nil {
 		return err
 	}
-	text, err := f.Read()
+	defer fd.Close()
+	size, err := sizeWithoutZeros(fd)
+	if err == nil && t.packer == nil {
+		t.packer, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(64<<10))
+	}
 	if err != nil {
 		return err
 	}
-	if err := durable.WriteFile(f.Path+packedSuffix, zst.EncodeAll(text, make([]byte, 0, len(text)/4)), 0o600); err != nil {
+	packed := bytes.NewBuffer(make([]byte, 0, min(size, maxFileBytes)/5))
+	t.packer.ResetContentSize(packed, size)
+	if _, err := t.packer.ReadFrom(io.LimitReader(fd, size)); err != nil {
+		return err
+	}
+	if err := t.packer.Close(); err != nil {
+		return err
+	}
+	if err := durable.WriteFile(f.Path+packedSuffix, packed.Bytes(), 0o600); err != nil {
 		return err
 	}
 	return os.Remove(f.Path)
+}
+
+func sizeWithoutZeros(f *os.File) (int64, error) {
+	info, err := f.Stat()
+	if err != nil {
+		return 0, err
+	}
+	block := make([]byte, 16<<10)
+	for end := info.Size(); end > 0; end -= int64(len(block)) {
+		block = block[:min(int64(len(block)), end)]
+		if _, err := f.ReadAt(block, end-int64(len(block))); err != nil {
+			return 0, err
+		}
+		if text := bytes.TrimRight(block, "\x00"); len(text) > 0 {
+			return end - int64(len(block)-len(text)), nil
+		}
+	}
+	return 0, nil
 }
 
 // Trim removes the changes that are too old at a time that the region agrees on, and the uses that take too much room.

@@ -1,9 +1,11 @@
 package trail
 
 import (
+	"bytes"
 	"crypto/rand"
 	"errors"
 	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -103,5 +105,16 @@ func TestUsesGiveWayBeforeWritesAreRefused(t *testing.T) {
 	}
 	if said := n.events(Uses, EventRemoved); said[len(said)-1].Why != RemovedDiskFull || n.Stats(Uses).GaveWay == 0 {
 		t.Errorf("%+v", said)
+	}
+}
+
+func TestPackingLeavesOutTheZerosAtTheEnd(t *testing.T) {
+	n := newNode(t, "a")
+	for _, c := range []struct{ text, zeros int }{{0, 0}, {0, 9}, {9, 0}, {9, 40 << 10}, {200 << 10, 16 << 10}} {
+		f, want := File{Path: filepath.Join(t.TempDir(), "f")}, bytes.Repeat([]byte{'x'}, c.text)
+		must(t, errors.Join(os.WriteFile(f.Path, slices.Concat(want, make([]byte, c.zeros)), 0o600), n.pack(f)))
+		if got, err := f.Read(); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("%+v: %d bytes, %v", c, len(got), err)
+		}
 	}
 }

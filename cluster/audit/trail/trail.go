@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/klauspost/compress/zstd"
+
 	"meridian/cluster/disk"
 )
 
@@ -72,6 +74,7 @@ type Trail struct {
 	spares        spares
 	due           chan struct{}
 	tending       sync.Mutex // files are packed or removed; taken before mu
+	packer        *zstd.Encoder
 	gaveWay       atomic.Uint64
 
 	mu    sync.Mutex
