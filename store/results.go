@@ -43,10 +43,15 @@ func (a *applier) rememberedResult(id [record.IDBytes]byte, hash []byte) *storep
 	return result
 }
 
-// Result returns what a command came to; nil if it was not applied, or is forgotten.
-func (v *View) Result(id [CommandIDBytes]byte) (*storepb.Result, error) {
+// Result returns what the command of an id came to, if it was applied within
+// the last half hour of stamps or the last 65,536 entries; otherwise nil.
+func (v *View) Result(commandID []byte) (*storepb.Result, error) {
+	if len(commandID) != record.IDBytes {
+		return nil, nil
+	}
 	r := new(storepb.ResultRecord)
-	if found, err := v.loadGuarded(record.Results, id[:], r); err != nil || !found {
+	found, err := v.loadGuarded(record.Results, commandID, r)
+	if err != nil || !found {
 		return nil, err
 	}
 	return decodeResult(r)

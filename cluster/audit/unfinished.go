@@ -104,7 +104,7 @@ func (r *Recorder) results(ctx context.Context, open []unfinished) ([]*storepb.R
 	err := r.node.ReadWith(ctx, cluster.ReadOptions{Linearizable: true}, func(v *store.View) (err error) {
 		for i, u := range open {
 			if id, noID := uuid.Parse(u.Command); noID == nil && err == nil {
-				results[i], err = v.Result(id)
+				results[i], err = v.Result(id[:])
 			}
 		}
 		return err
