@@ -159,13 +159,13 @@ func TestABatchHasOneLineWithItsRows(t *testing.T) {
 	p := rowScene("data-keys", nil)(t, h)
 	key, disabled := p["KeyId"], h.newKey(t)
 	old, first, off := sealed{h.encrypt(t, key, "x"), ``}, h.newestVersion(t, key), sealed{h.encrypt(t, disabled, "x"), ``}
-	h.ok(t, "CreateKeyVersion", params{"KeyId": key})
+	second := h.ok(t, "CreateKeyVersion", params{"KeyId": key}).text("KeyVersion.KeyVersionId")
 	h.ok(t, "DisableKey", params{"KeyId": disabled})
 	public := batch.NewReader([]byte(p[rowsParam])).Bytes()
 	p[rowsParam] = string(append(batch.AppendBytes(nil, public), sealedBody(t, old, off, sealed{h.encrypt(t, key, "x"), ``}, old, sealed{old.blob, `{"a":"b"}`})...))
 	h.again = func() {} // which must not count twice
 	l := h.lastLine(t, h.ok(t, "ExportDataKeys", p))
-	for _, want := range []lineKey{{key, first, 2, 1}, {key, h.newestVersion(t, key), 1, 0}, {disabled, "", 0, 1}} {
+	for _, want := range []lineKey{{key, first, 2, 1}, {key, second, 1, 0}, {disabled, "", 0, 1}} {
 		if len(l.Keys) != 3 || !slices.Contains(l.Keys, want) || l.Context != nil || l.Params["To"] != testRegionID {
 			t.Errorf("no %v in %s", want, l.Raw)
 		}
