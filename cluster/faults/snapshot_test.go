@@ -24,7 +24,7 @@ var snapshotSteps = []struct{ call, file, when string }{
 	{call: "fsync", file: "state.db.new", when: "1"},
 	{call: "renameat", file: "state.db.new", when: "1"},
 	{call: "fsync", file: ".", when: "1"},
-	{call: "fsync", file: "state.db", when: "1"},
+	{call: "fsync", file: "state.db", when: "1"}, // it grows
 }
 
 // lagBehind has a follower fall behind the end of the log, so that it is sent a
@@ -37,7 +37,7 @@ func lagBehind(r *run) {
 		step := (first + 3*i + i/3) % len(snapshotSteps)
 		// Whether a snapshot is sent is the leader's choice: a follower may catch up
 		// by the log, and pass no step.
-		for attempt := 0; attempt == 0 || attempt < 6 && !killed[step]; attempt++ {
+		for attempt := 0; attempt == 0 || attempt < 10 && !killed[step]; attempt++ {
 			fell, took := r.lagOnce(step)
 			installed += took
 			killed[step] = killed[step] || fell
@@ -81,6 +81,10 @@ func (r *run) lagOnce(step int) (killed bool, installed int) {
 			ready, _ := victim.ready()
 			return ready || victim.proc.dead()
 		})
+		// The last step comes when the new state has used up its free pages, which may be long after the node is ready.
+		for more := 0; more < 8 && at.file == "state.db" && victim.logged(mark) > before && !victim.proc.dead(); more++ {
+			r.writeMany(500)
+		}
 		killed = victim.proc.dead()
 		victim.proc.kill()
 		r.region.start(victim)
