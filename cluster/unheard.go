@@ -31,6 +31,8 @@ type unheard struct {
 // watch looks for as long as a term is open, and gives leadership to each of the others in turn, for one may be no better.
 func (u *unheard) watch(t *openTerm) {
 	n := u.node
+	// Followers that renew their leases rarely get the time for three renewals, or leadership would never settle.
+	limit := max(unheardLimit, int(3*n.cfg.Timing.LeaseRenewal/n.cfg.Timing.Heartbeat))
 	// Looks are counted, and no clock is read: a host that slept has heard nobody for long, and that means nothing.
 	for next, silent := 0, 0; wait.Sleep(t.ctx, n.cfg.Timing.Heartbeat, nil) == nil; {
 		others := n.otherVoters()
@@ -39,7 +41,7 @@ func (u *unheard) watch(t *openTerm) {
 			u.wasHeard()
 			continue
 		}
-		if silent++; silent < unheardLimit {
+		if silent++; silent < limit {
 			continue
 		}
 		silent = 0
