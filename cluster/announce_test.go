@@ -12,26 +12,28 @@ import (
 // CommitTimeout, followers have applied what is answered. They would else be waited
 // for until their leases have ended.
 func TestFollowersHearOfACommitAtOnce(t *testing.T) {
-	r := clustertest.New(t, clustertest.Options{Configure: func(_ int, c *cluster.Config) { c.Timing.Commit = 2 * time.Second }})
-	leader := r.Node(r.Leader())
-	key, err := clustertest.CreateKey(t.Context(), leader, regionName)
-	if err != nil {
-		t.Fatal(err)
-	}
-	const writes = 20
-	late := 0
-	for range writes {
-		if err := clustertest.Decide(leader.Propose(t.Context(), clustertest.Describe(key, "x"))); err != nil {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := clustertest.New(t, clustertest.Options{Configure: func(_ int, c *cluster.Config) { c.Timing.Commit = 2 * time.Second }})
+		leader := r.Node(r.Leader())
+		key, err := clustertest.CreateKey(t.Context(), leader, regionName)
+		if err != nil {
 			t.Fatal(err)
 		}
-		for i := range r.Len() {
-			if r.Node(i).Applied() < leader.Applied() {
-				late++
+		const writes = 20
+		late := 0
+		for range writes {
+			if err := clustertest.Decide(leader.Propose(t.Context(), clustertest.Describe(key, "x"))); err != nil {
+				t.Fatal(err)
+			}
+			for i := range r.Len() {
+				if r.Node(i).Applied() < leader.Applied() {
+					late++
+				}
 			}
 		}
-	}
-	// A message may be lost, and a lease may end on a busy machine.
-	if late > writes/2 {
-		t.Errorf("%d times a follower had not applied a write that was answered", late)
-	}
+		// The notice of a commit is best effort: it can overtake the entry that it is about.
+		if late > writes/2 {
+			t.Errorf("%d times a follower had not applied a write that was acknowledged", late)
+		}
+	})
 }

@@ -18,15 +18,18 @@ import (
 // it, also when nobody makes a call that would have them asked again.
 func TestLeaderWhoseClockJumpsDoesNoDueWork(t *testing.T) {
 	t.Parallel()
-	t.Run("quiet region", func(t *testing.T) { leaderClockJumps(t, false) })
-	t.Run("one voter down", func(t *testing.T) { leaderClockJumps(t, true) })
+	runSimulated(t, "quiet region", func(t *testing.T) { leaderClockJumps(t, false) })
+	runSimulated(t, "one voter down", func(t *testing.T) { leaderClockJumps(t, true) })
 }
 
 func leaderClockJumps(t *testing.T, voterDown bool) {
+	const jobInterval = 200 * time.Millisecond
 	clocks, registries := make([]shiftedClock, 3), make([]*prometheus.Registry, 3)
 	r := clustertest.New(t, clustertest.Options{Configure: func(i int, c *cluster.Config) {
 		registries[i] = prometheus.NewRegistry()
-		c.Now, c.Metrics = clocks[i].now, registries[i]
+		c.Now = clocks[i].now
+		c.Metrics = registries[i]
+		c.Timing.Jobs = jobInterval
 	}})
 	ctx := within(t, time.Minute)
 	doomed, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
@@ -57,7 +60,7 @@ func leaderClockJumps(t *testing.T, voterDown bool) {
 		_, err := stateOf(ctx, r, leader, doomed)
 		must(t, err)
 	}
-	time.Sleep(300 * time.Millisecond)
+	time.Sleep(2 * jobInterval) // The leader's jobs run while all clocks agree.
 	down := -1
 	if voterDown {
 		down = r.Follower()
@@ -65,15 +68,15 @@ func leaderClockJumps(t *testing.T, voterDown bool) {
 	}
 	const jump = int64(8 * 24 * time.Hour)
 	clocks[leader].offset.Store(jump)
-	time.Sleep(1500 * time.Millisecond) // nobody asks anything meanwhile
+	time.Sleep(10 * jobInterval) // The leader's jobs run ten times, without any client call.
+	if gather(t, registries[leader])["meridian_cluster_clock_alarm"] != 1 {
+		t.Error("the leader did not notice that its clock jumped")
+	}
 	if state, err := stateOf(ctx, r, leader, doomed); err != nil || state != store.PendingDeletion {
 		t.Fatalf("the leader's clock alone destroyed a key: %v, %v", state, err)
 	}
 	if versions := versionsOf(leader); versions != 1 {
 		t.Fatalf("the leader's clock alone rotated a key: %d versions", versions)
-	}
-	if r.Leader() == leader {
-		waitFor(t, func() bool { return gather(t, registries[leader])["meridian_cluster_clock_alarm"] == 1 })
 	}
 
 	for i := range clocks {

@@ -29,8 +29,8 @@ type damagedCluster struct {
 	ended   []error // of nodes that the supervisor started again
 }
 
-// healLimit bounds each wait, on a machine that is busy with other things.
-const healLimit = 3 * time.Minute
+// healLimit bounds each wait, in simulated time.
+const healLimit = time.Minute
 
 func newDamagedCluster(t *testing.T, o clustertest.Options) *damagedCluster {
 	t.Helper()
@@ -44,9 +44,6 @@ func newDamagedCluster(t *testing.T, o clustertest.Options) *damagedCluster {
 		c.Timing.CheckDelay, c.Timing.StateCheck = 50*time.Millisecond, 300*time.Millisecond
 		// No test here is about elections, or about writes that have to wait.
 		c.Timing.Heartbeat, c.Timing.LeaderLease, c.Timing.Hold = 300*time.Millisecond, 150*time.Millisecond, time.Minute
-		if o.Nodes == 2 {
-			calm(c)
-		}
 		registry := prometheus.NewRegistry()
 		c.Metrics = registry
 		r.mu.Lock()
@@ -108,6 +105,7 @@ func (r *damagedCluster) write(keys int) {
 	r.t.Helper()
 	ctx := within(r.t, healLimit)
 	for made := 0; made < keys; {
+		time.Sleep(clustertest.Latency) // Without this, a write to a single node takes no simulated time.
 		r.supervise()
 		key, err := clustertest.CreateKey(ctx, r.Node(r.Leader()), regionName)
 		switch {

@@ -17,52 +17,59 @@ import (
 )
 
 func TestWipedNodeIsRefused(t *testing.T) {
-	r := clustertest.New(t, clustertest.Options{})
-	wiped := r.Follower()
-	r.Kill(wiped)
-	r.Wipe(wiped)
-	if err := r.Start(wiped); err != nil {
-		t.Fatal(err)
-	}
-	waitFor(t, func() bool { return r.Exited(wiped) != nil })
-	if err := r.Exited(wiped); !errors.Is(err, cluster.ErrReplaced) {
-		t.Fatalf("error %v, want ErrReplaced", err)
-	}
-	// One other voter is enough to know, whichever it is.
-	for i := range r.Len() {
-		if i == wiped {
-			continue
-		}
-		r.Kill(i)
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := clustertest.New(t, clustertest.Options{})
+		wiped := r.Follower()
+		r.Kill(wiped)
 		r.Wipe(wiped)
 		if err := r.Start(wiped); err != nil {
 			t.Fatal(err)
 		}
 		waitFor(t, func() bool { return r.Exited(wiped) != nil })
 		if err := r.Exited(wiped); !errors.Is(err, cluster.ErrReplaced) {
-			t.Fatalf("without node %d: error %v, want ErrReplaced", i, err)
+			t.Fatalf("error %v, want ErrReplaced", err)
 		}
-		if err := r.Start(i); err != nil {
-			t.Fatal(err)
+		// One other voter is enough to know, whichever it is.
+		for i := range r.Len() {
+			if i == wiped {
+				continue
+			}
+			r.Kill(i)
+			r.Wipe(wiped)
+			if err := r.Start(wiped); err != nil {
+				t.Fatal(err)
+			}
+			waitFor(t, func() bool { return r.Exited(wiped) != nil })
+			if err := r.Exited(wiped); !errors.Is(err, cluster.ErrReplaced) {
+				t.Fatalf("without node %d: error %v, want ErrReplaced", i, err)
+			}
+			if err := r.Start(i); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
+	})
 }
 
 func TestRegionFormsOnlyWhenAllVotersAreThere(t *testing.T) {
-	r := clustertest.Prepare(t, clustertest.Options{})
-	for i := range 2 {
-		if err := r.Start(i); err != nil {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := clustertest.Prepare(t, clustertest.Options{})
+		for i := range 2 {
+			if err := r.Start(i); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(20 * time.Second) // Simulated: long enough for more than a hundred elections.
+		for i := range 2 {
+			if r.Node(i) != nil {
+				t.Fatalf("node %d formed the region with two of three voters", i)
+			}
+			must(t, r.Exited(i))
+		}
+		if err := r.Start(2); err != nil {
 			t.Fatal(err)
 		}
-	}
-	time.Sleep(500 * time.Millisecond)
-	if r.Node(0) != nil || r.Node(1) != nil {
-		t.Fatal("two of three voters formed the region")
-	}
-	if err := r.Start(2); err != nil {
-		t.Fatal(err)
-	}
-	r.WaitReady()
+		r.WaitReady()
+	})
 }
 
 func TestLostOrDamagedStateIsRebuilt(t *testing.T) {
@@ -78,7 +85,7 @@ func TestLostOrDamagedStateIsRebuilt(t *testing.T) {
 		},
 	} {
 		for _, snapshot := range []bool{false, true} {
-			t.Run(name+map[bool]string{false: ", from the log", true: ", from a snapshot"}[snapshot], func(t *testing.T) {
+			runSimulated(t, name+map[bool]string{false: ", from the log", true: ", from a snapshot"}[snapshot], func(t *testing.T) {
 				r := clustertest.New(t, clustertest.Options{Nodes: 1, Configure: func(_ int, c *cluster.Config) {
 					c.Timing.TrailingLogs = 4
 				}})
@@ -119,45 +126,47 @@ func TestLostOrDamagedStateIsRebuilt(t *testing.T) {
 // error that could be noted. The next start reads all of the state before anything
 // else; the one after it, if that ended as well, does without.
 func TestStateThatEndsItsReadersIsSetAside(t *testing.T) {
-	var marker atomic.Pointer[string]
-	var longest atomic.Int64 // the marker, whenever the node looked at the disk
-	r := clustertest.New(t, clustertest.Options{Nodes: 1, Configure: func(_ int, c *cluster.Config) {
-		path := filepath.Join(c.DataDir, "state.reading")
-		marker.Store(&path)
-		c.Disk.Free = func(string) (uint64, error) {
-			if info, err := os.Stat(path); err == nil {
-				raise(&longest, info.Size())
+	clustertest.Simulate(t, func(t *testing.T) {
+		var marker atomic.Pointer[string]
+		var longest atomic.Int64 // the marker, whenever the node looked at the disk
+		r := clustertest.New(t, clustertest.Options{Nodes: 1, Configure: func(_ int, c *cluster.Config) {
+			path := filepath.Join(c.DataDir, "state.reading")
+			marker.Store(&path)
+			c.Disk.Free = func(string) (uint64, error) {
+				if info, err := os.Stat(path); err == nil {
+					raise(&longest, info.Size())
+				}
+				return 1 << 30, nil
 			}
-			return 1 << 30, nil
+		}})
+		ctx := within(t, time.Minute)
+		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
+		must(t, err)
+		for _, test := range []struct {
+			ended string
+			reads int64 // the marker at most: as found, or one more while the whole state is read
+			aside int
+		}{{"", 0, 0}, {".", 2, 0}, {"..", 2, 1}} {
+			r.Kill(0)
+			if test.ended != "" {
+				must(t, os.WriteFile(*marker.Load(), []byte(test.ended), 0o600))
+			}
+			longest.Store(0)
+			must(t, r.Start(0))
+			r.WaitReady()
+			if _, err := os.Stat(*marker.Load()); !errors.Is(err, os.ErrNotExist) {
+				t.Errorf("after %q: the marker is still there: %v", test.ended, err)
+			}
+			aside, err := filepath.Glob(filepath.Join(r.Dir(0), "state.db.damaged-*"))
+			if err != nil || len(aside) != test.aside || longest.Load() != test.reads {
+				t.Errorf("after %q: the marker was %d at most, want %d; set aside %q, want %d, %v",
+					test.ended, longest.Load(), test.reads, aside, test.aside, err)
+			}
+			if state, err := stateOf(ctx, r, 0, key); err != nil || state != store.Enabled {
+				t.Errorf("after %q: %v, %v", test.ended, state, err)
+			}
 		}
-	}})
-	ctx := within(t, time.Minute)
-	key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-	must(t, err)
-	for _, test := range []struct {
-		ended string
-		reads int64 // the marker at most: as found, or one more while the whole state is read
-		aside int
-	}{{"", 0, 0}, {".", 2, 0}, {"..", 2, 1}} {
-		r.Kill(0)
-		if test.ended != "" {
-			must(t, os.WriteFile(*marker.Load(), []byte(test.ended), 0o600))
-		}
-		longest.Store(0)
-		must(t, r.Start(0))
-		r.WaitReady()
-		if _, err := os.Stat(*marker.Load()); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("after %q: the marker is still there: %v", test.ended, err)
-		}
-		aside, err := filepath.Glob(filepath.Join(r.Dir(0), "state.db.damaged-*"))
-		if err != nil || len(aside) != test.aside || longest.Load() != test.reads {
-			t.Errorf("after %q: the marker was %d at most, want %d; set aside %q, want %d, %v",
-				test.ended, longest.Load(), test.reads, aside, test.aside, err)
-		}
-		if state, err := stateOf(ctx, r, 0, key); err != nil || state != store.Enabled {
-			t.Errorf("after %q: %v, %v", test.ended, state, err)
-		}
-	}
+	})
 }
 
 func TestStartRefusesDataThatDoesNotFit(t *testing.T) {
@@ -194,7 +203,7 @@ func TestStartRefusesDataThatDoesNotFit(t *testing.T) {
 			must(t, os.Rename(log+".old", log))
 		}, cluster.ErrLogTail},
 	} {
-		t.Run(name, func(t *testing.T) {
+		runSimulated(t, name, func(t *testing.T) {
 			r := clustertest.New(t, clustertest.Options{Nodes: 1})
 			other := clustertest.New(t, clustertest.Options{Nodes: 1})
 			for _, region := range []*clustertest.Cluster{r, other} {
@@ -208,7 +217,7 @@ func TestStartRefusesDataThatDoesNotFit(t *testing.T) {
 			}
 		})
 	}
-	t.Run("another node or region is configured", func(t *testing.T) {
+	runSimulated(t, "another node or region is configured", func(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{Nodes: 1})
 		r.Kill(0)
 		c := r.Config(0)
@@ -227,41 +236,42 @@ func TestStartRefusesDataThatDoesNotFit(t *testing.T) {
 }
 
 func TestSnapshotIsInstalledOnANodeThatWasAway(t *testing.T) {
-	t.Parallel()
-	r := clustertest.New(t, clustertest.Options{Configure: func(_ int, c *cluster.Config) {
-		c.Timing.SnapshotThreshold, c.Timing.SnapshotInterval, c.Timing.TrailingLogs = 20, 50*time.Millisecond, 4
-	}})
-	ctx := within(t, time.Minute)
-	away := r.Follower()
-	r.Kill(away)
-	writer := r.Node(r.Leader())
-	var keys []crypto.KeyID
-	for range 120 {
-		key, err := clustertest.CreateKey(ctx, writer, regionName)
-		must(t, err)
-		keys = append(keys, key)
-	}
-	// The log no longer reaches back to where the node was.
-	must(t, clustertest.Decide(writer.Propose(ctx, clustertest.Disable(keys[0]))))
-	waitFor(t, func() bool { return len(snapshotsIn(t, r.Dir(r.Leader()))) > 0 })
-	must(t, r.Start(away))
-	r.WaitReady()
-	if len(snapshotsIn(t, r.Dir(away))) == 0 {
-		t.Error("the node caught up without a snapshot: the test shows nothing")
-	}
-	for i, key := range keys {
-		want := store.Enabled
-		if i == 0 {
-			want = store.Disabled
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := clustertest.New(t, clustertest.Options{Configure: func(_ int, c *cluster.Config) {
+			c.Timing.SnapshotThreshold, c.Timing.SnapshotInterval, c.Timing.TrailingLogs = 20, 50*time.Millisecond, 4
+		}})
+		ctx := within(t, time.Minute)
+		away := r.Follower()
+		r.Kill(away)
+		writer := r.Node(r.Leader())
+		var keys []crypto.KeyID
+		for range 120 {
+			key, err := clustertest.CreateKey(ctx, writer, regionName)
+			must(t, err)
+			keys = append(keys, key)
 		}
-		if state, err := stateOf(ctx, r, away, key); err != nil || state != want {
-			t.Fatalf("key %d: %v, %v; want %v", i, state, err, want)
+		// The log no longer reaches back to where the node was.
+		must(t, clustertest.Decide(writer.Propose(ctx, clustertest.Disable(keys[0]))))
+		waitFor(t, func() bool { return len(snapshotsIn(t, r.Dir(r.Leader()))) > 0 })
+		must(t, r.Start(away))
+		r.WaitReady()
+		if len(snapshotsIn(t, r.Dir(away))) == 0 {
+			t.Error("the node caught up without a snapshot: the test shows nothing")
 		}
-	}
-	// And it starts again on what was installed.
-	r.Kill(away)
-	must(t, r.Start(away))
-	r.WaitReady()
+		for i, key := range keys {
+			want := store.Enabled
+			if i == 0 {
+				want = store.Disabled
+			}
+			if state, err := stateOf(ctx, r, away, key); err != nil || state != want {
+				t.Fatalf("key %d: %v, %v; want %v", i, state, err, want)
+			}
+		}
+		// And it starts again on what was installed.
+		r.Kill(away)
+		must(t, r.Start(away))
+		r.WaitReady()
+	})
 }
 
 func snapshotsIn(t *testing.T, dir string) []string {
@@ -310,52 +320,54 @@ func must(t testing.TB, err error) {
 // A damaged entry must neither be applied nor be handed to healthy nodes: the node
 // that has it stays away.
 func TestDamagedLogEntryReachesNobody(t *testing.T) {
-	t.Parallel()
-	r := clustertest.New(t, clustertest.Options{})
-	ctx := within(t, 60*time.Second)
-	key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-	must(t, err)
-	r.Kill(2)
-	from := 0
-	if r.Node(1).Status().Role == "leader" {
-		from = 1
-	}
-	must(t, clustertest.Decide(r.Node(from).Propose(ctx, clustertest.Describe(key, "payments-UNIQUE"))))
-	r.Kill(0)
-	r.Kill(1)
-	log := filepath.Join(r.Dir(0), "raft.db")
-	data, err := os.ReadFile(log)
-	must(t, err)
-	if !bytes.Contains(data, []byte("payments-UNIQUE")) {
-		t.Fatal("the description is not in the log")
-	}
-	must(t, os.WriteFile(log, bytes.ReplaceAll(data, []byte("payments-UNIQUE"), []byte("payments-UNIQUX")), 0o600))
-	for i := range 3 {
-		if err := r.Start(i); err != nil && !errors.Is(err, cluster.ErrLogDamaged) {
-			t.Fatalf("node %d: %v", i, err)
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := clustertest.New(t, clustertest.Options{})
+		ctx := within(t, 60*time.Second)
+		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
+		must(t, err)
+		r.Kill(2)
+		from := 0
+		if r.Node(1).Status().Role == "leader" {
+			from = 1
 		}
-	}
-	for _, i := range []int{1, 2} {
-		var description string
-		for {
-			err := r.Node(i).Read(ctx, func(v *store.View) error {
-				k, err := v.Key(key)
-				if err == nil {
-					description = k.Description
-				}
-				return err
-			})
-			if err == nil {
-				break
-			}
-			if ctx.Err() != nil {
+		must(t, clustertest.Decide(r.Node(from).Propose(ctx, clustertest.Describe(key, "payments-UNIQUE"))))
+		r.Kill(0)
+		r.Kill(1)
+		log := filepath.Join(r.Dir(0), "raft.db")
+		data, err := os.ReadFile(log)
+		must(t, err)
+		if !bytes.Contains(data, []byte("payments-UNIQUE")) {
+			t.Fatal("the description is not in the log")
+		}
+		must(t, os.WriteFile(log, bytes.ReplaceAll(data, []byte("payments-UNIQUE"), []byte("payments-UNIQUX")), 0o600))
+		for i := range 3 {
+			if err := r.Start(i); err != nil && !errors.Is(err, cluster.ErrLogDamaged) {
 				t.Fatalf("node %d: %v", i, err)
 			}
 		}
-		if description != "payments-UNIQUE" {
-			t.Errorf("node %d tells %q", i, description)
+		for _, i := range []int{1, 2} {
+			var description string
+			for {
+				err := r.Node(i).Read(ctx, func(v *store.View) error {
+					k, err := v.Key(key)
+					if err == nil {
+						description = k.Description
+					}
+					return err
+				})
+				if err == nil {
+					break
+				}
+				if ctx.Err() != nil {
+					t.Fatalf("node %d: %v", i, err)
+				}
+				time.Sleep(clustertest.Latency)
+			}
+			if description != "payments-UNIQUE" {
+				t.Errorf("node %d tells %q", i, description)
+			}
 		}
-	}
+	})
 }
 
 func copyFile(t *testing.T, from, to string) {

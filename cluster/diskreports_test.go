@@ -26,62 +26,61 @@ func (d *disks) configure(i int, c *cluster.Config) {
 // Followers whose disks are nearly full must not be filled to the last byte as
 // long as the region needs them: without a majority nothing goes through.
 func TestWritesNeedAMajorityWithSpace(t *testing.T) {
-	t.Parallel()
-	var low disks
-	r := clustertest.New(t, clustertest.Options{Configure: low.configure})
-	ctx := within(t, time.Minute)
-	key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-	must(t, err)
-	leader := r.Leader()
-	first, second := (leader+1)%3, (leader+2)%3
-	set := func(i int, full bool) {
-		low[i].Store(full)
-		r.Node(i).LookAtDisk()
-	}
-	write := func(i int) error {
-		return clustertest.Decide(r.Node(i).Propose(ctx, clustertest.Describe(key, "x")))
-	}
-	refuses := func(i int, name string) {
-		t.Helper()
-		waitFor(t, func() bool { return write(i) != nil })
-		var full *cluster.DiskFullError
-		if err := write(i); !errors.As(err, &full) || !errors.Is(err, cluster.ErrDiskFull) || name != "" && full.Node != name {
-			t.Errorf("node %d: %v, want a full disk at %q", i, err, name)
+	clustertest.Simulate(t, func(t *testing.T) {
+		var low disks
+		r := clustertest.New(t, clustertest.Options{Configure: low.configure})
+		ctx := within(t, time.Minute)
+		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
+		must(t, err)
+		leader := r.Leader()
+		first, second := (leader+1)%3, (leader+2)%3
+		set := func(i int, full bool) {
+			low[i].Store(full)
+			r.Node(i).LookAtDisk()
 		}
-		must(t, clustertest.Decide(r.Node(i).Propose(ctx, clustertest.Disable(key))))
-		must(t, clustertest.Decide(r.Node(i).Propose(ctx, schedule(key))))
-		must(t, clustertest.Decide(r.Node(i).Propose(ctx, cancelDeletion(key))))
-	}
-	set(first, true)
-	for until := time.Now().Add(500 * time.Millisecond); time.Now().Before(until); { // some renewals
-		must(t, write(leader)) // two of three have space
-	}
-	set(second, true)
-	refuses(leader, "")
-	refuses(first, "")
-	set(second, false)
-	waitFor(t, func() bool { return write(second) == nil })
-	if now := r.Leader(); now != leader { // a busy machine
-		must(t, r.Node(now).HandTo(r.Node(leader)))
-		waitFor(t, func() bool { return r.Leader() == leader })
-	}
-	r.Kill(second) // of the two that are left one has no space
-	refuses(leader, r.Node(first).Status().NodeID)
+		write := func(i int) error {
+			return clustertest.Decide(r.Node(i).Propose(ctx, clustertest.Describe(key, "x")))
+		}
+		refuses := func(i int, name string) {
+			t.Helper()
+			waitFor(t, func() bool { return write(i) != nil })
+			var full *cluster.DiskFullError
+			if err := write(i); !errors.As(err, &full) || !errors.Is(err, cluster.ErrDiskFull) || name != "" && full.Node != name {
+				t.Errorf("node %d: %v, want a full disk at %q", i, err, name)
+			}
+			must(t, clustertest.Decide(r.Node(i).Propose(ctx, clustertest.Disable(key))))
+			must(t, clustertest.Decide(r.Node(i).Propose(ctx, schedule(key))))
+			must(t, clustertest.Decide(r.Node(i).Propose(ctx, cancelDeletion(key))))
+		}
+		set(first, true)
+		for until := time.Now().Add(500 * time.Millisecond); time.Now().Before(until); { // some renewals
+			must(t, write(leader)) // two of three have space
+		}
+		set(second, true)
+		refuses(leader, "")
+		refuses(first, "")
+		set(second, false)
+		waitFor(t, func() bool { return write(second) == nil })
+		r.Kill(second) // of the two that are left one has no space
+		refuses(leader, r.Node(first).Status().NodeID)
+	})
 }
 
 // When only the leader's disk stays nearly full, a node that has space takes over.
 func TestLeadershipGoesWhereThereIsSpace(t *testing.T) {
-	var low disks
-	r := clustertest.New(t, clustertest.Options{Configure: low.configure})
-	ctx := within(t, time.Minute)
-	key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-	must(t, err)
-	leader := r.Leader()
-	low[leader].Store(true)
-	r.Node(leader).LookAtDisk()
-	r.Node(leader).LookAtDisk()
-	waitFor(t, func() bool { return r.Leader() != leader })
-	waitFor(t, func() bool {
-		return clustertest.Decide(r.Node(leader).Propose(ctx, clustertest.Describe(key, "x"))) == nil
+	clustertest.Simulate(t, func(t *testing.T) {
+		var low disks
+		r := clustertest.New(t, clustertest.Options{Configure: low.configure})
+		ctx := within(t, time.Minute)
+		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
+		must(t, err)
+		leader := r.Leader()
+		low[leader].Store(true)
+		r.Node(leader).LookAtDisk()
+		r.Node(leader).LookAtDisk()
+		waitFor(t, func() bool { return r.Leader() != leader })
+		waitFor(t, func() bool {
+			return clustertest.Decide(r.Node(leader).Propose(ctx, clustertest.Describe(key, "x"))) == nil
+		})
 	})
 }

@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"fmt"
-	"io"
 	"reflect"
 	"time"
 
@@ -110,26 +109,11 @@ func (n *Node) MadeWithLevel() (uint32, error) {
 	}
 }
 
-// HangDisk lets every call to storage hang until release, as a disk may.
-func (n *Node) HangDisk() (release func()) {
-	return n.disk.Hang()
-}
+// HangDisk blocks every call to storage until release, as a stalled disk does.
+func (n *Node) HangDisk() (release func()) { return n.disk.Hang("") }
 
-// HangApply keeps the state from taking entries until release, as a snapshot that
-// does not come to an end would; the log goes on.
-func (n *Node) HangApply() (release func()) {
-	r, w := io.Pipe()
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		_ = n.store.Restore(r)
-	}()
-	_, _ = w.Write([]byte("M")) // taken once nothing else changes the state
-	return func() {
-		_ = w.CloseWithError(io.ErrUnexpectedEOF)
-		<-done
-	}
-}
+// HangApply keeps the state from applying entries until release. The Raft log still accepts them.
+func (n *Node) HangApply() (release func()) { return n.disk.Hang("state: apply") }
 
 // HandTo hands leadership to a node.
 func (n *Node) HandTo(to *Node) error {
@@ -160,22 +144,16 @@ func (n *Node) Forward(commands ...*storepb.Command) (outcomes []string, err err
 	return n.sendAll(batch...), nil
 }
 
-// sendAll sends commands again while a busy machine has no leader that decides them in time.
+// sendAll sends commands to the leader in one call and returns the outcomes.
 func (n *Node) sendAll(commands ...[]byte) (outcomes []string) {
-	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		var batch []*proposal
-		for _, data := range commands {
-			batch = append(batch, newProposal(data, time.Now().Add(n.cfg.Timing.Hold)))
-		}
-		outcomes, late := outcomes[:0], false
-		for _, a := range n.writer.send(n.leaderWatch.current(), batch) {
-			outcomes = append(outcomes, a.outcome.String())
-			late = late || a.outcome == unknown || a.outcome == notLeader
-		}
-		if !late || time.Now().After(end) {
-			return outcomes
-		}
+	var batch []*proposal
+	for _, data := range commands {
+		batch = append(batch, newProposal(data, time.Now().Add(n.cfg.Timing.Hold)))
 	}
+	for _, a := range n.writer.send(n.leaderWatch.current(), batch) {
+		outcomes = append(outcomes, a.outcome.String())
+	}
+	return outcomes
 }
 
 // ForwardPadded sends one command with so many bytes, by repeating its id.

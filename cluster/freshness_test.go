@@ -74,56 +74,58 @@ func toggle(ctx context.Context, t *testing.T, r *clustertest.Cluster, key crypt
 }
 
 func TestAcknowledgedWriteIsReadEverywhereAtOnce(t *testing.T) {
-	t.Parallel()
-	r := clustertest.New(t, clustertest.Options{})
-	ctx := within(t, 2*time.Minute)
-	const writers, each = 8, 50
-	var trials atomic.Int64
-	var wg sync.WaitGroup
-	for w := range writers {
-		key, err := clustertest.CreateKey(ctx, r.Node(w%r.Len()), regionName)
-		if err != nil {
-			t.Fatal(err)
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := clustertest.New(t, clustertest.Options{})
+		ctx := within(t, 2*time.Minute)
+		const writers, each = 8, 50
+		var trials atomic.Int64
+		var wg sync.WaitGroup
+		for w := range writers {
+			key, err := clustertest.CreateKey(ctx, r.Node(w%r.Len()), regionName)
+			if err != nil {
+				t.Fatal(err)
+			}
+			wg.Go(func() {
+				toggle(ctx, t, r, key, w, &trials, func(trial int) bool { return trial >= each })
+			})
 		}
-		wg.Go(func() {
-			toggle(ctx, t, r, key, w, &trials, func(trial int) bool { return trial >= each })
-		})
-	}
-	wg.Wait()
-	t.Logf("%d writes, each read on %d nodes", trials.Load(), r.Len())
+		wg.Wait()
+		t.Logf("%d writes, each read on %d nodes", trials.Load(), r.Len())
+	})
 }
 
 func TestReadsStayFreshWhileLeadersStop(t *testing.T) {
-	t.Parallel()
-	r := clustertest.New(t, clustertest.Options{})
-	ctx := within(t, 2*time.Minute)
-	const writers, stops = 4, 4
-	var over atomic.Bool
-	var trials atomic.Int64
-	var wg sync.WaitGroup
-	for w := range writers {
-		key, err := clustertest.CreateKey(ctx, r.Node(w%r.Len()), regionName)
-		if err != nil {
-			t.Fatal(err)
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := clustertest.New(t, clustertest.Options{})
+		ctx := within(t, 2*time.Minute)
+		const writers, stops = 4, 4
+		var over atomic.Bool
+		var trials atomic.Int64
+		var wg sync.WaitGroup
+		for w := range writers {
+			key, err := clustertest.CreateKey(ctx, r.Node(w%r.Len()), regionName)
+			if err != nil {
+				t.Fatal(err)
+			}
+			wg.Go(func() { toggle(ctx, t, r, key, w, &trials, func(int) bool { return over.Load() }) })
 		}
-		wg.Go(func() { toggle(ctx, t, r, key, w, &trials, func(int) bool { return over.Load() }) })
-	}
-	for stop := range stops {
-		leader := r.Leader()
-		before := trials.Load()
-		if stop%2 == 0 {
-			r.Kill(leader)
-		} else if err := r.Stop(leader); err != nil {
-			t.Error(err)
+		for stop := range stops {
+			leader := r.Leader()
+			before := trials.Load()
+			if stop%2 == 0 {
+				r.Kill(leader)
+			} else if err := r.Stop(leader); err != nil {
+				t.Error(err)
+			}
+			waitFor(t, func() bool { return trials.Load() >= before+writers }) // work under the next leader
+			if err := r.Start(leader); err != nil {
+				t.Fatal(err)
+			}
+			r.WaitReady()
 		}
-		waitFor(t, func() bool { return trials.Load() >= before+writers }) // work under the next leader
-		if err := r.Start(leader); err != nil {
-			t.Fatal(err)
-		}
-		r.WaitReady()
-	}
-	over.Store(true)
-	wg.Wait()
+		over.Store(true)
+		wg.Wait()
+	})
 }
 
 // descriptionOf reads a key's description on a node.

@@ -14,78 +14,81 @@ import (
 // A node whose state is lost gets it also where the region has no quorum without
 // it.
 func TestStateComesFromANodeWithoutLeader(t *testing.T) {
-	t.Parallel()
-	r := newDamagedCluster(t, clustertest.Options{})
-	for i := range r.Len() {
-		r.Kill(i)
-	}
-	remove(t, append(r.snapshots(0), r.path(0, "state.db"))...)
-	if err := r.Start(1); err != nil { // node 2 stays away
-		t.Fatal(err)
-	}
-	if err := r.Start(0); err != nil {
-		t.Fatal(err)
-	}
-	ctx := within(t, healLimit)
-	for r.complete(ctx, 0) != nil {
-		if ctx.Err() != nil {
-			t.Fatal(r.complete(context.Background(), 0))
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newDamagedCluster(t, clustertest.Options{})
+		for i := range r.Len() {
+			r.Kill(i)
 		}
-		time.Sleep(5 * time.Millisecond)
-	}
-	if got := r.metric(0, "meridian_state_rebuilds_total", "peer"); got != 1 {
-		t.Errorf("rebuilt from a peer: %v", got)
-	}
-	r.write(3)
+		remove(t, append(r.snapshots(0), r.path(0, "state.db"))...)
+		if err := r.Start(1); err != nil { // node 2 stays away
+			t.Fatal(err)
+		}
+		if err := r.Start(0); err != nil {
+			t.Fatal(err)
+		}
+		ctx := within(t, healLimit)
+		for r.complete(ctx, 0) != nil {
+			if ctx.Err() != nil {
+				t.Fatal(r.complete(context.Background(), 0))
+			}
+			time.Sleep(5 * time.Millisecond)
+		}
+		if got := r.metric(0, "meridian_state_rebuilds_total", "peer"); got != 1 {
+			t.Errorf("rebuilt from a peer: %v", got)
+		}
+		r.write(3)
+	})
 }
 
 // While nobody can give it a state the node waits, is not ready, and says so.
 func TestNodeWaitsForAState(t *testing.T) {
-	t.Parallel()
-	var phase atomic.Pointer[string]
-	r := newDamagedCluster(t, clustertest.Options{Configure: func(i int, c *cluster.Config) {
-		if i == 0 {
-			c.Phase = func(text string) { phase.Store(&text) }
+	clustertest.Simulate(t, func(t *testing.T) {
+		var phase atomic.Pointer[string]
+		r := newDamagedCluster(t, clustertest.Options{Configure: func(i int, c *cluster.Config) {
+			if i == 0 {
+				c.Phase = func(text string) { phase.Store(&text) }
+			}
+		}})
+		for i := range r.Len() {
+			r.Kill(i)
 		}
-	}})
-	for i := range r.Len() {
-		r.Kill(i)
-	}
-	remove(t, append(r.snapshots(0), r.path(0, "state.db"))...)
-	started := make(chan error, 1)
-	go func() { started <- r.Start(0) }()
-	for limit := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {
-		if r.metric(0, "meridian_state_seeding", "") == 1 && r.metric(0, "meridian_node_ready", "") == 0 && r.metric(0, "meridian_node_refuses", "starting") == 1 {
-			break
+		remove(t, append(r.snapshots(0), r.path(0, "state.db"))...)
+		started := make(chan error, 1)
+		go func() { started <- r.Start(0) }()
+		for limit := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {
+			if r.metric(0, "meridian_state_seeding", "") == 1 && r.metric(0, "meridian_node_ready", "") == 0 && r.metric(0, "meridian_node_refuses", "starting") == 1 {
+				break
+			}
+			if time.Now().After(limit) {
+				t.Fatal("the node does not say that it waits")
+			}
 		}
-		if time.Now().After(limit) {
-			t.Fatal("the node does not say that it waits")
+		waitFor(t, func() bool {
+			return *phase.Load() == "rebuilding: waits for the state from n2 (connection refused), n3 (connection refused)"
+		})
+		for i := range 2 {
+			if err := r.Start(i + 1); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	waitFor(t, func() bool {
-		return *phase.Load() == "rebuilding: waits for the state from n2 (connection refused), n3 (connection refused)"
-	})
-	for i := range 2 {
-		if err := r.Start(i + 1); err != nil {
+		if err := <-started; err != nil {
 			t.Fatal(err)
 		}
-	}
-	if err := <-started; err != nil {
-		t.Fatal(err)
-	}
-	r.run(0)
-	if text := *phase.Load(); text != "" {
-		t.Errorf("with a state the phase is %q", text)
-	}
+		r.run(0)
+		if text := *phase.Load(); text != "" {
+			t.Errorf("with a state the phase is %q", text)
+		}
+	})
 }
 
 // A lone node has nobody to ask.
 func TestLoneNodeSaysThatItsStateIsLost(t *testing.T) {
-	t.Parallel()
-	r := newDamagedCluster(t, clustertest.Options{Nodes: 1})
-	r.Kill(0)
-	remove(t, append(r.snapshots(0), r.path(0, "state.db"))...)
-	if err := r.Start(0); !errors.Is(err, cluster.ErrLogGap) {
-		t.Fatal(err)
-	}
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newDamagedCluster(t, clustertest.Options{Nodes: 1})
+		r.Kill(0)
+		remove(t, append(r.snapshots(0), r.path(0, "state.db"))...)
+		if err := r.Start(0); !errors.Is(err, cluster.ErrLogGap) {
+			t.Fatal(err)
+		}
+	})
 }

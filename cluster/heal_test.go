@@ -65,10 +65,9 @@ func TestDamagedDataFolderHeals(t *testing.T) {
 		}},
 		{"state differs", "peer", true, func(t *testing.T, r *damagedCluster, i int) { makeDiffer(t, r.path(i, "state.db")) }},
 	}
-	r := newDamagedCluster(t, clustertest.Options{})
 	for n, test := range tests {
-		t.Run(test.name, func(t *testing.T) {
-			r.t, r.ended = t, nil
+		runSimulated(t, test.name, func(t *testing.T) {
+			r := newDamagedCluster(t, clustertest.Options{})
 			i := n % r.Len()
 			if n%2 == 0 {
 				r.Kill(i)
@@ -112,45 +111,47 @@ func TestDamagedDataFolderHeals(t *testing.T) {
 // A copy of the state from earlier is brought up to date, whether the snapshot
 // has passed it or not.
 func TestOlderStateHeals(t *testing.T) {
-	t.Parallel()
-	r := newDamagedCluster(t, clustertest.Options{Configure: shortLogs})
-	const i = 2
-	if err := r.Stop(i); err != nil {
-		t.Fatal(err)
-	}
-	copyFile(t, r.path(i, "state.db"), r.path(i, "copy"))
-	for _, keys := range []int{2, 80} {
-		r.run(i)
-		r.write(keys)
-		r.run(i)
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newDamagedCluster(t, clustertest.Options{Configure: shortLogs})
+		const i = 2
 		if err := r.Stop(i); err != nil {
 			t.Fatal(err)
 		}
-		copyFile(t, r.path(i, "copy"), r.path(i, "state.db"))
-	}
-	r.run(i)
+		copyFile(t, r.path(i, "state.db"), r.path(i, "copy"))
+		for _, keys := range []int{2, 80} {
+			r.run(i)
+			r.write(keys)
+			r.run(i)
+			if err := r.Stop(i); err != nil {
+				t.Fatal(err)
+			}
+			copyFile(t, r.path(i, "copy"), r.path(i, "state.db"))
+		}
+		r.run(i)
+	})
 }
 
 // A flipped bit is found when it is read, or by the check after a crash; then the
 // state is rebuilt.
 func TestFlippedBitsHeal(t *testing.T) {
-	t.Parallel()
-	random := rand.New(rand.NewPCG(1, 2))
-	r := newDamagedCluster(t, clustertest.Options{})
-	for round := range 6 {
-		i := round % r.Len()
-		r.Kill(i)
-		info, err := os.Stat(r.path(i, "state.db"))
-		if err != nil {
-			t.Fatal(err)
+	clustertest.Simulate(t, func(t *testing.T) {
+		random := rand.New(rand.NewPCG(1, 2))
+		r := newDamagedCluster(t, clustertest.Options{})
+		for round := range 6 {
+			i := round % r.Len()
+			r.Kill(i)
+			info, err := os.Stat(r.path(i, "state.db"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			for range 20 {
+				flip(t, r.path(i, "state.db"), random.Int64N(info.Size()), random.IntN(8))
+			}
+			r.write(2)
+			r.run(i) // the check may end it once more, then it is started again
 		}
-		for range 20 {
-			flip(t, r.path(i, "state.db"), random.Int64N(info.Size()), random.IntN(8))
+		for i := range r.Len() {
+			r.run(i)
 		}
-		r.write(2)
-		r.run(i) // the check may end it once more, then it is started again
-	}
-	for i := range r.Len() {
-		r.run(i)
-	}
+	})
 }

@@ -13,56 +13,57 @@ import (
 // What a log that was lost or swapped hid from the node nobody can bring back: it
 // refuses, with advice.
 func TestLostLogIsRefused(t *testing.T) {
-	t.Parallel()
-	r := newDamagedCluster(t, clustertest.Options{})
-	const i = 0
-	if err := r.Stop(i); err != nil {
-		t.Fatal(err)
-	}
-	copyFile(t, r.path(i, "raft.db"), r.path(i, "older"))
-	r.write(3)
-	r.run(i)
-	for j := range r.Len() {
-		if err := r.Stop(j); err != nil {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newDamagedCluster(t, clustertest.Options{})
+		const i = 0
+		if err := r.Stop(i); err != nil {
 			t.Fatal(err)
 		}
-	}
-	remove(t, r.snapshots(i)...) // else the log need not reach so far
-	copyFile(t, r.path(i, "raft.db"), r.path(i, "good"))
-	tests := []struct {
-		name string
-		want error
-		do   func()
-	}{
-		{"deleted", cluster.ErrNoLog, func() { remove(t, r.path(i, "raft.db")) }},
-		{"emptied", cluster.ErrNoLog, func() { truncate(t, r.path(i, "raft.db"), 0) }},
-		{"cut short", cluster.ErrNoLog, func() { truncate(t, r.path(i, "raft.db"), 1000) }},
-		{"overwritten", cluster.ErrNoLog, func() {
-			if err := os.WriteFile(r.path(i, "raft.db"), make([]byte, 1<<16), 0o600); err != nil {
+		copyFile(t, r.path(i, "raft.db"), r.path(i, "older"))
+		r.write(3)
+		r.run(i)
+		for j := range r.Len() {
+			if err := r.Stop(j); err != nil {
 				t.Fatal(err)
 			}
-		}},
-		{"of another node", cluster.ErrForeignData, func() { copyFile(t, r.path(1, "raft.db"), r.path(i, "raft.db")) }},
-		{"of an earlier time", cluster.ErrLogTail, func() { copyFile(t, r.path(i, "older"), r.path(i, "raft.db")) }},
-	}
-	for _, test := range tests {
-		test.do()
-		err := r.Start(i)
-		if !errors.Is(err, test.want) {
-			// A folder without raft.db is started in the background.
-			for limit := time.Now().Add(30 * time.Second); err == nil && time.Now().Before(limit); time.Sleep(time.Millisecond) {
-				err = r.Exited(i)
+		}
+		remove(t, r.snapshots(i)...) // else the log need not reach so far
+		copyFile(t, r.path(i, "raft.db"), r.path(i, "good"))
+		tests := []struct {
+			name string
+			want error
+			do   func()
+		}{
+			{"deleted", cluster.ErrNoLog, func() { remove(t, r.path(i, "raft.db")) }},
+			{"emptied", cluster.ErrNoLog, func() { truncate(t, r.path(i, "raft.db"), 0) }},
+			{"cut short", cluster.ErrNoLog, func() { truncate(t, r.path(i, "raft.db"), 1000) }},
+			{"overwritten", cluster.ErrNoLog, func() {
+				if err := os.WriteFile(r.path(i, "raft.db"), make([]byte, 1<<16), 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}},
+			{"of another node", cluster.ErrForeignData, func() { copyFile(t, r.path(1, "raft.db"), r.path(i, "raft.db")) }},
+			{"of an earlier time", cluster.ErrLogTail, func() { copyFile(t, r.path(i, "older"), r.path(i, "raft.db")) }},
+		}
+		for _, test := range tests {
+			test.do()
+			err := r.Start(i)
+			if !errors.Is(err, test.want) {
+				// A folder without raft.db is started in the background.
+				for limit := time.Now().Add(30 * time.Second); err == nil && time.Now().Before(limit); time.Sleep(time.Millisecond) {
+					err = r.Exited(i)
+				}
+			}
+			if !errors.Is(err, test.want) {
+				t.Errorf("log %s: %v, want %v", test.name, err, test.want)
+			}
+			copyFile(t, r.path(i, "good"), r.path(i, "raft.db"))
+		}
+		for j := range r.Len() {
+			if err := r.Start(j); err != nil {
+				t.Fatal(err)
 			}
 		}
-		if !errors.Is(err, test.want) {
-			t.Errorf("log %s: %v, want %v", test.name, err, test.want)
-		}
-		copyFile(t, r.path(i, "good"), r.path(i, "raft.db"))
-	}
-	for j := range r.Len() {
-		if err := r.Start(j); err != nil {
-			t.Fatal(err)
-		}
-	}
-	r.run(i)
+		r.run(i)
+	})
 }

@@ -13,24 +13,28 @@ import (
 // TestNeedLevel asks a node for a feature level that its region has, and for one
 // that no build knows yet.
 func TestNeedLevel(t *testing.T) {
-	r := clustertest.New(t, clustertest.Options{})
-	for i := range r.Len() {
-		n := r.Node(i)
-		if err := n.NeedLevel(t.Context(), store.FeatureLevel); err != nil {
-			t.Errorf("%s refuses what the region has: %v", n.Status().NodeID, err)
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := clustertest.New(t, clustertest.Options{})
+		for i := range r.Len() {
+			n := r.Node(i)
+			if err := n.NeedLevel(t.Context(), store.FeatureLevel); err != nil {
+				t.Errorf("%s refuses what the region has: %v", n.Status().NodeID, err)
+			}
+			err := n.NeedLevel(t.Context(), store.FeatureLevel+1)
+			if refused := new(cluster.LevelError); !errors.As(err, &refused) || refused.Levels.Region != store.FeatureLevel || !strings.Contains(err.Error(), "older builds: n1, n2, n3") {
+				t.Errorf("%s answers %v", n.Status().NodeID, err)
+			}
 		}
-		err := n.NeedLevel(t.Context(), store.FeatureLevel+1)
-		if refused := new(cluster.LevelError); !errors.As(err, &refused) || refused.Levels.Region != store.FeatureLevel || !strings.Contains(err.Error(), "older builds: n1, n2, n3") {
-			t.Errorf("%s answers %v", n.Status().NodeID, err)
-		}
-	}
+	})
 }
 
 // TestRegionIsMadeAtTheFirstLevel looks at the command that makes a region: it is applied before anybody knows which builds
 // the nodes run.
 func TestRegionIsMadeAtTheFirstLevel(t *testing.T) {
-	n := clustertest.New(t, clustertest.Options{Nodes: 1}).Node(0)
-	if level, err := n.MadeWithLevel(); err != nil || level != store.FirstFeatureLevel {
-		t.Errorf("the region is made with level %d, %v", level, err)
-	}
+	clustertest.Simulate(t, func(t *testing.T) {
+		n := clustertest.New(t, clustertest.Options{Nodes: 1}).Node(0)
+		if level, err := n.MadeWithLevel(); err != nil || level != store.FirstFeatureLevel {
+			t.Errorf("the region is made with level %d, %v", level, err)
+		}
+	})
 }

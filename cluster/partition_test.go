@@ -13,84 +13,105 @@ import (
 // A leader that is cut off hangs instead of refusing connections. Calls that wait
 // for it must find the next leader, and it must not answer from the past.
 func TestCutOffLeader(t *testing.T) {
-	t.Parallel()
-	r := clustertest.New(t, clustertest.Options{Configure: func(_ int, c *cluster.Config) { c.Timing.Hold = 4 * time.Second }})
-	ctx := within(t, time.Minute)
-	key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-	must(t, err)
-	for round := range 3 {
-		leader, follower := r.Leader(), r.Follower()
-		command, before, after := clustertest.Disable(key), store.Enabled, store.Disabled
-		if round%2 == 1 {
-			command, before, after = clustertest.Enable(key), after, before
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := clustertest.New(t, clustertest.Options{Configure: func(_ int, c *cluster.Config) { c.Timing.Hold = 4 * time.Second }})
+		ctx := within(t, time.Minute)
+		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
+		must(t, err)
+		for round := range 3 {
+			leader, follower := r.Leader(), r.Follower()
+			command, before, after := clustertest.Disable(key), store.Enabled, store.Disabled
+			if round%2 == 1 {
+				command, before, after = clustertest.Enable(key), after, before
+			}
+			r.Cut(leader)
+			started := time.Now()
+			if err := clustertest.Decide(r.Node(follower).Propose(ctx, command)); err != nil {
+				t.Fatalf("write while the leader hangs: %v", err)
+			}
+			t.Logf("write took %v", time.Since(started).Round(time.Millisecond))
+			if state, err := stateOf(ctx, r, follower, key); err != nil || state != after {
+				t.Fatalf("read while the leader hangs: %v, %v", state, err)
+			}
+			if state, err := stateOf(ctx, r, leader, key); !errors.Is(err, cluster.ErrUnavailable) {
+				t.Fatalf("the cut-off leader answers %v, %v; the truth is %v, before it was %v", state, err, after, before)
+			}
+			r.Mend(leader)
+			if state, err := stateOf(ctx, r, leader, key); err != nil || state != after {
+				t.Fatalf("back on the network: %v, %v", state, err)
+			}
+			r.WaitReady()
 		}
-		r.Cut(leader)
-		started := time.Now()
-		if err := clustertest.Decide(r.Node(follower).Propose(ctx, command)); err != nil {
-			t.Fatalf("write while the leader hangs: %v", err)
-		}
-		t.Logf("write took %v", time.Since(started).Round(time.Millisecond))
-		if state, err := stateOf(ctx, r, follower, key); err != nil || state != after {
-			t.Fatalf("read while the leader hangs: %v, %v", state, err)
-		}
-		if state, err := stateOf(ctx, r, leader, key); !errors.Is(err, cluster.ErrUnavailable) {
-			t.Fatalf("the cut-off leader answers %v, %v; the truth is %v, before it was %v", state, err, after, before)
-		}
-		r.Mend(leader)
-		if state, err := stateOf(ctx, r, leader, key); err != nil || state != after {
-			t.Fatalf("back on the network: %v, %v", state, err)
-		}
-		r.WaitReady()
-	}
+	})
 }
 
 // A leader that the others can't reach gives way, though it reaches them.
 func TestUnheardLeader(t *testing.T) {
-	t.Parallel()
-	r := clustertest.New(t, clustertest.Options{})
-	ctx := within(t, 2*time.Minute)
-	key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-	must(t, err)
-	leader, follower := r.Leader(), r.Follower()
-	r.Deafen(leader)
-	waitFor(t, func() bool { return r.Node(leader).Status().Role != "leader" })
-	waitFor(t, func() bool { state, err := stateOf(ctx, r, follower, key); return err == nil && state == store.Enabled })
-	must(t, clustertest.Decide(r.Node(follower).Propose(ctx, clustertest.Disable(key))))
-	usual := r.Node(follower).Timeouts()
-	if late := r.Node(leader).Timeouts(); late != 10*usual {
-		t.Errorf("it campaigns after %v, the others after %v", late, usual)
-	}
-	// Once it can be reached it may lead again, by the usual times.
-	r.Mend(leader)
-	waitFor(t, func() bool {
-		_ = r.Node(r.Leader()).HandTo(r.Node(leader)) // it has to catch up first
-		return r.Node(leader).Status().Role == "leader" && r.Node(leader).Timeouts() == usual
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := clustertest.New(t, clustertest.Options{})
+		ctx := within(t, 2*time.Minute)
+		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
+		must(t, err)
+		leader, follower := r.Leader(), r.Follower()
+		r.Deafen(leader)
+		waitFor(t, func() bool { return r.Node(leader).Status().Role != "leader" })
+		waitFor(t, func() bool { state, err := stateOf(ctx, r, follower, key); return err == nil && state == store.Enabled })
+		must(t, clustertest.Decide(r.Node(follower).Propose(ctx, clustertest.Disable(key))))
+		usual := r.Node(follower).Timeouts()
+		if late := r.Node(leader).Timeouts(); late != 10*usual {
+			t.Errorf("it campaigns after %v, the others after %v", late, usual)
+		}
+		// Once it can be reached it may lead again, by the usual times.
+		r.Mend(leader)
+		waitFor(t, func() bool {
+			_ = r.Node(r.Leader()).HandTo(r.Node(leader)) // it has to catch up first
+			return r.Node(leader).Status().Role == "leader" && r.Node(leader).Timeouts() == usual
+		})
+		must(t, clustertest.Settle(ctx, r.Node(follower), clustertest.Enable(key)))
 	})
-	must(t, clustertest.Settle(ctx, r.Node(follower), clustertest.Enable(key)))
 }
 
 // A write that the leader has taken, and whose answer cannot come back, is settled
 // by the next leader under the same id.
 func TestWriteWhoseAnswerIsLost(t *testing.T) {
-	t.Parallel()
-	r := clustertest.New(t, clustertest.Options{})
-	ctx := within(t, time.Minute)
-	key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
-	must(t, err)
-	for range 5 {
-		leader, follower := r.Leader(), r.Follower()
-		node := r.Node(follower)
-		done := make(chan error, 1)
-		command := createAlias("alias/lost", key)
-		go func() { done <- clustertest.Decide(node.Propose(ctx, command)) }()
-		// Anywhere between before the call and after the answer.
-		time.Sleep(time.Duration(time.Now().UnixNano() % int64(8*time.Millisecond)))
-		r.Kill(leader)
-		if err := <-done; err != nil {
-			t.Fatalf("outcome not definite: %v", err)
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := clustertest.New(t, clustertest.Options{})
+		ctx := within(t, time.Minute)
+		key, err := clustertest.CreateKey(ctx, r.Node(0), regionName)
+		must(t, err)
+		for delay := range 6 {
+			leader, follower := r.Leader(), r.Follower()
+			node := r.Node(follower)
+			done := make(chan error, 1)
+			command := createAlias("alias/lost", key)
+			go func() { done <- clustertest.Decide(node.Propose(ctx, command)) }()
+			// The leader dies at each message of the write in turn, from before the call to after the response.
+			time.Sleep(time.Duration(delay) * clustertest.Latency)
+			r.Kill(leader)
+			if err := <-done; err != nil {
+				t.Fatalf("outcome not definite: %v", err)
+			}
+			must(t, clustertest.Decide(node.Propose(ctx, deleteAlias("alias/lost"))))
+			must(t, r.Start(leader))
+			r.WaitReady()
 		}
-		must(t, clustertest.Decide(node.Propose(ctx, deleteAlias("alias/lost"))))
-		must(t, r.Start(leader))
-		r.WaitReady()
-	}
+	})
+}
+
+// A leader does not step down only because its followers renew their leases less often than every ten heartbeats.
+func TestRareRenewalsKeepTheLeader(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := clustertest.New(t, clustertest.Options{Configure: func(_ int, c *cluster.Config) {
+			c.Timing.LeaseRenewal = 30 * c.Timing.Heartbeat
+			c.Timing.Lease = 4 * c.Timing.LeaseRenewal
+		}})
+		must(t, r.Node(r.Leader()).HandTo(r.Node(r.Follower())))
+		time.Sleep(time.Second)
+		leader := r.Node(r.Leader())
+		term := leader.Status().Term
+		time.Sleep(10 * time.Second)
+		if now := leader.Status().Term; now != term {
+			t.Errorf("the term went from %d to %d in a healthy region", term, now)
+		}
+	})
 }

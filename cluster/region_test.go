@@ -19,6 +19,12 @@ func within(t testing.TB, d time.Duration) context.Context {
 	return ctx
 }
 
+// runSimulated runs a subtest on the simulated clock.
+func runSimulated(t *testing.T, name string, test func(t *testing.T)) {
+	t.Helper()
+	t.Run(name, func(t *testing.T) { clustertest.Simulate(t, test) })
+}
+
 // stateOf reads a key's state on a node.
 func stateOf(ctx context.Context, r *clustertest.Cluster, i int, key crypto.KeyID) (state store.KeyState, err error) {
 	n := r.Node(i)
@@ -36,36 +42,40 @@ func stateOf(ctx context.Context, r *clustertest.Cluster, i int, key crypto.KeyI
 }
 
 func TestWritesOnEveryNodeAreReadOnEveryNode(t *testing.T) {
-	r := clustertest.New(t, clustertest.Options{})
-	ctx := within(t, 30*time.Second)
-	for writer := range r.Len() {
-		key, err := clustertest.CreateKey(ctx, r.Node(writer), regionName)
-		if err != nil {
-			t.Fatalf("node %d: %v", writer, err)
-		}
-		for reader := range r.Len() {
-			state, err := stateOf(ctx, r, reader, key)
-			if err != nil || state != store.Enabled {
-				t.Errorf("written on node %d, read on node %d: %v, %v", writer, reader, state, err)
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := clustertest.New(t, clustertest.Options{})
+		ctx := within(t, 30*time.Second)
+		for writer := range r.Len() {
+			key, err := clustertest.CreateKey(ctx, r.Node(writer), regionName)
+			if err != nil {
+				t.Fatalf("node %d: %v", writer, err)
+			}
+			for reader := range r.Len() {
+				state, err := stateOf(ctx, r, reader, key)
+				if err != nil || state != store.Enabled {
+					t.Errorf("written on node %d, read on node %d: %v, %v", writer, reader, state, err)
+				}
 			}
 		}
-	}
+	})
 }
 
 // A new leader may be fast (rule 12) only while the applied configuration is the
 // latest. That is so after a restart too.
 func TestConfigurationIsTheLatestAfterARestart(t *testing.T) {
-	r := clustertest.New(t, clustertest.Options{})
-	for range 2 {
-		for i := range r.Len() {
-			if latest, applied := r.Node(i).Configurations(); latest != applied || applied == 0 {
-				t.Errorf("node %d: latest configuration %d, applied %d", i, latest, applied)
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := clustertest.New(t, clustertest.Options{})
+		for range 2 {
+			for i := range r.Len() {
+				if latest, applied := r.Node(i).Configurations(); latest != applied || applied == 0 {
+					t.Errorf("node %d: latest configuration %d, applied %d", i, latest, applied)
+				}
+				r.Kill(i)
+				if err := r.Start(i); err != nil {
+					t.Fatal(err)
+				}
 			}
-			r.Kill(i)
-			if err := r.Start(i); err != nil {
-				t.Fatal(err)
-			}
+			r.WaitReady()
 		}
-		r.WaitReady()
-	}
+	})
 }

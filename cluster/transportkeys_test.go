@@ -31,46 +31,50 @@ func (p *lateRoot) Unwrap(ctx context.Context, w seal.Wrapped, aad []byte) (cryp
 // A leader that made its region before its own keyring was open gives it a transport key once it is, and not only when
 // it next looks for what is due.
 func TestTransportKeyComesWithTheKeyring(t *testing.T) {
-	root := &lateRoot{Provider: otherRoot(t)}
-	clustertest.New(t, clustertest.Options{Nodes: 1, Configure: func(_ int, c *cluster.Config) {
-		c.Seal, c.Timing.Jobs = root, time.Hour
-	}})
-	if asked := root.asked.Load(); asked != 3 {
-		t.Errorf("the root key was asked %d times; want 3", asked)
-	}
+	clustertest.Simulate(t, func(t *testing.T) {
+		root := &lateRoot{Provider: otherRoot(t)}
+		clustertest.New(t, clustertest.Options{Nodes: 1, Configure: func(_ int, c *cluster.Config) {
+			c.Seal, c.Timing.Jobs = root, time.Hour
+		}})
+		if asked := root.asked.Load(); asked != 3 {
+			t.Errorf("the root key was asked %d times; want 3", asked)
+		}
+	})
 }
 
 // A rotation does not disturb a call that has the version before it at hand.
 func TestTransportKeyOutlivesItsRotation(t *testing.T) {
-	r := clustertest.New(t, clustertest.Options{Nodes: 1})
-	ctx := within(t, time.Minute)
-	n := r.Node(0)
-	key := func(version uint32) (k *crypto.TransportKey, newest uint32) {
-		t.Helper()
-		must(t, n.Read(ctx, func(v *store.View) error {
-			record, err := v.TransportKey(0)
-			if err != nil {
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := clustertest.New(t, clustertest.Options{Nodes: 1})
+		ctx := within(t, time.Minute)
+		n := r.Node(0)
+		key := func(version uint32) (k *crypto.TransportKey, newest uint32) {
+			t.Helper()
+			must(t, n.Read(ctx, func(v *store.View) error {
+				record, err := v.TransportKey(0)
+				if err != nil {
+					return err
+				}
+				newest = record.Version
+				k, err = n.TransportKey(v, version)
 				return err
-			}
-			newest = record.Version
-			k, err = n.TransportKey(v, version)
-			return err
-		}))
-		return k, newest
-	}
-	first, _ := key(1)
-	journey := crypto.Journey{From: "cn-a", To: regionName, Version: 1, Purpose: crypto.CarriesTagKey}
-	message, err := first.Public().Seal(journey, []byte("x"))
-	must(t, err)
-	for version := uint32(1); version < 4; version++ {
-		if _, got := key(0); got != version {
-			t.Fatalf("version %d; want %d", got, version)
+			}))
+			return k, newest
 		}
-		command, err := n.NewTransportKey(version)
+		first, _ := key(1)
+		journey := crypto.Journey{From: "cn-a", To: regionName, Version: 1, Purpose: crypto.CarriesTagKey}
+		message, err := first.Public().Seal(journey, []byte("x"))
 		must(t, err)
-		must(t, clustertest.Decide(n.Propose(ctx, &storepb.Command{Body: &storepb.Command_AddTransportKey{AddTransportKey: command}})))
-	}
-	if plaintext, err := first.Open(journey, message); err != nil || string(plaintext) != "x" {
-		t.Errorf("a call under way is disturbed: %v", err)
-	}
+		for version := uint32(1); version < 4; version++ {
+			if _, got := key(0); got != version {
+				t.Fatalf("version %d; want %d", got, version)
+			}
+			command, err := n.NewTransportKey(version)
+			must(t, err)
+			must(t, clustertest.Decide(n.Propose(ctx, &storepb.Command{Body: &storepb.Command_AddTransportKey{AddTransportKey: command}})))
+		}
+		if plaintext, err := first.Open(journey, message); err != nil || string(plaintext) != "x" {
+			t.Errorf("a call under way is disturbed: %v", err)
+		}
+	})
 }

@@ -16,52 +16,54 @@ import (
 // TestLevelOfAnUpgradedRegion opens a region of the first release. It keeps its feature level until this build has run on
 // it for a day, a restart within that day included, and gets the newest one then.
 func TestLevelOfAnUpgradedRegion(t *testing.T) {
-	t.Parallel()
-	region := filepath.Join("..", "testdata", "be14486", "regions", "cn-local-1")
-	folder := t.TempDir()
-	clustertest.Unpack(t, region, folder)
-	root, err := seal.OpenFile(filepath.Join(folder, "root.key"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer root.Close()
-	var ahead, asked atomic.Int64
-	r := clustertest.Prepare(t, clustertest.Options{Nodes: 1, Region: "cn-local-1", Prefix: "cn-local-1-n", Configure: func(_ int, c *cluster.Config) {
-		c.Account, c.Seal = "100000000000001", root
-		c.Now = func() time.Time {
-			asked.Add(1)
-			return time.Now().Add(time.Duration(ahead.Load()))
-		}
-	}})
-	if err := os.CopyFS(r.Dir(0), os.DirFS(filepath.Join(folder, "data", "cn-local-1-n1"))); err != nil {
-		t.Fatal(err)
-	}
-	start := func() {
-		t.Helper()
-		if err := r.Start(0); err != nil {
+	clustertest.Simulate(t, func(t *testing.T) {
+		sinceFixture := time.Until(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)) // The simulated clock starts in 2000.
+		region := filepath.Join("..", "testdata", "be14486", "regions", "cn-local-1")
+		folder := t.TempDir()
+		clustertest.Unpack(t, region, folder)
+		root, err := seal.OpenFile(filepath.Join(folder, "root.key"))
+		if err != nil {
 			t.Fatal(err)
 		}
-		r.WaitReady()
-	}
-	level := func() uint32 { return r.Node(0).Status().FeatureLevel }
-	stays := func(when string) { // though the leader has looked at the clock many times
-		t.Helper()
-		since := asked.Load()
-		waitFor(t, func() bool { return asked.Load() > since+100 })
-		if level() != store.FirstFeatureLevel {
-			t.Fatalf("%s the region has feature level %d", when, level())
+		defer root.Close()
+		var ahead, asked atomic.Int64
+		r := clustertest.Prepare(t, clustertest.Options{Nodes: 1, Region: "cn-local-1", Prefix: "cn-local-1-n", Configure: func(_ int, c *cluster.Config) {
+			c.Account, c.Seal = "100000000000001", root
+			c.Now = func() time.Time {
+				asked.Add(1)
+				return time.Now().Add(sinceFixture + time.Duration(ahead.Load()))
+			}
+		}})
+		if err := os.CopyFS(r.Dir(0), os.DirFS(filepath.Join(folder, "data", "cn-local-1-n1"))); err != nil {
+			t.Fatal(err)
 		}
-	}
+		start := func() {
+			t.Helper()
+			if err := r.Start(0); err != nil {
+				t.Fatal(err)
+			}
+			r.WaitReady()
+		}
+		level := func() uint32 { return r.Node(0).Status().FeatureLevel }
+		stays := func(when string) { // though the leader has looked at the clock many times
+			t.Helper()
+			since := asked.Load()
+			waitFor(t, func() bool { return asked.Load() > since+100 })
+			if level() != store.FirstFeatureLevel {
+				t.Fatalf("%s the region has feature level %d", when, level())
+			}
+		}
 
-	start()
-	stays("at once")
-	ahead.Store(int64(12 * time.Hour))
-	if err := r.Stop(0); err != nil {
-		t.Fatal(err)
-	}
-	start()
-	ahead.Store(int64(24*time.Hour - time.Minute))
-	stays("within the day")
-	ahead.Store(int64(24*time.Hour + time.Second))
-	waitFor(t, func() bool { return level() == store.FeatureLevel })
+		start()
+		stays("at once")
+		ahead.Store(int64(12 * time.Hour))
+		if err := r.Stop(0); err != nil {
+			t.Fatal(err)
+		}
+		start()
+		ahead.Store(int64(24*time.Hour - time.Minute))
+		stays("within the day")
+		ahead.Store(int64(24*time.Hour + time.Second))
+		waitFor(t, func() bool { return level() == store.FeatureLevel })
+	})
 }

@@ -11,24 +11,25 @@ import (
 // Once a region is formed, bootstrap.voters says nothing any more: a node with another list there goes on with the members that it
 // knows, also when it has lost its state.
 func TestVotersCountAtTheFirstStartOnly(t *testing.T) {
-	t.Parallel()
-	var edited atomic.Int32 // the node with this number has another list
-	edited.Store(-1)
-	r := newDamagedCluster(t, clustertest.Options{Configure: func(i int, c *cluster.Config) {
-		if int32(i) == edited.Load() {
-			c.Voters = []cluster.Voter{{ID: c.NodeID, Address: "127.0.0.1:1"}, {ID: "another", Address: "127.0.0.1:2"}}
+	clustertest.Simulate(t, func(t *testing.T) {
+		var edited atomic.Int32 // the node with this number has another list
+		edited.Store(-1)
+		r := newDamagedCluster(t, clustertest.Options{Configure: func(i int, c *cluster.Config) {
+			if int32(i) == edited.Load() {
+				c.Voters = []cluster.Voter{{ID: c.NodeID, Address: "127.0.0.1:1"}, {ID: "another", Address: "127.0.0.1:2"}}
+			}
+		}})
+		i := r.Follower()
+		r.Kill(i)
+		edited.Store(int32(i))
+		r.write(5)
+		r.run(i)
+		r.Kill(i)
+		remove(t, append(r.snapshots(i), r.path(i, "state.db"))...)
+		r.write(1)
+		r.run(i)
+		if r.metric(i, "meridian_state_rebuilds_total", "peer") != 1 {
+			t.Error("the state was not fetched from another node")
 		}
-	}})
-	i := r.Follower()
-	r.Kill(i)
-	edited.Store(int32(i))
-	r.write(5)
-	r.run(i)
-	r.Kill(i)
-	remove(t, append(r.snapshots(i), r.path(i, "state.db"))...)
-	r.write(1)
-	r.run(i)
-	if r.metric(i, "meridian_state_rebuilds_total", "peer") != 1 {
-		t.Error("the state was not fetched from another node")
-	}
+	})
 }

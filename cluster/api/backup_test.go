@@ -27,7 +27,7 @@ func (w stalledWriter) Write([]byte) (int, error) {
 
 func TestTwoBackupsAtATime(t *testing.T) {
 	t.Parallel()
-	_, _, servers := regionOfThree(t)
+	_, _, servers := realRegion(t, 1)
 	arrived, gone := make(chan struct{}), make(chan struct{})
 	stalled := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		servers[0].ServeHTTP(stalledWriter{httptest.NewRecorder(), arrived, gone}, r)

@@ -69,8 +69,8 @@ func TestEveryAnswerNamesItsIndex(t *testing.T) {
 
 // The client signs what it asks for in a way that the server takes.
 func TestClientAsksForConsistency(t *testing.T) {
-	_, _, servers := regionOfThree(t)
-	web := httptest.NewServer(servers[1])
+	_, _, servers := realRegion(t, 1)
+	web := httptest.NewServer(servers[0])
 	defer web.Close()
 	for _, signature := range []client.Signature{client.V3, client.V1, client.V1SHA256} {
 		c, err := client.New(client.Config{
@@ -88,12 +88,12 @@ func TestClientAsksForConsistency(t *testing.T) {
 	}
 }
 
-// regionOfThree is the API on every node of a real region.
-func regionOfThree(t *testing.T) (*harness, *clustertest.Cluster, []*Server) {
+// realRegion is the API on every node of a real region. A region of several nodes needs clustertest.Simulate, or a
+// busy machine causes elections. A test that opens sockets cannot be simulated, and takes one node.
+func realRegion(t *testing.T, nodes int) (*harness, *clustertest.Cluster, []*Server) {
 	t.Helper()
-	region := clustertest.New(t, clustertest.Options{Region: testRegionID, Configure: func(_ int, c *cluster.Config) {
+	region := clustertest.New(t, clustertest.Options{Nodes: nodes, Region: testRegionID, Configure: func(_ int, c *cluster.Config) {
 		c.Timing.MinIndexWait, c.Timing.Hold = 200*time.Millisecond, 2*time.Second
-		c.Timing.Heartbeat, c.Timing.LeaderLease = time.Second, 500*time.Millisecond // for busy machines
 	}})
 	h := &harness{clock: new(testClock)}
 	h.clock.at.Store(time.Now().UnixNano())
@@ -117,58 +117,60 @@ func regionOfThree(t *testing.T) (*harness, *clustertest.Cluster, []*Server) {
 }
 
 func TestConsistencyOnThreeNodes(t *testing.T) {
-	h, region, servers := regionOfThree(t)
-	w := way{method: http.MethodPost, v3: true}
-	ask := func(at int, action string, p params, header ...string) reply {
-		t.Helper()
-		request := h.request(w, action, p)
-		for i := 0; i < len(header); i += 2 {
-			request.Header.Set(header[i], header[i+1])
+	clustertest.Simulate(t, func(t *testing.T) {
+		h, region, servers := realRegion(t, 3)
+		w := way{method: http.MethodPost, v3: true}
+		ask := func(at int, action string, p params, header ...string) reply {
+			t.Helper()
+			request := h.request(w, action, p)
+			for i := 0; i < len(header); i += 2 {
+				request.Header.Set(header[i], header[i+1])
+			}
+			return h.send(t, servers[at], w, request)
 		}
-		return h.send(t, servers[at], w, request)
-	}
-	created := ask(0, "CreateKey", nil)
-	key := created.text("KeyMetadata.KeyId")
-	for i := range servers {
-		disabled := ask(i, "DisableKey", params{"KeyId": key})
-		index := disabled.header.Get("X-Meridian-Index")
-		if disabled.status != http.StatusOK || index == "" {
-			t.Fatalf("%d %s, index %q", disabled.status, disabled.raw, index)
-		}
-		for j := range servers {
-			for _, header := range [][]string{
-				nil,
-				{actions.HeaderMinIndex, index},
-				{actions.HeaderConsistency, actions.ConsistencyLinearizable},
-				{actions.HeaderConsistency, actions.ConsistencyLinearizable, actions.HeaderMinIndex, index},
-			} {
-				r := ask(j, "DescribeKey", params{"KeyId": key}, header...)
-				at, _ := strconv.ParseUint(r.header.Get("X-Meridian-Index"), 10, 64)
-				least, _ := strconv.ParseUint(index, 10, 64)
-				if r.text("KeyMetadata.KeyState") != "Disabled" || at < least {
-					t.Errorf("disabled on %d at %s, read on %d with %v: at %d, %s", i, index, j, header, at, r.raw)
-				}
-				if r := ask(j, "Encrypt", params{"KeyId": key, "Plaintext": b64("x")}, header...); r.code != wire.CodeRejectedDisabled {
-					t.Errorf("encrypted on %d with %v: %s", j, header, r.raw)
+		created := ask(0, "CreateKey", nil)
+		key := created.text("KeyMetadata.KeyId")
+		for i := range servers {
+			disabled := ask(i, "DisableKey", params{"KeyId": key})
+			index := disabled.header.Get("X-Meridian-Index")
+			if disabled.status != http.StatusOK || index == "" {
+				t.Fatalf("%d %s, index %q", disabled.status, disabled.raw, index)
+			}
+			for j := range servers {
+				for _, header := range [][]string{
+					nil,
+					{actions.HeaderMinIndex, index},
+					{actions.HeaderConsistency, actions.ConsistencyLinearizable},
+					{actions.HeaderConsistency, actions.ConsistencyLinearizable, actions.HeaderMinIndex, index},
+				} {
+					r := ask(j, "DescribeKey", params{"KeyId": key}, header...)
+					at, _ := strconv.ParseUint(r.header.Get("X-Meridian-Index"), 10, 64)
+					least, _ := strconv.ParseUint(index, 10, 64)
+					if r.text("KeyMetadata.KeyState") != "Disabled" || at < least {
+						t.Errorf("disabled on %d at %s, read on %d with %v: at %d, %s", i, index, j, header, at, r.raw)
+					}
+					if r := ask(j, "Encrypt", params{"KeyId": key, "Plaintext": b64("x")}, header...); r.code != wire.CodeRejectedDisabled {
+						t.Errorf("encrypted on %d with %v: %s", j, header, r.raw)
+					}
 				}
 			}
+			if r := ask(i, "EnableKey", params{"KeyId": key}); r.status != http.StatusOK {
+				t.Fatal(r.raw)
+			}
 		}
-		if r := ask(i, "EnableKey", params{"KeyId": key}); r.status != http.StatusOK {
-			t.Fatal(r.raw)
+
+		far := strconv.FormatUint(region.Node(0).Applied()+1_000_000, 10)
+		r := ask(0, "DescribeKey", params{"KeyId": key}, actions.HeaderMinIndex, far)
+		if r.status != http.StatusServiceUnavailable || r.code != wire.CodeServiceUnavailableTemporary || r.header.Get("Retry-After") == "" || r.header.Get("X-Meridian-Index") == "" {
+			t.Errorf("an index that is far off: %d %s %v", r.status, r.raw, r.header)
 		}
-	}
 
-	far := strconv.FormatUint(region.Node(0).Applied()+1_000_000, 10)
-	r := ask(0, "DescribeKey", params{"KeyId": key}, actions.HeaderMinIndex, far)
-	if r.status != http.StatusServiceUnavailable || r.code != wire.CodeServiceUnavailableTemporary || r.header.Get("Retry-After") == "" || r.header.Get("X-Meridian-Index") == "" {
-		t.Errorf("an index that is far off: %d %s %v", r.status, r.raw, r.header)
-	}
-
-	for i := 1; i < region.Len(); i++ {
-		region.Kill(i)
-	}
-	r = ask(0, "DescribeKey", params{"KeyId": key}, actions.HeaderConsistency, actions.ConsistencyLinearizable)
-	if r.status != http.StatusServiceUnavailable || r.code != wire.CodeServiceUnavailableTemporary || r.header.Get("Retry-After") == "" {
-		t.Errorf("linearizable without a majority: %d %s", r.status, r.raw)
-	}
+		for i := 1; i < region.Len(); i++ {
+			region.Kill(i)
+		}
+		r = ask(0, "DescribeKey", params{"KeyId": key}, actions.HeaderConsistency, actions.ConsistencyLinearizable)
+		if r.status != http.StatusServiceUnavailable || r.code != wire.CodeServiceUnavailableTemporary || r.header.Get("Retry-After") == "" {
+			t.Errorf("linearizable without a majority: %d %s", r.status, r.raw)
+		}
+	})
 }

@@ -9,6 +9,7 @@ import (
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/wire"
+	"meridian/cluster/clustertest"
 	"meridian/store/storepb"
 )
 
@@ -182,37 +183,33 @@ func TestWriteThatIsAlwaysOvertakenEnds(t *testing.T) {
 }
 
 func TestUsersOnThreeNodes(t *testing.T) {
-	t.Parallel()
-	h, region, servers := regionOfThree(t)
-	h.server = servers[0]
-	u := h.newUser(t, allow("meridian:DescribeCluster meridian:SaveBackup", "*"))
-	// A node of a busy machine may lack its lease for a moment, but never answers otherwise.
-	answers := func(code string, s *Server, action string) {
-		t.Helper()
-		r := reply{status: http.StatusServiceUnavailable}
-		for end := time.Now().Add(time.Minute); r.status == http.StatusServiceUnavailable && time.Now().Before(end); time.Sleep(time.Millisecond) {
-			r = u.send(t, s, ways[0], u.request(ways[0], action, nil))
+	clustertest.Simulate(t, func(t *testing.T) {
+		h, region, servers := realRegion(t, 3)
+		h.server = servers[0]
+		u := h.newUser(t, allow("meridian:DescribeCluster meridian:SaveBackup", "*"))
+		answers := func(code string, s *Server, action string) {
+			t.Helper()
+			if r := u.send(t, s, ways[0], u.request(ways[0], action, nil)); r.code != code {
+				t.Errorf("%s: %.200q, want code %q", action, r.raw, code)
+			}
 		}
-		if r.code != code {
-			t.Errorf("%s: %.200q, want code %q", action, r.raw, code)
+		for _, action := range needNodes {
+			answers("", servers[1], action)
 		}
-	}
-	for _, action := range needNodes {
-		answers("", servers[1], action)
-	}
-	for _, s := range servers {
-		answers(forbidden, s, "ListKeys")
-	}
-	h.ok(t, "UpdateAccessKey", u.named("Status", "Inactive"))
-	for _, s := range servers {
-		answers(wire.CodeForbiddenAccessKey, s, "GetCallerIdentity")
-	}
-	region.Kill(1)
-	region.Kill(2)
-	for end := time.Now().Add(time.Minute); u.call(t, "GetCallerIdentity", nil).status != http.StatusServiceUnavailable; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("a node without a majority goes on refusing by what it has")
+		for _, s := range servers {
+			answers(forbidden, s, "ListKeys")
 		}
-	}
-	h.ok(t, "GetCallerIdentity", nil)
+		h.ok(t, "UpdateAccessKey", u.named("Status", "Inactive"))
+		for _, s := range servers {
+			answers(wire.CodeForbiddenAccessKey, s, "GetCallerIdentity")
+		}
+		region.Kill(1)
+		region.Kill(2)
+		for end := time.Now().Add(time.Minute); u.call(t, "GetCallerIdentity", nil).status != http.StatusServiceUnavailable; time.Sleep(10 * time.Millisecond) {
+			if time.Now().After(end) {
+				t.Fatal("a node without a majority goes on refusing by what it has")
+			}
+		}
+		h.ok(t, "GetCallerIdentity", nil)
+	})
 }

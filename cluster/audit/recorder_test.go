@@ -49,7 +49,6 @@ func newRecordedRegion(t *testing.T, nodes int, changes ...func(*Config)) *recor
 		}
 	})
 	r.Cluster = clustertest.New(t, clustertest.Options{Nodes: nodes, Configure: func(i int, c *cluster.Config) {
-		c.Timing.Heartbeat, c.Timing.LeaderLease = time.Second, 500*time.Millisecond // for busy machines
 		cfg := Config{Region: c.Region, Interval: 50 * time.Millisecond, Config: trail.Config{Dir: filepath.Join(root, c.NodeID), Node: c.NodeID}}
 		for _, change := range changes {
 			change(&cfg)
@@ -144,133 +143,139 @@ func (r *recordedRegion) begin(request string, c *storepb.Command, sent bool) *R
 }
 
 func TestWhatTheRegionDoesItselfHasLines(t *testing.T) {
-	t.Parallel()
-	r := newRecordedRegion(t, 3)
-	key, err := clustertest.ImportKey(t.Context(), r.Node(0), r.Config(0).Region, time.Now().Add(5*time.Second))
-	r.must(err)
-	member := r.Config(r.Follower()).NodeID
-	r.await("a demotion", func() bool { return r.Node(0).Membership().Assign(t.Context(), member, roster.NonVoter, false) == nil })
-	for action, about := range map[string]func(recordedLine) bool{
-		"InitRegion":        func(recordedLine) bool { return true },
-		"ExpireKeyMaterial": func(l recordedLine) bool { return l.Key == key.String() },
-		"DemoteMember":      func(l recordedLine) bool { return l.Params["NodeId"] == member },
-	} {
-		ended := r.awaitChange(action, func(l recordedLine) bool { return l.Action == action && l.Outcome == OutcomeOK && about(l) })
-		begun := r.awaitChange("its beginning", func(l recordedLine) bool { return l.Request == ended.Request && l.Event == EventBegun })
-		if begun.Who != cluster.Principal || ended.Event != EventEnded {
-			t.Errorf("%+v, %+v", begun, ended)
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newRecordedRegion(t, 3)
+		key, err := clustertest.ImportKey(t.Context(), r.Node(0), r.Config(0).Region, time.Now().Add(5*time.Second))
+		r.must(err)
+		member := r.Config(r.Follower()).NodeID
+		r.await("a demotion", func() bool { return r.Node(0).Membership().Assign(t.Context(), member, roster.NonVoter, false) == nil })
+		for action, about := range map[string]func(recordedLine) bool{
+			"InitRegion":        func(recordedLine) bool { return true },
+			"ExpireKeyMaterial": func(l recordedLine) bool { return l.Key == key.String() },
+			"DemoteMember":      func(l recordedLine) bool { return l.Params["NodeId"] == member },
+		} {
+			ended := r.awaitChange(action, func(l recordedLine) bool { return l.Action == action && l.Outcome == OutcomeOK && about(l) })
+			begun := r.awaitChange("its beginning", func(l recordedLine) bool { return l.Request == ended.Request && l.Event == EventBegun })
+			if begun.Who != cluster.Principal || ended.Event != EventEnded {
+				t.Errorf("%+v, %+v", begun, ended)
+			}
 		}
-	}
-	for i := range r.Len() {
-		r.await("each node's last checkpoints at the others", func() bool {
-			own := r.recorder(i).own()
-			held := r.recorder((i + 1) % r.Len()).trail.Held()
-			return len(own) == 2 && !slices.ContainsFunc(own, func(c trail.Checkpoint) bool {
-				return !slices.ContainsFunc(held, func(h trail.Checkpoint) bool { return h.Note == c.Note })
+		for i := range r.Len() {
+			r.await("each node's last checkpoints at the others", func() bool {
+				own := r.recorder(i).own()
+				held := r.recorder((i + 1) % r.Len()).trail.Held()
+				return len(own) == 2 && !slices.ContainsFunc(own, func(c trail.Checkpoint) bool {
+					return !slices.ContainsFunc(held, func(h trail.Checkpoint) bool { return h.Note == c.Note })
+				})
 			})
-		})
-	}
+		}
+	})
 }
 
 func TestAStartAddsTheOutcomesThatAKillLeftOut(t *testing.T) {
-	t.Parallel()
-	r := newRecordedRegion(t, 1)
-	key := r.newKey()
-	whole := r.begin("whole", clustertest.Enable(key), true)
-	r.recorder(0).Describe(whole)
-	r.must(r.recorder(0).Conclude(whole, OutcomeOK, 0))
-	r.begin("done", clustertest.Disable(key), true)
-	r.begin("refused", clustertest.Disable(crypto.KeyID{1}), true)
-	r.begin("half", &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}, true)
-	r.begin("unsent", clustertest.Enable(key), false)
-	want := []recordedLine{
-		{Request: "whole", Key: key.String(), Outcome: OutcomeOK},
-		{Request: "done", Key: key.String(), Outcome: OutcomeOK, Recovered: true},
-		{Request: "refused", Key: crypto.KeyID{1}.String(), Outcome: "KEY_NOT_FOUND", Recovered: true},
-		{Request: "half", Outcome: OutcomeUnknown, CommandOutcome: OutcomeOK, Recovered: true},
-		{Request: "unsent", Key: key.String(), Outcome: OutcomeUnknown, Recovered: true},
-	}
-	for range 2 { // the second start adds none
-		r.must(r.recorder(0).Abort())
-		r.Kill(0)
-		r.must(r.Start(0))
-		r.WaitReady()
-		r.awaitChange("the last outcome", func(l recordedLine) bool { return l.Request == "unsent" && l.Event == EventEnded })
-		open, err := findUnfinished(r.recorder(0).trail.Dir())
-		got := r.lines(0, trail.Changes, func(l recordedLine) bool { return l.Event == EventEnded && l.Who == "user/a" })
-		if err != nil || slices.ContainsFunc(open, func(u unfinished) bool { return u.Who == "user/a" }) || !slices.EqualFunc(got, want, func(a, b recordedLine) bool {
-			return a.Request == b.Request && a.Key == b.Key && a.Outcome == b.Outcome && a.CommandOutcome == b.CommandOutcome && a.Recovered == b.Recovered
-		}) {
-			t.Fatalf("%+v, open: %d, %v", got, len(open), err)
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newRecordedRegion(t, 1)
+		key := r.newKey()
+		whole := r.begin("whole", clustertest.Enable(key), true)
+		r.recorder(0).Describe(whole)
+		r.must(r.recorder(0).Conclude(whole, OutcomeOK, 0))
+		r.begin("done", clustertest.Disable(key), true)
+		r.begin("refused", clustertest.Disable(crypto.KeyID{1}), true)
+		r.begin("half", &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}, true)
+		r.begin("unsent", clustertest.Enable(key), false)
+		want := []recordedLine{
+			{Request: "whole", Key: key.String(), Outcome: OutcomeOK},
+			{Request: "done", Key: key.String(), Outcome: OutcomeOK, Recovered: true},
+			{Request: "refused", Key: crypto.KeyID{1}.String(), Outcome: "KEY_NOT_FOUND", Recovered: true},
+			{Request: "half", Outcome: OutcomeUnknown, CommandOutcome: OutcomeOK, Recovered: true},
+			{Request: "unsent", Key: key.String(), Outcome: OutcomeUnknown, Recovered: true},
 		}
-	}
+		for range 2 { // the second start adds none
+			r.must(r.recorder(0).Abort())
+			r.Kill(0)
+			r.must(r.Start(0))
+			r.WaitReady()
+			r.awaitChange("the last outcome", func(l recordedLine) bool { return l.Request == "unsent" && l.Event == EventEnded })
+			open, err := findUnfinished(r.recorder(0).trail.Dir())
+			got := r.lines(0, trail.Changes, func(l recordedLine) bool { return l.Event == EventEnded && l.Who == "user/a" })
+			if err != nil || slices.ContainsFunc(open, func(u unfinished) bool { return u.Who == "user/a" }) || !slices.EqualFunc(got, want, func(a, b recordedLine) bool {
+				return a.Request == b.Request && a.Key == b.Key && a.Outcome == b.Outcome && a.CommandOutcome == b.CommandOutcome && a.Recovered == b.Recovered
+			}) {
+				t.Fatalf("%+v, open: %d, %v", got, len(open), err)
+			}
+		}
+	})
 }
 
 func TestAnUnknownOutcomeIsSettled(t *testing.T) {
-	t.Parallel()
-	r := newRecordedRegion(t, 1, func(c *Config) { c.Interval = time.Hour })
-	key, recorder := r.newKey(), r.recorder(0)
-	for request, sent := range map[string]bool{"done": true, "unsent": false} {
-		record := r.begin(request, clustertest.Disable(key), sent)
-		record.Unknown = true
-		recorder.Describe(record)
-		r.must(recorder.Conclude(record, "InternalFailure", 0))
-	}
-	r.await("the end of all doubts", func() bool {
-		recorder.settle(t.Context())
-		return len(recorder.doubts.open) == 0
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newRecordedRegion(t, 1, func(c *Config) { c.Interval = time.Hour })
+		key, recorder := r.newKey(), r.recorder(0)
+		for request, sent := range map[string]bool{"done": true, "unsent": false} {
+			record := r.begin(request, clustertest.Disable(key), sent)
+			record.Unknown = true
+			recorder.Describe(record)
+			r.must(recorder.Conclude(record, "InternalFailure", 0))
+		}
+		r.await("the end of all doubts", func() bool {
+			recorder.settle(t.Context())
+			return len(recorder.doubts.open) == 0
+		})
+		if got := r.lines(0, trail.Changes, func(l recordedLine) bool { return l.Event == EventSettled }); len(got) != 1 || got[0].Request != "done" || got[0].Outcome != OutcomeOK {
+			t.Errorf("%+v", got)
+		}
+		p, err := recorder.Search(t.Context(), Query{Filter: Filter{Requests: true, Outcome: OutcomeOK, Members: [][]string{{Member("request", "done")}}}})
+		if err != nil || len(p.Lines) != 1 {
+			t.Errorf("a search finds %+v, %v", p, err)
+		}
+		if recorder.doubts.add(make([]unfinished, maxDoubts+1)...); len(recorder.doubts.open) != maxDoubts {
+			t.Errorf("%d doubts", len(recorder.doubts.open))
+		}
 	})
-	if got := r.lines(0, trail.Changes, func(l recordedLine) bool { return l.Event == EventSettled }); len(got) != 1 || got[0].Request != "done" || got[0].Outcome != OutcomeOK {
-		t.Errorf("%+v", got)
-	}
-	p, err := recorder.Search(t.Context(), Query{Filter: Filter{Requests: true, Outcome: OutcomeOK, Members: [][]string{{Member("request", "done")}}}})
-	if err != nil || len(p.Lines) != 1 {
-		t.Errorf("a search finds %+v, %v", p, err)
-	}
-	if recorder.doubts.add(make([]unfinished, maxDoubts+1)...); len(recorder.doubts.open) != maxDoubts {
-		t.Errorf("%d doubts", len(recorder.doubts.open))
-	}
 }
 
 func TestStrangersAreSampledAndCounted(t *testing.T) {
-	t.Parallel()
-	r := newRecordedRegion(t, 1, func(c *Config) { c.Sample = rate.NewLimiter(0, SampleBurst) })
-	recorder := r.recorder(0)
-	for i := range SampleBurst + 30 {
-		record := &Record{RequestID: "stranger"}
-		if i >= SampleBurst+20 {
-			record.RequestID, record.Who = "user", "user/a"
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newRecordedRegion(t, 1, func(c *Config) { c.Sample = rate.NewLimiter(0, SampleBurst) })
+		recorder := r.recorder(0)
+		for i := range SampleBurst + 30 {
+			record := &Record{RequestID: "stranger"}
+			if i >= SampleBurst+20 {
+				record.RequestID, record.Who = "user", "user/a"
+			}
+			recorder.Describe(record)
+			r.must(recorder.Conclude(record, "Refused", 0))
 		}
-		recorder.Describe(record)
-		r.must(recorder.Conclude(record, "Refused", 0))
-	}
-	r.must(recorder.Close())
-	got := map[string]int{}
-	for _, l := range r.lines(0, trail.Uses, func(recordedLine) bool { return true }) {
-		got[l.Request]++
-		got["counted"] += l.Counts["Refused"]
-	}
-	if got["stranger"] != SampleBurst || got["counted"] != 20 || got["user"] != 10 {
-		t.Errorf("%v", got)
-	}
+		r.must(recorder.Close())
+		got := map[string]int{}
+		for _, l := range r.lines(0, trail.Uses, func(recordedLine) bool { return true }) {
+			got[l.Request]++
+			got["counted"] += l.Counts["Refused"]
+		}
+		if got["stranger"] != SampleBurst || got["counted"] != 20 || got["user"] != 10 {
+			t.Errorf("%v", got)
+		}
+	})
 }
 
 func TestTheRegionDoesNothingWithoutItsLine(t *testing.T) {
-	t.Parallel()
-	r := newRecordedRegion(t, 1)
-	key := r.newKey()
-	r.must(r.recorder(0).Abort())
-	before := r.Node(0).Applied()
-	if _, err := r.Node(0).Propose(t.Context(), clustertest.Disable(key)); !errors.Is(err, trail.ErrClosed) || r.Node(0).Applied() != before {
-		t.Error(err)
-	}
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newRecordedRegion(t, 1)
+		key := r.newKey()
+		r.must(r.recorder(0).Abort())
+		before := r.Node(0).Applied()
+		if _, err := r.Node(0).Propose(t.Context(), clustertest.Disable(key)); !errors.Is(err, trail.ErrClosed) || r.Node(0).Applied() != before {
+			t.Error(err)
+		}
+	})
 }
 
 func TestAClockThatJumpsMakesNothingOld(t *testing.T) {
-	t.Parallel()
-	r := newRecordedRegion(t, 1, func(c *Config) { c.Now = func() time.Time { return time.Now().AddDate(10, 0, 0) } })
-	r.await("a time", func() bool { return !r.recorder(0).agreedTime(context.Background()).IsZero() })
-	if agreed := r.recorder(0).agreedTime(t.Context()); agreed.After(time.Now()) {
-		t.Error(agreed)
-	}
+	clustertest.Simulate(t, func(t *testing.T) {
+		r := newRecordedRegion(t, 1, func(c *Config) { c.Now = func() time.Time { return time.Now().AddDate(10, 0, 0) } })
+		r.await("a time", func() bool { return !r.recorder(0).agreedTime(context.Background()).IsZero() })
+		if agreed := r.recorder(0).agreedTime(t.Context()); agreed.After(time.Now()) {
+			t.Error(agreed)
+		}
+	})
 }

@@ -45,6 +45,7 @@ type Options struct {
 type Cluster struct {
 	tb      testing.TB
 	options Options
+	sim     *simulation // nil on the real clock
 	root    string
 	ca      *transport.CA
 	rootKey string
@@ -141,7 +142,7 @@ func Prepare(tb testing.TB, o Options) *Cluster {
 			o.Log = slog.NewTextHandler(os.Stderr, nil)
 		}
 	}
-	r := &Cluster{tb: tb, options: o, root: tb.TempDir()}
+	r := &Cluster{tb: tb, options: o, sim: simulationOf(tb), root: tb.TempDir()}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	var err error
 	if r.ca, err = transport.NewCA(o.Region); err != nil {
@@ -151,10 +152,11 @@ func Prepare(tb testing.TB, o Options) *Cluster {
 	if err := seal.GenerateFile(r.rootKey); err != nil {
 		tb.Fatal(err)
 	}
-	for i, address := range freeAddresses(tb, o.Nodes) {
+	for i, address := range r.addresses(o.Nodes) {
 		r.voters = append(r.voters, cluster.Voter{ID: fmt.Sprintf("%s%d", o.Prefix, i+1), Address: address})
-		m := &member{dir: filepath.Join(r.root, r.voters[i].ID), cert: r.issue(r.voters[i]), link: newLink()}
-		m.cert.Listen, m.cert.Dial = m.link.listen, m.link.dial
+		m := &member{dir: filepath.Join(r.root, r.voters[i].ID), cert: r.issue(r.voters[i]), link: newLink(r.sim)}
+		m.cert.Listen = m.link.listen
+		m.cert.Dial = m.link.dial
 		r.members = append(r.members, m)
 	}
 	tb.Cleanup(r.close)
@@ -174,7 +176,7 @@ func (r *Cluster) issue(v cluster.Voter) transport.Config {
 		return path
 	}
 	return transport.Config{
-		Address: v.Address, CertFile: write(".pem", cert), KeyFile: write(".key", key),
+		Address: v.Address, Advertise: v.Address, CertFile: write(".pem", cert), KeyFile: write(".key", key),
 		CAFile: write(".ca.pem", r.ca.CertPEM()),
 	}
 }
@@ -194,6 +196,9 @@ func (r *Cluster) Config(i int) cluster.Config {
 		},
 		Disk: cluster.Disk{MinFree: 1 << 20, Reserve: -1},
 		Exit: func(reason error) { m.exit(reason) },
+	}
+	if r.sim != nil {
+		c.BootTime = r.sim.bootTime
 	}
 	if r.options.Configure != nil {
 		r.options.Configure(i, &c)
@@ -399,6 +404,14 @@ func (r *Cluster) close() {
 	wg.Wait()
 }
 
+// addresses returns unused addresses on the network of the region.
+func (r *Cluster) addresses(count int) []string {
+	if r.sim != nil {
+		return r.sim.addresses(count)
+	}
+	return freeAddresses(r.tb, count)
+}
+
 // given are the addresses that a region of this process has: its nodes may not
 // run at the moment.
 var given sync.Map
@@ -438,9 +451,12 @@ func listenAgain(network, address string) (net.Listener, error) {
 // Stranger returns the configuration of one node more than the region has, with
 // a certificate of its CA and all of them as voters.
 func (r *Cluster) Stranger(id string) cluster.Config {
-	v := cluster.Voter{ID: id, Address: freeAddresses(r.tb, 1)[0]}
+	v := cluster.Voter{ID: id, Address: r.addresses(1)[0]}
 	c := r.Config(0)
 	c.NodeID, c.DataDir, c.Transport = id, filepath.Join(r.root, id), r.issue(v)
+	link := newLink(r.sim)
+	c.Transport.Listen = link.listen
+	c.Transport.Dial = link.dial
 	c.Voters = append(append([]cluster.Voter(nil), r.voters...), v)
 	c.Exit = func(error) {}
 	return c

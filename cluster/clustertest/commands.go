@@ -106,7 +106,7 @@ func Describe(key crypto.KeyID, text string) *storepb.Command {
 	return &storepb.Command{Body: &storepb.Command_UpdateKeyDescription{UpdateKeyDescription: &storepb.UpdateKeyDescription{KeyId: key[:], Description: text}}}
 }
 
-// Settle proposes a command, and again under the same id while nobody knows what came of it: on a busy machine leaders change.
+// Settle proposes a command, and retries it under the same id until a leader has decided it.
 func Settle(ctx context.Context, n *cluster.Node, c *storepb.Command) error {
 	for {
 		err := Decide(n.Propose(ctx, c))

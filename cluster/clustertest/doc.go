@@ -1,6 +1,7 @@
-// Package clustertest runs the nodes of a region in one process, on loopback,
-// with their own data folders, so that tests can write, read, stop and kill them.
+// Package clustertest runs the nodes of a region in one process, each with its own data directory, so that tests can
+// write to them, read from them, and stop, kill or disconnect them.
 //
-// A [Cluster] is the nodes, and [Options] say how many and how they are configured.
-// Only tests import it.
+// A [Cluster] is the nodes, and [Options] configure them. Inside [Simulate] they run on a simulated clock and an
+// in-memory network, which makes a test independent of the machine's speed. Otherwise they use the real clock and
+// loopback, as benchmarks need. Only tests import this package.
 package clustertest

@@ -4,19 +4,33 @@ import (
 	"context"
 	"net"
 	"sync"
+	"time"
 )
 
 // link is a node's connection to the network. While it is cut, bytes in either
 // direction stand still, as with a hung machine or a dead switch; when it is
 // mended, the connections that stood still break.
 type link struct {
+	dialNetwork   func(ctx context.Context, network, address string) (net.Conn, error)
+	listenNetwork func(network, address string) (net.Listener, error)
+	latency       time.Duration // added to each read
+
 	mu    sync.Mutex
 	deaf  bool          // takes no connections
 	cut   chan struct{} // closed when mended; nil: not cut
 	conns map[*linkConn]struct{}
 }
 
-func newLink() *link { return &link{conns: make(map[*linkConn]struct{})} }
+// newLink returns a link to the network of a simulation, or to loopback if sim is nil.
+func newLink(sim *simulation) *link {
+	l := &link{dialNetwork: new(net.Dialer).DialContext, listenNetwork: listenAgain, conns: map[*linkConn]struct{}{}}
+	if sim != nil {
+		l.dialNetwork = sim.Dial
+		l.listenNetwork = sim.Listen
+		l.latency = Latency
+	}
+	return l
+}
 
 // Cut takes a node off the network.
 func (r *Cluster) Cut(i int) {
@@ -67,7 +81,7 @@ func (l *link) dial(ctx context.Context, network, address string) (net.Conn, err
 	if err := l.wait(ctx.Done()); err != nil {
 		return nil, err
 	}
-	conn, err := new(net.Dialer).DialContext(ctx, network, address)
+	conn, err := l.dialNetwork(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +89,7 @@ func (l *link) dial(ctx context.Context, network, address string) (net.Conn, err
 }
 
 func (l *link) listen(network, address string) (net.Listener, error) {
-	listener, err := listenAgain(network, address)
+	listener, err := l.listenNetwork(network, address)
 	if err != nil {
 		return nil, err
 	}
@@ -137,6 +151,9 @@ type linkConn struct {
 
 func (c *linkConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
+	if err == nil {
+		c.delay()
+	}
 	if cut := c.link.wait(c.closed); cut != nil {
 		return 0, cut
 	}
@@ -147,7 +164,23 @@ func (c *linkConn) Write(p []byte) (int, error) {
 	if cut := c.link.wait(c.closed); cut != nil {
 		return 0, cut
 	}
-	return c.Conn.Write(p)
+	n, err := c.Conn.Write(p)
+	if err != nil {
+		_ = c.Close() // The error of the write is the one to report.
+	}
+	return n, err
+}
+
+// delay waits for the latency of the link. A failed write ends the wait: gRPC retries a call in a tight loop until its
+// reader sees the failure too, and that loop would stop the simulated clock.
+func (c *linkConn) delay() {
+	if c.link.latency == 0 {
+		return
+	}
+	select {
+	case <-time.After(c.link.latency):
+	case <-c.closed:
+	}
 }
 
 func (c *linkConn) Close() error {

@@ -3,7 +3,9 @@ package disk
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -17,6 +19,7 @@ const watchTicks = 20
 type Watchdog struct {
 	limit   time.Duration
 	stalled func(error)
+	hang    atomic.Pointer[hang] // set by tests only
 
 	mu    sync.Mutex
 	tick  uint64
@@ -67,6 +70,9 @@ func (w *Watchdog) advance() (name string, over bool) {
 
 // Enter notes that a call begins; the caller hands what it returns to Leave.
 func (w *Watchdog) Enter(name string) *Call {
+	if h := w.hang.Load(); h != nil && strings.HasPrefix(name, h.prefix) {
+		<-h.released
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	call := &Call{name: name, since: w.tick}
@@ -81,8 +87,19 @@ func (w *Watchdog) Leave(call *Call) {
 	delete(w.calls, call)
 }
 
-// Hang lets every call to storage hang until release, as a disk may: for tests of those who make them.
-func (w *Watchdog) Hang() (release func()) {
-	w.mu.Lock()
-	return w.mu.Unlock
+// hang blocks the calls whose names start with prefix until released is closed.
+type hang struct {
+	prefix   string
+	released chan struct{}
+}
+
+// Hang simulates a stalled disk for tests: every call whose name starts with prefix blocks until release is called.
+// The watchdog does not report these calls. They wait on a channel, so that a simulated clock keeps running.
+func (w *Watchdog) Hang(prefix string) (release func()) {
+	h := &hang{prefix: prefix, released: make(chan struct{})}
+	w.hang.Store(h)
+	return sync.OnceFunc(func() {
+		w.hang.Store(nil)
+		close(h.released)
+	})
 }

@@ -6,41 +6,33 @@ import (
 	"sync"
 	"syscall"
 
-	"google.golang.org/grpc/test/bufconn"
+	"meridian/cluster/clustertest"
 )
 
-// network is connections in memory between addresses.
+// network is an in-memory network on which the connections between two addresses can be blocked.
 type network struct {
-	mu        sync.Mutex
-	listeners map[string]*bufconn.Listener
-	conns     map[way][]net.Conn
-	blocked   map[way]bool
+	memory *clustertest.Network
+
+	mu      sync.Mutex
+	conns   map[way][]net.Conn
+	blocked map[way]bool
 }
 
 // way is who connects to whom, by their addresses.
 type way struct{ from, to string }
 
 func newNetwork() *network {
-	return &network{listeners: map[string]*bufconn.Listener{}, conns: map[way][]net.Conn{}, blocked: map[way]bool{}}
+	return &network{memory: clustertest.NewNetwork(), conns: map[way][]net.Conn{}, blocked: map[way]bool{}}
 }
 
-func (n *network) listen(_, address string) (net.Listener, error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.listeners[address] = bufconn.Listen(16 << 10)
-	return n.listeners[address], nil
+func (n *network) listen(network, address string) (net.Listener, error) {
+	return n.memory.Listen(network, address)
 }
 
 func (n *network) dial(ctx context.Context, w way) (net.Conn, error) {
-	n.mu.Lock()
-	l := n.listeners[w.to]
-	n.mu.Unlock()
-	if l == nil {
-		return nil, syscall.ECONNREFUSED
-	}
-	conn, err := l.DialContext(ctx)
+	conn, err := n.memory.Dial(ctx, "tcp", w.to)
 	if err != nil {
-		return nil, syscall.ECONNREFUSED
+		return nil, err
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()

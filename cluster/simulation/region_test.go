@@ -64,8 +64,7 @@ const byInit = 0
 
 // simulate forms a region, runs a schedule and checks what it has left.
 func simulate(t *testing.T, nodes int, schedule func(*region)) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
+	clustertest.Simulate(t, func(t *testing.T) {
 		r := &region{T: t, network: newNetwork(), dir: t.TempDir(), began: time.Now(), leaders: map[string]string{}}
 		r.layOut(nodes)
 		r.start(r.nodes...)
@@ -100,7 +99,7 @@ func (r *region) layOut(nodes int) {
 
 func (r *region) end() {
 	r.kill(append(r.former, r.nodes...)...)
-	time.Sleep(patience) // the clock stops with the schedule: every timeout has to be over
+	time.Sleep(patience) // Pending calls time out before their root key is closed.
 	r.must(r.seal.Close())
 	if r.Failed() {
 		r.Log("\n" + r.log())

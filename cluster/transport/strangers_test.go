@@ -4,68 +4,83 @@ import (
 	"errors"
 	"io"
 	"net"
-	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"google.golang.org/grpc/test/bufconn"
 )
 
-func TestUnauthenticatedPeersAreBounded(t *testing.T) {
-	ca := newTestCA(t, "r1")
-	server, _ := open(t, ca.config("server"))
-	t.Run("bytes", func(t *testing.T) {
-		conn, err := net.Dial("tcp", server.Addr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer conn.Close()
-		// A stream of small TLS records that never become a handshake.
-		junk := strings.Repeat("\x16\x03\x01\x40\x00"+strings.Repeat("\x01\x00\x3f\xfc", 4096), 8)
-		_, _ = conn.Write([]byte(junk))
-		_ = conn.SetReadDeadline(time.Now().Add(10 * time.Second))
-		if _, err := io.Copy(io.Discard, conn); errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Fatal("connection still open after more bytes than a handshake has")
-		}
-	})
-	t.Run("connections", func(t *testing.T) {
-		var conns []net.Conn
-		defer func() {
-			for _, c := range conns {
-				_ = c.Close()
-			}
-		}()
-		for range handshakesAtOnce + 8 {
-			conn, err := net.Dial("tcp", server.Addr().String())
+// simulateServer runs a test on a simulated clock, with a transport that listens in memory. The clock stands still
+// while the test works, so a connection that the server closes was not closed by the handshake timeout.
+func simulateServer(t *testing.T, test func(t *testing.T, server *Transport, dial func() net.Conn)) {
+	synctest.Test(t, func(t *testing.T) {
+		listener := bufconn.Listen(1 << 10)
+		cfg := newTestCA(t, "r1").config("server")
+		cfg.Advertise = "127.0.0.1:1"
+		cfg.Listen = func(string, string) (net.Listener, error) { return listener, nil }
+		server, _ := open(t, cfg)
+		test(t, server, func() net.Conn {
+			conn, err := listener.Dial()
 			if err != nil {
 				t.Fatal(err)
 			}
-			conns = append(conns, conn)
+			t.Cleanup(func() { _ = conn.Close() })
+			synctest.Wait()
+			return conn
+		})
+	})
+}
+
+// isClosed reports whether the server closes a connection well before the handshake timeout.
+func isClosed(conn net.Conn) bool {
+	_ = conn.SetReadDeadline(time.Now().Add(handshakeTimeout / 10)) // It fails only on a closed connection.
+	_, err := io.Copy(io.Discard, conn)
+	return err == nil
+}
+
+func TestHandshakeBytesAreBounded(t *testing.T) {
+	simulateServer(t, func(t *testing.T, _ *Transport, dial func() net.Conn) {
+		conn := dial()
+		// TLS records that announce a ClientHello of 64 KiB and never complete it.
+		record := "\x16\x03\x01\x00\x04"
+		junk := record + "\x01\x00\xff\xff" + strings.Repeat(record+"junk", handshakeMaxBytes/len(record+"junk"))
+		began := time.Now()
+		_, _ = conn.Write([]byte(junk)) // It fails if the server closes the connection first.
+		if !isClosed(conn) || time.Since(began) >= handshakeTimeout {
+			t.Error("the connection stays open after more bytes than a handshake may have")
 		}
-		for i, want := range map[int]error{8: io.EOF, len(conns) - 1: os.ErrDeadlineExceeded} {
-			patience := map[error]time.Duration{io.EOF: handshakeTimeout / 2, os.ErrDeadlineExceeded: 50 * time.Millisecond}
-			_ = conns[i].SetReadDeadline(time.Now().Add(patience[want]))
-			if _, err := conns[i].Read(make([]byte, 1)); !errors.Is(err, want) {
-				t.Errorf("silent connection %d: %v, want %v: the oldest give way to the newest", i, err, want)
+	})
+}
+
+func TestOldestHandshakesAreEvicted(t *testing.T) {
+	simulateServer(t, func(t *testing.T, _ *Transport, dial func() net.Conn) {
+		const excess = 8
+		var conns []net.Conn
+		for range handshakesAtOnce + excess {
+			conns = append(conns, dial())
+		}
+		for i, want := range map[int]bool{0: true, excess: true, len(conns) - 1: false} {
+			if got := isClosed(conns[i]); got != want {
+				t.Errorf("idle connection %d of %d: closed is %v, want %v", i, len(conns), got, want)
 			}
 		}
 	})
 }
 
 func TestCloseEndsHandshakes(t *testing.T) {
-	server, _ := open(t, newTestCA(t, "r1").config("server"))
-	conn, err := net.Dial("tcp", server.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	for server.handshakes.Used() == 0 {
-		time.Sleep(time.Millisecond)
-	}
-	began := time.Now()
-	_ = server.Close()
-	if took := time.Since(began); took > handshakeTimeout/2 {
-		t.Errorf("Close waited %v for a silent connection", took)
-	}
+	simulateServer(t, func(t *testing.T, server *Transport, dial func() net.Conn) {
+		dial()
+		if server.handshakes.Used() != 1 {
+			t.Fatal("the server is not waiting for the handshake")
+		}
+		began := time.Now()
+		_ = server.Close()
+		if took := time.Since(began); took > 0 {
+			t.Errorf("Close waited %v for an idle connection", took)
+		}
+	})
 }
 
 func TestLimitedConn(t *testing.T) {
