@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -32,7 +33,8 @@ func TestReleasedStates(t *testing.T) {
 	}
 	for _, path := range states {
 		node := filepath.Dir(path)
-		t.Run(filepath.Base(node), func(t *testing.T) {
+		release := strings.Split(filepath.ToSlash(path), "/")[2]
+		t.Run(release+"/"+filepath.Base(node), func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "state.db")
 			content, err := io.ReadAll(unzipped(t, path))
 			if err != nil {

@@ -212,10 +212,10 @@ var clockSteps = scenario{
 	pass: "nothing stale; writes and reads go on",
 }
 
-// rollingUpgrade is TestRollingUpgrade, which needs the binary of the first release.
+// rollingUpgrade is TestRollingUpgrade, which needs the binary of an earlier release.
 var rollingUpgrade = scenario{
-	name: "rolling upgrade", fault: "the first release, which knows no greetings, replaced on one node after the other; back; and again; then `cluster upgrade`, joins before and after `authority import`, and a first voter removed",
-	pass: "no token and no user before `cluster upgrade`; a key policy from before grants nothing; no call of a client fails; nothing stale, nothing lost",
+	name: "rolling upgrade", fault: "an earlier release replaced on one node after the other; back; and again; then `cluster upgrade`, joins before and after `authority import`, and a first voter removed",
+	pass: "from be14486: no token and no user before `cluster upgrade`, and a key policy from before grants nothing; from 2e24710: a user keeps its permissions, and the audit log has no gap; no call of a client fails; nothing stale, nothing lost",
 }
 
 // leaveAlone breaks nothing: what clients see of a region that works.

@@ -4,6 +4,7 @@ package faults
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -43,18 +44,12 @@ const trailingLogs = 100
 func upgradeThereAndBack(r *run) {
 	u := &upgrade{run: r, clients: startClients(r)}
 	u.exchange()
-	promised := u.promiseKey()
-	u.replaceAll(*binary)
-	u.replaceAll(*earlier)
-	u.replaceAll(*binary)
-	for _, n := range r.region.nodes { // the earlier build writes no trail
-		r.gaps = append(r.gaps, gap{member: n.member, until: time.Now()})
+	u.level = u.earlierLevel()
+	if u.level < store.AccessLevel {
+		u.fromReleaseWithoutUsers()
+	} else {
+		u.fromReleaseWithUsers()
 	}
-	u.refuseToken()
-	u.refuseUser()
-	u.raiseLevel()
-	user := u.newUser(newcomer, u.load.stable)
-	u.tryUser(user, promised)
 	u.changeMembers()
 	u.clients.end()
 	r.countUnanswered(r.rounds) // a server may close an idle connection as a request comes
@@ -63,8 +58,68 @@ func upgradeThereAndBack(r *run) {
 // upgrade is a region whose nodes get other builds.
 type upgrade struct {
 	*run
-	clients *clients
-	sealed  []string // by nodes of either build
+	clients  *clients
+	level    uint32   // the highest feature level that the earlier release knows
+	sealed   []string // by nodes of either build
+	user     *caller  // created by the earlier release; nil if that release has no users
+	otherKey string   // a key that user has no permission for
+}
+
+// earlierLevel waits until the new region has the highest feature level that the earlier release knows, and returns it.
+func (u *upgrade) earlierLevel() uint32 {
+	var page struct {
+		Status struct {
+			FeatureLevel uint32 `json:"feature_level"`
+			BuildLevel   uint32 `json:"build_level"` // The first release reports none.
+		}
+	}
+	u.until(func() error {
+		resp, err := opsClient.Get("http://" + u.region.nodes[0].ops + "/status")
+		if err != nil {
+			return err
+		}
+		defer resp.Body.Close()
+		if err := json.NewDecoder(resp.Body).Decode(&page); err != nil {
+			return err
+		}
+		if s := page.Status; s.FeatureLevel < s.BuildLevel {
+			return fmt.Errorf("the region has feature level %d, and its build knows %d", s.FeatureLevel, s.BuildLevel)
+		}
+		return nil
+	})
+	return max(page.Status.BuildLevel, store.FirstFeatureLevel)
+}
+
+// fromReleaseWithoutUsers upgrades a region of be14486, which has no users, joins or audit log. Users and joins must
+// be rejected until the feature level is raised.
+func (u *upgrade) fromReleaseWithoutUsers() {
+	promised := u.promiseKey()
+	u.thereBackAndThere()
+	for _, n := range u.region.nodes { // The earlier build writes no audit log.
+		u.gaps = append(u.gaps, gap{member: n.member, until: time.Now()})
+	}
+	u.refuseToken()
+	u.refuseUser()
+	u.raiseLevel()
+	u.tryUser(u.newUser(newcomer, u.load.stable), promised)
+}
+
+// fromReleaseWithUsers upgrades a region of 2e24710 or later. A user keeps exactly its permissions on every node at
+// every step, and the audit log has no gap.
+func (u *upgrade) fromReleaseWithUsers() {
+	root := u.load.caller("other-key")
+	defer root.close()
+	u.otherKey = u.load.mustCreateKey(root)
+	u.user = u.newUser(newcomer, u.load.stable)
+	u.thereBackAndThere()
+	u.raiseLevel()
+}
+
+// thereBackAndThere installs the current build on every node, then the earlier one, then the current one again.
+func (u *upgrade) thereBackAndThere() {
+	u.replaceAll(*binary)
+	u.replaceAll(*earlier)
+	u.replaceAll(*binary)
 }
 
 // replaceAll gives every node another build, the leader last. The first node stays
@@ -99,6 +154,9 @@ func (u *upgrade) raiseLevel() {
 	u.Helper()
 	if said := u.operate("upgrade"); !strings.HasPrefix(said, fmt.Sprintf("feature level %d,", store.FeatureLevel)) {
 		u.Errorf("the region has %s; want %d", said, store.FeatureLevel)
+	}
+	if u.level == store.FeatureLevel {
+		return // Both builds know the same level, so the earlier one can still run.
 	}
 	n := u.region.nodes[0]
 	u.broken("go back too late with", []*node{n}, func() {
@@ -239,6 +297,10 @@ func (u *upgrade) exchange() {
 				u.Errorf("%s does not open ciphertext %d of %d: %s %s %s", n.id, i+1, len(u.sealed), o.Outcome, o.Code, o.Error)
 			}
 		}
+	}
+	if u.user != nil {
+		u.encryptEverywhere(u.user, "its own key", u.load.stable, "")
+		u.encryptEverywhere(u.user, "another key", u.otherKey, "Forbidden.NoPermission")
 	}
 }
 

@@ -39,15 +39,7 @@ func (u *upgrade) refuseUser() {
 
 // tryUser wants the user to have its own key on every node, and the promised one only when that policy is judged.
 func (u *upgrade) tryUser(user *caller, promised string) {
-	everywhere := func(what, key, code string) {
-		for _, n := range u.region.nodes {
-			o := user.try(context.Background(), n, op{Action: "Encrypt", Object: key}, map[string]string{"KeyId": key, "Plaintext": plaintext}, nil)
-			if o.Code != code || code == "" && o.Outcome != done {
-				u.Errorf("a user's Encrypt with %s at %s: %s %s %s, want code %q", what, n.id, o.Outcome, o.Code, o.Error, code)
-			}
-		}
-	}
-	everywhere("its own key", u.load.stable, "")
+	u.encryptEverywhere(user, "its own key", u.load.stable, "")
 	judge := func(want string, flags ...string) {
 		said, err := meridian(u.environment(u.region.nodes[0]), append([]string{"policy", "check", "--judge", "--all"}, flags...)...)
 		if err != nil || !strings.Contains(said, newcomer+" gains ") || !strings.Contains(said, want) {
@@ -55,7 +47,18 @@ func (u *upgrade) tryUser(user *caller, promised string) {
 		}
 	}
 	judge("nothing was changed")
-	everywhere("a key whose policy is from before", promised, "Forbidden.NoPermission")
+	u.encryptEverywhere(user, "a key whose policy is from before", promised, "Forbidden.NoPermission")
 	judge("1 key policy judged", "--yes", "--reason", "upgraded")
-	everywhere("a key whose policy is judged", promised, "")
+	u.encryptEverywhere(user, "a key whose policy is judged", promised, "")
+}
+
+// encryptEverywhere has a user call Encrypt on every node, and expects an error code, or success if code is empty.
+func (u *upgrade) encryptEverywhere(user *caller, what, key, code string) {
+	params := map[string]string{"KeyId": key, "Plaintext": plaintext}
+	for _, n := range u.region.nodes {
+		o := user.try(context.Background(), n, op{Action: "Encrypt", Object: key}, params, nil)
+		if o.Code != code || code == "" && o.Outcome != done {
+			u.Errorf("a user's Encrypt with %s at %s: %s %s %s, want code %q", what, n.id, o.Outcome, o.Code, o.Error, code)
+		}
+	}
 }

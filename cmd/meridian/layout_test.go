@@ -45,7 +45,7 @@ var layers = []layer{
 		"cmd/meridian/keys", "cmd/meridian/users", "cmd/meridian/region", "cmd/meridian/move", "cmd/meridian/serve", "cmd/meridian/setup", "cmd/meridian/backups", "cmd/meridian/dev", "cmd/meridian/load", "cmd/meridian/cli",
 		"cmd/meridian/auditing", "cluster/audit/trail", "cluster/audit/verify", "cmd/meridian/clitest", "cmd/meridian/bench", "cmd/meridian/config", "cmd/meridian/devregion", "cluster/backup",
 		"cluster/api", "cluster/api/conns", "cluster/api/wire",
-		"cluster/api/batch", "cluster/api/client", "cluster/migrate", "cluster/migrate/rowfile", "cluster", "cluster/authority", "store", "crypto", "crypto/seal"}},
+		"cluster/api/batch", "cluster/api/client", "cluster/migrate", "cluster/migrate/rowfile", "cluster", "cluster/authority", "cluster/join", "store", "crypto", "crypto/seal"}},
 	{folder: "cmd/meridian/keys", imports: []string{"cmd/meridian/cli", "cmd/meridian/clitest", "cluster/api/actions", "cluster/api/wire", "cluster/api/client", "store/policy", "crypto"}},
 	{folder: "cmd/meridian/users", imports: []string{"cmd/meridian/cli", "cluster/api/actions", "cluster/api/batch", "cluster/api/client", "cluster/access", "store/policy"}},
 	{folder: "cmd/meridian/region", imports: []string{"cluster/backup", "cluster/authority", "cluster/transport", "cluster/wait", "cmd/meridian/cli", "cluster/api/actions", "cluster/api/wire", "cluster/api/client", "cluster"}},

@@ -14,6 +14,9 @@ import (
 
 // A region that still has the feature level of the first release comes back whole from a backup.
 func TestReleasedRegionIsRestored(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
 	r := startReleased(t, filepath.Join("..", "..", "testdata", "be14486"))
 	region := r.layout.Regions[0]
 	n, rootKey := region.Nodes[0], filepath.Join(region.Dir, "root.key")
@@ -30,17 +33,31 @@ func TestReleasedRegionIsRestored(t *testing.T) {
 		t.Errorf("recover: exit code %d: %s", code, said)
 	}
 
-	dir := t.TempDir()
-	r.says("Refused from now on: "+n.ID, "backup", "restore", "one", "--root-key", rootKey, "--dir", dir, "--name", "new", "--address", "127.0.0.1", "--no-start",
-		"--set", "listen.api.address="+n.API, "--set", "listen.ops.address="+n.Ops,
-		"--set", "listen.cluster.address="+n.Cluster, "--set", "listen.cluster.advertise="+n.Cluster)
-	n.ConfigFile, region.CAFile = filepath.Join(dir, "new.yaml"), filepath.Join(dir, "ca.crt")
-	r.file, r.reprieve = r.regionsFile(), 7*24*time.Hour
+	r.restore("one")
+	r.compareAnswers()
+	r.goOnMigrating()
+}
+
+// restore replaces the stopped node of the first region with a new one that is restored from a backup.
+func (r *releasedRegions) restore(backup string, flags ...string) {
+	r.t.Helper()
+	region := r.layout.Regions[0]
+	n := region.Nodes[0]
+	dir := r.t.TempDir()
+	args := []string{
+		"backup", "restore", backup, "--root-key", filepath.Join(region.Dir, "root.key"),
+		"--dir", dir, "--name", "new", "--address", "127.0.0.1", "--no-start",
+		"--set", "listen.api.address=" + n.API, "--set", "listen.ops.address=" + n.Ops,
+		"--set", "listen.cluster.address=" + n.Cluster, "--set", "listen.cluster.advertise=" + n.Cluster,
+	}
+	r.says("Refused from now on: "+n.ID, append(args, flags...)...)
+	n.ConfigFile = filepath.Join(dir, "new.yaml")
+	region.CAFile = filepath.Join(dir, "ca.crt")
+	r.file = r.regionsFile()
+	r.reprieve = 7 * 24 * time.Hour
 	r.start(n)
 	r.waitReady(n)
 	r.waitUsable(region)
-	r.compareAnswers()
-	r.goOnMigrating()
 }
 
 // says wants a verb to succeed, and to print a text.

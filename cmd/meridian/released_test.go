@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -36,6 +37,9 @@ func releases(t *testing.T) []string {
 // What an earlier build has written opens: its regions with all that they hold, whole and rebuilt from what is left when
 // files are lost, its ciphertexts and signatures, and the journals of its migrations.
 func TestReleasedRegions(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
 	for _, release := range releases(t) {
 		t.Run(filepath.Base(release), func(t *testing.T) {
 			t.Run("whole", func(t *testing.T) {
@@ -46,17 +50,46 @@ func TestReleasedRegions(t *testing.T) {
 				c.goOnMigrating()
 			})
 			t.Run("from an older snapshot and the log", func(t *testing.T) {
-				startReleased(t, release, "state.db", newestSnapshot).compareAnswers()
+				startReleased(t, release, loseState, loseNewestSnapshot).compareAnswers()
 			})
 			t.Run("from the log", func(t *testing.T) {
-				startReleased(t, release, "state.db", "snapshots/*").compareAnswers()
+				startReleased(t, release, loseState, loseSnapshots).compareAnswers()
 			})
 		})
 	}
 }
 
-// newestSnapshot is that of each region's second start; see testdata/make.
-const newestSnapshot = "snapshots/3-*"
+// A loss deletes files from a node's data directory.
+type loss func(dataDir string) error
+
+func loseState(dataDir string) error { return os.Remove(filepath.Join(dataDir, "state.db")) }
+
+func loseSnapshots(dataDir string) error {
+	paths, err := snapshotsIn(dataDir)
+	for _, path := range paths {
+		err = errors.Join(err, os.RemoveAll(path))
+	}
+	return err
+}
+
+func loseNewestSnapshot(dataDir string) error {
+	paths, err := snapshotsIn(dataDir)
+	if err != nil {
+		return err
+	}
+	return os.RemoveAll(paths[len(paths)-1])
+}
+
+// snapshotsIn returns a fixture's two snapshots, the older one first. Their directories are named TERM-INDEX-TIME.
+func snapshotsIn(dataDir string) ([]string, error) {
+	paths, err := filepath.Glob(filepath.Join(dataDir, "snapshots", "*-*-*"))
+	if err != nil || len(paths) != 2 {
+		return nil, fmt.Errorf("snapshots %q, want two: %v", paths, err)
+	}
+	timeOf := func(path string) string { return path[strings.LastIndex(path, "-"):] }
+	slices.SortFunc(paths, func(a, b string) int { return strings.Compare(timeOf(a), timeOf(b)) })
+	return paths, nil
+}
 
 // releasedRegions are regions of the current build on the data of an earlier one.
 type releasedRegions struct {
@@ -68,10 +101,11 @@ type releasedRegions struct {
 
 // startReleased starts regions on the data of a release, without some files of each node, in a copy of the release's folder
 // that is the working directory until the test ends.
-func startReleased(t *testing.T, release string, without ...string) *releasedRegions {
+func startReleased(t *testing.T, release string, losses ...loss) *releasedRegions {
 	t.Helper()
 	clitest.Isolate(t)
-	r := layOutRegions(t, 2, 1) // certificates end, and ports are taken: these are new
+	// Certificates and ports are new. The audit log keeps its records however old the fixture is.
+	r := layOutRegions(t, 2, 1, "audit.keep.changes=36500d")
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -80,14 +114,8 @@ func startReleased(t *testing.T, release string, without ...string) *releasedReg
 	}
 	clustertest.Unpack(t, filepath.Join(release, "regions"), r.layout.Dir)
 	for _, n := range r.layout.Nodes() {
-		for _, pattern := range without {
-			lost, err := filepath.Glob(filepath.Join(n.DataDir, pattern))
-			if err != nil || len(lost) == 0 {
-				t.Fatalf("%s has no %s to lose: %v", n.ID, pattern, err)
-			}
-			for _, path := range lost {
-				must(os.RemoveAll(path))
-			}
+		for _, lose := range losses {
+			must(lose(n.DataDir))
 		}
 	}
 	r.start(r.layout.Nodes()...)
@@ -154,12 +182,16 @@ type releasedAnswer struct {
 	Answer map[string]any `json:"answer"`
 }
 
-// compareAnswers runs the verbs of the release again. Each has to answer what it did, and may answer more.
-func (r *releasedRegions) compareAnswers() {
+// compareAnswers runs the commands that the release has recorded, or only those with one of the given first words.
+// Each must print every field that it printed then, with the same value.
+func (r *releasedRegions) compareAnswers(only ...string) {
 	r.t.Helper()
 	answers := r.readAnswers()
 	destroyed := dueBy(r.t, answers, time.Now().Add(r.reprieve))
 	for _, before := range answers {
+		if len(only) > 0 && !slices.Contains(only, before.Run[0]) {
+			continue
+		}
 		args := append(slices.Clone(before.Run), "--regions", r.file, "--output", "json")
 		if slices.ContainsFunc(before.Run, func(arg string) bool { return slices.Contains(destroyed, arg) }) {
 			if r.reprieve == 0 && !clitest.Eventually(func() bool { code, _, _ := r.run(args...); return code == cli.ExitNotFound }) {
@@ -212,8 +244,8 @@ func dueBy(t testing.TB, answers []releasedAnswer, then time.Time) (ids []string
 	return ids
 }
 
-// ofTheCall are members of answers that say something of the call alone.
-var ofTheCall = []string{"request_id", "index", "node", "versions_tried"}
+// ofTheCall are the fields that change with each call. TestReleasedKeyUsage checks "use".
+var ofTheCall = []string{"request_id", "index", "node", "versions_tried", "use"}
 
 // holds says whether now has all that before had, but for ofTheCall.
 func holds(now, before any) bool {
