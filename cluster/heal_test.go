@@ -17,6 +17,9 @@ import (
 const abandoned = "9-999999-1.tmp"
 
 func TestDamagedDataFolderHeals(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
 	t.Parallel()
 	tests := []struct {
 		name    string
@@ -111,6 +114,9 @@ func TestDamagedDataFolderHeals(t *testing.T) {
 // A copy of the state from earlier is brought up to date, whether the snapshot
 // has passed it or not.
 func TestOlderStateHeals(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
 	clustertest.Simulate(t, func(t *testing.T) {
 		r := newDamagedCluster(t, clustertest.Options{Configure: shortLogs})
 		const i = 2
@@ -134,6 +140,9 @@ func TestOlderStateHeals(t *testing.T) {
 // A flipped bit is found when it is read, or by the check after a crash; then the
 // state is rebuilt.
 func TestFlippedBitsHeal(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
 	clustertest.Simulate(t, func(t *testing.T) {
 		random := rand.New(rand.NewPCG(1, 2))
 		r := newDamagedCluster(t, clustertest.Options{})

@@ -13,6 +13,9 @@ import (
 // What a log that was lost or swapped hid from the node nobody can bring back: it
 // refuses, with advice.
 func TestLostLogIsRefused(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
 	clustertest.Simulate(t, func(t *testing.T) {
 		r := newDamagedCluster(t, clustertest.Options{})
 		const i = 0

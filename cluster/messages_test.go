@@ -64,6 +64,9 @@ func (l countedListener) Accept() (net.Conn, error) {
 // few a second. That the count would show a message for each read is tried with
 // reads that ask for one.
 func TestReadsSendNothing(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
 	clustertest.Simulate(t, func(t *testing.T) {
 		var messages sends
 		r := clustertest.New(t, clustertest.Options{Configure: messages.attach})

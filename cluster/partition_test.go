@@ -100,6 +100,9 @@ func TestWriteWhoseAnswerIsLost(t *testing.T) {
 
 // A leader does not step down only because its followers renew their leases less often than every ten heartbeats.
 func TestRareRenewalsKeepTheLeader(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
 	clustertest.Simulate(t, func(t *testing.T) {
 		r := clustertest.New(t, clustertest.Options{Configure: func(_ int, c *cluster.Config) {
 			c.Timing.LeaseRenewal = 30 * c.Timing.Heartbeat

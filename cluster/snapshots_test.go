@@ -14,6 +14,9 @@ import (
 // A restored snapshot under load lies beyond the end of the log; the node starts
 // again all the same.
 func TestRestartAfterASnapshotBeyondTheLog(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
 	clustertest.Simulate(t, func(t *testing.T) {
 		r := newDamagedCluster(t, clustertest.Options{Configure: shortLogs})
 		i := r.Follower()

@@ -74,11 +74,15 @@ func TestStatesAreComparedUnderLoad(t *testing.T) {
 			return n
 		}
 		agreed, unsettled := compared("agreed"), compared("unsettled")
+		want := 60.0
+		if testing.Short() {
+			want = 15
+		}
 		var writers sync.WaitGroup
 		for w := range 8 {
 			n := r.Node(w % r.Len())
 			writers.Go(func() {
-				for compared("agreed")-agreed < 60 && ctx.Err() == nil {
+				for compared("agreed")-agreed < want && ctx.Err() == nil {
 					if _, err := clustertest.CreateKey(ctx, n, regionName); err != nil {
 						t.Error(err)
 						return
@@ -87,7 +91,7 @@ func TestStatesAreComparedUnderLoad(t *testing.T) {
 			})
 		}
 		writers.Wait()
-		if agreed, unsettled = compared("agreed")-agreed, compared("unsettled")-unsettled; agreed < 60 || unsettled > agreed/3 {
+		if agreed, unsettled = compared("agreed")-agreed, compared("unsettled")-unsettled; agreed < want || unsettled > agreed/3 {
 			t.Errorf("%v comparisons agreed, %v found no common index", agreed, unsettled)
 		}
 		if n := compared("outvoted"); n != 0 {

@@ -11,6 +11,9 @@ import (
 // Once a region is formed, bootstrap.voters says nothing any more: a node with another list there goes on with the members that it
 // knows, also when it has lost its state.
 func TestVotersCountAtTheFirstStartOnly(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
 	clustertest.Simulate(t, func(t *testing.T) {
 		var edited atomic.Int32 // the node with this number has another list
 		edited.Store(-1)

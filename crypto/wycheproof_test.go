@@ -71,6 +71,9 @@ const (
 )
 
 func TestWycheproof(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
 	for _, f := range []struct {
 		name     string
 		applied  int // how many vectors are not outside

@@ -21,11 +21,11 @@ import (
 // TestDamageIsNeverAnAnswer flips bits of a state file and reads everything
 // through views. Each answer is the right one or ErrDamaged.
 func TestDamageIsNeverAnAnswer(t *testing.T) {
-	const keys = 40
-	rounds := 800
-	if testing.Short() || raceDetector { // one goroutine: nothing to race with
-		rounds = 80
+	if testing.Short() {
+		t.Skip("slow and sequential")
 	}
+	const keys = 40
+	const rounds = 800
 	r := newRegion(t)
 	for n := range keys {
 		c := createKey(n)

@@ -20,6 +20,9 @@ import (
 
 // TestFIPS runs itself again under both modes of GODEBUG=fips140.
 func TestFIPS(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
 	for mode, name := range map[string]string{"on": "TestInFIPSMode", "only": "TestInFIPSOnlyMode"} {
 		c := exec.Command(os.Args[0], "-test.run", "^"+name+"$", "-test.v")
 		c.Env = append(os.Environ(), "GODEBUG=fips140="+mode)

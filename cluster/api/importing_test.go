@@ -381,6 +381,9 @@ func (h *harness) applyAll(t *testing.T, commands []*storepb.Command) {
 // A region that is full of tokens gives a key that has some another for its oldest, and spends no RSA pair on one that has
 // none.
 func TestImportTokensOfAFullRegion(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
 	h := newHarness(t, Limits{})
 	waiting := h.keyIn(t, "PendingImport")
 	full := h.fillTokens(t)

@@ -12,6 +12,9 @@ import (
 
 // TestParameters walks the table: every parameter of every action, absent, empty, at its limits and past them.
 func TestParameters(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
 	h := newHarness(t, Limits{})
 	for i := range actions.KMS() {
 		a := &actions.KMS()[i]

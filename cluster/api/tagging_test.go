@@ -183,6 +183,9 @@ func TestListTagResources(t *testing.T) {
 
 // A tag that no key has is looked for in a bounded number of keys an answer.
 func TestRareTagTakesSeveralAnswers(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
 	h := newHarness(t, Limits{Keys: 2 * tagScan})
 	for range tagScan + 1 {
 		h.ok(t, "CreateKey", params{"Tags": `[{"TagKey":"a","TagValue":"b"}]`})

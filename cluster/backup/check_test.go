@@ -18,6 +18,9 @@ import (
 )
 
 func TestEveryCutAndEveryFlippedBitIsFound(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
 	r := newRegion(t)
 	r.key(1, "r1")
 	whole := r.backup()

@@ -51,12 +51,8 @@ func killLeader(r *run) {
 	_, longest := spread(first)
 	r.number("writes resumed, median", "%v", median)
 	r.number("writes resumed, longest", "%v", longest)
-	if longest > 5*time.Second {
-		r.Errorf("writes resumed %v after the leader was killed, want 5s at most", longest)
-	}
-	if median > 3*time.Second {
-		r.Errorf("writes resumed %v after the leader was killed in the median, want 3s at most", median)
-	}
+	r.atMost("the longest failover of writes", longest, 5*time.Second)
+	r.atMost("the median failover of writes", median, 3*time.Second)
 	_, longest = spread(held)
 	r.number("held write, longest", "%v", longest)
 }
@@ -80,9 +76,7 @@ func killFollower(r *run) {
 	median, longest := spread(stalls)
 	r.number("write stall, median", "%v", median)
 	r.number("write stall, longest", "%v", longest)
-	if most := leaseLength + leaseMargin + slack; longest > most {
-		r.Errorf("writes stalled for %v after a follower was killed, want %v at most", longest, most)
-	}
+	r.atMost("a write after a follower was killed", longest, leaseLength+leaseMargin+slack)
 }
 
 // killAll kills all servers at one instant. Every other time a follower has stood still before, so that writes are committed and
@@ -167,9 +161,7 @@ func restartRolling(r *run) {
 	median, longest := spread(stalls)
 	r.number("write, median", "%v", median)
 	r.number("write, longest", "%v", longest)
-	if longest > leaseLength {
-		r.Errorf("a write took %v while servers were restarted: somebody's lease was waited for", longest)
-	}
+	r.atMost("a write during clean restarts, which waits for no lease,", longest, leaseLength)
 	r.countUnanswered(0)
 }
 

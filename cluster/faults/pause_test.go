@@ -101,9 +101,7 @@ func pauseFollower(r *run) {
 	r.number("DisableKey beside a stopped node, median", "%v", median)
 	r.number("DisableKey beside a stopped node, longest", "%v", longest)
 	r.number("uses at SIGCONT", "%d", trials)
-	if most := leaseLength + leaseMargin + time.Second; longest > most {
-		r.Errorf("DisableKey took %v beside a stopped follower, want %v at most", longest, most)
-	}
+	r.atMost("DisableKey beside a stopped follower", longest, leaseLength+leaseMargin+time.Second)
 }
 
 // setKeys changes the state of keys, all at once, and returns when all is

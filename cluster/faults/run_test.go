@@ -171,6 +171,14 @@ func (r *run) broken(name string, nodes []*node, f func()) {
 	r.load.history.note(note{b.start, b.end, name + " " + strings.Join(ids, " ")})
 }
 
+// atMost fails the run if a measured time exceeds its limit, unless only safety is judged.
+func (r *run) atMost(what string, took, limit time.Duration) {
+	r.Helper()
+	if took > limit && !*safety {
+		r.Errorf("%s took %v, want %v at most", what, took, limit)
+	}
+}
+
 // settle lets the load run for a while without a fault.
 func (r *run) settle(d time.Duration) { time.Sleep(d) }
 
@@ -235,15 +243,18 @@ func (r *run) judge(s scenario, took time.Duration) result {
 				o.Action, o.Node, time.Duration(o.Start), time.Duration(o.End-o.Start), o.Outcome, o.Code, o.Error))
 		}
 	}
-	if s.steady {
+	if s.steady && !*safety {
 		for _, text := range elsewhere[:min(len(elsewhere), 20)] {
 			r.Error(text)
 		}
 	}
-	if s.smooth {
+	if s.smooth && !*safety {
 		for _, text := range r.load.unhandled {
 			r.Error(text)
 		}
+	}
+	if *safety {
+		s.overlap = min(s.overlap, 1)
 	}
 	if res.Overlapped < s.overlap {
 		r.Errorf("%d answers overlapped the faults, want at least %d: the run does not count", res.Overlapped, s.overlap)

@@ -118,6 +118,9 @@ func (keeper) Move(_ context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, e
 
 // The heap is as big after hundreds of thousands of rows as after the first, good or bad, packed or not.
 func TestMemoryIsConstant(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
 	if migratetest.RaceEnabled {
 		t.Skip("the race detector has memory of its own")
 	}

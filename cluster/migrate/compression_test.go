@@ -86,6 +86,10 @@ func TestUnpack(t *testing.T) {
 // Packed input that is cut anywhere but between two members, or followed by something else, or none at all, is refused
 // with the place. So is one byte that was changed, where sums tell.
 func TestUnpackRefusesDamage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
+	t.Parallel()
 	text := testInput(300)
 	for c, end := range map[rowfile.Compression]string{rowfile.Gzip: ".gz", rowfile.Zstd: ".zst"} {
 		data := packed(t, c, text)
@@ -151,6 +155,7 @@ func packedConfig(t *testing.T, folder string, input []byte, c rowfile.Compressi
 
 // Packed output is at each checkpoint a whole file of the rows so far, and a run that is killed goes on with it.
 func TestKilledRunOfPackedFiles(t *testing.T) {
+	t.Parallel()
 	input := testInput(300)
 	want, _ := undisturbed(t, input)
 	for _, c := range []rowfile.Compression{rowfile.Gzip, rowfile.Zstd} {

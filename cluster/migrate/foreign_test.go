@@ -89,6 +89,7 @@ func named(row, to string) string { return strings.Replace(row, "{", `{"to":"`+t
 // From another service, whose ciphertexts nobody else can read, rows go where they name, or where the mapping has the key go
 // that the service says they are under.
 func TestFromAnotherService(t *testing.T) {
+	t.Parallel()
 	for name, newWay := range foreignWays {
 		for _, from := range []struct {
 			name           string
@@ -190,6 +191,7 @@ func TestFromAnotherService(t *testing.T) {
 
 // To another service: what it seals has a form of its own, and is known again if it begins with the key.
 func TestToAnotherService(t *testing.T) {
+	t.Parallel()
 	for name, newWay := range foreignWays {
 		for _, hinted := range []bool{true, false} {
 			from, to := newNativeCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)

@@ -12,6 +12,7 @@ import (
 
 // A region of Meridian says which one it is; another service is taken for what the file of regions calls it.
 func TestIdentify(t *testing.T) {
+	t.Parallel()
 	for name, test := range map[string]struct {
 		change func(*cloud)
 		own    bool
@@ -48,6 +49,7 @@ func TestIdentify(t *testing.T) {
 // What a region of Meridian answers as the new blob has to be one of its own, under the key that was asked for; a blob of
 // another service has no form that could be looked at, but no blob is longer than maxSealed.
 func TestSealedBlobsAreChecked(t *testing.T) {
+	t.Parallel()
 	other := newCloud(t, "cn-b", 1) // of the same name, with another key
 	elsewhere := newCloud(t, "cn-c", 1)
 	blobOf := func(c *cloud) func([]byte) []byte {
@@ -105,6 +107,7 @@ func TestSealedBlobsAreChecked(t *testing.T) {
 
 // A list of aliases that does not end is an error, not a wait without end.
 func TestAliasesWithoutEnd(t *testing.T) {
+	t.Parallel()
 	c := newCloud(t, "cn-a", 1)
 	c.endless = true
 	if _, err := c.region(t).Key(t.Context(), "alias/pay"); err == nil || !strings.Contains(err.Error(), "does not end") || c.calls["ListAliasesByKeyId"] != maxAliasPages {
@@ -114,6 +117,7 @@ func TestAliasesWithoutEnd(t *testing.T) {
 
 // A transport key that is another one at each asking does not have a call made again without end.
 func TestTransportKeysWithoutEnd(t *testing.T) {
+	t.Parallel()
 	from, to := newNativeCloud(t, "cn-a", 1), newNativeCloud(t, "cn-b", 1)
 	mapping, err := ParseMapping(nil)
 	if err != nil {

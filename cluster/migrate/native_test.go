@@ -309,6 +309,7 @@ func TestNativeWay(t *testing.T) {
 
 // Rows that are too large for one call go in several.
 func TestNativeWaySplitsLargeRows(t *testing.T) {
+	t.Parallel()
 	from, to := newNativeCloud(t, "cn-a", 1), newNativeCloud(t, "cn-b", 1)
 	way := newNativeWay(t, from, to)
 	large := strings.Repeat("k", 6144)
@@ -324,6 +325,7 @@ func TestNativeWaySplitsLargeRows(t *testing.T) {
 
 // A row is not written where the answer is no blob of its target, whatever its tag says.
 func TestNativeWayLooksAtBlobs(t *testing.T) {
+	t.Parallel()
 	for name, change := range map[string]func([]byte) []byte{
 		"none":        func([]byte) []byte { return nil },
 		"another key": func(blob []byte) []byte { blob[len(blob)-len("data key 1")-crypto.Overhead-32] ^= 1; return blob },
@@ -347,6 +349,7 @@ func TestNativeWayLooksAtBlobs(t *testing.T) {
 
 // A row whose tag is not what the source said is not written.
 func TestNativeWayComparesTags(t *testing.T) {
+	t.Parallel()
 	from, to := newNativeCloud(t, "cn-a", 1), newNativeCloud(t, "cn-b", 1)
 	to.native.wrongTags = true
 	way := newNativeWay(t, from, to)

@@ -87,6 +87,7 @@ func testRegion(t *testing.T, timeout time.Duration, endpoints ...string) *Regio
 
 // A node that is gone or hangs costs little: it is asked now and then, and every call is answered by the others.
 func TestDeadNodeCostsLittle(t *testing.T) {
+	t.Parallel()
 	c := newCloud(t, "cn-a", 2)
 	var asked atomic.Int64
 	gone, err := net.Listen("tcp", "127.0.0.1:0")
@@ -156,6 +157,7 @@ func TestHopelessRegion(t *testing.T) {
 
 // Every way of the API to say "later" is waited for.
 func TestThrottling(t *testing.T) {
+	t.Parallel()
 	for _, answer := range []struct {
 		status int
 		code   string
@@ -179,6 +181,7 @@ func TestThrottling(t *testing.T) {
 
 // An answer that says to come later is no answer about the request, also when nobody can wait any more.
 func TestNoTimeToComeLater(t *testing.T) {
+	t.Parallel()
 	for _, answer := range []struct {
 		status int
 		code   string

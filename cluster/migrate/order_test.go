@@ -75,6 +75,7 @@ func (p *pairUp) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outco
 // A run whose rows need not keep their order writes every row once, however often it is killed and whatever of its files
 // came to the disk, and each says which it was.
 func TestUnorderedRun(t *testing.T) {
+	t.Parallel()
 	input := testInput(400)
 	ordered, _ := undisturbed(t, input)
 	broken := "broken\n" // such rows have no number, and sorted has them last
@@ -305,6 +306,7 @@ func (gathering) Gathers() int { return 50 }
 
 // A run over such a medium ends as any other, however often it is killed.
 func TestGatheringRun(t *testing.T) {
+	t.Parallel()
 	input := testInput(400)
 	want, _ := undisturbed(t, input)
 	for seed := range uint64(migratetest.Seeds(20)) {

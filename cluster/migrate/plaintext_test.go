@@ -25,6 +25,7 @@ func newPlaintextWay(t *testing.T, from, to *cloud) *Plaintext {
 
 // Data keys of any size that the destination takes go there with their contexts; bad rows say what they are.
 func TestPlaintextWay(t *testing.T) {
+	t.Parallel()
 	from, to := newCloud(t, "cn-a", 2), newCloud(t, "cn-b", 2)
 	long := strings.Repeat("x", maxPlaintext)
 	input := strings.Join([]string{
@@ -131,6 +132,7 @@ func TestTexts(t *testing.T) {
 
 // Whatever the destination answers to a request with a plaintext, neither errors nor files repeat it.
 func TestPlaintextIsNotRepeated(t *testing.T) {
+	t.Parallel()
 	const secret = "planted-data-key-0123456789"
 	encoded := base64.StdEncoding.EncodeToString([]byte(secret))
 	asSent := func(text string) string {

@@ -87,6 +87,9 @@ func TestPlanGroups(t *testing.T) {
 // However many keys rows are of, a plan tells so many groups apart; it counts the rows of others together and tries nothing
 // for them.
 func TestPlanBoundsItsGroups(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
 	from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
 	var input strings.Builder
 	row := func(key uint32) {

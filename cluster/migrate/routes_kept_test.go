@@ -24,6 +24,7 @@ func (c *cloud) rowUnder(t *testing.T, key crypto.KeyID, version crypto.VersionI
 // Of the blobs that the destination has sealed those alone are kept that are under the target's key, whichever version: it
 // may have been rotated since they were moved. All others are refused, for no way can carry them, and no region is asked to.
 func TestBlobsOfTheDestination(t *testing.T) {
+	t.Parallel()
 	for name, newWay := range map[string]func(t *testing.T, from, to *cloud) Way{
 		"standard":  func(t *testing.T, from, to *cloud) Way { return newTestWay(t, from, to) },
 		"native":    func(t *testing.T, from, to *cloud) Way { return newNativeWay(t, from, to) },

@@ -92,6 +92,7 @@ func TestRun(t *testing.T) {
 // A run that is killed goes on, whatever of its files came to the disk since the last checkpoint, and ends as if nothing
 // had happened: no row is lost, none is there twice.
 func TestKilledRunGoesOn(t *testing.T) {
+	t.Parallel()
 	input := testInput(400)
 	want, _ := undisturbed(t, input)
 	for seed := range uint64(migratetest.Seeds(30)) {
@@ -255,6 +256,7 @@ func TestRunRefusesWhatChanged(t *testing.T) {
 
 // Runs of CSV go on as those of JSON do, below one header.
 func TestKilledRunOfCSV(t *testing.T) {
+	t.Parallel()
 	var input bytes.Buffer
 	input.WriteString("id,ciphertext,note\r\n")
 	for i := range 100 {

@@ -31,6 +31,7 @@ func TestParseShard(t *testing.T) {
 // The shards of an input have every row once, of about the same number, also when each is killed and goes on; and rows
 // with one id meet in one.
 func TestShards(t *testing.T) {
+	t.Parallel()
 	const rows = 1500
 	input := append(testInput(rows), bytes.Repeat([]byte("{\"id\":7,\"ciphertext\":\"QUFB\"}\n"), 5)...)
 	want, _ := undisturbed(t, input)

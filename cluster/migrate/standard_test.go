@@ -52,6 +52,7 @@ func TestMappedKeyName(t *testing.T) {
 
 // Rows go from one region to the other with their contexts; what was moved is kept, and each bad row says what it is.
 func TestStandardWay(t *testing.T) {
+	t.Parallel()
 	from, to := newCloud(t, "cn-a", 3), newCloud(t, "cn-b", 3)
 	other := newCloud(t, "cn-c", 1)
 	stranger := newCloud(t, "cn-a", 1) // of the same region, with a key that it does not have
@@ -202,6 +203,7 @@ func TestPlan(t *testing.T) {
 
 // A verification finds the one row whose blob holds another data key, and rows that are not the same.
 func TestVerify(t *testing.T) {
+	t.Parallel()
 	from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
 	way := newTestWay(t, from, to)
 	var rows []string

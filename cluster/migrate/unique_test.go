@@ -23,6 +23,7 @@ func uniqueLines(most int64) func(io.Reader) (rowfile.Format, error) {
 
 // A row with the id of an earlier one fails, wherever a run that was killed goes on between the two.
 func TestDuplicatesAreFound(t *testing.T) {
+	t.Parallel()
 	var input bytes.Buffer
 	for i := range 200 {
 		id := fmt.Sprint(i)

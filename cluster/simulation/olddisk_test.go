@@ -236,6 +236,9 @@ var seeds = flag.Uint64("simulation.seeds", 2, "how many random schedules are ru
 
 // One disk after another goes back to an earlier run, at some point among restarts, cuts and writes.
 func TestRandomSchedules(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
 	t.Parallel()
 	for seed := range *seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

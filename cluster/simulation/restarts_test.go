@@ -19,6 +19,9 @@ func (r *region) nobodyIsBlamed() {
 
 // The node that is away remembers runs that the others have long dropped from their lists.
 func TestHundredRestartsOnAFullDisk(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
 	simulate(t, 3, func(r *region) {
 		away, second, third := r.three()
 		r.write(away)

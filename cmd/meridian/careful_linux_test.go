@@ -1,3 +1,5 @@
+//go:build e2e
+
 package main
 
 import (
@@ -48,8 +50,8 @@ func TestVerbsDumpNoCore(t *testing.T) {
 
 // Of a plaintext nothing is left but its Base64 in the buffer of each connection that carried it.
 func TestVerbsWipePlaintext(t *testing.T) {
-	if len(buildFlags) > 0 {
-		t.Skip("memory is searched the same with the race detector, and longer")
+	if testing.Short() {
+		t.Skip("slow and sequential")
 	}
 	ready, dir := startDev(t, "--regions", "2").ready(), t.TempDir()
 	for i := range ready.Regions {

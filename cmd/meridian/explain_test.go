@@ -14,9 +14,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/authority"
 	"meridian/cmd/meridian/clitest"
 )
 
@@ -227,4 +229,17 @@ func TestEveryCallingVerbIsExplained(t *testing.T) {
 		}
 	}
 	visit(root)
+}
+
+// newAuthority is a certificate and its key.
+func newAuthority(t *testing.T) []byte {
+	a, err := authority.New("company", time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	key, err := a.Key()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return append(a.Chain(), key...)
 }

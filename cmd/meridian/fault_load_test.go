@@ -1,3 +1,5 @@
+//go:build e2e
+
 package main
 
 import (
@@ -110,12 +112,12 @@ func (l *faultLoad) write(ctx context.Context, c *client.Client, prefix string) 
 	}
 }
 
-// wasLate says, and counts, that a call failed only because elections took longer
-// than leases last, or than writes are held, on a machine that is too slow for
-// them (hasty).
+// wasLate reports and counts a call that failed only because an election took longer than a lease lasts or a write is
+// held. That depends on the machine's speed, so availability is checked elsewhere: on the simulated clock by
+// TestLeaderKillsLoseNothingAndFailNothing in package cluster, and in real time by the fault suite.
 func (l *faultLoad) wasLate(err error) bool {
 	var refused *client.Error
-	late := !hasty && errors.As(err, &refused) && (refused.Code == "ServiceUnavailableTemporary" || refused.Code == "InternalFailure")
+	late := errors.As(err, &refused) && (refused.Code == "ServiceUnavailableTemporary" || refused.Code == "InternalFailure")
 	if late {
 		l.late.Add(1)
 	}

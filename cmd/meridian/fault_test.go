@@ -1,3 +1,5 @@
+//go:build e2e
+
 package main
 
 import (
@@ -14,8 +16,7 @@ func TestKillMinus9(t *testing.T) {
 	r := startRegions(t, 1, 3, "limits.aliases=1000000")
 	region := r.layout.Regions[0]
 
-	// Whoever is killed, no call on the others fails and nothing acknowledged
-	// is lost.
+	// Whichever node is killed, the others give no wrong response, and no acknowledged write is lost.
 	for _, victim := range []struct {
 		name   string
 		choose func() *devregion.Node

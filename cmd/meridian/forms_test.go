@@ -1,3 +1,5 @@
+//go:build e2e
+
 package main
 
 import (
@@ -23,8 +25,8 @@ import (
 // What one verb takes every verb takes, and what one refuses all refuse: for each kind of input there is a table of its forms, and
 // each form goes through the verbs that read it. The tables share two regions.
 func TestFormsByVerb(t *testing.T) {
-	if !oneByOne {
-		t.Skip("one process after the other")
+	if testing.Short() {
+		t.Skip("slow and sequential")
 	}
 	u := newUser(t)
 	u.try("ciphertexts", ciphertextsByVerb)

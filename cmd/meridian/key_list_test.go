@@ -1,3 +1,5 @@
+//go:build e2e
+
 package main
 
 import (
@@ -17,6 +19,9 @@ import (
 )
 
 func TestKeyListCallsOnceForAPage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
 	d := startDev(t)
 	region := d.ready().Regions[0]
 	c := d.client(region)

@@ -1,67 +1,19 @@
+//go:build e2e
+
 package main
 
 import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
-	"net"
 	"net/http"
 	"net/http/httptest"
-	"strconv"
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/rogpeppe/go-internal/testscript"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/authority"
-	"meridian/cmd/meridian/clitest"
 	"meridian/cmd/meridian/devregion"
 )
-
-// newAuthority is a certificate and its key.
-func newAuthority(t *testing.T) []byte {
-	a, err := authority.New("company", time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
-	key, err := a.Key()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return append(a.Chain(), key...)
-}
-
-// portRows sets variables to the first of three free ports, which are reserved as devregion does: ports NAME...
-func portRows(ts *testscript.TestScript, _ bool, names []string) {
-	reserve := func(port int) bool {
-		address := fmt.Sprint("127.0.0.1:", port)
-		held, err := net.ListenPacket("udp", address)
-		if err != nil {
-			return false
-		}
-		ts.Defer(func() { _ = held.Close() })
-		l, err := net.Listen("tcp", address)
-		return err == nil && l.Close() == nil
-	}
-	for _, name := range names {
-		for ts.Getenv(name) == "" {
-			if port := 15_000 + rand.IntN(17_000); reserve(port) && reserve(port+1) && reserve(port+2) {
-				ts.Setenv(name, strconv.Itoa(port))
-			}
-		}
-	}
-}
-
-// until waits for a text in a file: until TEXT FILE.
-func until(ts *testscript.TestScript, _ bool, args []string) {
-	waitFile(ts, false, args[1:])
-	if !clitest.Eventually(func() bool { return strings.Contains(ts.ReadFile(args[1]), args[0]) }) {
-		ts.Fatalf("no %q in:\n%s", args[0], ts.ReadFile(args[1]))
-	}
-}
 
 // Who has read a request on its way gets no token by sending it to another node.
 func TestRequestForATokenIsAnsweredOnce(t *testing.T) {

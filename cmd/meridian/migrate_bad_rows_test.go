@@ -1,3 +1,5 @@
+//go:build e2e
+
 package main
 
 import (
@@ -28,8 +30,8 @@ type badRow struct {
 // Every kind of bad row is named with its line and its reason, in both formats and both blind ways, by the plan where that
 // can know it; it comes out as it went in, and costs no other row.
 func TestEveryBadRow(t *testing.T) {
-	if !oneByOne {
-		t.Skip("one process after the other")
+	if testing.Short() {
+		t.Skip("slow and sequential")
 	}
 	d := startDev(t, "--regions", "3")
 	ready := d.ready()

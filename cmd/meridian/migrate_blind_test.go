@@ -1,3 +1,5 @@
+//go:build e2e
+
 package main
 
 import (
@@ -156,8 +158,8 @@ func memoryOf(t *testing.T, pid int) []byte {
 // Neither blind way shows a data key to who moves it: a planted one is nowhere in what passes between the mover and both
 // regions, nor in the mover's memory, output, journal or messages. In the way that is not blind it is, and is found.
 func TestBlindWays(t *testing.T) {
-	if !oneByOne {
-		t.Skip("memory is searched the same with the race detector, and four times as long")
+	if testing.Short() {
+		t.Skip("slow and sequential")
 	}
 	if runtime.GOOS != "linux" {
 		t.Skip("it reads the memory of a process as Linux shows it")

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package main
 
 import (
@@ -17,8 +19,8 @@ import (
 
 // The program that docs/migrate-tables.md shows moves the rows of a folder, through the command line and between two regions.
 func TestProgramOfTheDocs(t *testing.T) {
-	if !oneByOne {
-		t.Skip("one process after the other")
+	if testing.Short() {
+		t.Skip("slow and sequential")
 	}
 	page, err := os.ReadFile("../../docs/migrate-tables.md")
 	if err != nil {

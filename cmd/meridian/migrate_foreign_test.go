@@ -1,3 +1,5 @@
+//go:build e2e
+
 package main
 
 import (
@@ -79,6 +81,9 @@ func anotherService(t *testing.T, region *client.Client) (endpoint string) {
 
 // The standard way with another service on either side, from plan to verify, on real regions behind a front.
 func TestMigrateAnotherService(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
 	r := startRegions(t, 2, 1, "export.allow=any")
 	clients := [2]*client.Client{r.client(r.layout.Regions[0]), r.client(r.layout.Regions[1])}
 	var keys, transports [2]string

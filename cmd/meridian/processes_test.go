@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -222,6 +224,20 @@ func (r *regions) get(n *devregion.Node, path string) (status int, body string) 
 		r.t.Fatal(body)
 	}
 	return status, body
+}
+
+// tryGet reads a page that may not be there.
+func tryGet(url string) (status int, body string) {
+	resp, err := http.Get(url)
+	if err != nil {
+		return 0, err.Error()
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	if err != nil {
+		return 0, err.Error()
+	}
+	return resp.StatusCode, string(text)
 }
 
 // logEvents are the names of the events in a server's log, in order.

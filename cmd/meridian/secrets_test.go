@@ -1,3 +1,5 @@
+//go:build e2e
+
 package main
 
 import (
@@ -25,8 +27,8 @@ import (
 // secret it has seen, and for the region's own keys, in all that was written:
 // logs, files, the audit trail, metrics, status, errors, and what systemd is told.
 func TestNoSecretLeavesTheServers(t *testing.T) {
-	if !oneByOne {
-		t.Skip("one process after the other")
+	if testing.Short() {
+		t.Skip("slow and sequential")
 	}
 	t.Parallel()
 	r := startRegions(t, 1, 3, "log.level=debug", "audit.keep.uses=4MiB")

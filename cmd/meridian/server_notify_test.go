@@ -1,3 +1,5 @@
+//go:build e2e
+
 package main
 
 import (
@@ -99,6 +101,9 @@ func (r *regions) startUnder(t *testing.T, n *devregion.Node) *systemd {
 // TestNodesStartedInARow starts the nodes of a new region as `systemctl start` on one host after the other does: each start
 // has to end before the next one begins.
 func TestNodesStartedInARow(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
 	t.Parallel()
 	r := layOutRegions(t, 1, 3)
 	nodes := r.layout.Nodes()
@@ -127,6 +132,9 @@ func TestNodesStartedInARow(t *testing.T) {
 
 // TestSealedNodeCountsAsStarted starts a node without its root key.
 func TestSealedNodeCountsAsStarted(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
 	t.Parallel()
 	r := startRegions(t, 1, 1)
 	node := r.layout.Nodes()[0]

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package main
 
 import (
@@ -27,6 +29,9 @@ const exitRefused = 78
 
 // TestRefusalsThatLast starts servers that cannot run: systemd is told which of them it need not start again.
 func TestRefusalsThatLast(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
 	t.Parallel()
 	unit, err := os.ReadFile("../../deploy/systemd/meridian@.service")
 	if err != nil {

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package main
 
 import (
@@ -14,6 +16,9 @@ import (
 // TestServerRefusesWeakAndOldRequests configures a server to take requests of V3
 // only, and kills it: then requests dated before its next start are refused.
 func TestServerRefusesWeakAndOldRequests(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
 	t.Parallel()
 	r := startRegions(t, 1, 1, "access.root.min_signature=v3")
 	region := r.layout.Regions[0]

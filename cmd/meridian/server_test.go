@@ -1,10 +1,11 @@
+//go:build e2e
+
 package main
 
 import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"net/http"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -31,6 +33,7 @@ func TestStopLosesNoRequest(t *testing.T) {
 	node := region.Nodes[0]
 	id := makeKey(t, r.client(region))
 	var clients sync.WaitGroup
+	var answered atomic.Int64
 	for range 8 {
 		c := r.client(region)
 		clients.Go(func() {
@@ -43,11 +46,14 @@ func TestStopLosesNoRequest(t *testing.T) {
 					t.Error(err)
 					return
 				}
+				answered.Add(1)
 				time.Sleep(time.Millisecond) // so that connections are idle at times
 			}
 		})
 	}
-	time.Sleep(200 * time.Millisecond) // a load, not a condition
+	if !clitest.Eventually(func() bool { return answered.Load() >= 100 }) {
+		t.Error("the load does not get responses")
+	}
 	r.stop(node)
 	clients.Wait()
 }
@@ -122,39 +128,35 @@ func TestServerLifecycle(t *testing.T) {
 	}
 }
 
-// tryGet reads a page that may not be there.
-func tryGet(url string) (status int, body string) {
-	resp, err := http.Get(url)
-	if err != nil {
-		return 0, err.Error()
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	if err != nil {
-		return 0, err.Error()
-	}
-	return resp.StatusCode, string(text)
-}
-
 // TestServersOfARegion looks at three servers: what they report, that they
 // reload, and that a server told to stop finishes what it has begun.
 func TestServersOfARegion(t *testing.T) {
 	t.Parallel()
 	r := startRegions(t, 1, 3, "shutdown.grace=20s")
 	region := r.layout.Regions[0]
-	leader := r.leader(region)
 
 	t.Run("metrics", func(t *testing.T) {
-		makeKey(t, r.client(region))
+		var leader *devregion.Node
+		onlyLeaderSaysSo := func() bool { // It is asked again if an election comes in between.
+			leader = r.leader(region)
+			makeKey(t, r.client(region))
+			for _, n := range region.Nodes {
+				_, text := r.get(n, "/metrics")
+				want := "meridian_raft_is_leader 0"
+				if n == leader {
+					want = "meridian_raft_is_leader 1"
+				}
+				if !strings.Contains(text, "\n"+want+"\n") {
+					return false
+				}
+			}
+			return true
+		}
+		if !clitest.Eventually(onlyLeaderSaysSo) {
+			t.Errorf("meridian_raft_is_leader is not 1 on %s and 0 on the others", leader.ID)
+		}
 		for _, n := range region.Nodes {
 			_, text := r.get(n, "/metrics")
-			want := "meridian_raft_is_leader 0"
-			if n == leader {
-				want = "meridian_raft_is_leader 1"
-			}
-			if !strings.Contains(text, "\n"+want+"\n") {
-				t.Errorf("%s does not report %q", n.ID, want)
-			}
 			for _, family := range []string{"go_goroutines", "process_resident_memory_bytes", `meridian_certificate_not_after_seconds{listener="api"}`, `meridian_certificate_not_after_seconds{listener="cluster"}`} {
 				if !strings.Contains(text, family) {
 					t.Errorf("%s has no family %s", n.ID, family)
@@ -224,6 +226,7 @@ func TestServersOfARegion(t *testing.T) {
 	t.Run("finishes requests", func(t *testing.T) {
 		// With the leader gone a call is held on the others until there is a
 		// new one. A server that is told to stop meanwhile answers it first.
+		leader := r.leader(region)
 		survivors := others(region, leader)
 		c := r.client(region, survivors[0])
 		id := makeKey(t, c)

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package main
 
 import (
@@ -88,6 +90,9 @@ func checkSecp256k1(der, digest, signature []byte) error {
 
 // What a sealed test of signatures must be able to tell.
 func TestCheckSignatureRefuses(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
 	for _, spec := range cli.KeySpecs {
 		for _, scheme := range spec.Algorithm.SignatureSchemes() {
 			pair, err := crypto.GenerateKey(spec.Algorithm)

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package main
 
 import (
@@ -11,7 +13,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"meridian/cluster/api/client"
 	"meridian/cmd/meridian/clitest"
@@ -21,21 +22,18 @@ import (
 // tooMuch is more than any disk has free: a node that is to keep it has no room.
 const tooMuch = "disk.min_free=1000000TiB"
 
-// statusLimit is how long `meridian status` may take, whatever hangs.
-const statusLimit = 15 * time.Second
-
 // status runs `meridian status` as somebody who knows addresses of listen.ops
 // alone.
 func (r *regions) status(args ...string) (out string, code int) {
 	r.t.Helper()
-	ctx, cancel := context.WithTimeout(r.t.Context(), statusLimit)
+	ctx, cancel := context.WithTimeout(r.t.Context(), clitest.Patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, binary, append([]string{"status"}, args...)...)
 	cmd.Env = []string{"HOME=" + r.t.TempDir(), "XDG_RUNTIME_DIR=" + r.t.TempDir(), "MERIDIAN_DIR=" + r.t.TempDir()}
 	text, err := cmd.Output()
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) || ctx.Err() != nil {
-		r.t.Fatalf("status %q: %v after %v at most", args, err, statusLimit)
+		r.t.Fatalf("status %q: %v after %v at most", args, err, clitest.Patience)
 	}
 	return string(text), cmd.ProcessState.ExitCode()
 }
@@ -107,6 +105,9 @@ func TestStatusOfNodesThatAreLost(t *testing.T) {
 }
 
 func TestStatusOfDisksWithoutRoom(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
 	t.Parallel()
 	r := startRegions(t, 1, 3)
 	region := r.layout.Regions[0]
@@ -135,6 +136,9 @@ func TestStatusOfDisksWithoutRoom(t *testing.T) {
 }
 
 func TestStatusOfSealedNodes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
 	t.Parallel()
 	r := startRegions(t, 1, 3)
 	region := r.layout.Regions[0]
@@ -175,6 +179,9 @@ func TestStatusOfSealedNodes(t *testing.T) {
 
 // TestStatusOfARegionThatCannotBeMade starts a new region without its root key.
 func TestStatusOfARegionThatCannotBeMade(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
 	t.Parallel()
 	r := layOutRegions(t, 1, 1)
 	node := r.layout.Nodes()[0]

@@ -1,3 +1,5 @@
+//go:build e2e
+
 package main
 
 import (
@@ -14,6 +16,9 @@ import (
 // the message says which it is and what to write instead, and never that the
 // write may have been done.
 func TestWrongPorts(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
 	t.Parallel()
 	r := startRegions(t, 1, 1)
 	region := r.layout.Regions[0]

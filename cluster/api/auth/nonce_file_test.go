@@ -51,6 +51,9 @@ func savedNonces(t testing.TB) []byte {
 
 // TestNonceFileDamaged changes each byte of a file in turn, cuts it at each length, and has files of other formats.
 func TestNonceFileDamaged(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
 	whole := savedNonces(t)
 	if want := nonceHeadSize + 3*nonceSlotSize + sha256.Size; len(whole) != want {
 		t.Errorf("%d bytes, want %d", len(whole), want)

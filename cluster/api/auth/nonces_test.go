@@ -54,6 +54,9 @@ func fillNonces(t testing.TB, g *Nonces, now time.Time) {
 // TestNoncesAgainstModel plays random requests, dated anywhere in the window, over eight hours and some clean stops, and
 // compares every verdict with a map that forgets nothing.
 func TestNoncesAgainstModel(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
 	settings := nonceSettings(filepath.Join(t.TempDir(), "nonces"), nonceStart)
 	g := mustOpenNonces(t, settings)
 	random := rand.New(rand.NewPCG(1, 2))
@@ -132,6 +135,9 @@ func TestNonceCaps(t *testing.T) {
 
 // TestNonceTables finds every nonce of tables that were made anew many times, and what is over takes no room.
 func TestNonceTables(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
 	g := mustOpenNonces(t, nonceSettings("", nonceStart))
 	const n = 300_000
 	for i := range n {
@@ -202,6 +208,9 @@ func TestNonceFloorFollowsClock(t *testing.T) {
 
 // TestNonceClockBack sets the clock back after a nonce was dropped as over: its request is not good again.
 func TestNonceClockBack(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
 	g := mustOpenNonces(t, nonceSettings("", nonceStart))
 	wantNonce(t, g, nonceFresh, "a", nonceStart, nonceStart)
 	later := nonceStart.Add(NonceWindow + time.Minute)
@@ -215,6 +224,9 @@ func TestNonceClockBack(t *testing.T) {
 // TestNonceFloorsAddUp sets the clock back after nonces were dropped as over, and then lets more happen that has a floor of its
 // own, which is lower: the requests stay refused.
 func TestNonceFloorsAddUp(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
 	later := nonceStart.Add(NonceWindow + 10*time.Minute) // when nonces of up to ten minutes after the start are dropped
 	old, back := nonceStart.Add(9*time.Minute), nonceStart.Add(10*time.Minute)
 	t.Run("dropped again", func(t *testing.T) {
@@ -248,6 +260,9 @@ func TestNonceFloorsAddUp(t *testing.T) {
 // TestNonceClockFarAhead lets the clock run a year ahead for a while. If nothing was dropped meanwhile, all goes on as
 // before; else what can have been used is refused for a quarter of an hour.
 func TestNonceClockFarAhead(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
 	year := nonceStart.AddDate(1, 0, 0)
 	soon := nonceStart.Add(time.Second)
 	t.Run("idle", func(t *testing.T) {

@@ -66,6 +66,9 @@ func eachFile(r *region, do func(stream string, files []trail.File, i int)) {
 }
 
 func TestEveryLineIsNamed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
 	t.Parallel()
 	r := story(t, t.TempDir(), 1, "alice")
 	grouped := 0
@@ -118,6 +121,9 @@ func TestEveryLineIsNamed(t *testing.T) {
 }
 
 func TestEveryFileIsNamed(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
 	t.Parallel()
 	r := story(t, t.TempDir(), 1, "alice")
 	packed := 0

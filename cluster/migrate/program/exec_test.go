@@ -221,20 +221,18 @@ func TestExecEndsAtOnce(t *testing.T) {
 
 // A program that hangs ends with the run that somebody stops, which goes on later.
 func TestExecHangs(t *testing.T) {
-	for name, bad := range map[string]string{"writing": `[ "$id" != 005 ] || sleep 1000`, "reading": ""} {
+	t.Parallel()
+	for name, bad := range map[string]string{"writing": `[ "$id" != 005 ] || { echo >hangs; sleep 1000; }`, "reading": ""} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newStore(t, 12)
 			s.put("bad", bad)
 			if bad == "" {
-				s.put("program", "#!/bin/sh\n[ $1 = read ] || exec cat\ntail -f "+s.folder+"/bad")
+				s.put("program", "#!/bin/sh\n[ $1 = read ] || exec cat\necho >"+s.folder+"/hangs\ntail -f "+s.folder+"/bad")
 			}
-			ctx, cancel := context.WithCancel(t.Context())
-			time.AfterFunc(time.Second, cancel)
-			began := time.Now()
-			last, err := migrate.Run(ctx, s.config(nil))
-			if !errors.Is(err, migrate.ErrStopped) || last.Done || time.Since(began) > 30*time.Second {
-				t.Errorf("%+v, %v after %v", last, err, time.Since(began))
+			last, err := migrate.Run(s.cancelledBy("hangs"), s.config(nil))
+			if !errors.Is(err, migrate.ErrStopped) || last.Done {
+				t.Errorf("%+v, %v", last, err)
 			}
 			s.check(0)
 		})
@@ -243,7 +241,8 @@ func TestExecHangs(t *testing.T) {
 
 // A process that a program has left behind with its output holds up neither the end of a run nor Ctrl-C.
 func TestExecLeavesAProcess(t *testing.T) {
-	const leave = `setsid sleep 100 & echo $! >>"%s/left"; `
+	t.Parallel()
+	const leave = `setsid sleep 1000 & echo $! >>"%s/left"; `
 	for name, change := range map[string]func(*store){
 		"writing": func(s *store) {
 			s.put("program", strings.Replace(storeProgram, "write)\n", "write)\n"+fmt.Sprintf(leave, s.folder), 1))
@@ -256,25 +255,36 @@ func TestExecLeavesAProcess(t *testing.T) {
 			t.Parallel()
 			s := newStore(t, 12)
 			change(s)
-			t.Cleanup(func() { s.killLeft() })
-			ctx, cancel := context.WithCancel(t.Context())
-			defer cancel()
-			if name == "reading" { // whose end is waited for
-				time.AfterFunc(time.Second, cancel)
+			defer s.killLeft()
+			ctx := t.Context()
+			if name == "reading" { // The run waits for the end of the input until it is interrupted.
+				ctx = s.cancelledBy("left")
 			}
-			began := time.Now()
 			last, err := migrate.Run(ctx, s.config(nil))
-			switch {
-			case time.Since(began) > 60*time.Second:
-				t.Errorf("it took %v", time.Since(began))
-			case name == "writing" && (err != nil || !last.Done), name == "reading" && !errors.Is(err, migrate.ErrStopped):
+			if name == "writing" && (err != nil || !last.Done) || name == "reading" && !errors.Is(err, migrate.ErrStopped) {
 				t.Errorf("%+v, %v", last, err)
 			}
 		})
 	}
 }
 
-// killLeft ends the processes that programs of a test have left behind.
+// cancelledBy returns a context that is cancelled once the program has written to a file in its directory.
+func (s *store) cancelledBy(file string) context.Context {
+	ctx, cancel := context.WithCancel(s.t.Context())
+	go func() {
+		defer cancel()
+		for ctx.Err() == nil {
+			if info, err := os.Stat(filepath.Join(s.folder, file)); err == nil && info.Size() > 0 {
+				return
+			}
+			time.Sleep(time.Millisecond)
+		}
+	}()
+	return ctx
+}
+
+// killLeft kills the processes that the program has left behind. They must still run: the migration did not wait
+// for them.
 func (s *store) killLeft() {
 	text, err := os.ReadFile(filepath.Join(s.folder, "left"))
 	if err != nil {
@@ -282,7 +292,9 @@ func (s *store) killLeft() {
 	}
 	for _, line := range strings.Fields(string(text)) {
 		if pid, err := strconv.Atoi(line); err == nil && pid > 1 {
-			_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended
+			if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
+				s.t.Errorf("the process that was left behind: %v", err)
+			}
 		}
 	}
 }

@@ -65,7 +65,7 @@ func TestFixedRateCountsTheWaiting(t *testing.T) {
 		}
 		_, _ = io.WriteString(w, "{}")
 	})
-	r := run(t, Config{Endpoints: []Endpoint{endpoint}, Cases: []Case{c}, Connections: 1, Rate: 100, Duration: 2 * time.Second})
+	r := run(t, Config{Endpoints: []Endpoint{endpoint}, Cases: []Case{c}, Connections: 1, Rate: 100, Count: 200})
 	h := &r.Cases[0].Latency
 	if h.Count() != 200 || r.Unsent != 0 {
 		t.Fatalf("%d calls, %d unsent; want 200 and none", h.Count(), r.Unsent)
@@ -111,7 +111,7 @@ func TestDeadEndpoint(t *testing.T) {
 	u, _ := url.Parse(gone.URL)
 	gone.Close()
 	c.Signers = append(c.Signers, NewSigner(u.Host, testKey, testCall))
-	cfg := Config{Endpoints: []Endpoint{alive, {Address: u.Host}}, Cases: []Case{c}, Connections: 2, Duration: 300 * time.Millisecond}
+	cfg := Config{Endpoints: []Endpoint{alive, {Address: u.Host}}, Cases: []Case{c}, Connections: 2, Roaming: true, Count: 10}
 	r := run(t, cfg)
 	if r.Cases[0].Latency.Count() == 0 || r.Cases[0].Errors["connection refused"] == 0 {
 		t.Errorf("%d answers, errors %v", r.Cases[0].Latency.Count(), r.Cases[0].Errors)

@@ -1,0 +1,40 @@
+//go:build e2e
+
+package main
+
+import (
+	"os"
+	"os/exec"
+	"syscall"
+	"testing"
+
+	"meridian/cmd/meridian/cli"
+	"meridian/cmd/meridian/clitest"
+)
+
+// TestDemoInterrupted stops the demo while its servers start.
+func TestDemoInterrupted(t *testing.T) {
+	t.Parallel()
+	temp := t.TempDir()
+	demo := exec.Command(binary, "demo")
+	demo.Env = append(os.Environ(), "TMPDIR="+temp)
+	if err := demo.Start(); err != nil {
+		t.Fatal(err)
+	}
+	if !clitest.Eventually(func() bool { return len(processesWith(temp)) > 0 }) {
+		t.Error("no server was started")
+	}
+	if err := demo.Process.Signal(syscall.SIGINT); err != nil {
+		t.Fatal(err)
+	}
+	_ = demo.Wait() // its exit code is looked at below
+	if code := demo.ProcessState.ExitCode(); code != cli.ExitInterrupted {
+		t.Errorf("exit code %d, want %d", code, cli.ExitInterrupted)
+	}
+	if left := processesWith(temp); len(left) > 0 {
+		t.Errorf("left running: %v", left)
+	}
+	if left, _ := os.ReadDir(temp); len(left) > 0 {
+		t.Errorf("left behind: %v", left)
+	}
+}
