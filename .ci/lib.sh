@@ -1,0 +1,121 @@
+# shellcheck shell=bash
+# The settings and functions of every section. The working directory is the repository's root, and .ci/run has set:
+declare -x tier   # gate or full
+declare -x work   # a new directory for this section
+declare -x shared # a directory that all sections of the run share
+
+# Compiling is most of the gate's time, so all sections build the same way and share Go's build cache. With -trimpath
+# the cache also serves a copy of the tree and an earlier release. Without cgo, the tests show that they need only Go.
+GOFLAGS="$(go env GOFLAGS) -trimpath -count=1"
+export GOFLAGS CGO_ENABLED=0
+
+meridian=$shared/bin/meridian
+dev=
+
+# full succeeds in the full tier, in which a section runs at its full size.
+full() { [[ $tier == full ]]; }
+
+fail() {
+  printf '%s\n' "$@" >&2
+  exit 1
+}
+
+# skip REASON ends a section that cannot run here. The reason appears in the table of results.
+skip() {
+  echo "$1" | tee "$work/skipped"
+  exit 0
+}
+
+need_root() { ((EUID == 0)) || skip "needs root"; }
+
+# need COMMAND=PACKAGE... installs the Debian packages of the commands that are missing.
+need() {
+  local pair packages=()
+  for pair; do
+    PATH=$PATH:/usr/sbin command -v "${pair%%=*}" >/dev/null || packages+=("${pair#*=}")
+  done
+  ((${#packages[@]} > 0)) || return 0
+  if ((EUID != 0)) || ! command -v apt-get >/dev/null; then
+    skip "needs the Debian packages ${packages[*]}"
+  fi
+  echo "installing ${packages[*]}"
+  if [[ ! -e $shared/apt-updated ]]; then
+    apt-get update -qq
+    touch "$shared/apt-updated"
+  fi
+  DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${packages[@]}" >/dev/null
+}
+
+# build_meridian builds $meridian, once in a run.
+build_meridian() { [[ -x $meridian ]] || go build -o "$meridian" ./cmd/meridian; }
+
+# run_tests "NAME..." ARGUMENT... runs the named tests or subtests with `go test ARGUMENT...`. Each of them must pass:
+# go test itself also succeeds for a test that is skipped or no longer exists.
+run_tests() {
+  local names name pattern log=$work/tests.log
+  read -rd '' -a names <<<"$1" || true # read fails at the end of its input.
+  shift
+  pattern=$(printf '^%s$|' "${names[@]//\//\$/^}")
+  go test -v -run "${pattern%|}" "$@" >"$log" 2>&1 || fail "$(<"$log")"
+  for name in "${names[@]}"; do
+    grep -m 1 -F -- "--- PASS: $name (" "$log" || fail "$(<"$log")" "$name was skipped or does not exist"
+  done
+}
+
+# as_user COMMAND... runs a command as a new user would: in a fresh clone, without privileges, with a home directory and
+# a module cache of its own. Uncommitted changes are copied into the clone.
+as_user() {
+  local home=$shared/user drop=() cache
+  cache=$(go env GOCACHE)
+  [[ -e $home ]] || create_user "$home"
+  if ((EUID == 0)); then
+    drop=(setpriv --reuid 65534 --regid 65534 --clear-groups --bounding-set -all --inh-caps -all --no-new-privs)
+    cache=$home/build-cache
+  fi
+  env --chdir "$home/meridian" -u GOPATH -u GOMODCACHE -u XDG_RUNTIME_DIR HOME="$home" GOCACHE="$cache" \
+    GOFLAGS="$GOFLAGS -modcacherw" GOPROXY="file://$home/modules,$(go env GOPROXY)" "${drop[@]}" "$@"
+}
+
+create_user() {
+  local home=$1 file
+  mkdir -p "$home/modules" "$home/build-cache"
+  git clone --quiet --no-hardlinks . "$home/meridian"
+  while IFS= read -r -d '' file; do
+    rm -f "$home/meridian/$file"
+    [[ ! -e $file ]] || cp --parents "$file" "$home/meridian"
+  done < <(git diff -z --name-only --no-renames HEAD && git ls-files -z --others --exclude-standard)
+  ((EUID != 0)) || chown -R 65534:65534 "$home"
+  # The user neither downloads nor compiles again what this machine already has.
+  link_or_copy "$home/modules" "$(go env GOMODCACHE)"/cache/download/*
+  if ((EUID == 0)); then
+    link_or_copy "$home/build-cache" "$(go env GOCACHE)"/??
+    find "$home/modules" "$home/build-cache" -type d -exec chown 65534:65534 {} + # The linked files stay root's.
+    chmod 0711 "$shared"
+  fi
+}
+
+# link_or_copy DIRECTORY SOURCE... makes hard links, or copies across file systems.
+link_or_copy() { cp -rl -t "$@" 2>/dev/null || cp -rn -t "$@"; }
+
+# with_regions COMMAND... runs a command beside two regions of three nodes, which $KMS_READY_FILE describes.
+# Afterwards the regions must stop cleanly and leave no process.
+with_regions() {
+  local pid pids
+  build_meridian
+  export KMS_READY_FILE=$work/ready.json
+  XDG_RUNTIME_DIR=$work "$meridian" dev --regions 2 --nodes 3 --ready-file "$KMS_READY_FILE" >"$work/dev.log" 2>&1 &
+  dev=$!
+  trap 'kill -TERM "$dev" 2>/dev/null && wait "$dev" || true' EXIT
+  until [[ -e $KMS_READY_FILE ]]; do # meridian dev exits if its nodes do not become ready.
+    kill -0 "$dev" 2>/dev/null || fail "meridian dev did not become ready:" "$(<"$work/dev.log")"
+    sleep 0.1
+  done
+  "$@"
+  pids=$(grep -oP '"pid": *\K[0-9]+' "$KMS_READY_FILE")
+  trap - EXIT
+  kill -TERM "$dev"
+  wait "$dev" || fail "meridian dev exited with code $?:" "$(<"$work/dev.log")"
+  for pid in $pids; do
+    ! kill -0 "$pid" 2>/dev/null || fail "process $pid outlived meridian dev"
+  done
+}
