@@ -74,6 +74,7 @@ func TestTermOpensWithAllThatWasAcknowledged(t *testing.T) {
 			} else if ctx.Err() != nil || err == nil {
 				t.Fatalf("once its state goes on: %q, %v", text, err)
 			}
+			time.Sleep(clustertest.Latency)
 		}
 	})
 }

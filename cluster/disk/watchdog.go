@@ -99,7 +99,7 @@ func (w *Watchdog) Hang(prefix string) (release func()) {
 	h := &hang{prefix: prefix, released: make(chan struct{})}
 	w.hang.Store(h)
 	return sync.OnceFunc(func() {
-		w.hang.Store(nil)
+		w.hang.CompareAndSwap(h, nil)
 		close(h.released)
 	})
 }

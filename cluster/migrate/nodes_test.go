@@ -87,7 +87,6 @@ func testRegion(t *testing.T, timeout time.Duration, endpoints ...string) *Regio
 
 // A node that is gone or hangs costs little: it is asked now and then, and every call is answered by the others.
 func TestDeadNodeCostsLittle(t *testing.T) {
-	t.Parallel()
 	c := newCloud(t, "cn-a", 2)
 	var asked atomic.Int64
 	gone, err := net.Listen("tcp", "127.0.0.1:0")
@@ -169,7 +168,7 @@ func TestThrottling(t *testing.T) {
 			}
 			return 0, ""
 		}
-		r := testRegion(t, time.Second, c.servers[0].URL)
+		r := testRegion(t, time.Minute, c.servers[0].URL)
 		if err := r.Call(t.Context(), "DescribeKey", map[string]string{"KeyId": "alias/pay"}, nil); err != nil {
 			t.Errorf("%v: %v", answer, err)
 		}

@@ -3,8 +3,10 @@
 package main
 
 import (
+	"context"
 	"os"
 	"os/exec"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -16,7 +18,11 @@ import (
 func TestDemoInterrupted(t *testing.T) {
 	t.Parallel()
 	temp := t.TempDir()
-	demo := exec.Command(binary, "demo")
+	ctx, cancel := context.WithTimeout(t.Context(), clitest.Patience)
+	defer cancel()
+	var out strings.Builder
+	demo := exec.CommandContext(ctx, binary, "demo")
+	demo.Stdout = &out
 	demo.Env = append(os.Environ(), "TMPDIR="+temp)
 	if err := demo.Start(); err != nil {
 		t.Fatal(err)
@@ -30,6 +36,9 @@ func TestDemoInterrupted(t *testing.T) {
 	_ = demo.Wait() // its exit code is looked at below
 	if code := demo.ProcessState.ExitCode(); code != cli.ExitInterrupted {
 		t.Errorf("exit code %d, want %d", code, cli.ExitInterrupted)
+	}
+	if strings.Contains(out.String(), "steps are right") {
+		t.Error("the demo ran to its end")
 	}
 	if left := processesWith(temp); len(left) > 0 {
 		t.Errorf("left running: %v", left)

@@ -28,8 +28,8 @@ type faultLoad struct {
 
 	stop    context.CancelFunc
 	callers sync.WaitGroup
-	crypto  atomic.Int64 // answered
-	writes  atomic.Int64
+	crypto  atomic.Int64 // successful calls
+	writes  atomic.Int64 // successful calls
 	late    atomic.Int64 // calls refused for want of time, where that is no failure
 
 	mu           sync.Mutex
@@ -82,8 +82,9 @@ func (l *faultLoad) decrypt(ctx context.Context, c *client.Client) {
 		case err != nil:
 		case got.Plaintext != want:
 			l.fail("Decrypt answered another plaintext")
+		default:
+			l.crypto.Add(1)
 		}
-		l.crypto.Add(1)
 		time.Sleep(pause)
 	}
 }
@@ -98,6 +99,7 @@ func (l *faultLoad) write(ctx context.Context, c *client.Client, prefix string) 
 		switch {
 		case err == nil:
 			l.acknowledged = append(l.acknowledged, name)
+			l.writes.Add(1)
 		case ctx.Err() != nil:
 		case errors.Is(err, client.ErrOutcomeUnknown):
 			// The node that had taken it was killed before it answered.
@@ -107,7 +109,6 @@ func (l *faultLoad) write(ctx context.Context, c *client.Client, prefix string) 
 			l.failures = append(l.failures, fmt.Sprintf("CreateAlias failed after %s: %v", time.Since(began), err))
 		}
 		l.mu.Unlock()
-		l.writes.Add(1)
 		time.Sleep(pause)
 	}
 }
@@ -130,8 +131,7 @@ func (l *faultLoad) fail(format string, args ...any) {
 	l.failures = append(l.failures, fmt.Sprintf(format, args...))
 }
 
-// waitMore waits until n more calls of each kind have ended: only what overlaps
-// a fault counts.
+// waitMore waits until n more calls of each kind have succeeded, which shows that the region serves during a fault.
 func (l *faultLoad) waitMore(n int64) {
 	l.t.Helper()
 	crypto, writes := l.crypto.Load()+n, l.writes.Load()+n

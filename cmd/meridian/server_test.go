@@ -139,7 +139,9 @@ func TestServersOfARegion(t *testing.T) {
 		var leader *devregion.Node
 		onlyLeaderSaysSo := func() bool { // It is asked again if an election comes in between.
 			leader = r.leader(region)
-			makeKey(t, r.client(region))
+			if _, err := r.client(region).Call(t.Context(), "CreateKey", nil, nil); err != nil {
+				return false
+			}
 			for _, n := range region.Nodes {
 				_, text := r.get(n, "/metrics")
 				want := "meridian_raft_is_leader 0"

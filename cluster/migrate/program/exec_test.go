@@ -222,7 +222,7 @@ func TestExecEndsAtOnce(t *testing.T) {
 // A program that hangs ends with the run that somebody stops, which goes on later.
 func TestExecHangs(t *testing.T) {
 	t.Parallel()
-	for name, bad := range map[string]string{"writing": `[ "$id" != 005 ] || { echo >hangs; sleep 1000; }`, "reading": ""} {
+	for name, bad := range map[string]string{"writing": `[ "$id" != 005 ] || { echo >hangs; sleep 120; echo >woke; }`, "reading": ""} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := newStore(t, 12)
@@ -234,6 +234,9 @@ func TestExecHangs(t *testing.T) {
 			if !errors.Is(err, migrate.ErrStopped) || last.Done {
 				t.Errorf("%+v, %v", last, err)
 			}
+			if _, err := os.Stat(filepath.Join(s.folder, "woke")); err == nil {
+				t.Error("the run waited for the program instead of ending it")
+			}
 			s.check(0)
 		})
 	}
@@ -242,7 +245,8 @@ func TestExecHangs(t *testing.T) {
 // A process that a program has left behind with its output holds up neither the end of a run nor Ctrl-C.
 func TestExecLeavesAProcess(t *testing.T) {
 	t.Parallel()
-	const leave = `setsid sleep 1000 & echo $! >>"%s/left"; `
+	// The program continues only when its child has left the process group, and has written its process id.
+	const leave = `(cd "%s" || exit; setsid sh -c 'echo $$ >>left; exec sleep 120' & until [ -s left ]; do sleep 0.01; done); `
 	for name, change := range map[string]func(*store){
 		"writing": func(s *store) {
 			s.put("program", strings.Replace(storeProgram, "write)\n", "write)\n"+fmt.Sprintf(leave, s.folder), 1))
