@@ -62,6 +62,13 @@ run_tests() {
   done
 }
 
+# run_matching PATTERN ARGUMENT... runs the tests that match a pattern with `go test ARGUMENT...`. At least one must run.
+run_matching() {
+  local log=$work/tests.log
+  go test -v -run "$@" >"$log" 2>&1 || fail "$(<"$log")"
+  grep -- '^--- PASS' "$log" || fail "no test matches $1"
+}
+
 # as_user COMMAND... runs a command as a new user would: in a fresh clone, without privileges, with a home directory and
 # a module cache of its own. Uncommitted changes are copied into the clone.
 as_user() {
@@ -105,17 +112,35 @@ with_regions() {
   export KMS_READY_FILE=$work/ready.json
   XDG_RUNTIME_DIR=$work "$meridian" dev --regions 2 --nodes 3 --ready-file "$KMS_READY_FILE" >"$work/dev.log" 2>&1 &
   dev=$!
-  trap 'kill -TERM "$dev" 2>/dev/null && wait "$dev" || true' EXIT
-  until [[ -e $KMS_READY_FILE ]]; do # meridian dev exits if its nodes do not become ready.
-    kill -0 "$dev" 2>/dev/null || fail "meridian dev did not become ready:" "$(<"$work/dev.log")"
-    sleep 0.1
-  done
+  trap stop_dev EXIT
+  if ! eventually dev_started || [[ ! -e $KMS_READY_FILE ]]; then
+    fail "meridian dev did not become ready:" "$(<"$work/dev.log")"
+  fi
   "$@"
   pids=$(grep -oP '"pid": *\K[0-9]+' "$KMS_READY_FILE")
   trap - EXIT
-  kill -TERM "$dev"
-  wait "$dev" || fail "meridian dev exited with code $?:" "$(<"$work/dev.log")"
+  stop_dev
   for pid in $pids; do
     ! kill -0 "$pid" 2>/dev/null || fail "process $pid outlived meridian dev"
+  done
+}
+
+dev_exited() { ! kill -0 "$dev" 2>/dev/null; }
+
+dev_started() { [[ -e $KMS_READY_FILE ]] || dev_exited; }
+
+# stop_dev stops meridian dev, which must exit with code 0.
+stop_dev() {
+  dev_exited || kill -TERM "$dev"
+  eventually dev_exited || kill -KILL "$dev"
+  wait "$dev" || fail "meridian dev exited with code $?:" "$(<"$work/dev.log")"
+}
+
+# eventually COMMAND... retries a command until it succeeds, and fails after two minutes.
+eventually() {
+  local deadline=$((SECONDS + 120))
+  until "$@"; do
+    ((SECONDS < deadline)) || return 1
+    sleep 0.1
   done
 }
