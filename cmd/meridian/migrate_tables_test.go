@@ -93,11 +93,16 @@ func moveTable(t *testing.T, app *application, folder string, args []string) {
 	stop := app.start()
 	began, kills := time.Now(), 0
 	for start := 0; ; start++ {
-		after := time.Duration(0)
-		if start < 5 {
-			after = time.Duration(300+rand.IntN(700)) * time.Millisecond
+		journal := filepath.Join(folder, "first")
+		var killNow func() bool
+		switch {
+		case start == 0: // as soon as the run has begun, so that no machine is too fast to see a kill
+			killNow = func() bool { _, err := os.Stat(journal); return err == nil }
+		case start < 5:
+			at := time.Now().Add(time.Duration(300+rand.IntN(700)) * time.Millisecond)
+			killNow = func() bool { return time.Now().After(at) }
 		}
-		code, said := runMover(t, filepath.Join(folder, "first"), args, after)
+		code, said := runMover(t, journal, args, killNow)
 		if code == -1 {
 			kills++
 			continue
@@ -113,7 +118,7 @@ func moveTable(t *testing.T, app *application, folder string, args []string) {
 		t.Error("it was too fast to be killed")
 	}
 	stop()
-	code, said := runMover(t, filepath.Join(folder, "second"), args, 0)
+	code, said := runMover(t, filepath.Join(folder, "second"), args, nil)
 	if code != cli.ExitDone {
 		t.Fatalf("the second run: %d: %s", code, said)
 	}
@@ -137,8 +142,9 @@ func says(t *testing.T, code int, args ...string) string {
 	return string(out)
 }
 
-// runMover returns its exit code and what it said; -1: it was killed.
-func runMover(t *testing.T, journal string, args []string, after time.Duration) (int, string) {
+// runMover runs `meridian migrate run`, and kills it once killNow, if given, returns true. It returns the exit code,
+// -1 after a kill, and the output.
+func runMover(t *testing.T, journal string, args []string, killNow func() bool) (int, string) {
 	t.Helper()
 	c := exec.Command(binary, append([]string{"migrate", "run", "--journal", journal, "--output", "json", "--quiet"}, args...)...)
 	var out, errs bytes.Buffer
@@ -146,11 +152,15 @@ func runMover(t *testing.T, journal string, args []string, after time.Duration) 
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
 	}
-	if after > 0 {
-		timer := time.AfterFunc(after, func() { _ = c.Process.Kill() }) // an error means that it has ended
-		defer timer.Stop()
+	exited := make(chan error, 1)
+	go func() { exited <- c.Wait() }()
+	if killNow != nil {
+		for len(exited) == 0 && !killNow() {
+			time.Sleep(time.Millisecond)
+		}
+		_ = c.Process.Kill() // An error means that it has exited.
 	}
-	err := c.Wait()
+	err := <-exited
 	var exit *exec.ExitError
 	switch {
 	case err == nil:
