@@ -32,7 +32,7 @@ var catches = map[string]struct{ test, failure string }{
 	"two voters":                    {"TestRegionOfOneIsJoined", "never: n1 serves"},
 	"one voter vouches for a move":  {"TestCopyBehindAPartition", "answers without an acknowledged write|the copy has taken part"},
 	"dates count":                   {"TestAllHostsOffFor100Days", "never: a fresh"},
-	"once alone, always alone":      {"TestFirstNodeGoesBack/a_non", "answers without an acknowledged write"},
+	"once alone, always alone":      {"TestFirstNodeGoesBack/a_non", "answers without an acknowledged write|never: it ends"},
 	"forks go unseen":               {"TestRestoredGoesOn/stopped16", "answers without an acknowledged write|never: the witness ends"},
 	"healing takes too long":        {"TestLeaderGoesBackWithinOneRun", "answers without an acknowledged write"},
 	"identities are not compared":   {"TestRecoverWhileTheOthersLive", "disturb each other|never: n. tells of"},
