@@ -67,7 +67,7 @@ func (r *run) fillScheduled(n *node, leave uint64) {
 // withMoreAndMoreRoom gives a command on a full volume again until it succeeds, and has refused look at what each failure leaves.
 func (r *run) withMoreAndMoreRoom(name string, c command, refused func()) {
 	const page = 4 << 10
-	for leave, failures := uint64(0), 0; leave < smallVolume; failures++ {
+	for leave, failures := uint64(0), 0; ; failures++ {
 		r.fill(c.dir, leave)
 		host := r.launchBelow(c)
 		ending := host.proc.ending()
@@ -79,10 +79,12 @@ func (r *run) withMoreAndMoreRoom(name string, c command, refused func()) {
 		}
 		r.wantOneLine(host, "no space left|no room")
 		refused()
+		if leave == smallVolume {
+			r.Fatalf("%s fails on an empty volume", name)
+		}
 		if *short {
 			leave = 8*leave + page*r.rand.Uint64N(32)
 		}
-		leave += max(page, leave/4)
+		leave = min(leave+max(page, leave/4), smallVolume) // No step skips the last attempt, on an empty volume.
 	}
-	r.Fatalf("%s fails on an empty volume", name)
 }
