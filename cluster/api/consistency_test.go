@@ -144,8 +144,11 @@ func TestConsistencyOnThreeNodes(t *testing.T) {
 					{actions.HeaderConsistency, actions.ConsistencyLinearizable, actions.HeaderMinIndex, index},
 				} {
 					r := ask(j, "DescribeKey", params{"KeyId": key}, header...)
-					at, _ := strconv.ParseUint(r.header.Get("X-Meridian-Index"), 10, 64)
-					least, _ := strconv.ParseUint(index, 10, 64)
+					at, errRead := strconv.ParseUint(r.header.Get("X-Meridian-Index"), 10, 64)
+					least, errWrite := strconv.ParseUint(index, 10, 64)
+					if errRead != nil || errWrite != nil {
+						t.Fatalf("index of the read: %v; of the write: %v", errRead, errWrite)
+					}
 					if r.text("KeyMetadata.KeyState") != "Disabled" || at < least {
 						t.Errorf("disabled on %d at %s, read on %d with %v: at %d, %s", i, index, j, header, at, r.raw)
 					}
