@@ -39,11 +39,14 @@ need() {
     skip "needs the Debian packages ${packages[*]}"
   fi
   echo "installing ${packages[*]}"
-  if [[ ! -e $shared/apt-updated ]]; then
-    apt-get update -qq
-    touch "$shared/apt-updated"
-  fi
-  DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${packages[@]}" >/dev/null
+  (
+    flock 9 # A section in the background may be installing too.
+    if [[ ! -e $shared/apt-updated ]]; then
+      apt-get update -qq
+      touch "$shared/apt-updated"
+    fi
+    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${packages[@]}" >/dev/null
+  ) 9>"$shared/apt-lock"
 }
 
 # build_meridian builds $meridian, once in a run.
