@@ -167,12 +167,13 @@ func TestRestoreByTheListOfDestroyedKeys(t *testing.T) {
 		r.propose(old, cancellation(putOff))
 		r.propose(old, deletion(putOff, 30))
 		r.propose(old, deletion(gone, 7))
+		r.keys = r.keys[:2]
 		r.offFor(7 * day)
+		r.pass(2 * time.Second) // the list of the start is written, so only an update can have what follows
 		r.propose(old, clustertest.Disable(again))
 		r.await("it is destroyed", func() bool { return r.key(old, gone) == nil })
 		r.propose(old, clustertest.Disable(off))
 		r.propose(old, clustertest.Enable(again))
-		r.keys = r.keys[:2]
 		r.pass(time.Second)
 		r.kill(old)
 		n, _ := r.restoreOn("new", r.check(b.file, r.lists()))
