@@ -1,0 +1,180 @@
+// Package textfile reads every small text input: policies, settings, certificates, keys, tokens, checkpoints and lists.
+//
+// Such files reach us through Notepad, PowerShell, wikis and password managers. The package accepts UTF-8 and UTF-16
+// with or without a byte order mark and any line end, and returns UTF-8 with LF. It names an encoding that it does not
+// accept. The text may be secret, so the package wipes every copy that it makes and does not return.
+package textfile
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"unicode"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"meridian/store/bounded"
+)
+
+// Read reads a text of at most limit bytes in UTF-8, and removes the blanks around each line. name is for errors.
+func Read(r io.Reader, name string, limit int) ([]byte, error) {
+	text, err := read(r, name, limit)
+	return trimLines(text), err
+}
+
+// ReadIndented is [Read] for JSON and YAML. It keeps the blanks, and rejects bytes that are not UTF-8.
+func ReadIndented(r io.Reader, name string, limit int) ([]byte, error) {
+	text, err := read(r, name, limit)
+	if err == nil && !utf8.Valid(text) {
+		clear(text)
+		return nil, fmt.Errorf("%s is not UTF-8 or UTF-16, but perhaps GBK or Windows-1252: save it as UTF-8", name)
+	}
+	return text, err
+}
+
+// ReadFile is [Read] for a file.
+func ReadFile(path string, limit int) ([]byte, error) { return fromFile(Read, path, limit) }
+
+// ReadFileIndented is [ReadIndented] for a file.
+func ReadFileIndented(path string, limit int) ([]byte, error) {
+	return fromFile(ReadIndented, path, limit)
+}
+
+func fromFile(read func(io.Reader, string, int) ([]byte, error), path string, limit int) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return read(f, path, limit)
+}
+
+// Normalize is [Read] for bytes in memory. It returns a copy. Its error continues a sentence about the file.
+func Normalize(data []byte) ([]byte, error) {
+	text, err := decode(data)
+	return trimLines(text), err
+}
+
+// ASCII is for an input that may be binary or text, such as a signature or a secret. If data is printable ASCII in any
+// accepted encoding, ASCII returns a copy without the blanks around it and around each line.
+func ASCII(data []byte) (text []byte, ok bool) {
+	text, err := Normalize(data)
+	if err != nil || bytes.ContainsFunc(text, func(r rune) bool { return r > '~' || r < ' ' && !unicode.IsSpace(r) }) {
+		clear(text)
+		return nil, false
+	}
+	return bytes.TrimSpace(text), true
+}
+
+// ReadSecret reads a secret of at most limit bytes. It normalizes a secret that is [ASCII]. Of any other secret it
+// removes only the final line end.
+func ReadSecret(r io.Reader, name string, limit int) ([]byte, error) {
+	data, err := bounded.Read(r, name, limit)
+	if err != nil {
+		return nil, err
+	}
+	text, ok := ASCII(data)
+	if !ok {
+		return bytes.TrimRight(data, "\r\n"), nil
+	}
+	clear(data)
+	return text, nil
+}
+
+func read(r io.Reader, name string, limit int) ([]byte, error) {
+	tooLong := fmt.Errorf("%s %w than %d bytes", name, bounded.ErrTooLong, limit)
+	data, err := bounded.Read(r, name, 2*limit+len(markUTF8)) // room for UTF-16
+	if errors.Is(err, bounded.ErrTooLong) {
+		return nil, tooLong
+	}
+	if err != nil {
+		return nil, err
+	}
+	defer clear(data)
+	text, err := decode(data)
+	if err != nil {
+		return nil, fmt.Errorf("%s %w", name, err)
+	}
+	if len(text) > limit {
+		clear(text)
+		return nil, tooLong
+	}
+	return text, nil
+}
+
+const markUTF8 = "\xef\xbb\xbf"
+
+// decode returns a copy in UTF-8 with LF, without byte order marks at the start of lines. Concatenated files have those.
+func decode(data []byte) ([]byte, error) {
+	var text []byte
+	switch order := utf16Order(data); {
+	case bytes.HasPrefix(data, []byte("\xff\xfe\x00\x00")), bytes.HasPrefix(data, []byte("\x00\x00\xfe\xff")):
+		return nil, errors.New("is UTF-32: save it as UTF-8")
+	case order == nil:
+		text = bytes.Clone(data)
+	case len(data)%2 != 0:
+		return nil, errors.New("is UTF-16 that was cut or appended to: save it as UTF-8")
+	default:
+		text = fromUTF16(data, order)
+	}
+	kept := text[:0]
+	for rest := text; len(rest) > 0; {
+		rest = bytes.TrimPrefix(rest, []byte(markUTF8))
+		end := bytes.IndexAny(rest, "\r\n")
+		if end < 0 {
+			kept = append(kept, rest...)
+			break
+		}
+		next := end + 1
+		if bytes.HasPrefix(rest[end:], []byte("\r\n")) {
+			next++
+		}
+		kept = append(append(kept, rest[:end]...), '\n')
+		rest = rest[next:]
+	}
+	clear(text[len(kept):])
+	return kept, nil
+}
+
+// utf16Order recognizes UTF-16 by its byte order mark, or by two ASCII characters at its start. It returns nil otherwise.
+func utf16Order(data []byte) binary.ByteOrder {
+	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
+		isASCII := func(at int) bool { return order.Uint16(data[at:]) != 0 && order.Uint16(data[at:]) < utf8.RuneSelf }
+		if len(data) >= 2 && order.Uint16(data) == 0xfeff || len(data) >= 4 && isASCII(0) && isASCII(2) {
+			return order
+		}
+	}
+	return nil
+}
+
+func fromUTF16(data []byte, order binary.ByteOrder) []byte {
+	text := make([]byte, 0, len(data)/2*3) // growing would leave copies
+	for i := 0; i < len(data); i += 2 {
+		r := rune(order.Uint16(data[i:]))
+		if utf16.IsSurrogate(r) && i+2 < len(data) {
+			if pair := utf16.DecodeRune(r, rune(order.Uint16(data[i+2:]))); pair != utf8.RuneError {
+				r = pair
+				i += 2
+			}
+		}
+		text = utf8.AppendRune(text, r)
+	}
+	return text
+}
+
+// trimLines removes the blanks around each line, in place.
+func trimLines(text []byte) []byte {
+	kept := text[:0]
+	for line := range bytes.Lines(text) {
+		ended := line[len(line)-1] == '\n'
+		kept = append(kept, bytes.TrimSpace(line)...)
+		if ended {
+			kept = append(kept, '\n')
+		}
+	}
+	clear(text[len(kept):])
+	return kept
+}

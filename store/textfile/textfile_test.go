@@ -1,0 +1,91 @@
+package textfile
+
+import (
+	"bytes"
+	"errors"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"meridian/store/bounded"
+)
+
+func TestRead(t *testing.T) {
+	for name, c := range map[string]struct{ data, trimmed, indented string }{
+		"plain":               {"a: 1\nb\n", "a: 1\nb\n", "a: 1\nb\n"},
+		"empty":               {"", "", ""},
+		"byte order mark":     {"\xef\xbb\xbfa\n", "a\n", "a\n"},
+		"concatenated":        {"\xef\xbb\xbfa\n\xef\xbb\xbfb", "a\nb", "a\nb"},
+		"CRLF and CR":         {"a\r\n\r\nb\rc", "a\n\nb\nc", "a\n\nb\nc"},
+		"blanks":              {"\t a b \u00a0\n  \n", "a b\n\n", "\t a b \u00a0\n  \n"},
+		"UTF-16 LE":           {"\xff\xfea\x00\r\x00\n\x00", "a\n", "a\n"},
+		"UTF-16 BE":           {"\xfe\xff\x00a\x5b\xc6\xd8\x3d\xdd\x11", "a密🔑", "a密🔑"},
+		"UTF-16 LE, unmarked": {"a\x00b\x00", "ab", "ab"},
+		"UTF-16 BE, unmarked": {"\x00a\x00b", "ab", "ab"},
+	} {
+		trimmed, err := Read(strings.NewReader(c.data), name, 100)
+		if err != nil || string(trimmed) != c.trimmed {
+			t.Errorf("Read, %s: got %q, %v; want %q", name, trimmed, err, c.trimmed)
+		}
+		indented, err := ReadIndented(strings.NewReader(c.data), name, 100)
+		if err != nil || string(indented) != c.indented {
+			t.Errorf("ReadIndented, %s: got %q, %v; want %q", name, indented, err, c.indented)
+		}
+	}
+}
+
+func TestOtherEncodingsAreNamed(t *testing.T) {
+	for data, want := range map[string]string{
+		"\xff\xfe\x00\x00a\x00\x00\x00": "f is UTF-32",
+		"\x00\x00\xfe\xff\x00\x00\x00a": "f is UTF-32",
+		"\xff\xfea\x00\n":               "f is UTF-16 that was cut",
+		"\"\xc3\xdc\xd4\xbf\"":          "f is not UTF-8 or UTF-16, but perhaps GBK",
+	} {
+		_, err := ReadIndented(strings.NewReader(data), "f", 100)
+		if err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%q: got %v, want %q", data, err, want)
+		}
+	}
+}
+
+func TestLimitCountsUTF8Bytes(t *testing.T) {
+	for _, form := range []struct{ mark, char string }{{"", "a"}, {markUTF8, "a"}, {"\xff\xfe", "a\x00"}} {
+		for count, want := range map[int]error{8: nil, 9: bounded.ErrTooLong, 99: bounded.ErrTooLong} {
+			_, err := Read(strings.NewReader(form.mark+strings.Repeat(form.char, count)), "f", 8)
+			if !errors.Is(err, want) || err != nil && err.Error() != "f is longer than 8 bytes" {
+				t.Errorf("%d characters after %q: got %v, want %v", count, form.mark, err, want)
+			}
+		}
+	}
+}
+
+func TestReadSecretChangesNoBinarySecret(t *testing.T) {
+	for data, want := range map[string]string{
+		"  s3 cret \r\n\n":         "s3 cret",
+		"\xff\xfes\x003\x00":       "s3",
+		" \x01\x02\r \n":           " \x01\x02\r ",
+		"\xff\xfe\xc6\x5b\xa5\x94": "\xff\xfe\xc6\x5b\xa5\x94", // also valid UTF-16
+	} {
+		got, err := ReadSecret(strings.NewReader(data), "f", 100)
+		if err != nil || string(got) != want {
+			t.Errorf("%q: got %q, %v; want %q", data, got, err, want)
+		}
+	}
+}
+
+func FuzzNormalize(f *testing.F) {
+	f.Add([]byte("\xff\xfea\x00\r\x00\n\x00\x3d\xd8"))
+	f.Add([]byte("\xef\xbb\xbf a \r\n b\r"))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		before := bytes.Clone(data)
+		text, err := Normalize(data)
+		switch {
+		case !bytes.Equal(data, before):
+			t.Fatal("the input was changed")
+		case bytes.Contains(text, []byte("\r")), bytes.Contains(text, []byte(" \n")), bytes.Contains(text, []byte("\n ")):
+			t.Fatalf("%q is not normalized", text)
+		case err == nil && utf8.Valid(data) && !utf8.Valid(text):
+			t.Fatalf("%q is not UTF-8", text)
+		}
+	})
+}

@@ -1,0 +1,20 @@
+package typo
+
+import "testing"
+
+func TestNearest(t *testing.T) {
+	candidates := []string{"Encrypt", "Decrypt", "DescribeKey"}
+	for word, want := range map[string]string{
+		"decrypt":  "Decrypt",
+		"Decrpyt":  "Decrypt",
+		"Encryp":   "Encrypt",
+		"Decry":    "Decrypt",
+		"Decr":     "",
+		"ListKeys": "",
+	} {
+		got, found := Nearest(word, candidates, 2)
+		if got != want || found != (want != "") {
+			t.Errorf("Nearest(%q) = %q, %v; want %q", word, got, found, want)
+		}
+	}
+}
