@@ -1,13 +1,18 @@
 package disk
 
 import (
+	"cmp"
 	"errors"
 	"os"
 
 	"golang.org/x/sys/unix"
 )
 
-// allocate takes size bytes of the volume for f.
+// availableBytes uses the fragment size, which is the unit of the block counts. Bsize is only the preferred size of a
+// transfer: 1 MiB on virtiofs.
+func availableBytes(s *unix.Statfs_t) uint64 { return s.Bavail * uint64(cmp.Or(s.Frsize, s.Bsize)) }
+
+// allocate asks for size bytes of the volume for f.
 func allocate(f *os.File, size int64) error { return fallocate(f, 0, size) }
 
 // AllocateAhead takes size bytes of the volume for an empty file that is going to be written. It stays empty where the file system

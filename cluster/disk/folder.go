@@ -49,9 +49,10 @@ type Folder struct {
 	limits Limits
 	log    *slog.Logger
 
-	left  atomic.Uint64 // bytes that are free
-	low   atomic.Bool
-	looks atomic.Int64 // in a row that found space low
+	left        atomic.Uint64 // bytes that are free
+	low         atomic.Bool
+	madeReserve atomic.Bool
+	looks       atomic.Int64 // in a row that found space low
 }
 
 // Open makes the folder if it is missing, and tries whether it takes writes. stalled is told when a call to storage hangs.

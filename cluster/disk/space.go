@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -78,8 +79,9 @@ func (f *Folder) reservePath() string { return filepath.Join(f.path, reserveName
 
 // keepReserve makes the reserve file unless it is there already.
 func (f *Folder) keepReserve() error {
+	// ZFS counts the blocks of a file some seconds after they are written, so a reserve of this process is trusted.
 	info, err := os.Stat(f.reservePath())
-	if err == nil && info.Size() == f.limits.Reserve {
+	if err == nil && info.Size() == f.limits.Reserve && (f.madeReserve.Load() || holdsSpace(info)) {
 		return nil
 	}
 	reserve, err := os.OpenFile(f.reservePath(), os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
@@ -87,11 +89,27 @@ func (f *Folder) keepReserve() error {
 		return err
 	}
 	defer reserve.Close()
-	if err := allocate(reserve, f.limits.Reserve); err != nil {
+	if err := takeSpace(reserve, f.limits.Reserve, allocate); err != nil {
 		_ = os.Remove(f.reservePath())
 		return fmt.Errorf("allocating %d bytes: %w", f.limits.Reserve, err)
 	}
+	f.madeReserve.Store(true)
 	return nil
+}
+
+// takeSpace makes an empty file hold size bytes of its volume. It writes them if allocating does not do that.
+func takeSpace(f *os.File, size int64, allocate func(*os.File, int64) error) error {
+	if err := allocate(f, size); err != nil {
+		return err
+	}
+	info, err := f.Stat()
+	if err != nil || holdsSpace(info) {
+		return err
+	}
+	if _, err := f.Seek(0, io.SeekStart); err != nil {
+		return err
+	}
+	return writeNoise(f, size)
 }
 
 // giveUp removes the reserve file, if there is one.

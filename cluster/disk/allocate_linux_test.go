@@ -1,0 +1,34 @@
+package disk
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+func TestFreeSpaceCountsFragments(t *testing.T) {
+	virtiofs := unix.Statfs_t{Bavail: 10, Bsize: 1 << 20, Frsize: 4096}
+	if got := availableBytes(&virtiofs); got != 40960 {
+		t.Errorf("got %d bytes", got)
+	}
+}
+
+// On ZFS, fallocate only sets the size, and zeros are not stored.
+func TestReserveHoldsSpaceWhereAllocatingDoesNot(t *testing.T) {
+	f, err := os.Create(filepath.Join(t.TempDir(), reserveName))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	const size = 1<<20 + 4096
+	if err := takeSpace(f, size, (*os.File).Truncate); err != nil {
+		t.Fatal(err)
+	}
+	content, err := os.ReadFile(f.Name())
+	if err != nil || len(content) != size || bytes.Contains(content, make([]byte, 64)) {
+		t.Errorf("the reserve has %d bytes, or zeros: %v", len(content), err)
+	}
+}
