@@ -6,13 +6,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"time"
+
+	"github.com/hashicorp/raft"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"meridian/cluster/backup"
 	"meridian/cluster/join"
 	"meridian/cluster/wait"
 	"meridian/store"
+	"meridian/store/storepb"
 )
 
 // Backups makes those of a node, for callers and on schedule.
@@ -32,6 +38,7 @@ func newBackups(n *Node) *Backups {
 	b := &Backups{node: n, streams: make(map[*io.PipeWriter]bool)}
 	b.scheduler = backup.NewScheduler(backup.Config{
 		Node: n.cfg.NodeID, Ring: n.Material, Logger: n.log, Now: n.cfg.Now, Room: b.room, Origin: b.origin, List: b.list, Others: b.others,
+		State: func() *store.Store { return n.store }, Reached: b.reached, RolledBack: b.rolledBack,
 		Reconfigured: func() uint64 { return n.members.Index() },
 		Open:         func(ctx context.Context) (io.ReadCloser, error) { return b.Open(ctx, false) },
 	})
@@ -191,4 +198,24 @@ func (b *Backups) room(dir string) error {
 		err = fmt.Errorf("%s has %d MiB left, and backups leave %d (twice disk.min_free): free space there", dir, left>>20, 2*limits.MinFree>>20)
 	}
 	return err
+}
+
+// inventoryCommands are the commands that change a backup.Inventory, besides those for users and their policies.
+var inventoryCommands = []protoreflect.Name{"trust_region", "untrust_region", "set_key_policy", "set_roster"}
+
+var commandFields = new(storepb.Command).ProtoReflect().Descriptor().Fields()
+
+// changesInventory recognizes those commands by their field numbers, without decoding them.
+func changesInventory(entry *raft.Log) bool {
+	for rest := entry.Data; entry.Type == raft.LogCommand; {
+		number, _, size := protowire.ConsumeField(rest)
+		if size < 0 {
+			break
+		}
+		if field := commandFields.ByNumber(number); field != nil && slices.Contains(inventoryCommands, field.Name()) {
+			return true
+		}
+		rest = rest[size:]
+	}
+	return false
 }

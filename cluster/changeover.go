@@ -100,7 +100,7 @@ func (f lockedFolder) changeOver() error {
 	for _, e := range entries {
 		names = append(names, e.Name())
 	}
-	if err := moveAll(append(names, runningMarker, damagedMarker, suspectMarker, readingMarker), f.Name(), former); err != nil {
+	if err := moveAll(append(names, runningMarker, damagedMarker, suspectMarker, readingMarker, rolledBackMarker, membersFile), f.Name(), former); err != nil {
 		return err
 	}
 	if err := moveAll(names, arriving, f.Name()); err != nil {

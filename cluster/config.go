@@ -47,6 +47,8 @@ type Config struct {
 	Certificates Certificates
 	// Settings returns what a joiner gets, and a backup has, beside the state. Nil: nothing.
 	Settings func(withRootKey bool) (join.Settings, error)
+	// RootKeys returns a digest of the access keys that the node accepts for root, for Status. Nil: none is shown.
+	RootKeys func() []byte
 	// Seal holds the root key. Nil: the node replicates, but stays sealed.
 	Seal    seal.Provider
 	Logger  *slog.Logger          // default: slog.Default()
@@ -70,6 +72,8 @@ type Config struct {
 	// KeyVersions bounds the key versions of the region: the leader makes none
 	// beyond for keys that are due to be rotated. Default: no bound.
 	KeyVersions int
+	// Keys bounds the keys of the region. Rotation leaves versions for those that can still be created.
+	Keys int
 
 	// Now is the wall clock. Default: time.Now.
 	Now func() time.Time

@@ -6,6 +6,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"meridian/cluster/lease"
+	"meridian/store/storepb"
 )
 
 // diskReports is what a leader knows about the other nodes' disks: each says with
@@ -68,6 +69,23 @@ func (w *writer) blockingDisk(t *openTerm) string {
 		return ""
 	}
 	return full
+}
+
+// CheckSpace returns a *DiskFullError if this node should not even record an attempt at a command. low says that the
+// node's disk is below its low-water mark. A leader then rejects most writes. A follower passes them on while it has
+// half of that space, because the region may still take them.
+func (n *Node) CheckSpace(c *storepb.Command) (low bool, err error) {
+	low = n.disk.Low()
+	left, least := n.disk.Room()
+	switch id := n.cfg.NodeID; {
+	case !low || allowedOnLowDisk(c):
+		return low, nil
+	case n.term() != nil:
+		return low, &DiskFullError{Leader: id, Node: id}
+	case left < least/2:
+		return low, &DiskFullError{Node: id}
+	}
+	return low, nil
 }
 
 // MajorityHasSpace is the rule by which a leader that has space itself takes writes

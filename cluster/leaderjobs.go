@@ -44,7 +44,7 @@ func (n *Node) runLeaderJobs(t *openTerm) {
 
 func (n *Node) jobsOf(t *openTerm) *jobs.Jobs {
 	return jobs.New(t.ctx, jobs.Config{
-		Region: n.cfg.Region, KeyVersions: n.cfg.KeyVersions, Hold: n.cfg.Timing.Hold, BootTime: n.cfg.BootTime,
+		Region: n.cfg.Region, KeyVersions: n.cfg.KeyVersions, KeyLimit: n.cfg.Keys, Hold: n.cfg.Timing.Hold, BootTime: n.cfg.BootTime,
 		Logger: n.log, Metrics: n.metrics.jobs, Store: n.store, Keys: n.Material, Propose: n.Propose, DiskLow: n.disk.Low,
 		Released: func(ctx context.Context, index uint64) error { return n.released(ctx, t.number, index) },
 	})

@@ -123,7 +123,9 @@ func (m *machine) apply(logs []*raft.Log) ([]*storepb.Result, error) {
 		return nil, m.broke(err)
 	}
 	m.advance(index)
-	if slices.ContainsFunc(results, store.ChangesWithdrawals) || m.store.ChangedAccess(logs[0].Index) || m.members.Index() >= logs[0].Index {
+	first := logs[0].Index
+	if slices.ContainsFunc(results, store.ChangesWithdrawals) || slices.ContainsFunc(logs, changesInventory) ||
+		m.store.ChangedAccess(first) || m.members.Index() >= first {
 		m.backups.scheduler.Withdrawn()
 	}
 	if !knew && m.regionKnown {

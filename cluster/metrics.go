@@ -6,15 +6,16 @@ import (
 	"math"
 	"time"
 
-	"meridian/cluster/backup"
-	"meridian/cluster/jobs"
-	"meridian/cluster/members"
-
 	gometrics "github.com/hashicorp/go-metrics/compat"
 	gometricsprom "github.com/hashicorp/go-metrics/compat/prometheus"
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"meridian/cluster/backup"
+	"meridian/cluster/jobs"
+	"meridian/cluster/members"
+	"meridian/store"
 )
 
 // metrics are a node's own figures, beside Raft's.
@@ -127,6 +128,14 @@ func (m *metrics) makeNode(n *Node) {
 	gauge("meridian_cluster_rolled_back_timestamp_seconds", "When this process was let in with a disk that had gone back to an earlier state; 0: it was not.", ofGate((*members.Gate).RolledBack))
 	gauge("meridian_cluster_copies", "Members of which this node has turned a second process away in the last ten minutes.", ofGate((*members.Gate).Copies))
 	gauge("meridian_cluster_foreign_nodes", "Nodes that have lately greeted or answered with the data of another region of the same name.", ofGate((*members.Gate).Foreigners))
+	gauge("meridian_cluster_key_versions", "Key versions of the region.", func() float64 {
+		if !n.running.Load() {
+			return 0
+		}
+		totals, _ := store.FromView(n.store, func(v *store.View) (store.Totals, error) { return v.Totals(), nil }) // 0 while the state is replaced
+		return float64(totals.Versions)
+	})
+	gauge("meridian_cluster_key_versions_limit", "limits.key_versions of this node; 0: none.", func() float64 { return float64(n.cfg.KeyVersions) })
 	gauge("meridian_cluster_sealed", "1 while the keyring is not open.", func() float64 { return flag(n.Sealed()) })
 	gauge("meridian_cluster_healthy", "0 after a fault of storage.", func() float64 { return flag(n.fault.Load() == nil) })
 	gauge("meridian_cluster_writes_waiting", "Writes under way at this leader.", func() float64 { return float64(n.writer.waiting.Load()) })
@@ -153,6 +162,7 @@ func (m *metrics) makeBackups(n *Node) {
 		return math.Inf(1)
 	})
 	m.gaugeFunc("meridian_backup_interval_seconds", "backups.every of this node; 0: it makes no backups.", func() float64 { return status().Every.Seconds() })
+	m.gaugeFunc("meridian_backup_missing_versions", "Key versions that the newest scheduled backup does not have.", func() float64 { return float64(status().Unbacked) })
 	m.gaugeFunc("meridian_backup_failing", "1 while this node's last backup, or its last list of destroyed keys, has failed.", func() float64 { return flag(status().Error != "") })
 }
 

@@ -22,7 +22,7 @@ import (
 // region, which may have no leader yet. As long as ctx allows it first waits: when the state is lost, until another node has given
 // it one; when the folder is empty, until every other voter has recorded it; and always until it is let in (package members).
 // Errors that refuse the folder: ErrReplaced, ErrNotMember, ErrRemoved, ErrOutgrown, ErrCopy, ErrLogTail, ErrLogGap, ErrLogDamaged, ErrForeignData,
-// ErrNoLog, ErrInUse, ErrDisk.
+// ErrNoLog, ErrRolledBack, ErrInUse, ErrDisk.
 func Open(ctx context.Context, cfg Config) (*Node, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -73,6 +73,9 @@ func (n *Node) start(ctx context.Context) error {
 	if err := data.heal(ctx); err != nil {
 		return err
 	}
+	if err := n.checkRollback(ctx); err != nil {
+		return err
+	}
 	if err := (formation{n}).form(ctx); err != nil {
 		return err
 	}
@@ -96,6 +99,7 @@ func (n *Node) start(ctx context.Context) error {
 			return err
 		}
 	}
+	n.recordEvents()
 	if err := n.startRaft(); err != nil {
 		return err
 	}
@@ -111,6 +115,7 @@ func (n *Node) start(ctx context.Context) error {
 	n.spawn(n.comparer.run)
 	n.spawn(func() { n.backups.scheduler.Run(n.ctx) })
 	n.spawn(n.membership.watchFormer)
+	n.spawn(n.keepMembersFile)
 	return nil
 }
 

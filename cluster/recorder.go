@@ -1,10 +1,19 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
 
 	"meridian/cluster/roster"
+	"meridian/store/bounded"
 	"meridian/store/storepb"
 )
 
@@ -19,6 +28,67 @@ type Recorder interface {
 	Proposes(*storepb.Command) (ended func(*storepb.Result, error), err error)
 	// Steps is the same for a change of Raft's members, such as AddMember.
 	Steps(step, member string) (ended func(error), err error)
+}
+
+// EventRecorder is a Recorder that also records events which are no commands.
+type EventRecorder interface {
+	// Happened returns when the record is on disk.
+	Happened(Event) error
+}
+
+// Event is something that happened to the region's data as a whole.
+type Event struct {
+	Action string            `json:"action"`
+	Params map[string]string `json:"params"`
+}
+
+// The actions of events.
+const (
+	ActionRestore  = "RestoreBackup"
+	ActionRecover  = "RecoverRegion"
+	ActionRollback = "DetectRollback"
+)
+
+// RecordedActions returns the actions of events and of membership changes.
+func RecordedActions() []string {
+	return append(slices.Collect(maps.Values(stepNames)), ActionRestore, ActionRecover, ActionRollback)
+}
+
+// eventsFile holds the events of a restore or recover, which run without a node, until the node has recorded them.
+const eventsFile = "unrecorded-events.json"
+
+// recordEvents records the events from before this start. A full disk must not stop a node, so a failure leaves the
+// file for the next start.
+func (n *Node) recordEvents() {
+	if n.gate.Load().RolledBack() != 0 {
+		n.recordEvent(Event{ActionRollback, map[string]string{"NodeId": n.cfg.NodeID}})
+	}
+	path := filepath.Join(n.cfg.DataDir, eventsFile)
+	text, err := bounded.ReadFile(path, bounded.Settings)
+	if errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	var events []Event
+	err = cmp.Or(err, json.Unmarshal(text, &events))
+	if err == nil && !slices.ContainsFunc(events, func(e Event) bool { return !n.recordEvent(e) }) {
+		err = os.Remove(path)
+	}
+	if err != nil {
+		n.log.Error("the restore or recover has no audit record", "error", err)
+	}
+}
+
+// recordEvent reports whether the event needs no further attempt.
+func (n *Node) recordEvent(e Event) bool {
+	recorder, ok := n.cfg.Recorder.(EventRecorder)
+	if !ok {
+		return true
+	}
+	err := recorder.Happened(e)
+	if err != nil {
+		n.log.Error("an event has no audit record", "action", e.Action, "error", err)
+	}
+	return err == nil
 }
 
 // Incarnation tells the node's data folder from every other that a node of its id has had.

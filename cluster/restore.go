@@ -54,8 +54,9 @@ func PlanDrill(cfg Config, b *backup.Checked, nodeKey crypto.PublicKey) (*Restor
 }
 
 func planRestore(cfg *Config, b *backup.Checked, former *roster.Region, nodeKey, apiKey crypto.PublicKey) (*Restore, error) {
-	r := &Restore{backup: b, successor: successor{cfg: cfg}}
+	r := &Restore{backup: b, successor: successor{cfg: cfg, action: ActionRestore}}
 	r.inherit(&b.Manifest, b.Changes, b.Sequel)
+	r.compare(b.Inventory)
 	if err := b.Unopened(); err != nil {
 		r.Warnings = append(r.Warnings, backup.Named("The backup", err).Error())
 	}

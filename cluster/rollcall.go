@@ -132,6 +132,9 @@ func (c *RollCall) needless() error {
 			states = append(states, h.ID+" "+h.State)
 		}
 	}
+	if len(states) == 1 && len(c.Missing()) == 0 && c.Own().Voter {
+		return fmt.Errorf("1 of 1 voters are there: %s loses nothing if it is simply started. If it refuses to start because of its log: meridian recover --without-log", c.Self)
+	}
 	if missing := len(c.Missing()); len(states) > missing {
 		return fmt.Errorf("%d of %d voters are there, a majority, which elects without losing anything once all of them run and reach each other (listen.cluster). Now: %s",
 			len(states), len(states)+missing, strings.Join(states, "; "))

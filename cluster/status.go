@@ -11,6 +11,7 @@ import (
 	"meridian/cluster/backup"
 	"meridian/cluster/members"
 	"meridian/cluster/raftlog"
+	"meridian/crypto"
 	"meridian/store"
 )
 
@@ -53,6 +54,8 @@ type Status struct {
 
 	Certificates *CertificateStatus `json:"certificates,omitempty"`
 	Backups      backup.Status      `json:"backups,omitzero"`
+	// RootKeys is equal on nodes that accept the same access keys for root. It is keyed, so it reveals nothing about them.
+	RootKeys string `json:"root_keys,omitempty"`
 
 	FeatureLevel uint32        `json:"feature_level,omitempty"` // of the region, as this node has it
 	Build        string        `json:"build,omitempty"`         // that the node runs
@@ -87,6 +90,7 @@ func (n *Node) Status() Status {
 		Certificates: n.certificates.status.Load(), Disk: n.diskStatus(), Strays: n.gate.Load().Strays(),
 		DataEpoch: dataEpochIn(n.members), LogEnd: n.logEnd(), Backups: n.backups.scheduler.Status(),
 	}
+	s.RootKeys = n.rootKeysFingerprint()
 	if o := n.obstacle(); o != nil {
 		s.Obstacle = o.Text
 	}
@@ -112,6 +116,15 @@ func (n *Node) Status() Status {
 		s.Role = "waiting"
 	}
 	return s
+}
+
+func (n *Node) rootKeysFingerprint() string {
+	if n.cfg.RootKeys == nil || n.cfg.RootKeys() == nil {
+		return ""
+	}
+	place := crypto.Binding{Region: n.cfg.Region, Purpose: crypto.PurposeAccessKey, Name: "root"}
+	fingerprint, _ := n.Fingerprint(place, n.cfg.RootKeys()) // a sealed node has none
+	return hex.EncodeToString(fingerprint)
 }
 
 func dataEpochIn(book *members.Book) string {

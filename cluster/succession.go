@@ -11,6 +11,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -40,7 +42,11 @@ type Succession struct {
 	Keys     uint64    `json:"keys"`
 	Former   []string  `json:"former"` // nodes that are refused from now on
 	backup.Changes
-	Warnings []string `json:"warnings,omitempty"`
+	// Differences are the users, access keys, policies, trust and CAs that the list of destroyed keys shows otherwise.
+	Differences []backup.Difference `json:"differences,omitempty"`
+	// Trust is the trusted regions and the CAs that are in force from now on.
+	Trust    []backup.Item `json:"trust,omitempty"`
+	Warnings []string      `json:"warnings,omitempty"`
 }
 
 // untoldFile has the Succession until a command has shown it.
@@ -82,6 +88,9 @@ type successor struct {
 	Succession
 	roster *roster.Region // as it is to be
 	later  backup.Sequel
+
+	action                string // of its audit record
+	resetTime, rolledBack bool
 }
 
 // formerRegion is a roster, to be changed, with the members that there were; of one that is named twice the last counts.
@@ -103,6 +112,27 @@ func (s *successor) inherit(m *backup.Manifest, changes backup.Changes, later ba
 	if !later.Restored.IsZero() {
 		s.Warnings = append(s.Warnings, "The region was restored or recovered once more after this data, on "+later.Restored.UTC().Format(time.DateTime)+" UTC: a backup from after that may have more")
 	}
+}
+
+// compare notes what the former state has that a later one had otherwise.
+func (s *successor) compare(inventory backup.Inventory) {
+	s.Differences = s.later.Undone(inventory)
+	s.Trust = inventory.Trust()
+}
+
+// events returns the audit records of the succession.
+func (s *successor) events() (all []Event) {
+	if s.rolledBack {
+		all = append(all, Event{ActionRollback, map[string]string{"NodeId": s.cfg.NodeID}})
+	}
+	return append(all, Event{s.action, map[string]string{
+		"At":          s.At.Format(time.RFC3339),
+		"Index":       strconv.FormatUint(s.Index, 10),
+		"Complete":    s.Complete.UTC().Format(time.RFC3339),
+		"ListUsed":    strconv.FormatBool(s.later.Index > 0),
+		"TimeReset":   strconv.FormatBool(s.resetTime),
+		"FormerNodes": strings.Join(s.Former, ","),
+	}})
 }
 
 // takeOver makes the node the only one of a region.
@@ -128,8 +158,15 @@ func (s *successor) build(ctx context.Context, dir string, fill func(*store.Stor
 			return err
 		}
 	}
-	text, err := json.Marshal(s.Succession)
-	return cmp.Or(err, durable.WriteFile(filepath.Join(dir, untoldFile), text, 0o600), ctx.Err())
+	return cmp.Or(writeJSON(filepath.Join(dir, untoldFile), s.Succession), writeJSON(filepath.Join(dir, eventsFile), s.events()), ctx.Err())
+}
+
+func writeJSON[T any](path string, value T) error {
+	text, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+	return durable.WriteFile(path, text, 0o600)
 }
 
 func (s *successor) date() {
@@ -146,7 +183,7 @@ func (s *successor) succeed(state *store.Store) error {
 	return state.Succeed(&store.Succession{
 		DataEpoch: epoch, Index: max(s.Index, s.later.Index) + indexStep, Term: term + 1, At: s.At,
 		Configuration: raft.EncodeConfiguration(alone), Roster: s.roster.Roster, Withdrawals: s.later.Withdrawals(), Cancelled: s.Cancelled,
-		Lockouts: s.Lockouts,
+		Lockouts: s.Lockouts, ResetTime: s.resetTime,
 	})
 }
 

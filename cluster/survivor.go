@@ -7,16 +7,13 @@ import (
 	"fmt"
 	"os"
 	"strings"
-	"sync"
 	"syscall"
 
 	"github.com/hashicorp/raft"
 
 	"meridian/cluster/backup"
-	"meridian/cluster/clusterpb"
 	"meridian/cluster/members"
 	"meridian/cluster/raftlog"
-	"meridian/cluster/transport"
 	"meridian/cluster/wait"
 	"meridian/store"
 )
@@ -30,6 +27,7 @@ type Survivor struct {
 	members    []members.Member
 	end        raftlog.Position
 	withoutLog bool
+	resetTime  bool
 }
 
 // OpenSurvivor opens the folder of a node; withoutLog, its state file alone. Errors: ErrInUse, and those by which Open refuses one.
@@ -143,31 +141,26 @@ func (s *Survivor) Close() error {
 
 // RollCall asks the other members in the node's name.
 func (s *Survivor) RollCall(ctx context.Context) (*RollCall, error) {
-	connect, err := transport.Caller(s.cfg.transportBy(s.book))
+	answers, err := askMembers(ctx, &s.cfg, s.book, s.members)
 	if err != nil {
 		return nil, err
 	}
-	answers := make([]MemberStatus, len(s.members))
-	var wg sync.WaitGroup
-	for i, m := range s.members {
-		answers[i] = MemberStatus{ID: m.ID, Address: m.Address, Voter: m.Voter}
-		if m.ID == s.cfg.NodeID {
-			answers[i].Voter = m.Voter && !s.withoutLog
-			answers[i].Status = &Status{Role: "stopped", DataEpoch: dataEpochIn(s.book), LogEnd: s.end}
-			continue
+	for i := range answers {
+		if own := &answers[i]; own.ID == s.cfg.NodeID {
+			// A node that cannot simply be started does not count towards a majority.
+			own.Voter = own.Voter && !s.withoutLog && !s.resetTime && !s.rolledBack()
+			own.Status = &Status{Role: "stopped", DataEpoch: dataEpochIn(s.book), LogEnd: s.end}
+			own.Error = ""
 		}
-		wg.Go(func() {
-			conn, err := connect(m.ID, "")
-			if err == nil {
-				defer conn.Close()
-				answers[i].Status, err = askStatus(ctx, clusterpb.NewInternodeClient(conn))
-			}
-			answers[i].Error = textOf(err)
-		})
 	}
-	wg.Wait()
 	return NewRollCall(ctx, &s.cfg, answers), ctx.Err()
 }
+
+func (s *Survivor) rolledBack() bool { return present(s.cfg.DataDir, rolledBackMarker) }
+
+// ResetTime makes Recover set the region's time back to this host's clock. It is the way back after the clock of a
+// region's only voter jumped ahead, because a running region never lowers its timestamps.
+func (s *Survivor) ResetTime() { s.resetTime = true }
 
 // Recover makes the node a region of one, with all that it has, unless the RollCall refuses. ChangeOver, or the node's start, puts that in place.
 // lists may be nil; else the Config needs its Seal.
@@ -177,7 +170,7 @@ func (s *Survivor) Recover(ctx context.Context, lost []string, lists *backup.Lis
 		return err
 	}
 	return s.folder.decide(func(dir string) error {
-		next := &successor{cfg: &s.cfg}
+		next := &successor{cfg: &s.cfg, action: ActionRecover, resetTime: s.resetTime, rolledBack: s.rolledBack()}
 		if err := next.build(ctx, dir, func(state *store.Store) error { return s.fill(ctx, state, next, lists) }); err != nil {
 			return err
 		}

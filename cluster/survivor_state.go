@@ -123,7 +123,10 @@ func (s *Survivor) checkState(v *store.View) error {
 	if region.Region != s.cfg.Region || bound != nil && !bytes.Equal(bound, region.Identity()) {
 		return fmt.Errorf("%w: its state is not of the region of its log; %s", ErrForeignData, elsewhere)
 	}
-	return cmp.Or(err, checkClock(s.cfg.Now(), v.LastStamp()))
+	if behind := checkClock(s.cfg.Now(), v.LastStamp()); behind != nil && !s.resetTime {
+		return fmt.Errorf("%w. If the clock is right now and was ahead before, add --reset-time", behind)
+	}
+	return err
 }
 
 // sequel is what the others have listed while the survivor was away.
@@ -137,7 +140,11 @@ func (s *Survivor) sequel(ctx context.Context, v *store.View, lists *backup.List
 		return backup.Sequel{}, err
 	}
 	defer ring.Close()
-	return lists.After(backup.OriginOf(v, v.LastStamp()), ring)
+	state := backup.OriginOf(v, v.LastStamp())
+	if s.rolledBack() { // writes on the old copy may have taken its index past that of the list
+		state.Index = 0
+	}
+	return lists.After(state, ring)
 }
 
 func (s *Survivor) describe(v *store.View, next *successor, later backup.Sequel) error {
@@ -148,7 +155,12 @@ func (s *Survivor) describe(v *store.View, next *successor, later backup.Sequel)
 	}
 	m := backup.ManifestOf(v, v.LastStamp())
 	m.Index = max(m.Index, s.end.Index)
+	inventory, err := backup.InventoryOf(v)
+	if err != nil {
+		return err
+	}
 	next.inherit(m, changes, later)
+	next.compare(inventory)
 	next.takeOver(formerRegion(seats, slices.Concat(s.members, later.Members)))
 	if seats.Nodes == nil || seats.Api == nil {
 		next.Warnings = append(next.Warnings, "The region was formed by hand: give the joins ready certificates (--node-cert, --api-cert), "+bringAuthority)

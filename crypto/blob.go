@@ -1,6 +1,8 @@
 package crypto
 
 import (
+	"bytes"
+	"encoding/base64"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -200,4 +202,14 @@ func (b Blob) Open(dst []byte, x Cipher, c Context) ([]byte, error) {
 func appendBlobDomain(dst []byte, header int) []byte {
 	dst = append(dst, blobDomain...)
 	return binary.BigEndian.AppendUint32(dst, uint32(header))
+}
+
+// IsBase64OfBlob reports whether data is the Base64 text of a blob, which remains if a ciphertext was encoded twice.
+func IsBase64OfBlob(data []byte) bool {
+	raw, err := base64.StdEncoding.AppendDecode(nil, bytes.TrimSpace(data))
+	if err != nil {
+		return false
+	}
+	_, err = ParseBlob(raw)
+	return err == nil
 }

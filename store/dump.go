@@ -41,8 +41,8 @@ func (r Record) Equal(other Record) bool {
 	return r.Compare(other) == 0 && bytes.Equal(r.value, other.value)
 }
 
-// Decode returns a *Key, *Version, Alias, Ownership, or a *storepb.User, NamedPolicy, Roster or TransportKeysRecord, and nil for other
-// records. Deleted keys and their versions are among them.
+// Decode returns a *Key, *Version, Alias, Ownership, KeyPolicy or KeyTag, or a *storepb.User, NamedPolicy, Roster, TrustRecord or
+// TransportKeysRecord, and nil for other records. Deleted keys and their versions are among them.
 func (r Record) Decode() (any, error) {
 	const id = record.IDBytes
 	if from, key, aside := record.ParseAsideKey(r.key); aside && r.bucket == record.Region {
@@ -64,6 +64,17 @@ func (r Record) Decode() (any, error) {
 		err := r.decode(a)
 		key, errKey := aliasKey(string(r.key), a)
 		return Alias{Name: string(r.key), KeyID: key}, cmp.Or(err, errKey)
+	case r.bucket == record.Policies && len(r.key) == id:
+		p := new(storepb.PolicyRecord)
+		err := r.decode(p)
+		return KeyPolicy{crypto.KeyID(r.key), p.Policy}, err
+	case r.bucket == record.Tags && len(r.key) > id:
+		t := new(storepb.TagRecord)
+		err := r.decode(t)
+		return KeyTag{crypto.KeyID(r.key), string(r.key[id:]), t.Value}, err
+	case r.is(record.Region, record.Trust):
+		trust := new(storepb.TrustRecord)
+		return trust, r.decode(trust)
 	case r.is(record.Region, record.Roster):
 		roster := new(storepb.Roster)
 		return roster, r.decode(roster)
@@ -82,6 +93,18 @@ func (r Record) Decode() (any, error) {
 		return Ownership{string(r.key[len(record.OwnerKey("")):]), owner.User}, err
 	}
 	return nil, nil
+}
+
+// KeyPolicy is the policy of a key.
+type KeyPolicy struct {
+	KeyID    crypto.KeyID
+	Document string
+}
+
+// KeyTag is one tag of a key.
+type KeyTag struct {
+	KeyID       crypto.KeyID
+	Name, Value string
 }
 
 // Ownership names the user of an access key; none if that is deleted.

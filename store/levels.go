@@ -25,6 +25,7 @@ import (
 //	4  the roster: members come and go; regions that are trusted; regions that were restored
 //	5  against a stolen certificate: the least wait, confirmed stamps, destruction in two commands, revocation, keyed join tokens
 //	6  users, their access keys and policies; key policies that are judged
+//	7  more conditions and system policies; the history of user imports; write rates
 const (
 	FirstFeatureLevel = 1
 	// SealingLevel is the one from which on every node opens what the third level seals.
@@ -37,8 +38,10 @@ const (
 	GuardLevel = 5
 	// AccessLevel is the one from which on there are users.
 	AccessLevel = 6
+	// PolicyLevel brings the extended policy language and the history of user imports.
+	PolicyLevel = 7
 	// FeatureLevel is the highest that this build knows.
-	FeatureLevel = 6
+	FeatureLevel = 7
 )
 
 // fieldLevels are the levels of fields that came after the first, in commands,
@@ -162,6 +165,13 @@ var fieldLevels = map[protoreflect.FullName]uint32{
 	"meridian.store.Principals.users":            6,
 	"meridian.store.Principal.name":              6,
 	"meridian.store.Principal.id":                6,
+
+	"meridian.store.User.transfers":                7,
+	"meridian.store.User.detached":                 7,
+	"meridian.store.Transfer.region":               7,
+	"meridian.store.Transfer.imported_revision":    7,
+	"meridian.store.NamedPolicy.imported_revision": 7,
+	"meridian.store.Rates.writes":                  7,
 }
 
 // LevelOf returns the feature level that a region needs for a command. That which

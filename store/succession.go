@@ -27,6 +27,7 @@ type Succession struct {
 	Withdrawals   []Withdrawal   // of a later state
 	Cancelled     []crypto.KeyID // keys whose deletion was cancelled or undone in it
 	Lockouts      []Lockout
+	ResetTime     bool // the state's time becomes At, even if it was later
 }
 
 // Succeed takes several transactions. Nobody else may use the store, which after an error is to be thrown away.
@@ -67,6 +68,9 @@ func (s *Store) amend(c *Succession, amend func(*applier)) (err error) {
 			return err
 		}
 		a.index, a.stamp, a.principal = c.Index, max(c.At.UnixMilli(), a.state.LastStampMs), "restore"
+		if c.ResetTime {
+			a.stamp = c.At.UnixMilli()
+		}
 		amend(a)
 		return cmp.Or(a.err, a.saveState())
 	})

@@ -65,7 +65,13 @@ func (a *applier) putUser(old, u *storepb.User) {
 		}
 	}
 	if u == nil {
+		if old.Transferred() && a.level() >= PolicyLevel {
+			a.put(record.Region, record.DeletedUserKey(old.OriginalID()), new(storepb.DeletedUser))
+		}
 		return
+	}
+	if tombstone := record.DeletedUserKey(u.OriginalID()); old == nil && a.has(record.Region, tombstone) {
+		a.remove(record.Region, tombstone)
 	}
 	for _, k := range u.AccessKeys {
 		if !proto.Equal(k, old.AccessKey(k.Id)) || old.Name != u.Name {
@@ -105,6 +111,12 @@ func (v *View) AccessIndex() uint64 { return v.state.AccessIndex }
 // User returns a record that is the caller's own, or nil.
 func (v *View) User(name string) (*storepb.User, error) {
 	return loadNamed[storepb.User](v, record.UserKey(name))
+}
+
+// UserDeleted reports whether a transferred user was deleted in this region.
+func (v *View) UserDeleted(originalID string) (bool, error) {
+	tombstone, err := loadNamed[storepb.DeletedUser](v, record.DeletedUserKey(originalID))
+	return tombstone != nil, err
 }
 
 // Users returns up to limit of them by name, from one on.

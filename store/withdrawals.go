@@ -127,3 +127,22 @@ func (a *applier) withdraw(w Withdrawal) {
 		a.fail(err)
 	}
 }
+
+// CountVersionsSince counts the key versions that were created from a time on, up to the state's last timestamp. It
+// looks at every version.
+func (v *View) CountVersionsSince(since time.Time) (count int, err error) {
+	var version storepb.VersionRecord
+	err = v.eachOfKeys(record.Versions, &version, func(crypto.KeyID) {
+		if version.CreatedMs >= since.UnixMilli() && version.CreatedMs <= v.state.LastStampMs {
+			count++
+		}
+	})
+	return count, err
+}
+
+// KeyPolicies returns the policies of all keys that have their own.
+func (v *View) KeyPolicies() (all []KeyPolicy, err error) {
+	var p storepb.PolicyRecord
+	err = v.eachOfKeys(record.Policies, &p, func(id crypto.KeyID) { all = append(all, KeyPolicy{id, p.Policy}) })
+	return all, err
+}

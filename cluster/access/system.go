@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"meridian/store"
 	"meridian/store/policy"
 	"meridian/store/storepb"
 )
@@ -16,10 +17,11 @@ var (
 		ListKeyVersions ListKeys ListResourceTags ListTagResources`)
 	using = prefixed("kms:", `AsymmetricDecrypt AsymmetricEncrypt AsymmetricSign AsymmetricVerify Decrypt DescribeKey Encrypt GenerateDataKey
 		GenerateDataKeyWithoutPlaintext GetPublicKey GetRandomPassword ListKeyVersions ReEncryptFrom ReEncryptTo`)
-	managing = prefixed("kms:", `CancelKeyDeletion CreateAlias CreateKey CreateKeyVersion DeleteAlias DeleteKeyMaterial DescribeFeatureLevel DisableKey
-		EnableKey ExportDataKey GenerateAndExportDataKey GetParametersForImport GetTransportKey ImportKeyMaterial ListTrustedRegions OpenKmsService
-		RecordReport ScheduleKeyDeletion SetDeletionProtection SetKeyPolicy TagResource TagResources UntagResource UntagResources UpdateAlias UpdateKeyDescription
-		UpdateRotationPolicy`)
+	managing = prefixed("kms:", `CancelKeyDeletion CreateAlias CreateKey CreateKeyVersion DeleteAlias DeleteKeyMaterial DisableKey
+		EnableKey ExportDataKey GenerateAndExportDataKey GetParametersForImport ImportKeyMaterial ScheduleKeyDeletion
+		SetDeletionProtection SetKeyPolicy TagResource TagResources UntagResource UntagResources UpdateAlias
+		UpdateKeyDescription UpdateRotationPolicy`)
+	onAccount  = prefixed("kms:", `DescribeFeatureLevel GetTransportKey ListTrustedRegions OpenKmsService RecordReport`)
 	readingRAM = prefixed("ram:", `GetAccessKeyLastUsed GetPolicy GetPolicyVersion GetUser ListAccessKeys ListEntitiesForPolicy ListGroupsForUser
 		ListPolicies ListPoliciesForUser ListPolicyVersions ListTagResources ListUsers`)
 	managingRAM = prefixed("ram:", `AttachPolicyToUser CheckPolicy CreateAccessKey CreatePolicy CreatePolicyVersion CreateUser DeleteAccessKey DeleteLoginProfile
@@ -31,12 +33,33 @@ var (
 
 // SystemPolicies are in the order of their names, and never modified.
 var SystemPolicies = []*storepb.NamedPolicy{
-	system("AdministratorAccess", "Everything that is not for the root alone.", reading, using, managing, readingRAM, managingRAM, auditing, operating),
+	system("AdministratorAccess", "Everything that is not for the root alone.", reading, using, managing, onAccount, readingRAM, managingRAM, auditing, operating),
+	system(cryptoAdminAccess, "Manage and use every key and alias, without the actions on the region as a whole.", reading, using, managing),
 	system("AliyunKMSCryptoUserAccess", "Use every key.", using),
-	system("AliyunKMSFullAccess", "Manage and use every key.", reading, using, managing),
+	system("AliyunKMSFullAccess", "Manage and use every key.", reading, using, managing, onAccount),
 	system("AliyunKMSReadOnlyAccess", "Look at every key.", reading),
+	system(ramFullAccess, "Manage users, access keys and policies.", readingRAM, managingRAM),
 	system("AliyunRAMReadOnlyAccess", "Look at users and policies, and have refusals explained.", readingRAM),
 	system("MeridianAuditAccess", "Read the audit trail, and have it signed.", auditing),
+}
+
+const (
+	cryptoAdminAccess = "AliyunKMSCryptoAdminAccess"
+	ramFullAccess     = "AliyunRAMFullAccess"
+)
+
+// SystemPolicyLevel returns the feature level that a region needs before it attaches a system policy.
+func SystemPolicyLevel(name string) uint32 {
+	if name == cryptoAdminAccess || name == ramFullAccess {
+		return store.PolicyLevel
+	}
+	return store.AccessLevel
+}
+
+// IsReservedPolicyName reports whether no custom policy can have the name. The names of later system policies are not
+// reserved, because released builds let programs create custom policies under them.
+func IsReservedPolicyName(name string) bool {
+	return SystemPolicy(name) != nil && SystemPolicyLevel(name) == store.AccessLevel
 }
 
 // compiledSystem spares each identity its own, which it would need anew after any change to any user.

@@ -275,6 +275,10 @@ func TestDamagedBlob(t *testing.T) {
 				if r.code != wire.CodeForbiddenKeyNotFound {
 					t.Errorf("byte %d: %s", i, r.raw)
 				}
+			case i >= keyID+16 && i < keyID+32:
+				if r.code != wire.CodeInvalidParameter || !strings.Contains(r.message(), "it needs version") {
+					t.Errorf("byte %d: %s", i, r.raw)
+				}
 			case i >= region-1 && i < keyID && r.code == wire.CodeInvalidParameterWrongRegion: // its length or its name
 			default:
 				if r.code != wire.CodeInvalidParameter || r.message() != blobMessage {

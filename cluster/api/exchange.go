@@ -131,6 +131,7 @@ func (x *exchange) conclude(r *http.Request, began time.Time, failure *wire.Erro
 		fail(failure)
 	}
 	x.remember(failure)
+	c.Record.Minor = c.IsMinor(failure)
 	x.server.cfg.Audit.Describe(c.Record)
 	x.account.arrived(len(x.request.Body))
 	x.request.Wipe()

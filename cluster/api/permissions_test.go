@@ -154,10 +154,15 @@ func TestEveryActionIsRefusedWithoutPermission(t *testing.T) {
 			for _, u := range []*harness{nobody, almost} {
 				there, stepsThere := u.refused(t, a, n.there)
 				absent, stepsAbsent := u.refused(t, a, n.absent)
-				if strings.Replace(absent.message(), n.absentNamed, n.resource, 1) != there.message() || absent.status != there.status {
+				shown, shownAbsent := n.resource, n.absentNamed
+				if strings.Contains(shown, ":alias/") && strings.Contains(there.message(), " behind ") {
+					shown = "the key behind " + strings.TrimPrefix(shown, kmsARN)
+					shownAbsent = "the key behind " + strings.TrimPrefix(shownAbsent, kmsARN)
+				}
+				if strings.Replace(absent.message(), shownAbsent, shown, 1) != there.message() || absent.status != there.status {
 					t.Errorf("a key that is there: %s\none that is not: %s", there.raw, absent.raw)
 				}
-				if u == almost && !strings.HasSuffix(there.message(), " on "+n.resource+".") {
+				if u == almost && !strings.HasSuffix(there.message(), " on "+shown+".") {
 					t.Errorf("%q does not name %s", there.message(), n.resource)
 				}
 				if !slices.Equal(stepsThere, stepsAbsent) {
@@ -242,7 +247,9 @@ func TestSystemPolicies(t *testing.T) {
 	encrypt := params{"KeyId": h.newKey(t), "Plaintext": "AA=="}
 	allowed := map[string]string{
 		"AdministratorAccess": "Encrypt ListKeys CreateKey ListUsers", "AliyunKMSFullAccess": "Encrypt ListKeys CreateKey",
-		"AliyunKMSCryptoUserAccess": "Encrypt", "AliyunKMSReadOnlyAccess": "ListKeys", "AliyunRAMReadOnlyAccess": "ListUsers",
+		"AliyunKMSCryptoAdminAccess": "Encrypt ListKeys CreateKey",
+		"AliyunRAMFullAccess":        "ListUsers",
+		"AliyunKMSCryptoUserAccess":  "Encrypt", "AliyunKMSReadOnlyAccess": "ListKeys", "AliyunRAMReadOnlyAccess": "ListUsers",
 	}
 	for _, p := range access.SystemPolicies {
 		var d struct{ Statement []struct{ Action []string } }

@@ -27,6 +27,9 @@ const (
 // testRegion is a region of one node without a log: commands are applied to a real store at once, and material is
 // wrapped by a real keyring.
 type testRegion struct {
+	keepsLevel bool                                         // allowUsers does not raise the feature level
+	checkSpace func(*storepb.Command) (low bool, err error) // nil: there is space
+
 	id, account string
 
 	store   *store.Store
@@ -109,6 +112,13 @@ func (r *testRegion) level(tb testing.TB) uint32 {
 }
 
 // Membership and Backups are for tests with real nodes.
+func (r *testRegion) CheckSpace(c *storepb.Command) (bool, error) {
+	if r.checkSpace == nil {
+		return false, nil
+	}
+	return r.checkSpace(c)
+}
+
 func (r *testRegion) Membership() *cluster.Membership { return nil }
 func (r *testRegion) Backups() *cluster.Backups       { return nil }
 
@@ -226,9 +236,9 @@ func (r *testRegion) Propose(_ context.Context, c *storepb.Command) (*storepb.Re
 	if r.proposed != nil {
 		return r.proposed(), nil
 	}
-	if store.LevelOf(c) == store.AccessLevel {
-		if region, _, err := r.store.Region(); err != nil || region.FeatureLevel < store.AccessLevel {
-			return nil, cmp.Or[error](err, &cluster.LevelError{Needed: store.AccessLevel, Levels: cluster.Levels{Region: region.FeatureLevel}})
+	if needed := store.LevelOf(c); needed >= store.AccessLevel {
+		if region, _, err := r.store.Region(); err != nil || region.FeatureLevel < needed {
+			return nil, cmp.Or[error](err, &cluster.LevelError{Needed: needed, Levels: cluster.Levels{Region: region.FeatureLevel}})
 		}
 	}
 	r.mu.Lock()

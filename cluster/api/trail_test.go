@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -61,7 +62,7 @@ func (r *testRegion) newRecorder(tb testing.TB) *audit.Recorder {
 	r.mu.Lock()
 	n.id, r.trails = "hz-"+strconv.Itoa(len(r.trails)+1), append(r.trails, n)
 	r.mu.Unlock()
-	recorder := audit.New(audit.Config{Region: r.id, Interval: time.Hour, Sample: rate.NewLimiter(rate.Inf, 0), Config: trail.Config{Dir: n.dir, Node: n.id, Now: r.now}})
+	recorder := audit.New(audit.Config{Region: r.id, Interval: time.Hour, Sample: rate.NewLimiter(rate.Inf, 0), UserBurst: math.MaxInt32, Config: trail.Config{Dir: n.dir, Node: n.id, Now: r.now}})
 	if err := recorder.Start(n); err != nil {
 		tb.Fatal(err)
 	}

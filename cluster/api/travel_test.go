@@ -209,7 +209,7 @@ func TestWithdrawalsTravel(t *testing.T) {
 	j.here.clock.advance(time.Second)
 	second, brief := u.newAccessKey(t), u.newAccessKey(t, "DurationSeconds", "60")
 	j.carry(t, u)
-	says(t, j.there.ok(t, "ImportUser", early), noChanges) // it can't know of the later ones
+	j.there.fails(t, wire.CodeEntityAlreadyExistsUser, "ImportUser", early)
 	says(t, j.there.ok(t, "ImportUser", j.export(t, u, "WithAccessKeys", "false")), noChanges)
 	j.here.ok(t, "UpdateAccessKey", u.named("Status", "Inactive"))
 	j.here.ok(t, "DeleteAccessKey", second.named())
@@ -374,6 +374,10 @@ func TestFullestUserTravels(t *testing.T) {
 	j.carry(t, u, "policy p9 is attached")
 	j.there.ok(t, "DetachPolicyFromUser", u.named("PolicyName", "p0"))
 	j.abroad(u).may(t, allow("kms:ListKeys", "*"))
+	j.here.ok(t, "DetachPolicyFromUser", u.named("PolicyName", "p0"))
+	another := u.named("PolicyName", "another", "PolicyDocument", document(allow("kms:ListKeys", "*")))
+	j.here.ok(t, "CreatePolicy", another)
+	j.here.ok(t, "AttachPolicyToUser", another)
 	j.there.fails(t, wire.CodeLimitExceededUserPolicy, "ImportUser", j.export(t, u))
 }
 

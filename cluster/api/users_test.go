@@ -32,8 +32,8 @@ func (h *harness) root() *harness {
 // allowUsers gives the region the feature level for them. A real one has it.
 func (h *harness) allowUsers(tb testing.TB) {
 	tb.Helper()
-	if h.testRegion != nil && h.level(tb) < store.AccessLevel {
-		h.mustPropose(tb, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(store.AccessLevel)})
+	if h.testRegion != nil && h.level(tb) < store.FeatureLevel && !h.keepsLevel {
+		h.mustPropose(tb, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(store.FeatureLevel)})
 	}
 }
 

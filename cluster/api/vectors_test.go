@@ -261,3 +261,5 @@ func signedText(t testing.TB, keyID string, r *http.Request) string {
 	_, text, _ := strings.Cut(e.Message, "server string to sign is:")
 	return text
 }
+
+func (noRegion) CheckSpace(*storepb.Command) (bool, error) { return false, nil }

@@ -133,6 +133,9 @@ func TestPermissionComesBeforeExistence(t *testing.T) {
 	} {
 		r := h.fails(t, wire.CodeForbiddenNoPermission, tt.action, tt.p)
 		want := principal + "user/" + h.user + " may not do kms:" + tt.action + " on " + arn + tt.resource + "."
+		if strings.HasPrefix(tt.p["KeyId"], "alias/") { // a policy for the alias's ARN would not help
+			want = strings.Replace(want, arn, "the key behind ", 1)
+		}
 		if r.status != 403 || r.message() != want {
 			t.Errorf("%s %v: %d %q, want %q", tt.action, tt.p, r.status, r.message(), want)
 		}

@@ -2,6 +2,8 @@ package audit
 
 import (
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -117,6 +119,34 @@ func (r *Recorder) Steps(step, member string) (ended func(error), err error) {
 			r.ended(record, OutcomeOK, began)
 		}
 	}, nil
+}
+
+// Happened implements [cluster.EventRecorder].
+func (r *Recorder) Happened(e cluster.Event) error {
+	record := &Record{RequestID: uuid.NewString(), Action: e.Action, Who: cluster.Principal, Lasting: true}
+	for _, name := range slices.Sorted(maps.Keys(e.Params)) {
+		record.Param(name, e.Params[name])
+	}
+	r.Describe(record)
+	if err := r.Conclude(record, OutcomeOK, 0); err != nil {
+		return err
+	}
+	_, _, err := r.trail.Sync(trail.Changes)
+	return err
+}
+
+// OwnActions returns the actions of the lines that the region writes about itself.
+func OwnActions() []string {
+	names := cluster.RecordedActions()
+	for i := range commandBody.Fields().Len() {
+		names = append(names, string(commandBody.Fields().Get(i).Message().Name()))
+	}
+	return names
+}
+
+// OwnOutcomes returns the outcomes that are not error codes of the API.
+func OwnOutcomes() []string {
+	return append(slices.Collect(maps.Keys(storepb.Code_value)), OutcomeUnknown, OutcomeRefused, outcomeNotSent)
 }
 
 func (r *Recorder) ended(record *Record, outcome string, began time.Time) {

@@ -25,16 +25,17 @@ func appendDigest(b []byte, mac hash.Hash, room *[sha256.Size]byte, pair []byte)
 	return base64.RawURLEncoding.AppendEncode(b, mac.Sum(room[:0])[:digestBytes])
 }
 
-// Digests returns the members that a line has for the pairs of a context: "NAME":"DIGEST". Error: [trail.ErrSealed].
-func (r *Recorder) Digests(context crypto.Context) (members []string, err error) {
+// WantContext narrows a filter to the lines that have all pairs of a context. Error: [trail.ErrSealed].
+func (r *Recorder) WantContext(f *Filter, context crypto.Context) error {
 	k := r.keys()
 	if k == nil {
-		return nil, trail.ErrSealed
+		return trail.ErrSealed
 	}
 	mac := k.digests.newMAC()
 	for name, pair := range context.Encoded() {
-		member := appendDigest(append(trail.Quote(nil, name), `:"`...), mac, new([sha256.Size]byte), pair)
-		members = append(members, string(member)+`"`)
+		value := `:"` + string(appendDigest(nil, mac, new([sha256.Size]byte), pair)) + `"`
+		// Earlier releases did not shorten names.
+		f.Want(string(trail.Quote(nil, Shorten(name, MaxNameBytes)))+value, string(trail.Quote(nil, name))+value)
 	}
-	return members, nil
+	return nil
 }

@@ -17,6 +17,9 @@ var (
 	linesDesc   = byFile("lines_total", "Lines written to the audit trail.")
 	bytesDesc   = byFile("bytes", "Room that the audit trail takes on disk.")
 	failingDesc = byFile("failing", "1 while the disk takes no lines.")
+	oldestDesc  = byFile("oldest_record_age_seconds", "Age of the oldest record that this node keeps.")
+	evictedDesc = byFile("evicted_files_total", "Files that were removed because of audit.keep or a full disk.")
+	lostDesc    = byFile("lost_files_total", "Open files that another program removed, replaced or truncated.")
 	gaveWayDesc = prometheus.NewDesc("meridian_audit_gave_way_total", "Files of uses that were removed for want of room on the disk.", nil, nil)
 )
 
@@ -33,6 +36,9 @@ func (m metrics) Collect(to chan<- prometheus.Metric) {
 		to <- prometheus.MustNewConstMetric(linesDesc, prometheus.CounterValue, float64(s.Lines), string(kind))
 		to <- prometheus.MustNewConstMetric(bytesDesc, prometheus.GaugeValue, float64(s.Bytes), string(kind))
 		to <- prometheus.MustNewConstMetric(failingDesc, prometheus.GaugeValue, failing, string(kind))
+		to <- prometheus.MustNewConstMetric(evictedDesc, prometheus.CounterValue, float64(s.Evicted), string(kind))
+		to <- prometheus.MustNewConstMetric(lostDesc, prometheus.CounterValue, float64(s.Lost), string(kind))
+		to <- prometheus.MustNewConstMetric(oldestDesc, prometheus.GaugeValue, s.OldestAge.Seconds(), string(kind))
 	}
 	to <- prometheus.MustNewConstMetric(gaveWayDesc, prometheus.CounterValue, float64(m.recorder.trail.Stats(trail.Uses).GaveWay))
 }

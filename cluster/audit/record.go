@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"bytes"
 	"hash"
 	"slices"
 	"strings"
@@ -16,7 +17,7 @@ const (
 	EventBegun    = "begun"    // a command, before it goes to the leader
 	EventEnded    = "ended"    // a request that has sent some
 	EventSettled  = "settled"  // one that has ended as unknown, when the region knows more
-	EventRefusals = "refusals" // before authentication, which have no lines of their own
+	EventRefusals = "refusals" // counts the requests that sampling has left without a line
 )
 
 // Outcomes that are no codes of errors.
@@ -28,6 +29,11 @@ const (
 const (
 	// MaxReasonBytes is how much of a reason a line has.
 	MaxReasonBytes = 1024
+	// MaxNameBytes is how much of a name in an encryption context a line has.
+	MaxNameBytes = 128
+	// A request that did nothing gets a shorter line, because any user can send one.
+	minorReasonBytes  = 256
+	minorContextNames = 16
 	// keptLineBytes is the most room that a record keeps for the next request.
 	keptLineBytes = 4 << 10
 )
@@ -43,11 +49,13 @@ type Record struct {
 	Batch             bool // its keys have rows
 	Unknown           bool // whether its write was done
 	Lasting           bool // it counts as a change if it succeeds, although it has no command
+	Minor             bool // it failed, or needs no permission. A user's minor requests are sampled
 
 	Context, SourceContext crypto.Context
 
 	params  trail.Members
-	command commandID // the last that has begun
+	grant   trail.Members // more parameters, of the last command that granted anything
+	command commandID     // the last that has begun
 	line    trail.Members
 	mac     hash.Hash // of digests
 	digest  [32]byte
@@ -87,7 +95,15 @@ func (r *Record) Used(key crypto.KeyID, version crypto.VersionID) {
 }
 
 // Param notes a parameter that is no secret, and none of a user's data.
-func (r *Record) Param(name, value string) { r.params = r.params.Text(name, value) }
+// The first value of a name counts.
+func (r *Record) Param(name, value string) {
+	if len(r.params) == 0 || !bytes.Contains(r.params, trail.Members{}.Name(name)) {
+		r.params = r.params.Text(name, value)
+	}
+}
+
+// Grant notes the parameters that say what a command grants, in place of those of an earlier command of the request.
+func (r *Record) Grant(params trail.Members) { r.grant = params }
 
 // describe writes all but the outcome.
 func (r *Record) describe(event string, digests *digestKey) {
@@ -104,10 +120,19 @@ func (r *Record) describe(event string, digests *digestKey) {
 	}
 	m = r.appendContext(m.Text("alias", r.Alias).Text("made", r.Made), "source_context", r.SourceContext, digests)
 	m = r.appendContext(m, "context", r.Context, digests)
-	if len(r.params) > 0 {
-		m = append(append(append(m.Name("params"), '{'), r.params...), '}')
+	if len(r.params)+len(r.grant) > 0 {
+		m = append(append(m.Name("params"), '{'), r.params...)
+		if len(r.grant) > 0 {
+			m = append(m.Next(), r.grant...)
+		}
+		m = append(m, '}')
 	}
-	if m = m.Text("reason", shorten(r.Reason)); r.Begun() {
+	reasonBytes := MaxReasonBytes
+	if r.isSampled() {
+		reasonBytes = minorReasonBytes
+	}
+	m = m.Text("reason", Shorten(r.Reason, reasonBytes))
+	if r.Begun() {
 		m = m.Text("command", r.command.id).Text("change", r.command.change)
 	}
 	r.line = m
@@ -135,8 +160,14 @@ func (r *Record) appendContext(m trail.Members, name string, context crypto.Cont
 		r.mac = digests.newMAC()
 	}
 	m = append(m.Name(name), '{')
+	names := 0
 	for name, pair := range context.Encoded() {
-		m = append(trail.Quote(m.Next(), name), `:"`...)
+		names++
+		if names > minorContextNames && r.isSampled() {
+			m = append(trail.Quote(m.Next(), ellipsis), `:""`...)
+			break
+		}
+		m = append(trail.Quote(m.Next(), Shorten(name, MaxNameBytes)), `:"`...)
 		if r.mac != nil {
 			m = appendDigest(m, r.mac, &r.digest, pair)
 		}
@@ -156,9 +187,14 @@ func (r *Record) conclude(outcome string, took time.Duration) trail.Members {
 	return r.line
 }
 
-func shorten(reason string) string {
-	if len(reason) <= MaxReasonBytes {
-		return reason
+func (r *Record) isSampled() bool { return r.Minor && !r.Begun() }
+
+const ellipsis = "…"
+
+// Shorten cuts a text after limit bytes, and marks the cut.
+func Shorten(text string, limit int) string {
+	if len(text) <= limit {
+		return text
 	}
-	return strings.ToValidUTF8(reason[:MaxReasonBytes], "") + "…"
+	return strings.ToValidUTF8(text[:limit], "") + ellipsis
 }

@@ -46,20 +46,21 @@ type Config struct {
 	Metrics prometheus.Registerer // default: none
 
 	// Seams for tests.
-	Interval time.Duration
-	Sample   *rate.Limiter // of refusals before authentication
+	Interval  time.Duration
+	Sample    *rate.Limiter // of refusals before authentication
+	UserBurst int           // default: SampleBurst
 }
 
 // Recorder writes the trail of a node. One that is nil writes nothing.
 type Recorder struct {
-	cfg       Config
-	node      Node
-	trail     *trail.Trail
-	derived   atomic.Pointer[derived]
-	strangers strangers
-	doubts    doubts
-	peers     peers
-	calm      rate.Sometimes
+	cfg     Config
+	node    Node
+	trail   *trail.Trail
+	derived atomic.Pointer[derived]
+	samples *samples
+	doubts  doubts
+	peers   peers
+	calm    rate.Sometimes
 
 	stop    context.CancelFunc
 	running sync.WaitGroup
@@ -80,7 +81,7 @@ func New(cfg Config) *Recorder {
 	}
 	return &Recorder{
 		cfg: cfg, calm: rate.Sometimes{Interval: time.Minute}, peers: peers{told: map[string]string{}},
-		strangers: strangers{limiter: cmp.Or(cfg.Sample, rate.NewLimiter(SampleRate, SampleBurst)), counts: map[string]uint64{}},
+		samples: newSamples(cmp.Or(cfg.Sample, rate.NewLimiter(SampleRate, SampleBurst)), cmp.Or(cfg.UserBurst, SampleBurst)),
 	}
 }
 
@@ -170,7 +171,7 @@ func (r *Recorder) keepSigning(ctx context.Context) {
 	}
 }
 
-func (r *Recorder) checkpoint() error { return errors.Join(r.countStrangers(), r.trail.Checkpoint()) }
+func (r *Recorder) checkpoint() error { return errors.Join(r.writeCounts(), r.trail.Checkpoint()) }
 
 // keepTending does not wait for checkpoints, nor they for it.
 func (r *Recorder) keepTending(ctx context.Context) {
@@ -218,7 +219,7 @@ func (r *Recorder) Publish(ctx context.Context) {
 
 // Close ends the trail, once the node proposes nothing any more.
 func (r *Recorder) Close() error {
-	return r.end(func() error { return errors.Join(r.countStrangers(), r.trail.Close()) })
+	return r.end(func() error { return errors.Join(r.writeCounts(), r.trail.Close()) })
 }
 
 // Abort ends it as a kill would.

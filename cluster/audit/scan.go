@@ -40,6 +40,7 @@ type run struct {
 	Text    []byte `json:"-"` // the lines
 	Spans   []span // of each chain, also of those that it has not come to
 	Gaps    []Gap
+	Sampled []string // users of whom some requests were only counted
 	More    bool
 	Reached time.Time // of the last line that was looked at
 }
@@ -130,6 +131,17 @@ func (r *Recorder) signedLines(stream trail.Stream) (lines uint64, held bool) {
 	return 0, false
 }
 
+// signedSince reports whether a stream may have had lines after a time.
+func (r *Recorder) signedSince(stream trail.Stream, since time.Time) bool {
+	return slices.ContainsFunc(r.trail.Held(), func(c trail.Checkpoint) bool { return c.Stream == stream && mayReach(c, since) })
+}
+
+// mayReach reports whether the stream of a checkpoint may have lines after a time. A node that stops suddenly has
+// written for some seconds after its last checkpoint.
+func mayReach(c trail.Checkpoint, since time.Time) bool {
+	return c.Time.Add(2 * DefaultInterval).After(since)
+}
+
 // files lists twice: a file that is packed meanwhile may be in a list under neither of its names.
 func (s *scanner) files(stream trail.Stream) (files []trail.File, err error) {
 	for range 2 {
@@ -211,7 +223,7 @@ func (s *scan) start(stream trail.Stream, files []trail.File, end uint64) uint64
 	switch since := s.cursor.Since; {
 	case s.Last > 0 && len(files) > 0:
 		return min(end, max(end-min(end, s.Last), files[0].First-1))
-	case since.IsZero(), len(files) > 0 && !files[0].Began.Before(since):
+	case since.IsZero(), len(files) > 0 && !files[0].Began.Before(since), len(files) == 0 && s.signedSince(stream, since):
 		return 0
 	default:
 		return min(end, lastBefore(files, since))
@@ -299,6 +311,7 @@ func (s *scan) file(at *span, f trail.File, last uint64) error {
 			continue
 		}
 		s.pass(at, l.Number-1, GapDamaged, l.Time)
+		s.noteSampled(l)
 		wanted := s.Filter.matches(l)
 		if s.Reached, s.More = l.Time, len(s.Gaps) >= runGaps || wanted && len(s.Text)+len(raw) > runBytes; s.More {
 			if f.Packed() {
@@ -312,4 +325,14 @@ func (s *scan) file(at *span, f trail.File, last uint64) error {
 	}
 	s.pass(at, last, GapDamaged, time.Time{})
 	return nil
+}
+
+func (s *scan) noteSampled(l trail.Line) {
+	if !l.Body.Is(EventRefusals) || s.Filter.tooLate(l.Time.Add(-DefaultInterval)) { // it counts the seconds before it
+		return
+	}
+	var counts struct{ Who string }
+	if l.Body.Decode(&counts) == nil && counts.Who != "" && !slices.Contains(s.Sampled, counts.Who) {
+		s.Sampled = append(s.Sampled, counts.Who)
+	}
 }

@@ -43,6 +43,7 @@ type Page struct {
 	More        bool     // also if there are no lines: each node looks at so much
 	Silent      []string // members whose lines come when they answer
 	Gaps        []Gap
+	Sampled     []string // users of whom some requests were only counted
 }
 
 // Gap is lines that a reader would have come to, and that are not there.
@@ -99,6 +100,9 @@ func (r *Recorder) Search(ctx context.Context, q Query) (*Page, error) {
 	}
 	if q.Node == "" {
 		r.markGone(ctx, p, members, there)
+		if len(q.After.Lines) == 0 && q.Last == 0 {
+			p.Gaps = append(p.Gaps, r.unreachable(q, p.Silent, there)...)
+		}
 	}
 	p.merge(runs)
 	return p, ctx.Err()
@@ -127,6 +131,19 @@ func askAll[T any](ctx context.Context, n Node, ids []string, topic cluster.Topi
 		}
 	}
 	return all, silent
+}
+
+// unreachable returns the streams that may have lines in the window of a new search, but that no member has. They went
+// with a removed node or a lost disk; the other nodes still hold their checkpoints.
+func (r *Recorder) unreachable(q Query, silent []string, there map[string]bool) (gaps []Gap) {
+	for _, c := range r.trail.Held() {
+		s := c.Stream
+		inWindow := mayReach(c, q.After.Since) && !q.Filter.tooLate(trail.Begun(s.Chain)) && (q.Kind == "" || q.Kind == s.Kind)
+		if inWindow && !there[s.Chain] && !slices.Contains(silent, trail.NodeOf(s.Chain)) {
+			gaps = append(gaps, Gap{Stream: s, From: 1, Why: GapGone})
+		}
+	}
+	return gaps
 }
 
 // markGone tells once of each chain in the cursor that no member has any more.
@@ -220,6 +237,7 @@ func (p *Page) merge(runs []*merging) {
 // conclude moves the cursor up to the first line that is left of a run, and takes the gaps that it has passed.
 func (p *Page) conclude(m *merging) {
 	p.More = p.More || m.More || len(m.left) > 0
+	p.Sampled = slices.Compact(slices.Sorted(slices.Values(append(p.Sampled, m.Sampled...))))
 	for _, at := range m.Spans {
 		if len(m.left) > 0 && m.left[0].Stream == at.Stream {
 			p.Next.Lines[at.Stream] = max(p.Next.Lines[at.Stream], m.left[0].Number-1)

@@ -13,6 +13,7 @@ import (
 	"fmt"
 
 	"meridian/store/bounded"
+	"meridian/store/textfile"
 )
 
 const certificateBlock = "CERTIFICATE"
@@ -88,7 +89,7 @@ func Decode(text []byte) (certs []*x509.Certificate, err error) {
 
 // ReadFile is Decode for a file.
 func ReadFile(path string) ([]*x509.Certificate, error) {
-	text, err := bounded.ReadFile(path, bounded.Settings)
+	text, err := textfile.ReadFile(path, bounded.Settings)
 	if err != nil {
 		return nil, err
 	}

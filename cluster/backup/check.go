@@ -25,6 +25,8 @@ type Checked struct {
 	Sequel   Sequel
 	Changes  Changes // that a restore makes
 
+	Inventory Inventory
+
 	Users, AccessKeys uint64
 
 	ring     keys.Ring
@@ -76,6 +78,7 @@ func (c *Checked) look(r store.Record) error {
 	if err != nil {
 		return errForged // its checksum is right
 	}
+	c.Inventory = append(c.Inventory, inventoryItems(decoded)...)
 	switch d := decoded.(type) {
 	case *store.Key:
 		c.Changes.note(d, &c.Sequel)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"meridian/cluster/keys"
+	"meridian/store"
 )
 
 const (
@@ -25,6 +26,30 @@ type Made struct {
 	File  string    `json:"file"`
 	Index uint64    `json:"index"`
 	Time  time.Time `json:"time"`
+
+	Covers Coverage `json:"covers,omitzero"` // missing if only its file is known, or an earlier release made it
+}
+
+// Coverage says which key versions a backup is certain to have: all that were created before a timestamp of the
+// state, and some that were created at it.
+type Coverage struct {
+	Stamp    time.Time `json:"stamp"`
+	Versions int       `json:"versions"` // that were created at Stamp
+}
+
+// CoverageOf returns the coverage of a backup that is made after the view.
+func CoverageOf(v *store.View) (Coverage, error) {
+	versions, err := v.CountVersionsSince(v.LastStamp())
+	return Coverage{v.LastStamp(), versions}, err
+}
+
+// Lacks counts the key versions of a state that the backup does not have.
+func (m Made) Lacks(v *store.View) (int, error) {
+	if m.File != "" && v.Index() <= m.Index {
+		return 0, nil
+	}
+	versions, err := v.CountVersionsSince(cmp.Or(m.Covers.Stamp, m.Time))
+	return max(0, versions-m.Covers.Versions), err
 }
 
 // Folder is where scheduled backups go. Nodes and regions may share one.
@@ -50,18 +75,30 @@ func (f Folder) Backups(of Origin) (all []Made, err error) {
 		path := f.path(e.Name())
 		// What can't be read is not known to be ours.
 		if m, unread := ManifestIn(path); unread == nil && m.DataEpoch == of.DataEpoch && path == f.dated(m.Origin) {
-			all = append(all, Made{m.Node, path, m.Index, m.Time})
+			all = append(all, Made{Node: m.Node, File: path, Index: m.Index, Time: m.Time})
 		}
 	}
 	slices.SortFunc(all, func(a, b Made) int { return cmp.Or(cmp.Compare(a.Index, b.Index), a.Time.Compare(b.Time)) })
 	return all, err
 }
 
-// prune leaves the backup that was just made, and so many in all. Those from before a restore stay: it may have been of the wrong one.
-func (f Folder) prune(made Origin, keep int) error {
+// prune removes backups until keep are left, and never the one that was just made. It first removes those that were
+// made ahead of schedule, so that a burst of new keys does not shorten the history. Backups from before a restore stay:
+// it may have been a restore of the wrong one.
+func (f Folder) prune(made Origin, schedule Schedule) error {
 	others, err := f.Backups(made)
-	others = slices.DeleteFunc(others, func(m Made) bool { return m.File == f.dated(made) })
-	for _, old := range others[:max(0, len(others)+1-keep)] {
+	var early, regular []Made
+	for _, m := range others {
+		switch {
+		case m.File == f.dated(made):
+		case len(regular) > 0 && m.Time.Sub(regular[len(regular)-1].Time) < schedule.Every*9/10:
+			early = append(early, m)
+		default:
+			regular = append(regular, m)
+		}
+	}
+	others = append(early, regular...)
+	for _, old := range others[:max(0, len(others)+1-schedule.Keep)] {
 		if failed := os.Remove(old.File); !errors.Is(failed, fs.ErrNotExist) {
 			err = cmp.Or(err, failed)
 		}
@@ -79,6 +116,8 @@ func (f Folder) begin(region, node, suffix string) (*Partial, error) {
 
 // Lists is where a region's are.
 func (f Folder) Lists(region string) string { return f.path(region + listSuffix) }
+
+var errOtherRegion = errors.New("is of a region of this name that began later: stop the one that is not to serve, or give each a folder of its own")
 
 // putList writes a list, unless another node has written a later one.
 func (f Folder) putList(l *List, node string, ring keys.Ring) (err error) {
@@ -98,7 +137,7 @@ func (f Folder) putList(l *List, node string, ring keys.Ring) (err error) {
 	case l.DataEpoch == old.all[0].DataEpoch:
 		return nil
 	default:
-		return fmt.Errorf("%s is of a region of this name that began later: stop the one that is not to serve, or give each a folder of its own", path)
+		return fmt.Errorf("%s %w", path, errOtherRegion)
 	}
 	if err := old.write(p, l, ring); err != nil {
 		return err

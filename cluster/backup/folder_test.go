@@ -25,8 +25,22 @@ func TestPruneLeavesWhatIsNotItsOwn(t *testing.T) {
 	want = append(want, put(backupSuffix))
 	r.now = r.now.AddDate(-1, 0, 0) // the clock is set
 	want = append([]string{put(backupSuffix)}, want...)
-	r.ok(f.prune(r.manifest().Origin, 2))
+	r.ok(f.prune(r.manifest().Origin, Schedule{Keep: 2}))
 	if got := must(filepath.Glob(f.path("*"))); !slices.Equal(got, want) {
+		t.Errorf("left %v, want %v", got, want)
+	}
+}
+
+func TestPruneRemovesEarlyBackupsFirst(t *testing.T) {
+	r, f := newRegion(t), Folder(t.TempDir())
+	var files []string
+	for _, after := range []time.Duration{0, time.Hour, time.Minute, time.Minute, time.Minute} {
+		r.now = r.now.Add(after)
+		files = append(files, f.dated(r.manifest().Origin))
+		r.ok(os.WriteFile(files[len(files)-1], r.backup(), 0o600))
+	}
+	r.ok(f.prune(r.manifest().Origin, Schedule{Every: time.Hour, Keep: 3}))
+	if got, want := must(filepath.Glob(f.path("*"))), []string{files[0], files[1], files[4]}; !slices.Equal(got, want) {
 		t.Errorf("left %v, want %v", got, want)
 	}
 }
@@ -92,6 +106,8 @@ func TestWhoseTurn(t *testing.T) {
 		"knows one from the future":  {Status{Newest: Made{Index: 7, Time: ago(-every)}}, "b"},
 		"wants them less often":      {Status{Every: 2 * every, Newest: Made{Index: 7, Time: ago(every)}}, "b"},
 		"knows one of other members": {Status{Newest: Made{Index: 6, Time: now}}, "b"},
+		"has new key material":       {Status{Every: every, Unbacked: 1, Tried: ago(materialPause), Newest: Made{Index: 7, Time: ago(materialPause)}}, "a"},
+		"has just backed some up":    {Status{Every: every, Unbacked: 1, Newest: Made{Index: 7, Time: ago(materialPause - 1)}}, ""},
 		"is at work":                 {Status{Every: every, Busy: ago(stalledAfter - 1)}, ""},
 		"hangs":                      {Status{Every: every, Busy: ago(stalledAfter)}, "b"},
 	} {

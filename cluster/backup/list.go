@@ -16,6 +16,7 @@ import (
 	"meridian/cluster/members"
 	"meridian/store"
 	"meridian/store/bounded"
+	"meridian/store/textfile"
 )
 
 // A List is JSON lines: the head, one for each key, and the keyring's fingerprint of the SHA-256 of those.
@@ -28,7 +29,8 @@ const (
 type List struct {
 	Origin
 	Members     []members.Member   `json:"members"`
-	Users       []store.Standing   `json:"users,omitzero"` // in the head, where older builds pass them over
+	Users       []store.Standing   `json:"users,omitzero"`     // in the head, where older builds pass them over
+	Inventory   Inventory          `json:"inventory,omitzero"` // likewise
 	Withdrawals []store.Withdrawal `json:"-"`
 
 	text, fingerprint []byte // once it is sealed or read
@@ -38,7 +40,8 @@ type List struct {
 func ListOf(v *store.View, now time.Time) (*List, error) {
 	all, err := v.Withdrawals()
 	users, errUsers := v.Standings()
-	return &List{Origin: OriginOf(v, now), Users: users, Withdrawals: all}, cmp.Or(err, errUsers)
+	inventory, errInventory := InventoryOf(v)
+	return &List{Origin: OriginOf(v, now), Users: users, Inventory: inventory, Withdrawals: all}, cmp.Or(err, errUsers, errInventory)
 }
 
 type listHead struct {
@@ -105,7 +108,7 @@ func ReadLists(path string) (*Lists, error) {
 	defer f.Close()
 	in := bufio.NewReader(f)
 	text, err := in.Peek(in.Size())
-	if _, isList := listText(text); isList && err == nil { // of another file the beginning is enough to refuse it
+	if _, notList := listText(text); notList == nil && err == nil { // of another file the beginning is enough to refuse it
 		text, err = bounded.Read(in, path, maxLists)
 	}
 	if err != nil && err != io.EOF {
@@ -114,18 +117,26 @@ func ReadLists(path string) (*Lists, error) {
 	return parseLists(path, text)
 }
 
-// listText returns the text of a file, and whether it begins as a list does.
-func listText(file []byte) ([]byte, bool) {
-	text := bytes.TrimPrefix(file, []byte("\ufeff")) // of an editor, as are other line ends
-	return text, bytes.HasPrefix(text, []byte(`{"format":"`+listFormat+`"`))
+// listText returns the normalized text of a file, if it begins as a list does.
+func listText(file []byte) ([]byte, error) {
+	text, err := textfile.Normalize(file)
+	if err != nil {
+		return nil, Flaw(err.Error())
+	}
+	text = bytes.TrimSpace(text)
+	if !bytes.HasPrefix(text, []byte(`{"format":"`+listFormat+`"`)) {
+		return nil, Flaw("is damaged, or no list of destroyed keys: that is REGION" + listSuffix + ", beside the scheduled backups")
+	}
+	return text, nil
 }
 
 func parseLists(name string, file []byte) (*Lists, error) {
-	text, isList := listText(file)
-	if !isList {
-		return nil, Named(name, Flaw("is damaged, or no list of destroyed keys: that is REGION"+listSuffix+", beside the scheduled backups"))
+	text, err := listText(file)
+	if err != nil {
+		return nil, Named(name, err)
 	}
-	f, rest := &Lists{name: name}, bytes.NewBuffer(append(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), '\n'))
+	f := &Lists{name: name}
+	rest := bytes.NewBuffer(append(text, '\n'))
 	for more := true; more; {
 		head, whole := parseList(rest)
 		if more = head.Earlier > 0; !whole || !more && len(bytes.TrimSpace(rest.Bytes())) > 0 {

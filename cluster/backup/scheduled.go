@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"meridian/cluster/wait"
+	"meridian/store"
 )
 
 // make writes a backup beside the others, reads it back, and only then gives it its name.
@@ -19,6 +20,10 @@ func (s *Scheduler) make(ctx context.Context, schedule Schedule, region string) 
 	}
 	defer func() { err = cmp.Or(err, p.Close()) }()
 	p.room = func() error { return s.cfg.Room(schedule.To) }
+	covers, err := store.FromView(s.cfg.State(), CoverageOf)
+	if err != nil {
+		return err
+	}
 	if err := s.write(ctx, p); err != nil {
 		return err
 	}
@@ -26,13 +31,13 @@ func (s *Scheduler) make(ctx context.Context, schedule Schedule, region string) 
 	if err != nil {
 		return Named("the backup", err)
 	}
-	made := Made{s.cfg.Node, to.dated(c.Origin), c.Index, c.Time}
+	made := Made{s.cfg.Node, to.dated(c.Origin), c.Index, c.Time, covers}
 	if err := p.Commit(made.File); err != nil {
 		return err
 	}
 	s.learn(made)
 	s.cfg.Logger.Info("a backup is made and checked", "event", "backup_made", "file", made.File, "index", made.Index, "bytes", c.Bytes)
-	return cmp.Or(to.prune(c.Origin, schedule.Keep), Named(made.File, c.Unopened()))
+	return cmp.Or(to.prune(c.Origin, schedule), Named(made.File, c.Unopened()))
 }
 
 func (s *Scheduler) write(ctx context.Context, p *Partial) error {

@@ -8,11 +8,13 @@ import (
 	"io"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
 	"meridian/cluster/keys"
 	"meridian/cluster/wait"
+	"meridian/store"
 )
 
 // Schedule says which backups a node makes.
@@ -31,6 +33,12 @@ type Config struct {
 	Room         func(dir string) error // says why no more may be written there
 	Reconfigured func() uint64          // the index at which the members have last changed
 
+	State func() *store.Store
+	// Reached returns an index that no list in a directory exceeds, unless the region's data has gone back.
+	Reached func(ctx context.Context, dir string) (uint64, error)
+	// RolledBack is told of such a list, and reports whether the node goes on.
+	RolledBack func(listIndex uint64) bool
+
 	// These fail while the node does not serve.
 	Origin func(context.Context) (Origin, error)
 	List   func(context.Context) (*List, error)
@@ -43,6 +51,9 @@ type Config struct {
 type Scheduler struct {
 	cfg                    Config
 	rescheduled, withdrawn chan struct{}
+	checked                map[Folder]bool // for a rollback; only keepList uses it
+	counted                versionCount    // only takeTurns uses it
+	recount                atomic.Bool
 
 	mu                 sync.Mutex
 	schedule           Schedule
@@ -52,7 +63,7 @@ type Scheduler struct {
 
 // NewScheduler makes one that has nothing to do yet.
 func NewScheduler(cfg Config) *Scheduler {
-	return &Scheduler{cfg: cfg, rescheduled: make(chan struct{}, 1), withdrawn: make(chan struct{}, 1)}
+	return &Scheduler{cfg: cfg, rescheduled: make(chan struct{}, 1), withdrawn: make(chan struct{}, 1), checked: map[Folder]bool{}}
 }
 
 func (s *Scheduler) locked(f func()) {
@@ -79,13 +90,17 @@ func (s *Scheduler) current() (schedule Schedule) {
 }
 
 // Withdrawn says that the list may have changed. It does not block.
-func (s *Scheduler) Withdrawn() { wait.Signal(s.withdrawn) }
+func (s *Scheduler) Withdrawn() {
+	s.recount.Store(true)
+	wait.Signal(s.withdrawn)
+}
 
 // Status returns what the node says.
 func (s *Scheduler) Status() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	status := s.status
+	status.Conflict = errors.Is(s.errList, errOtherRegion) || errors.Is(s.errList, errRolledBack)
 	switch err := cmp.Or(s.errBackup, s.errList); {
 	case !status.Busy.IsZero() && !within(stalledAfter, status.Busy, s.cfg.Now()):
 		status.Error = s.schedule.To + " does not answer"
@@ -138,7 +153,10 @@ func (s *Scheduler) writeList(ctx context.Context) time.Duration {
 	if err != nil { // the node says why it does not serve
 		return time.Second
 	}
-	err = to.putList(list, s.cfg.Node, s.cfg.Ring)
+	err = s.checkRollback(ctx, to, list.Origin)
+	if err == nil {
+		err = cmp.Or(to.putList(list, s.cfg.Node, s.cfg.Ring), to.pendingRollback(list.Region))
+	}
 	if s.report(ctx, &s.errList, "the list of destroyed keys is not written", err); err != nil {
 		return retryAfter
 	}
@@ -162,11 +180,38 @@ func (s *Scheduler) takeTurns(ctx context.Context) {
 			seen = schedule.To
 			s.recall(ctx, Folder(seen), origin)
 		}
+		s.countUnbacked()
 		if s.claim(ctx) {
 			s.report(ctx, &s.errBackup, "a scheduled backup has failed", s.make(ctx, schedule, origin.Region))
 		}
+		s.countUnbacked()
 		s.locked(func() { s.status.Busy = time.Time{} })
 	}
+}
+
+// versionCount is what the number of versions without a backup depends on.
+type versionCount struct {
+	newest   Made
+	versions uint64
+}
+
+// countUnbacked updates Status.Unbacked. It looks at every version, so it does that only after a change.
+func (s *Scheduler) countUnbacked() {
+	newest := s.Status().Newest
+	unbacked, err := store.FromView(s.cfg.State(), func(v *store.View) (int, error) {
+		now := versionCount{newest, v.Totals().Versions}
+		if !s.recount.Swap(false) && now == s.counted {
+			return s.Status().Unbacked, nil
+		}
+		s.counted = now
+		return newest.Lacks(v)
+	})
+	if err != nil {
+		s.recount.Store(true)
+		s.cfg.Logger.Warn("the key versions without a backup are not counted", "error", err)
+		return
+	}
+	s.locked(func() { s.status.Unbacked = unbacked })
 }
 
 func (s *Scheduler) getOn() { s.locked(func() { s.status.Busy = s.cfg.Now() }) }

@@ -24,6 +24,7 @@ type Sequel struct {
 	lists       int
 	waiting     map[deletion]int // in so many of them
 	standings   []standings      // of those that tell of users
+	inventory   Inventory        // of the newest
 }
 
 // deletion is a key, and when that was scheduled.
@@ -52,12 +53,20 @@ func (f *Lists) After(state Origin, ring keys.Ring) (s Sequel, err error) {
 	return s, Named(f.name, err)
 }
 
+// AheadOf reports whether the region has written one of the lists at a later state than this one.
+func (f *Lists) AheadOf(state Origin, ring keys.Ring) bool {
+	return slices.ContainsFunc(f.all, func(l *List) bool {
+		return l.ClusterID == state.ClusterID && state.Before(l.Origin) && authentic(ring, l.binding("list"), l.fingerprint, l.sum()) == nil
+	})
+}
+
 func (s *Sequel) add(l *List, state Origin) {
 	if s.Index, s.Members = max(s.Index, l.Index), append(s.Members, l.Members...); l.DataEpoch == state.DataEpoch {
 		s.Known = l.Time
 	} else {
 		s.Restored = l.Began
 	}
+	s.inventory = l.Inventory
 	if l.Users != nil {
 		s.standings = append(s.standings, standingsOf(l, state))
 	}

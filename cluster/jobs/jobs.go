@@ -26,6 +26,7 @@ const Batch = 64
 type Config struct {
 	Region      string
 	KeyVersions int           // that the region may have; 0: no bound
+	KeyLimit    int           // keys that the region may have; 0: no bound
 	Hold        time.Duration // of a write: whoever began something has given up after that
 	BootTime    func() time.Duration
 	Logger      *slog.Logger

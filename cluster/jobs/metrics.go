@@ -16,7 +16,7 @@ func NewMetrics(to prometheus.Registerer) *Metrics {
 	with := promauto.With(to)
 	return &Metrics{
 		rotationsHeld: with.NewGauge(prometheus.GaugeOpts{Name: "meridian_cluster_rotations_held",
-			Help: "1 on a leader that does not rotate keys that are due, because the region has as many key versions as limits.key_versions lets it have."}),
+			Help: "1 on a leader that does not rotate keys that are due, because the versions that limits.key_versions has left are kept for new keys."}),
 		versionsWaiting: with.NewGauge(prometheus.GaugeOpts{Name: "meridian_cluster_versions_waiting",
 			Help: "Key versions that wait to become primary, as the leader last saw them; 0 elsewhere."}),
 		badVersions: with.NewCounter(prometheus.CounterOpts{Name: "meridian_cluster_bad_versions_total",

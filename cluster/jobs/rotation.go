@@ -50,7 +50,7 @@ func (j *Jobs) holdBack(on bool) {
 	j.Metrics.hold(on)
 	switch {
 	case on && !j.held:
-		j.Logger.Error("keys that are due are not rotated: the region has as many key versions as limits.key_versions lets it have", "limit", j.KeyVersions)
+		j.Logger.Error("keys that are due are not rotated: the key versions that limits.key_versions has left are kept for new keys", "limit", j.KeyVersions)
 	case !on && j.held:
 		j.Logger.Info("there is room for key versions again: keys that are due are rotated")
 	}
@@ -79,7 +79,7 @@ func (j *Jobs) dueRotations(now time.Time) (due dueKeys, err error) {
 	}
 	room := Batch
 	if j.KeyVersions > 0 {
-		room = max(0, j.KeyVersions-int(v.Totals().Versions))
+		room = max(0, keys.RotationLimit(j.KeyVersions, j.KeyLimit, v.Totals())-int(v.Totals().Versions))
 	}
 	for _, id := range ids {
 		k, err := v.Key(id)

@@ -46,3 +46,10 @@ func SwitchPrimary(place crypto.Binding) *storepb.Command {
 		KeyId: place.KeyID[:], VersionId: place.VersionID[:],
 	}}}
 }
+
+// RotationLimit returns how many key versions a region may have after a rotation. It leaves one version for each key
+// that can still be created, but at most a fifth of all. A limit of 0 means none.
+func RotationLimit(versionLimit, keyLimit int, now store.Totals) int {
+	creatable := max(0, keyLimit-int(now.Keys))
+	return versionLimit - min(creatable, versionLimit/5)
+}

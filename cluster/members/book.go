@@ -15,6 +15,7 @@ import (
 
 	"meridian/cluster/lease"
 	"meridian/cluster/raftlog"
+	"meridian/cluster/wait"
 	"meridian/store/storepb"
 )
 
@@ -40,6 +41,7 @@ type Book struct {
 	inState atomic.Pointer[appliedSince]
 	page    atomic.Pointer[page]
 	writing sync.Mutex
+	changed chan struct{}
 }
 
 // appliedSince is a configuration that the state machine has applied, and since when this process knows that.
@@ -59,9 +61,20 @@ func OpenBook(values raftlog.Values, first []Member, boot func() lease.Instant) 
 	if p.Index == 0 && len(first) > 0 {
 		p.Members = first
 	}
-	b := &Book{Gone: func(string) {}, Barred: func(string) {}, boot: boot, values: values}
+	b := &Book{Gone: func(string) {}, Barred: func(string) {}, boot: boot, values: values, changed: make(chan struct{}, 1)}
 	b.inState.Store(&appliedSince{since: boot()})
 	b.page.Store(p.clone())
+	return b, nil
+}
+
+// ReadBook makes a Book of what [Book.Tell] returned. It is only for looking members up.
+func ReadBook(told []byte) (*Book, error) {
+	p := new(page)
+	if err := json.Unmarshal(told, p); err != nil {
+		return nil, err
+	}
+	b := new(Book)
+	b.page.Store(p)
 	return b, nil
 }
 
@@ -78,6 +91,7 @@ func (b *Book) change(edit func(*page)) error {
 		return err
 	}
 	b.page.Store(p)
+	wait.Signal(b.changed)
 	for _, id := range p.Removed[len(old.Removed):] {
 		b.Barred(id)
 	}
@@ -116,6 +130,9 @@ func (b *Book) announce(id, address string, start uint64) error {
 		}
 	})
 }
+
+// Changed is signalled after a change. It has one receiver.
+func (b *Book) Changed() <-chan struct{} { return b.changed }
 
 // Tell returns the Book for another node, which gives it to Merge.
 func (b *Book) Tell() []byte { return b.page.Load().text() }

@@ -25,6 +25,9 @@ func hintedKey(blob []byte) (id string, ok bool) {
 // foreign is of for a blob without a header. Where both sides are Meridian it is none.
 func (r *routes) foreign(ctx context.Context, row *rowfile.Row) (route, *rowfile.RowError, error) {
 	refused := rowfile.FaultOf(rowfile.FaultNoBlob, "it is no ciphertext blob of Meridian")
+	if crypto.IsBase64OfBlob(row.Blob) {
+		return route{}, rowfile.FaultOf(rowfile.FaultNoBlob, "it is a ciphertext that is Base64-encoded twice: decode it once"), nil
+	}
 	if r.headersOnly || r.from.own && r.to.own {
 		return route{}, refused, nil
 	}

@@ -15,7 +15,9 @@ import (
 )
 
 // StaysAway ends the refusal of a data folder that must not speak for its node.
-const StaysAway = "this node stays away and the others go on while they are a majority; to bring this host back under a new id: meridian join TOKEN --rejoin, with a token of `meridian cluster token` on another node"
+const StaysAway = "this node stays away and the others go on while they are a majority; to bring this host back under a new id: meridian join TOKEN --rejoin, " +
+	"with a token of `meridian cluster token` on another node. If the region has no other node: meridian recover --without-log, " +
+	"or meridian backup restore if state.db is lost too"
 
 // ErrStorage marks an error of storage: never an answer, always the end of the
 // process.

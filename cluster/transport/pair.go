@@ -8,12 +8,13 @@ import (
 	"strings"
 
 	"meridian/store/bounded"
+	"meridian/store/textfile"
 )
 
 // LoadPair reads a certificate and its key, and says what to do about files that other servers take.
 func LoadPair(certFile, keyFile string) (tls.Certificate, error) {
-	chain, certErr := bounded.ReadFile(certFile, bounded.Settings)
-	key, keyErr := bounded.ReadFile(keyFile, bounded.Settings)
+	chain, certErr := textfile.ReadFile(certFile, bounded.Settings)
+	key, keyErr := textfile.ReadFile(keyFile, bounded.Settings)
 	defer clear(key)
 	if err := cmp.Or(certErr, keyErr); err != nil {
 		return tls.Certificate{}, err

@@ -21,8 +21,8 @@ const modulePath = "meridian"
 // codeFolders are the only top-level folders that may hold Go files.
 var codeFolders = []string{"cmd", "crypto", "store", "cluster", "deploy"}
 
-// forAll is the layer that every other may import.
-const forAll = "store/bounded"
+// forAll are the layers that every other may import.
+var forAll = []string{"store/bounded", "store/textfile", "store/typo"}
 
 // layer is a folder with everything below it that is no layer of its own.
 type layer struct {
@@ -48,7 +48,7 @@ var layers = []layer{
 		"cluster/api/batch", "cluster/api/client", "cluster/migrate", "cluster/migrate/rowfile", "cluster", "cluster/authority", "cluster/join", "store", "crypto", "crypto/seal"}},
 	{folder: "cmd/meridian/keys", imports: []string{"cmd/meridian/cli", "cmd/meridian/clitest", "cluster/api/actions", "cluster/api/wire", "cluster/api/client", "store/policy", "crypto"}},
 	{folder: "cmd/meridian/users", imports: []string{"cmd/meridian/cli", "cluster/api/actions", "cluster/api/batch", "cluster/api/client", "cluster/access", "store/policy"}},
-	{folder: "cmd/meridian/region", imports: []string{"cluster/backup", "cluster/authority", "cluster/transport", "cluster/wait", "cmd/meridian/cli", "cluster/api/actions", "cluster/api/wire", "cluster/api/client", "cluster"}},
+	{folder: "cmd/meridian/region", imports: []string{"cluster/backup", "cluster/authority", "cluster/transport", "cluster/wait", "cmd/meridian/cli", "cmd/meridian/config", "cluster/members", "cluster/api/actions", "cluster/api/wire", "cluster/api/client", "cluster"}},
 	{folder: "cmd/meridian/move", imports: []string{"cmd/meridian/cli", "cmd/meridian/config", "cluster/api/client",
 		"cluster/migrate", "cluster/migrate/rowfile", "cluster/migrate/folder", "cluster/migrate/program", "cluster/migrate/table", "crypto"}},
 	{folder: "cmd/meridian/serve", imports: []string{"cluster/audit", "cluster/audit/trail", "cluster/backup", "cluster/authority", "cluster/join",
@@ -57,7 +57,7 @@ var layers = []layer{
 	{folder: "cmd/meridian/dev", imports: []string{"cmd/meridian/cli", "cmd/meridian/devregion", "cluster/api/batch", "cluster/api/client", "cluster/migrate", "cluster/migrate/rowfile", "crypto"}},
 	{folder: "cmd/meridian/load", imports: []string{
 		"cmd/meridian/cli", "cmd/meridian/bench", "cmd/meridian/config", "cmd/meridian/devregion", "cluster/api", "cluster/api/actions", "cluster/api/client", "crypto"}},
-	{folder: "cmd/meridian/cli", imports: []string{"store/policy", "cluster/backup", "crypto/seal", "cmd/meridian/clitest", "cmd/meridian/config", "cmd/meridian/devregion", "cluster/api/client", "cluster", "crypto"}},
+	{folder: "cmd/meridian/cli", imports: []string{"cluster/api/actions", "store/policy", "cluster/backup", "crypto/seal", "cmd/meridian/clitest", "cmd/meridian/config", "cmd/meridian/devregion", "cluster/api/client", "cluster", "crypto"}},
 	{folder: "cmd/meridian/clitest"},
 	{folder: "cmd/meridian/auditing", imports: []string{"cmd/meridian/cli", "cluster/api/actions", "cluster/api/client", "cluster/audit", "cluster/audit/trail", "cluster/audit/verify", "store/durable"}},
 	{folder: "cmd/meridian/setup", imports: []string{"cluster/backup", "cluster/disk", "cluster/roster", "cmd/meridian/cli", "cmd/meridian/config", "deploy/systemd",
@@ -113,7 +113,9 @@ var layers = []layer{
 	{folder: "cluster/faults", imports: []string{"cluster/audit/trail", "cluster/audit/verify", "cluster/mutant", "cluster/api/client", "cluster",
 		"cluster/migrate", "cluster/migrate/rowfile", "cluster/migrate/folder", "cluster/transport", "store", "crypto", "crypto/seal"}}, // tests only
 	{folder: "store/durable"}, // whoever keeps files may use it
-	{folder: forAll},
+	{folder: "store/bounded"},
+	{folder: "store/textfile"},
+	{folder: "store/typo"},
 	{folder: "store/policy", imports: []string{"crypto"}},
 	{folder: "store", imports: []string{"store/policy", "crypto", "store/durable"}, never: []string{"net", "github.com/hashicorp", "google.golang.org/grpc"}},
 	{folder: "crypto/seal", imports: []string{"crypto", "store/durable"}},
@@ -209,7 +211,7 @@ func importFault(own layer, imported string) string {
 	switch {
 	case !ok:
 		return fmt.Sprintf("imports %s, which is in no layer", imported)
-	case target.folder == own.folder || target.folder == forAll || slices.Contains(own.imports, target.folder):
+	case target.folder == own.folder || slices.Contains(forAll, target.folder) || slices.Contains(own.imports, target.folder):
 		return ""
 	}
 	return fmt.Sprintf("%s may not import %s: imports run from cmd inwards to crypto", own.folder, imported)

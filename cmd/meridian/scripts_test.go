@@ -44,6 +44,10 @@ func TestScripts(t *testing.T) {
 			"authority": func(ts *testscript.TestScript, _ bool, args []string) {
 				ts.Check(os.WriteFile(ts.MkAbs(args[0]), newAuthority(t), 0o600))
 			},
+			"textinputs": tryTextInputs,
+			"setenv": func(ts *testscript.TestScript, _ bool, args []string) { // NAME, from the last output
+				ts.Setenv(args[0], strings.TrimSpace(ts.ReadFile("stdout")))
+			},
 			"lapse":  lapse,
 			"gone":   gone,
 			"signed": signedBy,

@@ -15,7 +15,9 @@ import (
 	"strings"
 
 	"meridian/crypto"
+	"meridian/store/bounded"
 	"meridian/store/durable"
+	"meridian/store/textfile"
 )
 
 // The file of a root key is text of three lines, and any number of comments, which start with #:
@@ -170,16 +172,15 @@ func readFile(path string) (crypto.Secret, error) {
 
 // readKey reads the key from the content of a file.
 func readKey(path string, f io.Reader) (crypto.Secret, error) {
-	text := make(crypto.Secret, maxKeyFileBytes+1)
-	defer text.Wipe()
-	n, err := io.ReadFull(f, text)
-	if err == nil {
+	text, err := textfile.Read(f, "it", maxKeyFileBytes)
+	defer clear(text)
+	if errors.Is(err, bounded.ErrTooLong) {
 		return nil, &FileError{Path: path, Problem: fmt.Sprintf("longer than %d bytes: not a root key file", maxKeyFileBytes)}
 	}
-	if !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
+	if err != nil {
 		return nil, &FileError{Path: path, Problem: "cannot be read", Err: err}
 	}
-	key, problem, fix := parseKeyFile(text[:n])
+	key, problem, fix := parseKeyFile(text)
 	if problem != "" {
 		return nil, &FileError{Path: path, Problem: problem, Fix: fix}
 	}

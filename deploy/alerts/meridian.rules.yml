@@ -205,7 +205,7 @@ groups:
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "{{ $labels.job }} has as many key versions as it may: keys that are due are not rotated"
+          summary: "{{ $labels.job }} is running out of key versions: keys that are due are not rotated"
           runbook_url: docs/runbooks/rotations-held.md
       - alert: MeridianBadKeyVersion
         expr: increase(meridian_cluster_bad_versions_total[1h]) > 0
@@ -265,3 +265,24 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} removes uses from its audit trail for want of room"
           runbook_url: docs/runbooks/audit-trail.md
+
+      - alert: MeridianAuditHistoryShort
+        expr: meridian_audit_oldest_record_age_seconds{file="uses"} < 86400 and increase(meridian_audit_evicted_files_total{file="uses"}[1h]) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} evicts audit records that are less than a day old"
+          runbook_url: docs/runbooks/audit-trail.md
+
+      - alert: MeridianAuditFileLost
+        expr: sum by (job, instance) (increase(meridian_audit_lost_files_total[1h])) > 0
+        labels: { severity: page }
+        annotations:
+          summary: "Another program removed or replaced an open audit file of {{ $labels.instance }}"
+          runbook_url: docs/runbooks/audit-trail.md
+
+      - alert: MeridianKeyVersionsHigh
+        expr: max by (job) (meridian_cluster_key_versions) >= 0.8 * min by (job) (meridian_cluster_key_versions_limit > 0)
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.job }} uses 80 % or more of limits.key_versions: rotation stops before the limit"
+          runbook_url: docs/runbooks/rotations-held.md

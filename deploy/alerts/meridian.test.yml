@@ -199,7 +199,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: ticket, job: meridian-a, instance: n1 }
             exp_annotations:
-              summary: "meridian-a has as many key versions as it may: keys that are due are not rotated"
+              summary: "meridian-a is running out of key versions: keys that are due are not rotated"
               runbook_url: docs/runbooks/rotations-held.md
       - { alertname: MeridianBadKeyVersion, eval_time: 10m, exp_alerts: [] }
       - alertname: MeridianBadKeyVersion
@@ -627,3 +627,45 @@ tests:
             exp_annotations:
               summary: "n2 removes uses from its audit trail for want of room"
               runbook_url: docs/runbooks/audit-trail.md
+
+  # Young audit records are a problem only on a node that evicts; n2 is new, and n3 keeps two days.
+  - interval: 1m
+    input_series:
+      - { series: 'meridian_audit_oldest_record_age_seconds{job="meridian-a", instance="n1", file="uses"}', values: "3600x5" }
+      - { series: 'meridian_audit_evicted_files_total{job="meridian-a", instance="n1", file="uses"}', values: "0+1x5" }
+      - { series: 'meridian_audit_oldest_record_age_seconds{job="meridian-a", instance="n2", file="uses"}', values: "3600x5" }
+      - { series: 'meridian_audit_evicted_files_total{job="meridian-a", instance="n2", file="uses"}', values: "0x5" }
+      - { series: 'meridian_audit_oldest_record_age_seconds{job="meridian-a", instance="n3", file="uses"}', values: "172800x5" }
+      - { series: 'meridian_audit_evicted_files_total{job="meridian-a", instance="n3", file="uses"}', values: "0+1x5" }
+      - { series: 'meridian_audit_lost_files_total{job="meridian-a", instance="n2", file="uses"}', values: "0x2 1x3" }
+    alert_rule_test:
+      - alertname: MeridianAuditHistoryShort
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian-a, instance: n1, file: uses }
+            exp_annotations:
+              summary: "n1 evicts audit records that are less than a day old"
+              runbook_url: docs/runbooks/audit-trail.md
+      - { alertname: MeridianAuditFileLost, eval_time: 2m, exp_alerts: [] }
+      - alertname: MeridianAuditFileLost
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { severity: page, job: meridian-a, instance: n2 }
+            exp_annotations:
+              summary: "Another program removed or replaced an open audit file of n2"
+              runbook_url: docs/runbooks/audit-trail.md
+
+  # The key versions reach 80 % of their limit.
+  - interval: 1m
+    input_series:
+      - { series: 'meridian_cluster_key_versions{job="meridian-a", instance="n1"}', values: "39999x2 40000x3" }
+      - { series: 'meridian_cluster_key_versions_limit{job="meridian-a", instance="n1"}', values: "50000x5" }
+    alert_rule_test:
+      - { alertname: MeridianKeyVersionsHigh, eval_time: 2m, exp_alerts: [] }
+      - alertname: MeridianKeyVersionsHigh
+        eval_time: 4m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: meridian-a }
+            exp_annotations:
+              summary: "meridian-a uses 80 % or more of limits.key_versions: rotation stops before the limit"
+              runbook_url: docs/runbooks/rotations-held.md

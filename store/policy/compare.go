@@ -1,7 +1,6 @@
 package policy
 
 import (
-	"hash/maphash"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,46 +12,18 @@ const (
 	Never  = "never"
 )
 
-// Bearing are the statements that bear on one user and one resource with its tags, whatever else a request may have.
+// Bearing are the statements that apply to one user and one resource with its tags, whatever else a request may have.
 type Bearing []*Statement
-
-// Of replaces b by those for the user, resource and tags of r. The key's policy may be nil.
-func (b *Bearing) Of(r *Request, own []*Policy, key *Policy) {
-	*b = (*b)[:0]
-	for _, p := range own {
-		b.add(r, p)
-	}
-	if key != nil {
-		b.add(r, key)
-	}
-}
-
-func (b *Bearing) add(r *Request, p *Policy) {
-	wrongTag := func(c Condition) bool { return c.source == KeyTag && !c.Holds(r) }
-	for i := range p.Statements {
-		if s := &p.Statements[i]; s.isFor(r.User) && s.resources.match(r.Resource) && !slices.ContainsFunc(s.Conditions, wrongTag) {
-			*b = append(*b, s)
-		}
-	}
-}
-
-var seed = maphash.MakeSeed()
-
-// Sum is the same for the same statements, within one process.
-func (b Bearing) Sum() uint64 {
-	var h maphash.Hash
-	h.SetSeed(seed)
-	for _, s := range b {
-		h.WriteString(s.Text)
-	}
-	return h.Sum64()
-}
 
 // When says when an action is allowed: Always, Never, or conditions in words.
 func (b Bearing) When(action string) string {
 	var allows, denies []string
+	needsDecrypt := (action == ActionReEncryptFrom || action == ActionExportDataKey) &&
+		slices.ContainsFunc(b, func(s *Statement) bool { return !s.Deny && s.actions.match(ActionDecrypt) })
 	for _, s := range b {
 		switch {
+		case s.Deny && needsDecrypt && s.actions.match(ActionDecrypt): // see Request.DecryptAction
+			denies = append(denies, s.openConditions())
 		case !s.actions.match(action):
 		case s.Deny:
 			denies = append(denies, s.openConditions())
@@ -120,7 +91,7 @@ func Compare(before, after Bearing, actions []string) (all []Difference) {
 func (p *Policy) Resources() (all []string) {
 	for _, s := range p.Statements {
 		for _, r := range s.resources.any {
-			all = append(all, r.head+r.rest+r.tail)
+			all = append(all, r.String())
 		}
 	}
 	return all

@@ -3,6 +3,7 @@ package policy
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -11,23 +12,41 @@ import (
 	"unsafe"
 )
 
-// The keys of conditions. The last two go on with a name.
+// The condition keys. KeyTag and KeyContext are prefixes, which a name follows.
 const (
-	KeySource  = "acs:SourceIp"
-	KeyTime    = "acs:CurrentTime"
-	KeySecure  = "acs:SecureTransport"
-	KeyTag     = "kms:tag/"
-	KeyContext = "kms:EncryptionContext:"
+	KeySource      = "acs:SourceIp"
+	KeyTime        = "acs:CurrentTime"
+	KeySecure      = "acs:SecureTransport"
+	KeyMFA         = "acs:MFAPresent" // always false
+	KeyVPC         = "acs:SourceVpc"  // always absent
+	KeyContextKeys = "kms:EncryptionContextKeys"
+	KeyTag         = "kms:tag/"
+	KeyContext     = "kms:EncryptionContext:"
 )
 
-// Condition holds if the request's value of Key fits any of Values; with a Not operator, if it fits none or there is none.
+// quantifier is the prefix of an operator that compares a set of request values.
+type quantifier string
+
+const (
+	forAllValues quantifier = "ForAllValues:" // holds for the empty set
+	forAnyValue  quantifier = "ForAnyValue:"  // does not hold for the empty set
+)
+
+// Condition holds if the request's value of Key matches any of Values. With a Not operator, it holds if the value
+// matches none of them or is absent.
 type Condition struct {
 	Operator, Key string
 	Values        []string
 
 	operator
+	quantifier   quantifier
 	source, name string // one of the keys above, and what follows it
 	fits         []func(value) bool
+
+	// unsupported says why the condition cannot be evaluated. [Catalog.Validate] accepts that only in a statement for
+	// another service. Should a request reach it anyway, it fails closed: it holds in a Deny and not in an Allow.
+	unsupported error
+	inDeny      bool
 }
 
 // value is one of a request, or of a condition, in the field of its kind.
@@ -142,44 +161,106 @@ func within(k kind, written string) (func(value) bool, bool) {
 	return func(v value) bool { return network.Contains(v.address.Unmap().WithZone("")) }, err == nil && !network.Addr().Is4In6()
 }
 
-// keyKinds are of the keys without a name. Tags and contexts are read as what the operator takes.
-var keyKinds = map[string]kind{KeySource: address, KeyTime: date, KeySecure: boolean}
+// keyKinds are the types of the fixed keys. A tag or a context value is parsed as the type that the operator takes.
+var keyKinds = map[string]kind{
+	KeySource:      address,
+	KeyTime:        date,
+	KeySecure:      boolean,
+	KeyMFA:         boolean,
+	KeyVPC:         text,
+	KeyContextKeys: text,
+}
 
-func newCondition(op, key string, values []string) (Condition, error) {
-	c := Condition{Operator: op, Key: key, Values: values, operator: operators[op], source: key}
-	for _, prefix := range []string{KeyTag, KeyContext} {
-		if name, ok := strings.CutPrefix(key, prefix); ok {
-			c.source, c.name = prefix, name
+func newCondition(op, key string, values []string, inDeny bool) Condition {
+	c := Condition{Operator: op, Key: key, Values: values, source: key, inDeny: inDeny}
+	for _, prefix := range []quantifier{forAllValues, forAnyValue} {
+		if strings.HasPrefix(op, string(prefix)) {
+			c.quantifier = prefix
 		}
 	}
-	switch has, known := keyKinds[key]; {
-	case c.compile == nil:
-		return c, fmt.Errorf("there is no operator %.64q", op)
-	case !known && c.name == "":
-		return c, fmt.Errorf("there is no condition key %.64q; there are %s, %s, %s, %sKEY and %sNAME", key, KeySource, KeyTime, KeySecure, KeyTag, KeyContext)
-	case known && has != c.kind:
-		return c, fmt.Errorf("%s does not compare %s, which is %s", op, key, has)
+	c.operator = operators[strings.TrimPrefix(op, string(c.quantifier))]
+	for _, prefix := range []string{KeyTag, KeyContext} {
+		if name, ok := strings.CutPrefix(key, prefix); ok {
+			c.source = prefix
+			c.name = name
+		}
 	}
-	for _, written := range values {
+	c.unsupported = c.compileValues()
+	return c
+}
+
+func (c *Condition) compileValues() error {
+	keyKind, fixed := keyKinds[c.Key]
+	switch {
+	case c.compile == nil:
+		return fmt.Errorf("there is no operator %.64q", c.Operator)
+	case !fixed && c.name == "":
+		return fmt.Errorf("there is no condition key %.64q; there are %s, %sKEY and %sNAME",
+			c.Key, strings.Join(slices.Sorted(maps.Keys(keyKinds)), ", "), KeyTag, KeyContext)
+	case fixed && keyKind != c.kind:
+		return fmt.Errorf("%s does not compare %s, which is %s", c.Operator, c.Key, keyKind)
+	}
+	for _, written := range c.Values {
 		fits, ok := c.compile(c.kind, written)
 		if !ok {
-			return c, fmt.Errorf("%s: %.64q is not %s", op, written, c.kind)
+			return fmt.Errorf("%s: %.64q is not %s", c.Operator, written, c.kind)
 		}
 		c.fits = append(c.fits, fits)
 	}
-	return c, nil
+	return nil
 }
 
-// Holds judges the condition.
+// extended reports whether builds before feature level 7 reject the condition.
+func (c *Condition) extended() bool {
+	return c.unsupported != nil || c.quantifier != "" || c.Key == KeyMFA || c.Key == KeyVPC || c.Key == KeyContextKeys
+}
+
+// Holds evaluates the condition.
 func (c *Condition) Holds(r *Request) bool {
-	if v, ok := c.valueOf(r); ok {
-		for _, fits := range c.fits {
-			if fits(v) {
-				return !c.not
-			}
+	switch {
+	case c.unsupported != nil:
+		return c.inDeny
+	case c.source == KeyContextKeys:
+		return c.holdsForContextKeys(r)
+	case c.quantifier != "" && c.isAbsent(r):
+		return c.quantifier == forAllValues
+	}
+	v, ok := c.valueOf(r)
+	return (ok && c.matches(v)) != c.not
+}
+
+func (c *Condition) matches(v value) bool {
+	for _, fits := range c.fits {
+		if fits(v) {
+			return true
 		}
 	}
-	return c.not
+	return false
+}
+
+// holdsForContextKeys tests the names in the encryption context. Without a quantifier, one name has to match, or with
+// a Not operator none.
+func (c *Condition) holdsForContextKeys(r *Request) bool {
+	needAll := c.quantifier == forAllValues || c.quantifier == "" && c.not
+	for name := range r.Context.Encoded() {
+		satisfied := c.matches(value{text: name}) != c.not
+		if satisfied != needAll {
+			return satisfied
+		}
+	}
+	return needAll
+}
+
+func (c *Condition) isAbsent(r *Request) bool {
+	switch c.source {
+	case KeyTag:
+		_, present := r.Tags[c.name]
+		return !present
+	case KeyContext:
+		_, present := r.Context.Value(c.name)
+		return !present
+	}
+	return c.source == KeyVPC
 }
 
 func (c *Condition) valueOf(r *Request) (value, bool) {
@@ -191,6 +272,8 @@ func (c *Condition) valueOf(r *Request) (value, bool) {
 		return value{time: r.Time.Truncate(time.Second)}, true
 	case KeySecure:
 		return value{text: strconv.FormatBool(r.Secure)}, true
+	case KeyMFA:
+		return value{text: "false"}, true
 	case KeyTag:
 		if s, ok := r.Tags[c.name]; ok {
 			return c.kind.read(s)

@@ -14,6 +14,10 @@ type Reason struct {
 
 // Explain is for a request that is not Allowed.
 func Explain(r *Request, own []*Policy, key *Policy) (nearest Reason) {
+	if r.DecryptAction != "" && decryptionTakenAway(r, own, key) {
+		decrypt := r.asDecryption()
+		return Explain(&decrypt, own, key)
+	}
 	if key != nil {
 		own = append(slices.Clip(own), key)
 	}
@@ -21,7 +25,7 @@ func Explain(r *Request, own []*Policy, key *Policy) (nearest Reason) {
 	for _, p := range own {
 		for i := range p.Statements {
 			s := &p.Statements[i]
-			if !s.isFor(r.User) {
+			if !s.appliesTo(r) {
 				continue
 			}
 			mismatch, distance := s.distance(r)

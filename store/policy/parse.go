@@ -17,7 +17,8 @@ const (
 	MaxSearched = 512
 )
 
-// Parse reads a policy for users. Errors are parts of a sentence, for its author.
+// Parse reads a policy for users. Errors are parts of a sentence, for its author. A policy that is not stored yet also
+// has to pass [Catalog.Validate].
 func Parse(name, document string) (*Policy, error) { return parse(name, document, false) }
 
 // ParseKey reads the policy of a key, which is for nobody until Bind.
@@ -128,9 +129,10 @@ func (s *Statement) read(raw json.RawMessage, ofKey bool) (err error) {
 	if s.resources, err = o.patterns("Resource", anyText); err != nil {
 		return err
 	}
-	if s.Conditions, err = conditions(o["Condition"]); err != nil {
+	if s.Conditions, err = conditions(o["Condition"], s.Deny); err != nil {
 		return err
 	}
+	s.computeSum()
 	return checkSid(o["Sid"])
 }
 
@@ -204,7 +206,7 @@ func scalars(raw json.RawMessage) (all []string) {
 	return all
 }
 
-func conditions(raw json.RawMessage) (all []Condition, _ error) {
+func conditions(raw json.RawMessage, inDeny bool) (all []Condition, _ error) {
 	errForm := errors.New(`its Condition must be {"OPERATOR":{"KEY":[VALUE,...]}}`)
 	var byOperator map[string]object
 	if raw != nil && json.Unmarshal(raw, &byOperator) != nil {
@@ -215,13 +217,11 @@ func conditions(raw json.RawMessage) (all []Condition, _ error) {
 			return nil, errForm
 		}
 		for _, key := range slices.Sorted(maps.Keys(byOperator[op])) {
-			c, err := newCondition(op, key, scalars(byOperator[op][key]))
-			if err != nil {
-				return nil, err
-			} else if c.Values == nil {
+			values := scalars(byOperator[op][key])
+			if values == nil {
 				return nil, errForm
 			}
-			all = append(all, c)
+			all = append(all, newCondition(op, key, values, inDeny))
 		}
 	}
 	return all, nil

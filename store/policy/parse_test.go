@@ -89,8 +89,10 @@ func refusals() map[string]string {
 		condition("StringEquals", KeyTag+"a", `null`):             form,
 		condition("StringEquals", KeyTag+"a", `['a',['b']]`):      form,
 		condition("stringequals", KeyTag+"a", `'a'`):              "there is no operator",
-		condition("ForAnyValue:StringEquals", KeyTag+"a", `'a'`):  "there is no operator",
-		condition("Bool", "acs:MFAPresent", `true`):               "there is no condition key",
+		condition("ForAnyValue:StringEquals", KeyTag+"a", `'a'`):  "",
+		condition("ForAnyValue:Nothing", KeyTag+"a", `'a'`):       "there is no operator",
+		condition("Bool", "acs:MFAPresent", `true`):               "",
+		condition("StringEquals", "oss:Prefix", `'a'`):            "there is no condition key",
 		condition("IpAddress", "acs:sourceip", `'10.0.0.1'`):      "there is no condition key",
 		condition("StringEquals", KeyTag, `'a'`):                  "there is no condition key",
 		condition("StringEquals", KeyContext, `'a'`):              "there is no condition key",
@@ -110,7 +112,12 @@ func refusals() map[string]string {
 
 func TestRefusals(t *testing.T) {
 	for text, want := range refusals() {
-		if _, err := Parse("p", text); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		p, err := Parse("p", text)
+		if err == nil {
+			catalog := Catalog{Permissions: []Permission{{Action: ActionDecrypt, Resource: "acs:kms:REGION:ACCOUNT:key/KEYID"}}}
+			err = catalog.Validate(p)
+		}
+		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", text, err, want)
 		}
 	}

@@ -17,6 +17,9 @@ func newPattern(text string, anyCase bool) pattern {
 	return pattern{text[:from], text[from:to], text[to:], anyCase}
 }
 
+// String returns the pattern as it was written.
+func (p pattern) String() string { return p.head + p.rest + p.tail }
+
 func (p *pattern) match(text string) bool {
 	from, to := len(p.head), len(text)-len(p.tail)
 	if to < from || p.rest == "" && to > from {

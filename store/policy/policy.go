@@ -26,28 +26,64 @@ type Statement struct {
 	actions, resources patterns
 	everybody          bool     // whom the policy is judged for
 	users              []string // else their ids
+	deniedNames        []string // a Deny also applies to any later user of the same name
+	sum                uint64   // see computeSum
 }
 
 // Request is what a user wants to do.
 type Request struct {
 	User             string // its id
+	UserName         string
 	Action, Resource string
 	Source           string // address and port
 	Time             time.Time
 	Secure           bool
 	Tags             map[string]string // of the key
 	Context          crypto.Context
+
+	// DecryptAction is set for a request that passes a plaintext on, to another key or region. It is the permission
+	// that decrypts the same ciphertext. If a Deny takes that permission away, it denies this request too.
+	DecryptAction string
 }
 
 // Allowed reports whether a policy of the user or that of the key allows a request, and none denies it. The key's may be nil.
 func Allowed(r *Request, own []*Policy, key *Policy) bool {
-	allowed, denied := key.judge(r)
+	allowed, denied := evaluate(r, own, key)
+	return allowed && !denied && (r.DecryptAction == "" || !decryptionTakenAway(r, own, key))
+}
+
+func evaluate(r *Request, own []*Policy, key *Policy) (allowed, denied bool) {
+	allowed, denied = key.judge(r)
 	for _, p := range own {
 		allows, denies := p.judge(r)
-		allowed, denied = allowed || allows, denied || denies
+		allowed = allowed || allows
+		denied = denied || denies
 	}
-	return allowed && !denied
+	return allowed, denied
 }
+
+// decryptionTakenAway reports whether a Deny overrides an Allow of r.DecryptAction. A user who was never allowed to
+// decrypt, such as a migration client, got its permission to move ciphertexts on purpose, and keeps it.
+func decryptionTakenAway(r *Request, own []*Policy, key *Policy) bool {
+	decrypt := r.asDecryption()
+	allowed, denied := evaluate(&decrypt, own, key)
+	return allowed && denied
+}
+
+func (r *Request) asDecryption() Request {
+	decrypt := *r
+	decrypt.Action = r.DecryptAction
+	decrypt.DecryptAction = ""
+	return decrypt
+}
+
+// The permissions that pass on the plaintext of a ciphertext, and those that decrypt it.
+const (
+	ActionReEncryptFrom     = "kms:ReEncryptFrom"
+	ActionExportDataKey     = "kms:ExportDataKey"
+	ActionDecrypt           = "kms:Decrypt"
+	ActionAsymmetricDecrypt = "kms:AsymmetricDecrypt"
+)
 
 func (p *Policy) judge(r *Request) (allows, denies bool) {
 	if p == nil {
@@ -63,10 +99,14 @@ func (p *Policy) judge(r *Request) (allows, denies bool) {
 
 // Covers reports whether the statement is about the request's user, action and resource, whatever its conditions say.
 func (s *Statement) Covers(r *Request) bool {
-	return s.isFor(r.User) && s.actions.match(r.Action) && s.resources.match(r.Resource)
+	return s.appliesTo(r) && s.actions.match(r.Action) && s.resources.match(r.Resource)
 }
 
 func (s *Statement) isFor(user string) bool { return s.everybody || slices.Contains(s.users, user) }
+
+func (s *Statement) appliesTo(r *Request) bool {
+	return s.isFor(r.User) || slices.Contains(s.deniedNames, r.UserName)
+}
 
 func (s *Statement) unmet(r *Request) *Condition {
 	for i := range s.Conditions {
@@ -80,6 +120,25 @@ func (s *Statement) unmet(r *Request) *Condition {
 // IsFor reports whether a key's policy, which may be nil, allows or denies a user anything.
 func (p *Policy) IsFor(user string) bool {
 	return p != nil && slices.ContainsFunc(p.Statements, func(s Statement) bool { return s.isFor(user) })
+}
+
+// DeniesName reports whether a key's policy, which may be nil, has a Deny for the user of this name.
+func (p *Policy) DeniesName(name string) bool {
+	return p != nil && slices.ContainsFunc(p.Statements, func(s Statement) bool {
+		return slices.Contains(s.deniedNames, name)
+	})
+}
+
+// Extended reports whether the policy has a condition that builds before feature level 7 cannot parse.
+func (p *Policy) Extended() bool {
+	for i := range p.Statements {
+		for j := range p.Statements[i].Conditions {
+			if p.Statements[i].Conditions[j].extended() {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // Offers reports whether a statement allows an action on anything.
@@ -115,6 +174,9 @@ func (p *Policy) Bind(account string, ids map[string]string) (deniedInVain []str
 		s := &p.Statements[i]
 		for _, principal := range s.Principals {
 			name, isUser := strings.CutPrefix(principal, UserARN(account, ""))
+			if s.Deny && ids[name] != "" && isUser {
+				s.deniedNames = append(s.deniedNames, name)
+			}
 			switch {
 			case slices.Contains(whole, principal):
 				s.everybody = s.Deny // every key's default policy allows the account everything

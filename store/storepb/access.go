@@ -1,6 +1,9 @@
 package storepb
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // AccessKey returns the user's of that id, or nil.
 func (u *User) AccessKey(id string) *AccessKey {
@@ -47,4 +50,27 @@ func (p *Principals) IDs() map[string]string {
 		ids[u.Name] = u.Id
 	}
 	return ids
+}
+
+// OriginalID returns the id that the user has in the region where it was created.
+func (u *User) OriginalID() string { return cmp.Or(u.GetFirstId(), u.GetId()) }
+
+// Transferred reports whether another region is known to have a copy of the user.
+func (u *User) Transferred() bool { return u.GetFirstId() != "" || len(u.GetTransfers()) > 0 }
+
+// TransferWith returns the user's record of a region, and adds one if there is none.
+func (u *User) TransferWith(region string) *Transfer {
+	for _, t := range u.Transfers {
+		if t.Region == region {
+			return t
+		}
+	}
+	t := &Transfer{Region: region}
+	u.Transfers = append(u.Transfers, t)
+	return t
+}
+
+// SamePolicy reports whether two attachments are of the same policy.
+func (a *Attachment) SamePolicy(other *Attachment) bool {
+	return a.Name == other.Name && a.System == other.System
 }

@@ -2027,6 +2027,11 @@ type User struct {
 	Revision      uint64 `protobuf:"varint,13,opt,name=revision,proto3" json:"revision,omitempty"`                                // of the last change
 	RightsChanged uint64 `protobuf:"varint,14,opt,name=rights_changed,json=rightsChanged,proto3" json:"rights_changed,omitempty"` // of the last to policies or disabled
 	FirstId       string `protobuf:"bytes,20,opt,name=first_id,json=firstId,proto3" json:"first_id,omitempty"`                    // if it was imported: its id where it was made
+	// The regions that the user was exported to or imported from.
+	Transfers []*Transfer `protobuf:"bytes,21,rep,name=transfers,proto3" json:"transfers,omitempty"`
+	// The policies that were detached from a transferred user here, oldest first.
+	// An import does not attach them again.
+	Detached      []*Attachment `protobuf:"bytes,22,rep,name=detached,proto3" json:"detached,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2166,6 +2171,112 @@ func (x *User) GetFirstId() string {
 	return ""
 }
 
+func (x *User) GetTransfers() []*Transfer {
+	if x != nil {
+		return x.Transfers
+	}
+	return nil
+}
+
+func (x *User) GetDetached() []*Attachment {
+	if x != nil {
+		return x.Detached
+	}
+	return nil
+}
+
+// Transfer is another region that has a copy of a user.
+type Transfer struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Region string                 `protobuf:"bytes,1,opt,name=region,proto3" json:"region,omitempty"`
+	// The user's revision there in the newest export that was imported; 0: none was.
+	ImportedRevision uint64 `protobuf:"varint,2,opt,name=imported_revision,json=importedRevision,proto3" json:"imported_revision,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *Transfer) Reset() {
+	*x = Transfer{}
+	mi := &file_store_storepb_record_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Transfer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Transfer) ProtoMessage() {}
+
+func (x *Transfer) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Transfer.ProtoReflect.Descriptor instead.
+func (*Transfer) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *Transfer) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+func (x *Transfer) GetImportedRevision() uint64 {
+	if x != nil {
+		return x.ImportedRevision
+	}
+	return 0
+}
+
+// DeletedUser is the tombstone of a transferred user, so that no import creates
+// the user again by accident.
+type DeletedUser struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeletedUser) Reset() {
+	*x = DeletedUser{}
+	mi := &file_store_storepb_record_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeletedUser) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeletedUser) ProtoMessage() {}
+
+func (x *DeletedUser) ProtoReflect() protoreflect.Message {
+	mi := &file_store_storepb_record_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeletedUser.ProtoReflect.Descriptor instead.
+func (*DeletedUser) Descriptor() ([]byte, []int) {
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{27}
+}
+
 type AccessKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2183,7 +2294,7 @@ type AccessKey struct {
 
 func (x *AccessKey) Reset() {
 	*x = AccessKey{}
-	mi := &file_store_storepb_record_proto_msgTypes[26]
+	mi := &file_store_storepb_record_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2195,7 +2306,7 @@ func (x *AccessKey) String() string {
 func (*AccessKey) ProtoMessage() {}
 
 func (x *AccessKey) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[26]
+	mi := &file_store_storepb_record_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2208,7 +2319,7 @@ func (x *AccessKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKey.ProtoReflect.Descriptor instead.
 func (*AccessKey) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{26}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *AccessKey) GetId() string {
@@ -2284,7 +2395,7 @@ type AccessKeyOwner struct {
 
 func (x *AccessKeyOwner) Reset() {
 	*x = AccessKeyOwner{}
-	mi := &file_store_storepb_record_proto_msgTypes[27]
+	mi := &file_store_storepb_record_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2296,7 +2407,7 @@ func (x *AccessKeyOwner) String() string {
 func (*AccessKeyOwner) ProtoMessage() {}
 
 func (x *AccessKeyOwner) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[27]
+	mi := &file_store_storepb_record_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2309,7 +2420,7 @@ func (x *AccessKeyOwner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AccessKeyOwner.ProtoReflect.Descriptor instead.
 func (*AccessKeyOwner) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{27}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *AccessKeyOwner) GetUser() string {
@@ -2332,7 +2443,7 @@ type Attachment struct {
 
 func (x *Attachment) Reset() {
 	*x = Attachment{}
-	mi := &file_store_storepb_record_proto_msgTypes[28]
+	mi := &file_store_storepb_record_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2344,7 +2455,7 @@ func (x *Attachment) String() string {
 func (*Attachment) ProtoMessage() {}
 
 func (x *Attachment) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[28]
+	mi := &file_store_storepb_record_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2357,7 +2468,7 @@ func (x *Attachment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Attachment.ProtoReflect.Descriptor instead.
 func (*Attachment) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{28}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Attachment) GetName() string {
@@ -2394,13 +2505,14 @@ type Rates struct {
 	Symmetric     uint32                 `protobuf:"varint,1,opt,name=symmetric,proto3" json:"symmetric,omitempty"`
 	Asymmetric    uint32                 `protobuf:"varint,2,opt,name=asymmetric,proto3" json:"asymmetric,omitempty"`
 	KeyMaking     uint32                 `protobuf:"varint,3,opt,name=key_making,json=keyMaking,proto3" json:"key_making,omitempty"`
+	Writes        uint32                 `protobuf:"varint,4,opt,name=writes,proto3" json:"writes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Rates) Reset() {
 	*x = Rates{}
-	mi := &file_store_storepb_record_proto_msgTypes[29]
+	mi := &file_store_storepb_record_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2412,7 +2524,7 @@ func (x *Rates) String() string {
 func (*Rates) ProtoMessage() {}
 
 func (x *Rates) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[29]
+	mi := &file_store_storepb_record_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2425,7 +2537,7 @@ func (x *Rates) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rates.ProtoReflect.Descriptor instead.
 func (*Rates) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{29}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Rates) GetSymmetric() uint32 {
@@ -2449,6 +2561,13 @@ func (x *Rates) GetKeyMaking() uint32 {
 	return 0
 }
 
+func (x *Rates) GetWrites() uint32 {
+	if x != nil {
+		return x.Writes
+	}
+	return 0
+}
+
 // NamedPolicy is a policy for users.
 type NamedPolicy struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
@@ -2460,13 +2579,15 @@ type NamedPolicy struct {
 	DefaultVersion uint32                 `protobuf:"varint,6,opt,name=default_version,json=defaultVersion,proto3" json:"default_version,omitempty"`
 	LastVersion    uint32                 `protobuf:"varint,7,opt,name=last_version,json=lastVersion,proto3" json:"last_version,omitempty"` // that was ever made
 	Revision       uint64                 `protobuf:"varint,8,opt,name=revision,proto3" json:"revision,omitempty"`                          // the index of the last change, which applying sets
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The policy's revision in the region that it was last imported from.
+	ImportedRevision uint64 `protobuf:"varint,9,opt,name=imported_revision,json=importedRevision,proto3" json:"imported_revision,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *NamedPolicy) Reset() {
 	*x = NamedPolicy{}
-	mi := &file_store_storepb_record_proto_msgTypes[30]
+	mi := &file_store_storepb_record_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2478,7 +2599,7 @@ func (x *NamedPolicy) String() string {
 func (*NamedPolicy) ProtoMessage() {}
 
 func (x *NamedPolicy) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[30]
+	mi := &file_store_storepb_record_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2491,7 +2612,7 @@ func (x *NamedPolicy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NamedPolicy.ProtoReflect.Descriptor instead.
 func (*NamedPolicy) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{30}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *NamedPolicy) GetName() string {
@@ -2550,6 +2671,13 @@ func (x *NamedPolicy) GetRevision() uint64 {
 	return 0
 }
 
+func (x *NamedPolicy) GetImportedRevision() uint64 {
+	if x != nil {
+		return x.ImportedRevision
+	}
+	return 0
+}
+
 type PolicyVersion struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint32                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
@@ -2562,7 +2690,7 @@ type PolicyVersion struct {
 
 func (x *PolicyVersion) Reset() {
 	*x = PolicyVersion{}
-	mi := &file_store_storepb_record_proto_msgTypes[31]
+	mi := &file_store_storepb_record_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2574,7 +2702,7 @@ func (x *PolicyVersion) String() string {
 func (*PolicyVersion) ProtoMessage() {}
 
 func (x *PolicyVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[31]
+	mi := &file_store_storepb_record_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2587,7 +2715,7 @@ func (x *PolicyVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PolicyVersion.ProtoReflect.Descriptor instead.
 func (*PolicyVersion) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{31}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PolicyVersion) GetNumber() uint32 {
@@ -2628,7 +2756,7 @@ type Principals struct {
 
 func (x *Principals) Reset() {
 	*x = Principals{}
-	mi := &file_store_storepb_record_proto_msgTypes[32]
+	mi := &file_store_storepb_record_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2640,7 +2768,7 @@ func (x *Principals) String() string {
 func (*Principals) ProtoMessage() {}
 
 func (x *Principals) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[32]
+	mi := &file_store_storepb_record_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2653,7 +2781,7 @@ func (x *Principals) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Principals.ProtoReflect.Descriptor instead.
 func (*Principals) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{32}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Principals) GetUsers() []*Principal {
@@ -2673,7 +2801,7 @@ type Principal struct {
 
 func (x *Principal) Reset() {
 	*x = Principal{}
-	mi := &file_store_storepb_record_proto_msgTypes[33]
+	mi := &file_store_storepb_record_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2685,7 +2813,7 @@ func (x *Principal) String() string {
 func (*Principal) ProtoMessage() {}
 
 func (x *Principal) ProtoReflect() protoreflect.Message {
-	mi := &file_store_storepb_record_proto_msgTypes[33]
+	mi := &file_store_storepb_record_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2698,7 +2826,7 @@ func (x *Principal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Principal.ProtoReflect.Descriptor instead.
 func (*Principal) Descriptor() ([]byte, []int) {
-	return file_store_storepb_record_proto_rawDescGZIP(), []int{33}
+	return file_store_storepb_record_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Principal) GetName() string {
@@ -2899,7 +3027,7 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12#\n" +
 	"\rtransport_key\x18\x02 \x01(\fR\ftransportKey\x12\x1c\n" +
 	"\tendpoints\x18\x03 \x03(\tR\tendpoints\x12\x0e\n" +
-	"\x02ca\x18\x04 \x01(\tR\x02ca\"\xfb\x03\n" +
+	"\x02ca\x18\x04 \x01(\tR\x02ca\"\xeb\x04\n" +
 	"\x04User\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12!\n" +
@@ -2919,7 +3047,13 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\x05rates\x18\f \x01(\v2\x15.meridian.store.RatesR\x05rates\x12\x1a\n" +
 	"\brevision\x18\r \x01(\x04R\brevision\x12%\n" +
 	"\x0erights_changed\x18\x0e \x01(\x04R\rrightsChanged\x12\x19\n" +
-	"\bfirst_id\x18\x14 \x01(\tR\afirstId\"\x88\x02\n" +
+	"\bfirst_id\x18\x14 \x01(\tR\afirstId\x126\n" +
+	"\ttransfers\x18\x15 \x03(\v2\x18.meridian.store.TransferR\ttransfers\x126\n" +
+	"\bdetached\x18\x16 \x03(\v2\x1a.meridian.store.AttachmentR\bdetached\"O\n" +
+	"\bTransfer\x12\x16\n" +
+	"\x06region\x18\x01 \x01(\tR\x06region\x12+\n" +
+	"\x11imported_revision\x18\x02 \x01(\x04R\x10importedRevision\"\r\n" +
+	"\vDeletedUser\"\x88\x02\n" +
 	"\tAccessKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\awrapped\x18\x02 \x01(\fR\awrapped\x12\x1a\n" +
@@ -2941,14 +3075,15 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\x06system\x18\x02 \x01(\bR\x06system\x12\x1f\n" +
 	"\vattached_ms\x18\x03 \x01(\x03R\n" +
 	"attachedMs\x12#\n" +
-	"\rimported_from\x18\x04 \x01(\tR\fimportedFrom\"d\n" +
+	"\rimported_from\x18\x04 \x01(\tR\fimportedFrom\"|\n" +
 	"\x05Rates\x12\x1c\n" +
 	"\tsymmetric\x18\x01 \x01(\rR\tsymmetric\x12\x1e\n" +
 	"\n" +
 	"asymmetric\x18\x02 \x01(\rR\n" +
 	"asymmetric\x12\x1d\n" +
 	"\n" +
-	"key_making\x18\x03 \x01(\rR\tkeyMaking\"\xa4\x02\n" +
+	"key_making\x18\x03 \x01(\rR\tkeyMaking\x12\x16\n" +
+	"\x06writes\x18\x04 \x01(\rR\x06writes\"\xd1\x02\n" +
 	"\vNamedPolicy\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12 \n" +
 	"\vdescription\x18\x02 \x01(\tR\vdescription\x12\x1d\n" +
@@ -2959,7 +3094,8 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\bversions\x18\x05 \x03(\v2\x1d.meridian.store.PolicyVersionR\bversions\x12'\n" +
 	"\x0fdefault_version\x18\x06 \x01(\rR\x0edefaultVersion\x12!\n" +
 	"\flast_version\x18\a \x01(\rR\vlastVersion\x12\x1a\n" +
-	"\brevision\x18\b \x01(\x04R\brevision\"\x87\x01\n" +
+	"\brevision\x18\b \x01(\x04R\brevision\x12+\n" +
+	"\x11imported_revision\x18\t \x01(\x04R\x10importedRevision\"\x87\x01\n" +
 	"\rPolicyVersion\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x1a\n" +
 	"\bdocument\x18\x02 \x01(\tR\bdocument\x12\x1d\n" +
@@ -2993,7 +3129,7 @@ func file_store_storepb_record_proto_rawDescGZIP() []byte {
 }
 
 var file_store_storepb_record_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_store_storepb_record_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_store_storepb_record_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
 var file_store_storepb_record_proto_goTypes = []any{
 	(KeyState)(0),               // 0: meridian.store.KeyState
 	(Seat_Role)(0),              // 1: meridian.store.Seat.Role
@@ -3023,18 +3159,20 @@ var file_store_storepb_record_proto_goTypes = []any{
 	(*TrustRecord)(nil),         // 25: meridian.store.TrustRecord
 	(*TrustedRegion)(nil),       // 26: meridian.store.TrustedRegion
 	(*User)(nil),                // 27: meridian.store.User
-	(*AccessKey)(nil),           // 28: meridian.store.AccessKey
-	(*AccessKeyOwner)(nil),      // 29: meridian.store.AccessKeyOwner
-	(*Attachment)(nil),          // 30: meridian.store.Attachment
-	(*Rates)(nil),               // 31: meridian.store.Rates
-	(*NamedPolicy)(nil),         // 32: meridian.store.NamedPolicy
-	(*PolicyVersion)(nil),       // 33: meridian.store.PolicyVersion
-	(*Principals)(nil),          // 34: meridian.store.Principals
-	(*Principal)(nil),           // 35: meridian.store.Principal
+	(*Transfer)(nil),            // 28: meridian.store.Transfer
+	(*DeletedUser)(nil),         // 29: meridian.store.DeletedUser
+	(*AccessKey)(nil),           // 30: meridian.store.AccessKey
+	(*AccessKeyOwner)(nil),      // 31: meridian.store.AccessKeyOwner
+	(*Attachment)(nil),          // 32: meridian.store.Attachment
+	(*Rates)(nil),               // 33: meridian.store.Rates
+	(*NamedPolicy)(nil),         // 34: meridian.store.NamedPolicy
+	(*PolicyVersion)(nil),       // 35: meridian.store.PolicyVersion
+	(*Principals)(nil),          // 36: meridian.store.Principals
+	(*Principal)(nil),           // 37: meridian.store.Principal
 }
 var file_store_storepb_record_proto_depIdxs = []int32{
 	0,  // 0: meridian.store.KeyRecord.state:type_name -> meridian.store.KeyState
-	34, // 1: meridian.store.PolicyRecord.principals:type_name -> meridian.store.Principals
+	36, // 1: meridian.store.PolicyRecord.principals:type_name -> meridian.store.Principals
 	10, // 2: meridian.store.RegionRecord.keyrings:type_name -> meridian.store.WrappedKeyring
 	13, // 3: meridian.store.TransportKeysRecord.keys:type_name -> meridian.store.TransportKeyRecord
 	16, // 4: meridian.store.Roster.seats:type_name -> meridian.store.Seat
@@ -3044,16 +3182,18 @@ var file_store_storepb_record_proto_depIdxs = []int32{
 	1,  // 8: meridian.store.Seat.role:type_name -> meridian.store.Seat.Role
 	18, // 9: meridian.store.JoinToken.used:type_name -> meridian.store.TokenUse
 	26, // 10: meridian.store.TrustRecord.regions:type_name -> meridian.store.TrustedRegion
-	28, // 11: meridian.store.User.access_keys:type_name -> meridian.store.AccessKey
-	30, // 12: meridian.store.User.policies:type_name -> meridian.store.Attachment
-	31, // 13: meridian.store.User.rates:type_name -> meridian.store.Rates
-	33, // 14: meridian.store.NamedPolicy.versions:type_name -> meridian.store.PolicyVersion
-	35, // 15: meridian.store.Principals.users:type_name -> meridian.store.Principal
-	16, // [16:16] is the sub-list for method output_type
-	16, // [16:16] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	30, // 11: meridian.store.User.access_keys:type_name -> meridian.store.AccessKey
+	32, // 12: meridian.store.User.policies:type_name -> meridian.store.Attachment
+	33, // 13: meridian.store.User.rates:type_name -> meridian.store.Rates
+	28, // 14: meridian.store.User.transfers:type_name -> meridian.store.Transfer
+	32, // 15: meridian.store.User.detached:type_name -> meridian.store.Attachment
+	35, // 16: meridian.store.NamedPolicy.versions:type_name -> meridian.store.PolicyVersion
+	37, // 17: meridian.store.Principals.users:type_name -> meridian.store.Principal
+	18, // [18:18] is the sub-list for method output_type
+	18, // [18:18] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_record_proto_init() }
@@ -3067,7 +3207,7 @@ func file_store_storepb_record_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_store_storepb_record_proto_rawDesc), len(file_store_storepb_record_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   34,
+			NumMessages:   36,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

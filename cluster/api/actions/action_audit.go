@@ -1,10 +1,14 @@
 package actions
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/google/uuid"
 
 	"meridian/cluster"
 	"meridian/cluster/api/wire"
@@ -45,6 +49,7 @@ func handleSearchAuditTrail(ctx context.Context, c *Call) error {
 			return wire.NewError(wire.CodeForbiddenResourceNotFound, "member", quoted(q.Node))
 		} else if err == nil {
 			c.answerLines(page, key)
+			c.answerCaveats(ctx, q.After.Since)
 		}
 		return err
 	})
@@ -78,29 +83,62 @@ func (c *Call) moment(param string) (time.Time, error) {
 
 // searchFilter has digests in place of the values of a context, which go no further.
 func (c *Call) searchFilter(r *audit.Recorder, f *audit.Filter) error {
-	f.Outcome, f.Requests = c.value("Outcome"), isTrue(c.value("OnlyRequests"))
-	f.Want(audit.Member("request", strings.ToLower(c.value("Request"))))
-	f.Want(audit.Member("action", c.value("ActionName")))
-	f.Want(audit.Member("Digest", strings.ToLower(c.value("ReportDigest"))))
-	if who, account := c.value("Who"), c.service.cfg.Account; who == "root" {
-		f.Want(audit.Member("who", policy.RootARN(account)))
-	} else if who == cluster.Principal {
-		f.Want(audit.Member("who", who))
-	} else if who != "" {
-		f.Want(audit.Member("who", who), audit.Member("who", policy.UserARN(account, who)), audit.Member("access_key", who))
+	names, err := AuditActions(c.value("ActionName"))
+	if err != nil {
+		return wire.Invalid("ActionName", err.Error())
 	}
+	for i, name := range names {
+		names[i] = audit.Member("action", name)
+	}
+	f.Want(names...)
+	if f.Outcome, err = AuditOutcome(c.value("Outcome")); err != nil {
+		return wire.Invalid("Outcome", err.Error())
+	}
+	request := strings.ToLower(strings.TrimSpace(c.value("Request")))
+	if request != "" && (len(request) != len(uuid.Nil.String()) || uuid.Validate(request) != nil) {
+		return wire.Invalid("Request", "it must be one whole request id")
+	}
+	f.Requests = isTrue(c.value("OnlyRequests"))
+	f.Want(audit.Member("request", request))
+	f.Want(audit.Member("Digest", strings.ToLower(c.value("ReportDigest"))))
+	f.Want(whoMembers(c.service.cfg.Account, splitList(c.value("Who")))...)
 	given, err := c.encryptionContext(contextOfBlob)
 	if err != nil || given.Empty() {
 		return err
 	}
-	pairs, err := r.Digests(meant(given.Context))
-	if err != nil {
+	if r.WantContext(f, meant(given.Context)) != nil {
 		return wire.Unavailable("it is sealed", time.Second)
 	}
-	for _, pair := range pairs {
-		f.Want(pair)
-	}
 	return nil
+}
+
+// answerCaveats adds what the state knows about reasons for an empty result. A search also has to work without a
+// quorum, and then goes without them.
+func (c *Call) answerCaveats(ctx context.Context, since time.Time) {
+	var unknown []string
+	var restored time.Time
+	_ = c.service.cfg.Backend.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) error {
+		region, _ := v.Region()
+		if region.Restored.After(since) {
+			restored = region.Restored
+		}
+		unknown = slices.DeleteFunc(splitList(c.value("Who")), func(who string) bool { return c.mayBeCaller(v, who) })
+		return nil
+	})
+	c.answerTexts("UnknownCallers", "Who", unknown)
+	c.Answer.Time("RestoreDate", restored)
+}
+
+// mayBeCaller reports whether a name, ARN or access key id belongs to a caller that the region has now.
+func (c *Call) mayBeCaller(v *store.View, who string) bool {
+	account := c.service.cfg.Account
+	if slices.Contains([]string{"root", cluster.Principal, policy.RootARN(account), c.Identity.AccessKeyID}, who) {
+		return true
+	}
+	name := strings.TrimPrefix(strings.TrimPrefix(who, policy.UserARN(account, "")), "user/")
+	user, errUser := v.User(name)
+	owner, _, errOwner := v.Owner(who)
+	return user != nil || owner != nil || cmp.Or(errUser, errOwner) != nil
 }
 
 // searchedKey wants the lines with a key's id. A Decrypt has no alias, and an alias may have named another key.
@@ -135,6 +173,7 @@ func (c *Call) answerLines(p *audit.Page, key string) {
 	a.Text("NextCursor", p.Next.String())
 	a.Text(paramKeyID, key)
 	c.answerNodes("SilentNodes", p.Silent)
+	c.answerTexts("SampledCallers", "Who", p.Sampled)
 	a.List("Gaps", "Gap")
 	for _, g := range p.Gaps {
 		a.Item()

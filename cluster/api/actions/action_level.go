@@ -8,6 +8,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/api/wire"
+	"meridian/store"
 	"meridian/store/storepb"
 )
 
@@ -54,3 +55,15 @@ func (c *Call) answerLevels(levels *cluster.Levels) {
 }
 
 func (c *Call) answerNodes(name string, ids []string) { c.answerTexts(name, "NodeId", ids) }
+
+// hasLevel reports whether the region has a feature level.
+func hasLevel(v *store.View, level uint32) bool { return needLevel(v, level) == nil }
+
+// needLevel rejects a value that needs a feature level, although the fields of its command do not.
+func needLevel(v *store.View, level uint32) error {
+	region, _ := v.Region()
+	if region.FeatureLevel >= level {
+		return nil
+	}
+	return &cluster.LevelError{Needed: level, Levels: cluster.Levels{Region: region.FeatureLevel}}
+}

@@ -6,7 +6,6 @@ import (
 
 	"meridian/cluster/api/wire"
 	"meridian/store"
-	"meridian/store/policy"
 	"meridian/store/storepb"
 )
 
@@ -58,7 +57,7 @@ func (c *Call) readKeyPolicy(ctx context.Context, code string) (principals *stor
 		e.Code = code
 		return e
 	}
-	p, err := policy.ParseKey(c.value(paramPolicy))
+	p, err := ParseKeyPolicy(c.value(paramPolicy))
 	if err != nil {
 		return nil, refuse(err.Error())
 	}
@@ -67,7 +66,10 @@ func (c *Call) readKeyPolicy(ctx context.Context, code string) (principals *stor
 		return nil, nil
 	}
 	err = c.read(ctx, func(v *store.View) (err error) {
-		if region, _ := v.Region(); region.FeatureLevel >= store.AccessLevel {
+		if err := checkPolicyLevel(v, p); err != nil {
+			return refuse(err.Error())
+		}
+		if hasLevel(v, store.AccessLevel) {
 			principals, err = findPrincipals(v, names)
 		} else if !p.Plain() {
 			err = refuse("Deny, Condition, NotAction and NotResource need feature level " + decimal(store.AccessLevel) + " of the region")

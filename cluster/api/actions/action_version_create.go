@@ -81,6 +81,16 @@ func (c *Call) roomForVersion(v *store.View) error {
 	return wire.NewError(wire.CodeRejectedLimitExceeded, limit, "versions of the region")
 }
 
+// roomForRotation also rejects a rotation that would take one of the versions that are kept for new keys.
+func (c *Call) roomForRotation(v *store.View) error {
+	limits := c.service.cfg.Limits
+	limit := keys.RotationLimit(limits.KeyVersions, limits.Keys, v.Totals())
+	if err := c.roomForVersion(v); err != nil || int(v.Totals().Versions) < limit {
+		return err
+	}
+	return wire.NewError(wire.CodeRejectedLimitExceeded, limit, "versions that rotation may use (the rest is kept for new keys)")
+}
+
 func (c *Call) errTooYoung(id crypto.KeyID) error {
 	interval := c.service.cfg.Limits.VersionInterval
 	return wire.NewError(wire.CodeRejectedUnsupportedOperation, c.Action.Name, "the newest version of key "+id.String()+" is younger than "+interval.String())
@@ -99,7 +109,7 @@ func (c *Call) versionedKey(ctx context.Context) (found store.Key, err error) {
 		if err := c.mayAddVersion(k); err != nil {
 			return err
 		}
-		return c.roomForVersion(v)
+		return c.roomForRotation(v)
 	})
 	return found, err
 }

@@ -123,8 +123,9 @@ func (c *Call) authorizeKey(v *store.View, action string, id crypto.KeyID, alias
 		}
 		return nil
 	}
-	if c.noteDenial(&r, id, terms.Policy); alias != "" {
-		return c.errDenied(action, c.arn("", alias))
+	c.noteDenial(&r, id, terms.Policy)
+	if alias != "" {
+		return c.errDenied(action, keyBehind(alias))
 	}
 	return c.errDenied(action, r.Resource)
 }
@@ -142,14 +143,28 @@ func (c *Call) unlessDenied(verdict error) (allowed bool, _ error) {
 }
 
 func (c *Call) request(action, resource string, tags map[string]string) policy.Request {
+	r := policy.Request{
+		User: c.Identity.UserID, UserName: c.Identity.UserName, Action: action, Resource: resource,
+		Source: c.Source, Time: c.Arrived, Secure: c.Secure, Tags: tags,
+	}
 	given := &c.crypto.context
-	if action == "kms:ReEncryptFrom" {
+	switch action {
+	case policy.ActionExportDataKey:
+		r.DecryptAction = policy.ActionDecrypt
+	case policy.ActionReEncryptFrom:
 		given = &c.crypto.source
+		r.DecryptAction = policy.ActionDecrypt
+		if c.Params.Value(paramSourceAlgorithm) != "" {
+			r.DecryptAction = policy.ActionAsymmetricDecrypt
+		}
 	}
-	return policy.Request{
-		User: c.Identity.UserID, Action: action, Resource: resource, Source: c.Source, Time: c.Arrived, Secure: c.Secure, Tags: tags, Context: meant(given.Context),
-	}
+	r.Context = meant(given.Context)
+	return r
 }
+
+// keyBehind names a key in a denial without revealing its id. The alias's ARN would mislead: a policy that names it
+// never matches a use of the key.
+func keyBehind(alias string) string { return "the key behind " + alias }
 
 // noteDenial keeps the first of a batch.
 func (c *Call) noteDenial(r *policy.Request, key crypto.KeyID, ofKey *policy.Policy) {

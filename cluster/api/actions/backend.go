@@ -17,6 +17,8 @@ type Backend interface {
 	Applied() uint64
 	// Propose carries a command to every node and returns what it did.
 	Propose(ctx context.Context, c *storepb.Command) (*storepb.Result, error)
+	// CheckSpace fails if this node has no space to record a command. low says that its disk is nearly full.
+	CheckSpace(c *storepb.Command) (low bool, err error)
 	// Cipher returns the ready cipher of a key version.
 	Cipher(v *store.View, k *store.Key, version crypto.VersionID) (crypto.Cipher, error)
 	// PrivateKey returns the ready pair of a version of an asymmetric key.

@@ -14,9 +14,20 @@ const paramBlob = "CiphertextBlob"
 // errBlob is the one answer to a blob that does not open: damaged, sealed in another context, or none of ours. A caller
 // who could tell these apart would learn something about what is inside.
 func errBlob() *wire.Error {
+	return errBlobBecause("it is damaged, its encryption context is another, or it is not one of ours")
+}
+
+// errBlobBecause is for a reason that the blob's header shows, and that says nothing about its plaintext.
+func errBlobBecause(reason string) *wire.Error {
 	e := wire.NewError(wire.CodeInvalidParameter, paramBlob, "")
-	e.Message = "CiphertextBlob does not open: it is damaged, its encryption context is another, or it is not one of ours."
+	e.Message = "CiphertextBlob does not open: " + reason + "."
 	return e
+}
+
+// errMissingVersion is for a caller who may use the blob's key.
+func errMissingVersion(blob *crypto.Blob) *wire.Error {
+	return errBlobBecause("it needs version " + blob.VersionID.String() + " of key " + blob.KeyID.String() + ", which this region does not have. " +
+		"The ciphertext is damaged, or the region was restored from a backup that is older than the version")
 }
 
 // readBlob decodes the blob of a request and takes it apart. It points into the scratch space of the request.
@@ -34,6 +45,9 @@ func (c *Call) readBlob() (crypto.Blob, error) {
 		return crypto.Blob{}, wire.Invalid(paramBlob, errBase64)
 	}
 	blob, err := crypto.ParseBlob(raw)
+	if err != nil && crypto.IsBase64OfBlob(raw) {
+		return crypto.Blob{}, errBlobBecause("it is Base64-encoded twice. Send the CiphertextBlob of the response as it is")
+	}
 	if err != nil {
 		return crypto.Blob{}, errBlob()
 	}
@@ -67,7 +81,7 @@ func (w *cryptoCall) openingKey(v *store.View, need Permission) (*store.Key, cry
 	}
 	version, err := v.Version(k.ID, w.blob.VersionID)
 	if errors.Is(err, store.ErrVersionNotFound) {
-		return nil, nil, errBlob()
+		return nil, nil, errMissingVersion(&w.blob)
 	}
 	if err != nil {
 		return nil, nil, err

@@ -55,3 +55,9 @@ func Lookup(version, name string) (*Action, *wire.Error) {
 	}
 	return nil, wire.NewError(wire.CodeInvalidActionNotFound, wire.Shorten(name), version)
 }
+
+// allActions is All for code that handlers call. The tables refer to the handlers, so a direct call would be an
+// initialization cycle.
+var allActions func() []Action
+
+func init() { allActions = All }

@@ -149,8 +149,13 @@ func (c *Call) aliasTarget(v *store.View, alias, action string) (crypto.KeyID, e
 		id, err = v.Alias(alias)
 	}
 	if errors.Is(err, store.ErrAliasNotFound) {
-		if denied := c.authorize(v, action, c.arn("", alias)); denied != nil {
-			return id, denied
+		err := c.authorize(v, action, c.arn("", alias))
+		if err != nil && c.Denial != nil { // the same response as for an alias that exists
+			c.Denial.Resource = excerpt(keyBehind(alias)) + " (there is no such alias)"
+			return id, c.errDenied(action, keyBehind(alias))
+		}
+		if err != nil {
+			return id, err
 		}
 		return id, c.errAliasNotFound(alias)
 	}

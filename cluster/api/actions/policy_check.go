@@ -126,7 +126,7 @@ func (pc *policyCheck) readParams(ctx context.Context) error {
 	}
 	principals, err := pc.readKeyPolicy(ctx, wire.CodeMalformedPolicyDocument)
 	if err == nil {
-		pc.keyPolicy, err = policy.ParseKey(pc.value(paramPolicy))
+		pc.keyPolicy, err = ParseKeyPolicy(pc.value(paramPolicy))
 	}
 	if err == nil {
 		pc.keyPolicy.Bind(pc.service.cfg.Account, principals.IDs())
@@ -162,6 +162,7 @@ func (pc *policyCheck) readHolders(v *store.View) error {
 		}
 	}
 	pc.holders = nil
+	pc.comparer = policy.Comparer{}
 	for _, u := range users {
 		at := slices.Index(u.Policies, u.Attachment(named.GetName(), isSystem(named)))
 		if pc.change == changeDocument && at < 0 {
@@ -177,7 +178,7 @@ func (pc *policyCheck) readHolders(v *store.View) error {
 		if next != nil {
 			h.after = append(h.after, next)
 		}
-		pc.holders = append(pc.holders, h)
+		pc.addHolder(h)
 	}
 	return nil
 }
@@ -200,7 +201,7 @@ func (pc *policyCheck) readPolicy(v *store.View) (*storepb.NamedPolicy, *policy.
 	if pc.change == changeDocument {
 		document = pc.value(paramDocument)
 	}
-	next, err := policy.Parse(named.Name, document)
+	next, err := ParsePolicy(named.Name, document)
 	if err != nil {
 		return nil, nil, wire.NewError(wire.CodeMalformedPolicyDocument, err)
 	}

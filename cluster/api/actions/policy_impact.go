@@ -28,14 +28,28 @@ type impact struct {
 	truncated bool
 	recent    recentUses
 
-	before, after policy.Bearing
-	compared      map[comparison][]policy.Difference // most keys are alike, and many users
+	comparer policy.Comparer
+	compared map[comparison][]policy.Difference // most keys are alike, and many users
 }
 
 // holder is a user with its policies before and after the change.
 type holder struct {
 	user          *storepb.User
 	before, after []*policy.Policy
+
+	statements *policy.Holder
+	principal  string
+	rows       map[comparison][]*impactRow // those that a resource with these statements adds to
+}
+
+// maxCachedComparisons bounds holder.rows.
+const maxCachedComparisons = 64
+
+func (im *impact) addHolder(h holder) {
+	h.statements = im.comparer.AddHolder(h.user.Id, h.user.Name, h.before, h.after)
+	h.principal = policy.UserARN(im.call.service.cfg.Account, h.user.Name)
+	h.rows = map[comparison][]*impactRow{}
+	im.holders = append(im.holders, h)
 }
 
 // checkedKey is a key with its policy before and after the change.
@@ -47,8 +61,8 @@ type checkedKey struct {
 }
 
 type comparison struct {
-	form          Resource
-	before, after uint64
+	form Resource
+	sums policy.Sums
 }
 
 type rowName struct{ user, actions, before, after string }
@@ -85,8 +99,17 @@ func (im *impact) compareKeys(keys []checkedKey) {
 			return
 		}
 		arn := im.call.arn(keyPrefix, k.id.String())
+		im.comparer.SetResource(arn, k.tags, k.before, k.after)
+		uses := im.recent.byKey[k.id]
 		for i := range im.holders {
-			im.compare(&im.holders[i], ResourceKey, arn, k)
+			h := &im.holders[i]
+			for _, row := range im.changedRows(h, ResourceKey) {
+				row.addResource(arn)
+				row.keys++
+				if use, used := uses[h.principal]; used {
+					row.addUse(use)
+				}
+			}
 		}
 		if k.judged != nil && !im.truncated { // else not all that it gives is shown
 			im.toJudge = append(im.toJudge, k.judged)
@@ -102,8 +125,11 @@ type namedResource struct {
 
 func (im *impact) compareNamed(resources []namedResource) {
 	for _, r := range resources {
+		im.comparer.SetResource(r.arn, nil, nil, nil)
 		for i := range im.holders {
-			im.compare(&im.holders[i], r.form, r.arn, checkedKey{})
+			for _, row := range im.changedRows(&im.holders[i], r.form) {
+				row.addResource(r.arn)
+			}
 		}
 	}
 }
@@ -119,13 +145,13 @@ func (im *impact) compareWhatMayCome(holders []holder) {
 	for i := range holders {
 		h := &holders[i]
 		for _, form := range []Resource{ResourceKeys, ResourceAliases, ResourceUsers, ResourcePolicies, ResourceAll} {
-			im.compare(h, form, c.resource(form), checkedKey{})
+			im.compareFuture(h, form, c.resource(form))
 		}
-		im.compare(h, ResourceKey, c.arn(keyPrefix, "*"), checkedKey{})
+		im.compareFuture(h, ResourceKey, c.arn(keyPrefix, "*"))
 		for _, form := range slices.Sorted(maps.Keys(prefixes)) {
 			for _, prefix := range prefixes[form] {
 				for _, name := range h.names(prefix[strings.LastIndex(prefix, ":"):]) {
-					im.compare(h, form, prefix+name, checkedKey{})
+					im.compareFuture(h, form, prefix+name)
 				}
 			}
 		}
@@ -145,45 +171,74 @@ func (h *holder) names(kind string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(names)))
 }
 
-func (im *impact) compare(h *holder, form Resource, resource string, k checkedKey) {
-	r := policy.Request{User: h.user.Id, Resource: resource, Tags: k.tags}
-	im.before.Of(&r, h.before, k.before)
-	im.after.Of(&r, h.after, k.after)
-	what := comparison{form, im.before.Sum(), im.after.Sum()}
-	differences, known := im.compared[what]
-	if !known && what.before != what.after {
-		if differences = policy.Compare(im.before, im.after, im.call.service.permissions[form]); len(im.compared) == MaxDifferences {
-			clear(im.compared)
+// compareFuture compares a resource that need not exist.
+func (im *impact) compareFuture(h *holder, form Resource, resource string) {
+	im.comparer.SetResource(resource, nil, nil, nil)
+	for _, row := range im.changedRows(h, form) {
+		if !slices.Contains(row.resources, resource) { // else it exists, and a policy names it
+			row.addResource(resource)
 		}
-		for i, d := range differences {
-			differences[i] = policy.Difference{Actions: []string{strings.Join(d.Actions, ",")}, Before: excerpt(d.Before), After: excerpt(d.After)}
-		}
-		im.compared[what] = differences
-	}
-	for _, d := range differences {
-		im.note(rowName{h.user.Name, d.Actions[0], d.Before, d.After}, resource, k.id)
 	}
 }
 
-func (im *impact) note(name rowName, resource string, key crypto.KeyID) {
-	row := im.rows[name]
-	if row == nil {
+// changedRows returns the rows for the changes of a user's permissions on the comparer's current resource.
+func (im *impact) changedRows(h *holder, form Resource) []*impactRow {
+	sums, changed := im.comparer.Sums(h.statements)
+	if !changed {
+		return nil
+	}
+	what := comparison{form, sums}
+	rows, known := h.rows[what]
+	if known {
+		return rows
+	}
+	for _, d := range im.differences(h, what) {
+		if row := im.row(rowName{h.user.Name, d.Actions[0], d.Before, d.After}); row != nil {
+			rows = append(rows, row)
+		}
+	}
+	if len(h.rows) == maxCachedComparisons {
+		clear(h.rows)
+	}
+	h.rows[what] = rows
+	return rows
+}
+
+// differences returns them with all actions joined into the first.
+func (im *impact) differences(h *holder, what comparison) []policy.Difference {
+	differences, known := im.compared[what]
+	if known {
+		return differences
+	}
+	before, after := im.comparer.Statements(h.statements)
+	differences = policy.Compare(before, after, im.call.service.permissions[what.form])
+	for i, d := range differences {
+		actions := []string{strings.Join(d.Actions, ",")}
+		differences[i] = policy.Difference{Actions: actions, Before: excerpt(d.Before), After: excerpt(d.After)}
+	}
+	if len(im.compared) == MaxDifferences {
+		clear(im.compared)
+	}
+	im.compared[what] = differences
+	return differences
+}
+
+// row finds or adds a row. It returns nil if the result is full.
+func (im *impact) row(name rowName) *impactRow {
+	if im.rows[name] == nil {
 		if len(im.rows) == MaxDifferences {
 			im.truncated = true
-			return
+			return nil
 		}
-		row = new(impactRow)
-		im.rows[name] = row
+		im.rows[name] = new(impactRow)
 	}
-	if slices.Contains(row.resources, resource) { // it exists, and a policy names it
-		return
-	}
-	if row.count++; len(row.resources) < namedResources {
+	return im.rows[name]
+}
+
+func (row *impactRow) addResource(resource string) {
+	row.count++
+	if len(row.resources) < namedResources {
 		row.resources = append(row.resources, excerpt(resource))
-	}
-	if key != (crypto.KeyID{}) {
-		row.keys++
-		im.noteUse(row, name.user, key)
 	}
 }
 

@@ -8,18 +8,12 @@ import (
 	"meridian/cluster/audit/usage"
 	"meridian/crypto"
 	"meridian/store"
-	"meridian/store/policy"
 )
 
 // recentUses are those by the users whose rights a change may touch.
 type recentUses struct {
 	*usage.Report
-	by map[userOfKey]usage.Use
-}
-
-type userOfKey struct {
-	principal string
-	key       crypto.KeyID
+	byKey map[crypto.KeyID]map[string]usage.Use // and by principal
 }
 
 // gatherUses comes when the holders are known, and before they are compared. keys are those that were read with them.
@@ -29,33 +23,28 @@ func (im *impact) gatherUses(ctx context.Context, keys []checkedKey) (err error)
 		q.Key = &keys[0].id
 	} else {
 		for _, h := range im.holders {
-			q.Who = append(q.Who, im.principal(h.user.Name))
+			q.Who = append(q.Who, h.principal)
 		}
 	}
 	if im.recent.Report, err = usage.Gather(ctx, im.call.service.cfg.Backend, q); err != nil {
 		return err
 	}
-	im.recent.by = map[userOfKey]usage.Use{}
+	im.recent.byKey = map[crypto.KeyID]map[string]usage.Use{}
 	for _, use := range im.recent.Uses {
-		im.recent.by[userOfKey{use.Who, use.Key}] = use
+		if im.recent.byKey[use.Key] == nil {
+			im.recent.byKey[use.Key] = map[string]usage.Use{}
+		}
+		im.recent.byKey[use.Key][use.Who] = use
 	}
 	return nil
 }
 
-func (im *impact) principal(user string) string {
-	return policy.UserARN(im.call.service.cfg.Account, user)
-}
-
-// noteUse keeps the latest few of a row.
-func (im *impact) noteUse(row *impactRow, user string, key crypto.KeyID) {
-	if len(im.recent.by) == 0 {
-		return
-	}
-	if use, used := im.recent.by[userOfKey{im.principal(user), key}]; used {
-		row.used, row.uses = row.used+1, append(row.uses, use)
-		slices.SortStableFunc(row.uses, func(a, b usage.Use) int { return cmp.Compare(b.Last, a.Last) })
-		row.uses = row.uses[:min(len(row.uses), namedResources)]
-	}
+// addUse keeps the latest few uses of a row.
+func (row *impactRow) addUse(use usage.Use) {
+	row.used++
+	row.uses = append(row.uses, use)
+	slices.SortStableFunc(row.uses, func(a, b usage.Use) int { return cmp.Compare(b.Last, a.Last) })
+	row.uses = row.uses[:min(len(row.uses), namedResources)]
 }
 
 func (im *impact) answerUses(v *store.View, row *impactRow) (err error) {

@@ -1,6 +1,7 @@
 package actions
 
 import (
+	"slices"
 	"time"
 
 	"meridian/cluster/api/wire"
@@ -13,13 +14,20 @@ func attachPolicy(c *Call, v *store.View, set *storepb.SetUser) error {
 	if err != nil {
 		return err
 	}
+	if isSystem(p) {
+		if err := checkAttachable(v, p.Name); err != nil {
+			return err
+		}
+	}
 	switch u := set.User; {
 	case u.Attachment(p.Name, isSystem(p)) != nil:
 		return wire.NewError(wire.CodeEntityAlreadyExistsUserPolicy, p.Name, u.Name)
 	case !isSystem(p) && count(u.Policies, func(a *storepb.Attachment) bool { return !a.System }) >= MaxUserPolicies:
 		return wire.NewError(wire.CodeLimitExceededUserPolicy, MaxUserPolicies)
 	}
-	set.User.Policies = append(set.User.Policies, &storepb.Attachment{Name: p.Name, System: isSystem(p), AttachedMs: c.Arrived.UnixMilli()})
+	attachment := &storepb.Attachment{Name: p.Name, System: isSystem(p), AttachedMs: c.Arrived.UnixMilli()}
+	set.User.Policies = append(set.User.Policies, attachment)
+	set.User.Detached = slices.DeleteFunc(set.User.Detached, attachment.SamePolicy)
 	return nil
 }
 
@@ -32,7 +40,13 @@ func detachPolicy(c *Call, v *store.View, set *storepb.SetUser) error {
 	if a == nil {
 		return wire.NewError(wire.CodeEntityNotExistUserPolicy, p.Name, set.Name)
 	}
-	set.User.Policies, set.Withdraws = without(set.User.Policies, a), true
+	u := set.User
+	u.Policies = without(u.Policies, a)
+	set.Withdraws = true
+	if u.Transferred() && hasLevel(v, store.PolicyLevel) {
+		u.Detached = append(u.Detached, &storepb.Attachment{Name: a.Name, System: a.System})
+		u.Detached = u.Detached[max(0, len(u.Detached)-MaxDetachedPolicies):]
+	}
 	return nil
 }
 

@@ -3,6 +3,7 @@ package actions
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -11,7 +12,6 @@ import (
 	"meridian/cluster/access"
 	"meridian/cluster/api/wire"
 	"meridian/store"
-	"meridian/store/policy"
 	"meridian/store/storepb"
 )
 
@@ -43,6 +43,17 @@ func (c *Call) findPolicy(v *store.View) (*storepb.NamedPolicy, error) {
 	return namedPolicy(v, c.value(paramPolicyName), c.isSystemPolicy())
 }
 
+// checkAttachable rejects a system policy that a node with an older build does not have.
+func checkAttachable(v *store.View, name string) error {
+	level := access.SystemPolicyLevel(name)
+	if level <= store.AccessLevel || hasLevel(v, level) {
+		return nil
+	}
+	e := wire.NewError(wire.CodeEntityNotExistPolicy, policyType(true), name)
+	e.Message = fmt.Sprintf("The system policy %s needs feature level %d of the region (meridian cluster upgrade).", name, level)
+	return e
+}
+
 // onPolicy makes the handler of a read about a policy.
 func onPolicy(answer func(*Call, *store.View, *storepb.NamedPolicy) error) func(context.Context, *Call) error {
 	return scanning(func(c *Call, v *store.View) error {
@@ -71,12 +82,12 @@ func changingPolicy(edit func(*Call, *store.View, *storepb.SetNamedPolicy) error
 
 func handleCreatePolicy(ctx context.Context, c *Call) error {
 	now := c.Arrived.UnixMilli()
-	p := &storepb.NamedPolicy{Name: c.value(paramPolicyName), Description: c.value("Description"), CreatedMs: now, UpdatedMs: now, DefaultVersion: 1}
-	if err := c.addPolicyVersion(p, c.value(paramDocument), false); err != nil {
-		return err
-	}
 	return c.change(ctx, wire.NewError(wire.CodeLimitExceededPolicy, MaxPolicies), func(v *store.View) (*storepb.Command, error) {
-		if other, err := v.NamedPolicy(p.Name); other != nil || err != nil || access.SystemPolicy(p.Name) != nil {
+		p := &storepb.NamedPolicy{Name: c.value(paramPolicyName), Description: c.value("Description"), CreatedMs: now, UpdatedMs: now, DefaultVersion: 1}
+		if err := c.addPolicyVersion(v, p, c.value(paramDocument), false); err != nil {
+			return nil, err
+		}
+		if other, err := v.NamedPolicy(p.Name); other != nil || err != nil || access.IsReservedPolicyName(p.Name) {
 			return nil, cmp.Or[error](err, wire.NewError(wire.CodeEntityAlreadyExistsPolicy, p.Name))
 		}
 		c.Answer.Object("Policy")
@@ -87,8 +98,12 @@ func handleCreatePolicy(ctx context.Context, c *Call) error {
 }
 
 // addPolicyVersion makes room, if it may rotate, by the oldest that is not the default.
-func (c *Call) addPolicyVersion(p *storepb.NamedPolicy, document string, rotate bool) error {
-	if _, err := policy.Parse(p.Name, document); err != nil {
+func (c *Call) addPolicyVersion(v *store.View, p *storepb.NamedPolicy, document string, rotate bool) error {
+	parsed, err := ParsePolicy(p.Name, document)
+	if err == nil {
+		err = checkPolicyLevel(v, parsed)
+	}
+	if err != nil {
 		return wire.NewError(wire.CodeMalformedPolicyDocument, err)
 	}
 	if len(p.Versions) >= MaxPolicyVersions {
@@ -103,9 +118,9 @@ func (c *Call) addPolicyVersion(p *storepb.NamedPolicy, document string, rotate 
 	return nil
 }
 
-func createPolicyVersion(c *Call, _ *store.View, set *storepb.SetNamedPolicy) error {
+func createPolicyVersion(c *Call, v *store.View, set *storepb.SetNamedPolicy) error {
 	p := set.Policy
-	if err := c.addPolicyVersion(p, c.value(paramDocument), c.value("RotateStrategy") != "None"); err != nil {
+	if err := c.addPolicyVersion(v, p, c.value(paramDocument), c.value("RotateStrategy") != "None"); err != nil {
 		return err
 	}
 	if isTrue(c.value("SetAsDefault")) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"meridian/cluster/api/wire"
@@ -103,7 +104,7 @@ func restrictUser(c *Call, _ *store.View, set *storepb.SetUser) error {
 		u.Disabled, set.Withdraws = status == wordInactive, status == wordInactive
 	}
 	r := cmp.Or(u.Rates, new(storepb.Rates))
-	for name, field := range map[string]*uint32{"SymmetricRate": &r.Symmetric, "AsymmetricRate": &r.Asymmetric, "KeyMakingRate": &r.KeyMaking} {
+	for name, field := range map[string]*uint32{"SymmetricRate": &r.Symmetric, "AsymmetricRate": &r.Asymmetric, "KeyMakingRate": &r.KeyMaking, "WriteRate": &r.Writes} {
 		if c.value(name) != "" {
 			u.Rates, *field = r, uint32(c.integer(name))
 		}
@@ -166,6 +167,26 @@ func (c *Call) userMembers(u *storepb.User) {
 	a.Number("SymmetricRate", int64(u.Rates.GetSymmetric()))
 	a.Number("AsymmetricRate", int64(u.Rates.GetAsymmetric()))
 	a.Number("KeyMakingRate", int64(u.Rates.GetKeyMaking()))
+	a.Number("WriteRate", int64(u.Rates.GetWrites()))
+	a.Text("ImportedFrom", strings.Join(importSources(u), ","))
+}
+
+// importSources returns the regions that a user was imported from. Before feature level 7, only its policies and access
+// keys recorded them.
+func importSources(u *storepb.User) (regions []string) {
+	for _, t := range u.Transfers {
+		if t.ImportedRevision != 0 {
+			regions = append(regions, t.Region)
+		}
+	}
+	for _, a := range u.Policies {
+		regions = append(regions, a.ImportedFrom)
+	}
+	for _, k := range u.AccessKeys {
+		regions = append(regions, k.ImportedFrom)
+	}
+	slices.Sort(regions)
+	return without(slices.Compact(regions), "")
 }
 
 func handleGetCallerIdentity(_ context.Context, c *Call) error {

@@ -27,9 +27,21 @@ func (c *Call) rate() (kind string, perSecond uint32) {
 	return "", 0
 }
 
-// checkRate lets a second's calls come at once.
+// checkRate applies the caller's rate limits.
 func (c *Call) checkRate() *wire.Error {
-	kind, perSecond := c.rate()
+	if c.Identity.Rates == nil {
+		return nil
+	}
+	if c.Action.Kind == KindWrite {
+		if throttled := c.checkLimit("write", c.Identity.Rates.Writes); throttled != nil {
+			return throttled
+		}
+	}
+	return c.checkLimit(c.rate())
+}
+
+// checkLimit counts the call against one limit, which allows a burst of one second's calls.
+func (c *Call) checkLimit(kind string, perSecond uint32) *wire.Error {
 	if perSecond == 0 {
 		return nil
 	}

@@ -69,6 +69,18 @@ func (c *Call) RecordCaller(x *wire.Request, authentic bool) {
 	}
 }
 
+// IsMinor reports whether a user's request did nothing that needs a permission. Even a user without any can send such
+// requests, so the audit trail samples them.
+func (c *Call) IsMinor(failure *wire.Error) bool {
+	switch {
+	case c.Identity == nil || c.Identity.Root:
+		return false
+	case failure != nil || len(c.Action.RAM) == 0:
+		return true
+	}
+	return c.Record.Batch && !slices.ContainsFunc(c.Record.Keys, func(u audit.Use) bool { return u.Rows > 0 })
+}
+
 // recordContexts notes them as policies judge them. Those of a batch are its rows'.
 func (c *Call) recordContexts() {
 	if !c.Action.Rows {

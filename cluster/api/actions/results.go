@@ -53,6 +53,10 @@ func (c *Call) proposeOwn(ctx context.Context, command *storepb.Command, about s
 	command.Id = cluster.NewCommandID()
 	var result *storepb.Result
 	err := c.inTurn(ctx, c.service.writes, c.Owner(), func() (err error) {
+		if err := c.checkSpace(command); err != nil {
+			return err
+		}
+		c.recordGrant(command)
 		if c.service.cfg.Audit.Begin(c.Record, command) != nil { // the trail has logged why
 			return ErrUnrecorded()
 		}
@@ -68,6 +72,22 @@ func (c *Call) proposeOwn(ctx context.Context, command *storepb.Command, about s
 	}
 	c.Index = result.CommandIndex
 	return result, nil
+}
+
+// lowDiskWriteRate is how many writes a user may make per second on a nearly full disk.
+const lowDiskWriteRate = 2
+
+// checkSpace keeps the last space of a disk for the writes that revoke access. It runs before the audit record, which
+// takes space too. One user must not use that space up with such writes either.
+func (c *Call) checkSpace(command *storepb.Command) error {
+	low, err := c.service.cfg.Backend.CheckSpace(command)
+	if err != nil || !low || c.Identity.Root || c.Record.Begun() {
+		return err
+	}
+	if throttled := c.checkLimit("write (while the disk is nearly full)", lowDiskWriteRate); throttled != nil {
+		return throttled
+	}
+	return nil
 }
 
 // resultError turns what applying a command came to into an error of the API; nil if it had its effect.
@@ -147,6 +167,8 @@ func apiError(c *Call, err error) *wire.Error {
 		return wire.Unavailable("its state has not reached the index of "+HeaderMinIndex, time.Second)
 	case errors.Is(err, cluster.ErrSealed):
 		return wire.Unavailable("it is sealed", 5*time.Second)
+	case errors.As(err, &full) && full.Leader == "":
+		return wire.Unavailable("the disk of node "+full.Node+" is nearly full, so this node takes no writes", 5*time.Second)
 	case errors.As(err, &full) && full.Node != "" && full.Node != full.Leader:
 		return wire.Unavailable("so many disks are nearly full, that of node "+full.Node+" among them, that no majority of the region has room, so no writes are taken", 5*time.Second)
 	case errors.As(err, &full):

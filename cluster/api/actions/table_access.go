@@ -16,9 +16,10 @@ var accessActions = []Action{
 			rateParam("SymmetricRate", "the crypto actions that use no key pair"),
 			rateParam("AsymmetricRate", "those that do, batches and exports among them, and ImportKeyMaterial"),
 			rateParam("KeyMakingRate", "CreateKey, CreateKeyVersion, GetParametersForImport"),
+			rateParam("WriteRate", "every write; needs feature level 7"),
 		},
 		Answers: under("User", userAnswer),
-		Errors:  []string{wire.CodeEntityNotExistUser},
+		Errors:  []string{wire.CodeEntityNotExistUser, wire.CodeUnsupportedOperation},
 	},
 	{
 		Name: "ExplainRefusal", Kind: KindRead, Handle: handleExplainRefusal, RAM: ram("GetPolicy", ResourcePolicies),

@@ -14,6 +14,8 @@ const (
 	MaxPolicyVersions   = 5
 	MaxUserPolicies     = 10
 	MaxPolicyBytes      = 6144
+	// MaxDetachedPolicies is how many detached policies of a user a region remembers, so that no import attaches them.
+	MaxDetachedPolicies = 200
 )
 
 const (
@@ -55,6 +57,7 @@ var (
 		{"UserId", "string", "digits"}, {"UserName", "string", ""}, {"DisplayName", "string", ""}, {"MobilePhone", "string", ""}, {"Email", "string", ""},
 		{"Comments", "string", ""}, {"CreateDate", "timestamp", ""}, {"UpdateDate", "timestamp", ""}, {"LastLoginDate", "string", "empty"},
 		{"Status", "string", ours + ", as the rates: see RestrictUser"}, {"SymmetricRate", "integer", ""}, {"AsymmetricRate", "integer", ""}, {"KeyMakingRate", "integer", ""},
+		{"WriteRate", "integer", ""}, {"ImportedFrom", "string", ours + ": the regions that the user was imported from, separated by commas"},
 	}
 	travelAnswer    = []Member{{"ExportedTo.RegionId[]", "string", ours + ": other regions that may have the access key"}, {"ImportedFrom", "string", ours}}
 	accessKeyAnswer = slices.Concat([]Member{

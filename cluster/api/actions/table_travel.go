@@ -7,6 +7,8 @@ import (
 
 const paramTransportKey, paramWithKeys, paramApply = "TransportKey", "WithAccessKeys", "Apply"
 
+const paramRecreate = "Recreate"
+
 // travelActions is the table of the actions by which users get into other regions.
 var travelActions = []Action{
 	{
@@ -26,10 +28,12 @@ var travelActions = []Action{
 		Params: []ParamSpec{
 			{Name: paramFrom, Required: true, Max: crypto.MaxRegionBytes, Note: "region that it comes from"}, transportVersion,
 			{Name: paramApply, Type: TypeBoolean, Default: "false", Note: "without it nothing changes"},
+			{Name: paramRecreate, Type: TypeBoolean, Default: "false", Note: "create the user although it was deleted in this region"},
 		},
 		Answers: []Member{
 			{"UserName", "string", ""}, {"ExportDate", "timestamp", ""},
 			{"Changes.Change[]", "string", "in words"}, {"LeftOut.Item[]", "string", "what can't be mapped, or stays as it is here, and why"},
+			{"Findings.Finding[]", "string", "the parts of its policies that can never match here"},
 		},
 		Errors: []string{
 			wire.CodeEntityAlreadyExistsUser, wire.CodeEntityAlreadyExistsPolicy, wire.CodeEntityNotExistPolicy, wire.CodeMalformedPolicyDocument,

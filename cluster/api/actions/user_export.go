@@ -25,6 +25,12 @@ func exportUser(c *Call, v *store.View, set *storepb.SetUser) error {
 	}
 	p := &storepb.Parcel{Account: c.service.cfg.Account, MadeMs: c.Arrived.UnixMilli(), User: proto.CloneOf(set.User), WithAccessKeys: isTrue(c.value(paramWithKeys))}
 	defer wipeParcel(p)
+	// The history is this region's own, and an older build would reject it.
+	p.User.Transfers = nil
+	p.User.Detached = nil
+	if hasLevel(v, store.PolicyLevel) {
+		set.User.TransferWith(c.value(paramTo))
+	}
 	if err := cmp.Or(c.packAccessKeys(p, set.User), packPolicies(v, p)); err != nil {
 		return err
 	}
@@ -95,6 +101,7 @@ func packPolicies(v *store.View, p *storepb.Parcel) error {
 			return err
 		}
 		named.Versions = []*storepb.PolicyVersion{named.Default()}
+		named.ImportedRevision = 0
 		p.Policies = append(p.Policies, named)
 		compiled, err := v.AttachedPolicy(a.Name)
 		if err == nil {
@@ -116,7 +123,7 @@ func packKeyPolicies(v *store.View, p *storepb.Parcel) error {
 		if err != nil {
 			return err
 		}
-		if terms.Policy.IsFor(p.User.Id) {
+		if terms.Policy.IsFor(p.User.Id) || terms.Policy.DeniesName(p.User.Name) {
 			if p.KeyPolicyCount++; p.KeyPolicyCount <= named {
 				p.KeyPolicies = append(p.KeyPolicies, id.String())
 			}

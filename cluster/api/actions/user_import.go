@@ -12,7 +12,6 @@ import (
 	"google.golang.org/protobuf/reflect/protorange"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/api/batch"
 	"meridian/cluster/api/wire"
@@ -45,21 +44,23 @@ func handleImportUser(ctx context.Context, c *Call) error {
 // planImport answers what the parcel would change, and returns the commands for it.
 func (c *Call) planImport(ctx context.Context) (commands []*storepb.Command, _ error) {
 	err := c.read(ctx, func(v *store.View) error {
-		if region, _ := v.Region(); region.FeatureLevel < store.AccessLevel {
-			return &cluster.LevelError{Needed: store.AccessLevel, Levels: cluster.Levels{Region: region.FeatureLevel}}
+		if err := needLevel(v, store.AccessLevel); err != nil {
+			return err
 		}
 		a := &arrival{Call: c, view: v, from: c.value(paramFrom), parcel: new(storepb.Parcel)}
 		defer wipeParcel(a.parcel)
 		if err := a.open(); err != nil {
 			return err
 		}
+		c.Record.Param(paramUser, a.parcel.User.Name)
 		if err := a.plan(); err != nil {
 			return err
 		}
-		c.Answer.Text(paramUser, a.user.Name)
+		c.Answer.Text(paramUser, a.parcel.User.Name)
 		c.Answer.Time("ExportDate", time.UnixMilli(a.parcel.MadeMs))
 		c.answerTexts("Changes", "Change", a.changes)
 		c.answerTexts("LeftOut", "Item", a.leftOut)
+		c.answerTexts("Findings", "Finding", a.findings)
 		commands = a.commands
 		return nil
 	})
@@ -76,6 +77,7 @@ type arrival struct {
 	user             *storepb.User // as it will be
 	commands         []*storepb.Command
 	changes, leftOut []string
+	findings         []string // of the linter, in the policies as this region gets them
 }
 
 func (a *arrival) does(format string, args ...any) {
@@ -114,7 +116,7 @@ func wellFormed(p *storepb.Parcel) bool {
 		return (value != "" || !spec.Required) && valueFault(&spec, value) == ""
 	}
 	u := p.GetUser()
-	ok := fits(userParam, u.GetName()) && fits(userParam, cmp.Or(u.GetFirstId(), u.GetId())) &&
+	ok := fits(userParam, u.GetName()) && fits(userParam, u.OriginalID()) &&
 		len(u.AccessKeys) <= MaxAccessKeys+MaxEndingAccessKeys && len(u.Policies) <= MaxUserPolicies+len(access.SystemPolicies)
 	for _, text := range []string{u.GetDisplayName(), u.GetMobilePhone(), u.GetEmail(), u.GetComments()} {
 		ok = ok && fits(userTexts("")[0], text)
@@ -143,8 +145,19 @@ func parcelPolicy(p *storepb.Parcel, name string) *storepb.NamedPolicy {
 }
 
 func (a *arrival) plan() error {
+	deleted, err := a.view.UserDeleted(a.parcel.User.OriginalID())
+	if err != nil {
+		return err
+	}
+	if deleted && !isTrue(a.value(paramRecreate)) {
+		a.leaves("the user was deleted here, and stays deleted; --recreate creates it again")
+		return nil
+	}
 	before, err := a.planUser()
 	if err != nil {
+		return err
+	}
+	if err := a.planRevision(); err != nil {
 		return err
 	}
 	if err := cmp.Or(a.planAccessKeys(), a.planPolicies()); err != nil {
@@ -161,7 +174,7 @@ func (a *arrival) plan() error {
 // planUser returns the user as it is. Another one of the same name must not come to the parcel's access keys, nor they to its rights.
 func (a *arrival) planUser() (*storepb.User, error) {
 	came, now := a.parcel.User, a.Arrived.UnixMilli()
-	first := cmp.Or(came.FirstId, came.Id)
+	first := came.OriginalID()
 	before, err := a.view.User(came.Name)
 	switch a.user = proto.CloneOf(before); {
 	case err != nil:
@@ -172,7 +185,7 @@ func (a *arrival) planUser() (*storepb.User, error) {
 			DisplayName: came.DisplayName, MobilePhone: came.MobilePhone, Email: came.Email, Comments: came.Comments,
 		}
 		a.does("the user is made")
-	case cmp.Or(before.FirstId, before.Id) != first:
+	case before.OriginalID() != first:
 		return nil, conflict(wire.CodeEntityAlreadyExistsUser, "User %s of this region is another than that of %s; delete or rename one of them.", came.Name, a.from)
 	}
 	a.user.AccessKeys = slices.DeleteFunc(a.user.AccessKeys, func(k *storepb.AccessKey) bool { return k.Ended(a.Arrived) })
@@ -185,10 +198,30 @@ func (a *arrival) planUser() (*storepb.User, error) {
 	return before, nil
 }
 
-// toWhom warns where a parcel, which nobody has signed, gives something to a user that it has not brought.
+// planRevision rejects an export that is older than one that was imported before. Every export is a write to the user's
+// record in its region, so the record's revision orders the exports without a clock.
+func (a *arrival) planRevision() error {
+	if !hasLevel(a.view, store.PolicyLevel) {
+		a.leaves("this region needs feature level %d to recognize an older export, or a policy or user that was removed here: "+
+			"check the changes yourself, or run meridian cluster upgrade first", store.PolicyLevel)
+		return nil
+	}
+	transfer := a.user.TransferWith(a.from)
+	if a.parcel.User.Revision < transfer.ImportedRevision {
+		return conflict(wire.CodeEntityAlreadyExistsUser,
+			"This region has imported a newer export of user %s; export the user again in %s.", a.user.Name, a.from)
+	}
+	transfer.ImportedRevision = a.parcel.User.Revision
+	return nil
+}
+
+// ToLocalUser ends the description of a change that gives something to a user who was not imported.
+const ToLocalUser = " TO A USER THAT WAS MADE HERE"
+
+// toWhom marks such a change, because an export is not authenticated.
 func (a *arrival) toWhom() string {
 	if a.user.FirstId == "" {
-		return " TO A USER THAT WAS MADE HERE"
+		return ToLocalUser
 	}
 	return ""
 }

@@ -2,11 +2,14 @@ package actions
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strings"
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/wire"
+	"meridian/crypto"
+	"meridian/store"
 	"meridian/store/policy"
 	"meridian/store/storepb"
 )
@@ -22,9 +25,14 @@ func (a *arrival) planPolicies() error {
 		}
 	}
 	for _, came := range a.parcel.User.Policies {
+		if slices.ContainsFunc(u.Detached, came.SamePolicy) {
+			a.leaves("policy %s stays detached, with whatever it allows or denies: it was detached here", came.Name)
+			continue
+		}
 		var err error
 		if came.System {
 			_, err = namedPolicy(a.view, came.Name, true)
+			err = cmp.Or(err, checkAttachable(a.view, came.Name))
 		} else {
 			err = a.planPolicy(parcelPolicy(a.parcel, came.Name))
 		}
@@ -45,38 +53,85 @@ func (a *arrival) planPolicies() error {
 	return nil
 }
 
-// planPolicy replaces only what an import from the same region has written last.
+// planPolicy replaces only what an import from the same region has written last, and only by a newer revision. Users
+// share policies, so a user's first export can still hold an old one.
 func (a *arrival) planPolicy(came *storepb.NamedPolicy) error {
 	document, mapped, err := a.rewrite(came)
 	if err != nil {
 		return err
 	}
-	now := a.Arrived.UnixMilli()
-	p, err := a.view.NamedPolicy(came.Name)
-	switch {
-	case err != nil, p.Default().GetDocument() == document:
+	if err := a.lint(came.Name, document); err != nil {
 		return err
-	case p == nil && access.SystemPolicy(came.Name) == nil:
+	}
+	p, err := a.view.NamedPolicy(came.Name)
+	if err != nil {
+		return err
+	}
+	now := a.Arrived.UnixMilli()
+	imported := p.Default().GetImportedFrom() == a.from && p.DefaultVersion == p.LastVersion
+	switch {
+	case p.Default().GetDocument() == document:
+		if imported && came.Revision > p.ImportedRevision && hasLevel(a.view, store.PolicyLevel) {
+			a.storePolicy(p, came)
+		}
+		return nil
+	case p == nil && !access.IsReservedPolicyName(came.Name):
 		p = &storepb.NamedPolicy{Name: came.Name, Description: came.Description, CreatedMs: now}
 		a.does("policy %s is made", p.Name)
-	case p.Default().GetImportedFrom() == a.from && p.DefaultVersion == p.LastVersion:
+	case imported && came.Revision < p.ImportedRevision:
+		a.leaves("policy %s stays as a newer export has it", p.Name)
+		return nil
+	case imported:
 		a.does("policy %s gets a new version, for all who have it", p.Name)
 	case a.user.Attachment(came.Name, false) != nil:
-		a.leaves("policy %s stays as it was changed here", p.Name)
+		a.leaves("policy %s stays as it was changed here", came.Name)
 		return nil
 	default:
 		return conflict(wire.CodeEntityAlreadyExistsPolicy, "Policy %s of this region is another than that of %s; give one of them another name.", came.Name, a.from)
 	}
-	if err := a.addPolicyVersion(p, document, true); err != nil {
+	if err := a.addPolicyVersion(a.view, p, document, true); err != nil {
 		return err
 	}
-	p.DefaultVersion, p.UpdatedMs = p.LastVersion, now
+	p.DefaultVersion = p.LastVersion
+	p.UpdatedMs = now
 	p.Default().ImportedFrom = a.from
 	a.changes = append(a.changes, mapped...)
 	a.does("policy %s says %s", p.Name, strings.Join(strings.Fields(document), " "))
+	a.storePolicy(p, came)
+	return nil
+}
+
+func (a *arrival) storePolicy(p, came *storepb.NamedPolicy) {
+	if hasLevel(a.view, store.PolicyLevel) {
+		p.ImportedRevision = came.Revision
+	}
 	set := &storepb.SetNamedPolicy{Name: p.Name, Revision: p.Revision, Policy: p, Limit: MaxPolicies}
 	a.commands = append(a.commands, &storepb.Command{Body: &storepb.Command_SetNamedPolicy{SetNamedPolicy: set}})
-	return nil
+}
+
+// lint notes the linter's findings in a policy as this region gets it.
+func (a *arrival) lint(name, document string) (failure error) {
+	p, err := ParsePolicy(name, document)
+	if err != nil {
+		return wire.NewError(wire.CodeMalformedPolicyDocument, name+": "+err.Error())
+	}
+	catalog := PolicyCatalog()
+	catalog.Region = a.service.cfg.RegionID
+	catalog.Account = a.service.cfg.Account
+	catalog.Now = a.Arrived
+	catalog.KeyExists = func(text string) bool {
+		id, _ := crypto.ParseKeyID(text) // the linter asks for valid ids only
+		_, err := a.view.Key(id)
+		if errors.Is(err, store.ErrKeyNotFound) {
+			return false
+		}
+		failure = cmp.Or(failure, err)
+		return true
+	}
+	for _, finding := range catalog.Lint(p) {
+		a.findings = append(a.findings, excerpt("policy "+name+", "+finding.String()))
+	}
+	return failure
 }
 
 // rewrite returns a policy as it has to be here, and which keys it names now. What can't be mapped stays as it is.

@@ -13,6 +13,8 @@ import (
 
 	"golang.org/x/mod/sumdb/note"
 	"golang.org/x/mod/sumdb/tlog"
+
+	"meridian/store/textfile"
 )
 
 // Checkpoint says, signed, what the hash of a stream was at a line. It is a signed note (c2sp.org/signed-note):
@@ -132,9 +134,14 @@ func ParseCheckpoint(signed string) (Checkpoint, error) {
 
 // ParseCheckpoints reads notes that stand one behind the other, also as an editor or a mail has left them.
 func ParseCheckpoints(file []byte) (all []Checkpoint, err error) {
+	text, err := textfile.Normalize(file)
+	if err != nil {
+		return nil, fmt.Errorf("it %w", err)
+	}
 	var signed strings.Builder
-	for line := range bytes.Lines(bytes.TrimPrefix(file, []byte("\ufeff"))) {
-		if line = bytes.TrimSpace(line); len(line) == 0 && signed.Len() == 0 {
+	for line := range bytes.Lines(text) {
+		line = bytes.TrimSuffix(line, []byte("\n"))
+		if len(line) == 0 && signed.Len() == 0 {
 			continue
 		}
 		signed.Write(line)

@@ -18,6 +18,7 @@ const (
 	EventStarted    = "started"    // the node
 	EventStopped    = "stopped"    // the node, in order
 	EventLost       = "lost"       // lines that were not synced: cause, after, since, seen
+	EventFileLost   = "file_lost"  // an open file that another program removed: file, since, first, last
 	EventResumed    = "resumed"    // after an error of the disk: since, error, refused
 	EventCheckpoint = "checkpoint" // note
 	EventFollows    = "follows"    // note: the last checkpoint of a chain that has ended

@@ -18,9 +18,10 @@ import (
 
 // Why a chain begins.
 const (
-	BeganNew     = "new"     // there is none of this node and disk
-	BeganDamaged = "damaged" // the last one lacks what it has signed
-	BeganBehind  = "behind"  // it lacks what another node holds a checkpoint of: the disk has gone back
+	BeganNew      = "new"       // there is none of this node and disk
+	BeganDamaged  = "damaged"   // the last one lacks what it has signed
+	BeganBehind   = "behind"    // it lacks what another node holds a checkpoint of: the disk has gone back
+	BeganFileLost = "file lost" // another program removed, replaced or truncated an open file
 )
 
 // Why lines are lost.
@@ -221,7 +222,7 @@ func (w *writer) resume(t *tail) error {
 			return err
 		}
 		w.leaveFile()
-		w.file = &openFile{File: f.File, fd: fd, size: f.whole}
+		w.file = &openFile{File: f.File, stream: t.stream, last: t.end.lines, fd: fd, size: f.whole}
 		if _, err := fd.WriteAt(make([]byte, f.size-f.whole), f.whole); err != nil {
 			return err
 		}

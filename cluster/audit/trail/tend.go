@@ -26,7 +26,7 @@ func (t *Trail) Tend() error {
 	for _, w := range []*writer{t.uses, t.changes} { // without uses nothing is answered
 		errs = append(errs, t.withRoom(w.kind, w.repair), t.packAll(w), t.provide(w.kind))
 	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, t.replaceLost())...)
 }
 
 func (t *Trail) provide(kind Kind) error {
@@ -163,13 +163,32 @@ func (t *Trail) Trim(now time.Time) error {
 	if t.cfg.Key() == nil {
 		return nil
 	}
-	err := errors.Join(t.trimChanges(now), t.trimUses())
+	err := errors.Join(t.trimChanges(now), t.trimUses(), t.noteOldest(t.changes), t.noteOldest(t.uses))
 	chains, errList := Chains(t.cfg.Dir)
 	if errList == nil {
 		t.forget(now, chains)
 		errList = t.removeEmpty(chains)
 	}
 	return errors.Join(err, errList)
+}
+
+// noteOldest notes the age of the oldest line of a kind.
+func (t *Trail) noteOldest(w *writer) error {
+	chains, err := Chains(t.cfg.Dir)
+	if err != nil {
+		return err
+	}
+	for _, chain := range chains {
+		files, err := Files(filepath.Join(t.cfg.Dir, chain), w.kind)
+		if err != nil {
+			return err
+		}
+		if len(files) > 0 {
+			w.oldestAge.Store(int64(max(0, t.cfg.Now().Sub(files[0].Began))))
+			break
+		}
+	}
+	return nil
 }
 
 func (t *Trail) trimChanges(now time.Time) error {
@@ -239,6 +258,7 @@ func (t *Trail) remove(files []restingFile, why string, dispose func(path string
 		if err := dispose(f.Path); err != nil {
 			return err
 		}
+		t.writer(f.stream.Kind).evicted.Add(1)
 	}
 	return nil
 }

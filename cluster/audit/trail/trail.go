@@ -89,7 +89,7 @@ func Open(cfg Config) (*Trail, error) {
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, err
 	}
-	folder, err := os.Open(cfg.Dir)
+	folder, err := lockDir(cfg.Dir)
 	if err != nil {
 		return nil, err
 	}
@@ -97,15 +97,18 @@ func Open(cfg Config) (*Trail, error) {
 		cfg: cfg, folder: folder, spares: spares{dir: cfg.Dir, bytes: cfg.FileBytes}, due: make(chan struct{}, 1), held: map[heldAs]Checkpoint{},
 	}
 	t.changes, t.uses = &writer{trail: t, kind: Changes}, &writer{trail: t, kind: Uses}
-	if !disk.TryLock(folder) {
-		err = fmt.Errorf("another node writes its audit trail to %s", cfg.Dir)
-	} else {
-		err = t.start()
-	}
-	if err != nil {
+	if err := t.start(); err != nil {
 		return nil, errors.Join(err, t.Abort())
 	}
 	return t, nil
+}
+
+func lockDir(dir string) (*os.File, error) {
+	folder, err := os.Open(dir)
+	if err == nil && !disk.TryLock(folder) {
+		return nil, errors.Join(fmt.Errorf("another node writes its audit trail to %s", dir), folder.Close())
+	}
+	return folder, err
 }
 
 func (t *Trail) writer(kind Kind) *writer {
@@ -153,16 +156,22 @@ func (t *Trail) Sync(kind Kind) (s Stream, lines uint64, err error) {
 
 // Stats are the figures of one kind.
 type Stats struct {
-	Lines   uint64 // written by this process
-	Bytes   int64  // on disk, as of the last Trim
-	GaveWay uint64 // files that were removed for want of room
-	Failing bool
+	Lines     uint64        // written by this process
+	Bytes     int64         // on disk, as of the last Trim
+	GaveWay   uint64        // files that were removed for want of room
+	Evicted   uint64        // files that were removed for that reason or because of the limits
+	Lost      uint64        // open files that another program removed
+	OldestAge time.Duration // of the oldest line, as of the last Trim
+	Failing   bool
 }
 
 // Stats returns those of a kind.
 func (t *Trail) Stats(kind Kind) Stats {
 	w := t.writer(kind)
 	s := Stats{Lines: w.written.Load(), Bytes: w.bytes.Load(), Failing: w.failure.Load() != nil}
+	s.Evicted = w.evicted.Load()
+	s.Lost = w.lostCount.Load()
+	s.OldestAge = time.Duration(w.oldestAge.Load())
 	if kind == Uses {
 		s.GaveWay = t.gaveWay.Load()
 	}

@@ -39,6 +39,7 @@ type writer struct {
 	end     mark       // of what is written
 	file    *openFile
 	filled  []*openFile // not yet synced and closed
+	lost    []*openFile // not yet recorded
 
 	mu      sync.Mutex
 	head    // of the stream that is written
@@ -50,6 +51,9 @@ type writer struct {
 	written atomic.Uint64 // of those
 	failure atomic.Pointer[failure]
 	bytes   atomic.Int64 // on disk, of all chains
+
+	evicted, lostCount atomic.Uint64 // files
+	oldestAge          atomic.Int64
 }
 
 // mark is a place between two groups.
@@ -69,9 +73,12 @@ type group struct {
 
 type openFile struct {
 	File
+	stream       Stream
+	last         uint64 // the number of its last line
 	fd           *os.File
 	size, synced int64
 	listed       bool // its name is synced
+	lost         bool // it is in writer.lost, or was
 }
 
 // failure is an error of the disk, until that takes lines again.
@@ -185,6 +192,7 @@ func (w *writer) put() error {
 		}
 	}
 	w.file.size += int64(len(g.text))
+	w.file.last = g.end.lines
 	w.end = g.end
 	w.written.Store(g.taken)
 	if g.text = g.text[:0]; cap(g.text) > keptGroupBytes {
@@ -203,7 +211,7 @@ func (w *writer) nextFile() error {
 		return err
 	}
 	w.leaveFile()
-	w.file = &openFile{File: next, fd: f}
+	w.file = &openFile{File: next, stream: w.stream, fd: f}
 	return nil
 }
 

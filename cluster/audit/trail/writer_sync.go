@@ -22,6 +22,11 @@ func (w *writer) sync() (Stream, mark, error) {
 		copies = append(copies, *f)
 	}
 	w.writing.Unlock()
+	for i := range copies {
+		if !copies[i].lost && watched("audit trail: stat", copies[i].checkInPlace) != nil {
+			w.noteLost(files[i])
+		}
+	}
 	if f != nil {
 		return stream, end, f
 	}

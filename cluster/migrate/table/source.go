@@ -20,6 +20,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"meridian/store/bounded"
+	"meridian/store/textfile"
 )
 
 // Source is a database to connect to. It may hold a password, and shows none.
@@ -181,7 +182,7 @@ func parseMySQL(text string) (*Source, error) {
 
 // trusting is TLS that believes the authorities of a file alone.
 func trusting(file, host string) (*tls.Config, error) {
-	text, err := bounded.ReadFile(file, bounded.Settings)
+	text, err := textfile.ReadFile(file, bounded.Settings)
 	if err != nil {
 		return nil, fmt.Errorf("ssl-ca: %w", err)
 	}

@@ -3,8 +3,10 @@ package auditing
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
+	"path"
 	"strings"
 
 	"meridian/cluster/audit"
@@ -20,6 +22,9 @@ type page struct {
 	KeyId              string
 	SilentNodes        struct{ NodeId []string }
 	Gaps               struct{ Gap []gap }
+	SampledCallers     struct{ Who []string }
+	UnknownCallers     *struct{ Who []string } // nil: the node has an earlier release
+	RestoreDate        string
 
 	answered cli.Answered
 }
@@ -40,6 +45,9 @@ func (ps *pages) next(ctx context.Context) (*page, error) {
 		return nil, err
 	} else if ps.s.Explain {
 		return nil, cli.ErrExplained
+	}
+	if p.UnknownCallers == nil && strings.Contains(ps.params["Who"]+ps.params["ActionName"], ",") {
+		return nil, errors.New("node " + resp.Node + " runs an earlier release, which takes no lists: search for one user and one action at a time")
 	}
 	if _, later := ps.params["Cursor"]; !later && p.KeyId == "" && ps.params["KeyId"] != "" {
 		ps.s.Warn("%s names no key now, so only lines with that name are found. A Decrypt has the key's id alone.", ps.params["KeyId"])
@@ -72,7 +80,7 @@ func (g gap) String() string {
 	case audit.GapRemoved:
 		return lines + ": no longer kept."
 	case audit.GapGone:
-		return lines + ": no member of the region has this chain."
+		return lines + ": out of reach, because no member has this chain. Node " + trail.NodeOf(path.Dir(g.Stream)) + " was removed, or lost its disk."
 	case audit.GapWentBack:
 		return lines + ": the node's disk has gone back, and gives these numbers to other lines."
 	}

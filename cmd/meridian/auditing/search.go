@@ -1,11 +1,13 @@
 package auditing
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -22,6 +24,8 @@ type searchView struct {
 	More        bool     `json:"more"` // than --limit
 	SilentNodes []string `json:"silent_nodes,omitempty"`
 	Gaps        []gap    `json:"gaps,omitempty"`
+	// SampledCallers have requests that were only counted.
+	SampledCallers []string `json:"sampled_callers,omitempty"`
 	cli.Answered
 }
 
@@ -36,8 +40,8 @@ and for a write two: begun and ended. The values of --context go to one node, wh
 their digests.
 
 It needs meridian:SearchAuditTrail, as the policy MeridianAuditAccess gives it. What was found is
-printed also if a node did not answer (exit code 5) or lines are damaged (6). A node that was
-removed from the region has taken its lines along.`,
+printed also if a node did not answer (exit code 5) or lines are damaged (6). The search warns
+of lines that are out of reach, because they were evicted or went with a removed node.`,
 		Example: `  meridian audit search --key alias/payments --since 24h
   meridian audit search --context customer=42 --action Decrypt --output jsonl
   meridian audit search --user app --outcome refused --since 2026-12-01 --until 2026-12-08`,
@@ -53,7 +57,7 @@ removed from the region has taken its lines along.`,
 		if err != nil {
 			return err
 		}
-		if err := addTime(params, "Until", until); err != nil {
+		if err := addTime(s.Printer, params, "Until", until); err != nil {
 			return err
 		}
 		if until != "" && params["Until"] <= params["Since"] {
@@ -80,7 +84,8 @@ type search struct {
 	limit, taken int
 	view         searchView
 	begun        map[string]int // the rows of writes that have not ended, by request
-	next         string         // the time of the first line beyond the limit
+	first        *page
+	next         string // the time of the first line beyond the limit
 }
 
 func (s *search) gather(ctx context.Context, ps *pages) error {
@@ -92,6 +97,10 @@ func (s *search) gather(ctx context.Context, ps *pages) error {
 		// Who was silent before has caught up.
 		more, s.view.SilentNodes, s.view.Answered = p.More, p.SilentNodes.NodeId, p.answered
 		s.view.Gaps = append(s.view.Gaps, p.Gaps.Gap...)
+		s.view.SampledCallers = append(s.view.SampledCallers, p.SampledCallers.Who...)
+		slices.Sort(s.view.SampledCallers)
+		s.view.SampledCallers = slices.Compact(s.view.SampledCallers)
+		s.first = cmp.Or(s.first, p)
 		take := s.keep
 		if s.Format == "jsonl" {
 			take = s.stream
@@ -160,15 +169,29 @@ func (s *search) conclude() error {
 			return err
 		}
 	}
-	for _, g := range s.view.Gaps {
-		s.Warn("%s", g)
-	}
+	s.warnOfMissing()
 	if s.view.More {
 		s.Warn("There are more than these %d: go on with --since %s, or give --limit 0.", s.limit, s.next)
 	} else if s.taken == 0 && s.Human() {
 		s.Warn("No line matches.")
 	}
 	return incomplete(s.view.SilentNodes, anyDamaged(s.view.Gaps))
+}
+
+// warnOfMissing names every reason why a request that happened may be missing from the result.
+func (s *search) warnOfMissing() {
+	for _, g := range s.view.Gaps {
+		s.WarnAlways("%s", g)
+	}
+	if callers := s.view.SampledCallers; len(callers) > 0 {
+		s.Warn("Some rejected requests of %s were only counted; --all --user NAME shows the counts.", strings.Join(callers, ", "))
+	}
+	if s.first.RestoreDate != "" {
+		s.Warn("The region was restored or recovered at %s. Earlier records are found only on hosts that kept their disks.", s.first.RestoreDate)
+	}
+	if unknown := s.first.UnknownCallers; unknown != nil && len(unknown.Who) > 0 && s.taken == 0 {
+		s.Warn("The region has no user or access key %s now. Names are case-sensitive.", strings.Join(unknown.Who, ", "))
+	}
 }
 
 func anyDamaged(gaps []gap) bool {

@@ -45,7 +45,11 @@ func (l *line) who() string {
 	if l.Who == "" {
 		return "(" + cmp.Or(l.AccessKey, "unknown") + "?)"
 	}
-	return strings.TrimPrefix(l.Who[strings.LastIndexByte(l.Who, ':')+1:], "user/")
+	who := l.Who[strings.LastIndexByte(l.Who, ':')+1:]
+	if who == "user/root" || who == "user/meridian" { // the bare names are root and the region itself
+		return who
+	}
+	return strings.TrimPrefix(who, "user/")
 }
 
 func (l *line) key() string {

@@ -19,7 +19,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/cluster/audit"
 	"meridian/cmd/meridian/cli"
-	"meridian/store/bounded"
+	"meridian/store/textfile"
 )
 
 const (
@@ -77,7 +77,7 @@ codes are those of search. It needs meridian:SearchAuditTrail.`,
 // cursorOf reads --after.
 func cursorOf(after string, in io.Reader) (string, error) {
 	if after == "-" {
-		text, err := bounded.Read(in, "stdin", audit.PageBytes)
+		text, err := textfile.Read(in, "stdin", audit.PageBytes)
 		if err != nil {
 			return "", cli.UsageError("--after: %w: want one line", err)
 		}

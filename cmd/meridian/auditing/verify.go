@@ -17,7 +17,7 @@ import (
 	"meridian/cluster/audit/trail"
 	"meridian/cluster/audit/verify"
 	"meridian/cmd/meridian/cli"
-	"meridian/store/bounded"
+	"meridian/store/textfile"
 )
 
 // verifyView is the verdict on folders, and where the reports are recorded.
@@ -154,7 +154,7 @@ func (v *verifyView) read(ctx context.Context, folders, kept []string) error {
 }
 
 func readKept(path string) ([]trail.Checkpoint, error) {
-	text, err := bounded.ReadFile(path, trail.MaxCheckpointsBytes)
+	text, err := textfile.ReadFile(path, trail.MaxCheckpointsBytes)
 	if err != nil {
 		return nil, err
 	}

@@ -24,9 +24,9 @@ func newDiffCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "diff FILE",
 		Short: "Compare a backup with the region as it is now",
-		Long: `Lists the keys, versions, aliases, users, access keys and policies that one side lacks, keys
-and users in another state, aliases that name another key, and policies with another default
-version. It needs no root key. Differences are no failure: the exit code is 0.`,
+		Long: `Lists everything that a restore of the backup would change: keys with their versions, settings,
+tags and policies; aliases; users with their limits, access keys and policies; trusted regions,
+transport keys and CAs. It needs no root key. Differences are no failure: the exit code is 0.`,
 		Example: "  meridian backup diff hz.backup",
 		Args:    cobra.ExactArgs(1),
 		RunE: v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
@@ -88,10 +88,10 @@ func (s *side) Next() (store.Record, error) {
 
 func (v diffView) show(p *cli.Printer) error {
 	if len(v.Differences) == 0 && p.Human() && !p.Quiet {
-		_, err := fmt.Fprintf(p.Out, "the backup of %s has the same keys, versions and aliases as %s\n", cli.Moment(v.Backup.Time), v.Region.Region)
+		_, err := fmt.Fprintf(p.Out, "the backup of %s has the same keys, aliases, users, policies, trust and CAs as %s\n", cli.Moment(v.Backup.Time), v.Region.Region)
 		return err
 	}
 	return cli.Rows(p, v, v.Differences, []string{"NAME", "KIND", "BACKUP", "REGION"}, func(d backup.Difference) []string {
-		return []string{cli.Printable(d.Name), d.Kind, cmp.Or(d.Backup, "missing"), cmp.Or(d.Region, "missing")}
+		return []string{cli.Printable(d.Name), d.Kind, cli.Printable(cmp.Or(d.Backup, "missing")), cli.Printable(cmp.Or(d.Region, "missing"))}
 	})
 }

@@ -10,7 +10,7 @@ import (
 	"meridian/cluster/backup"
 	"meridian/cmd/meridian/config"
 	"meridian/crypto/seal"
-	"meridian/store/bounded"
+	"meridian/store/textfile"
 )
 
 // RootKey is a copy of a root key, which the caller closes.
@@ -22,7 +22,7 @@ type RootKey struct {
 // ReadRootKey reads the file of --root-key.
 func ReadRootKey(path string) (k RootKey, err error) {
 	const most = 64 << 10 // it may be the backup, by mistake
-	if k.Text, err = bounded.ReadFile(path, most); err == nil {
+	if k.Text, err = textfile.ReadFile(path, most); err == nil {
 		k.Provider, err = seal.OpenCopy(path, k.Text)
 	}
 	if err != nil {

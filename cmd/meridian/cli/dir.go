@@ -10,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"meridian/store/bounded"
+	"meridian/store/textfile"
 )
 
 const (
@@ -42,7 +43,7 @@ func ConfigIn(dir string) (string, error) {
 			continue
 		}
 		path := filepath.Join(dir, e.Name())
-		text, err := bounded.ReadFile(path, bounded.Settings)
+		text, err := textfile.ReadFileIndented(path, bounded.Settings)
 		if err != nil {
 			return "", err
 		}

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -20,6 +19,7 @@ import (
 	"meridian/cluster/api/client"
 	"meridian/crypto"
 	"meridian/store/bounded"
+	"meridian/store/textfile"
 )
 
 // ClientFlags say which endpoint to call and as whom. What is not given comes
@@ -118,6 +118,9 @@ func (v *Verb) resolve(ctx context.Context, in io.Reader) (*Target, error) {
 	err = f.findCredentials(t, in)
 	if errors.Is(err, ErrNoAccessKey) {
 		return nil, UsageError("%w: set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET, or give --access-key-id and --access-key-secret-file, or --profile", err)
+	}
+	if err == nil && !v.Explain {
+		f.preferNamedKey(ctx, t, in)
 	}
 	return t, err
 }
@@ -236,7 +239,7 @@ func redacted(u *url.URL, typed string) string {
 }
 
 // InRegion is the same session with another region of a file.
-func (v *Verb) InRegion(s *Session, r *ReadyRegion) (*Session, error) {
+func (v *Verb) InRegion(ctx context.Context, s *Session, r *ReadyRegion) (*Session, error) {
 	t := *s.Target
 	if t.OnHost() && r.ID == t.Known.ID {
 		return s.With(&t)
@@ -246,6 +249,9 @@ func (v *Verb) InRegion(s *Session, r *ReadyRegion) (*Session, error) {
 	if err := t.readCA(); err != nil {
 		return nil, err
 	}
+	if !v.Explain {
+		v.Flags.preferNamedKey(ctx, &t, s.In)
+	}
 	return s.With(&t)
 }
 
@@ -254,7 +260,7 @@ func (t *Target) readCA() error {
 	if t.caFile == "" {
 		return nil
 	}
-	pem, err := bounded.ReadFile(t.caFile, bounded.Settings)
+	pem, err := textfile.ReadFile(t.caFile, bounded.Settings)
 	if errors.Is(err, fs.ErrNotExist) && t.caFile == firstEnv("MERIDIAN_CA_FILE") {
 		return UsageError(`MERIDIAN_CA_FILE names a file that is gone: %s. If "meridian dev env" set it, dev was started anew since: eval it again`, t.caFile)
 	}
@@ -399,8 +405,7 @@ func (f *ClientFlags) readSecret(sameAsEnv bool, envSecret string, in io.Reader)
 
 // ReadSecretFrom reads the one line of a secret; name is for errors.
 func ReadSecretFrom(r io.Reader, name string) (crypto.Secret, error) {
-	text, err := bounded.Read(r, name, maxSecret)
-	secret := bytes.TrimRight(text, "\r\n")
+	secret, err := textfile.ReadSecret(r, name, maxSecret)
 	switch {
 	case errors.Is(err, bounded.ErrTooLong):
 		return nil, UsageError("%w: want one line with the secret", err)

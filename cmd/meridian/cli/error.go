@@ -101,7 +101,10 @@ func markArgs(c *cobra.Command) {
 	if check != nil {
 		c.Args = func(c *cobra.Command, args []string) error {
 			err := check(c, args)
-			if err == nil || errors.As(err, new(*exitError)) {
+			if err == nil {
+				return checkFlagValues(c)
+			}
+			if errors.As(err, new(*exitError)) {
 				return err
 			}
 			return UsageError("%w; see %s --help", err, c.CommandPath())

@@ -88,6 +88,12 @@ func Forbidden(err error) bool {
 	return ok && lacksPermission(refused)
 }
 
+// isUnknownAction reports whether the service does not have the action that was called.
+func isUnknownAction(err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && (e.Code == "InvalidAction.NotFound" || e.Code == "InvalidVersion")
+}
+
 // lacksPermission knows the codes of KMS, of its dry runs, and of RAM.
 func lacksPermission(e *client.Error) bool {
 	return e.Code == "Forbidden.NoPermission" || e.Code == "AccessDeniedError" || e.Code == "NoPermission"
@@ -126,7 +132,7 @@ func refusalText(e *client.Error, node, keySource string, now time.Time) string 
 	case "LimitExceeded.User.AccessKey":
 		return PlainMessage(e) + ". Delete one that is used no more: meridian ak list"
 	case "InvalidParameter":
-		if PairRefused(e) {
+		if PairRefused(e) || strings.HasPrefix(e.Message, "CiphertextBlob does not open") {
 			return PlainMessage(e)
 		}
 		if blobRefused(e) {

@@ -13,6 +13,7 @@ import (
 
 	"meridian/cmd/meridian/config"
 	"meridian/store/bounded"
+	"meridian/store/textfile"
 )
 
 // HostConfig returns the configuration of this host's node, the first in NodeDirs. Error: fs.ErrNotExist.
@@ -59,7 +60,7 @@ func authorityOf(api config.APIListener) ([]byte, error) {
 		return nil, nil
 	}
 	path := cmp.Or(api.TLS.CA, api.TLS.Cert)
-	text, err := bounded.ReadFile(path, bounded.Settings)
+	text, err := textfile.ReadFile(path, bounded.Settings)
 	if err != nil {
 		return nil, err
 	}
@@ -128,6 +129,9 @@ func (t *Target) useHost(h *host) {
 
 // OnHost says that the target is this host's node, found by its folder.
 func (t *Target) OnHost() bool { return t.host != nil }
+
+// HostNode returns the configuration of this host's node. The target must be OnHost.
+func (t *Target) HostNode() *config.Config { return &t.host.Config }
 
 // signAs takes the host's access key, and with it trusts nobody but whom the host's authority vouches for.
 func (t *Target) signAs(h *host) error {

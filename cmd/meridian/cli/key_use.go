@@ -3,14 +3,11 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
-
-	"meridian/cluster/api/client"
 )
 
 const (
@@ -161,7 +158,7 @@ func (s *Session) UseOf(ctx context.Context, k Key, withPolicies bool) (*KeyUse,
 
 // WhyNotShown is the error of a call that was only made for a preview.
 func WhyNotShown(err error) string {
-	if e, ok := errors.AsType[*client.Error](err); ok && (e.Code == "InvalidAction.NotFound" || e.Code == "InvalidVersion") {
+	if isUnknownAction(err) {
 		return "the node that answered can't tell: it has an older build, or is no Meridian"
 	}
 	return err.Error()

@@ -89,6 +89,11 @@ func (p *Printer) Warn(format string, args ...any) {
 	}
 }
 
+// WarnAlways writes a warning that --quiet does not hide, because the command does less than it appears to do.
+func (p *Printer) WarnAlways(format string, args ...any) {
+	fmt.Fprintln(p.Err, Printable("Warning: "+fmt.Sprintf(format, args...)))
+}
+
 // Value writes one result: v for programs, what table writes for people.
 func (p *Printer) Value(v any, table func(w io.Writer)) error {
 	var b bytes.Buffer

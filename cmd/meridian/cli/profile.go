@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"meridian/store/bounded"
+	"meridian/store/textfile"
 )
 
 // cliProfile is the part of a profile of the official CLI that is used here
@@ -39,7 +40,7 @@ func (f *ClientFlags) readProfile() (*cliProfile, error) {
 		}
 		path = filepath.Join(home, ".aliyun", "config.json")
 	}
-	text, err := bounded.ReadFile(path, bounded.Settings)
+	text, err := textfile.ReadFileIndented(path, bounded.Settings)
 	if errors.Is(err, fs.ErrNotExist) && !asked {
 		return nil, nil
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/google/renameio/v2"
 
 	"meridian/store/bounded"
+	"meridian/store/textfile"
 )
 
 // ReadyFile describes running regions: where they listen, what to trust and
@@ -23,6 +24,8 @@ import (
 type ReadyFile struct {
 	PID     int           `json:"pid,omitempty"` // of the meridian dev that keeps the regions; 0: not known
 	Regions []ReadyRegion `json:"regions"`
+
+	isDev bool // it is the running dev instance's announcement
 }
 
 // Alive says whether the meridian dev that wrote the file still runs, as far as
@@ -88,10 +91,14 @@ func SharedDevFile() string {
 // else is refused: it could send requests, signed, to a stranger.
 func ReadDevFile() (*ReadyFile, error) {
 	f, err := ReadPrivateFile(devFile())
-	if err == nil && !f.Alive() {
+	if err != nil {
+		return nil, err
+	}
+	if !f.Alive() {
 		return nil, errDevDied
 	}
-	return f, err
+	f.isDev = true
+	return f, nil
 }
 
 // ReadPrivateFile reads a ready file that only this user can have written.
@@ -101,7 +108,7 @@ func ReadPrivateFile(path string) (*ReadyFile, error) {
 			return nil, err
 		}
 	}
-	text, err := bounded.ReadFile(path, bounded.Settings)
+	text, err := textfile.ReadFileIndented(path, bounded.Settings)
 	if err != nil {
 		return nil, err
 	}

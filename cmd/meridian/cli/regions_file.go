@@ -10,6 +10,7 @@ import (
 
 	"meridian/cmd/meridian/config"
 	"meridian/store/bounded"
+	"meridian/store/textfile"
 )
 
 // ReadRegionsFile reads the file of --regions, YAML or JSON, such as a ready file.
@@ -25,7 +26,7 @@ func ReadRegionsFile(path string) (*ReadyFile, error) {
 
 // ReadRegions reads such a file from a stream.
 func ReadRegions(in io.Reader, path string) (*ReadyFile, error) {
-	text, err := bounded.Read(in, path, bounded.Settings)
+	text, err := textfile.ReadIndented(in, path, bounded.Settings)
 	if err != nil {
 		return nil, err
 	}

@@ -89,16 +89,24 @@ func (a *RightsAnswer) Rights() Rights {
 	return r
 }
 
-// RightsAfter is CheckPolicy for a preview. What keeps it from that is in Unknown, and no error unless ctx has ended.
-func (s *Session) RightsAfter(ctx context.Context, change map[string]string) (*Rights, error) {
+// RightsAfter asks the region who gains and loses what by a change. If the region cannot tell, the reason is in
+// Rights.Unknown. That is an error where the check is the only guard: in a dry run, and in a script that has not
+// confirmed the change. A caller without the permission to check continues, as does one whose service has no check.
+func (f *ConfirmFlags) RightsAfter(ctx context.Context, s *Session, change map[string]string) (*Rights, error) {
 	soon, cancel := context.WithTimeout(ctx, PreviewTimeout)
 	defer cancel()
 	var answer RightsAnswer
 	change["WithUses"] = "true"
-	if _, err := s.CallOwn(soon, "CheckPolicy", change, &answer); err != nil {
-		return &Rights{Unknown: WhyNotShown(err), Differences: []RightsChange{}}, ctx.Err()
+	_, err := s.CallOwn(soon, "CheckPolicy", change, &answer)
+	if err == nil {
+		return new(answer.Rights()), nil
 	}
-	return new(answer.Rights()), nil
+	onlyGuard := f.DryRun || !f.Yes && !f.unasked && !IsTerminal(s.In)
+	if onlyGuard && !Forbidden(err) && !isUnknownAction(err) {
+		return nil, FailAfter(err, "nothing was changed, because the check of who loses a permission failed "+
+			"(--yes --reason TEXT makes the change without it): ")
+	}
+	return &Rights{Unknown: WhyNotShown(err), Differences: []RightsChange{}}, ctx.Err()
 }
 
 // TakeAway says that somebody is seen to be allowed less, or otherwise. It may be in what was cut off.

@@ -132,7 +132,7 @@ func (v *Verb) Other(ctx context.Context, s *Session, id string) (*Session, erro
 		if err != nil {
 			return nil, err
 		}
-		return v.InRegion(s, r)
+		return v.InRegion(ctx, s, r)
 	}
 	targets, err := s.Reach(ctx, id)
 	if err != nil {
@@ -149,7 +149,7 @@ func (f *ClientFlags) Targets(ctx context.Context, in io.Reader, ids ...string) 
 		return nil, err
 	}
 	if home.File != nil {
-		return f.targetsIn(home.File, in, ids)
+		return f.targetsIn(ctx, home.File, in, ids)
 	}
 	if err := f.findCredentials(home, in); errors.Is(err, ErrNoAccessKey) {
 		return nil, UsageError("%w for MERIDIAN_ENDPOINT: set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET", err)
@@ -175,7 +175,7 @@ func (f *ClientFlags) Targets(ctx context.Context, in io.Reader, ids ...string) 
 }
 
 // targetsIn are regions of a file. Where it has no access key for one, the environment or the profile does.
-func (f *ClientFlags) targetsIn(file *ReadyFile, in io.Reader, ids []string) (targets []*Target, err error) {
+func (f *ClientFlags) targetsIn(ctx context.Context, file *ReadyFile, in io.Reader, ids []string) (targets []*Target, err error) {
 	for _, id := range ids {
 		t, err := f.target()
 		if err != nil {
@@ -189,6 +189,7 @@ func (f *ClientFlags) targetsIn(file *ReadyFile, in io.Reader, ids []string) (ta
 		} else if err != nil {
 			return nil, err
 		}
+		f.preferNamedKey(ctx, t, in)
 		targets = append(targets, t)
 	}
 	return targets, nil

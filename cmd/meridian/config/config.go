@@ -180,7 +180,7 @@ type Seal struct {
 type Limits struct {
 	Keys           int  `key:"keys" help:"keys in the region"`
 	Aliases        int  `key:"aliases" help:"aliases in the region"`
-	KeyVersions    int  `key:"key_versions" help:"key versions in the region, of all keys together; beyond, no key is made but for import, and none gets another version, by rotation neither"`
+	KeyVersions    int  `key:"key_versions" help:"key versions in the region, of all keys together. At this limit CreateKey fails unless the material is imported; rotation stops earlier"`
 	Plaintext      int  `key:"plaintext" help:"bytes that one Encrypt takes, at most 6144"`
 	NoncesPerKey   int  `key:"nonces_per_key" help:"nonces of one user, or access key of the root, that this node remembers; beyond, requests are throttled"`
 	Connections    int  `key:"connections_per_address" help:"API connections from one address"`

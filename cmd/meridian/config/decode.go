@@ -214,7 +214,7 @@ func (r *reader) scalar(f *field, text string) (any, error) {
 		return ref.within(r.dir), err
 	}
 	if f.isPath && text != "" && !filepath.IsAbs(text) {
-		text = filepath.Join(r.dir, text)
+		return filepath.Join(r.dir, text), CheckPath(text)
 	}
 	return text, nil
 }

@@ -13,6 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"meridian/store/bounded"
+	"meridian/store/textfile"
 )
 
 // EnvPrefix starts the name of every environment variable that sets a value.
@@ -31,6 +32,7 @@ type Options struct {
 type Loaded struct {
 	Config  Config
 	origins map[string]string
+	dir     string // that relative paths count from
 }
 
 // Origin says where the value at a dotted path came from: "default",
@@ -53,7 +55,7 @@ func Load(o Options) (*Loaded, error) {
 	dir := path // that relative paths count from
 	var layers []*reader
 	if o.File != "" {
-		text, err := bounded.ReadFile(path, bounded.Settings)
+		text, err := textfile.ReadFileIndented(path, bounded.Settings)
 		if err != nil {
 			return nil, err
 		}
@@ -62,6 +64,7 @@ func Load(o Options) (*Loaded, error) {
 		r.document(text)
 		layers = append(layers, r)
 	}
+	l.dir = dir
 	var problems Problems
 	unread := map[string]bool{}
 	for _, r := range slices.Concat(layers, readEnviron(o, dir), readSettings(o.Set, dir)) {
@@ -75,6 +78,9 @@ func Load(o Options) (*Loaded, error) {
 	problems = append(problems, l.check(o.File, unread)...)
 	if len(problems) > 0 {
 		return nil, problems
+	}
+	if err := l.checkCopy(o.File); err != nil {
+		return nil, err
 	}
 	return l, nil
 }

@@ -42,7 +42,9 @@ func (c *Config) setLimits(m *cluster.Config) {
 		Reserve:      cmp.Or(int64(c.Disk.Reserve), -1), // and none in the configuration
 		MaxStateSize: int(c.Disk.MaxState),
 	}
-	m.KeyVersions, m.Backups = c.Limits.KeyVersions, backup.Schedule(c.Backups)
+	m.Keys = c.Limits.Keys
+	m.KeyVersions = c.Limits.KeyVersions
+	m.Backups = backup.Schedule(c.Backups)
 }
 
 func (c *Config) voters() (voters []cluster.Voter) {

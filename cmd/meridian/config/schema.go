@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"meridian/store/typo"
 )
 
 // field is one key of the configuration: a section with fields of its own, a
@@ -133,7 +135,7 @@ func nearest(wrong string) string {
 
 	best, bestDistance := "", max(3, len(wrong)/3)+1
 	for _, candidate := range all {
-		if d := editDistance(wrong, candidate); d < bestDistance {
+		if d := typo.Distance(wrong, candidate); d < bestDistance {
 			best, bestDistance = candidate, d
 		}
 	}
@@ -152,30 +154,6 @@ func nearest(wrong string) string {
 		return same[0]
 	}
 	return best
-}
-
-// editDistance is the number of single-letter changes, insertions, deletions
-// and swaps of neighbours between a and b.
-func editDistance(a, b string) int {
-	before, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
-	for j := range last {
-		last[j] = j
-	}
-	for i := 1; i <= len(a); i++ {
-		row[0] = i
-		for j := 1; j <= len(b); j++ {
-			cost := 1
-			if a[i-1] == b[j-1] {
-				cost = 0
-			}
-			row[j] = min(last[j]+1, row[j-1]+1, last[j-1]+cost)
-			if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
-				row[j] = min(row[j], before[j-2]+1)
-			}
-		}
-		before, last, row = last, row, before
-	}
-	return last[len(b)]
 }
 
 // Changed lists the paths whose values differ between two configurations.

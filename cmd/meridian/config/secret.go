@@ -1,7 +1,6 @@
 package config
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
@@ -10,7 +9,7 @@ import (
 	"syscall"
 
 	"meridian/crypto"
-	"meridian/store/bounded"
+	"meridian/store/textfile"
 )
 
 // SecretRef says where a secret is: file://PATH or env://NAME. It is never the
@@ -42,7 +41,7 @@ func (r SecretRef) within(dir string) SecretRef {
 	return r
 }
 
-// Read returns the secret without the line end behind it. A file must be
+// Read returns the secret without the blanks around it. A file must be
 // closed to other users. lookup is os.LookupEnv.
 func (r SecretRef) Read(lookup func(string) (string, bool)) (crypto.Secret, error) {
 	if name, ok := strings.CutPrefix(string(r), "env://"); ok {
@@ -68,11 +67,10 @@ func (r SecretRef) Read(lookup func(string) (string, bool)) (crypto.Secret, erro
 	if !crypto.ClosedToOthers(info) {
 		return nil, fmt.Errorf("%s is open to others (mode %04o): chmod go= %s", path, info.Mode().Perm(), path)
 	}
-	text, err := bounded.Read(f, path, maxSecretBytes)
+	text, err := textfile.ReadSecret(f, path, maxSecretBytes)
 	if err != nil {
 		return nil, err
 	}
-	text = bytes.TrimRight(text, "\r\n")
 	if len(text) == 0 {
 		return nil, fmt.Errorf("%s is empty", path)
 	}

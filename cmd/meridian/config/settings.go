@@ -39,7 +39,17 @@ func (c *Config) Shared() ([]string, error) {
 
 // WriteSet writes the values that somebody has set, as YAML.
 func (l *Loaded) WriteSet(w io.Writer) error {
-	return writeYAML(w, &l.Config, l.onlySet(schema()), "", func(*field) string { return "" })
+	// Paths within the directory are written relative to it, so that a copy of the directory uses its own files.
+	relative := l.Config
+	leaves(schema(), func(f *field) {
+		switch value := f.in(&relative); {
+		case f.isPath:
+			value.SetString(relativeTo(l.dir, value.String()))
+		case f.kind == kindSecret && strings.HasPrefix(value.String(), "file://"):
+			value.SetString("file://" + relativeTo(l.dir, strings.TrimPrefix(value.String(), "file://")))
+		}
+	})
+	return writeYAML(w, &relative, l.onlySet(schema()), "", func(*field) string { return "" })
 }
 
 func (l *Loaded) onlySet(fields []*field) []*field {

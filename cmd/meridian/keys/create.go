@@ -15,6 +15,7 @@ import (
 type keyCreateFlags struct {
 	description, alias, spec, usage, origin, rotation, policy string
 	tags                                                      []string
+	lint                                                      cli.LintFlags
 	protect, dryRun                                           bool
 }
 
@@ -40,7 +41,11 @@ A key that rotates gets a new version each time; older ones still decrypt.`,
 		if err := aliasFree(ctx, s, f.alias); err != nil {
 			return err
 		}
-		warnOfStrangers(ctx, s, params["Policy"])
+		if f.policy != "" {
+			if err := f.lint.Check(ctx, s, cli.PolicyDocument{Text: params["Policy"]}); err != nil {
+				return err
+			}
+		}
 		if f.dryRun && !s.Explain {
 			return wouldDo(s, "create", "a key of spec "+params["KeySpec"], f.alias)
 		}
@@ -70,6 +75,7 @@ func (f *keyCreateFlags) addTo(c *cobra.Command) {
 	cli.CompleteFlag(c, "origin", typedWords(originWords))
 	cli.CompleteFlag(c, "rotate-every", rotationTimes)
 	cli.AddDryRun(c, &f.dryRun)
+	f.lint.AddTo(c)
 }
 
 // params are those of CreateKey.

@@ -19,6 +19,7 @@ import (
 	"meridian/crypto"
 	"meridian/crypto/blobtext"
 	"meridian/store/bounded"
+	"meridian/store/textfile"
 )
 
 // dataFlags say where the data of a crypto verb comes from and goes to.
@@ -65,18 +66,35 @@ func (f *dataFlags) open(s *cli.Session, arg []string, what string) (io.ReadClos
 	return io.NopCloser(strings.NewReader(arg[0])), nil
 }
 
-// readIn reads what openIn opens.
+// readIn reads the bytes of --in or stdin.
 func readIn(s *cli.Session, path, what string, limit int) ([]byte, error) {
+	return readInWith(bounded.Read, s, path, what, limit)
+}
+
+// readTextIn is readIn for JSON.
+func readTextIn(s *cli.Session, path, what string, limit int) ([]byte, error) {
+	return readInWith(textfile.ReadIndented, s, path, what, limit)
+}
+
+func readInWith(read func(io.Reader, string, int) ([]byte, error), s *cli.Session, path, what string, limit int) ([]byte, error) {
 	from, err := openIn(s, path, what)
 	if err != nil {
 		return nil, err
 	}
 	defer from.Close()
-	data, err := bounded.Read(from, what, limit)
-	if errors.Is(err, bounded.ErrTooLong) {
+	data, err := read(from, what, limit)
+	if err != nil {
 		return nil, cli.UsageError("%w", err)
 	}
-	return data, err
+	return data, nil
+}
+
+// textOrBinary normalizes an input that is text, and returns any other as it is.
+func textOrBinary(data []byte) []byte {
+	if text, ok := textfile.ASCII(data); ok {
+		return text
+	}
+	return data
 }
 
 // openIn opens what --in names, or stdin, where a terminal is told what to type.
@@ -104,12 +122,17 @@ func (f *dataFlags) readBlob(s *cli.Session, arg []string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return blobOf(data)
+	blob, err := blobOf(data)
+	if err == nil && crypto.IsBase64OfBlob(blob) {
+		return nil, cli.UsageError("the ciphertext is Base64-encoded twice: decode it once (base64 -d)")
+	}
+	return blob, err
 }
 
 // blobOf is the ciphertext in data, which is the bytes or text in any form of
 // [blobtext], with blanks anywhere in it. Other text is none.
 func blobOf(data []byte) ([]byte, error) {
+	data = textOrBinary(data)
 	blob, _, err := blobtext.ParseFile(data)
 	if err == nil {
 		return blob, nil

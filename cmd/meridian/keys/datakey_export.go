@@ -35,7 +35,7 @@ func (f *exportFlags) addParams(params map[string]string) error {
 	if err != nil {
 		return err
 	}
-	if der, err = publicKeyOf(der); err != nil {
+	if der, err = publicKeyOf(textOrBinary(der)); err != nil {
 		return cli.UsageError("--to-public: %s %w", f.to, err)
 	}
 	for _, spec := range exportSpecs {

@@ -15,6 +15,7 @@ import (
 
 	"meridian/cmd/meridian/cli"
 	"meridian/crypto"
+	"meridian/store/textfile"
 )
 
 // messageFlags say what is signed: a message, which is digested here, or a digest.
@@ -48,7 +49,11 @@ func (f *messageFlags) given() ([]byte, error) {
 		if len(data) == crypto.DigestBytes && !isHex(data) {
 			return data, nil
 		}
-		first, _, _ := bytes.Cut(bytes.TrimSpace(data), []byte(" "))
+		text, err := textfile.Normalize(data)
+		if err != nil {
+			return nil, cli.UsageError("--digest-file: %s %w", f.digestFile, err)
+		}
+		first, _, _ := bytes.Cut(bytes.TrimSpace(text), []byte(" "))
 		return parseDigest("--digest-file", first)
 	}
 	return nil, nil

@@ -167,7 +167,7 @@ func readToken(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	token := strings.Join(strings.Fields(string(data)), "")
+	token := strings.Join(strings.Fields(string(textOrBinary(data))), "")
 	if raw, err := base64.StdEncoding.DecodeString(token); err != nil || len(raw) == 0 {
 		return "", cli.UsageError("--import-token: %s is no Base64; want the file that --parameters-only wrote", path)
 	}

@@ -15,6 +15,7 @@ import (
 	"meridian/cluster/api/actions"
 	"meridian/cmd/meridian/cli"
 	"meridian/crypto"
+	"meridian/store/textfile"
 )
 
 // materialFormats are the forms in which key material is read.
@@ -82,11 +83,16 @@ func (f *materialFlags) readText(s *cli.Session) (crypto.Secret, error) {
 
 // decode turns text into bytes of its own.
 func (f *materialFlags) decode(text crypto.Secret) (crypto.Secret, error) {
-	bare := crypto.Secret(bytes.TrimSpace(text))
-	switch f.format {
-	case "raw":
+	if f.format == "raw" {
 		return append(crypto.Secret(nil), text...), nil
-	case "hex":
+	}
+	lines, err := textfile.Normalize(text)
+	if err != nil {
+		return nil, cli.UsageError("the material %w", err)
+	}
+	defer clear(lines)
+	bare := slices.DeleteFunc(lines, func(b byte) bool { return b == '\n' })
+	if f.format == "hex" {
 		material := make(crypto.Secret, hex.DecodedLen(len(bare)))
 		if _, err := hex.Decode(material, bare); err != nil {
 			material.Wipe()
@@ -103,10 +109,25 @@ func (f *materialFlags) decode(text crypto.Secret) (crypto.Secret, error) {
 	return material[:n], nil
 }
 
-// lengthHint guesses why raw material has the wrong length.
+// twiceEncodedHint recognizes material that decodes to more Base64 or hex, as in a Kubernetes Secret.
+func (f *materialFlags) twiceEncodedHint(text crypto.Secret, want int) string {
+	once, _ := f.decode(text) // the caller has decoded it before
+	defer once.Wipe()
+	for _, format := range []string{"hex", "base64"} {
+		inner := materialFlags{format: format}
+		twice, err := inner.decode(once)
+		twice.Wipe()
+		if err == nil && len(twice) == want {
+			return fmt.Sprintf("; it is encoded twice, as %s of %s: decode it once", f.format, format)
+		}
+	}
+	return ""
+}
+
+// lengthHint guesses why material has the wrong length.
 func (f *materialFlags) lengthHint(text crypto.Secret, want int) string {
 	if f.format != "raw" {
-		return ""
+		return f.twiceEncodedHint(text, want)
 	}
 	for _, format := range []string{"hex", "base64"} {
 		other := materialFlags{format: format}

@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cmd/meridian/cli"
-	"meridian/store/policy"
 )
 
 // maxPolicyBytes is the longest policy of a key (API page SetKeyPolicy).
@@ -32,6 +31,7 @@ func newKeyPolicyCommand(v *cli.Verb) *cobra.Command {
 
 func newKeyPolicyGetCommand(v *cli.Verb) *cobra.Command {
 	var file dataFlags
+	var lint cli.LintFlags
 	c := &cobra.Command{
 		Use:     "get KEY",
 		Short:   "Show the policy of a key",
@@ -42,15 +42,14 @@ func newKeyPolicyGetCommand(v *cli.Verb) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		var answer struct{ Policy string }
-		resp, err := s.Call(ctx, "GetKeyPolicy", map[string]string{"KeyId": id}, &answer)
+		document, answered, err := s.KeyPolicy(ctx, id)
 		if err != nil {
 			return err
 		}
-		return file.writeResult(s, policyView{id, answer.Policy, cli.AnsweredBy(resp)}, func(w io.Writer) {
+		err = file.writeResult(s, policyView{id, document.Text, answered}, func(w io.Writer) {
 			var pretty bytes.Buffer
-			if err := json.Indent(&pretty, []byte(answer.Policy), "", "  "); err != nil {
-				pretty.WriteString(answer.Policy) // another service's
+			if err := json.Indent(&pretty, []byte(document.Text), "", "  "); err != nil {
+				pretty.WriteString(document.Text) // another service's
 			}
 			for line := range strings.Lines(pretty.String()) {
 				if line = strings.TrimSuffix(line, "\n"); cli.IsTerminal(s.Out) {
@@ -59,7 +58,12 @@ func newKeyPolicyGetCommand(v *cli.Verb) *cobra.Command {
 				fmt.Fprintln(w, line)
 			}
 		})
+		if err != nil {
+			return err
+		}
+		return lint.Check(ctx, s, document)
 	})
+	lint.AddTo(c)
 	file.addOutTo(c)
 	return c
 }
@@ -67,6 +71,7 @@ func newKeyPolicyGetCommand(v *cli.Verb) *cobra.Command {
 func newKeyPolicyPutCommand(v *cli.Verb) *cobra.Command {
 	var file dataFlags
 	var f cli.ConfirmFlags
+	var lint cli.LintFlags
 	c := &cobra.Command{
 		Use:   "put KEY",
 		Short: "Replace the policy of a key",
@@ -82,14 +87,15 @@ On a terminal it first shows who uses the key and who gains and loses what, and 
 		if err != nil {
 			return err
 		}
-		return putKeyPolicy(ctx, s, &f, key, policy)
+		return putKeyPolicy(ctx, s, &f, &lint, key, policy)
 	})
 	file.addInTo(c)
 	f.AddTo(c)
+	lint.AddTo(c)
 	return c
 }
 
-func putKeyPolicy(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, ref, policy string) error {
+func putKeyPolicy(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, lint *cli.LintFlags, ref, policy string) error {
 	if err := f.CheckLeniently(s); err != nil {
 		return err
 	}
@@ -106,21 +112,19 @@ func putKeyPolicy(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, ref,
 			return err
 		}
 	}
+	if err := lint.Check(ctx, s, cli.PolicyDocument{KeyID: k.ID, Text: policy}); err != nil {
+		return err
+	}
 	if f.Looks(s) {
 		if seen, err = confirmKeyPolicy(ctx, s, f, k, ref, policy); err != nil {
 			return err
 		}
 	}
 	if f.DryRun && !s.Explain {
-		warnOfStrangers(ctx, s, policy)
 		return seen.would(s, "replace", "the policy of key "+k.ID)
 	}
-	err = carryOut(ctx, s, "SetKeyPolicy", f.Params(map[string]string{"KeyId": k.ID, "Policy": policy}),
+	return carryOut(ctx, s, "SetKeyPolicy", f.Params(map[string]string{"KeyId": k.ID, "Policy": policy}),
 		change{Done: "policy replaced", Key: k.ID, Reason: f.Reason}, fmt.Sprintf("key %s has the policy", k.ID))
-	if err == nil {
-		warnOfStrangers(ctx, s, policy)
-	}
-	return err
 }
 
 func confirmKeyPolicy(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, k cli.Key, ref, policy string) (seen change, err error) {
@@ -131,7 +135,7 @@ func confirmKeyPolicy(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, 
 		return seen, err
 	}
 	seen.Use = k.Use
-	if seen.Rights, err = s.RightsAfter(ctx, map[string]string{"Change": "KeyPolicy", "KeyId": k.ID, "Policy": policy}); err != nil {
+	if seen.Rights, err = f.RightsAfter(ctx, s, map[string]string{"Change": "KeyPolicy", "KeyId": k.ID, "Policy": policy}); err != nil {
 		return seen, err
 	}
 	return seen, f.Ask(s, ref, "replace its policy", func(w io.Writer) {
@@ -141,29 +145,9 @@ func confirmKeyPolicy(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, 
 	})
 }
 
-// warnOfStrangers names the users in a key's policy that the region does not have.
-func warnOfStrangers(ctx context.Context, s *cli.Session, document string) {
-	p, err := policy.ParseKey(document) // the region says what is wrong with it
-	if err != nil || !strings.Contains(document, ":user") {
-		return
-	}
-	account, _, err := s.Account(ctx)
-	for _, name := range p.Users(account) {
-		if _, err = s.CallRAM(ctx, "GetUser", map[string]string{"UserName": name}, nil); cli.ExitOf(err) == cli.ExitNotFound || cli.ExitOf(err) == cli.ExitUsage {
-			s.Warn("There is no user %s: it gains nothing, nor does one that is made later, until the policy is put again.", name)
-			err = nil
-		} else if err != nil {
-			break
-		}
-	}
-	if err != nil {
-		s.Warn("Users that do not exist gain nothing; whether those in the policy do is not known: %v", err)
-	}
-}
-
 // readPolicy reads the text of a policy.
 func (f *dataFlags) readPolicy(s *cli.Session) (string, error) {
-	text, err := readIn(s, f.in, "the policy", maxPolicyBytes)
+	text, err := readTextIn(s, f.in, "the policy", maxPolicyBytes)
 	switch {
 	case err != nil:
 		return "", err

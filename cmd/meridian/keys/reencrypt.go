@@ -226,7 +226,7 @@ func (f *reencryptFlags) regionsOfFile(ctx context.Context, v *cli.Verb, s *cli.
 		source, _ = cli.PickRegion(file, id, "")
 	}
 	if source != nil {
-		from, err = v.InRegion(s, source)
+		from, err = v.InRegion(ctx, s, source)
 	} else {
 		from, err = s.With(s.Target)
 	}

@@ -98,6 +98,7 @@ func readSignature(s *cli.Session, path string, stdinTaken bool) ([]byte, error)
 
 // signatureOf is the signature in data: what its Base64 stands for, or the bytes.
 func signatureOf(data []byte) ([]byte, error) {
+	data = textOrBinary(data)
 	text := strings.Join(strings.Fields(string(data)), "")
 	signature, err := base64.StdEncoding.Strict().DecodeString(text)
 	switch {

@@ -5,12 +5,15 @@ import (
 	"time"
 
 	"meridian/cluster/backup"
+	"meridian/cmd/meridian/cli"
 )
 
 // backupsStatus is about the scheduled backups of a region.
 type backupsStatus struct {
 	Every  float64      `json:"every_seconds"`
 	Newest *backup.Made `json:"newest,omitempty"` // that was checked
+	// Unbacked counts the key versions that no backup has yet.
+	Unbacked int `json:"unbacked_versions"`
 
 	age time.Duration
 }
@@ -36,6 +39,11 @@ func (r *regionStatus) noteBackups(members []*member, now time.Time) {
 	if newest := backup.Newest(all, now); newest.File != "" {
 		r.Backups.Newest, r.Backups.age = &newest, max(0, now.Sub(newest.Time)).Round(time.Second)
 	}
+	for _, s := range all {
+		if r.Backups.Newest == nil || s.Newest.File == r.Backups.Newest.File { // others count against an older backup
+			r.Backups.Unbacked = max(r.Backups.Unbacked, s.Unbacked)
+		}
+	}
 	if r.Backups.age > 2*every+backupLate {
 		r.Problems = append(r.Problems, fmt.Sprintf("the newest backup is %v old, and one is due every %v. Meanwhile: meridian backup save FILE", r.Backups.age, every))
 	}
@@ -48,5 +56,9 @@ func (b *backupsStatus) words() string {
 	case b.Newest == nil:
 		return "scheduled, and none is known yet"
 	}
-	return fmt.Sprintf("%v ago, checked: %s on %s", b.age, b.Newest.File, b.Newest.Node)
+	words := fmt.Sprintf("%v ago, checked: %s on %s", b.age, b.Newest.File, b.Newest.Node)
+	if b.Unbacked > 0 {
+		words += "; " + cli.Counted(uint64(b.Unbacked), "key version is", "key versions are") + " in no backup yet"
+	}
+	return words
 }

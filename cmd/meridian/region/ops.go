@@ -13,6 +13,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cmd/meridian/cli"
+	"meridian/cmd/meridian/config"
 )
 
 const (
@@ -42,6 +43,24 @@ func askOps(ctx context.Context, urls []string) (answers []*cli.OpsStatus, faile
 			failed = append(failed, "--ops: "+err.Error())
 		default:
 			failed = append(failed, "--ops "+url+": "+err.Error())
+		}
+	}
+	return answers, failed
+}
+
+// askOtherNodes asks the members on their cluster ports, with the certificate of this host's node, which is down. If
+// none answers, it says why in failed.
+func askOtherNodes(ctx context.Context, node *config.Config) (answers []*cli.OpsStatus, failed []string) {
+	members, err := cluster.AskOthers(ctx, node.Member())
+	if err != nil {
+		return nil, []string{"the other members cannot be asked from this host: " + err.Error()}
+	}
+	for _, m := range members {
+		switch {
+		case m.Status != nil:
+			answers = append(answers, &cli.OpsStatus{Status: m.Status, Members: members})
+		case m.ID != node.Node.ID:
+			failed = append(failed, m.ID+" "+noAnswer+" ("+causeOf(m.Error)+")")
 		}
 	}
 	return answers, failed
@@ -154,6 +173,7 @@ func opsView(answers ...*cli.OpsStatus) regionStatus {
 	}
 	view.Problems = withStrays(view.Problems, members)
 	view.noteBackups(members, time.Now())
+	view.noteConflicts(members)
 	for _, s := range strangers {
 		view.Problems = append(view.Problems, fmt.Sprintf("--ops: %s of region %s is no member of region %s: ask nodes of one region at a time", s.Status.NodeID, s.Status.Region, view.ID))
 	}

@@ -28,6 +28,8 @@ that node asks all members. Without it the endpoints are tried: that tells
 neither whether the disks have room nor how many more nodes may fail. --ops
 alone needs no endpoint and no access key; of several addresses all are asked.
 
+If this host's own node is down, the command asks the other members.
+
 The exit code is 5 if reads or writes are refused, else 0. --check prints one
 line, for cron and monitoring, and ends with 1 if the region works but not at
 full strength. An answer takes some seconds at most: an election that is under
@@ -39,7 +41,7 @@ way is waited for, a node that hangs is not.`,
 			_, err := s.Call(ctx, "DescribeRegions", nil, nil)
 			return err
 		}
-		return showStatus(ctx, s.Printer, statusRegions(s, v), check)
+		return showStatus(ctx, s.Printer, statusRegions(ctx, s, v), check)
 	})
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(ops) == 0 || v.Explain {
@@ -84,7 +86,7 @@ type statusRegion struct {
 
 // statusRegions is the region that is called; all of the dev instance, or of
 // --regions, if none was chosen.
-func statusRegions(s *cli.Session, v *cli.Verb) []statusRegion {
+func statusRegions(ctx context.Context, s *cli.Session, v *cli.Verb) []statusRegion {
 	known := s.Target.Known
 	if known == nil {
 		return []statusRegion{{s: s}}
@@ -107,7 +109,7 @@ func statusRegions(s *cli.Session, v *cli.Verb) []statusRegion {
 				r.ops = append(r.ops, n.Ops)
 			}
 		}
-		if other, err := v.InRegion(s, &regions[i]); err == nil {
+		if other, err := v.InRegion(ctx, s, &regions[i]); err == nil {
 			r.s = other
 		}
 		all = append(all, r)
@@ -149,10 +151,24 @@ func (r statusRegion) status(ctx context.Context) regionStatus {
 		}
 		return view
 	case r.s != nil:
-		return apiStatus(ctx, r.s, r.id)
+		return r.withoutOps(ctx)
 	}
 	return regionStatus{
 		Source: "ops", State: stateRefused, Reads: readsNone, Writes: writesUnknown, Nodes: []nodeStatus{},
 		Problems: []string{"no node that was asked answers: " + strings.Join(failed, "; ")},
 	}
+}
+
+// withoutOps asks the API. If that is this host's node and it is down, it asks the other members.
+func (r statusRegion) withoutOps(ctx context.Context) regionStatus {
+	view := apiStatus(ctx, r.s, r.id)
+	if !r.s.Target.OnHost() || view.down() < len(view.Nodes) {
+		return view
+	}
+	answers, failed := askOtherNodes(ctx, r.s.Target.HostNode())
+	if len(answers) > 0 {
+		return opsView(answers...)
+	}
+	view.Problems = append(view.Problems, failed...)
+	return view
 }

@@ -2,6 +2,7 @@ package serve
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net"
@@ -27,6 +28,7 @@ import (
 	"meridian/crypto"
 	"meridian/crypto/seal"
 	"meridian/store/bounded"
+	"meridian/store/textfile"
 )
 
 func newRegistry() *prometheus.Registry {
@@ -82,6 +84,12 @@ func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
 	c.Build, c.Restored, c.Seal, c.Logger, c.Metrics = cli.Version(), s.restored, provider, s.log, s.metrics
 	c.Transport.Listen = func(_, _ string) (net.Listener, error) { return s.bound.cluster, nil }
 	c.API, c.Phase, c.Settings, c.Exit = s.whyAPIRefuses, s.ops.phase, s.joinerSettings, s.exit
+	c.RootKeys = func() []byte {
+		if digest := s.rootKeysDigest.Load(); digest != nil {
+			return *digest
+		}
+		return nil
+	}
 	c.Listening = func(n *cluster.Node) { s.ops.report(n) }
 	if s.audit != nil {
 		c.Recorder = s.audit
@@ -147,7 +155,7 @@ func (s *server) joinerSettings(withRootKey bool) (settings join.Settings, err e
 		settings.PreviousSecret = keys[1].Secret
 	}
 	if settings.Values, err = cfg.Shared(); err == nil && withRootKey {
-		settings.RootKey, err = bounded.ReadFile(cfg.Seal.Path, bounded.Settings)
+		settings.RootKey, err = textfile.ReadFile(cfg.Seal.Path, bounded.Settings)
 	}
 	return settings, err
 }
@@ -158,8 +166,19 @@ func (s *server) readRootKey() error {
 	if err != nil {
 		return err
 	}
+	s.noteRootKeys(keys)
 	s.identities, err = access.NewRoot(s.cfg.Region.Account, keys...)
 	return err
+}
+
+// noteRootKeys remembers a digest of the access keys that root can use, whichever of them is the previous one.
+func (s *server) noteRootKeys(keys []access.Key) {
+	sum := sha256.New()
+	for _, k := range slices.SortedFunc(slices.Values(keys), func(a, b access.Key) int { return strings.Compare(a.ID, b.ID) }) {
+		fmt.Fprintf(sum, "%q %d ", k.ID, len(k.Secret))
+		sum.Write(k.Secret)
+	}
+	s.rootKeysDigest.Store(new(sum.Sum(nil)))
 }
 
 // rootKeys are the access keys that the configuration gives the account's root, the

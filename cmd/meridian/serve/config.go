@@ -21,6 +21,7 @@ import (
 	"meridian/cmd/meridian/config"
 	"meridian/crypto/seal"
 	"meridian/store/bounded"
+	"meridian/store/textfile"
 )
 
 // NewConfigCommand is `meridian config`.
@@ -173,7 +174,7 @@ func checkPair(certFile, keyFile string, renews bool) error {
 }
 
 func checkCA(path string) error {
-	text, err := bounded.ReadFile(path, bounded.Settings)
+	text, err := textfile.ReadFile(path, bounded.Settings)
 	if err != nil {
 		return err
 	}

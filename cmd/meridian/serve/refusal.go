@@ -18,7 +18,7 @@ const exitRefused = 78
 // lastingRefusals are the reasons for which a node refuses its data folder until somebody does something about it.
 var lastingRefusals = []error{
 	cluster.ErrReplaced, cluster.ErrNotMember, cluster.ErrRemoved, cluster.ErrOutgrown, cluster.ErrCopy, cluster.ErrForked, cluster.ErrLogTail, cluster.ErrLogGap, cluster.ErrLogDamaged,
-	cluster.ErrForeignData, cluster.ErrNoLog, store.ErrFeatureLevel, store.ErrUnknownCommand,
+	cluster.ErrForeignData, cluster.ErrNoLog, cluster.ErrRolledBack, store.ErrFeatureLevel, store.ErrUnknownCommand,
 }
 
 // misconfigured is an error that lies in the configuration or in a file that it names.

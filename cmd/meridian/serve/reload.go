@@ -69,6 +69,7 @@ func (s *server) reloadAccess(cfg *config.Config) bool {
 		return false
 	}
 	s.cfg.Access = cfg.Access
+	s.noteRootKeys(keys)
 	ids := make([]string, len(keys))
 	for i, k := range keys {
 		ids[i] = k.ID

@@ -105,13 +105,14 @@ type server struct {
 	serving    atomic.Bool      // the API is
 	hangup     <-chan os.Signal // SIGHUP
 
-	node        *cluster.Node
-	audit       *audit.Recorder // nil: off
-	identities  *access.Identities
-	api         *api.Server
-	certificate *certificate // nil without a TLS listener
-	bound       bound
-	listeners   []*listener
+	node           *cluster.Node
+	audit          *audit.Recorder // nil: off
+	identities     *access.Identities
+	rootKeysDigest atomic.Pointer[[]byte]
+	api            *api.Server
+	certificate    *certificate // nil without a TLS listener
+	bound          bound
+	listeners      []*listener
 }
 
 // runServer runs a node until ctx ends, then stops it in order. It writes its

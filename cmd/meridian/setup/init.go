@@ -51,7 +51,7 @@ configuration. Then it starts the node, waits until it can decrypt, makes a firs
 	}
 	f.addFlags(c)
 	c.Flags().StringVar(&f.region, "region", "", "`ID` of the region, for good: every ciphertext names it (default: a new one, such as region-k3x9qa)")
-	c.Flags().StringVar(&f.account, "account", defaultAccount, "`NUMBER` of the account, as in ARNs")
+	c.Flags().StringVar(&f.account, "account", defaultAccount, "`ID` of the account, as in ARNs")
 	return c
 }
 

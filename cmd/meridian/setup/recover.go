@@ -26,6 +26,7 @@ type recoverer struct {
 	lost       []string
 	destroyed  string
 	withoutLog bool
+	resetTime  bool
 	confirm    cli.ConfirmFlags
 	in         io.Reader
 
@@ -61,6 +62,7 @@ foreground. If the command is broken off, the same one goes on.`,
 	f.StringSliceVar(&r.lost, "lost", nil, "`NODES` that are gone for good, with commas between")
 	f.StringVar(&r.destroyed, "destroyed", "", "`FILE` with the list of destroyed keys, or none (default: the one in backups.to)")
 	f.BoolVar(&r.withoutLog, "without-log", false, "go by the state file alone, where raft.db is damaged or missing")
+	f.BoolVar(&r.resetTime, "reset-time", false, "set the region's time back to this host's clock, after a clock jumped ahead")
 	f.BoolVarP(&r.confirm.Yes, "yes", "y", false, "do not ask on a terminal")
 	f.BoolVar(&r.noStart, "no-start", false, "only write the files")
 	return c
@@ -123,7 +125,7 @@ func (r *recoverer) done() (bool, error) {
 func (r *recoverer) stop(ctx context.Context) error {
 	stopIt := fmt.Errorf("%s runs: stop it%s, and give the same command again", r.node.Node.ID, r.bySystemd("stop"))
 	status, err := r.status(ctx)
-	if err != nil || len(status.Members) == 0 {
+	if err != nil || len(status.Members) == 0 || r.resetTime {
 		return stopIt
 	}
 	if err := r.judge(cluster.NewRollCall(ctx, new(r.node.Member()), status.Members)); err != nil {
@@ -149,6 +151,9 @@ func (r *recoverer) rebuild(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = cmp.Or(err, survivor.Close()) }()
+	if r.resetTime {
+		survivor.ResetTime()
+	}
 	if err := r.agree(ctx, survivor); err != nil {
 		return err
 	}

@@ -5,7 +5,11 @@ import (
 	"context"
 	"crypto"
 	"fmt"
+	"io"
 	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -23,6 +27,7 @@ type restorer struct {
 	path, destroyed, replace string
 	api                      readyAPI
 	dryRun                   bool
+	in                       io.Reader
 }
 
 // NewRestoreCommand is `meridian backup restore`.
@@ -47,13 +52,14 @@ loses less.
 			if r.path = args[0]; r.address == "" && r.replace == "" {
 				return cli.UsageError("how do other hosts reach this one? meridian backup restore BACKUP --root-key FILE --address HOST")
 			}
+			r.in = c.InOrStdin()
 			return r.run(c, r.write, r.report)
 		},
 	}
 	r.addFlags(c)
 	r.api.addFlags(c)
 	cli.AddDryRun(c, &r.dryRun)
-	c.Flags().StringVar(&r.destroyed, "destroyed", "", "`FILE` with the list of destroyed keys, REGION.destroyed beside the scheduled backups")
+	c.Flags().StringVar(&r.destroyed, "destroyed", "", "`FILE` with the list of destroyed keys, REGION.destroyed beside the scheduled backups, or none")
 	c.Flags().StringVar(&r.replace, "replace", "", "`NODE` that this host has: its data is set aside")
 	return c
 }
@@ -78,12 +84,44 @@ func (r *restorer) write(ctx context.Context) error {
 	if err := file.Rewind(); err != nil {
 		return err
 	}
-	checked, err := file.Check(ctx, r.destroyed)
+	checked, err := file.Check(ctx, r.list())
 	if err != nil {
 		return err
 	}
 	defer checked.Close()
+	if err := r.confirmWithoutList(checked.Region); err != nil {
+		return err
+	}
 	return r.restore(ctx, file, checked)
+}
+
+// list returns the file of --destroyed, or "".
+func (r *restorer) list() string {
+	if r.destroyed == "none" {
+		return ""
+	}
+	return r.destroyed
+}
+
+// confirmWithoutList names a list that lies beside the backup but was not given, and on a terminal asks to go on.
+func (r *restorer) confirmWithoutList(region string) error {
+	if r.destroyed != "" {
+		return nil
+	}
+	beside := []string{
+		backup.Folder(filepath.Dir(r.path)).Lists(region),
+		strings.TrimSuffix(r.path, filepath.Ext(r.path)) + ".destroyed",
+	}
+	at := slices.IndexFunc(beside, exists)
+	if at < 0 {
+		return nil
+	}
+	r.WarnAlways("%s lies beside the backup, but is not used. Without --destroyed %[1]s, keys, users and access keys that were "+
+		"disabled or destroyed after the backup work again.", beside[at])
+	if r.dryRun || !cli.IsTerminal(r.in) {
+		return nil
+	}
+	return (&cli.Session{Printer: r.Printer, In: r.in}).WantTyped(region, "restore it without the list")
 }
 
 // report comes last of all: until it is over the same command goes on.
@@ -173,7 +211,7 @@ func (r *restorer) plan(ctx context.Context, cfg *config.Config, b *backup.Check
 	switch {
 	case r.destroyed == "" && cfg.Backups.To != "":
 		plan.Warnings = append(plan.Warnings, "No list of destroyed keys was given. The region kept one, for --destroyed: "+backup.Folder(cfg.Backups.To).Lists(b.Region))
-	case r.destroyed != "" && b.Sequel.Index == 0:
+	case r.list() != "" && b.Sequel.Index == 0:
 		plan.Warnings = append(plan.Warnings, r.destroyed+" is older than the backup, and was not used")
 	}
 	return plan, nil

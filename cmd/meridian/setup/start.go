@@ -20,6 +20,7 @@ import (
 	"meridian/cmd/meridian/cli"
 	"meridian/store/bounded"
 	"meridian/store/durable"
+	"meridian/store/textfile"
 )
 
 const howItStarts = `For root on a host with systemd, in the default folder, it makes the user meridian and starts
@@ -123,7 +124,7 @@ func (h *host) whenReady(ctx context.Context, report report) error {
 	t := &cli.Target{Config: client.Config{Endpoints: []string{h.node.Endpoint()}, AccessKeyID: h.node.Access.Root.ID}, KeySource: h.dir}
 	var errSecret, errCA error
 	t.Secret, errSecret = h.node.Access.Root.Secret.Read(os.LookupEnv)
-	t.CA, errCA = bounded.ReadFile(cmp.Or(h.node.Listen.API.TLS.CA, h.node.Listen.API.TLS.Cert), bounded.Settings)
+	t.CA, errCA = textfile.ReadFile(cmp.Or(h.node.Listen.API.TLS.CA, h.node.Listen.API.TLS.Cert), bounded.Settings)
 	s, err := (&cli.Session{Printer: h.Printer}).With(t)
 	if err = cmp.Or(errSecret, errCA, err); err != nil {
 		return err

@@ -74,6 +74,8 @@ func writeSuccession(w io.Writer, s *cluster.Succession) {
 	list(w, "Users and access keys that were out of use since, and stay so", lockoutLines(s))
 	list(w, "! Their deletion was cancelled since; back as disabled (meridian key enable KEY)", s.Cancelled)
 	list(w, "! To be destroyed, unless you cancel that (meridian key undelete KEY)", deletionLines(s))
+	list(w, "! Changed since, and now back as they were; repeat these changes", differenceLines(s))
+	list(w, "Trusted regions and CAs from now on; if you untrusted or replaced any since, do so again", trustLines(s))
 	fmt.Fprintln(w, "! Keys and versions that were made later are lost, with what was encrypted under them. All else is as it was then.")
 	fmt.Fprintf(w, "! It cannot know what was destroyed or disabled after %s: such keys are in use again, and so are such users and access keys.\n", cli.Moment(s.Known))
 	fmt.Fprintf(w, "! Policies, of users and of keys, are as of %s: rights that were taken away later are back.\n", cli.Moment(s.Complete))
@@ -92,6 +94,21 @@ func list[T any](w io.Writer, heading string, items []T) {
 		}
 		fmt.Fprintln(w, " ", item)
 	}
+}
+
+func differenceLines(s *cluster.Succession) (lines []string) {
+	for _, d := range s.Differences {
+		line := fmt.Sprintf("%s %s: now %s, later %s", d.Kind, d.Name, cmp.Or(d.Backup, "LOST"), cmp.Or(d.Region, "removed"))
+		lines = append(lines, cli.Printable(line))
+	}
+	return lines
+}
+
+func trustLines(s *cluster.Succession) (lines []string) {
+	for _, item := range s.Trust {
+		lines = append(lines, cli.Printable(item.Kind+" "+item.Name+": "+item.Value))
+	}
+	return lines
 }
 
 func lockoutLines(s *cluster.Succession) (lines []string) {

@@ -11,8 +11,7 @@ import (
 
 	"meridian/cluster/api/actions"
 	"meridian/cmd/meridian/cli"
-	"meridian/store/bounded"
-	"meridian/store/policy"
+	"meridian/store/textfile"
 )
 
 // maxPolicyFile leaves room for the blanks of the longest policy, as `policy get` writes it.
@@ -28,7 +27,7 @@ func readDocument(s *cli.Session, path string) (string, error) {
 	if err != nil {
 		return "", cli.UsageError("%w", err)
 	}
-	if _, err := policy.Parse("", string(text)); err != nil {
+	if _, err := actions.ParsePolicy("", string(text)); err != nil {
 		return "", cli.UsageError("the policy is not valid: %w", err)
 	}
 	if text = bytes.TrimSpace(text); len(text) <= actions.MaxPolicyBytes {
@@ -46,12 +45,12 @@ func readDocument(s *cli.Session, path string) (string, error) {
 
 func readFile(s *cli.Session, path string) ([]byte, error) {
 	if path != "" && path != "-" {
-		return bounded.ReadFile(path, maxPolicyFile)
+		return textfile.ReadFileIndented(path, maxPolicyFile)
 	}
 	if cli.IsTerminal(s.In) {
 		s.Hint("Type the policy; Ctrl-D ends it.")
 	}
-	return bounded.Read(s.In, "the policy", maxPolicyFile)
+	return textfile.ReadIndented(s.In, "the policy", maxPolicyFile)
 }
 
 // normal is JSON in the one form by which it is compared: an item a line, members in the order of their names.

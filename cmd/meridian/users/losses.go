@@ -14,13 +14,12 @@ func checkReason(s *cli.Session, f *cli.ConfirmFlags) error {
 	return nil
 }
 
-// confirmLosses looks at a change of CheckPolicy, and wants it confirmed if somebody loses by it. If that can't be told, it asks on a
-// terminal alone.
+// confirmLosses checks a change with CheckPolicy, and asks for confirmation if a user loses a permission by it.
 func confirmLosses(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, change map[string]string, name, doing string) (*cli.Rights, error) {
 	if f.Yes && !f.Looks(s) {
 		return nil, nil
 	}
-	rights, err := s.RightsAfter(ctx, change)
+	rights, err := f.RightsAfter(ctx, s, change)
 	switch {
 	case err != nil:
 		return nil, err

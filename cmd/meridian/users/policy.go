@@ -36,12 +36,31 @@ type attachment struct {
 	Type string `json:"type"` // Custom, System
 }
 
-// named knows the type by the name: no custom policy is made with that of a system policy.
-func named(name string) attachment {
-	if access.SystemPolicy(name) != nil {
-		return attachment{name, system}
+// resolvePolicy finds the type of a policy by its name. A custom policy wins over a system policy that a later release
+// added under the same name.
+func resolvePolicy(ctx context.Context, s *cli.Session, name string) (attachment, error) {
+	switch {
+	case access.SystemPolicy(name) == nil:
+		return attachment{name, custom}, nil
+	case access.IsReservedPolicyName(name), s.Explain:
+		return attachment{name, system}, nil
 	}
-	return attachment{name, custom}
+	_, _, err := getPolicy(ctx, s, attachment{name, custom})
+	if cli.ExitOf(err) == cli.ExitNotFound {
+		return attachment{name, system}, nil
+	}
+	return attachment{name, custom}, err
+}
+
+// onPolicy makes c a subcommand whose only argument is a policy.
+func onPolicy(v *cli.Verb, c *cobra.Command, do func(context.Context, *cli.Session, attachment) error) *cobra.Command {
+	return onOne(v, c, completePolicies(v), func(ctx context.Context, s *cli.Session, name string) error {
+		p, err := resolvePolicy(ctx, s, name)
+		if err != nil {
+			return err
+		}
+		return do(ctx, s, p)
+	})
 }
 
 func (a attachment) params() map[string]string {
@@ -87,23 +106,23 @@ func (v ramVersion) view() policyVersion {
 }
 
 // getPolicy returns a policy with the version that counts.
-func getPolicy(ctx context.Context, s *cli.Session, name string) (namedPolicy, policyVersion, error) {
+func getPolicy(ctx context.Context, s *cli.Session, p attachment) (namedPolicy, policyVersion, error) {
 	var answer struct {
 		Policy               ramPolicy
 		DefaultPolicyVersion ramVersion
 	}
-	_, err := s.CallRAM(ctx, "GetPolicy", named(name).params(), &answer)
+	_, err := s.CallRAM(ctx, "GetPolicy", p.params(), &answer)
 	return answer.Policy.view(), answer.DefaultPolicyVersion.view(), err
 }
 
 // getVersion returns one version; without an id, the one that counts.
-func getVersion(ctx context.Context, s *cli.Session, name, id string) (policyVersion, error) {
+func getVersion(ctx context.Context, s *cli.Session, p attachment, id string) (policyVersion, error) {
 	if id == "" {
-		_, v, err := getPolicy(ctx, s, name)
+		_, v, err := getPolicy(ctx, s, p)
 		return v, err
 	}
 	var answer struct{ PolicyVersion ramVersion }
-	params := named(name).params()
+	params := p.params()
 	params["VersionId"] = id
 	_, err := s.CallRAM(ctx, "GetPolicyVersion", params, &answer)
 	return answer.PolicyVersion.view(), err
@@ -131,12 +150,17 @@ func newPolicyGetCommand(v *cli.Verb) *cobra.Command {
   meridian policy get payments-app --version v1 | meridian policy put payments-app    # go back`,
 	}
 	id := c.Flags().String("version", "", "`VERSION` such as v1 (default: the one that counts)")
-	return onOne(v, c, completePolicies(v), func(ctx context.Context, s *cli.Session, name string) error {
-		version, err := getVersion(ctx, s, name, *id)
+	var lint cli.LintFlags
+	lint.AddTo(c)
+	return onPolicy(v, c, func(ctx context.Context, s *cli.Session, p attachment) error {
+		version, err := getVersion(ctx, s, p, *id)
 		if err != nil {
 			return err
 		}
-		return show(s, version, func(w io.Writer) { writeDocument(w, version.Document) })
+		if err := show(s, version, func(w io.Writer) { writeDocument(w, version.Document) }); err != nil {
+			return err
+		}
+		return lint.Check(ctx, s, cli.PolicyDocument{Name: p.Name, Text: version.Document})
 	})
 }
 
@@ -170,19 +194,28 @@ type versionList struct {
 
 func newPolicyVersionsCommand(v *cli.Verb) *cobra.Command {
 	c := &cobra.Command{Use: "versions POLICY", Short: "List the versions of a policy that are kept, the oldest first"}
-	return onOne(v, c, completePolicies(v), func(ctx context.Context, s *cli.Session, name string) error {
+	var lint cli.LintFlags
+	lint.AddTo(c)
+	return onPolicy(v, c, func(ctx context.Context, s *cli.Session, p attachment) error {
 		var answer struct {
 			PolicyVersions struct{ PolicyVersion []ramVersion }
 		}
-		if _, err := s.CallRAM(ctx, "ListPolicyVersions", named(name).params(), &answer); err != nil {
+		if _, err := s.CallRAM(ctx, "ListPolicyVersions", p.params(), &answer); err != nil {
 			return err
 		}
 		all := each(answer.PolicyVersions.PolicyVersion, ramVersion.view)
-		return rows(s, versionList{all}, all, []string{"VERSION", "CREATED", ""}, func(v policyVersion) []string {
+		err := rows(s, versionList{all}, all, []string{"VERSION", "CREATED", ""}, func(v policyVersion) []string {
 			if v.Default {
 				return []string{v.Version, v.Created, "counts"}
 			}
 			return []string{v.Version, v.Created, ""}
 		})
+		if err != nil {
+			return err
+		}
+		documents := each(all, func(v policyVersion) cli.PolicyDocument {
+			return cli.PolicyDocument{Name: p.Name + " " + v.Version, Text: v.Document}
+		})
+		return lint.Check(ctx, s, documents...)
 	})
 }

@@ -21,29 +21,36 @@ func attachments(ctx context.Context, s *cli.Session, user string) ([]attachment
 	return each(answer.Policies.Policy, func(p ramPolicy) attachment { return p.view().attachment }), err
 }
 
-// holdersOf are the names of the users that have a policy.
+// holdersOf are the names of the users that have a custom policy.
 func holdersOf(ctx context.Context, s *cli.Session, policy string) ([]string, error) {
 	var answer struct{ Users struct{ User []ramUser } }
-	_, err := s.CallRAM(ctx, "ListEntitiesForPolicy", named(policy).params(), &answer)
+	_, err := s.CallRAM(ctx, "ListEntitiesForPolicy", attachment{policy, custom}.params(), &answer)
 	return each(answer.Users.User, func(u ramUser) string { return u.UserName }), err
 }
 
 // onAttachment makes c a verb with the arguments POLICY and USER. has says that the user has the policy.
-func onAttachment(v *cli.Verb, c *cobra.Command, do func(ctx context.Context, s *cli.Session, policy, user string, has bool) error) *cobra.Command {
+func onAttachment(v *cli.Verb, c *cobra.Command, do func(ctx context.Context, s *cli.Session, p attachment, user string, has bool) error) *cobra.Command {
 	c.Args, c.ValidArgsFunction = cobra.ExactArgs(2), completing(completePolicies(v), completeUsers(v))
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
 		had, err := attachments(ctx, s, args[1])
 		if err != nil {
 			return err
 		}
-		return do(ctx, s, args[0], args[1], slices.Contains(had, named(args[0])))
+		if i := slices.IndexFunc(had, func(a attachment) bool { return a.Name == args[0] }); i >= 0 {
+			return do(ctx, s, had[i], args[1], true)
+		}
+		p, err := resolvePolicy(ctx, s, args[0])
+		if err != nil {
+			return err
+		}
+		return do(ctx, s, p, args[1], false)
 	})
 	return c
 }
 
 // attachmentChange is what CheckPolicy is asked.
-func attachmentChange(change, policy, user string) map[string]string {
-	params := ofUser(user, named(policy).params())
+func attachmentChange(change string, p attachment, user string) map[string]string {
+	params := ofUser(user, p.params())
 	params["Change"] = change
 	return params
 }
@@ -57,25 +64,31 @@ func newPolicyAttachCommand(v *cli.Verb) *cobra.Command {
 		Example: `  meridian policy attach AliyunKMSReadOnlyAccess auditor`,
 	}
 	f.AddTo(c)
-	return onAttachment(v, c, func(ctx context.Context, s *cli.Session, policy, user string, has bool) error {
+	var lint cli.LintFlags
+	lint.AddTo(c)
+	return onAttachment(v, c, func(ctx context.Context, s *cli.Session, p attachment, user string, has bool) error {
 		if err := checkReason(s, &f); err != nil {
 			return err
 		}
+		if err := lintStored(ctx, s, &lint, p); err != nil {
+			return err
+		}
+		policy := p.Name
 		did, what := change{Done: "attached", User: user, Policy: policy, Reason: f.Reason}, "policy "+policy+" of user "+user
 		if has {
 			did.Done = "attached already"
 			return did.report(s, what, false)
 		}
 		if stopsShort(s, f.DryRun) {
-			if _, _, err := getPolicy(ctx, s, policy); err != nil {
+			if _, _, err := getPolicy(ctx, s, p); err != nil {
 				return err
 			}
 		}
 		var err error
-		if did.Rights, err = confirmLosses(ctx, s, &f, attachmentChange("Attach", policy, user), policy, "attach it"); err != nil {
+		if did.Rights, err = confirmLosses(ctx, s, &f, attachmentChange("Attach", p, user), policy, "attach it"); err != nil {
 			return err
 		}
-		return did.carryOut(ctx, s, "AttachPolicyToUser", f.Params(ofUser(user, named(policy).params())), what, f.DryRun)
+		return did.carryOut(ctx, s, "AttachPolicyToUser", f.Params(ofUser(user, p.params())), what, f.DryRun)
 	})
 }
 
@@ -87,7 +100,8 @@ func newPolicyDetachCommand(v *cli.Verb) *cobra.Command {
 		Example: `  meridian policy detach AliyunKMSReadOnlyAccess auditor --yes --reason "the audit is over"`,
 	}
 	f.AddTo(c)
-	return onAttachment(v, c, func(ctx context.Context, s *cli.Session, policy, user string, has bool) error {
+	return onAttachment(v, c, func(ctx context.Context, s *cli.Session, p attachment, user string, has bool) error {
+		policy := p.Name
 		if err := f.Check(s); err != nil {
 			return err
 		}
@@ -97,7 +111,7 @@ func newPolicyDetachCommand(v *cli.Verb) *cobra.Command {
 		did := change{Done: "detached", User: user, Policy: policy, Reason: f.Reason}
 		var err error
 		if f.Looks(s) {
-			if did.Rights, err = s.RightsAfter(ctx, attachmentChange("Detach", policy, user)); err != nil {
+			if did.Rights, err = f.RightsAfter(ctx, s, attachmentChange("Detach", p, user)); err != nil {
 				return err
 			}
 		}
@@ -109,6 +123,6 @@ func newPolicyDetachCommand(v *cli.Verb) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return did.carryOut(ctx, s, "DetachPolicyFromUser", f.Params(ofUser(user, named(policy).params())), "policy "+policy+" of user "+user, f.DryRun)
+		return did.carryOut(ctx, s, "DetachPolicyFromUser", f.Params(ofUser(user, p.params())), "policy "+policy+" of user "+user, f.DryRun)
 	})
 }

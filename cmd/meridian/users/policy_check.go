@@ -11,7 +11,6 @@ import (
 
 	"meridian/cluster/api/actions"
 	"meridian/cmd/meridian/cli"
-	"meridian/store/policy"
 )
 
 // checked is the result of `meridian policy check`.
@@ -32,20 +31,25 @@ type checkFlags struct {
 	attach, detach, key, user string
 	judge, all                bool
 	confirm                   cli.ConfirmFlags
+	lint                      cli.LintFlags
 }
 
 func newPolicyCheckCommand(v *cli.Verb) *cobra.Command {
 	var f checkFlags
 	c := &cobra.Command{
 		Use:   "check [POLICY]",
-		Short: "Show who would gain and lose what by a change",
-		Long: `Holds the rights of each user on each key before a change against those after it. A change
-is a new text for a policy, attaching or detaching one, or a new policy for a key. It changes
-nothing, but for --judge.
+		Short: "Find statements that never match, or show who gains and loses by a change",
+		Long: `Without arguments, lists the parts of the region's policies and key policies that can never
+match a request, each with its correction.
+
+With a change, compares the permissions of each user on each key before and after it. A change
+is a new text for a policy, attaching or detaching a policy, or a new policy for a key. Only
+--judge changes anything.
 
 Key policies that were stored before the region had users give nobody anything until they are
 judged. --judge shows what they would give and, once that is confirmed, has them judged.`,
-		Example: `  meridian policy check payments-app --in policy.json
+		Example: `  meridian policy check --strict
+  meridian policy check payments-app --in policy.json
   meridian policy check AliyunKMSReadOnlyAccess --attach payments-app
   meridian policy check --key alias/payments --in key-policy.json
   meridian policy check --judge alias/payments
@@ -61,6 +65,7 @@ judged. --judge shows what they would give and, once that is confirmed, has them
 	fl.BoolVar(&f.judge, "judge", false, "have the stored policy of the KEY that follows judged")
 	fl.BoolVar(&f.all, "all", false, "with --judge: those of all keys")
 	f.confirm.AddTo(c)
+	f.lint.AddTo(c)
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
 		return f.run(ctx, s, append(args, "")[0])
 	})
@@ -68,6 +73,9 @@ judged. --judge shows what they would give and, once that is confirmed, has them
 }
 
 func (f *checkFlags) run(ctx context.Context, s *cli.Session, name string) error {
+	if name+*f.in+f.attach+f.detach+f.key+f.user == "" && !f.judge && !f.all && !f.confirm.Yes {
+		return lintRegion(ctx, s, &f.lint)
+	}
 	params, err := f.change(ctx, s, name)
 	if err != nil {
 		return err
@@ -105,32 +113,48 @@ func (f *checkFlags) change(ctx context.Context, s *cli.Session, name string) (p
 	case f.key != "":
 		return f.keyChange(ctx, s)
 	}
-	params = ofUser(cmp.Or(user, f.user), named(name).params())
+	p, err := resolvePolicy(ctx, s, name)
 	switch {
+	case err != nil:
+		return nil, err
 	case f.attach != "":
-		params["Change"] = "Attach"
+		return attachmentChange("Attach", p, f.attach), lintStored(ctx, s, &f.lint, p)
 	case f.detach != "":
-		params["Change"] = "Detach"
-	default:
-		if err := checkCustom(name); err != nil {
-			return nil, err
-		}
-		params["Change"] = "PolicyVersion"
-		params["PolicyDocument"], err = readDocument(s, *f.in)
+		return attachmentChange("Detach", p, f.detach), nil
 	}
-	return params, err
+	if err := checkCustom(p); err != nil {
+		return nil, err
+	}
+	document, err := readDocument(s, *f.in)
+	if err != nil {
+		return nil, err
+	}
+	params = attachmentChange("PolicyVersion", p, f.user)
+	params["PolicyDocument"] = document
+	return params, f.lint.Check(ctx, s, cli.PolicyDocument{Name: name, Text: document})
 }
 
 func (f *checkFlags) keyChange(ctx context.Context, s *cli.Session) (map[string]string, error) {
 	text, err := readFile(s, *f.in)
 	if err == nil {
-		_, err = policy.ParseKey(string(text))
+		_, err = actions.ParseKeyPolicy(string(text))
 	}
 	if err != nil {
 		return nil, cli.UsageError("the policy: %w", err)
 	}
 	key, err := s.KeyRef(ctx, f.key)
-	return ofUser(f.user, map[string]string{"Change": "KeyPolicy", "KeyId": key, "Policy": strings.TrimSpace(string(text))}), err
+	if err != nil {
+		return nil, err
+	}
+	document := cli.PolicyDocument{Text: strings.TrimSpace(string(text))}
+	if !s.Explain {
+		document.KeyID, err = s.KeyID(ctx, key)
+	}
+	if err != nil && !cli.Forbidden(err) { // the check needs no permission to describe the key
+		return nil, err
+	}
+	params := ofUser(f.user, map[string]string{"Change": "KeyPolicy", "KeyId": key, "Policy": document.Text})
+	return params, f.lint.Check(ctx, s, document)
 }
 
 func checkPolicy(ctx context.Context, s *cli.Session, params map[string]string) (*checked, error) {

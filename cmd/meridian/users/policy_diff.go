@@ -20,6 +20,8 @@ type difference struct {
 	To     string `json:"to"`   // a version, or the file
 	Same   bool   `json:"same"`
 	Diff   string `json:"diff"` // unified
+
+	after string // the second document
 }
 
 func newPolicyDiffCommand(v *cli.Verb) *cobra.Command {
@@ -34,6 +36,8 @@ func newPolicyDiffCommand(v *cli.Verb) *cobra.Command {
 		ValidArgsFunction: completing(completePolicies(v)),
 	}
 	in := addIn(c)
+	var lint cli.LintFlags
+	lint.AddTo(c)
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
 		if len(args) == 3 && *in != "" {
 			return cli.UsageError("two versions and --in are three texts: give two")
@@ -43,29 +47,36 @@ func newPolicyDiffCommand(v *cli.Verb) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return show(s, d, d.write)
+		if err := show(s, d, d.write); err != nil {
+			return err
+		}
+		return lint.Check(ctx, s, cli.PolicyDocument{Name: d.Policy, Text: d.after})
 	})
 	return c
 }
 
 func compare(ctx context.Context, s *cli.Session, name, from, to, in string) (d difference, err error) {
+	p, err := resolvePolicy(ctx, s, name)
+	if err != nil {
+		return d, err
+	}
 	ofFile := from == "" || in != ""
 	after := policyVersion{Version: cmp.Or(in, "stdin")}
 	if ofFile {
 		after.Document, err = readDocument(s, in)
 	} else {
-		after, err = getVersion(ctx, s, name, to)
+		after, err = getVersion(ctx, s, p, to)
 	}
 	if err != nil {
 		return d, err
 	}
-	before, err := getVersion(ctx, s, name, from)
+	before, err := getVersion(ctx, s, p, from)
 	if from == "" {
 		err = unlessGone(err) // put would make it
 	}
 	text := diff.Diff(name+" "+cmp.Or(before.Version, "(there is none)"), []byte(normal(before.Document)), after.Version, []byte(normal(after.Document)))
 	_, unified, _ := strings.Cut(string(text), "\n") // the first line says again what the next two say
-	return difference{name, before.Version, after.Version, len(text) == 0, unified}, err
+	return difference{name, before.Version, after.Version, len(text) == 0, unified, after.Document}, err
 }
 
 func (d difference) write(w io.Writer) {

@@ -16,11 +16,12 @@ import (
 var policyName = regexp.MustCompile(`^[A-Za-z0-9-]{1,128}$`)
 
 // checkCustom refuses a name that no policy of the region's own can have.
-func checkCustom(name string) error {
+func checkCustom(p attachment) error {
+	name := p.Name
 	switch {
 	case !policyName.MatchString(name):
 		return cli.UsageError("%q is no name for a policy: take 1 to 128 letters, digits and -", name)
-	case named(name).Type == system:
+	case p.Type == system:
 		return cli.UsageError("%s is a system policy, which stays as it is. A copy to change: meridian policy get %[1]s | meridian policy put NAME", name)
 	}
 	return nil
@@ -41,21 +42,26 @@ If a user would lose something, it shows what and when that was last used, and w
 	}
 	in := addIn(c)
 	f.AddTo(c)
-	return onOne(v, c, completePolicies(v), func(ctx context.Context, s *cli.Session, name string) error {
-		if err := cmp.Or(checkCustom(name), checkReason(s, &f)); err != nil {
+	var lint cli.LintFlags
+	lint.AddTo(c)
+	return onPolicy(v, c, func(ctx context.Context, s *cli.Session, p attachment) error {
+		if err := cmp.Or(checkCustom(p), checkReason(s, &f)); err != nil {
 			return err
 		}
 		document, err := readDocument(s, *in)
 		if err != nil {
 			return err
 		}
-		return putPolicy(ctx, s, name, document, &f)
+		if err := lint.Check(ctx, s, cli.PolicyDocument{Name: p.Name, Text: document}); err != nil {
+			return err
+		}
+		return putPolicy(ctx, s, p.Name, document, &f)
 	})
 }
 
 func putPolicy(ctx context.Context, s *cli.Session, name, document string, f *cli.ConfirmFlags) error {
 	did, params := change{Policy: name, Reason: f.Reason}, f.Params(map[string]string{"PolicyName": name, "PolicyDocument": document})
-	_, stored, err := getPolicy(ctx, s, name)
+	_, stored, err := getPolicy(ctx, s, attachment{name, custom})
 	switch {
 	case cli.ExitOf(err) == cli.ExitNotFound:
 		did.Done, did.Version = "created", "v1"
@@ -93,8 +99,9 @@ func newPolicyDeleteCommand(v *cli.Verb) *cobra.Command {
 	var f cli.ConfirmFlags
 	c := &cobra.Command{Use: "delete POLICY", Short: "Delete a policy that no user has, with all its versions"}
 	f.AddTo(c)
-	return onOne(v, c, completePolicies(v), func(ctx context.Context, s *cli.Session, name string) error {
-		if err := cmp.Or(checkCustom(name), f.Check(s)); err != nil {
+	return onPolicy(v, c, func(ctx context.Context, s *cli.Session, p attachment) error {
+		name := p.Name
+		if err := cmp.Or(checkCustom(p), f.Check(s)); err != nil {
 			return err
 		}
 		holders, err := holdersOf(ctx, s, name)

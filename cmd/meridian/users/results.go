@@ -11,18 +11,19 @@ import (
 // Results is what each verb prints under --output json, for the schema.
 func Results() map[string]any {
 	return map[string]any{
-		"user create, ak create": issued{},
-		"user list":              userList{},
-		"user describe":          userDetails{},
-		"user export":            export{},
-		"user import":            imported{},
-		"policy check":           checked{},
-		"ak list":                accessKeyList{},
-		"policy list":            policyList{},
-		"policy get":             policyVersion{},
-		"policy versions":        versionList{},
-		"policy diff":            difference{},
-		"explain":                explanation{},
+		"user create, ak create":         issued{},
+		"user list":                      userList{},
+		"user describe":                  userDetails{},
+		"user export":                    export{},
+		"user import":                    imported{},
+		"policy check":                   checked{},
+		"policy check without arguments": regionFindings{},
+		"ak list":                        accessKeyList{},
+		"policy list":                    policyList{},
+		"policy get":                     policyVersion{},
+		"policy versions":                versionList{},
+		"policy diff":                    difference{},
+		"explain":                        explanation{},
 		"user enable, disable, limit, delete; ak enable, disable, delete; policy put, delete, attach, detach; their --dry-run, and that of user create, user export and ak create": change{},
 	}
 }

@@ -42,16 +42,24 @@ type user struct {
 	SymmetricRate  int `json:"symmetric_rate"`
 	AsymmetricRate int `json:"asymmetric_rate"`
 	KeyMakingRate  int `json:"key_making_rate"`
+	WriteRate      int `json:"write_rate"`
+
+	ImportedFrom []string `json:"imported_from,omitempty"` // regions
 }
 
 // ramUser is User of RAM's answers.
 type ramUser struct {
 	UserName, UserId, Status, DisplayName, Comments, CreateDate string
-	SymmetricRate, AsymmetricRate, KeyMakingRate                int
+	SymmetricRate, AsymmetricRate, KeyMakingRate, WriteRate     int
+	ImportedFrom                                                string
 }
 
 func (u ramUser) view() user {
-	return user{u.UserName, u.UserId, u.Status, u.DisplayName, u.Comments, u.CreateDate, u.SymmetricRate, u.AsymmetricRate, u.KeyMakingRate}
+	return user{
+		Name: u.UserName, ID: u.UserId, Status: u.Status, DisplayName: u.DisplayName, Comments: u.Comments, Created: u.CreateDate,
+		SymmetricRate: u.SymmetricRate, AsymmetricRate: u.AsymmetricRate, KeyMakingRate: u.KeyMakingRate, WriteRate: u.WriteRate,
+		ImportedFrom: strings.FieldsFunc(u.ImportedFrom, func(r rune) bool { return r == ',' }),
+	}
 }
 
 func getUser(ctx context.Context, s *cli.Session, name string) (user, error) {
@@ -121,7 +129,7 @@ func (d userDetails) write(w io.Writer, more ...string) {
 	policies := strings.Join(each(d.Policies, func(a attachment) string { return a.Name }), ", ")
 	pairs := []string{
 		"user", d.Name, "id", d.ID, "status", d.Status, "display name", d.DisplayName, "comments", d.Comments, "created", d.Created,
-		"limits", d.limits(), "policies", cmp.Or(policies, "none"),
+		"imported from", strings.Join(d.ImportedFrom, ", "), "limits", d.limits(), "policies", cmp.Or(policies, "none"),
 	}
 	for _, k := range d.AccessKeys {
 		pairs = append(pairs, "access key", fmt.Sprintf("%s  %s, last used: %s", k.ID, k.Status, k.lastUse()))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
 	"meridian/cmd/meridian/cli"
 )
@@ -28,8 +29,10 @@ type creation struct {
 	policies       []string // that exist
 	accessKey      accessKeyFlags
 	dryRun         bool
+	lint           cli.LintFlags
 
-	document string // of its own policy; empty: it gets none
+	document string       // of its own policy; empty: it gets none
+	attached []attachment // policies, with their types
 }
 
 func newUserCreateCommand(v *cli.Verb) *cobra.Command {
@@ -53,6 +56,7 @@ does not follow when the alias is moved.
 	_ = c.RegisterFlagCompletionFunc("policy", completePolicies(v)) // the flag is there
 	c.Flags().StringVar(&n.comments, "comments", "", "`TEXT` about the user, such as whom to ask")
 	cli.AddDryRun(c, &n.dryRun)
+	n.lint.AddTo(c)
 	return onOne(v, c, cobra.NoFileCompletions, func(ctx context.Context, s *cli.Session, name string) error {
 		n.name = name
 		return n.run(ctx, s)
@@ -116,19 +120,31 @@ func (n *creation) check(ctx context.Context, s *cli.Session) (err error) {
 
 func (n *creation) checkPolicies(ctx context.Context, s *cli.Session) error {
 	n.policies = slices.Compact(slices.Sorted(slices.Values(n.policies)))
-	custom := slices.DeleteFunc(append(slices.Clone(n.policies), n.own()), func(name string) bool { return name == "" || named(name).Type == system })
-	if len(custom) > actions.MaxUserPolicies {
-		return cli.UsageError("a user has at most %d policies beside system policies, and these are %d", actions.MaxUserPolicies, len(custom))
+	isSystem := func(name string) bool { return name == "" || access.SystemPolicy(name) != nil }
+	count := len(slices.DeleteFunc(append(slices.Clone(n.policies), n.own()), isSystem))
+	if count > actions.MaxUserPolicies {
+		return cli.UsageError("a user has at most %d policies beside system policies, and these are %d", actions.MaxUserPolicies, count)
 	}
 	for _, name := range n.policies {
-		if _, _, err := getPolicy(ctx, s, name); err != nil {
+		p, err := resolvePolicy(ctx, s, name)
+		if err == nil {
+			_, _, err = getPolicy(ctx, s, p)
+		}
+		if err != nil {
 			return err
 		}
+		n.attached = append(n.attached, p)
+	}
+	if err := lintStored(ctx, s, &n.lint, n.attached...); err != nil {
+		return err
 	}
 	if n.own() == "" {
 		return nil
 	}
-	_, _, err := getPolicy(ctx, s, n.own())
+	own, err := resolvePolicy(ctx, s, n.own())
+	if err == nil {
+		_, _, err = getPolicy(ctx, s, own)
+	}
 	if err == nil && !s.Explain {
 		return fmt.Errorf("the user's own policy would be called %s, and there is one of that name; nothing was changed. Take another name, or give --policy %[1]s in place of --key", n.own())
 	}
@@ -137,16 +153,16 @@ func (n *creation) checkPolicies(ctx context.Context, s *cli.Session) error {
 
 // equip gives the new user its policies, and last its access key.
 func (n *creation) equip(ctx context.Context, s *cli.Session, region *cli.ReadyRegion) error {
-	policies := n.policies
+	policies := n.attached
 	if own := n.own(); own != "" {
 		params := map[string]string{"PolicyName": own, "Description": ownPolicyDescription(n.name), "PolicyDocument": n.document}
 		if _, err := s.CallRAM(ctx, "CreatePolicy", params, nil); err != nil {
 			return err
 		}
-		policies = append([]string{own}, policies...)
+		policies = append([]attachment{{own, custom}}, policies...)
 	}
-	for _, name := range policies {
-		if _, err := s.CallRAM(ctx, "AttachPolicyToUser", ofUser(n.name, named(name).params()), nil); err != nil {
+	for _, p := range policies {
+		if _, err := s.CallRAM(ctx, "AttachPolicyToUser", ofUser(n.name, p.params()), nil); err != nil {
 			return err
 		}
 	}

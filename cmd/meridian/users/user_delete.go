@@ -53,7 +53,7 @@ same command goes on. A later user of the name gets nothing that key policies ga
 // ownPolicy is the name of the policy that was made for a user, if it is there and nobody else has it.
 func ownPolicy(ctx context.Context, s *cli.Session, name string) (string, error) {
 	own := ownPolicyName(name)
-	p, _, err := getPolicy(ctx, s, own)
+	p, _, err := getPolicy(ctx, s, attachment{own, custom})
 	if err != nil || p.Description != ownPolicyDescription(name) {
 		return "", unlessGone(err)
 	}

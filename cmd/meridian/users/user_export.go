@@ -1,7 +1,10 @@
 package users
 
 import (
+	"bytes"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"strconv"
@@ -21,6 +24,17 @@ type export struct {
 	To                  string   `json:"to"`
 	TransportKeyVersion int      `json:"transport_key_version"`
 	Users               []parcel `json:"users"`
+	// SourceUsers are the names of all users of the source, so that an import can name those that were deleted there.
+	// Earlier releases do not write them.
+	SourceUsers []string `json:"source_users,omitempty"`
+}
+
+// exportDigest returns the SHA-256 of an export as it was written, even if a shell has changed its line end since.
+func exportDigest(text []byte) string {
+	sum := sha256.New()
+	sum.Write(bytes.TrimSpace(text))
+	sum.Write([]byte("\n"))
+	return hex.EncodeToString(sum.Sum(nil))
 }
 
 type parcel struct {
@@ -40,6 +54,9 @@ func newUserExportCommand(v *cli.Verb) *cobra.Command {
 		Short: "Seal users with their access keys and policies for another region",
 		Long: `Writes the users that are named, or all, for "meridian user import". Only that region
 opens the file; this one has to trust it (meridian region trust). For the root alone.
+
+The file is encrypted, but not authenticated. The command prints its SHA-256; pass that to
+"meridian user import --sha256" by another way than the file.
 
 An access key that two regions take has to be disabled in both when it leaks. Better leave
 them out, and give each user a new one there.`,
@@ -82,8 +99,26 @@ func (f *exportFlags) run(ctx context.Context, v *cli.Verb, s *cli.Session, name
 	if s.Explain {
 		return nil
 	}
-	s.Hint("%s sealed. Next: meridian user import FILE --region %s", cli.Counted(uint64(len(names)), "user", "users"), f.to)
-	return json.NewEncoder(s.Out).Encode(file) // whatever --output says: import reads nothing else
+	return file.write(ctx, s)
+}
+
+// write ignores --output, because import reads only this form.
+func (file *export) write(ctx context.Context, s *cli.Session) error {
+	all, err := allUsers(ctx, s)
+	if err != nil {
+		return err
+	}
+	file.SourceUsers = each(all, func(u user) string { return u.Name })
+	text, err := json.Marshal(file)
+	if err != nil {
+		return err
+	}
+	if _, err := s.Out.Write(append(text, '\n')); err != nil {
+		return err
+	}
+	s.Warn("Exported %s. Next: meridian user import FILE --region %s --sha256 %s",
+		cli.Counted(uint64(len(file.Users)), "user", "users"), file.To, exportDigest(text))
+	return nil
 }
 
 // existing are the users that are named, or all. None is exported if one is missing.

@@ -77,6 +77,7 @@ var rateFlags = []struct{ flag, param, calls string }{
 	{"symmetric", "SymmetricRate", "Encrypt, Decrypt and the like"},
 	{"asymmetric", "AsymmetricRate", "calls that use a key pair, batches of migrate among them"},
 	{"key-making", "KeyMakingRate", "calls that make a key, a version or import parameters"},
+	{"writes", "WriteRate", "all writes, including rejected ones"},
 }
 
 func newUserLimitCommand(v *cli.Verb) *cobra.Command {
@@ -103,7 +104,7 @@ Retry-After. 0 takes a limit away; one that is not named stays.`,
 			}
 		}
 		if len(params) == 0 {
-			return cli.UsageError("give --symmetric, --asymmetric or --key-making; the limits as they are: meridian user describe %s", name)
+			return cli.UsageError("give --symmetric, --asymmetric, --key-making or --writes; the limits as they are: meridian user describe %s", name)
 		}
 		u, by, err := restrict(ctx, s, name, params, dryRun)
 		if err != nil {
@@ -119,7 +120,7 @@ Retry-After. 0 takes a limit away; one that is not named stays.`,
 
 func (u user) limits() string {
 	var set []string
-	for i, rate := range []int{u.SymmetricRate, u.AsymmetricRate, u.KeyMakingRate} {
+	for i, rate := range []int{u.SymmetricRate, u.AsymmetricRate, u.KeyMakingRate, u.WriteRate} {
 		if rate > 0 {
 			set = append(set, fmt.Sprintf("%s %d/s", rateFlags[i].flag, rate))
 		}

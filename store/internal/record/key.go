@@ -77,3 +77,6 @@ func ParseAsideKey(aside []byte) (from Bucket, key []byte, ok bool) {
 func UserKey(name string) []byte         { return []byte("user/" + name) }
 func OwnerKey(accessKeyID string) []byte { return []byte("access-key/" + accessKeyID) }
 func NamedPolicyKey(name string) []byte  { return []byte("policy/" + name) }
+
+// DeletedUserKey is the key of a user's tombstone in Region.
+func DeletedUserKey(originalID string) []byte { return []byte("deleted-user/" + originalID) }

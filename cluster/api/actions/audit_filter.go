@@ -1,0 +1,95 @@
+package actions
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"meridian/cluster"
+	"meridian/cluster/api/wire"
+	"meridian/cluster/audit"
+	"meridian/store/policy"
+	"meridian/store/typo"
+)
+
+// A search that finds nothing tells an auditor that nothing happened. So a filter value that no record can have is an
+// error, and the usual other spellings are translated.
+
+// splitList returns the entries of a list with commas or blanks.
+func splitList(list string) []string { return strings.Fields(strings.ReplaceAll(list, ",", " ")) }
+
+// AuditActions translates a list of actions or permissions, in any case, to the names that audit records have.
+func AuditActions(list string) (found []string, _ error) {
+	names := audit.OwnActions()
+	for _, a := range allActions() {
+		names = append(names, a.Name)
+	}
+	for _, entry := range splitList(list) {
+		before := len(found)
+		_, bare, isPermission := strings.Cut(entry, ":")
+		if !isPermission {
+			bare = entry
+		}
+		if i := slices.IndexFunc(names, func(name string) bool { return strings.EqualFold(name, bare) }); i >= 0 {
+			found = append(found, names[i])
+		}
+		for _, a := range allActions() {
+			if slices.ContainsFunc(a.RAM, func(p Permission) bool { return strings.EqualFold(p.Action, entry) }) {
+				found = append(found, a.Name)
+			}
+		}
+		if len(found) == before {
+			return nil, unknownName("action", bare, names)
+		}
+	}
+	if list != "" && found == nil {
+		return nil, errors.New("it names no action")
+	}
+	slices.Sort(found)
+	return slices.Compact(found), nil
+}
+
+// AuditOutcome translates an outcome to the spelling that a search takes.
+func AuditOutcome(text string) (string, error) {
+	text = strings.TrimSpace(text)
+	switch strings.ToLower(text) {
+	case "":
+		return "", nil
+	case "success", "succeeded", "allowed":
+		return audit.OutcomeOK, nil
+	case "denied", "rejected", "failed", "failure", "error":
+		return audit.OutcomeRefused, nil
+	}
+	outcomes := slices.Concat(audit.OwnOutcomes(), slices.Sorted(maps.Keys(wire.Messages())))
+	if i := slices.IndexFunc(outcomes, func(o string) bool { return strings.EqualFold(o, text) }); i >= 0 {
+		return outcomes[i], nil
+	}
+	return "", fmt.Errorf("%w; give one of OK, refused, unknown, or an error code", unknownName("outcome", text, outcomes))
+}
+
+func unknownName(kind, name string, known []string) error {
+	const maxTypos = 2
+	if nearest, ok := typo.Nearest(name, known, maxTypos); ok {
+		return fmt.Errorf("there is no %s %.64q, but there is %s", kind, name, nearest)
+	}
+	return fmt.Errorf("there is no %s %.64q", kind, name)
+}
+
+// whoMembers returns the fields by which a record names any of some callers. A user called root or meridian is
+// user/root or user/meridian.
+func whoMembers(account string, callers []string) (members []string) {
+	for _, who := range callers {
+		switch who {
+		case "root":
+			members = append(members, audit.Member("who", policy.RootARN(account)))
+		case cluster.Principal:
+			members = append(members, audit.Member("who", who))
+		default:
+			user := policy.UserARN(account, strings.TrimPrefix(who, "user/"))
+			members = append(members, audit.Member("who", who), audit.Member("who", user), audit.Member("access_key", who))
+		}
+	}
+	return members
+}

@@ -1,0 +1,31 @@
+package actions
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestAuditFiltersTranslateOrReject(t *testing.T) {
+	for list, want := range map[string]string{
+		"decrypt":                    "[Decrypt] <nil>",
+		"kms:ReEncryptFrom":          "[ReEncrypt] <nil>",
+		"ram:CreateUser, DisableKey": "[CreateUser DisableKey] <nil>",
+		"DestroyKeys RestoreBackup":  "[DestroyKeys RestoreBackup] <nil>",
+		"Decrpyt":                    `[] there is no action "Decrpyt", but there is Decrypt`,
+		"kms:*":                      `[] there is no action "*"`,
+		",":                          "[] it names no action",
+	} {
+		if got := strings.TrimSpace(fmt.Sprintln(AuditActions(list))); got != want {
+			t.Errorf("actions %q: got %s, want %s", list, got, want)
+		}
+	}
+	for text, want := range map[string]string{
+		"ok": "OK", "Success": "OK", "Refused": "refused", "denied": "refused", "not_sent": "NOT_SENT",
+		"forbidden.nopermission": "Forbidden.NoPermission", "OK,refused": "", "403": "",
+	} {
+		if got, err := AuditOutcome(text); got != want || (err == nil) != (want != "") {
+			t.Errorf("outcome %q: got %q, %v; want %q", text, got, err, want)
+		}
+	}
+}

@@ -1,0 +1,204 @@
+package actions
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster/access"
+	"meridian/crypto"
+	"meridian/store/policy"
+)
+
+const (
+	lintKey      = "0a0a0a0a-1111-4222-8333-444444444444"
+	lintOtherKey = "0b0b0b0b-1111-4222-8333-444444444444" // which the region does not have
+	lintARN      = "acs:kms:cn-a:123:"
+)
+
+var lintNow = time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+
+func lintCatalog() *policy.Catalog {
+	c := PolicyCatalog()
+	c.Region = "cn-a"
+	c.Account = "123"
+	c.Now = lintNow
+	c.KeyExists = func(id string) bool { return id == lintKey }
+	c.UserExists = func(name string) bool { return name == "app" }
+	return &c
+}
+
+// lint checks one statement, which is written with single quotes. With a Principal it belongs to a key's policy.
+func lint(t *testing.T, statement string) []policy.Finding {
+	t.Helper()
+	document := strings.ReplaceAll(`{'Version':'1','Statement':[{`+statement+`}]}`, "'", `"`)
+	if strings.Contains(statement, "Principal") {
+		p, err := ParseKeyPolicy(document)
+		if err != nil {
+			t.Fatalf("%s: %v", statement, err)
+		}
+		return lintCatalog().LintKeyPolicy(p, lintKey)
+	}
+	p, err := ParsePolicy("p", document)
+	if err != nil {
+		t.Fatalf("%s: %v", statement, err)
+	}
+	return lintCatalog().Lint(p)
+}
+
+func TestLinterNamesTheCorrection(t *testing.T) {
+	deny := func(action, resource string) string {
+		return `'Effect':'Deny','Action':'` + action + `','Resource':'` + resource + `'`
+	}
+	denyIf := func(action, condition string) string { return deny(action, "*") + `,'Condition':` + condition }
+	allowTo := func(principal string) string {
+		return `'Effect':'Allow','Action':'kms:Decrypt','Resource':'*','Principal':{'RAM':'` + principal + `'}`
+	}
+	for statement, want := range map[string]string{
+		deny("kms:Decrypt", lintARN+"alias/pay"):                                             "authorized on the key behind it; write " + lintARN + "key/KEYID",
+		deny("kms:ReEncrypt", "*"):                                                           "write kms:ReEncryptFrom and kms:ReEncryptTo",
+		deny("kms:DeleteKey", "*"):                                                           "write kms:ScheduleKeyDeletion",
+		deny("kms:Decrpyt", "*"):                                                             "write kms:Decrypt",
+		deny("kmz:Decrypt", "*"):                                                             "write kms:Decrypt",
+		deny("kms:Frobnicate", "*"):                                                          "there is no such permission",
+		deny("kms:DescribeRegions", "*"):                                                     "every caller may use it",
+		deny("kms:Decrypt", "acs:kms:cn-b:123:key/*"):                                        "this region is cn-a",
+		deny("kms:Decrypt", "acs:kms:*:456:key/*"):                                           "this account is 123",
+		deny("kms:Decrypt", "acs:kms:${region}:*:key/*"):                                     "replace the placeholder",
+		deny("kms:Decrypt", lintARN+"key/"+lintKey+" "):                                      "remove the blanks",
+		deny("kms:Decrypt", lintARN+"key/"+lintOtherKey):                                     "this region has no such key",
+		deny("kms:ListKeys", lintARN+"key/"+lintKey):                                         "authorized on",
+		denyIf("kms:Decrypt", `{'Bool':{'acs:MFAPresent':true}}`):                            "never holds",
+		denyIf("kms:Decrypt", `{'Bool':{'acs:MFAPresent':false}}`):                           "always holds",
+		denyIf("kms:Decrypt", `{'StringNotEquals':{'acs:SourceVpc':'v'}}`):                   "always holds",
+		denyIf("kms:Decrypt", `{'DateLessThan':{'acs:CurrentTime':'2026-01-01T00:00:00Z'}}`): "its time has passed",
+		denyIf("kms:DisableKey", `{'StringEquals':{'kms:EncryptionContext:app':'pay'}}`):     "its requests have no kms:EncryptionContext:app",
+		allowTo("acs:ram::456:user/app"):                                                     "cannot exist here",
+		allowTo("acs:ram::123:role/app"):                                                     "cannot exist here",
+		allowTo("acs:ram::123:user/gone"):                                                    "is the name of no user",
+
+		deny("kms:Decrypt", lintARN+"key/"+lintKey):  "",
+		deny("KMS:decrypt", "acs:kms:*"):             "",
+		deny("kms:DeleteAlias", lintARN+"alias/pay"): "",
+		deny("kms:GetSecretValue", "*"):              "",
+		allowTo("acs:ram::123:user/app"):             "",
+		deny("oss:GetObject", "acs:oss:*:*:bucket/*") + `,'Condition':{'StringLike':{'oss:Prefix':'a'}}`: "",
+	} {
+		got := lint(t, statement)
+		if (len(got) == 0) != (want == "") || !strings.Contains(fmt.Sprint(got), want) {
+			t.Errorf("%s:\ngot %v\nwant %q", statement, got, want)
+		}
+	}
+}
+
+func TestSystemPoliciesHaveNoFindings(t *testing.T) {
+	for _, system := range access.SystemPolicies {
+		p, err := ParsePolicy(system.Name, system.Default().Document)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if findings := lintCatalog().Lint(p); len(findings) > 0 {
+			t.Errorf("%s: %v", system.Name, findings)
+		}
+	}
+}
+
+// possibleRequests returns requests for every permission of the action table.
+func possibleRequests(t *testing.T) (all []policy.Request) {
+	context, err := crypto.NewContext([]crypto.Pair{{Name: "app", Value: "pay"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	fill := strings.NewReplacer("REGION", "cn-a", "ACCOUNT", "123", "KEYID", lintKey, "USERNAME", "app", "POLICYNAME", "p", "NAME", "pay")
+	for _, p := range lintCatalog().Permissions {
+		r := policy.Request{Action: p.Action, Resource: fill.Replace(p.Resource), Time: lintNow, Source: "10.0.0.1:1"}
+		all = append(all, r)
+		if strings.Contains(r.Resource, ":key/") {
+			r.Tags = map[string]string{"team": "pay"}
+		}
+		if p.HasContext {
+			r.Context = context
+		}
+		all = append(all, r)
+	}
+	return all
+}
+
+// mutate turns a real action or resource into one that may or may not match.
+func mutate(random *rand.Rand, text string) string {
+	for range random.IntN(3) {
+		const prefix = len("acs:") // without it, the policy does not parse
+		if len(text) <= prefix {
+			break
+		}
+		from := prefix + random.IntN(len(text)-prefix)
+		to := from + random.IntN(min(len(text)-from, 1+random.IntN(30))+1)
+		text = text[:from] + []string{"*", "*", "*", "?", "", "x"}[random.IntN(6)] + text[to:]
+	}
+	return text
+}
+
+// The linter must agree with the evaluator. A flagged entry of a statement matches no request: the statement with
+// that entry alone allows nothing.
+func TestLinterFlagsNothingThatCanMatch(t *testing.T) {
+	requests := possibleRequests(t)
+	conditions := []string{
+		`{}`, `{}`, `{}`, `{"StringEquals":{"kms:tag/team":"pay"}}`, `{"StringNotEquals":{"kms:EncryptionContext:app":"x"}}`,
+		`{"StringEquals":{"kms:EncryptionContext:app":"pay"}}`, `{"ForAllValues:StringEquals":{"kms:EncryptionContextKeys":"app"}}`,
+		`{"ForAnyValue:StringEquals":{"kms:EncryptionContextKeys":"app"}}`, `{"Bool":{"acs:MFAPresent":true}}`,
+		`{"DateLessThanEquals":{"acs:CurrentTime":"2027-01-01T00:00:00Z"}}`, `{"DateLessThan":{"acs:CurrentTime":"2026-01-01T00:00:00Z"}}`,
+	}
+	random := rand.New(rand.NewPCG(31, 1))
+	flagged, matching := 0, 0
+	for range 1500 {
+		var actions, resources []string
+		for range 1 + random.IntN(2) {
+			r := requests[random.IntN(len(requests))]
+			actions = append(actions, mutate(random, r.Action))
+			if random.IntN(4) == 0 {
+				r = requests[random.IntN(len(requests))]
+			}
+			resources = append(resources, mutate(random, r.Resource))
+		}
+		resourceElement := []string{"Resource", "Resource", "NotResource"}[random.IntN(3)]
+		condition := json.RawMessage(conditions[random.IntN(len(conditions))])
+		parse := func(actions, resources []string) *policy.Policy {
+			statement := map[string]any{"Effect": "Allow", "Action": actions, resourceElement: resources, "Condition": condition}
+			document, _ := json.Marshal(map[string]any{"Version": "1", "Statement": []any{statement}})
+			p, _ := ParsePolicy("p", string(document))
+			return p
+		}
+		matches := func(p *policy.Policy) bool {
+			return slices.ContainsFunc(requests, func(r policy.Request) bool { return policy.Allowed(&r, []*policy.Policy{p}, nil) })
+		}
+		whole := parse(actions, resources)
+		if whole == nil {
+			continue
+		}
+		if matches(whole) {
+			matching++
+		}
+		for _, f := range lintCatalog().Lint(whole) {
+			part := whole
+			switch {
+			case f.Element == "Action":
+				part = parse([]string{f.Value}, resources)
+			case f.Element == "Resource":
+				part = parse(actions, []string{f.Value})
+			case f.Element == "NotResource", strings.HasPrefix(f.Problem, "always"):
+				continue
+			}
+			flagged++
+			if matches(part) {
+				t.Errorf("%s\nmatches a request, but has the finding: %s", whole.Statements[0].Text, f)
+			}
+		}
+	}
+	if flagged < 300 || matching < 300 {
+		t.Errorf("only %d findings and %d matching statements: the generator no longer tests both sides", flagged, matching)
+	}
+}

@@ -1,0 +1,108 @@
+package api
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"meridian/cluster"
+	"meridian/cluster/api/wire"
+	"meridian/cluster/audit/trail"
+	"meridian/store/storepb"
+)
+
+func TestAuditRecordsSayWhatWasGranted(t *testing.T) {
+	j := newJourney(t)
+	h := j.here
+	key, u := h.newKey(t), h.newUser(t, allow("kms:Decrypt", "*"))
+	ofKey := document(allow("kms:Decrypt", "*", whom("user/"+u.user)))
+	ofUsers := document(allow("kms:Encrypt", "*"))
+	digest := func(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
+	const tags = `[{"TagKey":"team","TagValue":"red"}]`
+	for _, c := range []struct {
+		h       *harness
+		action  string
+		p, want params
+	}{
+		{h, "SetKeyPolicy", params{"KeyId": key, "Policy": ofKey}, params{"PolicySHA256": digest(ofKey), "Principals": principal + "user/" + u.user}},
+		{h, "CreateKey", params{"Policy": ofKey, "Tags": tags}, params{"PolicySHA256": digest(ofKey), "TagKeys": "team"}},
+		{h, "TagResource", params{"KeyId": key, "Tags": tags}, params{"TagKeys": "team"}},
+		{h, "UntagResource", params{"KeyId": key, "TagKeys": `["team"]`}, params{"TagKeys": "team"}},
+		{h, "CreatePolicyVersion", u.named("PolicyDocument", ofUsers), params{"PolicySHA256": digest(ofUsers)}},
+		{h, "SetDefaultPolicyVersion", u.named("VersionId", "v2"), params{"PolicySHA256": digest(ofUsers)}},
+		{j.there, "ImportUser", j.export(t, u), params{"UserName": u.user, "Policies": u.user, "AccessKeys": u.accessKey}},
+	} {
+		lines := linesOf(t, c.h.server, c.h.ok(t, c.action, c.p))
+		last := lines[len(lines)-1]
+		for name, want := range c.want {
+			if last.Params[name] != want || strings.Contains(last.Raw, `"red"`) {
+				t.Errorf("%s: want %s=%s and no tag value in %s", c.action, name, want, last.Raw)
+			}
+		}
+	}
+}
+
+func TestRecordOfARejectedCallIsSmall(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key, nobody := h.newKey(t), h.newUser(t)
+	var pairs []string
+	for i := range 500 {
+		pairs = append(pairs, fmt.Sprintf(`"%d":""`, i))
+	}
+	longName := `{"` + strings.Repeat("n", 7000) + `":"v"}`
+	for _, context := range []string{longName, "{" + strings.Join(pairs, ",") + "}"} {
+		r := nobody.fails(t, forbidden, "Encrypt", sealing(key, "EncryptionContext", context, "Reason", strings.Repeat("r", 2000)))
+		if line := linesOf(t, h.server, r)[0].Raw; len(line) > 1500 {
+			t.Errorf("the record has %d bytes", len(line))
+		}
+	}
+	request := h.ok(t, "Encrypt", sealing(key, "EncryptionContext", longName)).text("RequestId")
+	if got := h.searches(t, params{"EncryptionContext": longName, "Outcome": "OK"}); !slices.Equal(got, []string{request}) {
+		t.Errorf("a search by the shortened name finds %v", got)
+	}
+}
+
+func TestUserCalledRootIsNotRoot(t *testing.T) {
+	h := newHarness(t, Limits{})
+	for _, name := range []string{"root", "meridian"} {
+		request := h.userNamed(t, name).ok(t, "GetCallerIdentity", nil).text("RequestId")
+		for who, want := range map[string]bool{name: false, "user/" + name: true, "nobody,user/" + name: true} {
+			if got := slices.Contains(h.searches(t, params{"Who": who}), request); got != want {
+				t.Errorf("a search for %s finds the call of user %s: %t", who, name, got)
+			}
+		}
+	}
+}
+
+func TestWritesOnANearlyFullDisk(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key, u := h.newKey(t), h.newUser(t, allow("kms:*", "*"))
+	h.checkSpace = func(c *storepb.Command) (bool, error) {
+		if c.GetDisableKey() != nil {
+			return true, nil
+		}
+		return true, &cluster.DiskFullError{Leader: "hz-1", Node: "hz-1"}
+	}
+	r := u.fails(t, wire.CodeServiceUnavailableTemporary, "UpdateKeyDescription", params{"KeyId": key, "Description": "x"})
+	if lines := linesOf(t, h.server, r); len(lines) != 1 || lines[0].File != trail.Uses {
+		t.Errorf("a rejected write takes space among the changes: %+v", lines)
+	}
+	disable := params{"KeyId": key}
+	u.ok(t, "DisableKey", disable)
+	u.ok(t, "DisableKey", disable)
+	u.fails(t, wire.CodeRejectedThrottling, "DisableKey", disable)
+	for range 5 {
+		h.ok(t, "DisableKey", disable)
+	}
+}
+
+func TestWriteRateOfAUser(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key, u := h.newKey(t), h.newUser(t, allow("kms:*", "*"))
+	h.ok(t, "RestrictUser", u.named("WriteRate", "1"))
+	u.ok(t, "EnableKey", params{"KeyId": key})
+	u.fails(t, wire.CodeRejectedThrottling, "EnableKey", params{"KeyId": key})
+	u.ok(t, "Encrypt", sealing(key))
+}

@@ -1,0 +1,148 @@
+package api
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"meridian/cluster"
+	"meridian/cluster/api/wire"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+func TestKeyPolicyDenyOutlivesItsUser(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key, u := h.newKey(t), h.newUser(t, allow("kms:Encrypt", "*"))
+	h.setKeyPolicy(t, key, deny("kms:Encrypt", "*", whom("user/"+u.user)))
+	attachment := u.named()
+	h.ok(t, "DetachPolicyFromUser", attachment)
+	h.ok(t, "DeleteAccessKey", attachment)
+	h.ok(t, "DeleteUser", attachment)
+	again := h.userNamed(t, u.user)
+	h.ok(t, "AttachPolicyToUser", attachment)
+	again.ok(t, "Encrypt", sealing(h.newKey(t)))
+	again.fails(t, forbidden, "Encrypt", sealing(key))
+}
+
+func TestDeniedDecryptAlsoDeniesReEncrypt(t *testing.T) {
+	h := newHarness(t, Limits{})
+	secret, open := h.newKey(t), h.newKey(t)
+	move := params{"CiphertextBlob": h.ok(t, "Encrypt", sealing(secret)).text("CiphertextBlob"), "DestinationKeyId": open}
+	noDecrypt := deny("kms:Decrypt", kmsARN+"key/"+secret)
+	for name, c := range map[string]struct {
+		statements []string
+		allowed    bool
+	}{
+		"no Deny":                  {[]string{allow("kms:*", "*")}, true},
+		"a Deny on the source":     {[]string{allow("kms:*", "*"), noDecrypt}, false},
+		"a Deny on the target":     {[]string{allow("kms:*", "*"), deny("kms:Decrypt", kmsARN+"key/"+open)}, true},
+		"never allowed to decrypt": {[]string{allow("kms:ReEncrypt*", "*"), noDecrypt}, true},
+	} {
+		if r := h.newUser(t, c.statements...).call(t, "ReEncrypt", move); (r.code == "") != c.allowed {
+			t.Errorf("%s: got %s", name, r.raw)
+		}
+	}
+}
+
+func TestConditionsOfPublishedPolicies(t *testing.T) {
+	h := newHarness(t, Limits{})
+	key := h.newKey(t)
+	const names = "kms:EncryptionContextKeys"
+	for _, c := range []struct {
+		condition, context string
+		allowed            bool
+	}{
+		{when("Bool", "acs:MFAPresent", "true"), "", false},
+		{when("Bool", "acs:MFAPresent", "false"), "", true},
+		{when("StringEquals", "acs:SourceVpc", "vpc-1"), "", false},
+		{when("StringNotEquals", "acs:SourceVpc", "vpc-1"), "", true},
+		{when("ForAllValues:StringEquals", names, "a"), "", true},
+		{when("ForAllValues:StringEquals", names, "a"), `{"a":"1"}`, true},
+		{when("ForAllValues:StringEquals", names, "a"), `{"a":"1","b":"2"}`, false},
+		{when("ForAnyValue:StringEquals", names, "a"), "", false},
+		{when("ForAnyValue:StringEquals", names, "b"), `{"a":"1","b":"2"}`, true},
+	} {
+		ofOtherService := allow("oss:GetObject", "*", when("StringLike", "oss:Prefix", "a*"))
+		u := h.newUser(t, allow("kms:Encrypt", "*", c.condition), ofOtherService)
+		if r := u.call(t, "Encrypt", sealing(key, "EncryptionContext", c.context)); (r.code == "") != c.allowed {
+			t.Errorf("%s with context %s: got %s", c.condition, c.context, r.raw)
+		}
+	}
+}
+
+// A node of the previous release could not evaluate these.
+func TestNewPoliciesNeedTheirFeatureLevel(t *testing.T) {
+	h := newHarness(t, Limits{})
+	h.keepsLevel = true
+	h.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(store.AccessLevel)})
+	u, mfa := h.newUser(t), when("Bool", "acs:MFAPresent", "true")
+	calls := []struct {
+		action, code string
+		p            params
+	}{
+		{"CreatePolicy", wire.CodeMalformedPolicyDocument, u.named("PolicyDocument", document(allow("*", "*", mfa)))},
+		{"SetKeyPolicy", wire.CodeMalformedPolicyDocument, params{"KeyId": h.newKey(t), "Policy": document(deny("*", "*", whom("*"), mfa))}},
+		{"AttachPolicyToUser", wire.CodeEntityNotExistPolicy, u.named("PolicyName", "AliyunRAMFullAccess", "PolicyType", "System")},
+		{"RestrictUser", wire.CodeUnsupportedOperation, u.named("WriteRate", "1")},
+	}
+	for _, c := range calls {
+		says(t, h.fails(t, c.code, c.action, c.p), "level 7")
+	}
+	h.mustPropose(t, &storepb.Command{Version: store.CommandVersion, Body: cluster.RaiseTo(store.PolicyLevel)})
+	for _, c := range calls {
+		h.ok(t, c.action, c.p)
+	}
+}
+
+func TestImportRestoresNoRemovedRight(t *testing.T) {
+	for name, remove := range map[string]func(j *journey, u *harness, first params){
+		"an older export after a newer one": func(j *journey, u *harness, first params) {
+			u.may(t, deny("kms:*", "*"))
+			j.carry(t, u)
+			says(t, j.there.fails(t, wire.CodeEntityAlreadyExistsUser, "ImportUser", first), "newer export")
+		},
+		"a policy that was detached here": func(j *journey, u *harness, _ params) {
+			j.there.ok(t, "DetachPolicyFromUser", u.named())
+			j.carry(t, u, "stays detached")
+		},
+		"a user that was deleted here": func(j *journey, u *harness, _ params) {
+			for _, action := range []string{"DetachPolicyFromUser", "DeleteAccessKey", "DeleteUser"} {
+				j.there.ok(t, action, u.named())
+			}
+			j.carry(t, u, "stays deleted")
+			j.there.fails(t, wire.CodeEntityNotExistUser, "GetUser", u.named())
+		},
+	} {
+		j := newJourney(t)
+		u, key := j.here.newUser(t, allow("kms:Encrypt", "*")), j.there.newKey(t)
+		first := j.export(t, u)
+		j.there.ok(t, "ImportUser", first)
+		j.abroad(u).ok(t, "Encrypt", sealing(key))
+		remove(j, u, first)
+		if r := j.abroad(u).call(t, "Encrypt", sealing(key)); r.code == "" {
+			t.Errorf("%s: the user can encrypt again", name)
+		}
+	}
+}
+
+// BenchmarkCheckPolicyAtTheLimits changes a policy that 1,000 users share, in a region of 10,000 keys.
+func BenchmarkCheckPolicyAtTheLimits(b *testing.B) {
+	h := newHarness(b, Limits{})
+	h.allowUsers(b)
+	const allKeys = "acs:kms:*:*:key/*"
+	h.ok(b, "CreatePolicy", params{"PolicyName": "base", "PolicyDocument": document(allow("kms:DescribeKey kms:ListKeyVersions", allKeys))})
+	for i := range 999 {
+		u := h.newUser(b, allow("kms:Encrypt kms:Decrypt", allKeys, when("StringEquals", "kms:tag/team", fmt.Sprint(i))))
+		h.ok(b, "AttachPolicyToUser", u.named("PolicyName", "base"))
+	}
+	for i := range 10_000 {
+		h.ok(b, "CreateKey", params{"Tags": fmt.Sprintf(`[{"TagKey":"team","TagValue":"%d"}]`, i%1000)})
+	}
+	change := params{"Change": "PolicyVersion", "PolicyName": "base", "PolicyDocument": document(allow("kms:DescribeKey", allKeys))}
+	for b.Loop() {
+		if r := h.ok(b, "CheckPolicy", change); strings.Count(r.raw, "kms:ListKeyVersions") != 999 {
+			b.Fatalf("not every user loses the action: %.300s", r.raw)
+		}
+	}
+}

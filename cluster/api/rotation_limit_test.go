@@ -1,0 +1,33 @@
+package api
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/google/uuid"
+
+	"meridian/cluster/api/wire"
+)
+
+func TestRotationLeavesVersionsForNewKeys(t *testing.T) {
+	h := newHarness(t, Limits{Keys: 3, KeyVersions: 10, VersionInterval: -1})
+	rotate := params{"KeyId": h.newKey(t)}
+	for range 7 {
+		h.ok(t, "CreateKeyVersion", rotate)
+	}
+	says(t, h.fails(t, wire.CodeRejectedLimitExceeded, "CreateKeyVersion", rotate), "kept for new keys")
+	h.newKey(t)
+	h.newKey(t)
+}
+
+func TestCiphertextErrorsThatTheHeaderExplains(t *testing.T) {
+	h := newHarness(t, Limits{})
+	sealed := h.ok(t, "Encrypt", sealing(h.newKey(t)))
+	blob := sealed.text("CiphertextBlob")
+	says(t, h.fails(t, wire.CodeInvalidParameter, "Decrypt", params{"CiphertextBlob": b64(blob)}), "does not open", "Base64-encoded twice")
+
+	version := uuid.MustParse(sealed.text("KeyVersionId"))
+	lost := params{"CiphertextBlob": b64(strings.Replace(string(unb64(t, blob)), string(version[:]), strings.Repeat("\x01", 16), 1))}
+	says(t, h.fails(t, wire.CodeInvalidParameter, "Decrypt", lost), "does not open", "needs version 01010101-")
+	h.newUser(t).fails(t, forbidden, "Decrypt", lost)
+}

@@ -1,0 +1,59 @@
+package audit
+
+import (
+	"encoding/json"
+	"slices"
+	"testing"
+	"time"
+
+	"meridian/cluster/audit/trail"
+)
+
+func TestOneUsersRejectionsAreSampledAndCounted(t *testing.T) {
+	r := newSearched(t, "a")
+	n := r.node("a")
+	conclude := func(who string, minor bool, count int) {
+		for range count {
+			record := &Record{RequestID: "r", Who: who, Minor: minor}
+			n.Describe(record)
+			r.must(n.Conclude(record, "Code", 0))
+		}
+	}
+	conclude("noisy", true, 900)
+	conclude("noisy", false, 150)
+	conclude("quiet", true, 3)
+	n.Publish(t.Context())
+
+	page, err := n.Search(t.Context(), Query{Kind: trail.Uses})
+	r.must(err)
+	lines, counted := map[string]int{}, map[string]int{}
+	for _, text := range page.Lines {
+		var l struct {
+			Event, Who string
+			Counts     map[string]int
+		}
+		r.must(json.Unmarshal([]byte(text), &l))
+		if l.Event == EventRequest {
+			lines[l.Who]++
+		}
+		counted[l.Who] += l.Counts["Code"]
+	}
+	if lines["quiet"] != 3 || lines["noisy"] < SampleBurst+150 || counted["noisy"] < 600 || lines["noisy"]+counted["noisy"] != 1050 {
+		t.Errorf("lines %v, counted %v", lines, counted)
+	}
+	if !slices.Equal(page.Sampled, []string{"noisy"}) {
+		t.Errorf("the search names %v as sampled", page.Sampled)
+	}
+}
+
+func TestANewSearchNamesTheRecordsOfARemovedNode(t *testing.T) {
+	r := newSearched(t, "a", "b")
+	r.write("b", trail.Changes, 2, 0)
+	r.node("b").Publish(t.Context())
+	r.remove("b")
+	gone := r.finds(Query{Kind: trail.Changes}, nil, 1).Gaps[0]
+	if gone.Why != GapGone || trail.NodeOf(gone.Stream.Chain) != "b" {
+		t.Errorf("the gap is %+v", gone)
+	}
+	r.finds(Query{After: Cursor{Since: r.now().Add(time.Minute)}}, nil, 0)
+}

@@ -1,0 +1,194 @@
+package backup
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+// Item is one thing that a state has, with a short value that changes when the thing does.
+type Item struct {
+	Kind  string `json:"kind"`
+	Name  string `json:"name"`
+	Value string `json:"value"`
+	// Of is the kind and name of the item that this one belongs to. If one side lacks that, its parts are not listed.
+	Of string `json:"of,omitempty"`
+}
+
+// The kinds of items that other code looks at.
+const (
+	kindUser            = "user"
+	kindAccessKey       = "access key"
+	kindAccessKeyStatus = "access key status"
+	kindTrustedRegion   = "trusted region"
+	kindCA              = "CA"
+)
+
+func (i Item) id() string { return i.Kind + " " + i.Name }
+
+// Inventory is the items that decide who may do what: users, access keys, policies, trust and CAs. The list of destroyed
+// keys carries it, so that a restore can name what it undoes.
+type Inventory []Item
+
+// InventoryOf returns the inventory of a state.
+func InventoryOf(v *store.View) (Inventory, error) {
+	users, errUsers := v.Users("", math.MaxInt)
+	policies, errPolicies := v.NamedPolicies("", math.MaxInt)
+	keyPolicies, errKeyPolicies := v.KeyPolicies()
+	trusted, errTrusted := v.TrustedRegions()
+	roster, errRoster := v.Roster()
+	if err := errors.Join(errUsers, errPolicies, errKeyPolicies, errTrusted, errRoster); err != nil {
+		return nil, err
+	}
+	all := slices.Concat(inventoryItems(roster), inventoryItems(&storepb.TrustRecord{Regions: trusted}))
+	for _, u := range users {
+		all = append(all, inventoryItems(u)...)
+	}
+	for _, p := range policies {
+		all = append(all, inventoryItems(p)...)
+	}
+	for _, p := range keyPolicies {
+		all = append(all, inventoryItems(p)...)
+	}
+	return append(Inventory{}, all...), nil
+}
+
+// Trust returns the trusted regions and the CAs.
+func (inv Inventory) Trust() []Item {
+	return slices.DeleteFunc(slices.Clone(inv), func(i Item) bool { return i.Kind != kindTrustedRegion && i.Kind != kindCA })
+}
+
+// inventoryItems returns the items of a decoded record that belong to the inventory.
+func inventoryItems(decoded any) (items []Item) {
+	switch it := decoded.(type) {
+	case *storepb.User:
+		return userItems(it)
+	case *storepb.NamedPolicy:
+		policy := Item{Kind: "policy", Name: it.Name, Value: fmt.Sprint("v", it.DefaultVersion)}
+		return []Item{policy, {"policy document", it.Name, digest(it.Default().GetDocument()), policy.id()}}
+	case store.KeyPolicy:
+		return []Item{{"key policy", it.KeyID.String(), digest(it.Document), "key " + it.KeyID.String()}}
+	case *storepb.TrustRecord:
+		for _, r := range it.Regions {
+			value := strings.Join(r.Endpoints, ",") + " " + digest(string(r.TransportKey)+r.Ca)
+			items = append(items, Item{Kind: kindTrustedRegion, Name: r.Id, Value: value})
+		}
+	case *storepb.Roster:
+		if chain := it.GetApi().GetChain(); chain != nil {
+			items = append(items, Item{Kind: kindCA, Name: "api", Value: digest(string(chain))})
+		}
+		if chain := it.GetNodes().GetChain(); chain != nil {
+			items = append(items, Item{Kind: kindCA, Name: "nodes", Value: digest(string(chain))})
+		}
+	}
+	return items
+}
+
+func userItems(u *storepb.User) []Item {
+	user := Item{Kind: kindUser, Name: u.Name, Value: "Enabled"}
+	if u.Disabled {
+		user.Value = "Disabled"
+	}
+	items := []Item{user, {"user id", u.Name, u.Id, user.id()}}
+	r := u.Rates
+	if rates := [4]uint32{r.GetSymmetric(), r.GetAsymmetric(), r.GetKeyMaking(), r.GetWrites()}; rates != [4]uint32{} {
+		value := fmt.Sprintf("symmetric %d, asymmetric %d, key-making %d, writes %d", rates[0], rates[1], rates[2], rates[3])
+		items = append(items, Item{"user limits", u.Name, value, user.id()})
+	}
+	for _, a := range u.Policies {
+		items = append(items, Item{"attached policy", u.Name + "/" + a.Name, "attached", user.id()})
+	}
+	for _, k := range u.AccessKeys {
+		key := Item{Kind: kindAccessKey, Name: k.Id, Value: u.Name}
+		items = append(items, key, Item{kindAccessKeyStatus, k.Id, accessKeyStatus(k), key.id()})
+	}
+	return items
+}
+
+func accessKeyStatus(k *storepb.AccessKey) string {
+	if k.Inactive {
+		return "Inactive"
+	}
+	status := "Active"
+	if k.OnlyV3 {
+		status += ", V3 only"
+	}
+	if k.ExpiresMs != 0 {
+		status += ", until " + time.UnixMilli(k.ExpiresMs).UTC().Format(time.RFC3339)
+	}
+	return status
+}
+
+// keyItems returns the items of a decoded record that are not in the inventory, because there can be millions.
+func keyItems(decoded any) (items []Item) {
+	switch it := decoded.(type) {
+	case *store.Key:
+		key := Item{Kind: "key", Name: it.ID.String(), Value: it.State.String()}
+		return []Item{key, {"key settings", key.Name, keySettings(it), key.id()}}
+	case *store.Version:
+		return []Item{{Kind: "version", Name: it.KeyID.String() + "/" + it.ID.String(), Value: "there"}}
+	case store.Alias:
+		return []Item{{Kind: "alias", Name: it.Name, Value: it.KeyID.String()}}
+	case store.KeyTag:
+		return []Item{{"tag", it.KeyID.String() + "/" + it.Name, fmt.Sprintf("%q", it.Value), "key " + it.KeyID.String()}}
+	case *storepb.TransportKeysRecord:
+		for _, k := range it.Keys {
+			items = append(items, Item{Kind: "transport key", Name: fmt.Sprint("v", k.Version), Value: digest(string(k.Public))})
+		}
+	}
+	return items
+}
+
+func keySettings(k *store.Key) string {
+	return fmt.Sprintf("protected %t, rotation %v, description %s", k.DeletionProtection, k.RotationInterval, digest(k.Description))
+}
+
+// digest is short, because it only has to show people that two values differ.
+func digest(text string) string { return fmt.Sprintf("sha256:%.6x", sha256.Sum256([]byte(text))) }
+
+// compareItems returns the items whose values differ: keys, versions and aliases first, then by kind and name.
+func compareItems(backup, region []Item) []Difference {
+	values := func(items []Item) map[string]string {
+		byID := make(map[string]string, len(items))
+		for _, item := range items {
+			byID[item.id()] = item.Value
+		}
+		return byID
+	}
+	before, after := values(backup), values(region)
+	listed := map[string]bool{}
+	all := []Difference{}
+	for _, item := range slices.Concat(backup, region) {
+		id := item.id()
+		ownerOnOneSide := (before[item.Of] == "") != (after[item.Of] == "")
+		if before[id] != after[id] && !listed[id] && !ownerOnOneSide {
+			listed[id] = true
+			all = append(all, Difference{item.Kind, item.Name, before[id], after[id]})
+		}
+	}
+	rank := func(d Difference) int { return -slices.Index([]string{"alias", "version", "key"}, d.Kind) }
+	slices.SortFunc(all, func(a, b Difference) int {
+		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
+	})
+	return all
+}
+
+// Undone returns what a restore of a state with this inventory undoes. It leaves out the users and access keys that
+// the restore locks out again. It returns nil if no list has an inventory.
+func (s *Sequel) Undone(state Inventory) []Difference {
+	if s.inventory == nil {
+		return nil
+	}
+	return slices.DeleteFunc(compareItems(state, s.inventory), func(d Difference) bool {
+		lockedOut := slices.Contains([]string{"removed", "Disabled", "Inactive"}, cmp.Or(d.Region, "removed"))
+		return lockedOut && d.Backup != "" && slices.Contains([]string{kindUser, kindAccessKey, kindAccessKeyStatus}, d.Kind)
+	})
+}

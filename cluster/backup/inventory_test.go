@@ -1,0 +1,76 @@
+package backup
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"testing"
+
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+func TestDiffAndRestoreNameEveryChangeOfAccess(t *testing.T) {
+	key := crypto.KeyID{1}
+	user := func(edit func(*storepb.User)) func(*region) { return func(r *region) { r.editUser("ann", edit) } }
+	command := func(c *storepb.Command) func(*region) { return func(r *region) { r.apply(c) } }
+	for name, c := range map[string]struct {
+		change        func(*region)
+		diff, restore []string // kinds
+	}{
+		"untrust": {
+			command(&storepb.Command{Body: &storepb.Command_UntrustRegion{UntrustRegion: &storepb.UntrustRegion{Id: "partner"}}}),
+			[]string{"trusted region"}, []string{"trusted region"},
+		},
+		"key policy": {
+			command(&storepb.Command{Body: &storepb.Command_SetKeyPolicy{SetKeyPolicy: &storepb.SetKeyPolicy{KeyId: key[:], Policy: "{}"}}}),
+			[]string{"key policy"}, []string{"key policy"},
+		},
+		"tag": {
+			command(&storepb.Command{Body: &storepb.Command_TagKeys{TagKeys: &storepb.TagKeys{KeyIds: [][]byte{key[:]}, Tags: []*storepb.Tag{{Key: "a"}}}}}),
+			[]string{"tag"}, nil,
+		},
+		"attachment": {
+			user(func(u *storepb.User) { u.Policies = []*storepb.Attachment{{Name: "AdministratorAccess", System: true}} }),
+			[]string{"attached policy"}, []string{"attached policy"},
+		},
+		"new user": {func(r *region) { r.user("eve", "E1") }, []string{"access key", "user"}, []string{"access key", "user"}},
+		// The restore locks these out again, and says so separately.
+		"disabled access key": {user(func(u *storepb.User) { u.AccessKeys[0].Inactive = true }), []string{"access key status"}, nil},
+		"deleted user":        {user(nil), []string{"access key", "user"}, nil},
+	} {
+		r := newRegion(t)
+		r.key(1, "r1")
+		r.apply(&storepb.Command{Body: &storepb.Command_RaiseFeatureLevel{RaiseFeatureLevel: &storepb.RaiseFeatureLevel{Level: store.FeatureLevel}}})
+		r.user("ann", "A1")
+		partner := &storepb.TrustedRegion{Id: "partner", TransportKey: random(32), Endpoints: []string{"https://partner:9410"}}
+		r.apply(&storepb.Command{Body: &storepb.Command_TrustRegion{TrustRegion: &storepb.TrustRegion{Region: partner, Limit: 1}}})
+		before := r.backup()
+		c.change(r)
+
+		kinds := func(differences []Difference) (all []string) {
+			for _, d := range differences {
+				all = append(all, d.Kind)
+			}
+			return all
+		}
+		read := func(file []byte) *Reader { return must(NewReader(t.Context(), bytes.NewReader(file))) }
+		if got := must(Diff(read(before), read(r.backup()))); !slices.Equal(kinds(got), c.diff) {
+			t.Errorf("%s: the diff has %v", name, got)
+		}
+		checked := must(r.check(before, r.listFile()))
+		if got := checked.Sequel.Undone(checked.Inventory); !slices.Equal(kinds(got), c.restore) {
+			t.Errorf("%s: the restore names %v", name, got)
+		}
+	}
+}
+
+func TestAnotherCAIsADifference(t *testing.T) {
+	withCA := func(chain string) []Item {
+		return inventoryItems(&storepb.Roster{Api: &storepb.Authority{Chain: []byte(chain)}})
+	}
+	if got := compareItems(withCA("old"), withCA("new")); len(got) != 1 || fmt.Sprint(got[0].Kind, " ", got[0].Name) != "CA api" {
+		t.Errorf("got %v", got)
+	}
+}

@@ -1,0 +1,81 @@
+package cluster
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"path/filepath"
+	"sync"
+
+	"meridian/cluster/clusterpb"
+	"meridian/cluster/members"
+	"meridian/cluster/transport"
+	"meridian/store/bounded"
+	"meridian/store/durable"
+)
+
+// membersFile is a copy of the node's address book for the command line. Reading the original in raft.db would take a
+// lock that keeps the node from starting.
+const membersFile = "members.json"
+
+func (n *Node) keepMembersFile() {
+	var written []byte
+	for {
+		text := n.members.Tell()
+		if !bytes.Equal(text, written) {
+			if err := durable.WriteFile(filepath.Join(n.cfg.DataDir, membersFile), text, 0o600); err != nil {
+				n.log.Warn("the list of members for meridian status is not written", "error", err)
+			}
+			written = text
+		}
+		select {
+		case <-n.members.Changed():
+		case <-n.ctx.Done():
+			return
+		}
+	}
+}
+
+// AskOthers asks the other members for their status in the name of a node that is down. That node is in the result,
+// with an error.
+func AskOthers(ctx context.Context, cfg Config) ([]MemberStatus, error) {
+	cfg.setDefaults()
+	text, err := bounded.ReadFile(filepath.Join(cfg.DataDir, membersFile), bounded.Settings)
+	if err != nil {
+		return nil, err
+	}
+	book, err := members.ReadBook(text)
+	if err != nil {
+		return nil, err
+	}
+	return askMembers(ctx, &cfg, book, book.All())
+}
+
+// askMembers asks all members but the node of cfg, which does not run.
+func askMembers(ctx context.Context, cfg *Config, book *members.Book, all []members.Member) ([]MemberStatus, error) {
+	connect, err := transport.Caller(cfg.transportBy(book))
+	if err != nil {
+		return nil, err
+	}
+	ask := func(id string) (*Status, error) {
+		if id == cfg.NodeID {
+			return nil, errors.New("it is this host's node")
+		}
+		conn, err := connect(id, "")
+		if err != nil {
+			return nil, err
+		}
+		defer conn.Close()
+		return askStatus(ctx, clusterpb.NewInternodeClient(conn))
+	}
+	answers := make([]MemberStatus, len(all))
+	var wg sync.WaitGroup
+	for i, m := range all {
+		wg.Go(func() {
+			status, err := ask(m.ID)
+			answers[i] = MemberStatus{ID: m.ID, Address: m.Address, Voter: m.Voter, Status: status, Error: textOf(err)}
+		})
+	}
+	wg.Wait()
+	return answers, nil
+}

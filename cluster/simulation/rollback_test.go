@@ -1,0 +1,150 @@
+package simulation
+
+import (
+	"errors"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/backup"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+// scheduleBackups restarts nodes with a directory for backups that they share.
+func (r *region) scheduleBackups(every time.Duration, nodes ...*node) {
+	for _, n := range nodes {
+		n.configure = func(c *cluster.Config) { c.Backups = backup.Schedule{Every: every, Keep: 5, To: r.file("backups")} }
+		r.restart(n)
+		r.awaitService(n)
+	}
+}
+
+// disableAndList disables a key, and waits until the list of destroyed keys has it.
+func (r *region) disableAndList(n *node, key crypto.KeyID) {
+	r.propose(n, &storepb.Command{Body: &storepb.Command_DisableKey{DisableKey: &storepb.DisableKey{KeyId: key[:]}}})
+	r.await("the list has the key", func() bool { return r.lists() != nil && r.listNames("", key) })
+}
+
+func (r *region) listNames(suffix string, key crypto.KeyID) bool {
+	text, _ := os.ReadFile(backup.Folder(r.file("backups")).Lists(regionName) + suffix) // a missing list names nothing
+	return strings.Contains(string(text), key.String())
+}
+
+func TestOnlyVoterOnAnOldCopyRefusesUntilTheListIsApplied(t *testing.T) {
+	for name, listComesLate := range map[string]bool{"at the start": false, "when the list is back": true} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, byInit, func(r *region) {
+				n := r.nodes[0]
+				r.scheduleBackups(0, n)
+				r.write(n)
+				r.stop(n)
+				old := r.save(n)
+				r.start(n)
+				r.awaitService(n)
+				r.disableAndList(n, r.keys[0])
+				r.restore(n, old)
+				if listComesLate {
+					r.must(errors.Join(os.Rename(r.file("backups"), r.file("away")), os.WriteFile(r.file("backups"), nil, 0o600)))
+					r.start(n)
+					r.writeSome(n)
+					r.must(errors.Join(os.Remove(r.file("backups")), os.Rename(r.file("away"), r.file("backups"))))
+					time.Sleep(time.Minute)
+					r.await("the node ends", func() bool { return errors.Is(n.ended(), cluster.ErrRolledBack) })
+					r.kill(n)
+				}
+				r.start(n)
+				r.await("the node refuses to start", func() bool { return errors.Is(n.ended(), cluster.ErrRolledBack) })
+				if !r.listNames("", r.keys[0]) {
+					r.Fatal("the list was overwritten")
+				}
+				r.recover(n)
+				if state := r.key(n, r.keys[0]).State; state != store.Disabled {
+					r.Errorf("after recover the key is %s", state)
+				}
+			})
+		})
+	}
+}
+
+func TestWholeRegionOnOldCopiesKeepsTheListAndSaysSo(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		r.scheduleBackups(0, r.nodes...)
+		r.write(r.nodes[0])
+		r.kill(r.nodes...)
+		old := map[*node]string{}
+		for _, n := range r.nodes {
+			old[n] = r.save(n)
+		}
+		r.start(r.nodes...)
+		key := r.keys[0]
+		for range 10 {
+			r.write(r.nodes[0])
+		}
+		r.disableAndList(r.nodes[0], key)
+		r.keys = r.keys[:1]
+		for n, saved := range old {
+			r.restore(n, saved)
+			n.era++ // the old copies repeat terms
+		}
+		r.start(r.nodes...)
+		r.await("a node reports the rollback", func() bool {
+			return slices.ContainsFunc(r.nodes, func(n *node) bool { return n.status().Backups.Conflict })
+		})
+		if !r.listNames(".before-rollback", key) {
+			r.Error("the later list is lost")
+		}
+	})
+}
+
+func TestNewKeyMaterialIsBackedUpWithinAMinute(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n := r.nodes[0]
+		r.scheduleBackups(time.Hour, n)
+		r.await("the first backup", func() bool { return n.status().Backups.Newest.File != "" })
+		first := n.status().Backups.Newest
+		r.write(n)
+		r.write(n)
+		r.await("the versions are counted", func() bool { return n.status().Backups.Unbacked == 2 })
+		r.pass(time.Until(first.Time.Add(time.Minute)))
+		second := n.status().Backups
+		if second.Newest == first || second.Unbacked != 0 {
+			r.Fatalf("after a minute: %+v", second)
+		}
+		r.pass(time.Minute)
+		if n.status().Backups.Newest != second.Newest {
+			r.Error("another backup was made without new key material")
+		}
+	})
+}
+
+func TestWayBackAfterTheOnlyVotersClockJumpedAhead(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n := r.nodes[0]
+		n.configure = func(c *cluster.Config) { c.Now = func() time.Time { return time.Now().AddDate(0, 2, 0) } }
+		r.restart(n)
+		r.write(n)
+		n.configure = nil
+		r.kill(n)
+		try := func(reset bool) error {
+			s, err := cluster.OpenSurvivor(n.config(), !reset)
+			r.must(err)
+			if reset {
+				s.ResetTime()
+			}
+			return errors.Join(s.Recover(r.Context(), nil, nil), s.Close())
+		}
+		r.refused(try(false), "--reset-time")
+		r.must(try(true))
+		r.goOnWith(n)
+		r.write(n)
+		r.hasAll(n)
+		if ahead := r.stampAhead(n); ahead > time.Minute {
+			r.Errorf("the region's time is still %v ahead", ahead)
+		}
+	})
+}

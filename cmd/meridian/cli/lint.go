@@ -1,0 +1,132 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/api/actions"
+	"meridian/store/policy"
+)
+
+// PolicyDocument is the text of a policy for users, or of a key's policy.
+type PolicyDocument struct {
+	Name  string // of a policy for users; empty for a key's policy
+	KeyID string // empty for a key that is not created yet
+	Text  string
+}
+
+// PolicyFinding is a finding of the linter, with the policy that has it.
+type PolicyFinding struct {
+	Policy string `json:"policy,omitempty"`
+	KeyID  string `json:"key_id,omitempty"`
+	policy.Finding
+}
+
+func (f PolicyFinding) String() string {
+	switch {
+	case f.Policy != "":
+		return "policy " + f.Policy + ", " + f.Finding.String()
+	case f.KeyID != "":
+		return "policy of key " + f.KeyID + ", " + f.Finding.String()
+	}
+	return "key policy, " + f.Finding.String()
+}
+
+// LintFlags belong to every command that stores or shows a policy.
+type LintFlags struct{ Strict bool }
+
+// AddTo declares the flags on a command.
+func (f *LintFlags) AddTo(c *cobra.Command) {
+	c.Flags().BoolVar(&f.Strict, "strict", false, "fail with exit code 6 if a part of a policy can never match")
+}
+
+// Check lints policies and prints the findings as warnings. With --strict, a finding is an error.
+func (f *LintFlags) Check(ctx context.Context, s *Session, documents ...PolicyDocument) error {
+	findings, incomplete := s.Lint(ctx, documents)
+	for _, finding := range findings {
+		s.WarnAlways("%s", finding)
+	}
+	return f.Verdict(s, len(findings), incomplete)
+}
+
+// Verdict applies --strict to the result of [Session.Lint].
+func (f *LintFlags) Verdict(s *Session, findings int, incomplete error) error {
+	const notChecked = "the regions, accounts, keys and users that the policy names could not all be checked"
+	switch {
+	case f.Strict && findings > 0:
+		count := Counted(uint64(findings), "finding", "findings")
+		return Fail(ExitVerification, fmt.Errorf("--strict: %s; nothing was changed", count))
+	case f.Strict && incomplete != nil:
+		return FailAfter(incomplete, "--strict: %s: ", notChecked)
+	case incomplete != nil:
+		s.Warn("Warning: %s: %s", notChecked, WhyNotShown(incomplete))
+	}
+	return nil
+}
+
+// Lint checks policies against the session's region. If a lookup fails, it returns the findings that do not depend on
+// that lookup together with the error. It skips a document that does not parse: the region rejects that.
+func (s *Session) Lint(ctx context.Context, documents []PolicyDocument) (findings []PolicyFinding, incomplete error) {
+	if s.Explain || len(documents) == 0 {
+		return nil, nil
+	}
+	// exists caches a lookup. A name counts as existing unless the region says otherwise.
+	exists := func(lookUp func(name string) error) func(string) bool {
+		found := map[string]bool{}
+		return func(name string) bool {
+			if _, known := found[name]; !known {
+				err := lookUp(name)
+				found[name] = ExitOf(err) != ExitNotFound && ExitOf(err) != ExitUsage
+				if found[name] {
+					incomplete = cmp.Or(incomplete, err)
+				}
+			}
+			return found[name]
+		}
+	}
+	catalog := actions.PolicyCatalog()
+	catalog.Now = time.Now()
+	catalog.Account, catalog.Region, incomplete = s.Account(ctx)
+	if incomplete == nil {
+		catalog.KeyExists = exists(func(id string) error {
+			_, err := s.Describe(ctx, id)
+			return err
+		})
+		catalog.UserExists = exists(func(name string) error {
+			_, err := s.CallRAM(ctx, "GetUser", map[string]string{"UserName": name}, nil)
+			return err
+		})
+	}
+	for _, d := range documents {
+		for _, finding := range d.lint(&catalog) {
+			findings = append(findings, PolicyFinding{d.Name, d.KeyID, finding})
+		}
+	}
+	return findings, incomplete
+}
+
+func (d PolicyDocument) lint(catalog *policy.Catalog) []policy.Finding {
+	if d.Name == "" {
+		p, err := policy.ParseKey(d.Text)
+		if err != nil {
+			return nil
+		}
+		return catalog.LintKeyPolicy(p, d.KeyID)
+	}
+	p, err := policy.Parse(d.Name, d.Text)
+	if err != nil {
+		return nil
+	}
+	return catalog.Lint(p)
+}
+
+// KeyPolicy fetches the policy of a key.
+func (s *Session) KeyPolicy(ctx context.Context, id string) (PolicyDocument, Answered, error) {
+	var response struct{ Policy string }
+	resp, err := s.Call(ctx, "GetKeyPolicy", map[string]string{"KeyId": id}, &response)
+	return PolicyDocument{KeyID: id, Text: response.Policy}, AnsweredBy(resp), err
+}

@@ -1,0 +1,52 @@
+package config
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+)
+
+var urlScheme = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]*://`)
+
+// CheckPath rejects a URL, and a path that begins with a ~ that no shell has expanded. Both are valid relative paths,
+// so a directory called "s3:" or "~" would be created without a word.
+func CheckPath(path string) error {
+	switch scheme := urlScheme.FindString(path); {
+	case scheme != "": // the rest may hold a password
+		return fmt.Errorf("%s... is a URL, but a path on this host is needed; mount a bucket or share first", scheme)
+	case path == "~" || strings.HasPrefix(path, "~") && strings.Contains(path, "/"):
+		return fmt.Errorf("%q begins with a ~ that was not expanded; write the full path", path)
+	}
+	return nil
+}
+
+// relativeTo returns a path relative to dir if it lies within dir, and otherwise as it is.
+func relativeTo(dir, path string) string {
+	relative, err := filepath.Rel(dir, path)
+	if err != nil || !filepath.IsLocal(relative) || CheckPath(relative) != nil {
+		return path
+	}
+	return relative
+}
+
+// checkCopy rejects the configuration in a copy of a node's directory if it still names the original's data. Earlier
+// releases wrote absolute paths. Which of the two is meant cannot be guessed: the node may have run on the original's
+// data for a long time.
+func (l *Loaded) checkCopy(file string) error {
+	original := filepath.Dir(l.Config.Seal.Path)
+	data := relativeTo(original, l.Config.Node.Data)
+	if filepath.IsAbs(data) || !strings.HasPrefix(l.Origin("node.data"), file+":") {
+		return nil
+	}
+	own, err := os.Stat(filepath.Join(l.dir, data, "raft.db"))
+	if err != nil { // only the configuration lies here
+		return nil
+	}
+	if named, err := os.Stat(filepath.Join(l.Config.Node.Data, "raft.db")); err == nil && os.SameFile(own, named) {
+		return nil
+	}
+	return fmt.Errorf("%s lies in a copy of %s, but names the data of the original. To use the copy's own files: sed -i 's,%[2]s/,,' %[1]s. "+
+		"To keep using the original's, remove %[3]s", file, original, filepath.Join(l.dir, data))
+}

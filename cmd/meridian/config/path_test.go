@@ -1,0 +1,58 @@
+package config
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestCheckPath(t *testing.T) {
+	for path, accepted := range map[string]bool{
+		"oss://bucket/kms": false, "file:///srv": false, "~": false, "~/backups": false, "~ann/backups": false,
+		"backups": true, "/srv/s3://x": true, "./~/x": true, "~draft": true, "c:d": true,
+	} {
+		if err := CheckPath(path); (err == nil) != accepted {
+			t.Errorf("%s: %v", path, err)
+		}
+	}
+}
+
+func TestCopiedDirectoryNeverUsesTheOriginalsFiles(t *testing.T) {
+	original, copied := t.TempDir(), t.TempDir()
+	settings := []string{
+		"node.id=a", "region.id=r1", "region.account=1234567890123456", "node.data=data/a", "seal.path=root.key",
+		"access.root.id=root", "access.root.secret=file://root.secret", "backups.to=/srv/backups", "listen.names=[127.0.0.1]",
+		"listen.api.tls.cert=api.crt", "listen.api.tls.key=api.key", "listen.cluster.advertise=127.0.0.1:9411",
+		"listen.cluster.tls.cert=node.crt", "listen.cluster.tls.key=node.key", "listen.cluster.tls.ca=nodes.crt",
+	}
+	l, err := Load(Options{Dir: original, Set: settings})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var written bytes.Buffer
+	if err := l.WriteSet(&written); err != nil || strings.Contains(written.String(), original) {
+		t.Fatalf("%v; the configuration names its directory:\n%s", err, &written)
+	}
+	load := func(dir, text string) (*Loaded, error) {
+		file := filepath.Join(dir, "a.yaml")
+		err := errors.Join(os.MkdirAll(dir+"/data/a", 0o700), os.WriteFile(dir+"/data/a/raft.db", nil, 0o600), os.WriteFile(file, []byte(text), 0o600))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return Load(Options{File: file})
+	}
+	if l, err = load(copied, written.String()); err != nil || l.Config.Node.Data != copied+"/data/a" || l.Config.Backups.To != "/srv/backups" {
+		t.Errorf("the copy has %+v, %v", l, err)
+	}
+
+	released := strings.NewReplacer("data/a", original+"/data/a", "root.key", original+"/root.key").Replace(written.String())
+	if _, err := load(original, released); err != nil {
+		t.Errorf("the original, with absolute paths: %v", err)
+	}
+	if _, err := load(copied, released); err == nil || !strings.Contains(err.Error(), "lies in a copy of "+original) {
+		t.Errorf("the copy, with absolute paths: %v", err)
+	}
+}

@@ -1,0 +1,222 @@
+package policy
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"meridian/crypto"
+)
+
+// Finding is a part of a statement that does not do what it appears to do. Mostly it can never match a request, so
+// that an Allow allows nothing and a Deny denies nothing.
+type Finding struct {
+	Statement  int    `json:"statement"` // from 1
+	Element    string `json:"element"`   // Action, NotAction, Resource, NotResource, Principal or Condition
+	Value      string `json:"value"`     // the entry of that element
+	Problem    string `json:"problem"`
+	Correction string `json:"correction"`
+}
+
+func (f Finding) String() string {
+	return fmt.Sprintf("statement %d: %s %q %s: %s", f.Statement, f.Element, f.Value, f.Problem, f.Correction)
+}
+
+const neverMatches = "never matches"
+
+// Lint checks a policy for users. It does not report actions and resources of other services.
+func (c *Catalog) Lint(p *Policy) []Finding {
+	l := linter{Catalog: c, targets: c.targets("")}
+	return l.run(p)
+}
+
+// LintKeyPolicy checks the policy of a key. keyID is empty for a key that is not created yet.
+func (c *Catalog) LintKeyPolicy(p *Policy, keyID string) []Finding {
+	l := linter{Catalog: c, targets: filter(c.targets(keyID), target.isOnKey)}
+	return l.run(p)
+}
+
+// linter checks one policy, a statement at a time.
+type linter struct {
+	*Catalog
+	targets  []target // on which the policy is evaluated
+	findings []Finding
+
+	statement *Statement
+	number    int
+}
+
+func (l *linter) run(p *Policy) []Finding {
+	for i := range p.Statements {
+		l.statement = &p.Statements[i]
+		l.number = i + 1
+		l.checkPrincipals()
+		l.checkActions()
+		reachable := l.statement.reachable(l.targets)
+		explained := l.checkResources() && len(reachable) == 0
+		if !explained {
+			l.checkActionsOnResources(reachable)
+		}
+		if len(reachable) > 0 {
+			l.checkConditions()
+		}
+	}
+	return l.findings
+}
+
+func (l *linter) report(element, value, problem, correction string) {
+	l.findings = append(l.findings, Finding{l.number, element, value, problem, correction})
+}
+
+// element returns Action or Resource as the statement spells it.
+func (ps *patterns) element(name string) string {
+	if ps.not {
+		return "Not" + name
+	}
+	return name
+}
+
+func (l *linter) checkPrincipals() {
+	account := cmp.Or(l.Account, "ACCOUNT")
+	root := newTemplate(RootARN(account))
+	user := newTemplate(UserARN(account, "USERNAME"))
+	for _, principal := range l.statement.Principals {
+		arn := principal
+		if prefix, ok := strings.CutSuffix(principal, ":*"); ok { // the only wildcard that a principal can have
+			arn = prefix + ":root"
+		}
+		literal := !strings.ContainsAny(arn, "*?")
+		_, name, _ := strings.Cut(principal, ":user/")
+		switch {
+		case principal == "*" && l.statement.Deny:
+		case principal == "*":
+			l.report("Principal", principal, "allows no user anything", "name each user as "+user.text)
+		case literal && root.intersects(arn):
+		case !literal || !user.intersects(arn):
+			l.report("Principal", principal, "cannot exist here", cmp.Or(textCorrection(principal), "write "+user.text))
+		case !l.statement.Deny && l.UserExists != nil && !l.UserExists(name):
+			l.report("Principal", principal, "is the name of no user",
+				"create the user, then put the policy again: a user who is created later gains nothing")
+		}
+	}
+}
+
+func (l *linter) checkActions() {
+	actions := &l.statement.actions
+	for _, entry := range actions.any {
+		switch {
+		case slices.ContainsFunc(l.targets, func(t target) bool { return entry.match(t.Action) }):
+		case slices.ContainsFunc(l.Permissions, func(p Permission) bool { return entry.match(p.Action) }):
+			l.report(actions.element("Action"), entry.String(), neverMatches,
+				"it is not authorized on a key, so it belongs in a policy for users")
+		default:
+			if correction := l.actionCorrection(entry); correction != "" {
+				l.report(actions.element("Action"), entry.String(), neverMatches, correction)
+			}
+		}
+	}
+}
+
+// checkResources reports the entries that match no resource of the statement's actions, and whether there were any.
+func (l *linter) checkResources() bool {
+	s := l.statement
+	ofActions := filter(l.targets, func(t target) bool { return s.actions.match(t.Action) })
+	if len(ofActions) == 0 {
+		if s.actions.not {
+			l.report("NotAction", s.actions.any[0].String(), "and the other entries leave no action", "exclude fewer actions")
+		}
+		return false
+	}
+	before := len(l.findings)
+	for _, entry := range s.resources.any {
+		text := entry.String()
+		_, keyID, _ := strings.Cut(text, ":key/")
+		_, isKeyID := crypto.ParseKeyID(keyID)
+		switch {
+		case isOtherServicesResource(text):
+		case !anyIntersects(ofActions, text):
+			l.report(s.resources.element("Resource"), text, neverMatches, l.resourceCorrection(text, ofActions))
+		case isKeyID && l.KeyExists != nil && !l.KeyExists(keyID):
+			l.report(s.resources.element("Resource"), text, neverMatches,
+				"this region has no such key; meridian key list shows the ids")
+		}
+	}
+	return len(l.findings) > before
+}
+
+func anyIntersects(targets []target, pattern string) bool {
+	tried := map[*template]bool{}
+	return slices.ContainsFunc(targets, func(t target) bool {
+		first := !tried[t.template]
+		tried[t.template] = true
+		return first && t.template.intersects(pattern)
+	})
+}
+
+// checkActionsOnResources reports the actions that exist, but never come with the statement's resources or conditions.
+func (l *linter) checkActionsOnResources(reachable []target) {
+	s := l.statement
+	if s.actions.not {
+		return
+	}
+	forOtherService := slices.ContainsFunc(s.resources.any, func(p pattern) bool { return isOtherServicesResource(p.String()) })
+	for _, entry := range s.actions.any {
+		ofEntry := func(t target) bool { return entry.match(t.Action) }
+		all := filter(l.targets, ofEntry)
+		reached := filter(reachable, ofEntry)
+		switch {
+		case len(all) == 0:
+		case len(reached) > 0:
+			l.checkConditionKeys(entry, reached)
+		case entry.rest == "" || !forOtherService:
+			l.report("Action", entry.String(), neverMatches+" with these resources", "it is authorized on "+listForms(all))
+		}
+	}
+}
+
+// checkConditionKeys reports an action whose requests always lack a key that a condition needs.
+func (l *linter) checkConditionKeys(entry pattern, reached []target) {
+	hasContext := slices.ContainsFunc(reached, func(t target) bool { return t.HasContext })
+	hasTags := slices.ContainsFunc(reached, func(t target) bool { return strings.Contains(t.Resource, ":key/") })
+	for _, c := range l.statement.Conditions {
+		lacking := c.source == KeyTag && !hasTags || (c.source == KeyContext || c.source == KeyContextKeys) && !hasContext
+		if lacking && !c.Holds(&Request{}) {
+			l.report("Action", entry.String(), neverMatches+", because its requests have no "+c.Key,
+				"move it to a statement without that condition")
+			return
+		}
+	}
+}
+
+// checkConditions reports the conditions whose result is the same for every request.
+func (l *linter) checkConditions() {
+	reasons := map[string]string{
+		KeyMFA: "no request here has a second factor",
+		KeyVPC: "no request here comes from a VPC",
+	}
+	for _, c := range l.statement.Conditions {
+		value := c.Operator + " " + c.Key
+		switch reason := reasons[c.Key]; {
+		case reason != "" && c.Holds(&Request{}):
+			l.report("Condition", value, "always holds, because "+reason, "remove it, or use "+KeySource)
+		case reason != "":
+			l.report("Condition", value, "never holds, because "+reason+", so the statement "+neverMatches,
+				"remove it, or use "+KeySource)
+		case c.hasExpired(l.Now):
+			l.report("Condition", value, "never holds again, because its time has passed", "set a later time, or remove the statement")
+		}
+	}
+}
+
+// hasExpired reports whether a condition holds only at times before now.
+func (c *Condition) hasExpired(now time.Time) bool {
+	if c.source != KeyTime || c.not || c.unsupported != nil || strings.Contains(c.Operator, "Greater") {
+		return false
+	}
+	return !slices.ContainsFunc(c.Values, func(written string) bool {
+		bound, _ := date.read(written) // compileValues has checked it
+		return !bound.time.Before(now.Truncate(time.Second))
+	})
+}

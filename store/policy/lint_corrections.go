@@ -1,0 +1,110 @@
+package policy
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"meridian/store/typo"
+)
+
+// maxTypoDistance is how many edits away from a permission an action counts as a typo.
+const maxTypoDistance = 2
+
+var (
+	placeholder = regexp.MustCompile(`[$<{%@]|\b(REGION|ACCOUNT|KEYID|USERNAME|POLICYNAME|NAME)\b|(?i:\byour\b|xxxx)`)
+	// otherKMSFeature matches the actions of the public KMS for things that Meridian does not have.
+	otherKMSFeature = regexp.MustCompile(`(?i)secret|instance|accesspoint|networkrule|clientkey|certificate`)
+	// otherResourceType matches the ARNs of such things, and those of RAM's roles and groups.
+	otherResourceType = regexp.MustCompile(`^acs:(kms|ram):[^/]*:(secret|keystore|certificate|role|group)`)
+)
+
+func isOtherServicesResource(resource string) bool {
+	parts := strings.SplitN(resource, ":", 3)
+	if len(parts) < 3 || parts[0] != "acs" || strings.ContainsAny(parts[1], "*?") {
+		return false
+	}
+	return parts[1] != "kms" && parts[1] != "ram" || otherResourceType.MatchString(resource)
+}
+
+// textCorrection recognizes the mistakes of copying and of templates. It returns "" if it finds none.
+func textCorrection(text string) string {
+	invisible := func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsGraphic(r) }
+	switch {
+	case strings.ContainsFunc(text, invisible):
+		return "remove the blanks or invisible characters"
+	case placeholder.MatchString(text):
+		return "replace the placeholder"
+	}
+	return ""
+}
+
+// actionCorrection explains an entry that matches no permission. It returns "" if the entry is harmless.
+func (l *linter) actionCorrection(entry pattern) string {
+	s := l.statement
+	action := entry.String()
+	switch {
+	case slices.ContainsFunc(l.Unrestricted, entry.match):
+		if s.Deny == s.actions.not {
+			return ""
+		}
+		return "every caller may use it, whatever a policy says"
+	case slices.ContainsFunc(l.RootOnly, entry.match):
+		if s.Deny != s.actions.not {
+			return ""
+		}
+		return "only root may use it, whatever a policy says"
+	case l.Synonyms[strings.ToLower(action)] != nil:
+		return "write " + strings.Join(l.Synonyms[strings.ToLower(action)], " and ")
+	case textCorrection(action) != "":
+		return textCorrection(action)
+	}
+	service, _, hasService := strings.Cut(strings.ToLower(action), ":")
+	if !hasService {
+		action = "kms:" + action
+	}
+	ours := !hasService || service == "kms" || service == "meridian"
+	var names []string
+	for _, p := range l.Permissions {
+		names = append(names, p.Action)
+	}
+	nearest, isTypo := typo.Nearest(strings.Trim(action, "*"), names, maxTypoDistance)
+	switch {
+	case isTypo && (ours || !strings.Contains(nearest, "Tag")): // most services have the same actions for tags
+		return "write " + nearest
+	case ours && !otherKMSFeature.MatchString(action):
+		return "there is no such permission; meridian policy get AdministratorAccess lists them"
+	}
+	return ""
+}
+
+// resourceCorrection explains an entry that matches no resource of the targets.
+func (l *linter) resourceCorrection(resource string, targets []target) string {
+	if correction := textCorrection(resource); correction != "" {
+		return correction
+	}
+	parts := strings.SplitN(resource, ":", 5)
+	if len(parts) == 5 && parts[1] == "kms" && l.Region != "" && !Matches(parts[2], l.Region) {
+		return "this region is " + l.Region
+	}
+	if len(parts) == 5 && parts[3] != "system" && l.Account != "" && !Matches(parts[3], l.Account) {
+		return "this account is " + l.Account
+	}
+	onKey := filter(targets, target.isOnKey)
+	if at := strings.Index(resource, "alias/"); at >= 0 && len(onKey) > 0 {
+		return fmt.Sprintf("a request that names an alias is authorized on the key behind it; write %s, as meridian key describe %s shows it",
+			onKey[0].template.text, resource[at:])
+	}
+	return "these actions are authorized on " + listForms(targets)
+}
+
+func listForms(targets []target) string {
+	const shown = 4
+	forms := resourceForms(targets)
+	if len(forms) > shown {
+		return strings.Join(forms[:shown], ", ") + " and others"
+	}
+	return strings.Join(forms, " or ")
+}
