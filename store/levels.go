@@ -171,6 +171,7 @@ var fieldLevels = map[protoreflect.FullName]uint32{
 	"meridian.store.Transfer.region":               7,
 	"meridian.store.Transfer.imported_revision":    7,
 	"meridian.store.NamedPolicy.imported_revision": 7,
+	"meridian.store.DeletedUser.transfers":         7,
 	"meridian.store.Rates.writes":                  7,
 }
 

@@ -66,7 +66,7 @@ func (a *applier) putUser(old, u *storepb.User) {
 	}
 	if u == nil {
 		if old.Transferred() && a.level() >= PolicyLevel {
-			a.put(record.Region, record.DeletedUserKey(old.OriginalID()), new(storepb.DeletedUser))
+			a.put(record.Region, record.DeletedUserKey(old.OriginalID()), &storepb.DeletedUser{Transfers: old.Transfers})
 		}
 		return
 	}
@@ -113,10 +113,9 @@ func (v *View) User(name string) (*storepb.User, error) {
 	return loadNamed[storepb.User](v, record.UserKey(name))
 }
 
-// UserDeleted reports whether a transferred user was deleted in this region.
-func (v *View) UserDeleted(originalID string) (bool, error) {
-	tombstone, err := loadNamed[storepb.DeletedUser](v, record.DeletedUserKey(originalID))
-	return tombstone != nil, err
+// DeletedUser returns the tombstone of a transferred user that was deleted in this region, or nil.
+func (v *View) DeletedUser(originalID string) (*storepb.DeletedUser, error) {
+	return loadNamed[storepb.DeletedUser](v, record.DeletedUserKey(originalID))
 }
 
 // Users returns up to limit of them by name, from one on.

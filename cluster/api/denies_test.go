@@ -102,6 +102,14 @@ func TestImportRestoresNoRemovedRight(t *testing.T) {
 			j.carry(t, u)
 			says(t, j.there.fails(t, wire.CodeEntityAlreadyExistsUser, "ImportUser", first), "newer export")
 		},
+		"an older export that recreates the user": func(j *journey, u *harness, first params) {
+			j.carry(t, u)
+			for _, action := range []string{"DetachPolicyFromUser", "DeleteAccessKey", "DeleteUser"} {
+				j.there.ok(t, action, u.named())
+			}
+			says(t, j.there.fails(t, wire.CodeEntityAlreadyExistsUser, "ImportUser", with(first, "Recreate", "true")), "newer export")
+			says(t, j.there.ok(t, "ImportUser", with(j.export(t, u), "Recreate", "true")), "the user is made")
+		},
 		"a policy that was detached here": func(j *journey, u *harness, _ params) {
 			j.there.ok(t, "DetachPolicyFromUser", u.named())
 			j.carry(t, u, "stays detached")
@@ -124,6 +132,19 @@ func TestImportRestoresNoRemovedRight(t *testing.T) {
 			t.Errorf("%s: the user can encrypt again", name)
 		}
 	}
+}
+
+func TestImportKeepsADenyWhenAnAliasMoves(t *testing.T) {
+	j := newJourney(t)
+	here, there := j.here.keyCalled(t, "alias/pay"), j.there.keyCalled(t, "alias/pay")
+	u := j.here.newUser(t, allow("kms:Encrypt", "*"), deny("kms:Encrypt", kmsARN+"key/"+here))
+	j.carry(t, u)
+	j.there.ok(t, "UpdateAlias", params{"AliasName": "alias/pay", "KeyId": j.there.newKey(t)})
+	j.carry(t, u, "would end its Deny")
+	j.abroad(u).fails(t, forbidden, "Encrypt", sealing(there))
+
+	u.may(t, allow("kms:Encrypt", "*"))
+	j.carry(t, u, "no longer denies anything on "+farARN+"key/"+there)
 }
 
 // BenchmarkCheckPolicyAtTheLimits changes a policy that 1,000 users share, in a region of 10,000 keys.

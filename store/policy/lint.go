@@ -135,7 +135,7 @@ func (l *linter) checkResources() bool {
 		_, keyID, _ := strings.Cut(text, ":key/")
 		_, isKeyID := crypto.ParseKeyID(keyID)
 		switch {
-		case isOtherServicesResource(text):
+		case s.isOtherServicesResource(text):
 		case !anyIntersects(ofActions, text):
 			l.report(s.resources.element("Resource"), text, neverMatches, l.resourceCorrection(text, ofActions))
 		case isKeyID && l.KeyExists != nil && !l.KeyExists(keyID):
@@ -161,7 +161,7 @@ func (l *linter) checkActionsOnResources(reachable []target) {
 	if s.actions.not {
 		return
 	}
-	forOtherService := slices.ContainsFunc(s.resources.any, func(p pattern) bool { return isOtherServicesResource(p.String()) })
+	forOtherService := slices.ContainsFunc(s.resources.any, func(p pattern) bool { return s.isOtherServicesResource(p.String()) })
 	for _, entry := range s.actions.any {
 		ofEntry := func(t target) bool { return entry.match(t.Action) }
 		all := filter(l.targets, ofEntry)
@@ -204,10 +204,18 @@ func (l *linter) checkConditions() {
 		case reason != "":
 			l.report("Condition", value, "never holds, because "+reason+", so the statement "+neverMatches,
 				"remove it, or use "+KeySource)
+		case c.hasOnlyPlaceholders():
+			l.report("Condition", value, "compares a tag with a value that no tag can have", "replace the placeholder")
 		case c.hasExpired(l.Now):
 			l.report("Condition", value, "never holds again, because its time has passed", "set a later time, or remove the statement")
 		}
 	}
+}
+
+// hasOnlyPlaceholders reports whether every value of a condition on a tag has a character that tags cannot have.
+func (c *Condition) hasOnlyPlaceholders() bool {
+	return c.source == KeyTag && !c.not && c.quantifier != forAllValues &&
+		!slices.ContainsFunc(c.Values, func(value string) bool { return !strings.ContainsAny(value, "$<{%") })
 }
 
 // hasExpired reports whether a condition holds only at times before now.

@@ -21,12 +21,23 @@ var (
 	otherResourceType = regexp.MustCompile(`^acs:(kms|ram):[^/]*:(secret|keystore|certificate|role|group)`)
 )
 
-func isOtherServicesResource(resource string) bool {
+// isOtherServicesResource reports whether a resource of the statement is meant for something that Meridian does not have.
+func (s *Statement) isOtherServicesResource(resource string) bool {
 	parts := strings.SplitN(resource, ":", 3)
-	if len(parts) < 3 || parts[0] != "acs" || strings.ContainsAny(parts[1], "*?") {
+	switch {
+	case len(parts) < 3 || parts[0] != "acs" || strings.ContainsAny(parts[1], "*?"):
 		return false
+	case parts[1] == "kms" || parts[1] == "ram":
+		return otherResourceType.MatchString(resource)
 	}
-	return parts[1] != "kms" && parts[1] != "ram" || otherResourceType.MatchString(resource)
+	isNotForKMS := func(action pattern) bool { return !strings.HasPrefix(strings.ToLower(action.head), "kms:") }
+	return !isMistypedService(parts[1]) && (s.actions.not || slices.ContainsFunc(s.actions.any, isNotForKMS))
+}
+
+// isMistypedService recognizes kms and ram in another case or order. Names with another letter, such as cms, are real.
+func isMistypedService(service string) bool {
+	letters := string(slices.Sorted(slices.Values([]byte(strings.ToLower(service)))))
+	return service != "kms" && service != "ram" && (letters == "kms" || letters == "amr")
 }
 
 // textCorrection recognizes the mistakes of copying and of templates. It returns "" if it finds none.
@@ -65,7 +76,7 @@ func (l *linter) actionCorrection(entry pattern) string {
 	if !hasService {
 		action = "kms:" + action
 	}
-	ours := !hasService || service == "kms" || service == "meridian"
+	ours := !hasService || service == "kms" || service == "meridian" || isMistypedService(service)
 	var names []string
 	for _, p := range l.Permissions {
 		names = append(names, p.Action)

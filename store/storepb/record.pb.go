@@ -2243,6 +2243,7 @@ func (x *Transfer) GetImportedRevision() uint64 {
 // the user again by accident.
 type DeletedUser struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Transfers     []*Transfer            `protobuf:"bytes,1,rep,name=transfers,proto3" json:"transfers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2275,6 +2276,13 @@ func (x *DeletedUser) ProtoReflect() protoreflect.Message {
 // Deprecated: Use DeletedUser.ProtoReflect.Descriptor instead.
 func (*DeletedUser) Descriptor() ([]byte, []int) {
 	return file_store_storepb_record_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *DeletedUser) GetTransfers() []*Transfer {
+	if x != nil {
+		return x.Transfers
+	}
+	return nil
 }
 
 type AccessKey struct {
@@ -3052,8 +3060,9 @@ const file_store_storepb_record_proto_rawDesc = "" +
 	"\bdetached\x18\x16 \x03(\v2\x1a.meridian.store.AttachmentR\bdetached\"O\n" +
 	"\bTransfer\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12+\n" +
-	"\x11imported_revision\x18\x02 \x01(\x04R\x10importedRevision\"\r\n" +
-	"\vDeletedUser\"\x88\x02\n" +
+	"\x11imported_revision\x18\x02 \x01(\x04R\x10importedRevision\"E\n" +
+	"\vDeletedUser\x126\n" +
+	"\ttransfers\x18\x01 \x03(\v2\x18.meridian.store.TransferR\ttransfers\"\x88\x02\n" +
 	"\tAccessKey\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\awrapped\x18\x02 \x01(\fR\awrapped\x12\x1a\n" +
@@ -3187,13 +3196,14 @@ var file_store_storepb_record_proto_depIdxs = []int32{
 	33, // 13: meridian.store.User.rates:type_name -> meridian.store.Rates
 	28, // 14: meridian.store.User.transfers:type_name -> meridian.store.Transfer
 	32, // 15: meridian.store.User.detached:type_name -> meridian.store.Attachment
-	35, // 16: meridian.store.NamedPolicy.versions:type_name -> meridian.store.PolicyVersion
-	37, // 17: meridian.store.Principals.users:type_name -> meridian.store.Principal
-	18, // [18:18] is the sub-list for method output_type
-	18, // [18:18] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	28, // 16: meridian.store.DeletedUser.transfers:type_name -> meridian.store.Transfer
+	35, // 17: meridian.store.NamedPolicy.versions:type_name -> meridian.store.PolicyVersion
+	37, // 18: meridian.store.Principals.users:type_name -> meridian.store.Principal
+	19, // [19:19] is the sub-list for method output_type
+	19, // [19:19] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_store_storepb_record_proto_init() }

@@ -168,6 +168,7 @@ func (c *Call) userMembers(u *storepb.User) {
 	a.Number("AsymmetricRate", int64(u.Rates.GetAsymmetric()))
 	a.Number("KeyMakingRate", int64(u.Rates.GetKeyMaking()))
 	a.Number("WriteRate", int64(u.Rates.GetWrites()))
+	a.Text("OriginalUserId", u.OriginalID())
 	a.Text("ImportedFrom", strings.Join(importSources(u), ","))
 }
 

@@ -57,7 +57,8 @@ var (
 		{"UserId", "string", "digits"}, {"UserName", "string", ""}, {"DisplayName", "string", ""}, {"MobilePhone", "string", ""}, {"Email", "string", ""},
 		{"Comments", "string", ""}, {"CreateDate", "timestamp", ""}, {"UpdateDate", "timestamp", ""}, {"LastLoginDate", "string", "empty"},
 		{"Status", "string", ours + ", as the rates: see RestrictUser"}, {"SymmetricRate", "integer", ""}, {"AsymmetricRate", "integer", ""}, {"KeyMakingRate", "integer", ""},
-		{"WriteRate", "integer", ""}, {"ImportedFrom", "string", ours + ": the regions that the user was imported from, separated by commas"},
+		{"WriteRate", "integer", ""}, {"OriginalUserId", "string", ours + ": the id in the region that created the user"},
+		{"ImportedFrom", "string", ours + ": the regions that the user was imported from, separated by commas"},
 	}
 	travelAnswer    = []Member{{"ExportedTo.RegionId[]", "string", ours + ": other regions that may have the access key"}, {"ImportedFrom", "string", ours}}
 	accessKeyAnswer = slices.Concat([]Member{

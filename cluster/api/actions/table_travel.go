@@ -33,7 +33,7 @@ var travelActions = []Action{
 		Answers: []Member{
 			{"UserName", "string", ""}, {"ExportDate", "timestamp", ""},
 			{"Changes.Change[]", "string", "in words"}, {"LeftOut.Item[]", "string", "what can't be mapped, or stays as it is here, and why"},
-			{"Findings.Finding[]", "string", "the parts of its policies that can never match here"},
+			{"Findings.Finding[]", "string", "the parts of its policies that can never match here, and the Denies on single keys that the import ends"},
 		},
 		Errors: []string{
 			wire.CodeEntityAlreadyExistsUser, wire.CodeEntityAlreadyExistsPolicy, wire.CodeEntityNotExistPolicy, wire.CodeMalformedPolicyDocument,

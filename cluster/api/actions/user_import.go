@@ -77,7 +77,7 @@ type arrival struct {
 	user             *storepb.User // as it will be
 	commands         []*storepb.Command
 	changes, leftOut []string
-	findings         []string // of the linter, in the policies as this region gets them
+	findings         []string // of the linter in the policies as this region gets them, and the Denies that end
 }
 
 func (a *arrival) does(format string, args ...any) {
@@ -145,17 +145,20 @@ func parcelPolicy(p *storepb.Parcel, name string) *storepb.NamedPolicy {
 }
 
 func (a *arrival) plan() error {
-	deleted, err := a.view.UserDeleted(a.parcel.User.OriginalID())
+	deleted, err := a.view.DeletedUser(a.parcel.User.OriginalID())
 	if err != nil {
 		return err
 	}
-	if deleted && !isTrue(a.value(paramRecreate)) {
+	if deleted != nil && !isTrue(a.value(paramRecreate)) {
 		a.leaves("the user was deleted here, and stays deleted; --recreate creates it again")
 		return nil
 	}
 	before, err := a.planUser()
 	if err != nil {
 		return err
+	}
+	if before == nil {
+		a.user.Transfers = proto.CloneOf(deleted).GetTransfers()
 	}
 	if err := a.planRevision(); err != nil {
 		return err
@@ -241,6 +244,8 @@ func (a *arrival) planAccessKeys() error {
 		case !k.Inactive && (gone || came.GetInactive()):
 			k.Inactive = true
 			a.does("access key %s is disabled: it no longer works in %s", k.Id, a.from)
+		case !k.Inactive && !a.parcel.WithAccessKeys && k.ImportedFrom == a.from:
+			a.leaves("access key %s keeps working: an export without access keys does not show whether %s still has it", k.Id, a.from)
 		case k.Inactive && came != nil && !came.Inactive:
 			a.leaves("access key %s stays disabled", k.Id)
 		case !k.Inactive && came == nil && a.parcel.WithAccessKeys && k.ImportedFrom != "" && k.ImportedFrom != a.from:

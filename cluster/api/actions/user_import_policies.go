@@ -82,6 +82,14 @@ func (a *arrival) planPolicy(came *storepb.NamedPolicy) error {
 		a.leaves("policy %s stays as a newer export has it", p.Name)
 		return nil
 	case imported:
+		lifted := a.liftedRestrictions(p.Default().Document, document)
+		if len(lifted) > 0 && came.Revision == p.ImportedRevision {
+			a.leaves("policy %s stays: it has not changed in %s, but an alias has moved here, which would end its Deny on %s", p.Name, a.from, lifted[0])
+			return nil
+		}
+		for _, resource := range lifted {
+			a.findings = append(a.findings, excerpt("policy "+p.Name+" no longer denies anything on "+resource))
+		}
 		a.does("policy %s gets a new version, for all who have it", p.Name)
 	case a.user.Attachment(came.Name, false) != nil:
 		a.leaves("policy %s stays as it was changed here", came.Name)
@@ -99,6 +107,25 @@ func (a *arrival) planPolicy(came *storepb.NamedPolicy) error {
 	a.does("policy %s says %s", p.Name, strings.Join(strings.Fields(document), " "))
 	a.storePolicy(p, came)
 	return nil
+}
+
+// liftedRestrictions returns the keys of this region that one document restricts and the next does not.
+func (a *arrival) liftedRestrictions(before, after string) []string {
+	restricted := func(document string) (keys []string) {
+		_, _ = policy.Rewrite(document, func(resource string, restricts bool) string { // both have been parsed before
+			_, id, _, named := cutKeyID(resource)
+			if !named || !restricts {
+				return resource
+			}
+			if _, err := a.view.Key(id); !errors.Is(err, store.ErrKeyNotFound) {
+				keys = append(keys, resource)
+			}
+			return resource
+		})
+		return keys
+	}
+	kept := restricted(after)
+	return slices.DeleteFunc(restricted(before), func(resource string) bool { return slices.Contains(kept, resource) })
 }
 
 func (a *arrival) storePolicy(p, came *storepb.NamedPolicy) {

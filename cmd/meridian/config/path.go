@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-var urlScheme = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]*://`)
+var urlScheme = regexp.MustCompile(`^\s*[A-Za-z][A-Za-z0-9+.-]+:/+`)
 
 // CheckPath rejects a URL, and a path that begins with a ~ that no shell has expanded. Both are valid relative paths,
 // so a directory called "s3:" or "~" would be created without a word.
@@ -16,7 +16,7 @@ func CheckPath(path string) error {
 	switch scheme := urlScheme.FindString(path); {
 	case scheme != "": // the rest may hold a password
 		return fmt.Errorf("%s... is a URL, but a path on this host is needed; mount a bucket or share first", scheme)
-	case path == "~" || strings.HasPrefix(path, "~") && strings.Contains(path, "/"):
+	case strings.HasPrefix(path, "~"):
 		return fmt.Errorf("%q begins with a ~ that was not expanded; write the full path", path)
 	}
 	return nil

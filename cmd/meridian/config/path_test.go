@@ -11,8 +11,8 @@ import (
 
 func TestCheckPath(t *testing.T) {
 	for path, accepted := range map[string]bool{
-		"oss://bucket/kms": false, "file:///srv": false, "~": false, "~/backups": false, "~ann/backups": false,
-		"backups": true, "/srv/s3://x": true, "./~/x": true, "~draft": true, "c:d": true,
+		"oss://bucket/kms": false, "file:///srv": false, "~": false, "~ann": false, "s3:/b": false, " s3://b": false, "~/backups": false, "~ann/backups": false,
+		"backups": true, "/srv/s3://x": true, "./~/x": true, "c:d": true,
 	} {
 		if err := CheckPath(path); (err == nil) != accepted {
 			t.Errorf("%s: %v", path, err)

@@ -45,19 +45,21 @@ type user struct {
 	WriteRate      int `json:"write_rate"`
 
 	ImportedFrom []string `json:"imported_from,omitempty"` // regions
+	originalID   string
 }
 
 // ramUser is User of RAM's answers.
 type ramUser struct {
 	UserName, UserId, Status, DisplayName, Comments, CreateDate string
 	SymmetricRate, AsymmetricRate, KeyMakingRate, WriteRate     int
-	ImportedFrom                                                string
+	ImportedFrom, OriginalUserId                                string
 }
 
 func (u ramUser) view() user {
 	return user{
 		Name: u.UserName, ID: u.UserId, Status: u.Status, DisplayName: u.DisplayName, Comments: u.Comments, Created: u.CreateDate,
 		SymmetricRate: u.SymmetricRate, AsymmetricRate: u.AsymmetricRate, KeyMakingRate: u.KeyMakingRate, WriteRate: u.WriteRate,
+		originalID:   cmp.Or(u.OriginalUserId, u.UserId),
 		ImportedFrom: strings.FieldsFunc(u.ImportedFrom, func(r rune) bool { return r == ',' }),
 	}
 }

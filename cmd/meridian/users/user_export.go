@@ -24,9 +24,9 @@ type export struct {
 	To                  string   `json:"to"`
 	TransportKeyVersion int      `json:"transport_key_version"`
 	Users               []parcel `json:"users"`
-	// SourceUsers are the names of all users of the source, so that an import can name those that were deleted there.
+	// SourceUsers are the original ids of all users of the source, so that an import can name those that were deleted there.
 	// Earlier releases do not write them.
-	SourceUsers []string `json:"source_users,omitempty"`
+	SourceUsers []string `json:"source_user_ids,omitempty"`
 }
 
 // exportDigest returns the SHA-256 of an export as it was written, even if a shell has changed its line end since.
@@ -108,7 +108,7 @@ func (file *export) write(ctx context.Context, s *cli.Session) error {
 	if err != nil {
 		return err
 	}
-	file.SourceUsers = each(all, func(u user) string { return u.Name })
+	file.SourceUsers = each(all, func(u user) string { return u.originalID })
 	text, err := json.Marshal(file)
 	if err != nil {
 		return err

@@ -77,7 +77,7 @@ The file is encrypted, but not authenticated: check it with --sha256.`,
 	im.confirm.AddTo(c)
 	im.lint.AddTo(c)
 	c.Flags().StringVar(&im.sha256, "sha256", "", "fail unless the file has this SHA-256, in `HEX`, as user export printed it")
-	c.Flags().BoolVar(&im.recreate, "recreate", false, "also create the users that were deleted in this region")
+	c.Flags().BoolVar(&im.recreate, "recreate", false, "also create the users that were deleted in this region, with all policies of the export")
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
 		if err := showsOnly(s, &im.confirm); err != nil {
 			return err
@@ -119,7 +119,7 @@ func (im *userImport) read(s *cli.Session, path string, only []string) error {
 	im.digest = exportDigest(text)
 	if im.sha256 != "" && !strings.EqualFold(im.sha256, im.digest) {
 		return cli.Fail(cli.ExitVerification,
-			fmt.Errorf("%s has the SHA-256 %s, so it is not the file that was exported; nothing was changed", path, im.digest))
+			fmt.Errorf("%s has the SHA-256 %s (in UTF-8, with LF), which is not that of --sha256; nothing was changed", path, im.digest))
 	}
 	file := &im.file
 	if json.Unmarshal(text, file) != nil || file.Format != exportFormat || len(file.Users) == 0 {
@@ -178,7 +178,7 @@ func (im *userImport) deletedAtSource(ctx context.Context, s *cli.Session) (name
 	}
 	here, err := allUsers(ctx, s)
 	for _, u := range here {
-		if slices.Contains(u.ImportedFrom, im.file.From) && !slices.Contains(im.file.SourceUsers, u.Name) {
+		if slices.Contains(u.ImportedFrom, im.file.From) && !slices.Contains(im.file.SourceUsers, u.originalID) {
 			names = append(names, u.Name)
 		}
 	}
@@ -207,8 +207,8 @@ func (im *userImport) warn(s *cli.Session, plan imported) error {
 		findings += len(u.Findings)
 	}
 	for _, name := range plan.DeletedAtSource {
-		s.WarnAlways("%s had no user %s at the time of this export, but the user still exists here: meridian user delete %[2]s",
-			plan.From, name)
+		s.WarnAlways("user %s came from %s, which did not have that user at the time of this export. Unless the export is older "+
+			"than the user: meridian user delete %[1]s --region %[3]s", name, plan.From, plan.To)
 	}
 	return im.lint.Verdict(s, findings, nil)
 }
