@@ -38,7 +38,7 @@ func newBackups(n *Node) *Backups {
 	b := &Backups{node: n, streams: make(map[*io.PipeWriter]bool)}
 	b.scheduler = backup.NewScheduler(backup.Config{
 		Node: n.cfg.NodeID, Ring: n.Material, Logger: n.log, Now: n.cfg.Now, Room: b.room, Origin: b.origin, List: b.list, Others: b.others,
-		State: func() *store.Store { return n.store }, Reached: b.reached, RolledBack: b.rolledBack,
+		State: func() *store.Store { return n.store }, StartIndex: b.startIndex, CatchUp: b.committed, RolledBack: b.rolledBack,
 		Reconfigured: func() uint64 { return n.members.Index() },
 		Open:         func(ctx context.Context) (io.ReadCloser, error) { return b.Open(ctx, false) },
 	})

@@ -22,81 +22,91 @@ import (
 var ErrRolledBack = errors.New("cluster: the data directory has gone back in time")
 
 const (
-	// rolledBackMarker keeps the refusal in force if the list is out of reach at the next start.
+	// rolledBackMarker records a rollback that was found while the node ran. Its writes may have hidden it since.
 	rolledBackMarker = "rolled-back"
 	// listTimeout bounds the wait for backups.to at the start. The scheduler checks again before it writes there.
 	listTimeout = 5 * time.Second
 )
 
-func (n *Node) errRolledBack() error {
-	return fmt.Errorf("%w: %s has been further than this data, so keys that were disabled or destroyed since would work again. "+
-		"Put the current data back if it exists. Otherwise `meridian recover` applies the list of destroyed keys in backups.to, "+
-		"and `meridian recover --destroyed none` goes on without it", ErrRolledBack, n.cfg.Region)
+func (c *Config) listPath() string { return backup.Folder(c.Backups.To).Lists(c.Region) }
+
+func (c *Config) errRolledBack() error {
+	return fmt.Errorf("%w: %s is of a later state, or of a later restore of this region, so keys that were disabled or destroyed "+
+		"since would work again. Put the current data back if it exists. Otherwise `meridian recover` applies that list. "+
+		"If the list only comes from a trial, `meridian recover --destroyed none` goes on without it", ErrRolledBack, c.listPath())
 }
 
 func (n *Node) isOnlyMember() bool { return len(n.members.Others(n.cfg.NodeID)) == 0 }
 
 // checkRollback runs before Raft starts.
 func (n *Node) checkRollback(ctx context.Context) error {
-	marked, err := n.disk.Marked(rolledBackMarker)
-	switch {
-	case err != nil:
-		return err
-	case marked:
-		return n.errRolledBack()
-	case !n.isOnlyMember() || n.cfg.Backups.To == "" || n.cfg.Seal == nil:
-		return nil
+	if present(n.cfg.DataDir, rolledBackMarker) || n.isOnlyMember() && n.cfg.listIsAhead(ctx, n.store, n.endAtStart.Index) {
+		return n.cfg.errRolledBack()
 	}
-	ahead, err := n.listIsAhead(ctx)
-	if err != nil {
-		n.log.Warn("the list of destroyed keys cannot be compared with the data yet", "error", err)
-	}
-	if !ahead {
-		return nil
-	}
-	return errors.Join(n.errRolledBack(), n.disk.Mark(rolledBackMarker))
+	return nil
 }
 
-func (n *Node) listIsAhead(ctx context.Context) (bool, error) {
+// listIsAhead compares the list in backups.to with a state whose log ends at an index. A list that cannot be read now
+// must not keep a region from serving.
+func (c *Config) listIsAhead(ctx context.Context, state *store.Store, logEnd uint64) bool {
+	if c.Backups.To == "" || c.Seal == nil {
+		return false
+	}
+	ahead, err := c.compareWithList(ctx, state, logEnd)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		c.Logger.Warn("the list of destroyed keys cannot be compared with the data yet", "error", err)
+	}
+	return ahead
+}
+
+func (c *Config) compareWithList(ctx context.Context, state *store.Store, logEnd uint64) (ahead bool, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
-	region, formed, err := n.store.Region()
+	region, formed, err := state.Region()
 	if err != nil || !formed {
 		return false, err
 	}
-	state, err := store.FromView(n.store, func(v *store.View) (backup.Origin, error) { return backup.OriginOf(v, time.Time{}), nil })
+	origin, err := store.FromView(state, func(v *store.View) (backup.Origin, error) { return backup.OriginOf(v, time.Time{}), nil })
 	if err != nil {
 		return false, err
 	}
-	state.Index = max(state.Index, n.endAtStart.Index)
+	origin.Index = max(origin.Index, logEnd)
 	read := make(chan *backup.Lists, 1)
 	err = wait.InTime(ctx, func() error {
-		lists, err := backup.ReadLists(backup.Folder(n.cfg.Backups.To).Lists(n.cfg.Region))
+		lists, err := backup.ReadLists(c.listPath())
 		read <- lists
 		return err
 	})
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
 	if err != nil {
 		return false, err
 	}
-	ring, _, err := keys.OpenKeyring(ctx, n.cfg.Seal, region)
+	ring, _, err := keys.OpenKeyring(ctx, c.Seal, region)
 	if err != nil {
 		return false, err
 	}
 	defer ring.Close()
-	return (<-read).AheadOf(state, ring), nil
+	return (<-read).AheadOf(origin, ring), nil
 }
 
-// reached returns an index that no list of this data epoch exceeds unless the data has gone back.
-func (b *Backups) reached(ctx context.Context, folder string) (uint64, error) {
-	n := b.node
-	if b.aloneSinceStart() && folder == n.cfg.Backups.To { // the writes since the start would hide the rollback
-		return n.endAtStart.Index, nil
+// findRollback is checkRollback for a node that is stopped.
+func (s *Survivor) findRollback() {
+	s.rolledBack = present(s.cfg.DataDir, rolledBackMarker)
+	if s.rolledBack || len(s.members) > 1 {
+		return
 	}
+	_ = s.withState(func(state *store.Store) error { // Recover deals with a state that is damaged
+		s.rolledBack = s.cfg.listIsAhead(context.Background(), state, s.end.Index)
+		return nil
+	})
+}
+
+func (b *Backups) startIndex(dir string) (index uint64, alone bool) {
+	return b.node.endAtStart.Index, b.aloneSinceStart() && dir == b.node.cfg.Backups.To
+}
+
+func (b *Backups) committed(ctx context.Context) (uint64, error) {
 	_, err := b.catchUp(ctx)
-	return n.Applied(), err
+	return b.node.Applied(), err
 }
 
 func (b *Backups) aloneSinceStart() bool {
@@ -108,7 +118,7 @@ func (b *Backups) aloneSinceStart() bool {
 func (b *Backups) rolledBack(listIndex uint64) bool {
 	n := b.node
 	if b.aloneSinceStart() {
-		n.fail(errors.Join(n.errRolledBack(), n.disk.MarkInTime(rolledBackMarker)))
+		n.fail(errors.Join(n.cfg.errRolledBack(), n.disk.MarkInTime(rolledBackMarker)))
 		return false
 	}
 	n.recordEvent(Event{ActionRollback, map[string]string{"ListIndex": strconv.FormatUint(listIndex, 10)}})

@@ -28,6 +28,7 @@ type Survivor struct {
 	end        raftlog.Position
 	withoutLog bool
 	resetTime  bool
+	rolledBack bool
 }
 
 // OpenSurvivor opens the folder of a node; withoutLog, its state file alone. Errors: ErrInUse, and those by which Open refuses one.
@@ -43,6 +44,7 @@ func OpenSurvivor(cfg Config, withoutLog bool) (s *Survivor, err error) {
 	if err := s.open(); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
+	s.findRollback()
 	return s, nil
 }
 
@@ -148,15 +150,13 @@ func (s *Survivor) RollCall(ctx context.Context) (*RollCall, error) {
 	for i := range answers {
 		if own := &answers[i]; own.ID == s.cfg.NodeID {
 			// A node that cannot simply be started does not count towards a majority.
-			own.Voter = own.Voter && !s.withoutLog && !s.resetTime && !s.rolledBack()
+			own.Voter = own.Voter && !s.withoutLog && !s.resetTime && !s.rolledBack
 			own.Status = &Status{Role: "stopped", DataEpoch: dataEpochIn(s.book), LogEnd: s.end}
 			own.Error = ""
 		}
 	}
 	return NewRollCall(ctx, &s.cfg, answers), ctx.Err()
 }
-
-func (s *Survivor) rolledBack() bool { return present(s.cfg.DataDir, rolledBackMarker) }
 
 // ResetTime makes Recover set the region's time back to this host's clock. It is the way back after the clock of a
 // region's only voter jumped ahead, because a running region never lowers its timestamps.
@@ -170,7 +170,7 @@ func (s *Survivor) Recover(ctx context.Context, lost []string, lists *backup.Lis
 		return err
 	}
 	return s.folder.decide(func(dir string) error {
-		next := &successor{cfg: &s.cfg, action: ActionRecover, resetTime: s.resetTime, rolledBack: s.rolledBack()}
+		next := &successor{cfg: &s.cfg, action: ActionRecover, resetTime: s.resetTime, rolledBack: s.rolledBack}
 		if err := next.build(ctx, dir, func(state *store.Store) error { return s.fill(ctx, state, next, lists) }); err != nil {
 			return err
 		}

@@ -141,7 +141,7 @@ func (s *Survivor) sequel(ctx context.Context, v *store.View, lists *backup.List
 	}
 	defer ring.Close()
 	state := backup.OriginOf(v, v.LastStamp())
-	if s.rolledBack() { // writes on the old copy may have taken its index past that of the list
+	if present(s.cfg.DataDir, rolledBackMarker) { // writes on the old copy may have taken its index past that of the list
 		state.Index = 0
 	}
 	return lists.After(state, ring)

@@ -45,9 +45,6 @@ func CoverageOf(v *store.View) (Coverage, error) {
 
 // Lacks counts the key versions of a state that the backup does not have.
 func (m Made) Lacks(v *store.View) (int, error) {
-	if m.File != "" && v.Index() <= m.Index {
-		return 0, nil
-	}
 	versions, err := v.CountVersionsSince(cmp.Or(m.Covers.Stamp, m.Time))
 	return max(0, versions-m.Covers.Versions), err
 }

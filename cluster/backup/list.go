@@ -31,6 +31,7 @@ type List struct {
 	Members     []members.Member   `json:"members"`
 	Users       []store.Standing   `json:"users,omitzero"`     // in the head, where older builds pass them over
 	Inventory   Inventory          `json:"inventory,omitzero"` // likewise
+	Writer      string             `json:"writer,omitempty"`   // a random id of the process that wrote it
 	Withdrawals []store.Withdrawal `json:"-"`
 
 	text, fingerprint []byte // once it is sealed or read

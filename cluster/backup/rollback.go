@@ -15,31 +15,37 @@ const rollbackSuffix = ".before-rollback"
 
 var errRolledBack = errors.New("the region's data has gone back in time")
 
-// checkRollback runs before the first list is written to a directory. If the list there is of a later state than the
-// region has, it is the only record of the keys that were disabled or destroyed since, and must not be overwritten.
+// checkRollback runs before each list is written, because the directory may have been mounted late. If the list there
+// is of a later state than the region has, it is the only record of the keys that were disabled or destroyed since, and
+// must not be overwritten.
 func (s *Scheduler) checkRollback(ctx context.Context, to Folder, state Origin) error {
-	if s.checked[to] {
-		return nil
-	}
 	path := to.Lists(state.Region)
 	old, err := ReadLists(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.As(err, new(Flaw)):
+		return nil
 	case err != nil:
 		return err
-	case old.all[0].DataEpoch == state.DataEpoch:
-		// Asked after the list was read, so that another node's newer list is not mistaken for a rollback.
-		if state.Index, err = s.cfg.Reached(ctx, string(to)); err != nil {
+	case old.all[0].Writer == s.writer, old.all[0].DataEpoch != state.DataEpoch:
+		return nil
+	}
+	newest := old.all[0]
+	startIndex, alone := s.cfg.StartIndex(string(to))
+	switch {
+	case alone: // the writes since the start would hide a rollback
+		state.Index = startIndex
+	case newest.Index > state.Index: // another member may have written it a moment ago
+		if state.Index, err = s.cfg.CatchUp(ctx); err != nil {
 			return err
 		}
-		if old.AheadOf(state, s.cfg.Ring) {
-			if err := s.setListAside(to, path, old.all[0].Index); err != nil {
-				return err
-			}
-		}
 	}
-	s.checked[to] = true
-	return nil
+	switch {
+	case !old.AheadOf(state, s.cfg.Ring):
+		return nil
+	case alone && newest.Time.After(s.began): // a copy of this node runs, which must not stop the original
+		return fmt.Errorf("%s %w", path, errOtherRegion)
+	}
+	return s.setListAside(to, path, newest.Index)
 }
 
 func (s *Scheduler) setListAside(to Folder, path string, index uint64) error {

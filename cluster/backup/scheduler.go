@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/google/uuid"
+
 	"meridian/cluster/keys"
 	"meridian/cluster/wait"
 	"meridian/store"
@@ -34,8 +36,11 @@ type Config struct {
 	Reconfigured func() uint64          // the index at which the members have last changed
 
 	State func() *store.Store
-	// Reached returns an index that no list in a directory exceeds, unless the region's data has gone back.
-	Reached func(ctx context.Context, dir string) (uint64, error)
+	// StartIndex returns where the log ended at the start, if the node has been the region's only member since then and
+	// dir has been its directory for backups.
+	StartIndex func(dir string) (index uint64, alone bool)
+	// CatchUp returns an index that is not below any that was committed before the call.
+	CatchUp func(context.Context) (uint64, error)
 	// RolledBack is told of such a list, and reports whether the node goes on.
 	RolledBack func(listIndex uint64) bool
 
@@ -51,8 +56,9 @@ type Config struct {
 type Scheduler struct {
 	cfg                    Config
 	rescheduled, withdrawn chan struct{}
-	checked                map[Folder]bool // for a rollback; only keepList uses it
-	counted                versionCount    // only takeTurns uses it
+	writer                 string // of its lists
+	began                  time.Time
+	counted                versionCount // only takeTurns uses it
 	recount                atomic.Bool
 
 	mu                 sync.Mutex
@@ -63,7 +69,7 @@ type Scheduler struct {
 
 // NewScheduler makes one that has nothing to do yet.
 func NewScheduler(cfg Config) *Scheduler {
-	return &Scheduler{cfg: cfg, rescheduled: make(chan struct{}, 1), withdrawn: make(chan struct{}, 1), checked: map[Folder]bool{}}
+	return &Scheduler{cfg: cfg, rescheduled: make(chan struct{}, 1), withdrawn: make(chan struct{}, 1), writer: uuid.NewString(), began: cfg.Now()}
 }
 
 func (s *Scheduler) locked(f func()) {
@@ -153,6 +159,7 @@ func (s *Scheduler) writeList(ctx context.Context) time.Duration {
 	if err != nil { // the node says why it does not serve
 		return time.Second
 	}
+	list.Writer = s.writer
 	err = s.checkRollback(ctx, to, list.Origin)
 	if err == nil {
 		err = cmp.Or(to.putList(list, s.cfg.Node, s.cfg.Ring), to.pendingRollback(list.Region))

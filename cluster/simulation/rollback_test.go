@@ -24,6 +24,12 @@ func (r *region) scheduleBackups(every time.Duration, nodes ...*node) {
 	}
 }
 
+func (n *node) configured() cluster.Config {
+	c := n.config()
+	n.configure(&c)
+	return c
+}
+
 // disableAndList disables a key, and waits until the list of destroyed keys has it.
 func (r *region) disableAndList(n *node, key crypto.KeyID) {
 	r.propose(n, &storepb.Command{Body: &storepb.Command_DisableKey{DisableKey: &storepb.DisableKey{KeyId: key[:]}}})
@@ -49,11 +55,13 @@ func TestOnlyVoterOnAnOldCopyRefusesUntilTheListIsApplied(t *testing.T) {
 				r.disableAndList(n, r.keys[0])
 				r.restore(n, old)
 				if listComesLate {
-					r.must(errors.Join(os.Rename(r.file("backups"), r.file("away")), os.WriteFile(r.file("backups"), nil, 0o600)))
+					time.Sleep(time.Second)
+					r.must(os.Rename(r.file("backups"), r.file("away"))) // not mounted yet
 					r.start(n)
 					r.writeSome(n)
-					r.must(errors.Join(os.Remove(r.file("backups")), os.Rename(r.file("away"), r.file("backups"))))
-					time.Sleep(time.Minute)
+					r.pass(2 * time.Second)
+					r.must(errors.Join(os.RemoveAll(r.file("backups")), os.Rename(r.file("away"), r.file("backups"))))
+					n.backups().Schedule(backup.Schedule{To: r.file("backups")}) // has the list written again
 					r.await("the node ends", func() bool { return errors.Is(n.ended(), cluster.ErrRolledBack) })
 					r.kill(n)
 				}
@@ -62,7 +70,10 @@ func TestOnlyVoterOnAnOldCopyRefusesUntilTheListIsApplied(t *testing.T) {
 				if !r.listNames("", r.keys[0]) {
 					r.Fatal("the list was overwritten")
 				}
-				r.recover(n)
+				s, err := cluster.OpenSurvivor(n.configured(), false)
+				r.must(err)
+				r.must(errors.Join(s.Recover(r.Context(), nil, r.lists()), s.Close()))
+				r.goOnWith(n)
 				if state := r.key(n, r.keys[0]).State; state != store.Disabled {
 					r.Errorf("after recover the key is %s", state)
 				}

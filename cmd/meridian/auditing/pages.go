@@ -80,7 +80,7 @@ func (g gap) String() string {
 	case audit.GapRemoved:
 		return lines + ": no longer kept."
 	case audit.GapGone:
-		return lines + ": out of reach, because no member has this chain. Node " + trail.NodeOf(path.Dir(g.Stream)) + " was removed, or lost its disk."
+		return lines + ": out of reach, because no member has this chain. Node " + trail.NodeOf(path.Dir(g.Stream)) + " was removed, or has lost these files."
 	case audit.GapWentBack:
 		return lines + ": the node's disk has gone back, and gives these numbers to other lines."
 	}
