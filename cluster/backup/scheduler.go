@@ -69,7 +69,7 @@ type Scheduler struct {
 
 // NewScheduler makes one that has nothing to do yet.
 func NewScheduler(cfg Config) *Scheduler {
-	return &Scheduler{cfg: cfg, rescheduled: make(chan struct{}, 1), withdrawn: make(chan struct{}, 1), writer: uuid.NewString(), began: cfg.Now()}
+	return &Scheduler{cfg: cfg, rescheduled: make(chan struct{}, 1), withdrawn: make(chan struct{}, 1), writer: uuid.NewString()}
 }
 
 func (s *Scheduler) locked(f func()) {
@@ -131,6 +131,7 @@ func (s *Scheduler) report(ctx context.Context, last *error, what string, err er
 
 // Run works until ctx ends. It does not wait for a folder that hangs.
 func (s *Scheduler) Run(ctx context.Context) {
+	s.began = s.cfg.Now()
 	var wg sync.WaitGroup
 	wg.Go(func() { s.keepList(ctx) })
 	wg.Go(func() { s.takeTurns(ctx) })

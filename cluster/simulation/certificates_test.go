@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -110,6 +111,10 @@ func TestRegionFormedByHandGetsAnAuthority(t *testing.T) {
 		r.refused(r.bringIn(second, company), "while all members serve, and "+third.id+" does not")
 		r.start(third)
 		r.awaitService(third)
+		r.await(second.id+" has reconnected to "+third.id, func() bool {
+			all, err := second.open.Load().Members(r.Context())
+			return err == nil && !slices.ContainsFunc(all, func(m cluster.MemberStatus) bool { return m.Status == nil })
+		})
 		r.must(r.bringIn(second, company))
 		r.awaitFresh(".crt", company.Root())
 		r.grow(leader, "n4")
