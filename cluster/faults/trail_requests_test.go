@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"meridian/cluster/audit"
 	"meridian/cluster/audit/trail"
 )
 
@@ -24,11 +25,15 @@ func (r *run) judgeRequests(t *trails, ops []op, gaps []gap) {
 			counters[o.Object] = max(counters[o.Object], o.Value)
 		}
 	}
+	// A node samples a user's rejected requests, but only after it has recorded a burst of them.
+	sampling := t.countFailures() >= audit.SampleBurst
 	var found, missing, recovered, wrong int
 	for _, o := range ops {
 		lines, err := t.requests[o.Request], error(nil)
 		switch {
 		case o.Request != "" && len(lines) == 0 && o.mayLackLine():
+			continue
+		case o.Request != "" && len(lines) == 0 && o.User && o.Outcome == refused && sampling:
 			continue
 		case o.Request != "":
 			err = cmp.Or(o.toldBy(lines), o.agreesWith(counters, lines))
@@ -59,6 +64,17 @@ func (r *run) judgeRequests(t *trails, ops []op, gaps []gap) {
 	}
 	r.Logf("trails: %d requests found, %d lost or removed, %d writes recovered as done", found, missing, recovered)
 	r.missing, r.recovered = r.missing+missing, recovered
+}
+
+// countFailures returns the number of recorded requests that failed without a write.
+func (t *trails) countFailures() int {
+	failures := 0
+	for _, lines := range t.requests {
+		if lines[0].Event == "request" && lines[0].Outcome != "OK" {
+			failures++
+		}
+	}
+	return failures
 }
 
 // unrecorded reports whether the answer was that the trail can't be written. The line of the request may be written later.
