@@ -110,7 +110,7 @@ var layers = []layer{
 	{folder: "cluster/lease", imports: []string{"cluster/mutant"}, never: []string{"net", "os", "github.com/hashicorp"}},
 	{folder: "cluster/clusterpb"},
 	{folder: "cluster/simulation", imports: []string{"cluster/backup", "cluster/members", "cluster/authority", "cluster/join", "cluster/roster", "cluster", "cluster/clusterpb", "cluster/mutant", "cluster/transport", "store", "crypto", "crypto/seal"}}, // tests only
-	{folder: "cluster/faults", imports: []string{"cluster/audit/trail", "cluster/audit/verify", "cluster/mutant", "cluster/api/client", "cluster",
+	{folder: "cluster/faults", imports: []string{"cluster/audit", "cluster/audit/trail", "cluster/audit/verify", "cluster/mutant", "cluster/api/client", "cluster",
 		"cluster/migrate", "cluster/migrate/rowfile", "cluster/migrate/folder", "cluster/transport", "store", "crypto", "crypto/seal"}}, // tests only
 	{folder: "store/durable"}, // whoever keeps files may use it
 	{folder: "store/bounded"},
