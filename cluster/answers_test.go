@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/clusterpb"
+	"meridian/cluster/internal/clusterpb"
 )
 
 // The leader's answer is believed only when it is whole and says what this node

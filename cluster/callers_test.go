@@ -6,8 +6,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"meridian/cluster/boottime"
-	"meridian/cluster/clusterpb"
+	"meridian/cluster/internal/boottime"
+	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/members"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"meridian/cluster/authority"
-	"meridian/cluster/clusterpb"
+	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/wait"
 	"meridian/store"
 	"meridian/store/storepb"

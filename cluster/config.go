@@ -13,8 +13,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"meridian/cluster/backup"
-	"meridian/cluster/boottime"
 	"meridian/cluster/disk"
+	"meridian/cluster/internal/boottime"
 	"meridian/cluster/join"
 	"meridian/cluster/members"
 	"meridian/cluster/roster"

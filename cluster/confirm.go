@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/clusterpb"
+	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/wait"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/clusterpb"
+	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/members"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/lease"
+	"meridian/cluster/internal/lease"
 	"meridian/store/storepb"
 )
 

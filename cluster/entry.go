@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"meridian/cluster/clusterpb"
-	"meridian/cluster/lease"
+	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/lease"
 	"meridian/cluster/members"
 	"meridian/cluster/raftlog"
 	"meridian/cluster/transport"

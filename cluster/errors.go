@@ -5,10 +5,10 @@ import (
 	"errors"
 
 	"meridian/cluster/disk"
+	"meridian/cluster/internal/raftnet"
 	"meridian/cluster/keys"
 	"meridian/cluster/members"
 	"meridian/cluster/raftlog"
-	"meridian/cluster/raftnet"
 )
 
 // What Propose, Read, Cipher and Wrap return besides errors of their callers.

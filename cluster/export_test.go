@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cluster/jobs"
+	"meridian/cluster/internal/jobs"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"

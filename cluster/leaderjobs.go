@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"meridian/cluster/jobs"
+	"meridian/cluster/internal/jobs"
 	"meridian/cluster/wait"
 )
 

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"meridian/cluster/clusterpb"
-	"meridian/cluster/lease"
+	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/lease"
 	"meridian/cluster/transport"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/clusterpb"
-	"meridian/cluster/lease"
+	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/lease"
 	"meridian/cluster/members"
 	"meridian/cluster/transport"
 	"meridian/cluster/wait"

@@ -10,8 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/boottime"
 	"meridian/cluster/disk"
+	"meridian/cluster/internal/boottime"
 	"meridian/cluster/members"
 	"meridian/cluster/raftlog"
 	"meridian/crypto"

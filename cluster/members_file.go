@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"sync"
 
-	"meridian/cluster/clusterpb"
+	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/members"
 	"meridian/cluster/transport"
 	"meridian/store/bounded"

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster/authority"
-	"meridian/cluster/clusterpb"
+	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/join"
 	"meridian/cluster/members"
 	"meridian/cluster/roster"

@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"meridian/cluster/authority"
-	"meridian/cluster/clusterpb"
+	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/roster"
 	"meridian/cluster/transport"
 	"meridian/store/storepb"

@@ -13,7 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"meridian/cluster/backup"
-	"meridian/cluster/jobs"
+	"meridian/cluster/internal/jobs"
 	"meridian/cluster/members"
 	"meridian/store"
 )

@@ -8,11 +8,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/clusterpb"
 	"meridian/cluster/disk"
+	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/internal/raftnet"
 	"meridian/cluster/keys"
 	"meridian/cluster/raftlog"
-	"meridian/cluster/raftnet"
 	"meridian/cluster/transport"
 	"meridian/cluster/wait"
 	"meridian/store"

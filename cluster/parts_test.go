@@ -15,8 +15,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/boottime"
-	"meridian/cluster/lease"
+	"meridian/cluster/internal/boottime"
+	"meridian/cluster/internal/lease"
 	"meridian/store"
 	"meridian/store/storepb"
 )

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"sync"
 
-	"meridian/cluster/clusterpb"
+	"meridian/cluster/internal/clusterpb"
 )
 
 // Topic names one of a node's memories.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"meridian/cluster/clusterpb"
+	"meridian/cluster/internal/clusterpb"
 )
 
 func TestRenewalsAreCountedAndTheFirstFailureOfARowIsLogged(t *testing.T) {

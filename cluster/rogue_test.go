@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"meridian/cluster"
-	"meridian/cluster/clusterpb"
 	"meridian/cluster/clustertest"
+	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/transport"
 )
 

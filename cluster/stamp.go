@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"meridian/cluster/lease"
+	"meridian/cluster/internal/lease"
 )
 
 // stamps gives commands their time: the leader's wall clock, never lower than a

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/lease"
+	"meridian/cluster/internal/lease"
 	"meridian/cluster/roster"
 	"meridian/cluster/wait"
 	"meridian/store"

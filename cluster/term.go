@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/lease"
+	"meridian/cluster/internal/lease"
 	"meridian/cluster/wait"
 	"meridian/store"
 )

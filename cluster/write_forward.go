@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"meridian/cluster/clusterpb"
+	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/transport"
 	"meridian/cluster/wait"
 	"meridian/crypto"

@@ -9,7 +9,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/api/wire"
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 	"meridian/store/storepb"
 )
 
@@ -86,7 +86,7 @@ func TestWritesOnANearlyFullDisk(t *testing.T) {
 		return true, &cluster.DiskFullError{Leader: "hz-1", Node: "hz-1"}
 	}
 	r := u.fails(t, wire.CodeServiceUnavailableTemporary, "UpdateKeyDescription", params{"KeyId": key, "Description": "x"})
-	if lines := linesOf(t, h.server, r); len(lines) != 1 || lines[0].File != trail.Uses {
+	if lines := linesOf(t, h.server, r); len(lines) != 1 || lines[0].File != auditlog.Uses {
 		t.Errorf("a rejected write takes space among the changes: %+v", lines)
 	}
 	disable := params{"KeyId": key}

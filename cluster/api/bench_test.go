@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/ceiling"
+	"meridian/cluster/api/baseline"
 	"meridian/crypto"
 )
 
@@ -126,7 +126,7 @@ func BenchmarkCeiling(b *testing.B) {
 	}{{"32", 32}, {"4096", 4096}} {
 		b.Run(size.name, func(b *testing.B) {
 			h := newHarness(b, Limits{})
-			handler, err := ceiling.New(testAccessKey, crypto.Secret(testSecret))
+			handler, err := baseline.New(testAccessKey, crypto.Secret(testSecret))
 			if err != nil {
 				b.Fatal(err)
 			}

@@ -15,7 +15,7 @@ import (
 	"meridian/cluster/api/batch"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit"
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 	"meridian/crypto"
 	"meridian/store/storepb"
 )
@@ -41,7 +41,7 @@ func TestEveryActionLeavesItsLines(t *testing.T) {
 			if l := h.lastLine(t, stranger.call(t, a.Name, p)); l.Action != nameOf(a.Name) || l.Who+l.Reason+l.Key != "" || l.AccessKey != testAccessKey {
 				t.Errorf("a stranger: %s", l.Raw)
 			}
-			if l := h.lastLine(t, nobody.call(t, a.Name, p)); l.Action != nameOf(a.Name) || !strings.HasSuffix(l.Who, nobody.user) || l.File != trail.Uses {
+			if l := h.lastLine(t, nobody.call(t, a.Name, p)); l.Action != nameOf(a.Name) || !strings.HasSuffix(l.Who, nobody.user) || l.File != auditlog.Uses {
 				t.Errorf("without permission: %s", l.Raw)
 			}
 			if slices.Contains(needNodes, a.Name) || forRootAlone(&a) && a.DryRun {
@@ -57,7 +57,7 @@ func TestEveryActionLeavesItsLines(t *testing.T) {
 			}
 			isChange := commands > 0 || a.Kind == actions.KindWrite && r.code == ""
 			for _, l := range lines {
-				if l.Action != nameOf(a.Name) || l.Who != h.identity.Principal || l.Reason != "ticket 7" || l.From == "" || (l.File == trail.Changes) != isChange {
+				if l.Action != nameOf(a.Name) || l.Who != h.identity.Principal || l.Reason != "ticket 7" || l.From == "" || (l.File == auditlog.Changes) != isChange {
 					t.Errorf("%s has %s", l.File, l.Raw)
 				}
 				checkSubject(t, &a, p, r, l)

@@ -18,7 +18,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/audit"
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 	"meridian/crypto"
 	"meridian/store"
 )
@@ -38,7 +38,7 @@ type trailNode struct {
 
 // line is one of the trail, with the file that has it.
 type line struct {
-	File                               trail.Kind
+	File                               auditlog.Kind
 	Event, Request, Action, Outcome    string
 	Who, From, Key, Version, Alias     string
 	Reason, Command, Change, Made, Raw string
@@ -62,7 +62,7 @@ func (r *testRegion) newRecorder(tb testing.TB) *audit.Recorder {
 	r.mu.Lock()
 	n.id, r.trails = "hz-"+strconv.Itoa(len(r.trails)+1), append(r.trails, n)
 	r.mu.Unlock()
-	recorder := audit.New(audit.Config{Region: r.id, Interval: time.Hour, Sample: rate.NewLimiter(rate.Inf, 0), UserBurst: math.MaxInt32, Config: trail.Config{Dir: n.dir, Node: n.id, Now: r.now}})
+	recorder := audit.New(audit.Config{Region: r.id, Interval: time.Hour, Sample: rate.NewLimiter(rate.Inf, 0), UserBurst: math.MaxInt32, Config: auditlog.Config{Dir: n.dir, Node: n.id, Now: r.now}})
 	if err := recorder.Start(n); err != nil {
 		tb.Fatal(err)
 	}
@@ -118,10 +118,10 @@ func linesOf(tb testing.TB, s *Server, r reply) []line {
 	n := found.(*trailNode)
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	chains, err := trail.Chains(n.dir)
-	for _, kind := range trail.Kinds {
-		files, errFiles := trail.Files(filepath.Join(n.dir, chains[0]), kind)
-		for _, f := range trail.Distinct(files) {
+	chains, err := auditlog.Chains(n.dir)
+	for _, kind := range auditlog.Kinds {
+		files, errFiles := auditlog.Files(filepath.Join(n.dir, chains[0]), kind)
+		for _, f := range auditlog.Distinct(files) {
 			err = errors.Join(err, errFiles, n.readOn(f, kind))
 		}
 	}
@@ -132,7 +132,7 @@ func linesOf(tb testing.TB, s *Server, r reply) []line {
 }
 
 // readOn takes the lines of a file that are new.
-func (n *trailNode) readOn(f trail.File, kind trail.Kind) (err error) {
+func (n *trailNode) readOn(f auditlog.File, kind auditlog.Kind) (err error) {
 	name := string(kind) + strconv.FormatUint(f.First, 10)
 	var text []byte
 	switch file, notPlain := os.Open(f.Path); {
@@ -151,7 +151,7 @@ func (n *trailNode) readOn(f trail.File, kind trail.Kind) (err error) {
 	}
 	for raw := range bytes.Lines(text) {
 		l := line{File: kind, Raw: string(raw)}
-		parsed, errLine := trail.ParseLine(raw)
+		parsed, errLine := auditlog.ParseLine(raw)
 		if err = errors.Join(err, errLine, parsed.Body.Decode(&l)); l.Request != "" {
 			n.lines[l.Request] = append(n.lines[l.Request], l)
 		}
@@ -170,9 +170,9 @@ func checkLines(tb testing.TB, s *Server, r reply) {
 		tb.Errorf("the trail has no line of %.200s", r.raw)
 		return
 	}
-	want, last := line{Event: audit.EventRequest, File: trail.Uses, Outcome: r.code}, lines[len(lines)-1]
+	want, last := line{Event: audit.EventRequest, File: auditlog.Uses, Outcome: r.code}, lines[len(lines)-1]
 	for _, l := range lines[:len(lines)-1] {
-		if want.Event, want.File = audit.EventEnded, trail.Changes; l.Event != audit.EventBegun || l.File != trail.Changes || l.Command == "" {
+		if want.Event, want.File = audit.EventEnded, auditlog.Changes; l.Event != audit.EventBegun || l.File != auditlog.Changes || l.Command == "" {
 			tb.Errorf("before the last line of a request stands %s", l.Raw)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"meridian/cluster"
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 	"meridian/crypto"
 	"meridian/store/storepb"
 )
@@ -39,8 +39,8 @@ func (r *Recorder) begin(record *Record, command commandID) error {
 	before := record.command
 	record.command = command
 	record.describe(EventBegun, r.digestKey())
-	err := r.trail.Write(trail.Changes, record.line)
-	if errors.Is(err, trail.ErrLate) && before.change == "" { // else the request ends as one that has begun
+	err := r.trail.Write(auditlog.Changes, record.line)
+	if errors.Is(err, auditlog.ErrLate) && before.change == "" { // else the request ends as one that has begun
 		r.ended(record, outcomeNotSent, time.Now())
 	}
 	if err != nil {
@@ -131,7 +131,7 @@ func (r *Recorder) Happened(e cluster.Event) error {
 	if err := r.Conclude(record, OutcomeOK, 0); err != nil {
 		return err
 	}
-	_, _, err := r.trail.Sync(trail.Changes)
+	_, _, err := r.trail.Sync(auditlog.Changes)
 	return err
 }
 

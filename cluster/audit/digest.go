@@ -6,7 +6,7 @@ import (
 	"encoding/base64"
 	"hash"
 
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 	"meridian/crypto"
 )
 
@@ -29,13 +29,13 @@ func appendDigest(b []byte, mac hash.Hash, room *[sha256.Size]byte, pair []byte)
 func (r *Recorder) WantContext(f *Filter, context crypto.Context) error {
 	k := r.keys()
 	if k == nil {
-		return trail.ErrSealed
+		return auditlog.ErrSealed
 	}
 	mac := k.digests.newMAC()
 	for name, pair := range context.Encoded() {
 		value := `:"` + string(appendDigest(nil, mac, new([sha256.Size]byte), pair)) + `"`
 		// Earlier releases did not shorten names.
-		f.Want(string(trail.Quote(nil, Shorten(name, MaxNameBytes)))+value, string(trail.Quote(nil, name))+value)
+		f.Want(string(auditlog.Quote(nil, Shorten(name, MaxNameBytes)))+value, string(auditlog.Quote(nil, name))+value)
 	}
 	return nil
 }

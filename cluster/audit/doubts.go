@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 )
 
 const (
@@ -49,7 +49,7 @@ func (r *Recorder) settle(ctx context.Context) {
 	results, err := r.results(ctx, open)
 	for i := range results {
 		if open[i].looks++; results[i] != nil {
-			r.complain(r.trail.Owe(trail.Changes, open[i].line(EventSettled, results[i])))
+			r.complain(r.trail.Owe(auditlog.Changes, open[i].line(EventSettled, results[i])))
 			open[i].looks = doubtLooks
 		}
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 )
 
 // OutcomeRefused stands in a filter for all that was not done: an error, or a batch with rows that were refused.
@@ -23,7 +23,7 @@ type Filter struct {
 }
 
 // Member is a text as lines have it under a name.
-func Member(name, value string) string { return string(trail.Members{}.Text(name, value)) }
+func Member(name, value string) string { return string(auditlog.Members{}.Text(name, value)) }
 
 // Want narrows a filter to the lines that have one of some members. Empty ones are none, and none at all ask for nothing.
 func (f *Filter) Want(oneOf ...string) {
@@ -34,7 +34,7 @@ func (f *Filter) Want(oneOf ...string) {
 
 func (f *Filter) tooLate(t time.Time) bool { return !f.Until.IsZero() && !t.Before(f.Until) }
 
-func (f *Filter) matches(l trail.Line) bool {
+func (f *Filter) matches(l auditlog.Line) bool {
 	concluded := l.Body.Is(EventRequest) || l.Body.Is(EventEnded) || l.Body.Is(EventSettled)
 	if f.tooLate(l.Time) || f.Requests && !concluded && !l.Body.Is(EventBegun) {
 		return false

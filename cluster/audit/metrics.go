@@ -3,7 +3,7 @@ package audit
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 )
 
 // metrics reads the trail's own figures when they are asked for.
@@ -28,7 +28,7 @@ func (m metrics) Describe(to chan<- *prometheus.Desc) { prometheus.DescribeByCol
 
 // Collect implements prometheus.Collector.
 func (m metrics) Collect(to chan<- prometheus.Metric) {
-	for _, kind := range trail.Kinds {
+	for _, kind := range auditlog.Kinds {
 		s, failing := m.recorder.trail.Stats(kind), 0.0
 		if s.Failing {
 			failing = 1
@@ -40,5 +40,5 @@ func (m metrics) Collect(to chan<- prometheus.Metric) {
 		to <- prometheus.MustNewConstMetric(lostDesc, prometheus.CounterValue, float64(s.Lost), string(kind))
 		to <- prometheus.MustNewConstMetric(oldestDesc, prometheus.GaugeValue, s.OldestAge.Seconds(), string(kind))
 	}
-	to <- prometheus.MustNewConstMetric(gaveWayDesc, prometheus.CounterValue, float64(m.recorder.trail.Stats(trail.Uses).GaveWay))
+	to <- prometheus.MustNewConstMetric(gaveWayDesc, prometheus.CounterValue, float64(m.recorder.trail.Stats(auditlog.Uses).GaveWay))
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 )
 
 const (
@@ -37,7 +37,7 @@ func (r *Recorder) exchange(ctx context.Context) {
 	defer r.peers.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	own := string(trail.FormatCheckpoints(r.own()))
+	own := string(auditlog.FormatCheckpoints(r.own()))
 	ids := r.node.MemberIDs()
 	reached := make([]bool, len(ids))
 	var wg sync.WaitGroup
@@ -55,9 +55,9 @@ func (r *Recorder) exchange(ctx context.Context) {
 }
 
 // own returns the last checkpoints of the chain that the node writes.
-func (r *Recorder) own() []trail.Checkpoint {
+func (r *Recorder) own() []auditlog.Checkpoint {
 	chain := r.trail.Chain()
-	return slices.DeleteFunc(r.trail.Held(), func(c trail.Checkpoint) bool { return c.Stream.Chain != chain })
+	return slices.DeleteFunc(r.trail.Held(), func(c auditlog.Checkpoint) bool { return c.Stream.Chain != chain })
 }
 
 func (r *Recorder) tell(ctx context.Context, id string, o offer) bool {
@@ -72,7 +72,7 @@ func (r *Recorder) tell(ctx context.Context, id string, o offer) bool {
 }
 
 func (r *Recorder) hold(file []byte) error {
-	all, err := trail.ParseCheckpoints(file)
+	all, err := auditlog.ParseCheckpoints(file)
 	if err != nil {
 		return err
 	}
@@ -85,7 +85,7 @@ func (r *Recorder) answerPeer(_ context.Context, question []byte) (answer []byte
 		return nil, err
 	}
 	if o.First {
-		answer = trail.FormatCheckpoints(r.trail.Held())
+		answer = auditlog.FormatCheckpoints(r.trail.Held())
 	}
 	return answer, r.hold([]byte(o.Checkpoints))
 }

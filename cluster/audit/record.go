@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 	"meridian/crypto"
 )
 
@@ -53,10 +53,10 @@ type Record struct {
 
 	Context, SourceContext crypto.Context
 
-	params  trail.Members
-	grant   trail.Members // more parameters, of the last command that granted anything
-	command commandID     // the last that has begun
-	line    trail.Members
+	params  auditlog.Members
+	grant   auditlog.Members // more parameters, of the last command that granted anything
+	command commandID        // the last that has begun
+	line    auditlog.Members
 	mac     hash.Hash // of digests
 	digest  [32]byte
 }
@@ -97,13 +97,13 @@ func (r *Record) Used(key crypto.KeyID, version crypto.VersionID) {
 // Param notes a parameter that is no secret, and none of a user's data.
 // The first value of a name counts.
 func (r *Record) Param(name, value string) {
-	if len(r.params) == 0 || !bytes.Contains(r.params, trail.Members{}.Name(name)) {
+	if len(r.params) == 0 || !bytes.Contains(r.params, auditlog.Members{}.Name(name)) {
 		r.params = r.params.Text(name, value)
 	}
 }
 
 // Grant notes the parameters that say what a command grants, in place of those of an earlier command of the request.
-func (r *Record) Grant(params trail.Members) { r.grant = params }
+func (r *Record) Grant(params auditlog.Members) { r.grant = params }
 
 // describe writes all but the outcome.
 func (r *Record) describe(event string, digests *digestKey) {
@@ -138,7 +138,7 @@ func (r *Record) describe(event string, digests *digestKey) {
 	r.line = m
 }
 
-func (u *Use) appendTo(m trail.Members) trail.Members {
+func (u *Use) appendTo(m auditlog.Members) auditlog.Members {
 	m = append(u.Key.AppendTo(append(m.Name("key"), '"')), '"')
 	if !u.Version.IsZero() {
 		m = append(u.Version.AppendTo(append(m.Name("version"), '"')), '"')
@@ -152,7 +152,7 @@ func (u *Use) appendTo(m trail.Members) trail.Members {
 	return m
 }
 
-func (r *Record) appendContext(m trail.Members, name string, context crypto.Context, digests *digestKey) trail.Members {
+func (r *Record) appendContext(m auditlog.Members, name string, context crypto.Context, digests *digestKey) auditlog.Members {
 	if context.Empty() {
 		return m
 	}
@@ -164,10 +164,10 @@ func (r *Record) appendContext(m trail.Members, name string, context crypto.Cont
 	for name, pair := range context.Encoded() {
 		names++
 		if names > minorContextNames && r.isSampled() {
-			m = append(trail.Quote(m.Next(), ellipsis), `:""`...)
+			m = append(auditlog.Quote(m.Next(), ellipsis), `:""`...)
 			break
 		}
-		m = append(trail.Quote(m.Next(), Shorten(name, MaxNameBytes)), `:"`...)
+		m = append(auditlog.Quote(m.Next(), Shorten(name, MaxNameBytes)), `:"`...)
 		if r.mac != nil {
 			m = appendDigest(m, r.mac, &r.digest, pair)
 		}
@@ -179,7 +179,7 @@ func (r *Record) appendContext(m trail.Members, name string, context crypto.Cont
 // Begun reports whether a command may have been sent for the request.
 func (r *Record) Begun() bool { return r.command.change != "" }
 
-func (r *Record) conclude(outcome string, took time.Duration) trail.Members {
+func (r *Record) conclude(outcome string, took time.Duration) auditlog.Members {
 	if r.Unknown {
 		outcome = OutcomeUnknown
 	}

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"meridian/cluster"
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/wait"
 	"meridian/crypto"
 	"meridian/store"
@@ -41,7 +41,7 @@ type Node interface {
 
 // Config is that of the trail, without what the node knows.
 type Config struct {
-	trail.Config
+	auditlog.Config
 	Region  string
 	Metrics prometheus.Registerer // default: none
 
@@ -55,7 +55,7 @@ type Config struct {
 type Recorder struct {
 	cfg     Config
 	node    Node
-	trail   *trail.Trail
+	trail   *auditlog.Trail
 	derived atomic.Pointer[derived]
 	samples *samples
 	doubts  doubts
@@ -69,7 +69,7 @@ type Recorder struct {
 
 // derived are the keys that follow from the region's keyring.
 type derived struct {
-	signing *trail.Key
+	signing *auditlog.Key
 	digests digestKey
 }
 
@@ -92,7 +92,7 @@ func (r *Recorder) Open(n *cluster.Node) error { return r.Start(n) }
 func (r *Recorder) Start(n Node) (err error) {
 	cfg := r.cfg.Config
 	r.node, cfg.Incarnation, cfg.Members, cfg.Watched, cfg.Key = n, n.Incarnation(), n.MemberIDs, n.Watched, r.signingKey
-	if r.trail, err = trail.Open(cfg); err != nil {
+	if r.trail, err = auditlog.Open(cfg); err != nil {
 		return fmt.Errorf("audit trail: %w", err)
 	}
 	open, err := findUnfinished(cfg.Dir)
@@ -130,14 +130,14 @@ func (r *Recorder) keys() *derived {
 	if errSeed != nil || errDigests != nil {
 		return nil
 	}
-	signing, err := trail.NewKey(r.cfg.Region, seed)
+	signing, err := auditlog.NewKey(r.cfg.Region, seed)
 	if r.complain(err); err == nil {
 		r.derived.CompareAndSwap(nil, &derived{signing, digestKey(digests)})
 	}
 	return r.derived.Load()
 }
 
-func (r *Recorder) signingKey() *trail.Key {
+func (r *Recorder) signingKey() *auditlog.Key {
 	if k := r.keys(); k != nil {
 		return k.signing
 	}
@@ -153,7 +153,7 @@ func (r *Recorder) digestKey() *digestKey {
 
 // complain logs what nobody waits for, and is tried again.
 func (r *Recorder) complain(err error) {
-	if err != nil && !errors.Is(err, trail.ErrClosed) {
+	if err != nil && !errors.Is(err, auditlog.ErrClosed) {
 		r.calm.Do(func() {
 			r.cfg.Logger.Warn("The audit trail is not kept as it should be.", "event", "audit_upkeep_failed", "error", err.Error())
 		})
@@ -178,7 +178,7 @@ func (r *Recorder) keepTending(ctx context.Context) {
 	var trimmed time.Time
 	for pause := r.cfg.Interval; wait.Sleep(ctx, pause, r.trail.Due()) == nil; {
 		r.complain(r.trail.Tend())
-		if pause = r.cfg.Interval; r.trail.Stats(trail.Uses).Failing || r.trail.Stats(trail.Changes).Failing {
+		if pause = r.cfg.Interval; r.trail.Stats(auditlog.Uses).Failing || r.trail.Stats(auditlog.Changes).Failing {
 			pause = min(pause, retryInterval)
 		}
 		if time.Since(trimmed) >= r.cfg.Interval && r.keys() != nil {

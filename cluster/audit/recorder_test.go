@@ -14,7 +14,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"meridian/cluster"
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/clustertest"
 	"meridian/cluster/roster"
 	"meridian/crypto"
@@ -49,7 +49,7 @@ func newRecordedRegion(t *testing.T, nodes int, changes ...func(*Config)) *recor
 		}
 	})
 	r.Cluster = clustertest.New(t, clustertest.Options{Nodes: nodes, Configure: func(i int, c *cluster.Config) {
-		cfg := Config{Region: c.Region, Interval: 50 * time.Millisecond, Config: trail.Config{Dir: filepath.Join(root, c.NodeID), Node: c.NodeID}}
+		cfg := Config{Region: c.Region, Interval: 50 * time.Millisecond, Config: auditlog.Config{Dir: filepath.Join(root, c.NodeID), Node: c.NodeID}}
 		for _, change := range changes {
 			change(&cfg)
 		}
@@ -81,18 +81,18 @@ type recordedLine struct {
 }
 
 // lines returns those of a node that match.
-func (r *recordedRegion) lines(i int, kind trail.Kind, match func(recordedLine) bool) (found []recordedLine) {
+func (r *recordedRegion) lines(i int, kind auditlog.Kind, match func(recordedLine) bool) (found []recordedLine) {
 	t := r.recorder(i).trail
-	files, err := trail.Files(filepath.Join(t.Dir(), t.Chain()), kind)
+	files, err := auditlog.Files(filepath.Join(t.Dir(), t.Chain()), kind)
 	r.must(err)
-	for _, f := range trail.Distinct(files) {
+	for _, f := range auditlog.Distinct(files) {
 		text, err := f.Read()
 		if !errors.Is(err, fs.ErrNotExist) {
 			r.must(err)
 		}
 		for raw := range bytes.Lines(text) {
 			var l recordedLine
-			if parsed, err := trail.ParseLine(raw); err == nil && parsed.Body.Decode(&l) == nil && match(l) {
+			if parsed, err := auditlog.ParseLine(raw); err == nil && parsed.Body.Decode(&l) == nil && match(l) {
 				found = append(found, l)
 			}
 		}
@@ -114,7 +114,7 @@ func (r *recordedRegion) awaitChange(what string, match func(recordedLine) bool)
 	r.t.Helper()
 	r.await(what, func() bool {
 		for i := range r.Len() {
-			if found := r.lines(i, trail.Changes, match); len(found) > 0 {
+			if found := r.lines(i, auditlog.Changes, match); len(found) > 0 {
 				l = found[0]
 				return true
 			}
@@ -164,8 +164,8 @@ func TestWhatTheRegionDoesItselfHasLines(t *testing.T) {
 			r.await("each node's last checkpoints at the others", func() bool {
 				own := r.recorder(i).own()
 				held := r.recorder((i + 1) % r.Len()).trail.Held()
-				return len(own) == 2 && !slices.ContainsFunc(own, func(c trail.Checkpoint) bool {
-					return !slices.ContainsFunc(held, func(h trail.Checkpoint) bool { return h.Note == c.Note })
+				return len(own) == 2 && !slices.ContainsFunc(own, func(c auditlog.Checkpoint) bool {
+					return !slices.ContainsFunc(held, func(h auditlog.Checkpoint) bool { return h.Note == c.Note })
 				})
 			})
 		}
@@ -197,7 +197,7 @@ func TestAStartAddsTheOutcomesThatAKillLeftOut(t *testing.T) {
 			r.WaitReady()
 			r.awaitChange("the last outcome", func(l recordedLine) bool { return l.Request == "unsent" && l.Event == EventEnded })
 			open, err := findUnfinished(r.recorder(0).trail.Dir())
-			got := r.lines(0, trail.Changes, func(l recordedLine) bool { return l.Event == EventEnded && l.Who == "user/a" })
+			got := r.lines(0, auditlog.Changes, func(l recordedLine) bool { return l.Event == EventEnded && l.Who == "user/a" })
 			if err != nil || slices.ContainsFunc(open, func(u unfinished) bool { return u.Who == "user/a" }) || !slices.EqualFunc(got, want, func(a, b recordedLine) bool {
 				return a.Request == b.Request && a.Key == b.Key && a.Outcome == b.Outcome && a.CommandOutcome == b.CommandOutcome && a.Recovered == b.Recovered
 			}) {
@@ -221,7 +221,7 @@ func TestAnUnknownOutcomeIsSettled(t *testing.T) {
 			recorder.settle(t.Context())
 			return len(recorder.doubts.open) == 0
 		})
-		if got := r.lines(0, trail.Changes, func(l recordedLine) bool { return l.Event == EventSettled }); len(got) != 1 || got[0].Request != "done" || got[0].Outcome != OutcomeOK {
+		if got := r.lines(0, auditlog.Changes, func(l recordedLine) bool { return l.Event == EventSettled }); len(got) != 1 || got[0].Request != "done" || got[0].Outcome != OutcomeOK {
 			t.Errorf("%+v", got)
 		}
 		p, err := recorder.Search(t.Context(), Query{Filter: Filter{Requests: true, Outcome: OutcomeOK, Members: [][]string{{Member("request", "done")}}}})
@@ -248,7 +248,7 @@ func TestStrangersAreSampledAndCounted(t *testing.T) {
 		}
 		r.must(recorder.Close())
 		got := map[string]int{}
-		for _, l := range r.lines(0, trail.Uses, func(recordedLine) bool { return true }) {
+		for _, l := range r.lines(0, auditlog.Uses, func(recordedLine) bool { return true }) {
 			got[l.Request]++
 			got["counted"] += l.Counts["Refused"]
 		}
@@ -264,7 +264,7 @@ func TestTheRegionDoesNothingWithoutItsLine(t *testing.T) {
 		key := r.newKey()
 		r.must(r.recorder(0).Abort())
 		before := r.Node(0).Applied()
-		if _, err := r.Node(0).Propose(t.Context(), clustertest.Disable(key)); !errors.Is(err, trail.ErrClosed) || r.Node(0).Applied() != before {
+		if _, err := r.Node(0).Propose(t.Context(), clustertest.Disable(key)); !errors.Is(err, auditlog.ErrClosed) || r.Node(0).Applied() != before {
 			t.Error(err)
 		}
 	})

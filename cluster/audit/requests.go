@@ -3,7 +3,7 @@ package audit
 import (
 	"time"
 
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 )
 
 // Describe takes from a record what its line needs of the request, which may be wiped then.
@@ -27,12 +27,12 @@ func (r *Recorder) Conclude(record *Record, outcome string, took time.Duration) 
 		if record.Unknown {
 			r.doubt(record)
 		}
-		return r.trail.Owe(trail.Changes, record.conclude(outcome, took))
+		return r.trail.Owe(auditlog.Changes, record.conclude(outcome, took))
 	case record.Lasting && outcome == OutcomeOK:
-		return r.trail.Write(trail.Changes, record.conclude(outcome, took))
+		return r.trail.Write(auditlog.Changes, record.conclude(outcome, took))
 	case record.Who == "":
 		// A stranger is refused either way, and can't be told more by a line that is missing.
-		if !r.samples.admit("", r.now()) || r.trail.Write(trail.Uses, record.conclude(outcome, took)) != nil {
+		if !r.samples.admit("", r.now()) || r.trail.Write(auditlog.Uses, record.conclude(outcome, took)) != nil {
 			r.samples.count("", outcome)
 		}
 		return nil
@@ -40,5 +40,5 @@ func (r *Recorder) Conclude(record *Record, outcome string, took time.Duration) 
 		r.samples.count(record.Who, outcome)
 		return nil
 	}
-	return r.trail.Write(trail.Uses, record.conclude(outcome, took))
+	return r.trail.Write(auditlog.Uses, record.conclude(outcome, took))
 }

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 )
 
 // Anyone can cause rejections, and they must not evict the lines of other callers. So a node records a burst of them,
@@ -69,11 +69,11 @@ func (s *samples) takeCounts(now time.Time) map[string]map[string]uint64 {
 func (r *Recorder) writeCounts() (err error) {
 	counts := r.samples.takeCounts(r.now())
 	for _, who := range slices.Sorted(maps.Keys(counts)) {
-		m := append(trail.Members{}.Event(EventRefusals).Text("who", who).Name("counts"), '{')
+		m := append(auditlog.Members{}.Event(EventRefusals).Text("who", who).Name("counts"), '{')
 		for _, outcome := range slices.Sorted(maps.Keys(counts[who])) {
 			m = m.Number(outcome, counts[who][outcome])
 		}
-		err = errors.Join(err, r.trail.Owe(trail.Uses, append(m, '}')))
+		err = errors.Join(err, r.trail.Owe(auditlog.Uses, append(m, '}')))
 	}
 	return err
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 )
 
 func TestOneUsersRejectionsAreSampledAndCounted(t *testing.T) {
@@ -24,7 +24,7 @@ func TestOneUsersRejectionsAreSampledAndCounted(t *testing.T) {
 	conclude("quiet", true, 3)
 	n.Publish(t.Context())
 
-	page, err := n.Search(t.Context(), Query{Kind: trail.Uses})
+	page, err := n.Search(t.Context(), Query{Kind: auditlog.Uses})
 	r.must(err)
 	lines, counted := map[string]int{}, map[string]int{}
 	for _, text := range page.Lines {
@@ -48,11 +48,11 @@ func TestOneUsersRejectionsAreSampledAndCounted(t *testing.T) {
 
 func TestANewSearchNamesTheRecordsOfARemovedNode(t *testing.T) {
 	r := newSearched(t, "a", "b")
-	r.write("b", trail.Changes, 2, 0)
+	r.write("b", auditlog.Changes, 2, 0)
 	r.node("b").Publish(t.Context())
 	r.remove("b")
-	gone := r.finds(Query{Kind: trail.Changes}, nil, 1).Gaps[0]
-	if gone.Why != GapGone || trail.NodeOf(gone.Stream.Chain) != "b" {
+	gone := r.finds(Query{Kind: auditlog.Changes}, nil, 1).Gaps[0]
+	if gone.Why != GapGone || auditlog.NodeOf(gone.Stream.Chain) != "b" {
 		t.Errorf("the gap is %+v", gone)
 	}
 	r.finds(Query{After: Cursor{Since: r.now().Add(time.Minute)}}, nil, 0)

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 )
 
 const topicLines cluster.Topic = "audit lines"
@@ -29,7 +29,7 @@ const (
 // scanQuestion is a [Query] on its way to a node.
 type scanQuestion struct {
 	Filter     Filter
-	Kinds      []trail.Kind
+	Kinds      []auditlog.Kind
 	Cursor     string
 	Last       uint64
 	BestEffort bool
@@ -47,16 +47,16 @@ type run struct {
 
 // span is the lines of a stream that were looked at: those after From, up to To.
 type span struct {
-	Stream   trail.Stream
+	Stream   auditlog.Stream
 	From, To uint64
 }
 
 // scanner reads a node's folder for those who search.
 type scanner struct {
 	*Recorder
-	turn  chan struct{}           // one at a time, so that searches take one processor at the most
-	ends  map[trail.Stream]uint64 // of former chains, which take no more lines
-	begun map[trail.Kind]unpacked // in which the last run has stopped: a file has many pages
+	turn  chan struct{}              // one at a time, so that searches take one processor at the most
+	ends  map[auditlog.Stream]uint64 // of former chains, which take no more lines
+	begun map[auditlog.Kind]unpacked // in which the last run has stopped: a file has many pages
 }
 
 type unpacked struct {
@@ -66,7 +66,7 @@ type unpacked struct {
 
 // answerReaders has the node answer searches, and who asks for checkpoints.
 func (r *Recorder) answerReaders() {
-	s := &scanner{Recorder: r, turn: make(chan struct{}, 1), ends: map[trail.Stream]uint64{}, begun: map[trail.Kind]unpacked{}}
+	s := &scanner{Recorder: r, turn: make(chan struct{}, 1), ends: map[auditlog.Stream]uint64{}, begun: map[auditlog.Kind]unpacked{}}
 	r.node.SetMemory(topicLines, s.answer)
 	r.node.SetMemory(topicSigned, r.answerSigned)
 }
@@ -91,7 +91,7 @@ func (s *scanner) answer(ctx context.Context, question []byte) ([]byte, error) {
 		return nil, err
 	}
 	var runs []run
-	for _, kind := range trail.Kinds {
+	for _, kind := range auditlog.Kinds {
 		if slices.Contains(q.Kinds, kind) {
 			sc := scan{scanner: s, scanQuestion: q, cursor: cursor, began: time.Now()}
 			if err := sc.streams(chains, kind); err != nil {
@@ -114,15 +114,15 @@ func formatRuns(runs []run) ([]byte, error) {
 
 // ownChains are those of the folder, without copies of what another member writes.
 func (r *Recorder) ownChains() ([]string, error) {
-	chains, err := trail.Chains(r.cfg.Dir)
+	chains, err := auditlog.Chains(r.cfg.Dir)
 	members := r.node.MemberIDs()
 	return slices.DeleteFunc(chains, func(chain string) bool {
-		return trail.NodeOf(chain) != r.cfg.Node && slices.Contains(members, trail.NodeOf(chain))
+		return auditlog.NodeOf(chain) != r.cfg.Node && slices.Contains(members, auditlog.NodeOf(chain))
 	}), err
 }
 
 // signedLines is how far the last checkpoint of a stream goes that the node holds.
-func (r *Recorder) signedLines(stream trail.Stream) (lines uint64, held bool) {
+func (r *Recorder) signedLines(stream auditlog.Stream) (lines uint64, held bool) {
 	for _, c := range r.trail.Held() {
 		if c.Stream == stream {
 			return c.Lines, true
@@ -132,38 +132,38 @@ func (r *Recorder) signedLines(stream trail.Stream) (lines uint64, held bool) {
 }
 
 // signedSince reports whether a stream may have had lines after a time.
-func (r *Recorder) signedSince(stream trail.Stream, since time.Time) bool {
-	return slices.ContainsFunc(r.trail.Held(), func(c trail.Checkpoint) bool { return c.Stream == stream && mayReach(c, since) })
+func (r *Recorder) signedSince(stream auditlog.Stream, since time.Time) bool {
+	return slices.ContainsFunc(r.trail.Held(), func(c auditlog.Checkpoint) bool { return c.Stream == stream && mayReach(c, since) })
 }
 
 // mayReach reports whether the stream of a checkpoint may have lines after a time. A node that stops suddenly has
 // written for some seconds after its last checkpoint.
-func mayReach(c trail.Checkpoint, since time.Time) bool {
+func mayReach(c auditlog.Checkpoint, since time.Time) bool {
 	return c.Time.Add(2 * DefaultInterval).After(since)
 }
 
 // files lists twice: a file that is packed meanwhile may be in a list under neither of its names.
-func (s *scanner) files(stream trail.Stream) (files []trail.File, err error) {
+func (s *scanner) files(stream auditlog.Stream) (files []auditlog.File, err error) {
 	for range 2 {
-		listed, err := trail.Files(filepath.Join(s.cfg.Dir, stream.Chain), stream.Kind)
+		listed, err := auditlog.Files(filepath.Join(s.cfg.Dir, stream.Chain), stream.Kind)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
 		}
 		files = append(files, listed...)
 	}
-	slices.SortStableFunc(files, func(a, b trail.File) int { return cmp.Compare(a.First, b.First) })
-	return slices.CompactFunc(files, func(a, b trail.File) bool { return a.First == b.First }), nil
+	slices.SortStableFunc(files, func(a, b auditlog.File) int { return cmp.Compare(a.First, b.First) })
+	return slices.CompactFunc(files, func(a, b auditlog.File) bool { return a.First == b.First }), nil
 }
 
 // formerEnd is the last line that a former chain has had.
-func (s *scanner) formerEnd(stream trail.Stream, files []trail.File) uint64 {
+func (s *scanner) formerEnd(stream auditlog.Stream, files []auditlog.File) uint64 {
 	end, known := s.ends[stream]
 	if !known && len(files) > 0 {
 		last := files[len(files)-1]
 		text, err := last.Read() // an error is met again when its lines are wanted
 		end = max(last.First, 1) - 1
 		for raw := range bytes.Lines(text) {
-			l, _ := trail.ParseLine(raw)
+			l, _ := auditlog.ParseLine(raw)
 			end = cmp.Or(l.Number, end+1)
 		}
 		if end = max(end, last.First); err == nil {
@@ -185,14 +185,14 @@ type scan struct {
 }
 
 // streams goes no further than is synced: after a loss of power the numbers of other lines are given again.
-func (s *scan) streams(chains []string, kind trail.Kind) error {
+func (s *scan) streams(chains []string, kind auditlog.Kind) error {
 	written, synced, failing := s.trail.Sync(kind)
 	if failing != nil && !s.BestEffort {
 		synced, _ = s.signedLines(written)
 	}
 	for _, chain := range chains {
-		stream, end := trail.Stream{Chain: chain, Kind: kind}, synced
-		if trail.Begun(chain).After(trail.Begun(written.Chain)) { // it is just beginning
+		stream, end := auditlog.Stream{Chain: chain, Kind: kind}, synced
+		if auditlog.Begun(chain).After(auditlog.Begun(written.Chain)) { // it is just beginning
 			continue
 		}
 		files, err := s.files(stream)
@@ -216,7 +216,7 @@ func (s *scan) streams(chains []string, kind trail.Kind) error {
 }
 
 // start is the last line of a stream that is not wanted.
-func (s *scan) start(stream trail.Stream, files []trail.File, end uint64) uint64 {
+func (s *scan) start(stream auditlog.Stream, files []auditlog.File, end uint64) uint64 {
 	if n, ok := s.cursor.Lines[stream]; ok {
 		return n
 	}
@@ -231,7 +231,7 @@ func (s *scan) start(stream trail.Stream, files []trail.File, end uint64) uint64
 }
 
 // lastBefore is the line before the first that is not older than a time; without one, a number beyond all.
-func lastBefore(files []trail.File, since time.Time) uint64 {
+func lastBefore(files []auditlog.File, since time.Time) uint64 {
 	for i, f := range files {
 		if i+1 < len(files) && files[i+1].Began.Add(time.Second).Before(since) {
 			continue
@@ -242,7 +242,7 @@ func lastBefore(files []trail.File, since time.Time) uint64 {
 			return before
 		}
 		for raw := range bytes.Lines(text) {
-			if l, err := trail.ParseLine(raw); err == nil && l.Time.Before(since) {
+			if l, err := auditlog.ParseLine(raw); err == nil && l.Time.Before(since) {
 				before = l.Number
 			} else if err == nil {
 				return before
@@ -253,7 +253,7 @@ func lastBefore(files []trail.File, since time.Time) uint64 {
 }
 
 // stream moves a span on towards the end, as far as the run has room.
-func (s *scan) stream(at *span, files []trail.File, end uint64) error {
+func (s *scan) stream(at *span, files []auditlog.File, end uint64) error {
 	for i, f := range files {
 		last := end
 		if i+1 < len(files) {
@@ -285,7 +285,7 @@ func (s *scan) pass(at *span, to uint64, why string, before time.Time) {
 	}
 }
 
-func (s *scan) read(kind trail.Kind, f trail.File) ([]byte, error) {
+func (s *scan) read(kind auditlog.Kind, f auditlog.File) ([]byte, error) {
 	if begun := s.begun[kind]; begun.path == f.Path {
 		delete(s.begun, kind)
 		return begun.text, nil
@@ -293,11 +293,11 @@ func (s *scan) read(kind trail.Kind, f trail.File) ([]byte, error) {
 	return f.Read()
 }
 
-func (s *scan) file(at *span, f trail.File, last uint64) error {
+func (s *scan) file(at *span, f auditlog.File, last uint64) error {
 	text, err := s.read(at.Stream.Kind, f)
 	if errors.Is(err, fs.ErrNotExist) {
 		s.pass(at, last, GapRemoved, time.Time{})
-	} else if err != nil && !errors.Is(err, trail.ErrUnreadable) && !s.BestEffort { // it may be read another time
+	} else if err != nil && !errors.Is(err, auditlog.ErrUnreadable) && !s.BestEffort { // it may be read another time
 		return err
 	}
 	s.scanned += len(text)
@@ -306,7 +306,7 @@ func (s *scan) file(at *span, f trail.File, last uint64) error {
 		known = max(0, bytes.Index(text, fmt.Appendf(nil, `/%s/%d","time":"`, at.Stream.Kind, at.To)))
 	}
 	for raw := range bytes.Lines(text[known:]) {
-		l, err := trail.ParseLine(raw)
+		l, err := auditlog.ParseLine(raw)
 		if err != nil || l.Stream != at.Stream || l.Number <= at.To || l.Number > last || len(raw) > runBytes {
 			continue
 		}
@@ -327,7 +327,7 @@ func (s *scan) file(at *span, f trail.File, last uint64) error {
 	return nil
 }
 
-func (s *scan) noteSampled(l trail.Line) {
+func (s *scan) noteSampled(l auditlog.Line) {
 	if !l.Body.Is(EventRefusals) || s.Filter.tooLate(l.Time.Add(-DefaultInterval)) { // it counts the seconds before it
 		return
 	}

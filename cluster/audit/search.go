@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 	"meridian/store"
 )
 
@@ -28,8 +28,8 @@ const (
 // Query asks for lines of all members.
 type Query struct {
 	Filter Filter
-	Node   string     // only this member
-	Kind   trail.Kind // only these
+	Node   string        // only this member
+	Kind   auditlog.Kind // only these
 	After  Cursor
 	Last   uint64 // streams that After does not name begin so many lines before their ends
 	// BestEffort takes from a disk that fails also what is not synced, and passes over files that it can't read.
@@ -48,7 +48,7 @@ type Page struct {
 
 // Gap is lines that a reader would have come to, and that are not there.
 type Gap struct {
-	Stream   trail.Stream
+	Stream   auditlog.Stream
 	From, To uint64 // To is zero if nobody knows
 	Why      string
 	Before   time.Time // of the next line that is there, if it is known
@@ -78,9 +78,9 @@ func (r *Recorder) Search(ctx context.Context, q Query) (*Page, error) {
 	if q.Last > 0 { // for who is silent
 		p.Start.Since = r.now()
 	}
-	question := scanQuestion{q.Filter, trail.Kinds[:], p.Start.String(), q.Last, q.BestEffort}
+	question := scanQuestion{q.Filter, auditlog.Kinds[:], p.Start.String(), q.Last, q.BestEffort}
 	if q.Kind != "" {
-		question.Kinds = []trail.Kind{q.Kind}
+		question.Kinds = []auditlog.Kind{q.Kind}
 	}
 	text, err := json.Marshal(question)
 	if err != nil {
@@ -138,8 +138,8 @@ func askAll[T any](ctx context.Context, n Node, ids []string, topic cluster.Topi
 func (r *Recorder) unreachable(q Query, silent []string, there map[string]bool) (gaps []Gap) {
 	for _, c := range r.trail.Held() {
 		s := c.Stream
-		inWindow := mayReach(c, q.After.Since) && !q.Filter.tooLate(trail.Begun(s.Chain)) && (q.Kind == "" || q.Kind == s.Kind)
-		if inWindow && !there[s.Chain] && !slices.Contains(silent, trail.NodeOf(s.Chain)) {
+		inWindow := mayReach(c, q.After.Since) && !q.Filter.tooLate(auditlog.Begun(s.Chain)) && (q.Kind == "" || q.Kind == s.Kind)
+		if inWindow && !there[s.Chain] && !slices.Contains(silent, auditlog.NodeOf(s.Chain)) {
 			gaps = append(gaps, Gap{Stream: s, From: 1, Why: GapGone})
 		}
 	}
@@ -156,10 +156,10 @@ func (r *Recorder) markGone(ctx context.Context, p *Page, members []string, ther
 		return r.node.ReadWith(ctx, cluster.ReadOptions{Linearizable: true}, func(*store.View) error { return nil }) == nil &&
 			slices.Equal(members, r.node.MemberIDs())
 	})
-	for _, s := range slices.SortedFunc(maps.Keys(p.Start.Lines), func(a, b trail.Stream) int { return strings.Compare(a.String(), b.String()) }) {
-		node := trail.NodeOf(s.Chain)
+	for _, s := range slices.SortedFunc(maps.Keys(p.Start.Lines), func(a, b auditlog.Stream) int { return strings.Compare(a.String(), b.String()) }) {
+		node := auditlog.NodeOf(s.Chain)
 		if there[s.Chain] || told[s.Chain] || slices.Contains(p.Silent, node) ||
-			!slices.Contains(members, node) && (len(p.Silent) > 0 || r.now().Sub(trail.Begun(s.Chain)) < newcomerTime || !knowsMembers()) {
+			!slices.Contains(members, node) && (len(p.Silent) > 0 || r.now().Sub(auditlog.Begun(s.Chain)) < newcomerTime || !knowsMembers()) {
 			continue
 		}
 		if signed, held := r.signedLines(s); !held || signed > p.Start.Lines[s] {
@@ -176,7 +176,7 @@ type merging struct {
 }
 
 type foundLine struct {
-	trail.Line
+	auditlog.Line
 	text []byte
 }
 
@@ -187,12 +187,12 @@ func parseRuns(answer []byte) (all []*merging, err error) {
 		return nil, err
 	}
 	if len(parts) != 1+len(runs) {
-		return nil, trail.ErrCut
+		return nil, auditlog.ErrCut
 	}
 	for i, run := range runs {
 		m := &merging{run: run}
 		for raw := range bytes.Lines(parts[1+i]) {
-			l, err := trail.ParseLine(raw)
+			l, err := auditlog.ParseLine(raw)
 			if err != nil {
 				return nil, err
 			}

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 	"meridian/crypto"
 	"meridian/store"
 )
@@ -58,7 +58,7 @@ func (r *searched) now() time.Time {
 func (r *searched) start(id, dir string, disk byte) *searchedNode {
 	r.remove(id)
 	n := &searchedNode{region: r, id: id, dir: dir, disk: disk}
-	n.Recorder = New(Config{Config: trail.Config{Dir: dir, Node: id, FileBytes: r.fileBytes, KeepUses: 1 << 40, Now: r.now}, Region: "r", Interval: time.Hour})
+	n.Recorder = New(Config{Config: auditlog.Config{Dir: dir, Node: id, FileBytes: r.fileBytes, KeepUses: 1 << 40, Now: r.now}, Region: "r", Interval: time.Hour})
 	r.mu.Lock()
 	r.nodes[id] = n
 	r.mu.Unlock()
@@ -126,20 +126,20 @@ func (n *searchedNode) Derive(crypto.Purpose) (crypto.Secret, error) { return ma
 func (n *searchedNode) Watched(_ string, call func() error) error { return call() }
 
 // write writes the lines of some requests, each with so many bytes more than it needs.
-func (r *searched) write(id string, kind trail.Kind, count, padding int) {
+func (r *searched) write(id string, kind auditlog.Kind, count, padding int) {
 	r.Helper()
 	for range count {
 		request := fmt.Sprintf("%s-%d", id, len(r.written))
 		r.written = append(r.written, request)
-		r.must(r.node(id).trail.Write(kind, trail.Members{}.Event(EventRequest).Text("request", request).Text("reason", strings.Repeat("x", padding))))
+		r.must(r.node(id).trail.Write(kind, auditlog.Members{}.Event(EventRequest).Text("request", request).Text("reason", strings.Repeat("x", padding))))
 	}
 	r.must(r.node(id).trail.Tend())
 }
 
-func (r *searched) files(id string, kind trail.Kind) []trail.File {
+func (r *searched) files(id string, kind auditlog.Kind) []auditlog.File {
 	n := r.node(id)
 	r.must(n.trail.Tend())
-	files, err := trail.Files(filepath.Join(n.dir, n.trail.Chain()), kind)
+	files, err := auditlog.Files(filepath.Join(n.dir, n.trail.Chain()), kind)
 	r.must(err)
 	return files
 }
@@ -164,7 +164,7 @@ func (r *searched) search(q Query) (f found) {
 		}
 		size, at := 0, p.Start
 		for _, text := range p.Lines {
-			l, err := trail.ParseLine([]byte(text + "\n"))
+			l, err := auditlog.ParseLine([]byte(text + "\n"))
 			r.must(err)
 			at, size = at.clone(), size+len(text)
 			at.Lines[l.Stream] = l.Number
@@ -191,7 +191,7 @@ func (r *searched) finds(q Query, requests []string, gaps int) found {
 }
 
 // change rewrites a file that is not packed, in its place.
-func (r *searched) change(f trail.File, old, with string) {
+func (r *searched) change(f auditlog.File, old, with string) {
 	text, err := os.ReadFile(f.Path)
 	r.must(err)
 	r.must(os.WriteFile(f.Path, []byte(strings.ReplaceAll(string(text), old, with)), 0o600))

@@ -11,20 +11,20 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 	"meridian/crypto"
 )
 
 func TestSearchMergesPagesOfAllNodesByTime(t *testing.T) {
 	r := newSearched(t, "a", "b", "c")
 	for range 8 {
-		r.write("a", trail.Uses, 5, 30<<10)
-		r.write("b", trail.Uses, 1, 150<<10)
-		r.write("c", trail.Uses, 3, 0) // which has all in its first answer
-		r.write("a", trail.Changes, 2, 40<<10)
-		r.write("c", trail.Changes, 1, 100<<10)
+		r.write("a", auditlog.Uses, 5, 30<<10)
+		r.write("b", auditlog.Uses, 1, 150<<10)
+		r.write("c", auditlog.Uses, 3, 0) // which has all in its first answer
+		r.write("a", auditlog.Changes, 2, 40<<10)
+		r.write("c", auditlog.Changes, 1, 100<<10)
 	}
-	if !r.files("a", trail.Uses)[0].Packed() {
+	if !r.files("a", auditlog.Uses)[0].Packed() {
 		t.Fatal("nothing is packed")
 	}
 	f := r.finds(Query{}, r.written, 0)
@@ -33,7 +33,7 @@ func TestSearchMergesPagesOfAllNodesByTime(t *testing.T) {
 	}
 	r.finds(Query{After: f.Next}, nil, 0)
 	r.finds(Query{Node: "b"}, of(r.written, "b"), 0)
-	if got := r.search(Query{Node: "c", Kind: trail.Changes}); len(got.requests) != 8 {
+	if got := r.search(Query{Node: "c", Kind: auditlog.Changes}); len(got.requests) != 8 {
 		t.Errorf("changes of c: %v", got.requests)
 	}
 	if _, err := r.node("a").Search(t.Context(), Query{Node: "d"}); !errors.Is(err, ErrNoMember) {
@@ -48,9 +48,9 @@ func of(requests []string, nodes ...string) []string {
 func TestAReaderGoesOnBehindEachLine(t *testing.T) {
 	r := newSearched(t, "a", "b")
 	for disk := range byte(2) {
-		r.write("a", trail.Uses, 3, 60<<10)
-		r.write("b", trail.Changes, 2, 0)
-		r.write("b", trail.Uses, 2, 150<<10)
+		r.write("a", auditlog.Uses, 3, 60<<10)
+		r.write("b", auditlog.Changes, 2, 0)
+		r.write("b", auditlog.Uses, 2, 150<<10)
 		r.start("b", r.node("b").dir, 2+disk)
 		r.start("a", r.node("a").dir, 1)
 	}
@@ -66,7 +66,7 @@ func TestAReaderFollowsWhileFilesArePacked(t *testing.T) {
 	defer writing.Wait()
 	writing.Go(func() {
 		for range count {
-			r.write("a", trail.Uses, 1, 40<<10)
+			r.write("a", auditlog.Uses, 1, 40<<10)
 		}
 	})
 	var f found
@@ -88,7 +88,7 @@ func TestSearchByTime(t *testing.T) {
 	for range 9 {
 		r.clock.Add(int64(400 * time.Millisecond))
 		times = append(times, r.now())
-		r.write("a", trail.Uses, 1, 30<<10)
+		r.write("a", auditlog.Uses, 1, 30<<10)
 	}
 	for i, at := range times {
 		r.finds(Query{After: Cursor{Since: at}}, r.written[i:], 0)
@@ -98,7 +98,7 @@ func TestSearchByTime(t *testing.T) {
 
 	// A clock that is set back hides nothing from who reads on, and stops nobody.
 	r.clock.Add(int64(-time.Hour))
-	r.write("a", trail.Uses, 12, 30<<10)
+	r.write("a", auditlog.Uses, 12, 30<<10)
 	r.finds(Query{After: end}, r.written[9:], 0)
 	r.finds(Query{}, r.written, 0)
 	r.finds(Query{Filter: Filter{Until: times[0]}}, r.written[9:], 0)
@@ -106,12 +106,12 @@ func TestSearchByTime(t *testing.T) {
 
 func TestLinesOfANodeThatWasAwayComeLater(t *testing.T) {
 	r := newSearched(t, "a", "b")
-	r.write("b", trail.Uses, 2, 0)
+	r.write("b", auditlog.Uses, 2, 0)
 	first := r.finds(Query{}, r.written, 0)
 	r.node("b").away.Store(true)
 	last := r.search(Query{Last: 1})
-	r.write("b", trail.Uses, 2, 0)
-	r.write("a", trail.Uses, 1, 0)
+	r.write("b", auditlog.Uses, 2, 0)
+	r.write("a", auditlog.Uses, 1, 0)
 	var cursors []Cursor
 	for _, before := range []found{first, last} {
 		f := r.finds(Query{After: before.Next}, r.written[4:], 0)
@@ -129,18 +129,18 @@ func TestLinesOfANodeThatWasAwayComeLater(t *testing.T) {
 
 func TestACursorFollowsTheMembers(t *testing.T) {
 	r := newSearched(t, "a", "b", "c")
-	r.write("b", trail.Uses, 1, 0)
-	r.write("c", trail.Uses, 1, 0)
+	r.write("b", auditlog.Uses, 1, 0)
+	r.write("c", auditlog.Uses, 1, 0)
 	cursor := r.finds(Query{}, r.written, 0).Next
-	r.write("b", trail.Uses, 2, 0)
-	lost, left := trail.Stream{Chain: r.node("b").trail.Chain(), Kind: trail.Uses}, r.node("c").trail.Chain()
+	r.write("b", auditlog.Uses, 2, 0)
+	lost, left := auditlog.Stream{Chain: r.node("b").trail.Chain(), Kind: auditlog.Uses}, r.node("c").trail.Chain()
 	r.node("b").Publish(t.Context())
 	r.start("b", t.TempDir(), 2)
 	leftDir := r.node("c").trail.Dir()
 	r.remove("c")
 	r.start("d", t.TempDir(), 1)
-	r.write("b", trail.Uses, 1, 0)
-	r.write("d", trail.Changes, 1, 0)
+	r.write("b", auditlog.Uses, 1, 0)
+	r.write("d", auditlog.Changes, 1, 0)
 
 	f := r.search(Query{After: cursor})
 	if !slices.Equal(f.requests, r.written[4:]) || !f.Next.Gone[lost.Chain] {
@@ -170,7 +170,7 @@ func TestACursorFollowsTheMembers(t *testing.T) {
 	}
 	for i := range maxGone {
 		chain := fmt.Sprintf("x.00000000.%d", i+1)
-		after.Gone[chain], after.Lines[trail.Stream{Chain: chain, Kind: trail.Uses}] = true, 1
+		after.Gone[chain], after.Lines[auditlog.Stream{Chain: chain, Kind: auditlog.Uses}] = true, 1
 	}
 	after.forgetOldest()
 	if read, err := ParseCursor(after.String()); err != nil || strings.Count(read.String(), goneSuffix) != maxGone || !read.Gone[left] {
@@ -180,18 +180,18 @@ func TestACursorFollowsTheMembers(t *testing.T) {
 
 func TestLinesThatAreNotThereAreNamed(t *testing.T) {
 	r := newSearched(t, "a")
-	r.write("a", trail.Uses, 11, 45<<10) // two to a file
-	r.write("a", trail.Uses, 2, 0)
-	whole, files := r.finds(Query{}, r.written, 0), r.files("a", trail.Uses)
+	r.write("a", auditlog.Uses, 11, 45<<10) // two to a file
+	r.write("a", auditlog.Uses, 2, 0)
+	whole, files := r.finds(Query{}, r.written, 0), r.files("a", auditlog.Uses)
 	r.must(os.Remove(files[0].Path))
 	r.must(os.Remove(files[2].Path))
 	r.must(os.WriteFile(files[3].Path, []byte("no zstd"), 0o600))
 	r.change(files[5], `"a-11"`, `"a-99"`)
-	f := r.search(Query{Kind: trail.Uses})
+	f := r.search(Query{Kind: auditlog.Uses})
 	if want := []string{"a-2", "a-3", "a-8", "a-9", "a-10", "a-12"}; !slices.Equal(f.requests, want) {
 		t.Errorf("found %v, want %v", f.requests, want)
 	}
-	stream := trail.Stream{Chain: r.node("a").trail.Chain(), Kind: trail.Uses}
+	stream := auditlog.Stream{Chain: r.node("a").trail.Chain(), Kind: auditlog.Uses}
 	changed := whole.cursors[11].Lines[stream]
 	want := fmt.Sprintf("removed 1-%d damaged %d-%d damaged %d-%d damaged %d-%[6]d ",
 		files[1].First-1, files[2].First, files[3].First-1, files[3].First, files[4].First-1, changed)
@@ -202,10 +202,10 @@ func TestLinesThatAreNotThereAreNamed(t *testing.T) {
 	if got != want {
 		t.Errorf("gaps are %s, want %s", got, want)
 	}
-	r.finds(Query{After: f.Next, Kind: trail.Uses}, nil, 0)
+	r.finds(Query{After: f.Next, Kind: auditlog.Uses}, nil, 0)
 
 	f.Next.Lines[stream] += 1000
-	if ahead := r.finds(Query{After: f.Next, Kind: trail.Uses}, nil, 1); ahead.Gaps[0].Why != GapWentBack || ahead.Next.Lines[stream] >= 1000 {
+	if ahead := r.finds(Query{After: f.Next, Kind: auditlog.Uses}, nil, 1); ahead.Gaps[0].Why != GapWentBack || ahead.Next.Lines[stream] >= 1000 {
 		t.Errorf("a cursor that is ahead: %v, %s", ahead.Gaps, ahead.Next)
 	}
 }
@@ -214,11 +214,11 @@ func TestEachOfManyGapsIsNamedOnce(t *testing.T) {
 	r := newSearched(t, "a")
 	var whole []string
 	for range runGaps + 1 {
-		r.write("a", trail.Uses, 1, 1)
-		r.write("a", trail.Uses, 1, 0)
+		r.write("a", auditlog.Uses, 1, 1)
+		r.write("a", auditlog.Uses, 1, 0)
 		whole = append(whole, r.written[len(r.written)-1])
 	}
-	r.change(r.files("a", trail.Uses)[0], `"x"`, `"y"`)
+	r.change(r.files("a", auditlog.Uses)[0], `"x"`, `"y"`)
 	if f := r.finds(Query{}, whole, runGaps+1); f.pages != 2 {
 		t.Errorf("%d pages", f.pages)
 	}
@@ -226,9 +226,9 @@ func TestEachOfManyGapsIsNamedOnce(t *testing.T) {
 
 func TestAShipperGetsOnlyWhatIsSynced(t *testing.T) {
 	r := newSearched(t, "a")
-	r.write("a", trail.Uses, 2, 0)
+	r.write("a", auditlog.Uses, 2, 0)
 	r.node("a").Publish(t.Context())
-	r.write("a", trail.Uses, 1, 0)
+	r.write("a", auditlog.Uses, 1, 0)
 	r.must(r.node("a").Abort()) // now no sync works
 	r.finds(Query{}, r.written[:2], 0)
 	r.finds(Query{BestEffort: true}, r.written, 0)
@@ -236,8 +236,8 @@ func TestAShipperGetsOnlyWhatIsSynced(t *testing.T) {
 
 func TestAShipperWaitsForAFileThatCantBeRead(t *testing.T) {
 	r := newSearched(t, "a")
-	r.write("a", trail.Uses, 3, 45<<10)
-	path := r.files("a", trail.Uses)[0].Path
+	r.write("a", auditlog.Uses, 3, 45<<10)
+	path := r.files("a", auditlog.Uses)[0].Path
 	r.must(os.Remove(path))
 	r.must(os.Symlink(filepath.Base(path), path))
 	if f := r.finds(Query{}, nil, 0); !slices.Equal(f.Silent, []string{"a"}) {
@@ -278,8 +278,8 @@ func TestCheckpointsOfAllMembers(t *testing.T) {
 	r.start("a", r.node("a").dir, 2)
 	r.start("c", t.TempDir(), 2).Publish(t.Context())
 	r.node("c").away.Store(true)
-	r.write("b", trail.Uses, 3, 0)
-	stream, lines, err := r.node("b").trail.Sync(trail.Uses)
+	r.write("b", auditlog.Uses, 3, 0)
+	stream, lines, err := r.node("b").trail.Sync(auditlog.Uses)
 	r.must(err)
 	all, silent := r.node("a").Checkpoints(t.Context())
 	var chains []string
@@ -340,7 +340,7 @@ func BenchmarkSearch(b *testing.B) {
 		r.must(n.Conclude(&record, OutcomeOK, time.Millisecond))
 		size += len(record.line) + 160
 	}
-	r.files("a", trail.Uses)
+	r.files("a", auditlog.Uses)
 	for name, action := range map[string]string{"none": "Encrypt", "all": "Decrypt"} {
 		b.Run(name, func(b *testing.B) {
 			b.SetBytes(int64(size))

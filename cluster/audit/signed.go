@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"meridian/cluster"
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 )
 
 const topicSigned cluster.Topic = "audit signed"
@@ -21,7 +21,7 @@ type signedAnswer struct {
 
 func (r *Recorder) answerSigned(ctx context.Context, _ []byte) ([]byte, error) {
 	if r.keys() == nil {
-		return nil, trail.ErrSealed
+		return nil, auditlog.ErrSealed
 	}
 	r.Publish(ctx)
 	if err := r.Err(); err != nil {
@@ -31,12 +31,12 @@ func (r *Recorder) answerSigned(ctx context.Context, _ []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(signedAnswer{chains, string(trail.FormatCheckpoints(r.trail.Held()))})
+	return json.Marshal(signedAnswer{chains, string(auditlog.FormatCheckpoints(r.trail.Held()))})
 }
 
 // heldCheckpoint is one that a member holds.
 type heldCheckpoint struct {
-	trail.Checkpoint
+	auditlog.Checkpoint
 	own bool // it has the chain
 }
 
@@ -45,7 +45,7 @@ func parseSigned(answer []byte) (held []heldCheckpoint, err error) {
 	if err := json.Unmarshal(answer, &a); err != nil {
 		return nil, err
 	}
-	all, err := trail.ParseCheckpoints([]byte(a.Checkpoints))
+	all, err := auditlog.ParseCheckpoints([]byte(a.Checkpoints))
 	for _, c := range all {
 		held = append(held, heldCheckpoint{c, slices.Contains(a.Chains, c.Stream.Chain)})
 	}
@@ -54,19 +54,19 @@ func parseSigned(answer []byte) (held []heldCheckpoint, err error) {
 
 // Checkpoints has each member sign what it has now, and returns the last checkpoints of the chains in their folders. Of a member that
 // is silent they are those that the others hold of its newest chain.
-func (r *Recorder) Checkpoints(ctx context.Context) (all []trail.Checkpoint, silent []string) {
+func (r *Recorder) Checkpoints(ctx context.Context) (all []auditlog.Checkpoint, silent []string) {
 	held, silent := askAll(ctx, r.node, r.node.MemberIDs(), topicSigned, nil, parseSigned)
 	newest := map[string]string{} // chains, by node
 	for _, c := range held {
-		if node := trail.NodeOf(c.Stream.Chain); slices.Contains(silent, node) && trail.Begun(c.Stream.Chain).After(trail.Begun(newest[node])) {
+		if node := auditlog.NodeOf(c.Stream.Chain); slices.Contains(silent, node) && auditlog.Begun(c.Stream.Chain).After(auditlog.Begun(newest[node])) {
 			newest[node] = c.Stream.Chain
 		}
 	}
-	last := map[trail.Stream]trail.Checkpoint{}
+	last := map[auditlog.Stream]auditlog.Checkpoint{}
 	for _, c := range held {
-		if (c.own || c.Stream.Chain == newest[trail.NodeOf(c.Stream.Chain)]) && c.Lines > last[c.Stream].Lines {
+		if (c.own || c.Stream.Chain == newest[auditlog.NodeOf(c.Stream.Chain)]) && c.Lines > last[c.Stream].Lines {
 			last[c.Stream] = c.Checkpoint
 		}
 	}
-	return slices.SortedFunc(maps.Values(last), func(a, b trail.Checkpoint) int { return strings.Compare(a.Note, b.Note) }), silent
+	return slices.SortedFunc(maps.Values(last), func(a, b auditlog.Checkpoint) int { return strings.Compare(a.Note, b.Note) }), silent
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"meridian/cluster"
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 	"meridian/cluster/wait"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -21,35 +21,35 @@ import (
 type unfinished struct {
 	Action, Who     string
 	Command, Change string
-	rest            trail.Members // of its last line, behind the event
-	looks           int           // for its result, in vain
+	rest            auditlog.Members // of its last line, behind the event
+	looks           int              // for its result, in vain
 }
 
 // findUnfinished returns those that an earlier process has begun and not ended. They are in the last files: a node that can fill
 // one has a leader, and has given the older ones their outcomes.
 func findUnfinished(dir string) (open []unfinished, err error) {
 	const lastFiles = 3
-	chains, err := trail.Chains(dir)
+	chains, err := auditlog.Chains(dir)
 	if err != nil {
 		return nil, err
 	}
-	var files []trail.File
+	var files []auditlog.File
 	for _, chain := range chains {
-		more, err := trail.Files(filepath.Join(dir, chain), trail.Changes)
+		more, err := auditlog.Files(filepath.Join(dir, chain), auditlog.Changes)
 		if err != nil {
 			return nil, err
 		}
-		files = append(files, trail.Distinct(more)...)
+		files = append(files, auditlog.Distinct(more)...)
 	}
-	byRequest := map[string]trail.Members{}
+	byRequest := map[string]auditlog.Members{}
 	var order []string
 	for _, f := range files[max(len(files)-lastFiles, 0):] {
 		text, err := f.Read()
-		if err != nil && !errors.Is(err, trail.ErrUnreadable) {
+		if err != nil && !errors.Is(err, auditlog.ErrUnreadable) {
 			return nil, err
 		}
 		for raw := range bytes.Lines(text) {
-			switch l, _ := trail.ParseLine(raw); { // one that is damaged has no body
+			switch l, _ := auditlog.ParseLine(raw); { // one that is damaged has no body
 			case l.Body.Is(EventBegun):
 				byRequest[requestOf(l.Body)], order = l.Body, append(order, requestOf(l.Body))
 			case l.Body.Is(EventEnded):
@@ -70,14 +70,14 @@ func findUnfinished(dir string) (open []unfinished, err error) {
 	return open, nil
 }
 
-func requestOf(body trail.Members) string {
+func requestOf(body auditlog.Members) string {
 	_, rest, _ := bytes.Cut(body, []byte(`"request":"`))
 	id, _, _ := bytes.Cut(rest, []byte(`"`))
 	return string(id)
 }
 
-func behindEvent(body trail.Members, event string) trail.Members {
-	return slices.Clone(body[len(trail.Members{}.Event(event)):])
+func behindEvent(body auditlog.Members, event string) auditlog.Members {
+	return slices.Clone(body[len(auditlog.Members{}.Event(event)):])
 }
 
 // finish gives the unfinished writes their outcomes, as soon as the region has a leader.
@@ -89,7 +89,7 @@ func (r *Recorder) finish(ctx context.Context, open []unfinished) {
 			continue
 		}
 		for i, u := range open {
-			r.complain(r.trail.Owe(trail.Changes, u.line(EventEnded, results[i]).Flag("recovered", true)))
+			r.complain(r.trail.Owe(auditlog.Changes, u.line(EventEnded, results[i]).Flag("recovered", true)))
 		}
 		return
 	}
@@ -98,7 +98,7 @@ func (r *Recorder) finish(ctx context.Context, open []unfinished) {
 // results returns what the region remembers of each command, as of a state that has all that is committed.
 func (r *Recorder) results(ctx context.Context, open []unfinished) ([]*storepb.Result, error) {
 	if r.keys() == nil {
-		return nil, trail.ErrSealed
+		return nil, auditlog.ErrSealed
 	}
 	results := make([]*storepb.Result, len(open))
 	err := r.node.ReadWith(ctx, cluster.ReadOptions{Linearizable: true}, func(v *store.View) (err error) {
@@ -120,8 +120,8 @@ var preparing = []string{"UseNonce", "UseImportToken", "AddKeyVersion"}
 
 const importUser = "ImportUser"
 
-func (u *unfinished) line(event string, result *storepb.Result) trail.Members {
-	m := append(trail.Members{}.Event(event), u.rest...)
+func (u *unfinished) line(event string, result *storepb.Result) auditlog.Members {
+	m := append(auditlog.Members{}.Event(event), u.rest...)
 	switch {
 	case result == nil:
 		return m.Text("outcome", OutcomeUnknown)

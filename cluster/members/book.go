@@ -13,7 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/lease"
+	"meridian/cluster/internal/lease"
 	"meridian/cluster/raftlog"
 	"meridian/cluster/wait"
 	"meridian/store/storepb"

@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"meridian/cluster/disk"
-	"meridian/cluster/lease"
+	"meridian/cluster/internal/lease"
 	"meridian/cluster/raftlog"
 )
 

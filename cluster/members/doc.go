@@ -20,7 +20,7 @@
 //  8. Greetings and answers carry the Book. So a node that was away learns who has come, gone and moved, and that it was removed
 //     itself; but only from a node of its own cluster id and data epoch. (page.go)
 //
-// Package cluster/simulation has the schedules that need each rule, and docs/consistency.md what no node can detect.
+// Package cluster/internal/simulation has the schedules that need each rule, and docs/consistency.md what no node can detect.
 //
 // The nouns: the [Book] lists each [Member]; the [Gate] greets and answers greetings. It may import clusterpb, lease, raftlog,
 // storepb, transport and wait, and knows no node.

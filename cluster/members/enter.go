@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"meridian/cluster/clusterpb"
+	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/raftlog"
 )
 

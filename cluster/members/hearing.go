@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"meridian/cluster/clusterpb"
+	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/raftlog"
 	"meridian/cluster/transport"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"meridian/cluster/clusterpb"
+	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/raftlog"
 )
 

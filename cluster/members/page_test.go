@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"meridian/cluster/lease"
+	"meridian/cluster/internal/lease"
 	"meridian/cluster/raftlog"
 	"meridian/store/storepb"
 )

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"runtime/debug"
 
-	"meridian/cluster/clusterpb"
+	"meridian/cluster/internal/clusterpb"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"meridian/cluster/clusterpb"
+	"meridian/cluster/internal/clusterpb"
 )
 
 // brittle panics at every call.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/clusterpb"
+	"meridian/cluster/internal/clusterpb"
 )
 
 // TestAuthorityIsExchanged takes two nodes from one authority to another without a

@@ -4,7 +4,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"meridian/cluster/clusterpb"
+	"meridian/cluster/internal/clusterpb"
 )
 
 func TestExpelledNodeIsNotCalled(t *testing.T) {

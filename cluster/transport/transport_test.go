@@ -21,7 +21,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"meridian/cluster/authority"
-	"meridian/cluster/clusterpb"
+	"meridian/cluster/internal/clusterpb"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -13,7 +13,7 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit"
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 	"meridian/store"
 	"meridian/store/policy"
 	"meridian/store/storepb"
@@ -32,7 +32,7 @@ func handleSearchAuditTrail(ctx context.Context, c *Call) error {
 	if err != nil {
 		return err
 	}
-	q := audit.Query{Node: c.value("NodeId"), Kind: trail.Kind(c.value("File")), BestEffort: isTrue(c.value("BestEffort"))}
+	q := audit.Query{Node: c.value("NodeId"), Kind: auditlog.Kind(c.value("File")), BestEffort: isTrue(c.value("BestEffort"))}
 	if err := c.searchBounds(&q); err != nil {
 		return err
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"meridian/cluster/audit"
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 	"meridian/store/policy"
 	"meridian/store/storepb"
 )
@@ -18,7 +18,7 @@ const maxListBytes = 2048
 // recordGrant notes what a command grants, so that an auditor can tell who got access without the state of that time.
 // Conditions on tags grant access too. The values of tags are the users' data, and are left out.
 func (c *Call) recordGrant(command *storepb.Command) {
-	var m trail.Members
+	var m auditlog.Members
 	switch b := command.Body.(type) {
 	case *storepb.Command_CreateKey:
 		m = appendTagKeys(appendKeyPolicy(m, b.CreateKey.Policy), b.CreateKey.Tags)
@@ -40,11 +40,11 @@ func (c *Call) recordGrant(command *storepb.Command) {
 	}
 }
 
-func appendList(m trail.Members, name string, items []string) trail.Members {
+func appendList(m auditlog.Members, name string, items []string) auditlog.Members {
 	return m.Text(name, audit.Shorten(strings.Join(items, ","), maxListBytes))
 }
 
-func appendPolicyDigest(m trail.Members, document string) trail.Members {
+func appendPolicyDigest(m auditlog.Members, document string) auditlog.Members {
 	if document == "" {
 		return m
 	}
@@ -52,7 +52,7 @@ func appendPolicyDigest(m trail.Members, document string) trail.Members {
 	return m.Text("PolicySHA256", hex.EncodeToString(sum[:]))
 }
 
-func appendKeyPolicy(m trail.Members, document string) trail.Members {
+func appendKeyPolicy(m auditlog.Members, document string) auditlog.Members {
 	p, err := policy.ParseKey(document)
 	if err != nil { // the key has no policy
 		return m
@@ -66,7 +66,7 @@ func appendKeyPolicy(m trail.Members, document string) trail.Members {
 }
 
 // appendNamedPolicy records the document of the request, or else the one that is in force afterwards.
-func (c *Call) appendNamedPolicy(m trail.Members, set *storepb.SetNamedPolicy) trail.Members {
+func (c *Call) appendNamedPolicy(m auditlog.Members, set *storepb.SetNamedPolicy) auditlog.Members {
 	if c.Action.Rows {
 		m = m.Text(paramPolicyName, set.Name)
 	}
@@ -78,7 +78,7 @@ func (c *Call) appendNamedPolicy(m trail.Members, set *storepb.SetNamedPolicy) t
 
 func isDocumentParam(p ParamSpec) bool { return p.Name == paramDocument }
 
-func appendTagKeys(m trail.Members, tags []*storepb.Tag) trail.Members {
+func appendTagKeys(m auditlog.Members, tags []*storepb.Tag) auditlog.Members {
 	var keys []string
 	for _, tag := range tags {
 		keys = append(keys, tag.Key)
@@ -86,7 +86,7 @@ func appendTagKeys(m trail.Members, tags []*storepb.Tag) trail.Members {
 	return appendList(m, "TagKeys", keys)
 }
 
-func appendImportedUser(m trail.Members, u *storepb.User) trail.Members {
+func appendImportedUser(m auditlog.Members, u *storepb.User) auditlog.Members {
 	var policies, accessKeys []string
 	for _, a := range u.GetPolicies() {
 		policies = append(policies, a.Name)

@@ -5,7 +5,7 @@ import (
 
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit"
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 )
 
 // digestChars is the length of a SHA-256 in hex.
@@ -26,7 +26,7 @@ var auditActions = []Action{
 			{Name: "ReportDigest", Max: digestChars, Note: "as RecordReport was given it"},
 			{Name: "OnlyRequests", Type: TypeBoolean, Default: "false", Note: "no checkpoints, nor what else a trail says of itself"},
 			nodeParam,
-			{Name: "File", Enum: []string{string(trail.Changes), string(trail.Uses)}},
+			{Name: "File", Enum: []string{string(auditlog.Changes), string(auditlog.Uses)}},
 			{Name: "Until", Max: 64, Note: "RFC 3339; lines before it"},
 			{Name: "Cursor", Max: audit.MaxCursorBytes, Note: "NextCursor of the answer before"},
 			{Name: "Since", Max: 64, Unless: "Cursor", Note: "RFC 3339; where to begin without a Cursor"},

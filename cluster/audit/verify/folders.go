@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 )
 
 // chain is the folder of one.
@@ -42,7 +42,7 @@ func findChains(folders []string) (chains []*chain, err error) {
 		}
 	}
 	slices.SortStableFunc(chains, func(a, b *chain) int {
-		return cmp.Or(cmp.Compare(trail.NodeOf(a.name), trail.NodeOf(b.name)), trail.Begun(a.name).Compare(trail.Begun(b.name)), cmp.Compare(a.name, b.name))
+		return cmp.Or(cmp.Compare(auditlog.NodeOf(a.name), auditlog.NodeOf(b.name)), auditlog.Begun(a.name).Compare(auditlog.Begun(b.name)), cmp.Compare(a.name, b.name))
 	})
 	for i := 1; i < len(chains); i++ {
 		if a, b := chains[i-1], chains[i]; a.name == b.name {
@@ -58,15 +58,15 @@ func chainIn(dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if name := filepath.Base(dir); trail.NodeOf(name) != "" {
-		if _, err := os.Lstat(filepath.Join(dir, trail.CheckpointsFile)); err == nil || len(files) > 0 {
+	if name := filepath.Base(dir); auditlog.NodeOf(name) != "" {
+		if _, err := os.Lstat(filepath.Join(dir, auditlog.CheckpointsFile)); err == nil || len(files) > 0 {
 			return name, nil
 		}
 	}
 	for _, f := range files {
 		text, _ := f.Read() // the next may do
 		for raw := range bytes.Lines(text) {
-			if l, err := trail.ParseLine(raw); err == nil {
+			if l, err := auditlog.ParseLine(raw); err == nil {
 				return l.Stream.Chain, nil
 			}
 		}
@@ -74,9 +74,9 @@ func chainIn(dir string) (string, error) {
 	return "", nil
 }
 
-func allFiles(dir string) (all []trail.File, err error) {
-	for _, kind := range trail.Kinds {
-		files, err := trail.Files(dir, kind)
+func allFiles(dir string) (all []auditlog.File, err error) {
+	for _, kind := range auditlog.Kinds {
+		files, err := auditlog.Files(dir, kind)
 		if err != nil {
 			return nil, err
 		}
@@ -92,7 +92,7 @@ func (c *chain) strays() (findings []Finding, err error) {
 		return nil, err
 	}
 	files, err := allFiles(c.dir)
-	known := map[string]bool{trail.CheckpointsFile: true}
+	known := map[string]bool{auditlog.CheckpointsFile: true}
 	for _, f := range files {
 		name := filepath.Base(f.Path)
 		known[name], known[strings.TrimSuffix(name, ".zst")] = true, true

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 )
 
 const (
@@ -23,7 +23,7 @@ const (
 type reading struct {
 	*verifier
 	chain  *chain
-	stream trail.Stream
+	stream auditlog.Stream
 	marks  marks
 	due    uint64 // the last line that has to be there
 
@@ -37,15 +37,15 @@ type reading struct {
 	lost     []Loss
 	records  []Record
 
-	last   uint64       // the number of the line before
-	before []trail.Hash // what the hash before the open group may be; none: unknown
-	open   uint64       // the first line of that group; 0: there is none
-	torn   span         // of the last write, if that is not whole
+	last   uint64          // the number of the line before
+	before []auditlog.Hash // what the hash before the open group may be; none: unknown
+	open   uint64          // the first line of that group; 0: there is none
+	torn   span            // of the last write, if that is not whole
 }
 
 // file is one with what was found in it.
 type file struct {
-	trail.File
+	auditlog.File
 	holds span      // its first and its last sound line
 	time  time.Time // of the first
 }
@@ -66,10 +66,10 @@ type damage struct {
 	after uint64
 }
 
-func (v *verifier) read(ctx context.Context, c *chain, kind trail.Kind) (*reading, error) {
-	s := trail.Stream{Chain: c.name, Kind: kind}
+func (v *verifier) read(ctx context.Context, c *chain, kind auditlog.Kind) (*reading, error) {
+	s := auditlog.Stream{Chain: c.name, Kind: kind}
 	for n := 1; ; n++ {
-		files, err := trail.Files(c.dir, kind)
+		files, err := auditlog.Files(c.dir, kind)
 		if err != nil {
 			return nil, err
 		}
@@ -90,12 +90,14 @@ func (r *reading) lastDue() uint64 {
 		return r.marks.last(anyMark)
 	}
 	return r.marks.last(func(m *mark) bool {
-		return slices.ContainsFunc(m.holders, func(h holder) bool { return h == auditor || trail.NodeOf(h.chain) == trail.NodeOf(r.stream.Chain) })
+		return slices.ContainsFunc(m.holders, func(h holder) bool {
+			return h == auditor || auditlog.NodeOf(h.chain) == auditlog.NodeOf(r.stream.Chain)
+		})
 	})
 }
 
-func (r *reading) readFiles(ctx context.Context, listed []trail.File, again bool) error {
-	files := trail.Distinct(listed)
+func (r *reading) readFiles(ctx context.Context, listed []auditlog.File, again bool) error {
+	files := auditlog.Distinct(listed)
 	for i, f := range files {
 		if ctx.Err() != nil || r.disordered() {
 			return ctx.Err()
@@ -116,7 +118,7 @@ func (r *reading) readFiles(ctx context.Context, listed []trail.File, again bool
 		if at := slices.Index(listed, f); at > 0 && f.Path == listed[at-1].Path+".zst" {
 			r.compareCopy(listed[at-1], text)
 		}
-		unsynced := !slices.ContainsFunc(files[i:], trail.File.Packed)
+		unsynced := !slices.ContainsFunc(files[i:], auditlog.File.Packed)
 		if unsynced && i > 0 && !files[i-1].Packed() && f.First > r.last+1 && r.last >= r.due {
 			r.tear() // the name of a file has outlasted the end of the one before
 		}
@@ -128,7 +130,7 @@ func (r *reading) readFiles(ctx context.Context, listed []trail.File, again bool
 func (r *reading) disordered() bool { return len(r.runs)+len(r.damage)+r.broken > maxDisorder }
 
 // compareCopy judges a file that is there packed as well. It may have been copied before it was full.
-func (r *reading) compareCopy(f trail.File, packed []byte) {
+func (r *reading) compareCopy(f auditlog.File, packed []byte) {
 	text, err := f.Read()
 	if err != nil {
 		r.fault(Unreadable, span{}, f.Path, "the file can't be read: %v", err)
@@ -153,10 +155,10 @@ func (r *reading) readLines(f *file, text []byte, unsynced bool) {
 		if end = at + bytes.IndexByte(text[at:], '\n') + 1; end == at {
 			end = len(text)
 		}
-		l, err := trail.ParseLine(text[at:end])
+		l, err := auditlog.ParseLine(text[at:end])
 		if err != nil {
 			if next := bytes.LastIndex(text[at:end], opening); next > 0 { // it has lost its line feed
-				end, err = at+next, trail.ErrCut
+				end, err = at+next, auditlog.ErrCut
 			}
 		}
 		switch raw := text[at:end]; {
@@ -192,7 +194,7 @@ func (r *reading) tear() {
 	r.before, r.open = nil, 0
 }
 
-func (r *reading) noteDamage(f *file, goesOn bool, l trail.Line, err error) {
+func (r *reading) noteDamage(f *file, goesOn bool, l auditlog.Line, err error) {
 	r.before, r.open = nil, 0
 	if goesOn {
 		r.damage[len(r.damage)-1].last++
@@ -203,15 +205,15 @@ func (r *reading) noteDamage(f *file, goesOn bool, l trail.Line, err error) {
 		d.span = span{f.First, f.First}
 	}
 	if err == nil {
-		d.kind, d.text = Foreign, "there stands "+trail.ID(l.Stream, l.Number)
-	} else if errors.Is(err, trail.ErrCut) {
+		d.kind, d.text = Foreign, "there stands "+auditlog.ID(l.Stream, l.Number)
+	} else if errors.Is(err, auditlog.ErrCut) {
 		d.kind, d.text = Cut, "its end is missing"
 	}
 	r.damage = append(r.damage, d)
 }
 
 // place notes where a sound line stands, and what is known of the hash before it.
-func (r *reading) place(f *file, l trail.Line, afterDamage bool) {
+func (r *reading) place(f *file, l auditlog.Line, afterDamage bool) {
 	follows := len(r.runs) > 0 && l.Number == r.last+1
 	if f.holds.first == 0 {
 		f.holds.first, f.time = l.Number, l.Time
@@ -238,9 +240,9 @@ func (r *reading) place(f *file, l trail.Line, afterDamage bool) {
 }
 
 // removedAt returns the hashes from which a stream may begin behind a line.
-func (r *reading) removedAt(line uint64) (hashes []trail.Hash) {
+func (r *reading) removedAt(line uint64) (hashes []auditlog.Hash) {
 	if line == 0 {
-		return []trail.Hash{{}}
+		return []auditlog.Hash{{}}
 	}
 	for _, m := range r.marks[line] {
 		if m.removal != nil {
@@ -251,12 +253,12 @@ func (r *reading) removedAt(line uint64) (hashes []trail.Hash) {
 }
 
 // endGroup goes on from the hash that the line has, and if that is wrong from the right one too: it may be what was changed.
-func (r *reading) endGroup(f *file, l trail.Line, group []byte) {
-	sound := len(r.before) == 0 || slices.ContainsFunc(r.before, func(h trail.Hash) bool { return trail.GroupHash(h, group) == l.Hash })
+func (r *reading) endGroup(f *file, l auditlog.Line, group []byte) {
+	sound := len(r.before) == 0 || slices.ContainsFunc(r.before, func(h auditlog.Hash) bool { return auditlog.GroupHash(h, group) == l.Hash })
 	if sound {
 		r.before = append(r.before[:0], l.Hash)
 	} else {
-		r.before = []trail.Hash{l.Hash, trail.GroupHash(r.before[0], group)}
+		r.before = []auditlog.Hash{l.Hash, auditlog.GroupHash(r.before[0], group)}
 		r.broken++
 		r.fault(Changed, span{r.open, l.Number}, f.Path, "the hash of this group does not follow from its lines and the hash before")
 	}
@@ -265,7 +267,7 @@ func (r *reading) endGroup(f *file, l trail.Line, group []byte) {
 }
 
 // compare notes which checkpoints of a line have its hash.
-func (r *reading) compare(line uint64, hashes ...trail.Hash) {
+func (r *reading) compare(line uint64, hashes ...auditlog.Hash) {
 	for _, m := range r.marks[line] {
 		r.matches[m] = r.matches[m] || slices.Contains(hashes, m.hash)
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 )
 
 var nodes = []string{"n1", "n2", "n3"}
@@ -37,15 +37,15 @@ func check(err error) {
 type region struct {
 	dir    string
 	now    time.Time
-	key    *trail.Key
+	key    *auditlog.Key
 	boot   string
-	trails map[string]*trail.Trail
-	kept   [][]trail.Checkpoint // by an auditor, after each round
+	trails map[string]*auditlog.Trail
+	kept   [][]auditlog.Checkpoint // by an auditor, after each round
 }
 
 func newRegion(dir string, seed byte) *region {
-	r := &region{dir: dir, now: time.Date(2026, 12, 1, 8, 0, 0, 0, time.UTC), boot: "first", trails: map[string]*trail.Trail{}}
-	r.key = must(trail.NewKey("cn-test", bytes.Repeat([]byte{seed}, 32)))
+	r := &region{dir: dir, now: time.Date(2026, 12, 1, 8, 0, 0, 0, time.UTC), boot: "first", trails: map[string]*auditlog.Trail{}}
+	r.key = must(auditlog.NewKey("cn-test", bytes.Repeat([]byte{seed}, 32)))
 	for _, node := range nodes {
 		r.open(node, 1)
 	}
@@ -53,28 +53,30 @@ func newRegion(dir string, seed byte) *region {
 }
 
 func (r *region) open(node string, disk byte) {
-	r.trails[node] = must(trail.Open(trail.Config{
-		Dir: filepath.Join(r.dir, node), Node: node, Incarnation: []byte{disk, 0, 0, 0}, KeepChanges: trail.MinKeepChanges, FileBytes: 2500, Boot: r.boot,
-		Key: func() *trail.Key { return r.key }, Members: func() []string { return nodes }, Now: func() time.Time { return r.now },
+	r.trails[node] = must(auditlog.Open(auditlog.Config{
+		Dir: filepath.Join(r.dir, node), Node: node, Incarnation: []byte{disk, 0, 0, 0}, KeepChanges: auditlog.MinKeepChanges, FileBytes: 2500, Boot: r.boot,
+		Key: func() *auditlog.Key { return r.key }, Members: func() []string { return nodes }, Now: func() time.Time { return r.now },
 		Free: func(string) (uint64, error) { return 1 << 40, nil },
 	}))
 }
 
-func request(who string) trail.Members { return trail.Members{}.Event("request").Text("who", who) }
+func request(who string) auditlog.Members {
+	return auditlog.Members{}.Event("request").Text("who", who)
+}
 
 // round has each node write a line of each kind, sign, and tell the others.
 func (r *region) round(whoAtN1 string) {
 	r.now = r.now.Add(time.Minute)
-	var signed []trail.Checkpoint
+	var signed []auditlog.Checkpoint
 	for _, node := range nodes {
 		t, who := r.trails[node], "alice"
 		if node == "n1" {
 			who = whoAtN1
 		}
-		check(t.Write(trail.Changes, request(who)))
-		check(t.Write(trail.Uses, request("alice")))
+		check(t.Write(auditlog.Changes, request(who)))
+		check(t.Write(auditlog.Uses, request("alice")))
 		check(t.Checkpoint())
-		signed = append(signed, slices.DeleteFunc(t.Held(), func(c trail.Checkpoint) bool { return c.Stream.Chain != t.Chain() })...)
+		signed = append(signed, slices.DeleteFunc(t.Held(), func(c auditlog.Checkpoint) bool { return c.Stream.Chain != t.Chain() })...)
 	}
 	for _, t := range r.trails {
 		check(t.Hold(signed))
@@ -88,10 +90,10 @@ func (r *region) group(node string) {
 	t := r.trails[node]
 	dir := filepath.Join(t.Dir(), t.Chain())
 	check(os.Rename(dir, dir+"-away"))
-	for t.Owe(trail.Uses, request(strings.Repeat("b", 1500))) == nil {
+	for t.Owe(auditlog.Uses, request(strings.Repeat("b", 1500))) == nil {
 	}
 	for range 2 {
-		if t.Owe(trail.Uses, request("carol")) == nil {
+		if t.Owe(auditlog.Uses, request("carol")) == nil {
 			panic("a line is written without a folder")
 		}
 	}
@@ -114,10 +116,10 @@ func story(t testing.TB, dir string, seed byte, who string) *region {
 	r.round("alice")
 	r.now = r.now.Add(72 * time.Hour)
 	r.group("n2")
-	ended := trail.Members{}.Event("ended").Text("action", "RecordReport").Text("who", "dora")
+	ended := auditlog.Members{}.Event("ended").Text("action", "RecordReport").Text("who", "dora")
 	ended = append(append(ended.Name("params"), '{').Text("Digest", reportDigest), '}')
-	check(r.trails["n3"].Write(trail.Changes, slices.Clone(ended).Text("outcome", "Forbidden")))
-	check(r.trails["n3"].Write(trail.Changes, ended.Text("outcome", "OK")))
+	check(r.trails["n3"].Write(auditlog.Changes, slices.Clone(ended).Text("outcome", "Forbidden")))
+	check(r.trails["n3"].Write(auditlog.Changes, ended.Text("outcome", "OK")))
 	r.round(who)
 	check(r.trails["n3"].Trim(r.now))
 	r.round("alice")
@@ -128,12 +130,12 @@ func (r *region) chainDir(node string) string {
 	return filepath.Join(r.dir, node, r.trails[node].Chain())
 }
 
-func (r *region) stream(node string, kind trail.Kind) string {
-	return trail.Stream{Chain: r.trails[node].Chain(), Kind: kind}.String()
+func (r *region) stream(node string, kind auditlog.Kind) string {
+	return auditlog.Stream{Chain: r.trails[node].Chain(), Kind: kind}.String()
 }
 
-func (r *region) files(node string, kind trail.Kind) []trail.File {
-	return must(trail.Files(r.chainDir(node), kind))
+func (r *region) files(node string, kind auditlog.Kind) []auditlog.File {
+	return must(auditlog.Files(r.chainDir(node), kind))
 }
 
 // verify takes the checkpoints of some rounds, counted from 0.
@@ -153,11 +155,11 @@ func (r *region) copy(t testing.TB) *region {
 	return &c
 }
 
-func linesOf(f trail.File) [][]byte { return slices.Collect(bytes.Lines(must(f.Read()))) }
+func linesOf(f auditlog.File) [][]byte { return slices.Collect(bytes.Lines(must(f.Read()))) }
 
 var packer = must(zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1)))
 
-func writeLines(f trail.File, lines ...[]byte) {
+func writeLines(f auditlog.File, lines ...[]byte) {
 	text := slices.Concat(lines...)
 	if f.Packed() {
 		text = packer.EncodeAll(text, nil)
@@ -172,19 +174,19 @@ func withCRC(line []byte) []byte {
 }
 
 // rehash edits the lines of a stream that begins with line 1, and makes sums and hashes anew.
-func rehash(files []trail.File, edit func(number uint64, line []byte) []byte) {
-	var hash trail.Hash
+func rehash(files []auditlog.File, edit func(number uint64, line []byte) []byte) {
+	var hash auditlog.Hash
 	var group []byte
 	for _, f := range files {
 		lines := linesOf(f)
 		for i := range lines {
 			lines[i] = withCRC(edit(f.First+uint64(i), lines[i]))
-			l := must(trail.ParseLine(lines[i]))
+			l := must(auditlog.ParseLine(lines[i]))
 			if l.Hashed == 0 {
 				group = append(group, lines[i]...)
 				continue
 			}
-			hash, group = trail.GroupHash(hash, append(group, lines[i][:l.Hashed]...)), nil
+			hash, group = auditlog.GroupHash(hash, append(group, lines[i][:l.Hashed]...)), nil
 			lines[i] = withCRC(bytes.Replace(lines[i], []byte(`"hash":"`+l.Hash.String()), []byte(`"hash":"`+hash.String()), 1))
 		}
 		writeLines(f, lines...)

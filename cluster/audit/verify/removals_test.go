@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 )
 
 func TestRemovedFilesThatAreStillThere(t *testing.T) {
@@ -20,12 +20,12 @@ func TestRemovedFilesThatAreStillThere(t *testing.T) {
 	}
 	r.now = r.now.Add(24 * time.Hour)
 	r.round("alice")
-	changes, old := r.stream("n1", trail.Changes), r.copy(t).files("n1", trail.Changes)
+	changes, old := r.stream("n1", auditlog.Changes), r.copy(t).files("n1", auditlog.Changes)
 	check(r.trails["n1"].Trim(r.now))
 	r.close()
-	removed := r.files("n1", trail.Changes)[0].First - 1
-	old = slices.DeleteFunc(old, func(f trail.File) bool { return f.First > removed })
-	with := func(files ...trail.File) *region {
+	removed := r.files("n1", auditlog.Changes)[0].First - 1
+	old = slices.DeleteFunc(old, func(f auditlog.File) bool { return f.First > removed })
+	with := func(files ...auditlog.File) *region {
 		c := r.copy(t)
 		for _, f := range files {
 			check(os.Link(f.Path, filepath.Join(c.chainDir("n1"), filepath.Base(f.Path))))
@@ -37,7 +37,7 @@ func TestRemovedFilesThatAreStillThere(t *testing.T) {
 		t.Errorf("an archive: %+v", archive.stream(changes))
 	}
 	wantFaults(t, with(slices.Concat(old[:1], old[2:])...).verify(4), brief(Missing, changes, old[1].First, old[2].First-1))
-	for _, left := range [][]trail.File{old[1:], old[:2]} {
+	for _, left := range [][]auditlog.File{old[1:], old[:2]} {
 		c := with(left...)
 		got := c.verify(4)
 		if wantFaults(t, got); got.stream(changes).First != removed+1 {
@@ -54,7 +54,7 @@ func TestADroppedChainIsAFaultUntilItsChangesExpire(t *testing.T) {
 	r := newRegion(t.TempDir(), 1)
 	r.round("alice")
 	check(r.trails["n1"].Close())
-	dropped, held := r.chainDir("n1"), must(trail.ReadCheckpoints(r.chainDir("n1")))
+	dropped, held := r.chainDir("n1"), must(auditlog.ReadCheckpoints(r.chainDir("n1")))
 	check(os.RemoveAll(dropped))
 	r.now = r.now.Add(time.Hour)
 	r.open("n1", 2)
@@ -63,16 +63,16 @@ func TestADroppedChainIsAFaultUntilItsChangesExpire(t *testing.T) {
 	for i := range MaxFindings { // which must not hide it
 		check(os.WriteFile(filepath.Join(r.chainDir("n1"), fmt.Sprint("stray", i)), nil, 0o600))
 	}
-	path := filepath.Join(r.chainDir("n1"), trail.CheckpointsFile)
-	honest := must(trail.ReadCheckpoints(r.chainDir("n1")))
+	path := filepath.Join(r.chainDir("n1"), auditlog.CheckpointsFile)
+	honest := must(auditlog.ReadCheckpoints(r.chainDir("n1")))
 	for _, c := range []struct {
 		why   string
 		later time.Duration
 		want  []Kind
 	}{
-		{trail.RemovedByKeep, 0, []Kind{Unproved}},
-		{trail.RemovedByKeep, trail.DefaultKeepChanges, nil},
-		{trail.RemovedDiskFull, trail.DefaultKeepChanges, []Kind{Removed}},
+		{auditlog.RemovedByKeep, 0, []Kind{Unproved}},
+		{auditlog.RemovedByKeep, auditlog.DefaultKeepChanges, nil},
+		{auditlog.RemovedDiskFull, auditlog.DefaultKeepChanges, []Kind{Removed}},
 	} {
 		all := slices.Clone(honest)
 		for _, last := range held {
@@ -81,7 +81,7 @@ func TestADroppedChainIsAFaultUntilItsChangesExpire(t *testing.T) {
 				all = append(all, must(r.key.Signed(last)))
 			}
 		}
-		check(os.WriteFile(path, trail.FormatCheckpoints(all), 0o600))
+		check(os.WriteFile(path, auditlog.FormatCheckpoints(all), 0o600))
 		got := must(Folders(t.Context(), []string{r.dir}, Options{Checkpoints: slices.Concat(r.kept...), Now: r.now.Add(c.later)}))
 		var faults []Kind
 		for _, f := range got.Findings[:got.Faults] {

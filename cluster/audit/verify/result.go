@@ -8,7 +8,7 @@ import (
 	"time"
 	"unicode"
 
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 )
 
 // MaxFindings is how many a result lists.
@@ -139,7 +139,7 @@ func (r *Result) add(findings ...Finding) {
 	for _, f := range findings {
 		f.Text = printable(f.Text)
 		at := len(r.Findings)
-		if f.Kind == Removed && strings.HasSuffix(f.Stream, "/"+string(trail.Changes)) {
+		if f.Kind == Removed && strings.HasSuffix(f.Stream, "/"+string(auditlog.Changes)) {
 			r.Trimmed = true
 		}
 		if f.Fault {

@@ -14,7 +14,7 @@ import (
 	"time"
 	"unique"
 
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 )
 
 // holder is a place where checkpoints are kept. Whoever makes hashes anew may have got at some, and not at others.
@@ -30,16 +30,16 @@ func (h holder) String() string {
 	case h == auditor:
 		return "your checkpoint"
 	case h.file:
-		return h.chain + "/" + trail.CheckpointsFile
+		return h.chain + "/" + auditlog.CheckpointsFile
 	}
 	return "the lines of " + h.chain
 }
 
 // mark is a checkpoint or a removal, without its text.
 type mark struct {
-	stream  trail.Stream
+	stream  auditlog.Stream
 	line    uint64
-	hash    trail.Hash
+	hash    auditlog.Hash
 	time    time.Time
 	key     string
 	removal *Removal
@@ -83,9 +83,9 @@ func (ms marks) removalIn(s span) *Removal {
 	return nil
 }
 
-func (r *Removal) finding(s trail.Stream) Finding {
+func (r *Removal) finding(s auditlog.Stream) Finding {
 	return Finding{
-		Kind: Removed, Fault: s.Kind == trail.Changes && r.Why != trail.RemovedByKeep, Stream: s.String(), First: 1, Last: r.Last,
+		Kind: Removed, Fault: s.Kind == auditlog.Changes && r.Why != auditlog.RemovedByKeep, Stream: s.String(), First: 1, Last: r.Last,
 		Text: fmt.Sprintf("written until %s, removed at %s (%s)", stamp(r.Until), stamp(r.Time), r.Why),
 	}
 }
@@ -93,15 +93,15 @@ func (r *Removal) finding(s trail.Stream) Finding {
 // signed is all checkpoints that were found.
 type signed struct {
 	notes   map[[sha256.Size]byte]*mark
-	streams map[trail.Stream]marks
-	newest  map[string]trail.Checkpoint // by key
+	streams map[auditlog.Stream]marks
+	newest  map[string]auditlog.Checkpoint // by key
 }
 
 func newSigned() *signed {
-	return &signed{notes: map[[sha256.Size]byte]*mark{}, streams: map[trail.Stream]marks{}, newest: map[string]trail.Checkpoint{}}
+	return &signed{notes: map[[sha256.Size]byte]*mark{}, streams: map[auditlog.Stream]marks{}, newest: map[string]auditlog.Checkpoint{}}
 }
 
-func (s *signed) hold(h holder, c trail.Checkpoint) {
+func (s *signed) hold(h holder, c auditlog.Checkpoint) {
 	id := sha256.Sum256([]byte(c.Note))
 	if s.notes[id] == nil {
 		// The texts of a checkpoint point into its note, which is not to stay.
@@ -132,7 +132,7 @@ func (s *signed) holdNote(h holder, note string) error {
 		m.heldBy(h)
 		return nil
 	}
-	c, err := trail.ParseCheckpoint(note)
+	c, err := auditlog.ParseCheckpoint(note)
 	if err == nil {
 		s.hold(h, c)
 	}
@@ -178,7 +178,7 @@ func (v *verifier) gather(ctx context.Context, c *chain) error {
 	if err != nil {
 		return err
 	}
-	for _, f := range trail.Distinct(files) {
+	for _, f := range auditlog.Distinct(files) {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -187,7 +187,7 @@ func (v *verifier) gather(ctx context.Context, c *chain) error {
 			if !bytes.Contains(raw, []byte(`"note":"`)) {
 				continue
 			}
-			l, _ := trail.ParseLine(raw)
+			l, _ := auditlog.ParseLine(raw)
 			if note, ok := l.Body.Note(); ok && l.Stream.Chain == c.name {
 				if err := v.signed.holdNote(holder{chain: c.name}, note); err != nil && len(c.forged) < maxDisorder {
 					c.forged = append(c.forged, Finding{Checkpoints, true, l.Stream.String(), l.Number, l.Number, f.Path, err.Error()})
@@ -196,14 +196,14 @@ func (v *verifier) gather(ctx context.Context, c *chain) error {
 		}
 	}
 	if problem := v.gatherFile(c); problem != "" {
-		v.result.add(Finding{Kind: Checkpoints, Fault: true, File: filepath.Join(c.dir, trail.CheckpointsFile), Text: problem})
+		v.result.add(Finding{Kind: Checkpoints, Fault: true, File: filepath.Join(c.dir, auditlog.CheckpointsFile), Text: problem})
 	}
 	return nil
 }
 
 // gatherFile takes those of CHECKPOINTS, and returns what is wrong with it.
 func (v *verifier) gatherFile(c *chain) (problem string) {
-	all, err := trail.ReadCheckpoints(c.dir)
+	all, err := auditlog.ReadCheckpoints(c.dir)
 	for _, held := range all {
 		v.signed.hold(holder{c.name, true}, held)
 	}
@@ -212,8 +212,8 @@ func (v *verifier) gatherFile(c *chain) (problem string) {
 	} else if err != nil {
 		return "the file is not as it was written: " + err.Error()
 	}
-	for _, kind := range trail.Kinds {
-		ms := v.signed.streams[trail.Stream{Chain: c.name, Kind: kind}]
+	for _, kind := range auditlog.Kinds {
+		ms := v.signed.streams[auditlog.Stream{Chain: c.name, Kind: kind}]
 		last := func(h holder) uint64 {
 			return ms.last(func(m *mark) bool { return m.removal == nil && slices.Contains(m.holders, h) })
 		}
@@ -225,12 +225,12 @@ func (v *verifier) gatherFile(c *chain) (problem string) {
 }
 
 // gatherRemovals takes those that a running node has signed since. Its newest chain has them for the former ones too.
-func (v *verifier) gatherRemovals(s trail.Stream) {
+func (v *verifier) gatherRemovals(s auditlog.Stream) {
 	for _, c := range v.chains {
-		if trail.NodeOf(c.name) != trail.NodeOf(s.Chain) {
+		if auditlog.NodeOf(c.name) != auditlog.NodeOf(s.Chain) {
 			continue
 		}
-		all, _ := trail.ReadCheckpoints(c.dir) // gatherFile has said so
+		all, _ := auditlog.ReadCheckpoints(c.dir) // gatherFile has said so
 		for _, held := range all {
 			if held.Removed != "" && held.Stream == s && held.Key == v.result.Key {
 				v.signed.hold(holder{c.name, true}, held)

@@ -9,14 +9,14 @@ import (
 	"slices"
 	"time"
 
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 )
 
 // Options are what the auditor brings.
 type Options struct {
-	Checkpoints []trail.Checkpoint // that were kept elsewhere
-	Reports     []string           // SHA-256 in lower-case hex, whose records are looked for
-	Now         time.Time          // by the auditor's clock
+	Checkpoints []auditlog.Checkpoint // that were kept elsewhere
+	Reports     []string              // SHA-256 in lower-case hex, whose records are looked for
+	Now         time.Time             // by the auditor's clock
 }
 
 // Why there is no verdict.
@@ -65,7 +65,7 @@ type verifier struct {
 }
 
 func (v *verifier) verifyChain(ctx context.Context, c *chain) error {
-	for _, kind := range trail.Kinds {
+	for _, kind := range auditlog.Kinds {
 		r, err := v.read(ctx, c, kind)
 		if err != nil {
 			return err
@@ -88,9 +88,9 @@ func (v *verifier) verifyChain(ctx context.Context, c *chain) error {
 func (v *verifier) judgeAbsent() {
 	given, nodes := map[string]bool{}, map[string]bool{}
 	for _, c := range v.chains {
-		given[c.name], nodes[trail.NodeOf(c.name)] = true, true
+		given[c.name], nodes[auditlog.NodeOf(c.name)] = true, true
 	}
-	streams := slices.SortedFunc(maps.Keys(v.signed.streams), func(a, b trail.Stream) int { return cmp.Compare(a.String(), b.String()) })
+	streams := slices.SortedFunc(maps.Keys(v.signed.streams), func(a, b auditlog.Stream) int { return cmp.Compare(a.String(), b.String()) })
 	members := v.signed.newest[v.result.Key].Members
 	for _, s := range streams {
 		marks := v.signed.streams[s]
@@ -105,7 +105,7 @@ func (v *verifier) judgeAbsent() {
 				continue
 			}
 		}
-		current := slices.Contains(members, trail.NodeOf(s.Chain)) && !replaced(s.Chain, streams)
+		current := slices.Contains(members, auditlog.NodeOf(s.Chain)) && !replaced(s.Chain, streams)
 		switch {
 		case marks.last(auditors) >= f.First:
 			f.Kind, f.Fault, f.Text = Missing, true, "your checkpoint names this chain, and no folder has it"
@@ -121,17 +121,17 @@ func (v *verifier) judgeAbsent() {
 }
 
 // replaced reports whether the node of a chain has a later one.
-func replaced(chain string, among []trail.Stream) bool {
-	return slices.ContainsFunc(among, func(s trail.Stream) bool {
-		return trail.NodeOf(s.Chain) == trail.NodeOf(chain) && trail.Begun(s.Chain).After(trail.Begun(chain))
+func replaced(chain string, among []auditlog.Stream) bool {
+	return slices.ContainsFunc(among, func(s auditlog.Stream) bool {
+		return auditlog.NodeOf(s.Chain) == auditlog.NodeOf(chain) && auditlog.Begun(s.Chain).After(auditlog.Begun(chain))
 	})
 }
 
 // unproved names the auditor's checkpoints of lines that are removed. Whoever has the key can sign a removal, and write what he likes
 // behind it or in a new chain. That must not pass for changes, unless all of the chain is gone and the auditor's own checkpoint of it is
 // older than changes are kept by default.
-func (v *verifier) unproved(s trail.Stream, removed uint64) (findings []Finding) {
-	var last trail.Checkpoint
+func (v *verifier) unproved(s auditlog.Stream, removed uint64) (findings []Finding) {
+	var last auditlog.Checkpoint
 	for _, c := range v.Checkpoints {
 		if c.Stream == s && c.Removed == "" && c.Lines <= removed && c.Lines > last.Lines {
 			last = c
@@ -140,9 +140,9 @@ func (v *verifier) unproved(s trail.Stream, removed uint64) (findings []Finding)
 	if last.Lines == 0 {
 		return nil
 	}
-	expired := v.signed.streams[s].last(anyMark) <= removed && v.Now.Sub(last.Time) > trail.DefaultKeepChanges
+	expired := v.signed.streams[s].last(anyMark) <= removed && v.Now.Sub(last.Time) > auditlog.DefaultKeepChanges
 	return []Finding{{
-		Kind: Unproved, Fault: s.Kind == trail.Changes && !expired, Stream: s.String(), First: 1, Last: last.Lines,
+		Kind: Unproved, Fault: s.Kind == auditlog.Changes && !expired, Stream: s.String(), First: 1, Last: last.Lines,
 		Text: fmt.Sprintf("all that your checkpoint covers is removed: it proves nothing of what follows line %d", removed),
 	}}
 }

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/audit/trail"
+	"meridian/cluster/audit/auditlog"
 )
 
 func verifyFolders(o Options, folders ...string) *Result {
@@ -54,9 +54,9 @@ func wantNote(t *testing.T, r *Result, want, text string) {
 	}
 }
 
-func eachFile(r *region, do func(stream string, files []trail.File, i int)) {
+func eachFile(r *region, do func(stream string, files []auditlog.File, i int)) {
 	for _, node := range nodes {
-		for _, kind := range trail.Kinds {
+		for _, kind := range auditlog.Kinds {
 			files := r.files(node, kind)
 			for i := range files {
 				do(r.stream(node, kind), files, i)
@@ -72,7 +72,7 @@ func TestEveryLineIsNamed(t *testing.T) {
 	t.Parallel()
 	r := story(t, t.TempDir(), 1, "alice")
 	grouped := 0
-	eachFile(r, func(stream string, files []trail.File, at int) {
+	eachFile(r, func(stream string, files []auditlog.File, at int) {
 		f := files[at]
 		lines := linesOf(f)
 		defer writeLines(f, lines...)
@@ -95,7 +95,7 @@ func TestEveryLineIsNamed(t *testing.T) {
 			try("doubled", instead(line, line), brief(Repeated, stream, n, n))
 			try("followed by text", instead(line, []byte("{}\n")), brief(Inserted, stream, n, n), brief(Cut, stream, n+1, n+1))
 			for j := i; group.last < n; j++ {
-				if must(trail.ParseLine(lines[j])).Hashed > 0 {
+				if must(auditlog.ParseLine(lines[j])).Hashed > 0 {
 					group = span{n, f.First + uint64(j)}
 				}
 			}
@@ -127,7 +127,7 @@ func TestEveryFileIsNamed(t *testing.T) {
 	t.Parallel()
 	r := story(t, t.TempDir(), 1, "alice")
 	packed := 0
-	eachFile(r, func(stream string, files []trail.File, at int) {
+	eachFile(r, func(stream string, files []auditlog.File, at int) {
 		f := files[at]
 		lines, stored := linesOf(f), must(os.ReadFile(f.Path))
 		all := span{f.First, f.First + uint64(len(lines)) - 1}
@@ -161,7 +161,7 @@ func TestEveryFileIsNamed(t *testing.T) {
 			writeLines(f, theirs...)
 			writeLines(other, lines...)
 			faults := r.verify(2).faults()
-			named := func(f trail.File) bool {
+			named := func(f auditlog.File) bool {
 				return slices.ContainsFunc(faults, func(in Finding) bool { return in.File == f.Path })
 			}
 			if !named(f) || !named(other) {
@@ -180,18 +180,18 @@ func TestActs(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	honest := story(t, dir, 1, "alice")
-	changes, uses, trimmed := honest.stream("n1", trail.Changes), honest.stream("n1", trail.Uses), honest.stream("n3", trail.Changes)
+	changes, uses, trimmed := honest.stream("n1", auditlog.Changes), honest.stream("n1", auditlog.Uses), honest.stream("n3", auditlog.Changes)
 	lineIn := func(round int, stream string) uint64 {
-		return honest.kept[round][slices.IndexFunc(honest.kept[round], func(c trail.Checkpoint) bool { return c.Stream.String() == stream })].Lines
+		return honest.kept[round][slices.IndexFunc(honest.kept[round], func(c auditlog.Checkpoint) bool { return c.Stream.String() == stream })].Lines
 	}
 	whole := honest.verify(2)
 	end, removed := whole.stream(uses).Last, whole.stream(trimmed).Removed.Last
 	addToUses := func(r *region, text string) {
-		files := r.files("n1", trail.Uses)
+		files := r.files("n1", auditlog.Uses)
 		last := files[len(files)-1]
 		writeLines(last, append(linesOf(last), []byte(text))...)
 	}
-	checkpointsOf := func(r *region, node string) string { return filepath.Join(r.chainDir(node), trail.CheckpointsFile) }
+	checkpointsOf := func(r *region, node string) string { return filepath.Join(r.chainDir(node), auditlog.CheckpointsFile) }
 	forged := story(t, dir, 1, "mallory")
 	between := brief(Rehashed, changes, lineIn(0, changes)+1, lineIn(1, changes))
 
@@ -214,7 +214,7 @@ func TestActs(t *testing.T) {
 			wantFaults(t, r.verify(0, 2), brief(Unproved, trimmed, 1, lineIn(0, trimmed)))
 		},
 		"hashes anew without the key": func(t *testing.T, r *region) {
-			rehash(r.files("n1", trail.Changes), func(n uint64, line []byte) []byte {
+			rehash(r.files("n1", auditlog.Changes), func(n uint64, line []byte) []byte {
 				if n == lineIn(1, changes) {
 					return bytes.Replace(line, []byte("alice"), []byte("mallory"), 1)
 				}
@@ -251,30 +251,30 @@ func TestActs(t *testing.T) {
 			}
 		},
 		"a removal signed by another key": func(t *testing.T, r *region) {
-			f := r.files("n1", trail.Uses)[0]
+			f := r.files("n1", auditlog.Uses)[0]
 			lines := linesOf(f)
-			l := must(trail.ParseLine(lines[len(lines)-1]))
-			removal := must(must(trail.NewKey("cn-test", make([]byte, 32))).Signed(trail.Checkpoint{Stream: l.Stream, Lines: l.Number, Hash: l.Hash, Removed: "keep"}))
-			check(os.WriteFile(checkpointsOf(r, "n1"), trail.FormatCheckpoints(append(must(trail.ReadCheckpoints(r.chainDir("n1"))), removal)), 0o600))
+			l := must(auditlog.ParseLine(lines[len(lines)-1]))
+			removal := must(must(auditlog.NewKey("cn-test", make([]byte, 32))).Signed(auditlog.Checkpoint{Stream: l.Stream, Lines: l.Number, Hash: l.Hash, Removed: "keep"}))
+			check(os.WriteFile(checkpointsOf(r, "n1"), auditlog.FormatCheckpoints(append(must(auditlog.ReadCheckpoints(r.chainDir("n1"))), removal)), 0o600))
 			check(os.Remove(f.Path))
 			wantFaults(t, r.verify(), brief(OtherKey, l.Stream.Chain, 0, 0), brief(Missing, uses, 1, l.Number))
 		},
 		"a hash alone": func(t *testing.T, r *region) {
-			f := r.files("n1", trail.Uses)[0]
+			f := r.files("n1", auditlog.Uses)[0]
 			lines := linesOf(f)
-			lines[1] = withCRC(bytes.Replace(lines[1], []byte(must(trail.ParseLine(lines[1])).Hash.String()), []byte(trail.Hash{}.String()), 1))
+			lines[1] = withCRC(bytes.Replace(lines[1], []byte(must(auditlog.ParseLine(lines[1])).Hash.String()), []byte(auditlog.Hash{}.String()), 1))
 			writeLines(f, lines...)
 			wantFaults(t, r.verify(2), brief(Changed, uses, 2, 2))
 		},
 		"the file of another node": func(t *testing.T, r *region) {
-			f := r.files("n1", trail.Uses)[0]
+			f := r.files("n1", auditlog.Uses)[0]
 			n := uint64(len(linesOf(f)))
-			writeLines(f, linesOf(r.files("n3", trail.Uses)[0])...)
+			writeLines(f, linesOf(r.files("n3", auditlog.Uses)[0])...)
 			wantFaults(t, r.verify(2), brief(Foreign, uses, 1, n))
 		},
 		"a copy from before it was packed": func(t *testing.T, r *region) {
-			f := r.files("n1", trail.Uses)[0]
-			lines, plain := linesOf(f), trail.File{Path: strings.TrimSuffix(f.Path, ".zst")}
+			f := r.files("n1", auditlog.Uses)[0]
+			lines, plain := linesOf(f), auditlog.File{Path: strings.TrimSuffix(f.Path, ".zst")}
 			writeLines(plain, lines[0], lines[1][:20])
 			wantFaults(t, r.verify(2))
 			writeLines(plain, lines[0], lines[2])
@@ -287,14 +287,14 @@ func TestActs(t *testing.T) {
 			wantNote(t, got, brief(Torn, uses, end+1, end+1), "not whole")
 		},
 		"an old line behind a torn tail": func(t *testing.T, r *region) {
-			addToUses(r, "\x00\n"+string(linesOf(r.files("n1", trail.Uses)[0])[1]))
+			addToUses(r, "\x00\n"+string(linesOf(r.files("n1", auditlog.Uses)[0])[1]))
 			wantFaults(t, r.verify(2), brief(Repeated, uses, 2, 2))
 		},
 		"CHECKPOINTS": func(t *testing.T, r *region) {
 			path := checkpointsOf(r, "n2")
-			text, all := must(os.ReadFile(path)), must(trail.ReadCheckpoints(r.chainDir("n2")))
-			others := slices.DeleteFunc(all, func(c trail.Checkpoint) bool { return c.Stream.String() == r.stream("n2", trail.Uses) })
-			for _, spoilt := range [][]byte{bytes.Replace(text, []byte("time 2026"), []byte("time 2025"), 1), text[:len(text)-20], trail.FormatCheckpoints(others), nil} {
+			text, all := must(os.ReadFile(path)), must(auditlog.ReadCheckpoints(r.chainDir("n2")))
+			others := slices.DeleteFunc(all, func(c auditlog.Checkpoint) bool { return c.Stream.String() == r.stream("n2", auditlog.Uses) })
+			for _, spoilt := range [][]byte{bytes.Replace(text, []byte("time 2026"), []byte("time 2025"), 1), text[:len(text)-20], auditlog.FormatCheckpoints(others), nil} {
 				check(os.WriteFile(path, spoilt, 0o600))
 				wantFaults(t, r.verify(2), brief(Checkpoints, "", 0, 0))
 			}
@@ -311,7 +311,7 @@ func TestActs(t *testing.T) {
 			wantFaults(t, verifyFolders(Options{Checkpoints: r.kept[2][:4]}, r.dir), missing...)
 		},
 		"too much disorder": func(t *testing.T, r *region) {
-			line := string(linesOf(r.files("n1", trail.Uses)[0])[0])
+			line := string(linesOf(r.files("n1", auditlog.Uses)[0])[0])
 			addToUses(r, strings.Repeat(line, maxDisorder-1))
 			if got := r.verify(); got.Faults != maxDisorder-1 || len(got.Findings) != MaxFindings || got.Omitted < got.Faults-MaxFindings || !got.Findings[MaxFindings-1].Fault {
 				t.Errorf("%d faults, %d listed, %d omitted", got.Faults, len(got.Findings), got.Omitted)
@@ -351,7 +351,7 @@ func TestFoldersCopiedInTurn(t *testing.T) {
 	r.round("alice")
 	r.close()
 	folders := []string{early.chainDir("n1"), r.chainDir("n2"), r.chainDir("n3")}
-	changes, uses := r.stream("n1", trail.Changes), r.stream("n1", trail.Uses)
+	changes, uses := r.stream("n1", auditlog.Changes), r.stream("n1", auditlog.Uses)
 	got := verifyFolders(Options{Checkpoints: r.kept[0]}, folders...)
 	wantFaults(t, got)
 	wantNote(t, got, brief(Later, uses, 6, 6), "only other nodes")
@@ -367,11 +367,11 @@ func TestLossesAreNotes(t *testing.T) {
 	t.Parallel()
 	r := newRegion(t.TempDir(), 1)
 	r.round("alice")
-	uses, lostChain := r.stream("n1", trail.Uses), r.stream("n2", trail.Uses)
+	uses, lostChain := r.stream("n1", auditlog.Uses), r.stream("n2", auditlog.Uses)
 	for _, node := range nodes[:2] {
 		check(r.trails[node].Abort())
 	}
-	f := r.files("n1", trail.Uses)[0]
+	f := r.files("n1", auditlog.Uses)[0]
 	lines := linesOf(f)
 	clear(lines[3][10:20])
 	writeLines(f, lines...)
@@ -388,7 +388,7 @@ func TestLossesAreNotes(t *testing.T) {
 	wantFaults(t, got)
 	wantNote(t, got, brief(Lost, uses, 4, 4), "behind line 3, between 2026-12-01T08:01:00Z and 2026-12-01T09:01:00Z, may be lost; what were lines 4-5 surely")
 	wantNote(t, got, brief(Absent, lostChain, 1, 2), "with its disk")
-	if lost := got.stream(uses).Lost; len(lost) != 1 || lost[0].Cause != trail.LostPower || lost[0].After != 3 || lost[0].Seen != 5 {
+	if lost := got.stream(uses).Lost; len(lost) != 1 || lost[0].Cause != auditlog.LostPower || lost[0].After != 3 || lost[0].Seen != 5 {
 		t.Errorf("%+v", lost)
 	}
 }
@@ -428,9 +428,9 @@ func TestGoldenTrail(t *testing.T) {
 		for _, node := range nodes {
 			check(os.CopyFS(filepath.Join(dir, r.trails[node].Chain()), os.DirFS(r.chainDir(node))))
 		}
-		check(os.WriteFile(dir+".txt", trail.FormatCheckpoints(r.kept[2]), 0o600))
+		check(os.WriteFile(dir+".txt", auditlog.FormatCheckpoints(r.kept[2]), 0o600))
 	}
-	got := verifyFolders(Options{Checkpoints: must(trail.ParseCheckpoints(must(os.ReadFile(dir + ".txt"))))}, dir)
+	got := verifyFolders(Options{Checkpoints: must(auditlog.ParseCheckpoints(must(os.ReadFile(dir + ".txt"))))}, dir)
 	if wantFaults(t, got); len(got.Streams) != 6 || slices.ContainsFunc(got.Streams, func(s Stream) bool { return s.Proved == 0 || s.Uncovered() > 0 }) {
 		t.Errorf("%+v", got.Streams)
 	}
@@ -440,7 +440,7 @@ func TestGoldenTrail(t *testing.T) {
 func FuzzFile(f *testing.F) {
 	dir := f.TempDir()
 	check(os.CopyFS(dir, os.DirFS(must(filepath.Glob("testdata/golden/n2.*"))[0])))
-	files := must(trail.Files(dir, trail.Uses))
+	files := must(auditlog.Files(dir, auditlog.Uses))
 	file := files[len(files)-1]
 	written := must(file.Read())
 	f.Add(written, false)

@@ -1,0 +1,92 @@
+package auditlog
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"time"
+)
+
+func (n *node) own() []Checkpoint {
+	return slices.DeleteFunc(n.Held(), func(c Checkpoint) bool { return c.Stream.Chain != n.Chain() })
+}
+
+func tick(t *testing.T, a, b *node) {
+	t.Helper()
+	must(t, errors.Join(a.Checkpoint(), b.Hold(a.own()), b.Checkpoint(), a.Hold(b.own())))
+}
+
+func TestCheckpointsComeToRest(t *testing.T) {
+	a, b := newNode(t, "a"), newNode(t, "b")
+	for round := 1; round <= 2; round++ {
+		a.fill(Uses, 1)
+		for range 4 {
+			tick(t, a, b)
+		}
+		// Each has those of b's beginning and of a's rounds.
+		if ofA, ofB := a.events(Uses, EventCheckpoint), b.events(Uses, EventCheckpoint); len(ofA) != round+1 || len(ofB) != round+1 {
+			t.Fatalf("round %d: %d and %d lines of checkpoints", round, len(ofA), len(ofB))
+		}
+		saved, err := ReadCheckpoints(b.chainDir())
+		if lines := a.lines(Uses); err != nil || len(saved) != 4 || saved[1].Hash != lines[len(lines)-1].Hash {
+			t.Errorf("round %d: b has %+v, %v", round, saved, err)
+		}
+	}
+}
+
+func TestOnlyTheRegionsCheckpointsAreHeld(t *testing.T) {
+	a, b := newNode(t, "a"), newNode(t, "b", func(c *Config) { c.Key = func() *Key { return testKey(t, 2) } })
+	must(t, b.Checkpoint())
+	if err := a.Hold(b.own()); !errors.Is(err, ErrCheckpoint) {
+		t.Error(err)
+	}
+	a.sealed.Store(true)
+	if err := errors.Join(a.Checkpoint(), a.Hold(b.own())); !errors.Is(err, ErrSealed) || len(a.Held()) > 0 {
+		t.Errorf("sealed: %v, %d held", err, len(a.Held()))
+	}
+}
+
+func TestADiskThatWentBackBeginsAChain(t *testing.T) {
+	for _, meanwhile := range []int{0, 30} { // lines before another node says so
+		a, b := newNode(t, "a"), newNode(t, "b")
+		tick(t, a, b)
+		old, earlier, chain := copyOf(t, a.config.Dir), b.Held(), a.Chain()
+		a.fill(Uses, 5)
+		tick(t, a, b)
+		if must(t, a.Hold(earlier)); a.Chain() != chain {
+			t.Fatal("an earlier checkpoint has ended the chain")
+		}
+		last := b.held[heldAs{Stream{chain, Uses}, false}]
+		must(t, a.Abort())
+		a.config.Dir = old
+		a.clock.Add(1e9)
+		a.open()
+		a.fill(Uses, meanwhile)
+		must(t, errors.Join(a.Hold(b.Held()), a.Hold(b.Held())))
+		a.fill(Uses, 1)
+		chains, _ := Chains(old)
+		if len(chains) != 2 || a.events(Uses, EventBegan)[0].Why != BeganBehind || !slices.Contains(a.follows(), ID(last.Stream, last.Lines)) {
+			t.Errorf("%q follow %q, not line %d", chains, a.follows(), last.Lines)
+		}
+	}
+}
+
+func TestANewDiskNamesWhatOthersHold(t *testing.T) {
+	for _, id := range []string{"a", "c"} { // the same node, and one in its place
+		a, b := newNode(t, "a"), newNode(t, "b")
+		tick(t, a, b)
+		next := newNode(t, id, func(c *Config) {
+			c.Incarnation, c.Members = []byte("next"), func() []string { return []string{id, "b"} }
+		})
+		must(t, next.Hold(b.Held()))
+		if want := []string{a.Chain() + "/changes/2", a.Chain() + "/uses/1"}; !slices.Equal(next.follows(), want) {
+			t.Errorf("%s follows %q", id, next.follows())
+		}
+		for age, want := range []int{4, 2} { // b's stay, however old
+			must(t, next.Trim(next.now().Add(DefaultKeepChanges+time.Duration(age))))
+			if len(next.Held()) != want {
+				t.Errorf("%s holds %d", id, len(next.Held()))
+			}
+		}
+	}
+}

@@ -1,0 +1,157 @@
+package auditlog
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+)
+
+// node is a folder with its clock, and the trail that is open on it.
+type node struct {
+	*Trail
+	tb     testing.TB
+	config Config
+	clock  atomic.Int64
+	free   atomic.Uint64
+	sealed atomic.Bool
+}
+
+func testKey(tb testing.TB, seed byte) *Key {
+	tb.Helper()
+	k, err := NewKey("cn-test-1", bytes.Repeat([]byte{seed}, 32))
+	must(tb, err)
+	return k
+}
+
+func must(tb testing.TB, err error) {
+	tb.Helper()
+	if err != nil {
+		tb.Fatal(err)
+	}
+}
+
+func newNode(tb testing.TB, id string, changes ...func(*Config)) *node {
+	tb.Helper()
+	n, key := &node{tb: tb}, testKey(tb, 1)
+	n.clock.Store(time.Date(2026, 12, 25, 8, 0, 0, 0, time.UTC).UnixNano())
+	n.free.Store(1 << 40)
+	n.config = Config{
+		Dir: filepath.Join(tb.TempDir(), "audit"), Node: id, Incarnation: []byte("disk"), FileBytes: 4 << 10, Boot: "first",
+		Now:     n.now,
+		Free:    func(string) (uint64, error) { return n.free.Load(), nil },
+		Members: func() []string { return []string{"a", "b"} },
+		Key: func() *Key {
+			if n.sealed.Load() {
+				return nil
+			}
+			return key
+		},
+	}
+	for _, change := range changes {
+		change(&n.config)
+	}
+	n.open()
+	tb.Cleanup(func() { _ = n.Abort() }) // the test may have
+	return n
+}
+
+func (n *node) now() time.Time { return time.Unix(0, n.clock.Load()).UTC() }
+
+func (n *node) open() {
+	n.tb.Helper()
+	var err error
+	n.Trail, err = Open(n.config)
+	must(n.tb, err)
+}
+
+func (n *node) chainDir() string { return filepath.Join(n.config.Dir, n.Chain()) }
+
+func use(text string) Members { return Members{}.Event("use").Text("text", text) }
+
+// fill writes lines of some 300 bytes.
+func (n *node) fill(kind Kind, lines int) {
+	n.tb.Helper()
+	for range lines {
+		must(n.tb, n.Write(kind, use(strings.Repeat("x", 100))))
+	}
+}
+
+func (n *node) files(kind Kind) []File {
+	n.tb.Helper()
+	files, err := Files(n.chainDir(), kind)
+	must(n.tb, err)
+	return files
+}
+
+// lines returns those of a kind that are there, and demands that they follow each other by number and hash, from the first or
+// from the last removal.
+func (n *node) lines(kind Kind) (all []Line) {
+	n.tb.Helper()
+	held, err := ReadCheckpoints(n.chainDir())
+	must(n.tb, err)
+	var number uint64
+	var hash Hash
+	for _, c := range held {
+		if c.Removed != "" && c.Stream == (Stream{n.Chain(), kind}) {
+			number, hash = c.Lines, c.Hash
+		}
+	}
+	for _, f := range n.files(kind) {
+		text, err := f.Read()
+		must(n.tb, err)
+		if f.First != number+1 {
+			n.tb.Fatalf("%s follows line %d", f.Path, number)
+		}
+		group, at := 0, 0
+		for raw := range bytes.Lines(text) {
+			l, err := ParseLine(raw)
+			if number++; err != nil || l.Number != number || l.Hashed > 0 && l.Hash != GroupHash(hash, text[group:at+l.Hashed]) {
+				n.tb.Fatalf("line %d is %q: %v", number, raw, err)
+			}
+			if at += len(raw); l.Hashed > 0 {
+				hash, group = l.Hash, at
+			}
+			all = append(all, l)
+		}
+		if group != len(text) {
+			n.tb.Fatalf("%s ends within a group", f.Path)
+		}
+	}
+	return all
+}
+
+// told is what the trail says of itself in a line.
+type told struct {
+	Why, Cause, Note     string
+	After, Seen, Refused uint64
+	AfterCrash           bool `json:"after_crash"`
+}
+
+func (n *node) events(kind Kind, event string) (all []told) {
+	n.tb.Helper()
+	for _, l := range n.lines(kind) {
+		if l.Body.Is(event) {
+			all = append(all, told{})
+			must(n.tb, l.Body.Decode(&all[len(all)-1]))
+		}
+	}
+	return all
+}
+
+func edit(tb testing.TB, path string, change func([]byte) []byte) {
+	tb.Helper()
+	text, err := os.ReadFile(path)
+	must(tb, err)
+	must(tb, os.WriteFile(path, change(text), 0o600))
+}
+
+func copyOf(tb testing.TB, dir string) string {
+	tb.Helper()
+	to := filepath.Join(tb.TempDir(), "audit")
+	must(tb, os.CopyFS(to, os.DirFS(dir)))
+	return to
+}

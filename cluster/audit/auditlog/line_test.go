@@ -1,0 +1,94 @@
+package auditlog
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+	"unicode"
+)
+
+// The sums of this line were made by other implementations.
+const goldenLine = `{"line":"hz.1.6469736b.abc/uses/1","time":"2026-12-25T08:00:00.000000Z","node":"hz.1","event":"use","text":"x","hash":"GQOKq0vr6ml6ltQehjScQkqRg29dySJ4qjFWhA2QJ4E=","crc":"63547ba0"}` + "\n"
+
+func TestLineIsAsSpecified(t *testing.T) {
+	s := Stream{"hz.1.6469736b.abc", Uses}
+	at := time.Date(2026, 12, 25, 8, 0, 0, 0, time.UTC)
+	text := append((&head{stream: s, node: "hz.1"}).appendTo(nil, 1, at), use("x")...)
+	hashed, hash := len(text), GroupHash(Hash{}, text)
+	text = appendHash(text, hash)
+	if text = appendCRC(text, text); string(text) != goldenLine {
+		t.Fatalf("%s", text)
+	}
+	l, err := ParseLine(text)
+	if want := (Line{s, 1, at, use("x"), hash, hashed}); err != nil || !reflect.DeepEqual(l, want) || NodeOf(s.Chain) != "hz.1" {
+		t.Errorf("%+v, %v", l, err)
+	}
+	for i := range text {
+		changed := slices.Clone(text)
+		changed[i] ^= 1
+		if _, err := ParseLine(changed); err == nil {
+			t.Errorf("byte %d is changed unseen", i)
+		}
+		if _, err := ParseLine(text[:i]); !errors.Is(err, ErrCut) {
+			t.Errorf("cut at %d: %v", i, err)
+		}
+	}
+}
+
+func signedCheckpoints(tb testing.TB) []Checkpoint {
+	at := time.Date(2026, 12, 25, 8, 0, 0, 0, time.UTC)
+	all := []Checkpoint{
+		{Stream: Stream{"a.6469736b.abc", Changes}, Lines: 9, Hash: Hash{1}, Time: at, News: 7, Members: []string{"a", "b"}},
+		{Stream: Stream{"a.6469736b.abc", Uses}, Lines: 3, Hash: Hash{2}, Time: at, Removed: RemovedDiskFull, Until: at.Add(-time.Hour), Members: []string{}},
+	}
+	for i := range all {
+		var err error
+		all[i], err = testKey(tb, 1).Signed(all[i])
+		must(tb, err)
+	}
+	return all
+}
+
+func TestCheckpointsAreReadAsPeopleKeepThem(t *testing.T) {
+	want := signedCheckpoints(t)
+	file := string(FormatCheckpoints(want))
+	for _, text := range []string{file, "\ufeff" + strings.ReplaceAll(file, "\n", "\r\n"), "\n" + strings.TrimSpace(file), strings.ReplaceAll(file, "\n", " \n  ")} {
+		if got, err := ParseCheckpoints([]byte(text)); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%q: %+v, %v", text, got, err)
+		}
+	}
+	note := want[0].Note
+	for i := range strings.Index(note, "\n\n") {
+		if _, err := ParseCheckpoint(note[:i] + string(note[i]^1) + note[i+1:]); !errors.Is(err, ErrCheckpoint) {
+			t.Errorf("byte %d changed: %v", i, err)
+		}
+	}
+	if got, err := ParseCheckpoints([]byte(file[:len(file)-120])); len(got) != 1 || !errors.Is(err, ErrCheckpoint) {
+		t.Errorf("cut: %d, %v", len(got), err)
+	}
+}
+
+func FuzzTrail(f *testing.F) {
+	f.Add(goldenLine)
+	f.Add(string(FormatCheckpoints(signedCheckpoints(f))))
+	f.Add("\"\\\n\x00\x1b[2J\x7f\u0085\u2028\u202e\xff é 😀")
+	f.Fuzz(func(t *testing.T, text string) {
+		if l, err := ParseLine([]byte(text)); err == nil && (l.Number == 0 || l.Hashed > len(text)) {
+			t.Errorf("%+v", l)
+		}
+		all, _ := ParseCheckpoints([]byte(text))
+		if again, err := ParseCheckpoints(FormatCheckpoints(all)); err != nil || len(again) != len(all) {
+			t.Errorf("%d of %d checkpoints are read again: %v", len(again), len(all), err)
+		}
+		var back string
+		quoted := Quote(nil, text)
+		if err := json.Unmarshal(quoted, &back); err != nil || back != string([]rune(text)) || bytes.ContainsFunc(quoted, unicode.IsControl) {
+			t.Errorf("%q is quoted as %s: %v", text, quoted, err)
+		}
+	})
+}

@@ -1,0 +1,61 @@
+package auditlog
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+)
+
+func TestALostOpenFileBeginsANewChain(t *testing.T) {
+	for name, lose := range map[string]func(path string) error{
+		"removed":   os.Remove,
+		"truncated": func(path string) error { return os.Truncate(path, 0) },
+		"rotated": func(path string) error {
+			return errors.Join(os.Rename(path, path+".1"), os.WriteFile(path, nil, 0o600))
+		},
+		"chain removed":     func(path string) error { return os.RemoveAll(filepath.Dir(path)) },
+		"directory removed": func(path string) error { return os.RemoveAll(filepath.Dir(filepath.Dir(path))) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newNode(t, "a")
+			n.fill(Uses, 2)
+			must(t, n.Tend())
+			before := n.Chain()
+			must(t, lose(n.files(Uses)[0].Path))
+			n.fill(Uses, 1)
+			_ = n.Tend() // without its directory, the first attempt also fails to allocate the next file
+			must(t, n.Tend())
+
+			n.fill(Uses, 1)
+			must(t, n.Checkpoint())
+			if n.Chain() == before || n.Stats(Uses).Lost != 1 || len(n.events(Uses, "use")) != 1 {
+				t.Fatalf("chain %s after %s, %+v", n.Chain(), before, n.Stats(Uses))
+			}
+			var gap struct {
+				First string
+				Last  uint64
+			}
+			for _, l := range n.lines(Changes) {
+				if l.Body.Is(EventFileLost) {
+					must(t, l.Body.Decode(&gap))
+				}
+			}
+			if gap.First != before+"/uses/1" || gap.Last < 4 {
+				t.Errorf("the recorded gap is %+v", gap)
+			}
+			must(t, n.Close())
+			n.open()
+		})
+	}
+}
+
+func TestAgeOfTheOldestRecord(t *testing.T) {
+	n := newNode(t, "a")
+	n.clock.Add(int64(time.Hour))
+	must(t, n.Trim(n.now()))
+	if age := n.Stats(Uses).OldestAge; age != time.Hour {
+		t.Errorf("the age is %v", age)
+	}
+}

@@ -1,0 +1,153 @@
+package auditlog
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+)
+
+func TestAStartGoesOnWithTheChain(t *testing.T) {
+	n := newNode(t, "a")
+	chain := n.Chain()
+	for round, end := range []func(*Trail) error{(*Trail).Close, (*Trail).Abort, (*Trail).Close} {
+		n.fill(Uses, 30)
+		must(t, errors.Join(n.Tend(), end(n.Trail)))
+		n.open()
+		if started := n.events(Changes, EventStarted); n.Chain() != chain || started[round+1].AfterCrash != (round == 1) {
+			t.Errorf("round %d: chain %s, %+v", round, n.Chain(), started)
+		}
+	}
+	if len(n.events(Uses, "use")) != 90 || len(n.events(Uses, EventLost)) > 0 {
+		t.Errorf("%d lines, lost: %+v", len(n.events(Uses, "use")), n.events(Uses, EventLost))
+	}
+}
+
+func TestAStopLeavesNoLineWithoutCheckpoint(t *testing.T) {
+	n := newNode(t, "a")
+	n.fill(Uses, 3)
+	must(t, n.Close())
+	held, err := ReadCheckpoints(n.chainDir())
+	must(t, err)
+	for i, kind := range Kinds {
+		lines := n.lines(kind)
+		if last := lines[len(lines)-1]; held[i].Lines != last.Number || held[i].Hash != last.Hash {
+			t.Errorf("%s end at %d, the checkpoint at %d", kind, last.Number, held[i].Lines)
+		}
+	}
+}
+
+// unsynced has lines 1 to 4 of uses under a checkpoint, and returns the files of the others, which are not synced.
+func unsynced(t *testing.T) (*node, []File) {
+	n := newNode(t, "a")
+	n.fill(Uses, 3)
+	must(t, n.Checkpoint())
+	n.fill(Uses, 20)
+	must(t, n.Abort())
+	files := n.files(Uses)
+	if len(files) != 2 {
+		t.Fatalf("%d files", len(files))
+	}
+	return n, files
+}
+
+// lineEnd is where a line of a file ends.
+func lineEnd(text []byte, lines int) int {
+	return len(bytes.Join(slices.Collect(bytes.Lines(text))[:lines], nil))
+}
+
+func TestWhatPowerHasTakenIsSaid(t *testing.T) {
+	for name, c := range map[string]struct {
+		boot   string
+		damage func(first []byte) []byte
+		second bool // is there
+		want   told
+	}{
+		"cut at a line":   {"second", func(b []byte) []byte { return b[:lineEnd(b, 7)] }, false, told{Cause: LostPower, After: 7, Seen: 7}},
+		"cut within one":  {"second", func(b []byte) []byte { return b[:lineEnd(b, 7)+9] }, false, told{Cause: LostPower, After: 7, Seen: 7}},
+		"a later file is": {"second", func(b []byte) []byte { return b[:lineEnd(b, 7)] }, true, told{Cause: LostPower, After: 7, Seen: 25}},
+		"a hole":          {"second", func(b []byte) []byte { clear(b[lineEnd(b, 6):][:512]); return b }, true, told{Cause: LostPower, After: 6, Seen: 25}},
+		"nothing":         {"second", func(b []byte) []byte { return b }, true, told{Cause: LostPower, After: 25, Seen: 25}},
+		"killed in one":   {"first", func(b []byte) []byte { return b[:lineEnd(b, 7)+9] }, false, told{Cause: LostTorn, After: 7, Seen: 7}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n, files := unsynced(t)
+			chain := n.Chain()
+			if edit(t, files[0].Path, c.damage); !c.second {
+				must(t, os.Remove(files[1].Path))
+			}
+			n.config.Boot = c.boot
+			n.open()
+			if lost := n.events(Uses, EventLost); n.Chain() != chain || !slices.Equal(lost, []told{c.want}) {
+				t.Errorf("chain %s: %+v", n.Chain(), lost)
+			}
+			must(t, n.Abort())
+			if n.open(); len(n.events(Uses, EventLost)) != 1 {
+				t.Error("the next start says it again")
+			}
+		})
+	}
+}
+
+func TestAStartHidesNoDamageOfWhatWasSigned(t *testing.T) {
+	for name, damage := range map[string]func([]byte) []byte{
+		"changed": func(b []byte) []byte { b[lineEnd(b, 3)+70] ^= 1; return b },
+		"cut":     func(b []byte) []byte { return b[:lineEnd(b, 3)] },
+	} {
+		n, files := unsynced(t)
+		edit(t, files[0].Path, damage)
+		old := n.chainDir()
+		before := copyOf(t, old)
+		n.open()
+		for _, f := range files {
+			was, _ := os.ReadFile(filepath.Join(before, filepath.Base(f.Path)))
+			if is, err := os.ReadFile(f.Path); err != nil || !bytes.Equal(is, was) {
+				t.Errorf("%s: %s was touched: %v", name, f.Path, err)
+			}
+		}
+		if n.chainDir() == old || n.events(Changes, EventBegan)[0].Why != BeganDamaged || !slices.Contains(n.follows(), filepath.Base(old)+"/uses/4") {
+			t.Errorf("%s: chain %s follows %q", name, n.Chain(), n.follows())
+		}
+	}
+}
+
+// follows returns the lines that the chain names of those before it.
+func (n *node) follows() (ids []string) {
+	for _, said := range n.events(Changes, EventFollows) {
+		c, err := ParseCheckpoint(said.Note)
+		must(n.tb, err)
+		ids = append(ids, ID(c.Stream, c.Lines))
+	}
+	return ids
+}
+
+func TestAnotherDiskOrNodeHasAnotherChain(t *testing.T) {
+	n := newNode(t, "a")
+	for _, change := range []func(){func() { n.config.Incarnation = []byte("next") }, func() { n.config.Node = "b" }} {
+		must(t, n.Close())
+		old := n.Chain()
+		change()
+		n.clock.Add(-1e9) // the newest is the last, whatever the clock says
+		n.open()
+		chains, err := Chains(n.config.Dir)
+		if err != nil || n.Chain() == old || chains[len(chains)-1] != n.Chain() || n.events(Changes, EventBegan)[0].Why != BeganNew {
+			t.Errorf("after %s: %s of %q, %v", old, n.Chain(), chains, err)
+		}
+	}
+}
+
+func TestAFormerChainEndsWholeAndTellsItsLoss(t *testing.T) {
+	n, files := unsynced(t)
+	edit(t, files[1].Path, func(b []byte) []byte { return b[:len(b)-9] })
+	n.config.Node, n.config.Boot = "b", "second"
+	n.open()
+	must(t, n.Tend())
+	text, err := files[1].Read()
+	must(t, err)
+	last, err := files[1].lastLine()
+	if lines := slices.Collect(bytes.Lines(text)); err != nil || last.Number != 25 || !last.Body.Is(EventLost) || !bytes.Contains(lines[len(lines)-1], []byte(`"node":"a"`)) {
+		t.Errorf("it ends in %q, %v", lines[len(lines)-1], err)
+	}
+}

@@ -1,0 +1,120 @@
+package auditlog
+
+import (
+	"bytes"
+	"crypto/rand"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+)
+
+// flood writes uses that hardly pack, as a node would.
+func (n *node) flood(lines int) {
+	n.tb.Helper()
+	for range lines {
+		must(n.tb, n.Write(Uses, use(rand.Text()+rand.Text())))
+		select {
+		case <-n.Due():
+			must(n.tb, errors.Join(n.Tend(), n.Trim(n.now())))
+		default:
+		}
+	}
+}
+
+func (n *node) bytesOf(kind Kind) (sum int64) {
+	for _, f := range n.files(kind) {
+		info, err := os.Stat(f.Path)
+		must(n.tb, err)
+		sum += info.Size()
+	}
+	return sum
+}
+
+func TestUsesAreKeptBySizeAndPushNoChangeOut(t *testing.T) {
+	const keep = 20 << 10
+	n := newNode(t, "a", func(c *Config) { c.KeepUses = keep })
+	n.fill(Changes, 30)
+	n.flood(300)
+	files, removals := n.files(Uses), n.events(Uses, EventRemoved)
+	if size := n.bytesOf(Uses) + n.config.FileBytes; size > keep || size < keep/2 || slices.IndexFunc(files, func(f File) bool { return !f.Packed() }) < len(files)-1 {
+		t.Errorf("%d bytes in %v", size, files)
+	}
+	last, err := ParseCheckpoint(removals[len(removals)-1].Note)
+	if err != nil || last.Removed != RemovedByKeep || last.Lines != files[0].First-1 || len(n.events(Changes, "use")) != 30 {
+		t.Errorf("%+v, %v", last, err)
+	}
+	must(t, n.Abort())
+	if n.open(); n.events(Changes, EventBegan)[0].Why != BeganNew || len(n.lines(Uses)) == 0 {
+		t.Error("the chain does not go on")
+	}
+}
+
+func TestChangesAreKeptByTime(t *testing.T) {
+	const keep = 72 * time.Hour
+	n := newNode(t, "a", func(c *Config) { c.KeepChanges = keep })
+	began := n.now()
+	n.clock.Add(int64(fileSpan - time.Second))
+	n.fill(Changes, 1) // the last that the first file takes
+	n.clock.Add(int64(time.Second))
+	n.fill(Changes, 1)
+	must(t, errors.Join(n.Tend(), n.Trim(began.Add(keep+fileSpan))))
+	n.sealed.Store(true)
+	if must(t, n.Trim(began.Add(10*keep))); len(n.events(Changes, "use")) != 2 {
+		t.Error("removed too early, or unsigned")
+	}
+	n.sealed.Store(false)
+	must(t, n.Trim(began.Add(keep+fileSpan+time.Second)))
+	if said := n.events(Changes, EventRemoved); len(n.events(Changes, "use")) != 1 || len(said) != 1 {
+		t.Errorf("%+v", said)
+	}
+}
+
+func TestAFormerChainGoesFirst(t *testing.T) {
+	n := newNode(t, "a", func(c *Config) { c.KeepUses = 20 << 10 })
+	n.flood(20)
+	must(t, n.Close())
+	former := n.chainDir()
+	n.config.Incarnation = []byte("next")
+	n.open()
+	n.flood(200)
+	uses, _ := Files(former, Uses)
+	if changes, _ := Files(former, Changes); len(uses) > 0 || len(changes) == 0 {
+		t.Errorf("it has %v and %v", uses, changes)
+	}
+	must(t, n.Trim(n.now().Add(2*DefaultKeepChanges)))
+	if _, err := os.Stat(former); !errors.Is(err, os.ErrNotExist) {
+		t.Error(err)
+	}
+}
+
+func TestUsesGiveWayBeforeWritesAreRefused(t *testing.T) {
+	n := newNode(t, "a", func(c *Config) { c.MinFree = 1 << 20 })
+	n.flood(400)
+	size, enough := n.bytesOf(Uses), n.config.MinFree+2*uint64(n.config.FileBytes)
+	for _, c := range []struct {
+		free        uint64
+		least, most int64
+	}{{enough, size, size}, {enough - 4000, size - 8000, size - 3000}, {0, n.config.FileBytes, 3 * n.config.FileBytes}} {
+		n.free.Store(c.free)
+		if must(t, n.Trim(n.now())); n.bytesOf(Uses) < c.least || n.bytesOf(Uses) > c.most {
+			t.Errorf("with %d free %d of %d bytes are left", c.free, n.bytesOf(Uses), size)
+		}
+	}
+	if said := n.events(Uses, EventRemoved); said[len(said)-1].Why != RemovedDiskFull || n.Stats(Uses).GaveWay == 0 {
+		t.Errorf("%+v", said)
+	}
+}
+
+func TestPackingLeavesOutTheZerosAtTheEnd(t *testing.T) {
+	n := newNode(t, "a")
+	for _, c := range []struct{ text, zeros int }{{0, 0}, {0, 9}, {9, 0}, {9, 40 << 10}, {200 << 10, 16 << 10}} {
+		f, want := File{Path: filepath.Join(t.TempDir(), "f")}, bytes.Repeat([]byte{'x'}, c.text)
+		must(t, errors.Join(os.WriteFile(f.Path, slices.Concat(want, make([]byte, c.zeros)), 0o600), n.pack(f)))
+		if got, err := f.Read(); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("%+v: %d bytes, %v", c, len(got), err)
+		}
+	}
+}

@@ -1,0 +1,183 @@
+package auditlog
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"meridian/store/durable"
+)
+
+func TestEachLineIsThereWhenItsWriteReturns(t *testing.T) {
+	n := newNode(t, "a", func(c *Config) { c.FileBytes = 16 << 10 })
+	const writers, each = 8, 40
+	var wg sync.WaitGroup
+	for w := range writers {
+		wg.Go(func() {
+			for i := range each {
+				text := fmt.Sprintf("<%d %d>", w, i)
+				if err := n.Write(Uses, use(text)); err != nil {
+					t.Error(err)
+				}
+				if i%10 == 0 && !n.has(text) {
+					t.Errorf("%s is not in the files", text)
+				}
+			}
+		})
+	}
+	wg.Go(func() {
+		for range 5 {
+			if err := errors.Join(n.Checkpoint(), n.Tend(), n.Trim(n.now())); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+	wg.Wait()
+	must(t, n.Tend())
+	if got := len(n.events(Uses, "use")); got != writers*each {
+		t.Errorf("%d lines", got)
+	}
+}
+
+// has lists twice: one list may miss a file that is packed meanwhile.
+func (n *node) has(text string) bool {
+	first, _ := Files(n.chainDir(), Uses)
+	second, _ := Files(n.chainDir(), Uses)
+	for _, f := range append(first, second...) {
+		if lines, _ := f.Read(); bytes.Contains(lines, []byte(text)) {
+			return true
+		}
+	}
+	return false
+}
+
+// holdWrite has a write hang until release, and waiting says how many lines have come meanwhile.
+func (n *node) holdWrite() (waiting func() uint64, release func()) {
+	w := n.uses
+	w.writing.Lock()
+	return func() uint64 {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		return w.taken - w.written.Load()
+	}, w.writing.Unlock
+}
+
+func TestWhatComesDuringAWriteIsOneGroup(t *testing.T) {
+	for name, c := range map[string]struct{ bytes, lines, first int }{"small": {10, 5, 5}, "bounded": {maxGroupBytes / 2, 3, 2}} {
+		n := newNode(t, "a")
+		waiting, release := n.holdWrite()
+		var wg sync.WaitGroup
+		for range c.lines {
+			wg.Go(func() {
+				if err := n.Write(Uses, use(strings.Repeat("x", c.bytes))); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		for waiting() < uint64(c.first) {
+			time.Sleep(time.Millisecond)
+		}
+		release()
+		wg.Wait()
+		for i, l := range n.lines(Uses)[1:] {
+			if (l.Hashed > 0) != (i+1 >= c.first) {
+				t.Errorf("%s: line %d of %d has a hash: %v", name, i+1, c.lines, l.Hashed > 0)
+			}
+		}
+	}
+}
+
+// onSync has f run before each sync of a file of lines.
+func onSync(t *testing.T, f func() error) {
+	really := durable.Sync
+	t.Cleanup(func() { durable.Sync = really })
+	durable.Sync = func(file *os.File) error {
+		if strings.HasSuffix(file.Name(), ".jsonl") {
+			if err := f(); err != nil {
+				return err
+			}
+		}
+		return really(file)
+	}
+}
+
+func TestALoneLineCostsNoSyncAndNoAllocation(t *testing.T) {
+	var syncs atomic.Int32
+	onSync(t, func() error { syncs.Add(1); return nil })
+	n, body := newNode(t, "a", func(c *Config) { c.FileBytes = 1 << 20 }), use("x")
+	if allocations := testing.AllocsPerRun(100, func() { must(t, n.Write(Uses, body)) }); allocations > 0 || syncs.Load() > 0 {
+		t.Errorf("%v allocations, %d syncs", allocations, syncs.Load())
+	}
+	always := newNode(t, "a", func(c *Config) { c.SyncAlways = true })
+	syncs.Store(0)
+	if always.fill(Uses, 3); syncs.Load() != 3 {
+		t.Errorf("%d syncs for three lines that are synced always", syncs.Load())
+	}
+}
+
+func TestAnErrorOfTheDiskRefusesUntilItIsOver(t *testing.T) {
+	var broken atomic.Bool
+	onSync(t, func() error {
+		if broken.Load() {
+			return syscall.EIO
+		}
+		return nil
+	})
+	n := newNode(t, "a")
+	n.fill(Changes, 2)
+	broken.Store(true)
+	for _, err := range []error{n.Checkpoint(), n.Write(Changes, use("refused")), n.Owe(Changes, use("owed")), n.Tend(), n.Err()} {
+		if !errors.Is(err, syscall.EIO) {
+			t.Errorf("got %v", err)
+		}
+	}
+	if len(n.Held()) > 0 {
+		t.Error("what was not synced is signed")
+	}
+	broken.Store(false)
+	must(t, errors.Join(n.Tend(), n.Err(), n.Write(Changes, use("later"))))
+	var bodies []string
+	for _, l := range n.lines(Changes)[4:] {
+		bodies = append(bodies, string(l.Body[:min(len(l.Body), 26)]))
+	}
+	if got := strings.Join(bodies, " "); got != `"event":"use","text":"owed "event":"resumed","since": "event":"use","text":"late` {
+		t.Errorf("after the error: %s", got)
+	}
+	if said := n.events(Changes, EventResumed)[0]; said.After != 4 || said.Refused != 1 {
+		t.Errorf("%+v", said)
+	}
+}
+
+func TestAGroupThatFailedIsWrittenLater(t *testing.T) {
+	n := newNode(t, "a")
+	file := n.uses.file
+	readOnly, err := os.Open(file.Path)
+	must(t, err)
+	file.fd, readOnly = readOnly, file.fd
+	if n.Write(Uses, use("x")) == nil || n.Err() == nil {
+		t.Fatal("a line that was not written counts")
+	}
+	file.fd, readOnly = readOnly, file.fd
+	must(t, errors.Join(readOnly.Close(), n.Tend()))
+	if n.fill(Uses, 1); len(n.events(Uses, "use")) != 2 || n.events(Uses, EventResumed)[0].After != 1 {
+		t.Errorf("%d lines", len(n.lines(Uses)))
+	}
+}
+
+func TestOneNodeWritesToAFolder(t *testing.T) {
+	n := newNode(t, "a")
+	if _, err := Open(n.config); err == nil {
+		t.Error("a second one has opened it")
+	}
+	must(t, n.Close())
+	if err := n.Owe(Uses, use("x")); !errors.Is(err, ErrClosed) {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,36 @@
+package mutant
+
+// Members are mistakes in who takes part, for the simulation and the fault suite, whose folders lie beside this one.
+var Members = map[string][]Edit{
+	"no barrier":               {{"cluster/members", "g.cfg.Barrier(ctx) == nil", "true"}},
+	"a vote is left":           {{"cluster/raftlog", "if voted < term {", "if voted < 0 {"}},
+	"no step":                  {{"cluster/members", "term += 1 + rand.Uint64N(termStep)", "_ = rand.Int"}},
+	"no memory":                {{"cluster/members", "h.history.lacks(remembered) || h.end.Index < r.GetApplied()", "false"}},
+	"any log gets a vote":      {{"cluster/members", "return lapsed ||", "return true || lapsed ||"}},
+	"a restart forgives":       {{"cluster/members", "h.end.Before(h.history.Owed)", "false"}},
+	"old runs object":          {{"cluster/members", "len(h.Runs) == runsKept &&", "false &&"}},
+	"the start is not raised":  {{"cluster/members", "last = max(last, r.Start)", "_ = r"}},
+	"all voters have to be up": {{"cluster/members", "voters-len(missing) > voters/2", "false"}},
+	"the log is remembered":    {{"cluster/members", "h.end.Index < r.GetApplied()", "h.end.Index != r.GetLastIndex()"}},
+	"older builds object":      {{"cluster/members", "== codes.Unimplemented", "== codes.DataLoss"}},
+	"copies are let in":        {{"cluster/members", "answer.Copy = !there.is(expected)", "_ = there"}},
+	"any address is let in":    {{"cluster/members", `answer.Moved = answer.Unreached != ""`, ""}},
+	"an unheard leader stays":  {{"cluster", "len(others) == 0 ||", "true ||"}},
+	"members of the log count": {{"cluster", "running.Store(n.raft)",
+		"running.Store(n.raft)\n_ = n.members.Apply(n.raftLog.NewestConfiguration(), raft.EncodeConfiguration(raft.Configuration{Servers: n.servers()}))"}},
+	"removed with its lease":        {{"cluster", "for over := false;", "for over := true;"}},
+	"two voters":                    {{"cluster/roster", "voters == 1 && ready < 2", "ready < 0"}},
+	"one voter vouches for a move":  {{"cluster/members", "moved && 2*len(missing) >= voters-1", "moved && false"}},
+	"dates count":                   {{"cluster/transport", "case known == nil:", "case true:"}},
+	"once alone, always alone":      {{"cluster", "others && index > own.Index", "others && index < 0"}},
+	"forks go unseen":               {{"cluster/raftlog", "p.Index <= q.Index && p.Term > q.Term || p.Index >= q.Index && p.Term < q.Term", "false"}},
+	"healing takes too long":        {{"cluster/members", "g.prefer(f.end)", ""}},
+	"identities are not compared":   {{"cluster/transport", `named != "" && own`, "false && own"}},
+	"no reprieve":                   {{"store", "until := c.At.Add(Reprieve)", "until := c.At"}},
+	"the survivor's log is dropped": {{"cluster", "entry.Type == raft.LogCommand", "false"}},
+	"the list is not kept up":       {{"cluster", "m.backups.scheduler.Withdrawn()", ""}},
+	"every snapshot is installed": {
+		{"cluster/internal/raftnet", "err != nil || has.Success", "err != nil"},
+		{"cluster/internal/raftnet", "return ErrLogReplaced", "return nil"},
+	},
+}

@@ -1,0 +1,169 @@
+package lease
+
+import (
+	"flag"
+	"os/exec"
+	"regexp"
+	"slices"
+	"testing"
+
+	"meridian/cluster/clustertest/mutant"
+)
+
+var tryMutants = flag.Bool("lease.mutants", false, "run the simulation with each mistake of TestMutants")
+
+// mistake is one in the rules, or in what their owner has to do, that the
+// simulation must catch.
+type mistake struct {
+	name  string
+	edits []edit
+}
+
+// edit replaces a text that a file of this package has exactly once.
+type edit struct{ file, old, new string }
+
+var mutants = []mistake{
+	{"lease checked before the work only", []edit{
+		{"sim_walk_test.go", "case !r.active:", "case !r.active && !s.lease.MayAnswer(s.fsm):\ncase !r.active:"},
+		{"sim_walk_test.go", "if s.lease.MayAnswer(r.view) {", "if true {"},
+	}},
+	{"check compares the node's index, not the view's", []edit{
+		{"sim_walk_test.go", "s.lease.MayAnswer(r.view)", "s.lease.MayAnswer(s.fsm)"},
+	}},
+	{"no release wait", []edit{
+		{"release.go", "upTo = min(upTo, acked)", ""},
+	}},
+	{"release wait ignores non-voters", []edit{
+		{"release.go", "if end := n.holdEnd(t, id, now); now < end {",
+			"if members, _ := n.cfg.Machine.Configuration(); !voterIndex(members, id) {\ncontinue\n}\nif end := n.holdEnd(t, id, now); now < end {"},
+	}},
+	{"new leader releases at once", []edit{
+		{"table.go", "if id != n.cfg.Self {", "if false {"},
+	}},
+	{"renewal in a new term clears the old lease at the leader", []edit{
+		{"grant.go", "if m.Term == t.term && !r.bounded {", "if m.Term == t.term {\ndelete(t.bornOld, from)\n}\nif m.Term == t.term && !r.bounded {"},
+	}},
+	{"leader keeps the records of an earlier term when it wins again", []edit{
+		{"table.go", "old := n.table\n",
+			"old := n.table\nif old != nil {\nt.records, t.bornOld = old.records, map[NodeID]bool{}\nfor _, r := range t.records {\nr.bounded = false\n}\n}\n"},
+	}},
+	{"authority measured at the receipt of the echo", []edit{
+		{"grant.go", "if m.Echo.Term == t.term {", "if m.Echo.Term == t.term {\nm.Echo.Sent = now"},
+	}},
+	{"echo without a look at the term after the receipt", []edit{
+		{"holder.go", "g.Term != n.cfg.Raft.Term() || ", ""},
+	}},
+	{"term read before the receipt of the grant", []edit{
+		{"holder.go", "g.Term != n.cfg.Raft.Term()", "g.Term != n.lastTerm"},
+	}},
+	{"leader grants without its own authority", []edit{
+		{"authority.go", "if v == n.cfg.Self {", "if true {"},
+	}},
+	{"authority over the applied configuration", []edit{
+		{"authority.go", "return quorumNewest(n.cfg.Raft.Latest().Voters,", "members, _ := n.cfg.Machine.Configuration()\nreturn quorumNewest(members.Voters,"},
+	}},
+	{"removal proposed at once", []edit{
+		{"leave.go", "return now >= n.holdEnd(t, id, now), nil", "delete(t.records, id)\ndelete(t.bornOld, id)\nreturn now >= Never, nil"},
+		{"grant.go", " && n.cfg.Raft.Latest().has(id) && !n.table.leaving[id]", ""},
+	}},
+	{"new leader removes a server that has no grant of its own", []edit{
+		{"leave.go", "n.holdEnd(t, id, now)", "t.record(id).end"},
+	}},
+	{"grants go on while the removal is in flight", []edit{
+		{"grant.go", " && n.cfg.Raft.Latest().has(id) && !n.table.leaving[id]", ""},
+	}},
+	{"lease to a server whose configuration is not committed", []edit{
+		{"grant.go", "members.has(id) && n.cfg.Raft.Latest().has(id)", "(members.has(id) || n.cfg.Raft.Latest().has(id))"},
+	}},
+	{"late left message ends a newer lease", []edit{
+		{"leave.go", "!l.Name.before(r.newest)", "true"},
+		{"grant.go", "!r.newest.before(m.Name)", "false"},
+	}},
+	{"left of an older term ends what an older leader granted", []edit{
+		{"leave.go", "if l.Term == t.term {", "if true {"},
+	}},
+	{"grant recorded after sending", []edit{ // when the next renewal comes
+		{"table.go", "newest        Name\n", "newest Name\nsent Instant\n"},
+		{"grant.go", "r.end = max(r.end, x+n.cfg.Length+n.cfg.Margin)", "r.end, r.sent = max(r.end, r.sent), x+n.cfg.Length+n.cfg.Margin"},
+	}},
+	{"c read before the record", []edit{ // and the lock given up in between
+		{"grant.go", "issue(r *record, g *Grant, x Instant) {", "issue(r *record, g *Grant, x Instant) {\ng.MinView = n.cfg.Machine.Index()\nn.mu.Unlock()\nn.interleave()\nn.mu.Lock()"},
+		{"grant.go", "	n.interleave()\n	g.MinView = n.cfg.Machine.Index()\n	n.interleave()\n", ""},
+	}},
+	{"grants before the term's barrier is applied", []edit{
+		{"sim_walk_test.go", "!ok || s.applied < s.noopAt", "!ok"},
+	}},
+	{"c is the commit index", []edit{
+		{"grant.go", "g.MinView = n.cfg.Machine.Index()", "g.MinView = n.cfg.Machine.(*server).commit"},
+	}},
+	{"lease runs from the receipt of the grant", []edit{
+		{"holder.go", "grant{sent.at + g.Length, g.MinView}", "grant{now + g.Length, g.MinView}"},
+	}},
+	{"no margin", []edit{
+		{"grant.go", "x+n.cfg.Length+n.cfg.Margin", "x+n.cfg.Length"},
+		{"release.go", "t.won+n.cfg.Length+n.cfg.Margin", "t.won+n.cfg.Length"},
+		{"release.go", "base + n.cfg.Length + n.cfg.Margin", "base + n.cfg.Length"},
+	}},
+	{"a deposed leader releases a later term's write", []edit{
+		{"release.go", "t.term != term || ", ""},
+	}},
+	{"an older snapshot takes the state backwards", []edit{
+		{"sim_raft_test.go", "if a.snapshot {", "if a.snapshot {\nif a.commit < s.applied {\ns.applied, s.fsm = 0, 0\n}"},
+	}},
+	{"fast rule over a configuration that just changed", []edit{
+		{"release.go", "if members.Index == latest.Index && ", "if true || members.Index == latest.Index && "},
+	}},
+	{"fast rule counts an age reported in an older term", []edit{
+		{"grant.go", "if m.Term == t.term && !r.bounded {", "if !r.bounded {"},
+	}},
+	{"fast rule: an ex-leader reports only what it heard", []edit{
+		{"holder.go", "max(n.started, n.lastLed)", "n.started"},
+	}},
+	{"fast rule: a restarted node reports a great age", []edit{
+		{"holder.go", "max(n.started, n.lastLed)", "max(Never/2, n.lastLed)"},
+	}},
+}
+
+// TestMutants shows, with -lease.mutants, that the simulation catches each mistake:
+// the schedule in scripts that is named for it, if there is one, else random ones.
+// Without the flag it only checks that each can still be made.
+func TestMutants(t *testing.T) {
+	for name := range scripts {
+		if !slices.ContainsFunc(mutants, func(m mistake) bool { return m.name == name }) {
+			t.Errorf("a schedule is named for no mistake: %s", name)
+		}
+	}
+	for _, m := range mutants {
+		t.Run(m.name, func(t *testing.T) {
+			overlay := m.overlay(t)
+			if !*tryMutants {
+				return
+			}
+			t.Parallel()
+			run := "^TestNoStaleAnswer$"
+			if scripts[m.name] != nil {
+				run = "^TestScripts$/^" + regexp.QuoteMeta(m.name) + "$"
+			}
+			out, err := exec.CommandContext(t.Context(), "go", "test", "-overlay", overlay, "-vet=off", "-run", run, ".").CombinedOutput()
+			if caught := staleAnswer.Find(out); err != nil && caught != nil {
+				t.Logf("%s", caught)
+				return
+			}
+			t.Errorf("%s does not catch it: %v\n%s", run, err, out)
+		})
+	}
+}
+
+// staleAnswer is how the simulation says what a mistake leads to.
+var staleAnswer = regexp.MustCompile(`.*(answered (from view|at index)|cannot answer).*`)
+
+// overlay makes the mistake in copies of the files and returns what tells the go
+// command to take them instead.
+func (m mistake) overlay(t *testing.T) string {
+	t.Helper()
+	var edits []mutant.Edit
+	for _, e := range m.edits {
+		edits = append(edits, mutant.Edit{Path: "cluster/internal/lease/" + e.file, Old: e.old, New: e.new})
+	}
+	return mutant.Overlay(t, edits, "mutants_test.go") // left out: its imports take time to link
+}

@@ -1,0 +1,63 @@
+package simulation
+
+import (
+	"flag"
+	"os/exec"
+	"regexp"
+	"testing"
+
+	"meridian/cluster/clustertest/mutant"
+)
+
+var tryMutants = flag.Bool("simulation.mutants", false, "run a schedule with each mistake of TestMutants")
+
+// catches has the schedule that each mistake fails, and how.
+var catches = map[string]struct{ test, failure string }{
+	"no barrier":                    {"TestLeaderNeedsAMajorityWithoutTheNewcomer", "answers without an acknowledged write"},
+	"a vote is left":                {"TestNoSecondVoteInAForgottenTerm", "has two leaders"},
+	"no step":                       {"TestForgottenTermIsNotUsedAgain", "has two leaders"},
+	"no memory":                     {"TestWitnessStartsLast", "answers without an acknowledged write"},
+	"any log gets a vote":           {"TestWitnessAnswersAndGoes", "answers without an acknowledged write"},
+	"a restart forgives":            {"TestWitnessAnswersAndGoes", "answers without an acknowledged write"},
+	"old runs object":               {"TestHundredRestartsOnAFullDisk", "never: n. serves"},
+	"the start is not raised":       {"TestOldDiskCatchesUpUnderALeader", "never: n. serves"},
+	"all voters have to be up":      {"TestTwoQuickRestarts", "never: n. serves"},
+	"the log is remembered":         {"TestOverwrittenEntriesAreNotMissed", "never: n. serves"},
+	"older builds object":           {"TestUpgradeFromABuildWithoutGreetings", "never: n. serves"},
+	"copies are let in":             {"TestCopies/follower,_0", "never: the copy ends"},
+	"any address is let in":         {"TestMovedNodeWaitsUntilItIsReached", "an address that nobody calls"},
+	"an unheard leader stays":       {"TestUnreachableLeader", "never: a leader"},
+	"members of the log count":      {"TestConfigurationThatWasTakenBack", "never: n. serves"},
+	"removed with its lease":        {"TestRemovedWhileCutOff", "answers without an acknowledged write"},
+	"two voters":                    {"TestRegionOfOneIsJoined", "never: n1 serves"},
+	"one voter vouches for a move":  {"TestCopyBehindAPartition", "answers without an acknowledged write|the copy has taken part"},
+	"dates count":                   {"TestAllHostsOffFor100Days", "never: a fresh"},
+	"once alone, always alone":      {"TestFirstNodeGoesBack/a_non", "answers without an acknowledged write|never: it ends"},
+	"forks go unseen":               {"TestRestoredGoesOn/stopped16", "answers without an acknowledged write|never: the witness ends"},
+	"healing takes too long":        {"TestLeaderGoesBackWithinOneRun", "answers without an acknowledged write"},
+	"identities are not compared":   {"TestRecoverWhileTheOthersLive", "disturb each other|never: n. tells of"},
+	"no reprieve":                   {"TestRestoreAfterACancelledDeletion", "answers without an acknowledged write|due .*; told"},
+	"the survivor's log is dropped": {"TestRecoverTakesAll", "answers without an acknowledged write"},
+	"the list is not kept up":       {"TestRestoreByTheList", "enabled again:"},
+	"every snapshot is installed":   {"TestSnapshotBelowWhatWasAcknowledged/in_the_log", "log ends before the state"},
+}
+
+// TestMutants runs each schedule with the mistake that it is there for. Without the flag it only checks that each can still be made.
+func TestMutants(t *testing.T) {
+	for name, edits := range mutant.Members {
+		t.Run(name, func(t *testing.T) {
+			overlay, by := mutant.Overlay(t, edits), catches[name]
+			if by.test == "" {
+				t.Fatal("no schedule is named for it")
+			}
+			if !*tryMutants {
+				return
+			}
+			t.Parallel()
+			out, err := exec.CommandContext(t.Context(), "go", "test", "-overlay", overlay, "-vet=off", "-run", by.test, ".").CombinedOutput()
+			if err == nil || !regexp.MustCompile(by.failure).Match(out) {
+				t.Errorf("%s does not fail with %q: %v\n%s", by.test, by.failure, err, out)
+			}
+		})
+	}
+}

@@ -1,0 +1,239 @@
+package simulation
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"io"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/protobuf/proto"
+
+	"meridian/cluster"
+	"meridian/cluster/clustertest"
+	"meridian/cluster/internal/clusterpb"
+	"meridian/cluster/transport"
+	"meridian/crypto"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+// thief has the certificate of a node and its key, and nothing else.
+type thief struct {
+	*region
+	*transport.Transport
+	as string
+}
+
+func (r *region) steal(from *node) *thief {
+	c := from.config()
+	c.Transport.Region, c.Transport.NodeID, c.Transport.Address, c.Transport.Listen = c.Region, from.id, "thief:1", r.listen
+	t, err := transport.Open(c.Transport)
+	r.must(err)
+	return &thief{r, t, from.id}
+}
+
+func (t *thief) call(n *node) *grpc.ClientConn {
+	conn, err := t.Connect(n.id, n.address)
+	t.must(err)
+	return conn
+}
+
+func (t *thief) forge(c *storepb.Command, ahead time.Duration) []byte {
+	id := crypto.NewKeyID()
+	c.Version, c.Id, c.StampUnixMs = store.CommandVersion, id[:], time.Now().Add(ahead).UnixMilli()
+	c.Origin = &storepb.Origin{Node: t.as, Principal: "made-up"}
+	data, err := proto.Marshal(c)
+	t.must(err)
+	return data
+}
+
+// forward reports whether the leader has applied a command, which is dated a month ahead.
+func (t *thief) forward(to *node, c *storepb.Command) bool {
+	conn, result := t.call(to), new(storepb.Result)
+	defer conn.Close()
+	answer, err := clusterpb.NewInternodeClient(conn).Propose(t.Context(), &clusterpb.ProposeRequest{HoldMs: 8000, Commands: [][]byte{t.forge(c, 30*day)}})
+	return err == nil && proto.Unmarshal(answer.Proposed[0].Result, result) == nil && result.Code == storepb.Code_OK
+}
+
+// lead has a node append a command and commit it, as the leader of the next term under a made-up name.
+func (t *thief) lead(net *raft.NetworkTransport, n *node, c *storepb.Command, ahead time.Duration) error {
+	var index, term uint64
+	t.view(n, func(v *store.View) { index, term = v.Index(), v.Term() })
+	return net.AppendEntries(raft.ServerID(n.id), raft.ServerAddress(n.address), &raft.AppendEntriesRequest{
+		RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte("made-up"), Addr: []byte("made-up")},
+		Term:      term + 1, PrevLogEntry: index, PrevLogTerm: term, LeaderCommitIndex: index + 1,
+		Entries: []*raft.Log{{Index: index + 1, Term: term + 1, Data: t.forge(c, ahead)}},
+	}, new(raft.AppendEntriesResponse))
+}
+
+func (r *region) view(n *node, look func(*store.View)) {
+	r.Helper()
+	r.must(n.open.Load().Read(r.Context(), func(v *store.View) error { look(v); return nil }))
+}
+
+func (r *region) stampAhead(n *node) (d time.Duration) {
+	r.view(n, func(v *store.View) { d = time.Until(v.LastStamp()) })
+	return d
+}
+
+func (r *region) deleted(n *node) (count int) {
+	r.view(n, func(v *store.View) {
+		keys, err := v.DeletedKeys(crypto.KeyID{}, 9)
+		r.must(err)
+		count = len(keys)
+	})
+	return count
+}
+
+func TestStolenCertificateDoesNotHastenADestruction(t *testing.T) {
+	simulate(t, 3, func(r *region) {
+		leader, second, third := r.three()
+		r.write(leader)
+		key, thief := r.keys[len(r.keys)-1], r.steal(third)
+		defer thief.Close()
+		destroy := &storepb.Command{Body: &storepb.Command_DestroyKeys{DestroyKeys: &storepb.DestroyKeys{KeyIds: [][]byte{key[:]}}}}
+		purge := &storepb.Command{Body: &storepb.Command_PurgeKeys{PurgeKeys: &storepb.PurgeKeys{KeyIds: [][]byte{key[:]}}}}
+		for i, c := range []*storepb.Command{deletion(key, 1), deletion(key, 7), destroy, purge, {Body: cluster.RaiseTo(99)}} {
+			if applied := thief.forward(leader, c); applied != (i == 1) {
+				r.Errorf("%v: applied %v", c.Body, applied)
+			}
+		}
+		net := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{Stream: thief.Raft(), Timeout: time.Minute, MsgpackUseNewTimeFormat: true})
+		defer net.Close()
+		for _, n := range r.nodes {
+			for _, ahead := range []time.Duration{8 * day, 2 * day, 15*time.Minute + time.Second} {
+				r.refused(thief.lead(net, n, destroy, ahead), "confirms the stamp")
+			}
+			if r.key(n, key) == nil || r.stampAhead(n) > 0 {
+				r.Fatalf("%s: key %v, the region's time is %v ahead", n.id, r.key(n, key), r.stampAhead(n))
+			}
+		}
+		for _, n := range r.nodes { // so far it gets
+			r.must(thief.lead(net, n, destroy, 15*time.Minute))
+		}
+		r.pass(2 * elections)
+		if r.key(second, key) == nil || r.stampAhead(second) <= 0 {
+			r.Errorf("key %v, the region's time is %v ahead", r.key(second, key), r.stampAhead(second))
+		}
+		r.propose(second, cancellation(key))
+	})
+}
+
+func TestDestructionTakesTwoSteps(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n := r.nodes[0]
+		r.write(n)
+		r.write(n)
+		back := r.keys[0]
+		r.propose(n, deletion(back, 7))
+		r.propose(n, deletion(r.keys[1], 7))
+		r.keys = nil
+		r.offFor(day)
+		r.await("a quiet region keeps its time", func() bool { return r.stampAhead(n) > -time.Hour })
+		r.offFor(6 * day)
+		r.await("both are deleted", func() bool { return r.deleted(n) == 2 })
+		r.offFor(3*day - time.Minute)
+		r.pass(2 * elections)
+		r.propose(n, &storepb.Command{Body: &storepb.Command_UndeleteKey{UndeleteKey: &storepb.UndeleteKey{KeyId: back[:]}}})
+		r.offFor(time.Minute)
+		r.await("the other is destroyed", func() bool { return r.deleted(n) == 0 })
+		r.propose(n, clustertest.Enable(back))
+	})
+}
+
+func TestOneWrongClockNeitherMovesTimeNorStopsWrites(t *testing.T) {
+	t.Run("ahead", func(t *testing.T) { oneWrongClock(t, 2*day) })
+	t.Run("behind", func(t *testing.T) { oneWrongClock(t, -2*day) })
+}
+
+func oneWrongClock(t *testing.T, wrong time.Duration) {
+	simulate(t, 3, func(r *region) {
+		leader, odd, _ := r.three()
+		odd.configure = func(c *cluster.Config) { c.Now = func() time.Time { return time.Now().Add(wrong) } }
+		r.restart(odd)
+		r.write(leader)
+		r.awaitService(odd)
+		r.hasAll(odd)
+		_, err := leader.members().TransferLeader(r.Context(), odd.id, false)
+		r.must(err)
+		if r.write(odd); r.stampAhead(odd).Abs() > time.Minute {
+			r.Errorf("the region's time is %v ahead", r.stampAhead(odd))
+		}
+		_, err = odd.open.Load().Propose(r.Context(), deletion(r.keys[0], 7))
+		r.refused(err, "clocks")
+	})
+}
+
+func TestRevocationBreaksConnectionsThatStand(t *testing.T) {
+	simulate(t, 3, func(r *region) { // formed by hand
+		leader, second, robbed := r.three()
+		thief := r.steal(robbed)
+		defer thief.Close()
+		calls := thief.call(second)
+		defer calls.Close()
+		_, errCall := clusterpb.NewInternodeClient(calls).Confirm(r.Context(), new(clusterpb.ConfirmRequest))
+		stream, errStream := thief.Raft().Dial(raft.ServerAddress(second.address), time.Second)
+		r.must(errors.Join(errCall, errStream))
+
+		r.refused(robbed.members().Revoke(r.Context(), robbed.id, false, false), "ask another")
+		r.refused(leader.members().Revoke(r.Context(), "spare", false, false), "has no node")
+		r.must(leader.members().Revoke(r.Context(), "spare", true, false))
+		r.must(leader.members().Revoke(r.Context(), robbed.id, false, false))
+		if len(leader.status().Peers) != 3 || thief.forward(leader, &storepb.Command{Body: cluster.RaiseTo(1)}) {
+			r.Errorf("want it refused while the configuration still has it: %s", leader.lineup())
+		}
+
+		soon, cancel := context.WithTimeout(r.Context(), time.Second)
+		defer cancel()
+		_ = stream.SetReadDeadline(time.Now().Add(time.Second)) // fails on one that is broken
+		if _, err := io.ReadAll(stream); errors.Is(err, os.ErrDeadlineExceeded) || !calls.WaitForStateChange(soon, connectivity.Ready) {
+			r.Errorf("Raft's stream: %v; calls: %v", err, calls.GetState())
+		}
+		r.endsAsRemoved(robbed)
+		r.await("two are left", func() bool { return len(second.status().Peers) == 2 })
+		r.refused(leader.members().Revoke(r.Context(), second.id, false, false), "no majority")
+		r.write(second)
+	})
+}
+
+func TestRevokedLeaderComesBackWithANewKeyOnly(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		robbed, n2, _ := r.grownToThree()
+		earlier := r.token(n2)
+		r.must(n2.members().Revoke(r.Context(), robbed.id, false, false))
+		r.endsAsRemoved(robbed)
+		r.awaitLineup(n2, "n2 n3")
+		again := r.host("n4")
+		_, err := r.ask(again, earlier)
+		r.refused(err, "does not know this token")
+		again.key = robbed.key
+		_, err = r.ask(again, r.token(n2))
+		r.refused(err, "revoked")
+		r.write(r.grow(n2, "n5")[0])
+	})
+}
+
+// A joiner is sent the root key.
+func TestStolenCertificateMakesNoJoinToken(t *testing.T) {
+	simulate(t, byInit, func(r *region) {
+		n := r.nodes[0]
+		token, thief := r.token(n), r.steal(n)
+		defer thief.Close()
+		s, err := n.members().Survey(r.Context())
+		r.must(err)
+		clear(token.Secret[:])
+		hash := sha256.Sum256(token.Secret[:])
+		s.Revision, s.Tokens[0].Hash = s.Revision+1, hash[:]
+		if !thief.forward(n, &storepb.Command{Body: &storepb.Command_SetRoster{SetRoster: &storepb.SetRoster{Roster: s.Roster}}}) {
+			r.Fatal("the roster was not written")
+		}
+		_, err = r.ask(r.host("n2"), token)
+		r.refused(err, "does not know this token")
+	})
+}

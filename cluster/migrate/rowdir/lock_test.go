@@ -1,0 +1,165 @@
+package rowdir
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/migratetest"
+	"meridian/cluster/migrate/rowfile"
+)
+
+// waiting is a run over a folder that holds still at its first batch until it is let go.
+type waiting struct {
+	letGo chan struct{}
+	ended chan error
+}
+
+func startWaiting(t *testing.T, cfg migrate.Config) waiting {
+	t.Helper()
+	w := waiting{make(chan struct{}), make(chan error, 1)}
+	begun := make(chan struct{}, 100)
+	cfg.Way = &watcher{cfg.Way, func([]*rowfile.Row) {
+		begun <- struct{}{}
+		<-w.letGo
+	}}
+	go func() {
+		_, err := migrate.Run(t.Context(), cfg)
+		w.ended <- err
+	}()
+	select {
+	case <-begun:
+	case err := <-w.ended:
+		t.Fatalf("it ended: %v", err)
+	}
+	return w
+}
+
+func (w waiting) end(t *testing.T) {
+	t.Helper()
+	close(w.letGo)
+	if err := <-w.ended; err != nil {
+		t.Error(err)
+	}
+}
+
+// A folder is written to by one run or rollback at a time, or by those of shards; who is refused leaves no trace.
+func TestFolderOfOneRun(t *testing.T) {
+	base := t.TempDir()
+	dir, out := filepath.Join(base, "keys"), filepath.Join(base, "moved")
+	files := map[string]string{}
+	for i := range 20 {
+		files[fmt.Sprint(i, ".dek")] = encoded(fmt.Sprint("blob ", i))
+	}
+	migratetest.WriteFiles(t, dir, files)
+	config := func(journal, out string, shard migrate.Shard) migrate.Config {
+		cfg, _ := folderConfig(t, base, &marker{migratetest.Mirror{Size: 3}})
+		cfg.Journal, cfg.Shard = filepath.Join(base, journal), shard
+		cfg.Medium = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input, Shared: shard.Count > 1})
+		return cfg
+	}
+	rollBack := func(journal string, shared bool) (*migrate.Rollback, error) {
+		f := New(Config{Dir: dir, Glob: "*.dek", Journal: journal, Shared: shared})
+		r, err := migrate.RollBack(t.Context(), migrate.UndoFile{Path: migrate.UndoPath(filepath.Join(base, journal)), Input: testHeader.Input}, f, false, nil)
+		return r, errors.Join(err, f.Close())
+	}
+	refused := func(what string, err error) {
+		t.Helper()
+		if !errors.Is(err, migrate.ErrFolderInUse) {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	cfg := config("first", "", migrate.Shard{})
+	if _, err := migrate.Run(t.Context(), cfg); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := rollBack("first", false); err != nil {
+		t.Fatal(err)
+	}
+
+	whole := startWaiting(t, config("whole", "", migrate.Shard{}))
+	_, err := migrate.Run(t.Context(), config("other", "", migrate.Shard{}))
+	refused("another run", err)
+	_, err = migrate.Run(t.Context(), config("other", "", migrate.Shard{Index: 1, Count: 2}))
+	refused("a shard beside the whole", err)
+	into := config("other", "", migrate.Shard{})
+	into.Medium = New(Config{Dir: t.TempDir(), Glob: "*.dek", Out: dir, Journal: into.Journal})
+	_, err = migrate.Run(t.Context(), into)
+	refused("a run into it", err)
+	_, err = rollBack("first", false)
+	refused("a rollback", err)
+	whole.end(t)
+	if got := migratetest.ReadFiles(t, base); got["other"] != "" || got["other.undo"] != "" || got["keys/7.dek"] != encoded("kblob 7") {
+		t.Errorf("%q", got)
+	}
+	if r, err := rollBack("whole", false); err != nil || r.Restored != 20 {
+		t.Errorf("%+v, %v", r, err)
+	}
+
+	half := startWaiting(t, config("half1", "", migrate.Shard{Index: 1, Count: 2}))
+	if _, err := migrate.Run(t.Context(), config("half2", "", migrate.Shard{Index: 2, Count: 2})); err != nil {
+		t.Errorf("the other half: %v", err)
+	}
+	_, err = migrate.Run(t.Context(), config("other", "", migrate.Shard{}))
+	refused("the whole beside a shard", err)
+	_, err = rollBack("whole", false)
+	refused("its rollback", err)
+	if r, err := rollBack("half2", true); err != nil || r.Restored == 0 || r.Left > 0 {
+		t.Errorf("the rollback of the other half: %+v, %v", r, err)
+	}
+	half.end(t)
+	if r, err := rollBack("half1", true); err != nil || r.Restored == 0 || r.Left > 0 {
+		t.Errorf("%+v, %v", r, err)
+	}
+	for name, is := range migratetest.ReadFiles(t, dir) {
+		if files[name] != is {
+			t.Errorf("%s is %q", name, is)
+		}
+	}
+
+	written := startWaiting(t, config("out", out, migrate.Shard{}))
+	_, err = migrate.Run(t.Context(), config("other", out, migrate.Shard{}))
+	refused("another run into the output", err)
+	_, err = migrate.SetAside(filepath.Join(base, "other"), out)
+	refused("another that begins again", err)
+	written.end(t)
+}
+
+// Where a FIFO takes the place of a file nobody waits for who writes to it.
+func TestFifoInTheFoldersPlace(t *testing.T) {
+	folder := t.TempDir()
+	name := filepath.Join(folder, "f")
+	if err := os.WriteFile(name, []byte("x"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	root, err := os.OpenRoot(folder)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+	info, err := root.Lstat("f")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(os.Remove(name), syscall.Mkfifo(name, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	done := make(chan *rowfile.RowError, 1)
+	go func() {
+		_, refused := readSmall(root, "f", info, 100)
+		done <- refused
+	}()
+	select {
+	case refused := <-done:
+		if refused == nil || refused.Code != rowfile.FaultChanged {
+			t.Errorf("refused %v", refused)
+		}
+	case <-time.After(20 * time.Second):
+		t.Error("it is waited for")
+	}
+}

@@ -1,0 +1,43 @@
+package cli
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"meridian/cmd/meridian/internal/config"
+)
+
+// checkFlagValues applies the rules that all flags of a kind share. The kind is the placeholder in the flag's help, so
+// a new flag gets the rules without further code.
+func checkFlagValues(c *cobra.Command) (err error) {
+	c.Flags().Visit(func(f *pflag.Flag) { err = cmp.Or(err, checkFlagValue(f)) })
+	if pathErr := config.CheckPath(firstEnv(DirVariable)); pathErr != nil {
+		return UsageError("%s: %w", DirVariable, pathErr)
+	}
+	return err
+}
+
+func checkFlagValue(f *pflag.Flag) error {
+	values := []string{f.Value.String()}
+	if list, ok := f.Value.(pflag.SliceValue); ok {
+		values = list.GetSlice()
+	}
+	kind, _ := pflag.UnquoteUsage(f)
+	for _, value := range values {
+		switch kind {
+		case "TIME", "WHEN", "HOURS", "NUMBER", "BYTES", "I/N":
+			// An unset variable in a script must not remove a limit, an interval or an expiry.
+			if strings.TrimSpace(value) == "" {
+				return UsageError("--%s is empty: give it a value, or leave the flag out", f.Name)
+			}
+		case "DIR", "FOLDER", "FILE":
+			if err := config.CheckPath(value); err != nil {
+				return UsageError("--%s: %w", f.Name, err)
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,98 @@
+package cli
+
+import (
+	"crypto/x509"
+	"encoding/pem"
+	"io/fs"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"meridian/cmd/meridian/internal/cli/clitest"
+)
+
+// writeHost puts a node's files into MERIDIAN_DIR and returns what vouches for it.
+func writeHost(t *testing.T) *x509.CertPool {
+	server := httptest.NewTLSServer(nil)
+	server.Close()
+	for name, text := range map[string]string{
+		"ca.crt":      string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})),
+		"root.secret": "hostsecret\n",
+		"n1.yaml": `
+node: {id: n1, data: data}
+region: {id: here, account: "1"}
+listen:
+  api: {tls: {cert: api.crt, key: api.key, ca: ca.crt}}
+  cluster: {advertise: "n1:9411", tls: {cert: node.crt, key: node.key, ca: nodes.crt}}
+access: {root: {id: root, secret: "file://root.secret"}}
+seal: {path: root.key}`,
+	} {
+		if err := os.WriteFile(filepath.Join(os.Getenv(DirVariable), name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	pool := x509.NewCertPool()
+	pool.AddCert(server.Certificate())
+	return pool
+}
+
+func TestWhomAHostCalls(t *testing.T) {
+	for _, tc := range []struct {
+		name, endpoint, want string
+		setUp                func(t *testing.T, home string, f *ClientFlags)
+	}{
+		{"its node, before dev instance and profile", "", "https://n1:9410 hostsecret", func(t *testing.T, home string, _ *ClientFlags) {
+			writeDev(t, home)
+			writeProfiles(t, home)
+		}},
+		{"as a named profile", "", "https://n1:9410 profilesecret", func(t *testing.T, home string, f *ClientFlags) {
+			writeProfiles(t, home)
+			f.profile = "main"
+		}},
+		{"as the environment says", "", "https://n1:9410 envsecret", func(t *testing.T, _ string, _ *ClientFlags) {
+			t.Setenv(idVariables[0], "envid")
+			t.Setenv(secretVariables[0], "envsecret")
+		}},
+		{"another node", "n2:9410", "https://n2:9410 hostsecret", nil},
+		{"not without TLS", "http://n2:9410", "no access key", nil},
+		{"not under another authority", "n2:9410", "no access key", func(t *testing.T, home string, f *ClientFlags) {
+			writeDev(t, home)
+			f.ca = filepath.Join(home, "ca.pem")
+		}},
+		{"not the dev instance for a mistyped folder", "", "which is not there", func(t *testing.T, home string, _ *ClientFlags) {
+			writeDev(t, home)
+			t.Setenv(DirVariable, filepath.Join(home, "none"))
+		}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			home, v := clitest.Isolate(t), Verb{Flags: *newClientFlags()}
+			authority := writeHost(t)
+			v.Flags.Endpoints = strings.Fields(tc.endpoint)
+			if tc.setUp != nil {
+				tc.setUp(t, home, &v.Flags)
+			}
+			target, err := v.resolve(t.Context(), nil)
+			if err != nil {
+				if !strings.Contains(err.Error(), tc.want) {
+					t.Errorf("%v; want %s", err, tc.want)
+				}
+				return
+			}
+			if got := target.Endpoints[0] + " " + string(target.Secret); got != tc.want {
+				t.Errorf("%s; want %s", got, tc.want)
+			}
+			if trust, err := target.TLS(); err != nil || target.AccessKeyID == "root" && !trust.RootCAs.Equal(authority) {
+				t.Errorf("the host's access key goes to more servers than its authority vouches for (%v)", err)
+			}
+		})
+	}
+}
+
+func TestClosedFolderIsNamed(t *testing.T) {
+	err := hostError(&fs.PathError{Op: "open", Path: SystemDir, Err: fs.ErrPermission})
+	if ExitOf(err) != ExitDenied || !strings.Contains(err.Error(), "you may not read "+SystemDir) {
+		t.Error(err)
+	}
+}

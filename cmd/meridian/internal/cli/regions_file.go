@@ -1,0 +1,91 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"meridian/cmd/meridian/internal/config"
+	"meridian/store/bounded"
+	"meridian/store/textfile"
+)
+
+// ReadRegionsFile reads the file of --regions, YAML or JSON, such as a ready file.
+// Relative paths in it count from its folder. Every mistake is reported.
+func ReadRegionsFile(path string) (*ReadyFile, error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	return ReadRegions(file, path)
+}
+
+// ReadRegions reads such a file from a stream.
+func ReadRegions(in io.Reader, path string) (*ReadyFile, error) {
+	text, err := textfile.ReadIndented(in, path, bounded.Settings)
+	if err != nil {
+		return nil, err
+	}
+	var file struct{ Regions []ReadyRegion }
+	if err := config.ParseYAML(text, &file); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	if len(file.Regions) == 0 {
+		return nil, fmt.Errorf("%s: names no region", path)
+	}
+	var problems []error
+	for i := range file.Regions {
+		r := &file.Regions[i]
+		if err := r.complete(filepath.Dir(path)); err != nil {
+			problems = append(problems, fmt.Errorf("%s: region %d (%s): %w", path, i+1, r.ID, err))
+		}
+	}
+	return &ReadyFile{Regions: file.Regions}, errors.Join(problems...)
+}
+
+// complete checks a region of the file in dir and reads what it names: the secret is
+// inline, as a ready file has it, or file://PATH or env://NAME.
+func (r *ReadyRegion) complete(dir string) (err error) {
+	switch {
+	case r.ID == "":
+		return errors.New("id is missing")
+	case len(r.Endpoints) == 0 && len(r.HTTPEndpoints) == 0:
+		return errors.New("endpoints are missing")
+	case (r.AccessKeyID == "") != (r.AccessKeySecret == ""):
+		return errors.New("access_key_id and access_key_secret go together")
+	}
+	if r.CAFile != "" && !filepath.IsAbs(r.CAFile) {
+		r.CAFile = filepath.Join(dir, r.CAFile)
+	}
+	r.AccessKeySecret, err = namedSecret(r.AccessKeySecret, dir)
+	return err
+}
+
+// namedSecret reads file://PATH or env://NAME; anything else is the secret.
+func namedSecret(text, dir string) (string, error) {
+	if name, ok := strings.CutPrefix(text, "env://"); ok {
+		value := firstEnv(name)
+		if value == "" {
+			return "", fmt.Errorf("access_key_secret: the environment has no %s", name)
+		}
+		return value, nil
+	}
+	path, ok := strings.CutPrefix(text, "file://")
+	if !ok {
+		return text, nil
+	}
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(dir, path)
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer file.Close()
+	secret, err := ReadSecretFrom(file, path)
+	return string(secret), err
+}

@@ -1,0 +1,134 @@
+package audit
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/api/actions"
+	"meridian/cluster/audit"
+	"meridian/cluster/audit/auditlog"
+	"meridian/cmd/meridian/internal/cli"
+)
+
+// filterFlags say which lines are wanted.
+type filterFlags struct {
+	users, actions, contexts                 []string
+	key, request, outcome, node, file, since onceFlag
+}
+
+// onceFlag is a string flag that rejects a second value. Silently dropping the first would hide records.
+type onceFlag string
+
+func (f *onceFlag) String() string { return string(*f) }
+func (f *onceFlag) Type() string   { return "string" }
+
+func (f *onceFlag) Set(value string) error {
+	if *f != "" {
+		return errors.New("the flag takes one value: search once for each")
+	}
+	*f = onceFlag(value)
+	return nil
+}
+
+func (f *filterFlags) addTo(c *cobra.Command) {
+	fl := c.Flags()
+	fl.Var(&f.key, "key", "`KEY` by id, ARN or alias; an alias also stands for the key that it names now")
+	fl.StringArrayVar(&f.users, "user", nil, "`NAMES` of callers: users, root, meridian (the region itself), or access key ids; a user called root is user/root")
+	fl.StringArrayVar(&f.actions, "action", nil, "`NAMES` of actions or permissions, such as Encrypt,kms:Decrypt")
+	fl.Var(&f.request, "request", "`ID` of the request")
+	fl.StringArrayVar(&f.contexts, "context", nil, "`NAME=VALUE` that the encryption context has; may be repeated")
+	fl.Var(&f.outcome, "outcome", "`CODE` of the response: OK, unknown, an error code, or refused (or denied) for any error, also of a row")
+	fl.Var(&f.node, "node", "`ID` of the only node to ask")
+	fl.Var(&f.file, "file", "`KIND` of lines: changes (writes, members) or uses (reads, uses of keys, refusals)")
+	fl.Var(&f.since, "since", "`TIME` to begin at: 90m, 24h or 30d ago, a date or 2026-12-25T08:00 in UTC, or RFC 3339")
+	cli.CompleteFlag(c, "outcome", []string{audit.OutcomeOK, audit.OutcomeRefused, audit.OutcomeUnknown})
+	cli.CompleteFlag(c, "file", []string{string(auditlog.Changes), string(auditlog.Uses)})
+}
+
+// params are those of SearchAuditTrail.
+func (f *filterFlags) params(ctx context.Context, s *cli.Session) (map[string]string, error) {
+	if kind := auditlog.Kind(f.file); kind != "" && kind != auditlog.Changes && kind != auditlog.Uses {
+		return nil, cli.UsageError("--file %q: want changes or uses", f.file)
+	}
+	names, err := actions.AuditActions(strings.Join(f.actions, ","))
+	if err != nil {
+		return nil, cli.UsageError("--action: %w", err)
+	}
+	outcome, err := actions.AuditOutcome(string(f.outcome))
+	if err != nil {
+		return nil, cli.UsageError("--outcome: %w", err)
+	}
+	params := map[string]string{
+		"Who":        strings.Join(f.users, ","),
+		"ActionName": strings.Join(names, ","),
+		"Request":    string(f.request),
+		"Outcome":    outcome,
+		"NodeId":     string(f.node),
+		"File":       string(f.file),
+	}
+	maps.DeleteFunc(params, func(_, value string) bool { return value == "" })
+	if err := addTime(s.Printer, params, "Since", string(f.since)); err != nil {
+		return nil, err
+	}
+	if err := cli.AddContext(params, "EncryptionContext", f.contexts); err != nil {
+		return nil, err
+	}
+	if f.key != "" {
+		params["KeyId"], err = s.KeyRef(ctx, string(f.key))
+	}
+	return params, err
+}
+
+// addTime adds what the flag of a parameter's name says, if it is given.
+func addTime(p *cli.Printer, params map[string]string, name, text string) error {
+	if text == "" {
+		return nil
+	}
+	t, ok := parseTime(text, time.Now())
+	if !ok {
+		return cli.UsageError("--%s %q: want how long ago, such as 90m, 24h or 30d, or a time from 1970 on, such as 2026-12-25 or 2026-12-25T08:00:00Z", strings.ToLower(name), text)
+	}
+	params[name] = t.UTC().Format(auditlog.TimeLayout)
+	if caveat := timeCaveat(name, text, t, time.Now()); caveat != "" {
+		p.WarnAlways("--%s %s %s", strings.ToLower(name), text, caveat)
+	}
+	return nil
+}
+
+// withoutZone matches the times that parseTime takes as UTC.
+var withoutZone = regexp.MustCompile(`^\d{4}-\d\d-\d\d([T ][\d:]+)?$`)
+
+// timeCaveat says why a bound of a search is probably not the time that was meant, or returns "".
+func timeCaveat(name, text string, t, now time.Time) string {
+	var caveats []string
+	if name == "Since" && t.After(now) {
+		caveats = append(caveats, fmt.Sprintf("is %v in the future, so no record can match yet", t.Sub(now).Round(time.Second)))
+	}
+	if _, offset := now.Zone(); offset != 0 && withoutZone.MatchString(text) {
+		caveats = append(caveats, "is read as UTC; local time is written like "+t.Format("2006-01-02T15:04:05")+now.Format("Z07:00"))
+	}
+	return strings.Join(caveats, ", and ")
+}
+
+// parseTime reads how long ago something was, or when. Without a zone that is in UTC, as lines are.
+func parseTime(text string, now time.Time) (t time.Time, ok bool) {
+	if days, err := strconv.ParseUint(strings.TrimSuffix(text, "d"), 10, 16); err == nil && strings.HasSuffix(text, "d") {
+		t = now.UTC().AddDate(0, 0, -int(days))
+	} else if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
+		t = now.Add(-ago)
+	}
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
+		if at, err := time.Parse(layout, strings.Replace(text, " ", "T", 1)); err == nil {
+			t = at
+		}
+	}
+	return t, t.Unix() >= 0 && t.UTC().Year() <= 9999
+}

@@ -1,0 +1,173 @@
+package audit
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"hash/crc32"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/audit"
+	"meridian/cmd/meridian/internal/cli"
+)
+
+const tailedChain = "a.00000001.mjk0"
+
+func tailedLine(number int, members string) string {
+	text := fmt.Sprintf(`{"line":"%s/uses/%d","time":"2026-12-25T08:00:00.000000Z","node":"a",%s`, tailedChain, number, members)
+	return fmt.Sprintf(`%s,"crc":"%08x"}`, text, crc32.Checksum([]byte(text), crc32.MakeTable(crc32.Castagnoli)))
+}
+
+// pageOf has a line for each of some members, behind a number.
+func pageOf(after int, members ...string) *page {
+	p := &page{Cursor: fmt.Sprintf("%s::%d", tailedChain, after), NextCursor: fmt.Sprintf("%s::%d", tailedChain, after+len(members))}
+	for i, m := range members {
+		p.Lines.Line = append(p.Lines.Line, tailedLine(after+1+i, m))
+	}
+	return p
+}
+
+// answering is a session with a node that gives one answer after the other: a page, or a status.
+func answering(t *testing.T, answers ...any) (s *cli.Session, stdout, stderr *bytes.Buffer, cursors chan string) {
+	next, cursors := make(chan any, len(answers)), make(chan string, len(answers))
+	for _, a := range answers {
+		next <- a
+	}
+	close(next)
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		answer, ok := <-next
+		if !ok {
+			t.Error("one question too many")
+			answer = http.StatusBadRequest
+		} else {
+			cursors <- r.FormValue("Cursor")
+		}
+		w.Header().Set("Content-Type", "application/json")
+		if status, refused := answer.(int); refused {
+			w.WriteHeader(status)
+			answer = map[string]string{"Code": "Some.Code", "Message": "no"}
+		}
+		if err := json.NewEncoder(w).Encode(answer); err != nil {
+			t.Error(err)
+		}
+	}))
+	t.Cleanup(node.Close)
+	stdout, stderr = new(bytes.Buffer), new(bytes.Buffer)
+	s, err := (&cli.Session{Printer: &cli.Printer{OutputFlags: cli.OutputFlags{Format: "table"}, Out: stdout, Err: stderr}}).
+		With(&cli.Target{Config: client.Config{Endpoints: []string{node.URL}, AccessKeyID: "id", Secret: []byte("secret")}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(s.Client.Close)
+	return s, stdout, stderr, cursors
+}
+
+func TestTailOutlastsWhatMayPassAndSlowsDown(t *testing.T) {
+	const use, own = `"event":"request","action":"Decrypt"`, `"event":"request","action":"SearchAuditTrail"`
+	first, silent := pageOf(0, use, use, use), pageOf(4, own)
+	first.More, silent.SilentNodes.NodeId, silent.Gaps.Gap = true, []string{"b"}, []gap{{Stream: "b/uses", From: 1, To: 9, Why: audit.GapRemoved}}
+	s, stdout, stderr, cursors := answering(t, first, pageOf(3, own), 500, 500, silent, pageOf(5, `"event":"checkpoint"`), pageOf(6), pageOf(6, use), 403)
+	var pauses []float64
+	follower := &tail{Session: s, follow: true, only: 2, pause: func(d time.Duration) <-chan time.Time {
+		pauses = append(pauses, d.Seconds())
+		return time.After(0)
+	}}
+	if err := follower.run(t.Context(), newPages(s, map[string]string{})); cli.ExitOf(err) != cli.ExitDenied {
+		t.Errorf("it ends with %v", err)
+	}
+	if want := []float64{1, 2, 3, 4, 5, 5, 1}; !slices.Equal(pauses, want) {
+		t.Errorf("pauses are %v, want %v", pauses, want)
+	}
+	for _, want := range []string{"", "::3", "::4", "::4", "::4", "::5", "::6", "::6", "::7"} {
+		if got := strings.TrimPrefix(<-cursors, tailedChain); got != want {
+			t.Errorf("asked after %q, want %q", got, want)
+		}
+	}
+	number := 1
+	for text := range strings.Lines(stdout.String()) {
+		number++
+		if cursor, err := cursorOf("-", strings.NewReader(text)); cursor != fmt.Sprintf("%s::%d", tailedChain, number) {
+			t.Errorf("%s: cursor %q, %v", text, cursor, err)
+		}
+	}
+	said := strings.Split(stderr.String(), "\n")
+	for i, want := range []string{"Waiting: ", "answers again", "no answer from b", "b/uses, lines 1 to 9: no longer kept", "All members answer"} {
+		if number != 7 || len(said) != 6 || !strings.Contains(said[i], want) {
+			t.Fatalf("%d lines; stderr lacks %q: %s", number-1, want, stderr)
+		}
+	}
+}
+
+func TestAfterTakesALineOrItsCursor(t *testing.T) {
+	const cursor = tailedChain + ":1:2"
+	whole := `{"cursor": "` + cursor + `"}`
+	for after, want := range map[string]string{
+		cursor: "", whole + "\r\n": "", whole[:20]: "not one whole line", whole + "\n" + whole: "not one whole line",
+		tailedLine(1, `"context":{"cursor":"x"}`): `has no "cursor"`, tailedChain + "/uses/1": "want a line", `{"cursor":"x"}`: "want a line",
+		whole + strings.Repeat(" ", audit.PageBytes-len(whole)): "", whole + strings.Repeat(" ", audit.PageBytes-len(whole)+1): "want one line",
+	} {
+		got, err := cursorOf("-", strings.NewReader(after))
+		if want == "" && got != cursor || want != "" && (cli.ExitOf(err) != cli.ExitUsage || !strings.Contains(err.Error(), want)) {
+			t.Errorf("%.60q: %q, %v", after, got, err)
+		}
+	}
+}
+
+func TestTimesOfFlags(t *testing.T) {
+	now := time.Date(2026, 12, 25, 8, 0, 0, 0, time.FixedZone("", 3600))
+	for text, want := range map[string]string{
+		"90m": "2026-12-25T05:30:00Z", "30d": "2026-11-25T07:00:00Z", "0s": "2026-12-25T07:00:00Z", "1970-01-01": "1970-01-01T00:00:00Z",
+		"2026-12-01 09:30": "2026-12-01T09:30:00Z", "2026-12-01 09:30:05": "2026-12-01T09:30:05Z", "2026-12-01T09:30:00.5+08:00": "2026-12-01T01:30:00.5Z",
+		"1969-12-31": "", "30000d": "", "-1h": "", "30": "", "d": "", "yesterday": "", "2026-13-01": "",
+	} {
+		if got, ok := parseTime(text, now); ok != (want != "") || ok && got.UTC().Format(time.RFC3339Nano) != want {
+			t.Errorf("%s is %v, %v", text, got, ok)
+		}
+	}
+}
+
+func TestTheTableHasARowForARequest(t *testing.T) {
+	write := func(event, request, more string) string {
+		return `"event":"` + event + `","request":"` + request + `","action":"DisableKey","who":"acs:ram::1:user/ann"` + more
+	}
+	first := pageOf(0, write("begun", "r1", ""), write("begun", "r2", ""))
+	second := pageOf(2, `"event":"request","request":"r3"`, write("ended", "r1", `,"context":{"\u001b[2J":"x"},"reason":"a\u202e\nb","outcome":"OK"`))
+	first.More, second.More, first.SilentNodes.NodeId, first.Gaps.Gap = true, true, []string{"b"}, []gap{{Stream: "a/uses", From: 3, To: 3, Why: audit.GapDamaged}}
+	s, stdout, stderr, _ := answering(t, first, second)
+	found := &search{Session: s, limit: 2, begun: map[string]int{}}
+	if err := found.gather(t.Context(), newPages(s, map[string]string{})); err != nil {
+		t.Fatal(err)
+	}
+	if err := found.conclude(); cli.ExitOf(err) != cli.ExitVerification {
+		t.Errorf("it ends with %v", err)
+	}
+	const want = `TIME (UTC)           WHO  FROM  ACTION      KEY  OUTCOME  REQUEST  DETAILS
+2026-12-25 08:00:00  ann  a     DisableKey  -    OK       r1       context=\u001b[2J reason="a\u202e b"
+2026-12-25 08:00:00  ann  a     DisableKey  -    begun    r2
+`
+	if said := stderr.String(); stdout.String() != want || !strings.Contains(said, "a/uses, line 3: damaged") || !strings.Contains(said, "more than these 2") {
+		t.Errorf("%s%s", stdout, stderr)
+	}
+}
+
+// FuzzTailedTexts gives a text to all that reads a flag or a line.
+func FuzzTailedTexts(f *testing.F) {
+	f.Add(tailedLine(1, `"request":"r","keys":[{"rows":1}],"cursor":"`+tailedChain+`:1:2"`))
+	f.Add("30d")
+	f.Fuzz(func(t *testing.T, text string) {
+		_, _ = cursorOf(text, strings.NewReader(""))
+		parseTime(text, time.Now())
+		if l, err := parseLine(text); err == nil {
+			var table bytes.Buffer
+			if writeTable(new(cli.Printer), &table, []line{l}); strings.Count(table.String(), "\n") != 2 || strings.Contains(table.String(), "\x1b") {
+				t.Errorf("%q", table.String())
+			}
+		}
+	})
+}

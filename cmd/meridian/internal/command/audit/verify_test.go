@@ -1,0 +1,72 @@
+package audit
+
+import (
+	"bytes"
+	"cmp"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"meridian/cluster/audit/auditlog"
+	"meridian/cmd/meridian/internal/cli"
+)
+
+func TestVerify(t *testing.T) {
+	golden, err := filepath.Abs("../../../../../cluster/audit/verify/testdata")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(t.TempDir())
+	const n1 = "n1.01000000.mx4epkw0"
+	if err := cmp.Or(
+		os.CopyFS(".", os.DirFS(golden)), os.CopyFS("cut", os.DirFS("golden")), os.Mkdir("empty", 0o700),
+		os.Remove("cut/"+n1+"/uses-000000000001-20261201T080000Z.jsonl.zst"),
+		os.WriteFile("report", []byte("report\n"), 0o600), os.WriteFile("changed", []byte("report!\n"), 0o600), os.WriteFile("nothing", nil, 0o600),
+	); err != nil {
+		t.Fatal(err)
+	}
+	kept, err := readKept("golden.txt")
+	kept = slices.DeleteFunc(kept, func(c auditlog.Checkpoint) bool { return c.Stream.Chain != n1 })
+	if err := cmp.Or(err, os.WriteFile("early.txt", auditlog.FormatCheckpoints(kept), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	for _, test := range []struct {
+		line string
+		exit int
+		says string
+	}{
+		{"golden", 0, `(?s)/changes +1-\d+ +2026-12-01T08:00:00Z +- +\d+ +0 +0\n.*note  removed: n3.*Key: cn-test\+.*only the trail's own word`},
+		{"golden --checkpoint golden.txt", 0, `No fault in \d+ lines. Older changes were removed: .* Your checkpoint proves \d+ lines.\n$`},
+		{"golden --checkpoint golden/" + n1 + "/CHECKPOINTS --checkpoint golden.txt -q", 0, `^$`},
+		{"cut -q", cli.ExitVerification, `^FAULT missing: ` + n1 + `/uses lines 1-5: a whole file.*\nmeridian: the trail does not verify: 1 fault\n$`},
+		{"cut --output jsonl", cli.ExitVerification, `"faults":1,"findings":\[{"kind":"missing","fault":true,"stream":"` + n1 + `/uses","first":1,"last":5,`},
+		{"report golden --checkpoint golden.txt", 0, `report was recorded by dora at 2026-12-04T08:01:00Z, in n3.*/changes/\d+. Your checkpoint proves that line.`},
+		{"report golden", 0, `A checkpoint of the trail's own covers that line.`},
+		{"report golden --checkpoint early.txt", cli.ExitVerification, `no record of report is proved`},
+		{"report changed golden", cli.ExitVerification, `no record of changed: `},
+		{"empty", cli.ExitUsage, `empty: no audit trail is in it`},
+		{"nowhere", cli.ExitUsage, `"nowhere" is not there`},
+		{"golden cut", cli.ExitUsage, `given twice: .*one copy at a time`},
+		{"golden golden.txt", cli.ExitUsage, `give it as --checkpoint`},
+		{"golden/" + n1 + "/uses-000000000001-20261201T080000Z.jsonl.zst", cli.ExitUsage, `give the folder of its node`},
+		{"golden --checkpoint report", cli.ExitUsage, `not a signed checkpoint`},
+		{"golden --checkpoint nothing", cli.ExitUsage, `it is empty`},
+		{"report --checkpoint golden.txt", cli.ExitUsage, `give the folders`},
+	} {
+		var printed bytes.Buffer
+		c := newVerifyCommand()
+		c.SilenceErrors, c.SilenceUsage = true, true
+		c.SetArgs(strings.Fields(test.line))
+		c.SetOut(&printed)
+		exit := 0
+		if err := c.Execute(); err != nil {
+			exit = cli.ReportError(&printed, err)
+		}
+		if exit != test.exit || !regexp.MustCompile(test.says).Match(printed.Bytes()) {
+			t.Errorf("%s: exit code %d, want %d and %s:\n%s", test.line, exit, test.exit, test.says, &printed)
+		}
+	}
+}

@@ -1,0 +1,102 @@
+package audit
+
+import (
+	"fmt"
+	"io"
+	"strconv"
+	"time"
+
+	"meridian/cluster/audit/verify"
+	"meridian/cmd/meridian/internal/cli"
+)
+
+// write is the view for people; under --quiet its faults alone.
+func (v *verifyView) write(p *cli.Printer, w io.Writer) {
+	if len(v.Streams) > 0 && !p.Quiet {
+		var rows [][]string
+		for _, s := range v.Streams {
+			rows = append(rows, streamRow(s))
+		}
+		p.Table(w, []string{"STREAM", "LINES", "SINCE", "PROVED TO", "COVERED TO", "UNCOVERED", "FAULTS"}, rows)
+		fmt.Fprintln(w)
+	}
+	for _, f := range v.Findings {
+		if f.Fault {
+			fmt.Fprintln(w, "FAULT", f)
+		} else if !p.Quiet {
+			fmt.Fprintln(w, "note ", f)
+		}
+	}
+	if p.Quiet {
+		return
+	}
+	if v.Omitted > 0 {
+		fmt.Fprintf(w, "and %s more\n", cli.Grouped(uint64(v.Omitted)))
+	}
+	if len(v.Streams) > 0 {
+		v.writeVerdict(w)
+	}
+	for _, report := range v.Reports {
+		for _, r := range v.Records {
+			if r.Digest == report.Digest {
+				fmt.Fprintln(w, cli.Printable(fmt.Sprintf("%s was recorded by %s at %s, in %s. %s", report.File, r.Who, r.Time.Format(time.RFC3339), r.Line, v.vouches(r))))
+			}
+		}
+	}
+}
+
+func streamRow(s verify.Stream) []string {
+	line := func(n uint64) string {
+		if n == 0 {
+			return "-"
+		}
+		return strconv.FormatUint(n, 10)
+	}
+	lines, since := "-", "-"
+	if s.Lines > 0 {
+		lines = fmt.Sprintf("%d-%d", s.First, s.Last)
+	}
+	if !s.Since.IsZero() {
+		since = s.Since.UTC().Format(time.RFC3339)
+	}
+	return []string{s.Name, lines, since, line(s.Proved), line(s.Covered), fmt.Sprint(s.Uncovered()), fmt.Sprint(s.Faults)}
+}
+
+func (v *verifyView) writeVerdict(w io.Writer) {
+	var lines, proved, uncovered uint64
+	for _, s := range v.Streams {
+		if lines, uncovered = lines+s.Lines, uncovered+s.Uncovered(); s.Proved > 0 {
+			proved += s.Proved + 1 - s.First
+		}
+	}
+	if v.Key != "" {
+		fmt.Fprintln(w, "Key:", cli.Printable(v.Key))
+	}
+	if v.Faults > 0 {
+		return
+	}
+	fmt.Fprintf(w, "No fault in %s. ", cli.Counted(lines, "line", "lines"))
+	if uncovered > 0 {
+		fmt.Fprintf(w, "No checkpoint covers %s. ", cli.Counted(uncovered, "last line", "last lines"))
+	}
+	if v.Trimmed {
+		fmt.Fprint(w, "Older changes were removed: compare SINCE with what is to be kept. ")
+	}
+	if v.Checkpoint {
+		fmt.Fprintf(w, "Your checkpoint proves %s.\n", cli.Counted(proved, "line", "lines"))
+	} else {
+		fmt.Fprintln(w, "Without --checkpoint that is only the trail's own word.")
+	}
+}
+
+func (v *verifyView) vouches(r verify.Record) string {
+	switch {
+	case len(v.Streams) == 0:
+		return "That is the region's word; the folders of its trail prove it."
+	case r.Proved:
+		return "Your checkpoint proves that line."
+	case r.Covered:
+		return "A checkpoint of the trail's own covers that line."
+	}
+	return "No checkpoint vouches for that line."
+}

@@ -1,0 +1,79 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/backup"
+	"meridian/cmd/meridian/internal/cli"
+)
+
+// offline is a verb that needs a backup and its root key, and no server.
+type offline struct {
+	*cli.Printer
+	file    *cli.Backup
+	checked *backup.Checked
+	began   time.Time
+}
+
+// offlineCommand has a verb check its backup first.
+func offlineCommand(c *cobra.Command, then func(context.Context, *offline) error) *cobra.Command {
+	var (
+		output             cli.OutputFlags
+		rootKey, destroyed string
+	)
+	output.AddTo(c)
+	c.Flags().StringVar(&rootKey, "root-key", "", "`FILE` with the region's root key (default: that of this host's node)")
+	c.Flags().StringVar(&destroyed, "destroyed", "", "`FILE` with the list of destroyed keys, as for a restore")
+	c.Args = cobra.ExactArgs(1)
+	c.RunE = func(c *cobra.Command, args []string) (err error) {
+		if err := output.Check(c); err != nil {
+			return err
+		}
+		o := &offline{Printer: output.Printer(c), began: time.Now()}
+		if o.file, err = cli.OpenBackup(c.Context(), args[0], rootKey); err != nil {
+			return err
+		}
+		defer o.file.Close()
+		if o.checked, err = o.file.Check(c.Context(), destroyed); err != nil {
+			return err
+		}
+		defer o.checked.Close()
+		if err := o.checked.Unopened(); err != nil {
+			return cli.BackupError(o.file.Name, err)
+		}
+		if destroyed != "" && o.checked.Sequel.Index == 0 {
+			fmt.Fprintf(o.Err, "! %s is whole, but older than the backup: a restore would not use it\n", destroyed)
+		}
+		return then(c.Context(), o)
+	}
+	return c
+}
+
+func (o *offline) view() backupView {
+	view := viewOf(o.file.Name, &o.checked.Manifest, o.checked.Bytes)
+	view.Users, view.AccessKeys = o.checked.Users, o.checked.AccessKeys
+	return view
+}
+
+func newCheckCommand() *cobra.Command {
+	return offlineCommand(&cobra.Command{
+		Use:   "check BACKUP --root-key FILE",
+		Short: "Prove that a backup is whole and that every key in it opens",
+		Long: `Reads every record and opens every key version and access key, without a server and without
+writing anything; - is stdin. Exit code 6: it is damaged, was changed, or needs another root key.`,
+		Example: "  meridian backup check hz.backup --root-key root.key",
+	}, func(_ context.Context, o *offline) error {
+		view := o.view()
+		return o.Value(view, func(w io.Writer) {
+			if !o.Quiet {
+				fmt.Fprintln(w, strings.TrimSuffix(view.line("is whole and opens")+"; "+view.stale(), "; "))
+			}
+		})
+	})
+}

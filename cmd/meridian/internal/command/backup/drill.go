@@ -1,0 +1,69 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli"
+)
+
+type drillView struct {
+	Backup  backupView `json:"backup"`
+	Restore float64    `json:"restore_seconds"` // until the node served
+	Use     float64    `json:"use_seconds"`
+	usage
+}
+
+func newDrillCommand() *cobra.Command {
+	var scratch string
+	c := offlineCommand(&cobra.Command{
+		Use:   "drill FILE",
+		Short: "Restore a backup on a scratch node, use every key, and leave nothing",
+		Long: `Checks and restores the backup in a temporary folder, starts a node on loopback, and through
+its API encrypts and decrypts with each key, or signs and verifies; keys that are out of use
+are enabled for that. The node calls nobody, so this may run beside the region.`,
+		Example: "  meridian backup drill hz.backup --root-key root.key",
+	}, func(ctx context.Context, o *offline) error {
+		ctx, stop := cli.Interruptible(ctx)
+		defer stop()
+		view, err := drill(ctx, o, cmp.Or(scratch, os.TempDir()))
+		if err != nil {
+			return cli.BackupError(o.file.Name, cmp.Or(ctx.Err(), err))
+		}
+		if o.checked.Roster.Api == nil {
+			fmt.Fprintln(o.Err, "! The API's authority is not in the backup. For clients to go on after a restore, keep it or a certificate of it (--api-cert), or: meridian cluster authority import")
+		}
+		return o.Value(view, view.write)
+	})
+	c.Flags().StringVar(&scratch, "scratch", "", "`FOLDER` with room for three times the backup (default: TMPDIR)")
+	return c
+}
+
+func drill(ctx context.Context, o *offline, within string) (view drillView, err error) {
+	s := new(scratchNode)
+	defer func() { err = errors.Join(err, s.remove()) }()
+	if err := s.start(ctx, o, within); err != nil {
+		return view, err
+	}
+	serves := time.Now()
+	o.Hint("The node serves; now each key is used.")
+	view.usage, err = useKeys(ctx, s)
+	view.Backup, view.Restore, view.Use = o.view(), serves.Sub(o.began).Seconds(), time.Since(serves).Seconds()
+	return view, err
+}
+
+func (v drillView) write(w io.Writer) {
+	used := fmt.Sprintf("in %.1f s: %s decrypted, %s signed", v.Use, cli.Grouped(v.Decrypted), cli.Grouped(v.Signed))
+	if v.WithoutMaterial > 0 {
+		used += ", " + cli.Grouped(v.WithoutMaterial) + " without material"
+	}
+	fmt.Fprintln(w, v.Backup.line("passed the drill"))
+	cli.Fields(w, "restored", fmt.Sprintf("in %.1f s, until the node served", v.Restore), "keys used", used, "stale", v.Backup.stale())
+}

@@ -1,0 +1,33 @@
+package dev
+
+import (
+	"context"
+	"errors"
+
+	"meridian/cluster/api/client"
+	"meridian/cmd/meridian/internal/devregion"
+)
+
+// demoKey is the key behind devregion.DemoAlias in one region.
+type demoKey struct{ id, spec string }
+
+// ensureDemoKey makes the key and its alias, unless the region has them from an
+// earlier run.
+func ensureDemoKey(ctx context.Context, r *devregion.Region) (demoKey, error) {
+	c, err := r.Client(r.Nodes...)
+	if err != nil {
+		return demoKey{}, err
+	}
+	defer c.Close()
+	var key struct {
+		KeyMetadata struct{ KeyId, KeySpec string }
+	}
+	_, err = c.Call(ctx, "DescribeKey", map[string]string{"KeyId": devregion.DemoAlias}, &key)
+	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == "Forbidden.AliasNotFound" {
+		if _, err := c.Call(ctx, "CreateKey", map[string]string{"Description": "made by meridian dev"}, &key); err != nil {
+			return demoKey{}, err
+		}
+		_, err = c.Call(ctx, "CreateAlias", map[string]string{"KeyId": key.KeyMetadata.KeyId, "AliasName": devregion.DemoAlias}, nil)
+	}
+	return demoKey{key.KeyMetadata.KeyId, key.KeyMetadata.KeySpec}, err
+}

@@ -1,0 +1,261 @@
+package dev
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"syscall"
+	"time"
+
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/devregion"
+)
+
+// defaultDevPort starts the row of ports of `meridian dev`.
+const defaultDevPort = 9410
+
+// devRun is one run of `meridian dev`. Its loop owns everything in it.
+type devRun struct {
+	*servers
+	o        devOptions
+	out, err io.Writer
+	started  time.Time
+	written  *cli.ReadyFile // as announced; nil before
+	devFile  string         // where; empty before
+}
+
+func runDev(ctx context.Context, o devOptions, out, errOut io.Writer) (err error) {
+	d := &devRun{o: o, out: out, err: errOut, started: time.Now()}
+	if o.readyFile != "" {
+		// One of an earlier run would send a waiting script to dead servers.
+		if err := os.Remove(o.readyFile); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return err
+		}
+	}
+	dir := o.persist
+	if dir == "" {
+		if dir, err = os.MkdirTemp("", "meridian-dev-"); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	}
+	if err := d.prepare(dir); err != nil {
+		return err
+	}
+	defer d.stop(d.err)
+	if err := d.serve(ctx); err != nil {
+		if ctx.Err() != nil {
+			return cli.Fail(cli.ExitInterrupted, errors.New("stopped before the servers were ready"))
+		}
+		return err
+	}
+	defer d.withdraw()
+	return d.loop(ctx)
+}
+
+// prepare lays out the folder and checks what --set changes.
+func (d *devRun) prepare(dir string) error {
+	port := d.o.port
+	_, keptErr := os.Stat(filepath.Join(dir, "layout.json"))
+	if port == 0 && d.o.readyFile == "" && len(d.o.command) == 0 && keptErr != nil {
+		port = defaultDevPort
+	}
+	var args []string
+	for _, s := range d.o.set {
+		args = append(args, "--set", s)
+	}
+	var err error
+	if d.servers, err = prepare(devregion.Options{Dir: dir, Regions: d.o.regions, Nodes: d.o.nodes, Port: port}, args...); err != nil {
+		return err
+	}
+	for _, n := range d.layout.Nodes() {
+		flags := cli.ConfigFlags{File: n.ConfigFile, Set: d.o.set}
+		if _, err := flags.Load(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// serve starts every server, waits until all can decrypt, makes the demo key
+// and announces the regions.
+func (d *devRun) serve(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, readyLimit)
+	defer cancel()
+	if err := d.start(ctx); err != nil {
+		return err
+	}
+	keys := make([]demoKey, len(d.layout.Regions))
+	for i, r := range d.layout.Regions {
+		var err error
+		if keys[i], err = ensureDemoKey(ctx, r); err != nil {
+			return fmt.Errorf("region %s: alias/demo: %w", r.ID, err)
+		}
+	}
+	if err := d.pinTransportKeys(ctx); err != nil {
+		return err
+	}
+	if err := d.announce(); err != nil {
+		return err
+	}
+	if len(d.o.command) == 0 {
+		writeBanner(d.out, d.layout, keys, d.o.persist != "", time.Since(d.started))
+	}
+	return nil
+}
+
+// announce writes the ready files, again after a process changed.
+func (d *devRun) announce() error {
+	f := &cli.ReadyFile{PID: os.Getpid()}
+	for _, r := range d.layout.Regions {
+		region := cli.ReadyRegion{
+			ID: r.ID, Account: devregion.Account, CAFile: r.CAFile,
+			AccessKeyID: devregion.AccessKeyID, AccessKeySecret: devregion.AccessKeySecret,
+		}
+		for _, n := range r.Nodes {
+			region.Endpoints = append(region.Endpoints, n.Endpoint())
+			region.HTTPEndpoints = append(region.HTTPEndpoints, n.HTTPEndpoint())
+			region.Nodes = append(region.Nodes, cli.ReadyNode{
+				ID: n.ID, Endpoint: n.Endpoint(), Ops: n.OpsURL(), PID: d.running[n].PID(), Data: n.DataDir,
+			})
+		}
+		f.Regions = append(f.Regions, region)
+	}
+	d.written = f
+	if d.devFile == "" {
+		d.devFile = d.chooseDevFile()
+	}
+	if err := f.WriteDevFile(d.devFile); err != nil || d.o.readyFile == "" {
+		return err
+	}
+	return f.Write(d.o.readyFile) // last: who waits for it may use a verb at once
+}
+
+// chooseDevFile is where the client verbs of this user look by themselves, or a
+// file beside the data when that place is another running instance's, or when
+// only a command is to find this one.
+func (d *devRun) chooseDevFile() string {
+	own := filepath.Join(d.layout.Dir, "dev.json")
+	if len(d.o.command) > 0 {
+		return own
+	}
+	shared := cli.SharedDevFile()
+	if other, err := cli.ReadPrivateFile(shared); err != nil || !other.Alive() || other.PID == 0 || d.written.SameProcesses(other) {
+		return shared
+	}
+	fmt.Fprintf(d.err, "Another dev instance runs and stays the one that meridian's verbs find. For this one:\n  export %s=%s\n", cli.DevFileVariable, cli.ShellQuote(own))
+	return own
+}
+
+// withdraw takes back what the client verbs of this user would find.
+func (d *devRun) withdraw() {
+	if d.devFile == "" {
+		return
+	}
+	if err := d.written.RemoveDevFile(d.devFile); err != nil {
+		fmt.Fprintln(d.err, "meridian: "+err.Error())
+	}
+}
+
+// loop waits for the end: a signal, or that of the command. Servers that die
+// are named, and started again if that is asked for.
+func (d *devRun) loop(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var watchers sync.WaitGroup
+	defer watchers.Wait()
+	defer cancel()
+
+	deaths := make(chan *devregion.Process)
+	watch := func(p *devregion.Process) {
+		watchers.Go(func() {
+			select {
+			case <-p.Done():
+			case <-ctx.Done():
+				return
+			}
+			select {
+			case deaths <- p:
+			case <-ctx.Done():
+			}
+		})
+	}
+	for _, p := range d.running {
+		watch(p)
+	}
+	returns := make(chan *devregion.Node)
+	commandEnded := make(chan error, 1)
+	if len(d.o.command) > 0 {
+		environ := append(commandEnviron(&d.written.Regions[0]), cli.DevFileVariable+"="+d.devFile)
+		watchers.Go(func() { commandEnded <- runWith(ctx, d.o.command, environ) })
+	}
+	for {
+		select {
+		case <-ctx.Done():
+			if len(d.o.command) > 0 {
+				return <-commandEnded
+			}
+			return nil
+		case err := <-commandEnded:
+			return err
+		case p := <-deaths:
+			d.report(p)
+			if d.o.restart > 0 {
+				watchers.Go(func() { sendAfter(ctx, d.o.restart, returns, p.Node) })
+			}
+		case n := <-returns:
+			p, err := d.launcher.Start(n)
+			if err != nil {
+				fmt.Fprintln(d.err, "meridian: "+err.Error())
+				watchers.Go(func() { sendAfter(ctx, d.o.restart, returns, n) })
+				continue
+			}
+			d.running[n] = p
+			watch(p)
+			fmt.Fprintf(d.err, "meridian: node %s is started again (pid %d)\n", n.ID, p.PID())
+			if err := d.announce(); err != nil {
+				fmt.Fprintln(d.err, "meridian: "+err.Error())
+			}
+		}
+	}
+}
+
+func sendAfter(ctx context.Context, wait time.Duration, to chan<- *devregion.Node, n *devregion.Node) {
+	timer := time.NewTimer(wait)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-ctx.Done():
+		return
+	}
+	select {
+	case to <- n:
+	case <-ctx.Done():
+	}
+}
+
+// runWith runs a program with further environment variables, on this process's
+// input and output, and answers its exit code as an error. When ctx ends, the
+// program gets SIGTERM, and SIGKILL a second later.
+func runWith(ctx context.Context, command, environ []string) error {
+	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+	cmd.Env = append(os.Environ(), environ...)
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	cmd.WaitDelay = time.Second
+	err := cmd.Run()
+	var exit *exec.ExitError
+	switch {
+	case err == nil:
+		return nil
+	case errors.As(err, &exit):
+		return cli.Fail(exitCode(exit), nil)
+	case errors.Is(err, exec.ErrNotFound), errors.Is(err, os.ErrNotExist):
+		return cli.Fail(127, fmt.Errorf("%s: there is no such program", command[0]))
+	}
+	return err
+}

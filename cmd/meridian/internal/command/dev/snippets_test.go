@@ -1,0 +1,42 @@
+package dev
+
+import (
+	"bytes"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"meridian/cmd/meridian/internal/cli"
+)
+
+// The programs that "meridian dev snippets" prints are those of docs/clients.md, which the CI runs.
+func TestSnippetsAreThoseOfThePage(t *testing.T) {
+	page, err := os.ReadFile("../../../../../docs/clients.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for block, file := range map[string]string{"go-v3": "go-v3.go", "go-classic": "go-classic.go", "node": "node.js"} {
+		_, rest, _ := strings.Cut(string(page), "<!-- ci: "+block+" -->\n```")
+		_, rest, opened := strings.Cut(rest, "\n")
+		want, _, closed := strings.Cut(rest, "```\n")
+		got, err := snippetFiles.ReadFile("snippets/" + file + ".txt")
+		if err != nil || !opened || !closed {
+			t.Fatalf("%s: %v, block found: %t", file, err, opened && closed)
+		}
+		if diff := cmp.Diff(want, string(got)); diff != "" {
+			t.Errorf("snippets/%s.txt differs from block %s of docs/clients.md (-page +snippet):\n%s", file, block, diff)
+		}
+	}
+	var printed bytes.Buffer
+	region := cli.ReadyRegion{ID: "r", Endpoints: []string{"https://h:1"}, HTTPEndpoints: []string{"http://h:2"}}
+	if err := writeSnippets(&printed, &region); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"meridian dev env --region r", "    package main\n", "require('@alicloud/pop-core')", "--endpoint h:2 --insecure"} {
+		if !strings.Contains(printed.String(), want) {
+			t.Errorf("%q is missing in what is printed", want)
+		}
+	}
+}

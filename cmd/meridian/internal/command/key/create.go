@@ -1,0 +1,198 @@
+package key
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/api/actions"
+	"meridian/cmd/meridian/internal/cli"
+)
+
+// keyCreateFlags are the flags of `meridian key create`.
+type keyCreateFlags struct {
+	description, alias, spec, usage, origin, rotation, policy string
+	tags                                                      []string
+	lint                                                      cli.LintFlags
+	protect, dryRun                                           bool
+}
+
+func newKeyCreateCommand(v *cli.Verb) *cobra.Command {
+	var f keyCreateFlags
+	c := &cobra.Command{
+		Use:   "create",
+		Short: "Make a key",
+		Long: `Makes a key and, unless its material is to be imported, its first version.
+
+A key of origin external has no material until "meridian key import" brings it.
+A key that rotates gets a new version each time; older ones still decrypt.`,
+		Args: cli.NoArgs,
+		Example: `  meridian key create --description payments --alias alias/payments
+  meridian key create --spec EC_P256 --alias alias/releases --tag team=build --protect
+  meridian key create --alias alias/own --origin external`,
+	}
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
+		params, err := f.params(s)
+		if err != nil {
+			return err
+		}
+		if err := aliasFree(ctx, s, f.alias); err != nil {
+			return err
+		}
+		if f.policy != "" {
+			if err := f.lint.Check(ctx, s, cli.PolicyDocument{Text: params["Policy"]}); err != nil {
+				return err
+			}
+		}
+		if f.dryRun && !s.Explain {
+			return wouldDo(s, "create", "a key of spec "+params["KeySpec"], f.alias)
+		}
+		k, err := f.create(ctx, s, params)
+		if err != nil {
+			return err
+		}
+		return showKey(s, k)
+	})
+	f.addTo(c)
+	return c
+}
+
+func (f *keyCreateFlags) addTo(c *cobra.Command) {
+	fl := c.Flags()
+	fl.StringVar(&f.description, "description", "", "`TEXT` that says what the key is for")
+	fl.StringVar(&f.alias, "alias", "", "also give it this alias (`alias/NAME`)")
+	fl.StringVar(&f.spec, "spec", "Aliyun_AES_256", "`SPEC` of the key: "+actions.OrList(keySpecNames()))
+	fl.StringVar(&f.usage, "usage", "", "`USAGE`: encrypt or sign (default: encrypt where the spec can, else sign)")
+	fl.StringVar(&f.origin, "origin", "kms", "`ORIGIN` of its material: kms makes it, external has it imported")
+	fl.StringVar(&f.rotation, "rotate-every", "", "rotate it after this `TIME`, 7d to 730d")
+	fl.StringArrayVar(&f.tags, "tag", nil, "tag it, `NAME=VALUE`; may be repeated")
+	fl.StringVar(&f.policy, "policy", "", "give it the policy in this `FILE` (JSON; -: stdin)")
+	fl.BoolVar(&f.protect, "protect", false, "protect it from being deleted")
+	cli.CompleteFlag(c, "spec", keySpecNames())
+	cli.CompleteFlag(c, "usage", typedWords(usageWords))
+	cli.CompleteFlag(c, "origin", typedWords(originWords))
+	cli.CompleteFlag(c, "rotate-every", rotationTimes)
+	cli.AddDryRun(c, &f.dryRun)
+	f.lint.AddTo(c)
+}
+
+// params are those of CreateKey.
+func (f *keyCreateFlags) params(s *cli.Session) (map[string]string, error) {
+	var err error
+	if f.alias != "" {
+		if !cli.IsAliasRef(f.alias) {
+			return nil, cli.UsageError("--alias %q: want alias/NAME", f.alias)
+		}
+		if f.alias, err = aliasName(f.alias); err != nil {
+			return nil, err
+		}
+	}
+	params := map[string]string{"Description": f.description}
+	if params["KeySpec"], err = chooseName("--spec", f.spec, keySpecNames()); err != nil {
+		return nil, err
+	}
+	usage, err := choose("--usage", f.usage, usageWords)
+	if err != nil {
+		return nil, err
+	}
+	origin, err := choose("--origin", f.origin, originWords)
+	if err != nil {
+		return nil, err
+	}
+	if usage != "" {
+		params["KeyUsage"] = usage
+	}
+	if origin == cli.OriginExternal {
+		params["Origin"] = origin
+	}
+	if f.rotation != "" {
+		params["EnableAutomaticRotation"], params["RotationInterval"] = "true", f.rotation
+	}
+	if err := f.checkFit(params); err != nil {
+		return nil, err
+	}
+	if len(f.tags) > 0 {
+		tags, err := parseTags(f.tags)
+		if err != nil {
+			return nil, err
+		}
+		params["Tags"] = tagsParam(tags)
+	}
+	if f.policy != "" {
+		file := dataFlags{in: f.policy}
+		if params["Policy"], err = file.readPolicy(s); err != nil {
+			return nil, err
+		}
+	}
+	return params, nil
+}
+
+// checkFit refuses what no key can be, so that a dry run does too.
+func (f *keyCreateFlags) checkFit(params map[string]string) error {
+	spec := params["KeySpec"]
+	algorithm := cli.AlgorithmOf(spec)
+	encrypts, signs := algorithm.Symmetric() || len(algorithm.EncryptionSchemes()) > 0, len(algorithm.SignatureSchemes()) > 0
+	switch {
+	case params["KeyUsage"] == usageWords[0].api && !encrypts, params["KeyUsage"] == usageWords[1].api && !signs:
+		return cli.UsageError("--usage %s: keys of spec %s are not for that", f.usage, spec)
+	case params["Origin"] == cli.OriginExternal && !algorithm.Symmetric():
+		return cli.UsageError("--origin external: keys of spec %s cannot be imported; those of Aliyun_AES_256 and Aliyun_SM4 can", spec)
+	case f.rotation == "":
+		return nil
+	case params["Origin"] == cli.OriginExternal:
+		return cli.UsageError("--rotate-every: a key of origin external is not rotated; import another one")
+	case !algorithm.Symmetric():
+		return cli.UsageError("--rotate-every: keys of spec %s do not rotate by themselves; meridian key rotate makes a version", spec)
+	}
+	return checkRotation("--rotate-every", f.rotation)
+}
+
+// create makes the key, then its alias, then protects it.
+func (f *keyCreateFlags) create(ctx context.Context, s *cli.Session, params map[string]string) (cli.Key, error) {
+	var answer struct{ KeyMetadata cli.KeyMetadata }
+	resp, err := s.Send(ctx, "CreateKey", params, &answer)
+	if err != nil {
+		return cli.Key{}, err
+	}
+	k := answer.KeyMetadata.View(resp)
+	if s.Explain {
+		k.ID = cli.Told("KeyId", "CreateKey")
+	}
+	if f.alias != "" {
+		resp, err := s.Send(ctx, "CreateAlias", map[string]string{"AliasName": f.alias, "KeyId": k.ID}, nil)
+		if err != nil {
+			return k, undoCreate(ctx, s, k.ID, f.alias, err)
+		}
+		k.Aliases, k.Index = append(k.Aliases, f.alias), resp.Index
+	}
+	if f.protect {
+		resp, err := s.Send(ctx, "SetDeletionProtection", map[string]string{"KeyId": k.ID, "EnableDeletionProtection": "true"}, nil)
+		if err != nil {
+			return k, cli.FailAfter(err, "key %s was made; that it is protected is not confirmed (meridian key protect %s): ", k.ID, k.ID)
+		}
+		k.DeletionProtection, k.Index = "Enabled", resp.Index
+	}
+	return k, nil
+}
+
+// showKey writes all of a key, or its id alone.
+func showKey(s *cli.Session, k cli.Key) error {
+	if s.Explain {
+		return cli.ErrExplained
+	}
+	return s.Value(k, func(w io.Writer) {
+		if s.Quiet {
+			_, _ = io.WriteString(w, k.ID+"\n") // into memory
+			return
+		}
+		k.Write(w)
+	})
+}
+
+// jsonText is a list of texts, or of structs of them, as JSON in a parameter.
+func jsonText(v any) string {
+	text, _ := json.Marshal(v) // never fails on those
+	return string(text)
+}

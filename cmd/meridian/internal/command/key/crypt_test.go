@@ -1,0 +1,74 @@
+package key
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/hex"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/crypto"
+)
+
+// A ciphertext is taken as the text that databases, editors and mail make of it,
+// or as the bytes that it is; bytes never look like text.
+func TestBlobOf(t *testing.T) {
+	blob := append([]byte{1, 1, 0, 4}, bytes.Repeat([]byte("AAAA"), 40)...)
+	text := base64.StdEncoding.EncodeToString(blob)
+	for name, data := range map[string][]byte{
+		"bytes": blob, "Base64": []byte(text), "with a line end": []byte(text + "\r\n"), "wrapped": []byte(text[:64] + "\n" + text[64:] + "\n"),
+		"for URLs": []byte(base64.RawURLEncoding.EncodeToString(blob)), "hexadecimal": []byte(`\x` + hex.EncodeToString(blob)),
+	} {
+		if got, err := blobOf(data); err != nil || !bytes.Equal(got, blob) {
+			t.Errorf("%s: %x %v", name, got, err)
+		}
+	}
+	for data, want := range map[string]string{
+		"geheim!":                    "character 7 is not of its alphabet",
+		"AAAA====A":                  "character 5",
+		"AAB=":                       "its end is damaged",
+		"\n ":                        "only blanks",
+		`{"ciphertext_blob":"AAAA"}`: "looks like JSON",
+	} {
+		if _, err := blobOf([]byte(data)); cli.ExitOf(err) != cli.ExitUsage || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "geheim") {
+			t.Errorf("%q: %v, want %q", data, err, want)
+		}
+	}
+}
+
+func TestAddContext(t *testing.T) {
+	params := map[string]string{}
+	if err := cli.AddContext(params, "EncryptionContext", []string{"b=x=y", "a=", "c=<&>"}); err != nil {
+		t.Fatal(err)
+	}
+	c, err := crypto.ParseContext([]byte(params["EncryptionContext"]))
+	if err != nil || len(c.Pairs()) != 3 || c.Pairs()[1].Value != "x=y" || c.Pairs()[2].Value != "<&>" {
+		t.Errorf("%s: %v %v", params["EncryptionContext"], c.Pairs(), err)
+	}
+	for _, pairs := range [][]string{{"a"}, {"=b"}, {"a=1", "a=1"}, {"a=\xff"}} {
+		if err := cli.AddContext(map[string]string{}, "x", pairs); cli.ExitOf(err) != cli.ExitUsage {
+			t.Errorf("%q: %v", pairs, err)
+		}
+	}
+	empty := map[string]string{}
+	if err := cli.AddContext(empty, "x", nil); err != nil || len(empty) != 0 {
+		t.Errorf("%v %v", empty, err)
+	}
+}
+
+// Wrapped material is a ciphertext, and HSMs and shells write it as they write others.
+func TestFormsOfWrappedMaterial(t *testing.T) {
+	want, path := bytes.Repeat([]byte{0xfb}, wrappedBytes), filepath.Join(t.TempDir(), "wrapped")
+	text := base64.StdEncoding.EncodeToString(want)
+	for _, form := range []string{string(want), text[:64] + "\n" + text[64:], "\ufeff" + text, base64.RawURLEncoding.EncodeToString(want), hex.EncodeToString(want)} {
+		if err := os.WriteFile(path, []byte(form), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := readWrapped(path); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("%.20q: %.10x, %v", form, got, err)
+		}
+	}
+}

@@ -1,0 +1,122 @@
+package key
+
+import (
+	"context"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/pem"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/api/actions"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/crypto"
+)
+
+// exportFlags say whose public key a data key is exported to.
+type exportFlags struct{ to, algorithm string }
+
+func (f *exportFlags) addTo(c *cobra.Command) {
+	c.Flags().StringVar(&f.to, "to-public", "", "`FILE` with the public key to export to, PEM or DER, of RSA_2048 or EC_SM2")
+	encrypting.addAlgorithmFlag(c, "algorithm", &f.algorithm)
+}
+
+// exportSpecs are the kinds of public keys that a data key can be exported to.
+var exportSpecs = []string{"RSA_2048", "EC_SM2"}
+
+// addParams reads the public key.
+func (f *exportFlags) addParams(params map[string]string) error {
+	if f.to == "" {
+		return cli.UsageError("--to-public FILE is missing")
+	}
+	der, err := readSmall("--to-public", f.to)
+	if err != nil {
+		return err
+	}
+	if der, err = publicKeyOf(textOrBinary(der)); err != nil {
+		return cli.UsageError("--to-public: %s %w", f.to, err)
+	}
+	for _, spec := range exportSpecs {
+		if _, err = crypto.ParsePublicKey(cli.AlgorithmOf(spec), der); err != nil {
+			continue
+		}
+		scheme, err := chooseName("--algorithm", f.algorithm, encrypting.schemes(cli.AlgorithmOf(spec)))
+		if scheme == "" && err == nil {
+			scheme = encrypting.schemes(cli.AlgorithmOf(spec))[0]
+		}
+		params["PublicKeyBlob"], params["WrappingKeySpec"], params["WrappingAlgorithm"] = base64.StdEncoding.EncodeToString(der), spec, scheme
+		return err
+	}
+	return cli.UsageError("--to-public: %s holds no public key of %s (SubjectPublicKeyInfo, PEM or DER)", f.to, actions.OrList(exportSpecs))
+}
+
+// publicKeyOf takes a public key out of PEM or DER, of either form that an RSA key has. All else that is no PEM stays as it is.
+func publicKeyOf(text []byte) ([]byte, error) {
+	block, _ := pem.Decode(text)
+	switch {
+	case block == nil:
+		if key, err := x509.ParsePKCS1PublicKey(text); err == nil {
+			return x509.MarshalPKIXPublicKey(key)
+		}
+		return text, nil
+	case block.Type == "PUBLIC KEY":
+		return block.Bytes, nil
+	case block.Type == "RSA PUBLIC KEY": // PKCS #1, of openssl -RSAPublicKey_out, ssh-keygen -m PEM, Node.js
+		key, err := x509.ParsePKCS1PublicKey(block.Bytes)
+		if err != nil {
+			return nil, errors.New("holds a damaged RSA PUBLIC KEY")
+		}
+		return x509.MarshalPKIXPublicKey(key)
+	}
+	return nil, fmt.Errorf("holds a %s; want the public key alone, as meridian key export-public writes it", block.Type)
+}
+
+func newDatakeyExportCommand(v *cli.Verb) *cobra.Command {
+	var data dataFlags
+	var export exportFlags
+	var contexts []string
+	var raw, dryRun bool
+	c := &cobra.Command{
+		Use:   "export [CIPHERTEXT]",
+		Short: "Encrypt a data key under a public key, without showing it",
+		Long: `Opens a ciphertext and encrypts what is in it under a public key: whoever has the
+private half can read it, and nobody on the way. For another region that is the
+public half of an RSA key there. The region says to which public keys it exports.`,
+		Example: `  meridian key export-public alias/transport --regions regions.yaml --region sh-prod --out sh.pem
+  meridian datakey export --in key.enc --to-public sh.pem --out key.sh`,
+		Args:              cobra.MaximumNArgs(1),
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
+		params := map[string]string{}
+		if err := cli.AddContext(params, "EncryptionContext", contexts); err != nil {
+			return err
+		}
+		if err := export.addParams(params); err != nil {
+			return err
+		}
+		blob, err := data.readBlob(s, args)
+		if err != nil {
+			return err
+		}
+		params["CiphertextBlob"] = base64.StdEncoding.EncodeToString(blob)
+		answer, err := crypt(ctx, s, "ExportDataKey", params, dryRun)
+		switch {
+		case err != nil:
+			return err
+		case dryRun:
+			return wouldCrypt(s, "export the data key")
+		case !s.Human():
+			return data.writeResult(s, answer, nil)
+		}
+		return writeEncoded(data.out, s, answer.Exported, raw)
+	})
+	data.addTo(c)
+	addContextFlag(c, &contexts)
+	export.addTo(c)
+	c.Flags().BoolVar(&raw, "raw", false, "write it as bytes, not as Base64")
+	cli.AddDryRun(c, &dryRun)
+	return c
+}

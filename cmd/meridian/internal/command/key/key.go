@@ -1,0 +1,126 @@
+package key
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli"
+)
+
+// NewCommand is the verb with all that is done to a key, and more below it.
+func NewCommand(more ...func(*cli.Verb) *cobra.Command) *cobra.Command {
+	v := &cli.Verb{}
+	c := &cobra.Command{
+		Use:   "key",
+		Short: "Create, list and change keys",
+		Long: `Keys are named by alias (alias/NAME), by id or by ARN; on a terminal the unique
+beginning of an id is enough.`,
+	}
+	v.AddTo(c)
+	c.AddCommand(
+		newKeyCreateCommand(v), newKeyListCommand(v), newKeyDescribeCommand(v), newKeyVersionsCommand(v), newKeyRotateCommand(v),
+		newKeySimpleCommand(v, "enable", "Make a disabled key usable again", "EnableKey", "enabled", "Enabled", "PendingDeletion", "PendingImport"),
+		newKeyUndeleteCommand(v), newKeyDeletedCommand(v),
+		newKeyDisableCommand(v), newKeyDeleteCommand(v), newKeyProtectCommand(v),
+		newKeyUpdateCommand(v), newKeyTagCommand(v), newKeyPolicyCommand(v), newKeyExportPublicCommand(v), newKeyImportCommand(v), newKeyDeleteMaterialCommand(v),
+	)
+	for _, verb := range more {
+		c.AddCommand(verb(v))
+	}
+	return c
+}
+
+func newKeyListCommand(v *cli.Verb) *cobra.Command {
+	var states []string
+	c := &cobra.Command{
+		Use:   "list",
+		Short: "List the keys",
+		Args:  cli.NoArgs,
+	}
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
+		return listKeys(ctx, s, states)
+	})
+	c.Flags().StringSliceVar(&states, "state", nil, "only keys in this `STATE`: Enabled, Disabled, PendingDeletion, PendingImport")
+	return c
+}
+
+// listKeys shows all keys with state and aliases.
+func listKeys(ctx context.Context, s *cli.Session, states []string) error {
+	for _, state := range states {
+		if !slices.Contains([]string{"Enabled", "Disabled", "PendingDeletion", "PendingImport"}, state) {
+			return cli.UsageError("--state %q: want Enabled, Disabled, PendingDeletion or PendingImport", state)
+		}
+	}
+	keys, err := allKeys(ctx, s)
+	if err != nil {
+		return err
+	}
+	names := map[string][]string{}
+	err = s.EachAlias(ctx, func(a cli.Alias) bool {
+		names[a.KeyID] = append(names[a.KeyID], a.Name)
+		return true
+	})
+	if cli.Forbidden(err) {
+		s.Warn("Aliases are not shown: you lack kms:ListAliases.")
+	} else if err != nil {
+		return err
+	}
+	if s.Explain {
+		return cli.ErrExplained
+	}
+	for i, k := range keys {
+		keys[i].Aliases = append(k.Aliases, names[k.ID]...)
+	}
+	if slices.ContainsFunc(keys, func(k cli.Key) bool { return k.ID != "" && k.State == "" }) {
+		s.Warn("The state of some keys is not known: you lack kms:DescribeKey on them.")
+	}
+	keys = slices.DeleteFunc(keys, func(k cli.Key) bool {
+		return k.ID == "" || len(states) > 0 && !slices.Contains(states, k.State)
+	})
+	return cli.Rows(s.Printer, keyList{keys, len(keys)}, keys, []string{"KEY", "STATE", "SPEC", "CREATED", "ALIASES", "DESCRIPTION"}, func(k cli.Key) []string {
+		return []string{k.ID, cmp.Or(k.State, "?"), cmp.Or(k.Spec, "?"), cmp.Or(cli.Day(k.Created), "?"), joinShort(k.Aliases, 3), cli.Printable(cut(k.Description, 40))}
+	})
+}
+
+func newKeyDescribeCommand(v *cli.Verb) *cobra.Command {
+	c := &cobra.Command{Use: "describe KEY", Short: "Show a key, and when it was last used"}
+	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
+		_, k, err := s.Find(ctx, key)
+		if err != nil {
+			return err
+		}
+		if k.Aliases, err = s.AliasesOf(ctx, k.ID); err != nil {
+			return err
+		}
+		if !s.Quiet || !s.Human() {
+			if k.Use, err = s.UseOf(ctx, k, false); err != nil {
+				return err
+			}
+		}
+		return showKey(s, k)
+	})
+	return c
+}
+
+// cut shortens text to n characters.
+func cut(s string, n int) string {
+	runes := []rune(s)
+	if len(runes) <= n {
+		return s
+	}
+	return string(runes[:n-1]) + "…"
+}
+
+// joinShort joins the first n names and counts the rest.
+func joinShort(names []string, n int) string {
+	text := strings.Join(names[:min(n, len(names))], ", ")
+	if len(names) > n {
+		text += " +" + strconv.Itoa(len(names)-n)
+	}
+	return text
+}

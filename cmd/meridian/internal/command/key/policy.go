@@ -1,0 +1,158 @@
+package key
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli"
+)
+
+// maxPolicyBytes is the longest policy of a key (API page SetKeyPolicy).
+const maxPolicyBytes = 32768
+
+// policyView is the result of `meridian key policy get`.
+type policyView struct {
+	KeyID  string `json:"key_id"`
+	Policy string `json:"policy"` // JSON, as it was put
+	cli.Answered
+}
+
+func newKeyPolicyCommand(v *cli.Verb) *cobra.Command {
+	c := &cobra.Command{Use: "policy", Short: "Show and replace the policy of a key"}
+	c.AddCommand(newKeyPolicyGetCommand(v), newKeyPolicyPutCommand(v))
+	return c
+}
+
+func newKeyPolicyGetCommand(v *cli.Verb) *cobra.Command {
+	var file dataFlags
+	var lint cli.LintFlags
+	c := &cobra.Command{
+		Use:     "get KEY",
+		Short:   "Show the policy of a key",
+		Example: `  meridian key policy get alias/payments > policy.json`,
+	}
+	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
+		id, err := s.KeyID(ctx, key)
+		if err != nil {
+			return err
+		}
+		document, answered, err := s.KeyPolicy(ctx, id)
+		if err != nil {
+			return err
+		}
+		err = file.writeResult(s, policyView{id, document.Text, answered}, func(w io.Writer) {
+			var pretty bytes.Buffer
+			if err := json.Indent(&pretty, []byte(document.Text), "", "  "); err != nil {
+				pretty.WriteString(document.Text) // another service's
+			}
+			for line := range strings.Lines(pretty.String()) {
+				if line = strings.TrimSuffix(line, "\n"); cli.IsTerminal(s.Out) {
+					line = cli.Printable(line)
+				}
+				fmt.Fprintln(w, line)
+			}
+		})
+		if err != nil {
+			return err
+		}
+		return lint.Check(ctx, s, document)
+	})
+	lint.AddTo(c)
+	file.addOutTo(c)
+	return c
+}
+
+func newKeyPolicyPutCommand(v *cli.Verb) *cobra.Command {
+	var file dataFlags
+	var f cli.ConfirmFlags
+	var lint cli.LintFlags
+	c := &cobra.Command{
+		Use:   "put KEY",
+		Short: "Replace the policy of a key",
+		Long: `Replaces the policy of a key by one from a file or stdin: JSON, up to 32768 bytes.
+The region judges what is in it. A user gets what it grants only if that user exists
+now: one that is made later gains nothing until the policy is put again.
+
+On a terminal it first shows who uses the key and who gains and loses what, and asks.`,
+		Example: `  meridian key policy put alias/payments --in policy.json`,
+	}
+	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
+		policy, err := file.readPolicy(s)
+		if err != nil {
+			return err
+		}
+		return putKeyPolicy(ctx, s, &f, &lint, key, policy)
+	})
+	file.addInTo(c)
+	f.AddTo(c)
+	lint.AddTo(c)
+	return c
+}
+
+func putKeyPolicy(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, lint *cli.LintFlags, ref, policy string) error {
+	if err := f.CheckLeniently(s); err != nil {
+		return err
+	}
+	ref, err := s.KeyRef(ctx, ref)
+	if err != nil {
+		return err
+	}
+	k, seen := cli.Key{ID: ref}, change{}
+	if cli.IsAliasRef(ref) || f.Looks(s) {
+		described, err := s.Describe(ctx, ref)
+		if err == nil {
+			k = described
+		} else if cli.IsAliasRef(ref) || f.DryRun || !cli.Forbidden(err) { // who may set the policy need not be allowed to see the key
+			return err
+		}
+	}
+	if err := lint.Check(ctx, s, cli.PolicyDocument{KeyID: k.ID, Text: policy}); err != nil {
+		return err
+	}
+	if f.Looks(s) {
+		if seen, err = confirmKeyPolicy(ctx, s, f, k, ref, policy); err != nil {
+			return err
+		}
+	}
+	if f.DryRun && !s.Explain {
+		return seen.would(s, "replace", "the policy of key "+k.ID)
+	}
+	return carryOut(ctx, s, "SetKeyPolicy", f.Params(map[string]string{"KeyId": k.ID, "Policy": policy}),
+		change{Done: "policy replaced", Key: k.ID, Reason: f.Reason}, fmt.Sprintf("key %s has the policy", k.ID))
+}
+
+func confirmKeyPolicy(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, k cli.Key, ref, policy string) (seen change, err error) {
+	if err := cli.RefuseStates(k, "put policy", "PendingDeletion"); err != nil {
+		return seen, err
+	}
+	if err := f.LookAt(ctx, s, &k); err != nil {
+		return seen, err
+	}
+	seen.Use = k.Use
+	if seen.Rights, err = f.RightsAfter(ctx, s, map[string]string{"Change": "KeyPolicy", "KeyId": k.ID, "Policy": policy}); err != nil {
+		return seen, err
+	}
+	return seen, f.Ask(s, ref, "replace its policy", func(w io.Writer) {
+		k.Preview(w, ref)
+		fmt.Fprintln(w)
+		seen.Rights.Preview(w)
+	})
+}
+
+// readPolicy reads the text of a policy.
+func (f *dataFlags) readPolicy(s *cli.Session) (string, error) {
+	text, err := readTextIn(s, f.in, "the policy", maxPolicyBytes)
+	switch {
+	case err != nil:
+		return "", err
+	case !json.Valid(text):
+		return "", cli.UsageError("the policy is no JSON: %w", json.Unmarshal(text, new(any)))
+	}
+	return string(bytes.TrimSpace(text)), nil
+}

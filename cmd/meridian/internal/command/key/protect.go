@@ -1,0 +1,54 @@
+package key
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli"
+)
+
+func newKeyProtectCommand(v *cli.Verb) *cobra.Command {
+	var description string
+	var off, dryRun bool
+	c := &cobra.Command{
+		Use:   "protect KEY",
+		Short: "Protect a key from being deleted",
+		Long: `A protected key cannot be deleted, by anybody, until the protection is off. It can
+still be disabled, and "meridian key delete-material" still destroys imported
+material.`,
+		Example: `  meridian key protect alias/payments --description "holds the card numbers"
+  meridian key protect alias/payments --off`,
+	}
+	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
+		if off && description != "" {
+			return cli.UsageError("--description says why a key is protected; leave it out with --off")
+		}
+		id, err := s.KeyID(ctx, key)
+		if err != nil {
+			return err
+		}
+		done := "protected"
+		if off {
+			done = "no longer protected"
+		}
+		if dryRun && !s.Explain {
+			k, err := possible(ctx, s, id, "protect", "PendingDeletion")
+			if err != nil {
+				return err
+			}
+			return wouldBe(s, done, k.ID)
+		}
+		params := map[string]string{"KeyId": id, "EnableDeletionProtection": strconv.FormatBool(!off)}
+		if description != "" {
+			params["DeletionProtectionDescription"] = description
+		}
+		return carryOut(ctx, s, "SetDeletionProtection", params, change{Done: done, Key: id}, fmt.Sprintf("key %s is %s", id, done))
+	})
+	c.Flags().BoolVar(&off, "off", false, "take the protection away")
+	c.Flags().StringVar(&description, "description", "", "`TEXT` that says why it is protected")
+	cli.AddDryRun(c, &dryRun)
+	return c
+}

@@ -1,0 +1,41 @@
+package key
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli"
+)
+
+func newKeyUpdateCommand(v *cli.Verb) *cobra.Command {
+	var description string
+	var dryRun bool
+	c := &cobra.Command{
+		Use:   "update KEY --description TEXT",
+		Short: "Change the description of a key",
+		Example: `  meridian key update alias/payments --description "card numbers, team blue"
+  meridian key update alias/payments --description ""`,
+	}
+	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
+		if !c.Flags().Changed("description") {
+			return cli.UsageError(`--description TEXT is missing; "" takes the description away`)
+		}
+		id, err := s.KeyID(ctx, key)
+		if err != nil {
+			return err
+		}
+		if dryRun && !s.Explain {
+			k, err := possible(ctx, s, id, "update", "PendingDeletion")
+			if err != nil {
+				return err
+			}
+			return wouldBe(s, "updated", k.ID)
+		}
+		return carryOut(ctx, s, "UpdateKeyDescription", map[string]string{"KeyId": id, "Description": description}, change{Done: "updated", Key: id}, fmt.Sprintf("key %s is updated", id))
+	})
+	c.Flags().StringVar(&description, "description", "", "`TEXT` that says what the key is for; empty: none")
+	cli.AddDryRun(c, &dryRun)
+	return c
+}

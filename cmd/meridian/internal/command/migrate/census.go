@@ -1,0 +1,112 @@
+package migrate
+
+import (
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/rowfile"
+	"meridian/cmd/meridian/internal/cli"
+)
+
+// NewCensusCommand is `meridian key census`.
+func NewCensusCommand(v *cli.Verb) *cobra.Command {
+	f := &rowFlags{columns: rowfile.DefaultColumns}
+	table, folder := &tableFlags{}, &folderFlags{}
+	c := &cobra.Command{
+		Use:   "census FILE...",
+		Short: "Count the ciphertexts of files, a folder or a table by key and version",
+		Long: `Reads the headers of the ciphertexts in files of rows (JSON lines, CSV or TSV, packed with
+gzip or zstd or not; - is standard input), in a folder of files that hold one ciphertext
+each, or in a table and counts them by region, key and version. It asks no region and opens
+nothing: how many data keys still hang on a version shows before it is given up.`,
+		Example: `  meridian key census keys.jsonl archive.csv --output json
+  meridian key census --dir keys --glob '*.dek'
+  meridian key census --db env://DB --table data_keys --key id --column wrapped_key`,
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if err := v.Output.Check(c); err != nil {
+			return err
+		}
+		if err := errors.Join(f.check(), table.check(c)); err != nil {
+			return err
+		}
+		var census migrate.Census
+		if err := countPlaces(c, &census, f, folder, table, args); err != nil {
+			return err
+		}
+		p := v.Output.Printer(c)
+		err := p.Value(census, func(w io.Writer) {
+			var cells [][]string
+			for _, n := range census.Counts {
+				cells = append(cells, []string{n.Key, n.Version, n.Region, cli.Grouped(uint64(n.Blobs))})
+			}
+			p.Table(w, []string{"KEY", "VERSION", "REGION", "CIPHERTEXTS"}, cells)
+			if census.NotBlobs > 0 {
+				fmt.Fprintf(w, "%s of %s rows hold no ciphertext of Meridian\n", cli.Grouped(uint64(census.NotBlobs)), cli.Grouped(uint64(census.Rows)))
+			}
+		})
+		if err == nil && census.Unreadable > 0 {
+			err = cli.Fail(cli.ExitFailedRows, fmt.Errorf("%d of %d rows cannot be read, so nobody knows what they are sealed under; %s", census.Unreadable, census.Rows, census.Fault))
+		}
+		return err
+	}
+	f.addTo(c)
+	folder.addDirTo(c)
+	table.addTo(c)
+	return c
+}
+
+// countPlaces counts in the one kind of places that the command line names.
+func countPlaces(c *cobra.Command, census *migrate.Census, files *rowFlags, folder *folderFlags, table *tableFlags, args []string) error {
+	switch {
+	case table.given() && len(args) > 0:
+		return cli.UsageError("%s: the ciphertexts are in files or in the table of --db, not in both", args[0])
+	case table.given() && folder.given():
+		return cli.UsageError("the ciphertexts are in the folder of --dir or in the table of --db, not in both")
+	case table.given():
+		return table.count(c, census)
+	case folder.given() && len(args) > 0:
+		return cli.UsageError("%s: the ciphertexts are in files of rows or in the folder of --dir, not in both", args[0])
+	case folder.given():
+		if err := folder.check(c); err != nil {
+			return err
+		}
+		return folder.count(c, census)
+	}
+	if err := withoutDir(c); err != nil {
+		return err
+	}
+	if len(args) == 0 {
+		return cli.UsageError("name files, a folder with --dir, or a table with --db")
+	}
+	for _, path := range args {
+		switch err := files.count(c, census, path); {
+		case rowfile.IsRefusal(err): // as for some rows that cannot be read, so for all
+			return cli.Fail(cli.ExitFailedRows, err)
+		case err != nil:
+			return err
+		}
+	}
+	return nil
+}
+
+// count adds the rows of a file.
+func (f *rowFlags) count(c *cobra.Command, census *migrate.Census, path string) error {
+	file, err := openInput(c.Context(), c, path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	rows, err := f.rows(path, file)
+	if err == nil {
+		err = census.Add(rows)
+	}
+	if err != nil {
+		return cli.FailAfter(err, "%s: ", path)
+	}
+	return nil
+}

@@ -1,0 +1,93 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/migrate"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/crypto"
+)
+
+// NewCommand is `meridian migrate`.
+func NewCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "migrate",
+		Short: "Move wrapped data keys from one region to another, in bulk",
+		Long: `Moves data keys in bulk: each ciphertext of a file is opened in the region that it
+is from and sealed again in the other one. Whoever moves them never sees a data key,
+unless --allow-plaintext or verify --open let them: the source encrypts it under a
+transport key of the destination.
+
+A run keeps a journal beside its output. One that was killed, at any moment, goes on
+when the same command is started again: no row is lost, and none is there twice.`,
+	}
+	c.AddCommand(newMigratePlanCommand(), newMigrateRunCommand(), newMigrateStatusCommand(), newMigrateVerifyCommand(), newMigrateRollbackCommand(), newMigrateReportCommand())
+	return c
+}
+
+// migrateFlags name both sides.
+type migrateFlags struct {
+	regionsFile string
+	from, to    string
+	signature   string
+	timeout     time.Duration
+
+	keySources map[string]string // region -> where its access key came from, for errors
+	secrets    []crypto.Secret   // of both access keys, which nobody else is to get
+	patience   time.Duration     // with a region that does not answer at the start; 0: as usual
+}
+
+func (f *migrateFlags) addTo(c *cobra.Command) {
+	fl := c.Flags()
+	fl.StringVar(&f.regionsFile, "regions", "", "`FILE` that describes both regions (YAML or JSON), such as a ready file (default: this host's region and those that it trusts, or the dev instance)")
+	fl.StringVar(&f.from, "from", "", "`ID` of the region that the ciphertexts are from")
+	fl.StringVar(&f.to, "to", "", "`ID` of the region that they go to")
+	fl.StringVar(&f.signature, "signature", "v3", "`SCHEME` by which requests are signed: v3, v1 or v1-sha256")
+	fl.DurationVar(&f.timeout, "timeout", client.DefaultTimeout, "limit of one attempt at one node")
+}
+
+// open makes the two sides.
+func (f *migrateFlags) open(ctx context.Context, c *cobra.Command) (from, to *migrate.Region, err error) {
+	switch {
+	case f.from == "" || f.to == "":
+		return nil, nil, cli.UsageError("name both regions: --from ID --to ID")
+	case f.from == f.to:
+		return nil, nil, cli.UsageError("--from and --to are one region")
+	}
+	flags := cli.ClientFlags{RegionsFile: f.regionsFile, Signature: f.signature, Timeout: f.timeout}
+	targets, err := flags.Targets(ctx, c.InOrStdin(), f.from, f.to)
+	if errors.Is(err, cli.ErrNoEndpoint) {
+		return nil, nil, cli.UsageError("run this on a host of a region that trusts the other (meridian region trust), or give --regions FILE that describes both, or start a dev instance that runs them")
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	if from, err = f.side(f.from, targets[0]); err != nil {
+		return nil, nil, err
+	}
+	if to, err = f.side(f.to, targets[1]); err != nil {
+		from.Close()
+	}
+	return from, to, err
+}
+
+// side makes one of them.
+func (f *migrateFlags) side(id string, t *cli.Target) (*migrate.Region, error) {
+	if f.keySources == nil {
+		f.keySources = map[string]string{}
+	}
+	f.keySources[id], f.secrets = t.KeySource, append(f.secrets, t.Secret)
+	r, err := migrate.NewRegion(id, t.Config)
+	if err != nil {
+		return nil, cli.UsageError("%w", err)
+	}
+	if f.patience > 0 {
+		r.StartPatience = f.patience
+	}
+	return r, nil
+}

@@ -1,0 +1,182 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/rowfile"
+	"meridian/cmd/meridian/internal/cli"
+)
+
+// planView is what a run would do.
+type planView struct {
+	Input string `json:"input"`
+	Way   string `json:"way"`
+	migrate.Plan
+}
+
+// planFlags are the flags of `meridian migrate plan`.
+type planFlags struct {
+	ways wayFlags
+	placeFlags
+	output  cli.OutputFlags
+	listBad bool
+}
+
+func newMigratePlanCommand() *cobra.Command {
+	f := &planFlags{placeFlags: newPlaceFlags()}
+	c := &cobra.Command{
+		Use:   "plan INPUT --from ID --to ID [--transport-key KEY]",
+		Short: "Tell what a run would do, and try the rights that it needs",
+		Long: `Reads every row of INPUT and says from which keys and versions the data keys are and
+under which keys they would go, which rows would fail, and whether both regions would
+do their part, by dry runs. Nothing is opened and nothing is written.
+
+Of a table (--db) it also tries whether it may be written, and changes nothing in it.
+
+It ends with exit code 7 when rows would fail.`,
+		Args: f.args,
+		RunE: f.run,
+	}
+	f.ways.addTo(c)
+	f.output.AddTo(c)
+	f.placeFlags.addTo(c)
+	f.program.addTo(c)
+	f.folder.addTo(c)
+	f.addIDsTo(c)
+	c.Flags().BoolVar(&f.listBad, "list-bad", false, "name every bad row as it is found, not the first ones only; with --output jsonl one object a line, and the plan as the last; rows of a key that cannot be used are counted with the key")
+	return c
+}
+
+func (f *planFlags) run(c *cobra.Command, args []string) error {
+	if err := errors.Join(f.check(c), f.ways.check(false), f.output.Check(c)); err != nil {
+		return err
+	}
+	p := f.output.Printer(c)
+	failures, err := streamFailures(p, "list-bad", f.listBad)
+	if err != nil {
+		return err
+	}
+	ctx, stop := cli.InterruptibleTwice(c.Context(), f.program.kill)
+	defer stop()
+	way, err := f.ways.open(ctx, c, p)
+	if err != nil {
+		return err
+	}
+	defer way.Close()
+	rows, end, err := f.openRows(ctx, c, args)
+	if err != nil {
+		return err
+	}
+	defer end()
+	rows = f.unique(rows, migrate.Shard{})
+	if u, ok := rows.(*migrate.Unique); ok {
+		defer u.Close()
+	}
+	plan, err := way.Plan(ctx, migrate.Ruled{Format: rows, Rules: way.rules}, failures.each())
+	if err := failures.end(); err != nil {
+		return err
+	}
+	forgotten(p, rows)
+	if err != nil {
+		if ctx.Err() != nil {
+			return cli.Fail(cli.ExitInterrupted, errors.New("interrupted; nothing was done"))
+		}
+		return f.ways.sides.callError(err)
+	}
+	v := planView{Input: cmp.Or(f.input(args), f.table.spec.Table), Way: way.name, Plan: *plan}
+	if err := p.Value(v, func(w io.Writer) { v.table(w) }); err != nil {
+		return err
+	}
+	if plan.Failing > 0 {
+		return cli.Fail(cli.ExitFailedRows, fmt.Errorf("%d of %d rows would fail", plan.Failing, plan.Rows))
+	}
+	return nil
+}
+
+// openRows reads the rows for a plan. end is called once they were read.
+func (f *planFlags) openRows(ctx context.Context, c *cobra.Command, args []string) (rows rowfile.Format, end func() error, err error) {
+	if f.table.given() {
+		return f.table.read(ctx)
+	}
+	if f.program.given() {
+		e, err := f.program.medium(c, f.output.Printer(c), f.columns, f.ways.sides.secrets)
+		if err != nil {
+			return nil, nil, err
+		}
+		rows, err := e.Rows(ctx)
+		return rows, e.Close, err
+	}
+	if f.folder.given() {
+		return f.openFolder(ctx)
+	}
+	input, err := openInput(ctx, c, args[0])
+	if err != nil {
+		return nil, nil, err
+	}
+	if rows, err = f.rows(args[0], input); err != nil {
+		_ = input.Close() // it was only read
+		return nil, nil, unreadable(ctx, "input", err)
+	}
+	return rows, input.Close, nil
+}
+
+// openFolder reads the files of a folder for a plan.
+func (f *planFlags) openFolder(ctx context.Context) (rows rowfile.Format, end func() error, err error) {
+	cfg, err := f.folder.config("", "")
+	if err != nil {
+		return nil, nil, err
+	}
+	folder, err := openFolder(cfg)
+	if err != nil {
+		return nil, nil, cli.UsageError("--dir: %w", err)
+	}
+	return folder.Rows(ctx), folder.Close, nil
+}
+
+func (v planView) table(w io.Writer) {
+	skipped := ""
+	if v.Skipped > 0 {
+		skipped = fmt.Sprintf("skipped %s, ", cli.Grouped(uint64(v.Skipped)))
+	}
+	notTried := ""
+	if v.Others > 0 {
+		notTried = fmt.Sprintf(", not tried %s", cli.Grouped(uint64(v.Others)))
+	}
+	fmt.Fprintf(w, "rows %s: to move %s, kept %s, %swould fail %s%s; the %s way\n", cli.Grouped(uint64(v.Rows)),
+		cli.Grouped(uint64(v.Rows-v.Kept-v.Skipped-v.Failing-v.Others)), cli.Grouped(uint64(v.Kept)), skipped, cli.Grouped(uint64(v.Failing)), notTried, v.Way)
+	p := &cli.Printer{Out: w}
+	var cells [][]string
+	for _, g := range v.Groups {
+		cells = append(cells, []string{cmp.Or(someOf(g.Names), g.Source), g.Version, cli.Grouped(uint64(g.Rows)), g.State, g.To, cmp.Or(cli.Printable(g.Problem), "ok")})
+	}
+	if v.Others > 0 {
+		reason := fmt.Sprintf("not tried: %s groups are told apart, and these rows are of others", cli.Grouped(uint64(len(v.Groups))))
+		cells = append(cells, []string{"others", "", cli.Grouped(uint64(v.Others)), "", "", reason})
+	}
+	if len(cells) > 0 {
+		p.Table(w, []string{"SOURCE KEY", "VERSION", "ROWS", "STATE", "DESTINATION", "CHECK"}, cells)
+	}
+	writeFailures(w, v.Failures, v.Cut, "--list-bad names them")
+	if v.Estimate.Calls > 0 {
+		fmt.Fprintf(w, "about %s calls and %s\n", cli.Grouped(uint64(v.Estimate.Calls)), max(v.Estimate.Took.Round(time.Second), time.Second))
+	}
+	fmt.Fprintln(w, "Nothing was written.")
+}
+
+// someOf names the first aliases of a key, and says how many more it has.
+func someOf(names []string) string {
+	const most = 5
+	if len(names) <= most {
+		return strings.Join(names, " ")
+	}
+	return fmt.Sprintf("%s and %s more", strings.Join(names[:most], " "), cli.Grouped(uint64(len(names)-most)))
+}

@@ -1,0 +1,102 @@
+package migrate
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"os"
+
+	"github.com/google/renameio/v2"
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/migrate"
+	"meridian/cmd/meridian/internal/cli"
+)
+
+func newMigrateReportCommand() *cobra.Command {
+	var output cli.OutputFlags
+	var out string
+	var record recordFlags
+	failures := 100
+	c := &cobra.Command{
+		Use:   "report JOURNAL",
+		Short: "Tell what a run did, for the record",
+		Long: `Writes a page (Markdown), or JSON and YAML by --output, of what the journal of a run tells:
+counts by the key and version that data keys were sealed under and by the one that they
+are under now, failures with their reasons, each start of the run, the first and the last
+request id of each region, whether data keys were ever in clear outside of the regions,
+and the digests of input and output. It is not signed.
+
+--record puts the SHA-256 of the report, byte for byte as it is written, into the audit trail of
+the region that the data keys went to; "meridian audit verify REPORT" finds it there. That needs
+kms:RecordReport. Without it no region is asked.`,
+		Example: `  meridian migrate report keys2.jsonl.journal --out report.md --record
+  meridian migrate report keys2.jsonl.journal --output json`,
+		Args: cobra.ExactArgs(1),
+	}
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if err := output.Check(c); err != nil {
+			return err
+		}
+		if failures < 0 || failures > migrate.MaxListed {
+			return cli.UsageError("--failures is 0 to %d; meridian migrate status %s --list-failed names all", migrate.MaxListed, cli.ShellQuote(args[0]))
+		}
+		if err := record.check(); err != nil {
+			return err
+		}
+		if err := writable([]namedFile{{"--out", out}}); err != nil {
+			return err
+		}
+		ctx, stop := cli.Interruptible(c.Context())
+		defer stop()
+		header, history, pulse, err := observeJournal(args[0], nil)
+		if err != nil {
+			return err
+		}
+		if err := differ([]namedFile{{"JOURNAL", args[0]}, {"its undo file", migrate.UndoPath(args[0])}, {"the input", header.Input}, {"the output", header.Output}, {"--out", out}}); err != nil {
+			return err
+		}
+		report, err := migrate.NewReport(ctx, args[0], header, history, failures)
+		switch {
+		case err != nil && ctx.Err() != nil:
+			return cli.Fail(cli.ExitInterrupted, errors.New("interrupted"))
+		case err != nil:
+			return err
+		}
+		report.Tool, report.Pulse = cli.Version(), pulse
+		p := output.Printer(c)
+		text, err := reportText(*p, report)
+		if err == nil {
+			err = writeReport(p.Out, out, text)
+		}
+		if err != nil || !record.wanted {
+			return err
+		}
+		return record.record(ctx, c, p, header, text)
+	}
+	output.AddTo(c)
+	record.addTo(c)
+	c.Flags().StringVar(&out, "out", "", "`FILE` to write the report to (default: standard output)")
+	c.Flags().IntVar(&failures, "failures", failures, "`NUMBER` of failed rows that are named; all are counted, and meridian migrate status --list-failed names all")
+	return c
+}
+
+// reportText is a report in the format of a printer.
+func reportText(p cli.Printer, report migrate.Report) ([]byte, error) {
+	var text bytes.Buffer
+	p.Out = &text
+	err := p.Value(report, func(w io.Writer) { _ = report.Markdown(w) }) // into memory
+	return text.Bytes(), err
+}
+
+// writeReport writes a report to a file, whole or not at all, or to standard output.
+func writeReport(stdout io.Writer, path string, text []byte) error {
+	if path == "" || path == stdStream {
+		_, err := stdout.Write(text)
+		return err
+	}
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // a pipe or a device is written to, not replaced
+		return os.WriteFile(path, text, 0o600)
+	}
+	return renameio.WriteFile(path, text, 0o600)
+}

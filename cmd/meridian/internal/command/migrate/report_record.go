@@ -1,0 +1,68 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/api/client"
+	"meridian/cluster/migrate"
+	"meridian/cmd/meridian/internal/cli"
+)
+
+// recordFlags say into whose audit trail the digest of a report goes.
+type recordFlags struct {
+	wanted              bool
+	region, regionsFile string
+}
+
+func (f *recordFlags) addTo(c *cobra.Command) {
+	fl := c.Flags()
+	fl.BoolVar(&f.wanted, "record", false, "put the report's SHA-256 into the audit trail of a region")
+	fl.StringVar(&f.region, "region", "", "`ID` of that region (default: the destination of the run)")
+	fl.StringVar(&f.regionsFile, "regions", "", "`FILE` that describes it (default: this host's region and those that it trusts, or the dev instance)")
+}
+
+func (f *recordFlags) check() error {
+	if !f.wanted && cmp.Or(f.region, f.regionsFile) != "" {
+		return cli.UsageError("--region and --regions say where --record goes: give that too")
+	}
+	return nil
+}
+
+// record comes when the report is written: no trail is to vouch for one that nobody has.
+func (f *recordFlags) record(ctx context.Context, c *cobra.Command, p *cli.Printer, header migrate.Header, report []byte) error {
+	sum := sha256.Sum256(report)
+	region, digest := cmp.Or(f.region, header.To), hex.EncodeToString(sum[:])
+	resp, err := f.send(ctx, c, region, digest)
+	if refused, ok := errors.AsType[*client.Error](err); ok && (strings.HasPrefix(refused.Code, "InvalidAction") || refused.Code == "InvalidVersion") {
+		err = fmt.Errorf("it is another service, or an older build, without an audit trail; --region %s names another", cli.ShellQuote(header.From))
+	}
+	if err != nil {
+		return cli.FailAfter(err, "the report is written, but not recorded in %s: ", region)
+	}
+	p.Warn("Recorded in the audit trail of %s: SHA-256 %s, request %s.", region, digest, resp.RequestID)
+	return nil
+}
+
+func (f *recordFlags) send(ctx context.Context, c *cobra.Command, region, digest string) (resp client.Response, err error) {
+	flags := cli.ClientFlags{RegionsFile: f.regionsFile, Timeout: client.DefaultTimeout}
+	targets, err := flags.Targets(ctx, c.InOrStdin(), region)
+	if errors.Is(err, cli.ErrNoEndpoint) {
+		return resp, cli.UsageError("run this on a host of that region or of one that trusts it, or give --regions FILE that describes it")
+	} else if err != nil {
+		return resp, err
+	}
+	s, err := new(cli.Session).With(targets[0])
+	if err != nil {
+		return resp, err
+	}
+	defer s.Client.Close()
+	return s.CallOwn(ctx, "RecordReport", map[string]string{"Digest": digest}, nil)
+}

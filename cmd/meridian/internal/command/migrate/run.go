@@ -1,0 +1,380 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/rowdir"
+	"meridian/cluster/migrate/rowfile"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/config"
+)
+
+// runFlags are the flags of `meridian migrate run`.
+type runFlags struct {
+	ways wayFlags
+	placeFlags
+	resultFlags
+	output   cli.OutputFlags
+	times    window
+	metrics  metricsFlag
+	parallel int
+	most     string
+	restart  bool
+
+	read rowfile.Format // what the run reads
+}
+
+func newMigrateRunCommand() *cobra.Command {
+	f := &runFlags{placeFlags: newPlaceFlags()}
+	c := &cobra.Command{
+		Use:   "run INPUT --out FILE --from ID --to ID",
+		Short: "Move the data keys of a file",
+		Long: `Moves the data keys of INPUT, one JSON object a line with the ciphertext in Base64:
+
+  {"id":"42","ciphertext":"...","context":{"app":"pay"},"to":"alias/pay"}
+
+or CSV or TSV below a header with these names. context and to may be missing, and
+everything else is carried through. The output has
+the same rows in the same order with the new ciphertext, and from and status; a row
+that was not moved is there as it was. to names the key of the destination; without
+it --map says which, as a rule the one with the same alias.
+
+A file that ends in .gz or .zst is packed with gzip or zstd, and the ending before that
+tells the format (keys.csv.zst). INPUT - is standard input, packed or not; a run that was
+ended goes on when it is given the same bytes again. --out - is standard output: such a
+run has no journal and begins anew; rows that fail are named on standard error.
+
+Between two regions of Meridian data keys travel in batches, sealed to the transport key
+of the destination (meridian region transport-key), and every new ciphertext is opened
+and compared before it counts. Where one side is another service, --transport-key names
+an RSA_2048 key of the destination for ENCRYPT/DECRYPT; a data key has 190 bytes at most
+then. The source has to allow exports: to a region by "meridian region trust", to an RSA
+key by its configuration (export.allow, peers).
+
+With --dir DIR --glob PATTERN the rows are files that hold one ciphertext each, in Base64
+or as it is. They are replaced where they are, each at once and with its mode, owner and
+time, and the old ones are kept beside the journal; or they go to the folder of --out. The
+encryption context of FILE is in FILE.context, a JSON object, or as --context says.
+
+--db names a table of PostgreSQL, MySQL or MariaDB in the place of INPUT and --out: its
+rows get their new ciphertexts where they are, and only where the old one still is, so
+that another writer wins. The old ciphertexts go to JOURNAL.undo first; meridian migrate
+rollback puts them back. Rows that are added behind the place that the run has reached
+are found by a second run, with another --journal, which keeps what is moved already.
+
+Rows of any other place come from a program of yours (--exec, docs/migrate-tables.md).
+
+The same command, started again, goes on with a run that was ended; one that is done
+does nothing more, and --restart begins again. With --shard I/N several machines move
+one input: each reads all of it and writes its own part, by the hash of the ids. Rows of
+the output are in the order of the input unless --unordered says that they need not be. It
+ends with exit code 7 when rows have failed.`,
+		Example: `  meridian migrate run keys.jsonl --out keys2.jsonl --from cn-local-1 --to cn-local-2
+  zcat keys.csv.gz | meridian migrate run - --format csv --out keys2.csv.zst --from cn-local-1 --to cn-local-2
+  meridian migrate run --db env://DB --table data_keys --key id --column wrapped_key --journal keys.journal --from cn-local-1 --to cn-local-2
+  meridian migrate run keys.jsonl --out keys2.jsonl --from cn-hangzhou --to cn-local-2 --regions both.yaml --transport-key alias/transport`,
+		Args: f.args,
+		RunE: func(c *cobra.Command, args []string) error { return f.run(c, f.input(args)) },
+	}
+	f.ways.addTo(c)
+	f.output.AddTo(c)
+	f.placeFlags.addTo(c)
+	fl := c.Flags()
+	fl.StringVar(&f.out, "out", "", "`FILE` to write, or the folder for the files of --dir; it must not be there at the first start; - is standard output")
+	fl.StringVar(&f.compression, "compression", "", "`KIND` of the output: gzip, zstd or none (default: by the end of its name, .gz or .zst)")
+	fl.StringVar(&f.journal, "journal", "", "`FILE` that the run keeps its journal in (default: that of --out, or of --dir, with .journal)")
+	fl.IntVar(&f.parallel, "parallel", migrate.DefaultParallel, "`NUMBER` of calls that are under way at once")
+	fl.StringVar(&f.most, "max-failures", "0", "`NUMBER` of failed rows after which the run ends, or a part of the rows so far (0.1%); 0: it goes on")
+	fl.StringVar(&f.shard, "shard", "", "`I/N`: move only the I-th of N parts of the rows, and leave the others to other runs")
+	fl.BoolVar(&f.restart, "restart", false, "begin again: the journal and the output so far get other names (.1, .2 ...)")
+	fl.BoolVar(&f.unordered, "unordered", false, "write rows as they are moved, with their number in INPUT as input_row; no row waits for an earlier one")
+	f.addIDsTo(c)
+	f.program.addTo(c)
+	f.folder.addTo(c)
+	f.times.addTo(c)
+	f.metrics.addTo(c)
+	return c
+}
+
+// memoryOfMover has a run collect less often than Go would while its rows are small, and as often while what is under way is
+// large; the ids that are compared are beside it.
+func memoryOfMover() config.Memory { return config.Memory{GOGC: 200, Limit: 128 << 20} }
+
+func (f *runFlags) run(c *cobra.Command, path string) error {
+	if err := errors.Join(f.check(c), f.checkPaths(path)); err != nil {
+		return err
+	}
+	cli.TuneMemory(memoryOfMover())
+	ctx, stop := cli.InterruptibleTwice(c.Context(), f.program.kill)
+	defer stop()
+	rows, err := f.table.openIfGiven(ctx)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	p := f.output.Printer(c)
+	way, err := f.ways.open(ctx, c, p)
+	if err != nil {
+		return err
+	}
+	defer way.Close()
+	f.columns.NewContexts = len(way.rules.Contexts) > 0
+	input := &rowInput{}
+	if f.inFile() {
+		if input, err = openInput(ctx, c, path); err != nil {
+			return err
+		}
+	}
+	defer input.Close()
+	if rows != nil {
+		input.countRows(rows.Rows())
+	}
+	cfg := migrate.Config{
+		Header: f.header(path, way), Journal: f.journalPath(), Way: way, Tool: cli.Version(), Parallel: f.parallel,
+		Rules: way.rules, Regions: []*migrate.Region{way.from, way.to}, Gate: f.times.gate(p), Unordered: f.unordered, Stop: input.stop,
+	}
+	if cfg.MaxFailures, cfg.MaxFailureRate, err = parseMaxFailures(f.most); err != nil {
+		return err
+	}
+	if cfg.Shard, err = f.part(); err != nil {
+		return err
+	}
+	switch {
+	case rows != nil:
+		cfg.Header = f.tableHeader(rows.Name(), rows.KeyOrder(), way)
+		cfg.Medium = rows.Medium(way, way.rules, rows.Name(), migrate.UndoPath(f.journal))
+	case f.program.given():
+		if cfg.Medium, err = f.execMedium(c, p, cfg.Shard); err != nil {
+			return err
+		}
+	case f.folder.given():
+		if cfg.Medium, err = f.folderMedium(cfg.Shard); err != nil {
+			return err
+		}
+	default:
+		cfg.Medium = f.medium(c, path, input, cfg.Shard)
+	}
+	if err := f.setAside(p); err != nil {
+		return err
+	}
+	f.ways.warnOfPlaintext(p)
+	if f.toStdout() {
+		p.Out = p.Err
+		cfg.Failed = func(failures []migrate.Failure) {
+			for _, failure := range failures {
+				fmt.Fprintln(p.Err, failureLine(failure))
+			}
+		}
+	}
+	cfg.WasDone = func(h migrate.History) {
+		if !p.Quiet && len(h.Starts) > 0 {
+			began := h.Starts[len(h.Starts)-1].At.Local().Format("2006-01-02 15:04:05")
+			fmt.Fprintf(p.Err, "there is nothing to do: the run that was started at %s has done all of it; --restart begins again\n", began)
+		}
+	}
+	bar := startMigrateBar(p, input, &cfg)
+	metrics, err := f.metrics.start(p, &cfg)
+	if err != nil {
+		bar.stop()
+		return err
+	}
+	last, err := migrate.Run(ctx, cfg)
+	bar.stop()
+	metrics.end(last)
+	forgotten(p, f.read)
+	return f.report(p, way.name, last, tableError(err))
+}
+
+// check refuses a command line that does not fit together.
+func (f *runFlags) check(c *cobra.Command) error {
+	switch {
+	case f.out == "" && f.inFile():
+		return cli.UsageError("--out FILE says where the rows go")
+	case f.parallel < 1 || f.parallel > 1024:
+		return cli.UsageError("--parallel is 1 to 1024")
+	case f.restart && f.toStdout():
+		return cli.UsageError("--restart: a run to standard output begins anew in any case")
+	case !slices.Contains([]rowfile.Compression{"", rowfile.Gzip, rowfile.Zstd, rowfile.Plain}, rowfile.Compression(f.compression)):
+		return cli.UsageError("--compression %q: want gzip, zstd or none", f.compression)
+	case f.toStdout() && f.journal != "":
+		return cli.UsageError("--journal: rows that went to standard output cannot be taken back, so such a run has no journal; it begins anew")
+	case f.toStdout() && f.output.Format != "table":
+		return cli.UsageError("--output %s: standard output is the rows', as --out - says", f.output.Format)
+	}
+	return errors.Join(f.placeFlags.check(c), f.program.check(f.out, f.compression), f.checkJournal(), f.resultFlags.check(&f.placeFlags), f.ways.check(true), f.times.parse(), f.output.Check(c))
+}
+
+// medium is where the rows are and where they go.
+func (f *runFlags) medium(c *cobra.Command, path string, input io.Reader, shard migrate.Shard) *migrate.Files {
+	format := func(r io.Reader) (rowfile.Format, error) {
+		rows, err := f.parse(path, r)
+		if err != nil {
+			return nil, err
+		}
+		f.read = f.unique(rows, shard)
+		return f.read, nil
+	}
+	files := migrate.NewFiles(rowfile.Unpack(input, path), f.out, format)
+	if f.toStdout() {
+		files = migrate.NewStream(rowfile.Unpack(input, path), c.OutOrStdout(), format)
+	}
+	if f.compression != "" {
+		files.Compression = rowfile.Compression(f.compression)
+	}
+	return files
+}
+
+// execMedium is where a program has the rows.
+func (f *runFlags) execMedium(c *cobra.Command, p *cli.Printer, shard migrate.Shard) (migrate.Medium, error) {
+	e, err := f.program.medium(c, p, f.columns, f.ways.sides.secrets)
+	if err != nil {
+		return nil, err
+	}
+	e.Silent = tellOfProgram(p)
+	e.Look = func(rows rowfile.Format) rowfile.Format {
+		f.read = f.unique(rows, shard)
+		return f.read
+	}
+	return e, nil
+}
+
+// parseMaxFailures reads a number of rows, or a part of them in percent.
+func parseMaxFailures(text string) (rows int64, rate float64, err error) {
+	if percent, ok := strings.CutSuffix(text, "%"); ok {
+		if rate, err = strconv.ParseFloat(percent, 64); err == nil && rate > 0 && rate <= 100 { // NaN is neither
+			return 0, rate / 100, nil
+		}
+	} else if rows, err = strconv.ParseInt(text, 10, 64); err == nil && rows >= 0 {
+		return rows, 0, nil
+	}
+	return 0, 0, cli.UsageError("--max-failures %q: want a number of rows such as 100, or a part of them such as 0.1%%; 0 is no bound", text)
+}
+
+// setAside makes room for a run that begins again.
+func (f *runFlags) setAside(p *cli.Printer) error {
+	if !f.restart {
+		return nil
+	}
+	names, err := migrate.SetAside(f.journalPath(), f.out)
+	if refusesRun(err) {
+		return cli.UsageError("--restart: %w", err)
+	}
+	if err != nil {
+		return cli.FailAfter(err, "--restart: ")
+	}
+	if len(names) > 0 && !p.Quiet {
+		fmt.Fprintf(p.Err, "set aside: %s\n", strings.Join(names, ", "))
+	}
+	return nil
+}
+
+// shardOption is the option of a journal's header that tells of a shard.
+const shardOption = "shard"
+
+// folderMedium is the folder of a run.
+func (f *runFlags) folderMedium(shard migrate.Shard) (migrate.Medium, error) {
+	cfg, err := f.folder.config(f.out, f.journal)
+	if err != nil {
+		return nil, err
+	}
+	cfg.Shared = shard.Count > 1
+	return rowdir.New(cfg), nil
+}
+
+// header is what makes this run the one that it is.
+func (f *runFlags) header(input string, way *openedWay) migrate.Header {
+	options := maps.Clone(way.options)
+	maps.Copy(options, f.rowFlags.options(input))
+	options["compression"], options[shardOption], options["compared ids"] = f.compression, f.shard, strconv.FormatInt(f.ids, 10)
+	if f.folder.given() {
+		maps.Copy(options, f.folder.options())
+	}
+	if f.unordered {
+		options["unordered"] = "yes"
+	}
+	return migrate.Header{Way: way.name, From: f.ways.sides.from, To: f.ways.sides.to, Input: input, Output: f.out, Options: options}
+}
+
+// report says what came of the run, and how it goes on.
+func (f *runFlags) report(p *cli.Printer, way string, last migrate.Checkpoint, runErr error) error {
+	if runErr != nil {
+		err, goesOn := f.ways.sides.callError(runErr), "the same command goes on"
+		if f.toStdout() {
+			goesOn = "the output is not whole"
+		}
+		switch {
+		case errors.Is(runErr, migrate.ErrStopped), errors.Is(runErr, context.Canceled):
+			return cli.Fail(cli.ExitInterrupted, fmt.Errorf("stopped after %s rows%s; %s", cli.Grouped(uint64(last.Rows)), f.orMore(), goesOn))
+		case refusesRun(runErr):
+			return cli.UsageError("%w", runErr)
+		case errors.Is(runErr, migrate.ErrTooManyFailures):
+			err = cli.Fail(cli.ExitFailedRows, runErr)
+		case errors.Is(runErr, migrate.ErrJournalDamaged):
+			err = fmt.Errorf("%s: %w; --restart begins again, and deletes nothing", f.journalPath(), runErr)
+		case errors.Is(runErr, migrate.ErrUndoDamaged):
+			err = fmt.Errorf("%w; meridian migrate rollback puts back what it still has, and --restart begins again", runErr)
+		}
+		switch {
+		case f.toStdout():
+			return cli.FailAfter(err, "after %s rows: ", cli.Grouped(uint64(last.Rows)))
+		case !f.safe(last, runErr):
+			return err
+		case last.Rows == 0 && f.out != "":
+			return err
+		case f.out == "":
+			return cli.FailAfter(err, "after %s rows%s; the same command goes on: ", cli.Grouped(uint64(last.Rows)), f.orMore())
+		}
+		return cli.FailAfter(err, "after %s rows, which are safe; the same command goes on: ", cli.Grouped(uint64(last.Rows)))
+	}
+	header := migrate.Header{Output: f.out, Way: way}
+	var history migrate.History
+	if !f.toStdout() {
+		var err error
+		if header, history, err = migrate.ReadJournal(f.journalPath()); err != nil {
+			return err
+		}
+	}
+	v := viewOf(f.journalPath(), header, last, history)
+	if err := p.Value(v, func(w io.Writer) { v.table(w) }); err != nil {
+		return err
+	}
+	if v.Rows == 0 && !p.Quiet {
+		fmt.Fprintln(p.Err, "there were no rows to move: look whether the input is the one that was meant")
+	}
+	if v.Failed > 0 {
+		return cli.Fail(cli.ExitFailedRows, fmt.Errorf("%d of %d rows were not moved", v.Failed, v.Rows-v.Others))
+	}
+	return nil
+}
+
+// safe says that what the last checkpoint covers is there. Nobody knows where the journal is damaged, or somebody has
+// changed the output.
+func (f *runFlags) safe(last migrate.Checkpoint, runErr error) bool {
+	switch {
+	case errors.Is(runErr, migrate.ErrJournalDamaged), errors.Is(runErr, migrate.ErrUndoDamaged):
+		return false
+	case f.out == "": // rows are replaced where they are
+		return true
+	}
+	output, err := os.Stat(f.out)
+	return err == nil && (output.IsDir() || output.Size() >= last.Output)
+}
+
+// orMore says that rows may be written which no checkpoint covers yet, where others see them.
+func (f *runFlags) orMore() string {
+	if f.out == "" {
+		return " that the journal has, and maybe more"
+	}
+	return ""
+}

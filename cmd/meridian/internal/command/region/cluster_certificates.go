@@ -1,0 +1,124 @@
+package region
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cluster/authority"
+	"meridian/cluster/transport"
+	"meridian/cmd/meridian/internal/cli"
+)
+
+// certifiedView is what certificates the members have now.
+type certifiedView struct {
+	Nodes  []certifiedNode `json:"nodes,omitempty"`
+	DryRun bool            `json:"dry_run,omitempty"`
+	cli.Answered
+}
+
+type certifiedNode struct {
+	NodeID            string `json:"id"`
+	CertificateEnd    string `json:"certificate_end,omitempty"`
+	APICertificateEnd string `json:"api_certificate_end,omitempty"`
+	CertificateError  string `json:"certificate_error,omitempty"`
+}
+
+// call calls an action after which the members have new certificates, and fails unless all have.
+func (view *certifiedView) call(ctx context.Context, s *cli.Session, action string, params map[string]string, would, others string) (err error) {
+	var answer struct {
+		Nodes struct {
+			Node []struct{ NodeID, CertificateEnd, APICertificateEnd, CertificateError string }
+		}
+	}
+	view.Answered, err = change(ctx, s, action, params, view.DryRun, &answer)
+	var rows [][]string
+	var failed []string
+	for _, n := range answer.Nodes.Node {
+		view.Nodes = append(view.Nodes, certifiedNode(n))
+		rows = append(rows, []string{n.NodeID, cmp.Or(cli.Day(n.CertificateEnd), "–"), cmp.Or(cli.Day(n.APICertificateEnd), "–")})
+		if n.CertificateError != "" {
+			failed = append(failed, n.NodeID+" ("+n.CertificateError+")")
+		}
+	}
+	err = result(s, err, view, would, func(w io.Writer) { s.Table(w, []string{"NODE", "NODE UNTIL", "API UNTIL"}, rows) })
+	if err == nil && failed != nil {
+		return fmt.Errorf("no new certificates yet on %s; %s", strings.Join(failed, ", "), others)
+	}
+	return err
+}
+
+func newRenewCommand(v *cli.Verb) *cobra.Command {
+	var view certifiedView
+	c := &cobra.Command{
+		Use:   "renew [NODE]",
+		Short: "Renew the certificates of all nodes, or of one, now",
+		Long: `Certificates last 90 days, and each node renews its own 30 days before their end, or at
+its start if it was off then. This does it now. The keys stay.`,
+		Example: "  meridian cluster renew hz-3",
+		Args:    cobra.MaximumNArgs(1),
+	}
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
+		return view.call(ctx, s, "RenewCertificates", map[string]string{"NodeId": strings.Join(args, "")},
+			"certificates would be renewed", "repeat this once that is mended")
+	})
+	cli.AddDryRun(c, &view.DryRun)
+	return c
+}
+
+func newAuthorityCommand(v *cli.Verb) *cobra.Command {
+	var view certifiedView
+	var cert, key, use string
+	var trusted bool
+	c := &cobra.Command{
+		Use:   "import --cert FILE --key FILE",
+		Short: "Have the region issue its certificates with another authority",
+		Long: `Replaces the region's authorities by yours, or brings in those of a region that was formed
+by hand. The key is sealed in the region's state, and every node takes new certificates at
+once, without a restart. Give the region an intermediate authority that signs nothing else.
+
+The API's present authority vouches for the new one, so that clients which trust only the old
+go on. Where it can't, the import is refused until you say --clients-trust-it.`,
+		Example: `  meridian cluster authority import --cert chain.crt --key issuing.key
+  meridian cluster authority import --for nodes --cert nodes.crt --key nodes.key`,
+		Args: cli.NoArgs,
+	}
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
+		params, err := readAuthority(cert, key)
+		if err != nil {
+			return cli.UsageError("%w", err)
+		}
+		if params["For"], params["ClientsTrustIt"] = use, strconv.FormatBool(trusted); s.Explain {
+			params["PrivateKey"] = "{content of " + key + "}"
+		}
+		return view.call(ctx, s, "ImportAuthority", params, "the authority would be imported", "the authority is imported, and each takes its own once that is mended")
+	})
+	c.Flags().StringVar(&cert, "cert", "", "PEM `FILE`: the authority's certificate, then those above it up to the root")
+	c.Flags().StringVar(&key, "key", "", "PEM `FILE` with its private key")
+	c.Flags().StringVar(&use, "for", "both", "`WHAT` it signs: nodes, api or both")
+	c.Flags().BoolVar(&trusted, "clients-trust-it", false, "all clients have its root already")
+	cli.CompleteFlag(c, "for", []string{"both", "nodes", "api"})
+	cli.AddDryRun(c, &view.DryRun)
+	group := &cobra.Command{Use: "authority", Short: "Who signs the certificates of the nodes and of the API"}
+	group.AddCommand(c)
+	return group
+}
+
+// readAuthority returns the files as parameters, without what else is in them.
+func readAuthority(certFile, keyFile string) (map[string]string, error) {
+	if certFile == "" || keyFile == "" {
+		return nil, errors.New("which authority? Give --cert FILE and --key FILE")
+	}
+	pair, err := transport.LoadPair(certFile, keyFile)
+	if err != nil {
+		return nil, err
+	}
+	chain, key, err := authority.EncodePair(pair)
+	return map[string]string{"Certificates": string(chain), "PrivateKey": string(key)}, err
+}

@@ -1,0 +1,48 @@
+package region
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli"
+)
+
+type tokenView struct {
+	Token  string `json:"token,omitempty"`
+	Ends   string `json:"ends,omitempty"`
+	Uses   int    `json:"uses"`
+	DryRun bool   `json:"dry_run,omitempty"`
+	cli.Answered
+}
+
+func newTokenCommand(v *cli.Verb) *cobra.Command {
+	var view tokenView
+	c := &cobra.Command{
+		Use:   "token",
+		Short: "Make a token with which a host joins",
+		Long: `Prints the line that makes another host a node of this region; with --quiet the token
+alone. It is good for 15 minutes. Whoever uses it gets the root key and the root's access
+key: carry it as you would a password.`,
+		Example: `  meridian cluster token
+  meridian cluster token --quiet | ssh root@10.0.1.14 meridian join - --address 10.0.1.14`,
+		Args: cli.NoArgs,
+	}
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) (err error) {
+		var answer struct{ Token, ExpireTime string }
+		view.Answered, err = change(ctx, s, "CreateJoinToken", map[string]string{"Uses": strconv.Itoa(view.Uses)}, view.DryRun, &answer)
+		view.Token, view.Ends = answer.Token, answer.ExpireTime
+		return result(s, err, view, "a token would be made", func(w io.Writer) {
+			if s.Hint("On the new host, within 15 minutes, with --address HOST behind it:"); !s.Quiet {
+				fmt.Fprint(w, "meridian join ")
+			}
+			fmt.Fprintln(w, view.Token)
+		})
+	})
+	c.Flags().IntVar(&view.Uses, "uses", 1, "`NUMBER` of hosts that may join with it, at most 8")
+	cli.AddDryRun(c, &view.DryRun)
+	return c
+}

@@ -1,0 +1,42 @@
+package region
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli"
+)
+
+// descriptionView is a regions file with one region.
+type descriptionView struct {
+	Regions []cli.Description `json:"regions"`
+}
+
+func newRegionDescribeCommand(v *cli.Verb) *cobra.Command {
+	withKey := false
+	c := &cobra.Command{
+		Use:   "describe",
+		Short: "Print what another region needs to trust this one",
+		Long: `Prints id, endpoints, authority and the fingerprint of the transport key, as
+"meridian region trust" and --regions read them. Nothing of it is secret, unless
+--with-access-key adds the access key with which this command calls.`,
+		Example: "  meridian region describe > sh-prod.region\n  " + cli.TrustLine,
+		Args:    cli.NoArgs,
+	}
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
+		d, err := s.Description(ctx)
+		if err != nil || s.Explain {
+			return err
+		}
+		if withKey {
+			d.AccessKeyID, d.AccessKeySecret = s.Target.AccessKeyID, string(s.Target.Secret)
+		}
+		if s.Human() {
+			s.Format = "yaml"
+		}
+		return s.Value(descriptionView{[]cli.Description{*d}}, nil)
+	})
+	c.Flags().BoolVar(&withKey, "with-access-key", false, "add the access key and its secret")
+	return c
+}

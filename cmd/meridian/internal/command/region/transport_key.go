@@ -1,0 +1,72 @@
+package region
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli"
+)
+
+// NewCommand is `meridian region`.
+func NewCommand() *cobra.Command {
+	v := &cli.Verb{}
+	c := &cobra.Command{
+		Use:   "region",
+		Short: "Let regions know each other",
+		Long: `Data keys come in from other regions sealed to a region's transport key, and leave for
+those alone that it trusts, or that its configuration allows (peers, export.allow).`,
+		Example: "  " + cli.TrustLine,
+	}
+	v.AddTo(c)
+	c.AddCommand(newRegionDescribeCommand(v), newRegionTrustCommand(v), newRegionListCommand(v), newRegionUntrustCommand(v), newRegionTransportKeyCommand(v))
+	return c
+}
+
+// transportKeyView is a region's transport key.
+type transportKeyView struct {
+	Version     int    `json:"version"`
+	Fingerprint string `json:"fingerprint"`
+	Created     string `json:"created"`
+	cli.Answered
+}
+
+func newRegionTransportKeyCommand(v *cli.Verb) *cobra.Command {
+	rotate, dryRun := false, false
+	c := &cobra.Command{
+		Use:   "transport-key",
+		Short: "Show the key under which data keys come in, as other regions pin it",
+		Long: `Shows the fingerprint of the key pair under which data keys come in from other regions.
+They pin it with "meridian region trust".
+
+--rotate makes a new one. What is on its way under the one before still opens; for new
+runs the other regions have to trust this one again.`,
+		Example: `  meridian region transport-key --region cn-local-2
+  meridian region transport-key --rotate --region cn-local-2`,
+		Args: cobra.NoArgs,
+	}
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
+		if rotate && !dryRun {
+			if _, err := s.CallOwn(ctx, "RotateTransportKey", nil, nil); err != nil {
+				return err
+			}
+		}
+		var k struct {
+			TransportKeyVersion       int
+			Fingerprint, CreationDate string
+		}
+		resp, err := s.CallOwn(ctx, "GetTransportKey", nil, &k)
+		if err != nil || s.Explain {
+			return err
+		}
+		view := transportKeyView{k.TransportKeyVersion, k.Fingerprint, k.CreationDate, cli.AnsweredBy(resp)}
+		return s.Value(view, func(w io.Writer) {
+			fmt.Fprintf(w, "version %d, made %s\n%s\n", view.Version, view.Created, view.Fingerprint)
+		})
+	})
+	c.Flags().BoolVar(&rotate, "rotate", false, "make a new one first")
+	cli.AddDryRun(c, &dryRun)
+	return c
+}

@@ -1,0 +1,63 @@
+package region
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli"
+)
+
+// regionsView is the other regions that a region knows.
+type regionsView struct {
+	Regions []knownRegion `json:"regions"`
+	cli.Answered
+}
+
+type knownRegion struct {
+	ID            string      `json:"id"`
+	Source        string      `json:"source"` // trust, or peers of the configuration
+	TransportKey  string      `json:"transport_key,omitempty"`
+	Endpoints     []string    `json:"endpoints,omitempty"`
+	AccessKeyFile cli.KeptKey `json:"access_key_file,omitempty"` // on this host
+}
+
+func newRegionListCommand(v *cli.Verb) *cobra.Command {
+	c := &cobra.Command{Use: "list", Short: "List the regions that this one trusts, or has as peers in its configuration", Args: cli.NoArgs}
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
+		trust, err := s.Trust(ctx)
+		if err != nil || s.Explain {
+			return err
+		}
+		view := regionsView{[]knownRegion{}, trust.Answered}
+		for _, d := range trust.Trusted {
+			view.Regions = append(view.Regions, knownRegion{d.ID, "trust", d.TransportKey, d.Endpoints, keptKey(trust.Region, d.ID)})
+		}
+		for _, id := range trust.Peers {
+			view.Regions = append(view.Regions, knownRegion{ID: id, Source: "peers"})
+		}
+		if len(view.Regions) == 0 {
+			s.Hint("To trust the region of a HOST: %s", cli.TrustLine)
+		}
+		return cli.Rows(s.Printer, view, view.Regions, []string{"REGION", "BY", "TRANSPORT KEY", "ACCESS KEY", "ENDPOINTS"}, knownRegion.row)
+	})
+	return c
+}
+
+func (r knownRegion) row() []string {
+	key := "–"
+	if r.AccessKeyFile != "" {
+		key = "kept here"
+	}
+	return []string{r.ID, r.Source, cmp.Or(r.TransportKey, "–"), key, cmp.Or(strings.Join(r.Endpoints, ", "), "–")}
+}
+
+// keptKey is empty if this host keeps none.
+func keptKey(own, other string) cli.KeptKey {
+	if kept := cli.KeptKeyOf(own, other); kept.Exists() {
+		return kept
+	}
+	return ""
+}

@@ -1,0 +1,87 @@
+package region
+
+import (
+	"cmp"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli"
+)
+
+// otherFlags say of the other region what its FILE or URL does not.
+type otherFlags struct {
+	region, ca, accessKeyID, secretFile string
+}
+
+func (f *otherFlags) addTo(c *cobra.Command) {
+	fl := c.Flags()
+	fl.StringVar(&f.region, "other-region", "", "`ID` of the other region, where FILE has several")
+	fl.StringVar(&f.ca, "other-ca", "", "PEM `FILE` of the authority that vouches for it (default: that of FILE, else the system's)")
+	fl.StringVar(&f.accessKeyID, "other-access-key-id", "", "`ID` of an access key of the other region")
+	fl.StringVar(&f.secretFile, "other-secret-file", "", "`FILE` with its secret, - for stdin")
+}
+
+// read is what the command line says of a region that is not own.
+func (f *otherFlags) read(source, own string, in io.Reader) (*cli.Description, error) {
+	if (f.accessKeyID == "") != (f.secretFile == "") {
+		return nil, cli.UsageError("--other-access-key-id and --other-secret-file go together")
+	}
+	r, err := f.pick(source, own, in)
+	if err != nil {
+		return nil, err
+	}
+	r.CAFile = cmp.Or(f.ca, r.CAFile)
+	if f.accessKeyID != "" {
+		r.AccessKeyID = f.accessKeyID
+		if r.AccessKeySecret, err = f.readSecret(in); err != nil {
+			return nil, err
+		}
+	}
+	d, err := r.Description()
+	if err == nil && slices.ContainsFunc(d.Endpoints, cli.WithoutTLS) {
+		return nil, cli.UsageError("nobody vouches for a region without TLS: name its endpoints as https://HOST:PORT")
+	}
+	return d, err
+}
+
+func (f *otherFlags) pick(source, own string, in io.Reader) (*cli.ReadyRegion, error) {
+	var file *cli.ReadyFile
+	var err error
+	switch {
+	case strings.Contains(source, "://"):
+		return &cli.ReadyRegion{ID: f.region, Endpoints: []string{strings.TrimSuffix(source, "/")}}, nil
+	case source == "-":
+		source = "stdin"
+		file, err = cli.ReadRegions(in, source)
+	default:
+		file, err = cli.ReadRegionsFile(source)
+	}
+	if err != nil {
+		return nil, cli.UsageError("%w; want what meridian region describe prints in the other region, or its https://HOST:PORT", err)
+	}
+	file.Regions = slices.DeleteFunc(file.Regions, func(r cli.ReadyRegion) bool { return r.ID == own })
+	switch {
+	case len(file.Regions) == 0:
+		return nil, cli.UsageError("%s describes %s, which is this region: describe the other one. Two regions need different ids (meridian init --region)", source, own)
+	case len(file.Regions) > 1 && f.region == "":
+		return nil, cli.UsageError("%s has several other regions: choose one with --other-region ID", source)
+	}
+	return cli.PickRegion(file, f.region, source)
+}
+
+func (f *otherFlags) readSecret(in io.Reader) (string, error) {
+	if f.secretFile != "-" {
+		file, err := os.Open(f.secretFile)
+		if err != nil {
+			return "", cli.UsageError("--other-secret-file: %w", err)
+		}
+		defer file.Close()
+		in = file
+	}
+	secret, err := cli.ReadSecretFrom(in, "--other-secret-file")
+	return string(secret), err
+}

@@ -1,0 +1,91 @@
+package region
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli"
+)
+
+// untrustView is what `region untrust` did.
+type untrustView struct {
+	Untrusted     string      `json:"untrusted"`
+	AccessKeyFile cli.KeptKey `json:"access_key_file,omitempty"` // that was removed
+	StillAllowed  string      `json:"still_allowed,omitempty"`   // by what data keys may go there nevertheless
+	DryRun        bool        `json:"dry_run"`
+	cli.Answered
+}
+
+func newRegionUntrustCommand(v *cli.Verb) *cobra.Command {
+	dryRun := false
+	c := &cobra.Command{
+		Use:   "untrust REGION",
+		Short: "Let no more data keys go to a region",
+		Long: `Takes "meridian region trust" back, on every node by the time that it returns, and removes
+the access key that this host has kept. Whether the other region trusts this one stays
+as it is, and so does what the configuration allows (peers, export.allow).`,
+		Args: cobra.ExactArgs(1),
+	}
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
+		return untrust(ctx, s, args[0], dryRun)
+	})
+	cli.AddDryRun(c, &dryRun)
+	return c
+}
+
+func untrust(ctx context.Context, s *cli.Session, id string, dryRun bool) error {
+	trust, err := s.Trust(ctx)
+	if err != nil {
+		return err
+	}
+	view := untrustView{id, keptKey(trust.Region, id), stillAllowed(trust, id), dryRun, trust.Answered}
+	if !dryRun { // also if it is not listed: an earlier try that got no answer may not have reached every node
+		resp, err := s.CallOwn(ctx, "UntrustRegion", map[string]string{"Region": id}, nil)
+		if err != nil {
+			return err
+		}
+		view.Answered = cli.AnsweredBy(resp)
+	}
+	switch unknown := trust.Find(id) == nil && view.AccessKeyFile == ""; {
+	case s.Explain:
+		return nil
+	case unknown && slices.Contains(trust.Peers, id):
+		return cli.Fail(cli.ExitNotFound, fmt.Errorf("%s is not trusted, but %s", id, view.StillAllowed))
+	case unknown:
+		return cli.Fail(cli.ExitNotFound, fmt.Errorf("region %s trusts no region %q. Those there are: meridian region list", trust.Region, id))
+	case view.AccessKeyFile != "" && !dryRun:
+		if err := os.Remove(string(view.AccessKeyFile)); err != nil {
+			return fmt.Errorf("%s is no longer trusted, but its access key is still kept: %w", id, err)
+		}
+	}
+	return s.Value(view, view.write)
+}
+
+func stillAllowed(trust *cli.Trust, id string) string {
+	switch {
+	case trust.ExportToAny:
+		return "export.allow is any: set it to pinned-peers on every node, and reload"
+	case slices.Contains(trust.Peers, id):
+		return "peers of the configuration names it: take it out on every node, and reload"
+	}
+	return ""
+}
+
+func (view untrustView) write(w io.Writer) {
+	done, removed := "%s no longer trusts %s\n", "removed"
+	if view.DryRun {
+		done, removed = "%s would no longer trust %s; nothing was done\n", "would remove"
+	}
+	fmt.Fprintf(w, done, cli.Printable(view.Region), view.Untrusted)
+	if view.AccessKeyFile != "" {
+		fmt.Fprintln(w, removed, view.AccessKeyFile)
+	}
+	if view.StillAllowed != "" {
+		fmt.Fprintln(w, "! Data keys may still go there, for", view.StillAllowed)
+	}
+}

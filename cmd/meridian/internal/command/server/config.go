@@ -1,0 +1,209 @@
+package server
+
+import (
+	"cmp"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"meridian/cluster"
+	"meridian/cluster/access"
+	"meridian/cluster/authority"
+	clustertransport "meridian/cluster/transport"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/config"
+	"meridian/crypto/seal"
+	"meridian/store/bounded"
+	"meridian/store/textfile"
+)
+
+// NewConfigCommand is `meridian config`.
+func NewConfigCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "config",
+		Short: "The server's configuration",
+	}
+	c.AddCommand(newConfigCheckCommand(), newConfigShowCommand())
+	return c
+}
+
+func newConfigCheckCommand() *cobra.Command {
+	var flags cli.ConfigFlags
+	c := &cobra.Command{
+		Use:   "check [FILE]",
+		Short: "Find every mistake in a configuration",
+		Long: `Reads a configuration as the server would, environment included, and the
+certificates, secrets and keys that it names, and prints every mistake with its
+place. Nothing is changed.`,
+		Example: "  meridian config check /etc/meridian/meridian.yaml",
+		Args:    cobra.MaximumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := flags.TakeFile(args); err != nil {
+				return err
+			}
+			if flags.File == "" {
+				return cli.UsageError("which configuration? meridian config check FILE")
+			}
+			l, err := flags.Load()
+			if err != nil {
+				return err
+			}
+			if err := checkFiles(l); err != nil {
+				return err
+			}
+			fmt.Fprintf(c.OutOrStdout(), "%s: ok\n", flags.File)
+			return nil
+		},
+	}
+	flags.AddTo(c)
+	return c
+}
+
+func newConfigShowCommand() *cobra.Command {
+	var flags cli.ConfigFlags
+	var defaults, origin bool
+	c := &cobra.Command{
+		Use:   "show [FILE]",
+		Short: "Print a configuration as the server sees it, or the defaults",
+		Example: `  meridian config show --defaults
+  meridian config show --origin /etc/meridian/meridian.yaml`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := flags.TakeFile(args); err != nil {
+				return err
+			}
+			if defaults {
+				if flags.File != "" || origin {
+					return cli.UsageError("--defaults stands alone: it shows what holds without any file")
+				}
+				return config.WriteDefaults(c.OutOrStdout())
+			}
+			if flags.File == "" {
+				return cli.UsageError("which configuration? meridian config show FILE, or --defaults")
+			}
+			l, err := flags.Load()
+			if err != nil {
+				return err
+			}
+			return l.Write(c.OutOrStdout(), origin)
+		},
+	}
+	flags.AddTo(c)
+	c.Flags().BoolVar(&defaults, "defaults", false, "every key with its default and what it is for")
+	c.Flags().BoolVar(&origin, "origin", false, "beside each value, where it came from")
+	return c
+}
+
+// checkFiles opens every file that the configuration names and reports every
+// mistake at once.
+func checkFiles(l *config.Loaded) error {
+	problems := certificateProblems(l)
+	report := reporter(l, &problems)
+	cfg := &l.Config
+	report("access.root.secret", checkSecret(cfg.Access.Root.Secret))
+	report("access.root.previous.secret", checkSecret(cfg.Access.Root.Previous.Secret))
+	provider, err := seal.OpenFile(cfg.Seal.Path)
+	if err == nil {
+		err = provider.Close()
+	}
+	report("seal.path", err)
+	report("node.data", checkFolder(cfg.Node.Data))
+	if len(cfg.Bootstrap.Voters) == 0 {
+		report("bootstrap.voters", cluster.NeedLog(cfg.Node.Data))
+	}
+	if len(problems) > 0 {
+		return problems
+	}
+	return nil
+}
+
+// checkSecret reads a secret. None is none that is wrong.
+func checkSecret(ref config.SecretRef) error {
+	if ref == "" {
+		return nil
+	}
+	secret, err := ref.Read(os.LookupEnv)
+	defer secret.Wipe()
+	return cmp.Or(err, access.CheckSecret(secret))
+}
+
+// reporter adds what is wrong with a value to problems, with its place.
+func reporter(l *config.Loaded, problems *config.Problems) func(path string, err error) {
+	return func(path string, err error) {
+		if err != nil {
+			*problems = append(*problems, config.Problem{Where: l.Origin(path), Text: path + ": " + err.Error()})
+		}
+	}
+}
+
+// certificateProblems is what is wrong with the certificates that the configuration names.
+func certificateProblems(l *config.Loaded) (problems config.Problems) {
+	report := reporter(l, &problems)
+	cfg := &l.Config
+	if cfg.Listen.API.Address != "" {
+		report("listen.api.tls.cert", checkPair(cfg.Listen.API.TLS.Cert, cfg.Listen.API.TLS.Key, authority.Renews(cfg.Node.Data, authority.API)))
+	}
+	renews := authority.Renews(cfg.Node.Data, authority.Nodes)
+	pairErr := checkPair(cfg.Listen.Cluster.TLS.Cert, cfg.Listen.Cluster.TLS.Key, renews)
+	caErr := checkCA(cfg.Listen.Cluster.TLS.CA)
+	report("listen.cluster.tls.cert", pairErr)
+	report("listen.cluster.tls.ca", caErr)
+	if pairErr == nil && caErr == nil && !renews {
+		report("listen.cluster.tls.cert", clustertransport.CheckCertificate(clustertransport.Config{
+			Region: cfg.Region.ID, NodeID: cfg.Node.ID,
+			CertFile: cfg.Listen.Cluster.TLS.Cert, KeyFile: cfg.Listen.Cluster.TLS.Key, CAFile: cfg.Listen.Cluster.TLS.CA,
+		}))
+	}
+	return problems
+}
+
+// checkPair minds the end of a certificate only where the node does not renew it.
+func checkPair(certFile, keyFile string, renews bool) error {
+	pair, err := clustertransport.LoadPair(certFile, keyFile)
+	if err != nil || renews {
+		return err
+	}
+	return expired(certFile, &pair)
+}
+
+func checkCA(path string) error {
+	text, err := textfile.ReadFile(path, bounded.Settings)
+	if err != nil {
+		return err
+	}
+	if !x509.NewCertPool().AppendCertsFromPEM(text) {
+		return fmt.Errorf("%s holds no PEM certificate", path)
+	}
+	return nil
+}
+
+// checkFolder accepts a folder that is not there yet if the server can make it,
+// and says whether it can be written to.
+func checkFolder(path string) error {
+	info, err := os.Stat(path)
+	at := path
+	for errors.Is(err, fs.ErrNotExist) && at != filepath.Dir(at) {
+		at = filepath.Dir(at)
+		info, err = os.Stat(at)
+	}
+	switch {
+	case errors.Is(err, syscall.ENOTDIR):
+		return fmt.Errorf("%s cannot be made: %s is not a folder", path, filepath.Dir(at))
+	case err != nil:
+		return err
+	case !info.IsDir():
+		return fmt.Errorf("%s is not a folder", at)
+	case unix.Access(at, unix.W_OK|unix.X_OK) == nil:
+		return nil
+	case at == path:
+		return fmt.Errorf("%s cannot be written to by this user", path)
+	}
+	return fmt.Errorf("%s cannot be made: %s cannot be written to by this user", path, at)
+}

@@ -1,0 +1,81 @@
+package user
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/actions"
+	"meridian/cmd/meridian/internal/cli"
+)
+
+func TestEveryWordNamesKnownActions(t *testing.T) {
+	for _, w := range words {
+		for name := range strings.FieldsSeq(w.symmetric + " " + w.pair) {
+			if n, known := needOf(name); !known || n.onAlias {
+				t.Errorf("%s: kms:%s is no permission that a grant can give", w.name, name)
+			}
+		}
+	}
+}
+
+func TestLifeOfAnAccessKey(t *testing.T) {
+	for lasts, want := range map[string]string{
+		"1s": "1", "1h": "3600", "90d": "7776000", "2160h": "7776000",
+		"999ms": "", "0d": "", "-1h": "", "2160h1s": "", "91d": "", "213504d": "", "1": "", "d": "",
+	} {
+		params, err := (&accessKeyFlags{lasts, "v1"}).params()
+		if got := params["DurationSeconds"]; got != want || (err != nil) != (want == "") {
+			t.Errorf("--for %s: %q seconds, %v; want %q", lasts, got, err, want)
+		}
+	}
+}
+
+// Blanks count only against the bound of the file.
+func TestLengthOfAPolicy(t *testing.T) {
+	const form = `{"Version":"1","Statement":[{"Effect":"Allow","Action":"kms:Encrypt","Resource":"acs:%s"}]%s}`
+	const most = actions.MaxPolicyBytes
+	for _, tc := range []struct {
+		bytes, blanks int
+		fits          bool
+	}{{most, 0, true}, {most + 1, 0, false}, {most, maxPolicyFile - most, true}, {most, maxPolicyFile - most + 1, false}} {
+		text := fmt.Sprintf(form, strings.Repeat("x", tc.bytes-len(fmt.Sprintf(form, "", ""))), strings.Repeat(" ", tc.blanks))
+		got, err := readDocument(&cli.Session{In: strings.NewReader(text)}, "")
+		if tc.fits && len(got) != most || !tc.fits && cli.ExitOf(err) != cli.ExitUsage {
+			t.Errorf("%d bytes and %d blanks: %d bytes, %v", tc.bytes, tc.blanks, len(got), err)
+		}
+	}
+}
+
+// Nothing that a region or a path says gets into a shell as anything but a value.
+func TestEnvFileHasOnlyPlainValues(t *testing.T) {
+	k := issued{ID: "id", Secret: "secret", region: cli.ReadyRegion{
+		ID: "r\nreboot", Account: "$(reboot)", Endpoints: []string{"https://[::1]:9410"}, CAFile: "/my files/ca.pem",
+	}}
+	var file strings.Builder
+	k.writeEnvFile(&file)
+	for line := range strings.Lines(file.String()) {
+		if line[0] != '#' && (strings.Contains(line, "reboot") || strings.Contains(line, " ")) {
+			t.Errorf("a shell would stumble over %q", line)
+		}
+	}
+	for _, want := range []string{"\nMERIDIAN_ENDPOINT=https://[::1]:9410\n", "\n# Set MERIDIAN_CA_FILE yourself"} {
+		if !strings.Contains(file.String(), want) {
+			t.Errorf("no %q in:\n%s", want, &file)
+		}
+	}
+}
+
+func TestOtherRegionsAndSilentNodesAreNamed(t *testing.T) {
+	k := accessKey{ImportedFrom: "a", ExportedTo: []string{"b"}, Created: "2027-01-01T00:00:00Z", KnownSince: "2027-01-02T00:00:00Z", SilentNodes: []string{"n2"}}
+	var said strings.Builder
+	warnElsewhere(&cli.Session{Printer: &cli.Printer{Err: &said}}, k.elsewhere(), "ak disable ID")
+	for _, region := range []string{"a", "b"} {
+		if !strings.Contains(said.String(), "meridian ak disable ID --region "+region+"\n") {
+			t.Errorf("region %s is not named in %q", region, &said)
+		}
+	}
+	if got, want := k.lastUse(), "not since 2027-01-02T00:00:00Z (no answer from n2)"; got != want {
+		t.Errorf("last used: %q, want %q", got, want)
+	}
+}

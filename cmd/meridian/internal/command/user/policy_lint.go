@@ -1,0 +1,99 @@
+package user
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"meridian/cmd/meridian/internal/cli"
+)
+
+// lintStored lints the default versions of stored policies. System policies have no findings.
+func lintStored(ctx context.Context, s *cli.Session, lint *cli.LintFlags, policies ...attachment) error {
+	if s.Explain {
+		return nil
+	}
+	documents, err := customDocuments(ctx, s, policies)
+	switch {
+	case cli.Forbidden(err) && !lint.Strict:
+		s.Warn("Warning: the policy is not checked, because you lack ram:GetPolicy on it.")
+	case err != nil:
+		return err
+	}
+	return lint.Check(ctx, s, documents...)
+}
+
+func customDocuments(ctx context.Context, s *cli.Session, policies []attachment) (all []cli.PolicyDocument, _ error) {
+	for _, p := range policies {
+		if p.Type != custom {
+			continue
+		}
+		_, version, err := getPolicy(ctx, s, p)
+		if err != nil {
+			return all, err
+		}
+		all = append(all, cli.PolicyDocument{Name: p.Name, Text: version.Document})
+	}
+	return all, nil
+}
+
+// regionFindings is the result of `meridian policy check` without arguments.
+type regionFindings struct {
+	Policies    int                 `json:"policies"` // how many were checked
+	KeyPolicies int                 `json:"key_policies"`
+	Findings    []cli.PolicyFinding `json:"findings"`
+}
+
+// lintRegion lints every custom policy and every key's policy.
+func lintRegion(ctx context.Context, s *cli.Session, lint *cli.LintFlags) error {
+	policies, err := allPolicies(ctx, s)
+	if err != nil {
+		return err
+	}
+	documents, err := customDocuments(ctx, s, each(policies, func(p namedPolicy) attachment { return p.attachment }))
+	if err != nil {
+		return err
+	}
+	ofKeys, err := keyPolicies(ctx, s)
+	if err != nil {
+		return err
+	}
+	findings, incomplete := s.Lint(ctx, append(documents, ofKeys...))
+	result := regionFindings{len(documents), len(ofKeys), append([]cli.PolicyFinding{}, findings...)}
+	if err := show(s, result, result.write); err != nil {
+		return err
+	}
+	return lint.Verdict(s, len(findings), incomplete)
+}
+
+func keyPolicies(ctx context.Context, s *cli.Session) (all []cli.PolicyDocument, _ error) {
+	var ids []string
+	err := s.EachKey(ctx, func(id, _ string) bool {
+		ids = append(ids, id)
+		return true
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, id := range ids {
+		document, _, err := s.KeyPolicy(ctx, id)
+		if cli.ExitOf(err) == cli.ExitNotFound { // destroyed since it was listed
+			continue
+		}
+		if err != nil {
+			return nil, cli.FailAfter(err, "key %s: ", id)
+		}
+		all = append(all, document)
+	}
+	return all, nil
+}
+
+func (r regionFindings) write(w io.Writer) {
+	for _, finding := range r.Findings {
+		fmt.Fprintln(w, cli.Printable(finding.String()))
+	}
+	fmt.Fprintf(w, "%s in %s and %s\n",
+		cli.Counted(uint64(len(r.Findings)), "finding", "findings"),
+		cli.Counted(uint64(r.Policies), "custom policy", "custom policies"),
+		cli.Counted(uint64(r.KeyPolicies), "key policy", "key policies"))
+}

@@ -1,0 +1,156 @@
+package user
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli"
+)
+
+// NewCommand is `meridian user`.
+func NewCommand() *cobra.Command {
+	v := &cli.Verb{}
+	c := &cobra.Command{
+		Use:   "user",
+		Short: "Give each application a user of its own",
+		Long:  `A user calls with its access keys (meridian ak), and may do what its policies allow (meridian policy).`,
+	}
+	v.AddTo(c)
+	c.AddCommand(
+		newUserCreateCommand(v), newUserListCommand(v), newUserDescribeCommand(v),
+		newUserEnableCommand(v), newUserDisableCommand(v), newUserLimitCommand(v), newUserDeleteCommand(v),
+		newUserExportCommand(v), newUserImportCommand(v),
+	)
+	return c
+}
+
+// user is a user as the command line shows it.
+type user struct {
+	Name        string `json:"user"`
+	ID          string `json:"user_id"`
+	Status      string `json:"status"` // Active, Inactive
+	DisplayName string `json:"display_name,omitempty"`
+	Comments    string `json:"comments,omitempty"`
+	Created     string `json:"created"`
+	// Calls a second on each node; 0: any number.
+	SymmetricRate  int `json:"symmetric_rate"`
+	AsymmetricRate int `json:"asymmetric_rate"`
+	KeyMakingRate  int `json:"key_making_rate"`
+	WriteRate      int `json:"write_rate"`
+
+	ImportedFrom []string `json:"imported_from,omitempty"` // regions
+	originalID   string
+}
+
+// ramUser is User of RAM's answers.
+type ramUser struct {
+	UserName, UserId, Status, DisplayName, Comments, CreateDate string
+	SymmetricRate, AsymmetricRate, KeyMakingRate, WriteRate     int
+	ImportedFrom, OriginalUserId                                string
+}
+
+func (u ramUser) view() user {
+	return user{
+		Name: u.UserName, ID: u.UserId, Status: u.Status, DisplayName: u.DisplayName, Comments: u.Comments, Created: u.CreateDate,
+		SymmetricRate: u.SymmetricRate, AsymmetricRate: u.AsymmetricRate, KeyMakingRate: u.KeyMakingRate, WriteRate: u.WriteRate,
+		originalID:   cmp.Or(u.OriginalUserId, u.UserId),
+		ImportedFrom: strings.FieldsFunc(u.ImportedFrom, func(r rune) bool { return r == ',' }),
+	}
+}
+
+func getUser(ctx context.Context, s *cli.Session, name string) (user, error) {
+	var answer struct{ User ramUser }
+	_, err := s.CallRAM(ctx, "GetUser", ofUser(name, nil), &answer)
+	return answer.User.view(), err
+}
+
+func allUsers(ctx context.Context, s *cli.Session) ([]user, error) {
+	type answer struct {
+		Users struct{ User []ramUser }
+		page
+	}
+	all := []user{}
+	err := eachPage(ctx, s, "ListUsers", func(a answer) { all = append(all, each(a.Users.User, ramUser.view)...) })
+	return all, err
+}
+
+func completeUsers(v *cli.Verb) cobra.CompletionFunc {
+	return names(v, allUsers, func(u user) string { return u.Name })
+}
+
+// userList is the result of `meridian user list`.
+type userList struct {
+	Users []user `json:"users"`
+	Total int    `json:"total"`
+}
+
+func newUserListCommand(v *cli.Verb) *cobra.Command {
+	return &cobra.Command{
+		Use:   "list",
+		Short: "List the users",
+		Args:  cli.NoArgs,
+		RunE: v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
+			all, err := allUsers(ctx, s)
+			if err != nil {
+				return err
+			}
+			return rows(s, userList{all, len(all)}, all, []string{"USER", "STATUS", "CREATED", "LIMITS", "COMMENTS"}, func(u user) []string {
+				return []string{u.Name, u.Status, cli.Day(u.Created), u.limits(), u.Comments}
+			})
+		}),
+	}
+}
+
+// userDetails is the result of `meridian user describe`.
+type userDetails struct {
+	user
+	Policies   []attachment `json:"policies"`
+	AccessKeys []accessKey  `json:"access_keys"`
+}
+
+func describeUser(ctx context.Context, s *cli.Session, name string) (d userDetails, err error) {
+	if d.user, err = getUser(ctx, s, name); err != nil {
+		return d, err
+	}
+	if d.Policies, err = attachments(ctx, s, name); err != nil {
+		return d, err
+	}
+	if d.AccessKeys, err = accessKeysOf(ctx, s, name); err != nil {
+		return d, err
+	}
+	return d, addLastUse(ctx, s, d.AccessKeys)
+}
+
+func (d userDetails) write(w io.Writer, more ...string) {
+	policies := strings.Join(each(d.Policies, func(a attachment) string { return a.Name }), ", ")
+	pairs := []string{
+		"user", d.Name, "id", d.ID, "status", d.Status, "display name", d.DisplayName, "comments", d.Comments, "created", d.Created,
+		"imported from", strings.Join(d.ImportedFrom, ", "), "limits", d.limits(), "policies", cmp.Or(policies, "none"),
+	}
+	for _, k := range d.AccessKeys {
+		pairs = append(pairs, "access key", fmt.Sprintf("%s  %s, last used: %s", k.ID, k.Status, k.lastUse()))
+	}
+	cli.Fields(w, append(pairs, more...)...)
+}
+
+// elsewhere are the other regions that may have one of its access keys.
+func (d userDetails) elsewhere() []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(each(d.AccessKeys, accessKey.elsewhere)...))))
+}
+
+func newUserDescribeCommand(v *cli.Verb) *cobra.Command {
+	c := &cobra.Command{Use: "describe USER", Short: "Show a user with its policies and access keys"}
+	return onOne(v, c, completeUsers(v), func(ctx context.Context, s *cli.Session, name string) error {
+		d, err := describeUser(ctx, s, name)
+		if err != nil {
+			return err
+		}
+		return show(s, d, func(w io.Writer) { d.write(w) })
+	})
+}

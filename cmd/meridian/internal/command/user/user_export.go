@@ -1,0 +1,158 @@
+package user
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli"
+)
+
+// exportFormat names the file that `user export` writes. Another form gets another number, and this one is read for ever.
+const exportFormat = "meridian-users/1"
+
+// export is that file. All in it but the parcels is for finding and opening them.
+type export struct {
+	Format              string   `json:"format"`
+	From                string   `json:"from"`
+	To                  string   `json:"to"`
+	TransportKeyVersion int      `json:"transport_key_version"`
+	Users               []parcel `json:"users"`
+	// SourceUsers are the original ids of all users of the source, so that an import can name those that were deleted there.
+	// Earlier releases do not write them.
+	SourceUsers []string `json:"source_user_ids,omitempty"`
+}
+
+// exportDigest returns the SHA-256 of an export as it was written, even if a shell has changed its line end since.
+func exportDigest(text []byte) string {
+	sum := sha256.New()
+	sum.Write(bytes.TrimSpace(text))
+	sum.Write([]byte("\n"))
+	return hex.EncodeToString(sum.Sum(nil))
+}
+
+type parcel struct {
+	User   string `json:"user"`
+	Sealed []byte `json:"sealed"`
+}
+
+type exportFlags struct {
+	to                  string
+	withoutKeys, dryRun bool
+}
+
+func newUserExportCommand(v *cli.Verb) *cobra.Command {
+	var f exportFlags
+	c := &cobra.Command{
+		Use:   "export [USER...] --to REGION",
+		Short: "Seal users with their access keys and policies for another region",
+		Long: `Writes the users that are named, or all, for "meridian user import". Only that region
+opens the file; this one has to trust it (meridian region trust). For the root alone.
+
+The file is encrypted, but not authenticated. The command prints its SHA-256; pass that to
+"meridian user import --sha256" by another way than the file.
+
+An access key that two regions take has to be disabled in both when it leaks. Better leave
+them out, and give each user a new one there.`,
+		Example: `  meridian user export payments-app --to cn-shanghai --without-access-keys > users.json
+  meridian user import users.json --region cn-shanghai`,
+		ValidArgsFunction: completeUsers(v),
+	}
+	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, names []string) error { return f.run(ctx, v, s, names) })
+	c.Flags().StringVar(&f.to, "to", "", "`REGION` that is to open it")
+	c.Flags().BoolVar(&f.withoutKeys, "without-access-keys", false, "users and policies alone")
+	cli.AddDryRun(c, &f.dryRun)
+	return c
+}
+
+func (f *exportFlags) run(ctx context.Context, v *cli.Verb, s *cli.Session, names []string) error {
+	if f.to == "" {
+		return cli.UsageError("give --to REGION (meridian region list)")
+	}
+	key, err := transportKeyOf(ctx, v, s, f.to)
+	if err != nil {
+		return cli.FailAfter(err, "region %s: ", f.to)
+	}
+	if names, err = existing(ctx, s, names); err != nil {
+		return err
+	}
+	if stopsShort(s, f.dryRun) {
+		return change{Done: "exported", Elsewhere: []string{f.to}}.report(s, cli.Counted(uint64(len(names)), "user", "users"), true)
+	}
+	file := export{Format: exportFormat, To: f.to, TransportKeyVersion: key.TransportKeyVersion}
+	for _, name := range names {
+		var answer struct{ Parcel []byte }
+		resp, err := s.CallOwn(ctx, "ExportUser", ofUser(name, map[string]string{
+			"To": f.to, "TransportKey": key.PublicKey, "TransportKeyVersion": strconv.Itoa(key.TransportKeyVersion), "WithAccessKeys": strconv.FormatBool(!f.withoutKeys),
+		}), &answer)
+		if err != nil {
+			return cli.FailAfter(err, "user %s: ", name)
+		}
+		file.From, file.Users = resp.Region, append(file.Users, parcel{name, answer.Parcel})
+	}
+	if s.Explain {
+		return nil
+	}
+	return file.write(ctx, s)
+}
+
+// write ignores --output, because import reads only this form.
+func (file *export) write(ctx context.Context, s *cli.Session) error {
+	all, err := allUsers(ctx, s)
+	if err != nil {
+		return err
+	}
+	file.SourceUsers = each(all, func(u user) string { return u.originalID })
+	text, err := json.Marshal(file)
+	if err != nil {
+		return err
+	}
+	if _, err := s.Out.Write(append(text, '\n')); err != nil {
+		return err
+	}
+	s.Warn("Exported %s. Next: meridian user import FILE --region %s --sha256 %s",
+		cli.Counted(uint64(len(file.Users)), "user", "users"), file.To, exportDigest(text))
+	return nil
+}
+
+// existing are the users that are named, or all. None is exported if one is missing.
+func existing(ctx context.Context, s *cli.Session, names []string) ([]string, error) {
+	for _, name := range names {
+		if _, err := getUser(ctx, s, name); err != nil {
+			return nil, err
+		}
+	}
+	if len(names) > 0 {
+		return names, nil
+	}
+	all, err := allUsers(ctx, s)
+	if err == nil && len(all) == 0 && !s.Explain {
+		err = cli.Fail(cli.ExitNotFound, errors.New("this region has no user: meridian user create"))
+	}
+	return each(all, func(u user) string { return u.Name }), err
+}
+
+type transportKey struct {
+	TransportKeyVersion int
+	PublicKey           string
+}
+
+// transportKeyOf asks the other region. The one that exports holds the answer against its pin.
+func transportKeyOf(ctx context.Context, v *cli.Verb, s *cli.Session, region string) (key transportKey, _ error) {
+	if s.Explain {
+		return transportKey{PublicKey: cli.Told("PublicKey", "GetTransportKey")}, nil
+	}
+	there, err := v.Other(ctx, s, region)
+	if err != nil {
+		return key, err
+	}
+	defer there.Client.Close()
+	_, err = there.CallOwn(ctx, "GetTransportKey", nil, &key)
+	return key, err
+}

@@ -1,0 +1,132 @@
+package user
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli"
+)
+
+// takesEffect is what a preview says about time.
+const takesEffect = "on every node when this command returns"
+
+// restrict calls RestrictUser; a dry run looks for the user.
+func restrict(ctx context.Context, s *cli.Session, name string, params map[string]string, dryRun bool) (u user, by cli.Answered, err error) {
+	if stopsShort(s, dryRun) {
+		u, err = getUser(ctx, s, name)
+		return u, by, err
+	}
+	var answer struct{ User ramUser }
+	resp, err := s.CallOwn(ctx, "RestrictUser", ofUser(name, params), &answer)
+	return answer.User.view(), cli.AnsweredBy(resp), err
+}
+
+func newUserEnableCommand(v *cli.Verb) *cobra.Command {
+	var dryRun bool
+	c := &cobra.Command{Use: "enable USER", Short: "Let a disabled user call again"}
+	cli.AddDryRun(c, &dryRun)
+	return onOne(v, c, completeUsers(v), func(ctx context.Context, s *cli.Session, name string) error {
+		_, by, err := restrict(ctx, s, name, map[string]string{"Status": active}, dryRun)
+		if err != nil {
+			return err
+		}
+		return change{Done: "enabled", User: name, Answered: by}.report(s, "user "+name, dryRun)
+	})
+}
+
+func newUserDisableCommand(v *cli.Verb) *cobra.Command {
+	var f cli.ConfirmFlags
+	c := &cobra.Command{
+		Use:     "disable USER",
+		Short:   "Refuse all access keys of a user until it is enabled",
+		Example: `  meridian user disable payments-app --yes --reason "host was stolen"`,
+	}
+	f.AddTo(c)
+	return onOne(v, c, completeUsers(v), func(ctx context.Context, s *cli.Session, name string) error {
+		if err := f.Check(s); err != nil {
+			return err
+		}
+		d, err := describeUser(ctx, s, name)
+		if err != nil {
+			return err
+		}
+		err = f.Ask(s, name, "disable it", func(w io.Writer) {
+			d.write(w, "takes effect", takesEffect+"; nothing is lost: meridian user enable")
+		})
+		if err != nil {
+			return err
+		}
+		did := change{Done: "disabled", User: name, Elsewhere: d.elsewhere(), Reason: f.Reason}
+		if _, did.Answered, err = restrict(ctx, s, name, f.Params(map[string]string{"Status": inactive}), f.DryRun); err != nil {
+			return err
+		}
+		defer warnElsewhere(s, did.Elsewhere, "user disable "+name)
+		return did.report(s, "user "+name, f.DryRun)
+	})
+}
+
+// maxRate is the most that RestrictUser takes.
+const maxRate = 1_000_000
+
+var rateFlags = []struct{ flag, param, calls string }{
+	{"symmetric", "SymmetricRate", "Encrypt, Decrypt and the like"},
+	{"asymmetric", "AsymmetricRate", "calls that use a key pair, batches of migrate among them"},
+	{"key-making", "KeyMakingRate", "calls that make a key, a version or import parameters"},
+	{"writes", "WriteRate", "all writes, including rejected ones"},
+}
+
+func newUserLimitCommand(v *cli.Verb) *cobra.Command {
+	var dryRun bool
+	c := &cobra.Command{
+		Use:   "limit USER",
+		Short: "Bound how many calls a user makes in a second",
+		Long: `Each node counts for itself, and answers a call too many with Rejected.Throttling and
+Retry-After. 0 takes a limit away; one that is not named stays.`,
+		Example: `  meridian user limit payments-app --symmetric 2000 --key-making 1`,
+	}
+	cli.AddDryRun(c, &dryRun)
+	rates := make([]int, len(rateFlags))
+	for i, r := range rateFlags {
+		c.Flags().IntVar(&rates[i], r.flag, 0, "at most `N` a second on each node: "+r.calls)
+	}
+	return onOne(v, c, completeUsers(v), func(ctx context.Context, s *cli.Session, name string) error {
+		params := map[string]string{}
+		for i, r := range rateFlags {
+			if rates[i] < 0 || rates[i] > maxRate {
+				return cli.UsageError("--%s is %d; take 1 to %d, or 0 for any number", r.flag, rates[i], maxRate)
+			} else if c.Flags().Changed(r.flag) {
+				params[r.param] = strconv.Itoa(rates[i])
+			}
+		}
+		if len(params) == 0 {
+			return cli.UsageError("give --symmetric, --asymmetric, --key-making or --writes; the limits as they are: meridian user describe %s", name)
+		}
+		u, by, err := restrict(ctx, s, name, params, dryRun)
+		if err != nil {
+			return err
+		}
+		did := change{Done: "limited", User: name, Answered: by}
+		if dryRun {
+			return did.report(s, "user "+name, dryRun)
+		}
+		return show(s, did, func(w io.Writer) { fmt.Fprintf(w, "limits of user %s: %s\n", name, u.limits()) })
+	})
+}
+
+func (u user) limits() string {
+	var set []string
+	for i, rate := range []int{u.SymmetricRate, u.AsymmetricRate, u.KeyMakingRate, u.WriteRate} {
+		if rate > 0 {
+			set = append(set, fmt.Sprintf("%s %d/s", rateFlags[i].flag, rate))
+		}
+	}
+	if set == nil {
+		return "none"
+	}
+	return strings.Join(set, ", ")
+}

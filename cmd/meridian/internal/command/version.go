@@ -1,0 +1,55 @@
+package command
+
+import (
+	"crypto/fips140"
+	"fmt"
+	"io"
+	"runtime"
+
+	"github.com/spf13/cobra"
+
+	"meridian/cmd/meridian/internal/cli"
+)
+
+// versionView is the result of `meridian version`.
+type versionView struct {
+	cli.Build
+	Go       string `json:"go"`
+	Platform string `json:"platform"` // OS/architecture
+	FIPS140  bool   `json:"fips140"`  // whether Go's FIPS 140-3 module is on
+}
+
+func newVersionCommand() *cobra.Command {
+	var o cli.OutputFlags
+	c := &cobra.Command{
+		Use:   "version",
+		Short: "Print the version",
+		Long: `Prints the release, and the commit that this binary was built from, as far as Go
+recorded it: 'go build' and 'go install' do so in a checkout, 'go run' with
+-buildvcs=true. "modified" says that the source was not quite that commit.`,
+		Args: cli.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			if err := o.Check(c); err != nil {
+				return err
+			}
+			v := versionView{cli.ThisBuild(), runtime.Version(), runtime.GOOS + "/" + runtime.GOARCH, fips140.Enabled()}
+			return o.Printer(c).Value(v, func(w io.Writer) {
+				if o.Quiet {
+					fmt.Fprintln(w, v.Version)
+					return
+				}
+				source := ""
+				if v.Date != "" {
+					source = ", commit of " + v.Date
+				}
+				fips := ""
+				if v.FIPS140 {
+					fips = ", FIPS 140-3 mode"
+				}
+				fmt.Fprintf(w, "meridian %s (%s, %s%s%s)\n", v.Version, v.Go, v.Platform, source, fips)
+			})
+		},
+	}
+	o.AddTo(c)
+	return c
+}

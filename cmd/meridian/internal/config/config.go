@@ -1,0 +1,334 @@
+// Package config reads the server's configuration.
+//
+// Values come in layers, each over the one before: defaults, the YAML file,
+// environment variables (MERIDIAN_ and the path, with __ for each dot:
+// MERIDIAN_LOG__LEVEL), and PATH=VALUE settings of the command line. Reading is
+// strict: a key that does not exist is an error that names the nearest one that
+// does, a value of the wrong kind is an error, and all mistakes are reported at
+// once, each with the place it stands in.
+//
+// Durations and sizes carry units (2s, 64MiB). Secrets are never written into
+// the configuration: they are references, file://PATH or env://NAME. Relative
+// paths count from the folder of the configuration file, wherever they are set.
+package config
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"net/netip"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"meridian/cluster"
+	"meridian/cluster/api"
+	"meridian/cluster/api/actions"
+	"meridian/cluster/audit/auditlog"
+)
+
+// Config is the whole configuration of one server. The zero value is not
+// usable; Load returns a checked one.
+//
+// The tag key names it in the file; help is what `meridian config show` prints beside
+// it.
+type Config struct {
+	Node      Node      `key:"node"`
+	Region    Region    `key:"region"`
+	Listen    Listen    `key:"listen"`
+	Bootstrap Bootstrap `key:"bootstrap"`
+	Cluster   Cluster   `key:"cluster"`
+	Access    Access    `key:"access"`
+	Seal      Seal      `key:"seal"`
+	Limits    Limits    `key:"limits"`
+	Export    Export    `key:"export"`
+	Peers     []Peer    `key:"peers" help:"the other regions: region, and transport_key (sha256:HEX of its public key, of several with blanks between) where data keys may be exported to it"`
+	Backups   Backups   `key:"backups"`
+	Audit     Audit     `key:"audit"`
+	Raft      Raft      `key:"raft"`
+	Disk      Disk      `key:"disk"`
+	Memory    Memory    `key:"memory"`
+	Shutdown  Shutdown  `key:"shutdown"`
+	Log       Log       `key:"log"`
+}
+
+// Node is this server within its region.
+type Node struct {
+	ID   string `key:"id" help:"name of this node, unique in the region and fixed for the life of its data"`
+	Data string `key:"data" kind:"path" help:"folder of the node's state"`
+}
+
+// Region is the key region that this node serves.
+type Region struct {
+	ID      string `key:"id" help:"name of the region, as in ARNs"`
+	Account string `key:"account" help:"number of the account that owns every key, as in ARNs"`
+}
+
+// Listen holds the addresses that the server answers on.
+type Listen struct {
+	API     APIListener     `key:"api"`
+	HTTP    HTTPListener    `key:"http"`
+	Cluster ClusterListener `key:"cluster"`
+	Ops     OpsListener     `key:"ops"`
+	Pprof   PprofListener   `key:"pprof"`
+	Names   []string        `key:"names" help:"further host names that clients use for this node, such as a balancer's"`
+}
+
+// APIListener is the RPC API over TLS.
+type APIListener struct {
+	Address string   `key:"address" help:"host:port of the API over TLS; empty: off"`
+	TLS     TLS      `key:"tls"`
+	Proxies []string `key:"proxies" help:"networks of balancers, as 10.0.0.0/24: connections from these, and only these, begin with the PROXY protocol"`
+}
+
+// TLS names a certificate, its key and its authority, all PEM files.
+type TLS struct {
+	Cert string `key:"cert" kind:"path" help:"PEM certificate chain, leaf first"`
+	Key  string `key:"key" kind:"path" help:"PEM private key"`
+	CA   string `key:"ca" kind:"path" help:"PEM certificate of the authority that clients trust, for the command line on this host; kept up to date where the region has the authority"`
+}
+
+// HTTPListener is the RPC API without TLS.
+type HTTPListener struct {
+	Address string   `key:"address" help:"host:port of the API without TLS; empty: off. A request on it can be read and, on another node, replayed"`
+	Proxies []string `key:"proxies" help:"as listen.api.proxies"`
+}
+
+// Prefixes reads networks in the notation of CIDR.
+func Prefixes(networks []string) (all []netip.Prefix, err error) {
+	for i, text := range networks {
+		p, err := netip.ParsePrefix(text)
+		if err != nil || p.Addr().Is4In6() {
+			return nil, fmt.Errorf("[%d] is %q; write a network such as 10.0.0.0/24, or 10.0.0.7/32 for one address", i, text)
+		}
+		all = append(all, p)
+	}
+	return all, nil
+}
+
+// ClusterListener carries the traffic between the nodes of the region.
+type ClusterListener struct {
+	Address   string     `key:"address" help:"host:port for the other nodes"`
+	Advertise string     `key:"advertise" help:"host:port under which the other nodes reach this one; empty: the address"`
+	TLS       ClusterTLS `key:"tls"`
+}
+
+// ClusterTLS is the node's own certificate and the region's CA, all PEM files.
+type ClusterTLS struct {
+	Cert string `key:"cert" kind:"path" help:"PEM certificate of this node, by the region's CA"`
+	Key  string `key:"key" kind:"path" help:"PEM private key"`
+	CA   string `key:"ca" kind:"path" help:"PEM certificate of the region's CA"`
+}
+
+// OpsListener serves health, metrics and status, without TLS or credentials.
+type OpsListener struct {
+	Address string `key:"address" help:"host:port of /healthz, /readyz, /metrics and /status; empty: off. Nothing secret, but keep it inside"`
+}
+
+// PprofListener serves Go's profiles; a unix socket only, since profiles and
+// dumps tell more than a network should hear.
+type PprofListener struct {
+	Socket string `key:"socket" kind:"path" help:"unix socket for Go's profiles; empty: off"`
+}
+
+// Bootstrap forms a new region.
+type Bootstrap struct {
+	Voters []Voter `key:"voters" help:"the region's first nodes, this one among them: id, address. The same list on each; read at the first start only. None where init or join made the node"`
+}
+
+// Voter is one of the nodes that form a region.
+type Voter struct {
+	ID      string `key:"id"`
+	Address string `key:"address"` // its listen.cluster.advertise
+}
+
+// Cluster says how this node reaches the others of its region.
+type Cluster struct {
+	Dial map[string]string `key:"dial" help:"NODE: host:port at which this node reaches another whose own address it cannot reach, as through a tunnel"`
+}
+
+// Access holds the identities that come from the configuration.
+type Access struct {
+	Root RootKey `key:"root"`
+}
+
+// RootKey is the access key of the account's root, who may do everything.
+type RootKey struct {
+	ID     string    `key:"id" help:"access key id of the account's root"`
+	Secret SecretRef `key:"secret" help:"its secret: file://PATH or env://NAME"`
+	// MinSignature is a word of access.Signature.
+	MinSignature string `key:"min_signature" help:"v1 takes both ways to sign; v3 only the one that signs host and body: older clients are refused"`
+	// Previous is taken besides, while clients change over.
+	Previous PreviousKey `key:"previous"`
+}
+
+// PreviousKey is the access key that the account's root had before.
+type PreviousKey struct {
+	ID           string    `key:"id" help:"access key id that is taken as well while clients change over; it may be the same; empty: none"`
+	Secret       SecretRef `key:"secret" help:"its secret: file://PATH or env://NAME"`
+	MinSignature string    `key:"min_signature" help:"v1 or v3; empty: as access.root.min_signature"`
+}
+
+// Seal says what holds the root key that wraps the region's keyring.
+type Seal struct {
+	Type string `key:"type" help:"file: the root key is a file (meridian seal keygen)"`
+	Path string `key:"path" kind:"path" help:"the root key file, mode 0600, beside and not inside node.data"`
+}
+
+// Limits bounds what callers can use up.
+type Limits struct {
+	Keys           int  `key:"keys" help:"keys in the region"`
+	Aliases        int  `key:"aliases" help:"aliases in the region"`
+	KeyVersions    int  `key:"key_versions" help:"key versions in the region, of all keys together. At this limit CreateKey fails unless the material is imported; rotation stops earlier"`
+	Plaintext      int  `key:"plaintext" help:"bytes that one Encrypt takes, at most 6144"`
+	NoncesPerKey   int  `key:"nonces_per_key" help:"nonces of one user, or access key of the root, that this node remembers; beyond, requests are throttled"`
+	Connections    int  `key:"connections_per_address" help:"API connections from one address"`
+	AllConnections int  `key:"connections" help:"API connections in all, as far as the limit of open files allows; 0: 10000, or twice connections_per_address if that is more"`
+	RequestMemory  Size `key:"request_memory" help:"memory for requests and answers that are under way"`
+
+	VersionInterval time.Duration `key:"version_interval" help:"least time between two versions of a key that CreateKeyVersion makes; 0s: none"`
+}
+
+// Export says where ExportDataKey may send data keys.
+type Export struct {
+	Allow string `key:"allow" help:"pinned-peers: only to trusted regions, and to public keys that peers pins; any: to whatever public key a caller with the right sends"`
+}
+
+// Words of Export.Allow.
+const (
+	ExportPinned = "pinned-peers"
+	ExportAny    = "any"
+)
+
+// Peer is another region, as DescribeRegions lists it.
+type Peer struct {
+	Region       string `key:"region"`
+	TransportKey string `key:"transport_key"` // sha256: and 64 hex digits, or several such with blanks between; empty: nothing is exported to it
+}
+
+// TransportKeyHashes reads the hashes of a peer's public keys: of the public half of its transport key, or of a
+// SubjectPublicKeyInfo in DER. It reports false if one of them cannot be read.
+func (p Peer) TransportKeyHashes() (hashes [][sha256.Size]byte, ok bool) {
+	for _, text := range strings.Fields(p.TransportKey) {
+		var hash [sha256.Size]byte
+		digits, named := strings.CutPrefix(text, "sha256:")
+		if !named || len(digits) != hex.EncodedLen(len(hash)) {
+			return nil, false
+		}
+		if _, err := hex.Decode(hash[:], []byte(digits)); err != nil {
+			return nil, false
+		}
+		hashes = append(hashes, hash)
+	}
+	return hashes, true
+}
+
+// Backups are those that the nodes make by themselves, in turns.
+type Backups struct {
+	Every time.Duration `key:"every" help:"time between two backups of the region, which its nodes make in turns; 0s: only the list of destroyed keys is written"`
+	Keep  int           `key:"keep" help:"backups that stay in the folder"`
+	To    string        `key:"to" kind:"path" help:"folder for them and for that list, best on another machine; empty: nothing is written"`
+}
+
+// Audit is the node's trail of who did what.
+type Audit struct {
+	Trail string    `key:"trail" help:"on, or off: nothing is written, and nothing removed"`
+	Dir   string    `key:"dir" kind:"path" help:"folder of this node's trail; empty: audit in node.data"`
+	Sync  string    `key:"sync" help:"checkpoint: lines are synced every few seconds, and a loss of power takes the last ones; always: before the answer"`
+	Keep  AuditKeep `key:"keep"`
+}
+
+// AuditKeep says when lines are removed.
+type AuditKeep struct {
+	Changes time.Duration `key:"changes" help:"for how long writes and changes of members stay, at least 24h"`
+	Uses    Size          `key:"uses" help:"room for reads, uses of keys and refusals, at least 4MiB"`
+}
+
+// Words of Audit.Trail and Audit.Sync.
+const (
+	AuditOn          = "on"
+	AuditOff         = "off"
+	SyncAtCheckpoint = "checkpoint"
+	SyncAlways       = "always"
+)
+
+// AuditFolder is that of a trail in its node's data folder.
+const AuditFolder = "audit"
+
+// TrailDir is where the node's audit trail is.
+func (c *Config) TrailDir() string {
+	return cmp.Or(c.Audit.Dir, filepath.Join(c.Node.Data, AuditFolder))
+}
+
+// Raft holds the consensus timings; the same on every node of a region.
+type Raft struct {
+	HeartbeatTimeout  time.Duration `key:"heartbeat_timeout" help:"silence after which a follower suspects its leader; 500ms in one place, 1s up to 50ms apart"`
+	CommitTimeout     time.Duration `key:"commit_timeout" help:"delay after which followers hear of a commit if what told them was lost"`
+	SnapshotInterval  time.Duration `key:"snapshot_interval" help:"how often to look whether a snapshot is due"`
+	SnapshotThreshold int           `key:"snapshot_threshold" help:"log entries after which one is"`
+	SnapshotMaxAge    time.Duration `key:"snapshot_max_age" help:"time after which one is, if anything changed"`
+	TrailingLogs      int           `key:"trailing_logs" help:"log entries kept behind a snapshot for followers that were away"`
+	Hold              time.Duration `key:"hold" help:"how long a call waits for an election before it is refused; at most 30s"`
+	StateCheck        time.Duration `key:"state_check" help:"how often a node compares its state with the others', give or take a quarter"`
+}
+
+// Disk bounds what the server bears of its volume.
+type Disk struct {
+	StallLimit time.Duration `key:"stall_limit" help:"a write that takes longer ends the process: a hung disk must not lead"`
+	MinFree    Size          `key:"min_free" help:"free space below which writes are refused"`
+	Reserve    Size          `key:"reserve" help:"size of a file kept to be given up when the disk is full"`
+	MaxState   Size          `key:"max_state" help:"size that the state file may reach; 0: no bound"`
+}
+
+// Memory tunes the garbage collector. GOGC and GOMEMLIMIT in the environment
+// win over both.
+type Memory struct {
+	GOGC  int  `key:"gogc" help:"heap growth in percent between collections; the live heap is small, so high is cheap. Up to 400, a server's grows by no more than 64MiB or a quarter"`
+	Limit Size `key:"limit" help:"heap size from which the collector works harder; 0: three quarters of what the machine or its cgroup has"`
+}
+
+// Shutdown bounds a clean stop.
+type Shutdown struct {
+	Grace time.Duration `key:"grace" help:"time for running requests to end, and again for the node to hand over and stop"`
+}
+
+// Log configures the log on standard error.
+type Log struct {
+	Level  string `key:"level" help:"debug, info, warn or error"`
+	Format string `key:"format" help:"json or text"`
+}
+
+// Defaults are the values of everything that nobody set.
+func Defaults() Config {
+	timing, disk := cluster.DefaultTiming(), cluster.DefaultDisk()
+	return Config{
+		Listen: Listen{
+			API:     APIListener{Address: ":9410"},
+			Cluster: ClusterListener{Address: ":9411"},
+			Ops:     OpsListener{Address: "127.0.0.1:9412"},
+		},
+		Access: Access{Root: RootKey{MinSignature: "v1"}},
+		Seal:   Seal{Type: SealFile},
+		Limits: Limits{
+			Keys: actions.DefaultKeys, Aliases: actions.DefaultAliases, Plaintext: actions.DefaultPlaintext,
+			NoncesPerKey: api.DefaultNoncesPerKey, Connections: api.DefaultConnectionsPerAddress, RequestMemory: api.DefaultRequestMemory,
+			KeyVersions: actions.DefaultKeyVersions, VersionInterval: actions.DefaultVersionInterval,
+		},
+		Export:  Export{Allow: ExportPinned},
+		Backups: Backups{Every: time.Hour, Keep: 48},
+		Audit:   Audit{Trail: AuditOn, Sync: SyncAtCheckpoint, Keep: AuditKeep{Changes: auditlog.DefaultKeepChanges, Uses: auditlog.DefaultKeepUses}},
+		Raft: Raft{
+			HeartbeatTimeout: timing.Heartbeat, CommitTimeout: timing.Commit,
+			SnapshotInterval: timing.SnapshotInterval, SnapshotThreshold: int(timing.SnapshotThreshold), SnapshotMaxAge: timing.SnapshotMaxAge,
+			TrailingLogs: int(timing.TrailingLogs), Hold: timing.Hold, StateCheck: timing.StateCheck,
+		},
+		Disk:     Disk{StallLimit: disk.StallLimit, MinFree: Size(disk.MinFree), Reserve: Size(disk.Reserve)},
+		Memory:   Memory{GOGC: 400},
+		Shutdown: Shutdown{Grace: 10 * time.Second},
+		Log:      Log{Level: "info", Format: "json"},
+	}
+}
+
+// SealFile is the seal type whose root key is a file.
+const SealFile = "file"

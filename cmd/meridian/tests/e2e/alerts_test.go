@@ -1,0 +1,89 @@
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// alertRule is a rule as Prometheus reads it.
+type alertRule struct {
+	Alert       string
+	Expr        string
+	For         string
+	Labels      map[string]string
+	Annotations map[string]string
+}
+
+func readAlerts(t *testing.T) (rules []alertRule) {
+	t.Helper()
+	data, err := os.ReadFile("../../../../deploy/alerts/meridian.rules.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var file struct {
+		Groups []struct {
+			Name  string
+			Rules []alertRule
+		}
+	}
+	if err := yaml.Unmarshal(data, &file); err != nil {
+		t.Fatal(err)
+	}
+	for _, g := range file.Groups {
+		rules = append(rules, g.Rules...)
+	}
+	if len(rules) == 0 {
+		t.Fatal("no rules")
+	}
+	return rules
+}
+
+// Each alert says what is wrong, how urgent that is, and which page helps; and
+// each page belongs to some alert.
+func TestAlertsHaveRunbooks(t *testing.T) {
+	const pages = "docs/runbooks"
+	used := map[string]bool{}
+	seen := map[string]bool{}
+	for _, r := range readAlerts(t) {
+		page := r.Annotations["runbook_url"]
+		used[page] = true
+		switch {
+		case !strings.HasPrefix(r.Alert, "Meridian") || seen[r.Alert]:
+			t.Errorf("alert %q: its name", r.Alert)
+		case r.Annotations["summary"] == "":
+			t.Errorf("%s has no summary", r.Alert)
+		case r.Labels["severity"] != "page" && r.Labels["severity"] != "ticket":
+			t.Errorf("%s has severity %q", r.Alert, r.Labels["severity"])
+		case filepath.Dir(page) != pages:
+			t.Errorf("%s has runbook %q", r.Alert, page)
+		}
+		seen[r.Alert] = true
+		if _, err := os.Stat(filepath.Join("../../../..", page)); err != nil {
+			t.Errorf("%s: %v", r.Alert, err)
+		}
+	}
+	files, err := filepath.Glob("../../../../" + pages + "/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	link := regexp.MustCompile(`\]\(([^)#]+)\)`)
+	for _, file := range files {
+		if page := filepath.Join(pages, filepath.Base(file)); !used[page] {
+			t.Errorf("%s belongs to no alert", page)
+		}
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range link.FindAllSubmatch(text, -1) {
+			if _, err := os.Stat(filepath.Join(filepath.Dir(file), string(m[1]))); err != nil {
+				t.Errorf("%s: %v", file, err)
+			}
+		}
+	}
+}

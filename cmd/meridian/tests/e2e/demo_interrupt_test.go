@@ -1,0 +1,50 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/tests/harness"
+)
+
+// TestDemoInterrupted stops the demo while its servers start.
+func TestDemoInterrupted(t *testing.T) {
+	t.Parallel()
+	temp := t.TempDir()
+	ctx, cancel := context.WithTimeout(t.Context(), clitest.Patience)
+	defer cancel()
+	var out strings.Builder
+	demo := exec.CommandContext(ctx, harness.Binary, "demo")
+	demo.Stdout = &out
+	demo.Env = append(os.Environ(), "TMPDIR="+temp)
+	if err := demo.Start(); err != nil {
+		t.Fatal(err)
+	}
+	if !clitest.Eventually(func() bool { return len(harness.ProcessesWith(temp)) > 0 }) {
+		t.Error("no server was started")
+	}
+	if err := demo.Process.Signal(syscall.SIGINT); err != nil {
+		t.Fatal(err)
+	}
+	_ = demo.Wait() // its exit code is looked at below
+	if code := demo.ProcessState.ExitCode(); code != cli.ExitInterrupted {
+		t.Errorf("exit code %d, want %d", code, cli.ExitInterrupted)
+	}
+	if strings.Contains(out.String(), "steps are right") {
+		t.Error("the demo ran to its end")
+	}
+	if left := harness.ProcessesWith(temp); len(left) > 0 {
+		t.Errorf("left running: %v", left)
+	}
+	if left, _ := os.ReadDir(temp); len(left) > 0 {
+		t.Errorf("left behind: %v", left)
+	}
+}

@@ -1,0 +1,38 @@
+package e2e
+
+import (
+	"bytes"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"meridian/cmd/meridian/tests/harness"
+)
+
+// TestDemo is the end-to-end test of the main job that `go test ./...` keeps. The other tests that start real servers
+// have the build tag e2e, except for those of released formats.
+func TestDemo(t *testing.T) {
+	temp := t.TempDir()
+	var out, errOut bytes.Buffer
+	demo := exec.Command(harness.Binary, "demo")
+	demo.Env = append(os.Environ(), "TMPDIR="+temp)
+	demo.Stdout, demo.Stderr = &out, &errOut
+	if err := demo.Run(); err != nil {
+		t.Fatalf("demo: %v\n%s%s", err, out.String(), errOut.String())
+	}
+	for _, want := range []string{"kill -9", "it is of cn-local-1", "the data is decrypted with it, here, and is the same", "steps are right"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("the story has no %q:\n%s", want, out.String())
+		}
+	}
+	if errOut.Len() > 0 {
+		t.Errorf("errors: %s", errOut.String())
+	}
+	if left := harness.ProcessesWith(temp); len(left) > 0 {
+		t.Errorf("left running: %v", left)
+	}
+	if left, _ := os.ReadDir(temp); len(left) > 0 {
+		t.Errorf("left behind: %v", left)
+	}
+}

@@ -1,0 +1,137 @@
+//go:build e2e || measure || databases
+
+package e2e
+
+import (
+	"bytes"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"meridian/cluster/api/client"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/tests/harness"
+	"meridian/crypto"
+)
+
+// devProcess is a running `meridian dev`.
+type devProcess struct {
+	t         *testing.T
+	cmd       *exec.Cmd
+	out       lockedBuffer
+	temp      string // its folder for temporary files
+	readyFile string
+	done      chan struct{}
+	err       error
+}
+
+// lockedBuffer takes a process's output while a test looks at it.
+type lockedBuffer struct {
+	mu  sync.Mutex
+	buf bytes.Buffer
+}
+
+func (b *lockedBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.buf.Write(p)
+}
+
+func (b *lockedBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.buf.String()
+}
+
+// startDev starts `meridian dev` with a ready file and waits for that.
+func startDev(t *testing.T, args ...string) *devProcess {
+	t.Helper()
+	d := &devProcess{t: t, temp: t.TempDir(), done: make(chan struct{})}
+	d.readyFile = filepath.Join(t.TempDir(), "ready.json")
+	runtime := t.TempDir()
+	if err := os.Chmod(runtime, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	d.cmd = exec.Command(harness.Binary, append([]string{"dev", "--ready-file", d.readyFile}, args...)...)
+	d.cmd.Env = append(os.Environ(), "TMPDIR="+d.temp, "XDG_RUNTIME_DIR="+runtime)
+	d.cmd.Stdout, d.cmd.Stderr = &d.out, &d.out
+	if err := d.cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	go func() {
+		d.err = d.cmd.Wait()
+		close(d.done)
+	}()
+	t.Cleanup(func() {
+		_ = d.cmd.Process.Kill() // an error means that it has ended
+		<-d.done
+		if t.Failed() {
+			t.Logf("dev said:\n%s", d.out.String())
+		}
+	})
+	if !clitest.Eventually(func() bool { _, err := os.Stat(d.readyFile); return err == nil || !d.running() }) || !d.running() {
+		t.Fatalf("dev is not ready: %s", d.out.String())
+	}
+	return d
+}
+
+func (d *devProcess) running() bool {
+	select {
+	case <-d.done:
+		return false
+	default:
+		return true
+	}
+}
+
+func (d *devProcess) ready() *cli.ReadyFile {
+	d.t.Helper()
+	f, err := cli.ReadRegionsFile(d.readyFile)
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	return f
+}
+
+// says waits until dev has printed a text.
+func (d *devProcess) says(text string) {
+	d.t.Helper()
+	if !clitest.Eventually(func() bool { return strings.Contains(d.out.String(), text) }) {
+		d.t.Fatalf("dev did not say %q", text)
+	}
+}
+
+// stop sends SIGTERM and waits for a clean exit.
+func (d *devProcess) stop() {
+	d.t.Helper()
+	if err := d.cmd.Process.Signal(syscall.SIGTERM); err != nil {
+		d.t.Fatal(err)
+	}
+	if !clitest.Eventually(func() bool { return !d.running() }) {
+		d.t.Fatal("dev does not stop")
+	}
+	if d.err != nil {
+		d.t.Errorf("dev ended with %v", d.err)
+	}
+}
+
+func (d *devProcess) client(region cli.ReadyRegion) *client.Client {
+	d.t.Helper()
+	ca, err := os.ReadFile(region.CAFile)
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	c, err := client.New(client.Config{
+		Endpoints: region.Endpoints, AccessKeyID: region.AccessKeyID, Secret: crypto.Secret(region.AccessKeySecret), CA: ca,
+	})
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	d.t.Cleanup(c.Close)
+	return c
+}

@@ -1,0 +1,122 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/tests/harness"
+)
+
+func TestDevNamesTheDeadAndBringsThemBack(t *testing.T) {
+	t.Parallel()
+	d := startDev(t, "--nodes", "3", "--restart", "300ms")
+	before := d.ready().Regions[0]
+	if len(before.Nodes) != 3 || len(before.Endpoints) != 3 || len(before.HTTPEndpoints) != 3 {
+		t.Fatalf("the ready file has %+v", before)
+	}
+	victim := before.Nodes[1]
+	if err := syscall.Kill(victim.PID, syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	d.says("node " + victim.ID + " died (signal: killed); the other 2 go on")
+	d.says("node " + victim.ID + " is started again")
+	if !clitest.Eventually(func() bool { return d.ready().Regions[0].Nodes[1].PID != victim.PID }) {
+		t.Error("the ready file still has the dead process")
+	}
+	d.stop()
+	if left := harness.ProcessesWith(d.temp); len(left) > 0 {
+		t.Errorf("left running: %v", left)
+	}
+	if left, _ := os.ReadDir(d.temp); len(left) > 0 {
+		t.Errorf("left behind: %v", left)
+	}
+}
+
+func TestDevKilledLeavesNoServer(t *testing.T) {
+	t.Parallel()
+	d := startDev(t, "--nodes", "1")
+	if err := d.cmd.Process.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	<-d.done
+	if !clitest.Eventually(func() bool { return len(harness.ProcessesWith(d.temp)) == 0 }) {
+		t.Errorf("left running: %v", harness.ProcessesWith(d.temp))
+	}
+}
+
+// TestDevServerStartedByHand kills the only server, starts it again as anybody
+// could who looks at its process, and finds ports and data as they were. Later
+// dev itself goes on with the same folder.
+func TestDevServerStartedByHand(t *testing.T) {
+	t.Parallel()
+	state := filepath.Join(t.TempDir(), "state")
+	d := startDev(t, "--persist", state)
+	region := d.ready().Regions[0]
+	c := d.client(region)
+	id := harness.Must[harness.KeyAnswer](t, c, "DescribeKey", map[string]string{"KeyId": devregion.DemoAlias}).KeyMetadata.KeyId
+
+	pid := region.Nodes[0].PID
+	proc := filepath.Join("/proc", strconv.Itoa(pid))
+	line, err := os.ReadFile(filepath.Join(proc, "cmdline"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	environ, err := os.ReadFile(filepath.Join(proc, "environ"))
+	if errors.Is(err, fs.ErrPermission) {
+		environ = []byte(strings.Join(os.Environ(), "\x00")) // only root may look into a server
+	} else if err != nil {
+		t.Fatal(err)
+	}
+	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	d.says("no server is left; the data stays until Ctrl-C")
+	if !d.running() {
+		t.Fatal("dev ended with its last server")
+	}
+
+	args := strings.Split(strings.TrimSuffix(string(line), "\x00"), "\x00")
+	byHand := exec.Command(args[0], args[1:]...)
+	byHand.Env = strings.Split(strings.TrimSuffix(string(environ), "\x00"), "\x00")
+	byHand.Stderr = &d.out
+	if err := byHand.Start(); err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- byHand.Wait() }()
+	if !clitest.Eventually(func() bool {
+		var key harness.KeyAnswer
+		_, err := c.Call(t.Context(), "DescribeKey", map[string]string{"KeyId": devregion.DemoAlias}, &key)
+		return err == nil && key.KeyMetadata.KeyId == id
+	}) {
+		t.Error("the key did not come back")
+	}
+	if err := byHand.Process.Signal(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	if err := <-ended; err != nil {
+		t.Errorf("the server started by hand ended with %v", err)
+	}
+	d.stop()
+
+	again := startDev(t, "--persist", state)
+	now := again.ready().Regions[0]
+	if now.Endpoints[0] != region.Endpoints[0] {
+		t.Errorf("endpoint %s became %s", region.Endpoints[0], now.Endpoints[0])
+	}
+	if got := harness.Must[harness.KeyAnswer](t, again.client(now), "DescribeKey", map[string]string{"KeyId": devregion.DemoAlias}).KeyMetadata.KeyId; got != id {
+		t.Errorf("the key behind %s is %s, was %s", devregion.DemoAlias, got, id)
+	}
+	again.stop()
+}

@@ -1,0 +1,66 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/tests/harness"
+)
+
+func TestKeyListCallsOnceForAPage(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
+	d := startDev(t)
+	region := d.ready().Regions[0]
+	c := d.client(region)
+	for i := range 100 { // with alias/demo, one more than a page
+		params := map[string]string{"Description": fmt.Sprint(i), "Origin": []string{"Aliyun_KMS", "EXTERNAL"}[i%2]}
+		if _, err := c.Call(t.Context(), "CreateKey", params, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	list, calls := keyListWithout(t, region, "nothing")
+	if keys := strings.Count(list, `"key_id"`); calls != 3 || keys != 101 || !strings.Contains(list, "alias/demo") {
+		t.Errorf("%d calls for %d keys, want two for them and one for the aliases:\n%.2000s", calls, keys, list)
+	}
+	if older, _ := keyListWithout(t, region, "DescribeKeys"); older != list {
+		t.Errorf("of an older node:\n%s\nof this one:\n%s", older, list)
+	}
+}
+
+// keyListWithout lists the keys of a node as if it did not know an action, and counts the calls.
+func keyListWithout(t *testing.T, region cli.ReadyRegion, action string) (string, int32) {
+	node := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: strings.TrimPrefix(region.HTTPEndpoints[0], "http://")})
+	var calls atomic.Int32
+	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if calls.Add(1); r.Header.Get("X-Acs-Action") == action {
+			http.Error(w, `{"Code":"InvalidAction.NotFound"}`, http.StatusNotFound)
+			return
+		}
+		node.ServeHTTP(w, r)
+	}))
+	defer front.Close()
+	region.Endpoints, region.HTTPEndpoints = nil, []string{front.URL}
+	file := filepath.Join(t.TempDir(), "regions.json")
+	if err := (&cli.ReadyFile{Regions: []cli.ReadyRegion{region}}).Write(file); err != nil {
+		t.Fatal(err)
+	}
+	out, err := exec.Command(harness.Binary, "key", "list", "--regions", file, "--output", "json").CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return regexp.MustCompile(`("request_id"|"index").*`).ReplaceAllString(string(out), "$1"), calls.Load()
+}

@@ -1,0 +1,47 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/rogpeppe/go-internal/testscript"
+
+	"meridian/cluster/backup"
+	"meridian/crypto"
+	"meridian/crypto/seal"
+	"meridian/store"
+)
+
+// lapse BACKUP ROOT-KEY FILE has the key whose id is in a file deleted in a backup, which takes a region seven days. It sets $KEY.
+func lapse(ts *testscript.TestScript, _ bool, args []string) {
+	ctx, file := context.Background(), ts.ReadFile(args[0])
+	id, ok := crypto.ParseKeyID(strings.TrimSpace(ts.ReadFile(args[2])))
+	if !ok {
+		ts.Fatalf("%s has no key id", args[2])
+	}
+	ts.Setenv("KEY", id.String())
+	root, err := seal.OpenFile(ts.MkAbs(args[1]))
+	ts.Check(err)
+	b, err := backup.Check(ctx, strings.NewReader(file), root, nil)
+	ts.Check(err)
+	defer b.Close()
+	state, err := store.Open(store.Config{Path: ts.MkAbs("lapse.db")})
+	ts.Check(err)
+	defer state.Close()
+	ts.Check(b.Load(ctx, strings.NewReader(file), state))
+	ts.Check(state.Succeed(&store.Succession{
+		DataEpoch: id[:], Index: b.Index + 1, Term: 9, At: time.Now(), Roster: b.Roster, Withdrawals: []store.Withdrawal{{Key: id, State: store.Deleted.String()}},
+	}))
+	v, err := state.View()
+	ts.Check(err)
+	defer v.Close()
+	m, out := backup.ManifestOf(v, time.Now()), new(bytes.Buffer)
+	ts.Check(m.SetSettings(b.Ring(), b.Settings))
+	ts.Check(backup.Write(out, m, v, b.Ring()))
+	ts.Check(os.WriteFile(ts.MkAbs(args[0]), out.Bytes(), 0o600))
+}

@@ -1,0 +1,52 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/client"
+	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/tests/harness"
+)
+
+// Who has read a request on its way gets no token by sending it to another node.
+func TestRequestForATokenIsAnsweredOnce(t *testing.T) {
+	t.Parallel()
+	r := harness.StartRegions(t, 1, 2)
+	region := r.Layout.Regions[0]
+	if _, err := r.Client(region).CallOwn(t.Context(), "RaiseFeatureLevel", nil, nil); err != nil {
+		t.Fatal(err)
+	}
+	twice := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
+		if err := request.ParseForm(); err != nil {
+			t.Error(err)
+		}
+		for i, want := range []string{`"Token":"mer1.`, "SignatureNonceUsed"} {
+			answer, err := http.PostForm("http://"+region.Nodes[i].HTTP, request.Form)
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			body, err := io.ReadAll(answer.Body)
+			if err = errors.Join(err, answer.Body.Close()); err != nil || !strings.Contains(string(body), want) {
+				t.Errorf("node %d: %s, %v; want %s", i+1, body, err, want)
+			}
+		}
+		fmt.Fprint(w, "{}")
+	}))
+	defer twice.Close()
+	c, err := client.New(client.Config{Endpoints: []string{twice.URL}, AccessKeyID: devregion.AccessKeyID, Secret: []byte(devregion.AccessKeySecret), Signature: client.V1})
+	if err == nil {
+		_, err = c.CallOwn(t.Context(), "CreateJoinToken", nil, nil)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}

@@ -1,0 +1,79 @@
+package e2e
+
+import (
+	"encoding/json"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/devregion"
+	"meridian/store"
+)
+
+// A region that still has the feature level of the first release comes back whole from a backup.
+func TestReleasedRegionIsRestored(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
+	r := startReleased(t, filepath.Join("../../../../testdata", "be14486"))
+	region := r.Layout.Regions[0]
+	n, rootKey := region.Nodes[0], filepath.Join(region.Dir, "root.key")
+	r.says("is saved", "backup", "save", "one", "--regions", r.file, "--region", region.ID)
+	if level := r.featureLevel(n); level != store.FirstFeatureLevel {
+		t.Fatalf("the backup is of feature level %d", level)
+	}
+	r.Stop(n)
+	r.says("is whole and opens", "backup", "check", "one", "--root-key", rootKey)
+	r.says("passed the drill", "backup", "drill", "one", "--root-key", rootKey)
+
+	// The fixture is a region of one, which has no majority to lose.
+	if code, _, said := r.run("recover", "--config", n.ConfigFile); code == 0 || !strings.Contains(said, "1 of 1 voters") {
+		t.Errorf("recover: exit code %d: %s", code, said)
+	}
+
+	r.restore("one")
+	r.compareAnswers()
+	r.goOnMigrating()
+}
+
+// restore replaces the stopped node of the first region with a new one that is restored from a backup.
+func (r *releasedRegions) restore(backup string, flags ...string) {
+	r.T.Helper()
+	region := r.Layout.Regions[0]
+	n := region.Nodes[0]
+	dir := r.T.TempDir()
+	args := []string{
+		"backup", "restore", backup, "--root-key", filepath.Join(region.Dir, "root.key"),
+		"--dir", dir, "--name", "new", "--address", "127.0.0.1", "--no-start",
+		"--set", "listen.api.address=" + n.API, "--set", "listen.ops.address=" + n.Ops,
+		"--set", "listen.cluster.address=" + n.Cluster, "--set", "listen.cluster.advertise=" + n.Cluster,
+	}
+	r.says("Refused from now on: "+n.ID, append(args, flags...)...)
+	n.ConfigFile = filepath.Join(dir, "new.yaml")
+	region.CAFile = filepath.Join(dir, "ca.crt")
+	r.file = r.RegionsFile()
+	r.reprieve = 7 * 24 * time.Hour
+	r.Start(n)
+	r.WaitReady(n)
+	waitUsable(r.Regions, region)
+}
+
+// says wants a verb to succeed, and to print a text.
+func (r *releasedRegions) says(text string, args ...string) {
+	r.T.Helper()
+	if code, out, said := r.run(args...); code != 0 || !strings.Contains(out, text) {
+		r.T.Fatalf("%q: exit code %d, printed %q, want %q: %s", args, code, out, text, said)
+	}
+}
+
+func (r *releasedRegions) featureLevel(n *devregion.Node) uint32 {
+	r.T.Helper()
+	var page cli.OpsStatus
+	_, body := r.Get(n, "/status")
+	if err := json.Unmarshal([]byte(body), &page); err != nil {
+		r.T.Fatal(err)
+	}
+	return page.Status.FeatureLevel
+}

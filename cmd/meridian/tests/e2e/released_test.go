@@ -1,0 +1,297 @@
+package e2e
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"meridian/cluster/clustertest"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/command"
+	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/tests/harness"
+)
+
+// releases are the folders of fixtures that earlier builds have left; testdata/README.md says what is in them.
+func releases(t *testing.T) []string {
+	t.Helper()
+	found, err := filepath.Glob(filepath.Join("../../../../testdata", "*", "answers.jsonl"))
+	if err != nil || len(found) == 0 {
+		t.Fatalf("no fixtures of releases: %v", err)
+	}
+	for i := range found {
+		if found[i], err = filepath.Abs(filepath.Dir(found[i])); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return found
+}
+
+// What an earlier build has written opens: its regions with all that they hold, whole and rebuilt from what is left when
+// files are lost, its ciphertexts and signatures, and the journals of its migrations.
+func TestReleasedRegions(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
+	for _, release := range releases(t) {
+		t.Run(filepath.Base(release), func(t *testing.T) {
+			t.Run("whole", func(t *testing.T) {
+				c := startReleased(t, release)
+				c.compareAnswers()
+				c.compareMetrics()
+				c.rememberNonces()
+				c.goOnMigrating()
+			})
+			t.Run("from an older snapshot and the log", func(t *testing.T) {
+				startReleased(t, release, loseState, loseNewestSnapshot).compareAnswers()
+			})
+			t.Run("from the log", func(t *testing.T) {
+				startReleased(t, release, loseState, loseSnapshots).compareAnswers()
+			})
+		})
+	}
+}
+
+// A loss deletes files from a node's data directory.
+type loss func(dataDir string) error
+
+func loseState(dataDir string) error { return os.Remove(filepath.Join(dataDir, "state.db")) }
+
+func loseSnapshots(dataDir string) error {
+	paths, err := snapshotsIn(dataDir)
+	for _, path := range paths {
+		err = errors.Join(err, os.RemoveAll(path))
+	}
+	return err
+}
+
+func loseNewestSnapshot(dataDir string) error {
+	paths, err := snapshotsIn(dataDir)
+	if err != nil {
+		return err
+	}
+	return os.RemoveAll(paths[len(paths)-1])
+}
+
+// snapshotsIn returns a fixture's two snapshots, the older one first. Their directories are named TERM-INDEX-TIME.
+func snapshotsIn(dataDir string) ([]string, error) {
+	paths, err := filepath.Glob(filepath.Join(dataDir, "snapshots", "*-*-*"))
+	if err != nil || len(paths) != 2 {
+		return nil, fmt.Errorf("snapshots %q, want two: %v", paths, err)
+	}
+	timeOf := func(path string) string { return path[strings.LastIndex(path, "-"):] }
+	slices.SortFunc(paths, func(a, b string) int { return strings.Compare(timeOf(a), timeOf(b)) })
+	return paths, nil
+}
+
+// releasedRegions are regions of the current build on the data of an earlier one.
+type releasedRegions struct {
+	*harness.Regions
+	file string // that describes them
+
+	reprieve time.Duration // within which a restore has put deletions off
+}
+
+// startReleased starts regions on the data of a release, without some files of each node, in a copy of the release's folder
+// that is the working directory until the test ends.
+func startReleased(t *testing.T, release string, losses ...loss) *releasedRegions {
+	t.Helper()
+	clitest.Isolate(t)
+	// Certificates and ports are new. The audit log keeps its records however old the fixture is.
+	r := harness.LayOutRegions(t, 2, 1, "audit.keep.changes=36500d")
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	clustertest.Unpack(t, filepath.Join(release, "regions"), r.Layout.Dir)
+	for _, n := range r.Layout.Nodes() {
+		for _, lose := range losses {
+			must(lose(n.DataDir))
+		}
+	}
+	r.Start(r.Layout.Nodes()...)
+	r.WaitReady(r.Layout.Nodes()...)
+	for _, region := range r.Layout.Regions {
+		waitUsable(r, region)
+	}
+	folder := t.TempDir()
+	must(os.CopyFS(folder, os.DirFS(release)))
+	t.Chdir(folder)
+	return &releasedRegions{Regions: r, file: r.RegionsFile()}
+}
+
+// waitUsable waits until a region uses keys: without its memory of nonces a node refuses to for a moment.
+func waitUsable(r *harness.Regions, region *devregion.Region) {
+	r.T.Helper()
+	c := r.Client(region)
+	var err error
+	if !clitest.Eventually(func() bool {
+		_, err = c.Call(r.T.Context(), "GenerateDataKey", map[string]string{"KeyId": "alias/aes"}, nil)
+		return err == nil
+	}) {
+		r.T.Fatalf("%s uses no keys: %v", region.ID, err)
+	}
+}
+
+// rememberNonces repeats a request after a clean stop. The region still has the feature level of the release, which the next
+// start could be of.
+func (r *releasedRegions) rememberNonces() {
+	r.T.Helper()
+	region := r.Layout.Regions[0]
+	text, err := r.Client(region).Explain("ListKeys", nil)
+	if err != nil {
+		r.T.Fatal(err)
+	}
+	captured := newReplay(r.T, region, text)
+	if code := captured.send(r.T); code != "" {
+		r.T.Errorf("a request is answered %s", code)
+	}
+	r.Stop(region.Nodes...)
+	r.Start(region.Nodes...)
+	r.WaitReady(region.Nodes...)
+	if code := captured.send(r.T); code != "SignatureNonceUsed" {
+		r.T.Errorf("a request that was answered before a clean stop is answered %q", code)
+	}
+}
+
+// run runs a verb and returns its exit code and what it printed.
+func (r *releasedRegions) run(args ...string) (code int, out, said string) {
+	r.T.Helper()
+	var stdout, stderr bytes.Buffer
+	root := command.NewRoot()
+	root.SetArgs(args)
+	root.SetIn(strings.NewReader(""))
+	root.SetOut(&stdout)
+	root.SetErr(&stderr)
+	code = cli.ReportError(&stderr, root.Execute())
+	return code, stdout.String(), stderr.String()
+}
+
+// releasedAnswer is a verb that was run by the earlier build, and what it answered.
+type releasedAnswer struct {
+	Run    []string       `json:"run"`
+	Answer map[string]any `json:"answer"`
+}
+
+// compareAnswers runs the commands that the release has recorded, or only those with one of the given first words.
+// Each must print every field that it printed then, with the same value.
+func (r *releasedRegions) compareAnswers(only ...string) {
+	r.T.Helper()
+	answers := r.readAnswers()
+	destroyed := dueBy(r.T, answers, time.Now().Add(r.reprieve))
+	for _, before := range answers {
+		if len(only) > 0 && !slices.Contains(only, before.Run[0]) {
+			continue
+		}
+		args := append(slices.Clone(before.Run), "--regions", r.file, "--output", "json")
+		if slices.ContainsFunc(before.Run, func(arg string) bool { return slices.Contains(destroyed, arg) }) {
+			if r.reprieve == 0 && !clitest.Eventually(func() bool { code, _, _ := r.run(args...); return code == cli.ExitNotFound }) {
+				r.T.Errorf("%q: the key had to be destroyed by now", before.Run)
+			}
+			continue
+		}
+		code, out, said := r.run(args...)
+		var now map[string]any
+		if err := json.Unmarshal([]byte(out), &now); code != 0 || err != nil {
+			r.T.Errorf("%q: exit code %d, %v: %s", before.Run, code, err, said)
+		} else if !holds(now, before.Answer) {
+			r.T.Errorf("%q: answered\n%v\nwant\n%v", before.Run, now, before.Answer)
+		}
+	}
+}
+
+func (r *releasedRegions) readAnswers() (answers []releasedAnswer) {
+	r.T.Helper()
+	text, err := os.ReadFile("answers.jsonl")
+	if err != nil {
+		r.T.Fatal(err)
+	}
+	for line := range bytes.Lines(text) {
+		var a releasedAnswer
+		if err := json.Unmarshal(line, &a); err != nil {
+			r.T.Fatal(err)
+		}
+		answers = append(answers, a)
+	}
+	return answers
+}
+
+// dueBy are the ids of keys that waited to be deleted, and whose time has come by then.
+func dueBy(t testing.TB, answers []releasedAnswer, then time.Time) (ids []string) {
+	t.Helper()
+	for _, a := range answers {
+		at, ok := a.Answer["delete_at"].(string)
+		if !ok {
+			continue
+		}
+		end, err := time.Parse(time.RFC3339, at)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if then.After(end) {
+			ids = append(ids, a.Answer["key_id"].(string))
+		}
+	}
+	return ids
+}
+
+// ofTheCall are the fields that change with each call. TestReleasedKeyUsage checks "use".
+var ofTheCall = []string{"request_id", "index", "node", "versions_tried", "use"}
+
+// holds says whether now has all that before had, but for ofTheCall.
+func holds(now, before any) bool {
+	switch before := before.(type) {
+	case map[string]any:
+		now, ok := now.(map[string]any)
+		for name, value := range before {
+			ok = ok && (slices.Contains(ofTheCall, name) || holds(now[name], value))
+		}
+		return ok
+	case []any:
+		now, ok := now.([]any)
+		return ok && slices.EqualFunc(now, before, holds)
+	}
+	return reflect.DeepEqual(now, before)
+}
+
+// goOnMigrating goes on with a run that was ended, and looks at those that were done.
+func (r *releasedRegions) goOnMigrating() {
+	r.T.Helper()
+	r.T.Chdir("moves")
+	between := []string{"--regions", r.file, "--from", "cn-local-1", "--to", "cn-local-2"}
+	for _, step := range []struct {
+		verb string
+		more []string
+		says string
+	}{
+		{"status half.jsonl.journal", nil, "rows 10: moved 10, kept 0, failed 0"},
+		{"run rows.jsonl.gz --out half.jsonl", between, "rows 20: moved 20, kept 0, failed 0"},
+		{"verify rows.jsonl.gz --out half.jsonl", between, "compared 20, equal 20"},
+		{"status moved.jsonl.journal", nil, "rows 20: moved 20, kept 0, failed 0; done"},
+		{"verify rows.jsonl --out moved.jsonl", between, "compared 20, equal 20"},
+		{"verify --dir keys --glob *.dek", between, "compared 3, equal 3"},
+		{"rollback --journal keys.journal", nil, "changes 3: put back 3"},
+	} {
+		args := append([]string{"migrate"}, strings.Fields(step.verb)...)
+		if code, out, said := r.run(append(args, step.more...)...); code != 0 || !strings.Contains(out, step.says) {
+			r.T.Errorf("migrate %s: exit code %d, printed %q, want %q: %s", step.verb, code, out, step.says, said)
+		}
+	}
+	for _, name := range []string{"1.dek", "2.dek", "3.dek"} {
+		before, err := os.ReadFile(filepath.Join("keys.before", name))
+		if now, err2 := os.ReadFile(filepath.Join("keys", name)); errors.Join(err, err2) != nil || !bytes.Equal(before, now) {
+			r.T.Errorf("%s is not what it was before the run: %v", name, errors.Join(err, err2))
+		}
+	}
+}

@@ -1,0 +1,155 @@
+package e2e
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"meridian/cluster/clustertest"
+	"meridian/cluster/join"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/devregion"
+)
+
+// forReleasesWithUsers runs a test for each release that has users. Those releases also have backups, join tokens and
+// an audit log.
+func forReleasesWithUsers(t *testing.T, test func(t *testing.T, release string)) {
+	if testing.Short() {
+		t.Skip("slow and sequential")
+	}
+	for _, release := range releases(t) {
+		if filepath.Base(release) != "be14486" {
+			t.Run(filepath.Base(release), func(t *testing.T) { test(t, release) })
+		}
+	}
+}
+
+// The users of a release keep exactly their permissions, and its export of users is imported.
+func TestReleasedUsers(t *testing.T) {
+	forReleasesWithUsers(t, func(t *testing.T, release string) {
+		r := startReleased(t, release)
+		r.checkPermissions()
+
+		second := r.Layout.Regions[1]
+		encrypt := "encrypt alias/aes text --context app=pay"
+		r.exitsAs("app", second, encrypt, cli.ExitDenied)
+		r.says("imported into "+second.ID, "user", "import", filepath.Join("users", "export.json"),
+			"--regions", r.file, "--region", second.ID, "--yes", "--reason", "test")
+		r.exitsAs("app", second, encrypt, cli.ExitDone)
+		r.exitsAs("app", second, "encrypt alias/aes text", cli.ExitDenied)
+	})
+}
+
+// A release's backup is restored. Its list then applies the revocations that came after the backup.
+func TestReleasedBackup(t *testing.T) {
+	forReleasesWithUsers(t, func(t *testing.T, release string) {
+		r := startReleased(t, release)
+		region := r.Layout.Regions[0]
+		backup := filepath.Join("backups", region.ID+".backup")
+		list := filepath.Join("backups", region.ID+".destroyed")
+		r.Stop(region.Nodes...)
+		r.says("is whole and opens", "backup", "check", backup, "--destroyed", list, "--root-key", filepath.Join(region.Dir, "root.key"))
+		r.restore(backup, "--destroyed", list)
+		r.compareAnswers("decrypt", "verify", "policy", "alias")
+		r.checkPermissions()
+		r.says("Disabled", "key", "describe", "alias/revoked", "--regions", r.file)
+	})
+}
+
+// A release's audit log verifies against its checkpoint: as the release left it, and after this build has continued it.
+func TestReleasedAuditLog(t *testing.T) {
+	forReleasesWithUsers(t, func(t *testing.T, release string) {
+		untouched := t.TempDir()
+		clustertest.Unpack(t, filepath.Join(release, "regions"), untouched)
+		r := startReleased(t, release)
+		r.Stop(r.Layout.Nodes()...)
+		for _, region := range r.Layout.Regions {
+			checkpoint := filepath.Join("audit", region.ID+".checkpoint")
+			for _, root := range []string{untouched, r.Layout.Dir} {
+				dir := filepath.Join(root, region.ID, "data", region.Nodes[0].ID, "audit")
+				r.says("Your checkpoint proves", "audit", "verify", dir, "--checkpoint", checkpoint)
+				chains, err := filepath.Glob(filepath.Join(dir, "*", "CHECKPOINTS"))
+				if err != nil || len(chains) != 1 {
+					t.Errorf("hash chains %q, want the release's one only: %v", chains, err)
+				}
+			}
+		}
+	})
+}
+
+// A node remembers when the release last used a key.
+func TestReleasedKeyUsage(t *testing.T) {
+	forReleasesWithUsers(t, func(t *testing.T, release string) {
+		r := startReleased(t, release)
+		answers := r.readAnswers()
+		i := slices.IndexFunc(answers, func(a releasedAnswer) bool { return a.Answer["spec"] == "Aliyun_SM4" && lastUse(a) != "" })
+		if i < 0 {
+			t.Fatal("the fixture describes no SM4 key that was used")
+		}
+		r.says(fmt.Sprintf(`"last_used": %q`, lastUse(answers[i])), append(answers[i].Run, "--regions", r.file, "--output", "json")...)
+	})
+}
+
+// lastUse returns the time of the last use from a recorded `key describe`, or nothing.
+func lastUse(a releasedAnswer) string {
+	use, _ := a.Answer["use"].(map[string]any)
+	last, _ := use["last_used"].(string)
+	return last
+}
+
+func TestReleasedJoinToken(t *testing.T) {
+	forReleasesWithUsers(t, func(t *testing.T, release string) {
+		text := readTrimmed(t, filepath.Join(release, "join-token"))
+		token, err := join.ParseToken(text)
+		if err != nil || token.Region != "cn-local-1" || !strings.HasPrefix(token.Address, "127.0.0.1:") {
+			t.Errorf("region %q, address %q: %v", token.Region, token.Address, err)
+		}
+	})
+}
+
+// checkPermissions calls the first region as each user that testdata/make has created.
+func (r *releasedRegions) checkPermissions() {
+	r.T.Helper()
+	for _, c := range []struct {
+		user, command string
+		want          int
+	}{
+		{"app", "encrypt alias/aes text --context app=pay", cli.ExitDone},
+		{"app", "encrypt alias/aes text --context app=other", cli.ExitDenied},
+		{"app", "encrypt alias/sm4 text --context app=pay", cli.ExitDenied},
+		{"reader", "alias list", cli.ExitDone},
+		{"reader", "encrypt alias/aes text", cli.ExitDenied},
+		{"denied", "encrypt alias/aes text", cli.ExitDone},
+		{"denied", "encrypt alias/guarded text", cli.ExitDenied}, // by the key's policy
+		// These three could use the key when the backup was saved.
+		{"disabled", "encrypt alias/aes text", cli.ExitDenied},
+		{"deleted", "encrypt alias/aes text", cli.ExitDenied},
+		{"inactive", "encrypt alias/aes text", cli.ExitDenied},
+	} {
+		r.exitsAs(c.user, r.Layout.Regions[0], c.command, c.want)
+	}
+}
+
+// exitsAs runs a command with the access key of one of the release's users, and expects an exit code.
+func (r *releasedRegions) exitsAs(user string, region *devregion.Region, command string, want int) {
+	r.T.Helper()
+	args := append(strings.Fields(command),
+		"--endpoint", region.Nodes[0].Endpoint(), "--ca", region.CAFile,
+		"--access-key-id", readTrimmed(r.T, filepath.Join("users", user+".id")),
+		"--access-key-secret-file", filepath.Join("users", user+".secret"))
+	if code, _, stderr := r.run(args...); code != want {
+		r.T.Errorf("%s in %s: %s: exit code %d, want %d: %s", user, region.ID, command, code, want, stderr)
+	}
+}
+
+func readTrimmed(t testing.TB, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.TrimSpace(string(text))
+}

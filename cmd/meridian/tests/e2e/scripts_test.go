@@ -1,0 +1,126 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/rogpeppe/go-internal/testscript"
+
+	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/tests/harness"
+)
+
+// TestScripts runs every script below testdata/script as a user could type it.
+// Each has a folder of its own for files, home and runtime files, and the
+// binary first in its PATH.
+func TestScripts(t *testing.T) {
+	testscript.Run(t, testscript.Params{
+		Dir: filepath.Join("testdata", "script"),
+		Setup: func(e *testscript.Env) error {
+			runtime := filepath.Join(e.WorkDir, "run")
+			if err := os.Mkdir(runtime, 0o700); err != nil {
+				return err
+			}
+			e.Setenv("PATH", filepath.Dir(harness.Binary)+string(filepath.ListSeparator)+e.Getenv("PATH"))
+			e.Setenv("XDG_RUNTIME_DIR", runtime)
+			e.Setenv("MERIDIAN_DIR", runtime)
+			e.Setenv("HOME", e.WorkDir)
+			e.Setenv("NO_COLOR", "1")
+			return nil
+		},
+		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
+			"waitfile": waitFile,
+			"exits":    exits,
+			"ports":    portRows,
+			"until":    until,
+			"authority": func(ts *testscript.TestScript, _ bool, args []string) {
+				ts.Check(os.WriteFile(ts.MkAbs(args[0]), newAuthority(t), 0o600))
+			},
+			"textinputs": tryTextInputs,
+			"setenv": func(ts *testscript.TestScript, _ bool, args []string) { // NAME, from the last output
+				ts.Setenv(args[0], strings.TrimSpace(ts.ReadFile("stdout")))
+			},
+			"lapse":  lapse,
+			"gone":   gone,
+			"signed": signedBy,
+			"wrap":   wrapMaterial,
+		},
+		RequireExplicitExec: true,
+		RequireUniqueNames:  true,
+	})
+}
+
+// waitFile waits until a file is there: waitfile FILE.
+func waitFile(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 1 {
+		ts.Fatalf("usage: waitfile FILE")
+	}
+	if !clitest.Eventually(func() bool { _, err := os.Stat(ts.MkAbs(args[0])); return err == nil }) {
+		ts.Fatalf("%s did not appear", args[0])
+	}
+}
+
+// exits runs a program and wants an exit code: exits CODE PROGRAM ARGUMENT...
+func exits(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) < 2 {
+		ts.Fatalf("usage: exits CODE PROGRAM [ARGUMENT...]")
+	}
+	err := ts.Exec(args[1], args[2:]...)
+	code := "0"
+	if exit, ok := err.(*exec.ExitError); ok {
+		code = fmt.Sprint(exit.ExitCode())
+	} else if err != nil {
+		ts.Fatalf("%v", err)
+	}
+	if code != args[0] {
+		ts.Fatalf("%s ended with exit code %s, want %s", strings.Join(args[1:], " "), code, args[0])
+	}
+}
+
+// gone waits until no process has a text in its command line: gone TEXT.
+func gone(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 1 {
+		ts.Fatalf("usage: gone TEXT")
+	}
+	if !clitest.Eventually(func() bool { return len(harness.ProcessesWith(args[0])) == 0 }) {
+		ts.Fatalf("processes %v are left", harness.ProcessesWith(args[0]))
+	}
+}
+
+// portRows sets variables to the first of three free ports, which are reserved as devregion does: ports NAME...
+func portRows(ts *testscript.TestScript, _ bool, names []string) {
+	reserve := func(port int) bool {
+		address := fmt.Sprint("127.0.0.1:", port)
+		held, err := net.ListenPacket("udp", address)
+		if err != nil {
+			return false
+		}
+		ts.Defer(func() { _ = held.Close() })
+		l, err := net.Listen("tcp", address)
+		return err == nil && l.Close() == nil
+	}
+	for _, name := range names {
+		for ts.Getenv(name) == "" {
+			if port := 15_000 + rand.IntN(17_000); reserve(port) && reserve(port+1) && reserve(port+2) {
+				ts.Setenv(name, strconv.Itoa(port))
+			}
+		}
+	}
+}
+
+// until waits for a text in a file: until TEXT FILE.
+func until(ts *testscript.TestScript, _ bool, args []string) {
+	waitFile(ts, false, args[1:])
+	if !clitest.Eventually(func() bool { return strings.Contains(ts.ReadFile(args[1]), args[0]) }) {
+		ts.Fatalf("no %q in:\n%s", args[0], ts.ReadFile(args[1]))
+	}
+}

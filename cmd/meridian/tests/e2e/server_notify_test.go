@@ -1,0 +1,186 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"errors"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/tests/harness"
+)
+
+const (
+	notifySocket  = "NOTIFY_SOCKET"  // the variable by which systemd names its socket
+	startPatience = 10 * time.Second // for which a start waits for other nodes
+)
+
+// systemd stands for the real one: it listens to what one server tells it.
+type systemd struct {
+	socket string
+	mu     sync.Mutex
+	lines  []string
+}
+
+func newSystemd(t *testing.T) *systemd {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "meridian-") // the path of a socket has to be short
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	s := &systemd{socket: filepath.Join(dir, "notify")}
+	c, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: s.socket, Net: "unixgram"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var reading sync.WaitGroup
+	t.Cleanup(reading.Wait)
+	t.Cleanup(func() { c.Close() })
+	reading.Go(func() {
+		for buffer := make([]byte, 64<<10); ; {
+			n, err := c.Read(buffer)
+			if errors.Is(err, net.ErrClosed) {
+				return
+			}
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			s.mu.Lock()
+			s.lines = append(s.lines, strings.Split(string(buffer[:n]), "\n")...)
+			s.mu.Unlock()
+		}
+	})
+	return s
+}
+
+// environment is that of a server which this systemd starts.
+func (s *systemd) environment() []string {
+	return append(os.Environ(), notifySocket+"="+s.socket)
+}
+
+func (s *systemd) told() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.lines)
+}
+
+// wait waits for a line that begins with a text, and returns all lines up to it.
+func (s *systemd) wait(t *testing.T, beginning string) []string {
+	t.Helper()
+	var before []string
+	if !clitest.Eventually(func() bool {
+		lines := s.told()
+		i := slices.IndexFunc(lines, func(l string) bool { return strings.HasPrefix(l, beginning) })
+		before = lines[:i+1]
+		return i >= 0
+	}) {
+		t.Fatalf("%q is never told: %q", beginning, s.told())
+	}
+	return before
+}
+
+// startUnder starts a node's server under a systemd of its own.
+func startUnder(r *harness.Regions, t *testing.T, n *devregion.Node) *systemd {
+	t.Helper()
+	s := newSystemd(t)
+	r.Launcher.Env = s.environment()
+	r.Start(n)
+	return s
+}
+
+// TestNodesStartedInARow starts the nodes of a new region as `systemctl start` on one host after the other does: each start
+// has to end before the next one begins.
+func TestNodesStartedInARow(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
+	t.Parallel()
+	r := harness.LayOutRegions(t, 1, 3)
+	nodes := r.Layout.Nodes()
+
+	began := time.Now()
+	first := startUnder(r, t, nodes[0])
+	first.wait(t, "STATUS=not ready: forming: waits for "+nodes[1].ID+" (connection refused), "+nodes[2].ID+" (connection refused)")
+	r.Running[nodes[0]].Signal(syscall.SIGHUP) // `systemctl reload`, which must not end it
+	first.wait(t, "READY=1")
+	if took := time.Since(began); took < startPatience {
+		t.Errorf("the first node counts as started after %s, before it waited for the others", took)
+	}
+	startUnder(r, t, nodes[1]).wait(t, "READY=1")
+	third := startUnder(r, t, nodes[2])
+	if before := third.wait(t, "READY=1"); !strings.HasPrefix(before[len(before)-2], "STATUS=ready, ") {
+		t.Errorf("with all nodes there the last one counts as started before it can decrypt: %q", before)
+	}
+	first.wait(t, "STATUS=ready, ")
+
+	r.Stop(nodes...)
+	first.wait(t, "STATUS=stopping")
+	if told := first.told(); !slices.Equal(told[len(told)-2:], []string{"STOPPING=1", "STATUS=stopping"}) {
+		t.Errorf("the last words of a node that stops: %q", told)
+	}
+}
+
+// TestSealedNodeCountsAsStarted starts a node without its root key.
+func TestSealedNodeCountsAsStarted(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
+	t.Parallel()
+	r := harness.StartRegions(t, 1, 1)
+	node := r.Layout.Nodes()[0]
+	r.Stop(node)
+	rootKey := filepath.Join(r.Layout.Regions[0].Dir, "root.key")
+	if err := os.Rename(rootKey, rootKey+".away"); err != nil {
+		t.Fatal(err)
+	}
+	s := startUnder(r, t, node)
+	before := s.wait(t, "READY=1")
+	if last := before[len(before)-2]; !strings.Contains(last, "sealed") || !strings.Contains(last, rootKey) {
+		t.Errorf("a sealed node counts as started with %q", last)
+	}
+	if err := os.Rename(rootKey+".away", rootKey); err != nil {
+		t.Fatal(err)
+	}
+	s.wait(t, "STATUS=ready, leader")
+}
+
+// TestSystemdThatHangs lets nobody read what is told: the server goes on, and ends when it is asked to.
+func TestSystemdThatHangs(t *testing.T) {
+	t.Parallel()
+	dir, err := os.MkdirTemp("", "meridian-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	socket := filepath.Join(dir, "notify")
+	c, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	full, err := net.Dial("unixgram", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer full.Close()
+	for err == nil {
+		err = errors.Join(full.SetWriteDeadline(time.Now().Add(100*time.Millisecond)), func() error { _, err := full.Write([]byte("X=1")); return err }())
+	}
+	r := harness.LayOutRegions(t, 1, 1)
+	r.Launcher.Env = append(os.Environ(), notifySocket+"="+socket)
+	node := r.Layout.Nodes()[0]
+	r.Start(node)
+	r.WaitReady(node)
+	r.Stop(node)
+}

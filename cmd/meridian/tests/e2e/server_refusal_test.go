@@ -1,0 +1,142 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"bytes"
+	"crypto/sha256"
+	encoding "encoding/binary"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/raft"
+	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
+	"google.golang.org/protobuf/proto"
+
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/tests/harness"
+	"meridian/store"
+	"meridian/store/storepb"
+)
+
+// exitRefused is what a server ends with under systemd when another start would end the same way.
+const exitRefused = 78
+
+// TestRefusalsThatLast starts servers that cannot run: systemd is told which of them it need not start again.
+func TestRefusalsThatLast(t *testing.T) {
+	if testing.Short() {
+		t.Skip("slow, and shorter tests reach the same concurrent code")
+	}
+	t.Parallel()
+	unit, err := os.ReadFile("../../../../deploy/systemd/meridian@.service")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := fmt.Sprintf("\nRestartPreventExitStatus=%d\n", exitRefused); !strings.Contains(string(unit), want) {
+		t.Errorf("the unit has no line %q", strings.TrimSpace(want))
+	}
+
+	r := harness.StartRegions(t, 1, 1)
+	node := r.Layout.Nodes()[0]
+	file := func(name string) string { return filepath.Join(filepath.Dir(node.ConfigFile), name) }
+	other := func(value string) []string { // beside the one that runs
+		return []string{"--set", "listen.ops.address=", "--set", "listen.api.address=127.0.0.1:0", "--set", "listen.http.address=",
+			"--set", "listen.cluster.address=127.0.0.1:0", "--set", "listen.cluster.advertise=" + node.Cluster, "--set", value}
+	}
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
+
+	// While the node runs: what passes once it, or whoever has the port, is gone.
+	expectEnding(t, node, cli.ExitFailed, cli.ExitFailed, "another process uses this data folder", other("log.level=info")...)
+	expectEnding(t, node, cli.ExitFailed, cli.ExitFailed, "address already in use", other("listen.ops.address="+taken.Addr().String())...)
+
+	expectEnding(t, node, exitRefused, cli.ExitUsage, "limits.plaintext is 9000", "--set", "limits.plaintext=9000")
+	expectEnding(t, node, cli.ExitFailed, cli.ExitFailed, "listen.api.tls.cert", "--set", "listen.api.tls.cert="+file("none.crt"))
+	expectEnding(t, node, exitRefused, cli.ExitFailed, "access.root.secret", other("access.root.secret=file://"+file("none"))...)
+	if err := os.WriteFile(file("open.key"), nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Chmod(file("open.key"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	expectEnding(t, node, exitRefused, cli.ExitFailed, "others than its owner may use it", other("seal.path="+file("open.key"))...)
+
+	r.Stop(node)
+	expectEnding(t, node, exitRefused, cli.ExitFailed, "the data folder belongs elsewhere", "--set", "region.account=2")
+	log := filepath.Join(node.DataDir, "raft.db")
+	appendNewerCommand(t, log)
+	expectEnding(t, node, exitRefused, cli.ExitFailed, "needs a newer version of Meridian")
+	if err := os.Remove(log); err != nil {
+		t.Fatal(err)
+	}
+	expectEnding(t, node, exitRefused, cli.ExitFailed, "the Raft log is missing")
+}
+
+// appendNewerCommand puts a command of a later build behind a log's last entry.
+func appendNewerCommand(t *testing.T, path string) {
+	t.Helper()
+	log, err := raftboltdb.New(raftboltdb.Options{Path: path, MsgpackUseNewTimeFormat: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	last, err := log.LastIndex()
+	if err != nil {
+		t.Fatal(err)
+	}
+	var entry raft.Log
+	if err := log.GetLog(last, &entry); err != nil {
+		t.Fatal(err)
+	}
+	command, err := proto.Marshal(&storepb.Command{Id: []byte("later"), Version: store.CommandVersion + 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	head := encoding.BigEndian.AppendUint64(nil, last+1)
+	head = encoding.BigEndian.AppendUint64(head, entry.Term)
+	head = append(head, byte(raft.LogCommand))
+	head = encoding.BigEndian.AppendUint64(head, uint64(len(command)))
+	head = encoding.BigEndian.AppendUint64(head, 0) // no extensions
+	sum := sha256.Sum256(append(head, command...))
+	command = append(command, sum[:8]...)
+	if err := log.StoreLog(&raft.Log{Index: last + 1, Term: entry.Term, Type: raft.LogCommand, Data: command}); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// expectEnding runs a node's server until it ends, under systemd and by hand, and wants an exit code for each and a reason, which
+// systemd is told as well.
+func expectEnding(t *testing.T, n *devregion.Node, supervised, byHand int, reason string, args ...string) {
+	t.Helper()
+	s := newSystemd(t)
+	for _, run := range []struct {
+		name string
+		env  []string
+		code int
+	}{{"under systemd", s.environment(), supervised}, {"by hand", os.Environ(), byHand}} {
+		c := exec.CommandContext(t.Context(), harness.Binary, append([]string{"server", "--config", n.ConfigFile}, args...)...)
+		var out bytes.Buffer
+		c.Env, c.Stdout, c.Stderr = run.env, &out, &out
+		err := c.Run()
+		if c.ProcessState == nil || c.ProcessState.ExitCode() != run.code || !strings.Contains(out.String(), reason) {
+			t.Errorf("%s with %q: %v, want exit code %d and %q:\n%s", run.name, args, err, run.code, reason, out.String())
+		}
+	}
+	beginning := "STATUS=failed: "
+	if supervised == exitRefused {
+		beginning = "STATUS=refuses to start: "
+	}
+	lines := s.wait(t, beginning)
+	if last := lines[len(lines)-1]; !strings.Contains(last, reason) {
+		t.Errorf("systemd is told %q, want %q", last, reason)
+	}
+}

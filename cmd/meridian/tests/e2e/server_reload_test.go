@@ -1,0 +1,237 @@
+//go:build e2e
+
+package e2e
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"meridian/cluster/api/client"
+	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/tests/harness"
+	"meridian/crypto"
+	"meridian/crypto/seal"
+)
+
+// reload tells servers to read their files again and waits until each has said an
+// event once more.
+func reload(r *harness.Regions, event string, nodes ...*devregion.Node) {
+	r.T.Helper()
+	for _, n := range nodes {
+		said := func() int {
+			return len(slices.DeleteFunc(harness.LogEvents(r.T, n), func(e string) bool { return e != event }))
+		}
+		before := said()
+		r.Running[n].Signal(syscall.SIGHUP)
+		if !clitest.Eventually(func() bool { return said() > before }) {
+			r.T.Fatalf("%s does not say %s: %v", n.ID, event, harness.LogEvents(r.T, n))
+		}
+	}
+}
+
+// TestHangupDuringAStart sends SIGHUP to a server that has not read its configuration yet.
+func TestHangupDuringAStart(t *testing.T) {
+	t.Parallel()
+	r := harness.LayOutRegions(t, 1, 1)
+	node := r.Layout.Nodes()[0]
+	whole := node.ConfigFile + ".whole"
+	if err := os.Rename(node.ConfigFile, whole); err != nil {
+		t.Fatal(err)
+	}
+	text, err := os.ReadFile(whole)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := syscall.Mkfifo(node.ConfigFile, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r.Start(node)
+	var pipe *os.File
+	if !clitest.Eventually(func() bool {
+		pipe, err = os.OpenFile(node.ConfigFile, os.O_WRONLY|syscall.O_NONBLOCK, 0) // fails while nobody reads
+		return err == nil
+	}) {
+		t.Fatal(err)
+	}
+	defer pipe.Close()
+	r.Running[node].Signal(syscall.SIGHUP)
+	if err := os.Rename(whole, node.ConfigFile); err != nil { // what it reads again
+		t.Fatal(err)
+	}
+	if _, err := pipe.Write(text); err != nil {
+		t.Fatal(err)
+	}
+	pipe.Close()
+	r.WaitReady(node)
+}
+
+// TestRootAccessKeyIsExchanged gives the root another access key, and then the same
+// one another secret, in the order that the documentation has, while clients call:
+// no call fails, and in the end the old ones are refused.
+func TestRootAccessKeyIsExchanged(t *testing.T) {
+	t.Parallel()
+	r := harness.StartRegions(t, 1, 3)
+	region := r.Layout.Regions[0]
+	authority, err := os.ReadFile(region.CAFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	as := func(id, secret string, nodes ...*devregion.Node) *client.Client {
+		cfg := client.Config{AccessKeyID: id, Secret: crypto.Secret(secret), CA: authority}
+		for _, n := range nodes {
+			cfg.Endpoints = append(cfg.Endpoints, n.Endpoint())
+		}
+		c, err := client.New(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(c.Close)
+		return c
+	}
+	configure := func(root string) {
+		t.Helper()
+		for _, n := range region.Nodes {
+			text, err := os.ReadFile(n.ConfigFile)
+			if err != nil {
+				t.Fatal(err)
+			}
+			before, _, _ := strings.Cut(string(text), "\naccess:")
+			_, after, found := strings.Cut(string(text), "\nbootstrap:")
+			if !found || len(before) > strings.Index(string(text), "\nbootstrap:") {
+				t.Fatalf("the configuration has another order than this test wants:\n%s", text)
+			}
+			if err := os.WriteFile(n.ConfigFile, []byte(before+"\naccess: {root: "+root+"}\nbootstrap:"+after), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			reload(r, "access_reloaded", n)
+		}
+	}
+	secretFile := func(name, secret string) string {
+		t.Helper()
+		if err := os.WriteFile(filepath.Join(region.Dir, name), []byte(secret+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return "file://" + filepath.Join(region.Dir, name)
+	}
+
+	id, secret := devregion.AccessKeyID, devregion.AccessKeySecret
+	was := secretFile("first.secret", secret)
+	for _, next := range []struct{ id, secret string }{{"another", "the secret of another key"}, {"another", "another secret of that key"}} {
+		ref := secretFile(next.secret[:7]+next.secret[len(next.secret)-3:], next.secret)
+		ctx, stop := context.WithCancel(t.Context())
+		var callers sync.WaitGroup
+		for _, n := range region.Nodes {
+			c := as(id, secret, n)
+			callers.Go(func() {
+				for ctx.Err() == nil {
+					if _, err := c.Call(t.Context(), "ListKeys", nil, nil); err != nil {
+						t.Errorf("a call with the key of before: %v", err)
+						return
+					}
+					time.Sleep(time.Millisecond)
+				}
+			})
+		}
+		configure("{id: " + next.id + ", secret: \"" + ref + "\", previous: {id: " + id + ", secret: \"" + was + "\"}}")
+		for _, n := range region.Nodes {
+			if _, err := as(next.id, next.secret, n).Call(t.Context(), "ListKeys", nil, nil); err != nil {
+				t.Errorf("%s does not take the new key: %v", n.ID, err)
+			}
+		}
+		stop()
+		callers.Wait()
+		configure("{id: " + next.id + ", secret: \"" + ref + "\"}")
+		for _, n := range region.Nodes {
+			var refused *client.Error
+			if _, err := as(id, secret, n).Call(t.Context(), "ListKeys", nil, nil); !errors.As(err, &refused) || refused.Status >= 500 {
+				t.Errorf("%s answers the old key with %v", n.ID, err)
+			}
+		}
+		id, secret, was = next.id, next.secret, ref
+	}
+
+	// A secret that cannot be used leaves the one before.
+	secretFile(filepath.Base(was), "short")
+	reload(r, "access_reload_failed", region.Nodes[0])
+	if _, err := as(id, secret, region.Nodes[0]).Call(t.Context(), "ListKeys", nil, nil); err != nil {
+		t.Errorf("after a secret that cannot be used: %v", err)
+	}
+}
+
+// TestAuthorityIsReloaded damages the file of the nodes' authority under a server that runs, and mends it.
+func TestAuthorityIsReloaded(t *testing.T) {
+	t.Parallel()
+	r := harness.StartRegions(t, 1, 1)
+	node := r.Layout.Nodes()[0]
+	path := filepath.Join(r.Layout.Regions[0].Dir, "cluster-ca.pem")
+	good, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(path, []byte("no certificate"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	reload(r, "cluster_certificate_reload_failed", node)
+	if err := os.WriteFile(path, good, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	failed := len(harness.LogEvents(t, node))
+	reload(r, "config_reloaded", node)
+	if slices.Contains(harness.LogEvents(t, node)[failed:], "cluster_certificate_reload_failed") {
+		t.Error("a good authority is refused")
+	}
+}
+
+// TestWrongRootKeyIsPutRight starts a server with the root key of another region,
+// and puts the right one back: it unseals without a restart. A wrong one under a
+// server that runs is named, and does it no harm.
+func TestWrongRootKeyIsPutRight(t *testing.T) {
+	t.Parallel()
+	r := harness.StartRegions(t, 1, 1)
+	region := r.Layout.Regions[0]
+	node := region.Nodes[0]
+	rootKey := filepath.Join(region.Dir, "root.key")
+	right, err := os.ReadFile(rootKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	other := filepath.Join(t.TempDir(), "root.key")
+	if err := seal.GenerateFile(other); err != nil {
+		t.Fatal(err)
+	}
+	wrong, err := os.ReadFile(other)
+	if err != nil {
+		t.Fatal(err)
+	}
+	write := func(text []byte) {
+		t.Helper()
+		if err := os.WriteFile(rootKey, text, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	write(wrong)
+	reload(r, "root_key_wrong", node)
+	r.WaitReady(node)
+	r.Stop(node)
+	r.Start(node)
+	if !clitest.Eventually(func() bool {
+		status, body := harness.TryGet(node.OpsURL() + "/readyz")
+		return status == http.StatusServiceUnavailable && strings.Contains(body, "sealed")
+	}) {
+		t.Fatal("the root key of another region unseals the server")
+	}
+	write(right)
+	reload(r, "config_reloaded", node)
+	r.WaitReady(node)
+}

@@ -1,0 +1,56 @@
+//go:build faults
+
+package faults
+
+import (
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"testing"
+
+	"meridian/cluster/clustertest/mutant"
+)
+
+var tryMutants = flag.Bool("faults.mutants", false, "run TestMutants")
+
+// accessMistakes are in the judging of users.
+var accessMistakes = map[string][]mutant.Edit{
+	"writes are judged once": {{Path: "store", Old: "!a.stand(c.Grounds)", New: "false"}},
+	"refusals need no lease": {{Path: "cluster/access", Old: "cluster.ReadOptions{AtOnce: true}", New: "cluster.ReadOptions{Stale: true}"}},
+}
+
+// TestMutants runs each scenario about members or users with a server from which its mend is taken out.
+func TestMutants(t *testing.T) {
+	if !*tryMutants {
+		t.Skip("takes ten minutes: -faults.mutants")
+	}
+	for _, c := range []struct{ scenario, mistake, failure string }{
+		{"old-disk", "no memory", "elect a leader that lacks"},
+		{"old-disk-of-a-leader", "any log gets a vote", "elect a leader that lacks"},
+		{"many-restarts", "old runs object", "is not ready: .*gone back"},
+		{"overwritten-entries", "the log is remembered", "is not ready: .*gone back"},
+		{"copied-folder", "copies are let in", "is not refused"},
+		{"moved-node", "any address is let in", "does not say"},
+		{"unreachable-leader", "an unheard leader stays", "no node leads"},
+		{"configuration-taken-back", "members of the log count", "is not ready"},
+		{"late-snapshot", "every snapshot is installed", "log ends before the state"},
+		{"rights-withdrawn", "writes are judged once", "was applied at index"},
+		{"rights-withdrawn", "refusals need no lease", "alone for longer than a lease, answered"},
+	} {
+		t.Run(c.scenario, func(t *testing.T) {
+			t.Parallel()
+			server := filepath.Join(t.TempDir(), "meridian")
+			build := exec.CommandContext(t.Context(), "go", "build", "-overlay", mutant.Overlay(t, slices.Concat(mutant.Members[c.mistake], accessMistakes[c.mistake])), "-o", server, "meridian/cmd/meridian")
+			if out, err := build.CombinedOutput(); err != nil {
+				t.Fatalf("%v\n%s", err, out)
+			}
+			out, err := exec.CommandContext(t.Context(), os.Args[0], "-test.run", "^TestFaults$/^"+c.scenario+"$", "-faults.binary", server, "-faults.keep", t.TempDir()).CombinedOutput()
+			if err == nil || !regexp.MustCompile(c.failure).Match(out) {
+				t.Errorf("with %q it does not fail with %q: %v\n%s", c.mistake, c.failure, err, out)
+			}
+		})
+	}
+}

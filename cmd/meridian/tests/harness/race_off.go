@@ -1,0 +1,6 @@
+//go:build !race
+
+package harness
+
+// buildFlags are empty without the race detector; see race_test.go.
+var buildFlags []string

@@ -1,0 +1,258 @@
+package harness
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/client"
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/cli/clitest"
+	"meridian/cmd/meridian/internal/devregion"
+)
+
+// ProcessesWith lists the processes that have a text in their command line,
+// ours aside.
+func ProcessesWith(text string) []string {
+	entries, _ := filepath.Glob("/proc/[0-9]*/cmdline")
+	var found []string
+	for _, path := range entries {
+		pid := filepath.Base(filepath.Dir(path))
+		line, err := os.ReadFile(path)
+		if err == nil && pid != fmt.Sprint(os.Getpid()) && bytes.Contains(line, []byte(text)) {
+			found = append(found, pid+" "+string(bytes.ReplaceAll(line, []byte{0}, []byte(" "))))
+		}
+	}
+	return found
+}
+
+// regions are regions of real server processes that end with their test.
+type Regions struct {
+	T        testing.TB
+	Layout   *devregion.Layout
+	Launcher *devregion.Launcher
+	Running  map[*devregion.Node]*devregion.Process
+}
+
+// StartRegions starts regions of nodes servers each, with further configuration
+// values as PATH=VALUE, and waits until every server can decrypt. A test that
+// fails shows the end of each server's log.
+func StartRegions(t testing.TB, count, nodes int, set ...string) *Regions {
+	t.Helper()
+	r := LayOutRegions(t, count, nodes, set...)
+	r.Start(r.Layout.Nodes()...)
+	r.WaitReady(r.Layout.Nodes()...)
+	return r
+}
+
+// LayOutRegions is startRegions without the start.
+func LayOutRegions(t testing.TB, count, nodes int, set ...string) *Regions {
+	t.Helper()
+	layout, err := devregion.Prepare(devregion.Options{Dir: t.TempDir(), Regions: count, Nodes: nodes})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &Regions{T: t, Layout: layout, Launcher: &devregion.Launcher{Binary: Binary}, Running: map[*devregion.Node]*devregion.Process{}}
+	for _, s := range set {
+		r.Launcher.Args = append(r.Launcher.Args, "--set", s)
+	}
+	t.Cleanup(layout.Close)
+	t.Cleanup(r.End)
+	return r
+}
+
+func (r *Regions) End() {
+	for _, p := range r.Running {
+		p.Kill()
+	}
+	r.Launcher.Close()
+	if r.T.Failed() {
+		for _, n := range r.Layout.Nodes() {
+			r.T.Logf("%s%s", n.ID, n.LogTail())
+		}
+	}
+}
+
+// Start starts servers, or starts them again, and does not wait for them.
+func (r *Regions) Start(nodes ...*devregion.Node) {
+	r.T.Helper()
+	for _, n := range nodes {
+		p, err := r.Launcher.Start(n)
+		if err != nil {
+			r.T.Fatal(err)
+		}
+		r.Running[n] = p
+	}
+}
+
+// WaitReady waits until servers can decrypt.
+func (r *Regions) WaitReady(nodes ...*devregion.Node) {
+	r.T.Helper()
+	var processes []*devregion.Process
+	for _, n := range nodes {
+		processes = append(processes, r.Running[n])
+	}
+	ctx, cancel := context.WithTimeout(r.T.Context(), clitest.Patience)
+	defer cancel()
+	if err := devregion.WaitReady(ctx, processes); err != nil {
+		r.T.Fatal(err)
+	}
+}
+
+// Kill ends servers with SIGKILL, all at once.
+func (r *Regions) Kill(nodes ...*devregion.Node) {
+	for _, n := range nodes {
+		r.Running[n].Signal(os.Kill)
+	}
+	for _, n := range nodes {
+		<-r.Running[n].Done()
+	}
+}
+
+// Stop stops servers cleanly; one that has to be killed or that reports a
+// failure fails the test.
+func (r *Regions) Stop(nodes ...*devregion.Node) {
+	r.T.Helper()
+	var processes []*devregion.Process
+	for _, n := range nodes {
+		processes = append(processes, r.Running[n])
+	}
+	for _, late := range devregion.StopAll(processes, clitest.Patience) {
+		r.T.Errorf("%s did not stop", late.ID)
+	}
+	for _, p := range processes {
+		if p.Ending() != "exit status 0" {
+			r.T.Errorf("%s ended with %s%s", p.Node.ID, p.Ending(), p.Node.LogTail())
+		}
+	}
+}
+
+// Leader waits until a region has a leader and answers it.
+func (r *Regions) Leader(region *devregion.Region) *devregion.Node {
+	r.T.Helper()
+	var leader *devregion.Node
+	if !clitest.Eventually(func() bool {
+		var err error
+		leader, err = region.Leader(r.T.Context())
+		return err == nil
+	}) {
+		r.T.Fatalf("%s has no leader", region.ID)
+	}
+	return leader
+}
+
+// Others are the nodes of a region but one.
+func Others(region *devregion.Region, but *devregion.Node) []*devregion.Node {
+	var list []*devregion.Node
+	for _, n := range region.Nodes {
+		if n != but {
+			list = append(list, n)
+		}
+	}
+	return list
+}
+
+// Client calls nodes of a region in the order given; all of them if none is.
+func (r *Regions) Client(region *devregion.Region, nodes ...*devregion.Node) *client.Client {
+	r.T.Helper()
+	if len(nodes) == 0 {
+		nodes = region.Nodes
+	}
+	c, err := region.Client(nodes...)
+	if err != nil {
+		r.T.Fatal(err)
+	}
+	r.T.Cleanup(c.Close)
+	return c
+}
+
+// RegionsFile describes the regions for --regions.
+func (r *Regions) RegionsFile() string {
+	r.T.Helper()
+	var ready cli.ReadyFile
+	for _, region := range r.Layout.Regions {
+		entry := cli.ReadyRegion{
+			ID: region.ID, Account: devregion.Account, CAFile: region.CAFile, AccessKeyID: devregion.AccessKeyID, AccessKeySecret: devregion.AccessKeySecret,
+		}
+		for _, n := range region.Nodes {
+			entry.Endpoints = append(entry.Endpoints, n.Endpoint())
+		}
+		ready.Regions = append(ready.Regions, entry)
+	}
+	path := filepath.Join(r.T.TempDir(), "regions.json")
+	if err := ready.Write(path); err != nil {
+		r.T.Fatal(err)
+	}
+	return path
+}
+
+// Must calls an action that has to succeed, and decodes its answer.
+func Must[T any](t testing.TB, c *client.Client, action string, params map[string]string) T {
+	t.Helper()
+	var out T
+	if _, err := c.Call(t.Context(), action, params, &out); err != nil {
+		t.Fatalf("%s: %v", action, err)
+	}
+	return out
+}
+
+// Answers, as far as tests look at them.
+type (
+	KeyAnswer struct {
+		KeyMetadata struct{ KeyId, KeyState string }
+	}
+	CryptAnswer struct{ KeyId, CiphertextBlob, Plaintext string }
+)
+
+// MakeKey makes a key and returns its id.
+func MakeKey(t testing.TB, c *client.Client) string {
+	t.Helper()
+	return Must[KeyAnswer](t, c, "CreateKey", nil).KeyMetadata.KeyId
+}
+
+// Get reads a page of a server's ops listener.
+func (r *Regions) Get(n *devregion.Node, path string) (status int, body string) {
+	r.T.Helper()
+	status, body = TryGet(n.OpsURL() + path)
+	if status == 0 {
+		r.T.Fatal(body)
+	}
+	return status, body
+}
+
+// TryGet reads a page that may not be there.
+func TryGet(url string) (status int, body string) {
+	resp, err := http.Get(url)
+	if err != nil {
+		return 0, err.Error()
+	}
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	if err != nil {
+		return 0, err.Error()
+	}
+	return resp.StatusCode, string(text)
+}
+
+// LogEvents are the names of the events in a server's log, in order.
+func LogEvents(t testing.TB, n *devregion.Node) []string {
+	t.Helper()
+	text, err := os.ReadFile(n.LogFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var events []string
+	for line := range strings.Lines(string(text)) {
+		if _, rest, ok := strings.Cut(line, `"event":"`); ok {
+			name, _, _ := strings.Cut(rest, `"`)
+			events = append(events, name)
+		}
+	}
+	return events
+}

@@ -1,0 +1,243 @@
+//go:build measure
+
+package measure
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
+
+	"meridian/cluster/api/batch"
+	"meridian/cluster/api/client"
+	"meridian/cluster/api/conns"
+	"meridian/cluster/api/wire"
+	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/internal/loadgen"
+	"meridian/cmd/meridian/tests/harness"
+)
+
+// floodPause is between two drips, and before a connection that was closed comes back.
+const floodPause = 500 * time.Millisecond
+
+// nuisance is what a connection without a key does.
+type nuisance struct {
+	name        string
+	protocol    string // within TLS; empty: no TLS
+	first, drip []byte
+	deaf        bool // it never reads
+	light       bool // it takes connections, not memory
+}
+
+func nuisances() []nuisance {
+	const post = "POST / HTTP/1.1\r\nHost: 127.0.0.1\r\n"
+	var distinct strings.Builder
+	for i := range int64(9000) {
+		distinct.WriteString(strconv.FormatInt(i, 36) + ":\n")
+	}
+	long := strings.Repeat("a", 56_000)
+	form := "Content-Type: " + wire.FormType + "\r\nContent-Length: 65000\r\n\r\n"
+	rows := "Authorization: ACS3-HMAC-SHA256 x\r\nContent-Type: " + batch.ContentType + "\r\nContent-Length: 1000000\r\n\r\n"
+	// The longest text to sign that is answered whole.
+	wrong := "/?Action=Encrypt&Version=2016-01-20&SignatureMethod=HMAC-SHA1&SignatureVersion=1.0&SignatureNonce=n&Signature=AAAA&AccessKeyId=" +
+		devregion.AccessKeyID + "&Timestamp=" + time.Now().UTC().Format(wire.TimeLayout) + "&Plaintext=" + strings.Repeat("*", 6000)
+	unread := bytes.Repeat([]byte("GET "+wrong+" HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n"), 8)
+	slow := func(name, text string) nuisance {
+		return nuisance{name: name, protocol: "http/1.1", first: []byte(post + text), drip: []byte("a")}
+	}
+	return []nuisance{
+		{name: "idle", protocol: "http/1.1", light: true},
+		{name: "slow handshakes", first: unfinishedHello()},
+		slow("slow heads", "Long: "+long),
+		slow("distinct headers", distinct.String()+form),
+		slow("repeated headers", strings.Repeat("a:\n", 18_000)+"a:"),
+		slow("slow bodies", form+long),
+		slow("slow batches", rows+strings.Repeat(long, 5)),
+		{name: "unread answers", protocol: "http/1.1", first: unread, drip: unread, deaf: true},
+		{name: "h2 idle", protocol: "h2", first: streams{}.bytes(), light: true},
+		{name: "h2 slow heads", protocol: "h2", first: streams{count: 1, path: "/", fields: 1700, openHead: true}.bytes()},
+		{name: "h2 packed headers", protocol: "h2", first: streams{count: 100, path: "/", fields: 14, cookie: long[:3800], body: 1}.bytes()},
+		{name: "h2 slow bodies", protocol: "h2", first: streams{count: 100, path: "/", body: 600}.bytes()},
+		{name: "h2 unread answers", protocol: "h2", first: streams{count: 100, path: wrong[:3800]}.bytes()}, // fits HPACK's table
+	}
+}
+
+func nuisanceNamed(name string) nuisance {
+	all := nuisances()
+	return all[slices.IndexFunc(all, func(n nuisance) bool { return n.name == name })]
+}
+
+// unfinishedHello is three of the four records of the longest ClientHello.
+func unfinishedHello() []byte {
+	return bytes.Repeat(append([]byte{22, 3, 1, 0x40, 0, 1, 0, 0xff, 0}, make([]byte, 0x4000-4)...), 3)
+}
+
+// streams are requests on a connection of HTTP/2 whose window is zero.
+type streams struct {
+	count, fields int
+	path, cookie  string
+	openHead      bool
+	body          int // bytes of one that never ends
+}
+
+// bytes writes to memory, which does not fail.
+func (s streams) bytes() []byte {
+	out, head := bytes.NewBufferString(http2.ClientPreface), new(bytes.Buffer)
+	frames, packer := http2.NewFramer(out, nil), hpack.NewEncoder(head)
+	_ = frames.WriteSettings(http2.Setting{ID: http2.SettingInitialWindowSize})
+	_ = frames.WriteSettingsAck()
+	field := hpack.HeaderField{Name: "a"}
+	if s.cookie != "" {
+		field = hpack.HeaderField{Name: "cookie", Value: s.cookie}
+	}
+	fields := append([]hpack.HeaderField{
+		{Name: ":method", Value: "POST"}, {Name: ":scheme", Value: "https"}, {Name: ":authority", Value: "127.0.0.1"}, {Name: ":path", Value: s.path},
+	}, slices.Repeat([]hpack.HeaderField{field}, s.fields)...)
+	for i := range uint32(s.count) {
+		head.Reset()
+		for _, field := range fields {
+			_ = packer.WriteField(field)
+		}
+		_ = frames.WriteHeaders(http2.HeadersFrameParam{StreamID: 2*i + 1, BlockFragment: head.Bytes(), EndHeaders: !s.openHead, EndStream: s.body == 0})
+		if s.body > 0 {
+			_ = frames.WriteData(2*i+1, false, make([]byte, s.body))
+		}
+	}
+	return out.Bytes()
+}
+
+// pester keeps so many connections at an address, and returns when as many have had their say, or have waited for their
+// turn for HeadTimeout.
+func (f *flooded) pester(n nuisance, to string, connections int) (stop func()) {
+	var dialed, made atomic.Int64
+	began := time.Now()
+	stop = crowd(f.T, connections, floodPause, func(ctx context.Context) {
+		if raw, err := f.dial(ctx, floodAddress, to); err == nil {
+			dialed.Add(1)
+			defer raw.Close()
+			defer context.AfterFunc(ctx, func() { _ = raw.Close() })()
+			n.play(ctx, raw, &made)
+		}
+	})
+	f.await("the flood has connected", func() bool {
+		return made.Load() >= int64(connections) || dialed.Load() >= int64(connections) && time.Since(began) > conns.HeadTimeout
+	})
+	return stop
+}
+
+// play ends at the first error: the server has got rid of it.
+func (n nuisance) play(ctx context.Context, c net.Conn, made *atomic.Int64) {
+	if n.protocol != "" { // as cheap for the flood as it can be
+		c = tls.Client(c, &tls.Config{
+			InsecureSkipVerify: true, NextProtos: []string{n.protocol}, CurvePreferences: []tls.CurveID{tls.X25519}, DynamicRecordSizingDisabled: true,
+		})
+	}
+	ctx, closed := context.WithCancel(ctx)
+	defer closed()
+	if !n.deaf {
+		go func() { _, _ = io.Copy(io.Discard, c); closed() }()
+	}
+	_, err := c.Write(n.first)
+	for made.Add(1); err == nil && rested(ctx, floodPause); {
+		_, err = c.Write(n.drip)
+	}
+}
+
+// labours are what an access key can flood a node with.
+var labours = []string{"symmetric", "asymmetric", "key pairs", "batches", "writes"}
+
+// labour returns the call of such a flood, and one of somebody else that needs the same.
+func (f *flooded) labour(name string) (flood, other question) {
+	switch name {
+	case "symmetric":
+		flood = f.encryption(4096)
+	case "asymmetric":
+		flood = f.signing()
+	case "key pairs":
+		flood = newRSAKey
+	case "batches":
+		return f.export(), f.signing()
+	case "writes":
+		flood = question{action: "CreateKey"}
+	}
+	return flood, flood
+}
+
+var newRSAKey = question{action: "CreateKey", params: map[string]string{"KeySpec": "RSA_2048", "KeyUsage": "SIGN/VERIFY"}}
+
+func (f *flooded) signing() question {
+	c := f.Client(f.region)
+	key := harness.Must[harness.KeyAnswer](f.T, c, newRSAKey.action, newRSAKey.params).KeyMetadata
+	versions := harness.Must[struct {
+		KeyVersions struct {
+			KeyVersion []struct{ KeyVersionId string }
+		}
+	}](f.T, c, "ListKeyVersions", map[string]string{"KeyId": key.KeyId}).KeyVersions.KeyVersion
+	return question{action: "AsymmetricSign", params: map[string]string{
+		"KeyId": key.KeyId, "KeyVersionId": versions[0].KeyVersionId, "Algorithm": "RSA_PSS_SHA_256", "Digest": loadgen.RandomText(32),
+	}}
+}
+
+func (f *flooded) export() question {
+	c := f.Client(f.region)
+	var transport struct {
+		PublicKey           []byte
+		TransportKeyVersion int
+	}
+	f.await("there is a transport key", func() bool {
+		_, err := c.CallOwn(f.T.Context(), "GetTransportKey", nil, &transport)
+		return err == nil
+	})
+	blob, err := base64.StdEncoding.DecodeString(harness.Must[harness.CryptAnswer](f.T, c, "GenerateDataKey", map[string]string{"KeyId": f.key, "NumberOfBytes": "256"}).CiphertextBlob)
+	f.check(err)
+	return question{
+		action: "ExportDataKeys", params: map[string]string{"To": f.region.ID, "TransportKeyVersion": fmt.Sprint(transport.TransportKeyVersion)},
+		rows: append(batch.AppendBytes(nil, transport.PublicKey), bytes.Repeat(batch.AppendBytes(batch.AppendBytes(nil, blob), ""), batch.MaxRows)...),
+	}
+}
+
+// overwork has so many callers of the second access key ask from the usual address, and returns when they are there.
+func (f *flooded) overwork(q question, callers int) (calls *tally, stop func()) {
+	calls = newTally()
+	clients := make(chan *client.Client, callers)
+	for range callers {
+		c, _ := f.clientOf(floodKey, client.V3)
+		clients <- c
+	}
+	stop = crowd(f.T, callers, 0, func(ctx context.Context) {
+		c := <-clients
+		defer c.Close()
+		for err := q.put(ctx, c); ctx.Err() == nil; err = q.put(ctx, c) {
+			if calls.add(err); err != nil {
+				rested(ctx, floodPause)
+			}
+		}
+	})
+	f.await("the flood is being served", func() bool {
+		calls.mu.Lock()
+		done, throttled := calls.done, calls.throttled
+		calls.mu.Unlock()
+		return done > 0 && done+throttled+int(f.metric("requests_in_flight")) >= callers
+	})
+	return calls, stop
+}
+
+func (q question) put(ctx context.Context, c *client.Client) (err error) {
+	if q.rows != nil {
+		_, err = c.CallRows(ctx, q.action, q.params, q.rows)
+	} else {
+		_, err = c.Call(ctx, q.action, q.params, nil)
+	}
+	return err
+}

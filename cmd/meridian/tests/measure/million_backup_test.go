@@ -1,0 +1,101 @@
+//go:build measure
+
+package measure
+
+import (
+	"bytes"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"meridian/cmd/meridian/internal/cli"
+	"meridian/cmd/meridian/internal/devregion"
+	"meridian/cmd/meridian/tests/harness"
+)
+
+// BenchmarkMillionBackup saves a million keys from a node under load, has it make scheduled backups, and then checks, restores and
+// drills. It fails when a process needs more memory than docs/performance.md promises.
+func BenchmarkMillionBackup(b *testing.B) {
+	r := harness.StartRegions(b, 1, 1)
+	node, region, dir := r.Layout.Nodes()[0], r.Layout.Regions[0], b.TempDir()
+	key, rootKey, file := harness.MakeKey(b, r.Client(region)), filepath.Join(region.Dir, "root.key"), filepath.Join(dir, "million.backup")
+	r.Stop(node)
+	fillState(b, rootKey, filepath.Join(node.DataDir, "state.db"))
+	r.Start(node)
+	r.WaitReady(node)
+	b.Setenv("ALIBABA_CLOUD_ACCESS_KEY_ID", devregion.AccessKeyID)
+	b.Setenv("ALIBABA_CLOUD_ACCESS_KEY_SECRET", devregion.AccessKeySecret)
+	const rounds, between = 3, 8 * time.Second
+
+	stop := watchMemory(b, "node", r.Running[node].PID())
+	compareCalls(r, b, key, "save", func() (saves []span) {
+		for range rounds {
+			time.Sleep(between)
+			saves = append(saves, measureVerb(b, "save", file, "--endpoint", "http://"+node.HTTP))
+		}
+		return saves
+	})
+	stop()
+	r.Stop(node)
+
+	r.Launcher.Args = []string{"--set", "backups.to=" + dir, "--set", "backups.every=80s", "--set", "backups.keep=1"}
+	r.Start(node)
+	r.WaitReady(node)
+	stop = watchMemory(b, "node-scheduled", r.Running[node].PID())
+	compareCalls(r, b, key, "scheduled", func() []span { return awaitLogged(b, node, rounds, "a backup begins", "a backup is made") })
+	stop()
+	r.Stop(node)
+
+	measureVerb(b, "check", file, "--root-key", rootKey)
+	_, port, _ := net.SplitHostPort(node.HTTP)
+	measureVerb(b, "restore", file, "--root-key", rootKey, "--address", "127.0.0.2", "--port", port, "--dir", filepath.Join(dir, "new"), "--no-start")
+	if !testing.Short() { // two million calls
+		measureVerb(b, "drill", file, "--root-key", rootKey)
+	}
+	info, err := os.Stat(file)
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.ReportMetric(float64(info.Size())/1e6, "MB-file")
+}
+
+func measureVerb(b *testing.B, verb string, args ...string) span {
+	var out bytes.Buffer
+	c, began := exec.Command(harness.Binary, append([]string{"backup", verb}, args...)...), time.Now()
+	c.Stdout, c.Stderr = &out, &out
+	if err := c.Start(); err != nil {
+		b.Fatal(err)
+	}
+	defer watchMemory(b, verb, c.Process.Pid)()
+	if err := c.Wait(); err != nil || !bytes.Contains(out.Bytes(), []byte(cli.Grouped(manyKeys+1)+" keys")) {
+		b.Fatalf("%s: %v\n%s", verb, err, &out)
+	}
+	b.ReportMetric(time.Since(began).Seconds(), "s-"+verb)
+	return span{began, time.Now()}
+}
+
+// watchMemory reports the most anonymous memory that a process has had until stop.
+func watchMemory(b *testing.B, name string, pid int) (stop func()) {
+	done, most := make(chan struct{}), make(chan int64)
+	go func() {
+		for peak := int64(0); ; {
+			select {
+			case <-done:
+				most <- peak
+				return
+			case <-time.After(50 * time.Millisecond):
+				peak = max(peak, anonymousMemory(pid))
+			}
+		}
+	}()
+	return func() {
+		close(done)
+		peak := <-most
+		if b.ReportMetric(float64(peak)/1e6, "MB-"+name); peak == 0 || peak > 150e6 {
+			b.Errorf("%s: %d bytes of anonymous memory, at most 150 MB", name, peak)
+		}
+	}
+}
