@@ -66,7 +66,8 @@ func (a *announcer) committed(index, term uint64) {
 func (a *announcer) tell(s raft.Server, p *announced) {
 	for {
 		a.mu.Lock()
-		c, due := a.newest, p.due
+		c := a.newest
+		due := p.due
 		p.due, p.sending = false, due
 		a.mu.Unlock()
 		if !due {

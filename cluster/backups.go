@@ -76,7 +76,8 @@ func (b *Backups) Open(ctx context.Context, mayBeStale bool) (io.ReadCloser, err
 
 // catchUp returns a time, of which the state then has everything.
 func (b *Backups) catchUp(ctx context.Context) (time.Time, error) {
-	n, now := b.node, b.node.cfg.Now()
+	n := b.node
+	now := b.node.cfg.Now()
 	limit, cancel := context.WithTimeout(ctx, min(n.cfg.Timing.Hold, 4*time.Second)) // an election, and well within a client's patience
 	defer cancel()
 	err := n.ReadWith(limit, ReadOptions{Linearizable: true}, func(*store.View) error { return nil })
@@ -94,7 +95,8 @@ func (b *Backups) lend(w *io.PipeWriter) (v *store.View, release func(), err err
 	if b.suspended {
 		return nil, nil, errReplacing
 	}
-	if v, err = b.node.store.Snapshot(); err != nil {
+	v, err = b.node.store.Snapshot()
+	if err != nil {
 		return nil, nil, err
 	}
 	b.streams[w] = true
@@ -177,7 +179,8 @@ func (b *Backups) list(ctx context.Context) (*backup.List, error) {
 }
 
 func (b *Backups) others(ctx context.Context) map[string]backup.Status {
-	n, all := b.node, make(map[string]backup.Status)
+	n := b.node
+	all := make(map[string]backup.Status)
 	for _, m := range n.describeAll(ctx, n.members.Others(n.cfg.NodeID)) {
 		if m.Status == nil {
 			continue

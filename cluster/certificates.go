@@ -78,7 +78,8 @@ func (c *certificates) ready() error {
 func (c *certificates) run() {
 	n := c.node
 	for pause := time.Duration(0); wait.Sleep(n.ctx, pause, c.due) == nil; {
-		if pause = n.cfg.Timing.LeaseRenewal; n.Sealed() || !n.leases.layer.Live() {
+		pause = n.cfg.Timing.LeaseRenewal
+		if n.Sealed() || !n.leases.layer.Live() {
 			continue
 		}
 		err := finishFounding(n)
@@ -107,7 +108,8 @@ func (c *certificates) look(ctx context.Context, r *clusterpb.CertifyRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	status, answer := new(CertificateStatus), &clusterpb.CertifyResponse{Hosts: n.cfg.Certificates.Hosts}
+	status := new(CertificateStatus)
+	answer := &clusterpb.CertifyResponse{Hosts: n.cfg.Certificates.Hosts}
 	node, api := n.cfg.renewers()
 	answer.NodeObstacle = textOf(writable(node, api))
 	answer.NodeCertificate, status.Node, err = c.lookAt(node, roster, r.Force)
@@ -117,7 +119,8 @@ func (c *certificates) look(ctx context.Context, r *clusterpb.CertifyRequest) (*
 		answer.ApiCertificate, status.API, errAPI = c.lookAt(api, roster, r.Force)
 		err = cmp.Or(err, errAPI)
 	}
-	if status.Error, answer.Error = textOf(err), textOf(err); err != nil {
+	status.Error, answer.Error = textOf(err), textOf(err)
+	if err != nil {
 		n.calmLog.Error("a certificate is not renewed", "error", err)
 	}
 	c.status.Store(status)
@@ -147,7 +150,8 @@ func (c *certificates) lookAt(r *authority.Renewer, roster *storepb.Roster, forc
 	}
 	certs, unread := authority.ReadFile(r.CertFile)
 	if unread == nil {
-		der, status.End = certs[0].Raw, certs[0].NotAfter
+		der = certs[0].Raw
+		status.End = certs[0].NotAfter
 	}
 	return der, status, cmp.Or(err, unread)
 }

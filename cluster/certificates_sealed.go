@@ -61,7 +61,8 @@ func (c authorities) open(r *storepb.Roster, use authority.Use) (a *authority.Au
 		return nil, nil, err
 	}
 	defer key.Wipe()
-	switch a, err = authority.Parse(record.Chain, key, record.Bridge); {
+	a, err = authority.Parse(record.Chain, key, record.Bridge)
+	switch {
 	case err != nil:
 		return nil, nil, err
 	case use == authority.Nodes:

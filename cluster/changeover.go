@@ -58,7 +58,8 @@ func moveIfThere(from, to string) error {
 
 // decide has build write the successor's files, and makes them those of the node.
 func (f lockedFolder) decide(build func(dir string) error) error {
-	building, arriving := f.path(buildingDir), f.path(buildingDir, arrivingDir)
+	building := f.path(buildingDir)
+	arriving := f.path(buildingDir, arrivingDir)
 	for _, step := range []func() error{
 		func() error { return cmp.Or(os.RemoveAll(building), os.MkdirAll(arriving, 0o700)) },
 		func() error { return build(arriving) },
@@ -88,7 +89,8 @@ func (f lockedFolder) giveToOwner(tree string) error {
 
 // changeOver moves the files of a successor into place, if there is one. It goes on where it was broken off.
 func (f lockedFolder) changeOver() error {
-	former, arriving := f.path(successorDir), f.path(successorDir, arrivingDir)
+	former := f.path(successorDir)
+	arriving := f.path(successorDir, arrivingDir)
 	if !present(former) {
 		return nil
 	}

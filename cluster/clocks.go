@@ -22,7 +22,8 @@ type clockWatch struct {
 
 // agreedTime returns the time if a quorum of the voters, asked now, agrees on it.
 func (w *clockWatch) agreedTime() (time.Time, bool) {
-	n, t := w.node, w.term
+	n := w.node
+	t := w.term
 	agreed, err := n.agreeOnTime(t)
 	switch {
 	case t.ctx.Err() != nil:

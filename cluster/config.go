@@ -174,8 +174,12 @@ func (c *Config) address() string {
 // transportBy is the Transport with what a Book knows.
 func (c *Config) transportBy(book *members.Book) transport.Config {
 	t := c.Transport
-	t.Region, t.NodeID = c.Region, c.NodeID
-	t.Label, t.Locate, t.Key, t.Identity = book.Label(c.NodeID), book.Locate, book.Pin, book.Identity
+	t.Region = c.Region
+	t.NodeID = c.NodeID
+	t.Label = book.Label(c.NodeID)
+	t.Locate = book.Locate
+	t.Key = book.Pin
+	t.Identity = book.Identity
 	return t
 }
 
@@ -236,7 +240,8 @@ func CheckVoters(node string, voters []Voter) []error {
 	if len(voters) > MaxVoters {
 		wrong("%d voters, at most %d", len(voters), MaxVoters)
 	}
-	ids, addresses := map[string]bool{}, map[string]bool{}
+	ids := map[string]bool{}
+	addresses := map[string]bool{}
 	for _, v := range voters {
 		if !ValidNodeID(v.ID) {
 			wrong("voter %q is not a node id", v.ID)

@@ -126,7 +126,8 @@ func (c *confirmer) answers(round uint64) (answers []clockReading, others int) {
 func (c *confirmer) next(ctx context.Context, asked uint64) (round uint64, ok bool) {
 	for {
 		c.mu.Lock()
-		round, wanted := c.round, c.wanted
+		round := c.round
+		wanted := c.wanted
 		c.mu.Unlock()
 		if round > asked {
 			return round, true
@@ -167,7 +168,8 @@ func (n *Node) confirmWith(t *openTerm, id raft.ServerID) {
 		case answer > t.number: // deposed: Raft will say so
 			asked = round
 		default:
-			asked, pause = round, 0
+			asked = round
+			pause = 0
 			t.confirm.confirmed(id, round, clock)
 		}
 	}

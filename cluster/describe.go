@@ -76,7 +76,8 @@ func (n *Node) describe(ctx context.Context, m *MemberStatus) {
 	} else {
 		m.Status, err = askStatus(ctx, n.peer(m.ID))
 	}
-	m.Error, m.Took = textOf(err), time.Since(started)
+	m.Error = textOf(err)
+	m.Took = time.Since(started)
 }
 
 func askStatus(ctx context.Context, peer clusterpb.InternodeClient) (*Status, error) {

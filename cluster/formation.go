@@ -37,7 +37,8 @@ const (
 
 // Greet answers a voter that is about to take part, or asks again.
 func (s *internode) Greet(ctx context.Context, r *clusterpb.GreetRequest) (*clusterpb.GreetResponse, error) {
-	n, sender := s.node, transport.Sender(ctx)
+	n := s.node
+	sender := transport.Sender(ctx)
 	answer := &clusterpb.GreetResponse{Incarnation: n.identity.incarnation}
 	known, err := n.registered(sender)
 	if err != nil {
@@ -47,7 +48,8 @@ func (s *internode) Greet(ctx context.Context, r *clusterpb.GreetRequest) (*clus
 		answer.Replaced = true
 		return answer, nil
 	}
-	if answer.Accepted, err = n.identity.admitPeer(sender, r.Incarnation); err != nil {
+	answer.Accepted, err = n.identity.admitPeer(sender, r.Incarnation)
+	if err != nil {
 		return nil, err
 	}
 	answer.Replaced = !answer.Accepted

@@ -68,7 +68,8 @@ func (p *keyPair) make(cfg *Config, r *authority.Renewer, key crypto.PublicKey) 
 	if err != nil {
 		return join.Issued{}, err
 	}
-	p.Chain, r.Subject.Key = a.Chain(), key
+	p.Chain = a.Chain()
+	r.Subject.Key = key
 	return issueBy(a, p.Chain, r.Subject, cfg.Certificates.Now())
 }
 

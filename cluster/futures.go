@@ -40,7 +40,8 @@ func (f *futures) begin() bool {
 func (f *futures) end() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.pending--; f.pending == 0 && f.idle != nil {
+	f.pending--
+	if f.pending == 0 && f.idle != nil {
 		close(f.idle)
 		f.idle = nil
 	}

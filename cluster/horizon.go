@@ -67,7 +67,9 @@ func (h *horizon) limit(ctx context.Context, stamp int64) (int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.Heartbeat)
 	defer cancel()
 	voters := slices.DeleteFunc(n.members.All(), func(m members.Member) bool { return !m.Voter })
-	answers, told, reached := make(chan int64, len(voters)), make([]int64, len(voters)), int64(0)
+	answers := make(chan int64, len(voters))
+	told := make([]int64, len(voters))
+	reached := int64(0)
 	for _, v := range voters {
 		n.spawn(func() { answers <- h.of(ctx, v.ID) })
 	}

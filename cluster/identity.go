@@ -79,7 +79,8 @@ func loadIdentity(stable raft.StableStore, node, region string) (*identity, erro
 	if want := region + "/" + node; string(name) != want {
 		return nil, fmt.Errorf("%w: it is the folder of %q, configured is %q", ErrForeignData, name, want)
 	}
-	if id.incarnation, err = id.stable.Bytes(identityIncarnation); err != nil {
+	id.incarnation, err = id.stable.Bytes(identityIncarnation)
+	if err != nil {
 		return nil, err
 	}
 	if len(id.incarnation) != incarnationBytes {

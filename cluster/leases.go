@@ -28,7 +28,8 @@ type leases struct {
 }
 
 func newLeases(n *Node) (*leases, error) {
-	t, around := n.cfg.Timing, leaseSurroundings{n}
+	t := n.cfg.Timing
+	around := leaseSurroundings{n}
 	layer, err := lease.New(lease.Config{
 		Self:    lease.NodeID(n.cfg.NodeID),
 		Start:   n.Process(),

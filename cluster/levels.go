@@ -54,7 +54,8 @@ func (n *Node) Levels(ctx context.Context) (Levels, error) {
 
 func levelsOf(region uint32, members []MemberStatus) Levels {
 	l := Levels{Region: region, Common: math.MaxUint32, known: make(map[string]uint32), age: math.MaxInt64}
-	voters, answered := 0, 0
+	voters := 0
+	answered := 0
 	for _, m := range members {
 		if m.Voter {
 			voters++
@@ -68,7 +69,9 @@ func levelsOf(region uint32, members []MemberStatus) Levels {
 		}
 		level := max(m.Status.BuildLevel, store.FirstFeatureLevel) // the first release does not tell
 		l.known[m.ID] = level
-		l.Common, l.Highest, l.age = min(l.Common, level), max(l.Highest, level), min(l.age, m.Status.BuildAge)
+		l.Common = min(l.Common, level)
+		l.Highest = max(l.Highest, level)
+		l.age = min(l.age, m.Status.BuildAge)
 	}
 	l.quorum = answered > voters/2
 	return l
@@ -187,7 +190,8 @@ func (id *identity) noteBuild(start uint64, level uint32, now, written time.Time
 	if last.Start == start-1 && last.Level >= level && last.Since < note.Since {
 		note.Since = last.Since
 	}
-	if text, err = json.Marshal(note); err != nil {
+	text, err = json.Marshal(note)
+	if err != nil {
 		return time.Time{}, err
 	}
 	return time.Unix(note.Since, 0), id.stable.Set([]byte(identityBuild), text)

@@ -167,7 +167,8 @@ func (m *machine) lookForRegion(entries []store.Entry) error {
 		_, known := v.Region()
 		return known, nil
 	})
-	if m.regionKnown = known; known || err != nil {
+	m.regionKnown = known
+	if known || err != nil {
 		return err
 	}
 	for _, e := range entries {

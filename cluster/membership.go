@@ -186,7 +186,8 @@ func (m *Membership) TransferLeader(ctx context.Context, to string, dryRun bool)
 	if err != nil {
 		return "", err
 	}
-	if to, err = s.Successor(to); err != nil || dryRun {
+	to, err = s.Successor(to)
+	if err != nil || dryRun {
 		return to, err
 	}
 	for leader := n.leaderWatch.current(); leader.id != to; leader = n.leaderWatch.current() {

@@ -38,7 +38,8 @@ func (m *Membership) certify(ctx context.Context, some []roster.Node, force bool
 }
 
 func (m *Membership) certifyOne(ctx context.Context, id string, r *clusterpb.CertifyRequest) Certified {
-	n, c := m.node, Certified{ID: id}
+	n := m.node
+	c := Certified{ID: id}
 	var err error
 	if id == n.cfg.NodeID {
 		c.answer, err = n.certificates.look(ctx, r)
@@ -101,21 +102,25 @@ func (m *Membership) ImportAuthority(ctx context.Context, i Import) ([]Certified
 // takeAuthority puts the authority into the roster. In a region that was formed by hand the nodes' keys go there first, and it asks to
 // be called again: only when each member knows all keys may one show a certificate of another authority.
 func (m *Membership) takeAuthority(s *Survey, i Import, answers []Certified) (again bool, err error) {
-	nodes, api := s.Nodes, s.Api
+	nodes := s.Nodes
+	api := s.Api
 	if i.Nodes {
-		if nodes, err = m.nodesAuthority(s, i.Authority, answers); err != nil {
+		nodes, err = m.nodesAuthority(s, i.Authority, answers)
+		if err != nil {
 			return false, err
 		}
 	}
 	if i.API {
-		if api, err = m.apiAuthority(s, i, answers); err != nil {
+		api, err = m.apiAuthority(s, i, answers)
+		if err != nil {
 			return false, err
 		}
 	}
 	if s.edited() {
 		return true, nil
 	}
-	s.Nodes, s.Api = nodes, api
+	s.Nodes = nodes
+	s.Api = api
 	return false, nil
 }
 

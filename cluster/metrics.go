@@ -214,7 +214,9 @@ func (m *metrics) register(to prometheus.Registerer) error {
 		return fmt.Errorf("metrics: %w", err)
 	}
 	cfg := gometrics.DefaultConfig("")
-	cfg.EnableHostname, cfg.EnableRuntimeMetrics, cfg.EnableHostnameLabel = false, false, false
+	cfg.EnableHostname = false
+	cfg.EnableRuntimeMetrics = false
+	cfg.EnableHostnameLabel = false
 	_, err = gometrics.NewGlobal(cfg, sink)
 	return err
 }

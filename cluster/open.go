@@ -50,7 +50,8 @@ func Open(ctx context.Context, cfg Config) (*Node, error) {
 
 func (n *Node) start(ctx context.Context) error {
 	var err error
-	if n.disk, err = disk.Open(ctx, n.cfg.DataDir, n.cfg.Disk, n.log, n.fail); err != nil {
+	n.disk, err = disk.Open(ctx, n.cfg.DataDir, n.cfg.Disk, n.log, n.fail)
+	if err != nil {
 		return err
 	}
 	n.spawn(func() { n.disk.Run(n.ctx) })
@@ -64,7 +65,8 @@ func (n *Node) start(ctx context.Context) error {
 	if err := data.openData(ctx); err != nil {
 		return err
 	}
-	if n.endAtStart, err = n.raftLog.End(); err != nil {
+	n.endAtStart, err = n.raftLog.End()
+	if err != nil {
 		return err
 	}
 	if err := n.openTransport(); err != nil {
@@ -125,7 +127,8 @@ func (n *Node) openLeases(d *dataAtStart) error {
 	if err != nil {
 		return err
 	}
-	if n.identity.buildSince, err = n.identity.noteBuild(n.Process(), store.FeatureLevel, n.cfg.Now(), written); err != nil {
+	n.identity.buildSince, err = n.identity.noteBuild(n.Process(), store.FeatureLevel, n.cfg.Now(), written)
+	if err != nil {
 		return err
 	}
 	if d.last > 0 {
@@ -137,7 +140,8 @@ func (n *Node) openLeases(d *dataAtStart) error {
 			return err
 		}
 	}
-	if n.leases, err = newLeases(n); err != nil {
+	n.leases, err = newLeases(n)
+	if err != nil {
 		return err
 	}
 	n.reader = newReader(n)
@@ -146,15 +150,19 @@ func (n *Node) openLeases(d *dataAtStart) error {
 
 func (n *Node) openTransport() error {
 	cfg := n.cfg.transportBy(n.members)
-	cfg.Logger, cfg.Join = n.calmLog, joins{n}.serve
+	cfg.Logger = n.calmLog
+	cfg.Join = joins{n}.serve
 	// A follower that lags behind may not know its leader yet.
 	cfg.PeerID, cfg.Member = n.members.At, func(id string) bool { return !n.members.Removed(id) }
-	cfg.Admit, cfg.Panicked = n.admit, n.panicked
+	cfg.Admit = n.admit
+	cfg.Panicked = n.panicked
 	var err error
-	if n.transport, err = transport.Open(cfg); err != nil {
+	n.transport, err = transport.Open(cfg)
+	if err != nil {
 		return err
 	}
-	n.members.Gone, n.members.Barred = n.transport.Disconnect, n.transport.Expel
+	n.members.Gone = n.transport.Disconnect
+	n.members.Barred = n.transport.Expel
 	n.gate.Store(newGate(n))
 	clusterpb.RegisterInternodeServer(n.transport.Server(), &internode{node: n})
 	n.transport.Start()
@@ -174,12 +182,15 @@ func (n *Node) startRaft() error {
 	cfg := raft.DefaultConfig()
 	cfg.ProtocolVersion = 3
 	cfg.LocalID = raft.ServerID(n.cfg.NodeID)
-	cfg.HeartbeatTimeout, cfg.ElectionTimeout = t.Heartbeat, t.Heartbeat
-	cfg.LeaderLeaseTimeout, cfg.CommitTimeout = t.LeaderLease, t.Commit
+	cfg.HeartbeatTimeout = t.Heartbeat
+	cfg.ElectionTimeout = t.Heartbeat
+	cfg.LeaderLeaseTimeout = t.LeaderLease
+	cfg.CommitTimeout = t.Commit
 	cfg.MaxAppendEntries = 64 // the largest batch of ApplyBatch, too
 	cfg.BatchApplyCh = true
 	cfg.TrailingLogs = t.TrailingLogs
-	cfg.SnapshotInterval, cfg.SnapshotThreshold = t.SnapshotInterval, t.SnapshotThreshold
+	cfg.SnapshotInterval = t.SnapshotInterval
+	cfg.SnapshotThreshold = t.SnapshotThreshold
 	cfg.ShutdownOnRemove = true
 	cfg.NoSnapshotRestoreOnStart = true // heal has done that, and better
 	cfg.NoLegacyTelemetry = true
@@ -212,7 +223,8 @@ func (n *Node) startRaft() error {
 			return r != nil && r.State() == raft.Leader && r.CurrentTerm() == term
 		},
 	})
-	if n.raft, err = raft.NewRaft(cfg, n.machine, logs, n.raftLog, n.raftLog.Snapshots, peers); err != nil {
+	n.raft, err = raft.NewRaft(cfg, n.machine, logs, n.raftLog, n.raftLog.Snapshots, peers)
+	if err != nil {
 		return fmt.Errorf("starting Raft: %w", err)
 	}
 	if err := n.outgrown(); err != nil { // a heartbeat timeout before Raft would campaign
@@ -235,7 +247,8 @@ func (n *Node) lastApplied(logs raft.LogStore) raftlog.Position {
 	index, term := n.store.Applied()
 	var entry raft.Log
 	if passed := n.raft.AppliedIndex(); passed > index && logs.GetLog(passed, &entry) == nil { // else a snapshot has it
-		index, term = entry.Index, entry.Term
+		index = entry.Index
+		term = entry.Term
 	}
 	return raftlog.Position{Term: term, Index: index}
 }

@@ -48,10 +48,12 @@ func (o *opening) findMembers() error {
 
 func (o *opening) describeLog() (err error) {
 	n := o.node
-	if o.first, err = n.raftLog.FirstIndex(); err != nil {
+	o.first, err = n.raftLog.FirstIndex()
+	if err != nil {
 		return err
 	}
-	if o.last, err = n.raftLog.LastIndex(); err != nil {
+	o.last, err = n.raftLog.LastIndex()
+	if err != nil {
 		return err
 	}
 	o.term, err = n.identity.stable.Term()
@@ -81,7 +83,8 @@ func (o *opening) openLog() error {
 	if err != nil {
 		return err
 	}
-	if n.identity, err = loadIdentity(n.raftLog, n.cfg.NodeID, n.cfg.Region); err != nil {
+	n.identity, err = loadIdentity(n.raftLog, n.cfg.NodeID, n.cfg.Region)
+	if err != nil {
 		return err
 	}
 	n.members, err = members.OpenBook(n.identity.stable, n.cfg.firstMembers(), n.cfg.BootTime)
@@ -153,7 +156,8 @@ func (o *opening) obeyMarkers(path string) error {
 	}
 	if differs {
 		n.log.Error("the state differed from the other nodes': it is set aside and fetched from them")
-		o.distrusted, o.stateLost = true, true
+		o.distrusted = true
+		o.stateLost = true
 		if err := n.disk.SetAside(path, stateFile, "differing", n.cfg.Now()); err != nil {
 			return err
 		}
@@ -195,18 +199,22 @@ func (o *opening) examineState(ctx context.Context, suspect bool) error {
 func (o *opening) findSnapshot() error {
 	n := o.node
 	var err error
-	if o.floor, err = n.identity.stable.Number(identityFloor); err != nil {
+	o.floor, err = n.identity.stable.Number(identityFloor)
+	if err != nil {
 		return err
 	}
 	for {
 		newest, inside, err := n.raftLog.Snapshots.Newest()
 		if newest == nil {
-			o.snapshot, o.snapshotFSM = 0, 0
+			o.snapshot = 0
+			o.snapshotFSM = 0
 			return err
 		}
-		o.floor, o.floorTerm = max(o.floor, newest.Index), max(o.floorTerm, newest.Term)
+		o.floor = max(o.floor, newest.Index)
+		o.floorTerm = max(o.floorTerm, newest.Term)
 		if err == nil {
-			o.snapshot, o.snapshotFSM = newest.Index, inside
+			o.snapshot = newest.Index
+			o.snapshotFSM = inside
 			return nil
 		}
 		if !errors.Is(err, store.ErrSnapshot) && !errors.Is(err, fs.ErrNotExist) {
@@ -247,7 +255,8 @@ func (o *opening) setSnapshotsAside() error {
 // region's or node's.
 func (o *opening) describeState() (err error) {
 	n := o.node
-	if o.logCluster, err = n.identity.stable.Bytes(identityCluster); err != nil {
+	o.logCluster, err = n.identity.stable.Bytes(identityCluster)
+	if err != nil {
 		return err
 	}
 	o.applied, o.appliedTerm = n.store.Applied()

@@ -37,7 +37,8 @@ type readRound struct {
 
 // admit returns once this node's state has reached the leader's index.
 func (r *readIndex) admit(ctx context.Context, _ bool) error {
-	n, caller := r.node, ctx
+	n := r.node
+	caller := ctx
 	if len(n.otherVoters()) == 0 && n.term() != nil {
 		// The only voter: nobody else can lead, and every acknowledged write is in
 		// the state already.
@@ -147,7 +148,8 @@ func (r *readIndex) leaderIndex(ctx context.Context) (index uint64, err error) {
 	if t == nil {
 		return 0, errNotLeading
 	}
-	if index, err = r.committedIndex(); err != nil {
+	index, err = r.committedIndex()
+	if err != nil {
 		return 0, err
 	}
 	if err := t.confirm.quorum(ctx, t.ctx); err != nil {

@@ -96,7 +96,8 @@ func newReader(n *Node) *reader {
 }
 
 func (r *reader) read(ctx context.Context, o ReadOptions, f func(v *store.View) error) error {
-	n, fresh := r.node, r.byLease
+	n := r.node
+	fresh := r.byLease
 	switch {
 	case o.Linearizable:
 		fresh = r.byLeader

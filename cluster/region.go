@@ -21,7 +21,8 @@ func (n *Node) makeRegion(ctx context.Context) error {
 	if _, ok, err := n.store.Region(); err != nil || ok {
 		return err
 	}
-	clusterID, epoch := make([]byte, 16), make([]byte, 16)
+	clusterID := make([]byte, 16)
+	epoch := make([]byte, 16)
 	rand.Read(clusterID)
 	rand.Read(epoch)
 	wrapped, canary, err := n.keys.Generate(ctx, clusterID)

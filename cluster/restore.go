@@ -67,7 +67,8 @@ func planRestore(cfg *Config, b *backup.Checked, former *roster.Region, nodeKey,
 
 func (r *Restore) certifyNode(key crypto.PublicKey) (err error) {
 	node, _ := r.cfg.renewers()
-	if r.forNode, _, err = r.certify(&r.roster.Nodes, node, key); err != nil {
+	r.forNode, _, err = r.certify(&r.roster.Nodes, node, key)
+	if err != nil {
 		return err
 	}
 	own, err := authority.Decode(r.forNode.Certificate)
@@ -84,7 +85,8 @@ func (r *Restore) certifyAPI(key crypto.PublicKey) (err error) {
 	}
 	_, api := r.cfg.renewers()
 	var fresh bool
-	if r.forAPI, fresh, err = r.certify(&r.roster.Api, api, key); fresh {
+	r.forAPI, fresh, err = r.certify(&r.roster.Api, api, key)
+	if fresh {
 		r.Warnings = append(r.Warnings, "The backup has no authority for the API that is still good, so there is a new one: give "+api.CAFile+
 			" to the clients, or bring in the one that they trust: meridian cluster authority import")
 	}
@@ -94,7 +96,8 @@ func (r *Restore) certifyAPI(key crypto.PublicKey) (err error) {
 // certify has an authority of the roster issue a certificate. It is a fresh one if the region was formed by hand, or its own has ended.
 func (r *Restore) certify(record **storepb.Authority, of *authority.Renewer, key crypto.PublicKey) (issued join.Issued, fresh bool, err error) {
 	sealed := authorities{r.cfg, r.backup.Ring()}
-	if fresh = *record == nil; !fresh {
+	fresh = *record == nil
+	if !fresh {
 		a, _, err := sealed.open(r.roster.Roster, of.Use) // Unopened tells of one that does not
 		fresh = err != nil || !r.cfg.Certificates.Now().Before(a.End())
 	}

@@ -39,7 +39,8 @@ func NewRollCall(ctx context.Context, cfg *Config, answers []MemberStatus) *Roll
 	c := &RollCall{Self: cfg.NodeID}
 	var silent []string
 	for _, m := range answers {
-		if c.Nodes = append(c.Nodes, holdingOf(m)); m.Status == nil {
+		c.Nodes = append(c.Nodes, holdingOf(m))
+		if m.Status == nil {
 			silent = append(silent, cmp.Or(cfg.Transport.Via[m.ID], m.Address))
 		} else if m.ID == c.Self {
 			c.DataEpoch = m.Status.DataEpoch
@@ -57,15 +58,18 @@ func NewRollCall(ctx context.Context, cfg *Config, answers []MemberStatus) *Roll
 }
 
 func holdingOf(m MemberStatus) Holding {
-	h, s := Holding{ID: m.ID, Address: m.Address, Voter: m.Voter}, m.Status
+	h := Holding{ID: m.ID, Address: m.Address, Voter: m.Voter}
+	s := m.Status
 	if s == nil {
 		_, cause, _ := strings.Cut(m.Error, "desc = ")
-		if h.State, _ = transport.Explain(errors.New(cmp.Or(cause, m.Error))); strings.Contains(m.Error, "DeadlineExceeded") {
+		h.State, _ = transport.Explain(errors.New(cmp.Or(cause, m.Error)))
+		if strings.Contains(m.Error, "DeadlineExceeded") {
 			h.State = "no answer"
 		}
 		return h
 	}
-	h.Log, h.leader = s.LogEnd, s.LeaderID
+	h.Log = s.LogEnd
+	h.leader = s.LeaderID
 	if h.missing() && s.LastLog > 0 { // the first release does not tell the term: this is the most that it can have
 		h.Log = raftlog.Position{Term: s.Term, Index: s.LastLog}
 	}

@@ -135,7 +135,8 @@ func receiveState(stream grpc.ServerStreamingClient[clusterpb.FetchStateResponse
 			return err
 		}
 		goesOn()
-		if received += uint64(len(m.Data)); received > size {
+		received += uint64(len(m.Data))
+		if received > size {
 			return fmt.Errorf("more than %d bytes", size)
 		}
 		if _, err := to.Write(m.Data); err != nil {
@@ -186,7 +187,8 @@ func (n *Node) giveState(stream grpc.ServerStreamingServer[clusterpb.FetchStateR
 	buffer := make([]byte, fetchChunk)
 	for err == nil {
 		var size int
-		if size, err = io.ReadFull(content, buffer); size > 0 {
+		size, err = io.ReadFull(content, buffer)
+		if size > 0 {
 			if err := stream.Send(&clusterpb.FetchStateResponse{Data: buffer[:size]}); err != nil {
 				return err
 			}
@@ -212,7 +214,8 @@ func (n *Node) snapshotCovering(ctx context.Context, index uint64) (*raft.Snapsh
 		// Raft makes none while it replays its log, and has no leader for that
 		// if the node that asks is needed for one.
 		made := snapshotState(n.ctx, n.store, n.raftLog.Snapshots, n.unserving)
-		if meta, _, err = n.raftLog.Snapshots.Newest(); err != nil || meta == nil {
+		meta, _, err = n.raftLog.Snapshots.Newest()
+		if err != nil || meta == nil {
 			return nil, errors.Join(errors.New("this node has no snapshot to give"), made, err)
 		}
 		if meta.Index < index {

@@ -41,13 +41,16 @@ func (s *stamps) follow(wall time.Time) {
 
 // time is the wall clock's, unless that has leapt.
 func (s *stamps) time() time.Time {
-	wall, at := s.now().Round(0), s.boot()
+	wall := s.now().Round(0)
+	at := s.boot()
 	if s.followed {
 		if paced := s.wall.Add(at - s.at); wall.Sub(paced) > clockTolerance {
 			return paced
 		}
 	}
-	s.wall, s.at, s.followed = wall, at, true
+	s.wall = wall
+	s.at = at
+	s.followed = true
 	return wall
 }
 

@@ -165,11 +165,13 @@ func (n *Node) leadingStatus() *LeadingStatus {
 
 func (n *Node) raftStatus(s *Status) {
 	if region, ok, err := n.store.Region(); err == nil && ok {
-		s.ClusterID, s.FeatureLevel = hex.EncodeToString(region.ClusterID), region.FeatureLevel
+		s.ClusterID = hex.EncodeToString(region.ClusterID)
+		s.FeatureLevel = region.FeatureLevel
 	}
 	_, id := n.raft.LeaderWithID()
 	s.LeaderID, s.LeaderAddress = string(id), n.members.AddressOf(string(id))
-	s.Term, s.LastLog = n.raft.CurrentTerm(), n.raft.LastIndex()
+	s.Term = n.raft.CurrentTerm()
+	s.LastLog = n.raft.LastIndex()
 	s.Applied = n.machine.applied.value.Load()
 	switch n.raft.State() {
 	case raft.Leader:

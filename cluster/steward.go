@@ -27,10 +27,12 @@ func newSteward(n *Node, t *openTerm) *steward {
 }
 
 func (w *steward) run() {
-	n, ctx := w.node, w.term.ctx
+	n := w.node
+	ctx := w.term.ctx
 	for pause := time.Duration(0); wait.Sleep(ctx, pause, n.membership.changed) == nil; {
 		var err error
-		if pause, err = w.advance(); err != nil && ctx.Err() == nil && !errors.Is(err, errOvertaken) {
+		pause, err = w.advance()
+		if err != nil && ctx.Err() == nil && !errors.Is(err, errOvertaken) {
 			n.calmLog.Warn("a change of the members is tried again", "error", err)
 			pause = n.cfg.Timing.Heartbeat
 		}
@@ -39,7 +41,8 @@ func (w *steward) run() {
 
 // advance does one thing, if there is one to do now, and returns when to look again.
 func (w *steward) advance() (time.Duration, error) {
-	n, m := w.node, w.node.membership
+	n := w.node
+	m := w.node.membership
 	s, err := store.FromView(n.store, m.surveyOf)
 	if err != nil || s.Settled() {
 		clear(w.fitSince)
@@ -50,7 +53,8 @@ func (w *steward) advance() (time.Duration, error) {
 		return n.cfg.Timing.Heartbeat, nil
 	}
 	w.watch(s.Members)
-	if s.Update(); s.edited() {
+	s.Update()
+	if s.edited() {
 		return 0, m.commit(w.term.ctx, s)
 	}
 	step, id := s.Next()
@@ -79,7 +83,8 @@ func (w *steward) watch(members []roster.Node) {
 
 // take returns when a step is applied here. Raft refuses it unless its latest configuration is the one that it was chosen for.
 func (w *steward) take(step roster.Step, member string, configuration uint64) error {
-	n, ctx := w.node, w.term.ctx
+	n := w.node
+	ctx := w.term.ctx
 	switch step {
 	case roster.HandOver:
 		return n.membership.handOver(ctx, member)
@@ -88,7 +93,9 @@ func (w *steward) take(step roster.Step, member string, configuration uint64) er
 			return err
 		}
 	}
-	id, label, limit := raft.ServerID(member), raft.ServerAddress(n.members.Label(member)), n.cfg.Timing.Hold
+	id := raft.ServerID(member)
+	label := raft.ServerAddress(n.members.Label(member))
+	limit := n.cfg.Timing.Hold
 	return n.futures.give(ctx, func() raft.Future {
 		switch step {
 		case roster.Add:

@@ -106,7 +106,8 @@ func formerRegion(seats *storepb.Roster, all []members.Member) *roster.Region {
 // inherit notes how far the former state goes, and what is known of the time after it.
 func (s *successor) inherit(m *backup.Manifest, changes backup.Changes, later backup.Sequel) {
 	s.Index, s.Complete, s.Keys, s.Changes, s.later = m.Index, m.Complete(), changes.KeysOf(m.Keys), changes, later
-	if s.Known = s.Complete; later.Known.After(s.Known) {
+	s.Known = s.Complete
+	if later.Known.After(s.Known) {
 		s.Known = later.Known
 	}
 	if !later.Restored.IsZero() {
@@ -137,7 +138,8 @@ func (s *successor) events() (all []Event) {
 
 // takeOver makes the node the only one of a region.
 func (s *successor) takeOver(r *roster.Region) {
-	s.roster, s.Former = r, []string{}
+	s.roster = r
+	s.Former = []string{}
 	for _, m := range r.Members {
 		if m.ID != s.cfg.NodeID {
 			s.Former = append(s.Former, m.ID)
@@ -177,7 +179,8 @@ func (s *successor) date() {
 func (s *successor) succeed(state *store.Store) error {
 	s.date()
 	_, term := state.Applied()
-	epoch, id := make([]byte, 16), s.cfg.NodeID
+	epoch := make([]byte, 16)
+	id := s.cfg.NodeID
 	rand.Read(epoch)
 	alone := raft.Configuration{Servers: []raft.Server{{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(id)}}}
 	return state.Succeed(&store.Succession{

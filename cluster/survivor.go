@@ -38,7 +38,8 @@ func OpenSurvivor(cfg Config, withoutLog bool) (s *Survivor, err error) {
 		return nil, fmt.Errorf("%s has no data: mount its disk, or %s", cfg.DataDir, elsewhere)
 	}
 	s = &Survivor{cfg: cfg, withoutLog: withoutLog}
-	if s.folder, err = lockFolder(cfg.DataDir); err != nil {
+	s.folder, err = lockFolder(cfg.DataDir)
+	if err != nil {
 		return nil, err
 	}
 	if err := s.open(); err != nil {
@@ -77,10 +78,12 @@ func (s *Survivor) open() (err error) {
 
 func (s *Survivor) openLog(dir string) (err error) {
 	var id *identity
-	if s.log, id, err = openIdleLog(&s.cfg, dir); err != nil {
+	s.log, id, err = openIdleLog(&s.cfg, dir)
+	if err != nil {
 		return err
 	}
-	if s.book, err = members.OpenBook(id.stable, s.cfg.firstMembers(), s.cfg.BootTime); err == nil {
+	s.book, err = members.OpenBook(id.stable, s.cfg.firstMembers(), s.cfg.BootTime)
+	if err == nil {
 		s.end, err = s.log.End()
 	}
 	return err

@@ -41,7 +41,8 @@ func (u *unheard) watch(t *openTerm) {
 			u.wasHeard()
 			continue
 		}
-		if silent++; silent < limit {
+		silent++
+		if silent < limit {
 			continue
 		}
 		silent = 0
@@ -85,7 +86,8 @@ func (u *unheard) campaignAsUsual() {
 
 func (u *unheard) reload(timeout time.Duration) {
 	c := u.node.raft.ReloadableConfig()
-	c.HeartbeatTimeout, c.ElectionTimeout = timeout, timeout
+	c.HeartbeatTimeout = timeout
+	c.ElectionTimeout = timeout
 	if err := u.node.raft.ReloadConfig(c); err != nil {
 		u.node.log.Error("Raft's timeouts stay as they are", "error", err)
 	}

@@ -73,7 +73,8 @@ func (q *queue) run() {
 	for {
 		q.mu.Lock()
 		if len(q.waiting) == 0 {
-			q.waiting, q.running = nil, false
+			q.waiting = nil
+			q.running = false
 			q.mu.Unlock()
 			return
 		}
@@ -89,7 +90,8 @@ func (q *queue) take(most, bytes int) []*proposal {
 	defer q.mu.Unlock()
 	count := 0
 	for _, p := range q.waiting {
-		if bytes -= len(p.command); count == most || p.to != q.waiting[0].to || bytes < 0 && count > 0 {
+		bytes -= len(p.command)
+		if count == most || p.to != q.waiting[0].to || bytes < 0 && count > 0 {
 			break
 		}
 		count++

@@ -64,5 +64,7 @@ func (a *Arena) Close() {
 	}
 	clear(a.memory)
 	unmapMemory(a.memory)
-	a.memory, a.used, a.locked = nil, 0, false
+	a.memory = nil
+	a.used = 0
+	a.locked = false
 }

@@ -154,7 +154,8 @@ func (c Context) Value(name string) (value []byte, ok bool) {
 	for rest := c.canonical[min(4, len(c.canonical)):]; len(rest) > 0; {
 		var found []byte
 		found, rest, _ = cutText(rest)
-		if value, rest, _ = cutText(rest); string(found) == name {
+		value, rest, _ = cutText(rest)
+		if string(found) == name {
 			return value, true
 		}
 	}

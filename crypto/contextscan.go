@@ -78,7 +78,8 @@ func (s *contextScanner) member() (p pairBytes, err error) {
 		return p, s.fail(ReasonSyntax)
 	}
 	start := s.at
-	if p.name, err = s.rest(); err != nil {
+	p.name, err = s.rest()
+	if err != nil {
 		return p, err
 	}
 	if len(p.name) == 0 {

@@ -45,7 +45,8 @@ func (id KeyID) MarshalText() ([]byte, error) { return id.AppendTo(nil), nil }
 // UnmarshalText implements [encoding.TextUnmarshaler].
 func (id *KeyID) UnmarshalText(text []byte) error {
 	var ok bool
-	if *id, ok = ParseKeyID(string(text)); !ok {
+	*id, ok = ParseKeyID(string(text))
+	if !ok {
 		return fmt.Errorf("crypto: %.40q is no key id", text)
 	}
 	return nil

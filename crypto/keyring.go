@@ -198,7 +198,8 @@ func (k *Keyring) Close() {
 	if k.arena != nil {
 		k.arena.Close()
 	}
-	k.arena, k.entries = nil, nil
+	k.arena = nil
+	k.entries = nil
 }
 
 func newKeyring(entries int) (*Keyring, error) {

@@ -120,7 +120,8 @@ func (k *rsaPrivate) decryptPKCS1(ciphertext []byte, size int) (Secret, error) {
 	if len(ciphertext) != k.key.Size() {
 		return nil, ErrDecrypt
 	}
-	material, again := make(Secret, size), make(Secret, size)
+	material := make(Secret, size)
+	again := make(Secret, size)
 	defer again.Wipe()
 	for _, out := range []Secret{material, again} {
 		rand.Read(out)

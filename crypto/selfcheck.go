@@ -46,7 +46,8 @@ func checkCipher(a Algorithm, material []byte) error {
 	if err != nil {
 		return err
 	}
-	text, aad := randomText(DigestBytes), randomText(DigestBytes)
+	text := randomText(DigestBytes)
+	aad := randomText(DigestBytes)
 	sealed := x.Seal(nil, text, aad)
 	opened, err := x.Open(nil, sealed, aad)
 	if err != nil {

@@ -121,7 +121,9 @@ func (k *sm2Private) decrypt(_ EncryptionScheme, ciphertext []byte) (Secret, err
 	if size < 1 || size > maxSM2Plaintext {
 		return nil, ErrDecrypt
 	}
-	c1, c3, c2 := ciphertext[:pointBytes], ciphertext[pointBytes:sm2Overhead], ciphertext[sm2Overhead:]
+	c1 := ciphertext[:pointBytes]
+	c3 := ciphertext[pointBytes:sm2Overhead]
+	c2 := ciphertext[sm2Overhead:]
 	point, err := sm2.NewPublicKey(c1) // refuses what is not uncompressed or not on the curve
 	if err != nil {
 		return nil, ErrDecrypt

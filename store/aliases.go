@@ -55,7 +55,8 @@ func (a *applier) updateAlias(c *storepb.UpdateAlias) (*storepb.Result, error) {
 	}
 	if id != oldID {
 		alias := proto.CloneOf(old)
-		alias.KeyId, alias.UpdatedMs = id[:], a.stamp
+		alias.KeyId = id[:]
+		alias.UpdatedMs = a.stamp
 		a.memos.aliases.touch(c.Name, a.index)
 		a.put(record.Aliases, []byte(c.Name), alias)
 		a.remove(record.KeyAliases, record.Under(oldID, c.Name))

@@ -73,10 +73,12 @@ func (s *Store) applyBatch(db *bbolt.DB, entries []Entry, results []*storepb.Res
 			s.stuck = !abandon(tx)
 		}
 	}()
-	if tx, err = db.Begin(true); err != nil {
+	tx, err = db.Begin(true)
+	if err != nil {
 		return nil, fmt.Errorf("store: begin: %w", err)
 	}
-	if a, err = newApplier(tx, s.memos); err != nil {
+	a, err = newApplier(tx, s.memos)
+	if err != nil {
 		return nil, err
 	}
 	for i, e := range entries {
@@ -84,10 +86,12 @@ func (s *Store) applyBatch(db *bbolt.DB, entries []Entry, results []*storepb.Res
 			continue
 		}
 		index = e.Index
-		if results[i], err = a.entry(e); err != nil {
+		results[i], err = a.entry(e)
+		if err != nil {
 			return nil, &EntryError{e.Index, err}
 		}
-		a.state.AppliedIndex, a.state.AppliedTerm = e.Index, e.Term
+		a.state.AppliedIndex = e.Index
+		a.state.AppliedTerm = e.Term
 		hashes = append(hashes, indexHash{e.Index, a.hash})
 	}
 	if err := a.saveState(); err != nil {

@@ -156,7 +156,8 @@ func (t *tally) add(r Record) error {
 		return damaged("%s record %x is out of order", r.bucket.Name(), r.key)
 	}
 	t.last = Record{bucket: r.bucket, key: append(t.last.key[:0], r.key...)}
-	if t.counts[r.bucket]++; r.bucket != record.Meta {
+	t.counts[r.bucket]++
+	if r.bucket != record.Meta {
 		t.hash.Add(digest)
 	}
 	return nil

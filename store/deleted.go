@@ -41,7 +41,10 @@ func (a *applier) setAside(id crypto.KeyID, old *storepb.KeyRecord) {
 	a.removeVersions(id, old)
 	a.unlist(id, old)
 	k := proto.CloneOf(old)
-	k.State, k.StateChangedMs, k.DeleteAtMs, k.ImportTokens = storepb.KeyState_DELETED, a.stamp, a.stamp+Grace.Milliseconds(), nil
+	k.State = storepb.KeyState_DELETED
+	k.StateChangedMs = a.stamp
+	k.DeleteAtMs = a.stamp + Grace.Milliseconds()
+	k.ImportTokens = nil
 	a.putDeleted(id, k)
 }
 
@@ -72,7 +75,8 @@ func (a *applier) bringBack(id crypto.KeyID, k *storepb.KeyRecord) {
 	}
 	a.removeDeleted(id, k)
 	a.changeTerms(id, k) // it had none meanwhile
-	if k.DeleteAtMs = 0; len(k.PrimaryVersion) == 0 {
+	k.DeleteAtMs = 0
+	if len(k.PrimaryVersion) == 0 {
 		a.setState(k, storepb.KeyState_PENDING_IMPORT)
 	} else {
 		a.setState(k, storepb.KeyState_DISABLED)

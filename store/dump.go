@@ -46,7 +46,8 @@ func (r Record) Equal(other Record) bool {
 func (r Record) Decode() (any, error) {
 	const id = record.IDBytes
 	if from, key, aside := record.ParseAsideKey(r.key); aside && r.bucket == record.Region {
-		r.bucket, r.key = from, key
+		r.bucket = from
+		r.key = key
 	}
 	switch {
 	case r.bucket == record.Keys && len(r.key) == id:
@@ -153,7 +154,9 @@ func (d *DumpReader) Next() (Record, error) {
 	if err != nil {
 		return Record{}, err
 	}
-	bucket, key, value := record.Bucket(head[0]), int(binary.BigEndian.Uint16(head[1:])), binary.BigEndian.Uint32(head[3:])
+	bucket := record.Bucket(head[0])
+	key := int(binary.BigEndian.Uint16(head[1:]))
+	value := binary.BigEndian.Uint32(head[3:])
 	switch {
 	case bucket == 0 && key == 0 && value == 0:
 		return Record{}, cmp.Or(d.all.check(&d.state), io.EOF)

@@ -94,10 +94,13 @@ func (a *applier) takeMaterial(id crypto.KeyID, c *storepb.ImportKeyMaterial, ol
 	k.ImportTokens = withoutToken(k.ImportTokens, c.TokenHash)
 	k.MaterialExpiresMs = c.ExpiresMs
 	if len(k.ImportVersion) == 0 {
-		k.ImportVersion, k.ImportFingerprint, k.ImportCreatedMs = c.VersionId, c.Fingerprint, a.stamp
+		k.ImportVersion = c.VersionId
+		k.ImportFingerprint = c.Fingerprint
+		k.ImportCreatedMs = a.stamp
 	}
 	if len(k.PrimaryVersion) == 0 {
-		k.PrimaryVersion, k.Versions = c.VersionId, 1
+		k.PrimaryVersion = c.VersionId
+		k.Versions = 1
 		a.putVersion(id, crypto.VersionID(c.VersionId), k.ImportCreatedMs, c.Algorithm, c.Wrapped)
 	}
 	if a.stateNow(old) == storepb.KeyState_PENDING_IMPORT {

@@ -90,7 +90,8 @@ func (a *applier) forgetToken(_ int64, hash [record.IDBytes]byte) {
 		a.fail(damaged("import token %x is missing", hash))
 		return
 	}
-	id, old := crypto.KeyID(token.KeyId), new(storepb.KeyRecord)
+	id := crypto.KeyID(token.KeyId)
+	old := new(storepb.KeyRecord)
 	if !a.load(record.Keys, id[:], old) {
 		a.fail(damaged("import token %x is of no key", hash))
 	}

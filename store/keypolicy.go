@@ -90,7 +90,8 @@ func (v *View) readTerms(id crypto.KeyID) (t Terms, err error) {
 	if err = cmp.Or(errTags, err); err != nil || r.GetPrincipals() == nil {
 		return t, err
 	}
-	if t.Policy, err = policy.ParseKey(r.Policy); err != nil {
+	t.Policy, err = policy.ParseKey(r.Policy)
+	if err != nil {
 		return t, fmt.Errorf("store: policy of key %s: %w", id, err)
 	}
 	t.Policy.Bind(v.region.Account, r.Principals.IDs())

@@ -54,7 +54,9 @@ func (a *applier) createKey(c *storepb.CreateKey) (*storepb.Result, error) {
 		k.NextRotationMs = a.stamp + k.RotationIntervalMs
 	}
 	if len(c.Wrapped) > 0 {
-		k.State, k.PrimaryVersion, k.Versions = storepb.KeyState_ENABLED, c.VersionId, 1
+		k.State = storepb.KeyState_ENABLED
+		k.PrimaryVersion = c.VersionId
+		k.Versions = 1
 		a.putVersion(id, crypto.VersionID(c.VersionId), a.stamp, c.Algorithm, c.Wrapped)
 	}
 	for _, tag := range c.Tags {
@@ -204,5 +206,7 @@ func (a *applier) setState(k *storepb.KeyRecord, to storepb.KeyState) {
 	if k.State == to {
 		return
 	}
-	k.State, k.StateChangedMs, k.StateChangedBy = to, a.stamp, a.principal
+	k.State = to
+	k.StateChangedMs = a.stamp
+	k.StateChangedBy = a.principal
 }

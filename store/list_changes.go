@@ -49,7 +49,8 @@ func (l *changeLog) add(c rowChange) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.changes) == changesKept {
-		l.since, l.changes = l.changes[0].index, l.changes[1:]
+		l.since = l.changes[0].index
+		l.changes = l.changes[1:]
 	}
 	l.changes = append(l.changes, c)
 }
@@ -73,7 +74,8 @@ func (a *applier) noteRow(id record.Bucket, key, old, value []byte) {
 			a.memos.changes.add(rowChange{index: a.index, bucket: id, row: bytes.Clone(key), by: by})
 		}
 	case record.Keys: // each has its row in Created, as Check makes sure
-		left, came := a.keyRow(key, old, -1), a.keyRow(key, value, 1)
+		left := a.keyRow(key, old, -1)
+		came := a.keyRow(key, value, 1)
 		if left.traits == came.traits && bytes.Equal(left.row, came.row) {
 			return
 		}

@@ -41,7 +41,8 @@ func pageOf[T any](v *View, bucket record.Bucket, prefix []byte, filter *KeyFilt
 }
 
 func (w *walk) page(offset, limit int, f func(row []byte) error) (err error) {
-	if w.table, err = w.view.table(w.list.bucket); err != nil {
+	w.table, err = w.view.table(w.list.bucket)
+	if err != nil {
 		return err
 	}
 	if !w.resume(offset) {
@@ -124,7 +125,8 @@ func (w *walk) begin() error {
 // back moves the mark until at most offset rows are before it.
 func (w *walk) back(offset int) error {
 	if offset < w.before-offset { // the beginning is nearer
-		w.at, w.before = w.prefix, 0
+		w.at = w.prefix
+		w.before = 0
 	}
 	for w.before > offset {
 		row, err := w.table.before(w.at)
@@ -138,7 +140,8 @@ func (w *walk) back(offset int) error {
 		if err != nil {
 			return err
 		}
-		if w.at = row; listed {
+		w.at = row
+		if listed {
 			w.before--
 		}
 	}
@@ -153,7 +156,8 @@ func (w *walk) forward(offset, end int, f func(row []byte) error) error {
 		if err != nil || !listed {
 			return true, err
 		}
-		if w.at, w.before = row, w.before+1; w.before > offset {
+		w.at, w.before = row, w.before+1
+		if w.before > offset {
 			err = f(row)
 		}
 		return w.before < end, err

@@ -28,7 +28,8 @@ func (v *View) Standings() ([]Standing, error) {
 	all := make([]Standing, len(users))
 	for i, u := range users {
 		s := &all[i]
-		s.ID, s.Disabled = u.Id, u.Disabled
+		s.ID = u.Id
+		s.Disabled = u.Disabled
 		for _, k := range u.AccessKeys {
 			if k.Inactive {
 				s.Inactive = append(s.Inactive, k.Id)
@@ -63,7 +64,8 @@ const (
 )
 
 func (a *applier) lockOut(l Lockout) {
-	old, u := a.user(l.User), a.user(l.User)
+	old := a.user(l.User)
+	u := a.user(l.User)
 	if u == nil {
 		a.fail(damaged("user %s is missing", l.User))
 		return

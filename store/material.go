@@ -42,7 +42,9 @@ func (a *applier) expireKeyMaterial(c *storepb.ExpireKeyMaterial) (*storepb.Resu
 func (a *applier) removeMaterial(id crypto.KeyID, old *storepb.KeyRecord) *storepb.KeyRecord {
 	a.removeVersions(id, old)
 	k := proto.CloneOf(old)
-	k.PrimaryVersion, k.Versions, k.MaterialExpiresMs = nil, 0, 0
+	k.PrimaryVersion = nil
+	k.Versions = 0
+	k.MaterialExpiresMs = 0
 	if k.State != storepb.KeyState_PENDING_DELETION {
 		a.setState(k, storepb.KeyState_PENDING_IMPORT)
 	}

@@ -40,7 +40,8 @@ func (a *applier) policyRevision(name string) uint64 {
 }
 
 func (a *applier) attached(name string) (found bool) {
-	t, u := a.tables[record.Region], new(storepb.User)
+	t := a.tables[record.Region]
+	u := new(storepb.User)
 	a.fail(t.scan(record.UserKey(""), func(key, message []byte) (bool, error) {
 		err := t.decode(key, message, u)
 		found = u.Attachment(name, false) != nil

@@ -8,7 +8,8 @@ func (a *applier) setDeletionProtection(c *storepb.SetDeletionProtection) (*stor
 		if k.State == storepb.KeyState_PENDING_DELETION {
 			return refuseState(k.State)
 		}
-		k.DeletionProtection, k.DeletionProtectionDescription = c.Enabled, ""
+		k.DeletionProtection = c.Enabled
+		k.DeletionProtectionDescription = ""
 		if c.Enabled {
 			k.DeletionProtectionDescription = c.Description
 		}

@@ -46,7 +46,8 @@ func (a *applier) revokeNode(c *storepb.RevokeNode) (*storepb.Result, error) {
 	a.load(record.Region, record.Roster, r)
 	revoked := &storepb.Seat{Id: c.Id, Role: storepb.Seat_REMOVED, Key: seatOf(r, c.Id).GetKey()}
 	r.Seats = append(slices.DeleteFunc(r.Seats, func(s *storepb.Seat) bool { return s.Id == c.Id }), revoked)
-	r.Revision, r.Tokens = r.Revision+1, nil
+	r.Revision = r.Revision + 1
+	r.Tokens = nil
 	return a.setRoster(&storepb.SetRoster{Roster: r})
 }
 

@@ -49,7 +49,8 @@ func (a *applier) addKeyVersion(c *storepb.AddKeyVersion) (*storepb.Result, erro
 		return nil, invalid("version %s exists", version)
 	}
 	k := proto.CloneOf(old)
-	k.Versions, k.LastRotationMs = old.Versions+1, a.stamp
+	k.Versions = old.Versions + 1
+	k.LastRotationMs = a.stamp
 	if len(c.Replaces) != 0 { // no tombstone: nothing was sealed under it
 		a.removeVersion(id, record.VersionKey(id, crypto.VersionID(c.Replaces)))
 		k.Versions--
@@ -111,7 +112,8 @@ func (a *applier) switchPrimary(c *storepb.SwitchPrimary) (*storepb.Result, erro
 	r, err := a.changeKey(c.KeyId, func(k *storepb.KeyRecord) error {
 		switch {
 		case bytes.Equal(k.NextVersion, c.VersionId):
-			k.PrimaryVersion, k.NextVersion = c.VersionId, nil
+			k.PrimaryVersion = c.VersionId
+			k.NextVersion = nil
 		case !bytes.Equal(k.PrimaryVersion, c.VersionId):
 			return refuse(storepb.Code_PRIMARY_CHANGED)
 		}
@@ -139,7 +141,8 @@ func (a *applier) updateRotationPolicy(c *storepb.UpdateRotationPolicy) (*storep
 		case !symmetric(k.Spec):
 			return refuse(storepb.Code_UNSUPPORTED_SPEC)
 		}
-		k.RotationIntervalMs, k.NextRotationMs = c.IntervalMs, 0
+		k.RotationIntervalMs = c.IntervalMs
+		k.NextRotationMs = 0
 		if c.IntervalMs != 0 {
 			k.NextRotationMs = lastRotation(k) + c.IntervalMs
 		}

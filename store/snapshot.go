@@ -59,7 +59,9 @@ func (v *View) trailer(size int64) *storepb.SnapshotTrailer {
 		DatabaseBytes: uint64(size),
 	}
 	if r, ok := v.Region(); ok {
-		t.ClusterId, t.DataEpoch, t.FeatureLevel = r.ClusterID, r.DataEpoch, r.FeatureLevel
+		t.ClusterId = r.ClusterID
+		t.DataEpoch = r.DataEpoch
+		t.FeatureLevel = r.FeatureLevel
 	}
 	return t
 }

@@ -153,7 +153,8 @@ func (s *Store) newView(shared bool) (*View, error) {
 			defer s.mu.Unlock()
 			return s.sharedView()
 		}
-		db, memos := s.db, s.memos
+		db := s.db
+		memos := s.memos
 		s.mu.Unlock()
 		v, err := openView(db, memos)
 		if !errors.Is(err, bolterrors.ErrDatabaseNotOpen) {

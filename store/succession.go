@@ -67,7 +67,9 @@ func (s *Store) amend(c *Succession, amend func(*applier)) (err error) {
 		if err != nil {
 			return err
 		}
-		a.index, a.stamp, a.principal = c.Index, max(c.At.UnixMilli(), a.state.LastStampMs), "restore"
+		a.index = c.Index
+		a.stamp = max(c.At.UnixMilli(), a.state.LastStampMs)
+		a.principal = "restore"
 		if c.ResetTime {
 			a.stamp = c.At.UnixMilli()
 		}
@@ -109,7 +111,9 @@ func (a *applier) succeed(c *Succession) {
 		a.fail(damaged("no region"))
 	}
 	// There is no node of an older build to wait for, and joins need the level.
-	region.DataEpoch, region.RestoredMs, region.FeatureLevel = c.DataEpoch, c.At.UnixMilli(), max(region.FeatureLevel, RosterLevel)
+	region.DataEpoch = c.DataEpoch
+	region.RestoredMs = c.At.UnixMilli()
+	region.FeatureLevel = max(region.FeatureLevel, RosterLevel)
 	a.put(record.Region, record.RegionKey, region)
 	a.put(record.Region, record.Roster, c.Roster)
 	for _, id := range a.keysWith(record.Nodes, nil) {
@@ -119,5 +123,7 @@ func (a *applier) succeed(c *Succession) {
 		a.forgetToken(0, [record.IDBytes]byte(hash))
 	}
 	a.fail(a.putMeta(record.MetaConfiguration, &storepb.ConfigurationRecord{Index: c.Index, Data: c.Configuration}))
-	a.state.AppliedIndex, a.state.AppliedTerm, a.state.LastStampMs = c.Index, c.Term, a.stamp
+	a.state.AppliedIndex = c.Index
+	a.state.AppliedTerm = c.Term
+	a.state.LastStampMs = a.stamp
 }

@@ -140,7 +140,8 @@ func (l *tagList) listAll() error {
 			if len(key) <= record.IDBytes {
 				return false, damaged("tag record %x", key)
 			}
-			id, found = crypto.KeyID(key[:record.IDBytes]), true
+			id = crypto.KeyID(key[:record.IDBytes])
+			found = true
 			return false, nil
 		})
 		if err != nil || !found {
@@ -159,7 +160,8 @@ func (l *tagList) listAll() error {
 		case err != nil:
 			return err
 		}
-		if from = following(id); from == nil {
+		from = following(id)
+		if from == nil {
 			return nil
 		}
 	}
@@ -178,7 +180,8 @@ func (l *tagList) addKey(id crypto.KeyID) error {
 	}
 	listed := hasAll(tags, l.query.Have)
 	if listed && l.query.Shown != nil {
-		if listed, err = l.query.Shown(id); err != nil {
+		listed, err = l.query.Shown(id)
+		if err != nil {
 			return err
 		}
 	}
@@ -215,7 +218,8 @@ func hasAll(tags []Tag, have []TagMatch) bool {
 // following returns the lowest key id above id, nil if there is none.
 func following(id crypto.KeyID) []byte {
 	for i := len(id) - 1; i >= 0; i-- {
-		if id[i]++; id[i] != 0 {
+		id[i]++
+		if id[i] != 0 {
 			return id[:]
 		}
 	}

@@ -113,7 +113,8 @@ func (a *applier) applyTags(t taggedKey) {
 	for _, key := range t.remove {
 		a.remove(record.Tags, key)
 	}
-	if a.changeTerms(t.id, t.after); !proto.Equal(t.before, t.after) {
+	a.changeTerms(t.id, t.after)
+	if !proto.Equal(t.before, t.after) {
 		a.putKey(t.id, t.before, t.after)
 	}
 }

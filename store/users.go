@@ -79,7 +79,8 @@ func (a *applier) putUser(old, u *storepb.User) {
 			a.put(record.Region, record.OwnerKey(k.Id), &storepb.AccessKeyOwner{User: u.Name})
 		}
 	}
-	if u.Revision, u.RightsChanged = a.index, a.index; old != nil && proto.Equal(rightsOf(old), rightsOf(u)) {
+	u.Revision, u.RightsChanged = a.index, a.index
+	if old != nil && proto.Equal(rightsOf(old), rightsOf(u)) {
 		u.RightsChanged = old.RightsChanged
 	}
 	a.put(record.Region, record.UserKey(u.Name), u)
@@ -129,7 +130,8 @@ func (v *View) Owner(accessKeyID string) (u *storepb.User, spent bool, err error
 	if owner.GetUser() == "" {
 		return nil, owner != nil, err
 	}
-	if u, err = v.User(owner.User); err == nil && u.AccessKey(accessKeyID) == nil {
+	u, err = v.User(owner.User)
+	if err == nil && u.AccessKey(accessKeyID) == nil {
 		return nil, false, damaged("access key %s is missing from user %s", accessKeyID, owner.User)
 	}
 	return u, false, err

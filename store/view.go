@@ -52,7 +52,8 @@ func (v *View) load() error {
 	if err != nil {
 		return err
 	}
-	if v.state, err = loadState(meta); err != nil {
+	v.state, err = loadState(meta)
+	if err != nil {
 		return err
 	}
 	if r, ok := v.memos.region.get(struct{}{}, v.state.AppliedIndex); ok {

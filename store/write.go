@@ -72,7 +72,8 @@ func (a *applier) put(id record.Bucket, key []byte, m proto.Message) {
 	}
 	var message []byte
 	if m != nil {
-		if message, a.err = encode(m); a.err != nil {
+		message, a.err = encode(m)
+		if a.err != nil {
 			return
 		}
 	}
@@ -160,7 +161,8 @@ func (a *applier) moveDues(id crypto.KeyID, old, k *storepb.KeyRecord) {
 		{record.DueSwitch, switchDue},
 		{record.DueExpiry, expiryDue},
 	} {
-		from, to := d.of(old), d.of(k)
+		from := d.of(old)
+		to := d.of(k)
 		if from != 0 && from != to {
 			a.remove(record.Due, record.TimedKey(d.kind, from, id))
 		}

@@ -37,11 +37,13 @@ func (m *Memory) Keep(path string, state State, log *slog.Logger) (stop func()) 
 		complain(err)
 	}
 	running, cancel := context.WithCancel(context.Background())
-	done, saved := make(chan struct{}), m.uses()
+	done := make(chan struct{})
+	saved := m.uses()
 	go func() {
 		defer close(done)
 		for more := true; more; {
-			if more = wait.Sleep(running, saveInterval, nil) == nil; more {
+			more = wait.Sleep(running, saveInterval, nil) == nil
+			if more {
 				m.forgetDeleted(running, state)
 			}
 			if now := m.uses(); maps.Equal(now.Used, saved.Used) {

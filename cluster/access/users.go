@@ -79,7 +79,8 @@ func (u *Users) As(v *store.View, id *Identity) (*Identity, error) {
 func (u *Users) find(v *store.View, accessKeyID string) (*Identity, error) {
 	g := u.newest.Load()
 	if old := g; old.index != v.AccessIndex() {
-		if g = (&generation{index: v.AccessIndex()}); g.index > old.index {
+		g = (&generation{index: v.AccessIndex()})
+		if g.index > old.index {
 			u.newest.CompareAndSwap(old, g)
 		}
 	}
@@ -111,7 +112,8 @@ func (u *Users) build(v *store.View, user *storepb.User, k *storepb.AccessKey) (
 	if k.ExpiresMs != 0 {
 		id.Ends = time.UnixMilli(k.ExpiresMs)
 	}
-	if id.Policies, err = Policies(v, user); err != nil {
+	id.Policies, err = Policies(v, user)
+	if err != nil {
 		return nil, err
 	}
 	id.Secret, err = u.state.Unwrap(crypto.AccessKeyOf(region.Region, user.Id, k.Id), k.Wrapped)

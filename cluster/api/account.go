@@ -49,18 +49,22 @@ func (a *account) init(s *Server) {
 func (a *account) open(w http.ResponseWriter, r *http.Request, kept int) {
 	a.w, a.conn, a.kept, a.signed, a.refusal = w, conns.Of(r), kept, false, nil
 	a.interrupted.Store(false)
-	a.text, a.head = len(r.Method)+len(r.RequestURI)+len(r.Host), requestBytes+r.ProtoMajor/2*streamBytes+len(r.URL.Path)+len(r.Trailer)*conns.HeaderBytes
+	a.text = len(r.Method) + len(r.RequestURI) + len(r.Host)
+	a.head = requestBytes + r.ProtoMajor/2*streamBytes + len(r.URL.Path) + len(r.Trailer)*conns.HeaderBytes
 	for name, values := range r.Header {
 		for _, v := range values {
-			a.text, a.head = a.text+len(name)+len(v)+len(":\n"), a.head+conns.HeaderBytes
+			a.text = a.text + len(name) + len(v) + len(":\n")
+			a.head = a.head + conns.HeaderBytes
 		}
 	}
 	a.head += a.text
 	var err error
-	if a.owner, err = a.conn.Begin(r); wire.Header(r, "Content-Type") == batch.ContentType {
+	a.owner, err = a.conn.Begin(r)
+	if wire.Header(r, "Content-Type") == batch.ContentType {
 		a.owner += " with batches" // a mover pushes out no neighbour
 	}
-	if a.surplus = err != nil; a.surplus {
+	a.surplus = err != nil
+	if a.surplus {
 		a.refusal = wire.Throttled(err.Error(), time.Second)
 	}
 }
@@ -77,7 +81,9 @@ func (a *account) hold(bytes int, giveWay func()) *wire.Error {
 
 // working charges the caller, also for a copy of what it has sent and for the answer.
 func (a *account) working(caller share.Owner, x *wire.Request) *wire.Error {
-	a.owner, a.signed, a.head = caller, true, a.head-x.HTTP.ProtoMajor/2*streamBytes
+	a.owner = caller
+	a.signed = true
+	a.head = a.head - x.HTTP.ProtoMajor/2*streamBytes
 	a.conn.Vouch(caller)
 	return a.hold(max(a.kept, wire.KeptBuffer)+x.Size()+a.text+len(x.Body), nil)
 }
@@ -98,5 +104,6 @@ func (a *account) close() {
 	if a.refusal != nil {
 		a.server.refusals.Release(&a.claimOfRefusal)
 	}
-	a.w, a.conn = nil, nil
+	a.w = nil
+	a.conn = nil
 }

@@ -52,31 +52,37 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // run takes a request through the steps of the protocol. It leaves the finished answer, or returns the error to answer with.
 func (x *exchange) run(r *http.Request) (failure *wire.Error) {
-	s, c := x.server, x.call
+	s := x.server
+	c := x.call
 	c.RequestID = wire.NewRequestID()
-	c.Record.RequestID, c.Record.From = c.RequestID, r.RemoteAddr
+	c.Record.RequestID = c.RequestID
+	c.Record.From = r.RemoteAddr
 	defer func() {
 		if p := recover(); p != nil {
 			failure = c.Recovered(p)
 		}
 	}()
-	if failure = cmp.Or(x.account.refusal, x.request.Parse(r, x.account.arriving)); failure != nil {
+	failure = cmp.Or(x.account.refusal, x.request.Parse(r, x.account.arriving))
+	if failure != nil {
 		return failure
 	}
 	now := s.cfg.Now()
 	var err error
-	if c.Caller, err = s.verifier.Verify(&x.request, now); err != nil {
+	c.Caller, err = s.verifier.Verify(&x.request, now)
+	if err != nil {
 		c.RecordCaller(&x.request, false)
 		return c.Failure(err)
 	}
 	c.Action, _ = actions.Lookup(x.request.Claim.Version, x.request.Claim.Action) // one that is unknown is told later
 	failure = s.nonces.Use(c.Caller, now, x.writes())
-	if c.RecordCaller(&x.request, failure == nil || failure.Code != wire.CodeSignatureNonceUsed); failure != nil {
+	c.RecordCaller(&x.request, failure == nil || failure.Code != wire.CodeSignatureNonceUsed)
+	if failure != nil {
 		return failure
 	}
 	// Only now: anybody can repeat a request.
 	s.seen.Used(c.Identity.AccessKeyID, now)
-	if failure = x.account.working(c.Owner(), &x.request); failure != nil {
+	failure = x.account.working(c.Owner(), &x.request)
+	if failure != nil {
 		return failure
 	}
 	return c.Run(&x.request)
@@ -88,7 +94,8 @@ func (x *exchange) writes() bool {
 
 // remember keeps the refusal of a known access key, or of a row of its batch. Floods that are throttled would only push others out.
 func (x *exchange) remember(failure *wire.Error) {
-	c, code := x.call, wire.CodeForbiddenNoPermission
+	c := x.call
+	code := wire.CodeForbiddenNoPermission
 	switch {
 	case c.Identity == nil, failure == nil && c.Denial == nil:
 		return
@@ -121,10 +128,14 @@ type result struct {
 
 // conclude gives back all but the answer, for which it finds room, and returns when the request has its line in the audit trail.
 func (x *exchange) conclude(r *http.Request, began time.Time, failure *wire.Error) result {
-	c, format, writes := x.call, x.request.Format, x.writes()
+	c := x.call
+	format := x.request.Format
+	writes := x.writes()
 	out := result{requestID: c.RequestID, code: codeOK, action: c.Action, status: http.StatusOK, index: c.Index, stream: c.Stream, unread: !x.request.Whole}
 	fail := func(e *wire.Error) {
-		out.code, out.status, out.retryAfter = e.Code, e.Status, e.RetryAfter
+		out.code = e.Code
+		out.status = e.Status
+		out.retryAfter = e.RetryAfter
 		x.answer.Fail(format, e, out.requestID, r.Host)
 	}
 	if failure != nil {
@@ -163,7 +174,8 @@ func (x *exchange) countUses(out *result) {
 	if out.code != codeOK || out.action.Kind != actions.KindCrypto {
 		return
 	}
-	r, now := x.call.Record, x.server.cfg.Now()
+	r := x.call.Record
+	now := x.server.cfg.Now()
 	for _, u := range r.Keys {
 		calls := 1
 		if r.Batch {
@@ -185,7 +197,9 @@ const maxDigits = 20
 
 // write sends headers and the finished document, and returns when they have left.
 func (x *exchange) write(w http.ResponseWriter, r *http.Request, out *result) {
-	s, h, body := x.server, w.Header(), x.answer.Bytes()
+	s := x.server
+	h := w.Header()
+	body := x.answer.Bytes()
 	h["Content-Type"], h["Cache-Control"] = x.answer.ContentType(), noStore
 	h["X-Meridian-Region"], h["X-Meridian-Node"] = s.region, s.node
 	if out.index == 0 {

@@ -47,7 +47,8 @@ func New(cfg Config) (_ *Server, err error) {
 	}
 	s.guard = conns.NewGuard(l.Connections, l.ConnectionsPerAddress, &s.memory, cfg.Logger)
 	users := access.NewUsers(cfg.Backend)
-	if s.verifier, err = auth.NewVerifier(cfg.Identities, users, cfg.Hosts); err != nil {
+	s.verifier, err = auth.NewVerifier(cfg.Identities, users, cfg.Hosts)
+	if err != nil {
 		return nil, err
 	}
 	s.nonces, err = auth.OpenNonces(auth.NonceConfig{
@@ -57,7 +58,8 @@ func New(cfg Config) (_ *Server, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.metrics, err = newMetrics(s); err != nil {
+	s.metrics, err = newMetrics(s)
+	if err != nil {
 		s.nonces.Close(cfg.Now(), false)
 		return nil, err
 	}
@@ -66,7 +68,8 @@ func New(cfg Config) (_ *Server, err error) {
 		GenerateKey: cfg.generateKey, Panicked: s.metrics.panics.Inc,
 		Limits: actions.Limits{Keys: l.Keys, Aliases: l.Aliases, KeyVersions: l.KeyVersions, Plaintext: l.Plaintext, VersionInterval: l.VersionInterval},
 	}, cfg.Peers)
-	if s.seen, s.stopSaving = access.NewMemory(cfg.Now()), func() {}; cfg.LastUsedFile != "" {
+	s.seen, s.stopSaving = access.NewMemory(cfg.Now()), func() {}
+	if cfg.LastUsedFile != "" {
 		s.stopSaving = s.seen.Keep(cfg.LastUsedFile, cfg.Backend, cfg.Logger)
 	}
 	cfg.Backend.SetMemory(access.Topic, s.seen.Answer)

@@ -67,7 +67,8 @@ func (r *Record) nameKeys(body protoreflect.Message) {
 		}
 		return true
 	})
-	if r.NamedBytes(key); len(key) == len(crypto.KeyID{}) && len(version) == len(crypto.VersionID{}) {
+	r.NamedBytes(key)
+	if len(key) == len(crypto.KeyID{}) && len(version) == len(crypto.VersionID{}) {
 		r.Used(crypto.KeyID(key), crypto.VersionID(version))
 	}
 }
@@ -83,7 +84,8 @@ func (r *Record) NamedBytes(key []byte) {
 func (r *Recorder) Proposes(c *storepb.Command) (ended func(*storepb.Result, error), err error) {
 	id, _ := uuid.FromBytes(c.Id) // Begin says so
 	body := c.ProtoReflect().WhichOneof(commandBody).Message()
-	record, began := &Record{RequestID: id.String(), Action: string(body.Name()), Who: cluster.Principal}, time.Now()
+	record := &Record{RequestID: id.String(), Action: string(body.Name()), Who: cluster.Principal}
+	began := time.Now()
 	if err := r.Begin(record, c); err != nil {
 		return nil, err
 	}
@@ -95,7 +97,8 @@ func (r *Recorder) Proposes(c *storepb.Command) (ended func(*storepb.Result, err
 			}
 		}
 		outcome := result.GetCode().String()
-		if record.Unknown = errors.Is(err, cluster.ErrOutcomeUnknown); err != nil {
+		record.Unknown = errors.Is(err, cluster.ErrOutcomeUnknown)
+		if err != nil {
 			outcome = outcomeNotSent
 		}
 		r.ended(record, outcome, began)
@@ -107,7 +110,8 @@ const outcomeNotSent = "NOT_SENT"
 
 // Steps implements [cluster.Recorder].
 func (r *Recorder) Steps(step, member string) (ended func(error), err error) {
-	record, began := &Record{RequestID: uuid.NewString(), Action: step, Who: cluster.Principal}, time.Now()
+	record := &Record{RequestID: uuid.NewString(), Action: step, Who: cluster.Principal}
+	began := time.Now()
 	record.Param("NodeId", member)
 	if err := r.begin(record, commandID{change: step}); err != nil {
 		return nil, err

@@ -48,7 +48,8 @@ func (r *Recorder) settle(ctx context.Context) {
 	}
 	results, err := r.results(ctx, open)
 	for i := range results {
-		if open[i].looks++; results[i] != nil {
+		open[i].looks++
+		if results[i] != nil {
 			r.complain(r.trail.Owe(auditlog.Changes, open[i].line(EventSettled, results[i])))
 			open[i].looks = doubtLooks
 		}

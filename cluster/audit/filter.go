@@ -27,7 +27,8 @@ func Member(name, value string) string { return string(auditlog.Members{}.Text(n
 
 // Want narrows a filter to the lines that have one of some members. Empty ones are none, and none at all ask for nothing.
 func (f *Filter) Want(oneOf ...string) {
-	if oneOf = slices.DeleteFunc(oneOf, func(m string) bool { return m == "" }); len(oneOf) > 0 {
+	oneOf = slices.DeleteFunc(oneOf, func(m string) bool { return m == "" })
+	if len(oneOf) > 0 {
 		f.Members = append(f.Members, oneOf)
 	}
 }

@@ -29,7 +29,8 @@ func (m metrics) Describe(to chan<- *prometheus.Desc) { prometheus.DescribeByCol
 // Collect implements prometheus.Collector.
 func (m metrics) Collect(to chan<- prometheus.Metric) {
 	for _, kind := range auditlog.Kinds {
-		s, failing := m.recorder.trail.Stats(kind), 0.0
+		s := m.recorder.trail.Stats(kind)
+		failing := 0.0
 		if s.Failing {
 			failing = 1
 		}

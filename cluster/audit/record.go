@@ -71,7 +71,8 @@ type Use struct {
 // Reset makes it ready for the next request.
 func (r *Record) Reset() {
 	if cap(r.line) > keptLineBytes || cap(r.Keys) > 4 {
-		r.line, r.Keys = nil, nil
+		r.line = nil
+		r.Keys = nil
 	}
 	*r = Record{Keys: r.Keys[:0], params: r.params[:0], line: r.line[:0], mac: r.mac}
 }

@@ -75,7 +75,8 @@ type derived struct {
 
 // New makes a recorder that its node opens.
 func New(cfg Config) *Recorder {
-	cfg.Interval, cfg.Logger = cmp.Or(cfg.Interval, DefaultInterval), cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
+	cfg.Interval = cmp.Or(cfg.Interval, DefaultInterval)
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
@@ -92,7 +93,8 @@ func (r *Recorder) Open(n *cluster.Node) error { return r.Start(n) }
 func (r *Recorder) Start(n Node) (err error) {
 	cfg := r.cfg.Config
 	r.node, cfg.Incarnation, cfg.Members, cfg.Watched, cfg.Key = n, n.Incarnation(), n.MemberIDs, n.Watched, r.signingKey
-	if r.trail, err = auditlog.Open(cfg); err != nil {
+	r.trail, err = auditlog.Open(cfg)
+	if err != nil {
 		return fmt.Errorf("audit trail: %w", err)
 	}
 	open, err := findUnfinished(cfg.Dir)
@@ -131,7 +133,8 @@ func (r *Recorder) keys() *derived {
 		return nil
 	}
 	signing, err := auditlog.NewKey(r.cfg.Region, seed)
-	if r.complain(err); err == nil {
+	r.complain(err)
+	if err == nil {
 		r.derived.CompareAndSwap(nil, &derived{signing, digestKey(digests)})
 	}
 	return r.derived.Load()
@@ -178,7 +181,8 @@ func (r *Recorder) keepTending(ctx context.Context) {
 	var trimmed time.Time
 	for pause := r.cfg.Interval; wait.Sleep(ctx, pause, r.trail.Due()) == nil; {
 		r.complain(r.trail.Tend())
-		if pause = r.cfg.Interval; r.trail.Stats(auditlog.Uses).Failing || r.trail.Stats(auditlog.Changes).Failing {
+		pause = r.cfg.Interval
+		if r.trail.Stats(auditlog.Uses).Failing || r.trail.Stats(auditlog.Changes).Failing {
 			pause = min(pause, retryInterval)
 		}
 		if time.Since(trimmed) >= r.cfg.Interval && r.keys() != nil {

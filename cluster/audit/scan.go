@@ -166,7 +166,8 @@ func (s *scanner) formerEnd(stream auditlog.Stream, files []auditlog.File) uint6
 			l, _ := auditlog.ParseLine(raw)
 			end = cmp.Or(l.Number, end+1)
 		}
-		if end = max(end, last.First); err == nil {
+		end = max(end, last.First)
+		if err == nil {
 			s.ends[stream] = end
 		}
 	}
@@ -191,7 +192,8 @@ func (s *scan) streams(chains []string, kind auditlog.Kind) error {
 		synced, _ = s.signedLines(written)
 	}
 	for _, chain := range chains {
-		stream, end := auditlog.Stream{Chain: chain, Kind: kind}, synced
+		stream := auditlog.Stream{Chain: chain, Kind: kind}
+		end := synced
 		if auditlog.Begun(chain).After(auditlog.Begun(written.Chain)) { // it is just beginning
 			continue
 		}
@@ -204,7 +206,8 @@ func (s *scan) streams(chains []string, kind auditlog.Kind) error {
 		}
 		from := s.start(stream, files, end)
 		if from > end && stream == written && failing == nil {
-			s.Gaps, from = append(s.Gaps, Gap{Stream: stream, From: end + 1, To: from, Why: GapWentBack}), end
+			s.Gaps = append(s.Gaps, Gap{Stream: stream, From: end + 1, To: from, Why: GapWentBack})
+			from = end
 		}
 		at := span{stream, from, from}
 		if err := s.stream(&at, files, end); err != nil {
@@ -262,7 +265,8 @@ func (s *scan) stream(at *span, files []auditlog.File, end uint64) error {
 		if last <= at.To || f.First > end {
 			continue
 		}
-		if s.More = s.More || s.scanned >= scanBytes || s.scanned > 0 && time.Since(s.began) > scanTime || len(s.Gaps) >= runGaps; s.More {
+		s.More = s.More || s.scanned >= scanBytes || s.scanned > 0 && time.Since(s.began) > scanTime || len(s.Gaps) >= runGaps
+		if s.More {
 			return nil
 		}
 		s.pass(at, f.First-1, GapRemoved, f.Began)
@@ -281,7 +285,8 @@ func (s *scan) stream(at *span, files []auditlog.File, end uint64) error {
 // pass moves a span on over lines that are not there, if there are any.
 func (s *scan) pass(at *span, to uint64, why string, before time.Time) {
 	if at.To < to {
-		s.Gaps, at.To = append(s.Gaps, Gap{at.Stream, at.To + 1, to, why, before}), to
+		s.Gaps = append(s.Gaps, Gap{at.Stream, at.To + 1, to, why, before})
+		at.To = to
 	}
 }
 
@@ -313,13 +318,15 @@ func (s *scan) file(at *span, f auditlog.File, last uint64) error {
 		s.pass(at, l.Number-1, GapDamaged, l.Time)
 		s.noteSampled(l)
 		wanted := s.Filter.matches(l)
-		if s.Reached, s.More = l.Time, len(s.Gaps) >= runGaps || wanted && len(s.Text)+len(raw) > runBytes; s.More {
+		s.Reached, s.More = l.Time, len(s.Gaps) >= runGaps || wanted && len(s.Text)+len(raw) > runBytes
+		if s.More {
 			if f.Packed() {
 				s.begun[at.Stream.Kind] = unpacked{f.Path, text}
 			}
 			return nil
 		}
-		if at.To = l.Number; wanted {
+		at.To = l.Number
+		if wanted {
 			s.Text = append(s.Text, raw...)
 		}
 	}

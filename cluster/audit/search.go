@@ -70,7 +70,8 @@ func (r *Recorder) Search(ctx context.Context, q Query) (*Page, error) {
 	members := r.node.MemberIDs()
 	asked := members
 	if q.Node != "" {
-		if asked = []string{q.Node}; !slices.Contains(members, q.Node) {
+		asked = []string{q.Node}
+		if !slices.Contains(members, q.Node) {
 			return nil, ErrNoMember
 		}
 	}
@@ -112,12 +113,14 @@ func (r *Recorder) Search(ctx context.Context, q Query) (*Page, error) {
 func askAll[T any](ctx context.Context, n Node, ids []string, topic cluster.Topic, question []byte, parse func([]byte) ([]T, error)) (all []T, silent []string) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	answers, errs := make([][]T, len(ids)), make([]error, len(ids))
+	answers := make([][]T, len(ids))
+	errs := make([]error, len(ids))
 	var wg sync.WaitGroup
 	for i, id := range ids {
 		wg.Go(func() {
 			var answer []byte
-			if answer, errs[i] = n.RecallAt(ctx, id, topic, question); errs[i] == nil {
+			answer, errs[i] = n.RecallAt(ctx, id, topic, question)
+			if errs[i] == nil {
 				answers[i], errs[i] = parse(answer)
 			}
 		})
@@ -225,7 +228,8 @@ func (p *Page) merge(runs []*merging) {
 			break
 		}
 		l := next.left[0]
-		if next.left = next.left[1:]; l.Number > p.Next.Lines[l.Stream] { // two members may have the folder of a former one
+		next.left = next.left[1:]
+		if l.Number > p.Next.Lines[l.Stream] { // two members may have the folder of a former one
 			p.Lines, p.Next.Lines[l.Stream], size = append(p.Lines, string(l.text)), l.Number, size+len(l.text)
 		}
 	}

@@ -55,7 +55,8 @@ func Parse(chain, key, bridge []byte) (*Authority, error) {
 		return nil, fmt.Errorf("%q is no authority: its certificate lacks basicConstraints CA:TRUE", pair.Leaf.Subject)
 	}
 	a := &Authority{key: pair.PrivateKey.(crypto.Signer)}
-	if a.chain, err = Decode(chain); err == nil && len(bridge) > 0 {
+	a.chain, err = Decode(chain)
+	if err == nil && len(bridge) > 0 {
 		a.bridge, err = Decode(bridge)
 	}
 	return a, err
@@ -95,7 +96,8 @@ func (a *Authority) Issue(s Subject, now time.Time, lifetime time.Duration) ([]*
 	if !now.Before(a.End()) {
 		return nil, fmt.Errorf("the authority has ended on %s", a.End().UTC().Format(time.DateOnly))
 	}
-	template.NotBefore, template.NotAfter = now.Add(-backdate), now.Add(lifetime)
+	template.NotBefore = now.Add(-backdate)
+	template.NotAfter = now.Add(lifetime)
 	cert, err := a.sign(template, s.Key)
 	if err != nil {
 		return nil, err
@@ -133,7 +135,9 @@ func (a *Authority) Succeed(old *Authority, s Subject, now time.Time) (bool, err
 	a.bridge = old.bridge
 	if !a.Root().Equal(old.Root()) {
 		template := *a.Root()
-		template.SerialNumber, template.AuthorityKeyId, template.SignatureAlgorithm = nil, nil, x509.UnknownSignatureAlgorithm
+		template.SerialNumber = nil
+		template.AuthorityKeyId = nil
+		template.SignatureAlgorithm = x509.UnknownSignatureAlgorithm
 		cross, err := old.sign(&template, template.PublicKey)
 		if err != nil {
 			return false, err
@@ -153,10 +157,12 @@ func Verify(shown []*x509.Certificate, root *x509.Certificate) error {
 	var undated []*x509.Certificate
 	for _, cert := range append([]*x509.Certificate{root}, shown...) {
 		c := *cert
-		c.NotBefore, c.NotAfter = root.NotAfter, root.NotAfter
+		c.NotBefore = root.NotAfter
+		c.NotAfter = root.NotAfter
 		undated = append(undated, &c)
 	}
-	leaf, options := undated[1], x509.VerifyOptions{Roots: Pool(undated[0]), Intermediates: Pool(undated[2:]...), CurrentTime: root.NotAfter}
+	leaf := undated[1]
+	options := x509.VerifyOptions{Roots: Pool(undated[0]), Intermediates: Pool(undated[2:]...), CurrentTime: root.NotAfter}
 	_, err := leaf.Verify(options)
 	if err == nil && slices.Contains(leaf.ExtKeyUsage, x509.ExtKeyUsageClientAuth) {
 		options.KeyUsages = []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}

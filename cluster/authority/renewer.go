@@ -103,7 +103,8 @@ func (r *Renewer) Renew(a *Authority, trusted []byte, now time.Time, force bool)
 	if err := errors.Join(errOld, errLast); err != nil {
 		return Fresh, err
 	}
-	cert, known := old[0], bytes.Equal(last.Authority, Fingerprint(a.Certificate()))
+	cert := old[0]
+	known := bytes.Equal(last.Authority, Fingerprint(a.Certificate()))
 	if r.Use == API && known && !a.Signed(cert) {
 		return Foreign, nil
 	}

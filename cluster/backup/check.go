@@ -62,13 +62,15 @@ func (c *Checked) Ring() keys.Ring { return c.ring }
 
 func (r *Reader) check(ring keys.Ring, lists *Lists) (c *Checked, err error) {
 	r.ring, c = ring, &Checked{Manifest: r.Manifest, Roster: new(storepb.Roster), ring: ring}
-	if c.Sequel, err = lists.After(c.Origin, ring); err != nil {
+	c.Sequel, err = lists.After(c.Origin, ring)
+	if err != nil {
 		return nil, err
 	}
 	if err := r.Each(c.look); err != nil {
 		return nil, err
 	}
-	c.Bytes, c.sum = r.Bytes(), r.in.sum.Sum(nil)
+	c.Bytes = r.Bytes()
+	c.sum = r.in.sum.Sum(nil)
 	c.Settings, err = c.settings(ring)
 	return c, err
 }
@@ -89,7 +91,8 @@ func (c *Checked) look(r store.Record) error {
 			err = errors.Join(err, c.open(keys.TransportBinding(c.Region, k.Version), k.Wrapped))
 		}
 	case *storepb.User:
-		c.Users, c.AccessKeys = c.Users+1, c.AccessKeys+uint64(len(d.AccessKeys))
+		c.Users = c.Users + 1
+		c.AccessKeys = c.AccessKeys + uint64(len(d.AccessKeys))
 		c.Changes.noteUser(d, &c.Sequel)
 		for _, k := range d.AccessKeys {
 			err = errors.Join(err, c.open(crypto.AccessKeyOf(c.Region, d.Id, k.Id), k.Wrapped))
@@ -107,7 +110,8 @@ func (c *Checked) look(r store.Record) error {
 
 func (c *Checked) open(b crypto.Binding, wrapped []byte) error {
 	secret, err := c.ring.Unwrap(b, wrapped)
-	switch secret.Wipe(); {
+	secret.Wipe()
+	switch {
 	case !errors.Is(err, crypto.ErrUnwrap):
 		return err
 	case b.Purpose == crypto.PurposeMaterial:

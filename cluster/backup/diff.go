@@ -62,7 +62,8 @@ func (s *side) advance() (err error) {
 		s.record, err = s.from.Next()
 	}
 	if err == io.EOF {
-		s.ended, err = true, nil
+		s.ended = true
+		err = nil
 	}
 	return err
 }

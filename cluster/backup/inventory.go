@@ -163,7 +163,8 @@ func compareItems(backup, region []Item) []Difference {
 		}
 		return byID
 	}
-	before, after := values(backup), values(region)
+	before := values(backup)
+	after := values(region)
 	listed := map[string]bool{}
 	all := []Difference{}
 	for _, item := range slices.Concat(backup, region) {

@@ -140,7 +140,8 @@ func parseLists(name string, file []byte) (*Lists, error) {
 	rest := bytes.NewBuffer(append(text, '\n'))
 	for more := true; more; {
 		head, whole := parseList(rest)
-		if more = head.Earlier > 0; !whole || !more && len(bytes.TrimSpace(rest.Bytes())) > 0 {
+		more = head.Earlier > 0
+		if !whole || !more && len(bytes.TrimSpace(rest.Bytes())) > 0 {
 			return nil, Named(name, Flaw("is cut short or damaged: take another copy"))
 		}
 		f.all = append(f.all, head.List)

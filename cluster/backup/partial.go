@@ -43,7 +43,8 @@ func Begin(path string) (*Partial, error) {
 }
 
 func (p *Partial) Write(b []byte) (int, error) {
-	if p.unsynced += len(b); p.unsynced >= syncBytes {
+	p.unsynced += len(b)
+	if p.unsynced >= syncBytes {
 		p.unsynced = 0
 		if err := cmp.Or(durable.Sync(p.file), p.room()); err != nil {
 			return 0, err

@@ -35,7 +35,8 @@ func (s *Scheduler) checkRollback(ctx context.Context, to Folder, state Origin) 
 	case alone: // the writes since the start would hide a rollback
 		state.Index = startIndex
 	case newest.Index > state.Index: // another member may have written it a moment ago
-		if state.Index, err = s.cfg.CatchUp(ctx); err != nil {
+		state.Index, err = s.cfg.CatchUp(ctx)
+		if err != nil {
 			return err
 		}
 	}

@@ -165,7 +165,8 @@ func (s *Scheduler) writeList(ctx context.Context) time.Duration {
 	if err == nil {
 		err = cmp.Or(to.putList(list, s.cfg.Node, s.cfg.Ring), to.pendingRollback(list.Region))
 	}
-	if s.report(ctx, &s.errList, "the list of destroyed keys is not written", err); err != nil {
+	s.report(ctx, &s.errList, "the list of destroyed keys is not written", err)
+	if err != nil {
 		return retryAfter
 	}
 	// Every key was looked at. The rest keeps a stream of changes from taking a core.
@@ -177,14 +178,17 @@ func (s *Scheduler) takeTurns(ctx context.Context) {
 	var seen string // the folder whose backups are known
 	for pause := time.Duration(0); wait.Sleep(ctx, pause, s.rescheduled) == nil; {
 		schedule := s.current()
-		if pause = time.Hour; schedule.Every == 0 {
+		pause = time.Hour
+		if schedule.Every == 0 {
 			continue
 		}
 		origin, err := s.cfg.Origin(ctx)
-		if pause = time.Second; err != nil { // the node says why it does not serve
+		pause = time.Second
+		if err != nil { // the node says why it does not serve
 			continue
 		}
-		if pause = min(schedule.Every/10, 5*time.Second); seen != schedule.To {
+		pause = min(schedule.Every/10, 5*time.Second)
+		if seen != schedule.To {
 			seen = schedule.To
 			s.recall(ctx, Folder(seen), origin)
 		}
@@ -228,7 +232,8 @@ func (s *Scheduler) getOn() { s.locked(func() { s.status.Busy = s.cfg.Now() }) }
 func (s *Scheduler) recall(ctx context.Context, f Folder, of Origin) {
 	s.getOn()
 	all, err := f.Backups(of)
-	if s.report(ctx, &s.errBackup, "the folder of the backups can't be read", err); len(all) > 0 {
+	s.report(ctx, &s.errBackup, "the folder of the backups can't be read", err)
+	if len(all) > 0 {
 		s.locked(func() { s.status.Newest = all[len(all)-1] })
 	}
 }
@@ -238,7 +243,8 @@ func (s *Scheduler) claim(ctx context.Context) bool {
 	own := s.Status()
 	own.Busy = time.Time{}
 	for range 2 {
-		nodes, now := s.cfg.Others(ctx), s.cfg.Now()
+		nodes := s.cfg.Others(ctx)
+		now := s.cfg.Now()
 		nodes[s.cfg.Node] = own
 		s.learn(Newest(nodes, now))
 		if whoseTurn(nodes, s.cfg.Reconfigured(), now) != s.cfg.Node {

@@ -61,7 +61,8 @@ func (f *Lists) AheadOf(state Origin, ring keys.Ring) bool {
 }
 
 func (s *Sequel) add(l *List, state Origin) {
-	if s.Index, s.Members = max(s.Index, l.Index), append(s.Members, l.Members...); l.DataEpoch == state.DataEpoch {
+	s.Index, s.Members = max(s.Index, l.Index), append(s.Members, l.Members...)
+	if l.DataEpoch == state.DataEpoch {
 		s.Known = l.Time
 	} else {
 		s.Restored = l.Began

@@ -187,7 +187,8 @@ func (r *Reader) readTrailer() error {
 	if err != nil {
 		return err
 	}
-	if _, err = r.in.from.Peek(1); err == nil {
+	_, err = r.in.from.Peek(1)
+	if err == nil {
 		return r.damaged("it goes on after its end")
 	}
 	return err

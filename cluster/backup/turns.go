@@ -55,7 +55,8 @@ func whoseTurn(nodes map[string]Status, reconfigured uint64, now time.Time) (nex
 		newest = Made{}
 	}
 	for id, s := range nodes {
-		every, retry := s.Every, min(s.Every, retryAfter)
+		every := s.Every
+		retry := min(s.Every, retryAfter)
 		if s.Unbacked > 0 {
 			every = min(every, materialPause)
 		}

@@ -145,7 +145,8 @@ func Prepare(tb testing.TB, o Options) *Cluster {
 	r := &Cluster{tb: tb, options: o, sim: simulationOf(tb), root: tb.TempDir()}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	var err error
-	if r.ca, err = transport.NewCA(o.Region); err != nil {
+	r.ca, err = transport.NewCA(o.Region)
+	if err != nil {
 		tb.Fatal(err)
 	}
 	r.rootKey = filepath.Join(r.root, "root.key")
@@ -217,10 +218,12 @@ func (m *member) exit(reason error) {
 // Start starts a node that does not run. Nodes wait for each other, so it returns before the node is there at the first start of a
 // region, and while no majority is started; WaitReady waits for them and reports their errors.
 func (r *Cluster) Start(i int) error {
-	m, c := r.members[i], r.Config(i)
+	m := r.members[i]
+	c := r.Config(i)
 	_, err := os.Stat(filepath.Join(m.dir, "raft.db"))
 	forming := errors.Is(err, os.ErrNotExist) && len(r.members) > 1
-	alone, told := make(chan struct{}, 1), c.Phase
+	alone := make(chan struct{}, 1)
+	told := c.Phase
 	c.Phase = func(phase string) {
 		if told != nil {
 			told(phase)
@@ -230,7 +233,8 @@ func (r *Cluster) Start(i int) error {
 		}
 	}
 	m.mu.Lock()
-	m.exited, m.opened = nil, make(chan struct{})
+	m.exited = nil
+	m.opened = make(chan struct{})
 	m.mu.Unlock()
 	result := make(chan error, 1)
 	r.opening.Go(func() { result <- r.open(m, c) })
@@ -274,14 +278,18 @@ func (r *Cluster) open(m *member, c cluster.Config) error {
 	root, err := seal.OpenFile(r.rootKey)
 	if err == nil {
 		c.Seal = cmp.Or[seal.Provider](c.Seal, root)
-		if node, err = cluster.Open(ctx, c); err != nil {
+		node, err = cluster.Open(ctx, c)
+		if err != nil {
 			err = errors.Join(err, root.Close())
 		}
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	close(m.opened)
-	m.node, m.seal, m.opened, m.exited = node, root, nil, cmp.Or(err, m.exited)
+	m.node = node
+	m.seal = root
+	m.opened = nil
+	m.exited = cmp.Or(err, m.exited)
 	return err
 }
 
@@ -307,8 +315,10 @@ func (r *Cluster) Stop(i int) error {
 func (m *member) take() (*cluster.Node, seal.Provider) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	node, root := m.node, m.seal
-	m.node, m.seal = nil, nil
+	node := m.node
+	root := m.seal
+	m.node = nil
+	m.seal = nil
 	return node, root
 }
 

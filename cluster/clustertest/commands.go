@@ -19,12 +19,16 @@ func CreateKey(ctx context.Context, n *cluster.Node, region string) (crypto.KeyI
 // CreateKeyWith makes a key with material of c's algorithm, and fills in the rest
 // of what every key has.
 func CreateKeyWith(ctx context.Context, n *cluster.Node, region string, c *storepb.CreateKey) (crypto.KeyID, error) {
-	key, version := crypto.NewKeyID(), crypto.NewVersionID()
+	key := crypto.NewKeyID()
+	version := crypto.NewVersionID()
 	wrapped, err := NewVersion(n, crypto.MaterialOf(region, key, version, crypto.Algorithm(c.Algorithm)))
 	if err != nil {
 		return key, err
 	}
-	c.KeyId, c.VersionId, c.Wrapped, c.Creator = key[:], version[:], wrapped, Account
+	c.KeyId = key[:]
+	c.VersionId = version[:]
+	c.Wrapped = wrapped
+	c.Creator = Account
 	return key, Decide(n.Propose(ctx, &storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: c}}))
 }
 
@@ -36,7 +40,8 @@ func NewVersion(n *cluster.Node, place crypto.Binding) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		if material, err = pair.Marshal(); err != nil {
+		material, err = pair.Marshal()
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -48,7 +53,9 @@ func NewVersion(n *cluster.Node, place crypto.Binding) ([]byte, error) {
 // never expires. What the caller of the API does with the public key of the token
 // is left out: the state does not look at it.
 func ImportKey(ctx context.Context, n *cluster.Node, region string, expires time.Time) (crypto.KeyID, error) {
-	key, version, token := crypto.NewKeyID(), crypto.NewVersionID(), crypto.NewVersionID()
+	key := crypto.NewKeyID()
+	version := crypto.NewVersionID()
+	token := crypto.NewVersionID()
 	place := crypto.MaterialOf(region, key, version, crypto.AlgorithmXAES256GCM)
 	material := crypto.NewMaterial(place.Algorithm)
 	defer material.Wipe()

@@ -25,7 +25,8 @@ func AppendUncommitted(dir string, entries ...raft.Log) error {
 	if err == nil {
 		batch := make([]*raft.Log, len(entries))
 		for i, entry := range entries {
-			entry.Term, entry.Index = end.Term, end.Index+1+uint64(i)
+			entry.Term = end.Term
+			entry.Index = end.Index + 1 + uint64(i)
 			batch[i] = &entry
 		}
 		err = log.StoreLogs(batch)

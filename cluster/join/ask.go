@@ -93,7 +93,8 @@ func (h Host) connect(ctx context.Context, t Token) (net.Conn, error) {
 		return nil, err
 	}
 	config := h.config()
-	config.InsecureSkipVerify, config.VerifyConnection = true, t.verify
+	config.InsecureSkipVerify = true
+	config.VerifyConnection = t.verify
 	conn := tls.Client(raw, config)
 	if err := conn.HandshakeContext(ctx); err != nil {
 		_ = raw.Close()

@@ -20,7 +20,8 @@ func (k *Keeper) Generate(ctx context.Context, clusterID []byte) (wrapped seal.W
 		return wrapped, nil, err
 	}
 	defer ring.Close()
-	if wrapped, err = wrapKeyring(ctx, k.cfg.Seal, ring, seal.KeyringAAD(k.cfg.Region, clusterID)); err != nil {
+	wrapped, err = wrapKeyring(ctx, k.cfg.Seal, ring, seal.KeyringAAD(k.cfg.Region, clusterID))
+	if err != nil {
 		return wrapped, nil, err
 	}
 	sealed, err = ring.Wrap(canaryBinding(k.cfg.Region, clusterID), []byte(canary))

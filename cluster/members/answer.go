@@ -100,10 +100,12 @@ func (g *Gate) locate(ctx context.Context, says Member, theirs run) *clusterpb.E
 	switch {
 	case answer.Copy, says.Address == answer.Called:
 	case detour && answer.Unreached == "":
-		answer.NewAddress, answer.Expected = true, true
+		answer.NewAddress = true
+		answer.Expected = true
 	default:
 		there := g.callBack(ctx, says, theirs)
-		if answer.NewAddress = there.Unreached == "" && !there.Copy; answer.NewAddress {
+		answer.NewAddress = there.Unreached == "" && !there.Copy
+		if answer.NewAddress {
 			answer.Unreached = ""
 		}
 		answer.Moved = answer.Unreached != ""
@@ -163,8 +165,11 @@ func (g *Gate) testify(sender string, a *clusterpb.EnterResponse) (*clusterpb.En
 	leader := g.cfg.Leader()
 	a.Run, a.Remembered, a.Applied = g.Identify(), last.message(), applied
 	a.Term, a.LastTerm, a.LastIndex = term, end.Term, end.Index
-	a.LeaderId, a.LeaderAddress, a.Healing = leader.ID, leader.Address, !g.entering.Load()
-	a.Book, a.Arriving = g.cfg.Book.Tell(), make(map[string]string)
+	a.LeaderId = leader.ID
+	a.LeaderAddress = leader.Address
+	a.Healing = !g.entering.Load()
+	a.Book = g.cfg.Book.Tell()
+	a.Arriving = make(map[string]string)
 	for id, address := range g.arriving.Range {
 		a.Arriving[id.(string)] = address.(string)
 	}

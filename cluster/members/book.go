@@ -84,7 +84,8 @@ func (b *Book) change(edit func(*page)) error {
 	defer b.writing.Unlock()
 	old := b.page.Load()
 	p := old.clone()
-	if edit(p); reflect.DeepEqual(p, old) {
+	edit(p)
+	if reflect.DeepEqual(p, old) {
 		return nil
 	}
 	if err := b.values.Save(keyMembers, p); err != nil {
@@ -115,7 +116,8 @@ func (b *Book) Apply(index uint64, configuration []byte) error {
 // ApplyRoster takes the roster that the state has, and the region's cluster id and data epoch, which began with a restore or not.
 func (b *Book) ApplyRoster(identity []byte, restored time.Time, roster *storepb.Roster) error {
 	return b.change(func(p *page) {
-		p.Identity, p.Restored = identity, restored
+		p.Identity = identity
+		p.Restored = restored
 		for _, seat := range roster.Seats {
 			p.seat(seat)
 		}
@@ -145,7 +147,8 @@ func (b *Book) Merge(told []byte) error {
 	if len(told) == 0 {
 		return nil
 	}
-	theirs, own := new(page), b.page.Load()
+	theirs := new(page)
+	own := b.page.Load()
 	if err := json.Unmarshal(told, theirs); err != nil {
 		return err
 	}

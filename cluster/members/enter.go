@@ -65,7 +65,8 @@ func (g *Gate) newHearing() (*hearing, error) {
 
 // hear greets each member again and again, none waiting for another, until the replies let the node in.
 func (g *Gate) hear(ctx context.Context, h *hearing, waits func(why string)) (admission, error) {
-	replies, over := make(chan reply), make(chan struct{})
+	replies := make(chan reply)
+	over := make(chan struct{})
 	defer close(over)
 	underWay := make(map[string]bool)
 	greet := func(again bool) {
@@ -131,7 +132,8 @@ func (g *Gate) greet(ctx context.Context, m Member) reply {
 	}
 	answer, err := g.greetAt(ctx, m.ID, "")
 	if address, ok := g.arriving.Load(m.ID); ok && status.Code(err) == codes.Unavailable {
-		if answer, err = g.greetAt(ctx, m.ID, address.(string)); err != nil {
+		answer, err = g.greetAt(ctx, m.ID, address.(string))
+		if err != nil {
 			g.arriving.CompareAndDelete(m.ID, address)
 		}
 	}
@@ -186,7 +188,8 @@ func (g *Gate) begin(h *hearing, grounds admission) error {
 	if err := g.values.Abstain(term); err != nil {
 		return err
 	}
-	h.history.Owed, h.history.Address = raftlog.Position{}, g.cfg.Address
+	h.history.Owed = raftlog.Position{}
+	h.history.Address = g.cfg.Address
 	switch {
 	case grounds == byLeader:
 	case h.oldDisk && !g.cfg.Restored:

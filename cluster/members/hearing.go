@@ -74,7 +74,8 @@ func (h *hearing) take(r reply) {
 	h.replies[r.from] = r
 	h.term = max(h.term, r.GetTerm())
 	if end := r.end(); h.newest.Before(end) {
-		h.newest, h.newestAt = end, r.from
+		h.newest = end
+		h.newestAt = r.from
 	}
 	remembered := runOf(r.GetRemembered())
 	h.oldDisk = h.oldDisk || h.history.lacks(remembered) || h.end.Index < r.GetApplied()

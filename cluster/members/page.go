@@ -34,7 +34,8 @@ func (p *page) text() []byte {
 
 func (p *page) clone() *page {
 	c := *p
-	c.Removed, c.Nodes = slices.Clone(p.Removed), make(map[string]entry)
+	c.Removed = slices.Clone(p.Removed)
+	c.Nodes = make(map[string]entry)
 	maps.Copy(c.Nodes, p.Nodes)
 	return &c
 }
@@ -54,8 +55,10 @@ func (p *page) configure(index uint64, members []Member) {
 	if index <= p.Index {
 		return
 	}
-	before, formed := p.Members, p.Index > 0
-	p.Index, p.Members = index, members
+	before := p.Members
+	formed := p.Index > 0
+	p.Index = index
+	p.Members = members
 	for _, m := range before {
 		if formed && p.find(m.ID).ID == "" {
 			p.remove(m.ID)
@@ -72,7 +75,8 @@ func (p *page) remove(id string) {
 func (p *page) learn(id string, news entry) {
 	e := p.Nodes[id]
 	if e.Address == "" || news.Start > e.Start {
-		e.Address, e.Start = news.Address, news.Start
+		e.Address = news.Address
+		e.Start = news.Start
 	}
 	if e.Key == nil {
 		e.Key = news.Key
@@ -96,7 +100,8 @@ func (p *page) forkedFrom(other *page) bool {
 }
 
 func (p *page) merge(theirs *page) {
-	p.Identity, p.Restored = theirs.Identity, theirs.Restored
+	p.Identity = theirs.Identity
+	p.Restored = theirs.Restored
 	p.configure(theirs.Index, theirs.Members)
 	for _, id := range theirs.Removed {
 		p.remove(id)

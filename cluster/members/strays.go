@@ -71,7 +71,8 @@ func (g *Gate) Foreigners() int64 {
 
 // add reports whether the stray is news.
 func (s *strays) add(one Stray) bool {
-	news, shown := !slices.Contains(s.list(), one), movedShown
+	news := !slices.Contains(s.list(), one)
+	shown := movedShown
 	if one.Copy {
 		shown = copyShown
 	}

@@ -35,7 +35,9 @@ func (c *Census) Add(rows rowfile.Format) error {
 	if c.counts == nil {
 		c.counts = map[Count]int64{}
 	}
-	before, absent, why := c.Rows, int64(0), ""
+	before := c.Rows
+	absent := int64(0)
+	why := ""
 	for {
 		row, err := rows.Next()
 		if err == io.EOF {
@@ -44,8 +46,10 @@ func (c *Census) Add(rows rowfile.Format) error {
 		if err != nil {
 			return err
 		}
-		if c.count(row); row.Absent {
-			absent, why = absent+1, row.Fault.Reason
+		c.count(row)
+		if row.Absent {
+			absent = absent + 1
+			why = row.Fault.Reason
 		}
 	}
 	if absent > 0 && absent == c.Rows-before { // some rows may lack a ciphertext; where all do, it has another name
@@ -62,7 +66,8 @@ func (c *Census) count(row *rowfile.Row) {
 	}
 	c.Rows++
 	if row.Fault != nil && row.Blob == nil && !row.Empty {
-		if c.Unreadable++; c.Unreadable == 1 {
+		c.Unreadable++
+		if c.Unreadable == 1 {
 			c.Fault = fmt.Sprintf("row %d: %s", row.Number, row.Fault.Reason)
 		}
 	}

@@ -37,7 +37,8 @@ func moveEach(ctx context.Context, rows []*rowfile.Row, routes *routes, m mover)
 			return nil, err
 		}
 		if refused != nil {
-			o.Status, o.Fault = rowfile.Failed, refused
+			o.Status = rowfile.Failed
+			o.Fault = refused
 		}
 		outcomes[i] = o
 	}
@@ -63,7 +64,8 @@ func moveOne(ctx context.Context, row *rowfile.Row, routes *routes, m mover) (o 
 	}
 	if at := claimed(routes.from.ID, was.key, was.version); way.unread && (at.key != "" || way.target == "") {
 		way, refused, err = routes.find(ctx, row, at)
-		if o.From = way.source; refused != nil || err != nil {
+		o.From = way.source
+		if refused != nil || err != nil {
 			return o, refused, err
 		}
 	}
@@ -72,7 +74,8 @@ func moveOne(ctx context.Context, row *rowfile.Row, routes *routes, m mover) (o 
 		refused = routes.checkSealed(is.blob, way)
 	}
 	if err == nil && refused == nil {
-		o.Status, o.Blob = rowfile.Moved, is.blob
+		o.Status = rowfile.Moved
+		o.Blob = is.blob
 		if !routes.to.own {
 			o.To = claimed(routes.to.ID, is.key, is.version).name()
 		}

@@ -88,7 +88,8 @@ func (f *Files) goOnBelow(head rowfile.Headed) error {
 
 func (f *Files) openInput() (err error) {
 	f.input = rowfile.HashedFeed(f.source)
-	if f.format, err = f.open(f.input); err != nil {
+	f.format, err = f.open(f.input)
+	if err != nil {
 		return fmt.Errorf("reading the input: %w", err)
 	}
 	return nil

@@ -256,7 +256,8 @@ func readJournal(r io.Reader, each func(Failure) error) (header Header, history 
 			return header, history, whole, fmt.Errorf("%w: the line at byte %d does not belong there", ErrJournalDamaged, whole)
 		case first:
 			history.Begun = true
-			if header = *e.Header; header.Version < 1 || header.Version > journalVersion {
+			header = *e.Header
+			if header.Version < 1 || header.Version > journalVersion {
 				return header, history, whole, fmt.Errorf("the journal has format %d, and this version of Meridian reads 1 to %d", header.Version, journalVersion)
 			}
 		case e.Opened != nil:

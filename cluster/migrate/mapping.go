@@ -35,7 +35,8 @@ func ParseMapping(rules []string) (Mapping, error) {
 			return m, fmt.Errorf("mapping %q: the star in %q stands for nothing", text, r.to)
 		}
 		if strings.HasPrefix(r.from, arnPrefix) {
-			if r.region, r.from, ok = nameInARN(r.from); !ok {
+			r.region, r.from, ok = nameInARN(r.from)
+			if !ok {
 				return m, fmt.Errorf("mapping %q: the ARN of a key is acs:kms:REGION:ACCOUNT:key/ID or acs:kms:REGION:ACCOUNT:alias/NAME", text)
 			}
 		}
@@ -53,7 +54,8 @@ func nameInARN(arn string) (region, name string, ok bool) {
 	if len(parts) < 3 || parts[0] == "" {
 		return "", "", false
 	}
-	region, name = parts[0], parts[2]
+	region = parts[0]
+	name = parts[2]
 	if id, isID := strings.CutPrefix(name, "key/"); isID {
 		return region, id, id != "" && !strings.HasPrefix(id, "alias/")
 	}

@@ -96,10 +96,13 @@ func (n *Native) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outco
 	outcomes := make([]rowfile.Outcome, len(rows))
 	c := n.newChunk(len(rows))
 	for i, row := range rows {
-		o, way := &outcomes[i], &ways[i].value
-		switch o.From = way.source; {
+		o := &outcomes[i]
+		way := &ways[i].value
+		o.From = way.source
+		switch {
 		case ways[i].fault != nil:
-			o.Status, o.Fault = rowfile.Failed, ways[i].fault
+			o.Status = rowfile.Failed
+			o.Fault = ways[i].fault
 			continue
 		case way.kept:
 			o.Status = rowfile.Kept
@@ -147,7 +150,9 @@ func (c *chunk) fits(row *rowfile.Row) bool {
 }
 
 func (c *chunk) add(row *rowfile.Row, target crypto.KeyID, o *rowfile.Outcome) {
-	c.rows, c.targets, c.results = append(c.rows, row), append(c.targets, target), append(c.results, o)
+	c.rows = append(c.rows, row)
+	c.targets = append(c.targets, target)
+	c.results = append(c.results, o)
 	sealing := row.Sealing()
 	c.asking, c.sealing = c.asking+rowBytes(row), c.sealing+len(target)+2+len(sealing.Canonical())
 }
@@ -208,7 +213,8 @@ func (c *chunk) moveUnder(ctx context.Context, transport nativeTransport) error 
 		switch {
 		case r.Err() != nil:
 		case why != nil:
-			o.Status, o.Fault = rowfile.Failed, &rowfile.RowError{Code: why.Code, Reason: why.Message}
+			o.Status = rowfile.Failed
+			o.Fault = &rowfile.RowError{Code: why.Code, Reason: why.Message}
 		case string(tag) != string(tags[i]):
 			r.Bytes()
 			o.Status, o.Fault = rowfile.Failed, rowfile.FaultOf(FaultDiffers, "the new blob holds another data key: it was not written")
@@ -255,8 +261,10 @@ func (n *Native) export(ctx context.Context, transport nativeTransport, rows []*
 	tags = make([][]byte, len(rows))
 	for i := range rows {
 		tag, why := r.Outcome()
-		if tags[i] = tag; why != nil {
-			results[i].Status, results[i].Fault = rowfile.Failed, &rowfile.RowError{Code: why.Code, Reason: why.Message}
+		tags[i] = tag
+		if why != nil {
+			results[i].Status = rowfile.Failed
+			results[i].Fault = &rowfile.RowError{Code: why.Code, Reason: why.Message}
 		}
 	}
 	return message, tags, wholeAnswer(r, n.from, "ExportDataKeys")

@@ -99,7 +99,8 @@ func (o *order) take(b *batch, more bool) {
 	}
 	b.before = o.rows
 	o.rows += int64(len(b.rows))
-	o.open, o.taken = append(o.open, b), b
+	o.open = append(o.open, b)
+	o.taken = b
 }
 
 // takeDone takes the first batch that is done out of those that are open.

@@ -91,5 +91,6 @@ func (p *pace) adapt(now time.Time) {
 	default:
 		return // nothing to wait for: the first word of a region counts at once
 	}
-	p.told, p.changed = told, now
+	p.told = told
+	p.changed = now
 }

@@ -41,7 +41,8 @@ func PairNumbered(before, after rowfile.Format) Pairs {
 
 func (p *numberedPairs) Next(context.Context) (before, after *rowfile.Row, err error) {
 	for !p.before.ended || !p.after.ended {
-		side, other := &p.before, &p.after
+		side := &p.before
+		other := &p.after
 		if p.before.ended || !p.after.ended && p.after.read < p.before.read {
 			side, other = other, side
 		}
@@ -72,9 +73,11 @@ func (p *numberedPairs) Next(context.Context) (before, after *rowfile.Row, err e
 		}
 		delete(other.rows, number)
 		if side == &p.before {
-			before, after = row, held
+			before = row
+			after = held
 		} else {
-			before, after = held, row
+			before = held
+			after = row
 		}
 		if before.ID != after.ID {
 			return nil, nil, fmt.Errorf("%w: row %d is another one in the output", ErrRows, number)
@@ -138,7 +141,8 @@ func (p *numberedPairs) end() error {
 // countBroken counts a row that nobody can read.
 func (p *numberedPairs) countBroken(row *rowfile.Row, side int64) error {
 	key := digest(row)
-	if p.broken[key] += side; p.broken[key] == 0 {
+	p.broken[key] += side
+	if p.broken[key] == 0 {
 		delete(p.broken, key)
 	}
 	if len(p.broken) > maxHeld {

@@ -38,8 +38,10 @@ func PairUndo(undo UndoFile, look func(context.Context, []Change) ([]Replaced, e
 func (p *UndoPairs) Next(ctx context.Context) (before, after *rowfile.Row, err error) {
 	for {
 		for len(p.found) > 0 {
-			key, r := p.read[0].Key, p.found[0]
-			p.read, p.found = p.read[1:], p.found[1:]
+			key := p.read[0].Key
+			r := p.found[0]
+			p.read = p.read[1:]
+			p.found = p.found[1:]
 			switch r.Found {
 			case FoundAfter:
 				delete(p.changed, key)
@@ -63,7 +65,8 @@ func (p *UndoPairs) fill(ctx context.Context) {
 	p.read = nil
 	for p.err == nil && len(p.read) < restoreBatch {
 		var c Change
-		if c, p.err = p.changes.Next(); p.err == nil {
+		c, p.err = p.changes.Next()
+		if p.err == nil {
 			p.read = append(p.read, c)
 		}
 	}

@@ -68,7 +68,8 @@ type silence struct {
 func (s *silence) heard() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.answered, s.last = time.Now(), nil
+	s.answered = time.Now()
+	s.last = nil
 }
 
 // failed notes an attempt without one.

@@ -24,10 +24,14 @@ type batch struct {
 
 // join takes the rows of another one in, to be written with those of b.
 func (b *batch) join(other *batch) {
-	b.rows, b.outcomes = append(b.rows, other.rows...), append(b.outcomes, other.outcomes...)
-	b.others, b.bytes = b.others+other.others, b.bytes+other.bytes
+	b.rows = append(b.rows, other.rows...)
+	b.outcomes = append(b.outcomes, other.outcomes...)
+	b.others = b.others + other.others
+	b.bytes = b.bytes + other.bytes
 	if other.place > b.place {
-		b.place, b.mark, b.last = other.place, other.mark, other.last
+		b.place = other.place
+		b.mark = other.mark
+		b.last = other.last
 	}
 }
 
@@ -106,7 +110,8 @@ const maxPassed = 50_000
 func (r *run) readBatch(ctx context.Context) *batch {
 	b := &batch{done: make(chan struct{})}
 	if r.cfg.Gate != nil {
-		if b.err = r.cfg.Gate(ctx); b.err != nil {
+		b.err = r.cfg.Gate(ctx)
+		if b.err != nil {
 			return b
 		}
 	}
@@ -126,7 +131,8 @@ func (r *run) readBatch(ctx context.Context) *batch {
 		}
 	}
 	b.bytes = min(b.bytes, roomBytes)
-	switch b.last = r.readErr == io.EOF; {
+	b.last = r.readErr == io.EOF
+	switch {
 	case b.last || len(b.rows) > 0 || b.others > 0:
 		b.mark = r.cfg.Medium.Mark()
 	case r.read > 0:
@@ -140,7 +146,8 @@ func (r *run) readBatch(ctx context.Context) *batch {
 // MoveBatch has those rows moved that can be read and are not skipped; those that cannot be read fail.
 func MoveBatch(ctx context.Context, way Way, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
 	outcomes := make([]rowfile.Outcome, len(rows))
-	readable, places := make([]*rowfile.Row, 0, len(rows)), make([]int, 0, len(rows))
+	readable := make([]*rowfile.Row, 0, len(rows))
+	places := make([]int, 0, len(rows))
 	for i, row := range rows {
 		switch {
 		case row.Fault != nil:
@@ -150,7 +157,8 @@ func MoveBatch(ctx context.Context, way Way, rows []*rowfile.Row) ([]rowfile.Out
 			outcomes[i] = rowfile.Outcome{Status: rowfile.Skipped, From: sourceOf(row.Blob)}
 			continue
 		}
-		readable, places = append(readable, row), append(places, i)
+		readable = append(readable, row)
+		places = append(places, i)
 	}
 	if len(readable) == 0 {
 		return outcomes, nil

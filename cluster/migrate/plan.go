@@ -84,7 +84,8 @@ func planRows(ctx context.Context, way planner, routes *routes, rows rowfile.For
 		if err := p.addAll(ctx, some); err != nil {
 			return nil, err
 		}
-		if more = err == nil; !more && err != io.EOF {
+		more = err == nil
+		if !more && err != io.EOF {
 			return nil, err
 		}
 	}
@@ -136,7 +137,9 @@ func (p *Plan) addAll(ctx context.Context, rows []*rowfile.Row) error {
 	for _, row := range rows {
 		var way answerOf[route]
 		if len(readable) > 0 && row == readable[0] {
-			way, readable, ways = ways[0], readable[1:], ways[1:]
+			way = ways[0]
+			readable = readable[1:]
+			ways = ways[1:]
 		}
 		if err := p.add(ctx, row, way); err != nil {
 			return err
@@ -224,13 +227,15 @@ func (p *Plan) fails(row *rowfile.Row, why *rowfile.RowError) error {
 func (p *Plan) fill(ctx context.Context, g *Group, row *rowfile.Row, way route) error {
 	_, source, _ := strings.Cut(way.source, "/")
 	g.Source, g.Version, _ = strings.Cut(source, "/")
-	g.Target, g.To = way.target, way.name
+	g.Target = way.target
+	g.To = way.name
 	if g.Source != "" {
 		k, err := p.routes.from.Key(ctx, g.Source)
 		if err != nil {
 			return g.refuse(err)
 		}
-		g.State, g.Names = k.State, k.Names[1:]
+		g.State = k.State
+		g.Names = k.Names[1:]
 	}
 	began := time.Now()
 	if err := p.way.tryFrom(ctx, row, way); err != nil {
@@ -249,7 +254,8 @@ func (p *Plan) fill(ctx context.Context, g *Group, row *rowfile.Row, way route) 
 func (g *Group) refuse(err error) error {
 	refused, err := refusal(err)
 	if refused != nil {
-		g.Problem, g.refused = refused.Error(), refused
+		g.Problem = refused.Error()
+		g.refused = refused
 	}
 	return err
 }

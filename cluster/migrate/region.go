@@ -104,7 +104,8 @@ func (r *Region) CallRows(ctx context.Context, action string, params map[string]
 func (r *Region) untilAnswered(ctx context.Context, call func(*client.Client) (client.Response, error)) error {
 	ctx, waiting := r.wait(ctx)
 	pauses := backoff.NewExponentialBackOff()
-	pauses.InitialInterval, pauses.MaxInterval = firstPause, mostPause
+	pauses.InitialInterval = firstPause
+	pauses.MaxInterval = mostPause
 	_, err := backoff.Retry(ctx, func() (struct{}, error) {
 		return struct{}{}, r.ask(ctx, call)
 	}, backoff.WithBackOff(pauses), backoff.WithMaxElapsedTime(0))
@@ -115,7 +116,8 @@ func (r *Region) untilAnswered(ctx context.Context, call func(*client.Client) (c
 func (r *Region) ask(ctx context.Context, call func(*client.Client) (client.Response, error)) error {
 	tried := make([]bool, len(r.clients))
 	var failures []error
-	refuses, hope := false, false
+	refuses := false
+	hope := false
 	for range r.clients {
 		began := time.Now()
 		at := r.nodes.pick(began, tried)

@@ -103,7 +103,8 @@ func NewReport(ctx context.Context, journal string, header Header, h History, fa
 		}
 	}
 	var err error
-	if r.Back, err = RolledBack(journal, header, h); err != nil {
+	r.Back, err = RolledBack(journal, header, h)
+	if err != nil {
 		return r, err
 	}
 	output := header.Output
@@ -176,7 +177,8 @@ func digestOutput(ctx context.Context, path string, last Checkpoint) (Digested, 
 	}
 	defer file.Close()
 	hash := sha256.New()
-	if d.Bytes, err = io.Copy(hash, untilDone{ctx, file}); err != nil {
+	d.Bytes, err = io.Copy(hash, untilDone{ctx, file})
+	if err != nil {
 		return d, err
 	}
 	d.Digest = hex.EncodeToString(hash.Sum(nil))

@@ -97,7 +97,8 @@ func lockIfThere(journal string) (unlock func() error, err error) {
 // rename gives the files that are there their new names, the journal last: while it has its name the others can be found.
 func rename(moves [][2]string) (names []string, err error) {
 	for i := len(moves) - 1; i >= 0; i-- {
-		from, to := moves[i][0], moves[i][1]
+		from := moves[i][0]
+		to := moves[i][1]
 		if err := os.Rename(from, to); errors.Is(err, fs.ErrNotExist) {
 			continue
 		} else if err != nil {

@@ -123,7 +123,8 @@ func (l leftRow) failure(key string) Failure {
 	case FoundNone:
 		f.Reason = "another writer has deleted it since"
 	case FoundRefused:
-		f.Code, f.Reason = FaultRefused, "it is locked, may not be read or written, or what was there before is refused; it can be tried again"
+		f.Code = FaultRefused
+		f.Reason = "it is locked, may not be read or written, or what was there before is refused; it can be tried again"
 	}
 	return f
 }
@@ -135,7 +136,8 @@ func (b *rollback) all(ctx context.Context, r *UndoReader) error {
 		case err == io.EOF:
 			return b.restore(ctx)
 		case errors.Is(err, ErrUndoDamaged):
-			b.Changes, b.Left = b.Changes+1, b.Left+1
+			b.Changes = b.Changes + 1
+			b.Left = b.Left + 1
 			if len(b.Failures) < MaxPlanned {
 				b.Failures = append(b.Failures, Failure{Code: FaultUndo, Reason: err.Error()})
 			}
@@ -151,7 +153,8 @@ func (b *rollback) all(ctx context.Context, r *UndoReader) error {
 		if b.keys == nil {
 			b.keys = map[string]bool{}
 		}
-		b.batch, b.keys[c.Key] = append(b.batch, c), true
+		b.batch = append(b.batch, c)
+		b.keys[c.Key] = true
 	}
 }
 

@@ -56,7 +56,8 @@ func (r *routes) of(ctx context.Context, row *rowfile.Row) (route, *rowfile.RowE
 	a, known := r.recall(row)
 	if !known {
 		var err error
-		if a, err = r.byHeader(ctx, row); err != nil {
+		a, err = r.byHeader(ctx, row)
+		if err != nil {
 			return a.value, nil, err
 		}
 	}
@@ -154,7 +155,8 @@ func (r *routes) find(ctx context.Context, row *rowfile.Row, at under) (route, *
 	if name == "" {
 		var refused *rowfile.RowError
 		var err error
-		if name, refused, err = r.mapped(ctx, at); refused != nil || err != nil {
+		name, refused, err = r.mapped(ctx, at)
+		if refused != nil || err != nil {
 			return found, refused, err
 		}
 	}
@@ -165,7 +167,8 @@ func (r *routes) find(ctx context.Context, row *rowfile.Row, at under) (route, *
 	if refused != nil || err != nil {
 		return found, refused, err
 	}
-	found.target, found.name = target, name
+	found.target = target
+	found.name = name
 	found.id, _ = crypto.ParseKeyID(target) // of another service it may have another form
 	// Under an older version as well: a rotation meanwhile makes nothing of what was moved a failure.
 	found.kept = at.region == r.to.ID && at.key == target

@@ -116,13 +116,15 @@ func (r *run) open(ctx context.Context) (err error) {
 		return r.cfg.Medium.Begin(ctx, History{})
 	}
 	var history History
-	if r.journal, history, err = OpenJournal(r.cfg.Journal, r.cfg.Header); errors.Is(err, os.ErrNotExist) {
+	r.journal, history, err = OpenJournal(r.cfg.Journal, r.cfg.Header)
+	if errors.Is(err, os.ErrNotExist) {
 		return r.create(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	if r.last = history.Last(); r.last.Done {
+	r.last = history.Last()
+	if r.last.Done {
 		return errors.Join(r.stillDone(ctx, history), r.journal.Close())
 	}
 	if err := r.cfg.Medium.Begin(ctx, history); err != nil {
@@ -136,7 +138,8 @@ func (r *run) open(ctx context.Context) (err error) {
 func (r *run) stillDone(ctx context.Context, h History) error {
 	back, err := RolledBack(r.cfg.Journal, r.cfg.Header, h)
 	if back.Begun {
-		r.last.Done, err = false, errors.Join(ErrRolledBack, err)
+		r.last.Done = false
+		err = errors.Join(ErrRolledBack, err)
 	}
 	if err != nil {
 		return err
@@ -157,7 +160,8 @@ func (r *run) create(ctx context.Context) (err error) {
 	if err := r.cfg.Medium.Begin(ctx, History{}); err != nil {
 		return err
 	}
-	if r.journal, err = CreateJournal(r.cfg.Journal, r.cfg.Header); err != nil {
+	r.journal, err = CreateJournal(r.cfg.Journal, r.cfg.Header)
+	if err != nil {
 		return err
 	}
 	return r.start()

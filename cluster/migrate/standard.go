@@ -55,7 +55,8 @@ func FindTransport(ctx context.Context, to *Region, name string) (Transport, err
 	if block == nil {
 		return Transport{}, fmt.Errorf("the public key of %s in %s is not PEM", k.ID, to.ID)
 	}
-	if t.parsed, err = x509.ParsePKIXPublicKey(block.Bytes); err != nil {
+	t.parsed, err = x509.ParsePKIXPublicKey(block.Bytes)
+	if err != nil {
 		return Transport{}, fmt.Errorf("the public key of %s in %s: %w", k.ID, to.ID, err)
 	}
 	t.public = base64.StdEncoding.EncodeToString(block.Bytes)

@@ -88,7 +88,8 @@ func (t *tally) row(row *rowfile.Row, o *rowfile.Outcome) {
 		g.source = t.name(row.Blob)
 	}
 	if o.Status == rowfile.Moved {
-		if g.target = o.To; g.target == "" {
+		g.target = o.To
+		if g.target == "" {
 			g.target = t.name(o.Blob)
 		}
 	}

@@ -21,7 +21,8 @@ func (t *Traffic) add(later Traffic) {
 	t.Calls += later.Calls
 	t.Throttled += later.Throttled
 	t.Unreached += later.Unreached
-	t.First, t.Last = cmp.Or(t.First, later.First), cmp.Or(later.Last, t.Last)
+	t.First = cmp.Or(t.First, later.First)
+	t.Last = cmp.Or(later.Last, t.Last)
 }
 
 // requestIDForm is what request ids look like, as a rule UUIDs. What does not goes into no journal.

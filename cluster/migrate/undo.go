@@ -169,7 +169,8 @@ func (u *Undo) find(path, input string, covered int64) error {
 // cut reads to the end and cuts off what was not synced. It tells of damaged lines, and goes on behind them.
 func (u *Undo) cut(r *UndoReader) (damaged, err error) {
 	for err != io.EOF {
-		switch _, err = r.Next(); {
+		_, err = r.Next()
+		switch {
 		case errors.Is(err, ErrUndoDamaged):
 			damaged = cmp.Or(damaged, err)
 		case err != nil && err != io.EOF:
@@ -413,7 +414,8 @@ func (r *UndoReader) line() (undoLine, error) {
 	}
 	damaged := at < r.covered
 	if !damaged {
-		if damaged, err = r.wholeBehind(at, at+n, errors.Is(err, errHole)); err != nil {
+		damaged, err = r.wholeBehind(at, at+n, errors.Is(err, errHole))
+		if err != nil {
 			return l, err
 		}
 	}

@@ -127,7 +127,8 @@ func (p *hashPart) find(key uint64) (at int, there bool) {
 		if p.places[at] == key {
 			return at, true
 		}
-		if at++; at == n {
+		at++
+		if at == n {
 			at = 0
 		}
 	}

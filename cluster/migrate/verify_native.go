@@ -64,7 +64,8 @@ func (c *pairChunk) fits(before, after *rowfile.Row) bool {
 }
 
 func (c *pairChunk) add(before, after *rowfile.Row) {
-	c.before, c.after = append(c.before, before), append(c.after, after)
+	c.before = append(c.before, before)
+	c.after = append(c.after, after)
 	c.bytes += max(rowBytes(before), rowBytes(after))
 }
 

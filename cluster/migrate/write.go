@@ -38,7 +38,8 @@ func (r *run) write(ctx context.Context, o *order, stop func()) error {
 		if len(r.failures) < maxPending && time.Now().Before(next) {
 			continue
 		}
-		if o.pausing = !r.counts(o); o.pausing {
+		o.pausing = !r.counts(o)
+		if o.pausing {
 			continue
 		}
 		if err := r.checkpoint(o); err != nil {
@@ -75,7 +76,8 @@ func (r *run) nextBatch(o *order, next time.Time) *batch {
 
 // tooMany says that more rows have failed than may.
 func (r *run) tooMany() bool {
-	failed, own := r.at.Counts.Failed, r.at.Counts.own()
+	failed := r.at.Counts.Failed
+	own := r.at.Counts.own()
 	return r.cfg.MaxFailures > 0 && failed > r.cfg.MaxFailures ||
 		r.cfg.MaxFailureRate > 0 && own >= RateRows && float64(failed) > r.cfg.MaxFailureRate*float64(own)
 }
@@ -98,7 +100,9 @@ func (r *run) writeBatch(ctx context.Context, o *order, b *batch) error {
 	r.at.Counts.Others += b.others
 	r.at.Rows += int64(len(b.rows)) + b.others
 	if b.place > o.written {
-		o.written, r.at.Mark, o.last = b.place, b.mark, b.last
+		o.written = b.place
+		r.at.Mark = b.mark
+		o.last = b.last
 	}
 	return nil
 }
@@ -109,7 +113,8 @@ func (r *run) checkpoint(o *order) (err error) {
 	if r.at == r.last {
 		return nil
 	}
-	if r.at.Output, err = r.cfg.Medium.Sync(); err != nil {
+	r.at.Output, err = r.cfg.Medium.Sync()
+	if err != nil {
 		return err
 	}
 	if r.cfg.Failed != nil && len(r.failures) > 0 {
@@ -120,7 +125,8 @@ func (r *run) checkpoint(o *order) (err error) {
 			return err
 		}
 	}
-	r.last, r.failures = r.at, r.failures[:0]
+	r.last = r.at
+	r.failures = r.failures[:0]
 	if r.cfg.Progress != nil {
 		r.cfg.Progress(r.last)
 	}

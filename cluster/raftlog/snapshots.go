@@ -188,7 +188,8 @@ type boundedSink struct {
 }
 
 func (s *boundedSink) Write(p []byte) (int, error) {
-	if s.unsettled += len(p); s.unsettled >= settleBytes {
+	s.unsettled += len(p)
+	if s.unsettled >= settleBytes {
 		s.unsettled = 0
 		if err := s.snapshots.checkSpace(); err != nil {
 			return 0, err

@@ -36,7 +36,8 @@ func (r *Region) Admit(a Application, key []byte) (string, error) {
 	case seat == nil && use != nil: // it may have voted, or was turned out
 		return "", Refuse("this host has used the token before, as %s; %s", use.Node, anotherToken)
 	case seat == nil:
-		if seat, err = r.newSeat(a, key); err != nil {
+		seat, err = r.newSeat(a, key)
+		if err != nil {
 			return "", err
 		}
 	case seat.Address != a.Address || !a.AnyName && seat.Id != a.Name:
@@ -98,7 +99,8 @@ func (r *Region) FreeName(a Application) (string, error) {
 	if r.taken(a.Name) && !a.AnyName {
 		return "", Refuse("the name %s is taken: a node has or had it, and ids are never used again. Give another with --name, or in a ready certificate", a.Name)
 	}
-	id, stem := a.Name, a.Name
+	id := a.Name
+	stem := a.Name
 	if first, numbered := strings.CutSuffix(strings.TrimRight(id, "0123456789"), "-"); numbered && r.taken(first) {
 		stem = first // after hz-3-2 comes hz-3-3
 	}

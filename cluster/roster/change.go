@@ -30,7 +30,8 @@ func (r *Region) Assign(id string, role Role) error {
 		}
 	}
 	seat := r.Seat(id)
-	if seat.Role = role; role != Voter {
+	seat.Role = role
+	if role != Voter {
 		seat.Replaces = "" // a voter does not leave for one that will not vote
 	}
 	return nil

@@ -118,7 +118,8 @@ func sound(voters []Node, without string) error {
 	var troubles, ids []string
 	for _, n := range voters {
 		if n.Unfit != "" {
-			troubles, ids = append(troubles, n.ID+" "+n.Unfit), append(ids, n.ID)
+			troubles = append(troubles, n.ID+" "+n.Unfit)
+			ids = append(ids, n.ID)
 		}
 	}
 	if up, need := len(voters)-len(ids), len(voters)/2+1; up < need {

@@ -37,11 +37,13 @@ func (r *Region) Update() {
 		case s.ArriveByMs != 0 && n.ID != "" && n.Unfit == "":
 			s.ArriveByMs = 0
 		case s.ArriveByMs != 0 && n.Silent && r.Now.UnixMilli() > s.ArriveByMs:
-			s.Role, s.Replaces = Leaving, ""
+			s.Role = Leaving
+			s.Replaces = ""
 		}
 		// A dead node goes first, or it would count against a larger majority. One that answers serves until it is replaced.
 		if old := s.Replaces; old != "" && (r.leaves(old) || r.Member(old).Silent || r.Reached(s.Id) && s.ArriveByMs == 0) {
-			if s.Replaces = ""; !r.leaves(old) {
+			s.Replaces = ""
+			if !r.leaves(old) {
 				r.Seat(old).Role = Leaving
 			}
 		}

@@ -17,8 +17,11 @@ func (r *Region) Succeed(id, address string) {
 		*s = storepb.Seat{Id: s.Id, Role: Removed, Address: s.Address, Key: s.Key}
 	}
 	seat := r.Seat(id)
-	seat.Role, seat.Address = Voter, address
-	r.Revision, r.Tokens, r.Members = r.Revision+1, nil, []Node{{ID: id, Address: address, Voter: true}}
+	seat.Role = Voter
+	seat.Address = address
+	r.Revision = r.Revision + 1
+	r.Tokens = nil
+	r.Members = []Node{{ID: id, Address: address, Voter: true}}
 }
 
 // Watched returns the addresses at which nodes from before a succession may still serve.

@@ -29,7 +29,8 @@ func (r *Region) Invite(secret []byte, uses int) (time.Time, error) {
 		}
 		r.Tokens = slices.Delete(r.Tokens, i, i+1)
 	}
-	hash, end := sha256.Sum256(secret), r.Now.Add(TokenLife)
+	hash := sha256.Sum256(secret)
+	end := r.Now.Add(TokenLife)
 	r.Tokens = append(r.Tokens, &storepb.JoinToken{Hash: hash[:], ExpiresMs: end.UnixMilli(), Uses: uint32(uses)})
 	return end, nil
 }

@@ -60,7 +60,8 @@ type Claim struct {
 func (p *Pool) Hold(c *Claim, owner Owner, amount int, giveWay func()) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	h, more := c.holder, amount-c.amount
+	h := c.holder
+	more := amount - c.amount
 	if h != nil && h.owner == owner && (more <= 0 || p.Each == 0 && Admits(p.Size, p.used, h.held, more)) {
 		p.empty(c) // as most calls do: the map is spared
 	} else if p.remove(c); !c.gaveWay && p.makeRoom(owner, amount) {
@@ -68,10 +69,15 @@ func (p *Pool) Hold(c *Claim, owner Owner, amount int, giveWay func()) bool {
 	} else {
 		return false
 	}
-	c.holder, c.amount, c.giveWay = h, amount, giveWay
-	h.held, p.used = h.held+amount, p.used+amount
+	c.holder = h
+	c.amount = amount
+	c.giveWay = giveWay
+	h.held = h.held + amount
+	p.used = p.used + amount
 	if giveWay != nil {
-		c.since, c.prev, c.next = time.Now(), h.ring.prev, &h.ring
+		c.since = time.Now()
+		c.prev = h.ring.prev
+		c.next = &h.ring
 		c.prev.next, c.next.prev = c, c
 	}
 	return true
@@ -106,7 +112,8 @@ func (p *Pool) holder(owner Owner) *holder {
 
 func (p *Pool) remove(c *Claim) {
 	if h := c.holder; h != nil {
-		if p.empty(c); h.held == 0 {
+		p.empty(c)
+		if h.held == 0 {
 			delete(p.holders, h.owner)
 			spareHolders.Put(h)
 		}
@@ -117,7 +124,8 @@ func (p *Pool) empty(c *Claim) {
 	if c.giveWay != nil {
 		c.prev.next, c.next.prev = c.next, c.prev
 	}
-	c.holder.held, p.used = c.holder.held-c.amount, p.used-c.amount
+	c.holder.held = c.holder.held - c.amount
+	p.used = p.used - c.amount
 	*c = Claim{}
 }
 
@@ -145,7 +153,8 @@ func (p *Pool) makeRoom(owner Owner, more int) bool {
 func (p *Pool) firstToGo(owner Owner, wants int, ownOnly bool) (first *Claim) {
 	now := time.Now()
 	for _, h := range p.holders {
-		c, grace := h.ring.next, time.Duration(float64(p.Grace)*min(1, float64(wants)/float64(h.held)))
+		c := h.ring.next
+		grace := time.Duration(float64(p.Grace) * min(1, float64(wants)/float64(h.held)))
 		may := h.owner == owner || !ownOnly && h.held >= wants
 		if may && c != &h.ring && now.Sub(c.since) >= grace && (first == nil || h.held > first.holder.held) {
 			first = c

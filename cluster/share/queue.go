@@ -54,7 +54,8 @@ func (q *Queue) Do(ctx context.Context, owner Owner, work func()) error {
 		case <-p.done:
 			return nil
 		case <-ended:
-			if ended = nil; q.leave(l, p, true) {
+			ended = nil
+			if q.leave(l, p, true) {
 				return context.Cause(ctx)
 			}
 		case <-time.After(q.Patience):
@@ -73,14 +74,16 @@ func (q *Queue) enter(owner Owner, work func()) (*line, *piece, error) {
 		q.running++
 		return nil, nil, nil
 	}
-	l, p := &line{owner: owner}, &piece{work, make(chan struct{})}
+	l := &line{owner: owner}
+	p := &piece{work, make(chan struct{})}
 	if i := slices.IndexFunc(q.lines, func(l *line) bool { return l.owner == owner }); i >= 0 {
 		l = q.lines[i]
 	}
 	if !Admits(q.Places, q.waiting, len(l.pieces), 1) {
 		return nil, nil, ErrBusy
 	}
-	if l.pieces, q.waiting = append(l.pieces, p), q.waiting+1; len(l.pieces) == 1 {
+	l.pieces, q.waiting = append(l.pieces, p), q.waiting+1
+	if len(l.pieces) == 1 {
 		q.lines = append(q.lines, l)
 	}
 	return l, p, nil
@@ -94,7 +97,8 @@ func (q *Queue) leave(l *line, p *piece, inAnyCase bool) bool {
 	if i < 0 || !inAnyCase && slices.ContainsFunc(q.lines, func(other *line) bool { return len(other.pieces) > len(l.pieces) }) {
 		return false
 	}
-	if l.pieces, q.waiting = slices.Delete(l.pieces, i, i+1), q.waiting-1; len(l.pieces) == 0 {
+	l.pieces, q.waiting = slices.Delete(l.pieces, i, i+1), q.waiting-1
+	if len(l.pieces) == 0 {
 		q.lines = slices.DeleteFunc(q.lines, func(other *line) bool { return other == l })
 	}
 	return true
@@ -112,9 +116,11 @@ func (q *Queue) pass() {
 }
 
 func (q *Queue) next() (*line, *piece) {
-	l, p := q.lines[0], q.lines[0].pieces[0]
+	l := q.lines[0]
+	p := q.lines[0].pieces[0]
 	l.pieces[0] = nil
-	if q.lines, l.pieces, q.waiting = q.lines[1:], l.pieces[1:], q.waiting-1; len(l.pieces) > 0 {
+	q.lines, l.pieces, q.waiting = q.lines[1:], l.pieces[1:], q.waiting-1
+	if len(l.pieces) > 0 {
 		q.lines = append(q.lines, l)
 	}
 	return l, p
@@ -127,7 +133,8 @@ func (q *Queue) doGroup(l *line, p *piece) {
 		defer close(p.done)
 		p.work()
 		q.mu.Lock()
-		if p = nil; done < q.Group && len(q.lines) == 1 && len(l.pieces) > done*q.Slots && time.Since(began) < groupTime {
+		p = nil
+		if done < q.Group && len(q.lines) == 1 && len(l.pieces) > done*q.Slots && time.Since(began) < groupTime {
 			_, p = q.next()
 		}
 		q.mu.Unlock()

@@ -144,6 +144,7 @@ func (c *credentials) certificate() (*tls.Certificate, error) {
 		}
 		return nil, err
 	}
-	c.cert, c.read = cert, info
+	c.cert = cert
+	c.read = info
 	return c.cert, nil
 }

@@ -146,7 +146,8 @@ func Open(cfg Config) (*Transport, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t.listener, err = cfg.Listen("tcp", cfg.Address); err != nil {
+	t.listener, err = cfg.Listen("tcp", cfg.Address)
+	if err != nil {
 		return nil, fmt.Errorf("cluster listener: %w", err)
 	}
 	t.running, t.stop = context.WithCancel(context.Background())

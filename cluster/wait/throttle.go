@@ -30,7 +30,8 @@ func Throttle(ctx context.Context, w io.Writer, burst int, idle func() bool) io.
 
 func (t *throttledWriter) Write(b []byte) (int, error) {
 	n, err := t.w.Write(b)
-	if t.written += n; err != nil || t.written < t.burst {
+	t.written += n
+	if err != nil || t.written < t.burst {
 		return n, err
 	}
 	t.written = 0

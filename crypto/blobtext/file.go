@@ -20,16 +20,19 @@ const (
 // ParseFile reads the ciphertext of a file that holds nothing else: as text in one of the forms, or as it is. Text in no form
 // is none; the error is [ErrForm].
 func ParseFile(content []byte) (blob []byte, form *Form, err error) {
-	text, of := content, mark("")
+	text := content
+	of := mark("")
 	for _, m := range []mark{markUTF8, markUTF16, markOther} {
 		if bytes.HasPrefix(content, []byte(m)) {
-			text, of = m.decode(content[len(m):]), m
+			text = m.decode(content[len(m):])
+			of = m
 		}
 	}
 	if !isText(text) {
 		return content, &Form{code: raw}, nil
 	}
-	if blob, form, err = Parse(text, make([]byte, Room(len(text)))); err != nil || of == "" {
+	blob, form, err = Parse(text, make([]byte, Room(len(text))))
+	if err != nil || of == "" {
 		return blob, form, err
 	}
 	if form == nil {

@@ -51,7 +51,8 @@ func Parse(text, room []byte) (blob []byte, form *Form, err error) {
 		}
 	}
 	form = new(Form)
-	if blob, err = form.parse(text, room); err != nil {
+	blob, err = form.parse(text, room)
+	if err != nil {
 		return nil, nil, err
 	}
 	return blob, form, nil
@@ -69,7 +70,8 @@ func (f *Form) parse(text, room []byte) ([]byte, error) {
 		return nil, ErrForm
 	}
 	at := bytes.Index(text, digits)
-	f.before, f.after = string(text[:at]), string(text[at+len(digits):])
+	f.before = string(text[:at])
+	f.after = string(text[at+len(digits):])
 	digits, ok := f.join(digits)
 	switch {
 	case !ok:
@@ -110,12 +112,14 @@ func isHex(text []byte) bool {
 	if len(text) < minHex || len(text)%2 != 0 {
 		return false
 	}
-	lower, upper := true, true
+	lower := true
+	upper := true
 	for _, b := range text {
 		if '0' <= b && b <= '9' {
 			continue
 		}
-		lower, upper = lower && 'a' <= b && b <= 'f', upper && 'A' <= b && b <= 'F'
+		lower = lower && 'a' <= b && b <= 'f'
+		upper = upper && 'A' <= b && b <= 'F'
 		if !lower && !upper {
 			return false
 		}
@@ -129,7 +133,8 @@ var lineEnds = []string{"\r\n", "\n", `\r\n`, `\n`}
 // join makes one line of several of one length, of which only the last may be shorter.
 func (f *Form) join(text []byte) (joined []byte, ok bool) {
 	for _, end := range lineEnds {
-		if f.width = bytes.Index(text, []byte(end)); f.width > 0 {
+		f.width = bytes.Index(text, []byte(end))
+		if f.width > 0 {
 			f.lineEnd = end
 			break
 		}

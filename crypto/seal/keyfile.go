@@ -161,7 +161,8 @@ func readFile(path string) (crypto.Secret, error) {
 		return nil, &FileError{Path: path, Problem: "cannot be opened", Err: err}
 	}
 	defer f.Close()
-	if info, err = f.Stat(); err != nil {
+	info, err = f.Stat()
+	if err != nil {
 		return nil, &FileError{Path: path, Problem: "cannot be examined", Err: err}
 	}
 	if err := checkFile(path, info); err != nil {

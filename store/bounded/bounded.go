@@ -37,7 +37,8 @@ func Read(r io.Reader, name string, most int) ([]byte, error) {
 			clear(full)
 		}
 		n, err := r.Read(data[len(data):cap(data)])
-		if data = data[:len(data)+n]; len(data) > most {
+		data = data[:len(data)+n]
+		if len(data) > most {
 			err = fmt.Errorf("%s %w than %d bytes", name, ErrTooLong, most)
 		}
 		switch {

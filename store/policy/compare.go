@@ -74,13 +74,15 @@ type Difference struct {
 // Compare returns the differences among some actions.
 func Compare(before, after Bearing, actions []string) (all []Difference) {
 	for _, action := range actions {
-		was, is := before.When(action), after.When(action)
+		was := before.When(action)
+		is := after.When(action)
 		if was == is {
 			continue
 		}
 		i := slices.IndexFunc(all, func(d Difference) bool { return d.Before == was && d.After == is })
 		if i < 0 {
-			i, all = len(all), append(all, Difference{Before: was, After: is})
+			i = len(all)
+			all = append(all, Difference{Before: was, After: is})
 		}
 		all[i].Actions = append(all[i].Actions, action)
 	}

@@ -34,7 +34,8 @@ func Explain(r *Request, own []*Policy, key *Policy) (nearest Reason) {
 			case s.Deny && distance == 0:
 				return reason
 			case !s.Deny && (nearest.Statement == 0 || distance < least):
-				nearest, least = reason, distance
+				nearest = reason
+				least = distance
 			}
 		}
 	}
@@ -44,13 +45,16 @@ func Explain(r *Request, own []*Policy, key *Policy) (nearest Reason) {
 // distance takes another resource for further away than another action, and that for further than a condition.
 func (s *Statement) distance(r *Request) (mismatch []string, distance int) {
 	if !s.actions.match(r.Action) {
-		mismatch, distance = append(mismatch, "Action"), distance+2
+		mismatch = append(mismatch, "Action")
+		distance = distance + 2
 	}
 	if !s.resources.match(r.Resource) {
-		mismatch, distance = append(mismatch, "Resource"), distance+4
+		mismatch = append(mismatch, "Resource")
+		distance = distance + 4
 	}
 	if c := s.unmet(r); c != nil {
-		mismatch, distance = append(mismatch, c.Operator+" "+c.Key), distance+1
+		mismatch = append(mismatch, c.Operator+" "+c.Key)
+		distance = distance + 1
 	}
 	return mismatch, distance
 }

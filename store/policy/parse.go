@@ -123,13 +123,16 @@ func (s *Statement) read(raw json.RawMessage, ofKey bool) (err error) {
 	}
 	*s = Statement{Text: string(raw), Deny: effect == "Deny", Principals: texts(principal["RAM"]), everybody: !ofKey}
 	anyText := ofKey && !s.Deny // as the first release took it
-	if s.actions, err = o.patterns("Action", anyText); err != nil {
+	s.actions, err = o.patterns("Action", anyText)
+	if err != nil {
 		return err
 	}
-	if s.resources, err = o.patterns("Resource", anyText); err != nil {
+	s.resources, err = o.patterns("Resource", anyText)
+	if err != nil {
 		return err
 	}
-	if s.Conditions, err = conditions(o["Condition"], s.Deny); err != nil {
+	s.Conditions, err = conditions(o["Condition"], s.Deny)
+	if err != nil {
 		return err
 	}
 	s.computeSum()
@@ -149,11 +152,15 @@ func checkSid(raw json.RawMessage) error {
 
 // patterns reads Action or Resource. What could never match is refused, for in a Deny or a Not form it would give more than it says.
 func (o object) patterns(member string, anyText bool) (ps patterns, _ error) {
-	raw, isAction := o[member], member == "Action"
-	if ps.not = o["Not"+member] != nil; ps.not == (raw != nil) {
+	raw := o[member]
+	isAction := member == "Action"
+	ps.not = o["Not"+member] != nil
+	if ps.not == (raw != nil) {
 		return ps, fmt.Errorf("it must have either %s or Not%[1]s", member)
 	} else if ps.not {
-		raw, member, anyText = o["Not"+member], "Not"+member, false
+		raw = o["Not"+member]
+		member = "Not" + member
+		anyText = false
 	}
 	for _, text := range texts(raw) {
 		switch {

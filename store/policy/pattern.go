@@ -21,7 +21,8 @@ func newPattern(text string, anyCase bool) pattern {
 func (p pattern) String() string { return p.head + p.rest + p.tail }
 
 func (p *pattern) match(text string) bool {
-	from, to := len(p.head), len(text)-len(p.tail)
+	from := len(p.head)
+	to := len(text) - len(p.tail)
 	if to < from || p.rest == "" && to > from {
 		return false
 	}
@@ -32,7 +33,9 @@ func (p *pattern) same(a, b string) bool { return a == b || p.anyCase && strings
 
 // matchRest goes back to the last * only, which is enough: it takes no longer than the product of both lengths.
 func (p *pattern) matchRest(text string) bool {
-	rest, afterStar, atStar := p.rest, "", ""
+	rest := p.rest
+	afterStar := ""
+	atStar := ""
 	for text != "" {
 		switch {
 		case rest == "*":
@@ -42,12 +45,14 @@ func (p *pattern) matchRest(text string) bool {
 		case rest != "" && rest[0] == '?':
 			rest, text = rest[1:], skipRune(text)
 		case rest != "" && (rest[0] == text[0] || p.anyCase && lower(rest[0]) == lower(text[0])):
-			rest, text = rest[1:], text[1:]
+			rest = rest[1:]
+			text = text[1:]
 		case afterStar == "":
 			return false
 		default:
 			atStar = skipRune(atStar)
-			rest, text = afterStar, atStar
+			rest = afterStar
+			text = atStar
 		}
 	}
 	return strings.TrimLeft(rest, "*") == ""

@@ -91,7 +91,8 @@ func (p *Policy) judge(r *Request) (allows, denies bool) {
 	}
 	for i := range p.Statements {
 		if s := &p.Statements[i]; s.Covers(r) && s.unmet(r) == nil {
-			allows, denies = allows || !s.Deny, denies || s.Deny
+			allows = allows || !s.Deny
+			denies = denies || s.Deny
 		}
 	}
 	return allows, denies

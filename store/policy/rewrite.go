@@ -20,7 +20,8 @@ func Rewrite(document string, f func(resource string, restricts bool) string) (s
 	if err != nil {
 		return "", err
 	}
-	statements, changed := make([]object, len(p.Statements)), false
+	statements := make([]object, len(p.Statements))
+	changed := false
 	for i, s := range p.Statements {
 		if err := json.Unmarshal([]byte(s.Text), &statements[i]); err != nil {
 			return "", err

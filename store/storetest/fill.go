@@ -74,10 +74,14 @@ func (f *filler) chunk(tx *bbolt.Tx, from, to int) error {
 	if err != nil {
 		return err
 	}
-	keys, versions, created := bucket(tx, record.Keys), bucket(tx, record.Versions), bucket(tx, record.Created)
+	keys := bucket(tx, record.Keys)
+	versions := bucket(tx, record.Versions)
+	created := bucket(tx, record.Created)
 	keys.FillPercent, versions.FillPercent, created.FillPercent = grownFill, grownFill, 0.9
 	for _, i := range f.sorted[from:to] {
-		id, version, createdMs := f.ids[i], crypto.NewVersionID(), f.first+int64(i)
+		id := f.ids[i]
+		version := crypto.NewVersionID()
+		createdMs := f.first + int64(i)
 		var material [32]byte
 		rand.Read(material[:])
 		wrapped, err := f.wrap(crypto.MaterialOf(f.region, id, version, crypto.AlgorithmXAES256GCM), material[:])
@@ -107,7 +111,9 @@ func (f *filler) chunk(tx *bbolt.Tx, from, to int) error {
 		}
 	}
 	n := uint64(to - from)
-	state.Keys, state.Versions, state.Records = state.Keys+n, state.Versions+n, state.Records+3*n
+	state.Keys = state.Keys + n
+	state.Versions = state.Versions + n
+	state.Records = state.Records + 3*n
 	return f.end(tx, state)
 }
 
@@ -127,7 +133,8 @@ func (f *filler) begin(tx *bbolt.Tx, first bool) (*storepb.StateRecord, error) {
 	if len(state.StateHash) != len(f.hash) {
 		return nil, errors.New("no state hash")
 	}
-	f.region, f.hash = region.Region, record.Digest(state.StateHash)
+	f.region = region.Region
+	f.hash = record.Digest(state.StateHash)
 	f.first = max(1, state.LastStampMs-int64(len(f.ids)))
 	return state, nil
 }
@@ -143,7 +150,8 @@ func (f *filler) put(id record.Bucket, b *bbolt.Bucket, key []byte, m proto.Mess
 	var message []byte
 	if m != nil {
 		var err error
-		if message, err = proto.Marshal(m); err != nil {
+		message, err = proto.Marshal(m)
+		if err != nil {
 			return err
 		}
 	}

@@ -159,13 +159,15 @@ func makeDataKeys(file *os.File, callers []caller) {
 
 func check(file *os.File, callers []caller) {
 	var rows []row
-	ciphertexts, keys := map[string]bool{}, 0
+	ciphertexts := map[string]bool{}
+	keys := 0
 	for line := range bytes.Lines(must(os.ReadFile(file.Name()))) {
 		var r row
 		if err := json.Unmarshal(line, &r); err != nil {
 			log.Fatal(err)
 		}
-		if rows = append(rows, r); r.Key != "" {
+		rows = append(rows, r)
+		if r.Key != "" {
 			keys++
 		} else {
 			ciphertexts[r.ID] = true

@@ -56,7 +56,8 @@ func handleSearchAuditTrail(ctx context.Context, c *Call) error {
 }
 
 func (c *Call) searchBounds(q *audit.Query) (err error) {
-	if q.After, err = audit.ParseCursor(c.value("Cursor")); err != nil {
+	q.After, err = audit.ParseCursor(c.value("Cursor"))
+	if err != nil {
 		return wire.Invalid("Cursor", "it must be as an answer has given it")
 	}
 	switch {
@@ -64,7 +65,8 @@ func (c *Call) searchBounds(q *audit.Query) (err error) {
 	case c.value("Since") == "":
 		q.Last = uint64(c.integer("Last"))
 	default:
-		if q.After.Since, err = c.moment("Since"); err != nil {
+		q.After.Since, err = c.moment("Since")
+		if err != nil {
 			return err
 		}
 	}
@@ -75,7 +77,8 @@ func (c *Call) searchBounds(q *audit.Query) (err error) {
 // moment reads a time; zero if there is none.
 func (c *Call) moment(param string) (time.Time, error) {
 	t, err := time.Parse(time.RFC3339, c.value(param))
-	if t = t.UTC(); c.value(param) != "" && (err != nil || t.Year() < 1970 || t.Year() > 9999) {
+	t = t.UTC()
+	if c.value(param) != "" && (err != nil || t.Year() < 1970 || t.Year() > 9999) {
 		return t, wire.Invalid(param, "it must be a time from 1970 on, such as 2026-12-25T08:00:00Z")
 	}
 	return t, nil
@@ -91,7 +94,8 @@ func (c *Call) searchFilter(r *audit.Recorder, f *audit.Filter) error {
 		names[i] = audit.Member("action", name)
 	}
 	f.Want(names...)
-	if f.Outcome, err = AuditOutcome(c.value("Outcome")); err != nil {
+	f.Outcome, err = AuditOutcome(c.value("Outcome"))
+	if err != nil {
 		return wire.Invalid("Outcome", err.Error())
 	}
 	request := strings.ToLower(strings.TrimSpace(c.value("Request")))
@@ -151,8 +155,10 @@ func (c *Call) searchedKey(ctx context.Context, f *audit.Filter) (id string, err
 	case name.kind == nameAlias && isAliasName(name.alias):
 		err = c.read(ctx, func(v *store.View) error {
 			key, err := v.Alias(name.alias)
-			if id = key.String(); errors.Is(err, store.ErrAliasNotFound) {
-				id, err = "", nil
+			id = key.String()
+			if errors.Is(err, store.ErrAliasNotFound) {
+				id = ""
+				err = nil
 			}
 			return err
 		})

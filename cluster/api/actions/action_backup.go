@@ -20,7 +20,8 @@ func handleSaveBackup(ctx context.Context, c *Call) (err error) {
 	if !b.all.Hold(&b.place, c.Owner(), 1, nil) {
 		return wire.Throttled("this node is sending as many backups as it may", time.Second)
 	}
-	if b.ReadCloser, err = c.service.cfg.Backend.Backups().Open(ctx, isTrue(c.value("AllowStale"))); err != nil {
+	b.ReadCloser, err = c.service.cfg.Backend.Backups().Open(ctx, isTrue(c.value("AllowStale")))
+	if err != nil {
 		b.all.Release(&b.place)
 		return err
 	}

@@ -32,7 +32,8 @@ func handleExportDataKeys(ctx context.Context, c *Call) error {
 			inside = b.Scratch(crypto.TagKeyBytes + len(b.Body))
 		}
 		b.tags = crypto.NewDataKeyTags(tagKey)
-		plaintext, outcomes := append(inside, tagKey...), []byte(nil)
+		plaintext := append(inside, tagKey...)
+		outcomes := []byte(nil)
 		place := 0 // of a data key among those of the message
 		r := batch.NewReader(b.Body)
 		r.Bytes() // the transport key

@@ -34,7 +34,8 @@ func (b *batchCall) importRows(r, carried *batch.Reader) error {
 		if err := countRow(&place); err != nil {
 			return err
 		}
-		id, canonical := r.KeyID(), r.Bytes()
+		id := r.KeyID()
+		canonical := r.Bytes()
 		dataKey := carried.Bytes()
 		switch {
 		case r.Err() != nil:
@@ -83,7 +84,8 @@ func (b *batchCall) importRow(place int, id crypto.KeyID, canonical, dataKey []b
 	out = append(out, make([]byte, crypto.DataKeyTagBytes)...)
 	out = binary.BigEndian.AppendUint16(out, uint16(crypto.BlobBytes(region, len(dataKey))))
 	blobAt := len(out)
-	if out, err = crypto.SealBlob(out, found.cipher, header, sealing, dataKey); err != nil {
+	out, err = crypto.SealBlob(out, found.cipher, header, sealing, dataKey)
+	if err != nil {
 		return nil, err
 	}
 	again, err := b.reopen(out[blobAt:], found.cipher, sealing)

@@ -13,7 +13,8 @@ const maxDataKeyBytes = 1024
 // handleGenerateDataKey is GenerateDataKeyWithoutPlaintext, too.
 func handleGenerateDataKey(ctx context.Context, c *Call) (err error) {
 	w := c.crypto
-	if w.context, err = c.encryptionContext(contextOfBlob); err != nil {
+	w.context, err = c.encryptionContext(contextOfBlob)
+	if err != nil {
 		return err
 	}
 	w.plaintext = c.Scratch(maxDataKeyBytes)[:c.dataKeyBytes()]

@@ -9,10 +9,12 @@ import (
 
 func handleDecrypt(ctx context.Context, c *Call) (err error) {
 	w := c.crypto
-	if w.blob, err = c.readBlob(); err != nil {
+	w.blob, err = c.readBlob()
+	if err != nil {
 		return err
 	}
-	if w.context, err = c.encryptionContext(contextOfBlob); err != nil {
+	w.context, err = c.encryptionContext(contextOfBlob)
+	if err != nil {
 		return err
 	}
 	return w.onOneView(ctx, func(w *cryptoCall, v *store.View) error {

@@ -9,10 +9,12 @@ import (
 
 func handleEncrypt(ctx context.Context, c *Call) (err error) {
 	w := c.crypto
-	if w.plaintext, w.isText, err = c.readPlaintext(); err != nil {
+	w.plaintext, w.isText, err = c.readPlaintext()
+	if err != nil {
 		return err
 	}
-	if w.context, err = c.encryptionContext(contextOfBlob); err != nil {
+	w.context, err = c.encryptionContext(contextOfBlob)
+	if err != nil {
 		return err
 	}
 	return w.onOneView(ctx, func(w *cryptoCall, v *store.View) error {

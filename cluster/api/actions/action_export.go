@@ -9,13 +9,16 @@ import (
 
 func handleExportDataKey(ctx context.Context, c *Call) (err error) {
 	w := c.crypto
-	if w.blob, err = c.readBlob(); err != nil {
+	w.blob, err = c.readBlob()
+	if err != nil {
 		return err
 	}
-	if w.context, err = c.encryptionContext(contextOfBlob); err != nil {
+	w.context, err = c.encryptionContext(contextOfBlob)
+	if err != nil {
 		return err
 	}
-	if w.target, err = c.exportTarget(); err != nil {
+	w.target, err = c.exportTarget()
+	if err != nil {
 		return err
 	}
 	return w.onOneView(ctx, func(w *cryptoCall, v *store.View) error {
@@ -51,10 +54,12 @@ const holdsText = "the blob holds a text, which only Decrypt gives back, and no 
 
 func handleGenerateAndExportDataKey(ctx context.Context, c *Call) (err error) {
 	w := c.crypto
-	if w.context, err = c.encryptionContext(contextOfBlob); err != nil {
+	w.context, err = c.encryptionContext(contextOfBlob)
+	if err != nil {
 		return err
 	}
-	if w.target, err = c.exportTarget(); err != nil {
+	w.target, err = c.exportTarget()
+	if err != nil {
 		return err
 	}
 	if err := w.target.fits("NumberOfBytes", int(c.dataKeyBytes())); err != nil {

@@ -90,7 +90,8 @@ func (c *Call) importMaterial(ctx context.Context, im *importing, material crypt
 		}
 		body.ExpiresMs = expires
 		command := &storepb.Command{Body: &storepb.Command_ImportKeyMaterial{ImportKeyMaterial: body}}
-		switch _, err = propose(ctx, command, im.subject()); err {
+		_, err = propose(ctx, command, im.subject())
+		switch err {
 		case errPrimaryChanged:
 			propose = c.proposeOwn // the nonce is used
 		case errOvertaken: // the handler can't begin anew: the token may be used
@@ -154,7 +155,8 @@ func (c *Call) findImport(ctx context.Context) (*importing, error) {
 	}
 	im := &importing{hash: importTokenHash(raw)}
 	err = c.read(ctx, func(v *store.View) error {
-		if im.key, err = c.findExternalKey(v); err != nil {
+		im.key, err = c.findExternalKey(v)
+		if err != nil {
 			return err
 		}
 		im.token, err = v.ImportToken(im.hash)
@@ -199,16 +201,19 @@ func (c *Call) decryptImport(ctx context.Context, im *importing, encrypted []byt
 // importCommand wraps the material for its version: a new one at first, later always the same, since only the same
 // material can be imported again and what was sealed under it has to open.
 func (c *Call) importCommand(im *importing, material crypto.Secret) (*storepb.ImportKeyMaterial, error) {
-	k, backend := im.key, c.service.cfg.Backend
+	k := im.key
+	backend := c.service.cfg.Backend
 	algorithm := algorithmOf(k.Spec)
-	version, fingerprint := k.ImportVersion, k.ImportFingerprint
+	version := k.ImportVersion
+	fingerprint := k.ImportFingerprint
 	if len(fingerprint) == 0 {
 		version = crypto.NewVersionID()
 	}
 	place := crypto.MaterialOf(c.service.cfg.RegionID, k.ID, version, algorithm)
 	if len(fingerprint) == 0 {
 		var err error
-		if fingerprint, err = backend.Fingerprint(place, material); err != nil {
+		fingerprint, err = backend.Fingerprint(place, material)
+		if err != nil {
 			return nil, err
 		}
 	} else {

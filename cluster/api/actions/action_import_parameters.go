@@ -88,7 +88,8 @@ func errTokens() *wire.Error {
 // end because it has no room for tokens.
 func (c *Call) keyForToken(ctx context.Context) (found *store.Key, err error) {
 	err = c.read(ctx, func(v *store.View) error {
-		if found, err = c.findExternalKey(v); err != nil {
+		found, err = c.findExternalKey(v)
+		if err != nil {
 			return err
 		}
 		if found.ImportTokens == 0 && v.Totals().ImportTokens >= maxImportTokens {

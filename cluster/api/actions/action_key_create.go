@@ -22,7 +22,8 @@ func handleCreateKey(ctx context.Context, c *Call) error {
 		return err
 	}
 	if body.Policy != "" {
-		if body.Principals, err = c.readKeyPolicy(ctx, wire.CodeInvalidParameter); err != nil {
+		body.Principals, err = c.readKeyPolicy(ctx, wire.CodeInvalidParameter)
+		if err != nil {
 			return err
 		}
 	}
@@ -92,7 +93,8 @@ func (c *Call) newKey() (*storepb.CreateKey, error) {
 		body.RotationIntervalMs = interval.Milliseconds()
 	}
 	var err error
-	if body.Tags, err = parseTags(p.Value("Tags")); err != nil {
+	body.Tags, err = parseTags(p.Value("Tags"))
+	if err != nil {
 		return nil, err
 	}
 	return body, nil
@@ -132,8 +134,10 @@ func (c *Call) roomForPair(ctx context.Context, body *storepb.CreateKey) error {
 
 // addMaterial makes the first version of a key.
 func (c *Call) addMaterial(ctx context.Context, body *storepb.CreateKey) (err error) {
-	version, algorithm := crypto.NewVersionID(), algorithmOf(body.Spec)
-	body.VersionId, body.Algorithm = idBytes(version), uint32(algorithm)
+	version := crypto.NewVersionID()
+	algorithm := algorithmOf(body.Spec)
+	body.VersionId = idBytes(version)
+	body.Algorithm = uint32(algorithm)
 	body.Wrapped, err = c.newMaterial(ctx, crypto.MaterialOf(c.service.cfg.RegionID, crypto.KeyID(body.KeyId), version, algorithm))
 	return err
 }

@@ -35,7 +35,8 @@ func handleSetDeletionProtection(ctx context.Context, c *Call) error {
 
 // protectedKey returns the parameter that names the key: the ARN where there is one, which must not contradict the id.
 func (c *Call) protectedKey() (param string, err error) {
-	arn, id := c.Params.Value(paramProtectedARN), c.Params.Value(paramKeyID)
+	arn := c.Params.Value(paramProtectedARN)
+	id := c.Params.Value(paramKeyID)
 	switch {
 	case arn == "" && id == "":
 		return "", wire.Missing(paramProtectedARN + " or " + paramKeyID)

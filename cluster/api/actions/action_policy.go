@@ -42,7 +42,8 @@ func handleSetKeyPolicy(ctx context.Context, c *Call) error {
 		return err
 	}
 	body := &storepb.SetKeyPolicy{KeyId: idBytes(id), Policy: c.value(paramPolicy)}
-	if body.Principals, err = c.readKeyPolicy(ctx, wire.CodeMalformedPolicyDocument); err != nil {
+	body.Principals, err = c.readKeyPolicy(ctx, wire.CodeMalformedPolicyDocument)
+	if err != nil {
 		return err
 	}
 	_, err = c.propose(ctx, &storepb.Command{Body: &storepb.Command_SetKeyPolicy{SetKeyPolicy: body}}, subject{key: id})

@@ -17,16 +17,19 @@ const (
 
 func handleReEncrypt(ctx context.Context, c *Call) (err error) {
 	w := c.crypto
-	if w.context, err = c.encryptionContext(contextOfDestination); err != nil {
+	w.context, err = c.encryptionContext(contextOfDestination)
+	if err != nil {
 		return err
 	}
-	if w.source, err = c.encryptionContext(contextOfSource); err != nil {
+	w.source, err = c.encryptionContext(contextOfSource)
+	if err != nil {
 		return err
 	}
 	if c.Params.Value(paramSourceVersion) != "" || c.Params.Value(paramSourceAlgorithm) != "" {
 		return w.fromPair(ctx)
 	}
-	if w.blob, err = c.readBlob(); err != nil {
+	w.blob, err = c.readBlob()
+	if err != nil {
 		return err
 	}
 	return w.onOneView(ctx, reEncrypt)
@@ -34,7 +37,8 @@ func handleReEncrypt(ctx context.Context, c *Call) (err error) {
 
 // reEncrypt does the work for a blob of ours on one view.
 func reEncrypt(w *cryptoCall, v *store.View) error {
-	from, to := w.Action.RAM[0], w.Action.RAM[1]
+	from := w.Action.RAM[0]
+	to := w.Action.RAM[1]
 	source, x, err := w.openingKey(v, from)
 	if err != nil {
 		return err
@@ -47,7 +51,8 @@ func reEncrypt(w *cryptoCall, v *store.View) error {
 		return err
 	}
 	if !w.dryRun() {
-		if w.plaintext, err = w.open(x, w.source); err != nil {
+		w.plaintext, err = w.open(x, w.source)
+		if err != nil {
 			return err
 		}
 		defer clear(w.plaintext)
@@ -122,7 +127,8 @@ func (w *cryptoCall) fromPair(ctx context.Context) error {
 // sourcePair finds the pair and judges everything before it is used, the destination too.
 func (w *cryptoCall) sourcePair(ctx context.Context, scheme crypto.EncryptionScheme, ciphertext []byte) (p *pairCall, err error) {
 	err = w.onOneView(ctx, func(w *cryptoCall, v *store.View) (err error) {
-		if p, err = w.findPair(v, paramSourceKey, paramSourceVersion, w.Action.RAM[0]); err != nil {
+		p, err = w.findPair(v, paramSourceKey, paramSourceVersion, w.Action.RAM[0])
+		if err != nil {
 			return err
 		}
 		if p.key.Usage != usageEncrypt {

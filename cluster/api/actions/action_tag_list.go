@@ -94,7 +94,8 @@ func (c *Call) tagQuery() (q store.TagQuery, err error) {
 	if err := c.onlyKeys(); err != nil {
 		return q, err
 	}
-	if q.From, err = c.parseTagToken(c.Params.Value(paramNextToken)); err != nil {
+	q.From, err = c.parseTagToken(c.Params.Value(paramNextToken))
+	if err != nil {
 		return q, err
 	}
 	tags, err := c.numberedTags()
@@ -104,10 +105,12 @@ func (c *Call) tagQuery() (q store.TagQuery, err error) {
 	for _, tag := range tags {
 		q.Have = append(q.Have, store.TagMatch{Tag: store.Tag{Key: tag.Key, Value: tag.Value}, AnyValue: tag.Value == ""})
 	}
-	if q.Keys, err = c.listedKeys(); err != nil {
+	q.Keys, err = c.listedKeys()
+	if err != nil {
 		return q, err
 	}
-	q.Limit, q.Scan = tagRows, tagScan
+	q.Limit = tagRows
+	q.Scan = tagScan
 	return q, nil
 }
 

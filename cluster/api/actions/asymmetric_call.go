@@ -31,7 +31,8 @@ type pairCall struct {
 func (c *Call) withPair(ctx context.Context, usage string, check, work func(*pairCall) error, answer func(*pairCall)) error {
 	var p *pairCall
 	err := c.read(ctx, func(v *store.View) (err error) {
-		if p, err = c.findPair(v, paramKeyID, paramKeyVersionID, c.Action.RAM[0]); err != nil {
+		p, err = c.findPair(v, paramKeyID, paramKeyVersionID, c.Action.RAM[0])
+		if err != nil {
 			return err
 		}
 		if usage != "" && p.key.Usage != usage {

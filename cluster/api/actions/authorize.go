@@ -41,7 +41,8 @@ func (c *Call) confirmCaller(v *store.View) error {
 	if refused := auth.Usable(id, c.Identity.AccessKeyID, c.Arrived); refused != nil {
 		return refused
 	}
-	if c.Identity = id; c.Action.Kind == KindWrite && c.grounds == nil { // as of the first view
+	c.Identity = id
+	if c.Action.Kind == KindWrite && c.grounds == nil { // as of the first view
 		c.grounds = &storepb.Grounds{AccessKeyId: id.AccessKeyID, User: id.UserName, Index: v.Index()}
 	}
 	return nil
@@ -136,7 +137,8 @@ func (c *Call) maySee(v *store.View, action string, id crypto.KeyID) (bool, erro
 }
 
 func (c *Call) unlessDenied(verdict error) (allowed bool, _ error) {
-	if c.Denial = nil; errors.Is(verdict, &wire.Error{Code: wire.CodeForbiddenNoPermission}) {
+	c.Denial = nil
+	if errors.Is(verdict, &wire.Error{Code: wire.CodeForbiddenNoPermission}) {
 		return false, nil
 	}
 	return verdict == nil, verdict

@@ -47,7 +47,9 @@ func (c *Call) doRows(ctx context.Context, work func(*batchCall) error) error {
 	defer func() { clear(b.room[:cap(b.room)]) }()
 	return w.onOneView(ctx, func(_ *cryptoCall, v *store.View) error {
 		// A second view may show keys in other states.
-		b.view, b.ciphers, b.tally = v, map[versionName]readyRow{}, rowTally{}
+		b.view = v
+		b.ciphers = map[versionName]readyRow{}
+		b.tally = rowTally{}
 		defer b.tally.record(c.Record)
 		defer func() { b.tags.Wipe() }() // those of this try
 		if err := c.confirmCaller(v); err != nil {
@@ -91,7 +93,8 @@ func (b *batchCall) opening(blob *crypto.Blob, sealing crypto.Context) (crypto.C
 		b.blob = *blob
 		found.key, found.cipher, err = b.openingKey(b.view, b.Action.RAM[0])
 		if err != nil {
-			if found.err, err = b.rowError(err); err != nil {
+			found.err, err = b.rowError(err)
+			if err != nil {
 				return nil, nil, err
 			}
 		}
@@ -112,7 +115,8 @@ func (b *batchCall) sealing(id crypto.KeyID, sealing crypto.Context) (readyRow, 
 	}
 	found, err := b.findSealing(id)
 	if err != nil {
-		if found.err, err = b.rowError(err); err != nil {
+		found.err, err = b.rowError(err)
+		if err != nil {
 			return found, err
 		}
 	}
@@ -121,7 +125,8 @@ func (b *batchCall) sealing(id crypto.KeyID, sealing crypto.Context) (readyRow, 
 }
 
 func (b *batchCall) findSealing(id crypto.KeyID) (found readyRow, err error) {
-	if found.key, err = b.existingKey(b.view, id); err != nil {
+	found.key, err = b.existingKey(b.view, id)
+	if err != nil {
 		return found, err
 	}
 	if err := b.checkKey(found.key); err != nil {
@@ -133,7 +138,8 @@ func (b *batchCall) findSealing(id crypto.KeyID) (found readyRow, err error) {
 
 // sealedRow reads a row with a blob and its context.
 func sealedRow(r *batch.Reader) (blob crypto.Blob, sealing crypto.Context, refused *wire.Error) {
-	raw, canonical := r.Bytes(), r.Bytes()
+	raw := r.Bytes()
+	canonical := r.Bytes()
 	blob, err := crypto.ParseBlob(raw)
 	if err != nil {
 		return blob, sealing, errBlob()
@@ -172,7 +178,8 @@ func (b *batchCall) openRows(r *batch.Reader, carried bool, work func(row int, d
 		var dataKey []byte
 		if refused == nil {
 			var err error
-			if dataKey, refused, err = b.openRow(&blob, sealing); err != nil {
+			dataKey, refused, err = b.openRow(&blob, sealing)
+			if err != nil {
 				return err
 			}
 		}
@@ -202,7 +209,8 @@ func (b *batchCall) finish(r *batch.Reader) error {
 
 // countRow counts the rows of a body.
 func countRow(rows *int) error {
-	if *rows++; *rows > batch.MaxRows {
+	*rows++
+	if *rows > batch.MaxRows {
 		return wire.Unreadable("the body has more than " + decimal(batch.MaxRows) + " rows")
 	}
 	return nil

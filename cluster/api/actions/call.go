@@ -87,8 +87,11 @@ func (c *Call) ownParams() {
 	text := all.String()
 	for i := range c.Params {
 		p := &c.Params[i]
-		n, v := len(p.Name), len(p.Value)
-		p.Name, p.Value, text = text[:n], text[n:n+v], text[n+v:]
+		n := len(p.Name)
+		v := len(p.Value)
+		p.Name = text[:n]
+		p.Value = text[n : n+v]
+		text = text[n+v:]
 	}
 	c.Nonce = text
 }

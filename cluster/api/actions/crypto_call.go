@@ -27,7 +27,9 @@ func newCryptoCall(c *Call) *cryptoCall {
 	w.onView = func(v *store.View) error {
 		// The view may be of an older state than allowed by the time the work is done; then all of it is done again.
 		w.Answer.Reset()
-		w.Index, w.Denial, w.Record.Keys = v.Index(), nil, w.Record.Keys[:0]
+		w.Index = v.Index()
+		w.Denial = nil
+		w.Record.Keys = w.Record.Keys[:0]
 		return w.work(w, v)
 	}
 	return w

@@ -35,7 +35,8 @@ func (c *Call) exportTarget() (*target, error) {
 	if err := checkScheme("WrappingAlgorithm", t.scheme, algorithm.EncryptionSchemes()); err != nil {
 		return nil, err
 	}
-	if t.public, err = crypto.ParsePublicKey(algorithm, der); err != nil {
+	t.public, err = crypto.ParsePublicKey(algorithm, der)
+	if err != nil {
 		return nil, wire.Invalid(paramPublicKey, strings.TrimPrefix(err.Error(), "crypto: "))
 	}
 	return t, nil

@@ -43,7 +43,8 @@ func parseFilters(text string) (filters, error) {
 	list := make(filters, len(rows))
 	for i, row := range rows {
 		fault := ""
-		if list[i], fault = parseFilter(row); fault != "" {
+		list[i], fault = parseFilter(row)
+		if fault != "" {
 			return nil, wire.Invalid(name, "entry "+decimal(int64(i+1))+": "+fault)
 		}
 	}
@@ -57,7 +58,8 @@ func parseFilter(row map[string]any) (f filter, fault string) {
 			return f, "only Key and Values belong in it"
 		}
 	}
-	if f.property, _ = row["Key"].(string); !slices.Contains(filterProperties, f.property) {
+	f.property, _ = row["Key"].(string)
+	if !slices.Contains(filterProperties, f.property) {
 		return f, "Key must be KeyState, KeySpec, KeyUsage, ProtectionLevel or CreatorType"
 	}
 	values, ok := row["Values"].([]any)

@@ -17,13 +17,15 @@ func (c *Call) newMaterial(ctx context.Context, b crypto.Binding) (wrapped []byt
 		if err != nil {
 			return nil, err
 		}
-		if material, err = pair.Marshal(); err != nil {
+		material, err = pair.Marshal()
+		if err != nil {
 			return nil, err
 		}
 	}
 	defer material.Wipe()
 	backend := c.service.cfg.Backend
-	if wrapped, err = backend.Wrap(b, material); err != nil {
+	wrapped, err = backend.Wrap(b, material)
+	if err != nil {
 		return nil, err
 	}
 	return wrapped, c.selfCheck(ctx, b, wrapped)

@@ -18,7 +18,8 @@ func (c *Call) stateOf(k *store.Key) store.KeyState { return k.StateAt(c.service
 
 // errKeyState refuses a key because of its state, and says since when it is in it and by whom.
 func (c *Call) errKeyState(code string, k *store.Key) *wire.Error {
-	since, state := "", c.stateOf(k)
+	since := ""
+	state := c.stateOf(k)
 	switch {
 	case state != k.State:
 		since = " since " + k.MaterialExpires.UTC().Format(wire.TimeLayout)

@@ -23,7 +23,8 @@ func byName(version string, actions []Action) map[string]*Action {
 	index := make(map[string]*Action, len(actions))
 	for i := range actions {
 		a := &actions[i]
-		if index[a.Name], a.Version, a.xmlRoot = a, version, "KMS"; version == RAMVersion || version == STSVersion {
+		index[a.Name], a.Version, a.xmlRoot = a, version, "KMS"
+		if version == RAMVersion || version == STSVersion {
 			a.xmlRoot = a.Name + "Response"
 		} else if a.Rows && a.Kind == KindCrypto {
 			a.xmlRoot = ""

@@ -51,7 +51,8 @@ func parseKeyName(text, region, account string) keyName {
 		}
 		switch {
 		case arnRegion != region:
-			name.kind, name.region = nameElsewhere, arnRegion
+			name.kind = nameElsewhere
+			name.region = arnRegion
 			return name
 		case arnAccount != account:
 			name.kind = nameForeign
@@ -63,11 +64,13 @@ func parseKeyName(text, region, account string) keyName {
 		}
 	}
 	if strings.HasPrefix(rest, aliasPrefix) {
-		name.kind, name.alias = nameAlias, rest
+		name.kind = nameAlias
+		name.alias = rest
 		return name
 	}
 	if id, ok := crypto.ParseKeyID(rest); ok {
-		name.kind, name.id = nameID, id
+		name.kind = nameID
+		name.id = id
 	}
 	return name
 }
@@ -216,7 +219,8 @@ func (c *Call) arn(kind, name string) string {
 
 // keyARN is the ARN of a key, in the scratch space of the request: valid until the action returns.
 func (c *Call) keyARN(id crypto.KeyID) string {
-	region, account := c.service.cfg.RegionID, c.service.cfg.Account
+	region := c.service.cfg.RegionID
+	account := c.service.cfg.Account
 	b := c.Scratch(len(arnPrefix) + len(region) + len(account) + len("::") + len(keyPrefix) + keyIDChars)
 	b = append(b, arnPrefix...)
 	b = append(b, region...)

@@ -157,7 +157,8 @@ func (pc *policyCheck) readHolders(v *store.View) error {
 	var named *storepb.NamedPolicy
 	var next *policy.Policy
 	if !pc.ofKeys() {
-		if named, next, err = pc.readPolicy(v); err != nil {
+		named, next, err = pc.readPolicy(v)
+		if err != nil {
 			return err
 		}
 	}
@@ -169,10 +170,12 @@ func (pc *policyCheck) readHolders(v *store.View) error {
 			continue
 		}
 		h := holder{user: u}
-		if h.before, err = access.Policies(v, u); err != nil {
+		h.before, err = access.Policies(v, u)
+		if err != nil {
 			return err
 		}
-		if h.after = slices.Clone(h.before); at >= 0 {
+		h.after = slices.Clone(h.before)
+		if at >= 0 {
 			h.after = slices.Delete(h.after, at, at+1)
 		}
 		if next != nil {
@@ -233,7 +236,8 @@ func (pc *policyCheck) listUsers(v *store.View, at place) error {
 func (pc *policyCheck) listPolicies(v *store.View, at place) error {
 	policies, err := v.NamedPolicies(at.from, inOneTurn)
 	arn := func(p *storepb.NamedPolicy) string { return pc.policyResource(p.Name, isSystem(p)) }
-	if listed(pc, ResourcePolicy, policies, arn); !pc.more {
+	listed(pc, ResourcePolicy, policies, arn)
+	if !pc.more {
 		listed(pc, ResourcePolicy, access.SystemPolicies, arn)
 	}
 	return err
@@ -256,7 +260,8 @@ func (pc *policyCheck) readKey(v *store.View, id crypto.KeyID) error {
 	case changeKeyPolicy:
 		k.after = pc.keyPolicy
 	case changeJudge:
-		if k.judged, err = pc.asJudged(v, id); k.judged == nil {
+		k.judged, err = pc.asJudged(v, id)
+		if k.judged == nil {
 			return err
 		}
 		k.after = k.judged.policy

@@ -95,7 +95,8 @@ func permissionsByForm() map[Resource][]string {
 
 func (im *impact) compareKeys(keys []checkedKey) {
 	for _, k := range keys {
-		if im.truncated = im.truncated || len(im.toJudge) == MaxDifferences; im.truncated {
+		im.truncated = im.truncated || len(im.toJudge) == MaxDifferences
+		if im.truncated {
 			return
 		}
 		arn := im.call.arn(keyPrefix, k.id.String())

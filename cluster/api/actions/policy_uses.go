@@ -26,7 +26,8 @@ func (im *impact) gatherUses(ctx context.Context, keys []checkedKey) (err error)
 			q.Who = append(q.Who, h.principal)
 		}
 	}
-	if im.recent.Report, err = usage.Gather(ctx, im.call.service.cfg.Backend, q); err != nil {
+	im.recent.Report, err = usage.Gather(ctx, im.call.service.cfg.Backend, q)
+	if err != nil {
 		return err
 	}
 	im.recent.byKey = map[crypto.KeyID]map[string]usage.Use{}

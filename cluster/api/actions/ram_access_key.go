@@ -78,7 +78,8 @@ func deleteAccessKey(c *Call, _ *store.View, set *storepb.SetUser) error {
 	if err != nil {
 		return err
 	}
-	set.User.AccessKeys, set.Withdraws = without(set.User.AccessKeys, k), true
+	set.User.AccessKeys = without(set.User.AccessKeys, k)
+	set.Withdraws = true
 	c.answerTravels(k)
 	return nil
 }
@@ -93,7 +94,8 @@ func listAccessKeys(c *Call, _ *store.View, u *storepb.User) error {
 }
 
 func (c *Call) accessKeyMembers(k *storepb.AccessKey) {
-	signature, ends := access.V1, time.Time{}
+	signature := access.V1
+	ends := time.Time{}
 	if k.OnlyV3 {
 		signature = access.V3
 	}

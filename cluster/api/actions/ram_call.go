@@ -44,7 +44,8 @@ func (c *Call) maxItems() int { return int(c.integer("MaxItems")) }
 func answerMarked[T any](c *Call, outer, inner string, items []T, marker func(T) string, members func(T)) {
 	n := min(len(items), c.maxItems())
 	answerList(c, outer, inner, items[:n], members)
-	if c.Answer.Bool("IsTruncated", n < len(items)); n < len(items) {
+	c.Answer.Bool("IsTruncated", n < len(items))
+	if n < len(items) {
 		c.Answer.Text(paramMarker, marker(items[n]))
 	}
 }
@@ -80,7 +81,8 @@ func nameFault(spec *ParamSpec, value string) string {
 
 // errInvalid refuses a value with the code that RAM has for that fault of that parameter, if the action lists one.
 func errInvalid(a *Action, spec *ParamSpec, value, reason string) *wire.Error {
-	e, code := wire.Invalid(spec.Name, reason), wire.CodeInvalidParameter+"."+spec.Name
+	e := wire.Invalid(spec.Name, reason)
+	code := wire.CodeInvalidParameter + "." + spec.Name
 	switch {
 	case nameFault(spec, value) != "":
 		code += ".InvalidChars"

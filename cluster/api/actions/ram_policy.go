@@ -30,7 +30,8 @@ func policyType(system bool) string {
 }
 
 func namedPolicy(v *store.View, name string, system bool) (p *storepb.NamedPolicy, err error) {
-	if p = access.SystemPolicy(name); !system {
+	p = access.SystemPolicy(name)
+	if !system {
 		p, err = v.NamedPolicy(name)
 	}
 	if p == nil && err == nil {

@@ -107,7 +107,8 @@ func (c *Call) answerDenial(ctx context.Context, d *access.Denial) error {
 	if err := c.judging(ctx, func(v *store.View) error { return c.hideStatement(v, d) }); err != nil {
 		return err
 	}
-	a, decision := c.Answer, "NotAllowed"
+	a := c.Answer
+	decision := "NotAllowed"
 	if d.RootOnly {
 		decision = "RootOnly"
 	} else if d.Denied {

@@ -87,7 +87,8 @@ func (c *Call) describeUser(u *storepb.User, prefix string) {
 
 func updateUser(c *Call, v *store.View, set *storepb.SetUser) error {
 	u := set.User
-	if u.Name = cmp.Or(c.value("NewUserName"), u.Name); u.Name != set.Name {
+	u.Name = cmp.Or(c.value("NewUserName"), u.Name)
+	if u.Name != set.Name {
 		if err := cmp.Or(c.authorize(v, c.Action.RAM[0].Action, c.userResource(u.Name)), freeName(v, u.Name)); err != nil {
 			return err
 		}
@@ -101,7 +102,8 @@ func updateUser(c *Call, v *store.View, set *storepb.SetUser) error {
 func restrictUser(c *Call, _ *store.View, set *storepb.SetUser) error {
 	u := set.User
 	if status := c.value(paramStatus); status != "" {
-		u.Disabled, set.Withdraws = status == wordInactive, status == wordInactive
+		u.Disabled = status == wordInactive
+		set.Withdraws = status == wordInactive
 	}
 	r := cmp.Or(u.Rates, new(storepb.Rates))
 	for name, field := range map[string]*uint32{"SymmetricRate": &r.Symmetric, "AsymmetricRate": &r.Asymmetric, "KeyMakingRate": &r.KeyMaking, "WriteRate": &r.Writes} {
@@ -121,7 +123,8 @@ func deleteUser(_ *Call, _ *store.View, set *storepb.SetUser) error {
 	case len(set.User.Policies) > 0:
 		return wire.NewError(wire.CodeDeleteConflictUserPolicy, set.Name)
 	}
-	set.User, set.Withdraws = nil, true
+	set.User = nil
+	set.Withdraws = true
 	return nil
 }
 
@@ -191,7 +194,8 @@ func importSources(u *storepb.User) (regions []string) {
 }
 
 func handleGetCallerIdentity(_ context.Context, c *Call) error {
-	id, kind := c.Identity, "RAMUser"
+	id := c.Identity
+	kind := "RAMUser"
 	if id.Root {
 		kind = "Account"
 	}

@@ -45,7 +45,8 @@ func (c *Call) checkLimit(kind string, perSecond uint32) *wire.Error {
 	if perSecond == 0 {
 		return nil
 	}
-	name, limiters := rated{c.Identity.UserID, kind}, &c.service.limiters
+	name := rated{c.Identity.UserID, kind}
+	limiters := &c.service.limiters
 	found, ok := limiters.Load(name)
 	if !ok || found.(*rate.Limiter).Burst() != int(perSecond) {
 		limiters.CompareAndDelete(name, found)

@@ -12,7 +12,8 @@ import (
 func (c *Call) read(ctx context.Context, f func(v *store.View) error) error {
 	return c.service.cfg.Backend.ReadWith(ctx, c.Wanted, func(v *store.View) error {
 		c.Answer.Reset()
-		if c.Index, c.Denial = v.Index(), nil; c.Action.Kind != KindWrite { // which has its grounds
+		c.Index, c.Denial = v.Index(), nil
+		if c.Action.Kind != KindWrite { // which has its grounds
 			if err := c.authorizeAhead(v); err != nil {
 				return err
 			}

@@ -65,7 +65,8 @@ func (c *Call) RecordCaller(x *wire.Request, authentic bool) {
 		a, _ = Lookup(x.Claim.Version, x.Claim.Action)
 	}
 	if a != nil {
-		r.Action, r.Lasting = a.Name, a.Lasting || a.Kind == KindWrite
+		r.Action = a.Name
+		r.Lasting = a.Lasting || a.Kind == KindWrite
 	}
 }
 
@@ -96,7 +97,8 @@ func (t rowTally) count(key crypto.KeyID, version crypto.VersionID, refused *wir
 	uses := t[key]
 	at := slices.IndexFunc(uses, func(u audit.Use) bool { return refused != nil || u.Version == version || u.Version.IsZero() })
 	if at < 0 {
-		at, uses = len(uses), append(uses, audit.Use{Key: key})
+		at = len(uses)
+		uses = append(uses, audit.Use{Key: key})
 		t[key] = uses
 	}
 	if refused != nil {
@@ -108,7 +110,8 @@ func (t rowTally) count(key crypto.KeyID, version crypto.VersionID, refused *wir
 }
 
 func (t rowTally) record(r *audit.Record) {
-	r.Batch, r.Keys = true, r.Keys[:0]
+	r.Batch = true
+	r.Keys = r.Keys[:0]
 	for _, uses := range t {
 		r.Keys = append(r.Keys, uses...)
 	}

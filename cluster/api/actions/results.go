@@ -48,7 +48,8 @@ func (c *Call) propose(ctx context.Context, command *storepb.Command, about subj
 // proposeOwn carries a command of the service's own, for this request: one before or after the command that the request
 // asks for, which has the nonce.
 func (c *Call) proposeOwn(ctx context.Context, command *storepb.Command, about subject) (*storepb.Result, error) {
-	command.Version, command.Grounds = store.CommandVersion, proto.CloneOf(c.grounds)
+	command.Version = store.CommandVersion
+	command.Grounds = proto.CloneOf(c.grounds)
 	command.Origin = &storepb.Origin{RequestId: c.RequestID, Principal: c.Identity.Principal}
 	command.Id = cluster.NewCommandID()
 	var result *storepb.Result

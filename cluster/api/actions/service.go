@@ -88,20 +88,24 @@ func (c *Call) Run(x *wire.Request) (failure *wire.Error) {
 	if x.Format == wire.UnknownFormat {
 		return wire.NewError(wire.CodeInvalidParameterFormat)
 	}
-	if c.Wanted, failure = readOptions(x.HTTP.Header); failure != nil {
+	c.Wanted, failure = readOptions(x.HTTP.Header)
+	if failure != nil {
 		return failure
 	}
 	if c.Action == nil {
 		_, failure = Lookup(x.Claim.Version, x.Claim.Action)
 		return failure
 	}
-	if c.Params = x.Params; c.Action.Kind != KindCrypto {
+	c.Params = x.Params
+	if c.Action.Kind != KindCrypto {
 		c.ownParams()
 	}
-	if failure = checkParams(c.Action, c.Params); failure == nil {
+	failure = checkParams(c.Action, c.Params)
+	if failure == nil {
 		c.recordParams()
 	}
-	if failure = cmp.Or(failure, c.takeRows(x), c.checkRate()); failure != nil {
+	failure = cmp.Or(failure, c.takeRows(x), c.checkRate())
+	if failure != nil {
 		return failure
 	}
 	c.Answer.Begin(x, c.Action.xmlRoot)
@@ -124,7 +128,8 @@ func (c *Call) handle(ctx context.Context) error {
 		if err := c.Action.Handle(ctx, c); err != errOvertaken {
 			return err
 		}
-		if c.Answer.Reset(); c.service.cfg.Now().Sub(c.Arrived) > Patience {
+		c.Answer.Reset()
+		if c.service.cfg.Now().Sub(c.Arrived) > Patience {
 			return wire.Throttled("what this write depends on keeps changing", time.Second)
 		}
 	}

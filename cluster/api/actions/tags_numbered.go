@@ -27,7 +27,8 @@ func numbered(p wire.Params, name string, most int64) ([]string, error) {
 		if !ok {
 			return nil, wire.Invalid(name, "its entries must be "+name+".1 to "+entry+", without a gap")
 		}
-		if values[i] = value; value == "" {
+		values[i] = value
+		if value == "" {
 			return nil, wire.Invalid(entry, "it is empty")
 		}
 	}

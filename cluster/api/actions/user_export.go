@@ -57,7 +57,9 @@ func (c *Call) pinnedTransportKey(v *store.View) (*crypto.TransportPublic, error
 	if err != nil {
 		return nil, wire.Invalid(paramTransportKey, "it is not the public half of a transport key")
 	}
-	to, hash, peers := c.value(paramTo), public.Fingerprint(), c.service.peers.Load()
+	to := c.value(paramTo)
+	hash := public.Fingerprint()
+	peers := c.service.peers.Load()
 	trusted, err := v.TrustedRegions()
 	pins := func(r *storepb.TrustedRegion) bool { return r.Id == to && [sha256.Size]byte(r.TransportKey) == hash }
 	if err == nil && !slices.ContainsFunc(trusted, pins) && !(slices.Contains(peers.Regions, to) && slices.Contains(peers.Pinned, hash)) {
@@ -74,10 +76,12 @@ func (c *Call) packAccessKeys(p *storepb.Parcel, u *storepb.User) (err error) {
 	}
 	p.Secrets = map[string][]byte{}
 	for i, k := range u.AccessKeys {
-		if p.Secrets[k.Id], err = c.service.cfg.Backend.Unwrap(crypto.AccessKeyOf(c.service.cfg.RegionID, u.Id, k.Id), k.Wrapped); err != nil {
+		p.Secrets[k.Id], err = c.service.cfg.Backend.Unwrap(crypto.AccessKeyOf(c.service.cfg.RegionID, u.Id, k.Id), k.Wrapped)
+		if err != nil {
 			return err
 		}
-		if p.User.AccessKeys[i].Wrapped = nil; !slices.Contains(k.ExportedTo, c.value(paramTo)) {
+		p.User.AccessKeys[i].Wrapped = nil
+		if !slices.Contains(k.ExportedTo, c.value(paramTo)) {
 			k.ExportedTo = append(k.ExportedTo, c.value(paramTo))
 		}
 	}
@@ -124,7 +128,8 @@ func packKeyPolicies(v *store.View, p *storepb.Parcel) error {
 			return err
 		}
 		if terms.Policy.IsFor(p.User.Id) || terms.Policy.DeniesName(p.User.Name) {
-			if p.KeyPolicyCount++; p.KeyPolicyCount <= named {
+			p.KeyPolicyCount++
+			if p.KeyPolicyCount <= named {
 				p.KeyPolicies = append(p.KeyPolicies, id.String())
 			}
 		}

@@ -176,10 +176,12 @@ func (a *arrival) plan() error {
 
 // planUser returns the user as it is. Another one of the same name must not come to the parcel's access keys, nor they to its rights.
 func (a *arrival) planUser() (*storepb.User, error) {
-	came, now := a.parcel.User, a.Arrived.UnixMilli()
+	came := a.parcel.User
+	now := a.Arrived.UnixMilli()
 	first := came.OriginalID()
 	before, err := a.view.User(came.Name)
-	switch a.user = proto.CloneOf(before); {
+	a.user = proto.CloneOf(before)
+	switch {
 	case err != nil:
 		return nil, err
 	case before == nil:

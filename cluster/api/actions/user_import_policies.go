@@ -165,7 +165,8 @@ func (a *arrival) lint(name, document string) (failure error) {
 func (a *arrival) rewrite(p *storepb.NamedPolicy) (document string, mapped []string, failed error) {
 	document, err := policy.Rewrite(p.Default().Document, func(resource string, restricts bool) string {
 		m, err := a.mapResource(resource)
-		switch failed = cmp.Or(failed, err); {
+		failed = cmp.Or(failed, err)
+		switch {
 		case m.why != "" && restricts:
 			a.leaves("policy %s: %q is not mapped, and may FORBID NOTHING here: %s", p.Name, resource, m.why)
 		case m.why != "":

@@ -31,7 +31,8 @@ func cutKeyID(resource string) (before string, id crypto.KeyID, after string, na
 
 // mapResource goes by what the parts between colons say, not by where they stand: a * may stand for several.
 func (a *arrival) mapResource(resource string) (mapping, error) {
-	parts, here := strings.Split(resource, ":"), a.service.cfg
+	parts := strings.Split(resource, ":")
+	here := a.service.cfg
 	if len(parts) > 4 && !strings.ContainsAny(strings.Join(parts[:3], ""), "*?") && parts[2] != "" && parts[2] != a.from {
 		return mapping{}, nil // it is about another region, or this one
 	}

@@ -39,7 +39,8 @@ type Caller struct {
 func (v *Verifier) Verify(x *wire.Request, now time.Time) (c Caller, err error) {
 	stamp, untimely := checkTime(x, now)
 	c = Caller{Nonce: x.Claim.Nonce, Time: stamp, Arrived: now, Source: x.HTTP.RemoteAddr, Secure: x.HTTP.TLS != nil}
-	switch c.Identity, err = v.identify(x, now); {
+	c.Identity, err = v.identify(x, now)
+	switch {
 	case err != nil:
 		return c, err
 	case !v.hosts.ours(x.HTTP):

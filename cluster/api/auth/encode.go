@@ -26,12 +26,16 @@ type signer struct {
 
 // begin starts a text that goes into h; nil collects the text.
 func (e *signer) begin(h hash.Hash) {
-	e.hash, e.n, e.written, e.text = h, 0, 0, nil
+	e.hash = h
+	e.n = 0
+	e.written = 0
+	e.text = nil
 }
 
 // flush hands the buffer on.
 func (e *signer) flush() {
-	e.high, e.written = max(e.high, e.n), e.written+e.n
+	e.high = max(e.high, e.n)
+	e.written = e.written + e.n
 	if e.hash == nil {
 		e.text = append(e.text, e.buf[:e.n]...)
 	} else {
@@ -43,7 +47,10 @@ func (e *signer) flush() {
 // wipe clears what the buffer held.
 func (e *signer) wipe() {
 	clear(e.buf[:max(e.high, e.n)])
-	e.hash, e.text, e.n, e.high = nil, nil, 0, 0
+	e.hash = nil
+	e.text = nil
+	e.n = 0
+	e.high = 0
 }
 
 // raw writes s as it is.

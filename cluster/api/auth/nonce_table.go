@@ -94,7 +94,8 @@ func (t *nonceTable) home(hash uint64) int {
 }
 
 func (t *nonceTable) after(i int) int {
-	if i++; i < len(t.slots) {
+	i++
+	if i < len(t.slots) {
 		return i
 	}
 	return 0

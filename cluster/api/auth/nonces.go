@@ -80,7 +80,8 @@ func OpenNonces(cfg NonceConfig) (*Nonces, error) {
 	}
 	if err != nil {
 		g = newNonces(&cfg) // without what was read until then
-		if g.lost = !cfg.First; g.lost {
+		g.lost = !cfg.First
+		if g.lost {
 			cfg.Logger.Warn("the last process left no nonces: reads and crypto requests dated before this start are refused",
 				slog.String("event", "api.nonces_lost"), slog.String("error", err.Error()))
 		}
@@ -107,7 +108,8 @@ const (
 // are in the state of the region too, which outlives every process.
 func (g *Nonces) use(owner, accessKeyID, nonce string, stamp, now time.Time, write bool) nonceVerdict {
 	hash := g.hash(accessKeyID, nonce)
-	date, at := stamp.Unix(), now.Unix()
+	date := stamp.Unix()
+	at := now.Unix()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.followClock(at)

@@ -42,10 +42,12 @@ func (v *Verifier) signedBy(x *wire.Request, id *access.Identity, now time.Time)
 
 // verify computes the MAC of the request under the secret of id and compares it with the one that was sent.
 func (e *signer) verify(x *wire.Request, id *access.Identity) bool {
-	kind, same := access.V1SHA256, sameBase64
+	kind := access.V1SHA256
+	same := sameBase64
 	switch {
 	case x.V3:
-		kind, same = access.V3SHA256, sameHex
+		kind = access.V3SHA256
+		same = sameHex
 	case x.Claim.SHA1:
 		kind = access.V1SHA1
 	}
@@ -93,6 +95,7 @@ func (e *signer) errBody(x *wire.Request) *wire.Error {
 
 func errUntold(message, recommend string) *wire.Error {
 	err := wire.NewError(wire.CodeSignatureDoesNotMatch)
-	err.Message, err.Recommend = message, recommend
+	err.Message = message
+	err.Recommend = recommend
 	return err
 }

@@ -11,7 +11,8 @@ import (
 
 // writeCanonical writes the canonical request that V3 hashes.
 func (e *signer) writeCanonical(x *wire.Request) {
-	r, c := x.HTTP, &x.Claim
+	r := x.HTTP
+	c := &x.Claim
 	e.raw(r.Method)
 	e.raw("\n/\n")
 	between := ""

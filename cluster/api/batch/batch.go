@@ -45,7 +45,8 @@ func (r *Reader) Err() error { return r.err }
 // take returns the next n bytes.
 func (r *Reader) take(n int) []byte {
 	if r.err != nil || uint(n) > uint(len(r.rest)) { // where int has 32 bits, n may be below zero
-		r.err, r.rest = ErrMalformed, nil
+		r.err = ErrMalformed
+		r.rest = nil
 		return nil
 	}
 	b := r.rest[:n:n]
@@ -92,7 +93,8 @@ func (r *Reader) Outcome() (tag []byte, why *Refusal) {
 	case kind[0] == refused:
 		return nil, &Refusal{Code: string(r.Bytes()), Message: string(r.Bytes())}
 	}
-	r.err, r.rest = ErrMalformed, nil
+	r.err = ErrMalformed
+	r.rest = nil
 	return nil, nil
 }
 

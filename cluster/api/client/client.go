@@ -322,14 +322,16 @@ func (c *Client) exchange(ctx context.Context, endpoint *url.URL, asked *call, o
 		return resp, transportError(action, endpoint, used.explain(err))
 	}
 	resp.RequestID = answer.Header.Get("X-Acs-Request-Id")
-	resp.Region, resp.Node = answer.Header.Get("X-Meridian-Region"), answer.Header.Get("X-Meridian-Node")
+	resp.Region = answer.Header.Get("X-Meridian-Region")
+	resp.Node = answer.Header.Get("X-Meridian-Node")
 	resp.Index, _ = strconv.ParseUint(answer.Header.Get("X-Meridian-Index"), 10, 64)
 	if asked.stream && answer.StatusCode == http.StatusOK {
 		resp.Stream = answer.Body
 		return resp, nil
 	}
 	defer answer.Body.Close()
-	switch resp.Body, err = readAnswer(answer); {
+	resp.Body, err = readAnswer(answer)
+	switch {
 	case errors.Is(err, bounded.ErrTooLong):
 		return resp, fmt.Errorf("%s: %w: it is over 8 MiB", endpoint, errAnswer)
 	case err != nil:

@@ -63,7 +63,8 @@ func (w *wiper) end() { w.set(&w.over, true) }
 func (w *wiper) set(flag *bool, to bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if *flag = to; w.over && !w.sending {
+	*flag = to
+	if w.over && !w.sending {
 		clear(w.form)
 	}
 }

@@ -47,9 +47,11 @@ func (c *Client) sign(endpoint *url.URL, asked *call) *signedRequest {
 }
 
 func (c *Client) signV1(endpoint *url.URL, asked *call, nonce, at string) *signedRequest {
-	method, newHash := "HMAC-SHA1", sha1.New
+	method := "HMAC-SHA1"
+	newHash := sha1.New
 	if c.cfg.Signature == V1SHA256 {
-		method, newHash = "HMAC-SHA256", sha256.New
+		method = "HMAC-SHA256"
+		newHash = sha256.New
 	}
 	all := map[string]string{
 		"Action": asked.action, "Version": asked.version, "AccessKeyId": c.cfg.AccessKeyID, "Timestamp": at, "Format": "JSON",
@@ -74,7 +76,9 @@ func (c *Client) signV3(endpoint *url.URL, asked *call, nonce, at string) *signe
 	s := &signedRequest{endpoint: endpoint}
 	contentType := formType
 	if asked.rows != nil {
-		s.query, s.body, contentType = string(encodeParams(asked.params)), asked.rows, batch.ContentType
+		s.query = string(encodeParams(asked.params))
+		s.body = asked.rows
+		contentType = batch.ContentType
 	} else {
 		s.body = encodeParams(asked.params)
 	}
@@ -177,7 +181,8 @@ func appendEscaped[T string | []byte](b []byte, text T) []byte {
 // request makes the HTTP request. Always POST: the transport would repeat a GET by itself, with the same nonce.
 func (s *signedRequest) request(ctx context.Context) (*http.Request, error) {
 	target := *s.endpoint
-	target.Path, target.RawQuery = "/", s.query
+	target.Path = "/"
+	target.RawQuery = s.query
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, target.String(), bytes.NewReader(s.body))
 	if err != nil {
 		return nil, err

@@ -18,7 +18,8 @@ func (c *Client) attemptStream(ctx context.Context, endpoint *url.URL, asked *ca
 	ctx, cancel := context.WithCancelCause(ctx)
 	stall := time.AfterFunc(c.cfg.Timeout, func() { cancel(context.DeadlineExceeded) })
 	resp, err := c.exchange(ctx, endpoint, asked, nil)
-	if stall.Stop(); err != nil {
+	stall.Stop()
+	if err != nil {
 		cancel(nil)
 		return resp, err
 	}

@@ -65,11 +65,13 @@ func (c *Conn) enter() bool {
 }
 
 func (c *Conn) takePlace() bool {
-	giveWay, before := c.abort, c.served
+	giveWay := c.abort
+	before := c.served
 	if c.active {
 		giveWay = nil
 	}
-	if c.served = !c.closed && c.guard.open.Hold(&c.place, c.owner, 1, giveWay); c.served && !before {
+	c.served = !c.closed && c.guard.open.Hold(&c.place, c.owner, 1, giveWay)
+	if c.served && !before {
 		c.guard.spare.Release(&c.spare)
 		c.guard.wakeListener()
 	}
@@ -83,7 +85,8 @@ func (c *Conn) errTooMany() error {
 func (c *Conn) setActive(active bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.active = active; active {
+	c.active = active
+	if active {
 		c.asked.Store(true)
 	}
 	c.takePlace()
@@ -100,7 +103,8 @@ func (c *Conn) charge() {
 }
 
 func (c *Conn) pay(bytes int) {
-	if c.charged = bytes; bytes == 0 || c.closed {
+	c.charged = bytes
+	if bytes == 0 || c.closed {
 		c.guard.memory.Release(&c.memory)
 	} else if !c.guard.memory.Hold(&c.memory, c.payer, bytes, func() { go c.Abort() }) {
 		c.drop(fmt.Errorf("unfinished requests of %s hold their share of limits.request_memory", c.payer))
@@ -117,7 +121,8 @@ func (c *Conn) Read(b []byte) (int, error) {
 	}
 	n, err := c.reader.Read(b)
 	c.received.Add(int64(n))
-	if c.filled = n == len(b); n > 0 && c.awaitTurn() != nil {
+	c.filled = n == len(b)
+	if n > 0 && c.awaitTurn() != nil {
 		c.Abort()
 		return 0, net.ErrClosed
 	}
@@ -139,10 +144,12 @@ func (c *Conn) Begin(r *http.Request) (share.Owner, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.multiplexed = r.ProtoMajor > 1; !c.served {
+	c.multiplexed = r.ProtoMajor > 1
+	if !c.served {
 		return c.owner, c.guard.refuse(c.errTooMany())
 	}
-	if c.charge(); !c.multiplexed && c.charged > 0 {
+	c.charge()
+	if !c.multiplexed && c.charged > 0 {
 		c.pay(min(c.charged, len(r.Header)*HeaderBytes)) // which net/http may keep beyond the answer
 	}
 	return c.payer, nil
@@ -160,7 +167,8 @@ func (c *Conn) Vouch(signer share.Owner) {
 		c.signer, c.payer = signer, signer+" at "+c.owner
 		c.vouched.Store(true)
 	}
-	if c.endTurn(); c.charged > 0 {
+	c.endTurn()
+	if c.charged > 0 {
 		c.pay(0)
 	}
 }

@@ -79,7 +79,8 @@ func (l *listener) Accept() (net.Conn, error) {
 		}
 		c := &Conn{Conn: raw, guard: l.guard, from: raw.RemoteAddr(), proxied: isProxy(raw.RemoteAddr(), l.proxies)}
 		c.alive, c.end = context.WithCancel(context.Background())
-		if c.abort = c.Abort; c.proxied {
+		c.abort = c.Abort
+		if c.proxied {
 			c.awaitSpare()
 		} else if !c.enter() {
 			continue

@@ -37,7 +37,8 @@ func (c *Conn) RemoteAddr() net.Addr {
 
 // introduce counts a proxy's connection for whom its header names.
 func (c *Conn) introduce() {
-	if c.reader = c.Conn; !c.proxied {
+	c.reader = c.Conn
+	if !c.proxied {
 		return
 	}
 	defer time.AfterFunc(HeadTimeout, c.abort).Stop()

@@ -16,7 +16,8 @@ func (c *Conn) awaitTurn() error {
 		return nil
 	}
 	defer c.excuse(time.Now())
-	begun, over := make(chan error, 2), make(chan struct{})
+	begun := make(chan error, 2)
+	over := make(chan struct{})
 	go func() {
 		begun <- c.guard.strangers.Do(c.alive, c.owner, func() {
 			c.turn.Store(&over)

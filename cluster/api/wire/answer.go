@@ -35,7 +35,8 @@ func (a *Answer) Begin(x *Request, xmlRoot string) {
 	if cap(a.buf) < KeptBuffer { // enough for all plaintext: a buffer that is outgrown is left behind as it is
 		a.buf = make([]byte, 0, KeptBuffer)
 	}
-	if a.rows = xmlRoot == ""; !a.rows {
+	a.rows = xmlRoot == ""
+	if !a.rows {
 		a.begin(x.Format == XML, xmlRoot)
 	}
 }
@@ -43,7 +44,8 @@ func (a *Answer) Begin(x *Request, xmlRoot string) {
 // begin starts the document: XML with a root element, or JSON.
 func (a *Answer) begin(xml bool, root string) {
 	a.Wipe()
-	a.xml, a.root = xml, root
+	a.xml = xml
+	a.root = root
 	if xml {
 		a.buf = append(a.buf, xmlProlog...)
 		a.buf = appendXMLOpen(a.buf, root)

@@ -23,7 +23,8 @@ func appendXMLText(b []byte, s string) []byte {
 	start := 0
 	for i := 0; i < len(s); {
 		c := s[i]
-		escaped, size := "", 1
+		escaped := ""
+		size := 1
 		switch {
 		case c == '&':
 			escaped = "&amp;"

@@ -21,11 +21,13 @@ const (
 
 // readBody reads a body, which is a form or, signed with V3, rows of a batch action. An empty body may have any type.
 func (x *Request) readBody(room Room) *Error {
-	r, limit := x.HTTP, MaxBodyBytes
+	r := x.HTTP
+	limit := MaxBodyBytes
 	if len(r.Header["Content-Encoding"]) > 0 {
 		return Unreadable("Content-Encoding is not served")
 	}
-	if x.Rows = !x.Whole && x.V3 && Header(r, "Content-Type") == batch.ContentType; x.Rows {
+	x.Rows = !x.Whole && x.V3 && Header(r, "Content-Type") == batch.ContentType
+	if x.Rows {
 		limit = batch.MaxBytes
 	}
 	if err := room(x.Size()); err != nil {
@@ -37,7 +39,8 @@ func (x *Request) readBody(room Room) *Error {
 			return err
 		}
 		n, err := r.Body.Read(x.Body[len(x.Body):cap(x.Body)])
-		x.Body, x.Whole = x.Body[:len(x.Body)+n], errors.Is(err, io.EOF)
+		x.Body = x.Body[:len(x.Body)+n]
+		x.Whole = errors.Is(err, io.EOF)
 		if err != nil && !x.Whole {
 			return cmp.Or(room(x.Size()), Unreadable("the body did not arrive whole")) // it may have lost its room
 		}

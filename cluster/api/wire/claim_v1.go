@@ -15,11 +15,13 @@ const (
 
 // readV1 takes the claim out of the parameters of a V1 request and checks that it is whole.
 func (x *Request) readV1() *Error {
-	p, c := x.Params, &x.Claim
+	p := x.Params
+	c := &x.Claim
 	c.Action, c.Version = p.Value("Action"), p.Value("Version")
 	c.AccessKeyID, c.Nonce = p.Value("AccessKeyId"), p.Value("SignatureNonce")
 	c.Timestamp, c.Signature = p.Value("Timestamp"), p.Value("Signature")
-	method, version := p.Value("SignatureMethod"), p.Value("SignatureVersion")
+	method := p.Value("SignatureMethod")
+	version := p.Value("SignatureVersion")
 	switch {
 	case c.Action == "":
 		return Missing("Action")
@@ -38,7 +40,8 @@ func (x *Request) readV1() *Error {
 	case c.Signature == "":
 		return NewError(CodeIncompleteSignature, "there is no Signature")
 	}
-	switch c.SHA1 = method == methodSHA1; {
+	c.SHA1 = method == methodSHA1
+	switch {
 	case c.SHA1 && fips140.Enforced(), !c.SHA1 && method != methodSHA256:
 		return errSignatureMethod(method)
 	case version != "1.0":

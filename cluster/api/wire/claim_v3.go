@@ -99,7 +99,9 @@ func (x *Request) checkSigned(r *http.Request) string {
 	if x.Claim.BodyHash == "" {
 		return "header x-acs-content-sha256 is missing"
 	}
-	acs, contentType, host := 0, false, false
+	acs := 0
+	contentType := false
+	host := false
 	last := ""
 	for rest := x.Claim.Signed; rest != ""; {
 		var name string

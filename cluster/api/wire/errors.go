@@ -30,7 +30,8 @@ func (e *Error) Is(target error) bool {
 func NewError(code string, args ...any) *Error {
 	kind, ok := errorKinds[code]
 	if !ok {
-		code, kind = CodeInternalFailure, errorKinds[CodeInternalFailure]
+		code = CodeInternalFailure
+		kind = errorKinds[CodeInternalFailure]
 	}
 	e := &Error{Code: code, Status: kind.status, Message: fillTemplate(kind.message, args), Recommend: kind.recommend}
 	if kind.status == http.StatusTooManyRequests || kind.status == http.StatusServiceUnavailable {

@@ -18,9 +18,11 @@ func (x *Request) decode(text []byte, form bool) *Error {
 	for len(text) > 0 {
 		var pair []byte
 		if i := bytes.IndexByte(text, '&'); i >= 0 {
-			pair, text = text[:i], text[i+1:]
+			pair = text[:i]
+			text = text[i+1:]
 		} else {
-			pair, text = text, nil
+			pair = text
+			text = nil
 		}
 		if len(pair) == 0 {
 			continue
@@ -28,16 +30,20 @@ func (x *Request) decode(text []byte, form bool) *Error {
 		if len(x.Params) == MaxParams {
 			return Unreadable("it has more than 256 parameters")
 		}
-		name, value := pair, pair[len(pair):]
+		name := pair
+		value := pair[len(pair):]
 		if i := bytes.IndexByte(pair, '='); i >= 0 {
-			name, value = pair[:i], pair[i+1:]
+			name = pair[:i]
+			value = pair[i+1:]
 		}
 		p := Param{Form: form}
 		var ok bool
-		if p.Name, ok = x.unescape(name); !ok {
+		p.Name, ok = x.unescape(name)
+		if !ok {
 			return Unreadable("the name of a parameter has a bad escape or is not UTF-8")
 		}
-		if p.Value, ok = x.unescape(value); !ok {
+		p.Value, ok = x.unescape(value)
+		if !ok {
 			return Unreadable("the value of " + Shorten(p.Name) + " has a bad escape or is not UTF-8")
 		}
 		x.Params = append(x.Params, p)
@@ -54,7 +60,8 @@ func (x *Request) unescape(s []byte) (string, bool) {
 	for len(s) > 0 {
 		n := plainRun(s)
 		out = append(out, s[:n]...)
-		if s = s[n:]; len(s) == 0 {
+		s = s[n:]
+		if len(s) == 0 {
 			break
 		}
 		if s[0] == '+' {
@@ -65,7 +72,8 @@ func (x *Request) unescape(s []byte) (string, bool) {
 		if len(s) < 3 {
 			return "", false
 		}
-		high, low := unhex[s[1]], unhex[s[2]]
+		high := unhex[s[1]]
+		low := unhex[s[2]]
 		if high|low > 15 {
 			return "", false
 		}
@@ -82,7 +90,8 @@ func plainRun(s []byte) int {
 	i := 0
 	for ; i+8 <= len(s); i += 8 {
 		w := binary.LittleEndian.Uint64(s[i:])
-		percent, plus := w^(ones*'%'), w^(ones*'+')
+		percent := w ^ (ones * '%')
+		plus := w ^ (ones * '+')
 		// A byte of zero borrows into its high bit; the lowest hit is exact.
 		if hit := ((percent - ones) &^ percent & highs) | ((plus - ones) &^ plus & highs); hit != 0 {
 			return i + bits.TrailingZeros64(hit)/8

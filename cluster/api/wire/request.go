@@ -69,7 +69,8 @@ func (x *Request) Parse(r *http.Request, room Room) *Error {
 // readParams decodes query and form into sorted parameters. Where the body is refused, the query may still say in which format.
 func (x *Request) readParams(room Room) *Error {
 	unread := x.readBody(room)
-	query, form := x.HTTP.URL.RawQuery, x.Body
+	query := x.HTTP.URL.RawQuery
+	form := x.Body
 	if x.Rows || unread != nil {
 		form = nil
 	}

@@ -70,7 +70,8 @@ type Key struct {
 func NewKey(region string, seed []byte) (*Key, error) {
 	k := &Key{private: ed25519.NewKeyFromSeed(seed)}
 	var err error
-	if k.public, err = note.NewEd25519VerifierKey(region, k.private.Public().(ed25519.PublicKey)); err == nil {
+	k.public, err = note.NewEd25519VerifierKey(region, k.private.Public().(ed25519.PublicKey))
+	if err == nil {
 		k.Verifier, err = note.NewVerifier(k.public)
 	}
 	return k, err

@@ -141,7 +141,8 @@ func (f File) Read() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if text, err = zst.DecodeAll(text, nil); err != nil {
+	text, err = zst.DecodeAll(text, nil)
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w: %w", f.Path, ErrUnreadable, err)
 	}
 	return text, nil

@@ -25,7 +25,8 @@ var ErrSealed = errors.New("the audit trail has no key while the node is sealed"
 // load takes the checkpoints of the chain's file. What is lost of them, lines and other nodes have.
 func (t *Trail) load() {
 	all, err := ReadCheckpoints(filepath.Join(t.cfg.Dir, t.chain))
-	if t.saved = err == nil; !t.saved {
+	t.saved = err == nil
+	if !t.saved {
 		t.cfg.Logger.Warn("The last checkpoints of the audit trail can't be read.", "event", "audit_checkpoints_lost", "error", err.Error())
 	}
 	for _, c := range all {
@@ -62,7 +63,8 @@ func (t *Trail) Checkpoint() (err error) {
 			continue
 		}
 		c, err := key.Signed(Checkpoint{Stream: streams[i], Lines: end.lines, Hash: end.hash, News: end.news, Time: t.cfg.Now(), Members: t.cfg.Members()})
-		if errs[i] = err; err == nil && t.hold(c) {
+		errs[i] = err
+		if err == nil && t.hold(c) {
 			news = append(news, c)
 		}
 	}
@@ -159,7 +161,8 @@ func (t *Trail) compare(c Checkpoint) error {
 // lineAt returns a line; none if it is not there.
 func lineAt(chainDir string, kind Kind, number uint64) (Line, error) {
 	files, err := Files(chainDir, kind)
-	if files = slices.DeleteFunc(files, func(f File) bool { return f.First > number }); err != nil || len(files) == 0 {
+	files = slices.DeleteFunc(files, func(f File) bool { return f.First > number })
+	if err != nil || len(files) == 0 {
 		return Line{}, err
 	}
 	text, err := files[len(files)-1].Read()

@@ -100,10 +100,12 @@ func ParseLine(text []byte) (l Line, err error) {
 		return l, ErrChanged
 	}
 	if at := end - hashBytes; at > 0 && bytes.HasPrefix(text[at:], []byte(hashOpening)) {
-		if l.Hash, err = tlog.ParseHash(string(text[at+len(hashOpening) : end-1])); err != nil {
+		l.Hash, err = tlog.ParseHash(string(text[at+len(hashOpening) : end-1]))
+		if err != nil {
 			return Line{}, ErrChanged
 		}
-		l.Hashed, end = at, at
+		l.Hashed = at
+		end = at
 	}
 	if !l.parseHead(text[:end]) {
 		return Line{}, ErrChanged
@@ -146,7 +148,8 @@ func headOf(s Stream) head { return head{stream: s, node: NodeOf(s.Chain)} }
 // appendTo begins a line; its body comes next.
 func (h *head) appendTo(b []byte, number uint64, now time.Time) []byte {
 	if now.Unix() != h.second || h.time == nil {
-		h.second, h.time = now.Unix(), now.UTC().AppendFormat(append(h.time[:0], timeOpening...), "2006-01-02T15:04:05")
+		h.second = now.Unix()
+		h.time = now.UTC().AppendFormat(append(h.time[:0], timeOpening...), "2006-01-02T15:04:05")
 	}
 	b = append(append(b, lineOpening...), h.stream.Chain...)
 	b = append(append(append(b, '/'), h.stream.Kind...), '/')

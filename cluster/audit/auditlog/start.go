@@ -60,7 +60,8 @@ func (t *Trail) start() error {
 		t.chain = chains[len(chains)-1]
 		t.load()
 		rebooted := slices.ContainsFunc(markers, func(m string) bool { return m != t.runningMarker() || t.cfg.Boot == "" })
-		if why, err = t.resume(rebooted); err != nil {
+		why, err = t.resume(rebooted)
+		if err != nil {
 			return err
 		}
 	}
@@ -115,14 +116,16 @@ func (t *Trail) resume(rebooted bool) (why string, err error) {
 
 // resumeStream changes nothing unless the stream has all that was signed.
 func (t *Trail) resumeStream(s Stream, rebooted bool) error {
-	tail, signed := tail{stream: s}, t.held[heldAs{s, false}]
+	tail := tail{stream: s}
+	signed := t.held[heldAs{s, false}]
 	if err := tail.find(filepath.Join(t.cfg.Dir, s.Chain)); err != nil {
 		return err
 	}
 	if tail.end.lines < signed.Lines {
 		return fmt.Errorf("%w: %s", errDamaged, ID(s, tail.end.lines+1))
 	}
-	if tail.end.news = tail.end.lines; tail.end.lines == signed.Lines {
+	tail.end.news = tail.end.lines
+	if tail.end.lines == signed.Lines {
 		tail.end.news = signed.News
 	}
 	if err := t.writer(s.Kind).resume(&tail); err != nil {
@@ -191,14 +194,20 @@ func (t *tail) find(dir string) error {
 
 // follow goes through the groups of a file, and returns the bytes of those that continue the stream.
 func (t *tail) follow(text []byte, hashUnknown bool) (whole int) {
-	at, number := 0, t.end.lines
+	at := 0
+	number := t.end.lines
 	for raw := range bytes.Lines(text) {
 		l, err := ParseLine(raw)
 		t.seen = max(t.seen, l.Number)
 		number++
-		if t.torn = t.torn || err != nil || l.Stream != t.stream || l.Number != number; !t.torn && l.Hashed > 0 {
-			if t.torn = !hashUnknown && GroupHash(t.end.hash, text[whole:at+l.Hashed]) != l.Hash; !t.torn {
-				t.end, t.time, whole, hashUnknown = mark{lines: number, hash: l.Hash}, l.Time, at+len(raw), false
+		t.torn = t.torn || err != nil || l.Stream != t.stream || l.Number != number
+		if !t.torn && l.Hashed > 0 {
+			t.torn = !hashUnknown && GroupHash(t.end.hash, text[whole:at+l.Hashed]) != l.Hash
+			if !t.torn {
+				t.end = mark{lines: number, hash: l.Hash}
+				t.time = l.Time
+				whole = at + len(raw)
+				hashUnknown = false
 			}
 		}
 		at += len(raw)
@@ -240,7 +249,8 @@ func (t *Trail) begin(why string) error {
 	if err := os.Mkdir(filepath.Join(t.cfg.Dir, chain), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	t.chain, t.saved = chain, false
+	t.chain = chain
+	t.saved = false
 	if err := errors.Join(t.save(), durable.SyncDir(t.cfg.Dir)); err != nil && !disk.IsFull(err) {
 		return err
 	}

@@ -196,7 +196,8 @@ func (t *Trail) trimChanges(now time.Time) error {
 	old := 0
 	for ; err == nil && old < len(files) && now.Sub(files[old].Began) > t.cfg.KeepChanges+fileSpan; old++ {
 		var last Line
-		if last, err = files[old].lastLine(); err != nil || now.Sub(last.Time) <= t.cfg.KeepChanges { // on a full disk it took lines for longer
+		last, err = files[old].lastLine()
+		if err != nil || now.Sub(last.Time) <= t.cfg.KeepChanges { // on a full disk it took lines for longer
 			break
 		}
 	}
@@ -210,9 +211,12 @@ func (t *Trail) trimUses() error {
 	if err = errors.Join(err, errFree); err != nil {
 		return err
 	}
-	size, why, limit := t.uses.bytes.Load(), RemovedByKeep, t.cfg.KeepUses
+	size := t.uses.bytes.Load()
+	why := RemovedByKeep
+	limit := t.cfg.KeepUses
 	if room := max(size+int64(min(free, 1<<62))-int64(t.cfg.MinFree)-2*t.cfg.FileBytes, 4*t.cfg.FileBytes); room < limit {
-		why, limit = RemovedDiskFull, room
+		why = RemovedDiskFull
+		limit = room
 	}
 	over := 0
 	for ; over < len(files) && size > limit; over++ {
@@ -224,7 +228,8 @@ func (t *Trail) trimUses() error {
 
 // measure returns the files at rest with their sizes, and notes the sum, with the open file and the next.
 func (t *Trail) measure(w *writer) (files []restingFile, sizes []int64, err error) {
-	if files, err = t.atRest(w.kind); err != nil {
+	files, err = t.atRest(w.kind)
+	if err != nil {
 		return nil, nil, err
 	}
 	sum := 2 * t.cfg.FileBytes
@@ -233,7 +238,8 @@ func (t *Trail) measure(w *writer) (files []restingFile, sizes []int64, err erro
 		if err != nil {
 			return nil, nil, err
 		}
-		sizes, sum = append(sizes, info.Size()), sum+info.Size()
+		sizes = append(sizes, info.Size())
+		sum = sum + info.Size()
 	}
 	w.bytes.Store(sum)
 	return files, sizes, nil

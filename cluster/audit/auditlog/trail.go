@@ -50,7 +50,8 @@ type Config struct {
 }
 
 func (c *Config) setDefaults() {
-	c.KeepChanges, c.KeepUses = cmp.Or(c.KeepChanges, DefaultKeepChanges), cmp.Or(c.KeepUses, DefaultKeepUses)
+	c.KeepChanges = cmp.Or(c.KeepChanges, DefaultKeepChanges)
+	c.KeepUses = cmp.Or(c.KeepUses, DefaultKeepUses)
 	c.FileBytes = cmp.Or(c.FileBytes, min(max(c.KeepUses/256, 512<<10), 16<<20))
 	c.Boot = cmp.Or(c.Boot, bootID())
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))

@@ -129,13 +129,15 @@ func (w *writer) write(body Members, p priority) error {
 
 // take adds a line to the next group.
 func (w *writer) take(body Members, p priority) (ticket uint64) {
-	g, now := &w.pending, w.trail.cfg.Now()
+	g := &w.pending
+	now := w.trail.cfg.Now()
 	if len(g.text) == 0 {
 		g.began = now
 	} else {
 		g.text = appendCRC(g.text, g.text[g.last:])
 	}
-	if w.number++; p != quiet {
+	w.number++
+	if p != quiet {
 		w.news = w.number
 	}
 	g.last = len(g.text)
@@ -163,7 +165,8 @@ func (w *writer) await(ticket uint64) error {
 // swap makes the pending group the one that goes out, with both locks held and none that waits there.
 func (w *writer) swap() {
 	w.out, w.pending = w.pending, w.out
-	w.out.end, w.out.taken = mark{lines: w.number, news: w.news}, w.taken
+	w.out.end = mark{lines: w.number, news: w.news}
+	w.out.taken = w.taken
 }
 
 // put writes the group that goes out, if there is one. It can be tried again.
@@ -195,7 +198,8 @@ func (w *writer) put() error {
 	w.file.last = g.end.lines
 	w.end = g.end
 	w.written.Store(g.taken)
-	if g.text = g.text[:0]; cap(g.text) > keptGroupBytes {
+	g.text = g.text[:0]
+	if cap(g.text) > keptGroupBytes {
 		g.text = nil
 	}
 	return nil
@@ -217,7 +221,8 @@ func (w *writer) nextFile() error {
 
 func (w *writer) leaveFile() {
 	if w.file != nil {
-		w.filled, w.file = append(w.filled, w.file), nil
+		w.filled = append(w.filled, w.file)
+		w.file = nil
 	}
 }
 

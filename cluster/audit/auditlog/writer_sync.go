@@ -16,7 +16,10 @@ func (w *writer) sync() (Stream, mark, error) {
 	defer w.syncing.Unlock()
 	watched := w.trail.cfg.Watched
 	_ = watched("audit trail: write", func() error { w.writing.Lock(); return nil }) // in place of each write, which it would slow
-	stream, end, files, f := w.stream, w.end, w.files(), w.failure.Load()
+	stream := w.stream
+	end := w.end
+	files := w.files()
+	f := w.failure.Load()
 	var copies []openFile // as they are now
 	for _, f := range files {
 		copies = append(copies, *f)
@@ -42,7 +45,8 @@ func (w *writer) sync() (Stream, mark, error) {
 		return stream, end, w.failed(err)
 	}
 	for i, f := range files {
-		f.synced, f.listed = copies[i].size, true
+		f.synced = copies[i].size
+		f.listed = true
 	}
 	return stream, end, w.failed(w.closeSynced())
 }
@@ -57,7 +61,8 @@ func (w *writer) files() []*openFile {
 
 func (w *writer) closeSynced() (err error) {
 	for len(w.filled) > 0 && w.filled[0].listed && w.filled[0].synced == w.filled[0].size {
-		err, w.filled = errors.Join(err, w.filled[0].fd.Close()), w.filled[1:]
+		err = errors.Join(err, w.filled[0].fd.Close())
+		w.filled = w.filled[1:]
 	}
 	return err
 }
@@ -126,7 +131,10 @@ func (w *writer) begin(chain string, first Members) error {
 		return err
 	}
 	w.leaveFile()
-	w.head, w.end, w.number, w.news = headOf(Stream{chain, w.kind}), mark{}, 0, 0
+	w.head = headOf(Stream{chain, w.kind})
+	w.end = mark{}
+	w.number = 0
+	w.news = 0
 	w.take(first, owed)
 	return ignoreFull(w.failed(w.drain())) // it is repaired as any line is
 }
@@ -151,6 +159,7 @@ func (w *writer) close() (err error) {
 	for _, f := range w.files() {
 		err = errors.Join(err, f.fd.Close())
 	}
-	w.file, w.filled = nil, nil
+	w.file = nil
+	w.filled = nil
 	return err
 }

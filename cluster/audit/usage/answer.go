@@ -101,15 +101,19 @@ func (c *Counter) Answer(ctx context.Context, question []byte) ([]byte, error) {
 		return nil, err
 	}
 	var a answer
-	s, first := newSums(), firstDay(c.cfg.Now())
+	s := newSums()
+	first := firstDay(c.cfg.Now())
 	err = c.inTurn(ctx, func() error {
 		c.noteRemoved(removed)
 		err := c.read(func(tx *bbolt.Tx) error { return s.addSaved(tx, q, first) })
-		if c.complain(err); err != nil && passes(err) { // else the gap says it
+		c.complain(err)
+		if err != nil && passes(err) { // else the gap says it
 			return err
 		}
 		s.addUnsaved(c.unsaved, q, first)
-		a.Since, a.Left, a.Removed = c.head.since, c.head.left, c.head.removed
+		a.Since = c.head.since
+		a.Left = c.head.left
+		a.Removed = c.head.removed
 		return nil
 	})
 	if err != nil {
@@ -120,9 +124,11 @@ func (c *Counter) Answer(ctx context.Context, question []byte) ([]byte, error) {
 	}
 	slices.SortFunc(a.Versions, func(a, b lastUse) int { return cmp.Compare(b.Last, a.Last) })
 	if len(a.Versions) > MaxRows { // of the others it is only known that they were not used later
-		a.Since, a.Versions = max(a.Since, time.Unix(a.Versions[MaxRows].Last+1, 0).UnixMilli()), a.Versions[:MaxRows]
+		a.Since = max(a.Since, time.Unix(a.Versions[MaxRows].Last+1, 0).UnixMilli())
+		a.Versions = a.Versions[:MaxRows]
 	}
-	a.Uses, a.Truncated = s.uses()[:min(len(s.pairs), MaxRows)], s.truncated || len(s.pairs) > MaxRows
+	a.Uses = s.uses()[:min(len(s.pairs), MaxRows)]
+	a.Truncated = s.truncated || len(s.pairs) > MaxRows
 	return json.Marshal(a)
 }
 

@@ -98,7 +98,8 @@ func Open(cfg Config) *Counter {
 	if first := cfg.First && c.onDisk == nil; !first && (c.head.closedBy == 0 || c.head.closedBy+1 != cfg.Process) {
 		c.noteGap()
 	}
-	if c.head.closedBy = 0; cfg.Path != "" {
+	c.head.closedBy = 0
+	if cfg.Path != "" {
 		ctx, cancel := context.WithCancel(context.Background())
 		var running sync.WaitGroup
 		running.Go(func() {
@@ -146,7 +147,8 @@ func (c *Counter) inTurn(ctx context.Context, f func() error) error {
 	for s, t := range c.spare {
 		dropped = !c.unsaved.add(s, t) || dropped
 	}
-	if clear(c.spare); dropped {
+	clear(c.spare)
+	if dropped {
 		c.noteGap()
 	}
 	return f()
@@ -167,7 +169,8 @@ func (c *Counter) tend(ctx context.Context) error {
 		var removed uint64
 		some, err := c.nextSample()
 		unread := c.cfg.State.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) (err error) {
-			if old, err = some.outdated(v, c.cfg.Now()); err == nil {
+			old, err = some.outdated(v, c.cfg.Now())
+			if err == nil {
 				removed, err = countRemoved(v)
 			}
 			return err

@@ -177,7 +177,8 @@ func (c *Counter) save() error {
 		return errors.Join(ofVersions.addTo(versions), heads.Put(headKey, encode(headKey, uint64(h.since), uint64(h.left), h.removed, h.closedBy)))
 	})
 	if err == nil {
-		c.onDisk, c.unsaved = &h, counts{}
+		c.onDisk = &h
+		c.unsaved = counts{}
 	}
 	return err
 }
@@ -190,7 +191,8 @@ type rows map[string]tally
 func (r rows) add(key string, t tally) { r[key] = r[key].plus(t) }
 
 func (c counts) rows() (ofVersions rows, ofDays map[uint32]rows) {
-	ofVersions, ofDays = rows{}, map[uint32]rows{}
+	ofVersions = rows{}
+	ofDays = map[uint32]rows{}
 	for s, t := range c {
 		if ofDays[s.day] == nil {
 			ofDays[s.day] = rows{}
@@ -206,7 +208,8 @@ func (c counts) rows() (ofVersions rows, ofDays map[uint32]rows) {
 // addTo goes in order: bbolt splits no page before the end of a transaction.
 func (r rows) addTo(b *bbolt.Bucket) error {
 	for _, name := range slices.Sorted(maps.Keys(r)) {
-		key, t := []byte(name), r[name]
+		key := []byte(name)
+		t := r[name]
 		if value := b.Get(key); value != nil {
 			had, err := decodeTally(key, value)
 			if err != nil {

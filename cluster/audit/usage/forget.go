@@ -40,7 +40,8 @@ func (c *Counter) nextSample() (s sample, err error) {
 			}
 			s.versions = append(s.versions, bytes.Clone(key))
 		}
-		s.oldest, c.swept = bytes.Clone(oldest), bytes.Clone(key)
+		s.oldest = bytes.Clone(oldest)
+		c.swept = bytes.Clone(key)
 		return nil
 	})
 	return s, err

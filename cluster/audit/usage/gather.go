@@ -69,7 +69,8 @@ func Gather(ctx context.Context, region Region, q Question) (*Report, error) {
 }
 
 func merge(recalled []cluster.Recalled) *Report {
-	r, s := new(Report), newSums()
+	r := new(Report)
+	s := newSums()
 	var since, left int64
 	for _, said := range recalled {
 		var a answer
@@ -79,9 +80,11 @@ func merge(recalled []cluster.Recalled) *Report {
 		}
 		// A node that was away, or joined later, has noticed a removal late: the first to notice the last one counts.
 		if a.Removed > r.removed || a.Removed == r.removed && a.Left < left {
-			r.removed, left = a.Removed, a.Left
+			r.removed = a.Removed
+			left = a.Left
 		}
-		since, s.truncated = max(since, a.Since), s.truncated || a.Truncated
+		since = max(since, a.Since)
+		s.truncated = s.truncated || a.Truncated
 		for _, u := range a.Uses {
 			s.add(pair{u.Who, u.Key}, tally{u.Calls, u.Last})
 		}
@@ -92,8 +95,10 @@ func merge(recalled []cluster.Recalled) *Report {
 			}
 		}
 	}
-	r.Uses, r.Truncated = s.uses()[:min(len(s.pairs), MaxRows)], s.truncated || len(s.pairs) > MaxRows
-	if r.versions = s.versions; max(since, left) > 0 {
+	r.Uses = s.uses()[:min(len(s.pairs), MaxRows)]
+	r.Truncated = s.truncated || len(s.pairs) > MaxRows
+	r.versions = s.versions
+	if max(since, left) > 0 {
 		r.Since = time.UnixMilli(max(since, left))
 	}
 	return r

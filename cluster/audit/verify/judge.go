@@ -20,7 +20,8 @@ func (r *reading) judge() Stream {
 	wanted := allLines()
 	r.judgeOrder(&wanted)
 	r.judgeDamage(&wanted)
-	if s.Last = wanted[len(wanted)-1].first - 1; r.torn.first > 0 {
+	s.Last = wanted[len(wanted)-1].first - 1
+	if r.torn.first > 0 {
 		s.Last = min(s.Last, r.torn.first-1)
 		r.note(Torn, r.torn, "the last write is not whole, and does not count; no checkpoint covers it")
 	}
@@ -44,9 +45,11 @@ func (r *reading) judge() Stream {
 
 func (r *reading) sumUp(s *Stream) {
 	if s.Last < s.First {
-		s.First, s.Last = 0, 0
+		s.First = 0
+		s.Last = 0
 	} else {
-		s.Lines, s.Since = span{s.First, s.Last}.count(), r.times[s.First]
+		s.Lines = span{s.First, s.Last}.count()
+		s.Since = r.times[s.First]
 	}
 	sound := s.Last
 	for _, f := range r.findings {
@@ -57,7 +60,8 @@ func (r *reading) sumUp(s *Stream) {
 	}
 	for m, matches := range r.matches {
 		if matches && s.First <= m.line && m.line <= s.Last {
-			if s.Covered = max(s.Covered, m.line); auditors(m) && m.line <= sound {
+			s.Covered = max(s.Covered, m.line)
+			if auditors(m) && m.line <= sound {
 				s.Proved = max(s.Proved, m.line)
 			}
 		}
@@ -117,7 +121,8 @@ func (r *reading) judgeGaps(wanted gaps, s *Stream) {
 	if last := r.marks.last(anyMark); last > r.due && last > s.Last && s.Last >= r.due {
 		r.note(Later, span{s.Last + 1, last}, "not here, and only other nodes know of them: they were written after this folder was copied, or taken from it")
 	}
-	if end.last = r.due; len(r.files) == 0 {
+	end.last = r.due
+	if len(r.files) == 0 {
 		end.last = max(r.due, 1)
 	}
 	for _, gap := range wanted {
@@ -129,7 +134,9 @@ func (r *reading) judgeGaps(wanted gaps, s *Stream) {
 			removal = later[0] // if beyond the gap, the node was killed while it removed the files
 		}
 		if removal != nil {
-			s.Removed, s.First, gap.first = removal, removal.Last+1, removal.Last+1
+			s.Removed = removal
+			s.First = removal.Last + 1
+			gap.first = removal.Last + 1
 		}
 		if gap.first <= gap.last {
 			r.missing(gap)
@@ -146,7 +153,8 @@ func (r *reading) missing(gap span) {
 		in = len(r.files)
 	}
 	before := slices.ContainsFunc(r.files, func(f file) bool { return f.First == gap.last+1 })
-	switch in--; {
+	in--
+	switch {
 	case len(r.files) == 0:
 		r.fault(Missing, gap, "", "no file of this stream is there")
 	case in < 0, before && r.files[in].holds.last == gap.first-1 && r.files[in].holds.first > 0:
@@ -207,7 +215,8 @@ func (r *reading) judgeHashes() {
 			}
 		}
 	}
-	if maps.DeleteFunc(brackets, func(_ holder, b bracket) bool { return b.bad == nil }); len(brackets) == 0 {
+	maps.DeleteFunc(brackets, func(_ holder, b bracket) bool { return b.bad == nil })
+	if len(brackets) == 0 {
 		return
 	}
 	b := slices.MinFunc(slices.Collect(maps.Values(brackets)), func(a, b bracket) int {

@@ -112,7 +112,9 @@ func (r *reading) readFiles(ctx context.Context, listed []auditlog.File, again b
 			if i+1 < len(files) {
 				lines.last = max(f.First+1, files[i+1].First) - 1
 			}
-			r.damage, r.before, r.open = append(r.damage, damage{lines, Unreadable, "the file can't be read: " + err.Error(), f.Path, r.last}), nil, 0
+			r.damage = append(r.damage, damage{lines, Unreadable, "the file can't be read: " + err.Error(), f.Path, r.last})
+			r.before = nil
+			r.open = 0
 			continue
 		}
 		if at := slices.Index(listed, f); at > 0 && f.Path == listed[at-1].Path+".zst" {
@@ -139,7 +141,8 @@ func (r *reading) compareCopy(f auditlog.File, packed []byte) {
 	number := f.First
 	for raw := range bytes.Lines(text) {
 		var same bool
-		if packed, same = bytes.CutPrefix(packed, raw); !same {
+		packed, same = bytes.CutPrefix(packed, raw)
+		if !same {
 			r.fault(Changed, span{number, number}, f.Path, "it is not as in the packed file of the same name")
 			return
 		}
@@ -152,13 +155,15 @@ func (r *reading) readLines(f *file, text []byte, unsynced bool) {
 	var end, group int // of the line, and where the open group begins
 	damaged := false   // the line before
 	for at := 0; at < len(text) && !r.disordered(); at = end {
-		if end = at + bytes.IndexByte(text[at:], '\n') + 1; end == at {
+		end = at + bytes.IndexByte(text[at:], '\n') + 1
+		if end == at {
 			end = len(text)
 		}
 		l, err := auditlog.ParseLine(text[at:end])
 		if err != nil {
 			if next := bytes.LastIndex(text[at:end], opening); next > 0 { // it has lost its line feed
-				end, err = at+next, auditlog.ErrCut
+				end = at + next
+				err = auditlog.ErrCut
 			}
 		}
 		switch raw := text[at:end]; {
@@ -170,10 +175,13 @@ func (r *reading) readLines(f *file, text []byte, unsynced bool) {
 		case r.torn.first > 0 && l.Number >= r.torn.first:
 			r.torn.last = max(r.torn.last, l.Number)
 		default:
-			if r.place(f, l, damaged); r.open == 0 {
-				r.open, group = l.Number, at
+			r.place(f, l, damaged)
+			if r.open == 0 {
+				r.open = l.Number
+				group = at
 			}
-			if damaged = false; l.Hashed > 0 {
+			damaged = false
+			if l.Hashed > 0 {
 				r.endGroup(f, l, text[group:at+l.Hashed])
 			} else {
 				r.compare(l.Number)
@@ -191,11 +199,13 @@ func (r *reading) tear() {
 			r.torn.first = r.open
 		}
 	}
-	r.before, r.open = nil, 0
+	r.before = nil
+	r.open = 0
 }
 
 func (r *reading) noteDamage(f *file, goesOn bool, l auditlog.Line, err error) {
-	r.before, r.open = nil, 0
+	r.before = nil
+	r.open = 0
 	if goesOn {
 		r.damage[len(r.damage)-1].last++
 		return
@@ -207,7 +217,8 @@ func (r *reading) noteDamage(f *file, goesOn bool, l auditlog.Line, err error) {
 	if err == nil {
 		d.kind, d.text = Foreign, "there stands "+auditlog.ID(l.Stream, l.Number)
 	} else if errors.Is(err, auditlog.ErrCut) {
-		d.kind, d.text = Cut, "its end is missing"
+		d.kind = Cut
+		d.text = "its end is missing"
 	}
 	r.damage = append(r.damage, d)
 }
@@ -216,7 +227,8 @@ func (r *reading) noteDamage(f *file, goesOn bool, l auditlog.Line, err error) {
 func (r *reading) place(f *file, l auditlog.Line, afterDamage bool) {
 	follows := len(r.runs) > 0 && l.Number == r.last+1
 	if f.holds.first == 0 {
-		f.holds.first, f.time = l.Number, l.Time
+		f.holds.first = l.Number
+		f.time = l.Time
 		if afterDamage { // more may be gone of the file's beginning
 			if d := &r.damage[len(r.damage)-1]; l.Number > d.last+1 {
 				d.span = span{l.Number - d.count(), l.Number - 1}
@@ -224,14 +236,17 @@ func (r *reading) place(f *file, l auditlog.Line, afterDamage bool) {
 		}
 		if follows && r.open > 0 {
 			r.fault(Moved, span{r.open, l.Number}, f.Path, "they were written together, and stand in two files")
-			r.before, r.open = nil, 0
+			r.before = nil
+			r.open = 0
 		}
 	}
 	removed := r.removedAt(l.Number - 1)
 	if follows {
 		r.runs[len(r.runs)-1].last = l.Number
 	} else {
-		r.runs, r.before, r.open = append(r.runs, run{span{l.Number, l.Number}, f.Path, r.last}), removed, 0
+		r.runs = append(r.runs, run{span{l.Number, l.Number}, f.Path, r.last})
+		r.before = removed
+		r.open = 0
 	}
 	if removed != nil {
 		r.times[l.Number] = l.Time

@@ -148,7 +148,8 @@ func (r *Result) add(findings ...Finding) {
 		} else if f.Kind == Removed || f.Kind == Unproved { // no flood of other notes may hide them
 			at = min(r.Faults, at)
 		}
-		if r.Findings = slices.Insert(r.Findings, at, f); len(r.Findings) > MaxFindings {
+		r.Findings = slices.Insert(r.Findings, at, f)
+		if len(r.Findings) > MaxFindings {
 			r.Findings = r.Findings[:MaxFindings]
 			r.Omitted++
 		}

@@ -164,7 +164,8 @@ func (s *signed) keepOnly(key string) (findings []Finding) {
 			texts[Finding{Kind: OtherKey, Fault: true, Stream: h.chain, Text: "it holds checkpoints of another key, " + m.key}] = true
 		}
 		ms := s.streams[m.stream]
-		if ms[m.line] = slices.DeleteFunc(ms[m.line], func(other *mark) bool { return other == m }); len(ms[m.line]) == 0 {
+		ms[m.line] = slices.DeleteFunc(ms[m.line], func(other *mark) bool { return other == m })
+		if len(ms[m.line]) == 0 {
 			delete(ms, m.line)
 		}
 		delete(s.notes, id)

@@ -43,9 +43,11 @@ func (g *gaps) fill(s span) (wanted, twice []span) {
 		if next < both.first {
 			twice = append(twice, span{next, both.first - 1})
 		}
-		wanted, next = append(wanted, both), both.last+1
+		wanted = append(wanted, both)
+		next = both.last + 1
 	}
-	if *g = left; next <= s.last {
+	*g = left
+	if next <= s.last {
 		twice = append(twice, span{next, s.last})
 	}
 	return wanted, twice
@@ -79,7 +81,8 @@ func (r run) parts(spans []span) (parts []run) {
 
 // moved returns the fewest lines without which the runs are in order.
 func moved(runs []run) (out []run) {
-	weight, before := make([]uint64, len(runs)), make([]int, len(runs)) // of the heaviest order that ends in each
+	weight := make([]uint64, len(runs))
+	before := make([]int, len(runs)) // of the heaviest order that ends in each
 	best := -1
 	for i, r := range runs {
 		weight[i], before[i] = r.count(), -1

@@ -75,7 +75,8 @@ func (v *verifier) verifyChain(ctx context.Context, c *chain) error {
 		v.result.add(r.findings...)
 		for _, record := range r.records {
 			sound := stream.Faults == 0 && record.number >= stream.First
-			record.Covered, record.Proved = sound && record.number <= stream.Covered, sound && record.number <= stream.Proved
+			record.Covered = sound && record.number <= stream.Covered
+			record.Proved = sound && record.number <= stream.Proved
 			v.result.Records = append(v.result.Records, record)
 		}
 	}
@@ -86,7 +87,8 @@ func (v *verifier) verifyChain(ctx context.Context, c *chain) error {
 
 // judgeAbsent names the streams that have checkpoints and no folder.
 func (v *verifier) judgeAbsent() {
-	given, nodes := map[string]bool{}, map[string]bool{}
+	given := map[string]bool{}
+	nodes := map[string]bool{}
 	for _, c := range v.chains {
 		given[c.name], nodes[auditlog.NodeOf(c.name)] = true, true
 	}
@@ -101,16 +103,21 @@ func (v *verifier) judgeAbsent() {
 		if removal := marks.removalIn(span{1, f.Last}); removal != nil {
 			v.result.add(removal.finding(s))
 			v.result.add(v.unproved(s, removal.Last)...)
-			if f.First = removal.Last + 1; f.First > f.Last {
+			f.First = removal.Last + 1
+			if f.First > f.Last {
 				continue
 			}
 		}
 		current := slices.Contains(members, auditlog.NodeOf(s.Chain)) && !replaced(s.Chain, streams)
 		switch {
 		case marks.last(auditors) >= f.First:
-			f.Kind, f.Fault, f.Text = Missing, true, "your checkpoint names this chain, and no folder has it"
+			f.Kind = Missing
+			f.Fault = true
+			f.Text = "your checkpoint names this chain, and no folder has it"
 		case current && len(nodes) > 1:
-			f.Kind, f.Fault, f.Text = Missing, true, "a member of the region writes this chain, and no folder has it"
+			f.Kind = Missing
+			f.Fault = true
+			f.Text = "a member of the region writes this chain, and no folder has it"
 		case current:
 			f.Text = "the folder of this node is not given"
 		default:

@@ -38,13 +38,15 @@ func measure(wall time.Duration) *distance {
 	measuring.Lock()
 	defer measuring.Unlock()
 	const tries = 8 // the process may be paused between the readings
-	boot, best := time.Duration(0), time.Hour
+	boot := time.Duration(0)
+	best := time.Hour
 	for range tries {
 		before := time.Since(start)
 		now := system()
 		took := time.Since(start) - before
 		if took < best {
-			boot, best = now-before, took
+			boot = now - before
+			best = took
 		}
 		if best <= apart/10 {
 			break

@@ -81,7 +81,8 @@ func (j *Jobs) left(waiting []*waitingVersion) (left []*waitingVersion) {
 	for _, v := range waiting {
 		v.since = j.BootTime()
 		if before := j.seen[v.version.ID]; before != nil {
-			v.since, v.bad = before.since, before.bad
+			v.since = before.since
+			v.bad = before.bad
 		}
 		seen[v.version.ID] = v
 		if j.BootTime()-v.since >= j.Hold {

@@ -50,7 +50,8 @@ func (n *Node) apartNow() (low, high int64) {
 		before := n.cfg.Clock.Boot()
 		wall := n.cfg.Clock.Wall()
 		after := n.cfg.Clock.Boot()
-		low, high = int64(wall-after), int64(wall-before)
+		low = int64(wall - after)
+		high = int64(wall - before)
 		if high-low <= int64(n.cfg.Margin)/8 {
 			break
 		}

@@ -51,7 +51,8 @@ func (t *table) note(from NodeID, r *record, m Renew, now Instant) {
 		}
 	}
 	if m.Term == t.term && !r.bounded {
-		r.bound, r.bounded = now-m.Age, true
+		r.bound = now - m.Age
+		r.bounded = true
 	}
 }
 

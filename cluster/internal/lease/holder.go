@@ -73,7 +73,8 @@ func (n *Node) Floor() (view uint64, ok bool) {
 	now := n.cfg.Clock.Boot()
 	for _, g := range *n.grants.Load() {
 		if now < g.end && (!ok || g.minView < view) {
-			view, ok = g.minView, true
+			view = g.minView
+			ok = true
 		}
 	}
 	return view, ok
@@ -105,7 +106,8 @@ func (n *Node) Renew() (m Renew, ok bool) {
 	term := n.cfg.Raft.Term()
 	now := n.cfg.Clock.Boot()
 	n.noteClocks(now)
-	n.lastTerm, n.renewAt = term, now+n.cfg.Renewal
+	n.lastTerm = term
+	n.renewAt = now + n.cfg.Renewal
 	if n.stopped {
 		return Renew{}, false
 	}

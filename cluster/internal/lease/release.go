@@ -131,7 +131,8 @@ func (n *Node) NextRelease() (at Instant, ok bool) {
 	first := t.waiting[0].index
 	n.eachHolder(t, n.cfg.Clock.Boot(), func(acked uint64, end Instant) {
 		if acked < first && (!ok || end < at) {
-			at, ok = end, true
+			at = end
+			ok = true
 		}
 	})
 	return at, ok

@@ -37,7 +37,8 @@ func (t *Transport) Run(ctx context.Context) error {
 					continue
 				}
 				answer, err := t.appendEntries(ctx, *m)
-				if rpc.Respond(answer, err); errors.Is(err, ErrForked) {
+				rpc.Respond(answer, err)
+				if errors.Is(err, ErrForked) {
 					return err
 				}
 			case *raft.RequestPreVoteRequest:
@@ -102,7 +103,8 @@ func (t *Transport) appendEntries(ctx context.Context, m raft.AppendEntriesReque
 		return nil, ErrForked
 	}
 	m.Entries = m.Entries[min(own.Index-m.PrevLogEntry, uint64(len(m.Entries))):]
-	m.PrevLogEntry, m.PrevLogTerm = own.Index, own.Term
+	m.PrevLogEntry = own.Index
+	m.PrevLogTerm = own.Term
 	return t.askToAppend(ctx, m)
 }
 

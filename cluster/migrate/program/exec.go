@@ -70,7 +70,8 @@ func (e *Exec) Begin(ctx context.Context, h migrate.History) (err error) {
 	if err := migrate.SkipRows(ctx, e, h); err != nil {
 		return err
 	}
-	if e.write, err = e.helpers.start("write", true); err != nil {
+	e.write, err = e.helpers.start("write", true)
+	if err != nil {
 		return err
 	}
 	e.patient = e.write.stopAfter(ctx, e.grace)
@@ -79,10 +80,12 @@ func (e *Exec) Begin(ctx context.Context, h migrate.History) (err error) {
 }
 
 func (e *Exec) startRead() (err error) {
-	if e.read, err = e.helpers.start("read", false); err != nil {
+	e.read, err = e.helpers.start("read", false)
+	if err != nil {
 		return err
 	}
-	e.rows, e.ids = namedRows{rowfile.NewJSONLines(e.read.stdout, e.columns)}, sha256.New()
+	e.rows = namedRows{rowfile.NewJSONLines(e.read.stdout, e.columns)}
+	e.ids = sha256.New()
 	if e.Look != nil {
 		e.rows = e.Look(e.rows)
 	}
@@ -170,7 +173,8 @@ func (e *Exec) Write(_ context.Context, rows []*rowfile.Row, outcomes []rowfile.
 		}
 	}
 	// The program may answer, or end, before it has read: what is sent needs neither e nor the outcomes.
-	input, sent := e.write.stdin, make(chan error, 1)
+	input := e.write.stdin
+	sent := make(chan error, 1)
 	go func() {
 		_, err := input.Write(text)
 		sent <- err

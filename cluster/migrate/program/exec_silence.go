@@ -35,7 +35,8 @@ func (w *answerWatch) waitFor(row int64) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.row, w.since = row, time.Now()
+	w.row = row
+	w.since = time.Now()
 	if w.timer == nil {
 		w.timer = time.AfterFunc(w.word, w.late)
 	}
@@ -62,7 +63,8 @@ func (w *answerWatch) late() {
 	waited := now.Sub(w.since)
 	again := max(w.word-waited, w.told.Add(migrate.NextWord).Sub(now))
 	if again <= 0 {
-		w.told, again = now, migrate.NextWord
+		w.told = now
+		again = migrate.NextWord
 		w.tell(Silent{w.program, w.row, waited})
 	}
 	w.timer.Reset(again)

@@ -73,13 +73,15 @@ func (s *helpers) kill() {
 func (s *helpers) startLocked(verb string, input bool) (*helper, error) {
 	h := &helper{name: fmt.Sprintf("%q %s", s.command, verb)}
 	h.cmd = exec.Command("/bin/sh", "-c", s.command+` "$@"`, "sh", verb)
-	h.cmd.Env, h.cmd.Stderr = s.env, s.stderr
+	h.cmd.Env = s.env
+	h.cmd.Stderr = s.stderr
 	h.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	h.cmd.WaitDelay = helperEnd
 	h.wait = sync.OnceValue(h.waitOnce)
 	var err error
 	if input {
-		if h.stdin, err = h.cmd.StdinPipe(); err != nil {
+		h.stdin, err = h.cmd.StdinPipe()
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -98,7 +98,8 @@ func (f *Folder) Open() (err error) {
 	if _, err := path.Match(f.cfg.Glob, ""); err != nil || f.cfg.Glob == "" {
 		return fmt.Errorf("%q is no pattern of names", f.cfg.Glob)
 	}
-	if f.root, err = os.OpenRoot(f.cfg.Dir); err != nil {
+	f.root, err = os.OpenRoot(f.cfg.Dir)
+	if err != nil {
 		return err
 	}
 	f.walk = newFolderWalk(f.root, f.cfg.Glob, "")
@@ -111,7 +112,9 @@ func (f *Folder) Begin(_ context.Context, h migrate.History) error {
 		return err
 	}
 	last := h.Last()
-	f.number, f.bytes, f.last = last.Rows, last.Input, last.Key
+	f.number = last.Rows
+	f.bytes = last.Input
+	f.last = last.Key
 	f.walk = newFolderWalk(f.root, f.cfg.Glob, f.last)
 	if f.cfg.Out != "" {
 		return f.openOut(h)
@@ -154,7 +157,8 @@ func (f *Folder) openOut(h migrate.History) (err error) {
 			return err
 		}
 	}
-	if f.out, err = os.OpenRoot(f.cfg.Out); err != nil {
+	f.out, err = os.OpenRoot(f.cfg.Out)
+	if err != nil {
 		return err
 	}
 	if err := f.keep(); err != nil || h.Begun {
@@ -226,7 +230,8 @@ func (f *Folder) Next(ctx context.Context) (*rowfile.Row, error) {
 		row.Fault = unread
 		return row, nil
 	}
-	if row.Fault = f.read(row, file); row.Fault == nil {
+	row.Fault = f.read(row, file)
+	if row.Fault == nil {
 		f.bytes += int64(len(file.content))
 	}
 	return row, nil
@@ -259,11 +264,13 @@ func (f *folderFile) after(o *rowfile.Outcome) []byte {
 
 // read reads a file and the context beside it.
 func (f *Folder) read(row *rowfile.Row, file *folderFile) (refused *rowfile.RowError) {
-	if file.content, refused = readSmall(f.root, row.ID, file.info, f.most); refused != nil {
+	file.content, refused = readSmall(f.root, row.ID, file.info, f.most)
+	if refused != nil {
 		return refused
 	}
 	var err error
-	if row.Blob, file.form, err = blobtext.ParseFile(file.content); err != nil {
+	row.Blob, file.form, err = blobtext.ParseFile(file.content)
+	if err != nil {
 		return rowfile.FaultOf(rowfile.FaultNoBlob, "%v", err)
 	}
 	f.blobs.Learn(file.content, file.form)

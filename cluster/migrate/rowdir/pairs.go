@@ -74,7 +74,8 @@ func (f *Folder) replaced(ctx context.Context, changes []migrate.Change) (found 
 		case now != nil && bytes.Equal(now, c.Before):
 			r.Found = migrate.FoundBefore
 		case now != nil && bytes.Equal(now, c.After):
-			if r.Before, r.After = f.pair(c); r.Before != nil {
+			r.Before, r.After = f.pair(c)
+			if r.Before != nil {
 				r.Found = migrate.FoundAfter
 			}
 		}
@@ -105,7 +106,8 @@ func (f *Folder) pair(c migrate.Change) (before, after *rowfile.Row) {
 	if f.readContext(&row, &folderFile{}) != nil {
 		return nil, nil
 	}
-	was, is := row, row
+	was := row
+	is := row
 	var err, errAfter error
 	was.Blob, _, err = blobtext.ParseFile(c.Before)
 	is.Blob, _, errAfter = blobtext.ParseFile(c.After)

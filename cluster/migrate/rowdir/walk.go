@@ -73,7 +73,8 @@ func (w *folderWalk) next() (string, fs.FileInfo, error) {
 			continue
 		}
 		name := level.names[0]
-		level.names, level.last = level.names[1:], name
+		level.names = level.names[1:]
+		level.last = name
 		at := path.Join(level.path, name)
 		info, err := w.root.Lstat(at)
 		switch {
@@ -123,7 +124,8 @@ func (w *folderWalk) matches(at string) bool {
 func (w *folderWalk) load(level *folderLevel) error {
 	folder, err := w.root.Open(level.path)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) { // it was one
-		level.read, level.more = true, false
+		level.read = true
+		level.more = false
 		return nil
 	}
 	if err != nil {
@@ -139,7 +141,8 @@ func smallestNames(folder *os.File, after string, most int) (names []string, mor
 	keep := func() {
 		slices.Sort(names)
 		if len(names) > most {
-			names, more = slices.Delete(names, most, len(names)), true
+			names = slices.Delete(names, most, len(names))
+			more = true
 		}
 	}
 	for {

@@ -119,7 +119,8 @@ func (f *Folder) writeOut(rows []*rowfile.Row, outcomes []rowfile.Outcome) error
 		}
 	}
 	return eachFile(len(rows), func(i int) error {
-		at, file := rows[i].ID, rows[i].Carried.(*folderFile)
+		at := rows[i].ID
+		file := rows[i].Carried.(*folderFile)
 		if file.content == nil {
 			return nil
 		}

@@ -63,7 +63,8 @@ func NewCSV(r io.Reader, separator byte, columns Columns) (*CSV, error) {
 	case head.fault != nil:
 		return nil, fmt.Errorf("%w: %s", ErrHeader, head.fault.Reason)
 	}
-	c.line, c.end = int64(bytes.Count(c.above, []byte("\n")))+head.lines, head.ending
+	c.line = int64(bytes.Count(c.above, []byte("\n"))) + head.lines
+	c.end = head.ending
 	for _, f := range head.fields {
 		c.header = append(c.header, string(head.bytes(f)))
 	}
@@ -90,7 +91,8 @@ func (c *CSV) Next() (*Row, error) {
 		rec.row = Row{Number: c.number, Line: at, size: len(rec.text), Carried: rec, Fault: rec.fault}
 		row := &rec.row
 		rec.whole = len(rec.fields) == len(c.header)
-		if row.Skip = row.Fault == nil && len(bytes.Trim(rec.text, " "+string(c.separator))) == 0; row.Skip { // it was emptied
+		row.Skip = row.Fault == nil && len(bytes.Trim(rec.text, " "+string(c.separator))) == 0
+		if row.Skip { // it was emptied
 			return row, nil
 		}
 		if row.Fault == nil && !rec.whole {
@@ -105,7 +107,9 @@ func (c *CSV) Next() (*Row, error) {
 			c.parse(row, rec)
 		}
 		if row.Fault != nil && rec.whole && c.isEmptied(rec) {
-			row.Skip, row.Empty, row.Fault = true, false, nil
+			row.Skip = true
+			row.Empty = false
+			row.Fault = nil
 		}
 		return row, nil
 	}

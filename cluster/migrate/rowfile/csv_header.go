@@ -17,7 +17,8 @@ const headerLines = 10
 
 // findHeader finds out what separates the values, unless that is known, and passes over what stands above the header.
 func (c *CSV) findHeader() {
-	at, fields := 0, 0 // where the line begins that is looked at; of the first one
+	at := 0
+	fields := 0 // where the line begins that is looked at; of the first one
 	separator := separators[0]
 	for n := 1; n <= headerLines; n++ {
 		text := c.input.peekLines(n)
@@ -28,12 +29,14 @@ func (c *CSV) findHeader() {
 			}
 			names := namesIn(line, s)
 			if matchName(names, c.columns.Blob) >= 0 {
-				c.separator, c.above = s, bytes.Clone(text[:at])
+				c.separator = s
+				c.above = bytes.Clone(text[:at])
 				c.input.pass(at)
 				return
 			}
 			if n == 1 && len(names) > fields {
-				separator, fields = s, len(names)
+				separator = s
+				fields = len(names)
 			}
 		}
 		if !more {
@@ -48,7 +51,8 @@ func (c *CSV) findHeader() {
 
 // namesIn takes a line apart as a header.
 func namesIn(line []byte, separator byte) (names []string) {
-	r, s := record{text: bytes.TrimSuffix(line, []byte("\r"))}, splitter{separator: separator}
+	r := record{text: bytes.TrimSuffix(line, []byte("\r"))}
+	s := splitter{separator: separator}
 	s.scan(r.text)
 	for _, f := range s.fields {
 		names = append(names, string(r.bytes(f)))
@@ -101,9 +105,12 @@ func (c *CSV) understand() error {
 // Older understands the header as the first release did, which replaced the columns from and status whosever they were, and knew
 // names by their exact spelling. A run that it has begun goes on like that.
 func (c *CSV) Older() {
-	c.replace, c.added, c.guessed = nil, nil, false
+	c.replace = nil
+	c.added = nil
+	c.guessed = false
 	for i, name := range c.header {
-		if c.roles[i] = c.columns.role(name); c.roles[i] > roleNumber {
+		c.roles[i] = c.columns.role(name)
+		if c.roles[i] > roleNumber {
 			c.roles[i] = roleNone
 		}
 	}
@@ -142,7 +149,8 @@ var ownNames = [][2]string{{ColumnFrom, ColumnStatus}, {secondFrom, secondStatus
 // areOurs says that the columns of the outcome may have these names: nobody has them, a flag has given them a meaning, or an
 // earlier run has written them, as the first row tells.
 func (c *CSV) areOurs(own [2]string) bool {
-	from, status := slices.Index(c.header, own[0]), slices.Index(c.header, own[1])
+	from := slices.Index(c.header, own[0])
+	status := slices.Index(c.header, own[1])
 	for _, at := range []int{from, status} {
 		if at >= 0 && c.roles[at] != roleNone {
 			return true
@@ -151,7 +159,8 @@ func (c *CSV) areOurs(own [2]string) bool {
 	if from < 0 || status < 0 {
 		return from == status
 	}
-	if c.ahead, c.aheadErr = c.readRecord(len(c.header)); c.aheadErr != nil {
+	c.ahead, c.aheadErr = c.readRecord(len(c.header))
+	if c.aheadErr != nil {
 		return true // there is no row that could lose something
 	}
 	fields := c.ahead.fields
@@ -163,7 +172,8 @@ func (c *CSV) areOurs(own [2]string) bool {
 // "failed" too. The first source key settles it.
 func (c *CSV) checkGuess(rec *record) error {
 	value := func(name string) string { return string(rec.bytes(rec.fields[slices.Index(c.header, name)])) }
-	from, status := value(ColumnFrom), value(ColumnStatus)
+	from := value(ColumnFrom)
+	status := value(ColumnStatus)
 	if from+status != "" && !isOutcome(from, status) {
 		return fmt.Errorf("line %d: the columns %q and %q are the application's, but above they look like those of an earlier run and would be replaced; rename one of them",
 			rec.row.Line, ColumnFrom, ColumnStatus)
@@ -175,7 +185,8 @@ func (c *CSV) checkGuess(rec *record) error {
 // nextRecord is the next record, which may have been read to understand the header.
 func (c *CSV) nextRecord() (*record, error) {
 	if rec, err := c.ahead, c.aheadErr; rec != nil || err != nil {
-		c.ahead, c.aheadErr = nil, nil
+		c.ahead = nil
+		c.aheadErr = nil
 		return rec, err
 	}
 	return c.readRecord(len(c.header))

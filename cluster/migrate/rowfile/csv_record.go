@@ -27,7 +27,8 @@ func (r *record) bytes(f field) []byte {
 	if len(text) < 2 || text[0] != '"' {
 		return text
 	}
-	if text = text[1 : len(text)-1]; bytes.IndexByte(text, '"') < 0 {
+	text = text[1 : len(text)-1]
+	if bytes.IndexByte(text, '"') < 0 {
 		return text
 	}
 	return bytes.ReplaceAll(text, []byte(`""`), []byte(`"`))
@@ -115,7 +116,8 @@ func (c *CSV) finish(s *splitter, text []byte, open bool) *record {
 	c.rows = c.rows[1:]
 	text = c.text.keep(text)
 	*r = record{text: TrimEnd(text), lines: 1}
-	if r.ending = text[len(r.text):]; len(r.ending) == 0 {
+	r.ending = text[len(r.text):]
+	if len(r.ending) == 0 {
 		r.ending = c.end
 	}
 	c.input.settle()
@@ -218,7 +220,8 @@ func (s *splitter) step(i int, b byte) {
 	case b == '"':
 		s.state = inQuotes // it begins, or goes on behind two
 	case s.state == atQuote:
-		s.stray, s.state = true, plain
+		s.stray = true
+		s.state = plain
 	default:
 		s.state = plain
 	}
@@ -227,5 +230,6 @@ func (s *splitter) step(i int, b byte) {
 // add ends a value.
 func (s *splitter) add(to int) {
 	s.fields = append(s.fields, field{s.from, to})
-	s.from, s.state = to+1, atStart
+	s.from = to + 1
+	s.state = atStart
 }

@@ -61,7 +61,8 @@ func (f *Feed) line() (row []byte, err error) {
 		switch {
 		case f.err == io.EOF:
 			f.at = f.end
-			if row, err = f.row(); err == nil {
+			row, err = f.row()
+			if err == nil {
 				err = io.EOF
 			}
 			return row, err
@@ -158,7 +159,10 @@ func (f *Feed) fill() {
 	f.hashTo(f.settled)
 	f.base += int64(f.settled)
 	rest := f.buffer[f.settled:f.end]
-	f.at, f.end, f.settled, f.hashed = f.at-f.settled, len(rest), 0, 0
+	f.at = f.at - f.settled
+	f.end = len(rest)
+	f.settled = 0
+	f.hashed = 0
 	if len(f.buffer)-len(rest) < feedBytes/2 {
 		f.buffer = make([]byte, 2*len(f.buffer))
 	}

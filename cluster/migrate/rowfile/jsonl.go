@@ -88,7 +88,8 @@ func (j *JSONLines) Next() (*Row, error) {
 		if err != nil && (err != io.EOF || len(line) == 0) {
 			return nil, err
 		}
-		if j.line++; j.line == 1 {
+		j.line++
+		if j.line == 1 {
 			line = bytes.TrimPrefix(line, []byte(byteOrderMark))
 		}
 		text := TrimEnd(line)
@@ -98,7 +99,8 @@ func (j *JSONLines) Next() (*Row, error) {
 		}
 		r := j.newRow(j.text.keep(line), len(text))
 		j.input.settle()
-		if r.row.Skip = len(bytes.TrimSpace(text)) == 0; r.row.Skip {
+		r.row.Skip = len(bytes.TrimSpace(text)) == 0
+		if r.row.Skip {
 			return &r.row, nil
 		}
 		if len(text) > maxLine {
@@ -128,7 +130,8 @@ func (j *JSONLines) parse(r *jsonRow) {
 		r.row.Fault = FaultOf(FaultSyntax, "%s", reason)
 		return
 	}
-	r.parsed, r.end = len(j.object.members) > 0, j.object.end
+	r.parsed = len(j.object.members) > 0
+	r.end = j.object.end
 	j.parseMembers(r)
 	r.second = (r.from[0] != span{} || r.status[0] != span{}) && !r.isOutcome()
 	if r.blob == (span{}) {
@@ -201,7 +204,8 @@ func (j *JSONLines) Check() error {
 		return err
 	}
 	first, _, _ := bytes.Cut(j.input.peekText(), []byte("\n"))
-	switch first = bytes.TrimSpace(first); {
+	first = bytes.TrimSpace(first)
+	switch {
 	case len(first) > 0 && first[0] == '[':
 		return fmt.Errorf("%w, and this is an array: jq -c '.[]' makes them of it", ErrNotLines)
 	case string(first) == "{":
@@ -221,7 +225,8 @@ func (j *JSONLines) Check() error {
 
 // parseMember reads one of them.
 func (j *JSONLines) parseMember(r *jsonRow, m member, role columnRole) {
-	row, at := &r.row, span{m.from, m.to}
+	row := &r.row
+	at := span{m.from, m.to}
 	switch role {
 	case roleBlob:
 		r.blob = at
@@ -239,7 +244,8 @@ func (j *JSONLines) parseMember(r *jsonRow, m member, role columnRole) {
 			row.ID = string(m.value)
 		}
 	case roleContext:
-		r.context, r.quoted = at, m.value[0] == '"'
+		r.context = at
+		r.quoted = m.value[0] == '"'
 		row.ReadContext(m.context())
 	case roleContextTo:
 		row.setTarget(m.context())
@@ -270,7 +276,8 @@ func (r *Row) setBlobIn(room *arena, column *blobtext.Column, text []byte) {
 		r.Refuse(FaultNoBlob, "%v", err)
 		return
 	}
-	r.Blob, r.form = blob, form
+	r.Blob = blob
+	r.form = form
 	column.Learn(text, form)
 }
 
@@ -317,12 +324,14 @@ func (j *JSONLines) AppendRow(dst []byte, row *Row, o *Outcome) []byte {
 	if r.second {
 		which = 1
 	}
-	from, status := r.from[which], r.status[which]
+	from := r.from[which]
+	status := r.status[which]
 	places := [...]span{memberFrom: from, memberStatus: status, memberBlob: {}, memberContext: {}, memberNumber: r.number}
 	newContext := false
 	if o.Status == Moved {
 		places[memberBlob] = r.blob
-		if newContext = row.NewContext(); newContext {
+		newContext = row.NewContext()
+		if newContext {
 			places[memberContext] = r.context
 		}
 	}

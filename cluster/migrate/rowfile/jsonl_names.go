@@ -33,12 +33,14 @@ func (n *memberNames) has(name string) bool { return n.names[strings.ToLower(str
 
 // HasMembers reads JSON lines until it has seen each of the names: a member that few rows need may first come far down.
 func HasMembers(r io.Reader, names []string) bool {
-	input, missing := feedOf(r), slices.Clone(names)
+	input := feedOf(r)
+	missing := slices.Clone(names)
 	var seen memberNames
 	for {
 		line, err := input.line()
 		seen.add(line)
-		if missing = slices.DeleteFunc(missing, seen.has); len(missing) == 0 || err != nil {
+		missing = slices.DeleteFunc(missing, seen.has)
+		if len(missing) == 0 || err != nil {
 			return len(missing) == 0
 		}
 		clear(seen.names) // memory does not grow with the input

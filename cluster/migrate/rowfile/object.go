@@ -33,7 +33,8 @@ const (
 func (o *object) split(line []byte) (reason string) {
 	o.members = o.members[:0]
 	s := jsonScanner{text: line}
-	if s.blanks(); !s.next('{') {
+	s.blanks()
+	if !s.next('{') {
 		if json.Valid(line) {
 			return notObject
 		}
@@ -53,7 +54,8 @@ func (o *object) split(line []byte) (reason string) {
 		o.members = append(o.members, m)
 	}
 	o.end = s.at - 1
-	if s.blanks(); s.at != len(line) {
+	s.blanks()
+	if s.at != len(line) {
 		return notJSON
 	}
 	if o.repeats() {
@@ -119,14 +121,16 @@ func (s *jsonScanner) member() (m member, ok bool) {
 	if !ok {
 		return m, false
 	}
-	if m.name = s.text[from+1 : s.at-1]; !plain {
+	m.name = s.text[from+1 : s.at-1]
+	if !plain {
 		var name string
 		if json.Unmarshal(s.text[from:s.at], &name) != nil {
 			return m, false
 		}
 		m.name = []byte(name)
 	}
-	if s.blanks(); !s.next(':') {
+	s.blanks()
+	if !s.next(':') {
 		return m, false
 	}
 	s.blanks()
@@ -154,11 +158,13 @@ func (s *jsonScanner) value() bool {
 			}
 			s.at--
 		case '{', '[':
-			if depth++; depth > maxDepth {
+			depth++
+			if depth > maxDepth {
 				return false
 			}
 		case '}', ']':
-			if depth--; depth == 0 {
+			depth--
+			if depth == 0 {
 				return true
 			}
 		case ',', ' ', '\t', '\r', '\n':
@@ -199,7 +205,8 @@ func plainWords(text []byte) (n int) {
 	const each, high = 0x0101010101010101, 0x8080808080808080
 	for ; len(text)-n >= 8; n += 8 {
 		w := binary.LittleEndian.Uint64(text[n:])
-		quote, backslash := w^('"'*each), w^('\\'*each)
+		quote := w ^ ('"' * each)
+		backslash := w ^ ('\\' * each)
 		// The high bit of each is set if one of the bytes is below a blank, a quote or a backslash, or is not ASCII.
 		if ((w-' '*each)|(quote-each)|(backslash-each)|w)&high != 0 {
 			return n

@@ -45,7 +45,8 @@ func (r *Row) Sealing() crypto.Context {
 // Alone is a copy that keeps nothing else of the file in memory: rows are read into pieces that hold many.
 func (r *Row) Alone() *Row {
 	row := *r
-	row.Blob, row.Carried = bytes.Clone(r.Blob), nil
+	row.Blob = bytes.Clone(r.Blob)
+	row.Carried = nil
 	return &row
 }
 

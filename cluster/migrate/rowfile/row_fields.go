@@ -41,7 +41,8 @@ func (r *Row) ReadContextFile(content []byte) {
 		r.Refuse(FaultContext, "%v", err)
 		return
 	}
-	if content = bytes.TrimSpace(bytes.TrimPrefix(content, []byte(byteOrderMark))); string(content) == `""` {
+	content = bytes.TrimSpace(bytes.TrimPrefix(content, []byte(byteOrderMark)))
+	if string(content) == `""` {
 		content = nil
 	}
 	r.ReadContext(content)

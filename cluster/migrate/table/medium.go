@@ -39,7 +39,8 @@ func (m *Medium) Begin(ctx context.Context, h migrate.History) (err error) {
 		return err
 	}
 	last := h.Last()
-	if m.undo, err = migrate.OpenUndo(m.path, m.input, last.Output); err != nil {
+	m.undo, err = migrate.OpenUndo(m.path, m.input, last.Output)
+	if err != nil {
 		return err
 	}
 	if last.Rows > 0 {

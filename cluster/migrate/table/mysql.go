@@ -31,7 +31,9 @@ const mySQLQuote = '`'
 // unique index: no two keys are one in it.
 func (m *mySQL) prepare(spec Spec) {
 	quoted := func(name string) string { return "t." + quoteName(name, mySQLQuote) }
-	key, blob, table := quoted(spec.Key), quoted(spec.Blob), m.layout.name
+	key := quoted(spec.Key)
+	blob := quoted(spec.Blob)
+	table := m.layout.name
 	keyText := key
 	if m.layout.keyKind == kindBytes {
 		keyText = "HEX(" + key + ")"
@@ -52,7 +54,8 @@ func (m *mySQL) prepare(spec Spec) {
 		m.guarded += " AND CAST(CONVERT(COALESCE(" + quoted(spec.To) + ", '') USING utf8mb4) AS BINARY) = ?"
 		m.guards = true
 	}
-	m.change, m.guarded = m.change+";", m.guarded+";"
+	m.change = m.change + ";"
+	m.guarded = m.guarded + ";"
 }
 
 // keyValue is a key as a parameter of its column's type, so that its index is used.
@@ -87,7 +90,8 @@ func (m *mySQL) find(ctx context.Context, keys []string) ([]*record, error) {
 		var text strings.Builder
 		var args []any
 		for size := 0; next < len(keys); next++ {
-			if size += len(m.byKey[0]) + len(m.byKey[1]) + 2*len(keys[next]) + 64; size > maxStatements && len(args) > 0 {
+			size += len(m.byKey[0]) + len(m.byKey[1]) + 2*len(keys[next]) + 64
+			if size > maxStatements && len(args) > 0 {
 				break
 			}
 			key, err := m.keyValue(keys[next])
@@ -170,7 +174,8 @@ func (m *mySQL) check(ctx context.Context, conn *sql.Conn, changes []change, mad
 	err := eachRow(ctx, conn, func(rows *sql.Rows) error {
 		var blob sql.RawBytes
 		err := rows.Scan(&blob)
-		if want[string(blob)]--; want[string(blob)] == 0 {
+		want[string(blob)]--
+		if want[string(blob)] == 0 {
 			delete(want, string(blob))
 		}
 		return err
@@ -216,7 +221,8 @@ func (m *mySQL) statements(changes []change, guarded bool) (text string, n int, 
 	}
 	size := 0
 	for _, c := range changes {
-		if size += len(statement) + 2*len(c.Key) + 2*len(c.Before) + 2*len(c.After) + 2*len(c.to) + 64; size > maxStatements && n > 0 { // of bytes any may be escaped
+		size += len(statement) + 2*len(c.Key) + 2*len(c.Before) + 2*len(c.After) + 2*len(c.to) + 64
+		if size > maxStatements && n > 0 { // of bytes any may be escaped
 			break
 		}
 		key, err := m.keyValue(c.Key)

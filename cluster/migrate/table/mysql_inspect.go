@@ -18,10 +18,12 @@ func openMySQLTable(ctx context.Context, source *Source, spec Spec) (*mySQL, err
 		schema = source.mysql.DBName
 	}
 	m := &mySQL{}
-	if m.db, err = source.openMySQL(false); err != nil {
+	m.db, err = source.openMySQL(false)
+	if err != nil {
 		return nil, err
 	}
-	if m.many, err = source.openMySQL(true); err != nil {
+	m.many, err = source.openMySQL(true)
+	if err != nil {
 		return nil, errors.Join(err, m.db.Close())
 	}
 	i := &mySQLInspection{db: m.db, spec: spec, layout: &m.layout}
@@ -94,15 +96,19 @@ func (i *mySQLInspection) checkKey(ctx context.Context, key column) error {
 	switch key.kind {
 	case "tinyint", "smallint", "mediumint", "int", "bigint":
 		i.layout.order = "integer"
-		if i.layout.keyKind = kindInteger; strings.Contains(key.whole, "unsigned") {
+		i.layout.keyKind = kindInteger
+		if strings.Contains(key.whole, "unsigned") {
 			i.layout.keyKind = kindUnsigned
 		}
 	case "uuid":
-		i.layout.keyKind, i.layout.order = kindUUID, key.whole // MariaDB has had two orders of them
+		i.layout.keyKind = kindUUID
+		i.layout.order = key.whole // MariaDB has had two orders of them
 	case "char", "varchar":
-		i.layout.keyKind, i.layout.order = kindText, "text in collation "+key.collation
+		i.layout.keyKind = kindText
+		i.layout.order = "text in collation " + key.collation
 	case "binary", "varbinary":
-		i.layout.keyKind, i.layout.order = kindBytes, "bytes"
+		i.layout.keyKind = kindBytes
+		i.layout.order = "bytes"
 	default:
 		return fmt.Errorf("%w: the key column %q is of type %s; want an integer, uuid, char, varchar, binary or varbinary", ErrUnfit, i.spec.Key, key.kind)
 	}
@@ -141,7 +147,8 @@ func (i *mySQLInspection) uniqueIndexes(ctx context.Context) (found []mySQLIndex
 			found = append(found, mySQLIndex{name: index})
 		}
 		last := &found[len(found)-1]
-		last.columns, last.partial = append(last.columns, column), last.partial || partial
+		last.columns = append(last.columns, column)
+		last.partial = last.partial || partial
 		return err
 	}, `
 SELECT index_name, COALESCE(column_name, ''), sub_part IS NOT NULL OR index_type <> 'BTREE' FROM information_schema.statistics

@@ -35,7 +35,8 @@ func cutName(text string, quote byte) (name, rest string, err error) {
 			b.WriteByte(text[at])
 			continue
 		}
-		if at++; at < len(text) && text[at] == quote {
+		at++
+		if at < len(text) && text[at] == quote {
 			b.WriteByte(quote)
 			continue
 		}

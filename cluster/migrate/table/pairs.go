@@ -19,14 +19,17 @@ func (t *Table) replaced(ctx context.Context, changes []migrate.Change) ([]migra
 	}
 	found := make([]migrate.Replaced, len(changes))
 	for i, c := range changes {
-		if found[i].Found = t.compare(c, records[i]); found[i].Found == migrate.FoundAfter {
+		found[i].Found = t.compare(c, records[i])
+		if found[i].Found == migrate.FoundAfter {
 			after := t.row(*records[i], c.Row)
 			before := *after
-			before.Blob, before.Fault = c.Before, nil // the run could read it
+			before.Blob = c.Before
+			before.Fault = nil // the run could read it
 			if c.Text {
 				before.ReadBlob(&t.blobs, c.Before)
 			}
-			found[i].Before, found[i].After = &before, after
+			found[i].Before = &before
+			found[i].After = after
 		}
 	}
 	return found, nil

@@ -33,17 +33,22 @@ func (k kind) typed(text, sqlType string) string {
 // makes it unique: in any other two keys might be one, and a page that ends between them would lose the second.
 func (p *postgres) prepare(spec Spec, keyType, collation string) {
 	quoted := func(name string) string { return "t." + quoteName(name, postgresQuote) }
-	key, blob, table := quoted(spec.Key), quoted(spec.Blob), p.layout.name
-	ordered, keyText := key, key+"::text"
+	key := quoted(spec.Key)
+	blob := quoted(spec.Blob)
+	table := p.layout.name
+	ordered := key
+	keyText := key + "::text"
 	if p.layout.keyKind == kindText {
 		ordered += " COLLATE " + collation
 	}
 	if p.layout.keyKind == kindBytes {
 		keyText = "encode(" + key + ", 'hex')"
 	}
-	exact, array := blob, "bytea[]"
+	exact := blob
+	array := "bytea[]"
 	if p.layout.blobKind == kindText {
-		exact, array = blob+` COLLATE "C"`, "text[]"
+		exact = blob + ` COLLATE "C"`
+		array = "text[]"
 	}
 	list, where := spec.selected(keyText, postgresQuote, "::text")
 	p.first = fmt.Sprintf("SELECT %strue, 0 FROM %s AS t WHERE %s ORDER BY %s", list, table, where, ordered)
@@ -60,7 +65,8 @@ func (p *postgres) prepare(spec Spec, keyType, collation string) {
 	if spec.To != "" {
 		p.guarded += fmt.Sprintf(` AND coalesce(%s::text, '') COLLATE "C" = %s`, quoted(spec.To), to)
 	}
-	p.change, p.guarded = p.change+" RETURNING "+k, p.guarded+" RETURNING "+k
+	p.change = p.change + " RETURNING " + k
+	p.guarded = p.guarded + " RETURNING " + k
 }
 
 func (p *postgres) page(ctx context.Context, after *string, rows int) (page []record, cut bool, err error) {
@@ -69,11 +75,13 @@ func (p *postgres) page(ctx context.Context, after *string, rows int) (page []re
 		return nil, false, err
 	}
 	defer end()
-	query, args := p.first, []any(nil)
+	query := p.first
+	args := []any(nil)
 	if after != nil {
 		query, args = p.next, []any{*after}
 	}
-	if page, cut, err = queryPage(ctx, tx, query+limit(rows), args...); err != nil {
+	page, cut, err = queryPage(ctx, tx, query+limit(rows), args...)
+	if err != nil {
 		return nil, false, err
 	}
 	return page, cut, tx.Commit()
@@ -98,7 +106,8 @@ func (p *postgres) find(ctx context.Context, keys []string) ([]*record, error) {
 // begin begins a transaction that waits for no lock longer than it should, of a table or of a row. end undoes what was not
 // committed.
 func (p *postgres) begin(ctx context.Context) (tx *sql.Tx, end func(), err error) {
-	if tx, err = p.db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted}); err != nil {
+	tx, err = p.db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
+	if err != nil {
 		return nil, nil, err
 	}
 	end = func() { _ = tx.Rollback() } // the connection is dropped if it fails
@@ -118,7 +127,8 @@ func (p *postgres) swap(ctx context.Context, changes []change, guarded bool) ([]
 	}
 	defer end()
 	places := make(map[string]int, len(changes))
-	keys, to := make([]string, len(changes)), make([]string, len(changes))
+	keys := make([]string, len(changes))
+	to := make([]string, len(changes))
 	for i, c := range changes {
 		keys[i], to[i], places[c.Key] = c.Key, c.to, i
 	}
@@ -149,7 +159,8 @@ func (p *postgres) check(ctx context.Context, tx *sql.Tx, changes []change, made
 	var keys []string
 	for i, c := range changes {
 		if made[i] {
-			done, keys = append(done, c), append(keys, c.Key)
+			done = append(done, c)
+			keys = append(keys, c.Key)
 		}
 	}
 	records, err := queryRecords(ctx, tx, p.byKeys, keys)
@@ -175,13 +186,15 @@ func (l *layout) columnOf(c migrate.Change, blob []byte) string {
 // values are the blobs of changes as the column has them.
 func (l *layout) values(changes []change) (before, after any) {
 	if l.blobKind == kindBytes {
-		b, a := make([][]byte, len(changes)), make([][]byte, len(changes))
+		b := make([][]byte, len(changes))
+		a := make([][]byte, len(changes))
 		for i, c := range changes {
 			b[i], a[i] = c.Before, c.After
 		}
 		return b, a
 	}
-	b, a := make([]string, len(changes)), make([]string, len(changes))
+	b := make([]string, len(changes))
+	a := make([]string, len(changes))
 	for i, c := range changes {
 		b[i], a[i] = l.columnOf(c.Change, c.Before), l.columnOf(c.Change, c.After)
 	}

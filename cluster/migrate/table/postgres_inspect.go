@@ -92,7 +92,8 @@ func (i *postgresInspection) checkKey(ctx context.Context, key column) error {
 	kinds := map[string]kind{"int2": kindInteger, "int4": kindInteger, "int8": kindInteger, "uuid": kindUUID, "text": kindText, "varchar": kindText,
 		"bpchar": kindText, "bytea": kindBytes}
 	var ok bool
-	if i.layout.keyKind, ok = kinds[key.kind]; !ok {
+	i.layout.keyKind, ok = kinds[key.kind]
+	if !ok {
 		return fmt.Errorf("%w: the key column %q is of type %s; want an integer, uuid, text, varchar, char or bytea", ErrUnfit, i.spec.Key, key.kind)
 	}
 	if key.generated {
@@ -117,7 +118,8 @@ ORDER BY x.indisprimary DESC, x.indexrelid LIMIT 1`, i.table, key.number).Scan(&
 // findOrder says what the order of the keys depends on. That of a text is decided by its collation and, behind the name, by
 // the version of the library that compares; of the default collation the database says which it is.
 func (i *postgresInspection) findOrder(ctx context.Context, kind string) error {
-	if i.layout.order = map[string]string{"int2": "integer", "int4": "integer", "int8": "integer", "varchar": "text"}[kind]; i.layout.order == "" {
+	i.layout.order = map[string]string{"int2": "integer", "int4": "integer", "int8": "integer", "varchar": "text"}[kind]
+	if i.layout.order == "" {
 		i.layout.order = kind
 	}
 	if i.layout.keyKind != kindText {

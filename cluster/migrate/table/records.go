@@ -54,7 +54,8 @@ func queryPage(ctx context.Context, in querier, query string, args ...any) (page
 		if err != nil {
 			return nil, false, errors.Join(err, rows.Close())
 		}
-		if size += r.bytes(); size > maxPage && len(page) > 0 {
+		size += r.bytes()
+		if size > maxPage && len(page) > 0 {
 			cut = true
 			break
 		}

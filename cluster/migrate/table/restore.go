@@ -16,7 +16,8 @@ func (t *Table) Restore(ctx context.Context, changes []migrate.Change, dry bool)
 	var back []change
 	var places []int
 	for i, c := range changes {
-		if found[i] = t.compare(c, records[i]); found[i] == migrate.FoundAfter {
+		found[i] = t.compare(c, records[i])
+		if found[i] == migrate.FoundAfter {
 			back = append(back, change{Change: migrate.Change{Row: c.Row, Key: c.Key, Before: c.After, After: c.Before, Text: c.Text}})
 			places = append(places, i)
 		}

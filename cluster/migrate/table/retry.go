@@ -36,7 +36,8 @@ func again[T any](ctx context.Context, db database, p patience, do func() (T, er
 		p.until = ctx
 	}
 	pauses := backoff.NewExponentialBackOff()
-	pauses.InitialInterval, pauses.MaxInterval = 20*time.Millisecond, 5*time.Second
+	pauses.InitialInterval = 20 * time.Millisecond
+	pauses.MaxInterval = 5 * time.Second
 	busy := 0
 	return backoff.Retry(p.until, func() (T, error) {
 		v, err := do()
@@ -47,7 +48,8 @@ func again[T any](ctx context.Context, db database, p patience, do func() (T, er
 		case troubleLost:
 			return v, err
 		case troubleBusy, troubleCut:
-			if busy++; p.tries == 0 || busy < p.tries {
+			busy++
+			if p.tries == 0 || busy < p.tries {
 				return v, err
 			}
 		}

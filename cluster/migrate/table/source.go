@@ -147,7 +147,8 @@ func parseMySQL(text string) (*Source, error) {
 		return nil, errors.New("this is no URL of MySQL; what is special in a password is written %XX")
 	}
 	query := u.Query()
-	socket, ca := query.Get("socket"), query.Get("ssl-ca")
+	socket := query.Get("socket")
+	ca := query.Get("ssl-ca")
 	query.Del("socket")
 	query.Del("ssl-ca")
 	if ca == "" && socket == "" && !query.Has("tls") && !onThisHost(u.Hostname()) {
@@ -161,16 +162,19 @@ func parseMySQL(text string) (*Source, error) {
 	if err != nil {
 		return nil, fmt.Errorf("parameters of the URL: %w", err)
 	}
-	if cfg.DBName = strings.TrimPrefix(u.Path, "/"); cfg.DBName == "" {
+	cfg.DBName = strings.TrimPrefix(u.Path, "/")
+	if cfg.DBName == "" {
 		return nil, errors.New("the URL names no database: mysql://USER@HOST/DATABASE")
 	}
 	cfg.User = u.User.Username()
 	cfg.Passwd, _ = u.User.Password()
 	if socket != "" {
-		cfg.Net, cfg.Addr = "unix", socket
+		cfg.Net = "unix"
+		cfg.Addr = socket
 	}
 	if ca != "" {
-		if cfg.TLS, err = trusting(ca, u.Hostname()); err != nil {
+		cfg.TLS, err = trusting(ca, u.Hostname())
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -200,7 +204,9 @@ const lockWait = 2
 func prepareMySQL(cfg *mysql.Config) error {
 	cfg.Logger = &mysql.NopLogger{} // what goes wrong comes back as an error
 	cfg.InterpolateParams = true    // in one round trip; the driver escapes, which is safe in this character set
-	cfg.ClientFoundRows, cfg.MultiStatements, cfg.ColumnsWithAlias = false, false, false
+	cfg.ClientFoundRows = false
+	cfg.MultiStatements = false
+	cfg.ColumnsWithAlias = false
 	if cfg.Params == nil {
 		cfg.Params = map[string]string{}
 	}

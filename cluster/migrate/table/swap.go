@@ -82,8 +82,10 @@ func (t *Table) swapOnce(ctx context.Context, changes []change, guarded bool) ([
 	var left []string
 	var places []int
 	for i, c := range changes {
-		if results[i] = (swapped{made: made[i], found: migrate.FoundAfter}); !made[i] {
-			left, places = append(left, c.Key), append(places, i)
+		results[i] = (swapped{made: made[i], found: migrate.FoundAfter})
+		if !made[i] {
+			left = append(left, c.Key)
+			places = append(places, i)
 		}
 	}
 	if len(left) == 0 {
@@ -95,7 +97,8 @@ func (t *Table) swapOnce(ctx context.Context, changes []change, guarded bool) ([
 	}
 	for i, r := range records {
 		result := &results[places[i]]
-		result.found, result.outside = t.compare(changes[places[i]].Change, r), r != nil && !r.meets
+		result.found = t.compare(changes[places[i]].Change, r)
+		result.outside = r != nil && !r.meets
 	}
 	return results, nil
 }

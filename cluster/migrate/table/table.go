@@ -43,14 +43,16 @@ func Open(ctx context.Context, source *Source, spec Spec) (*Table, error) {
 		if err != nil {
 			return nil, err
 		}
-		t.db, t.layout = p, p.layout
+		t.db = p
+		t.layout = p.layout
 		return t, nil
 	}
 	m, err := opened(ctx, spec, func() (*mySQL, error) { return openMySQLTable(ctx, source, spec) })
 	if err != nil {
 		return nil, err
 	}
-	t.db, t.layout = m, m.layout
+	t.db = m
+	t.layout = m.layout
 	return t, nil
 }
 

@@ -26,7 +26,8 @@ func (m *Medium) Write(ctx context.Context, rows []*rowfile.Row, outcomes []rowf
 	if err != nil {
 		return err
 	}
-	if left, err = m.replace(ctx, again, moved); err != nil {
+	left, err = m.replace(ctx, again, moved)
+	if err != nil {
 		return err
 	}
 	for _, l := range left {
@@ -75,7 +76,8 @@ func (m *Medium) replace(ctx context.Context, rows []*rowfile.Row, outcomes []ro
 			*o = failed(*o, refused)
 			continue
 		}
-		changes, undo = append(changes, c), append(undo, c.Change)
+		changes = append(changes, c)
+		undo = append(undo, c.Change)
 		places = append(places, i)
 	}
 	if len(changes) == 0 {
@@ -118,7 +120,8 @@ func (m *Medium) reread(ctx context.Context, rows []*rowfile.Row, outcomes []row
 		return nil, nil, err
 	}
 	for i, l := range left {
-		r, place := records[i], l.place
+		r := records[i]
+		place := l.place
 		if r == nil {
 			outcomes[place] = failed(outcomes[place], rowfile.FaultOf(rowfile.FaultChanged, "another writer deleted the row meanwhile"))
 			continue
@@ -129,7 +132,8 @@ func (m *Medium) reread(ctx context.Context, rows []*rowfile.Row, outcomes []row
 		}
 		row := m.row(*r, rows[place].Number)
 		row.ID = keys[i] // one row has one name in a run, whatever became of the letters
-		fresh, places = append(fresh, row), append(places, place)
+		fresh = append(fresh, row)
+		places = append(places, place)
 	}
 	return fresh, places, nil
 }

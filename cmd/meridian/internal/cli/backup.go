@@ -22,7 +22,8 @@ type RootKey struct {
 // ReadRootKey reads the file of --root-key.
 func ReadRootKey(path string) (k RootKey, err error) {
 	const most = 64 << 10 // it may be the backup, by mistake
-	if k.Text, err = textfile.ReadFile(path, most); err == nil {
+	k.Text, err = textfile.ReadFile(path, most)
+	if err == nil {
 		k.Provider, err = seal.OpenCopy(path, k.Text)
 	}
 	if err != nil {
@@ -53,7 +54,8 @@ func OpenFile(path string) (name string, f *os.File, err error) {
 // OpenBackup opens one with a root key; without a path, with that of this host's node. The caller closes it.
 func OpenBackup(ctx context.Context, path, rootKey string) (b *Backup, err error) {
 	b = new(Backup)
-	if b.Name, b.File, err = OpenFile(path); err != nil {
+	b.Name, b.File, err = OpenFile(path)
+	if err != nil {
 		return nil, err
 	}
 	if rootKey == "" {

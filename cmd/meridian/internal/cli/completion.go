@@ -19,7 +19,8 @@ func (v *Verb) CompleteKeys(c *cobra.Command, args []string, toComplete string) 
 
 // OfKey makes c a verb with one argument, a key.
 func (v *Verb) OfKey(c *cobra.Command, do func(ctx context.Context, s *Session, key string) error) {
-	c.Args, c.ValidArgsFunction = cobra.ExactArgs(1), v.CompleteKeys
+	c.Args = cobra.ExactArgs(1)
+	c.ValidArgsFunction = v.CompleteKeys
 	c.RunE = v.Run(func(ctx context.Context, s *Session, args []string) error { return do(ctx, s, args[0]) })
 }
 

@@ -84,7 +84,8 @@ func (f *ConfirmFlags) LookAt(ctx context.Context, s *Session, k *Key) (err erro
 	if !f.Looks(s) {
 		return nil
 	}
-	if k.Aliases, err = s.AliasesOf(ctx, k.ID); err == nil {
+	k.Aliases, err = s.AliasesOf(ctx, k.ID)
+	if err == nil {
 		k.Use, err = s.UseOf(ctx, *k, true)
 	}
 	return err

@@ -78,6 +78,8 @@ func (s *Session) currentEndpoints(ctx context.Context) ([]string, error) {
 func (t *Target) Described(d *Description, keySource string) *Target {
 	other := &Target{Config: t.Config, KeySource: keySource, home: t}
 	other.Endpoints, other.CA, other.OnlyCA = d.Endpoints, []byte(d.CA), d.CA != ""
-	other.AccessKeyID, other.Secret, other.MinIndex = d.AccessKeyID, crypto.Secret(d.AccessKeySecret), 0
+	other.AccessKeyID = d.AccessKeyID
+	other.Secret = crypto.Secret(d.AccessKeySecret)
+	other.MinIndex = 0
 	return other
 }

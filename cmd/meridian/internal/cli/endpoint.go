@@ -76,7 +76,8 @@ type Target struct {
 func (f *ClientFlags) target() (*Target, error) {
 	t := &Target{Config: client.Config{Timeout: f.Timeout, MinIndex: f.minIndex}, caFile: f.ca}
 	var ok bool
-	if t.Signature, ok = f.Scheme(); !ok {
+	t.Signature, ok = f.Scheme()
+	if !ok {
 		return nil, UsageError("--signature %q: want v3, v1 or v1-sha256", f.Signature)
 	}
 	switch f.consistency {
@@ -244,7 +245,8 @@ func (v *Verb) InRegion(ctx context.Context, s *Session, r *ReadyRegion) (*Sessi
 	if t.OnHost() && r.ID == t.Known.ID {
 		return s.With(&t)
 	}
-	t.CA, t.caFile = nil, v.Flags.ca
+	t.CA = nil
+	t.caFile = v.Flags.ca
 	t.take(r, "the file of regions")
 	if err := t.readCA(); err != nil {
 		return nil, err
@@ -267,7 +269,8 @@ func (t *Target) readCA() error {
 	if err != nil {
 		return UsageError("CA: %w", err)
 	}
-	if t.CA = pem; len(t.caText) > 0 {
+	t.CA = pem
+	if len(t.caText) > 0 {
 		t.CA = slices.Concat(pem, []byte("\n"), t.caText)
 	}
 	return nil
@@ -284,14 +287,17 @@ func (t *Target) use(file *ReadyFile, id, source string) error {
 }
 
 func (t *Target) take(r *ReadyRegion, source string) {
-	t.Known, t.CA = r, []byte(r.CA)
+	t.Known = r
+	t.CA = []byte(r.CA)
 	t.Endpoints = r.Endpoints
 	if len(t.Endpoints) == 0 {
 		t.Endpoints = r.HTTPEndpoints
 	}
 	t.caFile = cmp.Or(t.caFile, r.CAFile)
 	if r.AccessKeyID != "" {
-		t.AccessKeyID, t.Secret, t.KeySource = r.AccessKeyID, crypto.Secret(r.AccessKeySecret), source
+		t.AccessKeyID = r.AccessKeyID
+		t.Secret = crypto.Secret(r.AccessKeySecret)
+		t.KeySource = source
 	}
 }
 
@@ -314,7 +320,9 @@ func (t *Target) recognize(file *ReadyFile) {
 		r := &file.Regions[i]
 		ours := func(e string) bool { return slices.Contains(r.Endpoints, e) || slices.Contains(r.HTTPEndpoints, e) }
 		if !slices.ContainsFunc(t.Endpoints, func(e string) bool { return !ours(e) }) {
-			t.File, t.Known, t.caFile = file, r, cmp.Or(t.caFile, r.CAFile)
+			t.File = file
+			t.Known = r
+			t.caFile = cmp.Or(t.caFile, r.CAFile)
 			return
 		}
 	}
@@ -338,10 +346,12 @@ const fromFlags = "the flags"
 // findKey takes the access key from the flags; or keeps what the region's file
 // said; or takes it from the environment, or from the profile.
 func (f *ClientFlags) findKey(t *Target, in io.Reader) error {
-	envID, envSecret := firstEnv(idVariables...), firstEnv(secretVariables...)
+	envID := firstEnv(idVariables...)
+	envSecret := firstEnv(secretVariables...)
 	switch {
 	case f.accessKeyID != "" || f.secretFile != "":
-		t.AccessKeyID, t.KeySource = cmp.Or(f.accessKeyID, envID), fromFlags
+		t.AccessKeyID = cmp.Or(f.accessKeyID, envID)
+		t.KeySource = fromFlags
 		if t.AccessKeyID == "" {
 			return UsageError("--access-key-secret-file needs --access-key-id")
 		}
@@ -354,7 +364,9 @@ func (f *ClientFlags) findKey(t *Target, in io.Reader) error {
 		if envSecret == "" {
 			return UsageError("ALIBABA_CLOUD_ACCESS_KEY_ID is set, but ALIBABA_CLOUD_ACCESS_KEY_SECRET is not")
 		}
-		t.AccessKeyID, t.Secret, t.KeySource = envID, crypto.Secret(envSecret), "the environment"
+		t.AccessKeyID = envID
+		t.Secret = crypto.Secret(envSecret)
+		t.KeySource = "the environment"
 		return nil
 	}
 	p, err := f.readProfile()
@@ -362,11 +374,15 @@ func (f *ClientFlags) findKey(t *Target, in io.Reader) error {
 		return err
 	}
 	if p != nil {
-		t.AccessKeyID, t.Secret, t.KeySource = p.AccessKeyID, crypto.Secret(p.AccessKeySecret), "profile "+p.Name
+		t.AccessKeyID = p.AccessKeyID
+		t.Secret = crypto.Secret(p.AccessKeySecret)
+		t.KeySource = "profile " + p.Name
 		return nil
 	}
 	if t.Known != nil && t.Known.AccessKeyID != "" {
-		t.AccessKeyID, t.Secret, t.KeySource = t.Known.AccessKeyID, crypto.Secret(t.Known.AccessKeySecret), "the dev instance"
+		t.AccessKeyID = t.Known.AccessKeyID
+		t.Secret = crypto.Secret(t.Known.AccessKeySecret)
+		t.KeySource = "the dev instance"
 		return nil
 	}
 	return ErrNoAccessKey

@@ -60,7 +60,8 @@ func (t *Target) readCAVariable() (err error) {
 	if text == "" {
 		return nil
 	}
-	if t.caText, err = base64.StdEncoding.DecodeString(text); err != nil || len(certificates(t.caText)) == 0 {
+	t.caText, err = base64.StdEncoding.DecodeString(text)
+	if err != nil || len(certificates(t.caText)) == 0 {
 		return UsageError("%s: want the Base64 of a PEM certificate; a file is named by MERIDIAN_CA_FILE", caVariable)
 	}
 	t.CA = t.caText
@@ -89,7 +90,8 @@ func (s *Session) Whereabouts(ctx context.Context) (*ReadyRegion, error) {
 			return nil, err
 		}
 	}
-	if r.CA, err = t.authority(); err == nil && t.caFile != "" {
+	r.CA, err = t.authority()
+	if err == nil && t.caFile != "" {
 		r.CAFile, err = filepath.Abs(t.caFile)
 	}
 	return r, err

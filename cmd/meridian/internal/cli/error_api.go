@@ -172,9 +172,11 @@ func clockText(message, node string, now time.Time) (string, bool) {
 	if err != nil {
 		return "", false
 	}
-	offset, way := now.Sub(at), "ahead of"
+	offset := now.Sub(at)
+	way := "ahead of"
 	if offset < 0 {
-		offset, way = -offset, "behind"
+		offset = -offset
+		way = "behind"
 	}
 	return fmt.Sprintf("Your clock is %d min %s %s (limit 15). Nothing is wrong with the key pair", int(offset.Round(time.Minute)/time.Minute), way, node), true
 }

@@ -9,7 +9,8 @@ import (
 // keyText is what happened and what to do where a key, its state, material or
 // alias is why a call was refused.
 func keyText(e *client.Error) (string, bool) {
-	text, id := PlainMessage(e), namedKey(e)
+	text := PlainMessage(e)
+	id := namedKey(e)
 	switch e.Code {
 	case "Rejected.Disabled":
 		text += ". meridian key enable " + id

@@ -42,7 +42,8 @@ func firstDifference(a, b string) int {
 
 // excerpt shows text around index at.
 func excerpt(text string, at int) string {
-	from, to := max(0, at-excerptBytes/2), min(len(text), at+excerptBytes/2)
+	from := max(0, at-excerptBytes/2)
+	to := min(len(text), at+excerptBytes/2)
 	shown := text[from:to]
 	if from > 0 {
 		shown = "…" + shown

@@ -73,7 +73,8 @@ func (s *Session) Describe(ctx context.Context, ref string) (Key, error) {
 
 // Find describes the key that was typed; ref is KeyRef of it.
 func (s *Session) Find(ctx context.Context, text string) (ref string, k Key, err error) {
-	if ref, err = s.KeyRef(ctx, text); err == nil {
+	ref, err = s.KeyRef(ctx, text)
+	if err == nil {
 		k, err = s.Describe(ctx, ref)
 	}
 	return ref, k, err

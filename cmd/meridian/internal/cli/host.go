@@ -19,7 +19,8 @@ import (
 // HostConfig returns the configuration of this host's node, the first in NodeDirs. Error: fs.ErrNotExist.
 func HostConfig() (path string, err error) {
 	for _, dir := range NodeDirs() {
-		if path, err = ConfigIn(dir); !errors.Is(err, fs.ErrNotExist) {
+		path, err = ConfigIn(dir)
+		if !errors.Is(err, fs.ErrNotExist) {
 			break
 		}
 	}
@@ -47,7 +48,8 @@ func findHost() (*host, error) {
 		return nil, hostError(err)
 	}
 	h := &host{Config: loaded.Config, path: path}
-	if h.ca, err = authorityOf(h.Listen.API); err != nil {
+	h.ca, err = authorityOf(h.Listen.API)
+	if err != nil {
 		return nil, hostError(err)
 	}
 	return h, nil
@@ -139,8 +141,11 @@ func (t *Target) signAs(h *host) error {
 	if err != nil {
 		return hostError(err)
 	}
-	t.AccessKeyID, t.Secret, t.KeySource = h.Access.Root.ID, secret, h.path
-	t.CA, t.OnlyCA = h.ca, true
+	t.AccessKeyID = h.Access.Root.ID
+	t.Secret = secret
+	t.KeySource = h.path
+	t.CA = h.ca
+	t.OnlyCA = true
 	return nil
 }
 

@@ -235,7 +235,8 @@ func (u *KeyUse) preview() []string {
 	default:
 		pairs = append(pairs, label, "none known")
 	}
-	policies, withheld := few(u.Policies), few(u.Withheld)
+	policies := few(u.Policies)
+	withheld := few(u.Withheld)
 	if policies == "" && !slices.Contains(u.Withheld, "ram:ListPolicies") && !slices.Contains(u.Withheld, "ram:GetPolicy") {
 		policies = "none names it"
 	}
@@ -251,7 +252,8 @@ func below[T any](label string, items []T, line func(T) string) (pairs []string)
 		if i == shownAtMost {
 			return append(pairs, "", fmt.Sprintf("and %d more: --dry-run --output json", len(items)-i))
 		}
-		pairs, label = append(pairs, label, line(item)), ""
+		pairs = append(pairs, label, line(item))
+		label = ""
 	}
 	return pairs
 }

@@ -72,7 +72,8 @@ func (s *Session) Versions(ctx context.Context, key string) ([]KeyVersion, error
 		if err != nil {
 			return nil, err
 		}
-		if found = append(found, got...); len(got) == 0 || len(found) >= total {
+		found = append(found, got...)
+		if len(got) == 0 || len(found) >= total {
 			return found, nil
 		}
 	}

@@ -30,7 +30,8 @@ type RootUse struct {
 // WithoutQuorum is what a region without a majority does, in the times that a
 // node tells; zero where it tells none.
 func WithoutQuorum(lease, hold time.Duration) string {
-	reads, writes := "", "held"
+	reads := ""
+	writes := "held"
 	if lease > 0 {
 		reads = ", " + lease.String() + " at most,"
 	}

@@ -129,7 +129,8 @@ func (r *Rights) Preview(w io.Writer) {
 	first := *r
 	first.Differences = slices.SortedStableFunc(slices.Values(r.Differences), func(a, b RightsChange) int { return weight(b) - weight(a) })
 	first.Differences = first.Differences[:min(len(r.Differences), shownAtMost)]
-	if first.Write(w); r.Truncated || len(r.Differences) > shownAtMost {
+	first.Write(w)
+	if r.Truncated || len(r.Differences) > shownAtMost {
 		fmt.Fprintln(w, "THERE IS MORE: meridian policy check shows it")
 	}
 }
@@ -144,7 +145,8 @@ func (r *Rights) Write(w io.Writer) {
 		}
 		pairs := []string{"  on", on, "  before", d.Before, "  after", d.After}
 		if d.Effect != "gains" && d.keys > 0 {
-			pairs, counted = append(pairs, r.used(d)...), true
+			pairs = append(pairs, r.used(d)...)
+			counted = true
 		}
 		fmt.Fprintln(w, Printable(d.User+" "+d.Effect+" "+strings.Join(d.Actions, ", ")))
 		Fields(w, pairs...)

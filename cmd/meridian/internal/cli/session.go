@@ -129,7 +129,8 @@ func (s *Session) With(t *Target) (*Session, error) {
 		return nil, UsageError("%w", err)
 	}
 	other := *s
-	other.Client, other.Target = cl, t
+	other.Client = cl
+	other.Target = t
 	return &other, nil
 }
 

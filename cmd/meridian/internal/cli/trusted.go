@@ -86,10 +86,12 @@ func (f *ClientFlags) trusted(home *Target, trust *Trust, id string, in io.Reade
 	if pinned == nil {
 		return nil, Fail(ExitNotFound, fmt.Errorf("region %s trusts no region %q (meridian region list). With a HOST of that one: %s", trust.Region, id, TrustLine))
 	}
-	d, kept := *pinned, KeptKeyOf(trust.Region, id)
+	d := *pinned
+	kept := KeptKeyOf(trust.Region, id)
 	var err error
 	if !f.flagsNameKey() {
-		if d.AccessKey, err = kept.read(); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		d.AccessKey, err = kept.read()
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, UsageError("the access key of region %s: %w", id, err)
 		}
 	}

@@ -60,7 +60,9 @@ func newManCommand() *cobra.Command {
 func showPage(c *cobra.Command, page []byte) error {
 	if man, err := exec.LookPath("man"); err == nil && cli.IsTerminal(c.OutOrStdout()) {
 		show := exec.CommandContext(c.Context(), man, "-l", "-")
-		show.Stdin, show.Stdout, show.Stderr = bytes.NewReader(page), os.Stdout, os.Stderr
+		show.Stdin = bytes.NewReader(page)
+		show.Stdout = os.Stdout
+		show.Stderr = os.Stderr
 		return show.Run()
 	}
 	_, err := c.OutOrStdout().Write(page)

@@ -8,7 +8,8 @@ import (
 
 // Advertised is the host:port at which the other nodes are to reach this one.
 func (c *Config) Advertised() string {
-	entry, own := c.ownEntry(), &c.Listen.Cluster
+	entry := c.ownEntry()
+	own := &c.Listen.Cluster
 	if leadsElsewhere(entry, own.Address) { // the node has moved since the region was formed
 		entry = ""
 	}
@@ -29,7 +30,8 @@ func (c *Config) ownEntry() string {
 func leadsElsewhere(address, listener string) bool {
 	host, port, err := net.SplitHostPort(address)
 	ownHost, ownPort, ownErr := net.SplitHostPort(listener)
-	ip, ownIP := net.ParseIP(host), net.ParseIP(ownHost)
+	ip := net.ParseIP(host)
+	ownIP := net.ParseIP(ownHost)
 	return err == nil && ownErr == nil && (port != ownPort || ip != nil && ownIP != nil && !anyHost(ownHost) && !ip.Equal(ownIP))
 }
 
@@ -57,7 +59,8 @@ func (c *Config) url(scheme, listener string) string {
 
 // reachedAt is where a listener is: one on all addresses is on the host that the node advertises.
 func (c *Config) reachedAt(listener string) (host, port string) {
-	if host, port, _ = net.SplitHostPort(listener); anyHost(host) {
+	host, port, _ = net.SplitHostPort(listener)
+	if anyHost(host) {
 		host, _, _ = net.SplitHostPort(c.Advertised())
 	}
 	return host, port

@@ -107,7 +107,8 @@ func (c *checker) listeners() {
 	if c.required("listen.cluster.address", l.Cluster.Address, "host:port for the other nodes") {
 		c.address("listen.cluster.address", l.Cluster.Address)
 	}
-	advertised, path := l.Cluster.Advertise, "listen.cluster.advertise"
+	advertised := l.Cluster.Advertise
+	path := "listen.cluster.advertise"
 	if advertised == "" {
 		advertised = l.Cluster.Address
 	}

@@ -15,7 +15,8 @@ func (c *checker) ports() {
 		{path: "listen.cluster.address", host: l.Cluster.Address}, {path: "listen.ops.address", host: l.Ops.Address},
 	} {
 		var err error
-		if l.host, l.port, err = net.SplitHostPort(l.host); err != nil || l.port == "0" {
+		l.host, l.port, err = net.SplitHostPort(l.host)
+		if err != nil || l.port == "0" {
 			continue // off, reported already, or any port
 		}
 		for _, other := range known {
@@ -37,7 +38,8 @@ func anyHost(host string) bool {
 func (c *checker) ownVoter() {
 	const path = "bootstrap.voters"
 	cfg := &c.l.Config
-	entry, own := cfg.ownEntry(), &cfg.Listen.Cluster
+	entry := cfg.ownEntry()
+	own := &cfg.Listen.Cluster
 	switch {
 	case own.Advertise != "":
 		if _, _, err := net.SplitHostPort(entry); err == nil && !strings.EqualFold(own.Advertise, entry) {

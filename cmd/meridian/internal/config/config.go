@@ -301,7 +301,8 @@ type Log struct {
 
 // Defaults are the values of everything that nobody set.
 func Defaults() Config {
-	timing, disk := cluster.DefaultTiming(), cluster.DefaultDisk()
+	timing := cluster.DefaultTiming()
+	disk := cluster.DefaultDisk()
 	return Config{
 		Listen: Listen{
 			API:     APIListener{Address: ":9410"},

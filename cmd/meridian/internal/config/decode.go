@@ -56,7 +56,8 @@ func (r *reader) section(n *yaml.Node, fields []*field, path string, value func(
 	}
 	seen := map[string]int{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
-		key, content := n.Content[i], n.Content[i+1]
+		key := n.Content[i]
+		content := n.Content[i+1]
 		keyPath := joinPath(path, key.Value)
 		if first, twice := seen[key.Value]; twice {
 			r.fail(key.Line, "%q is given twice, first in line %d", keyPath, first)
@@ -182,7 +183,8 @@ func (r *reader) named(path string, n *yaml.Node) (any, bool) {
 	}
 	texts := map[string]string{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
-		key, content := n.Content[i], resolve(n.Content[i+1])
+		key := n.Content[i]
+		content := resolve(n.Content[i+1])
 		if _, twice := texts[key.Value]; twice {
 			r.fail(key.Line, "%q names %q twice", path, key.Value)
 			return nil, false

@@ -154,7 +154,8 @@ func (r *reader) setting(path, text string, spell func(path string) string) {
 	case f.kind == kindTexts && !isList:
 		n = &yaml.Node{Kind: yaml.SequenceNode}
 		for _, part := range strings.Split(text, ",") {
-			if part = strings.TrimSpace(part); part != "" {
+			part = strings.TrimSpace(part)
+			if part != "" {
 				n.Content = append(n.Content, &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: part})
 			}
 		}

@@ -14,9 +14,12 @@ var certificateClock = time.Now
 // Member is who and where the node is, which files say so, and its times and limits.
 func (c *Config) Member() cluster.Config {
 	m := cluster.Config{NodeID: c.Node.ID, Region: c.Region.ID, Account: c.Region.Account, Endpoint: c.Endpoint(), DataDir: c.Node.Data, Voters: c.voters()}
-	t, own := &m.Transport, &c.Listen.Cluster
+	t := &m.Transport
+	own := &c.Listen.Cluster
 	t.Address, t.Advertise, t.Via = own.Address, c.Advertised(), c.Cluster.Dial
-	t.CertFile, t.KeyFile, t.CAFile = own.TLS.Cert, own.TLS.Key, own.TLS.CA
+	t.CertFile = own.TLS.Cert
+	t.KeyFile = own.TLS.Key
+	t.CAFile = own.TLS.CA
 	if api := &c.Listen.API; api.Address != "" {
 		m.Certificates = cluster.Certificates{APIFile: api.TLS.Cert, CAFile: api.TLS.CA, Hosts: c.Hosts()}
 	}

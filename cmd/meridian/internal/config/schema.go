@@ -133,10 +133,12 @@ func nearest(wrong string) string {
 	}
 	collect(schema())
 
-	best, bestDistance := "", max(3, len(wrong)/3)+1
+	best := ""
+	bestDistance := max(3, len(wrong)/3) + 1
 	for _, candidate := range all {
 		if d := typo.Distance(wrong, candidate); d < bestDistance {
-			best, bestDistance = candidate, d
+			best = candidate
+			bestDistance = d
 		}
 	}
 	if bestDistance <= 3 {

@@ -46,7 +46,8 @@ func (r SecretRef) within(dir string) SecretRef {
 func (r SecretRef) Read(lookup func(string) (string, bool)) (crypto.Secret, error) {
 	if name, ok := strings.CutPrefix(string(r), "env://"); ok {
 		value, _ := lookup(name)
-		if value = strings.TrimRight(value, "\r\n"); value == "" {
+		value = strings.TrimRight(value, "\r\n")
+		if value == "" {
 			return nil, fmt.Errorf("%s: the variable is not set", r)
 		}
 		return crypto.Secret(value), nil

@@ -19,7 +19,8 @@ func (c *Config) Settings(paths ...string) (settings []string, err error) {
 		if f.kind == kindText || f.kind == kindSecret {
 			text = f.in(c).String()
 		}
-		settings, err = append(settings, path+"="+text), errors.Join(err, bad)
+		settings = append(settings, path+"="+text)
+		err = errors.Join(err, bad)
 	}
 	return settings, err
 }

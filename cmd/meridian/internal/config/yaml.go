@@ -42,7 +42,8 @@ var yamlLine = regexp.MustCompile(`^(?:yaml: )?line (\d+): `)
 
 // yamlError puts the line of an error of the parser into its place.
 func yamlError(err error) *YAMLError {
-	text, line := err.Error(), 1
+	text := err.Error()
+	line := 1
 	var kinds *yaml.TypeError
 	if errors.As(err, &kinds) {
 		text = kinds.Errors[0]

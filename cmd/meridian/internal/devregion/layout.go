@@ -156,13 +156,15 @@ func Prepare(o Options) (l *Layout, err error) {
 			return nil, err
 		}
 	case errors.Is(err, fs.ErrNotExist):
-		if l, err = plan(o); err != nil {
+		l, err = plan(o)
+		if err != nil {
 			return nil, err
 		}
 	default:
 		return nil, err
 	}
-	l.Dir, l.lock = dir, folder
+	l.Dir = dir
+	l.lock = folder
 	l.place()
 	for _, r := range l.Regions {
 		if err := r.write(l); err != nil {

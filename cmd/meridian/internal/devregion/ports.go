@@ -45,7 +45,8 @@ func choosePorts(first, n int) ([]int, reservations, error) {
 			held.Close()
 			continue
 		}
-		ports, reserved = append(ports, port), append(reserved, held)
+		ports = append(ports, port)
+		reserved = append(reserved, held)
 		if len(ports) == n {
 			return ports, reserved, nil
 		}

@@ -44,7 +44,8 @@ type Launcher struct {
 // parent dies" goes by thread, so it must be one that lives as long as we do.
 func (l *Launcher) open() error {
 	l.once.Do(func() {
-		if l.theirs, l.pipe, l.err = os.Pipe(); l.err != nil {
+		l.theirs, l.pipe, l.err = os.Pipe()
+		if l.err != nil {
 			return
 		}
 		info, err := l.theirs.Stat()
@@ -53,7 +54,8 @@ func (l *Launcher) open() error {
 			return
 		}
 		l.inode = info.Sys().(*syscall.Stat_t).Ino
-		l.starts, l.stopped = make(chan func()), make(chan struct{})
+		l.starts = make(chan func())
+		l.stopped = make(chan struct{})
 		go func() {
 			runtime.LockOSThread() // never unlocked: the thread ends with the goroutine
 			defer close(l.stopped)
@@ -97,7 +99,8 @@ func (l *Launcher) Start(n *Node) (*Process, error) {
 	defer logFile.Close() // the process has its own copy
 
 	cmd := exec.Command(l.Binary, append([]string{"server", "--config", n.ConfigFile}, l.Args...)...)
-	cmd.Stdout, cmd.Stderr = logFile, logFile
+	cmd.Stdout = logFile
+	cmd.Stderr = logFile
 	cmd.ExtraFiles = []*os.File{l.theirs}
 	cmd.Env = l.Env
 	if cmd.Env == nil {
@@ -200,7 +203,8 @@ func WaitReady(ctx context.Context, processes []*Process) error {
 				reasons = append(reasons, p.Node.ID+": "+reason)
 			}
 		}
-		if waiting = late; len(waiting) == 0 {
+		waiting = late
+		if len(waiting) == 0 {
 			return nil
 		}
 		select {

@@ -38,7 +38,8 @@ func StartCeiling(program string) (c *Ceiling, err error) {
 	c.cmd = exec.Command(program, "bench", CeilingVerb)
 	c.cmd.Stderr = os.Stderr
 	c.cmd.Env = devregion.ServerEnvironment(os.Environ()) // as the servers it is compared with
-	if c.in, err = c.cmd.StdinPipe(); err != nil {
+	c.in, err = c.cmd.StdinPipe()
+	if err != nil {
 		return nil, err
 	}
 	out, err := c.cmd.StdoutPipe()

@@ -83,10 +83,13 @@ func (c *Conn) read() (status int, body []byte, err error) {
 	if len(line) < 12 || !bytes.HasPrefix(line, []byte("HTTP/1.1 ")) {
 		return 0, nil, errors.New("the answer is no HTTP/1.1")
 	}
-	if status, err = strconv.Atoi(string(line[9:12])); err != nil {
+	status, err = strconv.Atoi(string(line[9:12]))
+	if err != nil {
 		return 0, nil, errors.New("the answer has no status")
 	}
-	length, chunked, closing := int64(-1), false, false
+	length := int64(-1)
+	chunked := false
+	closing := false
 	for {
 		line, err = c.line()
 		if err != nil {
@@ -101,7 +104,8 @@ func (c *Conn) read() (status int, body []byte, err error) {
 		case !ok:
 			return 0, nil, errors.New("the answer has a bad header")
 		case bytes.EqualFold(name, []byte("Content-Length")):
-			if length, err = strconv.ParseInt(string(value), 10, 64); err != nil || length < 0 {
+			length, err = strconv.ParseInt(string(value), 10, 64)
+			if err != nil || length < 0 {
 				return 0, nil, errors.New("the answer has a bad Content-Length")
 			}
 		case bytes.EqualFold(name, []byte("Transfer-Encoding")):
@@ -164,7 +168,8 @@ func (c *Conn) readChunks() error {
 		}
 		if n == 0 {
 			for { // trailers
-				if line, err = c.line(); err != nil || len(line) == 0 {
+				line, err = c.line()
+				if err != nil || len(line) == 0 {
 					return err
 				}
 			}
@@ -177,7 +182,8 @@ func (c *Conn) readChunks() error {
 		if _, err := io.ReadFull(c.r, c.body[at:]); err != nil {
 			return err
 		}
-		if line, err = c.line(); err != nil {
+		line, err = c.line()
+		if err != nil {
 			return err
 		}
 		if len(line) != 0 {

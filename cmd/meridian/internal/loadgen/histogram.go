@@ -54,7 +54,8 @@ func (h *Histogram) Quantile(q float64) time.Duration {
 	rank := min(max(uint64(math.Ceil(q*float64(h.total))), 1), h.total)
 	var seen uint64
 	for i, n := range h.counts {
-		if seen += uint64(n); seen >= rank {
+		seen += uint64(n)
+		if seen >= rank {
 			return min(time.Duration(upper(i)), h.max)
 		}
 	}

@@ -251,7 +251,8 @@ func (w *worker) pick() int {
 	}
 	n := w.random.IntN(w.weights)
 	for i, c := range w.cfg.Cases {
-		if n -= c.Weight; n < 0 {
+		n -= c.Weight
+		if n < 0 {
 			return i
 		}
 	}

@@ -129,9 +129,11 @@ func (s *Signer) newForm(now time.Time, n int) *form {
 const placeholder = "~nonce~meridian~nonce~nonce~~~~~"
 
 func (s *Signer) formV1(now time.Time) *form {
-	method, newHash := "HMAC-SHA1", sha1.New
+	method := "HMAC-SHA1"
+	newHash := sha1.New
 	if s.key.Signature == client.V1SHA256 {
-		method, newHash = "HMAC-SHA256", sha256.New
+		method = "HMAC-SHA256"
+		newHash = sha256.New
 	}
 	all := map[string]string{
 		"Action": s.call.Action, "Version": client.DefaultVersion, "AccessKeyId": s.key.ID, "Timestamp": now.UTC().Format(timeLayout),
@@ -154,9 +156,11 @@ func (s *Signer) formV3(now time.Time) *form {
 	sum := sha256.Sum256([]byte(body))
 	bodyHash := hex.EncodeToString(sum[:])
 	at := now.UTC().Format(timeLayout)
-	contentType, contentName := "", ""
+	contentType := ""
+	contentName := ""
 	if body != "" {
-		contentType, contentName = "content-type:application/x-www-form-urlencoded\n", "content-type;"
+		contentType = "content-type:application/x-www-form-urlencoded\n"
+		contentName = "content-type;"
 	}
 	names := contentName + "host;x-acs-action;x-acs-content-sha256;x-acs-date;x-acs-signature-nonce;x-acs-version"
 	f := &form{v3: true, body: body, mac: hmac.New(sha256.New, s.key.Secret)}

@@ -78,7 +78,8 @@ func checked(notes []string) (all []auditlog.Checkpoint, err error) {
 	}
 	for _, note := range notes {
 		c, err := auditlog.ParseCheckpoint(note)
-		if all = append(all, c); err == nil && c.Key != all[0].Key {
+		all = append(all, c)
+		if err == nil && c.Key != all[0].Key {
 			err = fmt.Errorf("%s and %s are signed by different keys", all[0].Stream, c.Stream)
 		}
 		if err != nil {

@@ -30,7 +30,11 @@ type searchView struct {
 }
 
 func newSearchCommand() *cobra.Command {
-	v, filter, until, all, limit := &cli.Verb{}, &filterFlags{}, "", false, 0
+	v := &cli.Verb{}
+	filter := &filterFlags{}
+	until := ""
+	all := false
+	limit := 0
 	c := &cobra.Command{
 		Use:   "search",
 		Short: "Find who did what, on all nodes",
@@ -95,7 +99,9 @@ func (s *search) gather(ctx context.Context, ps *pages) error {
 			return err
 		}
 		// Who was silent before has caught up.
-		more, s.view.SilentNodes, s.view.Answered = p.More, p.SilentNodes.NodeId, p.answered
+		more = p.More
+		s.view.SilentNodes = p.SilentNodes.NodeId
+		s.view.Answered = p.answered
 		s.view.Gaps = append(s.view.Gaps, p.Gaps.Gap...)
 		s.view.SampledCallers = append(s.view.SampledCallers, p.SampledCallers.Who...)
 		slices.Sort(s.view.SampledCallers)
@@ -122,7 +128,8 @@ func (s *search) admits(text string) (bool, error) {
 		return false, nil
 	}
 	l, err := parseLine(text)
-	s.view.More, s.next = true, l.Time
+	s.view.More = true
+	s.next = l.Time
 	return false, err
 }
 

@@ -69,7 +69,8 @@ func (l *line) details() string {
 	var parts []string
 	var rows, refused uint64
 	for _, use := range l.Keys {
-		rows, refused = rows+use.Rows, refused+use.Refused
+		rows = rows + use.Rows
+		refused = refused + use.Refused
 	}
 	if rows+refused > 0 {
 		parts = append(parts, fmt.Sprintf("rows=%d refused=%d", rows, refused))

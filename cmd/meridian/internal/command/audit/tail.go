@@ -29,7 +29,10 @@ const (
 )
 
 func newTailCommand() *cobra.Command {
-	v, filter, after, follow := &cli.Verb{}, &filterFlags{}, "", false
+	v := &cli.Verb{}
+	filter := &filterFlags{}
+	after := ""
+	follow := false
 	c := &cobra.Command{
 		Use:   "tail",
 		Short: "Print the lines of all nodes as they come, for a log shipper",
@@ -54,7 +57,8 @@ codes are those of search. It needs meridian:SearchAuditTrail.`,
 		}
 		t := &tail{Session: s, follow: follow, pause: time.After}
 		if c.Flags().Changed("after") {
-			if params["Cursor"], err = cursorOf(after, s.In); err != nil {
+			params["Cursor"], err = cursorOf(after, s.In)
+			if err != nil {
 				return err
 			}
 		} else if filter.since == "" {
@@ -83,7 +87,8 @@ func cursorOf(after string, in io.Reader) (string, error) {
 		}
 		after = string(text)
 	}
-	if after = strings.TrimSpace(after); strings.HasPrefix(after, "{") {
+	after = strings.TrimSpace(after)
+	if strings.HasPrefix(after, "{") {
 		var l struct{ Cursor string }
 		if json.Unmarshal([]byte(after), &l) != nil {
 			return "", cli.UsageError("--after: this is not one whole line. If it was cut, remove it and give the one before")
@@ -148,7 +153,8 @@ func (t *tail) catchUp(ctx context.Context, ps *pages) (news bool, err error) {
 		}
 		t.tell(p)
 		some, err := t.print(p)
-		if news = news || some; err != nil || !p.More {
+		news = news || some
+		if err != nil || !p.More {
 			return news, err
 		}
 	}

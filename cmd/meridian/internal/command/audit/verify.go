@@ -34,7 +34,8 @@ type reportView struct {
 }
 
 func newVerifyCommand() *cobra.Command {
-	v, kept := &cli.Verb{}, []string{}
+	v := &cli.Verb{}
+	kept := []string{}
 	c := &cobra.Command{
 		Use:   "verify FOLDER... [--checkpoint FILE]",
 		Short: "Prove that the files of a trail are as they were written",

@@ -52,7 +52,8 @@ func streamRow(s verify.Stream) []string {
 		}
 		return strconv.FormatUint(n, 10)
 	}
-	lines, since := "-", "-"
+	lines := "-"
+	since := "-"
 	if s.Lines > 0 {
 		lines = fmt.Sprintf("%d-%d", s.First, s.Last)
 	}
@@ -65,7 +66,8 @@ func streamRow(s verify.Stream) []string {
 func (v *verifyView) writeVerdict(w io.Writer) {
 	var lines, proved, uncovered uint64
 	for _, s := range v.Streams {
-		if lines, uncovered = lines+s.Lines, uncovered+s.Uncovered(); s.Proved > 0 {
+		lines, uncovered = lines+s.Lines, uncovered+s.Uncovered()
+		if s.Proved > 0 {
 			proved += s.Proved + 1 - s.First
 		}
 	}

@@ -36,11 +36,13 @@ func offlineCommand(c *cobra.Command, then func(context.Context, *offline) error
 			return err
 		}
 		o := &offline{Printer: output.Printer(c), began: time.Now()}
-		if o.file, err = cli.OpenBackup(c.Context(), args[0], rootKey); err != nil {
+		o.file, err = cli.OpenBackup(c.Context(), args[0], rootKey)
+		if err != nil {
 			return err
 		}
 		defer o.file.Close()
-		if o.checked, err = o.file.Check(c.Context(), destroyed); err != nil {
+		o.checked, err = o.file.Check(c.Context(), destroyed)
+		if err != nil {
 			return err
 		}
 		defer o.checked.Close()
@@ -57,7 +59,8 @@ func offlineCommand(c *cobra.Command, then func(context.Context, *offline) error
 
 func (o *offline) view() backupView {
 	view := viewOf(o.file.Name, &o.checked.Manifest, o.checked.Bytes)
-	view.Users, view.AccessKeys = o.checked.Users, o.checked.AccessKeys
+	view.Users = o.checked.Users
+	view.AccessKeys = o.checked.AccessKeys
 	return view
 }
 

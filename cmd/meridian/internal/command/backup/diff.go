@@ -52,7 +52,8 @@ func diff(ctx context.Context, s *cli.Session, path string) (view diffView, err 
 		return view, err
 	}
 	defer file.Close()
-	then, now := side{explain: func(err error) error { return cli.BackupError(name, err) }}, side{explain: streamError}
+	then := side{explain: func(err error) error { return cli.BackupError(name, err) }}
+	now := side{explain: streamError}
 	if err := cmp.Or(then.open(ctx, file), now.open(ctx, stream)); err != nil {
 		return view, err
 	}
@@ -62,7 +63,8 @@ func diff(ctx context.Context, s *cli.Session, path string) (view diffView, err 
 	if stale := viewOf("", &now.Manifest, 0).stale(); stale != "" {
 		fmt.Fprintln(s.Err, "!", stale)
 	}
-	view.Backup, view.Region = then.Origin, now.Origin
+	view.Backup = then.Origin
+	view.Region = now.Origin
 	view.Differences, err = backup.Diff(&then, &now)
 	return view, err
 }

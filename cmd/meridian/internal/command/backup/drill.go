@@ -55,7 +55,9 @@ func drill(ctx context.Context, o *offline, within string) (view drillView, err 
 	serves := time.Now()
 	o.Hint("The node serves; now each key is used.")
 	view.usage, err = useKeys(ctx, s)
-	view.Backup, view.Restore, view.Use = o.view(), serves.Sub(o.began).Seconds(), time.Since(serves).Seconds()
+	view.Backup = o.view()
+	view.Restore = serves.Sub(o.began).Seconds()
+	view.Use = time.Since(serves).Seconds()
 	return view, err
 }
 

@@ -55,7 +55,8 @@ func (u *usage) usePage(ctx context.Context, s *cli.Session, page []*store.Key) 
 			u.WithoutMaterial++
 			continue
 		case k.Usage == "SIGN/VERIFY":
-			u.Signed, use = u.Signed+1, (*trial).sign
+			u.Signed = u.Signed + 1
+			use = (*trial).sign
 		default:
 			u.Decrypted++
 		}

@@ -112,8 +112,11 @@ func (s *scratchNode) configure(o *offline, dir string) (cluster.Config, error) 
 		return cfg, err
 	}
 	t := &cfg.Transport
-	t.Address, t.Listen = l.Addr().String(), func(_, _ string) (net.Listener, error) { return l, nil }
-	t.CertFile, t.KeyFile, t.CAFile = filepath.Join(dir, "node.crt"), filepath.Join(dir, "node.key"), filepath.Join(dir, "nodes.crt")
+	t.Address = l.Addr().String()
+	t.Listen = func(_, _ string) (net.Listener, error) { return l, nil }
+	t.CertFile = filepath.Join(dir, "node.crt")
+	t.KeyFile = filepath.Join(dir, "node.key")
+	t.CAFile = filepath.Join(dir, "nodes.crt")
 	return cfg, nil
 }
 

@@ -62,7 +62,8 @@ func saveFile(ctx context.Context, s *cli.Session, path string) (view backupView
 		return view, err
 	}
 	defer func() { err = cmp.Or(err, p.Close()) }()
-	if view, err = download(ctx, s, path, p, func(o backup.Origin) error { return backup.Replaceable(path, o) }); err == nil {
+	view, err = download(ctx, s, path, p, func(o backup.Origin) error { return backup.Replaceable(path, o) })
+	if err == nil {
 		err = p.Commit(path)
 	}
 	if err != nil {

@@ -177,7 +177,10 @@ func (b *benchRun) roundPair(ctx context.Context, i, round int, least *loadgen.C
 // round loads for one round, after warming up, and returns the CPU time that the
 // processes used meanwhile.
 func (b *benchRun) round(ctx context.Context, cfg loadgen.Config, pids []int) (*loadgen.Result, time.Duration, error) {
-	cfg.Connections, cfg.Duration, cfg.Count, cfg.Timeout = b.connections, b.duration, b.count, b.Target.Timeout
+	cfg.Connections = b.connections
+	cfg.Duration = b.duration
+	cfg.Count = b.count
+	cfg.Timeout = b.Target.Timeout
 	if err := signAhead(ctx, cfg); err != nil {
 		return nil, 0, err
 	}

@@ -156,7 +156,9 @@ func (c *ceilingReport) finish() {
 		return all
 	}
 	ratios := column(func(r roundReport) float64 { return r.Ratio })
-	c.Ratio, c.RatioMin, c.RatioMax = median(ratios), ratios[0], ratios[len(ratios)-1]
+	c.Ratio = median(ratios)
+	c.RatioMin = ratios[0]
+	c.RatioMax = ratios[len(ratios)-1]
 	c.Server = median(column(func(r roundReport) float64 { return r.Server }))
 	c.Ceiling = median(column(func(r roundReport) float64 { return r.Ceiling }))
 }

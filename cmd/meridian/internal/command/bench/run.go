@@ -58,7 +58,10 @@ func signAhead(ctx context.Context, cfg loadgen.Config) error {
 		total += c.Weight
 	}
 	warm := cfg
-	warm.Duration, warm.Count, warm.Rate, warm.Done = warmUp, 0, 0, nil
+	warm.Duration = warmUp
+	warm.Count = 0
+	warm.Rate = 0
+	warm.Done = nil
 	result, err := loadgen.Run(ctx, warm)
 	if err != nil {
 		return err

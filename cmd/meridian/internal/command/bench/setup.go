@@ -43,7 +43,8 @@ func (b *benchRun) aim(v *cli.Verb) error {
 		if u.Scheme == "https" {
 			port = "443"
 			if trust == nil {
-				if trust, err = b.Target.TLS(); err != nil {
+				trust, err = b.Target.TLS()
+				if err != nil {
 					return err
 				}
 			}
@@ -87,14 +88,16 @@ func (b *benchRun) prepare(ctx context.Context) (cleanUp func(context.Context) e
 	}
 	for i := range b.cases {
 		c := &b.cases[i]
-		blob, plaintext := "", ""
+		blob := ""
+		plaintext := ""
 		if c.action.name == "Decrypt" || c.action.name == "ReEncrypt" {
 			plaintext = loadgen.RandomText(c.size)
 			var sealed struct{ CiphertextBlob string }
 			if _, err := b.Send(ctx, "Encrypt", map[string]string{"KeyId": key, "Plaintext": plaintext}, &sealed); err != nil {
 				return cleanUp, err
 			}
-			if blob = sealed.CiphertextBlob; b.Explain {
+			blob = sealed.CiphertextBlob
+			if b.Explain {
 				blob = cli.Told("CiphertextBlob", "Encrypt")
 			}
 		}
@@ -116,7 +119,8 @@ func (b *benchRun) prepare(ctx context.Context) (cleanUp func(context.Context) e
 // findKey is the key to use: the one that was named, the dev instance's, or one
 // made for this run.
 func (b *benchRun) findKey(ctx context.Context) (string, func(context.Context) error, error) {
-	needs, writes := false, false
+	needs := false
+	writes := false
 	for _, c := range b.cases {
 		needs = needs || c.action.sized || c.action.write || c.action.name == "DescribeKey"
 		writes = writes || c.action.write

@@ -23,9 +23,11 @@ func writeBanner(w io.Writer, l *devregion.Layout, keys []demoKey, kept bool, to
 	}
 	for i, r := range l.Regions {
 		for j, n := range r.Nodes {
-			label, id := "", ""
+			label := ""
+			id := ""
 			if j == 0 {
-				label, id = "region", r.ID
+				label = "region"
+				id = r.ID
 			}
 			fmt.Fprintf(w, "  %-8s %-*s     %s   %s\n", label, width, id, n.Endpoint(), n.HTTPEndpoint())
 		}

@@ -24,7 +24,8 @@ const demoRows = 1000
 
 // moveMany makes many data keys in one region, moves them to the other as `meridian migrate` does, and compares them there.
 func (d *demo) moveMany(ctx context.Context, first, second *devregion.Region) error {
-	input, output := filepath.Join(d.layout.Dir, "keys.jsonl"), filepath.Join(d.layout.Dir, "moved.jsonl")
+	input := filepath.Join(d.layout.Dir, "keys.jsonl")
+	output := filepath.Join(d.layout.Dir, "moved.jsonl")
 	began := time.Now()
 	if err := d.makeRows(ctx, first, input); err != nil {
 		return err
@@ -127,7 +128,8 @@ func verifyDemoRows(ctx context.Context, way *migrate.Native, input, output stri
 			return err
 		}
 		defer file.Close()
-		if rows[i], err = demoFormat(file); err != nil {
+		rows[i], err = demoFormat(file)
+		if err != nil {
 			return err
 		}
 	}

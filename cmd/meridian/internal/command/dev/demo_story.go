@@ -31,7 +31,8 @@ const (
 
 // story plays and checks every step. The first error ends it.
 func (d *demo) story(ctx context.Context) error {
-	first, second := d.layout.Regions[0], d.layout.Regions[1]
+	first := d.layout.Regions[0]
+	second := d.layout.Regions[1]
 	for _, r := range d.layout.Regions {
 		if err := d.makeKey(ctx, r); err != nil {
 			return err

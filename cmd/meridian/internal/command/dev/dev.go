@@ -49,7 +49,8 @@ Never for production: the access key is public.`,
 			return nil
 		},
 		RunE: func(c *cobra.Command, args []string) error {
-			if o.command = args; c.ArgsLenAtDash() == 0 && len(args) == 0 {
+			o.command = args
+			if c.ArgsLenAtDash() == 0 && len(args) == 0 {
 				return cli.UsageError("no command behind --")
 			}
 			if err := o.check(); err != nil {

@@ -107,7 +107,8 @@ func awaitPins(ctx context.Context, r *devregion.Region, n *devregion.Node, keys
 // untilServed asks again while a region is not ready, or has not read its configuration yet.
 func untilServed(ctx context.Context, ask func() error) error {
 	pauses := backoff.NewExponentialBackOff()
-	pauses.InitialInterval, pauses.MaxInterval = 10*time.Millisecond, 200*time.Millisecond
+	pauses.InitialInterval = 10 * time.Millisecond
+	pauses.MaxInterval = 200 * time.Millisecond
 	_, err := backoff.Retry(ctx, func() (struct{}, error) { return struct{}{}, ask() }, backoff.WithBackOff(pauses), backoff.WithMaxElapsedTime(0))
 	return err
 }

@@ -24,7 +24,9 @@ func (d *devRun) report(p *devregion.Process) {
 
 // afterDeath says how a region goes on after one of its servers died.
 func (d *devRun) afterDeath(region string, runs func(*devregion.Node) bool) string {
-	left, leftHere, voters := 0, 0, 0
+	left := 0
+	leftHere := 0
+	voters := 0
 	for _, n := range d.layout.Nodes() {
 		if n.Region == region {
 			voters++

@@ -39,7 +39,8 @@ func runDev(ctx context.Context, o devOptions, out, errOut io.Writer) (err error
 	}
 	dir := o.persist
 	if dir == "" {
-		if dir, err = os.MkdirTemp("", "meridian-dev-"); err != nil {
+		dir, err = os.MkdirTemp("", "meridian-dev-")
+		if err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
@@ -70,7 +71,8 @@ func (d *devRun) prepare(dir string) error {
 		args = append(args, "--set", s)
 	}
 	var err error
-	if d.servers, err = prepare(devregion.Options{Dir: dir, Regions: d.o.regions, Nodes: d.o.nodes, Port: port}, args...); err != nil {
+	d.servers, err = prepare(devregion.Options{Dir: dir, Regions: d.o.regions, Nodes: d.o.nodes, Port: port}, args...)
+	if err != nil {
 		return err
 	}
 	for _, n := range d.layout.Nodes() {
@@ -93,7 +95,8 @@ func (d *devRun) serve(ctx context.Context) error {
 	keys := make([]demoKey, len(d.layout.Regions))
 	for i, r := range d.layout.Regions {
 		var err error
-		if keys[i], err = ensureDemoKey(ctx, r); err != nil {
+		keys[i], err = ensureDemoKey(ctx, r)
+		if err != nil {
 			return fmt.Errorf("region %s: alias/demo: %w", r.ID, err)
 		}
 	}
@@ -243,7 +246,9 @@ func sendAfter(ctx context.Context, wait time.Duration, to chan<- *devregion.Nod
 // program gets SIGTERM, and SIGKILL a second later.
 func runWith(ctx context.Context, command, environ []string) error {
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
+	cmd.Stdin = os.Stdin
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	cmd.Env = append(os.Environ(), environ...)
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = time.Second

@@ -100,13 +100,15 @@ func newAliasListCommand(v *cli.Verb) *cobra.Command {
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: v.CompleteKeys,
 		RunE: v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
-			action, params := "ListAliases", map[string]string{}
+			action := "ListAliases"
+			params := map[string]string{}
 			if len(args) == 1 {
 				id, err := s.KeyID(ctx, args[0])
 				if err != nil {
 					return err
 				}
-				action, params["KeyId"] = "ListAliasesByKeyId", id
+				action = "ListAliasesByKeyId"
+				params["KeyId"] = id
 			}
 			aliases := []cli.Alias{}
 			err := s.EachAliasOf(ctx, action, params, func(a cli.Alias) bool {

@@ -56,10 +56,12 @@ func (u pairUse) addAlgorithmFlag(c *cobra.Command, name string, to *string) {
 // pairKey finds an asymmetric key and its algorithm: the one that was named, else
 // the first one of its spec.
 func pairKey(ctx context.Context, s *cli.Session, text, algorithm string, use pairUse) (key, scheme string, err error) {
-	if scheme, err = chooseName("--algorithm", algorithm, use.allSchemes()); err != nil {
+	scheme, err = chooseName("--algorithm", algorithm, use.allSchemes())
+	if err != nil {
 		return "", "", err
 	}
-	if key, err = s.KeyRef(ctx, text); err != nil || scheme != "" {
+	key, err = s.KeyRef(ctx, text)
+	if err != nil || scheme != "" {
 		return key, scheme, err
 	}
 	k, err := s.Describe(ctx, key)

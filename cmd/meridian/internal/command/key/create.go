@@ -85,12 +85,14 @@ func (f *keyCreateFlags) params(s *cli.Session) (map[string]string, error) {
 		if !cli.IsAliasRef(f.alias) {
 			return nil, cli.UsageError("--alias %q: want alias/NAME", f.alias)
 		}
-		if f.alias, err = aliasName(f.alias); err != nil {
+		f.alias, err = aliasName(f.alias)
+		if err != nil {
 			return nil, err
 		}
 	}
 	params := map[string]string{"Description": f.description}
-	if params["KeySpec"], err = chooseName("--spec", f.spec, keySpecNames()); err != nil {
+	params["KeySpec"], err = chooseName("--spec", f.spec, keySpecNames())
+	if err != nil {
 		return nil, err
 	}
 	usage, err := choose("--usage", f.usage, usageWords)
@@ -122,7 +124,8 @@ func (f *keyCreateFlags) params(s *cli.Session) (map[string]string, error) {
 	}
 	if f.policy != "" {
 		file := dataFlags{in: f.policy}
-		if params["Policy"], err = file.readPolicy(s); err != nil {
+		params["Policy"], err = file.readPolicy(s)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -133,7 +136,8 @@ func (f *keyCreateFlags) params(s *cli.Session) (map[string]string, error) {
 func (f *keyCreateFlags) checkFit(params map[string]string) error {
 	spec := params["KeySpec"]
 	algorithm := cli.AlgorithmOf(spec)
-	encrypts, signs := algorithm.Symmetric() || len(algorithm.EncryptionSchemes()) > 0, len(algorithm.SignatureSchemes()) > 0
+	encrypts := algorithm.Symmetric() || len(algorithm.EncryptionSchemes()) > 0
+	signs := len(algorithm.SignatureSchemes()) > 0
 	switch {
 	case params["KeyUsage"] == usageWords[0].api && !encrypts, params["KeyUsage"] == usageWords[1].api && !signs:
 		return cli.UsageError("--usage %s: keys of spec %s are not for that", f.usage, spec)
@@ -165,14 +169,16 @@ func (f *keyCreateFlags) create(ctx context.Context, s *cli.Session, params map[
 		if err != nil {
 			return k, undoCreate(ctx, s, k.ID, f.alias, err)
 		}
-		k.Aliases, k.Index = append(k.Aliases, f.alias), resp.Index
+		k.Aliases = append(k.Aliases, f.alias)
+		k.Index = resp.Index
 	}
 	if f.protect {
 		resp, err := s.Send(ctx, "SetDeletionProtection", map[string]string{"KeyId": k.ID, "EnableDeletionProtection": "true"}, nil)
 		if err != nil {
 			return k, cli.FailAfter(err, "key %s was made; that it is protected is not confirmed (meridian key protect %s): ", k.ID, k.ID)
 		}
-		k.DeletionProtection, k.Index = "Enabled", resp.Index
+		k.DeletionProtection = "Enabled"
+		k.Index = resp.Index
 	}
 	return k, nil
 }

@@ -138,7 +138,8 @@ func blobOf(data []byte) ([]byte, error) {
 		return blob, nil
 	}
 	text := bytes.Join(bytes.Fields(data), nil)
-	if blob, _, err = blobtext.Parse(text, make([]byte, blobtext.Room(len(text)))); err == nil {
+	blob, _, err = blobtext.Parse(text, make([]byte, blobtext.Room(len(text))))
+	if err == nil {
 		return blob, nil
 	}
 	return nil, cli.UsageError("the ciphertext is no Base64: %s. Wanted is what meridian encrypt wrote, or the CiphertextBlob of an answer", notBase64(string(text)))

@@ -43,7 +43,8 @@ has the private half.`,
 		if err != nil {
 			return err
 		}
-		if params["KeyId"], err = s.KeyRef(ctx, key); err != nil {
+		params["KeyId"], err = s.KeyRef(ctx, key)
+		if err != nil {
 			return err
 		}
 		answer, err := crypt(ctx, s, action, params, f.dryRun)

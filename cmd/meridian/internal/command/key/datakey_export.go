@@ -35,11 +35,13 @@ func (f *exportFlags) addParams(params map[string]string) error {
 	if err != nil {
 		return err
 	}
-	if der, err = publicKeyOf(textOrBinary(der)); err != nil {
+	der, err = publicKeyOf(textOrBinary(der))
+	if err != nil {
 		return cli.UsageError("--to-public: %s %w", f.to, err)
 	}
 	for _, spec := range exportSpecs {
-		if _, err = crypto.ParsePublicKey(cli.AlgorithmOf(spec), der); err != nil {
+		_, err = crypto.ParsePublicKey(cli.AlgorithmOf(spec), der)
+		if err != nil {
 			continue
 		}
 		scheme, err := chooseName("--algorithm", f.algorithm, encrypting.schemes(cli.AlgorithmOf(spec)))

@@ -106,7 +106,8 @@ func (f *messageFlags) digests(ctx context.Context, s *cli.Session, key, scheme 
 	}
 	hashes := make([]hash.Hash, len(versions))
 	for i, version := range versions {
-		if hashes[i], err = sm2Hash(ctx, s, key, version); err != nil {
+		hashes[i], err = sm2Hash(ctx, s, key, version)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -108,19 +108,22 @@ func (f *importFlags) check(now time.Time) (r importRequest, err error) {
 func parseExpiry(text string, now time.Time) (time.Time, error) {
 	at, err := time.Parse(time.RFC3339, text)
 	if err != nil {
-		if at, err = time.Parse(time.DateOnly, text); err == nil {
+		at, err = time.Parse(time.DateOnly, text)
+		if err == nil {
 			at = at.AddDate(0, 0, 1).Add(-time.Second) // the whole day counts
 		}
 	}
 	if days, ok := strings.CutSuffix(text, "d"); err != nil && ok {
 		var n uint64
-		if n, err = strconv.ParseUint(days, 10, 16); err == nil {
+		n, err = strconv.ParseUint(days, 10, 16)
+		if err == nil {
 			at = now.AddDate(0, 0, int(n))
 		}
 	}
 	if err != nil {
 		var d time.Duration
-		if d, err = time.ParseDuration(text); err == nil {
+		d, err = time.ParseDuration(text)
+		if err == nil {
 			at = now.Add(d)
 		}
 	}
@@ -199,7 +202,8 @@ func importable(ctx context.Context, s *cli.Session, text string) (cli.Key, erro
 // importInto sends material that is wrapped, Base64.
 func importInto(ctx context.Context, s *cli.Session, k cli.Key, wrapped, token string, r importRequest) error {
 	params := map[string]string{"KeyId": k.ID, "EncryptedKeyMaterial": wrapped, "ImportToken": token}
-	result, text := change{Done: "imported", Key: k.ID}, fmt.Sprintf("key %s has its material", k.ID)
+	result := change{Done: "imported", Key: k.ID}
+	text := fmt.Sprintf("key %s has its material", k.ID)
 	if !r.expires.IsZero() {
 		params["KeyMaterialExpireUnix"] = strconv.FormatInt(r.expires.Unix(), 10)
 		result.Expires = r.expires.UTC().Format("2006-01-02T15:04:05Z")

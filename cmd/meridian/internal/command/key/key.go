@@ -94,11 +94,13 @@ func newKeyDescribeCommand(v *cli.Verb) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if k.Aliases, err = s.AliasesOf(ctx, k.ID); err != nil {
+		k.Aliases, err = s.AliasesOf(ctx, k.ID)
+		if err != nil {
 			return err
 		}
 		if !s.Quiet || !s.Human() {
-			if k.Use, err = s.UseOf(ctx, k, false); err != nil {
+			k.Use, err = s.UseOf(ctx, k, false)
+			if err != nil {
 				return err
 			}
 		}

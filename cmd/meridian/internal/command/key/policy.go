@@ -52,7 +52,8 @@ func newKeyPolicyGetCommand(v *cli.Verb) *cobra.Command {
 				pretty.WriteString(document.Text) // another service's
 			}
 			for line := range strings.Lines(pretty.String()) {
-				if line = strings.TrimSuffix(line, "\n"); cli.IsTerminal(s.Out) {
+				line = strings.TrimSuffix(line, "\n")
+				if cli.IsTerminal(s.Out) {
 					line = cli.Printable(line)
 				}
 				fmt.Fprintln(w, line)
@@ -103,7 +104,8 @@ func putKeyPolicy(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, lint
 	if err != nil {
 		return err
 	}
-	k, seen := cli.Key{ID: ref}, change{}
+	k := cli.Key{ID: ref}
+	seen := change{}
 	if cli.IsAliasRef(ref) || f.Looks(s) {
 		described, err := s.Describe(ctx, ref)
 		if err == nil {
@@ -116,7 +118,8 @@ func putKeyPolicy(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, lint
 		return err
 	}
 	if f.Looks(s) {
-		if seen, err = confirmKeyPolicy(ctx, s, f, k, ref, policy); err != nil {
+		seen, err = confirmKeyPolicy(ctx, s, f, k, ref, policy)
+		if err != nil {
 			return err
 		}
 	}
@@ -135,7 +138,8 @@ func confirmKeyPolicy(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, 
 		return seen, err
 	}
 	seen.Use = k.Use
-	if seen.Rights, err = f.RightsAfter(ctx, s, map[string]string{"Change": "KeyPolicy", "KeyId": k.ID, "Policy": policy}); err != nil {
+	seen.Rights, err = f.RightsAfter(ctx, s, map[string]string{"Change": "KeyPolicy", "KeyId": k.ID, "Policy": policy})
+	if err != nil {
 		return seen, err
 	}
 	return seen, f.Ask(s, ref, "replace its policy", func(w io.Writer) {

@@ -60,7 +60,8 @@ openssl and whoever encrypts or verifies without the service.`,
 func NewPublicKeyCommand() *cobra.Command {
 	v := &cli.Verb{}
 	c := newKeyExportPublicCommand(v)
-	c.Use, c.Example = "public-key KEY", `  meridian public-key alias/releases --out releases.pem`
+	c.Use = "public-key KEY"
+	c.Example = `  meridian public-key alias/releases --out releases.pem`
 	v.AddTo(c)
 	return c
 }

@@ -147,7 +147,8 @@ func (f *reencryptFlags) across(ctx context.Context, v *cli.Verb, s *cli.Session
 	}
 	defer from.Client.Close()
 	defer to.Client.Close()
-	open, seal := map[string]string{"CiphertextBlob": base64.StdEncoding.EncodeToString(blob)}, map[string]string{}
+	open := map[string]string{"CiphertextBlob": base64.StdEncoding.EncodeToString(blob)}
+	seal := map[string]string{}
 	if err := errors.Join(cli.AddContext(open, "EncryptionContext", f.contexts), cli.AddContext(seal, "EncryptionContext", f.newContext())); err != nil {
 		return err
 	}
@@ -155,7 +156,8 @@ func (f *reencryptFlags) across(ctx context.Context, v *cli.Verb, s *cli.Session
 		return explainAcross(ctx, from, to, ref, open, seal)
 	}
 	// The destination first: no plaintext is taken out that cannot be put in.
-	if seal["KeyId"], err = to.KeyRef(ctx, ref); err != nil {
+	seal["KeyId"], err = to.KeyRef(ctx, ref)
+	if err != nil {
 		return err
 	}
 	seal["Plaintext"] = "AA=="
@@ -188,7 +190,8 @@ func explainAcross(ctx context.Context, from, to *cli.Session, ref string, open,
 	if _, err := from.Send(ctx, "Decrypt", open, nil); err != nil {
 		return err
 	}
-	if seal["KeyId"], err = to.KeyRef(ctx, ref); err != nil {
+	seal["KeyId"], err = to.KeyRef(ctx, ref)
+	if err != nil {
 		return err
 	}
 	seal["Plaintext"] = cli.Told("Plaintext", "Decrypt")
@@ -213,7 +216,8 @@ func (f *reencryptFlags) regions(ctx context.Context, v *cli.Verb, s *cli.Sessio
 	if v.Flags.Region != "" {
 		targets[0] = s.Target
 	}
-	if from, err = s.With(targets[0]); err == nil {
+	from, err = s.With(targets[0])
+	if err == nil {
 		to, err = s.With(targets[1])
 	}
 	return from, to, err
@@ -233,7 +237,8 @@ func (f *reencryptFlags) regionsOfFile(ctx context.Context, v *cli.Verb, s *cli.
 	if err != nil {
 		return nil, nil, err
 	}
-	if to, err = v.Other(ctx, s, f.toRegion); err != nil {
+	to, err = v.Other(ctx, s, f.toRegion)
+	if err != nil {
 		from.Client.Close()
 	}
 	return from, to, err

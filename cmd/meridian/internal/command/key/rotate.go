@@ -109,7 +109,8 @@ func (f *rotateFlags) setPolicy(ctx context.Context, s *cli.Session, text string
 	if err != nil {
 		return err
 	}
-	params, done := map[string]string{"KeyId": id, "EnableAutomaticRotation": "false"}, "no longer rotated"
+	params := map[string]string{"KeyId": id, "EnableAutomaticRotation": "false"}
+	done := "no longer rotated"
 	if f.every != "" {
 		params["EnableAutomaticRotation"], params["RotationInterval"], done = "true", f.every, "rotated every "+f.every
 	}

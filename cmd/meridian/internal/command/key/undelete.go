@@ -33,7 +33,8 @@ func newKeyDeletedCommand(v *cli.Verb) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			all, from = append(all, page...), next
+			all = append(all, page...)
+			from = next
 		}
 		if s.Explain {
 			return cli.ErrExplained

@@ -138,7 +138,8 @@ func verify(ctx context.Context, s *cli.Session, v verification) error {
 			result.KeyID = answer.KeyId
 		}
 		if answer.Value {
-			result.Valid, result.Version = true, version
+			result.Valid = true
+			result.Version = version
 			break
 		}
 	}

@@ -15,7 +15,8 @@ import (
 // NewCensusCommand is `meridian key census`.
 func NewCensusCommand(v *cli.Verb) *cobra.Command {
 	f := &rowFlags{columns: rowfile.DefaultColumns}
-	table, folder := &tableFlags{}, &folderFlags{}
+	table := &tableFlags{}
+	folder := &folderFlags{}
 	c := &cobra.Command{
 		Use:   "census FILE...",
 		Short: "Count the ciphertexts of files, a folder or a table by key and version",

@@ -87,7 +87,8 @@ func (f *folderFlags) config(out, journal string) (rowdir.Config, error) {
 		return cfg, err
 	}
 	var err error
-	if cfg.Context, err = crypto.ParseContext([]byte(params["context"])); err != nil {
+	cfg.Context, err = crypto.ParseContext([]byte(params["context"]))
+	if err != nil {
 		return cfg, cli.UsageError("--context: %w", err)
 	}
 	return cfg, nil

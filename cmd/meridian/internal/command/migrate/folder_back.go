@@ -36,7 +36,8 @@ func (f *verifyFlags) folderPairs() (migrate.Pairs, func(), error) {
 	}
 	var undo migrate.UndoFile
 	if f.out == "" {
-		if undo, err = f.sameFolder(); err != nil {
+		undo, err = f.sameFolder()
+		if err != nil {
 			return nil, nil, err
 		}
 		cfg.Input = undo.Input

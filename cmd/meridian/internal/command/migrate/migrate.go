@@ -67,10 +67,12 @@ func (f *migrateFlags) open(ctx context.Context, c *cobra.Command) (from, to *mi
 	if err != nil {
 		return nil, nil, err
 	}
-	if from, err = f.side(f.from, targets[0]); err != nil {
+	from, err = f.side(f.from, targets[0])
+	if err != nil {
 		return nil, nil, err
 	}
-	if to, err = f.side(f.to, targets[1]); err != nil {
+	to, err = f.side(f.to, targets[1])
+	if err != nil {
 		from.Close()
 	}
 	return from, to, err

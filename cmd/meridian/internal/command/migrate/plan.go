@@ -122,7 +122,8 @@ func (f *planFlags) openRows(ctx context.Context, c *cobra.Command, args []strin
 	if err != nil {
 		return nil, nil, err
 	}
-	if rows, err = f.rows(args[0], input); err != nil {
+	rows, err = f.rows(args[0], input)
+	if err != nil {
 		_ = input.Close() // it was only read
 		return nil, nil, unreadable(ctx, "input", err)
 	}

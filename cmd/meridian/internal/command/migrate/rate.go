@@ -36,7 +36,8 @@ func (r *migrateRate) text(size int64) string {
 	if len(r.points) < 2 || !r.points[len(r.points)-1].at.After(r.points[0].at) {
 		return ""
 	}
-	first, last := r.points[0], r.points[len(r.points)-1]
+	first := r.points[0]
+	last := r.points[len(r.points)-1]
 	took := last.at.Sub(first.at)
 	text := cli.Grouped(uint64(float64(last.rows-first.rows)/took.Seconds())) + "/s"
 	if size > 0 && last.input != first.input {

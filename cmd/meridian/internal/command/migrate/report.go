@@ -63,7 +63,8 @@ kms:RecordReport. Without it no region is asked.`,
 		case err != nil:
 			return err
 		}
-		report.Tool, report.Pulse = cli.Version(), pulse
+		report.Tool = cli.Version()
+		report.Pulse = pulse
 		p := output.Printer(c)
 		text, err := reportText(*p, report)
 		if err == nil {

@@ -39,7 +39,8 @@ func (f *recordFlags) check() error {
 // record comes when the report is written: no trail is to vouch for one that nobody has.
 func (f *recordFlags) record(ctx context.Context, c *cobra.Command, p *cli.Printer, header migrate.Header, report []byte) error {
 	sum := sha256.Sum256(report)
-	region, digest := cmp.Or(f.region, header.To), hex.EncodeToString(sum[:])
+	region := cmp.Or(f.region, header.To)
+	digest := hex.EncodeToString(sum[:])
 	resp, err := f.send(ctx, c, region, digest)
 	if refused, ok := errors.AsType[*client.Error](err); ok && (strings.HasPrefix(refused.Code, "InvalidAction") || refused.Code == "InvalidVersion") {
 		err = fmt.Errorf("it is another service, or an older build, without an audit trail; --region %s names another", cli.ShellQuote(header.From))

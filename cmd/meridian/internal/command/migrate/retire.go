@@ -122,7 +122,8 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 	if err := f.count(c, r); err != nil {
 		return err
 	}
-	if r.Use, err = s.UseOf(ctx, k, false); err != nil {
+	r.Use, err = s.UseOf(ctx, k, false)
+	if err != nil {
 		return err
 	}
 	r.Answered = k.Answered
@@ -178,7 +179,8 @@ func (f *retireFlags) count(c *cobra.Command, r *retirement) error {
 			return err
 		}
 		place := fmt.Sprintf("%s (%s)", f.folder.dir, f.folder.glob)
-		r.Census, r.places = append(r.Census, place), true
+		r.Census = append(r.Census, place)
+		r.places = true
 		found = append(found, r.add(&census, place)...)
 	}
 	if f.table.given() {
@@ -187,7 +189,8 @@ func (f *retireFlags) count(c *cobra.Command, r *retirement) error {
 			return err
 		}
 		place := "table " + f.table.spec.Table
-		r.Census, r.places = append(r.Census, place), true
+		r.Census = append(r.Census, place)
+		r.places = true
 		found = append(found, r.add(&census, place)...)
 	}
 	switch {

@@ -132,7 +132,8 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 	f.columns.NewContexts = len(way.rules.Contexts) > 0
 	input := &rowInput{}
 	if f.inFile() {
-		if input, err = openInput(ctx, c, path); err != nil {
+		input, err = openInput(ctx, c, path)
+		if err != nil {
 			return err
 		}
 	}
@@ -144,10 +145,12 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 		Header: f.header(path, way), Journal: f.journalPath(), Way: way, Tool: cli.Version(), Parallel: f.parallel,
 		Rules: way.rules, Regions: []*migrate.Region{way.from, way.to}, Gate: f.times.gate(p), Unordered: f.unordered, Stop: input.stop,
 	}
-	if cfg.MaxFailures, cfg.MaxFailureRate, err = parseMaxFailures(f.most); err != nil {
+	cfg.MaxFailures, cfg.MaxFailureRate, err = parseMaxFailures(f.most)
+	if err != nil {
 		return err
 	}
-	if cfg.Shard, err = f.part(); err != nil {
+	cfg.Shard, err = f.part()
+	if err != nil {
 		return err
 	}
 	switch {
@@ -155,11 +158,13 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 		cfg.Header = f.tableHeader(rows.Name(), rows.KeyOrder(), way)
 		cfg.Medium = rows.Medium(way, way.rules, rows.Name(), migrate.UndoPath(f.journal))
 	case f.program.given():
-		if cfg.Medium, err = f.execMedium(c, p, cfg.Shard); err != nil {
+		cfg.Medium, err = f.execMedium(c, p, cfg.Shard)
+		if err != nil {
 			return err
 		}
 	case f.folder.given():
-		if cfg.Medium, err = f.folderMedium(cfg.Shard); err != nil {
+		cfg.Medium, err = f.folderMedium(cfg.Shard)
+		if err != nil {
 			return err
 		}
 	default:
@@ -252,7 +257,8 @@ func (f *runFlags) execMedium(c *cobra.Command, p *cli.Printer, shard migrate.Sh
 // parseMaxFailures reads a number of rows, or a part of them in percent.
 func parseMaxFailures(text string) (rows int64, rate float64, err error) {
 	if percent, ok := strings.CutSuffix(text, "%"); ok {
-		if rate, err = strconv.ParseFloat(percent, 64); err == nil && rate > 0 && rate <= 100 { // NaN is neither
+		rate, err = strconv.ParseFloat(percent, 64)
+		if err == nil && rate > 0 && rate <= 100 { // NaN is neither
 			return 0, rate / 100, nil
 		}
 	} else if rows, err = strconv.ParseInt(text, 10, 64); err == nil && rows >= 0 {
@@ -309,7 +315,8 @@ func (f *runFlags) header(input string, way *openedWay) migrate.Header {
 // report says what came of the run, and how it goes on.
 func (f *runFlags) report(p *cli.Printer, way string, last migrate.Checkpoint, runErr error) error {
 	if runErr != nil {
-		err, goesOn := f.ways.sides.callError(runErr), "the same command goes on"
+		err := f.ways.sides.callError(runErr)
+		goesOn := "the same command goes on"
 		if f.toStdout() {
 			goesOn = "the output is not whole"
 		}
@@ -341,7 +348,8 @@ func (f *runFlags) report(p *cli.Printer, way string, last migrate.Checkpoint, r
 	var history migrate.History
 	if !f.toStdout() {
 		var err error
-		if header, history, err = migrate.ReadJournal(f.journalPath()); err != nil {
+		header, history, err = migrate.ReadJournal(f.journalPath())
+		if err != nil {
 			return err
 		}
 	}

@@ -47,9 +47,11 @@ func writeStatus(p *cli.Printer, journal string, failures *failureStream) error 
 	v := viewOf(journal, header, history.Last(), history)
 	v.Pulse = pulse
 	if failures != nil {
-		v.Failures, v.Cut = nil, 0
+		v.Failures = nil
+		v.Cut = 0
 	}
-	if v.Back, err = migrate.RolledBack(journal, header, history); err != nil {
+	v.Back, err = migrate.RolledBack(journal, header, history)
+	if err != nil {
 		return err
 	}
 	return p.Value(v, func(w io.Writer) { v.table(w) })

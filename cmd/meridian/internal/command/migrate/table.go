@@ -291,7 +291,8 @@ func (f *verifyFlags) changedSince(p *cli.Printer, pairs migrate.Pairs) int64 {
 	if !ok {
 		return 0
 	}
-	changed, notMade := changes.Changed(), changes.NotMade()
+	changed := changes.Changed()
+	notMade := changes.NotMade()
 	if changed > 0 && !p.Quiet {
 		fmt.Fprintf(p.Err, "%s rows were changed or deleted by others since, and not compared\n", cli.Grouped(uint64(changed)))
 	}

@@ -157,7 +157,8 @@ func (f *verifyFlags) asRun(c *cobra.Command, args []string, p *cli.Printer) err
 	f.rowFlags.asRun(c, args[0], header)
 	f.compression = header.Options["compression"]
 	if header.Options["unordered"] != "" {
-		f.unordered, f.columns.Numbered = true, true
+		f.unordered = true
+		f.columns.Numbered = true
 	}
 	if last := history.Last(); !last.Done && !p.Quiet {
 		fmt.Fprintf(p.Err, "the run is not done: %s rows are\n", cli.Grouped(uint64(last.Rows)))

@@ -142,7 +142,8 @@ func hiddenValues(texts []string) string {
 	hidden := make([]string, len(texts))
 	for i, text := range texts {
 		name, _, has := strings.Cut(text, "=")
-		if hidden[i] = name; has {
+		hidden[i] = name
+		if has {
 			sum := sha256.Sum256([]byte(text))
 			hidden[i] += "=sha256:" + hex.EncodeToString(sum[:8])
 		}
@@ -194,7 +195,8 @@ func (f *wayFlags) connectNative(ctx context.Context, w *openedWay, mapping migr
 	case err != nil:
 		return cli.FailAfter(f.sides.callError(err), "transport key: ")
 	}
-	w.mover, w.name = native, migrate.WayNative
+	w.mover = native
+	w.name = migrate.WayNative
 	return nil
 }
 

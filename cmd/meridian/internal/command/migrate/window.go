@@ -26,7 +26,8 @@ func (w *window) parse() (err error) {
 	if w.text == "" {
 		return nil
 	}
-	if w.is, err = migrate.ParseWindow(w.text); err != nil {
+	w.is, err = migrate.ParseWindow(w.text)
+	if err != nil {
 		return cli.UsageError("--window %w", err)
 	}
 	return nil

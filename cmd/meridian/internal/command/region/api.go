@@ -36,7 +36,8 @@ func apiStatus(ctx context.Context, s *cli.Session, id string) regionStatus {
 		wg.Go(func() { found[i] = tryEndpoint(ctx, s, e) })
 	}
 	wg.Wait()
-	leading, reached := false, false
+	leading := false
+	reached := false
 	for _, f := range found {
 		if f.region != "" {
 			view.ID = f.region
@@ -47,7 +48,8 @@ func apiStatus(ctx context.Context, s *cli.Session, id string) regionStatus {
 		if f.node.Refuses == "" {
 			view.Answering++
 		}
-		leading, reached = leading || f.leading, reached || f.node.Error == ""
+		leading = leading || f.leading
+		reached = reached || f.node.Error == ""
 		view.Nodes = append(view.Nodes, f.node)
 		view.Problems = append(view.Problems, f.problems...)
 	}
@@ -59,11 +61,13 @@ func apiStatus(ctx context.Context, s *cli.Session, id string) regionStatus {
 // could be asked, and one found a leader with a majority.
 func (r *regionStatus) judgeAPI(leading, reached bool) {
 	r.Unsealed = r.Answering
-	r.Reads, r.Writes = readsBy(r.Answering, len(r.Nodes)), writesRefused
+	r.Reads = readsBy(r.Answering, len(r.Nodes))
+	r.Writes = writesRefused
 	why := ""
 	switch {
 	case leading:
-		r.Writes, r.Unknown = writesUnknown, []string{"whether the disks have room for writes", "how many more nodes may fail"}
+		r.Writes = writesUnknown
+		r.Unknown = []string{"whether the disks have room for writes", "how many more nodes may fail"}
 	case reached:
 		why = "no leader with a majority of the region answers: writes are refused. Start the nodes that are down; a node's listen.ops tells which (--ops URL)"
 	default:
@@ -80,7 +84,9 @@ func (r *regionStatus) judgeAPI(leading, reached bool) {
 func tryEndpoint(ctx context.Context, s *cli.Session, endpoint string) endpointAnswers {
 	f := endpointAnswers{node: nodeStatus{ID: endpoint, Role: "node", Address: endpoint}}
 	t := *s.Target
-	t.Endpoints, t.Timeout, t.Linearizable = []string{endpoint}, min(t.Timeout, probeLimit), false
+	t.Endpoints = []string{endpoint}
+	t.Timeout = min(t.Timeout, probeLimit)
+	t.Linearizable = false
 	plain, err := s.With(&t)
 	if err != nil {
 		return f.down(err)
@@ -106,7 +112,8 @@ func tryEndpoint(ctx context.Context, s *cli.Session, endpoint string) endpointA
 	}
 	f.leading = unavailable(leader) == ""
 	if why := unavailable(crypto); why != "" && !strings.Contains(why, actions.NoTransportKey) {
-		f.node.Refuses, f.node.Sealed = refusesNotReady, strings.Contains(why, "sealed")
+		f.node.Refuses = refusesNotReady
+		f.node.Sealed = strings.Contains(why, "sealed")
 		if f.node.Sealed {
 			f.node.Refuses = cluster.RefusesSealed
 		}
@@ -126,7 +133,8 @@ func (f *endpointAnswers) identify(ctx context.Context, s *cli.Session) error {
 		return err
 	}
 	f.node.Answered = milliseconds(time.Since(began))
-	f.region, f.node.Applied = resp.Region, resp.Index
+	f.region = resp.Region
+	f.node.Applied = resp.Index
 	if resp.Node != "" {
 		f.node.ID = resp.Node
 	}

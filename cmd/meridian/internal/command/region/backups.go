@@ -22,13 +22,15 @@ type backupsStatus struct {
 const backupLate = 10 * time.Minute
 
 func (r *regionStatus) noteBackups(members []*member, now time.Time) {
-	all, every := make(map[string]backup.Status), time.Duration(0)
+	all := make(map[string]backup.Status)
+	every := time.Duration(0)
 	for _, m := range members {
 		if m.Status == nil {
 			continue
 		}
 		s := m.Status.Backups
-		if all[m.ID], every = s, max(every, s.Every); s.Error != "" {
+		all[m.ID], every = s, max(every, s.Every)
+		if s.Error != "" {
 			r.Problems = append(r.Problems, m.ID+" fails at its backups: "+s.Error)
 		}
 	}
@@ -37,7 +39,8 @@ func (r *regionStatus) noteBackups(members []*member, now time.Time) {
 	}
 	r.Backups = &backupsStatus{Every: every.Seconds()}
 	if newest := backup.Newest(all, now); newest.File != "" {
-		r.Backups.Newest, r.Backups.age = &newest, max(0, now.Sub(newest.Time)).Round(time.Second)
+		r.Backups.Newest = &newest
+		r.Backups.age = max(0, now.Sub(newest.Time)).Round(time.Second)
 	}
 	for _, s := range all {
 		if r.Backups.Newest == nil || s.Newest.File == r.Backups.Newest.File { // others count against an older backup

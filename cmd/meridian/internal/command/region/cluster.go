@@ -47,7 +47,8 @@ func change(ctx context.Context, s *cli.Session, action string, params map[strin
 // result ends a verb after change: with its error, with what it would have done, or with what it has.
 func result(s *cli.Session, err error, view any, would string, done func(io.Writer)) error {
 	if errors.Is(err, errWould) {
-		err, done = nil, func(w io.Writer) { fmt.Fprintln(w, would+"; nothing was done") }
+		err = nil
+		done = func(w io.Writer) { fmt.Fprintln(w, would+"; nothing was done") }
 	}
 	if err != nil {
 		return err

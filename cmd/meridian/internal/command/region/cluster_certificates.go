@@ -94,7 +94,8 @@ go on. Where it can't, the import is refused until you say --clients-trust-it.`,
 		if err != nil {
 			return cli.UsageError("%w", err)
 		}
-		if params["For"], params["ClientsTrustIt"] = use, strconv.FormatBool(trusted); s.Explain {
+		params["For"], params["ClientsTrustIt"] = use, strconv.FormatBool(trusted)
+		if s.Explain {
 			params["PrivateKey"] = "{content of " + key + "}"
 		}
 		return view.call(ctx, s, "ImportAuthority", params, "the authority would be imported", "the authority is imported, and each takes its own once that is mended")

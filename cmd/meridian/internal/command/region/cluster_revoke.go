@@ -30,7 +30,8 @@ The node itself ends too. Its host comes back with a new key, under a new id, by
 		view := roleView{ID: args[0], Role: "removed", DryRun: flags.DryRun}
 		params := flags.Params(map[string]string{"NodeId": view.ID, "NeverJoined": strconv.FormatBool(neverJoined)})
 		if !flags.DryRun && !s.Explain {
-			if s, err = beforeRemoval(ctx, s, "RevokeNode", params, !flags.Yes && cli.IsTerminal(s.In)); err != nil {
+			s, err = beforeRemoval(ctx, s, "RevokeNode", params, !flags.Yes && cli.IsTerminal(s.In))
+			if err != nil {
 				return err
 			}
 			defer s.Client.Close()

@@ -65,18 +65,21 @@ func roleCommand(v *cli.Verb, role, words string, c *cobra.Command) *cobra.Comma
 		view := roleView{ID: args[0], Role: role, DryRun: flags.DryRun}
 		params := flags.Params(map[string]string{"NodeId": view.ID, "Role": role})
 		if role == "removed" && !flags.DryRun && !s.Explain {
-			if s, err = beforeRemoval(ctx, s, "SetNodeRole", params, !flags.Yes && cli.IsTerminal(s.In)); err != nil {
+			s, err = beforeRemoval(ctx, s, "SetNodeRole", params, !flags.Yes && cli.IsTerminal(s.In))
+			if err != nil {
 				return err
 			}
 			defer s.Client.Close()
 		}
 		var all *cli.Members
-		if view.Answered, err = change(ctx, s, "SetNodeRole", params, flags.DryRun, nil); err == nil {
+		view.Answered, err = change(ctx, s, "SetNodeRole", params, flags.DryRun, nil)
+		if err == nil {
 			all, err = awaitRole(ctx, s, view.ID, role)
 		}
 		return result(s, err, view, view.ID+" would be "+words, func(w io.Writer) { fmt.Fprintf(w, "%s is %s; %s\n", view.ID, words, majorityOf(all)) })
 	})
-	if cli.AddDryRun(c, &flags.DryRun); role == "removed" {
+	cli.AddDryRun(c, &flags.DryRun)
+	if role == "removed" {
 		addRemovalFlags(c, &flags)
 	}
 	return c
@@ -92,7 +95,8 @@ func beforeRemoval(ctx context.Context, s *cli.Session, action string, params ma
 	id := params["NodeId"]
 	all, err := s.Members(ctx)
 	if err == nil && ask {
-		if _, err = change(ctx, s, action, params, true, nil); errors.Is(err, errWould) {
+		_, err = change(ctx, s, action, params, true, nil)
+		if errors.Is(err, errWould) {
 			fmt.Fprintf(s.Err, "Now %s. %s can come back only under a new id.\n", majorityOf(all), id)
 			err = s.WantTyped(id, "remove it")
 		}

@@ -82,7 +82,8 @@ func countVoters(all *cli.Members, are func(cli.Member) bool) (voters, such int)
 		if m.Role == "non-voter" {
 			continue
 		}
-		if voters++; are(m) {
+		voters++
+		if are(m) {
 			such++
 		}
 	}

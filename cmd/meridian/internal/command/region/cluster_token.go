@@ -34,9 +34,11 @@ key: carry it as you would a password.`,
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) (err error) {
 		var answer struct{ Token, ExpireTime string }
 		view.Answered, err = change(ctx, s, "CreateJoinToken", map[string]string{"Uses": strconv.Itoa(view.Uses)}, view.DryRun, &answer)
-		view.Token, view.Ends = answer.Token, answer.ExpireTime
+		view.Token = answer.Token
+		view.Ends = answer.ExpireTime
 		return result(s, err, view, "a token would be made", func(w io.Writer) {
-			if s.Hint("On the new host, within 15 minutes, with --address HOST behind it:"); !s.Quiet {
+			s.Hint("On the new host, within 15 minutes, with --address HOST behind it:")
+			if !s.Quiet {
 				fmt.Fprint(w, "meridian join ")
 			}
 			fmt.Fprintln(w, view.Token)

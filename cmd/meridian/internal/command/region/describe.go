@@ -30,7 +30,8 @@ func newRegionDescribeCommand(v *cli.Verb) *cobra.Command {
 			return err
 		}
 		if withKey {
-			d.AccessKeyID, d.AccessKeySecret = s.Target.AccessKeyID, string(s.Target.Secret)
+			d.AccessKeyID = s.Target.AccessKeyID
+			d.AccessKeySecret = string(s.Target.Secret)
 		}
 		if s.Human() {
 			s.Format = "yaml"

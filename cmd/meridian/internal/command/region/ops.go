@@ -25,7 +25,8 @@ const (
 // askOps asks all ops listeners at once. Those that do not answer are told of in
 // words.
 func askOps(ctx context.Context, urls []string) (answers []*cli.OpsStatus, failed []string) {
-	all, errs := make([]*cli.OpsStatus, len(urls)), make([]error, len(urls))
+	all := make([]*cli.OpsStatus, len(urls))
+	errs := make([]error, len(urls))
 	var wg sync.WaitGroup
 	for i, url := range urls {
 		wg.Go(func() { all[i], errs[i] = readOps(ctx, url) })
@@ -106,7 +107,8 @@ func membersOf(answers []*cli.OpsStatus) (base *cli.OpsStatus, members []*member
 	most := -1
 	for _, a := range answers {
 		if n := reached(a); n > most {
-			base, most = a, n
+			base = a
+			most = n
 		}
 	}
 	known := map[string]*member{}
@@ -126,8 +128,10 @@ func membersOf(answers []*cli.OpsStatus) (base *cli.OpsStatus, members []*member
 			strangers = append(strangers, a)
 			continue
 		}
-		one.ready, one.notReady = a.Ready, a.NotReady
-		one.Status, one.Error = a.Status, ""
+		one.ready = a.Ready
+		one.notReady = a.NotReady
+		one.Status = a.Status
+		one.Error = ""
 	}
 	return base, members, strangers
 }
@@ -151,13 +155,15 @@ func opsView(answers ...*cli.OpsStatus) regionStatus {
 	view.Root = base.Root
 	t := tallyOf(members)
 	if t.leader != nil {
-		view.Leader, view.Term = t.leader.ID, t.leader.Status.Term
+		view.Leader = t.leader.ID
+		view.Term = t.leader.Status.Term
 	}
 	var last uint64 // the newest index that anybody applied
 	for _, m := range members {
 		if m.Status != nil {
 			last = max(last, m.Status.Applied)
-			view.FeatureLevel, view.NewestLevel = max(view.FeatureLevel, m.Status.FeatureLevel), max(view.NewestLevel, m.Status.BuildLevel)
+			view.FeatureLevel = max(view.FeatureLevel, m.Status.FeatureLevel)
+			view.NewestLevel = max(view.NewestLevel, m.Status.BuildLevel)
 		}
 	}
 	for _, m := range members {

@@ -34,7 +34,8 @@ type transportKeyView struct {
 }
 
 func newRegionTransportKeyCommand(v *cli.Verb) *cobra.Command {
-	rotate, dryRun := false, false
+	rotate := false
+	dryRun := false
 	c := &cobra.Command{
 		Use:   "transport-key",
 		Short: "Show the key under which data keys come in, as other regions pin it",

@@ -132,7 +132,8 @@ func causeOf(text string) string {
 	if i := strings.LastIndex(text, ": "); i >= 0 {
 		text = text[i+2:]
 	}
-	switch text = strings.Trim(text, `"`); text {
+	text = strings.Trim(text, `"`)
+	switch text {
 	case "":
 		return "no answer"
 	case "context deadline exceeded":

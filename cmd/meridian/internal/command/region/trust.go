@@ -149,10 +149,15 @@ func setPins(ctx context.Context, pins []pin, dryRun bool) error {
 }
 
 func (view trustView) write(w io.Writer) {
-	own, other := cli.Printable(view.Pins[0].Region), view.Pins[0].Trusts.ID
-	trusts, is, last := "trusts", "is", "move data keys: meridian migrate run INPUT --out FILE --from "+own+" --to "+other
+	own := cli.Printable(view.Pins[0].Region)
+	other := view.Pins[0].Trusts.ID
+	trusts := "trusts"
+	is := "is"
+	last := "move data keys: meridian migrate run INPUT --out FILE --from " + own + " --to " + other
 	if view.DryRun {
-		trusts, is, last = "would trust", "would be", "nothing was done"
+		trusts = "would trust"
+		is = "would be"
+		last = "nothing was done"
 	}
 	for _, p := range view.Pins {
 		fmt.Fprintln(w, cli.Printable(p.Region), trusts, p.Trusts.ID)

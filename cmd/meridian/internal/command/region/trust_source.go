@@ -37,7 +37,8 @@ func (f *otherFlags) read(source, own string, in io.Reader) (*cli.Description, e
 	r.CAFile = cmp.Or(f.ca, r.CAFile)
 	if f.accessKeyID != "" {
 		r.AccessKeyID = f.accessKeyID
-		if r.AccessKeySecret, err = f.readSecret(in); err != nil {
+		r.AccessKeySecret, err = f.readSecret(in)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -77,9 +77,11 @@ func stillAllowed(trust *cli.Trust, id string) string {
 }
 
 func (view untrustView) write(w io.Writer) {
-	done, removed := "%s no longer trusts %s\n", "removed"
+	done := "%s no longer trusts %s\n"
+	removed := "removed"
 	if view.DryRun {
-		done, removed = "%s would no longer trust %s; nothing was done\n", "would remove"
+		done = "%s would no longer trust %s; nothing was done\n"
+		removed = "would remove"
 	}
 	fmt.Fprintf(w, done, cli.Printable(view.Region), view.Untrusted)
 	if view.AccessKeyFile != "" {

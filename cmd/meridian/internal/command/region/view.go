@@ -244,7 +244,9 @@ func (r *regionStatus) writeNodes(w io.Writer, p *cli.Printer) {
 	var cells [][]string
 	for i := range r.Nodes {
 		n := &r.Nodes[i]
-		lag, applied, answered := "–", "–", "–"
+		lag := "–"
+		applied := "–"
+		answered := "–"
 		if n.Error == "" {
 			answered = strconv.FormatFloat(n.Answered, 'f', 1, 64) + " ms"
 			if n.Applied > 0 {

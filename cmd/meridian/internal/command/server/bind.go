@@ -22,14 +22,17 @@ type bound struct {
 // API's certificate.
 func (s *server) bind() (err error) {
 	listen := &s.cfg.Listen
-	if s.bound.cluster, err = bindTCP("listen.cluster.address", listen.Cluster.Address); err != nil {
+	s.bound.cluster, err = bindTCP("listen.cluster.address", listen.Cluster.Address)
+	if err != nil {
 		return err
 	}
 	if listen.API.Address != "" {
-		if s.certificate, err = openCertificate(listen.API.TLS.Cert, listen.API.TLS.Key, s.log, s.metrics); err != nil {
+		s.certificate, err = openCertificate(listen.API.TLS.Cert, listen.API.TLS.Key, s.log, s.metrics)
+		if err != nil {
 			return fmt.Errorf("listen.api: %w", err)
 		}
-		if s.bound.api, err = bindGate("listen.api.address", listen.API.Address); err != nil {
+		s.bound.api, err = bindGate("listen.api.address", listen.API.Address)
+		if err != nil {
 			return err
 		}
 	}

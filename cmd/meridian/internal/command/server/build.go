@@ -81,9 +81,16 @@ func (s *server) warnUnlocked(locked bool, err error) {
 // clusterConfig is the node's part of the configuration.
 func (s *server) clusterConfig(provider seal.Provider) cluster.Config {
 	c := s.cfg.Member()
-	c.Build, c.Restored, c.Seal, c.Logger, c.Metrics = cli.Version(), s.restored, provider, s.log, s.metrics
+	c.Build = cli.Version()
+	c.Restored = s.restored
+	c.Seal = provider
+	c.Logger = s.log
+	c.Metrics = s.metrics
 	c.Transport.Listen = func(_, _ string) (net.Listener, error) { return s.bound.cluster, nil }
-	c.API, c.Phase, c.Settings, c.Exit = s.whyAPIRefuses, s.ops.phase, s.joinerSettings, s.exit
+	c.API = s.whyAPIRefuses
+	c.Phase = s.ops.phase
+	c.Settings = s.joinerSettings
+	c.Exit = s.exit
 	c.RootKeys = func() []byte {
 		if digest := s.rootKeysDigest.Load(); digest != nil {
 			return *digest
@@ -123,10 +130,12 @@ func (s *server) closeTrail() {
 
 // exit ends the process for a reason that the node has found.
 func (s *server) exit(reason error) {
-	text, event := "Storage failed; the process ends, and its log decides what happened once it runs again.", "storage_failed"
+	text := "Storage failed; the process ends, and its log decides what happened once it runs again."
+	event := "storage_failed"
 	switch {
 	case errors.Is(reason, cluster.ErrRemoved):
-		text, event = "The node was removed; the process ends.", "node_removed"
+		text = "The node was removed; the process ends."
+		event = "node_removed"
 		if s.serving.Load() {
 			s.drain()
 			s.closeTrail()
@@ -151,10 +160,12 @@ func (s *server) joinerSettings(withRootKey bool) (settings join.Settings, err e
 	if err != nil {
 		return settings, err
 	}
-	if settings.RootSecret = keys[0].Secret; len(keys) > 1 {
+	settings.RootSecret = keys[0].Secret
+	if len(keys) > 1 {
 		settings.PreviousSecret = keys[1].Secret
 	}
-	if settings.Values, err = cfg.Shared(); err == nil && withRootKey {
+	settings.Values, err = cfg.Shared()
+	if err == nil && withRootKey {
 		settings.RootKey, err = textfile.ReadFile(cfg.Seal.Path, bounded.Settings)
 	}
 	return settings, err
@@ -191,7 +202,8 @@ func rootKeys(cfg *config.RootKey) ([]access.Key, error) {
 	}
 	keys := []access.Key{{ID: cfg.ID, Secret: secret, MinSignature: signature}}
 	if cfg.Previous.ID != "" {
-		if secret, err = cfg.Previous.Secret.Read(os.LookupEnv); err != nil {
+		secret, err = cfg.Previous.Secret.Read(os.LookupEnv)
+		if err != nil {
 			return nil, fmt.Errorf("access.root.previous.secret: %w", err)
 		}
 		signature, _ = access.ParseSignature(cmp.Or(cfg.Previous.MinSignature, cfg.MinSignature))

@@ -34,7 +34,8 @@ func (s *server) connections() (int, error) {
 		return 0, fmt.Errorf("the limit of open files: %w", err)
 	}
 	l := &s.cfg.Limits
-	wanted, possible := cmp.Or(l.AllConnections, max(api.DefaultConnections, 2*l.Connections)), connectionsWithin(int(min(files.Cur, math.MaxInt32)))
+	wanted := cmp.Or(l.AllConnections, max(api.DefaultConnections, 2*l.Connections))
+	possible := connectionsWithin(int(min(files.Cur, math.MaxInt32)))
 	if possible < wanted {
 		s.log.Warn("The limit of open files allows fewer connections than limits.connections. Raise it (LimitNOFILE=, ulimit -Hn).",
 			"event", "few_files", "files", files.Cur, "connections", possible)

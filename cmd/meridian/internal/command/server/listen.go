@@ -40,7 +40,8 @@ func (s *server) listen(name string, l *gate, secured *tls.Config, proxies []str
 
 func newListener(name string, bound net.Listener, server *http.Server, config *tls.Config) *listener {
 	l := &listener{Listener: bound, name: name, server: server, tls: config}
-	answer, state := server.Handler, server.ConnState
+	answer := server.Handler
+	state := server.ConnState
 	server.TLSConfig = config
 	server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if l.draining.Load() {

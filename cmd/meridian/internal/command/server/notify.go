@@ -33,7 +33,8 @@ const (
 func (s *server) announce(ctx context.Context) {
 	began := time.Now()
 	var waits time.Time // since when only others can help
-	decrypts, pause := false, announceStart
+	decrypts := false
+	pause := announceStart
 	for {
 		err := s.ops.notReady(ctx)
 		if ctx.Err() != nil {

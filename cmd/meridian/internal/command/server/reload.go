@@ -47,7 +47,9 @@ func (s *server) reload(flags *cli.ConfigFlags) {
 	}
 	s.level.Set(logLevel(l.Config.Log.Level))
 	s.cfg.Log.Level = l.Config.Log.Level
-	s.cfg.Peers, s.cfg.Export, s.cfg.Backups = l.Config.Peers, l.Config.Export, l.Config.Backups
+	s.cfg.Peers = l.Config.Peers
+	s.cfg.Export = l.Config.Export
+	s.cfg.Backups = l.Config.Backups
 	s.node.Backups().Schedule(backup.Schedule(s.cfg.Backups))
 	s.api.SetPeers(peersOf(s.cfg))
 	if len(restart) > 0 {

@@ -53,7 +53,8 @@ when another start would end the same way.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if flags.File == "" {
 				var err error
-				if flags.File, err = cli.HostConfig(); errors.Is(err, fs.ErrNotExist) {
+				flags.File, err = cli.HostConfig()
+				if errors.Is(err, fs.ErrNotExist) {
 					return cli.UsageError("which configuration? meridian server --config FILE")
 				} else if err != nil {
 					return err
@@ -150,7 +151,8 @@ func (s *server) run(ctx context.Context, flags *cli.ConfigFlags) (err error) {
 
 	// Everything that the configuration can have wrong comes before the node,
 	// which may wait long for the others.
-	if s.ops, err = startOps(s.cfg.Listen, s.metrics, s.log); err != nil {
+	s.ops, err = startOps(s.cfg.Listen, s.metrics, s.log)
+	if err != nil {
 		return err
 	}
 	defer s.ops.Close()
@@ -172,7 +174,8 @@ func (s *server) run(ctx context.Context, flags *cli.ConfigFlags) (err error) {
 
 	s.audit = s.newRecorder()
 	defer s.closeTrail()
-	if s.node, err = cluster.Open(ctx, s.clusterConfig(sealed)); err != nil {
+	s.node, err = cluster.Open(ctx, s.clusterConfig(sealed))
+	if err != nil {
 		return fmt.Errorf("node %s: %w", s.cfg.Node.ID, err)
 	}
 	s.ops.rootUse.Store(new(func(ctx context.Context) *cli.RootUse { return rootUse(ctx, s.node.Recall, s.identities.IDs()) }))

@@ -42,7 +42,8 @@ func (j *joiner) apply(ctx context.Context, draft *config.Config) (*application,
 		return nil, err
 	}
 	r.Name, r.AnyName, r.Address, r.NonVoter, r.Replaces = draft.Node.ID, j.name == "", draft.Advertised(), j.nonVoter, j.replace
-	if r.Level, r.Hosts = store.FeatureLevel, draft.Hosts(); j.node != nil {
+	r.Level, r.Hosts = store.FeatureLevel, draft.Hosts()
+	if j.node != nil {
 		r.Former = j.node.Node.ID
 	}
 	return a, a.goByCertificates()
@@ -59,7 +60,8 @@ func (a *application) goByCertificates() (err error) {
 		if err != nil {
 			return cli.UsageError("--node-cert: %w", err)
 		}
-		r.Name, r.AnyName = id, false
+		r.Name = id
+		r.AnyName = false
 	}
 	if a.api.chain == nil {
 		r.APIKey, err = x509.MarshalPKIXPublicKey(a.api.shown.PrivateKey.(crypto.Signer).Public())
@@ -71,7 +73,8 @@ func (a *application) goByCertificates() (err error) {
 func (j *joiner) pair(use, certFile, keyFile string) (p pair, err error) {
 	if certFile == "" && keyFile == "" {
 		k, err := j.stagedKey(use)
-		if p.key = k.text; err == nil {
+		p.key = k.text
+		if err == nil {
 			p.shown, err = join.SelfSigned(k.Signer)
 		}
 		return p, err

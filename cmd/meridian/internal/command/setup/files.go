@@ -62,13 +62,16 @@ func (h *host) stagedKey(name string) (k key, err error) {
 		name += "-after-" + h.node.Node.ID
 	}
 	path := h.staging(name + ".key")
-	switch k.text, err = bounded.ReadFile(path, bounded.Settings); {
+	k.text, err = bounded.ReadFile(path, bounded.Settings)
+	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		if k.Signer, k.text, err = authority.NewKey(); err == nil {
+		k.Signer, k.text, err = authority.NewKey()
+		if err == nil {
 			err = durable.WriteFile(path, k.text, 0o600)
 		}
 	case err == nil:
-		if k.Signer, err = authority.ParseKey(k.text); err != nil {
+		k.Signer, err = authority.ParseKey(k.text)
+		if err != nil {
 			err = fmt.Errorf("%s: %w; remove it", path, err)
 		}
 	}
@@ -193,7 +196,8 @@ func (h *host) passTrailOn(next *config.Config) error {
 	if h.node == nil {
 		return nil
 	}
-	from, to := h.node.TrailDir(), next.TrailDir()
+	from := h.node.TrailDir()
+	to := next.TrailDir()
 	if from == to || !exists(from) {
 		return nil
 	}

@@ -71,15 +71,18 @@ func (h *host) checkFlags() error {
 
 // open checks the flags, and reads what the folder has.
 func (h *host) open(c *cobra.Command) (err error) {
-	h.Printer, h.address = h.output.Printer(c), strings.Trim(h.address, "[]")
+	h.Printer = h.output.Printer(c)
+	h.address = strings.Trim(h.address, "[]")
 	if err := cmp.Or(h.output.Check(c), h.checkFlags()); err != nil {
 		return err
 	}
-	if h.dir, err = filepath.Abs(cmp.Or(h.dir, cli.NodeDirs()[0])); err != nil {
+	h.dir, err = filepath.Abs(cmp.Or(h.dir, cli.NodeDirs()[0]))
+	if err != nil {
 		return err
 	}
 	h.systemd = unitRuns(h.dir)
-	if h.file, err = cli.ConfigIn(h.dir); errors.Is(err, fs.ErrNotExist) {
+	h.file, err = cli.ConfigIn(h.dir)
+	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
 		return err
@@ -99,7 +102,8 @@ func exists(path string) bool {
 // nodeName is the name to ask for: --name, else the one that the host's former node was given, else the first part of the host's own.
 func (h *host) nodeName() string {
 	name, err := os.Hostname()
-	if name, _, _ = strings.Cut(name, "."); err != nil || !cluster.ValidNodeID(name) {
+	name, _, _ = strings.Cut(name, ".")
+	if err != nil || !cluster.ValidNodeID(name) {
 		name = "node"
 	}
 	if h.node != nil {
@@ -184,10 +188,12 @@ func mountPoint(dir string) bool {
 
 // listeners are on all addresses, so that the host can get another; but several nodes on loopback each keep to their own.
 func (h *host) listeners() []string {
-	address, port := h.address, cmp.Or(h.port, defaultPort)
+	address := h.address
+	port := cmp.Or(h.port, defaultPort)
 	if h.node != nil {
 		formerHost, formerPort, _ := net.SplitHostPort(h.node.Advertised()) // checked with the configuration
-		if address = cmp.Or(address, formerHost); address == formerHost && h.port == 0 {
+		address = cmp.Or(address, formerHost)
+		if address == formerHost && h.port == 0 {
 			return []string{"listen.cluster.advertise=" + h.node.Advertised()}
 		}
 		if next, err := strconv.Atoi(formerPort); err == nil {

@@ -120,7 +120,8 @@ func makeFirstKey(ctx context.Context, s *cli.Session) error {
 		return err
 	}
 	var made struct{ KeyMetadata struct{ KeyId string } }
-	if _, err = s.Send(ctx, "CreateKey", map[string]string{"Description": "the region's first key"}, &made); err == nil {
+	_, err = s.Send(ctx, "CreateKey", map[string]string{"Description": "the region's first key"}, &made)
+	if err == nil {
 		_, err = s.Send(ctx, "CreateAlias", map[string]string{"KeyId": made.KeyMetadata.KeyId, "AliasName": firstAlias}, nil)
 	}
 	return err
@@ -143,7 +144,8 @@ func (f *founder) report(ctx context.Context, s *cli.Session) error {
 		if err != nil {
 			return cli.FailAfter(err, "the region is made, and the same command goes on to its first key and token: ")
 		}
-		view.Token, view.Key = token, firstAlias
+		view.Token = token
+		view.Key = firstAlias
 	}
 	return f.Value(view, func(w io.Writer) {
 		if f.Quiet {

@@ -74,7 +74,8 @@ func (j *joiner) readToken(text string, in io.Reader) (err error) {
 		defer line.Wipe()
 		text = string(line)
 	}
-	if j.token, err = join.ParseToken(strings.TrimPrefix(text, "meridian join ")); err != nil {
+	j.token, err = join.ParseToken(strings.TrimPrefix(text, "meridian join "))
+	if err != nil {
 		return err
 	}
 	j.token.Address = cmp.Or(j.via, j.token.Address)
@@ -157,7 +158,8 @@ func (j *joiner) install(ctx context.Context, a *application, answer *join.Answe
 	if err != nil {
 		return err
 	}
-	node, api := l.Config.Listen.Cluster.TLS, l.Config.Listen.API.TLS
+	node := l.Config.Listen.Cluster.TLS
+	api := l.Config.Listen.API.TLS
 	all[node.Key], all[node.Cert], all[api.Key], all[api.Cert], all[api.CA] = a.node.key, a.node.chain, a.api.key, a.api.chain, a.apiCA
 	all[l.Config.Seal.Path] = append(a.rootKey, answer.Settings.RootKey...) // there is one of them
 	if err := all.write(); err != nil {

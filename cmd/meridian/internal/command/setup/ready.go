@@ -22,7 +22,8 @@ func readPair(use, certFile, keyFile string) (p pair, err error) {
 	if certFile == "" || keyFile == "" {
 		return p, cli.UsageError("--%s-cert and --%[1]s-key go together", use)
 	}
-	if p.shown, err = transport.LoadPair(certFile, keyFile); err == nil && time.Now().After(p.shown.Leaf.NotAfter) {
+	p.shown, err = transport.LoadPair(certFile, keyFile)
+	if err == nil && time.Now().After(p.shown.Leaf.NotAfter) {
 		err = fmt.Errorf("%s has run out: have a new one made, or set this host's clock", certFile)
 	}
 	if err != nil {

@@ -69,9 +69,11 @@ foreground. If the command is broken off, the same one goes on.`,
 }
 
 func (r *recoverer) open(c *cobra.Command) (err error) {
-	r.Printer, r.in = r.output.Printer(c), c.InOrStdin()
+	r.Printer = r.output.Printer(c)
+	r.in = c.InOrStdin()
 	if r.flags.File == "" {
-		if r.flags.File, err = cli.HostConfig(); errors.Is(err, fs.ErrNotExist) {
+		r.flags.File, err = cli.HostConfig()
+		if errors.Is(err, fs.ErrNotExist) {
 			return cli.UsageError("which node has survived? On its host: meridian recover --config FILE. If none has: meridian backup restore")
 		}
 	}
@@ -83,7 +85,8 @@ func (r *recoverer) open(c *cobra.Command) (err error) {
 		return err
 	}
 	r.file, err = filepath.Abs(r.flags.File)
-	r.node, r.dir = &l.Config, filepath.Dir(r.file)
+	r.node = &l.Config
+	r.dir = filepath.Dir(r.file)
 	r.systemd = unitRuns(r.dir) && exists(unitFile)
 	r.noStart = r.noStart || !r.canStart()
 	return err
@@ -143,7 +146,8 @@ func (r *recoverer) stop(ctx context.Context) error {
 func (r *recoverer) rebuild(ctx context.Context) (err error) {
 	member := r.node.Member()
 	rootKey, errKey := cli.ReadRootKey(r.node.Seal.Path) // only for the list
-	if member.Seal = rootKey.Provider; errKey == nil {
+	member.Seal = rootKey.Provider
+	if errKey == nil {
 		defer rootKey.Close()
 	}
 	survivor, err := cluster.OpenSurvivor(member, r.withoutLog)
@@ -190,7 +194,8 @@ func (r *recoverer) agree(ctx context.Context, survivor *cluster.Survivor) error
 
 // judge shows a roll call, and ends the command unless it is to go on.
 func (r *recoverer) judge(call *cluster.RollCall) error {
-	if r.call = *call; r.Human() && !r.Quiet {
+	r.call = *call
+	if r.Human() && !r.Quiet {
 		r.showRollCall(call)
 	}
 	if r.confirm.DryRun && len(r.lost) == 0 {

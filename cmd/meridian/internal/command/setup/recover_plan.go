@@ -17,7 +17,8 @@ import (
 func (r *recoverer) showRollCall(call *cluster.RollCall) {
 	var rows [][]string
 	for _, h := range call.Nodes {
-		role, log := "non-voter", "–"
+		role := "non-voter"
+		log := "–"
 		if h.Voter {
 			role = "voter"
 		}
@@ -31,7 +32,8 @@ func (r *recoverer) showRollCall(call *cluster.RollCall) {
 		rows = append(rows, []string{h.ID, role, h.Address, log, cli.Printable(state)})
 	}
 	r.Table(r.Out, []string{"NODE", "ROLE", "ADDRESS", "LAST ENTRY", "STATE"}, rows)
-	if fmt.Fprintln(r.Out); call.Allows(call.Missing()) != nil {
+	fmt.Fprintln(r.Out)
+	if call.Allows(call.Missing()) != nil {
 		return
 	}
 	missing := strings.Join(call.Missing(), ", ")

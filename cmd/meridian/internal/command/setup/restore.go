@@ -49,7 +49,8 @@ loses less.
 		Example: "  meridian backup restore hz.backup --destroyed hz.destroyed --root-key root.key --address 10.0.2.11",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			if r.path = args[0]; r.address == "" && r.replace == "" {
+			r.path = args[0]
+			if r.address == "" && r.replace == "" {
 				return cli.UsageError("how do other hosts reach this one? meridian backup restore BACKUP --root-key FILE --address HOST")
 			}
 			r.in = c.InOrStdin()

@@ -72,7 +72,8 @@ func (h *host) settle(ctx context.Context) error {
 	if err := errors.Join(os.Rename(h.file, h.ownFile()), durable.SyncDir(h.dir)); err != nil {
 		return err
 	}
-	if h.file = h.ownFile(); h.systemd {
+	h.file = h.ownFile()
+	if h.systemd {
 		return h.installUnit(ctx)
 	}
 	return nil
@@ -143,7 +144,8 @@ func (h *host) awaitReady(ctx context.Context) error {
 		case status.Status.LeaderID == "" || status.Status.LeaderError != "" || status.Status.SealError != "" || status.Status.APIError != "":
 			err = errors.New(cmp.Or(status.Status.Obstacle, status.Status.LeaderError, status.NotReady))
 		default:
-			if hopeful = time.Now(); time.Since(told) > 5*time.Second {
+			hopeful = time.Now()
+			if time.Since(told) > 5*time.Second {
 				told = time.Now()
 				h.Hint("%s catches up: at index %d", h.node.Node.ID, status.Status.Applied)
 			}

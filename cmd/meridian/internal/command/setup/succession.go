@@ -22,7 +22,8 @@ type successorView struct {
 
 // foretell ends a dry run.
 func (h *host) foretell(view successorView) error {
-	view.nodeView, view.DryRun = h.view(), true
+	view.nodeView = h.view()
+	view.DryRun = true
 	view.Started = false
 	return cmp.Or(h.Value(view, func(w io.Writer) {
 		fmt.Fprintf(w, "%s would be the only node of %s. Nothing was changed.\n", view.Node, view.Region)
@@ -35,12 +36,14 @@ func (h *host) foretell(view successorView) error {
 // tell says what has come back and what has not, and makes the token where the node runs.
 func (h *host) tell(ctx context.Context, s *cli.Session, view successorView) (err error) {
 	view.nodeView = h.view()
-	if view.Succession, err = cluster.Untold(h.node.Node.Data); view.Succession == nil || err != nil {
+	view.Succession, err = cluster.Untold(h.node.Node.Data)
+	if view.Succession == nil || err != nil {
 		return cmp.Or(err, errors.New("another command has finished this meanwhile: look at `meridian status`"))
 	}
 	next := "Start it with: " + h.startLine() + "\nFor other hosts to join: meridian cluster token --uses 2"
 	if s != nil {
-		if view.Token, err = inviteTwo(ctx, s); err != nil {
+		view.Token, err = inviteTwo(ctx, s)
+		if err != nil {
 			view.Problems = []string{"There is no token: " + err.Error()} // which must not end a node that serves
 			next = "! " + cli.Printable(view.Problems[0]) + "\nOnce that is mended: meridian cluster token --uses 2"
 		} else {

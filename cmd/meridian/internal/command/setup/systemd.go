@@ -119,7 +119,8 @@ func (h *host) retireUnit(ctx context.Context) error {
 // unitSays is why the node does not run, in its own last words if systemd has them.
 func (h *host) unitSays(ctx context.Context, cause error) error {
 	said, err := exec.CommandContext(ctx, "systemctl", "show", "--property", "StatusText", "--value", h.unit()).Output()
-	if said = bytes.TrimSpace(said); err != nil || len(said) == 0 {
+	said = bytes.TrimSpace(said)
+	if err != nil || len(said) == 0 {
 		return fmt.Errorf("%s does not run (%w): see journalctl -u %[1]s", h.unit(), cause)
 	}
 	return fmt.Errorf("%s %s", h.unit(), said)

@@ -114,7 +114,8 @@ func allAccessKeys(ctx context.Context, s *cli.Session) ([]accessKey, error) {
 	}
 	lists := make([][]accessKey, len(all))
 	err = forEach(ctx, len(all), func(ctx context.Context, i int) (err error) {
-		if lists[i], err = accessKeysOf(ctx, s, all[i].Name); cli.Forbidden(err) {
+		lists[i], err = accessKeysOf(ctx, s, all[i].Name)
+		if cli.Forbidden(err) {
 			return nil
 		}
 		return unlessGone(err)
@@ -159,7 +160,9 @@ func addLastUse(ctx context.Context, s *cli.Session, keys []accessKey) error {
 		if cli.Forbidden(err) {
 			return nil
 		}
-		k.LastUsed, k.KnownSince, k.SilentNodes = answer.AccessKeyLastUsed.LastUsedDate, answer.AccessKeyLastUsed.KnownSince, answer.SilentNodes.NodeId
+		k.LastUsed = answer.AccessKeyLastUsed.LastUsedDate
+		k.KnownSince = answer.AccessKeyLastUsed.KnownSince
+		k.SilentNodes = answer.SilentNodes.NodeId
 		return unlessGone(err)
 	})
 }

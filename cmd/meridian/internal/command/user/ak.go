@@ -35,7 +35,8 @@ second, hand it out, see by "ak list" that the first is used no more, disable it
 // onAnyUser makes c a verb whose one argument, a user, may be absent.
 func onAnyUser(v *cli.Verb, c *cobra.Command, do func(ctx context.Context, s *cli.Session, user string) error) *cobra.Command {
 	onOne(v, c, completeUsers(v), do)
-	named, unnamed := c.RunE, v.Run(func(ctx context.Context, s *cli.Session, _ []string) error { return do(ctx, s, "") })
+	named := c.RunE
+	unnamed := v.Run(func(ctx context.Context, s *cli.Session, _ []string) error { return do(ctx, s, "") })
 	c.Args, c.RunE = cobra.MaximumNArgs(1), func(c *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return unnamed(c, args)

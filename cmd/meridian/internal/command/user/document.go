@@ -30,7 +30,8 @@ func readDocument(s *cli.Session, path string) (string, error) {
 	if _, err := actions.ParsePolicy("", string(text)); err != nil {
 		return "", cli.UsageError("the policy is not valid: %w", err)
 	}
-	if text = bytes.TrimSpace(text); len(text) <= actions.MaxPolicyBytes {
+	text = bytes.TrimSpace(text)
+	if len(text) <= actions.MaxPolicyBytes {
 		return string(text), nil
 	}
 	var compact bytes.Buffer

@@ -100,12 +100,14 @@ func (k *issued) writeEnvFile(w io.Writer) {
 	if k.User != "" {
 		about += " of user " + k.User
 	}
-	if about += " in " + k.region.ID; k.Ends != "" {
+	about += " in " + k.region.ID
+	if k.Ends != "" {
 		about += ", until " + k.Ends
 	}
 	fmt.Fprintf(w, "# %s. Keep this file secret.\n", cli.Printable(about))
 	region := k.region
-	region.AccessKeyID, region.AccessKeySecret = k.ID, k.Secret
+	region.AccessKeyID = k.ID
+	region.AccessKeySecret = k.Secret
 	for _, pair := range cli.Environ(&region) {
 		if name, value, _ := strings.Cut(pair, "="); plainValue.MatchString(value) {
 			fmt.Fprintln(w, pair)

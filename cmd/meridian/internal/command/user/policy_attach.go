@@ -74,7 +74,8 @@ func newPolicyAttachCommand(v *cli.Verb) *cobra.Command {
 			return err
 		}
 		policy := p.Name
-		did, what := change{Done: "attached", User: user, Policy: policy, Reason: f.Reason}, "policy "+policy+" of user "+user
+		did := change{Done: "attached", User: user, Policy: policy, Reason: f.Reason}
+		what := "policy " + policy + " of user " + user
 		if has {
 			did.Done = "attached already"
 			return did.report(s, what, false)
@@ -85,7 +86,8 @@ func newPolicyAttachCommand(v *cli.Verb) *cobra.Command {
 			}
 		}
 		var err error
-		if did.Rights, err = confirmLosses(ctx, s, &f, attachmentChange("Attach", p, user), policy, "attach it"); err != nil {
+		did.Rights, err = confirmLosses(ctx, s, &f, attachmentChange("Attach", p, user), policy, "attach it")
+		if err != nil {
 			return err
 		}
 		return did.carryOut(ctx, s, "AttachPolicyToUser", f.Params(ofUser(user, p.params())), what, f.DryRun)
@@ -111,7 +113,8 @@ func newPolicyDetachCommand(v *cli.Verb) *cobra.Command {
 		did := change{Done: "detached", User: user, Policy: policy, Reason: f.Reason}
 		var err error
 		if f.Looks(s) {
-			if did.Rights, err = f.RightsAfter(ctx, s, attachmentChange("Detach", p, user)); err != nil {
+			did.Rights, err = f.RightsAfter(ctx, s, attachmentChange("Detach", p, user))
+			if err != nil {
 				return err
 			}
 		}

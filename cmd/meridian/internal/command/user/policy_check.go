@@ -96,13 +96,15 @@ func (f *checkFlags) run(ctx context.Context, s *cli.Session, name string) error
 
 // change returns the parameters of the one change that flags and argument name.
 func (f *checkFlags) change(ctx context.Context, s *cli.Session, name string) (params map[string]string, err error) {
-	judges, user := f.judge || f.all, f.attach+f.detach
+	judges := f.judge || f.all
+	user := f.attach + f.detach
 	switch {
 	case judges && *f.in+user+f.key == "" && f.all == (name == ""):
 		if f.user != "" {
 			return nil, cli.UsageError("--judge shows what every user gains: leave --user out")
 		}
-		if params = map[string]string{"Change": "Judge"}; !f.all {
+		params = map[string]string{"Change": "Judge"}
+		if !f.all {
 			params["KeyId"], err = s.KeyRef(ctx, name)
 		}
 		return params, cmp.Or(err, showsOnly(s, &f.confirm))

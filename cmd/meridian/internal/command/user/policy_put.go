@@ -60,23 +60,28 @@ If a user would lose something, it shows what and when that was last used, and w
 }
 
 func putPolicy(ctx context.Context, s *cli.Session, name, document string, f *cli.ConfirmFlags) error {
-	did, params := change{Policy: name, Reason: f.Reason}, f.Params(map[string]string{"PolicyName": name, "PolicyDocument": document})
+	did := change{Policy: name, Reason: f.Reason}
+	params := f.Params(map[string]string{"PolicyName": name, "PolicyDocument": document})
 	_, stored, err := getPolicy(ctx, s, attachment{name, custom})
 	switch {
 	case cli.ExitOf(err) == cli.ExitNotFound:
-		did.Done, did.Version = "created", "v1"
+		did.Done = "created"
+		did.Version = "v1"
 		return did.carryOut(ctx, s, "CreatePolicy", params, "policy "+name, f.DryRun)
 	case err != nil:
 		return err
 	case normal(stored.Document) == normal(document):
-		did.Done, did.Version = "unchanged", stored.Version
+		did.Done = "unchanged"
+		did.Version = stored.Version
 		return did.report(s, "policy "+name, false)
 	}
 	check := map[string]string{"Change": "PolicyVersion", "PolicyName": name, "PolicyDocument": document}
-	if did.Rights, err = confirmLosses(ctx, s, f, check, name, "replace it"); err != nil {
+	did.Rights, err = confirmLosses(ctx, s, f, check, name, "replace it")
+	if err != nil {
 		return err
 	}
-	if did.Done = "replaced"; stopsShort(s, f.DryRun) {
+	did.Done = "replaced"
+	if stopsShort(s, f.DryRun) {
 		return did.report(s, "policy "+name, true)
 	}
 	params["SetAsDefault"], params["RotateStrategy"] = "true", "DeleteOldestNonDefaultVersionWhenLimitExceeded"

@@ -115,13 +115,16 @@ type userDetails struct {
 }
 
 func describeUser(ctx context.Context, s *cli.Session, name string) (d userDetails, err error) {
-	if d.user, err = getUser(ctx, s, name); err != nil {
+	d.user, err = getUser(ctx, s, name)
+	if err != nil {
 		return d, err
 	}
-	if d.Policies, err = attachments(ctx, s, name); err != nil {
+	d.Policies, err = attachments(ctx, s, name)
+	if err != nil {
 		return d, err
 	}
-	if d.AccessKeys, err = accessKeysOf(ctx, s, name); err != nil {
+	d.AccessKeys, err = accessKeysOf(ctx, s, name)
+	if err != nil {
 		return d, err
 	}
 	return d, addLastUse(ctx, s, d.AccessKeys)

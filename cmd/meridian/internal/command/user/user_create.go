@@ -107,7 +107,8 @@ func (n *creation) check(ctx context.Context, s *cli.Session) (err error) {
 	if _, err := n.accessKey.params(); err != nil {
 		return err
 	}
-	if n.document, err = n.grant.document(ctx, s); err != nil {
+	n.document, err = n.grant.document(ctx, s)
+	if err != nil {
 		return err
 	}
 	if _, err := getUser(ctx, s, n.name); err == nil && !s.Explain {
@@ -192,7 +193,8 @@ func (n *creation) remove(ctx context.Context, s *cli.Session) error {
 	}
 	var own string
 	if n.own() != "" {
-		if own, err = ownPolicy(ctx, s, n.name); err != nil {
+		own, err = ownPolicy(ctx, s, n.name)
+		if err != nil {
 			return err
 		}
 	}

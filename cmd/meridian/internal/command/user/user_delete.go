@@ -31,7 +31,8 @@ same command goes on. A later user of the name gets nothing that key policies ga
 			return err
 		}
 		did := change{Done: "deleted", User: name, Elsewhere: d.elsewhere(), Reason: f.Reason}
-		if did.Policy, err = ownPolicy(ctx, s, name); err != nil {
+		did.Policy, err = ownPolicy(ctx, s, name)
+		if err != nil {
 			return err
 		}
 		err = f.Ask(s, name, "delete it", func(w io.Writer) {
@@ -41,7 +42,8 @@ same command goes on. A later user of the name gets nothing that key policies ga
 			return err
 		}
 		if !stopsShort(s, f.DryRun) {
-			if did.Answered, err = removeUser(ctx, s, name, d.AccessKeys, d.Policies, did.Policy, &f); err != nil {
+			did.Answered, err = removeUser(ctx, s, name, d.AccessKeys, d.Policies, did.Policy, &f)
+			if err != nil {
 				return cli.FailAfter(err, "user %s may have lost access keys or policies, and the same command goes on: ", name)
 			}
 		}

@@ -79,7 +79,8 @@ func (f *exportFlags) run(ctx context.Context, v *cli.Verb, s *cli.Session, name
 	if err != nil {
 		return cli.FailAfter(err, "region %s: ", f.to)
 	}
-	if names, err = existing(ctx, s, names); err != nil {
+	names, err = existing(ctx, s, names)
+	if err != nil {
 		return err
 	}
 	if stopsShort(s, f.dryRun) {
@@ -94,7 +95,8 @@ func (f *exportFlags) run(ctx context.Context, v *cli.Verb, s *cli.Session, name
 		if err != nil {
 			return cli.FailAfter(err, "user %s: ", name)
 		}
-		file.From, file.Users = resp.Region, append(file.Users, parcel{name, answer.Parcel})
+		file.From = resp.Region
+		file.Users = append(file.Users, parcel{name, answer.Parcel})
 	}
 	if s.Explain {
 		return nil

@@ -140,7 +140,8 @@ func (im *userImport) run(ctx context.Context, s *cli.Session) error {
 	if err != nil {
 		return err
 	}
-	if plan.DeletedAtSource, err = im.deletedAtSource(ctx, s); err != nil {
+	plan.DeletedAtSource, err = im.deletedAtSource(ctx, s)
+	if err != nil {
 		return err
 	}
 	if err := im.warn(s, plan); err != nil {

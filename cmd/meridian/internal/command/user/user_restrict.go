@@ -62,7 +62,8 @@ func newUserDisableCommand(v *cli.Verb) *cobra.Command {
 			return err
 		}
 		did := change{Done: "disabled", User: name, Elsewhere: d.elsewhere(), Reason: f.Reason}
-		if _, did.Answered, err = restrict(ctx, s, name, f.Params(map[string]string{"Status": inactive}), f.DryRun); err != nil {
+		_, did.Answered, err = restrict(ctx, s, name, f.Params(map[string]string{"Status": inactive}), f.DryRun)
+		if err != nil {
 			return err
 		}
 		defer warnElsewhere(s, did.Elsewhere, "user disable "+name)
