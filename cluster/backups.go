@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cluster/join"
 	"meridian/cluster/wait"
@@ -178,9 +179,9 @@ func (b *Backups) list(ctx context.Context) (*backup.List, error) {
 	})
 }
 
-func (b *Backups) others(ctx context.Context) map[string]backup.Status {
+func (b *Backups) others(ctx context.Context) map[string]protocol.BackupStatus {
 	n := b.node
-	all := make(map[string]backup.Status)
+	all := make(map[string]protocol.BackupStatus)
 	for _, m := range n.describeAll(ctx, n.members.Others(n.cfg.NodeID)) {
 		if m.Status == nil {
 			continue

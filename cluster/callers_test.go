@@ -6,6 +6,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/boottime"
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/members"
@@ -33,7 +34,7 @@ func TestEveryMethodSaysWhoseCallsItAnswers(t *testing.T) {
 }
 
 func TestBeforeRaftRunsTheConfiguredVotersAreHeard(t *testing.T) {
-	book, err := members.OpenBook(openIdentity(t, t.TempDir()).stable, []members.Member{{ID: "a"}, {ID: "b"}}, boottime.Now)
+	book, err := members.OpenBook(openIdentity(t, t.TempDir()).stable, []protocol.Peer{{ID: "a"}, {ID: "b"}}, boottime.Now)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/authority"
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/wait"
@@ -24,19 +25,6 @@ type Certificates struct {
 	Now     func() time.Time // default: Config.Now
 }
 
-// CertificateStatus is what a node found when it last looked at its certificates.
-type CertificateStatus struct {
-	Node  CertificateEnd `json:"node"`
-	API   CertificateEnd `json:"api,omitzero"`
-	Error string         `json:"error,omitempty"` // why one was not renewed
-}
-
-// CertificateEnd is when a certificate ends, and who sees to the next.
-type CertificateEnd struct {
-	End    time.Time `json:"end"`
-	Renews bool      `json:"renews"` // the node does; else the operator
-}
-
 // lookEvery is the time between two looks at the certificates.
 const lookEvery = time.Minute
 
@@ -45,7 +33,7 @@ type certificates struct {
 	authorities
 	node   *Node
 	due    chan struct{}
-	status atomic.Pointer[CertificateStatus] // nil before the first look
+	status atomic.Pointer[protocol.CertificateStatus] // nil before the first look
 
 	mu sync.Mutex // one look at a time
 }
@@ -108,7 +96,7 @@ func (c *certificates) look(ctx context.Context, r *clusterpb.CertifyRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	status := new(CertificateStatus)
+	status := new(protocol.CertificateStatus)
 	answer := &clusterpb.CertifyResponse{Hosts: n.cfg.Certificates.Hosts}
 	node, api := n.cfg.renewers()
 	answer.NodeObstacle = textOf(writable(node, api))
@@ -142,7 +130,7 @@ func writable(r, other *authority.Renewer) error {
 }
 
 // lookAt renews one certificate if need be, and returns the one that is there then.
-func (c *certificates) lookAt(r *authority.Renewer, roster *storepb.Roster, force bool) (der []byte, status CertificateEnd, err error) {
+func (c *certificates) lookAt(r *authority.Renewer, roster *storepb.Roster, force bool) (der []byte, status protocol.CertificateEnd, err error) {
 	if recordOf(roster, r.Use) != nil {
 		var outcome authority.Outcome
 		outcome, err = c.renew(r, roster, force)

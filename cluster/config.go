@@ -12,6 +12,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cluster/disk"
 	"meridian/cluster/internal/boottime"
@@ -183,9 +184,9 @@ func (c *Config) transportBy(book *members.Book) transport.Config {
 	return t
 }
 
-func (c *Config) firstMembers() (first []members.Member) {
+func (c *Config) firstMembers() (first []protocol.Peer) {
 	for _, v := range c.Voters {
-		first = append(first, members.Member{ID: v.ID, Address: v.Address, Voter: true})
+		first = append(first, protocol.Peer{ID: v.ID, Address: v.Address, Voter: true})
 	}
 	return first
 }

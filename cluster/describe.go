@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/members"
 )
@@ -31,23 +32,13 @@ func (n *Node) isMember(id string) bool {
 	return slices.ContainsFunc(n.servers(), func(s raft.Server) bool { return string(s.ID) == id })
 }
 
-// MemberStatus is what a member answered about itself.
-type MemberStatus struct {
-	ID      string        `json:"id"`
-	Address string        `json:"address"`
-	Voter   bool          `json:"voter"`
-	Error   string        `json:"error,omitempty"` // why Status is missing
-	Took    time.Duration `json:"took_ns"`
-	Status  *Status       `json:"status,omitempty"`
-}
-
 // Members asks every member of the region for its state, all at once, and waits
 // for each at most two seconds. A member that does not answer has Error set.
-func (n *Node) Members(ctx context.Context) ([]MemberStatus, error) {
+func (n *Node) Members(ctx context.Context) ([]protocol.MemberStatus, error) {
 	if n.ctx.Err() != nil {
 		return nil, ErrStopped
 	}
-	var known []members.Member
+	var known []protocol.Peer
 	switch {
 	case n.running.Load():
 		known = n.members.Located(members.Of(n.servers()))
@@ -57,18 +48,18 @@ func (n *Node) Members(ctx context.Context) ([]MemberStatus, error) {
 	return n.describeAll(ctx, known), nil
 }
 
-func (n *Node) describeAll(ctx context.Context, known []members.Member) []MemberStatus {
-	answers := make([]MemberStatus, len(known))
+func (n *Node) describeAll(ctx context.Context, known []protocol.Peer) []protocol.MemberStatus {
+	answers := make([]protocol.MemberStatus, len(known))
 	var wg sync.WaitGroup
 	for i, m := range known {
-		answers[i] = MemberStatus{ID: m.ID, Address: m.Address, Voter: m.Voter}
+		answers[i] = protocol.MemberStatus{ID: m.ID, Address: m.Address, Voter: m.Voter}
 		wg.Go(func() { n.describe(ctx, &answers[i]) })
 	}
 	wg.Wait()
 	return answers
 }
 
-func (n *Node) describe(ctx context.Context, m *MemberStatus) {
+func (n *Node) describe(ctx context.Context, m *protocol.MemberStatus) {
 	started := time.Now()
 	var err error
 	if m.ID == n.cfg.NodeID {
@@ -80,10 +71,10 @@ func (n *Node) describe(ctx context.Context, m *MemberStatus) {
 	m.Took = time.Since(started)
 }
 
-func askStatus(ctx context.Context, peer clusterpb.InternodeClient) (*Status, error) {
+func askStatus(ctx context.Context, peer clusterpb.InternodeClient) (*protocol.NodeStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
-	status := new(Status)
+	status := new(protocol.NodeStatus)
 	answer, err := peer.Describe(ctx, &clusterpb.DescribeRequest{})
 	if err == nil {
 		err = json.Unmarshal(answer.StatusJson, status)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/lease"
 	"meridian/cluster/members"
@@ -18,12 +19,12 @@ func newGate(n *Node) *members.Gate {
 	return members.NewGate(members.Config{
 		Self: n.cfg.NodeID, Address: n.cfg.address(), Via: n.cfg.Transport.Via, Restored: n.cfg.Restored, Heartbeat: n.cfg.Timing.Heartbeat,
 		Book: n.members, Log: n.raftLog, Logger: n.log, Connect: n.transport.Connect,
-		Leader: func() members.Member {
+		Leader: func() protocol.Peer {
 			if !n.running.Load() {
-				return members.Member{}
+				return protocol.Peer{}
 			}
 			_, id := n.raft.LeaderWithID()
-			return members.Member{ID: string(id), Address: n.members.AddressOf(string(id))}
+			return protocol.Peer{ID: string(id), Address: n.members.AddressOf(string(id))}
 		},
 		Barrier: n.barrier,
 		Go:      func(f func(context.Context)) { n.spawn(func() { f(n.ctx) }) },
@@ -50,7 +51,7 @@ func (s *internode) Identify(context.Context, *clusterpb.IdentifyRequest) (*clus
 // itself without asking anybody, so that no rule about votes can stop it, and may have done so already.
 func (n *Node) outgrown() error {
 	index := n.members.Index()
-	others := slices.ContainsFunc(n.members.Others(n.cfg.NodeID), func(m members.Member) bool { return m.Voter })
+	others := slices.ContainsFunc(n.members.Others(n.cfg.NodeID), func(m protocol.Peer) bool { return m.Voter })
 	if own := (leaseSurroundings{n}).Latest(); others && index > own.Index && slices.Equal(own.Voters, []lease.NodeID{lease.NodeID(n.cfg.NodeID)}) {
 		return fmt.Errorf("%w; %s", ErrOutgrown, raftlog.StaysAway)
 	}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
-	"meridian/cluster/members"
 	"meridian/store"
 )
 
@@ -66,7 +66,7 @@ func (h *horizon) limit(ctx context.Context, stamp int64) (int64, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.Heartbeat)
 	defer cancel()
-	voters := slices.DeleteFunc(n.members.All(), func(m members.Member) bool { return !m.Voter })
+	voters := slices.DeleteFunc(n.members.All(), func(m protocol.Peer) bool { return !m.Voter })
 	answers := make(chan int64, len(voters))
 	told := make([]int64, len(voters))
 	reached := int64(0)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/lease"
 	"meridian/cluster/members"
@@ -159,7 +160,7 @@ func (l *leases) renew(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, n.cfg.Timing.Lease)
 		defer cancel()
 		g, err := l.askRenewal(ctx, leader, m)
-		l.renewed(members.Member{ID: leader.id, Address: n.members.AddressOf(leader.id)}, g, err)
+		l.renewed(protocol.Peer{ID: leader.id, Address: n.members.AddressOf(leader.id)}, g, err)
 		if err != nil || !g.Granted {
 			return
 		}
@@ -185,7 +186,7 @@ func (l *leases) askRenewal(ctx context.Context, leader *knownLeader, m lease.Re
 
 // renewed counts what became of a renewal, and logs the first in a row that had no
 // answer.
-func (l *leases) renewed(leader members.Member, g *clusterpb.RenewResponse, err error) {
+func (l *leases) renewed(leader protocol.Peer, g *clusterpb.RenewResponse, err error) {
 	n := l.node
 	switch {
 	case err != nil:

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"meridian/cluster/api/protocol"
 	"meridian/store"
 	"meridian/store/storepb"
 )
@@ -52,7 +53,7 @@ func (n *Node) Levels(ctx context.Context) (Levels, error) {
 	return l, nil
 }
 
-func levelsOf(region uint32, members []MemberStatus) Levels {
+func levelsOf(region uint32, members []protocol.MemberStatus) Levels {
 	l := Levels{Region: region, Common: math.MaxUint32, known: make(map[string]uint32), age: math.MaxInt64}
 	voters := 0
 	answered := 0

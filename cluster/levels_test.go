@@ -5,30 +5,32 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"meridian/cluster/api/protocol"
 )
 
 // TestLevelsOf sums up what members say, in regions of old and new builds.
 func TestLevelsOf(t *testing.T) {
-	member := func(id string, level uint32, age time.Duration) MemberStatus {
-		return MemberStatus{ID: id, Voter: true, Status: &Status{BuildLevel: level, BuildAge: age}}
+	member := func(id string, level uint32, age time.Duration) protocol.MemberStatus {
+		return protocol.MemberStatus{ID: id, Voter: true, Status: &protocol.NodeStatus{BuildLevel: level, BuildAge: age}}
 	}
-	silent := func(id string) MemberStatus { return MemberStatus{ID: id, Voter: true} }
+	silent := func(id string) protocol.MemberStatus { return protocol.MemberStatus{ID: id, Voter: true} }
 	const day = 24 * time.Hour
 	for _, tt := range []struct {
 		name    string
-		members []MemberStatus
+		members []protocol.MemberStatus
 		want    Levels
 		older   string // than level 2
 	}{
-		{"all newer", []MemberStatus{member("a", 2, day), member("b", 3, 2*day), member("c", 2, 3*day)},
+		{"all newer", []protocol.MemberStatus{member("a", 2, day), member("b", 3, 2*day), member("c", 2, 3*day)},
 			Levels{Common: 2, Highest: 3, quorum: true, age: day}, ""},
-		{"two of the first release, which tells no level", []MemberStatus{member("c", 0, 0), member("a", 2, day), member("b", 0, 0)},
+		{"two of the first release, which tells no level", []protocol.MemberStatus{member("c", 0, 0), member("a", 2, day), member("b", 0, 0)},
 			Levels{Common: 1, Highest: 2, quorum: true}, "b c"},
-		{"one silent", []MemberStatus{member("a", 2, day), silent("b"), member("c", 2, day)},
+		{"one silent", []protocol.MemberStatus{member("a", 2, day), silent("b"), member("c", 2, day)},
 			Levels{Common: 2, Highest: 2, Silent: []string{"b"}, quorum: true, age: day}, ""},
-		{"no majority", []MemberStatus{member("a", 2, day), silent("b"), silent("c")},
+		{"no majority", []protocol.MemberStatus{member("a", 2, day), silent("b"), silent("c")},
 			Levels{Common: 2, Highest: 2, Silent: []string{"b", "c"}, age: day}, ""},
-		{"one of two", []MemberStatus{member("a", 2, day), silent("b")},
+		{"one of two", []protocol.MemberStatus{member("a", 2, day), silent("b")},
 			Levels{Common: 2, Highest: 2, Silent: []string{"b"}, age: day}, ""},
 	} {
 		got := levelsOf(1, tt.members)

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"sync"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/members"
 	"meridian/cluster/transport"
@@ -38,7 +39,7 @@ func (n *Node) keepMembersFile() {
 
 // AskOthers asks the other members for their status in the name of a node that is down. That node is in the result,
 // with an error.
-func AskOthers(ctx context.Context, cfg Config) ([]MemberStatus, error) {
+func AskOthers(ctx context.Context, cfg Config) ([]protocol.MemberStatus, error) {
 	cfg.setDefaults()
 	text, err := bounded.ReadFile(filepath.Join(cfg.DataDir, membersFile), bounded.Settings)
 	if err != nil {
@@ -52,12 +53,12 @@ func AskOthers(ctx context.Context, cfg Config) ([]MemberStatus, error) {
 }
 
 // askMembers asks all members but the node of cfg, which does not run.
-func askMembers(ctx context.Context, cfg *Config, book *members.Book, all []members.Member) ([]MemberStatus, error) {
+func askMembers(ctx context.Context, cfg *Config, book *members.Book, all []protocol.Peer) ([]protocol.MemberStatus, error) {
 	connect, err := transport.Caller(cfg.transportBy(book))
 	if err != nil {
 		return nil, err
 	}
-	ask := func(id string) (*Status, error) {
+	ask := func(id string) (*protocol.NodeStatus, error) {
 		if id == cfg.NodeID {
 			return nil, errors.New("it is this host's node")
 		}
@@ -68,12 +69,12 @@ func askMembers(ctx context.Context, cfg *Config, book *members.Book, all []memb
 		defer conn.Close()
 		return askStatus(ctx, clusterpb.NewInternodeClient(conn))
 	}
-	answers := make([]MemberStatus, len(all))
+	answers := make([]protocol.MemberStatus, len(all))
 	var wg sync.WaitGroup
 	for i, m := range all {
 		wg.Go(func() {
 			status, err := ask(m.ID)
-			answers[i] = MemberStatus{ID: m.ID, Address: m.Address, Voter: m.Voter, Status: status, Error: textOf(err)}
+			answers[i] = protocol.MemberStatus{ID: m.ID, Address: m.Address, Voter: m.Voter, Status: status, Error: textOf(err)}
 		})
 	}
 	wg.Wait()

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/authority"
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/join"
@@ -37,7 +38,7 @@ func (n *Node) Membership() *Membership { return n.membership }
 // Survey is the roster and the configuration of one view of the state, and what the members say.
 type Survey struct {
 	roster.Region
-	Statuses []MemberStatus // in the order of Members
+	Statuses []protocol.MemberStatus // in the order of Members
 
 	committed     *storepb.Roster // of which Region has a copy
 	configuration uint64          // its index
@@ -83,9 +84,9 @@ func (m *Membership) Survey(ctx context.Context) (*Survey, error) {
 func (m *Membership) ask(ctx context.Context, s *Survey) {
 	ctx, cancel := context.WithTimeout(ctx, max(2*m.node.cfg.Timing.Heartbeat, time.Second))
 	defer cancel()
-	var all []members.Member
+	var all []protocol.Peer
 	for _, one := range s.Members {
-		all = append(all, members.Member{ID: one.ID, Address: one.Address, Voter: one.Voter})
+		all = append(all, protocol.Peer{ID: one.ID, Address: one.Address, Voter: one.Voter})
 	}
 	s.Statuses = m.node.describeAll(ctx, all)
 	for i, answer := range s.Statuses {
@@ -94,11 +95,13 @@ func (m *Membership) ask(ctx context.Context, s *Survey) {
 }
 
 // whyUnfit goes by the lease, which only a node gets that keeps up.
-func whyUnfit(s *Status) string {
+func whyUnfit(s *protocol.NodeStatus) string {
 	switch {
 	case s == nil:
 		return "does not answer"
-	case slices.ContainsFunc(s.Refuses, func(why string) bool { return why != RefusesAPI && why != RefusesBehind && why != RefusesSealed }):
+	case slices.ContainsFunc(s.Refuses, func(why string) bool {
+		return why != protocol.RefusesAPI && why != protocol.RefusesBehind && why != protocol.RefusesSealed
+	}):
 		return "does not keep up"
 	case s.Sealed:
 		return "is sealed"

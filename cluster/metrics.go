@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
-	"meridian/cluster/backup"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/jobs"
 	"meridian/cluster/members"
 	"meridian/store"
@@ -154,7 +154,7 @@ func (m *metrics) makeNode(n *Node) {
 }
 
 func (m *metrics) makeBackups(n *Node) {
-	status := func() backup.Status { return n.backups.scheduler.Status() }
+	status := func() protocol.BackupStatus { return n.backups.scheduler.Status() }
 	m.gaugeFunc("meridian_backup_age_seconds", "Age of the region's newest scheduled backup that was checked, as far as this node knows; +Inf: there is none.", func() float64 {
 		if newest := status().Newest.Time; !newest.IsZero() {
 			return max(0, n.cfg.Now().Sub(newest).Seconds())

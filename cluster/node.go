@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/disk"
 	"meridian/cluster/keys"
 	"meridian/cluster/members"
@@ -30,7 +31,7 @@ type Node struct {
 
 	disk       *disk.Folder
 	raftLog    *raftlog.Log
-	endAtStart raftlog.Position // of that
+	endAtStart protocol.LogPosition // of that
 	identity   *identity
 	members    *members.Book
 	gate       atomic.Pointer[members.Gate] // metrics may ask before it is there

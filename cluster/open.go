@@ -8,11 +8,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/disk"
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/internal/raftnet"
 	"meridian/cluster/keys"
-	"meridian/cluster/raftlog"
 	"meridian/cluster/transport"
 	"meridian/cluster/wait"
 	"meridian/store"
@@ -214,7 +214,7 @@ func (n *Node) startRaft() error {
 	var running atomic.Pointer[raft.Raft]
 	peers := raftnet.New(n.raftNet, raftnet.Config{
 		Electable: n.gate.Load().Electable, Snapshots: n.raftLog.Snapshots.List,
-		Applied: func() (raftlog.Position, uint64) { return n.lastApplied(logs), n.raft.CurrentTerm() },
+		Applied: func() (protocol.LogPosition, uint64) { return n.lastApplied(logs), n.raft.CurrentTerm() },
 		Member:  n.members.Has,
 		Judge:   n.horizon.judge,
 		Voters:  func() ([]raft.ServerID, uint64) { return votersOf(running.Load()) },
@@ -243,14 +243,14 @@ func (n *Node) startRaft() error {
 }
 
 // lastApplied is the last entry that the state has, or that Raft has passed on to it.
-func (n *Node) lastApplied(logs raft.LogStore) raftlog.Position {
+func (n *Node) lastApplied(logs raft.LogStore) protocol.LogPosition {
 	index, term := n.store.Applied()
 	var entry raft.Log
 	if passed := n.raft.AppliedIndex(); passed > index && logs.GetLog(passed, &entry) == nil { // else a snapshot has it
 		index = entry.Index
 		term = entry.Term
 	}
-	return raftlog.Position{Term: term, Index: index}
+	return protocol.LogPosition{Term: term, Index: index}
 }
 
 // votersOf returns those of Raft's latest configuration, and its commit index; nothing while it starts.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/members"
 	"meridian/cluster/roster"
 	"meridian/store"
@@ -44,24 +45,6 @@ func (n *Node) removed() bool {
 	return n.members.Removed(id) || err == nil && (&roster.Region{Roster: seats}).Role(id) == roster.Leaving
 }
 
-// Reasons for which a node refuses, as metrics and Status.Refuses name them.
-const (
-	RefusesStarting = "starting" // the state is opened or rebuilt, or the other voters are waited for
-	RefusesStopping = "stopping"
-	RefusesFault    = "fault"     // of storage, or of the state; the process ends
-	RefusesRemoved  = "removed"   // from the region
-	RefusesNoLease  = "no_lease"  // no leader has been heard for as long as a lease lasts
-	RefusesBehind   = "behind"    // the lease is for a newer state than the node has
-	RefusesNoRegion = "no_region" // it has not been made yet
-	RefusesSealed   = "sealed"    // the root key has not opened the keyring
-	RefusesAPI      = "api"       // for a reason of its own: Status.APIError
-
-	// It may not take part: Status.Obstacle.
-	RefusesWaiting     = members.Waiting
-	RefusesOldDisk     = members.OldDisk
-	RefusesUnreachable = members.Unreachable
-)
-
 // obstacle returns why the node may not take part, nil if nothing is known.
 func (n *Node) obstacle() *members.Obstacle {
 	if gate := n.gate.Load(); gate != nil {
@@ -75,15 +58,15 @@ func (n *Node) refusals() []string {
 	obstacle := n.obstacle()
 	switch {
 	case n.fault.Load() != nil:
-		return []string{RefusesFault}
+		return []string{protocol.RefusesFault}
 	case n.stopping.Load():
-		return []string{RefusesStopping}
+		return []string{protocol.RefusesStopping}
 	case !n.running.Load() && obstacle != nil:
-		return []string{obstacle.Reason, RefusesStarting}
+		return []string{obstacle.Reason, protocol.RefusesStarting}
 	case !n.running.Load():
-		return []string{RefusesStarting}
+		return []string{protocol.RefusesStarting}
 	case n.removed():
-		return []string{RefusesRemoved}
+		return []string{protocol.RefusesRemoved}
 	}
 	why := []string{}
 	note := func(reason string, refuses bool) {
@@ -95,12 +78,12 @@ func (n *Node) refusals() []string {
 	if obstacle != nil {
 		note(obstacle.Reason, !live)
 	}
-	note(RefusesNoLease, !live)
-	note(RefusesBehind, live && floor > n.Applied())
+	note(protocol.RefusesNoLease, !live)
+	note(protocol.RefusesBehind, live && floor > n.Applied())
 	_, formed, err := n.store.Region()
-	note(RefusesNoRegion, !formed && err == nil)
-	note(RefusesSealed, n.Sealed())
-	note(RefusesAPI, n.cfg.API() != nil)
+	note(protocol.RefusesNoRegion, !formed && err == nil)
+	note(protocol.RefusesSealed, n.Sealed())
+	note(protocol.RefusesAPI, n.cfg.API() != nil)
 	return why
 }
 
@@ -120,8 +103,8 @@ func (r readiness) Collect(to chan<- prometheus.Metric) {
 	why := r.node.refusals()
 	to <- prometheus.MustNewConstMetric(readyDesc, prometheus.GaugeValue, flag(len(why) == 0))
 	for _, reason := range []string{
-		RefusesStarting, RefusesStopping, RefusesFault, RefusesRemoved, RefusesNoLease, RefusesBehind, RefusesNoRegion, RefusesSealed, RefusesAPI,
-		RefusesWaiting, RefusesOldDisk, RefusesUnreachable,
+		protocol.RefusesStarting, protocol.RefusesStopping, protocol.RefusesFault, protocol.RefusesRemoved, protocol.RefusesNoLease, protocol.RefusesBehind, protocol.RefusesNoRegion, protocol.RefusesSealed, protocol.RefusesAPI,
+		protocol.RefusesWaiting, protocol.RefusesOldDisk, protocol.RefusesUnreachable,
 	} {
 		to <- prometheus.MustNewConstMetric(refusesDesc, prometheus.GaugeValue, flag(slices.Contains(why, reason)), reason)
 	}

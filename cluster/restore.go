@@ -8,10 +8,10 @@ import (
 	"io"
 	"slices"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/authority"
 	"meridian/cluster/backup"
 	"meridian/cluster/join"
-	"meridian/cluster/members"
 	"meridian/cluster/roster"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -19,7 +19,7 @@ import (
 
 // RestoredName returns the id of the node on which a backup is restored, as a joiner would get it.
 func RestoredName(b *backup.Checked, a roster.Application) (string, error) {
-	return formerRegion(b.Roster, slices.Concat([]members.Member{{ID: a.Former}}, b.Members, b.Sequel.Members)).FreeName(a)
+	return formerRegion(b.Roster, slices.Concat([]protocol.Peer{{ID: a.Former}}, b.Members, b.Sequel.Members)).FreeName(a)
 }
 
 // Restore readies a host for the first start of a region from a backup. Nothing is written before Do.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/raftlog"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/transport"
 )
 
@@ -21,12 +21,12 @@ type RollCall struct {
 
 // Holding is what one member has.
 type Holding struct {
-	ID      string           `json:"id"`
-	Address string           `json:"address"`
-	Voter   bool             `json:"voter"`
-	Log     raftlog.Position `json:"log,omitzero"` // its last entry; none: the node is missing
-	Newest  bool             `json:"newest"`
-	State   string           `json:"state"` // in words
+	ID      string               `json:"id"`
+	Address string               `json:"address"`
+	Voter   bool                 `json:"voter"`
+	Log     protocol.LogPosition `json:"log,omitzero"` // its last entry; none: the node is missing
+	Newest  bool                 `json:"newest"`
+	State   string               `json:"state"` // in words
 
 	leader string // that it follows
 	hidden string // the node that runs at its address, but tells nothing
@@ -35,7 +35,7 @@ type Holding struct {
 func (h Holding) missing() bool { return h.Log.Index == 0 }
 
 // NewRollCall goes by what the members have answered the node of cfg, and calls those once more that have not.
-func NewRollCall(ctx context.Context, cfg *Config, answers []MemberStatus) *RollCall {
+func NewRollCall(ctx context.Context, cfg *Config, answers []protocol.MemberStatus) *RollCall {
 	c := &RollCall{Self: cfg.NodeID}
 	var silent []string
 	for _, m := range answers {
@@ -57,7 +57,7 @@ func NewRollCall(ctx context.Context, cfg *Config, answers []MemberStatus) *Roll
 	return c
 }
 
-func holdingOf(m MemberStatus) Holding {
+func holdingOf(m protocol.MemberStatus) Holding {
 	h := Holding{ID: m.ID, Address: m.Address, Voter: m.Voter}
 	s := m.Status
 	if s == nil {
@@ -71,7 +71,7 @@ func holdingOf(m MemberStatus) Holding {
 	h.Log = s.LogEnd
 	h.leader = s.LeaderID
 	if h.missing() && s.LastLog > 0 { // the first release does not tell the term: this is the most that it can have
-		h.Log = raftlog.Position{Term: s.Term, Index: s.LastLog}
+		h.Log = protocol.LogPosition{Term: s.Term, Index: s.LastLog}
 	}
 	switch {
 	case h.missing():

@@ -19,6 +19,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cluster/disk"
 	"meridian/cluster/members"
@@ -94,7 +95,7 @@ type successor struct {
 }
 
 // formerRegion is a roster, to be changed, with the members that there were; of one that is named twice the last counts.
-func formerRegion(seats *storepb.Roster, all []members.Member) *roster.Region {
+func formerRegion(seats *storepb.Roster, all []protocol.Peer) *roster.Region {
 	r := &roster.Region{Roster: proto.CloneOf(seats)}
 	for _, m := range all {
 		r.Members = slices.DeleteFunc(r.Members, func(n roster.Node) bool { return n.ID == m.ID })

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cluster/members"
 	"meridian/cluster/raftlog"
@@ -24,8 +25,8 @@ type Survivor struct {
 	folder     lockedFolder
 	log        *raftlog.Log
 	book       *members.Book
-	members    []members.Member
-	end        raftlog.Position
+	members    []protocol.Peer
+	end        protocol.LogPosition
 	withoutLog bool
 	resetTime  bool
 	rolledBack bool
@@ -154,7 +155,7 @@ func (s *Survivor) RollCall(ctx context.Context) (*RollCall, error) {
 		if own := &answers[i]; own.ID == s.cfg.NodeID {
 			// A node that cannot simply be started does not count towards a majority.
 			own.Voter = own.Voter && !s.withoutLog && !s.resetTime && !s.rolledBack
-			own.Status = &Status{Role: "stopped", DataEpoch: dataEpochIn(s.book), LogEnd: s.end}
+			own.Status = &protocol.NodeStatus{Role: "stopped", DataEpoch: dataEpochIn(s.book), LogEnd: s.end}
 			own.Error = ""
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cluster/keys"
 	"meridian/cluster/raftlog"
@@ -66,7 +67,7 @@ func (s *Survivor) withState(use func(*store.Store) error) error {
 }
 
 // copySnapshot takes the newest one if the state is behind it, and returns the last entry that the state covers then.
-func (s *Survivor) copySnapshot(into *store.Store) (has raftlog.Position, err error) {
+func (s *Survivor) copySnapshot(into *store.Store) (has protocol.LogPosition, err error) {
 	has.Index, has.Term = into.Applied()
 	meta, inside, unread := s.log.Snapshots.Newest()
 	if meta == nil || unread != nil || meta.Index <= has.Index {
@@ -80,11 +81,11 @@ func (s *Survivor) copySnapshot(into *store.Store) (has raftlog.Position, err er
 		defer content.Close()
 		err = into.Restore(content)
 	}
-	return raftlog.Position{Term: meta.Term, Index: meta.Index}, err
+	return protocol.LogPosition{Term: meta.Term, Index: meta.Index}, err
 }
 
 // replay applies the rest of the log. What the node does not know to be committed may have been acknowledged all the same.
-func (s *Survivor) replay(into *store.Store, has raftlog.Position) error {
+func (s *Survivor) replay(into *store.Store, has protocol.LogPosition) error {
 	first, errFirst := s.log.FirstIndex()
 	floor, errFloor := raftlog.Values{StableStore: s.log}.Number(identityFloor)
 	replaced, errReplaced := s.log.Replaced()

@@ -15,7 +15,7 @@ import (
 	"sync"
 	"testing"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	meridian "meridian/crypto"
 )
 
@@ -115,19 +115,19 @@ func TestEncryptionWithPairs(t *testing.T) {
 		if opened := h.ok(t, "AsymmetricDecrypt", with(p, "CiphertextBlob", b64(string(blob)))); string(unb64(t, opened.text("Plaintext"))) != plaintext {
 			t.Errorf("%v: opened as something else", c)
 		}
-		if r := h.fails(t, wire.CodeInvalidParameter, "AsymmetricEncrypt", with(p, "Plaintext", b64(plaintext+"x"))); !strings.Contains(r.message(), decimal(int64(c.most))) {
+		if r := h.fails(t, protocol.CodeInvalidParameter, "AsymmetricEncrypt", with(p, "Plaintext", b64(plaintext+"x"))); !strings.Contains(r.message(), decimal(int64(c.most))) {
 			t.Errorf("%v: %s", c, r.message())
 		}
 		for what, text := range map[string]string{
 			"a changed bit": b64(string(flipped(blob))), "cut short": b64(string(blob[:len(blob)-1])), "a byte too many": b64(string(blob) + "x"),
 			"one byte": "AA==", "zeros": zeros(int64(len(blob))),
 		} {
-			if r := h.fails(t, wire.CodeInvalidParameter, "AsymmetricDecrypt", with(p, "CiphertextBlob", text)); r.message() != notDecrypted {
+			if r := h.fails(t, protocol.CodeInvalidParameter, "AsymmetricDecrypt", with(p, "CiphertextBlob", text)); r.message() != notDecrypted {
 				t.Errorf("%v, %s: %s", c, what, r.message())
 			}
 		}
 		for _, text := range []string{"AA=", "A?==", "AB==", "AA=\n=\n\n\n"} { // says nothing about the ciphertext
-			if r := h.fails(t, wire.CodeInvalidParameter, "AsymmetricDecrypt", with(p, "CiphertextBlob", text)); !strings.Contains(r.message(), errBase64) {
+			if r := h.fails(t, protocol.CodeInvalidParameter, "AsymmetricDecrypt", with(p, "CiphertextBlob", text)); !strings.Contains(r.message(), errBase64) {
 				t.Errorf("%v, %q: %s", c, text, r.message())
 			}
 		}
@@ -141,7 +141,7 @@ func TestEncryptionWithPairs(t *testing.T) {
 	if r := h.ok(t, "AsymmetricDecrypt", with(p, "CiphertextBlob", b64(string(blob)))); string(unb64(t, r.text("Plaintext"))) != "hello" {
 		t.Error(r.raw)
 	}
-	if r := h.fails(t, wire.CodeInvalidParameter, "AsymmetricDecrypt", with(p, "CiphertextBlob", b64(string(blob)), "Algorithm", "RSAES_OAEP_SHA_1")); r.message() != notDecrypted {
+	if r := h.fails(t, protocol.CodeInvalidParameter, "AsymmetricDecrypt", with(p, "CiphertextBlob", b64(string(blob)), "Algorithm", "RSAES_OAEP_SHA_1")); r.message() != notDecrypted {
 		t.Error(r.message())
 	}
 }
@@ -157,18 +157,18 @@ func TestPairsDoOnlyWhatTheyAreFor(t *testing.T) {
 		p      params
 		code   string
 	}{
-		{"AsymmetricSign", with(sealing, "Algorithm", "RSA_PSS_SHA_256", "Digest", testDigest), wire.CodeRejectedUnsupportedOperation},
-		{"AsymmetricVerify", with(sealing, "Algorithm", "RSA_PSS_SHA_256", "Digest", testDigest, "Value", "AA=="), wire.CodeRejectedUnsupportedOperation},
-		{"AsymmetricEncrypt", with(signing, "Algorithm", "RSAES_OAEP_SHA_256", "Plaintext", "AA=="), wire.CodeRejectedUnsupportedOperation},
-		{"AsymmetricDecrypt", with(signing, "Algorithm", "RSAES_OAEP_SHA_256", "CiphertextBlob", "AA=="), wire.CodeRejectedUnsupportedOperation},
-		{"AsymmetricSign", with(signing, "Algorithm", "ECDSA_SHA_256", "Digest", testDigest), wire.CodeInvalidParameter},
-		{"AsymmetricSign", with(signing, "Algorithm", "SM2DSA", "Digest", testDigest), wire.CodeInvalidParameter},
-		{"AsymmetricVerify", with(signing, "Algorithm", "SM2DSA", "Digest", testDigest, "Value", "AA=="), wire.CodeInvalidParameter},
-		{"AsymmetricEncrypt", with(sealing, "Algorithm", "SM2PKE", "Plaintext", "AA=="), wire.CodeInvalidParameter},
-		{"AsymmetricDecrypt", with(sealing, "Algorithm", "SM2PKE", "CiphertextBlob", "AA=="), wire.CodeInvalidParameter},
-		{"GetPublicKey", params{"KeyId": symmetric, "KeyVersionId": version}, wire.CodeRejectedUnsupportedOperation},
-		{"AsymmetricSign", params{"KeyId": symmetric, "KeyVersionId": version, "Algorithm": "ECDSA_SHA_256", "Digest": testDigest}, wire.CodeRejectedUnsupportedOperation},
-		{"AsymmetricSign", with(signing, "KeyVersionId", version, "Algorithm", "RSA_PSS_SHA_256", "Digest", testDigest), wire.CodeForbiddenKeyVersionNotFound},
+		{"AsymmetricSign", with(sealing, "Algorithm", "RSA_PSS_SHA_256", "Digest", testDigest), protocol.CodeRejectedUnsupportedOperation},
+		{"AsymmetricVerify", with(sealing, "Algorithm", "RSA_PSS_SHA_256", "Digest", testDigest, "Value", "AA=="), protocol.CodeRejectedUnsupportedOperation},
+		{"AsymmetricEncrypt", with(signing, "Algorithm", "RSAES_OAEP_SHA_256", "Plaintext", "AA=="), protocol.CodeRejectedUnsupportedOperation},
+		{"AsymmetricDecrypt", with(signing, "Algorithm", "RSAES_OAEP_SHA_256", "CiphertextBlob", "AA=="), protocol.CodeRejectedUnsupportedOperation},
+		{"AsymmetricSign", with(signing, "Algorithm", "ECDSA_SHA_256", "Digest", testDigest), protocol.CodeInvalidParameter},
+		{"AsymmetricSign", with(signing, "Algorithm", "SM2DSA", "Digest", testDigest), protocol.CodeInvalidParameter},
+		{"AsymmetricVerify", with(signing, "Algorithm", "SM2DSA", "Digest", testDigest, "Value", "AA=="), protocol.CodeInvalidParameter},
+		{"AsymmetricEncrypt", with(sealing, "Algorithm", "SM2PKE", "Plaintext", "AA=="), protocol.CodeInvalidParameter},
+		{"AsymmetricDecrypt", with(sealing, "Algorithm", "SM2PKE", "CiphertextBlob", "AA=="), protocol.CodeInvalidParameter},
+		{"GetPublicKey", params{"KeyId": symmetric, "KeyVersionId": version}, protocol.CodeRejectedUnsupportedOperation},
+		{"AsymmetricSign", params{"KeyId": symmetric, "KeyVersionId": version, "Algorithm": "ECDSA_SHA_256", "Digest": testDigest}, protocol.CodeRejectedUnsupportedOperation},
+		{"AsymmetricSign", with(signing, "KeyVersionId", version, "Algorithm", "RSA_PSS_SHA_256", "Digest", testDigest), protocol.CodeForbiddenKeyVersionNotFound},
 	} {
 		h.fails(t, c.code, c.action, c.p)
 	}
@@ -191,24 +191,24 @@ func TestReEncryptFromPair(t *testing.T) {
 	if string(unb64(t, opened.text("Plaintext"))) != "hello" {
 		t.Error(opened.raw)
 	}
-	h.fails(t, wire.CodeDryRunOperationError, "ReEncrypt", with(move, "DryRun", "true"))
+	h.fails(t, protocol.CodeDryRunOperationError, "ReEncrypt", with(move, "DryRun", "true"))
 	for _, name := range []string{"SourceKeyId", "SourceKeyVersionId", "SourceEncryptionAlgorithm"} {
-		if r := h.fails(t, wire.CodeMissingParameter, "ReEncrypt", with(move, name, "-")); !strings.Contains(r.message(), name) {
+		if r := h.fails(t, protocol.CodeMissingParameter, "ReEncrypt", with(move, name, "-")); !strings.Contains(r.message(), name) {
 			t.Error(r.message())
 		}
 	}
-	if r := h.fails(t, wire.CodeInvalidParameter, "ReEncrypt", with(move, "CiphertextBlob", b64(string(flipped(unb64(t, blob)))))); r.message() != notDecrypted {
+	if r := h.fails(t, protocol.CodeInvalidParameter, "ReEncrypt", with(move, "CiphertextBlob", b64(string(flipped(unb64(t, blob)))))); r.message() != notDecrypted {
 		t.Error(r.message())
 	}
-	h.fails(t, wire.CodeForbiddenKeyVersionNotFound, "ReEncrypt", with(move, "SourceKeyVersionId", "11111111-2222-4333-8444-555555555555"))
-	h.fails(t, wire.CodeForbiddenKeyVersionNotFound, "ReEncrypt", with(move, "SourceKeyVersionId", "none"))
-	h.fails(t, wire.CodeInvalidParameter, "ReEncrypt", with(move, "SourceEncryptionContext", `{"a":"b"}`))
-	h.fails(t, wire.CodeInvalidParameter, "ReEncrypt", with(move, "SourceEncryptionAlgorithm", "SM2PKE"))
-	h.fails(t, wire.CodeUnsupportedOperation, "ReEncrypt", with(move, "DestinationKeyId", p["KeyId"]))
+	h.fails(t, protocol.CodeForbiddenKeyVersionNotFound, "ReEncrypt", with(move, "SourceKeyVersionId", "11111111-2222-4333-8444-555555555555"))
+	h.fails(t, protocol.CodeForbiddenKeyVersionNotFound, "ReEncrypt", with(move, "SourceKeyVersionId", "none"))
+	h.fails(t, protocol.CodeInvalidParameter, "ReEncrypt", with(move, "SourceEncryptionContext", `{"a":"b"}`))
+	h.fails(t, protocol.CodeInvalidParameter, "ReEncrypt", with(move, "SourceEncryptionAlgorithm", "SM2PKE"))
+	h.fails(t, protocol.CodeUnsupportedOperation, "ReEncrypt", with(move, "DestinationKeyId", p["KeyId"]))
 	signing := h.pair(t, "RSA_2048", usageSign, "")
-	h.fails(t, wire.CodeUnsupportedOperation, "ReEncrypt", with(move, "SourceKeyId", signing["KeyId"], "SourceKeyVersionId", signing["KeyVersionId"]))
+	h.fails(t, protocol.CodeUnsupportedOperation, "ReEncrypt", with(move, "SourceKeyId", signing["KeyId"], "SourceKeyVersionId", signing["KeyVersionId"]))
 	// Anything that is not wholly a blob of ours is a ciphertext of the pair's.
-	h.fails(t, wire.CodeInvalidParameter, "ReEncrypt", with(move, "CiphertextBlob", h.encrypt(t, destination, "hello")))
+	h.fails(t, protocol.CodeInvalidParameter, "ReEncrypt", with(move, "CiphertextBlob", h.encrypt(t, destination, "hello")))
 }
 
 // Versions of a pair: each signs, none is the primary one, and a signature is of its version alone.
@@ -248,7 +248,7 @@ func TestKeySpecs(t *testing.T) {
 	if r := h.ok(t, "Decrypt", params{"CiphertextBlob": blob, "EncryptionContext": `{"a":"b"}`}); r.text("Plaintext") != b64("hello") || r.text("KeyId") != key {
 		t.Error(r.raw)
 	}
-	h.fails(t, wire.CodeInvalidParameter, "Decrypt", params{"CiphertextBlob": blob})
+	h.fails(t, protocol.CodeInvalidParameter, "Decrypt", params{"CiphertextBlob": blob})
 	if strict, err := base64.StdEncoding.DecodeString(blob); err != nil || strict[1] != byte(meridian.AlgorithmXSM4GCM) {
 		t.Errorf("%v %v", strict[:2], err)
 	}
@@ -259,16 +259,16 @@ func TestRefusalsTakeNoSlot(t *testing.T) {
 	h := newHarness(t, Limits{})
 	p := with(h.pair(t, "EC_P256", usageSign, "ECDSA_SHA_256"), "Digest", testDigest)
 	symmetric, release := h.newKey(t), h.takeSlots(t)
-	h.fails(t, wire.CodeForbiddenKeyNotFound, "AsymmetricSign", with(p, "KeyId", "11111111-2222-4333-8444-555555555555"))
-	h.fails(t, wire.CodeInvalidParameter, "AsymmetricSign", with(p, "Algorithm", "SM2DSA"))
-	h.fails(t, wire.CodeDryRunOperationError, "AsymmetricSign", with(p, "DryRun", "true"))
+	h.fails(t, protocol.CodeForbiddenKeyNotFound, "AsymmetricSign", with(p, "KeyId", "11111111-2222-4333-8444-555555555555"))
+	h.fails(t, protocol.CodeInvalidParameter, "AsymmetricSign", with(p, "Algorithm", "SM2DSA"))
+	h.fails(t, protocol.CodeDryRunOperationError, "AsymmetricSign", with(p, "DryRun", "true"))
 	h.ok(t, "GetPublicKey", with(p, "Algorithm", "-", "Digest", "-"))
 	h.ok(t, "Encrypt", params{"KeyId": symmetric, "Plaintext": "AA=="})
-	h.newUser(t).fails(t, wire.CodeForbiddenNoPermission, "AsymmetricSign", p)
+	h.newUser(t).fails(t, protocol.CodeForbiddenNoPermission, "AsymmetricSign", p)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	r := h.request(way{method: "POST"}, "AsymmetricSign", p).WithContext(ctx)
-	if got := h.send(t, h.server, way{method: "POST"}, r); got.code != wire.CodeServiceUnavailableTemporary {
+	if got := h.send(t, h.server, way{method: "POST"}, r); got.code != protocol.CodeServiceUnavailableTemporary {
 		t.Errorf("who may sign waits for a slot: %s", got.raw)
 	}
 	release()
@@ -281,12 +281,12 @@ func TestStateIsJudgedAfterTheWork(t *testing.T) {
 	for _, action := range []string{"AsymmetricSign", "AsymmetricEncrypt", "AsymmetricDecrypt", "GetPublicKey"} {
 		p := scenes[action](t, h)
 		h.between = func() { h.between = nil; h.ok(t, "DisableKey", params{"KeyId": p["KeyId"]}) }
-		h.fails(t, wire.CodeRejectedDisabled, action, p)
+		h.fails(t, protocol.CodeRejectedDisabled, action, p)
 	}
 	p := h.pair(t, "RSA_2048", usageEncrypt, "RSAES_OAEP_SHA_256")
 	blob := h.ok(t, "AsymmetricEncrypt", with(p, "Plaintext", b64("hello"))).text("CiphertextBlob")
 	h.between = func() { h.between = nil; h.ok(t, "DisableKey", params{"KeyId": p["KeyId"]}) }
-	h.fails(t, wire.CodeRejectedDisabled, "ReEncrypt", params{
+	h.fails(t, protocol.CodeRejectedDisabled, "ReEncrypt", params{
 		"CiphertextBlob": blob, "SourceKeyId": p["KeyId"], "SourceKeyVersionId": p["KeyVersionId"], "SourceEncryptionAlgorithm": p["Algorithm"], "DestinationKeyId": h.newKey(t),
 	})
 }

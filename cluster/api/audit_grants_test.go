@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"meridian/cluster"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/auditlog"
 	"meridian/store/storepb"
 )
@@ -85,14 +85,14 @@ func TestWritesOnANearlyFullDisk(t *testing.T) {
 		}
 		return true, &cluster.DiskFullError{Leader: "hz-1", Node: "hz-1"}
 	}
-	r := u.fails(t, wire.CodeServiceUnavailableTemporary, "UpdateKeyDescription", params{"KeyId": key, "Description": "x"})
+	r := u.fails(t, protocol.CodeServiceUnavailableTemporary, "UpdateKeyDescription", params{"KeyId": key, "Description": "x"})
 	if lines := linesOf(t, h.server, r); len(lines) != 1 || lines[0].File != auditlog.Uses {
 		t.Errorf("a rejected write takes space among the changes: %+v", lines)
 	}
 	disable := params{"KeyId": key}
 	u.ok(t, "DisableKey", disable)
 	u.ok(t, "DisableKey", disable)
-	u.fails(t, wire.CodeRejectedThrottling, "DisableKey", disable)
+	u.fails(t, protocol.CodeRejectedThrottling, "DisableKey", disable)
 	for range 5 {
 		h.ok(t, "DisableKey", disable)
 	}
@@ -103,6 +103,6 @@ func TestWriteRateOfAUser(t *testing.T) {
 	key, u := h.newKey(t), h.newUser(t, allow("kms:*", "*"))
 	h.ok(t, "RestrictUser", u.named("WriteRate", "1"))
 	u.ok(t, "EnableKey", params{"KeyId": key})
-	u.fails(t, wire.CodeRejectedThrottling, "EnableKey", params{"KeyId": key})
+	u.fails(t, protocol.CodeRejectedThrottling, "EnableKey", params{"KeyId": key})
 	u.ok(t, "Encrypt", sealing(key))
 }

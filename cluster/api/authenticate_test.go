@@ -17,6 +17,7 @@ import (
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/auth"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 )
@@ -52,7 +53,7 @@ func TestAuthenticationRules(t *testing.T) {
 		access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)},
 		access.Key{ID: "inactive", Secret: crypto.Secret(faceSecret), Inactive: true},
 		access.Key{ID: "onlyV3", Secret: crypto.Secret(faceSecret), MinSignature: access.V3})
-	const passed = wire.CodeServiceUnavailableTemporary // what an authenticated request gets from a region that cannot answer
+	const passed = protocol.CodeServiceUnavailableTemporary // what an authenticated request gets from a region that cannot answer
 	for _, tc := range []struct {
 		name    string
 		changes []string
@@ -61,24 +62,24 @@ func TestAuthenticationRules(t *testing.T) {
 		says    string
 	}{
 		{"as it should be", nil, faceSecret, passed, ""},
-		{"inactive key", []string{"AccessKeyId", "inactive"}, faceSecret, wire.CodeForbiddenAccessKey, "inactive"},
-		{"inactive key, wrong secret", []string{"AccessKeyId", "inactive"}, "x", wire.CodeSignatureDoesNotMatch, ""},
-		{"key that wants V3", []string{"AccessKeyId", "onlyV3"}, faceSecret, wire.CodeInvalidSignatureMethod, "V3"},
-		{"key that wants V3, wrong secret", []string{"AccessKeyId", "onlyV3"}, "x", wire.CodeSignatureDoesNotMatch, ""},
-		{"unknown key", []string{"AccessKeyId", "nobody"}, faceSecret, wire.CodeInvalidAccessKeyIdNotFound, "nobody"},
-		{"security token", []string{"SecurityToken", "x"}, faceSecret, wire.CodeInvalidSecurityToken, ""},
+		{"inactive key", []string{"AccessKeyId", "inactive"}, faceSecret, protocol.CodeForbiddenAccessKey, "inactive"},
+		{"inactive key, wrong secret", []string{"AccessKeyId", "inactive"}, "x", protocol.CodeSignatureDoesNotMatch, ""},
+		{"key that wants V3", []string{"AccessKeyId", "onlyV3"}, faceSecret, protocol.CodeInvalidSignatureMethod, "V3"},
+		{"key that wants V3, wrong secret", []string{"AccessKeyId", "onlyV3"}, "x", protocol.CodeSignatureDoesNotMatch, ""},
+		{"unknown key", []string{"AccessKeyId", "nobody"}, faceSecret, protocol.CodeInvalidAccessKeyIdNotFound, "nobody"},
+		{"security token", []string{"SecurityToken", "x"}, faceSecret, protocol.CodeInvalidSecurityToken, ""},
 		{"empty security token", []string{"SecurityToken", ""}, faceSecret, passed, ""},
 		{"nonce of 128 bytes", []string{"SignatureNonce", strings.Repeat("n", 128)}, faceSecret, passed, ""},
-		{"nonce of 129 bytes", []string{"SignatureNonce", strings.Repeat("n", 129)}, faceSecret, wire.CodeInvalidParameter, "SignatureNonce"},
-		{"method in other case", []string{"SignatureMethod", "hmac-sha1"}, faceSecret, wire.CodeInvalidSignatureMethod, "HMAC-SHA256"},
-		{"format", []string{"Format", "YAML"}, faceSecret, wire.CodeInvalidParameterFormat, ""},
-		{"format, wrong secret", []string{"Format", "YAML"}, "x", wire.CodeSignatureDoesNotMatch, ""},
+		{"nonce of 129 bytes", []string{"SignatureNonce", strings.Repeat("n", 129)}, faceSecret, protocol.CodeInvalidParameter, "SignatureNonce"},
+		{"method in other case", []string{"SignatureMethod", "hmac-sha1"}, faceSecret, protocol.CodeInvalidSignatureMethod, "HMAC-SHA256"},
+		{"format", []string{"Format", "YAML"}, faceSecret, protocol.CodeInvalidParameterFormat, ""},
+		{"format, wrong secret", []string{"Format", "YAML"}, "x", protocol.CodeSignatureDoesNotMatch, ""},
 		{"format in other case", []string{"Format", "jSoN"}, faceSecret, passed, ""},
-		{"version", []string{"Version", "2010-01-01"}, faceSecret, wire.CodeInvalidVersion, "2010-01-01"},
-		{"action", []string{"Action", "listKeys"}, faceSecret, wire.CodeInvalidActionNotFound, "listKeys"},
-		{"action, wrong time", []string{"Action", "listKeys", "Timestamp", "now"}, faceSecret, wire.CodeInvalidTimeStampFormat, "Timestamp"},
-		{"leap second", []string{"Timestamp", "2026-11-24T07:59:60Z"}, faceSecret, wire.CodeInvalidTimeStampFormat, "Timestamp"},
-		{"empty Action", []string{"Action", ""}, faceSecret, wire.CodeMissingParameter, "Action"},
+		{"version", []string{"Version", "2010-01-01"}, faceSecret, protocol.CodeInvalidVersion, "2010-01-01"},
+		{"action", []string{"Action", "listKeys"}, faceSecret, protocol.CodeInvalidActionNotFound, "listKeys"},
+		{"action, wrong time", []string{"Action", "listKeys", "Timestamp", "now"}, faceSecret, protocol.CodeInvalidTimeStampFormat, "Timestamp"},
+		{"leap second", []string{"Timestamp", "2026-11-24T07:59:60Z"}, faceSecret, protocol.CodeInvalidTimeStampFormat, "Timestamp"},
+		{"empty Action", []string{"Action", ""}, faceSecret, protocol.CodeMissingParameter, "Action"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			w, e := serve(t, s, signFace(faceParams(tc.changes...), tc.secret))
@@ -94,9 +95,9 @@ func TestFormatOfRefusals(t *testing.T) {
 	s := newFace(t, faceNow, []string{faceHost}, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
 	for _, format := range []string{"xml", "XML"} {
 		for name, r := range map[string]*http.Request{
-			wire.CodeSignatureDoesNotMatch:          signFace(faceParams("Format", format), "x"),
-			wire.CodeInvalidActionNotFound:          signFace(faceParams("Format", format, "Action", "None"), faceSecret),
-			wire.CodeParseRequestParameterException: httptest.NewRequest(http.MethodGet, "/?Format="+format+"&a=%", nil),
+			protocol.CodeSignatureDoesNotMatch:          signFace(faceParams("Format", format), "x"),
+			protocol.CodeInvalidActionNotFound:          signFace(faceParams("Format", format, "Action", "None"), faceSecret),
+			protocol.CodeParseRequestParameterException: httptest.NewRequest(http.MethodGet, "/?Format="+format+"&a=%", nil),
 		} {
 			w, e := serve(t, s, r)
 			if e.Code != name || w.Header().Get("Content-Type") != "text/xml;charset=utf-8" || !strings.HasPrefix(w.Body.String(), xml.Header+"<Error><RequestId>") {
@@ -105,7 +106,7 @@ func TestFormatOfRefusals(t *testing.T) {
 		}
 	}
 	w, e := serve(t, s, signFace(faceParams("Format", "YAML"), faceSecret))
-	if e.Code != wire.CodeInvalidParameterFormat || w.Header().Get("Content-Type") != "application/json;charset=utf-8" {
+	if e.Code != protocol.CodeInvalidParameterFormat || w.Header().Get("Content-Type") != "application/json;charset=utf-8" {
 		t.Errorf("%s", w.Body)
 	}
 }
@@ -138,7 +139,7 @@ func TestReplayIsRefusedEverywhere(t *testing.T) {
 	p := faceParams()
 	for range 2 {
 		s := newFace(t, faceNow, []string{faceHost}, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
-		for _, want := range []string{wire.CodeServiceUnavailableTemporary, wire.CodeSignatureNonceUsed} {
+		for _, want := range []string{protocol.CodeServiceUnavailableTemporary, protocol.CodeSignatureNonceUsed} {
 			if _, e := serve(t, s, signFace(p, faceSecret)); e.Code != want {
 				t.Errorf("%+v, want %s", e, want)
 			}
@@ -151,11 +152,11 @@ func TestRefusedRequestKeepsItsNonce(t *testing.T) {
 	s := newFace(t, faceNow, []string{faceHost}, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
 	p := faceParams()
 	for _, r := range []*http.Request{signFace(p, "wrong"), signFace(with(p, "Timestamp", "2026-11-24T09:00:00Z"), faceSecret)} {
-		if _, e := serve(t, s, r); e.Code != wire.CodeSignatureDoesNotMatch && e.Code != wire.CodeInvalidTimeStampExpired {
+		if _, e := serve(t, s, r); e.Code != protocol.CodeSignatureDoesNotMatch && e.Code != protocol.CodeInvalidTimeStampExpired {
 			t.Errorf("%+v", e)
 		}
 	}
-	if _, e := serve(t, s, signFace(p, faceSecret)); e.Code != wire.CodeServiceUnavailableTemporary {
+	if _, e := serve(t, s, signFace(p, faceSecret)); e.Code != protocol.CodeServiceUnavailableTemporary {
 		t.Errorf("%+v", e)
 	}
 }
@@ -177,7 +178,7 @@ func TestFIPSOnly(t *testing.T) {
 		}
 		_, e := serve(t, s, v.request(t))
 		sha1 := v.Scheme == "V1" && v.ID != "v1-hmac-sha256"
-		if sha1 != (e.Code == wire.CodeInvalidSignatureMethod) || e.Code == wire.CodeInternalFailure {
+		if sha1 != (e.Code == protocol.CodeInvalidSignatureMethod) || e.Code == protocol.CodeInternalFailure {
 			t.Errorf("%s: %+v", v.ID, e)
 		}
 		if sha1 && strings.Contains(e.Message, "HMAC-SHA1 and") {
@@ -218,7 +219,7 @@ func TestTextToSignIsToldWholeOrNotAtAll(t *testing.T) {
 		r.Host = strings.Repeat("h", 10_000)
 		w, e := serve(t, s, r)
 		_, told, found := strings.Cut(e.Message, "server string to sign is:")
-		if e.Code != wire.CodeSignatureDoesNotMatch || found != whole || whole && told != text(p) || w.Body.Len() > len(told)+1000 {
+		if e.Code != protocol.CodeSignatureDoesNotMatch || found != whole || whole && told != text(p) || w.Body.Len() > len(told)+1000 {
 			t.Errorf("%d bytes to sign: %d told in an answer of %d, %.200s", size, len(told), w.Body.Len(), e.Message)
 		}
 	}
@@ -231,8 +232,8 @@ func TestWhereARequestCanBeRepeated(t *testing.T) {
 		least          access.Signature
 		want           string
 	}{
-		{false, true, access.V1, ""}, {false, false, access.V1, ""}, {false, true, access.V3, wire.CodeInvalidSignatureMethod},
-		{true, true, access.V3, ""}, {true, false, access.V1, wire.CodeSignatureDoesNotMatch},
+		{false, true, access.V1, ""}, {false, false, access.V1, ""}, {false, true, access.V3, protocol.CodeInvalidSignatureMethod},
+		{true, true, access.V3, ""}, {true, false, access.V1, protocol.CodeSignatureDoesNotMatch},
 	} {
 		here, there, w := newHarness(t, Limits{}), newHarness(t, Limits{}), way{method: http.MethodPost, v3: test.v3}
 		r := here.request(w, "CreateKey", params{"RegionId": "cn-any"})
@@ -246,7 +247,7 @@ func TestWhereARequestCanBeRepeated(t *testing.T) {
 			if there.server.verifier, err = auth.NewVerifier(there.server.cfg.Identities, nil, []string{again.Host}); err != nil {
 				t.Fatal(err)
 			}
-			if got := there.send(t, there.server, w, asItWas); got.code != wire.CodeInvalidParameter {
+			if got := there.send(t, there.server, w, asItWas); got.code != protocol.CodeInvalidParameter {
 				t.Errorf("%+v, with the first Host: %s", test, got.raw)
 			}
 		}

@@ -16,7 +16,7 @@ import (
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/batch"
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 	"meridian/store/storepb"
 )
@@ -182,7 +182,7 @@ func TestDataKeysMoveInBatches(t *testing.T) {
 			disabled := b.newKey(t)
 			ofDisabled := b.encrypt(t, disabled, "x")
 			b.ok(t, "DisableKey", params{"KeyId": disabled})
-			large := strings.Repeat("k", actions.DefaultPlaintext)
+			large := strings.Repeat("k", protocol.DefaultPlaintext)
 			rows := []sealed{
 				{b.encrypt(t, from, "first", "EncryptionContext", `{"a":"1","b":"2"}`), `{"b":"2","a":"1"}`},
 				{"no blob", ``},
@@ -192,7 +192,7 @@ func TestDataKeysMoveInBatches(t *testing.T) {
 				{b.encrypt(t, from, large), `{}`},
 			}
 			message, exported := b.export(t, b.exportBody(t, rows...))
-			wantCodes := []string{"", wire.CodeInvalidParameter, "", wire.CodeInvalidParameter, wire.CodeRejectedDisabled, ""}
+			wantCodes := []string{"", protocol.CodeInvalidParameter, "", protocol.CodeInvalidParameter, protocol.CodeRejectedDisabled, ""}
 			for i, o := range exported {
 				if o.code != wantCodes[i] {
 					t.Errorf("row %d: %q; want %q", i, o.code, wantCodes[i])
@@ -227,9 +227,9 @@ func TestImportRefusesRows(t *testing.T) {
 	b := newBatches(t)
 	from, to := b.newKey(t), b.newKey(t)
 	refused := map[string]string{
-		b.keyIn(t, "Disabled"): wire.CodeRejectedDisabled, b.keyIn(t, "PendingDeletion"): wire.CodeRejectedPendingDeletion,
-		b.keyIn(t, "PendingImport"): wire.CodeRejectedPendingImport, b.newKeyOf(t, "EC_P256", ""): wire.CodeUnsupportedOperation,
-		"00000000-0000-4000-8000-000000000000": wire.CodeForbiddenKeyNotFound,
+		b.keyIn(t, "Disabled"): protocol.CodeRejectedDisabled, b.keyIn(t, "PendingDeletion"): protocol.CodeRejectedPendingDeletion,
+		b.keyIn(t, "PendingImport"): protocol.CodeRejectedPendingImport, b.newKeyOf(t, "EC_P256", ""): protocol.CodeUnsupportedOperation,
+		"00000000-0000-4000-8000-000000000000": protocol.CodeForbiddenKeyNotFound,
 	}
 	for key, code := range refused {
 		blob := sealed{b.encrypt(t, from, "x"), ``}
@@ -253,7 +253,7 @@ func TestImportRefusesRows(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if all := outcomes(t, batch.NewReader(answer), true); len(all) != 1 || all[0].code != wire.CodeInvalidParameter {
+	if all := outcomes(t, batch.NewReader(answer), true); len(all) != 1 || all[0].code != protocol.CodeInvalidParameter {
 		t.Errorf("a broken context: %+v", all)
 	}
 }
@@ -271,7 +271,7 @@ func TestTagsTellDataKeysApart(t *testing.T) {
 		t.Fatal(err)
 	}
 	destination := outcomes(t, batch.NewReader(answer), false)
-	if destination[0].tag != source[0].tag || destination[1].tag == source[1].tag || destination[2].code != wire.CodeInvalidParameter {
+	if destination[0].tag != source[0].tag || destination[1].tag == source[1].tag || destination[2].code != protocol.CodeInvalidParameter {
 		t.Errorf("tags %+v and %+v", source, destination)
 	}
 	if source[0].tag == source[1].tag {
@@ -295,18 +295,18 @@ func TestBatchMessagesAreBound(t *testing.T) {
 		changes []string
 		code    string
 	}{
-		"changed":                {"ImportDataKeys", importBody(t, flipped, target), nil, wire.CodeParseRequestParameterException},
-		"for another region":     {"ImportDataKeys", importBody(t, elsewhere, target), nil, wire.CodeParseRequestParameterException},
-		"from another region":    {"ImportDataKeys", importBody(t, message, target), []string{"From", "cn-shanghai"}, wire.CodeParseRequestParameterException},
-		"of another version":     {"ImportDataKeys", importBody(t, message, target), []string{"TransportKeyVersion", "2"}, wire.CodeInvalidParameter},
-		"tags as data keys":      {"ImportDataKeys", importBody(t, tagKey, target), nil, wire.CodeParseRequestParameterException},
-		"data keys as tags":      {"TagDataKeys", append(batch.AppendMessage(nil, message), sealedBody(t, row)...), nil, wire.CodeParseRequestParameterException},
-		"more rows than keys":    {"ImportDataKeys", importBody(t, message, target, target), nil, wire.CodeParseRequestParameterException},
-		"fewer rows than keys":   {"ImportDataKeys", importBody(t, message), nil, wire.CodeParseRequestParameterException},
-		"no message":             {"ImportDataKeys", []byte{1}, nil, wire.CodeParseRequestParameterException},
-		"a version that is none": {"ImportDataKeys", importBody(t, message, target), []string{"TransportKeyVersion", "0"}, wire.CodeInvalidParameter},
-		"no source":              {"ImportDataKeys", importBody(t, message, target), []string{"From", "-"}, wire.CodeMissingParameter},
-		"no transport key":       {"ExportDataKeys", sealedBody(t, row), nil, wire.CodeParseRequestParameterException},
+		"changed":                {"ImportDataKeys", importBody(t, flipped, target), nil, protocol.CodeParseRequestParameterException},
+		"for another region":     {"ImportDataKeys", importBody(t, elsewhere, target), nil, protocol.CodeParseRequestParameterException},
+		"from another region":    {"ImportDataKeys", importBody(t, message, target), []string{"From", "cn-shanghai"}, protocol.CodeParseRequestParameterException},
+		"of another version":     {"ImportDataKeys", importBody(t, message, target), []string{"TransportKeyVersion", "2"}, protocol.CodeInvalidParameter},
+		"tags as data keys":      {"ImportDataKeys", importBody(t, tagKey, target), nil, protocol.CodeParseRequestParameterException},
+		"data keys as tags":      {"TagDataKeys", append(batch.AppendMessage(nil, message), sealedBody(t, row)...), nil, protocol.CodeParseRequestParameterException},
+		"more rows than keys":    {"ImportDataKeys", importBody(t, message, target, target), nil, protocol.CodeParseRequestParameterException},
+		"fewer rows than keys":   {"ImportDataKeys", importBody(t, message), nil, protocol.CodeParseRequestParameterException},
+		"no message":             {"ImportDataKeys", []byte{1}, nil, protocol.CodeParseRequestParameterException},
+		"a version that is none": {"ImportDataKeys", importBody(t, message, target), []string{"TransportKeyVersion", "0"}, protocol.CodeInvalidParameter},
+		"no source":              {"ImportDataKeys", importBody(t, message, target), []string{"From", "-"}, protocol.CodeMissingParameter},
+		"no transport key":       {"ExportDataKeys", sealedBody(t, row), nil, protocol.CodeParseRequestParameterException},
 	} {
 		if _, err := b.rows(t, try.action, try.body, try.changes...); refusal(err) != try.code {
 			t.Errorf("%s: %v; want %s", name, err, try.code)
@@ -314,7 +314,7 @@ func TestBatchMessagesAreBound(t *testing.T) {
 	}
 	whole := b.exportBody(t, row)
 	for n := len(whole) - 60; n < len(whole); n++ {
-		if _, err := b.rows(t, "ExportDataKeys", whole[:n]); refusal(err) != wire.CodeParseRequestParameterException {
+		if _, err := b.rows(t, "ExportDataKeys", whole[:n]); refusal(err) != protocol.CodeParseRequestParameterException {
 			t.Fatalf("cut after %d of %d bytes: %v", n, len(whole), err)
 		}
 	}
@@ -335,7 +335,7 @@ func TestRowsOfAKeyStandAlone(t *testing.T) {
 		}
 		for action, all := range map[string][]outcome{"ExportDataKeys": exported, "TagDataKeys": outcomes(t, batch.NewReader(answer), false)} {
 			for i, row := range rows {
-				if want := map[string]string{wrong: wire.CodeInvalidParameter}[row.blob]; all[i].code != want {
+				if want := map[string]string{wrong: protocol.CodeInvalidParameter}[row.blob]; all[i].code != want {
 					t.Errorf("%s: row %d of %d: %q; want %q", action, i, len(rows), all[i].code, want)
 				}
 			}
@@ -348,7 +348,7 @@ func TestBatchAfterRotationOfTheTransportKey(t *testing.T) {
 	b := newBatches(t)
 	key := b.newKey(t)
 	message, _ := b.export(t, b.exportBody(t, sealed{b.encrypt(t, key, "x"), ``}))
-	for rotations, want := range []string{"<nil>", "<nil>", wire.CodeInvalidParameter} {
+	for rotations, want := range []string{"<nil>", "<nil>", protocol.CodeInvalidParameter} {
 		if rotations > 0 {
 			b.rotateTransport(t)
 		}
@@ -368,7 +368,7 @@ func TestBatchLimits(t *testing.T) {
 	if _, all := b.export(t, b.exportBody(t, many[:batch.MaxRows]...)); len(all) != batch.MaxRows {
 		t.Errorf("%d outcomes of %d rows", len(all), batch.MaxRows)
 	}
-	if _, err := b.rows(t, "ExportDataKeys", b.exportBody(t, many...)); refusal(err) != wire.CodeParseRequestParameterException {
+	if _, err := b.rows(t, "ExportDataKeys", b.exportBody(t, many...)); refusal(err) != protocol.CodeParseRequestParameterException {
 		t.Errorf("a row too many: %v", err)
 	}
 	// What is no blob is refused row by row; the body is read all the same.
@@ -389,16 +389,16 @@ func TestBatchLimits(t *testing.T) {
 
 func TestBatchesNeedRows(t *testing.T) {
 	b := newBatches(t)
-	if _, err := b.client.CallOwn(t.Context(), "ExportDataKeys", params{"To": "x", "TransportKeyVersion": "1"}, nil); refusal(err) != wire.CodeParseRequestParameterException {
+	if _, err := b.client.CallOwn(t.Context(), "ExportDataKeys", params{"To": "x", "TransportKeyVersion": "1"}, nil); refusal(err) != protocol.CodeParseRequestParameterException {
 		t.Errorf("a form: %v", err)
 	}
-	if _, err := b.rows(t, "GetTransportKey", []byte("rows")); refusal(err) != wire.CodeParseRequestParameterException {
+	if _, err := b.rows(t, "GetTransportKey", []byte("rows")); refusal(err) != protocol.CodeParseRequestParameterException {
 		t.Errorf("rows for an action without: %v", err)
 	}
-	if _, err := b.client.CallOwn(t.Context(), "Encrypt", nil, nil); refusal(err) != wire.CodeInvalidActionNotFound {
+	if _, err := b.client.CallOwn(t.Context(), "Encrypt", nil, nil); refusal(err) != protocol.CodeInvalidActionNotFound {
 		t.Errorf("an action of the other version: %v", err)
 	}
-	if _, err := b.client.Call(t.Context(), "ExportDataKeys", nil, nil); refusal(err) != wire.CodeInvalidActionNotFound {
+	if _, err := b.client.Call(t.Context(), "ExportDataKeys", nil, nil); refusal(err) != protocol.CodeInvalidActionNotFound {
 		t.Errorf("the other way: %v", err)
 	}
 }
@@ -414,9 +414,9 @@ func TestBatchesLeaveForPinnedPeersOnly(t *testing.T) {
 		}
 		b.server, b.identity = b.newServer(t, Limits{})
 		b.serve(t)
-		want := map[string]string{"false": wire.CodeForbiddenExportNotAllowed, "true": wire.CodeForbiddenExportNotAllowed}
+		want := map[string]string{"false": protocol.CodeForbiddenExportNotAllowed, "true": protocol.CodeForbiddenExportNotAllowed}
 		if pinned {
-			want = map[string]string{"false": "<nil>", "true": wire.CodeDryRunOperationError}
+			want = map[string]string{"false": "<nil>", "true": protocol.CodeDryRunOperationError}
 		}
 		for dry, code := range want {
 			for _, carries := range []string{"data-keys", "tags"} {
@@ -444,12 +444,12 @@ func TestBatchesAreAuthorizedByRow(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, o := range append(all, outcomes(t, batch.NewReader(answer), true)...) {
-		if o.code != wire.CodeForbiddenNoPermission {
+		if o.code != protocol.CodeForbiddenNoPermission {
 			t.Errorf("row %d: %+v", i, o)
 		}
 	}
 	for _, action := range []string{"GetTransportKey", "RotateTransportKey"} {
-		if _, err := b.client.CallOwn(t.Context(), action, nil, nil); refusal(err) != wire.CodeForbiddenNoPermission {
+		if _, err := b.client.CallOwn(t.Context(), action, nil, nil); refusal(err) != protocol.CodeForbiddenNoPermission {
 			t.Errorf("%s: %v", action, err)
 		}
 	}
@@ -461,19 +461,19 @@ func TestBatchOfASealedNode(t *testing.T) {
 	body := b.exportBody(t, sealed{b.encrypt(t, b.newKey(t), "x"), ``})
 	b.sealed = true
 	defer func() { b.sealed = false }()
-	if _, err := b.rows(t, "ExportDataKeys", body); refusal(err) != wire.CodeServiceUnavailableTemporary {
-		t.Errorf("%v; want %s", err, wire.CodeServiceUnavailableTemporary)
+	if _, err := b.rows(t, "ExportDataKeys", body); refusal(err) != protocol.CodeServiceUnavailableTemporary {
+		t.Errorf("%v; want %s", err, protocol.CodeServiceUnavailableTemporary)
 	}
 }
 
 func TestRegionWithoutTransportKey(t *testing.T) {
 	b := &batches{harness: newHarness(t, Limits{})}
 	b.serve(t)
-	if _, err := b.client.CallOwn(t.Context(), "GetTransportKey", nil, nil); refusal(err) != wire.CodeServiceUnavailableTemporary {
-		t.Errorf("%v; want %s", err, wire.CodeServiceUnavailableTemporary)
+	if _, err := b.client.CallOwn(t.Context(), "GetTransportKey", nil, nil); refusal(err) != protocol.CodeServiceUnavailableTemporary {
+		t.Errorf("%v; want %s", err, protocol.CodeServiceUnavailableTemporary)
 	}
 	b.proposed = func() *storepb.Result { return &storepb.Result{Code: storepb.Code_PRIMARY_CHANGED} }
-	if _, err := b.client.CallOwn(t.Context(), "RotateTransportKey", nil, nil); refusal(err) != wire.CodeRejectedThrottling {
-		t.Errorf("a rotation that came second: %v; want %s", err, wire.CodeRejectedThrottling)
+	if _, err := b.client.CallOwn(t.Context(), "RotateTransportKey", nil, nil); refusal(err) != protocol.CodeRejectedThrottling {
+		t.Errorf("a rotation that came second: %v; want %s", err, protocol.CodeRejectedThrottling)
 	}
 }

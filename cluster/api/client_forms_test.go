@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"meridian/cluster"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/store"
 	"meridian/store/storepb"
 )
@@ -24,7 +24,7 @@ func TestPlaintextThatIsText(t *testing.T) {
 	key := h.newKey(t)
 	texts := []string{"example", "s.Zx8kQ2vBnM4t", "0f1e2d3c4b5a697887", "YWJ=", "YWI", "_-_-", "aGVs\nbG8=", "密码 \"<&>\"\t\r\n", "====", strings.Repeat("x", 4095) + "!"}
 	for _, text := range texts {
-		h.fails(t, wire.CodeInvalidParameter, "Encrypt", params{"KeyId": key, "Plaintext": text}) // an older node could not open it
+		h.fails(t, protocol.CodeInvalidParameter, "Encrypt", params{"KeyId": key, "Plaintext": text}) // an older node could not open it
 	}
 	h.raise(t)
 	other := h.newKey(t)
@@ -47,12 +47,12 @@ func TestPlaintextThatIsText(t *testing.T) {
 		}
 	}
 	for _, text := range []string{strings.Repeat("x", 4097), base64.StdEncoding.EncodeToString(make([]byte, 4097)), "a\x00b", "a\x7fb"} {
-		if r := h.fails(t, wire.CodeInvalidParameter, "Encrypt", params{"KeyId": key, "Plaintext": text}); !strings.Contains(r.message(), "Plaintext") {
+		if r := h.fails(t, protocol.CodeInvalidParameter, "Encrypt", params{"KeyId": key, "Plaintext": text}); !strings.Contains(r.message(), "Plaintext") {
 			t.Errorf("%.20q: %s", text, r.message())
 		}
 	}
 	blob := h.ok(t, "Encrypt", params{"KeyId": key, "Plaintext": "no data key!"}).text("CiphertextBlob")
-	h.fails(t, wire.CodeUnsupportedOperation, "ExportDataKey", params{"CiphertextBlob": blob, "PublicKeyBlob": testPublicKey(t), "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048"})
+	h.fails(t, protocol.CodeUnsupportedOperation, "ExportDataKey", params{"CiphertextBlob": blob, "PublicKeyBlob": testPublicKey(t), "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048"})
 }
 
 // TestContextAsListOfPairs binds what a list of pairs says, and goes on opening what the first release bound to its names.

@@ -10,17 +10,17 @@ import (
 	"testing"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 )
 
 // commonCodes are those that every action may answer, beside its own: the documents' every_action and the codes of
 // their authentication stage, and what comes before the action is known.
 var commonCodes = []string{
-	wire.CodeMissingParameter, wire.CodeInvalidParameter, wire.CodeForbiddenNoPermission, wire.CodeRejectedThrottling, wire.CodeServiceUnavailableTemporary, wire.CodeInternalFailure,
-	wire.CodeUnsupportedHTTPMethod, wire.CodeParseRequestParameterException, wire.CodeIllegalTimestamp, wire.CodeIncompleteSignature, wire.CodeInvalidSignatureMethod,
-	wire.CodeInvalidAccessKeyIdNotFound, wire.CodeForbiddenAccessKey, wire.CodeSignatureDoesNotMatch, wire.CodeInvalidTimeStampFormat, wire.CodeInvalidTimeStampExpired,
-	wire.CodeSignatureNonceUsed, wire.CodeInvalidSecurityToken,
-	wire.CodeInvalidParameterFormat, wire.CodeInvalidVersion, wire.CodeInvalidActionNotFound,
+	protocol.CodeMissingParameter, protocol.CodeInvalidParameter, protocol.CodeForbiddenNoPermission, protocol.CodeRejectedThrottling, protocol.CodeServiceUnavailableTemporary, protocol.CodeInternalFailure,
+	protocol.CodeUnsupportedHTTPMethod, protocol.CodeParseRequestParameterException, protocol.CodeIllegalTimestamp, protocol.CodeIncompleteSignature, protocol.CodeInvalidSignatureMethod,
+	protocol.CodeInvalidAccessKeyIdNotFound, protocol.CodeForbiddenAccessKey, protocol.CodeSignatureDoesNotMatch, protocol.CodeInvalidTimeStampFormat, protocol.CodeInvalidTimeStampExpired,
+	protocol.CodeSignatureNonceUsed, protocol.CodeInvalidSecurityToken,
+	protocol.CodeInvalidParameterFormat, protocol.CodeInvalidVersion, protocol.CodeInvalidActionNotFound,
 }
 
 // unreached are the codes that the documents list and that no call can be answered with yet, with the reason.
@@ -45,10 +45,10 @@ func checkCode(tb testing.TB, action, code string) {
 	if code == "" || a == nil || slices.Contains(a.Errors, code) || slices.Contains(commonCodes, code) {
 		return
 	}
-	if code == wire.CodeNoPermission && a.Version == actions.RAMVersion {
+	if code == protocol.CodeNoPermission && a.Version == actions.RAMVersion {
 		return
 	}
-	if code == wire.CodeInvalidParameterWrongRegion && slices.ContainsFunc(a.Params, func(p actions.ParamSpec) bool { return p.Type == actions.TypeKeyID || p.Name == "ResourceId" }) {
+	if code == protocol.CodeInvalidParameterWrongRegion && slices.ContainsFunc(a.Params, func(p actions.ParamSpec) bool { return p.Type == actions.TypeKeyID || p.Name == "ResourceId" }) {
 		return // an ARN of another region, on every action that takes one
 	}
 	tb.Errorf("%s is answered with %s, which its entry of the table does not list", action, code)

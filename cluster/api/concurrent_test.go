@@ -6,7 +6,7 @@ import (
 	"sync"
 	"testing"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 )
 
 // Requests at the same time share pools and views, but never what is in them: each opens what it sealed, in its own context,
@@ -38,7 +38,7 @@ func TestConcurrentRequests(t *testing.T) {
 	wait.Go(func() {
 		for range rounds {
 			h.call(t, "DisableKey", params{"KeyId": toggled})
-			if r := h.call(t, "Encrypt", params{"KeyId": toggled, "Plaintext": "AA=="}); r.code != wire.CodeRejectedDisabled {
+			if r := h.call(t, "Encrypt", params{"KeyId": toggled, "Plaintext": "AA=="}); r.code != protocol.CodeRejectedDisabled {
 				t.Errorf("a disabled key answers %s", r.raw)
 			}
 			h.call(t, "EnableKey", params{"KeyId": toggled})

@@ -11,6 +11,7 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit"
 	"meridian/crypto"
 )
@@ -39,16 +40,16 @@ const (
 )
 
 func (l *Limits) setDefaults() {
-	l.Keys = cmp.Or(l.Keys, actions.DefaultKeys)
-	l.Aliases = cmp.Or(l.Aliases, actions.DefaultAliases)
-	l.KeyVersions = cmp.Or(l.KeyVersions, actions.DefaultKeyVersions)
-	l.Plaintext = cmp.Or(l.Plaintext, actions.DefaultPlaintext)
+	l.Keys = cmp.Or(l.Keys, protocol.DefaultKeys)
+	l.Aliases = cmp.Or(l.Aliases, protocol.DefaultAliases)
+	l.KeyVersions = cmp.Or(l.KeyVersions, protocol.DefaultKeyVersions)
+	l.Plaintext = cmp.Or(l.Plaintext, protocol.DefaultPlaintext)
 	l.NoncesPerKey = cmp.Or(l.NoncesPerKey, DefaultNoncesPerKey)
 	l.Nonces = cmp.Or(l.Nonces, max(DefaultNoncesPerKey, l.NoncesPerKey)/5*6)
 	l.ConnectionsPerAddress = cmp.Or(l.ConnectionsPerAddress, DefaultConnectionsPerAddress)
 	l.Connections = cmp.Or(l.Connections, DefaultConnections)
 	l.RequestMemory = cmp.Or(l.RequestMemory, DefaultRequestMemory)
-	l.VersionInterval = cmp.Or(l.VersionInterval, actions.DefaultVersionInterval)
+	l.VersionInterval = cmp.Or(l.VersionInterval, protocol.DefaultVersionInterval)
 }
 
 // Config says what a Server serves and to whom.
@@ -102,7 +103,7 @@ func (cfg *Config) check() error {
 	need(cfg.Limits.Keys > 0, "limit of keys: %d is not above zero", cfg.Limits.Keys)
 	need(cfg.Limits.Aliases > 0, "limit of aliases: %d is not above zero", cfg.Limits.Aliases)
 	need(cfg.Limits.KeyVersions > 0, "limit of key versions: %d is not above zero", cfg.Limits.KeyVersions)
-	need(cfg.Limits.Plaintext > 0 && cfg.Limits.Plaintext <= actions.MaxPlaintext, "limit of plaintext: %d is not within 1 to %d bytes", cfg.Limits.Plaintext, actions.MaxPlaintext)
+	need(cfg.Limits.Plaintext > 0 && cfg.Limits.Plaintext <= protocol.MaxPlaintext, "limit of plaintext: %d is not within 1 to %d bytes", cfg.Limits.Plaintext, protocol.MaxPlaintext)
 	need(cfg.Limits.NoncesPerKey > 0, "limit of nonces a key: %d is not above zero", cfg.Limits.NoncesPerKey)
 	need(cfg.Limits.Nonces >= cfg.Limits.NoncesPerKey, "limit of nonces: %d is below that of one key, %d", cfg.Limits.Nonces, cfg.Limits.NoncesPerKey)
 	need(cfg.Limits.ConnectionsPerAddress > 0, "limit of connections an address: %d is not above zero", cfg.Limits.ConnectionsPerAddress)

@@ -11,7 +11,7 @@ import (
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/clustertest"
 )
 
@@ -36,14 +36,14 @@ func TestConsistencyHeadersAreChecked(t *testing.T) {
 			request := h.request(w, "DescribeKey", params{"KeyId": key})
 			request.Header.Set(test.name, test.value)
 			r := h.send(t, h.server, w, request)
-			if test.good && r.status != http.StatusOK || !test.good && (r.code != wire.CodeInvalidParameter || r.status != http.StatusBadRequest) {
+			if test.good && r.status != http.StatusOK || !test.good && (r.code != protocol.CodeInvalidParameter || r.status != http.StatusBadRequest) {
 				t.Errorf("%s: %q, %s: %d %s", test.name, test.value, w, r.status, r.raw)
 			}
 		}
 	}
 	request := h.request(way{method: http.MethodGet}, "DescribeKey", params{"KeyId": key})
 	request.Header[actions.HeaderMinIndex] = []string{"1", "2"}
-	if r := h.send(t, h.server, way{}, request); r.code != wire.CodeInvalidParameter {
+	if r := h.send(t, h.server, way{}, request); r.code != protocol.CodeInvalidParameter {
 		t.Errorf("two values: %s", r.raw)
 	}
 }
@@ -152,7 +152,7 @@ func TestConsistencyOnThreeNodes(t *testing.T) {
 					if r.text("KeyMetadata.KeyState") != "Disabled" || at < least {
 						t.Errorf("disabled on %d at %s, read on %d with %v: at %d, %s", i, index, j, header, at, r.raw)
 					}
-					if r := ask(j, "Encrypt", params{"KeyId": key, "Plaintext": b64("x")}, header...); r.code != wire.CodeRejectedDisabled {
+					if r := ask(j, "Encrypt", params{"KeyId": key, "Plaintext": b64("x")}, header...); r.code != protocol.CodeRejectedDisabled {
 						t.Errorf("encrypted on %d with %v: %s", j, header, r.raw)
 					}
 				}
@@ -164,7 +164,7 @@ func TestConsistencyOnThreeNodes(t *testing.T) {
 
 		far := strconv.FormatUint(region.Node(0).Applied()+1_000_000, 10)
 		r := ask(0, "DescribeKey", params{"KeyId": key}, actions.HeaderMinIndex, far)
-		if r.status != http.StatusServiceUnavailable || r.code != wire.CodeServiceUnavailableTemporary || r.header.Get("Retry-After") == "" || r.header.Get("X-Meridian-Index") == "" {
+		if r.status != http.StatusServiceUnavailable || r.code != protocol.CodeServiceUnavailableTemporary || r.header.Get("Retry-After") == "" || r.header.Get("X-Meridian-Index") == "" {
 			t.Errorf("an index that is far off: %d %s %v", r.status, r.raw, r.header)
 		}
 
@@ -172,7 +172,7 @@ func TestConsistencyOnThreeNodes(t *testing.T) {
 			region.Kill(i)
 		}
 		r = ask(0, "DescribeKey", params{"KeyId": key}, actions.HeaderConsistency, actions.ConsistencyLinearizable)
-		if r.status != http.StatusServiceUnavailable || r.code != wire.CodeServiceUnavailableTemporary || r.header.Get("Retry-After") == "" {
+		if r.status != http.StatusServiceUnavailable || r.code != protocol.CodeServiceUnavailableTemporary || r.header.Get("Retry-After") == "" {
 			t.Errorf("linearizable without a majority: %d %s", r.status, r.raw)
 		}
 	})

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 	"meridian/store"
 )
@@ -41,11 +41,11 @@ func TestEncryptDecrypt(t *testing.T) {
 
 // The limit of plaintext decides what may be sealed, never what may be opened.
 func TestPlaintextLimit(t *testing.T) {
-	h := newHarness(t, Limits{Plaintext: actions.MaxPlaintext})
+	h := newHarness(t, Limits{Plaintext: protocol.MaxPlaintext})
 	key := h.newKey(t)
-	most := base64.StdEncoding.EncodeToString(make([]byte, actions.MaxPlaintext))
+	most := base64.StdEncoding.EncodeToString(make([]byte, protocol.MaxPlaintext))
 	blob := h.ok(t, "Encrypt", params{"KeyId": key, "Plaintext": most}).text("CiphertextBlob")
-	h.fails(t, wire.CodeInvalidParameter, "Encrypt", params{"KeyId": key, "Plaintext": base64.StdEncoding.EncodeToString(make([]byte, actions.MaxPlaintext+1))})
+	h.fails(t, protocol.CodeInvalidParameter, "Encrypt", params{"KeyId": key, "Plaintext": base64.StdEncoding.EncodeToString(make([]byte, protocol.MaxPlaintext+1))})
 
 	narrow, _ := h.newServer(t, Limits{Plaintext: 16})
 	post := way{method: http.MethodPost}
@@ -55,7 +55,7 @@ func TestPlaintextLimit(t *testing.T) {
 	if r := h.send(t, narrow, post, h.request(post, "ReEncrypt", params{"CiphertextBlob": blob, "DestinationKeyId": key})); r.code != "" {
 		t.Errorf("sealing anew is limited: %.200s", r.raw)
 	}
-	if r := h.send(t, narrow, post, h.request(post, "Encrypt", params{"KeyId": key, "Plaintext": b64("seventeen bytes..")})); r.code != wire.CodeInvalidParameter {
+	if r := h.send(t, narrow, post, h.request(post, "Encrypt", params{"KeyId": key, "Plaintext": b64("seventeen bytes..")})); r.code != protocol.CodeInvalidParameter {
 		t.Errorf("sealing is not limited: %.200s", r.raw)
 	}
 }
@@ -88,7 +88,7 @@ func TestBlobLimit(t *testing.T) {
 	}
 	for _, action := range []string{"Decrypt", "ReEncrypt"} {
 		p := params{"CiphertextBlob": base64.StdEncoding.EncodeToString(append(blob, 0)), "DestinationKeyId": id.String()}
-		if r := h.fails(t, wire.CodeInvalidParameter, action, p); r.message() != blobMessage {
+		if r := h.fails(t, protocol.CodeInvalidParameter, action, p); r.message() != blobMessage {
 			t.Errorf("%s: message %q", action, r.message())
 		}
 	}
@@ -175,7 +175,7 @@ func TestContextEquality(t *testing.T) {
 			nil, {b: `{}`}, {b: `{"tenant":"a&b"}`}, {b: `{"tenant":"a&b","zone":"<2>"}`}, {b: `{"tenant":"a&b","Zone":"<1>"}`},
 			{b: `{"tenant":"a&b","zone":"<1>","more":""}`}, {b: `{"tenant":"A&b","zone":"<1>"}`}, {b + ".tenant": "a&b", b + ".zone.x": "<1>"},
 		} {
-			if r := h.fails(t, wire.CodeInvalidParameter, "Decrypt", with(other, "CiphertextBlob", blob)); r.message() != blobMessage {
+			if r := h.fails(t, protocol.CodeInvalidParameter, "Decrypt", with(other, "CiphertextBlob", blob)); r.message() != blobMessage {
 				t.Errorf("%v: message %q", other, r.message())
 			}
 		}
@@ -200,7 +200,7 @@ func TestContextNames(t *testing.T) {
 		t.Error(r.raw)
 	}
 	composed := h.encrypt(t, key, "hello", "EncryptionContext", `{"é":"x"}`)
-	h.fails(t, wire.CodeInvalidParameter, "Decrypt", params{"CiphertextBlob": composed, "EncryptionContext": "{\"e\u0301\":\"x\"}"})
+	h.fails(t, protocol.CodeInvalidParameter, "Decrypt", params{"CiphertextBlob": composed, "EncryptionContext": "{\"e\u0301\":\"x\"}"})
 	for _, bad := range []params{
 		{"EncryptionContext": `{"a":"b"}`, "EncryptionContext.a": "b"},
 		{"EncryptionContext": `{}`, "EncryptionContext.a": "b"},
@@ -212,7 +212,7 @@ func TestContextNames(t *testing.T) {
 		for action, more := range map[string]params{"Encrypt": {"KeyId": key, "Plaintext": "AA=="}, "Decrypt": {"CiphertextBlob": dotted}, "GenerateDataKey": {"KeyId": key}} {
 			p := with(more)
 			maps.Copy(p, bad)
-			if r := h.fails(t, wire.CodeInvalidParameter, action, p); !strings.Contains(r.message(), "EncryptionContext") {
+			if r := h.fails(t, protocol.CodeInvalidParameter, action, p); !strings.Contains(r.message(), "EncryptionContext") {
 				t.Errorf("%s %v: %q", action, bad, r.message())
 			}
 		}
@@ -240,20 +240,20 @@ func TestReEncrypt(t *testing.T) {
 	}
 	good := params{"CiphertextBlob": blob, "DestinationKeyId": to, "SourceEncryptionContext": `{"a":"1"}`}
 	h.ok(t, "ReEncrypt", good)
-	if r := h.fails(t, wire.CodeInvalidParameter, "ReEncrypt", with(good, "SourceEncryptionContext", `{"a":"2"}`)); r.message() != blobMessage {
+	if r := h.fails(t, protocol.CodeInvalidParameter, "ReEncrypt", with(good, "SourceEncryptionContext", `{"a":"2"}`)); r.message() != blobMessage {
 		t.Error(r.message())
 	}
-	if r := h.fails(t, wire.CodeInvalidParameter, "ReEncrypt", with(good, "SourceKeyId", to)); !strings.Contains(r.message(), "SourceKeyId") {
+	if r := h.fails(t, protocol.CodeInvalidParameter, "ReEncrypt", with(good, "SourceKeyId", to)); !strings.Contains(r.message(), "SourceKeyId") {
 		t.Error(r.message())
 	}
 	asymmetric := with(good, "SourceKeyId", from, "SourceKeyVersionId", h.newestVersion(t, from), "SourceEncryptionAlgorithm", "RSAES_OAEP_SHA_256",
 		"SourceEncryptionContext", "-")
-	if r := h.fails(t, wire.CodeUnsupportedOperation, "ReEncrypt", asymmetric); !strings.Contains(r.message(), "Aliyun_AES_256") {
+	if r := h.fails(t, protocol.CodeUnsupportedOperation, "ReEncrypt", asymmetric); !strings.Contains(r.message(), "Aliyun_AES_256") {
 		t.Error(r.message())
 	}
-	h.fails(t, wire.CodeMissingParameter, "ReEncrypt", with(asymmetric, "SourceKeyVersionId", "-"))
+	h.fails(t, protocol.CodeMissingParameter, "ReEncrypt", with(asymmetric, "SourceKeyVersionId", "-"))
 	h.ok(t, "DisableKey", params{"KeyId": to})
-	h.fails(t, wire.CodeRejectedDisabled, "ReEncrypt", good)
+	h.fails(t, protocol.CodeRejectedDisabled, "ReEncrypt", good)
 }
 
 // A blob that was changed anywhere is refused, and where it does not say which key it names, always with one text.
@@ -272,16 +272,16 @@ func TestDamagedBlob(t *testing.T) {
 			r := decrypt(damaged)
 			switch {
 			case i >= keyID && i < keyID+16:
-				if r.code != wire.CodeForbiddenKeyNotFound {
+				if r.code != protocol.CodeForbiddenKeyNotFound {
 					t.Errorf("byte %d: %s", i, r.raw)
 				}
 			case i >= keyID+16 && i < keyID+32:
-				if r.code != wire.CodeInvalidParameter || !strings.Contains(r.message(), "it needs version") {
+				if r.code != protocol.CodeInvalidParameter || !strings.Contains(r.message(), "it needs version") {
 					t.Errorf("byte %d: %s", i, r.raw)
 				}
-			case i >= region-1 && i < keyID && r.code == wire.CodeInvalidParameterWrongRegion: // its length or its name
+			case i >= region-1 && i < keyID && r.code == protocol.CodeInvalidParameterWrongRegion: // its length or its name
 			default:
-				if r.code != wire.CodeInvalidParameter || r.message() != blobMessage {
+				if r.code != protocol.CodeInvalidParameter || r.message() != blobMessage {
 					t.Errorf("byte %d: %s", i, r.raw)
 				}
 			}
@@ -291,7 +291,7 @@ func TestDamagedBlob(t *testing.T) {
 		}
 	}
 	for cut := range len(blob) - 1 {
-		if r := decrypt(blob[:cut+1]); r.code != wire.CodeInvalidParameter || r.message() != blobMessage {
+		if r := decrypt(blob[:cut+1]); r.code != protocol.CodeInvalidParameter || r.message() != blobMessage {
 			t.Errorf("cut to %d bytes: %s", cut+1, r.raw)
 		}
 	}
@@ -301,17 +301,17 @@ func TestDamagedBlob(t *testing.T) {
 		"no padding":    strings.TrimRight(base64.StdEncoding.EncodeToString(blob), "=") + "A",
 		"other service": b64("a blob of some other service, long enough to be one of ours perhaps, with eighty bytes and more"),
 	} {
-		if r := h.call(t, "Decrypt", params{"CiphertextBlob": text}); r.code != wire.CodeInvalidParameter || r.message() != blobMessage {
+		if r := h.call(t, "Decrypt", params{"CiphertextBlob": text}); r.code != protocol.CodeInvalidParameter || r.message() != blobMessage {
 			t.Errorf("%s: %s", name, r.raw)
 		}
-		if r := h.call(t, "ReEncrypt", params{"CiphertextBlob": text, "DestinationKeyId": key}); r.code != wire.CodeInvalidParameter || r.message() != blobMessage {
+		if r := h.call(t, "ReEncrypt", params{"CiphertextBlob": text, "DestinationKeyId": key}); r.code != protocol.CodeInvalidParameter || r.message() != blobMessage {
 			t.Errorf("ReEncrypt, %s: %s", name, r.raw)
 		}
 	}
 	good := base64.StdEncoding.EncodeToString(blob)
 	for _, text := range []string{"....", good[:8] + "\n" + good[8:], good[:8] + "\n\n\n\n" + good[8:], "____", good[:len(good)-1]} {
 		for action, p := range map[string]params{"Decrypt": {}, "ReEncrypt": {"DestinationKeyId": key}} {
-			if r := h.fails(t, wire.CodeInvalidParameter, action, with(p, "CiphertextBlob", text)); !strings.Contains(r.message(), "CiphertextBlob") || !strings.Contains(r.message(), errBase64) {
+			if r := h.fails(t, protocol.CodeInvalidParameter, action, with(p, "CiphertextBlob", text)); !strings.Contains(r.message(), "CiphertextBlob") || !strings.Contains(r.message(), errBase64) {
 				t.Errorf("%s of %.20q: %s", action, text, r.raw)
 			}
 		}
@@ -324,7 +324,7 @@ func TestAlgorithmIsTheRecords(t *testing.T) {
 	for spec, other := range map[string]crypto.Algorithm{"Aliyun_AES_256": crypto.AlgorithmXSM4GCM, "Aliyun_SM4": crypto.AlgorithmXAES256GCM} {
 		blob := unb64(t, h.encrypt(t, h.newKeyOf(t, spec, ""), "hello"))
 		blob[1] = byte(other)
-		if r := h.fails(t, wire.CodeInvalidParameter, "Decrypt", params{"CiphertextBlob": b64(string(blob))}); r.message() != blobMessage {
+		if r := h.fails(t, protocol.CodeInvalidParameter, "Decrypt", params{"CiphertextBlob": b64(string(blob))}); r.message() != blobMessage {
 			t.Errorf("%s: %s", spec, r.message())
 		}
 	}
@@ -344,10 +344,10 @@ func TestBlobOfAnotherRegion(t *testing.T) {
 	p := params{"CiphertextBlob": base64.StdEncoding.EncodeToString(blob)}
 	want := "This blob was sealed in cn-shanghai-self by key " + header.KeyID.String() + " version " + header.VersionID.String() +
 		". This region, cn-hangzhou, can't open it. Ask that region, or move the ciphertext: meridian reencrypt KEY --to-region cn-hangzhou"
-	if r := h.fails(t, wire.CodeInvalidParameterWrongRegion, "Decrypt", p); r.message() != want {
+	if r := h.fails(t, protocol.CodeInvalidParameterWrongRegion, "Decrypt", p); r.message() != want {
 		t.Errorf("message %q", r.message())
 	}
-	if r := h.fails(t, wire.CodeInvalidParameterWrongRegion, "ReEncrypt", with(p, "DestinationKeyId", h.newKey(t))); r.message() != want {
+	if r := h.fails(t, protocol.CodeInvalidParameterWrongRegion, "ReEncrypt", with(p, "DestinationKeyId", h.newKey(t))); r.message() != want {
 		t.Errorf("message %q", r.message())
 	}
 }
@@ -357,13 +357,13 @@ func TestKeysOfAnotherSpec(t *testing.T) {
 	h := newHarness(t, Limits{})
 	id := h.sharedKey(t, "RSA_2048", "")
 	export := with(scenes["GenerateAndExportDataKey"](t, h), "KeyId", id)
-	if r := h.fails(t, wire.CodeUnsupportedOperation, "ExportDataKey", with(export, "CiphertextBlob", blobNaming(t, id), "EncryptionContext", "-")); !strings.Contains(r.message(), "RSA_2048") {
+	if r := h.fails(t, protocol.CodeUnsupportedOperation, "ExportDataKey", with(export, "CiphertextBlob", blobNaming(t, id), "EncryptionContext", "-")); !strings.Contains(r.message(), "RSA_2048") {
 		t.Error(r.message())
 	}
-	if r := h.fails(t, wire.CodeUnsupportedOperation, "UpdateRotationPolicy", params{"KeyId": id, "EnableAutomaticRotation": "true", "RotationInterval": "7d"}); !strings.Contains(r.message(), id) {
+	if r := h.fails(t, protocol.CodeUnsupportedOperation, "UpdateRotationPolicy", params{"KeyId": id, "EnableAutomaticRotation": "true", "RotationInterval": "7d"}); !strings.Contains(r.message(), id) {
 		t.Error(r.message())
 	}
-	if r := h.call(t, "GenerateAndExportDataKey", export); r.code != wire.CodeInvalidParameter || !strings.Contains(r.message(), "RSA_2048") {
+	if r := h.call(t, "GenerateAndExportDataKey", export); r.code != protocol.CodeInvalidParameter || !strings.Contains(r.message(), "RSA_2048") {
 		t.Error(r.raw)
 	}
 	for action, p := range map[string]params{
@@ -373,7 +373,7 @@ func TestKeysOfAnotherSpec(t *testing.T) {
 		"Decrypt":                         {"CiphertextBlob": blobNaming(t, id)},
 		"ReEncrypt":                       {"CiphertextBlob": h.encrypt(t, h.newKey(t), "hello"), "DestinationKeyId": id},
 	} {
-		if r := h.fails(t, wire.CodeUnsupportedOperation, action, p); !strings.Contains(r.message(), "RSA_2048") {
+		if r := h.fails(t, protocol.CodeUnsupportedOperation, action, p); !strings.Contains(r.message(), "RSA_2048") {
 			t.Errorf("%s: message %q does not name the spec", action, r.message())
 		}
 	}
@@ -383,8 +383,8 @@ func TestRecipientIsRefused(t *testing.T) {
 	h := newHarness(t, Limits{})
 	key := h.newKey(t)
 	blob := h.encrypt(t, key, "hello")
-	h.fails(t, wire.CodeUnsupportedOperation, "Decrypt", params{"CiphertextBlob": blob, "Recipient": `{"a":"b"}`})
-	h.fails(t, wire.CodeUnsupportedOperation, "GenerateDataKey", params{"KeyId": key, "Recipient": `x`})
+	h.fails(t, protocol.CodeUnsupportedOperation, "Decrypt", params{"CiphertextBlob": blob, "Recipient": `{"a":"b"}`})
+	h.fails(t, protocol.CodeUnsupportedOperation, "GenerateDataKey", params{"KeyId": key, "Recipient": `x`})
 	h.ok(t, "Decrypt", params{"CiphertextBlob": blob, "Recipient": ""})
 }
 
@@ -425,7 +425,7 @@ func TestWorkIsDoneTwice(t *testing.T) {
 	}
 	r := h.call(t, "Decrypt", p)
 	h.again = nil
-	if r.code != wire.CodeRejectedDisabled || strings.Contains(r.raw, "Plaintext") {
+	if r.code != protocol.CodeRejectedDisabled || strings.Contains(r.raw, "Plaintext") {
 		t.Errorf("a key disabled between the runs: %s", r.raw)
 	}
 }
@@ -438,13 +438,13 @@ func TestSealedAndUnavailable(t *testing.T) {
 	for action, p := range map[string]params{
 		"Encrypt": {"KeyId": key, "Plaintext": "AA=="}, "Decrypt": {"CiphertextBlob": blob}, "GenerateDataKey": {"KeyId": key}, "CreateKey": nil,
 	} {
-		if r := h.fails(t, wire.CodeServiceUnavailableTemporary, action, p); r.header.Get("Retry-After") == "" || r.status != 503 || !strings.Contains(r.message(), "sealed") {
+		if r := h.fails(t, protocol.CodeServiceUnavailableTemporary, action, p); r.header.Get("Retry-After") == "" || r.status != 503 || !strings.Contains(r.message(), "sealed") {
 			t.Errorf("%s: status %d, %v", action, r.status, r.raw)
 		}
 	}
 	h.sealed = false
 	h.readErr = store.ErrDamaged
-	if r := h.fails(t, wire.CodeInternalFailure, "Decrypt", params{"CiphertextBlob": blob}); strings.Contains(r.raw, "damaged") {
+	if r := h.fails(t, protocol.CodeInternalFailure, "Decrypt", params{"CiphertextBlob": blob}); strings.Contains(r.raw, "damaged") {
 		t.Errorf("a fault of ours is told: %s", r.raw)
 	}
 }
@@ -452,7 +452,7 @@ func TestSealedAndUnavailable(t *testing.T) {
 func TestEncryptNamesTheLimitThatHolds(t *testing.T) {
 	h := newHarness(t, Limits{})
 	for _, size := range []int{4097, 6144, 6145, 20_000} {
-		if r := h.fails(t, wire.CodeInvalidParameter, "Encrypt", params{"KeyId": "alias/a", "Plaintext": b64(strings.Repeat("x", size))}); !strings.Contains(r.message(), " 4096 bytes") {
+		if r := h.fails(t, protocol.CodeInvalidParameter, "Encrypt", params{"KeyId": "alias/a", "Plaintext": b64(strings.Repeat("x", size))}); !strings.Contains(r.message(), " 4096 bytes") {
 			t.Errorf("%d bytes: %s", size, r.message())
 		}
 	}

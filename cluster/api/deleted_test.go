@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/store"
 )
 
@@ -29,9 +29,9 @@ func TestDeletedKeysAreOnlyTheRootsToSee(t *testing.T) {
 		b.destroy(t, key)
 	}
 	for _, action := range []string{"DescribeKey", "ListKeyVersions", "ListResourceTags", "CancelKeyDeletion"} {
-		b.fails(t, wire.CodeForbiddenKeyNotFound, action, one)
+		b.fails(t, protocol.CodeForbiddenKeyNotFound, action, one)
 	}
-	b.fails(t, wire.CodeForbiddenKeyNotFound, "Decrypt", blob)
+	b.fails(t, protocol.CodeForbiddenKeyNotFound, "Decrypt", blob)
 	if n := b.ok(t, "ListKeys", nil).number("TotalCount"); n != before {
 		t.Errorf("%d keys are listed; want %d", n, before)
 	}
@@ -47,15 +47,15 @@ func TestDeletedKeysAreOnlyTheRootsToSee(t *testing.T) {
 		return got.Next
 	}
 	page(page("", 100, true), 1, false)
-	b.own(t, wire.CodeInvalidParameter, "ListDeletedKeys", params{"From": "x"})
+	b.own(t, protocol.CodeInvalidParameter, "ListDeletedKeys", params{"From": "x"})
 
 	user := b.as(t, b.newUser(t, allow("*", "*")))
 	for _, action := range []string{"ListDeletedKeys", "UndeleteKey", "RevokeNode"} {
-		user.own(t, wire.CodeForbiddenNoPermission, action, with(one, "NodeId", "n1"))
+		user.own(t, protocol.CodeForbiddenNoPermission, action, with(one, "NodeId", "n1"))
 	}
 	b.own(t, noRefusal, "UndeleteKey", one)
-	b.own(t, wire.CodeForbiddenKeyNotFound, "UndeleteKey", one)
-	b.fails(t, wire.CodeRejectedDisabled, "Decrypt", blob)
+	b.own(t, protocol.CodeForbiddenKeyNotFound, "UndeleteKey", one)
+	b.fails(t, protocol.CodeRejectedDisabled, "Decrypt", blob)
 	page("", 100, false)
 	if tags := b.ok(t, "ListResourceTags", one).raw; !strings.Contains(tags, "blue") {
 		t.Errorf("tags: %s", tags)

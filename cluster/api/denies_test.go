@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"meridian/cluster"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/store"
 	"meridian/store/storepb"
 )
@@ -81,10 +81,10 @@ func TestNewPoliciesNeedTheirFeatureLevel(t *testing.T) {
 		action, code string
 		p            params
 	}{
-		{"CreatePolicy", wire.CodeMalformedPolicyDocument, u.named("PolicyDocument", document(allow("*", "*", mfa)))},
-		{"SetKeyPolicy", wire.CodeMalformedPolicyDocument, params{"KeyId": h.newKey(t), "Policy": document(deny("*", "*", whom("*"), mfa))}},
-		{"AttachPolicyToUser", wire.CodeEntityNotExistPolicy, u.named("PolicyName", "AliyunRAMFullAccess", "PolicyType", "System")},
-		{"RestrictUser", wire.CodeUnsupportedOperation, u.named("WriteRate", "1")},
+		{"CreatePolicy", protocol.CodeMalformedPolicyDocument, u.named("PolicyDocument", document(allow("*", "*", mfa)))},
+		{"SetKeyPolicy", protocol.CodeMalformedPolicyDocument, params{"KeyId": h.newKey(t), "Policy": document(deny("*", "*", whom("*"), mfa))}},
+		{"AttachPolicyToUser", protocol.CodeEntityNotExistPolicy, u.named("PolicyName", "AliyunRAMFullAccess", "PolicyType", "System")},
+		{"RestrictUser", protocol.CodeUnsupportedOperation, u.named("WriteRate", "1")},
 	}
 	for _, c := range calls {
 		says(t, h.fails(t, c.code, c.action, c.p), "level 7")
@@ -100,14 +100,14 @@ func TestImportRestoresNoRemovedRight(t *testing.T) {
 		"an older export after a newer one": func(j *journey, u *harness, first params) {
 			u.may(t, deny("kms:*", "*"))
 			j.carry(t, u)
-			says(t, j.there.fails(t, wire.CodeEntityAlreadyExistsUser, "ImportUser", first), "newer export")
+			says(t, j.there.fails(t, protocol.CodeEntityAlreadyExistsUser, "ImportUser", first), "newer export")
 		},
 		"an older export that recreates the user": func(j *journey, u *harness, first params) {
 			j.carry(t, u)
 			for _, action := range []string{"DetachPolicyFromUser", "DeleteAccessKey", "DeleteUser"} {
 				j.there.ok(t, action, u.named())
 			}
-			says(t, j.there.fails(t, wire.CodeEntityAlreadyExistsUser, "ImportUser", with(first, "Recreate", "true")), "newer export")
+			says(t, j.there.fails(t, protocol.CodeEntityAlreadyExistsUser, "ImportUser", with(first, "Recreate", "true")), "newer export")
 			says(t, j.there.ok(t, "ImportUser", with(j.export(t, u), "Recreate", "true")), "the user is made")
 		},
 		"a policy that was detached here": func(j *journey, u *harness, _ params) {
@@ -119,7 +119,7 @@ func TestImportRestoresNoRemovedRight(t *testing.T) {
 				j.there.ok(t, action, u.named())
 			}
 			j.carry(t, u, "stays deleted")
-			j.there.fails(t, wire.CodeEntityNotExistUser, "GetUser", u.named())
+			j.there.fails(t, protocol.CodeEntityNotExistUser, "GetUser", u.named())
 		},
 	} {
 		j := newJourney(t)

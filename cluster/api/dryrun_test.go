@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 )
 
 // A dry run always fails: the code says whether the call would have succeeded.
@@ -19,36 +19,36 @@ func TestDryRun(t *testing.T) {
 	}
 	for action, p := range good {
 		p = with(p, "DryRun", "true")
-		r := h.fails(t, wire.CodeDryRunOperationError, action, p)
+		r := h.fails(t, protocol.CodeDryRunOperationError, action, p)
 		if r.status != 412 || strings.Contains(r.raw, `"CiphertextBlob"`) || strings.Contains(r.raw, `"Plaintext"`) {
 			t.Errorf("%s: %d %s", action, r.status, r.raw)
 		}
 		for name := range good[action] {
-			if r := h.fails(t, wire.CodeValidationError, action, with(p, name, "-")); r.status != 400 || !strings.Contains(r.message(), name) {
+			if r := h.fails(t, protocol.CodeValidationError, action, with(p, name, "-")); r.status != 400 || !strings.Contains(r.message(), name) {
 				t.Errorf("%s without %s: %s", action, name, r.raw)
 			}
 		}
-		h.fails(t, wire.CodeInvalidParameter, action, with(p, "DryRun", "TRUE"))
-		h.fails(t, wire.CodeInvalidParameter, action, with(p, "DryRun", "1"))
+		h.fails(t, protocol.CodeInvalidParameter, action, with(p, "DryRun", "TRUE"))
+		h.fails(t, protocol.CodeInvalidParameter, action, with(p, "DryRun", "1"))
 		h.ok(t, action, with(p, "DryRun", "false"))
 		h.ok(t, action, with(p, "DryRun", ""))
 	}
-	h.fails(t, wire.CodeRejectedDisabled, "Encrypt", params{"KeyId": disabled, "Plaintext": "AA==", "DryRun": "true"})
-	h.fails(t, wire.CodeForbiddenAliasNotFound, "Encrypt", params{"KeyId": "alias/none", "Plaintext": "AA==", "DryRun": "true"})
-	h.fails(t, wire.CodeValidationError, "Encrypt", params{"KeyId": key, "Plaintext": "AA==", "DryRun": "true", "EncryptionContext": "[]"})
-	h.fails(t, wire.CodeValidationError, "Encrypt", params{"KeyId": key, "Plaintext": "AB==", "DryRun": "true"})
-	h.fails(t, wire.CodeValidationError, "Decrypt", params{"CiphertextBlob": "AAAA", "DryRun": "true"})
-	h.fails(t, wire.CodeValidationError, "Encrypt", params{"KeyId": "acs:kms:x:1:key/" + key, "Plaintext": "AA==", "DryRun": "true"})
+	h.fails(t, protocol.CodeRejectedDisabled, "Encrypt", params{"KeyId": disabled, "Plaintext": "AA==", "DryRun": "true"})
+	h.fails(t, protocol.CodeForbiddenAliasNotFound, "Encrypt", params{"KeyId": "alias/none", "Plaintext": "AA==", "DryRun": "true"})
+	h.fails(t, protocol.CodeValidationError, "Encrypt", params{"KeyId": key, "Plaintext": "AA==", "DryRun": "true", "EncryptionContext": "[]"})
+	h.fails(t, protocol.CodeValidationError, "Encrypt", params{"KeyId": key, "Plaintext": "AB==", "DryRun": "true"})
+	h.fails(t, protocol.CodeValidationError, "Decrypt", params{"CiphertextBlob": "AAAA", "DryRun": "true"})
+	h.fails(t, protocol.CodeValidationError, "Encrypt", params{"KeyId": "acs:kms:x:1:key/" + key, "Plaintext": "AA==", "DryRun": "true"})
 	for spec, scheme := range map[string]string{"RSA_2048": "RSAES_OAEP_SHA_256", "EC_SM2": "SM2PKE"} {
 		pair := h.sharedKey(t, spec, "ENCRYPT/DECRYPT")
 		version := h.newestVersion(t, pair)
-		h.fails(t, wire.CodeValidationError, "AsymmetricDecrypt", params{"KeyId": pair, "KeyVersionId": version, "Algorithm": scheme, "CiphertextBlob": "AAAA", "DryRun": "true"})
-		h.fails(t, wire.CodeValidationError, "ReEncrypt", params{
+		h.fails(t, protocol.CodeValidationError, "AsymmetricDecrypt", params{"KeyId": pair, "KeyVersionId": version, "Algorithm": scheme, "CiphertextBlob": "AAAA", "DryRun": "true"})
+		h.fails(t, protocol.CodeValidationError, "ReEncrypt", params{
 			"SourceKeyId": pair, "SourceKeyVersionId": version, "SourceEncryptionAlgorithm": scheme, "CiphertextBlob": "AAAA", "DestinationKeyId": key, "DryRun": "true",
 		})
 	}
 	h.sealed = true
-	h.fails(t, wire.CodeServiceUnavailableTemporary, "Encrypt", params{"KeyId": key, "Plaintext": "AA==", "DryRun": "true"})
+	h.fails(t, protocol.CodeServiceUnavailableTemporary, "Encrypt", params{"KeyId": key, "Plaintext": "AA==", "DryRun": "true"})
 }
 
 // Every action with a dry run stops short of its work, and answers nothing of it.
@@ -63,7 +63,7 @@ func TestEveryDryRun(t *testing.T) {
 		for _, w := range ways {
 			p := with(scenes[a.Name](t, h), "DryRun", "true")
 			r := h.callBy(t, w, a.Name, p)
-			if r.code != wire.CodeDryRunOperationError {
+			if r.code != protocol.CodeDryRunOperationError {
 				t.Errorf("%s %v: %s", a.Name, w, r.raw)
 			}
 			for _, m := range a.Answers {
@@ -75,12 +75,12 @@ func TestEveryDryRun(t *testing.T) {
 		p := with(scenes[a.Name](t, h), "DryRun", "true")
 		for _, spec := range a.Params {
 			if spec.Required {
-				if r := h.fails(t, wire.CodeValidationError, a.Name, with(p, spec.Name, "-")); !strings.Contains(r.message(), spec.Name) {
+				if r := h.fails(t, protocol.CodeValidationError, a.Name, with(p, spec.Name, "-")); !strings.Contains(r.message(), spec.Name) {
 					t.Errorf("%s without %s: %s", a.Name, spec.Name, r.raw)
 				}
 			}
 		}
-		if r := user.fails(t, wire.CodeAccessDeniedError, a.Name, p); r.status != 403 || !strings.Contains(r.message(), a.RAM[0].Action) {
+		if r := user.fails(t, protocol.CodeAccessDeniedError, a.Name, p); r.status != 403 || !strings.Contains(r.message(), a.RAM[0].Action) {
 			t.Errorf("%s: %s", a.Name, r.raw)
 		}
 	}
@@ -91,10 +91,10 @@ func TestDryRunUsesNonce(t *testing.T) {
 	h := newHarness(t, Limits{})
 	w := way{method: "GET"}
 	r := h.request(w, "GenerateDataKey", params{"KeyId": h.newKey(t), "DryRun": "true"})
-	if got := h.send(t, h.server, w, r.Clone(t.Context())); got.code != wire.CodeDryRunOperationError {
+	if got := h.send(t, h.server, w, r.Clone(t.Context())); got.code != protocol.CodeDryRunOperationError {
 		t.Fatal(got.raw)
 	}
-	if got := h.send(t, h.server, w, r); got.code != wire.CodeSignatureNonceUsed {
+	if got := h.send(t, h.server, w, r); got.code != protocol.CodeSignatureNonceUsed {
 		t.Error(got.raw)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 )
 
@@ -75,7 +76,7 @@ func (x *exchange) run(r *http.Request) (failure *wire.Error) {
 	}
 	c.Action, _ = actions.Lookup(x.request.Claim.Version, x.request.Claim.Action) // one that is unknown is told later
 	failure = s.nonces.Use(c.Caller, now, x.writes())
-	c.RecordCaller(&x.request, failure == nil || failure.Code != wire.CodeSignatureNonceUsed)
+	c.RecordCaller(&x.request, failure == nil || failure.Code != protocol.CodeSignatureNonceUsed)
 	if failure != nil {
 		return failure
 	}
@@ -95,12 +96,12 @@ func (x *exchange) writes() bool {
 // remember keeps the refusal of a known access key, or of a row of its batch. Floods that are throttled would only push others out.
 func (x *exchange) remember(failure *wire.Error) {
 	c := x.call
-	code := wire.CodeForbiddenNoPermission
+	code := protocol.CodeForbiddenNoPermission
 	switch {
 	case c.Identity == nil, failure == nil && c.Denial == nil:
 		return
 	case failure == nil:
-	case failure.Status >= http.StatusTooManyRequests || failure.Code == wire.CodeDryRunOperationError:
+	case failure.Status >= http.StatusTooManyRequests || failure.Code == protocol.CodeDryRunOperationError:
 		return
 	default:
 		code = failure.Code

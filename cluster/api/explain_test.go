@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"meridian/cluster/access"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 )
 
@@ -45,7 +46,7 @@ func TestExplainRefusal(t *testing.T) {
 		t.Error(r.raw)
 	}
 	h.setKeyPolicy(t, key, denying)
-	byKey := u.fails(t, wire.CodeAccessDeniedError, "Encrypt", with(p, "EncryptionContext", pay, "DryRun", "true"))
+	byKey := u.fails(t, protocol.CodeAccessDeniedError, "Encrypt", with(p, "EncryptionContext", pay, "DryRun", "true"))
 	h.explain(t, byKey).has(t, params{"Permission.Decision": "Denied", "Permission.PolicyName": "", "Permission.Statement": denying})
 	h.explain(t, u.fails(t, forbidden, "ListDeletedKeys", nil)).has(t, params{"Permission.Decision": "RootOnly"})
 	h.explain(t, u.try(t, "ExportDataKeys", moreScenes["ExportDataKeys"](t, h))).has(t, params{"RefusedWith": forbidden, "Permission.Action": "kms:ExportDataKey"})
@@ -85,7 +86,7 @@ func TestWhichRefusalsAreKept(t *testing.T) {
 	h.explain(t, expired).has(t, params{"CallerTime": dated.Format(wire.TimeLayout), "Time": h.clock.now().Format(wire.TimeLayout)})
 	for _, r := range []reply{
 		expired, u.fails(t, forbidden, "Encrypt", p), u.fails(t, forbidden, "Encrypt", with(p, "KeyId", canary)),
-		wrong.fails(t, wire.CodeSignatureDoesNotMatch, "Encrypt", p), u.fails(t, wire.CodeInvalidActionNotFound, canary, p),
+		wrong.fails(t, protocol.CodeSignatureDoesNotMatch, "Encrypt", p), u.fails(t, protocol.CodeInvalidActionNotFound, canary, p),
 	} {
 		kept, err := h.server.seen.Answer(t.Context(), []byte(`{"RequestID":"`+r.text("RequestId")+`"}`))
 		if h.explain(t, r).has(t, params{"RefusedWith": r.code}); err != nil || strings.Contains(string(kept), canary) {
@@ -94,10 +95,10 @@ func TestWhichRefusalsAreKept(t *testing.T) {
 	}
 	p["EncryptionContext"] = pay
 	for _, r := range []reply{
-		u.ok(t, "Encrypt", p), u.fails(t, wire.CodeDryRunOperationError, "Encrypt", with(p, "DryRun", "true")),
-		unknown.fails(t, wire.CodeInvalidAccessKeyIdNotFound, "Encrypt", p),
+		u.ok(t, "Encrypt", p), u.fails(t, protocol.CodeDryRunOperationError, "Encrypt", with(p, "DryRun", "true")),
+		unknown.fails(t, protocol.CodeInvalidAccessKeyIdNotFound, "Encrypt", p),
 	} {
-		h.fails(t, wire.CodeForbiddenResourceNotFound, "ExplainRefusal", params{"Request": r.text("RequestId")})
+		h.fails(t, protocol.CodeForbiddenResourceNotFound, "ExplainRefusal", params{"Request": r.text("RequestId")})
 	}
 }
 
@@ -120,9 +121,9 @@ func TestLastUse(t *testing.T) {
 
 	// Anybody can repeat a request, or claim an access key.
 	h.clock.advance(time.Minute)
-	u.send(t, u.server, ways[0], request).has(t, params{"Code": wire.CodeSignatureNonceUsed})
+	u.send(t, u.server, ways[0], request).has(t, params{"Code": protocol.CodeSignatureNonceUsed})
 	u.secret = testSecret
-	u.fails(t, wire.CodeSignatureDoesNotMatch, "ListKeys", nil)
+	u.fails(t, protocol.CodeSignatureDoesNotMatch, "ListKeys", nil)
 	want(used)
 	if here, there := h.server.seen.LastUsed(testAccessKey), u.server.seen.LastUsed(testAccessKey); !here.Equal(h.clock.now()) || !there.IsZero() {
 		t.Errorf("the root was last used at %v, and at %v on a node that it never asked", here, there)

@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 )
 
@@ -33,7 +33,7 @@ func TestExport(t *testing.T) {
 		if err != nil || string(exported) != "hello" || r.text("KeyId") != key {
 			t.Errorf("%s: %v %s", scheme, err, r.raw)
 		}
-		h.fails(t, wire.CodeInvalidParameter, "ExportDataKey", with(p, "CiphertextBlob", blob, "EncryptionContext", "{}"))
+		h.fails(t, protocol.CodeInvalidParameter, "ExportDataKey", with(p, "CiphertextBlob", blob, "EncryptionContext", "{}"))
 
 		r = h.ok(t, "GenerateAndExportDataKey", with(p, "KeyId", key, "KeySpec", "AES_128"))
 		exported, err = rsa.DecryptOAEP(hash, nil, pair, unb64(t, r.text("ExportedDataKey")), nil)
@@ -51,9 +51,9 @@ func TestExportFits(t *testing.T) {
 	for scheme, most := range map[string]int{"RSAES_OAEP_SHA_256": 190, "RSAES_OAEP_SHA_1": 214} {
 		p := with(p, "WrappingAlgorithm", scheme)
 		h.ok(t, "GenerateAndExportDataKey", with(p, "NumberOfBytes", decimal(int64(most))))
-		h.fails(t, wire.CodeInvalidParameter, "GenerateAndExportDataKey", with(p, "NumberOfBytes", decimal(int64(most+1))))
+		h.fails(t, protocol.CodeInvalidParameter, "GenerateAndExportDataKey", with(p, "NumberOfBytes", decimal(int64(most+1))))
 		h.ok(t, "ExportDataKey", with(p, "CiphertextBlob", h.encrypt(t, p["KeyId"], strings.Repeat("x", most))))
-		if r := h.fails(t, wire.CodeInvalidParameter, "ExportDataKey", with(p, "CiphertextBlob", h.encrypt(t, p["KeyId"], strings.Repeat("x", most+1)))); !strings.Contains(r.message(), decimal(int64(most))) {
+		if r := h.fails(t, protocol.CodeInvalidParameter, "ExportDataKey", with(p, "CiphertextBlob", h.encrypt(t, p["KeyId"], strings.Repeat("x", most+1)))); !strings.Contains(r.message(), decimal(int64(most))) {
 			t.Error(r.message())
 		}
 	}
@@ -88,14 +88,14 @@ func TestExportToBadKeys(t *testing.T) {
 		"a byte too many": b64(string(unb64(t, good)) + "x"), "cut short": b64(string(unb64(t, good)[:200])),
 		"PKCS #1": b64(string(x509.MarshalPKCS1PublicKey(&pair.PublicKey))),
 	} {
-		if r := h.fails(t, wire.CodeInvalidParameter, "ExportDataKey", with(p, "PublicKeyBlob", key)); !strings.Contains(r.message(), "PublicKeyBlob") {
+		if r := h.fails(t, protocol.CodeInvalidParameter, "ExportDataKey", with(p, "PublicKeyBlob", key)); !strings.Contains(r.message(), "PublicKeyBlob") {
 			t.Errorf("%s: %s", what, r.message())
 		}
 	}
 	p["PublicKeyBlob"] = good
-	h.fails(t, wire.CodeInvalidParameter, "ExportDataKey", with(p, "WrappingAlgorithm", "SM2PKE"))
-	h.fails(t, wire.CodeInvalidParameter, "ExportDataKey", with(p, "WrappingKeySpec", "EC_SM2"))
-	h.fails(t, wire.CodeInvalidParameter, "ExportDataKey", with(p, "WrappingKeySpec", "EC_SM2", "WrappingAlgorithm", "SM2PKE"))
+	h.fails(t, protocol.CodeInvalidParameter, "ExportDataKey", with(p, "WrappingAlgorithm", "SM2PKE"))
+	h.fails(t, protocol.CodeInvalidParameter, "ExportDataKey", with(p, "WrappingKeySpec", "EC_SM2"))
+	h.fails(t, protocol.CodeInvalidParameter, "ExportDataKey", with(p, "WrappingKeySpec", "EC_SM2", "WrappingAlgorithm", "SM2PKE"))
 
 	// An SM2 key of another region.
 	sm2 := h.pair(t, "EC_SM2", usageEncrypt, "SM2PKE")
@@ -126,12 +126,12 @@ func TestExportIsAllowedToPinnedPeersOnly(t *testing.T) {
 	for _, action := range []string{"ExportDataKey", "GenerateAndExportDataKey"} {
 		p := with(p, "CiphertextBlob", h.encrypt(t, p["KeyId"], "hello"))
 		h.ok(t, action, with(p, "PublicKeyBlob", pinned))
-		r := h.fails(t, wire.CodeForbiddenExportNotAllowed, action, with(p, "PublicKeyBlob", other))
+		r := h.fails(t, protocol.CodeForbiddenExportNotAllowed, action, with(p, "PublicKeyBlob", other))
 		if r.status != 403 || strings.Contains(r.raw, "ExportedDataKey") || strings.Contains(r.raw, "CiphertextBlob") {
 			t.Error(r.raw)
 		}
-		h.fails(t, wire.CodeForbiddenExportNotAllowed, action, with(p, "PublicKeyBlob", other, "DryRun", "true"))
-		h.newUser(t).fails(t, wire.CodeForbiddenNoPermission, action, with(p, "PublicKeyBlob", other))
+		h.fails(t, protocol.CodeForbiddenExportNotAllowed, action, with(p, "PublicKeyBlob", other, "DryRun", "true"))
+		h.newUser(t).fails(t, protocol.CodeForbiddenNoPermission, action, with(p, "PublicKeyBlob", other))
 	}
 }
 
@@ -145,13 +145,13 @@ func TestExportOfWhatAKeyCannotHaveSealed(t *testing.T) {
 	p := params{"CiphertextBlob": b64(blob), "PublicKeyBlob": testPublicKey(t), "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048"}
 	for _, action := range []string{"ExportDataKey", "Decrypt"} {
 		for _, dry := range []string{"false", "true"} {
-			if r := h.fails(t, wire.CodeUnsupportedOperation, action, with(p, "DryRun", dry)); !strings.Contains(r.message(), "EC_P256") {
+			if r := h.fails(t, protocol.CodeUnsupportedOperation, action, with(p, "DryRun", dry)); !strings.Contains(r.message(), "EC_P256") {
 				t.Errorf("%s, dry run %s: %s", action, dry, r.raw)
 			}
 		}
 	}
-	if r := h.newUser(t).fails(t, wire.CodeForbiddenNoPermission, "ExportDataKey", p); strings.Contains(r.message(), "EC_P256") {
+	if r := h.newUser(t).fails(t, protocol.CodeForbiddenNoPermission, "ExportDataKey", p); strings.Contains(r.message(), "EC_P256") {
 		t.Error(r.message())
 	}
-	h.fails(t, wire.CodeInvalidParameter, "GenerateAndExportDataKey", with(p, "KeyId", pair))
+	h.fails(t, protocol.CodeInvalidParameter, "GenerateAndExportDataKey", with(p, "KeyId", pair))
 }

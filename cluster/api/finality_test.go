@@ -8,7 +8,7 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/clustertest"
 	"meridian/store/storepb"
 )
@@ -21,22 +21,22 @@ func TestRefusalsNeedALease(t *testing.T) {
 	wrong.secret, wrongRoot.secret = off.secret, off.secret
 	unknown.accessKey, _ = access.NewAccessKey()
 	for code, u := range map[string]*harness{
-		forbidden: known, wire.CodeForbiddenAccessKey: off, wire.CodeSignatureDoesNotMatch: &wrong, wire.CodeInvalidAccessKeyIdNotFound: &unknown,
+		forbidden: known, protocol.CodeForbiddenAccessKey: off, protocol.CodeSignatureDoesNotMatch: &wrong, protocol.CodeInvalidAccessKeyIdNotFound: &unknown,
 	} {
 		u.fails(t, code, "GetRandomPassword", nil)
 		h.noLease = true
-		steps := h.stepsOf(func() { u.fails(t, wire.CodeServiceUnavailableTemporary, "GetRandomPassword", nil) })
+		steps := h.stepsOf(func() { u.fails(t, protocol.CodeServiceUnavailableTemporary, "GetRandomPassword", nil) })
 		if h.noLease = false; slices.Contains(steps, heldRead) != (u == known) {
 			t.Errorf("in place of %s: %q; only who is authenticated may be held", code, steps)
 		}
 	}
 	h.noLease = true
 	for _, action := range []string{"GetCallerIdentity", "DescribeRegions"} {
-		known.fails(t, wire.CodeServiceUnavailableTemporary, action, nil)
+		known.fails(t, protocol.CodeServiceUnavailableTemporary, action, nil)
 		h.ok(t, action, nil)
 	}
-	h.fails(t, wire.CodeServiceUnavailableTemporary, "ListUsers", nil)
-	if steps := h.stepsOf(func() { wrongRoot.fails(t, wire.CodeSignatureDoesNotMatch, "ListKeys", nil) }); steps != nil {
+	h.fails(t, protocol.CodeServiceUnavailableTemporary, "ListUsers", nil)
+	if steps := h.stepsOf(func() { wrongRoot.fails(t, protocol.CodeSignatureDoesNotMatch, "ListKeys", nil) }); steps != nil {
 		t.Errorf("the root is recognised by %q", steps)
 	}
 }
@@ -54,7 +54,7 @@ func TestNoActionRestsOnAStaleIdentity(t *testing.T) {
 	h.ok(t, "UpdateAccessKey", gone.named("Status", "Inactive"))
 	h.ok(t, "RestrictUser", back.named("Status", "Active"))
 	for action, p := range requests {
-		gone.fails(t, wire.CodeForbiddenAccessKey, action, p)
+		gone.fails(t, protocol.CodeForbiddenAccessKey, action, p)
 	}
 	back.ok(t, "GetCallerIdentity", nil)
 	later.newAccessKey(t).ok(t, "GetCallerIdentity", nil)
@@ -69,7 +69,7 @@ func TestOnlyTheLastViewCounts(t *testing.T) {
 		h.again = func() { h.again = nil; u.may(t, deny("kms:*", "*")) }
 		u.fails(t, forbidden, action, p)
 		h.again = func() { h.again = nil; u.may(t, allow("kms:*", "*")) }
-		h.fails(t, wire.CodeForbiddenResourceNotFound, "ExplainRefusal", params{"Request": u.ok(t, action, p).text("RequestId")})
+		h.fails(t, protocol.CodeForbiddenResourceNotFound, "ExplainRefusal", params{"Request": u.ok(t, action, p).text("RequestId")})
 	}
 }
 
@@ -110,9 +110,9 @@ func TestWhatOvertakesAWrite(t *testing.T) {
 		"no policy":             {does("DetachPolicyFromUser"), forbidden, 1},
 		"the key's policy":      {func() { h.setKeyPolicy(t, key, deny("*", "*", whom("*"))) }, forbidden, 1},
 		"the key's tags":        {does("TagResource", "Tags", `[{"TagKey":"team","TagValue":"red"}]`), forbidden, 1},
-		"the user is off":       {does("RestrictUser", "Status", "Inactive"), wire.CodeForbiddenAccessKey, 1},
-		"the access key is off": {does("UpdateAccessKey", "Status", "Inactive"), wire.CodeForbiddenAccessKey, 1},
-		"no access key":         {does("DeleteAccessKey"), wire.CodeInvalidAccessKeyIdNotFound, 1},
+		"the user is off":       {does("RestrictUser", "Status", "Inactive"), protocol.CodeForbiddenAccessKey, 1},
+		"the access key is off": {does("UpdateAccessKey", "Status", "Inactive"), protocol.CodeForbiddenAccessKey, 1},
+		"no access key":         {does("DeleteAccessKey"), protocol.CodeInvalidAccessKeyIdNotFound, 1},
 	} {
 		u, key = h.newUser(t, allow("kms:*", "*", when("StringNotEquals", "kms:tag/team", "red"))), h.newKey(t)
 		var r reply
@@ -179,7 +179,7 @@ func TestWriteThatIsAlwaysOvertakenEnds(t *testing.T) {
 		h.clock.advance(time.Second)
 		return &storepb.Result{Code: storepb.Code_OVERTAKEN}
 	}
-	u.fails(t, wire.CodeRejectedThrottling, "DisableKey", params{"KeyId": key})
+	u.fails(t, protocol.CodeRejectedThrottling, "DisableKey", params{"KeyId": key})
 }
 
 func TestUsersOnThreeNodes(t *testing.T) {
@@ -201,7 +201,7 @@ func TestUsersOnThreeNodes(t *testing.T) {
 		}
 		h.ok(t, "UpdateAccessKey", u.named("Status", "Inactive"))
 		for _, s := range servers {
-			answers(wire.CodeForbiddenAccessKey, s, "GetCallerIdentity")
+			answers(protocol.CodeForbiddenAccessKey, s, "GetCallerIdentity")
 		}
 		region.Kill(1)
 		region.Kill(2)

@@ -12,7 +12,7 @@ import (
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/batch"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -63,7 +63,7 @@ func TestInFIPSOnlyMode(t *testing.T) {
 	call := func(action string, p params) reply {
 		t.Helper()
 		r := h.callBy(t, way{method: http.MethodPost, v3: true}, action, p)
-		if r.code == wire.CodeInternalFailure {
+		if r.code == protocol.CodeInternalFailure {
 			t.Errorf("%s: %s", action, r.raw)
 		}
 		return r
@@ -79,13 +79,13 @@ func TestInFIPSOnlyMode(t *testing.T) {
 	}
 	for _, s := range keySpecs {
 		if !s.approved {
-			refused(wire.CodeInvalidParameter, s.name, "CreateKey", params{"KeySpec": s.name})
+			refused(protocol.CodeInvalidParameter, s.name, "CreateKey", params{"KeySpec": s.name})
 			old := h.keyFromBefore(t, s)
 			if s.algorithm.Symmetric() {
-				refused(wire.CodeUnsupportedOperation, s.name, "Encrypt", params{"KeyId": old, "Plaintext": "AA=="})
+				refused(protocol.CodeUnsupportedOperation, s.name, "Encrypt", params{"KeyId": old, "Plaintext": "AA=="})
 				continue
 			}
-			refused(wire.CodeRejectedUnsupportedOperation, s.name, "GetPublicKey", params{"KeyId": old, "KeyVersionId": versionOf(old)})
+			refused(protocol.CodeRejectedUnsupportedOperation, s.name, "GetPublicKey", params{"KeyId": old, "KeyVersionId": versionOf(old)})
 			continue
 		}
 		for _, usage := range s.usages {
@@ -110,8 +110,8 @@ func TestInFIPSOnlyMode(t *testing.T) {
 				if r := call("AsymmetricDecrypt", with(p, "Algorithm", "RSAES_OAEP_SHA_256", "CiphertextBlob", blob)); r.text("Plaintext") != "AA==" {
 					t.Error(r.raw)
 				}
-				refused(wire.CodeInvalidParameter, "RSAES_OAEP_SHA_1", "AsymmetricEncrypt", with(p, "Algorithm", "RSAES_OAEP_SHA_1", "Plaintext", "AA=="))
-				refused(wire.CodeInvalidParameter, "RSAES_OAEP_SHA_1", "AsymmetricDecrypt", with(p, "Algorithm", "RSAES_OAEP_SHA_1", "CiphertextBlob", blob))
+				refused(protocol.CodeInvalidParameter, "RSAES_OAEP_SHA_1", "AsymmetricEncrypt", with(p, "Algorithm", "RSAES_OAEP_SHA_1", "Plaintext", "AA=="))
+				refused(protocol.CodeInvalidParameter, "RSAES_OAEP_SHA_1", "AsymmetricDecrypt", with(p, "Algorithm", "RSAES_OAEP_SHA_1", "CiphertextBlob", blob))
 				if r := call("ReEncrypt", params{
 					"CiphertextBlob": blob, "SourceKeyId": key, "SourceKeyVersionId": p["KeyVersionId"], "SourceEncryptionAlgorithm": "RSAES_OAEP_SHA_256",
 					"DestinationKeyId": call("CreateKey", nil).text("KeyMetadata.KeyId"),
@@ -128,8 +128,8 @@ func TestInFIPSOnlyMode(t *testing.T) {
 	if r := call("ExportDataKey", export); r.code != "" {
 		t.Error(r.raw)
 	}
-	refused(wire.CodeInvalidParameter, "RSAES_OAEP_SHA_1", "ExportDataKey", with(export, "WrappingAlgorithm", "RSAES_OAEP_SHA_1"))
-	refused(wire.CodeInvalidParameter, "EC_SM2", "ExportDataKey", with(export, "WrappingKeySpec", "EC_SM2", "WrappingAlgorithm", "SM2PKE"))
+	refused(protocol.CodeInvalidParameter, "RSAES_OAEP_SHA_1", "ExportDataKey", with(export, "WrappingAlgorithm", "RSAES_OAEP_SHA_1"))
+	refused(protocol.CodeInvalidParameter, "EC_SM2", "ExportDataKey", with(export, "WrappingKeySpec", "EC_SM2", "WrappingAlgorithm", "SM2PKE"))
 	for i := range keySpecs {
 		if s := keySpecs[i]; (s.algorithm.Available() == nil) != s.approved {
 			t.Errorf("%s: %v", s.name, s.algorithm.Available())
@@ -163,7 +163,7 @@ func (h *harness) batchesInFIPSOnlyMode(t *testing.T, call func(string, params) 
 		if message, err = public.Seal(journey, make([]byte, n)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := b.rows(t, "ImportDataKeys", importBody(t, message, sealedFor{key, ``})); refusal(err) != wire.CodeParseRequestParameterException {
+		if _, err := b.rows(t, "ImportDataKeys", importBody(t, message, sealedFor{key, ``})); refusal(err) != protocol.CodeParseRequestParameterException {
 			t.Errorf("a message of %d bytes: %v", n, err)
 		}
 	}
@@ -187,7 +187,7 @@ func (h *harness) importInFIPSOnlyMode(t *testing.T, call func(string, params) r
 		t.Error(imported.raw)
 	}
 	for _, scheme := range []string{"RSAES_OAEP_SHA_1", "RSAES_PKCS1_V1_5"} {
-		refused(wire.CodeInvalidParameter, scheme, "GetParametersForImport", with(wrapping, "WrappingAlgorithm", scheme))
+		refused(protocol.CodeInvalidParameter, scheme, "GetParametersForImport", with(wrapping, "WrappingAlgorithm", scheme))
 	}
 }
 

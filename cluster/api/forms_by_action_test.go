@@ -13,7 +13,7 @@ import (
 	"github.com/emmansun/gmsm/sm2"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 )
 
 // formScene has a ciphertext of "hello" in a context, and for each action that reads a context a call that succeeds.
@@ -121,7 +121,7 @@ func TestOlderPairsByAction(t *testing.T) {
 	h.raise(t)
 	for action, name := range openingActions {
 		s.answers(t, action, spelledOut(s.calls[action], name, "1.Key=app 1.Value=pay"), bound)
-		h.fails(t, wire.CodeInvalidParameter, action, spelledOut(s.calls[action], name, "1.Key=app 1.Value=shop"))
+		h.fails(t, protocol.CodeInvalidParameter, action, spelledOut(s.calls[action], name, "1.Key=app 1.Value=shop"))
 	}
 }
 
@@ -139,7 +139,7 @@ func TestFormsOfCiphertextsByAction(t *testing.T) {
 		"no padding": base64.RawStdEncoding.EncodeToString(blob), "URL": base64.URLEncoding.EncodeToString(blob),
 	} {
 		for action := range openingActions {
-			if r := h.fails(t, wire.CodeInvalidParameter, action, with(s.calls[action], "CiphertextBlob", form)); !strings.Contains(r.message(), errBase64) {
+			if r := h.fails(t, protocol.CodeInvalidParameter, action, with(s.calls[action], "CiphertextBlob", form)); !strings.Contains(r.message(), errBase64) {
 				t.Errorf("%s, %s: %s", name, action, r.message())
 			}
 		}
@@ -205,7 +205,7 @@ func TestLongestPageByAction(t *testing.T) {
 		if got := h.ok(t, action, with(tt.p, "PageSize", "101")).list(tt.outer, tt.inner, "KeyId"); len(got) != tt.rows {
 			t.Errorf("%s: %d rows, want %d", action, len(got), tt.rows)
 		}
-		if r := h.fails(t, wire.CodeInvalidParameter, action, with(tt.p, "PageSize", "102")); r.number("HttpStatus") != 400 {
+		if r := h.fails(t, protocol.CodeInvalidParameter, action, with(tt.p, "PageSize", "102")); r.number("HttpStatus") != 400 {
 			t.Errorf("%s: %s", action, r.raw)
 		}
 	}

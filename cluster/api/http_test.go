@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 )
 
@@ -124,14 +124,14 @@ func TestHTTP2(t *testing.T) {
 func TestWrongRequestsGetTheProtocolsErrors(t *testing.T) {
 	addr := listen(t, newFace(t, faceNow, []string{faceHost}))
 	for request, want := range map[string]string{
-		"GET /console":     wire.CodeInvalidActionNotFound,
-		"GET //":           wire.CodeInvalidActionNotFound,
-		"GET /x/../":       wire.CodeInvalidActionNotFound,
-		"POST /index.html": wire.CodeInvalidActionNotFound,
-		"PUT /":            wire.CodeUnsupportedHTTPMethod,
-		"DELETE /x":        wire.CodeUnsupportedHTTPMethod,
-		"OPTIONS *":        wire.CodeUnsupportedHTTPMethod,
-		"CONNECT h:1":      wire.CodeUnsupportedHTTPMethod,
+		"GET /console":     protocol.CodeInvalidActionNotFound,
+		"GET //":           protocol.CodeInvalidActionNotFound,
+		"GET /x/../":       protocol.CodeInvalidActionNotFound,
+		"POST /index.html": protocol.CodeInvalidActionNotFound,
+		"PUT /":            protocol.CodeUnsupportedHTTPMethod,
+		"DELETE /x":        protocol.CodeUnsupportedHTTPMethod,
+		"OPTIONS *":        protocol.CodeUnsupportedHTTPMethod,
+		"CONNECT h:1":      protocol.CodeUnsupportedHTTPMethod,
 	} {
 		c := dial(t, addr)
 		if _, err := io.WriteString(c, request+" HTTP/1.1\r\nHost: "+faceHost+"\r\nContent-Length: 0\r\n\r\n"); err != nil {

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -25,7 +25,7 @@ func TestImport(t *testing.T) {
 	h := newHarness(t, Limits{})
 	for _, scheme := range []string{"RSAES_OAEP_SHA_256", "RSAES_OAEP_SHA_1", "RSAES_PKCS1_V1_5"} {
 		key := h.keyIn(t, "PendingImport")
-		h.fails(t, wire.CodeRejectedPendingImport, "Encrypt", params{"KeyId": key, "Plaintext": "AA=="})
+		h.fails(t, protocol.CodeRejectedPendingImport, "Encrypt", params{"KeyId": key, "Plaintext": "AA=="})
 		h.ok(t, "ImportKeyMaterial", h.importParams(t, key, scheme, testMaterial))
 		metadata := h.ok(t, "DescribeKey", params{"KeyId": key})
 		version := metadata.text("KeyMetadata.PrimaryKeyVersion")
@@ -35,14 +35,14 @@ func TestImport(t *testing.T) {
 		blob := h.encrypt(t, key, "hello")
 
 		h.ok(t, "DeleteKeyMaterial", params{"KeyId": key})
-		h.fails(t, wire.CodeRejectedPendingImport, "Decrypt", params{"CiphertextBlob": blob})
+		h.fails(t, protocol.CodeRejectedPendingImport, "Decrypt", params{"CiphertextBlob": blob})
 		if r := h.ok(t, "DescribeKey", params{"KeyId": key}); r.text("KeyMetadata.KeyState") != "PendingImport" || r.text("KeyMetadata.PrimaryKeyVersion") != "" {
 			t.Errorf("%s: %s", scheme, r.raw)
 		}
 		h.ok(t, "DeleteKeyMaterial", params{"KeyId": key}) // nothing there: nothing done
 
 		other := strings.Repeat("x", 32)
-		if r := h.fails(t, wire.CodeInvalidKeyMaterial, "ImportKeyMaterial", h.importParams(t, key, scheme, other)); !strings.Contains(r.message(), "had before") {
+		if r := h.fails(t, protocol.CodeInvalidKeyMaterial, "ImportKeyMaterial", h.importParams(t, key, scheme, other)); !strings.Contains(r.message(), "had before") {
 			t.Error(r.message())
 		}
 		h.ok(t, "ImportKeyMaterial", h.importParams(t, key, scheme, testMaterial))
@@ -50,7 +50,7 @@ func TestImport(t *testing.T) {
 			t.Errorf("%s: %s", scheme, r.raw)
 		}
 		// While it is there the same may come again, other material may not.
-		h.fails(t, wire.CodeInvalidKeyMaterial, "ImportKeyMaterial", h.importParams(t, key, scheme, other))
+		h.fails(t, protocol.CodeInvalidKeyMaterial, "ImportKeyMaterial", h.importParams(t, key, scheme, other))
 		h.ok(t, "ImportKeyMaterial", h.importParams(t, key, scheme, testMaterial, "KeyMaterialExpireUnix", "4102444800"))
 		if r := h.ok(t, "DescribeKey", params{"KeyId": key}); r.text("KeyMetadata.MaterialExpireTime") != "2100-01-01T00:00:00Z" {
 			t.Errorf("%s: %s", scheme, r.raw)
@@ -58,7 +58,7 @@ func TestImport(t *testing.T) {
 	}
 	// SM4 takes 16 bytes.
 	key := h.ok(t, "CreateKey", params{"KeySpec": "Aliyun_SM4", "Origin": "EXTERNAL"}).text("KeyMetadata.KeyId")
-	h.fails(t, wire.CodeInvalidKeyMaterial, "ImportKeyMaterial", h.importParams(t, key, "RSAES_OAEP_SHA_256", testMaterial))
+	h.fails(t, protocol.CodeInvalidKeyMaterial, "ImportKeyMaterial", h.importParams(t, key, "RSAES_OAEP_SHA_256", testMaterial))
 	h.ok(t, "ImportKeyMaterial", h.importParams(t, key, "RSAES_OAEP_SHA_256", testMaterial[:16]))
 	h.ok(t, "Decrypt", params{"CiphertextBlob": h.encrypt(t, key, "hello")})
 }
@@ -68,20 +68,20 @@ func TestImportTokens(t *testing.T) {
 	h := newHarness(t, Limits{})
 	key, other := h.keyIn(t, "PendingImport"), h.keyIn(t, "PendingImport")
 	p := h.importParams(t, key, "RSAES_OAEP_SHA_256", testMaterial)
-	h.fails(t, wire.CodeInvalidImportToken, "ImportKeyMaterial", with(p, "KeyId", other))
-	h.fails(t, wire.CodeInvalidImportToken, "ImportKeyMaterial", with(p, "ImportToken", zeros(32)))
-	h.fails(t, wire.CodeInvalidImportToken, "ImportKeyMaterial", with(p, "ImportToken", "AA=="))
+	h.fails(t, protocol.CodeInvalidImportToken, "ImportKeyMaterial", with(p, "KeyId", other))
+	h.fails(t, protocol.CodeInvalidImportToken, "ImportKeyMaterial", with(p, "ImportToken", zeros(32)))
+	h.fails(t, protocol.CodeInvalidImportToken, "ImportKeyMaterial", with(p, "ImportToken", "AA=="))
 	// Material under the key of another token does not decrypt; the token is still good after that.
 	second := h.importParams(t, key, "RSAES_OAEP_SHA_256", testMaterial)
-	h.fails(t, wire.CodeInvalidKeyMaterial, "ImportKeyMaterial", with(p, "EncryptedKeyMaterial", second["EncryptedKeyMaterial"]))
+	h.fails(t, protocol.CodeInvalidKeyMaterial, "ImportKeyMaterial", with(p, "EncryptedKeyMaterial", second["EncryptedKeyMaterial"]))
 	h.ok(t, "ImportKeyMaterial", p)
-	h.fails(t, wire.CodeInvalidImportToken, "ImportKeyMaterial", p)
+	h.fails(t, protocol.CodeInvalidImportToken, "ImportKeyMaterial", p)
 	h.clock.advance(importTokenTime - time.Second)
 	third := h.importParams(t, key, "RSAES_OAEP_SHA_256", testMaterial)
 	h.clock.advance(time.Second - time.Millisecond)
 	h.ok(t, "ImportKeyMaterial", second) // a millisecond before its end
 	h.clock.advance(importTokenTime - time.Second + time.Millisecond)
-	if r := h.fails(t, wire.CodeExpiredImportToken, "ImportKeyMaterial", third); !strings.Contains(r.message(), "2026-11-26T07:59:59Z") {
+	if r := h.fails(t, protocol.CodeExpiredImportToken, "ImportKeyMaterial", third); !strings.Contains(r.message(), "2026-11-26T07:59:59Z") {
 		t.Error(r.message())
 	}
 }
@@ -92,11 +92,11 @@ func TestFailedImportUsesUpTheToken(t *testing.T) {
 	key := h.keyIn(t, "PendingImport")
 	p := h.importParams(t, key, "RSAES_PKCS1_V1_5", testMaterial)
 	bad := with(p, "EncryptedKeyMaterial", b64(string(flipped(unb64(t, p["EncryptedKeyMaterial"])))))
-	h.fails(t, wire.CodeInvalidKeyMaterial, "ImportKeyMaterial", bad)
-	h.fails(t, wire.CodeInvalidImportToken, "ImportKeyMaterial", p)
+	h.fails(t, protocol.CodeInvalidKeyMaterial, "ImportKeyMaterial", bad)
+	h.fails(t, protocol.CodeInvalidImportToken, "ImportKeyMaterial", p)
 	short := h.importParams(t, key, "RSAES_PKCS1_V1_5", testMaterial[:31])
-	h.fails(t, wire.CodeInvalidKeyMaterial, "ImportKeyMaterial", short)
-	h.fails(t, wire.CodeInvalidImportToken, "ImportKeyMaterial", short)
+	h.fails(t, protocol.CodeInvalidKeyMaterial, "ImportKeyMaterial", short)
+	h.fails(t, protocol.CodeInvalidImportToken, "ImportKeyMaterial", short)
 	if got := h.key(t, key); got.Versions != 0 {
 		t.Errorf("%+v", got)
 	}
@@ -107,21 +107,21 @@ func TestImportRefusals(t *testing.T) {
 	key, own := h.keyIn(t, "PendingImport"), h.newKey(t)
 	for _, scheme := range []string{"RSAES_OAEP_SHA_256", "RSAES_OAEP_SHA_1"} {
 		for _, material := range []string{testMaterial[:31], testMaterial + "x", "", testMaterial[:16]} {
-			r := h.fails(t, wire.CodeInvalidKeyMaterial, "ImportKeyMaterial", h.importParams(t, key, scheme, material))
+			r := h.fails(t, protocol.CodeInvalidKeyMaterial, "ImportKeyMaterial", h.importParams(t, key, scheme, material))
 			if !strings.Contains(r.message(), "32 bytes") {
 				t.Error(r.message())
 			}
 		}
 	}
 	wrapping := params{"KeyId": key, "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048"}
-	h.fails(t, wire.CodeUnsupportedOrigin, "GetParametersForImport", with(wrapping, "KeyId", own))
-	h.fails(t, wire.CodeUnsupportedOrigin, "DeleteKeyMaterial", params{"KeyId": own})
-	h.fails(t, wire.CodeInvalidParameter, "GetParametersForImport", with(wrapping, "WrappingKeySpec", "EC_SM2"))
-	h.fails(t, wire.CodeInvalidParameter, "GetParametersForImport", with(wrapping, "WrappingAlgorithm", "SM2PKE"))
+	h.fails(t, protocol.CodeUnsupportedOrigin, "GetParametersForImport", with(wrapping, "KeyId", own))
+	h.fails(t, protocol.CodeUnsupportedOrigin, "DeleteKeyMaterial", params{"KeyId": own})
+	h.fails(t, protocol.CodeInvalidParameter, "GetParametersForImport", with(wrapping, "WrappingKeySpec", "EC_SM2"))
+	h.fails(t, protocol.CodeInvalidParameter, "GetParametersForImport", with(wrapping, "WrappingAlgorithm", "SM2PKE"))
 	p := h.importParams(t, key, "RSAES_OAEP_SHA_256", testMaterial)
-	h.fails(t, wire.CodeUnsupportedOrigin, "ImportKeyMaterial", with(p, "KeyId", own))
+	h.fails(t, protocol.CodeUnsupportedOrigin, "ImportKeyMaterial", with(p, "KeyId", own))
 	for value, code := range map[string]string{
-		decimal(h.clock.now().Unix()): wire.CodeInvalidParameter, "1": wire.CodeInvalidParameter, "253402300800": wire.CodeInvalidParameter, "9223372036854775807": wire.CodeInvalidParameter,
+		decimal(h.clock.now().Unix()): protocol.CodeInvalidParameter, "1": protocol.CodeInvalidParameter, "253402300800": protocol.CodeInvalidParameter, "9223372036854775807": protocol.CodeInvalidParameter,
 	} {
 		if r := h.fails(t, code, "ImportKeyMaterial", with(p, "KeyMaterialExpireUnix", value)); !strings.Contains(r.message(), "KeyMaterialExpireUnix") {
 			t.Error(r.message())
@@ -140,13 +140,13 @@ func TestMaterialExpires(t *testing.T) {
 	h.clock.advance(time.Minute - time.Nanosecond)
 	h.ok(t, "Decrypt", params{"CiphertextBlob": blob})
 	h.clock.advance(time.Nanosecond)
-	h.fails(t, wire.CodeRejectedPendingImport, "Decrypt", params{"CiphertextBlob": blob})
-	h.fails(t, wire.CodeRejectedPendingImport, "Encrypt", params{"KeyId": key, "Plaintext": "AA=="})
+	h.fails(t, protocol.CodeRejectedPendingImport, "Decrypt", params{"CiphertextBlob": blob})
+	h.fails(t, protocol.CodeRejectedPendingImport, "Encrypt", params{"KeyId": key, "Plaintext": "AA=="})
 	if r := h.ok(t, "DescribeKey", params{"KeyId": key}); r.text("KeyMetadata.KeyState") != "PendingImport" || r.text("KeyMetadata.PrimaryKeyVersion") != "" {
 		t.Error(r.raw)
 	}
 	for _, action := range []string{"EnableKey", "DisableKey"} {
-		r := h.fails(t, wire.CodeRejectedStateModifiedFailed, action, params{"KeyId": key})
+		r := h.fails(t, protocol.CodeRejectedStateModifiedFailed, action, params{"KeyId": key})
 		if !strings.Contains(r.message(), "PendingImport since 2026-11-24T08:01:00Z") {
 			t.Error(r.message())
 		}
@@ -172,7 +172,7 @@ func TestImportKeepsTheState(t *testing.T) {
 		t.Error(r.raw)
 	}
 	h.ok(t, "ScheduleKeyDeletion", params{"KeyId": key, "PendingWindowInDays": "7"})
-	h.fails(t, wire.CodeRejectedStateModifiedFailed, "ImportKeyMaterial", h.importParams(t, key, "RSAES_OAEP_SHA_256", testMaterial))
+	h.fails(t, protocol.CodeRejectedStateModifiedFailed, "ImportKeyMaterial", h.importParams(t, key, "RSAES_OAEP_SHA_256", testMaterial))
 	before := h.ok(t, "DescribeKey", params{"KeyId": key}).text("KeyMetadata.DeleteDate")
 	h.ok(t, "DeleteKeyMaterial", params{"KeyId": key})
 	if r := h.ok(t, "DescribeKey", params{"KeyId": key}); r.text("KeyMetadata.KeyState") != "PendingDeletion" || r.text("KeyMetadata.DeleteDate") != before {
@@ -196,7 +196,7 @@ func TestSameMaterialInTwoKeys(t *testing.T) {
 	blob := unb64(t, h.encrypt(t, one, "hello"))
 	copy(blob[4+len(testRegionID):], b.ID[:])
 	copy(blob[4+len(testRegionID)+16:], b.PrimaryVersion[:])
-	h.fails(t, wire.CodeInvalidParameter, "Decrypt", params{"CiphertextBlob": b64(string(blob))})
+	h.fails(t, protocol.CodeInvalidParameter, "Decrypt", params{"CiphertextBlob": b64(string(blob))})
 }
 
 // The public key of the parameters is one that any library reads.
@@ -220,7 +220,7 @@ func TestParametersForImport(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	h.fails(t, wire.CodeInvalidKeyMaterial, "ImportKeyMaterial", params{"KeyId": key, "ImportToken": r.text("ImportToken"), "EncryptedKeyMaterial": b64(string(encrypted))})
+	h.fails(t, protocol.CodeInvalidKeyMaterial, "ImportKeyMaterial", params{"KeyId": key, "ImportToken": r.text("ImportToken"), "EncryptedKeyMaterial": b64(string(encrypted))})
 }
 
 // Of many who ask at once with one token under PKCS #1 v1.5, one gets an answer about the material.
@@ -243,9 +243,9 @@ func TestOneQuestionForAToken(t *testing.T) {
 	told := 0
 	for code := range codes {
 		switch code {
-		case wire.CodeInvalidKeyMaterial:
+		case protocol.CodeInvalidKeyMaterial:
 			told++
-		case wire.CodeInvalidImportToken:
+		case protocol.CodeInvalidImportToken:
 		default:
 			t.Errorf("answered with %q", code)
 		}
@@ -263,7 +263,7 @@ func TestNoQuestionWithoutUsingTheToken(t *testing.T) {
 	bad := with(good, "EncryptedKeyMaterial", b64(string(flipped(unb64(t, good["EncryptedKeyMaterial"])))))
 	h.proposeErr = cluster.ErrThrottled
 	for _, p := range []params{good, bad} {
-		h.fails(t, wire.CodeRejectedThrottling, "ImportKeyMaterial", p)
+		h.fails(t, protocol.CodeRejectedThrottling, "ImportKeyMaterial", p)
 	}
 	h.proposeErr = nil
 	// The nonce of a write of another node: it decides what comes of the import, and comes after the token.
@@ -274,10 +274,10 @@ func TestNoQuestionWithoutUsingTheToken(t *testing.T) {
 	if r := h.send(t, other, w, write); r.code != "" {
 		t.Fatal(r.raw)
 	}
-	if r := h.send(t, h.server, w, h.requestWithNonce(nonce, "ImportKeyMaterial", bad)); r.code != wire.CodeInvalidKeyMaterial {
+	if r := h.send(t, h.server, w, h.requestWithNonce(nonce, "ImportKeyMaterial", bad)); r.code != protocol.CodeInvalidKeyMaterial {
 		t.Error(r.raw)
 	}
-	h.fails(t, wire.CodeInvalidImportToken, "ImportKeyMaterial", good)
+	h.fails(t, protocol.CodeInvalidImportToken, "ImportKeyMaterial", good)
 }
 
 // Whatever comes after the token was used up is answered with that, and never as what may be repeated as it is.
@@ -285,16 +285,16 @@ func TestImportAfterTheTokenWasUsedUp(t *testing.T) {
 	h := newHarness(t, Limits{})
 	key := h.keyIn(t, "PendingImport")
 	for err, code := range map[error]string{
-		cluster.ErrThrottled: wire.CodeInvalidImportToken, cluster.ErrUnavailable: wire.CodeInvalidImportToken, cluster.ErrOutcomeUnknown: wire.CodeInternalFailure,
+		cluster.ErrThrottled: protocol.CodeInvalidImportToken, cluster.ErrUnavailable: protocol.CodeInvalidImportToken, cluster.ErrOutcomeUnknown: protocol.CodeInternalFailure,
 	} {
 		p := h.importParams(t, key, "RSAES_PKCS1_V1_5", testMaterial)
 		h.errAfter = err
 		r := h.fails(t, code, "ImportKeyMaterial", p)
 		h.proposeErr = nil
-		if code == wire.CodeInvalidImportToken && (r.status != 400 || !strings.Contains(r.message(), "GetParametersForImport")) {
+		if code == protocol.CodeInvalidImportToken && (r.status != 400 || !strings.Contains(r.message(), "GetParametersForImport")) {
 			t.Errorf("%v: %d %s", err, r.status, r.raw)
 		}
-		h.fails(t, wire.CodeInvalidImportToken, "ImportKeyMaterial", p)
+		h.fails(t, protocol.CodeInvalidImportToken, "ImportKeyMaterial", p)
 	}
 	h.ok(t, "ImportKeyMaterial", h.importParams(t, key, "RSAES_PKCS1_V1_5", testMaterial))
 }
@@ -308,7 +308,7 @@ func TestFirstImportsAtOnce(t *testing.T) {
 			a, b := h.importParams(t, key, scheme, testMaterial), h.importParams(t, key, scheme, second)
 			h.between = func() { h.between = nil; h.ok(t, "ImportKeyMaterial", a) }
 			r := h.call(t, "ImportKeyMaterial", b)
-			if want := map[bool]string{true: "", false: wire.CodeInvalidKeyMaterial}[second == testMaterial]; r.code != want {
+			if want := map[bool]string{true: "", false: protocol.CodeInvalidKeyMaterial}[second == testMaterial]; r.code != want {
 				t.Errorf("%s: %s, want %q", scheme, r.raw, want)
 			}
 			if got := h.key(t, key); got.Versions != 1 || got.State != store.Enabled {
@@ -326,10 +326,10 @@ func TestTokensAreBounded(t *testing.T) {
 	for range 10 {
 		h.importParams(t, key, "RSAES_OAEP_SHA_256", testMaterial)
 	}
-	h.fails(t, wire.CodeInvalidImportToken, "ImportKeyMaterial", first)
+	h.fails(t, protocol.CodeInvalidImportToken, "ImportKeyMaterial", first)
 	result := &storepb.Result{Code: storepb.Code_LIMIT, What: "import tokens", Limit: 1}
 	h.proposed = func() *storepb.Result { return result }
-	h.fails(t, wire.CodeRejectedThrottling, "GetParametersForImport", params{"KeyId": key, "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048"})
+	h.fails(t, protocol.CodeRejectedThrottling, "GetParametersForImport", params{"KeyId": key, "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048"})
 }
 
 // fillTokens gives the region as many import tokens as it may have, ten to a key, and returns the ids of the keys.
@@ -393,7 +393,7 @@ func TestImportTokensOfAFullRegion(t *testing.T) {
 		t.Errorf("%d tokens", k.ImportTokens)
 	}
 	h.makesNoPair(t)
-	if r := h.fails(t, wire.CodeRejectedThrottling, "GetParametersForImport", with(p, "KeyId", waiting)); !strings.Contains(r.message(), "import tokens") {
+	if r := h.fails(t, protocol.CodeRejectedThrottling, "GetParametersForImport", with(p, "KeyId", waiting)); !strings.Contains(r.message(), "import tokens") {
 		t.Fatal(r.message())
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit"
 	"meridian/crypto"
@@ -38,7 +39,7 @@ func TestWhatCountsAsUse(t *testing.T) {
 	first := h.clock.now().Format(wire.TimeLayout)
 
 	h.clock.advance(time.Minute)
-	u.fails(t, wire.CodeDryRunOperationError, "Decrypt", params{"CiphertextBlob": blob, "DryRun": "true"})
+	u.fails(t, protocol.CodeDryRunOperationError, "Decrypt", params{"CiphertextBlob": blob, "DryRun": "true"})
 	u.fails(t, forbidden, "GenerateDataKey", params{"KeyId": key})
 	if u.call(t, "Decrypt", params{"CiphertextBlob": blob, "EncryptionContext": `{"a":"b"}`}).code == "" {
 		t.Fatal("another context opens it")

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 )
 
 func TestCreateKey(t *testing.T) {
@@ -52,36 +52,36 @@ func TestCreateKeyRefusals(t *testing.T) {
 		code string
 		name string // in the message
 	}{
-		{params{"KeySpec": "EC_P256", "KeyUsage": "ENCRYPT/DECRYPT"}, wire.CodeInvalidParameter, "KeyUsage"},
-		{params{"KeySpec": "Aliyun_SM4", "KeyUsage": "SIGN/VERIFY"}, wire.CodeInvalidParameter, "KeyUsage"},
-		{params{"KeySpec": "EC_P256", "Origin": "EXTERNAL"}, wire.CodeInvalidParameter, "Origin"},
-		{params{"KeySpec": "EC_SM2", "EnableAutomaticRotation": "true", "RotationInterval": "7d"}, wire.CodeInvalidParameter, "EnableAutomaticRotation"},
-		{params{"KeyUsage": "SIGN/VERIFY"}, wire.CodeInvalidParameter, "KeyUsage"},
-		{params{"Origin": "external"}, wire.CodeInvalidParameter, "Origin"},
-		{params{"ProtectionLevel": "HSM"}, wire.CodeUnsupportedProtectionLevel, "HSM"},
-		{params{"EnableAutomaticRotation": "true"}, wire.CodeMissingParameter, "RotationInterval"},
-		{params{"EnableAutomaticRotation": "true", "RotationInterval": "7d", "Origin": "EXTERNAL"}, wire.CodeInvalidParameter, "EnableAutomaticRotation"},
-		{params{"Tags": tags(twentyOne...)}, wire.CodeInvalidParameter, "Tags"},
-		{params{"Tags": tags(tag("a", "1"), tag("a", "2"))}, wire.CodeInvalidParameter, "Tags"},
-		{params{"Tags": tags(tag("", "1"))}, wire.CodeInvalidParameter, "the key must"},
-		{params{"Tags": tags(tag(strings.Repeat("é", 129), "1"))}, wire.CodeInvalidParameter, "the key must"},
-		{params{"Tags": tags(tag("k", strings.Repeat("é", 129)))}, wire.CodeInvalidParameter, "the value must"},
-		{params{"Tags": tags(tag("a#b", "1"))}, wire.CodeInvalidParameter, "Tags"},
-		{params{"Tags": tags(tag("a", "<"))}, wire.CodeInvalidParameter, "Tags"},
-		{params{"Tags": tags(tag("aliyun-x", "1"))}, wire.CodeInvalidParameter, "aliyun"},
-		{params{"Tags": tags(tag("acs:x", "1"))}, wire.CodeInvalidParameter, "acs:"},
-		{params{"Tags": tags(`{"TagKey":"a","TagValue":1}`)}, wire.CodeInvalidParameter, "TagValue"},
-		{params{"Tags": tags(`{"tagkey":"a"}`)}, wire.CodeInvalidParameter, "Tags"},
-		{params{"Tags": "null"}, wire.CodeInvalidParameter, "Tags"},
-		{params{"Policy": policy("[]")}, wire.CodeInvalidParameter, "Policy"},
-		{params{"Policy": `{"Version":"2","Statement":[` + statement + `]}`}, wire.CodeInvalidParameter, "Policy"},
-		{params{"Policy": policy(`[` + strings.Replace(statement, "Allow", "Maybe", 1) + `]`)}, wire.CodeInvalidParameter, "Effect"},
-		{params{"Policy": policy(`[{"Effect":"Allow","Principal":{"RAM":[]},"Action":"*","Resource":"*"}]`)}, wire.CodeInvalidParameter, "Principal"},
-		{params{"Policy": policy(`[{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*"}]`)}, wire.CodeInvalidParameter, "Principal"},
-		{params{"Policy": policy(`[{"Effect":"Allow","Principal":{"RAM":["a"]},"Resource":"*"}]`)}, wire.CodeInvalidParameter, "Action"},
-		{params{"Policy": policy(`[{"Effect":"Allow","Principal":{"RAM":["a"]},"Action":"*","Resource":"*","Condition":[]}]`)}, wire.CodeInvalidParameter, "Condition"},
-		{params{"Policy": policy(`[` + statement + `,{"Effect":"Deny","Principal":{"RAM":["a"]},"Action":"*","Resource":"*"}]`)}, wire.CodeInvalidParameter, "feature level 6"},
-		{params{"Policy": policy(`[`+statement+`]`) + strings.Repeat("x", 32768)}, wire.CodeInvalidParameter, "Policy"},
+		{params{"KeySpec": "EC_P256", "KeyUsage": "ENCRYPT/DECRYPT"}, protocol.CodeInvalidParameter, "KeyUsage"},
+		{params{"KeySpec": "Aliyun_SM4", "KeyUsage": "SIGN/VERIFY"}, protocol.CodeInvalidParameter, "KeyUsage"},
+		{params{"KeySpec": "EC_P256", "Origin": "EXTERNAL"}, protocol.CodeInvalidParameter, "Origin"},
+		{params{"KeySpec": "EC_SM2", "EnableAutomaticRotation": "true", "RotationInterval": "7d"}, protocol.CodeInvalidParameter, "EnableAutomaticRotation"},
+		{params{"KeyUsage": "SIGN/VERIFY"}, protocol.CodeInvalidParameter, "KeyUsage"},
+		{params{"Origin": "external"}, protocol.CodeInvalidParameter, "Origin"},
+		{params{"ProtectionLevel": "HSM"}, protocol.CodeUnsupportedProtectionLevel, "HSM"},
+		{params{"EnableAutomaticRotation": "true"}, protocol.CodeMissingParameter, "RotationInterval"},
+		{params{"EnableAutomaticRotation": "true", "RotationInterval": "7d", "Origin": "EXTERNAL"}, protocol.CodeInvalidParameter, "EnableAutomaticRotation"},
+		{params{"Tags": tags(twentyOne...)}, protocol.CodeInvalidParameter, "Tags"},
+		{params{"Tags": tags(tag("a", "1"), tag("a", "2"))}, protocol.CodeInvalidParameter, "Tags"},
+		{params{"Tags": tags(tag("", "1"))}, protocol.CodeInvalidParameter, "the key must"},
+		{params{"Tags": tags(tag(strings.Repeat("é", 129), "1"))}, protocol.CodeInvalidParameter, "the key must"},
+		{params{"Tags": tags(tag("k", strings.Repeat("é", 129)))}, protocol.CodeInvalidParameter, "the value must"},
+		{params{"Tags": tags(tag("a#b", "1"))}, protocol.CodeInvalidParameter, "Tags"},
+		{params{"Tags": tags(tag("a", "<"))}, protocol.CodeInvalidParameter, "Tags"},
+		{params{"Tags": tags(tag("aliyun-x", "1"))}, protocol.CodeInvalidParameter, "aliyun"},
+		{params{"Tags": tags(tag("acs:x", "1"))}, protocol.CodeInvalidParameter, "acs:"},
+		{params{"Tags": tags(`{"TagKey":"a","TagValue":1}`)}, protocol.CodeInvalidParameter, "TagValue"},
+		{params{"Tags": tags(`{"tagkey":"a"}`)}, protocol.CodeInvalidParameter, "Tags"},
+		{params{"Tags": "null"}, protocol.CodeInvalidParameter, "Tags"},
+		{params{"Policy": policy("[]")}, protocol.CodeInvalidParameter, "Policy"},
+		{params{"Policy": `{"Version":"2","Statement":[` + statement + `]}`}, protocol.CodeInvalidParameter, "Policy"},
+		{params{"Policy": policy(`[` + strings.Replace(statement, "Allow", "Maybe", 1) + `]`)}, protocol.CodeInvalidParameter, "Effect"},
+		{params{"Policy": policy(`[{"Effect":"Allow","Principal":{"RAM":[]},"Action":"*","Resource":"*"}]`)}, protocol.CodeInvalidParameter, "Principal"},
+		{params{"Policy": policy(`[{"Effect":"Allow","Principal":"*","Action":"*","Resource":"*"}]`)}, protocol.CodeInvalidParameter, "Principal"},
+		{params{"Policy": policy(`[{"Effect":"Allow","Principal":{"RAM":["a"]},"Resource":"*"}]`)}, protocol.CodeInvalidParameter, "Action"},
+		{params{"Policy": policy(`[{"Effect":"Allow","Principal":{"RAM":["a"]},"Action":"*","Resource":"*","Condition":[]}]`)}, protocol.CodeInvalidParameter, "Condition"},
+		{params{"Policy": policy(`[` + statement + `,{"Effect":"Deny","Principal":{"RAM":["a"]},"Action":"*","Resource":"*"}]`)}, protocol.CodeInvalidParameter, "feature level 6"},
+		{params{"Policy": policy(`[`+statement+`]`) + strings.Repeat("x", 32768)}, protocol.CodeInvalidParameter, "Policy"},
 	} {
 		if r := h.fails(t, tt.code, "CreateKey", tt.p); !strings.Contains(r.message(), tt.name) {
 			t.Errorf("%v: message %q does not name %s", tt.p, r.message(), tt.name)
@@ -99,11 +99,11 @@ func TestLimits(t *testing.T) {
 	h := newHarness(t, Limits{Keys: 2, Aliases: 1})
 	key := h.newKey(t)
 	h.newKey(t)
-	if r := h.fails(t, wire.CodeRejectedLimitExceeded, "CreateKey", nil); !strings.Contains(r.message(), "2 keys") || r.status != 400 {
+	if r := h.fails(t, protocol.CodeRejectedLimitExceeded, "CreateKey", nil); !strings.Contains(r.message(), "2 keys") || r.status != 400 {
 		t.Error(r.raw)
 	}
 	h.ok(t, "CreateAlias", params{"AliasName": "alias/a", "KeyId": key})
-	if r := h.fails(t, wire.CodeRejectedLimitExceeded, "CreateAlias", params{"AliasName": "alias/b", "KeyId": key}); !strings.Contains(r.message(), "1 aliases") {
+	if r := h.fails(t, protocol.CodeRejectedLimitExceeded, "CreateAlias", params{"AliasName": "alias/b", "KeyId": key}); !strings.Contains(r.message(), "1 aliases") {
 		t.Error(r.raw)
 	}
 	h.ok(t, "DeleteAlias", params{"AliasName": "alias/a"})
@@ -117,7 +117,7 @@ func TestLifeOfAKey(t *testing.T) {
 	state := func() string { return h.ok(t, "DescribeKey", params{"KeyId": key}).text("KeyMetadata.KeyState") }
 	h.clock.advance(time.Hour)
 	h.ok(t, "DisableKey", params{"KeyId": key})
-	r := h.fails(t, wire.CodeRejectedDisabled, "Decrypt", params{"CiphertextBlob": blob})
+	r := h.fails(t, protocol.CodeRejectedDisabled, "Decrypt", params{"CiphertextBlob": blob})
 	if want := "Key " + key + " is Disabled since 2026-11-24T09:00:00Z by acs:ram::1234567890123456:root."; r.message() != want {
 		t.Errorf("message %q", r.message())
 	}
@@ -126,18 +126,18 @@ func TestLifeOfAKey(t *testing.T) {
 	}
 	h.clock.advance(time.Hour)
 	h.ok(t, "DisableKey", params{"KeyId": key}) // stays as it is
-	if r := h.fails(t, wire.CodeRejectedDisabled, "Encrypt", params{"KeyId": key, "Plaintext": "AA=="}); !strings.Contains(r.message(), "T09:00:00Z") {
+	if r := h.fails(t, protocol.CodeRejectedDisabled, "Encrypt", params{"KeyId": key, "Plaintext": "AA=="}); !strings.Contains(r.message(), "T09:00:00Z") {
 		t.Errorf("message %q", r.message())
 	}
 	h.ok(t, "ScheduleKeyDeletion", params{"KeyId": key, "PendingWindowInDays": "7"})
-	r = h.fails(t, wire.CodeRejectedPendingDeletion, "Decrypt", params{"CiphertextBlob": blob})
+	r = h.fails(t, protocol.CodeRejectedPendingDeletion, "Decrypt", params{"CiphertextBlob": blob})
 	if want := "Key " + key + " is waiting since 2026-11-24T10:00:00Z by acs:ram::1234567890123456:root to be deleted at 2026-12-01T10:00:00Z."; r.message() != want {
 		t.Errorf("message %q", r.message())
 	}
 	if got := h.ok(t, "DescribeKey", params{"KeyId": key}).text("KeyMetadata.DeleteDate"); got != "2026-12-01T10:00:00Z" {
 		t.Errorf("deleted at %q", got)
 	}
-	r = h.fails(t, wire.CodeRejectedStateModifiedFailed, "EnableKey", params{"KeyId": key})
+	r = h.fails(t, protocol.CodeRejectedStateModifiedFailed, "EnableKey", params{"KeyId": key})
 	if want := "Key " + key + " is PendingDeletion since 2026-11-24T10:00:00Z by acs:ram::1234567890123456:root; EnableKey is not possible then."; r.message() != want {
 		t.Errorf("message %q", r.message())
 	}
@@ -163,10 +163,10 @@ func TestDestroyedKeyIsGone(t *testing.T) {
 	h.ok(t, "ScheduleKeyDeletion", params{"KeyId": key, "PendingWindowInDays": "7"})
 	h.clock.advance(7*24*time.Hour + time.Second)
 	h.destroy(t, key)
-	h.fails(t, wire.CodeForbiddenKeyNotFound, "DescribeKey", params{"KeyId": key})
-	h.fails(t, wire.CodeForbiddenAliasNotFound, "DescribeKey", params{"KeyId": "alias/doomed"})
-	h.fails(t, wire.CodeForbiddenKeyNotFound, "Decrypt", params{"CiphertextBlob": blob})
-	h.fails(t, wire.CodeForbiddenKeyNotFound, "CancelKeyDeletion", params{"KeyId": key})
+	h.fails(t, protocol.CodeForbiddenKeyNotFound, "DescribeKey", params{"KeyId": key})
+	h.fails(t, protocol.CodeForbiddenAliasNotFound, "DescribeKey", params{"KeyId": "alias/doomed"})
+	h.fails(t, protocol.CodeForbiddenKeyNotFound, "Decrypt", params{"CiphertextBlob": blob})
+	h.fails(t, protocol.CodeForbiddenKeyNotFound, "CancelKeyDeletion", params{"KeyId": key})
 	if n := h.ok(t, "ListKeys", nil).number("TotalCount"); n != 0 {
 		t.Errorf("%d keys are listed", n)
 	}

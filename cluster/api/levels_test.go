@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"meridian/cluster"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 )
 
 // TestRaiseFeatureLevel raises the level of a region whose nodes know more, know no more, or do not answer.
@@ -24,14 +24,14 @@ func TestRaiseFeatureLevel(t *testing.T) {
 
 	b.levelsErr = cluster.ErrUnavailable
 	for _, action := range []string{"DescribeFeatureLevel", "RaiseFeatureLevel"} {
-		if err := call(action); refusal(err) != wire.CodeServiceUnavailableTemporary {
+		if err := call(action); refusal(err) != protocol.CodeServiceUnavailableTemporary {
 			t.Errorf("%s without a majority: %v", action, err)
 		}
 	}
 	b.levelsErr = nil
 
 	b.levels = cluster.Levels{Region: 1, Common: 1, Highest: 2}
-	if err := call("RaiseFeatureLevel"); refusal(err) != wire.CodeUnsupportedOperation || !strings.Contains(err.Error(), "older builds run on") {
+	if err := call("RaiseFeatureLevel"); refusal(err) != protocol.CodeUnsupportedOperation || !strings.Contains(err.Error(), "older builds run on") {
 		t.Errorf("with an older node: %v", err)
 	}
 	b.levels = cluster.Levels{Region: 1, Common: 2, Highest: 2, Silent: []string{"n3"}}
@@ -49,7 +49,7 @@ func TestRaiseFeatureLevel(t *testing.T) {
 
 	b = b.as(t, b.newUser(t))
 	for _, action := range []string{"DescribeFeatureLevel", "RaiseFeatureLevel"} {
-		if err := call(action); refusal(err) != wire.CodeForbiddenNoPermission {
+		if err := call(action); refusal(err) != protocol.CodeForbiddenNoPermission {
 			t.Errorf("%s without the right: %v", action, err)
 		}
 	}
@@ -60,7 +60,7 @@ func TestCommandOfAHigherLevel(t *testing.T) {
 	h := newHarness(t, Limits{})
 	key := h.newKey(t)
 	h.proposeErr = &cluster.LevelError{Needed: 3, Levels: cluster.Levels{Region: 2, Silent: []string{"hz-3"}}}
-	r := h.fails(t, wire.CodeUnsupportedOperation, "UpdateRotationPolicy", params{"KeyId": key, "EnableAutomaticRotation": "false"})
+	r := h.fails(t, protocol.CodeUnsupportedOperation, "UpdateRotationPolicy", params{"KeyId": key, "EnableAutomaticRotation": "false"})
 	if r.status != http.StatusBadRequest || !strings.Contains(r.message(), "needs feature level 3, the region has 2; without an answer: hz-3") {
 		t.Errorf("answered %d %s", r.status, r.raw)
 	}

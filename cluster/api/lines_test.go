@@ -13,7 +13,7 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/batch"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit"
 	"meridian/cluster/audit/auditlog"
 	"meridian/crypto"
@@ -127,7 +127,7 @@ func TestALineHasKeysAliasAndDigests(t *testing.T) {
 		t.Error(l.Raw)
 	}
 	blob := params{"CiphertextBlob": sealed.text("CiphertextBlob")}
-	if l := h.lastLine(t, h.fails(t, wire.CodeInvalidParameter, "Decrypt", with(blob, "EncryptionContext.customer", "42"))); l.Key != key || l.Context["customer"] != want["customer"] {
+	if l := h.lastLine(t, h.fails(t, protocol.CodeInvalidParameter, "Decrypt", with(blob, "EncryptionContext.customer", "42"))); l.Key != key || l.Context["customer"] != want["customer"] {
 		t.Error(l.Raw)
 	}
 	moved := h.ok(t, "ReEncrypt", with(blob, "SourceEncryptionContext", context, "DestinationKeyId", other, "DestinationEncryptionContext", `{"customer":"43"}`))
@@ -175,7 +175,7 @@ func TestABatchHasOneLineWithItsRows(t *testing.T) {
 func TestARepeatedRequestIsAStrangers(t *testing.T) {
 	h := newHarness(t, Limits{})
 	h.send(t, h.server, ways[0], h.requestWithNonce("once-only-0123456789", "ListKeys", nil))
-	if l := h.lastLine(t, h.send(t, h.server, ways[0], h.requestWithNonce("once-only-0123456789", "ListKeys", nil))); l.Outcome != wire.CodeSignatureNonceUsed || l.Who != "" {
+	if l := h.lastLine(t, h.send(t, h.server, ways[0], h.requestWithNonce("once-only-0123456789", "ListKeys", nil))); l.Outcome != protocol.CodeSignatureNonceUsed || l.Who != "" {
 		t.Error(l.Raw)
 	}
 }
@@ -189,8 +189,8 @@ func TestNothingIsAnsweredWithoutItsLine(t *testing.T) {
 		t.Errorf("a write that was done: %s", r.raw)
 	}
 	h.proposing = func(*storepb.Command) { t.Error("a command was sent without its line") }
-	h.fails(t, wire.CodeServiceUnavailableTemporary, "DisableKey", params{"KeyId": key})
-	if r := h.fails(t, wire.CodeServiceUnavailableTemporary, "Decrypt", params{"CiphertextBlob": blob}); strings.Contains(r.raw, "aGVsbG8") || h.server.Ready() == nil {
+	h.fails(t, protocol.CodeServiceUnavailableTemporary, "DisableKey", params{"KeyId": key})
+	if r := h.fails(t, protocol.CodeServiceUnavailableTemporary, "Decrypt", params{"CiphertextBlob": blob}); strings.Contains(r.raw, "aGVsbG8") || h.server.Ready() == nil {
 		t.Errorf("%s, ready: %v", r.raw, h.server.Ready())
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 )
 
 func TestListKeys(t *testing.T) {
@@ -86,7 +86,7 @@ func checkFilters(t *testing.T, h *harness, all []string) {
 		`[{"Key":"KeyState","Values":[` + strings.Repeat(value+",", 10) + value + `]}]`,
 		`[` + strings.Repeat(`{"Key":"KeyState","Values":["Enabled"]},`, 10) + `{"Key":"KeyState","Values":["Enabled"]}]`, `[{"Key":"KeyState","Values":["Enabled"]}] x`,
 	} {
-		if r := h.fails(t, wire.CodeInvalidParameter, "ListKeys", params{"Filters": bad}); !strings.Contains(r.message(), "Filters") {
+		if r := h.fails(t, protocol.CodeInvalidParameter, "ListKeys", params{"Filters": bad}); !strings.Contains(r.message(), "Filters") {
 			t.Errorf("%s: %s", bad, r.message())
 		}
 	}
@@ -110,7 +110,7 @@ func TestDescribeKeys(t *testing.T) {
 		t.Errorf("a page of long descriptions has %d keys of %d, %v", len(keys), answer.TotalCount, err)
 	}
 	b = b.as(t, b.newUser(t))
-	b.own(t, wire.CodeForbiddenNoPermission, "DescribeKeys", nil)
+	b.own(t, protocol.CodeForbiddenNoPermission, "DescribeKeys", nil)
 }
 
 func TestListAliases(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 )
 
 // Every action that takes a key tells a key, an alias and a version that are not there apart from those that are, and
@@ -23,32 +23,32 @@ func TestNamesThatAreNotThere(t *testing.T) {
 				if a.Name == "SetDeletionProtection" { // the ARN would contradict
 					p = with(p, "ProtectedResourceArn", "-", spec.Name, value)
 				}
-				if r := h.fails(t, code, a.Name, p); !strings.Contains(r.message(), value) && code != wire.CodeUnsupportedAlias && code != wire.CodeInvalidParameter {
+				if r := h.fails(t, code, a.Name, p); !strings.Contains(r.message(), value) && code != protocol.CodeUnsupportedAlias && code != protocol.CodeInvalidParameter {
 					t.Errorf("%s: message %q does not name %s", name, r.message(), value)
 				}
 			}
 			switch {
 			case spec.Type == actions.TypeKeyID && spec.Name != "SourceKeyId" && spec.Name != "ProtectedResourceArn":
-				ask(gone, wire.CodeForbiddenKeyNotFound)
+				ask(gone, protocol.CodeForbiddenKeyNotFound)
 				if spec.Alias {
-					ask("alias/not-there", wire.CodeForbiddenAliasNotFound)
+					ask("alias/not-there", protocol.CodeForbiddenAliasNotFound)
 				} else {
-					ask("alias/not-there", wire.CodeUnsupportedAlias)
+					ask("alias/not-there", protocol.CodeUnsupportedAlias)
 				}
 			case spec.Type == actions.TypeVersionID:
-				ask(gone, wire.CodeForbiddenKeyVersionNotFound)
+				ask(gone, protocol.CodeForbiddenKeyVersionNotFound)
 			case spec.Name == "ResourceId" && spec.Required:
 				spec.Name = "ResourceId.1"
-				ask(gone, wire.CodeForbiddenKeyNotFound)
-				ask("alias/not-there", wire.CodeInvalidParameter)
+				ask(gone, protocol.CodeForbiddenKeyNotFound)
+				ask("alias/not-there", protocol.CodeInvalidParameter)
 			}
 		}
 	}
 	// A blob may name a key that is gone.
 	for _, action := range []string{"Decrypt", "ReEncrypt", "ExportDataKey"} {
 		p := with(scenes[action](t, h), "CiphertextBlob", blobNaming(t, gone), "SourceKeyId", "-", "EncryptionContext", "-")
-		h.fails(t, wire.CodeForbiddenKeyNotFound, action, p)
+		h.fails(t, protocol.CodeForbiddenKeyNotFound, action, p)
 	}
 	p := with(scenes["ExportDataKey"](t, h), "CiphertextBlob", blobOf(t, "cn-shanghai-self", gone))
-	h.fails(t, wire.CodeInvalidParameterWrongRegion, "ExportDataKey", p)
+	h.fails(t, protocol.CodeInvalidParameterWrongRegion, "ExportDataKey", p)
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 )
 
 const (
@@ -53,7 +53,7 @@ func newMetrics(s *Server) (*metrics, error) {
 		}),
 	}
 	m.unknown = m.newAction(actionUnknown)
-	m.requests.WithLabelValues(actionUnknown, wire.CodeRejectedThrottling) // from zero, for an alert
+	m.requests.WithLabelValues(actionUnknown, protocol.CodeRejectedThrottling) // from zero, for an alert
 	registry := s.cfg.Metrics
 	if registry == nil {
 		return m, nil

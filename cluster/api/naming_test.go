@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 )
 
 // Every action answers with the id, whatever form the key was named in; those that take no alias say so.
@@ -24,17 +24,17 @@ func TestNamesOfKeys(t *testing.T) {
 				t.Errorf("%s by %s answers %s", action, name, r.raw)
 			}
 		}
-		h.fails(t, wire.CodeForbiddenAliasNotFound, action, with(more, "KeyId", "alias/none"))
-		h.fails(t, wire.CodeForbiddenAliasNotFound, action, with(more, "KeyId", "alias/not an alias"))
-		h.fails(t, wire.CodeForbiddenAliasNotFound, action, with(more, "KeyId", own+"alias/none"))
-		h.fails(t, wire.CodeForbiddenAliasNotFound, action, with(more, "KeyId", "alias/ORDERS/main"))
+		h.fails(t, protocol.CodeForbiddenAliasNotFound, action, with(more, "KeyId", "alias/none"))
+		h.fails(t, protocol.CodeForbiddenAliasNotFound, action, with(more, "KeyId", "alias/not an alias"))
+		h.fails(t, protocol.CodeForbiddenAliasNotFound, action, with(more, "KeyId", own+"alias/none"))
+		h.fails(t, protocol.CodeForbiddenAliasNotFound, action, with(more, "KeyId", "alias/ORDERS/main"))
 	}
 	for action, more := range map[string]params{
 		"EnableKey": nil, "DisableKey": nil, "ScheduleKeyDeletion": {"PendingWindowInDays": "7"}, "CancelKeyDeletion": nil,
 		"UpdateKeyDescription": {"Description": "x"}, "CreateAlias": {"AliasName": "alias/b"}, "UpdateAlias": {"AliasName": "alias/orders/main"}, "ListAliasesByKeyId": nil,
 	} {
 		for _, name := range []string{"alias/orders/main", "alias/none", own + "alias/orders/main", "acs:kms:cn-shanghai:1:alias/x"} {
-			if r := h.fails(t, wire.CodeUnsupportedAlias, action, with(more, "KeyId", name)); r.status != 400 || !strings.Contains(r.message(), action) {
+			if r := h.fails(t, protocol.CodeUnsupportedAlias, action, with(more, "KeyId", name)); r.status != 400 || !strings.Contains(r.message(), action) {
 				t.Errorf("%s: %s", action, r.raw)
 			}
 		}
@@ -42,19 +42,19 @@ func TestNamesOfKeys(t *testing.T) {
 	}
 	const missing = "11111111-2222-4333-8444-555555555555"
 	for action, more := range takesAlias {
-		h.fails(t, wire.CodeForbiddenKeyNotFound, action, with(more, "KeyId", missing))
-		h.fails(t, wire.CodeForbiddenKeyNotFound, action, with(more, "KeyId", own+"key/"+missing))
-		h.fails(t, wire.CodeForbiddenKeyNotFound, action, with(more, "KeyId", "acs:kms:"+testRegionID+":999:key/"+key))
-		h.fails(t, wire.CodeForbiddenKeyNotFound, action, with(more, "KeyId", "nonsense"))
-		h.fails(t, wire.CodeInvalidParameter, action, with(more, "KeyId", "bell\a"))
-		r := h.fails(t, wire.CodeInvalidParameterWrongRegion, action, with(more, "KeyId", "acs:kms:cn-shanghai:"+testAccount+":key/"+key))
+		h.fails(t, protocol.CodeForbiddenKeyNotFound, action, with(more, "KeyId", missing))
+		h.fails(t, protocol.CodeForbiddenKeyNotFound, action, with(more, "KeyId", own+"key/"+missing))
+		h.fails(t, protocol.CodeForbiddenKeyNotFound, action, with(more, "KeyId", "acs:kms:"+testRegionID+":999:key/"+key))
+		h.fails(t, protocol.CodeForbiddenKeyNotFound, action, with(more, "KeyId", "nonsense"))
+		h.fails(t, protocol.CodeInvalidParameter, action, with(more, "KeyId", "bell\a"))
+		r := h.fails(t, protocol.CodeInvalidParameterWrongRegion, action, with(more, "KeyId", "acs:kms:cn-shanghai:"+testAccount+":key/"+key))
 		if !strings.Contains(r.message(), "cn-shanghai") || !strings.Contains(r.message(), testRegionID) || !strings.Contains(r.message(), "KeyId") {
 			t.Errorf("%s: %s", action, r.message())
 		}
 	}
 	h.ok(t, "ReEncrypt", params{"CiphertextBlob": blob, "DestinationKeyId": own + "alias/orders/main"})
-	h.fails(t, wire.CodeForbiddenAliasNotFound, "ReEncrypt", params{"CiphertextBlob": blob, "DestinationKeyId": "alias/none"})
-	h.fails(t, wire.CodeForbiddenKeyNotFound, "ReEncrypt", params{"CiphertextBlob": blob, "DestinationKeyId": missing})
+	h.fails(t, protocol.CodeForbiddenAliasNotFound, "ReEncrypt", params{"CiphertextBlob": blob, "DestinationKeyId": "alias/none"})
+	h.fails(t, protocol.CodeForbiddenKeyNotFound, "ReEncrypt", params{"CiphertextBlob": blob, "DestinationKeyId": missing})
 }
 
 func TestAliasNames(t *testing.T) {
@@ -62,7 +62,7 @@ func TestAliasNames(t *testing.T) {
 	key, other := h.newKey(t), h.newKey(t)
 	for _, name := range []string{"alias/a", "alias/" + strings.Repeat("x", 255), "alias/Az09_/-", "alias//", "alias/ac", "alias/ACS"} {
 		h.ok(t, "CreateAlias", params{"AliasName": name, "KeyId": key})
-		if r := h.fails(t, wire.CodeAliasAlreadyExists, "CreateAlias", params{"AliasName": name, "KeyId": other}); r.status != 400 {
+		if r := h.fails(t, protocol.CodeAliasAlreadyExists, "CreateAlias", params{"AliasName": name, "KeyId": other}); r.status != 400 {
 			t.Errorf("status %d", r.status)
 		}
 		h.ok(t, "DescribeKey", params{"KeyId": name})
@@ -71,8 +71,8 @@ func TestAliasNames(t *testing.T) {
 			t.Errorf("%s did not move", name)
 		}
 		h.ok(t, "DeleteAlias", params{"AliasName": name})
-		h.fails(t, wire.CodeForbiddenAliasNotFound, "DescribeKey", params{"KeyId": name})
-		h.fails(t, wire.CodeForbiddenAliasNotFound, "DeleteAlias", params{"AliasName": name})
-		h.fails(t, wire.CodeForbiddenAliasNotFound, "UpdateAlias", params{"AliasName": name, "KeyId": other})
+		h.fails(t, protocol.CodeForbiddenAliasNotFound, "DescribeKey", params{"KeyId": name})
+		h.fails(t, protocol.CodeForbiddenAliasNotFound, "DeleteAlias", params{"AliasName": name})
+		h.fails(t, protocol.CodeForbiddenAliasNotFound, "UpdateAlias", params{"AliasName": name, "KeyId": other})
 	}
 }

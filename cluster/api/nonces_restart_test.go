@@ -9,7 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 )
 
 // TestRequestsFromBeforeTheStart sends requests to a node that was killed and started again: what is dated before its
@@ -44,7 +44,7 @@ func TestRequestsFromBeforeTheStart(t *testing.T) {
 			}
 			continue
 		}
-		if r.code != wire.CodeServiceUnavailableTemporary || r.status != http.StatusServiceUnavailable || r.header.Get("Retry-After") != "5" {
+		if r.code != protocol.CodeServiceUnavailableTemporary || r.status != http.StatusServiceUnavailable || r.header.Get("Retry-After") != "5" {
 			t.Errorf("%s: %d, Retry-After %q, %s", action, r.status, r.header.Get("Retry-After"), r.raw)
 		}
 		if !strings.Contains(r.message(), "dated 2026-11-24T08:00:00Z") || !strings.Contains(r.text("Recommend"), "Sign the request again") {
@@ -56,7 +56,7 @@ func TestRequestsFromBeforeTheStart(t *testing.T) {
 	}
 
 	r := h.send(t, killed, w, h.request(w, "DescribeKey", params{"KeyId": key}))
-	if r.code != wire.CodeServiceUnavailableTemporary || r.header.Get("Retry-After") != "1" {
+	if r.code != protocol.CodeServiceUnavailableTemporary || r.header.Get("Retry-After") != "1" {
 		t.Errorf("a request of the second of the start: Retry-After %q, %s", r.header.Get("Retry-After"), r.raw)
 	}
 	h.clock.advance(600 * time.Millisecond) // the next second begins
@@ -67,7 +67,7 @@ func TestRequestsFromBeforeTheStart(t *testing.T) {
 		t.Errorf("a request of the next second: %s", r.raw)
 	}
 	killed.Close()
-	if r := h.send(t, killed, w, h.request(w, "DescribeKey", params{"KeyId": key})); r.code != wire.CodeServiceUnavailableTemporary {
+	if r := h.send(t, killed, w, h.request(w, "DescribeKey", params{"KeyId": key})); r.code != protocol.CodeServiceUnavailableTemporary {
 		t.Errorf("after its nonces were written the node answers %s", r.raw)
 	}
 }
@@ -83,7 +83,7 @@ func TestTooManyNonces(t *testing.T) {
 		for range 2 {
 			h.ok(t, "ListKeys", nil)
 		}
-		r := h.fails(t, wire.CodeRejectedThrottling, "ListKeys", nil)
+		r := h.fails(t, protocol.CodeRejectedThrottling, "ListKeys", nil)
 		if r.status != http.StatusTooManyRequests || r.header.Get("Retry-After") != "60" || !strings.Contains(r.message(), tt.want) {
 			t.Errorf("%d, Retry-After %q, %s; want %q", r.status, r.header.Get("Retry-After"), r.raw, tt.want)
 		}
@@ -103,7 +103,7 @@ func countedRefusals(t *testing.T, registry *prometheus.Registry) string {
 			continue
 		}
 		for _, m := range family.GetMetric() {
-			if l := m.GetLabel(); l[1].GetValue() == wire.CodeServiceUnavailableTemporary {
+			if l := m.GetLabel(); l[1].GetValue() == protocol.CodeServiceUnavailableTemporary {
 				actions = append(actions, l[0].GetValue())
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 )
 
@@ -38,13 +39,13 @@ func walkParameter(t *testing.T, h *harness, a *actions.Action, spec actions.Par
 	}
 	missing, empty := "", ""
 	if spec.Required {
-		missing, empty = wire.CodeMissingParameter, wire.CodeMissingParameter
+		missing, empty = protocol.CodeMissingParameter, protocol.CodeMissingParameter
 	}
 	if spec.AllowEmpty {
 		empty = ""
 	}
 	if spec.Name == "KeyId" && (a.Name == "TagResource" || a.Name == "UntagResource") {
-		missing, empty = wire.CodeMissingParameter, wire.CodeMissingParameter // one of three, of which only it is served
+		missing, empty = protocol.CodeMissingParameter, protocol.CodeMissingParameter // one of three, of which only it is served
 	}
 	expect(t, h, a, spec, "absent", prepare("-"), missing)
 	expect(t, h, a, spec, "empty", prepare(""), empty)
@@ -62,11 +63,11 @@ func walkParameter(t *testing.T, h *harness, a *actions.Action, spec actions.Par
 func refusalOf(a *actions.Action, spec actions.ParamSpec) string {
 	switch {
 	case spec.Refused != "":
-		return wire.CodeUnsupportedOperation
+		return protocol.CodeUnsupportedOperation
 	case a.Name == "SetKeyPolicy" && spec.Name == "Policy":
-		return wire.CodeMalformedPolicyDocument
+		return protocol.CodeMalformedPolicyDocument
 	}
-	return wire.CodeInvalidParameter
+	return protocol.CodeInvalidParameter
 }
 
 // walkList sends a numbered list absent, with an empty entry, with a gap, not numbered, at its limit and one past it.
@@ -76,10 +77,10 @@ func walkList(t *testing.T, h *harness, a *actions.Action, spec actions.ParamSpe
 	maps.DeleteFunc(p, func(name, _ string) bool { return strings.HasPrefix(name, spec.Name+".") })
 	missing := ""
 	if spec.Required {
-		missing = wire.CodeMissingParameter
+		missing = protocol.CodeMissingParameter
 	}
 	expect(t, h, a, spec, "absent", p, missing)
-	expect(t, h, a, spec, "not numbered", with(whole, spec.Name, "x"), wire.CodeInvalidParameter)
+	expect(t, h, a, spec, "not numbered", with(whole, spec.Name, "x"), protocol.CodeInvalidParameter)
 	fill := func(p params, from, to int64) params {
 		p = maps.Clone(p)
 		for i := from; i <= to; i++ {
@@ -95,16 +96,16 @@ func walkList(t *testing.T, h *harness, a *actions.Action, spec actions.ParamSpe
 		}
 		return p
 	}
-	expect(t, h, a, spec, "a gap", fill(p, 2, 2), wire.CodeInvalidParameter)
-	expect(t, h, a, spec, "from zero", fill(p, 0, 1), wire.CodeInvalidParameter)
+	expect(t, h, a, spec, "a gap", fill(p, 2, 2), protocol.CodeInvalidParameter)
+	expect(t, h, a, spec, "from zero", fill(p, 0, 1), protocol.CodeInvalidParameter)
 	expect(t, h, a, spec, "at its limit", fill(p, 1, spec.Max), "")
-	expect(t, h, a, spec, "one past its limit", fill(p, 1, spec.Max+1), wire.CodeInvalidParameter)
+	expect(t, h, a, spec, "one past its limit", fill(p, 1, spec.Max+1), protocol.CodeInvalidParameter)
 	field := ""
 	if spec.Type == actions.TypeStructList {
 		field = ".Key"
-		expect(t, h, a, spec, "a field that is none", with(fill(p, 1, 1), spec.Name+".1.Colour", "red"), wire.CodeInvalidParameter)
+		expect(t, h, a, spec, "a field that is none", with(fill(p, 1, 1), spec.Name+".1.Colour", "red"), protocol.CodeInvalidParameter)
 	}
-	expect(t, h, a, spec, "an empty entry", with(fill(p, 1, 2), spec.Name+".2"+field, ""), wire.CodeInvalidParameter)
+	expect(t, h, a, spec, "an empty entry", with(fill(p, 1, 2), spec.Name+".2"+field, ""), protocol.CodeInvalidParameter)
 }
 
 // expect sends a request and wants a code, and the parameter named where the code is about one.
@@ -181,8 +182,8 @@ func zeros(n int64) string { return base64.StdEncoding.EncodeToString(make([]byt
 
 // highest is the limit of a parameter as the harness is set.
 func highest(spec actions.ParamSpec) int64 {
-	if spec.Max == actions.MaxPlaintext {
-		return actions.DefaultPlaintext
+	if spec.Max == protocol.MaxPlaintext {
+		return protocol.DefaultPlaintext
 	}
 	return spec.Max
 }

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 )
 
 var passwordKinds = []string{"abcdefghijklmnopqrstuvwxyz", "ABCDEFGHIJKLMNOPQRSTUVWXYZ", "0123456789", "!\"#$%&'()*+,-./:;<=>?@[\\]^_`{|}~"}
@@ -42,6 +42,6 @@ func TestRandomPassword(t *testing.T) {
 		{"ExcludeLowercase": "true", "ExcludeUppercase": "true", "ExcludeNumbers": "true", "ExcludePunctuation": "true"},
 		{"ExcludeUppercase": "true", "ExcludeNumbers": "true", "ExcludePunctuation": "true", "ExcludeCharacters": passwordKinds[0]},
 	} {
-		h.fails(t, wire.CodeInvalidParameter, "GetRandomPassword", p)
+		h.fails(t, protocol.CodeInvalidParameter, "GetRandomPassword", p)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/batch"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 )
 
@@ -50,7 +50,7 @@ func (h *harness) try(tb testing.TB, action string, p params) reply {
 
 func deniedCode(a *actions.Action) string {
 	if a.Version == actions.RAMVersion {
-		return wire.CodeNoPermission
+		return protocol.CodeNoPermission
 	}
 	return forbidden
 }
@@ -303,7 +303,7 @@ func TestUnknownAccessKeyTakesTheSameSteps(t *testing.T) {
 	wrong.secret = testSecret
 	unknown := *wrong
 	unknown.accessKey, _ = access.NewAccessKey()
-	for code, u := range map[string]*harness{wire.CodeSignatureDoesNotMatch: wrong, wire.CodeInvalidAccessKeyIdNotFound: &unknown} {
+	for code, u := range map[string]*harness{protocol.CodeSignatureDoesNotMatch: wrong, protocol.CodeInvalidAccessKeyIdNotFound: &unknown} {
 		h.newKey(t) // after a write the node has to look for both
 		var r reply
 		if steps := h.stepsOf(func() { r = u.fails(t, code, "ListKeys", nil) }); !slices.Equal(steps, []string{staleRead, readAtOnce}) {

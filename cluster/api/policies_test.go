@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 )
 
 func TestKeyPolicy(t *testing.T) {
@@ -21,7 +21,7 @@ func TestKeyPolicy(t *testing.T) {
 	}
 	// What CreateKey answered with is a policy that SetKeyPolicy takes.
 	h.ok(t, "SetKeyPolicy", params{"KeyId": key, "Policy": h.ok(t, "GetKeyPolicy", params{"KeyId": h.newKey(t)}).text("Policy")})
-	if r := h.fails(t, wire.CodeForbiddenResourceNotFound, "GetKeyPolicy", params{"KeyId": key, "PolicyName": "other"}); r.status != 404 || !strings.Contains(r.message(), "other") {
+	if r := h.fails(t, protocol.CodeForbiddenResourceNotFound, "GetKeyPolicy", params{"KeyId": key, "PolicyName": "other"}); r.status != 404 || !strings.Contains(r.message(), "other") {
 		t.Error(r.raw)
 	}
 	longer := func(bytes int) string { // of letters, which take one byte each on the way
@@ -29,11 +29,11 @@ func TestKeyPolicy(t *testing.T) {
 	}
 	longest, tooLong := longer(32768), longer(32769)
 	h.ok(t, "SetKeyPolicy", params{"KeyId": key, "Policy": longest})
-	h.fails(t, wire.CodeInvalidParameter, "SetKeyPolicy", params{"KeyId": key, "Policy": tooLong})
-	h.fails(t, wire.CodeInvalidParameter, "CreateKey", params{"Policy": tooLong})
+	h.fails(t, protocol.CodeInvalidParameter, "SetKeyPolicy", params{"KeyId": key, "Policy": tooLong})
+	h.fails(t, protocol.CodeInvalidParameter, "CreateKey", params{"Policy": tooLong})
 	h.ok(t, "CreateKey", params{"Policy": longest})
 	for _, bad := range []string{`{"Version":"1"}`, `{"Version":"2","Statement":[]}`, strings.Replace(testPolicy, "Allow", "Deny", 1), `[]`} {
-		if r := h.fails(t, wire.CodeMalformedPolicyDocument, "SetKeyPolicy", params{"KeyId": key, "Policy": bad}); r.status != 400 || !strings.Contains(r.message(), "Policy") {
+		if r := h.fails(t, protocol.CodeMalformedPolicyDocument, "SetKeyPolicy", params{"KeyId": key, "Policy": bad}); r.status != 400 || !strings.Contains(r.message(), "Policy") {
 			t.Error(r.raw)
 		}
 	}

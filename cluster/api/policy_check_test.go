@@ -7,8 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/actions"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 	"meridian/store/storepb"
 )
@@ -95,11 +94,11 @@ func TestCheckSaysWhoGainsAndLoses(t *testing.T) {
 	h.check(t, with(key, "UserName", "ann"), "ann kms:Decrypt alias/a: always > never")
 
 	for code, p := range map[string]params{
-		wire.CodeMissingParameter:        {"Change": "Attach", "PolicyName": "ann"},
-		wire.CodeEntityNotExistUser:      with(key, "UserName", "eve"),
-		wire.CodeEntityNotExistPolicy:    with(version(allow("kms:*", "*")), "PolicyName", "none"),
-		wire.CodeMalformedPolicyDocument: version(),
-		wire.CodeForbiddenAliasNotFound:  with(key, "KeyId", "alias/none"),
+		protocol.CodeMissingParameter:        {"Change": "Attach", "PolicyName": "ann"},
+		protocol.CodeEntityNotExistUser:      with(key, "UserName", "eve"),
+		protocol.CodeEntityNotExistPolicy:    with(version(allow("kms:*", "*")), "PolicyName", "none"),
+		protocol.CodeMalformedPolicyDocument: version(),
+		protocol.CodeForbiddenAliasNotFound:  with(key, "KeyId", "alias/none"),
 	} {
 		h.fails(t, code, "CheckPolicy", p)
 	}
@@ -134,7 +133,7 @@ func TestStoredKeyPoliciesAreJudgedOnceTheyWereShown(t *testing.T) {
 
 	ann := h.userNamed(t, "ann")
 	ann.fails(t, forbidden, "DescribeKey", describe)
-	h.fails(t, wire.CodeInvalidParameter, "JudgeKeyPolicy", early) // nobody was shown that ann gains
+	h.fails(t, protocol.CodeInvalidParameter, "JudgeKeyPolicy", early) // nobody was shown that ann gains
 	h.check(t, with(all, "KeyId", plain))
 	shown := judge(h.check(t, with(all, "KeyId", "alias/old"), "ann kms:DescribeKey alias/old: never > always"))
 	h.ok(t, "JudgeKeyPolicy", shown)
@@ -143,13 +142,13 @@ func TestStoredKeyPoliciesAreJudgedOnceTheyWereShown(t *testing.T) {
 	if left := h.check(t, all).KeysToJudge.Key; len(left) > 0 {
 		t.Errorf("%+v", left)
 	}
-	h.fails(t, wire.CodeInvalidParameter, "JudgeKeyPolicy", shown)
+	h.fails(t, protocol.CodeInvalidParameter, "JudgeKeyPolicy", shown)
 }
 
 func TestKeyWhoseGainsAreCutOffIsNotToBeJudged(t *testing.T) {
 	h := newHarness(t, Limits{})
 	h.allowUsers(t)
-	const users = actions.MaxDifferences/2 + 1
+	const users = protocol.MaxDifferences/2 + 1
 	var commands []*storepb.Command
 	var names []string
 	for i := range users {
@@ -161,7 +160,7 @@ func TestKeyWhoseGainsAreCutOffIsNotToBeJudged(t *testing.T) {
 	for _, action := range []string{"kms:Encrypt", "kms:Decrypt"} {
 		h.manyKeys(t, 1, document(allow(action, "*", `"Principal":{"RAM":["`+strings.Join(names, `","`)+`"]}`)))
 	}
-	if a := h.check(t, params{"Change": "Judge"}); !a.IsTruncated || len(a.Differences.Difference) != actions.MaxDifferences || len(a.KeysToJudge.Key) != 1 {
+	if a := h.check(t, params{"Change": "Judge"}); !a.IsTruncated || len(a.Differences.Difference) != protocol.MaxDifferences || len(a.KeysToJudge.Key) != 1 {
 		t.Errorf("%d differences, %d keys, truncated: %v", len(a.Differences.Difference), len(a.KeysToJudge.Key), a.IsTruncated)
 	}
 
@@ -174,11 +173,11 @@ func TestKeyWhoseGainsAreCutOffIsNotToBeJudged(t *testing.T) {
 func TestCheckAtItsLimits(t *testing.T) {
 	h := newHarness(t, Limits{})
 	old := document(allow("kms:Encrypt", "*", whom("user/ann")))
-	h.manyKeys(t, actions.MaxDifferences, old)
+	h.manyKeys(t, protocol.MaxDifferences, old)
 	h.userNamed(t, "ann")
 	for _, truncated := range []bool{false, true} {
-		a := h.check(t, params{"Change": "Judge"}, fmt.Sprintf("ann kms:Encrypt %d: never > always", actions.MaxDifferences))
-		if a.IsTruncated != truncated || len(a.KeysToJudge.Key) != actions.MaxDifferences {
+		a := h.check(t, params{"Change": "Judge"}, fmt.Sprintf("ann kms:Encrypt %d: never > always", protocol.MaxDifferences))
+		if a.IsTruncated != truncated || len(a.KeysToJudge.Key) != protocol.MaxDifferences {
 			t.Errorf("%d keys, truncated: %v", len(a.KeysToJudge.Key), a.IsTruncated)
 		}
 		h.manyKeys(t, 1, old)

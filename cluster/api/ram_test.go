@@ -13,6 +13,7 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/store/storepb"
 )
@@ -64,24 +65,24 @@ func TestCodesOfRAMParameters(t *testing.T) {
 	h := newHarness(t, Limits{})
 	h.allowUsers(t)
 	causes := map[string][]string{
-		wire.CodeEntityNotExistUser:                      {"UserName", "absent"},
-		wire.CodeEntityNotExistUserAccessKey:             {"UserAccessKeyId", h.newUser(t).accessKey},
-		wire.CodeEntityNotExistPolicy:                    {"PolicyName", "AdministratorAccess"}, // is no custom one
-		wire.CodeEntityNotExistPolicyVersion:             {"VersionId", "v3"},
-		wire.CodeEntityNotExistUserPolicy:                {"PolicyName", "AdministratorAccess", "PolicyType", "System"},
-		wire.CodeEntityAlreadyExistsPolicy:               {"PolicyName", "AdministratorAccess"},
-		wire.CodeDeleteConflictPolicyVersionDefault:      {"VersionId", "v2"},
-		wire.CodeMalformedPolicyDocument:                 {"PolicyDocument", document(allow("*", "*", when("StringEquals", "kms:Colour", "red")))},
-		wire.CodeInvalidParameter:                        {"Status", "active"},
-		wire.CodeInvalidParameterPolicyType:              {"PolicyType", "custom"},
-		wire.CodeInvalidParameterUserNameInvalidChars:    {"UserName", "a*b"},
-		wire.CodeInvalidParameterUserNameLength:          {"UserName", strings.Repeat("x", 65)},
-		wire.CodeInvalidParameterNewUserNameInvalidChars: {"NewUserName", "a/b"},
-		wire.CodeInvalidParameterNewUserNameLength:       {"NewUserName", strings.Repeat("x", 65)},
-		wire.CodeInvalidParameterPolicyNameInvalidChars:  {"PolicyName", "a_b"},
-		wire.CodeInvalidParameterPolicyNameLength:        {"PolicyName", strings.Repeat("x", 129)},
-		wire.CodeInvalidParameterDescriptionLength:       {"Description", strings.Repeat("é", 1025)},
-		wire.CodeInvalidParameterPolicyDocumentLength:    {"PolicyDocument", documentOf(6145)},
+		protocol.CodeEntityNotExistUser:                      {"UserName", "absent"},
+		protocol.CodeEntityNotExistUserAccessKey:             {"UserAccessKeyId", h.newUser(t).accessKey},
+		protocol.CodeEntityNotExistPolicy:                    {"PolicyName", "AdministratorAccess"}, // is no custom one
+		protocol.CodeEntityNotExistPolicyVersion:             {"VersionId", "v3"},
+		protocol.CodeEntityNotExistUserPolicy:                {"PolicyName", "AdministratorAccess", "PolicyType", "System"},
+		protocol.CodeEntityAlreadyExistsPolicy:               {"PolicyName", "AdministratorAccess"},
+		protocol.CodeDeleteConflictPolicyVersionDefault:      {"VersionId", "v2"},
+		protocol.CodeMalformedPolicyDocument:                 {"PolicyDocument", document(allow("*", "*", when("StringEquals", "kms:Colour", "red")))},
+		protocol.CodeInvalidParameter:                        {"Status", "active"},
+		protocol.CodeInvalidParameterPolicyType:              {"PolicyType", "custom"},
+		protocol.CodeInvalidParameterUserNameInvalidChars:    {"UserName", "a*b"},
+		protocol.CodeInvalidParameterUserNameLength:          {"UserName", strings.Repeat("x", 65)},
+		protocol.CodeInvalidParameterNewUserNameInvalidChars: {"NewUserName", "a/b"},
+		protocol.CodeInvalidParameterNewUserNameLength:       {"NewUserName", strings.Repeat("x", 65)},
+		protocol.CodeInvalidParameterPolicyNameInvalidChars:  {"PolicyName", "a_b"},
+		protocol.CodeInvalidParameterPolicyNameLength:        {"PolicyName", strings.Repeat("x", 129)},
+		protocol.CodeInvalidParameterDescriptionLength:       {"Description", strings.Repeat("é", 1025)},
+		protocol.CodeInvalidParameterPolicyDocumentLength:    {"PolicyDocument", documentOf(6145)},
 	}
 	eachRAMAction(t, func(t *testing.T, a *actions.Action) {
 		p := sceneOf(t, h, a)
@@ -93,10 +94,10 @@ func TestCodesOfRAMParameters(t *testing.T) {
 		}
 		for _, spec := range a.Params {
 			if spec.Required || spec.Name == "UserName" { // the root is no user
-				h.fails(t, wire.CodeMissingParameter, a.Name, with(p, spec.Name, "-"))
+				h.fails(t, protocol.CodeMissingParameter, a.Name, with(p, spec.Name, "-"))
 			}
 			if past := strings.Repeat("1", int(min(spec.Max, 2000))+1); spec.Type == actions.TypeString && spec.Max > 0 {
-				if r := h.call(t, a.Name, with(p, spec.Name, past)); !strings.HasPrefix(r.code, wire.CodeInvalidParameter) || !strings.Contains(r.message(), spec.Name) {
+				if r := h.call(t, a.Name, with(p, spec.Name, past)); !strings.HasPrefix(r.code, protocol.CodeInvalidParameter) || !strings.Contains(r.message(), spec.Name) {
 					t.Errorf("%s past its limit: %s", spec.Name, r.raw)
 				}
 			}
@@ -116,20 +117,20 @@ func TestUsersAndPoliciesGoInOrder(t *testing.T) {
 	h := newHarness(t, Limits{})
 	p := userScene()(t, h)
 	taken := h.newUser(t).user
-	h.fails(t, wire.CodeEntityAlreadyExistsUser, "CreateUser", p)
-	h.fails(t, wire.CodeEntityAlreadyExistsUser, "UpdateUser", with(p, "NewUserName", taken))
-	h.fails(t, wire.CodeEntityAlreadyExistsPolicy, "CreatePolicy", with(p, "PolicyDocument", documentOf(100)))
-	h.fails(t, wire.CodeEntityAlreadyExistsUserPolicy, "AttachPolicyToUser", p)
-	h.fails(t, wire.CodeDeleteConflictUserAccessKey, "DeleteUser", p)
+	h.fails(t, protocol.CodeEntityAlreadyExistsUser, "CreateUser", p)
+	h.fails(t, protocol.CodeEntityAlreadyExistsUser, "UpdateUser", with(p, "NewUserName", taken))
+	h.fails(t, protocol.CodeEntityAlreadyExistsPolicy, "CreatePolicy", with(p, "PolicyDocument", documentOf(100)))
+	h.fails(t, protocol.CodeEntityAlreadyExistsUserPolicy, "AttachPolicyToUser", p)
+	h.fails(t, protocol.CodeDeleteConflictUserAccessKey, "DeleteUser", p)
 	h.ok(t, "DeleteAccessKey", p)
-	h.fails(t, wire.CodeDeleteConflictUserPolicy, "DeleteUser", p)
-	h.fails(t, wire.CodeDeleteConflictPolicyUser, "DeletePolicy", p)
+	h.fails(t, protocol.CodeDeleteConflictUserPolicy, "DeleteUser", p)
+	h.fails(t, protocol.CodeDeleteConflictPolicyUser, "DeletePolicy", p)
 	h.ok(t, "DetachPolicyFromUser", p)
-	h.fails(t, wire.CodeDeleteConflictPolicyVersion, "DeletePolicy", p)
+	h.fails(t, protocol.CodeDeleteConflictPolicyVersion, "DeletePolicy", p)
 	h.ok(t, "DeletePolicy", with(p, "CascadingDelete", "true"))
 	h.ok(t, "DeleteUser", p)
-	h.fails(t, wire.CodeEntityNotExistUser, "GetUser", p)
-	h.fails(t, wire.CodeEntityNotExistPolicy, "GetPolicy", p)
+	h.fails(t, protocol.CodeEntityNotExistUser, "GetUser", p)
+	h.fails(t, protocol.CodeEntityNotExistPolicy, "GetPolicy", p)
 }
 
 // pages returns the names of a list, page by page.
@@ -161,7 +162,7 @@ func TestLimitsOfUsers(t *testing.T) {
 	})
 	longest, text := strings.Repeat("x", 64), strings.Repeat("é", 128)
 	h.ok(t, "CreateUser", params{"UserName": longest, "DisplayName": text, "MobilePhone": text, "Email": text, "Comments": text})
-	h.fails(t, wire.CodeLimitExceededUser, "CreateUser", params{"UserName": "more"})
+	h.fails(t, protocol.CodeLimitExceededUser, "CreateUser", params{"UserName": "more"})
 	r := h.ok(t, "UpdateUser", params{"UserName": longest, "NewUserName": strings.Repeat("y", 64), "NewComments": ""}) // needs no room
 	if r.text("User.Email") != text || r.text("User.Comments") != "" {
 		t.Error(r.raw)
@@ -171,7 +172,7 @@ func TestLimitsOfUsers(t *testing.T) {
 		t.Errorf("%d users on %d pages, and %d pages of 100", len(whole[0]), len(whole), len(paged))
 	}
 	for _, items := range []string{"0", "1001"} {
-		h.fails(t, wire.CodeInvalidParameter, "ListUsers", params{"MaxItems": items})
+		h.fails(t, protocol.CodeInvalidParameter, "ListUsers", params{"MaxItems": items})
 	}
 }
 
@@ -184,12 +185,12 @@ func TestLimitsOfPolicies(t *testing.T) {
 	})
 	p := u.named("PolicyName", strings.Repeat("x", 128), "Description", strings.Repeat("é", 1024), "PolicyDocument", documentOf(6144))
 	h.ok(t, "CreatePolicy", p)
-	h.fails(t, wire.CodeLimitExceededPolicy, "CreatePolicy", with(p, "PolicyName", "more"))
+	h.fails(t, protocol.CodeLimitExceededPolicy, "CreatePolicy", with(p, "PolicyName", "more"))
 
 	for range 4 {
 		h.ok(t, "CreatePolicyVersion", p)
 	}
-	h.fails(t, wire.CodeLimitExceededPolicyVersion, "CreatePolicyVersion", p)
+	h.fails(t, protocol.CodeLimitExceededPolicyVersion, "CreatePolicyVersion", p)
 	h.ok(t, "CreatePolicyVersion", with(p, "RotateStrategy", rotateOldest))
 	if got := h.ok(t, "ListPolicyVersions", p).list("PolicyVersions", "PolicyVersion", "VersionId"); strings.Join(got, " ") != "v1 v3 v4 v5 v6" {
 		t.Errorf("versions %v, want the default and the newest", got)
@@ -198,7 +199,7 @@ func TestLimitsOfPolicies(t *testing.T) {
 	for i := range int64(10) {
 		h.ok(t, "AttachPolicyToUser", with(p, "PolicyName", "filling-"+decimal(i)))
 	}
-	h.fails(t, wire.CodeLimitExceededUserPolicy, "AttachPolicyToUser", p)
+	h.fails(t, protocol.CodeLimitExceededUserPolicy, "AttachPolicyToUser", p)
 	h.ok(t, "AttachPolicyToUser", with(p, "PolicyName", "AdministratorAccess", "PolicyType", "System"))
 
 	system := slices.Concat(h.pages(t, "ListPolicies", "Policy", params{"PolicyType": "System", "MaxItems": "2"})...)
@@ -214,39 +215,39 @@ func TestAccessKeysThatEnd(t *testing.T) {
 	h := newHarness(t, Limits{})
 	u := h.newUser(t, allow("ram:CreateAccessKey", "*"))
 	u.newAccessKey(t)
-	h.fails(t, wire.CodeLimitExceededUserAccessKey, "CreateAccessKey", u.named())
+	h.fails(t, protocol.CodeLimitExceededUserAccessKey, "CreateAccessKey", u.named())
 	for _, seconds := range []int64{0, days90 + 1} {
-		h.fails(t, wire.CodeInvalidParameter, "CreateAccessKey", u.named("DurationSeconds", decimal(seconds)))
+		h.fails(t, protocol.CodeInvalidParameter, "CreateAccessKey", u.named("DurationSeconds", decimal(seconds)))
 	}
 	u.newAccessKey(t, "DurationSeconds", decimal(days90))
 	job := u.newAccessKey(t, "DurationSeconds", "60")
 	for _, outlasting := range []string{"", "61"} {
-		job.fails(t, wire.CodeInvalidParameter, "CreateAccessKey", params{"UserName": h.newUser(t).user, "DurationSeconds": outlasting})
+		job.fails(t, protocol.CodeInvalidParameter, "CreateAccessKey", params{"UserName": h.newUser(t).user, "DurationSeconds": outlasting})
 	}
 	job.ok(t, "CreateAccessKey", params{"DurationSeconds": "60"})
 	for range 200 - 3 {
 		u.newAccessKey(t, "DurationSeconds", "1")
 	}
-	h.fails(t, wire.CodeLimitExceededUserAccessKey, "CreateAccessKey", u.named("DurationSeconds", "1"))
+	h.fails(t, protocol.CodeLimitExceededUserAccessKey, "CreateAccessKey", u.named("DurationSeconds", "1"))
 
 	end := h.clock.now().Add(61 * time.Second) // the second in which it was made does not count
 	h.clock.advance(61*time.Second - 1)
 	job.ok(t, "GetCallerIdentity", nil)
 	h.clock.advance(1)
-	if r := job.fails(t, wire.CodeForbiddenAccessKey, "GetCallerIdentity", nil); !strings.Contains(r.message(), "ended at "+end.Format(wire.TimeLayout)) {
+	if r := job.fails(t, protocol.CodeForbiddenAccessKey, "GetCallerIdentity", nil); !strings.Contains(r.message(), "ended at "+end.Format(wire.TimeLayout)) {
 		t.Error(r.raw)
 	}
-	h.fails(t, wire.CodeEntityNotExistUserAccessKey, "UpdateAccessKey", job.named("Status", "Active"))
+	h.fails(t, protocol.CodeEntityNotExistUserAccessKey, "UpdateAccessKey", job.named("Status", "Active"))
 	u.newAccessKey(t, "DurationSeconds", "1")
 	if left := h.ok(t, "ListAccessKeys", u.named()).list("AccessKeys", "AccessKey", "AccessKeyId"); len(left) != 4 {
 		t.Errorf("%d access keys are left, want 4", len(left))
 	}
-	job.fails(t, wire.CodeInvalidAccessKeyIdNotFound, "GetCallerIdentity", nil)
+	job.fails(t, protocol.CodeInvalidAccessKeyIdNotFound, "GetCallerIdentity", nil)
 }
 
 func TestAccessKeyForV3Only(t *testing.T) {
 	u := newHarness(t, Limits{}).newUser(t).newAccessKey(t, "MinSignature", "v3")
-	u.fails(t, wire.CodeInvalidSignatureMethod, "GetCallerIdentity", nil)
+	u.fails(t, protocol.CodeInvalidSignatureMethod, "GetCallerIdentity", nil)
 	if r := u.callBy(t, way{method: "POST", v3: true}, "GetCallerIdentity", nil); r.text("Arn") != principal+"user/"+u.user || r.text("IdentityType") != "RAMUser" {
 		t.Error(r.raw)
 	}
@@ -261,7 +262,7 @@ func TestUsersManageThemselvesAlone(t *testing.T) {
 	if keys := u.ok(t, "ListAccessKeys", nil).list("AccessKeys", "AccessKey", "AccessKeyId"); len(keys) != 2 || keys[0] != u.accessKey {
 		t.Errorf("its own access keys: %v", keys)
 	}
-	u.fails(t, wire.CodeEntityNotExistUserAccessKey, "DeleteAccessKey", params{"UserAccessKeyId": other.accessKey})
+	u.fails(t, protocol.CodeEntityNotExistUserAccessKey, "DeleteAccessKey", params{"UserAccessKeyId": other.accessKey})
 	for _, name := range []string{other.user, "absent"} {
 		if r, _ := u.refused(t, entry("UpdateUser"), u.named("NewUserName", name)); !strings.HasSuffix(r.message(), ramARN+"user/"+name+".") {
 			t.Error(r.raw)
@@ -307,8 +308,8 @@ func TestUsersNeedTheirFeatureLevel(t *testing.T) {
 	key := h.newKey(t)
 	before := h.Applied()
 	for action, code := range map[string]string{
-		"CreateUser": wire.CodeUnsupportedOperation, "CreatePolicy": wire.CodeUnsupportedOperation,
-		"SetKeyPolicy": wire.CodeMalformedPolicyDocument, "CreateKey": wire.CodeInvalidParameter,
+		"CreateUser": protocol.CodeUnsupportedOperation, "CreatePolicy": protocol.CodeUnsupportedOperation,
+		"SetKeyPolicy": protocol.CodeMalformedPolicyDocument, "CreateKey": protocol.CodeInvalidParameter,
 	} {
 		p := with(newPolicyScene(t, h), "UserName", "a", "KeyId", key, "Policy", document(deny("kms:*", "*", whom("*"))))
 		if action == "SetKeyPolicy" {

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 )
 
 func TestAccessKeysOfAUserHaveOneShare(t *testing.T) {
@@ -16,7 +16,7 @@ func TestAccessKeysOfAUserHaveOneShare(t *testing.T) {
 	first.ok(t, "GetCallerIdentity", nil)
 	second.ok(t, "GetCallerIdentity", nil)
 	for _, u := range []*harness{first, second} {
-		if r := u.fails(t, wire.CodeRejectedThrottling, "GetCallerIdentity", nil); !strings.Contains(r.message(), "user "+u.user) {
+		if r := u.fails(t, protocol.CodeRejectedThrottling, "GetCallerIdentity", nil); !strings.Contains(r.message(), "user "+u.user) {
 			t.Error(r.raw)
 		}
 	}
@@ -34,13 +34,13 @@ func TestRates(t *testing.T) {
 	}
 	for rate, action := range calls {
 		p := requests[action]
-		h.fails(t, wire.CodeInvalidParameter, "RestrictUser", first.named(rate, "1000001"))
+		h.fails(t, protocol.CodeInvalidParameter, "RestrictUser", first.named(rate, "1000001"))
 		h.ok(t, "RestrictUser", first.named(rate, "1000000"))
 		first.ok(t, action, p)
 		h.ok(t, "RestrictUser", first.named(rate, "2"))
 		first.ok(t, action, p)
 		second.ok(t, action, p)
-		if r := first.fails(t, wire.CodeRejectedThrottling, action, p); r.status != 429 || r.header.Get("Retry-After") != "1" || !strings.Contains(r.message(), "may make 2") {
+		if r := first.fails(t, protocol.CodeRejectedThrottling, action, p); r.status != 429 || r.header.Get("Retry-After") != "1" || !strings.Contains(r.message(), "may make 2") {
 			t.Errorf("%s, Retry-After %q", r.raw, r.header.Get("Retry-After"))
 		}
 		for unlimited, p := range requests {
@@ -51,7 +51,7 @@ func TestRates(t *testing.T) {
 		first.ok(t, "ListKeys", nil)
 		h.clock.advance(time.Second / 2)
 		second.ok(t, action, p)
-		second.fails(t, wire.CodeRejectedThrottling, action, p)
+		second.fails(t, protocol.CodeRejectedThrottling, action, p)
 		h.ok(t, "RestrictUser", first.named(rate, "0"))
 		first.ok(t, action, p)
 	}

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 	"meridian/store/storepb"
 )
@@ -31,18 +31,18 @@ func TestResultsOfCommands(t *testing.T) {
 		r := h.call(t, action, params{"AliasName": "alias/a", "KeyId": key, "PendingWindowInDays": "7"})
 		want := map[storepb.Code]string{
 			storepb.Code_OK:                  "",
-			storepb.Code_KEY_NOT_FOUND:       wire.CodeForbiddenKeyNotFound,
-			storepb.Code_ALIAS_NOT_FOUND:     wire.CodeForbiddenAliasNotFound,
-			storepb.Code_ALIAS_EXISTS:        wire.CodeAliasAlreadyExists,
-			storepb.Code_KEY_STATE:           wire.CodeRejectedPendingDeletion,
-			storepb.Code_LIMIT:               wire.CodeRejectedLimitExceeded,
-			storepb.Code_NONCE_USED:          wire.CodeSignatureNonceUsed,
-			storepb.Code_DELETION_PROTECTION: wire.CodeRejectedDeletionProtection,
-			storepb.Code_REGION_MISSING:      wire.CodeServiceUnavailableTemporary,
+			storepb.Code_KEY_NOT_FOUND:       protocol.CodeForbiddenKeyNotFound,
+			storepb.Code_ALIAS_NOT_FOUND:     protocol.CodeForbiddenAliasNotFound,
+			storepb.Code_ALIAS_EXISTS:        protocol.CodeAliasAlreadyExists,
+			storepb.Code_KEY_STATE:           protocol.CodeRejectedPendingDeletion,
+			storepb.Code_LIMIT:               protocol.CodeRejectedLimitExceeded,
+			storepb.Code_NONCE_USED:          protocol.CodeSignatureNonceUsed,
+			storepb.Code_DELETION_PROTECTION: protocol.CodeRejectedDeletionProtection,
+			storepb.Code_REGION_MISSING:      protocol.CodeServiceUnavailableTemporary,
 		}
 		code, known := want[result.Code]
 		if !known {
-			code = wire.CodeInternalFailure
+			code = protocol.CodeInternalFailure
 		}
 		if r.code != code {
 			t.Errorf("%s: answered %s, want code %q", name, r.raw, code)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 )
 
 func TestRotationLeavesVersionsForNewKeys(t *testing.T) {
@@ -15,7 +15,7 @@ func TestRotationLeavesVersionsForNewKeys(t *testing.T) {
 	for range 7 {
 		h.ok(t, "CreateKeyVersion", rotate)
 	}
-	says(t, h.fails(t, wire.CodeRejectedLimitExceeded, "CreateKeyVersion", rotate), "kept for new keys")
+	says(t, h.fails(t, protocol.CodeRejectedLimitExceeded, "CreateKeyVersion", rotate), "kept for new keys")
 	h.newKey(t)
 	h.newKey(t)
 }
@@ -24,10 +24,10 @@ func TestCiphertextErrorsThatTheHeaderExplains(t *testing.T) {
 	h := newHarness(t, Limits{})
 	sealed := h.ok(t, "Encrypt", sealing(h.newKey(t)))
 	blob := sealed.text("CiphertextBlob")
-	says(t, h.fails(t, wire.CodeInvalidParameter, "Decrypt", params{"CiphertextBlob": b64(blob)}), "does not open", "Base64-encoded twice")
+	says(t, h.fails(t, protocol.CodeInvalidParameter, "Decrypt", params{"CiphertextBlob": b64(blob)}), "does not open", "Base64-encoded twice")
 
 	version := uuid.MustParse(sealed.text("KeyVersionId"))
 	lost := params{"CiphertextBlob": b64(strings.Replace(string(unb64(t, blob)), string(version[:]), strings.Repeat("\x01", 16), 1))}
-	says(t, h.fails(t, wire.CodeInvalidParameter, "Decrypt", lost), "does not open", "needs version 01010101-")
+	says(t, h.fails(t, protocol.CodeInvalidParameter, "Decrypt", lost), "does not open", "needs version 01010101-")
 	h.newUser(t).fails(t, forbidden, "Decrypt", lost)
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/batch"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 )
 
 // encrypts wants Encrypt to be allowed, or denied.
@@ -49,7 +49,7 @@ func TestPrincipalsOfKeyPolicies(t *testing.T) {
 	named.fails(t, forbidden, "CreateAlias", params{"KeyId": key, "AliasName": "alias/a"})
 	named.may(t, deny("kms:Encrypt", "*"))
 	named.encrypts(t, false, key)
-	h.fails(t, wire.CodeMalformedPolicyDocument, "SetKeyPolicy", params{"KeyId": key, "Policy": document(deny("kms:*", "*", whom("user/absent")))})
+	h.fails(t, protocol.CodeMalformedPolicyDocument, "SetKeyPolicy", params{"KeyId": key, "Policy": document(deny("kms:*", "*", whom("user/absent")))})
 }
 
 func TestKeyPolicyIsBoundToTheUser(t *testing.T) {
@@ -157,7 +157,7 @@ func TestConditionsOnTheContext(t *testing.T) {
 	u.encrypts(t, false, key, "SourceEncryptionContext", pay)
 	theirs := params{"CiphertextBlob": h.encrypt(t, key, "x", "EncryptionContext", shop)}
 	u.fails(t, forbidden, "Decrypt", with(theirs, "EncryptionContext", shop))
-	u.fails(t, wire.CodeInvalidParameter, "Decrypt", with(theirs, "EncryptionContext", pay))
+	u.fails(t, protocol.CodeInvalidParameter, "Decrypt", with(theirs, "EncryptionContext", pay))
 
 	// An action without a context has none: neither one that is sent along, nor that of the call before.
 	for _, action := range []string{"DescribeKey", "DisableKey", "ListKeys", "AsymmetricSign", "GetRandomPassword"} {
@@ -172,7 +172,7 @@ func TestAliasesAreJudgedByTheirKey(t *testing.T) {
 	ours, theirs := h.newKey(t), h.newKey(t)
 	u := h.newUser(t, allow("kms:*", kmsARN+"key/"+ours+" "+kmsARN+"alias/*"))
 	move := func(key string) params { return params{"AliasName": "alias/a", "KeyId": key} }
-	u.fails(t, wire.CodeForbiddenAliasNotFound, "UpdateAlias", move(ours))
+	u.fails(t, protocol.CodeForbiddenAliasNotFound, "UpdateAlias", move(ours))
 	u.ok(t, "CreateAlias", move(ours))
 	u.encrypts(t, true, "alias/a")
 	h.ok(t, "UpdateAlias", move(theirs))
@@ -222,7 +222,7 @@ func TestEachRowIsJudgedForItsContext(t *testing.T) {
 	}
 	answered := func(action string, body []byte) []outcome {
 		answer, err := b.rows(t, action, body, "EncryptionContext", pay)
-		if _, dry := b.rows(t, action, body, "DryRun", "true"); err != nil || refusal(dry) != wire.CodeAccessDeniedError {
+		if _, dry := b.rows(t, action, body, "DryRun", "true"); err != nil || refusal(dry) != protocol.CodeAccessDeniedError {
 			t.Fatalf("%s: %v; as a dry run: %v", action, err, dry)
 		}
 		return outcomes(t, batch.NewReader(answer), action == "ImportDataKeys")
@@ -258,7 +258,7 @@ func TestListsLeaveOut(t *testing.T) {
 	if strings.Count(r.raw, `"KeyState"`) != 1 || !strings.Contains(r.raw, `"ours"`) || strings.Count(r.raw, `"Arn"`) != r.number("TotalCount") {
 		t.Error(r.raw)
 	}
-	h.fails(t, wire.CodeForbiddenResourceNotFound, "ExplainRefusal", params{"Request": r.text("RequestId")}) // what is left out is not refused
+	h.fails(t, protocol.CodeForbiddenResourceNotFound, "ExplainRefusal", params{"Request": r.text("RequestId")}) // what is left out is not refused
 }
 
 func TestSeveralKeysAreTaggedAllOrNone(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"testing"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 )
 
 // scene prepares what an action needs and returns parameters with which it succeeds, all optional ones included. Each
@@ -156,7 +156,7 @@ var scenes = map[string]scene{
 
 // alwaysRefused are the actions that have no answer but an error.
 var alwaysRefused = map[string]string{
-	"OpenKmsService": wire.CodeForbiddenOpened, "DeleteLoginProfile": wire.CodeEntityNotExistUserLoginProfile, "UnbindMFADevice": wire.CodeEntityNotExistUserMFADevice,
+	"OpenKmsService": protocol.CodeForbiddenOpened, "DeleteLoginProfile": protocol.CodeEntityNotExistUserLoginProfile, "UnbindMFADevice": protocol.CodeEntityNotExistUserMFADevice,
 }
 
 // What scenes send.

@@ -16,8 +16,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/access"
-	"meridian/cluster/api/actions"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 	"meridian/store"
 )
@@ -64,7 +63,7 @@ func TestPanicBecomesInternalFailure(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s, log, _ := newFaultyFace(t, tc.panics)
 			w, e := serve(t, s, signFace(faceParams("Plain", canary), faceSecret))
-			if w.Code != http.StatusInternalServerError || e.Code != wire.CodeInternalFailure || !strings.Contains(e.Message, e.RequestId) {
+			if w.Code != http.StatusInternalServerError || e.Code != protocol.CodeInternalFailure || !strings.Contains(e.Message, e.RequestId) {
 				t.Errorf("%d %+v", w.Code, e)
 			}
 			for _, want := range []string{e.RequestId, tc.logged, "ListKeys", "faultyRegion"} {
@@ -76,7 +75,7 @@ func TestPanicBecomesInternalFailure(t *testing.T) {
 				t.Errorf("the log holds what was in the request: %s", log)
 			}
 			// The server goes on.
-			if _, e := serve(t, s, signFace(faceParams("Action", "None"), faceSecret)); e.Code != wire.CodeInvalidActionNotFound {
+			if _, e := serve(t, s, signFace(faceParams("Action", "None"), faceSecret)); e.Code != protocol.CodeInvalidActionNotFound {
 				t.Errorf("%+v", e)
 			}
 		})
@@ -86,7 +85,7 @@ func TestPanicBecomesInternalFailure(t *testing.T) {
 func TestFaultIsLoggedAndNotTold(t *testing.T) {
 	s, log, _ := newFaultyFace(t, func() error { return errors.New("bucket of keys is torn") })
 	w, e := serve(t, s, signFace(faceParams(), faceSecret))
-	if w.Code != http.StatusInternalServerError || e.Code != wire.CodeInternalFailure || strings.Contains(w.Body.String(), "torn") {
+	if w.Code != http.StatusInternalServerError || e.Code != protocol.CodeInternalFailure || strings.Contains(w.Body.String(), "torn") {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 	if !strings.Contains(log.String(), "torn") || !strings.Contains(log.String(), e.RequestId) {
@@ -118,12 +117,12 @@ func TestMethodsAndPaths(t *testing.T) {
 	s, _, _ := newFaultyFace(t, func() error { return cluster.ErrUnavailable })
 	for _, method := range []string{"PUT", "HEAD", "DELETE", "OPTIONS", "get"} {
 		r := httptest.NewRequest(method, "/", nil)
-		if w, e := serve(t, s, r); w.Code != http.StatusForbidden || e.Code != wire.CodeUnsupportedHTTPMethod {
+		if w, e := serve(t, s, r); w.Code != http.StatusForbidden || e.Code != protocol.CodeUnsupportedHTTPMethod {
 			t.Errorf("%s: %d %+v", method, w.Code, e)
 		}
 	}
 	for _, path := range []string{"/x", "//", "/index.html", "/%2F"} {
-		if w, e := serve(t, s, httptest.NewRequest(http.MethodGet, path, nil)); w.Code != http.StatusNotFound || e.Code != wire.CodeInvalidActionNotFound {
+		if w, e := serve(t, s, httptest.NewRequest(http.MethodGet, path, nil)); w.Code != http.StatusNotFound || e.Code != protocol.CodeInvalidActionNotFound {
 			t.Errorf("%s: %d %+v", path, w.Code, e)
 		}
 	}
@@ -179,7 +178,7 @@ func TestMetricLabels(t *testing.T) {
 }
 
 func TestConfigReportsEveryMistake(t *testing.T) {
-	_, err := New(Config{Limits: Limits{Plaintext: actions.MaxPlaintext + 1, NoncesPerKey: 10, Nonces: 5, Keys: -1}})
+	_, err := New(Config{Limits: Limits{Plaintext: protocol.MaxPlaintext + 1, NoncesPerKey: 10, Nonces: 5, Keys: -1}})
 	if err == nil {
 		t.Fatal("an empty configuration was taken")
 	}

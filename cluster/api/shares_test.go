@@ -18,6 +18,7 @@ import (
 	"meridian/cluster"
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/share"
 )
@@ -242,7 +243,7 @@ func TestOneAccessKeyLeavesMemoryToOthers(t *testing.T) {
 		select {
 		case <-held:
 		case e := <-refused:
-			if e.Code != wire.CodeRejectedThrottling || !strings.Contains(e.Message, faceKey) {
+			if e.Code != protocol.CodeRejectedThrottling || !strings.Contains(e.Message, faceKey) {
 				t.Errorf("%+v", e)
 			}
 			if _, e := serve(t, c.Server, signFace(faceParams("AccessKeyId", otherKey, "Action", "GetRandomPassword"), faceSecret)); e.Code != "" {

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 )
 
@@ -74,7 +74,7 @@ func TestTagTokenIsTakenForItsQueryOnly(t *testing.T) {
 	refused := func(what string, changes ...string) {
 		t.Helper()
 		r := h.call(t, "ListTagResources", with(with(all, "NextToken", token), changes...))
-		if r.code != wire.CodeInvalidParameter || !strings.Contains(r.message(), "NextToken") {
+		if r.code != protocol.CodeInvalidParameter || !strings.Contains(r.message(), "NextToken") {
 			t.Errorf("%s: %s", what, r.raw)
 		}
 	}
@@ -102,5 +102,5 @@ func TestTagTokenIsTakenForItsQueryOnly(t *testing.T) {
 func TestTagTokenIsOfItsCaller(t *testing.T) {
 	h, all, token := tagged(t)
 	h.ok(t, "ListTagResources", with(all, "NextToken", token))
-	h.newUser(t, allow("kms:*", "*")).fails(t, wire.CodeInvalidParameter, "ListTagResources", with(all, "NextToken", token))
+	h.newUser(t, allow("kms:*", "*")).fails(t, protocol.CodeInvalidParameter, "ListTagResources", with(all, "NextToken", token))
 }

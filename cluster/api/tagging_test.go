@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 )
 
 // tagTexts lists the tags of a key as key=value.
@@ -59,18 +59,18 @@ func TestTagsOfSeveralKeys(t *testing.T) {
 	}
 	h.ok(t, "TagResources", p)
 	one := params{"ResourceType": "key", "ResourceId.1": free, "Tag.1.Key": "k20"}
-	for code, key := range map[string]string{wire.CodeRejectedLimitExceeded: full, wire.CodeForbiddenKeyNotFound: gone} {
+	for code, key := range map[string]string{protocol.CodeRejectedLimitExceeded: full, protocol.CodeForbiddenKeyNotFound: gone} {
 		r := h.fails(t, code, "TagResources", with(one, "ResourceId.2", key))
-		if code == wire.CodeForbiddenKeyNotFound && !strings.Contains(r.message(), gone) {
+		if code == protocol.CodeForbiddenKeyNotFound && !strings.Contains(r.message(), gone) {
 			t.Error(r.message())
 		}
 	}
-	h.fails(t, wire.CodeRejectedLimitExceeded, "TagResource", params{"KeyId": full, "Tags": `[{"TagKey":"k20"}]`})
+	h.fails(t, protocol.CodeRejectedLimitExceeded, "TagResource", params{"KeyId": full, "Tags": `[{"TagKey":"k20"}]`})
 	h.ok(t, "TagResource", params{"KeyId": full, "Tags": `[{"TagKey":"k19","TagValue":"new"}]`}) // no tag more
 	if got := h.tagTexts(t, free); len(got) != 0 {
 		t.Errorf("a refused call left %v", got)
 	}
-	h.fails(t, wire.CodeForbiddenKeyNotFound, "UntagResources", params{"ResourceType": "key", "ResourceId.1": full, "ResourceId.2": gone, "All": "true"})
+	h.fails(t, protocol.CodeForbiddenKeyNotFound, "UntagResources", params{"ResourceType": "key", "ResourceId.1": full, "ResourceId.2": gone, "All": "true"})
 	if got := h.tagTexts(t, full); len(got) != maxTags {
 		t.Errorf("a refused call left %v", got)
 	}
@@ -86,35 +86,35 @@ func TestTagRefusals(t *testing.T) {
 		code   string
 		name   string
 	}{
-		{"TagResource", params{"KeyId": key, "Tags": "[]"}, wire.CodeInvalidParameter, "Tags"},
-		{"TagResource", params{"KeyId": key, "SecretName": "s", "Tags": `[{"TagKey":"a"}]`}, wire.CodeInvalidParameter, "SecretName"},
-		{"TagResource", params{"CertificateId": "c", "Tags": `[{"TagKey":"a"}]`}, wire.CodeInvalidParameter, "CertificateId"},
-		{"UntagResource", params{"KeyId": key, "TagKeys": "[]"}, wire.CodeInvalidParameter, "TagKeys"},
-		{"UntagResource", params{"KeyId": key, "TagKeys": `[""]`}, wire.CodeInvalidParameter, "TagKeys"},
-		{"UntagResource", params{"KeyId": key, "TagKeys": `[null]`}, wire.CodeInvalidParameter, "TagKeys"},
-		{"UntagResource", params{"KeyId": key, "TagKeys": `[1]`}, wire.CodeInvalidParameter, "TagKeys"},
-		{"UntagResource", params{"KeyId": key, "TagKeys": `["` + strings.Repeat("x", 129) + `"]`}, wire.CodeInvalidParameter, "TagKeys"},
-		{"UntagResource", params{"KeyId": key, "TagKeys": `["` + strings.Repeat(`x","`, 20) + `x"]`}, wire.CodeInvalidParameter, "TagKeys"},
-		{"TagResources", with(numbered, "ResourceType", "secret"), wire.CodeInvalidParameter, "ResourceType"},
-		{"TagResources", with(numbered, "Tag.2.Key", "a"), wire.CodeInvalidParameter, "Tag.2.Key"},
-		{"TagResources", with(numbered, "Tag.1.Key", "aliyun:x"), wire.CodeInvalidParameter, "Tag.1"},
-		{"TagResources", with(numbered, "Tag.1.Key", strings.Repeat("é", 129)), wire.CodeInvalidParameter, "Tag.1"},
-		{"TagResources", with(numbered, "Tag.1.Value", strings.Repeat("é", 129)), wire.CodeInvalidParameter, "Tag.1"},
-		{"TagResources", with(numbered, "Tag.1.Key", "-"), wire.CodeInvalidParameter, "Tag.1"},
-		{"TagResources", with(numbered, "Tag.01.Key", "b"), wire.CodeInvalidParameter, "Tag"},
-		{"TagResources", with(numbered, "ResourceId.1", "bell\a"), wire.CodeInvalidParameter, "ResourceId.1"},
-		{"TagResources", with(numbered, "ResourceId.1", "acs:kms:cn-shanghai:"+testAccount+":key/"+key), wire.CodeInvalidParameter, ""},
-		{"UntagResources", with(numbered, "All", "-", "TagKey.1", "-"), wire.CodeMissingParameter, "TagKey.1"},
-		{"UntagResources", with(numbered, "All", "false"), wire.CodeMissingParameter, "TagKey.1"},
-		{"UntagResources", with(numbered, "TagKey.1", "acs:x"), wire.CodeInvalidParameter, "TagKey.1"},
-		{"ListTagResources", params{"ResourceType": "secret"}, wire.CodeInvalidParameter, "ResourceType"},
-		{"ListTagResources", params{"ResourceType": "key", "NextToken": "!"}, wire.CodeInvalidParameter, "NextToken"},
-		{"ListTagResources", params{"ResourceType": "key", "NextToken": "AAAAAAAAAAAAAAAAAAAAAA"}, wire.CodeInvalidParameter, "NextToken"},
-		{"ListTagResources", params{"ResourceType": "key", "ResourceId.1": "bell\a"}, wire.CodeInvalidParameter, "ResourceId.1"},
+		{"TagResource", params{"KeyId": key, "Tags": "[]"}, protocol.CodeInvalidParameter, "Tags"},
+		{"TagResource", params{"KeyId": key, "SecretName": "s", "Tags": `[{"TagKey":"a"}]`}, protocol.CodeInvalidParameter, "SecretName"},
+		{"TagResource", params{"CertificateId": "c", "Tags": `[{"TagKey":"a"}]`}, protocol.CodeInvalidParameter, "CertificateId"},
+		{"UntagResource", params{"KeyId": key, "TagKeys": "[]"}, protocol.CodeInvalidParameter, "TagKeys"},
+		{"UntagResource", params{"KeyId": key, "TagKeys": `[""]`}, protocol.CodeInvalidParameter, "TagKeys"},
+		{"UntagResource", params{"KeyId": key, "TagKeys": `[null]`}, protocol.CodeInvalidParameter, "TagKeys"},
+		{"UntagResource", params{"KeyId": key, "TagKeys": `[1]`}, protocol.CodeInvalidParameter, "TagKeys"},
+		{"UntagResource", params{"KeyId": key, "TagKeys": `["` + strings.Repeat("x", 129) + `"]`}, protocol.CodeInvalidParameter, "TagKeys"},
+		{"UntagResource", params{"KeyId": key, "TagKeys": `["` + strings.Repeat(`x","`, 20) + `x"]`}, protocol.CodeInvalidParameter, "TagKeys"},
+		{"TagResources", with(numbered, "ResourceType", "secret"), protocol.CodeInvalidParameter, "ResourceType"},
+		{"TagResources", with(numbered, "Tag.2.Key", "a"), protocol.CodeInvalidParameter, "Tag.2.Key"},
+		{"TagResources", with(numbered, "Tag.1.Key", "aliyun:x"), protocol.CodeInvalidParameter, "Tag.1"},
+		{"TagResources", with(numbered, "Tag.1.Key", strings.Repeat("é", 129)), protocol.CodeInvalidParameter, "Tag.1"},
+		{"TagResources", with(numbered, "Tag.1.Value", strings.Repeat("é", 129)), protocol.CodeInvalidParameter, "Tag.1"},
+		{"TagResources", with(numbered, "Tag.1.Key", "-"), protocol.CodeInvalidParameter, "Tag.1"},
+		{"TagResources", with(numbered, "Tag.01.Key", "b"), protocol.CodeInvalidParameter, "Tag"},
+		{"TagResources", with(numbered, "ResourceId.1", "bell\a"), protocol.CodeInvalidParameter, "ResourceId.1"},
+		{"TagResources", with(numbered, "ResourceId.1", "acs:kms:cn-shanghai:"+testAccount+":key/"+key), protocol.CodeInvalidParameter, ""},
+		{"UntagResources", with(numbered, "All", "-", "TagKey.1", "-"), protocol.CodeMissingParameter, "TagKey.1"},
+		{"UntagResources", with(numbered, "All", "false"), protocol.CodeMissingParameter, "TagKey.1"},
+		{"UntagResources", with(numbered, "TagKey.1", "acs:x"), protocol.CodeInvalidParameter, "TagKey.1"},
+		{"ListTagResources", params{"ResourceType": "secret"}, protocol.CodeInvalidParameter, "ResourceType"},
+		{"ListTagResources", params{"ResourceType": "key", "NextToken": "!"}, protocol.CodeInvalidParameter, "NextToken"},
+		{"ListTagResources", params{"ResourceType": "key", "NextToken": "AAAAAAAAAAAAAAAAAAAAAA"}, protocol.CodeInvalidParameter, "NextToken"},
+		{"ListTagResources", params{"ResourceType": "key", "ResourceId.1": "bell\a"}, protocol.CodeInvalidParameter, "ResourceId.1"},
 	} {
 		r := h.call(t, c.action, c.p)
 		if c.name == "" {
-			if r.code != wire.CodeInvalidParameterWrongRegion {
+			if r.code != protocol.CodeInvalidParameterWrongRegion {
 				t.Errorf("%s %v: %s", c.action, c.p, r.raw)
 			}
 			continue

@@ -13,7 +13,7 @@ import (
 	"meridian/cluster/access"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/batch"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 	"meridian/store/storepb"
 )
@@ -106,7 +106,7 @@ func TestUserTravelsWithTheAliasesOfItsKeys(t *testing.T) {
 	if j.there.Applied() != before {
 		t.Error("something changed without Apply")
 	}
-	far.fails(t, wire.CodeInvalidAccessKeyIdNotFound, "GetCallerIdentity", nil)
+	far.fails(t, protocol.CodeInvalidAccessKeyIdNotFound, "GetCallerIdentity", nil)
 
 	j.there.ok(t, "ImportUser", parcel)
 	far.ok(t, "Encrypt", sealing("alias/pay", "EncryptionContext", `{"app":"<pay>"}`))
@@ -194,7 +194,7 @@ func TestImportRevivesNothing(t *testing.T) {
 			}
 			for _, parcel := range []params{first, j.export(t, u)} {
 				says(t, j.there.ok(t, "ImportUser", parcel), "stays")
-				if r := j.abroad(u).call(t, "GetCallerIdentity", nil); r.code != wire.CodeForbiddenAccessKey && r.code != wire.CodeInvalidAccessKeyIdNotFound {
+				if r := j.abroad(u).call(t, "GetCallerIdentity", nil); r.code != protocol.CodeForbiddenAccessKey && r.code != protocol.CodeInvalidAccessKeyIdNotFound {
 					t.Error(r.raw)
 				}
 			}
@@ -209,16 +209,16 @@ func TestWithdrawalsTravel(t *testing.T) {
 	j.here.clock.advance(time.Second)
 	second, brief := u.newAccessKey(t), u.newAccessKey(t, "DurationSeconds", "60")
 	j.carry(t, u)
-	j.there.fails(t, wire.CodeEntityAlreadyExistsUser, "ImportUser", early)
+	j.there.fails(t, protocol.CodeEntityAlreadyExistsUser, "ImportUser", early)
 	says(t, j.there.ok(t, "ImportUser", j.export(t, u, "WithAccessKeys", "false")), noChanges)
 	j.here.ok(t, "UpdateAccessKey", u.named("Status", "Inactive"))
 	j.here.ok(t, "DeleteAccessKey", second.named())
 	j.carry(t, u, u.accessKey+" is disabled", second.accessKey+" is disabled")
-	j.abroad(u).fails(t, wire.CodeForbiddenAccessKey, "GetCallerIdentity", nil)
-	j.abroad(second).fails(t, wire.CodeForbiddenAccessKey, "GetCallerIdentity", nil)
+	j.abroad(u).fails(t, protocol.CodeForbiddenAccessKey, "GetCallerIdentity", nil)
+	j.abroad(second).fails(t, protocol.CodeForbiddenAccessKey, "GetCallerIdentity", nil)
 	j.abroad(brief).ok(t, "GetCallerIdentity", nil)
 	j.there.clock.advance(2 * time.Minute)
-	j.abroad(brief).fails(t, wire.CodeForbiddenAccessKey, "GetCallerIdentity", nil)
+	j.abroad(brief).fails(t, protocol.CodeForbiddenAccessKey, "GetCallerIdentity", nil)
 
 	third := u.newAccessKey(t)
 	j.carry(t, u, third.accessKey+": the user has as many as it may")
@@ -249,7 +249,7 @@ func TestUserTravelsWithoutAccessKeys(t *testing.T) {
 	j := newJourney(t)
 	u := j.here.newUser(t, allow("kms:ListKeys", "*"))
 	j.there.ok(t, "ImportUser", j.export(t, u, "WithAccessKeys", "false"))
-	j.abroad(u).fails(t, wire.CodeInvalidAccessKeyIdNotFound, "ListKeys", nil)
+	j.abroad(u).fails(t, protocol.CodeInvalidAccessKeyIdNotFound, "ListKeys", nil)
 	j.abroad(u).newAccessKey(t).ok(t, "ListKeys", nil)
 	says(t, j.here.ok(t, "ListAccessKeys", u.named()), `"ExportedTo":{"RegionId":[]}`)
 }
@@ -258,10 +258,10 @@ func TestImportTakesOverNothing(t *testing.T) {
 	j := newJourney(t)
 	u := j.here.newUser(t, allow("kms:ListKeys", "*"))
 	j.there.userNamed(t, u.user).may(t, allow("kms:*", "*"))
-	j.there.fails(t, wire.CodeEntityAlreadyExistsUser, "ImportUser", j.export(t, u))
+	j.there.fails(t, protocol.CodeEntityAlreadyExistsUser, "ImportUser", j.export(t, u))
 	j.there.ok(t, "UpdateUser", u.named("NewUserName", "native"))
-	j.there.fails(t, wire.CodeEntityAlreadyExistsPolicy, "ImportUser", j.export(t, u))
-	j.there.fails(t, wire.CodeEntityNotExistUser, "GetUser", u.named())
+	j.there.fails(t, protocol.CodeEntityAlreadyExistsPolicy, "ImportUser", j.export(t, u))
+	j.there.fails(t, protocol.CodeEntityNotExistUser, "GetUser", u.named())
 
 	u = j.here.newUser(t, allow("kms:ListKeys", "*"))
 	j.carry(t, u)
@@ -272,18 +272,18 @@ func TestImportTakesOverNothing(t *testing.T) {
 	j.abroad(u).may(t, allow("kms:ListAliases", "*"))
 	j.carry(t, u, noChanges, "stays as it was changed here")
 	j.here.ok(t, "UpdateUser", u.named("NewUserName", "renamed"))
-	says(t, j.there.fails(t, wire.CodeEntityAlreadyExistsUser, "ImportUser", j.export(t, u, "UserName", "renamed")), "one name in both")
+	says(t, j.there.fails(t, protocol.CodeEntityAlreadyExistsUser, "ImportUser", j.export(t, u, "UserName", "renamed")), "one name in both")
 }
 
 func TestUsersLeaveForTheRegionsOwnPinOnly(t *testing.T) {
 	j := newJourney(t) // whose export.allow is any
 	u := j.here.newUser(t)
 	p := with(j.key, "UserName", u.user)
-	j.here.fails(t, wire.CodeForbiddenExportNotAllowed, "ExportUser", with(p, "To", "eu-1"))
-	j.here.fails(t, wire.CodeInvalidParameter, "ExportUser", with(p, "TransportKey", b64("short")))
-	j.here.fails(t, wire.CodeEntityNotExistUser, "ExportUser", with(p, "UserName", "nobody"))
+	j.here.fails(t, protocol.CodeForbiddenExportNotAllowed, "ExportUser", with(p, "To", "eu-1"))
+	j.here.fails(t, protocol.CodeInvalidParameter, "ExportUser", with(p, "TransportKey", b64("short")))
+	j.here.fails(t, protocol.CodeEntityNotExistUser, "ExportUser", with(p, "UserName", "nobody"))
 	j.here.ok(t, "UntrustRegion", params{"Region": farRegion})
-	j.here.fails(t, wire.CodeForbiddenExportNotAllowed, "ExportUser", p)
+	j.here.fails(t, protocol.CodeForbiddenExportNotAllowed, "ExportUser", p)
 	says(t, j.here.ok(t, "ListAccessKeys", u.named()), `"ExportedTo":{"RegionId":[]}`)
 	j.here.server.SetPeers(actions.Peers{Regions: []string{farRegion}, Pinned: [][32]byte{j.public(t).Fingerprint()}})
 	j.carry(t, u)
@@ -324,14 +324,14 @@ func wholeParcel(t testing.TB, change func(*storepb.Parcel)) []byte {
 
 func TestParcelsAreBoundAndChecked(t *testing.T) {
 	j := newJourney(t)
-	const unreadable = wire.CodeParseRequestParameterException
+	const unreadable = protocol.CodeParseRequestParameterException
 	whole := wholeParcel(t, func(*storepb.Parcel) {})
 	good := j.forge(t, crypto.CarriesUser, whole)
 	j.there.fails(t, unreadable, "ImportUser", j.forge(t, crypto.CarriesDataKeys, whole))
 	j.there.fails(t, unreadable, "ImportDataKeys", good) // which would give the secrets to whoever may decrypt
 	j.there.fails(t, unreadable, "ImportUser", with(good, "From", "eu-1"))
 	j.there.fails(t, unreadable, "ImportUser", with(good, rowsParam, good[rowsParam][:100]))
-	j.there.fails(t, wire.CodeInvalidParameter, "ImportUser", with(good, "TransportKeyVersion", "2"))
+	j.there.fails(t, protocol.CodeInvalidParameter, "ImportUser", with(good, "TransportKeyVersion", "2"))
 	padded := func(bytes int) func(*storepb.Parcel) { // so many once it is rewritten
 		return func(p *storepb.Parcel) {
 			text := document(`{"Action":"kms:*","Effect":"Allow","Resource":["` + kmsARN + `alias/%s"]}`)
@@ -351,23 +351,23 @@ func TestParcelsAreBoundAndChecked(t *testing.T) {
 		{unreadable, func(p *storepb.Parcel) {
 			p.User.AccessKeys[0].Id, p.Secrets[testAccessKey] = testAccessKey, []byte(testSecret)
 		}},
-		{wire.CodeEntityNotExistPolicy, func(p *storepb.Parcel) { p.User.Policies[0].System = true }},
-		{wire.CodeMalformedPolicyDocument, func(p *storepb.Parcel) { p.Policies[0].Versions[0].Document = "{}" }},
-		{wire.CodeMalformedPolicyDocument, padded(actions.MaxPolicyBytes + 1)},
-		{wire.CodeUnsupportedOperation, func(p *storepb.Parcel) { p.User.AccessKeys[0].ProtoReflect().SetUnknown([]byte{0xf8, 0x07, 1}) }},
+		{protocol.CodeEntityNotExistPolicy, func(p *storepb.Parcel) { p.User.Policies[0].System = true }},
+		{protocol.CodeMalformedPolicyDocument, func(p *storepb.Parcel) { p.Policies[0].Versions[0].Document = "{}" }},
+		{protocol.CodeMalformedPolicyDocument, padded(protocol.MaxPolicyBytes + 1)},
+		{protocol.CodeUnsupportedOperation, func(p *storepb.Parcel) { p.User.AccessKeys[0].ProtoReflect().SetUnknown([]byte{0xf8, 0x07, 1}) }},
 	} {
 		j.there.fails(t, test.code, "ImportUser", j.forge(t, crypto.CarriesUser, wholeParcel(t, test.change)))
-		j.there.fails(t, wire.CodeEntityNotExistPolicy, "GetPolicy", params{"PolicyName": "p", "PolicyType": "Custom"})
+		j.there.fails(t, protocol.CodeEntityNotExistPolicy, "GetPolicy", params{"PolicyName": "p", "PolicyType": "Custom"})
 	}
-	j.there.ok(t, "ImportUser", j.forge(t, crypto.CarriesUser, wholeParcel(t, padded(actions.MaxPolicyBytes))))
+	j.there.ok(t, "ImportUser", j.forge(t, crypto.CarriesUser, wholeParcel(t, padded(protocol.MaxPolicyBytes))))
 }
 
 func TestFullestUserTravels(t *testing.T) {
 	j := newJourney(t)
 	u := j.here.newUser(t)
-	for i := range actions.MaxUserPolicies {
+	for i := range protocol.MaxUserPolicies {
 		text := document(allow("kms:*", "*%s"))
-		p := u.named("PolicyName", fmt.Sprint("p", i), "PolicyDocument", fmt.Sprintf(text, strings.Repeat("x", actions.MaxPolicyBytes-len(text)+len("%s"))))
+		p := u.named("PolicyName", fmt.Sprint("p", i), "PolicyDocument", fmt.Sprintf(text, strings.Repeat("x", protocol.MaxPolicyBytes-len(text)+len("%s"))))
 		j.here.ok(t, "CreatePolicy", p)
 		j.here.ok(t, "AttachPolicyToUser", p)
 	}
@@ -378,7 +378,7 @@ func TestFullestUserTravels(t *testing.T) {
 	another := u.named("PolicyName", "another", "PolicyDocument", document(allow("kms:ListKeys", "*")))
 	j.here.ok(t, "CreatePolicy", another)
 	j.here.ok(t, "AttachPolicyToUser", another)
-	j.there.fails(t, wire.CodeLimitExceededUserPolicy, "ImportUser", j.export(t, u))
+	j.there.fails(t, protocol.CodeLimitExceededUserPolicy, "ImportUser", j.export(t, u))
 }
 
 // The access key is disabled between the plan of an import and its command.
@@ -393,7 +393,7 @@ func TestOvertakenImportIsPlannedAnew(t *testing.T) {
 		j.there.ok(t, "UpdateAccessKey", u.named("Status", "Inactive"))
 	}
 	says(t, j.there.ok(t, "ImportUser", parcel), u.accessKey+" stays disabled")
-	j.abroad(u).fails(t, wire.CodeForbiddenAccessKey, "GetCallerIdentity", nil)
+	j.abroad(u).fails(t, protocol.CodeForbiddenAccessKey, "GetCallerIdentity", nil)
 	j.abroad(second).ok(t, "GetCallerIdentity", nil)
 }
 

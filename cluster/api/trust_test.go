@@ -8,7 +8,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/api/actions"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/transport"
 	"meridian/store"
 )
@@ -18,7 +18,7 @@ func newTrusting(t *testing.T) (*batches, params) {
 	b := newBatches(t)
 	b.server.SetPeers(actions.Peers{Regions: []string{"configured"}})
 	p := params{"Region": "other", "Fingerprint": fmt.Sprintf("sha256:%x", sha256.Sum256(b.public)), "Endpoints": "https://a:1,https://b"}
-	b.own(t, wire.CodeUnsupportedOperation, "TrustRegion", with(p, "DryRun", "true"))
+	b.own(t, protocol.CodeUnsupportedOperation, "TrustRegion", with(p, "DryRun", "true"))
 	b.levels = cluster.Levels{Region: 1, Common: store.TrustLevel}
 	b.own(t, noRefusal, "RaiseFeatureLevel", nil)
 	return b, p
@@ -46,24 +46,24 @@ func TestTrustDecidesAboutExports(t *testing.T) {
 			t.Errorf("regions %v; want its own and %s", got, others)
 		}
 	}
-	b.own(t, wire.CodeDryRunOperationError, "TrustRegion", with(p, "DryRun", "true"))
-	want(wire.CodeForbiddenExportNotAllowed, "configured")
+	b.own(t, protocol.CodeDryRunOperationError, "TrustRegion", with(p, "DryRun", "true"))
+	want(protocol.CodeForbiddenExportNotAllowed, "configured")
 	b.own(t, noRefusal, "TrustRegion", p)
 	want(noRefusal, "configured other")
 	b.readErr = cluster.ErrUnavailable
-	want(wire.CodeServiceUnavailableTemporary, "configured")
+	want(protocol.CodeServiceUnavailableTemporary, "configured")
 	b.readErr = nil
 	b.own(t, noRefusal, "UntrustRegion", p)
-	want(wire.CodeForbiddenExportNotAllowed, "configured")
+	want(protocol.CodeForbiddenExportNotAllowed, "configured")
 	b.own(t, noRefusal, "TrustRegion", with(p, "Region", "configured"))
 	want(noRefusal, "configured")
 	b.own(t, noRefusal, "TrustRegion", with(p, "Region", "configured", "Fingerprint", "sha256:"+strings.Repeat("0", 64)))
-	want(wire.CodeForbiddenExportNotAllowed, "configured")
+	want(protocol.CodeForbiddenExportNotAllowed, "configured")
 
 	b = b.as(t, b.newUser(t))
 	for _, name := range []string{"TrustRegion", "UntrustRegion", "ListTrustedRegions"} {
 		a, _ := actions.Lookup(actions.MeridianVersion, name)
-		b.own(t, wire.CodeForbiddenNoPermission, a.Name, p)
+		b.own(t, protocol.CodeForbiddenNoPermission, a.Name, p)
 	}
 }
 
@@ -86,15 +86,15 @@ func TestTrustAtItsLimits(t *testing.T) {
 		"CA":          {p["CA"] + "x", "no PEM", string(cert) + string(key)},
 	} {
 		for _, value := range values {
-			b.own(t, wire.CodeInvalidParameter, "TrustRegion", with(p, name, value))
+			b.own(t, protocol.CodeInvalidParameter, "TrustRegion", with(p, name, value))
 		}
 	}
 	b.own(t, noRefusal, "TrustRegion", p)
 	for i := range maxTrustedRegions - 1 {
 		b.own(t, noRefusal, "TrustRegion", with(p, "Region", fmt.Sprint("r", i)))
 	}
-	for dry, again := range map[string]string{"true": wire.CodeDryRunOperationError, "false": noRefusal} {
-		b.own(t, wire.CodeRejectedLimitExceeded, "TrustRegion", with(p, "Region", "one-more", "DryRun", dry))
+	for dry, again := range map[string]string{"true": protocol.CodeDryRunOperationError, "false": noRefusal} {
+		b.own(t, protocol.CodeRejectedLimitExceeded, "TrustRegion", with(p, "Region", "one-more", "DryRun", dry))
 		b.own(t, again, "TrustRegion", with(p, "DryRun", dry))
 	}
 }

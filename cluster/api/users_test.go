@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"meridian/cluster"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/store"
 	"meridian/store/storepb"
 )
@@ -16,7 +16,7 @@ const (
 	ramARN    = "acs:ram:*:" + testAccount + ":"
 	principal = "acs:ram::" + testAccount + ":"
 	absentKey = "11111111-2222-4333-8444-555555555555"
-	forbidden = wire.CodeForbiddenNoPermission
+	forbidden = protocol.CodeForbiddenNoPermission
 )
 
 // freshName is one that no test used before.

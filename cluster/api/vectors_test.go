@@ -15,7 +15,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/access"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -166,10 +166,10 @@ func serve(t testing.TB, s *Server, r *http.Request) (*httptest.ResponseRecorder
 
 // authenticationCodes are the codes with which a request is refused before its action is looked at.
 var authenticationCodes = map[string]bool{
-	wire.CodeUnsupportedHTTPMethod: true, wire.CodeParseRequestParameterException: true, wire.CodeMissingParameter: true, wire.CodeIllegalTimestamp: true,
-	wire.CodeIncompleteSignature: true, wire.CodeInvalidSignatureMethod: true, wire.CodeInvalidAccessKeyIdNotFound: true, wire.CodeForbiddenAccessKey: true,
-	wire.CodeSignatureDoesNotMatch: true, wire.CodeInvalidTimeStampFormat: true, wire.CodeInvalidTimeStampExpired: true, wire.CodeSignatureNonceUsed: true,
-	wire.CodeInvalidSecurityToken: true, wire.CodeInternalFailure: true, wire.CodeRejectedThrottling: true,
+	protocol.CodeUnsupportedHTTPMethod: true, protocol.CodeParseRequestParameterException: true, protocol.CodeMissingParameter: true, protocol.CodeIllegalTimestamp: true,
+	protocol.CodeIncompleteSignature: true, protocol.CodeInvalidSignatureMethod: true, protocol.CodeInvalidAccessKeyIdNotFound: true, protocol.CodeForbiddenAccessKey: true,
+	protocol.CodeSignatureDoesNotMatch: true, protocol.CodeInvalidTimeStampFormat: true, protocol.CodeInvalidTimeStampExpired: true, protocol.CodeSignatureNonceUsed: true,
+	protocol.CodeInvalidSecurityToken: true, protocol.CodeInternalFailure: true, protocol.CodeRejectedThrottling: true,
 }
 
 func TestSignatureVectors(t *testing.T) {
@@ -189,7 +189,7 @@ func TestSignatureVectors(t *testing.T) {
 			w, e := serve(t, s, v.request(t))
 			if v.Verdict == "accept" {
 				// An action may miss a parameter; that comes after authentication.
-				if authenticationCodes[e.Code] && !(e.Code == wire.CodeMissingParameter && !commonParameter(e.Message)) {
+				if authenticationCodes[e.Code] && !(e.Code == protocol.CodeMissingParameter && !commonParameter(e.Message)) {
 					t.Errorf("refused: %+v", e)
 				}
 				return
@@ -197,7 +197,7 @@ func TestSignatureVectors(t *testing.T) {
 			if e.Code != v.Code || w.Code != v.HTTP {
 				t.Errorf("%s %d, want %s %d: %s", e.Code, w.Code, v.Code, v.HTTP, e.Message)
 			}
-			if v.Code == wire.CodeSignatureDoesNotMatch {
+			if v.Code == protocol.CodeSignatureDoesNotMatch {
 				checkServerText(t, v, e.Message)
 			}
 		})

@@ -8,8 +8,7 @@ import (
 	"time"
 
 	"meridian/cluster"
-	"meridian/cluster/api/actions"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -62,38 +61,38 @@ func TestLimitsOfVersions(t *testing.T) {
 	for range maxVersions - 1 {
 		h.ok(t, "CreateKeyVersion", params{"KeyId": key})
 	}
-	if r := h.fails(t, wire.CodeRejectedLimitExceeded, "CreateKeyVersion", params{"KeyId": key}); !strings.Contains(r.message(), "50 versions") {
+	if r := h.fails(t, protocol.CodeRejectedLimitExceeded, "CreateKeyVersion", params{"KeyId": key}); !strings.Contains(r.message(), "50 versions") {
 		t.Error(r.message())
 	}
 
 	h = newHarness(t, Limits{KeyVersions: 2})
 	key = h.newKey(t)
 	h.ok(t, "CreateKeyVersion", params{"KeyId": key})
-	h.fails(t, wire.CodeRejectedLimitExceeded, "CreateKeyVersion", params{"KeyId": key})
-	if r := h.fails(t, wire.CodeRejectedLimitExceeded, "CreateKey", nil); !strings.Contains(r.message(), "2 versions of the region") { // first ones count
+	h.fails(t, protocol.CodeRejectedLimitExceeded, "CreateKeyVersion", params{"KeyId": key})
+	if r := h.fails(t, protocol.CodeRejectedLimitExceeded, "CreateKey", nil); !strings.Contains(r.message(), "2 versions of the region") { // first ones count
 		t.Error(r.message())
 	}
 	h.importedKey(t) // a key's one version, and perhaps what much was sealed under
 
-	h = newHarness(t, Limits{VersionInterval: actions.DefaultVersionInterval})
+	h = newHarness(t, Limits{VersionInterval: protocol.DefaultVersionInterval})
 	key = h.newKey(t)
-	h.clock.advance(actions.DefaultVersionInterval - time.Millisecond)
-	if r := h.fails(t, wire.CodeRejectedUnsupportedOperation, "CreateKeyVersion", params{"KeyId": key}); !strings.Contains(r.message(), "168h") {
+	h.clock.advance(protocol.DefaultVersionInterval - time.Millisecond)
+	if r := h.fails(t, protocol.CodeRejectedUnsupportedOperation, "CreateKeyVersion", params{"KeyId": key}); !strings.Contains(r.message(), "168h") {
 		t.Error(r.message())
 	}
 	h.clock.advance(time.Millisecond)
 	h.ok(t, "CreateKeyVersion", params{"KeyId": key})
-	h.fails(t, wire.CodeRejectedUnsupportedOperation, "CreateKeyVersion", params{"KeyId": key})
+	h.fails(t, protocol.CodeRejectedUnsupportedOperation, "CreateKeyVersion", params{"KeyId": key})
 }
 
 // Imported material has one version for ever.
 func TestImportedKeysAreNotRotated(t *testing.T) {
 	h := newHarness(t, Limits{})
 	key := h.importedKey(t)
-	if r := h.fails(t, wire.CodeUnsupportedOrigin, "CreateKeyVersion", params{"KeyId": key}); !strings.Contains(r.message(), "EXTERNAL") {
+	if r := h.fails(t, protocol.CodeUnsupportedOrigin, "CreateKeyVersion", params{"KeyId": key}); !strings.Contains(r.message(), "EXTERNAL") {
 		t.Error(r.message())
 	}
-	if r := h.fails(t, wire.CodeUnsupportedOrigin, "UpdateRotationPolicy", params{"KeyId": key, "EnableAutomaticRotation": "true", "RotationInterval": "7d"}); !strings.Contains(r.message(), "EXTERNAL") {
+	if r := h.fails(t, protocol.CodeUnsupportedOrigin, "UpdateRotationPolicy", params{"KeyId": key, "EnableAutomaticRotation": "true", "RotationInterval": "7d"}); !strings.Contains(r.message(), "EXTERNAL") {
 		t.Error(r.message())
 	}
 }
@@ -104,15 +103,15 @@ func TestVersionThatDoesNotWork(t *testing.T) {
 	key := h.newKey(t)
 	primary := h.key(t, key).PrimaryVersion
 	h.checkErr = errors.New("it does not open what it seals")
-	h.fails(t, wire.CodeInternalFailure, "CreateKeyVersion", params{"KeyId": key})
-	h.fails(t, wire.CodeInternalFailure, "CreateKey", nil)
+	h.fails(t, protocol.CodeInternalFailure, "CreateKeyVersion", params{"KeyId": key})
+	h.fails(t, protocol.CodeInternalFailure, "CreateKey", nil)
 	if got := h.key(t, key); got.Versions != 1 || got.PrimaryVersion != primary {
 		t.Errorf("%+v", got)
 	}
 	h.checkErr = nil
 	// A node that ended between the two steps left a version behind: the leader finishes what it cannot see the state of.
 	left := h.addVersion(t, key)
-	if r := h.fails(t, wire.CodeRejectedThrottling, "CreateKeyVersion", params{"KeyId": key}); !strings.Contains(r.message(), key) {
+	if r := h.fails(t, protocol.CodeRejectedThrottling, "CreateKeyVersion", params{"KeyId": key}); !strings.Contains(r.message(), key) {
 		t.Error(r.message())
 	}
 	if got := h.key(t, key); got.PrimaryVersion != primary || got.Versions != 2 {
@@ -134,7 +133,7 @@ func TestStoredVersionIsChecked(t *testing.T) {
 	key := h.newKey(t)
 	primary := h.key(t, key).PrimaryVersion
 	h.checkStored = errors.New("it does not open what it seals")
-	h.fails(t, wire.CodeInternalFailure, "CreateKeyVersion", params{"KeyId": key})
+	h.fails(t, protocol.CodeInternalFailure, "CreateKeyVersion", params{"KeyId": key})
 	if got := h.key(t, key); got.PrimaryVersion != primary || got.NextVersion.IsZero() {
 		t.Errorf("%+v", got)
 	}
@@ -146,7 +145,7 @@ func TestHalfAVersionIsNoRefusal(t *testing.T) {
 		h := newHarness(t, Limits{})
 		key := h.newKey(t)
 		h.errAfter = err
-		r := h.fails(t, wire.CodeInternalFailure, "CreateKeyVersion", params{"KeyId": key})
+		r := h.fails(t, protocol.CodeInternalFailure, "CreateKeyVersion", params{"KeyId": key})
 		h.proposeErr = nil
 		if got := h.key(t, key); !strings.Contains(r.message(), "unknown") || got.Versions != 2 {
 			t.Errorf("%v: %s, %+v", err, r.raw, got)
@@ -156,20 +155,20 @@ func TestHalfAVersionIsNoRefusal(t *testing.T) {
 
 // What is refused costs no RSA pair.
 func TestRefusedVersionTakesNoPair(t *testing.T) {
-	h := newHarness(t, Limits{VersionInterval: actions.DefaultVersionInterval})
+	h := newHarness(t, Limits{VersionInterval: protocol.DefaultVersionInterval})
 	key := h.newKeyOf(t, "RSA_2048", "ENCRYPT/DECRYPT")
 	h.makesNoPair(t)
-	h.fails(t, wire.CodeRejectedUnsupportedOperation, "CreateKeyVersion", params{"KeyId": key})
+	h.fails(t, protocol.CodeRejectedUnsupportedOperation, "CreateKeyVersion", params{"KeyId": key})
 	for what, limits := range map[string]Limits{"keys": {Keys: 1}, "versions of the region": {KeyVersions: 1}} {
 		h := newHarness(t, limits)
 		key := h.newKeyOf(t, "RSA_2048", "ENCRYPT/DECRYPT")
 		h.makesNoPair(t)
-		r := h.fails(t, wire.CodeRejectedLimitExceeded, "CreateKey", params{"KeySpec": "RSA_2048"})
+		r := h.fails(t, protocol.CodeRejectedLimitExceeded, "CreateKey", params{"KeySpec": "RSA_2048"})
 		if !strings.Contains(r.message(), what) {
 			t.Fatal(r.message())
 		}
 		if what != "keys" {
-			h.fails(t, wire.CodeRejectedLimitExceeded, "CreateKeyVersion", params{"KeyId": key})
+			h.fails(t, protocol.CodeRejectedLimitExceeded, "CreateKeyVersion", params{"KeyId": key})
 		}
 	}
 }
@@ -235,7 +234,7 @@ func TestDeletionProtection(t *testing.T) {
 	if r.text("KeyMetadata.DeletionProtection") != "Enabled" || r.text("KeyMetadata.DeletionProtectionDescription") != "keep" {
 		t.Error(r.raw)
 	}
-	h.fails(t, wire.CodeRejectedDeletionProtection, "ScheduleKeyDeletion", params{"KeyId": key, "PendingWindowInDays": "7"})
+	h.fails(t, protocol.CodeRejectedDeletionProtection, "ScheduleKeyDeletion", params{"KeyId": key, "PendingWindowInDays": "7"})
 	h.ok(t, "SetDeletionProtection", params{"KeyId": key, "ProtectedResourceArn": arn(key), "EnableDeletionProtection": "false", "DeletionProtectionDescription": "keep"})
 	if r = h.ok(t, "DescribeKey", params{"KeyId": key}); strings.Contains(r.raw, "keep") {
 		t.Error(r.raw)
@@ -246,11 +245,11 @@ func TestDeletionProtection(t *testing.T) {
 		code string
 		name string
 	}{
-		{params{"KeyId": other, "ProtectedResourceArn": arn(h.newKey(t))}, wire.CodeInvalidParameter, "KeyId"},
-		{params{"ProtectedResourceArn": other}, wire.CodeInvalidParameter, "ProtectedResourceArn"},
-		{params{}, wire.CodeMissingParameter, "ProtectedResourceArn or KeyId"},
-		{params{"ProtectedResourceArn": "acs:kms:cn-shanghai:" + testAccount + ":key/" + other}, wire.CodeInvalidParameterWrongRegion, "ProtectedResourceArn"},
-		{params{"ProtectedResourceArn": "acs:kms:" + testRegionID + ":" + testAccount + ":alias/x"}, wire.CodeUnsupportedAlias, ""},
+		{params{"KeyId": other, "ProtectedResourceArn": arn(h.newKey(t))}, protocol.CodeInvalidParameter, "KeyId"},
+		{params{"ProtectedResourceArn": other}, protocol.CodeInvalidParameter, "ProtectedResourceArn"},
+		{params{}, protocol.CodeMissingParameter, "ProtectedResourceArn or KeyId"},
+		{params{"ProtectedResourceArn": "acs:kms:cn-shanghai:" + testAccount + ":key/" + other}, protocol.CodeInvalidParameterWrongRegion, "ProtectedResourceArn"},
+		{params{"ProtectedResourceArn": "acs:kms:" + testRegionID + ":" + testAccount + ":alias/x"}, protocol.CodeUnsupportedAlias, ""},
 	} {
 		if r := h.fails(t, c.code, "SetDeletionProtection", with(c.p, "EnableDeletionProtection", "true")); !strings.Contains(r.message(), c.name) {
 			t.Error(r.message())

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"meridian/cluster/access"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 )
@@ -88,7 +89,7 @@ func checkWireSample(t *testing.T, key access.Key, sample wireSample) {
 	}
 	s := newFace(t, stamp.Add(time.Second), []string{"127.0.0.1"}, key)
 	_, e := serve(t, s, rawRequest(t, q.Method, q.Target, q.Headers, q.Body))
-	if sample.Signature.Valid == authenticationCodes[e.Code] && !(e.Code == wire.CodeMissingParameter && !commonParameter(e.Message)) {
+	if sample.Signature.Valid == authenticationCodes[e.Code] && !(e.Code == protocol.CodeMissingParameter && !commonParameter(e.Message)) {
 		t.Errorf("answer %+v, recorded as valid: %v", e, sample.Signature.Valid)
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/api/auth"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -34,7 +34,7 @@ func TestWriteIsGoodOnce(t *testing.T) {
 			t.Fatalf("%v: %s", w, first.raw)
 		}
 		second := h.send(t, other, w, again)
-		if second.code != wire.CodeSignatureNonceUsed || second.status != 400 {
+		if second.code != protocol.CodeSignatureNonceUsed || second.status != 400 {
 			t.Errorf("%v: another node answers %s", w, second.raw)
 		}
 	}
@@ -58,7 +58,7 @@ func TestWriteIsGoodOnceWhenTheLeaderIsAhead(t *testing.T) {
 		h.clock.advance(auth.NonceWindow) // the last moment at which a node takes it
 		h.testRegion.stamp = h.clock.now().Add(ahead)
 		h.ok(t, "DisableKey", params{"KeyId": key})
-		if r := h.send(t, other, ways[0], again); r.code != wire.CodeSignatureNonceUsed {
+		if r := h.send(t, other, ways[0], again); r.code != protocol.CodeSignatureNonceUsed {
 			t.Errorf("%v ahead: another node answers %s", ahead, r.raw)
 		}
 		if state := h.ok(t, "DescribeKey", params{"KeyId": key}).text("KeyMetadata.KeyState"); state != "Disabled" {
@@ -77,19 +77,19 @@ func TestWriteOutcomes(t *testing.T) {
 		status int
 		says   string
 	}{
-		{cluster.ErrUnavailable, wire.CodeServiceUnavailableTemporary, 503, "leader"},
-		{cluster.ErrOutcomeUnknown, wire.CodeInternalFailure, 500, "unknown"},
-		{context.DeadlineExceeded, wire.CodeInternalFailure, 500, "unknown"},
-		{context.Canceled, wire.CodeInternalFailure, 500, "unknown"},
-		{cluster.ErrThrottled, wire.CodeRejectedThrottling, 429, "writes"},
-		{cluster.ErrDiskFull, wire.CodeServiceUnavailableTemporary, 503, "disk"},
-		{&cluster.DiskFullError{Leader: "n7"}, wire.CodeServiceUnavailableTemporary, 503, "node n7, which leads"},
-		{&cluster.DiskFullError{Leader: "n7", Node: "n7"}, wire.CodeServiceUnavailableTemporary, 503, "node n7, which leads"},
-		{&cluster.DiskFullError{Leader: "n7", Node: "n8"}, wire.CodeServiceUnavailableTemporary, 503, "node n8 among them"},
-		{cluster.ErrSealed, wire.CodeServiceUnavailableTemporary, 503, "sealed"},
-		{cluster.ErrStopped, wire.CodeServiceUnavailableTemporary, 503, "shutting down"},
-		{cluster.ErrRefused, wire.CodeInternalFailure, 500, "inside the service"},
-		{errors.New("secret detail"), wire.CodeInternalFailure, 500, "inside the service"},
+		{cluster.ErrUnavailable, protocol.CodeServiceUnavailableTemporary, 503, "leader"},
+		{cluster.ErrOutcomeUnknown, protocol.CodeInternalFailure, 500, "unknown"},
+		{context.DeadlineExceeded, protocol.CodeInternalFailure, 500, "unknown"},
+		{context.Canceled, protocol.CodeInternalFailure, 500, "unknown"},
+		{cluster.ErrThrottled, protocol.CodeRejectedThrottling, 429, "writes"},
+		{cluster.ErrDiskFull, protocol.CodeServiceUnavailableTemporary, 503, "disk"},
+		{&cluster.DiskFullError{Leader: "n7"}, protocol.CodeServiceUnavailableTemporary, 503, "node n7, which leads"},
+		{&cluster.DiskFullError{Leader: "n7", Node: "n7"}, protocol.CodeServiceUnavailableTemporary, 503, "node n7, which leads"},
+		{&cluster.DiskFullError{Leader: "n7", Node: "n8"}, protocol.CodeServiceUnavailableTemporary, 503, "node n8 among them"},
+		{cluster.ErrSealed, protocol.CodeServiceUnavailableTemporary, 503, "sealed"},
+		{cluster.ErrStopped, protocol.CodeServiceUnavailableTemporary, 503, "shutting down"},
+		{cluster.ErrRefused, protocol.CodeInternalFailure, 500, "inside the service"},
+		{errors.New("secret detail"), protocol.CodeInternalFailure, 500, "inside the service"},
 	} {
 		h.proposeErr = tt.err
 		r := h.fails(t, tt.code, "DisableKey", params{"KeyId": key})
@@ -131,7 +131,7 @@ func TestPermissionComesBeforeExistence(t *testing.T) {
 		{"ListKeys", nil, "key"}, {"ListAliases", nil, "alias"}, {"CreateKey", nil, "key"},
 		{"ListAliasesByKeyId", params{"KeyId": gone}, "key/" + gone},
 	} {
-		r := h.fails(t, wire.CodeForbiddenNoPermission, tt.action, tt.p)
+		r := h.fails(t, protocol.CodeForbiddenNoPermission, tt.action, tt.p)
 		want := principal + "user/" + h.user + " may not do kms:" + tt.action + " on " + arn + tt.resource + "."
 		if strings.HasPrefix(tt.p["KeyId"], "alias/") { // a policy for the alias's ARN would not help
 			want = strings.Replace(want, arn, "the key behind ", 1)
@@ -140,10 +140,10 @@ func TestPermissionComesBeforeExistence(t *testing.T) {
 			t.Errorf("%s %v: %d %q, want %q", tt.action, tt.p, r.status, r.message(), want)
 		}
 	}
-	if r := h.fails(t, wire.CodeForbiddenNoPermission, "Decrypt", params{"CiphertextBlob": blob}); !strings.Contains(r.message(), "kms:Decrypt") {
+	if r := h.fails(t, protocol.CodeForbiddenNoPermission, "Decrypt", params{"CiphertextBlob": blob}); !strings.Contains(r.message(), "kms:Decrypt") {
 		t.Error(r.raw)
 	}
-	if r := h.fails(t, wire.CodeForbiddenNoPermission, "ReEncrypt", params{"CiphertextBlob": blob, "DestinationKeyId": key}); !strings.Contains(r.message(), "kms:ReEncryptFrom") {
+	if r := h.fails(t, protocol.CodeForbiddenNoPermission, "ReEncrypt", params{"CiphertextBlob": blob, "DestinationKeyId": key}); !strings.Contains(r.message(), "kms:ReEncryptFrom") {
 		t.Error(r.raw)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/keys"
 	"meridian/store"
 )
@@ -20,32 +20,15 @@ const (
 	listSuffix   = ".destroyed"
 )
 
-// Made is a backup that was made on schedule, and checked.
-type Made struct {
-	Node  string    `json:"node"`
-	File  string    `json:"file"`
-	Index uint64    `json:"index"`
-	Time  time.Time `json:"time"`
-
-	Covers Coverage `json:"covers,omitzero"` // missing if only its file is known, or an earlier release made it
-}
-
-// Coverage says which key versions a backup is certain to have: all that were created before a timestamp of the
-// state, and some that were created at it.
-type Coverage struct {
-	Stamp    time.Time `json:"stamp"`
-	Versions int       `json:"versions"` // that were created at Stamp
-}
-
 // CoverageOf returns the coverage of a backup that is made after the view.
-func CoverageOf(v *store.View) (Coverage, error) {
+func CoverageOf(v *store.View) (protocol.BackupCoverage, error) {
 	versions, err := v.CountVersionsSince(v.LastStamp())
-	return Coverage{v.LastStamp(), versions}, err
+	return protocol.BackupCoverage{Timestamp: v.LastStamp(), Versions: versions}, err
 }
 
 // Lacks counts the key versions of a state that the backup does not have.
-func (m Made) Lacks(v *store.View) (int, error) {
-	versions, err := v.CountVersionsSince(cmp.Or(m.Covers.Stamp, m.Time))
+func Lacks(m protocol.BackupInfo, v *store.View) (int, error) {
+	versions, err := v.CountVersionsSince(cmp.Or(m.Covers.Timestamp, m.Time))
 	return max(0, versions-m.Covers.Versions), err
 }
 
@@ -60,7 +43,7 @@ func (f Folder) dated(o Origin) string {
 }
 
 // Backups returns those of a data epoch that still have the name which they were given, the oldest first.
-func (f Folder) Backups(of Origin) (all []Made, err error) {
+func (f Folder) Backups(of Origin) (all []protocol.BackupInfo, err error) {
 	entries, err := os.ReadDir(string(f))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -72,10 +55,12 @@ func (f Folder) Backups(of Origin) (all []Made, err error) {
 		path := f.path(e.Name())
 		// What can't be read is not known to be ours.
 		if m, unread := ManifestIn(path); unread == nil && m.DataEpoch == of.DataEpoch && path == f.dated(m.Origin) {
-			all = append(all, Made{Node: m.Node, File: path, Index: m.Index, Time: m.Time})
+			all = append(all, protocol.BackupInfo{Node: m.Node, File: path, Index: m.Index, Time: m.Time})
 		}
 	}
-	slices.SortFunc(all, func(a, b Made) int { return cmp.Or(cmp.Compare(a.Index, b.Index), a.Time.Compare(b.Time)) })
+	slices.SortFunc(all, func(a, b protocol.BackupInfo) int {
+		return cmp.Or(cmp.Compare(a.Index, b.Index), a.Time.Compare(b.Time))
+	})
 	return all, err
 }
 
@@ -84,7 +69,7 @@ func (f Folder) Backups(of Origin) (all []Made, err error) {
 // it may have been a restore of the wrong one.
 func (f Folder) prune(made Origin, schedule Schedule) error {
 	others, err := f.Backups(made)
-	var early, regular []Made
+	var early, regular []protocol.BackupInfo
 	for _, m := range others {
 		switch {
 		case m.File == f.dated(made):

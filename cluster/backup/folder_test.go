@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"meridian/cluster/api/protocol"
 )
 
 func TestPruneLeavesWhatIsNotItsOwn(t *testing.T) {
@@ -95,23 +97,23 @@ func TestWhoseTurn(t *testing.T) {
 	ago := func(d time.Duration) time.Time { return now.Add(-d) }
 	const every = time.Hour
 	for name, test := range map[string]struct {
-		a    Status
+		a    protocol.BackupStatus
 		want string
 	}{
-		"has never tried":            {Status{Every: every}, "a"},
-		"tried later than the other": {Status{Every: every, Tried: ago(every)}, "b"},
-		"makes none":                 {Status{}, "b"},
-		"knows one that is not due":  {Status{Newest: Made{Index: 7, Time: ago(every - 1)}}, ""},
-		"knows one that is due":      {Status{Newest: Made{Index: 7, Time: ago(every)}}, "b"},
-		"knows one from the future":  {Status{Newest: Made{Index: 7, Time: ago(-every)}}, "b"},
-		"wants them less often":      {Status{Every: 2 * every, Newest: Made{Index: 7, Time: ago(every)}}, "b"},
-		"knows one of other members": {Status{Newest: Made{Index: 6, Time: now}}, "b"},
-		"has new key material":       {Status{Every: every, Unbacked: 1, Tried: ago(materialPause), Newest: Made{Index: 7, Time: ago(materialPause)}}, "a"},
-		"has just backed some up":    {Status{Every: every, Unbacked: 1, Newest: Made{Index: 7, Time: ago(materialPause - 1)}}, ""},
-		"is at work":                 {Status{Every: every, Busy: ago(stalledAfter - 1)}, ""},
-		"hangs":                      {Status{Every: every, Busy: ago(stalledAfter)}, "b"},
+		"has never tried":            {protocol.BackupStatus{Every: every}, "a"},
+		"tried later than the other": {protocol.BackupStatus{Every: every, Tried: ago(every)}, "b"},
+		"makes none":                 {protocol.BackupStatus{}, "b"},
+		"knows one that is not due":  {protocol.BackupStatus{Newest: protocol.BackupInfo{Index: 7, Time: ago(every - 1)}}, ""},
+		"knows one that is due":      {protocol.BackupStatus{Newest: protocol.BackupInfo{Index: 7, Time: ago(every)}}, "b"},
+		"knows one from the future":  {protocol.BackupStatus{Newest: protocol.BackupInfo{Index: 7, Time: ago(-every)}}, "b"},
+		"wants them less often":      {protocol.BackupStatus{Every: 2 * every, Newest: protocol.BackupInfo{Index: 7, Time: ago(every)}}, "b"},
+		"knows one of other members": {protocol.BackupStatus{Newest: protocol.BackupInfo{Index: 6, Time: now}}, "b"},
+		"has new key material":       {protocol.BackupStatus{Every: every, Unbacked: 1, Tried: ago(materialPause), Newest: protocol.BackupInfo{Index: 7, Time: ago(materialPause)}}, "a"},
+		"has just backed some up":    {protocol.BackupStatus{Every: every, Unbacked: 1, Newest: protocol.BackupInfo{Index: 7, Time: ago(materialPause - 1)}}, ""},
+		"is at work":                 {protocol.BackupStatus{Every: every, Busy: ago(stalledAfter - 1)}, ""},
+		"hangs":                      {protocol.BackupStatus{Every: every, Busy: ago(stalledAfter)}, "b"},
 	} {
-		if got := whoseTurn(map[string]Status{"a": test.a, "b": {Every: every, Tried: ago(2 * every)}}, 7, now); got != test.want {
+		if got := whoseTurn(map[string]protocol.BackupStatus{"a": test.a, "b": {Every: every, Tried: ago(2 * every)}}, 7, now); got != test.want {
 			t.Errorf("a %s: %q, want %q", name, got, test.want)
 		}
 	}

@@ -12,8 +12,8 @@ import (
 	"slices"
 	"time"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/keys"
-	"meridian/cluster/members"
 	"meridian/store"
 	"meridian/store/bounded"
 	"meridian/store/textfile"
@@ -28,7 +28,7 @@ const (
 // List names all keys of a state that are out of use, all its users, and the members, who may be others than at the last backup.
 type List struct {
 	Origin
-	Members     []members.Member   `json:"members"`
+	Members     []protocol.Peer    `json:"members"`
 	Users       []store.Standing   `json:"users,omitzero"`     // in the head, where older builds pass them over
 	Inventory   Inventory          `json:"inventory,omitzero"` // likewise
 	Writer      string             `json:"writer,omitempty"`   // a random id of the process that wrote it

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/join"
 	"meridian/cluster/keys"
-	"meridian/cluster/members"
 	"meridian/crypto"
 	"meridian/crypto/seal"
 	"meridian/store"
@@ -51,15 +51,15 @@ func (o Origin) binding(part string) crypto.Binding {
 type Manifest struct {
 	Origin
 	// StaleSince is set by a node without a leader: what was acknowledged after it may be missing.
-	StaleSince   time.Time        `json:"stale_since,omitzero"`
-	Account      string           `json:"account"`
-	Node         string           `json:"node"` // that has made it
-	Build        string           `json:"build"`
-	FeatureLevel uint32           `json:"feature_level"`
-	Members      []members.Member `json:"members"`
-	Keys         uint64           `json:"keys"`
-	Versions     uint64           `json:"versions"`
-	Aliases      uint64           `json:"aliases"`
+	StaleSince   time.Time       `json:"stale_since,omitzero"`
+	Account      string          `json:"account"`
+	Node         string          `json:"node"` // that has made it
+	Build        string          `json:"build"`
+	FeatureLevel uint32          `json:"feature_level"`
+	Members      []protocol.Peer `json:"members"`
+	Keys         uint64          `json:"keys"`
+	Versions     uint64          `json:"versions"`
+	Aliases      uint64          `json:"aliases"`
 
 	Keyrings []store.WrappedKeyring `json:"keyrings"`
 	Canary   []byte                 `json:"canary"`

@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/wait"
 	"meridian/store"
 )
@@ -31,7 +32,7 @@ func (s *Scheduler) make(ctx context.Context, schedule Schedule, region string) 
 	if err != nil {
 		return Named("the backup", err)
 	}
-	made := Made{s.cfg.Node, to.dated(c.Origin), c.Index, c.Time, covers}
+	made := protocol.BackupInfo{Node: s.cfg.Node, File: to.dated(c.Origin), Index: c.Index, Time: c.Time, Covers: covers}
 	if err := p.Commit(made.File); err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/keys"
 	"meridian/cluster/wait"
 	"meridian/store"
@@ -49,7 +50,7 @@ type Config struct {
 	List   func(context.Context) (*List, error)
 	Open   func(context.Context) (io.ReadCloser, error)
 	// Others returns what the other members say that serve.
-	Others func(context.Context) map[string]Status
+	Others func(context.Context) map[string]protocol.BackupStatus
 }
 
 // Scheduler makes a node's share of the region's backups, and keeps the list in its folder up to date.
@@ -63,7 +64,7 @@ type Scheduler struct {
 
 	mu                 sync.Mutex
 	schedule           Schedule
-	status             Status
+	status             protocol.BackupStatus
 	errBackup, errList error
 }
 
@@ -102,7 +103,7 @@ func (s *Scheduler) Withdrawn() {
 }
 
 // Status returns what the node says.
-func (s *Scheduler) Status() Status {
+func (s *Scheduler) Status() protocol.BackupStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	status := s.status
@@ -203,7 +204,7 @@ func (s *Scheduler) takeTurns(ctx context.Context) {
 
 // versionCount is what the number of versions without a backup depends on.
 type versionCount struct {
-	newest   Made
+	newest   protocol.BackupInfo
 	versions uint64
 }
 
@@ -216,7 +217,7 @@ func (s *Scheduler) countUnbacked() {
 			return s.Status().Unbacked, nil
 		}
 		s.counted = now
-		return newest.Lacks(v)
+		return Lacks(newest, v)
 	})
 	if err != nil {
 		s.recount.Store(true)
@@ -257,7 +258,7 @@ func (s *Scheduler) claim(ctx context.Context) bool {
 }
 
 // learn takes the region's newest backup, which no list should be older than.
-func (s *Scheduler) learn(newest Made) {
+func (s *Scheduler) learn(newest protocol.BackupInfo) {
 	s.locked(func() {
 		if newest.Index > s.status.Newest.Index {
 			s.Withdrawn()

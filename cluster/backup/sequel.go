@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/keys"
-	"meridian/cluster/members"
 	"meridian/crypto"
 	"meridian/store"
 )
@@ -18,7 +18,7 @@ type Sequel struct {
 	Index    uint64    // the highest that the region has reached
 	Known    time.Time // up to which the state's own data epoch is told of
 	Restored time.Time // when a later one began
-	Members  []members.Member
+	Members  []protocol.Peer
 
 	withdrawals map[crypto.KeyID]store.Withdrawal
 	lists       int

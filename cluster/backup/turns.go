@@ -3,6 +3,8 @@ package backup
 import (
 	"cmp"
 	"time"
+
+	"meridian/cluster/api/protocol"
 )
 
 const (
@@ -16,28 +18,13 @@ const (
 	clocksDiffer = time.Minute
 )
 
-// Status is what a node says about its scheduled backups. The nodes take turns by it, so that it takes no write, and a folder that
-// fails on one host holds up no other.
-type Status struct {
-	Every  time.Duration `json:"every_ns,omitempty"` // 0: it makes none
-	Newest Made          `json:"newest,omitzero"`    // of the region, as far as it knows
-	Tried  time.Time     `json:"tried,omitzero"`     // when its last turn began
-	Busy   time.Time     `json:"busy,omitzero"`      // while it works in its folder: when it last got on
-	Error  string        `json:"error,omitempty"`
-
-	// Unbacked counts the key versions that Newest does not have.
-	Unbacked int `json:"unbacked_versions,omitempty"`
-	// Conflict says that the list in the node's directory is of a second region of this name, or shows a rollback.
-	Conflict bool `json:"conflict,omitempty"`
-}
-
 // within reports whether less than d has passed since a time.
 func within(d time.Duration, since, now time.Time) bool {
 	return now.Sub(since) < d && since.Sub(now) < clocksDiffer
 }
 
 // Newest returns the newest backup that any node knows of, the zero one if there is none.
-func Newest(nodes map[string]Status, now time.Time) (newest Made) {
+func Newest(nodes map[string]protocol.BackupStatus, now time.Time) (newest protocol.BackupInfo) {
 	for _, s := range nodes {
 		if s.Newest.Time.After(newest.Time) && s.Newest.Time.Sub(now) < clocksDiffer {
 			newest = s.Newest
@@ -49,10 +36,10 @@ func Newest(nodes map[string]Status, now time.Time) (newest Made) {
 // whoseTurn returns the node that is to make a backup now, if any is: the one that has not tried for longest. One is due early when the
 // members have changed, at an index: a restore looks for the region where the backup says that it is. One is also due early for new
 // key material.
-func whoseTurn(nodes map[string]Status, reconfigured uint64, now time.Time) (next string) {
+func whoseTurn(nodes map[string]protocol.BackupStatus, reconfigured uint64, now time.Time) (next string) {
 	newest := Newest(nodes, now)
 	if newest.Index < reconfigured {
-		newest = Made{}
+		newest = protocol.BackupInfo{}
 	}
 	for id, s := range nodes {
 		every := s.Every

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/transport"
 	"meridian/cluster/wait"
@@ -42,15 +43,15 @@ func (g *Gate) Answer(ctx context.Context, sender string, r *clusterpb.EnterRequ
 	if !g.cfg.Book.Has(sender) { // it may have joined while this node was away, and need this answer for a majority
 		return g.testify(sender, new(clusterpb.EnterResponse))
 	}
-	answer := g.locate(ctx, Member{ID: sender, Address: r.Address}, theirs)
+	answer := g.locate(ctx, protocol.Peer{ID: sender, Address: r.Address}, theirs)
 	if ctx.Err() != nil {
 		return nil, ctx.Err() // which says nothing about who is at the address
 	}
 	if answer.Copy || answer.Moved {
-		g.turnAway(Stray{ID: sender, Address: r.Address, Known: answer.Called, Copy: answer.Copy})
+		g.turnAway(protocol.DuplicateNode{ID: sender, Address: r.Address, Known: answer.Called, Copy: answer.Copy})
 		return g.testify(sender, answer)
 	}
-	if err := g.follow(Member{ID: sender, Address: r.Address}, theirs, answer); err != nil {
+	if err := g.follow(protocol.Peer{ID: sender, Address: r.Address}, theirs, answer); err != nil {
 		return nil, err
 	}
 	g.strays.arrived(sender)
@@ -83,18 +84,18 @@ func (g *Gate) learn(id, address string, book []byte) error {
 
 // Foreigner tells of a node of another region of this name, for some seconds.
 func (g *Gate) Foreigner(id, address string) {
-	g.turnAway(Stray{ID: id, Address: address, Foreign: true})
+	g.turnAway(protocol.DuplicateNode{ID: id, Address: address, Foreign: true})
 }
 
-func (g *Gate) turnAway(stray Stray) {
+func (g *Gate) turnAway(stray protocol.DuplicateNode) {
 	if g.strays.add(stray) {
 		g.cfg.Logger.Error("a node is not let in", "peer", stray.ID, "why", stray.String())
 	}
 }
 
 // locate calls a node that greets: first where it is known to be, for there a copy has its original, then where it says it is.
-func (g *Gate) locate(ctx context.Context, says Member, theirs run) *clusterpb.EnterResponse {
-	answer := g.callBack(ctx, Member{ID: says.ID}, theirs)
+func (g *Gate) locate(ctx context.Context, says protocol.Peer, theirs run) *clusterpb.EnterResponse {
+	answer := g.callBack(ctx, protocol.Peer{ID: says.ID}, theirs)
 	answer.Called = g.cfg.Book.AddressOf(says.ID)
 	_, detour := g.cfg.Via[says.ID]
 	switch {
@@ -115,7 +116,7 @@ func (g *Gate) locate(ctx context.Context, says Member, theirs run) *clusterpb.E
 
 // follow takes a node's new address once it has been let in. Until then it may be a copy that another member turns away, and the
 // address serves for greetings alone.
-func (g *Gate) follow(m Member, theirs run, answer *clusterpb.EnterResponse) error {
+func (g *Gate) follow(m protocol.Peer, theirs run, answer *clusterpb.EnterResponse) error {
 	switch {
 	case !answer.NewAddress:
 		return nil
@@ -129,7 +130,7 @@ func (g *Gate) follow(m Member, theirs run, answer *clusterpb.EnterResponse) err
 }
 
 // callBack finds out whether it is a given process that answers at an address; without one, wherever the member is dialled.
-func (g *Gate) callBack(ctx context.Context, m Member, expected run) *clusterpb.EnterResponse {
+func (g *Gate) callBack(ctx context.Context, m protocol.Peer, expected run) *clusterpb.EnterResponse {
 	answer := &clusterpb.EnterResponse{Called: m.Address}
 	there, err := g.identify(ctx, m.ID, m.Address)
 	if err == nil || knowsNoGreetings(err) {

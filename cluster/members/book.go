@@ -13,18 +13,12 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/lease"
 	"meridian/cluster/raftlog"
 	"meridian/cluster/wait"
 	"meridian/store/storepb"
 )
-
-// Member is a node of a configuration.
-type Member struct {
-	ID      string `json:"id"`
-	Address string `json:"address"`
-	Voter   bool   `json:"voter"`
-}
 
 // Book is who takes part in the region, and where: what the latest configuration says that was applied here or at a node that has
 // told of it, and before the first one bootstrap.voters. It is kept beside Raft's log, for a node that has lost its state. A
@@ -53,7 +47,7 @@ type appliedSince struct {
 const keyMembers = "meridian.members"
 
 // OpenBook reads what a data folder knows of the members. first are those with which the region is formed, if it is by them.
-func OpenBook(values raftlog.Values, first []Member, boot func() lease.Instant) (*Book, error) {
+func OpenBook(values raftlog.Values, first []protocol.Peer, boot func() lease.Instant) (*Book, error) {
 	p := new(page)
 	if err := values.Load(keyMembers, p); err != nil {
 		return nil, err
@@ -222,10 +216,10 @@ func (b *Book) At(label string) (id string, ok bool) {
 }
 
 // All returns the members, each where it is.
-func (b *Book) All() []Member { return b.Located(b.page.Load().Members) }
+func (b *Book) All() []protocol.Peer { return b.Located(b.page.Load().Members) }
 
 // Located returns the members of a configuration, each where it is.
-func (b *Book) Located(members []Member) (located []Member) {
+func (b *Book) Located(members []protocol.Peer) (located []protocol.Peer) {
 	for _, m := range members {
 		m.Address = cmp.Or(b.AddressOf(m.ID), m.Address)
 		located = append(located, m)
@@ -234,14 +228,14 @@ func (b *Book) Located(members []Member) (located []Member) {
 }
 
 // Others returns the members but one.
-func (b *Book) Others(self string) []Member {
-	return slices.DeleteFunc(b.All(), func(m Member) bool { return m.ID == self })
+func (b *Book) Others(self string) []protocol.Peer {
+	return slices.DeleteFunc(b.All(), func(m protocol.Peer) bool { return m.ID == self })
 }
 
 // Of returns the members of a configuration.
-func Of(servers []raft.Server) (members []Member) {
+func Of(servers []raft.Server) (members []protocol.Peer) {
 	for _, s := range servers {
-		members = append(members, Member{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
+		members = append(members, protocol.Peer{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
 	}
 	return members
 }

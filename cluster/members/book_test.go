@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/disk"
 	"meridian/cluster/internal/lease"
 	"meridian/cluster/raftlog"
@@ -32,9 +33,9 @@ func openLog(t *testing.T) *raftlog.Log {
 
 func openBook(t *testing.T, log *raftlog.Log, first ...string) *Book {
 	t.Helper()
-	var members []Member
+	var members []protocol.Peer
 	for _, id := range first {
-		members = append(members, Member{id, id + ":1", true})
+		members = append(members, protocol.Peer{id, id + ":1", true})
 	}
 	b, err := OpenBook(raftlog.Values{StableStore: log}, members, func() lease.Instant { return 0 })
 	must(t, err)

@@ -11,8 +11,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
-	"meridian/cluster/raftlog"
 )
 
 const (
@@ -47,7 +47,7 @@ func (g *Gate) Enter(ctx context.Context, waits func(why string)) error {
 		g.cfg.Logger.Warn("the disk of this node had gone back to an earlier state: it catches up with the others", "writes_may_be_lost", grounds == byMajority)
 	}
 	// Those who are there note the run before it promises anything. Stay tells the rest.
-	there := slices.DeleteFunc(g.cfg.Book.Others(g.cfg.Self), func(m Member) bool { return h.replies[m.ID].EnterResponse == nil })
+	there := slices.DeleteFunc(g.cfg.Book.Others(g.cfg.Self), func(m protocol.Peer) bool { return h.replies[m.ID].EnterResponse == nil })
 	_, err = g.greetAll(ctx, there)
 	return err
 }
@@ -125,7 +125,7 @@ func (g *Gate) report(o *Obstacle) bool {
 }
 
 // greet greets one member. The node itself has nothing to tell, but for who answers at its address.
-func (g *Gate) greet(ctx context.Context, m Member) reply {
+func (g *Gate) greet(ctx context.Context, m protocol.Peer) reply {
 	this := *g.run.Load()
 	if m.ID == g.cfg.Self {
 		return reply{m.ID, g.callBack(ctx, m, this), nil}
@@ -188,7 +188,7 @@ func (g *Gate) begin(h *hearing, grounds admission) error {
 	if err := g.values.Abstain(term); err != nil {
 		return err
 	}
-	h.history.Owed = raftlog.Position{}
+	h.history.Owed = protocol.LogPosition{}
 	h.history.Address = g.cfg.Address
 	switch {
 	case grounds == byLeader:
@@ -227,13 +227,13 @@ func (g *Gate) beginRun(h *history) error {
 
 // floor is the oldest log that the node votes for. The log of every later leader is above it, so it is never taken away.
 type floor struct {
-	end   raftlog.Position
+	end   protocol.LogPosition
 	at    string    // the member that has it
 	until time.Time // zero: for good
 }
 
 // prefer keeps the node's vote for a log, for a while from now.
-func (g *Gate) prefer(end raftlog.Position) {
+func (g *Gate) prefer(end protocol.LogPosition) {
 	g.floor.Store(&floor{end: end, until: time.Now().Add(preferNewest * g.cfg.Heartbeat)})
 }
 
@@ -241,5 +241,5 @@ func (g *Gate) prefer(end raftlog.Position) {
 func (g *Gate) Electable(term, index uint64) bool {
 	f := g.floor.Load()
 	lapsed := !f.until.IsZero() && time.Now().After(f.until)
-	return lapsed || !raftlog.Position{Term: term, Index: index}.Before(f.end)
+	return lapsed || !protocol.LogPosition{Term: term, Index: index}.Before(f.end)
 }

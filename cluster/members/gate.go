@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/raftlog"
 )
 
@@ -38,7 +39,7 @@ type Config struct {
 	// Go runs f in a goroutine, with a context that ends when the node stops.
 	Go func(f func(context.Context))
 	// Leader returns who leads as far as Raft knows here; nobody before it runs.
-	Leader func() Member
+	Leader func() protocol.Peer
 	// Barrier commits and applies an entry, as the leader.
 	Barrier func(ctx context.Context) error
 }
@@ -95,9 +96,9 @@ type Obstacle struct {
 
 // The reasons of an Obstacle.
 const (
-	Waiting     = "waiting"     // for a leader or a majority to let it in
-	OldDisk     = "old_disk"    // it has forgotten something, which a voter that is away may be the only one to have
-	Unreachable = "unreachable" // the others call it where it does not answer
+	Waiting     = protocol.RefusesWaiting     // for a leader or a majority to let it in
+	OldDisk     = protocol.RefusesOldDisk     // it has forgotten something, which a voter that is away may be the only one to have
+	Unreachable = protocol.RefusesUnreachable // the others call it where it does not answer
 )
 
 // Obstacle returns why the node may not take part, nil if nothing is known.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
-	"meridian/cluster/raftlog"
 	"meridian/cluster/transport"
 )
 
@@ -22,8 +22,8 @@ type reply struct {
 func (r reply) counts() bool { return knowsNoGreetings(r.err) || r.EnterResponse != nil && !r.Moved }
 
 // end is that of the member's log.
-func (r reply) end() raftlog.Position {
-	return raftlog.Position{Term: r.GetLastTerm(), Index: r.GetLastIndex()}
+func (r reply) end() protocol.LogPosition {
+	return protocol.LogPosition{Term: r.GetLastTerm(), Index: r.GetLastIndex()}
 }
 
 // whyNot says why the member has not let the node in.
@@ -38,17 +38,17 @@ func (r reply) whyNot() string {
 // hearing collects the replies to a node's greetings, and decides by them. It does no I/O.
 type hearing struct {
 	cfg     *Config
-	members []Member // the node among them
+	members []protocol.Peer // the node among them
 	began   time.Time
 	history history
-	end     raftlog.Position // of the node's log
+	end     protocol.LogPosition // of the node's log
 
 	replies  map[string]reply // the latest of each
 	majority time.Time        // since when one has answered without a leader
 
 	// What has been heard stays true when its teller goes away.
 	term     uint64
-	newest   raftlog.Position
+	newest   protocol.LogPosition
 	newestAt string
 	oldDisk  bool
 }
@@ -83,7 +83,7 @@ func (h *hearing) take(r reply) {
 }
 
 // seat takes the members as they are known now: a node that was away learns of changes from the replies.
-func (h *hearing) seat(members []Member) {
+func (h *hearing) seat(members []protocol.Peer) {
 	h.members = members
 	for i, m := range members {
 		if m.ID == h.cfg.Self { // if the folder is a copy, its original is where it ran last
@@ -92,7 +92,7 @@ func (h *hearing) seat(members []Member) {
 	}
 }
 
-func (h *hearing) otherVoter(m Member) bool { return m.Voter && m.ID != h.cfg.Self }
+func (h *hearing) otherVoter(m protocol.Peer) bool { return m.Voter && m.ID != h.cfg.Self }
 
 // find returns the first reply of a kind.
 func (h *hearing) find(is func(reply) bool) (reply, bool) {
@@ -170,8 +170,8 @@ func (h *hearing) obstacle(reason, text string) *Obstacle {
 }
 
 // stray is the node as a member sees it that has turned it away.
-func (r reply) stray(cfg *Config) Stray {
-	return Stray{ID: cfg.Self, Address: cfg.Address, Known: r.Called, Copy: r.Copy}
+func (r reply) stray(cfg *Config) protocol.DuplicateNode {
+	return protocol.DuplicateNode{ID: cfg.Self, Address: cfg.Address, Known: r.Called, Copy: r.Copy}
 }
 
 func oldDiskAdvice(missing string) string {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
 	"meridian/cluster/raftlog"
 )
@@ -35,7 +36,7 @@ type history struct {
 	Runs    []run  `json:"runs"`    // the oldest first, with those that members have named
 	Address string `json:"address"` // of the last one
 	// Owed is how far the log has to be before an old disk, let in without a leader, counts as whole again.
-	Owed raftlog.Position `json:"owed,omitzero"`
+	Owed protocol.LogPosition `json:"owed,omitzero"`
 }
 
 // lacks reports whether a run that a member remembers shows that the disk has gone back. One from before a full history does not:

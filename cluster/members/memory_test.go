@@ -6,6 +6,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/clusterpb"
 )
 
@@ -34,7 +35,7 @@ func TestHistoryAtItsBound(t *testing.T) {
 // A node that is not known here is answered, but leaves nothing on the disk.
 func TestGreetingOfAStranger(t *testing.T) {
 	log := openLog(t)
-	g := NewGate(Config{Self: "a", Book: openBook(t, log, "a", "b"), Log: log, Leader: func() Member { return Member{ID: "a"} }})
+	g := NewGate(Config{Self: "a", Book: openBook(t, log, "a", "b"), Log: log, Leader: func() protocol.Peer { return protocol.Peer{ID: "a"} }})
 	for size, want := range map[int]codes.Code{0: codes.InvalidArgument, tokenBytes: codes.OK, tokenBytes + 1: codes.InvalidArgument} {
 		answer, err := g.Answer(t.Context(), "x", &clusterpb.EnterRequest{Run: &clusterpb.Run{Start: 7, Token: make([]byte, size)}})
 		if status.Code(err) != want || answer.GetLetIn() || answer.GetRemembered().GetStart() != 0 {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"meridian/cluster/api/protocol"
 	"meridian/store/storepb"
 )
 
@@ -15,7 +16,7 @@ type page struct {
 	Identity []byte           `json:"identity,omitempty"` // cluster id and data epoch
 	Restored time.Time        `json:"restored,omitzero"`
 	Index    uint64           `json:"index"`             // of the configuration; 0: there was none yet
-	Members  []Member         `json:"members"`           // with Raft's addresses
+	Members  []protocol.Peer  `json:"members"`           // with Raft's addresses
 	Removed  []string         `json:"removed,omitempty"` // were members before
 	Nodes    map[string]entry `json:"nodes,omitempty"`
 }
@@ -41,17 +42,17 @@ func (p *page) clone() *page {
 }
 
 // find returns a member, the zero one for another node.
-func (p *page) find(id string) Member {
-	if i := slices.IndexFunc(p.Members, func(m Member) bool { return m.ID == id }); i >= 0 {
+func (p *page) find(id string) protocol.Peer {
+	if i := slices.IndexFunc(p.Members, func(m protocol.Peer) bool { return m.ID == id }); i >= 0 {
 		return p.Members[i]
 	}
-	return Member{}
+	return protocol.Peer{}
 }
 
 func (p *page) addressOf(id string) string { return cmp.Or(p.Nodes[id].Address, p.find(id).Address) }
 
 // configure takes a committed configuration, if it is newer.
-func (p *page) configure(index uint64, members []Member) {
+func (p *page) configure(index uint64, members []protocol.Peer) {
 	if index <= p.Index {
 		return
 	}
@@ -93,7 +94,7 @@ func (p *page) seat(s *storepb.Seat) {
 
 // forkedFrom reports whether p is further than another page and has never heard of one of its members. It would read as their removal.
 func (p *page) forkedFrom(other *page) bool {
-	return other.Index > 0 && p.Index >= other.Index && slices.ContainsFunc(other.Members, func(m Member) bool {
+	return other.Index > 0 && p.Index >= other.Index && slices.ContainsFunc(other.Members, func(m protocol.Peer) bool {
 		_, seated := p.Nodes[m.ID]
 		return !seated && p.find(m.ID).ID == "" && !slices.Contains(p.Removed, m.ID)
 	})

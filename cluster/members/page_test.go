@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/internal/lease"
 	"meridian/cluster/raftlog"
 	"meridian/store/storepb"
@@ -15,7 +16,7 @@ import (
 
 func bookOf(t *testing.T, identity string) *Book {
 	t.Helper()
-	b, err := OpenBook(raftlog.Values{StableStore: openLog(t)}, []Member{{"a", "a:1", true}, {"b", "b:1", true}}, func() lease.Instant { return 0 })
+	b, err := OpenBook(raftlog.Values{StableStore: openLog(t)}, []protocol.Peer{{"a", "a:1", true}, {"b", "b:1", true}}, func() lease.Instant { return 0 })
 	must(t, err)
 	must(t, b.ApplyRoster([]byte(identity), time.Time{}, new(storepb.Roster)))
 	return b

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/wait"
 )
 
@@ -18,7 +19,7 @@ const greetAgain = 4
 // disks may not know of it. Errors: ErrCopy, ErrRemoved.
 func (g *Gate) Stay(ctx context.Context) error {
 	for leaderless := false; ; leaderless = g.cfg.Leader().ID == "" {
-		replies, err := g.greetAll(ctx, slices.DeleteFunc(g.cfg.Book.Others(g.cfg.Self), func(m Member) bool {
+		replies, err := g.greetAll(ctx, slices.DeleteFunc(g.cfg.Book.Others(g.cfg.Self), func(m protocol.Peer) bool {
 			_, told := g.told.Load(m.ID)
 			if _, heard := g.heard.LoadAndDelete(m.ID); !heard && g.cfg.Leader().ID == g.cfg.Self {
 				return false
@@ -40,7 +41,7 @@ func (g *Gate) Stay(ctx context.Context) error {
 }
 
 // greetAll tells members of this run, all at once. Errors: ErrCopy, ErrRemoved.
-func (g *Gate) greetAll(ctx context.Context, members []Member) ([]reply, error) {
+func (g *Gate) greetAll(ctx context.Context, members []protocol.Peer) ([]reply, error) {
 	replies := make([]reply, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {

@@ -2,29 +2,15 @@ package raftlog
 
 import (
 	"github.com/hashicorp/raft"
+
+	"meridian/cluster/api/protocol"
 )
 
-// Position names an entry of the log.
-type Position struct {
-	Term  uint64 `json:"term"`
-	Index uint64 `json:"index"`
-}
-
-// Before is the order of logs in an election, by their last entries.
-func (p Position) Before(q Position) bool {
-	return p.Term < q.Term || p.Term == q.Term && p.Index < q.Index
-}
-
-// Contradicts reports whether no log can have both entries: terms never fall along a log.
-func (p Position) Contradicts(q Position) bool {
-	return p.Index <= q.Index && p.Term > q.Term || p.Index >= q.Index && p.Term < q.Term
-}
-
 // End returns the last entry that the log or a snapshot has.
-func (s *Log) End() (Position, error) {
+func (s *Log) End() (protocol.LogPosition, error) {
 	last, err := s.LastIndex()
 	if err != nil {
-		return Position{}, err
+		return protocol.LogPosition{}, err
 	}
 	label, err := s.Snapshots.label()
 	if err != nil || last <= label.Index {
@@ -32,7 +18,7 @@ func (s *Log) End() (Position, error) {
 	}
 	var entry raft.Log
 	err = s.GetLog(last, &entry)
-	return Position{entry.Term, entry.Index}, err
+	return protocol.LogPosition{entry.Term, entry.Index}, err
 }
 
 // Replaced reports whether the newest snapshot contradicts the log. Such a log is a lost leader's: the
@@ -62,10 +48,10 @@ func (s *Log) DropIfReplaced() error {
 }
 
 // label returns the last entry that the newest snapshot covers, zero without one.
-func (s *Snapshots) label() (Position, error) {
+func (s *Snapshots) label() (protocol.LogPosition, error) {
 	list, err := s.List()
 	if err != nil || len(list) == 0 {
-		return Position{}, err
+		return protocol.LogPosition{}, err
 	}
-	return Position{list[0].Term, list[0].Index}, nil
+	return protocol.LogPosition{list[0].Term, list[0].Index}, nil
 }

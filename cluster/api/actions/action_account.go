@@ -3,6 +3,7 @@ package actions
 import (
 	"context"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 )
 
@@ -12,5 +13,5 @@ func handleDescribeAccountKmsStatus(_ context.Context, c *Call) error {
 }
 
 func handleOpenKmsService(_ context.Context, c *Call) error {
-	return wire.NewError(wire.CodeForbiddenOpened)
+	return wire.NewError(protocol.CodeForbiddenOpened)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit"
 	"meridian/cluster/audit/auditlog"
@@ -22,7 +23,7 @@ import (
 // trail is the node's recorder, if it has one.
 func (c *Call) trail() (*audit.Recorder, error) {
 	if c.service.cfg.Audit == nil {
-		return nil, wire.NewError(wire.CodeUnsupportedOperation, c.Action.Name, "this node keeps no audit trail; ask one that does")
+		return nil, wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name, "this node keeps no audit trail; ask one that does")
 	}
 	return c.service.cfg.Audit, nil
 }
@@ -46,7 +47,7 @@ func handleSearchAuditTrail(ctx context.Context, c *Call) error {
 	return c.inTurn(ctx, c.service.searches, c.Owner(), func() error {
 		page, err := r.Search(ctx, q)
 		if errors.Is(err, audit.ErrNoMember) {
-			return wire.NewError(wire.CodeForbiddenResourceNotFound, "member", quoted(q.Node))
+			return wire.NewError(protocol.CodeForbiddenResourceNotFound, "member", quoted(q.Node))
 		} else if err == nil {
 			c.answerLines(page, key)
 			c.answerCaveats(ctx, q.After.Since)
@@ -163,7 +164,7 @@ func (c *Call) searchedKey(ctx context.Context, f *audit.Filter) (id string, err
 			return err
 		})
 	case name.kind == nameElsewhere:
-		err = wire.NewError(wire.CodeInvalidParameterWrongRegion, paramKeyID, quoted(name.region), c.service.cfg.RegionID)
+		err = wire.NewError(protocol.CodeInvalidParameterWrongRegion, paramKeyID, quoted(name.region), c.service.cfg.RegionID)
 	default:
 		err = wire.Invalid(paramKeyID, "it must be a key id, an alias, or the ARN of one in this account")
 	}

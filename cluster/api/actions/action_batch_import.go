@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 
 	"meridian/cluster/api/batch"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 )
@@ -72,8 +73,8 @@ func (b *batchCall) importRow(place int, id crypto.KeyID, canonical, dataKey []b
 	switch {
 	case err != nil || found.err != nil:
 		return found.err, err
-	case len(dataKey) == 0 || len(dataKey) > MaxPlaintext:
-		return wire.Invalid("data key", "it must hold 1 to "+decimal(MaxPlaintext)+" bytes"), nil
+	case len(dataKey) == 0 || len(dataKey) > protocol.MaxPlaintext:
+		return wire.Invalid("data key", "it must hold 1 to "+decimal(protocol.MaxPlaintext)+" bytes"), nil
 	case b.dryRun():
 		return nil, nil
 	}

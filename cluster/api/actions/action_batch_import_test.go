@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/batch"
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 	"meridian/store"
 )
@@ -38,7 +39,7 @@ func TestImportTagsWhatItSealed(t *testing.T) {
 	key, w := &store.Key{ID: id, PrimaryVersion: crypto.NewVersionID()}, newTestService(t).testCall("Encrypt", "root").crypto
 	w.Identity.Root = true // needs no view
 	b := &batchCall{
-		cryptoCall: w, tally: rowTally{}, room: make([]byte, 0, MaxPlaintext), tags: crypto.NewDataKeyTags(tagKey),
+		cryptoCall: w, tally: rowTally{}, room: make([]byte, 0, protocol.MaxPlaintext), tags: crypto.NewDataKeyTags(tagKey),
 		ciphers: map[versionName]readyRow{{key: id}: {key: key, cipher: &faulty{Cipher: x, dataKey: dataKey}}},
 	}
 	const place = 3

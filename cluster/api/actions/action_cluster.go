@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/authority"
 	"meridian/cluster/roster"
@@ -22,7 +23,7 @@ func handleDescribeCluster(ctx context.Context, c *Call) error {
 	c.Answer.List("Nodes", "Node")
 	for i, m := range s.Members {
 		c.Answer.Item()
-		c.answerMember(s, m, cmp.Or(s.Statuses[i].Status, new(cluster.Status)))
+		c.answerMember(s, m, cmp.Or(s.Statuses[i].Status, new(protocol.NodeStatus)))
 		c.Answer.EndItem()
 	}
 	c.Answer.EndList()
@@ -36,14 +37,14 @@ func handleDescribeCluster(ctx context.Context, c *Call) error {
 	return nil
 }
 
-func (c *Call) answerMember(s *cluster.Survey, m roster.Node, status *cluster.Status) {
+func (c *Call) answerMember(s *cluster.Survey, m roster.Node, status *protocol.NodeStatus) {
 	role := "non-voter"
 	if m.ID == s.Leader {
 		role = "leader"
 	} else if m.Voter {
 		role = "voter"
 	}
-	certs := cmp.Or(status.Certificates, new(cluster.CertificateStatus))
+	certs := cmp.Or(status.Certificates, new(protocol.CertificateStatus))
 	c.answerCertificates(m.ID, certs.Node.End, certs.API.End, certs.Error)
 	c.Answer.Bool("RenewsCertificates", certs.Node.Renews && (certs.API.Renews || certs.API.End.IsZero()))
 	c.Answer.Text("Role", role)
@@ -75,9 +76,9 @@ func onMembers(do func(context.Context, *Call, *cluster.Membership) error) func(
 		c.Index = max(c.Index, c.service.cfg.Backend.Applied())
 		switch refusal, refused := errors.AsType[*roster.Refusal](err); {
 		case refused && refusal.Unknown:
-			return saying(wire.NewError(wire.CodeForbiddenResourceNotFound), refusal)
+			return saying(wire.NewError(protocol.CodeForbiddenResourceNotFound), refusal)
 		case refused:
-			return saying(wire.NewError(wire.CodeUnsupportedOperation), refusal)
+			return saying(wire.NewError(protocol.CodeUnsupportedOperation), refusal)
 		case err == nil && c.dryRun():
 			return errDryRun()
 		}

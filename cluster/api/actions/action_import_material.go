@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
@@ -68,11 +69,11 @@ func (c *Call) decryptAndImport(ctx context.Context, im *importing, encrypted []
 func (c *Call) errTokenGone(err error) error {
 	e := apiError(c, err)
 	switch e.Code {
-	case wire.CodeInternalFailure: // and whether it was done may be unknown
+	case protocol.CodeInternalFailure: // and whether it was done may be unknown
 		return err
-	case wire.CodeRejectedThrottling, wire.CodeServiceUnavailableTemporary:
+	case protocol.CodeRejectedThrottling, protocol.CodeServiceUnavailableTemporary:
 		cause := e.Message
-		e = wire.NewError(wire.CodeInvalidImportToken)
+		e = wire.NewError(protocol.CodeInvalidImportToken)
 		e.Message = "The import was not done: " + cause
 	}
 	e.Message += " The import token is used up; GetParametersForImport gives another."
@@ -122,8 +123,8 @@ func (c *Call) useToken(ctx context.Context, im *importing) error {
 // subject has what ImportKeyMaterial alone comes to: what was seen before may have changed since.
 func (im *importing) subject() subject {
 	return subject{key: im.key.ID, refusals: refusals{
-		storepb.Code_TOKEN_UNKNOWN:    wire.NewError(wire.CodeInvalidImportToken),
-		storepb.Code_TOKEN_EXPIRED:    wire.NewError(wire.CodeExpiredImportToken, im.token.Expires.UTC().Format(wire.TimeLayout)),
+		storepb.Code_TOKEN_UNKNOWN:    wire.NewError(protocol.CodeInvalidImportToken),
+		storepb.Code_TOKEN_EXPIRED:    wire.NewError(protocol.CodeExpiredImportToken, im.token.Expires.UTC().Format(wire.TimeLayout)),
 		storepb.Code_MATERIAL_DIFFERS: errOtherMaterial(),
 		storepb.Code_IN_PAST:          wire.Invalid(paramMaterialExpire, "it must be later than now"),
 		storepb.Code_PRIMARY_CHANGED:  errPrimaryChanged,
@@ -162,9 +163,9 @@ func (c *Call) findImport(ctx context.Context) (*importing, error) {
 		im.token, err = v.ImportToken(im.hash)
 		switch {
 		case errors.Is(err, store.ErrTokenNotFound), err == nil && im.token.KeyID != im.key.ID:
-			return wire.NewError(wire.CodeInvalidImportToken)
+			return wire.NewError(protocol.CodeInvalidImportToken)
 		case err == nil && !c.service.cfg.Now().Before(im.token.Expires):
-			return wire.NewError(wire.CodeExpiredImportToken, im.token.Expires.UTC().Format(wire.TimeLayout))
+			return wire.NewError(protocol.CodeExpiredImportToken, im.token.Expires.UTC().Format(wire.TimeLayout))
 		}
 		return err
 	})
@@ -191,9 +192,9 @@ func (c *Call) decryptImport(ctx context.Context, im *importing, encrypted []byt
 	})
 	switch {
 	case errors.Is(err, crypto.ErrDecrypt):
-		return nil, wire.NewError(wire.CodeInvalidKeyMaterial, "it does not decrypt under the public key of the token, or is not "+decimal(int64(size))+" bytes long")
+		return nil, wire.NewError(protocol.CodeInvalidKeyMaterial, "it does not decrypt under the public key of the token, or is not "+decimal(int64(size))+" bytes long")
 	case errors.Is(err, crypto.ErrNotApproved):
-		return nil, wire.NewError(wire.CodeInvalidKeyMaterial, "its wrapping algorithm is not served in FIPS-only mode")
+		return nil, wire.NewError(protocol.CodeInvalidKeyMaterial, "its wrapping algorithm is not served in FIPS-only mode")
 	}
 	return material, err
 }
@@ -242,14 +243,14 @@ func (c *Call) importCommand(im *importing, material crypto.Secret) (*storepb.Im
 }
 
 func errOtherMaterial() error {
-	return wire.NewError(wire.CodeInvalidKeyMaterial, "it is not the material that the key had before")
+	return wire.NewError(protocol.CodeInvalidKeyMaterial, "it is not the material that the key had before")
 }
 
 func handleDeleteKeyMaterial(ctx context.Context, c *Call) error {
 	return c.changeKey(ctx, func(id crypto.KeyID) (*storepb.Command, refusals) {
 		body := &storepb.DeleteKeyMaterial{KeyId: idBytes(id)}
 		return &storepb.Command{Body: &storepb.Command_DeleteKeyMaterial{DeleteKeyMaterial: body}}, refusals{
-			storepb.Code_UNSUPPORTED_ORIGIN: wire.NewError(wire.CodeUnsupportedOrigin, id, originOwn, c.Action.Name),
+			storepb.Code_UNSUPPORTED_ORIGIN: wire.NewError(protocol.CodeUnsupportedOrigin, id, originOwn, c.Action.Name),
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"time"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
@@ -114,5 +115,5 @@ func (c *Call) findExternalKey(v *store.View) (*store.Key, error) {
 
 // errOrigin refuses a key because of where its material comes from.
 func (c *Call) errOrigin(k *store.Key) error {
-	return wire.NewError(wire.CodeUnsupportedOrigin, k.ID, k.Origin, c.Action.Name)
+	return wire.NewError(protocol.CodeUnsupportedOrigin, k.ID, k.Origin, c.Action.Name)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
@@ -22,7 +23,7 @@ func handleCreateKey(ctx context.Context, c *Call) error {
 		return err
 	}
 	if body.Policy != "" {
-		body.Principals, err = c.readKeyPolicy(ctx, wire.CodeInvalidParameter)
+		body.Principals, err = c.readKeyPolicy(ctx, protocol.CodeInvalidParameter)
 		if err != nil {
 			return err
 		}
@@ -107,7 +108,7 @@ func checkNewKey(body *storepb.CreateKey) error {
 	body.Usage = cmp.Or(body.Usage, possible[0])
 	switch {
 	case body.ProtectionLevel != levelSoftware:
-		return wire.NewError(wire.CodeUnsupportedProtectionLevel, body.ProtectionLevel)
+		return wire.NewError(protocol.CodeUnsupportedProtectionLevel, body.ProtectionLevel)
 	case algorithm.Available() != nil:
 		return wire.Invalid("KeySpec", body.Spec+" is not served in FIPS-only mode")
 	case !slices.Contains(possible, body.Usage):
@@ -126,7 +127,7 @@ func (c *Call) roomForPair(ctx context.Context, body *storepb.CreateKey) error {
 	}
 	return c.read(ctx, func(v *store.View) error {
 		if total := v.Totals(); total.Keys >= body.Limit {
-			return wire.NewError(wire.CodeRejectedLimitExceeded, body.Limit, "keys")
+			return wire.NewError(protocol.CodeRejectedLimitExceeded, body.Limit, "keys")
 		}
 		return c.roomForVersion(v)
 	})

@@ -3,6 +3,7 @@ package actions
 import (
 	"context"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store/storepb"
@@ -17,8 +18,8 @@ func handleUpdateRotationPolicy(ctx context.Context, c *Call) error {
 	return c.changeKey(ctx, func(id crypto.KeyID) (*storepb.Command, refusals) {
 		body := &storepb.UpdateRotationPolicy{KeyId: idBytes(id), IntervalMs: milliseconds}
 		return &storepb.Command{Body: &storepb.Command_UpdateRotationPolicy{UpdateRotationPolicy: body}}, refusals{
-			storepb.Code_UNSUPPORTED_ORIGIN: wire.NewError(wire.CodeUnsupportedOrigin, id, originExternal, c.Action.Name),
-			storepb.Code_UNSUPPORTED_SPEC:   wire.NewError(wire.CodeUnsupportedOperation, c.Action.Name, "key "+id.String()+" is asymmetric"),
+			storepb.Code_UNSUPPORTED_ORIGIN: wire.NewError(protocol.CodeUnsupportedOrigin, id, originExternal, c.Action.Name),
+			storepb.Code_UNSUPPORTED_SPEC:   wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name, "key "+id.String()+" is asymmetric"),
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -32,7 +33,7 @@ func handleRaiseFeatureLevel(ctx context.Context, c *Call) error {
 		}
 		levels.Region = levels.Common
 	case levels.Highest > levels.Region:
-		return wire.NewError(wire.CodeUnsupportedOperation, c.Action.Name, "older builds run on "+strings.Join(levels.Below(levels.Highest), ", ")+"; upgrade them first")
+		return wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name, "older builds run on "+strings.Join(levels.Below(levels.Highest), ", ")+"; upgrade them first")
 	}
 	c.answerLevels(&levels)
 	return nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -19,7 +20,7 @@ const (
 func handleGetKeyPolicy(ctx context.Context, c *Call) error {
 	return c.readKey(ctx, func(v *store.View, k *store.Key) error {
 		if name := c.value(paramPolicyName); name != defaultPolicyName {
-			return wire.NewError(wire.CodeForbiddenResourceNotFound, "policy", quoted(wire.Shorten(name)))
+			return wire.NewError(protocol.CodeForbiddenResourceNotFound, "policy", quoted(wire.Shorten(name)))
 		}
 		stored, err := v.Policy(k.ID)
 		if err != nil {
@@ -42,7 +43,7 @@ func handleSetKeyPolicy(ctx context.Context, c *Call) error {
 		return err
 	}
 	body := &storepb.SetKeyPolicy{KeyId: idBytes(id), Policy: c.value(paramPolicy)}
-	body.Principals, err = c.readKeyPolicy(ctx, wire.CodeMalformedPolicyDocument)
+	body.Principals, err = c.readKeyPolicy(ctx, protocol.CodeMalformedPolicyDocument)
 	if err != nil {
 		return err
 	}

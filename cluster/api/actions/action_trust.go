@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
@@ -40,7 +41,7 @@ func wouldTrust(v *store.View, id string) error {
 		return err
 	}
 	if len(trusted) >= maxTrustedRegions && !slices.ContainsFunc(trusted, func(r *storepb.TrustedRegion) bool { return r.Id == id }) {
-		return wire.NewError(wire.CodeRejectedLimitExceeded, maxTrustedRegions, "trusted regions")
+		return wire.NewError(protocol.CodeRejectedLimitExceeded, maxTrustedRegions, "trusted regions")
 	}
 	return errDryRun()
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/keys"
 	"meridian/crypto"
@@ -67,7 +68,7 @@ func (c *Call) mayAddVersion(k *store.Key) error {
 	case c.service.cfg.Now().Sub(k.LastRotation) < interval-clocksApart:
 		return c.errTooYoung(k.ID)
 	case k.Versions >= maxVersions:
-		return wire.NewError(wire.CodeRejectedLimitExceeded, decimal(maxVersions), "versions")
+		return wire.NewError(protocol.CodeRejectedLimitExceeded, decimal(maxVersions), "versions")
 	}
 	return nil
 }
@@ -78,7 +79,7 @@ func (c *Call) roomForVersion(v *store.View) error {
 	if v.Totals().Versions < limit {
 		return nil
 	}
-	return wire.NewError(wire.CodeRejectedLimitExceeded, limit, "versions of the region")
+	return wire.NewError(protocol.CodeRejectedLimitExceeded, limit, "versions of the region")
 }
 
 // roomForRotation also rejects a rotation that would take one of the versions that are kept for new keys.
@@ -88,12 +89,12 @@ func (c *Call) roomForRotation(v *store.View) error {
 	if err := c.roomForVersion(v); err != nil || int(v.Totals().Versions) < limit {
 		return err
 	}
-	return wire.NewError(wire.CodeRejectedLimitExceeded, limit, "versions that rotation may use (the rest is kept for new keys)")
+	return wire.NewError(protocol.CodeRejectedLimitExceeded, limit, "versions that rotation may use (the rest is kept for new keys)")
 }
 
 func (c *Call) errTooYoung(id crypto.KeyID) error {
 	interval := c.service.cfg.Limits.VersionInterval
-	return wire.NewError(wire.CodeRejectedUnsupportedOperation, c.Action.Name, "the newest version of key "+id.String()+" is younger than "+interval.String())
+	return wire.NewError(protocol.CodeRejectedUnsupportedOperation, c.Action.Name, "the newest version of key "+id.String()+" is younger than "+interval.String())
 }
 
 // versionedKey finds the key of the request, allowed and fit for a new version, for which there is room.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
@@ -30,11 +31,11 @@ func (c *Call) findVersion(v *store.View, id crypto.KeyID, param string) (*store
 	text := c.Params.Value(param)
 	version, ok := crypto.ParseVersionID(text)
 	if !ok {
-		return nil, wire.NewError(wire.CodeForbiddenKeyVersionNotFound, id, wire.Shorten(text))
+		return nil, wire.NewError(protocol.CodeForbiddenKeyVersionNotFound, id, wire.Shorten(text))
 	}
 	found, err := v.Version(id, version)
 	if errors.Is(err, store.ErrVersionNotFound) {
-		return nil, wire.NewError(wire.CodeForbiddenKeyVersionNotFound, id, version)
+		return nil, wire.NewError(protocol.CodeForbiddenKeyVersionNotFound, id, version)
 	}
 	return found, err
 }

@@ -15,6 +15,7 @@ import (
 	diff "github.com/google/go-cmp/cmp"
 
 	"meridian/cluster/api/batch"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 )
 
@@ -78,7 +79,7 @@ These are RAM's actions, version %s, and GetCallerIdentity of STS, version %s, o
 
 | action | kind | permission |
 | --- | --- | --- |
-`, RAMVersion, STSVersion, codeList([]string{wire.CodeNoPermission}))
+`, RAMVersion, STSVersion, codeList([]string{protocol.CodeNoPermission}))
 	all := slices.Concat(ramActions, stsActions)
 	for _, a := range all {
 		anchor := strings.ToLower(a.Name)
@@ -117,7 +118,7 @@ Data keys are encrypted in the source under HPKE (RFC 9180, MLKEM768-P256, HKDF-
 
 // everyAction are the codes that no entry of the table lists.
 var everyAction = []string{
-	wire.CodeMissingParameter, wire.CodeInvalidParameter, wire.CodeForbiddenNoPermission, wire.CodeRejectedThrottling, wire.CodeServiceUnavailableTemporary, wire.CodeInternalFailure,
+	protocol.CodeMissingParameter, protocol.CodeInvalidParameter, protocol.CodeForbiddenNoPermission, protocol.CodeRejectedThrottling, protocol.CodeServiceUnavailableTemporary, protocol.CodeInternalFailure,
 }
 
 func documentAction(b *strings.Builder, a *Action) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
@@ -36,7 +37,7 @@ func (c *Call) withPair(ctx context.Context, usage string, check, work func(*pai
 			return err
 		}
 		if usage != "" && p.key.Usage != usage {
-			return wire.NewError(wire.CodeRejectedUnsupportedOperation, c.Action.Name, "key "+p.key.ID.String()+" is for "+p.key.Usage)
+			return wire.NewError(protocol.CodeRejectedUnsupportedOperation, c.Action.Name, "key "+p.key.ID.String()+" is for "+p.key.Usage)
 		}
 		return check(p)
 	})
@@ -100,7 +101,7 @@ func (c *Call) findPair(v *store.View, keyParam, versionParam string, need Permi
 
 // errUnsupported refuses what a key cannot do, with the code that the pages of the action have for it.
 func (c *Call) errUnsupported(reason string) error {
-	for _, code := range []string{wire.CodeRejectedUnsupportedOperation, wire.CodeUnsupportedOperation} {
+	for _, code := range []string{protocol.CodeRejectedUnsupportedOperation, protocol.CodeUnsupportedOperation} {
 		if slices.Contains(c.Action.Errors, code) {
 			return wire.NewError(code, c.Action.Name, reason)
 		}

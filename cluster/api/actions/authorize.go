@@ -8,6 +8,7 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/auth"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
@@ -138,7 +139,7 @@ func (c *Call) maySee(v *store.View, action string, id crypto.KeyID) (bool, erro
 
 func (c *Call) unlessDenied(verdict error) (allowed bool, _ error) {
 	c.Denial = nil
-	if errors.Is(verdict, &wire.Error{Code: wire.CodeForbiddenNoPermission}) {
+	if errors.Is(verdict, &wire.Error{Code: protocol.CodeForbiddenNoPermission}) {
 		return false, nil
 	}
 	return verdict == nil, verdict
@@ -190,12 +191,12 @@ func excerpt(text string) string {
 
 // errDenied is all that the caller is told: nothing of policies, or of whether the resource exists.
 func (c *Call) errDenied(action, resource string) error {
-	code := wire.CodeForbiddenNoPermission
+	code := protocol.CodeForbiddenNoPermission
 	switch {
 	case c.dryRun():
-		code = wire.CodeAccessDeniedError
+		code = protocol.CodeAccessDeniedError
 	case c.Action.Version == RAMVersion:
-		code = wire.CodeNoPermission
+		code = protocol.CodeNoPermission
 	}
 	e := wire.NewError(code, c.Identity.Principal, action, resource)
 	e.Recommend = "Whoever may read policies sees why: meridian explain " + c.RequestID

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"meridian/cluster/api/batch"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
@@ -43,7 +44,7 @@ func (c *Call) onRows(ctx context.Context, work func(*batchCall) error) error {
 
 func (c *Call) doRows(ctx context.Context, work func(*batchCall) error) error {
 	w := c.crypto
-	b := &batchCall{cryptoCall: w, room: c.Scratch(MaxPlaintext)}
+	b := &batchCall{cryptoCall: w, room: c.Scratch(protocol.MaxPlaintext)}
 	defer func() { clear(b.room[:cap(b.room)]) }()
 	return w.onOneView(ctx, func(_ *cryptoCall, v *store.View) error {
 		// A second view may show keys in other states.
@@ -65,7 +66,7 @@ func (b *batchCall) rowError(err error) (*wire.Error, error) {
 	if e.Status >= http.StatusInternalServerError || e.Status == http.StatusTooManyRequests {
 		return nil, err
 	}
-	if e.Code == wire.CodeForbiddenNoPermission { // a row has no Recommend, and no request id of its own
+	if e.Code == protocol.CodeForbiddenNoPermission { // a row has no Recommend, and no request id of its own
 		e.Message += " " + e.Recommend
 	}
 	return e, nil
@@ -173,7 +174,7 @@ func (b *batchCall) openRows(r *batch.Reader, carried bool, work func(row int, d
 			break
 		}
 		if refused == nil && carried && blob.Text {
-			refused = wire.NewError(wire.CodeUnsupportedOperation, b.Action.Name, holdsText)
+			refused = wire.NewError(protocol.CodeUnsupportedOperation, b.Action.Name, holdsText)
 		}
 		var dataKey []byte
 		if refused == nil {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 )
@@ -43,7 +44,7 @@ func checkParam(a *Action, spec *ParamSpec, p wire.Params) *wire.Error {
 		return nil
 	}
 	if spec.Refused != "" {
-		return wire.NewError(wire.CodeUnsupportedOperation, a.Name, spec.Refused)
+		return wire.NewError(protocol.CodeUnsupportedOperation, a.Name, spec.Refused)
 	}
 	if spec.Unserved != "" {
 		return wire.Invalid(spec.Name, spec.Unserved)
@@ -52,7 +53,7 @@ func checkParam(a *Action, spec *ParamSpec, p wire.Params) *wire.Error {
 		return errInvalid(a, spec, value, reason)
 	}
 	if spec.Type == TypeKeyID && !spec.Alias && isAlias(value) {
-		return wire.NewError(wire.CodeUnsupportedAlias, a.Name)
+		return wire.NewError(protocol.CodeUnsupportedAlias, a.Name)
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package actions
 import (
 	"errors"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
@@ -19,7 +20,7 @@ func errBlob() *wire.Error {
 
 // errBlobBecause is for a reason that the blob's header shows, and that says nothing about its plaintext.
 func errBlobBecause(reason string) *wire.Error {
-	e := wire.NewError(wire.CodeInvalidParameter, paramBlob, "")
+	e := wire.NewError(protocol.CodeInvalidParameter, paramBlob, "")
 	e.Message = "CiphertextBlob does not open: " + reason + "."
 	return e
 }
@@ -63,7 +64,7 @@ func (c *Call) ownBlob(blob *crypto.Blob) error {
 	if blob.Region == own {
 		return nil
 	}
-	e := wire.NewError(wire.CodeInvalidParameterWrongRegion, paramBlob, blob.Region, own)
+	e := wire.NewError(protocol.CodeInvalidParameterWrongRegion, paramBlob, blob.Region, own)
 	e.Message = "This blob was sealed in " + blob.Region + " by key " + blob.KeyID.String() + " version " + blob.VersionID.String() +
 		". This region, " + own + ", can't open it. Ask that region, or move the ciphertext: meridian reencrypt KEY --to-region " + own
 	return e

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 )
 
@@ -40,8 +41,8 @@ func TestRAMTablesAgreeWithDocuments(t *testing.T) {
 		}
 	}
 	for name, limit := range map[string]float64{
-		"users": MaxUsers, "access_keys_per_user": MaxAccessKeys, "custom_policies": MaxPolicies, "versions_per_policy": MaxPolicyVersions,
-		"custom_policies_per_user": MaxUserPolicies, "policy_document_bytes": MaxPolicyBytes,
+		"users": MaxUsers, "access_keys_per_user": protocol.MaxAccessKeys, "custom_policies": MaxPolicies, "versions_per_policy": MaxPolicyVersions,
+		"custom_policies_per_user": protocol.MaxUserPolicies, "policy_document_bytes": protocol.MaxPolicyBytes,
 	} {
 		if d.Limits[name] != limit {
 			t.Errorf("%s: %v, documented %v", name, limit, d.Limits[name])
@@ -105,7 +106,7 @@ func compareRAMAnswers(t *testing.T, a *Action, doc documentedAction) {
 		}
 		others = without(others, e.Code)
 	}
-	if others = without(others, wire.CodeUnsupportedOperation); len(others) > 0 { // which is for a region of a lower level
+	if others = without(others, protocol.CodeUnsupportedOperation); len(others) > 0 { // which is for a region of a lower level
 		t.Errorf("%v are not documented", others)
 	}
 }

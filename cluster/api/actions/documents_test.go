@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 )
 
@@ -233,12 +234,12 @@ func texts(v any) (all []string) {
 func TestLookup(t *testing.T) {
 	for _, tt := range []struct{ version, name, code string }{
 		{KMSVersion, "Encrypt", ""},
-		{KMSVersion, "encrypt", wire.CodeInvalidActionNotFound},
-		{KMSVersion, "", wire.CodeInvalidActionNotFound},
-		{KMSVersion, "CreateSecret", wire.CodeInvalidActionNotFound},
-		{RAMVersion, "Encrypt", wire.CodeInvalidActionNotFound},
-		{"2015-05-02", "Encrypt", wire.CodeInvalidVersion},
-		{"", "Encrypt", wire.CodeInvalidVersion},
+		{KMSVersion, "encrypt", protocol.CodeInvalidActionNotFound},
+		{KMSVersion, "", protocol.CodeInvalidActionNotFound},
+		{KMSVersion, "CreateSecret", protocol.CodeInvalidActionNotFound},
+		{RAMVersion, "Encrypt", protocol.CodeInvalidActionNotFound},
+		{"2015-05-02", "Encrypt", protocol.CodeInvalidVersion},
+		{"", "Encrypt", protocol.CodeInvalidVersion},
 	} {
 		a, refusal := Lookup(tt.version, tt.name)
 		if tt.code == "" && (refusal != nil || a.Name != tt.name) {

@@ -3,6 +3,7 @@ package actions
 import (
 	"strings"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 )
 
@@ -21,11 +22,11 @@ func dryRunRefusal(a *Action, p wire.Params, err *wire.Error) *wire.Error {
 		return err
 	}
 	switch err.Code {
-	case wire.CodeMissingParameter, wire.CodeInvalidParameter, wire.CodeInvalidParameterWrongRegion:
-		return wire.NewError(wire.CodeValidationError, strings.TrimSuffix(err.Message, "."))
+	case protocol.CodeMissingParameter, protocol.CodeInvalidParameter, protocol.CodeInvalidParameterWrongRegion:
+		return wire.NewError(protocol.CodeValidationError, strings.TrimSuffix(err.Message, "."))
 	}
 	return err
 }
 
 // errDryRun is the answer of a dry run that came as far as the work.
-func errDryRun() error { return wire.NewError(wire.CodeDryRunOperationError) }
+func errDryRun() error { return wire.NewError(protocol.CodeDryRunOperationError) }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
@@ -62,7 +63,7 @@ func (c *Call) allowExportTo(v *store.View, hash [sha256.Size]byte) error {
 			return nil
 		}
 	}
-	return wire.NewError(wire.CodeForbiddenExportNotAllowed)
+	return wire.NewError(protocol.CodeForbiddenExportNotAllowed)
 }
 
 // fits refuses a data key that is too long for the target.

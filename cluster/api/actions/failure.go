@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"strings"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 )
 
@@ -14,7 +15,7 @@ import (
 // without their cause.
 func (c *Call) Failure(err error) *wire.Error {
 	e := apiError(c, err)
-	if e.Code == wire.CodeInternalFailure {
+	if e.Code == protocol.CodeInternalFailure {
 		c.service.cfg.Logger.Error("request failed", slog.String("event", "api.failure"), slog.String("request_id", c.RequestID),
 			slog.String("action", c.actionName()), slog.String("error", err.Error()))
 	}

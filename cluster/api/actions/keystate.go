@@ -1,6 +1,7 @@
 package actions
 
 import (
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/store"
 )
@@ -29,11 +30,11 @@ func (c *Call) errKeyState(code string, k *store.Key) *wire.Error {
 	id := k.ID.String()
 	err := wire.NewError(code, id, state.String()+since, c.Action.Name) // messages say of these what they have places for
 	switch code {
-	case wire.CodeRejectedPendingDeletion:
+	case protocol.CodeRejectedPendingDeletion:
 		if since != "" {
 			err.Message = "Key " + id + " is waiting" + since + " to be deleted at " + k.DeleteAt.UTC().Format(wire.TimeLayout) + "."
 		}
-	case wire.CodeRejectedDisabled:
+	case protocol.CodeRejectedDisabled:
 		err.Message = "Key " + id + " is Disabled" + since + "."
 		err.Recommend = "EnableKey makes it usable again: meridian key enable " + id
 	}

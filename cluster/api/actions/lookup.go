@@ -3,6 +3,7 @@ package actions
 import (
 	"slices"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 )
 
@@ -49,12 +50,12 @@ func Lookup(version, name string) (*Action, *wire.Error) {
 	case MeridianVersion:
 		index = meridianByName
 	default:
-		return nil, wire.NewError(wire.CodeInvalidVersion, wire.Shorten(version), KMSVersion+" (KMS), "+RAMVersion+" (RAM), "+STSVersion+" (STS)")
+		return nil, wire.NewError(protocol.CodeInvalidVersion, wire.Shorten(version), KMSVersion+" (KMS), "+RAMVersion+" (RAM), "+STSVersion+" (STS)")
 	}
 	if action, ok := index[name]; ok {
 		return action, nil
 	}
-	return nil, wire.NewError(wire.CodeInvalidActionNotFound, wire.Shorten(name), version)
+	return nil, wire.NewError(protocol.CodeInvalidActionNotFound, wire.Shorten(name), version)
 }
 
 // allActions is All for code that handlers call. The tables refer to the handlers, so a direct call would be an

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
@@ -187,7 +188,7 @@ func (c *Call) authorizeWritten(ctx context.Context, name keyName, param, action
 // nameRefusal is the answer to a name that can be of no key of this region, judged as written first.
 func (c *Call) nameRefusal(v *store.View, name keyName, param, action string) error {
 	if name.kind == nameElsewhere {
-		return wire.NewError(wire.CodeInvalidParameterWrongRegion, param, quoted(name.region), c.service.cfg.RegionID)
+		return wire.NewError(protocol.CodeInvalidParameterWrongRegion, param, quoted(name.region), c.service.cfg.RegionID)
 	}
 	resource := name.text
 	if name.kind == nameNothing {
@@ -235,9 +236,9 @@ func (c *Call) keyARN(id crypto.KeyID) string {
 const keyIDChars = 36
 
 func (c *Call) errKeyNotFound(id string) *wire.Error {
-	return wire.NewError(wire.CodeForbiddenKeyNotFound, id, c.service.cfg.RegionID)
+	return wire.NewError(protocol.CodeForbiddenKeyNotFound, id, c.service.cfg.RegionID)
 }
 
 func (c *Call) errAliasNotFound(alias string) *wire.Error {
-	return wire.NewError(wire.CodeForbiddenAliasNotFound, alias, c.service.cfg.RegionID)
+	return wire.NewError(protocol.CodeForbiddenAliasNotFound, alias, c.service.cfg.RegionID)
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"meridian/cluster/access"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
@@ -124,7 +125,7 @@ func (pc *policyCheck) readParams(ctx context.Context) error {
 	if pc.change != changeKeyPolicy {
 		return nil
 	}
-	principals, err := pc.readKeyPolicy(ctx, wire.CodeMalformedPolicyDocument)
+	principals, err := pc.readKeyPolicy(ctx, protocol.CodeMalformedPolicyDocument)
 	if err == nil {
 		pc.keyPolicy, err = ParseKeyPolicy(pc.value(paramPolicy))
 	}
@@ -206,7 +207,7 @@ func (pc *policyCheck) readPolicy(v *store.View) (*storepb.NamedPolicy, *policy.
 	}
 	next, err := ParsePolicy(named.Name, document)
 	if err != nil {
-		return nil, nil, wire.NewError(wire.CodeMalformedPolicyDocument, err)
+		return nil, nil, wire.NewError(protocol.CodeMalformedPolicyDocument, err)
 	}
 	return named, next, nil
 }

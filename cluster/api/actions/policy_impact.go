@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/usage"
 	"meridian/crypto"
 	"meridian/store"
@@ -14,8 +15,6 @@ import (
 )
 
 const (
-	// MaxDifferences bounds the rows that CheckPolicy answers, and the keys to be judged.
-	MaxDifferences = 1000
 	namedResources = 5 // of a row
 )
 
@@ -95,7 +94,7 @@ func permissionsByForm() map[Resource][]string {
 
 func (im *impact) compareKeys(keys []checkedKey) {
 	for _, k := range keys {
-		im.truncated = im.truncated || len(im.toJudge) == MaxDifferences
+		im.truncated = im.truncated || len(im.toJudge) == protocol.MaxDifferences
 		if im.truncated {
 			return
 		}
@@ -217,7 +216,7 @@ func (im *impact) differences(h *holder, what comparison) []policy.Difference {
 		actions := []string{strings.Join(d.Actions, ",")}
 		differences[i] = policy.Difference{Actions: actions, Before: excerpt(d.Before), After: excerpt(d.After)}
 	}
-	if len(im.compared) == MaxDifferences {
+	if len(im.compared) == protocol.MaxDifferences {
 		clear(im.compared)
 	}
 	im.compared[what] = differences
@@ -227,7 +226,7 @@ func (im *impact) differences(h *holder, what comparison) []policy.Difference {
 // row finds or adds a row. It returns nil if the result is full.
 func (im *impact) row(name rowName) *impactRow {
 	if im.rows[name] == nil {
-		if len(im.rows) == MaxDifferences {
+		if len(im.rows) == protocol.MaxDifferences {
 			im.truncated = true
 			return nil
 		}

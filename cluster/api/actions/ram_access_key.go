@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"meridian/cluster/access"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
@@ -35,12 +36,12 @@ func createAccessKey(c *Call, _ *store.View, set *storepb.SetUser) (err error) {
 
 // addAccessKey counts those that end apart from those that do not.
 func addAccessKey(u *storepb.User, k *storepb.AccessKey) error {
-	limit := MaxAccessKeys
+	limit := protocol.MaxAccessKeys
 	if k.ExpiresMs != 0 {
-		limit = MaxEndingAccessKeys
+		limit = protocol.MaxEndingAccessKeys
 	}
 	if count(u.AccessKeys, func(other *storepb.AccessKey) bool { return (other.ExpiresMs == 0) == (k.ExpiresMs == 0) }) >= limit {
-		return wire.NewError(wire.CodeLimitExceededUserAccessKey, limit)
+		return wire.NewError(protocol.CodeLimitExceededUserAccessKey, limit)
 	}
 	u.AccessKeys = append(u.AccessKeys, k)
 	return nil
@@ -59,7 +60,7 @@ func (c *Call) findAccessKey(u *storepb.User) (*storepb.AccessKey, error) {
 	if k := u.AccessKey(c.value(paramAccessKey)); k != nil {
 		return k, nil
 	}
-	return nil, wire.NewError(wire.CodeEntityNotExistUserAccessKey, u.Name, c.value(paramAccessKey))
+	return nil, wire.NewError(protocol.CodeEntityNotExistUserAccessKey, u.Name, c.value(paramAccessKey))
 }
 
 func updateAccessKey(c *Call, _ *store.View, set *storepb.SetUser) error {

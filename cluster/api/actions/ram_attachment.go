@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -21,9 +22,9 @@ func attachPolicy(c *Call, v *store.View, set *storepb.SetUser) error {
 	}
 	switch u := set.User; {
 	case u.Attachment(p.Name, isSystem(p)) != nil:
-		return wire.NewError(wire.CodeEntityAlreadyExistsUserPolicy, p.Name, u.Name)
-	case !isSystem(p) && count(u.Policies, func(a *storepb.Attachment) bool { return !a.System }) >= MaxUserPolicies:
-		return wire.NewError(wire.CodeLimitExceededUserPolicy, MaxUserPolicies)
+		return wire.NewError(protocol.CodeEntityAlreadyExistsUserPolicy, p.Name, u.Name)
+	case !isSystem(p) && count(u.Policies, func(a *storepb.Attachment) bool { return !a.System }) >= protocol.MaxUserPolicies:
+		return wire.NewError(protocol.CodeLimitExceededUserPolicy, protocol.MaxUserPolicies)
 	}
 	attachment := &storepb.Attachment{Name: p.Name, System: isSystem(p), AttachedMs: c.Arrived.UnixMilli()}
 	set.User.Policies = append(set.User.Policies, attachment)
@@ -38,7 +39,7 @@ func detachPolicy(c *Call, v *store.View, set *storepb.SetUser) error {
 	}
 	a := set.User.Attachment(p.Name, isSystem(p))
 	if a == nil {
-		return wire.NewError(wire.CodeEntityNotExistUserPolicy, p.Name, set.Name)
+		return wire.NewError(protocol.CodeEntityNotExistUserPolicy, p.Name, set.Name)
 	}
 	u := set.User
 	u.Policies = without(u.Policies, a)

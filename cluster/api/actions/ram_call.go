@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/share"
 	"meridian/store"
@@ -82,7 +83,7 @@ func nameFault(spec *ParamSpec, value string) string {
 // errInvalid refuses a value with the code that RAM has for that fault of that parameter, if the action lists one.
 func errInvalid(a *Action, spec *ParamSpec, value, reason string) *wire.Error {
 	e := wire.Invalid(spec.Name, reason)
-	code := wire.CodeInvalidParameter + "." + spec.Name
+	code := protocol.CodeInvalidParameter + "." + spec.Name
 	switch {
 	case nameFault(spec, value) != "":
 		code += ".InvalidChars"

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"meridian/cluster/access"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -35,7 +36,7 @@ func namedPolicy(v *store.View, name string, system bool) (p *storepb.NamedPolic
 		p, err = v.NamedPolicy(name)
 	}
 	if p == nil && err == nil {
-		err = wire.NewError(wire.CodeEntityNotExistPolicy, policyType(system), name)
+		err = wire.NewError(protocol.CodeEntityNotExistPolicy, policyType(system), name)
 	}
 	return p, err
 }
@@ -50,7 +51,7 @@ func checkAttachable(v *store.View, name string) error {
 	if level <= store.AccessLevel || hasLevel(v, level) {
 		return nil
 	}
-	e := wire.NewError(wire.CodeEntityNotExistPolicy, policyType(true), name)
+	e := wire.NewError(protocol.CodeEntityNotExistPolicy, policyType(true), name)
 	e.Message = fmt.Sprintf("The system policy %s needs feature level %d of the region (meridian cluster upgrade).", name, level)
 	return e
 }
@@ -83,13 +84,13 @@ func changingPolicy(edit func(*Call, *store.View, *storepb.SetNamedPolicy) error
 
 func handleCreatePolicy(ctx context.Context, c *Call) error {
 	now := c.Arrived.UnixMilli()
-	return c.change(ctx, wire.NewError(wire.CodeLimitExceededPolicy, MaxPolicies), func(v *store.View) (*storepb.Command, error) {
+	return c.change(ctx, wire.NewError(protocol.CodeLimitExceededPolicy, MaxPolicies), func(v *store.View) (*storepb.Command, error) {
 		p := &storepb.NamedPolicy{Name: c.value(paramPolicyName), Description: c.value("Description"), CreatedMs: now, UpdatedMs: now, DefaultVersion: 1}
 		if err := c.addPolicyVersion(v, p, c.value(paramDocument), false); err != nil {
 			return nil, err
 		}
 		if other, err := v.NamedPolicy(p.Name); other != nil || err != nil || access.IsReservedPolicyName(p.Name) {
-			return nil, cmp.Or[error](err, wire.NewError(wire.CodeEntityAlreadyExistsPolicy, p.Name))
+			return nil, cmp.Or[error](err, wire.NewError(protocol.CodeEntityAlreadyExistsPolicy, p.Name))
 		}
 		c.Answer.Object("Policy")
 		c.policyMembers(p)
@@ -105,11 +106,11 @@ func (c *Call) addPolicyVersion(v *store.View, p *storepb.NamedPolicy, document 
 		err = checkPolicyLevel(v, parsed)
 	}
 	if err != nil {
-		return wire.NewError(wire.CodeMalformedPolicyDocument, err)
+		return wire.NewError(protocol.CodeMalformedPolicyDocument, err)
 	}
 	if len(p.Versions) >= MaxPolicyVersions {
 		if !rotate {
-			return wire.NewError(wire.CodeLimitExceededPolicyVersion, MaxPolicyVersions)
+			return wire.NewError(protocol.CodeLimitExceededPolicyVersion, MaxPolicyVersions)
 		}
 		oldest := slices.IndexFunc(p.Versions, func(v *storepb.PolicyVersion) bool { return v != p.Default() })
 		p.Versions = slices.Delete(p.Versions, oldest, oldest+1)
@@ -152,7 +153,7 @@ func (c *Call) findPolicyVersion(p *storepb.NamedPolicy) (*storepb.PolicyVersion
 			return version, nil
 		}
 	}
-	return nil, wire.NewError(wire.CodeEntityNotExistPolicyVersion, p.Name, c.value("VersionId"))
+	return nil, wire.NewError(protocol.CodeEntityNotExistPolicyVersion, p.Name, c.value("VersionId"))
 }
 
 func setDefaultPolicyVersion(c *Call, _ *store.View, set *storepb.SetNamedPolicy) error {
@@ -164,7 +165,7 @@ func setDefaultPolicyVersion(c *Call, _ *store.View, set *storepb.SetNamedPolicy
 func deletePolicyVersion(c *Call, _ *store.View, set *storepb.SetNamedPolicy) error {
 	version, err := c.findPolicyVersion(set.Policy)
 	if version == set.Policy.Default() {
-		return wire.NewError(wire.CodeDeleteConflictPolicyVersionDefault, versionWord(version.Number))
+		return wire.NewError(protocol.CodeDeleteConflictPolicyVersionDefault, versionWord(version.Number))
 	}
 	set.Policy.Versions = without(set.Policy.Versions, version)
 	return err
@@ -174,9 +175,9 @@ func deletePolicy(c *Call, v *store.View, set *storepb.SetNamedPolicy) error {
 	users, err := holders(v)
 	switch {
 	case len(users[typedName(set.Policy)]) > 0:
-		return wire.NewError(wire.CodeDeleteConflictPolicyUser, set.Name)
+		return wire.NewError(protocol.CodeDeleteConflictPolicyUser, set.Name)
 	case len(set.Policy.Versions) > 1 && !isTrue(c.value("CascadingDelete")):
-		return wire.NewError(wire.CodeDeleteConflictPolicyVersion, set.Name)
+		return wire.NewError(protocol.CodeDeleteConflictPolicyVersion, set.Name)
 	}
 	set.Policy = nil
 	return err

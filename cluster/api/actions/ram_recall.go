@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"meridian/cluster/access"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -64,7 +65,7 @@ func handleExplainRefusal(ctx context.Context, c *Call) error {
 			return c.answerRefusal(ctx, node, a.Refusal)
 		}
 	}
-	e := wire.NewError(wire.CodeForbiddenResourceNotFound, "refusal of request", quoted(id))
+	e := wire.NewError(protocol.CodeForbiddenResourceNotFound, "refusal of request", quoted(id))
 	if len(silent) > 0 {
 		e.Message += " No answer came from " + strings.Join(silent, ", ") + "."
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -23,7 +24,7 @@ func (c *Call) findUser(v *store.View) (*storepb.User, error) {
 	}
 	u, err := v.User(c.userName())
 	if u == nil {
-		return nil, cmp.Or[error](err, wire.NewError(wire.CodeEntityNotExistUser, c.userName()))
+		return nil, cmp.Or[error](err, wire.NewError(protocol.CodeEntityNotExistUser, c.userName()))
 	}
 	u.AccessKeys = slices.DeleteFunc(u.AccessKeys, func(k *storepb.AccessKey) bool { return k.Ended(c.Arrived) })
 	return u, nil
@@ -63,7 +64,7 @@ func handleCreateUser(ctx context.Context, c *Call) error {
 	now := c.Arrived.UnixMilli()
 	u := &storepb.User{Id: newUserID(), Name: c.userName(), CreatedMs: now, UpdatedMs: now}
 	c.describeUser(u, "")
-	return c.change(ctx, wire.NewError(wire.CodeLimitExceededUser, MaxUsers), func(v *store.View) (*storepb.Command, error) {
+	return c.change(ctx, wire.NewError(protocol.CodeLimitExceededUser, MaxUsers), func(v *store.View) (*storepb.Command, error) {
 		c.answerUser(u)
 		return &storepb.Command{Body: &storepb.Command_SetUser{SetUser: &storepb.SetUser{Name: u.Name, User: u, Limit: MaxUsers}}}, freeName(v, u.Name)
 	})
@@ -73,7 +74,7 @@ func freeName(v *store.View, name string) error {
 	if u, err := v.User(name); u == nil {
 		return err
 	}
-	return wire.NewError(wire.CodeEntityAlreadyExistsUser, name)
+	return wire.NewError(protocol.CodeEntityAlreadyExistsUser, name)
 }
 
 // describeUser takes over the texts that were sent, empty ones too.
@@ -119,9 +120,9 @@ func restrictUser(c *Call, _ *store.View, set *storepb.SetUser) error {
 func deleteUser(_ *Call, _ *store.View, set *storepb.SetUser) error {
 	switch {
 	case len(set.User.AccessKeys) > 0:
-		return wire.NewError(wire.CodeDeleteConflictUserAccessKey, set.Name)
+		return wire.NewError(protocol.CodeDeleteConflictUserAccessKey, set.Name)
 	case len(set.User.Policies) > 0:
-		return wire.NewError(wire.CodeDeleteConflictUserPolicy, set.Name)
+		return wire.NewError(protocol.CodeDeleteConflictUserPolicy, set.Name)
 	}
 	set.User = nil
 	set.Withdraws = true

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"testing"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 )
 
@@ -44,7 +45,7 @@ func TestRecordedParameters(t *testing.T) {
 			checked++
 			refusal := checkParams(a, sent)
 			if sample.Name == "missing_parameter_empty_query" {
-				if refusal == nil || refusal.Code != wire.CodeMissingParameter {
+				if refusal == nil || refusal.Code != protocol.CodeMissingParameter {
 					t.Errorf("%s, %s: %v", filepath.Base(file), sample.Name, refusal)
 				}
 			} else if refusal != nil {

@@ -12,6 +12,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/api/auth"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
@@ -110,15 +111,15 @@ func (c *Call) resultError(ctx context.Context, result *storepb.Result, about su
 	case storepb.Code_ALIAS_NOT_FOUND:
 		return c.errAliasNotFound(about.alias)
 	case storepb.Code_ALIAS_EXISTS:
-		return wire.NewError(wire.CodeAliasAlreadyExists, about.alias, c.service.cfg.RegionID)
+		return wire.NewError(protocol.CodeAliasAlreadyExists, about.alias, c.service.cfg.RegionID)
 	case storepb.Code_KEY_STATE:
 		return c.stateResult(ctx, result, about)
 	case storepb.Code_LIMIT:
-		return wire.NewError(wire.CodeRejectedLimitExceeded, result.Limit, result.What)
+		return wire.NewError(protocol.CodeRejectedLimitExceeded, result.Limit, result.What)
 	case storepb.Code_NONCE_USED:
-		return wire.NewError(wire.CodeSignatureNonceUsed, c.Nonce)
+		return wire.NewError(protocol.CodeSignatureNonceUsed, c.Nonce)
 	case storepb.Code_DELETION_PROTECTION:
-		return wire.NewError(wire.CodeRejectedDeletionProtection, about.key)
+		return wire.NewError(protocol.CodeRejectedDeletionProtection, about.key)
 	case storepb.Code_REGION_MISSING:
 		return wire.Unavailable("the region is still being formed", time.Second)
 	}
@@ -163,7 +164,7 @@ func apiError(c *Call, err error) *wire.Error {
 	case errors.Is(err, cluster.ErrUnavailable):
 		return wire.Unavailable("it has no contact with a leader of the region", time.Second)
 	case errors.As(err, &level):
-		return wire.NewError(wire.CodeUnsupportedOperation, c.Action.Name, strings.TrimPrefix(level.Error(), "cluster: "))
+		return wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name, strings.TrimPrefix(level.Error(), "cluster: "))
 	case errors.Is(err, cluster.ErrBehind):
 		return wire.Unavailable("its state has not reached the index of "+HeaderMinIndex, time.Second)
 	case errors.Is(err, cluster.ErrSealed):

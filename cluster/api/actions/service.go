@@ -11,20 +11,11 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/batch"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit"
 	"meridian/cluster/share"
 	"meridian/crypto"
-)
-
-// Limits that are not configured, and the most that one may be.
-const (
-	DefaultKeys            = 10_000
-	DefaultAliases         = 20_000
-	DefaultKeyVersions     = 50_000
-	DefaultVersionInterval = 7 * 24 * time.Hour
-	DefaultPlaintext       = 4096
-	MaxPlaintext           = 6144
 )
 
 // Limits bounds what the region holds and what one call carries.
@@ -86,7 +77,7 @@ func (s *Service) Drain() { s.pairs.stop() }
 // Run does what an authenticated request asks for. It leaves the finished answer in the call, or returns the error to answer with.
 func (c *Call) Run(x *wire.Request) (failure *wire.Error) {
 	if x.Format == wire.UnknownFormat {
-		return wire.NewError(wire.CodeInvalidParameterFormat)
+		return wire.NewError(protocol.CodeInvalidParameterFormat)
 	}
 	c.Wanted, failure = readOptions(x.HTTP.Header)
 	if failure != nil {

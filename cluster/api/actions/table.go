@@ -3,7 +3,7 @@ package actions
 import (
 	"slices"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 )
 
@@ -16,8 +16,8 @@ var (
 	dryRunParam  = ParamSpec{Name: paramDryRun, Default: "false", Enum: []string{"true", "false"}, Note: "everything but the work; always answered with an error"}
 	// The most that any region may be set to take; the handler applies the setting.
 	plaintextParam = ParamSpec{
-		Name: paramPlaintext, Type: TypeBase64, OrText: true, Required: true, Min: 1, Max: MaxPlaintext,
-		Note: "standard Base64 with padding, or any other text, which Decrypt gives back as it is; 1 to " + decimal(DefaultPlaintext) + " bytes, unless a setting of the region says otherwise; it is at most " + decimal(MaxPlaintext),
+		Name: paramPlaintext, Type: TypeBase64, OrText: true, Required: true, Min: 1, Max: protocol.MaxPlaintext,
+		Note: "standard Base64 with padding, or any other text, which Decrypt gives back as it is; 1 to " + decimal(protocol.DefaultPlaintext) + " bytes, unless a setting of the region says otherwise; it is at most " + decimal(protocol.MaxPlaintext),
 	}
 	blobParam    = ParamSpec{Name: paramBlob, Type: TypeBlob, Required: true, Max: crypto.MaxBlobBytes, Note: "Base64"}
 	dataKeySpec  = ParamSpec{Name: "KeySpec", Default: "AES_256", Enum: []string{"AES_256", "AES_128"}, Unless: "NumberOfBytes", Note: "ignored if NumberOfBytes is there"}
@@ -61,25 +61,25 @@ var (
 // Rules of what a key may be used for in its states (key state page of the API, and ours).
 var (
 	cryptoStates = StateRule{
-		Disabled: wire.CodeRejectedDisabled, PendingDeletion: wire.CodeRejectedPendingDeletion, PendingImport: wire.CodeRejectedPendingImport,
+		Disabled: protocol.CodeRejectedDisabled, PendingDeletion: protocol.CodeRejectedPendingDeletion, PendingImport: protocol.CodeRejectedPendingImport,
 	}
-	switchStates = StateRule{PendingDeletion: wire.CodeRejectedStateModifiedFailed, PendingImport: wire.CodeRejectedStateModifiedFailed}
-	unlessDying  = StateRule{PendingDeletion: wire.CodeRejectedStateModifiedFailed}
-	editStates   = StateRule{PendingDeletion: wire.CodeRejectedPendingDeletion}
+	switchStates = StateRule{PendingDeletion: protocol.CodeRejectedStateModifiedFailed, PendingImport: protocol.CodeRejectedStateModifiedFailed}
+	unlessDying  = StateRule{PendingDeletion: protocol.CodeRejectedStateModifiedFailed}
+	editStates   = StateRule{PendingDeletion: protocol.CodeRejectedPendingDeletion}
 	onlyDying    = StateRule{
-		Enabled: wire.CodeRejectedStateModifiedFailed, Disabled: wire.CodeRejectedStateModifiedFailed, PendingImport: wire.CodeRejectedStateModifiedFailed,
+		Enabled: protocol.CodeRejectedStateModifiedFailed, Disabled: protocol.CodeRejectedStateModifiedFailed, PendingImport: protocol.CodeRejectedStateModifiedFailed,
 	}
 )
 
 // Errors that groups of actions share.
 var (
-	aliasOrKeyErrors  = []string{wire.CodeForbiddenKeyNotFound, wire.CodeForbiddenAliasNotFound}
-	cryptoStateErrors = []string{wire.CodeRejectedDisabled, wire.CodeRejectedPendingDeletion, wire.CodeRejectedPendingImport}
-	dryRunErrors      = []string{wire.CodeDryRunOperationError, wire.CodeValidationError, wire.CodeAccessDeniedError}
+	aliasOrKeyErrors  = []string{protocol.CodeForbiddenKeyNotFound, protocol.CodeForbiddenAliasNotFound}
+	cryptoStateErrors = []string{protocol.CodeRejectedDisabled, protocol.CodeRejectedPendingDeletion, protocol.CodeRejectedPendingImport}
+	dryRunErrors      = []string{protocol.CodeDryRunOperationError, protocol.CodeValidationError, protocol.CodeAccessDeniedError}
 )
 
 func keyErrors(more ...string) []string {
-	return append([]string{wire.CodeForbiddenKeyNotFound, wire.CodeUnsupportedAlias}, more...)
+	return append([]string{protocol.CodeForbiddenKeyNotFound, protocol.CodeUnsupportedAlias}, more...)
 }
 
 // onKey is a permission on one key; onKeys, onAlias and onAliases are on what they say.

@@ -1,6 +1,6 @@
 package actions
 
-import "meridian/cluster/api/wire"
+import "meridian/cluster/api/protocol"
 
 func rateParam(name, calls string) ParamSpec {
 	return ParamSpec{Name: name, Type: TypeInteger, Max: 1_000_000, Note: "calls a second on each node, 0 for any number: " + calls}
@@ -19,7 +19,7 @@ var accessActions = []Action{
 			rateParam("WriteRate", "every write; needs feature level 7"),
 		},
 		Answers: under("User", userAnswer),
-		Errors:  []string{wire.CodeEntityNotExistUser, wire.CodeUnsupportedOperation},
+		Errors:  []string{protocol.CodeEntityNotExistUser, protocol.CodeUnsupportedOperation},
 	},
 	{
 		Name: "ExplainRefusal", Kind: KindRead, Handle: handleExplainRefusal, RAM: ram("GetPolicy", ResourcePolicies),
@@ -36,6 +36,6 @@ var accessActions = []Action{
 			{"Statement", "string", "its first 1024 bytes; only with ram:GetPolicy on that policy, or kms:GetKeyPolicy on the key"},
 			{"Mismatches.Mismatch[]", "string", "Action, Resource, or operator and key of a condition"},
 		})...),
-		Errors: []string{wire.CodeForbiddenResourceNotFound},
+		Errors: []string{protocol.CodeForbiddenResourceNotFound},
 	},
 }

@@ -1,6 +1,6 @@
 package actions
 
-import "meridian/cluster/api/wire"
+import "meridian/cluster/api/protocol"
 
 var accountActions = []Action{
 	{
@@ -16,7 +16,7 @@ var accountActions = []Action{
 	{
 		Name: "OpenKmsService", Kind: KindRead, Handle: handleOpenKmsService, RAM: RAM{onAll("OpenKmsService")},
 		Summary: "Would switch the service on; it always is.",
-		Errors:  []string{wire.CodeForbiddenOpened},
+		Errors:  []string{protocol.CodeForbiddenOpened},
 	},
 	{
 		Name: "GetRandomPassword", Kind: KindCrypto, Handle: handleGetRandomPassword, RAM: RAM{onAll("GetRandomPassword")},
@@ -28,7 +28,7 @@ var accountActions = []Action{
 			yesNo("RequireEachIncludedType", "true"),
 		},
 		Answers: []Member{{"RandomPassword", "string", ""}},
-		Errors:  []string{wire.CodeInvalidParameter},
+		Errors:  []string{protocol.CodeInvalidParameter},
 	},
 }
 

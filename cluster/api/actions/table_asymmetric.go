@@ -3,7 +3,7 @@ package actions
 import (
 	"slices"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 )
 
 // Parameters of the asymmetric actions.
@@ -14,8 +14,8 @@ var (
 		Name: "Digest", Type: TypeBase64, Required: true, Min: digestBytes, Max: digestBytes,
 		Note: "of the message, 32 bytes: SHA-256, or for SM2DSA SM3 over Z(A) and the message",
 	}
-	asymmetricErrors = slices.Concat(aliasOrKeyErrors, []string{wire.CodeForbiddenKeyVersionNotFound}, cryptoStateErrors,
-		[]string{wire.CodeRejectedUnsupportedOperation, wire.CodeInvalidParameter}, dryRunErrors)
+	asymmetricErrors = slices.Concat(aliasOrKeyErrors, []string{protocol.CodeForbiddenKeyVersionNotFound}, cryptoStateErrors,
+		[]string{protocol.CodeRejectedUnsupportedOperation, protocol.CodeInvalidParameter}, dryRunErrors)
 )
 
 var asymmetricActions = []Action{
@@ -65,7 +65,7 @@ var asymmetricActions = []Action{
 		Params:  []ParamSpec{anyKeyParam, versionParam, dryRunParam},
 		States:  cryptoStates,
 		Answers: slices.Concat(keyAnswer, []Member{{"PublicKey", "string", "SubjectPublicKeyInfo, PEM"}}),
-		Errors: slices.Concat(aliasOrKeyErrors, []string{wire.CodeForbiddenKeyVersionNotFound}, cryptoStateErrors,
-			[]string{wire.CodeRejectedUnsupportedOperation}, dryRunErrors),
+		Errors: slices.Concat(aliasOrKeyErrors, []string{protocol.CodeForbiddenKeyVersionNotFound}, cryptoStateErrors,
+			[]string{protocol.CodeRejectedUnsupportedOperation}, dryRunErrors),
 	},
 }

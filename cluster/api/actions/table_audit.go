@@ -3,7 +3,7 @@ package actions
 import (
 	"crypto/sha256"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit"
 	"meridian/cluster/audit/auditlog"
 )
@@ -49,7 +49,7 @@ var auditActions = []Action{
 			{"UnknownCallers.Who[]", "string", "the entries of Who that are no user and no user's access key now"},
 			{"RestoreDate", "timestamp", "set if the region was restored or recovered after Since"},
 		},
-		Errors: []string{wire.CodeForbiddenResourceNotFound, wire.CodeInvalidParameterWrongRegion, wire.CodeUnsupportedOperation},
+		Errors: []string{protocol.CodeForbiddenResourceNotFound, protocol.CodeInvalidParameterWrongRegion, protocol.CodeUnsupportedOperation},
 	},
 	{
 		Name: "GetAuditCheckpoints", Kind: KindRead, Handle: handleGetAuditCheckpoints, RAM: RAM{operating("GetAuditCheckpoints")},
@@ -58,12 +58,12 @@ var auditActions = []Action{
 			{"Checkpoints.Checkpoint[]", "string", "a signed note"},
 			{"SilentNodes.NodeId[]", "string", "theirs are the last that the others hold"},
 		},
-		Errors: []string{wire.CodeUnsupportedOperation},
+		Errors: []string{protocol.CodeUnsupportedOperation},
 	},
 	{
 		Name: "RecordReport", Kind: KindWrite, Handle: handleRecordReport, RAM: RAM{onAll("RecordReport")},
 		Summary: "Puts the digest of a report into the changes of this node's audit trail.",
 		Params:  []ParamSpec{{Name: "Digest", Required: true, Max: digestChars, Note: "SHA-256 in lower-case hex"}},
-		Errors:  []string{wire.CodeUnsupportedOperation},
+		Errors:  []string{protocol.CodeUnsupportedOperation},
 	},
 }

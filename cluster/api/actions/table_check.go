@@ -3,7 +3,7 @@ package actions
 import (
 	"slices"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 )
 
 const paramChange, paramDigest = "Change", "Digest"
@@ -16,7 +16,7 @@ var checkActions = []Action{
 		Params: []ParamSpec{
 			{Name: paramChange, Required: true, Enum: []string{changeDocument, changeAttach, changeDetach, changeKeyPolicy, changeJudge}},
 			{Name: paramPolicyName, Max: policyNameParam.Max, Marks: policyNameParam.Marks, Note: "for the first three"}, policyTypeParam,
-			{Name: paramDocument, Type: TypeJSON, Max: MaxPolicyBytes, Note: "for PolicyVersion"},
+			{Name: paramDocument, Type: TypeJSON, Max: protocol.MaxPolicyBytes, Note: "for PolicyVersion"},
 			{Name: paramUser, Max: userParam.Max, Marks: userParam.Marks, Note: "for Attach and Detach; else it leaves all other users out"},
 			{Name: paramKeyID, Type: TypeKeyID, Alias: true, Note: "for KeyPolicy; Judge without it is about all keys"},
 			{Name: paramPolicy, Type: TypeJSON, Max: policyParam.Max, Note: "for KeyPolicy"},
@@ -33,14 +33,14 @@ var checkActions = []Action{
 		}), []Member{
 			{"KeysToJudge.Key[].KeyId", "string", "whose policy names users and is not judged"}, {"KeysToJudge.Key[].Digest", "string", "for JudgeKeyPolicy"},
 			{"KeysToJudge.Key[].UnknownUsers.UserName[]", "string", "who will gain nothing"},
-			{"IsTruncated", "boolean", "there are more than " + decimal(MaxDifferences) + " differences or keys"},
+			{"IsTruncated", "boolean", "there are more than " + decimal(protocol.MaxDifferences) + " differences or keys"},
 		}, countedAnswer),
-		Errors: []string{wire.CodeEntityNotExistUser, wire.CodeEntityNotExistPolicy, wire.CodeMalformedPolicyDocument, wire.CodeForbiddenKeyNotFound, wire.CodeForbiddenAliasNotFound},
+		Errors: []string{protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistPolicy, protocol.CodeMalformedPolicyDocument, protocol.CodeForbiddenKeyNotFound, protocol.CodeForbiddenAliasNotFound},
 	},
 	{
 		Name: "JudgeKeyPolicy", Kind: KindWrite, Handle: handleJudgeKeyPolicy, RAM: RAM{rootOnly("JudgeKeyPolicy")},
 		Summary: "Has a key's policy judged from now on that was stored before there were users, in any state of the key.",
 		Params:  []ParamSpec{{Name: paramKeyID, Type: TypeKeyID, Required: true}, {Name: paramDigest, Required: true, Max: 64, Note: "from CheckPolicy"}},
-		Errors:  []string{wire.CodeForbiddenKeyNotFound, wire.CodeUnsupportedOperation},
+		Errors:  []string{protocol.CodeForbiddenKeyNotFound, protocol.CodeUnsupportedOperation},
 	},
 }

@@ -3,7 +3,7 @@ package actions
 import (
 	"slices"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/roster"
 )
 
@@ -13,8 +13,8 @@ const maxPEM = 16 << 10
 var (
 	nodeParam = ParamSpec{Name: "NodeId", Max: 64}
 
-	clusterErrors = slices.Concat([]string{wire.CodeUnsupportedOperation}, dryRunErrors)
-	nodeErrors    = slices.Concat([]string{wire.CodeForbiddenResourceNotFound}, clusterErrors)
+	clusterErrors = slices.Concat([]string{protocol.CodeUnsupportedOperation}, dryRunErrors)
+	nodeErrors    = slices.Concat([]string{protocol.CodeForbiddenResourceNotFound}, clusterErrors)
 
 	certifiedMembers = []Member{
 		{"Nodes.Node[].NodeId", "string", ""},

@@ -3,7 +3,7 @@ package actions
 import (
 	"slices"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 )
 
 var cryptoActions = []Action{
@@ -17,7 +17,7 @@ var cryptoActions = []Action{
 		},
 		States:  cryptoStates,
 		Answers: blobAnswer,
-		Errors:  slices.Concat(aliasOrKeyErrors, cryptoStateErrors, []string{wire.CodeInvalidParameter, wire.CodeUnsupportedOperation}, dryRunErrors),
+		Errors:  slices.Concat(aliasOrKeyErrors, cryptoStateErrors, []string{protocol.CodeInvalidParameter, protocol.CodeUnsupportedOperation}, dryRunErrors),
 	},
 	{
 		Name: "Decrypt", Kind: KindCrypto, DryRun: true, Handle: handleDecrypt, RAM: RAM{onKey("Decrypt")},
@@ -25,8 +25,8 @@ var cryptoActions = []Action{
 		Params:  []ParamSpec{blobParam, contextParam, dryRunParam, noRecipient},
 		States:  cryptoStates,
 		Answers: slices.Concat(keyAnswer, []Member{{"Plaintext", "base64", ""}}),
-		Errors: slices.Concat([]string{wire.CodeForbiddenKeyNotFound}, cryptoStateErrors,
-			[]string{wire.CodeInvalidParameter, wire.CodeInvalidParameterWrongRegion, wire.CodeUnsupportedOperation}, dryRunErrors),
+		Errors: slices.Concat([]string{protocol.CodeForbiddenKeyNotFound}, cryptoStateErrors,
+			[]string{protocol.CodeInvalidParameter, protocol.CodeInvalidParameterWrongRegion, protocol.CodeUnsupportedOperation}, dryRunErrors),
 	},
 	{
 		Name: "GenerateDataKey", Kind: KindCrypto, DryRun: true, Handle: handleGenerateDataKey, RAM: RAM{onKey("GenerateDataKey")},
@@ -34,7 +34,7 @@ var cryptoActions = []Action{
 		Params:  []ParamSpec{anyKeyParam, dataKeySpec, dataKeyBytes, contextParam, dryRunParam, noRecipient},
 		States:  cryptoStates,
 		Answers: slices.Concat(blobAnswer, []Member{{"Plaintext", "base64", "the data key"}}),
-		Errors:  slices.Concat(aliasOrKeyErrors, cryptoStateErrors, []string{wire.CodeInvalidParameter, wire.CodeUnsupportedOperation}, dryRunErrors),
+		Errors:  slices.Concat(aliasOrKeyErrors, cryptoStateErrors, []string{protocol.CodeInvalidParameter, protocol.CodeUnsupportedOperation}, dryRunErrors),
 	},
 	{
 		Name: "GenerateDataKeyWithoutPlaintext", Kind: KindCrypto, DryRun: true, Handle: handleGenerateDataKey,
@@ -43,7 +43,7 @@ var cryptoActions = []Action{
 		Params:  []ParamSpec{anyKeyParam, dataKeySpec, dataKeyBytes, contextParam, dryRunParam},
 		States:  cryptoStates,
 		Answers: blobAnswer,
-		Errors:  slices.Concat(aliasOrKeyErrors, cryptoStateErrors, []string{wire.CodeInvalidParameter, wire.CodeUnsupportedOperation}, dryRunErrors),
+		Errors:  slices.Concat(aliasOrKeyErrors, cryptoStateErrors, []string{protocol.CodeInvalidParameter, protocol.CodeUnsupportedOperation}, dryRunErrors),
 	},
 	{
 		Name: "ReEncrypt", Kind: KindCrypto, DryRun: true, Handle: handleReEncrypt, RAM: RAM{onKey("ReEncryptFrom"), onKey("ReEncryptTo")},
@@ -59,7 +59,7 @@ var cryptoActions = []Action{
 		},
 		States:  cryptoStates,
 		Answers: blobAnswer,
-		Errors: slices.Concat(aliasOrKeyErrors, []string{wire.CodeForbiddenKeyVersionNotFound}, cryptoStateErrors,
-			[]string{wire.CodeInvalidParameter, wire.CodeInvalidParameterWrongRegion, wire.CodeUnsupportedOperation}, dryRunErrors),
+		Errors: slices.Concat(aliasOrKeyErrors, []string{protocol.CodeForbiddenKeyVersionNotFound}, cryptoStateErrors,
+			[]string{protocol.CodeInvalidParameter, protocol.CodeInvalidParameterWrongRegion, protocol.CodeUnsupportedOperation}, dryRunErrors),
 	},
 }

@@ -3,7 +3,7 @@ package actions
 import (
 	"slices"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 )
 
 // Parameters that name the public key to export to.
@@ -11,7 +11,7 @@ var (
 	publicKeyParam  = ParamSpec{Name: paramPublicKey, Type: TypeBase64, Required: true, Note: "SubjectPublicKeyInfo in DER, Base64"}
 	wrappingScheme  = ParamSpec{Name: "WrappingAlgorithm", Required: true, Enum: encryptionSchemes, Note: "must fit the public key"}
 	wrappingKeySpec = ParamSpec{Name: "WrappingKeySpec", Required: true, Enum: []string{specRSA2048, specSM2}, Note: "kind of the public key"}
-	exportErrors    = slices.Concat(cryptoStateErrors, []string{wire.CodeInvalidParameter}, dryRunErrors, []string{wire.CodeForbiddenExportNotAllowed})
+	exportErrors    = slices.Concat(cryptoStateErrors, []string{protocol.CodeInvalidParameter}, dryRunErrors, []string{protocol.CodeForbiddenExportNotAllowed})
 )
 
 var exportActions = []Action{
@@ -21,7 +21,7 @@ var exportActions = []Action{
 		Params:  []ParamSpec{blobParam, contextParam, publicKeyParam, wrappingScheme, wrappingKeySpec, dryRunParam},
 		States:  cryptoStates,
 		Answers: slices.Concat(keyAnswer, []Member{{"ExportedDataKey", "base64", "encrypted under the public key"}}),
-		Errors:  slices.Concat([]string{wire.CodeForbiddenKeyNotFound, wire.CodeInvalidParameterWrongRegion, wire.CodeUnsupportedOperation}, exportErrors),
+		Errors:  slices.Concat([]string{protocol.CodeForbiddenKeyNotFound, protocol.CodeInvalidParameterWrongRegion, protocol.CodeUnsupportedOperation}, exportErrors),
 	},
 	{
 		Name: "GenerateAndExportDataKey", Kind: KindCrypto, DryRun: true, Handle: handleGenerateAndExportDataKey, RAM: RAM{onKey("GenerateAndExportDataKey")},

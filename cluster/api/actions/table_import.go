@@ -1,7 +1,7 @@
 package actions
 
 import (
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 )
 
@@ -20,7 +20,7 @@ var importActions = []Action{
 			{"KeyId", "string", "id of the key"}, {"ImportToken", "base64", "good for one import"},
 			{"PublicKey", "base64", "SubjectPublicKeyInfo in DER"}, {"TokenExpireTime", "timestamp", "in 24 hours"},
 		},
-		Errors: keyErrors(wire.CodeUnsupportedOrigin, wire.CodeInvalidParameter),
+		Errors: keyErrors(protocol.CodeUnsupportedOrigin, protocol.CodeInvalidParameter),
 	},
 	{
 		Name: "ImportKeyMaterial", Kind: KindWrite, Handle: handleImportKeyMaterial, RAM: RAM{onKey("ImportKeyMaterial")},
@@ -32,13 +32,13 @@ var importActions = []Action{
 			{Name: "KeyMaterialExpireUnix", Type: TypeLong, Default: "0", Note: "seconds since 1970; 0: never"},
 		},
 		States: unlessDying,
-		Errors: keyErrors(wire.CodeUnsupportedOrigin, wire.CodeInvalidImportToken, wire.CodeExpiredImportToken, wire.CodeInvalidKeyMaterial,
-			wire.CodeRejectedStateModifiedFailed, wire.CodeInvalidParameter),
+		Errors: keyErrors(protocol.CodeUnsupportedOrigin, protocol.CodeInvalidImportToken, protocol.CodeExpiredImportToken, protocol.CodeInvalidKeyMaterial,
+			protocol.CodeRejectedStateModifiedFailed, protocol.CodeInvalidParameter),
 	},
 	{
 		Name: "DeleteKeyMaterial", Kind: KindWrite, Handle: handleDeleteKeyMaterial, RAM: RAM{onKey("DeleteKeyMaterial")},
 		Summary: "Destroys imported material: the key is PendingImport then. Without material it does nothing.",
 		Params:  []ParamSpec{keyIDParam},
-		Errors:  keyErrors(wire.CodeUnsupportedOrigin),
+		Errors:  keyErrors(protocol.CodeUnsupportedOrigin),
 	},
 }

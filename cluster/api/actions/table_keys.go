@@ -3,7 +3,7 @@ package actions
 import (
 	"slices"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 )
 
 var keyActions = []Action{
@@ -21,7 +21,7 @@ var keyActions = []Action{
 			{Name: "KeyStorageMechanism", Note: "ignored"},
 		},
 		Answers: metadataAnswer,
-		Errors:  []string{wire.CodeInvalidParameter, wire.CodeUnsupportedProtectionLevel, wire.CodeRejectedLimitExceeded},
+		Errors:  []string{protocol.CodeInvalidParameter, protocol.CodeUnsupportedProtectionLevel, protocol.CodeRejectedLimitExceeded},
 	},
 	{
 		Name: "DescribeKey", Kind: KindRead, Handle: handleDescribeKey, RAM: RAM{onKey("DescribeKey")},
@@ -38,19 +38,19 @@ var keyActions = []Action{
 			{Name: "Filters", Type: TypeJSON, Note: `list of {"Key":...,"Values":[...]}, at most 10 of 10 values; Key: KeyState, KeySpec, KeyUsage, ProtectionLevel, CreatorType`},
 		},
 		Answers: slices.Concat([]Member{{"Keys.Key[].KeyId", "string", ""}, {"Keys.Key[].KeyArn", "string", ""}}, pageAnswers),
-		Errors:  []string{wire.CodeInvalidParameter},
+		Errors:  []string{protocol.CodeInvalidParameter},
 	},
 	{
 		Name: "EnableKey", Kind: KindWrite, Handle: handleEnableKey, RAM: RAM{onKey("EnableKey")},
 		Summary: "Makes a Disabled key usable again; does nothing to an Enabled one.",
 		Params:  []ParamSpec{keyIDParam}, States: switchStates,
-		Errors: keyErrors(wire.CodeRejectedStateModifiedFailed),
+		Errors: keyErrors(protocol.CodeRejectedStateModifiedFailed),
 	},
 	{
 		Name: "DisableKey", Kind: KindWrite, Handle: handleDisableKey, RAM: RAM{onKey("DisableKey")},
 		Summary: "Makes a key unusable until it is enabled; does nothing to a Disabled one.",
 		Params:  []ParamSpec{keyIDParam}, States: switchStates,
-		Errors: keyErrors(wire.CodeRejectedStateModifiedFailed),
+		Errors: keyErrors(protocol.CodeRejectedStateModifiedFailed),
 	},
 	{
 		Name: "ScheduleKeyDeletion", Kind: KindWrite, Handle: handleScheduleKeyDeletion, RAM: RAM{onKey("ScheduleKeyDeletion")},
@@ -59,13 +59,13 @@ var keyActions = []Action{
 			keyIDParam, {Name: "PendingWindowInDays", Type: TypeInteger, Required: true, Min: 7, Max: 366},
 		},
 		States: unlessDying,
-		Errors: keyErrors(wire.CodeRejectedStateModifiedFailed, wire.CodeRejectedDeletionProtection, wire.CodeInvalidParameter),
+		Errors: keyErrors(protocol.CodeRejectedStateModifiedFailed, protocol.CodeRejectedDeletionProtection, protocol.CodeInvalidParameter),
 	},
 	{
 		Name: "CancelKeyDeletion", Kind: KindWrite, Handle: handleCancelKeyDeletion, RAM: RAM{onKey("CancelKeyDeletion")},
 		Summary: "Ends the deletion window: the key is Enabled again, or PendingImport without material.",
 		Params:  []ParamSpec{keyIDParam}, States: onlyDying,
-		Errors: keyErrors(wire.CodeRejectedStateModifiedFailed),
+		Errors: keyErrors(protocol.CodeRejectedStateModifiedFailed),
 	},
 	{
 		Name: "UpdateKeyDescription", Kind: KindWrite, Handle: handleUpdateKeyDescription, RAM: RAM{onKey("UpdateKeyDescription")},
@@ -74,7 +74,7 @@ var keyActions = []Action{
 			keyIDParam, {Name: "Description", Required: true, AllowEmpty: true, Max: 8192, Note: "must be there; may be empty"},
 		},
 		States: editStates,
-		Errors: keyErrors(wire.CodeInvalidParameter, wire.CodeRejectedPendingDeletion),
+		Errors: keyErrors(protocol.CodeInvalidParameter, protocol.CodeRejectedPendingDeletion),
 	},
 	{
 		Name: "SetDeletionProtection", Kind: KindWrite, Handle: handleSetDeletionProtection, RAM: RAM{onKey("SetDeletionProtection")},
@@ -87,15 +87,15 @@ var keyActions = []Action{
 			noInstance("KmsInstanceId"),
 		},
 		States: unlessDying,
-		Errors: keyErrors(wire.CodeRejectedStateModifiedFailed, wire.CodeMissingParameter),
+		Errors: keyErrors(protocol.CodeRejectedStateModifiedFailed, protocol.CodeMissingParameter),
 	},
 	{
 		Name: "UpdateRotationPolicy", Kind: KindWrite, Handle: handleUpdateRotationPolicy, RAM: RAM{onKey("UpdateRotationPolicy")},
 		Summary: "Turns automatic rotation on or off.",
 		Params:  []ParamSpec{keyIDParam, {Name: "EnableAutomaticRotation", Type: TypeBoolean, Required: true}, interval},
 		States:  cryptoStates,
-		Errors: keyErrors(wire.CodeRejectedDisabled, wire.CodeRejectedPendingDeletion, wire.CodeRejectedPendingImport, wire.CodeUnsupportedOrigin, wire.CodeUnsupportedOperation,
-			wire.CodeInvalidParameter, wire.CodeMissingParameter),
+		Errors: keyErrors(protocol.CodeRejectedDisabled, protocol.CodeRejectedPendingDeletion, protocol.CodeRejectedPendingImport, protocol.CodeUnsupportedOrigin, protocol.CodeUnsupportedOperation,
+			protocol.CodeInvalidParameter, protocol.CodeMissingParameter),
 	},
 }
 

@@ -3,7 +3,7 @@ package actions
 import (
 	"slices"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 )
 
@@ -58,7 +58,7 @@ var meridianActions = slices.Concat([]Action{
 		Summary: "Opens blobs and answers their data keys sealed to the transport key of another region.",
 		Params:  []ParamSpec{toParam, transportVersion, carriesParam, dryRunParam},
 		States:  cryptoStates,
-		Errors: slices.Concat([]string{wire.CodeForbiddenKeyNotFound, wire.CodeInvalidParameterWrongRegion, wire.CodeUnsupportedOperation, wire.CodeParseRequestParameterException},
+		Errors: slices.Concat([]string{protocol.CodeForbiddenKeyNotFound, protocol.CodeInvalidParameterWrongRegion, protocol.CodeUnsupportedOperation, protocol.CodeParseRequestParameterException},
 			exportErrors),
 	},
 	{
@@ -66,7 +66,7 @@ var meridianActions = slices.Concat([]Action{
 		Summary: "Seals data keys that another region exported, and proves by tags of the opened blobs that they are the same.",
 		Params:  []ParamSpec{fromParam, transportVersion, dryRunParam},
 		States:  cryptoStates,
-		Errors: slices.Concat([]string{wire.CodeForbiddenKeyNotFound, wire.CodeUnsupportedOperation, wire.CodeParseRequestParameterException, wire.CodeInvalidParameter},
+		Errors: slices.Concat([]string{protocol.CodeForbiddenKeyNotFound, protocol.CodeUnsupportedOperation, protocol.CodeParseRequestParameterException, protocol.CodeInvalidParameter},
 			cryptoStateErrors, dryRunErrors),
 	},
 	{
@@ -74,7 +74,7 @@ var meridianActions = slices.Concat([]Action{
 		Summary: "Tags data keys with the key that another region sent along, to be compared with the tags that it made.",
 		Params:  []ParamSpec{fromParam, transportVersion, dryRunParam},
 		States:  cryptoStates,
-		Errors: slices.Concat([]string{wire.CodeForbiddenKeyNotFound, wire.CodeInvalidParameterWrongRegion, wire.CodeUnsupportedOperation, wire.CodeParseRequestParameterException, wire.CodeInvalidParameter},
+		Errors: slices.Concat([]string{protocol.CodeForbiddenKeyNotFound, protocol.CodeInvalidParameterWrongRegion, protocol.CodeUnsupportedOperation, protocol.CodeParseRequestParameterException, protocol.CodeInvalidParameter},
 			cryptoStateErrors, dryRunErrors),
 	},
 	{
@@ -82,7 +82,7 @@ var meridianActions = slices.Concat([]Action{
 		Summary: "Lists the keys as ListKeys does, each with its metadata.",
 		Params:  []ParamSpec{pageNumber, pageSize, {Name: "Filters", Type: TypeJSON, Note: "as for ListKeys"}},
 		Answers: slices.Concat([]Member{{"Keys.Key[].KeyMetadata", "object", "as DescribeKey answers it; without that permission KeyId and Arn alone"}}, pageAnswers),
-		Errors:  []string{wire.CodeInvalidParameter},
+		Errors:  []string{protocol.CodeInvalidParameter},
 	},
 	{
 		Name: "DescribeFeatureLevel", Kind: KindRead, Handle: handleDescribeFeatureLevel, RAM: RAM{onAll("DescribeFeatureLevel")},
@@ -93,6 +93,6 @@ var meridianActions = slices.Concat([]Action{
 		Name: "RaiseFeatureLevel", Kind: KindWrite, Handle: handleRaiseFeatureLevel, RAM: RAM{rootOnly("RaiseFeatureLevel")},
 		Summary: "Gives the region the highest feature level that its nodes know, so that what is new in their builds comes into use. Older builds can't take part any more.",
 		Answers: levelMembers,
-		Errors:  []string{wire.CodeUnsupportedOperation},
+		Errors:  []string{protocol.CodeUnsupportedOperation},
 	},
 }, regionActions, clusterActions, deletedActions, accessActions, travelActions, checkActions, usageActions, auditActions)

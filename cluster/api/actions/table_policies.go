@@ -1,6 +1,6 @@
 package actions
 
-import "meridian/cluster/api/wire"
+import "meridian/cluster/api/protocol"
 
 var policyActions = []Action{
 	{
@@ -8,13 +8,13 @@ var policyActions = []Action{
 		Summary: "Returns the policy of a key.",
 		Params:  []ParamSpec{keyIDParam, {Name: paramPolicyName, Default: defaultPolicyName, Note: "there is no other"}},
 		Answers: []Member{{"Policy", "string", "JSON text"}},
-		Errors:  keyErrors(wire.CodeForbiddenResourceNotFound),
+		Errors:  keyErrors(protocol.CodeForbiddenResourceNotFound),
 	},
 	{
 		Name: "SetKeyPolicy", Kind: KindWrite, Handle: handleSetKeyPolicy, RAM: RAM{onKey("SetKeyPolicy")},
 		Summary: "Replaces the policy of a key.",
 		Params:  []ParamSpec{keyIDParam, {Name: paramPolicyName, Default: defaultPolicyName, Enum: []string{defaultPolicyName}}, required(policyParam)},
 		States:  editStates,
-		Errors:  keyErrors(wire.CodeMalformedPolicyDocument, wire.CodeRejectedPendingDeletion),
+		Errors:  keyErrors(protocol.CodeMalformedPolicyDocument, protocol.CodeRejectedPendingDeletion),
 	},
 }

@@ -2,18 +2,15 @@ package actions
 
 import (
 	"slices"
+
+	"meridian/cluster/api/protocol"
 )
 
 // Limits of users and their policies: RAM's own, but for access keys that end.
 const (
-	MaxUsers            = 1000
-	MaxAccessKeys       = 2
-	MaxEndingAccessKeys = 200
-	MaxAccessKeyDays    = 90
-	MaxPolicies         = 1500
-	MaxPolicyVersions   = 5
-	MaxUserPolicies     = 10
-	MaxPolicyBytes      = 6144
+	MaxUsers          = 1000
+	MaxPolicies       = 1500
+	MaxPolicyVersions = 5
 	// MaxDetachedPolicies is how many detached policies of a user a region remembers, so that no import attaches them.
 	MaxDetachedPolicies = 200
 )
@@ -38,7 +35,7 @@ var (
 	policyNameParam        = ParamSpec{Name: paramPolicyName, Required: true, Max: 128, Marks: "-"}
 	policyTypeParam        = ParamSpec{Name: paramPolicyType, Enum: []string{wordSystem, wordCustom}}
 	policyDescriptionParam = ParamSpec{Name: "Description", Max: 1024}
-	documentParam          = ParamSpec{Name: paramDocument, Type: TypeJSON, Required: true, Max: MaxPolicyBytes}
+	documentParam          = ParamSpec{Name: paramDocument, Type: TypeJSON, Required: true, Max: protocol.MaxPolicyBytes}
 	versionIDParam         = ParamSpec{Name: "VersionId", Required: true, Max: 16, Note: "such as v1"}
 	markerParam            = ParamSpec{Name: paramMarker, Max: 256, Note: "from the answer before"}
 	maxItemsParam          = ParamSpec{Name: "MaxItems", Type: TypeInteger, Default: "100", Min: 1, Max: 1000}

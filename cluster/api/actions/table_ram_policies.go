@@ -1,6 +1,6 @@
 package actions
 
-import "meridian/cluster/api/wire"
+import "meridian/cluster/api/protocol"
 
 var namedPolicyActions = []Action{
 	{
@@ -9,9 +9,9 @@ var namedPolicyActions = []Action{
 		Params:  []ParamSpec{policyNameParam, policyDescriptionParam, documentParam},
 		Answers: under("Policy", policyAnswer),
 		Errors: []string{
-			wire.CodeEntityAlreadyExistsPolicy, wire.CodeLimitExceededPolicy, wire.CodeMalformedPolicyDocument,
-			wire.CodeInvalidParameterPolicyDocumentLength, wire.CodeInvalidParameterDescriptionLength, wire.CodeInvalidParameterPolicyNameInvalidChars,
-			wire.CodeInvalidParameterPolicyNameLength, wire.CodeUnsupportedOperation,
+			protocol.CodeEntityAlreadyExistsPolicy, protocol.CodeLimitExceededPolicy, protocol.CodeMalformedPolicyDocument,
+			protocol.CodeInvalidParameterPolicyDocumentLength, protocol.CodeInvalidParameterDescriptionLength, protocol.CodeInvalidParameterPolicyNameInvalidChars,
+			protocol.CodeInvalidParameterPolicyNameLength, protocol.CodeUnsupportedOperation,
 		},
 	},
 	{
@@ -19,21 +19,21 @@ var namedPolicyActions = []Action{
 		Summary: "Returns a policy with the version that counts.",
 		Params:  []ParamSpec{policyNameParam, required(policyTypeParam)},
 		Answers: append(under("Policy", policyAnswer, attachmentCount), under("DefaultPolicyVersion", policyVersionAnswer)...),
-		Errors:  []string{wire.CodeEntityNotExistPolicy, wire.CodeInvalidParameterPolicyType},
+		Errors:  []string{protocol.CodeEntityNotExistPolicy, protocol.CodeInvalidParameterPolicyType},
 	},
 	{
 		Name: "ListPolicies", Kind: KindRead, Handle: scanning(listPolicies), RAM: ram("ListPolicies", ResourcePolicies),
 		Summary: "Lists the system policies, then the custom ones, in the order of their names.",
 		Params:  []ParamSpec{policyTypeParam, markerParam, maxItemsParam},
 		Answers: append(under("Policies.Policy[]", policyAnswer, attachmentCount), markerAnswer...),
-		Errors:  []string{wire.CodeInvalidParameterPolicyType},
+		Errors:  []string{protocol.CodeInvalidParameterPolicyType},
 	},
 	{
 		Name: "UpdatePolicyDescription", Kind: KindWrite, Handle: changingPolicy(updatePolicyDescription), RAM: ram("UpdatePolicyDescription", ResourcePolicy),
 		Summary: "Changes the description of a custom policy.",
 		Params:  []ParamSpec{policyNameParam, {Name: "NewDescription", Required: true, AllowEmpty: true, Max: 1024}},
 		Answers: under("Policy", policyAnswer),
-		Errors:  []string{wire.CodeEntityNotExistPolicy},
+		Errors:  []string{protocol.CodeEntityNotExistPolicy},
 	},
 	{
 		Name: "ListTagResources", Kind: KindRead, Handle: listNoTags, RAM: ram("ListTagResources", ResourcePolicies),
@@ -44,7 +44,7 @@ var namedPolicyActions = []Action{
 		Name: "DeletePolicy", Kind: KindWrite, Handle: changingPolicy(deletePolicy), RAM: ram("DeletePolicy", ResourcePolicy),
 		Summary: "Deletes a custom policy that no user has.",
 		Params:  []ParamSpec{policyNameParam, {Name: "CascadingDelete", Type: TypeBoolean, Default: "false", Note: "also if it has several versions"}},
-		Errors:  []string{wire.CodeEntityNotExistPolicy, wire.CodeDeleteConflictPolicyUser, wire.CodeDeleteConflictPolicyVersion},
+		Errors:  []string{protocol.CodeEntityNotExistPolicy, protocol.CodeDeleteConflictPolicyUser, protocol.CodeDeleteConflictPolicyVersion},
 	},
 	{
 		Name: "CreatePolicyVersion", Kind: KindWrite, Handle: changingPolicy(createPolicyVersion), RAM: ram("CreatePolicyVersion", ResourcePolicy),
@@ -55,8 +55,8 @@ var namedPolicyActions = []Action{
 		},
 		Answers: under("PolicyVersion", policyVersionAnswer),
 		Errors: []string{
-			wire.CodeEntityNotExistPolicy, wire.CodeMalformedPolicyDocument, wire.CodeInvalidParameterPolicyDocumentLength,
-			wire.CodeLimitExceededPolicyVersion,
+			protocol.CodeEntityNotExistPolicy, protocol.CodeMalformedPolicyDocument, protocol.CodeInvalidParameterPolicyDocumentLength,
+			protocol.CodeLimitExceededPolicyVersion,
 		},
 	},
 	{
@@ -64,34 +64,34 @@ var namedPolicyActions = []Action{
 		Summary: "Returns a version.",
 		Params:  []ParamSpec{policyNameParam, required(policyTypeParam), versionIDParam},
 		Answers: under("PolicyVersion", policyVersionAnswer),
-		Errors:  []string{wire.CodeEntityNotExistPolicy, wire.CodeEntityNotExistPolicyVersion, wire.CodeInvalidParameterPolicyType},
+		Errors:  []string{protocol.CodeEntityNotExistPolicy, protocol.CodeEntityNotExistPolicyVersion, protocol.CodeInvalidParameterPolicyType},
 	},
 	{
 		Name: "ListPolicyVersions", Kind: KindRead, Handle: onPolicy(listPolicyVersions), RAM: ram("ListPolicyVersions", ResourcePolicy),
 		Summary: "Lists the versions, the oldest first.",
 		Params:  []ParamSpec{policyNameParam, required(policyTypeParam)},
 		Answers: under("PolicyVersions.PolicyVersion[]", policyVersionAnswer),
-		Errors:  []string{wire.CodeEntityNotExistPolicy, wire.CodeInvalidParameterPolicyType},
+		Errors:  []string{protocol.CodeEntityNotExistPolicy, protocol.CodeInvalidParameterPolicyType},
 	},
 	{
 		Name: "SetDefaultPolicyVersion", Kind: KindWrite, Handle: changingPolicy(setDefaultPolicyVersion), RAM: ram("SetDefaultPolicyVersion", ResourcePolicy),
 		Summary: "Says which version counts.",
 		Params:  []ParamSpec{policyNameParam, versionIDParam},
-		Errors:  []string{wire.CodeEntityNotExistPolicy, wire.CodeEntityNotExistPolicyVersion},
+		Errors:  []string{protocol.CodeEntityNotExistPolicy, protocol.CodeEntityNotExistPolicyVersion},
 	},
 	{
 		Name: "DeletePolicyVersion", Kind: KindWrite, Handle: changingPolicy(deletePolicyVersion), RAM: ram("DeletePolicyVersion", ResourcePolicy),
 		Summary: "Deletes a version that does not count.",
 		Params:  []ParamSpec{policyNameParam, versionIDParam},
-		Errors:  []string{wire.CodeEntityNotExistPolicy, wire.CodeEntityNotExistPolicyVersion, wire.CodeDeleteConflictPolicyVersionDefault},
+		Errors:  []string{protocol.CodeEntityNotExistPolicy, protocol.CodeEntityNotExistPolicyVersion, protocol.CodeDeleteConflictPolicyVersionDefault},
 	},
 	{
 		Name: "AttachPolicyToUser", Kind: KindWrite, Handle: changingUser(attachPolicy), RAM: ram("AttachPolicyToUser", ResourceUser, ResourcePolicy),
 		Summary: "Gives a user a policy. The resource of a system policy has system in place of the account.",
 		Params:  attachParams,
 		Errors: []string{
-			wire.CodeEntityNotExistUser, wire.CodeEntityNotExistPolicy, wire.CodeInvalidParameterPolicyType,
-			wire.CodeEntityAlreadyExistsUserPolicy, wire.CodeLimitExceededUserPolicy,
+			protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistPolicy, protocol.CodeInvalidParameterPolicyType,
+			protocol.CodeEntityAlreadyExistsUserPolicy, protocol.CodeLimitExceededUserPolicy,
 		},
 	},
 	{
@@ -99,8 +99,8 @@ var namedPolicyActions = []Action{
 		Summary: "Takes it away.",
 		Params:  attachParams,
 		Errors: []string{
-			wire.CodeEntityNotExistUser, wire.CodeEntityNotExistPolicy, wire.CodeInvalidParameterPolicyType,
-			wire.CodeEntityNotExistUserPolicy,
+			protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistPolicy, protocol.CodeInvalidParameterPolicyType,
+			protocol.CodeEntityNotExistUserPolicy,
 		},
 	},
 	{
@@ -108,13 +108,13 @@ var namedPolicyActions = []Action{
 		Summary: "Lists the policies that a user has.",
 		Params:  []ParamSpec{userParam},
 		Answers: under("Policies.Policy[]", policyAnswer, attachDate),
-		Errors:  []string{wire.CodeEntityNotExistUser},
+		Errors:  []string{protocol.CodeEntityNotExistUser},
 	},
 	{
 		Name: "ListEntitiesForPolicy", Kind: KindRead, Handle: onPolicy(listEntitiesForPolicy), RAM: ram("ListEntitiesForPolicy", ResourcePolicy),
 		Summary: "Lists the users that have a policy.",
 		Params:  []ParamSpec{policyNameParam, required(policyTypeParam)},
 		Answers: append(under("Users.User[]", userAnswer[:3], attachDate), noGroups, Member{"Roles.Role[]", "list", "empty"}),
-		Errors:  []string{wire.CodeEntityNotExistPolicy, wire.CodeInvalidParameterPolicyType},
+		Errors:  []string{protocol.CodeEntityNotExistPolicy, protocol.CodeInvalidParameterPolicyType},
 	},
 }

@@ -1,6 +1,6 @@
 package actions
 
-import "meridian/cluster/api/wire"
+import "meridian/cluster/api/protocol"
 
 var userActions = []Action{
 	{
@@ -9,8 +9,8 @@ var userActions = []Action{
 		Params:  append([]ParamSpec{userParam}, userTexts("")...),
 		Answers: under("User", userAnswer),
 		Errors: []string{
-			wire.CodeEntityAlreadyExistsUser, wire.CodeLimitExceededUser, wire.CodeInvalidParameterUserNameInvalidChars,
-			wire.CodeInvalidParameterUserNameLength, wire.CodeUnsupportedOperation,
+			protocol.CodeEntityAlreadyExistsUser, protocol.CodeLimitExceededUser, protocol.CodeInvalidParameterUserNameInvalidChars,
+			protocol.CodeInvalidParameterUserNameLength, protocol.CodeUnsupportedOperation,
 		},
 	},
 	{
@@ -18,7 +18,7 @@ var userActions = []Action{
 		Summary: "Returns a user.",
 		Params:  []ParamSpec{userParam},
 		Answers: under("User", userAnswer),
-		Errors:  []string{wire.CodeEntityNotExistUser},
+		Errors:  []string{protocol.CodeEntityNotExistUser},
 	},
 	{
 		Name: "UpdateUser", Kind: KindWrite, Handle: changingUser(updateUser), RAM: ram("UpdateUser", ResourceUser),
@@ -26,8 +26,8 @@ var userActions = []Action{
 		Params:  append([]ParamSpec{userParam, {Name: "NewUserName", Max: userParam.Max, Marks: userParam.Marks}}, userTexts("New")...),
 		Answers: under("User", userAnswer),
 		Errors: []string{
-			wire.CodeEntityNotExistUser, wire.CodeEntityAlreadyExistsUser, wire.CodeInvalidParameterNewUserNameInvalidChars,
-			wire.CodeInvalidParameterNewUserNameLength,
+			protocol.CodeEntityNotExistUser, protocol.CodeEntityAlreadyExistsUser, protocol.CodeInvalidParameterNewUserNameInvalidChars,
+			protocol.CodeInvalidParameterNewUserNameLength,
 		},
 	},
 	{
@@ -40,26 +40,26 @@ var userActions = []Action{
 		Name: "DeleteUser", Kind: KindWrite, Handle: changingUser(deleteUser), RAM: ram("DeleteUser", ResourceUser),
 		Summary: "Deletes a user once its access keys are deleted and its policies detached.",
 		Params:  []ParamSpec{userParam},
-		Errors:  []string{wire.CodeEntityNotExistUser, wire.CodeDeleteConflictUserAccessKey, wire.CodeDeleteConflictUserPolicy},
+		Errors:  []string{protocol.CodeEntityNotExistUser, protocol.CodeDeleteConflictUserAccessKey, protocol.CodeDeleteConflictUserPolicy},
 	},
 	{
 		Name: "ListGroupsForUser", Kind: KindRead, Handle: onUser(listGroups), RAM: ram("ListGroupsForUser", ResourceUser),
 		Summary: "Answers that there are no groups. Terraform asks this and the next two before it deletes a user.",
 		Params:  []ParamSpec{userParam},
 		Answers: []Member{noGroups},
-		Errors:  []string{wire.CodeEntityNotExistUser},
+		Errors:  []string{protocol.CodeEntityNotExistUser},
 	},
 	{
-		Name: "DeleteLoginProfile", Kind: KindRead, Handle: lacking(wire.CodeEntityNotExistUserLoginProfile), RAM: ram("DeleteLoginProfile", ResourceUser),
+		Name: "DeleteLoginProfile", Kind: KindRead, Handle: lacking(protocol.CodeEntityNotExistUserLoginProfile), RAM: ram("DeleteLoginProfile", ResourceUser),
 		Summary: "Answers that the user has none.",
 		Params:  []ParamSpec{userParam},
-		Errors:  []string{wire.CodeEntityNotExistUser, wire.CodeEntityNotExistUserLoginProfile},
+		Errors:  []string{protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserLoginProfile},
 	},
 	{
-		Name: "UnbindMFADevice", Kind: KindRead, Handle: lacking(wire.CodeEntityNotExistUserMFADevice), RAM: ram("UnbindMFADevice", ResourceUser),
+		Name: "UnbindMFADevice", Kind: KindRead, Handle: lacking(protocol.CodeEntityNotExistUserMFADevice), RAM: ram("UnbindMFADevice", ResourceUser),
 		Summary: "Answers that the user has none.",
 		Params:  []ParamSpec{userParam},
-		Errors:  []string{wire.CodeEntityNotExistUser, wire.CodeEntityNotExistUserMFADevice},
+		Errors:  []string{protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserMFADevice},
 	},
 }
 
@@ -69,32 +69,32 @@ var accessKeyActions = []Action{
 		Summary: "Makes an access key. No other answer has its secret.",
 		Params: []ParamSpec{
 			ownUserParam,
-			{Name: paramDuration, Type: TypeInteger, Min: 1, Max: MaxAccessKeyDays * secondsPerDay, Note: ours + ": it ends then, and is none of the user's two"},
+			{Name: paramDuration, Type: TypeInteger, Min: 1, Max: protocol.MaxAccessKeyDays * secondsPerDay, Note: ours + ": it ends then, and is none of the user's two"},
 			{Name: paramMinSignature, Default: "v1", Enum: []string{"v1", "v3"}, Note: ours},
 		},
 		Answers: under("AccessKey", accessKeyAnswer, Member{"AccessKeySecret", "string", ""}),
-		Errors:  []string{wire.CodeEntityNotExistUser, wire.CodeLimitExceededUserAccessKey},
+		Errors:  []string{protocol.CodeEntityNotExistUser, protocol.CodeLimitExceededUserAccessKey},
 	},
 	{
 		Name: "ListAccessKeys", Kind: KindRead, Handle: onUser(listAccessKeys), RAM: ram("ListAccessKeys", ResourceUser),
 		Summary: "Lists those of a user that have not ended, the oldest first.",
 		Params:  []ParamSpec{ownUserParam},
 		Answers: under("AccessKeys.AccessKey[]", accessKeyAnswer),
-		Errors:  []string{wire.CodeEntityNotExistUser},
+		Errors:  []string{protocol.CodeEntityNotExistUser},
 	},
 	{
 		Name: "UpdateAccessKey", Kind: KindWrite, Handle: changingUser(updateAccessKey), RAM: ram("UpdateAccessKey", ResourceUser),
 		Summary: "Switches an access key off or on.",
 		Params:  []ParamSpec{ownUserParam, accessKeyParam, required(statusParam)},
 		Answers: travelAnswer,
-		Errors:  []string{wire.CodeEntityNotExistUser, wire.CodeEntityNotExistUserAccessKey, wire.CodeInvalidParameter},
+		Errors:  []string{protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserAccessKey, protocol.CodeInvalidParameter},
 	},
 	{
 		Name: "DeleteAccessKey", Kind: KindWrite, Handle: changingUser(deleteAccessKey), RAM: ram("DeleteAccessKey", ResourceUser),
 		Summary: "Deletes an access key.",
 		Params:  []ParamSpec{ownUserParam, accessKeyParam},
 		Answers: travelAnswer,
-		Errors:  []string{wire.CodeEntityNotExistUser, wire.CodeEntityNotExistUserAccessKey},
+		Errors:  []string{protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserAccessKey},
 	},
 	{
 		Name: "GetAccessKeyLastUsed", Kind: KindRead, Handle: handleGetAccessKeyLastUsed, RAM: ram("GetAccessKeyLastUsed", ResourceUser),
@@ -105,6 +105,6 @@ var accessKeyActions = []Action{
 			{"AccessKeyLastUsed.KnownSince", "timestamp", ours + ": its making, or the first start of the newest node"},
 			{"SilentNodes.NodeId[]", "string", ours + ": they may know of a later use"},
 		},
-		Errors: []string{wire.CodeEntityNotExistUser, wire.CodeEntityNotExistUserAccessKey},
+		Errors: []string{protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserAccessKey},
 	},
 }

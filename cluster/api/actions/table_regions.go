@@ -3,7 +3,7 @@ package actions
 import (
 	"slices"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 )
 
@@ -28,13 +28,13 @@ var regionActions = []Action{
 			{Name: "CA", Max: maxTrustedCA, Note: "PEM certificates that vouch for them; without: the system's authorities"},
 			dryRunParam,
 		},
-		Errors: slices.Concat([]string{wire.CodeRejectedLimitExceeded, wire.CodeUnsupportedOperation}, dryRunErrors),
+		Errors: slices.Concat([]string{protocol.CodeRejectedLimitExceeded, protocol.CodeUnsupportedOperation}, dryRunErrors),
 	},
 	{
 		Name: "UntrustRegion", Kind: KindWrite, Handle: handleUntrustRegion, RAM: RAM{rootOnly("UntrustRegion")},
 		Summary: "Takes TrustRegion back, on every node by the time of the answer. It may be repeated. What the configuration allows stays.",
 		Params:  []ParamSpec{otherRegionParam},
-		Errors:  []string{wire.CodeUnsupportedOperation},
+		Errors:  []string{protocol.CodeUnsupportedOperation},
 	},
 	{
 		Name: "ListTrustedRegions", Kind: KindRead, Handle: handleListTrustedRegions, RAM: RAM{onAll("ListTrustedRegions")},

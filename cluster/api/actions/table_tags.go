@@ -1,6 +1,6 @@
 package actions
 
-import "meridian/cluster/api/wire"
+import "meridian/cluster/api/protocol"
 
 // Parameters of the tag actions.
 var (
@@ -23,7 +23,7 @@ var tagActions = []Action{
 		Name: "TagResource", Kind: KindWrite, Handle: handleTagResource, RAM: RAM{onKey("TagResource")},
 		Summary: "Sets tags on one key; a tag that is there gets the new value.",
 		Params:  []ParamSpec{required(tagList), taggedKey, noSecret, noCertificate},
-		Errors:  keyErrors(wire.CodeInvalidParameter, wire.CodeRejectedLimitExceeded, wire.CodeMissingParameter),
+		Errors:  keyErrors(protocol.CodeInvalidParameter, protocol.CodeRejectedLimitExceeded, protocol.CodeMissingParameter),
 	},
 	{
 		Name: "UntagResource", Kind: KindWrite, Handle: handleUntagResource, RAM: RAM{onKey("UntagResource")},
@@ -31,7 +31,7 @@ var tagActions = []Action{
 		Params: []ParamSpec{
 			{Name: "TagKeys", Type: TypeJSON, Required: true, Note: "list of tag keys, at most 20"}, taggedKey, noSecret, noCertificate,
 		},
-		Errors: keyErrors(wire.CodeInvalidParameter, wire.CodeMissingParameter),
+		Errors: keyErrors(protocol.CodeInvalidParameter, protocol.CodeMissingParameter),
 	},
 	{
 		Name: "ListResourceTags", Kind: KindRead, Handle: handleListResourceTags, RAM: RAM{onKey("ListResourceTags")},
@@ -44,7 +44,7 @@ var tagActions = []Action{
 		Name: "TagResources", Kind: KindWrite, Handle: handleTagResources, RAM: RAM{onKey("TagResources")},
 		Summary: "Sets tags on several keys, on all or none.",
 		Params:  []ParamSpec{regionParam, resourceType, resourceIDs, numberedTags},
-		Errors:  []string{wire.CodeForbiddenKeyNotFound, wire.CodeInvalidParameter, wire.CodeRejectedLimitExceeded},
+		Errors:  []string{protocol.CodeForbiddenKeyNotFound, protocol.CodeInvalidParameter, protocol.CodeRejectedLimitExceeded},
 	},
 	{
 		Name: "UntagResources", Kind: KindWrite, Handle: handleUntagResources, RAM: RAM{onKey("UntagResources")},
@@ -54,7 +54,7 @@ var tagActions = []Action{
 			{Name: "TagKey", Type: TypeList, Max: maxTags, Note: "TagKey.N"},
 			{Name: "All", Type: TypeBoolean, Default: "false", Note: "true, and no TagKey: every tag"},
 		},
-		Errors: []string{wire.CodeForbiddenKeyNotFound, wire.CodeInvalidParameter, wire.CodeMissingParameter},
+		Errors: []string{protocol.CodeForbiddenKeyNotFound, protocol.CodeInvalidParameter, protocol.CodeMissingParameter},
 	},
 	{
 		Name: "ListTagResources", Kind: KindRead, Handle: handleListTagResources, RAM: RAM{onKey("ListTagResources")},
@@ -67,6 +67,6 @@ var tagActions = []Action{
 			{"TagResources.TagResource[].TagKey", "string", ""}, {"TagResources.TagResource[].TagValue", "string", ""},
 			{"NextToken", "string", "absent at the end"},
 		},
-		Errors: []string{wire.CodeInvalidParameter},
+		Errors: []string{protocol.CodeInvalidParameter},
 	},
 }

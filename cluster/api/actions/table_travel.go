@@ -1,7 +1,7 @@
 package actions
 
 import (
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 )
 
@@ -20,7 +20,7 @@ var travelActions = []Action{
 			{Name: paramWithKeys, Type: TypeBoolean, Default: "true"},
 		},
 		Answers: []Member{{"Parcel", "base64", "for ImportUser; it is not signed"}},
-		Errors:  []string{wire.CodeEntityNotExistUser, wire.CodeForbiddenExportNotAllowed, wire.CodeUnsupportedOperation},
+		Errors:  []string{protocol.CodeEntityNotExistUser, protocol.CodeForbiddenExportNotAllowed, protocol.CodeUnsupportedOperation},
 	},
 	{
 		Name: "ImportUser", Kind: KindWrite, Rows: true, Handle: handleImportUser, RAM: RAM{rootOnly("ImportUser")},
@@ -36,8 +36,8 @@ var travelActions = []Action{
 			{"Findings.Finding[]", "string", "the parts of its policies that can never match here, and the Denies on single keys that the import ends"},
 		},
 		Errors: []string{
-			wire.CodeEntityAlreadyExistsUser, wire.CodeEntityAlreadyExistsPolicy, wire.CodeEntityNotExistPolicy, wire.CodeMalformedPolicyDocument,
-			wire.CodeLimitExceededUserPolicy, wire.CodeRejectedLimitExceeded, wire.CodeUnsupportedOperation, wire.CodeParseRequestParameterException,
+			protocol.CodeEntityAlreadyExistsUser, protocol.CodeEntityAlreadyExistsPolicy, protocol.CodeEntityNotExistPolicy, protocol.CodeMalformedPolicyDocument,
+			protocol.CodeLimitExceededUserPolicy, protocol.CodeRejectedLimitExceeded, protocol.CodeUnsupportedOperation, protocol.CodeParseRequestParameterException,
 		},
 	},
 }

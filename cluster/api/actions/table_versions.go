@@ -3,7 +3,7 @@ package actions
 import (
 	"slices"
 
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 )
 
 var versionActions = []Action{
@@ -14,21 +14,21 @@ var versionActions = []Action{
 		States:  cryptoStates,
 		Answers: versionAnswer("KeyVersion"),
 		Errors: slices.Concat(aliasOrKeyErrors, cryptoStateErrors,
-			[]string{wire.CodeUnsupportedOrigin, wire.CodeRejectedUnsupportedOperation, wire.CodeRejectedLimitExceeded}),
+			[]string{protocol.CodeUnsupportedOrigin, protocol.CodeRejectedUnsupportedOperation, protocol.CodeRejectedLimitExceeded}),
 	},
 	{
 		Name: "DescribeKeyVersion", Kind: KindRead, Handle: handleDescribeKeyVersion, RAM: RAM{onKey("DescribeKeyVersion")},
 		Summary: "Tells about one version of a key.",
 		Params:  []ParamSpec{anyKeyParam, versionParam},
 		Answers: versionAnswer("KeyVersion"),
-		Errors:  slices.Concat(aliasOrKeyErrors, []string{wire.CodeForbiddenKeyVersionNotFound}),
+		Errors:  slices.Concat(aliasOrKeyErrors, []string{protocol.CodeForbiddenKeyVersionNotFound}),
 	},
 	{
 		Name: "ListKeyVersions", Kind: KindRead, Handle: handleListKeyVersions, RAM: RAM{onKey("ListKeyVersions")},
 		Summary: "Lists the versions of a key, newest first.",
 		Params:  []ParamSpec{anyKeyParam, pageNumber, pageSize},
 		Answers: slices.Concat(versionAnswer("KeyVersions.KeyVersion[]"), pageAnswers),
-		Errors:  slices.Concat(aliasOrKeyErrors, []string{wire.CodeInvalidParameter}),
+		Errors:  slices.Concat(aliasOrKeyErrors, []string{protocol.CodeInvalidParameter}),
 	},
 }
 

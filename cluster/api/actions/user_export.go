@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"meridian/cluster/api/batch"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
@@ -40,7 +41,7 @@ func exportUser(c *Call, v *store.View, set *storepb.SetUser) error {
 		return err
 	}
 	if len(plaintext) > batch.MaxBytes/2 {
-		return wire.NewError(wire.CodeUnsupportedOperation, c.Action.Name, "the keys that the user's policies name have too many aliases to travel with them")
+		return wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name, "the keys that the user's policies name have too many aliases to travel with them")
 	}
 	message, err := public.Seal(crypto.Journey{From: c.service.cfg.RegionID, To: c.value(paramTo), Version: c.transportVersion(), Purpose: crypto.CarriesUser}, plaintext)
 	c.Answer.Base64("Parcel", message)
@@ -63,7 +64,7 @@ func (c *Call) pinnedTransportKey(v *store.View) (*crypto.TransportPublic, error
 	trusted, err := v.TrustedRegions()
 	pins := func(r *storepb.TrustedRegion) bool { return r.Id == to && [sha256.Size]byte(r.TransportKey) == hash }
 	if err == nil && !slices.ContainsFunc(trusted, pins) && !(slices.Contains(peers.Regions, to) && slices.Contains(peers.Pinned, hash)) {
-		err = wire.NewError(wire.CodeForbiddenExportNotAllowed)
+		err = wire.NewError(protocol.CodeForbiddenExportNotAllowed)
 	}
 	return public, err
 }

@@ -14,6 +14,7 @@ import (
 
 	"meridian/cluster/access"
 	"meridian/cluster/api/batch"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
@@ -104,7 +105,7 @@ func (a *arrival) open() error {
 	}
 	return protorange.Range(a.parcel.ProtoReflect(), func(at protopath.Values) error {
 		if m, ok := at.Index(-1).Value.Interface().(protoreflect.Message); ok && len(m.GetUnknown()) > 0 {
-			return wire.NewError(wire.CodeUnsupportedOperation, a.Action.Name, "the user has something that this build does not know; upgrade this region first")
+			return wire.NewError(protocol.CodeUnsupportedOperation, a.Action.Name, "the user has something that this build does not know; upgrade this region first")
 		}
 		return nil
 	})
@@ -117,7 +118,7 @@ func wellFormed(p *storepb.Parcel) bool {
 	}
 	u := p.GetUser()
 	ok := fits(userParam, u.GetName()) && fits(userParam, u.OriginalID()) &&
-		len(u.AccessKeys) <= MaxAccessKeys+MaxEndingAccessKeys && len(u.Policies) <= MaxUserPolicies+len(access.SystemPolicies)
+		len(u.AccessKeys) <= protocol.MaxAccessKeys+protocol.MaxEndingAccessKeys && len(u.Policies) <= protocol.MaxUserPolicies+len(access.SystemPolicies)
 	for _, text := range []string{u.GetDisplayName(), u.GetMobilePhone(), u.GetEmail(), u.GetComments()} {
 		ok = ok && fits(userTexts("")[0], text)
 	}
@@ -191,7 +192,7 @@ func (a *arrival) planUser() (*storepb.User, error) {
 		}
 		a.does("the user is made")
 	case before.OriginalID() != first:
-		return nil, conflict(wire.CodeEntityAlreadyExistsUser, "User %s of this region is another than that of %s; delete or rename one of them.", came.Name, a.from)
+		return nil, conflict(protocol.CodeEntityAlreadyExistsUser, "User %s of this region is another than that of %s; delete or rename one of them.", came.Name, a.from)
 	}
 	a.user.AccessKeys = slices.DeleteFunc(a.user.AccessKeys, func(k *storepb.AccessKey) bool { return k.Ended(a.Arrived) })
 	if came.Disabled && !a.user.Disabled {
@@ -213,7 +214,7 @@ func (a *arrival) planRevision() error {
 	}
 	transfer := a.user.TransferWith(a.from)
 	if a.parcel.User.Revision < transfer.ImportedRevision {
-		return conflict(wire.CodeEntityAlreadyExistsUser,
+		return conflict(protocol.CodeEntityAlreadyExistsUser,
 			"This region has imported a newer export of user %s; export the user again in %s.", a.user.Name, a.from)
 	}
 	transfer.ImportedRevision = a.parcel.User.Revision
@@ -270,7 +271,7 @@ func (a *arrival) planAccessKey(came *storepb.AccessKey) error {
 	switch {
 	case err != nil:
 	case owner != nil:
-		err = conflict(wire.CodeEntityAlreadyExistsUser, "Access key %s is that of user %s in this region; give the user one name in both.", k.Id, owner.Name)
+		err = conflict(protocol.CodeEntityAlreadyExistsUser, "Access key %s is that of user %s in this region; give the user one name in both.", k.Id, owner.Name)
 	case spent:
 		a.leaves("access key %s was deleted here, and stays so", k.Id)
 	case addAccessKey(a.user, k) != nil:

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"meridian/cluster/access"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
@@ -44,8 +45,8 @@ func (a *arrival) planPolicies() error {
 			a.does("policy %s is attached%s", came.Name, a.toWhom())
 		}
 	}
-	if count(u.Policies, func(at *storepb.Attachment) bool { return !at.System }) > MaxUserPolicies {
-		return wire.NewError(wire.CodeLimitExceededUserPolicy, MaxUserPolicies)
+	if count(u.Policies, func(at *storepb.Attachment) bool { return !at.System }) > protocol.MaxUserPolicies {
+		return wire.NewError(protocol.CodeLimitExceededUserPolicy, protocol.MaxUserPolicies)
 	}
 	if keys := a.parcel.KeyPolicies; len(keys) > 0 {
 		a.leaves("policies of keys stay in %s, where those of %d allow or deny the user something: %s", a.from, a.parcel.KeyPolicyCount, strings.Join(keys, ", "))
@@ -95,7 +96,7 @@ func (a *arrival) planPolicy(came *storepb.NamedPolicy) error {
 		a.leaves("policy %s stays as it was changed here", came.Name)
 		return nil
 	default:
-		return conflict(wire.CodeEntityAlreadyExistsPolicy, "Policy %s of this region is another than that of %s; give one of them another name.", came.Name, a.from)
+		return conflict(protocol.CodeEntityAlreadyExistsPolicy, "Policy %s of this region is another than that of %s; give one of them another name.", came.Name, a.from)
 	}
 	if err := a.addPolicyVersion(a.view, p, document, true); err != nil {
 		return err
@@ -140,7 +141,7 @@ func (a *arrival) storePolicy(p, came *storepb.NamedPolicy) {
 func (a *arrival) lint(name, document string) (failure error) {
 	p, err := ParsePolicy(name, document)
 	if err != nil {
-		return wire.NewError(wire.CodeMalformedPolicyDocument, name+": "+err.Error())
+		return wire.NewError(protocol.CodeMalformedPolicyDocument, name+": "+err.Error())
 	}
 	catalog := PolicyCatalog()
 	catalog.Region = a.service.cfg.RegionID
@@ -177,13 +178,13 @@ func (a *arrival) rewrite(p *storepb.NamedPolicy) (document string, mapped []str
 		return cmp.Or(m.resource, resource)
 	})
 	if err != nil {
-		return "", nil, wire.NewError(wire.CodeMalformedPolicyDocument, p.Name+": "+err.Error())
+		return "", nil, wire.NewError(protocol.CodeMalformedPolicyDocument, p.Name+": "+err.Error())
 	}
 	if strings.Contains(document, policy.KeyTag) {
 		a.leaves("policy %s depends on tags, which stay with their keys", p.Name)
 	}
-	if len(document) > MaxPolicyBytes {
-		return "", nil, wire.NewError(wire.CodeMalformedPolicyDocument, p.Name+": with the names of this region it has more than "+decimal(MaxPolicyBytes)+" bytes")
+	if len(document) > protocol.MaxPolicyBytes {
+		return "", nil, wire.NewError(protocol.CodeMalformedPolicyDocument, p.Name+": with the names of this region it has more than "+decimal(protocol.MaxPolicyBytes)+" bytes")
 	}
 	return document, slices.Compact(slices.Sorted(slices.Values(mapped))), failed
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"meridian/cluster/access"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 )
 
@@ -78,11 +79,11 @@ func (v *Verifier) identify(x *wire.Request, now time.Time) (*access.Identity, e
 func Usable(id *access.Identity, accessKeyID string, now time.Time) error {
 	switch {
 	case id == nil:
-		return wire.NewError(wire.CodeInvalidAccessKeyIdNotFound, wire.Shorten(accessKeyID))
+		return wire.NewError(protocol.CodeInvalidAccessKeyIdNotFound, wire.Shorten(accessKeyID))
 	case !id.Active:
-		return wire.NewError(wire.CodeForbiddenAccessKey, id.AccessKeyID)
+		return wire.NewError(protocol.CodeForbiddenAccessKey, id.AccessKeyID)
 	case !id.Ends.IsZero() && !now.Before(id.Ends):
-		return wire.NewError(wire.CodeForbiddenAccessKey, id.AccessKeyID+", which ended at "+id.Ends.UTC().Format(wire.TimeLayout)+",")
+		return wire.NewError(protocol.CodeForbiddenAccessKey, id.AccessKeyID+", which ended at "+id.Ends.UTC().Format(wire.TimeLayout)+",")
 	}
 	return nil
 }
@@ -95,10 +96,10 @@ func checkTime(x *wire.Request, now time.Time) (time.Time, *wire.Error) {
 	}
 	stamp, ok := parseTime(x.Claim.Timestamp)
 	if !ok {
-		return time.Time{}, wire.NewError(wire.CodeInvalidTimeStampFormat, name)
+		return time.Time{}, wire.NewError(protocol.CodeInvalidTimeStampFormat, name)
 	}
 	if off := now.Sub(stamp); off > NonceWindow || off < -NonceWindow {
-		return stamp, wire.NewError(wire.CodeInvalidTimeStampExpired, name, now.UTC().Format(wire.TimeLayout))
+		return stamp, wire.NewError(protocol.CodeInvalidTimeStampExpired, name, now.UTC().Format(wire.TimeLayout))
 	}
 	return stamp, nil
 }
@@ -118,7 +119,7 @@ func (g *Nonces) Use(c Caller, now time.Time, write bool) *wire.Error {
 	case nonceFresh:
 		return nil
 	case nonceUsed:
-		return wire.NewError(wire.CodeSignatureNonceUsed, c.Nonce)
+		return wire.NewError(protocol.CodeSignatureNonceUsed, c.Nonce)
 	case nonceForgotten:
 		return errForgotten(c.Time, g.Since(now))
 	case nonceKeyFull:

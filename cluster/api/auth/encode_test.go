@@ -9,6 +9,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 )
 
@@ -72,7 +73,7 @@ func FuzzEncoding(f *testing.F) {
 		// And back, through the parser, if it is text at all.
 		var x wire.Request
 		err := x.Parse(&http.Request{Method: http.MethodGet, URL: &url.URL{RawQuery: "x=" + once}}, func(int) *wire.Error { return nil })
-		if read := err.Code == wire.CodeMissingParameter; utf8.ValidString(s) != read || read && x.Params.Value("x") != s {
+		if read := err.Code == protocol.CodeMissingParameter; utf8.ValidString(s) != read || read && x.Params.Value("x") != s {
 			t.Fatalf("%q came back as %q, %v", s, x.Params.Value("x"), err)
 		}
 	})

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"meridian/cluster/access"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 )
 
@@ -35,7 +36,7 @@ func (v *Verifier) signedBy(x *wire.Request, id *access.Identity, now time.Time)
 	case x.V3 && !bodyFits(x):
 		return e.errBody(x)
 	case id.Active && id.MinSignature == access.V3 && !x.V3:
-		return wire.NewError(wire.CodeInvalidSignatureMethod, "of V1 with access key "+id.AccessKeyID, "those of V3")
+		return wire.NewError(protocol.CodeInvalidSignatureMethod, "of V1 with access key "+id.AccessKeyID, "those of V3")
 	}
 	return Usable(id, x.Claim.AccessKeyID, now)
 }
@@ -79,7 +80,7 @@ func (e *signer) errSignature(x *wire.Request) *wire.Error {
 	}
 	e.writeText(x, nil)
 	defer clear(e.text)
-	return wire.NewError(wire.CodeSignatureDoesNotMatch, wire.StringOf(e.text)) // at the end of the message: clients split it there
+	return wire.NewError(protocol.CodeSignatureDoesNotMatch, wire.StringOf(e.text)) // at the end of the message: clients split it there
 }
 
 // errBody says that the body is not the one whose hash was signed. If the header is no hash of a body at all, the text
@@ -94,7 +95,7 @@ func (e *signer) errBody(x *wire.Request) *wire.Error {
 }
 
 func errUntold(message, recommend string) *wire.Error {
-	err := wire.NewError(wire.CodeSignatureDoesNotMatch)
+	err := wire.NewError(protocol.CodeSignatureDoesNotMatch)
 	err.Message = message
 	err.Recommend = recommend
 	return err

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 	"unicode/utf8"
+
+	"meridian/cluster/api/protocol"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")
@@ -122,7 +124,7 @@ func TestGoldenErrors(t *testing.T) {
 		var a Answer
 		a.begin(form == "xml", "KMS")
 		a.Text("Half", "an answer")
-		a.Fail(map[string]Format{"xml": XML}[form], NewError(CodeRejectedDisabled, "08c33a6f-4e0a-4a1b-a3fa-7ddfa1d4fb73"), "475f1620-b9d3-4d35-b5c6-3fbdd941423d", "kms.example.test:7101")
+		a.Fail(map[string]Format{"xml": XML}[form], NewError(protocol.CodeRejectedDisabled, "08c33a6f-4e0a-4a1b-a3fa-7ddfa1d4fb73"), "475f1620-b9d3-4d35-b5c6-3fbdd941423d", "kms.example.test:7101")
 		golden(t, "error."+form, a.buf)
 	}
 }

@@ -3,6 +3,8 @@ package wire
 import (
 	"crypto/fips140"
 	"unicode/utf8"
+
+	"meridian/cluster/api/protocol"
 )
 
 const (
@@ -36,9 +38,9 @@ func (x *Request) readV1() *Error {
 	case c.Nonce == "":
 		return Missing("SignatureNonce")
 	case c.Timestamp == "":
-		return NewError(CodeIllegalTimestamp)
+		return NewError(protocol.CodeIllegalTimestamp)
 	case c.Signature == "":
-		return NewError(CodeIncompleteSignature, "there is no Signature")
+		return NewError(protocol.CodeIncompleteSignature, "there is no Signature")
 	}
 	c.SHA1 = method == methodSHA1
 	switch {
@@ -49,7 +51,7 @@ func (x *Request) readV1() *Error {
 	case p.Value("SignatureType") != "":
 		return Invalid("SignatureType", "it must be empty")
 	case p.Value("SecurityToken") != "":
-		return NewError(CodeInvalidSecurityToken)
+		return NewError(protocol.CodeInvalidSecurityToken)
 	}
 	return checkNonceText("SignatureNonce", c.Nonce)
 }
@@ -60,7 +62,7 @@ func errSignatureMethod(method string) *Error {
 	if fips140.Enforced() {
 		served = "ACS3-HMAC-SHA256 (V3) and HMAC-SHA256 (V1)"
 	}
-	return NewError(CodeInvalidSignatureMethod, Shorten(method), served)
+	return NewError(protocol.CodeInvalidSignatureMethod, Shorten(method), served)
 }
 
 // checkNonceText bounds a nonce, and refuses bytes that are not UTF-8.

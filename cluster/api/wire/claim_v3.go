@@ -3,6 +3,8 @@ package wire
 import (
 	"net/http"
 	"strings"
+
+	"meridian/cluster/api/protocol"
 )
 
 const (
@@ -25,14 +27,14 @@ func (x *Request) readV3(r *http.Request) *Error {
 	case c.Nonce == "":
 		return Missing("x-acs-signature-nonce")
 	case c.Timestamp == "":
-		return NewError(CodeIllegalTimestamp)
+		return NewError(protocol.CodeIllegalTimestamp)
 	}
 	if len(r.Header["Authorization"]) != 1 {
-		return NewError(CodeIncompleteSignature, "there are two Authorization headers")
+		return NewError(protocol.CodeIncompleteSignature, "there are two Authorization headers")
 	}
 	for _, name := range []string{"Signature", "AccessKeyId"} {
 		if _, sent := x.Params.Get(name); sent {
-			return NewError(CodeIncompleteSignature, "parameter "+name+" belongs to V1, the Authorization header to V3")
+			return NewError(protocol.CodeIncompleteSignature, "parameter "+name+" belongs to V1, the Authorization header to V3")
 		}
 	}
 	algorithm, reason := c.parseAuthorization(r.Header["Authorization"][0])
@@ -43,9 +45,9 @@ func (x *Request) readV3(r *http.Request) *Error {
 	case algorithm != V3Algorithm:
 		return errSignatureMethod(algorithm)
 	case reason != "":
-		return NewError(CodeIncompleteSignature, reason)
+		return NewError(protocol.CodeIncompleteSignature, reason)
 	case Header(r, "X-Acs-Security-Token") != "":
-		return NewError(CodeInvalidSecurityToken)
+		return NewError(protocol.CodeInvalidSecurityToken)
 	}
 	return checkNonceText("x-acs-signature-nonce", c.Nonce)
 }

@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"regexp"
 	"time"
+
+	"meridian/cluster/api/protocol"
 )
 
 // Error is an error as the caller of the API sees it. It never holds plaintext, ciphertext or a secret.
@@ -30,8 +32,8 @@ func (e *Error) Is(target error) bool {
 func NewError(code string, args ...any) *Error {
 	kind, ok := errorKinds[code]
 	if !ok {
-		code = CodeInternalFailure
-		kind = errorKinds[CodeInternalFailure]
+		code = protocol.CodeInternalFailure
+		kind = errorKinds[protocol.CodeInternalFailure]
 	}
 	e := &Error{Code: code, Status: kind.status, Message: fillTemplate(kind.message, args), Recommend: kind.recommend}
 	if kind.status == http.StatusTooManyRequests || kind.status == http.StatusServiceUnavailable {
@@ -55,13 +57,17 @@ func fillTemplate(template string, args []any) string {
 var templatePlace = regexp.MustCompile(`\{[^}]*\}`)
 
 // Missing says that a parameter or header was not given.
-func Missing(name string) *Error { return NewError(CodeMissingParameter, name) }
+func Missing(name string) *Error { return NewError(protocol.CodeMissingParameter, name) }
 
 // Invalid says why the value of a parameter is not allowed. The reason is part of a sentence: no capital, no stop.
-func Invalid(name, reason string) *Error { return NewError(CodeInvalidParameter, name, reason) }
+func Invalid(name, reason string) *Error {
+	return NewError(protocol.CodeInvalidParameter, name, reason)
+}
 
 // Unreadable says why a request cannot be read.
-func Unreadable(reason string) *Error { return NewError(CodeParseRequestParameterException, reason) }
+func Unreadable(reason string) *Error {
+	return NewError(protocol.CodeParseRequestParameterException, reason)
+}
 
 // errTooLarge says that a body is over the limit, with status 413.
 func errTooLarge(reason string) *Error {
@@ -72,20 +78,20 @@ func errTooLarge(reason string) *Error {
 
 // Unavailable says why this node cannot answer now, and when to ask again.
 func Unavailable(reason string, after time.Duration) *Error {
-	e := NewError(CodeServiceUnavailableTemporary, reason)
+	e := NewError(protocol.CodeServiceUnavailableTemporary, reason)
 	e.RetryAfter = after
 	return e
 }
 
 // Throttled names the limit that was reached, and when to ask again.
 func Throttled(limit string, after time.Duration) *Error {
-	e := NewError(CodeRejectedThrottling, limit, RetrySeconds(after))
+	e := NewError(protocol.CodeRejectedThrottling, limit, RetrySeconds(after))
 	e.RetryAfter = after
 	return e
 }
 
 // Internal is the answer to a fault of ours; its cause goes to the log, not to the caller.
-func Internal(requestID string) *Error { return NewError(CodeInternalFailure, requestID) }
+func Internal(requestID string) *Error { return NewError(protocol.CodeInternalFailure, requestID) }
 
 // RetrySeconds rounds up to whole seconds, one at the least.
 func RetrySeconds(d time.Duration) int { return max(1, int((d+time.Second-1)/time.Second)) }

@@ -7,6 +7,8 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"meridian/cluster/api/protocol"
 )
 
 // TestErrorTable compares the table with the published one: codes, status and messages.
@@ -50,21 +52,21 @@ func TestErrorConstructors(t *testing.T) {
 		text   string
 		after  time.Duration
 	}{
-		{Missing("KeyId"), CodeMissingParameter, 400, "Parameter KeyId is needed and was not given.", 0},
-		{Invalid("PageSize", "it is above 100"), CodeInvalidParameter, 400, "The value of PageSize is not allowed: it is above 100.", 0},
-		{errTooLarge("the body is over 64 KiB"), CodeParseRequestParameterException, 413, "The request cannot be read: the body is over 64 KiB.", 0},
-		{Throttled("nonces", 1500*time.Millisecond), CodeRejectedThrottling, 429, "Too many requests: nonces. Try again after 2 s.", 1500 * time.Millisecond},
-		{Unavailable("no leader", 3*time.Second), CodeServiceUnavailableTemporary, 503, "This node cannot answer now: no leader.", 3 * time.Second},
-		{NewError(CodeForbiddenKeyNotFound, "{id}", "r"), CodeForbiddenKeyNotFound, 404, "There is no key {id} in region r.", 0},
-		{NewError(CodeForbiddenKeyNotFound), CodeForbiddenKeyNotFound, 404, "There is no key id in region region.", 0},
-		{NewError("NoSuchCode", "r1"), CodeInternalFailure, 500, "An error inside the service; look for r1 in its log.", 0},
+		{Missing("KeyId"), protocol.CodeMissingParameter, 400, "Parameter KeyId is needed and was not given.", 0},
+		{Invalid("PageSize", "it is above 100"), protocol.CodeInvalidParameter, 400, "The value of PageSize is not allowed: it is above 100.", 0},
+		{errTooLarge("the body is over 64 KiB"), protocol.CodeParseRequestParameterException, 413, "The request cannot be read: the body is over 64 KiB.", 0},
+		{Throttled("nonces", 1500*time.Millisecond), protocol.CodeRejectedThrottling, 429, "Too many requests: nonces. Try again after 2 s.", 1500 * time.Millisecond},
+		{Unavailable("no leader", 3*time.Second), protocol.CodeServiceUnavailableTemporary, 503, "This node cannot answer now: no leader.", 3 * time.Second},
+		{NewError(protocol.CodeForbiddenKeyNotFound, "{id}", "r"), protocol.CodeForbiddenKeyNotFound, 404, "There is no key {id} in region r.", 0},
+		{NewError(protocol.CodeForbiddenKeyNotFound), protocol.CodeForbiddenKeyNotFound, 404, "There is no key id in region region.", 0},
+		{NewError("NoSuchCode", "r1"), protocol.CodeInternalFailure, 500, "An error inside the service; look for r1 in its log.", 0},
 	} {
 		if tc.err.Code != tc.code || tc.err.Status != tc.status || tc.err.Message != tc.text || tc.err.RetryAfter != tc.after {
 			t.Errorf("%+v, want %+v", tc.err, tc)
 		}
 	}
 	wrapped := fmt.Errorf("outer: %w", Missing("KeyId"))
-	if !errors.Is(wrapped, &Error{Code: CodeMissingParameter}) || errors.Is(wrapped, &Error{Code: CodeInvalidParameter}) {
+	if !errors.Is(wrapped, &Error{Code: protocol.CodeMissingParameter}) || errors.Is(wrapped, &Error{Code: protocol.CodeInvalidParameter}) {
 		t.Error("errors.Is goes by the code")
 	}
 }

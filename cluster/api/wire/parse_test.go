@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"meridian/cluster/api/protocol"
 )
 
 // parseQuery decodes a query alone.
@@ -50,7 +52,7 @@ func TestDecoding(t *testing.T) {
 		}
 	}
 	for _, query := range []string{"a=%", "a=%4", "a=%4x", "a=%x4", "%zz=1", "a=%ff", "a=\xff", "\xc3=1", "a=1&a=1", "a&a=", "a=1&%61=2"} {
-		if got, err := parseQuery(query); err == nil || err.Code != CodeParseRequestParameterException || err.Status != http.StatusBadRequest {
+		if got, err := parseQuery(query); err == nil || err.Code != protocol.CodeParseRequestParameterException || err.Status != http.StatusBadRequest {
 			t.Errorf("%q: %v %v, want a refusal", query, got, err)
 		}
 	}
@@ -124,7 +126,7 @@ func TestParameterLimit(t *testing.T) {
 	if got, err := parseQuery(pairs(MaxParams)); err != nil || len(got) != MaxParams {
 		t.Errorf("%d parameters: %d, %v", MaxParams, len(got), err)
 	}
-	if _, err := parseQuery(pairs(MaxParams + 1)); err == nil || err.Code != CodeParseRequestParameterException {
+	if _, err := parseQuery(pairs(MaxParams + 1)); err == nil || err.Code != protocol.CodeParseRequestParameterException {
 		t.Errorf("%d parameters: %v", MaxParams+1, err)
 	}
 }
@@ -181,7 +183,7 @@ func TestBodyTypes(t *testing.T) {
 	}
 	r := httptest.NewRequest(http.MethodPost, "/", nil)
 	r.Header.Set("Content-Encoding", "gzip")
-	if err := new(Request).parse(r); err == nil || err.Code != CodeParseRequestParameterException {
+	if err := new(Request).parse(r); err == nil || err.Code != protocol.CodeParseRequestParameterException {
 		t.Errorf("Content-Encoding: %v", err)
 	}
 }
@@ -209,7 +211,7 @@ func TestPlainRun(t *testing.T) {
 
 // parse reads a request that claims nothing.
 func (x *Request) parse(r *http.Request) *Error {
-	if err := x.Parse(r, func(int) *Error { return nil }); err != nil && err.Code == CodeParseRequestParameterException {
+	if err := x.Parse(r, func(int) *Error { return nil }); err != nil && err.Code == protocol.CodeParseRequestParameterException {
 		return err
 	}
 	return nil

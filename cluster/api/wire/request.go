@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"unsafe"
+
+	"meridian/cluster/api/protocol"
 )
 
 // Request is what a request is, decided once by Parse. After Wipe it takes the next one.
@@ -48,10 +50,10 @@ type Room func(bytes int) *Error
 func (x *Request) Parse(r *http.Request, room Room) *Error {
 	x.HTTP, x.V3, x.Whole = r, strings.HasPrefix(Header(r, "Authorization"), v3Prefix), r.ContentLength == 0
 	if r.Method != http.MethodGet && r.Method != http.MethodPost {
-		return NewError(CodeUnsupportedHTTPMethod, Shorten(r.Method))
+		return NewError(protocol.CodeUnsupportedHTTPMethod, Shorten(r.Method))
 	}
 	if r.URL.Path != "/" && r.URL.Path != "" {
-		e := NewError(CodeInvalidActionNotFound)
+		e := NewError(protocol.CodeInvalidActionNotFound)
 		e.Message = "The API is served on path / only."
 		return e
 	}

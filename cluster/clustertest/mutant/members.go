@@ -27,7 +27,7 @@ var Members = map[string][]Edit{
 	"healing takes too long":        {{"cluster/members", "g.prefer(f.end)", ""}},
 	"identities are not compared":   {{"cluster/transport", `named != "" && own`, "false && own"}},
 	"no reprieve":                   {{"store", "until := c.At.Add(Reprieve)", "until := c.At"}},
-	"the survivor's log is dropped": {{"cluster", "entry.Type == raft.LogCommand", "false"}},
+	"the survivor's log is dropped": {{"cluster/survivor_state.go", "entry.Type == raft.LogCommand", "false"}},
 	"the list is not kept up":       {{"cluster", "m.backups.scheduler.Withdrawn()", ""}},
 	"every snapshot is installed": {
 		{"cluster/internal/raftnet", "err != nil || has.Success", "err != nil"},

@@ -6,9 +6,9 @@ import (
 	"io"
 	"slices"
 
-	"meridian/cluster/raftlog"
-
 	"github.com/hashicorp/raft"
+
+	"meridian/cluster/api/protocol"
 )
 
 // ErrLogReplaced ends Run, and has to end the process: Raft has emptied its log for a snapshot, but remembers where the log
@@ -98,7 +98,7 @@ func (t *Transport) appendEntries(ctx context.Context, m raft.AppendEntriesReque
 		return answer, err
 	}
 	// What a snapshot covers is committed, so the same in every leader's log.
-	own := raftlog.Position{Term: snapshots[0].Term, Index: snapshots[0].Index}
+	own := protocol.LogPosition{Term: snapshots[0].Term, Index: snapshots[0].Index}
 	if contradicts(&m, own) {
 		return nil, ErrForked
 	}
@@ -109,9 +109,11 @@ func (t *Transport) appendEntries(ctx context.Context, m raft.AppendEntriesReque
 }
 
 // contradicts reports whether a message comes from a log without a committed entry.
-func contradicts(m *raft.AppendEntriesRequest, committed raftlog.Position) bool {
-	return committed.Contradicts(raftlog.Position{Term: m.PrevLogTerm, Index: m.PrevLogEntry}) ||
-		slices.ContainsFunc(m.Entries, func(e *raft.Log) bool { return committed.Contradicts(raftlog.Position{Term: e.Term, Index: e.Index}) })
+func contradicts(m *raft.AppendEntriesRequest, committed protocol.LogPosition) bool {
+	return committed.Contradicts(protocol.LogPosition{Term: m.PrevLogTerm, Index: m.PrevLogEntry}) ||
+		slices.ContainsFunc(m.Entries, func(e *raft.Log) bool {
+			return committed.Contradicts(protocol.LogPosition{Term: e.Term, Index: e.Index})
+		})
 }
 
 func (t *Transport) askToAppend(ctx context.Context, m raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
-	"meridian/cluster/raftlog"
-
 	"github.com/hashicorp/raft"
+
+	"meridian/cluster/api/protocol"
 )
 
 // Config is what a Transport has to know of its node.
@@ -16,7 +16,7 @@ type Config struct {
 	// Electable reports whether a log that ends with this entry may get the node's vote, its own log too.
 	Electable func(term, index uint64) bool
 	// Applied returns the last entry that the node has applied, and its current term, read after that.
-	Applied func() (last raftlog.Position, term uint64)
+	Applied func() (last protocol.LogPosition, term uint64)
 	// Voters returns those of the node's latest configuration, and the index up to which it knows its log to be committed.
 	Voters func() (ids []raft.ServerID, committed uint64)
 	// Member reports whether a node is known to be one, perhaps only from greetings.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 )
 
 // copyOf is another host with a node's disk as it is now.
@@ -69,7 +70,7 @@ func TestCopyThatWasLetInEnds(t *testing.T) {
 		r.kill(original)
 		r.start(twin)
 		defer r.kill(twin)
-		r.says(twin, cluster.RefusesUnreachable, "does not reach it at "+original.address+" (connection refused)")
+		r.says(twin, protocol.RefusesUnreachable, "does not reach it at "+original.address+" (connection refused)")
 		r.start(original)
 		r.endsAsACopy(twin)
 		if strings.Contains(r.log(), "gone back") {
@@ -90,7 +91,7 @@ func TestMovedNodeWaitsUntilItIsReached(t *testing.T) {
 		if r.write(second); moved.takesPart() {
 			r.Fatal("a node takes part at an address that nobody calls")
 		}
-		r.says(moved, cluster.RefusesUnreachable, "announces elsewhere:1, but is reached neither there nor at "+oldHost.address)
+		r.says(moved, protocol.RefusesUnreachable, "announces elsewhere:1, but is reached neither there nor at "+oldHost.address)
 		if s := third.status().Strays; len(s) != 1 || s[0].Copy || s[0].Address != moved.address {
 			r.Errorf("%s has turned away %v", third.id, s)
 		}
@@ -104,7 +105,7 @@ func TestMovedNodeWaitsUntilItIsReached(t *testing.T) {
 
 		r.block(second, moved)
 		r.block(third, moved)
-		r.says(moved, cluster.RefusesUnreachable, "does not reach it at elsewhere:1")
+		r.says(moved, protocol.RefusesUnreachable, "does not reach it at elsewhere:1")
 	})
 }
 
@@ -201,7 +202,7 @@ func TestUnreachableLeaderHandsOverAndItsSuccessorDies(t *testing.T) {
 			r.Errorf("the hand-over took %v, more than a lease and five seconds", took)
 		}
 		r.write(successor)
-		r.says(deaf, cluster.RefusesUnreachable, "does not reach it at "+deaf.address)
+		r.says(deaf, protocol.RefusesUnreachable, "does not reach it at "+deaf.address)
 		if !strings.Contains(r.log(), "address="+deaf.address) {
 			r.Error("no log names the address")
 		}

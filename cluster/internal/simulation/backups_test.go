@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cluster/clustertest"
 	"meridian/cluster/roster"
@@ -273,7 +274,7 @@ func TestNodesTakeTurnsAtBackups(t *testing.T) {
 		for _, n := range r.nodes {
 			n.backups().Schedule(backup.Schedule{Every: every, Keep: 2, To: r.file(n.id + "-backups")})
 		}
-		var last backup.Made
+		var last protocol.BackupInfo
 		made := 0
 		turns := func(count int) (by []string) {
 			for range count {

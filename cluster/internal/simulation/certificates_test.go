@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/authority"
 )
 
@@ -113,7 +114,7 @@ func TestRegionFormedByHandGetsAnAuthority(t *testing.T) {
 		r.awaitService(third)
 		r.await(second.id+" has reconnected to "+third.id, func() bool {
 			all, err := second.open.Load().Members(r.Context())
-			return err == nil && !slices.ContainsFunc(all, func(m cluster.MemberStatus) bool { return m.Status == nil })
+			return err == nil && !slices.ContainsFunc(all, func(m protocol.MemberStatus) bool { return m.Status == nil })
 		})
 		r.must(r.bringIn(second, company))
 		r.awaitFresh(".crt", company.Root())

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/join"
-	"meridian/cluster/members"
 	"meridian/cluster/roster"
 	"meridian/store"
 )
@@ -201,7 +201,7 @@ func TestReplacements(t *testing.T) {
 		r.tookSteps("demote n3, remove n3, add n4, promote n4")
 
 		r.enter(r.host("n5"), r.token(n4), replacing(n1)) // which leads
-		r.await("n1 is not ready", func() bool { return slices.Contains(n1.status().Refuses, cluster.RefusesRemoved) })
+		r.await("n1 is not ready", func() bool { return slices.Contains(n1.status().Refuses, protocol.RefusesRemoved) })
 		if err := r.tryWrite(n1, patience); !errors.Is(err, cluster.ErrStopped) {
 			r.Errorf("a write at a node that leaves: %v", err)
 		}
@@ -304,7 +304,7 @@ func TestAnotherIdentityIsNotBelieved(t *testing.T) {
 	})
 }
 
-func foreign(s members.Stray) bool { return s.Foreign }
+func foreign(s protocol.DuplicateNode) bool { return s.Foreign }
 
 // Three of four are left in both schedules, and the one with the longest log is a voter to some of them only.
 

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/clustertest"
 	"meridian/cluster/transport"
 )
@@ -144,11 +145,11 @@ func (r *region) restore(n *node, saved string) {
 	n.dir = saved
 }
 
-func (p *process) status() cluster.Status {
+func (p *process) status() protocol.NodeStatus {
 	if n := p.listening.Load(); n != nil {
 		return n.Status()
 	}
-	return cluster.Status{}
+	return protocol.NodeStatus{}
 }
 
 func (p *process) takesPart() bool { return p.open.Load() != nil }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 )
 
 // earlierRun returns a node's disk from before a run that all others have noted.
@@ -46,7 +47,7 @@ func TestWitnessStartsLast(t *testing.T) {
 		witness, away, old := r.forgetAWrite()
 		r.start(away, old)
 		r.pass(elections)
-		r.says(old, cluster.RefusesOldDisk, "Start "+witness.id+" at "+witness.address+" (connection refused)")
+		r.says(old, protocol.RefusesOldDisk, "Start "+witness.id+" at "+witness.address+" (connection refused)")
 		r.start(witness)
 		r.namesItsOldDisk(old)
 	})
@@ -58,7 +59,7 @@ func TestWitnessAnswersLate(t *testing.T) {
 		r.cut(witness, away, old)
 		r.start(witness, away, old)
 		r.pass(elections)
-		r.says(witness, cluster.RefusesWaiting, "too few voters answer")
+		r.says(witness, protocol.RefusesWaiting, "too few voters answer")
 	})
 }
 
@@ -72,7 +73,7 @@ func TestWitnessAnswersAndGoes(t *testing.T) {
 		r.await("the old disk is let in", old.takesPart)
 		r.kill(witness)
 		r.pass(elections)
-		r.says(old, cluster.RefusesOldDisk, "Start "+witness.id)
+		r.says(old, protocol.RefusesOldDisk, "Start "+witness.id)
 		r.restart(old) // nobody remembers a run that it lacks now
 		r.pass(elections)
 	})
@@ -177,7 +178,7 @@ func TestLeaderGoesBackWithinOneRun(t *testing.T) {
 		}
 		r.start(r.nodes...)
 		r.pass(elections - time.Second)
-		r.says(old, cluster.RefusesWaiting, witness.id+" has the newest log")
+		r.says(old, protocol.RefusesWaiting, witness.id+" has the newest log")
 	})
 }
 

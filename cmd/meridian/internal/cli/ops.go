@@ -3,7 +3,7 @@ package cli
 import (
 	"time"
 
-	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 )
 
 // OpsElsewhere tells a client that has the wrong port.
@@ -11,13 +11,13 @@ const OpsElsewhere = "This is the health listener of a Meridian node (listen.ops
 
 // OpsStatus is the answer of /status.
 type OpsStatus struct {
-	Version  string                 `json:"version"`
-	Ready    bool                   `json:"ready"`
-	NotReady string                 `json:"not_ready,omitempty"` // why
-	Status   *cluster.Status        `json:"status,omitempty"`    // until the node is open: who it is and what it waits for
-	Members  []cluster.MemberStatus `json:"members"`             // what each member answers about itself
-	Error    string                 `json:"error,omitempty"`     // why members are missing
-	Root     *RootUse               `json:"root_access_key,omitempty"`
+	Version  string                  `json:"version"`
+	Ready    bool                    `json:"ready"`
+	NotReady string                  `json:"not_ready,omitempty"` // why
+	Status   *protocol.NodeStatus    `json:"status,omitempty"`    // until the node is open: who it is and what it waits for
+	Members  []protocol.MemberStatus `json:"members"`             // what each member answers about itself
+	Error    string                  `json:"error,omitempty"`     // why members are missing
+	Root     *RootUse                `json:"root_access_key,omitempty"`
 }
 
 // RootUse is what the members of a region remember of the root's access key.

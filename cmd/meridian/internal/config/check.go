@@ -15,7 +15,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/access"
-	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/auditlog"
 	"meridian/crypto"
 )
@@ -250,7 +250,7 @@ func (c *checker) limits() {
 	if v := l.VersionInterval; v < 0 || v > 366*24*time.Hour {
 		c.fail("limits.version_interval", "is %s; from 0s to 8784h", v)
 	}
-	c.between("limits.plaintext", l.Plaintext, 1, actions.MaxPlaintext)
+	c.between("limits.plaintext", l.Plaintext, 1, protocol.MaxPlaintext)
 	c.between("limits.nonces_per_key", l.NoncesPerKey, 1000, 1_000_000_000)
 	c.between("limits.connections_per_address", l.Connections, 1, 1_000_000)
 	if l.AllConnections != 0 {

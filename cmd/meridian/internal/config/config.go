@@ -24,7 +24,7 @@ import (
 
 	"meridian/cluster"
 	"meridian/cluster/api"
-	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/auditlog"
 )
 
@@ -312,9 +312,9 @@ func Defaults() Config {
 		Access: Access{Root: RootKey{MinSignature: "v1"}},
 		Seal:   Seal{Type: SealFile},
 		Limits: Limits{
-			Keys: actions.DefaultKeys, Aliases: actions.DefaultAliases, Plaintext: actions.DefaultPlaintext,
+			Keys: protocol.DefaultKeys, Aliases: protocol.DefaultAliases, Plaintext: protocol.DefaultPlaintext,
 			NoncesPerKey: api.DefaultNoncesPerKey, Connections: api.DefaultConnectionsPerAddress, RequestMemory: api.DefaultRequestMemory,
-			KeyVersions: actions.DefaultKeyVersions, VersionInterval: actions.DefaultVersionInterval,
+			KeyVersions: protocol.DefaultKeyVersions, VersionInterval: protocol.DefaultVersionInterval,
 		},
 		Export:  Export{Allow: ExportPinned},
 		Backups: Backups{Every: time.Hour, Keep: 48},

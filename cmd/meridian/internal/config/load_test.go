@@ -14,7 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
-	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 )
 
 // loadText loads a configuration from text, as a file called meridian.yaml in
@@ -385,7 +385,7 @@ func TestSocketSparesFiles(t *testing.T) {
 
 // TestPlaintextInHelp: a struct tag cannot name a constant.
 func TestPlaintextInHelp(t *testing.T) {
-	if help := fieldAt(schema(), "limits.plaintext").help; !strings.HasSuffix(help, "at most "+strconv.Itoa(actions.MaxPlaintext)) {
+	if help := fieldAt(schema(), "limits.plaintext").help; !strings.HasSuffix(help, "at most "+strconv.Itoa(protocol.MaxPlaintext)) {
 		t.Errorf("help says %q", help)
 	}
 }

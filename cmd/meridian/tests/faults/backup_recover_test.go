@@ -9,12 +9,13 @@ import (
 	"strings"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 )
 
 // statusOf waits until a node has opened its data, and says what that is.
-func (r *run) statusOf(n *node) cluster.Status {
+func (r *run) statusOf(n *node) protocol.NodeStatus {
 	r.Helper()
-	var page struct{ Status cluster.Status }
+	var page struct{ Status protocol.NodeStatus }
 	r.until(func() error {
 		if !n.proc.running() {
 			r.Fatalf("%s ended: %s%s", n.id, n.proc.ending(), n.logTail())

@@ -41,7 +41,13 @@ var importRules = []struct {
 		[]string{"crypto/..."},
 		[]string{"cmd/...", "cluster/...", "store", "net/...", "go.etcd.io/...", "google.golang.org/..."},
 	},
-	{"a node knows nothing of its API", []string{"cluster"}, []string{"cluster/api/...", "net/http"}},
+	{"a node knows nothing of its API server", []string{"cluster"}, []string{"cluster/api", "cluster/api/wire", "net/http"}},
+	{
+		"the protocol has no dependencies",
+		[]string{"cluster/api/protocol"},
+		[]string{"cmd/...", "cluster/...", "store/...", "crypto/..."},
+	},
+	{"clients never link the server", []string{"cluster/api/client"}, server},
 	{
 		"the lease protocol has no I/O, so that it can be simulated",
 		[]string{"cluster/internal/lease"},

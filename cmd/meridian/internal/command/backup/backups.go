@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
-	"meridian/cluster/members"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -36,16 +36,16 @@ type backupView struct {
 	File  string `json:"file"`
 	Bytes int64  `json:"bytes"`
 	backup.Origin
-	StaleSince time.Time        `json:"stale_since,omitzero"` // of a node without a leader: later writes may be missing
-	Node       string           `json:"node"`
-	Build      string           `json:"build"`
-	RootKey    string           `json:"root_key"` // its id
-	Members    []members.Member `json:"members"`
-	Keys       uint64           `json:"keys"`
-	Versions   uint64           `json:"versions"`
-	Aliases    uint64           `json:"aliases"`
-	Users      uint64           `json:"users,omitempty"`       // not of save
-	AccessKeys uint64           `json:"access_keys,omitempty"` // theirs
+	StaleSince time.Time       `json:"stale_since,omitzero"` // of a node without a leader: later writes may be missing
+	Node       string          `json:"node"`
+	Build      string          `json:"build"`
+	RootKey    string          `json:"root_key"` // its id
+	Members    []protocol.Peer `json:"members"`
+	Keys       uint64          `json:"keys"`
+	Versions   uint64          `json:"versions"`
+	Aliases    uint64          `json:"aliases"`
+	Users      uint64          `json:"users,omitempty"`       // not of save
+	AccessKeys uint64          `json:"access_keys,omitempty"` // theirs
 }
 
 func viewOf(file string, m *backup.Manifest, bytes int64) backupView {

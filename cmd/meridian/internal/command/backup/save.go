@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/store"
@@ -98,7 +98,7 @@ func fromRegion(ctx context.Context, s *cli.Session) (io.ReadCloser, error) {
 	if err != nil && cli.ExitOf(err) == cli.ExitUnavailable {
 		return s.Download(ctx, "SaveBackup", map[string]string{"AllowStale": "true"})
 	}
-	if answer, ok := errors.AsType[*client.Error](err); ok && answer.Code == wire.CodeInvalidActionNotFound {
+	if answer, ok := errors.AsType[*client.Error](err); ok && answer.Code == protocol.CodeInvalidActionNotFound {
 		err = fmt.Errorf("%s runs a build that makes no backups: upgrade one node of the region, and ask that", s.Client.Endpoint())
 	}
 	return stream, err

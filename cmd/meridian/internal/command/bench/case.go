@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/loadgen"
 )
@@ -76,8 +76,8 @@ func benchActionNames() []string {
 // would be left.
 func benchCases(asked []string, sizes []int, note func(string)) ([]benchCase, error) {
 	for _, size := range sizes {
-		if size < 1 || size > actions.MaxPlaintext {
-			return nil, cli.UsageError("--size %d: take 1 to %d", size, actions.MaxPlaintext)
+		if size < 1 || size > protocol.MaxPlaintext {
+			return nil, cli.UsageError("--size %d: take 1 to %d", size, protocol.MaxPlaintext)
 		}
 	}
 	var cases []benchCase

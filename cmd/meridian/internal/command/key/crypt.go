@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/actions"
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/store/bounded"
 )
@@ -59,7 +59,7 @@ Other users of this host can read the argument, and a shell keeps it in its
 history: give a real secret on stdin or in a file.
 
 Under an asymmetric key the ciphertext is what RSA or SM2 makes, without a word
-of the key: "meridian decrypt --key KEY" opens it. RSA_2048 takes 190 bytes.`, actions.DefaultPlaintext, actions.MaxPlaintext),
+of the key: "meridian decrypt --key KEY" opens it. RSA_2048 takes 190 bytes.`, protocol.DefaultPlaintext, protocol.MaxPlaintext),
 		Example: `  meridian encrypt alias/demo hello
   meridian encrypt alias/payments < password.txt > password.enc
   meridian encrypt alias/payments --in card.json --out card.enc --context app=pay`,
@@ -75,10 +75,10 @@ of the key: "meridian decrypt --key KEY" opens it. RSA_2048 takes 190 bytes.`, a
 		if err != nil {
 			return err
 		}
-		plaintext, err := data.read(s, args[1:], "the plaintext", actions.MaxPlaintext)
+		plaintext, err := data.read(s, args[1:], "the plaintext", protocol.MaxPlaintext)
 		tooLong := errors.Is(err, bounded.ErrTooLong)
 		if tooLong { // for any key: the region's refusal names the limit that holds
-			plaintext = make([]byte, actions.MaxPlaintext+1)
+			plaintext = make([]byte, protocol.MaxPlaintext+1)
 		} else if err != nil {
 			return err
 		}

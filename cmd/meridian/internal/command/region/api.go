@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"meridian/cluster"
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -115,7 +115,7 @@ func tryEndpoint(ctx context.Context, s *cli.Session, endpoint string) endpointA
 		f.node.Refuses = refusesNotReady
 		f.node.Sealed = strings.Contains(why, "sealed")
 		if f.node.Sealed {
-			f.node.Refuses = cluster.RefusesSealed
+			f.node.Refuses = protocol.RefusesSealed
 		}
 		f.problems = append(f.problems, f.node.ID+" refuses: "+why)
 	}

@@ -4,14 +4,15 @@ import (
 	"fmt"
 	"time"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cmd/meridian/internal/cli"
 )
 
 // backupsStatus is about the scheduled backups of a region.
 type backupsStatus struct {
-	Every  float64      `json:"every_seconds"`
-	Newest *backup.Made `json:"newest,omitempty"` // that was checked
+	Every  float64              `json:"every_seconds"`
+	Newest *protocol.BackupInfo `json:"newest,omitempty"` // that was checked
 	// Unbacked counts the key versions that no backup has yet.
 	Unbacked int `json:"unbacked_versions"`
 
@@ -22,7 +23,7 @@ type backupsStatus struct {
 const backupLate = 10 * time.Minute
 
 func (r *regionStatus) noteBackups(members []*member, now time.Time) {
-	all := make(map[string]backup.Status)
+	all := make(map[string]protocol.BackupStatus)
 	every := time.Duration(0)
 	for _, m := range members {
 		if m.Status == nil {

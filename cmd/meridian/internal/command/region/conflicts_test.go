@@ -4,23 +4,22 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster"
-	"meridian/cluster/members"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
 func TestConflictsTakeARegionBelowFullStrength(t *testing.T) {
 	for name, c := range map[string]struct {
-		edit           func(*cluster.Status)
+		edit           func(*protocol.NodeStatus)
 		state, problem string
 	}{
-		"none":                  {func(*cluster.Status) {}, stateOK, ""},
-		"an earlier release":    {func(s *cluster.Status) { s.RootKeys = "" }, stateOK, ""},
-		"another root secret":   {func(s *cluster.Status) { s.RootKeys = "old" }, stateReduced, "(a, b versus c)"},
-		"a second region":       {func(s *cluster.Status) { s.Strays = []members.Stray{{ID: "x", Foreign: true}} }, stateReduced, "another region of the same name"},
-		"a list of another one": {func(s *cluster.Status) { s.Backups.Conflict, s.Backups.Error = true, "began later" }, stateReduced, "began later"},
+		"none":                  {func(*protocol.NodeStatus) {}, stateOK, ""},
+		"an earlier release":    {func(s *protocol.NodeStatus) { s.RootKeys = "" }, stateOK, ""},
+		"another root secret":   {func(s *protocol.NodeStatus) { s.RootKeys = "old" }, stateReduced, "(a, b versus c)"},
+		"a second region":       {func(s *protocol.NodeStatus) { s.Strays = []protocol.DuplicateNode{{ID: "x", Foreign: true}} }, stateReduced, "another region of the same name"},
+		"a list of another one": {func(s *protocol.NodeStatus) { s.Backups.Conflict, s.Backups.Error = true, "began later" }, stateReduced, "began later"},
 	} {
-		all := []cluster.MemberStatus{serving("a", "leader", 10), serving("b", "follower", 10), serving("c", "follower", 10)}
+		all := []protocol.MemberStatus{serving("a", "leader", 10), serving("b", "follower", 10), serving("c", "follower", 10)}
 		for _, m := range all {
 			m.Status.RootKeys = "new"
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 )
 
 // Reasons for which a node refuses, beside those that it tells itself.
@@ -26,21 +27,21 @@ func (m *member) refusal(led bool) string {
 	case s.Role == "rebuilding":
 		return refusesRebuilding
 	case s.Role == "forming":
-		return cluster.RefusesStarting
+		return protocol.RefusesStarting
 	case forming(s):
-		return cluster.RefusesNoRegion
+		return protocol.RefusesNoRegion
 	case !s.Healthy:
-		return cluster.RefusesFault
+		return protocol.RefusesFault
 	case len(s.Refuses) > 0:
 		return s.Refuses[0]
 	case s.Sealed:
-		return cluster.RefusesSealed
+		return protocol.RefusesSealed
 	case s.Role == "stopped":
-		return cluster.RefusesStopping
+		return protocol.RefusesStopping
 	case m.notReady != "":
 		return refusesNotReady
 	case s.Refuses == nil && !led:
-		return cluster.RefusesNoLease
+		return protocol.RefusesNoLease
 	}
 	return ""
 }
@@ -109,7 +110,7 @@ func tallyOf(members []*member) tally {
 		if m.Voter && low {
 			t.full = m
 		}
-		if m.votes() && (why == "" || why == cluster.RefusesSealed || why == cluster.RefusesAPI) {
+		if m.votes() && (why == "" || why == protocol.RefusesSealed || why == protocol.RefusesAPI) {
 			t.counted++
 			if !low {
 				t.roomy++

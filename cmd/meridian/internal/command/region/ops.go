@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/config"
 )
@@ -94,7 +95,7 @@ func readOps(ctx context.Context, url string) (*cli.OpsStatus, error) {
 
 // member is a node of a region, as others tell of it or, better, it of itself.
 type member struct {
-	cluster.MemberStatus
+	protocol.MemberStatus
 	ready    bool   // it said so itself, having tried
 	notReady string // or that it is not, and why
 }
@@ -121,7 +122,7 @@ func membersOf(answers []*cli.OpsStatus) (base *cli.OpsStatus, members []*member
 		one := known[a.Status.NodeID]
 		switch {
 		case len(base.Members) == 0 && one == nil: // nobody knows members yet
-			one = &member{MemberStatus: cluster.MemberStatus{ID: a.Status.NodeID, Address: a.Status.Address}}
+			one = &member{MemberStatus: protocol.MemberStatus{ID: a.Status.NodeID, Address: a.Status.Address}}
 			known[one.ID] = one
 			members = append(members, one)
 		case one == nil || a.Status.Region != base.Status.Region:
@@ -216,6 +217,6 @@ func (m *member) view(t *tally, last uint64) nodeStatus {
 
 // forming says that a node has no region yet: it waits for other voters, or for
 // the leader to make it. A sealed node is one that has a region and no key to it.
-func forming(s *cluster.Status) bool {
+func forming(s *protocol.NodeStatus) bool {
 	return s.Role == "forming" || s.Sealed && s.SealError == "" && s.ClusterID == "" && s.Role != "rebuilding" && s.Role != "waiting"
 }

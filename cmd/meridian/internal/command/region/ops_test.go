@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -29,7 +29,7 @@ func opsListener(t *testing.T, answer func() cli.OpsStatus) string {
 func TestNodesAreAskedAtOnce(t *testing.T) {
 	var asked sync.WaitGroup
 	asked.Add(3)
-	members := []cluster.MemberStatus{serving("a", "leader", 10), serving("b", "follower", 10), serving("c", "follower", 10)}
+	members := []protocol.MemberStatus{serving("a", "leader", 10), serving("b", "follower", 10), serving("c", "follower", 10)}
 	var region statusRegion
 	for _, m := range members {
 		region.ops = append(region.ops, opsListener(t, func() cli.OpsStatus {
@@ -54,7 +54,7 @@ func TestElectionIsWaitedFor(t *testing.T) {
 		default:
 			c = serving("c", "leader", 10)
 		}
-		return cli.OpsStatus{Ready: true, Status: a.Status, Members: []cluster.MemberStatus{a, b, c}}
+		return cli.OpsStatus{Ready: true, Status: a.Status, Members: []protocol.MemberStatus{a, b, c}}
 	})
 	view := statusRegion{ops: []string{url}}.settled(t.Context())
 	if view.State != stateOK || view.Leader != "c" || asked.Load() != 3 {
@@ -70,11 +70,11 @@ func TestAddressesThatDoNotAnswer(t *testing.T) {
 	a, b, c := serving("a", "leader", 10), serving("b", "follower", 10), serving("c", "follower", 10)
 	for _, tc := range []struct {
 		name  string
-		third cluster.MemberStatus
+		third protocol.MemberStatus
 		told  bool
 	}{{"all members answer", c, true}, {"one is down", down("c", "connection refused"), false}} {
 		url := opsListener(t, func() cli.OpsStatus {
-			return cli.OpsStatus{Ready: true, Status: a.Status, Members: []cluster.MemberStatus{a, b, tc.third}}
+			return cli.OpsStatus{Ready: true, Status: a.Status, Members: []protocol.MemberStatus{a, b, tc.third}}
 		})
 		view := statusRegion{ops: []string{gone.URL, url}}.settled(t.Context())
 		if told := strings.Contains(strings.Join(view.Problems, "\n"), gone.URL); told != tc.told {
@@ -90,7 +90,7 @@ func TestStatusOfMixedBuilds(t *testing.T) {
 	a.Status.Build, a.Status.BuildLevel, a.Status.FeatureLevel = "0.2.0+abc", 2, 1
 	b.Status.Build, b.Status.BuildLevel, b.Status.FeatureLevel = "0.2.0+abc", 2, 1
 	screen := func() string {
-		view := opsView(&cli.OpsStatus{Ready: true, Status: a.Status, Members: []cluster.MemberStatus{a, b, c}})
+		view := opsView(&cli.OpsStatus{Ready: true, Status: a.Status, Members: []protocol.MemberStatus{a, b, c}})
 		var out strings.Builder
 		view.write(&out, &cli.Printer{Out: &out})
 		return out.String()

@@ -5,79 +5,79 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
 // serving is what a voter tells that answers everything. Of an old one only what
 // the first release told is there.
-func serving(id, role string, applied uint64) cluster.MemberStatus {
-	s := &cluster.Status{NodeID: id, Region: "r", ClusterID: "ab", Role: role, Term: 3, Applied: applied, Healthy: true, Refuses: []string{}}
+func serving(id, role string, applied uint64) protocol.MemberStatus {
+	s := &protocol.NodeStatus{NodeID: id, Region: "r", ClusterID: "ab", Role: role, Term: 3, Applied: applied, Healthy: true, Refuses: []string{}}
 	if role == "leader" {
-		s.Leading = &cluster.LeadingStatus{Commits: true}
+		s.Leading = &protocol.LeadingStatus{Commits: true}
 	}
-	return cluster.MemberStatus{ID: id, Address: id + ":1", Voter: true, Status: s}
+	return protocol.MemberStatus{ID: id, Address: id + ":1", Voter: true, Status: s}
 }
 
-func old(m cluster.MemberStatus) cluster.MemberStatus {
+func old(m protocol.MemberStatus) protocol.MemberStatus {
 	m.Status.Refuses, m.Status.Leading = nil, nil
 	return m
 }
 
-func refusing(id string, reasons ...string) cluster.MemberStatus {
+func refusing(id string, reasons ...string) protocol.MemberStatus {
 	m := serving(id, "follower", 10)
 	m.Status.Refuses = reasons
 	return m
 }
 
-func sealed(m cluster.MemberStatus) cluster.MemberStatus {
+func sealed(m protocol.MemberStatus) protocol.MemberStatus {
 	m.Status.Sealed, m.Status.SealError = true, "no root key"
 	if m.Status.Refuses != nil {
-		m.Status.Refuses = []string{cluster.RefusesSealed}
+		m.Status.Refuses = []string{protocol.RefusesSealed}
 	}
 	return m
 }
 
-func diskLow(m cluster.MemberStatus) cluster.MemberStatus {
-	m.Status.Disk = cluster.DiskStatus{Dir: "/data", Free: 12 << 20, LowWater: 256 << 20, Low: true}
+func diskLow(m protocol.MemberStatus) protocol.MemberStatus {
+	m.Status.Disk = protocol.DiskStatus{Dir: "/data", Free: 12 << 20, LowWater: 256 << 20, Low: true}
 	return m
 }
 
 // withoutRoom is a leader that takes no writes because of a node's disk.
-func withoutRoom(m cluster.MemberStatus, node string) cluster.MemberStatus {
+func withoutRoom(m protocol.MemberStatus, node string) protocol.MemberStatus {
 	m.Status.Leading.NoRoom = node
 	return m
 }
 
-func unconfirmed(m cluster.MemberStatus) cluster.MemberStatus {
+func unconfirmed(m protocol.MemberStatus) protocol.MemberStatus {
 	m.Status.Leading.Commits = false
 	return m
 }
 
-func down(id, why string) cluster.MemberStatus {
-	return cluster.MemberStatus{ID: id, Address: id + ":1", Voter: true, Error: why}
+func down(id, why string) protocol.MemberStatus {
+	return protocol.MemberStatus{ID: id, Address: id + ":1", Voter: true, Error: why}
 }
 
 // unanswered is a member that got no answer from its leader.
-func unanswered(m cluster.MemberStatus) cluster.MemberStatus {
+func unanswered(m protocol.MemberStatus) protocol.MemberStatus {
 	s := *m.Status
 	s.LeaderError = "a at a:9411 does not answer"
 	m.Status = &s
 	return m
 }
 
-func formingMember(id, phase string) cluster.MemberStatus {
+func formingMember(id, phase string) protocol.MemberStatus {
 	m := serving(id, "follower", 0)
 	m.Status.Sealed, m.Status.ClusterID, m.Status.Phase = true, "", phase
-	m.Status.Refuses = []string{cluster.RefusesNoLease, cluster.RefusesNoRegion, cluster.RefusesSealed}
+	m.Status.Refuses = []string{protocol.RefusesNoLease, protocol.RefusesNoRegion, protocol.RefusesSealed}
 	if phase != "" {
-		m.Status.Role, m.Status.Refuses = "forming", []string{cluster.RefusesStarting}
+		m.Status.Role, m.Status.Refuses = "forming", []string{protocol.RefusesStarting}
 	}
 	return m
 }
 
-func rebuilding(id string) cluster.MemberStatus {
-	m := refusing(id, cluster.RefusesStarting)
+func rebuilding(id string) protocol.MemberStatus {
+	m := refusing(id, protocol.RefusesStarting)
 	m.Status.Role, m.Status.Phase = "rebuilding", "waits for the state of another node"
 	return m
 }
@@ -87,7 +87,7 @@ func rebuilding(id string) cluster.MemberStatus {
 func TestRegionsAreJudgedByWhatCallersGet(t *testing.T) {
 	leader, b, c := serving("a", "leader", 10), serving("b", "follower", 10), serving("c", "follower", 10)
 	d, e := serving("d", "follower", 10), serving("e", "follower", 10)
-	type members = []cluster.MemberStatus
+	type members = []protocol.MemberStatus
 	for _, tc := range []struct {
 		name                 string
 		members              members
@@ -104,11 +104,11 @@ func TestRegionsAreJudgedByWhatCallersGet(t *testing.T) {
 		{"one of three down", members{leader, b, down("c", "connection refused")}, "reduced", "some", "taken", mayFail{0, 0}, "c does not answer (connection refused). Start it"},
 		{"one of five down", members{leader, b, c, d, down("e", "x")}, "reduced", "some", "taken", mayFail{1, 1}, "e does not answer"},
 		{"one of two down", members{serving("a", "candidate", 10), down("b", "x")}, "refused", "some", "refused", mayFail{0, 0}, "no quorum: 1 of 2 voters answers (need 2)"},
-		{"two of three down", members{refusing("a", cluster.RefusesNoLease), down("b", "x"), down("c", "y")}, "refused", "none", "refused", mayFail{0, 0}, "no quorum: 1 of 3 voters answers (need 2): nodes answer reads until"},
+		{"two of three down", members{refusing("a", protocol.RefusesNoLease), down("b", "x"), down("c", "y")}, "refused", "none", "refused", mayFail{0, 0}, "no quorum: 1 of 3 voters answers (need 2): nodes answer reads until"},
 		{"a leader that has not noticed", members{leader, down("b", "x"), down("c", "y")}, "refused", "some", "refused", mayFail{0, 0}, "no quorum: 1 of 3 voters answers"},
 
 		{"no leader yet", members{serving("a", "candidate", 10), b, c}, "refused", "all", "refused", mayFail{0, 0}, "no leader is elected"},
-		{"no leader any more", members{refusing("a", cluster.RefusesNoLease), refusing("b", cluster.RefusesNoLease), refusing("c", cluster.RefusesNoLease)}, "refused", "none", "refused", mayFail{0, 0}, "no leader is elected"},
+		{"no leader any more", members{refusing("a", protocol.RefusesNoLease), refusing("b", protocol.RefusesNoLease), refusing("c", protocol.RefusesNoLease)}, "refused", "none", "refused", mayFail{0, 0}, "no leader is elected"},
 		{"no majority behind the leader", members{unconfirmed(serving("a", "leader", 10)), b, c}, "refused", "all", "refused", mayFail{0, 0}, "a leads, but no majority confirms it"},
 
 		{"a leader that nobody reaches", members{unconfirmed(serving("a", "leader", 10)), unanswered(b), c}, "refused", "all", "refused", mayFail{0, 0}, "a leads, but no majority confirms it (b says: a at a:9411 does not answer): writes"},
@@ -122,9 +122,9 @@ func TestRegionsAreJudgedByWhatCallersGet(t *testing.T) {
 		{"disk low on a majority", members{withoutRoom(serving("a", "leader", 10), "c"), diskLow(serving("b", "follower", 10)), diskLow(serving("c", "follower", 10))}, "refused", "all", "refused", mayFail{1, 0}, "writes are refused: so many disks are nearly full, that of c among them"},
 		{"disk low on one, another down", members{withoutRoom(serving("a", "leader", 10), "b"), diskLow(serving("b", "follower", 10)), down("c", "x")}, "refused", "some", "refused", mayFail{0, 0}, "writes are refused: so many disks"},
 
-		{"no lease", members{leader, b, refusing("c", cluster.RefusesNoLease)}, "reduced", "some", "taken", mayFail{0, 0}, "c refuses, because it hears no leader"},
-		{"no lease, and sealed", members{leader, b, refusing("c", cluster.RefusesNoLease, cluster.RefusesSealed)}, "reduced", "some", "taken", mayFail{0, 0}, "c refuses, because it hears no leader"},
-		{"behind", members{leader, b, refusing("c", cluster.RefusesBehind)}, "reduced", "some", "taken", mayFail{0, 0}, "c refuses until it has caught up"},
+		{"no lease", members{leader, b, refusing("c", protocol.RefusesNoLease)}, "reduced", "some", "taken", mayFail{0, 0}, "c refuses, because it hears no leader"},
+		{"no lease, and sealed", members{leader, b, refusing("c", protocol.RefusesNoLease, protocol.RefusesSealed)}, "reduced", "some", "taken", mayFail{0, 0}, "c refuses, because it hears no leader"},
+		{"behind", members{leader, b, refusing("c", protocol.RefusesBehind)}, "reduced", "some", "taken", mayFail{0, 0}, "c refuses until it has caught up"},
 		{"rebuilding", members{leader, b, rebuilding("c")}, "reduced", "some", "taken", mayFail{0, 0}, "c is rebuilding its state"},
 		{"one forms", members{leader, b, formingMember("c", "forming: waits for d (connection refused)")}, "reduced", "some", "taken", mayFail{0, 0}, "c is forming: waits for d (connection refused)"},
 		{"no region yet", members{formingMember("a", ""), formingMember("b", ""), down("c", "x")}, "refused", "none", "refused", mayFail{0, 0}, "no leader is elected"},
@@ -158,14 +158,14 @@ func TestRegionsAreJudgedByWhatCallersGet(t *testing.T) {
 
 func TestStatusShowsWhoLeadsAndWhoLags(t *testing.T) {
 	a, b := serving("a", "leader", 10), serving("b", "follower", 8)
-	view := opsView(&cli.OpsStatus{Status: b.Status, Members: []cluster.MemberStatus{a, b}})
+	view := opsView(&cli.OpsStatus{Status: b.Status, Members: []protocol.MemberStatus{a, b}})
 	if view.Leader != "a" || view.Nodes[0].Role != "leader" || view.Nodes[1].Lag != 2 || view.Nodes[1].Role != "voter" {
 		t.Errorf("%+v", view)
 	}
 	// One that led before the others elected another still thinks that it does.
 	past := serving("b", "leader", 8)
 	past.Status.Term = 2
-	if view := opsView(&cli.OpsStatus{Status: past.Status, Members: []cluster.MemberStatus{past, a}}); view.Leader != "a" {
+	if view := opsView(&cli.OpsStatus{Status: past.Status, Members: []protocol.MemberStatus{past, a}}); view.Leader != "a" {
 		t.Errorf("%s leads, want a", view.Leader)
 	}
 }
@@ -173,7 +173,7 @@ func TestStatusShowsWhoLeadsAndWhoLags(t *testing.T) {
 func TestRegionWithoutQuorumSaysHowLongItHolds(t *testing.T) {
 	a := serving("a", "candidate", 10)
 	a.Status.Lease, a.Status.Hold = 4*time.Second, 3*time.Second
-	view := opsView(&cli.OpsStatus{Status: a.Status, Members: []cluster.MemberStatus{a, down("b", "x")}})
+	view := opsView(&cli.OpsStatus{Status: a.Status, Members: []protocol.MemberStatus{a, down("b", "x")}})
 	if want := "until their leases end, 4s at most, and then refuse; writes are held up to 3s (raft.hold)"; !strings.Contains(view.Problems[0], want) {
 		t.Errorf("says %q, want %q", view.Problems[0], want)
 	}
@@ -183,28 +183,28 @@ func TestRegionWithoutQuorumSaysHowLongItHolds(t *testing.T) {
 // region, and each speaks for itself.
 func TestNodesThatAreAskedAreBelieved(t *testing.T) {
 	a, b, c := serving("a", "leader", 10), serving("b", "follower", 10), serving("c", "follower", 10)
-	cut := refusing("c", cluster.RefusesNoLease)
-	fromC := &cli.OpsStatus{Status: cut.Status, NotReady: "no lease", Members: []cluster.MemberStatus{down("a", "x"), down("b", "x"), cut}}
-	fromA := &cli.OpsStatus{Status: a.Status, Ready: true, Members: []cluster.MemberStatus{a, b, down("c", "x")}}
+	cut := refusing("c", protocol.RefusesNoLease)
+	fromC := &cli.OpsStatus{Status: cut.Status, NotReady: "no lease", Members: []protocol.MemberStatus{down("a", "x"), down("b", "x"), cut}}
+	fromA := &cli.OpsStatus{Status: a.Status, Ready: true, Members: []protocol.MemberStatus{a, b, down("c", "x")}}
 	if view := opsView(fromC); view.State != stateRefused {
 		t.Errorf("a node that reaches nobody: %+v", view)
 	}
 	view := opsView(fromC, fromA)
-	if view.State != stateReduced || view.Nodes[2].Refuses != cluster.RefusesNoLease || view.Nodes[2].Error != "" {
+	if view.State != stateReduced || view.Nodes[2].Refuses != protocol.RefusesNoLease || view.Nodes[2].Error != "" {
 		t.Errorf("a node that is cut off, beside one that is not: %+v", view)
 	}
 
 	// A node of an earlier version that was asked has tried whether it is ready.
 	o := old(serving("b", "follower", 10))
 	o.Status.Sealed = false
-	fromB := &cli.OpsStatus{Status: o.Status, NotReady: "cluster: no leader could be reached in time", Members: []cluster.MemberStatus{a, o, c}}
+	fromB := &cli.OpsStatus{Status: o.Status, NotReady: "cluster: no leader could be reached in time", Members: []protocol.MemberStatus{a, o, c}}
 	if view := opsView(fromB); view.Reads != readsSome || !strings.Contains(view.Problems[0], "b is not ready: cluster: no leader") {
 		t.Errorf("an old node that is not ready: %+v", view)
 	}
 
 	other := serving("z", "leader", 10)
 	other.Status.Region = "elsewhere"
-	view = opsView(fromA, &cli.OpsStatus{Status: other.Status, Ready: true, Members: []cluster.MemberStatus{other}})
+	view = opsView(fromA, &cli.OpsStatus{Status: other.Status, Ready: true, Members: []protocol.MemberStatus{other}})
 	if len(view.Nodes) != 3 || !strings.Contains(strings.Join(view.Problems, "\n"), "z of region elsewhere is no member of region r") {
 		t.Errorf("a node of another region: %+v", view)
 	}

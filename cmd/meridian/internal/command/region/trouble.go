@@ -5,27 +5,27 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 )
 
 // refusalWords are the reasons for which a node refuses, as the screen's last
 // column has them.
 var refusalWords = map[string]string{
-	refusesDown:                "no answer",
-	refusesRebuilding:          "rebuilding",
-	refusesNotReady:            "not ready",
-	cluster.RefusesStarting:    "forming",
-	cluster.RefusesNoRegion:    "forming",
-	cluster.RefusesStopping:    "stopping",
-	cluster.RefusesFault:       "fault",
-	cluster.RefusesRemoved:     "removed",
-	cluster.RefusesNoLease:     "no lease",
-	cluster.RefusesBehind:      "catching up",
-	cluster.RefusesSealed:      "sealed",
-	cluster.RefusesAPI:         "API refuses",
-	cluster.RefusesWaiting:     "not let in",
-	cluster.RefusesOldDisk:     "old disk",
-	cluster.RefusesUnreachable: "unreachable",
+	refusesDown:                 "no answer",
+	refusesRebuilding:           "rebuilding",
+	refusesNotReady:             "not ready",
+	protocol.RefusesStarting:    "forming",
+	protocol.RefusesNoRegion:    "forming",
+	protocol.RefusesStopping:    "stopping",
+	protocol.RefusesFault:       "fault",
+	protocol.RefusesRemoved:     "removed",
+	protocol.RefusesNoLease:     "no lease",
+	protocol.RefusesBehind:      "catching up",
+	protocol.RefusesSealed:      "sealed",
+	protocol.RefusesAPI:         "API refuses",
+	protocol.RefusesWaiting:     "not let in",
+	protocol.RefusesOldDisk:     "old disk",
+	protocol.RefusesUnreachable: "unreachable",
 }
 
 const noAnswer = "does not answer"
@@ -58,25 +58,25 @@ func (m *member) trouble(led bool) string {
 		return text
 	case refusesRebuilding:
 		return "is rebuilding its state and takes part once it has one (" + phaseOf(m.Status) + ")"
-	case cluster.RefusesStarting, cluster.RefusesNoRegion:
+	case protocol.RefusesStarting, protocol.RefusesNoRegion:
 		return "is " + phaseOf(m.Status)
-	case cluster.RefusesWaiting, cluster.RefusesOldDisk, cluster.RefusesUnreachable:
+	case protocol.RefusesWaiting, protocol.RefusesOldDisk, protocol.RefusesUnreachable:
 		return "may not take part: " + m.Status.Obstacle
-	case cluster.RefusesStopping:
+	case protocol.RefusesStopping:
 		return "is stopping"
-	case cluster.RefusesFault:
+	case protocol.RefusesFault:
 		return "is not healthy: " + m.Status.Fault + ". Its log says more; start it again once that is mended"
-	case cluster.RefusesRemoved:
+	case protocol.RefusesRemoved:
 		return "was removed from the region: stop it"
-	case cluster.RefusesNoLease:
+	case protocol.RefusesNoLease:
 		if led {
 			return "refuses, because it hears no leader and so has no lease" + leaderError(m.Status) + ". Check the network between it and the others (listen.cluster)"
 		}
-	case cluster.RefusesBehind:
+	case protocol.RefusesBehind:
 		return "refuses until it has caught up with the region. If that lasts, look at its disk"
-	case cluster.RefusesSealed:
+	case protocol.RefusesSealed:
 		return "is sealed: " + sealReason(m.Status) + ". It refuses cryptography until its root key (seal.path) is the region's"
-	case cluster.RefusesAPI:
+	case protocol.RefusesAPI:
 		return "refuses calls: " + m.Status.APIError
 	case refusesNotReady:
 		return "is not ready: " + m.notReady
@@ -103,21 +103,21 @@ func withStrays(problems []string, members []*member) []string {
 }
 
 // leaderError says who does not answer a member, if it tells.
-func leaderError(s *cluster.Status) string {
+func leaderError(s *protocol.NodeStatus) string {
 	if s == nil || s.LeaderError == "" {
 		return ""
 	}
 	return ": " + s.LeaderError
 }
 
-func sealReason(s *cluster.Status) string {
+func sealReason(s *protocol.NodeStatus) string {
 	if s.SealError == "" {
 		return "its root key has not been tried yet"
 	}
 	return strings.TrimSuffix(s.SealError, ".")
 }
 
-func phaseOf(s *cluster.Status) string {
+func phaseOf(s *protocol.NodeStatus) string {
 	if s.Phase != "" {
 		return s.Phase
 	}

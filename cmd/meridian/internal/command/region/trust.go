@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/api/wire"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -137,7 +137,7 @@ func setPins(ctx context.Context, pins []pin, dryRun bool) error {
 			"Region": p.Trusts.ID, "Fingerprint": p.Trusts.TransportKey, "Endpoints": strings.Join(p.Trusts.Endpoints, ","),
 			"CA": p.Trusts.CA, "DryRun": strconv.FormatBool(dryRun),
 		}, nil)
-		if answer, ok := errors.AsType[*client.Error](err); ok && answer.Code == wire.CodeDryRunOperationError {
+		if answer, ok := errors.AsType[*client.Error](err); ok && answer.Code == protocol.CodeDryRunOperationError {
 			continue
 		}
 		if err != nil {

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 )
 
 // bound are the listeners that are bound before the node opens, so that a taken
@@ -52,8 +52,8 @@ func (b *bound) Close() {
 }
 
 // formingStatus is what is told of the node before it is open.
-func (s *server) formingStatus() cluster.Status {
-	return cluster.Status{
+func (s *server) formingStatus() protocol.NodeStatus {
+	return protocol.NodeStatus{
 		NodeID: s.cfg.Node.ID, Region: s.cfg.Region.ID, Role: "forming", Healthy: true, Sealed: true, Started: time.Now(), Address: s.cfg.Advertised(),
 	}
 }

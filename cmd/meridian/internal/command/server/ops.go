@@ -17,8 +17,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
-	"meridian/cluster"
 	"meridian/cluster/api/conns"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/share"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/config"
@@ -27,8 +27,8 @@ import (
 // opsNode is the part of a node that is reported about. *cluster.Node is one.
 type opsNode interface {
 	Ready(ctx context.Context) error
-	Status() cluster.Status
-	Members(ctx context.Context) ([]cluster.MemberStatus, error)
+	Status() protocol.NodeStatus
+	Members(ctx context.Context) ([]protocol.MemberStatus, error)
 }
 
 // opsServer answers health, readiness, metrics and status. It starts before the
@@ -36,7 +36,7 @@ type opsNode interface {
 type opsServer struct {
 	node     atomic.Pointer[opsNode]                            // nil: not open yet
 	reported atomic.Pointer[opsNode]                            // the same, from when it can tell its status
-	before   atomic.Pointer[cluster.Status]                     // what is told of the node until then
+	before   atomic.Pointer[protocol.NodeStatus]                // what is told of the node until then
 	rootUse  atomic.Pointer[func(context.Context) *cli.RootUse] // nil: the API is not open yet
 	stopping atomic.Bool
 	servers  []*http.Server
@@ -131,11 +131,11 @@ func (o *opsServer) serve(n opsNode) {
 }
 
 // describe sets what is told of the node until it is open.
-func (o *opsServer) describe(s cluster.Status) { o.before.Store(&s) }
+func (o *opsServer) describe(s protocol.NodeStatus) { o.before.Store(&s) }
 
 // phase takes what the node does before it is open.
 func (o *opsServer) phase(phase string) {
-	s := cluster.Status{}
+	s := protocol.NodeStatus{}
 	if known := o.before.Load(); known != nil {
 		s = *known
 	}
@@ -206,7 +206,7 @@ func writeText(w http.ResponseWriter, text string) {
 // status answers what is known about the node and, through it, about its
 // region. Readiness may take a while to fail, so the members are asked meanwhile.
 func (o *opsServer) status(w http.ResponseWriter, r *http.Request) {
-	answer := cli.OpsStatus{Version: cli.Version(), Status: o.before.Load(), Members: []cluster.MemberStatus{}}
+	answer := cli.OpsStatus{Version: cli.Version(), Status: o.before.Load(), Members: []protocol.MemberStatus{}}
 	var wg sync.WaitGroup
 	if n := o.reported.Load(); n != nil {
 		status := (*n).Status()

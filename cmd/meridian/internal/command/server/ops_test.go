@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/config"
 )
@@ -23,17 +24,17 @@ import (
 // fakeNode answers what it is told to.
 type fakeNode struct {
 	ready  error
-	status cluster.Status
+	status protocol.NodeStatus
 }
 
 func (n *fakeNode) Ready(context.Context) error { return n.ready }
-func (n *fakeNode) Status() cluster.Status      { return n.status }
-func (n *fakeNode) Members(context.Context) ([]cluster.MemberStatus, error) {
+func (n *fakeNode) Status() protocol.NodeStatus { return n.status }
+func (n *fakeNode) Members(context.Context) ([]protocol.MemberStatus, error) {
 	return nil, errors.New("nobody answers")
 }
 
 func TestOpsAnswers(t *testing.T) {
-	healthy := cluster.Status{NodeID: "n1", Healthy: true}
+	healthy := protocol.NodeStatus{NodeID: "n1", Healthy: true}
 	tests := []struct {
 		name     string
 		node     *fakeNode // nil: not open yet
@@ -49,7 +50,7 @@ func TestOpsAnswers(t *testing.T) {
 		{"sealed", &fakeNode{status: healthy, ready: cluster.ErrSealed}, false, "/readyz", 503, "sealed"},
 		{"sealed is not sick", &fakeNode{status: healthy, ready: cluster.ErrSealed}, false, "/healthz", 200, "healthy"},
 		{"draining", &fakeNode{status: healthy}, true, "/readyz", 503, "not ready: stopping"},
-		{"broken disk", &fakeNode{status: cluster.Status{Fault: "input/output error"}}, false, "/healthz", 503, "input/output error"},
+		{"broken disk", &fakeNode{status: protocol.NodeStatus{Fault: "input/output error"}}, false, "/healthz", 503, "input/output error"},
 		{"profiles are not here", &fakeNode{status: healthy}, false, "/debug/pprof/", 404, ""},
 		{"metrics", nil, false, "/metrics", 200, "go_goroutines"},
 	}
@@ -86,7 +87,7 @@ func TestOpsStatus(t *testing.T) {
 	if a := ask(); a.Ready || a.NotReady == "" || a.Status != nil || a.Members == nil {
 		t.Errorf("before the node is open: %+v", a)
 	}
-	o.serve(&fakeNode{status: cluster.Status{NodeID: "n1", Role: "leader", Healthy: true}})
+	o.serve(&fakeNode{status: protocol.NodeStatus{NodeID: "n1", Role: "leader", Healthy: true}})
 	if a := ask(); !a.Ready || a.Status == nil || a.Status.Role != "leader" || a.Error != "nobody answers" {
 		t.Errorf("with a node: %+v", a)
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/backup"
 	"meridian/cluster/wait"
 	"meridian/cmd/meridian/internal/cli"
@@ -47,8 +48,8 @@ func (r *recoverer) showRollCall(call *cluster.RollCall) {
 }
 
 // newerBackup returns a scheduled one that the others have made while the survivor was away, if its folder shows any.
-func (r *recoverer) newerBackup(call *cluster.RollCall) *backup.Made {
-	all, err := inFolder(r.node.Backups.To, func(f backup.Folder) ([]backup.Made, error) {
+func (r *recoverer) newerBackup(call *cluster.RollCall) *protocol.BackupInfo {
+	all, err := inFolder(r.node.Backups.To, func(f backup.Folder) ([]protocol.BackupInfo, error) {
 		return f.Backups(backup.Origin{Region: r.node.Region.ID, DataEpoch: call.DataEpoch})
 	})
 	if err != nil || len(all) == 0 || all[len(all)-1].Index <= call.Own().Log.Index {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -95,9 +95,9 @@ func (f *accessKeyFlags) wouldIssue(ctx context.Context, s *cli.Session, user st
 	if err != nil {
 		return err
 	}
-	limit := actions.MaxAccessKeys
+	limit := protocol.MaxAccessKeys
 	if f.lasts != "" {
-		limit = actions.MaxEndingAccessKeys
+		limit = protocol.MaxEndingAccessKeys
 	}
 	if alike := slices.DeleteFunc(keys, func(k accessKey) bool { return (k.Ends == "") != (f.lasts == "") }); len(alike) >= limit {
 		return fmt.Errorf("the limit of %d access keys a user is reached: meridian ak delete", limit)

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/store/textfile"
 )
@@ -31,15 +32,15 @@ func readDocument(s *cli.Session, path string) (string, error) {
 		return "", cli.UsageError("the policy is not valid: %w", err)
 	}
 	text = bytes.TrimSpace(text)
-	if len(text) <= actions.MaxPolicyBytes {
+	if len(text) <= protocol.MaxPolicyBytes {
 		return string(text), nil
 	}
 	var compact bytes.Buffer
 	if err := json.Compact(&compact, text); err != nil {
 		return "", err
 	}
-	if compact.Len() > actions.MaxPolicyBytes {
-		return "", cli.UsageError("the policy has %d bytes without its blanks, and %d are the most: make two of it", compact.Len(), actions.MaxPolicyBytes)
+	if compact.Len() > protocol.MaxPolicyBytes {
+		return "", cli.UsageError("the policy has %d bytes without its blanks, and %d are the most: make two of it", compact.Len(), protocol.MaxPolicyBytes)
 	}
 	return compact.String(), nil
 }

@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -45,8 +45,8 @@ func (f *accessKeyFlags) params() (map[string]string, error) {
 		n, err = strconv.ParseUint(days, 10, 16)
 		lasts = time.Duration(n) * day
 	}
-	if err != nil || lasts < time.Second || lasts > actions.MaxAccessKeyDays*day {
-		return nil, cli.UsageError("--for %q: want a time from 1s to %dd, such as 15m, 1h or 30d", f.lasts, actions.MaxAccessKeyDays)
+	if err != nil || lasts < time.Second || lasts > protocol.MaxAccessKeyDays*day {
+		return nil, cli.UsageError("--for %q: want a time from 1s to %dd, such as 15m, 1h or 30d", f.lasts, protocol.MaxAccessKeyDays)
 	}
 	params["DurationSeconds"] = strconv.FormatInt(int64(lasts/time.Second), 10)
 	return params, nil

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/store/policy"
 )
@@ -173,8 +174,8 @@ func compose(allowed []word, keys []cli.Key, context []string) (string, error) {
 		Version   string
 		Statement []statement
 	}{"1", statements})
-	if len(text) > actions.MaxPolicyBytes {
-		return "", cli.UsageError("the policy would have %d bytes, and %d are the most: tag the keys, and name the tag in a policy of yours (meridian policy put)", len(text), actions.MaxPolicyBytes)
+	if len(text) > protocol.MaxPolicyBytes {
+		return "", cli.UsageError("the policy would have %d bytes, and %d are the most: tag the keys, and name the tag in a policy of yours (meridian policy put)", len(text), protocol.MaxPolicyBytes)
 	}
 	return string(text), nil
 }

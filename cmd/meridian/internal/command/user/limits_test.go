@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -34,7 +34,7 @@ func TestLifeOfAnAccessKey(t *testing.T) {
 // Blanks count only against the bound of the file.
 func TestLengthOfAPolicy(t *testing.T) {
 	const form = `{"Version":"1","Statement":[{"Effect":"Allow","Action":"kms:Encrypt","Resource":"acs:%s"}]%s}`
-	const most = actions.MaxPolicyBytes
+	const most = protocol.MaxPolicyBytes
 	for _, tc := range []struct {
 		bytes, blanks int
 		fits          bool

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -87,7 +88,7 @@ func (f *checkFlags) run(ctx context.Context, s *cli.Session, name string) error
 	case len(result.Keys) > 0 || s.Explain && params["Change"] == "Judge":
 		return result.judge(ctx, s, &f.confirm)
 	case params["Change"] == "Judge" && result.Truncated:
-		return fmt.Errorf("the next key's policy makes more than %d differences, too many to show: look at it by meridian key policy get, and have it judged by putting it anew", actions.MaxDifferences)
+		return fmt.Errorf("the next key's policy makes more than %d differences, too many to show: look at it by meridian key policy get, and have it judged by putting it anew", protocol.MaxDifferences)
 	case params["Change"] == "Judge":
 		return show(s, result, func(w io.Writer) { fmt.Fprintln(w, "no key policy that names users is left to be judged") })
 	}
@@ -205,8 +206,8 @@ func (c *checked) write(w io.Writer) {
 		}
 	}
 	if c.Truncated && len(c.Keys) > 0 {
-		fmt.Fprintf(w, "these are the first %d differences or keys: once they are judged, the same command goes on\n", actions.MaxDifferences)
+		fmt.Fprintf(w, "these are the first %d differences or keys: once they are judged, the same command goes on\n", protocol.MaxDifferences)
 	} else if c.Truncated {
-		fmt.Fprintf(w, "THERE IS MORE than these %d differences: --user shows those of one\n", actions.MaxDifferences)
+		fmt.Fprintf(w, "THERE IS MORE than these %d differences: --user shows those of one\n", protocol.MaxDifferences)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -123,8 +123,8 @@ func (n *creation) checkPolicies(ctx context.Context, s *cli.Session) error {
 	n.policies = slices.Compact(slices.Sorted(slices.Values(n.policies)))
 	isSystem := func(name string) bool { return name == "" || access.SystemPolicy(name) != nil }
 	count := len(slices.DeleteFunc(append(slices.Clone(n.policies), n.own()), isSystem))
-	if count > actions.MaxUserPolicies {
-		return cli.UsageError("a user has at most %d policies beside system policies, and these are %d", actions.MaxUserPolicies, count)
+	if count > protocol.MaxUserPolicies {
+		return cli.UsageError("a user has at most %d policies beside system policies, and these are %d", protocol.MaxUserPolicies, count)
 	}
 	for _, name := range n.policies {
 		p, err := resolvePolicy(ctx, s, name)
