@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"meridian/cluster/access"
-	"meridian/cluster/api/actions"
 	"meridian/cluster/api/auth"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
@@ -33,7 +32,7 @@ var faceNow = time.Date(2026, 11, 24, 8, 0, 0, 0, time.UTC)
 // faceParams are the parameters of a whole V1 request.
 func faceParams(changes ...string) params {
 	p := params{
-		"Action": "ListKeys", "Version": actions.KMSVersion, "AccessKeyId": faceKey, "SignatureMethod": "HMAC-SHA1", "SignatureVersion": "1.0",
+		"Action": "ListKeys", "Version": protocol.KMSVersion, "AccessKeyId": faceKey, "SignatureMethod": "HMAC-SHA1", "SignatureVersion": "1.0",
 		"SignatureNonce": newNonce(), "Timestamp": faceNow.Format(wire.TimeLayout),
 	}
 	return with(p, changes...)
@@ -199,7 +198,7 @@ func FuzzAuthorization(f *testing.F) {
 		r := httptest.NewRequest(http.MethodPost, "/", nil)
 		r.Host = faceHost
 		r.Header = http.Header{
-			"Authorization": {authorization}, "X-Acs-Action": {action}, "X-Acs-Version": {actions.KMSVersion}, "X-Acs-Date": {faceNow.Format(wire.TimeLayout)},
+			"Authorization": {authorization}, "X-Acs-Action": {action}, "X-Acs-Version": {protocol.KMSVersion}, "X-Acs-Date": {faceNow.Format(wire.TimeLayout)},
 			"X-Acs-Signature-Nonce": {"n"}, "X-Acs-Content-Sha256": {hexSHA256("")},
 		}
 		w, e := serve(t, s, r)

@@ -45,7 +45,7 @@ func checkCode(tb testing.TB, action, code string) {
 	if code == "" || a == nil || slices.Contains(a.Errors, code) || slices.Contains(commonCodes, code) {
 		return
 	}
-	if code == protocol.CodeNoPermission && a.Version == actions.RAMVersion {
+	if code == protocol.CodeNoPermission && a.Version == protocol.RAMVersion {
 		return
 	}
 	if code == protocol.CodeInvalidParameterWrongRegion && slices.ContainsFunc(a.Params, func(p actions.ParamSpec) bool { return p.Type == actions.TypeKeyID || p.Name == "ResourceId" }) {
@@ -79,7 +79,7 @@ func wholeRun() bool {
 // unseenCodes compares what the table lists with what was answered.
 func unseenCodes() (faults []string) {
 	for _, a := range allActions() {
-		if a.Version == actions.MeridianVersion { // most are called through the client, which notes nothing
+		if a.Version == protocol.MeridianVersion { // most are called through the client, which notes nothing
 			continue
 		}
 		for _, code := range a.Errors {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 )
 
@@ -83,7 +84,7 @@ func allActions() []actions.Action {
 // entry is that of any action table, or nil.
 func entry(action string) *actions.Action {
 	name, named, _ := strings.Cut(action, "@")
-	for _, version := range []string{named, actions.KMSVersion, actions.RAMVersion, actions.STSVersion, actions.MeridianVersion} {
+	for _, version := range []string{named, protocol.KMSVersion, protocol.RAMVersion, protocol.STSVersion, protocol.MeridianVersion} {
 		if a, _ := actions.Lookup(version, name); a != nil {
 			return a
 		}
@@ -97,7 +98,7 @@ func versionOf(action string) string {
 	if a := entry(action); a != nil {
 		return a.Version
 	}
-	return actions.KMSVersion
+	return protocol.KMSVersion
 }
 
 func decimal(n int64) string { return strconv.FormatInt(n, 10) }

@@ -393,7 +393,7 @@ func TestWorkIsDoneTwice(t *testing.T) {
 	h := newHarness(t, Limits{})
 	for i := range actions.KMS() {
 		a := &actions.KMS()[i]
-		if a.Kind == actions.KindWrite {
+		if a.Kind == protocol.KindWrite {
 			continue
 		}
 		for _, w := range ways {

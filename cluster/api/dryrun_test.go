@@ -80,7 +80,7 @@ func TestEveryDryRun(t *testing.T) {
 				}
 			}
 		}
-		if r := user.fails(t, protocol.CodeAccessDeniedError, a.Name, p); r.status != 403 || !strings.Contains(r.message(), a.RAM[0].Action) {
+		if r := user.fails(t, protocol.CodeAccessDeniedError, a.Name, p); r.status != 403 || !strings.Contains(r.message(), a.Permissions[0].Action) {
 			t.Errorf("%s: %s", a.Name, r.raw)
 		}
 	}

@@ -90,7 +90,7 @@ func (x *exchange) run(r *http.Request) (failure *wire.Error) {
 }
 
 func (x *exchange) writes() bool {
-	return x.call.Action != nil && x.call.Action.Kind == actions.KindWrite
+	return x.call.Action != nil && x.call.Action.Kind == protocol.KindWrite
 }
 
 // remember keeps the refusal of a known access key, or of a row of its batch. Floods that are throttled would only push others out.
@@ -172,7 +172,7 @@ func (x *exchange) conclude(r *http.Request, began time.Time, failure *wire.Erro
 
 // countUses counts the versions that a crypto call has used, and of a batch the rows that were done.
 func (x *exchange) countUses(out *result) {
-	if out.code != codeOK || out.action.Kind != actions.KindCrypto {
+	if out.code != codeOK || out.action.Kind != protocol.KindCrypto {
 		return
 	}
 	r := x.call.Record

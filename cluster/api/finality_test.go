@@ -130,7 +130,7 @@ func TestEveryWriteIsJudgedAgain(t *testing.T) {
 	// A node makes one change to users after the other, so those that overtake come from another.
 	managed, second := u.elsewhere(t), u.elsewhere(t)
 	eachAction(t, func(t *testing.T, a *actions.Action) {
-		if a.Kind != actions.KindWrite || forRootAlone(a) {
+		if a.Kind != protocol.KindWrite || forRootAlone(a) {
 			return
 		}
 		request := u.request(ways[1], a.Name, sceneOf(t, h, a))

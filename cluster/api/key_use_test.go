@@ -70,7 +70,7 @@ func TestRowsCountAsUses(t *testing.T) {
 	id, _ := crypto.ParseKeyID(key)
 	x.call.Record.Batch, x.call.Record.Who = true, "somebody"
 	x.call.Record.Keys = []audit.Use{{Key: id, Version: crypto.VersionID{1}, Rows: 499, Refused: 1}, {Key: id, Version: crypto.VersionID{2}, Refused: 3}}
-	export, _ := actions.Lookup(actions.MeridianVersion, "ExportDataKeys")
+	export, _ := actions.Lookup(protocol.MeridianVersion, "ExportDataKeys")
 	x.countUses(&result{code: codeOK, action: export})
 	h.ok(t, "DescribeKeyUse", params{"KeyId": key}).lists(t, "Callers", "Caller", "Calls", "499")
 }

@@ -55,7 +55,7 @@ func TestEveryActionLeavesItsLines(t *testing.T) {
 			if len(lines) != commands+1 {
 				t.Fatalf("%d lines for %d commands", len(lines), commands)
 			}
-			isChange := commands > 0 || a.Kind == actions.KindWrite && r.code == ""
+			isChange := commands > 0 || a.Kind == protocol.KindWrite && r.code == ""
 			for _, l := range lines {
 				if l.Action != nameOf(a.Name) || l.Who != h.identity.Principal || l.Reason != "ticket 7" || l.From == "" || (l.File == auditlog.Changes) != isChange {
 					t.Errorf("%s has %s", l.File, l.Raw)
@@ -72,11 +72,11 @@ func checkSubject(t *testing.T, a *actions.Action, p params, r reply, l line) {
 	if r.code != "" {
 		return
 	}
-	onKey := len(a.RAM) > 0 && a.RAM[0].Resource == actions.ResourceKey
+	onKey := len(a.Permissions) > 0 && a.Permissions[0].Resource == protocol.ResourceKey
 	if key := p["KeyId"]; onKey && key != "" && !strings.Contains(l.Raw, `"key":"`+key+`"`) {
 		t.Errorf("no key %s in %s", key, l.Raw)
 	}
-	if onKey && a.Kind == actions.KindCrypto && !strings.Contains(l.Raw, `"version":"`+r.text("KeyVersionId")) {
+	if onKey && a.Kind == protocol.KindCrypto && !strings.Contains(l.Raw, `"version":"`+r.text("KeyVersionId")) {
 		t.Errorf("no version in %s", l.Raw)
 	}
 	named := func(s actions.ParamSpec) bool {

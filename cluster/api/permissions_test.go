@@ -18,8 +18,8 @@ import (
 // eachAction runs f for the actions that need a permission.
 func eachAction(t *testing.T, f func(t *testing.T, a *actions.Action)) {
 	for _, a := range allActions() {
-		if free := a.Name == "DescribeRegions" || a.Name == "GetCallerIdentity"; free != (len(a.RAM) == 0) {
-			t.Errorf("%s needs %v", a.Name, a.RAM)
+		if free := a.Name == "DescribeRegions" || a.Name == "GetCallerIdentity"; free != (len(a.Permissions) == 0) {
+			t.Errorf("%s needs %v", a.Name, a.Permissions)
 		} else if !free {
 			t.Run(a.Name, func(t *testing.T) { f(t, &a) })
 		}
@@ -49,7 +49,7 @@ func (h *harness) try(tb testing.TB, action string, p params) reply {
 }
 
 func deniedCode(a *actions.Action) string {
-	if a.Version == actions.RAMVersion {
+	if a.Version == protocol.RAMVersion {
 		return protocol.CodeNoPermission
 	}
 	return forbidden
@@ -141,7 +141,7 @@ func TestEveryActionIsRefusedWithoutPermission(t *testing.T) {
 			return
 		}
 		all := namings(t, h, a, p)
-		if onKey := a.RAM[0].Resource == actions.ResourceKey; onKey && len(all) == 0 {
+		if onKey := a.Permissions[0].Resource == protocol.ResourceKey; onKey && len(all) == 0 {
 			t.Error("the scene names no key")
 		}
 		for _, n := range all {
@@ -179,10 +179,10 @@ type grant struct{ action, resource string }
 // grantsFor are those that the table asks for a request.
 func grantsFor(t *testing.T, h *harness, a *actions.Action, p params) (all []grant) {
 	words := strings.NewReplacer("REGION", testRegionID, "ACCOUNT", testAccount, "alias/NAME", p["AliasName"], "USERNAME", p["UserName"], "POLICYNAME", p["PolicyName"])
-	for _, need := range a.RAM {
+	for _, need := range a.Permissions {
 		keys := []string{p["KeyId"], p["ResourceId.1"], keyOfBlob(t, p)}
 		switch {
-		case need.Resource != actions.ResourceKey:
+		case need.Resource != protocol.ResourceKey:
 			all, keys = append(all, grant{need.Action, words.Replace(string(need.Resource))}), nil
 		case need.Action == "kms:ReEncryptTo":
 			keys = []string{p["DestinationKeyId"]}
@@ -209,7 +209,7 @@ func TestEveryActionNeedsExactlyItsPermissions(t *testing.T) {
 	eachAction(t, func(t *testing.T, a *actions.Action) {
 		p := sceneOf(t, h, a)
 		if forRootAlone(a) {
-			u.may(t, allow("* meridian:* "+a.RAM[0].Action, "*"))
+			u.may(t, allow("* meridian:* "+a.Permissions[0].Action, "*"))
 			if r, _ := u.refused(t, a, p); !strings.Contains(r.message(), "for the root alone") {
 				t.Error(r.raw)
 			}
@@ -237,7 +237,7 @@ func TestEveryActionNeedsExactlyItsPermissions(t *testing.T) {
 func TestSystemPolicies(t *testing.T) {
 	var grantable []string
 	for _, a := range allActions() {
-		for _, need := range a.RAM {
+		for _, need := range a.Permissions {
 			if !forRootAlone(&a) {
 				grantable = append(grantable, need.Action)
 			}
@@ -262,8 +262,8 @@ func TestSystemPolicies(t *testing.T) {
 			}
 		}
 		for _, a := range allActions() {
-			named := len(a.RAM) > 0 && !slices.ContainsFunc(a.RAM, func(need actions.Permission) bool { return !slices.Contains(d.Statement[0].Action, need.Action) })
-			if p.Name == "AdministratorAccess" && !named && len(a.RAM) > 0 && !forRootAlone(&a) || strings.Contains(p.Name, "ReadOnly") && named && a.Kind != actions.KindRead {
+			named := len(a.Permissions) > 0 && !slices.ContainsFunc(a.Permissions, func(need protocol.Permission) bool { return !slices.Contains(d.Statement[0].Action, need.Action) })
+			if p.Name == "AdministratorAccess" && !named && len(a.Permissions) > 0 && !forRootAlone(&a) || strings.Contains(p.Name, "ReadOnly") && named && a.Kind != protocol.KindRead {
 				t.Errorf("%s allows %s: %v", p.Name, a.Name, named)
 			}
 		}

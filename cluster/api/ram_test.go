@@ -20,7 +20,7 @@ import (
 
 func eachRAMAction(t *testing.T, f func(t *testing.T, a *actions.Action)) {
 	for _, a := range allActions() {
-		if a.Version == actions.RAMVersion || a.Version == actions.STSVersion {
+		if a.Version == protocol.RAMVersion || a.Version == protocol.STSVersion {
 			t.Run(a.Name, func(t *testing.T) { f(t, &a) })
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"meridian/cluster/api/actions"
 	"meridian/cluster/api/batch"
+	"meridian/cluster/api/protocol"
 )
 
 // userScene is a user with an access key and a policy of two versions, the second of which counts.
@@ -84,7 +85,7 @@ var moreScenes = map[string]scene{
 	"UpdatePolicyDescription": userScene("NewDescription", "other"),
 	"GetCallerIdentity":       emptyScene,
 
-	"ListTagResources@" + actions.RAMVersion: emptyScene,
+	"ListTagResources@" + protocol.RAMVersion: emptyScene,
 
 	"CheckPolicy":    userScene("Change", "Detach"),
 	"RestrictUser":   userScene("Status", "Inactive"),
@@ -115,7 +116,7 @@ var moreScenes = map[string]scene{
 }
 
 func forRootAlone(a *actions.Action) bool {
-	return len(a.RAM) > 0 && a.RAM[0].Resource == actions.ResourceRegion
+	return len(a.Permissions) > 0 && a.Permissions[0].Resource == protocol.ResourceRegion
 }
 
 // sceneOf is that of any action. For one of the root's it may be no more than parameters that pass the table.

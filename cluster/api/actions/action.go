@@ -3,39 +3,17 @@ package actions
 import (
 	"context"
 
+	"meridian/cluster/api/protocol"
 	"meridian/store"
-)
-
-const (
-	// KMSVersion is the API version of every key management action.
-	KMSVersion = "2016-01-20"
-	// RAMVersion and STSVersion are those of the actions about users.
-	RAMVersion, STSVersion = "2015-05-01", "2015-04-01"
-	// MeridianVersion is the API version of the actions that are Meridian's own.
-	MeridianVersion = "2026-11-01"
-)
-
-// Kind says what an action touches, and with that where the nonces of its requests are kept for good.
-type Kind string
-
-const (
-	// KindRead is answered from the node's own state.
-	KindRead Kind = "read"
-	// KindWrite goes through the log of the region.
-	KindWrite Kind = "write"
-	// KindCrypto uses key material on this node and changes no state.
-	KindCrypto Kind = "crypto"
 )
 
 // Action is one entry of the action table. It drives routing, the checks of the parameters, permission,
 // the refusals by key state, metrics and documents; Handle does the rest. Entries are never modified.
 type Action struct {
 	Name    string
-	Kind    Kind
 	Summary string
 	Params  []ParamSpec
 	Answers []Member // beside RequestId, which every answer has
-	RAM     RAM
 	// Rows says that the action takes rows in the body, see package batch. A crypto action answers rows too.
 	Rows bool
 	// DryRun says that the action can be asked for everything but its work; Params has the parameter then.
@@ -50,6 +28,10 @@ type Action struct {
 	// nil, an *wire.Error, or an error of the region that apiError turns into one.
 	Handle func(ctx context.Context, c *Call) error
 
+	// These come from the action's entry in package protocol.
+	Kind        protocol.Kind
+	Permissions []protocol.Permission
+
 	// These follow from the above, and from the table that it is in.
 	Version, xmlRoot string
 	onKeysOnly       bool
@@ -59,31 +41,6 @@ type Action struct {
 // Member is a member of an answer. Dots in Path are nested objects, [] a list, as the API's documents write it; Type is
 // that of the JSON: a string, a timestamp or base64 is text.
 type Member struct{ Path, Type, Note string }
-
-// RAM lists the permissions that an action needs, all of them. Empty: any valid identity will do.
-type RAM []Permission
-
-// Permission is the right to do Action on a resource.
-type Permission struct {
-	Action   string // such as kms:Encrypt
-	Resource Resource
-}
-
-// Resource is the form of the resource that a permission is judged on, as policies write it with words in place of values.
-type Resource string
-
-const (
-	ResourceKeys     Resource = "acs:kms:REGION:ACCOUNT:key" // the container of all keys
-	ResourceKey      Resource = "acs:kms:REGION:ACCOUNT:key/KEYID"
-	ResourceAliases  Resource = "acs:kms:REGION:ACCOUNT:alias" // the container of all aliases
-	ResourceAlias    Resource = "acs:kms:REGION:ACCOUNT:alias/NAME"
-	ResourceAll      Resource = "*" // the account as a whole
-	ResourceUsers    Resource = "acs:ram:*:ACCOUNT:user/*"
-	ResourceUser     Resource = "acs:ram:*:ACCOUNT:user/USERNAME"
-	ResourcePolicies Resource = "acs:ram:*:ACCOUNT:policy/*"
-	ResourcePolicy   Resource = "acs:ram:*:ACCOUNT:policy/POLICYNAME"
-	ResourceRegion   Resource = "the region" // for the root alone
-)
 
 // StateRule gives, for each state of a key, the error code with which the action is refused; empty: it works.
 type StateRule struct {

@@ -10,7 +10,7 @@ import (
 
 func handleCreateAlias(ctx context.Context, c *Call) error {
 	alias := c.Params.Value("AliasName")
-	id, err := c.writtenKey(ctx, "KeyId", c.Action.RAM[0])
+	id, err := c.writtenKey(ctx, "KeyId", c.Action.Permissions[0])
 	if err != nil {
 		return err
 	}
@@ -22,7 +22,7 @@ func handleCreateAlias(ctx context.Context, c *Call) error {
 // handleUpdateAlias needs the permission on the key that loses the name too: who takes it has its users seal under another key.
 func handleUpdateAlias(ctx context.Context, c *Call) error {
 	alias := c.Params.Value("AliasName")
-	id, err := c.writtenKey(ctx, "KeyId", c.Action.RAM[0])
+	id, err := c.writtenKey(ctx, "KeyId", c.Action.Permissions[0])
 	if err == nil && !c.Identity.Root {
 		err = c.judging(ctx, func(v *store.View) error {
 			loser, err := v.Alias(alias)
@@ -31,7 +31,7 @@ func handleUpdateAlias(ctx context.Context, c *Call) error {
 			} else if err != nil {
 				return err
 			}
-			return c.authorizeKey(v, c.Action.RAM[0].Action, loser, alias)
+			return c.authorizeKey(v, c.Action.Permissions[0].Action, loser, alias)
 		})
 	}
 	if err != nil {
@@ -47,11 +47,11 @@ func handleUpdateAlias(ctx context.Context, c *Call) error {
 func handleDeleteAlias(ctx context.Context, c *Call) error {
 	alias := c.Params.Value("AliasName")
 	err := c.read(ctx, func(v *store.View) error {
-		id, err := c.aliasTarget(v, alias, c.Action.RAM[0].Action)
+		id, err := c.aliasTarget(v, alias, c.Action.Permissions[0].Action)
 		if err != nil {
 			return err
 		}
-		return c.authorizeKey(v, c.Action.RAM[0].Action, id, alias)
+		return c.authorizeKey(v, c.Action.Permissions[0].Action, id, alias)
 	})
 	if err != nil {
 		return err

@@ -112,7 +112,7 @@ func (c *Call) searchFilter(r *audit.Recorder, f *audit.Filter) error {
 		return err
 	}
 	if r.WantContext(f, meant(given.Context)) != nil {
-		return wire.Unavailable("it is sealed", time.Second)
+		return wire.Unavailable("it is sealed", time.Second).With(protocol.ErrorDetails{Reason: protocol.ReasonSealed})
 	}
 	return nil
 }
@@ -164,7 +164,7 @@ func (c *Call) searchedKey(ctx context.Context, f *audit.Filter) (id string, err
 			return err
 		})
 	case name.kind == nameElsewhere:
-		err = wire.NewError(protocol.CodeInvalidParameterWrongRegion, paramKeyID, quoted(name.region), c.service.cfg.RegionID)
+		err = c.errWrongRegion(paramKeyID, name.region)
 	default:
 		err = wire.Invalid(paramKeyID, "it must be a key id, an alias, or the ARN of one in this account")
 	}

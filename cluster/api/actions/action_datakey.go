@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 
+	"meridian/cluster/api/protocol"
 	"meridian/store"
 )
 
@@ -19,7 +20,7 @@ func handleGenerateDataKey(ctx context.Context, c *Call) (err error) {
 	}
 	w.plaintext = c.Scratch(maxDataKeyBytes)[:c.dataKeyBytes()]
 	return w.onOneView(ctx, func(w *cryptoCall, v *store.View) error {
-		k, err := w.usableKey(v, "KeyId", w.Action.RAM[0])
+		k, err := w.usableKey(v, "KeyId", w.Action.Permissions[0])
 		if err != nil {
 			return err
 		}
@@ -27,7 +28,7 @@ func handleGenerateDataKey(ctx context.Context, c *Call) (err error) {
 		if err := w.sealFor(v, k); err != nil {
 			return err
 		}
-		if w.Action.Name == "GenerateDataKey" {
+		if w.Action.Name == protocol.ActionGenerateDataKey {
 			w.Answer.Base64("Plaintext", w.plaintext)
 		}
 		clear(w.plaintext)

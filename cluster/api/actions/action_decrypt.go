@@ -18,7 +18,7 @@ func handleDecrypt(ctx context.Context, c *Call) (err error) {
 		return err
 	}
 	return w.onOneView(ctx, func(w *cryptoCall, v *store.View) error {
-		k, x, err := w.openingKey(v, w.Action.RAM[0])
+		k, x, err := w.openingKey(v, w.Action.Permissions[0])
 		if err != nil {
 			return err
 		}

@@ -21,7 +21,7 @@ func handleEncrypt(ctx context.Context, c *Call) (err error) {
 		if w.isText && !knowsForms(v) {
 			return dryRunRefusal(w.Action, w.Params, wire.Invalid(paramPlaintext, errBase64))
 		}
-		k, err := w.usableKey(v, "KeyId", w.Action.RAM[0])
+		k, err := w.usableKey(v, "KeyId", w.Action.Permissions[0])
 		if err != nil {
 			return err
 		}

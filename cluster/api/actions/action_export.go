@@ -22,7 +22,7 @@ func handleExportDataKey(ctx context.Context, c *Call) (err error) {
 		return err
 	}
 	return w.onOneView(ctx, func(w *cryptoCall, v *store.View) error {
-		k, x, err := w.openingKey(v, w.Action.RAM[0])
+		k, x, err := w.openingKey(v, w.Action.Permissions[0])
 		if err != nil {
 			return err
 		}
@@ -67,7 +67,7 @@ func handleGenerateAndExportDataKey(ctx context.Context, c *Call) (err error) {
 	}
 	w.plaintext = c.Scratch(maxDataKeyBytes)[:c.dataKeyBytes()]
 	return w.onOneView(ctx, func(w *cryptoCall, v *store.View) error {
-		k, err := w.usableKey(v, paramKeyID, w.Action.RAM[0])
+		k, err := w.usableKey(v, paramKeyID, w.Action.Permissions[0])
 		if err != nil {
 			return err
 		}

@@ -250,7 +250,7 @@ func handleDeleteKeyMaterial(ctx context.Context, c *Call) error {
 	return c.changeKey(ctx, func(id crypto.KeyID) (*storepb.Command, refusals) {
 		body := &storepb.DeleteKeyMaterial{KeyId: idBytes(id)}
 		return &storepb.Command{Body: &storepb.Command_DeleteKeyMaterial{DeleteKeyMaterial: body}}, refusals{
-			storepb.Code_UNSUPPORTED_ORIGIN: wire.NewError(protocol.CodeUnsupportedOrigin, id, originOwn, c.Action.Name),
+			storepb.Code_UNSUPPORTED_ORIGIN: c.errUnsupportedOrigin(id, originOwn),
 		}
 	})
 }

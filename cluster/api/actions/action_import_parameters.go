@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"time"
 
-	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
@@ -103,7 +102,7 @@ func (c *Call) keyForToken(ctx context.Context) (found *store.Key, err error) {
 
 // findExternalKey finds the key of the request, allowed, in a state for the action and of origin EXTERNAL.
 func (c *Call) findExternalKey(v *store.View) (*store.Key, error) {
-	k, err := c.findKey(v, paramKeyID, c.Action.RAM[0])
+	k, err := c.findKey(v, paramKeyID, c.Action.Permissions[0])
 	if err != nil {
 		return nil, err
 	}
@@ -115,5 +114,5 @@ func (c *Call) findExternalKey(v *store.View) (*store.Key, error) {
 
 // errOrigin refuses a key because of where its material comes from.
 func (c *Call) errOrigin(k *store.Key) error {
-	return wire.NewError(protocol.CodeUnsupportedOrigin, k.ID, k.Origin, c.Action.Name)
+	return c.errUnsupportedOrigin(k.ID, k.Origin)
 }

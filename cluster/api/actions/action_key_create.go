@@ -11,6 +11,7 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/storepb"
+	"meridian/store/typo"
 )
 
 func handleCreateKey(ctx context.Context, c *Call) error {
@@ -112,7 +113,7 @@ func checkNewKey(body *storepb.CreateKey) error {
 	case algorithm.Available() != nil:
 		return wire.Invalid("KeySpec", body.Spec+" is not served in FIPS-only mode")
 	case !slices.Contains(possible, body.Usage):
-		return wire.Invalid("KeyUsage", body.Spec+" is for "+OrList(possible)+" only")
+		return wire.Invalid("KeyUsage", body.Spec+" is for "+typo.OrList(possible)+" only")
 	case body.Origin != originOwn && !algorithm.Symmetric():
 		return wire.Invalid("Origin", "keys of spec "+body.Spec+" cannot be imported")
 	}

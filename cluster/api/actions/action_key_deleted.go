@@ -44,7 +44,7 @@ func handleListDeletedKeys(ctx context.Context, c *Call) error {
 }
 
 func handleUndeleteKey(ctx context.Context, c *Call) error {
-	id, err := c.writtenKey(ctx, "KeyId", c.Action.RAM[0])
+	id, err := c.writtenKey(ctx, "KeyId", c.Action.Permissions[0])
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,7 @@ func handleListKeys(ctx context.Context, c *Call) error {
 
 func handleDescribeKeys(ctx context.Context, c *Call) error {
 	describe := func(v *store.View, k *store.Key) error {
-		may, err := c.maySee(v, c.Action.RAM[1].Action, k.ID)
+		may, err := c.maySee(v, c.Action.Permissions[1].Action, k.ID)
 		if may {
 			c.keyMetadata(k)
 			return nil

@@ -20,7 +20,7 @@ func handleSetDeletionProtection(ctx context.Context, c *Call) error {
 	if err != nil {
 		return err
 	}
-	id, err := c.writtenKey(ctx, param, c.Action.RAM[0])
+	id, err := c.writtenKey(ctx, param, c.Action.Permissions[0])
 	if err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ func handleUpdateRotationPolicy(ctx context.Context, c *Call) error {
 	return c.changeKey(ctx, func(id crypto.KeyID) (*storepb.Command, refusals) {
 		body := &storepb.UpdateRotationPolicy{KeyId: idBytes(id), IntervalMs: milliseconds}
 		return &storepb.Command{Body: &storepb.Command_UpdateRotationPolicy{UpdateRotationPolicy: body}}, refusals{
-			storepb.Code_UNSUPPORTED_ORIGIN: wire.NewError(protocol.CodeUnsupportedOrigin, id, originExternal, c.Action.Name),
+			storepb.Code_UNSUPPORTED_ORIGIN: c.errUnsupportedOrigin(id, originExternal),
 			storepb.Code_UNSUPPORTED_SPEC:   wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name, "key "+id.String()+" is asymmetric"),
 		}
 	})

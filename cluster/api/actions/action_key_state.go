@@ -48,7 +48,7 @@ func handleUpdateKeyDescription(ctx context.Context, c *Call) error {
 // changeKey judges the permission on the key of the request and proposes the command that changes it. Its answer holds
 // nothing but the request id.
 func (c *Call) changeKey(ctx context.Context, change func(crypto.KeyID) (*storepb.Command, refusals)) error {
-	id, err := c.writtenKey(ctx, "KeyId", c.Action.RAM[0])
+	id, err := c.writtenKey(ctx, "KeyId", c.Action.Permissions[0])
 	if err != nil {
 		return err
 	}

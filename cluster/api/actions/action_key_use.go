@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"meridian/cluster/access"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/usage"
 	"meridian/crypto"
 	"meridian/store"
@@ -87,7 +88,7 @@ func (u *keyUse) may(action, resource string) (allowed bool, err error) {
 
 func (u *keyUse) answerCallers() error {
 	uses := u.report.Uses
-	may, err := u.may("ram:ListUsers", u.resource(ResourceUsers))
+	may, err := u.may("ram:ListUsers", u.resource(protocol.ResourceUsers))
 	if !may {
 		uses = nil
 	}
@@ -154,7 +155,7 @@ func (u *keyUse) answerPolicies() (err error) {
 }
 
 func (u *keyUse) findPolicies() (found []naming, _ error) {
-	if may, err := u.may("ram:ListPolicies", u.resource(ResourcePolicies)); !may {
+	if may, err := u.may("ram:ListPolicies", u.resource(protocol.ResourcePolicies)); !may {
 		return nil, err
 	}
 	custom, errCustom := u.view.NamedPolicies("", math.MaxInt)
@@ -204,7 +205,7 @@ func (u *keyUse) isNamedBy(resource string) bool {
 // isCoveredBy reports whether a statement is about an action on the key, whatever its conditions say.
 func (u *keyUse) isCoveredBy(p *policy.Policy) bool {
 	r := policy.Request{Resource: u.keyARN(u.key.ID)}
-	for _, r.Action = range u.service.permissions[ResourceKey] {
+	for _, r.Action = range u.service.permissions[protocol.ResourceKey] {
 		if slices.ContainsFunc(p.Statements, func(s policy.Statement) bool { return s.Covers(&r) }) {
 			return true
 		}

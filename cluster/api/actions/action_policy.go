@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 
+	"meridian/cluster/api/catalog"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/store"
@@ -38,7 +39,7 @@ func (c *Call) defaultPolicy() string {
 }
 
 func handleSetKeyPolicy(ctx context.Context, c *Call) error {
-	id, err := c.writtenKey(ctx, paramKeyID, c.Action.RAM[0])
+	id, err := c.writtenKey(ctx, paramKeyID, c.Action.Permissions[0])
 	if err != nil {
 		return err
 	}
@@ -59,7 +60,7 @@ func (c *Call) readKeyPolicy(ctx context.Context, code string) (principals *stor
 		e.Code = code
 		return e
 	}
-	p, err := ParseKeyPolicy(c.value(paramPolicy))
+	p, err := catalog.ParseKeyPolicy(c.value(paramPolicy))
 	if err != nil {
 		return nil, refuse(err.Error())
 	}

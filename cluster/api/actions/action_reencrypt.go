@@ -3,6 +3,7 @@ package actions
 import (
 	"context"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
@@ -37,8 +38,8 @@ func handleReEncrypt(ctx context.Context, c *Call) (err error) {
 
 // reEncrypt does the work for a blob of ours on one view.
 func reEncrypt(w *cryptoCall, v *store.View) error {
-	from := w.Action.RAM[0]
-	to := w.Action.RAM[1]
+	from := w.Action.Permissions[0]
+	to := w.Action.Permissions[1]
 	source, x, err := w.openingKey(v, from)
 	if err != nil {
 		return err
@@ -62,7 +63,7 @@ func reEncrypt(w *cryptoCall, v *store.View) error {
 }
 
 // checkSource compares the source key of the request, where one is named, with the one that the blob names.
-func (w *cryptoCall) checkSource(v *store.View, source *store.Key, need Permission) error {
+func (w *cryptoCall) checkSource(v *store.View, source *store.Key, need protocol.Permission) error {
 	if w.Params.Value(paramSourceKey) == "" {
 		return nil
 	}
@@ -113,10 +114,10 @@ func (w *cryptoCall) fromPair(ctx context.Context) error {
 	}
 	w.plaintext = plaintext
 	return w.onOneView(ctx, func(w *cryptoCall, v *store.View) error {
-		if err := p.stillAllowed(v, w.Action.RAM[0]); err != nil {
+		if err := p.stillAllowed(v, w.Action.Permissions[0]); err != nil {
 			return err
 		}
-		destination, err := w.usableKey(v, "DestinationKeyId", w.Action.RAM[1])
+		destination, err := w.usableKey(v, "DestinationKeyId", w.Action.Permissions[1])
 		if err != nil {
 			return err
 		}
@@ -127,7 +128,7 @@ func (w *cryptoCall) fromPair(ctx context.Context) error {
 // sourcePair finds the pair and judges everything before it is used, the destination too.
 func (w *cryptoCall) sourcePair(ctx context.Context, scheme crypto.EncryptionScheme, ciphertext []byte) (p *pairCall, err error) {
 	err = w.onOneView(ctx, func(w *cryptoCall, v *store.View) (err error) {
-		p, err = w.findPair(v, paramSourceKey, paramSourceVersion, w.Action.RAM[0])
+		p, err = w.findPair(v, paramSourceKey, paramSourceVersion, w.Action.Permissions[0])
 		if err != nil {
 			return err
 		}
@@ -137,7 +138,7 @@ func (w *cryptoCall) sourcePair(ctx context.Context, scheme crypto.EncryptionSch
 		if err := p.checkCiphertext(paramSourceAlgorithm, scheme, ciphertext); err != nil {
 			return err
 		}
-		_, err = w.usableKey(v, "DestinationKeyId", w.Action.RAM[1])
+		_, err = w.usableKey(v, "DestinationKeyId", w.Action.Permissions[1])
 		return err
 	})
 	return p, err

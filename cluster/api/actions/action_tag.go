@@ -74,7 +74,7 @@ func (c *Call) taggedKey(ctx context.Context) (crypto.KeyID, error) {
 	if c.Params.Value(paramKeyID) == "" {
 		return crypto.KeyID{}, wire.Missing(paramKeyID)
 	}
-	return c.writtenKey(ctx, paramKeyID, c.Action.RAM[0])
+	return c.writtenKey(ctx, paramKeyID, c.Action.Permissions[0])
 }
 
 func (c *Call) tagKeys(ctx context.Context, ids []crypto.KeyID, tags []*storepb.Tag) error {

@@ -48,7 +48,7 @@ func handleListTagResources(ctx context.Context, c *Call) error {
 		if err := c.authorizeTagQuery(v, query.Keys); err != nil {
 			return err
 		}
-		query.Shown = func(id crypto.KeyID) (bool, error) { return c.maySee(v, c.Action.RAM[0].Action, id) }
+		query.Shown = func(id crypto.KeyID) (bool, error) { return c.maySee(v, c.Action.Permissions[0].Action, id) }
 		rows, next, more, err := v.TagRows(query)
 		if err != nil {
 			return err
@@ -77,7 +77,7 @@ func handleListTagResources(ctx context.Context, c *Call) error {
 
 // authorizeTagQuery wants the permission on each key that is named. Who names none needs it on some key, by a policy of its own.
 func (c *Call) authorizeTagQuery(v *store.View, named []crypto.KeyID) error {
-	action := c.Action.RAM[0].Action
+	action := c.Action.Permissions[0].Action
 	for _, id := range named {
 		if err := c.authorizeKey(v, action, id, ""); err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/store"
 	"meridian/store/storepb"
@@ -18,7 +19,8 @@ func handleGetTransportKey(ctx context.Context, c *Call) error {
 		}
 		record, err := v.TransportKey(0)
 		if errors.Is(err, store.ErrNoTransportKey) {
-			return wire.Unavailable(NoTransportKey, time.Second)
+			e := wire.Unavailable("the region has no transport key yet", time.Second)
+			return e.With(protocol.ErrorDetails{Reason: protocol.ReasonNoTransportKey})
 		}
 		if err != nil {
 			return err
@@ -65,7 +67,3 @@ func handleRotateTransportKey(ctx context.Context, c *Call) error {
 	c.Answer.Number(paramTransportVersion, int64(result.TransportVersion))
 	return nil
 }
-
-// NoTransportKey is said by a region whose leader has not made the first transport key yet, which it puts off while its disk is
-// nearly full: no node refuses cryptography for that.
-const NoTransportKey = "the region has no transport key yet"

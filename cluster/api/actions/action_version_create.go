@@ -94,7 +94,9 @@ func (c *Call) roomForRotation(v *store.View) error {
 
 func (c *Call) errTooYoung(id crypto.KeyID) error {
 	interval := c.service.cfg.Limits.VersionInterval
-	return wire.NewError(protocol.CodeRejectedUnsupportedOperation, c.Action.Name, "the newest version of key "+id.String()+" is younger than "+interval.String())
+	reason := "the newest version of key " + id.String() + " is younger than " + interval.String()
+	e := wire.NewError(protocol.CodeRejectedUnsupportedOperation, c.Action.Name, reason)
+	return e.With(protocol.ErrorDetails{Reason: protocol.ReasonVersionTooRecent, KeyID: id.String()})
 }
 
 // versionedKey finds the key of the request, allowed and fit for a new version, for which there is room.

@@ -31,11 +31,11 @@ func (c *Call) findVersion(v *store.View, id crypto.KeyID, param string) (*store
 	text := c.Params.Value(param)
 	version, ok := crypto.ParseVersionID(text)
 	if !ok {
-		return nil, wire.NewError(protocol.CodeForbiddenKeyVersionNotFound, id, wire.Shorten(text))
+		return nil, errVersionNotFound(id, wire.Shorten(text))
 	}
 	found, err := v.Version(id, version)
 	if errors.Is(err, store.ErrVersionNotFound) {
-		return nil, wire.NewError(protocol.CodeForbiddenKeyVersionNotFound, id, version)
+		return nil, errVersionNotFound(id, version.String())
 	}
 	return found, err
 }
@@ -58,4 +58,9 @@ func handleListKeyVersions(ctx context.Context, c *Call) error {
 		c.answerPage(p, len(versions))
 		return nil
 	})
+}
+
+func errVersionNotFound(id crypto.KeyID, version string) *wire.Error {
+	e := wire.NewError(protocol.CodeForbiddenKeyVersionNotFound, id, version)
+	return e.With(protocol.ErrorDetails{KeyID: id.String()})
 }

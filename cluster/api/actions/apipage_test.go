@@ -17,6 +17,7 @@ import (
 	"meridian/cluster/api/batch"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/store/typo"
 )
 
 var writePage = flag.Bool("api.page", false, "write docs/api.md anew from the action table")
@@ -57,9 +58,9 @@ Written from the action table, which drives the service: what stands here is wha
 
 | action | kind | permission |
 | --- | --- | --- |
-`, KMSVersion, codeList(everyAction))
+`, protocol.KMSVersion, codeList(everyAction))
 	for _, a := range KMS() {
-		fmt.Fprintf(&b, "| [%s](#%s) | %s | %s |\n", a.Name, strings.ToLower(a.Name), a.Kind, permissions(a.RAM))
+		fmt.Fprintf(&b, "| [%s](#%s) | %s | %s |\n", a.Name, strings.ToLower(a.Name), a.Kind, permissions(a.Permissions))
 	}
 	for i := range KMS() {
 		documentAction(&b, &KMS()[i])
@@ -79,14 +80,14 @@ These are RAM's actions, version %s, and GetCallerIdentity of STS, version %s, o
 
 | action | kind | permission |
 | --- | --- | --- |
-`, RAMVersion, STSVersion, codeList([]string{protocol.CodeNoPermission}))
+`, protocol.RAMVersion, protocol.STSVersion, codeList([]string{protocol.CodeNoPermission}))
 	all := slices.Concat(ramActions, stsActions)
 	for _, a := range all {
 		anchor := strings.ToLower(a.Name)
 		if kmsByName[a.Name] != nil { // the second heading of that name
 			anchor += "-1"
 		}
-		fmt.Fprintf(b, "| [%s](#%s) | %s | %s |\n", a.Name, anchor, a.Kind, permissions(a.RAM))
+		fmt.Fprintf(b, "| [%s](#%s) | %s | %s |\n", a.Name, anchor, a.Kind, permissions(a.Permissions))
 	}
 	for i := range all {
 		documentAction(b, &all[i])
@@ -102,9 +103,9 @@ They move data keys in batches from one region to another, and have an API versi
 
 | action | kind | permission |
 | --- | --- | --- |
-`, MeridianVersion)
+`, protocol.MeridianVersion)
 	for _, a := range meridianActions {
-		fmt.Fprintf(b, "| [%s](#%s) | %s | %s |\n", a.Name, strings.ToLower(a.Name), a.Kind, permissions(a.RAM))
+		fmt.Fprintf(b, "| [%s](#%s) | %s | %s |\n", a.Name, strings.ToLower(a.Name), a.Kind, permissions(a.Permissions))
 	}
 	fmt.Fprintf(b, `
 A batch action takes rows in a body of type `+"`%s`"+`, signed with V3, and its parameters in the query; it answers rows of the same type. A body has at most %d rows and %d bytes. Package `+"`cluster/api/batch`"+` says what rows look like. What is wrong with one row is its outcome, with a code and a message, and stops no other; what is wrong with the whole call is an error as of every other action. Permission and state of the key are judged for each row.
@@ -161,7 +162,7 @@ func values(p ParamSpec) string {
 	case p.Unserved != "" || p.Refused != "":
 		return cmp.Or(p.Note, p.Unserved+p.Refused)
 	case len(p.Enum) > 0:
-		parts = append(parts, OrList(p.Enum))
+		parts = append(parts, typo.OrList(p.Enum))
 	case p.Type == TypeDuration:
 		parts = append(parts, "a number and d, h, m or s, "+span(time.Duration(p.Min)*time.Second)+" to "+span(time.Duration(p.Max)*time.Second))
 	case p.Type == TypeInteger || p.Type == TypeLong:
@@ -197,10 +198,10 @@ func unit(t ParamType) string {
 	return "bytes"
 }
 
-func permissions(need RAM) string {
+func permissions(need []protocol.Permission) string {
 	var all []string
 	for _, p := range need {
-		if p.Resource == ResourceRegion {
+		if p.Resource == protocol.ResourceRegion {
 			return "the root alone"
 		}
 		all = append(all, "`"+p.Action+"` on `"+string(p.Resource)+"`")
@@ -248,8 +249,22 @@ func documentSpecs(b *strings.Builder) {
 // approvedSpecs are the specs that work in FIPS-only mode; TestInFIPSOnlyMode holds it against what the service does there.
 var approvedSpecs = map[string]bool{specAES256: true, specRSA2048: true, specRSA3072: true, specECP256: true}
 
+// errorDetails documents protocol.ErrorDetails.
+const errorDetails = "Programs should use `Code` and the optional object `Details`, never the wording of `Message`. " +
+	"`Details` is an extension of Meridian's, and each of its fields is optional:" + `
+
+| field | value |
+| --- | --- |
+| Reason | a more specific cause: InvalidCiphertext, InvalidAsymmetricCiphertext, FeatureLevelTooLow, VersionTooRecent, Sealed or NoTransportKey |
+| Parameter | the parameter that is missing, invalid or from another region |
+| KeyId | the key whose state, protection or versions caused the error |
+| KeyOrigin | that key's origin, with Unsupported.Origin |
+| Region, OwnerRegion | the region that responds and the one that owns the key or ciphertext, with InvalidParameter.WrongRegion |
+| ServerTime | the node's clock, with InvalidTimeStamp.Expired |
+`
+
 func documentErrors(b *strings.Builder) {
-	b.WriteString("\n## Errors\n\n| code | status | message |\n| --- | --- | --- |\n")
+	b.WriteString("\n## Errors\n\n" + errorDetails + "\n| code | status | message |\n| --- | --- | --- |\n")
 	for _, code := range slices.Sorted(maps.Keys(wire.Messages())) {
 		status := wire.NewError(code).Status
 		fmt.Fprintf(b, "| `%s` | %d %s | %s |\n", code, status, http.StatusText(status), cell(wire.Messages()[code]))

@@ -9,6 +9,7 @@ import (
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
+	"meridian/store/typo"
 )
 
 // paramAlgorithm is the parameter that names how an asymmetric key is used.
@@ -32,7 +33,7 @@ type pairCall struct {
 func (c *Call) withPair(ctx context.Context, usage string, check, work func(*pairCall) error, answer func(*pairCall)) error {
 	var p *pairCall
 	err := c.read(ctx, func(v *store.View) (err error) {
-		p, err = c.findPair(v, paramKeyID, paramKeyVersionID, c.Action.RAM[0])
+		p, err = c.findPair(v, paramKeyID, paramKeyVersionID, c.Action.Permissions[0])
 		if err != nil {
 			return err
 		}
@@ -53,7 +54,7 @@ func (c *Call) withPair(ctx context.Context, usage string, check, work func(*pai
 		}
 	}
 	return c.read(ctx, func(v *store.View) error {
-		if err := p.stillAllowed(v, c.Action.RAM[0]); err != nil {
+		if err := p.stillAllowed(v, c.Action.Permissions[0]); err != nil {
 			return err
 		}
 		c.answerKeyVersion(p.key.ID, p.version)
@@ -63,7 +64,7 @@ func (c *Call) withPair(ctx context.Context, usage string, check, work func(*pai
 }
 
 // stillAllowed judges permission and state of the key on a later view.
-func (p *pairCall) stillAllowed(v *store.View, need Permission) error {
+func (p *pairCall) stillAllowed(v *store.View, need protocol.Permission) error {
 	k, err := p.keyByID(v, p.key.ID, need.Action)
 	if err != nil {
 		return err
@@ -73,7 +74,7 @@ func (p *pairCall) stillAllowed(v *store.View, need Permission) error {
 }
 
 // findPair finds the pair of a key and version that parameters name, allowed and in a state for cryptography.
-func (c *Call) findPair(v *store.View, keyParam, versionParam string, need Permission) (*pairCall, error) {
+func (c *Call) findPair(v *store.View, keyParam, versionParam string, need protocol.Permission) (*pairCall, error) {
 	k, err := c.findKey(v, keyParam, need)
 	if err != nil {
 		return nil, err
@@ -128,7 +129,7 @@ func checkScheme[S interface {
 }](param string, chosen S, possible []S) error {
 	switch {
 	case !slices.Contains(possible, chosen):
-		return wire.Invalid(param, "it must be "+OrList(words(possible))+" for this key")
+		return wire.Invalid(param, "it must be "+typo.OrList(words(possible))+" for this key")
 	case chosen.Available() != nil:
 		return wire.Invalid(param, string(chosen)+" is not served in FIPS-only mode")
 	}
@@ -138,6 +139,7 @@ func checkScheme[S interface {
 // errNotDecrypted is the one answer to a ciphertext that an asymmetric key does not decrypt, whatever the reason.
 func errNotDecrypted() *wire.Error {
 	e := wire.Invalid(paramBlob, "")
+	e.Details.Reason = protocol.ReasonInvalidAsymmetricCiphertext
 	e.Message = "CiphertextBlob does not decrypt: it is damaged, or was made with another key, version or algorithm."
 	return e
 }

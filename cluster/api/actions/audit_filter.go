@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit"
 	"meridian/store/policy"
@@ -23,7 +24,7 @@ func splitList(list string) []string { return strings.Fields(strings.ReplaceAll(
 // AuditActions translates a list of actions or permissions, in any case, to the names that audit records have.
 func AuditActions(list string) (found []string, _ error) {
 	names := audit.OwnActions()
-	for _, a := range allActions() {
+	for _, a := range protocol.Actions() {
 		names = append(names, a.Name)
 	}
 	for _, entry := range splitList(list) {
@@ -35,8 +36,8 @@ func AuditActions(list string) (found []string, _ error) {
 		if i := slices.IndexFunc(names, func(name string) bool { return strings.EqualFold(name, bare) }); i >= 0 {
 			found = append(found, names[i])
 		}
-		for _, a := range allActions() {
-			if slices.ContainsFunc(a.RAM, func(p Permission) bool { return strings.EqualFold(p.Action, entry) }) {
+		for _, a := range protocol.Actions() {
+			if slices.ContainsFunc(a.Permissions, func(p protocol.Permission) bool { return strings.EqualFold(p.Action, entry) }) {
 				found = append(found, a.Name)
 			}
 		}

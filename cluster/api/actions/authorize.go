@@ -43,7 +43,7 @@ func (c *Call) confirmCaller(v *store.View) error {
 		return refused
 	}
 	c.Identity = id
-	if c.Action.Kind == KindWrite && c.grounds == nil { // as of the first view
+	if c.Action.Kind == protocol.KindWrite && c.grounds == nil { // as of the first view
 		c.grounds = &storepb.Grounds{AccessKeyId: id.AccessKeyID, User: id.UserName, Index: v.Index()}
 	}
 	return nil
@@ -54,10 +54,10 @@ func (c *Call) authorizeAhead(v *store.View) error {
 	if err := c.confirmCaller(v); err != nil || c.Identity.Root {
 		return err
 	}
-	for _, need := range c.Action.RAM {
+	for _, need := range c.Action.Permissions {
 		switch need.Resource {
-		case ResourceKey:
-		case ResourceRegion:
+		case protocol.ResourceKey:
+		case protocol.ResourceRegion:
 			c.Denial = &access.Denial{Action: need.Action, Resource: string(need.Resource), RootOnly: true}
 			return c.errDenied(need.Action, "the region: that is for the root alone")
 		default:
@@ -70,13 +70,13 @@ func (c *Call) authorizeAhead(v *store.View) error {
 }
 
 // resource puts what the request names in place of the words of a form.
-func (c *Call) resource(form Resource) string {
+func (c *Call) resource(form protocol.Resource) string {
 	switch form {
-	case ResourceAlias:
+	case protocol.ResourceAlias:
 		return c.arn("", c.value("AliasName"))
-	case ResourceUser:
+	case protocol.ResourceUser:
 		return c.userResource(c.userName())
-	case ResourcePolicy:
+	case protocol.ResourcePolicy:
 		return c.policyResource(c.value(paramPolicyName), c.isSystemPolicy())
 	}
 	return strings.Replace(strings.Replace(string(form), "REGION", c.service.cfg.RegionID, 1), "ACCOUNT", c.service.cfg.Account, 1)
@@ -195,7 +195,7 @@ func (c *Call) errDenied(action, resource string) error {
 	switch {
 	case c.dryRun():
 		code = protocol.CodeAccessDeniedError
-	case c.Action.Version == RAMVersion:
+	case c.Action.Version == protocol.RAMVersion:
 		code = protocol.CodeNoPermission
 	}
 	e := wire.NewError(code, c.Identity.Principal, action, resource)

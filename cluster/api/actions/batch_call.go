@@ -75,7 +75,7 @@ func (b *batchCall) rowError(err error) (*wire.Error, error) {
 // authorizeRow comes before anything that rows of one key share, for each has its own context.
 func (b *batchCall) authorizeRow(id crypto.KeyID, sealing crypto.Context) error {
 	b.context.Context = sealing
-	return b.authorizeKey(b.view, b.Action.RAM[0].Action, id, "")
+	return b.authorizeKey(b.view, b.Action.Permissions[0].Action, id, "")
 }
 
 // opening returns the cipher that opens a blob, with the refusal of its row if there is none.
@@ -92,7 +92,7 @@ func (b *batchCall) opening(blob *crypto.Blob, sealing crypto.Context) (crypto.C
 	found, ok := b.ciphers[name]
 	if !ok {
 		b.blob = *blob
-		found.key, found.cipher, err = b.openingKey(b.view, b.Action.RAM[0])
+		found.key, found.cipher, err = b.openingKey(b.view, b.Action.Permissions[0])
 		if err != nil {
 			found.err, err = b.rowError(err)
 			if err != nil {

@@ -9,6 +9,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
+	"meridian/store/typo"
 )
 
 // checkParams checks the parameters of a request against the action's table entry: presence, type, limits and
@@ -64,7 +65,7 @@ func valueFault(spec *ParamSpec, value string) string {
 		if slices.Contains(spec.Enum, value) {
 			return ""
 		}
-		return "it must be " + OrList(spec.Enum)
+		return "it must be " + typo.OrList(spec.Enum)
 	}
 	switch spec.Type {
 	case TypeString:
@@ -133,15 +134,6 @@ func aliasNameFault(value string) string {
 		return "names that start with alias/acs are reserved"
 	}
 	return ""
-}
-
-// OrList joins words as "a, b or c".
-func OrList(words []string) string {
-	last := len(words) - 1
-	if last < 1 {
-		return strings.Join(words, "")
-	}
-	return strings.Join(words[:last], ", ") + " or " + words[last]
 }
 
 // isTrue reports whether a boolean parameter is true, in any case.

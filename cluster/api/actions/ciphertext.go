@@ -20,7 +20,8 @@ func errBlob() *wire.Error {
 
 // errBlobBecause is for a reason that the blob's header shows, and that says nothing about its plaintext.
 func errBlobBecause(reason string) *wire.Error {
-	e := wire.NewError(protocol.CodeInvalidParameter, paramBlob, "")
+	e := wire.Invalid(paramBlob, "")
+	e.Details.Reason = protocol.ReasonInvalidCiphertext
 	e.Message = "CiphertextBlob does not open: " + reason + "."
 	return e
 }
@@ -64,7 +65,7 @@ func (c *Call) ownBlob(blob *crypto.Blob) error {
 	if blob.Region == own {
 		return nil
 	}
-	e := wire.NewError(protocol.CodeInvalidParameterWrongRegion, paramBlob, blob.Region, own)
+	e := c.errWrongRegion(paramBlob, blob.Region)
 	e.Message = "This blob was sealed in " + blob.Region + " by key " + blob.KeyID.String() + " version " + blob.VersionID.String() +
 		". This region, " + own + ", can't open it. Ask that region, or move the ciphertext: meridian reencrypt KEY --to-region " + own
 	return e
@@ -72,7 +73,7 @@ func (c *Call) ownBlob(blob *crypto.Blob) error {
 
 // openingKey finds the key that a blob names, judges permission and state, and returns the cipher of its version. The
 // record decides which algorithm opens it, never the blob.
-func (w *cryptoCall) openingKey(v *store.View, need Permission) (*store.Key, crypto.Cipher, error) {
+func (w *cryptoCall) openingKey(v *store.View, need protocol.Permission) (*store.Key, crypto.Cipher, error) {
 	k, err := w.keyByID(v, w.blob.KeyID, need.Action)
 	if err != nil {
 		return nil, nil, err

@@ -3,6 +3,7 @@ package actions
 import (
 	"context"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
 	"meridian/store"
@@ -56,7 +57,7 @@ func (w *cryptoCall) checkKey(k *store.Key) error {
 }
 
 // usableKey finds the key that a parameter names, allowed and in a state for cryptography.
-func (w *cryptoCall) usableKey(v *store.View, param string, need Permission) (*store.Key, error) {
+func (w *cryptoCall) usableKey(v *store.View, param string, need protocol.Permission) (*store.Key, error) {
 	k, err := w.findKey(v, param, need)
 	if err != nil {
 		return nil, err

@@ -26,12 +26,12 @@ func TestRAMTablesAgreeWithDocuments(t *testing.T) {
 		t.Run(a.Name, func(t *testing.T) {
 			compareRAMParams(t, a, doc)
 			compareRAMAnswers(t, a, doc)
-			var needs RAM
+			var needs []protocol.Permission
 			for _, resource := range texts(doc.RAM.Resource) {
-				needs = append(needs, Permission{texts(doc.RAM.Action)[0], Resource(resource)})
+				needs = append(needs, protocol.Permission{texts(doc.RAM.Action)[0], protocol.Resource(resource)})
 			}
-			if string(a.Kind) != doc.Kind || !slices.Equal(a.RAM, needs) {
-				t.Errorf("a %s that needs %v, documented a %s that needs %v", a.Kind, a.RAM, doc.Kind, needs)
+			if string(a.Kind) != doc.Kind || !slices.Equal(a.Permissions, needs) {
+				t.Errorf("a %s that needs %v, documented a %s that needs %v", a.Kind, a.Permissions, doc.Kind, needs)
 			}
 		})
 	}

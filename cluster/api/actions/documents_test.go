@@ -82,7 +82,7 @@ func TestTableAgreesWithDocuments(t *testing.T) {
 	}
 	for _, doc := range d.Actions {
 		t.Run(doc.Name, func(t *testing.T) {
-			a, refusal := Lookup(KMSVersion, doc.Name)
+			a, refusal := Lookup(protocol.KMSVersion, doc.Name)
 			if refusal != nil {
 				t.Fatal(refusal)
 			}
@@ -206,11 +206,11 @@ func compareErrors(t *testing.T, a *Action, doc documentedAction) {
 func comparePermissions(t *testing.T, a *Action, doc documentedAction) {
 	t.Helper()
 	actions, resources := texts(doc.RAM.Action), texts(doc.RAM.Resource)
-	if len(a.RAM) != len(resources) {
-		t.Fatalf("%d permissions, documented %v on %v", len(a.RAM), actions, resources)
+	if len(a.Permissions) != len(resources) {
+		t.Fatalf("%d permissions, documented %v on %v", len(a.Permissions), actions, resources)
 	}
-	forms := map[Resource]string{ResourceKeys: "key", ResourceKey: "key/KEYID", ResourceAliases: "alias", ResourceAlias: "alias/NAME", ResourceAll: "*"}
-	for i, need := range a.RAM {
+	forms := map[protocol.Resource]string{protocol.ResourceKeys: "key", protocol.ResourceKey: "key/KEYID", protocol.ResourceAliases: "alias", protocol.ResourceAlias: "alias/NAME", protocol.ResourceAll: "*"}
+	for i, need := range a.Permissions {
 		action := actions[min(i, len(actions)-1)]
 		if resource := strings.Replace(strings.TrimPrefix(resources[i], "acs:kms:REGION:ACCOUNT:"), "key/*", "key/KEYID", 1); need.Action != action || forms[need.Resource] != resource {
 			t.Errorf("needs %s on %s, documented %s on %s", need.Action, forms[need.Resource], action, resource)
@@ -233,11 +233,11 @@ func texts(v any) (all []string) {
 
 func TestLookup(t *testing.T) {
 	for _, tt := range []struct{ version, name, code string }{
-		{KMSVersion, "Encrypt", ""},
-		{KMSVersion, "encrypt", protocol.CodeInvalidActionNotFound},
-		{KMSVersion, "", protocol.CodeInvalidActionNotFound},
-		{KMSVersion, "CreateSecret", protocol.CodeInvalidActionNotFound},
-		{RAMVersion, "Encrypt", protocol.CodeInvalidActionNotFound},
+		{protocol.KMSVersion, "Encrypt", ""},
+		{protocol.KMSVersion, "encrypt", protocol.CodeInvalidActionNotFound},
+		{protocol.KMSVersion, "", protocol.CodeInvalidActionNotFound},
+		{protocol.KMSVersion, "CreateSecret", protocol.CodeInvalidActionNotFound},
+		{protocol.RAMVersion, "Encrypt", protocol.CodeInvalidActionNotFound},
 		{"2015-05-02", "Encrypt", protocol.CodeInvalidVersion},
 		{"", "Encrypt", protocol.CodeInvalidVersion},
 	} {

@@ -23,7 +23,7 @@ func dryRunRefusal(a *Action, p wire.Params, err *wire.Error) *wire.Error {
 	}
 	switch err.Code {
 	case protocol.CodeMissingParameter, protocol.CodeInvalidParameter, protocol.CodeInvalidParameterWrongRegion:
-		return wire.NewError(protocol.CodeValidationError, strings.TrimSuffix(err.Message, "."))
+		return wire.NewError(protocol.CodeValidationError, strings.TrimSuffix(err.Message, ".")).With(err.Details)
 	}
 	return err
 }

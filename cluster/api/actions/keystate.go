@@ -3,6 +3,7 @@ package actions
 import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
+	"meridian/crypto"
 	"meridian/store"
 )
 
@@ -29,6 +30,7 @@ func (c *Call) errKeyState(code string, k *store.Key) *wire.Error {
 	}
 	id := k.ID.String()
 	err := wire.NewError(code, id, state.String()+since, c.Action.Name) // messages say of these what they have places for
+	err.Details.KeyID = id
 	switch code {
 	case protocol.CodeRejectedPendingDeletion:
 		if since != "" {
@@ -39,4 +41,10 @@ func (c *Call) errKeyState(code string, k *store.Key) *wire.Error {
 		err.Recommend = "EnableKey makes it usable again: meridian key enable " + id
 	}
 	return err
+}
+
+// errUnsupportedOrigin rejects an action that a key of this origin does not support.
+func (c *Call) errUnsupportedOrigin(id crypto.KeyID, origin string) *wire.Error {
+	e := wire.NewError(protocol.CodeUnsupportedOrigin, id, origin, c.Action.Name)
+	return e.With(protocol.ErrorDetails{KeyID: id.String(), KeyOrigin: origin})
 }

@@ -13,10 +13,10 @@ func All() []Action { return slices.Concat(kmsActions, ramActions, stsActions, m
 
 // The indexes of the tables.
 var (
-	kmsByName      = byName(KMSVersion, kmsActions)
-	ramByName      = byName(RAMVersion, ramActions)
-	stsByName      = byName(STSVersion, stsActions)
-	meridianByName = byName(MeridianVersion, meridianActions)
+	kmsByName      = byName(protocol.KMSVersion, kmsActions)
+	ramByName      = byName(protocol.RAMVersion, ramActions)
+	stsByName      = byName(protocol.STSVersion, stsActions)
+	meridianByName = byName(protocol.MeridianVersion, meridianActions)
 )
 
 // byName also completes the entries.
@@ -24,14 +24,22 @@ func byName(version string, actions []Action) map[string]*Action {
 	index := make(map[string]*Action, len(actions))
 	for i := range actions {
 		a := &actions[i]
-		index[a.Name], a.Version, a.xmlRoot = a, version, "KMS"
-		if version == RAMVersion || version == STSVersion {
+		declared, found := protocol.LookupAction(version, a.Name)
+		if !found {
+			panic("actions: package protocol does not declare " + a.Name)
+		}
+		index[a.Name] = a
+		a.Version = version
+		a.Kind = declared.Kind
+		a.Permissions = declared.Permissions
+		a.xmlRoot = "KMS"
+		if version == protocol.RAMVersion || version == protocol.STSVersion {
 			a.xmlRoot = a.Name + "Response"
-		} else if a.Rows && a.Kind == KindCrypto {
+		} else if a.Rows && a.Kind == protocol.KindCrypto {
 			a.xmlRoot = ""
 		}
 		a.recorded = recordedOf(a)
-		a.onKeysOnly = len(a.RAM) > 0 && !slices.ContainsFunc(a.RAM, func(p Permission) bool { return p.Resource != ResourceKey })
+		a.onKeysOnly = len(a.Permissions) > 0 && !slices.ContainsFunc(a.Permissions, func(p protocol.Permission) bool { return p.Resource != protocol.ResourceKey })
 	}
 	return index
 }
@@ -41,16 +49,16 @@ func byName(version string, actions []Action) map[string]*Action {
 func Lookup(version, name string) (*Action, *wire.Error) {
 	var index map[string]*Action
 	switch version {
-	case KMSVersion:
+	case protocol.KMSVersion:
 		index = kmsByName
-	case RAMVersion:
+	case protocol.RAMVersion:
 		index = ramByName
-	case STSVersion:
+	case protocol.STSVersion:
 		index = stsByName
-	case MeridianVersion:
+	case protocol.MeridianVersion:
 		index = meridianByName
 	default:
-		return nil, wire.NewError(protocol.CodeInvalidVersion, wire.Shorten(version), KMSVersion+" (KMS), "+RAMVersion+" (RAM), "+STSVersion+" (STS)")
+		return nil, wire.NewError(protocol.CodeInvalidVersion, wire.Shorten(version), protocol.KMSVersion+" (KMS), "+protocol.RAMVersion+" (RAM), "+protocol.STSVersion+" (STS)")
 	}
 	if action, ok := index[name]; ok {
 		return action, nil

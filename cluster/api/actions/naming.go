@@ -108,7 +108,7 @@ func (c *Call) keyName(param string) keyName {
 
 // findKey finds the key that a parameter names and judges the permission on it. Alias and key come from the one view.
 // If there is none the permission is judged on the name as written, so that only who would be allowed learns of it.
-func (c *Call) findKey(v *store.View, param string, need Permission) (*store.Key, error) {
+func (c *Call) findKey(v *store.View, param string, need protocol.Permission) (*store.Key, error) {
 	name := c.keyName(param)
 	switch name.kind {
 	case nameAlias:
@@ -168,7 +168,7 @@ func (c *Call) aliasTarget(v *store.View, alias, action string) (crypto.KeyID, e
 
 // writtenKey returns the id that a parameter of a write names, which takes no alias, and judges the permission on it.
 // Whether the key exists is decided when the command is applied.
-func (c *Call) writtenKey(ctx context.Context, param string, need Permission) (crypto.KeyID, error) {
+func (c *Call) writtenKey(ctx context.Context, param string, need protocol.Permission) (crypto.KeyID, error) {
 	name := c.keyName(param)
 	return name.id, c.authorizeWritten(ctx, name, param, need.Action)
 }
@@ -188,7 +188,7 @@ func (c *Call) authorizeWritten(ctx context.Context, name keyName, param, action
 // nameRefusal is the answer to a name that can be of no key of this region, judged as written first.
 func (c *Call) nameRefusal(v *store.View, name keyName, param, action string) error {
 	if name.kind == nameElsewhere {
-		return wire.NewError(protocol.CodeInvalidParameterWrongRegion, param, quoted(name.region), c.service.cfg.RegionID)
+		return c.errWrongRegion(param, name.region)
 	}
 	resource := name.text
 	if name.kind == nameNothing {
@@ -211,6 +211,13 @@ func quoted(text string) string {
 		return text
 	}
 	return `"` + text + `"`
+}
+
+// errWrongRegion rejects a parameter that names a key, alias or ciphertext of another region.
+func (c *Call) errWrongRegion(param, owner string) *wire.Error {
+	local := c.service.cfg.RegionID
+	e := wire.NewError(protocol.CodeInvalidParameterWrongRegion, param, quoted(owner), local)
+	return e.With(protocol.ErrorDetails{Parameter: param, Region: local, OwnerRegion: owner})
 }
 
 // arn appends kind and name to the account's prefix: acs:kms:REGION:ACCOUNT:kind name.

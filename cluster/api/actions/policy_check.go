@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"meridian/cluster/access"
+	"meridian/cluster/api/catalog"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
@@ -127,7 +128,7 @@ func (pc *policyCheck) readParams(ctx context.Context) error {
 	}
 	principals, err := pc.readKeyPolicy(ctx, protocol.CodeMalformedPolicyDocument)
 	if err == nil {
-		pc.keyPolicy, err = ParseKeyPolicy(pc.value(paramPolicy))
+		pc.keyPolicy, err = catalog.ParseKeyPolicy(pc.value(paramPolicy))
 	}
 	if err == nil {
 		pc.keyPolicy.Bind(pc.service.cfg.Account, principals.IDs())
@@ -140,7 +141,7 @@ func (pc *policyCheck) readChange(v *store.View) error {
 		return err
 	}
 	if pc.ofKeys() && pc.value(paramKeyID) != "" {
-		k, err := pc.findKey(v, paramKeyID, onKey("GetKeyPolicy"))
+		k, err := pc.findKey(v, paramKeyID, protocol.Permission{Action: "kms:GetKeyPolicy", Resource: protocol.ResourceKey})
 		if err != nil {
 			return err
 		}
@@ -205,7 +206,7 @@ func (pc *policyCheck) readPolicy(v *store.View) (*storepb.NamedPolicy, *policy.
 	if pc.change == changeDocument {
 		document = pc.value(paramDocument)
 	}
-	next, err := ParsePolicy(named.Name, document)
+	next, err := catalog.ParsePolicy(named.Name, document)
 	if err != nil {
 		return nil, nil, wire.NewError(protocol.CodeMalformedPolicyDocument, err)
 	}
@@ -223,13 +224,13 @@ func (pc *policyCheck) listKeys(v *store.View, at place) error {
 
 func (pc *policyCheck) listAliases(v *store.View, at place) error {
 	aliases, _, err := v.Aliases(at.offset, inOneTurn)
-	listed(pc, ResourceAlias, aliases, func(a store.Alias) string { return pc.arn("", a.Name) })
+	listed(pc, protocol.ResourceAlias, aliases, func(a store.Alias) string { return pc.arn("", a.Name) })
 	return err
 }
 
 func (pc *policyCheck) listUsers(v *store.View, at place) error {
 	users, err := v.Users(at.from, inOneTurn)
-	listed(pc, ResourceUser, users, func(u *storepb.User) string { return pc.userResource(u.Name) })
+	listed(pc, protocol.ResourceUser, users, func(u *storepb.User) string { return pc.userResource(u.Name) })
 	return err
 }
 
@@ -237,14 +238,14 @@ func (pc *policyCheck) listUsers(v *store.View, at place) error {
 func (pc *policyCheck) listPolicies(v *store.View, at place) error {
 	policies, err := v.NamedPolicies(at.from, inOneTurn)
 	arn := func(p *storepb.NamedPolicy) string { return pc.policyResource(p.Name, isSystem(p)) }
-	listed(pc, ResourcePolicy, policies, arn)
+	listed(pc, protocol.ResourcePolicy, policies, arn)
 	if !pc.more {
-		listed(pc, ResourcePolicy, access.SystemPolicies, arn)
+		listed(pc, protocol.ResourcePolicy, access.SystemPolicies, arn)
 	}
 	return err
 }
 
-func listed[T any](pc *policyCheck, form Resource, items []T, arn func(T) string) {
+func listed[T any](pc *policyCheck, form protocol.Resource, items []T, arn func(T) string) {
 	for _, item := range items {
 		pc.named = append(pc.named, namedResource{form, arn(item)})
 	}

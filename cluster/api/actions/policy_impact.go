@@ -60,7 +60,7 @@ type checkedKey struct {
 }
 
 type comparison struct {
-	form Resource
+	form protocol.Resource
 	sums policy.Sums
 }
 
@@ -78,14 +78,14 @@ func newImpact(c *Call) impact {
 }
 
 // permissionsByForm returns the actions of all tables by the form of their resource.
-func permissionsByForm() map[Resource][]string {
-	all := map[Resource][]string{}
+func permissionsByForm() map[protocol.Resource][]string {
+	all := map[protocol.Resource][]string{}
 	for _, a := range All() {
-		for _, p := range a.RAM {
+		for _, p := range a.Permissions {
 			all[p.Resource] = append(all[p.Resource], p.Action)
 		}
 	}
-	delete(all, ResourceRegion)
+	delete(all, protocol.ResourceRegion)
 	for form, actions := range all {
 		all[form] = slices.Compact(slices.Sorted(slices.Values(actions)))
 	}
@@ -103,7 +103,7 @@ func (im *impact) compareKeys(keys []checkedKey) {
 		uses := im.recent.byKey[k.id]
 		for i := range im.holders {
 			h := &im.holders[i]
-			for _, row := range im.changedRows(h, ResourceKey) {
+			for _, row := range im.changedRows(h, protocol.ResourceKey) {
 				row.addResource(arn)
 				row.keys++
 				if use, used := uses[h.principal]; used {
@@ -119,7 +119,7 @@ func (im *impact) compareKeys(keys []checkedKey) {
 
 // namedResource is an alias, a user or a policy that exists.
 type namedResource struct {
-	form Resource
+	form protocol.Resource
 	arn  string
 }
 
@@ -138,16 +138,16 @@ func (im *impact) compareNamed(resources []namedResource) {
 // stands for those that are still to be made, as key/* does.
 func (im *impact) compareWhatMayCome(holders []holder) {
 	c := im.call
-	prefixes := map[Resource][]string{
-		ResourceAlias: {c.arn(aliasPrefix, "")}, ResourceUser: {c.userResource("")},
-		ResourcePolicy: {strings.TrimSuffix(c.resource(ResourcePolicies), "*"), "acs:ram:*:system:policy/"},
+	prefixes := map[protocol.Resource][]string{
+		protocol.ResourceAlias: {c.arn(aliasPrefix, "")}, protocol.ResourceUser: {c.userResource("")},
+		protocol.ResourcePolicy: {strings.TrimSuffix(c.resource(protocol.ResourcePolicies), "*"), "acs:ram:*:system:policy/"},
 	}
 	for i := range holders {
 		h := &holders[i]
-		for _, form := range []Resource{ResourceKeys, ResourceAliases, ResourceUsers, ResourcePolicies, ResourceAll} {
+		for _, form := range []protocol.Resource{protocol.ResourceKeys, protocol.ResourceAliases, protocol.ResourceUsers, protocol.ResourcePolicies, protocol.ResourceAll} {
 			im.compareFuture(h, form, c.resource(form))
 		}
-		im.compareFuture(h, ResourceKey, c.arn(keyPrefix, "*"))
+		im.compareFuture(h, protocol.ResourceKey, c.arn(keyPrefix, "*"))
 		for _, form := range slices.Sorted(maps.Keys(prefixes)) {
 			for _, prefix := range prefixes[form] {
 				for _, name := range h.names(prefix[strings.LastIndex(prefix, ":"):]) {
@@ -172,7 +172,7 @@ func (h *holder) names(kind string) []string {
 }
 
 // compareFuture compares a resource that need not exist.
-func (im *impact) compareFuture(h *holder, form Resource, resource string) {
+func (im *impact) compareFuture(h *holder, form protocol.Resource, resource string) {
 	im.comparer.SetResource(resource, nil, nil, nil)
 	for _, row := range im.changedRows(h, form) {
 		if !slices.Contains(row.resources, resource) { // else it exists, and a policy names it
@@ -182,7 +182,7 @@ func (im *impact) compareFuture(h *holder, form Resource, resource string) {
 }
 
 // changedRows returns the rows for the changes of a user's permissions on the comparer's current resource.
-func (im *impact) changedRows(h *holder, form Resource) []*impactRow {
+func (im *impact) changedRows(h *holder, form protocol.Resource) []*impactRow {
 	sums, changed := im.comparer.Sums(h.statements)
 	if !changed {
 		return nil

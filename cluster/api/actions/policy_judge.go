@@ -49,7 +49,7 @@ func (c *Call) asJudged(v *store.View, id crypto.KeyID) (*judgedPolicy, error) {
 func handleJudgeKeyPolicy(ctx context.Context, c *Call) error {
 	var judged *judgedPolicy
 	err := c.read(ctx, func(v *store.View) error {
-		k, err := c.findKey(v, paramKeyID, c.Action.RAM[0])
+		k, err := c.findKey(v, paramKeyID, c.Action.Permissions[0])
 		if err == nil {
 			judged, err = c.asJudged(v, k.ID)
 		}

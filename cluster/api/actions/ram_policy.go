@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"meridian/cluster/access"
+	"meridian/cluster/api/catalog"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/store"
@@ -101,7 +102,7 @@ func handleCreatePolicy(ctx context.Context, c *Call) error {
 
 // addPolicyVersion makes room, if it may rotate, by the oldest that is not the default.
 func (c *Call) addPolicyVersion(v *store.View, p *storepb.NamedPolicy, document string, rotate bool) error {
-	parsed, err := ParsePolicy(p.Name, document)
+	parsed, err := catalog.ParsePolicy(p.Name, document)
 	if err == nil {
 		err = checkPolicyLevel(v, parsed)
 	}

@@ -90,7 +90,7 @@ func updateUser(c *Call, v *store.View, set *storepb.SetUser) error {
 	u := set.User
 	u.Name = cmp.Or(c.value("NewUserName"), u.Name)
 	if u.Name != set.Name {
-		if err := cmp.Or(c.authorize(v, c.Action.RAM[0].Action, c.userResource(u.Name)), freeName(v, u.Name)); err != nil {
+		if err := cmp.Or(c.authorize(v, c.Action.Permissions[0].Action, c.userResource(u.Name)), freeName(v, u.Name)); err != nil {
 			return err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 )
 
@@ -16,12 +17,12 @@ type rated struct{ user, kind string }
 func (c *Call) rate() (kind string, perSecond uint32) {
 	switch a, rates := c.Action, c.Identity.Rates; {
 	case rates == nil:
-	case a.Name == "CreateKey", a.Name == "CreateKeyVersion", a.Name == "GetParametersForImport":
+	case a.Name == protocol.ActionCreateKey, a.Name == protocol.ActionCreateKeyVersion, a.Name == protocol.ActionGetParametersForImport:
 		return "key-making", rates.KeyMaking
-	case a.Rows, strings.HasPrefix(a.Name, "Asymmetric"), strings.HasSuffix(a.Name, "ExportDataKey"), a.Name == "ImportKeyMaterial",
-		a.Name == "ReEncrypt" && c.Params.Value(paramSourceAlgorithm) != "":
+	case a.Rows, strings.HasPrefix(a.Name, "Asymmetric"), strings.HasSuffix(a.Name, protocol.ActionExportDataKey), a.Name == protocol.ActionImportKeyMaterial,
+		a.Name == protocol.ActionReEncrypt && c.Params.Value(paramSourceAlgorithm) != "":
 		return "asymmetric", rates.Asymmetric
-	case a.Kind == KindCrypto:
+	case a.Kind == protocol.KindCrypto:
 		return "symmetric", rates.Symmetric
 	}
 	return "", 0
@@ -32,7 +33,7 @@ func (c *Call) checkRate() *wire.Error {
 	if c.Identity.Rates == nil {
 		return nil
 	}
-	if c.Action.Kind == KindWrite {
+	if c.Action.Kind == protocol.KindWrite {
 		if throttled := c.checkLimit("write", c.Identity.Rates.Writes); throttled != nil {
 			return throttled
 		}

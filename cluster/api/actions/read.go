@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/store"
 )
 
@@ -13,7 +14,7 @@ func (c *Call) read(ctx context.Context, f func(v *store.View) error) error {
 	return c.service.cfg.Backend.ReadWith(ctx, c.Wanted, func(v *store.View) error {
 		c.Answer.Reset()
 		c.Index, c.Denial = v.Index(), nil
-		if c.Action.Kind != KindWrite { // which has its grounds
+		if c.Action.Kind != protocol.KindWrite { // which has its grounds
 			if err := c.authorizeAhead(v); err != nil {
 				return err
 			}
@@ -25,7 +26,7 @@ func (c *Call) read(ctx context.Context, f func(v *store.View) error) error {
 // readKey is read for the key that KeyId names, if the caller may see it.
 func (c *Call) readKey(ctx context.Context, f func(*store.View, *store.Key) error) error {
 	return c.read(ctx, func(v *store.View) error {
-		k, err := c.findKey(v, paramKeyID, c.Action.RAM[0])
+		k, err := c.findKey(v, paramKeyID, c.Action.Permissions[0])
 		if err != nil {
 			return err
 		}

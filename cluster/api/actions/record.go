@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"meridian/cluster/access"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/cluster/audit"
 	"meridian/crypto"
@@ -25,7 +26,7 @@ var recordedParams = []string{
 // recordedOf returns those of an action. What is hot has none but for batches: nothing is looked up for it.
 func recordedOf(a *Action) (names []string) {
 	for _, p := range a.Params {
-		if (a.Kind != KindCrypto || a.Rows) && (p.Type == TypeAliasName || slices.Contains(recordedParams, p.Name)) {
+		if (a.Kind != protocol.KindCrypto || a.Rows) && (p.Type == TypeAliasName || slices.Contains(recordedParams, p.Name)) {
 			names = append(names, p.Name)
 		}
 	}
@@ -66,7 +67,7 @@ func (c *Call) RecordCaller(x *wire.Request, authentic bool) {
 	}
 	if a != nil {
 		r.Action = a.Name
-		r.Lasting = a.Lasting || a.Kind == KindWrite
+		r.Lasting = a.Lasting || a.Kind == protocol.KindWrite
 	}
 }
 
@@ -76,7 +77,7 @@ func (c *Call) IsMinor(failure *wire.Error) bool {
 	switch {
 	case c.Identity == nil || c.Identity.Root:
 		return false
-	case failure != nil || len(c.Action.RAM) == 0:
+	case failure != nil || len(c.Action.Permissions) == 0:
 		return true
 	}
 	return c.Record.Batch && !slices.ContainsFunc(c.Record.Keys, func(u audit.Use) bool { return u.Rows > 0 })

@@ -119,7 +119,8 @@ func (c *Call) resultError(ctx context.Context, result *storepb.Result, about su
 	case storepb.Code_NONCE_USED:
 		return wire.NewError(protocol.CodeSignatureNonceUsed, c.Nonce)
 	case storepb.Code_DELETION_PROTECTION:
-		return wire.NewError(protocol.CodeRejectedDeletionProtection, about.key)
+		e := wire.NewError(protocol.CodeRejectedDeletionProtection, about.key)
+		return e.With(protocol.ErrorDetails{KeyID: about.key.String()})
 	case storepb.Code_REGION_MISSING:
 		return wire.Unavailable("the region is still being formed", time.Second)
 	}
@@ -158,17 +159,18 @@ func apiError(c *Call, err error) *wire.Error {
 	var full *cluster.DiskFullError
 	var level *cluster.LevelError
 	switch {
-	case errors.Is(err, cluster.ErrOutcomeUnknown), c.Action != nil && c.Action.Kind == KindWrite && isContextError(err):
+	case errors.Is(err, cluster.ErrOutcomeUnknown), c.Action != nil && c.Action.Kind == protocol.KindWrite && isContextError(err):
 		c.Record.Unknown = true
 		return ErrOutcomeUnknown(c.RequestID)
 	case errors.Is(err, cluster.ErrUnavailable):
 		return wire.Unavailable("it has no contact with a leader of the region", time.Second)
 	case errors.As(err, &level):
-		return wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name, strings.TrimPrefix(level.Error(), "cluster: "))
+		e := wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name, strings.TrimPrefix(level.Error(), "cluster: "))
+		return e.With(protocol.ErrorDetails{Reason: protocol.ReasonFeatureLevelTooLow})
 	case errors.Is(err, cluster.ErrBehind):
 		return wire.Unavailable("its state has not reached the index of "+HeaderMinIndex, time.Second)
 	case errors.Is(err, cluster.ErrSealed):
-		return wire.Unavailable("it is sealed", 5*time.Second)
+		return wire.Unavailable("it is sealed", 5*time.Second).With(protocol.ErrorDetails{Reason: protocol.ReasonSealed})
 	case errors.As(err, &full) && full.Leader == "":
 		return wire.Unavailable("the disk of node "+full.Node+" is nearly full, so this node takes no writes", 5*time.Second)
 	case errors.As(err, &full) && full.Node != "" && full.Node != full.Leader:

@@ -53,7 +53,7 @@ type Service struct {
 	asymmetric, writes, changes *turns
 	searches                    *turns
 	limiters                    sync.Map // rated to *rate.Limiter
-	permissions                 map[Resource][]string
+	permissions                 map[protocol.Resource][]string
 	pairs                       *pairStock
 	backups                     share.Pool // that are being sent
 }
@@ -88,7 +88,7 @@ func (c *Call) Run(x *wire.Request) (failure *wire.Error) {
 		return failure
 	}
 	c.Params = x.Params
-	if c.Action.Kind != KindCrypto {
+	if c.Action.Kind != protocol.KindCrypto {
 		c.ownParams()
 	}
 	failure = checkParams(c.Action, c.Params)

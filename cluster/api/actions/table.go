@@ -82,17 +82,6 @@ func keyErrors(more ...string) []string {
 	return append([]string{protocol.CodeForbiddenKeyNotFound, protocol.CodeUnsupportedAlias}, more...)
 }
 
-// onKey is a permission on one key; onKeys, onAlias and onAliases are on what they say.
-func onKey(action string) Permission     { return Permission{"kms:" + action, ResourceKey} }
-func onKeys(action string) Permission    { return Permission{"kms:" + action, ResourceKeys} }
-func onAlias(action string) Permission   { return Permission{"kms:" + action, ResourceAlias} }
-func onAliases(action string) Permission { return Permission{"kms:" + action, ResourceAliases} }
-func onAll(action string) Permission     { return Permission{"kms:" + action, ResourceAll} }
-
-// operating is a permission that kms:* does not give, and rootOnly one that no policy gives: it leads to all keys, or can't be taken back.
-func operating(action string) Permission { return Permission{"meridian:" + action, ResourceAll} }
-func rootOnly(action string) Permission  { return Permission{"meridian:" + action, ResourceRegion} }
-
 // kmsActions is the action table of the KMS API.
 var kmsActions = slices.Concat(
 	keyActions, aliasActions, versionActions, cryptoActions, exportActions, asymmetricActions, importActions, tagActions, policyActions, accountActions,

@@ -9,7 +9,7 @@ func rateParam(name, calls string) ParamSpec {
 // accessActions is the table of the actions about users that RAM does not have.
 var accessActions = []Action{
 	{
-		Name: "RestrictUser", Kind: KindWrite, Handle: changingUser(restrictUser), RAM: ram("RestrictUser", ResourceUser),
+		Name: protocol.ActionRestrictUser, Handle: changingUser(restrictUser),
 		Summary: "Switches all access keys of a user off or on, each keeping its own status, and sets its rates. What is absent stays.",
 		Params: []ParamSpec{
 			userParam, statusParam,
@@ -22,7 +22,7 @@ var accessActions = []Action{
 		Errors:  []string{protocol.CodeEntityNotExistUser, protocol.CodeUnsupportedOperation},
 	},
 	{
-		Name: "ExplainRefusal", Kind: KindRead, Handle: handleExplainRefusal, RAM: ram("GetPolicy", ResourcePolicies),
+		Name: protocol.ActionExplainRefusal, Handle: handleExplainRefusal,
 		Summary: "Says why a request, or the first row of a batch that lacked a permission, was refused on any node.",
 		Params:  []ParamSpec{{Name: "Request", Required: true, Max: 36, Note: "its RequestId"}},
 		Answers: append([]Member{

@@ -4,22 +4,22 @@ import "meridian/cluster/api/protocol"
 
 var accountActions = []Action{
 	{
-		Name: "DescribeRegions", Kind: KindRead, Handle: handleDescribeRegions,
+		Name: protocol.ActionDescribeRegions, Handle: handleDescribeRegions,
 		Summary: "Lists the regions that this deployment knows, itself first. A node without a leader leaves out those of TrustRegion.",
 		Answers: []Member{{"Regions.Region[].RegionId", "string", ""}},
 	},
 	{
-		Name: "DescribeAccountKmsStatus", Kind: KindRead, Handle: handleDescribeAccountKmsStatus, RAM: RAM{onAll("DescribeAccountKmsStatus")},
+		Name: protocol.ActionDescribeAccountKmsStatus, Handle: handleDescribeAccountKmsStatus,
 		Summary: "Tells that the service is on.",
 		Answers: []Member{{"AccountStatus", "string", "Enabled"}},
 	},
 	{
-		Name: "OpenKmsService", Kind: KindRead, Handle: handleOpenKmsService, RAM: RAM{onAll("OpenKmsService")},
+		Name: protocol.ActionOpenKmsService, Handle: handleOpenKmsService,
 		Summary: "Would switch the service on; it always is.",
 		Errors:  []string{protocol.CodeForbiddenOpened},
 	},
 	{
-		Name: "GetRandomPassword", Kind: KindCrypto, Handle: handleGetRandomPassword, RAM: RAM{onAll("GetRandomPassword")},
+		Name: protocol.ActionGetRandomPassword, Handle: handleGetRandomPassword,
 		Summary: "Makes a random password.",
 		Params: []ParamSpec{
 			{Name: "PasswordLength", Type: TypeString, Default: "32", Note: "8 to 128"},

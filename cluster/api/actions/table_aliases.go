@@ -8,32 +8,32 @@ import (
 
 var aliasActions = []Action{
 	{
-		Name: "CreateAlias", Kind: KindWrite, Handle: handleCreateAlias, RAM: RAM{onKey("CreateAlias"), onAlias("CreateAlias")},
+		Name: protocol.ActionCreateAlias, Handle: handleCreateAlias,
 		Summary: "Gives a key a name.",
 		Params:  []ParamSpec{aliasParam, keyIDParam}, States: unlessDying,
 		Errors: keyErrors(protocol.CodeAliasAlreadyExists, protocol.CodeRejectedStateModifiedFailed, protocol.CodeInvalidParameter, protocol.CodeRejectedLimitExceeded),
 	},
 	{
-		Name: "UpdateAlias", Kind: KindWrite, Handle: handleUpdateAlias, RAM: RAM{onKey("UpdateAlias"), onAlias("UpdateAlias")},
+		Name: protocol.ActionUpdateAlias, Handle: handleUpdateAlias,
 		Summary: "Moves a name to another key. The permission is needed on both keys.",
 		Params:  []ParamSpec{aliasParam, keyIDParam}, States: editStates,
 		Errors: keyErrors(protocol.CodeForbiddenAliasNotFound, protocol.CodeRejectedPendingDeletion, protocol.CodeInvalidParameter),
 	},
 	{
-		Name: "DeleteAlias", Kind: KindWrite, Handle: handleDeleteAlias, RAM: RAM{onKey("DeleteAlias"), onAlias("DeleteAlias")},
+		Name: protocol.ActionDeleteAlias, Handle: handleDeleteAlias,
 		Summary: "Takes a name away from its key.",
 		Params:  []ParamSpec{aliasParam},
 		Errors:  []string{protocol.CodeForbiddenAliasNotFound, protocol.CodeInvalidParameter},
 	},
 	{
-		Name: "ListAliases", Kind: KindRead, Handle: handleListAliases, RAM: RAM{onAliases("ListAliases")},
+		Name: protocol.ActionListAliases, Handle: handleListAliases,
 		Summary: "Lists the aliases of the region, page by page, by name.",
 		Params:  []ParamSpec{pageNumber, pageSize},
 		Answers: aliasAnswers,
 		Errors:  []string{protocol.CodeInvalidParameter},
 	},
 	{
-		Name: "ListAliasesByKeyId", Kind: KindRead, Handle: handleListAliasesByKeyId, RAM: RAM{onKey("ListAliasesByKeyId")},
+		Name: protocol.ActionListAliasesByKeyId, Handle: handleListAliasesByKeyId,
 		Summary: "Lists the aliases of one key, page by page, by name.",
 		Params:  []ParamSpec{keyIDParam, pageNumber, pageSize},
 		Answers: aliasAnswers,

@@ -20,7 +20,7 @@ var (
 
 var asymmetricActions = []Action{
 	{
-		Name: "AsymmetricEncrypt", Kind: KindCrypto, DryRun: true, Handle: handleAsymmetricEncrypt, RAM: RAM{onKey("AsymmetricEncrypt")},
+		Name: protocol.ActionAsymmetricEncrypt, DryRun: true, Handle: handleAsymmetricEncrypt,
 		Summary: "Encrypts with the public half of a key version.",
 		Params: []ParamSpec{
 			anyKeyParam, versionParam, encryptionScheme,
@@ -31,7 +31,7 @@ var asymmetricActions = []Action{
 		Errors:  asymmetricErrors,
 	},
 	{
-		Name: "AsymmetricDecrypt", Kind: KindCrypto, DryRun: true, Handle: handleAsymmetricDecrypt, RAM: RAM{onKey("AsymmetricDecrypt")},
+		Name: protocol.ActionAsymmetricDecrypt, DryRun: true, Handle: handleAsymmetricDecrypt,
 		Summary: "Decrypts with the private half of a key version.",
 		Params: []ParamSpec{
 			anyKeyParam, versionParam, encryptionScheme,
@@ -42,7 +42,7 @@ var asymmetricActions = []Action{
 		Errors:  asymmetricErrors,
 	},
 	{
-		Name: "AsymmetricSign", Kind: KindCrypto, DryRun: true, Handle: handleAsymmetricSign, RAM: RAM{onKey("AsymmetricSign")},
+		Name: protocol.ActionAsymmetricSign, DryRun: true, Handle: handleAsymmetricSign,
 		Summary: "Signs a digest with a key version.",
 		Params:  []ParamSpec{anyKeyParam, versionParam, signatureScheme, digestParam, dryRunParam},
 		States:  cryptoStates,
@@ -50,7 +50,7 @@ var asymmetricActions = []Action{
 		Errors:  asymmetricErrors,
 	},
 	{
-		Name: "AsymmetricVerify", Kind: KindCrypto, DryRun: true, Handle: handleAsymmetricVerify, RAM: RAM{onKey("AsymmetricVerify")},
+		Name: protocol.ActionAsymmetricVerify, DryRun: true, Handle: handleAsymmetricVerify,
 		Summary: "Checks a signature.",
 		Params: []ParamSpec{
 			anyKeyParam, versionParam, signatureScheme, digestParam, {Name: "Value", Type: TypeBase64, Required: true, Note: "the signature"}, dryRunParam,
@@ -60,7 +60,7 @@ var asymmetricActions = []Action{
 		Errors:  asymmetricErrors,
 	},
 	{
-		Name: "GetPublicKey", Kind: KindRead, DryRun: true, Handle: handleGetPublicKey, RAM: RAM{onKey("GetPublicKey")},
+		Name: protocol.ActionGetPublicKey, DryRun: true, Handle: handleGetPublicKey,
 		Summary: "Returns the public half of a key version.",
 		Params:  []ParamSpec{anyKeyParam, versionParam, dryRunParam},
 		States:  cryptoStates,

@@ -6,6 +6,7 @@ import (
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit"
 	"meridian/cluster/audit/auditlog"
+	"meridian/store/typo"
 )
 
 // digestChars is the length of a SHA-256 in hex.
@@ -14,7 +15,7 @@ const digestChars = 2 * sha256.Size
 // auditActions is the table of the actions on the audit trail.
 var auditActions = []Action{
 	{
-		Name: "SearchAuditTrail", Kind: KindRead, Handle: handleSearchAuditTrail, RAM: RAM{operating("SearchAuditTrail")},
+		Name: protocol.ActionSearchAuditTrail, Handle: handleSearchAuditTrail,
 		Summary: "Returns the next lines of the audit trails of all members that meet all conditions, the oldest first: at most 1 MiB, and maybe none although there are more.",
 		Params: []ParamSpec{
 			{Name: paramKeyID, Type: TypeKeyID, Alias: true, Note: "key id, alias, or the ARN of one; an alias also stands for the key that it names now"},
@@ -44,7 +45,7 @@ var auditActions = []Action{
 			{"Gaps.Gap[].Stream", "string", "chain and file of lines that are not there"},
 			{"Gaps.Gap[].From", "integer", ""},
 			{"Gaps.Gap[].To", "integer", "0: not known"},
-			{"Gaps.Gap[].Why", "string", OrList([]string{audit.GapRemoved, audit.GapDamaged, audit.GapGone, audit.GapWentBack})},
+			{"Gaps.Gap[].Why", "string", typo.OrList([]string{audit.GapRemoved, audit.GapDamaged, audit.GapGone, audit.GapWentBack})},
 			{"Gaps.Gap[].Before", "timestamp", "of the next line; empty: not known"},
 			{"UnknownCallers.Who[]", "string", "the entries of Who that are no user and no user's access key now"},
 			{"RestoreDate", "timestamp", "set if the region was restored or recovered after Since"},
@@ -52,7 +53,7 @@ var auditActions = []Action{
 		Errors: []string{protocol.CodeForbiddenResourceNotFound, protocol.CodeInvalidParameterWrongRegion, protocol.CodeUnsupportedOperation},
 	},
 	{
-		Name: "GetAuditCheckpoints", Kind: KindRead, Handle: handleGetAuditCheckpoints, RAM: RAM{operating("GetAuditCheckpoints")},
+		Name: protocol.ActionGetAuditCheckpoints, Handle: handleGetAuditCheckpoints,
 		Summary: "Has each member sign its audit trail as it is now, and returns the checkpoints.",
 		Answers: []Member{
 			{"Checkpoints.Checkpoint[]", "string", "a signed note"},
@@ -61,7 +62,7 @@ var auditActions = []Action{
 		Errors: []string{protocol.CodeUnsupportedOperation},
 	},
 	{
-		Name: "RecordReport", Kind: KindWrite, Handle: handleRecordReport, RAM: RAM{onAll("RecordReport")},
+		Name: protocol.ActionRecordReport, Handle: handleRecordReport,
 		Summary: "Puts the digest of a report into the changes of this node's audit trail.",
 		Params:  []ParamSpec{{Name: "Digest", Required: true, Max: digestChars, Note: "SHA-256 in lower-case hex"}},
 		Errors:  []string{protocol.CodeUnsupportedOperation},

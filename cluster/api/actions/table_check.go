@@ -11,7 +11,7 @@ const paramChange, paramDigest = "Change", "Digest"
 // checkActions is the table of the actions that look at a change of policies before it is made.
 var checkActions = []Action{
 	{
-		Name: "CheckPolicy", Kind: KindRead, Handle: handleCheckPolicy, RAM: ram("CheckPolicy", ResourcePolicies),
+		Name: protocol.ActionCheckPolicy, Handle: handleCheckPolicy,
 		Summary: "Says who would gain and lose what by a change. It shows rights on all keys; naming one takes kms:GetKeyPolicy on it.",
 		Params: []ParamSpec{
 			{Name: paramChange, Required: true, Enum: []string{changeDocument, changeAttach, changeDetach, changeKeyPolicy, changeJudge}},
@@ -38,7 +38,7 @@ var checkActions = []Action{
 		Errors: []string{protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistPolicy, protocol.CodeMalformedPolicyDocument, protocol.CodeForbiddenKeyNotFound, protocol.CodeForbiddenAliasNotFound},
 	},
 	{
-		Name: "JudgeKeyPolicy", Kind: KindWrite, Handle: handleJudgeKeyPolicy, RAM: RAM{rootOnly("JudgeKeyPolicy")},
+		Name: protocol.ActionJudgeKeyPolicy, Handle: handleJudgeKeyPolicy,
 		Summary: "Has a key's policy judged from now on that was stored before there were users, in any state of the key.",
 		Params:  []ParamSpec{{Name: paramKeyID, Type: TypeKeyID, Required: true}, {Name: paramDigest, Required: true, Max: 64, Note: "from CheckPolicy"}},
 		Errors:  []string{protocol.CodeForbiddenKeyNotFound, protocol.CodeUnsupportedOperation},

@@ -27,7 +27,7 @@ var (
 // clusterActions is the table of the actions on a region's nodes.
 var clusterActions = []Action{
 	{
-		Name: "DescribeCluster", Kind: KindRead, Handle: handleDescribeCluster, RAM: RAM{operating("DescribeCluster")},
+		Name: protocol.ActionDescribeCluster, Handle: handleDescribeCluster,
 		Summary: "Returns the members of the region, as they answer this node now; also while it has no leader.",
 		Answers: slices.Concat(certifiedMembers, []Member{
 			{"Nodes.Node[].RenewsCertificates", "boolean", "false: the operator does, at least one"},
@@ -41,45 +41,45 @@ var clusterActions = []Action{
 		}),
 	},
 	{
-		Name: "SaveBackup", Kind: KindRead, Lasting: true, Handle: handleSaveBackup, RAM: RAM{operating("SaveBackup")},
+		Name: protocol.ActionSaveBackup, Lasting: true, Handle: handleSaveBackup,
 		Summary: "Answers with a backup of the region, as `" + BackupType + "`: it has all that any node has answered before. A node sends two at a time, and breaks one off that is not read for a minute.",
 		Params:  []ParamSpec{{Name: "AllowStale", Type: TypeBoolean, Default: "false", Note: "without a leader, send what this node has; the manifest says so"}},
 	},
 	{
-		Name: "CreateJoinToken", Kind: KindWrite, DryRun: true, Handle: onMembers(createJoinToken), RAM: RAM{rootOnly("CreateJoinToken")},
+		Name: protocol.ActionCreateJoinToken, DryRun: true, Handle: onMembers(createJoinToken),
 		Summary: "Makes a token with which hosts join for 15 minutes. Its holder gets the root key and the root's access key.",
 		Params:  []ParamSpec{{Name: "Uses", Type: TypeInteger, Default: "1", Min: 1, Max: roster.MaxVoters - 1, Note: "how many may"}, dryRunParam},
 		Answers: []Member{{"Token", "string", "for meridian join"}, {"ExpireTime", "timestamp", ""}},
 		Errors:  clusterErrors,
 	},
 	{
-		Name: "SetNodeRole", Kind: KindWrite, DryRun: true, Handle: onMembers(setNodeRole), RAM: RAM{rootOnly("SetNodeRole")},
+		Name: protocol.ActionSetNodeRole, DryRun: true, Handle: onMembers(setNodeRole),
 		Summary: "Decides that a node is promoted, demoted or removed, unless that would cost the majority. DescribeCluster tells when the leader has done it.",
 		Params:  []ParamSpec{required(nodeParam), {Name: "Role", Required: true, Enum: []string{"voter", "non-voter", "removed"}}, dryRunParam},
 		Errors:  nodeErrors,
 	},
 	{
-		Name: "RevokeNode", Kind: KindWrite, DryRun: true, Handle: onMembers(revokeNode), RAM: RAM{rootOnly("RevokeNode")},
+		Name: protocol.ActionRevokeNode, DryRun: true, Handle: onMembers(revokeNode),
 		Summary: "Ends all certificates and connections of a node, and all join tokens; then the leader removes it. The node itself answers 503.",
 		Params:  []ParamSpec{required(nodeParam), {Name: "NeverJoined", Type: TypeBoolean, Default: "false", Note: "take an id that the region does not know"}, dryRunParam},
 		Errors:  nodeErrors,
 	},
 	{
-		Name: "TransferLeadership", Kind: KindWrite, DryRun: true, Handle: onMembers(transferLeadership), RAM: RAM{rootOnly("TransferLeadership")},
+		Name: protocol.ActionTransferLeadership, DryRun: true, Handle: onMembers(transferLeadership),
 		Summary: "Has a voter lead the region; without NodeId, any other than the present one.",
 		Params:  []ParamSpec{nodeParam, dryRunParam},
 		Answers: []Member{{"NodeId", "string", "that leads now"}},
 		Errors:  nodeErrors,
 	},
 	{
-		Name: "RenewCertificates", Kind: KindWrite, DryRun: true, Handle: onMembers(renewCertificates), RAM: RAM{rootOnly("RenewCertificates")},
+		Name: protocol.ActionRenewCertificates, DryRun: true, Handle: onMembers(renewCertificates),
 		Summary: "Has a node make new certificates now; without NodeId, all of them.",
 		Params:  []ParamSpec{nodeParam, dryRunParam},
 		Answers: certifiedMembers,
 		Errors:  nodeErrors,
 	},
 	{
-		Name: "ImportAuthority", Kind: KindWrite, DryRun: true, Handle: onMembers(importAuthority), RAM: RAM{rootOnly("ImportAuthority")},
+		Name: protocol.ActionImportAuthority, DryRun: true, Handle: onMembers(importAuthority),
 		Summary: "Makes a certificate authority the region's. The nodes take their certificates from it at once.",
 		Params: []ParamSpec{
 			{Name: "Certificates", Required: true, Max: maxPEM, Note: "PEM: its own, then those above it up to the root"},

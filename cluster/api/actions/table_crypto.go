@@ -8,7 +8,7 @@ import (
 
 var cryptoActions = []Action{
 	{
-		Name: "Encrypt", Kind: KindCrypto, DryRun: true, Handle: handleEncrypt, RAM: RAM{onKey("Encrypt")},
+		Name: protocol.ActionEncrypt, DryRun: true, Handle: handleEncrypt,
 		Summary: "Seals a short plaintext under a key.",
 		Params: []ParamSpec{
 			anyKeyParam,
@@ -20,7 +20,7 @@ var cryptoActions = []Action{
 		Errors:  slices.Concat(aliasOrKeyErrors, cryptoStateErrors, []string{protocol.CodeInvalidParameter, protocol.CodeUnsupportedOperation}, dryRunErrors),
 	},
 	{
-		Name: "Decrypt", Kind: KindCrypto, DryRun: true, Handle: handleDecrypt, RAM: RAM{onKey("Decrypt")},
+		Name: protocol.ActionDecrypt, DryRun: true, Handle: handleDecrypt,
 		Summary: "Opens a blob under the key version that it names.",
 		Params:  []ParamSpec{blobParam, contextParam, dryRunParam, noRecipient},
 		States:  cryptoStates,
@@ -29,7 +29,7 @@ var cryptoActions = []Action{
 			[]string{protocol.CodeInvalidParameter, protocol.CodeInvalidParameterWrongRegion, protocol.CodeUnsupportedOperation}, dryRunErrors),
 	},
 	{
-		Name: "GenerateDataKey", Kind: KindCrypto, DryRun: true, Handle: handleGenerateDataKey, RAM: RAM{onKey("GenerateDataKey")},
+		Name: protocol.ActionGenerateDataKey, DryRun: true, Handle: handleGenerateDataKey,
 		Summary: "Makes a random data key and returns it in clear and sealed.",
 		Params:  []ParamSpec{anyKeyParam, dataKeySpec, dataKeyBytes, contextParam, dryRunParam, noRecipient},
 		States:  cryptoStates,
@@ -37,8 +37,7 @@ var cryptoActions = []Action{
 		Errors:  slices.Concat(aliasOrKeyErrors, cryptoStateErrors, []string{protocol.CodeInvalidParameter, protocol.CodeUnsupportedOperation}, dryRunErrors),
 	},
 	{
-		Name: "GenerateDataKeyWithoutPlaintext", Kind: KindCrypto, DryRun: true, Handle: handleGenerateDataKey,
-		RAM:     RAM{onKey("GenerateDataKeyWithoutPlaintext")},
+		Name: protocol.ActionGenerateDataKeyWithoutPlaintext, DryRun: true, Handle: handleGenerateDataKey,
 		Summary: "Makes a random data key and returns it sealed only.",
 		Params:  []ParamSpec{anyKeyParam, dataKeySpec, dataKeyBytes, contextParam, dryRunParam},
 		States:  cryptoStates,
@@ -46,7 +45,7 @@ var cryptoActions = []Action{
 		Errors:  slices.Concat(aliasOrKeyErrors, cryptoStateErrors, []string{protocol.CodeInvalidParameter, protocol.CodeUnsupportedOperation}, dryRunErrors),
 	},
 	{
-		Name: "ReEncrypt", Kind: KindCrypto, DryRun: true, Handle: handleReEncrypt, RAM: RAM{onKey("ReEncryptFrom"), onKey("ReEncryptTo")},
+		Name: protocol.ActionReEncrypt, DryRun: true, Handle: handleReEncrypt,
 		Summary: "Opens a blob and seals the content under another key, without showing it.",
 		Params: []ParamSpec{
 			blobParam,

@@ -1,9 +1,11 @@
 package actions
 
+import "meridian/cluster/api/protocol"
+
 // deletedActions is the table of the actions on keys whose deletion window is over.
 var deletedActions = []Action{
 	{
-		Name: "ListDeletedKeys", Kind: KindRead, Handle: handleListDeletedKeys, RAM: RAM{rootOnly("ListDeletedKeys")},
+		Name: protocol.ActionListDeletedKeys, Handle: handleListDeletedKeys,
 		Summary: "Lists the keys that are gone for all other actions and can still be undeleted, " + decimal(deletedPage) + " at a time in the order of their ids.",
 		Params:  []ParamSpec{{Name: "From", Max: 36, Note: "the key id to begin at"}},
 		Answers: []Member{
@@ -15,7 +17,7 @@ var deletedActions = []Action{
 		},
 	},
 	{
-		Name: "UndeleteKey", Kind: KindWrite, Handle: handleUndeleteKey, RAM: RAM{rootOnly("UndeleteKey")},
+		Name: protocol.ActionUndeleteKey, Handle: handleUndeleteKey,
 		Summary: "Gives a key of ListDeletedKeys back, with its versions, tags and policy and without aliases, also beyond the region's limits.",
 		Params:  []ParamSpec{keyIDParam},
 		Answers: []Member{{"KeyState", "string", "Disabled, or PendingImport without material"}},

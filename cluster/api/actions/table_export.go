@@ -16,7 +16,7 @@ var (
 
 var exportActions = []Action{
 	{
-		Name: "ExportDataKey", Kind: KindCrypto, DryRun: true, Handle: handleExportDataKey, RAM: RAM{onKey("ExportDataKey")},
+		Name: protocol.ActionExportDataKey, DryRun: true, Handle: handleExportDataKey,
 		Summary: "Opens a sealed data key and returns it encrypted under the public key that the caller sends.",
 		Params:  []ParamSpec{blobParam, contextParam, publicKeyParam, wrappingScheme, wrappingKeySpec, dryRunParam},
 		States:  cryptoStates,
@@ -24,7 +24,7 @@ var exportActions = []Action{
 		Errors:  slices.Concat([]string{protocol.CodeForbiddenKeyNotFound, protocol.CodeInvalidParameterWrongRegion, protocol.CodeUnsupportedOperation}, exportErrors),
 	},
 	{
-		Name: "GenerateAndExportDataKey", Kind: KindCrypto, DryRun: true, Handle: handleGenerateAndExportDataKey, RAM: RAM{onKey("GenerateAndExportDataKey")},
+		Name: protocol.ActionGenerateAndExportDataKey, DryRun: true, Handle: handleGenerateAndExportDataKey,
 		Summary: "Makes a data key and returns it sealed, and encrypted under the public key that the caller sends.",
 		Params:  []ParamSpec{anyKeyParam, dataKeySpec, dataKeyBytes, contextParam, publicKeyParam, wrappingScheme, wrappingKeySpec, dryRunParam},
 		States:  cryptoStates,

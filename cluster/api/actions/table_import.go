@@ -7,7 +7,7 @@ import (
 
 var importActions = []Action{
 	{
-		Name: "GetParametersForImport", Kind: KindWrite, Handle: handleGetParametersForImport, RAM: RAM{onKey("GetParametersForImport")},
+		Name: protocol.ActionGetParametersForImport, Handle: handleGetParametersForImport,
 		Summary: "Hands out a public key and a token for one import of key material.",
 		Params: []ParamSpec{
 			keyIDParam,
@@ -23,7 +23,7 @@ var importActions = []Action{
 		Errors: keyErrors(protocol.CodeUnsupportedOrigin, protocol.CodeInvalidParameter),
 	},
 	{
-		Name: "ImportKeyMaterial", Kind: KindWrite, Handle: handleImportKeyMaterial, RAM: RAM{onKey("ImportKeyMaterial")},
+		Name: protocol.ActionImportKeyMaterial, Handle: handleImportKeyMaterial,
 		Summary: "Gives a key of origin EXTERNAL its material; later the same material only.",
 		Params: []ParamSpec{
 			keyIDParam,
@@ -36,7 +36,7 @@ var importActions = []Action{
 			protocol.CodeRejectedStateModifiedFailed, protocol.CodeInvalidParameter),
 	},
 	{
-		Name: "DeleteKeyMaterial", Kind: KindWrite, Handle: handleDeleteKeyMaterial, RAM: RAM{onKey("DeleteKeyMaterial")},
+		Name: protocol.ActionDeleteKeyMaterial, Handle: handleDeleteKeyMaterial,
 		Summary: "Destroys imported material: the key is PendingImport then. Without material it does nothing.",
 		Params:  []ParamSpec{keyIDParam},
 		Errors:  keyErrors(protocol.CodeUnsupportedOrigin),

@@ -8,7 +8,7 @@ import (
 
 var keyActions = []Action{
 	{
-		Name: "CreateKey", Kind: KindWrite, Handle: handleCreateKey, RAM: RAM{onKeys("CreateKey")},
+		Name: protocol.ActionCreateKey, Handle: handleCreateKey,
 		Summary: "Makes a key and, unless its material is to be imported, its first version. Tags need kms:TagResource and Policy needs kms:SetKeyPolicy, on all keys that have those tags.",
 		Params: []ParamSpec{
 			description,
@@ -24,14 +24,14 @@ var keyActions = []Action{
 		Errors:  []string{protocol.CodeInvalidParameter, protocol.CodeUnsupportedProtectionLevel, protocol.CodeRejectedLimitExceeded},
 	},
 	{
-		Name: "DescribeKey", Kind: KindRead, Handle: handleDescribeKey, RAM: RAM{onKey("DescribeKey")},
+		Name: protocol.ActionDescribeKey, Handle: handleDescribeKey,
 		Summary: "Tells the metadata of one key.",
 		Params:  []ParamSpec{anyKeyParam},
 		Answers: metadataAnswer,
 		Errors:  aliasOrKeyErrors,
 	},
 	{
-		Name: "ListKeys", Kind: KindRead, Handle: handleListKeys, RAM: RAM{onKeys("ListKeys")},
+		Name: protocol.ActionListKeys, Handle: handleListKeys,
 		Summary: "Lists the keys of the region, page by page, in the order of their creation.",
 		Params: []ParamSpec{
 			pageNumber, pageSize,
@@ -41,19 +41,19 @@ var keyActions = []Action{
 		Errors:  []string{protocol.CodeInvalidParameter},
 	},
 	{
-		Name: "EnableKey", Kind: KindWrite, Handle: handleEnableKey, RAM: RAM{onKey("EnableKey")},
+		Name: protocol.ActionEnableKey, Handle: handleEnableKey,
 		Summary: "Makes a Disabled key usable again; does nothing to an Enabled one.",
 		Params:  []ParamSpec{keyIDParam}, States: switchStates,
 		Errors: keyErrors(protocol.CodeRejectedStateModifiedFailed),
 	},
 	{
-		Name: "DisableKey", Kind: KindWrite, Handle: handleDisableKey, RAM: RAM{onKey("DisableKey")},
+		Name: protocol.ActionDisableKey, Handle: handleDisableKey,
 		Summary: "Makes a key unusable until it is enabled; does nothing to a Disabled one.",
 		Params:  []ParamSpec{keyIDParam}, States: switchStates,
 		Errors: keyErrors(protocol.CodeRejectedStateModifiedFailed),
 	},
 	{
-		Name: "ScheduleKeyDeletion", Kind: KindWrite, Handle: handleScheduleKeyDeletion, RAM: RAM{onKey("ScheduleKeyDeletion")},
+		Name: protocol.ActionScheduleKeyDeletion, Handle: handleScheduleKeyDeletion,
 		Summary: "Sets a key to PendingDeletion; its material is destroyed when the window ends.",
 		Params: []ParamSpec{
 			keyIDParam, {Name: "PendingWindowInDays", Type: TypeInteger, Required: true, Min: 7, Max: 366},
@@ -62,13 +62,13 @@ var keyActions = []Action{
 		Errors: keyErrors(protocol.CodeRejectedStateModifiedFailed, protocol.CodeRejectedDeletionProtection, protocol.CodeInvalidParameter),
 	},
 	{
-		Name: "CancelKeyDeletion", Kind: KindWrite, Handle: handleCancelKeyDeletion, RAM: RAM{onKey("CancelKeyDeletion")},
+		Name: protocol.ActionCancelKeyDeletion, Handle: handleCancelKeyDeletion,
 		Summary: "Ends the deletion window: the key is Enabled again, or PendingImport without material.",
 		Params:  []ParamSpec{keyIDParam}, States: onlyDying,
 		Errors: keyErrors(protocol.CodeRejectedStateModifiedFailed),
 	},
 	{
-		Name: "UpdateKeyDescription", Kind: KindWrite, Handle: handleUpdateKeyDescription, RAM: RAM{onKey("UpdateKeyDescription")},
+		Name: protocol.ActionUpdateKeyDescription, Handle: handleUpdateKeyDescription,
 		Summary: "Replaces the description of a key.",
 		Params: []ParamSpec{
 			keyIDParam, {Name: "Description", Required: true, AllowEmpty: true, Max: 8192, Note: "must be there; may be empty"},
@@ -77,7 +77,7 @@ var keyActions = []Action{
 		Errors: keyErrors(protocol.CodeInvalidParameter, protocol.CodeRejectedPendingDeletion),
 	},
 	{
-		Name: "SetDeletionProtection", Kind: KindWrite, Handle: handleSetDeletionProtection, RAM: RAM{onKey("SetDeletionProtection")},
+		Name: protocol.ActionSetDeletionProtection, Handle: handleSetDeletionProtection,
 		Summary: "Turns protection against ScheduleKeyDeletion on or off.",
 		Params: []ParamSpec{
 			{Name: "ProtectedResourceArn", Type: TypeKeyID, Note: "key ARN; one of it and KeyId must be there, and both must name one key"},
@@ -90,7 +90,7 @@ var keyActions = []Action{
 		Errors: keyErrors(protocol.CodeRejectedStateModifiedFailed, protocol.CodeMissingParameter),
 	},
 	{
-		Name: "UpdateRotationPolicy", Kind: KindWrite, Handle: handleUpdateRotationPolicy, RAM: RAM{onKey("UpdateRotationPolicy")},
+		Name: protocol.ActionUpdateRotationPolicy, Handle: handleUpdateRotationPolicy,
 		Summary: "Turns automatic rotation on or off.",
 		Params:  []ParamSpec{keyIDParam, {Name: "EnableAutomaticRotation", Type: TypeBoolean, Required: true}, interval},
 		States:  cryptoStates,

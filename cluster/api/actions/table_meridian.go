@@ -38,7 +38,7 @@ var levelMembers = []Member{
 // what a region's builds may do.
 var meridianActions = slices.Concat([]Action{
 	{
-		Name: "GetTransportKey", Kind: KindRead, Handle: handleGetTransportKey, RAM: RAM{onAll("GetTransportKey")},
+		Name: protocol.ActionGetTransportKey, Handle: handleGetTransportKey,
 		Summary: "Returns the public half of the key pair under which data keys come in from other regions.",
 		Answers: []Member{
 			{"RegionId", "string", "of the region that answers"},
@@ -49,12 +49,12 @@ var meridianActions = slices.Concat([]Action{
 		},
 	},
 	{
-		Name: "RotateTransportKey", Kind: KindWrite, Handle: handleRotateTransportKey, RAM: RAM{rootOnly("RotateTransportKey")},
+		Name: protocol.ActionRotateTransportKey, Handle: handleRotateTransportKey,
 		Summary: "Makes a new transport key. The one before it still opens what is on its way; peers that pin have to pin the new one.",
 		Answers: []Member{{"TransportKeyVersion", "integer", "the new one"}},
 	},
 	{
-		Name: "ExportDataKeys", Kind: KindCrypto, Rows: true, DryRun: true, Handle: handleExportDataKeys, RAM: RAM{onKey("ExportDataKey")},
+		Name: protocol.ActionExportDataKeys, Rows: true, DryRun: true, Handle: handleExportDataKeys,
 		Summary: "Opens blobs and answers their data keys sealed to the transport key of another region.",
 		Params:  []ParamSpec{toParam, transportVersion, carriesParam, dryRunParam},
 		States:  cryptoStates,
@@ -62,7 +62,7 @@ var meridianActions = slices.Concat([]Action{
 			exportErrors),
 	},
 	{
-		Name: "ImportDataKeys", Kind: KindCrypto, Rows: true, DryRun: true, Handle: handleImportDataKeys, RAM: RAM{onKey("Encrypt")},
+		Name: protocol.ActionImportDataKeys, Rows: true, DryRun: true, Handle: handleImportDataKeys,
 		Summary: "Seals data keys that another region exported, and proves by tags of the opened blobs that they are the same.",
 		Params:  []ParamSpec{fromParam, transportVersion, dryRunParam},
 		States:  cryptoStates,
@@ -70,7 +70,7 @@ var meridianActions = slices.Concat([]Action{
 			cryptoStateErrors, dryRunErrors),
 	},
 	{
-		Name: "TagDataKeys", Kind: KindCrypto, Rows: true, DryRun: true, Handle: handleTagDataKeys, RAM: RAM{onKey("Decrypt")},
+		Name: protocol.ActionTagDataKeys, Rows: true, DryRun: true, Handle: handleTagDataKeys,
 		Summary: "Tags data keys with the key that another region sent along, to be compared with the tags that it made.",
 		Params:  []ParamSpec{fromParam, transportVersion, dryRunParam},
 		States:  cryptoStates,
@@ -78,19 +78,19 @@ var meridianActions = slices.Concat([]Action{
 			cryptoStateErrors, dryRunErrors),
 	},
 	{
-		Name: "DescribeKeys", Kind: KindRead, Handle: handleDescribeKeys, RAM: RAM{onKeys("ListKeys"), onKey("DescribeKey")},
+		Name: protocol.ActionDescribeKeys, Handle: handleDescribeKeys,
 		Summary: "Lists the keys as ListKeys does, each with its metadata.",
 		Params:  []ParamSpec{pageNumber, pageSize, {Name: "Filters", Type: TypeJSON, Note: "as for ListKeys"}},
 		Answers: slices.Concat([]Member{{"Keys.Key[].KeyMetadata", "object", "as DescribeKey answers it; without that permission KeyId and Arn alone"}}, pageAnswers),
 		Errors:  []string{protocol.CodeInvalidParameter},
 	},
 	{
-		Name: "DescribeFeatureLevel", Kind: KindRead, Handle: handleDescribeFeatureLevel, RAM: RAM{onAll("DescribeFeatureLevel")},
+		Name: protocol.ActionDescribeFeatureLevel, Handle: handleDescribeFeatureLevel,
 		Summary: "Returns the region's feature level, and which its nodes know.",
 		Answers: levelMembers,
 	},
 	{
-		Name: "RaiseFeatureLevel", Kind: KindWrite, Handle: handleRaiseFeatureLevel, RAM: RAM{rootOnly("RaiseFeatureLevel")},
+		Name: protocol.ActionRaiseFeatureLevel, Handle: handleRaiseFeatureLevel,
 		Summary: "Gives the region the highest feature level that its nodes know, so that what is new in their builds comes into use. Older builds can't take part any more.",
 		Answers: levelMembers,
 		Errors:  []string{protocol.CodeUnsupportedOperation},

@@ -82,17 +82,10 @@ func under(path string, members []Member, more ...Member) []Member {
 	return all
 }
 
-func ram(action string, resources ...Resource) (need RAM) {
-	for _, r := range resources {
-		need = append(need, Permission{"ram:" + action, r})
-	}
-	return need
-}
-
 var ramActions = slices.Concat(userActions, accessKeyActions, namedPolicyActions)
 
 var stsActions = []Action{{
-	Name: "GetCallerIdentity", Kind: KindRead, Handle: handleGetCallerIdentity,
+	Name: protocol.ActionGetCallerIdentity, Handle: handleGetCallerIdentity,
 	Summary: "Says who the caller is.",
 	Answers: []Member{
 		{"AccountId", "string", ""}, {"Arn", "string", ""}, {"IdentityType", "string", "Account or RAMUser"},

@@ -4,7 +4,7 @@ import "meridian/cluster/api/protocol"
 
 var userActions = []Action{
 	{
-		Name: "CreateUser", Kind: KindWrite, Handle: handleCreateUser, RAM: ram("CreateUser", ResourceUsers),
+		Name: protocol.ActionCreateUser, Handle: handleCreateUser,
 		Summary: "Makes a user, who has no access key and may do nothing.",
 		Params:  append([]ParamSpec{userParam}, userTexts("")...),
 		Answers: under("User", userAnswer),
@@ -14,14 +14,14 @@ var userActions = []Action{
 		},
 	},
 	{
-		Name: "GetUser", Kind: KindRead, Handle: onUser(getUser), RAM: ram("GetUser", ResourceUser),
+		Name: protocol.ActionGetUser, Handle: onUser(getUser),
 		Summary: "Returns a user.",
 		Params:  []ParamSpec{userParam},
 		Answers: under("User", userAnswer),
 		Errors:  []string{protocol.CodeEntityNotExistUser},
 	},
 	{
-		Name: "UpdateUser", Kind: KindWrite, Handle: changingUser(updateUser), RAM: ram("UpdateUser", ResourceUser),
+		Name: protocol.ActionUpdateUser, Handle: changingUser(updateUser),
 		Summary: "Changes the texts of a user that are sent. A new name needs the permission too; what policies of keys grant stays with the user.",
 		Params:  append([]ParamSpec{userParam, {Name: "NewUserName", Max: userParam.Max, Marks: userParam.Marks}}, userTexts("New")...),
 		Answers: under("User", userAnswer),
@@ -31,32 +31,32 @@ var userActions = []Action{
 		},
 	},
 	{
-		Name: "ListUsers", Kind: KindRead, Handle: scanning(listUsers), RAM: ram("ListUsers", ResourceUsers),
+		Name: protocol.ActionListUsers, Handle: scanning(listUsers),
 		Summary: "Lists the users in the order of their names.",
 		Params:  []ParamSpec{markerParam, maxItemsParam},
 		Answers: append(under("Users.User[]", userAnswer), markerAnswer...),
 	},
 	{
-		Name: "DeleteUser", Kind: KindWrite, Handle: changingUser(deleteUser), RAM: ram("DeleteUser", ResourceUser),
+		Name: protocol.ActionDeleteUser, Handle: changingUser(deleteUser),
 		Summary: "Deletes a user once its access keys are deleted and its policies detached.",
 		Params:  []ParamSpec{userParam},
 		Errors:  []string{protocol.CodeEntityNotExistUser, protocol.CodeDeleteConflictUserAccessKey, protocol.CodeDeleteConflictUserPolicy},
 	},
 	{
-		Name: "ListGroupsForUser", Kind: KindRead, Handle: onUser(listGroups), RAM: ram("ListGroupsForUser", ResourceUser),
+		Name: protocol.ActionListGroupsForUser, Handle: onUser(listGroups),
 		Summary: "Answers that there are no groups. Terraform asks this and the next two before it deletes a user.",
 		Params:  []ParamSpec{userParam},
 		Answers: []Member{noGroups},
 		Errors:  []string{protocol.CodeEntityNotExistUser},
 	},
 	{
-		Name: "DeleteLoginProfile", Kind: KindRead, Handle: lacking(protocol.CodeEntityNotExistUserLoginProfile), RAM: ram("DeleteLoginProfile", ResourceUser),
+		Name: protocol.ActionDeleteLoginProfile, Handle: lacking(protocol.CodeEntityNotExistUserLoginProfile),
 		Summary: "Answers that the user has none.",
 		Params:  []ParamSpec{userParam},
 		Errors:  []string{protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserLoginProfile},
 	},
 	{
-		Name: "UnbindMFADevice", Kind: KindRead, Handle: lacking(protocol.CodeEntityNotExistUserMFADevice), RAM: ram("UnbindMFADevice", ResourceUser),
+		Name: protocol.ActionUnbindMFADevice, Handle: lacking(protocol.CodeEntityNotExistUserMFADevice),
 		Summary: "Answers that the user has none.",
 		Params:  []ParamSpec{userParam},
 		Errors:  []string{protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserMFADevice},
@@ -65,7 +65,7 @@ var userActions = []Action{
 
 var accessKeyActions = []Action{
 	{
-		Name: "CreateAccessKey", Kind: KindWrite, Handle: changingUser(createAccessKey), RAM: ram("CreateAccessKey", ResourceUser),
+		Name: protocol.ActionCreateAccessKey, Handle: changingUser(createAccessKey),
 		Summary: "Makes an access key. No other answer has its secret.",
 		Params: []ParamSpec{
 			ownUserParam,
@@ -76,28 +76,28 @@ var accessKeyActions = []Action{
 		Errors:  []string{protocol.CodeEntityNotExistUser, protocol.CodeLimitExceededUserAccessKey},
 	},
 	{
-		Name: "ListAccessKeys", Kind: KindRead, Handle: onUser(listAccessKeys), RAM: ram("ListAccessKeys", ResourceUser),
+		Name: protocol.ActionListAccessKeys, Handle: onUser(listAccessKeys),
 		Summary: "Lists those of a user that have not ended, the oldest first.",
 		Params:  []ParamSpec{ownUserParam},
 		Answers: under("AccessKeys.AccessKey[]", accessKeyAnswer),
 		Errors:  []string{protocol.CodeEntityNotExistUser},
 	},
 	{
-		Name: "UpdateAccessKey", Kind: KindWrite, Handle: changingUser(updateAccessKey), RAM: ram("UpdateAccessKey", ResourceUser),
+		Name: protocol.ActionUpdateAccessKey, Handle: changingUser(updateAccessKey),
 		Summary: "Switches an access key off or on.",
 		Params:  []ParamSpec{ownUserParam, accessKeyParam, required(statusParam)},
 		Answers: travelAnswer,
 		Errors:  []string{protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserAccessKey, protocol.CodeInvalidParameter},
 	},
 	{
-		Name: "DeleteAccessKey", Kind: KindWrite, Handle: changingUser(deleteAccessKey), RAM: ram("DeleteAccessKey", ResourceUser),
+		Name: protocol.ActionDeleteAccessKey, Handle: changingUser(deleteAccessKey),
 		Summary: "Deletes an access key.",
 		Params:  []ParamSpec{ownUserParam, accessKeyParam},
 		Answers: travelAnswer,
 		Errors:  []string{protocol.CodeEntityNotExistUser, protocol.CodeEntityNotExistUserAccessKey},
 	},
 	{
-		Name: "GetAccessKeyLastUsed", Kind: KindRead, Handle: handleGetAccessKeyLastUsed, RAM: ram("GetAccessKeyLastUsed", ResourceUser),
+		Name: protocol.ActionGetAccessKeyLastUsed, Handle: handleGetAccessKeyLastUsed,
 		Summary: "Asks all nodes when an access key last signed a request. A node that crashes forgets its last minute.",
 		Params:  []ParamSpec{ownUserParam, accessKeyParam},
 		Answers: []Member{

@@ -19,7 +19,7 @@ var otherRegionParam = ParamSpec{Name: "Region", Required: true, Max: crypto.Max
 // regionActions is the table of the actions by which regions know each other.
 var regionActions = []Action{
 	{
-		Name: "TrustRegion", Kind: KindWrite, DryRun: true, Handle: handleTrustRegion, RAM: RAM{rootOnly("TrustRegion")},
+		Name: protocol.ActionTrustRegion, DryRun: true, Handle: handleTrustRegion,
 		Summary: "Lets data keys be exported to another region and notes where it is, in place of what was noted before. At most " + decimal(maxTrustedRegions) + " regions are trusted.",
 		Params: []ParamSpec{
 			otherRegionParam,
@@ -31,13 +31,13 @@ var regionActions = []Action{
 		Errors: slices.Concat([]string{protocol.CodeRejectedLimitExceeded, protocol.CodeUnsupportedOperation}, dryRunErrors),
 	},
 	{
-		Name: "UntrustRegion", Kind: KindWrite, Handle: handleUntrustRegion, RAM: RAM{rootOnly("UntrustRegion")},
+		Name: protocol.ActionUntrustRegion, Handle: handleUntrustRegion,
 		Summary: "Takes TrustRegion back, on every node by the time of the answer. It may be repeated. What the configuration allows stays.",
 		Params:  []ParamSpec{otherRegionParam},
 		Errors:  []string{protocol.CodeUnsupportedOperation},
 	},
 	{
-		Name: "ListTrustedRegions", Kind: KindRead, Handle: handleListTrustedRegions, RAM: RAM{onAll("ListTrustedRegions")},
+		Name: protocol.ActionListTrustedRegions, Handle: handleListTrustedRegions,
 		Summary: "Lists the trusted regions, and what the configuration of the node that answers adds to them.",
 		Answers: []Member{
 			{"Regions.Region[].RegionId", "string", ""},

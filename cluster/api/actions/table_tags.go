@@ -20,13 +20,13 @@ func optional(p ParamSpec) ParamSpec {
 
 var tagActions = []Action{
 	{
-		Name: "TagResource", Kind: KindWrite, Handle: handleTagResource, RAM: RAM{onKey("TagResource")},
+		Name: protocol.ActionTagResource, Handle: handleTagResource,
 		Summary: "Sets tags on one key; a tag that is there gets the new value.",
 		Params:  []ParamSpec{required(tagList), taggedKey, noSecret, noCertificate},
 		Errors:  keyErrors(protocol.CodeInvalidParameter, protocol.CodeRejectedLimitExceeded, protocol.CodeMissingParameter),
 	},
 	{
-		Name: "UntagResource", Kind: KindWrite, Handle: handleUntagResource, RAM: RAM{onKey("UntagResource")},
+		Name: protocol.ActionUntagResource, Handle: handleUntagResource,
 		Summary: "Takes tags off one key; one that is not there is no error.",
 		Params: []ParamSpec{
 			{Name: "TagKeys", Type: TypeJSON, Required: true, Note: "list of tag keys, at most 20"}, taggedKey, noSecret, noCertificate,
@@ -34,20 +34,20 @@ var tagActions = []Action{
 		Errors: keyErrors(protocol.CodeInvalidParameter, protocol.CodeMissingParameter),
 	},
 	{
-		Name: "ListResourceTags", Kind: KindRead, Handle: handleListResourceTags, RAM: RAM{onKey("ListResourceTags")},
+		Name: protocol.ActionListResourceTags, Handle: handleListResourceTags,
 		Summary: "Lists the tags of one key.",
 		Params:  []ParamSpec{keyIDParam},
 		Answers: []Member{{"Tags.Tag[].KeyId", "string", ""}, {"Tags.Tag[].TagKey", "string", ""}, {"Tags.Tag[].TagValue", "string", ""}},
 		Errors:  keyErrors(),
 	},
 	{
-		Name: "TagResources", Kind: KindWrite, Handle: handleTagResources, RAM: RAM{onKey("TagResources")},
+		Name: protocol.ActionTagResources, Handle: handleTagResources,
 		Summary: "Sets tags on several keys, on all or none.",
 		Params:  []ParamSpec{regionParam, resourceType, resourceIDs, numberedTags},
 		Errors:  []string{protocol.CodeForbiddenKeyNotFound, protocol.CodeInvalidParameter, protocol.CodeRejectedLimitExceeded},
 	},
 	{
-		Name: "UntagResources", Kind: KindWrite, Handle: handleUntagResources, RAM: RAM{onKey("UntagResources")},
+		Name: protocol.ActionUntagResources, Handle: handleUntagResources,
 		Summary: "Takes tags off several keys, off all or none.",
 		Params: []ParamSpec{
 			regionParam, resourceType, resourceIDs,
@@ -57,7 +57,7 @@ var tagActions = []Action{
 		Errors: []string{protocol.CodeForbiddenKeyNotFound, protocol.CodeInvalidParameter, protocol.CodeMissingParameter},
 	},
 	{
-		Name: "ListTagResources", Kind: KindRead, Handle: handleListTagResources, RAM: RAM{onKey("ListTagResources")},
+		Name: protocol.ActionListTagResources, Handle: handleListTagResources,
 		Summary: "Lists tags by key, by tag, or both; 200 rows an answer. Keys that the caller may not see are left out.",
 		Params: []ParamSpec{
 			regionParam, resourceType, optional(resourceIDs), optional(numberedTags), {Name: paramNextToken, Note: "from the answer before; only for the same caller and query"},

@@ -12,7 +12,7 @@ const paramRecreate = "Recreate"
 // travelActions is the table of the actions by which users get into other regions.
 var travelActions = []Action{
 	{
-		Name: "ExportUser", Kind: KindWrite, Handle: changingUser(exportUser), RAM: RAM{rootOnly("ExportUser")},
+		Name: protocol.ActionExportUser, Handle: changingUser(exportUser),
 		Summary: "Seals a user, its access keys, its policies and the aliases of their keys for another region, and notes in the access keys where they went.",
 		Params: []ParamSpec{
 			userParam, {Name: paramTo, Required: true, Max: crypto.MaxRegionBytes, Note: "region that it goes to"}, transportVersion,
@@ -23,7 +23,7 @@ var travelActions = []Action{
 		Errors:  []string{protocol.CodeEntityNotExistUser, protocol.CodeForbiddenExportNotAllowed, protocol.CodeUnsupportedOperation},
 	},
 	{
-		Name: "ImportUser", Kind: KindWrite, Rows: true, Handle: handleImportUser, RAM: RAM{rootOnly("ImportUser")},
+		Name: protocol.ActionImportUser, Rows: true, Handle: handleImportUser,
 		Summary: "Says what a parcel of ExportUser changes here, and does it. The body is the parcel behind its length in four bytes; the answer has members.",
 		Params: []ParamSpec{
 			{Name: paramFrom, Required: true, Max: crypto.MaxRegionBytes, Note: "region that it comes from"}, transportVersion,

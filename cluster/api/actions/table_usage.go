@@ -3,6 +3,7 @@ package actions
 import (
 	"slices"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/usage"
 )
 
@@ -18,7 +19,7 @@ var countedAnswer = []Member{
 // usageActions is the table of the actions that say who uses keys.
 var usageActions = []Action{
 	{
-		Name: "DescribeKeyUse", Kind: KindRead, Handle: handleDescribeKeyUse, RAM: RAM{onKey("DescribeKey")},
+		Name: protocol.ActionDescribeKeyUse, Handle: handleDescribeKeyUse,
 		Summary: "Says when a key was last used, and by whom in the last " + decimal(usage.Days) + " days, as all nodes have counted: crypto calls that succeeded, and rows of batches.",
 		Params:  []ParamSpec{anyKeyParam, {Name: paramWithPolicies, Type: TypeBoolean, Default: "false", Note: "also which policies name it"}},
 		Answers: slices.Concat([]Member{

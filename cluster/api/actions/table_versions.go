@@ -8,7 +8,7 @@ import (
 
 var versionActions = []Action{
 	{
-		Name: "CreateKeyVersion", Kind: KindWrite, Handle: handleCreateKeyVersion, RAM: RAM{onKey("CreateKeyVersion")},
+		Name: protocol.ActionCreateKeyVersion, Handle: handleCreateKeyVersion,
 		Summary: "Adds a version: a symmetric key seals under it from then on, one of an asymmetric key can be named in calls.",
 		Params:  []ParamSpec{anyKeyParam},
 		States:  cryptoStates,
@@ -17,14 +17,14 @@ var versionActions = []Action{
 			[]string{protocol.CodeUnsupportedOrigin, protocol.CodeRejectedUnsupportedOperation, protocol.CodeRejectedLimitExceeded}),
 	},
 	{
-		Name: "DescribeKeyVersion", Kind: KindRead, Handle: handleDescribeKeyVersion, RAM: RAM{onKey("DescribeKeyVersion")},
+		Name: protocol.ActionDescribeKeyVersion, Handle: handleDescribeKeyVersion,
 		Summary: "Tells about one version of a key.",
 		Params:  []ParamSpec{anyKeyParam, versionParam},
 		Answers: versionAnswer("KeyVersion"),
 		Errors:  slices.Concat(aliasOrKeyErrors, []string{protocol.CodeForbiddenKeyVersionNotFound}),
 	},
 	{
-		Name: "ListKeyVersions", Kind: KindRead, Handle: handleListKeyVersions, RAM: RAM{onKey("ListKeyVersions")},
+		Name: protocol.ActionListKeyVersions, Handle: handleListKeyVersions,
 		Summary: "Lists the versions of a key, newest first.",
 		Params:  []ParamSpec{anyKeyParam, pageNumber, pageSize},
 		Answers: slices.Concat(versionAnswer("KeyVersions.KeyVersion[]"), pageAnswers),

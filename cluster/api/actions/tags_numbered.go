@@ -92,7 +92,7 @@ func (c *Call) resourceKeys(ctx context.Context) (ids []crypto.KeyID, err error)
 		if name.kind == nameAlias {
 			return nil, wire.Invalid(param, "it must be a key id or key ARN, not an alias")
 		}
-		if err := c.authorizeWritten(ctx, name, param, c.Action.RAM[0].Action); err != nil {
+		if err := c.authorizeWritten(ctx, name, param, c.Action.Permissions[0].Action); err != nil {
 			return nil, err
 		}
 		if !seen[name.id] {

@@ -221,13 +221,10 @@ func (a *arrival) planRevision() error {
 	return nil
 }
 
-// ToLocalUser ends the description of a change that gives something to a user who was not imported.
-const ToLocalUser = " TO A USER THAT WAS MADE HERE"
-
 // toWhom marks such a change, because an export is not authenticated.
 func (a *arrival) toWhom() string {
 	if a.user.FirstId == "" {
-		return ToLocalUser
+		return protocol.ToLocalUser
 	}
 	return ""
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"meridian/cluster/access"
+	"meridian/cluster/api/catalog"
 	"meridian/cluster/api/protocol"
 	"meridian/cluster/api/wire"
 	"meridian/crypto"
@@ -139,11 +140,11 @@ func (a *arrival) storePolicy(p, came *storepb.NamedPolicy) {
 
 // lint notes the linter's findings in a policy as this region gets it.
 func (a *arrival) lint(name, document string) (failure error) {
-	p, err := ParsePolicy(name, document)
+	p, err := catalog.ParsePolicy(name, document)
 	if err != nil {
 		return wire.NewError(protocol.CodeMalformedPolicyDocument, name+": "+err.Error())
 	}
-	catalog := PolicyCatalog()
+	catalog := catalog.PolicyCatalog()
 	catalog.Region = a.service.cfg.RegionID
 	catalog.Account = a.service.cfg.Account
 	catalog.Now = a.Arrived

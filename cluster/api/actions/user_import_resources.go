@@ -8,6 +8,7 @@ import (
 	"meridian/crypto"
 	"meridian/store"
 	"meridian/store/policy"
+	"meridian/store/typo"
 )
 
 // mapping is what becomes of a resource, maybe by an alias; or why nothing does.
@@ -77,7 +78,7 @@ func (a *arrival) mapKey(resource string) (mapping, error) {
 		}
 	}
 	if m.by == "" {
-		m.why = "this region has no " + excerpt(OrList(aliases))
+		m.why = "this region has no " + excerpt(typo.OrList(aliases))
 	}
 	return m, nil
 }

@@ -99,7 +99,9 @@ func checkTime(x *wire.Request, now time.Time) (time.Time, *wire.Error) {
 		return time.Time{}, wire.NewError(protocol.CodeInvalidTimeStampFormat, name)
 	}
 	if off := now.Sub(stamp); off > NonceWindow || off < -NonceWindow {
-		return stamp, wire.NewError(protocol.CodeInvalidTimeStampExpired, name, now.UTC().Format(wire.TimeLayout))
+		serverTime := now.UTC().Format(wire.TimeLayout)
+		err := wire.NewError(protocol.CodeInvalidTimeStampExpired, name, serverTime)
+		return stamp, err.With(protocol.ErrorDetails{ServerTime: serverTime})
 	}
 	return stamp, nil
 }

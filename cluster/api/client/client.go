@@ -12,13 +12,13 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"meridian/cluster/api/batch"
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 	"meridian/store/bounded"
 )
@@ -37,11 +37,11 @@ const (
 
 const (
 	// DefaultVersion is the API version of every KMS action.
-	DefaultVersion = "2016-01-20"
+	DefaultVersion = protocol.KMSVersion
 	// RAMVersion and STSVersion are those of the actions about users.
-	RAMVersion, STSVersion = "2015-05-01", "2015-04-01"
+	RAMVersion, STSVersion = protocol.RAMVersion, protocol.STSVersion
 	// MeridianVersion is the API version of the actions that are Meridian's own.
-	MeridianVersion = "2026-11-01"
+	MeridianVersion = protocol.MeridianVersion
 	// DefaultTimeout bounds one attempt: a node may hold a write for 8 s while the region elects a leader.
 	DefaultTimeout = 15 * time.Second
 
@@ -271,23 +271,9 @@ func WrongProtocol(err error) bool {
 		strings.Contains(err.Error(), `malformed HTTP response "\x15\x03`) // a TLS alert
 }
 
-// IsWrite reports whether an action changes the state of the region, so that repeating it is not harmless. One that is
-// not known is taken for a write. A test of package api holds the list against the table of actions.
-func IsWrite(action string) bool {
-	return !slices.Contains(readActions, action)
-}
-
-// readActions are the actions that change nothing.
-var readActions = []string{
-	"DescribeKey", "ListKeys", "DescribeKeyVersion", "ListKeyVersions", "ListAliases", "ListAliasesByKeyId", "GetPublicKey", "GetKeyPolicy",
-	"ListResourceTags", "ListTagResources", "DescribeRegions", "ListTrustedRegions", "DescribeAccountKmsStatus", "OpenKmsService",
-	"Encrypt", "Decrypt", "ReEncrypt", "GenerateDataKey", "GenerateDataKeyWithoutPlaintext", "ExportDataKey", "GenerateAndExportDataKey",
-	"AsymmetricEncrypt", "AsymmetricDecrypt", "AsymmetricSign", "AsymmetricVerify", "GetRandomPassword",
-	"GetUser", "ListUsers", "ListGroupsForUser", "DeleteLoginProfile", "UnbindMFADevice", "ListAccessKeys", "GetAccessKeyLastUsed", "GetCallerIdentity",
-	"GetPolicy", "ListPolicies", "GetPolicyVersion", "ListPolicyVersions", "ListPoliciesForUser", "ListEntitiesForPolicy", "ExplainRefusal", "CheckPolicy",
-	"SearchAuditTrail", "GetAuditCheckpoints", "DescribeCluster", "SaveBackup", "ListDeletedKeys",
-	"DescribeKeys", "DescribeKeyUse", "DescribeFeatureLevel", "GetTransportKey", "ExportDataKeys", "ImportDataKeys", "TagDataKeys",
-}
+// IsWrite reports whether the action may change the region's state, in which case a retry is not safe. An unknown
+// action counts as a write.
+func IsWrite(action string) bool { return protocol.IsWrite(action) }
 
 // errAnswer marks answers that arrived and cannot be read.
 var errAnswer = errors.New("the answer cannot be read")
@@ -344,7 +330,7 @@ func (c *Client) exchange(ctx context.Context, endpoint *url.URL, asked *call, o
 		}
 		return resp, nil
 	}
-	return resp, decode(&resp, answer.StatusCode, signed, out)
+	return resp, decode(&resp, answer, signed, out)
 }
 
 // readAnswer reads a body, of the length that it was announced with if it was.
@@ -358,9 +344,9 @@ func readAnswer(answer *http.Response) ([]byte, error) {
 }
 
 // decode reads the members of an answer.
-func decode(resp *Response, status int, signed *signedRequest, out any) error {
-	if status != http.StatusOK {
-		return readError(resp, status, signed)
+func decode(resp *Response, answer *http.Response, signed *signedRequest, out any) error {
+	if answer.StatusCode != http.StatusOK {
+		return readError(resp, answer, signed)
 	}
 	var head struct{ RequestId string }
 	if err := json.Unmarshal(resp.Body, &head); err != nil {

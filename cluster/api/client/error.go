@@ -1,13 +1,17 @@
 package client
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"meridian/cluster/api/protocol"
 )
 
 // ErrOutcomeUnknown says that a write was sent and no answer came: it may or may not have been done.
@@ -15,9 +19,10 @@ var ErrOutcomeUnknown = errors.New("no answer came; whether the write was done i
 
 // Error is an answer that is an error.
 type Error struct {
-	Code      string // such as Forbidden.KeyNotFound; go by this
-	Message   string // for people
-	Recommend string // what to do about it, or empty
+	Code      string                // such as Forbidden.KeyNotFound; go by this
+	Message   string                // for people
+	Recommend string                // what to do about it, or empty
+	Details   protocol.ErrorDetails // facts for programs
 	RequestID string
 	HostID    string
 	Status    int    // HTTP status
@@ -45,14 +50,18 @@ func (e *Error) ServerText() (string, bool) {
 }
 
 // readError reads an error answer. An answer of another kind, from a proxy perhaps, keeps its status only.
-func readError(resp *Response, status int, signed *signedRequest) error {
-	var body struct{ Code, Message, Recommend, RequestId, HostId string }
+func readError(resp *Response, answer *http.Response, signed *signedRequest) error {
+	status := answer.StatusCode
+	var body struct {
+		Code, Message, Recommend, RequestId, HostId string
+		Details                                     protocol.ErrorDetails
+	}
 	if err := json.Unmarshal(resp.Body, &body); err != nil || body.Code == "" {
 		message := fmt.Sprintf("%s answered with status %d and no error of the API", resp.Endpoint, status)
 		if line := firstLine(resp.Body); line != "" {
 			message += ": " + line
 		}
-		return &Error{Code: "HTTP", Message: message,
+		return &Error{Code: "HTTP", Message: message, Details: protocol.ErrorDetails{Reason: wrongEndpointReason(answer, resp.Body)},
 			Status: status, RequestID: resp.RequestID, Endpoint: resp.Endpoint}
 	}
 	if body.RequestId != "" {
@@ -60,10 +69,24 @@ func readError(resp *Response, status int, signed *signedRequest) error {
 	}
 	e := &Error{Code: body.Code, Message: body.Message, Recommend: body.Recommend, RequestID: resp.RequestID,
 		HostID: body.HostId, Status: status, Endpoint: resp.Endpoint}
-	if body.Code == "SignatureDoesNotMatch" {
+	e.Details = cmp.Or(body.Details, releasedDetails(e.Message))
+	if body.Code == protocol.CodeSignatureDoesNotMatch {
 		e.Signed = string(signed.stringToSign)
 	}
 	return e
+}
+
+// wrongEndpointReason explains a response that did not come from the API, or returns "".
+func wrongEndpointReason(answer *http.Response, body []byte) protocol.Reason {
+	line := firstLine(body)
+	switch {
+	case answer.Header.Get(protocol.HeaderListener) == protocol.ListenerOps:
+		return protocol.ReasonOpsListener
+	// Go's HTTP server and nginx report plain HTTP on a TLS port only in these words.
+	case strings.Contains(line, "HTTP request to an HTTPS server"), strings.Contains(line, "HTTP request was sent to HTTPS port"):
+		return protocol.ReasonTLSRequired
+	}
+	return ""
 }
 
 // firstLine is the first line of an answer in plain text, cut to what a message can hold; "" for anything else.
@@ -77,10 +100,21 @@ func firstLine(body []byte) string {
 	return line
 }
 
-// transportError is what an attempt without an answer ends in.
+// TransportError is the error of an attempt that got no response.
+type TransportError struct {
+	Endpoint string
+	Err      error
+}
+
+func (e *TransportError) Error() string { return e.Endpoint + ": " + e.Err.Error() }
+
+func (e *TransportError) Unwrap() error { return e.Err }
+
+// transportError wraps the error of an attempt that got no response. For a write that may have reached the node, the
+// result also matches ErrOutcomeUnknown.
 func transportError(action string, endpoint *url.URL, err error) error {
 	if IsWrite(action) && !notSent(err) {
-		return fmt.Errorf("%s: %w: %w", endpoint, ErrOutcomeUnknown, err)
+		err = fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
 	}
-	return fmt.Errorf("%s: %w", endpoint, err)
+	return &TransportError{Endpoint: endpoint.String(), Err: err}
 }

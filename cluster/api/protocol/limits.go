@@ -24,3 +24,6 @@ const (
 	MaxUserPolicies     = 10
 	MaxPolicyBytes      = 6144
 )
+
+// ToLocalUser ends the description of a change that gives something to a user who was not imported.
+const ToLocalUser = " TO A USER THAT WAS MADE HERE"

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/batch"
+	"meridian/cluster/api/protocol"
 )
 
 // TimeLayout is the form of every time in requests and answers, always UTC.
@@ -74,7 +75,30 @@ func (a *Answer) Fail(format Format, e *Error, requestID, host string) {
 	if !a.xml {
 		a.Number("HttpStatus", int64(e.Status))
 	}
+	a.errorDetails(e.Details)
 	a.end()
+}
+
+// errorDetails adds the object Details with the fields that are set, or nothing if none is.
+func (a *Answer) errorDetails(d protocol.ErrorDetails) {
+	if d == (protocol.ErrorDetails{}) {
+		return
+	}
+	a.Object("Details")
+	for _, field := range []struct{ name, value string }{
+		{"Reason", string(d.Reason)},
+		{"Parameter", d.Parameter},
+		{"KeyId", d.KeyID},
+		{"KeyOrigin", d.KeyOrigin},
+		{"Region", d.Region},
+		{"OwnerRegion", d.OwnerRegion},
+		{"ServerTime", d.ServerTime},
+	} {
+		if field.value != "" {
+			a.Text(field.name, field.value)
+		}
+	}
+	a.End()
 }
 
 func (a *Answer) end() {

@@ -11,11 +11,12 @@ import (
 
 // Error is an error as the caller of the API sees it. It never holds plaintext, ciphertext or a secret.
 type Error struct {
-	Code       string        // one of those in error_codes.go
-	Status     int           // HTTP status
-	Message    string        // for people; clients go by Code
-	Recommend  string        // what the caller can do, or empty
-	RetryAfter time.Duration // sent as Retry-After, in whole seconds, if above zero
+	Code       string                // one of those in error_codes.go
+	Status     int                   // HTTP status
+	Message    string                // for people; clients go by Code
+	Recommend  string                // what the caller can do, or empty
+	RetryAfter time.Duration         // sent as Retry-After, in whole seconds, if above zero
+	Details    protocol.ErrorDetails // for programs
 }
 
 // Error returns code and message.
@@ -42,6 +43,12 @@ func NewError(code string, args ...any) *Error {
 	return e
 }
 
+// With sets the error's details and returns the error.
+func (e *Error) With(details protocol.ErrorDetails) *Error {
+	e.Details = details
+	return e
+}
+
 // fillTemplate replaces each {name} by the next argument; a place without an argument loses its braces.
 func fillTemplate(template string, args []any) string {
 	return templatePlace.ReplaceAllStringFunc(template, func(place string) string {
@@ -57,12 +64,15 @@ func fillTemplate(template string, args []any) string {
 var templatePlace = regexp.MustCompile(`\{[^}]*\}`)
 
 // Missing says that a parameter or header was not given.
-func Missing(name string) *Error { return NewError(protocol.CodeMissingParameter, name) }
+func Missing(name string) *Error {
+	return NewError(protocol.CodeMissingParameter, name).With(protocol.ErrorDetails{Parameter: name})
+}
 
 // Invalid says why the value of a parameter is not allowed. The reason is part of a sentence: no capital, no stop.
 func Invalid(name, reason string) *Error {
-	return NewError(protocol.CodeInvalidParameter, name, reason)
+	return NewError(protocol.CodeInvalidParameter, name, reason).With(protocol.ErrorDetails{Parameter: name})
 }
+
 
 // Unreadable says why a request cannot be read.
 func Unreadable(reason string) *Error {

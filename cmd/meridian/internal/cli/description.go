@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 )
 
@@ -29,7 +30,7 @@ func (r *ReadyRegion) Description() (*Description, error) {
 // Description asks the region for its own, which has no access key.
 func (s *Session) Description(ctx context.Context) (*Description, error) {
 	var key struct{ RegionId, Fingerprint string }
-	if _, err := s.CallOwn(ctx, "GetTransportKey", nil, &key); err != nil {
+	if _, err := s.CallOwn(ctx, protocol.ActionGetTransportKey, nil, &key); err != nil {
 		return nil, err
 	}
 	endpoints, err := s.currentEndpoints(ctx)

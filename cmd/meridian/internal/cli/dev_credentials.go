@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 )
 
 // preferNamedKey replaces the root access key of a dev instance by the one that the environment or a profile names, if
@@ -42,7 +43,7 @@ func (t *Target) checkKnown(ctx context.Context) error {
 	}
 	defer s.Client.Close()
 	_, _, err = s.Account(ctx)
-	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == "InvalidAccessKeyId.NotFound" {
+	if e, ok := errors.AsType[*client.Error](err); ok && e.Code == protocol.CodeInvalidAccessKeyIdNotFound {
 		return fmt.Errorf("it does not know the access key %s from %s", t.AccessKeyID, t.KeySource)
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/devregion"
 )
 
@@ -71,7 +72,7 @@ func (t *Target) readCAVariable() (err error) {
 // Account asks for the ids of account and region, which takes no permission.
 func (s *Session) Account(ctx context.Context) (account, region string, err error) {
 	var caller struct{ AccountId string }
-	resp, err := s.callVersion(ctx, client.STSVersion, "GetCallerIdentity", nil, &caller)
+	resp, err := s.callVersion(ctx, client.STSVersion, protocol.ActionGetCallerIdentity, nil, &caller)
 	return caller.AccountId, resp.Region, err
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 )
 
 // CallError turns what a call failed with into one line for people (what
@@ -27,7 +29,7 @@ func CallError(err error, node, keySource string, now time.Time) error {
 		text := refusalText(refused, node, keySource, now)
 		switch {
 		case refused.RequestID == "":
-		case lacksPermission(refused), refused.Code == "Forbidden.AccessKey":
+		case lacksPermission(refused), refused.Code == protocol.CodeForbiddenAccessKey:
 			text += ". Whoever may read policies sees why: meridian explain " + refused.RequestID
 		default:
 			text += " (request " + refused.RequestID + ")"
@@ -62,15 +64,15 @@ func (r *refusal) Unwrap() error { return r.cause }
 // refusalExit is the exit code for an answer that is an error.
 func refusalExit(e *client.Error) int {
 	switch code := e.Code; {
-	case code == "InvalidParameter" && (blobRefused(e) || PairRefused(e)), code == "InvalidKeyMaterial":
+	case code == protocol.CodeInvalidParameter && blobRefused(e), code == protocol.CodeInvalidKeyMaterial:
 		return ExitVerification
-	case code == "InvalidAction.NotFound", code == "HTTP" && e.Status < http.StatusInternalServerError:
+	case code == protocol.CodeInvalidActionNotFound, code == "HTTP" && e.Status < http.StatusInternalServerError:
 		return ExitFailed
 	case strings.HasPrefix(code, "InvalidAccessKeyId"), strings.HasPrefix(code, "InvalidTimeStamp"), code == "SignatureDoesNotMatch",
-		code == "SignatureNonceUsed", code == "IncompleteSignature", code == "InvalidSecurityToken", code == "InvalidSignatureMethod":
+		code == protocol.CodeSignatureNonceUsed, code == protocol.CodeIncompleteSignature, code == protocol.CodeInvalidSecurityToken, code == protocol.CodeInvalidSignatureMethod:
 		return ExitDenied
-	case code == "MissingParameter", code == "InvalidParameter", code == "ValidationError", code == "Unsupported.Alias",
-		code == "MalformedPolicyDocument":
+	case code == protocol.CodeMissingParameter, code == protocol.CodeInvalidParameter, code == protocol.CodeValidationError, code == protocol.CodeUnsupportedAlias,
+		code == protocol.CodeMalformedPolicyDocument:
 		return ExitUsage
 	case e.Status == http.StatusNotFound:
 		return ExitNotFound
@@ -88,25 +90,31 @@ func Forbidden(err error) bool {
 	return ok && lacksPermission(refused)
 }
 
+// ReasonOf returns the reason in the details of an API error, or "" if there is none.
+func ReasonOf(err error) protocol.Reason {
+	if e, ok := errors.AsType[*client.Error](err); ok {
+		return e.Details.Reason
+	}
+	return ""
+}
+
 // isUnknownAction reports whether the service does not have the action that was called.
 func isUnknownAction(err error) bool {
 	e, ok := errors.AsType[*client.Error](err)
-	return ok && (e.Code == "InvalidAction.NotFound" || e.Code == "InvalidVersion")
+	return ok && (e.Code == protocol.CodeInvalidActionNotFound || e.Code == protocol.CodeInvalidVersion)
 }
 
 // lacksPermission knows the codes of KMS, of its dry runs, and of RAM.
 func lacksPermission(e *client.Error) bool {
-	return e.Code == "Forbidden.NoPermission" || e.Code == "AccessDeniedError" || e.Code == "NoPermission"
+	return e.Code == protocol.CodeForbiddenNoPermission || e.Code == protocol.CodeAccessDeniedError || e.Code == protocol.CodeNoPermission
 }
 
-// blobRefused says that a ciphertext did not open.
-func blobRefused(e *client.Error) bool {
-	return strings.HasPrefix(e.Message, "CiphertextBlob does not open") || strings.Contains(e.Message, "of CiphertextBlob is not allowed")
-}
+// blobRefused reports whether the server rejected the ciphertext of a request.
+func blobRefused(e *client.Error) bool { return e.Details.Parameter == "CiphertextBlob" }
 
-// PairRefused says that a ciphertext did not open under an asymmetric key.
+// PairRefused reports whether an asymmetric key could not decrypt the ciphertext of a request.
 func PairRefused(e *client.Error) bool {
-	return strings.HasPrefix(e.Message, "CiphertextBlob does not decrypt")
+	return e.Details.Reason == protocol.ReasonInvalidAsymmetricCiphertext
 }
 
 // refusalText is what happened, why and what to do, without the request id.
@@ -115,34 +123,34 @@ func refusalText(e *client.Error, node, keySource string, now time.Time) string 
 		return "Denied: " + PlainMessage(e)
 	}
 	switch e.Code {
-	case "SignatureDoesNotMatch":
+	case protocol.CodeSignatureDoesNotMatch:
 		return signatureText(e, node, keySource)
-	case "InvalidTimeStamp.Expired":
-		if text, ok := clockText(e.Message, node, now); ok {
+	case protocol.CodeInvalidTimeStampExpired:
+		if text, ok := clockText(e.Details.ServerTime, node, now); ok {
 			return text
 		}
-	case "InvalidAccessKeyId.NotFound":
+	case protocol.CodeInvalidAccessKeyIdNotFound:
 		return fmt.Sprintf("%s does not know the access key%s. Check the key and the endpoint %s", strings.Replace(node, "the node", "The node", 1), fromSource(keySource), e.Endpoint)
-	case "Forbidden.AccessKey":
+	case protocol.CodeForbiddenAccessKey:
 		return fmt.Sprintf("The access key%s is not active", fromSource(keySource))
-	case "EntityNotExist.User":
+	case protocol.CodeEntityNotExistUser:
 		return PlainMessage(e) + ". Those there are: meridian user list"
-	case "EntityNotExist.Policy":
+	case protocol.CodeEntityNotExistPolicy:
 		return PlainMessage(e) + ". Those there are: meridian policy list"
-	case "LimitExceeded.User.AccessKey":
+	case protocol.CodeLimitExceededUserAccessKey:
 		return PlainMessage(e) + ". Delete one that is used no more: meridian ak list"
-	case "InvalidParameter":
-		if PairRefused(e) || strings.HasPrefix(e.Message, "CiphertextBlob does not open") {
+	case protocol.CodeInvalidParameter:
+		if PairRefused(e) || e.Details.Reason == protocol.ReasonInvalidCiphertext {
 			return PlainMessage(e)
 		}
 		if blobRefused(e) {
 			return "CiphertextBlob does not open: it is damaged, its encryption context is another, or it is not one of ours"
 		}
-	case "InvalidParameter.WrongRegion":
+	case protocol.CodeInvalidParameterWrongRegion:
 		return PlainMessage(e) + movingText(e)
-	case "ServiceUnavailableTemporary":
+	case protocol.CodeServiceUnavailableTemporary:
 		return PlainMessage(e) + ". Another node may answer, or this one in a moment; meridian status says what is wrong"
-	case "InvalidAction.NotFound":
+	case protocol.CodeInvalidActionNotFound:
 		return PlainMessage(e) + ". The endpoint " + e.Endpoint + " may be another version"
 	}
 	if text, ok := keyText(e); ok {
@@ -163,12 +171,9 @@ func PlainMessage(e *client.Error) string {
 	return strings.TrimSuffix(strings.Join(strings.Fields(e.Message), " "), ".")
 }
 
-// clockText says by how much this machine's clock is off from a node's, which
-// the message tells in brackets.
-func clockText(message, node string, now time.Time) (string, bool) {
-	_, rest, _ := strings.Cut(message, "(")
-	text, _, _ := strings.Cut(rest, ")")
-	at, err := time.Parse("2006-01-02T15:04:05Z", text)
+// clockText says by how much this machine's clock is off from a node's.
+func clockText(serverTime, node string, now time.Time) (string, bool) {
+	at, err := time.Parse(time.RFC3339, serverTime)
 	if err != nil {
 		return "", false
 	}
@@ -193,5 +198,6 @@ func fromSource(keySource string) string {
 func transport(err error) bool {
 	var timeout net.Error
 	return errors.As(err, new(*net.OpError)) || errors.As(err, new(*net.DNSError)) || errors.As(err, &timeout) && timeout.Timeout() ||
-		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, context.DeadlineExceeded) || strings.HasSuffix(err.Error(), "EOF")
+		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, context.DeadlineExceeded) ||
+		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }

@@ -1,47 +1,48 @@
 package cli
 
 import (
-	"strings"
+	"cmp"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 )
 
 // keyText is what happened and what to do where a key, its state, material or
 // alias is why a call was refused.
 func keyText(e *client.Error) (string, bool) {
 	text := PlainMessage(e)
-	id := namedKey(e)
+	id := cmp.Or(e.Details.KeyID, "KEY")
 	switch e.Code {
-	case "Rejected.Disabled":
+	case protocol.CodeRejectedDisabled:
 		text += ". meridian key enable " + id
-	case "Rejected.PendingDeletion":
+	case protocol.CodeRejectedPendingDeletion:
 		text += ". meridian key undelete " + id
-	case "Rejected.PendingImport":
+	case protocol.CodeRejectedPendingImport:
 		text += ": meridian key import " + id
-	case "Rejected.DeletionProtection":
+	case protocol.CodeRejectedDeletionProtection:
 		text += ". meridian key protect " + id + " --off"
-	case "AliasAlreadyExists":
+	case protocol.CodeAliasAlreadyExists:
 		text += ". Point it at another key: meridian alias retarget"
-	case "Forbidden.AliasNotFound":
+	case protocol.CodeForbiddenAliasNotFound:
 		text += ". Those there are: meridian alias list"
-	case "Forbidden.KeyNotFound":
+	case protocol.CodeForbiddenKeyNotFound:
 		text += ". Those there are: meridian key list"
-	case "Forbidden.KeyVersionNotFound":
+	case protocol.CodeForbiddenKeyVersionNotFound:
 		text += ". Those there are: meridian key versions " + id
-	case "Forbidden.ExportNotAllowed":
+	case protocol.CodeForbiddenExportNotAllowed:
 		text += ". meridian region trust pins the transport key of a region, anew after a rotation; other public keys need peers or export.allow of the configuration"
-	case "Unsupported.Origin":
-		text += originText(text)
-	case "InvalidImportToken", "ExpiredImportToken":
+	case protocol.CodeUnsupportedOrigin:
+		text += originText(e.Details.KeyOrigin)
+	case protocol.CodeInvalidImportToken, protocol.CodeExpiredImportToken:
 		text += ". A token is good for one import within 24 hours; another one: meridian key import KEY --parameters-only DIR"
-	case "Rejected.UnsupportedOperation", "UnsupportedOperation":
-		if strings.Contains(text, "needs feature level") {
+	case protocol.CodeRejectedUnsupportedOperation, protocol.CodeUnsupportedOperation:
+		if e.Details.Reason == protocol.ReasonFeatureLevelTooLow {
 			text += ". Once all its nodes run this build: meridian cluster upgrade"
 		}
-		if strings.Contains(text, "is younger than") {
+		if e.Details.Reason == protocol.ReasonVersionTooRecent {
 			text += "; limits.version_interval of the region says how young"
 		}
-	case "InvalidKeyMaterial", "MalformedPolicyDocument", "Rejected.StateModifiedFailed":
+	case protocol.CodeInvalidKeyMaterial, protocol.CodeMalformedPolicyDocument, protocol.CodeRejectedStateModifiedFailed:
 	default:
 		return "", false
 	}
@@ -51,31 +52,17 @@ func keyText(e *client.Error) (string, bool) {
 // movingText is what to do about all ciphertexts like one that another region
 // sealed, behind what the region says about one; nothing about names of keys.
 func movingText(e *client.Error) string {
-	_, rest, sealed := strings.Cut(e.Message, " sealed in ")
-	from, rest, by := strings.Cut(rest, " by key ")
-	_, rest, this := strings.Cut(rest, "This region, ")
-	to, _, cannot := strings.Cut(rest, ", can't open it")
-	if !sealed || !by || !this || !cannot {
+	if !blobRefused(e) {
 		return ""
 	}
-	return "; or all that are stored: meridian migrate plan INPUT --from " + from + " --to " + to
+	return "; or all that are stored: meridian migrate plan INPUT --from " + e.Details.OwnerRegion + " --to " + e.Details.Region
 }
 
 // originText is what to do about a key whose material comes from elsewhere than
 // a call wants.
-func originText(message string) string {
-	if strings.Contains(message, "origin "+OriginExternal) {
+func originText(origin string) string {
+	if origin == OriginExternal {
 		return ". Its material is what was imported: make another key, and move the alias to it by meridian alias retarget"
 	}
 	return ". Material is imported into keys made by meridian key create --origin external"
-}
-
-// namedKey is the id of the key that a message tells, else KEY.
-func namedKey(e *client.Error) string {
-	for _, word := range strings.Fields(e.Message) {
-		if isUUID(word) {
-			return word
-		}
-	}
-	return "KEY"
 }

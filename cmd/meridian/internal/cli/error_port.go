@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 )
 
 // apiPort is the port of listen.api unless it is configured.
@@ -75,12 +76,10 @@ func resetByTLS(err error, at string) bool {
 	return found
 }
 
-// endpointOf is the endpoint that an error of the client begins with.
+// endpointOf returns the first endpoint that did not respond.
 func endpointOf(err error) string {
-	for line := range strings.Lines(err.Error()) {
-		if at, _, ok := strings.Cut(line, ": "); ok && strings.Contains(at, "://") {
-			return at
-		}
+	if failed, ok := errors.AsType[*client.TransportError](err); ok {
+		return failed.Endpoint
 	}
 	return "the endpoint"
 }
@@ -120,10 +119,10 @@ func PortHint(err error) string {
 
 // noAPIHint is what to do about an answer that is not the API's.
 func noAPIHint(e *client.Error) string {
-	switch {
-	case strings.Contains(e.Message, "HTTP request to an HTTPS server"), strings.Contains(e.Message, "HTTP request was sent to HTTPS port"):
+	switch e.Details.Reason {
+	case protocol.ReasonTLSRequired:
 		return "It speaks TLS: write https://" + strings.TrimPrefix(e.Endpoint, "http://")
-	case strings.Contains(e.Message, "(listen.ops)"):
+	case protocol.ReasonOpsListener:
 		return "That is port " + apiPort + " unless configured; this one is for meridian status --ops " + e.Endpoint
 	}
 	return "Check --endpoint, or the file of regions: the API is on listen.api, port " + apiPort + " unless configured"

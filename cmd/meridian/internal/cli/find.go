@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 )
 
@@ -60,7 +61,7 @@ func (s *Session) KeyID(ctx context.Context, ref string) (string, error) {
 // Describe asks for one key.
 func (s *Session) Describe(ctx context.Context, ref string) (Key, error) {
 	var answer struct{ KeyMetadata KeyMetadata }
-	resp, err := s.Send(ctx, "DescribeKey", map[string]string{"KeyId": ref}, &answer)
+	resp, err := s.Send(ctx, protocol.ActionDescribeKey, map[string]string{"KeyId": ref}, &answer)
 	k := answer.KeyMetadata.View(resp)
 	if s.Explain {
 		k.ID = ref

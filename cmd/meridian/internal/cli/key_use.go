@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"meridian/cluster/api/protocol"
 )
 
 const (
@@ -130,7 +132,7 @@ func (s *Session) UseOf(ctx context.Context, k Key, withPolicies bool) (*KeyUse,
 	}
 	soon, cancel := context.WithTimeout(ctx, PreviewTimeout)
 	defer cancel()
-	if _, err := s.CallOwn(soon, "DescribeKeyUse", map[string]string{"KeyId": k.ID, "WithPolicies": strconv.FormatBool(withPolicies)}, &a); err != nil {
+	if _, err := s.CallOwn(soon, protocol.ActionDescribeKeyUse, map[string]string{"KeyId": k.ID, "WithPolicies": strconv.FormatBool(withPolicies)}, &a); err != nil {
 		return &KeyUse{Unknown: WhyNotShown(err)}, ctx.Err()
 	}
 	u := &KeyUse{

@@ -8,7 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/actions"
+	"meridian/cluster/api/catalog"
+	"meridian/cluster/api/protocol"
 	"meridian/store/policy"
 )
 
@@ -88,7 +89,7 @@ func (s *Session) Lint(ctx context.Context, documents []PolicyDocument) (finding
 			return found[name]
 		}
 	}
-	catalog := actions.PolicyCatalog()
+	catalog := catalog.PolicyCatalog()
 	catalog.Now = time.Now()
 	catalog.Account, catalog.Region, incomplete = s.Account(ctx)
 	if incomplete == nil {
@@ -97,7 +98,7 @@ func (s *Session) Lint(ctx context.Context, documents []PolicyDocument) (finding
 			return err
 		})
 		catalog.UserExists = exists(func(name string) error {
-			_, err := s.CallRAM(ctx, "GetUser", map[string]string{"UserName": name}, nil)
+			_, err := s.CallRAM(ctx, protocol.ActionGetUser, map[string]string{"UserName": name}, nil)
 			return err
 		})
 	}
@@ -127,6 +128,6 @@ func (d PolicyDocument) lint(catalog *policy.Catalog) []policy.Finding {
 // KeyPolicy fetches the policy of a key.
 func (s *Session) KeyPolicy(ctx context.Context, id string) (PolicyDocument, Answered, error) {
 	var response struct{ Policy string }
-	resp, err := s.Call(ctx, "GetKeyPolicy", map[string]string{"KeyId": id}, &response)
+	resp, err := s.Call(ctx, protocol.ActionGetKeyPolicy, map[string]string{"KeyId": id}, &response)
 	return PolicyDocument{KeyID: id, Text: response.Policy}, AnsweredBy(resp), err
 }

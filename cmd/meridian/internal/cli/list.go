@@ -4,6 +4,8 @@ import (
 	"context"
 	"maps"
 	"strconv"
+
+	"meridian/cluster/api/protocol"
 )
 
 // Alias is an alias as the command line shows it.
@@ -15,13 +17,13 @@ type Alias struct {
 
 // EachAlias lists the region's aliases by name until f returns false.
 func (s *Session) EachAlias(ctx context.Context, f func(Alias) bool) error {
-	return s.EachAliasOf(ctx, "ListAliases", nil, f)
+	return s.EachAliasOf(ctx, protocol.ActionListAliases, nil, f)
 }
 
 // AliasesOf is the names of a key, to be shown: a caller who may not list them is told so, and gets none.
 func (s *Session) AliasesOf(ctx context.Context, id string) ([]string, error) {
 	names := []string{}
-	err := s.EachAliasOf(ctx, "ListAliasesByKeyId", map[string]string{"KeyId": id}, func(a Alias) bool {
+	err := s.EachAliasOf(ctx, protocol.ActionListAliasesByKeyId, map[string]string{"KeyId": id}, func(a Alias) bool {
 		names = append(names, a.Name)
 		return true
 	})
@@ -89,7 +91,7 @@ func (s *Session) VersionPage(ctx context.Context, key string, page, size int) (
 	}
 	params := pageParams(page, size)
 	params["KeyId"] = key
-	_, err := s.Send(ctx, "ListKeyVersions", params, &answer)
+	_, err := s.Send(ctx, protocol.ActionListKeyVersions, params, &answer)
 	var found []KeyVersion
 	for _, v := range answer.KeyVersions.KeyVersion {
 		found = append(found, KeyVersion{ID: v.KeyVersionId, Created: v.CreationDate})
@@ -106,7 +108,7 @@ func (s *Session) EachKey(ctx context.Context, f func(id, arn string) bool) erro
 			}
 			TotalCount int
 		}
-		_, err := s.Send(ctx, "ListKeys", pageParams(page, listPage), &answer)
+		_, err := s.Send(ctx, protocol.ActionListKeys, pageParams(page, listPage), &answer)
 		if err != nil {
 			return err
 		}
@@ -131,7 +133,7 @@ func (s *Session) DescribeKeys(ctx context.Context) ([]Key, error) {
 			}
 			TotalCount int
 		}
-		resp, err := s.CallOwn(ctx, "DescribeKeys", pageParams(page, listPage), &answer)
+		resp, err := s.CallOwn(ctx, protocol.ActionDescribeKeys, pageParams(page, listPage), &answer)
 		if err != nil {
 			return nil, err
 		}

@@ -3,6 +3,8 @@ package cli
 import (
 	"context"
 	"slices"
+
+	"meridian/cluster/api/protocol"
 )
 
 // Member is a node as DescribeCluster tells of it.
@@ -49,7 +51,7 @@ func (s *Session) Members(ctx context.Context) (*Members, error) {
 		}
 		RemovedNodes struct{ NodeId []string }
 	}
-	resp, err := s.CallOwn(ctx, "DescribeCluster", nil, &answer)
+	resp, err := s.CallOwn(ctx, protocol.ActionDescribeCluster, nil, &answer)
 	all := &Members{Removed: answer.RemovedNodes.NodeId, Answered: AnsweredBy(resp)}
 	for _, n := range answer.Nodes.Node {
 		all.Nodes = append(all.Nodes, Member(n))

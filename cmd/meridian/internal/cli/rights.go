@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"meridian/cluster/api/protocol"
 	"meridian/store/policy"
 )
 
@@ -97,7 +98,7 @@ func (f *ConfirmFlags) RightsAfter(ctx context.Context, s *Session, change map[s
 	defer cancel()
 	var answer RightsAnswer
 	change["WithUses"] = "true"
-	_, err := s.CallOwn(soon, "CheckPolicy", change, &answer)
+	_, err := s.CallOwn(soon, protocol.ActionCheckPolicy, change, &answer)
 	if err == nil {
 		return new(answer.Rights()), nil
 	}

@@ -9,6 +9,8 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
+
+	"meridian/cluster/api/protocol"
 )
 
 // Trust says where a region lets data keys go.
@@ -36,7 +38,7 @@ func (s *Session) Trust(ctx context.Context) (*Trust, error) {
 		Peers       struct{ RegionId []string }
 		ExportToAny bool
 	}
-	resp, err := s.CallOwn(ctx, "ListTrustedRegions", nil, &answer)
+	resp, err := s.CallOwn(ctx, protocol.ActionListTrustedRegions, nil, &answer)
 	trust := &Trust{[]Description{}, answer.Peers.RegionId, answer.ExportToAny, AnsweredBy(resp)}
 	for _, r := range answer.Regions.Region {
 		trust.Trusted = append(trust.Trusted, Description{ID: r.RegionId, Endpoints: strings.Split(r.Endpoints, ","), TransportKey: r.Fingerprint, CA: r.CA})

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/crypto"
 )
@@ -75,5 +76,5 @@ func (c *Ceiling) PID() int { return c.cmd.Process.Pid }
 
 // Signer signs what is sealed at a size.
 func (c *Ceiling) Signer(size int) *Signer {
-	return NewSigner(c.Host, c.key, Call{Action: "Encrypt", Params: map[string]string{"KeyId": devregion.DemoAlias, "Plaintext": RandomText(size)}})
+	return NewSigner(c.Host, c.key, Call{Action: protocol.ActionEncrypt, Params: map[string]string{"KeyId": devregion.DemoAlias, "Plaintext": RandomText(size)}})
 }

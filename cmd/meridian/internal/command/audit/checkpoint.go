@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cmd/meridian/internal/cli"
 )
@@ -46,7 +47,7 @@ It needs meridian:GetAuditCheckpoints, as the policy MeridianAuditAccess gives i
 			Checkpoints struct{ Checkpoint []string }
 			SilentNodes struct{ NodeId []string }
 		}
-		resp, err := s.CallOwn(ctx, "GetAuditCheckpoints", nil, &answer)
+		resp, err := s.CallOwn(ctx, protocol.ActionGetAuditCheckpoints, nil, &answer)
 		if err != nil || s.Explain {
 			return err
 		}

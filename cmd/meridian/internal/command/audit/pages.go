@@ -9,6 +9,7 @@ import (
 	"path"
 	"strings"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit"
 	"meridian/cluster/audit/auditlog"
 	"meridian/cmd/meridian/internal/cli"
@@ -40,7 +41,7 @@ func newPages(s *cli.Session, params map[string]string) *pages { return &pages{s
 // next can be called again after an error. Under --explain-api it ends the verb.
 func (ps *pages) next(ctx context.Context) (*page, error) {
 	p := new(page)
-	resp, err := ps.s.CallOwn(ctx, "SearchAuditTrail", ps.params, p)
+	resp, err := ps.s.CallOwn(ctx, protocol.ActionSearchAuditTrail, ps.params, p)
 	if err != nil {
 		return nil, err
 	} else if ps.s.Explain {
@@ -148,7 +149,7 @@ func parseLine(text string) (line, error) {
 // findRecords returns the lines which say that the region has recorded a report of a SHA-256, in hex. Silent nodes may have more.
 func findRecords(ctx context.Context, s *cli.Session, digest string) (found []line, silent []string, err error) {
 	ps := newPages(s, map[string]string{
-		"ActionName": "RecordReport", "ReportDigest": digest, "Outcome": audit.OutcomeOK, "File": string(auditlog.Changes), "BestEffort": "true",
+		"ActionName": protocol.ActionRecordReport, "ReportDigest": digest, "Outcome": audit.OutcomeOK, "File": string(auditlog.Changes), "BestEffort": "true",
 	})
 	for {
 		p, err := ps.next(ctx)

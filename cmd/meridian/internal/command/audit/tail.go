@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/audit"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/store/textfile"
@@ -184,7 +185,7 @@ func (t *tail) print(p *page) (news bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("the answer can't be read: %w", err)
 	}
-	own := []byte(audit.Member("action", "SearchAuditTrail"))
+	own := []byte(audit.Member("action", protocol.ActionSearchAuditTrail))
 	for i, text := range p.Lines.Line {
 		l, err := head(text)
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/crypto"
 	"meridian/store"
@@ -80,9 +81,9 @@ func try(ctx context.Context, s *cli.Session, k *store.Key, use func(*trial) boo
 	t := &trial{ctx: ctx, session: s, key: k, text: base64.StdEncoding.EncodeToString(text)}
 	switch k.State {
 	case store.Disabled:
-		t.call("EnableKey")
+		t.call(protocol.ActionEnableKey)
 	case store.PendingDeletion:
-		t.call("CancelKeyDeletion")
+		t.call(protocol.ActionCancelKeyDeletion)
 	}
 	if !use(t) {
 		return cli.Fail(cli.ExitVerification, fmt.Errorf("key %s fails the drill: %w", k.ID, cmp.Or(t.err, errors.New("its answer is wrong"))))
@@ -112,15 +113,15 @@ func (t *trial) withPair(action, scheme string, pairs ...string) answer {
 
 func (t *trial) decrypt() bool {
 	if t.key.Algorithm().Symmetric() {
-		return t.call("Decrypt", "CiphertextBlob", t.call("Encrypt", "Plaintext", t.text).CiphertextBlob).Plaintext == t.text
+		return t.call(protocol.ActionDecrypt, "CiphertextBlob", t.call(protocol.ActionEncrypt, "Plaintext", t.text).CiphertextBlob).Plaintext == t.text
 	}
 	scheme := string(t.key.Algorithm().EncryptionSchemes()[0])
-	blob := t.withPair("AsymmetricEncrypt", scheme, "Plaintext", t.text).CiphertextBlob
-	return t.withPair("AsymmetricDecrypt", scheme, "CiphertextBlob", blob).Plaintext == t.text
+	blob := t.withPair(protocol.ActionAsymmetricEncrypt, scheme, "Plaintext", t.text).CiphertextBlob
+	return t.withPair(protocol.ActionAsymmetricDecrypt, scheme, "CiphertextBlob", blob).Plaintext == t.text
 }
 
 func (t *trial) sign() bool {
 	scheme := string(t.key.Algorithm().SignatureSchemes()[0])
-	signature, _ := t.withPair("AsymmetricSign", scheme, "Digest", t.text).Value.(string)
-	return t.withPair("AsymmetricVerify", scheme, "Digest", t.text, "Value", signature).Value == true
+	signature, _ := t.withPair(protocol.ActionAsymmetricSign, scheme, "Digest", t.text).Value.(string)
+	return t.withPair(protocol.ActionAsymmetricVerify, scheme, "Digest", t.text, "Value", signature).Value == true
 }

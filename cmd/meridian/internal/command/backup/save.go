@@ -94,9 +94,9 @@ func download(ctx context.Context, s *cli.Session, name string, to io.Writer, wa
 
 // fromRegion takes a backup that may be stale only when no endpoint has a better one.
 func fromRegion(ctx context.Context, s *cli.Session) (io.ReadCloser, error) {
-	stream, err := s.Download(ctx, "SaveBackup", nil)
+	stream, err := s.Download(ctx, protocol.ActionSaveBackup, nil)
 	if err != nil && cli.ExitOf(err) == cli.ExitUnavailable {
-		return s.Download(ctx, "SaveBackup", map[string]string{"AllowStale": "true"})
+		return s.Download(ctx, protocol.ActionSaveBackup, map[string]string{"AllowStale": "true"})
 	}
 	if answer, ok := errors.AsType[*client.Error](err); ok && answer.Code == protocol.CodeInvalidActionNotFound {
 		err = fmt.Errorf("%s runs a build that makes no backups: upgrade one node of the region, and ask that", s.Client.Endpoint())

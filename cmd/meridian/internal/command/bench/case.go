@@ -34,22 +34,22 @@ type benchAction struct {
 
 // benchActions is what bench can call.
 var benchActions = []benchAction{
-	{name: "Encrypt", sized: true, params: func(key string, size int, _ string) map[string]string {
+	{name: protocol.ActionEncrypt, sized: true, params: func(key string, size int, _ string) map[string]string {
 		return map[string]string{"KeyId": key, "Plaintext": loadgen.RandomText(size)}
 	}},
-	{name: "Decrypt", sized: true, params: func(_ string, _ int, blob string) map[string]string {
+	{name: protocol.ActionDecrypt, sized: true, params: func(_ string, _ int, blob string) map[string]string {
 		return map[string]string{"CiphertextBlob": blob}
 	}},
-	{name: "GenerateDataKey", sized: true, limit: maxDataKey, params: dataKeyParams},
-	{name: "GenerateDataKeyWithoutPlaintext", sized: true, limit: maxDataKey, params: dataKeyParams},
-	{name: "ReEncrypt", sized: true, params: func(key string, _ int, blob string) map[string]string {
+	{name: protocol.ActionGenerateDataKey, sized: true, limit: maxDataKey, params: dataKeyParams},
+	{name: protocol.ActionGenerateDataKeyWithoutPlaintext, sized: true, limit: maxDataKey, params: dataKeyParams},
+	{name: protocol.ActionReEncrypt, sized: true, params: func(key string, _ int, blob string) map[string]string {
 		return map[string]string{"CiphertextBlob": blob, "DestinationKeyId": key}
 	}},
-	{name: "DescribeKey", params: func(key string, _ int, _ string) map[string]string { return map[string]string{"KeyId": key} }},
-	{name: "ListKeys", params: noParams},
-	{name: "ListAliases", params: noParams},
-	{name: "DescribeRegions", params: noParams},
-	{name: "UpdateKeyDescription", write: true, params: func(key string, _ int, _ string) map[string]string {
+	{name: protocol.ActionDescribeKey, params: func(key string, _ int, _ string) map[string]string { return map[string]string{"KeyId": key} }},
+	{name: protocol.ActionListKeys, params: noParams},
+	{name: protocol.ActionListAliases, params: noParams},
+	{name: protocol.ActionDescribeRegions, params: noParams},
+	{name: protocol.ActionUpdateKeyDescription, write: true, params: func(key string, _ int, _ string) map[string]string {
 		return map[string]string{"KeyId": key, "Description": benchDescription}
 	}},
 }

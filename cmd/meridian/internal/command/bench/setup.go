@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"strconv"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/internal/loadgen"
@@ -90,15 +91,15 @@ func (b *benchRun) prepare(ctx context.Context) (cleanUp func(context.Context) e
 		c := &b.cases[i]
 		blob := ""
 		plaintext := ""
-		if c.action.name == "Decrypt" || c.action.name == "ReEncrypt" {
+		if c.action.name == protocol.ActionDecrypt || c.action.name == protocol.ActionReEncrypt {
 			plaintext = loadgen.RandomText(c.size)
 			var sealed struct{ CiphertextBlob string }
-			if _, err := b.Send(ctx, "Encrypt", map[string]string{"KeyId": key, "Plaintext": plaintext}, &sealed); err != nil {
+			if _, err := b.Send(ctx, protocol.ActionEncrypt, map[string]string{"KeyId": key, "Plaintext": plaintext}, &sealed); err != nil {
 				return cleanUp, err
 			}
 			blob = sealed.CiphertextBlob
 			if b.Explain {
-				blob = cli.Told("CiphertextBlob", "Encrypt")
+				blob = cli.Told("CiphertextBlob", protocol.ActionEncrypt)
 			}
 		}
 		c.params = c.action.params(key, c.size, blob)
@@ -109,7 +110,7 @@ func (b *benchRun) prepare(ctx context.Context) (cleanUp func(context.Context) e
 		if _, err := b.Send(ctx, c.action.name, c.params, &answer); err != nil {
 			return cleanUp, cli.FailAfter(err, "%s: ", c.action.name)
 		}
-		if c.action.name == "Decrypt" && answer.Plaintext != plaintext {
+		if c.action.name == protocol.ActionDecrypt && answer.Plaintext != plaintext {
 			return cleanUp, cli.Fail(cli.ExitVerification, errors.New("another plaintext came back than was encrypted"))
 		}
 	}
@@ -122,7 +123,7 @@ func (b *benchRun) findKey(ctx context.Context) (string, func(context.Context) e
 	needs := false
 	writes := false
 	for _, c := range b.cases {
-		needs = needs || c.action.sized || c.action.write || c.action.name == "DescribeKey"
+		needs = needs || c.action.sized || c.action.write || c.action.name == protocol.ActionDescribeKey
 		writes = writes || c.action.write
 	}
 	switch {
@@ -139,15 +140,15 @@ func (b *benchRun) findKey(ctx context.Context) (string, func(context.Context) e
 		}
 	}
 	var made struct{ KeyMetadata struct{ KeyId string } }
-	if _, err := b.Send(ctx, "CreateKey", map[string]string{"Description": benchDescription}, &made); err != nil {
+	if _, err := b.Send(ctx, protocol.ActionCreateKey, map[string]string{"Description": benchDescription}, &made); err != nil {
 		return "", nil, err
 	}
 	id := made.KeyMetadata.KeyId
 	if b.Explain {
-		id = cli.Told("KeyId", "CreateKey")
+		id = cli.Told("KeyId", protocol.ActionCreateKey)
 	}
 	return id, func(ctx context.Context) error {
-		_, err := b.Send(ctx, "ScheduleKeyDeletion", map[string]string{"KeyId": id, "PendingWindowInDays": strconv.Itoa(cli.MinDeletionDays)}, nil)
+		_, err := b.Send(ctx, protocol.ActionScheduleKeyDeletion, map[string]string{"KeyId": id, "PendingWindowInDays": strconv.Itoa(cli.MinDeletionDays)}, nil)
 		if err != nil {
 			return fmt.Errorf("key %s was made for the load and stays: %w", id, err)
 		}

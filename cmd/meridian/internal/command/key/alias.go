@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -22,8 +23,8 @@ func NewAliasCommand() *cobra.Command {
 	c := &cobra.Command{Use: "alias", Short: "Create, move, list and delete aliases"}
 	v.AddTo(c)
 	c.AddCommand(
-		newAliasPointCommand(v, "create", "Give a key a name", "CreateAlias", "created"),
-		newAliasPointCommand(v, "retarget", "Point a name at another key", "UpdateAlias", "moved"),
+		newAliasPointCommand(v, "create", "Give a key a name", protocol.ActionCreateAlias, "created"),
+		newAliasPointCommand(v, "retarget", "Point a name at another key", protocol.ActionUpdateAlias, "moved"),
 		newAliasListCommand(v), newAliasDeleteCommand(v),
 	)
 	return c
@@ -100,14 +101,14 @@ func newAliasListCommand(v *cli.Verb) *cobra.Command {
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: v.CompleteKeys,
 		RunE: v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
-			action := "ListAliases"
+			action := protocol.ActionListAliases
 			params := map[string]string{}
 			if len(args) == 1 {
 				id, err := s.KeyID(ctx, args[0])
 				if err != nil {
 					return err
 				}
-				action = "ListAliasesByKeyId"
+				action = protocol.ActionListAliasesByKeyId
 				params["KeyId"] = id
 			}
 			aliases := []cli.Alias{}
@@ -155,7 +156,7 @@ func newAliasDeleteCommand(v *cli.Verb) *cobra.Command {
 		if f.DryRun && !s.Explain {
 			return change{Use: k.Use}.would(s, "delete", name)
 		}
-		return carryOut(ctx, s, "DeleteAlias", f.Params(map[string]string{"AliasName": name}), change{Done: "deleted", Alias: name, Key: k.ID, Reason: f.Reason}, name+" is deleted")
+		return carryOut(ctx, s, protocol.ActionDeleteAlias, f.Params(map[string]string{"AliasName": name}), change{Done: "deleted", Alias: name, Key: k.ID, Reason: f.Reason}, name+" is deleted")
 	})
 	f.AddTo(c)
 	return c

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/actions"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/crypto"
+	"meridian/store/typo"
 )
 
 // pairUse is one of the two things that asymmetric keys do.
@@ -49,7 +49,7 @@ func (u pairUse) allSchemes() (all []string) {
 
 // addAlgorithmFlag declares --algorithm, or a flag of another name.
 func (u pairUse) addAlgorithmFlag(c *cobra.Command, name string, to *string) {
-	c.Flags().StringVar(to, name, "", "`ALGORITHM`: "+actions.OrList(u.allSchemes())+" (default: the first one that the key has)")
+	c.Flags().StringVar(to, name, "", "`ALGORITHM`: "+typo.OrList(u.allSchemes())+" (default: the first one that the key has)")
 	cli.CompleteFlag(c, name, u.allSchemes())
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -111,7 +112,7 @@ func newKeyDisableCommand(v *cli.Verb) *cobra.Command {
 	}
 	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		return takeKeyAway(ctx, s, &f, key, takeAway{
-			verb: "disable", action: "DisableKey", done: "disabled", state: "Disabled", typed: "disable it",
+			verb: "disable", action: protocol.ActionDisableKey, done: "disabled", state: "Disabled", typed: "disable it",
 			lines:   []string{"  takes effect", "on every node when this command returns; nothing is lost: meridian key enable"},
 			refused: []string{"PendingDeletion", "PendingImport"},
 		})
@@ -136,7 +137,7 @@ get it back for three days more. Then what was encrypted under it is lost for go
 		}
 		at := time.Now().UTC().AddDate(0, 0, days).Format("2006-01-02T15:04:05Z")
 		return takeKeyAway(ctx, s, &f, key, takeAway{
-			verb: "delete", action: "ScheduleKeyDeletion", done: "waiting to be deleted", state: "PendingDeletion", typed: "delete it",
+			verb: "delete", action: protocol.ActionScheduleKeyDeletion, done: "waiting to be deleted", state: "PendingDeletion", typed: "delete it",
 			params: map[string]string{"PendingWindowInDays": strconv.Itoa(days)},
 			at:     at,
 			lines: []string{"  unusable", "on every node when this command returns", "  destroyed", cli.Day(at) + ", with all that is encrypted under it",

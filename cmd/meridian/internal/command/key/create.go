@@ -7,8 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/store/typo"
 )
 
 // keyCreateFlags are the flags of `meridian key create`.
@@ -63,7 +64,7 @@ func (f *keyCreateFlags) addTo(c *cobra.Command) {
 	fl := c.Flags()
 	fl.StringVar(&f.description, "description", "", "`TEXT` that says what the key is for")
 	fl.StringVar(&f.alias, "alias", "", "also give it this alias (`alias/NAME`)")
-	fl.StringVar(&f.spec, "spec", "Aliyun_AES_256", "`SPEC` of the key: "+actions.OrList(keySpecNames()))
+	fl.StringVar(&f.spec, "spec", "Aliyun_AES_256", "`SPEC` of the key: "+typo.OrList(keySpecNames()))
 	fl.StringVar(&f.usage, "usage", "", "`USAGE`: encrypt or sign (default: encrypt where the spec can, else sign)")
 	fl.StringVar(&f.origin, "origin", "kms", "`ORIGIN` of its material: kms makes it, external has it imported")
 	fl.StringVar(&f.rotation, "rotate-every", "", "rotate it after this `TIME`, 7d to 730d")
@@ -156,16 +157,16 @@ func (f *keyCreateFlags) checkFit(params map[string]string) error {
 // create makes the key, then its alias, then protects it.
 func (f *keyCreateFlags) create(ctx context.Context, s *cli.Session, params map[string]string) (cli.Key, error) {
 	var answer struct{ KeyMetadata cli.KeyMetadata }
-	resp, err := s.Send(ctx, "CreateKey", params, &answer)
+	resp, err := s.Send(ctx, protocol.ActionCreateKey, params, &answer)
 	if err != nil {
 		return cli.Key{}, err
 	}
 	k := answer.KeyMetadata.View(resp)
 	if s.Explain {
-		k.ID = cli.Told("KeyId", "CreateKey")
+		k.ID = cli.Told("KeyId", protocol.ActionCreateKey)
 	}
 	if f.alias != "" {
-		resp, err := s.Send(ctx, "CreateAlias", map[string]string{"AliasName": f.alias, "KeyId": k.ID}, nil)
+		resp, err := s.Send(ctx, protocol.ActionCreateAlias, map[string]string{"AliasName": f.alias, "KeyId": k.ID}, nil)
 		if err != nil {
 			return k, undoCreate(ctx, s, k.ID, f.alias, err)
 		}
@@ -173,7 +174,7 @@ func (f *keyCreateFlags) create(ctx context.Context, s *cli.Session, params map[
 		k.Index = resp.Index
 	}
 	if f.protect {
-		resp, err := s.Send(ctx, "SetDeletionProtection", map[string]string{"KeyId": k.ID, "EnableDeletionProtection": "true"}, nil)
+		resp, err := s.Send(ctx, protocol.ActionSetDeletionProtection, map[string]string{"KeyId": k.ID, "EnableDeletionProtection": "true"}, nil)
 		if err != nil {
 			return k, cli.FailAfter(err, "key %s was made; that it is protected is not confirmed (meridian key protect %s): ", k.ID, k.ID)
 		}

@@ -89,7 +89,7 @@ of the key: "meridian decrypt --key KEY" opens it. RSA_2048 takes 190 bytes.`, p
 		var answer cryptView
 		if pair.given() {
 			answer, err = pair.encrypt(ctx, s, params, dryRun)
-		} else if answer, err = crypt(ctx, s, "Encrypt", params, dryRun); otherKindOfKey(err) {
+		} else if answer, err = crypt(ctx, s, protocol.ActionEncrypt, params, dryRun); otherKindOfKey(err) {
 			answer, err = pair.encryptInstead(ctx, s, params, dryRun, err)
 		}
 		switch {
@@ -155,7 +155,7 @@ What was encrypted under an asymmetric key, here or by openssl, names no key:
 		if pair.key != "" {
 			answer, err = pair.decrypt(ctx, s, params, dryRun)
 		} else {
-			answer, err = crypt(ctx, s, "Decrypt", params, dryRun)
+			answer, err = crypt(ctx, s, protocol.ActionDecrypt, params, dryRun)
 		}
 		defer answer.Plaintext.Wipe()
 		switch {
@@ -214,7 +214,7 @@ func probe(ctx context.Context, s *cli.Session, action string, params map[string
 	}
 	resp, err := s.Client.Call(ctx, action, params, nil)
 	clear(resp.Body)
-	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == "DryRunOperationError" {
+	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == protocol.CodeDryRunOperationError {
 		return nil
 	}
 	if err == nil {

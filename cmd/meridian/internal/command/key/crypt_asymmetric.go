@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -29,7 +30,7 @@ func (f *pairFlags) given() bool { return f.algorithm != "" || f.version != "" }
 // otherKindOfKey says that a key is not symmetric, as the action wants it.
 func otherKindOfKey(err error) bool {
 	var refused *client.Error
-	return errors.As(err, &refused) && refused.Code == "UnsupportedOperation"
+	return errors.As(err, &refused) && refused.Code == protocol.CodeUnsupportedOperation
 }
 
 // errContext says that only symmetric keys bind a context.
@@ -67,7 +68,7 @@ func (f *pairFlags) encryptUnder(ctx context.Context, s *cli.Session, key, schem
 		return cryptView{}, err
 	}
 	params = map[string]string{"KeyId": key, "KeyVersionId": version, "Algorithm": scheme, "Plaintext": params["Plaintext"]}
-	return crypt(ctx, s, "AsymmetricEncrypt", params, dryRun)
+	return crypt(ctx, s, protocol.ActionAsymmetricEncrypt, params, dryRun)
 }
 
 // decrypt decrypts what Decrypt was to, under an asymmetric key.
@@ -77,7 +78,7 @@ func (f *pairFlags) decrypt(ctx context.Context, s *cli.Session, params map[stri
 	}
 	return f.open(ctx, s, func(key, version, scheme string) (cryptView, error) {
 		params := map[string]string{"KeyId": key, "KeyVersionId": version, "Algorithm": scheme, "CiphertextBlob": params["CiphertextBlob"]}
-		return crypt(ctx, s, "AsymmetricDecrypt", params, dryRun)
+		return crypt(ctx, s, protocol.ActionAsymmetricDecrypt, params, dryRun)
 	})
 }
 

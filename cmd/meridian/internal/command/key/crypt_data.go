@@ -262,7 +262,7 @@ func addContextFlag(c *cobra.Command, to *[]string) {
 // errTooLong refuses a plaintext that no region takes, with what this one has answered to as many bytes.
 func errTooLong(answered error) error {
 	reason := "the plaintext is longer than any region takes."
-	if refusal, ok := errors.AsType[*client.Error](answered); ok && strings.Contains(refusal.Message, "Plaintext") {
+	if refusal, ok := errors.AsType[*client.Error](answered); ok && refusal.Details.Parameter == "Plaintext" {
 		reason = refusal.Message
 	}
 	return cli.UsageError("%s Encrypt larger data with a data key: meridian datakey", reason)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/crypto"
 )
@@ -97,11 +98,11 @@ func (f *datakeyFlags) request(s *cli.Session, specGiven bool) (action string, p
 	}
 	switch {
 	case f.export.to != "":
-		return "GenerateAndExportDataKey", params, f.export.addParams(params)
+		return protocol.ActionGenerateAndExportDataKey, params, f.export.addParams(params)
 	case f.plaintext || f.plaintextOut != "":
-		return "GenerateDataKey", params, nil
+		return protocol.ActionGenerateDataKey, params, nil
 	}
-	return "GenerateDataKeyWithoutPlaintext", params, nil
+	return protocol.ActionGenerateDataKeyWithoutPlaintext, params, nil
 }
 
 // check refuses outputs that do not go together.

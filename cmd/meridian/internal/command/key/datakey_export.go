@@ -10,9 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/actions"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/crypto"
+	"meridian/store/typo"
 )
 
 // exportFlags say whose public key a data key is exported to.
@@ -51,7 +52,7 @@ func (f *exportFlags) addParams(params map[string]string) error {
 		params["PublicKeyBlob"], params["WrappingKeySpec"], params["WrappingAlgorithm"] = base64.StdEncoding.EncodeToString(der), spec, scheme
 		return err
 	}
-	return cli.UsageError("--to-public: %s holds no public key of %s (SubjectPublicKeyInfo, PEM or DER)", f.to, actions.OrList(exportSpecs))
+	return cli.UsageError("--to-public: %s holds no public key of %s (SubjectPublicKeyInfo, PEM or DER)", f.to, typo.OrList(exportSpecs))
 }
 
 // publicKeyOf takes a public key out of PEM or DER, of either form that an RSA key has. All else that is no PEM stays as it is.
@@ -104,7 +105,7 @@ public half of an RSA key there. The region says to which public keys it exports
 			return err
 		}
 		params["CiphertextBlob"] = base64.StdEncoding.EncodeToString(blob)
-		answer, err := crypt(ctx, s, "ExportDataKey", params, dryRun)
+		answer, err := crypt(ctx, s, protocol.ActionExportDataKey, params, dryRun)
 		switch {
 		case err != nil:
 			return err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/crypto"
 )
@@ -146,7 +147,7 @@ func (f *importFlags) importMaterial(ctx context.Context, s *cli.Session, ref st
 		if _, err := askImportParameters(ctx, s, k.ID, r.scheme); err != nil {
 			return err
 		}
-		return importInto(ctx, s, k, cli.Told("EncryptedKeyMaterial", "the material under PublicKey"), cli.Told("ImportToken", "GetParametersForImport"), r)
+		return importInto(ctx, s, k, cli.Told("EncryptedKeyMaterial", "the material under PublicKey"), cli.Told("ImportToken", protocol.ActionGetParametersForImport), r)
 	}
 	material, err := f.material.read(s, k.Spec)
 	if err != nil {
@@ -209,7 +210,7 @@ func importInto(ctx context.Context, s *cli.Session, k cli.Key, wrapped, token s
 		result.Expires = r.expires.UTC().Format("2006-01-02T15:04:05Z")
 		text += ", until " + result.Expires
 	}
-	return carryOut(ctx, s, "ImportKeyMaterial", params, result, text)
+	return carryOut(ctx, s, protocol.ActionImportKeyMaterial, params, result, text)
 }
 
 func newKeyDeleteMaterialCommand(v *cli.Verb) *cobra.Command {
@@ -226,7 +227,7 @@ of the state file and backups until these are written over.`,
 	}
 	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		return takeKeyAway(ctx, s, &f, key, takeAway{
-			verb: "delete the material of", action: "DeleteKeyMaterial", done: "without material", state: "PendingImport", typed: "destroy its material",
+			verb: "delete the material of", action: protocol.ActionDeleteKeyMaterial, done: "without material", state: "PendingImport", typed: "destroy its material",
 			lines: []string{"  destroyed", "for every call, on every node, when this command returns",
 				"  on disk", "wrapped still, in logs, snapshots, free pages and copies of the data, until written over",
 				"  again", "meridian key import, with the same material; without it, all that is encrypted under the key is lost"},

@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/crypto"
 	"meridian/store/bounded"
@@ -52,7 +53,7 @@ type importParametersView struct {
 func askImportParameters(ctx context.Context, s *cli.Session, id string, scheme crypto.EncryptionScheme) (*importParameters, error) {
 	p := &importParameters{scheme: scheme}
 	var err error
-	p.answer, err = s.Send(ctx, "GetParametersForImport", map[string]string{
+	p.answer, err = s.Send(ctx, protocol.ActionGetParametersForImport, map[string]string{
 		"KeyId": id, "WrappingAlgorithm": string(scheme), "WrappingKeySpec": "RSA_2048",
 	}, p)
 	return p, err

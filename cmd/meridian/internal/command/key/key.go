@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -24,7 +25,7 @@ beginning of an id is enough.`,
 	v.AddTo(c)
 	c.AddCommand(
 		newKeyCreateCommand(v), newKeyListCommand(v), newKeyDescribeCommand(v), newKeyVersionsCommand(v), newKeyRotateCommand(v),
-		newKeySimpleCommand(v, "enable", "Make a disabled key usable again", "EnableKey", "enabled", "Enabled", "PendingDeletion", "PendingImport"),
+		newKeySimpleCommand(v, "enable", "Make a disabled key usable again", protocol.ActionEnableKey, "enabled", "Enabled", "PendingDeletion", "PendingImport"),
 		newKeyUndeleteCommand(v), newKeyDeletedCommand(v),
 		newKeyDisableCommand(v), newKeyDeleteCommand(v), newKeyProtectCommand(v),
 		newKeyUpdateCommand(v), newKeyTagCommand(v), newKeyPolicyCommand(v), newKeyExportPublicCommand(v), newKeyImportCommand(v), newKeyDeleteMaterialCommand(v),

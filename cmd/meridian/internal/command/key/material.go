@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"meridian/cluster/api/actions"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/crypto"
 	"meridian/store/textfile"
+	"meridian/store/typo"
 )
 
 // materialFormats are the forms in which key material is read.
@@ -38,7 +38,7 @@ func (f *materialFlags) read(s *cli.Session, spec string) (crypto.Secret, error)
 	want := cli.AlgorithmOf(spec).MaterialBytes()
 	switch {
 	case !slices.Contains(materialFormats, f.format):
-		return nil, cli.UsageError("--format %q: want %s", f.format, actions.OrList(materialFormats))
+		return nil, cli.UsageError("--format %q: want %s", f.format, typo.OrList(materialFormats))
 	case want == 0:
 		return nil, cli.Fail(cli.ExitFailed, fmt.Errorf("keys of spec %s take no material that this program knows of", spec))
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -126,7 +127,7 @@ func putKeyPolicy(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, lint
 	if f.DryRun && !s.Explain {
 		return seen.would(s, "replace", "the policy of key "+k.ID)
 	}
-	return carryOut(ctx, s, "SetKeyPolicy", f.Params(map[string]string{"KeyId": k.ID, "Policy": policy}),
+	return carryOut(ctx, s, protocol.ActionSetKeyPolicy, f.Params(map[string]string{"KeyId": k.ID, "Policy": policy}),
 		change{Done: "policy replaced", Key: k.ID, Reason: f.Reason}, fmt.Sprintf("key %s has the policy", k.ID))
 }
 

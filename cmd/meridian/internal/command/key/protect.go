@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -45,7 +46,7 @@ material.`,
 		if description != "" {
 			params["DeletionProtectionDescription"] = description
 		}
-		return carryOut(ctx, s, "SetDeletionProtection", params, change{Done: done, Key: id}, fmt.Sprintf("key %s is %s", id, done))
+		return carryOut(ctx, s, protocol.ActionSetDeletionProtection, params, change{Done: done, Key: id}, fmt.Sprintf("key %s is %s", id, done))
 	})
 	c.Flags().BoolVar(&off, "off", false, "take the protection away")
 	c.Flags().StringVar(&description, "description", "", "`TEXT` that says why it is protected")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -69,7 +70,7 @@ func NewPublicKeyCommand() *cobra.Command {
 // publicKey asks for the public half of a key version.
 func publicKey(ctx context.Context, s *cli.Session, key, version string) (publicKeyView, error) {
 	var answer struct{ KeyId, KeyVersionId, PublicKey string }
-	resp, err := s.Send(ctx, "GetPublicKey", map[string]string{"KeyId": key, "KeyVersionId": version}, &answer)
+	resp, err := s.Send(ctx, protocol.ActionGetPublicKey, map[string]string{"KeyId": key, "KeyVersionId": version}, &answer)
 	p := publicKeyView{KeyID: answer.KeyId, Version: answer.KeyVersionId, PublicKey: answer.PublicKey, Answered: cli.AnsweredBy(resp)}
 	if err != nil || s.Explain {
 		return p, err

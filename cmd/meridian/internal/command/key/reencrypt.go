@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/crypto"
 )
@@ -120,7 +121,7 @@ func (f *reencryptFlags) within(ctx context.Context, s *cli.Session, ref string,
 	if f.pair.key != "" {
 		answer, err = f.fromPair(ctx, s, params)
 	} else {
-		answer, err = crypt(ctx, s, "ReEncrypt", params, f.dryRun)
+		answer, err = crypt(ctx, s, protocol.ActionReEncrypt, params, f.dryRun)
 	}
 	switch {
 	case err != nil:
@@ -135,7 +136,7 @@ func (f *reencryptFlags) within(ctx context.Context, s *cli.Session, ref string,
 func (f *reencryptFlags) fromPair(ctx context.Context, s *cli.Session, params map[string]string) (cryptView, error) {
 	return f.pair.open(ctx, s, func(key, version, scheme string) (cryptView, error) {
 		params["SourceKeyId"], params["SourceKeyVersionId"], params["SourceEncryptionAlgorithm"] = key, version, scheme
-		return crypt(ctx, s, "ReEncrypt", params, f.dryRun)
+		return crypt(ctx, s, protocol.ActionReEncrypt, params, f.dryRun)
 	})
 }
 
@@ -161,11 +162,11 @@ func (f *reencryptFlags) across(ctx context.Context, v *cli.Verb, s *cli.Session
 		return err
 	}
 	seal["Plaintext"] = "AA=="
-	if err := probe(ctx, to, "Encrypt", seal); err != nil {
+	if err := probe(ctx, to, protocol.ActionEncrypt, seal); err != nil {
 		return cli.FailAfter(err, "destination %s: ", f.toRegion)
 	}
 	if f.dryRun {
-		if err := probe(ctx, from, "Decrypt", open); err != nil {
+		if err := probe(ctx, from, protocol.ActionDecrypt, open); err != nil {
 			return cli.FailAfter(err, "source: ")
 		}
 		return s.Value(change{Done: "would encrypt it again in " + f.toRegion}, func(w io.Writer) {
@@ -173,12 +174,12 @@ func (f *reencryptFlags) across(ctx context.Context, v *cli.Verb, s *cli.Session
 		})
 	}
 	var opened, sealed cipherAnswer
-	if _, err := from.Call(ctx, "Decrypt", open, &opened); err != nil {
+	if _, err := from.Call(ctx, protocol.ActionDecrypt, open, &opened); err != nil {
 		return cli.FailAfter(err, "source: ")
 	}
 	defer opened.Plaintext.Wipe()
 	seal["Plaintext"] = opened.Plaintext.Param()
-	resp, err := to.Call(ctx, "Encrypt", seal, &sealed)
+	resp, err := to.Call(ctx, protocol.ActionEncrypt, seal, &sealed)
 	if err != nil {
 		return cli.FailAfter(err, "destination %s: ", f.toRegion)
 	}
@@ -187,15 +188,15 @@ func (f *reencryptFlags) across(ctx context.Context, v *cli.Verb, s *cli.Session
 
 // explainAcross prints what across sends, without its dry runs.
 func explainAcross(ctx context.Context, from, to *cli.Session, ref string, open, seal map[string]string) (err error) {
-	if _, err := from.Send(ctx, "Decrypt", open, nil); err != nil {
+	if _, err := from.Send(ctx, protocol.ActionDecrypt, open, nil); err != nil {
 		return err
 	}
 	seal["KeyId"], err = to.KeyRef(ctx, ref)
 	if err != nil {
 		return err
 	}
-	seal["Plaintext"] = cli.Told("Plaintext", "Decrypt")
-	_, err = to.Call(ctx, "Encrypt", seal, nil)
+	seal["Plaintext"] = cli.Told("Plaintext", protocol.ActionDecrypt)
+	_, err = to.Call(ctx, protocol.ActionEncrypt, seal, nil)
 	return err
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -94,7 +95,7 @@ func (f *rotateFlags) rotate(ctx context.Context, s *cli.Session, text string) e
 	var answer struct {
 		KeyVersion struct{ KeyId, KeyVersionId string }
 	}
-	resp, err := s.Call(ctx, "CreateKeyVersion", map[string]string{"KeyId": ref}, &answer)
+	resp, err := s.Call(ctx, protocol.ActionCreateKeyVersion, map[string]string{"KeyId": ref}, &answer)
 	if err != nil {
 		return err
 	}
@@ -124,7 +125,7 @@ func (f *rotateFlags) setPolicy(ctx context.Context, s *cli.Session, text string
 		}
 		return wouldBe(s, done, k.ID)
 	}
-	return carryOut(ctx, s, "UpdateRotationPolicy", params, change{Done: done, Key: id}, fmt.Sprintf("key %s is %s", id, done))
+	return carryOut(ctx, s, protocol.ActionUpdateRotationPolicy, params, change{Done: done, Key: id}, fmt.Sprintf("key %s is %s", id, done))
 }
 
 // rotatable describes a key for a dry run, and refuses one that gets no versions.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -64,13 +65,13 @@ what openssl verifies with the public key of "meridian key export-public", where
 		}
 		params := map[string]string{"KeyId": key, "KeyVersionId": id, "Algorithm": scheme, "Digest": digestParam(digests[0])}
 		if dryRun {
-			if err := probe(ctx, s, "AsymmetricSign", params); err != nil {
+			if err := probe(ctx, s, protocol.ActionAsymmetricSign, params); err != nil {
 				return err
 			}
 			return wouldCrypt(s, "sign")
 		}
 		var answer struct{ KeyId, KeyVersionId, Value string }
-		resp, err := s.Call(ctx, "AsymmetricSign", params, &answer)
+		resp, err := s.Call(ctx, protocol.ActionAsymmetricSign, params, &answer)
 		if err != nil {
 			return err
 		}

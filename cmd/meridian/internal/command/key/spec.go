@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/api/actions"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/crypto"
+	"meridian/store/typo"
 )
 
 func keySpecNames() (names []string) {
@@ -39,7 +39,7 @@ func choose(flag, text string, words []word) (string, error) {
 			return w.api, nil
 		}
 	}
-	return "", cli.UsageError("%s %q: want %s", flag, text, actions.OrList(typedWords(words)))
+	return "", cli.UsageError("%s %q: want %s", flag, text, typo.OrList(typedWords(words)))
 }
 
 func typedWords(words []word) (all []string) {
@@ -56,7 +56,7 @@ func chooseName(flag, text string, names []string) (string, error) {
 	}
 	i := slices.IndexFunc(names, func(name string) bool { return strings.EqualFold(text, name) })
 	if i < 0 {
-		return "", cli.UsageError("%s %q: want %s", flag, text, actions.OrList(names))
+		return "", cli.UsageError("%s %q: want %s", flag, text, typo.OrList(names))
 	}
 	return names[i], nil
 }

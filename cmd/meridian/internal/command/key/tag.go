@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -104,7 +105,7 @@ func tags(ctx context.Context, s *cli.Session, id string) ([]tagView, error) {
 			Tag []struct{ TagKey, TagValue string }
 		}
 	}
-	_, err := s.Send(ctx, "ListResourceTags", map[string]string{"KeyId": id}, &answer)
+	_, err := s.Send(ctx, protocol.ActionListResourceTags, map[string]string{"KeyId": id}, &answer)
 	tags := []tagView{}
 	for _, t := range answer.Tags.Tag {
 		tags = append(tags, tagView{t.TagKey, t.TagValue})
@@ -154,14 +155,14 @@ func dryRunTags(ctx context.Context, s *cli.Session, id string, set []tagView, r
 func changeTags(ctx context.Context, s *cli.Session, id string, set []tagView, remove []string) error {
 	result := change{Done: "tagged", Key: id}
 	if len(remove) > 0 {
-		resp, err := s.Send(ctx, "UntagResource", map[string]string{"KeyId": id, "TagKeys": jsonText(remove)}, nil)
+		resp, err := s.Send(ctx, protocol.ActionUntagResource, map[string]string{"KeyId": id, "TagKeys": jsonText(remove)}, nil)
 		if err != nil {
 			return err
 		}
 		result.Answered = cli.AnsweredBy(resp)
 	}
 	if len(set) > 0 {
-		resp, err := s.Send(ctx, "TagResource", map[string]string{"KeyId": id, "Tags": tagsParam(set)}, nil)
+		resp, err := s.Send(ctx, protocol.ActionTagResource, map[string]string{"KeyId": id, "Tags": tagsParam(set)}, nil)
 		switch {
 		case err != nil && len(remove) > 0:
 			return cli.FailAfter(err, "%s taken off; nothing set: ", strings.Join(remove, ", "))

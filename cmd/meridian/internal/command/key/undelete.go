@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -53,7 +54,7 @@ func deletedFrom(ctx context.Context, s *cli.Session, from string) (page []delet
 		}
 		Next string
 	}
-	_, err = s.CallOwn(ctx, "ListDeletedKeys", map[string]string{"From": from}, &answer)
+	_, err = s.CallOwn(ctx, protocol.ActionListDeletedKeys, map[string]string{"From": from}, &answer)
 	for _, k := range answer.Keys.Key {
 		page = append(page, deletedKey{k.KeyId, k.Description, k.DeleteDate, k.DestroyDate})
 	}
@@ -74,7 +75,7 @@ gets it back by its whole id ("meridian key deleted"), disabled and without alia
 			return err
 		}
 		err = cancelDeletion(ctx, s, id, dryRun)
-		if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == "Forbidden.KeyNotFound" {
+		if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == protocol.CodeForbiddenKeyNotFound {
 			return undelete(ctx, s, id, dryRun, err)
 		}
 		return err
@@ -85,7 +86,7 @@ gets it back by its whole id ("meridian key deleted"), disabled and without alia
 
 func cancelDeletion(ctx context.Context, s *cli.Session, id string, dryRun bool) error {
 	if !dryRun || s.Explain {
-		return carryOut(ctx, s, "CancelKeyDeletion", map[string]string{"KeyId": id}, change{Done: "kept", Key: id}, "key "+id+" is kept")
+		return carryOut(ctx, s, protocol.ActionCancelKeyDeletion, map[string]string{"KeyId": id}, change{Done: "kept", Key: id}, "key "+id+" is kept")
 	}
 	k, err := possible(ctx, s, id, "undelete", "Enabled", "Disabled", "PendingImport")
 	if err != nil {
@@ -107,7 +108,7 @@ func undelete(ctx context.Context, s *cli.Session, ref string, dryRun bool, notF
 		return wouldDo(s, "undelete", "key "+id, "")
 	}
 	var answer struct{ KeyState string }
-	resp, err := s.CallOwn(ctx, "UndeleteKey", map[string]string{"KeyId": ref}, &answer)
+	resp, err := s.CallOwn(ctx, protocol.ActionUndeleteKey, map[string]string{"KeyId": ref}, &answer)
 	if err != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -37,7 +38,7 @@ func undoCreate(ctx context.Context, s *cli.Session, id, alias string, cause err
 		return cli.FailAfter(cause, "key %s was made, and whether %s names it is unknown (see: meridian key describe %s; name it: meridian alias create %s %s): ",
 			id, alias, id, alias, id)
 	}
-	_, err := s.Client.Call(ctx, "ScheduleKeyDeletion", map[string]string{"KeyId": id, "PendingWindowInDays": strconv.Itoa(cli.MinDeletionDays)}, nil)
+	_, err := s.Client.Call(ctx, protocol.ActionScheduleKeyDeletion, map[string]string{"KeyId": id, "PendingWindowInDays": strconv.Itoa(cli.MinDeletionDays)}, nil)
 	if err != nil {
 		why := "no answer came"
 		if refused, ok := errors.AsType[*client.Error](err); ok {

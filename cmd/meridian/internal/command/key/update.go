@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -33,7 +34,7 @@ func newKeyUpdateCommand(v *cli.Verb) *cobra.Command {
 			}
 			return wouldBe(s, "updated", k.ID)
 		}
-		return carryOut(ctx, s, "UpdateKeyDescription", map[string]string{"KeyId": id, "Description": description}, change{Done: "updated", Key: id}, fmt.Sprintf("key %s is updated", id))
+		return carryOut(ctx, s, protocol.ActionUpdateKeyDescription, map[string]string{"KeyId": id, "Description": description}, change{Done: "updated", Key: id}, fmt.Sprintf("key %s is updated", id))
 	})
 	c.Flags().StringVar(&description, "description", "", "`TEXT` that says what the key is for; empty: none")
 	cli.AddDryRun(c, &dryRun)

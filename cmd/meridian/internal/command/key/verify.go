@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/store/bounded"
 )
@@ -127,7 +128,7 @@ func verify(ctx context.Context, s *cli.Session, v verification) error {
 			KeyId string
 			Value bool
 		}
-		resp, err := s.Send(ctx, "AsymmetricVerify", map[string]string{
+		resp, err := s.Send(ctx, protocol.ActionAsymmetricVerify, map[string]string{
 			"KeyId": v.key, "KeyVersionId": version, "Algorithm": v.scheme, "Digest": digestParam(v.digests[i]), "Value": v.signature,
 		}, &answer)
 		if err != nil {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -53,7 +54,7 @@ func chosenVersion(ctx context.Context, s *cli.Session, key, named string) (stri
 	case err != nil:
 		return "", orName(err, "the key's version")
 	case s.Explain:
-		return cli.Told("KeyVersionId", "ListKeyVersions"), nil
+		return cli.Told("KeyVersionId", protocol.ActionListKeyVersions), nil
 	case len(newest) == 0:
 		return "", cli.Fail(cli.ExitNotFound, fmt.Errorf("key %s has no version yet; import its material: meridian key import %s", key, key))
 	}
@@ -67,7 +68,7 @@ func versionsToTry(ctx context.Context, s *cli.Session, key, named string) (ids 
 	}
 	versions, err := s.Versions(ctx, key)
 	if s.Explain {
-		return []string{cli.Told("KeyVersionId", "ListKeyVersions")}, err
+		return []string{cli.Told("KeyVersionId", protocol.ActionListKeyVersions)}, err
 	}
 	for _, v := range versions {
 		ids = append(ids, v.ID)

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"meridian/cluster/api/actions"
 	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
@@ -101,9 +100,9 @@ func tryEndpoint(ctx context.Context, s *cli.Session, endpoint string) endpointA
 
 	var crypto, leader error
 	var wg sync.WaitGroup
-	wg.Go(func() { _, crypto = plain.Client.CallOwn(ctx, "GetTransportKey", nil, nil) })
+	wg.Go(func() { _, crypto = plain.Client.CallOwn(ctx, protocol.ActionGetTransportKey, nil, nil) })
 	wg.Go(func() {
-		_, leader = linearizable.Client.Call(ctx, "ListKeys", map[string]string{"PageSize": "1"}, nil)
+		_, leader = linearizable.Client.Call(ctx, protocol.ActionListKeys, map[string]string{"PageSize": "1"}, nil)
 	})
 	err = f.identify(ctx, plain)
 	wg.Wait()
@@ -111,9 +110,9 @@ func tryEndpoint(ctx context.Context, s *cli.Session, endpoint string) endpointA
 		return f.down(err)
 	}
 	f.leading = unavailable(leader) == ""
-	if why := unavailable(crypto); why != "" && !strings.Contains(why, actions.NoTransportKey) {
+	if why := unavailable(crypto); why != "" && cli.ReasonOf(crypto) != protocol.ReasonNoTransportKey {
 		f.node.Refuses = refusesNotReady
-		f.node.Sealed = strings.Contains(why, "sealed")
+		f.node.Sealed = cli.ReasonOf(crypto) == protocol.ReasonSealed
 		if f.node.Sealed {
 			f.node.Refuses = protocol.RefusesSealed
 		}
@@ -128,7 +127,7 @@ func (f *endpointAnswers) identify(ctx context.Context, s *cli.Session) error {
 		Regions struct{ Region []struct{ RegionId string } }
 	}
 	began := time.Now()
-	resp, err := s.Send(ctx, "DescribeRegions", nil, &answer)
+	resp, err := s.Send(ctx, protocol.ActionDescribeRegions, nil, &answer)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -36,7 +37,7 @@ var errWould = errors.New("it would be done")
 func change(ctx context.Context, s *cli.Session, action string, params map[string]string, dryRun bool, out any) (cli.Answered, error) {
 	params["DryRun"] = strconv.FormatBool(dryRun)
 	resp, err := s.CallOwn(ctx, action, params, out)
-	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == "DryRunOperationError" {
+	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == protocol.CodeDryRunOperationError {
 		err = errWould
 	} else if err == nil && s.Explain {
 		err = cli.ErrExplained
@@ -83,9 +84,9 @@ not answer has to be upgraded before it can take part again.`,
 		Args: cli.NoArgs,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
-		action := "RaiseFeatureLevel"
+		action := protocol.ActionRaiseFeatureLevel
 		if dryRun {
-			action = "DescribeFeatureLevel"
+			action = protocol.ActionDescribeFeatureLevel
 		}
 		type nodes struct{ NodeId []string }
 		var answer struct {

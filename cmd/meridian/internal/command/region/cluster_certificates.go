@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/authority"
 	"meridian/cluster/transport"
 	"meridian/cmd/meridian/internal/cli"
@@ -65,7 +66,7 @@ its start if it was off then. This does it now. The keys stay.`,
 		Args:    cobra.MaximumNArgs(1),
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
-		return view.call(ctx, s, "RenewCertificates", map[string]string{"NodeId": strings.Join(args, "")},
+		return view.call(ctx, s, protocol.ActionRenewCertificates, map[string]string{"NodeId": strings.Join(args, "")},
 			"certificates would be renewed", "repeat this once that is mended")
 	})
 	cli.AddDryRun(c, &view.DryRun)
@@ -98,7 +99,7 @@ go on. Where it can't, the import is refused until you say --clients-trust-it.`,
 		if s.Explain {
 			params["PrivateKey"] = "{content of " + key + "}"
 		}
-		return view.call(ctx, s, "ImportAuthority", params, "the authority would be imported", "the authority is imported, and each takes its own once that is mended")
+		return view.call(ctx, s, protocol.ActionImportAuthority, params, "the authority would be imported", "the authority is imported, and each takes its own once that is mended")
 	})
 	c.Flags().StringVar(&cert, "cert", "", "PEM `FILE`: the authority's certificate, then those above it up to the root")
 	c.Flags().StringVar(&key, "key", "", "PEM `FILE` with its private key")

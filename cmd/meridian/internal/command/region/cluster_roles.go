@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cluster/wait"
 	"meridian/cmd/meridian/internal/cli"
 )
@@ -65,14 +66,14 @@ func roleCommand(v *cli.Verb, role, words string, c *cobra.Command) *cobra.Comma
 		view := roleView{ID: args[0], Role: role, DryRun: flags.DryRun}
 		params := flags.Params(map[string]string{"NodeId": view.ID, "Role": role})
 		if role == "removed" && !flags.DryRun && !s.Explain {
-			s, err = beforeRemoval(ctx, s, "SetNodeRole", params, !flags.Yes && cli.IsTerminal(s.In))
+			s, err = beforeRemoval(ctx, s, protocol.ActionSetNodeRole, params, !flags.Yes && cli.IsTerminal(s.In))
 			if err != nil {
 				return err
 			}
 			defer s.Client.Close()
 		}
 		var all *cli.Members
-		view.Answered, err = change(ctx, s, "SetNodeRole", params, flags.DryRun, nil)
+		view.Answered, err = change(ctx, s, protocol.ActionSetNodeRole, params, flags.DryRun, nil)
 		if err == nil {
 			all, err = awaitRole(ctx, s, view.ID, role)
 		}
@@ -139,7 +140,7 @@ func newTransferCommand(v *cli.Verb) *cobra.Command {
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) (err error) {
 		answer := struct{ NodeId string }{strings.Join(args, "")}
-		view.Answered, err = change(ctx, s, "TransferLeadership", map[string]string{"NodeId": answer.NodeId}, view.DryRun, &answer)
+		view.Answered, err = change(ctx, s, protocol.ActionTransferLeadership, map[string]string{"NodeId": answer.NodeId}, view.DryRun, &answer)
 		view.ID = answer.NodeId
 		return result(s, err, view, cmp.Or(view.ID, "another voter")+" would lead", func(w io.Writer) { fmt.Fprintln(w, view.ID, "leads") })
 	})

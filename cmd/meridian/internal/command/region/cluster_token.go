@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -33,7 +34,7 @@ key: carry it as you would a password.`,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) (err error) {
 		var answer struct{ Token, ExpireTime string }
-		view.Answered, err = change(ctx, s, "CreateJoinToken", map[string]string{"Uses": strconv.Itoa(view.Uses)}, view.DryRun, &answer)
+		view.Answered, err = change(ctx, s, protocol.ActionCreateJoinToken, map[string]string{"Uses": strconv.Itoa(view.Uses)}, view.DryRun, &answer)
 		view.Token = answer.Token
 		view.Ends = answer.ExpireTime
 		return result(s, err, view, "a token would be made", func(w io.Writer) {

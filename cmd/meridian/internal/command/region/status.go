@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -38,7 +39,7 @@ way is waited for, a node that hangs is not.`,
 	}
 	ask := v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
 		if s.Explain {
-			_, err := s.Call(ctx, "DescribeRegions", nil, nil)
+			_, err := s.Call(ctx, protocol.ActionDescribeRegions, nil, nil)
 			return err
 		}
 		return showStatus(ctx, s.Printer, statusRegions(ctx, s, v), check)

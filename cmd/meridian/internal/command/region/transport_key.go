@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -50,7 +51,7 @@ runs the other regions have to trust this one again.`,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
 		if rotate && !dryRun {
-			if _, err := s.CallOwn(ctx, "RotateTransportKey", nil, nil); err != nil {
+			if _, err := s.CallOwn(ctx, protocol.ActionRotateTransportKey, nil, nil); err != nil {
 				return err
 			}
 		}
@@ -58,7 +59,7 @@ runs the other regions have to trust this one again.`,
 			TransportKeyVersion       int
 			Fingerprint, CreationDate string
 		}
-		resp, err := s.CallOwn(ctx, "GetTransportKey", nil, &k)
+		resp, err := s.CallOwn(ctx, protocol.ActionGetTransportKey, nil, &k)
 		if err != nil || s.Explain {
 			return err
 		}

@@ -100,7 +100,7 @@ func confirmed(ctx context.Context, there *cli.Session, told *cli.Description) (
 	case err != nil:
 		return nil, cli.FailAfter(err, "the other region: ")
 	case there.Explain:
-		d.ID, d.TransportKey = cli.Told("RegionId", "GetTransportKey"), cli.Told("Fingerprint", "GetTransportKey")
+		d.ID, d.TransportKey = cli.Told("RegionId", protocol.ActionGetTransportKey), cli.Told("Fingerprint", protocol.ActionGetTransportKey)
 	case cmp.Or(told.ID, d.ID) != d.ID:
 		return nil, cli.Fail(cli.ExitVerification, fmt.Errorf("the endpoints of %s answer as %s: describe it anew", told.ID, d.ID))
 	case cmp.Or(told.TransportKey, d.TransportKey) != d.TransportKey:
@@ -133,7 +133,7 @@ func (f *trustFlags) commit(ctx context.Context, s *cli.Session, pins []pin, key
 func setPins(ctx context.Context, pins []pin, dryRun bool) error {
 	done := ""
 	for _, p := range pins {
-		_, err := p.session.CallOwn(ctx, "TrustRegion", map[string]string{
+		_, err := p.session.CallOwn(ctx, protocol.ActionTrustRegion, map[string]string{
 			"Region": p.Trusts.ID, "Fingerprint": p.Trusts.TransportKey, "Endpoints": strings.Join(p.Trusts.Endpoints, ","),
 			"CA": p.Trusts.CA, "DryRun": strconv.FormatBool(dryRun),
 		}, nil)

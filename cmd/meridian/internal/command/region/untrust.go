@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -45,7 +46,7 @@ func untrust(ctx context.Context, s *cli.Session, id string, dryRun bool) error 
 	}
 	view := untrustView{id, keptKey(trust.Region, id), stillAllowed(trust, id), dryRun, trust.Answered}
 	if !dryRun { // also if it is not listed: an earlier try that got no answer may not have reached every node
-		resp, err := s.CallOwn(ctx, "UntrustRegion", map[string]string{"Region": id}, nil)
+		resp, err := s.CallOwn(ctx, protocol.ActionUntrustRegion, map[string]string{"Region": id}, nil)
 		if err != nil {
 			return err
 		}

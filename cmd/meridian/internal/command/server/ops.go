@@ -173,7 +173,10 @@ func (o *opsServer) handler(metrics *prometheus.Registry) http.Handler {
 	mux.HandleFunc("GET /healthz", o.health)
 	mux.HandleFunc("GET /readyz", o.ready)
 	mux.HandleFunc("GET /status", o.status)
-	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) { http.Error(w, cli.OpsElsewhere, http.StatusNotFound) })
+	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set(protocol.HeaderListener, protocol.ListenerOps)
+		http.Error(w, cli.OpsElsewhere, http.StatusNotFound)
+	})
 	mux.Handle("GET /metrics", promhttp.HandlerFor(metrics, promhttp.HandlerOpts{Registry: metrics}))
 	return mux
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/config"
 	"meridian/crypto"
@@ -115,21 +116,21 @@ func (f *founder) found(ctx context.Context, cfg *config.Config) error {
 
 // makeFirstKey makes it unless an init that was broken off has.
 func makeFirstKey(ctx context.Context, s *cli.Session) error {
-	_, err := s.Send(ctx, "DescribeKey", map[string]string{"KeyId": firstAlias}, nil)
+	_, err := s.Send(ctx, protocol.ActionDescribeKey, map[string]string{"KeyId": firstAlias}, nil)
 	if cli.ExitOf(err) != cli.ExitNotFound {
 		return err
 	}
 	var made struct{ KeyMetadata struct{ KeyId string } }
-	_, err = s.Send(ctx, "CreateKey", map[string]string{"Description": "the region's first key"}, &made)
+	_, err = s.Send(ctx, protocol.ActionCreateKey, map[string]string{"Description": "the region's first key"}, &made)
 	if err == nil {
-		_, err = s.Send(ctx, "CreateAlias", map[string]string{"KeyId": made.KeyMetadata.KeyId, "AliasName": firstAlias}, nil)
+		_, err = s.Send(ctx, protocol.ActionCreateAlias, map[string]string{"KeyId": made.KeyMetadata.KeyId, "AliasName": firstAlias}, nil)
 	}
 	return err
 }
 
 func inviteTwo(ctx context.Context, s *cli.Session) (string, error) {
 	var answer struct{ Token string }
-	_, err := s.CallOwn(ctx, "CreateJoinToken", map[string]string{"Uses": "2"}, &answer)
+	_, err := s.CallOwn(ctx, protocol.ActionCreateJoinToken, map[string]string{"Uses": "2"}, &answer)
 	return answer.Token, err
 }
 

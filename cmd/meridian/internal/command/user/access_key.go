@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -76,9 +77,9 @@ func accessKeysOf(ctx context.Context, s *cli.Session, user string) ([]accessKey
 		travels
 	}
 	var answer struct{ AccessKeys struct{ AccessKey []item } }
-	_, err := s.CallRAM(ctx, "ListAccessKeys", ofUser(user, nil), &answer)
+	_, err := s.CallRAM(ctx, protocol.ActionListAccessKeys, ofUser(user, nil), &answer)
 	if s.Explain {
-		return []accessKey{{ID: cli.Told("AccessKeyId", "ListAccessKeys"), User: user}}, err
+		return []accessKey{{ID: cli.Told("AccessKeyId", protocol.ActionListAccessKeys), User: user}}, err
 	}
 	return each(answer.AccessKeys.AccessKey, func(k item) accessKey {
 		return accessKey{
@@ -110,7 +111,7 @@ func allAccessKeys(ctx context.Context, s *cli.Session) ([]accessKey, error) {
 	case err != nil:
 		return nil, err
 	case s.Explain:
-		return accessKeysOf(ctx, s, cli.Told("UserName", "ListUsers"))
+		return accessKeysOf(ctx, s, cli.Told("UserName", protocol.ActionListUsers))
 	}
 	lists := make([][]accessKey, len(all))
 	err = forEach(ctx, len(all), func(ctx context.Context, i int) (err error) {
@@ -156,7 +157,7 @@ func addLastUse(ctx context.Context, s *cli.Session, keys []accessKey) error {
 			SilentNodes       struct{ NodeId []string }
 		}
 		k := &keys[i]
-		_, err := s.CallRAM(ctx, "GetAccessKeyLastUsed", k.params(), &answer)
+		_, err := s.CallRAM(ctx, protocol.ActionGetAccessKeyLastUsed, k.params(), &answer)
 		if cli.Forbidden(err) {
 			return nil
 		}

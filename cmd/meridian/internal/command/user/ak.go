@@ -26,8 +26,8 @@ second, hand it out, see by "ak list" that the first is used no more, disable it
 	v.AddTo(c)
 	c.AddCommand(
 		newAccessKeyCreateCommand(v), newAccessKeyListCommand(v), newAccessKeyEnableCommand(v),
-		newWithdrawCommand(v, withdrawal{"disable", "Refuse an access key until it is enabled", "UpdateAccessKey", inactive, "; nothing is lost: meridian ak enable"}),
-		newWithdrawCommand(v, withdrawal{"delete", "Delete an access key", "DeleteAccessKey", "", ", for good"}),
+		newWithdrawCommand(v, withdrawal{"disable", "Refuse an access key until it is enabled", protocol.ActionUpdateAccessKey, inactive, "; nothing is lost: meridian ak enable"}),
+		newWithdrawCommand(v, withdrawal{"delete", "Delete an access key", protocol.ActionDeleteAccessKey, "", ", for good"}),
 	)
 	return c
 }
@@ -84,7 +84,7 @@ func (f *accessKeyFlags) create(ctx context.Context, s *cli.Session, user string
 	if err = k.write(s); err == nil || s.Explain {
 		return err
 	}
-	if _, kept := s.CallRAM(context.WithoutCancel(ctx), "DeleteAccessKey", accessKey{ID: k.ID, User: user}.params(), nil); kept != nil {
+	if _, kept := s.CallRAM(context.WithoutCancel(ctx), protocol.ActionDeleteAccessKey, accessKey{ID: k.ID, User: user}.params(), nil); kept != nil {
 		return fmt.Errorf("the secret could not be written (%w), nor the access key be deleted (%v): meridian ak delete %s", err, kept, k.ID)
 	}
 	return fmt.Errorf("the secret could not be written, so the access key was deleted again: %w", err)
@@ -155,7 +155,7 @@ func newAccessKeyEnableCommand(v *cli.Verb) *cobra.Command {
 	return onAccessKey(v, c, func(*cli.Session) error { return nil }, func(ctx context.Context, s *cli.Session, k accessKey) error {
 		params := k.params()
 		params["Status"] = active
-		return change{Done: "enabled", User: k.User, AccessKey: k.ID}.carryOut(ctx, s, "UpdateAccessKey", params, "access key "+k.ID, dryRun)
+		return change{Done: "enabled", User: k.User, AccessKey: k.ID}.carryOut(ctx, s, protocol.ActionUpdateAccessKey, params, "access key "+k.ID, dryRun)
 	})
 }
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/actions"
+	"meridian/cluster/api/catalog"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/store/textfile"
@@ -28,7 +28,7 @@ func readDocument(s *cli.Session, path string) (string, error) {
 	if err != nil {
 		return "", cli.UsageError("%w", err)
 	}
-	if _, err := actions.ParsePolicy("", string(text)); err != nil {
+	if _, err := catalog.ParsePolicy("", string(text)); err != nil {
 		return "", cli.UsageError("the policy is not valid: %w", err)
 	}
 	text = bytes.TrimSpace(text)

@@ -74,7 +74,7 @@ func (f *accessKeyFlags) issue(ctx context.Context, s *cli.Session, user string,
 	var answer struct {
 		AccessKey struct{ AccessKeyId, AccessKeySecret, ExpireDate string }
 	}
-	resp, err := s.CallRAM(ctx, "CreateAccessKey", ofUser(user, params), &answer)
+	resp, err := s.CallRAM(ctx, protocol.ActionCreateAccessKey, ofUser(user, params), &answer)
 	k := answer.AccessKey
 	return &issued{user, k.AccessKeyId, k.AccessKeySecret, k.ExpireDate, region.Endpoints, region.CA, cli.AnsweredBy(resp), *region}, err
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -70,7 +71,7 @@ func explain(ctx context.Context, s *cli.Session, id string) (explanation, error
 			Mismatches                                        struct{ Mismatch []string }
 		}
 	}
-	_, err := s.CallOwn(ctx, "ExplainRefusal", map[string]string{"Request": id}, &a)
+	_, err := s.CallOwn(ctx, protocol.ActionExplainRefusal, map[string]string{"Request": id}, &a)
 	e := explanation{
 		Request: id, Code: a.RefusedWith, Node: a.NodeId, Time: a.Time, CallerTime: a.CallerTime,
 		AccessKeyID: a.AccessKeyId, Principal: a.Principal, Source: a.Source, Action: a.Action,
@@ -106,10 +107,10 @@ func (e explanation) write(w io.Writer) {
 
 // causes are of the codes that are about the caller and not about a policy.
 var causes = map[string]string{
-	"SignatureDoesNotMatch":    "the secret is another one, or the request was changed on its way. The caller was told the text that the node signed",
-	"InvalidTimeStamp.Expired": "the caller's clock is off by more than 15 minutes, or the request is an old one",
-	"SignatureNonceUsed":       "the same signed request came before: each attempt has to be signed anew",
-	"Forbidden.AccessKey":      "the access key or its user is disabled, or its time is over: meridian ak list",
+	protocol.CodeSignatureDoesNotMatch:   "the secret is another one, or the request was changed on its way. The caller was told the text that the node signed",
+	protocol.CodeInvalidTimeStampExpired: "the caller's clock is off by more than 15 minutes, or the request is an old one",
+	protocol.CodeSignatureNonceUsed:      "the same signed request came before: each attempt has to be signed anew",
+	protocol.CodeForbiddenAccessKey:      "the access key or its user is disabled, or its time is over: meridian ak list",
 }
 
 func (e explanation) clock() string {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/actions"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/store/policy"
@@ -68,13 +67,13 @@ type need struct {
 
 // needOf takes a name without kms:.
 func needOf(name string) (n need, known bool) {
-	for _, a := range actions.All() {
-		for _, p := range a.RAM {
+	for _, a := range protocol.Actions() {
+		for _, p := range a.Permissions {
 			if p.Action == "kms:"+name {
 				known = true
-				n.onKey = n.onKey || p.Resource == actions.ResourceKey
-				n.onAlias = n.onAlias || p.Resource == actions.ResourceAlias
-				n.context = n.context || slices.ContainsFunc(a.Params, func(p actions.ParamSpec) bool { return p.Type == actions.TypeContext })
+				n.onKey = n.onKey || p.Resource == protocol.ResourceKey
+				n.onAlias = n.onAlias || p.Resource == protocol.ResourceAlias
+				n.context = n.context || a.HasContext
 			}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/access"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -111,7 +112,7 @@ func getPolicy(ctx context.Context, s *cli.Session, p attachment) (namedPolicy, 
 		Policy               ramPolicy
 		DefaultPolicyVersion ramVersion
 	}
-	_, err := s.CallRAM(ctx, "GetPolicy", p.params(), &answer)
+	_, err := s.CallRAM(ctx, protocol.ActionGetPolicy, p.params(), &answer)
 	return answer.Policy.view(), answer.DefaultPolicyVersion.view(), err
 }
 
@@ -124,7 +125,7 @@ func getVersion(ctx context.Context, s *cli.Session, p attachment, id string) (p
 	var answer struct{ PolicyVersion ramVersion }
 	params := p.params()
 	params["VersionId"] = id
-	_, err := s.CallRAM(ctx, "GetPolicyVersion", params, &answer)
+	_, err := s.CallRAM(ctx, protocol.ActionGetPolicyVersion, params, &answer)
 	return answer.PolicyVersion.view(), err
 }
 
@@ -134,7 +135,7 @@ func allPolicies(ctx context.Context, s *cli.Session) ([]namedPolicy, error) {
 		page
 	}
 	all := []namedPolicy{}
-	err := eachPage(ctx, s, "ListPolicies", func(a answer) { all = append(all, each(a.Policies.Policy, ramPolicy.view)...) })
+	err := eachPage(ctx, s, protocol.ActionListPolicies, func(a answer) { all = append(all, each(a.Policies.Policy, ramPolicy.view)...) })
 	return all, err
 }
 
@@ -200,7 +201,7 @@ func newPolicyVersionsCommand(v *cli.Verb) *cobra.Command {
 		var answer struct {
 			PolicyVersions struct{ PolicyVersion []ramVersion }
 		}
-		if _, err := s.CallRAM(ctx, "ListPolicyVersions", p.params(), &answer); err != nil {
+		if _, err := s.CallRAM(ctx, protocol.ActionListPolicyVersions, p.params(), &answer); err != nil {
 			return err
 		}
 		all := each(answer.PolicyVersions.PolicyVersion, ramVersion.view)

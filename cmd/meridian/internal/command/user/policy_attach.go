@@ -8,15 +8,16 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
 // attachments are the policies that a user has.
 func attachments(ctx context.Context, s *cli.Session, user string) ([]attachment, error) {
 	var answer struct{ Policies struct{ Policy []ramPolicy } }
-	_, err := s.CallRAM(ctx, "ListPoliciesForUser", ofUser(user, nil), &answer)
+	_, err := s.CallRAM(ctx, protocol.ActionListPoliciesForUser, ofUser(user, nil), &answer)
 	if s.Explain {
-		return []attachment{{cli.Told("PolicyName", "ListPoliciesForUser"), custom}}, err
+		return []attachment{{cli.Told("PolicyName", protocol.ActionListPoliciesForUser), custom}}, err
 	}
 	return each(answer.Policies.Policy, func(p ramPolicy) attachment { return p.view().attachment }), err
 }
@@ -24,7 +25,7 @@ func attachments(ctx context.Context, s *cli.Session, user string) ([]attachment
 // holdersOf are the names of the users that have a custom policy.
 func holdersOf(ctx context.Context, s *cli.Session, policy string) ([]string, error) {
 	var answer struct{ Users struct{ User []ramUser } }
-	_, err := s.CallRAM(ctx, "ListEntitiesForPolicy", attachment{policy, custom}.params(), &answer)
+	_, err := s.CallRAM(ctx, protocol.ActionListEntitiesForPolicy, attachment{policy, custom}.params(), &answer)
 	return each(answer.Users.User, func(u ramUser) string { return u.UserName }), err
 }
 
@@ -90,7 +91,7 @@ func newPolicyAttachCommand(v *cli.Verb) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return did.carryOut(ctx, s, "AttachPolicyToUser", f.Params(ofUser(user, p.params())), what, f.DryRun)
+		return did.carryOut(ctx, s, protocol.ActionAttachPolicyToUser, f.Params(ofUser(user, p.params())), what, f.DryRun)
 	})
 }
 
@@ -126,6 +127,6 @@ func newPolicyDetachCommand(v *cli.Verb) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return did.carryOut(ctx, s, "DetachPolicyFromUser", f.Params(ofUser(user, p.params())), "policy "+policy+" of user "+user, f.DryRun)
+		return did.carryOut(ctx, s, protocol.ActionDetachPolicyFromUser, f.Params(ofUser(user, p.params())), "policy "+policy+" of user "+user, f.DryRun)
 	})
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/actions"
+	"meridian/cluster/api/catalog"
 	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
@@ -140,7 +140,7 @@ func (f *checkFlags) change(ctx context.Context, s *cli.Session, name string) (p
 func (f *checkFlags) keyChange(ctx context.Context, s *cli.Session) (map[string]string, error) {
 	text, err := readFile(s, *f.in)
 	if err == nil {
-		_, err = actions.ParseKeyPolicy(string(text))
+		_, err = catalog.ParseKeyPolicy(string(text))
 	}
 	if err != nil {
 		return nil, cli.UsageError("the policy: %w", err)
@@ -170,7 +170,7 @@ func checkPolicy(ctx context.Context, s *cli.Session, params map[string]string) 
 		KeysToJudge struct{ Key []ramKey }
 	}
 	params["WithUses"] = "true"
-	_, err := s.CallOwn(ctx, "CheckPolicy", params, &answer)
+	_, err := s.CallOwn(ctx, protocol.ActionCheckPolicy, params, &answer)
 	return &checked{
 		Rights: answer.Rights(),
 		Keys:   each(answer.KeysToJudge.Key, func(k ramKey) keyToJudge { return keyToJudge{k.KeyId, k.UnknownUsers.UserName, k.Digest} }),
@@ -180,7 +180,7 @@ func checkPolicy(ctx context.Context, s *cli.Session, params map[string]string) 
 func (c *checked) judge(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags) error {
 	policies := cli.Counted(uint64(len(c.Keys)), "key policy", "key policies")
 	if s.Explain {
-		c.Keys = []keyToJudge{{KeyID: cli.Told("KeyId", "CheckPolicy"), digest: cli.Told("Digest", "CheckPolicy")}}
+		c.Keys = []keyToJudge{{KeyID: cli.Told("KeyId", protocol.ActionCheckPolicy), digest: cli.Told("Digest", protocol.ActionCheckPolicy)}}
 	} else if f.DryRun {
 		return show(s, c, func(w io.Writer) { c.write(w); fmt.Fprintf(w, "%s to be judged: %s\n", policies, notConfirmed) })
 	} else if !f.Yes {
@@ -189,7 +189,7 @@ func (c *checked) judge(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags
 		}
 	}
 	for i, k := range c.Keys {
-		if _, err := s.CallOwn(ctx, "JudgeKeyPolicy", f.Params(map[string]string{"KeyId": k.KeyID, "Digest": k.digest}), nil); err != nil {
+		if _, err := s.CallOwn(ctx, protocol.ActionJudgeKeyPolicy, f.Params(map[string]string{"KeyId": k.KeyID, "Digest": k.digest}), nil); err != nil {
 			c.write(s.Err) // the next run no longer shows what those before give
 			return cli.FailAfter(err, "%d of %s judged, and the same command goes on; key %s: ", i, policies, k.KeyID)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -67,7 +68,7 @@ func putPolicy(ctx context.Context, s *cli.Session, name, document string, f *cl
 	case cli.ExitOf(err) == cli.ExitNotFound:
 		did.Done = "created"
 		did.Version = "v1"
-		return did.carryOut(ctx, s, "CreatePolicy", params, "policy "+name, f.DryRun)
+		return did.carryOut(ctx, s, protocol.ActionCreatePolicy, params, "policy "+name, f.DryRun)
 	case err != nil:
 		return err
 	case normal(stored.Document) == normal(document):
@@ -86,7 +87,7 @@ func putPolicy(ctx context.Context, s *cli.Session, name, document string, f *cl
 	}
 	params["SetAsDefault"], params["RotateStrategy"] = "true", "DeleteOldestNonDefaultVersionWhenLimitExceeded"
 	var answer struct{ PolicyVersion ramVersion }
-	resp, err := s.CallRAM(ctx, "CreatePolicyVersion", params, &answer)
+	resp, err := s.CallRAM(ctx, protocol.ActionCreatePolicyVersion, params, &answer)
 	if err != nil {
 		return err
 	}
@@ -123,6 +124,6 @@ func newPolicyDeleteCommand(v *cli.Verb) *cobra.Command {
 			return err
 		}
 		did := change{Done: "deleted", Policy: name, Reason: f.Reason}
-		return did.carryOut(ctx, s, "DeletePolicy", f.Params(deletePolicyParams(name)), "policy "+name, f.DryRun)
+		return did.carryOut(ctx, s, protocol.ActionDeletePolicy, f.Params(deletePolicyParams(name)), "policy "+name, f.DryRun)
 	})
 }

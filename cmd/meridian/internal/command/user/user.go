@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -66,7 +67,7 @@ func (u ramUser) view() user {
 
 func getUser(ctx context.Context, s *cli.Session, name string) (user, error) {
 	var answer struct{ User ramUser }
-	_, err := s.CallRAM(ctx, "GetUser", ofUser(name, nil), &answer)
+	_, err := s.CallRAM(ctx, protocol.ActionGetUser, ofUser(name, nil), &answer)
 	return answer.User.view(), err
 }
 
@@ -76,7 +77,7 @@ func allUsers(ctx context.Context, s *cli.Session) ([]user, error) {
 		page
 	}
 	all := []user{}
-	err := eachPage(ctx, s, "ListUsers", func(a answer) { all = append(all, each(a.Users.User, ramUser.view)...) })
+	err := eachPage(ctx, s, protocol.ActionListUsers, func(a answer) { all = append(all, each(a.Users.User, ramUser.view)...) })
 	return all, err
 }
 

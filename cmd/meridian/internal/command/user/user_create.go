@@ -74,7 +74,7 @@ func (n *creation) run(ctx context.Context, s *cli.Session) error {
 	if err != nil {
 		return err
 	}
-	if _, err := s.CallRAM(ctx, "CreateUser", ofUser(n.name, map[string]string{"Comments": n.comments}), nil); err != nil {
+	if _, err := s.CallRAM(ctx, protocol.ActionCreateUser, ofUser(n.name, map[string]string{"Comments": n.comments}), nil); err != nil {
 		if outcomeUnknown(err) {
 			return cli.FailAfter(err, "user %s may have been made, without access key or policy (then: meridian user delete %s): ", n.name, n.name)
 		}
@@ -157,13 +157,13 @@ func (n *creation) equip(ctx context.Context, s *cli.Session, region *cli.ReadyR
 	policies := n.attached
 	if own := n.own(); own != "" {
 		params := map[string]string{"PolicyName": own, "Description": ownPolicyDescription(n.name), "PolicyDocument": n.document}
-		if _, err := s.CallRAM(ctx, "CreatePolicy", params, nil); err != nil {
+		if _, err := s.CallRAM(ctx, protocol.ActionCreatePolicy, params, nil); err != nil {
 			return err
 		}
 		policies = append([]attachment{{own, custom}}, policies...)
 	}
 	for _, p := range policies {
-		if _, err := s.CallRAM(ctx, "AttachPolicyToUser", ofUser(n.name, p.params()), nil); err != nil {
+		if _, err := s.CallRAM(ctx, protocol.ActionAttachPolicyToUser, ofUser(n.name, p.params()), nil); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -74,19 +75,19 @@ func removeUser(ctx context.Context, s *cli.Session, name string, keys []accessK
 	}
 	var calls []call
 	for _, k := range keys {
-		calls = append(calls, call{"DeleteAccessKey", k.params()})
+		calls = append(calls, call{protocol.ActionDeleteAccessKey, k.params()})
 	}
 	for _, a := range policies {
-		calls = append(calls, call{"DetachPolicyFromUser", ofUser(name, a.params())})
+		calls = append(calls, call{protocol.ActionDetachPolicyFromUser, ofUser(name, a.params())})
 	}
 	if own != "" {
-		calls = append(calls, call{"DeletePolicy", deletePolicyParams(own)})
+		calls = append(calls, call{protocol.ActionDeletePolicy, deletePolicyParams(own)})
 	}
 	for _, c := range calls {
 		if _, err := s.CallRAM(ctx, c.action, f.Params(c.params), nil); unlessGone(err) != nil {
 			return cli.Answered{}, err
 		}
 	}
-	resp, err := s.CallRAM(ctx, "DeleteUser", f.Params(ofUser(name, nil)), nil)
+	resp, err := s.CallRAM(ctx, protocol.ActionDeleteUser, f.Params(ofUser(name, nil)), nil)
 	return cli.AnsweredBy(resp), err
 }

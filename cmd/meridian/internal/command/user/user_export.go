@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -89,7 +90,7 @@ func (f *exportFlags) run(ctx context.Context, v *cli.Verb, s *cli.Session, name
 	file := export{Format: exportFormat, To: f.to, TransportKeyVersion: key.TransportKeyVersion}
 	for _, name := range names {
 		var answer struct{ Parcel []byte }
-		resp, err := s.CallOwn(ctx, "ExportUser", ofUser(name, map[string]string{
+		resp, err := s.CallOwn(ctx, protocol.ActionExportUser, ofUser(name, map[string]string{
 			"To": f.to, "TransportKey": key.PublicKey, "TransportKeyVersion": strconv.Itoa(key.TransportKeyVersion), "WithAccessKeys": strconv.FormatBool(!f.withoutKeys),
 		}), &answer)
 		if err != nil {
@@ -148,13 +149,13 @@ type transportKey struct {
 // transportKeyOf asks the other region. The one that exports holds the answer against its pin.
 func transportKeyOf(ctx context.Context, v *cli.Verb, s *cli.Session, region string) (key transportKey, _ error) {
 	if s.Explain {
-		return transportKey{PublicKey: cli.Told("PublicKey", "GetTransportKey")}, nil
+		return transportKey{PublicKey: cli.Told("PublicKey", protocol.ActionGetTransportKey)}, nil
 	}
 	there, err := v.Other(ctx, s, region)
 	if err != nil {
 		return key, err
 	}
 	defer there.Client.Close()
-	_, err = there.CallOwn(ctx, "GetTransportKey", nil, &key)
+	_, err = there.CallOwn(ctx, protocol.ActionGetTransportKey, nil, &key)
 	return key, err
 }

@@ -14,9 +14,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/api/actions"
 	"meridian/cluster/api/batch"
 	"meridian/cluster/api/client"
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/store/textfile"
 )
@@ -198,7 +198,7 @@ func (im *userImport) warn(s *cli.Session, plan imported) error {
 	findings := 0
 	for _, u := range plan.Users {
 		for _, change := range u.Changes {
-			if strings.HasSuffix(change, actions.ToLocalUser) {
+			if strings.HasSuffix(change, protocol.ToLocalUser) {
 				s.WarnAlways("user %s: %s", u.User, change)
 			}
 		}
@@ -229,7 +229,7 @@ func (im *userImport) send(ctx context.Context, s *cli.Session, params map[strin
 			LeftOut              struct{ Item []string }
 			Findings             struct{ Finding []string }
 		}{UserName: p.User}
-		resp, err := s.SendRows(ctx, "ImportUser", params, batch.AppendMessage(nil, p.Sealed), &answer)
+		resp, err := s.SendRows(ctx, protocol.ActionImportUser, params, batch.AppendMessage(nil, p.Sealed), &answer)
 		u := importedUser{
 			User:     answer.UserName,
 			Exported: answer.ExportDate,

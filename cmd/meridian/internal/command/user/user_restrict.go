@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/api/protocol"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -22,7 +23,7 @@ func restrict(ctx context.Context, s *cli.Session, name string, params map[strin
 		return u, by, err
 	}
 	var answer struct{ User ramUser }
-	resp, err := s.CallOwn(ctx, "RestrictUser", ofUser(name, params), &answer)
+	resp, err := s.CallOwn(ctx, protocol.ActionRestrictUser, ofUser(name, params), &answer)
 	return answer.User.view(), cli.AnsweredBy(resp), err
 }
 

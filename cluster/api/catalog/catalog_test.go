@@ -1,4 +1,4 @@
-package actions
+package catalog
 
 import (
 	"encoding/json"

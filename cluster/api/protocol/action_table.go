@@ -1,0 +1,244 @@
+package protocol
+
+var kmsActions = []Action{
+	{Name: ActionCreateKey, Kind: KindWrite, Permissions: []Permission{{"kms:CreateKey", ResourceKeys}}},
+	{Name: ActionDescribeKey, Kind: KindRead, Permissions: []Permission{{"kms:DescribeKey", ResourceKey}}},
+	{Name: ActionListKeys, Kind: KindRead, Permissions: []Permission{{"kms:ListKeys", ResourceKeys}}},
+	{Name: ActionEnableKey, Kind: KindWrite, Permissions: []Permission{{"kms:EnableKey", ResourceKey}}},
+	{Name: ActionDisableKey, Kind: KindWrite, Permissions: []Permission{{"kms:DisableKey", ResourceKey}}},
+	{
+		Name: ActionScheduleKeyDeletion, Kind: KindWrite,
+		Permissions: []Permission{{"kms:ScheduleKeyDeletion", ResourceKey}},
+	},
+	{Name: ActionCancelKeyDeletion, Kind: KindWrite, Permissions: []Permission{{"kms:CancelKeyDeletion", ResourceKey}}},
+	{
+		Name: ActionUpdateKeyDescription, Kind: KindWrite,
+		Permissions: []Permission{{"kms:UpdateKeyDescription", ResourceKey}},
+	},
+	{
+		Name: ActionSetDeletionProtection, Kind: KindWrite,
+		Permissions: []Permission{{"kms:SetDeletionProtection", ResourceKey}},
+	},
+	{
+		Name: ActionUpdateRotationPolicy, Kind: KindWrite,
+		Permissions: []Permission{{"kms:UpdateRotationPolicy", ResourceKey}},
+	},
+	{
+		Name: ActionCreateAlias, Kind: KindWrite,
+		Permissions: []Permission{{"kms:CreateAlias", ResourceKey}, {"kms:CreateAlias", ResourceAlias}},
+	},
+	{
+		Name: ActionUpdateAlias, Kind: KindWrite,
+		Permissions: []Permission{{"kms:UpdateAlias", ResourceKey}, {"kms:UpdateAlias", ResourceAlias}},
+	},
+	{
+		Name: ActionDeleteAlias, Kind: KindWrite,
+		Permissions: []Permission{{"kms:DeleteAlias", ResourceKey}, {"kms:DeleteAlias", ResourceAlias}},
+	},
+	{Name: ActionListAliases, Kind: KindRead, Permissions: []Permission{{"kms:ListAliases", ResourceAliases}}},
+	{Name: ActionListAliasesByKeyId, Kind: KindRead, Permissions: []Permission{{"kms:ListAliasesByKeyId", ResourceKey}}},
+	{Name: ActionCreateKeyVersion, Kind: KindWrite, Permissions: []Permission{{"kms:CreateKeyVersion", ResourceKey}}},
+	{Name: ActionDescribeKeyVersion, Kind: KindRead, Permissions: []Permission{{"kms:DescribeKeyVersion", ResourceKey}}},
+	{Name: ActionListKeyVersions, Kind: KindRead, Permissions: []Permission{{"kms:ListKeyVersions", ResourceKey}}},
+	{Name: ActionEncrypt, Kind: KindCrypto, HasContext: true, Permissions: []Permission{{"kms:Encrypt", ResourceKey}}},
+	{Name: ActionDecrypt, Kind: KindCrypto, HasContext: true, Permissions: []Permission{{"kms:Decrypt", ResourceKey}}},
+	{
+		Name: ActionGenerateDataKey, Kind: KindCrypto, HasContext: true,
+		Permissions: []Permission{{"kms:GenerateDataKey", ResourceKey}},
+	},
+	{
+		Name: ActionGenerateDataKeyWithoutPlaintext, Kind: KindCrypto, HasContext: true,
+		Permissions: []Permission{{"kms:GenerateDataKeyWithoutPlaintext", ResourceKey}},
+	},
+	{
+		Name: ActionReEncrypt, Kind: KindCrypto, HasContext: true,
+		Permissions: []Permission{{"kms:ReEncryptFrom", ResourceKey}, {"kms:ReEncryptTo", ResourceKey}},
+	},
+	{
+		Name: ActionExportDataKey, Kind: KindCrypto, HasContext: true,
+		Permissions: []Permission{{"kms:ExportDataKey", ResourceKey}},
+	},
+	{
+		Name: ActionGenerateAndExportDataKey, Kind: KindCrypto, HasContext: true,
+		Permissions: []Permission{{"kms:GenerateAndExportDataKey", ResourceKey}},
+	},
+	{Name: ActionAsymmetricEncrypt, Kind: KindCrypto, Permissions: []Permission{{"kms:AsymmetricEncrypt", ResourceKey}}},
+	{Name: ActionAsymmetricDecrypt, Kind: KindCrypto, Permissions: []Permission{{"kms:AsymmetricDecrypt", ResourceKey}}},
+	{Name: ActionAsymmetricSign, Kind: KindCrypto, Permissions: []Permission{{"kms:AsymmetricSign", ResourceKey}}},
+	{Name: ActionAsymmetricVerify, Kind: KindCrypto, Permissions: []Permission{{"kms:AsymmetricVerify", ResourceKey}}},
+	{Name: ActionGetPublicKey, Kind: KindRead, Permissions: []Permission{{"kms:GetPublicKey", ResourceKey}}},
+	{
+		Name: ActionGetParametersForImport, Kind: KindWrite,
+		Permissions: []Permission{{"kms:GetParametersForImport", ResourceKey}},
+	},
+	{Name: ActionImportKeyMaterial, Kind: KindWrite, Permissions: []Permission{{"kms:ImportKeyMaterial", ResourceKey}}},
+	{Name: ActionDeleteKeyMaterial, Kind: KindWrite, Permissions: []Permission{{"kms:DeleteKeyMaterial", ResourceKey}}},
+	{Name: ActionTagResource, Kind: KindWrite, Permissions: []Permission{{"kms:TagResource", ResourceKey}}},
+	{Name: ActionUntagResource, Kind: KindWrite, Permissions: []Permission{{"kms:UntagResource", ResourceKey}}},
+	{Name: ActionListResourceTags, Kind: KindRead, Permissions: []Permission{{"kms:ListResourceTags", ResourceKey}}},
+	{Name: ActionTagResources, Kind: KindWrite, Permissions: []Permission{{"kms:TagResources", ResourceKey}}},
+	{Name: ActionUntagResources, Kind: KindWrite, Permissions: []Permission{{"kms:UntagResources", ResourceKey}}},
+	{Name: ActionListTagResources, Kind: KindRead, Permissions: []Permission{{"kms:ListTagResources", ResourceKey}}},
+	{Name: ActionGetKeyPolicy, Kind: KindRead, Permissions: []Permission{{"kms:GetKeyPolicy", ResourceKey}}},
+	{Name: ActionSetKeyPolicy, Kind: KindWrite, Permissions: []Permission{{"kms:SetKeyPolicy", ResourceKey}}},
+	{Name: ActionDescribeRegions, Kind: KindRead},
+	{
+		Name: ActionDescribeAccountKmsStatus, Kind: KindRead,
+		Permissions: []Permission{{"kms:DescribeAccountKmsStatus", ResourceAll}},
+	},
+	{Name: ActionOpenKmsService, Kind: KindRead, Permissions: []Permission{{"kms:OpenKmsService", ResourceAll}}},
+	{Name: ActionGetRandomPassword, Kind: KindCrypto, Permissions: []Permission{{"kms:GetRandomPassword", ResourceAll}}},
+}
+
+var ramActions = []Action{
+	{Name: ActionCreateUser, Kind: KindWrite, Permissions: []Permission{{"ram:CreateUser", ResourceUsers}}},
+	{Name: ActionGetUser, Kind: KindRead, Permissions: []Permission{{"ram:GetUser", ResourceUser}}},
+	{Name: ActionUpdateUser, Kind: KindWrite, Permissions: []Permission{{"ram:UpdateUser", ResourceUser}}},
+	{Name: ActionListUsers, Kind: KindRead, Permissions: []Permission{{"ram:ListUsers", ResourceUsers}}},
+	{Name: ActionDeleteUser, Kind: KindWrite, Permissions: []Permission{{"ram:DeleteUser", ResourceUser}}},
+	{Name: ActionListGroupsForUser, Kind: KindRead, Permissions: []Permission{{"ram:ListGroupsForUser", ResourceUser}}},
+	{
+		Name: ActionDeleteLoginProfile, Kind: KindRead,
+		Permissions: []Permission{{"ram:DeleteLoginProfile", ResourceUser}},
+	},
+	{Name: ActionUnbindMFADevice, Kind: KindRead, Permissions: []Permission{{"ram:UnbindMFADevice", ResourceUser}}},
+	{Name: ActionCreateAccessKey, Kind: KindWrite, Permissions: []Permission{{"ram:CreateAccessKey", ResourceUser}}},
+	{Name: ActionListAccessKeys, Kind: KindRead, Permissions: []Permission{{"ram:ListAccessKeys", ResourceUser}}},
+	{Name: ActionUpdateAccessKey, Kind: KindWrite, Permissions: []Permission{{"ram:UpdateAccessKey", ResourceUser}}},
+	{Name: ActionDeleteAccessKey, Kind: KindWrite, Permissions: []Permission{{"ram:DeleteAccessKey", ResourceUser}}},
+	{
+		Name: ActionGetAccessKeyLastUsed, Kind: KindRead,
+		Permissions: []Permission{{"ram:GetAccessKeyLastUsed", ResourceUser}},
+	},
+	{Name: ActionCreatePolicy, Kind: KindWrite, Permissions: []Permission{{"ram:CreatePolicy", ResourcePolicies}}},
+	{Name: ActionGetPolicy, Kind: KindRead, Permissions: []Permission{{"ram:GetPolicy", ResourcePolicy}}},
+	{Name: ActionListPolicies, Kind: KindRead, Permissions: []Permission{{"ram:ListPolicies", ResourcePolicies}}},
+	{
+		Name: ActionUpdatePolicyDescription, Kind: KindWrite,
+		Permissions: []Permission{{"ram:UpdatePolicyDescription", ResourcePolicy}},
+	},
+	{
+		Name: ActionListTagResources, Kind: KindRead,
+		Permissions: []Permission{{"ram:ListTagResources", ResourcePolicies}},
+	},
+	{Name: ActionDeletePolicy, Kind: KindWrite, Permissions: []Permission{{"ram:DeletePolicy", ResourcePolicy}}},
+	{
+		Name: ActionCreatePolicyVersion, Kind: KindWrite,
+		Permissions: []Permission{{"ram:CreatePolicyVersion", ResourcePolicy}},
+	},
+	{Name: ActionGetPolicyVersion, Kind: KindRead, Permissions: []Permission{{"ram:GetPolicyVersion", ResourcePolicy}}},
+	{
+		Name: ActionListPolicyVersions, Kind: KindRead,
+		Permissions: []Permission{{"ram:ListPolicyVersions", ResourcePolicy}},
+	},
+	{
+		Name: ActionSetDefaultPolicyVersion, Kind: KindWrite,
+		Permissions: []Permission{{"ram:SetDefaultPolicyVersion", ResourcePolicy}},
+	},
+	{
+		Name: ActionDeletePolicyVersion, Kind: KindWrite,
+		Permissions: []Permission{{"ram:DeletePolicyVersion", ResourcePolicy}},
+	},
+	{
+		Name: ActionAttachPolicyToUser, Kind: KindWrite,
+		Permissions: []Permission{{"ram:AttachPolicyToUser", ResourceUser}, {"ram:AttachPolicyToUser", ResourcePolicy}},
+	},
+	{
+		Name: ActionDetachPolicyFromUser, Kind: KindWrite,
+		Permissions: []Permission{{"ram:DetachPolicyFromUser", ResourceUser}, {"ram:DetachPolicyFromUser", ResourcePolicy}},
+	},
+	{
+		Name: ActionListPoliciesForUser, Kind: KindRead,
+		Permissions: []Permission{{"ram:ListPoliciesForUser", ResourceUser}},
+	},
+	{
+		Name: ActionListEntitiesForPolicy, Kind: KindRead,
+		Permissions: []Permission{{"ram:ListEntitiesForPolicy", ResourcePolicy}},
+	},
+}
+
+var stsActions = []Action{
+	{Name: ActionGetCallerIdentity, Kind: KindRead},
+}
+
+var meridianActions = []Action{
+	{Name: ActionGetTransportKey, Kind: KindRead, Permissions: []Permission{{"kms:GetTransportKey", ResourceAll}}},
+	{
+		Name: ActionRotateTransportKey, Kind: KindWrite,
+		Permissions: []Permission{{"meridian:RotateTransportKey", ResourceRegion}},
+	},
+	{
+		Name: ActionExportDataKeys, Kind: KindCrypto, HasContext: true,
+		Permissions: []Permission{{"kms:ExportDataKey", ResourceKey}},
+	},
+	{
+		Name: ActionImportDataKeys, Kind: KindCrypto, HasContext: true,
+		Permissions: []Permission{{"kms:Encrypt", ResourceKey}},
+	},
+	{
+		Name: ActionTagDataKeys, Kind: KindCrypto, HasContext: true,
+		Permissions: []Permission{{"kms:Decrypt", ResourceKey}},
+	},
+	{
+		Name: ActionDescribeKeys, Kind: KindRead,
+		Permissions: []Permission{{"kms:ListKeys", ResourceKeys}, {"kms:DescribeKey", ResourceKey}},
+	},
+	{
+		Name: ActionDescribeFeatureLevel, Kind: KindRead,
+		Permissions: []Permission{{"kms:DescribeFeatureLevel", ResourceAll}},
+	},
+	{
+		Name: ActionRaiseFeatureLevel, Kind: KindWrite,
+		Permissions: []Permission{{"meridian:RaiseFeatureLevel", ResourceRegion}},
+	},
+	{Name: ActionTrustRegion, Kind: KindWrite, Permissions: []Permission{{"meridian:TrustRegion", ResourceRegion}}},
+	{Name: ActionUntrustRegion, Kind: KindWrite, Permissions: []Permission{{"meridian:UntrustRegion", ResourceRegion}}},
+	{Name: ActionListTrustedRegions, Kind: KindRead, Permissions: []Permission{{"kms:ListTrustedRegions", ResourceAll}}},
+	{Name: ActionDescribeCluster, Kind: KindRead, Permissions: []Permission{{"meridian:DescribeCluster", ResourceAll}}},
+	{Name: ActionSaveBackup, Kind: KindRead, Permissions: []Permission{{"meridian:SaveBackup", ResourceAll}}},
+	{
+		Name: ActionCreateJoinToken, Kind: KindWrite,
+		Permissions: []Permission{{"meridian:CreateJoinToken", ResourceRegion}},
+	},
+	{Name: ActionSetNodeRole, Kind: KindWrite, Permissions: []Permission{{"meridian:SetNodeRole", ResourceRegion}}},
+	{Name: ActionRevokeNode, Kind: KindWrite, Permissions: []Permission{{"meridian:RevokeNode", ResourceRegion}}},
+	{
+		Name: ActionTransferLeadership, Kind: KindWrite,
+		Permissions: []Permission{{"meridian:TransferLeadership", ResourceRegion}},
+	},
+	{
+		Name: ActionRenewCertificates, Kind: KindWrite,
+		Permissions: []Permission{{"meridian:RenewCertificates", ResourceRegion}},
+	},
+	{
+		Name: ActionImportAuthority, Kind: KindWrite,
+		Permissions: []Permission{{"meridian:ImportAuthority", ResourceRegion}},
+	},
+	{
+		Name: ActionListDeletedKeys, Kind: KindRead,
+		Permissions: []Permission{{"meridian:ListDeletedKeys", ResourceRegion}},
+	},
+	{Name: ActionUndeleteKey, Kind: KindWrite, Permissions: []Permission{{"meridian:UndeleteKey", ResourceRegion}}},
+	{Name: ActionRestrictUser, Kind: KindWrite, Permissions: []Permission{{"ram:RestrictUser", ResourceUser}}},
+	{Name: ActionExplainRefusal, Kind: KindRead, Permissions: []Permission{{"ram:GetPolicy", ResourcePolicies}}},
+	{Name: ActionExportUser, Kind: KindWrite, Permissions: []Permission{{"meridian:ExportUser", ResourceRegion}}},
+	{
+		Name: ActionImportUser, Kind: KindWrite, HasContext: true,
+		Permissions: []Permission{{"meridian:ImportUser", ResourceRegion}},
+	},
+	{Name: ActionCheckPolicy, Kind: KindRead, Permissions: []Permission{{"ram:CheckPolicy", ResourcePolicies}}},
+	{
+		Name: ActionJudgeKeyPolicy, Kind: KindWrite,
+		Permissions: []Permission{{"meridian:JudgeKeyPolicy", ResourceRegion}},
+	},
+	{Name: ActionDescribeKeyUse, Kind: KindRead, Permissions: []Permission{{"kms:DescribeKey", ResourceKey}}},
+	{
+		Name: ActionSearchAuditTrail, Kind: KindRead, HasContext: true,
+		Permissions: []Permission{{"meridian:SearchAuditTrail", ResourceAll}},
+	},
+	{
+		Name: ActionGetAuditCheckpoints, Kind: KindRead,
+		Permissions: []Permission{{"meridian:GetAuditCheckpoints", ResourceAll}},
+	},
+	{Name: ActionRecordReport, Kind: KindWrite, Permissions: []Permission{{"kms:RecordReport", ResourceAll}}},
+}

@@ -1,0 +1,47 @@
+package protocol
+
+// ErrorDetails holds the facts of an error response that a program may need besides its code, so that no program has
+// to parse the message. It is the response's optional object Details. Every field is optional.
+type ErrorDetails struct {
+	Reason      Reason `json:",omitempty"`
+	Parameter   string `json:",omitempty"`      // the parameter that is missing, invalid or from another region
+	KeyID       string `json:"KeyId,omitempty"` // the key whose state, protection or versions caused the error
+	KeyOrigin   string `json:",omitempty"`      // with CodeUnsupportedOrigin
+	Region      string `json:",omitempty"`      // with CodeInvalidParameterWrongRegion: the region that responds
+	OwnerRegion string `json:",omitempty"`      // with the same code: the region that owns the key or ciphertext
+	ServerTime  string `json:",omitempty"`      // with CodeInvalidTimeStampExpired: the node's clock, in RFC 3339
+}
+
+// Reason distinguishes causes that share an error code.
+type Reason string
+
+const (
+	// ReasonInvalidCiphertext means that a symmetric key could not decrypt CiphertextBlob. It deliberately does not
+	// distinguish a corrupt ciphertext from a wrong encryption context.
+	ReasonInvalidCiphertext Reason = "InvalidCiphertext"
+	// ReasonInvalidAsymmetricCiphertext means that an asymmetric key could not decrypt CiphertextBlob.
+	ReasonInvalidAsymmetricCiphertext Reason = "InvalidAsymmetricCiphertext"
+	// ReasonFeatureLevelTooLow means that the request needs a higher feature level than the region has.
+	ReasonFeatureLevelTooLow Reason = "FeatureLevelTooLow"
+	// ReasonVersionTooRecent means that a key cannot be rotated yet, because its newest version is too recent.
+	ReasonVersionTooRecent Reason = "VersionTooRecent"
+	// ReasonSealed means that the node has not opened the region's keyring with the root key.
+	ReasonSealed Reason = "Sealed"
+	// ReasonNoTransportKey means that the leader has not created the region's first transport key yet. The leader
+	// postpones that while its disk is nearly full, and the node serves other cryptographic calls meanwhile.
+	ReasonNoTransportKey Reason = "NoTransportKey"
+)
+
+// The client sets these reasons itself, when the endpoint turns out not to be the API.
+const (
+	// ReasonOpsListener means that the endpoint is a node's listener for health checks and metrics.
+	ReasonOpsListener Reason = "OpsListener"
+	// ReasonTLSRequired means that the request used plain HTTP on a port that expects TLS.
+	ReasonTLSRequired Reason = "TLSRequired"
+)
+
+// HeaderListener is set to ListenerOps when a node's ops listener responds to a path that it does not serve.
+const (
+	HeaderListener = "X-Meridian-Listener"
+	ListenerOps    = "ops"
+)
