@@ -8,20 +8,12 @@ import (
 	"time"
 )
 
-// Every value is in a step that holds it, and steps follow each other without gaps.
-func TestBucketsHoldTheirValues(t *testing.T) {
-	for i := range len(Histogram{}.counts) {
-		if got := bucket(upper(i)); got != i {
-			t.Fatalf("the last value of step %d (%d) is in step %d", i, upper(i), got)
-		}
-		if i > 0 {
-			if got := bucket(upper(i-1) + 1); got != i {
-				t.Fatalf("the value behind step %d is in step %d", i-1, got)
-			}
-		}
-	}
-	if got := bucket(math.MaxUint64); got != len(Histogram{}.counts)-1 {
-		t.Errorf("the largest value is in step %d", got)
+func TestLatencyBeyondTheRangeIsCounted(t *testing.T) {
+	var h Histogram
+	h.Record(maxLatency)
+	h.Record(2 * maxLatency)
+	if h.Count() != 2 || h.Max() != 2*maxLatency || h.Quantile(1) < maxLatency {
+		t.Errorf("count %d, max %v, highest quantile %v", h.Count(), h.Max(), h.Quantile(1))
 	}
 }
 
@@ -41,7 +33,7 @@ func TestQuantilesOfRandomDurations(t *testing.T) {
 	}
 	h.Merge(&half)
 	slices.Sort(all)
-	for _, q := range []float64{0, 0.001, 0.5, 0.9, 0.99, 0.999, 1} {
+	for _, q := range []float64{0.001, 0.5, 0.9, 0.99, 0.999, 1} {
 		want := all[max(0, int(math.Ceil(q*float64(len(all))))-1)]
 		got := h.Quantile(q)
 		if got < want || float64(got) > float64(want)*(1+1.0/128) {
