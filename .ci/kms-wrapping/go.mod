@@ -23,3 +23,7 @@ require (
 	github.com/ryanuber/go-glob v1.0.0 // indirect
 	gopkg.in/ini.v1 v1.67.0 // indirect
 )
+
+require meridian/ci/sdktest v0.0.0
+
+replace meridian/ci/sdktest => ../sdktest

@@ -22,7 +22,7 @@ func newAdministrator(t *testing.T, r region, node int) administrator {
 	if err != nil {
 		t.Fatal(err)
 	}
-	client.Domain = r.domain(t, node)
+	client.Domain = domainOf(t, r, node)
 	return administrator{t, client}
 }
 

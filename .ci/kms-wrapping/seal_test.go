@@ -20,7 +20,7 @@ func stanza(t *testing.T, r region, node int, key string) map[string]string {
 	t.Helper()
 	return map[string]string{
 		"region":     r.ID,
-		"domain":     r.domain(t, node),
+		"domain":     domainOf(t, r, node),
 		"access_key": r.AccessKeyID,
 		"secret_key": r.AccessKeySecret,
 		"kms_key_id": key,

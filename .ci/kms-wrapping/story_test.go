@@ -6,12 +6,14 @@ import (
 
 	wrapping "github.com/hashicorp/go-kms-wrapping/v2"
 	"github.com/hashicorp/go-kms-wrapping/wrappers/alicloudkms/v2"
+
+	"meridian/ci/sdktest"
 )
 
 // TestUnseal seals a root key at each node and opens it at each: a server of three that shares one storage, or one that
 // was moved to another node. The key is named in each way that the setting may have.
 func TestUnseal(t *testing.T) {
-	west, _ := twoRegions(t)
+	west, _ := sdktest.TwoRegions(t)
 	admin := newAdministrator(t, west, 0)
 	alias := "alias/vault-" + randomHex(t, 8)
 	key := admin.createKey("seal of a Vault")
@@ -46,10 +48,10 @@ func TestUnseal(t *testing.T) {
 
 // TestEnvironment configures the seal as a container does, by environment alone.
 func TestEnvironment(t *testing.T) {
-	west, _ := twoRegions(t)
+	west, _ := sdktest.TwoRegions(t)
 	key := newAdministrator(t, west, 0).createKey("seal of a container")
 	for name, value := range map[string]string{
-		"ALICLOUD_REGION": west.ID, "ALICLOUD_DOMAIN": west.domain(t, 1),
+		"ALICLOUD_REGION": west.ID, "ALICLOUD_DOMAIN": domainOf(t, west, 1),
 		"ALICLOUD_ACCESS_KEY": west.AccessKeyID, "ALICLOUD_SECRET_KEY": west.AccessKeySecret,
 		alicloudkms.EnvVaultAliCloudKmsSealKeyId: key,
 	} {
@@ -68,7 +70,7 @@ func TestEnvironment(t *testing.T) {
 
 // TestDisabled: a server whose key is disabled starts and says why it stays sealed; enabling the key is all it needs.
 func TestDisabled(t *testing.T) {
-	west, _ := twoRegions(t)
+	west, _ := sdktest.TwoRegions(t)
 	admin := newAdministrator(t, west, 1)
 	key := admin.createKey("seal that is switched off")
 	root := randomBytes(t, 32)
@@ -105,7 +107,7 @@ func TestDisabled(t *testing.T) {
 // TestAnotherKey points the alias of the seal at another key: the server opens what it has, notices by the key's id that
 // the seal has moved on, and seals anew. The key of old may then go.
 func TestAnotherKey(t *testing.T) {
-	west, _ := twoRegions(t)
+	west, _ := sdktest.TwoRegions(t)
 	admin := newAdministrator(t, west, 2)
 	alias := "alias/vault-" + randomHex(t, 8)
 	first, second := admin.createKey("first key of a seal"), admin.createKey("second key of a seal")
@@ -135,7 +137,7 @@ func TestAnotherKey(t *testing.T) {
 // TestAnotherRegion moves a server to the other region: one seal opens, the other seals. The seal of the other region
 // cannot open what it did not seal, and says where that belongs.
 func TestAnotherRegion(t *testing.T) {
-	west, east := twoRegions(t)
+	west, east := sdktest.TwoRegions(t)
 	root := randomBytes(t, 32)
 	before := start(t, stanza(t, west, 0, newAdministrator(t, west, 0).createKey("seal in "+west.ID)))
 	after := start(t, stanza(t, east, 1, newAdministrator(t, east, 0).createKey("seal in "+east.ID)))
@@ -151,7 +153,7 @@ func TestAnotherRegion(t *testing.T) {
 
 // TestRefusals are the mistakes of a configuration: the server does not start, and says why.
 func TestRefusals(t *testing.T) {
-	west, _ := twoRegions(t)
+	west, _ := sdktest.TwoRegions(t)
 	key := newAdministrator(t, west, 0).createKey("seal of a careless operator")
 	mistakes := []struct{ name, setting, value, code string }{
 		{"an unknown key", "kms_key_id", "00000000-0000-4000-8000-000000000000", "Forbidden.KeyNotFound"},

@@ -16,3 +16,7 @@ require (
 	golang.org/x/time v0.16.0 // indirect
 	gopkg.in/ini.v1 v1.67.0 // indirect
 )
+
+require meridian/ci/sdktest v0.0.0
+
+replace meridian/ci/sdktest => ../sdktest

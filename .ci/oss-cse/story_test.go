@@ -9,6 +9,8 @@ import (
 
 	"github.com/aliyun/aliyun-oss-go-sdk/oss"
 	osscrypto "github.com/aliyun/aliyun-oss-go-sdk/oss/crypto"
+
+	"meridian/ci/sdktest"
 )
 
 // size has a block of the cipher that is not full.
@@ -16,9 +18,9 @@ const size = 300<<10 + 7
 
 // TestObjects puts an object with keys from each node and reads it with keys from each, whole and in ranges.
 func TestObjects(t *testing.T) {
-	west, _ := twoRegions(t)
+	west, _ := sdktest.TwoRegions(t)
 	store := newObjectStore(t)
-	clients := []kmsClient{west.client(t, 0), west.client(t, 1), west.client(t, 2)}
+	clients := []kmsClient{newKMSClient(t, west, 0), newKMSClient(t, west, 1), newKMSClient(t, west, 2)}
 	key := clients[0].createKey("objects")
 	var buckets []bucket
 	for _, client := range clients {
@@ -74,10 +76,10 @@ func files(t *testing.T, writer, reader bucket) {
 
 // TestParts uploads an object in parts, out of order; the last one is short.
 func TestParts(t *testing.T) {
-	west, _ := twoRegions(t)
+	west, _ := sdktest.TwoRegions(t)
 	store := newObjectStore(t)
-	key := west.client(t, 0).createKey("objects in parts")
-	writer := openBucket(t, store, west.client(t, 1), key, nil, nil)
+	key := newKMSClient(t, west, 0).createKey("objects in parts")
+	writer := openBucket(t, store, newKMSClient(t, west, 1), key, nil, nil)
 	content := randomBytes(t, size)
 	upload := osscrypto.PartCryptoContext{DataSize: size, PartSize: 100 << 10}
 	started, err := writer.InitiateMultipartUpload("large", &upload)
@@ -97,22 +99,22 @@ func TestParts(t *testing.T) {
 	if _, err := writer.CompleteMultipartUpload(started, parts); err != nil {
 		t.Fatal(err)
 	}
-	reader := openBucket(t, store, west.client(t, 2), key, nil, nil)
+	reader := openBucket(t, store, newKMSClient(t, west, 2), key, nil, nil)
 	if got := reader.get("large"); !bytes.Equal(got, content) {
 		t.Errorf("the parts read as %d other bytes", len(got))
 	}
 	wantRanges(t, reader, "large", content)
-	wantSealed(t, store.object(t, "/"+bucketName+"/large"), west.client(t, 0), content)
+	wantSealed(t, store.object(t, "/"+bucketName+"/large"), newKMSClient(t, west, 0), content)
 }
 
 // TestTwoKeys reads objects of a key that is no longer the bucket's: what an object says of its key finds it.
 func TestTwoKeys(t *testing.T) {
-	west, _ := twoRegions(t)
+	west, _ := sdktest.TwoRegions(t)
 	store := newObjectStore(t)
-	client := west.client(t, 0)
+	client := newKMSClient(t, west, 0)
 	keys := keyring{"2025": client.createKey("objects of 2025"), "2026": client.createKey("objects of 2026")}
 	before := openBucket(t, store, client, keys["2025"], map[string]string{purpose: "2025"}, keys)
-	after := openBucket(t, store, west.client(t, 1), keys["2026"], map[string]string{purpose: "2026"}, keys)
+	after := openBucket(t, store, newKMSClient(t, west, 1), keys["2026"], map[string]string{purpose: "2026"}, keys)
 	old, young := randomBytes(t, 1000), randomBytes(t, 1000)
 	before.put("old", old)
 	after.put("young", young)
@@ -132,22 +134,22 @@ func TestTwoKeys(t *testing.T) {
 
 // TestDisabled: a disabled key closes its objects on every node, and writes nothing; enabled, it opens them again.
 func TestDisabled(t *testing.T) {
-	west, _ := twoRegions(t)
+	west, _ := sdktest.TwoRegions(t)
 	store := newObjectStore(t)
-	client := west.client(t, 0)
+	client := newKMSClient(t, west, 0)
 	key := client.createKey("objects behind a switch")
 	content := randomBytes(t, 1000)
 	openBucket(t, store, client, key, nil, nil).put("object", content)
 	client.disable(key)
 	for node := range 3 {
-		b := openBucket(t, store, west.client(t, node), key, nil, nil)
+		b := openBucket(t, store, newKMSClient(t, west, node), key, nil, nil)
 		_, err := b.tryGet("object")
 		refused(t, "get", err, "Rejected.Disabled")
 		refused(t, "put", b.PutObject("object", bytes.NewReader(nil)), "Rejected.Disabled")
 	}
 	client.enable(key)
 	for node := range 3 {
-		if got := openBucket(t, store, west.client(t, node), key, nil, nil).get("object"); !bytes.Equal(got, content) {
+		if got := openBucket(t, store, newKMSClient(t, west, node), key, nil, nil).get("object"); !bytes.Equal(got, content) {
 			t.Errorf("node %d: the object reads as %d other bytes", node, len(got))
 		}
 	}
@@ -156,9 +158,9 @@ func TestDisabled(t *testing.T) {
 // TestAnotherRegion moves an object's envelope to the other region, where the object then reads and the first region's
 // key is of no more use for it.
 func TestAnotherRegion(t *testing.T) {
-	west, east := twoRegions(t)
+	west, east := sdktest.TwoRegions(t)
 	store := newObjectStore(t)
-	from, to := west.client(t, 0), east.client(t, 1)
+	from, to := newKMSClient(t, west, 0), newKMSClient(t, east, 1)
 	westKey, eastKey := from.createKey("objects of "+west.ID), to.createKey("objects of "+east.ID)
 	before := openBucket(t, store, from, westKey, nil, nil)
 	content := randomBytes(t, size)
@@ -166,10 +168,10 @@ func TestAnotherRegion(t *testing.T) {
 	_, err := openBucket(t, store, to, eastKey, nil, nil).tryGet("object")
 	refused(t, "an object that was not moved", err, "InvalidParameter.WrongRegion")
 
-	move(t, store, before, "object", west.client(t, 2), to, eastKey)
+	move(t, store, before, "object", newKMSClient(t, west, 2), to, eastKey)
 	from.disable(westKey)
 	for node := range 3 {
-		b := openBucket(t, store, east.client(t, node), eastKey, nil, nil)
+		b := openBucket(t, store, newKMSClient(t, east, node), eastKey, nil, nil)
 		if got := b.get("object"); !bytes.Equal(got, content) {
 			t.Errorf("the moved object reads as %d other bytes", len(got))
 		}

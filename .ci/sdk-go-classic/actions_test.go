@@ -9,14 +9,16 @@ import (
 	"github.com/aliyun/alibaba-cloud-sdk-go/services/kms"
 	"github.com/aliyun/alibaba-cloud-sdk-go/services/ram"
 	"github.com/aliyun/alibaba-cloud-sdk-go/services/sts"
+
+	"meridian/ci/sdktest"
 )
 
 // TestActions has every node of a region do every action of the contract. Each call goes to the node after the one before,
 // and the runs start at different nodes, so that what one node did is looked at on the others, and each call of a test
 // reaches each node.
 func TestActions(t *testing.T) {
-	west, east := twoRegions(t)
-	recorder := newRecorder(t, west, east)
+	west, east := sdktest.TwoRegions(t)
+	recorder := sdktest.NewRecorder(t, west, east)
 	subjects := []struct {
 		name string
 		test func(west, east *caller)
@@ -43,7 +45,7 @@ func TestActions(t *testing.T) {
 		if ran < len(variants)*len(subjects) {
 			t.Skip("only a part of the tests was asked for")
 		}
-		recorder.wantEveryAction(t, west)
+		recorder.WantEveryAction(t, west)
 	})
 }
 
@@ -55,11 +57,11 @@ type caller struct {
 	client    *kms.Client
 	ram       *ram.Client
 	sts       *sts.Client
-	transport *recorder
+	transport *sdktest.Recorder
 	next      int // the node of the next call
 }
 
-func newCaller(t *testing.T, v variant, r region, start int, transport *recorder) *caller {
+func newCaller(t *testing.T, v variant, r region, start int, transport *sdktest.Recorder) *caller {
 	t.Helper()
 	key := credentials.NewAccessKeyCredential(r.AccessKeyID, r.AccessKeySecret)
 	c := &caller{T: t, variant: v, region: r, transport: transport, next: start % len(r.Endpoints)}

@@ -3,27 +3,28 @@ package classic
 import (
 	"encoding/json"
 	"fmt"
-	"maps"
 	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"meridian/ci/sdktest"
 )
 
 // TestRAM does every action of RAM's contract and meets every refusal that it lists, each call at the node after the one before.
 func TestRAM(t *testing.T) {
-	west, _ := twoRegions(t)
+	west, _ := sdktest.TwoRegions(t)
 	for start, v := range []variant{{"https", "JSON", "POST"}, {"http", "XML", "GET"}} {
 		t.Run(v.format, func(t *testing.T) {
-			c := newCaller(t, v, west, start, newRecorder(t, west))
+			c := newCaller(t, v, west, start, sdktest.NewRecorder(t, west))
 			users(c)
 			accessKeys(c)
 			namedPolicies(c)
 			ramRefusals(c)
 			for _, action := range ramContract(t) {
-				done := func(o outcome) bool { return o.action == action.Name && o.code == "" }
-				if !action.Later && !slices.ContainsFunc(slices.Collect(maps.Keys(c.transport.seen)), done) {
+				servedBy := func(node int) bool { return c.transport.Saw(west.ID, node, action.Name, "") }
+				if !action.Later && !slices.ContainsFunc([]int{0, 1, 2}, servedBy) {
 					t.Errorf("%s was not done", action.Name)
 				}
 			}

@@ -17,10 +17,12 @@ import (
 	sdkerrors "github.com/aliyun/alibaba-cloud-sdk-go/sdk/errors"
 	"github.com/aliyun/alibaba-cloud-sdk-go/sdk/requests"
 	"github.com/aliyun/alibaba-cloud-sdk-go/services/kms"
+
+	"meridian/ci/sdktest"
 )
 
 func TestStory(t *testing.T) {
-	west, east := twoRegions(t)
+	west, east := sdktest.TwoRegions(t)
 	for _, scheme := range []string{"http", "https"} {
 		for _, format := range []string{"JSON", "XML"} {
 			for _, method := range []string{"GET", "POST"} {

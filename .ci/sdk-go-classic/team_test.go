@@ -11,13 +11,15 @@ import (
 	sdkerrors "github.com/aliyun/alibaba-cloud-sdk-go/sdk/errors"
 	"github.com/aliyun/alibaba-cloud-sdk-go/services/kms"
 	"github.com/aliyun/alibaba-cloud-sdk-go/services/ram"
+
+	"meridian/ci/sdktest"
 )
 
 // TestTeam gives a team a user for one key and one context, in each of two regions. It meets refusals, has them explained,
 // and exchanges its access key under load.
 func TestTeam(t *testing.T) {
-	west, east := twoRegions(t)
-	recorder, v := newRecorder(t, west, east), variant{"https", "JSON", "POST"}
+	west, east := sdktest.TwoRegions(t)
+	recorder, v := sdktest.NewRecorder(t, west, east), variant{"https", "JSON", "POST"}
 	for _, pair := range [][2]region{{west, east}, {east, west}} {
 		t.Run(pair[0].ID, func(t *testing.T) {
 			team := newTeam(newCaller(t, v, pair[0], 0, recorder))

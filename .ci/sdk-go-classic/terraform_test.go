@@ -7,12 +7,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"meridian/ci/sdktest"
 )
 
 // TestTerraform replays testdata/terraform.txt, which says where it comes from. It signs as a user with AdministratorAccess.
 func TestTerraform(t *testing.T) {
-	_, east := twoRegions(t) // with fewer users than a page holds
-	root := newCaller(t, variant{"https", "JSON", "POST"}, east, 0, newRecorder(t, east))
+	_, east := sdktest.TwoRegions(t) // with fewer users than a page holds
+	root := newCaller(t, variant{"https", "JSON", "POST"}, east, 0, sdktest.NewRecorder(t, east))
 	name := root.newUser()
 	root.askFor(root.commonOf(ramVersion, "AttachPolicyToUser", "query", map[string]string{"UserName": name, "PolicyType": "System", "PolicyName": "AdministratorAccess"}), nil)
 	r := replay{root.as(root.createAccessKey(name)), map[string]string{

@@ -4,14 +4,16 @@ import (
 	"testing"
 
 	kms "github.com/alibabacloud-go/kms-20160120/v3/client"
+
+	"meridian/ci/sdktest"
 )
 
 // TestActions has every node of a region do every action of the contract, in both signatures. Each call goes to the node
 // after the one before, and the runs start at different nodes, so that what one node did is looked at on the others, and
 // each call of a test reaches each node.
 func TestActions(t *testing.T) {
-	west, east := twoRegions(t)
-	recorder := newRecorder(t, west, east)
+	west, east := sdktest.TwoRegions(t)
+	recorder := sdktest.NewRecorder(t, west, east)
 	subjects := []struct {
 		name string
 		test func(west, east *caller)
@@ -36,7 +38,7 @@ func TestActions(t *testing.T) {
 		if ran < len(variants)*len(subjects) {
 			t.Skip("only a part of the tests was asked for")
 		}
-		recorder.wantEveryAction(t, west)
+		recorder.WantEveryAction(t, west)
 	})
 }
 
@@ -49,7 +51,7 @@ type caller struct {
 	next    int           // the node of the next call
 }
 
-func newCaller(t *testing.T, v variant, r region, start int, transport *recorder) *caller {
+func newCaller(t *testing.T, v variant, r region, start int, transport *sdktest.Recorder) *caller {
 	t.Helper()
 	c := &caller{T: t, variant: v, region: r, next: start % len(r.Endpoints)}
 	for node := range r.Endpoints {

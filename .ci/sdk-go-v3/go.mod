@@ -32,3 +32,7 @@ require (
 	golang.org/x/sys v0.21.0 // indirect
 	gopkg.in/ini.v1 v1.67.0 // indirect
 )
+
+require meridian/ci/sdktest v0.0.0
+
+replace meridian/ci/sdktest => ../sdktest

@@ -1,7 +1,6 @@
 package v3
 
 import (
-	"encoding/json"
 	"os"
 	"strings"
 	"testing"
@@ -9,44 +8,11 @@ import (
 	openapiutil "github.com/alibabacloud-go/darabonba-openapi/v2/utils"
 	kms "github.com/alibabacloud-go/kms-20160120/v3/client"
 	"github.com/alibabacloud-go/tea/tea"
+
+	"meridian/ci/sdktest"
 )
 
-// readyFile names the environment variable that holds the path of the ready file of two running regions.
-const readyFile = "KMS_READY_FILE"
-
-// region is what the ready file says of one region.
-type region struct {
-	ID              string   `json:"id"`
-	Account         string   `json:"account"`
-	Endpoints       []string `json:"endpoints"`
-	HTTPEndpoints   []string `json:"http_endpoints"`
-	CAFile          string   `json:"ca_file"`
-	AccessKeyID     string   `json:"access_key_id"`
-	AccessKeySecret string   `json:"access_key_secret"`
-}
-
-// twoRegions reads the ready file and insists on two regions of three nodes.
-func twoRegions(t *testing.T) (west, east region) {
-	t.Helper()
-	path := os.Getenv(readyFile)
-	if path == "" {
-		t.Fatalf("set %s to the file that meridian dev --regions 2 --nodes 3 --ready-file FILE writes", readyFile)
-	}
-	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var ready struct {
-		Regions []region `json:"regions"`
-	}
-	if err := json.Unmarshal(text, &ready); err != nil {
-		t.Fatalf("%s: %v", path, err)
-	}
-	if len(ready.Regions) != 2 || len(ready.Regions[0].Endpoints) != 3 || len(ready.Regions[1].HTTPEndpoints) != 3 {
-		t.Fatalf("%s: want two regions of three nodes, have %+v", path, ready.Regions)
-	}
-	return ready.Regions[0], ready.Regions[1]
-}
+type region = sdktest.Region
 
 // variant is one way in which the SDK can talk to a node.
 type variant struct {

@@ -15,10 +15,12 @@ import (
 
 	kms "github.com/alibabacloud-go/kms-20160120/v3/client"
 	"github.com/alibabacloud-go/tea/tea"
+
+	"meridian/ci/sdktest"
 )
 
 func TestStory(t *testing.T) {
-	west, east := twoRegions(t)
+	west, east := sdktest.TwoRegions(t)
 	for _, v := range []variant{{"http", ""}, {"https", ""}, {"http", "v2"}, {"https", "v2"}} {
 		t.Run(v.name(), func(t *testing.T) {
 			s := &story{T: t, variant: v, west: west, east: east, name: "alias/v3-" + randomHex(8)}

@@ -1,0 +1,3 @@
+module meridian/ci/sdktest
+
+go 1.26.0
