@@ -6,12 +6,12 @@ import (
 	"sync"
 )
 
-// errArenaFull says that an arena was made too small.
+// errArenaFull means that an arena has too little space left for a secret.
 var errArenaFull = errors.New("crypto: no room left in the arena")
 
-// Arena is a small piece of memory for raw keys. On Linux it lies outside the Go heap, locked into memory, left out of
-// core dumps and wiped in forked children, each as far as the kernel and its limits allow; elsewhere it is plain memory
-// that is wiped. It is safe for concurrent use.
+// Arena is a small memory area for raw keys, which Close wipes. On Linux it is allocated outside the Go heap and, as
+// far as the kernel and resource limits allow, locked against swapping, excluded from core dumps and wiped in forked
+// children. On other systems it is ordinary memory. An Arena is safe for concurrent use.
 type Arena struct {
 	mu     sync.Mutex
 	memory []byte // nil once closed
@@ -19,7 +19,7 @@ type Arena struct {
 	locked bool
 }
 
-// NewArena returns an arena with room for size bytes, at least 1.
+// NewArena returns an arena that holds at least size bytes. size must be positive.
 func NewArena(size int) (*Arena, error) {
 	if size < 1 {
 		return nil, fmt.Errorf("crypto: an arena of %d bytes", size)
@@ -31,10 +31,11 @@ func NewArena(size int) (*Arena, error) {
 	return &Arena{memory: memory, locked: locked}, nil
 }
 
-// Format implements [fmt.Formatter]; it shows nothing of the memory.
+// Format implements [fmt.Formatter] and redacts the content.
 func (a *Arena) Format(f fmt.State, _ rune) { redact(f) }
 
-// Copy puts a copy of secret into the arena. It must not be used after Close, when its memory is gone.
+// Copy copies secret into the arena and returns the copy. The copy must not be used after Close, which releases its
+// memory.
 func (a *Arena) Copy(secret []byte) (Secret, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -48,14 +49,14 @@ func (a *Arena) Copy(secret []byte) (Secret, error) {
 	return kept, nil
 }
 
-// Locked says whether the kernel promised to keep the memory out of swap.
+// Locked reports whether the arena's memory is locked against swapping.
 func (a *Arena) Locked() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.locked
 }
 
-// Close wipes the memory and gives it back. A second call does nothing.
+// Close wipes and releases the memory. A second call does nothing.
 func (a *Arena) Close() {
 	a.mu.Lock()
 	defer a.mu.Unlock()

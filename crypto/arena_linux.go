@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mapMemory maps whole pages. Each protection is best effort: an unprivileged process in a container may have no right
-// to lock memory, and old kernels do not know every advice.
+// mapMemory maps at least size bytes of anonymous memory, in whole pages. Each protection is best effort, because an
+// unprivileged process in a container may not be allowed to lock memory and old kernels lack some madvise flags.
 func mapMemory(size int) (memory []byte, locked bool, err error) {
 	page := os.Getpagesize()
 	size = (size + page - 1) / page * page
@@ -22,6 +22,6 @@ func mapMemory(size int) (memory []byte, locked bool, err error) {
 }
 
 func unmapMemory(memory []byte) {
-	// Unmapping a mapping of our own cannot fail; if it did, the bytes are wiped all the same.
+	// Unmapping our own mapping cannot fail, and the caller has already wiped the bytes.
 	_ = unix.Munmap(memory)
 }

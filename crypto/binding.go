@@ -2,53 +2,55 @@ package crypto
 
 import "encoding/binary"
 
-// Purpose says what wrapped bytes are for, so that one kind can never be taken for another.
+// Purpose states the use of a wrapped or derived secret, so that one kind of secret cannot be substituted for another.
 type Purpose string
 
-// What a keyring wraps.
+// The purposes of the secrets that a keyring wraps. Name refers to [Binding.Name].
 const (
-	PurposeMaterial  Purpose = "material"   // of a key version
+	PurposeMaterial  Purpose = "material"   // the material of a key version
 	PurposeAccessKey Purpose = "access-key" // the secret of an access key
 	PurposeImport    Purpose = "import"     // the private key of an import token
-	PurposeTransport Purpose = "transport"  // the private half of a transport key; its version is the name
-	PurposeAuthority Purpose = "authority"  // the private key of a certificate authority; the hash of its certificates is the name
-	PurposeCanary    Purpose = "canary"     // a known text that shows that the keyring is the right one
-	PurposePlace     Purpose = "place"      // where the next answer of a list goes on
-	PurposeBackup    Purpose = "backup"     // a part of a backup, which is the name
+	PurposeTransport Purpose = "transport"  // a private transport key; Name is its version
+	PurposeAuthority Purpose = "authority"  // a CA's private key; Name is the hash of its certificates
+	PurposeCanary    Purpose = "canary"     // a known plaintext that proves that the keyring is the right one
+	PurposePlace     Purpose = "place"      // a pagination token of a list
+	PurposeBackup    Purpose = "backup"     // a part of a backup; Name is the part's name
 	PurposeJoin      Purpose = "join"       // the secret of a join token
 )
 
-// What is derived from a keyring.
+// The purposes of the keys that [Keyring.Derive] returns.
 const (
-	PurposeCheckpoint Purpose = "checkpoint" // signs those of the audit trail
-	PurposeDigest     Purpose = "digest"     // stands there for the values of encryption contexts
+	PurposeCheckpoint Purpose = "checkpoint" // signs the audit log's checkpoints
+	PurposeDigest     Purpose = "digest"     // computes the digests of encryption contexts in the audit log
 )
 
-// Binding is the place that wrapped bytes belong to. Bytes wrapped for one place cannot be unwrapped for another, even
-// by someone who may write to the store. Fields that do not apply are zero.
+// Binding identifies what a wrapped secret belongs to, and is authenticated with it as additional data (AAD). A secret
+// wrapped for one binding cannot be unwrapped for another, even by an attacker who can write to the store. Fields that
+// do not apply are zero.
 type Binding struct {
 	Region    string
 	KeyID     KeyID
 	VersionID VersionID
-	Algorithm Algorithm // of the key version whose material it is
+	Algorithm Algorithm // the key version's algorithm, for key material
 	Purpose   Purpose
-	Name      string // of what has a name and no key id, such as an access key: its id
+	Name      string // identifies a secret that has no key id, such as an access key
 }
 
-// MaterialOf returns the place of the material of a key version.
+// MaterialBinding returns the binding for the material of a key version.
 func MaterialOf(region string, key KeyID, version VersionID, algorithm Algorithm) Binding {
 	return Binding{Region: region, KeyID: key, VersionID: version, Algorithm: algorithm, Purpose: PurposeMaterial}
 }
 
-// AccessKeyOf returns the place of the secret of a user's access key.
+// AccessKeyBinding returns the binding for the secret of a user's access key.
 func AccessKeyOf(region, userID, accessKeyID string) Binding {
 	return Binding{Region: region, Purpose: PurposeAccessKey, Name: userID + "/" + accessKeyID}
 }
 
-// wrapDomain separates the AAD of wrapped bytes from every other use of a key.
+// wrapDomain separates the AAD of wrapped secrets from every other use of a key.
 const wrapDomain = "meridian/wrapped/1"
 
-// appendTo appends the place, after a domain and a format that say what for. Wrapped bytes are authenticated with:
+// appendTo appends the binding's encoding, prefixed with a domain, a format and a KEK epoch. For a wrapped secret the
+// result is the AAD:
 //
 //	"meridian/wrapped/1" || format || u32(epoch) || algorithm || u32(len) || region || key id || version id ||
 //	u32(len) || purpose || u32(len) || name

@@ -11,9 +11,10 @@ import (
 
 // Sizes of a blob, in bytes.
 const (
-	// MaxBlobBytes bounds a whole blob. It leaves room for the largest plaintext that a region may be set to take.
+	// MaxBlobBytes is the maximum length of a blob. It accommodates the largest plaintext that a region can be
+	// configured to accept.
 	MaxBlobBytes = 8192
-	// MaxRegionBytes bounds a region's name.
+	// MaxRegionBytes is the maximum length of a region name.
 	MaxRegionBytes = 63
 
 	blobFormat     = 1
@@ -31,29 +32,31 @@ const (
 )
 
 var (
-	// ErrNotBlob says that bytes are no ciphertext blob, whatever the key: foreign, cut, or of an unknown format.
+	// ErrNotBlob means that the bytes are not a ciphertext blob under any key: they come from another system, are
+	// truncated, or have an unknown format.
 	ErrNotBlob = errors.New("crypto: not a ciphertext blob")
-	// ErrBlobTooLarge says that a plaintext does not fit into a blob of at most MaxBlobBytes.
+	// ErrBlobTooLarge means that a plaintext does not fit into a blob of MaxBlobBytes.
 	ErrBlobTooLarge = fmt.Errorf("crypto: the plaintext does not fit into a blob of %d bytes", MaxBlobBytes)
 )
 
-// Header says where a blob belongs and how it is sealed.
+// Header identifies the region, key version and algorithm of a blob.
 type Header struct {
 	Algorithm Algorithm
 	Region    string // 1 to 63 bytes, see [ValidRegion]
 	KeyID     KeyID
 	VersionID VersionID
-	// Text says that the plaintext came as a text and goes out as one, where others are bytes that travel as Base64.
+	// Text marks a plaintext that the API received as a string and returns as one. Other plaintexts are binary, and the
+	// API transfers them in Base64.
 	Text bool
 }
 
-// Blob is a ciphertext blob that was taken apart but not opened: what its header says is not authentic before Open.
+// Blob is a parsed ciphertext blob that is not yet decrypted. Its header is not authenticated until Open succeeds.
 //
 // Format 1, lengths in bytes:
 //
 //	format      1   0x01
 //	algorithm   1   0x01: XAES-256-GCM, 0x02: XSM4-GCM
-//	flags       1   0x01: the plaintext is a text, see [Header]; all other bits reserved
+//	flags       1   0x01: the plaintext is a string, see [Header]; all other bits reserved
 //	length      1   of region, 1 to 63
 //	region      n   lower-case letters, digits, hyphens
 //	key id      16  UUID
@@ -62,22 +65,23 @@ type Header struct {
 //	ciphertext  m   as long as the plaintext
 //	tag         16
 //
-// The header is everything before the nonce. A blob has at most 8192 bytes. The last three parts are what the algorithm
-// makes, see [XGCM], under the material of the key version that the header names, with
+// The header is everything before the nonce. A blob has at most 8192 bytes. The last three parts are the output of
+// [XGCM] under the material of the key version that the header names, with
 //
 //	AAD = "meridian/blob/1" || u32(length of header) || header || u32(pairs) || pairs
 //	pair = u32(length of name) || name || u32(length of value) || value
 //
 // where u32 is four bytes, big-endian, and the pairs of the encryption context are sorted by the bytes of their names.
-// No context and an empty one are both u32(0). A blob opens only in the region, under the key version and in the context
-// for which it was sealed. On the wire it is standard Base64 with padding.
+// A missing context and an empty one are both u32(0). A blob decrypts only with the region, key version and context
+// that it was encrypted with. The API transfers it in standard Base64 with padding.
 type Blob struct {
 	Header
-	header []byte // as it came
-	sealed []byte // nonce, ciphertext, tag
+	header    []byte // the encoded header
+	encrypted []byte // nonce, ciphertext, tag
 }
 
-// ValidRegion says whether name can name a region: 1 to 63 lower-case letters, digits and hyphens, no hyphen first.
+// ValidRegion reports whether name is a valid region name: 1 to 63 lower-case letters, digits and hyphens, not starting
+// with a hyphen.
 func ValidRegion[T string | []byte](name T) bool {
 	if len(name) < 1 || len(name) > MaxRegionBytes || name[0] == '-' {
 		return false
@@ -91,8 +95,8 @@ func ValidRegion[T string | []byte](name T) bool {
 	return true
 }
 
-// ParseBlob takes a blob apart. The result keeps parts of b, which must not change while it is used. Every error is
-// [ErrNotBlob] with its reason.
+// ParseBlob parses a blob without decrypting it. The result refers to b, which must not be modified while the result is
+// in use. Every error wraps [ErrNotBlob].
 func ParseBlob(b []byte) (Blob, error) {
 	header, err := BlobHeader(b)
 	if err != nil {
@@ -107,13 +111,13 @@ func ParseBlob(b []byte) (Blob, error) {
 			VersionID: VersionID(header[ids+16:]),
 			Text:      header[2]&flagText != 0,
 		},
-		header: header,
-		sealed: b[len(header):],
+		header:    header,
+		encrypted: b[len(header):],
 	}, nil
 }
 
-// BlobHeader returns the bytes of a blob's header, a part of b: blobs of one key version have the same. Errors as of
-// [ParseBlob].
+// BlobHeader validates a blob's framing and returns its encoded header, as a subslice of b. Blobs of the same key
+// version with the same flags have identical headers. Every error wraps [ErrNotBlob].
 func BlobHeader(b []byte) ([]byte, error) {
 	switch {
 	case len(b) > MaxBlobBytes:
@@ -121,7 +125,8 @@ func BlobHeader(b []byte) ([]byte, error) {
 	case len(b) == 0:
 		return nil, fmt.Errorf("%w: empty", ErrNotBlob)
 	case b[0] != blobFormat:
-		return nil, fmt.Errorf("%w: format 0x%02x is unknown, this version reads format 0x%02x", ErrNotBlob, b[0], blobFormat)
+		return nil, fmt.Errorf("%w: format 0x%02x is unknown, this version reads format 0x%02x",
+			ErrNotBlob, b[0], blobFormat)
 	case len(b) < minBlobBytes:
 		return nil, fmt.Errorf("%w: shorter than the shortest, %d bytes", ErrNotBlob, minBlobBytes)
 	case !Algorithm(b[1]).Symmetric():
@@ -140,16 +145,19 @@ func BlobHeader(b []byte) ([]byte, error) {
 	return b[:end:end], nil
 }
 
-// PlaintextBytes returns the length of the plaintext inside.
-func (b Blob) PlaintextBytes() int { return max(len(b.sealed)-Overhead, 0) }
+// PlaintextBytes returns the length of the blob's plaintext.
+func (b Blob) PlaintextBytes() int { return max(len(b.encrypted)-Overhead, 0) }
 
-// BlobBytes returns the length of a blob that holds so many bytes of plaintext, sealed in region.
+// BlobBytes returns the length of a blob for the given region and plaintext length.
 func BlobBytes(region string, plaintext int) int {
 	return blobFixedBytes + len(region) + blobIDsBytes + Overhead + plaintext
 }
 
-// SealBlob seals plaintext under x in context c and appends the whole blob to dst. The header's algorithm is the
-// cipher's. Errors: [ErrBlobTooLarge], or a header that no blob of this cipher can have. The room behind dst must not overlap plaintext.
+// SealBlob encrypts plaintext with the cipher x under the encryption context c, and appends the complete blob to dst.
+// The spare capacity of dst must not overlap plaintext.
+//
+// SealBlob returns [ErrBlobTooLarge] if the plaintext is too long. It also fails if the header has an invalid region or
+// an algorithm other than the cipher's.
 func SealBlob(dst []byte, x Cipher, h Header, c Context, plaintext []byte) ([]byte, error) {
 	if h.Algorithm != x.Algorithm() {
 		return nil, fmt.Errorf("crypto: a header of %v for a blob that %v seals", h.Algorithm, x.Algorithm())
@@ -161,8 +169,8 @@ func SealBlob(dst []byte, x Cipher, h Header, c Context, plaintext []byte) ([]by
 	if size > MaxBlobBytes {
 		return nil, ErrBlobTooLarge
 	}
-	w := borrowWorkspace()
-	defer w.giveBack()
+	w := getWorkspace()
+	defer w.release()
 	header := size - Overhead - len(plaintext)
 	w.aad = appendBlobDomain(w.aad, header)
 	flags := byte(0)
@@ -175,7 +183,8 @@ func SealBlob(dst []byte, x Cipher, h Header, c Context, plaintext []byte) ([]by
 	w.aad = append(w.aad, h.VersionID[:]...)
 	w.aad = c.appendTo(w.aad)
 
-	// The header goes in last, for the reason that the nonce does: nothing is written over before the module has looked.
+	// Write the header last, like the nonce in XGCM.seal, so that GCM detects a forbidden overlap before anything is
+	// overwritten.
 	start := len(dst)
 	dst = slices.Grow(dst, size)
 	dst = x.seal(w, dst[:start+header], plaintext, w.aad)
@@ -183,22 +192,24 @@ func SealBlob(dst []byte, x Cipher, h Header, c Context, plaintext []byte) ([]by
 	return dst, nil
 }
 
-// Open appends the plaintext to dst. It fails with [ErrOpen] if x is not the key version's, c is another context, or
-// the blob was changed. The room behind dst must not overlap the blob.
+// Open decrypts the blob and appends the plaintext to dst. It returns [ErrOpen] if x is not the cipher of the blob's
+// key version, c is a different context, or the blob was modified. The spare capacity of dst must not overlap the blob.
 //
-// The caller has looked x up by the header's key and version, and has compared the header's algorithm with the record.
+// The caller must look up x by the header's key and version ids, and compare the header's algorithm with the version's
+// record.
 func (b Blob) Open(dst []byte, x Cipher, c Context) ([]byte, error) {
 	if b.Algorithm != x.Algorithm() {
 		return nil, ErrOpen
 	}
-	w := borrowWorkspace()
-	defer w.giveBack()
+	w := getWorkspace()
+	defer w.release()
 	w.aad = append(appendBlobDomain(w.aad, len(b.header)), b.header...)
 	w.aad = c.appendTo(w.aad)
-	return x.open(w, dst, b.sealed, w.aad)
+	return x.open(w, dst, b.encrypted, w.aad)
 }
 
-// appendBlobDomain appends what stands before the header in the AAD, blobAADPrefixBytes long.
+// appendBlobDomain appends the blobAADPrefixBytes that precede the header in the AAD: the domain and the header's
+// length.
 func appendBlobDomain(dst []byte, header int) []byte {
 	dst = append(dst, blobDomain...)
 	return binary.BigEndian.AppendUint32(dst, uint32(header))

@@ -203,7 +203,7 @@ func TestParseBlobRefusesForeignBytes(t *testing.T) {
 		if !errors.Is(err, ErrNotBlob) || !strings.Contains(fmt.Sprint(err), test.reason) {
 			t.Errorf("%s: %v, want %q in the reason", test.name, err, test.reason)
 		}
-		if b.Header != (Header{}) || b.header != nil || b.sealed != nil {
+		if b.Header != (Header{}) || b.header != nil || b.encrypted != nil {
 			t.Errorf("%s: refused and yet parsed", test.name)
 		}
 	}
@@ -308,10 +308,10 @@ func FuzzParseBlob(f *testing.F) {
 			t.Fatalf("%x: parsed to %+v", text, b.Header)
 		}
 		header := referenceHeader(b.Header)
-		if again := slices.Concat([]byte(header), b.sealed); !bytes.Equal(again, text) {
+		if again := slices.Concat([]byte(header), b.encrypted); !bytes.Equal(again, text) {
 			t.Fatalf("%x: is %x when written again", text, again)
 		}
-		if b.PlaintextBytes() != len(b.sealed)-Overhead || len(b.sealed) < Overhead {
+		if b.PlaintextBytes() != len(b.encrypted)-Overhead || len(b.encrypted) < Overhead {
 			t.Fatalf("%x: %d bytes of plaintext", text, b.PlaintextBytes())
 		}
 		if b.Algorithm.Available() != nil {
@@ -323,7 +323,7 @@ func FuzzParseBlob(f *testing.F) {
 			open = referenceXSM4Open
 		}
 		material := testKey[:b.Algorithm.MaterialBytes()]
-		nonce, sealed := b.sealed[:NonceBytes], b.sealed[NonceBytes:]
+		nonce, sealed := b.encrypted[:NonceBytes], b.encrypted[NonceBytes:]
 		want, wantErr := open(material, nonce, sealed, referenceBlobAAD(header, nil))
 		got, err := b.Open(nil, mustCipher(t, b.Algorithm, material), Context{})
 		if (err == nil) != (wantErr == nil) || !bytes.Equal(got, want) {

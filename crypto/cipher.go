@@ -5,37 +5,38 @@ import (
 	"fmt"
 )
 
-// Cipher seals and opens under one symmetric key version, and is safe for concurrent use. *[XGCM] is one and
-// nothing else is.
+// Cipher performs authenticated encryption with one symmetric key version. It is safe for concurrent use. The only
+// implementation is *[XGCM].
 type Cipher interface {
-	// Algorithm returns what the cipher is.
+	// Algorithm returns the cipher's algorithm.
 	Algorithm() Algorithm
-	// Seal encrypts plaintext, authenticates it with aad, and appends a nonce of NonceBytes, ciphertext and tag to dst.
-	// The room behind dst must not overlap plaintext or aad.
+	// Seal encrypts plaintext, authenticates it together with aad, and appends a nonce of NonceBytes, the ciphertext
+	// and the tag to dst. The spare capacity of dst must not overlap plaintext or aad.
 	Seal(dst, plaintext, aad []byte) []byte
-	// Open appends to dst the plaintext of what Seal made from it under the same key and aad. It fails with [ErrOpen] and
-	// nothing else. The room behind dst must not overlap sealed or aad.
+	// Open authenticates and decrypts the output of Seal, and appends the plaintext to dst. Its only error is
+	// [ErrOpen]. The spare capacity of dst must not overlap sealed or aad.
 	Open(dst, sealed, aad []byte) ([]byte, error)
 
+	// seal and open are Seal and Open with a workspace that the caller already holds.
 	seal(w *workspace, dst, plaintext, aad []byte) []byte
 	open(w *workspace, dst, sealed, aad []byte) ([]byte, error)
 }
 
-// NewCipher prepares the material of a key version, which is not kept. Errors: [ErrAlgorithm], [ErrNotApproved], or
-// material of another length.
+// NewCipher returns a cipher for the material of a symmetric key version. It does not retain material. It fails with
+// [ErrAlgorithm] or [ErrNotApproved], or if material has the wrong length.
 func NewCipher(a Algorithm, material []byte) (Cipher, error) {
 	if !a.Symmetric() {
 		return nil, fmt.Errorf("%w: %v seals nothing", ErrAlgorithm, a)
 	}
 	x, err := newXGCM(a, material)
 	if err != nil {
-		return nil, err // and not a nil *XGCM in a Cipher
+		return nil, err // avoid a non-nil Cipher that holds a nil *XGCM
 	}
 	return x, nil
 }
 
-// NewMaterial returns random material for a new version of a symmetric key. For any other algorithm it is empty: see
-// [GenerateKey].
+// NewMaterial returns random material for a new version of a symmetric key. For any other algorithm it returns an empty
+// secret; use [GenerateKey] instead.
 func NewMaterial(a Algorithm) Secret {
 	material := make(Secret, a.MaterialBytes())
 	rand.Read(material)

@@ -8,16 +8,19 @@ import (
 	"slices"
 	"unicode/utf8"
 	"unsafe"
+
+	"meridian/crypto/internal/contextjson"
 )
 
-// MaxContextBytes bounds the JSON text of an encryption context, in bytes.
+// MaxContextBytes is the maximum length of an encryption context's JSON text.
 const MaxContextBytes = 8192
 
-// Context is an encryption context: a map from text to text that a blob was sealed with and opens only with. The zero
-// value is no context, which is the same as an empty one. Two contexts are one if their names and values are, byte by
-// byte; there is no Unicode normalisation. It is immutable.
+// Context is an encryption context: an immutable map from strings to strings that is authenticated with a blob and
+// required to decrypt it. The zero value is the empty context, which is the same as no context. Contexts are compared
+// byte by byte, without Unicode normalization.
 type Context struct {
-	// canonical is u32(pairs) and then the pairs as [Blob] describes them; empty if there are none. Never changed.
+	// canonical is u32(number of pairs) followed by the pairs, encoded as described at [Blob]. It is empty if there are
+	// no pairs, and is never modified.
 	canonical []byte
 }
 
@@ -26,23 +29,23 @@ type Pair struct {
 	Name, Value string
 }
 
-// Reasons for which an encryption context is refused.
+// The reasons for which an encryption context is rejected.
 const (
 	ReasonTooLong       = "longer than 8192 bytes"
 	ReasonNotUTF8       = "holds bytes that are not UTF-8"
-	ReasonNotObject     = "not a JSON object"
-	ReasonSyntax        = "not valid JSON"
-	ReasonNotString     = "a value is not a string"
-	ReasonLoneSurrogate = "half of a surrogate pair in an escape"
-	ReasonEmptyName     = "an empty name"
+	ReasonNotObject     = contextjson.ReasonNotObject
+	ReasonSyntax        = contextjson.ReasonSyntax
+	ReasonNotString     = contextjson.ReasonNotString
+	ReasonLoneSurrogate = contextjson.ReasonLoneSurrogate
+	ReasonEmptyName     = contextjson.ReasonEmptyName
 	ReasonDuplicate     = "a name is given twice"
-	ReasonTrailing      = "text after the object"
+	ReasonTrailing      = contextjson.ReasonTrailing
 )
 
-// ContextError says why an encryption context is refused. It repeats nothing of the context.
+// ContextError reports why an encryption context was rejected. It contains no part of the context.
 type ContextError struct {
 	Reason string // one of the Reason constants
-	Offset int    // in bytes, of the fault in the JSON text; -1 where there is no one place
+	Offset int    // byte offset of the error in the JSON text, or -1 if it has no single position
 }
 
 // Error implements error.
@@ -53,8 +56,8 @@ func (e *ContextError) Error() string {
 	return fmt.Sprintf("crypto: encryption context refused: %s, at byte %d", e.Reason, e.Offset)
 }
 
-// ParseContext reads an encryption context from the text of a JSON object whose members are all strings. Order of
-// members, blanks and escapes make no difference; empty text is no context. Errors are [*ContextError].
+// ParseContext parses an encryption context from a JSON object whose values are all strings. Field order, whitespace
+// and escapes do not affect the result. Empty input is the empty context. Every error is a [*ContextError].
 func ParseContext(text []byte) (Context, error) {
 	if len(text) == 0 {
 		return Context{}, nil
@@ -65,17 +68,16 @@ func ParseContext(text []byte) (Context, error) {
 	if !utf8.Valid(text) {
 		return Context{}, &ContextError{ReasonNotUTF8, -1}
 	}
-	var room [16]pairBytes
-	s := contextScanner{text: text}
-	pairs, err := s.object(room[:0])
+	var buf [16]contextjson.Pair
+	pairs, err := contextjson.Parse(buf[:0], text)
 	if err != nil {
-		return Context{}, err
+		return Context{}, &ContextError{err.Reason, err.Offset}
 	}
 	return canonicalContext(pairs)
 }
 
-// NewContext makes an encryption context of pairs that came one by one. The rules are those of [ParseContext]; the
-// limit counts the shortest JSON text without escapes.
+// NewContext builds an encryption context from a list of pairs, under the same rules as [ParseContext]. The size limit
+// applies to the equivalent JSON text without whitespace or escapes.
 func NewContext(pairs []Pair) (Context, error) {
 	size := 1
 	for _, p := range pairs {
@@ -84,8 +86,8 @@ func NewContext(pairs []Pair) (Context, error) {
 	if len(pairs) > 0 && size > MaxContextBytes {
 		return Context{}, &ContextError{ReasonTooLong, -1}
 	}
-	var room [16]pairBytes
-	list := room[:0]
+	var buf [16]contextjson.Pair
+	list := buf[:0]
 	for _, p := range pairs {
 		if p.Name == "" {
 			return Context{}, &ContextError{ReasonEmptyName, -1}
@@ -93,51 +95,51 @@ func NewContext(pairs []Pair) (Context, error) {
 		if !utf8.ValidString(p.Name) || !utf8.ValidString(p.Value) {
 			return Context{}, &ContextError{ReasonNotUTF8, -1}
 		}
-		list = append(list, pairBytes{[]byte(p.Name), []byte(p.Value)})
+		list = append(list, contextjson.Pair{Name: []byte(p.Name), Value: []byte(p.Value)})
 	}
 	return canonicalContext(list)
 }
 
-// ParseCanonicalContext reads what [Context.Canonical] returned. The result keeps b, which must not change while it is
-// used. Errors are [*ContextError].
+// ParseCanonicalContext parses and validates the output of [Context.Canonical]. The result refers to b, which must not
+// be modified while the result is in use. Every error is a [*ContextError].
 func ParseCanonicalContext(b []byte) (Context, error) {
 	if len(b) == 0 {
 		return Context{}, nil
 	}
-	refused := func(reason string) (Context, error) { return Context{}, &ContextError{reason, -1} }
+	reject := func(reason string) (Context, error) { return Context{}, &ContextError{reason, -1} }
 	if len(b) < 4 || binary.BigEndian.Uint32(b) == 0 {
-		return refused(ReasonSyntax)
+		return reject(ReasonSyntax)
 	}
 	rest := b[4:]
 	size := 1
 	var name, value, last []byte
 	for i := range binary.BigEndian.Uint32(b) {
 		var nameOK, valueOK bool
-		name, rest, nameOK = cutText(rest)
-		value, rest, valueOK = cutText(rest)
+		name, rest, nameOK = cutLengthPrefixed(rest)
+		value, rest, valueOK = cutLengthPrefixed(rest)
 		size += len(`"":"",`) + len(name) + len(value)
 		switch {
 		case !nameOK || !valueOK:
-			return refused(ReasonSyntax)
+			return reject(ReasonSyntax)
 		case size > MaxContextBytes:
-			return refused(ReasonTooLong)
+			return reject(ReasonTooLong)
 		case len(name) == 0:
-			return refused(ReasonEmptyName)
+			return reject(ReasonEmptyName)
 		case !utf8.Valid(name) || !utf8.Valid(value):
-			return refused(ReasonNotUTF8)
+			return reject(ReasonNotUTF8)
 		case i > 0 && bytes.Compare(last, name) >= 0:
-			return refused(ReasonDuplicate) // or out of order, which is no canonical form either
+			return reject(ReasonDuplicate) // also for names that are out of order
 		}
 		last = name
 	}
 	if len(rest) > 0 {
-		return refused(ReasonTrailing)
+		return reject(ReasonTrailing)
 	}
 	return Context{canonical: b}, nil
 }
 
-// cutText takes a text off b, which begins with its length.
-func cutText(b []byte) (text, rest []byte, ok bool) {
+// cutLengthPrefixed splits a byte string with a u32 length prefix off the start of b.
+func cutLengthPrefixed(b []byte) (text, rest []byte, ok bool) {
 	if len(b) < 4 || uint64(binary.BigEndian.Uint32(b)) > uint64(len(b)-4) {
 		return nil, b, false
 	}
@@ -145,16 +147,16 @@ func cutText(b []byte) (text, rest []byte, ok bool) {
 	return b[4:end], b[end:], true
 }
 
-// Canonical returns the one form of the context: u32(pairs) and the pairs as [Blob] describes them; nothing for none. It
-// is shared: never modify it.
+// Canonical returns the context's unique encoding: u32(number of pairs) followed by the pairs, as described at [Blob].
+// It is empty for the empty context. The result is shared and must not be modified.
 func (c Context) Canonical() []byte { return c.canonical }
 
-// Value returns that of a name. It is shared: never modify it.
+// Value returns the value of a name, and whether the name is present. The result is shared and must not be modified.
 func (c Context) Value(name string) (value []byte, ok bool) {
 	for rest := c.canonical[min(4, len(c.canonical)):]; len(rest) > 0; {
 		var found []byte
-		found, rest, _ = cutText(rest)
-		value, rest, _ = cutText(rest)
+		found, rest, _ = cutLengthPrefixed(rest)
+		value, rest, _ = cutLengthPrefixed(rest)
 		if string(found) == name {
 			return value, true
 		}
@@ -162,13 +164,14 @@ func (c Context) Value(name string) (value []byte, ok bool) {
 	return nil, false
 }
 
-// Encoded yields each name, with its pair as [Blob] encodes it. Both are shared: never modify or keep them.
+// Encoded yields each name together with its pair in the encoding described at [Blob]. Both refer to the context's
+// memory and must not be modified or retained.
 func (c Context) Encoded() iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
 		for pair := c.canonical[min(4, len(c.canonical)):]; len(pair) > 0; {
-			name, rest, _ := cutText(pair)
-			_, rest, _ = cutText(rest)
-			if !yield(unsafe.String(&name[0], len(name)), pair[:len(pair)-len(rest)]) { // no name is empty
+			name, rest, _ := cutLengthPrefixed(pair)
+			_, rest, _ = cutLengthPrefixed(rest)
+			if !yield(unsafe.String(&name[0], len(name)), pair[:len(pair)-len(rest)]) { // names are never empty
 				return
 			}
 			pair = rest
@@ -176,10 +179,10 @@ func (c Context) Encoded() iter.Seq2[string, []byte] {
 	}
 }
 
-// Empty says that there is no context.
+// Empty reports whether the context has no pairs.
 func (c Context) Empty() bool { return len(c.canonical) == 0 }
 
-// Equal says that both are the same map.
+// Equal reports whether two contexts have the same pairs.
 func (c Context) Equal(other Context) bool { return bytes.Equal(c.canonical, other.canonical) }
 
 // Pairs returns the pairs, sorted by the bytes of their names.
@@ -191,14 +194,14 @@ func (c Context) Pairs() []Pair {
 	rest := c.canonical[4:]
 	for i := range pairs {
 		var name, value []byte
-		name, rest, _ = cutText(rest)
-		value, rest, _ = cutText(rest)
+		name, rest, _ = cutLengthPrefixed(rest)
+		value, rest, _ = cutLengthPrefixed(rest)
 		pairs[i] = Pair{string(name), string(value)}
 	}
 	return pairs
 }
 
-// appendTo appends what an AAD holds of the context: u32(pairs) and the pairs.
+// appendTo appends the context's part of a blob's AAD. Unlike Canonical, it encodes the empty context as u32(0).
 func (c Context) appendTo(dst []byte) []byte {
 	if c.Empty() {
 		return append(dst, 0, 0, 0, 0)
@@ -206,30 +209,29 @@ func (c Context) appendTo(dst []byte) []byte {
 	return append(dst, c.canonical...)
 }
 
-// pairBytes is a pair before it has its place.
-type pairBytes struct {
-	name, value []byte
-}
-
-// canonicalContext sorts pairs, refuses a repeated name and encodes them.
-func canonicalContext(pairs []pairBytes) (Context, error) {
+// canonicalContext sorts the pairs by name, rejects duplicate names, and encodes the pairs as a Context.
+func canonicalContext(pairs []contextjson.Pair) (Context, error) {
 	if len(pairs) == 0 {
 		return Context{}, nil
 	}
-	slices.SortFunc(pairs, func(a, b pairBytes) int { return bytes.Compare(a.name, b.name) })
+
+	slices.SortFunc(pairs, func(a, b contextjson.Pair) int { return bytes.Compare(a.Name, b.Name) })
 	size := 4
 	for i, p := range pairs {
-		if i > 0 && string(pairs[i-1].name) == string(p.name) {
+		if i > 0 && string(pairs[i-1].Name) == string(p.Name) {
 			return Context{}, &ContextError{ReasonDuplicate, -1}
 		}
-		size += 8 + len(p.name) + len(p.value)
+
+		size += 8 + len(p.Name) + len(p.Value)
 	}
+
 	b := binary.BigEndian.AppendUint32(make([]byte, 0, size), uint32(len(pairs)))
 	for _, p := range pairs {
-		b = binary.BigEndian.AppendUint32(b, uint32(len(p.name)))
-		b = append(b, p.name...)
-		b = binary.BigEndian.AppendUint32(b, uint32(len(p.value)))
-		b = append(b, p.value...)
+		b = binary.BigEndian.AppendUint32(b, uint32(len(p.Name)))
+		b = append(b, p.Name...)
+		b = binary.BigEndian.AppendUint32(b, uint32(len(p.Value)))
+		b = append(b, p.Value...)
 	}
+
 	return Context{canonical: b}, nil
 }

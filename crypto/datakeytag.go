@@ -9,52 +9,53 @@ import (
 )
 
 const (
-	// TagKeyBytes is the length of a key that data keys are tagged with.
+	// TagKeyBytes is the length of the key that [DataKeyTags] uses.
 	TagKeyBytes = 32
 	// DataKeyTagBytes is the length of a tag.
 	DataKeyTagBytes = 16
 )
 
-// NewTagKey draws a key for [DataKeyTags].
+// NewTagKey returns a random key for [DataKeyTags].
 func NewTagKey() Secret {
 	key := make(Secret, TagKeyBytes)
 	rand.Read(key)
 	return key
 }
 
-// DataKeyTags makes keyed tags of data keys:
+// DataKeyTags computes keyed tags of data keys:
 //
-//	the first 16 bytes of HMAC-SHA-256(tag key, u32(place) || data key)
+//	the first 16 bytes of HMAC-SHA-256(tag key, u32(position) || data key)
 //
-// Two regions that have the tag key answer the same tag for the same data key at the same place, and who has no tag key
-// learns nothing else from it: not even whether two places hold the same data key. It is not safe for concurrent use.
+// Two regions with the same tag key compute the same tag for the same data key at the same position. Without the tag
+// key, the tags reveal nothing else, not even whether two positions hold the same data key. A DataKeyTags is not safe
+// for concurrent use.
 type DataKeyTags struct {
-	mac  hash.Hash
-	room [sha256.Size]byte
+	mac hash.Hash
+	buf [sha256.Size]byte
 }
 
-// NewDataKeyTags prepares a key of TagKeyBytes, which is not kept in clear here but in the state of the MAC.
+// NewDataKeyTags returns a DataKeyTags for a key of TagKeyBytes. The key is retained only within the MAC's state.
 func NewDataKeyTags(key Secret) *DataKeyTags { return &DataKeyTags{mac: hmac.New(sha256.New, key)} }
 
-// Wipe overwrites what the MAC keeps of the last data key: its hash holds what does not fill a block, and forgets that only
-// when it is written over. A nil DataKeyTags has nothing to wipe.
+// Wipe erases the last data key from the MAC. The hash buffers any input that does not fill a block, and Reset does not
+// clear that buffer, so Wipe overwrites it. Wipe does nothing if t is nil.
 func (t *DataKeyTags) Wipe() {
 	if t == nil {
 		return
 	}
 	var zeros [sha256.BlockSize]byte
 	t.mac.Reset()
-	t.mac.Write(zeros[:1]) // a whole block would be hashed where it is
+	t.mac.Write(zeros[:1]) // a whole block in one Write would bypass the buffer
 	t.mac.Write(zeros[1:])
 	t.mac.Reset()
-	clear(t.room[:])
+	clear(t.buf[:])
 }
 
-// Append appends the tag of the data key at a place.
-func (t *DataKeyTags) Append(dst []byte, place int, dataKey []byte) []byte {
+// Append appends the tag of the data key at the given position to dst.
+func (t *DataKeyTags) Append(dst []byte, position int, dataKey []byte) []byte {
 	t.mac.Reset()
-	binary.BigEndian.PutUint32(t.room[:4], uint32(place))
-	t.mac.Write(t.room[:4])
+	binary.BigEndian.PutUint32(t.buf[:4], uint32(position))
+	t.mac.Write(t.buf[:4])
 	t.mac.Write(dataKey)
-	return append(dst, t.mac.Sum(t.room[:0])[:DataKeyTagBytes]...)
+	return append(dst, t.mac.Sum(t.buf[:0])[:DataKeyTagBytes]...)
 }

@@ -6,11 +6,11 @@ import (
 	"fmt"
 )
 
-// Derive returns 32 bytes for a purpose, the same for as long as the keyring has its oldest KEK. The caller wipes them.
+// Derive returns a 32-byte key for a purpose. The key stays the same as long as the keyring has its oldest KEK:
 //
-//	HKDF-SHA-256(that KEK, no salt, "meridian/derived/1/" || purpose)
+//	HKDF-SHA-256(oldest KEK, no salt, "meridian/derived/1/" || purpose)
 //
-// Error: [ErrKeyringClosed].
+// The caller must wipe the result. Derive returns [ErrKeyringClosed] if the keyring is closed.
 func (k *Keyring) Derive(purpose Purpose) (Secret, error) {
 	k.mu.RLock()
 	defer k.mu.RUnlock()

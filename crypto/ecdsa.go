@@ -21,7 +21,7 @@ func generateP256() (*PrivateKey, error) {
 	return newP256(key)
 }
 
-// parseP256 reads PKCS#8. The error of a decoder may tell of the key, so it is left out.
+// parseP256 parses a P-256 private key in PKCS #8. It drops the decoder's error, which could reveal parts of the key.
 func parseP256(material []byte) (*PrivateKey, error) {
 	parsed, err := x509.ParsePKCS8PrivateKey(material)
 	if err != nil {
@@ -43,10 +43,10 @@ func newP256(key *ecdsa.PrivateKey) (*PrivateKey, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &PrivateKey{half: &p256Private{key}, public: public}, nil
+	return &PrivateKey{impl: &p256Private{key}, public: public}, nil
 }
 
-func parseP256Public(point []byte) (publicHalf, error) {
+func parseP256Public(point []byte) (publicKeyImpl, error) {
 	key, err := ecdsa.ParseUncompressedPublicKey(elliptic.P256(), point)
 	if err != nil {
 		return nil, err

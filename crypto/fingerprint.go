@@ -9,7 +9,7 @@ import (
 	"fmt"
 )
 
-// ErrFingerprint says that bytes are no fingerprint, or one of an epoch that the keyring does not have.
+// ErrFingerprint means that a fingerprint is malformed, or names an epoch that the keyring does not have.
 var ErrFingerprint = errors.New("crypto: not a fingerprint of this keyring")
 
 const (
@@ -21,14 +21,14 @@ const (
 	FingerprintBytes = fingerprintHeaderBytes + sha256.Size
 )
 
-// Fingerprint returns what tells whether imported material is that which was imported before, and tells nothing else to
-// whoever has no keyring:
+// Fingerprint returns a keyed hash of key material, with which [Keyring.SameMaterial] recognizes the material when it
+// is imported again. Without the keyring, a fingerprint reveals nothing about the material.
 //
-//	format (1 byte, 0x01) || u32(epoch) || HMAC-SHA-256(key, place || material)
-//	key   = HKDF-SHA-256(KEK of the epoch, no salt, "meridian/fingerprint/1")
-//	place = the encoding of the binding, as for wrapped bytes, with the domain "meridian/fingerprint/1"
+//	format (1 byte, 0x01) || u32(epoch) || HMAC-SHA-256(key, binding || material)
+//	key     = HKDF-SHA-256(KEK of the epoch, no salt, "meridian/fingerprint/1")
+//	binding = b, encoded as for a wrapped secret but with the domain "meridian/fingerprint/1"
 //
-// The KEK is the current one. Error: [ErrKeyringClosed].
+// Fingerprint uses the current KEK. It returns [ErrKeyringClosed] if the keyring is closed.
 func (k *Keyring) Fingerprint(b Binding, material []byte) ([]byte, error) {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
@@ -38,8 +38,8 @@ func (k *Keyring) Fingerprint(b Binding, material []byte) ([]byte, error) {
 	return k.entries[len(k.entries)-1].fingerprint(b, material)
 }
 
-// SameMaterial says whether fingerprint is that of material at the place b, whichever epoch of the keyring made it. It
-// takes the same time either way. Errors: [ErrFingerprint], [ErrKeyringClosed].
+// SameMaterial reports whether fingerprint belongs to material and the binding b, under any epoch of the keyring. The
+// comparison takes constant time. It can fail with [ErrFingerprint] or [ErrKeyringClosed].
 func (k *Keyring) SameMaterial(b Binding, fingerprint, material []byte) (bool, error) {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
@@ -50,15 +50,15 @@ func (k *Keyring) SameMaterial(b Binding, fingerprint, material []byte) (bool, e
 		return false, fmt.Errorf("%w: its format is unknown", ErrFingerprint)
 	}
 	epoch := binary.BigEndian.Uint32(fingerprint[1:])
-	e, found := k.kek(epoch)
+	e, found := k.findKEK(epoch)
 	if !found {
 		return false, fmt.Errorf("%w: there is no KEK of epoch %d", ErrFingerprint, epoch)
 	}
-	again, err := e.fingerprint(b, material)
+	computed, err := e.fingerprint(b, material)
 	if err != nil {
 		return false, err
 	}
-	return hmac.Equal(fingerprint, again), nil
+	return hmac.Equal(fingerprint, computed), nil
 }
 
 func (e kek) fingerprint(b Binding, material []byte) ([]byte, error) {

@@ -166,8 +166,8 @@ func TestGoldenKeyring(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer k.Close()
-	if k.Epoch() != 7 || hex.EncodeToString(k.Marshal()) != g.Keyring {
-		t.Errorf("epoch %d, and is written again as other bytes", k.Epoch())
+	if k.currentEpoch() != 7 || hex.EncodeToString(k.Marshal()) != g.Keyring {
+		t.Errorf("epoch %d, and is written again as other bytes", k.currentEpoch())
 	}
 	for _, w := range g.Wrapped {
 		if got := hex.EncodeToString(w.wrap(t)); got != w.Wrapped {

@@ -6,10 +6,10 @@ import (
 	"fmt"
 )
 
-// KeyID names a customer master key: a UUID (RFC 9562). The zero value names no key.
+// KeyID is the UUID (RFC 9562) of a customer master key. The zero value means no key.
 type KeyID [16]byte
 
-// VersionID names one version of a key's material: a UUID (RFC 9562). The zero value names no version.
+// VersionID is the UUID (RFC 9562) of one version of a key's material. The zero value means no version.
 type VersionID [16]byte
 
 // uuidTextBytes is the length of a UUID's text, 8-4-4-4-12 hexadecimal digits.
@@ -21,13 +21,13 @@ func NewKeyID() KeyID { return KeyID(newUUID()) }
 // NewVersionID returns a new random identifier, UUID version 4.
 func NewVersionID() VersionID { return VersionID(newUUID()) }
 
-// ParseKeyID reads the text form of 36 characters; digits of either case are accepted.
+// ParseKeyID parses the 36-character form of a UUID, in upper or lower case.
 func ParseKeyID(text string) (KeyID, bool) {
 	id, ok := parseUUID(text)
 	return KeyID(id), ok
 }
 
-// ParseVersionID reads the text form of 36 characters; digits of either case are accepted.
+// ParseVersionID parses the 36-character form of a UUID, in upper or lower case.
 func ParseVersionID(text string) (VersionID, bool) {
 	id, ok := parseUUID(text)
 	return VersionID(id), ok
@@ -58,7 +58,7 @@ func (id VersionID) String() string { return string(id.AppendTo(make([]byte, 0, 
 // AppendTo appends the text form in lower case, 36 bytes.
 func (id VersionID) AppendTo(dst []byte) []byte { return appendUUID(dst, id) }
 
-// IsZero says that id names no version.
+// IsZero reports whether id is the zero value, which means no version.
 func (id VersionID) IsZero() bool { return id == VersionID{} }
 
 // MarshalText implements [encoding.TextMarshaler] with the text form.
@@ -79,7 +79,7 @@ func appendUUID(dst []byte, id [16]byte) []byte {
 	return hex.AppendEncode(append(dst, '-'), id[10:16])
 }
 
-// parseUUID reads the 8-4-4-4-12 form and no other: no braces, no urn prefix, no bare digits.
+// parseUUID parses only the 8-4-4-4-12 form. It rejects braces, a urn prefix, and digits without hyphens.
 func parseUUID(text string) (id [16]byte, ok bool) {
 	if len(text) != uuidTextBytes || text[8] != '-' || text[13] != '-' || text[18] != '-' || text[23] != '-' {
 		return id, false

@@ -83,7 +83,7 @@ func smallExponentKey(t testing.TB) *rsa.PrivateKey {
 	t.Helper()
 	one := big.NewInt(1)
 	for e := int64(3); ; e += 2 {
-		from := testPair(t, AlgorithmRSA2048).half.(*rsaPrivate).key
+		from := testPair(t, AlgorithmRSA2048).impl.(*rsaPrivate).key
 		p, q := from.Primes[0], from.Primes[1]
 		phi := new(big.Int).Mul(new(big.Int).Sub(p, one), new(big.Int).Sub(q, one))
 		d := new(big.Int).ModInverse(big.NewInt(e), phi)
@@ -123,7 +123,7 @@ func TestParsePrivateKeyRefusesOtherMaterial(t *testing.T) {
 		{"a P-256 key", AlgorithmRSA2048, p256},
 		{"2048 bits for 3072", AlgorithmRSA3072, rsa2048},
 		{"another exponent", AlgorithmRSA2048, pkcs8(t, smallExponentKey(t))},
-		{"PKCS#1", AlgorithmRSA2048, x509.MarshalPKCS1PrivateKey(testPair(t, AlgorithmRSA2048).half.(*rsaPrivate).key)},
+		{"PKCS#1", AlgorithmRSA2048, x509.MarshalPKCS1PrivateKey(testPair(t, AlgorithmRSA2048).impl.(*rsaPrivate).key)},
 		{"a byte behind", AlgorithmRSA2048, append(bytes.Clone(rsa2048), 0)},
 		{"cut", AlgorithmRSA2048, rsa2048[:len(rsa2048)-1]},
 		{"its last coefficient changed", AlgorithmRSA2048, with(rsa2048, len(rsa2048)-1, 1)},
@@ -201,7 +201,7 @@ func rsaInfo(t testing.TB, n *big.Int, e int64) []byte {
 }
 
 func TestParsePublicKeyTakesExponents(t *testing.T) {
-	n := testPair(t, AlgorithmRSA2048).half.(*rsaPrivate).key.N
+	n := testPair(t, AlgorithmRSA2048).impl.(*rsaPrivate).key.N
 	for e, reason := range map[int64]string{
 		65537: "", 65539: "", 1<<31 - 1: "",
 		-65537: "exponent", 0: "exponent", 1: "below 65537", 3: "below 65537", 65535: "below 65537", 65536: "below 65537", 65538: "even",
@@ -356,7 +356,7 @@ func TestParsePublicKeyTakesPointsOfTheCurve(t *testing.T) {
 
 // TestRSAPublicKeysOfOtherForms are refused although they name an RSA key.
 func TestRSAPublicKeysOfOtherForms(t *testing.T) {
-	key := testPair(t, AlgorithmRSA2048).half.(*rsaPrivate).key
+	key := testPair(t, AlgorithmRSA2048).impl.(*rsaPrivate).key
 	plain := x509.MarshalPKCS1PublicKey(&key.PublicKey)
 	pss := asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 1, 10}
 	for name, der := range map[string][]byte{
@@ -417,7 +417,7 @@ func FuzzParsePrivateKey(f *testing.F) {
 		if !mustMarshal(t, k).Equal(material) || k.Algorithm() != a {
 			t.Fatalf("%v, %x: is written again as something else", a, material)
 		}
-		if err := checkPair(a, material); err != nil {
+		if err := checkKeyPair(a, material); err != nil {
 			t.Fatalf("%v, %x: taken, but %v", a, material, err)
 		}
 	})

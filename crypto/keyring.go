@@ -11,47 +11,49 @@ import (
 )
 
 var (
-	// ErrKeyringClosed says that the keyring was wiped.
+	// ErrKeyringClosed means that the keyring was closed and its keys were wiped.
 	ErrKeyringClosed = errors.New("crypto: the keyring is closed")
-	// ErrUnwrap says that wrapped bytes do not open: changed, or wrapped for another place or by another keyring.
+	// ErrUnwrap means that a wrapped secret was modified, or was wrapped for another binding or by another keyring.
 	ErrUnwrap = errors.New("crypto: wrapped bytes do not open under this keyring and binding")
-	// ErrKeyring says that bytes are no keyring.
+	// ErrKeyring means that the bytes are not a valid encoded keyring.
 	ErrKeyring = errors.New("crypto: not a keyring")
 )
 
-// Wrapped bytes are format (1 byte), u32(epoch), and XAES-256-GCM under the epoch's KEK with the AAD of the binding.
+// A wrapped secret consists of a format byte, u32(epoch), and the XAES-256-GCM encryption of the secret under that
+// epoch's KEK, with the binding as AAD.
 const (
 	wrappedFormat      = 1
 	wrappedHeaderBytes = 1 + 4
 
-	// WrapOverhead is how much longer wrapped bytes are than what they hold.
+	// WrapOverhead is the number of bytes that wrapping adds to a secret.
 	WrapOverhead = wrappedHeaderBytes + Overhead
 )
 
-// The plain form of a keyring is the magic, u16(entries), and for each entry u32(epoch) and its KEK of 32 bytes, in
-// ascending order of epochs. The last one is current.
+// An encoded keyring consists of the magic, u16(number of entries), and for each entry u32(epoch) and the 32-byte KEK.
+// Entries are in ascending epoch order, and the last is current.
 const (
 	keyringMagic      = "meridian/keyring/1\n"
 	keyringEntryBytes = 4 + KeyBytes
 	maxKeyringEntries = 1024
 )
 
-// Keyring holds a region's key-encryption keys (KEKs), each with its epoch. The highest epoch is current: it wraps. All
-// unwrap. The raw bytes lie in a locked [Arena]; the AES key schedules made from them lie on the Go heap. It is safe for
-// concurrent use and must be closed.
+// Keyring holds a region's key-encryption keys (KEKs), each identified by an epoch. The KEK with the highest epoch is
+// current and wraps new secrets; every KEK can unwrap. The raw keys are kept in a locked [Arena], but the AES key
+// schedules are on the Go heap. A Keyring is safe for concurrent use and must be closed.
 type Keyring struct {
 	mu      sync.RWMutex
 	arena   *Arena // nil once closed
 	entries []kek  // ascending by epoch, never empty while open
 }
 
+// A kek is one key-encryption key, as raw bytes and as a cipher.
 type kek struct {
 	epoch uint32
 	raw   Secret // in the arena
 	xaes  *XGCM
 }
 
-// Format implements [fmt.Formatter]; it shows nothing of the keys.
+// Format implements [fmt.Formatter] and redacts the keys.
 func (k *Keyring) Format(f fmt.State, _ rune) { redact(f) }
 
 // GenerateKeyring returns a keyring with one random KEK, of epoch 1.
@@ -60,15 +62,15 @@ func GenerateKeyring() (*Keyring, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := k.generate(1); err != nil {
+	if err := k.addRandomKEK(1); err != nil {
 		k.Close()
 		return nil, err
 	}
 	return k, nil
 }
 
-// Rotate returns a new keyring with the same KEKs and a random one of the next epoch, which is current. The old
-// keyring stays as it is.
+// Rotate returns a new keyring with the same KEKs plus a random KEK for the next epoch, which becomes current. It does
+// not modify k.
 func (k *Keyring) Rotate() (*Keyring, error) {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
@@ -83,19 +85,19 @@ func (k *Keyring) Rotate() (*Keyring, error) {
 		return nil, err
 	}
 	for _, e := range k.entries {
-		if err := next.add(e.epoch, e.raw); err != nil {
+		if err := next.addKEK(e.epoch, e.raw); err != nil {
 			next.Close()
 			return nil, err
 		}
 	}
-	if err := next.generate(k.entries[len(k.entries)-1].epoch + 1); err != nil {
+	if err := next.addRandomKEK(k.entries[len(k.entries)-1].epoch + 1); err != nil {
 		next.Close()
 		return nil, err
 	}
 	return next, nil
 }
 
-// ParseKeyring reads what [Keyring.Marshal] wrote. The bytes are copied; wiping s is the caller's.
+// ParseKeyring parses the output of [Keyring.Marshal]. It copies the keys, and the caller must wipe s.
 func ParseKeyring(s []byte) (*Keyring, error) {
 	if len(s) < len(keyringMagic)+2 || string(s[:len(keyringMagic)]) != keyringMagic {
 		return nil, ErrKeyring
@@ -111,7 +113,7 @@ func ParseKeyring(s []byte) (*Keyring, error) {
 		return nil, err
 	}
 	for entry := range slices.Chunk(rest, keyringEntryBytes) {
-		if err := k.add(binary.BigEndian.Uint32(entry), entry[4:]); err != nil {
+		if err := k.addKEK(binary.BigEndian.Uint32(entry), entry[4:]); err != nil {
 			k.Close()
 			return nil, err
 		}
@@ -119,14 +121,16 @@ func ParseKeyring(s []byte) (*Keyring, error) {
 	return k, nil
 }
 
-// Marshal returns the keyring in plain, for a root key to wrap. The caller wipes it. A closed keyring gives nil.
+// Marshal returns the keyring in plaintext, to be wrapped by a root key. The caller must wipe the result. Marshal
+// returns nil if the keyring is closed.
 func (k *Keyring) Marshal() Secret {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
 	if k.arena == nil {
 		return nil
 	}
-	s := make(Secret, 0, len(keyringMagic)+2+len(k.entries)*keyringEntryBytes) // exact: growing would leave copies behind
+	// Allocate the exact size, because growing the slice would leave copies of the keys in memory.
+	s := make(Secret, 0, len(keyringMagic)+2+len(k.entries)*keyringEntryBytes)
 	s = append(s, keyringMagic...)
 	s = binary.BigEndian.AppendUint16(s, uint16(len(k.entries)))
 	for _, e := range k.entries {
@@ -136,7 +140,7 @@ func (k *Keyring) Marshal() Secret {
 	return s
 }
 
-// Wrap seals material for the place b under the current KEK.
+// Wrap encrypts material under the current KEK and binds it to b.
 func (k *Keyring) Wrap(b Binding, material []byte) ([]byte, error) {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
@@ -148,13 +152,14 @@ func (k *Keyring) Wrap(b Binding, material []byte) ([]byte, error) {
 	out = append(out, wrappedFormat)
 	out = binary.BigEndian.AppendUint32(out, e.epoch)
 
-	w := borrowWorkspace()
-	defer w.giveBack()
+	w := getWorkspace()
+	defer w.release()
 	w.aad = b.appendTo(w.aad, wrapDomain, wrappedFormat, e.epoch)
 	return e.xaes.seal(w, out, material, w.aad), nil
 }
 
-// Unwrap returns what Wrap sealed for the same place. The caller wipes it. Errors: [ErrUnwrap], [ErrKeyringClosed].
+// Unwrap decrypts the output of Wrap, given the same binding. The caller must wipe the result. It can fail with
+// [ErrUnwrap] or [ErrKeyringClosed].
 func (k *Keyring) Unwrap(b Binding, wrapped []byte) (Secret, error) {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
@@ -168,12 +173,12 @@ func (k *Keyring) Unwrap(b Binding, wrapped []byte) (Secret, error) {
 		return nil, fmt.Errorf("%w: format 0x%02x is unknown", ErrUnwrap, wrapped[0])
 	}
 	epoch := binary.BigEndian.Uint32(wrapped[1:])
-	e, found := k.kek(epoch)
+	e, found := k.findKEK(epoch)
 	if !found {
 		return nil, fmt.Errorf("%w: there is no KEK of epoch %d", ErrUnwrap, epoch)
 	}
-	w := borrowWorkspace()
-	defer w.giveBack()
+	w := getWorkspace()
+	defer w.release()
 	w.aad = b.appendTo(w.aad, wrapDomain, wrappedFormat, epoch)
 	material, err := e.xaes.open(w, make([]byte, 0, len(wrapped)-WrapOverhead), wrapped[wrappedHeaderBytes:], w.aad)
 	if err != nil {
@@ -182,16 +187,18 @@ func (k *Keyring) Unwrap(b Binding, wrapped []byte) (Secret, error) {
 	return material, nil
 }
 
-// kek returns the KEK of an epoch. The caller holds the lock.
-func (k *Keyring) kek(epoch uint32) (kek, bool) {
-	i, found := slices.BinarySearchFunc(k.entries, epoch, func(e kek, epoch uint32) int { return cmp.Compare(e.epoch, epoch) })
+// findKEK returns the KEK of an epoch. The caller must hold k.mu.
+func (k *Keyring) findKEK(epoch uint32) (kek, bool) {
+	i, found := slices.BinarySearchFunc(k.entries, epoch, func(e kek, epoch uint32) int {
+		return cmp.Compare(e.epoch, epoch)
+	})
 	if !found {
 		return kek{}, false
 	}
 	return k.entries[i], true
 }
 
-// Close wipes the keys. Calls that come later fail with [ErrKeyringClosed]; calls under way finish first.
+// Close waits for calls in progress and wipes the keys. Later calls fail with [ErrKeyringClosed].
 func (k *Keyring) Close() {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -202,6 +209,7 @@ func (k *Keyring) Close() {
 	k.entries = nil
 }
 
+// newKeyring returns an empty keyring with space for the given number of KEKs.
 func newKeyring(entries int) (*Keyring, error) {
 	arena, err := NewArena(entries * KeyBytes)
 	if err != nil {
@@ -210,16 +218,16 @@ func newKeyring(entries int) (*Keyring, error) {
 	return &Keyring{arena: arena}, nil
 }
 
-// generate adds a random KEK.
-func (k *Keyring) generate(epoch uint32) error {
+// addRandomKEK generates a KEK for an epoch and adds it to the keyring.
+func (k *Keyring) addRandomKEK(epoch uint32) error {
 	raw := make(Secret, KeyBytes)
 	defer raw.Wipe()
 	rand.Read(raw)
-	return k.add(epoch, raw)
+	return k.addKEK(epoch, raw)
 }
 
-// add appends a copy of a KEK, whose epoch must be higher than those before.
-func (k *Keyring) add(epoch uint32, raw []byte) error {
+// addKEK adds a copy of a KEK. Its epoch must be positive and higher than all existing epochs.
+func (k *Keyring) addKEK(epoch uint32, raw []byte) error {
 	if epoch == 0 || len(k.entries) > 0 && epoch <= k.entries[len(k.entries)-1].epoch {
 		return fmt.Errorf("%w: epoch %d is out of order", ErrKeyring, epoch)
 	}

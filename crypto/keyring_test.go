@@ -98,8 +98,8 @@ func TestKeyringRotation(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer second.Close()
-	if first.Epoch() != 1 || second.Epoch() != 2 {
-		t.Fatalf("epochs %d and %d", first.Epoch(), second.Epoch())
+	if first.currentEpoch() != 1 || second.currentEpoch() != 2 {
+		t.Fatalf("epochs %d and %d", first.currentEpoch(), second.currentEpoch())
 	}
 	wrapped := mustWrap(t, second, testBinding, material)
 	if epoch := binary.BigEndian.Uint32(wrapped[1:]); epoch != 2 {
@@ -136,8 +136,8 @@ func TestKeyringMarshal(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer again.Close()
-	if again.Epoch() != 2 || !again.Marshal().Equal(plain) {
-		t.Errorf("parsed again: epoch %d, same bytes %v", again.Epoch(), again.Marshal().Equal(plain))
+	if again.currentEpoch() != 2 || !again.Marshal().Equal(plain) {
+		t.Errorf("parsed again: epoch %d, same bytes %v", again.currentEpoch(), again.Marshal().Equal(plain))
 	}
 	plain.Wipe()
 	wrapped := mustWrap(t, next, testBinding, counting(0, 32))
@@ -184,7 +184,7 @@ func TestClosedKeyring(t *testing.T) {
 	if _, err := k.Rotate(); !errors.Is(err, ErrKeyringClosed) {
 		t.Errorf("Rotate: %v", err)
 	}
-	if k.Marshal() != nil || k.Epoch() != 0 {
+	if k.Marshal() != nil || k.currentEpoch() != 0 {
 		t.Error("a closed keyring still shows something")
 	}
 }
@@ -253,8 +253,8 @@ func FuzzUnwrap(f *testing.F) {
 	})
 }
 
-// Epoch returns the current epoch, 0 once the keyring is closed.
-func (k *Keyring) Epoch() uint32 {
+// currentEpoch returns the current epoch, 0 once the keyring is closed.
+func (k *Keyring) currentEpoch() uint32 {
 	k.mu.RLock()
 	defer k.mu.RUnlock()
 	if k.arena == nil {

@@ -9,11 +9,12 @@ import (
 	"github.com/emmansun/gmsm/sm3"
 )
 
-// sm2UserID is the user id in Z(A) for who has no other (GM/T 0009 section 10).
+// sm2UserID is the default user id in the computation of Z(A) (GM/T 0009 section 10).
 const sm2UserID = "1234567812345678"
 
-// NewHash returns the hash that turns a message into the digest that the scheme signs: SHA-256, or for SM2DSA SM3 over
-// Z(A), which is in it already, and the message (GB/T 32918.2 section 6.1). Errors: [ErrScheme], [ErrNotApproved].
+// NewHash returns the hash that computes the digest of a message for a signature scheme. That is SHA-256, except for
+// SM2DSA, where it is SM3 with the key's Z(A) already written (GB/T 32918.2 section 6.1). It can fail with [ErrScheme]
+// or [ErrNotApproved].
 func (p *PublicKey) NewHash(s SignatureScheme) (hash.Hash, error) {
 	if !slices.Contains(p.algorithm.info().signature, s) {
 		return nil, ErrScheme
@@ -21,11 +22,11 @@ func (p *PublicKey) NewHash(s SignatureScheme) (hash.Hash, error) {
 	if err := s.Available(); err != nil {
 		return nil, err
 	}
-	half, ok := p.half.(*sm2Public)
+	impl, ok := p.impl.(*sm2Public)
 	if !ok {
 		return sha256.New(), nil
 	}
-	za, err := sm2.CalculateZA(half.key, []byte(sm2UserID))
+	za, err := sm2.CalculateZA(impl.key, []byte(sm2UserID))
 	if err != nil {
 		return nil, err
 	}
@@ -34,7 +35,7 @@ func (p *PublicKey) NewHash(s SignatureScheme) (hash.Hash, error) {
 	return h, nil
 }
 
-// sm2Hash is SM3 that begins with Z(A).
+// sm2Hash is an SM3 hash whose input always starts with Z(A), also after Reset.
 type sm2Hash struct {
 	hash.Hash
 	za []byte

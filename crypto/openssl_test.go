@@ -146,7 +146,7 @@ func TestOpenSSLSM2Signatures(t *testing.T) {
 	o := newOpenSSL(t)
 	o.keys(k)
 	message := []byte("a message")
-	za, err := sm2.CalculateZA(k.public.half.(*sm2Public).key, []byte("1234567812345678"))
+	za, err := sm2.CalculateZA(k.public.impl.(*sm2Public).key, []byte("1234567812345678"))
 	if err != nil {
 		t.Fatal(err)
 	}

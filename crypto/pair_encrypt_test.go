@@ -109,7 +109,7 @@ func TestChangedCiphertextsAreRefused(t *testing.T) {
 func TestOAEPLabelIsEmpty(t *testing.T) {
 	k := testPair(t, AlgorithmRSA2048)
 	for label, want := range map[string]error{"": nil, "label": ErrDecrypt} {
-		ciphertext, err := rsa.EncryptOAEP(sha256.New(), rand.Reader, k.half.(*rsaPrivate).key.Public().(*rsa.PublicKey), []byte("text"), []byte(label))
+		ciphertext, err := rsa.EncryptOAEP(sha256.New(), rand.Reader, k.impl.(*rsaPrivate).key.Public().(*rsa.PublicKey), []byte("text"), []byte(label))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -173,7 +173,7 @@ func TestDecryptImportWithPKCS1(t *testing.T) {
 		}
 		return
 	}
-	public := &k.half.(*rsaPrivate).key.PublicKey
+	public := &k.impl.(*rsaPrivate).key.PublicKey
 	encrypt := func(material []byte) []byte {
 		//lint:ignore SA1019 it is what importers do
 		ciphertext, err := rsa.EncryptPKCS1v15(rand.Reader, public, material)

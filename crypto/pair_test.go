@@ -156,7 +156,7 @@ func TestGenerateKeyMakesNewKeys(t *testing.T) {
 
 func TestRSAKeysAreWhatTheyShouldBe(t *testing.T) {
 	for a, bits := range map[Algorithm]int{AlgorithmRSA2048: 2048, AlgorithmRSA3072: 3072} {
-		key := testPair(t, a).half.(*rsaPrivate).key
+		key := testPair(t, a).impl.(*rsaPrivate).key
 		if key.N.BitLen() != bits || key.E != 65537 || len(key.Primes) != 2 {
 			t.Errorf("%v: %d bits, exponent %d, %d primes", a, key.N.BitLen(), key.E, len(key.Primes))
 		}
@@ -248,7 +248,7 @@ func TestChangedSignaturesAreRefused(t *testing.T) {
 func TestPSSSalts(t *testing.T) {
 	for _, a := range []Algorithm{AlgorithmRSA2048, AlgorithmRSA3072} {
 		k := testPair(t, a)
-		key := k.half.(*rsaPrivate).key
+		key := k.impl.(*rsaPrivate).key
 		digest := sha256.Sum256([]byte("text"))
 		most := key.Size() - sha256.Size - 2
 		for _, salt := range []int{rsa.PSSSaltLengthEqualsHash, 1, 20, 31, 33, 64, most} {

@@ -6,33 +6,33 @@ import (
 )
 
 var (
-	// ErrPrivateKey says that bytes are no material of such a key pair.
+	// ErrPrivateKey means that the bytes are not a valid private key for the algorithm.
 	ErrPrivateKey = errors.New("crypto: not the material of such a key pair")
-	// ErrDecrypt says that a ciphertext does not decrypt. The causes cannot be told apart.
+	// ErrDecrypt means that a ciphertext cannot be decrypted. The error does not distinguish the causes.
 	ErrDecrypt = errors.New("crypto: the ciphertext does not decrypt under this key and scheme")
-	// ErrDigestLength says that a digest does not have DigestBytes.
+	// ErrDigestLength means that a digest is not DigestBytes long.
 	ErrDigestLength = fmt.Errorf("crypto: the digest does not have %d bytes", DigestBytes)
 )
 
-// PrivateKey is an asymmetric key pair, ready to use. It is safe for concurrent use and redacts itself.
+// PrivateKey is a parsed asymmetric key pair. It is safe for concurrent use and is redacted when formatted.
 type PrivateKey struct {
-	half   privateHalf
+	impl   privateKeyImpl
 	public *PublicKey
 }
 
-// privateHalf is what kinds of key pairs do in their own ways. What it gets was checked: a scheme that the algorithm has
-// and that is available, a digest of DigestBytes.
-type privateHalf interface {
+// privateKeyImpl holds the algorithm-specific private key operations. The caller has already checked that the scheme is
+// supported and available and that a digest is DigestBytes long.
+type privateKeyImpl interface {
 	marshal() (Secret, error)
 	sign(s SignatureScheme, digest []byte) ([]byte, error)
 	decrypt(s EncryptionScheme, ciphertext []byte) (Secret, error)
 }
 
-// Format implements [fmt.Formatter]; it shows nothing of the key.
+// Format implements [fmt.Formatter] and redacts the key.
 func (k *PrivateKey) Format(f fmt.State, _ rune) { redact(f) }
 
-// GenerateKey makes a new key pair. It takes microseconds for the elliptic curves; for RSA tens to hundreds of
-// milliseconds, with a long tail. Errors: [ErrAlgorithm], [ErrNotApproved].
+// GenerateKey generates a key pair. That takes microseconds for elliptic curves, and tens to hundreds of milliseconds,
+// with a long tail, for RSA. It can fail with [ErrAlgorithm] or [ErrNotApproved].
 func GenerateKey(a Algorithm) (*PrivateKey, error) {
 	if err := a.Available(); err != nil {
 		return nil, err
@@ -50,8 +50,8 @@ func GenerateKey(a Algorithm) (*PrivateKey, error) {
 	return nil, fmt.Errorf("%w: %v has no key pairs", ErrAlgorithm, a)
 }
 
-// ParsePrivateKey reads and checks what [PrivateKey.Marshal] wrote. The bytes are copied; wiping them is the caller's.
-// Errors: [ErrPrivateKey], [ErrAlgorithm], [ErrNotApproved].
+// ParsePrivateKey parses and validates the output of [PrivateKey.Marshal]. It copies the key, and the caller must wipe
+// material. It can fail with [ErrPrivateKey], [ErrAlgorithm] or [ErrNotApproved].
 func ParsePrivateKey(a Algorithm, material []byte) (*PrivateKey, error) {
 	if err := a.Available(); err != nil {
 		return nil, err
@@ -73,68 +73,69 @@ func ParsePrivateKey(a Algorithm, material []byte) (*PrivateKey, error) {
 	if err != nil {
 		return nil, err
 	}
-	// One key has one form: a second spelling would be a change that nobody notices.
-	again, err := k.Marshal()
+	// Accept only the canonical encoding. Otherwise the material could be modified without being noticed.
+	canonical, err := k.Marshal()
 	if err != nil {
 		return nil, fmt.Errorf("%w: %v", ErrPrivateKey, a)
 	}
-	defer again.Wipe()
-	if !again.Equal(material) {
+	defer canonical.Wipe()
+	if !canonical.Equal(material) {
 		return nil, fmt.Errorf("%w: %v, in another encoding", ErrPrivateKey, a)
 	}
 	return k, nil
 }
 
-// Marshal returns the material of the key pair, for a keyring to wrap: PKCS#8 DER for RSA and P-256, the scalar of 32
-// bytes, big-endian, for secp256k1 and SM2. The caller wipes it.
-func (k *PrivateKey) Marshal() (Secret, error) { return k.half.marshal() }
+// Marshal returns the key material, to be wrapped by a keyring: PKCS #8 DER for RSA and P-256, and the 32-byte
+// big-endian scalar for secp256k1 and SM2. The caller must wipe the result.
+func (k *PrivateKey) Marshal() (Secret, error) { return k.impl.marshal() }
 
-// Algorithm returns what the key pair is.
+// Algorithm returns the key pair's algorithm.
 func (k *PrivateKey) Algorithm() Algorithm { return k.public.algorithm }
 
 // Public returns the public key.
 func (k *PrivateKey) Public() *PublicKey { return k.public }
 
-// Sign signs a digest of DigestBytes. Errors: [ErrScheme], [ErrDigestLength], [ErrNotApproved].
+// Sign signs a digest of DigestBytes. It can fail with [ErrScheme], [ErrDigestLength] or [ErrNotApproved].
 func (k *PrivateKey) Sign(s SignatureScheme, digest []byte) ([]byte, error) {
-	if err := k.Algorithm().signs(s, digest); err != nil {
+	if err := k.Algorithm().checkSignatureScheme(s, digest); err != nil {
 		return nil, err
 	}
-	signature, err := k.half.sign(s, digest)
+	signature, err := k.impl.sign(s, digest)
 	if err != nil {
 		return nil, fmt.Errorf("crypto: sign with %v: %w", k.Algorithm(), err)
 	}
 	return signature, nil
 }
 
-// Decrypt returns the plaintext, which the caller wipes. Errors: [ErrScheme], [ErrNotApproved], and [ErrDecrypt] for
-// whatever is wrong with the ciphertext.
+// Decrypt returns the plaintext, which the caller must wipe. It returns [ErrDecrypt] for any problem with the
+// ciphertext, and can also fail with [ErrScheme] or [ErrNotApproved].
 func (k *PrivateKey) Decrypt(s EncryptionScheme, ciphertext []byte) (Secret, error) {
-	if err := k.Algorithm().encrypts(s); err != nil {
+	if err := k.Algorithm().checkEncryptionScheme(s); err != nil {
 		return nil, err
 	}
-	plaintext, err := k.half.decrypt(s, ciphertext)
+	plaintext, err := k.impl.decrypt(s, ciphertext)
 	if err != nil {
 		return nil, ErrDecrypt
 	}
 	return plaintext, nil
 }
 
-// minImportBytes is the least size of imported key material: two draws of random material that stand in for a bad
-// ciphertext must not be the same by chance.
+// minImportBytes is the minimum length of imported key material. decryptPKCS1 relies on two random values of this
+// length never being equal by chance.
 const minImportBytes = 16
 
-// DecryptImport returns imported key material of exactly size bytes, 16 or more, which the caller wipes. Besides the
-// schemes of [PrivateKey.Decrypt], an RSA key takes [RSAESPKCS1v15]. Whether a ciphertext fails under that one tells
-// about its content (RFC 8017 section 7.2), so the caller gives this key up after a failure: who can ask many times
-// learns what any ciphertext holds. Errors: [ErrScheme], [ErrNotApproved], and [ErrDecrypt] for whatever is wrong with
-// the ciphertext.
+// DecryptImport decrypts imported key material of exactly size bytes, which must be at least 16. The caller must wipe
+// the result. The errors are those of [PrivateKey.Decrypt].
+//
+// In addition to the schemes of Decrypt, an RSA key accepts [RSAESPKCS1v15]. With that scheme a failure is a padding
+// oracle (RFC 8017 section 7.2): an attacker who can make many attempts can decrypt any ciphertext. The caller must
+// therefore discard this key after a failure.
 func (k *PrivateKey) DecryptImport(s EncryptionScheme, ciphertext []byte, size int) (Secret, error) {
 	if size < minImportBytes {
 		return nil, fmt.Errorf("crypto: imported key material of %d bytes, fewer than %d", size, minImportBytes)
 	}
 	if s == RSAESPKCS1v15 {
-		pair, ok := k.half.(*rsaPrivate)
+		pair, ok := k.impl.(*rsaPrivate)
 		if !ok {
 			return nil, ErrScheme
 		}

@@ -9,28 +9,29 @@ import (
 )
 
 var (
-	// ErrPublicKey says that bytes are no public key of the wanted kind. Its reason repeats nothing of them and can be
-	// shown to whoever sent them.
+	// ErrPublicKey means that the bytes are not a valid public key for the algorithm. The reason that is added to it
+	// does not quote the bytes and may be shown to the client.
 	ErrPublicKey = errors.New("crypto: not a public key of this kind")
-	// ErrPlaintextLength says that a plaintext is too long for the key and scheme, or empty where it must not be.
+	// ErrPlaintextLength means that a plaintext is too long for the key and scheme, or is empty although the scheme
+	// does not allow that.
 	ErrPlaintextLength = errors.New("crypto: the plaintext has a length that the key and scheme do not take")
 )
 
 // PublicKey is the public half of a key pair. It is safe for concurrent use.
 type PublicKey struct {
 	algorithm Algorithm
-	half      publicHalf
+	impl      publicKeyImpl
 	der       []byte
 }
 
-// publicHalf is what kinds of public keys do in their own ways. What it gets was checked: a scheme that the algorithm
-// has and that is available, a digest of DigestBytes, a plaintext that fits.
-type publicHalf interface {
+// publicKeyImpl holds the algorithm-specific public key operations. The caller has already checked that the scheme is
+// supported and available and that the digest or plaintext has a valid length.
+type publicKeyImpl interface {
 	verify(s SignatureScheme, digest, signature []byte) bool
 	encrypt(s EncryptionScheme, plaintext []byte) ([]byte, error)
 }
 
-// subjectPublicKeyInfo is that of RFC 5280 section 4.1.2.7.
+// subjectPublicKeyInfo is the ASN.1 structure of RFC 5280 section 4.1.2.7.
 type subjectPublicKeyInfo struct {
 	Algorithm pkix.AlgorithmIdentifier
 	PublicKey asn1.BitString
@@ -44,9 +45,9 @@ var (
 	oidSM2       = asn1.ObjectIdentifier{1, 2, 156, 10197, 1, 301}   // GM/T 0006
 )
 
-// ParsePublicKey reads a SubjectPublicKeyInfo in DER, with nothing behind it. An RSA key has exactly the bits of its
-// algorithm and an odd exponent from 65537 to 2^31-1; a point of an elliptic curve is uncompressed. Errors:
-// [ErrPublicKey] with a reason, [ErrAlgorithm], [ErrNotApproved].
+// ParsePublicKey parses a DER-encoded SubjectPublicKeyInfo without trailing bytes. An RSA key must have exactly the
+// algorithm's size and an odd exponent from 65537 to 2^31-1. An elliptic curve point must be uncompressed. It can fail
+// with [ErrPublicKey], [ErrAlgorithm] or [ErrNotApproved].
 func ParsePublicKey(a Algorithm, der []byte) (*PublicKey, error) {
 	if err := a.Available(); err != nil {
 		return nil, err
@@ -71,7 +72,8 @@ func ParsePublicKey(a Algorithm, der []byte) (*PublicKey, error) {
 	if err != nil {
 		return nil, err
 	}
-	// One key has one form: this refuses bits that do not count, other parameters, and what else encoding/asn1 lets pass.
+	// Accept only the canonical encoding. This rejects unused bits, unexpected parameters, and anything else that
+	// encoding/asn1 tolerates.
 	if !bytes.Equal(p.der, der) {
 		return nil, badPublicKey("no SubjectPublicKeyInfo in DER")
 	}
@@ -83,8 +85,11 @@ func badPublicKey(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{ErrPublicKey}, args...)...)
 }
 
-// newPublicKey encodes a public key: an object identifier, its parameters in DER, and the bytes of the key.
-func newPublicKey(a Algorithm, half publicHalf, oid asn1.ObjectIdentifier, parameters, key []byte) (*PublicKey, error) {
+// newPublicKey builds a PublicKey and its DER encoding from an algorithm identifier, its DER-encoded parameters and the
+// key bytes.
+func newPublicKey(
+	a Algorithm, impl publicKeyImpl, oid asn1.ObjectIdentifier, parameters, key []byte,
+) (*PublicKey, error) {
 	der, err := asn1.Marshal(subjectPublicKeyInfo{
 		Algorithm: pkix.AlgorithmIdentifier{Algorithm: oid, Parameters: asn1.RawValue{FullBytes: parameters}},
 		PublicKey: asn1.BitString{Bytes: key, BitLength: 8 * len(key)},
@@ -92,34 +97,34 @@ func newPublicKey(a Algorithm, half publicHalf, oid asn1.ObjectIdentifier, param
 	if err != nil {
 		return nil, fmt.Errorf("crypto: encode a public key of %v: %w", a, err)
 	}
-	return &PublicKey{algorithm: a, half: half, der: der}, nil
+	return &PublicKey{algorithm: a, impl: impl, der: der}, nil
 }
 
 // DER returns the SubjectPublicKeyInfo in DER.
 func (p *PublicKey) DER() []byte { return bytes.Clone(p.der) }
 
-// Algorithm returns what the key is.
+// Algorithm returns the key's algorithm.
 func (p *PublicKey) Algorithm() Algorithm { return p.algorithm }
 
-// Verify says whether signature is one of a digest of DigestBytes. Signatures of ECDSA and SM2 are in strict ASN.1 DER.
-// Errors: [ErrScheme], [ErrDigestLength], [ErrNotApproved].
+// Verify reports whether signature is valid for a digest of DigestBytes. ECDSA and SM2 signatures must be in strict
+// ASN.1 DER. It can fail with [ErrScheme], [ErrDigestLength] or [ErrNotApproved].
 func (p *PublicKey) Verify(s SignatureScheme, digest, signature []byte) (bool, error) {
-	if err := p.algorithm.signs(s, digest); err != nil {
+	if err := p.algorithm.checkSignatureScheme(s, digest); err != nil {
 		return false, err
 	}
-	return p.half.verify(s, digest, signature), nil
+	return p.impl.verify(s, digest, signature), nil
 }
 
-// Encrypt returns the ciphertext, whose length [Algorithm.CiphertextBytes] tells. Errors: [ErrScheme],
-// [ErrPlaintextLength], [ErrNotApproved].
+// Encrypt encrypts plaintext. [Algorithm.CiphertextBytes] gives the length of the result. It can fail with [ErrScheme],
+// [ErrPlaintextLength] or [ErrNotApproved].
 func (p *PublicKey) Encrypt(s EncryptionScheme, plaintext []byte) ([]byte, error) {
-	if err := p.algorithm.encrypts(s); err != nil {
+	if err := p.algorithm.checkEncryptionScheme(s); err != nil {
 		return nil, err
 	}
 	if p.algorithm.CiphertextBytes(s, len(plaintext)) == 0 {
 		return nil, ErrPlaintextLength
 	}
-	ciphertext, err := p.half.encrypt(s, plaintext)
+	ciphertext, err := p.impl.encrypt(s, plaintext)
 	if err != nil {
 		return nil, fmt.Errorf("crypto: encrypt with %v: %w", p.algorithm, err)
 	}

@@ -2,5 +2,5 @@
 
 package crypto
 
-// raceDetector: in a build with -race a sync.Pool drops what it gets at random.
+// raceDetector: in a build with -race a sync.Pool drops what it gets pos random.
 const raceDetector = true

@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	rsaExponent = 65537     // of our own keys, and the least of others'
-	maxExponent = 1<<31 - 1 // the most that crypto/rsa takes
-	pssSalt     = 32        // bytes, as long as the digest
+	rsaExponent  = 65537     // the exponent of generated keys, and the minimum for foreign keys
+	maxExponent  = 1<<31 - 1 // the maximum that crypto/rsa accepts
+	pssSaltBytes = 32        // the length of the digest
 )
 
-// oaepHash returns the hash of an OAEP scheme, of its label and its mask.
+// oaepHash returns the hash that an OAEP scheme uses for both the label and the mask.
 func oaepHash(s EncryptionScheme) stdcrypto.Hash {
 	if s == RSAESOAEPSHA1 {
 		return stdcrypto.SHA1
@@ -39,7 +39,8 @@ func generateRSA(a Algorithm) (*PrivateKey, error) {
 	return newRSA(a, key)
 }
 
-// parseRSA reads PKCS#8. The error of a decoder may tell of the key, so it is left out.
+// parseRSA parses and validates an RSA private key in PKCS #8. It drops the decoder's error, which could reveal parts
+// of the key.
 func parseRSA(a Algorithm, material []byte) (*PrivateKey, error) {
 	parsed, err := x509.ParsePKCS8PrivateKey(material)
 	if err != nil {
@@ -68,7 +69,7 @@ func newRSA(a Algorithm, key *rsa.PrivateKey) (*PrivateKey, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &PrivateKey{half: &rsaPrivate{key}, public: public}, nil
+	return &PrivateKey{impl: &rsaPrivate{key}, public: public}, nil
 }
 
 func newRSAPublic(a Algorithm, key *rsa.PublicKey) (*PublicKey, error) {
@@ -104,34 +105,35 @@ func (k *rsaPrivate) sign(s SignatureScheme, digest []byte) ([]byte, error) {
 	if s == RSAPKCS1SHA256 {
 		return rsa.SignPKCS1v15(nil, k.key, stdcrypto.SHA256, digest)
 	}
-	return rsa.SignPSS(rand.Reader, k.key, stdcrypto.SHA256, digest, &rsa.PSSOptions{SaltLength: pssSalt})
+	return rsa.SignPSS(rand.Reader, k.key, stdcrypto.SHA256, digest, &rsa.PSSOptions{SaltLength: pssSaltBytes})
 }
 
 func (k *rsaPrivate) decrypt(s EncryptionScheme, ciphertext []byte) (Secret, error) {
-	if len(ciphertext) != k.key.Size() { // a shorter one would be taken for a number with leading zeros
+	if len(ciphertext) != k.key.Size() { // crypto/rsa would treat a shorter input as having leading zeros
 		return nil, ErrDecrypt
 	}
 	return k.key.Decrypt(nil, ciphertext, &rsa.OAEPOptions{Hash: oaepHash(s)})
 }
 
-// decryptPKCS1 decrypts material of a known size twice, each time with other random bytes in the place of a plaintext
-// that is none: what does not come out the same is no material. The time taken is the same for both.
+// decryptPKCS1 decrypts a PKCS #1 v1.5 ciphertext whose plaintext has a known size. If the padding is invalid,
+// rsa.DecryptPKCS1v15SessionKey silently leaves its output unchanged. decryptPKCS1 therefore decrypts twice, into
+// buffers with different random bytes, and fails if the results differ. Both outcomes take the same time.
 func (k *rsaPrivate) decryptPKCS1(ciphertext []byte, size int) (Secret, error) {
 	if len(ciphertext) != k.key.Size() {
 		return nil, ErrDecrypt
 	}
 	material := make(Secret, size)
-	again := make(Secret, size)
-	defer again.Wipe()
-	for _, out := range []Secret{material, again} {
+	second := make(Secret, size)
+	defer second.Wipe()
+	for _, out := range []Secret{material, second} {
 		rand.Read(out)
-		//lint:ignore SA1019 people import with this scheme; the use is the one that its document allows
+		//lint:ignore SA1019 users import keys with this scheme, and the function's documentation allows this use
 		if err := rsa.DecryptPKCS1v15SessionKey(nil, k.key, ciphertext, out); err != nil {
 			material.Wipe()
 			return nil, ErrDecrypt
 		}
 	}
-	if !material.Equal(again) {
+	if !material.Equal(second) {
 		material.Wipe()
 		return nil, ErrDecrypt
 	}
@@ -142,7 +144,8 @@ func (p *rsaPublic) verify(s SignatureScheme, digest, signature []byte) bool {
 	if s == RSAPKCS1SHA256 {
 		return rsa.VerifyPKCS1v15(p.key, stdcrypto.SHA256, digest, signature) == nil
 	}
-	return rsa.VerifyPSS(p.key, stdcrypto.SHA256, digest, signature, &rsa.PSSOptions{SaltLength: rsa.PSSSaltLengthAuto}) == nil
+	options := &rsa.PSSOptions{SaltLength: rsa.PSSSaltLengthAuto}
+	return rsa.VerifyPSS(p.key, stdcrypto.SHA256, digest, signature, options) == nil
 }
 
 func (p *rsaPublic) encrypt(s EncryptionScheme, plaintext []byte) ([]byte, error) {

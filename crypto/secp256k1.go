@@ -8,10 +8,10 @@ import (
 	"github.com/decred/dcrd/dcrec/secp256k1/v4/ecdsa"
 )
 
-// The library multiplies points and inverts scalars in a time that depends on them, and would sign the same digest with
-// the same nonce each time, so that whoever asks often learns of it. So signing is ours over its arithmetic (SEC 1
-// section 4.1.3): a fresh nonce for each signature, and each secret goes into what takes a variable time only in parts
-// or products that are random. There is no other maintained library of this curve in Go alone.
+// The secp256k1 library multiplies points and inverts scalars in variable time, and always signs a digest with the same
+// nonce. An attacker who times many signatures could learn about the nonce. This file therefore implements signing (SEC
+// 1 section 4.1.3) on top of the library's arithmetic. Every signature uses a fresh nonce, and secrets are randomly
+// split or blinded before any variable-time operation. There is no other maintained pure Go library for this curve.
 type (
 	secp256k1Private struct{ key *secp256k1.PrivateKey }
 	secp256k1Public  struct{ key *secp256k1.PublicKey }
@@ -27,7 +27,8 @@ func generateSecp256k1() (*PrivateKey, error) {
 
 func parseSecp256k1(material []byte) (*PrivateKey, error) {
 	var scalar secp256k1.ModNScalar
-	// SetByteSlice cuts what is longer and reduces what is too large, which is why it is asked.
+	// SetByteSlice truncates longer input and reduces values that are too large, so check the length and its overflow
+	// result.
 	if len(material) != scalarBytes || scalar.SetByteSlice(material) || scalar.IsZero() {
 		return nil, fmt.Errorf("%w: no scalar of secp256k1", ErrPrivateKey)
 	}
@@ -35,15 +36,15 @@ func parseSecp256k1(material []byte) (*PrivateKey, error) {
 }
 
 func newSecp256k1(key *secp256k1.PrivateKey) (*PrivateKey, error) {
-	half := &secp256k1Public{secp256k1Point(&key.Key)}
-	public, err := newPointKey(AlgorithmECP256K, half, half.key.SerializeUncompressed())
+	impl := &secp256k1Public{secp256k1Point(&key.Key)}
+	public, err := newPointKey(AlgorithmECP256K, impl, impl.key.SerializeUncompressed())
 	if err != nil {
 		return nil, err
 	}
-	return &PrivateKey{half: &secp256k1Private{key}, public: public}, nil
+	return &PrivateKey{impl: &secp256k1Private{key}, public: public}, nil
 }
 
-func parseSecp256k1Public(point []byte) (publicHalf, error) {
+func parseSecp256k1Public(point []byte) (publicKeyImpl, error) {
 	key, err := secp256k1.ParsePubKey(point)
 	if err != nil {
 		return nil, err
@@ -70,8 +71,8 @@ func (k *secp256k1Private) sign(_ SignatureScheme, digest []byte) ([]byte, error
 	}
 }
 
-// signWith signs with a nonce, and reports false for one in an endless number that gives no signature. Of the two
-// values that s may have it takes the lower; both verify, as in ordinary ECDSA.
+// signWith signs the digest e with the given nonce. It returns false in the negligible case that r or s is zero. Of the
+// two valid values of s it returns the lower; verification accepts both, as in ordinary ECDSA.
 func (k *secp256k1Private) signWith(nonce, e *secp256k1.ModNScalar) (signature []byte, ok bool) {
 	var r, s secp256k1.ModNScalar
 	x := secp256k1Point(nonce).SerializeCompressed()[1:]
@@ -91,7 +92,8 @@ func (k *secp256k1Private) signWith(nonce, e *secp256k1.ModNScalar) (signature [
 	return ecdsa.NewSignature(&r, &s).Serialize(), true
 }
 
-// secp256k1Point multiplies the base point by a scalar, in two parts of which each is random.
+// secp256k1Point multiplies the base point by a secret scalar. It splits the scalar into two random summands, so that
+// the timing of each multiplication is independent of the secret.
 func secp256k1Point(scalar *secp256k1.ModNScalar) *secp256k1.PublicKey {
 	part := randomScalar()
 	defer part.Zero()
@@ -106,7 +108,7 @@ func secp256k1Point(scalar *secp256k1.ModNScalar) *secp256k1.PublicKey {
 	return secp256k1.NewPublicKey(&sum.X, &sum.Y)
 }
 
-// randomScalar returns a scalar that is not zero, each as likely as the others.
+// randomScalar returns a uniformly random non-zero scalar.
 func randomScalar() *secp256k1.ModNScalar {
 	var b [scalarBytes]byte
 	defer clear(b[:])
@@ -122,7 +124,8 @@ func randomScalar() *secp256k1.ModNScalar {
 func (k *secp256k1Private) decrypt(EncryptionScheme, []byte) (Secret, error) { return nil, ErrScheme }
 
 func (p *secp256k1Public) verify(_ SignatureScheme, digest, signature []byte) bool {
-	// Strict: shortest lengths and integers, nothing behind, both numbers from 1 to the order of the curve less one.
+	// The parser is strict: it requires minimal encodings, no trailing bytes, and r and s from 1 to the curve's order
+	// minus one.
 	parsed, err := ecdsa.ParseDERSignature(signature)
 	return err == nil && parsed.Verify(digest, p.key)
 }

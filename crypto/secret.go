@@ -7,23 +7,23 @@ import (
 	"log/slog"
 )
 
-// redacted is what a secret shows of itself.
+// redacted is printed in place of any secret.
 const redacted = "[redacted]"
 
-// Secret is bytes that nobody may see. It prints as [redacted] through every verb of fmt, log/slog, JSON, XML and
-// text encodings.
+// Secret is a byte slice that must not be disclosed. It appears as [redacted] with every fmt verb, in log/slog, and in
+// JSON, XML and text encodings.
 //
-// Package fmt cannot call methods of unexported fields: a struct that keeps a Secret in one must redact itself, as
-// [XGCM] and [Keyring] do.
+// Package fmt cannot call the methods of unexported fields. A struct with an unexported Secret field must therefore
+// redact itself, as [XGCM] and [Keyring] do.
 type Secret []byte
 
-// Wipe overwrites the secret with zeros. Copies that the runtime or others made are out of its reach.
+// Wipe overwrites the secret with zeros. It cannot erase copies that the runtime or other code has made.
 func (s Secret) Wipe() { clear(s) }
 
-// Equal compares in constant time; only the lengths may be learned from the time taken.
+// Equal compares the secret with other in constant time. The timing reveals only the lengths.
 func (s Secret) Equal(other []byte) bool { return subtle.ConstantTimeCompare(s, other) == 1 }
 
-// Format implements [fmt.Formatter]: no verb and no flag shows the bytes or their number.
+// Format implements [fmt.Formatter]. No format reveals the secret's bytes or length.
 func (s Secret) Format(f fmt.State, _ rune) { redact(f) }
 
 // String implements [fmt.Stringer].
@@ -44,5 +44,5 @@ func (s Secret) MarshalJSON() ([]byte, error) { return []byte(`"` + redacted + `
 // GobEncode implements [encoding/gob.GobEncoder]: gob would otherwise write the bytes.
 func (s Secret) GobEncode() ([]byte, error) { return []byte(redacted), nil }
 
-// redact writes what every secret shows of itself. A failing writer is fmt's to report.
+// redact writes the placeholder for a secret. Package fmt reports any write error.
 func redact(f fmt.State) { _, _ = io.WriteString(f, redacted) }

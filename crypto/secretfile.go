@@ -2,8 +2,9 @@ package crypto
 
 import "io/fs"
 
-// ClosedToOthers says that a file is fit for a secret: nobody but its owner may use it. Or root owns it, and a group that this
-// process is in may read it, which is how pods that do not run as root get theirs.
+// IsPrivateFile reports whether a file's permissions are safe for a secret. Either only the owner has access, or root
+// owns the file and one of the process's groups has read-only access. The second case is how Kubernetes provides
+// secrets to pods that do not run as root.
 func ClosedToOthers(info fs.FileInfo) bool {
-	return info.Mode().Perm()&0o077 == 0 || lentByRoot(info)
+	return info.Mode().Perm()&0o077 == 0 || isSharedByRoot(info)
 }

@@ -4,5 +4,5 @@ package crypto
 
 import "io/fs"
 
-// lentByRoot knows no owners here.
-func lentByRoot(fs.FileInfo) bool { return false }
+// isSharedByRoot always returns false, because this platform has no Unix file owners.
+func isSharedByRoot(fs.FileInfo) bool { return false }

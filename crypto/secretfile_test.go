@@ -11,8 +11,8 @@ func TestLentByRoot(t *testing.T) {
 		name string
 		lent bool
 	}{
-		{"0440 of root and my group", lent(0o440, 0, 1234, 1234, mine)},
-		{"0640 of root and another group of mine", lent(0o640, 0, 2000, 1234, mine)},
+		{"0440 of root and my group", isRootOwnedGroupReadable(0o440, 0, 1234, 1234, mine)},
+		{"0640 of root and another group of mine", isRootOwnedGroupReadable(0o640, 0, 2000, 1234, mine)},
 	} {
 		if !tt.lent {
 			t.Errorf("%s is refused", tt.name)
@@ -22,12 +22,12 @@ func TestLentByRoot(t *testing.T) {
 		name string
 		lent bool
 	}{
-		{"others may read it", lent(0o444, 0, 1234, 1234, mine)},
-		{"the group may write it", lent(0o660, 0, 1234, 1234, mine)},
-		{"the group may run it", lent(0o450, 0, 1234, 1234, mine)},
-		{"another owner", lent(0o440, 1234, 1234, 1234, mine)},
-		{"a group that is not mine", lent(0o440, 0, 3000, 1234, mine)},
-		{"root itself", lent(0o440, 0, 0, 0, []int{0})},
+		{"others may read it", isRootOwnedGroupReadable(0o444, 0, 1234, 1234, mine)},
+		{"the group may write it", isRootOwnedGroupReadable(0o660, 0, 1234, 1234, mine)},
+		{"the group may run it", isRootOwnedGroupReadable(0o450, 0, 1234, 1234, mine)},
+		{"another owner", isRootOwnedGroupReadable(0o440, 1234, 1234, 1234, mine)},
+		{"a group that is not mine", isRootOwnedGroupReadable(0o440, 0, 3000, 1234, mine)},
+		{"root itself", isRootOwnedGroupReadable(0o440, 0, 0, 0, []int{0})},
 	} {
 		if tt.lent {
 			t.Errorf("%s, and it is taken", tt.name)

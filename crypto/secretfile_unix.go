@@ -9,8 +9,8 @@ import (
 	"syscall"
 )
 
-// lentByRoot says that root owns a file and lets one of this process's groups read it, and nobody else.
-func lentByRoot(info fs.FileInfo) bool {
+// isSharedByRoot reports whether root owns a file and shares it only with one of this process's groups, for reading.
+func isSharedByRoot(info fs.FileInfo) bool {
 	stat, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {
 		return false
@@ -19,9 +19,11 @@ func lentByRoot(info fs.FileInfo) bool {
 	if err != nil {
 		return false
 	}
-	return lent(info.Mode().Perm(), stat.Uid, stat.Gid, os.Geteuid(), append(groups, os.Getegid()))
+	return isRootOwnedGroupReadable(info.Mode().Perm(), stat.Uid, stat.Gid, os.Geteuid(), append(groups, os.Getegid()))
 }
 
-func lent(mode fs.FileMode, owner, group uint32, user int, groups []int) bool {
+// isRootOwnedGroupReadable is the check of isSharedByRoot for a process with the given user and groups. It is false if
+// the process itself runs as root.
+func isRootOwnedGroupReadable(mode fs.FileMode, owner, group uint32, user int, groups []int) bool {
 	return mode&0o037 == 0 && owner == 0 && user != 0 && slices.Contains(groups, int(group))
 }

@@ -7,13 +7,14 @@ import (
 	"fmt"
 )
 
-// ErrSelfCheck says that key material does not do what it is for.
+// ErrSelfCheck means that key material failed a round-trip test.
 var ErrSelfCheck = errors.New("crypto: key material fails its self-check")
 
-// SelfCheck proves that material does what it is for, taken as Wrap gave it: a key version is checked as it will be
-// stored. For a symmetric algorithm it seals and opens; for a key pair it uses each scheme that is available, with the
-// public key as others get it. An RSA key takes some private operations, milliseconds each. Errors: [ErrSelfCheck],
-// [ErrUnwrap], [ErrKeyringClosed], [ErrAlgorithm], [ErrNotApproved].
+// SelfCheck unwraps key material and tests it, so that a new key version is checked in the form in which it will be
+// stored. For a symmetric algorithm it encrypts and decrypts. For a key pair it tests every available scheme, using the
+// public key as clients receive it. An RSA key needs several private key operations, of some milliseconds each.
+//
+// SelfCheck can fail with [ErrSelfCheck], [ErrUnwrap], [ErrKeyringClosed], [ErrAlgorithm] or [ErrNotApproved].
 func (k *Keyring) SelfCheck(b Binding, wrapped []byte) error {
 	if err := b.Algorithm.Available(); err != nil {
 		return err
@@ -26,7 +27,7 @@ func (k *Keyring) SelfCheck(b Binding, wrapped []byte) error {
 	if b.Algorithm.Symmetric() {
 		err = checkCipher(b.Algorithm, material)
 	} else {
-		err = checkPair(b.Algorithm, material)
+		err = checkKeyPair(b.Algorithm, material)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %v: %w", ErrSelfCheck, b.Algorithm, err)
@@ -34,20 +35,20 @@ func (k *Keyring) SelfCheck(b Binding, wrapped []byte) error {
 	return nil
 }
 
-// randomText returns so many random bytes.
-func randomText(n int) []byte {
+func randomBytes(n int) []byte {
 	text := make([]byte, n)
 	rand.Read(text)
 	return text
 }
 
+// checkCipher tests that symmetric material decrypts its own ciphertext and rejects modified AAD.
 func checkCipher(a Algorithm, material []byte) error {
 	x, err := NewCipher(a, material)
 	if err != nil {
 		return err
 	}
-	text := randomText(DigestBytes)
-	aad := randomText(DigestBytes)
+	text := randomBytes(DigestBytes)
+	aad := randomBytes(DigestBytes)
 	sealed := x.Seal(nil, text, aad)
 	opened, err := x.Open(nil, sealed, aad)
 	if err != nil {
@@ -63,7 +64,8 @@ func checkCipher(a Algorithm, material []byte) error {
 	return nil
 }
 
-func checkPair(a Algorithm, material []byte) error {
+// checkKeyPair tests a private key with every signature and encryption scheme that the process may use.
+func checkKeyPair(a Algorithm, material []byte) error {
 	private, err := ParsePrivateKey(a, material)
 	if err != nil {
 		return err
@@ -92,7 +94,7 @@ func checkPair(a Algorithm, material []byte) error {
 }
 
 func checkSignature(private *PrivateKey, public *PublicKey, s SignatureScheme) error {
-	digest := randomText(DigestBytes)
+	digest := randomBytes(DigestBytes)
 	signature, err := private.Sign(s, digest)
 	if err != nil {
 		return err
@@ -108,7 +110,7 @@ func checkSignature(private *PrivateKey, public *PublicKey, s SignatureScheme) e
 }
 
 func checkEncryption(private *PrivateKey, public *PublicKey, s EncryptionScheme) error {
-	text := randomText(DigestBytes)
+	text := randomBytes(DigestBytes)
 	ciphertext, err := public.Encrypt(s, text)
 	if err != nil {
 		return err

@@ -94,19 +94,19 @@ func TestSelfCheckOfBadWrappings(t *testing.T) {
 }
 
 // brokenSigner signs another digest than it is asked to.
-type brokenSigner struct{ privateHalf }
+type brokenSigner struct{ privateKeyImpl }
 
 func (b brokenSigner) sign(s SignatureScheme, digest []byte) ([]byte, error) {
 	other := bytes.Clone(digest)
 	other[5] ^= 1
-	return b.privateHalf.sign(s, other)
+	return b.privateKeyImpl.sign(s, other)
 }
 
 // brokenDecrypter loses the first byte.
-type brokenDecrypter struct{ privateHalf }
+type brokenDecrypter struct{ privateKeyImpl }
 
 func (b brokenDecrypter) decrypt(s EncryptionScheme, ciphertext []byte) (Secret, error) {
-	plaintext, err := b.privateHalf.decrypt(s, ciphertext)
+	plaintext, err := b.privateKeyImpl.decrypt(s, ciphertext)
 	if err != nil {
 		return nil, err
 	}
@@ -114,7 +114,7 @@ func (b brokenDecrypter) decrypt(s EncryptionScheme, ciphertext []byte) (Secret,
 }
 
 // yesSayer verifies everything.
-type yesSayer struct{ publicHalf }
+type yesSayer struct{ publicKeyImpl }
 
 func (yesSayer) verify(SignatureScheme, []byte, []byte) bool { return true }
 
@@ -127,14 +127,14 @@ func TestSelfCheckSeesBrokenPairs(t *testing.T) {
 	if err := checkEncryption(k, k.public, RSAESOAEPSHA256); err != nil {
 		t.Fatal(err)
 	}
-	if err := checkSignature(&PrivateKey{half: brokenSigner{k.half}, public: k.public}, k.public, RSAPSSSHA256); err == nil {
+	if err := checkSignature(&PrivateKey{impl: brokenSigner{k.impl}, public: k.public}, k.public, RSAPSSSHA256); err == nil {
 		t.Error("signatures of something else pass")
 	}
-	careless := &PublicKey{algorithm: k.Algorithm(), half: yesSayer{k.public.half}, der: k.public.der}
+	careless := &PublicKey{algorithm: k.Algorithm(), impl: yesSayer{k.public.impl}, der: k.public.der}
 	if err := checkSignature(k, careless, RSAPSSSHA256); err == nil {
 		t.Error("a public key that takes every signature passes")
 	}
-	if err := checkEncryption(&PrivateKey{half: brokenDecrypter{k.half}, public: k.public}, k.public, RSAESOAEPSHA256); err == nil {
+	if err := checkEncryption(&PrivateKey{impl: brokenDecrypter{k.impl}, public: k.public}, k.public, RSAESOAEPSHA256); err == nil {
 		t.Error("other plaintexts pass")
 	}
 	other, err := GenerateKey(AlgorithmRSA2048)

@@ -12,16 +12,16 @@ import (
 )
 
 const (
-	// sm2Overhead is how much longer a ciphertext of SM2PKE is than its plaintext: the point C1 and the digest C3.
+	// sm2Overhead is the number of bytes that SM2PKE adds to a plaintext: the point C1 and the digest C3.
 	sm2Overhead = pointBytes + sm3.Size
-	// maxSM2Plaintext is the API's limit, in bytes: a ciphertext of 6144.
+	// maxSM2Plaintext follows from the API's limit of 6144 bytes for a ciphertext.
 	maxSM2Plaintext = 6144 - sm2Overhead
 )
 
 type (
 	sm2Private struct {
 		key    *sm2.PrivateKey
-		scalar Secret // of scalarBytes
+		scalar Secret // scalarBytes long
 	}
 	sm2Public struct{ key *ecdsa.PublicKey }
 )
@@ -34,7 +34,7 @@ func generateSM2() (*PrivateKey, error) {
 	return newSM2(key)
 }
 
-// parseSM2 reads a scalar from 1 to the order of the curve less two (GB/T 32918.1 section 6.1).
+// parseSM2 parses a private scalar, which must be from 1 to the curve's order minus two (GB/T 32918.1 section 6.1).
 func parseSM2(material []byte) (*PrivateKey, error) {
 	key, err := sm2.NewPrivateKey(material)
 	if err != nil {
@@ -44,7 +44,7 @@ func parseSM2(material []byte) (*PrivateKey, error) {
 }
 
 func newSM2(key *sm2.PrivateKey) (*PrivateKey, error) {
-	pair, err := key.ECDH() // the only type of the library that tells its bytes
+	pair, err := key.ECDH() // the library's only key type that exposes its bytes
 	if err != nil {
 		return nil, fmt.Errorf("%w: no key of SM2", ErrPrivateKey)
 	}
@@ -52,10 +52,10 @@ func newSM2(key *sm2.PrivateKey) (*PrivateKey, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &PrivateKey{half: &sm2Private{key, pair.Bytes()}, public: public}, nil
+	return &PrivateKey{impl: &sm2Private{key, pair.Bytes()}, public: public}, nil
 }
 
-func parseSM2Public(point []byte) (publicHalf, error) {
+func parseSM2Public(point []byte) (publicKeyImpl, error) {
 	key, err := sm2.NewPublicKey(point)
 	if err != nil {
 		return nil, err
@@ -73,12 +73,13 @@ func (p *sm2Public) verify(_ SignatureScheme, digest, signature []byte) bool {
 	return sm2.VerifyASN1(p.key, digest, signature)
 }
 
-// Encryption and decryption are GB/T 32918.4 over the library's arithmetic, and not the library's own (v0.41.1). That
-// encrypts what nobody can decrypt where it has drawn twice, because a mask was all zeros, and it refuses a ciphertext
-// whose C2 is all zeros, where the standard refuses such a mask. Each happens to one plaintext of one byte in 256. It
-// also reads other forms of a ciphertext than the one that the API has.
+// Encryption and decryption implement GB/T 32918.4 on top of the library's arithmetic, because the library's own
+// versions (v0.41.1) have two bugs. After an all-zero mask forces a retry, the library produces a ciphertext that
+// cannot be decrypted. It also rejects a ciphertext whose C2 is all zeros, although the standard rejects only an
+// all-zero mask. Each bug affects one in 256 one-byte plaintexts. In addition, the library accepts ciphertext formats
+// that the API does not have.
 
-// encrypt is section 6.1.
+// encrypt implements GB/T 32918.4 section 6.1. It retries with a new ephemeral key if the mask is all zeros.
 func (p *sm2Public) encrypt(_ EncryptionScheme, plaintext []byte) ([]byte, error) {
 	for {
 		ephemeral, err := sm2.GenerateKey(rand.Reader)
@@ -92,7 +93,7 @@ func (p *sm2Public) encrypt(_ EncryptionScheme, plaintext []byte) ([]byte, error
 	}
 }
 
-// encryptWith encrypts with the sender's key of one message. It returns nil if that gives a mask of zeros.
+// encryptWith encrypts with a given ephemeral key. It returns nil and no error if that key yields an all-zero mask.
 func (p *sm2Public) encryptWith(ephemeral *sm2.PrivateKey, plaintext []byte) ([]byte, error) {
 	pair, err := ephemeral.ECDH()
 	if err != nil {
@@ -100,7 +101,7 @@ func (p *sm2Public) encryptWith(ephemeral *sm2.PrivateKey, plaintext []byte) ([]
 	}
 	scalar := Secret(pair.Bytes())
 	defer scalar.Wipe()
-	shared := sm2Shared(p.key, scalar)
+	shared := sm2SharedPoint(p.key, scalar)
 	defer shared.Wipe()
 	mask, zeros := sm2Mask(shared, len(plaintext))
 	if zeros == 1 {
@@ -110,9 +111,10 @@ func (p *sm2Public) encryptWith(ephemeral *sm2.PrivateKey, plaintext []byte) ([]
 	return slices.Concat(pair.PublicKey().Bytes(), sm2Digest(shared, plaintext), mask), nil
 }
 
-// decrypt is section 7.1. It takes either form of a ciphertext.
+// decrypt implements GB/T 32918.4 section 7.1. It accepts both C1 || C3 || C2 and the ASN.1 encoding.
 func (k *sm2Private) decrypt(_ EncryptionScheme, ciphertext []byte) (Secret, error) {
-	if len(ciphertext) > 0 && ciphertext[0] == 0x30 { // ASN.1, as openssl writes it (GM/T 0009); a point begins otherwise
+	// OpenSSL writes ASN.1 (GM/T 0009), which starts with 0x30. A point never starts with that byte.
+	if len(ciphertext) > 0 && ciphertext[0] == 0x30 {
 		if plain, err := sm2.ASN1Ciphertext2Plain(ciphertext, nil); err == nil {
 			ciphertext = plain
 		}
@@ -124,11 +126,11 @@ func (k *sm2Private) decrypt(_ EncryptionScheme, ciphertext []byte) (Secret, err
 	c1 := ciphertext[:pointBytes]
 	c3 := ciphertext[pointBytes:sm2Overhead]
 	c2 := ciphertext[sm2Overhead:]
-	point, err := sm2.NewPublicKey(c1) // refuses what is not uncompressed or not on the curve
+	point, err := sm2.NewPublicKey(c1) // rejects a point that is compressed or not on the curve
 	if err != nil {
 		return nil, ErrDecrypt
 	}
-	shared := sm2Shared(point, k.scalar)
+	shared := sm2SharedPoint(point, k.scalar)
 	defer shared.Wipe()
 	plaintext, zeros := sm2Mask(shared, size)
 	subtle.XORBytes(plaintext, plaintext, c2)
@@ -139,9 +141,9 @@ func (k *sm2Private) decrypt(_ EncryptionScheme, ciphertext []byte) (Secret, err
 	return plaintext, nil
 }
 
-// sm2Shared returns the coordinates x2 and y2 of the point that sender and receiver have in common.
-func sm2Shared(point *ecdsa.PublicKey, scalar []byte) Secret {
-	//lint:ignore SA1019 the curve is the library's own, in constant time, and it offers no other way to both coordinates
+// sm2SharedPoint returns x2 || y2, the coordinates of the point that the sender and the receiver both compute.
+func sm2SharedPoint(point *ecdsa.PublicKey, scalar []byte) Secret {
+	//lint:ignore SA1019 the library's curve runs in constant time, and has no other way to get both coordinates
 	x, y := point.ScalarMult(point.X, point.Y, scalar)
 	shared := make(Secret, 2*scalarBytes)
 	x.FillBytes(shared[:scalarBytes])
@@ -149,7 +151,7 @@ func sm2Shared(point *ecdsa.PublicKey, scalar []byte) Secret {
 	return shared
 }
 
-// sm2Mask derives what hides a plaintext of so many bytes; zeros is 1 if it hides nothing.
+// sm2Mask derives the key stream for a plaintext of size bytes. zeros is 1 if the stream is all zeros, and otherwise 0.
 func sm2Mask(shared Secret, size int) (mask Secret, zeros int) {
 	mask = sm3.Kdf(shared, size)
 	bits := byte(0)
@@ -159,7 +161,7 @@ func sm2Mask(shared Secret, size int) (mask Secret, zeros int) {
 	return mask, subtle.ConstantTimeByteEq(bits, 0)
 }
 
-// sm2Digest returns C3.
+// sm2Digest returns the ciphertext's check value C3, which is SM3(x2 || plaintext || y2).
 func sm2Digest(shared Secret, plaintext []byte) []byte {
 	h := sm3.New()
 	h.Write(shared[:scalarBytes])

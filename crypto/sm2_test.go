@@ -45,7 +45,7 @@ func TestSM3Standard(t *testing.T) {
 // signature.
 func TestSM2SignatureStandard(t *testing.T) {
 	k := sm2Standard(t)
-	za, err := sm2.CalculateZA(k.public.half.(*sm2Public).key, []byte("1234567812345678"))
+	za, err := sm2.CalculateZA(k.public.impl.(*sm2Public).key, []byte("1234567812345678"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func TestSM2SignatureStandard(t *testing.T) {
 	// With the published nonce the library makes the published signature: it draws the nonce and nothing else.
 	nonce := mustHex(t, "59276e27d506861a16680f3ad9c02dccef3cc1fa3cdbe4ce6d54b80deac1bc21")
 	for range 20 { // it may first draw a byte, at random, so that nobody relies on this
-		got, err := sm2.SignASN1(bytes.NewReader(nonce), k.half.(*sm2Private).key, digest[:], nil)
+		got, err := sm2.SignASN1(bytes.NewReader(nonce), k.impl.(*sm2Private).key, digest[:], nil)
 		if err == nil && bytes.Equal(got, signature) {
 			return
 		}
@@ -89,7 +89,7 @@ func TestSM2EncryptionStandard(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	again, err := k.public.half.(*sm2Public).encryptWith(nonce, []byte("encryption standard"))
+	again, err := k.public.impl.(*sm2Public).encryptWith(nonce, []byte("encryption standard"))
 	if err != nil || !bytes.Equal(again, ciphertext) {
 		t.Errorf("with the published nonce: %x, %v", again, err)
 	}
@@ -98,7 +98,7 @@ func TestSM2EncryptionStandard(t *testing.T) {
 // The library and the package read each other where the library is right: on plaintexts of some length.
 func TestSM2EncryptionWithTheLibrary(t *testing.T) {
 	k := testPair(t, AlgorithmSM2)
-	half, public := k.half.(*sm2Private).key, k.public.half.(*sm2Public).key
+	half, public := k.impl.(*sm2Private).key, k.public.impl.(*sm2Public).key
 	for _, size := range []int{16, 32, 33, 100, maxSM2Plaintext} {
 		text := counting(byte(size), size)
 		if got, err := sm2.Decrypt(half, mustEncrypt(t, k.Public(), SM2PKE, text)); err != nil || !bytes.Equal(got, text) {
@@ -141,8 +141,8 @@ func TestSM2MaskOfZerosIsRefused(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		half, public := sender.half.(*sm2Private), k.public.half.(*sm2Public)
-		shared := sm2Shared(public.key, half.scalar)
+		half, public := sender.impl.(*sm2Private), k.public.impl.(*sm2Public)
+		shared := sm2SharedPoint(public.key, half.scalar)
 		if sm3.Kdf(shared, 1)[0] != 0 {
 			continue
 		}
@@ -162,7 +162,7 @@ func TestSM2MaskOfZerosIsRefused(t *testing.T) {
 // The API has one form of a ciphertext, and openssl another. What else the library reads is refused.
 func TestSM2CiphertextsOfOtherForms(t *testing.T) {
 	k := testPair(t, AlgorithmSM2)
-	public := k.public.half.(*sm2Public).key
+	public := k.public.impl.(*sm2Public).key
 	text := []byte("a text that is long enough")
 	encrypt := func(opts *sm2.EncrypterOpts) []byte {
 		ciphertext, err := sm2.Encrypt(rand.Reader, public, text, opts)

@@ -9,48 +9,52 @@ import (
 	"fmt"
 )
 
-// Data keys travel between two regions under HPKE (RFC 9180) in base mode, to the transport key of the region that they
-// go to: MLKEM768-P256 (draft-ietf-hpke-pq), HKDF-SHA-256, AES-256-GCM. Whoever recorded the traffic has to break both
-// the lattice and the curve. ML-KEM-768, HKDF, HMAC, SHA-2, SHA-3 and AES-GCM are approved by FIPS 140-3; the curve adds to
-// ML-KEM and does not count there: crypto/hpke derives its key by SHAKE256, outside of what FIPS-only mode enforces.
+// Data keys are transferred between regions with HPKE (RFC 9180) in base mode, encrypted to the destination region's
+// transport key. The suite is MLKEM768-P256 (draft-ietf-hpke-pq), HKDF-SHA-256 and AES-256-GCM. An attacker who records
+// the traffic has to break both ML-KEM and P-256.
+//
+// ML-KEM-768, HKDF, HMAC, SHA-2, SHA-3 and AES-GCM are approved by FIPS 140-3. P-256 only supplements ML-KEM and does
+// not count for that approval: crypto/hpke derives the P-256 key with SHAKE256, outside the checks of FIPS 140-only
+// mode.
 const (
 	transportDomain = "meridian/data-keys/1"
 
-	// TransportPublicBytes is the length of the public half of a transport key.
+	// TransportPublicBytes is the length of a public transport key.
 	TransportPublicBytes = 1184 + 65
-	// transportEncapsulated is how many bytes stand before the ciphertext: the encapsulated key.
-	transportEncapsulated = 1088 + 65
-	// TransportOverhead is how much longer a sealed message is than its plaintext.
-	TransportOverhead = transportEncapsulated + TagBytes
+	// encapsulatedKeyBytes is the length of the encapsulated key that precedes the ciphertext.
+	encapsulatedKeyBytes = 1088 + 65
+	// TransportOverhead is the number of bytes that [TransportPublic.Seal] adds to a plaintext.
+	TransportOverhead = encapsulatedKeyBytes + TagBytes
 )
 
 var (
-	// ErrTransportKey says that bytes are no transport key.
+	// ErrTransportKey means that the bytes are not a valid transport key.
 	ErrTransportKey = errors.New("crypto: not a transport key")
-	// ErrTransport says that a message does not open: changed, sealed to another key, or for another journey.
+	// ErrTransport means that a message was modified, or was encrypted to another key or for another TransferContext.
 	ErrTransport = errors.New("crypto: the message does not open under this transport key")
 )
 
-// Journey is what a message is bound to: it opens for the same one only.
+// TransferContext describes a transfer between two regions. A message is bound to it, and decrypts only with the same
+// values.
 type Journey struct {
-	From, To string // regions
-	Version  uint32 // of the transport key of To
+	From, To string // region names
+	Version  uint32 // version of the destination's transport key
 	Purpose  JourneyPurpose
 }
 
-// JourneyPurpose says what a message carries, so that one kind cannot be taken for another.
+// TransferPurpose states the content of a message, so that one kind of message cannot be substituted for another.
 type JourneyPurpose byte
 
 const (
-	// CarriesDataKeys is a message with the key of tags and data keys to be sealed where it goes.
+	// CarriesDataKeys marks a message with the tag key and data keys for the destination to encrypt.
 	CarriesDataKeys JourneyPurpose = 1
-	// CarriesTagKey is a message with the key of tags alone.
+	// CarriesTagKey marks a message with only the tag key.
 	CarriesTagKey JourneyPurpose = 2
-	// CarriesUser is a message with a user, its policies and the secrets of its access keys.
+	// CarriesUser marks a message with a user, the user's policies and the secrets of the user's access keys.
 	CarriesUser JourneyPurpose = 3
 )
 
-// info is what HPKE binds a message to:
+// info returns the HPKE info parameter that binds a message to the transfer:
 //
 //	"meridian/data-keys/1" || purpose || u32(version) || u32(len) || from || u32(len) || to
 func (j Journey) info() []byte {
@@ -63,17 +67,17 @@ func (j Journey) info() []byte {
 	return b
 }
 
-// TransportKey is the key pair of a region under which data keys come in. It is safe for concurrent use and redacts
-// itself.
+// TransportKey is the key pair with which a region receives data keys from other regions. It is safe for concurrent use
+// and is redacted when formatted.
 type TransportKey struct {
 	private hpke.PrivateKey
 	public  *TransportPublic
 }
 
-// Format implements [fmt.Formatter]; it shows nothing of the key.
+// Format implements [fmt.Formatter] and redacts the key.
 func (k *TransportKey) Format(f fmt.State, _ rune) { redact(f) }
 
-// GenerateTransportKey makes a new key pair.
+// GenerateTransportKey generates a transport key pair.
 func GenerateTransportKey() (*TransportKey, error) {
 	private, err := hpke.MLKEM768P256().GenerateKey()
 	if err != nil {
@@ -82,12 +86,12 @@ func GenerateTransportKey() (*TransportKey, error) {
 	return newTransportKey(private), nil
 }
 
-// ParseTransportKey reads what [TransportKey.Marshal] wrote. The bytes are copied; wiping them is the caller's. Error:
-// [ErrTransportKey].
+// ParseTransportKey parses the output of [TransportKey.Marshal], or returns [ErrTransportKey]. It copies the key, and
+// the caller must wipe material.
 func ParseTransportKey(material []byte) (*TransportKey, error) {
 	private, err := hpke.MLKEM768P256().NewPrivateKey(material)
 	if err != nil {
-		return nil, ErrTransportKey // the reason could show the key
+		return nil, ErrTransportKey // the underlying error could reveal the key
 	}
 	return newTransportKey(private), nil
 }
@@ -97,19 +101,20 @@ func newTransportKey(private hpke.PrivateKey) *TransportKey {
 	return &TransportKey{private: private, public: &TransportPublic{key: public, bytes: public.Bytes()}}
 }
 
-// Marshal returns the private half, for a keyring to wrap. The caller wipes it.
+// Marshal returns the private key, to be wrapped by a keyring. The caller must wipe the result.
 func (k *TransportKey) Marshal() (Secret, error) {
 	b, err := k.private.Bytes()
 	if err != nil {
 		return nil, fmt.Errorf("crypto: marshal a transport key: %w", err)
 	}
-	return bytes.Clone(b), nil // b is the key's own
+	return bytes.Clone(b), nil // b belongs to the key and must not be wiped
 }
 
-// Public returns the public half.
+// Public returns the public key.
 func (k *TransportKey) Public() *TransportPublic { return k.public }
 
-// Open returns what [TransportPublic.Seal] sealed for the same journey. The caller wipes it. Error: [ErrTransport].
+// Open decrypts a message that [TransportPublic.Seal] encrypted for the same TransferContext, or returns
+// [ErrTransport]. The caller must wipe the result.
 func (k *TransportKey) Open(j Journey, message []byte) (Secret, error) {
 	plaintext, err := hpke.Open(k.private, hpke.HKDFSHA256(), hpke.AES256GCM(), j.info(), message)
 	if err != nil {
@@ -124,10 +129,11 @@ type TransportPublic struct {
 	bytes []byte
 }
 
-// ParseTransportPublic reads a public half, TransportPublicBytes long. Error: [ErrTransportKey].
+// ParseTransportPublic parses a public key of TransportPublicBytes, or returns [ErrTransportKey].
 func ParseTransportPublic(b []byte) (*TransportPublic, error) {
 	if len(b) != TransportPublicBytes {
-		return nil, fmt.Errorf("%w: its public half has %d bytes, not %d", ErrTransportKey, len(b), TransportPublicBytes)
+		return nil, fmt.Errorf("%w: its public half has %d bytes, not %d",
+			ErrTransportKey, len(b), TransportPublicBytes)
 	}
 	key, err := hpke.MLKEM768P256().NewPublicKey(b)
 	if err != nil {
@@ -136,13 +142,13 @@ func ParseTransportPublic(b []byte) (*TransportPublic, error) {
 	return &TransportPublic{key: key, bytes: key.Bytes()}, nil
 }
 
-// Bytes returns the public half as [ParseTransportPublic] reads it. It is shared: never modify it.
+// Bytes returns the encoding that [ParseTransportPublic] parses. The result is shared and must not be modified.
 func (p *TransportPublic) Bytes() []byte { return p.bytes }
 
-// Fingerprint is the SHA-256 of the public half: what peers pin.
+// Fingerprint returns the SHA-256 of the public key, which other regions pin.
 func (p *TransportPublic) Fingerprint() [sha256.Size]byte { return sha256.Sum256(p.bytes) }
 
-// Seal encrypts a message that opens for the same journey only.
+// Seal encrypts plaintext to the transport key and binds it to the TransferContext j.
 func (p *TransportPublic) Seal(j Journey, plaintext []byte) ([]byte, error) {
 	message, err := hpke.Seal(p.key, hpke.HKDFSHA256(), hpke.AES256GCM(), j.info(), plaintext)
 	if err != nil {

@@ -54,14 +54,14 @@ func TestTransportKey(t *testing.T) {
 			t.Errorf("another %s: %v; want ErrTransport", name, err)
 		}
 	}
-	for _, at := range []int{0, transportEncapsulated, len(message) - 1} {
+	for _, at := range []int{0, encapsulatedKeyBytes, len(message) - 1} {
 		changed := bytes.Clone(message)
 		changed[at] ^= 1
 		if _, err := again.Open(journey, changed); !errors.Is(err, ErrTransport) {
 			t.Errorf("byte %d changed: %v; want ErrTransport", at, err)
 		}
 	}
-	if _, err := again.Open(journey, message[:transportEncapsulated]); !errors.Is(err, ErrTransport) {
+	if _, err := again.Open(journey, message[:encapsulatedKeyBytes]); !errors.Is(err, ErrTransport) {
 		t.Errorf("cut short: %v; want ErrTransport", err)
 	}
 	if text := fmt.Sprintf("%v %+v", k, *k); bytes.Contains([]byte(text), material[:4]) || text[:len(redacted)] != redacted {

@@ -13,33 +13,34 @@ import (
 	"github.com/emmansun/gmsm/sm4"
 )
 
-// Sizes of XAES-256-GCM and, but for the key, of XSM4-GCM, in bytes.
+// Sizes of XAES-256-GCM in bytes. XSM4-GCM differs only in the key size.
 const (
-	KeyBytes   = 32 // the key, and a key version's material
-	NonceBytes = 24 // the nonce that stands before each ciphertext
-	TagBytes   = 16 // the tag that stands behind it
+	KeyBytes   = 32 // the key, which is the material of a key version
+	NonceBytes = 24 // the nonce that precedes each ciphertext
+	TagBytes   = 16 // the tag that follows each ciphertext
 
-	// Overhead is how much longer a sealed message is than its plaintext.
+	// Overhead is the number of bytes that encryption adds to a plaintext.
 	Overhead = NonceBytes + TagBytes
 
 	xsm4KeyBytes = 16
 )
 
-// halfNonce is the part of the nonce that derives the subkey. The other half is the nonce of AES-256-GCM, which the
-// cryptographic module draws itself: in FIPS 140-only mode it takes none from outside (SP 800-38D, IG C.H scenario 2).
+// halfNonce is the length of the nonce's first half, from which the subkey is derived. The second half is the
+// AES-256-GCM nonce. The cryptographic module generates that itself, because in FIPS 140-only mode it accepts no
+// external nonce (SP 800-38D, IG C.H scenario 2).
 const halfNonce = NonceBytes / 2
 
-// ErrOpen says that a message does not open: it was changed, or sealed under another key, header or context. The
-// causes cannot be told apart.
+// ErrOpen means that a ciphertext was modified, or was encrypted with another key, header or context. The causes are
+// indistinguishable.
 var ErrOpen = errors.New("crypto: the message does not open under this key and context")
 
-// XGCM is a ready-to-use key of XAES-256-GCM (C2SP XAES-256-GCM) or of XSM4-GCM: each message gets its own key, derived
-// from half of a random nonce of 192 bits, so that no number of messages wears the key out. The key schedule and the
-// CMAC subkey are computed once. It is safe for concurrent use.
+// XGCM is a cipher for XAES-256-GCM (C2SP XAES-256-GCM) or XSM4-GCM. Each message is encrypted with its own subkey,
+// derived from half of a random 192-bit nonce, so there is no practical limit on the number of messages per key. The
+// key schedule and the CMAC subkey are computed once. An XGCM is safe for concurrent use.
 //
-// XSM4-GCM is a construction of our own: no standard describes it, and it lies outside FIPS 140. It is XAES-256-GCM with
-// the block cipher SM4 (GB/T 32907) in place of AES-256. Each message is sealed with SM4-GCM (RFC 8998) under a key of its
-// own, Kx, the CMAC of four fixed bytes and half of a random nonce:
+// XSM4-GCM is Meridian's own construction. It is not standardized and is outside FIPS 140. It is XAES-256-GCM with the
+// block cipher SM4 (GB/T 32907) in place of AES-256. Each message is encrypted with SM4-GCM (RFC 8998) under its own
+// key Kx, which is the CMAC of four fixed bytes and half of the nonce:
 //
 //	L  = SM4(K, 0^128)
 //	K1 = L doubled in GF(2^128), as in CMAC
@@ -54,10 +55,10 @@ type XGCM struct {
 	k1        [aes.BlockSize]byte // CMAC subkey, SP 800-38B section 6.1
 }
 
-// Format implements [fmt.Formatter]; it shows nothing of the key.
+// Format implements [fmt.Formatter] and redacts the key.
 func (x *XGCM) Format(f fmt.State, _ rune) { redact(f) }
 
-// NewXAES prepares a key of XAES-256-GCM, which must have 32 bytes and is not kept.
+// NewXAES returns an XAES-256-GCM cipher for a 32-byte key. It does not retain the slice.
 func NewXAES(key []byte) (*XGCM, error) { return newXGCM(AlgorithmXAES256GCM, key) }
 
 func newXGCM(a Algorithm, key []byte) (*XGCM, error) {
@@ -90,8 +91,8 @@ func (x *XGCM) Algorithm() Algorithm { return x.algorithm }
 
 // Seal implements [Cipher].
 func (x *XGCM) Seal(dst, plaintext, aad []byte) []byte {
-	w := borrowWorkspace()
-	defer w.giveBack()
+	w := getWorkspace()
+	defer w.release()
 	return x.seal(w, dst, plaintext, aad)
 }
 
@@ -100,12 +101,12 @@ func (x *XGCM) seal(w *workspace, dst, plaintext, aad []byte) []byte {
 	dst = slices.Grow(dst, len(plaintext)+Overhead)
 	rand.Read(w.half[:])
 	gcm := x.gcm(w)
-	// What is ours of the nonce goes in last, so that a forbidden overlap is caught by GCM before anything is overwritten.
+	// Write our part of the nonce last, so that GCM detects a forbidden overlap before anything is overwritten.
 	if x.algorithm == AlgorithmXSM4GCM {
 		rand.Read(w.nonce[:])
 		dst = gcm.Seal(dst[:start+NonceBytes], w.nonce[:], plaintext, aad)
 		copy(dst[start+halfNonce:], w.nonce[:])
-	} else { // the module writes the second half, which it draws, before the ciphertext
+	} else { // the module generates the second half and writes it before the ciphertext
 		dst = gcm.Seal(dst[:start+halfNonce], nil, plaintext, aad)
 	}
 	copy(dst[start:], w.half[:])
@@ -114,8 +115,8 @@ func (x *XGCM) seal(w *workspace, dst, plaintext, aad []byte) []byte {
 
 // Open implements [Cipher].
 func (x *XGCM) Open(dst, sealed, aad []byte) ([]byte, error) {
-	w := borrowWorkspace()
-	defer w.giveBack()
+	w := getWorkspace()
+	defer w.release()
 	return x.open(w, dst, sealed, aad)
 }
 
@@ -125,7 +126,8 @@ func (x *XGCM) open(w *workspace, dst, sealed, aad []byte) ([]byte, error) {
 	}
 	copy(w.half[:], sealed)
 	gcm := x.gcm(w)
-	split := halfNonce + gcm.NonceSize() // the module takes the second half of the nonce with the ciphertext
+	// AES-GCM with random nonces has NonceSize 0 and reads the second half of the nonce from the ciphertext.
+	split := halfNonce + gcm.NonceSize()
 	dst, err := gcm.Open(dst, sealed[halfNonce:split], sealed[split:], aad)
 	if err != nil {
 		return nil, ErrOpen
@@ -133,8 +135,8 @@ func (x *XGCM) open(w *workspace, dst, sealed, aad []byte) ([]byte, error) {
 	return dst, nil
 }
 
-// gcm returns GCM under the subkey of w.half: CMAC in counter mode (SP 800-108r1 section 4.1) with a counter of 16 bits,
-// label "X" and the half nonce as context.
+// gcm returns the GCM instance for one message. Its subkey is derived with CMAC in counter mode (SP 800-108r1 section
+// 4.1), with a 16-bit counter, the label "X", and w.half as the context.
 func (x *XGCM) gcm(w *workspace) cipher.AEAD {
 	x.deriveBlock(w.subkey[:aes.BlockSize], 1, &w.half)
 	if x.algorithm == AlgorithmXSM4GCM {
@@ -144,7 +146,7 @@ func (x *XGCM) gcm(w *workspace) cipher.AEAD {
 	return must(cipher.NewGCMWithRandomNonce(must(aes.NewCipher(w.subkey[:]))))
 }
 
-// must is for ciphers and their modes, which refuse nothing but keys and blocks of other sizes.
+// must panics if err is not nil. It is for cipher and mode constructors, which fail only for a wrong key or block size.
 func must[T any](value T, err error) T {
 	if err != nil {
 		panic("crypto: " + err.Error())
@@ -152,7 +154,7 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-// deriveBlock fills m, one block, with the CMAC of that block of the counter mode which counter numbers.
+// deriveBlock writes one block of the subkey to m: the CMAC of the counter, the label and the half nonce.
 func (x *XGCM) deriveBlock(m []byte, counter byte, half *[halfNonce]byte) {
 	m[0], m[1], m[2], m[3] = 0, counter, 'X', 0
 	copy(m[4:], half[:])
@@ -160,28 +162,30 @@ func (x *XGCM) deriveBlock(m []byte, counter byte, half *[halfNonce]byte) {
 	x.block.Encrypt(m, m)
 }
 
-// workspace is the memory of one operation. It comes from a pool because what is passed through the cipher interfaces
-// cannot stay on the stack.
+// A workspace holds the scratch buffers of one operation. Workspaces are pooled because buffers that are passed through
+// the cipher interfaces escape to the heap.
 type workspace struct {
-	half   [halfNonce]byte
-	nonce  [NonceBytes - halfNonce]byte // the other half, where it is ours to draw
+	half   [halfNonce]byte              // the first half of the nonce
+	nonce  [NonceBytes - halfNonce]byte // the second half; used only for SM4
 	subkey [KeyBytes]byte
 	aad    []byte
 }
 
-// workspaceKeep is the largest AAD buffer, in bytes, that goes back to the pool; larger ones are rare.
-const workspaceKeep = 16 << 10
+// maxPooledAADBytes is the capacity of the largest AAD buffer that is returned to the pool. Larger buffers are rare.
+const maxPooledAADBytes = 16 << 10
 
-var workspaces = sync.Pool{New: func() any { return &workspace{aad: make([]byte, 0, 256)} }}
+var workspacePool = sync.Pool{New: func() any { return &workspace{aad: make([]byte, 0, 256)} }}
 
-func borrowWorkspace() *workspace { return workspaces.Get().(*workspace) }
+func getWorkspace() *workspace { return workspacePool.Get().(*workspace) }
 
-func (w *workspace) giveBack() {
+// release wipes the subkey. Unless the AAD buffer is too large to keep, it also wipes that buffer and returns the
+// workspace to the pool.
+func (w *workspace) release() {
 	clear(w.subkey[:])
-	if cap(w.aad) > workspaceKeep {
+	if cap(w.aad) > maxPooledAADBytes {
 		return
 	}
 	clear(w.aad)
 	w.aad = w.aad[:0]
-	workspaces.Put(w)
+	workspacePool.Put(w)
 }

@@ -11,21 +11,21 @@ import (
 
 func TestAliases(t *testing.T) {
 	r := newRegion(t)
-	r.ok(createKey(1))
-	r.ok(createKey(2))
+	r.mustApply(createKey(1))
+	r.mustApply(createKey(2))
 	for _, name := range []string{"alias/c", "alias/a", "alias/b"} {
-		r.ok(&storepb.CreateAlias{Name: name, KeyId: idOf(1)})
+		r.mustApply(&storepb.CreateAlias{Name: name, KeyId: idOf(1)})
 	}
-	r.refused(storepb.Code_ALIAS_EXISTS, &storepb.CreateAlias{Name: "alias/a", KeyId: idOf(2)})
+	r.mustReject(storepb.Code_ALIAS_EXISTS, &storepb.CreateAlias{Name: "alias/a", KeyId: idOf(2)})
 
-	moved := r.ok(&storepb.UpdateAlias{Name: "alias/b", KeyId: idOf(2)})
+	moved := r.mustApply(&storepb.UpdateAlias{Name: "alias/b", KeyId: idOf(2)})
 	if string(moved.AliasKeyId) != string(idOf(1)) {
 		t.Errorf("the alias named %x before", moved.AliasKeyId)
 	}
-	r.ok(&storepb.UpdateAlias{Name: "alias/b", KeyId: idOf(2)}) // again: no change
-	r.ok(&storepb.DeleteAlias{Name: "alias/a"})
-	r.refused(storepb.Code_ALIAS_NOT_FOUND, &storepb.DeleteAlias{Name: "alias/a"})
-	r.refused(storepb.Code_ALIAS_NOT_FOUND, &storepb.UpdateAlias{Name: "alias/a", KeyId: idOf(2)})
+	r.mustApply(&storepb.UpdateAlias{Name: "alias/b", KeyId: idOf(2)}) // again: no change
+	r.mustApply(&storepb.DeleteAlias{Name: "alias/a"})
+	r.mustReject(storepb.Code_ALIAS_NOT_FOUND, &storepb.DeleteAlias{Name: "alias/a"})
+	r.mustReject(storepb.Code_ALIAS_NOT_FOUND, &storepb.UpdateAlias{Name: "alias/a", KeyId: idOf(2)})
 
 	r.read(func(v *View) {
 		if got, err := v.Alias("alias/b"); err != nil || got != id(2) {
@@ -63,21 +63,21 @@ func TestAliases(t *testing.T) {
 // An alias of a key that is pending deletion can be moved away and deleted.
 func TestAliasOfADyingKey(t *testing.T) {
 	r := newRegion(t)
-	r.ok(createKey(1))
-	r.ok(createKey(2))
-	r.ok(&storepb.CreateAlias{Name: "alias/a", KeyId: idOf(1)})
-	r.ok(&storepb.CreateAlias{Name: "alias/b", KeyId: idOf(1)})
-	r.ok(&storepb.ScheduleKeyDeletion{KeyId: idOf(1), Days: 7})
-	r.ok(&storepb.UpdateAlias{Name: "alias/a", KeyId: idOf(2)})
-	r.ok(&storepb.DeleteAlias{Name: "alias/b"})
+	r.mustApply(createKey(1))
+	r.mustApply(createKey(2))
+	r.mustApply(&storepb.CreateAlias{Name: "alias/a", KeyId: idOf(1)})
+	r.mustApply(&storepb.CreateAlias{Name: "alias/b", KeyId: idOf(1)})
+	r.mustApply(&storepb.ScheduleKeyDeletion{KeyId: idOf(1), Days: 7})
+	r.mustApply(&storepb.UpdateAlias{Name: "alias/a", KeyId: idOf(2)})
+	r.mustApply(&storepb.DeleteAlias{Name: "alias/b"})
 	r.check()
 }
 
 // What a name stood for is remembered for reads, and forgotten with each change.
 func TestReadNameFollowsItsChanges(t *testing.T) {
 	r := newRegion(t)
-	r.ok(createKey(1))
-	r.ok(createKey(2))
+	r.mustApply(createKey(1))
+	r.mustApply(createKey(2))
 	names := func(want crypto.KeyID, none bool) {
 		t.Helper()
 		for range 2 { // from the file, then remembered
@@ -90,12 +90,12 @@ func TestReadNameFollowsItsChanges(t *testing.T) {
 		}
 	}
 	names(crypto.KeyID{}, true)
-	r.ok(&storepb.CreateAlias{Name: "alias/a", KeyId: idOf(1)})
+	r.mustApply(&storepb.CreateAlias{Name: "alias/a", KeyId: idOf(1)})
 	names(id(1), false)
-	r.ok(&storepb.UpdateAlias{Name: "alias/a", KeyId: idOf(2)})
+	r.mustApply(&storepb.UpdateAlias{Name: "alias/a", KeyId: idOf(2)})
 	names(id(2), false)
-	r.ok(&storepb.DeleteAlias{Name: "alias/a"})
+	r.mustApply(&storepb.DeleteAlias{Name: "alias/a"})
 	names(crypto.KeyID{}, true)
-	r.ok(&storepb.CreateAlias{Name: "alias/a", KeyId: idOf(1)})
+	r.mustApply(&storepb.CreateAlias{Name: "alias/a", KeyId: idOf(1)})
 	names(id(1), false)
 }

@@ -14,70 +14,68 @@ import (
 	"meridian/store/storepb"
 )
 
-// maxStampMs is the end of the year 9999. A later stamp is refused, since time
-// never goes back in the state and sums with it could overflow.
-const maxStampMs = 253402300799999
+// maxTimestampMs is the end of the year 9999 in Unix milliseconds. A command with a later timestamp is rejected,
+// because the state's time never goes back and adding durations to it could overflow.
+const maxTimestampMs = 253402300799999
 
-// Apply applies entries in one transaction and returns a result for each:
-// nil for configurations and for entries that were applied before. Entries
-// must come in the order of the log.
+// Apply applies log entries in one transaction and returns one result per entry. The result is nil for configuration
+// entries and for entries that were already applied. Entries must be passed in log order.
 //
-// An error means that nothing of the batch may be answered, that the store
-// takes no more calls, and that the process has to end: after a failed commit
-// only reopening the file tells what it holds. It is an *EntryError, with
-// ErrUnknownCommand or a panic inside, where one entry is to blame.
+// Any error is fatal. The caller must not respond to any request of the batch and must exit the process, because after
+// a failed commit only reopening the file shows which state it holds. The store fails all later calls. If a single
+// entry caused the error, the error is an *EntryError, which wraps for example ErrUnknownCommand or a recovered panic.
 func (s *Store) Apply(entries []Entry) ([]*storepb.Result, error) {
-	s.write.Lock()
-	defer s.write.Unlock()
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
 
-	fresh := entries
+	pending := entries
 	applied, _ := s.Applied()
-	for len(fresh) > 0 && fresh[0].Index <= applied {
-		fresh = fresh[1:]
+	for len(pending) > 0 && pending[0].Index <= applied {
+		pending = pending[1:]
 	}
 	results := make([]*storepb.Result, len(entries))
-	if len(fresh) == 0 {
-		return results, s.unusable()
+	if len(pending) == 0 {
+		return results, s.fatalError()
 	}
 	db, err := s.beginWrite()
 	if err != nil {
 		return nil, err
 	}
-	last := fresh[len(fresh)-1]
-	hashes, err := s.applyBatch(db, fresh, results[len(entries)-len(fresh):])
+	last := pending[len(pending)-1]
+	hashes, err := s.applyBatch(db, pending, results[len(entries)-len(pending):])
 	if err != nil {
 		s.endWrite(nil, nil, err)
 		return nil, err
 	}
-	s.endWrite(&position{last.Index, last.Term}, hashes, nil)
+	s.endWrite(&logPosition{last.Index, last.Term}, hashes, nil)
 	return results, nil
 }
 
-// applyBatch is the transaction of Apply. It returns the state hash after each
-// entry. A panic inside becomes an error.
+// applyBatch runs the write transaction of Apply. It fills in results and returns the state hash after each entry. It
+// converts a panic into an error.
 func (s *Store) applyBatch(db *bbolt.DB, entries []Entry, results []*storepb.Result) (hashes []indexHash, err error) {
 	index := entries[0].Index
 	hashes = make([]indexHash, 0, len(entries))
-	before := debug.SetPanicOnFault(true)
+	panicOnFault := debug.SetPanicOnFault(true)
 	var tx *bbolt.Tx
 	var a *applier
 	defer func() {
-		debug.SetPanicOnFault(before)
+		debug.SetPanicOnFault(panicOnFault)
 		if r := recover(); r != nil {
 			err = &EntryError{index, fmt.Errorf("panic: %v\n%s", r, debug.Stack())}
-			if a != nil && a.err != nil { // what came first
+			if a != nil && a.err != nil { // report the storage error that preceded the panic
 				err = &EntryError{index, a.err}
 			}
 		}
 		if err != nil && tx != nil && tx.DB() != nil {
-			s.stuck = !abandon(tx)
+			s.stuck = !tryRollback(tx)
 		}
 	}()
 	tx, err = db.Begin(true)
 	if err != nil {
 		return nil, fmt.Errorf("store: begin: %w", err)
 	}
-	a, err = newApplier(tx, s.memos)
+	a, err = newApplier(tx, s.caches)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +84,7 @@ func (s *Store) applyBatch(db *bbolt.DB, entries []Entry, results []*storepb.Res
 			continue
 		}
 		index = e.Index
-		results[i], err = a.entry(e)
+		results[i], err = a.applyEntry(e)
 		if err != nil {
 			return nil, &EntryError{e.Index, err}
 		}
@@ -104,9 +102,9 @@ func (s *Store) applyBatch(db *bbolt.DB, entries []Entry, results []*storepb.Res
 	return hashes, nil
 }
 
-// abandon rolls a transaction back. On damaged pages bbolt may panic at that
-// too, and then keeps its locks.
-func abandon(tx *bbolt.Tx) (done bool) {
+// tryRollback rolls a transaction back and reports whether that completed. On corrupt pages bbolt can panic during the
+// rollback too, and then never releases its locks.
+func tryRollback(tx *bbolt.Tx) (done bool) {
 	defer func() {
 		if recover() != nil {
 			done = false
@@ -116,26 +114,27 @@ func abandon(tx *bbolt.Tx) (done bool) {
 	return true
 }
 
-// applier applies entries inside one transaction. It holds what the command
-// at hand needs.
+// An applier applies log entries within one write transaction. It holds the open buckets, the state record, and the
+// context of the current command.
 type applier struct {
 	tx     *bbolt.Tx
-	memos  *memos
-	tables [record.Buckets]table
+	caches *recordCaches
+	tables [record.NumBuckets]table
 	state  *storepb.StateRecord
 	hash   record.Digest
 
-	index     uint64 // of the entry at hand
-	stamp     int64  // its time, Unix ms, never lower than any before
-	principal string // who asked
-	hasRegion bool   // the region was seen
+	index     uint64 // log index of the current entry
+	timestamp int64  // timestamp of the current command in Unix ms; never lower than an earlier one
+	principal string // the caller that requested the current command
+	hasRegion bool   // true once the region record is known to exist
 
-	err error // see fail
+	err error // the first storage error; see fail
 }
 
-func newApplier(tx *bbolt.Tx, memos *memos) (*applier, error) {
-	a := &applier{tx: tx, memos: memos}
-	for id := range record.Buckets {
+// newApplier opens all buckets of a write transaction and loads the state record.
+func newApplier(tx *bbolt.Tx, caches *recordCaches) (*applier, error) {
+	a := &applier{tx: tx, caches: caches}
+	for id := range record.NumBuckets {
 		t, err := openTable(tx, id)
 		if err != nil {
 			return nil, err
@@ -150,8 +149,9 @@ func newApplier(tx *bbolt.Tx, memos *memos) (*applier, error) {
 	return a, nil
 }
 
-// entry applies one entry.
-func (a *applier) entry(e Entry) (*storepb.Result, error) {
+// applyEntry applies one log entry. It stores a Raft configuration unchanged, and decodes, checks and applies a
+// command.
+func (a *applier) applyEntry(e Entry) (*storepb.Result, error) {
 	a.index = e.Index
 	switch e.Kind {
 	case Configuration:
@@ -164,66 +164,71 @@ func (a *applier) entry(e Entry) (*storepb.Result, error) {
 		if err := CheckCommand(c); err != nil {
 			return nil, err
 		}
-		r, err := a.command(c)
+		r, err := a.applyCommand(c)
 		return r, cmp.Or(a.err, err)
 	}
 	return nil, fmt.Errorf("%w: entry of kind %d", ErrUnknownCommand, e.Kind)
 }
 
-// command applies a command once: time and id first, then what has expired,
-// then the nonce, then the effect. What has expired comes after the id, or a
-// command that comes again under a later stamp could take out its own result.
-func (a *applier) command(c *storepb.Command) (*storepb.Result, error) {
-	if c.StampUnixMs > maxStampMs {
-		return invalid("stamp %d", c.StampUnixMs).at(a.index), nil
+// applyCommand applies a command idempotently: a command whose id has a stored result returns that result and has no
+// second effect.
+//
+// The steps are, in order: advance the state's time, look up the command id, prune expired records, check for conflicts
+// and a replayed nonce, and execute the body. Pruning must follow the lookup. Otherwise a retry with a later timestamp
+// could prune its own stored result and be applied again.
+func (a *applier) applyCommand(c *storepb.Command) (*storepb.Result, error) {
+	if c.StampUnixMs > maxTimestampMs {
+		return rejectInvalid("stamp %d", c.StampUnixMs).resultAt(a.index), nil
 	}
-	a.stamp = max(c.StampUnixMs, a.state.LastStampMs)
-	a.state.LastStampMs = a.stamp
+	a.timestamp = max(c.StampUnixMs, a.state.LastStampMs)
+	a.state.LastStampMs = a.timestamp
 	a.principal = c.GetOrigin().GetPrincipal()
 	if len(c.Id) != CommandIDBytes {
-		a.prune()
-		return invalid("command id of %d bytes", len(c.Id)).at(a.index), nil
+		a.pruneExpired()
+		return rejectInvalid("command id of %d bytes", len(c.Id)).resultAt(a.index), nil
 	}
 	id := [CommandIDBytes]byte(c.Id)
 	hash := a.bodyHash(c)
-	remembered := a.rememberedResult(id, hash)
-	a.prune()
-	if remembered != nil {
-		return remembered, nil
+	previous := a.findStoredResult(id, hash)
+	a.pruneExpired()
+	if previous != nil {
+		return previous, nil
 	}
-	r, err := a.once(id, c)
+	r, err := a.applyNewCommand(id, c)
 	if err != nil {
 		return nil, err
 	}
 	r.CommandIndex = a.index
-	a.rememberResult(id, hash, r)
+	a.storeResult(id, hash, r)
 	return r, nil
 }
 
-// once applies a command that has not been applied before.
-func (a *applier) once(id [CommandIDBytes]byte, c *storepb.Command) (*storepb.Result, error) {
-	if a.overtaken(c) {
+// applyNewCommand applies a command that has no stored result. It checks the command's preconditions, consumes its
+// nonce and executes its body. A rejection is returned as a result, not as an error.
+func (a *applier) applyNewCommand(id [CommandIDBytes]byte, c *storepb.Command) (*storepb.Result, error) {
+	if a.hasConflict(c) {
 		return &storepb.Result{Code: storepb.Code_OVERTAKEN}, nil
 	}
 	if !a.useNonce(id, c.Nonce) {
 		return &storepb.Result{Code: storepb.Code_NONCE_USED}, nil
 	}
-	r, err := a.body(c)
-	if no, ok := errors.AsType[refusal](err); ok {
-		return no.result, nil
+	r, err := a.dispatch(c)
+	if rejection, ok := errors.AsType[rejectedCommandError](err); ok {
+		return rejection.result, nil
 	}
 	return r, err
 }
 
-// body hands the command to its function.
-func (a *applier) body(c *storepb.Command) (*storepb.Result, error) {
+// dispatch calls the handler for the command's body. Only InitRegion and RegisterNode are allowed before the region
+// exists.
+func (a *applier) dispatch(c *storepb.Command) (*storepb.Result, error) {
 	switch b := c.Body.(type) {
 	case *storepb.Command_InitRegion:
 		return a.initRegion(b.InitRegion)
 	case *storepb.Command_RegisterNode:
 		return a.registerNode(b.RegisterNode)
 	}
-	if err := a.needRegion(); err != nil {
+	if err := a.requireRegion(); err != nil {
 		return nil, err
 	}
 	switch b := c.Body.(type) {
@@ -232,9 +237,9 @@ func (a *applier) body(c *storepb.Command) (*storepb.Result, error) {
 	case *storepb.Command_CreateKey:
 		return a.createKey(b.CreateKey)
 	case *storepb.Command_EnableKey:
-		return a.switchKey(b.EnableKey.KeyId, storepb.KeyState_ENABLED)
+		return a.enableOrDisableKey(b.EnableKey.KeyId, storepb.KeyState_ENABLED)
 	case *storepb.Command_DisableKey:
-		return a.switchKey(b.DisableKey.KeyId, storepb.KeyState_DISABLED)
+		return a.enableOrDisableKey(b.DisableKey.KeyId, storepb.KeyState_DISABLED)
 	case *storepb.Command_ScheduleKeyDeletion:
 		return a.scheduleKeyDeletion(b.ScheduleKeyDeletion)
 	case *storepb.Command_CancelKeyDeletion:
@@ -284,7 +289,7 @@ func (a *applier) body(c *storepb.Command) (*storepb.Result, error) {
 	case *storepb.Command_RaiseFeatureLevel:
 		return a.raiseFeatureLevel(b.RaiseFeatureLevel)
 	case *storepb.Command_SetRoster:
-		return a.setRoster(b.SetRoster)
+		return a.setMembership(b.SetRoster)
 	case *storepb.Command_TrustRegion:
 		return a.trustRegion(b.TrustRegion)
 	case *storepb.Command_UntrustRegion:
@@ -297,21 +302,22 @@ func (a *applier) body(c *storepb.Command) (*storepb.Result, error) {
 	return nil, fmt.Errorf("%w: body %T", ErrUnknownCommand, c.Body)
 }
 
-// keyID reads the key id of a command.
-func keyID(b []byte) (crypto.KeyID, error) {
+// parseKeyID converts a command's raw key id, and rejects the command if the length is wrong.
+func parseKeyID(b []byte) (crypto.KeyID, error) {
 	if len(b) != record.IDBytes {
-		return crypto.KeyID{}, invalid("key id of %d bytes", len(b))
+		return crypto.KeyID{}, rejectInvalid("key id of %d bytes", len(b))
 	}
 	return crypto.KeyID(b), nil
 }
 
-// versionID reads the id of a key version. The zero one names none.
-func versionID(b []byte) (crypto.VersionID, error) {
+// parseVersionID converts a command's raw version id. It rejects a wrong length and the zero id, which means "no
+// version".
+func parseVersionID(b []byte) (crypto.VersionID, error) {
 	if len(b) != record.IDBytes {
-		return crypto.VersionID{}, invalid("version id of %d bytes", len(b))
+		return crypto.VersionID{}, rejectInvalid("version id of %d bytes", len(b))
 	}
 	if crypto.VersionID(b).IsZero() {
-		return crypto.VersionID{}, invalid("version id of zeros")
+		return crypto.VersionID{}, rejectInvalid("version id of zeros")
 	}
 	return crypto.VersionID(b), nil
 }

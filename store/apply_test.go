@@ -77,30 +77,30 @@ func TestUnknownCommandsStop(t *testing.T) {
 		return data
 	}
 	unknown := protowire.AppendVarint(protowire.AppendTag(nil, 900, protowire.VarintType), 1)
-	for name, data := range map[string]func(r *region) []byte{
-		"version": func(r *region) []byte {
+	for name, data := range map[string]func(r *testRegion) []byte{
+		"version": func(r *testRegion) []byte {
 			c := r.command(createKey(2))
 			c.Version = 2
 			return marshal(c)
 		},
-		"no version": func(r *region) []byte { return nil },
-		"no body":    func(r *region) []byte { return marshal(&storepb.Command{Version: 1, Id: make([]byte, 16)}) },
-		"garbage":    func(r *region) []byte { return []byte("\xff\xff\xff") },
-		"field": func(r *region) []byte {
+		"no version": func(r *testRegion) []byte { return nil },
+		"no body":    func(r *testRegion) []byte { return marshal(&storepb.Command{Version: 1, Id: make([]byte, 16)}) },
+		"garbage":    func(r *testRegion) []byte { return []byte("\xff\xff\xff") },
+		"field": func(r *testRegion) []byte {
 			return append(marshal(r.command(createKey(2))), unknown...)
 		},
-		"field of the body": func(r *region) []byte {
+		"field of the body": func(r *testRegion) []byte {
 			c := createKey(2)
 			c.ProtoReflect().SetUnknown(unknown)
 			return marshal(r.command(c))
 		},
-		"field of a tag": func(r *region) []byte {
+		"field of a tag": func(r *testRegion) []byte {
 			c := createKey(2)
 			c.Tags = []*storepb.Tag{{Key: "a"}, {Key: "b"}}
 			c.Tags[1].ProtoReflect().SetUnknown(unknown)
 			return marshal(r.command(c))
 		},
-		"feature level": func(r *region) []byte {
+		"feature level": func(r *testRegion) []byte {
 			c := initRegion()
 			c.FeatureLevel = FeatureLevel + 1
 			return marshal(r.command(c))
@@ -157,7 +157,7 @@ func TestPanicNamesTheEntry(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.store.memos = nil // touching them panics
+	r.store.caches = nil // touching them panics
 	_, err = r.store.applyBatch(db, []Entry{e}, make([]*storepb.Result, 1))
 	r.store.endWrite(nil, nil, err)
 	var entry *EntryError

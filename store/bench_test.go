@@ -9,7 +9,7 @@ import (
 func BenchmarkViewKey(b *testing.B) {
 	r := newRegion(b)
 	for n := range 100 {
-		r.ok(createKey(n))
+		r.mustApply(createKey(n))
 	}
 	key, ver := id(7), version(7)
 	b.ReportAllocs()
@@ -34,7 +34,7 @@ func BenchmarkViewKey(b *testing.B) {
 // A view of one's own, as readers get while a write is under way.
 func BenchmarkPrivateView(b *testing.B) {
 	r := newRegion(b)
-	r.ok(createKey(1))
+	r.mustApply(createKey(1))
 	b.ReportAllocs()
 	for b.Loop() {
 		v, err := r.store.Snapshot()
@@ -50,11 +50,11 @@ func BenchmarkPrivateView(b *testing.B) {
 
 func benchmarkApply(b *testing.B, batch int) {
 	r := newRegion(b)
-	r.sync(true)
+	r.setSync(true)
 	n := 0
 	b.ReportAllocs()
 	for b.Loop() {
-		r.stamp++ // a millisecond
+		r.timestamp++ // a millisecond
 		entries := make([]Entry, batch)
 		for i := range entries {
 			n++
@@ -74,7 +74,7 @@ func BenchmarkApply64(b *testing.B) { benchmarkApply(b, 64) }
 func BenchmarkReadKey(b *testing.B) {
 	r := newRegion(b)
 	for n := range 1000 {
-		r.ok(createKey(n))
+		r.mustApply(createKey(n))
 	}
 	v := r.view()
 	b.ReportAllocs()

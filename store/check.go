@@ -12,15 +12,15 @@ import (
 	"meridian/store/storepb"
 )
 
-// checkSuffix marks the copy that Check makes of the file.
+// checkSuffix is appended to the state file's path to name the temporary copy that Check creates.
 const checkSuffix = ".check"
 
-// Check reads the whole state: every record's checksum, the state hash, the
-// counters, and bbolt's own structure. It takes seconds for a million keys and
-// runs beside reads and writes. The structure is checked on a copy beside the
-// file, because bbolt's checker cannot share a database with a writer: it needs
-// Size bytes on the disk for a while. The error is ErrDamaged, ctx's, or what the
-// disk says about the copy.
+// Check verifies the whole state: every record's checksum, the state hash, the counters, and bbolt's page structure. It
+// takes seconds for a million keys and runs concurrently with reads and writes.
+//
+// bbolt's checker cannot share a database with a writer, so Check verifies the structure on a temporary copy in the
+// same directory. The copy needs [Store.Size] bytes of free space. Check returns ErrCorrupt, the context's error, or an
+// I/O error from the copy.
 func (s *Store) Check(ctx context.Context) error {
 	v, err := s.Snapshot()
 	if err != nil {
@@ -33,7 +33,8 @@ func (s *Store) Check(ctx context.Context) error {
 	return s.checkCopy(ctx, v)
 }
 
-// CheckRecords is Check without bbolt's structure, and without a copy.
+// CheckRecords verifies the checksums, the state hash and the counters. Unlike Check, it skips bbolt's page structure
+// and needs no copy of the file.
 func (s *Store) CheckRecords(ctx context.Context) error {
 	v, err := s.Snapshot()
 	if err != nil {
@@ -43,7 +44,7 @@ func (s *Store) CheckRecords(ctx context.Context) error {
 	return v.checkRecords(ctx)
 }
 
-// Size returns the bytes of the state file that hold pages.
+// Size returns the size of the database in bytes, up to its last page. The file itself can be longer.
 func (s *Store) Size() (int64, error) {
 	v, err := s.View()
 	if err != nil {
@@ -53,10 +54,11 @@ func (s *Store) Size() (int64, error) {
 	return v.tx.Size(), nil
 }
 
+// checkCopy copies the view's database to a temporary file, verifies the page structure of the copy, and removes it.
 func (s *Store) checkCopy(ctx context.Context, v *View) (err error) {
 	path := s.cfg.Path + checkSuffix
 	defer func() { err = errors.Join(err, removeFile(path)) }()
-	if err := guarded(func() error { return v.tx.CopyFile(path, 0o600) }); err != nil {
+	if err := catchCorruption(func() error { return v.tx.CopyFile(path, 0o600) }); err != nil {
 		return fmt.Errorf("store: check: %w", err)
 	}
 	db, err := s.openDatabase(path, readOnly)
@@ -67,24 +69,26 @@ func (s *Store) checkCopy(ctx context.Context, v *View) (err error) {
 	return errors.Join(err, db.Close())
 }
 
-// check reads all that a view shows. No writer may use its database.
+// check verifies the records and the page structure in place. The view's database must have no writer.
 func (v *View) check(ctx context.Context) error {
-	// Records first: bbolt checks in a goroutine of its own, where a page that
-	// makes it panic would end the process.
+	// Verify the records first. bbolt's checker runs in its own goroutine, where a panic on a corrupt page would crash
+	// the process.
 	if err := v.checkRecords(ctx); err != nil {
 		return err
 	}
 	return checkStructure(ctx, v.tx)
 }
 
+// checkStructure runs bbolt's consistency check and returns the first problem as ErrCorrupt.
 func checkStructure(ctx context.Context, tx *bbolt.Tx) error {
-	if err := guarded(func() error { return checkPages(tx) }); err != nil {
+	if err := catchCorruption(func() error { return checkPages(tx) }); err != nil {
 		return err
 	}
 	var first error
-	for fault := range tx.Check() { // to the end: bbolt would read on, and end the process once the file is closed
+	// Drain the channel. Otherwise bbolt's goroutine would keep reading, and crash the process once the file is closed.
+	for problem := range tx.Check() {
 		if first == nil {
-			first = damaged("%v", fault)
+			first = corruptf("%v", problem)
 		}
 	}
 	if ctx.Err() != nil {
@@ -93,34 +97,35 @@ func checkStructure(ctx context.Context, tx *bbolt.Tx) error {
 	return first
 }
 
-// checkPages looks whether all pages are inside the file. Of one that says that millions follow it bbolt's checker would keep
-// each in memory.
+// checkPages verifies that no page's overflow extends past the end of the database. If a corrupt page claimed millions
+// of overflow pages, bbolt's checker would track each of them in memory.
 func checkPages(tx *bbolt.Tx) error {
 	for id := 0; ; id++ {
 		switch page, err := tx.Page(id); {
 		case err != nil:
 			return err
-		case page == nil: // behind the last one
+		case page == nil: // past the last page
 			return nil
-		case page.Type == "free": // what it says is old
+		case page.Type == "free": // the header of a free page is stale
 		case tx.Size()/int64(tx.DB().Info().PageSize) <= int64(id+page.OverflowCount):
-			return damaged("page %d: %d pages follow it, beyond the end", id, page.OverflowCount)
+			return corruptf("page %d: %d pages follow it, beyond the end", id, page.OverflowCount)
 		default:
 			id += page.OverflowCount
 		}
 	}
 }
 
-// checkRecords reads every record.
+// checkRecords verifies every record, and stops early if ctx is canceled.
 func (v *View) checkRecords(ctx context.Context) error {
-	return v.walk(func(Record) error { return ctx.Err() })
+	return v.forEachRecord(func(Record) error { return ctx.Err() })
 }
 
-// walk checks every record, and then gives it to f, which must not panic.
-func (v *View) walk(f func(Record) error) error {
-	return guarded(func() error {
-		var all tally
-		for id := range record.Buckets {
+// forEachRecord verifies each record and passes it to f, in bucket and key order. At the end it verifies the state hash
+// and the counters. f must not panic, because a panic would be reported as corruption.
+func (v *View) forEachRecord(f func(Record) error) error {
+	return catchCorruption(func() error {
+		var verifier recordVerifier
+		for id := range record.NumBuckets {
 			t, err := v.table(id)
 			if err != nil {
 				return err
@@ -128,7 +133,7 @@ func (v *View) walk(f func(Record) error) error {
 			c := t.b.Cursor()
 			for key, value := c.First(); key != nil; key, value = c.Next() {
 				r := Record{id, key, value}
-				if err := all.add(r); err != nil {
+				if err := verifier.add(r); err != nil {
 					return err
 				}
 				if err := f(r); err != nil {
@@ -136,37 +141,38 @@ func (v *View) walk(f func(Record) error) error {
 				}
 			}
 		}
-		return all.check(v.state)
+		return verifier.check(v.state)
 	})
 }
 
-// tally adds up the records of a state, which come in order.
-type tally struct {
+// A recordVerifier accumulates the hash and the per-bucket counts of a state's records, which must be added in order.
+type recordVerifier struct {
 	hash   record.Digest
-	counts [record.Buckets]uint64
+	counts [record.NumBuckets]uint64
 	last   Record
 }
 
-func (t *tally) add(r Record) error {
-	_, digest, err := table{id: r.bucket}.open(r.key, r.value)
+// add verifies a record's checksum and order, and includes the record in the counts and the hash.
+func (t *recordVerifier) add(r Record) error {
+	_, digest, err := table{id: r.bucket}.verify(r.key, r.value)
 	if err != nil {
 		return err
 	}
 	if r.Compare(t.last) <= 0 {
-		return damaged("%s record %x is out of order", r.bucket.Name(), r.key)
+		return corruptf("%s record %x is out of order", r.bucket.Name(), r.key)
 	}
 	t.last = Record{bucket: r.bucket, key: append(t.last.key[:0], r.key...)}
 	t.counts[r.bucket]++
 	if r.bucket != record.Meta {
-		t.hash.Add(digest)
+		t.hash.Toggle(digest)
 	}
 	return nil
 }
 
-// check compares the state's hash and counters with what there is.
-func (t *tally) check(state *storepb.StateRecord) error {
+// check compares the hash and the counters in the state record with those of the records that were added.
+func (t *recordVerifier) check(state *storepb.StateRecord) error {
 	if !bytes.Equal(t.hash[:], state.StateHash) {
-		return damaged("state hash differs")
+		return corruptf("state hash differs")
 	}
 	counts := t.counts
 	var records uint64

@@ -10,22 +10,20 @@ import (
 )
 
 const (
-	// CommandVersion is the version of storepb.Command that this build makes and
-	// applies.
+	// CommandVersion is the version of storepb.Command that this build creates and applies.
 	CommandVersion = 1
-	// CommandIDBytes is the length of a command's id. One of another length is
-	// answered with a refusal.
+	// CommandIDBytes is the length of a command id. A command with an id of another length is rejected as INVALID.
 	CommandIDBytes = record.IDBytes
 )
 
-// CheckCommand returns ErrUnknownCommand for what this build does not wholly
-// understand. Committed, such a command stops the node; so it is not proposed.
+// CheckCommand returns ErrUnknownCommand if a command has another version, an unknown field, or no body. Such a command
+// stops the node once it is committed, so callers must not propose it.
 func CheckCommand(c *storepb.Command) error {
 	if c.Version != CommandVersion {
 		return fmt.Errorf("%w: command version %d, this node knows %d", ErrUnknownCommand, c.Version, CommandVersion)
 	}
 	var unknown protoreflect.FullName
-	eachMessage(c.ProtoReflect(), func(m protoreflect.Message) {
+	forEachMessage(c.ProtoReflect(), func(m protoreflect.Message) {
 		if unknown == "" && len(m.GetUnknown()) > 0 {
 			unknown = m.Descriptor().FullName()
 		}
@@ -39,18 +37,18 @@ func CheckCommand(c *storepb.Command) error {
 	return nil
 }
 
-// eachMessage calls f for m and for every message inside it.
-func eachMessage(m protoreflect.Message, f func(protoreflect.Message)) {
+// forEachMessage calls f for m and, recursively, for every message nested in m.
+func forEachMessage(m protoreflect.Message, f func(protoreflect.Message)) {
 	f(m)
 	m.Range(func(field protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		switch {
 		case field.Message() == nil:
 		case field.IsList():
 			for i := range v.List().Len() {
-				eachMessage(v.List().Get(i).Message(), f)
+				forEachMessage(v.List().Get(i).Message(), f)
 			}
-		default: // a map would panic: no command has one
-			eachMessage(v.Message(), f)
+		default: // a map field would panic here, but no command has a map
+			forEachMessage(v.Message(), f)
 		}
 		return true
 	})

@@ -31,19 +31,19 @@ func TestDamageIsNeverAnAnswer(t *testing.T) {
 		c := createKey(n)
 		c.Policy = `{"Version":"1"}`
 		c.Tags = []*storepb.Tag{{Key: "team", Value: "blue"}}
-		r.ok(c)
-		r.ok(&storepb.CreateAlias{Name: aliasOf(n), KeyId: idOf(n)})
-		r.ok(newUser(id(n).String(), version(n).String()))
+		r.mustApply(c)
+		r.mustApply(&storepb.CreateAlias{Name: aliasOf(n), KeyId: idOf(n)})
+		r.mustApply(newUser(id(n).String(), version(n).String()))
 	}
 	for n := range keys / 2 {
-		r.ok(&storepb.DisableKey{KeyId: idOf(n)})
+		r.mustApply(&storepb.DisableKey{KeyId: idOf(n)})
 	}
 	for n := range keys { // a few of each key: one has not many
 		key := keys + n/maxKeyTokens
 		if n%maxKeyTokens == 0 {
-			r.ok(importKey(key))
+			r.mustApply(importKey(key))
 		}
-		r.ok(createToken(key, n))
+		r.mustApply(createToken(key, n))
 	}
 	good := compacted(t, r)
 	noticed, unharmed := 0, 0
@@ -90,7 +90,7 @@ func TestDamageIsNeverAnAnswer(t *testing.T) {
 
 // used returns how many bytes of a closed state file hold pages; the rest of
 // the file is room.
-func used(t *testing.T, r *region) (n int64) {
+func used(t *testing.T, r *testRegion) (n int64) {
 	t.Helper()
 	r.open(Config{})
 	r.read(func(v *View) { n = v.tx.Size() })
@@ -125,7 +125,7 @@ func bucketElement(data []byte, at int) bool {
 }
 
 // compacted closes a store and returns its file without free pages.
-func compacted(t *testing.T, r *region) []byte {
+func compacted(t *testing.T, r *testRegion) []byte {
 	t.Helper()
 	r.store.Close()
 	src, err := bbolt.Open(r.path, 0o600, &bbolt.Options{ReadOnly: true})
@@ -289,7 +289,7 @@ func unlessDamage(err error) error {
 func TestDamageStopsApply(t *testing.T) {
 	r := newRegion(t)
 	for n := range 20 {
-		r.ok(createKey(n))
+		r.mustApply(createKey(n))
 	}
 	r.store.Close()
 	data, err := os.ReadFile(r.path)
@@ -308,8 +308,8 @@ func TestDamageStopsApply(t *testing.T) {
 	if err := r.store.Check(t.Context()); !errors.Is(err, ErrDamaged) {
 		t.Errorf("check: %v", err)
 	}
-	r.ok(&storepb.ScheduleKeyDeletion{KeyId: idOf(7), Days: 7})
-	r.stamp += 7 * dayMs
+	r.mustApply(&storepb.ScheduleKeyDeletion{KeyId: idOf(7), Days: 7})
+	r.timestamp += 7 * dayMs
 	e := r.entry(r.command(&storepb.DestroyKeys{KeyIds: [][]byte{idOf(7)}}))
 	var entry *EntryError
 	if _, err := r.store.Apply([]Entry{e}); !errors.Is(err, ErrDamaged) || !errors.As(err, &entry) || entry.Index != e.Index {
@@ -330,13 +330,13 @@ func TestDamageOfAnyRecordStopsApply(t *testing.T) {
 		r := newRegion(t)
 		key := importKey(1)
 		key.Tags, key.Policy = []*storepb.Tag{{Key: "a"}}, "{}"
-		r.ok(key)
-		r.ok(createToken(1, 1))
-		r.ok(importMaterial(1, 1))
-		r.ok(createToken(1, 2))
-		r.ok(&storepb.CreateAlias{Name: "alias/a", KeyId: idOf(1)})
-		r.ok(&storepb.ScheduleKeyDeletion{KeyId: idOf(1), Days: 7})
-		r.stamp += 7 * dayMs
+		r.mustApply(key)
+		r.mustApply(createToken(1, 1))
+		r.mustApply(importMaterial(1, 1))
+		r.mustApply(createToken(1, 2))
+		r.mustApply(&storepb.CreateAlias{Name: "alias/a", KeyId: idOf(1)})
+		r.mustApply(&storepb.ScheduleKeyDeletion{KeyId: idOf(1), Days: 7})
+		r.timestamp += 7 * dayMs
 		err := r.store.db.Update(func(tx *bbolt.Tx) error {
 			bucket := tx.Bucket([]byte(b.Name()))
 			name, value := bucket.Cursor().First()
@@ -363,7 +363,7 @@ func TestDamageOfAnyRecordStopsApply(t *testing.T) {
 func TestTruncatedFileIsDamaged(t *testing.T) {
 	r := newRegion(t)
 	for n := range 200 {
-		r.ok(createKey(n))
+		r.mustApply(createKey(n))
 	}
 	r.store.Close()
 	data, err := os.ReadFile(r.path)
@@ -390,7 +390,7 @@ func TestTruncatedFileIsDamaged(t *testing.T) {
 func TestPagesThatClaimOthersAreDamaged(t *testing.T) {
 	r := newRegion(t)
 	for n := range 50 {
-		r.ok(createKey(n))
+		r.mustApply(createKey(n))
 	}
 	good := compacted(t, r)
 	path, damages := filepath.Join(t.TempDir(), "state.db"), 0
@@ -423,7 +423,7 @@ func TestPagesThatClaimOthersAreDamaged(t *testing.T) {
 func TestCheckBesideWrites(t *testing.T) {
 	r := newRegion(t)
 	for n := range 50 {
-		r.ok(createKey(n))
+		r.mustApply(createKey(n))
 	}
 	done := make(chan error)
 	go func() {
@@ -444,7 +444,7 @@ func TestCheckBesideWrites(t *testing.T) {
 			}
 			return
 		default:
-			r.ok(createKey(n))
+			r.mustApply(createKey(n))
 		}
 	}
 }

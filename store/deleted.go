@@ -10,14 +10,16 @@ import (
 	"meridian/store/storepb"
 )
 
-// Between DestroyKeys and PurgeKeys a key is deleted. Its records lie aside (record.AsideKey), so that no look-up, list or counter
-// has to know of them.
+// Between DestroyKeys and PurgeKeys a key is soft-deleted. Its records are moved under a separate prefix
+// (record.SoftDeletedKey), so lookups, lists and counters need no special case for them.
 
-// Grace is for how long, in stamps, a deleted key is kept.
+// UndeleteWindow is how long a soft-deleted key can be undeleted before it is purged. It is measured in command
+// timestamps.
 const Grace = 3 * 24 * time.Hour
 
-// belongings are the records that go aside with a key, and come back with it.
-var belongings = []struct {
+// keyChildRecords lists the buckets whose records are soft-deleted and undeleted together with their key, each with a
+// prototype of its message.
+var keyChildRecords = []struct {
 	bucket record.Bucket
 	like   proto.Message
 }{
@@ -26,46 +28,50 @@ var belongings = []struct {
 	{record.Policies, new(storepb.PolicyRecord)},
 }
 
-// setAside deletes a key. Its record goes on naming who scheduled that.
-func (a *applier) setAside(id crypto.KeyID, old *storepb.KeyRecord) {
-	for _, b := range belongings {
-		for _, key := range a.keysUnder(b.bucket, id) {
+// softDeleteKey moves a key and its child records under the soft-deleted prefix and schedules the purge. The key's
+// aliases and import tokens are removed permanently. StateChangedBy keeps the principal that scheduled the deletion.
+func (a *applier) softDeleteKey(id crypto.KeyID, old *storepb.KeyRecord) {
+	for _, b := range keyChildRecords {
+		for _, key := range a.recordKeysOf(b.bucket, id) {
 			m := proto.Clone(b.like)
 			a.load(b.bucket, key, m)
-			a.put(record.Region, record.AsideKey(b.bucket, key), m)
+			a.put(record.Region, record.SoftDeletedKey(b.bucket, key), m)
 			if b.bucket != record.Versions {
 				a.remove(b.bucket, key)
 			}
 		}
 	}
 	a.removeVersions(id, old)
-	a.unlist(id, old)
+	a.removeKeyRecord(id, old)
 	k := proto.CloneOf(old)
 	k.State = storepb.KeyState_DELETED
-	k.StateChangedMs = a.stamp
-	k.DeleteAtMs = a.stamp + Grace.Milliseconds()
+	k.StateChangedMs = a.timestamp
+	k.DeleteAtMs = a.timestamp + Grace.Milliseconds()
 	k.ImportTokens = nil
-	a.putDeleted(id, k)
+	a.putDeletedKey(id, k)
 }
 
-func (a *applier) putDeleted(id crypto.KeyID, k *storepb.KeyRecord) {
-	a.put(record.Region, record.AsideKey(record.Keys, id[:]), k)
+// putDeletedKey writes the record of a soft-deleted key and schedules its purge.
+func (a *applier) putDeletedKey(id crypto.KeyID, k *storepb.KeyRecord) {
+	a.put(record.Region, record.SoftDeletedKey(record.Keys, id[:]), k)
 	a.put(record.Due, record.TimedKey(record.DuePurge, k.DeleteAtMs, id), nil)
 }
 
-func (a *applier) removeDeleted(id crypto.KeyID, k *storepb.KeyRecord) {
-	a.remove(record.Region, record.AsideKey(record.Keys, id[:]))
+// removeDeletedKey removes the record of a soft-deleted key and its scheduled purge.
+func (a *applier) removeDeletedKey(id crypto.KeyID, k *storepb.KeyRecord) {
+	a.remove(record.Region, record.SoftDeletedKey(record.Keys, id[:]))
 	a.remove(record.Due, record.TimedKey(record.DuePurge, k.DeleteAtMs, id))
 }
 
-// bringBack makes a deleted key a disabled one, or one that waits for material if it has none. It changes k.
-func (a *applier) bringBack(id crypto.KeyID, k *storepb.KeyRecord) {
-	for _, b := range belongings {
-		for _, aside := range a.keysWith(record.Region, record.AsideKey(b.bucket, id[:])) {
+// reinstateKey reverses softDeleteKey. The key becomes Disabled, or PendingImport if it has no material. reinstateKey
+// modifies k.
+func (a *applier) reinstateKey(id crypto.KeyID, k *storepb.KeyRecord) {
+	for _, b := range keyChildRecords {
+		for _, deletedKey := range a.recordKeysWithPrefix(record.Region, record.SoftDeletedKey(b.bucket, id[:])) {
 			m := proto.Clone(b.like)
-			a.load(record.Region, aside, m)
-			a.remove(record.Region, aside)
-			_, key, _ := record.ParseAsideKey(aside)
+			a.load(record.Region, deletedKey, m)
+			a.remove(record.Region, deletedKey)
+			_, key, _ := record.ParseSoftDeletedKey(deletedKey)
 			if v, ok := m.(*storepb.VersionRecord); ok {
 				a.putVersion(id, crypto.VersionID(key[record.IDBytes:]), v.CreatedMs, v.Algorithm, v.Wrapped)
 			} else {
@@ -73,8 +79,8 @@ func (a *applier) bringBack(id crypto.KeyID, k *storepb.KeyRecord) {
 			}
 		}
 	}
-	a.removeDeleted(id, k)
-	a.changeTerms(id, k) // it had none meanwhile
+	a.removeDeletedKey(id, k)
+	a.markAttributesChanged(id, k) // the key had no tags or policy while it was deleted
 	k.DeleteAtMs = 0
 	if len(k.PrimaryVersion) == 0 {
 		a.setState(k, storepb.KeyState_PENDING_IMPORT)
@@ -86,63 +92,70 @@ func (a *applier) bringBack(id crypto.KeyID, k *storepb.KeyRecord) {
 	a.putKey(id, nil, k)
 }
 
-// undeleteKey heeds neither limits nor the stamp: whoever fills the region or moves its time must not stand in the way.
+// undeleteKey reinstates a soft-deleted key. It deliberately ignores the region's limits and the command's timestamp,
+// so that an attacker cannot block it by filling the region or advancing its time.
 func (a *applier) undeleteKey(c *storepb.UndeleteKey) (*storepb.Result, error) {
-	id, err := keyID(c.KeyId)
+	id, err := parseKeyID(c.KeyId)
 	if err != nil {
 		return nil, err
 	}
-	k := a.deletedKey(id)
+	k := a.findDeletedKey(id)
 	if k == nil {
-		return nil, refuse(storepb.Code_KEY_NOT_FOUND)
+		return nil, reject(storepb.Code_KEY_NOT_FOUND)
 	}
-	a.bringBack(id, k)
+	a.reinstateKey(id, k)
 	return &storepb.Result{Code: storepb.Code_OK, KeyId: c.KeyId, Key: k}, nil
 }
 
-// purgeKeys destroys the deleted keys whose grace is over. Keys that are not deleted are passed over.
+// purgeKeys permanently destroys the listed soft-deleted keys whose UndeleteWindow has passed. It skips keys that are
+// not soft-deleted.
 func (a *applier) purgeKeys(c *storepb.PurgeKeys) (r *storepb.Result, err error) {
 	r = &storepb.Result{Code: storepb.Code_OK}
-	r.Destroyed, err = a.eachDue(r, c.KeyIds, a.deletedKey, (*storepb.KeyRecord).GetDeleteAtMs, func(id crypto.KeyID, k *storepb.KeyRecord) {
-		a.bringBack(id, k)
+	purge := func(id crypto.KeyID, k *storepb.KeyRecord) {
+		a.reinstateKey(id, k)
 		a.destroyKey(id, k)
-	})
+	}
+	r.Destroyed, err = a.forEachDueKey(r, c.KeyIds, a.findDeletedKey, (*storepb.KeyRecord).GetDeleteAtMs, purge)
 	return r, err
 }
 
-// liveKey and deletedKey return nil where there is no such key.
-func (a *applier) liveKey(id crypto.KeyID) *storepb.KeyRecord { return a.keyAt(record.Keys, id[:]) }
-
-func (a *applier) deletedKey(id crypto.KeyID) *storepb.KeyRecord {
-	return a.keyAt(record.Region, record.AsideKey(record.Keys, id[:]))
+// findLiveKey returns a key's record, or nil if the key does not exist or is soft-deleted.
+func (a *applier) findLiveKey(id crypto.KeyID) *storepb.KeyRecord {
+	return a.findKeyRecord(record.Keys, id[:])
 }
 
-func (a *applier) keyAt(b record.Bucket, key []byte) *storepb.KeyRecord {
+// findDeletedKey returns the record of a soft-deleted key, or nil if there is none.
+func (a *applier) findDeletedKey(id crypto.KeyID) *storepb.KeyRecord {
+	return a.findKeyRecord(record.Region, record.SoftDeletedKey(record.Keys, id[:]))
+}
+
+// findKeyRecord decodes the KeyRecord stored under a bucket key, or returns nil if there is none.
+func (a *applier) findKeyRecord(b record.Bucket, key []byte) *storepb.KeyRecord {
 	if k := new(storepb.KeyRecord); a.load(b, key, k) {
 		return k
 	}
 	return nil
 }
 
-// DuePurges returns up to limit deleted keys whose grace is over at now, the longest due first.
+// DuePurges returns up to limit soft-deleted keys whose UndeleteWindow has passed at now, the most overdue first.
 func (v *View) DuePurges(now time.Time, limit int) ([]crypto.KeyID, error) {
-	return v.due(record.DuePurge, now, limit)
+	return v.dueKeys(record.DuePurge, now, limit)
 }
 
-// DeletedKeys returns up to limit keys that can be undeleted, in the order of their ids, from one on.
+// DeletedKeys returns up to limit soft-deleted keys in id order, starting at the id from, inclusive.
 func (v *View) DeletedKeys(from crypto.KeyID, limit int) ([]*Key, error) {
-	return read(func() (keys []*Key, err error) {
+	return readGuarded(func() (keys []*Key, err error) {
 		t, err := v.table(record.Region)
 		if err != nil || limit <= 0 {
 			return nil, err
 		}
-		prefix := record.AsideKey(record.Keys, nil)
-		err = t.scanFrom(record.AsideKey(record.Keys, from[:]), prefix, func(key, message []byte) (bool, error) {
+		prefix := record.SoftDeletedKey(record.Keys, nil)
+		err = t.scanFrom(record.SoftDeletedKey(record.Keys, from[:]), prefix, func(key, message []byte) (bool, error) {
 			r := new(storepb.KeyRecord)
 			if err := t.decode(key, message, r); err != nil {
 				return false, err
 			}
-			k, err := keyOf(crypto.KeyID(key[len(prefix):]), r)
+			k, err := decodeKey(crypto.KeyID(key[len(prefix):]), r)
 			keys = append(keys, k)
 			return len(keys) < limit, err
 		})

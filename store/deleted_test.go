@@ -16,46 +16,46 @@ func schedule(n int, days uint32) any {
 func destroy(n int) any { return &storepb.DestroyKeys{KeyIds: [][]byte{idOf(n)}} }
 func purge(n int) any   { return &storepb.PurgeKeys{KeyIds: [][]byte{idOf(n)}} }
 
-func guardedRegion(t *testing.T) *region {
+func guardedRegion(t *testing.T) *testRegion {
 	r := newRegion(t)
-	r.ok(&storepb.RaiseFeatureLevel{Level: GuardLevel})
+	r.mustApply(&storepb.RaiseFeatureLevel{Level: GuardLevel})
 	return r
 }
 
-func (r *region) delete(n int) {
+func (r *testRegion) delete(n int) {
 	r.t.Helper()
-	r.ok(schedule(n, 7))
-	r.stamp += 7*dayMs - 1
-	r.refused(storepb.Code_NOT_DUE, destroy(n))
-	r.stamp++
-	r.ok(destroy(n))
+	r.mustApply(schedule(n, 7))
+	r.timestamp += 7*dayMs - 1
+	r.mustReject(storepb.Code_NOT_DUE, destroy(n))
+	r.timestamp++
+	r.mustApply(destroy(n))
 	r.check()
 }
 
 func TestLeastWaitAndGraceComeWithTheirLevel(t *testing.T) {
 	r := newRegion(t)
-	r.ok(&storepb.RaiseFeatureLevel{Level: GuardLevel - 1})
-	r.ok(createKey(1))
-	r.ok(schedule(1, 1))
-	r.stamp += dayMs
-	r.ok(destroy(1))
-	r.ok(&storepb.RaiseFeatureLevel{Level: GuardLevel})
-	r.refused(storepb.Code_KEY_NOT_FOUND, &storepb.UndeleteKey{KeyId: idOf(1)})
-	r.ok(createKey(2))
-	r.refused(storepb.Code_INVALID, schedule(2, 6))
-	r.ok(schedule(2, 7))
-	r.stamp += 100 * dayMs
-	r.ok(purge(2)) // no way around the first command
-	r.ok(destroy(2))
-	r.refused(storepb.Code_NOT_DUE, purge(2)) // the grace counts from it, not from the due date
+	r.mustApply(&storepb.RaiseFeatureLevel{Level: GuardLevel - 1})
+	r.mustApply(createKey(1))
+	r.mustApply(schedule(1, 1))
+	r.timestamp += dayMs
+	r.mustApply(destroy(1))
+	r.mustApply(&storepb.RaiseFeatureLevel{Level: GuardLevel})
+	r.mustReject(storepb.Code_KEY_NOT_FOUND, &storepb.UndeleteKey{KeyId: idOf(1)})
+	r.mustApply(createKey(2))
+	r.mustReject(storepb.Code_INVALID, schedule(2, 6))
+	r.mustApply(schedule(2, 7))
+	r.timestamp += 100 * dayMs
+	r.mustApply(purge(2)) // no way around the first command
+	r.mustApply(destroy(2))
+	r.mustReject(storepb.Code_NOT_DUE, purge(2)) // the grace counts from it, not from the due date
 }
 
 func TestDeletedKeyIsGoneAndComesBackWhole(t *testing.T) {
 	r, c := guardedRegion(t), createKey(1)
 	c.Tags, c.Policy = []*storepb.Tag{{Key: "team", Value: "blue"}}, "{}"
-	r.ok(c)
-	r.ok(rotateKey(1, 1, 100))
-	r.ok(&storepb.CreateAlias{Name: "alias/a", KeyId: idOf(1)})
+	r.mustApply(c)
+	r.mustApply(rotateKey(1, 1, 100))
+	r.mustApply(&storepb.CreateAlias{Name: "alias/a", KeyId: idOf(1)})
 	whole := func() (all []any) {
 		r.read(func(v *View) {
 			versions, errVersions := v.Versions(id(1))
@@ -75,17 +75,17 @@ func TestDeletedKeyIsGoneAndComesBackWhole(t *testing.T) {
 		if !errors.Is(errKey, ErrKeyNotFound) || !errors.Is(errVersion, ErrVersionNotFound) || v.Totals() != (Totals{}) {
 			t.Errorf("%v, %v, %+v", errKey, errVersion, v.Totals())
 		}
-		if keys, err := v.DeletedKeys(crypto.KeyID{}, 9); err != nil || len(keys) != 1 || !keys[0].DeleteAt.Equal(time.UnixMilli(r.stamp+3*dayMs)) {
+		if keys, err := v.DeletedKeys(crypto.KeyID{}, 9); err != nil || len(keys) != 1 || !keys[0].DeleteAt.Equal(time.UnixMilli(r.timestamp+3*dayMs)) {
 			t.Errorf("deleted: %v, %v", keys, err)
 		}
 	})
-	r.refused(storepb.Code_KEY_EXISTS, c)
-	r.refused(storepb.Code_KEY_NOT_FOUND, &storepb.CancelKeyDeletion{KeyId: idOf(1)})
+	r.mustReject(storepb.Code_KEY_EXISTS, c)
+	r.mustReject(storepb.Code_KEY_NOT_FOUND, &storepb.CancelKeyDeletion{KeyId: idOf(1)})
 	r.reopen()
-	r.ok(&storepb.UndeleteKey{KeyId: idOf(1)})
-	r.refused(storepb.Code_ALIAS_NOT_FOUND, &storepb.DeleteAlias{Name: "alias/a"})
-	r.stamp += 3 * dayMs
-	r.ok(purge(1))
+	r.mustApply(&storepb.UndeleteKey{KeyId: idOf(1)})
+	r.mustReject(storepb.Code_ALIAS_NOT_FOUND, &storepb.DeleteAlias{Name: "alias/a"})
+	r.timestamp += 3 * dayMs
+	r.mustApply(purge(1))
 	if k := r.key(id(1)); k.State != Disabled || !k.DeleteAt.IsZero() || !reflect.DeepEqual(whole(), before) {
 		t.Errorf("%+v with %v; before %v", k, whole(), before)
 	}
@@ -94,21 +94,21 @@ func TestDeletedKeyIsGoneAndComesBackWhole(t *testing.T) {
 
 func TestPurgeAfterThreeDays(t *testing.T) {
 	r := guardedRegion(t)
-	r.ok(importKey(1))
-	r.ok(createToken(1, 1))
+	r.mustApply(importKey(1))
+	r.mustApply(createToken(1, 1))
 	r.delete(1)
-	if k := r.ok(&storepb.UndeleteKey{KeyId: idOf(1)}).Key; k.State != storepb.KeyState_PENDING_IMPORT {
+	if k := r.mustApply(&storepb.UndeleteKey{KeyId: idOf(1)}).Key; k.State != storepb.KeyState_PENDING_IMPORT {
 		t.Errorf("a key without material came back as %s", k.State)
 	}
-	r.ok(createKey(2))
+	r.mustApply(createKey(2))
 	r.delete(2)
-	r.stamp += 3*dayMs - 1
-	r.refused(storepb.Code_NOT_DUE, purge(2))
-	r.stamp++
-	r.ok(purge(2))
-	r.refused(storepb.Code_KEY_NOT_FOUND, &storepb.UndeleteKey{KeyId: idOf(2)})
+	r.timestamp += 3*dayMs - 1
+	r.mustReject(storepb.Code_NOT_DUE, purge(2))
+	r.timestamp++
+	r.mustApply(purge(2))
+	r.mustReject(storepb.Code_KEY_NOT_FOUND, &storepb.UndeleteKey{KeyId: idOf(2)})
 	r.read(func(v *View) {
-		r.must(v.walk(func(record Record) error {
+		r.must(v.forEachRecord(func(record Record) error {
 			it, err := record.Decode()
 			if _, left := it.(*Version); left {
 				t.Error("material is left")
@@ -116,17 +116,17 @@ func TestPurgeAfterThreeDays(t *testing.T) {
 			return err
 		}))
 	})
-	r.refused(storepb.Code_KEY_EXISTS, createKey(2))
+	r.mustReject(storepb.Code_KEY_EXISTS, createKey(2))
 }
 
 func TestRevocationIsNotTakenBack(t *testing.T) {
 	r := guardedRegion(t)
 	twice := []*storepb.Seat{{Id: "a"}, {Id: "a", Role: storepb.Seat_REMOVED}, {Id: "b"}, {Id: "b"}}
-	r.ok(&storepb.SetRoster{Roster: &storepb.Roster{Revision: 1, Seats: twice, Tokens: []*storepb.JoinToken{{Uses: 1}}}})
-	r.ok(&storepb.RevokeNode{Id: "b"})
-	r.refused(storepb.Code_INVALID, seating(3, "b"))
-	r.refused(storepb.Code_INVALID, seating(3, "a"))
-	if now, err := FromView(r.store, (*View).Roster); err != nil || !removed(now, "b") || len(now.Tokens) > 0 {
+	r.mustApply(&storepb.SetRoster{Roster: &storepb.Roster{Revision: 1, Seats: twice, Tokens: []*storepb.JoinToken{{Uses: 1}}}})
+	r.mustApply(&storepb.RevokeNode{Id: "b"})
+	r.mustReject(storepb.Code_INVALID, seating(3, "b"))
+	r.mustReject(storepb.Code_INVALID, seating(3, "a"))
+	if now, err := FromView(r.store, (*View).Roster); err != nil || !isMemberRemoved(now, "b") || len(now.Tokens) > 0 {
 		t.Errorf("%v, %v", now, err)
 	}
 }

@@ -1,21 +1,18 @@
-// Package store keeps the state of one region in a bbolt file: keys, their
-// versions, aliases, tags, policies, import tokens, the keyring, nonces of writes
-// and results of recent commands. Of ours it may import crypto alone (and durable,
-// as everybody), and it knows neither Raft nor HTTP.
+// Package store keeps the replicated state of one region in a bbolt file: keys and their versions, aliases, tags,
+// policies, users, import tokens, the wrapped keyring, the desired membership, the nonces of writes, and the results of
+// recent commands. It knows neither Raft nor HTTP. Outside its own subpackages, the only project package that it may
+// import is crypto.
 //
-// A [Store] is the file, a [View] the state at one index, which never changes.
+// A [Store] owns the file. A [View] is an immutable snapshot of the state at one log index.
 //
-// State changes only through Apply, which takes entries of the replicated log
-// in order. Applying is a pure function of (state, command): no clock, no
-// randomness, no iteration over maps. The index and term of the last entry are
-// written in the transaction of its effect, so an entry that comes again is
-// skipped.
+// Commands change the state only through [Store.Apply], which takes entries of the replicated log in order. Applying is
+// a pure function of (state, command): it uses no clock, no randomness and no map iteration. The index and term of the
+// last entry are written in the same transaction as its effect, so a replayed entry is skipped.
 //
-// Every record ends in a checksum over bucket, key and value and is checked
-// when it is read, because bbolt checks none of its data pages. A mismatch is
-// ErrDamaged: an error of storage, never an answer. A rolling hash combines
-// all records; nodes at the same index have the same hash.
+// bbolt does not checksum its data pages, so every record ends in a checksum over bucket, key and value, which is
+// verified on read. A mismatch is ErrCorrupt. That is a storage error, and must never be reported to a client as "not
+// found". A rolling hash combines all records; nodes at the same index have the same hash.
 //
-// Errors of storage leave the store unusable: the caller ends the process and
-// lets the log decide what happened.
+// A storage error during a write leaves the store unusable. The caller must exit the process, and after the restart the
+// log determines which writes took effect.
 package store

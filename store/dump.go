@@ -15,88 +15,90 @@ import (
 	"meridian/store/storepb"
 )
 
-// A dump is the records of a state in the order of buckets and keys, each as
+// A dump holds the records of a state in bucket and key order, each encoded as
 //
-//	bucket (1 byte) || u16(bytes of the key) || u32(bytes of the value) || key || value
+//	bucket (1 byte) || u16(key length) || u32(value length) || key || value
 //
-// and seven zeros at the end. Unlike a snapshot it can be checked as it streams by, and has no free pages, in which destroyed keys linger.
+// It ends with a header of seven zero bytes. Unlike a snapshot, a dump can be verified while it is streamed, and it
+// has no free pages, which could still contain destroyed keys.
 const (
-	dumpHeadBytes = 1 + 2 + 4
-	maxValueBytes = 16 << 20 // far above any command
+	dumpHeaderBytes = 1 + 2 + 4
+	maxValueBytes   = 16 << 20 // far larger than any command
 )
 
-// Record is one record of a state. It is valid until the next is read.
+// Record is one raw record of a state. It is valid only until the next record is read.
 type Record struct {
 	bucket     record.Bucket
 	key, value []byte
 }
 
-// Compare is the order of records in a dump; their values do not count.
+// Compare orders records as a dump does, by bucket and then by key. It ignores their values.
 func (r Record) Compare(other Record) int {
 	return cmp.Or(cmp.Compare(r.bucket, other.bucket), bytes.Compare(r.key, other.key))
 }
 
-// Equal reports whether two records say the same.
+// Equal reports whether two records have the same bucket, key and value.
 func (r Record) Equal(other Record) bool {
 	return r.Compare(other) == 0 && bytes.Equal(r.value, other.value)
 }
 
-// Decode returns a *Key, *Version, Alias, Ownership, KeyPolicy or KeyTag, or a *storepb.User, NamedPolicy, Roster, TrustRecord or
-// TransportKeysRecord, and nil for other records. Deleted keys and their versions are among them.
+// Decode returns the record's content as a *Key, *Version, Alias, AccessKeyOwner, KeyPolicy or KeyTag, or as a pointer
+// to a storepb.User, NamedPolicy, Roster, TrustRecord or TransportKeysRecord. It returns nil for any other record. The
+// records of soft-deleted keys are decoded like those of live keys.
 func (r Record) Decode() (any, error) {
-	const id = record.IDBytes
-	if from, key, aside := record.ParseAsideKey(r.key); aside && r.bucket == record.Region {
+	const idLen = record.IDBytes
+	if from, key, softDeleted := record.ParseSoftDeletedKey(r.key); softDeleted && r.bucket == record.Region {
 		r.bucket = from
 		r.key = key
 	}
 	switch {
-	case r.bucket == record.Keys && len(r.key) == id:
+	case r.bucket == record.Keys && len(r.key) == idLen:
 		k := new(storepb.KeyRecord)
 		if err := r.decode(k); err != nil {
 			return nil, err
 		}
-		return keyOf(crypto.KeyID(r.key), k)
-	case r.bucket == record.Versions && len(r.key) == 2*id:
+		return decodeKey(crypto.KeyID(r.key), k)
+	case r.bucket == record.Versions && len(r.key) == 2*idLen:
 		v := new(storepb.VersionRecord)
 		err := r.decode(v)
-		return decodeVersion(crypto.KeyID(r.key), crypto.VersionID(r.key[id:]), v), err
+		return decodeVersion(crypto.KeyID(r.key), crypto.VersionID(r.key[idLen:]), v), err
 	case r.bucket == record.Aliases:
 		a := new(storepb.AliasRecord)
 		err := r.decode(a)
-		key, errKey := aliasKey(string(r.key), a)
+		key, errKey := aliasKeyID(string(r.key), a)
 		return Alias{Name: string(r.key), KeyID: key}, cmp.Or(err, errKey)
-	case r.bucket == record.Policies && len(r.key) == id:
+	case r.bucket == record.Policies && len(r.key) == idLen:
 		p := new(storepb.PolicyRecord)
 		err := r.decode(p)
 		return KeyPolicy{crypto.KeyID(r.key), p.Policy}, err
-	case r.bucket == record.Tags && len(r.key) > id:
+	case r.bucket == record.Tags && len(r.key) > idLen:
 		t := new(storepb.TagRecord)
 		err := r.decode(t)
-		return KeyTag{crypto.KeyID(r.key), string(r.key[id:]), t.Value}, err
-	case r.is(record.Region, record.Trust):
+		return KeyTag{crypto.KeyID(r.key), string(r.key[idLen:]), t.Value}, err
+	case r.hasKey(record.Region, record.Trust):
 		trust := new(storepb.TrustRecord)
 		return trust, r.decode(trust)
-	case r.is(record.Region, record.Roster):
-		roster := new(storepb.Roster)
-		return roster, r.decode(roster)
-	case r.is(record.Region, record.TransportKeys):
+	case r.hasKey(record.Region, record.Membership):
+		membership := new(storepb.Roster)
+		return membership, r.decode(membership)
+	case r.hasKey(record.Region, record.TransportKeys):
 		keys := new(storepb.TransportKeysRecord)
 		return keys, r.decode(keys)
-	case r.under(record.UserKey("")):
+	case r.isRegionRecordWithPrefix(record.UserKey("")):
 		u := new(storepb.User)
 		return u, r.decode(u)
-	case r.under(record.NamedPolicyKey("")):
+	case r.isRegionRecordWithPrefix(record.NamedPolicyKey("")):
 		p := new(storepb.NamedPolicy)
 		return p, r.decode(p)
-	case r.under(record.OwnerKey("")):
+	case r.isRegionRecordWithPrefix(record.OwnerKey("")):
 		owner := new(storepb.AccessKeyOwner)
 		err := r.decode(owner)
-		return Ownership{string(r.key[len(record.OwnerKey("")):]), owner.User}, err
+		return AccessKeyOwner{string(r.key[len(record.OwnerKey("")):]), owner.User}, err
 	}
 	return nil, nil
 }
 
-// KeyPolicy is the policy of a key.
+// KeyPolicy is a key's policy document.
 type KeyPolicy struct {
 	KeyID    crypto.KeyID
 	Document string
@@ -108,67 +110,72 @@ type KeyTag struct {
 	Name, Value string
 }
 
-// Ownership names the user of an access key; none if that is deleted.
-type Ownership struct{ AccessKeyID, User string }
+// AccessKeyOwner maps an access key to the name of its user. User is empty if the access key was deleted.
+type AccessKeyOwner struct{ AccessKeyID, User string }
 
-func (r Record) under(prefix []byte) bool {
+func (r Record) isRegionRecordWithPrefix(prefix []byte) bool {
 	return r.bucket == record.Region && bytes.HasPrefix(r.key, prefix)
 }
 
-func (r Record) is(bucket record.Bucket, key []byte) bool {
+func (r Record) hasKey(bucket record.Bucket, key []byte) bool {
 	return r.bucket == bucket && bytes.Equal(r.key, key)
 }
 
+// decode unmarshals the record's value, whose checksum must already be verified, into m.
 func (r Record) decode(m proto.Message) error {
 	return table{id: r.bucket}.decode(r.key, r.value[:len(r.value)-record.ChecksumBytes], m)
 }
 
-// Dump writes the state to w, in small pieces. A damaged one gives ErrDamaged, and a dump without an end.
+// Dump writes the state to w, with one Write call per record. If the state is corrupt, Dump returns ErrCorrupt and does
+// not write the end marker.
 func (v *View) Dump(w io.Writer) error {
 	var b []byte
-	err := v.walk(func(r Record) error {
-		b = binary.BigEndian.AppendUint16(append(b[:0], byte(r.bucket)), uint16(len(r.key)))
-		b = append(append(binary.BigEndian.AppendUint32(b, uint32(len(r.value))), r.key...), r.value...)
+	err := v.forEachRecord(func(r Record) error {
+		b = append(b[:0], byte(r.bucket))
+		b = binary.BigEndian.AppendUint16(b, uint16(len(r.key)))
+		b = binary.BigEndian.AppendUint32(b, uint32(len(r.value)))
+		b = append(b, r.key...)
+		b = append(b, r.value...)
 		_, err := w.Write(b)
 		return err
 	})
 	if err == nil {
-		_, err = w.Write(make([]byte, dumpHeadBytes))
+		_, err = w.Write(make([]byte, dumpHeaderBytes))
 	}
 	return err
 }
 
-// DumpReader reads a dump, and no byte beyond its end.
+// DumpReader reads and verifies a dump. It never reads past the dump's end marker.
 type DumpReader struct {
 	From io.Reader
 
-	buffer []byte
-	all    tally
-	state  storepb.StateRecord
+	buffer   []byte
+	verifier recordVerifier
+	state    storepb.StateRecord
 }
 
-// Next returns the next record, checked, and io.EOF once all have proved to be a whole state. Other errors: ErrDamaged,
-// ErrFeatureLevel, io.ErrUnexpectedEOF, and those of From.
+// Next verifies and returns the next record. At the end it returns io.EOF, but only if the records match the state hash
+// and the counters. It can also return ErrCorrupt, ErrFeatureLevel, io.ErrUnexpectedEOF, or an error from d.From.
 func (d *DumpReader) Next() (Record, error) {
-	head, err := d.read(dumpHeadBytes)
+	header, err := d.read(dumpHeaderBytes)
 	if err != nil {
 		return Record{}, err
 	}
-	bucket := record.Bucket(head[0])
-	key := int(binary.BigEndian.Uint16(head[1:]))
-	value := binary.BigEndian.Uint32(head[3:])
+	bucket := record.Bucket(header[0])
+	keyLen := int(binary.BigEndian.Uint16(header[1:]))
+	valueLen := binary.BigEndian.Uint32(header[3:])
 	switch {
-	case bucket == 0 && key == 0 && value == 0:
-		return Record{}, cmp.Or(d.all.check(&d.state), io.EOF)
-	case bucket >= record.Buckets || value > maxValueBytes:
-		return Record{}, damaged("a record of %d bytes in bucket %d", value, bucket)
+	case bucket == 0 && keyLen == 0 && valueLen == 0:
+		return Record{}, cmp.Or(d.verifier.check(&d.state), io.EOF)
+	case bucket >= record.NumBuckets || valueLen > maxValueBytes:
+		return Record{}, corruptf("a record of %d bytes in bucket %d", valueLen, bucket)
 	}
-	b, err := d.read(key + int(value))
+	b, err := d.read(keyLen + int(valueLen))
 	if err != nil {
 		return Record{}, err
 	}
-	r := Record{bucket, b[:key], b[key:]}
-	if err = d.all.add(r); err == nil && r.is(record.Meta, record.MetaState) {
+	r := Record{bucket, b[:keyLen], b[keyLen:]}
+	if err = d.verifier.add(r); err == nil && r.hasKey(record.Meta, record.MetaState) {
 		err = r.decode(&d.state)
 	}
 	if d.state.Format > fileFormat {
@@ -177,6 +184,7 @@ func (d *DumpReader) Next() (Record, error) {
 	return r, err
 }
 
+// read reads exactly n bytes into the reader's reusable buffer.
 func (d *DumpReader) read(n int) ([]byte, error) {
 	d.buffer = slices.Grow(d.buffer[:0], n)[:n]
 	_, err := io.ReadFull(d.From, d.buffer)

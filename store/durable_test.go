@@ -27,7 +27,7 @@ func TestStateFileIsOnDisk(t *testing.T) {
 	defer s.Close()
 	first := s.db
 	source := newRegion(t)
-	source.ok(createKey(1))
+	source.mustApply(createKey(1))
 	data := source.snapshot()
 	restored := durabletest.Syncs(t, dir, func() error { return s.Restore(bytes.NewReader(data)) })
 	if want := []string{"state.db.new with state.db state.db.new", ". with state.db"}; !slices.Equal(restored, want) {

@@ -1,12 +1,12 @@
 package store
 
-// EntryKind says what the data of an Entry is.
+// EntryKind identifies the type of an Entry's data.
 type EntryKind uint8
 
 const (
-	// Command: a storepb.Command.
+	// Command marks an entry that holds an encoded storepb.Command.
 	Command EntryKind = iota
-	// Configuration: a Raft configuration, kept as it is.
+	// Configuration marks an entry that holds a Raft configuration, which is stored unchanged.
 	Configuration
 )
 

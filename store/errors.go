@@ -6,39 +6,36 @@ import (
 )
 
 var (
-	// ErrKeyNotFound: the region has no such key, or it was destroyed.
+	// ErrKeyNotFound means that the key does not exist, is soft-deleted or was destroyed.
 	ErrKeyNotFound = errors.New("store: key not found")
-	// ErrVersionNotFound: the key has no such version.
+	// ErrVersionNotFound means that the key has no such version.
 	ErrVersionNotFound = errors.New("store: key version not found")
-	// ErrAliasNotFound: the region has no such alias.
+	// ErrAliasNotFound means that the region has no such alias.
 	ErrAliasNotFound = errors.New("store: alias not found")
-	// ErrTokenNotFound: the region has no such import token, or it was used.
+	// ErrTokenNotFound means that the import token does not exist or was already used.
 	ErrTokenNotFound = errors.New("store: import token not found")
 
-	// ErrDamaged: what the file holds is not what was written. The file must
-	// be set aside and the state rebuilt from a snapshot or the other nodes.
+	// ErrCorrupt means that the state file fails a checksum or consistency check. The file must be moved away and the
+	// state rebuilt from a snapshot or from the other nodes.
 	ErrDamaged = errors.New("store: state file is damaged")
-	// ErrFeatureLevel: the state was written at a higher feature level, or in
-	// a newer format, than this build knows.
+	// ErrFeatureLevel means that the state has a higher feature level or a newer file format than this build supports.
 	ErrFeatureLevel = errors.New("store: state needs a newer version of Meridian")
-	// ErrUnknownCommand: a committed command of a newer version, or one with
-	// fields unknown here. Skipping it would make this node differ from the
-	// others, so the node has to stop.
+	// ErrUnknownCommand means that a command has a newer version or fields that this build does not know. Skipping a
+	// committed command would make this node diverge from the others, so the node must stop.
 	ErrUnknownCommand = errors.New("store: command needs a newer version of Meridian")
-	// ErrLocked: another process has the state file open.
+	// ErrLocked means that another process has the state file open.
 	ErrLocked = errors.New("store: state file is in use by another process")
-	// ErrClosed: the store was closed.
+	// ErrClosed means that the store was closed.
 	ErrClosed = errors.New("store: closed")
-	// ErrSnapshot: a snapshot stream is truncated, altered, or no snapshot.
+	// ErrSnapshot means that a snapshot stream is truncated, modified, or not a snapshot at all.
 	ErrSnapshot = errors.New("store: not a complete snapshot")
-	// ErrForeignSnapshot: the snapshot is of another region's cluster, or of another data epoch.
+	// ErrForeignSnapshot means that a snapshot belongs to another cluster or another data epoch.
 	ErrForeignSnapshot = errors.New("store: snapshot of another cluster")
 )
 
-// EntryError is an entry that could not be applied. Nothing of its batch was
-// kept.
+// EntryError reports a log entry that could not be applied. The entry's whole batch was rolled back.
 type EntryError struct {
-	Index uint64 // of the entry
+	Index uint64 // log index of the entry
 	Err   error
 }
 
@@ -48,7 +45,7 @@ func (e *EntryError) Error() string {
 
 func (e *EntryError) Unwrap() error { return e.Err }
 
-// damaged reports a record or page that is not what was written.
-func damaged(format string, args ...any) error {
+// corruptf returns an error that wraps ErrCorrupt and describes the corrupt record or page.
+func corruptf(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrDamaged, fmt.Sprintf(format, args...))
 }

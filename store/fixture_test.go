@@ -13,32 +13,31 @@ import (
 	"meridian/store/storepb"
 )
 
-// baseStamp is when the tests' regions begin: 2026-11-24T00:00:00Z.
-const baseStamp = 1795478400000
+// baseTimestamp is the time at which test regions start: 2026-11-24T00:00:00Z.
+const baseTimestamp = 1795478400000
 
 const dayMs = 24 * 60 * 60 * 1000
 
-// region is a store under test with the counters that commands need.
-type region struct {
-	t     testing.TB
-	store *Store
-	path  string
-	index uint64
-	ids   uint64
-	stamp int64
+// testRegion is a store under test, with the log index, command id and timestamp for building commands.
+type testRegion struct {
+	t         testing.TB
+	store     *Store
+	path      string
+	index     uint64
+	ids       uint64
+	timestamp int64
 }
 
 // emptyStore opens a new state file.
-func emptyStore(t testing.TB) *region {
+func emptyStore(t testing.TB) *testRegion {
 	t.Helper()
 	return openedStore(t, nil)
 }
 
-// openedStore opens a state file of these bytes, or a new one if there are
-// none.
-func openedStore(t testing.TB, file []byte) *region {
+// openedStore opens a state file with the given content, or a new one if file is nil.
+func openedStore(t testing.TB, file []byte) *testRegion {
 	t.Helper()
-	r := &region{t: t, path: filepath.Join(t.TempDir(), "state.db"), stamp: baseStamp}
+	r := &testRegion{t: t, path: filepath.Join(t.TempDir(), "state.db"), timestamp: baseTimestamp}
 	if file != nil {
 		if err := os.WriteFile(r.path, file, 0o600); err != nil {
 			t.Fatal(err)
@@ -49,15 +48,15 @@ func openedStore(t testing.TB, file []byte) *region {
 	return r
 }
 
-// newRegion opens a new state file and makes a region in it.
-func newRegion(t testing.TB) *region {
+// newRegion opens a new state file and initializes a region in it.
+func newRegion(t testing.TB) *testRegion {
 	t.Helper()
 	r := emptyStore(t)
-	r.ok(initRegion())
+	r.mustApply(initRegion())
 	return r
 }
 
-func (r *region) open(cfg Config) {
+func (r *testRegion) open(cfg Config) {
 	r.t.Helper()
 	cfg.Path = r.path
 	s, err := Open(cfg)
@@ -65,14 +64,13 @@ func (r *region) open(cfg Config) {
 		r.t.Fatal(err)
 	}
 	r.store = s
-	r.sync(false)
+	r.setSync(false)
 }
 
-// sync says whether commits wait for the disk. Tests of what commands do need
-// not: nothing here cuts the power.
-func (r *region) sync(on bool) { r.store.db.NoSync, r.store.db.NoGrowSync = !on, !on }
+// setSync sets whether commits are synced to disk. Most tests do not need that, because none simulates a power loss.
+func (r *testRegion) setSync(on bool) { r.store.db.NoSync, r.store.db.NoGrowSync = !on, !on }
 
-func (r *region) reopen() {
+func (r *testRegion) reopen() {
 	r.t.Helper()
 	if err := r.store.Close(); err != nil {
 		r.t.Fatal(err)
@@ -80,21 +78,21 @@ func (r *region) reopen() {
 	r.open(Config{})
 }
 
-// command puts a body into a command with an id of its own.
-func (r *region) command(body any) *storepb.Command {
+// command wraps a body in a command with a new id.
+func (r *testRegion) command(body any) *storepb.Command {
 	r.ids++
 	c := &storepb.Command{
 		Version:     CommandVersion,
 		Id:          binary.BigEndian.AppendUint64(make([]byte, 8), r.ids),
-		StampUnixMs: r.stamp,
+		StampUnixMs: r.timestamp,
 		Origin:      &storepb.Origin{Node: "n1", RequestId: "request", Principal: "acs:ram::1:root"},
 	}
 	setBody(c, body)
 	return c
 }
 
-// entry puts a command into the next entry of the log.
-func (r *region) entry(c *storepb.Command) Entry {
+// entry encodes a command as the next log entry.
+func (r *testRegion) entry(c *storepb.Command) Entry {
 	r.t.Helper()
 	data, err := proto.Marshal(c)
 	if err != nil {
@@ -105,7 +103,7 @@ func (r *region) entry(c *storepb.Command) Entry {
 }
 
 // apply applies one command.
-func (r *region) apply(c *storepb.Command) *storepb.Result {
+func (r *testRegion) apply(c *storepb.Command) *storepb.Result {
 	r.t.Helper()
 	results, err := r.store.Apply([]Entry{r.entry(c)})
 	if err != nil {
@@ -114,26 +112,26 @@ func (r *region) apply(c *storepb.Command) *storepb.Result {
 	return results[0]
 }
 
-// do applies a command with a body.
-func (r *region) do(body any) *storepb.Result {
+// applyBody applies a new command with the given body.
+func (r *testRegion) applyBody(body any) *storepb.Result {
 	r.t.Helper()
 	return r.apply(r.command(body))
 }
 
-// ok applies a command that has to apply.
-func (r *region) ok(body any) *storepb.Result {
+// mustApply applies a command and fails the test unless the result is OK.
+func (r *testRegion) mustApply(body any) *storepb.Result {
 	r.t.Helper()
-	result := r.do(body)
+	result := r.applyBody(body)
 	if result.Code != storepb.Code_OK {
 		r.t.Fatalf("%T: %s %s", body, result.Code, result.What)
 	}
 	return result
 }
 
-// refused applies a command that has to be refused.
-func (r *region) refused(code storepb.Code, body any) *storepb.Result {
+// mustReject applies a command and fails the test unless the result has the given code.
+func (r *testRegion) mustReject(code storepb.Code, body any) *storepb.Result {
 	r.t.Helper()
-	result := r.do(body)
+	result := r.applyBody(body)
 	if result.Code != code {
 		r.t.Fatalf("%T: %s %s; want %s", body, result.Code, result.What, code)
 	}
@@ -141,7 +139,7 @@ func (r *region) refused(code storepb.Code, body any) *storepb.Result {
 }
 
 // view opens a view for the rest of the test.
-func (r *region) view() *View {
+func (r *testRegion) view() *View {
 	r.t.Helper()
 	v, err := r.store.View()
 	if err != nil {
@@ -152,7 +150,7 @@ func (r *region) view() *View {
 }
 
 // read runs f on a view.
-func (r *region) read(f func(v *View)) {
+func (r *testRegion) read(f func(v *View)) {
 	r.t.Helper()
 	v, err := r.store.View()
 	if err != nil {
@@ -162,8 +160,8 @@ func (r *region) read(f func(v *View)) {
 	f(v)
 }
 
-// key reads a key that has to be there.
-func (r *region) key(id crypto.KeyID) (k *Key) {
+// key returns a key, and fails the test if the key does not exist.
+func (r *testRegion) key(id crypto.KeyID) (k *Key) {
 	r.t.Helper()
 	r.read(func(v *View) {
 		var err error
@@ -174,14 +172,14 @@ func (r *region) key(id crypto.KeyID) (k *Key) {
 	return k
 }
 
-func (r *region) hash() (h [32]byte) {
+func (r *testRegion) hash() (h [32]byte) {
 	r.t.Helper()
-	r.read(func(v *View) { h = v.StateHash() })
+	r.read(func(v *View) { h = v.stateHash() })
 	return h
 }
 
 // check runs the full check.
-func (r *region) check() {
+func (r *testRegion) check() {
 	r.t.Helper()
 	if err := r.store.Check(r.t.Context()); err != nil {
 		r.t.Fatal(err)
@@ -294,14 +292,14 @@ func version(n int) crypto.VersionID {
 func idOf(n int) []byte      { k := id(n); return k[:] }
 func versionOf(n int) []byte { v := version(n); return v[:] }
 
-// material stands for a wrapped key: 77 bytes, as a keyring makes them.
+// material returns a fake wrapped key of 77 bytes, the length that a keyring produces.
 func material(n int) []byte {
 	b := make([]byte, 77)
 	binary.BigEndian.PutUint64(b, uint64(n))
 	return b
 }
 
-// createKey is a key with its first version, both numbered n.
+// createKey returns a command that creates key n with version n.
 func createKey(n int) *storepb.CreateKey {
 	return &storepb.CreateKey{
 		KeyId: idOf(n), VersionId: versionOf(n), Algorithm: uint32(crypto.AlgorithmXAES256GCM), Wrapped: material(n),
@@ -310,17 +308,17 @@ func createKey(n int) *storepb.CreateKey {
 	}
 }
 
-// importKey is a key that waits for its material.
+// importKey returns a command that creates key n without material.
 func importKey(n int) *storepb.CreateKey {
 	return &storepb.CreateKey{KeyId: idOf(n), Origin: "EXTERNAL", Creator: "1234567890123456"}
 }
 
-// StateHash combines all records. Nodes of a region at the same index have
+// stateHash combines all records. Nodes of a region at the same index have
 // the same hash.
-func (v *View) StateHash() [32]byte { return [32]byte(v.state.StateHash) }
+func (v *View) stateHash() [32]byte { return [32]byte(v.state.StateHash) }
 
-// Tombstone reports whether a key version was destroyed. The zero version
+// hasTombstone reports whether a key version was destroyed. The zero version
 // stands for a key that was destroyed without ever having material.
-func (v *View) Tombstone(id crypto.KeyID, version crypto.VersionID) (bool, error) {
-	return v.loadGuarded(record.Tombstones, record.VersionKey(id, version), new(storepb.Tombstone))
+func (v *View) hasTombstone(id crypto.KeyID, version crypto.VersionID) (bool, error) {
+	return v.loadRecord(record.Tombstones, record.VersionKey(id, version), new(storepb.Tombstone))
 }

@@ -18,19 +18,19 @@ import (
 func FuzzApply(f *testing.F) {
 	r := newRegion(f)
 	for n := 1; n <= 3; n++ {
-		r.ok(createKey(n))
+		r.mustApply(createKey(n))
 	}
-	r.ok(importKey(4))
-	r.ok(&storepb.CreateAlias{Name: "alias/a", KeyId: idOf(1)})
-	r.ok(&storepb.DisableKey{KeyId: idOf(2)})
-	r.ok(&storepb.ScheduleKeyDeletion{KeyId: idOf(3), Days: 7})
+	r.mustApply(importKey(4))
+	r.mustApply(&storepb.CreateAlias{Name: "alias/a", KeyId: idOf(1)})
+	r.mustApply(&storepb.DisableKey{KeyId: idOf(2)})
+	r.mustApply(&storepb.ScheduleKeyDeletion{KeyId: idOf(3), Days: 7})
 	r.imported(6, 6)
-	r.ok(createPair(7))
-	r.ok(rotateKey(1, 1, 100))
-	r.stamp += 8 * dayMs
-	r.ok(createToken(4, 4))
-	r.ok(newPolicy("p"))
-	r.ok(newUser("ann", "A1"))
+	r.mustApply(createPair(7))
+	r.mustApply(rotateKey(1, 1, 100))
+	r.timestamp += 8 * dayMs
+	r.mustApply(createToken(4, 4))
+	r.mustApply(newPolicy("p"))
+	r.mustApply(newUser("ann", "A1"))
 	withNonce := r.withNonce(createKey(5), "x", 15)
 	for _, c := range []*storepb.Command{
 		r.command(newUser("bob", "B1")), r.command(r.editUser("ann", attach("p"))), r.command(r.editUser("ann", nil)), r.command(r.choosing("p", 0)),
@@ -53,25 +53,25 @@ func FuzzApply(f *testing.F) {
 		}
 		f.Add(data)
 	}
-	memos := newMemos()
+	caches := newRecordCaches()
 	once := func(t *testing.T, data []byte) (*storepb.Result, *storepb.StateRecord, error) {
 		tx, err := r.store.db.Begin(true)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer tx.Rollback()
-		a, err := newApplier(tx, memos)
+		a, err := newApplier(tx, caches)
 		if err != nil {
 			t.Fatal(err)
 		}
-		result, err := a.entry(Entry{Index: r.index + 1, Term: 1, Data: data})
+		result, err := a.applyEntry(Entry{Index: r.index + 1, Term: 1, Data: data})
 		if err != nil {
 			return nil, nil, err
 		}
 		if err := a.saveState(); err != nil {
 			t.Fatal(err)
 		}
-		v := &View{tx: tx, memos: memos, state: a.state}
+		v := &View{tx: tx, caches: caches, state: a.state}
 		if err := v.checkRecords(t.Context()); err != nil {
 			t.Fatal(err)
 		}

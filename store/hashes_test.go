@@ -10,7 +10,7 @@ func TestHashAtEachAppliedIndex(t *testing.T) {
 	}
 	var seen []at
 	for n := range 20 {
-		r.ok(createKey(n))
+		r.mustApply(createKey(n))
 		seen = append(seen, at{r.index, r.hash()})
 	}
 	for _, s := range seen {
@@ -58,15 +58,15 @@ func TestHashInsideABatch(t *testing.T) {
 func TestHashesOfTheNewestEntries(t *testing.T) {
 	s := emptyStore(t).store
 	hash := func(n uint64) [32]byte { return [32]byte{byte(n), byte(n >> 8), byte(n >> 16)} }
-	const last = 2*hashesKept + 77
+	const last = 2*maxRecentHashes + 77
 	for n := uint64(1); n <= last; n++ {
-		s.endWrite(&position{2 * n, 1}, []indexHash{{2 * n, hash(n)}}, nil)
-		if n != 1 && n != hashesKept && n != hashesKept+1 && n != last {
+		s.endWrite(&logPosition{2 * n, 1}, []indexHash{{2 * n, hash(n)}}, nil)
+		if n != 1 && n != maxRecentHashes && n != maxRecentHashes+1 && n != last {
 			continue
 		}
 		oldest := uint64(1)
-		if n > hashesKept {
-			oldest = n - hashesKept + 1
+		if n > maxRecentHashes {
+			oldest = n - maxRecentHashes + 1
 		}
 		for m := oldest; m <= n; m++ {
 			if got, ok := s.HashAt(2 * m); !ok || got != hash(m) {
@@ -76,7 +76,7 @@ func TestHashesOfTheNewestEntries(t *testing.T) {
 				t.Fatalf("after %d: above %d: %x", n, 2*m, got)
 			}
 		}
-		if got, ok := s.HashAt(2*oldest - 2); ok && n > hashesKept {
+		if got, ok := s.HashAt(2*oldest - 2); ok && n > maxRecentHashes {
 			t.Fatalf("after %d: below the oldest: %x", n, got)
 		}
 	}

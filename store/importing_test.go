@@ -43,44 +43,44 @@ func importMaterial(key, token int) *storepb.ImportKeyMaterial {
 func fingerprint(n int) []byte { return material(n)[:37] }
 
 // imported makes a key with imported material, by a token.
-func (r *region) imported(key, token int) {
+func (r *testRegion) imported(key, token int) {
 	r.t.Helper()
-	r.ok(importKey(key))
-	r.ok(createToken(key, token))
-	r.ok(importMaterial(key, token))
+	r.mustApply(importKey(key))
+	r.mustApply(createToken(key, token))
+	r.mustApply(importMaterial(key, token))
 }
 
 // reimport brings a key the same material again.
-func (r *region) reimport(key, token int, change func(*storepb.ImportKeyMaterial)) {
+func (r *testRegion) reimport(key, token int, change func(*storepb.ImportKeyMaterial)) {
 	r.t.Helper()
-	r.ok(createToken(key, token))
+	r.mustApply(createToken(key, token))
 	c := importMaterial(key, token)
 	if change != nil {
 		change(c)
 	}
-	r.ok(c)
+	r.mustApply(c)
 }
 
 func TestImportKeyMaterial(t *testing.T) {
 	r := newRegion(t)
-	r.ok(importKey(1))
-	r.stamp += 1000
-	result := r.ok(createToken(1, 5))
-	if want := r.stamp + tokenMs; result.ExpiresMs != want {
+	r.mustApply(importKey(1))
+	r.timestamp += 1000
+	result := r.mustApply(createToken(1, 5))
+	if want := r.timestamp + tokenMs; result.ExpiresMs != want {
 		t.Errorf("the token expires at %d; want %d", result.ExpiresMs, want)
 	}
 	r.read(func(v *View) {
 		token, err := v.ImportToken(tokenHash(5))
-		want := &ImportToken{KeyID: id(1), Wrapped: material(5), Scheme: "RSAES_OAEP_SHA_256", Expires: time.UnixMilli(r.stamp + tokenMs).UTC()}
+		want := &ImportToken{KeyID: id(1), Wrapped: material(5), Scheme: "RSAES_OAEP_SHA_256", Expires: time.UnixMilli(r.timestamp + tokenMs).UTC()}
 		if err != nil || !reflect.DeepEqual(token, want) {
 			t.Errorf("token: %+v, %v; want %+v", token, err, want)
 		}
 	})
-	r.stamp += 1000
-	created := time.UnixMilli(r.stamp).UTC()
+	r.timestamp += 1000
+	created := time.UnixMilli(r.timestamp).UTC()
 	c := importMaterial(1, 5)
-	c.ExpiresMs = r.stamp + 1
-	result = r.ok(c)
+	c.ExpiresMs = r.timestamp + 1
+	result = r.mustApply(c)
 	fromResult, _ := KeyOf(result)
 	for where, k := range map[string]*Key{"result": fromResult, "view": r.key(id(1))} {
 		if k.State != Enabled || k.PrimaryVersion != version(1) || k.Versions != 1 || k.ImportVersion != version(1) ||
@@ -100,7 +100,7 @@ func TestImportKeyMaterial(t *testing.T) {
 			t.Errorf("the token that was used: %v", err)
 		}
 	})
-	r.refused(storepb.Code_TOKEN_UNKNOWN, importMaterial(1, 5))
+	r.mustReject(storepb.Code_TOKEN_UNKNOWN, importMaterial(1, 5))
 	r.check()
 	r.reopen()
 	r.check()
@@ -111,8 +111,8 @@ func TestDeletedMaterialComesBack(t *testing.T) {
 	r := newRegion(t)
 	r.imported(1, 1)
 	created := r.key(id(1)).StateChanged
-	r.stamp += dayMs
-	r.ok(&storepb.DeleteKeyMaterial{KeyId: idOf(1)})
+	r.timestamp += dayMs
+	r.mustApply(&storepb.DeleteKeyMaterial{KeyId: idOf(1)})
 	r.read(func(v *View) {
 		if _, err := v.Version(id(1), version(1)); !errors.Is(err, ErrVersionNotFound) {
 			t.Errorf("deleted material: %v", err)
@@ -127,15 +127,15 @@ func TestDeletedMaterialComesBack(t *testing.T) {
 	}
 	r.check()
 
-	r.ok(createToken(1, 2))
+	r.mustApply(createToken(1, 2))
 	other := importMaterial(1, 2)
 	other.Fingerprint = fingerprint(9)
-	r.refused(storepb.Code_MATERIAL_DIFFERS, other)
+	r.mustReject(storepb.Code_MATERIAL_DIFFERS, other)
 	other = importMaterial(1, 2)
 	other.VersionId = versionOf(9) // whoever made this did not know that there was an import
-	r.refused(storepb.Code_PRIMARY_CHANGED, other)
-	r.stamp += dayMs - 1
-	r.ok(importMaterial(1, 2)) // the token is good still
+	r.mustReject(storepb.Code_PRIMARY_CHANGED, other)
+	r.timestamp += dayMs - 1
+	r.mustApply(importMaterial(1, 2)) // the token is good still
 	if k := r.key(id(1)); k.State != Enabled || k.PrimaryVersion != version(1) || k.Versions != 1 {
 		t.Errorf("imported again: %+v", k)
 	}
@@ -159,19 +159,19 @@ func TestImportSetsTheExpiryAnew(t *testing.T) {
 			t.Errorf("%+v", k)
 		}
 		r.read(func(v *View) {
-			due, err := v.DueExpiries(time.UnixMilli(maxStampMs), 10)
+			due, err := v.DueExpiries(time.UnixMilli(maxTimestampMs), 10)
 			if want := ms != 0; err != nil || (len(due) == 1) != want {
 				t.Errorf("due: %v, %v", due, err)
 			}
 		})
 		r.check()
 	}
-	expires(r.stamp + 10*dayMs)
-	expires(r.stamp + 5*dayMs)
-	expires(maxStampMs)
+	expires(r.timestamp + 10*dayMs)
+	expires(r.timestamp + 5*dayMs)
+	expires(maxTimestampMs)
 	expires(0)
-	r.ok(&storepb.DisableKey{KeyId: idOf(1)})
-	expires(r.stamp + 1)
+	r.mustApply(&storepb.DisableKey{KeyId: idOf(1)})
+	expires(r.timestamp + 1)
 	if k := r.key(id(1)); k.State != Disabled {
 		t.Errorf("an import made a disabled key %s", k.State)
 	}
@@ -181,14 +181,14 @@ func TestImportSetsTheExpiryAnew(t *testing.T) {
 func TestImportIsRefused(t *testing.T) {
 	r := newRegion(t)
 	r.imported(1, 1)
-	r.ok(importKey(2))
-	r.ok(createToken(2, 2))
-	r.ok(createKey(3))
+	r.mustApply(importKey(2))
+	r.mustApply(createToken(2, 2))
+	r.mustApply(createKey(3))
 	r.imported(4, 3)
-	r.ok(createToken(4, 4))
-	r.ok(&storepb.ScheduleKeyDeletion{KeyId: idOf(4), Days: 30})
-	r.ok(createToken(1, 5))
-	r.ok(importKey(6))
+	r.mustApply(createToken(4, 4))
+	r.mustApply(&storepb.ScheduleKeyDeletion{KeyId: idOf(4), Days: 30})
+	r.mustApply(createToken(1, 5))
+	r.mustApply(importKey(6))
 	for _, tt := range []struct {
 		name string
 		code storepb.Code
@@ -200,7 +200,7 @@ func TestImportIsRefused(t *testing.T) {
 		{"a key with material of its own", storepb.Code_UNSUPPORTED_ORIGIN, 3, 2, nil},
 		{"a key that is to be deleted", storepb.Code_KEY_STATE, 4, 4, nil},
 		{"the same, and the token unknown", storepb.Code_KEY_STATE, 4, 99, nil},
-		{"expired material", storepb.Code_IN_PAST, 2, 2, func(c *storepb.ImportKeyMaterial) { c.ExpiresMs = r.stamp }},
+		{"expired material", storepb.Code_IN_PAST, 2, 2, func(c *storepb.ImportKeyMaterial) { c.ExpiresMs = r.timestamp }},
 		{"no such token", storepb.Code_TOKEN_UNKNOWN, 2, 99, nil},
 		{"another key's token", storepb.Code_TOKEN_UNKNOWN, 6, 2, nil},
 		{"a used token", storepb.Code_TOKEN_UNKNOWN, 1, 1, nil},
@@ -216,14 +216,14 @@ func TestImportIsRefused(t *testing.T) {
 		{"no material", storepb.Code_INVALID, 2, 2, func(c *storepb.ImportKeyMaterial) { c.Wrapped = nil }},
 		{"no fingerprint", storepb.Code_INVALID, 2, 2, func(c *storepb.ImportKeyMaterial) { c.Fingerprint = nil }},
 		{"an expiry before time began", storepb.Code_INVALID, 2, 2, func(c *storepb.ImportKeyMaterial) { c.ExpiresMs = -1 }},
-		{"an expiry after its end", storepb.Code_INVALID, 2, 2, func(c *storepb.ImportKeyMaterial) { c.ExpiresMs = maxStampMs + 1 }},
+		{"an expiry after its end", storepb.Code_INVALID, 2, 2, func(c *storepb.ImportKeyMaterial) { c.ExpiresMs = maxTimestampMs + 1 }},
 		{"no key id", storepb.Code_INVALID, 2, 2, func(c *storepb.ImportKeyMaterial) { c.KeyId = nil }},
 	} {
 		c := importMaterial(tt.key, tt.with)
 		if tt.more != nil {
 			tt.more(c)
 		}
-		if result := r.do(c); result.Code != tt.code {
+		if result := r.applyBody(c); result.Code != tt.code {
 			t.Errorf("%s: %s %s; want %s", tt.name, result.Code, result.What, tt.code)
 		}
 	}
@@ -231,10 +231,10 @@ func TestImportIsRefused(t *testing.T) {
 		t.Errorf("a refused import changed the key: %+v", k)
 	}
 	r.check()
-	r.ok(importMaterial(2, 2)) // no refusal used the tokens up
-	r.ok(importMaterial(1, 5))
-	r.ok(&storepb.CancelKeyDeletion{KeyId: idOf(4)})
-	r.ok(importMaterial(4, 4))
+	r.mustApply(importMaterial(2, 2)) // no refusal used the tokens up
+	r.mustApply(importMaterial(1, 5))
+	r.mustApply(&storepb.CancelKeyDeletion{KeyId: idOf(4)})
+	r.mustApply(importMaterial(4, 4))
 	r.check()
 }
 
@@ -242,8 +242,8 @@ func TestImportIsRefused(t *testing.T) {
 // is used up.
 func TestImportIsAppliedOnce(t *testing.T) {
 	r := newRegion(t)
-	r.ok(importKey(1))
-	r.ok(createToken(1, 1))
+	r.mustApply(importKey(1))
+	r.mustApply(createToken(1, 1))
 	c := r.command(importMaterial(1, 1))
 	first, again := r.apply(c), r.apply(c)
 	if first.Code != storepb.Code_OK || !proto.Equal(first, again) {

@@ -12,92 +12,98 @@ import (
 	"meridian/store/storepb"
 )
 
-// tokenRestMs is how long an import token is kept after it has expired, so that
-// "expired" can be told from "unknown".
-const tokenRestMs = 24 * 60 * 60 * 1000
+// expiredTokenRetentionMs is how long an import token is kept after it expires, so that an import can report "expired"
+// instead of "unknown".
+const expiredTokenRetentionMs = 24 * 60 * 60 * 1000
 
-// createImportToken keeps what an import of material will need. The key may be
-// in any state, and may have other tokens.
+// createImportToken stores an import token with the wrapped private key that will decrypt the imported material. The
+// key may be in any state and may already have tokens.
 func (a *applier) createImportToken(c *storepb.CreateImportToken) (*storepb.Result, error) {
-	id, err := keyID(c.KeyId)
+	id, err := parseKeyID(c.KeyId)
 	if err != nil {
 		return nil, err
 	}
 	switch {
 	case len(c.TokenHash) != record.IDBytes:
-		return nil, invalid("token hash of %d bytes", len(c.TokenHash))
+		return nil, rejectInvalid("token hash of %d bytes", len(c.TokenHash))
 	case len(c.Wrapped) == 0:
-		return nil, invalid("a token without a private key")
+		return nil, rejectInvalid("a token without a private key")
 	case c.Scheme == "":
-		return nil, invalid("a token without a scheme")
+		return nil, rejectInvalid("a token without a scheme")
 	case c.TtlMs <= 0 || c.TtlMs > maxDays*24*time.Hour.Milliseconds():
-		return nil, invalid("a token for %d ms", c.TtlMs)
+		return nil, rejectInvalid("a token for %d ms", c.TtlMs)
 	}
-	k, err := a.key(id)
+	k, err := a.loadKey(id)
 	if err != nil {
 		return nil, err
 	}
-	if k.Origin != external {
-		return nil, refuse(storepb.Code_UNSUPPORTED_ORIGIN)
+	if k.Origin != originExternal {
+		return nil, reject(storepb.Code_UNSUPPORTED_ORIGIN)
 	}
 	if a.has(record.ImportTokens, c.TokenHash) {
-		return nil, invalid("the token exists")
+		return nil, rejectInvalid("the token exists")
 	}
 	full := c.Limit != 0 && a.state.ImportTokens >= c.Limit
 	if full && len(k.ImportTokens) == 0 {
-		return nil, refuseLimit("import tokens", c.Limit)
+		return nil, rejectLimit("import tokens", c.Limit)
 	}
-	token := &storepb.ImportTokenRecord{KeyId: c.KeyId, Wrapped: c.Wrapped, Scheme: c.Scheme, ExpiresMs: a.stamp + c.TtlMs}
+	token := &storepb.ImportTokenRecord{
+		KeyId:     c.KeyId,
+		Wrapped:   c.Wrapped,
+		Scheme:    c.Scheme,
+		ExpiresMs: a.timestamp + c.TtlMs,
+	}
 	a.state.ImportTokens++
 	a.put(record.ImportTokens, c.TokenHash, token)
-	expiry := record.TimedKey(record.ExpireImportToken, token.ExpiresMs+tokenRestMs, [record.IDBytes]byte(c.TokenHash))
-	a.put(record.Expiry, expiry, nil)
+	keepUntil := token.ExpiresMs + expiredTokenRetentionMs
+	a.put(record.Expiry, record.TimedKey(record.ExpireImportToken, keepUntil, [record.IDBytes]byte(c.TokenHash)), nil)
 	old := k
 	k = proto.CloneOf(old)
 	k.ImportTokens = append(k.ImportTokens, c.TokenHash)
 	if full || len(k.ImportTokens) > maxKeyTokens {
-		a.dropTokens(k.ImportTokens[:1])
+		a.removeTokenRecords(k.ImportTokens[:1])
 		k.ImportTokens = k.ImportTokens[1:]
 	}
 	a.putKey(id, old, k)
 	return &storepb.Result{Code: storepb.Code_OK, KeyId: c.KeyId, Key: k, ExpiresMs: token.ExpiresMs}, nil
 }
 
-// maxKeyTokens bounds the tokens of one key: a new one takes the place of the
-// oldest. It does so as well where the region has room for no more.
+// maxKeyTokens limits the import tokens of one key. At this limit, or at the region's limit, a new token evicts the
+// key's oldest token.
 const maxKeyTokens = 10
 
-// dropTokens takes the records of tokens out. Their key's list of them is its
-// caller's.
-func (a *applier) dropTokens(hashes [][]byte) {
+// removeTokenRecords deletes import tokens and their expiry entries. The caller must update the token list in the key
+// record.
+func (a *applier) removeTokenRecords(hashes [][]byte) {
 	for _, hash := range hashes {
 		token := new(storepb.ImportTokenRecord)
 		if !a.load(record.ImportTokens, hash, token) || len(hash) != record.IDBytes {
-			a.fail(damaged("import token %x is missing", hash))
+			a.fail(corruptf("import token %x is missing", hash))
 			return
 		}
-		until := token.ExpiresMs + tokenRestMs
+		until := token.ExpiresMs + expiredTokenRetentionMs
 		a.remove(record.Expiry, record.TimedKey(record.ExpireImportToken, until, [record.IDBytes]byte(hash)))
 		a.state.ImportTokens--
 		a.remove(record.ImportTokens, hash)
 	}
 }
 
-// forgetToken takes a token out, wherever it is known.
-func (a *applier) forgetToken(_ int64, hash [record.IDBytes]byte) {
+// removeToken deletes an import token and removes it from its key's token list. The unused first parameter lets
+// pruneKind call it.
+func (a *applier) removeToken(_ int64, hash [record.IDBytes]byte) {
 	token := new(storepb.ImportTokenRecord)
 	if !a.load(record.ImportTokens, hash[:], token) || len(token.KeyId) != record.IDBytes {
-		a.fail(damaged("import token %x is missing", hash))
+		a.fail(corruptf("import token %x is missing", hash))
 		return
 	}
 	id := crypto.KeyID(token.KeyId)
 	old := new(storepb.KeyRecord)
 	if !a.load(record.Keys, id[:], old) {
-		a.fail(damaged("import token %x is of no key", hash))
+		a.fail(corruptf("import token %x is of no key", hash))
 	}
 	k := proto.CloneOf(old)
 	k.ImportTokens = withoutToken(k.ImportTokens, hash[:])
-	a.dropTokens([][]byte{hash[:]})
+	a.removeTokenRecords([][]byte{hash[:]})
 	a.putKey(id, old, k)
 }
 
@@ -105,43 +111,42 @@ func withoutToken(hashes [][]byte, hash []byte) [][]byte {
 	return slices.DeleteFunc(hashes, func(other []byte) bool { return bytes.Equal(other, hash) })
 }
 
-// useImportToken uses a token up.
+// useImportToken consumes an import token without importing anything.
 func (a *applier) useImportToken(c *storepb.UseImportToken) (*storepb.Result, error) {
-	id, err := keyID(c.KeyId)
+	id, err := parseKeyID(c.KeyId)
 	if err != nil {
 		return nil, err
 	}
 	if len(c.TokenHash) != record.IDBytes {
-		return nil, invalid("token hash of %d bytes", len(c.TokenHash))
+		return nil, rejectInvalid("token hash of %d bytes", len(c.TokenHash))
 	}
 	hash := [record.IDBytes]byte(c.TokenHash)
-	if err := a.usableToken(id, hash); err != nil {
+	if err := a.checkTokenUsable(id, hash); err != nil {
 		return nil, err
 	}
-	a.forgetToken(0, hash)
+	a.removeToken(0, hash)
 	return &storepb.Result{Code: storepb.Code_OK, KeyId: c.KeyId}, nil
 }
 
-// usableToken refuses a token that does not let material into the key now.
-func (a *applier) usableToken(id crypto.KeyID, hash [record.IDBytes]byte) error {
+// checkTokenUsable rejects an import token that is unknown, belongs to another key, or has expired.
+func (a *applier) checkTokenUsable(id crypto.KeyID, hash [record.IDBytes]byte) error {
 	token := new(storepb.ImportTokenRecord)
 	switch found := a.load(record.ImportTokens, hash[:], token); {
 	case !found || !bytes.Equal(token.KeyId, id[:]):
-		return refuse(storepb.Code_TOKEN_UNKNOWN)
-	case token.ExpiresMs <= a.stamp:
-		return refuse(storepb.Code_TOKEN_EXPIRED)
+		return reject(storepb.Code_TOKEN_UNKNOWN)
+	case token.ExpiresMs <= a.timestamp:
+		return reject(storepb.Code_TOKEN_EXPIRED)
 	}
 	return nil
 }
 
-// ImportToken returns the import token of a hash, expired or not, or
-// ErrTokenNotFound.
+// ImportToken returns the import token with the given hash, even if it has expired, or ErrTokenNotFound.
 func (v *View) ImportToken(hash [record.IDBytes]byte) (*ImportToken, error) {
-	return read(func() (*ImportToken, error) { return v.readToken(hash) })
+	return readGuarded(func() (*ImportToken, error) { return v.readToken(hash) })
 }
 
-// readToken reads a token from the file. Absence is believed when there are as
-// many tokens as the state says.
+// readToken reads an import token from the file. It reports a token as missing only if the bucket has as many tokens as
+// the state record counts, so that corruption is not mistaken for absence.
 func (v *View) readToken(hash [record.IDBytes]byte) (*ImportToken, error) {
 	t, err := v.table(record.ImportTokens)
 	if err != nil {
@@ -154,11 +159,16 @@ func (v *View) readToken(hash [record.IDBytes]byte) (*ImportToken, error) {
 		return nil, err
 	case !found:
 		if n := uint64(t.b.Stats().KeyN); n != v.state.ImportTokens {
-			return nil, damaged("%d import tokens, not %d", n, v.state.ImportTokens)
+			return nil, corruptf("%d import tokens, not %d", n, v.state.ImportTokens)
 		}
 		return nil, ErrTokenNotFound
 	case len(r.KeyId) != record.IDBytes:
-		return nil, damaged("import token %x has a key id of %d bytes", hash, len(r.KeyId))
+		return nil, corruptf("import token %x has a key id of %d bytes", hash, len(r.KeyId))
 	}
-	return &ImportToken{KeyID: crypto.KeyID(r.KeyId), Wrapped: r.Wrapped, Scheme: r.Scheme, Expires: timeOf(r.ExpiresMs)}, nil
+	return &ImportToken{
+		KeyID:   crypto.KeyID(r.KeyId),
+		Wrapped: r.Wrapped,
+		Scheme:  r.Scheme,
+		Expires: timeFromMs(r.ExpiresMs),
+	}, nil
 }

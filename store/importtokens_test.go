@@ -10,9 +10,9 @@ import (
 
 func TestImportTokenIsRefused(t *testing.T) {
 	r := newRegion(t)
-	r.ok(createKey(1))
-	r.ok(importKey(2))
-	r.ok(createToken(2, 1))
+	r.mustApply(createKey(1))
+	r.mustApply(importKey(2))
+	r.mustApply(createToken(2, 1))
 	for _, tt := range []struct {
 		name   string
 		code   storepb.Code
@@ -31,14 +31,14 @@ func TestImportTokenIsRefused(t *testing.T) {
 	} {
 		c := createToken(2, 2)
 		tt.change(c)
-		if result := r.do(c); result.Code != tt.code {
+		if result := r.applyBody(c); result.Code != tt.code {
 			t.Errorf("%s: %s %s; want %s", tt.name, result.Code, result.What, tt.code)
 		}
 	}
 	longest := createToken(2, 2)
 	longest.TtlMs = maxDays * dayMs
-	r.ok(longest)
-	r.ok(importKey(4))
+	r.mustApply(longest)
+	r.mustApply(importKey(4))
 	for n := 3; n <= 5; n++ { // two are there
 		c := createToken(2, n)
 		if n == 5 {
@@ -46,12 +46,12 @@ func TestImportTokenIsRefused(t *testing.T) {
 		}
 		c.Limit = 4
 		if n < 5 {
-			r.ok(c)
-		} else if result := r.refused(storepb.Code_LIMIT, c); result.Limit != 4 || result.What != "import tokens" {
+			r.mustApply(c)
+		} else if result := r.mustReject(storepb.Code_LIMIT, c); result.Limit != 4 || result.What != "import tokens" {
 			t.Errorf("limit of %d %s", result.Limit, result.What)
 		}
 	}
-	r.ok(createToken(4, 5)) // no limit
+	r.mustApply(createToken(4, 5)) // no limit
 	r.check()
 }
 
@@ -59,18 +59,18 @@ func TestImportTokenIsRefused(t *testing.T) {
 // for its oldest.
 func TestImportTokenTakesThePlaceOfTheOldest(t *testing.T) {
 	r := newRegion(t)
-	r.ok(importKey(1))
-	r.ok(importKey(2))
+	r.mustApply(importKey(1))
+	r.mustApply(importKey(2))
 	token := func(key, n int) *storepb.CreateImportToken {
 		c := createToken(key, n)
 		c.Limit = 3
 		return c
 	}
-	r.ok(token(1, 1))
-	r.ok(token(1, 2))
-	r.ok(token(1, 3))
-	r.refused(storepb.Code_LIMIT, token(2, 4)) // it has none to give
-	r.ok(token(1, 4))
+	r.mustApply(token(1, 1))
+	r.mustApply(token(1, 2))
+	r.mustApply(token(1, 3))
+	r.mustReject(storepb.Code_LIMIT, token(2, 4)) // it has none to give
+	r.mustApply(token(1, 4))
 	r.read(func(v *View) {
 		for n := 1; n <= 4; n++ {
 			if _, err := v.ImportToken(tokenHash(n)); (err == nil) != (n > 1) {
@@ -79,11 +79,11 @@ func TestImportTokenTakesThePlaceOfTheOldest(t *testing.T) {
 		}
 	})
 	r.check()
-	r.ok(&storepb.UseImportToken{KeyId: idOf(1), TokenHash: hashOf(2)})
-	r.ok(token(2, 5))
-	r.ok(token(2, 6)) // for token 5
-	r.refused(storepb.Code_TOKEN_UNKNOWN, importMaterial(2, 5))
-	r.ok(importMaterial(2, 6))
+	r.mustApply(&storepb.UseImportToken{KeyId: idOf(1), TokenHash: hashOf(2)})
+	r.mustApply(token(2, 5))
+	r.mustApply(token(2, 6)) // for token 5
+	r.mustReject(storepb.Code_TOKEN_UNKNOWN, importMaterial(2, 5))
+	r.mustApply(importMaterial(2, 6))
 	r.check()
 }
 
@@ -93,11 +93,11 @@ func TestImportTokenInAnyState(t *testing.T) {
 	for n := 1; n <= 4; n++ {
 		r.imported(n, n)
 	}
-	r.ok(&storepb.DisableKey{KeyId: idOf(2)})
-	r.ok(&storepb.ScheduleKeyDeletion{KeyId: idOf(3), Days: 7})
-	r.ok(&storepb.DeleteKeyMaterial{KeyId: idOf(4)})
+	r.mustApply(&storepb.DisableKey{KeyId: idOf(2)})
+	r.mustApply(&storepb.ScheduleKeyDeletion{KeyId: idOf(3), Days: 7})
+	r.mustApply(&storepb.DeleteKeyMaterial{KeyId: idOf(4)})
 	for n := 1; n <= 4; n++ {
-		if k, ok := KeyOf(r.ok(createToken(n, 10+n))); !ok || k.ID != id(n) {
+		if k, ok := KeyOf(r.mustApply(createToken(n, 10+n))); !ok || k.ID != id(n) {
 			t.Errorf("key %d: the result carries %v", n, k)
 		}
 	}
@@ -107,23 +107,23 @@ func TestImportTokenInAnyState(t *testing.T) {
 // A token is good for its time, is known to have expired for a day, and then gone.
 func TestImportTokenExpires(t *testing.T) {
 	r := newRegion(t)
-	r.ok(importKey(1))
-	r.ok(importKey(2))
-	r.ok(createToken(1, 1))
-	r.ok(createToken(2, 2))
-	r.stamp += tokenMs - 1
-	r.ok(importMaterial(2, 2))
-	r.stamp++
-	r.refused(storepb.Code_TOKEN_EXPIRED, importMaterial(1, 1))
-	r.stamp += tokenRestMs - 1
-	r.refused(storepb.Code_TOKEN_EXPIRED, importMaterial(1, 1))
+	r.mustApply(importKey(1))
+	r.mustApply(importKey(2))
+	r.mustApply(createToken(1, 1))
+	r.mustApply(createToken(2, 2))
+	r.timestamp += tokenMs - 1
+	r.mustApply(importMaterial(2, 2))
+	r.timestamp++
+	r.mustReject(storepb.Code_TOKEN_EXPIRED, importMaterial(1, 1))
+	r.timestamp += expiredTokenRetentionMs - 1
+	r.mustReject(storepb.Code_TOKEN_EXPIRED, importMaterial(1, 1))
 	r.read(func(v *View) {
-		if token, err := v.ImportToken(tokenHash(1)); err != nil || !token.Expires.Equal(time.UnixMilli(baseStamp+tokenMs)) {
+		if token, err := v.ImportToken(tokenHash(1)); err != nil || !token.Expires.Equal(time.UnixMilli(baseTimestamp+tokenMs)) {
 			t.Errorf("expired: %+v, %v", token, err)
 		}
 	})
-	r.stamp++
-	r.refused(storepb.Code_TOKEN_UNKNOWN, importMaterial(1, 1))
+	r.timestamp++
+	r.mustReject(storepb.Code_TOKEN_UNKNOWN, importMaterial(1, 1))
 	r.read(func(v *View) {
 		if _, err := v.ImportToken(tokenHash(1)); !errors.Is(err, ErrTokenNotFound) || v.state.ImportTokens != 0 {
 			t.Errorf("gone: %v, %d tokens", err, v.state.ImportTokens)
@@ -135,17 +135,17 @@ func TestImportTokenExpires(t *testing.T) {
 // Expired tokens go a bounded number with each command.
 func TestExpiredTokensArePruned(t *testing.T) {
 	r := newRegion(t)
-	const n = 3*pruneEach + 1
+	const n = 3*maxPrunedPerKind + 1
 	for token := range n {
 		if token%maxKeyTokens == 0 {
-			r.ok(importKey(1 + token/maxKeyTokens))
+			r.mustApply(importKey(1 + token/maxKeyTokens))
 		}
-		r.ok(createToken(1+token/maxKeyTokens, token))
+		r.mustApply(createToken(1+token/maxKeyTokens, token))
 	}
-	r.stamp += tokenMs + tokenRestMs
+	r.timestamp += tokenMs + expiredTokenRetentionMs
 	for left := n; left > 0; {
-		r.ok(&storepb.UpdateKeyDescription{KeyId: idOf(1), Description: "d"})
-		left = max(0, left-pruneEach)
+		r.mustApply(&storepb.UpdateKeyDescription{KeyId: idOf(1), Description: "d"})
+		left = max(0, left-maxPrunedPerKind)
 		r.read(func(v *View) {
 			if v.state.ImportTokens != uint64(left) {
 				t.Fatalf("%d tokens; want %d", v.state.ImportTokens, left)
@@ -158,11 +158,11 @@ func TestExpiredTokensArePruned(t *testing.T) {
 // A key has so many tokens and no more: a new one takes the place of the oldest.
 func TestTokensOfAKeyAreBounded(t *testing.T) {
 	r := newRegion(t)
-	r.ok(importKey(1))
-	r.ok(importKey(2))
-	r.ok(createToken(2, 100))
+	r.mustApply(importKey(1))
+	r.mustApply(importKey(2))
+	r.mustApply(createToken(2, 100))
 	for token := range maxKeyTokens {
-		r.ok(createToken(1, token))
+		r.mustApply(createToken(1, token))
 	}
 	there := func(token int, want bool) {
 		t.Helper()
@@ -173,14 +173,14 @@ func TestTokensOfAKeyAreBounded(t *testing.T) {
 		})
 	}
 	there(0, true)
-	r.ok(createToken(1, maxKeyTokens))
+	r.mustApply(createToken(1, maxKeyTokens))
 	there(0, false)
 	there(1, true)
 	there(100, true)
-	r.ok(importMaterial(1, 1)) // one less
-	r.ok(createToken(1, maxKeyTokens+1))
+	r.mustApply(importMaterial(1, 1)) // one less
+	r.mustApply(createToken(1, maxKeyTokens+1))
 	there(2, true)
-	r.ok(createToken(1, maxKeyTokens+2))
+	r.mustApply(createToken(1, maxKeyTokens+2))
 	there(2, false)
 	r.check()
 }
@@ -188,40 +188,40 @@ func TestTokensOfAKeyAreBounded(t *testing.T) {
 // A token that is used up before its import was there for one alone.
 func TestUseImportToken(t *testing.T) {
 	r := newRegion(t)
-	r.ok(importKey(1))
-	r.ok(importKey(2))
-	r.ok(createToken(1, 1))
+	r.mustApply(importKey(1))
+	r.mustApply(importKey(2))
+	r.mustApply(createToken(1, 1))
 	use := func(key, token int) *storepb.UseImportToken {
 		return &storepb.UseImportToken{KeyId: idOf(key), TokenHash: hashOf(token)}
 	}
-	r.refused(storepb.Code_TOKEN_UNKNOWN, use(2, 1))
-	r.refused(storepb.Code_TOKEN_UNKNOWN, use(1, 2))
-	r.refused(storepb.Code_INVALID, &storepb.UseImportToken{KeyId: idOf(1), TokenHash: hashOf(1)[1:]})
-	r.refused(storepb.Code_INVALID, &storepb.UseImportToken{KeyId: idOf(1)[1:], TokenHash: hashOf(1)})
-	r.ok(use(1, 1))
-	r.refused(storepb.Code_TOKEN_UNKNOWN, use(1, 1))
-	r.refused(storepb.Code_TOKEN_UNKNOWN, importMaterial(1, 1))
+	r.mustReject(storepb.Code_TOKEN_UNKNOWN, use(2, 1))
+	r.mustReject(storepb.Code_TOKEN_UNKNOWN, use(1, 2))
+	r.mustReject(storepb.Code_INVALID, &storepb.UseImportToken{KeyId: idOf(1), TokenHash: hashOf(1)[1:]})
+	r.mustReject(storepb.Code_INVALID, &storepb.UseImportToken{KeyId: idOf(1)[1:], TokenHash: hashOf(1)})
+	r.mustApply(use(1, 1))
+	r.mustReject(storepb.Code_TOKEN_UNKNOWN, use(1, 1))
+	r.mustReject(storepb.Code_TOKEN_UNKNOWN, importMaterial(1, 1))
 	c := importMaterial(1, 1)
 	c.TokenHash = nil
-	r.ok(c)
+	r.mustApply(c)
 	if k := r.key(id(1)); k.State != Enabled || k.Versions != 1 {
 		t.Errorf("%+v", k)
 	}
-	r.ok(createToken(2, 3))
-	r.stamp += tokenMs
-	r.refused(storepb.Code_TOKEN_EXPIRED, use(2, 3))
+	r.mustApply(createToken(2, 3))
+	r.timestamp += tokenMs
+	r.mustReject(storepb.Code_TOKEN_EXPIRED, use(2, 3))
 	r.check()
 }
 
 // The tokens of a key go with it: they hold what material was encrypted for.
 func TestImportTokenOfADestroyedKey(t *testing.T) {
 	r := newRegion(t)
-	r.ok(importKey(1))
-	r.ok(&storepb.ScheduleKeyDeletion{KeyId: idOf(1), Days: 7})
-	r.stamp += 7 * dayMs
-	r.ok(createToken(1, 1))
-	r.ok(&storepb.DestroyKeys{KeyIds: [][]byte{idOf(1)}})
-	r.refused(storepb.Code_KEY_NOT_FOUND, importMaterial(1, 1))
+	r.mustApply(importKey(1))
+	r.mustApply(&storepb.ScheduleKeyDeletion{KeyId: idOf(1), Days: 7})
+	r.timestamp += 7 * dayMs
+	r.mustApply(createToken(1, 1))
+	r.mustApply(&storepb.DestroyKeys{KeyIds: [][]byte{idOf(1)}})
+	r.mustReject(storepb.Code_KEY_NOT_FOUND, importMaterial(1, 1))
 	r.read(func(v *View) {
 		if v.state.ImportTokens != 0 {
 			t.Errorf("%d tokens", v.state.ImportTokens)

@@ -10,10 +10,10 @@ import (
 	"meridian/store/storepb"
 )
 
-// KeyState is the state of a key. The zero value is no state.
+// KeyState is the lifecycle state of a key. The zero value is not a valid state.
 type KeyState uint8
 
-// The states of the API (KeyMetadata.KeyState).
+// The key states that the API reports in KeyMetadata.KeyState.
 const (
 	Enabled         = KeyState(storepb.KeyState_ENABLED)
 	Disabled        = KeyState(storepb.KeyState_DISABLED)
@@ -21,10 +21,11 @@ const (
 	PendingImport   = KeyState(storepb.KeyState_PENDING_IMPORT)
 )
 
-// Deleted is the state of a key that is gone for the API, and can be undeleted until DeleteAt.
+// Deleted is the state of a soft-deleted key. The API treats the key as missing, but it can be undeleted until it is
+// purged, which is due at DeleteAt.
 const Deleted = KeyState(storepb.KeyState_DELETED)
 
-// String returns the word of the API.
+// String returns the state's name as the API spells it.
 func (s KeyState) String() string {
 	switch s {
 	case Enabled:
@@ -41,21 +42,21 @@ func (s KeyState) String() string {
 	return fmt.Sprintf("KeyState(%d)", uint8(s))
 }
 
-// The values that a key record leaves out because nearly every key has them.
+// Default values of key fields. Nearly every key has them, so a key record stores them as empty strings.
 const (
-	usualSpec            = "Aliyun_AES_256"
-	usualUsage           = "ENCRYPT/DECRYPT"
-	usualOrigin          = "Aliyun_KMS"
-	usualProtectionLevel = "SOFTWARE"
+	defaultSpec            = "Aliyun_AES_256"
+	defaultUsage           = "ENCRYPT/DECRYPT"
+	defaultOrigin          = "Aliyun_KMS"
+	defaultProtectionLevel = "SOFTWARE"
 )
 
-// Key is a decoded key record. It is shared between readers: never modify it.
-// Times are in UTC with milliseconds.
+// Key is a decoded key record. It is shared between readers and must not be modified. Times are in UTC with millisecond
+// precision.
 type Key struct {
 	ID              crypto.KeyID
 	State           KeyState
-	Spec            string // KeySpec of the API
-	Usage           string // KeyUsage
+	Spec            string // the API's KeySpec
+	Usage           string // the API's KeyUsage
 	Origin          string
 	ProtectionLevel string
 	Description     string
@@ -63,31 +64,31 @@ type Key struct {
 
 	Created        time.Time
 	DeleteAt       time.Time        // zero unless PendingDeletion or Deleted
-	PrimaryVersion crypto.VersionID // zero: none
-	NextVersion    crypto.VersionID // added, and about to become the primary one; zero: none
-	Versions       int              // with the next one
+	PrimaryVersion crypto.VersionID // zero if the key has no material
+	NextVersion    crypto.VersionID // added by a rotation but not yet primary; zero if there is none
+	Versions       int              // number of versions, including NextVersion
 
-	LastRotation     time.Time     // Created, until it is rotated
-	RotationInterval time.Duration // 0: no automatic rotation
+	LastRotation     time.Time     // equals Created until the first rotation
+	RotationInterval time.Duration // 0 if automatic rotation is off
 	NextRotation     time.Time     // zero unless RotationInterval is set
 
 	DeletionProtection            bool
 	DeletionProtectionDescription string
 
-	StateChanged   time.Time // Created, until the state changes
-	StateChangedBy string    // principal; empty until the state changes
+	StateChanged   time.Time // equals Created until the first state change
+	StateChangedBy string    // principal; empty until the first state change
 
-	MaterialExpires   time.Time        // of imported material; zero: never, or there is none
-	ImportVersion     crypto.VersionID // what was imported, also while it is deleted; zero: nothing yet
-	ImportFingerprint []byte           // of that material, see crypto.Keyring.Fingerprint
-	ImportTokens      int              // that it has, expired or not
+	MaterialExpires   time.Time        // zero if there is no imported material or it never expires
+	ImportVersion     crypto.VersionID // the imported version, even after its material is deleted; or zero
+	ImportFingerprint []byte           // identifies the imported material; see crypto.Keyring.Fingerprint
+	ImportTokens      int              // number of stored import tokens, including expired ones
 
-	tags   int
-	policy bool
+	tagCount  int
+	hasPolicy bool
 }
 
-// Version is a decoded key version. It is shared between readers: never
-// modify it. Wrapped is the material sealed under the region's KEK.
+// Version is a decoded key version. Wrapped is the key material, wrapped by the region's key-encryption key (KEK). A
+// Version is shared between readers and must not be modified.
 type Version struct {
 	KeyID     crypto.KeyID
 	ID        crypto.VersionID
@@ -96,7 +97,7 @@ type Version struct {
 	Algorithm crypto.Algorithm
 }
 
-// Alias is a name of a key, with its prefix "alias/".
+// Alias is an alternative name for a key. Name includes the prefix "alias/".
 type Alias struct {
 	Name  string
 	KeyID crypto.KeyID
@@ -110,47 +111,47 @@ type Tag struct {
 // ImportToken is a decoded import token.
 type ImportToken struct {
 	KeyID   crypto.KeyID
-	Wrapped []byte // the private key sealed under the region's KEK
-	Scheme  string // how the material comes encrypted, in the API's words
+	Wrapped []byte // the private key, wrapped by the region's KEK
+	Scheme  string // the API's name of the scheme that encrypts the material
 	Expires time.Time
 }
 
-// KeyOf returns the key that a result carries, as it was after the command.
-// It reports false when there is none.
+// KeyOf decodes the key in a command's result, which is the key as it was after the command. It returns false if the
+// result has no valid key.
 func KeyOf(r *storepb.Result) (*Key, bool) {
 	if r.GetKey() == nil || len(r.KeyId) != len(crypto.KeyID{}) {
 		return nil, false
 	}
-	k, err := keyOf(crypto.KeyID(r.KeyId), r.Key)
+	k, err := decodeKey(crypto.KeyID(r.KeyId), r.Key)
 	return k, err == nil
 }
 
-// keyOf fills in what the record leaves out.
-func keyOf(id crypto.KeyID, r *storepb.KeyRecord) (*Key, error) {
+// decodeKey converts a key record to a Key and fills in the defaults that the record omits.
+func decodeKey(id crypto.KeyID, r *storepb.KeyRecord) (*Key, error) {
 	k := &Key{
 		ID:                            id,
 		State:                         KeyState(r.State),
-		Spec:                          cmp.Or(r.Spec, usualSpec),
-		Usage:                         cmp.Or(r.Usage, usualUsage),
-		Origin:                        cmp.Or(r.Origin, usualOrigin),
-		ProtectionLevel:               cmp.Or(r.ProtectionLevel, usualProtectionLevel),
+		Spec:                          cmp.Or(r.Spec, defaultSpec),
+		Usage:                         cmp.Or(r.Usage, defaultUsage),
+		Origin:                        cmp.Or(r.Origin, defaultOrigin),
+		ProtectionLevel:               cmp.Or(r.ProtectionLevel, defaultProtectionLevel),
 		Description:                   r.Description,
 		Creator:                       r.Creator,
-		Created:                       timeOf(r.CreatedMs),
-		DeleteAt:                      timeOf(r.DeleteAtMs),
+		Created:                       timeFromMs(r.CreatedMs),
+		DeleteAt:                      timeFromMs(r.DeleteAtMs),
 		Versions:                      int(r.Versions),
-		LastRotation:                  timeOf(lastRotation(r)),
+		LastRotation:                  timeFromMs(lastRotation(r)),
 		RotationInterval:              time.Duration(r.RotationIntervalMs) * time.Millisecond,
-		NextRotation:                  timeOf(r.NextRotationMs),
+		NextRotation:                  timeFromMs(r.NextRotationMs),
 		DeletionProtection:            r.DeletionProtection,
 		DeletionProtectionDescription: r.DeletionProtectionDescription,
-		StateChanged:                  timeOf(cmp.Or(r.StateChangedMs, r.CreatedMs)),
+		StateChanged:                  timeFromMs(cmp.Or(r.StateChangedMs, r.CreatedMs)),
 		StateChangedBy:                r.StateChangedBy,
-		MaterialExpires:               timeOf(r.MaterialExpiresMs),
+		MaterialExpires:               timeFromMs(r.MaterialExpiresMs),
 		ImportFingerprint:             r.ImportFingerprint,
 		ImportTokens:                  len(r.ImportTokens),
-		tags:                          int(r.Tags),
-		policy:                        r.Policy,
+		tagCount:                      int(r.Tags),
+		hasPolicy:                     r.Policy,
 	}
 	for _, version := range []struct {
 		what string
@@ -166,25 +167,25 @@ func keyOf(id crypto.KeyID, r *storepb.KeyRecord) (*Key, error) {
 		case record.IDBytes:
 			*version.id = crypto.VersionID(version.raw)
 		default:
-			return nil, damaged("key %s: %s version of %d bytes", id, version.what, len(version.raw))
+			return nil, corruptf("key %s: %s version of %d bytes", id, version.what, len(version.raw))
 		}
 	}
 	if k.State < Enabled || k.State > Deleted {
-		return nil, damaged("key %s: state %d", id, r.State)
+		return nil, corruptf("key %s: state %d", id, r.State)
 	}
 	return k, nil
 }
 
-// elided leaves out what nearly every key has. cmp.Or is the opposite.
-func elided(value, usual string) string {
-	if value == usual {
+// omitDefault returns "" for a value that equals its default, to keep records small. cmp.Or reverses it.
+func omitDefault(value, defaultValue string) string {
+	if value == defaultValue {
 		return ""
 	}
 	return value
 }
 
-// timeOf returns a record's time; 0 is no time.
-func timeOf(unixMs int64) time.Time {
+// timeFromMs converts Unix milliseconds to a UTC time. It maps 0 to the zero time.
+func timeFromMs(unixMs int64) time.Time {
 	if unixMs == 0 {
 		return time.Time{}
 	}

@@ -11,51 +11,55 @@ import (
 	"meridian/store/storepb"
 )
 
-// setKeyPolicy replaces the policy of a key, or takes it out.
+// setKeyPolicy replaces a key's policy, or removes it if the new policy is empty. A key that is pending deletion is
+// rejected unless the command sets SeenAt.
 func (a *applier) setKeyPolicy(c *storepb.SetKeyPolicy) (*storepb.Result, error) {
-	return a.changeKey(c.KeyId, func(k *storepb.KeyRecord) error {
+	return a.updateKey(c.KeyId, func(k *storepb.KeyRecord) error {
 		if k.State == storepb.KeyState_PENDING_DELETION && c.SeenAt == 0 {
-			return refuseState(k.State)
+			return rejectState(k.State)
 		}
-		a.changeTerms(crypto.KeyID(c.KeyId), k)
-		had := k.Policy
+		a.markAttributesChanged(crypto.KeyID(c.KeyId), k)
+		hadPolicy := k.Policy
 		k.Policy = c.Policy != ""
 		switch {
 		case k.Policy:
 			a.put(record.Policies, c.KeyId, &storepb.PolicyRecord{Policy: c.Policy, Principals: c.Principals})
-		case had:
+		case hadPolicy:
 			a.remove(record.Policies, c.KeyId)
 		}
 		return nil
 	})
 }
 
-// changeTerms notes in k that its tags or its policy change.
-func (a *applier) changeTerms(id crypto.KeyID, k *storepb.KeyRecord) {
-	a.memos.terms.touch(id, a.index)
-	if a.level() >= AccessLevel {
+// markAttributesChanged invalidates the cached KeyAttributes of a key whose tags or policy change. From AccessLevel on
+// it also records the log index in k, so that writes authorized under the old attributes are detected as conflicts.
+func (a *applier) markAttributesChanged(id crypto.KeyID, k *storepb.KeyRecord) {
+	a.caches.attributes.invalidate(id, a.index)
+	if a.featureLevel() >= AccessLevel {
 		k.TermsChanged = a.index
 	}
 }
 
-// Policy returns the policy of a key, nil if it has none; or ErrKeyNotFound.
+// Policy returns a key's policy record, or nil if the key has no policy. It returns ErrKeyNotFound if the key does not
+// exist.
 func (v *View) Policy(id crypto.KeyID) (*storepb.PolicyRecord, error) {
 	k, err := v.Key(id)
-	if err != nil || !k.policy {
+	if err != nil || !k.hasPolicy {
 		return nil, err
 	}
 	r := new(storepb.PolicyRecord)
-	found, err := v.loadGuarded(record.Policies, id[:], r)
+	found, err := v.loadRecord(record.Policies, id[:], r)
 	if err == nil && !found {
-		err = damaged("key %s has no policy record", id)
+		err = corruptf("key %s has no policy record", id)
 	}
 	return r, err
 }
 
-// KeysWithJudgedPolicy looks at every policy.
+// KeysWithEnforcedPolicy returns the keys whose policy takes part in authorization, which are the policies stored with
+// their principals. It scans all key policies.
 func (v *View) KeysWithJudgedPolicy() (keys []crypto.KeyID, _ error) {
 	var r storepb.PolicyRecord
-	err := v.eachOfKeys(record.Policies, &r, func(id crypto.KeyID) {
+	err := v.forEachKeyRecord(record.Policies, &r, func(id crypto.KeyID) {
 		if r.Principals != nil {
 			keys = append(keys, id)
 		}
@@ -63,24 +67,29 @@ func (v *View) KeysWithJudgedPolicy() (keys []crypto.KeyID, _ error) {
 	return keys, err
 }
 
-// Terms are what a key adds to the judging of a request. They are shared between readers: never modify them.
-type Terms struct {
+// KeyAttributes are the properties of a key that authorization uses: its tags and its policy. They are shared between
+// readers and must not be modified.
+type KeyAttributes struct {
 	Tags   map[string]string
-	Policy *policy.Policy // nil: it has none that is judged
+	Policy *policy.Policy // nil if the key has no enforced policy
 }
 
-// Terms returns those of a key. One that does not exist has none.
-func (v *View) Terms(id crypto.KeyID) (Terms, error) {
-	switch k, err := v.Key(id); {
-	case errors.Is(err, ErrKeyNotFound), err == nil && k.tags == 0 && !k.policy:
-		return Terms{}, nil
+// KeyAttributes returns a key's tags and compiled policy. For a key that does not exist it returns the zero value and
+// no error.
+func (v *View) Terms(id crypto.KeyID) (KeyAttributes, error) {
+	k, err := v.Key(id)
+	switch {
+	case errors.Is(err, ErrKeyNotFound), err == nil && k.tagCount == 0 && !k.hasPolicy:
+		return KeyAttributes{}, nil
 	case err != nil:
-		return Terms{}, err
+		return KeyAttributes{}, err
 	}
-	return recall(v, v.memos.terms, id, func() (Terms, error) { return v.readTerms(id) })
+	return readCached(v, v.caches.attributes, id, func() (KeyAttributes, error) { return v.readKeyAttributes(id) })
 }
 
-func (v *View) readTerms(id crypto.KeyID) (t Terms, err error) {
+// readKeyAttributes reads a key's tags and, if its policy is enforced, parses the policy and binds its principals to
+// user ids.
+func (v *View) readKeyAttributes(id crypto.KeyID) (t KeyAttributes, err error) {
 	tags, errTags := v.Tags(id)
 	t.Tags = make(map[string]string, len(tags))
 	for _, tag := range tags {

@@ -8,10 +8,10 @@ import (
 
 func TestKeyPolicy(t *testing.T) {
 	r := newRegion(t)
-	r.ok(createKey(1))
+	r.mustApply(createKey(1))
 	for _, policy := range []string{"", "{}", "{}", `{"Version":"1"}`, "", "", "{}"} {
-		result := r.ok(&storepb.SetKeyPolicy{KeyId: idOf(1), Policy: policy})
-		if k, ok := KeyOf(result); !ok || k.policy != (policy != "") {
+		result := r.mustApply(&storepb.SetKeyPolicy{KeyId: idOf(1), Policy: policy})
+		if k, ok := KeyOf(result); !ok || k.hasPolicy != (policy != "") {
 			t.Errorf("%q: the result carries %+v", policy, k)
 		}
 		r.read(func(v *View) {
@@ -21,8 +21,8 @@ func TestKeyPolicy(t *testing.T) {
 		})
 		r.check()
 	}
-	r.ok(&storepb.ScheduleKeyDeletion{KeyId: idOf(1), Days: 7})
-	r.stamp += 7 * dayMs
-	r.ok(&storepb.DestroyKeys{KeyIds: [][]byte{idOf(1)}})
+	r.mustApply(&storepb.ScheduleKeyDeletion{KeyId: idOf(1), Days: 7})
+	r.timestamp += 7 * dayMs
+	r.mustApply(&storepb.DestroyKeys{KeyIds: [][]byte{idOf(1)}})
 	r.check()
 }

@@ -19,18 +19,18 @@ func TestCreateKey(t *testing.T) {
 	c.RotationIntervalMs = 30 * dayMs
 	c.Tags = []*storepb.Tag{{Key: "team", Value: "blue"}, {Key: "env", Value: ""}}
 	c.Policy = `{"Version":"1"}`
-	result := r.ok(c)
+	result := r.mustApply(c)
 	fromResult, ok := KeyOf(result)
 	if !ok {
 		t.Fatal("the result carries no key")
 	}
-	created := time.UnixMilli(baseStamp).UTC()
+	created := time.UnixMilli(baseTimestamp).UTC()
 	for where, k := range map[string]*Key{"result": fromResult, "view": r.key(id(1))} {
 		want := Key{
 			ID: id(1), State: Enabled, Spec: "Aliyun_AES_256", Usage: "ENCRYPT/DECRYPT", Origin: "Aliyun_KMS",
 			ProtectionLevel: "SOFTWARE", Description: "orders", Creator: "1234567890123456", Created: created,
 			PrimaryVersion: version(1), Versions: 1, LastRotation: created, RotationInterval: 30 * 24 * time.Hour,
-			NextRotation: created.Add(30 * 24 * time.Hour), StateChanged: created, tags: 2, policy: true,
+			NextRotation: created.Add(30 * 24 * time.Hour), StateChanged: created, tagCount: 2, hasPolicy: true,
 		}
 		if !reflect.DeepEqual(*k, want) {
 			t.Errorf("%s: %+v\nwant %+v", where, *k, want)
@@ -49,7 +49,7 @@ func TestCreateKey(t *testing.T) {
 			t.Errorf("policy: %q, %v", policy, err)
 		}
 	})
-	r.refused(storepb.Code_KEY_EXISTS, createKey(1))
+	r.mustReject(storepb.Code_KEY_EXISTS, createKey(1))
 	r.check()
 }
 
@@ -57,8 +57,8 @@ func TestUnusualKeyIsKept(t *testing.T) {
 	r := newRegion(t)
 	c := createKey(1)
 	c.Spec, c.Algorithm, c.Usage, c.ProtectionLevel = "RSA_2048", uint32(crypto.AlgorithmRSA2048), "SIGN/VERIFY", "HSM"
-	r.ok(c)
-	r.ok(importKey(2))
+	r.mustApply(c)
+	r.mustApply(importKey(2))
 	if k := r.key(id(1)); k.Spec != "RSA_2048" || k.Usage != "SIGN/VERIFY" || k.ProtectionLevel != "HSM" {
 		t.Errorf("%+v", k)
 	}
@@ -69,8 +69,8 @@ func TestUnusualKeyIsKept(t *testing.T) {
 
 func TestNothingIsFoundThatIsNotThere(t *testing.T) {
 	r := newRegion(t)
-	r.ok(createKey(1))
-	r.ok(importKey(3))
+	r.mustApply(createKey(1))
+	r.mustApply(importKey(3))
 	r.read(func(v *View) {
 		if _, err := v.Key(id(2)); !errors.Is(err, ErrKeyNotFound) {
 			t.Errorf("key: %v", err)
@@ -108,14 +108,17 @@ func TestNothingIsFoundThatIsNotThere(t *testing.T) {
 func TestStateMatrix(t *testing.T) {
 	const ok, refused, origin = storepb.Code_OK, storepb.Code_KEY_STATE, storepb.Code_UNSUPPORTED_ORIGIN
 	same := [4]KeyState{Enabled, Disabled, PendingDeletion, PendingImport}
-	reach := map[KeyState]func(r *region, n int){
-		Enabled:  func(r *region, n int) { r.ok(createKey(n)) },
-		Disabled: func(r *region, n int) { r.ok(createKey(n)); r.ok(&storepb.DisableKey{KeyId: idOf(n)}) },
-		PendingDeletion: func(r *region, n int) {
-			r.ok(createKey(n))
-			r.ok(&storepb.ScheduleKeyDeletion{KeyId: idOf(n), Days: 7})
+	reach := map[KeyState]func(r *testRegion, n int){
+		Enabled: func(r *testRegion, n int) { r.mustApply(createKey(n)) },
+		Disabled: func(r *testRegion, n int) {
+			r.mustApply(createKey(n))
+			r.mustApply(&storepb.DisableKey{KeyId: idOf(n)})
 		},
-		PendingImport: func(r *region, n int) { r.ok(importKey(n)) },
+		PendingDeletion: func(r *testRegion, n int) {
+			r.mustApply(createKey(n))
+			r.mustApply(&storepb.ScheduleKeyDeletion{KeyId: idOf(n), Days: 7})
+		},
+		PendingImport: func(r *testRegion, n int) { r.mustApply(importKey(n)) },
 	}
 	states := []KeyState{Enabled, Disabled, PendingDeletion, PendingImport}
 	for _, row := range []struct {
@@ -165,15 +168,15 @@ func TestStateMatrix(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			r := newRegion(t)
-			r.ok(createKey(0))
-			r.ok(&storepb.CreateAlias{KeyId: idOf(0), Name: "alias/moves"})
+			r.mustApply(createKey(0))
+			r.mustApply(&storepb.CreateAlias{KeyId: idOf(0), Name: "alias/moves"})
 			for i, state := range states {
 				reach[state](r, i+1)
 				before := r.key(id(i + 1))
 				if before.State != state {
 					t.Fatalf("key is %s, not %s", before.State, state)
 				}
-				result := r.do(row.body(idOf(i + 1)))
+				result := r.applyBody(row.body(idOf(i + 1)))
 				if result.Code != row.codes[i] {
 					t.Errorf("%s: %s; want %s", state, result.Code, row.codes[i])
 				}
@@ -191,7 +194,7 @@ func TestStateMatrix(t *testing.T) {
 					t.Errorf("%s: the result's key differs from the stored one", state)
 				}
 			}
-			r.refused(storepb.Code_KEY_NOT_FOUND, row.body(idOf(77)))
+			r.mustReject(storepb.Code_KEY_NOT_FOUND, row.body(idOf(77)))
 			r.check()
 		})
 	}
@@ -209,15 +212,15 @@ func primaryOf(key []byte) []byte {
 
 func TestWhoChangedTheStateIsKept(t *testing.T) {
 	r := newRegion(t)
-	r.ok(createKey(1))
-	r.stamp += 1000
-	r.ok(&storepb.DisableKey{KeyId: idOf(1)})
-	want := time.UnixMilli(baseStamp + 1000).UTC()
+	r.mustApply(createKey(1))
+	r.timestamp += 1000
+	r.mustApply(&storepb.DisableKey{KeyId: idOf(1)})
+	want := time.UnixMilli(baseTimestamp + 1000).UTC()
 	if k := r.key(id(1)); !k.StateChanged.Equal(want) || k.StateChangedBy != "acs:ram::1:root" {
 		t.Errorf("changed at %s by %q", k.StateChanged, k.StateChangedBy)
 	}
-	r.stamp += 1000
-	r.ok(&storepb.DisableKey{KeyId: idOf(1)}) // no change
+	r.timestamp += 1000
+	r.mustApply(&storepb.DisableKey{KeyId: idOf(1)}) // no change
 	if k := r.key(id(1)); !k.StateChanged.Equal(want) {
 		t.Errorf("a second disable moved the change to %s", k.StateChanged)
 	}
@@ -225,22 +228,22 @@ func TestWhoChangedTheStateIsKept(t *testing.T) {
 
 func TestDeletionWindow(t *testing.T) {
 	r := newRegion(t)
-	r.ok(createKey(1))
-	r.ok(&storepb.ScheduleKeyDeletion{KeyId: idOf(1), Days: 366})
-	if k := r.key(id(1)); !k.DeleteAt.Equal(time.UnixMilli(baseStamp + 366*dayMs)) {
+	r.mustApply(createKey(1))
+	r.mustApply(&storepb.ScheduleKeyDeletion{KeyId: idOf(1), Days: 366})
+	if k := r.key(id(1)); !k.DeleteAt.Equal(time.UnixMilli(baseTimestamp + 366*dayMs)) {
 		t.Errorf("to be deleted at %s", k.DeleteAt)
 	}
-	r.ok(&storepb.CancelKeyDeletion{KeyId: idOf(1)})
+	r.mustApply(&storepb.CancelKeyDeletion{KeyId: idOf(1)})
 	if k := r.key(id(1)); !k.DeleteAt.IsZero() || k.State != Enabled {
 		t.Errorf("after cancelling: %s, %s", k.State, k.DeleteAt)
 	}
-	r.ok(importKey(2))
-	r.ok(&storepb.ScheduleKeyDeletion{KeyId: idOf(2), Days: 7})
-	r.ok(&storepb.CancelKeyDeletion{KeyId: idOf(2)})
+	r.mustApply(importKey(2))
+	r.mustApply(&storepb.ScheduleKeyDeletion{KeyId: idOf(2), Days: 7})
+	r.mustApply(&storepb.CancelKeyDeletion{KeyId: idOf(2)})
 	if k := r.key(id(2)); k.State != PendingImport {
 		t.Errorf("a key without material is %s after cancelling", k.State)
 	}
-	r.refused(storepb.Code_INVALID, &storepb.ScheduleKeyDeletion{KeyId: idOf(1)})
+	r.mustReject(storepb.Code_INVALID, &storepb.ScheduleKeyDeletion{KeyId: idOf(1)})
 	r.check()
 }
 
@@ -249,40 +252,40 @@ func TestLimits(t *testing.T) {
 	for n := range 3 {
 		c := createKey(n)
 		c.Limit = 3
-		r.ok(c)
+		r.mustApply(c)
 	}
 	c := createKey(3)
 	c.Limit = 3
-	if result := r.refused(storepb.Code_LIMIT, c); result.Limit != 3 || result.What != "keys" {
+	if result := r.mustReject(storepb.Code_LIMIT, c); result.Limit != 3 || result.What != "keys" {
 		t.Errorf("limit of %d %s", result.Limit, result.What)
 	}
 	c.Limit, c.VersionLimit = 0, 3
-	if result := r.refused(storepb.Code_LIMIT, c); result.Limit != 3 || result.What != "versions of the region" {
+	if result := r.mustReject(storepb.Code_LIMIT, c); result.Limit != 3 || result.What != "versions of the region" {
 		t.Errorf("limit of %d %s", result.Limit, result.What)
 	}
 	imported := importKey(9) // no version yet
 	imported.VersionLimit = 3
-	r.ok(imported)
+	r.mustApply(imported)
 	c.VersionLimit = 4
-	r.ok(c)
+	r.mustApply(c)
 	r.read(func(v *View) {
 		if got := v.Totals(); got != (Totals{Keys: 5, Versions: 4}) {
 			t.Errorf("%+v", got)
 		}
 	})
 	for n := range 2 {
-		r.ok(&storepb.CreateAlias{Name: fmt.Sprint("alias/", n), KeyId: idOf(1), Limit: 2})
+		r.mustApply(&storepb.CreateAlias{Name: fmt.Sprint("alias/", n), KeyId: idOf(1), Limit: 2})
 	}
-	r.refused(storepb.Code_LIMIT, &storepb.CreateAlias{Name: "alias/2", KeyId: idOf(1), Limit: 2})
-	r.ok(&storepb.DeleteAlias{Name: "alias/0"})
-	r.ok(&storepb.CreateAlias{Name: "alias/2", KeyId: idOf(1), Limit: 2})
+	r.mustReject(storepb.Code_LIMIT, &storepb.CreateAlias{Name: "alias/2", KeyId: idOf(1), Limit: 2})
+	r.mustApply(&storepb.DeleteAlias{Name: "alias/0"})
+	r.mustApply(&storepb.CreateAlias{Name: "alias/2", KeyId: idOf(1), Limit: 2})
 	r.check()
 }
 
 func TestInvalidCommandsHaveNoEffect(t *testing.T) {
 	r := newRegion(t)
-	r.ok(createKey(1))
-	r.ok(&storepb.CreateAlias{Name: "alias/a", KeyId: idOf(1)})
+	r.mustApply(createKey(1))
+	r.mustApply(&storepb.CreateAlias{Name: "alias/a", KeyId: idOf(1)})
 	brokenOf := func(c *storepb.CreateKey, change func(*storepb.CreateKey)) any {
 		change(c)
 		return c
@@ -329,7 +332,7 @@ func TestInvalidCommandsHaveNoEffect(t *testing.T) {
 		&storepb.SetKeyPolicy{},
 		&storepb.DeleteKeyMaterial{},
 		&storepb.ExpireKeyMaterial{KeyIds: [][]byte{idOf(1), {1}}},
-		&storepb.ExpireKeyMaterial{KeyIds: slices.Repeat([][]byte{idOf(1)}, maxDestroyed+1)},
+		&storepb.ExpireKeyMaterial{KeyIds: slices.Repeat([][]byte{idOf(1)}, maxKeysPerBatch+1)},
 		&storepb.EnableKey{},
 		&storepb.CreateAlias{KeyId: idOf(1)},
 		&storepb.CreateAlias{KeyId: idOf(1), Name: string(make([]byte, maxNameBytes+1))},
@@ -340,7 +343,7 @@ func TestInvalidCommandsHaveNoEffect(t *testing.T) {
 		&storepb.RegisterNode{Id: "n1"},
 		&storepb.InitRegion{},
 	} {
-		if result := r.do(body); result.Code != storepb.Code_INVALID || result.What == "" {
+		if result := r.applyBody(body); result.Code != storepb.Code_INVALID || result.What == "" {
 			t.Errorf("%d, %T: %s %q", i, body, result.Code, result.What)
 		}
 	}

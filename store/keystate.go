@@ -6,8 +6,8 @@ import (
 	"meridian/store/storepb"
 )
 
-// StateAt returns the state of the key at a time: imported material that has
-// expired by then is not waited for until it is taken out.
+// StateAt returns the key's effective state at a given time. A key whose imported material has expired is PendingImport
+// immediately, even before a command removes the material. PendingDeletion takes precedence.
 func (k *Key) StateAt(now time.Time) KeyState {
 	if k.State != PendingDeletion && !k.MaterialExpires.IsZero() && !now.Before(k.MaterialExpires) {
 		return PendingImport
@@ -15,8 +15,8 @@ func (k *Key) StateAt(now time.Time) KeyState {
 	return k.State
 }
 
-// stateNow is StateAt for a command, by its stamp.
-func (a *applier) stateNow(k *storepb.KeyRecord) storepb.KeyState {
-	shown := (&Key{State: KeyState(k.State), MaterialExpires: timeOf(k.MaterialExpiresMs)}).StateAt(time.UnixMilli(a.stamp))
-	return storepb.KeyState(shown)
+// effectiveState returns the state of a key record at the current command's timestamp; see [Key.StateAt].
+func (a *applier) effectiveState(k *storepb.KeyRecord) storepb.KeyState {
+	key := Key{State: KeyState(k.State), MaterialExpires: timeFromMs(k.MaterialExpiresMs)}
+	return storepb.KeyState(key.StateAt(time.UnixMilli(a.timestamp)))
 }

@@ -9,43 +9,43 @@ import (
 	"meridian/store/storepb"
 )
 
-// Feature levels let the nodes of a region run different builds. What a build
-// adds to commands, to records or to the rules of applying belongs to a new level,
-// and nobody uses it before the region has that level: older nodes would end. A
-// region gets a level by RaiseFeatureLevel, once each of its nodes runs a build
-// that knows it; from then on older builds refuse its state.
+// Feature levels let the nodes of a region run different builds during an upgrade. Every addition to commands,
+// records or the rules of applying belongs to a new level. No node uses the addition before the region has that
+// level, because older nodes would exit. RaiseFeatureLevel raises the region's level once every node runs a build that
+// supports it. From then on, older builds cannot open the region's state.
 //
-// A new value of an old field, such as another spec of keys, is not found by that:
-// older nodes would refuse as invalid what newer ones apply, and their states would
-// differ. It needs a new field beside it.
+// Levels are detected by field, so a new value of an existing field, such as a new key spec, goes unnoticed. Older
+// nodes would reject as invalid a command that newer nodes apply, and their states would diverge. Such a change needs
+// a new field as well.
 //
-//	1  what the first release wrote
-//	2  levels are raised
-//	3  nothing in the state, but what nodes seal: texts as texts, and contexts that came as numbered pairs
-//	4  the roster: members come and go; regions that are trusted; regions that were restored
-//	5  against a stolen certificate: the least wait, confirmed stamps, destruction in two commands, revocation, keyed join tokens
-//	6  users, their access keys and policies; key policies that are judged
+//	1  the first release
+//	2  the RaiseFeatureLevel command
+//	3  no change to the state; ciphertexts can have the text flag, and bind contexts given as numbered pairs
+//	4  membership changes, trusted regions, restored regions
+//	5  defenses against a stolen certificate: minimum deletion window, confirmed timestamps, soft deletion, node
+//	   revocation, keyed join tokens
+//	6  users with access keys and policies; enforced key policies
 //	7  more conditions and system policies; the history of user imports; write rates
 const (
 	FirstFeatureLevel = 1
-	// SealingLevel is the one from which on every node opens what the third level seals.
+	// CiphertextLevel is the first level at which every node can decrypt the ciphertexts that level 3 introduces.
 	SealingLevel = 3
-	// RosterLevel is the one from which on members come and go.
+	// MembershipLevel is the first level at which members can be added and removed.
 	RosterLevel = 4
-	// TrustLevel is the one from which on regions are trusted.
+	// TrustLevel is the first level at which a region can trust other regions.
 	TrustLevel = 4
-	// GuardLevel is the one from which on a region guards against a stolen certificate.
+	// GuardLevel is the first level with the defenses against a stolen node certificate.
 	GuardLevel = 5
-	// AccessLevel is the one from which on there are users.
+	// AccessLevel is the first level with users.
 	AccessLevel = 6
-	// PolicyLevel brings the extended policy language and the history of user imports.
+	// PolicyLevel is the first level with the extended policy language and the history of user imports.
 	PolicyLevel = 7
-	// FeatureLevel is the highest that this build knows.
+	// FeatureLevel is the highest level that this build supports.
 	FeatureLevel = 7
 )
 
-// fieldLevels are the levels of fields that came after the first, in commands,
-// results and records.
+// fieldLevels maps each field of a command, result or record that was added after the first release to the feature
+// level that introduced it.
 var fieldLevels = map[protoreflect.FullName]uint32{
 	"meridian.store.Command.raise_feature_level": 2,
 	"meridian.store.RaiseFeatureLevel.level":     2,
@@ -175,18 +175,19 @@ var fieldLevels = map[protoreflect.FullName]uint32{
 	"meridian.store.Rates.writes":                  7,
 }
 
-// LevelOf returns the feature level that a region needs for a command. That which
-// raises the level needs none: whoever proposes it has asked the nodes.
+// LevelOf returns the feature level that a region needs before a command may be proposed. RaiseFeatureLevel needs only
+// the first level, because its proposer has already checked that every node supports it.
 func LevelOf(c *storepb.Command) uint32 {
 	if c.GetRaiseFeatureLevel() != nil {
 		return FirstFeatureLevel
 	}
-	return levelOf(c.ProtoReflect(), fieldLevels)
+	return highestFieldLevel(c.ProtoReflect(), fieldLevels)
 }
 
-func levelOf(m protoreflect.Message, levels map[protoreflect.FullName]uint32) uint32 {
+// highestFieldLevel returns the highest level among the fields that are set in m and its nested messages.
+func highestFieldLevel(m protoreflect.Message, levels map[protoreflect.FullName]uint32) uint32 {
 	highest := uint32(FirstFeatureLevel)
-	eachMessage(m, func(m protoreflect.Message) {
+	forEachMessage(m, func(m protoreflect.Message) {
 		m.Range(func(f protoreflect.FieldDescriptor, _ protoreflect.Value) bool {
 			highest = max(highest, levels[f.FullName()])
 			return true
@@ -195,32 +196,33 @@ func levelOf(m protoreflect.Message, levels map[protoreflect.FullName]uint32) ui
 	return highest
 }
 
-// knownLevel is ErrUnknownCommand for a level that this build does not know: the
-// node has to end, for what comes next may be unknown as well.
-func knownLevel(level uint32) error {
+// checkLevelSupported returns ErrUnknownCommand for a level above FeatureLevel. The node must then exit, because it may
+// not understand the following commands either.
+func checkLevelSupported(level uint32) error {
 	if level > FeatureLevel {
-		return fmt.Errorf("%w: feature level %d, this build knows %d; run a newer one on this node", ErrUnknownCommand, level, FeatureLevel)
+		return fmt.Errorf("%w: feature level %d, this build knows %d; run a newer one on this node",
+			ErrUnknownCommand, level, FeatureLevel)
 	}
 	return nil
 }
 
-// raiseFeatureLevel raises the region's level.
+// raiseFeatureLevel raises the region's feature level. It never lowers the level.
 func (a *applier) raiseFeatureLevel(c *storepb.RaiseFeatureLevel) (*storepb.Result, error) {
-	if err := knownLevel(c.Level); err != nil {
+	if err := checkLevelSupported(c.Level); err != nil {
 		return nil, err
 	}
 	r := new(storepb.RegionRecord)
 	a.load(record.Region, record.RegionKey, r)
 	if c.Level > r.FeatureLevel {
 		r.FeatureLevel = c.Level
-		a.memos.region.touch(struct{}{}, a.index)
+		a.caches.region.invalidate(struct{}{}, a.index)
 		a.put(record.Region, record.RegionKey, r)
 	}
 	return &storepb.Result{Code: storepb.Code_OK}, nil
 }
 
-// level is the region's at the entry at hand.
-func (a *applier) level() uint32 {
+// featureLevel returns the region's feature level as of the current entry.
+func (a *applier) featureLevel() uint32 {
 	r := new(storepb.RegionRecord)
 	a.load(record.Region, record.RegionKey, r)
 	return r.FeatureLevel

@@ -84,11 +84,11 @@ func TestLevelOf(t *testing.T) {
 		{"a new field in a list", tagged, 5},
 	} {
 		c := r.command(tt.body)
-		if got := levelOf(c.ProtoReflect(), levels); got != tt.want {
+		if got := highestFieldLevel(c.ProtoReflect(), levels); got != tt.want {
 			t.Errorf("%s: level %d, want %d", tt.name, got, tt.want)
 		}
 		c.Nonce = &storepb.Nonce{Nonce: "n"}
-		if got := levelOf(c.ProtoReflect(), levels); got != 6 {
+		if got := highestFieldLevel(c.ProtoReflect(), levels); got != 6 {
 			t.Errorf("%s with a nonce: level %d, want 6", tt.name, got)
 		}
 	}
@@ -107,12 +107,12 @@ func TestRaiseFeatureLevel(t *testing.T) {
 		return level
 	}
 	before := r.hash()
-	r.ok(&storepb.RaiseFeatureLevel{Level: FirstFeatureLevel})
+	r.mustApply(&storepb.RaiseFeatureLevel{Level: FirstFeatureLevel})
 	if level() != FirstFeatureLevel {
 		t.Errorf("level %d", level())
 	}
-	r.ok(&storepb.RaiseFeatureLevel{Level: FeatureLevel})
-	r.ok(&storepb.RaiseFeatureLevel{Level: FirstFeatureLevel}) // never goes back
+	r.mustApply(&storepb.RaiseFeatureLevel{Level: FeatureLevel})
+	r.mustApply(&storepb.RaiseFeatureLevel{Level: FirstFeatureLevel}) // never goes back
 	r.reopen()
 	if level() != FeatureLevel {
 		t.Errorf("after it was raised the level is %d", level())

@@ -12,50 +12,51 @@ import (
 	"meridian/store/storepb"
 )
 
-// changesKept is how many rows may come, go or change between two pages before
-// a list has to be counted anew.
-const changesKept = 8192
+// maxRowChanges is the capacity of the changeLog. If more rows change between two pages of a list, the list has to be
+// counted again.
+const maxRowChanges = 8192
 
-// rowChange says that a row has come into a bucket that is listed, or has left
-// it. A key whose traits change leaves and comes.
+// A rowChange records that a row was added to or removed from a bucket that can be listed. A change to a key's
+// filterFields is recorded as a removal and an addition.
 type rowChange struct {
-	index  uint64 // of the entry that did it
+	index  uint64 // log index of the change
 	bucket record.Bucket
 	row    []byte
-	by     int    // 1 or -1
-	traits traits // of a row of Created
+	delta  int          // 1 for an addition, -1 for a removal
+	fields filterFields // set only for rows of the Created bucket
 }
 
-// traits is all of a key that a KeyFilter sees.
-type traits struct {
+// filterFields are the fields of a key that a KeyFilter tests.
+type filterFields struct {
 	state                        KeyState
 	spec, usage, protectionLevel string
 	materialExpires              time.Time
 }
 
-func traitsOf(k *Key) traits {
-	return traits{k.State, k.Spec, k.Usage, k.ProtectionLevel, k.MaterialExpires}
+func filterFieldsOf(k *Key) filterFields {
+	return filterFields{k.State, k.Spec, k.Usage, k.ProtectionLevel, k.MaterialExpires}
 }
 
-// changeLog has the newest changes of lists. They are added before their
-// commit: by the time that a view exists, all up to its index are here.
+// A changeLog holds the most recent row changes, so that a cached listCursor can be adjusted to another view. Changes
+// are added before their transaction commits, so every change up to a view's index is logged before the view exists.
 type changeLog struct {
 	mu      sync.Mutex
-	changes []rowChange // by index; never overwritten, for readers hold parts of it
-	since   uint64      // all changes after this index are there
+	changes []rowChange // in index order; elements are never overwritten, because readers hold subslices
+	since   uint64      // the log is complete for all indexes above this
 }
 
 func (l *changeLog) add(c rowChange) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.changes) == changesKept {
+	if len(l.changes) == maxRowChanges {
 		l.since = l.changes[0].index
 		l.changes = l.changes[1:]
 	}
 	l.changes = append(l.changes, c)
 }
 
-// between returns what two states differ by, if that is still known.
+// between returns the changes between the states at indexes a and b, which may be given in either order. It returns
+// false if some of those changes were already evicted.
 func (l *changeLog) between(a, b uint64) ([]rowChange, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -65,38 +66,39 @@ func (l *changeLog) between(a, b uint64) ([]rowChange, bool) {
 	return l.changes[after(min(a, b)):after(max(a, b))], a == b || min(a, b) >= l.since
 }
 
-// noteRow tells the lists of a record that is written or removed, whatever
-// the command. Both values are as stored; nil: there is none.
-func (a *applier) noteRow(id record.Bucket, key, old, value []byte) {
+// logRowChange updates the change log and the cached version lists when any record is written or removed. old and value
+// are the stored values, including checksums; nil means that the record is absent.
+func (a *applier) logRowChange(id record.Bucket, key, old, value []byte) {
 	switch id {
 	case record.Aliases, record.KeyAliases:
-		if by := min(len(value), 1) - min(len(old), 1); by != 0 {
-			a.memos.changes.add(rowChange{index: a.index, bucket: id, row: bytes.Clone(key), by: by})
+		if delta := min(len(value), 1) - min(len(old), 1); delta != 0 { // the row appeared or disappeared
+			a.caches.changes.add(rowChange{index: a.index, bucket: id, row: bytes.Clone(key), delta: delta})
 		}
-	case record.Keys: // each has its row in Created, as Check makes sure
-		left := a.keyRow(key, old, -1)
-		came := a.keyRow(key, value, 1)
-		if left.traits == came.traits && bytes.Equal(left.row, came.row) {
+	case record.Keys: // every key has one row in Created, which Check verifies
+		removed := a.keyRowChange(key, old, -1)
+		added := a.keyRowChange(key, value, 1)
+		if removed.fields == added.fields && bytes.Equal(removed.row, added.row) {
 			return
 		}
-		for _, c := range []rowChange{left, came} {
+		for _, c := range []rowChange{removed, added} {
 			if c.row != nil {
-				a.memos.changes.add(c)
+				a.caches.changes.add(c)
 			}
 		}
 	case record.Versions:
-		a.memos.versionLists.touch(crypto.KeyID(key), a.index)
+		a.caches.versionLists.invalidate(crypto.KeyID(key), a.index)
 	}
 }
 
-// keyRow is the change that a stored key record makes by coming or leaving.
-func (a *applier) keyRow(id, value []byte, by int) rowChange {
+// keyRowChange returns the change to the Created index that results from adding (delta 1) or removing (delta -1) a
+// stored key record. It returns the zero value if value is nil.
+func (a *applier) keyRowChange(id, value []byte, delta int) rowChange {
 	if value == nil {
 		return rowChange{}
 	}
 	r := new(storepb.KeyRecord)
 	a.fail(a.tables[record.Keys].decode(id, value[:len(value)-record.ChecksumBytes], r))
-	t := traits{KeyState(r.State), cmp.Or(r.Spec, usualSpec), cmp.Or(r.Usage, usualUsage),
-		cmp.Or(r.ProtectionLevel, usualProtectionLevel), timeOf(r.MaterialExpiresMs)}
-	return rowChange{a.index, record.Created, record.CreatedKey(r.CreatedMs, crypto.KeyID(id)), by, t}
+	t := filterFields{KeyState(r.State), cmp.Or(r.Spec, defaultSpec), cmp.Or(r.Usage, defaultUsage),
+		cmp.Or(r.ProtectionLevel, defaultProtectionLevel), timeFromMs(r.MaterialExpiresMs)}
+	return rowChange{a.index, record.Created, record.CreatedKey(r.CreatedMs, crypto.KeyID(id)), delta, t}
 }

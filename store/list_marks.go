@@ -9,78 +9,79 @@ import (
 	"meridian/store/internal/record"
 )
 
-// marksKept is how many walks through lists are remembered.
-const marksKept = 1024
+// maxListCursors is the capacity of the cursorCache.
+const maxListCursors = 1024
 
-// listName tells lists apart.
-type listName struct {
+// A listID identifies a list: the rows of a bucket that have a prefix and match a filter.
+type listID struct {
 	bucket record.Bucket
 	prefix string
-	filter [sha256.Size]byte // its digest, for it may be long; zero: none
+	filter [sha256.Size]byte // digest of the filter, which can be long; zero if there is no filter
 }
 
-// mark is where a page ended. Callers ask for pages by number, and a mark
-// spares reading the rows before the next one.
-type mark struct {
-	list  listName
-	index uint64 // of the state that the numbers are true of
-	// They are true of these times, in which no material expires; zero: no end.
+// A listCursor records where a page of a list ended. API callers request pages by number, and a cursor avoids reading
+// all the preceding rows again for the next page.
+type listCursor struct {
+	list  listID
+	index uint64 // log index at which rowsBefore and total are correct
+	// from and until bound the period in which the counts are valid, because no key material expires within it. A zero
+	// time means no bound.
 	from, until time.Time
 
-	at     []byte // a place in the bucket; there need be no row
-	before int    // rows of the list before it
-	total  int
+	position   []byte // a bucket key, which need not belong to an existing row
+	rowsBefore int    // number of the list's rows before position
+	total      int    // number of rows in the list
 }
 
-func (m *mark) holdsAt(now time.Time) bool {
-	return !now.Before(m.from) && (m.until.IsZero() || now.Before(m.until))
+func (cursor *listCursor) isValidAt(now time.Time) bool {
+	return !now.Before(cursor.from) && (cursor.until.IsZero() || now.Before(cursor.until))
 }
 
-// narrow keeps the mark to the side of an expiry on which now is.
-func (m *mark) narrow(now, expires time.Time) {
+// narrowValidity shrinks the cursor's validity period to the side of an expiry time that contains now. Expiring
+// material changes a key's state, and so can change the rows that match a filter.
+func (cursor *listCursor) narrowValidity(now, expires time.Time) {
 	switch {
-	case expires.IsZero() || !m.holdsAt(expires):
+	case expires.IsZero() || !cursor.isValidAt(expires):
 	case now.Before(expires):
-		m.until = expires
+		cursor.until = expires
 	default:
-		m.from = expires
+		cursor.from = expires
 	}
 }
 
-// marks are the newest ones.
-type marks struct {
+// A cursorCache holds the most recently added list cursors.
+type cursorCache struct {
 	mu  sync.Mutex
-	all []*mark // the oldest first; never modified
+	all []*listCursor // oldest first; the cursors are never modified
 }
 
-// nearest returns the mark of a list from which offset is the fewest rows
-// away, or nil.
-func (ms *marks) nearest(list listName, now time.Time, offset int) (found *mark) {
-	ms.mu.Lock()
-	defer ms.mu.Unlock()
-	away := func(m *mark) int { return max(m.before-offset, offset-m.before) }
-	for _, m := range ms.all {
-		if m.list == list && m.holdsAt(now) && (found == nil || away(m) <= away(found)) {
-			found = m
+// nearest returns the list's cursor that is valid at now and closest to offset, or nil if there is none.
+func (c *cursorCache) nearest(list listID, now time.Time, offset int) (found *listCursor) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	distance := func(cursor *listCursor) int { return max(cursor.rowsBefore-offset, offset-cursor.rowsBefore) }
+	for _, cursor := range c.all {
+		if cursor.list == list && cursor.isValidAt(now) && (found == nil || distance(cursor) <= distance(found)) {
+			found = cursor
 		}
 	}
 	return found
 }
 
-// keep adds the mark of a page that began at offset, in place of the one of
-// the page before: a long walk does not push out those of others.
-func (ms *marks) keep(m mark, offset int) {
-	ms.mu.Lock()
-	defer ms.mu.Unlock()
-	ms.all = slices.DeleteFunc(ms.all, func(old *mark) bool {
-		return old.list == m.list && (old.before == offset || old.before == m.before)
+// add caches the cursor at the end of a page that started at offset. It replaces the cursor of the preceding page, so
+// that paging through one long list does not evict the cursors of other callers.
+func (c *cursorCache) add(cursor listCursor, offset int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.all = slices.DeleteFunc(c.all, func(old *listCursor) bool {
+		return old.list == cursor.list && (old.rowsBefore == offset || old.rowsBefore == cursor.rowsBefore)
 	})
-	ms.all = append(ms.all[max(0, len(ms.all)+1-marksKept):], &m)
+	c.all = append(c.all[max(0, len(c.all)+1-maxListCursors):], &cursor)
 }
 
-// forget drops the marks of states up to index.
-func (ms *marks) forget(index uint64) {
-	ms.mu.Lock()
-	defer ms.mu.Unlock()
-	ms.all = slices.DeleteFunc(ms.all, func(m *mark) bool { return m.index <= index })
+// dropThrough removes the cursors whose log index is at most index.
+func (c *cursorCache) dropThrough(index uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.all = slices.DeleteFunc(c.all, func(cursor *listCursor) bool { return cursor.index <= index })
 }

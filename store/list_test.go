@@ -11,10 +11,10 @@ func TestKeysAreListedByCreationThenID(t *testing.T) {
 	r := newRegion(t)
 	const n = 300
 	for i := range n {
-		r.stamp += int64(i % 3 / 2) // three keys share a millisecond
-		r.ok(createKey(i))
+		r.timestamp += int64(i % 3 / 2) // three keys share a millisecond
+		r.mustApply(createKey(i))
 		if i%2 == 0 {
-			r.ok(&storepb.DisableKey{KeyId: idOf(i)})
+			r.mustApply(&storepb.DisableKey{KeyId: idOf(i)})
 		}
 	}
 	r.read(func(v *View) {

@@ -8,194 +8,204 @@ import (
 	"meridian/store/internal/record"
 )
 
-// walk finds one page of a list: of the rows of a bucket that begin with a
-// prefix and pass a filter. It moves a mark.
-type walk struct {
-	mark
-	view   *View
-	table  table
-	prefix []byte
-	filter KeyFilter
-	looked uint64 // rows
+// A pager reads one page of a list by moving a listCursor. The list consists of the rows of a bucket that start with a
+// prefix and match a filter.
+type pager struct {
+	listCursor
+	view     *View
+	table    table
+	prefix   []byte
+	filter   KeyFilter
+	rowsRead uint64 // the cost of the page
 }
 
-// pageOf returns what item makes of limit rows after the first offset, and how
-// many rows there are in all.
-func pageOf[T any](v *View, bucket record.Bucket, prefix []byte, filter *KeyFilter, offset, limit int, item func(row []byte) (T, error)) (page []T, total int, err error) {
-	w := walk{mark: mark{list: listName{bucket: bucket, prefix: string(prefix)}}, view: v, prefix: prefix}
+// listPage returns up to limit rows of a list after skipping offset rows, each converted by decodeRow, and the total
+// number of rows in the list. filter may be nil.
+func listPage[T any](
+	v *View, bucket record.Bucket, prefix []byte, filter *KeyFilter, offset, limit int,
+	decodeRow func(row []byte) (T, error),
+) (page []T, total int, err error) {
+	p := pager{listCursor: listCursor{list: listID{bucket: bucket, prefix: string(prefix)}}, view: v, prefix: prefix}
 	if filter != nil {
-		w.filter, w.list.filter = *filter, filter.digest()
+		p.filter = *filter
+		p.list.filter = filter.digest()
 	}
-	err = guarded(func() error {
-		return w.page(max(offset, 0), limit, func(row []byte) error {
-			found, err := item(row)
+	err = catchCorruption(func() error {
+		return p.readPage(max(offset, 0), limit, func(row []byte) error {
+			found, err := decodeRow(row)
 			page = append(page, found)
 			return err
 		})
 	})
-	v.memos.rowsListed.Add(w.looked)
+	v.caches.rowsListed.Add(p.rowsRead)
 	if err != nil {
 		return nil, 0, err
 	}
-	return page, w.total, nil
+	return page, p.total, nil
 }
 
-func (w *walk) page(offset, limit int, f func(row []byte) error) (err error) {
-	w.table, err = w.view.table(w.list.bucket)
+// readPage calls f for each row of the page. It starts from a cached cursor if possible, and caches the final cursor
+// for the next page.
+func (p *pager) readPage(offset, limit int, f func(row []byte) error) (err error) {
+	p.table, err = p.view.table(p.list.bucket)
 	if err != nil {
 		return err
 	}
-	if !w.resume(offset) {
-		if err := w.begin(); err != nil {
+	if !p.resume(offset) {
+		if err := p.startAtFirstRow(); err != nil {
 			return err
 		}
 	}
-	if rows := min(limit, w.total-offset); rows > 0 {
-		if err := w.back(offset); err != nil {
+	if rows := min(limit, p.total-offset); rows > 0 {
+		if err := p.seekBack(offset); err != nil {
 			return err
 		}
-		if err := w.forward(offset, offset+rows, f); err != nil {
+		if err := p.readForward(offset, offset+rows, f); err != nil {
 			return err
 		}
 	}
-	if w.total > limit || w.filtered() { // else there is nothing to spare
-		w.index = w.view.Index()
-		w.view.memos.marks.keep(w.mark, offset)
+	if p.total > limit || p.hasFilter() { // a cursor saves nothing for an unfiltered list of one page
+		p.index = p.view.Index()
+		p.view.caches.cursors.add(p.listCursor, offset)
 	}
 	return nil
 }
 
-// resume takes the nearest mark over, if there is one.
-func (w *walk) resume(offset int) bool {
-	memos := w.view.memos
+// resume starts from the nearest cached cursor, adjusted to the pager's view. It reports whether it found a usable
+// cursor, and evicts cursors that are older than the change log.
+func (p *pager) resume(offset int) bool {
+	caches := p.view.caches
 	for {
-		m := memos.marks.nearest(w.list, w.filter.Now, offset)
-		if m == nil {
+		cursor := caches.cursors.nearest(p.list, p.filter.Now, offset)
+		if cursor == nil {
 			return false
 		}
-		if changes, known := memos.changes.between(m.index, w.view.Index()); known {
-			w.mark = *m
-			w.catchUp(changes)
+		if changes, known := caches.changes.between(cursor.index, p.view.Index()); known {
+			p.listCursor = *cursor
+			p.catchUp(changes)
 			return true
 		}
-		if m.index > w.view.Index() { // it is the view that is too old
+		if cursor.index > p.view.Index() { // the view, not the cursor, is older than the change log
 			return false
 		}
-		memos.marks.forget(m.index)
+		caches.cursors.dropThrough(cursor.index)
 	}
 }
 
-// catchUp makes the mark's numbers those of the view.
-func (w *walk) catchUp(changes []rowChange) {
+// catchUp adjusts the cursor's counts to the view, given the row changes between the cursor's index and the view's.
+func (p *pager) catchUp(changes []rowChange) {
 	for _, c := range changes {
-		if c.bucket != w.list.bucket || !bytes.HasPrefix(c.row, w.prefix) || !w.passes(c.traits) {
+		if c.bucket != p.list.bucket || !bytes.HasPrefix(c.row, p.prefix) || !p.matchesFilter(c.fields) {
 			continue
 		}
-		if c.index > w.view.Index() { // the mark is of a later state
-			c.by = -c.by
+		if c.index > p.view.Index() { // the cursor is newer than the view, so undo the change
+			c.delta = -c.delta
 		}
-		w.total += c.by
-		if bytes.Compare(c.row, w.at) < 0 {
-			w.before += c.by
+		p.total += c.delta
+		if bytes.Compare(c.row, p.position) < 0 {
+			p.rowsBefore += c.delta
 		}
 	}
 }
 
-// begin puts the mark before the first row, and counts the rows unless the
-// state does.
-func (w *walk) begin() error {
-	w.at = w.prefix
-	switch w.list {
-	case listName{bucket: record.Created}:
-		w.total = int(w.view.state.Keys)
+// startAtFirstRow places the cursor before the first row and determines the total. It scans the list unless the state
+// record has a counter for it.
+func (p *pager) startAtFirstRow() error {
+	p.position = p.prefix
+	switch p.list {
+	case listID{bucket: record.Created}:
+		p.total = int(p.view.state.Keys)
 		return nil
-	case listName{bucket: record.Aliases}:
-		w.total = int(w.view.state.Aliases)
+	case listID{bucket: record.Aliases}:
+		p.total = int(p.view.state.Aliases)
 		return nil
 	}
-	return w.table.scan(w.prefix, func(row, _ []byte) (bool, error) {
-		listed, err := w.lists(row)
+	return p.table.scan(p.prefix, func(row, _ []byte) (bool, error) {
+		listed, err := p.includesRow(row)
 		if listed {
-			w.total++
+			p.total++
 		}
 		return true, err
 	})
 }
 
-// back moves the mark until at most offset rows are before it.
-func (w *walk) back(offset int) error {
-	if offset < w.before-offset { // the beginning is nearer
-		w.at = w.prefix
-		w.before = 0
+// seekBack moves the cursor backward until at most offset rows precede it.
+func (p *pager) seekBack(offset int) error {
+	if offset < p.rowsBefore-offset { // restarting from the first row is shorter
+		p.position = p.prefix
+		p.rowsBefore = 0
 	}
-	for w.before > offset {
-		row, err := w.table.before(w.at)
+	for p.rowsBefore > offset {
+		row, err := p.table.previousKey(p.position)
 		if err != nil {
 			return err
 		}
-		if row == nil || !bytes.HasPrefix(row, w.prefix) {
-			return w.errShort()
+		if row == nil || !bytes.HasPrefix(row, p.prefix) {
+			return p.missingRowsError()
 		}
-		listed, err := w.lists(row)
+		listed, err := p.includesRow(row)
 		if err != nil {
 			return err
 		}
-		w.at = row
+		p.position = row
 		if listed {
-			w.before--
+			p.rowsBefore--
 		}
 	}
 	return nil
 }
 
-// forward moves the mark until end rows are before it, and gives f those after
-// the first offset.
-func (w *walk) forward(offset, end int, f func(row []byte) error) error {
-	err := w.table.scanFrom(w.at, w.prefix, func(row, _ []byte) (bool, error) {
-		listed, err := w.lists(row)
+// readForward moves the cursor forward until end rows precede it, and calls f for each row after the first offset rows.
+func (p *pager) readForward(offset, end int, f func(row []byte) error) error {
+	err := p.table.scanFrom(p.position, p.prefix, func(row, _ []byte) (bool, error) {
+		listed, err := p.includesRow(row)
 		if err != nil || !listed {
 			return true, err
 		}
-		w.at, w.before = row, w.before+1
-		if w.before > offset {
+		p.position = row
+		p.rowsBefore++
+		if p.rowsBefore > offset {
 			err = f(row)
 		}
-		return w.before < end, err
+		return p.rowsBefore < end, err
 	})
-	if err == nil && w.before < end {
-		return w.errShort()
+	if err == nil && p.rowsBefore < end {
+		return p.missingRowsError()
 	}
-	w.at = slices.Concat(w.at, []byte{0}) // right behind the row, and outlasting the view
+	// Move just past the last row. Concat also copies the key, which must outlive the view.
+	p.position = slices.Concat(p.position, []byte{0})
 	return err
 }
 
-func (w *walk) errShort() error {
-	return damaged("a list of %s has fewer rows than the %d that were counted", w.list.bucket.Name(), w.total)
+func (p *pager) missingRowsError() error {
+	return corruptf("a list of %s has fewer rows than the %d that were counted", p.list.bucket.Name(), p.total)
 }
 
-func (w *walk) filtered() bool { return w.list.filter != [sha256.Size]byte{} }
+func (p *pager) hasFilter() bool { return p.list.filter != [sha256.Size]byte{} }
 
-// lists reports whether a row is one of the list.
-func (w *walk) lists(row []byte) (bool, error) {
-	w.looked++
-	if !w.filtered() {
+// includesRow reports whether a row matches the list's filter, and counts the row as read.
+func (p *pager) includesRow(row []byte) (bool, error) {
+	p.rowsRead++
+	if !p.hasFilter() {
 		return true, nil
 	}
-	k, err := w.view.createdKey(row)
-	return err == nil && w.passes(traitsOf(k)), err
+	k, err := p.view.keyForCreatedRow(row)
+	return err == nil && p.matchesFilter(filterFieldsOf(k)), err
 }
 
-// passes asks the filter, and notes for how long its answer holds.
-func (w *walk) passes(t traits) bool {
-	if !w.filtered() {
+// matchesFilter reports whether a key matches the filter. It also narrows the cursor's validity to the period in which
+// that result holds.
+func (p *pager) matchesFilter(t filterFields) bool {
+	if !p.hasFilter() {
 		return true
 	}
-	w.narrow(w.filter.Now, t.materialExpires)
-	state := (&Key{State: t.state, MaterialExpires: t.materialExpires}).StateAt(w.filter.Now)
-	return among(w.filter.States, state.String()) && among(w.filter.Specs, t.spec) &&
-		among(w.filter.Usages, t.usage) && among(w.filter.ProtectionLevels, t.protectionLevel)
+	p.narrowValidity(p.filter.Now, t.materialExpires)
+	state := (&Key{State: t.state, MaterialExpires: t.materialExpires}).StateAt(p.filter.Now)
+	return isSelected(p.filter.States, state.String()) && isSelected(p.filter.Specs, t.spec) &&
+		isSelected(p.filter.Usages, t.usage) && isSelected(p.filter.ProtectionLevels, t.protectionLevel)
 }
 
-func among(values []string, value string) bool {
+// isSelected reports whether one list of a KeyFilter admits value. A nil list admits every value.
+func isSelected(values []string, value string) bool {
 	return values == nil || slices.Contains(values, value)
 }

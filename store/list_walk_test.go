@@ -41,11 +41,11 @@ func comparePage[T comparable](t rapid.TB, random *rand.Rand, all []T, list func
 }
 
 func compareKeys(t rapid.TB, random *rand.Rand, v *View) {
-	now := time.UnixMilli(baseStamp + random.Int64N(40)*dayMs)
-	usual := &KeyFilter{[]string{"Enabled"}, []string{usualSpec}, []string{usualUsage}, []string{usualProtectionLevel}, now}
+	now := time.UnixMilli(baseTimestamp + random.Int64N(40)*dayMs)
+	usual := &KeyFilter{[]string{"Enabled"}, []string{defaultSpec}, []string{defaultUsage}, []string{defaultProtectionLevel}, now}
 	for _, f := range []*KeyFilter{nil, usual, {States: []string{"Disabled", "PendingImport"}, Now: now}} {
-		all := slices.DeleteFunc(rowsOf(t, v, record.Created, v.createdKey), func(k *Key) bool {
-			return f != nil && !slices.Contains(f.States, k.StateAt(now).String()) || f == usual && k.Spec != usualSpec
+		all := slices.DeleteFunc(rowsOf(t, v, record.Created, v.keyForCreatedRow), func(k *Key) bool {
+			return f != nil && !slices.Contains(f.States, k.StateAt(now).String()) || f == usual && k.Spec != defaultSpec
 		})
 		comparePage(t, random, ids(all), func(offset, limit int) ([]string, int, error) {
 			page, total, err := v.Keys(offset, limit, f)
@@ -66,7 +66,7 @@ func compareAliases(t rapid.TB, random *rand.Rand, v *View) {
 }
 
 func compareVersions(t rapid.TB, v *View) {
-	for _, k := range rowsOf(t, v, record.Created, v.createdKey) {
+	for _, k := range rowsOf(t, v, record.Created, v.keyForCreatedRow) {
 		got, errGot := v.VersionList(k)
 		want, errWant := v.Versions(k.ID)
 		if errGot != nil || errWant != nil || !slices.EqualFunc(got, want, func(a ListedVersion, b *Version) bool { return a.ID == b.ID }) {
@@ -95,10 +95,10 @@ func TestPagesAfterAnyCommand(t *testing.T) {
 }
 
 // stir changes some row of a list, or is refused.
-func (r *region) stir(random *rand.Rand) {
+func (r *testRegion) stir(random *rand.Rand) {
 	n, name := 3+random.IntN(40), fmt.Sprint("alias/", random.IntN(40))
 	material := importMaterial(n, n)
-	material.ExpiresMs = baseStamp + random.Int64N(40)*dayMs
+	material.ExpiresMs = baseTimestamp + random.Int64N(40)*dayMs
 	ways := [][]any{
 		{createKey(n)},
 		{importKey(n), createToken(n, n), material},
@@ -110,9 +110,9 @@ func (r *region) stir(random *rand.Rand) {
 		{&storepb.UpdateAlias{Name: name, KeyId: idOf(1 + n%3)}},
 		{&storepb.DeleteAlias{Name: name}},
 	}
-	r.stamp += random.Int64N(20) / 19 * dayMs
+	r.timestamp += random.Int64N(20) / 19 * dayMs
 	for _, body := range ways[random.IntN(len(ways))] {
-		r.do(body)
+		r.applyBody(body)
 	}
 }
 
@@ -142,7 +142,7 @@ func TestPagesAmongWrites(t *testing.T) {
 }
 
 // many applies n commands in batches.
-func (r *region) many(n int, body func(i int) any) {
+func (r *testRegion) many(n int, body func(i int) any) {
 	var entries []Entry
 	for i := range n {
 		entries = append(entries, r.entry(r.command(body(i))))
@@ -174,9 +174,9 @@ var pagedLists = []struct {
 }
 
 // allPages returns how many rows a list has in the end, and how many were read for it.
-func (r *region) allPages(page func(*View, int, int) (int, error), size int, between func()) (total, read int) {
-	r.store.memos.marks.forget(r.index)
-	r.store.memos.rowsListed.Store(0)
+func (r *testRegion) allPages(page func(*View, int, int) (int, error), size int, between func()) (total, read int) {
+	r.store.caches.cursors.dropThrough(r.index)
+	r.store.caches.rowsListed.Store(0)
 	for offset := 0; offset <= total; offset += size {
 		var err error
 		if r.read(func(v *View) { total, err = page(v, offset, size) }); err != nil {
@@ -184,7 +184,7 @@ func (r *region) allPages(page func(*View, int, int) (int, error), size int, bet
 		}
 		between()
 	}
-	return total, int(r.store.memos.rowsListed.Load())
+	return total, int(r.store.caches.rowsListed.Load())
 }
 
 func TestListsCostWhatTheyShow(t *testing.T) {
@@ -194,15 +194,15 @@ func TestListsCostWhatTheyShow(t *testing.T) {
 	for _, list := range pagedLists {
 		total, read := r.allPages(list.page, 20, func() { // rows come and go, before the mark and behind it
 			n++
-			r.ok(createKey(n))
-			r.ok(aliasOfFirst(n))
-			r.ok(&storepb.DisableKey{KeyId: idOf(n - 500)})
+			r.mustApply(createKey(n))
+			r.mustApply(aliasOfFirst(n))
+			r.mustApply(&storepb.DisableKey{KeyId: idOf(n - 500)})
 		})
-		if marks := len(r.store.memos.marks.all); read < total || read > 3*total || marks != 1 {
+		if marks := len(r.store.caches.cursors.all); read < total || read > 3*total || marks != 1 {
 			t.Errorf("%s: %d rows were read for %d, and %d marks are left", list.name, read, total, marks)
 		}
 	}
-	r.ok(rotateKey(1, 1, 11))
+	r.mustApply(rotateKey(1, 1, 11))
 	key := r.key(id(1))
 	versions := func(v *View, _, _ int) (int, error) {
 		list, err := v.VersionList(key)
@@ -215,20 +215,20 @@ func TestListsCostWhatTheyShow(t *testing.T) {
 
 func TestListsForget(t *testing.T) {
 	r, random := newRegion(t), rand.New(rand.NewPCG(1, 0))
-	r.ok(createKey(1))
+	r.mustApply(createKey(1))
 	r.many(10, aliasOfFirst)
 	old := r.view()
 	compareAliases(t, random, old)
-	r.many(changesKept/2+1, func(i int) any { return aliasOfFirst(10 + i) })
+	r.many(maxRowChanges/2+1, func(i int) any { return aliasOfFirst(10 + i) })
 	compareAliases(t, random, r.view()) // its marks are too old
 	compareAliases(t, random, old)      // and too new
-	for i := range marksKept + 1 {
+	for i := range maxListCursors + 1 {
 		if _, total, err := old.Keys(0, 1, &KeyFilter{Specs: []string{fmt.Sprint(i)}}); total != 0 || err != nil {
 			t.Fatal(total, err)
 		}
 	}
-	if m := r.store.memos; len(m.marks.all) != marksKept || len(m.changes.changes) != changesKept {
-		t.Errorf("%d marks and %d changes are kept", len(m.marks.all), len(m.changes.changes))
+	if m := r.store.caches; len(m.cursors.all) != maxListCursors || len(m.changes.changes) != maxRowChanges {
+		t.Errorf("%d marks and %d changes are kept", len(m.cursors.all), len(m.changes.changes))
 	}
 }
 

@@ -11,23 +11,25 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// loadBatchBytes bounds a transaction of Load, which bbolt holds in memory.
+// loadBatchBytes limits the size of each transaction of Load, because bbolt holds a transaction in memory.
 const loadBatchBytes = 1 << 20
 
-// Load fills an empty store with the records of a dump, which next returns until io.EOF. After an error it is still empty.
+// Load fills an empty store with the records of a dump. It calls next until next returns io.EOF. The records are
+// written to a new file that then replaces the state file, so a failed load leaves the store empty.
 func (s *Store) Load(next func() (Record, error)) error {
-	s.write.Lock()
-	defer s.write.Unlock()
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
 	if index, _ := s.Applied(); index > 0 {
 		return errors.New("store: load: the state is not empty")
 	}
-	if err := s.loadNew(next); err != nil {
-		return errors.Join(err, s.discardNew())
+	if err := s.loadIntoNewFile(next); err != nil {
+		return errors.Join(err, s.discardNewFile())
 	}
-	return s.exchange()
+	return s.swapInNewFile()
 }
 
-func (s *Store) loadNew(next func() (Record, error)) error {
+// loadIntoNewFile creates a state file at newPath and writes all records to it.
+func (s *Store) loadIntoNewFile(next func() (Record, error)) error {
 	if err := s.createFile(s.newPath()); err != nil {
 		return err
 	}
@@ -44,6 +46,7 @@ func (s *Store) loadNew(next func() (Record, error)) error {
 	return errors.Join(err, db.Close())
 }
 
+// loadBatch writes about loadBatchBytes of records in tx. It returns false once next returns io.EOF.
 func loadBatch(tx *bbolt.Tx, next func() (Record, error)) (more bool, err error) {
 	var t table
 	for size := 0; size < loadBatchBytes; {
@@ -57,20 +60,20 @@ func loadBatch(tx *bbolt.Tx, next func() (Record, error)) (more bool, err error)
 		if err != nil {
 			return false, err
 		}
-		t.b.FillPercent = 0.9 // they come in order
+		t.b.FillPercent = 0.9 // records arrive in key order, so pages can be filled
 		if err := t.b.Put(r.key, bytes.Clone(r.value)); err != nil {
-			return false, stored(err)
+			return false, wrapWriteError(err)
 		}
 		size += len(r.key) + len(r.value)
 	}
 	return true, nil
 }
 
-// Copy is Load with the records of a view of another store.
+// Copy fills an empty store with the records of another store's view; see [Store.Load].
 func (s *Store) Copy(ctx context.Context, from *View) error {
 	next, stop := iter.Pull2(func(yield func(Record, error) bool) {
 		stopped := errors.New("stopped")
-		err := from.walk(func(r Record) error {
+		err := from.forEachRecord(func(r Record) error {
 			if !yield(r, ctx.Err()) {
 				return stopped
 			}

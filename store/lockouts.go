@@ -8,10 +8,11 @@ import (
 	"meridian/store/storepb"
 )
 
-// An access key that is deleted leaves no record, for jobs make them by the million. A later state tells of it by naming all that it
-// still has: ids of users and of access keys are never given again.
+// Deleted access keys normally leave no tombstone, because automated jobs can create millions of them. A restore
+// detects a deletion by the id's absence from a newer list of UserStatus values. That works because the ids of users
+// and access keys are never reused.
 
-// Standing is a user with the ids of its access keys.
+// UserStatus records whether a user is disabled, and the ids of the user's active and inactive access keys.
 type Standing struct {
 	ID       string   `json:"id"`
 	Disabled bool     `json:"disabled,omitempty"`
@@ -19,7 +20,8 @@ type Standing struct {
 	Inactive []string `json:"inactive,omitempty"`
 }
 
-// Standings returns those of all users: nil only if the region has never had any.
+// UserStatuses returns the status of every user. The result is nil only if the region has never had a user or a named
+// policy.
 func (v *View) Standings() ([]Standing, error) {
 	if v.AccessIndex() == 0 {
 		return nil, nil
@@ -41,51 +43,56 @@ func (v *View) Standings() ([]Standing, error) {
 	return all, err
 }
 
-// ChangedAccess reports whether an entry that was applied here, from an index on, has changed users or their policies.
+// AccessChangedSince reports whether this store has applied an entry at or after the index from that changed a user, an
+// access key or a named policy.
 func (s *Store) ChangedAccess(from uint64) bool { return s.accessIndex.Load() >= from }
 
-// Lockout is what a Succession takes away from a user.
+// UserRevocation describes the access that ForceNewCluster revokes from a user, because it was revoked after the backup
+// was taken.
 type Lockout struct {
 	User       string      `json:"user"`
-	Fate       string      `json:"fate,omitempty"` // of the user itself
+	Fate       string      `json:"fate,omitempty"` // StatusDeleted, StatusDisabled, or empty if the user is unchanged
 	AccessKeys []LockedKey `json:"access_keys,omitempty"`
 }
 
-// LockedKey is an access key of a Lockout.
+// AccessKeyRevocation describes one access key in a UserRevocation.
 type LockedKey struct {
-	ID   string `json:"id"`
-	Fate string `json:"fate,omitempty"` // none: it works again once its user is enabled
+	ID string `json:"id"`
+	// Fate is StatusDeleted, StatusDisabled or empty. If it is empty, the access key is unchanged and works again once
+	// its user is enabled.
+	Fate string `json:"fate,omitempty"`
 }
 
-// The fates.
+// The values of the Fate fields.
 const (
 	FateDeleted  = "deleted"
 	FateDisabled = "disabled"
 )
 
-func (a *applier) lockOut(l Lockout) {
-	old := a.user(l.User)
-	u := a.user(l.User)
+// applyUserRevocation disables or deletes a user and its access keys as the revocation specifies.
+func (a *applier) applyUserRevocation(revocation Lockout) {
+	old := a.findUser(revocation.User)
+	u := a.findUser(revocation.User)
 	if u == nil {
-		a.fail(damaged("user %s is missing", l.User))
+		a.fail(corruptf("user %s is missing", revocation.User))
 		return
 	}
-	u.Disabled = u.Disabled || l.Fate == FateDisabled
-	for _, locked := range l.AccessKeys {
-		if k := u.AccessKey(locked.ID); k != nil && locked.Fate == FateDisabled {
+	u.Disabled = u.Disabled || revocation.Fate == FateDisabled
+	for _, revoked := range revocation.AccessKeys {
+		if k := u.AccessKey(revoked.ID); k != nil && revoked.Fate == FateDisabled {
 			k.Inactive = true
 		}
 	}
 	u.AccessKeys = slices.DeleteFunc(u.AccessKeys, func(k *storepb.AccessKey) bool {
-		return slices.Contains(l.AccessKeys, LockedKey{k.Id, FateDeleted})
+		return slices.Contains(revocation.AccessKeys, LockedKey{k.Id, FateDeleted})
 	})
-	if l.Fate == FateDeleted {
+	if revocation.Fate == FateDeleted {
 		u = nil
 	}
 	a.putUser(old, u)
-	for _, locked := range l.AccessKeys {
-		if locked.Fate == FateDeleted { // it may have been exported since
-			a.put(record.Region, record.OwnerKey(locked.ID), new(storepb.AccessKeyOwner))
+	for _, revoked := range revocation.AccessKeys {
+		if revoked.Fate == FateDeleted { // leave a tombstone: the key may have been exported after the backup
+			a.put(record.Region, record.OwnerKey(revoked.ID), new(storepb.AccessKeyOwner))
 		}
 	}
 }

@@ -7,33 +7,33 @@ import (
 	"meridian/store/storepb"
 )
 
-// Node returns the incarnation that a node id was registered with; false when
-// it was not.
+// Node returns the registration of a node id, or false if the id is not registered.
 func (v *View) Node(id string) (NodeRecord, bool, error) {
 	if id == "" {
 		return NodeRecord{}, false, nil
 	}
 	r := new(storepb.NodeRecord)
-	found, err := v.loadGuarded(record.Nodes, []byte(id), r)
+	found, err := v.loadRecord(record.Nodes, []byte(id), r)
 	if err != nil || !found {
 		return NodeRecord{}, false, err
 	}
-	return NodeRecord{Incarnation: r.Incarnation, Registered: timeOf(r.RegisteredMs)}, true, nil
+	return NodeRecord{Incarnation: r.Incarnation, Registered: timeFromMs(r.RegisteredMs)}, true, nil
 }
 
-// Configuration returns the newest Raft configuration that came through the
-// log, with the index of its entry: 0 and nil when none did.
+// Configuration returns the latest applied Raft configuration and the index of its log entry. It returns 0 and nil if
+// no configuration was applied.
 func (v *View) Configuration() (index uint64, data []byte, err error) {
 	r := new(storepb.ConfigurationRecord)
-	if _, err := v.loadGuarded(record.Meta, record.MetaConfiguration, r); err != nil {
+	if _, err := v.loadRecord(record.Meta, record.MetaConfiguration, r); err != nil {
 		return 0, nil, err
 	}
 	return r.Index, r.Data, nil
 }
 
-// loadGuarded reads one record.
-func (v *View) loadGuarded(id record.Bucket, key []byte, m proto.Message) (found bool, err error) {
-	err = guarded(func() error {
+// loadRecord decodes one record into m and reports whether the record exists. A panic on a corrupt page is returned as
+// ErrCorrupt.
+func (v *View) loadRecord(id record.Bucket, key []byte, m proto.Message) (found bool, err error) {
+	err = catchCorruption(func() error {
 		t, err := v.table(id)
 		if err != nil {
 			return err

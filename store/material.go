@@ -7,19 +7,18 @@ import (
 	"meridian/store/storepb"
 )
 
-// deleteKeyMaterial takes the imported material out of a key in any state. A
-// key without material stays as it is.
+// deleteKeyMaterial deletes the imported material of a key in any state. It changes nothing if the key has no material.
 func (a *applier) deleteKeyMaterial(c *storepb.DeleteKeyMaterial) (*storepb.Result, error) {
-	id, err := keyID(c.KeyId)
+	id, err := parseKeyID(c.KeyId)
 	if err != nil {
 		return nil, err
 	}
-	k, err := a.key(id)
+	k, err := a.loadKey(id)
 	if err != nil {
 		return nil, err
 	}
-	if k.Origin != external {
-		return nil, refuse(storepb.Code_UNSUPPORTED_ORIGIN)
+	if k.Origin != originExternal {
+		return nil, reject(storepb.Code_UNSUPPORTED_ORIGIN)
 	}
 	if len(k.PrimaryVersion) != 0 {
 		k = a.removeMaterial(id, k)
@@ -27,18 +26,19 @@ func (a *applier) deleteKeyMaterial(c *storepb.DeleteKeyMaterial) (*storepb.Resu
 	return &storepb.Result{Code: storepb.Code_OK, KeyId: c.KeyId, Key: k}, nil
 }
 
-// expireKeyMaterial takes the material out of keys where it has expired by the
-// command's stamp. Keys whose material has not stay, and are listed in the
-// result; keys that are gone are passed over.
+// expireKeyMaterial deletes the material of the listed keys if it has expired at the command's timestamp. Keys whose
+// material has not expired are listed in the result, and keys that no longer exist are skipped.
 func (a *applier) expireKeyMaterial(c *storepb.ExpireKeyMaterial) (*storepb.Result, error) {
 	r := &storepb.Result{Code: storepb.Code_OK}
+	expire := func(id crypto.KeyID, k *storepb.KeyRecord) { a.removeMaterial(id, k) }
 	var err error
-	r.Expired, err = a.eachDue(r, c.KeyIds, a.liveKey, expiryDue, func(id crypto.KeyID, k *storepb.KeyRecord) { a.removeMaterial(id, k) })
+	r.Expired, err = a.forEachDueKey(r, c.KeyIds, a.findLiveKey, expiryDue, expire)
 	return r, err
 }
 
-// removeMaterial takes the version of a key with imported material out. What
-// tells whether the same material comes again stays. No tombstone: it may.
+// removeMaterial removes the version of a key with imported material, and returns the updated key record. The record
+// keeps the import's version id and fingerprint. No tombstone is written, because the same material may be imported
+// again.
 func (a *applier) removeMaterial(id crypto.KeyID, old *storepb.KeyRecord) *storepb.KeyRecord {
 	a.removeVersions(id, old)
 	k := proto.CloneOf(old)

@@ -13,16 +13,16 @@ func TestDeleteKeyMaterial(t *testing.T) {
 	r := newRegion(t)
 	for n := 1; n <= 3; n++ {
 		r.imported(n, n)
-		r.reimport(n, n, func(c *storepb.ImportKeyMaterial) { c.ExpiresMs = r.stamp + 30*dayMs })
+		r.reimport(n, n, func(c *storepb.ImportKeyMaterial) { c.ExpiresMs = r.timestamp + 30*dayMs })
 	}
-	r.ok(importKey(4))
-	r.ok(createKey(5))
-	r.ok(&storepb.DisableKey{KeyId: idOf(2)})
-	r.ok(&storepb.ScheduleKeyDeletion{KeyId: idOf(3), Days: 7})
+	r.mustApply(importKey(4))
+	r.mustApply(createKey(5))
+	r.mustApply(&storepb.DisableKey{KeyId: idOf(2)})
+	r.mustApply(&storepb.ScheduleKeyDeletion{KeyId: idOf(3), Days: 7})
 	deletion := r.key(id(3)).DeleteAt
 	for n, state := range map[int]KeyState{1: PendingImport, 2: PendingImport, 3: PendingDeletion, 4: PendingImport} {
 		for range 2 { // the second time there is nothing to do
-			result := r.ok(&storepb.DeleteKeyMaterial{KeyId: idOf(n)})
+			result := r.mustApply(&storepb.DeleteKeyMaterial{KeyId: idOf(n)})
 			k, ok := KeyOf(result)
 			if !ok || k.State != state || !k.PrimaryVersion.IsZero() || k.Versions != 0 || !k.MaterialExpires.IsZero() {
 				t.Errorf("key %d: %+v", n, k)
@@ -32,15 +32,15 @@ func TestDeleteKeyMaterial(t *testing.T) {
 	if k := r.key(id(3)); !k.DeleteAt.Equal(deletion) || k.StateChangedBy == "" {
 		t.Errorf("pending deletion: %+v", k)
 	}
-	r.refused(storepb.Code_UNSUPPORTED_ORIGIN, &storepb.DeleteKeyMaterial{KeyId: idOf(5)})
-	r.refused(storepb.Code_KEY_NOT_FOUND, &storepb.DeleteKeyMaterial{KeyId: idOf(9)})
+	r.mustReject(storepb.Code_UNSUPPORTED_ORIGIN, &storepb.DeleteKeyMaterial{KeyId: idOf(5)})
+	r.mustReject(storepb.Code_KEY_NOT_FOUND, &storepb.DeleteKeyMaterial{KeyId: idOf(9)})
 	r.read(func(v *View) {
-		if ids, err := v.DueExpiries(time.UnixMilli(maxStampMs), 10); err != nil || len(ids) != 0 {
+		if ids, err := v.DueExpiries(time.UnixMilli(maxTimestampMs), 10); err != nil || len(ids) != 0 {
 			t.Errorf("due: %v, %v", ids, err)
 		}
 	})
 	r.check()
-	r.ok(&storepb.CancelKeyDeletion{KeyId: idOf(3)})
+	r.mustApply(&storepb.CancelKeyDeletion{KeyId: idOf(3)})
 	if k := r.key(id(3)); k.State != PendingImport {
 		t.Errorf("deletion cancelled without material: %s", k.State)
 	}
@@ -58,16 +58,16 @@ func TestExpireKeyMaterial(t *testing.T) {
 	for n := 1; n <= 5; n++ {
 		r.imported(n, n)
 		if n < 5 { // that of 5 stays for ever
-			r.reimport(n, n, func(c *storepb.ImportKeyMaterial) { c.ExpiresMs = baseStamp + int64(n)*dayMs })
+			r.reimport(n, n, func(c *storepb.ImportKeyMaterial) { c.ExpiresMs = baseTimestamp + int64(n)*dayMs })
 		}
 	}
-	r.ok(&storepb.DisableKey{KeyId: idOf(2)})
-	r.ok(&storepb.ScheduleKeyDeletion{KeyId: idOf(3), Days: 30})
+	r.mustApply(&storepb.DisableKey{KeyId: idOf(2)})
+	r.mustApply(&storepb.ScheduleKeyDeletion{KeyId: idOf(3), Days: 30})
 	due := func(atMs int64, limit int) string {
 		t.Helper()
 		var out []int
 		r.read(func(v *View) {
-			ids, err := v.DueExpiries(time.UnixMilli(baseStamp+atMs), limit)
+			ids, err := v.DueExpiries(time.UnixMilli(baseTimestamp+atMs), limit)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -87,12 +87,12 @@ func TestExpireKeyMaterial(t *testing.T) {
 		}
 	}
 	all := &storepb.ExpireKeyMaterial{KeyIds: [][]byte{idOf(1), idOf(2), idOf(3), idOf(4), idOf(5), idOf(9)}}
-	r.stamp = baseStamp + dayMs - 1
-	if result := r.refused(storepb.Code_NOT_DUE, all); len(result.NotDue) != 5 || len(result.Expired) != 0 {
+	r.timestamp = baseTimestamp + dayMs - 1
+	if result := r.mustReject(storepb.Code_NOT_DUE, all); len(result.NotDue) != 5 || len(result.Expired) != 0 {
 		t.Errorf("not due %x, expired %x", result.NotDue, result.Expired)
 	}
-	r.stamp = baseStamp + 3*dayMs
-	result := r.ok(all)
+	r.timestamp = baseTimestamp + 3*dayMs
+	result := r.mustApply(all)
 	if fmt.Sprintf("%x", result.Expired) != fmt.Sprintf("%x", all.KeyIds[:3]) || fmt.Sprintf("%x", result.NotDue) != fmt.Sprintf("%x", all.KeyIds[3:5]) {
 		t.Errorf("expired %x, not due %x", result.Expired, result.NotDue)
 	}
@@ -106,7 +106,7 @@ func TestExpireKeyMaterial(t *testing.T) {
 			t.Errorf("expired material: %v", err)
 		}
 	})
-	if result := r.refused(storepb.Code_NOT_DUE, all); len(result.NotDue) != 5 {
+	if result := r.mustReject(storepb.Code_NOT_DUE, all); len(result.NotDue) != 5 {
 		t.Errorf("again: not due %x", result.NotDue)
 	}
 	r.check()
@@ -119,23 +119,23 @@ func TestExpiredMaterialDoesNotCount(t *testing.T) {
 	r := newRegion(t)
 	for n := 1; n <= 3; n++ {
 		r.imported(n, n)
-		r.reimport(n, n, func(c *storepb.ImportKeyMaterial) { c.ExpiresMs = baseStamp + dayMs })
+		r.reimport(n, n, func(c *storepb.ImportKeyMaterial) { c.ExpiresMs = baseTimestamp + dayMs })
 	}
-	r.ok(&storepb.DisableKey{KeyId: idOf(2)})
-	r.ok(&storepb.ScheduleKeyDeletion{KeyId: idOf(3), Days: 7})
-	r.stamp = baseStamp + dayMs - 1
-	r.ok(&storepb.EnableKey{KeyId: idOf(1)})
-	r.stamp++
+	r.mustApply(&storepb.DisableKey{KeyId: idOf(2)})
+	r.mustApply(&storepb.ScheduleKeyDeletion{KeyId: idOf(3), Days: 7})
+	r.timestamp = baseTimestamp + dayMs - 1
+	r.mustApply(&storepb.EnableKey{KeyId: idOf(1)})
+	r.timestamp++
 	for n, state := range map[int]storepb.KeyState{1: storepb.KeyState_PENDING_IMPORT, 2: storepb.KeyState_PENDING_IMPORT, 3: storepb.KeyState_PENDING_DELETION} {
 		for _, body := range []any{
 			&storepb.EnableKey{KeyId: idOf(n)}, &storepb.DisableKey{KeyId: idOf(n)}, rotateKey(n, n, 100),
 			&storepb.UpdateRotationPolicy{KeyId: idOf(n), IntervalMs: 7 * dayMs},
 		} {
-			if result := r.refused(storepb.Code_KEY_STATE, body); result.State != state {
+			if result := r.mustReject(storepb.Code_KEY_STATE, body); result.State != state {
 				t.Errorf("key %d, %T: refused for %s", n, body, result.State)
 			}
 		}
-		if k := r.key(id(n)); k.StateAt(time.UnixMilli(r.stamp)) != KeyState(state) || k.StateAt(time.UnixMilli(r.stamp-1)) != k.State {
+		if k := r.key(id(n)); k.StateAt(time.UnixMilli(r.timestamp)) != KeyState(state) || k.StateAt(time.UnixMilli(r.timestamp-1)) != k.State {
 			t.Errorf("%+v", k)
 		}
 	}
@@ -152,29 +152,29 @@ func TestExpiredMaterialDoesNotCount(t *testing.T) {
 // known of an import with it. Its tombstones are those of all that it ever had.
 func TestDestroyedKeyLeavesNothing(t *testing.T) {
 	r := newRegion(t)
-	r.ok(createKey(1))
-	r.ok(rotateKey(1, 1, 100)) // and no switch
+	r.mustApply(createKey(1))
+	r.mustApply(rotateKey(1, 1, 100)) // and no switch
 	for n := 2; n <= 3; n++ {
 		r.imported(n, n)
-		r.reimport(n, n, func(c *storepb.ImportKeyMaterial) { c.ExpiresMs = baseStamp + 365*dayMs })
+		r.reimport(n, n, func(c *storepb.ImportKeyMaterial) { c.ExpiresMs = baseTimestamp + 365*dayMs })
 	}
-	r.ok(&storepb.DeleteKeyMaterial{KeyId: idOf(3)})
+	r.mustApply(&storepb.DeleteKeyMaterial{KeyId: idOf(3)})
 	var all [][]byte
 	for n := 1; n <= 3; n++ {
-		r.ok(&storepb.ScheduleKeyDeletion{KeyId: idOf(n), Days: 7})
+		r.mustApply(&storepb.ScheduleKeyDeletion{KeyId: idOf(n), Days: 7})
 		all = append(all, idOf(n))
 	}
-	r.stamp += 7 * dayMs
-	if result := r.ok(&storepb.DestroyKeys{KeyIds: all}); len(result.Destroyed) != 3 {
+	r.timestamp += 7 * dayMs
+	if result := r.mustApply(&storepb.DestroyKeys{KeyIds: all}); len(result.Destroyed) != 3 {
 		t.Fatalf("destroyed %x", result.Destroyed)
 	}
 	r.read(func(v *View) {
-		for _, name := range []versionName{{id(1), version(1)}, {id(1), version(100)}, {id(2), version(2)}, {id(3), version(3)}} {
-			if there, err := v.Tombstone(name.key, name.version); err != nil || !there {
+		for _, name := range []versionRef{{id(1), version(1)}, {id(1), version(100)}, {id(2), version(2)}, {id(3), version(3)}} {
+			if there, err := v.hasTombstone(name.key, name.version); err != nil || !there {
 				t.Errorf("tombstone of %v: %v, %v", name, there, err)
 			}
 		}
-		forEver := time.UnixMilli(maxStampMs)
+		forEver := time.UnixMilli(maxTimestampMs)
 		switches, err := v.DueSwitches(forEver, 9)
 		expiries, err2 := v.DueExpiries(forEver, 9)
 		if err != nil || err2 != nil || len(switches)+len(expiries) != 0 {

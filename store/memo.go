@@ -9,123 +9,120 @@ import (
 	"meridian/store/storepb"
 )
 
-// memos keep what the views of one state file have decoded. A restored file
-// has new ones.
-type memos struct {
-	keys     *memo[crypto.KeyID, *Key]
-	versions *memo[versionName, *Version]
-	aliases  *memo[string, crypto.KeyID]
-	region   *memo[struct{}, *Region]
-	// transport keeps the keys under which data keys come in.
-	transport *memo[struct{}, []*TransportKey]
-	roster    *memo[struct{}, *storepb.Roster]
-	trusted   *memo[struct{}, []*storepb.TrustedRegion]
-	terms     *memo[crypto.KeyID, Terms]
-	policies  *memo[string, *policy.Policy]
+// recordCaches holds the decoded records that all views of one state file share. A restored file gets new caches.
+type recordCaches struct {
+	keys     *recordCache[crypto.KeyID, *Key]
+	versions *recordCache[versionRef, *Version]
+	aliases  *recordCache[string, crypto.KeyID]
+	region   *recordCache[struct{}, *Region]
+	// transport caches the key pairs that receive data keys from other regions.
+	transport  *recordCache[struct{}, []*TransportKey]
+	membership *recordCache[struct{}, *storepb.Roster]
+	trusted    *recordCache[struct{}, []*storepb.TrustedRegion]
+	attributes *recordCache[crypto.KeyID, KeyAttributes]
+	policies   *recordCache[string, *policy.Policy]
 
-	// What lets a page of a list go on from the one before.
-	versionLists *memo[crypto.KeyID, []ListedVersion]
-	marks        marks
+	// The following fields let a page of a list resume where the previous page ended.
+	versionLists *recordCache[crypto.KeyID, []ListedVersion]
+	cursors      cursorCache
 	changes      changeLog
-	rowsListed   atomic.Uint64 // how many rows lists have read: their cost
+	rowsListed   atomic.Uint64 // number of rows that listings have read, a measure of their cost
 }
 
-// versionName names a key version.
-type versionName struct {
+// versionRef identifies a key version.
+type versionRef struct {
 	key     crypto.KeyID
 	version crypto.VersionID
 }
 
-// memoSlots bounds how many records of a kind are kept.
-const memoSlots = 4096
+// cacheSlots is the capacity of each cache that holds many records.
+const cacheSlots = 4096
 
-func newMemos() *memos {
-	return &memos{
-		keys:      newMemo[crypto.KeyID, *Key](memoSlots),
-		versions:  newMemo[versionName, *Version](memoSlots),
-		aliases:   newMemo[string, crypto.KeyID](memoSlots),
-		region:    newMemo[struct{}, *Region](1),
-		transport: newMemo[struct{}, []*TransportKey](1),
-		roster:    newMemo[struct{}, *storepb.Roster](1),
-		trusted:   newMemo[struct{}, []*storepb.TrustedRegion](1),
-		terms:     newMemo[crypto.KeyID, Terms](memoSlots),
-		policies:  newMemo[string, *policy.Policy](memoSlots),
+func newRecordCaches() *recordCaches {
+	return &recordCaches{
+		keys:       newRecordCache[crypto.KeyID, *Key](cacheSlots),
+		versions:   newRecordCache[versionRef, *Version](cacheSlots),
+		aliases:    newRecordCache[string, crypto.KeyID](cacheSlots),
+		region:     newRecordCache[struct{}, *Region](1),
+		transport:  newRecordCache[struct{}, []*TransportKey](1),
+		membership: newRecordCache[struct{}, *storepb.Roster](1),
+		trusted:    newRecordCache[struct{}, []*storepb.TrustedRegion](1),
+		attributes: newRecordCache[crypto.KeyID, KeyAttributes](cacheSlots),
+		policies:   newRecordCache[string, *policy.Policy](cacheSlots),
 
-		versionLists: newMemo[crypto.KeyID, []ListedVersion](versionListsKept),
+		versionLists: newRecordCache[crypto.KeyID, []ListedVersion](versionListCacheSlots),
 	}
 }
 
-// memo keeps decoded records of one kind. It needs no
-// lock and never blocks: a slot holds at most one record and the index of the
-// view that decoded it, and beside it the index of the last entry that touched
-// any record of the slot.
+// A recordCache is a lock-free, direct-mapped cache of decoded records of one type, shared by views at different log
+// indexes. Each slot holds at most one record with the index of the view that decoded it, and the index of the last
+// entry that invalidated any key that maps to the slot.
 //
-// A record decoded at index i may be used at index j if no entry after the
-// smaller of both touched the slot. touch is called before the entry's commit,
-// so by the time that a view at index j exists, touched knows of every entry up
-// to j.
-type memo[K comparable, V any] struct {
+// A record decoded at index i is valid at index j if no entry after min(i, j) invalidated its slot. The applier calls
+// invalidate before it commits an entry, so once a view at index j exists, invalidatedAt reflects every entry up to j.
+type recordCache[K comparable, V any] struct {
 	seed  maphash.Seed
-	slots []memoSlot[K, V]
+	slots []cacheSlot[K, V]
 }
 
-type memoSlot[K comparable, V any] struct {
-	entry   atomic.Pointer[memoEntry[K, V]]
-	touched atomic.Uint64
+type cacheSlot[K comparable, V any] struct {
+	entry         atomic.Pointer[cacheEntry[K, V]]
+	invalidatedAt atomic.Uint64
 }
 
-type memoEntry[K comparable, V any] struct {
+type cacheEntry[K comparable, V any] struct {
 	key   K
 	index uint64
 	value V
 }
 
-func newMemo[K comparable, V any](slots int) *memo[K, V] {
-	return &memo[K, V]{seed: maphash.MakeSeed(), slots: make([]memoSlot[K, V], slots)}
+func newRecordCache[K comparable, V any](slots int) *recordCache[K, V] {
+	return &recordCache[K, V]{seed: maphash.MakeSeed(), slots: make([]cacheSlot[K, V], slots)}
 }
 
-func (m *memo[K, V]) slot(key K) *memoSlot[K, V] {
+func (m *recordCache[K, V]) slot(key K) *cacheSlot[K, V] {
 	return &m.slots[maphash.Comparable(m.seed, key)%uint64(len(m.slots))]
 }
 
-// get returns the record as a view at index would read it.
-func (m *memo[K, V]) get(key K, index uint64) (value V, ok bool) {
+// get returns the cached record for key if it is valid for a view at index.
+func (m *recordCache[K, V]) get(key K, index uint64) (value V, ok bool) {
 	slot := m.slot(key)
 	e := slot.entry.Load()
 	if e == nil || e.key != key {
 		return value, false
 	}
-	touched := slot.touched.Load() // after e, see memo
-	if e.index < touched || index < touched {
+	invalidatedAt := slot.invalidatedAt.Load() // must be loaded after the entry; see recordCache
+	if e.index < invalidatedAt || index < invalidatedAt {
 		return value, false
 	}
 	return e.value, true
 }
 
-// put keeps a record that a view at index has read.
-func (m *memo[K, V]) put(key K, index uint64, value V) {
+// put caches a record that a view at index has read, unless a later entry has invalidated the slot.
+func (m *recordCache[K, V]) put(key K, index uint64, value V) {
 	slot := m.slot(key)
-	if index >= slot.touched.Load() {
-		slot.entry.Store(&memoEntry[K, V]{key, index, value})
+	if index >= slot.invalidatedAt.Load() {
+		slot.entry.Store(&cacheEntry[K, V]{key, index, value})
 	}
 }
 
-// recall returns what the views' memo has of key, or else reads and keeps it.
-func recall[K comparable, V any](v *View, m *memo[K, V], key K, f func() (V, error)) (V, error) {
+// readCached returns the cached value for key if it is valid for the view. Otherwise it calls f and caches a successful
+// result.
+func readCached[K comparable, V any](v *View, m *recordCache[K, V], key K, f func() (V, error)) (V, error) {
 	if value, ok := m.get(key, v.state.AppliedIndex); ok {
 		return value, nil
 	}
-	value, err := read(f)
+	value, err := readGuarded(f)
 	if err == nil {
 		m.put(key, v.state.AppliedIndex, value)
 	}
 	return value, err
 }
 
-// touch makes what is kept of key unusable from index on. The caller is the
-// only one that touches.
-func (m *memo[K, V]) touch(key K, index uint64) {
+// invalidate records that the entry at index changes key, and evicts the slot's record. Only the store's single writer
+// may call it.
+func (m *recordCache[K, V]) invalidate(key K, index uint64) {
 	slot := m.slot(key)
-	slot.touched.Store(index)
+	slot.invalidatedAt.Store(index)
 	slot.entry.Store(nil)
 }

@@ -4,7 +4,7 @@ import "testing"
 
 // What a memo keeps is served only to views that would read the same.
 func TestMemoServesOnlyWhatAViewWouldRead(t *testing.T) {
-	m := newMemo[string, int](1)
+	m := newRecordCache[string, int](1)
 	if _, ok := m.get("a", 5); ok {
 		t.Fatal("an empty memo has a record")
 	}
@@ -14,7 +14,7 @@ func TestMemoServesOnlyWhatAViewWouldRead(t *testing.T) {
 			t.Errorf("at %d: %d, %v; want 1", index, v, ok)
 		}
 	}
-	m.touch("a", 8)
+	m.invalidate("a", 8)
 	for _, index := range []uint64{5, 8, 9} {
 		if v, ok := m.get("a", index); ok {
 			t.Errorf("at %d after it was touched at 8: %d", index, v)

@@ -8,22 +8,25 @@ import (
 	"meridian/store/storepb"
 )
 
-// setNamedPolicy makes, replaces or deletes a policy for users.
+// setNamedPolicy creates, replaces or deletes a policy that can be attached to users.
 func (a *applier) setNamedPolicy(c *storepb.SetNamedPolicy) (*storepb.Result, error) {
-	switch p := c.Policy; {
-	case !isName(c.Name), p == nil && c.Revision == 0, p != nil && (p.Name != c.Name || p.Default() == nil):
-		return nil, invalid("a policy without its name or a default version")
-	case c.Revision == 0 && a.countWith(record.NamedPolicyKey("")) >= c.Limit:
-		return nil, refuseLimit("policies", c.Limit)
+	p := c.Policy
+	deletesNothing := p == nil && c.Revision == 0
+	malformed := p != nil && (p.Name != c.Name || p.Default() == nil)
+	switch {
+	case !isValidName(c.Name), deletesNothing, malformed:
+		return nil, rejectInvalid("a policy without its name or a default version")
+	case c.Revision == 0 && a.countRegionRecords(record.NamedPolicyKey("")) >= c.Limit:
+		return nil, rejectLimit("policies", c.Limit)
 	}
 	a.putNamedPolicy(c.Name, c.Policy)
 	return &storepb.Result{Code: storepb.Code_OK}, nil
 }
 
-// putNamedPolicy deletes it if p is nil.
+// putNamedPolicy writes a named policy with the current index as its revision, or deletes the policy if p is nil.
 func (a *applier) putNamedPolicy(name string, p *storepb.NamedPolicy) {
 	a.state.AccessIndex = a.index
-	a.memos.policies.touch(name, a.index)
+	a.caches.policies.invalidate(name, a.index)
 	if p == nil {
 		a.remove(record.Region, record.NamedPolicyKey(name))
 		return
@@ -32,14 +35,15 @@ func (a *applier) putNamedPolicy(name string, p *storepb.NamedPolicy) {
 	a.put(record.Region, record.NamedPolicyKey(name), p)
 }
 
-// policyRevision is 0 where there is none.
+// policyRevision returns the revision of a named policy, or 0 if the policy does not exist.
 func (a *applier) policyRevision(name string) uint64 {
 	p := new(storepb.NamedPolicy)
 	a.load(record.Region, record.NamedPolicyKey(name), p)
 	return p.Revision
 }
 
-func (a *applier) attached(name string) (found bool) {
+// isPolicyAttached reports whether any user has the named custom policy attached. It scans the users.
+func (a *applier) isPolicyAttached(name string) (found bool) {
 	t := a.tables[record.Region]
 	u := new(storepb.User)
 	a.fail(t.scan(record.UserKey(""), func(key, message []byte) (bool, error) {
@@ -50,24 +54,25 @@ func (a *applier) attached(name string) (found bool) {
 	return found
 }
 
-// NamedPolicy returns a record that is the caller's own, or nil.
+// NamedPolicy returns the policy with the given name, or nil if there is none. The caller may modify the result.
 func (v *View) NamedPolicy(name string) (*storepb.NamedPolicy, error) {
-	return loadNamed[storepb.NamedPolicy](v, record.NamedPolicyKey(name))
+	return loadRegionRecord[storepb.NamedPolicy](v, record.NamedPolicyKey(name))
 }
 
-// NamedPolicies returns up to limit of them by name, from one on.
+// NamedPolicies returns up to limit policies in name order, starting at the name from, inclusive.
 func (v *View) NamedPolicies(from string, limit int) ([]*storepb.NamedPolicy, error) {
-	return listNamed[storepb.NamedPolicy](v, record.NamedPolicyKey, from, limit)
+	return listRegionRecords[storepb.NamedPolicy](v, record.NamedPolicyKey, from, limit)
 }
 
-// AttachedPolicy returns the default version of a policy that a user has, compiled.
+// AttachedPolicy returns the compiled default version of a named policy. The policy must be attached to a user, so a
+// missing policy is reported as ErrCorrupt.
 func (v *View) AttachedPolicy(name string) (*policy.Policy, error) {
-	return recall(v, v.memos.policies, name, func() (*policy.Policy, error) {
+	return readCached(v, v.caches.policies, name, func() (*policy.Policy, error) {
 		r, err := v.NamedPolicy(name)
 		if err != nil {
 			return nil, err
 		} else if r == nil {
-			return nil, damaged("policy %s is attached and missing", name)
+			return nil, corruptf("policy %s is attached and missing", name)
 		}
 		p, err := policy.Parse(name, r.Default().GetDocument())
 		if err != nil {

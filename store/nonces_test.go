@@ -10,13 +10,13 @@ import (
 const minuteMs = 60 * 1000
 
 // withNonce gives a command a nonce that lives for some minutes.
-func (r *region) withNonce(body any, nonce string, minutes int64) *storepb.Command {
+func (r *testRegion) withNonce(body any, nonce string, minutes int64) *storepb.Command {
 	c := r.command(body)
-	c.Nonce = &storepb.Nonce{AccessKeyId: "AK1", Nonce: nonce, ExpiresUnixMs: r.stamp + minutes*minuteMs}
+	c.Nonce = &storepb.Nonce{AccessKeyId: "AK1", Nonce: nonce, ExpiresUnixMs: r.timestamp + minutes*minuteMs}
 	return c
 }
 
-func (r *region) code(want storepb.Code, c *storepb.Command) *storepb.Result {
+func (r *testRegion) code(want storepb.Code, c *storepb.Command) *storepb.Result {
 	r.t.Helper()
 	result := r.apply(c)
 	if result.Code != want {
@@ -33,9 +33,9 @@ func TestNonceIsUsedOnce(t *testing.T) {
 	other.Nonce.AccessKeyId = "AK2"
 	r.code(storepb.Code_OK, other) // another access key's nonce
 
-	r.stamp += minNonceMs - 1
+	r.timestamp += minNonceMs - 1
 	r.code(storepb.Code_NONCE_USED, r.withNonce(createKey(3), "x", 15))
-	r.stamp++
+	r.timestamp++
 	r.code(storepb.Code_OK, r.withNonce(createKey(3), "x", 15))
 	r.code(storepb.Code_NONCE_USED, r.withNonce(createKey(4), "x", 15))
 	r.check()
@@ -45,9 +45,9 @@ func TestNonceIsUsedOnce(t *testing.T) {
 func TestNonceIsKeptUntilItExpires(t *testing.T) {
 	r := newRegion(t)
 	r.code(storepb.Code_OK, r.withNonce(createKey(1), "x", 60))
-	r.stamp += 60*minuteMs - 1
+	r.timestamp += 60*minuteMs - 1
 	r.code(storepb.Code_NONCE_USED, r.withNonce(createKey(2), "x", 15))
-	r.stamp++
+	r.timestamp++
 	r.code(storepb.Code_OK, r.withNonce(createKey(2), "x", 15))
 	r.check()
 }
@@ -62,17 +62,17 @@ func TestNonceIsUsedOnceWhenStampsAreAhead(t *testing.T) {
 		{"at the stamp", 0},
 		{"an hour ago", -60},
 		{"a year ago", -365 * 24 * 60},
-		{"never set", -baseStamp / minuteMs},
+		{"never set", -baseTimestamp / minuteMs},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := newRegion(t)
 			r.code(storepb.Code_OK, r.withNonce(createKey(1), "x", tt.expires))
 			r.code(storepb.Code_NONCE_USED, r.withNonce(createKey(2), "x", tt.expires))
-			r.stamp -= 60 * minuteMs // the next leader's clock is right: time stands still in the state
+			r.timestamp -= 60 * minuteMs // the next leader's clock is right: time stands still in the state
 			r.code(storepb.Code_NONCE_USED, r.withNonce(createKey(2), "x", tt.expires+60))
-			r.stamp += 60*minuteMs + minNonceMs - 1
+			r.timestamp += 60*minuteMs + minNonceMs - 1
 			r.code(storepb.Code_NONCE_USED, r.withNonce(createKey(2), "x", tt.expires))
-			r.stamp++
+			r.timestamp++
 			r.code(storepb.Code_OK, r.withNonce(createKey(2), "x", tt.expires))
 			r.check()
 		})
@@ -90,8 +90,8 @@ func TestCommandIsAppliedOnce(t *testing.T) {
 	r := newRegion(t)
 	first := r.withNonce(createKey(1), "x", 15)
 	want := r.code(storepb.Code_OK, first)
-	r.ok(&storepb.DisableKey{KeyId: idOf(1)})
-	r.stamp += 20 * minuteMs
+	r.mustApply(&storepb.DisableKey{KeyId: idOf(1)})
+	r.timestamp += 20 * minuteMs
 	again := r.apply(first)
 	if again.Code != storepb.Code_OK || again.CommandIndex != want.CommandIndex {
 		t.Fatalf("again: %s at %d; want OK at %d", again.Code, again.CommandIndex, want.CommandIndex)
@@ -111,13 +111,13 @@ func TestCommandIsAppliedOnce(t *testing.T) {
 		}
 	})
 
-	r.stamp = baseStamp + resultMs
-	first.StampUnixMs = r.stamp
+	r.timestamp = baseTimestamp + resultRetentionMs
+	first.StampUnixMs = r.timestamp
 	if again := r.apply(first); again.CommandIndex != want.CommandIndex { // it is past its time, but still here
 		t.Fatalf("after its time: %s at %d; want OK at %d", again.Code, again.CommandIndex, want.CommandIndex)
 	}
-	r.index = want.CommandIndex + resultEntries
-	r.ok(createKey(2))
+	r.index = want.CommandIndex + resultRetentionEntries
+	r.mustApply(createKey(2))
 	r.code(storepb.Code_KEY_EXISTS, first) // forgotten: applied anew
 	r.check()
 }
@@ -126,16 +126,16 @@ func TestCommandIsAppliedOnce(t *testing.T) {
 // far ahead: what is sent again is not carried out again.
 func TestCommandIsAppliedOnceWhenStampsAreAhead(t *testing.T) {
 	for _, minutes := range []int64{31, 32, 365 * 24 * 60} {
-		for _, between := range []uint64{0, 1, resultEntries - 2} {
+		for _, between := range []uint64{0, 1, resultRetentionEntries - 2} {
 			r := newRegion(t)
 			first := r.withNonce(createKey(1), "x", 15)
 			want := r.code(storepb.Code_OK, first)
-			r.stamp += minutes * minuteMs
+			r.timestamp += minutes * minuteMs
 			if between > 0 { // others' commands under the next leader's stamps
-				r.ok(createKey(2))
+				r.mustApply(createKey(2))
 				r.index += between - 1
 			}
-			first.StampUnixMs = r.stamp
+			first.StampUnixMs = r.timestamp
 			for range 2 {
 				if again := r.apply(first); again.Code != storepb.Code_OK || again.CommandIndex != want.CommandIndex {
 					t.Fatalf("%d minutes ahead, %d entries later: %s at %d; want OK at %d",
@@ -155,17 +155,17 @@ func TestResultIsKeptForTimeAndEntries(t *testing.T) {
 		entries uint64
 		kept    bool
 	}{
-		{"time is left", resultMs - 1, 2 * resultEntries, true},
-		{"entries are left", 2 * resultMs, resultEntries - 1, true},
-		{"neither is left", resultMs, resultEntries, false},
+		{"time is left", resultRetentionMs - 1, 2 * resultRetentionEntries, true},
+		{"entries are left", 2 * resultRetentionMs, resultRetentionEntries - 1, true},
+		{"neither is left", resultRetentionMs, resultRetentionEntries, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := newRegion(t)
 			c := r.command(createKey(1))
 			index := r.code(storepb.Code_OK, c).CommandIndex
-			r.stamp += tt.ms
+			r.timestamp += tt.ms
 			r.index = index + tt.entries - 1
-			r.ok(createKey(2))
+			r.mustApply(createKey(2))
 			r.read(func(v *View) {
 				got, err := v.Result(c.Id)
 				if err != nil || (got != nil) != tt.kept {
@@ -201,7 +201,7 @@ func TestCommandIDBelongsToItsBody(t *testing.T) {
 // follow.
 func TestExpiredIsPruned(t *testing.T) {
 	r := newRegion(t)
-	r.ok(createKey(1))
+	r.mustApply(createKey(1))
 	const n = 50
 	for i := range n {
 		r.code(storepb.Code_OK, r.withNonce(&storepb.EnableKey{KeyId: idOf(1)}, fmt.Sprint(i), 15))
@@ -213,15 +213,15 @@ func TestExpiredIsPruned(t *testing.T) {
 	if nonces, results := counts(); nonces != n || results != n+2 {
 		t.Fatalf("%d nonces, %d results", nonces, results)
 	}
-	r.stamp += resultMs
-	r.index += resultEntries
+	r.timestamp += resultRetentionMs
+	r.index += resultRetentionEntries
 	for step := 1; ; step++ {
-		r.ok(&storepb.EnableKey{KeyId: idOf(1)})
+		r.mustApply(&storepb.EnableKey{KeyId: idOf(1)})
 		nonces, results := counts()
-		if want := uint64(max(0, n-step*pruneEach)); nonces != want {
+		if want := uint64(max(0, n-step*maxPrunedPerKind)); nonces != want {
 			t.Fatalf("after %d commands %d nonces; want %d", step, nonces, want)
 		}
-		if want := uint64(max(0, n+2-step*pruneEach) + step); results != want {
+		if want := uint64(max(0, n+2-step*maxPrunedPerKind) + step); results != want {
 			t.Fatalf("after %d commands %d results; want %d", step, results, want)
 		}
 		r.check()
@@ -234,10 +234,10 @@ func TestExpiredIsPruned(t *testing.T) {
 // A nonce cannot stay for ever, whatever its expiry says.
 func TestNonceLifeIsBounded(t *testing.T) {
 	r := newRegion(t)
-	r.ok(createKey(1))
+	r.mustApply(createKey(1))
 	r.code(storepb.Code_OK, r.withNonce(&storepb.EnableKey{KeyId: idOf(1)}, "x", 1<<40))
-	r.stamp += maxNonceMs
-	r.ok(&storepb.EnableKey{KeyId: idOf(1)})
+	r.timestamp += maxNonceMs
+	r.mustApply(&storepb.EnableKey{KeyId: idOf(1)})
 	r.read(func(v *View) {
 		if v.state.Nonces != 0 {
 			t.Errorf("%d nonces", v.state.Nonces)

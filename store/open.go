@@ -16,41 +16,39 @@ import (
 	"meridian/store/storepb"
 )
 
-// fileFormat is the layout of the state file that this build writes.
+// fileFormat is the version of the state file's layout that this build writes.
 const fileFormat = 1
 
-// DefaultInitialMmapSize is address space, not memory: room for about twenty
-// million keys.
+// DefaultInitialMmapSize is enough for about twenty million keys. It reserves address space, not memory.
 const DefaultInitialMmapSize = 16 << 30
 
-// lockTimeout is how long Open waits for a process that is about to end.
+// lockTimeout is how long Open waits for the file lock, which an exiting process may still hold.
 const lockTimeout = time.Second
 
-// newSuffix marks a file that is not complete yet. One that is left over after
-// a crash is removed at Open.
+// newSuffix is appended to the state file's path to name a replacement file while it is written. Open removes such a
+// file if a crash left it behind.
 const newSuffix = ".new"
 
 // Config describes the state file of one node.
 type Config struct {
-	// Path of the state file. Its folder is made, 0700, when it is missing.
+	// Path is the path of the state file. Open creates a missing directory with mode 0700.
 	Path string
-	// InitialMmapSize is the address space reserved for the file, in bytes. A
-	// file that outgrows it makes writes wait for all readers, snapshots
-	// included. Default: DefaultInitialMmapSize.
+	// InitialMmapSize is the address space reserved for the file, in bytes. When the file outgrows it, a write has to
+	// wait for all readers, including snapshots. The default is DefaultInitialMmapSize.
 	InitialMmapSize int
-	// MaxSize bounds the file, in bytes. Default: no bound.
+	// MaxSize limits the file's size in bytes. The default is no limit.
 	MaxSize int
-	// OpenFile opens the database's files, as os.OpenFile does. Tests put
-	// faults here.
+	// OpenFile opens the database files. The default is os.OpenFile; tests replace it to inject faults.
 	OpenFile func(name string, flag int, perm os.FileMode) (*os.File, error)
-	// Logger takes what happens to the file. Default: discarded.
+	// Logger receives events that concern the file. By default they are discarded.
 	Logger *slog.Logger
 }
 
-// Open opens a node's state file, or makes an empty one. It takes constant
-// time: Check looks at every record. Errors: ErrDamaged, when the file should
-// be set aside and the state rebuilt; ErrFeatureLevel; ErrLocked; what the
-// operating system says.
+// Open opens a node's state file, or creates an empty one. It takes constant time because it does not verify the
+// records; [Store.Check] does that.
+//
+// Open returns ErrCorrupt if the file should be moved away and the state rebuilt. It can also return ErrFeatureLevel,
+// ErrLocked or an operating system error.
 func Open(cfg Config) (*Store, error) {
 	if cfg.Path == "" {
 		return nil, errors.New("store: no path of the state file")
@@ -72,7 +70,7 @@ func Open(cfg Config) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := guarded(func() error { return addBuckets(db) }); err != nil {
+	if err := catchCorruption(func() error { return addMissingBuckets(db) }); err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
 	if err := s.install(db); err != nil {
@@ -81,12 +79,12 @@ func Open(cfg Config) (*Store, error) {
 	return s, nil
 }
 
-// prepareFile removes what a crash left over and makes the state file if there
-// is none. It is made under another name and renamed once it is on disk,
-// because bbolt's own initialisation does not survive a loss of power.
+// prepareFile removes temporary files left by a crash and creates the state file if it does not exist. The file is
+// created under another name and renamed once it is synced, because bbolt's own initialization is not safe against
+// power loss.
 func (s *Store) prepareFile() error {
-	folder := filepath.Dir(s.cfg.Path)
-	if err := os.MkdirAll(folder, 0o700); err != nil {
+	dir := filepath.Dir(s.cfg.Path)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return fmt.Errorf("store: %w", err)
 	}
 	if err := removeFile(s.cfg.Path + checkSuffix); err != nil {
@@ -110,7 +108,7 @@ func (s *Store) prepareFile() error {
 	return s.moveIntoPlace()
 }
 
-// removeFile removes a file that may not be there.
+// removeFile removes a file. A missing file is not an error.
 func removeFile(path string) error {
 	if err := os.Remove(path); !errors.Is(err, os.ErrNotExist) {
 		return err
@@ -118,11 +116,10 @@ func removeFile(path string) error {
 	return nil
 }
 
-// newPath is where a file is written before it takes the state file's place.
+// newPath returns the path at which a replacement for the state file is written.
 func (s *Store) newPath() string { return s.cfg.Path + newSuffix }
 
-// moveIntoPlace lets the file at newPath, which is on disk, take the state
-// file's place for good.
+// moveIntoPlace durably renames the file at newPath, which must already be synced, over the state file.
 func (s *Store) moveIntoPlace() error {
 	if err := os.Rename(s.newPath(), s.cfg.Path); err != nil {
 		return fmt.Errorf("store: %w", err)
@@ -133,14 +130,14 @@ func (s *Store) moveIntoPlace() error {
 	return nil
 }
 
-// createFile makes an empty state.
+// createFile creates and syncs a state file with all buckets and an empty state.
 func (s *Store) createFile(path string) error {
 	db, err := s.openDatabase(path, readWrite)
 	if err != nil {
 		return err
 	}
 	err = db.Update(func(tx *bbolt.Tx) error {
-		for id := range record.Buckets {
+		for id := range record.NumBuckets {
 			if _, err := tx.CreateBucket([]byte(id.Name())); err != nil {
 				return err
 			}
@@ -162,7 +159,7 @@ func (s *Store) createFile(path string) error {
 	return nil
 }
 
-// openMode says what a bbolt file is opened for.
+// openMode selects whether a bbolt file is opened for writing.
 type openMode uint8
 
 const (
@@ -170,19 +167,19 @@ const (
 	readOnly
 )
 
-// minFileBytes are bbolt's two meta pages of the smallest size.
+// minFileBytes is the size of bbolt's two meta pages at the smallest page size.
 const minFileBytes = 2 * 4096
 
-// openDatabase opens a bbolt file. What a damaged one provokes in bbolt
-// becomes ErrDamaged.
+// openDatabase opens or creates a bbolt file. It reports the errors and panics that a corrupt file causes in bbolt as
+// ErrCorrupt.
 func (s *Store) openDatabase(path string, mode openMode) (db *bbolt.DB, err error) {
-	if info, err := os.Stat(path); err == nil && info.Size() < minFileBytes { // none is there yet when one is made
-		return nil, damaged("file of %d bytes", info.Size())
+	// a file that is being created does not exist yet
+	if info, err := os.Stat(path); err == nil && info.Size() < minFileBytes {
+		return nil, corruptf("file of %d bytes", info.Size())
 	}
 	var file *os.File
-	// The free list is kept in the file. Without it bbolt walks every page at
-	// Open, which takes a third of a second for a million keys, and does so in
-	// a goroutine of its own, where a damaged page ends the process.
+	// The free list is stored in the file. Without it bbolt would scan every page when it opens the file. That takes a
+	// third of a second for a million keys, and runs in a separate goroutine, where a corrupt page crashes the process.
 	options := &bbolt.Options{
 		Timeout:         lockTimeout,
 		FreelistType:    bbolt.FreelistMapType,
@@ -190,14 +187,14 @@ func (s *Store) openDatabase(path string, mode openMode) (db *bbolt.DB, err erro
 		MaxSize:         s.cfg.MaxSize,
 		NoStatistics:    true,
 		ReadOnly:        mode == readOnly,
-		PreLoadFreelist: true, // for checkPages; of a writable one it always is
+		PreLoadFreelist: true, // checkPages needs it; a writable database always loads it
 		OpenFile: func(name string, flag int, perm os.FileMode) (*os.File, error) {
 			f, err := s.cfg.OpenFile(name, flag, perm)
 			file = f
 			return f, err
 		},
 	}
-	err = guarded(func() (err error) {
+	err = catchCorruption(func() (err error) {
 		db, err = bbolt.Open(path, 0o600, options)
 		return err
 	})
@@ -205,58 +202,60 @@ func (s *Store) openDatabase(path string, mode openMode) (db *bbolt.DB, err erro
 	case err == nil:
 	case errors.Is(err, bolterrors.ErrTimeout):
 		return nil, ErrLocked
-	case errors.Is(err, bolterrors.ErrInvalid), errors.Is(err, bolterrors.ErrChecksum), errors.Is(err, bolterrors.ErrVersionMismatch):
-		return nil, damaged("%v", err)
+	case errors.Is(err, bolterrors.ErrInvalid),
+		errors.Is(err, bolterrors.ErrChecksum),
+		errors.Is(err, bolterrors.ErrVersionMismatch):
+		return nil, corruptf("%v", err)
 	default:
 		if errors.Is(err, ErrDamaged) && file != nil {
 			file.Close() // bbolt panicked with the file open and locked
 		}
 		return nil, fmt.Errorf("store: open %s: %w", path, err)
 	}
-	if err := guarded(func() error { return wholeFile(db, file) }); err != nil {
+	if err := catchCorruption(func() error { return checkNotTruncated(db, file) }); err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
 	return db, nil
 }
 
-// wholeFile reports a file that ends before its last page.
-func wholeFile(db *bbolt.DB, file *os.File) error {
+// checkNotTruncated returns ErrCorrupt if the file ends before the database's last page.
+func checkNotTruncated(db *bbolt.DB, file *os.File) error {
 	info, err := file.Stat()
 	if err != nil {
 		return fmt.Errorf("store: %w", err)
 	}
 	return db.View(func(tx *bbolt.Tx) error {
 		if info.Size() < tx.Size() {
-			return damaged("file of %d bytes ends before its last page at %d", info.Size(), tx.Size())
+			return corruptf("file of %d bytes ends before its last page at %d", info.Size(), tx.Size())
 		}
 		return nil
 	})
 }
 
-// install makes db the store's database. No view of the previous one may be
-// shared any more.
+// install makes db the store's database, and resets the caches, the recent hashes and the applied position. The shared
+// view of the previous database must already be released.
 func (s *Store) install(db *bbolt.DB) error {
-	memos := newMemos()
-	v, err := openView(db, memos)
+	caches := newRecordCaches()
+	v, err := openView(db, caches)
 	if err != nil {
 		return err
 	}
 	defer v.Close()
-	if err := understood(v); err != nil {
+	if err := checkStateSupported(v); err != nil {
 		return err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.db = db
-	s.memos = memos
+	s.caches = caches
 	s.hashes = []indexHash{{v.state.AppliedIndex, [32]byte(v.state.StateHash)}}
-	s.applied.Store(&position{v.state.AppliedIndex, v.state.AppliedTerm})
+	s.applied.Store(&logPosition{v.state.AppliedIndex, v.state.AppliedTerm})
 	return nil
 }
 
-// addBuckets makes the buckets that the file of an earlier build has not got. One
-// that says that something is in there is damaged.
-func addBuckets(db *bbolt.DB) error {
+// addMissingBuckets creates the ImportTokens bucket, which files of earlier builds lack. If the bucket is missing
+// although the state record counts tokens, the file is corrupt.
+func addMissingBuckets(db *bbolt.DB) error {
 	missing := false
 	err := db.View(func(tx *bbolt.Tx) error {
 		missing = tx.Bucket([]byte(record.ImportTokens.Name())) == nil
@@ -275,15 +274,15 @@ func addBuckets(db *bbolt.DB) error {
 			return err
 		}
 		if state.ImportTokens != 0 {
-			return damaged("no bucket %s, %d records in it", record.ImportTokens.Name(), state.ImportTokens)
+			return corruptf("no bucket %s, %d records in it", record.ImportTokens.Name(), state.ImportTokens)
 		}
 		_, err = tx.CreateBucket([]byte(record.ImportTokens.Name()))
 		return err
 	})
 }
 
-// understood refuses a state that a newer build wrote.
-func understood(v *View) error {
+// checkStateSupported returns ErrFeatureLevel if the state's file format or feature level is too new for this build.
+func checkStateSupported(v *View) error {
 	if v.state.Format > fileFormat {
 		return fmt.Errorf("%w: file format %d", ErrFeatureLevel, v.state.Format)
 	}

@@ -39,7 +39,7 @@ func TestOpenMakesAPrivateFile(t *testing.T) {
 
 func TestOpenRemovesIncompleteFiles(t *testing.T) {
 	r := newRegion(t)
-	r.ok(createKey(1))
+	r.mustApply(createKey(1))
 	r.store.Close()
 	if err := os.WriteFile(r.path+newSuffix, []byte("half a snapshot"), 0o600); err != nil {
 		t.Fatal(err)
@@ -101,7 +101,7 @@ func dropTokens(t *testing.T, path string) {
 // A file of a build that had no import tokens is completed.
 func TestOpenCompletesAnOlderFile(t *testing.T) {
 	r := newRegion(t)
-	r.ok(importKey(1))
+	r.mustApply(importKey(1))
 	hash := r.hash()
 	r.store.Close()
 	dropTokens(t, r.path)
@@ -110,17 +110,17 @@ func TestOpenCompletesAnOlderFile(t *testing.T) {
 		t.Error("the state is another one")
 	}
 	r.check()
-	r.ok(createToken(1, 1))
+	r.mustApply(createToken(1, 1))
 	r.reopen()
-	r.ok(importMaterial(1, 1))
+	r.mustApply(importMaterial(1, 1))
 	r.check()
 }
 
 // A bucket that is missing though something is in it is damage.
 func TestOpenRefusesAFileWithoutItsTokens(t *testing.T) {
 	r := newRegion(t)
-	r.ok(importKey(1))
-	r.ok(createToken(1, 1))
+	r.mustApply(importKey(1))
+	r.mustApply(createToken(1, 1))
 	r.store.Close()
 	dropTokens(t, r.path)
 	if s, err := Open(Config{Path: r.path}); !errors.Is(err, ErrDamaged) {
@@ -192,6 +192,6 @@ func putRaw(tx *bbolt.Tx, id record.Bucket, key []byte, m proto.Message) error {
 	if err != nil {
 		return err
 	}
-	value, _ := record.Seal(id, key, message)
+	value, _ := record.AppendChecksum(id, key, message)
 	return tx.Bucket([]byte(id.Name())).Put(key, value)
 }

@@ -8,42 +8,57 @@ import (
 	"meridian/store/storepb"
 )
 
-// overtaken reports whether something has changed that a command was made from, or allowed by. Its nonce is not used up then: the
-// node that took the request makes the command anew.
-func (a *applier) overtaken(c *storepb.Command) bool {
-	if c.Grounds != nil && !a.stand(c.Grounds) {
+// hasConflict reports whether a record that the command was derived from, or authorized by, has changed since. Such a
+// command gets the result OVERTAKEN and does not consume its nonce, so the node that received the request can build the
+// command again.
+func (a *applier) hasConflict(c *storepb.Command) bool {
+	if c.Grounds != nil && !a.isAuthorizationCurrent(c.Grounds) {
 		return true
 	}
 	switch b := c.Body.(type) {
 	case *storepb.Command_SetUser:
-		return a.userOvertaken(b.SetUser)
+		return a.hasUserConflict(b.SetUser)
 	case *storepb.Command_SetNamedPolicy:
 		p := b.SetNamedPolicy
-		return a.policyRevision(p.Name) != p.Revision || p.Policy == nil && a.attached(p.Name)
+		return a.policyRevision(p.Name) != p.Revision || p.Policy == nil && a.isPolicyAttached(p.Name)
 	case *storepb.Command_SetKeyPolicy:
 		p := b.SetKeyPolicy
-		return p.SeenAt != 0 && a.termsChanged(p.KeyId) > p.SeenAt
+		return p.SeenAt != 0 && a.attributesRevision(p.KeyId) > p.SeenAt
 	case *storepb.Command_DeleteAlias:
-		return a.aliasMoved(b.DeleteAlias.Name, c.Grounds)
+		return a.aliasTargetChanged(b.DeleteAlias.Name, c.Grounds)
 	case *storepb.Command_UpdateAlias:
-		return a.aliasMoved(b.UpdateAlias.Name, c.Grounds)
+		return a.aliasTargetChanged(b.UpdateAlias.Name, c.Grounds)
 	}
 	return false
 }
 
-// aliasMoved reports whether an alias is of a key that a user's command was not judged for.
-func (a *applier) aliasMoved(name string, g *storepb.Grounds) bool {
-	_, id, err := a.alias(name)
-	return g != nil && err == nil && !slices.ContainsFunc(g.KeyIds, func(judged []byte) bool { return bytes.Equal(judged, id[:]) })
+// aliasTargetChanged reports whether an alias now points to a key for which a user's command was not authorized. It
+// returns false if the command has no preconditions (g is nil) or the alias does not exist.
+func (a *applier) aliasTargetChanged(name string, g *storepb.Grounds) bool {
+	_, id, err := a.loadAlias(name)
+	if g == nil || err != nil {
+		return false
+	}
+
+	return !slices.ContainsFunc(g.KeyIds, func(authorized []byte) bool { return bytes.Equal(authorized, id[:]) })
 }
 
-// stand reports whether access key, user, its policies and the terms of the keys are as they were judged.
-func (a *applier) stand(g *storepb.Grounds) bool {
-	u := a.user(g.User)
+// isAuthorizationCurrent reports whether everything that authorized a user's write is unchanged since g.Index: the
+// access key, the user's permissions, the user's custom policies, and the tags and policies of the affected keys.
+func (a *applier) isAuthorizationCurrent(g *storepb.Grounds) bool {
+	u := a.findUser(g.User)
 	k := u.AccessKey(g.AccessKeyId)
-	return k != nil && max(k.Changed, u.RightsChanged) <= g.Index &&
-		!slices.ContainsFunc(u.Policies, func(p *storepb.Attachment) bool { return !p.System && a.policyRevision(p.Name) > g.Index }) &&
-		!slices.ContainsFunc(g.KeyIds, func(id []byte) bool { return a.termsChanged(id) > g.Index })
+	if k == nil || max(k.Changed, u.RightsChanged) > g.Index {
+		return false
+	}
+
+	policyChanged := func(p *storepb.Attachment) bool { return !p.System && a.policyRevision(p.Name) > g.Index }
+	keyChanged := func(id []byte) bool { return a.attributesRevision(id) > g.Index }
+	return !slices.ContainsFunc(u.Policies, policyChanged) && !slices.ContainsFunc(g.KeyIds, keyChanged)
 }
 
-func (a *applier) termsChanged(id []byte) uint64 { return a.keyAt(record.Keys, id).GetTermsChanged() }
+// attributesRevision returns the log index of the last recorded change to a key's tags or policy. It returns 0 if there
+// was none or the key does not exist.
+func (a *applier) attributesRevision(id []byte) uint64 {
+	return a.findKeyRecord(record.Keys, id).GetTermsChanged()
+}

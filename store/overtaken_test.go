@@ -8,23 +8,23 @@ import (
 )
 
 // grounded is a user's write with a nonce of its own.
-func (r *region) grounded(g *storepb.Grounds) *storepb.Command {
+func (r *testRegion) grounded(g *storepb.Grounds) *storepb.Command {
 	c := r.withNonce(&storepb.UpdateKeyDescription{KeyId: idOf(1), Description: "written"}, fmt.Sprint(r.index), 15)
 	c.Grounds = g
 	return c
 }
 
 func TestWriteIsOvertakenOnlyByWhatItWasJudgedBy(t *testing.T) {
-	user := func(name string, edit func(*storepb.User)) func(*region) any {
-		return func(r *region) any { return r.editUser(name, edit) }
+	user := func(name string, edit func(*storepb.User)) func(*testRegion) any {
+		return func(r *testRegion) any { return r.editUser(name, edit) }
 	}
-	body := func(b any) func(*region) any { return func(*region) any { return b } }
+	body := func(b any) func(*testRegion) any { return func(*testRegion) any { return b } }
 	tagged := createKey(3)
 	tagged.Tags = []*storepb.Tag{{Key: "a"}}
 	start := accessRegion(t)
-	start.ok(tagging([]int{1}, "a=1"))
+	start.mustApply(tagging([]int{1}, "a=1"))
 	file := compacted(t, start)
-	for want, changes := range map[storepb.Code]map[string]func(*region) any{
+	for want, changes := range map[storepb.Code]map[string]func(*testRegion) any{
 		overtaken: {
 			"access key disabled": user("ann", func(u *storepb.User) { u.AccessKeys[0].Inactive = true }),
 			"access key deleted":  user("ann", func(u *storepb.User) { u.AccessKeys = u.AccessKeys[1:] }),
@@ -33,7 +33,7 @@ func TestWriteIsOvertakenOnlyByWhatItWasJudgedBy(t *testing.T) {
 			"user deleted":        user("ann", nil),
 			"policy attached":     user("ann", attach("q")),
 			"policy detached":     user("ann", func(u *storepb.User) { u.Policies = nil }),
-			"policy changed":      func(r *region) any { return r.choosing("p", 2) },
+			"policy changed":      func(r *testRegion) any { return r.choosing("p", 2) },
 			"key's policy":        body(&storepb.SetKeyPolicy{KeyId: idOf(1), Policy: "{}"}),
 			"tag's value":         body(tagging([]int{1}, "a=2")),
 			"tag taken off":       body(untagging([]int{1}, "a")),
@@ -44,7 +44,7 @@ func TestWriteIsOvertakenOnlyByWhatItWasJudgedBy(t *testing.T) {
 			"its other access key": user("ann", func(u *storepb.User) { u.AccessKeys[1].Inactive = true }),
 			"a new access key":     user("ann", func(u *storepb.User) { u.AccessKeys[1] = &storepb.AccessKey{Id: "A3"} }),
 			"another user":         user("bob", nil),
-			"another policy":       func(r *region) any { return r.choosing("q", 2) },
+			"another policy":       func(r *testRegion) any { return r.choosing("q", 2) },
 			"another key":          body(tagging([]int{2}, "a=2")),
 			"key's state":          body(&storepb.DisableKey{KeyId: idOf(1)}),
 		},
@@ -54,7 +54,7 @@ func TestWriteIsOvertakenOnlyByWhatItWasJudgedBy(t *testing.T) {
 				r := openedStore(t, file)
 				r.index, r.ids = start.index, start.ids
 				write := r.grounded(&storepb.Grounds{User: "ann", AccessKeyId: "A1", Index: r.index, KeyIds: [][]byte{idOf(3), idOf(1)}})
-				r.ok(change(r))
+				r.mustApply(change(r))
 				if r.code(want, write); (r.key(id(1)).Description == "written") != (want != overtaken) {
 					t.Errorf("%+v", r.key(id(1)))
 				}
@@ -70,7 +70,7 @@ func TestWriteIsOvertakenOnlyByWhatItWasJudgedBy(t *testing.T) {
 
 func TestAliasThatWasMovedSinceItWasJudgedIsNotDeleted(t *testing.T) {
 	r := accessRegion(t)
-	r.ok(&storepb.CreateAlias{Name: "alias/a", KeyId: idOf(2)})
+	r.mustApply(&storepb.CreateAlias{Name: "alias/a", KeyId: idOf(2)})
 	for key, want := range []storepb.Code{overtaken, storepb.Code_OK, storepb.Code_ALIAS_NOT_FOUND} {
 		c := r.command(&storepb.DeleteAlias{Name: "alias/a"})
 		c.Grounds = &storepb.Grounds{User: "ann", AccessKeyId: "A1", Index: r.index, KeyIds: [][]byte{idOf(key + 1)}}
@@ -81,10 +81,10 @@ func TestAliasThatWasMovedSinceItWasJudgedIsNotDeleted(t *testing.T) {
 func TestKeyPolicyIsJudgedAsItWasSeen(t *testing.T) {
 	r := accessRegion(t)
 	judge := &storepb.SetKeyPolicy{KeyId: idOf(1), Policy: "{}", SeenAt: r.index}
-	r.ok(tagging([]int{1}, "a"))
-	r.refused(overtaken, judge)
+	r.mustApply(tagging([]int{1}, "a"))
+	r.mustReject(overtaken, judge)
 	judge.SeenAt = r.index
-	r.ok(schedule(1, 7))
-	r.refused(storepb.Code_KEY_STATE, &storepb.SetKeyPolicy{KeyId: idOf(1), Policy: "{}"})
-	r.ok(judge)
+	r.mustApply(schedule(1, 7))
+	r.mustReject(storepb.Code_KEY_STATE, &storepb.SetKeyPolicy{KeyId: idOf(1), Policy: "{}"})
+	r.mustApply(judge)
 }

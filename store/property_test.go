@@ -62,7 +62,7 @@ func TestApplyIsDeterministic(t *testing.T) {
 // drawEntries draws a history over a handful of keys, names and nonces, so
 // that commands meet: repeated ids, used nonces, wrong states, stamps that go
 // back and leap.
-func drawEntries(rt *rapid.T, r *region) []Entry {
+func drawEntries(rt *rapid.T, r *testRegion) []Entry {
 	commands := []*storepb.Command{r.command(initRegion())}
 	if rapid.Bool().Draw(rt, "keys") { // of each kind, or what comes of drawn ones
 		for _, body := range []any{createKey(1), rotateKey(1, 1, 11), createPair(2), importKey(3), createToken(3, 1), importMaterial(3, 1), importKey(4), createToken(4, 2)} {
@@ -73,7 +73,7 @@ func drawEntries(rt *rapid.T, r *region) []Entry {
 		commands = append(commands, r.command(&storepb.RaiseFeatureLevel{Level: GuardLevel}))
 		n := rapid.IntRange(1, 4).Draw(rt, "deleted")
 		commands = append(commands, r.command(schedule(n, 7)), r.command(schedule(n%4+1, 7)))
-		r.stamp += 7 * dayMs
+		r.timestamp += 7 * dayMs
 		commands = append(commands, r.command(destroy(n)))
 	}
 	var users history
@@ -82,10 +82,10 @@ func drawEntries(rt *rapid.T, r *region) []Entry {
 		users = history{}
 	}
 	for range rapid.IntRange(5, 40).Draw(rt, "commands") {
-		r.stamp += rapid.SampledFrom([]int64{0, 0, 1, -1, 1000, minuteMs, resultMs, 7 * dayMs, 30 * dayMs}).Draw(rt, "stamp")
+		r.timestamp += rapid.SampledFrom([]int64{0, 0, 1, -1, 1000, minuteMs, resultRetentionMs, 7 * dayMs, 30 * dayMs}).Draw(rt, "stamp")
 		if rapid.IntRange(0, 7).Draw(rt, "repeat") == 0 {
 			again := proto.CloneOf(rapid.SampledFrom(commands).Draw(rt, "which"))
-			again.StampUnixMs = r.stamp // the leader stamps anew
+			again.StampUnixMs = r.timestamp // the leader stamps anew
 			commands = append(commands, again)
 			continue
 		}
@@ -97,7 +97,7 @@ func drawEntries(rt *rapid.T, r *region) []Entry {
 			c.Nonce = &storepb.Nonce{
 				AccessKeyId:   rapid.SampledFrom([]string{"", "AK1", "AK2"}).Draw(rt, "access key"),
 				Nonce:         fmt.Sprint(rapid.IntRange(0, 5).Draw(rt, "nonce value")),
-				ExpiresUnixMs: r.stamp + rapid.SampledFrom([]int64{-1, 0, 1, minuteMs, 30 * minuteMs, 1 << 50}).Draw(rt, "expires"),
+				ExpiresUnixMs: r.timestamp + rapid.SampledFrom([]int64{-1, 0, 1, minuteMs, 30 * minuteMs, 1 << 50}).Draw(rt, "expires"),
 			}
 		}
 		commands = append(commands, c)
@@ -212,7 +212,7 @@ func drawBody(rt *rapid.T) any {
 		c := importMaterial(n, rapid.IntRange(1, 4).Draw(rt, "token"))
 		c.VersionId = versionOf(rapid.SampledFrom([]int{n, n, n, 10 + n}).Draw(rt, "version"))
 		c.Fingerprint = fingerprint(rapid.SampledFrom([]int{n, n, n, 9}).Draw(rt, "fingerprint"))
-		c.ExpiresMs = rapid.SampledFrom([]int64{0, baseStamp, baseStamp + 30*dayMs, maxStampMs}).Draw(rt, "expires")
+		c.ExpiresMs = rapid.SampledFrom([]int64{0, baseTimestamp, baseTimestamp + 30*dayMs, maxTimestampMs}).Draw(rt, "expires")
 		return c
 	case 26:
 		return &storepb.DeleteKeyMaterial{KeyId: idOf(drawImported(rt))}

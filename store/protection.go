@@ -4,9 +4,9 @@ import "meridian/store/storepb"
 
 // setDeletionProtection turns protection against ScheduleKeyDeletion on or off.
 func (a *applier) setDeletionProtection(c *storepb.SetDeletionProtection) (*storepb.Result, error) {
-	return a.changeKey(c.KeyId, func(k *storepb.KeyRecord) error {
+	return a.updateKey(c.KeyId, func(k *storepb.KeyRecord) error {
 		if k.State == storepb.KeyState_PENDING_DELETION {
-			return refuseState(k.State)
+			return rejectState(k.State)
 		}
 		k.DeletionProtection = c.Enabled
 		k.DeletionProtectionDescription = ""

@@ -7,39 +7,40 @@ import (
 	"meridian/store/storepb"
 )
 
-// refusal is the result of a command that does not apply, on its way out of
-// the command's function. It is no error of storage.
-type refusal struct{ result *storepb.Result }
+// A rejectedCommandError carries the result of a rejected command out of the command's handler. It is a normal outcome,
+// not a storage error.
+type rejectedCommandError struct{ result *storepb.Result }
 
-func (r refusal) Error() string { return "store: refused: " + r.result.Code.String() }
+func (r rejectedCommandError) Error() string { return "store: refused: " + r.result.Code.String() }
 
-func (r refusal) at(index uint64) *storepb.Result {
+// resultAt returns the rejection's result with its log index set.
+func (r rejectedCommandError) resultAt(index uint64) *storepb.Result {
 	r.result.CommandIndex = index
 	return r.result
 }
 
-// of names the key that refused, where a command is about several.
-func (r refusal) of(id crypto.KeyID) refusal {
+// forKey records which key caused the rejection of a command on several keys.
+func (r rejectedCommandError) forKey(id crypto.KeyID) rejectedCommandError {
 	r.result.KeyId = id[:]
 	return r
 }
 
-func refuse(code storepb.Code) refusal {
-	return refusal{&storepb.Result{Code: code}}
+func reject(code storepb.Code) rejectedCommandError {
+	return rejectedCommandError{&storepb.Result{Code: code}}
 }
 
-// refuseState says that a key's state does not allow the command.
-func refuseState(state storepb.KeyState) refusal {
-	return refusal{&storepb.Result{Code: storepb.Code_KEY_STATE, State: state}}
+// rejectState rejects a command that the key's state does not allow.
+func rejectState(state storepb.KeyState) rejectedCommandError {
+	return rejectedCommandError{&storepb.Result{Code: storepb.Code_KEY_STATE, State: state}}
 }
 
-// refuseLimit says that there are as many of what as the limit allows.
-func refuseLimit(what string, limit uint64) refusal {
-	return refusal{&storepb.Result{Code: storepb.Code_LIMIT, What: what, Limit: limit}}
+// rejectLimit rejects a command that would exceed the limit on the named resource.
+func rejectLimit(what string, limit uint64) rejectedCommandError {
+	return rejectedCommandError{&storepb.Result{Code: storepb.Code_LIMIT, What: what, Limit: limit}}
 }
 
-// invalid says that a command contradicts itself: a fault of the node that
-// made it, not of the caller.
-func invalid(format string, args ...any) refusal {
-	return refusal{&storepb.Result{Code: storepb.Code_INVALID, What: fmt.Sprintf(format, args...)}}
+// rejectInvalid rejects a malformed or inconsistent command. That indicates a bug in the node that built the command,
+// not a mistake of the API caller.
+func rejectInvalid(format string, args ...any) rejectedCommandError {
+	return rejectedCommandError{&storepb.Result{Code: storepb.Code_INVALID, What: fmt.Sprintf(format, args...)}}
 }

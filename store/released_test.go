@@ -87,5 +87,5 @@ func released(t *testing.T, path string, snapshot io.Reader) (index uint64, hash
 		t.Fatal(err)
 	}
 	defer v.Close()
-	return v.Index(), v.StateHash()
+	return v.Index(), v.stateHash()
 }

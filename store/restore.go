@@ -15,40 +15,37 @@ import (
 	"meridian/store/storepb"
 )
 
-// Restore replaces the state by a snapshot's. The snapshot is written beside
-// the state file, checked to the last record and synced before it takes the
-// file's place; until then the state stays as it is, also through a crash.
-// Readers go on meanwhile and see the old state or the new one.
+// Restore replaces the state with a snapshot. The snapshot is written to a temporary file, synced and fully verified
+// before it replaces the state file. Until then the old state is intact, even after a crash. Readers continue during
+// the restore and see either the old or the new state.
 //
-// State only goes forward: a snapshot at or below the
-// applied index is skipped, without an error, so that no acknowledged write is
-// taken back.
+// The state only moves forward. A snapshot at or below the applied index is skipped without an error, so that no
+// acknowledged write is undone.
 //
-// Errors before the exchange leave the store as it was: ErrSnapshot,
-// ErrForeignSnapshot, ErrDamaged, ErrFeatureLevel, or what the disk says. An
-// error of the exchange itself leaves it unusable.
+// An error before the files are swapped leaves the store unchanged: ErrSnapshot, ErrForeignSnapshot, ErrCorrupt,
+// ErrFeatureLevel or an I/O error. An error during the swap leaves the store unusable.
 func (s *Store) Restore(r io.Reader) error {
-	s.write.Lock()
-	defer s.write.Unlock()
-	if err := s.unusable(); err != nil {
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
+	if err := s.fatalError(); err != nil {
 		return err
 	}
-	trailer, err := s.receive(r)
+	trailer, err := s.receiveSnapshot(r)
 	if err != nil {
-		return errors.Join(err, s.discardNew())
+		return errors.Join(err, s.discardNewFile())
 	}
-	stale, err := s.judge(trailer)
+	stale, err := s.compareSnapshot(trailer)
 	if err == nil && !stale {
-		err = s.checkNew(trailer)
+		err = s.checkNewFile(trailer)
 	}
 	if err != nil || stale {
-		return errors.Join(err, s.discardNew())
+		return errors.Join(err, s.discardNewFile())
 	}
-	return s.exchange()
+	return s.swapInNewFile()
 }
 
-// receive writes the snapshot's database to newPath, on disk.
-func (s *Store) receive(r io.Reader) (*storepb.SnapshotTrailer, error) {
+// receiveSnapshot writes the snapshot's database to newPath, syncs it, and returns the snapshot's trailer.
+func (s *Store) receiveSnapshot(r io.Reader) (*storepb.SnapshotTrailer, error) {
 	f, err := s.cfg.OpenFile(s.newPath(), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("store: restore: %w", err)
@@ -63,15 +60,16 @@ func (s *Store) receive(r io.Reader) (*storepb.SnapshotTrailer, error) {
 	return trailer, nil
 }
 
-// judge compares the snapshot with the state that it would replace.
-func (s *Store) judge(t *storepb.SnapshotTrailer) (stale bool, err error) {
+// compareSnapshot compares a snapshot's trailer with the current state. It returns ErrForeignSnapshot for another
+// cluster or data epoch, and reports the snapshot as stale if it is not newer than the state.
+func (s *Store) compareSnapshot(t *storepb.SnapshotTrailer) (stale bool, err error) {
 	v, err := s.View()
 	if err != nil {
 		return false, err
 	}
 	defer v.Close()
-	now, ok := v.Region()
-	if ok && len(t.ClusterId) > 0 && !bytes.Equal(now.Identity(), slices.Concat(t.ClusterId, t.DataEpoch)) {
+	region, ok := v.Region()
+	if ok && len(t.ClusterId) > 0 && !bytes.Equal(region.Identity(), slices.Concat(t.ClusterId, t.DataEpoch)) {
 		return false, ErrForeignSnapshot
 	}
 	if t.AppliedIndex <= v.Index() {
@@ -82,43 +80,47 @@ func (s *Store) judge(t *storepb.SnapshotTrailer) (stale bool, err error) {
 	return false, nil
 }
 
-// checkNew checks every record of the new file, and that it holds what the
-// trailer says.
-func (s *Store) checkNew(t *storepb.SnapshotTrailer) error {
+// checkNewFile verifies the file at newPath completely, and checks that it matches the snapshot's trailer.
+func (s *Store) checkNewFile(t *storepb.SnapshotTrailer) error {
 	db, err := s.openDatabase(s.newPath(), readWrite)
 	if err != nil {
 		return err
 	}
-	err = guarded(func() error { return addBuckets(db) })
+	err = catchCorruption(func() error { return addMissingBuckets(db) })
 	if err == nil {
 		err = checkDatabase(db, t)
 	}
 	return errors.Join(err, db.Close())
 }
 
+// checkDatabase checks that this build supports a database, that the database matches the trailer, and that its records
+// and pages are intact.
 func checkDatabase(db *bbolt.DB, t *storepb.SnapshotTrailer) error {
-	v, err := openView(db, newMemos())
+	v, err := openView(db, newRecordCaches())
 	if err != nil {
 		return err
 	}
 	defer v.Close()
-	if err := understood(v); err != nil {
+	if err := checkStateSupported(v); err != nil {
 		return err
 	}
-	switch r, _ := v.Region(); {
-	case v.state.AppliedIndex != t.AppliedIndex, v.state.AppliedTerm != t.AppliedTerm,
-		!bytes.Equal(v.state.StateHash, t.StateHash),
-		!bytes.Equal(r.ClusterID, t.ClusterId), !bytes.Equal(r.DataEpoch, t.DataEpoch), r.FeatureLevel != t.FeatureLevel:
+	r, _ := v.Region()
+	sameState := v.state.AppliedIndex == t.AppliedIndex && v.state.AppliedTerm == t.AppliedTerm &&
+		bytes.Equal(v.state.StateHash, t.StateHash)
+	sameRegion := bytes.Equal(r.ClusterID, t.ClusterId) && bytes.Equal(r.DataEpoch, t.DataEpoch) &&
+		r.FeatureLevel == t.FeatureLevel
+	if !sameState || !sameRegion {
 		return fmt.Errorf("%w: trailer of another state", ErrSnapshot)
 	}
 	return v.check(context.Background())
 }
 
-// exchange puts the new file into the state file's place and opens it.
-func (s *Store) exchange() (err error) {
+// swapInNewFile renames the file at newPath over the state file and switches the store to it. An error leaves the store
+// unusable.
+func (s *Store) swapInNewFile() (err error) {
 	old, err := s.beginWrite()
 	if err != nil {
-		return errors.Join(err, s.discardNew())
+		return errors.Join(err, s.discardNewFile())
 	}
 	defer func() { s.endWrite(nil, nil, err) }()
 	if err := s.moveIntoPlace(); err != nil {
@@ -139,8 +141,8 @@ func (s *Store) exchange() (err error) {
 	return nil
 }
 
-// discardNew removes a file that is not wanted.
-func (s *Store) discardNew() error {
+// discardNewFile removes the file at newPath, if it exists.
+func (s *Store) discardNewFile() error {
 	if err := removeFile(s.newPath()); err != nil {
 		return fmt.Errorf("store: restore: %w", err)
 	}

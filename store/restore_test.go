@@ -16,7 +16,7 @@ import (
 )
 
 // snapshot returns the bytes of a snapshot of the state as it is.
-func (r *region) snapshot() []byte {
+func (r *testRegion) snapshot() []byte {
 	r.t.Helper()
 	sn, err := r.store.Snapshot()
 	if err != nil {
@@ -30,16 +30,16 @@ func (r *region) snapshot() []byte {
 	return out.Bytes()
 }
 
-func (r *region) restore(data []byte) error { return r.store.Restore(bytes.NewReader(data)) }
+func (r *testRegion) restore(data []byte) error { return r.store.Restore(bytes.NewReader(data)) }
 
 // A snapshot is restored beside readers: the old view stays what it was, and a
 // new one shows the new state before the old one is closed.
 func TestRestore(t *testing.T) {
 	a := newRegion(t)
 	for n := range 50 {
-		a.ok(createKey(n))
+		a.mustApply(createKey(n))
 	}
-	a.ok(&storepb.CreateAlias{Name: "alias/a", KeyId: idOf(7)})
+	a.mustApply(&storepb.CreateAlias{Name: "alias/a", KeyId: idOf(7)})
 	data, hash := a.snapshot(), a.hash()
 	index, term := a.store.Applied()
 
@@ -68,9 +68,9 @@ func TestRestore(t *testing.T) {
 		t.Errorf("applied %d, term %d, hash %x; want %d, %d, %x", nowIndex, nowTerm, b.hash(), index, term, hash)
 	}
 	b.check()
-	b.index, b.ids, b.stamp = a.index, a.ids, a.stamp
-	b.ok(createKey(60))
-	a.ok(createKey(60))
+	b.index, b.ids, b.timestamp = a.index, a.ids, a.timestamp
+	b.mustApply(createKey(60))
+	a.mustApply(createKey(60))
 	if a.hash() != b.hash() {
 		t.Error("the restored state takes another way than the original")
 	}
@@ -84,9 +84,9 @@ func TestRestore(t *testing.T) {
 func TestRestoreCompletesAnOlderSnapshot(t *testing.T) {
 	for _, tokens := range []int{0, 1} {
 		a := newRegion(t)
-		a.ok(importKey(1))
+		a.mustApply(importKey(1))
 		for n := range tokens {
-			a.ok(createToken(1, n))
+			a.mustApply(createToken(1, n))
 		}
 		hash := a.hash()
 		var trailer *storepb.SnapshotTrailer
@@ -119,9 +119,9 @@ func TestRestoreCompletesAnOlderSnapshot(t *testing.T) {
 		}
 		b.check()
 		b.index, b.ids = a.index, a.ids
-		b.ok(createToken(1, 1))
+		b.mustApply(createToken(1, 1))
 		b.reopen()
-		b.ok(importMaterial(1, 1))
+		b.mustApply(importMaterial(1, 1))
 		b.check()
 	}
 }
@@ -129,27 +129,27 @@ func TestRestoreCompletesAnOlderSnapshot(t *testing.T) {
 // A snapshot carries tokens and what waits to be done.
 func TestSnapshotCarriesWhatIsDue(t *testing.T) {
 	a := newRegion(t)
-	a.ok(createKey(1))
-	a.ok(rotateKey(1, 1, 100))
+	a.mustApply(createKey(1))
+	a.mustApply(rotateKey(1, 1, 100))
 	a.imported(2, 2)
-	a.reimport(2, 3, func(c *storepb.ImportKeyMaterial) { c.ExpiresMs = a.stamp + dayMs })
-	a.ok(createToken(2, 4))
+	a.reimport(2, 3, func(c *storepb.ImportKeyMaterial) { c.ExpiresMs = a.timestamp + dayMs })
+	a.mustApply(createToken(2, 4))
 	data := a.snapshot()
 	b := emptyStore(t)
 	if err := b.restore(data); err != nil {
 		t.Fatal(err)
 	}
 	b.check()
-	b.index, b.ids, b.stamp = a.index, a.ids, a.stamp
-	for _, r := range []*region{a, b} {
-		r.ok(switchTo(1, 100))
-		r.stamp += dayMs
-		if result := r.ok(&storepb.ExpireKeyMaterial{KeyIds: [][]byte{idOf(2)}}); len(result.Expired) != 1 {
+	b.index, b.ids, b.timestamp = a.index, a.ids, a.timestamp
+	for _, r := range []*testRegion{a, b} {
+		r.mustApply(switchTo(1, 100))
+		r.timestamp += dayMs
+		if result := r.mustApply(&storepb.ExpireKeyMaterial{KeyIds: [][]byte{idOf(2)}}); len(result.Expired) != 1 {
 			t.Errorf("expired: %x", result.Expired)
 		}
-		r.refused(storepb.Code_TOKEN_EXPIRED, importMaterial(2, 4))
-		r.stamp += tokenRestMs
-		r.refused(storepb.Code_TOKEN_UNKNOWN, importMaterial(2, 4))
+		r.mustReject(storepb.Code_TOKEN_EXPIRED, importMaterial(2, 4))
+		r.timestamp += expiredTokenRetentionMs
+		r.mustReject(storepb.Code_TOKEN_UNKNOWN, importMaterial(2, 4))
 		r.check()
 	}
 	if a.hash() != b.hash() {
@@ -162,7 +162,7 @@ func TestSnapshotCarriesWhatIsDue(t *testing.T) {
 func TestSnapshotWhileWriting(t *testing.T) {
 	a := newRegion(t)
 	for n := range 200 {
-		a.ok(createKey(n))
+		a.mustApply(createKey(n))
 	}
 	hash := a.hash()
 	index, _ := a.store.Applied()
@@ -177,7 +177,7 @@ func TestSnapshotWhileWriting(t *testing.T) {
 	}()
 	var data bytes.Buffer
 	for n := 200; ; n++ { // a write for each piece that is read
-		a.ok(createKey(n))
+		a.mustApply(createKey(n))
 		if _, err := io.CopyN(&data, out, 4096); errors.Is(err, io.EOF) {
 			break
 		} else if err != nil {
@@ -197,9 +197,9 @@ func TestSnapshotWhileWriting(t *testing.T) {
 // State of one data epoch only goes forward.
 func TestOldSnapshotIsSkipped(t *testing.T) {
 	a := newRegion(t)
-	a.ok(createKey(1))
+	a.mustApply(createKey(1))
 	old := a.snapshot()
-	a.ok(&storepb.DisableKey{KeyId: idOf(1)})
+	a.mustApply(&storepb.DisableKey{KeyId: idOf(1)})
 	same := a.snapshot()
 	for name, data := range map[string][]byte{"older": old, "the same": same} {
 		if err := a.restore(data); err != nil {
@@ -212,7 +212,7 @@ func TestOldSnapshotIsSkipped(t *testing.T) {
 			t.Errorf("%s: the incomplete file stays: %v", name, err)
 		}
 	}
-	a.ok(createKey(2))
+	a.mustApply(createKey(2))
 }
 
 // A snapshot of another data epoch is of the region before a restore, or after one.
@@ -220,8 +220,8 @@ func TestSnapshotOfAnotherEpochIsRefused(t *testing.T) {
 	user := emptyStore(t)
 	init := initRegion()
 	init.DataEpoch = []byte("data epoch 00002")
-	user.ok(init)
-	user.ok(createKey(1))
+	user.mustApply(init)
+	user.mustApply(createKey(1))
 	if err := newRegion(t).restore(user.snapshot()); !errors.Is(err, ErrForeignSnapshot) {
 		t.Error(err)
 	}
@@ -232,7 +232,7 @@ func TestSnapshotOfAnotherEpochIsRefused(t *testing.T) {
 func TestBadSnapshotsAreRefused(t *testing.T) {
 	source := newRegion(t)
 	for n := range 5 {
-		source.ok(createKey(n))
+		source.mustApply(createKey(n))
 	}
 	good := source.snapshot()
 	size := int(binary.BigEndian.Uint64(good[8:]))
@@ -247,9 +247,9 @@ func TestBadSnapshotsAreRefused(t *testing.T) {
 	foreign := emptyStore(t)
 	init := initRegion()
 	init.ClusterId = []byte("cluster id 00002")
-	foreign.ok(init)
+	foreign.mustApply(init)
 	for n := range 9 {
-		foreign.ok(createKey(n))
+		foreign.mustApply(createKey(n))
 	}
 	altered := func(change func(*storepb.SnapshotTrailer)) []byte {
 		other := proto.CloneOf(&trailer)
@@ -310,7 +310,7 @@ func TestBadSnapshotsAreRefused(t *testing.T) {
 			t.Errorf("%d, %s: the incomplete file stays: %v", i, c.name, err)
 		}
 	}
-	r.ok(createKey(1)) // the store goes on
+	r.mustApply(createKey(1)) // the store goes on
 	r.reopen()
 	r.check()
 	if err := r.restore(good); err != nil {
@@ -336,7 +336,7 @@ func assemble(t *testing.T, database []byte, trailer *storepb.SnapshotTrailer) [
 // was.
 func TestRestoreOnAFullDisk(t *testing.T) {
 	source := newRegion(t)
-	source.ok(createKey(1))
+	source.mustApply(createKey(1))
 	data := source.snapshot()
 	r := newRegion(t)
 	r.store.Close()
@@ -350,7 +350,7 @@ func TestRestoreOnAFullDisk(t *testing.T) {
 	if err := r.restore(data); !errors.Is(err, full) {
 		t.Fatal(err)
 	}
-	r.ok(createKey(2))
+	r.mustApply(createKey(2))
 }
 
 // An error of the stream is passed on: it says more than that the snapshot
@@ -383,7 +383,7 @@ func TestPersistReportsTheWritersError(t *testing.T) {
 		}
 		sn.Close()
 	}
-	r.ok(createKey(1))
+	r.mustApply(createKey(1))
 }
 
 type shortWriter struct {

@@ -7,62 +7,69 @@ import (
 	"meridian/store/storepb"
 )
 
-// setRoster takes the next revision. What may follow what is for the node that proposes it: that depends on who answers now.
-func (a *applier) setRoster(c *storepb.SetRoster) (*storepb.Result, error) {
+// setMembership replaces the desired membership with its next revision; any other revision is a conflict. From
+// GuardLevel on, a removed member must stay removed. The proposing node validates all other transitions, because they
+// depend on which members are reachable at the time.
+func (a *applier) setMembership(c *storepb.SetRoster) (*storepb.Result, error) {
 	old := new(storepb.Roster)
-	a.load(record.Region, record.Roster, old)
+	a.load(record.Region, record.Membership, old)
 	if c.Roster.GetRevision() != old.Revision+1 {
-		return nil, refuse(storepb.Code_OVERTAKEN)
+		return nil, reject(storepb.Code_OVERTAKEN)
 	}
-	if a.level() >= GuardLevel {
-		for _, was := range old.Seats {
-			if removed(old, was.Id) && !removed(c.Roster, was.Id) {
-				return nil, invalid("node %q was removed", was.Id)
+	if a.featureLevel() >= GuardLevel {
+		for _, member := range old.Seats {
+			if isMemberRemoved(old, member.Id) && !isMemberRemoved(c.Roster, member.Id) {
+				return nil, rejectInvalid("node %q was removed", member.Id)
 			}
 		}
 	}
-	a.memos.roster.touch(struct{}{}, a.index)
-	a.put(record.Region, record.Roster, c.Roster)
+	a.caches.membership.invalidate(struct{}{}, a.index)
+	a.put(record.Region, record.Membership, c.Roster)
 	return &storepb.Result{Code: storepb.Code_OK}, nil
 }
 
-func removed(r *storepb.Roster, id string) bool {
-	return seatOf(r, id).GetRole() == storepb.Seat_REMOVED
+func isMemberRemoved(r *storepb.Roster, id string) bool {
+	return findMemberSpec(r, id).GetRole() == storepb.Seat_REMOVED
 }
 
-func seatOf(r *storepb.Roster, id string) *storepb.Seat {
+// findMemberSpec returns a node's entry in the desired membership, or nil.
+func findMemberSpec(r *storepb.Roster, id string) *storepb.Seat {
 	if i := slices.IndexFunc(r.GetSeats(), func(s *storepb.Seat) bool { return s.Id == id }); i >= 0 {
 		return r.Seats[i]
 	}
 	return nil
 }
 
-// revokeNode is no SetRoster, which the holder of the certificate could overtake for ever. The seat keeps its key, for nobody to join with.
+// revokeNode marks a node as removed and invalidates all join tokens. Unlike SetRoster it takes no expected revision,
+// because the holder of a stolen certificate could otherwise cause conflicts forever. The entry keeps the hash of the
+// node's public key, so that the key cannot be used to join again.
 func (a *applier) revokeNode(c *storepb.RevokeNode) (*storepb.Result, error) {
 	if c.Id == "" || len(c.Id) > maxNameBytes {
-		return nil, invalid("node id of %d bytes", len(c.Id))
+		return nil, rejectInvalid("node id of %d bytes", len(c.Id))
 	}
 	r := new(storepb.Roster)
-	a.load(record.Region, record.Roster, r)
-	revoked := &storepb.Seat{Id: c.Id, Role: storepb.Seat_REMOVED, Key: seatOf(r, c.Id).GetKey()}
+	a.load(record.Region, record.Membership, r)
+	revoked := &storepb.Seat{Id: c.Id, Role: storepb.Seat_REMOVED, Key: findMemberSpec(r, c.Id).GetKey()}
 	r.Seats = append(slices.DeleteFunc(r.Seats, func(s *storepb.Seat) bool { return s.Id == c.Id }), revoked)
-	r.Revision = r.Revision + 1
+	r.Revision++
 	r.Tokens = nil
-	return a.setRoster(&storepb.SetRoster{Roster: r})
+	return a.setMembership(&storepb.SetRoster{Roster: r})
 }
 
-// Roster returns the region's roster, an empty one before the first. It is shared between readers: never modify it.
+// DesiredMembership returns the region's desired membership, which is empty until it is first set. The result is shared
+// between readers and must not be modified.
 func (v *View) Roster() (*storepb.Roster, error) {
-	return recall(v, v.memos.roster, struct{}{}, func() (*storepb.Roster, error) {
+	return readCached(v, v.caches.membership, struct{}{}, func() (*storepb.Roster, error) {
 		r := new(storepb.Roster)
-		_, err := v.loadGuarded(record.Region, record.Roster, r)
+		_, err := v.loadRecord(record.Region, record.Membership, r)
 		return r, err
 	})
 }
 
-// RosterChanged returns the index of the last entry that has changed the roster since the file was opened.
+// MembershipChangeIndex returns the index of the last entry that changed the desired membership since the state file
+// was opened or restored, or 0 if none has.
 func (s *Store) RosterChanged() uint64 {
-	s.write.Lock()
-	defer s.write.Unlock()
-	return s.memos.roster.slot(struct{}{}).touched.Load()
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
+	return s.caches.membership.slot(struct{}{}).invalidatedAt.Load()
 }

@@ -24,9 +24,9 @@ func TestRosterTakesOnlyTheNextRevision(t *testing.T) {
 	r := newRegion(t)
 	r.read(wantRoster(t, &storepb.Roster{}))
 	first := seating(1, "a")
-	changed := r.ok(first).CommandIndex
+	changed := r.mustApply(first).CommandIndex
 	for _, other := range []*storepb.SetRoster{{}, seating(0, "b"), seating(1, "b"), seating(3, "b")} {
-		r.refused(storepb.Code_OVERTAKEN, other)
+		r.mustReject(storepb.Code_OVERTAKEN, other)
 	}
 	r.read(wantRoster(t, first.Roster))
 	if got := r.store.RosterChanged(); got != changed {
@@ -41,10 +41,10 @@ func TestRosterTakesOnlyTheNextRevision(t *testing.T) {
 func TestRosterOfAView(t *testing.T) {
 	r := newRegion(t)
 	first, second := seating(1, "a"), seating(2, "b")
-	r.ok(first)
+	r.mustApply(first)
 	old := r.view()
 	wantRoster(t, first.Roster)(old)
-	r.ok(second)
+	r.mustApply(second)
 	r.read(wantRoster(t, second.Roster))
 	wantRoster(t, first.Roster)(old)
 }

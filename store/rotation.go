@@ -12,110 +12,112 @@ import (
 	"meridian/store/storepb"
 )
 
-// whatRegionVersions is what a limit of versions counts: those of all keys, first
-// and imported ones included.
-const whatRegionVersions = "versions of the region"
+// regionVersionsLimitName names the region-wide limit on key versions in a LIMIT result. The limit counts the versions
+// of all keys, including first and imported versions.
+const regionVersionsLimitName = "versions of the region"
 
 // addKeyVersion adds a version to an enabled key.
 //
-// That of a symmetric key waits for switchPrimary: a node that has it seals
-// under it at once, and only when every node has it can what was sealed be
-// opened everywhere. Of two rotations that started from the same primary
-// version the second is refused, unless it replaces the version that the first
-// left in waiting. Earlier versions still open what they sealed.
+// The new version of a symmetric key is pending until switchPrimary makes it primary. A node encrypts with a primary
+// version as soon as it has applied it, so every node must already have the version to be able to decrypt. If two
+// rotations start from the same primary version, the second is rejected, unless it explicitly replaces the pending
+// version of the first. Earlier versions still decrypt their ciphertexts.
 //
-// The versions of an asymmetric key stand side by side, and the first stays the
-// primary one.
+// An asymmetric key has no pending version. Its versions are used side by side, and the first stays primary.
 func (a *applier) addKeyVersion(c *storepb.AddKeyVersion) (*storepb.Result, error) {
-	id, err := keyID(c.KeyId)
+	id, err := parseKeyID(c.KeyId)
 	if err != nil {
 		return nil, err
 	}
-	version, err := versionID(c.VersionId)
+	version, err := parseVersionID(c.VersionId)
 	if err != nil {
 		return nil, err
 	}
 	if err := checkNewVersion(c); err != nil {
 		return nil, err
 	}
-	old, err := a.key(id)
+	old, err := a.loadKey(id)
 	if err != nil {
 		return nil, err
 	}
-	if err := a.mayAddVersion(c, old); err != nil {
+	if err := a.checkCanAddVersion(c, old); err != nil {
 		return nil, err
 	}
 	if a.has(record.Versions, record.VersionKey(id, version)) {
-		return nil, invalid("version %s exists", version)
+		return nil, rejectInvalid("version %s exists", version)
 	}
 	k := proto.CloneOf(old)
 	k.Versions = old.Versions + 1
-	k.LastRotationMs = a.stamp
-	if len(c.Replaces) != 0 { // no tombstone: nothing was sealed under it
+	k.LastRotationMs = a.timestamp
+	if len(c.Replaces) != 0 { // no tombstone is needed: the replaced version never encrypted anything
 		a.removeVersion(id, record.VersionKey(id, crypto.VersionID(c.Replaces)))
 		k.Versions--
 	}
 	if k.RotationIntervalMs != 0 {
-		k.NextRotationMs = a.stamp + k.RotationIntervalMs
+		k.NextRotationMs = a.timestamp + k.RotationIntervalMs
 	}
-	if symmetric(k.Spec) {
+	if isSymmetric(k.Spec) {
 		k.NextVersion = c.VersionId
 	}
-	a.putVersion(id, version, a.stamp, c.Algorithm, c.Wrapped)
+	a.putVersion(id, version, a.timestamp, c.Algorithm, c.Wrapped)
 	a.putKey(id, old, k)
 	return &storepb.Result{Code: storepb.Code_OK, KeyId: c.KeyId, Key: k, VersionId: c.VersionId}, nil
 }
 
+// checkNewVersion rejects an AddKeyVersion command with a missing or malformed field.
 func checkNewVersion(c *storepb.AddKeyVersion) error {
 	switch {
 	case len(c.Wrapped) == 0:
-		return invalid("a version without material")
+		return rejectInvalid("a version without material")
 	case c.Algorithm == 0 || c.Algorithm > math.MaxUint8:
-		return invalid("algorithm %d", c.Algorithm)
+		return rejectInvalid("algorithm %d", c.Algorithm)
 	case len(c.Replaces) != 0 && len(c.Replaces) != record.IDBytes:
-		return invalid("version id of %d bytes", len(c.Replaces))
+		return rejectInvalid("version id of %d bytes", len(c.Replaces))
 	}
 	return checkInterval(c.MinIntervalMs)
 }
 
-// mayAddVersion refuses a version that the key may not have now.
-func (a *applier) mayAddVersion(c *storepb.AddKeyVersion, k *storepb.KeyRecord) error {
-	switch now := a.stateNow(k); {
-	case now != storepb.KeyState_ENABLED:
-		return refuseState(now)
-	case cmp.Or(k.Origin, usualOrigin) != usualOrigin:
-		return refuse(storepb.Code_UNSUPPORTED_ORIGIN)
+// checkCanAddVersion rejects a new version if the key's state, origin or spec does not allow it, the last rotation is
+// too recent, another rotation came first, or a version limit is reached.
+func (a *applier) checkCanAddVersion(c *storepb.AddKeyVersion, k *storepb.KeyRecord) error {
+	switch state := a.effectiveState(k); {
+	case state != storepb.KeyState_ENABLED:
+		return rejectState(state)
+	case cmp.Or(k.Origin, defaultOrigin) != defaultOrigin:
+		return reject(storepb.Code_UNSUPPORTED_ORIGIN)
 	}
-	if err := fitsSpec(k.Spec, c.Algorithm); err != nil {
+	if err := checkAlgorithmMatchesSpec(k.Spec, c.Algorithm); err != nil {
 		return err
 	}
-	replaced := uint32(len(c.Replaces) / record.IDBytes)
+	replaced := uint32(len(c.Replaces) / record.IDBytes) // 1 if a pending version is replaced, otherwise 0
+	pendingChanged := !bytes.Equal(k.NextVersion, c.Replaces)
+	primaryChanged := isSymmetric(k.Spec) && !bytes.Equal(k.PrimaryVersion, c.ExpectedPrimary)
 	switch {
-	case a.stamp-lastRotation(k) < c.MinIntervalMs:
-		return refuse(storepb.Code_TOO_SOON)
-	case !bytes.Equal(k.NextVersion, c.Replaces), symmetric(k.Spec) && !bytes.Equal(k.PrimaryVersion, c.ExpectedPrimary):
-		return refuse(storepb.Code_PRIMARY_CHANGED)
+	case a.timestamp-lastRotation(k) < c.MinIntervalMs:
+		return reject(storepb.Code_TOO_SOON)
+	case pendingChanged, primaryChanged:
+		return reject(storepb.Code_PRIMARY_CHANGED)
 	case c.Limit != 0 && k.Versions-replaced >= c.Limit:
-		return refuseLimit("versions", uint64(c.Limit))
+		return rejectLimit("versions", uint64(c.Limit))
 	case c.RegionLimit != 0 && a.state.Versions-uint64(replaced) >= c.RegionLimit:
-		return refuseLimit(whatRegionVersions, c.RegionLimit)
+		return rejectLimit(regionVersionsLimitName, c.RegionLimit)
 	}
 	return nil
 }
 
-// switchPrimary makes the version in waiting the primary one, in any state of
-// the key. Once more does nothing.
+// switchPrimary promotes a key's pending version to primary, whatever the key's state. It succeeds without a change if
+// that version is already primary.
 func (a *applier) switchPrimary(c *storepb.SwitchPrimary) (*storepb.Result, error) {
-	if _, err := versionID(c.VersionId); err != nil {
+	if _, err := parseVersionID(c.VersionId); err != nil {
 		return nil, err
 	}
-	r, err := a.changeKey(c.KeyId, func(k *storepb.KeyRecord) error {
+	r, err := a.updateKey(c.KeyId, func(k *storepb.KeyRecord) error {
 		switch {
 		case bytes.Equal(k.NextVersion, c.VersionId):
 			k.PrimaryVersion = c.VersionId
 			k.NextVersion = nil
 		case !bytes.Equal(k.PrimaryVersion, c.VersionId):
-			return refuse(storepb.Code_PRIMARY_CHANGED)
+			return reject(storepb.Code_PRIMARY_CHANGED)
 		}
 		return nil
 	})
@@ -126,20 +128,20 @@ func (a *applier) switchPrimary(c *storepb.SwitchPrimary) (*storepb.Result, erro
 	return r, nil
 }
 
-// updateRotationPolicy turns automatic rotation on or off. A rotation that
-// would have been due before now is due at once.
+// updateRotationPolicy turns automatic rotation on or off. The next rotation is scheduled one interval after the last,
+// so it can be due immediately.
 func (a *applier) updateRotationPolicy(c *storepb.UpdateRotationPolicy) (*storepb.Result, error) {
 	if err := checkInterval(c.IntervalMs); err != nil {
 		return nil, err
 	}
-	return a.changeKey(c.KeyId, func(k *storepb.KeyRecord) error {
-		switch now := a.stateNow(k); {
-		case now != storepb.KeyState_ENABLED:
-			return refuseState(now)
-		case cmp.Or(k.Origin, usualOrigin) != usualOrigin:
-			return refuse(storepb.Code_UNSUPPORTED_ORIGIN)
-		case !symmetric(k.Spec):
-			return refuse(storepb.Code_UNSUPPORTED_SPEC)
+	return a.updateKey(c.KeyId, func(k *storepb.KeyRecord) error {
+		switch state := a.effectiveState(k); {
+		case state != storepb.KeyState_ENABLED:
+			return rejectState(state)
+		case cmp.Or(k.Origin, defaultOrigin) != defaultOrigin:
+			return reject(storepb.Code_UNSUPPORTED_ORIGIN)
+		case !isSymmetric(k.Spec):
+			return reject(storepb.Code_UNSUPPORTED_SPEC)
 		}
 		k.RotationIntervalMs = c.IntervalMs
 		k.NextRotationMs = 0
@@ -150,5 +152,5 @@ func (a *applier) updateRotationPolicy(c *storepb.UpdateRotationPolicy) (*storep
 	})
 }
 
-// lastRotation returns when the newest version was added.
+// lastRotation returns the time of the key's last rotation in Unix ms, or its creation time if it was never rotated.
 func lastRotation(k *storepb.KeyRecord) int64 { return cmp.Or(k.LastRotationMs, k.CreatedMs) }

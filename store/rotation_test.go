@@ -39,10 +39,10 @@ func TestRotationTakesTwoSteps(t *testing.T) {
 	r := newRegion(t)
 	c := createKey(1)
 	c.RotationIntervalMs = 30 * dayMs
-	r.ok(c)
-	r.stamp += dayMs
-	rotated := time.UnixMilli(r.stamp).UTC()
-	result := r.ok(rotateKey(1, 1, 100))
+	r.mustApply(c)
+	r.timestamp += dayMs
+	rotated := time.UnixMilli(r.timestamp).UTC()
+	result := r.mustApply(rotateKey(1, 1, 100))
 	fromResult, _ := KeyOf(result)
 	for where, k := range map[string]*Key{"result": fromResult, "view": r.key(id(1))} {
 		if k.PrimaryVersion != version(1) || k.NextVersion != version(100) || k.Versions != 2 ||
@@ -50,12 +50,12 @@ func TestRotationTakesTwoSteps(t *testing.T) {
 			t.Errorf("%s, added: %+v", where, k)
 		}
 	}
-	r.refused(storepb.Code_PRIMARY_CHANGED, rotateKey(1, 1, 101)) // one at a time
-	r.refused(storepb.Code_PRIMARY_CHANGED, rotateKey(1, 100, 101))
-	r.refused(storepb.Code_PRIMARY_CHANGED, switchTo(1, 101))
-	r.stamp += dayMs
+	r.mustReject(storepb.Code_PRIMARY_CHANGED, rotateKey(1, 1, 101)) // one at a time
+	r.mustReject(storepb.Code_PRIMARY_CHANGED, rotateKey(1, 100, 101))
+	r.mustReject(storepb.Code_PRIMARY_CHANGED, switchTo(1, 101))
+	r.timestamp += dayMs
 	for range 2 { // the second time changes nothing
-		result := r.ok(switchTo(1, 100))
+		result := r.mustApply(switchTo(1, 100))
 		if string(result.VersionId) != string(versionOf(100)) {
 			t.Errorf("the result names version %x", result.VersionId)
 		}
@@ -63,8 +63,8 @@ func TestRotationTakesTwoSteps(t *testing.T) {
 			t.Errorf("switched: %+v", k)
 		}
 	}
-	r.refused(storepb.Code_PRIMARY_CHANGED, switchTo(1, 1)) // there is no way back
-	r.refused(storepb.Code_PRIMARY_CHANGED, rotateKey(1, 1, 101))
+	r.mustReject(storepb.Code_PRIMARY_CHANGED, switchTo(1, 1)) // there is no way back
+	r.mustReject(storepb.Code_PRIMARY_CHANGED, rotateKey(1, 1, 101))
 	r.read(func(v *View) {
 		for _, n := range []int{1, 100} {
 			if _, err := v.Version(id(1), version(n)); err != nil {
@@ -72,7 +72,7 @@ func TestRotationTakesTwoSteps(t *testing.T) {
 			}
 		}
 	})
-	r.refused(storepb.Code_KEY_NOT_FOUND, switchTo(9, 100))
+	r.mustReject(storepb.Code_KEY_NOT_FOUND, switchTo(9, 100))
 	r.check()
 }
 
@@ -80,43 +80,43 @@ func TestRotationTakesTwoSteps(t *testing.T) {
 // becomes the primary one.
 func TestVersionInWaitingIsReplaced(t *testing.T) {
 	r := newRegion(t)
-	r.ok(createKey(1))
+	r.mustApply(createKey(1))
 	replacing := func(old, to int) *storepb.AddKeyVersion {
 		c := rotateKey(1, 1, to)
 		c.Replaces = versionOf(old)
 		return c
 	}
-	r.refused(storepb.Code_PRIMARY_CHANGED, replacing(100, 101)) // none waits
-	r.ok(rotateKey(1, 1, 100))
-	r.refused(storepb.Code_PRIMARY_CHANGED, replacing(1, 101))
-	r.refused(storepb.Code_INVALID, replacing(100, 100))
+	r.mustReject(storepb.Code_PRIMARY_CHANGED, replacing(100, 101)) // none waits
+	r.mustApply(rotateKey(1, 1, 100))
+	r.mustReject(storepb.Code_PRIMARY_CHANGED, replacing(1, 101))
+	r.mustReject(storepb.Code_INVALID, replacing(100, 100))
 	cut := replacing(100, 101)
 	cut.Replaces = cut.Replaces[1:]
-	r.refused(storepb.Code_INVALID, cut)
-	r.stamp += dayMs
+	r.mustReject(storepb.Code_INVALID, cut)
+	r.timestamp += dayMs
 	c := replacing(100, 101)
 	c.Limit, c.RegionLimit = 1, 1
-	r.refused(storepb.Code_LIMIT, c)
+	r.mustReject(storepb.Code_LIMIT, c)
 	c.Limit, c.RegionLimit = 2, 2 // as many as before
-	r.ok(c)
-	if k := r.key(id(1)); k.PrimaryVersion != version(1) || k.NextVersion != version(101) || k.Versions != 2 || k.LastRotation.UnixMilli() != r.stamp {
+	r.mustApply(c)
+	if k := r.key(id(1)); k.PrimaryVersion != version(1) || k.NextVersion != version(101) || k.Versions != 2 || k.LastRotation.UnixMilli() != r.timestamp {
 		t.Errorf("%+v", k)
 	}
-	r.refused(storepb.Code_PRIMARY_CHANGED, switchTo(1, 100))
+	r.mustReject(storepb.Code_PRIMARY_CHANGED, switchTo(1, 100))
 	r.read(func(v *View) {
 		if _, err := v.Version(id(1), version(100)); err != ErrVersionNotFound {
 			t.Errorf("the version that was replaced: %v", err)
 		}
-		if ids, err := v.DueSwitches(time.UnixMilli(r.stamp), 10); err != nil || len(ids) != 1 {
+		if ids, err := v.DueSwitches(time.UnixMilli(r.timestamp), 10); err != nil || len(ids) != 1 {
 			t.Errorf("waiting: %v, %v", ids, err)
 		}
 	})
-	r.ok(switchTo(1, 101))
-	r.refused(storepb.Code_PRIMARY_CHANGED, replacing(101, 102)) // it is in use
-	r.ok(createPair(2))
+	r.mustApply(switchTo(1, 101))
+	r.mustReject(storepb.Code_PRIMARY_CHANGED, replacing(101, 102)) // it is in use
+	r.mustApply(createPair(2))
 	pair := addPair(2, 200)
 	pair.Replaces = versionOf(2)
-	r.refused(storepb.Code_PRIMARY_CHANGED, pair)
+	r.mustReject(storepb.Code_PRIMARY_CHANGED, pair)
 	r.check()
 }
 
@@ -124,13 +124,13 @@ func TestVersionInWaitingIsReplaced(t *testing.T) {
 func TestSwitchInAnyState(t *testing.T) {
 	r := newRegion(t)
 	for n := 1; n <= 3; n++ {
-		r.ok(createKey(n))
-		r.ok(rotateKey(n, n, 100+n))
+		r.mustApply(createKey(n))
+		r.mustApply(rotateKey(n, n, 100+n))
 	}
-	r.ok(&storepb.DisableKey{KeyId: idOf(2)})
-	r.ok(&storepb.ScheduleKeyDeletion{KeyId: idOf(3), Days: 7})
+	r.mustApply(&storepb.DisableKey{KeyId: idOf(2)})
+	r.mustApply(&storepb.ScheduleKeyDeletion{KeyId: idOf(3), Days: 7})
 	for n, state := range map[int]KeyState{1: Enabled, 2: Disabled, 3: PendingDeletion} {
-		r.ok(switchTo(n, 100+n))
+		r.mustApply(switchTo(n, 100+n))
 		if k := r.key(id(n)); k.State != state || k.PrimaryVersion != version(100+n) {
 			t.Errorf("%+v", k)
 		}
@@ -141,24 +141,24 @@ func TestSwitchInAnyState(t *testing.T) {
 // The versions of an asymmetric key stand beside each other.
 func TestVersionsOfAnAsymmetricKey(t *testing.T) {
 	r := newRegion(t)
-	r.ok(createPair(1))
+	r.mustApply(createPair(1))
 	for n := 100; n < 103; n++ {
-		r.stamp += dayMs
-		r.ok(addPair(1, n))
+		r.timestamp += dayMs
+		r.mustApply(addPair(1, n))
 		k := r.key(id(1))
-		if k.PrimaryVersion != version(1) || !k.NextVersion.IsZero() || k.Versions != n-98 || !k.LastRotation.Equal(time.UnixMilli(r.stamp)) {
+		if k.PrimaryVersion != version(1) || !k.NextVersion.IsZero() || k.Versions != n-98 || !k.LastRotation.Equal(time.UnixMilli(r.timestamp)) {
 			t.Errorf("%+v", k)
 		}
 	}
-	r.refused(storepb.Code_PRIMARY_CHANGED, switchTo(1, 102))
-	r.ok(switchTo(1, 1)) // it is that
+	r.mustReject(storepb.Code_PRIMARY_CHANGED, switchTo(1, 102))
+	r.mustApply(switchTo(1, 1)) // it is that
 	r.check()
 }
 
 func TestVersionLimits(t *testing.T) {
 	r := newRegion(t)
 	for n := 1; n <= 3; n++ {
-		r.ok(createPair(n))
+		r.mustApply(createPair(n))
 	}
 	limited := func(to int, limit uint32, region uint64) *storepb.AddKeyVersion {
 		c := addPair(1, to)
@@ -179,8 +179,8 @@ func TestVersionLimits(t *testing.T) {
 		{limited(102, 0, 0), 0, ""},
 	} {
 		if tt.what == "" {
-			r.ok(tt.c)
-		} else if result := r.refused(storepb.Code_LIMIT, tt.c); result.Limit != tt.limit || result.What != tt.what {
+			r.mustApply(tt.c)
+		} else if result := r.mustReject(storepb.Code_LIMIT, tt.c); result.Limit != tt.limit || result.What != tt.what {
 			t.Errorf("limit of %d %s; want %d %s", result.Limit, result.What, tt.limit, tt.what)
 		}
 	}
@@ -189,16 +189,16 @@ func TestVersionLimits(t *testing.T) {
 
 func TestVersionsKeepTheirDistance(t *testing.T) {
 	r := newRegion(t)
-	r.ok(createPair(1))
+	r.mustApply(createPair(1))
 	for n := 100; n < 102; n++ { // after the creation, then after the first rotation
 		c := addPair(1, n)
 		c.MinIntervalMs = 7 * dayMs
-		r.stamp += 7*dayMs - 1
-		r.refused(storepb.Code_TOO_SOON, c)
-		r.stamp++
-		r.ok(c)
+		r.timestamp += 7*dayMs - 1
+		r.mustReject(storepb.Code_TOO_SOON, c)
+		r.timestamp++
+		r.mustApply(c)
 	}
-	r.ok(addPair(1, 103)) // no interval
+	r.mustApply(addPair(1, 103)) // no interval
 	r.check()
 }
 
@@ -206,16 +206,16 @@ func TestVersionsKeepTheirDistance(t *testing.T) {
 func TestNoVersionForAnImportedKey(t *testing.T) {
 	r := newRegion(t)
 	r.imported(1, 1)
-	r.refused(storepb.Code_UNSUPPORTED_ORIGIN, rotateKey(1, 1, 100))
-	r.ok(&storepb.DisableKey{KeyId: idOf(1)})
-	r.refused(storepb.Code_KEY_STATE, rotateKey(1, 1, 100))
+	r.mustReject(storepb.Code_UNSUPPORTED_ORIGIN, rotateKey(1, 1, 100))
+	r.mustApply(&storepb.DisableKey{KeyId: idOf(1)})
+	r.mustReject(storepb.Code_KEY_STATE, rotateKey(1, 1, 100))
 	r.check()
 }
 
 func TestRotationPolicy(t *testing.T) {
 	r := newRegion(t)
-	r.ok(createKey(1))
-	r.stamp += 10 * dayMs
+	r.mustApply(createKey(1))
+	r.timestamp += 10 * dayMs
 	next := func(want int64) {
 		t.Helper()
 		k := r.key(id(1))
@@ -227,27 +227,27 @@ func TestRotationPolicy(t *testing.T) {
 			due = 1
 		}
 		r.read(func(v *View) {
-			if ids, err := v.DueRotations(time.UnixMilli(max(want, r.stamp)), 10); err != nil || len(ids) != due {
+			if ids, err := v.DueRotations(time.UnixMilli(max(want, r.timestamp)), 10); err != nil || len(ids) != due {
 				t.Errorf("due: %v, %v", ids, err)
 			}
 		})
 	}
 	next(0)
-	r.ok(&storepb.UpdateRotationPolicy{KeyId: idOf(1), IntervalMs: 7 * dayMs}) // due three days ago
-	next(baseStamp + 7*dayMs)
-	r.ok(rotateKey(1, 1, 100))
-	next(r.stamp + 7*dayMs)
-	r.ok(&storepb.UpdateRotationPolicy{KeyId: idOf(1), IntervalMs: 365 * dayMs}) // since the last rotation
-	next(r.stamp + 365*dayMs)
-	r.ok(&storepb.UpdateRotationPolicy{KeyId: idOf(1)})
+	r.mustApply(&storepb.UpdateRotationPolicy{KeyId: idOf(1), IntervalMs: 7 * dayMs}) // due three days ago
+	next(baseTimestamp + 7*dayMs)
+	r.mustApply(rotateKey(1, 1, 100))
+	next(r.timestamp + 7*dayMs)
+	r.mustApply(&storepb.UpdateRotationPolicy{KeyId: idOf(1), IntervalMs: 365 * dayMs}) // since the last rotation
+	next(r.timestamp + 365*dayMs)
+	r.mustApply(&storepb.UpdateRotationPolicy{KeyId: idOf(1)})
 	next(0)
 	if k := r.key(id(1)); k.RotationInterval != 0 || k.NextVersion != version(100) {
 		t.Errorf("%+v", k)
 	}
 	r.imported(2, 1)
-	r.refused(storepb.Code_UNSUPPORTED_ORIGIN, &storepb.UpdateRotationPolicy{KeyId: idOf(2), IntervalMs: 7 * dayMs})
-	r.ok(createPair(3))
-	r.refused(storepb.Code_UNSUPPORTED_SPEC, &storepb.UpdateRotationPolicy{KeyId: idOf(3), IntervalMs: 7 * dayMs})
+	r.mustReject(storepb.Code_UNSUPPORTED_ORIGIN, &storepb.UpdateRotationPolicy{KeyId: idOf(2), IntervalMs: 7 * dayMs})
+	r.mustApply(createPair(3))
+	r.mustReject(storepb.Code_UNSUPPORTED_SPEC, &storepb.UpdateRotationPolicy{KeyId: idOf(3), IntervalMs: 7 * dayMs})
 	r.check()
 }
 
@@ -255,17 +255,17 @@ func TestRotationPolicy(t *testing.T) {
 func TestDueSwitches(t *testing.T) {
 	r := newRegion(t)
 	for n := 1; n <= 4; n++ {
-		r.ok(createKey(n))
+		r.mustApply(createKey(n))
 	}
 	for n := 3; n >= 1; n-- {
-		r.stamp += 1000
-		r.ok(rotateKey(n, n, 100+n))
+		r.timestamp += 1000
+		r.mustApply(rotateKey(n, n, 100+n))
 	}
 	waiting := func(atMs int64, limit int) string {
 		t.Helper()
 		var out []int
 		r.read(func(v *View) {
-			ids, err := v.DueSwitches(time.UnixMilli(baseStamp+atMs), limit)
+			ids, err := v.DueSwitches(time.UnixMilli(baseTimestamp+atMs), limit)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -284,17 +284,17 @@ func TestDueSwitches(t *testing.T) {
 			t.Errorf("at %d ms, at most %d: %s; want %s", c.at, c.limit, got, c.want)
 		}
 	}
-	r.ok(&storepb.DisableKey{KeyId: idOf(2)})
-	r.ok(&storepb.ScheduleKeyDeletion{KeyId: idOf(3), Days: 7})
+	r.mustApply(&storepb.DisableKey{KeyId: idOf(2)})
+	r.mustApply(&storepb.ScheduleKeyDeletion{KeyId: idOf(3), Days: 7})
 	if got := waiting(3000, 10); got != "[3 2 1]" {
 		t.Errorf("out of use: %s", got)
 	}
-	r.ok(switchTo(2, 102))
+	r.mustApply(switchTo(2, 102))
 	if got := waiting(3000, 10); got != "[3 1]" {
 		t.Errorf("after switching 2: %s", got)
 	}
-	r.stamp += 8 * dayMs
-	r.ok(&storepb.DestroyKeys{KeyIds: [][]byte{idOf(3)}})
+	r.timestamp += 8 * dayMs
+	r.mustApply(&storepb.DestroyKeys{KeyIds: [][]byte{idOf(3)}})
 	if got := waiting(3000, 10); got != "[1]" {
 		t.Errorf("after destroying 3: %s", got)
 	}
@@ -307,14 +307,14 @@ func TestDueRotations(t *testing.T) {
 	for n := 1; n <= 3; n++ {
 		c := createKey(n)
 		c.RotationIntervalMs = int64(10-n) * dayMs // 3 is due first
-		r.ok(c)
+		r.mustApply(c)
 	}
-	r.ok(createKey(4))
+	r.mustApply(createKey(4))
 	due := func(afterDays int64, limit int) string {
 		t.Helper()
 		var out []int
 		r.read(func(v *View) {
-			ids, err := v.DueRotations(time.UnixMilli(baseStamp+afterDays*dayMs), limit)
+			ids, err := v.DueRotations(time.UnixMilli(baseTimestamp+afterDays*dayMs), limit)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -333,16 +333,16 @@ func TestDueRotations(t *testing.T) {
 			t.Errorf("after %d days, at most %d: %s; want %s", c.days, c.limit, got, c.want)
 		}
 	}
-	r.ok(&storepb.DisableKey{KeyId: idOf(3)})
+	r.mustApply(&storepb.DisableKey{KeyId: idOf(3)})
 	if got := due(9, 10); got != "[2 1]" {
 		t.Errorf("after disabling 3: %s", got)
 	}
-	r.ok(&storepb.EnableKey{KeyId: idOf(3)})
+	r.mustApply(&storepb.EnableKey{KeyId: idOf(3)})
 	if got := due(9, 10); got != "[3 2 1]" {
 		t.Errorf("after enabling 3: %s", got)
 	}
-	r.stamp += 9 * dayMs
-	r.ok(rotateKey(3, 3, 103))
+	r.timestamp += 9 * dayMs
+	r.mustApply(rotateKey(3, 3, 103))
 	if got := due(9, 10); got != "[2 1]" {
 		t.Errorf("after rotating 3: %s", got)
 	}

@@ -12,11 +12,12 @@ import (
 	"meridian/store/storepb"
 )
 
-// A snapshot is
+// A snapshot has the format
 //
-//	"MERISNP1" || u64(bytes of the database) || database || u32(bytes of the trailer) || trailer || SHA-256 of all before
+//	"MERISNP1" || u64(database length) || database || u32(trailer length) || trailer || checksum
 //
-// where the database is a bbolt file and the trailer a storepb.SnapshotTrailer.
+// The database is a bbolt file, the trailer is a storepb.SnapshotTrailer, and the checksum is the SHA-256 of all
+// preceding bytes.
 const (
 	snapshotMagic   = "MERISNP1"
 	maxTrailerBytes = 4096
@@ -50,7 +51,7 @@ func (v *View) Persist(w io.Writer) error {
 	return nil
 }
 
-// trailer says what the database holds.
+// trailer returns the snapshot trailer that describes the view's state. size is the length of the database.
 func (v *View) trailer(size int64) *storepb.SnapshotTrailer {
 	t := &storepb.SnapshotTrailer{
 		AppliedIndex:  v.state.AppliedIndex,
@@ -66,9 +67,8 @@ func (v *View) trailer(size int64) *storepb.SnapshotTrailer {
 	return t
 }
 
-// readSnapshot copies the database of a snapshot to w and returns the trailer,
-// once everything has proved to be what Persist wrote. Errors of r and w come
-// back as they are; what is no complete snapshot is ErrSnapshot.
+// readSnapshot copies a snapshot's database to w, verifies the snapshot's framing and checksum, and returns the
+// trailer. It returns ErrSnapshot for an incomplete or modified snapshot, and wraps the errors of r and w.
 func readSnapshot(r io.Reader, w io.Writer) (*storepb.SnapshotTrailer, error) {
 	sum := sha256.New()
 	in := io.TeeReader(r, sum)
@@ -103,10 +103,10 @@ func readSnapshot(r io.Reader, w io.Writer) (*storepb.SnapshotTrailer, error) {
 	return trailer, nil
 }
 
-// snapshotHeaderBytes is the length of what comes before the database.
+// snapshotHeaderBytes is the length of the magic and the database length, which precede the database.
 const snapshotHeaderBytes = len(snapshotMagic) + 8
 
-// readHeader returns the bytes of the database.
+// readHeader reads a snapshot's header and returns the length of the database.
 func readHeader(r io.Reader) (size uint64, err error) {
 	header := make([]byte, snapshotHeaderBytes)
 	if err := readFull(r, header, "header"); err != nil {
@@ -142,7 +142,7 @@ func readTrailer(r io.Reader) (*storepb.SnapshotTrailer, error) {
 	return trailer, nil
 }
 
-// readFull fills b. A stream that ends before is no complete snapshot.
+// readFull fills b from r. If the stream ends early, it returns ErrSnapshot and names the truncated part.
 func readFull(r io.Reader, b []byte, what string) error {
 	switch _, err := io.ReadFull(r, b); {
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):

@@ -2,9 +2,8 @@ package store
 
 import "io"
 
-// SnapshotIndex returns the index of the last entry whose effect a snapshot
-// holds, from its trailer and without reading the database. It checks the form
-// of the snapshot, not its content: Restore does that.
+// SnapshotIndex returns the index of the last entry that a snapshot includes. It reads only the header and the trailer,
+// and does not verify the content; [Store.Restore] does that.
 func SnapshotIndex(r io.ReaderAt) (uint64, error) {
 	size, err := readHeader(io.NewSectionReader(r, 0, int64(snapshotHeaderBytes)))
 	if err != nil {

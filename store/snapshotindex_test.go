@@ -10,7 +10,7 @@ import (
 func TestSnapshotIndex(t *testing.T) {
 	r := newRegion(t)
 	for n := range 5 {
-		r.ok(createKey(n))
+		r.mustApply(createKey(n))
 	}
 	data := r.snapshot()
 	want, _ := r.store.Applied()

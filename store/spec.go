@@ -6,10 +6,10 @@ import (
 	"meridian/crypto"
 )
 
-// external is the origin of keys whose material is imported.
-const external = "EXTERNAL"
+// originExternal is the origin of keys whose material is imported.
+const originExternal = "EXTERNAL"
 
-// specAlgorithms are the algorithms of key specs, by their names in the API.
+// specAlgorithms maps the API's key specs to their algorithms.
 var specAlgorithms = map[string]crypto.Algorithm{
 	"Aliyun_AES_256": crypto.AlgorithmXAES256GCM,
 	"Aliyun_SM4":     crypto.AlgorithmXSM4GCM,
@@ -20,19 +20,19 @@ var specAlgorithms = map[string]crypto.Algorithm{
 	"EC_SM2":         crypto.AlgorithmSM2,
 }
 
-// specAlgorithm returns the algorithm that every version of a key has; 0 for a spec that is unknown.
-func specAlgorithm(spec string) crypto.Algorithm { return specAlgorithms[cmp.Or(spec, usualSpec)] }
+// specAlgorithm returns the algorithm of a key spec, or 0 if the spec is unknown. An empty spec means the default spec.
+func specAlgorithm(spec string) crypto.Algorithm { return specAlgorithms[cmp.Or(spec, defaultSpec)] }
 
 // Algorithm returns the algorithm that every version of the key has.
 func (k *Key) Algorithm() crypto.Algorithm { return specAlgorithm(k.Spec) }
 
-// symmetric reports whether the keys of a spec are symmetric.
-func symmetric(spec string) bool { return specAlgorithm(spec).Symmetric() }
+// isSymmetric reports whether the keys of a spec are symmetric.
+func isSymmetric(spec string) bool { return specAlgorithm(spec).Symmetric() }
 
-// fitsSpec refuses a version of another algorithm than its key's.
-func fitsSpec(spec string, algorithm uint32) error {
+// checkAlgorithmMatchesSpec rejects a version whose algorithm is not the algorithm of its key's spec.
+func checkAlgorithmMatchesSpec(spec string, algorithm uint32) error {
 	if a := specAlgorithm(spec); a == 0 || uint32(a) != algorithm {
-		return invalid("algorithm %d of a version, spec %q of its key", algorithm, spec)
+		return rejectInvalid("algorithm %d of a version, spec %q of its key", algorithm, spec)
 	}
 	return nil
 }

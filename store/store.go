@@ -10,38 +10,37 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 )
 
-// Store is the state of a region on one node. Its methods may be called from
-// several goroutines.
+// Store holds one node's copy of a region's state. It is safe for concurrent use.
 type Store struct {
-	cfg   Config
-	write sync.Mutex // held by Apply, Restore and Close: one changes the state at a time
-	stuck bool       // bbolt holds its locks for ever after a panic; guarded by write
+	cfg     Config
+	writeMu sync.Mutex // serializes Apply, Restore, Close and all other writers
+	stuck   bool       // bbolt panicked and will never release its locks; guarded by writeMu
 
-	shared  atomic.Pointer[View] // at the applied index; nil while the state changes, and until someone asks
-	applied atomic.Pointer[position]
+	shared  atomic.Pointer[View] // view at the applied index; nil during a write and until the next View call
+	applied atomic.Pointer[logPosition]
 
-	accessIndex atomic.Uint64 // of the state after the last batch
+	accessIndex atomic.Uint64 // the state's AccessIndex after the last applied batch
 
-	mu     sync.Mutex // guards what follows
-	db     *bbolt.DB
-	memos  *memos
-	hashes []indexHash // the newest, by rising index
-	busy   bool        // the state changes: no view may be shared
-	fault  error       // why the store takes no more calls
+	mu       sync.Mutex // guards the fields below
+	db       *bbolt.DB
+	caches   *recordCaches
+	hashes   []indexHash // the most recent state hashes, in index order
+	writing  bool        // a write is in progress, so no view may be shared
+	fatalErr error       // if set, the store is unusable and calls return this error
 }
 
-// position is a place in the log.
-type position struct{ index, term uint64 }
+// logPosition identifies an entry of the log.
+type logPosition struct{ index, term uint64 }
 
-// Applied returns index and term of the last entry applied here. They come
-// from memory and are published only when its effect is on disk and new views
-// show it.
+// Applied returns the index and term of the last entry that this store applied. They are read from memory, and are
+// updated only after the entry's effect is on disk and visible to new views.
 func (s *Store) Applied() (index, term uint64) {
 	p := s.applied.Load()
 	return p.index, p.term
 }
 
-// FromView reads something off a state as it is here, however old.
+// FromView calls read with a view of the local state and closes the view afterwards. The local state can be arbitrarily
+// stale.
 func FromView[T any](s *Store, read func(*View) (T, error)) (found T, err error) {
 	v, err := s.View()
 	if err != nil {
@@ -51,7 +50,7 @@ func FromView[T any](s *Store, read func(*View) (T, error)) (found T, err error)
 	return read(v)
 }
 
-// Region returns the region as the state has it, if it does.
+// Region returns the region record from the local state, or false if the region is not initialized.
 func (s *Store) Region() (Region, bool, error) {
 	v, err := s.View()
 	if err != nil {
@@ -62,15 +61,16 @@ func (s *Store) Region() (Region, bool, error) {
 	return region, ok, nil
 }
 
-// Close waits for open views and snapshots and closes the file. Later calls of
-// other methods return ErrClosed; closing again does nothing. After a panic in bbolt the file stays open until the
-// process ends.
+// Close waits for open views and snapshots to be closed, and then closes the file. Later calls of other methods return
+// ErrClosed, and a second Close does nothing. If a panic left bbolt locked, the file stays open until the process
+// exits.
 func (s *Store) Close() error {
-	s.write.Lock()
-	defer s.write.Unlock()
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
+	// After any other fatal error the file still has to be closed.
 	if _, err := s.beginWrite(); errors.Is(err, ErrClosed) {
 		return nil
-	} // after any other fault the file still has to be closed
+	}
 	s.endWrite(nil, nil, ErrClosed)
 	if s.stuck {
 		return nil
@@ -84,97 +84,93 @@ func (s *Store) Close() error {
 	return nil
 }
 
-// unusable returns why the store takes no more calls, or nil.
-func (s *Store) unusable() error {
+// fatalError returns the error that made the store unusable, or nil.
+func (s *Store) fatalError() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.fault
+	return s.fatalErr
 }
 
-// beginWrite makes way for a write transaction: it takes the shared view back.
-// One that has to enlarge the mapping waits until every view is closed; the
-// views that are opened from now on are each closed by the caller that asked
-// for them, so that the wait has an end. The caller holds s.write.
+// beginWrite prepares for a write transaction by releasing the shared view. A transaction that has to grow the memory
+// mapping waits until every view is closed. Views opened during the write are not shared, so each is closed as soon as
+// its caller is done and the wait is finite. The caller must hold s.writeMu.
 func (s *Store) beginWrite() (*bbolt.DB, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.fault != nil {
-		return nil, s.fault
+	if s.fatalErr != nil {
+		return nil, s.fatalErr
 	}
-	s.busy = true
+	s.writing = true
 	if v := s.shared.Swap(nil); v != nil {
 		v.Close()
 	}
 	return s.db, nil
 }
 
-// endWrite publishes what was applied, with the state hash after each entry,
-// unless p is nil, or makes the store unusable.
-func (s *Store) endWrite(p *position, hashes []indexHash, fault error) {
+// endWrite ends the write that beginWrite started. If p is not nil, endWrite publishes it as the applied position,
+// along with the state hash after each entry. If fatalErr is not nil, the store becomes unusable.
+func (s *Store) endWrite(p *logPosition, hashes []indexHash, fatalErr error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.busy = false
-	if fault != nil {
-		s.fault = fault
+	s.writing = false
+	if fatalErr != nil {
+		s.fatalErr = fatalErr
 	}
 	if p != nil {
 		s.applied.Store(p)
 		s.hashes = append(s.hashes, hashes...)
-		s.hashes = s.hashes[max(0, len(s.hashes)-hashesKept):]
+		s.hashes = s.hashes[max(0, len(s.hashes)-maxRecentHashes):]
 	}
 }
 
-// View returns the state at the applied index or later. The caller closes it
-// soon: an open view makes the file grow. A view may be used by several
-// goroutines.
+// View returns a view of the state at the applied index or later. The caller must close the view promptly, because an
+// open view makes the file grow. A view is safe for concurrent use.
 //
-// Between writes all callers share one view, which costs no allocation. While
-// a write is under way each gets a view of its own.
+// Between writes all callers share one view, so View does not allocate. During a write each caller gets its own view.
 func (s *Store) View() (*View, error) {
-	if v := s.shared.Load(); v != nil && v.share() {
+	if v := s.shared.Load(); v != nil && v.retain() {
 		return v, nil
 	}
 	return s.newView(true)
 }
 
-// Snapshot keeps the state as it is now, as a view that is shared with nobody
-// and may stay open for long. It returns at once; writes go on meanwhile. Pages
-// that are replaced until Close are not used again, so the file grows by them.
+// Snapshot returns an unshared view of the current state that may stay open for a long time. It returns immediately and
+// writes continue. Pages that are replaced while the view is open cannot be reused, so the file grows by that amount.
 func (s *Store) Snapshot() (*View, error) { return s.newView(false) }
 
+// newView opens a view. It returns the shared view if shared is true and no write is in progress.
 func (s *Store) newView(shared bool) (*View, error) {
 	for {
 		s.mu.Lock()
-		if s.fault != nil {
+		if s.fatalErr != nil {
 			defer s.mu.Unlock()
-			return nil, s.fault
+			return nil, s.fatalErr
 		}
-		if shared && !s.busy {
+		if shared && !s.writing {
 			defer s.mu.Unlock()
 			return s.sharedView()
 		}
 		db := s.db
-		memos := s.memos
+		caches := s.caches
 		s.mu.Unlock()
-		v, err := openView(db, memos)
+		v, err := openView(db, caches)
 		if !errors.Is(err, bolterrors.ErrDatabaseNotOpen) {
 			return v, err
 		}
-		// The database was replaced by a restore, or closed: look again.
+		// The database was closed, or replaced by a restore. Try again.
 	}
 }
 
-// sharedView returns the view that all share, opened if need be. The caller
-// holds mu.
+// sharedView returns a reference to the shared view, which it opens if necessary. The caller must hold s.mu.
 func (s *Store) sharedView() (*View, error) {
-	if v := s.shared.Load(); v != nil && v.share() {
+	if v := s.shared.Load(); v != nil && v.retain() {
 		return v, nil
 	}
-	v, err := openView(s.db, s.memos)
+	v, err := openView(s.db, s.caches)
 	if err != nil {
 		return nil, err
 	}
-	v.share() // once for the store, once for the caller
+	v.retain() // one reference for the store and one for the caller
 	s.shared.Store(v)
 	return v, nil
 }

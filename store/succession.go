@@ -13,67 +13,80 @@ import (
 	"meridian/store/storepb"
 )
 
-// Reprieve is for how long after a Succession no key is destroyed: the cancellation of its deletion may be among what was lost.
+// RestoreDeletionDelay is how long after ForceNewCluster no key is deleted or purged. The lost writes may include the
+// cancellation of a deletion, and the delay gives operators time to repeat it.
 const Reprieve = 7 * 24 * time.Hour
 
-// Succession turns a copy of a region's state into that of its successor, which has the same keys and other nodes. It is no
-// command: no node of the former region may ever apply it.
+// NewClusterConfig describes how ForceNewCluster turns a copy of a region's state into the initial state of a new
+// cluster, which has the same keys but different nodes. It is deliberately not a command, because no node of the old
+// cluster may ever apply it.
 type Succession struct {
-	DataEpoch     []byte
-	Index, Term   uint64 // at which the log begins
-	At            time.Time
-	Configuration []byte // Raft's
-	Roster        *storepb.Roster
-	Withdrawals   []Withdrawal   // of a later state
-	Cancelled     []crypto.KeyID // keys whose deletion was cancelled or undone in it
-	Lockouts      []Lockout
-	ResetTime     bool // the state's time becomes At, even if it was later
+	DataEpoch     []byte          // the new cluster's data epoch
+	Index, Term   uint64          // the position at which the new log starts
+	At            time.Time       // the time of the restore
+	Configuration []byte          // the new Raft configuration
+	Roster        *storepb.Roster // the new desired membership
+	Withdrawals   []Withdrawal    // key revocations from a state that is newer than the copy
+	Cancelled     []crypto.KeyID  // keys whose deletion was canceled or undone in that newer state
+	Lockouts      []Lockout       // user and access key revocations from that newer state
+	ResetTime     bool            // set the state's time to At, even if that moves it back
 }
 
-// Succeed takes several transactions. Nobody else may use the store, which after an error is to be thrown away.
+// ForceNewCluster rewrites the state as the initial state of a new cluster. It reapplies the revocations in c,
+// postpones key deletions that are due within RestoreDeletionDelay, and resets the cluster's identity and membership.
+//
+// The rewrite takes several transactions. The caller must have exclusive use of the store, and must discard the store
+// after an error.
 func (s *Store) Succeed(c *Succession) error {
 	until := c.At.Add(Reprieve)
-	err := cmp.Or(amendEach(s, c, c.Cancelled, (*applier).spare), amendEach(s, c, c.Withdrawals, (*applier).withdraw),
-		amendEach(s, c, c.Lockouts, (*applier).lockOut))
+	err := cmp.Or(
+		rewriteInBatches(s, c, c.Cancelled, (*applier).cancelDeletionAndDisable),
+		rewriteInBatches(s, c, c.Withdrawals, (*applier).applyKeyRevocation),
+		rewriteInBatches(s, c, c.Lockouts, (*applier).applyUserRevocation),
+	)
 	due, errDue := FromView(s, func(v *View) ([]crypto.KeyID, error) { return v.DueDeletions(until, math.MaxInt) })
 	deleted, errDeleted := FromView(s, func(v *View) ([]crypto.KeyID, error) { return v.DuePurges(until, math.MaxInt) })
+	postpone := func(a *applier, id crypto.KeyID) { a.postponeDeletion(id, until) }
 	return cmp.Or(err, errDue, errDeleted,
-		amendEach(s, c, append(due, deleted...), func(a *applier, id crypto.KeyID) { a.postpone(id, until) }),
-		s.amend(c, func(a *applier) { a.succeed(c) }))
+		rewriteInBatches(s, c, append(due, deleted...), postpone),
+		s.rewriteState(c, func(a *applier) { a.resetCluster(c) }))
 }
 
-func amendEach[T any](s *Store, c *Succession, items []T, amend func(*applier, T)) (err error) {
-	for some := range slices.Chunk(items, maxDestroyed) {
-		err = s.amend(c, func(a *applier) {
-			for _, item := range some {
-				amend(a, item)
+// rewriteInBatches calls change for each item, with up to maxKeysPerBatch items per transaction. Returning only the
+// last error is enough, because a failed transaction makes all later ones fail.
+func rewriteInBatches[T any](s *Store, c *Succession, items []T, change func(*applier, T)) (err error) {
+	for batch := range slices.Chunk(items, maxKeysPerBatch) {
+		err = s.rewriteState(c, func(a *applier) {
+			for _, item := range batch {
+				change(a, item)
 			}
 		})
 	}
 	return err
 }
 
-// amend is one transaction of a succession. After one has failed, all fail with its error.
-func (s *Store) amend(c *Succession, amend func(*applier)) (err error) {
-	s.write.Lock()
-	defer s.write.Unlock()
+// rewriteState runs one transaction of ForceNewCluster, outside the log. After a transaction has failed, all later
+// calls return its error.
+func (s *Store) rewriteState(c *Succession, change func(*applier)) (err error) {
+	s.writeMu.Lock()
+	defer s.writeMu.Unlock()
 	db, err := s.beginWrite()
 	if err != nil {
 		return err
 	}
 	defer func() { s.endWrite(nil, nil, err) }()
 	err = db.Update(func(tx *bbolt.Tx) error {
-		a, err := newApplier(tx, s.memos)
+		a, err := newApplier(tx, s.caches)
 		if err != nil {
 			return err
 		}
 		a.index = c.Index
-		a.stamp = max(c.At.UnixMilli(), a.state.LastStampMs)
+		a.timestamp = max(c.At.UnixMilli(), a.state.LastStampMs)
 		a.principal = "restore"
 		if c.ResetTime {
-			a.stamp = c.At.UnixMilli()
+			a.timestamp = c.At.UnixMilli()
 		}
-		amend(a)
+		change(a)
 		return cmp.Or(a.err, a.saveState())
 	})
 	if err != nil {
@@ -82,48 +95,53 @@ func (s *Store) amend(c *Succession, amend func(*applier)) (err error) {
 	return s.install(db)
 }
 
-// spare cancels a deletion, and leaves the key out of use.
-func (a *applier) spare(id crypto.KeyID) {
-	if a.deletedKey(id) == nil {
+// cancelDeletionAndDisable cancels a key's scheduled deletion, or undeletes a soft-deleted key, and makes sure that the
+// key is not enabled.
+func (a *applier) cancelDeletionAndDisable(id crypto.KeyID) {
+	if a.findDeletedKey(id) == nil {
 		_, err := a.cancelKeyDeletion(&storepb.CancelKeyDeletion{KeyId: id[:]})
 		a.fail(err)
 	}
-	a.withdraw(Withdrawal{Key: id, State: Disabled.String()})
+	a.applyKeyRevocation(Withdrawal{Key: id, State: Disabled.String()})
 }
 
-func (a *applier) postpone(id crypto.KeyID, until time.Time) {
-	if k := a.deletedKey(id); k != nil {
-		a.removeDeleted(id, k)
+// postponeDeletion moves a key's scheduled deletion, or the purge of a soft-deleted key, to until.
+func (a *applier) postponeDeletion(id crypto.KeyID, until time.Time) {
+	if k := a.findDeletedKey(id); k != nil {
+		a.removeDeletedKey(id, k)
 		k.DeleteAtMs = until.UnixMilli()
-		a.putDeleted(id, k)
+		a.putDeletedKey(id, k)
 		return
 	}
-	_, err := a.changeKey(id[:], func(k *storepb.KeyRecord) error {
+	_, err := a.updateKey(id[:], func(k *storepb.KeyRecord) error {
 		k.DeleteAtMs = until.UnixMilli()
 		return nil
 	})
 	a.fail(err)
 }
 
-func (a *applier) succeed(c *Succession) {
+// resetCluster writes the new data epoch, membership, Raft configuration and log position. It removes all node
+// registrations and import tokens.
+func (a *applier) resetCluster(c *Succession) {
 	region := new(storepb.RegionRecord)
 	if !a.load(record.Region, record.RegionKey, region) {
-		a.fail(damaged("no region"))
+		a.fail(corruptf("no region"))
 	}
-	// There is no node of an older build to wait for, and joins need the level.
+	// Joining needs MembershipLevel, and the new cluster has no node with an older build to wait for.
 	region.DataEpoch = c.DataEpoch
 	region.RestoredMs = c.At.UnixMilli()
 	region.FeatureLevel = max(region.FeatureLevel, RosterLevel)
 	a.put(record.Region, record.RegionKey, region)
-	a.put(record.Region, record.Roster, c.Roster)
-	for _, id := range a.keysWith(record.Nodes, nil) {
+	a.put(record.Region, record.Membership, c.Roster)
+	for _, id := range a.recordKeysWithPrefix(record.Nodes, nil) {
 		a.remove(record.Nodes, id)
 	}
-	for _, hash := range a.keysWith(record.ImportTokens, nil) { // they may have been used since
-		a.forgetToken(0, [record.IDBytes]byte(hash))
+	// the tokens may have been used after the copy was taken
+	for _, hash := range a.recordKeysWithPrefix(record.ImportTokens, nil) {
+		a.removeToken(0, [record.IDBytes]byte(hash))
 	}
 	a.fail(a.putMeta(record.MetaConfiguration, &storepb.ConfigurationRecord{Index: c.Index, Data: c.Configuration}))
 	a.state.AppliedIndex = c.Index
 	a.state.AppliedTerm = c.Term
-	a.state.LastStampMs = a.stamp
+	a.state.LastStampMs = a.timestamp
 }

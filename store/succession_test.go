@@ -13,20 +13,20 @@ import (
 	"meridian/store/storepb"
 )
 
-func (r *region) must(err error) {
+func (r *testRegion) must(err error) {
 	r.t.Helper()
 	if err != nil {
 		r.t.Fatal(err)
 	}
 }
 
-func (r *region) dump() []byte {
+func (r *testRegion) dump() []byte {
 	var b bytes.Buffer
 	r.read(func(v *View) { r.must(v.Dump(&b)) })
 	return b.Bytes()
 }
 
-func (r *region) allKeys() []*Key {
+func (r *testRegion) allKeys() []*Key {
 	keys, err := FromView(r.store, func(v *View) ([]*Key, error) {
 		keys, _, err := v.Keys(0, math.MaxInt, nil)
 		return keys, err
@@ -50,7 +50,7 @@ func TestSuccessorBringsNothingBackToLife(t *testing.T) {
 		}
 		backup, had := former.dump(), former.allKeys()
 		next.must(next.store.Load((&DumpReader{From: bytes.NewReader(backup)}).Next))
-		if next.sync(false); !bytes.Equal(next.dump(), backup) {
+		if next.setSync(false); !bytes.Equal(next.dump(), backup) {
 			rt.Fatal("what was loaded is not what was dumped")
 		}
 		_, err = former.store.Apply(entries)
@@ -93,7 +93,7 @@ func TestLoadIsAllOrNothing(t *testing.T) {
 	for n := range 3 * loadBatchBytes / (16 << 10) { // the result has the description once more
 		c := createKey(n)
 		c.Description = string(make([]byte, 8<<10))
-		from.ok(c)
+		from.mustApply(c)
 	}
 	whole := from.dump()
 	if err := to.store.Load((&DumpReader{From: bytes.NewReader(whole[:len(whole)-1])}).Next); !errors.Is(err, io.ErrUnexpectedEOF) || len(to.allKeys()) > 0 {

@@ -11,17 +11,17 @@ import (
 	"meridian/store/internal/record"
 )
 
-// table is one bucket inside a transaction.
+// A table is a bbolt bucket within a transaction. Its methods verify the checksum of every record that they read.
 type table struct {
 	id record.Bucket
 	b  *bbolt.Bucket
 }
 
-// openTable finds a bucket. Every bucket is made with the file.
+// openTable opens a bucket. All buckets are created with the file, so a missing bucket is corruption.
 func openTable(tx *bbolt.Tx, id record.Bucket) (table, error) {
 	b := tx.Bucket([]byte(id.Name()))
 	if b == nil {
-		return table{}, damaged("no bucket %s", id.Name())
+		return table{}, corruptf("no bucket %s", id.Name())
 	}
 	if id.Sequential() {
 		b.FillPercent = 0.9
@@ -29,50 +29,51 @@ func openTable(tx *bbolt.Tx, id record.Bucket) (table, error) {
 	return table{id, b}, nil
 }
 
-// open checks one record of the table.
-func (t table) open(key, value []byte) (message []byte, d record.Digest, err error) {
-	message, d, ok := record.Open(t.id, key, value)
+// verify checks a stored value's checksum, and returns the message without the checksum and the record's digest.
+func (t table) verify(key, value []byte) (message []byte, d record.Digest, err error) {
+	message, d, ok := record.VerifyChecksum(t.id, key, value)
 	if !ok {
-		return nil, d, damaged("%s record %.64x has a wrong checksum", t.id.Name(), key)
+		return nil, d, corruptf("%s record %.64x has a wrong checksum", t.id.Name(), key)
 	}
 	return message, d, nil
 }
 
-// get returns the message under key, valid inside the transaction, or nil and
-// false. An absent key is believed only when its neighbours are intact and in
-// order, so that a damaged key is not taken for an absent one.
+// get returns the verified message stored under key, which is valid only within the transaction. It reports a key as
+// absent only if both neighboring records are intact and in order, so that a corrupt key is not mistaken for a missing
+// one.
 func (t table) get(key []byte) (message []byte, found bool, err error) {
 	if value := t.b.Get(key); value != nil {
-		message, _, err = t.open(key, value)
+		message, _, err = t.verify(key, value)
 		return message, err == nil, err
 	}
-	return nil, false, t.checkGap(key)
+	return nil, false, t.checkNeighbors(key)
 }
 
-// checkGap checks the records on both sides of an absent key.
-func (t table) checkGap(key []byte) error {
+// checkNeighbors verifies the checksums and the order of the records on both sides of an absent key.
+func (t table) checkNeighbors(key []byte) error {
 	c := t.b.Cursor()
 	next, value := c.Seek(key)
 	if next != nil {
-		if _, _, err := t.open(next, value); err != nil {
+		if _, _, err := t.verify(next, value); err != nil {
 			return err
 		}
 		if bytes.Compare(next, key) <= 0 {
-			return damaged("%s record %x is out of order", t.id.Name(), next)
+			return corruptf("%s record %x is out of order", t.id.Name(), next)
 		}
 	}
 	_, err := t.stepBack(c, key, next)
 	return err
 }
 
-// before returns the last key below key, nil if there is none.
-func (t table) before(key []byte) ([]byte, error) {
+// previousKey returns the greatest key that is less than key, or nil if there is none.
+func (t table) previousKey(key []byte) ([]byte, error) {
 	c := t.b.Cursor()
 	next, _ := c.Seek(key)
 	return t.stepBack(c, key, next)
 }
 
-// stepBack is before for a cursor that has sought key and found next.
+// stepBack verifies and returns the key that precedes key. The cursor must be positioned by Seek(key), and next is the
+// key that Seek returned.
 func (t table) stepBack(c *bbolt.Cursor, key, next []byte) ([]byte, error) {
 	step := c.Prev
 	if next == nil {
@@ -82,14 +83,14 @@ func (t table) stepBack(c *bbolt.Cursor, key, next []byte) ([]byte, error) {
 	if prev == nil {
 		return nil, nil
 	}
-	_, _, err := t.open(prev, value)
+	_, _, err := t.verify(prev, value)
 	if err == nil && bytes.Compare(prev, key) >= 0 {
-		err = damaged("%s record %x is out of order", t.id.Name(), prev)
+		err = corruptf("%s record %x is out of order", t.id.Name(), prev)
 	}
 	return prev, err
 }
 
-// load decodes the message under key into m and reports whether it is there.
+// load decodes the message stored under key into m and reports whether the record exists.
 func (t table) load(key []byte, m proto.Message) (bool, error) {
 	message, found, err := t.get(key)
 	if err != nil || !found {
@@ -98,10 +99,10 @@ func (t table) load(key []byte, m proto.Message) (bool, error) {
 	return true, t.decode(key, message, m)
 }
 
-// decode reads a message whose checksum has been checked.
+// decode unmarshals a message whose checksum is already verified. A failure is reported as corruption.
 func (t table) decode(key, message []byte, m proto.Message) error {
 	if err := proto.Unmarshal(message, m); err != nil {
-		return damaged("%s record %x: %v", t.id.Name(), key, err)
+		return corruptf("%s record %x: %v", t.id.Name(), key, err)
 	}
 	return nil
 }
@@ -112,17 +113,17 @@ func (t table) scan(prefix []byte, f func(key, message []byte) (bool, error)) er
 	return t.scanFrom(prefix, prefix, f)
 }
 
-// scanFrom is scan from a key on.
+// scanFrom is like scan, but starts at the first key that is not less than from.
 func (t table) scanFrom(from, prefix []byte, f func(key, message []byte) (bool, error)) error {
 	c := t.b.Cursor()
 	var last []byte
 	for key, value := c.Seek(from); key != nil && bytes.HasPrefix(key, prefix); key, value = c.Next() {
-		message, _, err := t.open(key, value)
+		message, _, err := t.verify(key, value)
 		if err != nil {
 			return err
 		}
 		if last != nil && bytes.Compare(key, last) <= 0 {
-			return damaged("%s record %x is out of order", t.id.Name(), key)
+			return corruptf("%s record %x is out of order", t.id.Name(), key)
 		}
 		last = key
 		if more, err := f(key, message); err != nil || !more {
@@ -132,14 +133,13 @@ func (t table) scanFrom(from, prefix []byte, f func(key, message []byte) (bool, 
 	return nil
 }
 
-// guarded runs f, which reads pages of the file, and turns what a damaged page
-// can provoke in bbolt (a failed assertion, an index out of range, a fault
-// beyond the end of the mapping) into ErrDamaged. f must not call code from
-// outside the package.
-func guarded(f func() error) (err error) {
-	before := debug.SetPanicOnFault(true)
+// catchCorruption runs f, which reads pages of the file, and converts a panic into ErrCorrupt. A corrupt page can make
+// bbolt fail an assertion, index out of range, or access memory beyond the mapping. f must not call code outside this
+// package, whose panics would be misreported.
+func catchCorruption(f func() error) (err error) {
+	panicOnFault := debug.SetPanicOnFault(true)
 	defer func() {
-		debug.SetPanicOnFault(before)
+		debug.SetPanicOnFault(panicOnFault)
 		if r := recover(); r != nil {
 			err = fmt.Errorf("%w: %v", ErrDamaged, r)
 		}
@@ -147,9 +147,9 @@ func guarded(f func() error) (err error) {
 	return f()
 }
 
-// read is guarded for what returns a value.
-func read[T any](f func() (T, error)) (value T, err error) {
-	err = guarded(func() error {
+// readGuarded is catchCorruption for a function that returns a value.
+func readGuarded[T any](f func() (T, error)) (value T, err error) {
+	err = catchCorruption(func() error {
 		value, err = f()
 		return err
 	})

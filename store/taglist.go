@@ -10,54 +10,54 @@ import (
 	"meridian/store/storepb"
 )
 
-// TagQuery says which rows TagRows lists.
+// TagQuery selects the rows that [View.TagRows] returns.
 type TagQuery struct {
-	Keys  []crypto.KeyID // of these keys, those that do not exist have no rows; nil: of all
-	Have  []TagMatch     // only of keys that have a tag for each of these
-	From  TagPosition    // only rows behind it
-	Limit int            // of the rows of one answer
-	Scan  int            // of the keys looked at for one answer without Keys; 0: no limit
-	// Shown, if set, leaves out keys as Have does: the pages tell nothing of their tags.
+	Keys  []crypto.KeyID // the keys to list, or nil for all keys; unknown keys are skipped
+	Have  []TagMatch     // list only keys that have a matching tag for each element
+	From  TagPosition    // list only rows after this position
+	Limit int            // maximum number of rows per call
+	Scan  int            // maximum number of keys examined per call if Keys is nil; 0 means no limit
+	// Shown, if set, reports whether a key may be listed. Other keys are skipped like keys that fail Have, so the
+	// pages reveal nothing about their tags.
 	Shown func(crypto.KeyID) (bool, error)
 }
 
-// TagMatch is what a tag is compared with.
+// TagMatch is a condition on a key's tags.
 type TagMatch struct {
 	Tag
-	AnyValue bool // the tag key alone counts
+	AnyValue bool // match the tag key only, and ignore Value
 }
 
-// TagRow is a tag with its key.
+// TagRow is a tag together with the id of the KMS key that has it.
 type TagRow struct {
 	KeyID crypto.KeyID
 	Tag
 }
 
-// TagPosition is a place in the order of rows. The zero value is before the
-// first one.
+// TagPosition is a pagination cursor for TagRows. The zero value precedes the first row.
 type TagPosition struct {
 	KeyID  crypto.KeyID
 	TagKey string
 }
 
-// behind reports whether a tag of the key comes after the position.
-func (p TagPosition) behind(id crypto.KeyID, tagKey string) bool {
+// precedes reports whether the position comes before the row with the given key id and tag key.
+func (p TagPosition) precedes(id crypto.KeyID, tagKey string) bool {
 	if order := bytes.Compare(id[:], p.KeyID[:]); order != 0 {
 		return order > 0
 	}
 	return tagKey > p.TagKey
 }
 
-// Tags returns the tags of a key, by tag key; ErrKeyNotFound.
+// Tags returns a key's tags, sorted by tag key, or ErrKeyNotFound.
 func (v *View) Tags(id crypto.KeyID) ([]Tag, error) {
 	k, err := v.Key(id)
 	if err != nil {
 		return nil, err
 	}
-	return read(func() ([]Tag, error) { return v.readTags(k) })
+	return readGuarded(func() ([]Tag, error) { return v.readTags(k) })
 }
 
-// readTags reads the tags of a key, all that its record counts.
+// readTags reads a key's tags, and reports corruption if their number differs from the count in the key record.
 func (v *View) readTags(k *Key) (tags []Tag, err error) {
 	t, err := v.table(record.Tags)
 	if err != nil {
@@ -71,27 +71,27 @@ func (v *View) readTags(k *Key) (tags []Tag, err error) {
 		tags = append(tags, Tag{Key: string(key[record.IDBytes:]), Value: r.Value})
 		return true, nil
 	})
-	if err == nil && len(tags) != k.tags {
-		err = damaged("key %s has %d tags, not %d", k.ID, len(tags), k.tags)
+	if err == nil && len(tags) != k.tagCount {
+		err = corruptf("key %s has %d tags, not %d", k.ID, len(tags), k.tagCount)
 	}
 	return tags, err
 }
 
-// TagRows lists the tags of keys, by key id, then tag key: up to q.Limit of
-// them. When there may be more, q.From = next lists those that follow. Without
-// q.Keys a rare q.Have has to read every tag of the region, for which q.Scan
-// bounds the part of one answer, which may hold no row then; and the tags of a
-// whole key that damage hides are not missed.
+// TagRows returns up to q.Limit tags, ordered by key id and then tag key. If more is true, the caller continues with
+// q.From set to next.
+//
+// If q.Keys is nil, a selective q.Have has to read every tag of the region. q.Scan limits that work per call, so a page
+// can be empty although more is true. In that mode, corruption that hides all tags of a key is not detected.
 func (v *View) TagRows(q TagQuery) (rows []TagRow, next TagPosition, more bool, err error) {
 	if q.Limit <= 0 {
 		return nil, q.From, false, nil
 	}
-	l := tagList{view: v, query: q, next: q.From}
-	err = guarded(func() error {
+	l := tagLister{view: v, query: q, next: q.From}
+	err = catchCorruption(func() error {
 		if q.Keys == nil {
 			return l.listAll()
 		}
-		return l.list(q.Keys)
+		return l.listKeys(q.Keys)
 	})
 	if err != nil {
 		return nil, TagPosition{}, false, err
@@ -99,17 +99,17 @@ func (v *View) TagRows(q TagQuery) (rows []TagRow, next TagPosition, more bool, 
 	return l.rows, l.next, l.more, nil
 }
 
-// tagList is a listing under way.
-type tagList struct {
+// A tagLister holds the state of one TagRows call.
+type tagLister struct {
 	view  *View
 	query TagQuery
 	rows  []TagRow
-	next  TagPosition // up to where the rows are listed
+	next  TagPosition // the position up to which rows were listed or skipped
 	more  bool
 }
 
-// list adds the rows of some keys.
-func (l *tagList) list(keys []crypto.KeyID) error {
+// listKeys adds the rows of the given keys in id order, until the page is full.
+func (l *tagLister) listKeys(keys []crypto.KeyID) error {
 	keys = slices.Clone(keys)
 	slices.SortFunc(keys, func(a, b crypto.KeyID) int { return bytes.Compare(a[:], b[:]) })
 	for _, id := range slices.Compact(keys) {
@@ -126,19 +126,19 @@ func (l *tagList) list(keys []crypto.KeyID) error {
 	return nil
 }
 
-// listAll goes from one key that has tags to the next.
-func (l *tagList) listAll() error {
+// listAll adds the rows of every key that has tags, until the page is full or query.Scan keys were examined.
+func (l *tagLister) listAll() error {
 	t, err := l.view.table(record.Tags)
 	if err != nil {
 		return err
 	}
 	from := l.query.From.KeyID[:]
-	for looked := 0; !l.more; {
+	for scanned := 0; !l.more; {
 		var id crypto.KeyID
 		found := false
 		err := t.scanFrom(from, nil, func(key, _ []byte) (bool, error) {
 			if len(key) <= record.IDBytes {
-				return false, damaged("tag record %x", key)
+				return false, corruptf("tag record %x", key)
 			}
 			id = crypto.KeyID(key[:record.IDBytes])
 			found = true
@@ -147,20 +147,22 @@ func (l *tagList) listAll() error {
 		if err != nil || !found {
 			return err
 		}
-		if l.query.Scan > 0 && looked == l.query.Scan {
+		if l.query.Scan > 0 && scanned == l.query.Scan {
 			l.more = true
 			return nil
 		}
-		if id != l.query.From.KeyID { // which counted before: a bound of one key gets on as well
-			looked++
+		// The previous page already counted the starting key. Not counting it again guarantees progress even if Scan is
+		// 1.
+		if id != l.query.From.KeyID {
+			scanned++
 		}
 		switch err := l.addKey(id); {
 		case errors.Is(err, ErrKeyNotFound):
-			return damaged("key %s has tags but no record", id)
+			return corruptf("key %s has tags but no record", id)
 		case err != nil:
 			return err
 		}
-		from = following(id)
+		from = nextKeyID(id)
 		if from == nil {
 			return nil
 		}
@@ -168,8 +170,9 @@ func (l *tagList) listAll() error {
 	return nil
 }
 
-// addKey adds the rows of one key, until there are enough.
-func (l *tagList) addKey(id crypto.KeyID) error {
+// addKey adds the rows of one key that follow query.From, and sets l.more if they do not all fit. If the query excludes
+// the key, addKey only advances l.next past the key's tags.
+func (l *tagLister) addKey(id crypto.KeyID) error {
 	k, err := l.view.peekKey(id)
 	if err != nil {
 		return err
@@ -178,7 +181,7 @@ func (l *tagList) addKey(id crypto.KeyID) error {
 	if err != nil {
 		return err
 	}
-	listed := hasAll(tags, l.query.Have)
+	listed := matchesAllTags(tags, l.query.Have)
 	if listed && l.query.Shown != nil {
 		listed, err = l.query.Shown(id)
 		if err != nil {
@@ -186,13 +189,13 @@ func (l *tagList) addKey(id crypto.KeyID) error {
 		}
 	}
 	if !listed {
-		if n := len(tags); n > 0 && l.next.behind(id, tags[n-1].Key) {
+		if n := len(tags); n > 0 && l.next.precedes(id, tags[n-1].Key) {
 			l.next = TagPosition{id, tags[n-1].Key}
 		}
 		return nil
 	}
 	for _, tag := range tags {
-		if !l.query.From.behind(id, tag.Key) {
+		if !l.query.From.precedes(id, tag.Key) {
 			continue
 		}
 		if len(l.rows) == l.query.Limit {
@@ -205,18 +208,19 @@ func (l *tagList) addKey(id crypto.KeyID) error {
 	return nil
 }
 
-// hasAll reports whether there is a tag for each match.
-func hasAll(tags []Tag, have []TagMatch) bool {
+// matchesAllTags reports whether every element of have matches one of the tags.
+func matchesAllTags(tags []Tag, have []TagMatch) bool {
 	for _, m := range have {
-		if !slices.ContainsFunc(tags, func(t Tag) bool { return t.Key == m.Key && (m.AnyValue || t.Value == m.Value) }) {
+		matches := func(t Tag) bool { return t.Key == m.Key && (m.AnyValue || t.Value == m.Value) }
+		if !slices.ContainsFunc(tags, matches) {
 			return false
 		}
 	}
 	return true
 }
 
-// following returns the lowest key id above id, nil if there is none.
-func following(id crypto.KeyID) []byte {
+// nextKeyID returns id plus one, as a big-endian number, or nil if id is the largest id.
+func nextKeyID(id crypto.KeyID) []byte {
 	for i := len(id) - 1; i >= 0; i-- {
 		id[i]++
 		if id[i] != 0 {

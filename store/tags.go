@@ -10,45 +10,44 @@ import (
 	"meridian/store/storepb"
 )
 
-// maxTagged bounds the keys, and the tags, of one TagKeys or UntagKeys, so that
-// a transaction stays small.
-const maxTagged = 64
+// maxTagBatch limits both the keys and the tags of one TagKeys or UntagKeys command, so that transactions stay small.
+const maxTagBatch = 64
 
-// tagKeys gives tags to keys in any state: to all of them or to none. A tag
-// that a key has gets the new value.
+// tagKeys atomically adds tags to keys in any state. An existing tag gets the new value. The limit applies only to keys
+// whose number of tags would grow.
 func (a *applier) tagKeys(c *storepb.TagKeys) (*storepb.Result, error) {
 	if err := checkTags(c.Tags); err != nil {
 		return nil, err
 	}
-	if len(c.Tags) == 0 || len(c.Tags) > maxTagged {
-		return nil, invalid("%d tags", len(c.Tags))
+	if len(c.Tags) == 0 || len(c.Tags) > maxTagBatch {
+		return nil, rejectInvalid("%d tags", len(c.Tags))
 	}
-	return a.changeTags(c.KeyIds, func(t *taggedKey) error {
+	return a.changeTags(c.KeyIds, func(t *tagChange) error {
 		t.put = c.Tags
 		for _, tag := range c.Tags {
-			if !a.has(record.Tags, record.Under(t.id, tag.Key)) {
+			if !a.has(record.Tags, record.ChildKey(t.id, tag.Key)) {
 				t.after.Tags++
 			}
 		}
 		if c.Limit != 0 && t.after.Tags > c.Limit && t.after.Tags > t.before.Tags {
-			return refuseLimit("tags", uint64(c.Limit)).of(t.id)
+			return rejectLimit("tags", uint64(c.Limit)).forKey(t.id)
 		}
 		return nil
 	})
 }
 
-// untagKeys takes tags from keys in any state: from all of them or from none.
+// untagKeys atomically removes the listed tags, or all tags, from keys in any state.
 func (a *applier) untagKeys(c *storepb.UntagKeys) (*storepb.Result, error) {
 	switch {
 	case c.All != (len(c.TagKeys) == 0):
-		return nil, invalid("%d tag keys, all %t", len(c.TagKeys), c.All)
-	case len(c.TagKeys) > maxTagged:
-		return nil, invalid("%d tag keys", len(c.TagKeys))
+		return nil, rejectInvalid("%d tag keys, all %t", len(c.TagKeys), c.All)
+	case len(c.TagKeys) > maxTagBatch:
+		return nil, rejectInvalid("%d tag keys", len(c.TagKeys))
 	}
-	return a.changeTags(c.KeyIds, func(t *taggedKey) error {
-		tags := a.keysUnder(record.Tags, t.id)
+	return a.changeTags(c.KeyIds, func(t *tagChange) error {
+		tags := a.recordKeysOf(record.Tags, t.id)
 		if len(tags) != int(t.before.Tags) {
-			return damaged("key %s has %d tags, not %d", t.id, len(tags), t.before.Tags)
+			return corruptf("key %s has %d tags, not %d", t.id, len(tags), t.before.Tags)
 		}
 		for _, key := range tags {
 			if c.All || slices.Contains(c.TagKeys, string(key[record.IDBytes:])) {
@@ -60,42 +59,42 @@ func (a *applier) untagKeys(c *storepb.UntagKeys) (*storepb.Result, error) {
 	})
 }
 
-// checkTags refuses tags that could not all be kept.
+// checkTags rejects duplicate, empty and overlong tag keys.
 func checkTags(tags []*storepb.Tag) error {
 	for i, tag := range tags {
 		for _, earlier := range tags[:i] {
 			if tag.Key == earlier.Key {
-				return invalid("tag %q twice", tag.Key)
+				return rejectInvalid("tag %q twice", tag.Key)
 			}
 		}
 		if tag.Key == "" || len(tag.Key) > maxNameBytes {
-			return invalid("tag key of %d bytes", len(tag.Key))
+			return rejectInvalid("tag key of %d bytes", len(tag.Key))
 		}
 	}
 	return nil
 }
 
-// taggedKey is a key whose tags change.
-type taggedKey struct {
+// A tagChange is the planned change to the tags of one key.
+type tagChange struct {
 	id            crypto.KeyID
 	before, after *storepb.KeyRecord
 	put           []*storepb.Tag
-	remove        [][]byte // keys of Tags
+	remove        [][]byte // record keys in the Tags bucket
 }
 
-// changeTags plans the change for every key before it makes the first.
-func (a *applier) changeTags(rawIDs [][]byte, plan func(*taggedKey) error) (*storepb.Result, error) {
+// changeTags calls plan for every key before it writes anything, so that a rejection leaves all keys unchanged.
+func (a *applier) changeTags(rawIDs [][]byte, plan func(*tagChange) error) (*storepb.Result, error) {
 	ids, err := distinctKeyIDs(rawIDs)
 	if err != nil {
 		return nil, err
 	}
-	changes := make([]taggedKey, len(ids))
+	changes := make([]tagChange, len(ids))
 	for i, id := range ids {
 		k := new(storepb.KeyRecord)
 		if !a.load(record.Keys, id[:], k) {
-			return nil, refuse(storepb.Code_KEY_NOT_FOUND).of(id)
+			return nil, reject(storepb.Code_KEY_NOT_FOUND).forKey(id)
 		}
-		changes[i] = taggedKey{id: id, before: k, after: proto.CloneOf(k)}
+		changes[i] = tagChange{id: id, before: k, after: proto.CloneOf(k)}
 		if err := plan(&changes[i]); err != nil {
 			return nil, err
 		}
@@ -106,32 +105,34 @@ func (a *applier) changeTags(rawIDs [][]byte, plan func(*taggedKey) error) (*sto
 	return &storepb.Result{Code: storepb.Code_OK}, nil
 }
 
-func (a *applier) applyTags(t taggedKey) {
+// applyTags writes a planned tag change.
+func (a *applier) applyTags(t tagChange) {
 	for _, tag := range t.put {
-		a.put(record.Tags, record.Under(t.id, tag.Key), &storepb.TagRecord{Value: tag.Value})
+		a.put(record.Tags, record.ChildKey(t.id, tag.Key), &storepb.TagRecord{Value: tag.Value})
 	}
 	for _, key := range t.remove {
 		a.remove(record.Tags, key)
 	}
-	a.changeTerms(t.id, t.after)
+	a.markAttributesChanged(t.id, t.after)
 	if !proto.Equal(t.before, t.after) {
 		a.putKey(t.id, t.before, t.after)
 	}
 }
 
-// distinctKeyIDs reads the key ids of a command on several keys.
+// distinctKeyIDs parses the key ids of a tag command. It rejects duplicates, an empty list, and more than maxTagBatch
+// ids.
 func distinctKeyIDs(rawIDs [][]byte) ([]crypto.KeyID, error) {
-	if len(rawIDs) == 0 || len(rawIDs) > maxTagged {
-		return nil, invalid("%d keys", len(rawIDs))
+	if len(rawIDs) == 0 || len(rawIDs) > maxTagBatch {
+		return nil, rejectInvalid("%d keys", len(rawIDs))
 	}
 	ids := make([]crypto.KeyID, len(rawIDs))
 	for i, rawID := range rawIDs {
-		id, err := keyID(rawID)
+		id, err := parseKeyID(rawID)
 		if err != nil {
 			return nil, err
 		}
 		if slices.Contains(ids[:i], id) {
-			return nil, invalid("key %s twice", id)
+			return nil, rejectInvalid("key %s twice", id)
 		}
 		ids[i] = id
 	}

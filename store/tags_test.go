@@ -30,7 +30,7 @@ func untagging(keys []int, tags ...string) *storepb.UntagKeys {
 }
 
 // tagsOf writes the tags of a key.
-func (r *region) tagsOf(n int) (text string) {
+func (r *testRegion) tagsOf(n int) (text string) {
 	r.t.Helper()
 	r.read(func(v *View) {
 		tags, err := v.Tags(id(n))
@@ -47,7 +47,7 @@ func (r *region) tagsOf(n int) (text string) {
 func TestTagKeys(t *testing.T) {
 	r := newRegion(t)
 	for n := 1; n <= 3; n++ {
-		r.ok(createKey(n))
+		r.mustApply(createKey(n))
 	}
 	tags := func(want ...string) {
 		t.Helper()
@@ -58,26 +58,26 @@ func TestTagKeys(t *testing.T) {
 		}
 		r.check()
 	}
-	r.ok(tagging([]int{1, 2}, "team=blue", "env="))
+	r.mustApply(tagging([]int{1, 2}, "team=blue", "env="))
 	tags("env= team=blue ", "env= team=blue ", "")
-	r.ok(tagging([]int{2, 3}, "team=red", "more=1")) // one more, one changed
+	r.mustApply(tagging([]int{2, 3}, "team=red", "more=1")) // one more, one changed
 	tags("env= team=blue ", "env= more=1 team=red ", "more=1 team=red ")
-	r.ok(untagging([]int{1, 2, 3}, "team", "none"))
+	r.mustApply(untagging([]int{1, 2, 3}, "team", "none"))
 	tags("env= ", "env= more=1 ", "more=1 ")
-	r.ok(untagging([]int{1}, "none"))
+	r.mustApply(untagging([]int{1}, "none"))
 	tags("env= ", "env= more=1 ", "more=1 ")
-	r.ok(untagging([]int{1, 2}))
+	r.mustApply(untagging([]int{1, 2}))
 	tags("", "", "more=1 ")
-	r.ok(untagging([]int{1}))
+	r.mustApply(untagging([]int{1}))
 	tags("", "", "more=1 ")
 }
 
 // A tag is bytes: a tag key that another begins with is another tag.
 func TestTagKeysAreNotPrefixes(t *testing.T) {
 	r := newRegion(t)
-	r.ok(createKey(1))
-	r.ok(tagging([]int{1}, "a=1", "ab=2", "\x00=3", "ä=4"))
-	r.ok(untagging([]int{1}, "a", "\x00"))
+	r.mustApply(createKey(1))
+	r.mustApply(tagging([]int{1}, "a=1", "ab=2", "\x00=3", "ä=4"))
+	r.mustApply(untagging([]int{1}, "a", "\x00"))
 	if got := r.tagsOf(1); got != "ab=2 ä=4 " {
 		t.Errorf("%q", got)
 	}
@@ -88,10 +88,10 @@ func TestTagKeysAreNotPrefixes(t *testing.T) {
 func TestTagsOfAllKeysOrNone(t *testing.T) {
 	r := newRegion(t)
 	for n := 1; n <= 3; n++ {
-		r.ok(createKey(n))
+		r.mustApply(createKey(n))
 	}
-	r.ok(tagging([]int{1, 2, 3}, "a=1"))
-	r.ok(tagging([]int{3}, "b=1", "c=1"))
+	r.mustApply(tagging([]int{1, 2, 3}, "a=1"))
+	r.mustApply(tagging([]int{3}, "b=1", "c=1"))
 	limited := func(limit uint32, c *storepb.TagKeys) *storepb.TagKeys {
 		c.Limit = limit
 		return c
@@ -106,7 +106,7 @@ func TestTagsOfAllKeysOrNone(t *testing.T) {
 		{"no tags for a key that is not there", storepb.Code_KEY_NOT_FOUND, 9, untagging([]int{1, 9})},
 		{"one too many for the last key", storepb.Code_LIMIT, 3, limited(3, tagging([]int{1, 2, 3}, "a=2", "z=1"))},
 	} {
-		result := r.refused(tt.code, tt.body)
+		result := r.mustReject(tt.code, tt.body)
 		if !bytes.Equal(result.KeyId, idOf(tt.by)) {
 			t.Errorf("%s: the answer names %x", tt.name, result.KeyId)
 		}
@@ -120,18 +120,18 @@ func TestTagsOfAllKeysOrNone(t *testing.T) {
 		}
 		r.check()
 	}
-	r.ok(limited(4, tagging([]int{1, 2, 3}, "a=2", "z=1")))
-	r.ok(limited(2, tagging([]int{3}, "a=3"))) // over the limit already, and no more than before
-	r.refused(storepb.Code_LIMIT, limited(2, tagging([]int{3}, "a=3", "y=1")))
+	r.mustApply(limited(4, tagging([]int{1, 2, 3}, "a=2", "z=1")))
+	r.mustApply(limited(2, tagging([]int{3}, "a=3"))) // over the limit already, and no more than before
+	r.mustReject(storepb.Code_LIMIT, limited(2, tagging([]int{3}, "a=3", "y=1")))
 	r.check()
 }
 
 func TestTagLists(t *testing.T) {
 	r := newRegion(t)
-	const most = maxTagged
+	const most = maxTagBatch
 	var keys, tooMany []int
 	for n := range most + 1 {
-		r.ok(createKey(n))
+		r.mustApply(createKey(n))
 		if n < most {
 			keys = append(keys, n)
 		}
@@ -154,16 +154,16 @@ func TestTagLists(t *testing.T) {
 		untagging(nil, "a"), untagging(tooMany, "a"), untagging([]int{1, 1}, "a"), untagging([]int{1}, numbered(most+1)...), both, neither,
 		&storepb.UntagKeys{KeyIds: [][]byte{{1}}, All: true},
 	} {
-		if result := r.do(body); result.Code != storepb.Code_INVALID || result.What == "" {
+		if result := r.applyBody(body); result.Code != storepb.Code_INVALID || result.What == "" {
 			t.Errorf("%d, %T: %s %q", i, body, result.Code, result.What)
 		}
 	}
 	r.check()
-	r.ok(tagging(keys, numbered(most)...))
-	r.ok(tagging([]int{most}, string(make([]byte, maxNameBytes))))
+	r.mustApply(tagging(keys, numbered(most)...))
+	r.mustApply(tagging([]int{most}, string(make([]byte, maxNameBytes))))
 	r.check()
-	r.ok(untagging(keys, numbered(most)...))
-	r.ok(untagging([]int{most}))
+	r.mustApply(untagging(keys, numbered(most)...))
+	r.mustApply(untagging([]int{most}))
 	r.read(func(v *View) {
 		if rows, _, more, err := v.TagRows(TagQuery{Limit: 1}); err != nil || len(rows) != 0 || more {
 			t.Errorf("%v, %v, %v", rows, more, err)
@@ -179,14 +179,14 @@ func TestTagRows(t *testing.T) {
 	var all []TagRow
 	ids := map[crypto.KeyID]bool{}
 	for n := range 30 {
-		r.ok(createKey(n))
+		r.mustApply(createKey(n))
 		ids[id(n)] = true
 		for _, key := range []string{"a", "ab", "b", "c"} {
 			if random.IntN(2) == 0 {
 				continue
 			}
 			value := fmt.Sprint(random.IntN(2))
-			r.ok(tagging([]int{n}, key+"="+value))
+			r.mustApply(tagging([]int{n}, key+"="+value))
 			all = append(all, TagRow{id(n), Tag{key, value}})
 		}
 	}
@@ -255,9 +255,9 @@ func TestTagRowsGoOn(t *testing.T) {
 	r := newRegion(t)
 	top := createKey(1)
 	top.KeyId = bytes.Repeat([]byte{0xff}, 16)
-	r.ok(top)
-	r.ok(createKey(2))
-	r.ok(&storepb.TagKeys{KeyIds: [][]byte{top.KeyId, idOf(2)}, Tags: []*storepb.Tag{{Key: "a"}, {Key: "b"}, {Key: "c"}}})
+	r.mustApply(top)
+	r.mustApply(createKey(2))
+	r.mustApply(&storepb.TagKeys{KeyIds: [][]byte{top.KeyId, idOf(2)}, Tags: []*storepb.Tag{{Key: "a"}, {Key: "b"}, {Key: "c"}}})
 	first := TagQuery{Limit: 2}
 	var at TagPosition
 	r.read(func(v *View) {
@@ -267,7 +267,7 @@ func TestTagRowsGoOn(t *testing.T) {
 		}
 		at = next
 	})
-	r.ok(untagging([]int{2}, "b"))
+	r.mustApply(untagging([]int{2}, "b"))
 	r.read(func(v *View) {
 		rows, next, more, err := v.TagRows(TagQuery{Limit: 10, From: at})
 		highest := crypto.KeyID(top.KeyId)

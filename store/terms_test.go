@@ -46,7 +46,7 @@ func TestViewsJudgeByTheirOwnTermsAndPolicies(t *testing.T) {
 	after := func(want string, bodies ...any) {
 		t.Helper()
 		for _, body := range bodies {
-			r.ok(body)
+			r.mustApply(body)
 		}
 		all = append(all, kept{r.view(), want})
 		for _, k := range append(all[len(all)-1:len(all):len(all)], all...) { // the newest before and after the others
@@ -71,7 +71,7 @@ func TestViewsJudgeByTheirOwnTermsAndPolicies(t *testing.T) {
 
 func TestTermsAndPoliciesAreCompiledOnce(t *testing.T) {
 	r := accessRegion(t)
-	r.ok(granting("id-ann"))
+	r.mustApply(granting("id-ann"))
 	v := r.view()
 	if n := testing.AllocsPerRun(10, func() {
 		if terms, err := v.Terms(id(1)); err != nil || terms.Policy == nil || !offers(t, v, "kms:Decrypt") {
@@ -86,9 +86,9 @@ func TestTermsAndPoliciesAreCompiledOnce(t *testing.T) {
 func TestChangedTermsAreNotNotedBeforeTheirLevel(t *testing.T) {
 	r, c := guardedRegion(t), createKey(1)
 	c.Policy = "{}"
-	r.ok(c)
-	r.ok(tagging([]int{1}, "a"))
-	if k := r.ok(granting("")).Key; k.TermsChanged != 0 {
+	r.mustApply(c)
+	r.mustApply(tagging([]int{1}, "a"))
+	if k := r.mustApply(granting("")).Key; k.TermsChanged != 0 {
 		t.Error(k)
 	}
 }

@@ -10,28 +10,30 @@ import (
 	"meridian/store/storepb"
 )
 
-// TransportKey is a key pair under which data keys come in from other regions. It is shared between readers: never modify
-// it.
+// TransportKey is a key pair for receiving data keys from other regions. It is shared between readers and must not be
+// modified.
 type TransportKey struct {
-	Version uint32 // from 1
-	Public  []byte // crypto.TransportPublicBytes
-	Wrapped []byte // the private half, sealed under the region's KEK
+	Version uint32 // starts at 1
+	Public  []byte // the public key, crypto.TransportPublicBytes long
+	Wrapped []byte // the private key, wrapped by the region's KEK
 	Created time.Time
 }
 
-// ErrNoTransportKey says that the region has no transport key of that version, or none yet.
+// ErrNoTransportKey means that the region has no transport key with the requested version, or none at all yet.
 var ErrNoTransportKey = errors.New("store: no such transport key")
 
-// keptTransportKeys are how many there are at the most: the newest, and the one before for what is on its way.
-const keptTransportKeys = 2
+// maxTransportKeys is the number of transport keys that are kept: the newest, and its predecessor for transfers in
+// flight.
+const maxTransportKeys = 2
 
-// addTransportKey gives the region a new transport key.
+// addTransportKey adds the next version of the transport key and drops versions beyond maxTransportKeys. It rejects the
+// command if the newest version is not c.Expected.
 func (a *applier) addTransportKey(c *storepb.AddTransportKey) (*storepb.Result, error) {
 	switch {
 	case len(c.Public) != crypto.TransportPublicBytes:
-		return nil, invalid("a transport key with a public half of %d bytes", len(c.Public))
+		return nil, rejectInvalid("a transport key with a public half of %d bytes", len(c.Public))
 	case len(c.Wrapped) == 0:
-		return nil, invalid("a transport key without a private half")
+		return nil, rejectInvalid("a transport key without a private half")
 	}
 	keys := new(storepb.TransportKeysRecord)
 	a.load(record.Region, record.TransportKeys, keys)
@@ -40,20 +42,25 @@ func (a *applier) addTransportKey(c *storepb.AddTransportKey) (*storepb.Result, 
 		newest = keys.Keys[n-1].Version
 	}
 	if c.Expected != newest {
-		return nil, refuse(storepb.Code_PRIMARY_CHANGED)
+		return nil, reject(storepb.Code_PRIMARY_CHANGED)
 	}
-	keys.Keys = append(keys.Keys, &storepb.TransportKeyRecord{Version: newest + 1, Public: c.Public, Wrapped: c.Wrapped, CreatedMs: a.stamp})
-	if extra := len(keys.Keys) - keptTransportKeys; extra > 0 {
+	keys.Keys = append(keys.Keys, &storepb.TransportKeyRecord{
+		Version:   newest + 1,
+		Public:    c.Public,
+		Wrapped:   c.Wrapped,
+		CreatedMs: a.timestamp,
+	})
+	if extra := len(keys.Keys) - maxTransportKeys; extra > 0 {
 		keys.Keys = keys.Keys[extra:]
 	}
-	a.memos.transport.touch(struct{}{}, a.index)
+	a.caches.transport.invalidate(struct{}{}, a.index)
 	a.put(record.Region, record.TransportKeys, keys)
 	return &storepb.Result{Code: storepb.Code_OK, TransportVersion: newest + 1}, nil
 }
 
-// TransportKeys returns the region's transport keys, the newest last; none in a region that is just being made.
+// TransportKeys returns the region's transport keys, oldest first. A region that is still being bootstrapped has none.
 func (v *View) TransportKeys() ([]*TransportKey, error) {
-	return recall(v, v.memos.transport, struct{}{}, v.readTransportKeys)
+	return readCached(v, v.caches.transport, struct{}{}, v.readTransportKeys)
 }
 
 func (v *View) readTransportKeys() (keys []*TransportKey, err error) {
@@ -66,12 +73,18 @@ func (v *View) readTransportKeys() (keys []*TransportKey, err error) {
 		return nil, err
 	}
 	for _, k := range r.Keys {
-		keys = append(keys, &TransportKey{Version: k.Version, Public: k.Public, Wrapped: k.Wrapped, Created: timeOf(k.CreatedMs)})
+		keys = append(keys, &TransportKey{
+			Version: k.Version,
+			Public:  k.Public,
+			Wrapped: k.Wrapped,
+			Created: timeFromMs(k.CreatedMs),
+		})
 	}
 	return keys, nil
 }
 
-// TransportKey returns a version, 0 for the newest. Error: [ErrNoTransportKey].
+// TransportKey returns the transport key with the given version, or the newest if version is 0. It returns
+// [ErrNoTransportKey] if there is no such key.
 func (v *View) TransportKey(version uint32) (*TransportKey, error) {
 	keys, err := v.TransportKeys()
 	if err != nil {
@@ -80,9 +93,9 @@ func (v *View) TransportKey(version uint32) (*TransportKey, error) {
 	if version == 0 && len(keys) > 0 {
 		return keys[len(keys)-1], nil
 	}
-	at := slices.IndexFunc(keys, func(k *TransportKey) bool { return k.Version == version })
-	if at < 0 {
+	i := slices.IndexFunc(keys, func(k *TransportKey) bool { return k.Version == version })
+	if i < 0 {
 		return nil, ErrNoTransportKey
 	}
-	return keys[at], nil
+	return keys[i], nil
 }

@@ -26,15 +26,15 @@ func TestTransportKeys(t *testing.T) {
 	for _, broken := range []*storepb.AddTransportKey{
 		{Public: transportPublic(1)[1:], Wrapped: material(1)}, {Public: append(transportPublic(1), 0), Wrapped: material(1)}, {Public: transportPublic(1)},
 	} {
-		r.refused(storepb.Code_INVALID, broken)
+		r.mustReject(storepb.Code_INVALID, broken)
 	}
-	r.refused(storepb.Code_PRIMARY_CHANGED, addTransportKey(1))
+	r.mustReject(storepb.Code_PRIMARY_CHANGED, addTransportKey(1))
 	for n := range 3 {
-		if result := r.ok(addTransportKey(n)); result.TransportVersion != uint32(n+1) {
+		if result := r.mustApply(addTransportKey(n)); result.TransportVersion != uint32(n+1) {
 			t.Errorf("version %d; want %d", result.TransportVersion, n+1)
 		}
 	}
-	r.refused(storepb.Code_PRIMARY_CHANGED, addTransportKey(2))
+	r.mustReject(storepb.Code_PRIMARY_CHANGED, addTransportKey(2))
 	r.reopen()
 	r.read(func(v *View) {
 		newest, err := v.TransportKey(0)
@@ -53,9 +53,9 @@ func TestTransportKeys(t *testing.T) {
 // A view shows what was there at its index, though newer views have read on.
 func TestTransportKeysOfAView(t *testing.T) {
 	r := newRegion(t)
-	r.ok(addTransportKey(0))
+	r.mustApply(addTransportKey(0))
 	old := r.view()
-	r.ok(addTransportKey(1))
+	r.mustApply(addTransportKey(1))
 	r.read(func(v *View) {
 		if k, err := v.TransportKey(0); err != nil || k.Version != 2 {
 			t.Errorf("the new view: %+v, %v", k, err)

@@ -31,19 +31,19 @@ func TestTrustedRegions(t *testing.T) {
 	r := newRegion(t)
 	r.read(wantTrusted(t, ""))
 	for _, broken := range []*storepb.TrustRegion{{}, trusting("No/Region", 1), {Region: &storepb.TrustedRegion{Id: "a"}}} {
-		r.refused(storepb.Code_INVALID, broken)
+		r.mustReject(storepb.Code_INVALID, broken)
 	}
-	r.ok(trusting("b", 1))
-	r.ok(trusting("a", 1))
-	r.refused(storepb.Code_LIMIT, trusting("c", 1))
-	r.ok(trusting("a", 2)) // at the limit, too
+	r.mustApply(trusting("b", 1))
+	r.mustApply(trusting("a", 1))
+	r.mustReject(storepb.Code_LIMIT, trusting("c", 1))
+	r.mustApply(trusting("a", 2)) // at the limit, too
 	r.reopen()
 	r.read(wantTrusted(t, "a2 b1"))
 	for range 2 {
-		r.ok(&storepb.UntrustRegion{Id: "a"})
+		r.mustApply(&storepb.UntrustRegion{Id: "a"})
 		r.read(wantTrusted(t, "b1"))
 	}
-	r.ok(&storepb.UntrustRegion{Id: "b"})
+	r.mustApply(&storepb.UntrustRegion{Id: "b"})
 	r.reopen()
 	r.read(wantTrusted(t, ""))
 	r.check()

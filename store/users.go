@@ -10,63 +10,81 @@ import (
 	"meridian/store/storepb"
 )
 
-// A user, with its access keys and the names of its policies, is one record, and so is a policy with its versions. Commands replace
-// them whole, and name the revision that they were made from: see overtaken.
+// A user is stored as one record, including its access keys and the names of its policies. A named policy with its
+// versions is one record too. A command replaces the whole record and names the revision that it was derived from; see
+// hasConflict.
 
-// setUser makes, replaces, renames or deletes a user.
+// setUser creates, replaces, renames or deletes a user.
 func (a *applier) setUser(c *storepb.SetUser) (*storepb.Result, error) {
-	old := a.user(c.Name)
+	old := a.findUser(c.Name)
 	switch {
 	case c.User == nil && old == nil:
-		return nil, invalid("no user to delete")
-	case c.User != nil && (!isName(c.User.Name) || c.User.Id == "" || old != nil && old.Id != c.User.Id):
-		return nil, invalid("a user without a name, or without its id")
-	case !distinctAccessKeys(c.User):
-		return nil, invalid("an access key without an id of its own")
-	case old == nil && a.countWith(record.UserKey("")) >= c.Limit:
-		return nil, refuseLimit("users", c.Limit)
+		return nil, rejectInvalid("no user to delete")
+	case c.User != nil && (!isValidName(c.User.Name) || c.User.Id == "" || old != nil && old.Id != c.User.Id):
+		return nil, rejectInvalid("a user without a name, or without its id")
+	case !hasDistinctAccessKeys(c.User):
+		return nil, rejectInvalid("an access key without an id of its own")
+	case old == nil && a.countRegionRecords(record.UserKey("")) >= c.Limit:
+		return nil, rejectLimit("users", c.Limit)
 	}
 	a.putUser(old, c.User)
 	return &storepb.Result{Code: storepb.Code_OK}, nil
 }
 
-func isName(name string) bool { return name != "" && len(name) <= maxNameBytes }
+func isValidName(name string) bool { return name != "" && len(name) <= maxNameBytes }
 
-func distinctAccessKeys(u *storepb.User) bool {
-	return !slices.ContainsFunc(u.GetAccessKeys(), func(k *storepb.AccessKey) bool { return !isName(k.Id) || u.AccessKey(k.Id) != k })
+// hasDistinctAccessKeys reports whether each of the user's access keys has a valid, unique id.
+func hasDistinctAccessKeys(u *storepb.User) bool {
+	return !slices.ContainsFunc(u.GetAccessKeys(), func(k *storepb.AccessKey) bool {
+		return !isValidName(k.Id) || u.AccessKey(k.Id) != k
+	})
 }
 
-// userOvertaken also looks at what the user's record refers to.
-func (a *applier) userOvertaken(c *storepb.SetUser) bool {
-	old := a.user(c.Name)
-	return old.GetRevision() != c.Revision ||
-		c.User != nil && c.User.Name != c.Name && a.user(c.User.Name) != nil ||
-		slices.ContainsFunc(c.User.GetPolicies(), func(p *storepb.Attachment) bool {
-			return !p.System && !a.has(record.Region, record.NamedPolicyKey(p.Name))
-		}) ||
-		slices.ContainsFunc(c.User.GetAccessKeys(), func(k *storepb.AccessKey) bool {
-			return old.AccessKey(k.Id) == nil && a.has(record.Region, record.OwnerKey(k.Id))
-		})
+// hasUserConflict reports whether a SetUser command is outdated: the user has another revision, the new name is taken,
+// an attached custom policy does not exist, or the id of a new access key is taken.
+func (a *applier) hasUserConflict(c *storepb.SetUser) bool {
+	old := a.findUser(c.Name)
+	if old.GetRevision() != c.Revision {
+		return true
+	}
+
+	renamed := c.User != nil && c.User.Name != c.Name
+	if renamed && a.findUser(c.User.Name) != nil {
+		return true
+	}
+
+	isMissing := func(p *storepb.Attachment) bool {
+		return !p.System && !a.has(record.Region, record.NamedPolicyKey(p.Name))
+	}
+	isTaken := func(k *storepb.AccessKey) bool {
+		return old.AccessKey(k.Id) == nil && a.has(record.Region, record.OwnerKey(k.Id))
+	}
+	return slices.ContainsFunc(c.User.GetPolicies(), isMissing) || slices.ContainsFunc(c.User.GetAccessKeys(), isTaken)
 }
 
-// putUser writes u in place of old, and notes in it what has changed. Either may be nil.
+// putUser replaces the user old with u. old is nil for a new user, and u is nil for a deletion. putUser maintains the
+// index from access keys to users and the tombstones of transferred users and access keys. It also sets the revisions
+// in u that conflict detection uses.
 func (a *applier) putUser(old, u *storepb.User) {
 	a.state.AccessIndex = a.index
 	if old != nil {
 		a.remove(record.Region, record.UserKey(old.Name))
 	}
 	for _, k := range old.GetAccessKeys() {
+		transferred := k.ImportedFrom != "" || len(k.ExportedTo) > 0
 		switch {
-		case u.AccessKey(k.Id) != nil:
-		case (k.ImportedFrom != "" || len(k.ExportedTo) > 0) && !k.Ended(timeOf(a.stamp)): // no import may bring it back
+		case u.AccessKey(k.Id) != nil: // the access key is kept
+		case transferred && !k.Ended(timeFromMs(a.timestamp)):
+			// Leave a tombstone, so that no import can bring the access key back.
 			a.put(record.Region, record.OwnerKey(k.Id), new(storepb.AccessKeyOwner))
 		default:
 			a.remove(record.Region, record.OwnerKey(k.Id))
 		}
 	}
 	if u == nil {
-		if old.Transferred() && a.level() >= PolicyLevel {
-			a.put(record.Region, record.DeletedUserKey(old.OriginalID()), &storepb.DeletedUser{Transfers: old.Transfers})
+		if old.Transferred() && a.featureLevel() >= PolicyLevel {
+			tombstone := &storepb.DeletedUser{Transfers: old.Transfers}
+			a.put(record.Region, record.DeletedUserKey(old.OriginalID()), tombstone)
 		}
 		return
 	}
@@ -79,26 +97,30 @@ func (a *applier) putUser(old, u *storepb.User) {
 			a.put(record.Region, record.OwnerKey(k.Id), &storepb.AccessKeyOwner{User: u.Name})
 		}
 	}
-	u.Revision, u.RightsChanged = a.index, a.index
-	if old != nil && proto.Equal(rightsOf(old), rightsOf(u)) {
+	u.Revision = a.index
+	u.RightsChanged = a.index
+	if old != nil && proto.Equal(permissionFields(old), permissionFields(u)) {
 		u.RightsChanged = old.RightsChanged
 	}
 	a.put(record.Region, record.UserKey(u.Name), u)
 }
 
-func rightsOf(u *storepb.User) *storepb.User {
+// permissionFields returns a User with only the fields of u that determine its permissions, for comparison.
+func permissionFields(u *storepb.User) *storepb.User {
 	return &storepb.User{Disabled: u.Disabled, Policies: u.Policies}
 }
 
-func (a *applier) user(name string) *storepb.User {
+// findUser returns the user with the given name, or nil.
+func (a *applier) findUser(name string) *storepb.User {
 	if u := new(storepb.User); a.load(record.Region, record.UserKey(name), u) {
 		return u
 	}
 	return nil
 }
 
-// countWith counts records of Region without reading them.
-func (a *applier) countWith(prefix []byte) (n uint64) {
+// countRegionRecords counts the records in the Region bucket whose key starts with prefix. It does not verify or decode
+// them.
+func (a *applier) countRegionRecords(prefix []byte) (n uint64) {
 	c := a.tables[record.Region].b.Cursor()
 	for key, _ := c.Seek(prefix); bytes.HasPrefix(key, prefix); key, _ = c.Next() {
 		n++
@@ -106,52 +128,59 @@ func (a *applier) countWith(prefix []byte) (n uint64) {
 	return n
 }
 
-// AccessIndex returns the index of the last change to any user, access key or policy of users.
+// AccessIndex returns the log index of the last change to any user, access key or named policy.
 func (v *View) AccessIndex() uint64 { return v.state.AccessIndex }
 
-// User returns a record that is the caller's own, or nil.
+// User returns the user with the given name, or nil if there is none. The caller may modify the result.
 func (v *View) User(name string) (*storepb.User, error) {
-	return loadNamed[storepb.User](v, record.UserKey(name))
+	return loadRegionRecord[storepb.User](v, record.UserKey(name))
 }
 
 // DeletedUser returns the tombstone of a transferred user that was deleted in this region, or nil.
 func (v *View) DeletedUser(originalID string) (*storepb.DeletedUser, error) {
-	return loadNamed[storepb.DeletedUser](v, record.DeletedUserKey(originalID))
+	return loadRegionRecord[storepb.DeletedUser](v, record.DeletedUserKey(originalID))
 }
 
-// Users returns up to limit of them by name, from one on.
+// Users returns up to limit users in name order, starting at the name from, inclusive.
 func (v *View) Users(from string, limit int) ([]*storepb.User, error) {
-	return listNamed[storepb.User](v, record.UserKey, from, limit)
+	return listRegionRecords[storepb.User](v, record.UserKey, from, limit)
 }
 
-// Owner returns the user who has an access key, or nil. Spent says that it was deleted here and is known to another region.
-func (v *View) Owner(accessKeyID string) (u *storepb.User, spent bool, err error) {
-	owner, err := loadNamed[storepb.AccessKeyOwner](v, record.OwnerKey(accessKeyID))
+// Owner returns the user that owns an access key, or nil. deleted reports that the access key has a tombstone: it was
+// deleted in this region, and another region may still have a copy.
+func (v *View) Owner(accessKeyID string) (u *storepb.User, deleted bool, err error) {
+	owner, err := loadRegionRecord[storepb.AccessKeyOwner](v, record.OwnerKey(accessKeyID))
 	if owner.GetUser() == "" {
 		return nil, owner != nil, err
 	}
 	u, err = v.User(owner.User)
 	if err == nil && u.AccessKey(accessKeyID) == nil {
-		return nil, false, damaged("access key %s is missing from user %s", accessKeyID, owner.User)
+		return nil, false, corruptf("access key %s is missing from user %s", accessKeyID, owner.User)
 	}
 	return u, false, err
 }
 
-type messageOf[T any] interface {
+// messagePointer constrains a type parameter to a pointer to the protobuf message T.
+type messagePointer[T any] interface {
 	*T
 	proto.Message
 }
 
-func loadNamed[T any, M messageOf[T]](v *View, key []byte) (M, error) {
+// loadRegionRecord decodes one record of the Region bucket. It returns nil if the record does not exist.
+func loadRegionRecord[T any, M messagePointer[T]](v *View, key []byte) (M, error) {
 	m := M(new(T))
-	if found, err := v.loadGuarded(record.Region, key, m); err != nil || !found {
+	if found, err := v.loadRecord(record.Region, key, m); err != nil || !found {
 		return nil, err
 	}
 	return m, nil
 }
 
-func listNamed[T any, M messageOf[T]](v *View, keyOf func(string) []byte, from string, limit int) ([]M, error) {
-	return read(func() (all []M, err error) {
+// listRegionRecords decodes up to limit records of one kind from the Region bucket, starting at the name from. keyOf
+// maps a name to its record key, and keyOf("") is the prefix of all such records.
+func listRegionRecords[T any, M messagePointer[T]](
+	v *View, keyOf func(string) []byte, from string, limit int,
+) ([]M, error) {
+	return readGuarded(func() (all []M, err error) {
 		t, err := v.table(record.Region)
 		if err != nil || limit <= 0 {
 			return nil, err

@@ -18,15 +18,15 @@ const (
 )
 
 // accessRegion has ann with two access keys and the policy p, bob with one and q, and the keys 1 and 2.
-func accessRegion(t testing.TB) *region {
+func accessRegion(t testing.TB) *testRegion {
 	r := newRegion(t)
 	for _, body := range []any{
 		&storepb.RaiseFeatureLevel{Level: AccessLevel}, createKey(1), createKey(2), newPolicy("p"), newPolicy("q"), newUser("ann", "A1", "A2"), newUser("bob", "B1"),
 	} {
-		r.ok(body)
+		r.mustApply(body)
 	}
-	r.ok(r.editUser("ann", attach("p")))
-	r.ok(r.editUser("bob", attach("q")))
+	r.mustApply(r.editUser("ann", attach("p")))
+	r.mustApply(r.editUser("bob", attach("q")))
 	return r
 }
 
@@ -42,14 +42,14 @@ func attach(policy string) func(*storepb.User) {
 	return func(u *storepb.User) { u.Policies = append(u.Policies, &storepb.Attachment{Name: policy}) }
 }
 
-func (r *region) user(name string) *storepb.User {
+func (r *testRegion) user(name string) *storepb.User {
 	u, err := FromView(r.store, func(v *View) (*storepb.User, error) { return v.User(name) })
 	r.must(err)
 	return u
 }
 
 // editUser deletes the user if edit is nil.
-func (r *region) editUser(name string, edit func(*storepb.User)) *storepb.SetUser {
+func (r *testRegion) editUser(name string, edit func(*storepb.User)) *storepb.SetUser {
 	u := r.user(name)
 	c := &storepb.SetUser{Name: name, Revision: u.Revision}
 	if edit != nil {
@@ -60,7 +60,7 @@ func (r *region) editUser(name string, edit func(*storepb.User)) *storepb.SetUse
 }
 
 // owners says whose access keys are: a name, "spent" or "-".
-func (r *region) owners(ids ...string) string {
+func (r *testRegion) owners(ids ...string) string {
 	var names []string
 	r.read(func(v *View) {
 		for _, id := range ids {
@@ -78,7 +78,7 @@ func (r *region) owners(ids ...string) string {
 	return strings.Join(names, " ")
 }
 
-func (r *region) wantOwners(want string, ids ...string) {
+func (r *testRegion) wantOwners(want string, ids ...string) {
 	r.t.Helper()
 	if got := r.owners(ids...); got != want {
 		r.t.Errorf("%q belong to %s, want %s", ids, got, want)
@@ -96,7 +96,7 @@ func newPolicy(name string) *storepb.SetNamedPolicy {
 }
 
 // choosing makes a version the default; with 0 it deletes the policy.
-func (r *region) choosing(name string, version uint32) *storepb.SetNamedPolicy {
+func (r *testRegion) choosing(name string, version uint32) *storepb.SetNamedPolicy {
 	p, err := FromView(r.store, func(v *View) (*storepb.NamedPolicy, error) { return v.NamedPolicy(name) })
 	r.must(err)
 	c := &storepb.SetNamedPolicy{Name: name, Revision: p.Revision}
@@ -109,11 +109,11 @@ func (r *region) choosing(name string, version uint32) *storepb.SetNamedPolicy {
 func TestAccessKeysFollowTheirUser(t *testing.T) {
 	r := accessRegion(t)
 	r.wantOwners("ann ann bob -", "A1", "A2", "B1", "A3")
-	r.ok(r.editUser("ann", func(u *storepb.User) { u.Name, u.AccessKeys[1].Id = "anna", "A3" }))
+	r.mustApply(r.editUser("ann", func(u *storepb.User) { u.Name, u.AccessKeys[1].Id = "anna", "A3" }))
 	if r.wantOwners("anna - bob anna", "A1", "A2", "B1", "A3"); r.user("ann") != nil {
 		t.Error("the old name is left")
 	}
-	r.ok(r.editUser("anna", nil))
+	r.mustApply(r.editUser("anna", nil))
 	r.wantOwners("- - bob", "A1", "A3", "B1")
 	r.check()
 }
@@ -123,18 +123,18 @@ func TestOnlyAnAccessKeyThatCouldComeBackLeavesARecord(t *testing.T) {
 	c := newUser("eve", "home", "exported", "imported", "ends", "ended")
 	k := c.User.AccessKeys
 	k[1].ExportedTo, k[2].ImportedFrom, k[3].ImportedFrom, k[4].ImportedFrom = []string{"r2"}, "r2", "r2", "r2"
-	k[3].ExpiresMs, k[4].ExpiresMs = r.stamp+1, r.stamp
-	r.ok(c)
-	r.ok(r.editUser("eve", nil))
+	k[3].ExpiresMs, k[4].ExpiresMs = r.timestamp+1, r.timestamp
+	r.mustApply(c)
+	r.mustApply(r.editUser("eve", nil))
 	r.wantOwners("- spent spent spent -", "home", "exported", "imported", "ends", "ended")
-	r.refused(overtaken, newUser("eve", "exported"))
+	r.mustReject(overtaken, newUser("eve", "exported"))
 }
 
 func TestRefusedChangesToUsersAndPoliciesChangeNothing(t *testing.T) {
 	r := accessRegion(t)
 	staleUser, staleDeletion, stalePolicy := r.editUser("ann", attach("q")), r.editUser("ann", nil), r.choosing("p", 1)
-	r.ok(r.editUser("ann", func(u *storepb.User) { u.Comments = "changed" }))
-	r.ok(r.choosing("p", 2))
+	r.mustApply(r.editUser("ann", func(u *storepb.User) { u.Comments = "changed" }))
+	r.mustApply(r.choosing("p", 2))
 	before, misnamed := r.index, newPolicy("a")
 	misnamed.Name = "b"
 	for code, bodies := range map[storepb.Code][]any{
@@ -149,7 +149,7 @@ func TestRefusedChangesToUsersAndPoliciesChangeNothing(t *testing.T) {
 		},
 	} {
 		for _, body := range bodies {
-			if got := r.do(body); got.Code != code {
+			if got := r.applyBody(body); got.Code != code {
 				t.Errorf("%.200s: %s, want %s", fmt.Sprint(body), got.Code, code)
 			}
 		}
@@ -159,10 +159,10 @@ func TestRefusedChangesToUsersAndPoliciesChangeNothing(t *testing.T) {
 			t.Errorf("access index %d, want %d", v.AccessIndex(), before)
 		}
 	})
-	r.ok(newUser(strings.Repeat("n", maxNameBytes)))
-	r.ok(newPolicy(strings.Repeat("n", maxNameBytes)))
-	r.ok(r.editUser("bob", func(u *storepb.User) { u.Policies = []*storepb.Attachment{{Name: "q", System: true}} }))
-	r.ok(r.choosing("q", 0))
+	r.mustApply(newUser(strings.Repeat("n", maxNameBytes)))
+	r.mustApply(newPolicy(strings.Repeat("n", maxNameBytes)))
+	r.mustApply(r.editUser("bob", func(u *storepb.User) { u.Policies = []*storepb.Attachment{{Name: "q", System: true}} }))
+	r.mustApply(r.choosing("q", 0))
 	r.check()
 }
 
@@ -170,12 +170,12 @@ func TestLimitsOfUsersAndPolicies(t *testing.T) {
 	r := accessRegion(t)
 	user, policy := newUser("eve"), newPolicy("r")
 	user.Limit, policy.Limit = 2, 2
-	if u, p := r.refused(storepb.Code_LIMIT, user), r.refused(storepb.Code_LIMIT, policy); u.What != "users" || p.What != "policies" || u.Limit != 2 || p.Limit != 2 {
+	if u, p := r.mustReject(storepb.Code_LIMIT, user), r.mustReject(storepb.Code_LIMIT, policy); u.What != "users" || p.What != "policies" || u.Limit != 2 || p.Limit != 2 {
 		t.Error(u, p)
 	}
 	user.Limit, policy.Limit = 3, 3
-	r.ok(user)
-	r.ok(policy)
+	r.mustApply(user)
+	r.mustApply(policy)
 	r.read(func(v *View) {
 		users, err := v.Users("b", 1)
 		r.must(err)
@@ -191,9 +191,9 @@ func TestUsersAreInSnapshotsAndDumps(t *testing.T) {
 	changed := r.index
 	r.must(restored.restore(r.snapshot()))
 	r.must(loaded.store.Load((&DumpReader{From: bytes.NewReader(r.dump())}).Next))
-	for _, other := range []*region{restored, loaded} {
+	for _, other := range []*testRegion{restored, loaded} {
 		other.wantOwners("ann bob", "A2", "B1")
-		if v := other.view(); v.AccessIndex() != changed || v.StateHash() != r.hash() || !offers(t, v, "kms:Decrypt") {
+		if v := other.view(); v.AccessIndex() != changed || v.stateHash() != r.hash() || !offers(t, v, "kms:Decrypt") {
 			t.Errorf("access index %d, want %d; or another state", v.AccessIndex(), changed)
 		}
 	}
@@ -201,15 +201,15 @@ func TestUsersAreInSnapshotsAndDumps(t *testing.T) {
 
 func TestSuccessorLocksOut(t *testing.T) {
 	r := accessRegion(t)
-	r.ok(newUser("eve", "E1"))
-	r.ok(newUser("joe", "J1"))
-	c := &Succession{DataEpoch: []byte("data epoch 00002"), Index: r.index + 1<<32, Term: 2, At: timeOf(r.stamp), Roster: new(storepb.Roster), Lockouts: []Lockout{
+	r.mustApply(newUser("eve", "E1"))
+	r.mustApply(newUser("joe", "J1"))
+	c := &Succession{DataEpoch: []byte("data epoch 00002"), Index: r.index + 1<<32, Term: 2, At: timeFromMs(r.timestamp), Roster: new(storepb.Roster), Lockouts: []Lockout{
 		{"ann", "", []LockedKey{{"A1", FateDeleted}, {"A2", FateDisabled}}},
 		{"eve", FateDeleted, []LockedKey{{"E1", FateDeleted}}},
 		{"joe", FateDisabled, []LockedKey{{"J1", ""}}},
 	}}
 	r.must(r.store.Succeed(c))
-	r.sync(false)
+	r.setSync(false)
 	r.index = c.Index
 	r.wantOwners("spent ann bob spent joe", "A1", "A2", "B1", "E1", "J1")
 	got, err := FromView(r.store, (*View).Standings)
@@ -221,7 +221,7 @@ func TestSuccessorLocksOut(t *testing.T) {
 		r.code(want, r.grounded(&storepb.Grounds{User: "bob", AccessKeyId: "B1", Index: c.Index}))
 	}
 	write(storepb.Code_OK)
-	r.ok(r.editUser("bob", func(u *storepb.User) { u.Policies = slices.Delete(u.Policies, 0, 1) }))
+	r.mustApply(r.editUser("bob", func(u *storepb.User) { u.Policies = slices.Delete(u.Policies, 0, 1) }))
 	write(overtaken)
 	r.check()
 }

@@ -10,14 +10,14 @@ import (
 	"meridian/store/storepb"
 )
 
-// Versions returns the versions of a key, the newest first, one that is about
-// to become primary included; ErrKeyNotFound.
+// Versions returns all versions of a key, newest first, including a pending version. It returns ErrKeyNotFound if the
+// key does not exist.
 func (v *View) Versions(id crypto.KeyID) (versions []*Version, err error) {
 	k, err := v.Key(id)
 	if err != nil {
 		return nil, err
 	}
-	versions, err = read(func() ([]*Version, error) { return v.readVersions(id) })
+	versions, err = readGuarded(func() ([]*Version, error) { return v.readVersions(id) })
 	if err != nil {
 		return nil, err
 	}
@@ -33,22 +33,22 @@ func (v *View) Versions(id crypto.KeyID) (versions []*Version, err error) {
 	return versions, nil
 }
 
-// versionListsKept is of how many keys the order of versions is kept: the file
-// has them by id.
-const versionListsKept = 256
+// versionListCacheSlots is the number of keys whose sorted version list can be cached. The file stores versions in id
+// order, so each listing would otherwise have to read and sort them all.
+const versionListCacheSlots = 256
 
-// ListedVersion is what a list tells of a version.
+// ListedVersion is the part of a key version that a listing shows.
 type ListedVersion struct {
 	ID      crypto.VersionID
 	Created time.Time
 }
 
-// VersionList is Versions for those who show a page at a time. It is shared
-// between readers: never modify it.
+// VersionList returns the ids and creation times of a key's versions, in the order of Versions. The list is cached for
+// callers that page through it, and must not be modified.
 func (v *View) VersionList(k *Key) ([]ListedVersion, error) {
-	return recall(v, v.memos.versionLists, k.ID, func() (list []ListedVersion, err error) {
+	return readCached(v, v.caches.versionLists, k.ID, func() (list []ListedVersion, err error) {
 		versions, err := v.Versions(k.ID)
-		v.memos.rowsListed.Add(uint64(len(versions)))
+		v.caches.rowsListed.Add(uint64(len(versions)))
 		for _, version := range versions {
 			list = append(list, ListedVersion{version.ID, version.Created})
 		}
@@ -63,7 +63,7 @@ func (v *View) readVersions(id crypto.KeyID) (versions []*Version, err error) {
 	}
 	err = t.scan(id[:], func(key, message []byte) (bool, error) {
 		if len(key) != 2*record.IDBytes {
-			return false, damaged("version record %x", key)
+			return false, corruptf("version record %x", key)
 		}
 		r := new(storepb.VersionRecord)
 		if err := t.decode(key, message, r); err != nil {
@@ -75,15 +75,17 @@ func (v *View) readVersions(id crypto.KeyID) (versions []*Version, err error) {
 	return versions, err
 }
 
-// checkVersions compares what was found with the key's record.
+// checkVersions reports corruption if the versions differ in number from the key record's count, or lack its primary or
+// pending version.
 func checkVersions(k *Key, versions []*Version) error {
 	if len(versions) != k.Versions {
-		return damaged("key %s has %d versions, not %d", k.ID, len(versions), k.Versions)
+		return corruptf("key %s has %d versions, not %d", k.ID, len(versions), k.Versions)
 	}
 	for _, named := range []crypto.VersionID{k.PrimaryVersion, k.NextVersion} {
-		missing := named != crypto.VersionID{} && !slices.ContainsFunc(versions, func(ver *Version) bool { return ver.ID == named })
+		isNamed := func(version *Version) bool { return version.ID == named }
+		missing := !named.IsZero() && !slices.ContainsFunc(versions, isNamed)
 		if missing {
-			return damaged("key %s has no version %s", k.ID, named)
+			return corruptf("key %s has no version %s", k.ID, named)
 		}
 	}
 	return nil

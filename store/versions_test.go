@@ -16,20 +16,20 @@ import (
 // Versions are listed from the newest, the one in waiting included.
 func TestVersions(t *testing.T) {
 	r := newRegion(t)
-	r.ok(createKey(1))
-	r.ok(createKey(2))
-	r.ok(importKey(3))
+	r.mustApply(createKey(1))
+	r.mustApply(createKey(2))
+	r.mustApply(importKey(3))
 	var want []crypto.VersionID
 	for n := range 4 {
-		r.stamp += 1000
+		r.timestamp += 1000
 		from := 99 + n
 		if n == 0 {
 			from = 1
 		}
-		r.ok(rotateKey(1, from, 100+n))
+		r.mustApply(rotateKey(1, from, 100+n))
 		want = append(want, version(100+n))
 		if n < 3 {
-			r.ok(switchTo(1, 100+n))
+			r.mustApply(switchTo(1, 100+n))
 		}
 	}
 	slices.Reverse(want)
@@ -57,9 +57,9 @@ func TestVersions(t *testing.T) {
 // Versions of one millisecond have an order all the same.
 func TestVersionsOfOneMoment(t *testing.T) {
 	r := newRegion(t)
-	r.ok(createPair(1))
+	r.mustApply(createPair(1))
 	for n := 100; n < 110; n++ {
-		r.ok(addPair(1, n))
+		r.mustApply(addPair(1, n))
 	}
 	r.read(func(v *View) {
 		versions, err := v.Versions(id(1))
@@ -88,10 +88,10 @@ func TestMissingVersionIsDamage(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			r := newRegion(t)
-			r.ok(createKey(1))
-			r.ok(rotateKey(1, 1, 100))
-			r.ok(switchTo(1, 100))
-			r.ok(rotateKey(1, 100, 101))
+			r.mustApply(createKey(1))
+			r.mustApply(rotateKey(1, 1, 100))
+			r.mustApply(switchTo(1, 100))
+			r.mustApply(rotateKey(1, 100, 101))
 			r.store.Close()
 			rewrite(t, r.path, func(tx *bbolt.Tx) error {
 				k := new(storepb.KeyRecord)
@@ -118,9 +118,9 @@ func TestMissingVersionIsDamage(t *testing.T) {
 // asks for another.
 func TestMissingImportTokenIsDamage(t *testing.T) {
 	r := newRegion(t)
-	r.ok(importKey(1))
+	r.mustApply(importKey(1))
 	for n := range 3 {
-		r.ok(createToken(1, n))
+		r.mustApply(createToken(1, n))
 	}
 	r.read(func(v *View) {
 		if _, err := v.ImportToken(tokenHash(9)); !errors.Is(err, ErrTokenNotFound) {
@@ -138,7 +138,7 @@ func TestMissingImportTokenIsDamage(t *testing.T) {
 				t.Errorf("token %d: %v", n, err)
 			}
 		}
-		if token, err := v.ImportToken(tokenHash(2)); err != nil || !token.Expires.Equal(time.UnixMilli(baseStamp+tokenMs)) {
+		if token, err := v.ImportToken(tokenHash(2)); err != nil || !token.Expires.Equal(time.UnixMilli(baseTimestamp+tokenMs)) {
 			t.Errorf("one that is there: %v, %v", token, err)
 		}
 	})

@@ -15,38 +15,38 @@ import (
 	"meridian/store/storepb"
 )
 
-// View is the state at one index: a read transaction. Errors besides those
-// that a method names are errors of storage, such as ErrDamaged: no answer may
-// be given from them.
+// View is an immutable view of the state at one log index, backed by a read transaction. Any error that a method does
+// not document is a storage error, such as ErrCorrupt. Callers must not treat a storage error as a result, for example
+// as "not found".
 type View struct {
 	tx     *bbolt.Tx
-	memos  *memos
+	caches *recordCaches
 	state  *storepb.StateRecord
-	region *Region // nil before there is one
+	region *Region // nil until the region is initialized
 
-	users atomic.Int64 // who must close it, the store included while it shares the view
+	refs atomic.Int64 // reference count; the store holds a reference while it shares the view
 
 	mu     sync.Mutex
-	tables [record.Buckets]table // those used so far; guarded by mu
+	tables [record.NumBuckets]table // the buckets opened so far; guarded by mu
 }
 
-// openView begins a read transaction. The caller is its one user. The error
-// wraps bbolt's ErrDatabaseNotOpen when db was closed meanwhile.
-func openView(db *bbolt.DB, memos *memos) (*View, error) {
+// openView begins a read transaction and returns a view with one reference. If db is already closed, the error wraps
+// bbolt's ErrDatabaseNotOpen.
+func openView(db *bbolt.DB, caches *recordCaches) (*View, error) {
 	tx, err := db.Begin(false)
 	if err != nil {
 		return nil, fmt.Errorf("store: begin: %w", err)
 	}
-	v := &View{tx: tx, memos: memos}
-	v.users.Store(1)
-	if err := guarded(v.load); err != nil {
+	v := &View{tx: tx, caches: caches}
+	v.refs.Store(1)
+	if err := catchCorruption(v.load); err != nil {
 		v.Close()
 		return nil, err
 	}
 	return v, nil
 }
 
-// load reads what every view knows.
+// load reads the state record and the region record, which every view keeps.
 func (v *View) load() error {
 	meta, err := v.table(record.Meta)
 	if err != nil {
@@ -56,7 +56,7 @@ func (v *View) load() error {
 	if err != nil {
 		return err
 	}
-	if r, ok := v.memos.region.get(struct{}{}, v.state.AppliedIndex); ok {
+	if r, ok := v.caches.region.get(struct{}{}, v.state.AppliedIndex); ok {
 		v.region = r
 		return nil
 	}
@@ -68,13 +68,13 @@ func (v *View) load() error {
 	if found, err := t.load(record.RegionKey, r); err != nil || !found {
 		return err
 	}
-	v.region = regionOf(r)
-	v.memos.region.put(struct{}{}, v.state.AppliedIndex, v.region)
+	v.region = decodeRegion(r)
+	v.caches.region.put(struct{}{}, v.state.AppliedIndex, v.region)
 	return nil
 }
 
-// table opens a bucket once. bbolt's own look-up is not safe for several
-// goroutines; reading an open bucket is.
+// table returns a bucket, which it opens on first use. Opening a bbolt bucket is not safe for concurrent use, but
+// reading an open bucket is.
 func (v *View) table(id record.Bucket) (table, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -88,51 +88,54 @@ func (v *View) table(id record.Bucket) (table, error) {
 	return v.tables[id], nil
 }
 
-// share adds a user. It reports false when the view is closed already.
-func (v *View) share() bool {
+// retain adds a reference to the view. It returns false if the view is already closed.
+func (v *View) retain() bool {
 	for {
-		n := v.users.Load()
+		n := v.refs.Load()
 		if n <= 0 {
 			return false
 		}
-		if v.users.CompareAndSwap(n, n+1) {
+		if v.refs.CompareAndSwap(n, n+1) {
 			return true
 		}
 	}
 }
 
-// Close gives the view back. Each view that a Store returned is closed exactly
-// once.
+// Close releases the view. Every view that a Store returns must be closed exactly once.
 func (v *View) Close() {
-	switch n := v.users.Add(-1); {
+	switch n := v.refs.Add(-1); {
 	case n == 0:
-		_ = v.tx.Rollback() // of a read transaction: it only fails when closed twice
+		_ = v.tx.Rollback() // rolling back a read transaction fails only if it is already closed
 	case n < 0:
 		panic("store: view closed twice")
 	}
 }
 
-// Index returns the index of the last entry whose effect the view shows.
+// Index returns the index of the last entry that the view includes.
 func (v *View) Index() uint64 { return v.state.AppliedIndex }
 
-// Term returns the term of that entry.
+// Term returns the term of the last entry that the view includes.
 func (v *View) Term() uint64 { return v.state.AppliedTerm }
 
-// LastStamp returns the newest stamp of any command applied; zero before the
-// first.
-func (v *View) LastStamp() time.Time { return timeOf(v.state.LastStampMs) }
+// LastTimestamp returns the highest timestamp of any applied command, or the zero time if no command was applied.
+func (v *View) LastStamp() time.Time { return timeFromMs(v.state.LastStampMs) }
 
-// Totals counts what a region has.
+// Totals holds the number of each kind of resource in a region.
 type Totals struct {
 	Keys, Versions, Aliases, ImportTokens uint64
 }
 
-// Totals returns the counters of the region's limits, without looking at keys.
+// Totals returns the counters that the region's limits apply to. It does not scan any bucket.
 func (v *View) Totals() Totals {
-	return Totals{Keys: v.state.Keys, Versions: v.state.Versions, Aliases: v.state.Aliases, ImportTokens: v.state.ImportTokens}
+	return Totals{
+		Keys:         v.state.Keys,
+		Versions:     v.state.Versions,
+		Aliases:      v.state.Aliases,
+		ImportTokens: v.state.ImportTokens,
+	}
 }
 
-// Region returns what the region is; false before InitRegion was applied.
+// Region returns the region record, or false if InitRegion has not been applied.
 func (v *View) Region() (Region, bool) {
 	if v.region == nil {
 		return Region{}, false
@@ -142,11 +145,11 @@ func (v *View) Region() (Region, bool) {
 
 // Key returns a key, or ErrKeyNotFound.
 func (v *View) Key(id crypto.KeyID) (*Key, error) {
-	return recall(v, v.memos.keys, id, func() (*Key, error) { return v.readKey(id) })
+	return readCached(v, v.caches.keys, id, func() (*Key, error) { return v.readKey(id) })
 }
 
-// readKey reads a key from the file. A key that has versions is not taken for
-// an absent one.
+// readKey reads a key from the file, bypassing the cache. If the key record is missing but the key has versions, it
+// reports corruption instead of ErrKeyNotFound.
 func (v *View) readKey(id crypto.KeyID) (*Key, error) {
 	keys, err := v.table(record.Keys)
 	if err != nil {
@@ -158,25 +161,27 @@ func (v *View) readKey(id crypto.KeyID) (*Key, error) {
 		return nil, err
 	}
 	if found {
-		return keyOf(id, r)
+		return decodeKey(id, r)
 	}
-	n, err := v.countUnder(record.Versions, id[:])
+	n, err := v.countWithPrefix(record.Versions, id[:])
 	if err != nil {
 		return nil, err
 	}
 	if n > 0 {
-		return nil, damaged("key %s has versions but no record", id)
+		return nil, corruptf("key %s has versions but no record", id)
 	}
 	return nil, ErrKeyNotFound
 }
 
 // Version returns a version of a key, or ErrVersionNotFound.
 func (v *View) Version(id crypto.KeyID, version crypto.VersionID) (*Version, error) {
-	return recall(v, v.memos.versions, versionName{id, version}, func() (*Version, error) { return v.readVersion(id, version) })
+	return readCached(v, v.caches.versions, versionRef{id, version}, func() (*Version, error) {
+		return v.readVersion(id, version)
+	})
 }
 
-// readVersion reads a version from the file. Absence is believed when the key
-// has as many versions as its record says.
+// readVersion reads a key version from the file, bypassing the cache. It reports a version as missing only if the key
+// record agrees: the number of versions matches, and the version is neither primary nor pending.
 func (v *View) readVersion(id crypto.KeyID, version crypto.VersionID) (*Version, error) {
 	versions, err := v.table(record.Versions)
 	if err != nil {
@@ -197,13 +202,13 @@ func (v *View) readVersion(id crypto.KeyID, version crypto.VersionID) (*Version,
 	if err != nil {
 		return nil, err
 	}
-	n, err := v.countUnder(record.Versions, id[:])
+	n, err := v.countWithPrefix(record.Versions, id[:])
 	if err != nil {
 		return nil, err
 	}
 	named := !version.IsZero() && (version == k.PrimaryVersion || version == k.NextVersion)
 	if n != k.Versions || named {
-		return nil, damaged("key %s has %d versions, not %d", id, n, k.Versions)
+		return nil, corruptf("key %s has %d versions, not %d", id, n, k.Versions)
 	}
 	return nil, ErrVersionNotFound
 }
@@ -212,32 +217,31 @@ func decodeVersion(id crypto.KeyID, version crypto.VersionID, r *storepb.Version
 	return &Version{
 		KeyID:     id,
 		ID:        version,
-		Created:   timeOf(r.CreatedMs),
+		Created:   timeFromMs(r.CreatedMs),
 		Wrapped:   r.Wrapped,
 		Algorithm: crypto.Algorithm(r.Algorithm),
 	}
 }
 
-// Alias returns the key of a name, given with its prefix "alias/", or
-// ErrAliasNotFound.
+// Alias returns the id of the key that an alias points to, or ErrAliasNotFound. name includes the prefix "alias/".
 func (v *View) Alias(name string) (crypto.KeyID, error) {
-	if id, ok := v.memos.aliases.get(name, v.state.AppliedIndex); ok {
+	if id, ok := v.caches.aliases.get(name, v.state.AppliedIndex); ok {
 		return id, nil
 	}
 	if name == "" {
 		return crypto.KeyID{}, ErrAliasNotFound
 	}
-	id, err := read(func() (crypto.KeyID, error) { return v.readAlias(name) })
+	id, err := readGuarded(func() (crypto.KeyID, error) { return v.readAlias(name) })
 	if err != nil {
 		return crypto.KeyID{}, err
 	}
 	// The caller may wipe and reuse the memory of name.
-	v.memos.aliases.put(strings.Clone(name), v.state.AppliedIndex, id)
+	v.caches.aliases.put(strings.Clone(name), v.state.AppliedIndex, id)
 	return id, nil
 }
 
-// readAlias reads an alias from the file. Absence has to be told by two
-// buckets.
+// readAlias reads an alias from the file, bypassing the cache. It reports an alias as missing only if both the Aliases
+// and the AliasNames bucket lack it, so that corruption is not mistaken for absence.
 func (v *View) readAlias(name string) (crypto.KeyID, error) {
 	aliases, err := v.table(record.Aliases)
 	if err != nil {
@@ -249,7 +253,7 @@ func (v *View) readAlias(name string) (crypto.KeyID, error) {
 		return crypto.KeyID{}, err
 	}
 	if found {
-		return aliasKey(name, r)
+		return aliasKeyID(name, r)
 	}
 	names, err := v.table(record.AliasNames)
 	if err != nil {
@@ -259,20 +263,21 @@ func (v *View) readAlias(name string) (crypto.KeyID, error) {
 	case err != nil:
 		return crypto.KeyID{}, err
 	case taken:
-		return crypto.KeyID{}, damaged("alias %s has a name but no record", name)
+		return crypto.KeyID{}, corruptf("alias %s has a name but no record", name)
 	}
 	return crypto.KeyID{}, ErrAliasNotFound
 }
 
-func aliasKey(name string, r *storepb.AliasRecord) (crypto.KeyID, error) {
+// aliasKeyID returns the key id in an alias record.
+func aliasKeyID(name string, r *storepb.AliasRecord) (crypto.KeyID, error) {
 	if len(r.KeyId) != record.IDBytes {
-		return crypto.KeyID{}, damaged("alias %s has a key id of %d bytes", name, len(r.KeyId))
+		return crypto.KeyID{}, corruptf("alias %s has a key id of %d bytes", name, len(r.KeyId))
 	}
 	return crypto.KeyID(r.KeyId), nil
 }
 
-// countUnder counts the records whose keys begin with prefix.
-func (v *View) countUnder(id record.Bucket, prefix []byte) (n int, err error) {
+// countWithPrefix verifies and counts the records of a bucket whose keys start with prefix.
+func (v *View) countWithPrefix(id record.Bucket, prefix []byte) (n int, err error) {
 	t, err := v.table(id)
 	if err != nil {
 		return 0, err

@@ -15,12 +15,12 @@ import (
 
 func TestViewsAreSharedBetweenWrites(t *testing.T) {
 	r := newRegion(t)
-	r.ok(createKey(1))
+	r.mustApply(createKey(1))
 	a, b := r.view(), r.view()
 	if a != b {
 		t.Error("two views of one index")
 	}
-	r.ok(&storepb.DisableKey{KeyId: idOf(1)})
+	r.mustApply(&storepb.DisableKey{KeyId: idOf(1)})
 	c := r.view()
 	if c == a {
 		t.Fatal("the view of before the write was given out after it")
@@ -57,8 +57,8 @@ func TestReadersAndGrowth(t *testing.T) {
 	r := emptyStore(t)
 	r.store.Close()
 	r.open(Config{InitialMmapSize: 1})
-	r.ok(initRegion())
-	r.ok(createKey(1))
+	r.mustApply(initRegion())
+	r.mustApply(createKey(1))
 
 	var published, reads atomic.Int64
 	done := make(chan struct{})
@@ -125,7 +125,7 @@ func TestReadersAndGrowth(t *testing.T) {
 // views that are closed do not.
 func TestFileGrowthIsBounded(t *testing.T) {
 	r := newRegion(t)
-	r.ok(createKey(1))
+	r.mustApply(createKey(1))
 	size := func() int64 {
 		t.Helper()
 		info, err := os.Stat(r.path)
@@ -136,9 +136,9 @@ func TestFileGrowthIsBounded(t *testing.T) {
 	}
 	round := func(from int) {
 		for n := from; n < from+300; n++ {
-			r.stamp += resultMs // results expire at once, so the state does not grow
-			r.index += resultEntries
-			r.ok(&storepb.UpdateKeyDescription{KeyId: idOf(1), Description: fmt.Sprint(n)})
+			r.timestamp += resultRetentionMs // results expire at once, so the state does not grow
+			r.index += resultRetentionEntries
+			r.mustApply(&storepb.UpdateKeyDescription{KeyId: idOf(1), Description: fmt.Sprint(n)})
 			r.key(id(1)) // opens the shared view, which the next write takes back
 		}
 	}

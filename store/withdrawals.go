@@ -11,26 +11,28 @@ import (
 	"meridian/store/storepb"
 )
 
-// Withdrawal is a key that is out of use. A restore must not bring it back into use.
+// KeyRevocation records that a key was taken out of use: disabled, scheduled for deletion, stripped of its imported
+// material, deleted or destroyed. Restoring an older backup must not make the key usable again.
 type Withdrawal struct {
 	Key        crypto.KeyID `json:"key"`
-	State      string       `json:"state"` // Destroyed, or the word of a KeyState
+	State      string       `json:"state"` // Destroyed, or the name of a KeyState
 	NoMaterial bool         `json:"no_material,omitempty"`
 	Since      time.Time    `json:"since"`
 }
 
-// Destroyed is the State of a key of which only tombstones are left.
+// Destroyed is the KeyRevocation.State of a key of which only tombstones remain.
 const Destroyed = "Destroyed"
 
-// Withdrawals returns the keys that were destroyed or deleted, or are not enabled. It looks at every key.
+// KeyRevocations returns a revocation for every key that is destroyed, soft-deleted or not enabled, except for new keys
+// that are still waiting for their first import. It scans all keys.
 func (v *View) Withdrawals() (all []Withdrawal, err error) {
 	var (
-		stone storepb.Tombstone
-		k     storepb.KeyRecord
+		tombstone storepb.Tombstone
+		k         storepb.KeyRecord
 	)
-	err = v.eachOfKeys(record.Tombstones, &stone, func(id crypto.KeyID) {
-		if len(all) == 0 || all[len(all)-1].Key != id { // there is one for each version
-			all = append(all, Withdrawal{Key: id, State: Destroyed, Since: timeOf(stone.DestroyedMs)})
+	err = v.forEachKeyRecord(record.Tombstones, &tombstone, func(id crypto.KeyID) {
+		if len(all) == 0 || all[len(all)-1].Key != id { // each version has its own tombstone
+			all = append(all, Withdrawal{Key: id, State: Destroyed, Since: timeFromMs(tombstone.DestroyedMs)})
 		}
 	})
 	if err != nil {
@@ -43,17 +45,19 @@ func (v *View) Withdrawals() (all []Withdrawal, err error) {
 	for _, k := range deleted {
 		all = append(all, Withdrawal{k.ID, k.State.String(), k.Versions == 0, k.StateChanged})
 	}
-	err = v.eachOfKeys(record.Keys, &k, func(id crypto.KeyID) {
-		if k.State != storepb.KeyState_ENABLED && k.StateChangedMs != 0 { // else it has never had material
-			all = append(all, Withdrawal{id, KeyState(k.State).String(), k.Versions == 0, timeOf(k.StateChangedMs)})
+	err = v.forEachKeyRecord(record.Keys, &k, func(id crypto.KeyID) {
+		// A key that is not enabled and never changed its state has never had material.
+		if k.State != storepb.KeyState_ENABLED && k.StateChangedMs != 0 {
+			all = append(all, Withdrawal{id, KeyState(k.State).String(), k.Versions == 0, timeFromMs(k.StateChangedMs)})
 		}
 	})
 	return all, err
 }
 
-// eachOfKeys decodes each record of a bucket into m, and calls f with the key that it belongs to.
-func (v *View) eachOfKeys(bucket record.Bucket, m proto.Message, f func(crypto.KeyID)) error {
-	return guarded(func() error {
+// forEachKeyRecord scans a bucket whose record keys start with a key id. For each record it decodes the value into m
+// and then calls f with the key id.
+func (v *View) forEachKeyRecord(bucket record.Bucket, m proto.Message, f func(crypto.KeyID)) error {
+	return catchCorruption(func() error {
 		t, err := v.table(bucket)
 		if err != nil {
 			return err
@@ -68,71 +72,76 @@ func (v *View) eachOfKeys(bucket record.Bucket, m proto.Message, f func(crypto.K
 	})
 }
 
-// ChangesWithdrawals reports whether they may be others after a command with this result.
+// ChangesKeyRevocations reports whether a command with this result may have changed the result of
+// [View.KeyRevocations].
 func ChangesWithdrawals(r *storepb.Result) bool {
 	return r.GetKey().GetStateChangedMs() != 0 || len(r.GetDestroyed())+len(r.GetExpired()) > 0
 }
 
-// Effect is what a Withdrawal does to a key of an earlier state.
-type Effect uint8
+// RevocationEffect is the change that a KeyRevocation makes to a key in an older state.
+type RevocationEffect uint8
 
-// The effects. A deletion that was scheduled since only disables: whether it was cancelled in the last moment nobody knows.
+// The effects of a revocation. A deletion that was scheduled after the backup only disables the key, because the
+// deletion may have been canceled in a write that was lost.
 const (
-	NoEffect Effect = iota
+	NoEffect RevocationEffect = iota
 	Destroys
 	TakesMaterial
 	Disables
 )
 
-// On returns the effect on a key in a state, with so many versions.
-func (w Withdrawal) On(state KeyState, versions int) Effect {
+// EffectOn returns the revocation's effect on a key with the given state and number of versions.
+func (r Withdrawal) On(state KeyState, versions int) RevocationEffect {
 	switch {
-	case w.State == Destroyed:
+	case r.State == Destroyed:
 		return Destroys
-	case w.NoMaterial && versions > 0:
+	case r.NoMaterial && versions > 0:
 		return TakesMaterial
-	case w.State != "" && state == Enabled:
+	case r.State != "" && state == Enabled:
 		return Disables
 	}
 	return NoEffect
 }
 
-// Deletes reports whether the key is deleted as well, after the effect.
-func (w Withdrawal) Deletes() bool { return w.State == Deleted.String() }
+// Deletes reports whether the key must also be soft-deleted after the revocation's effect is applied.
+func (r Withdrawal) Deletes() bool { return r.State == Deleted.String() }
 
-func (a *applier) withdraw(w Withdrawal) {
-	if k := a.deletedKey(w.Key); k != nil { // the later state decides
-		a.bringBack(w.Key, k)
+// applyKeyRevocation applies a revocation from a newer state to the key in the restored state.
+func (a *applier) applyKeyRevocation(r Withdrawal) {
+	if k := a.findDeletedKey(r.Key); k != nil { // the newer state decides whether the key is deleted
+		a.reinstateKey(r.Key, k)
 	}
 	old := new(storepb.KeyRecord)
-	if !a.load(record.Keys, w.Key[:], old) {
-		if w.State == Destroyed && len(a.keysUnder(record.Tombstones, w.Key)) == 0 { // another backup may have it
-			a.putTombstone(record.VersionKey(w.Key, crypto.VersionID{}))
+	if !a.load(record.Keys, r.Key[:], old) {
+		// Reserve the id of a destroyed key, because another backup may contain the key.
+		if r.State == Destroyed && len(a.recordKeysOf(record.Tombstones, r.Key)) == 0 {
+			a.putTombstone(record.VersionKey(r.Key, crypto.VersionID{}))
 		}
 		return
 	}
-	switch w.On(KeyState(old.State), int(old.Versions)) {
+	switch r.On(KeyState(old.State), int(old.Versions)) {
 	case Destroys:
-		a.destroyKey(w.Key, old)
+		a.destroyKey(r.Key, old)
 	case TakesMaterial:
-		a.removeMaterial(w.Key, old)
+		a.removeMaterial(r.Key, old)
 	case Disables:
 		k := proto.CloneOf(old)
 		a.setState(k, storepb.KeyState_DISABLED)
-		a.putKey(w.Key, old, k)
+		a.putKey(r.Key, old, k)
 	}
-	if w.Deletes() && a.err == nil {
-		a.setAside(w.Key, a.liveKey(w.Key))
-		_, err := a.raiseFeatureLevel(&storepb.RaiseFeatureLevel{Level: GuardLevel}) // the later state had it
+	if r.Deletes() && a.err == nil {
+		a.softDeleteKey(r.Key, a.findLiveKey(r.Key))
+		// Soft deletion needs GuardLevel, which the newer state must have had.
+		_, err := a.raiseFeatureLevel(&storepb.RaiseFeatureLevel{Level: GuardLevel})
 		a.fail(err)
 	}
 }
 
-// CountVersionsSince counts the key versions that were created from a time on, up to the state's last timestamp. It
-// looks at every version.
+// CountVersionsSince counts the key versions created between since and the state's last timestamp, inclusive. It scans
+// all versions.
 func (v *View) CountVersionsSince(since time.Time) (count int, err error) {
 	var version storepb.VersionRecord
-	err = v.eachOfKeys(record.Versions, &version, func(crypto.KeyID) {
+	err = v.forEachKeyRecord(record.Versions, &version, func(crypto.KeyID) {
 		if version.CreatedMs >= since.UnixMilli() && version.CreatedMs <= v.state.LastStampMs {
 			count++
 		}
@@ -140,9 +149,9 @@ func (v *View) CountVersionsSince(since time.Time) (count int, err error) {
 	return count, err
 }
 
-// KeyPolicies returns the policies of all keys that have their own.
+// KeyPolicies returns all stored key policies.
 func (v *View) KeyPolicies() (all []KeyPolicy, err error) {
 	var p storepb.PolicyRecord
-	err = v.eachOfKeys(record.Policies, &p, func(id crypto.KeyID) { all = append(all, KeyPolicy{id, p.Policy}) })
+	err = v.forEachKeyRecord(record.Policies, &p, func(id crypto.KeyID) { all = append(all, KeyPolicy{id, p.Policy}) })
 	return all, err
 }

@@ -11,37 +11,37 @@ import (
 	"meridian/store/storepb"
 )
 
-// loadState reads the record that is written with every batch.
+// loadState reads the state record, which holds the applied position, the state hash and the counters.
 func loadState(meta table) (*storepb.StateRecord, error) {
 	state := new(storepb.StateRecord)
 	switch found, err := meta.load(record.MetaState, state); {
 	case err != nil:
 		return nil, err
 	case !found:
-		return nil, damaged("no state record")
+		return nil, corruptf("no state record")
 	case len(state.StateHash) != len(record.Digest{}):
-		return nil, damaged("state hash of %d bytes", len(state.StateHash))
+		return nil, corruptf("state hash of %d bytes", len(state.StateHash))
 	}
 	return state, nil
 }
 
-// saveState writes it.
+// saveState writes the state record with the current state hash. Every batch ends with it.
 func (a *applier) saveState() error {
 	a.state.StateHash = a.hash[:]
 	return a.putMeta(record.MetaState, a.state)
 }
 
-// putMeta writes a record that is no part of the state hash.
+// putMeta writes a record of the Meta bucket, which is not part of the state hash.
 func (a *applier) putMeta(key []byte, m proto.Message) error {
 	message, err := encode(m)
 	if err != nil {
 		return err
 	}
-	value, _ := record.Seal(record.Meta, key, message)
-	return stored(a.tables[record.Meta].b.Put(key, value))
+	value, _ := record.AppendChecksum(record.Meta, key, message)
+	return wrapWriteError(a.tables[record.Meta].b.Put(key, value))
 }
 
-// encode leaves room for the checksum.
+// encode marshals a message deterministically, with spare capacity for the checksum.
 func encode(m proto.Message) ([]byte, error) {
 	options := proto.MarshalOptions{Deterministic: true}
 	message, err := options.MarshalAppend(make([]byte, 0, options.Size(m)+record.ChecksumBytes), m)
@@ -51,21 +51,21 @@ func encode(m proto.Message) ([]byte, error) {
 	return message, nil
 }
 
-// fail notes an error of storage, which ends the batch after the command at
-// hand. From then on put and remove do nothing, and no result counts. So what a
-// command's functions return as errors are refusals, and unknown commands.
+// fail records the first storage error, which aborts the batch after the current command. A nil err is ignored. After
+// an error, put and remove do nothing and all results are discarded. Handlers therefore need not propagate storage
+// errors, and normally return only rejections and ErrUnknownCommand.
 func (a *applier) fail(err error) { a.err = cmp.Or(a.err, err) }
 
-// stored wraps an error of bbolt.
-func stored(err error) error {
+// wrapWriteError adds context to an error from a bbolt write. It returns nil for nil.
+func wrapWriteError(err error) error {
 	if err != nil {
 		return fmt.Errorf("store: write: %w", err)
 	}
 	return nil
 }
 
-// put writes a record, new or not, and brings the state hash up to date. A nil
-// m is a record whose key says it all.
+// put creates or replaces a record, and updates the state hash, the record count and the change log. m is nil for an
+// index entry, which has only a key.
 func (a *applier) put(id record.Bucket, key []byte, m proto.Message) {
 	if a.err != nil {
 		return
@@ -80,23 +80,23 @@ func (a *applier) put(id record.Bucket, key []byte, m proto.Message) {
 	t := a.tables[id]
 	old := t.b.Get(key)
 	if old != nil {
-		_, d, err := t.open(key, old)
+		_, d, err := t.verify(key, old)
 		if err != nil {
 			a.err = err
 			return
 		}
-		a.hash.Add(d)
+		a.hash.Toggle(d)
 	} else {
 		a.state.Records++
 	}
-	value, d := record.Seal(id, key, message)
-	a.hash.Add(d)
-	a.noteRow(id, key, old, value)
-	a.fail(stored(t.b.Put(key, value)))
+	value, d := record.AppendChecksum(id, key, message)
+	a.hash.Toggle(d)
+	a.logRowChange(id, key, old, value)
+	a.fail(wrapWriteError(t.b.Put(key, value)))
 }
 
-// remove takes a record out. One that is missing is damage: commands remove
-// only what the state says is there.
+// remove deletes a record, and updates the state hash, the record count and the change log. A missing record is
+// corruption, because commands only remove records that the state refers to.
 func (a *applier) remove(id record.Bucket, key []byte) {
 	if a.err != nil {
 		return
@@ -104,65 +104,64 @@ func (a *applier) remove(id record.Bucket, key []byte) {
 	t := a.tables[id]
 	old := t.b.Get(key)
 	if old == nil {
-		a.err = damaged("%s record %x is missing", id.Name(), key)
+		a.err = corruptf("%s record %x is missing", id.Name(), key)
 		return
 	}
-	_, d, err := t.open(key, old)
+	_, d, err := t.verify(key, old)
 	if err != nil {
 		a.err = err
 		return
 	}
-	a.hash.Add(d)
+	a.hash.Toggle(d)
 	a.state.Records--
-	a.noteRow(id, key, old, nil)
-	a.fail(stored(t.b.Delete(key)))
+	a.logRowChange(id, key, old, nil)
+	a.fail(wrapWriteError(t.b.Delete(key)))
 }
 
-// load decodes a record into m and reports whether it is there.
+// load decodes a record into m and reports whether the record exists. It passes a storage error to fail.
 func (a *applier) load(id record.Bucket, key []byte, m proto.Message) bool {
 	found, err := a.tables[id].load(key, m)
 	a.fail(err)
 	return found && err == nil
 }
 
-// has reports whether a record is there.
+// has reports whether a record exists. It passes a storage error to fail.
 func (a *applier) has(id record.Bucket, key []byte) bool {
 	_, found, err := a.tables[id].get(key)
 	a.fail(err)
 	return found
 }
 
-// key reads a key record for a command.
-func (a *applier) key(id crypto.KeyID) (*storepb.KeyRecord, error) {
+// loadKey returns a key's record, or rejects the command with KEY_NOT_FOUND.
+func (a *applier) loadKey(id crypto.KeyID) (*storepb.KeyRecord, error) {
 	k := new(storepb.KeyRecord)
 	if !a.load(record.Keys, id[:], k) {
-		return nil, refuse(storepb.Code_KEY_NOT_FOUND)
+		return nil, reject(storepb.Code_KEY_NOT_FOUND)
 	}
 	return k, nil
 }
 
-// putKey writes a key record in place of old, nil for a new key, and keeps its
-// entries of Due in step.
+// putKey replaces the key record old with k and updates the key's entries in the Due index. old is nil for a new key.
 func (a *applier) putKey(id crypto.KeyID, old, k *storepb.KeyRecord) {
-	a.memos.keys.touch(id, a.index)
+	a.caches.keys.invalidate(id, a.index)
 	a.put(record.Keys, id[:], k)
-	a.moveDues(id, old, k)
+	a.updateDueIndex(id, old, k)
 }
 
-// moveDues moves a key's entries in Due from where the old record has them to
-// where the new one wants them. Either may be nil.
-func (a *applier) moveDues(id crypto.KeyID, old, k *storepb.KeyRecord) {
+// updateDueIndex moves a key's entries in the Due index from the due times of old to the due times of k. Either record
+// may be nil.
+func (a *applier) updateDueIndex(id crypto.KeyID, old, k *storepb.KeyRecord) {
 	for _, d := range []struct {
-		kind byte
-		of   func(*storepb.KeyRecord) int64
+		kind    byte
+		dueTime func(*storepb.KeyRecord) int64
 	}{
 		{record.DueDeletion, deletionDue},
 		{record.DueRotation, rotationDue},
 		{record.DueSwitch, switchDue},
 		{record.DueExpiry, expiryDue},
 	} {
-		from := d.of(old)
-		to := d.of(k)
+		from := d.dueTime(old)
+		to := d.dueTime(k)
 		if from != 0 && from != to {
 			a.remove(record.Due, record.TimedKey(d.kind, from, id))
 		}
@@ -172,7 +171,7 @@ func (a *applier) moveDues(id crypto.KeyID, old, k *storepb.KeyRecord) {
 	}
 }
 
-// deletionDue returns when the key is to be destroyed; 0: never.
+// deletionDue returns the time of the key's scheduled deletion, or 0 if the key is not pending deletion.
 func deletionDue(k *storepb.KeyRecord) int64 {
 	if k.GetState() != storepb.KeyState_PENDING_DELETION {
 		return 0
@@ -180,8 +179,7 @@ func deletionDue(k *storepb.KeyRecord) int64 {
 	return k.DeleteAtMs
 }
 
-// rotationDue returns when the key is to be rotated; 0: never, or not while it
-// is not enabled.
+// rotationDue returns the time of the key's next rotation, or 0 if rotation is off or the key is not enabled.
 func rotationDue(k *storepb.KeyRecord) int64 {
 	if k.GetState() != storepb.KeyState_ENABLED {
 		return 0
@@ -189,8 +187,7 @@ func rotationDue(k *storepb.KeyRecord) int64 {
 	return k.NextRotationMs
 }
 
-// switchDue returns since when a version waits to become the primary one; 0:
-// none does. It was added by the last rotation.
+// switchDue returns the time at which the last rotation added the key's pending version, or 0 if no version is pending.
 func switchDue(k *storepb.KeyRecord) int64 {
 	if len(k.GetNextVersion()) == 0 {
 		return 0
@@ -198,13 +195,14 @@ func switchDue(k *storepb.KeyRecord) int64 {
 	return k.LastRotationMs
 }
 
-// expiryDue returns when the imported material expires; 0: never, or there is
-// none.
+// expiryDue returns the time at which the key's imported material expires, or 0 if there is none or it never expires.
 func expiryDue(k *storepb.KeyRecord) int64 { return k.GetMaterialExpiresMs() }
 
 // putVersion adds a key version.
-func (a *applier) putVersion(id crypto.KeyID, version crypto.VersionID, createdMs int64, algorithm uint32, wrapped []byte) {
-	a.memos.versions.touch(versionName{id, version}, a.index)
+func (a *applier) putVersion(
+	id crypto.KeyID, version crypto.VersionID, createdMs int64, algorithm uint32, wrapped []byte,
+) {
+	a.caches.versions.invalidate(versionRef{id, version}, a.index)
 	a.state.Versions++
 	a.put(record.Versions, record.VersionKey(id, version), &storepb.VersionRecord{
 		CreatedMs: createdMs,
@@ -213,9 +211,9 @@ func (a *applier) putVersion(id crypto.KeyID, version crypto.VersionID, createdM
 	})
 }
 
-// removeVersion takes out a key version, by its key in Versions.
+// removeVersion deletes a key version. key is its record key in the Versions bucket.
 func (a *applier) removeVersion(id crypto.KeyID, key []byte) {
-	a.memos.versions.touch(versionName{id, crypto.VersionID(key[record.IDBytes:])}, a.index)
+	a.caches.versions.invalidate(versionRef{id, crypto.VersionID(key[record.IDBytes:])}, a.index)
 	a.state.Versions--
 	a.remove(record.Versions, key)
 }

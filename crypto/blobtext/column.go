@@ -5,60 +5,63 @@ import (
 	"sync/atomic"
 )
 
-// Column is what the texts of one column, or of the files of one folder, have shown to have in common. Of a Base64 that happens
-// to have neither letter in which the alphabets differ, or no need of padding, nobody can tell which kind it is: a new one is
-// written as its neighbours are. The zero value knows nothing yet. It may be used by several goroutines.
-type Column struct{ plain, url, padded, bare atomic.Bool }
+// Column learns which Base64 variant the values of one column, or the files of one directory, use. A single value can
+// be ambiguous: it may contain none of the characters that differ between the alphabets, or need no padding. Its
+// replacement is then written like the other values. The zero value is ready to use, and a Column is safe for
+// concurrent use.
+type Column struct{ sawStandard, sawURL, sawPadded, sawUnpadded atomic.Bool }
 
-// Learn looks at a text that [Parse] or [ParseFile] has read, and has found to have a form.
+// Learn records the alphabet and padding of a value. f is the form that [Parse] or [ParseFile] returned for text.
+// Values that are not Base64 are ignored.
 func (c *Column) Learn(text []byte, f *Form) {
-	if f != nil && f.code > urlBare {
+	if f != nil && f.encoding > rawURLBase64 {
 		return
 	}
-	if !c.plain.Load() && bytes.ContainsAny(text, "+/") {
-		c.plain.Store(true)
+	if !c.sawStandard.Load() && bytes.ContainsAny(text, "+/") {
+		c.sawStandard.Store(true)
 	}
-	if !c.padded.Load() && bytes.IndexByte(text, '=') >= 0 {
-		c.padded.Store(true)
+	if !c.sawPadded.Load() && bytes.IndexByte(text, '=') >= 0 {
+		c.sawPadded.Store(true)
 	}
 	if f == nil {
 		return
 	}
-	if f.code == url || f.code == urlBare {
-		c.url.Store(true)
+	if f.encoding == urlBase64 || f.encoding == rawURLBase64 {
+		c.sawURL.Store(true)
 	}
-	if f.code == standardBare || f.code == urlBare {
-		c.bare.Store(true)
+	if f.encoding == rawStdBase64 || f.encoding == rawURLBase64 {
+		c.sawUnpadded.Store(true)
 	}
 }
 
-// Form is how a new ciphertext is written in the place of one that had form f.
+// Form returns the form in which to write the replacement for a ciphertext of form f. It resolves an ambiguous alphabet
+// or padding from the values that the column has learned.
 func (c *Column) Form(f *Form) *Form {
-	is := standard
+	current := stdBase64
 	if f != nil {
-		is = f.code
+		current = f.encoding
 	}
-	if is > urlBare {
+	if current > rawURLBase64 {
 		return f
 	}
-	forURL := is == url || is == urlBare || c.url.Load() && !c.plain.Load()
-	bare := is == standardBare || is == urlBare || c.bare.Load() && !c.padded.Load()
-	want := standard
+	forURL := current == urlBase64 || current == rawURLBase64 || (c.sawURL.Load() && !c.sawStandard.Load())
+	unpadded := current == rawStdBase64 || current == rawURLBase64 || (c.sawUnpadded.Load() && !c.sawPadded.Load())
+	want := stdBase64
 	switch {
-	case forURL && bare:
-		want = urlBare
+	case forURL && unpadded:
+		want = rawURLBase64
 	case forURL:
-		want = url
-	case bare:
-		want = standardBare
+		want = urlBase64
+	case unpadded:
+		want = rawStdBase64
 	}
-	if want == is {
+	if want == current {
 		return f
 	}
-	alike := Form{}
+	adjusted := Form{}
 	if f != nil {
-		alike = *f
+		adjusted = *f
 	}
-	alike.code = want
-	return &alike
+	adjusted.encoding = want
+	return &adjusted
 }

@@ -35,7 +35,7 @@ func TestColumnsKeepTheirKind(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.Learn([]byte(text), form)
-		c.bare.Store(true)
+		c.sawUnpadded.Store(true)
 		if c.Form(form) != form {
 			t.Errorf("%s is written in another form", text)
 		}

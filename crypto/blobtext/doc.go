@@ -1,10 +1,12 @@
-// Package blobtext reads ciphertexts in the forms in which databases, editors and shells write them, and writes others in the
-// same form, so that whoever reads them there finds what it expects.
+// Package blobtext parses ciphertexts in the text forms that databases, editors and shells produce. It writes a
+// replacement ciphertext in the same form, so that the application that reads it finds the form that it expects. The
+// forms are:
 //
-//	standard Base64, with padding and without, and Base64 of the URL alphabet
-//	hexadecimal digits: bare (64 at least), \x... of PostgreSQL, 0x... of MySQL and SQL Server, X'...' of SQLite
-//	each of them in lines, within quotes, between blanks
+//   - standard or URL-safe Base64, with or without padding
+//   - hexadecimal: bare (at least 64 digits), PostgreSQL's \x..., MySQL's and SQL Server's 0x..., and SQLite's X'...'
+//   - any of these split into lines, in double quotes, or surrounded by whitespace
 //
-// [Parse] reads a value, [ParseFile] a file that holds nothing else, which may be the bytes themselves or UTF-16. Every reader
-// of ciphertexts goes through one of the two, so that what one verb takes, all take. It imports the standard library alone.
+// [Parse] reads a single value. [ParseFile] reads a file that holds one ciphertext, which may also be binary or UTF-16.
+// All readers of ciphertexts use one of these functions, so every command accepts the same forms. The package imports
+// only the standard library.
 package blobtext

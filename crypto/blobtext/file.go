@@ -8,58 +8,60 @@ import (
 	"unicode/utf8"
 )
 
-// mark is the byte order mark with which a file begins.
-type mark string
+// byteOrderMark is the byte order mark (BOM) at the start of a file.
+type byteOrderMark string
 
 const (
-	markUTF8  mark = "\xef\xbb\xbf"
-	markUTF16 mark = "\xff\xfe" // little endian, as Windows writes it
-	markOther mark = "\xfe\xff" // big endian
+	bomUTF8    byteOrderMark = "\xef\xbb\xbf"
+	bomUTF16LE byteOrderMark = "\xff\xfe" // as written by Windows
+	bomUTF16BE byteOrderMark = "\xfe\xff"
 )
 
-// ParseFile reads the ciphertext of a file that holds nothing else: as text in one of the forms, or as it is. Text in no form
-// is none; the error is [ErrForm].
+// ParseFile returns the ciphertext in a file that holds nothing else, either as text or as binary data. It returns
+// [ErrForm] if the content is printable text in none of the supported forms.
 func ParseFile(content []byte) (blob []byte, form *Form, err error) {
 	text := content
-	of := mark("")
-	for _, m := range []mark{markUTF8, markUTF16, markOther} {
+	bom := byteOrderMark("")
+	for _, m := range []byteOrderMark{bomUTF8, bomUTF16LE, bomUTF16BE} {
 		if bytes.HasPrefix(content, []byte(m)) {
 			text = m.decode(content[len(m):])
-			of = m
+			bom = m
 		}
 	}
 	if !isText(text) {
-		return content, &Form{code: raw}, nil
+		return content, &Form{encoding: binaryData}, nil
 	}
 	blob, form, err = Parse(text, make([]byte, Room(len(text))))
-	if err != nil || of == "" {
+	if err != nil || bom == "" {
 		return blob, form, err
 	}
 	if form == nil {
 		form = new(Form)
 	}
-	form.mark = of
+	form.bom = bom
 	return blob, form, nil
 }
 
-// isText says that data is characters that a terminal shows.
+// isText reports whether data is UTF-8 that consists of printable characters and whitespace.
 func isText(data []byte) bool {
-	return utf8.Valid(data) && !bytes.ContainsFunc(data, func(r rune) bool { return !unicode.IsPrint(r) && !unicode.IsSpace(r) })
+	isUnprintable := func(r rune) bool { return !unicode.IsPrint(r) && !unicode.IsSpace(r) }
+	return utf8.Valid(data) && !bytes.ContainsFunc(data, isUnprintable)
 }
 
-// order is that of the bytes of UTF-16; nil for UTF-8.
-func (m mark) order() binary.ByteOrder {
+// order returns the byte order of a UTF-16 mark, or nil for UTF-8.
+func (m byteOrderMark) order() binary.ByteOrder {
 	switch m {
-	case markUTF16:
+	case bomUTF16LE:
 		return binary.LittleEndian
-	case markOther:
+	case bomUTF16BE:
 		return binary.BigEndian
 	}
 	return nil
 }
 
-// decode makes UTF-8 of what stands behind the mark. What no ciphertext has becomes no text.
-func (m mark) decode(content []byte) []byte {
+// decode converts the content after the mark to UTF-8. An odd length or a surrogate cannot occur in an encoded
+// ciphertext, and is converted to a NUL so that isText rejects the result.
+func (m byteOrderMark) decode(content []byte) []byte {
 	order := m.order()
 	if order == nil {
 		return content
@@ -78,8 +80,8 @@ func (m mark) decode(content []byte) []byte {
 	return text
 }
 
-// append appends the mark and a text of ASCII.
-func (m mark) append(dst, text []byte) []byte {
+// append appends the mark, followed by the ASCII text in the mark's encoding.
+func (m byteOrderMark) append(dst, text []byte) []byte {
 	dst = append(dst, m...)
 	order := m.order()
 	if order == nil {

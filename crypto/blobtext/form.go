@@ -8,58 +8,62 @@ import (
 	"strings"
 )
 
-// ErrForm says that a text is in none of the forms.
+// ErrForm means that the input is in none of the supported forms.
 var ErrForm = errors.New("it is neither Base64 nor hexadecimal")
 
-// Form is how a text holds a ciphertext. A nil one is standard Base64 with padding, and nothing else in the text.
+// Form describes how a ciphertext is represented as text. A nil *Form means standard Base64 with padding and nothing
+// around it.
 type Form struct {
-	mark          mark   // of a whole file
-	before, after string // blanks, quotes and what says that digits are hexadecimal
-	lineEnd       string
-	width         int // of the lines, but for the last; 0: there is one
-	code          code
+	bom            byteOrderMark // set only for a file that starts with a BOM
+	prefix, suffix string        // surrounding whitespace, quotes and hexadecimal markers
+	lineEnd        string
+	width          int // length of every line but the last; 0 for a single line
+	encoding       textEncoding
 }
 
-// code is how bytes are written.
-type code int
+// textEncoding is the encoding of a ciphertext's bytes. The Base64 variants come first, and comparisons rely on that
+// order.
+type textEncoding int
 
 const (
-	standard code = iota // Base64 with padding
-	standardBare
-	url
-	urlBare
+	stdBase64 textEncoding = iota // Base64 with padding
+	rawStdBase64
+	urlBase64
+	rawURLBase64
 	lowerHex
 	upperHex
-	raw // the bytes themselves
+	binaryData // not encoded
 )
 
-var base64Of = map[code]*base64.Encoding{
-	standard: base64.StdEncoding.Strict(), standardBare: base64.RawStdEncoding.Strict(),
-	url: base64.URLEncoding.Strict(), urlBare: base64.RawURLEncoding.Strict(),
+var base64Encodings = map[textEncoding]*base64.Encoding{
+	stdBase64: base64.StdEncoding.Strict(), rawStdBase64: base64.RawStdEncoding.Strict(),
+	urlBase64: base64.URLEncoding.Strict(), rawURLBase64: base64.RawURLEncoding.Strict(),
 }
 
-var plainBase64 = base64Of[standard]
+var plainBase64 = base64Encodings[stdBase64]
 
-// Room is how many bytes [Parse] may need for what a text of n bytes holds.
+// MaxDecodedLen returns the buffer size that [Parse] needs for a text of n bytes.
 func Room(n int) int { return n/4*3 + 3 }
 
-// Parse reads the ciphertext that a text holds into room, which has [Room] bytes. The error is [ErrForm].
-func Parse(text, room []byte) (blob []byte, form *Form, err error) {
+// Parse decodes the ciphertext in text into buf, which must have [MaxDecodedLen] bytes, and returns the ciphertext and
+// its form. It returns [ErrForm] if text is in no supported form.
+func Parse(text, buf []byte) (blob []byte, form *Form, err error) {
 	if len(text) > 0 && len(text)%4 == 0 && !isHex(text) {
-		if n, err := plainBase64.Decode(room, text); err == nil && plainBase64.EncodedLen(n) == len(text) { // else it has line ends
-			return room[:n:n], nil, nil
+		// The decoder skips line ends, so compare the lengths to be sure that there were none.
+		if n, err := plainBase64.Decode(buf, text); err == nil && plainBase64.EncodedLen(n) == len(text) {
+			return buf[:n:n], nil, nil
 		}
 	}
 	form = new(Form)
-	blob, err = form.parse(text, room)
+	blob, err = form.parse(text, buf)
 	if err != nil {
 		return nil, nil, err
 	}
 	return blob, form, nil
 }
 
-// parse reads any form but the usual one.
-func (f *Form) parse(text, room []byte) ([]byte, error) {
+// parse decodes a text that is not plain standard Base64, and records its form in f.
+func (f *Form) parse(text, buf []byte) ([]byte, error) {
 	digits := bytes.Trim(text, " \t\r\n")
 	if n := len(digits); n > 1 && digits[0] == '"' && digits[n-1] == '"' {
 		digits = bytes.Trim(digits[1:n-1], " \t\r\n")
@@ -70,21 +74,23 @@ func (f *Form) parse(text, room []byte) ([]byte, error) {
 		return nil, ErrForm
 	}
 	at := bytes.Index(text, digits)
-	f.before = string(text[:at])
-	f.after = string(text[at+len(digits):])
-	digits, ok := f.join(digits)
+	f.prefix = string(text[:at])
+	f.suffix = string(text[at+len(digits):])
+	digits, ok := f.joinLines(digits)
 	switch {
 	case !ok:
 		return nil, ErrForm
 	case prefix != "" || isHex(digits):
-		return f.parseHex(digits, room)
+		return f.parseHex(digits, buf)
 	}
-	return f.parseBase64(digits, room)
+	return f.parseBase64(digits, buf)
 }
 
-// hexPrefix is what says at the beginning of a text that it is hexadecimal, and what belongs to that at its end.
+// hexPrefix returns the marker at the start of text that declares it hexadecimal, and the closing marker that belongs
+// to it. Both are empty if there is no such marker.
 func hexPrefix(text []byte) (prefix, closing string) {
-	for _, p := range []string{`\\x`, `\x`, "0x", "0X", "X'", "x'"} { // the first is how COPY writes the second
+	// The first prefix is the second as PostgreSQL's COPY escapes it.
+	for _, p := range []string{`\\x`, `\x`, "0x", "0X", "X'", "x'"} {
 		digits, ok := bytes.CutPrefix(text, []byte(p))
 		switch {
 		case !ok, p[0] == '0' && bytes.ContainsFunc(digits, notHex): // Base64 can begin with 0x, too
@@ -97,19 +103,20 @@ func hexPrefix(text []byte) (prefix, closing string) {
 	return "", ""
 }
 
-// notHex says that a character is neither a digit nor, as text or not, a part of a line's end.
+// notHex reports whether r is neither a hexadecimal digit nor part of a literal or escaped line end.
 func notHex(r rune) bool { return !strings.ContainsRune("0123456789abcdefABCDEF\r\n\\rn", r) }
 
-// minHex is how many digits are taken for hexadecimal though they could be Base64. No Base64 of random bytes is as long and has
-// none but these.
-const minHex = 64
+// minHexDigits is the length from which a text that is valid as both hexadecimal and Base64 is read as hexadecimal. In
+// practice, Base64 of random bytes of that length never consists of hexadecimal digits only.
+const minHexDigits = 64
 
-// isHex says that a text is hexadecimal for certain, bare or behind 0x.
+// isHex reports whether text, with or without a 0x prefix, is unambiguously hexadecimal: it has an even number of at
+// least minHexDigits digits, all in the same case.
 func isHex(text []byte) bool {
 	if len(text) > 2 && text[0] == '0' && text[1]|0x20 == 'x' {
 		text = text[2:]
 	}
-	if len(text) < minHex || len(text)%2 != 0 {
+	if len(text) < minHexDigits || len(text)%2 != 0 {
 		return false
 	}
 	lower := true
@@ -127,11 +134,13 @@ func isHex(text []byte) bool {
 	return true
 }
 
-// lineEnds are those that stand in values; the last two as text, as databases write tab-separated values.
+// lineEnds are the line separators that a value can contain. The last two are escaped, as in the tab-separated output
+// of databases.
 var lineEnds = []string{"\r\n", "\n", `\r\n`, `\n`}
 
-// join makes one line of several of one length, of which only the last may be shorter.
-func (f *Form) join(text []byte) (joined []byte, ok bool) {
+// joinLines removes the line ends from text and records the line width and the separator in f. It returns false unless
+// all lines have the same width, except for a shorter last line.
+func (f *Form) joinLines(text []byte) (joined []byte, ok bool) {
 	for _, end := range lineEnds {
 		f.width = bytes.Index(text, []byte(end))
 		if f.width > 0 {
@@ -145,75 +154,78 @@ func (f *Form) join(text []byte) (joined []byte, ok bool) {
 	}
 	lines := bytes.Split(text, []byte(f.lineEnd))
 	for i, line := range lines {
-		if last := i == len(lines)-1; len(line) != f.width && (!last || len(line) > f.width || len(line) == 0) {
+		isShortLastLine := i == len(lines)-1 && len(line) > 0 && len(line) < f.width
+		if len(line) != f.width && !isShortLastLine {
 			return nil, false
 		}
 	}
 	return bytes.Join(lines, nil), true
 }
 
-func (f *Form) parseHex(digits, room []byte) ([]byte, error) {
-	f.code = lowerHex
+func (f *Form) parseHex(digits, buf []byte) ([]byte, error) {
+	f.encoding = lowerHex
 	if bytes.ContainsAny(digits, "ABCDEF") {
-		f.code = upperHex
+		f.encoding = upperHex
 	}
-	if len(digits)%2 != 0 || len(digits)/2 > len(room) {
+	if len(digits)%2 != 0 || len(digits)/2 > len(buf) {
 		return nil, ErrForm
 	}
-	n, err := hex.Decode(room, digits)
+	n, err := hex.Decode(buf, digits)
 	if err != nil {
 		return nil, ErrForm
 	}
-	return room[:n:n], nil
+	return buf[:n:n], nil
 }
 
-func (f *Form) parseBase64(digits, room []byte) ([]byte, error) {
-	bare := bytes.TrimRight(digits, "=")
-	switch padded, forURL := len(bare) < len(digits) || len(digits)%4 == 0, bytes.ContainsAny(bare, "-_"); {
+func (f *Form) parseBase64(digits, buf []byte) ([]byte, error) {
+	unpadded := bytes.TrimRight(digits, "=")
+	padded := len(unpadded) < len(digits) || len(digits)%4 == 0
+	forURL := bytes.ContainsAny(unpadded, "-_")
+	switch {
 	case forURL && padded:
-		f.code = url
+		f.encoding = urlBase64
 	case forURL:
-		f.code = urlBare
+		f.encoding = rawURLBase64
 	case padded:
-		f.code = standard
+		f.encoding = stdBase64
 	default:
-		f.code = standardBare
+		f.encoding = rawStdBase64
 	}
-	encoding := base64Of[f.code]
-	n, err := encoding.Decode(room, digits)
+	encoding := base64Encodings[f.encoding]
+	n, err := encoding.Decode(buf, digits)
 	if err != nil || n == 0 || encoding.EncodedLen(n) != len(digits) {
 		return nil, ErrForm
 	}
-	return room[:n:n], nil
+	return buf[:n:n], nil
 }
 
-// Append appends another ciphertext as the text held its own.
+// Append appends blob to dst, encoded in the form f.
 func (f *Form) Append(dst, blob []byte) []byte {
 	if f == nil {
 		return plainBase64.AppendEncode(dst, blob)
 	}
-	if f.mark != "" {
+	if f.bom != "" {
 		text := *f
-		text.mark = ""
-		return f.mark.append(dst, text.Append(nil, blob))
+		text.bom = ""
+		return f.bom.append(dst, text.Append(nil, blob))
 	}
 	digits := f.encode(blob)
-	dst = append(dst, f.before...)
+	dst = append(dst, f.prefix...)
 	for f.width > 0 && len(digits) > f.width {
 		dst = append(append(dst, digits[:f.width]...), f.lineEnd...)
 		digits = digits[f.width:]
 	}
-	return append(append(dst, digits...), f.after...)
+	return append(append(dst, digits...), f.suffix...)
 }
 
 func (f *Form) encode(blob []byte) []byte {
-	switch f.code {
-	case raw:
+	switch f.encoding {
+	case binaryData:
 		return blob
 	case lowerHex:
 		return hex.AppendEncode(nil, blob)
 	case upperHex:
 		return bytes.ToUpper(hex.AppendEncode(nil, blob))
 	}
-	return base64Of[f.code].AppendEncode(nil, blob)
+	return base64Encodings[f.encoding].AppendEncode(nil, blob)
 }

@@ -10,30 +10,35 @@ import (
 	"meridian/crypto"
 )
 
-// fileProvider is a root key that was read from a file.
+// fileProvider is a Provider whose root key was read from a file.
 type fileProvider struct {
 	keyID string
 	mu    sync.RWMutex
 	xaes  *crypto.XGCM // nil once closed
 }
 
-// fileName is the provider's kind.
-const fileName = "file"
+const fileProviderName = "file"
 
-// fileWrapped is the format of Wrapped.Ciphertext: this byte, then XAES-256-GCM with the AAD of fileAAD.
-const fileWrapped = 1
+// fileWrapFormat is the first byte of Wrapped.Ciphertext. The XAES-256-GCM ciphertext follows, with the AAD from
+// fileAAD.
+const fileWrapFormat = 1
 
-// OpenFile reads a root key that GenerateFile made. Refused, with a [*FileError] that says what to do: a file that is
-// open to others ([crypto.ClosedToOthers]), that belongs to another user (but root), that is not regular, that is a symbolic link out of its directory, that is
-// cut short, damaged or something else. Links within the directory are followed, as mounted secrets use them.
-func OpenFile(path string) (Provider, error) { return providerOf(readFile(path)) }
+// OpenFile returns a provider for a root key file that [GenerateFile] created. It follows symbolic links within the
+// file's directory, because mounted secrets use them. It returns a [*FileError], which includes a remedy, if the file:
+//
+//   - is accessible to other users (see [crypto.IsPrivateFile]), or is owned by another user other than root
+//   - is not a regular file, or is a symbolic link that leaves its directory
+//   - is truncated, corrupt, or not a root key file
+func OpenFile(path string) (Provider, error) { return newFileProvider(readFile(path)) }
 
-// OpenCopy is OpenFile for the content of a copy that an operator brings, from wherever it is kept: whose that is does not matter.
+// OpenCopy is like OpenFile, but takes the content of a copy of the key file that an operator supplies. It does not
+// check ownership or permissions, and uses path only in errors.
 func OpenCopy(path string, text []byte) (Provider, error) {
-	return providerOf(readKey(path, bytes.NewReader(text)))
+	return newFileProvider(readKey(path, bytes.NewReader(text)))
 }
 
-func providerOf(key crypto.Secret, err error) (Provider, error) {
+// newFileProvider builds a provider from the results of readFile or readKey, and wipes key.
+func newFileProvider(key crypto.Secret, err error) (Provider, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -46,10 +51,12 @@ func providerOf(key crypto.Secret, err error) (Provider, error) {
 }
 
 // Name implements [Provider].
-func (p *fileProvider) Name() string { return fileName }
+func (p *fileProvider) Name() string { return fileProviderName }
 
-// Format implements [fmt.Formatter]; it shows which key it is and nothing of it.
-func (p *fileProvider) Format(f fmt.State, _ rune) { fmt.Fprintf(f, "%s:%s", fileName, p.keyID) }
+// Format implements [fmt.Formatter]. It prints the key's fingerprint, never the key.
+func (p *fileProvider) Format(f fmt.State, _ rune) {
+	fmt.Fprintf(f, "%s:%s", fileProviderName, p.keyID)
+}
 
 // Wrap implements [Provider].
 func (p *fileProvider) Wrap(ctx context.Context, plaintext crypto.Secret, aad []byte) (Wrapped, error) {
@@ -62,9 +69,9 @@ func (p *fileProvider) Wrap(ctx context.Context, plaintext crypto.Secret, aad []
 		return Wrapped{}, ErrClosed
 	}
 	return Wrapped{
-		Provider:   fileName,
+		Provider:   fileProviderName,
 		KeyID:      p.keyID,
-		Ciphertext: p.xaes.Seal([]byte{fileWrapped}, plaintext, fileAAD(p.keyID, aad)),
+		Ciphertext: p.xaes.Seal([]byte{fileWrapFormat}, plaintext, fileAAD(p.keyID, aad)),
 	}, nil
 }
 
@@ -78,11 +85,11 @@ func (p *fileProvider) Unwrap(ctx context.Context, w Wrapped, aad []byte) (crypt
 	switch {
 	case p.xaes == nil:
 		return nil, ErrClosed
-	case w.Provider != fileName:
-		return nil, fmt.Errorf("%w: %q, and this is %q", ErrOtherProvider, w.Provider, fileName)
+	case w.Provider != fileProviderName:
+		return nil, fmt.Errorf("%w: %q, and this is %q", ErrOtherProvider, w.Provider, fileProviderName)
 	case w.KeyID != p.keyID:
 		return nil, fmt.Errorf("%w: %s, and the file holds %s", ErrOtherKey, w.KeyID, p.keyID)
-	case len(w.Ciphertext) < 1+crypto.Overhead || w.Ciphertext[0] != fileWrapped:
+	case len(w.Ciphertext) < 1+crypto.Overhead || w.Ciphertext[0] != fileWrapFormat:
 		return nil, ErrUnwrap
 	}
 	plaintext, err := p.xaes.Open(nil, w.Ciphertext[1:], fileAAD(p.keyID, aad))
@@ -100,9 +107,9 @@ func (p *fileProvider) Close() error {
 	return nil
 }
 
-// fileAAD is "meridian/seal/file/1" || format || u32(len) || key id || u32(len) || aad.
+// fileAAD returns "meridian/seal/file/1" || format || u32(len) || key id || u32(len) || aad.
 func fileAAD(keyID string, aad []byte) []byte {
-	full := append([]byte("meridian/seal/file/1"), fileWrapped)
+	full := append([]byte("meridian/seal/file/1"), fileWrapFormat)
 	full = binary.BigEndian.AppendUint32(full, uint32(len(keyID)))
 	full = append(full, keyID...)
 	full = binary.BigEndian.AppendUint32(full, uint32(len(aad)))

@@ -20,13 +20,13 @@ import (
 	"meridian/store/textfile"
 )
 
-// The file of a root key is text of three lines, and any number of comments, which start with #:
+// A root key file has three lines of text, and any number of comment lines that start with #:
 //
 //	meridian-root-key: 1
 //	id: 32 hexadecimal digits, the fingerprint of the key
 //	key: 32 bytes in standard Base64
 //
-// The fingerprint tells a wrong file from a damaged one, and which file a keyring was wrapped under.
+// The fingerprint distinguishes a wrong file from a corrupt one, and identifies the file that wrapped a keyring.
 const (
 	keyFileVersion  = "1"
 	maxKeyFileBytes = 4096
@@ -36,18 +36,18 @@ const (
 `
 )
 
-// FileError says what is wrong with the file of a root key and what to do about it.
+// FileError describes a problem with a root key file and how to fix it.
 type FileError struct {
 	Path    string
 	Problem string
-	Fix     string // what to do; may be empty
-	Err     error  // the cause, where the system gave one
+	Fix     string // the remedy; may be empty
+	Err     error  // the underlying error, if any
 }
 
 // Error implements error.
 func (e *FileError) Error() string {
 	text := "root key file " + e.Path + ": " + e.Problem
-	if e.Err != nil && e.Err != fs.ErrNotExist { // that would say it twice
+	if e.Err != nil && e.Err != fs.ErrNotExist { // Problem already says that the file does not exist
 		text += ": " + e.Err.Error()
 	}
 	if e.Fix != "" {
@@ -59,18 +59,18 @@ func (e *FileError) Error() string {
 // Unwrap returns the cause.
 func (e *FileError) Unwrap() error { return e.Err }
 
-// GenerateFile makes a new root key and writes it to path, which must not exist: nothing is ever overwritten. The file
-// has mode 0600 and appears whole or not at all. Errors are [*FileError].
+// GenerateFile generates a root key and writes it atomically to a new file with mode 0600. It never overwrites an
+// existing file. Problems with the file are reported as a [*FileError].
 func GenerateFile(path string) error {
 	key := make(crypto.Secret, crypto.KeyBytes)
 	defer key.Wipe()
 	rand.Read(key)
 	text := formatKeyFile(key)
 	defer text.Wipe()
-	return writeNew(path, text)
+	return writeNewFile(path, text)
 }
 
-// fingerprint names a key without giving anything of it away: the key has 256 random bits.
+// fingerprint returns the id of a root key. The hash reveals nothing, because the key has 256 random bits.
 func fingerprint(key []byte) string {
 	h := sha256.New()
 	h.Write([]byte("meridian/root-key/fingerprint/1"))
@@ -78,15 +78,17 @@ func fingerprint(key []byte) string {
 	return hex.EncodeToString(h.Sum(nil)[:16])
 }
 
+// formatKeyFile returns the content of a root key file, which the caller must wipe.
 func formatKeyFile(key []byte) crypto.Secret {
-	text := make(crypto.Secret, 0, 1024) // larger than the file: growing would leave copies behind
+	// Allocate more than the file needs, because growing the slice would leave copies of the key in memory.
+	text := make(crypto.Secret, 0, 1024)
 	text = append(text, keyFileComment...)
 	text = fmt.Appendf(text, "meridian-root-key: %s\nid: %s\nkey: ", keyFileVersion, fingerprint(key))
 	text = base64.StdEncoding.AppendEncode(text, key)
 	return append(text, '\n')
 }
 
-// parseKeyFile reads the text of a file; problem and fix say what is wrong with it.
+// parseKeyFile parses the content of a root key file. On failure it returns the Problem and the Fix for a FileError.
 func parseKeyFile(text []byte) (key crypto.Secret, problem, fix string) {
 	const foreign = "not a root key file"
 	const useOther = "copy the region's root.key here"
@@ -95,7 +97,7 @@ func parseKeyFile(text []byte) (key crypto.Secret, problem, fix string) {
 	var fields [3][]byte
 	names := [3]string{"meridian-root-key: ", "id: ", "key: "}
 	n := 0
-	for line := range bytes.Lines(text) { // parts of text, no copies
+	for line := range bytes.Lines(text) { // subslices, so the key is not copied
 		line = bytes.TrimRight(line, "\r\n")
 		if len(line) == 0 || line[0] == '#' {
 			continue
@@ -108,7 +110,8 @@ func parseKeyFile(text []byte) (key crypto.Secret, problem, fix string) {
 			if n == 0 {
 				return nil, foreign, useOther
 			}
-			return nil, fmt.Sprintf("damaged: the line %q is not where it belongs", strings.TrimSpace(names[n])), restore
+			name := strings.TrimSpace(names[n])
+			return nil, fmt.Sprintf("damaged: the line %q is not where it belongs", name), restore
 		}
 		fields[n] = value
 		n++
@@ -117,7 +120,8 @@ func parseKeyFile(text []byte) (key crypto.Secret, problem, fix string) {
 	case n == 0:
 		return nil, foreign, useOther
 	case string(fields[0]) != keyFileVersion:
-		return nil, "of another version than " + keyFileVersion + ", which this program reads", "use the program that wrote it, or a newer one"
+		return nil, "of another version than " + keyFileVersion + ", which this program reads",
+			"use the program that wrote it, or a newer one"
 	case n < len(fields):
 		return nil, fmt.Sprintf("cut short: the line %q is missing", strings.TrimSpace(names[n])), restore
 	}
@@ -135,9 +139,9 @@ func parseKeyFile(text []byte) (key crypto.Secret, problem, fix string) {
 	return key, "", ""
 }
 
-// readFile reads and checks a key file.
+// readFile checks a root key file's type, permissions and owner, and returns the key in it.
 func readFile(path string) (crypto.Secret, error) {
-	// Within the root, links are followed as long as they do not lead out.
+	// An os.Root follows symbolic links only while they stay inside the directory.
 	root, err := os.OpenRoot(filepath.Dir(path))
 	if err != nil {
 		return nil, &FileError{Path: path, Problem: "cannot open its directory", Err: err}
@@ -145,13 +149,24 @@ func readFile(path string) (crypto.Secret, error) {
 	defer root.Close()
 	name := filepath.Base(path)
 
-	// Looked at before it is opened: opening a pipe would wait for its writer.
+	// Check the file before opening it, because opening a named pipe would block until it has a writer.
 	info, err := root.Stat(name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return nil, &FileError{Path: path, Problem: "does not exist", Fix: "copy the region's root.key here; make one (meridian seal keygen " + path + ") only on the first machine of a new region", Err: fs.ErrNotExist}
+		return nil, &FileError{
+			Path:    path,
+			Problem: "does not exist",
+			Fix: "copy the region's root.key here; make one (meridian seal keygen " + path +
+				") only on the first machine of a new region",
+			Err: fs.ErrNotExist,
+		}
 	case err != nil:
-		return nil, &FileError{Path: path, Problem: "cannot be reached within its directory", Fix: "a symbolic link may not lead out of the directory", Err: err}
+		return nil, &FileError{
+			Path:    path,
+			Problem: "cannot be reached within its directory",
+			Fix:     "a symbolic link may not lead out of the directory",
+			Err:     err,
+		}
 	}
 	if err := checkFile(path, info); err != nil {
 		return nil, err
@@ -171,12 +186,13 @@ func readFile(path string) (crypto.Secret, error) {
 	return readKey(path, f)
 }
 
-// readKey reads the key from the content of a file.
+// readKey reads and parses the content of a root key file. path is used only in errors.
 func readKey(path string, f io.Reader) (crypto.Secret, error) {
 	text, err := textfile.Read(f, "it", maxKeyFileBytes)
 	defer clear(text)
 	if errors.Is(err, bounded.ErrTooLong) {
-		return nil, &FileError{Path: path, Problem: fmt.Sprintf("longer than %d bytes: not a root key file", maxKeyFileBytes)}
+		problem := fmt.Sprintf("longer than %d bytes: not a root key file", maxKeyFileBytes)
+		return nil, &FileError{Path: path, Problem: problem}
 	}
 	if err != nil {
 		return nil, &FileError{Path: path, Problem: "cannot be read", Err: err}
@@ -188,27 +204,39 @@ func readKey(path string, f io.Reader) (crypto.Secret, error) {
 	return key, nil
 }
 
-// checkFile refuses what is not a regular file, what others than its owner may use, and what belongs to somebody else.
+// checkFile rejects a file that is not regular, is accessible to other users, or is owned by another user other than
+// root.
 func checkFile(path string, info fs.FileInfo) error {
 	if !info.Mode().IsRegular() {
 		return &FileError{Path: path, Problem: "not a regular file"}
 	}
 	if !crypto.ClosedToOthers(info) {
-		return &FileError{Path: path, Problem: fmt.Sprintf("others than its owner may use it (mode %04o)", info.Mode().Perm()), Fix: "run `chmod 0600 " + path + "`, and make a new key if anyone may have read it"}
+		return &FileError{
+			Path:    path,
+			Problem: fmt.Sprintf("others than its owner may use it (mode %04o)", info.Mode().Perm()),
+			Fix:     "run `chmod 0600 " + path + "`, and make a new key if anyone may have read it",
+		}
 	}
 	if uid, foreign := foreignOwner(info); foreign {
-		return &FileError{Path: path, Problem: fmt.Sprintf("belongs to another user (uid %d), who may use it", uid), Fix: fmt.Sprintf("it has to belong to the user of this process (uid %d) or to root; make a new key if that user may have read it", os.Geteuid())}
+		return &FileError{
+			Path:    path,
+			Problem: fmt.Sprintf("belongs to another user (uid %d), who may use it", uid),
+			Fix: fmt.Sprintf(
+				"it has to belong to the user of this process (uid %d) or to root; make a new key if that user may have read it",
+				os.Geteuid()),
+		}
 	}
 	return nil
 }
 
-// writeNew writes a file that appears whole, under a name that must be free.
-func writeNew(path string, text []byte) (err error) {
+// writeNewFile atomically and durably creates a file with mode 0600. It fails if path exists.
+func writeNewFile(path string, text []byte) (err error) {
 	fail := func(problem, fix string, err error) error {
 		return &FileError{Path: path, Problem: problem, Fix: fix, Err: err}
 	}
 	if _, err := os.Lstat(path); err == nil {
-		return fail("exists already", "it is never overwritten: take another path, or move it away if no region needs it", fs.ErrExist)
+		return fail("exists already",
+			"it is never overwritten: take another path, or move it away if no region needs it", fs.ErrExist)
 	}
 	dir := filepath.Dir(path)
 	f, err := os.CreateTemp(dir, ".root-key-*") // mode 0600
@@ -226,10 +254,11 @@ func writeNew(path string, text []byte) (err error) {
 	if err := durable.Sync(f); err != nil {
 		return fail("cannot be written to disk", "", err)
 	}
-	// A link, unlike a rename, fails if the name was taken meanwhile.
+	// Unlike a rename, a link fails if another process has created the file in the meantime.
 	if err := os.Link(f.Name(), path); err != nil {
 		if errors.Is(err, fs.ErrExist) {
-			return fail("exists already", "it is never overwritten: take another path, or move it away if no region needs it", fs.ErrExist)
+			return fail("exists already",
+				"it is never overwritten: take another path, or move it away if no region needs it", fs.ErrExist)
 		}
 		return fail("cannot be given its name", "the file system must know hard links", err)
 	}

@@ -4,5 +4,6 @@ package seal
 
 import "io/fs"
 
-// foreignOwner knows no owners here: files have access lists, and a mode that tells nothing of them.
+// foreignOwner never reports a foreign owner, because this platform uses access control lists instead of Unix owners
+// and modes.
 func foreignOwner(fs.FileInfo) (uid uint32, foreign bool) { return 0, false }

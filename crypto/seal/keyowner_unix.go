@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// foreignOwner returns the owner of a file and whether it is somebody else than root and the user of this process.
+// foreignOwner returns a file's owner, and whether the owner is neither root nor the user of this process.
 func foreignOwner(info fs.FileInfo) (uid uint32, foreign bool) {
 	stat, ok := info.Sys().(*syscall.Stat_t)
 	if !ok {

@@ -1,9 +1,9 @@
-// Package systemd has the unit that init and join install.
+// Package systemd embeds the systemd unit that `meridian init` and `meridian join` install.
 package systemd
 
 import _ "embed"
 
-// Unit is meridian@.service.
+// Unit is the content of meridian@.service.
 //
 //go:embed meridian@.service
 var Unit []byte

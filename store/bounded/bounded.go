@@ -1,6 +1,5 @@
-// Package bounded reads files and streams whole, up to a bound: a path may name
-// a backup by mistake, or /dev/zero. What it reads may be secret, and it leaves
-// no copy behind.
+// Package bounded reads a whole file or stream up to a size limit, because a path may by mistake name a backup or
+// /dev/zero. The data may be secret, so the package wipes every buffer that it does not return.
 package bounded
 
 import (
@@ -10,36 +9,36 @@ import (
 	"os"
 )
 
-// Settings is the bound of configuration, certificates and their keys. All the
-// authorities that a system trusts take a tenth of it.
+// MaxConfigBytes is the limit for configuration files, certificates and their keys. A system's whole CA bundle is about
+// a tenth of that.
 const Settings = 4 << 20
 
-// ErrTooLong marks what goes on beyond its bound.
+// ErrTooLong means that the input exceeds the limit. Its text is a fragment of the error that wraps it.
 var ErrTooLong = errors.New("is longer")
 
-// ReadFile reads a file of at most most bytes.
-func ReadFile(path string, most int) ([]byte, error) {
+// ReadFile reads a file of at most limit bytes.
+func ReadFile(path string, limit int) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	return Read(f, path, most)
+	return Read(f, path, limit)
 }
 
-// Read reads a stream of at most most bytes; name is for the error.
-func Read(r io.Reader, name string, most int) ([]byte, error) {
+// Read reads a stream of at most limit bytes. name identifies the stream in the error for a longer stream.
+func Read(r io.Reader, name string, limit int) ([]byte, error) {
 	var data []byte
 	for {
 		if len(data) == cap(data) {
 			full := data
-			data = append(make([]byte, 0, min(2*len(full)+512, most+1)), full...)
+			data = append(make([]byte, 0, min(2*len(full)+512, limit+1)), full...)
 			clear(full)
 		}
 		n, err := r.Read(data[len(data):cap(data)])
 		data = data[:len(data)+n]
-		if len(data) > most {
-			err = fmt.Errorf("%s %w than %d bytes", name, ErrTooLong, most)
+		if len(data) > limit {
+			err = fmt.Errorf("%s %w than %d bytes", name, ErrTooLong, limit)
 		}
 		switch {
 		case err == io.EOF:

@@ -1,5 +1,5 @@
-// Package durable lets files outlast a loss of power. A file is there afterwards only if its content was synced, and then
-// the folder that has its name.
+// Package durable writes files so that they survive a power loss. That requires syncing first the file's content and
+// then the directory that contains its name.
 //
-// It imports the standard library alone, so that whoever keeps files can use it.
+// The package imports no other package of the project, so any package that writes files can use it.
 package durable

@@ -9,10 +9,10 @@ import (
 	"github.com/google/renameio/v2"
 )
 
-// Sync puts the content of a file on disk. It is a variable for tests, which want to know what is synced, and when.
+// Sync flushes a file to disk. It is a variable so that tests can observe which files are synced, and in which order.
 var Sync = (*os.File).Sync
 
-// SyncDir puts the names in a folder on disk: new and changed ones, and that others are gone.
+// SyncDir flushes a directory to disk, which makes the creation, renaming and removal of its files durable.
 func SyncDir(dir string) error {
 	f, err := os.Open(dir)
 	if err != nil {
@@ -21,7 +21,7 @@ func SyncDir(dir string) error {
 	return errors.Join(Sync(f), f.Close())
 }
 
-// WriteFile puts a file on disk under its name, whole or not at all. One that it replaces passes its mode on.
+// WriteFile writes a file atomically and durably. If it replaces a file, the new file keeps the old file's mode.
 func WriteFile(path string, content []byte, mode os.FileMode) error {
 	dir := filepath.Dir(path)
 	if err := renameio.WriteFile(path, content, mode, renameio.WithTempDir(dir), renameio.IgnoreUmask()); err != nil {
@@ -30,14 +30,16 @@ func WriteFile(path string, content []byte, mode os.FileMode) error {
 	return SyncDir(dir)
 }
 
-// temporary is a name that renameio gives: a dot, the file's own, and 63 random bits. No date has as many digits.
-var temporary = regexp.MustCompile(`^\..*[0-9]{15}$`)
+// tempFileName matches the temporary files of renameio: a dot, the target's name, and a random 63-bit number. No date
+// in a file name has that many digits.
+var tempFileName = regexp.MustCompile(`^\..*[0-9]{15}$`)
 
-// Sweep removes what WriteFile has left in a folder when it was killed. Nobody may be writing there.
+// RemoveTempFiles removes the temporary files that an interrupted WriteFile left in a directory. No write to that
+// directory may be in progress.
 func Sweep(dir string) error {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
-		if e.Type().IsRegular() && temporary.MatchString(e.Name()) {
+		if e.Type().IsRegular() && tempFileName.MatchString(e.Name()) {
 			err = errors.Join(err, os.Remove(filepath.Join(dir, e.Name())))
 		}
 	}

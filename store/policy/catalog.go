@@ -12,8 +12,8 @@ import (
 type Catalog struct {
 	Permissions  []Permission
 	Unrestricted []string            // actions that every caller may use
-	RootOnly     []string            // actions that no policy allows
-	Synonyms     map[string][]string // the permissions behind names that people write instead, in lower case
+	RootOnly     []string            // actions that only root may use, whatever a policy says
+	Synonyms     map[string][]string // maps a commonly mistaken name, in lower case, to the right permissions
 
 	// The rest is optional. The linter makes no finding that depends on a missing value.
 	Region, Account string
@@ -25,7 +25,7 @@ type Catalog struct {
 // Permission is an action, and one form of the resource on which it is authorized.
 type Permission struct {
 	Action string
-	// Resource has the words REGION, ACCOUNT, KEYID, NAME (of an alias), USERNAME and POLICYNAME for the parts that vary.
+	// Resource is an ARN with the placeholders REGION, ACCOUNT, KEYID, NAME (of an alias), USERNAME and POLICYNAME.
 	Resource   string
 	HasContext bool // requests can have an encryption context
 }
@@ -38,7 +38,8 @@ type target struct {
 
 func (t target) isOnKey() bool { return strings.HasSuffix(t.Resource, ":key/KEYID") }
 
-// targets fills in what is known of the permissions' resources. keyID may be empty.
+// targets returns a target for each permission, with the region, the account and keyID filled in where they are known.
+// keyID may be empty.
 func (c *Catalog) targets(keyID string) []target {
 	known := strings.NewReplacer(
 		"REGION", cmp.Or(c.Region, "REGION"),
@@ -63,17 +64,17 @@ func (c *Catalog) Validate(p *Policy) error {
 	for i := range p.Statements {
 		s := &p.Statements[i]
 		at := slices.IndexFunc(s.Conditions, func(c Condition) bool { return c.unsupported != nil })
-		if at >= 0 && len(s.reachable(anyRegion.targets(""))) > 0 {
+		if at >= 0 && len(s.reachableTargets(anyRegion.targets(""))) > 0 {
 			return fmt.Errorf("statement %d: %w", i+1, s.Conditions[at].unsupported)
 		}
 	}
 	return nil
 }
 
-// reachable returns the targets whose action and resource the statement can match.
-func (s *Statement) reachable(targets []target) []target {
+// reachableTargets returns the targets whose action and resource the statement can match.
+func (s *Statement) reachableTargets(targets []target) []target {
 	canMatch := map[*template]bool{}
-	return filter(targets, func(t target) bool {
+	return filterTargets(targets, func(t target) bool {
 		if !s.actions.match(t.Action) {
 			return false
 		}
@@ -84,7 +85,8 @@ func (s *Statement) reachable(targets []target) []target {
 	})
 }
 
-func filter(targets []target, keep func(target) bool) []target {
+// filterTargets returns a new slice with the targets for which keep is true.
+func filterTargets(targets []target, keep func(target) bool) []target {
 	return slices.DeleteFunc(slices.Clone(targets), func(t target) bool { return !keep(t) })
 }
 

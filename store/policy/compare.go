@@ -6,29 +6,30 @@ import (
 	"strings"
 )
 
-// When an action is allowed, where no condition has a say.
+// The results of [StatementSet.When] that do not depend on a condition.
 const (
 	Always = "always"
 	Never  = "never"
 )
 
-// Bearing are the statements that apply to one user and one resource with its tags, whatever else a request may have.
-type Bearing []*Statement
+// StatementSet holds the statements that apply to one user and one resource with its tags, for any action and any other
+// request properties.
+type StatementSet []*Statement
 
-// When says when an action is allowed: Always, Never, or conditions in words.
-func (b Bearing) When(action string) string {
+// When describes when the statements allow an action: Always, Never, or a phrase such as "if A or B, unless C".
+func (b StatementSet) When(action string) string {
 	var allows, denies []string
 	needsDecrypt := (action == ActionReEncryptFrom || action == ActionExportDataKey) &&
 		slices.ContainsFunc(b, func(s *Statement) bool { return !s.Deny && s.actions.match(ActionDecrypt) })
 	for _, s := range b {
 		switch {
 		case s.Deny && needsDecrypt && s.actions.match(ActionDecrypt): // see Request.DecryptAction
-			denies = append(denies, s.openConditions())
+			denies = append(denies, s.describeRequestConditions())
 		case !s.actions.match(action):
 		case s.Deny:
-			denies = append(denies, s.openConditions())
+			denies = append(denies, s.describeRequestConditions())
 		default:
-			allows = append(allows, s.openConditions())
+			allows = append(allows, s.describeRequestConditions())
 		}
 	}
 	if len(allows) == 0 || slices.Contains(denies, "") {
@@ -36,21 +37,23 @@ func (b Bearing) When(action string) string {
 	}
 	when := Always
 	if !slices.Contains(allows, "") {
-		when = "if " + anyOf(allows)
+		when = "if " + joinAlternatives(allows)
 	}
 	if len(denies) > 0 {
-		when += ", unless " + anyOf(denies)
+		when += ", unless " + joinAlternatives(denies)
 	}
 	return when
 }
 
-func anyOf(cases []string) string {
+// joinAlternatives sorts the cases, removes duplicates and joins them with "or".
+func joinAlternatives(cases []string) string {
 	slices.Sort(cases)
 	return strings.Join(slices.Compact(cases), " or ")
 }
 
-// openConditions are those that a request decides.
-func (s *Statement) openConditions() string {
+// describeRequestConditions returns the statement's conditions that depend on the request, joined with "and". It omits
+// conditions on tags, which depend only on the resource. The result is empty if no condition remains.
+func (s *Statement) describeRequestConditions() string {
 	var all []string
 	for _, c := range s.Conditions {
 		if c.source == KeyTag {
@@ -65,34 +68,35 @@ func (s *Statement) openConditions() string {
 	return strings.Join(all, " and ")
 }
 
-// Difference is what changes for some actions, in the words of When.
+// Difference lists actions whose permission changes in the same way. Before and After are results of
+// [StatementSet.When].
 type Difference struct {
 	Actions       []string
 	Before, After string
 }
 
-// Compare returns the differences among some actions.
-func Compare(before, after Bearing, actions []string) (all []Difference) {
+// Compare returns the actions whose permission differs between two statement sets, grouped by the kind of change.
+func Compare(before, after StatementSet, actions []string) (all []Difference) {
 	for _, action := range actions {
-		was := before.When(action)
-		is := after.When(action)
-		if was == is {
+		whenBefore := before.When(action)
+		whenAfter := after.When(action)
+		if whenBefore == whenAfter {
 			continue
 		}
-		i := slices.IndexFunc(all, func(d Difference) bool { return d.Before == was && d.After == is })
+		i := slices.IndexFunc(all, func(d Difference) bool { return d.Before == whenBefore && d.After == whenAfter })
 		if i < 0 {
 			i = len(all)
-			all = append(all, Difference{Before: was, After: is})
+			all = append(all, Difference{Before: whenBefore, After: whenAfter})
 		}
 		all[i].Actions = append(all[i].Actions, action)
 	}
 	return all
 }
 
-// Resources returns what the statements name, with Resource or NotResource.
+// Resources returns the entries of every statement's Resource or NotResource element.
 func (p *Policy) Resources() (all []string) {
 	for _, s := range p.Statements {
-		for _, r := range s.resources.any {
+		for _, r := range s.resources.entries {
 			all = append(all, r.String())
 		}
 	}

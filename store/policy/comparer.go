@@ -11,35 +11,37 @@ import (
 // statements by a sum, under which the caller can cache the result of [Compare].
 type Comparer struct {
 	scopes  []scope
-	indexOf map[string]int // of scopes, by Statement.scopeText
+	indexOf map[string]int // maps Statement.scopeText to an index of scopes
 
 	resource            Request
 	generation          int // counts calls of SetResource
-	keyBefore, keyAfter Bearing
+	keyBefore, keyAfter StatementSet
 }
 
 // scope stands for all statements with the same resources and tag conditions.
 type scope struct {
 	statement  *Statement
-	generation int // for which matches was computed
+	generation int // the Comparer.generation for which matches was computed
 	matches    bool
 }
 
-// Holder is a user with the statements of its policies.
+// Subject is a user whose permissions are compared. Its statements are grouped by how the change affects their policy.
 type Holder struct {
 	user                      Request
-	unchanged, removed, added []scoped
+	unchanged, removed, added []scopedStatement
 }
 
-type scoped struct {
+// A scopedStatement is a statement with the index of its scope in Comparer.scopes.
+type scopedStatement struct {
 	*Statement
 	scope int
 }
 
-// Sums identify the statements that apply before and after a change, within one process.
+// Sums are order-independent hashes of the statements that apply before and after a change. They are comparable only
+// within one process.
 type Sums struct{ Before, After uint64 }
 
-// AddHolder registers a user with its policies before and after the change.
+// AddSubject registers a user with the user's policies before and after the change. Policies are compared by pointer.
 func (c *Comparer) AddHolder(id, name string, before, after []*Policy) *Holder {
 	h := &Holder{user: Request{User: id, UserName: name}}
 	for _, p := range before {
@@ -57,7 +59,8 @@ func (c *Comparer) AddHolder(id, name string, before, after []*Policy) *Holder {
 	return h
 }
 
-func (c *Comparer) appendScoped(all []scoped, p *Policy) []scoped {
+// appendScoped appends the statements of p to all, and registers the scopes that are new.
+func (c *Comparer) appendScoped(all []scopedStatement, p *Policy) []scopedStatement {
 	if c.indexOf == nil {
 		c.indexOf = map[string]int{}
 	}
@@ -70,7 +73,7 @@ func (c *Comparer) appendScoped(all []scoped, p *Policy) []scoped {
 			c.indexOf[text] = index
 			c.scopes = append(c.scopes, scope{statement: s})
 		}
-		all = append(all, scoped{s, index})
+		all = append(all, scopedStatement{s, index})
 	}
 	return all
 }
@@ -80,43 +83,47 @@ func (c *Comparer) appendScoped(all []scoped, p *Policy) []scoped {
 func (c *Comparer) SetResource(resource string, tags map[string]string, keyBefore, keyAfter *Policy) {
 	c.resource = Request{Resource: resource, Tags: tags}
 	c.generation++
-	c.keyBefore = c.inScope(c.keyBefore[:0], keyBefore)
-	c.keyAfter = c.inScope(c.keyAfter[:0], keyAfter)
+	c.keyBefore = c.appendInScope(c.keyBefore[:0], keyBefore)
+	c.keyAfter = c.appendInScope(c.keyAfter[:0], keyAfter)
 }
 
-func (c *Comparer) inScope(b Bearing, key *Policy) Bearing {
+// appendInScope appends the statements of a key's policy that match the selected resource. key may be nil.
+func (c *Comparer) appendInScope(b StatementSet, key *Policy) StatementSet {
 	if key == nil {
 		return b
 	}
 	for i := range key.Statements {
-		if s := &key.Statements[i]; s.hasInScope(&c.resource) {
+		if s := &key.Statements[i]; s.matchesScope(&c.resource) {
 			b = append(b, s)
 		}
 	}
 	return b
 }
 
-// Sums identifies a user's statements on the resource. changed is false if the change leaves them as they are.
+// Sums returns the hashes of a user's statements on the selected resource. changed is false if the change does not
+// affect those statements.
 func (c *Comparer) Sums(h *Holder) (sums Sums, changed bool) {
-	sums.Before = c.sumOwn(h.removed) + h.sumKey(c.keyBefore)
-	sums.After = c.sumOwn(h.added) + h.sumKey(c.keyAfter)
+	sums.Before = c.sumUserStatements(h.removed) + h.sumKeyStatements(c.keyBefore)
+	sums.After = c.sumUserStatements(h.added) + h.sumKeyStatements(c.keyAfter)
 	if sums.Before == sums.After {
 		return Sums{}, false
 	}
-	unchanged := c.sumOwn(h.unchanged)
+	unchanged := c.sumUserStatements(h.unchanged)
 	return Sums{sums.Before + unchanged, sums.After + unchanged}, true
 }
 
-func (c *Comparer) sumOwn(statements []scoped) (sum uint64) {
+// sumUserStatements adds up the hashes of the statements that match the selected resource.
+func (c *Comparer) sumUserStatements(statements []scopedStatement) (sum uint64) {
 	for _, s := range statements {
-		if c.matches(s.scope) {
+		if c.scopeMatches(s.scope) {
 			sum += s.sum
 		}
 	}
 	return sum
 }
 
-func (h *Holder) sumKey(statements Bearing) (sum uint64) {
+// sumKeyStatements adds up the hashes of the key policy statements that apply to the user.
+func (h *Holder) sumKeyStatements(statements StatementSet) (sum uint64) {
 	for _, s := range statements {
 		if s.appliesTo(&h.user) {
 			sum += s.sum
@@ -125,20 +132,21 @@ func (h *Holder) sumKey(statements Bearing) (sum uint64) {
 	return sum
 }
 
-func (c *Comparer) matches(index int) bool {
+// scopeMatches reports whether a scope matches the selected resource. It caches the result until the next SetResource.
+func (c *Comparer) scopeMatches(index int) bool {
 	s := &c.scopes[index]
 	if s.generation != c.generation {
 		s.generation = c.generation
-		s.matches = s.statement.hasInScope(&c.resource)
+		s.matches = s.statement.matchesScope(&c.resource)
 	}
 	return s.matches
 }
 
-// Statements returns a user's statements on the resource.
-func (c *Comparer) Statements(h *Holder) (before, after Bearing) {
-	collect := func(own []scoped, ofKey Bearing) (b Bearing) {
-		for _, s := range slices.Concat(h.unchanged, own) {
-			if c.matches(s.scope) {
+// Statements returns the statements that apply to a user on the selected resource, before and after the change.
+func (c *Comparer) Statements(h *Holder) (before, after StatementSet) {
+	collect := func(userPolicies []scopedStatement, ofKey StatementSet) (b StatementSet) {
+		for _, s := range slices.Concat(h.unchanged, userPolicies) {
+			if c.scopeMatches(s.scope) {
 				b = append(b, s.Statement)
 			}
 		}
@@ -152,8 +160,8 @@ func (c *Comparer) Statements(h *Holder) (before, after Bearing) {
 	return collect(h.removed, c.keyBefore), collect(h.added, c.keyAfter)
 }
 
-// hasInScope reports whether the statement matches a request's resource and tags.
-func (s *Statement) hasInScope(r *Request) bool {
+// matchesScope reports whether the statement matches a request's resource and tags.
+func (s *Statement) matchesScope(r *Request) bool {
 	for i := range s.Conditions {
 		if c := &s.Conditions[i]; c.source == KeyTag && !c.Holds(r) {
 			return false
@@ -162,9 +170,9 @@ func (s *Statement) hasInScope(r *Request) bool {
 	return s.resources.match(r.Resource)
 }
 
-// scopeText is equal for statements for which hasInScope is.
+// scopeText encodes everything that matchesScope reads, so statements with equal texts match the same resources.
 func (s *Statement) scopeText() string {
-	text := fmt.Sprintf("%t %q", s.resources.not, s.resources.any)
+	text := fmt.Sprintf("%t %q", s.resources.not, s.resources.entries)
 	for _, c := range s.Conditions {
 		if c.source == KeyTag {
 			text += fmt.Sprintf(" %t %q %q %q", c.inDeny, c.Operator, c.Key, c.Values)
@@ -175,7 +183,8 @@ func (s *Statement) scopeText() string {
 
 var sumSeed = maphash.MakeSeed()
 
-// computeSum hashes everything that [Bearing.When] reads of the statement.
+// computeSum hashes everything that [StatementSet.When] reads of the statement.
 func (s *Statement) computeSum() {
-	s.sum = maphash.String(sumSeed, fmt.Sprintf("%t %t %q %s", s.Deny, s.actions.not, s.actions.any, s.openConditions()))
+	text := fmt.Sprintf("%t %t %q %s", s.Deny, s.actions.not, s.actions.entries, s.describeRequestConditions())
+	s.sum = maphash.String(sumSeed, text)
 }

@@ -40,8 +40,8 @@ type Condition struct {
 
 	operator
 	quantifier   quantifier
-	source, name string // one of the keys above, and what follows it
-	fits         []func(value) bool
+	source, name string                      // a Key constant, and the name that follows it if it is a prefix
+	matchers     []func(conditionValue) bool // one for each of Values
 
 	// unsupported says why the condition cannot be evaluated. [Catalog.Validate] accepts that only in a statement for
 	// another service. Should a request reach it anyway, it fails closed: it holds in a Deny and not in an Allow.
@@ -49,31 +49,33 @@ type Condition struct {
 	inDeny      bool
 }
 
-// value is one of a request, or of a condition, in the field of its kind.
-type value struct {
+// A conditionValue is a parsed value from a request or a condition. Only the fields for its valueKind are set.
+type conditionValue struct {
 	text    string
 	number  float64
-	whole   int64 // tells apart ids that are too long for number
+	whole   int64 // distinguishes ids that are too long for a float64
 	isWhole bool
 	time    time.Time
 	address netip.Addr
 }
 
-type kind string
+// valueKind is the type of the values that an operator compares. The string describes the type in error messages.
+type valueKind string
 
 const (
-	text    kind = "a text"
-	number  kind = "a number"
-	date    kind = "a time such as 2027-01-31T12:00:00Z"
-	boolean kind = "true or false"
-	address kind = "an address or a network such as 10.0.0.0/8"
+	kindString  valueKind = "a text"
+	kindNumber  valueKind = "a number"
+	kindDate    valueKind = "a time such as 2027-01-31T12:00:00Z"
+	kindBool    valueKind = "true or false"
+	kindAddress valueKind = "an address or a network such as 10.0.0.0/8"
 )
 
-func (k kind) read(s string) (v value, ok bool) {
+// parse parses s as a value of kind k, and reports whether s is valid.
+func (k valueKind) parse(s string) (v conditionValue, ok bool) {
 	var err error
 	switch k {
-	case number:
-		if strings.TrimLeft(s, "0123456789+-.eE") != "" { // ParseFloat takes NaN, Inf and 0x1p3 too
+	case kindNumber:
+		if strings.TrimLeft(s, "0123456789+-.eE") != "" { // ParseFloat would also accept NaN, Inf and 0x1p3
 			return v, false
 		}
 		if !strings.ContainsAny(s, ".eE") {
@@ -81,96 +83,103 @@ func (k kind) read(s string) (v value, ok bool) {
 			v.isWhole = err == nil
 		}
 		v.number, err = strconv.ParseFloat(s, 64)
-	case date:
+	case kindDate:
 		v.time, err = time.Parse(time.RFC3339, s)
-	case address:
+	case kindAddress:
 		v.address, err = netip.ParseAddr(s)
-	case boolean:
-		return value{text: s}, strings.EqualFold(s, "true") || strings.EqualFold(s, "false")
+	case kindBool:
+		return conditionValue{text: s}, strings.EqualFold(s, "true") || strings.EqualFold(s, "false")
 	default:
 		v.text = s
 	}
 	return v, err == nil
 }
 
-// compare is for numbers and dates.
-func (v value) compare(w value) int {
+// compare orders two numbers or two dates.
+func (v conditionValue) compare(w conditionValue) int {
 	if v.isWhole && w.isWhole {
 		return cmp.Compare(v.whole, w.whole)
 	}
 	return cmp.Or(cmp.Compare(v.number, w.number), v.time.Compare(w.time))
 }
 
+// An operator describes a condition operator such as StringEquals. compile turns one value of the policy into a matcher
+// for request values, and reports whether the policy's value is valid. not negates the result of the matchers.
 type operator struct {
-	kind    kind
+	kind    valueKind
 	not     bool
-	compile func(k kind, written string) (fits func(value) bool, ok bool)
+	compile func(k valueKind, written string) (matcher func(conditionValue) bool, ok bool)
 }
 
 var operators = map[string]operator{
-	"StringEquals":              {text, false, equal},
-	"StringNotEquals":           {text, true, equal},
-	"StringEqualsIgnoreCase":    {text, false, equalFold},
-	"StringNotEqualsIgnoreCase": {text, true, equalFold},
-	"StringLike":                {text, false, like},
-	"StringNotLike":             {text, true, like},
-	"NumericEquals":             {number, false, ordered(0)},
-	"NumericNotEquals":          {number, true, ordered(0)},
-	"NumericLessThan":           {number, false, ordered(-1)},
-	"NumericLessThanEquals":     {number, false, ordered(-1, 0)},
-	"NumericGreaterThan":        {number, false, ordered(1)},
-	"NumericGreaterThanEquals":  {number, false, ordered(0, 1)},
-	"DateEquals":                {date, false, ordered(0)},
-	"DateNotEquals":             {date, true, ordered(0)},
-	"DateLessThan":              {date, false, ordered(-1)},
-	"DateLessThanEquals":        {date, false, ordered(-1, 0)},
-	"DateGreaterThan":           {date, false, ordered(1)},
-	"DateGreaterThanEquals":     {date, false, ordered(0, 1)},
-	"Bool":                      {boolean, false, equalFold},
-	"IpAddress":                 {address, false, within},
-	"NotIpAddress":              {address, true, within},
+	"StringEquals":              {kindString, false, compileEquals},
+	"StringNotEquals":           {kindString, true, compileEquals},
+	"StringEqualsIgnoreCase":    {kindString, false, compileEqualFold},
+	"StringNotEqualsIgnoreCase": {kindString, true, compileEqualFold},
+	"StringLike":                {kindString, false, compileLike},
+	"StringNotLike":             {kindString, true, compileLike},
+	"NumericEquals":             {kindNumber, false, compileOrdered(0)},
+	"NumericNotEquals":          {kindNumber, true, compileOrdered(0)},
+	"NumericLessThan":           {kindNumber, false, compileOrdered(-1)},
+	"NumericLessThanEquals":     {kindNumber, false, compileOrdered(-1, 0)},
+	"NumericGreaterThan":        {kindNumber, false, compileOrdered(1)},
+	"NumericGreaterThanEquals":  {kindNumber, false, compileOrdered(0, 1)},
+	"DateEquals":                {kindDate, false, compileOrdered(0)},
+	"DateNotEquals":             {kindDate, true, compileOrdered(0)},
+	"DateLessThan":              {kindDate, false, compileOrdered(-1)},
+	"DateLessThanEquals":        {kindDate, false, compileOrdered(-1, 0)},
+	"DateGreaterThan":           {kindDate, false, compileOrdered(1)},
+	"DateGreaterThanEquals":     {kindDate, false, compileOrdered(0, 1)},
+	"Bool":                      {kindBool, false, compileEqualFold},
+	"IpAddress":                 {kindAddress, false, compileNetwork},
+	"NotIpAddress":              {kindAddress, true, compileNetwork},
 }
 
-func equal(_ kind, written string) (func(value) bool, bool) {
-	return func(v value) bool { return v.text == written }, true
+func compileEquals(_ valueKind, written string) (func(conditionValue) bool, bool) {
+	return func(v conditionValue) bool { return v.text == written }, true
 }
 
-func equalFold(k kind, written string) (func(value) bool, bool) {
-	_, ok := k.read(written)
-	return func(v value) bool { return strings.EqualFold(v.text, written) }, ok
+func compileEqualFold(k valueKind, written string) (func(conditionValue) bool, bool) {
+	_, ok := k.parse(written)
+	return func(v conditionValue) bool { return strings.EqualFold(v.text, written) }, ok
 }
 
-func like(_ kind, written string) (func(value) bool, bool) {
+func compileLike(_ valueKind, written string) (func(conditionValue) bool, bool) {
 	p := newPattern(written, false)
-	return func(v value) bool { return p.match(v.text) }, true
+	return func(v conditionValue) bool { return p.match(v.text) }, true
 }
 
-func ordered(signs ...int) func(kind, string) (func(value) bool, bool) {
-	return func(k kind, written string) (func(value) bool, bool) {
-		bound, ok := k.read(written)
-		return func(v value) bool { return slices.Contains(signs, v.compare(bound)) }, ok
+// compileOrdered returns the compile function of an operator on numbers or dates. The operator matches if comparing the
+// request's value with the policy's gives one of signs: -1 for less, 0 for equal, 1 for greater.
+func compileOrdered(signs ...int) func(valueKind, string) (func(conditionValue) bool, bool) {
+	return func(k valueKind, written string) (func(conditionValue) bool, bool) {
+		bound, ok := k.parse(written)
+		return func(v conditionValue) bool { return slices.Contains(signs, v.compare(bound)) }, ok
 	}
 }
 
-// within refuses IPv4 that is written as IPv6, which no caller's address is.
-func within(k kind, written string) (func(value) bool, bool) {
+// compileNetwork compiles an address or a CIDR network. It rejects IPv4-mapped IPv6 notation, which would never match
+// because callers' addresses are unmapped first.
+func compileNetwork(k valueKind, written string) (func(conditionValue) bool, bool) {
 	network, err := netip.ParsePrefix(written)
-	if one, ok := k.read(written); ok {
-		network, err = one.address.Prefix(one.address.BitLen())
+	if single, ok := k.parse(written); ok {
+		network, err = single.address.Prefix(single.address.BitLen())
 	}
-	return func(v value) bool { return network.Contains(v.address.Unmap().WithZone("")) }, err == nil && !network.Addr().Is4In6()
+	contains := func(v conditionValue) bool { return network.Contains(v.address.Unmap().WithZone("")) }
+	return contains, err == nil && !network.Addr().Is4In6()
 }
 
 // keyKinds are the types of the fixed keys. A tag or a context value is parsed as the type that the operator takes.
-var keyKinds = map[string]kind{
-	KeySource:      address,
-	KeyTime:        date,
-	KeySecure:      boolean,
-	KeyMFA:         boolean,
-	KeyVPC:         text,
-	KeyContextKeys: text,
+var keyKinds = map[string]valueKind{
+	KeySource:      kindAddress,
+	KeyTime:        kindDate,
+	KeySecure:      kindBool,
+	KeyMFA:         kindBool,
+	KeyVPC:         kindString,
+	KeyContextKeys: kindString,
 }
 
+// newCondition compiles a condition. It records a problem in the field unsupported instead of failing.
 func newCondition(op, key string, values []string, inDeny bool) Condition {
 	c := Condition{Operator: op, Key: key, Values: values, source: key, inDeny: inDeny}
 	for _, prefix := range []quantifier{forAllValues, forAnyValue} {
@@ -189,6 +198,7 @@ func newCondition(op, key string, values []string, inDeny bool) Condition {
 	return c
 }
 
+// compileValues checks the condition's operator and key, and compiles a matcher for each value.
 func (c *Condition) compileValues() error {
 	keyKind, fixed := keyKinds[c.Key]
 	switch {
@@ -201,21 +211,21 @@ func (c *Condition) compileValues() error {
 		return fmt.Errorf("%s does not compare %s, which is %s", c.Operator, c.Key, keyKind)
 	}
 	for _, written := range c.Values {
-		fits, ok := c.compile(c.kind, written)
+		matcher, ok := c.compile(c.kind, written)
 		if !ok {
 			return fmt.Errorf("%s: %.64q is not %s", c.Operator, written, c.kind)
 		}
-		c.fits = append(c.fits, fits)
+		c.matchers = append(c.matchers, matcher)
 	}
 	return nil
 }
 
-// extended reports whether builds before feature level 7 reject the condition.
-func (c *Condition) extended() bool {
+// isExtended reports whether builds before feature level 7 reject the condition.
+func (c *Condition) isExtended() bool {
 	return c.unsupported != nil || c.quantifier != "" || c.Key == KeyMFA || c.Key == KeyVPC || c.Key == KeyContextKeys
 }
 
-// Holds evaluates the condition.
+// Holds reports whether the request satisfies the condition.
 func (c *Condition) Holds(r *Request) bool {
 	switch {
 	case c.unsupported != nil:
@@ -229,21 +239,22 @@ func (c *Condition) Holds(r *Request) bool {
 	return (ok && c.matches(v)) != c.not
 }
 
-func (c *Condition) matches(v value) bool {
-	for _, fits := range c.fits {
-		if fits(v) {
+// matches reports whether v matches any of the condition's values, ignoring negation.
+func (c *Condition) matches(v conditionValue) bool {
+	for _, matcher := range c.matchers {
+		if matcher(v) {
 			return true
 		}
 	}
 	return false
 }
 
-// holdsForContextKeys tests the names in the encryption context. Without a quantifier, one name has to match, or with
-// a Not operator none.
+// holdsForContextKeys tests the names in the encryption context. Without a quantifier, at least one name has to match,
+// or none if the operator is negated.
 func (c *Condition) holdsForContextKeys(r *Request) bool {
 	needAll := c.quantifier == forAllValues || c.quantifier == "" && c.not
 	for name := range r.Context.Encoded() {
-		satisfied := c.matches(value{text: name}) != c.not
+		satisfied := c.matches(conditionValue{text: name}) != c.not
 		if satisfied != needAll {
 			return satisfied
 		}
@@ -251,6 +262,7 @@ func (c *Condition) holdsForContextKeys(r *Request) bool {
 	return needAll
 }
 
+// isAbsent reports whether the request has no value for the condition's key.
 func (c *Condition) isAbsent(r *Request) bool {
 	switch c.source {
 	case KeyTag:
@@ -263,25 +275,27 @@ func (c *Condition) isAbsent(r *Request) bool {
 	return c.source == KeyVPC
 }
 
-func (c *Condition) valueOf(r *Request) (value, bool) {
+// valueOf returns the request's value for the condition's key. It returns false if the value is absent or cannot be
+// parsed as the operator's kind.
+func (c *Condition) valueOf(r *Request) (conditionValue, bool) {
 	switch c.source {
 	case KeySource:
 		from, err := netip.ParseAddrPort(r.Source)
-		return value{address: from.Addr()}, err == nil
+		return conditionValue{address: from.Addr()}, err == nil
 	case KeyTime:
-		return value{time: r.Time.Truncate(time.Second)}, true
+		return conditionValue{time: r.Time.Truncate(time.Second)}, true
 	case KeySecure:
-		return value{text: strconv.FormatBool(r.Secure)}, true
+		return conditionValue{text: strconv.FormatBool(r.Secure)}, true
 	case KeyMFA:
-		return value{text: "false"}, true
+		return conditionValue{text: "false"}, true
 	case KeyTag:
 		if s, ok := r.Tags[c.name]; ok {
-			return c.kind.read(s)
+			return c.kind.parse(s)
 		}
 	case KeyContext:
 		if b, ok := r.Context.Value(c.name); ok {
-			return c.kind.read(unsafe.String(unsafe.SliceData(b), len(b))) // nothing keeps it
+			return c.kind.parse(unsafe.String(unsafe.SliceData(b), len(b))) // the string is not retained
 		}
 	}
-	return value{}, false
+	return conditionValue{}, false
 }

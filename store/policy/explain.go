@@ -2,27 +2,29 @@ package policy
 
 import "slices"
 
-// Reason says why a request is not allowed. It repeats nothing of the request.
+// Reason explains why a request is not allowed. It contains no data from the request.
 type Reason struct {
-	Denied    bool   // by the statement; else it is the Allow that came nearest
-	Policy    string // empty: the key's
-	Statement int    // from 1; 0: none allows the user anything
-	Text      string
-	// Mismatch is what keeps the nearest from allowing: Action, Resource, and the operator and key of a condition.
+	Denied    bool   // true for a matching Deny; false for the Allow that is closest to matching
+	Policy    string // the policy's name; empty for the key's policy
+	Statement int    // starts at 1; 0 if no Allow applies to the user
+	Text      string // the statement's JSON
+	// Mismatch lists the parts of the closest Allow that do not match: "Action", "Resource", and the operator and key
+	// of the first unmet condition.
 	Mismatch []string
 }
 
-// Explain is for a request that is not Allowed.
-func Explain(r *Request, own []*Policy, key *Policy) (nearest Reason) {
-	if r.DecryptAction != "" && decryptionTakenAway(r, own, key) {
+// Explain returns the reason why [Allowed] denied a request: the first matching Deny, or else the Allow that is closest
+// to matching.
+func Explain(r *Request, userPolicies []*Policy, key *Policy) (nearest Reason) {
+	if r.DecryptAction != "" && isDecryptOverridden(r, userPolicies, key) {
 		decrypt := r.asDecryption()
-		return Explain(&decrypt, own, key)
+		return Explain(&decrypt, userPolicies, key)
 	}
 	if key != nil {
-		own = append(slices.Clip(own), key)
+		userPolicies = append(slices.Clip(userPolicies), key)
 	}
-	least := 0
-	for _, p := range own {
+	minDistance := 0
+	for _, p := range userPolicies {
 		for i := range p.Statements {
 			s := &p.Statements[i]
 			if !s.appliesTo(r) {
@@ -33,28 +35,29 @@ func Explain(r *Request, own []*Policy, key *Policy) (nearest Reason) {
 			switch {
 			case s.Deny && distance == 0:
 				return reason
-			case !s.Deny && (nearest.Statement == 0 || distance < least):
+			case !s.Deny && (nearest.Statement == 0 || distance < minDistance):
 				nearest = reason
-				least = distance
+				minDistance = distance
 			}
 		}
 	}
 	return nearest
 }
 
-// distance takes another resource for further away than another action, and that for further than a condition.
+// distance returns the parts of the statement that do not match the request, and a score that is 0 for a full match. A
+// wrong resource weighs more than a wrong action, which weighs more than an unmet condition.
 func (s *Statement) distance(r *Request) (mismatch []string, distance int) {
 	if !s.actions.match(r.Action) {
 		mismatch = append(mismatch, "Action")
-		distance = distance + 2
+		distance += 2
 	}
 	if !s.resources.match(r.Resource) {
 		mismatch = append(mismatch, "Resource")
-		distance = distance + 4
+		distance += 4
 	}
-	if c := s.unmet(r); c != nil {
+	if c := s.firstUnmetCondition(r); c != nil {
 		mismatch = append(mismatch, c.Operator+" "+c.Key)
-		distance = distance + 1
+		distance++
 	}
 	return mismatch, distance
 }

@@ -10,8 +10,8 @@ import (
 	"meridian/crypto"
 )
 
-// Finding is a part of a statement that does not do what it appears to do. Mostly it can never match a request, so
-// that an Allow allows nothing and a Deny denies nothing.
+// Finding is a part of a statement that does not do what it appears to do. Usually that part can never match a request,
+// so an Allow allows nothing and a Deny denies nothing.
 type Finding struct {
 	Statement  int    `json:"statement"` // from 1
 	Element    string `json:"element"`   // Action, NotAction, Resource, NotResource, Principal or Condition
@@ -29,32 +29,32 @@ const neverMatches = "never matches"
 // Lint checks a policy for users. It does not report actions and resources of other services.
 func (c *Catalog) Lint(p *Policy) []Finding {
 	l := linter{Catalog: c, targets: c.targets("")}
-	return l.run(p)
+	return l.lint(p)
 }
 
 // LintKeyPolicy checks the policy of a key. keyID is empty for a key that is not created yet.
 func (c *Catalog) LintKeyPolicy(p *Policy, keyID string) []Finding {
-	l := linter{Catalog: c, targets: filter(c.targets(keyID), target.isOnKey)}
-	return l.run(p)
+	l := linter{Catalog: c, targets: filterTargets(c.targets(keyID), target.isOnKey)}
+	return l.lint(p)
 }
 
 // linter checks one policy, a statement at a time.
 type linter struct {
 	*Catalog
-	targets  []target // on which the policy is evaluated
+	targets  []target // the permissions for which the policy is evaluated
 	findings []Finding
 
 	statement *Statement
 	number    int
 }
 
-func (l *linter) run(p *Policy) []Finding {
+func (l *linter) lint(p *Policy) []Finding {
 	for i := range p.Statements {
 		l.statement = &p.Statements[i]
 		l.number = i + 1
 		l.checkPrincipals()
 		l.checkActions()
-		reachable := l.statement.reachable(l.targets)
+		reachable := l.statement.reachableTargets(l.targets)
 		explained := l.checkResources() && len(reachable) == 0
 		if !explained {
 			l.checkActionsOnResources(reachable)
@@ -71,13 +71,14 @@ func (l *linter) report(element, value, problem, correction string) {
 }
 
 // element returns Action or Resource as the statement spells it.
-func (ps *patterns) element(name string) string {
+func (ps *patternList) element(name string) string {
 	if ps.not {
 		return "Not" + name
 	}
 	return name
 }
 
+// checkPrincipals reports principals that cannot exist in this account, and Allow principals that grant nothing.
 func (l *linter) checkPrincipals() {
 	account := cmp.Or(l.Account, "ACCOUNT")
 	root := newTemplate(RootARN(account))
@@ -103,9 +104,10 @@ func (l *linter) checkPrincipals() {
 	}
 }
 
+// checkActions reports the Action or NotAction entries that match no permission for which the policy is evaluated.
 func (l *linter) checkActions() {
 	actions := &l.statement.actions
-	for _, entry := range actions.any {
+	for _, entry := range actions.entries {
 		switch {
 		case slices.ContainsFunc(l.targets, func(t target) bool { return entry.match(t.Action) }):
 		case slices.ContainsFunc(l.Permissions, func(p Permission) bool { return entry.match(p.Action) }):
@@ -122,22 +124,23 @@ func (l *linter) checkActions() {
 // checkResources reports the entries that match no resource of the statement's actions, and whether there were any.
 func (l *linter) checkResources() bool {
 	s := l.statement
-	ofActions := filter(l.targets, func(t target) bool { return s.actions.match(t.Action) })
-	if len(ofActions) == 0 {
+	actionTargets := filterTargets(l.targets, func(t target) bool { return s.actions.match(t.Action) })
+	if len(actionTargets) == 0 {
 		if s.actions.not {
-			l.report("NotAction", s.actions.any[0].String(), "and the other entries leave no action", "exclude fewer actions")
+			l.report("NotAction", s.actions.entries[0].String(), "and the other entries leave no action",
+				"exclude fewer actions")
 		}
 		return false
 	}
 	before := len(l.findings)
-	for _, entry := range s.resources.any {
+	for _, entry := range s.resources.entries {
 		text := entry.String()
 		_, keyID, _ := strings.Cut(text, ":key/")
 		_, isKeyID := crypto.ParseKeyID(keyID)
 		switch {
 		case s.isOtherServicesResource(text):
-		case !anyIntersects(ofActions, text):
-			l.report(s.resources.element("Resource"), text, neverMatches, l.resourceCorrection(text, ofActions))
+		case !anyIntersects(actionTargets, text):
+			l.report(s.resources.element("Resource"), text, neverMatches, l.resourceCorrection(text, actionTargets))
 		case isKeyID && l.KeyExists != nil && !l.KeyExists(keyID):
 			l.report(s.resources.element("Resource"), text, neverMatches,
 				"this region has no such key; meridian key list shows the ids")
@@ -146,6 +149,7 @@ func (l *linter) checkResources() bool {
 	return len(l.findings) > before
 }
 
+// anyIntersects reports whether a pattern matches any resource of the targets. It tests each template only once.
 func anyIntersects(targets []target, pattern string) bool {
 	tried := map[*template]bool{}
 	return slices.ContainsFunc(targets, func(t target) bool {
@@ -161,17 +165,20 @@ func (l *linter) checkActionsOnResources(reachable []target) {
 	if s.actions.not {
 		return
 	}
-	forOtherService := slices.ContainsFunc(s.resources.any, func(p pattern) bool { return s.isOtherServicesResource(p.String()) })
-	for _, entry := range s.actions.any {
-		ofEntry := func(t target) bool { return entry.match(t.Action) }
-		all := filter(l.targets, ofEntry)
-		reached := filter(reachable, ofEntry)
+	forOtherService := slices.ContainsFunc(s.resources.entries, func(p pattern) bool {
+		return s.isOtherServicesResource(p.String())
+	})
+	for _, entry := range s.actions.entries {
+		matchesEntry := func(t target) bool { return entry.match(t.Action) }
+		all := filterTargets(l.targets, matchesEntry)
+		reached := filterTargets(reachable, matchesEntry)
 		switch {
 		case len(all) == 0:
 		case len(reached) > 0:
 			l.checkConditionKeys(entry, reached)
-		case entry.rest == "" || !forOtherService:
-			l.report("Action", entry.String(), neverMatches+" with these resources", "it is authorized on "+listForms(all))
+		case entry.middle == "" || !forOtherService:
+			l.report("Action", entry.String(), neverMatches+" with these resources",
+				"it is authorized on "+listForms(all))
 		}
 	}
 }
@@ -181,7 +188,8 @@ func (l *linter) checkConditionKeys(entry pattern, reached []target) {
 	hasContext := slices.ContainsFunc(reached, func(t target) bool { return t.HasContext })
 	hasTags := slices.ContainsFunc(reached, func(t target) bool { return strings.Contains(t.Resource, ":key/") })
 	for _, c := range l.statement.Conditions {
-		lacking := c.source == KeyTag && !hasTags || (c.source == KeyContext || c.source == KeyContextKeys) && !hasContext
+		needsContext := c.source == KeyContext || c.source == KeyContextKeys
+		lacking := (c.source == KeyTag && !hasTags) || (needsContext && !hasContext)
 		if lacking && !c.Holds(&Request{}) {
 			l.report("Action", entry.String(), neverMatches+", because its requests have no "+c.Key,
 				"move it to a statement without that condition")
@@ -207,7 +215,8 @@ func (l *linter) checkConditions() {
 		case c.hasOnlyPlaceholders():
 			l.report("Condition", value, "compares a tag with a value that no tag can have", "replace the placeholder")
 		case c.hasExpired(l.Now):
-			l.report("Condition", value, "never holds again, because its time has passed", "set a later time, or remove the statement")
+			l.report("Condition", value, "never holds again, because its time has passed",
+				"set a later time, or remove the statement")
 		}
 	}
 }
@@ -224,7 +233,7 @@ func (c *Condition) hasExpired(now time.Time) bool {
 		return false
 	}
 	return !slices.ContainsFunc(c.Values, func(written string) bool {
-		bound, _ := date.read(written) // compileValues has checked it
+		bound, _ := kindDate.parse(written) // compileValues has checked it
 		return !bound.time.Before(now.Truncate(time.Second))
 	})
 }

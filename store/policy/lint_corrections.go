@@ -21,7 +21,8 @@ var (
 	otherResourceType = regexp.MustCompile(`^acs:(kms|ram):[^/]*:(secret|keystore|certificate|role|group)`)
 )
 
-// isOtherServicesResource reports whether a resource of the statement is meant for something that Meridian does not have.
+// isOtherServicesResource reports whether a resource of the statement is meant for a service or resource type that
+// Meridian does not have.
 func (s *Statement) isOtherServicesResource(resource string) bool {
 	parts := strings.SplitN(resource, ":", 3)
 	switch {
@@ -30,17 +31,19 @@ func (s *Statement) isOtherServicesResource(resource string) bool {
 	case parts[1] == "kms" || parts[1] == "ram":
 		return otherResourceType.MatchString(resource)
 	}
-	isNotForKMS := func(action pattern) bool { return !strings.HasPrefix(strings.ToLower(action.head), "kms:") }
-	return !isMistypedService(parts[1]) && (s.actions.not || slices.ContainsFunc(s.actions.any, isNotForKMS))
+	isNotForKMS := func(action pattern) bool { return !strings.HasPrefix(strings.ToLower(action.prefix), "kms:") }
+	return !isMistypedService(parts[1]) && (s.actions.not || slices.ContainsFunc(s.actions.entries, isNotForKMS))
 }
 
-// isMistypedService recognizes kms and ram in another case or order. Names with another letter, such as cms, are real.
+// isMistypedService recognizes "kms" and "ram" with the wrong case or with swapped letters. Names with a different
+// letter, such as "cms", are real services.
 func isMistypedService(service string) bool {
 	letters := string(slices.Sorted(slices.Values([]byte(strings.ToLower(service)))))
 	return service != "kms" && service != "ram" && (letters == "kms" || letters == "amr")
 }
 
-// textCorrection recognizes the mistakes of copying and of templates. It returns "" if it finds none.
+// textCorrection suggests a fix for invisible characters or an unreplaced placeholder in text. It returns "" if it
+// finds neither.
 func textCorrection(text string) string {
 	invisible := func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsGraphic(r) }
 	switch {
@@ -103,14 +106,16 @@ func (l *linter) resourceCorrection(resource string, targets []target) string {
 	if len(parts) == 5 && parts[3] != "system" && l.Account != "" && !Matches(parts[3], l.Account) {
 		return "this account is " + l.Account
 	}
-	onKey := filter(targets, target.isOnKey)
+	onKey := filterTargets(targets, target.isOnKey)
 	if at := strings.Index(resource, "alias/"); at >= 0 && len(onKey) > 0 {
-		return fmt.Sprintf("a request that names an alias is authorized on the key behind it; write %s, as meridian key describe %s shows it",
+		return fmt.Sprintf(
+			"a request that names an alias is authorized on the key behind it; write %s, as meridian key describe %s shows it",
 			onKey[0].template.text, resource[at:])
 	}
 	return "these actions are authorized on " + listForms(targets)
 }
 
+// listForms describes the first few distinct resource forms of the targets, for a correction.
 func listForms(targets []target) string {
 	const shown = 4
 	forms := resourceForms(targets)

@@ -12,51 +12,56 @@ import (
 
 const (
 	maxSidChars = 128
-	// MaxSearched bounds the bytes that follow a * in all values of StringLike and StringNotLike of a policy. Each may be compared with
-	// each byte of a context, and whoever owns a key writes both.
-	MaxSearched = 512
+	// MaxWildcardSearchBytes limits the total number of bytes that follow the first * in a policy's StringLike and
+	// StringNotLike values. Matching can compare each such byte with each byte of an encryption context, and a key's
+	// owner controls both.
+	MaxWildcardSearchBytes = 512
 )
 
-// Parse reads a policy for users. Errors are parts of a sentence, for its author. A policy that is not stored yet also
-// has to pass [Catalog.Validate].
+// Parse parses a policy for users. Its errors are sentence fragments for the policy's author. A new policy must also
+// pass [Catalog.Validate] before it is stored.
 func Parse(name, document string) (*Policy, error) { return parse(name, document, false) }
 
-// ParseKey reads the policy of a key, which is for nobody until Bind.
+// ParseKey parses a key policy. The result applies to no user until [Policy.Bind] is called.
 func ParseKey(document string) (*Policy, error) { return parse("", document, true) }
 
-type object map[string]json.RawMessage
+type jsonObject map[string]json.RawMessage
 
-// parse refuses a text of which another reader could make another policy: encoding/json takes the last of two members, and names in any case.
-func parse(name, document string, ofKey bool) (*Policy, error) {
-	statements, err := statementsOf(document)
+// parse parses either kind of policy. It rejects documents that another JSON parser could read as a different policy:
+// encoding/json would silently accept duplicate fields and field names in any case.
+func parse(name, document string, isKeyPolicy bool) (*Policy, error) {
+	statements, err := splitStatements(document)
 	if err != nil {
 		return nil, err
 	}
 	p := &Policy{Name: name, Statements: make([]Statement, len(statements))}
 	for i, raw := range statements {
-		if err := p.Statements[i].read(raw, ofKey); err != nil {
+		if err := p.Statements[i].parse(raw, isKeyPolicy); err != nil {
 			return nil, fmt.Errorf("statement %d: %w", i+1, err)
 		}
 	}
-	if p.searched() > MaxSearched {
-		return nil, fmt.Errorf("more than %d bytes follow a * in its values of StringLike and StringNotLike", MaxSearched)
+	if p.wildcardSearchBytes() > MaxWildcardSearchBytes {
+		return nil, fmt.Errorf("more than %d bytes follow a * in its values of StringLike and StringNotLike",
+			MaxWildcardSearchBytes)
 	}
 	return p, nil
 }
 
-func statementsOf(document string) (statements []json.RawMessage, _ error) {
-	var top object
+// splitStatements validates the top level of a policy document and returns its statements, unparsed.
+func splitStatements(document string) (statements []json.RawMessage, _ error) {
+	var top jsonObject
 	var version string
 	err := json.Unmarshal([]byte(document), &top)
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
-		return nil, fmt.Errorf("it is not the JSON text of a policy, in line %d", 1+strings.Count(document[:syntax.Offset], "\n"))
+		line := 1 + strings.Count(document[:syntax.Offset], "\n")
+		return nil, fmt.Errorf("it is not the JSON text of a policy, in line %d", line)
 	}
-	members := json.NewDecoder(strings.NewReader(document))
-	members.UseNumber() // one that is too large is another fault
+	decoder := json.NewDecoder(strings.NewReader(document))
+	decoder.UseNumber() // a number that overflows float64 must not be reported as a duplicate field
 	switch {
 	case err != nil:
 		return nil, errors.New("it is not the JSON text of a policy")
-	case !membersDiffer(members):
+	case !hasUniqueFields(decoder):
 		return nil, errors.New("a member is given twice")
 	case !top.hasOnly("Version", "Statement"):
 		return nil, errors.New("only Version and Statement belong in it")
@@ -70,7 +75,8 @@ func statementsOf(document string) (statements []json.RawMessage, _ error) {
 	return statements, nil
 }
 
-func (o object) hasOnly(names ...string) bool {
+// hasOnly reports whether the object has no fields other than names.
+func (o jsonObject) hasOnly(names ...string) bool {
 	for name := range o {
 		if !slices.Contains(names, name) {
 			return false
@@ -79,8 +85,8 @@ func (o object) hasOnly(names ...string) bool {
 	return true
 }
 
-// membersDiffer reports whether no object in the next value of d, on any level, has two members of one name.
-func membersDiffer(d *json.Decoder) bool {
+// hasUniqueFields reports whether the next value of d is free of duplicate field names at every depth.
+func hasUniqueFields(d *json.Decoder) bool {
 	token, err := d.Token()
 	if err != nil {
 		return false
@@ -98,40 +104,48 @@ func membersDiffer(d *json.Decoder) bool {
 			}
 			seen[name] = true
 		}
-		if !membersDiffer(d) {
+		if !hasUniqueFields(d) {
 			return false
 		}
 	}
-	_, err = d.Token() // the end of it
+	_, err = d.Token() // the closing delimiter
 	return err == nil
 }
 
-func (s *Statement) read(raw json.RawMessage, ofKey bool) (err error) {
-	var o, principal object
+// parse fills in s from one statement of a policy document.
+func (s *Statement) parse(raw json.RawMessage, isKeyPolicy bool) (err error) {
+	var o, principal jsonObject
 	var effect string
 	switch {
 	case json.Unmarshal(raw, &o) != nil:
 		return errors.New("it must be an object")
 	case !o.hasOnly("Sid", "Effect", "Principal", "Action", "NotAction", "Resource", "NotResource", "Condition"):
-		return errors.New("only Sid, Effect, Principal, Action, NotAction, Resource, NotResource and Condition belong in it")
+		return errors.New(
+			"only Sid, Effect, Principal, Action, NotAction, Resource, NotResource and Condition belong in it")
 	case json.Unmarshal(o["Effect"], &effect) != nil || effect != "Allow" && effect != "Deny":
 		return errors.New("its Effect must be Allow or Deny")
-	case !ofKey && o["Principal"] != nil:
+	case !isKeyPolicy && o["Principal"] != nil:
 		return errors.New("a Principal belongs in the policy of a key only")
-	case ofKey && (json.Unmarshal(o["Principal"], &principal) != nil || len(principal) != 1 || texts(principal["RAM"]) == nil):
+	case isKeyPolicy &&
+		(json.Unmarshal(o["Principal"], &principal) != nil || len(principal) != 1 || parseStrings(principal["RAM"]) == nil):
 		return errors.New(`its Principal must be {"RAM":[...]}`)
 	}
-	*s = Statement{Text: string(raw), Deny: effect == "Deny", Principals: texts(principal["RAM"]), everybody: !ofKey}
-	anyText := ofKey && !s.Deny // as the first release took it
-	s.actions, err = o.patterns("Action", anyText)
+	*s = Statement{
+		Text:       string(raw),
+		Deny:       effect == "Deny",
+		Principals: parseStrings(principal["RAM"]),
+		allUsers:   !isKeyPolicy,
+	}
+	lenient := isKeyPolicy && !s.Deny // the first release accepted any string in these statements
+	s.actions, err = o.parsePatterns("Action", lenient)
 	if err != nil {
 		return err
 	}
-	s.resources, err = o.patterns("Resource", anyText)
+	s.resources, err = o.parsePatterns("Resource", lenient)
 	if err != nil {
 		return err
 	}
-	s.Conditions, err = conditions(o["Condition"], s.Deny)
+	s.Conditions, err = parseConditions(o["Condition"], s.Deny)
 	if err != nil {
 		return err
 	}
@@ -144,44 +158,47 @@ func checkSid(raw json.RawMessage) error {
 	control := func(r rune) bool {
 		return r < ' ' && !strings.ContainsRune("\t\r\n", r) || r == 0x7f || r == 0xfffe || r == 0xffff
 	}
-	if raw != nil && json.Unmarshal(raw, &sid) != nil || strings.ContainsFunc(sid, control) || utf8.RuneCountInString(sid) > maxSidChars {
+	notString := raw != nil && json.Unmarshal(raw, &sid) != nil
+	if notString || strings.ContainsFunc(sid, control) || utf8.RuneCountInString(sid) > maxSidChars {
 		return fmt.Errorf("its Sid must be a text of at most %d characters, without control characters", maxSidChars)
 	}
 	return nil
 }
 
-// patterns reads Action or Resource. What could never match is refused, for in a Deny or a Not form it would give more than it says.
-func (o object) patterns(member string, anyText bool) (ps patterns, _ error) {
-	raw := o[member]
-	isAction := member == "Action"
-	ps.not = o["Not"+member] != nil
+// parsePatterns parses the field Action or Resource, or its Not form. It rejects entries that could never match,
+// because in a Deny or a Not form they would grant more than the author intended. lenient skips that check, except for
+// a Not form.
+func (o jsonObject) parsePatterns(field string, lenient bool) (ps patternList, _ error) {
+	raw := o[field]
+	isAction := field == "Action"
+	ps.not = o["Not"+field] != nil
 	if ps.not == (raw != nil) {
-		return ps, fmt.Errorf("it must have either %s or Not%[1]s", member)
+		return ps, fmt.Errorf("it must have either %s or Not%[1]s", field)
 	} else if ps.not {
-		raw = o["Not"+member]
-		member = "Not" + member
-		anyText = false
+		raw = o["Not"+field]
+		field = "Not" + field
+		lenient = false
 	}
-	for _, text := range texts(raw) {
+	for _, text := range parseStrings(raw) {
 		switch {
-		case anyText || text[0] == '*':
+		case lenient || text[0] == '*':
 		case isAction && (!strings.ContainsAny(text, ":*") || strings.ContainsAny(text, " ,")):
-			return ps, fmt.Errorf("%s %.64q is none such as kms:Decrypt", member, text)
+			return ps, fmt.Errorf("%s %.64q is none such as kms:Decrypt", field, text)
 		case !isAction && !strings.HasPrefix(text, "acs:"):
-			return ps, fmt.Errorf("%s %.64q is no ARN such as acs:kms:*:*:key/KEYID", member, text)
+			return ps, fmt.Errorf("%s %.64q is no ARN such as acs:kms:*:*:key/KEYID", field, text)
 		}
-		if rest, ok := strings.CutPrefix(text, "acs:ram::"); ok { // a user is written so as a principal
+		if rest, ok := strings.CutPrefix(text, "acs:ram::"); ok { // the spelling that principals use for a user
 			text = "acs:ram:*:" + rest
 		}
-		ps.any = append(ps.any, newPattern(text, isAction))
+		ps.entries = append(ps.entries, newPattern(text, isAction))
 	}
-	if ps.any == nil {
-		return ps, fmt.Errorf("%s must be a text or a list of texts", member)
+	if ps.entries == nil {
+		return ps, fmt.Errorf("%s must be a text or a list of texts", field)
 	}
 	return ps, nil
 }
 
-// oneOrMany returns the items of a list, or else the value itself.
+// oneOrMany returns the items of a JSON array, or else the value itself as the only item.
 func oneOrMany(raw json.RawMessage) (items []json.RawMessage) {
 	if json.Unmarshal(raw, &items) != nil {
 		return []json.RawMessage{raw}
@@ -189,8 +206,8 @@ func oneOrMany(raw json.RawMessage) (items []json.RawMessage) {
 	return items
 }
 
-// texts returns nil unless there are only texts, and none is empty.
-func texts(raw json.RawMessage) (all []string) {
+// parseStrings parses a string or an array of strings. It returns nil if any item is empty or not a string.
+func parseStrings(raw json.RawMessage) (all []string) {
 	for _, item := range oneOrMany(raw) {
 		var text string
 		if json.Unmarshal(item, &text) != nil || text == "" {
@@ -201,8 +218,9 @@ func texts(raw json.RawMessage) (all []string) {
 	return all
 }
 
-// scalars returns nil unless there are only texts, numbers and booleans.
-func scalars(raw json.RawMessage) (all []string) {
+// parseScalars returns a scalar or an array of scalars as strings. It returns nil if any item is not a string, number
+// or boolean.
+func parseScalars(raw json.RawMessage) (all []string) {
 	for _, item := range oneOrMany(raw) {
 		text := string(item)
 		if strings.ContainsAny(text[:1], "[{n") || text[0] == '"' && json.Unmarshal(item, &text) != nil {
@@ -213,9 +231,10 @@ func scalars(raw json.RawMessage) (all []string) {
 	return all
 }
 
-func conditions(raw json.RawMessage, inDeny bool) (all []Condition, _ error) {
+// parseConditions parses a statement's Condition element, sorted by operator and key.
+func parseConditions(raw json.RawMessage, inDeny bool) (all []Condition, _ error) {
 	errForm := errors.New(`its Condition must be {"OPERATOR":{"KEY":[VALUE,...]}}`)
-	var byOperator map[string]object
+	var byOperator map[string]jsonObject
 	if raw != nil && json.Unmarshal(raw, &byOperator) != nil {
 		return nil, errForm
 	}
@@ -224,7 +243,7 @@ func conditions(raw json.RawMessage, inDeny bool) (all []Condition, _ error) {
 			return nil, errForm
 		}
 		for _, key := range slices.Sorted(maps.Keys(byOperator[op])) {
-			values := scalars(byOperator[op][key])
+			values := parseScalars(byOperator[op][key])
 			if values == nil {
 				return nil, errForm
 			}
@@ -234,7 +253,8 @@ func conditions(raw json.RawMessage, inDeny bool) (all []Condition, _ error) {
 	return all, nil
 }
 
-func (p *Policy) searched() (bytes int) {
+// wildcardSearchBytes returns the number of bytes that count toward MaxWildcardSearchBytes.
+func (p *Policy) wildcardSearchBytes() (bytes int) {
 	for _, s := range p.Statements {
 		for _, c := range s.Conditions {
 			for _, v := range c.Values {

@@ -105,8 +105,8 @@ func refusals() map[string]string {
 		condition("NumericLessThan", KeyTag+"a", `1e999`):         "is not a number",
 		condition("Bool", KeySecure, `'yes'`):                     "is not true or false",
 
-		like(MaxSearched-1, 1): "",
-		like(MaxSearched-1, 2): "more than 512 bytes follow a *",
+		like(MaxWildcardSearchBytes-1, 1): "",
+		like(MaxWildcardSearchBytes-1, 2): "more than 512 bytes follow a *",
 	}
 }
 
@@ -129,7 +129,7 @@ func TestKeyPoliciesOfTheFirstReleaseAreTaken(t *testing.T) {
 		`'Effect':'Allow','Principal':{'RAM':'anybody'},'Action':'Decrypt, Encrypt','Resource':'alias/a'`,
 		`'Sid':null,'Effect':'Allow','Principal':{'RAM':[' ','\u0000']},'Action':['?','\ud800'],'Resource':['acs:ram::',' ']`,
 		`'Sid':'` + strings.Repeat("ä", maxSidChars) + `',` + allowAll + to("acs:ram::2:role/r"),
-		"'Sid' : '' ,\n'Effect':'\\u0041llow','Action':'*" + strings.Repeat("x", 2*MaxSearched) + "','Resource':'\xff'" + to("*"),
+		"'Sid' : '' ,\n'Effect':'\\u0041llow','Action':'*" + strings.Repeat("x", 2*MaxWildcardSearchBytes) + "','Resource':'\xff'" + to("*"),
 	} {
 		if p, err := ParseKey(" " + document(statement, statement) + "\n"); err != nil || !p.Plain() {
 			t.Errorf("%s: %+v, %v", statement, p, err)

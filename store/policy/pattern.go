@@ -5,46 +5,51 @@ import (
 	"unicode/utf8"
 )
 
-// pattern is a text in which * stands for any characters and ? for one.
+// A pattern is a string in which * matches any sequence of characters and ? matches one character. It is split so that
+// the literal ends, where key ARNs differ, can be compared first.
 type pattern struct {
-	head, rest, tail string // rest is from the first of them to the last; the ARNs of keys differ in the tail
-	anyCase          bool   // of ASCII letters
+	prefix, middle, suffix string // middle extends from the first wildcard to the last
+	ignoreCase             bool   // for ASCII letters
 }
 
-func newPattern(text string, anyCase bool) pattern {
+func newPattern(text string, ignoreCase bool) pattern {
 	from := strings.IndexAny(text+"*", "*?")
 	to := max(from, strings.LastIndexAny(text, "*?")+1)
-	return pattern{text[:from], text[from:to], text[to:], anyCase}
+	return pattern{text[:from], text[from:to], text[to:], ignoreCase}
 }
 
 // String returns the pattern as it was written.
-func (p pattern) String() string { return p.head + p.rest + p.tail }
+func (p pattern) String() string { return p.prefix + p.middle + p.suffix }
 
 func (p *pattern) match(text string) bool {
-	from := len(p.head)
-	to := len(text) - len(p.tail)
-	if to < from || p.rest == "" && to > from {
+	from := len(p.prefix)
+	to := len(text) - len(p.suffix)
+	if to < from || p.middle == "" && to > from {
 		return false
 	}
-	return p.same(text[:from], p.head) && p.same(text[to:], p.tail) && p.matchRest(text[from:to])
+	return p.equal(text[:from], p.prefix) && p.equal(text[to:], p.suffix) && p.matchMiddle(text[from:to])
 }
 
-func (p *pattern) same(a, b string) bool { return a == b || p.anyCase && strings.EqualFold(a, b) }
+func (p *pattern) equal(a, b string) bool { return a == b || p.ignoreCase && strings.EqualFold(a, b) }
 
-// matchRest goes back to the last * only, which is enough: it takes no longer than the product of both lengths.
-func (p *pattern) matchRest(text string) bool {
-	rest := p.rest
-	afterStar := ""
-	atStar := ""
+// matchMiddle matches text against the wildcard part of the pattern. It backtracks only to the most recent *, which is
+// sufficient, so its time is bounded by the product of the two lengths.
+func (p *pattern) matchMiddle(text string) bool {
+	rest := p.middle
+	afterStar := "" // the pattern after the most recent *
+	atStar := ""    // the text at which matching afterStar was last tried
 	for text != "" {
 		switch {
 		case rest == "*":
 			return true
 		case rest != "" && rest[0] == '*':
-			rest, afterStar, atStar = rest[1:], rest[1:], text
+			rest = rest[1:]
+			afterStar = rest
+			atStar = text
 		case rest != "" && rest[0] == '?':
-			rest, text = rest[1:], skipRune(text)
-		case rest != "" && (rest[0] == text[0] || p.anyCase && lower(rest[0]) == lower(text[0])):
+			rest = rest[1:]
+			text = skipRune(text)
+		case rest != "" && (rest[0] == text[0] || p.ignoreCase && lower(rest[0]) == lower(text[0])):
 			rest = rest[1:]
 			text = text[1:]
 		case afterStar == "":
@@ -70,15 +75,16 @@ func lower(c byte) byte {
 	return c
 }
 
-// patterns are an Action or a Resource, or their Not forms.
-type patterns struct {
-	any []pattern
-	not bool
+// A patternList is an Action or Resource element, which matches if any entry does. With not set, it is a NotAction or
+// NotResource element, which matches if no entry does.
+type patternList struct {
+	entries []pattern
+	not     bool
 }
 
-func (ps *patterns) match(text string) bool {
-	for i := range ps.any {
-		if ps.any[i].match(text) {
+func (ps *patternList) match(text string) bool {
+	for i := range ps.entries {
+		if ps.entries[i].match(text) {
 			return !ps.not
 		}
 	}

@@ -1,5 +1,11 @@
-// Package policy reads RAM's language of policies, and judges requests by it. Judging takes no lock and allocates nothing, but for the
-// error of a tag or context that a condition can't read as its number, time or address.
+// Package policy parses and evaluates policies in the language of Alibaba Cloud RAM.
+//
+// [Parse] and [ParseKey] compile a document into a [Policy]. [Allowed] authorizes a [Request]: it needs a matching
+// Allow and no matching Deny. [Explain] gives the reason for a denial, a [Catalog] validates and lints policies, and a
+// [Comparer] computes how a change affects users' permissions.
+//
+// Evaluation takes no lock. It allocates only for the parse error when a tag or context value is not the number, time
+// or address that a condition expects.
 package policy
 
 import (
@@ -10,66 +16,70 @@ import (
 	"meridian/crypto"
 )
 
-// Policy is a document in the form in which it is judged. Once it is shared it is never modified.
+// Policy is a compiled policy document. It must not be modified once it is shared.
 type Policy struct {
-	Name       string // for explanations; a key's has none
+	Name       string // used in explanations; empty for a key policy
 	Statements []Statement
 }
 
-// Statement allows or denies.
+// Statement is one Allow or Deny rule of a policy.
 type Statement struct {
 	Text       string // its JSON, as written
 	Deny       bool
-	Principals []string // of a key's policy, as written
+	Principals []string // as written; only in a key policy
 	Conditions []Condition
 
-	actions, resources patterns
-	everybody          bool     // whom the policy is judged for
-	users              []string // else their ids
+	actions, resources patternList
+	allUsers           bool     // the statement applies to every user for whom the policy is evaluated
+	users              []string // otherwise, the ids of the users that it applies to
 	deniedNames        []string // a Deny also applies to any later user of the same name
 	sum                uint64   // see computeSum
 }
 
-// Request is what a user wants to do.
+// Request describes an operation to authorize.
 type Request struct {
-	User             string // its id
+	User             string // the user's id
 	UserName         string
 	Action, Resource string
-	Source           string // address and port
+	Source           string // the caller's address and port
 	Time             time.Time
 	Secure           bool
-	Tags             map[string]string // of the key
+	Tags             map[string]string // the key's tags
 	Context          crypto.Context
 
-	// DecryptAction is set for a request that passes a plaintext on, to another key or region. It is the permission
-	// that decrypts the same ciphertext. If a Deny takes that permission away, it denies this request too.
+	// DecryptAction is set for a request that passes a plaintext on to another key or region. It is the permission that
+	// would decrypt the same ciphertext. If a Deny overrides an Allow of that permission, this request is denied too.
 	DecryptAction string
 }
 
-// Allowed reports whether a policy of the user or that of the key allows a request, and none denies it. The key's may be nil.
-func Allowed(r *Request, own []*Policy, key *Policy) bool {
-	allowed, denied := evaluate(r, own, key)
-	return allowed && !denied && (r.DecryptAction == "" || !decryptionTakenAway(r, own, key))
+// Allowed reports whether one of the user's policies or the key's policy allows a request, and none denies it. key may
+// be nil.
+func Allowed(r *Request, userPolicies []*Policy, key *Policy) bool {
+	allowed, denied := evaluate(r, userPolicies, key)
+	return allowed && !denied && (r.DecryptAction == "" || !isDecryptOverridden(r, userPolicies, key))
 }
 
-func evaluate(r *Request, own []*Policy, key *Policy) (allowed, denied bool) {
-	allowed, denied = key.judge(r)
-	for _, p := range own {
-		allows, denies := p.judge(r)
+// evaluate reports whether any of the policies has a matching Allow, and whether any has a matching Deny.
+func evaluate(r *Request, userPolicies []*Policy, key *Policy) (allowed, denied bool) {
+	allowed, denied = key.evaluate(r)
+	for _, p := range userPolicies {
+		allows, denies := p.evaluate(r)
 		allowed = allowed || allows
 		denied = denied || denies
 	}
 	return allowed, denied
 }
 
-// decryptionTakenAway reports whether a Deny overrides an Allow of r.DecryptAction. A user who was never allowed to
-// decrypt, such as a migration client, got its permission to move ciphertexts on purpose, and keeps it.
-func decryptionTakenAway(r *Request, own []*Policy, key *Policy) bool {
+// isDecryptOverridden reports whether a Deny overrides an Allow of r.DecryptAction. A Deny alone is not enough: a user
+// who was never allowed to decrypt, such as a migration client, was deliberately permitted to move ciphertexts and
+// keeps that permission.
+func isDecryptOverridden(r *Request, userPolicies []*Policy, key *Policy) bool {
 	decrypt := r.asDecryption()
-	allowed, denied := evaluate(&decrypt, own, key)
+	allowed, denied := evaluate(&decrypt, userPolicies, key)
 	return allowed && denied
 }
 
+// asDecryption returns a copy of the request with DecryptAction as its action.
 func (r *Request) asDecryption() Request {
 	decrypt := *r
 	decrypt.Action = r.DecryptAction
@@ -85,12 +95,13 @@ const (
 	ActionAsymmetricDecrypt = "kms:AsymmetricDecrypt"
 )
 
-func (p *Policy) judge(r *Request) (allows, denies bool) {
+// evaluate reports whether the policy has a matching Allow, and whether it has a matching Deny. p may be nil.
+func (p *Policy) evaluate(r *Request) (allows, denies bool) {
 	if p == nil {
 		return false, false
 	}
 	for i := range p.Statements {
-		if s := &p.Statements[i]; s.Covers(r) && s.unmet(r) == nil {
+		if s := &p.Statements[i]; s.Covers(r) && s.firstUnmetCondition(r) == nil {
 			allows = allows || !s.Deny
 			denies = denies || s.Deny
 		}
@@ -98,18 +109,20 @@ func (p *Policy) judge(r *Request) (allows, denies bool) {
 	return allows, denies
 }
 
-// Covers reports whether the statement is about the request's user, action and resource, whatever its conditions say.
+// Covers reports whether the statement matches the request's user, action and resource, ignoring its conditions.
 func (s *Statement) Covers(r *Request) bool {
 	return s.appliesTo(r) && s.actions.match(r.Action) && s.resources.match(r.Resource)
 }
 
-func (s *Statement) isFor(user string) bool { return s.everybody || slices.Contains(s.users, user) }
+func (s *Statement) isFor(user string) bool { return s.allUsers || slices.Contains(s.users, user) }
 
+// appliesTo reports whether the statement applies to the request's user, by id or, for a Deny, by name.
 func (s *Statement) appliesTo(r *Request) bool {
 	return s.isFor(r.User) || slices.Contains(s.deniedNames, r.UserName)
 }
 
-func (s *Statement) unmet(r *Request) *Condition {
+// firstUnmetCondition returns the first condition that the request does not satisfy, or nil.
+func (s *Statement) firstUnmetCondition(r *Request) *Condition {
 	for i := range s.Conditions {
 		if c := &s.Conditions[i]; !c.Holds(r) {
 			return c
@@ -118,12 +131,12 @@ func (s *Statement) unmet(r *Request) *Condition {
 	return nil
 }
 
-// IsFor reports whether a key's policy, which may be nil, allows or denies a user anything.
+// IsFor reports whether a key policy has a statement that applies to the user with the given id. p may be nil.
 func (p *Policy) IsFor(user string) bool {
 	return p != nil && slices.ContainsFunc(p.Statements, func(s Statement) bool { return s.isFor(user) })
 }
 
-// DeniesName reports whether a key's policy, which may be nil, has a Deny for the user of this name.
+// DeniesName reports whether a key policy has a Deny for the user with the given name. p may be nil.
 func (p *Policy) DeniesName(name string) bool {
 	return p != nil && slices.ContainsFunc(p.Statements, func(s Statement) bool {
 		return slices.Contains(s.deniedNames, name)
@@ -134,7 +147,7 @@ func (p *Policy) DeniesName(name string) bool {
 func (p *Policy) Extended() bool {
 	for i := range p.Statements {
 		for j := range p.Statements[i].Conditions {
-			if p.Statements[i].Conditions[j].extended() {
+			if p.Statements[i].Conditions[j].isExtended() {
 				return true
 			}
 		}
@@ -142,19 +155,20 @@ func (p *Policy) Extended() bool {
 	return false
 }
 
-// Offers reports whether a statement allows an action on anything.
+// AllowsAction reports whether any Allow statement matches the action, regardless of resources and conditions.
 func (p *Policy) Offers(action string) bool {
 	return slices.ContainsFunc(p.Statements, func(s Statement) bool { return !s.Deny && s.actions.match(action) })
 }
 
-// Plain reports whether the policy only allows, by Action and Resource: all that the first release took.
+// Plain reports whether the policy uses only the features of the first release: Allow statements with Action and
+// Resource, and no conditions.
 func (p *Policy) Plain() bool {
 	return !slices.ContainsFunc(p.Statements, func(s Statement) bool {
 		return s.Deny || s.actions.not || s.resources.not || len(s.Conditions) > 0
 	})
 }
 
-// Users returns the names of the account's users that a key's policy has as principals, sorted.
+// Users returns the sorted, distinct names of the account's users that a key policy lists as principals.
 func (p *Policy) Users(account string) (names []string) {
 	for _, s := range p.Statements {
 		for _, principal := range s.Principals {
@@ -167,10 +181,10 @@ func (p *Policy) Users(account string) (names []string) {
 	return slices.Compact(names)
 }
 
-// Bind gives the principals of a key's policy their meaning; ids are those of users by name. It returns the principals that are
-// denied something and stand for nobody.
-func (p *Policy) Bind(account string, ids map[string]string) (deniedInVain []string) {
-	whole := []string{"*", "acs:ram::" + account + ":*", RootARN(account)}
+// Bind resolves the principals of a key policy to users. ids maps user names to user ids. Bind returns the principals
+// of Deny statements that match no user, and so deny nothing.
+func (p *Policy) Bind(account string, ids map[string]string) (unresolvedDenies []string) {
+	wholeAccount := []string{"*", "acs:ram::" + account + ":*", RootARN(account)}
 	for i := range p.Statements {
 		s := &p.Statements[i]
 		for _, principal := range s.Principals {
@@ -179,18 +193,22 @@ func (p *Policy) Bind(account string, ids map[string]string) (deniedInVain []str
 				s.deniedNames = append(s.deniedNames, name)
 			}
 			switch {
-			case slices.Contains(whole, principal):
-				s.everybody = s.Deny // every key's default policy allows the account everything
+			case slices.Contains(wholeAccount, principal):
+				// Only a Deny for the whole account applies to its users. An Allow must not, because every key's
+				// default policy allows the account everything.
+				s.allUsers = s.Deny
 			case isUser && ids[name] != "":
 				s.users = append(s.users, ids[name])
 			case s.Deny:
-				deniedInVain = append(deniedInVain, principal)
+				unresolvedDenies = append(unresolvedDenies, principal)
 			}
 		}
 	}
-	return deniedInVain
+	return unresolvedDenies
 }
 
-// RootARN and UserARN name principals.
-func RootARN(account string) string       { return "acs:ram::" + account + ":root" }
+// RootARN returns the principal of an account's root identity.
+func RootARN(account string) string { return "acs:ram::" + account + ":root" }
+
+// UserARN returns the principal of a user.
 func UserARN(account, name string) string { return "acs:ram::" + account + ":user/" + name }

@@ -7,36 +7,39 @@ import (
 	"strings"
 )
 
-// Matches reports whether a text fits a part of a Resource.
+// Matches reports whether text matches the wildcard pattern written, which is a part of a Resource. The match is
+// case-sensitive.
 func Matches(written, text string) bool {
 	p := newPattern(written, false)
 	return p.match(text)
 }
 
-// Rewrite returns a policy for users in which each Resource and NotResource is what f makes of it. Restricts tells f that the user
-// is allowed less by that resource. Where nothing changes, the document is returned as it is.
+// Rewrite returns a policy for users with each Resource and NotResource entry replaced by the result of f. restricts is
+// true if the entry reduces the user's permissions, as a Resource of a Deny or a NotResource of an Allow does. If no
+// entry changes, Rewrite returns the document unchanged.
 func Rewrite(document string, f func(resource string, restricts bool) string) (string, error) {
 	p, err := Parse("", document)
 	if err != nil {
 		return "", err
 	}
-	statements := make([]object, len(p.Statements))
+	statements := make([]jsonObject, len(p.Statements))
 	changed := false
 	for i, s := range p.Statements {
 		if err := json.Unmarshal([]byte(s.Text), &statements[i]); err != nil {
 			return "", err
 		}
-		member := "Resource"
+		field := "Resource"
 		if s.resources.not {
-			member = "NotResource"
+			field = "NotResource"
 		}
-		before := texts(statements[i][member])
+		before := parseStrings(statements[i][field])
 		after := slices.Clone(before)
 		for j, resource := range before {
 			after[j] = f(resource, s.Deny != s.resources.not)
 		}
 		if !slices.Equal(before, after) {
-			statements[i][member], changed = marshal(after), true
+			statements[i][field] = marshal(after)
+			changed = true
 		}
 	}
 	if !changed {
@@ -45,7 +48,8 @@ func Rewrite(document string, f func(resource string, restricts bool) string) (s
 	return `{"Version":"1","Statement":` + strings.TrimSpace(string(marshal(statements))) + "}", nil
 }
 
-// marshal is for what came from JSON, which can't fail. It leaves <, > and & as short as they are.
+// marshal encodes a value that was decoded from JSON, which cannot fail. It does not escape <, > and &, which would
+// lengthen the document.
 func marshal(v any) []byte {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)

@@ -8,11 +8,11 @@ import (
 
 // template is the set of resources that a request can have for one form of ARN, such as all key ARNs of a region.
 type template struct {
-	text   string // with the words of variableWords for the parts that vary
+	text   string // the ARN, with placeholders (variableWords) for the parts that vary
 	tokens []token
 }
 
-// token matches one of some characters or, if it repeats, any number of them.
+// A token matches one character from chars or, if repeats is set, any number of them.
 type token struct {
 	chars   string
 	repeats bool
@@ -28,7 +28,7 @@ const (
 
 var variableWords = regexp.MustCompile(`REGION|ACCOUNT|KEYID|USERNAME|POLICYNAME|NAME`)
 
-// variableChars are the characters of each variable part but KEYID.
+// variableChars are the characters that each placeholder other than KEYID can stand for.
 var variableChars = map[string]string{
 	"REGION":     lowerCase + digits + "-",
 	"ACCOUNT":    digits,
@@ -55,6 +55,7 @@ func (t *template) appendLiteral(text string) {
 	}
 }
 
+// appendVariable appends the tokens of a placeholder: a UUID for KEYID, and otherwise one or more of its characters.
 func (t *template) appendVariable(word string) {
 	if word != "KEYID" {
 		t.tokens = append(t.tokens, token{chars: variableChars[word]}, token{chars: variableChars[word], repeats: true})
@@ -107,9 +108,9 @@ func (t *template) isCoveredBy(p pattern) bool {
 }
 
 // canMatch reports whether a Resource or NotResource element can match a resource of the template.
-func (ps *patterns) canMatch(t *template) bool {
+func (ps *patternList) canMatch(t *template) bool {
 	if ps.not {
-		return !slices.ContainsFunc(ps.any, t.isCoveredBy)
+		return !slices.ContainsFunc(ps.entries, t.isCoveredBy)
 	}
-	return slices.ContainsFunc(ps.any, func(p pattern) bool { return t.intersects(p.String()) })
+	return slices.ContainsFunc(ps.entries, func(p pattern) bool { return t.intersects(p.String()) })
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// AccessKey returns the user's of that id, or nil.
+// AccessKey returns the user's access key with the given id, or nil. u may be nil.
 func (u *User) AccessKey(id string) *AccessKey {
 	for _, k := range u.GetAccessKeys() {
 		if k.Id == id {
@@ -15,7 +15,7 @@ func (u *User) AccessKey(id string) *AccessKey {
 	return nil
 }
 
-// Attachment returns that of a policy to the user, or nil.
+// Attachment returns the user's attachment of the given system or custom policy, or nil.
 func (u *User) Attachment(policy string, system bool) *Attachment {
 	for _, a := range u.GetPolicies() {
 		if a.Name == policy && a.System == system {
@@ -25,12 +25,12 @@ func (u *User) Attachment(policy string, system bool) *Attachment {
 	return nil
 }
 
-// Ended reports whether the access key's time is over.
+// Expired reports whether the access key has expired at now.
 func (k *AccessKey) Ended(now time.Time) bool {
 	return k.GetExpiresMs() != 0 && now.UnixMilli() >= k.ExpiresMs
 }
 
-// Version returns the policy's of that number, or nil.
+// Version returns the policy version with the given number, or nil.
 func (p *NamedPolicy) Version(number uint32) *PolicyVersion {
 	for _, v := range p.GetVersions() {
 		if v.Number == number {
@@ -40,10 +40,10 @@ func (p *NamedPolicy) Version(number uint32) *PolicyVersion {
 	return nil
 }
 
-// Default returns the version that counts.
+// Default returns the policy's default version, which is the version in effect, or nil.
 func (p *NamedPolicy) Default() *PolicyVersion { return p.Version(p.GetDefaultVersion()) }
 
-// IDs returns those of the users by the names that they had.
+// IDs maps the names that the users had when the policy was written to their ids.
 func (p *Principals) IDs() map[string]string {
 	ids := make(map[string]string, len(p.GetUsers()))
 	for _, u := range p.GetUsers() {
@@ -58,7 +58,7 @@ func (u *User) OriginalID() string { return cmp.Or(u.GetFirstId(), u.GetId()) }
 // Transferred reports whether another region is known to have a copy of the user.
 func (u *User) Transferred() bool { return u.GetFirstId() != "" || len(u.GetTransfers()) > 0 }
 
-// TransferWith returns the user's record of a region, and adds one if there is none.
+// TransferWith returns the user's Transfer for a region, which it adds if there is none.
 func (u *User) TransferWith(region string) *Transfer {
 	for _, t := range u.Transfers {
 		if t.Region == region {

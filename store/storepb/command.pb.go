@@ -4,11 +4,10 @@
 // 	protoc        v3.21.12
 // source: store/storepb/command.proto
 
-// A command is one change of a region's state. It is self-contained: every
-// id, random value and sealed key is inside it, so that applying it is a pure
-// function of (state, command). Unknown fields stop the node: a new message,
-// field or rule of applying has a feature level (levels.go), and is not used
-// before the region has it.
+// A command is one change to a region's state. It contains every id, random value and wrapped key that it needs,
+// so applying it is a pure function of (state, command). An unknown field stops the node. Every new message, field
+// or rule of applying therefore has a feature level (see levels.go), and is not used before the region has that
+// level.
 
 package storepb
 
@@ -35,25 +34,25 @@ const (
 	Code_KEY_NOT_FOUND       Code = 2
 	Code_ALIAS_NOT_FOUND     Code = 3
 	Code_ALIAS_EXISTS        Code = 4
-	Code_KEY_STATE           Code = 6 // the key's state refuses it
+	Code_KEY_STATE           Code = 6 // the key's state does not allow the command
 	Code_LIMIT               Code = 7
 	Code_NONCE_USED          Code = 8
 	Code_DELETION_PROTECTION Code = 9
-	Code_NOT_DUE             Code = 10 // no key of DestroyKeys or ExpireKeyMaterial is due
-	Code_KEY_EXISTS          Code = 11 // the id is taken, or was destroyed
-	Code_PRIMARY_CHANGED     Code = 12 // another rotation came first, or is not complete
+	Code_NOT_DUE             Code = 10 // none of the listed keys is due
+	Code_KEY_EXISTS          Code = 11 // the id belongs to an existing, deleted or destroyed key
+	Code_PRIMARY_CHANGED     Code = 12 // another rotation came first or is not complete
 	Code_REGION_EXISTS       Code = 13
 	Code_REGION_MISSING      Code = 14 // InitRegion has not been applied
 	Code_NODE_EXISTS         Code = 15 // the node id belongs to another incarnation
-	Code_INVALID             Code = 16 // the command contradicts itself; a fault of its maker
-	Code_UNSUPPORTED_ORIGIN  Code = 17 // the key's material is imported; or it is not, and the command is for such keys
-	Code_TOO_SOON            Code = 18 // AddKeyVersion: within min_interval_ms
-	Code_UNSUPPORTED_SPEC    Code = 19 // not for keys of this spec
-	Code_TOKEN_UNKNOWN       Code = 20 // no such import token, or one of another key
+	Code_INVALID             Code = 16 // the command is malformed, which is a bug in its proposer
+	Code_UNSUPPORTED_ORIGIN  Code = 17 // the command requires imported material, or forbids it
+	Code_TOO_SOON            Code = 18 // AddKeyVersion: min_interval_ms has not passed
+	Code_UNSUPPORTED_SPEC    Code = 19 // the key's spec does not support the command
+	Code_TOKEN_UNKNOWN       Code = 20 // the import token does not exist or belongs to another key
 	Code_TOKEN_EXPIRED       Code = 21
-	Code_MATERIAL_DIFFERS    Code = 22 // not what was imported before
-	Code_IN_PAST             Code = 23 // ImportKeyMaterial: expires_ms is not after the stamp
-	Code_OVERTAKEN           Code = 24 // the record is not the one that the command was made from
+	Code_MATERIAL_DIFFERS    Code = 22 // the material differs from the earlier import
+	Code_IN_PAST             Code = 23 // ImportKeyMaterial: expires_ms is not after the timestamp
+	Code_OVERTAKEN           Code = 24 // conflict: a record changed after the command was built
 )
 
 // Enum value maps for Code.
@@ -142,11 +141,11 @@ func (Code) EnumDescriptor() ([]byte, []int) {
 type Command struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Version     uint32                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`                              // 1
-	Id          []byte                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`                                         // 16 bytes; the same id is applied once
-	StampUnixMs int64                  `protobuf:"varint,3,opt,name=stamp_unix_ms,json=stampUnixMs,proto3" json:"stamp_unix_ms,omitempty"` // the leader's wall clock when it proposed
+	Id          []byte                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`                                         // 16 bytes; commands with the same id are applied only once
+	StampUnixMs int64                  `protobuf:"varint,3,opt,name=stamp_unix_ms,json=stampUnixMs,proto3" json:"stamp_unix_ms,omitempty"` // timestamp: the leader's wall clock at proposal
 	Origin      *Origin                `protobuf:"bytes,4,opt,name=origin,proto3" json:"origin,omitempty"`
-	Nonce       *Nonce                 `protobuf:"bytes,5,opt,name=nonce,proto3" json:"nonce,omitempty"`     // of the request that asked for the write, if any
-	Grounds     *Grounds               `protobuf:"bytes,6,opt,name=grounds,proto3" json:"grounds,omitempty"` // if a user asked for it
+	Nonce       *Nonce                 `protobuf:"bytes,5,opt,name=nonce,proto3" json:"nonce,omitempty"`     // the nonce of the API request, if any
+	Grounds     *Grounds               `protobuf:"bytes,6,opt,name=grounds,proto3" json:"grounds,omitempty"` // authorization preconditions; set if a user requested the write
 	// Types that are valid to be assigned to Body:
 	//
 	//	*Command_InitRegion
@@ -797,12 +796,12 @@ func (*Command_SetUser) isCommand_Body() {}
 
 func (*Command_SetNamedPolicy) isCommand_Body() {}
 
-// Origin says where a command comes from.
+// Origin identifies the source of a command.
 type Origin struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	RequestId     string                 `protobuf:"bytes,2,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
-	Principal     string                 `protobuf:"bytes,3,opt,name=principal,proto3" json:"principal,omitempty"` // who asked; stands in the record as creator of a change
+	Principal     string                 `protobuf:"bytes,3,opt,name=principal,proto3" json:"principal,omitempty"` // the caller; recorded as the author of a state change
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -858,7 +857,7 @@ func (x *Origin) GetPrincipal() string {
 	return ""
 }
 
-// Nonce is refused until it expires when another command brings it again.
+// Nonce protects a request against replay. Until it expires, any other command with the same nonce is rejected.
 type Nonce struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	AccessKeyId   string                 `protobuf:"bytes,1,opt,name=access_key_id,json=accessKeyId,proto3" json:"access_key_id,omitempty"`
@@ -919,15 +918,15 @@ func (x *Nonce) GetExpiresUnixMs() int64 {
 	return 0
 }
 
-// InitRegion makes the region. A second one has the result REGION_EXISTS.
+// InitRegion creates the region. A second InitRegion has the result REGION_EXISTS.
 type InitRegion struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId     []byte                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"` // 16 bytes, random
 	DataEpoch     []byte                 `protobuf:"bytes,2,opt,name=data_epoch,json=dataEpoch,proto3" json:"data_epoch,omitempty"` // 16 bytes, random
 	Region        string                 `protobuf:"bytes,3,opt,name=region,proto3" json:"region,omitempty"`
 	Account       string                 `protobuf:"bytes,4,opt,name=account,proto3" json:"account,omitempty"`
-	Keyrings      []*WrappedKeyring      `protobuf:"bytes,5,rep,name=keyrings,proto3" json:"keyrings,omitempty"` // the keyring under each root key
-	Canary        []byte                 `protobuf:"bytes,6,opt,name=canary,proto3" json:"canary,omitempty"`     // known text under the KEK
+	Keyrings      []*WrappedKeyring      `protobuf:"bytes,5,rep,name=keyrings,proto3" json:"keyrings,omitempty"` // the keyring, wrapped by each root key
+	Canary        []byte                 `protobuf:"bytes,6,opt,name=canary,proto3" json:"canary,omitempty"`     // a known plaintext, wrapped by the KEK
 	FeatureLevel  uint32                 `protobuf:"varint,7,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1065,8 +1064,7 @@ func (x *RegisterNode) GetIncarnation() []byte {
 	return nil
 }
 
-// UseNonce changes nothing. It carries the nonce of a request whose work is not
-// one command.
+// UseNonce only consumes the command's nonce. It is for a request whose work is not a single command.
 type UseNonce struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1103,15 +1101,15 @@ func (*UseNonce) Descriptor() ([]byte, []int) {
 	return file_store_storepb_command_proto_rawDescGZIP(), []int{5}
 }
 
-// CreateKey makes a key and, when wrapped is there, its first version. Without
-// wrapped the key starts as PendingImport.
+// CreateKey creates a key and, if wrapped is set, its first version. Without wrapped, the key starts as
+// PendingImport.
 type CreateKey struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
 	KeyId              []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`             // 16 bytes
-	VersionId          []byte                 `protobuf:"bytes,2,opt,name=version_id,json=versionId,proto3" json:"version_id,omitempty"` // 16 bytes, with wrapped
-	Algorithm          uint32                 `protobuf:"varint,3,opt,name=algorithm,proto3" json:"algorithm,omitempty"`                 // crypto.Algorithm, with wrapped
+	VersionId          []byte                 `protobuf:"bytes,2,opt,name=version_id,json=versionId,proto3" json:"version_id,omitempty"` // 16 bytes; only with wrapped
+	Algorithm          uint32                 `protobuf:"varint,3,opt,name=algorithm,proto3" json:"algorithm,omitempty"`                 // a crypto.Algorithm; only with wrapped
 	Wrapped            []byte                 `protobuf:"bytes,4,opt,name=wrapped,proto3" json:"wrapped,omitempty"`
-	Spec               string                 `protobuf:"bytes,5,opt,name=spec,proto3" json:"spec,omitempty"`                                              // API words; empty: Aliyun_AES_256
+	Spec               string                 `protobuf:"bytes,5,opt,name=spec,proto3" json:"spec,omitempty"`                                              // as named in the API; empty: Aliyun_AES_256
 	Usage              string                 `protobuf:"bytes,6,opt,name=usage,proto3" json:"usage,omitempty"`                                            // empty: ENCRYPT/DECRYPT
 	Origin             string                 `protobuf:"bytes,7,opt,name=origin,proto3" json:"origin,omitempty"`                                          // empty: Aliyun_KMS
 	ProtectionLevel    string                 `protobuf:"bytes,8,opt,name=protection_level,json=protectionLevel,proto3" json:"protection_level,omitempty"` // empty: SOFTWARE
@@ -1120,9 +1118,9 @@ type CreateKey struct {
 	RotationIntervalMs int64                  `protobuf:"varint,11,opt,name=rotation_interval_ms,json=rotationIntervalMs,proto3" json:"rotation_interval_ms,omitempty"` // 0: off
 	Tags               []*Tag                 `protobuf:"bytes,12,rep,name=tags,proto3" json:"tags,omitempty"`
 	Policy             string                 `protobuf:"bytes,13,opt,name=policy,proto3" json:"policy,omitempty"`
-	Limit              uint64                 `protobuf:"varint,14,opt,name=limit,proto3" json:"limit,omitempty"`                                   // keys of the region; 0: none
-	VersionLimit       uint64                 `protobuf:"varint,15,opt,name=version_limit,json=versionLimit,proto3" json:"version_limit,omitempty"` // versions of the region, with wrapped; 0: none
-	Principals         *Principals            `protobuf:"bytes,16,opt,name=principals,proto3" json:"principals,omitempty"`                          // of policy
+	Limit              uint64                 `protobuf:"varint,14,opt,name=limit,proto3" json:"limit,omitempty"`                                   // maximum keys in the region; 0: unlimited
+	VersionLimit       uint64                 `protobuf:"varint,15,opt,name=version_limit,json=versionLimit,proto3" json:"version_limit,omitempty"` // maximum versions in the region, checked if wrapped is set; 0: unlimited
+	Principals         *Principals            `protobuf:"bytes,16,opt,name=principals,proto3" json:"principals,omitempty"`                          // the users that policy names
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -1360,7 +1358,7 @@ func (x *DisableKey) GetKeyId() []byte {
 type ScheduleKeyDeletion struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	KeyId         []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
-	Days          uint32                 `protobuf:"varint,2,opt,name=days,proto3" json:"days,omitempty"` // of 24 hours from the command's stamp
+	Days          uint32                 `protobuf:"varint,2,opt,name=days,proto3" json:"days,omitempty"` // periods of 24 hours from the command's timestamp
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1507,9 +1505,9 @@ func (x *UpdateKeyDescription) GetDescription() string {
 
 type CreateAlias struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // with alias/
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // including the prefix alias/
 	KeyId         []byte                 `protobuf:"bytes,2,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
-	Limit         uint64                 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"` // aliases of the region; 0: none
+	Limit         uint64                 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"` // maximum aliases in the region; 0: unlimited
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1661,20 +1659,20 @@ func (x *DeleteAlias) GetName() string {
 	return ""
 }
 
-// AddKeyVersion adds a version. That of a symmetric key becomes primary by
-// SwitchPrimary; that of an asymmetric one stands beside the others. A version
-// in waiting, under which nothing was sealed yet, may be replaced.
+// AddKeyVersion adds a version to a key. For a symmetric key the version is pending until SwitchPrimary; for an
+// asymmetric key it is usable alongside the others. A pending version has not encrypted anything, so it may be
+// replaced.
 type AddKeyVersion struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	KeyId           []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
 	VersionId       []byte                 `protobuf:"bytes,2,opt,name=version_id,json=versionId,proto3" json:"version_id,omitempty"`
-	Algorithm       uint32                 `protobuf:"varint,3,opt,name=algorithm,proto3" json:"algorithm,omitempty"` // of the key's spec
+	Algorithm       uint32                 `protobuf:"varint,3,opt,name=algorithm,proto3" json:"algorithm,omitempty"` // must match the key's spec
 	Wrapped         []byte                 `protobuf:"bytes,4,opt,name=wrapped,proto3" json:"wrapped,omitempty"`
-	ExpectedPrimary []byte                 `protobuf:"bytes,5,opt,name=expected_primary,json=expectedPrimary,proto3" json:"expected_primary,omitempty"` // of a symmetric key: PRIMARY_CHANGED if it is another
-	Limit           uint32                 `protobuf:"varint,6,opt,name=limit,proto3" json:"limit,omitempty"`                                           // versions of the key; 0: none
-	RegionLimit     uint64                 `protobuf:"varint,7,opt,name=region_limit,json=regionLimit,proto3" json:"region_limit,omitempty"`            // versions of the region; 0: none
-	MinIntervalMs   int64                  `protobuf:"varint,8,opt,name=min_interval_ms,json=minIntervalMs,proto3" json:"min_interval_ms,omitempty"`    // since the last rotation, or the creation; 0: none
-	Replaces        []byte                 `protobuf:"bytes,9,opt,name=replaces,proto3" json:"replaces,omitempty"`                                      // the version in waiting that goes, since it does not work; none: there is none
+	ExpectedPrimary []byte                 `protobuf:"bytes,5,opt,name=expected_primary,json=expectedPrimary,proto3" json:"expected_primary,omitempty"` // symmetric keys only: PRIMARY_CHANGED if the primary version differs
+	Limit           uint32                 `protobuf:"varint,6,opt,name=limit,proto3" json:"limit,omitempty"`                                           // maximum versions of the key; 0: unlimited
+	RegionLimit     uint64                 `protobuf:"varint,7,opt,name=region_limit,json=regionLimit,proto3" json:"region_limit,omitempty"`            // maximum versions in the region; 0: unlimited
+	MinIntervalMs   int64                  `protobuf:"varint,8,opt,name=min_interval_ms,json=minIntervalMs,proto3" json:"min_interval_ms,omitempty"`    // minimum time since the last rotation or the creation; 0: none
+	Replaces        []byte                 `protobuf:"bytes,9,opt,name=replaces,proto3" json:"replaces,omitempty"`                                      // the unusable pending version to remove; empty if none is pending
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1772,7 +1770,7 @@ func (x *AddKeyVersion) GetReplaces() []byte {
 	return nil
 }
 
-// SwitchPrimary makes the version that was added the primary one.
+// SwitchPrimary promotes the pending version to primary.
 type SwitchPrimary struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	KeyId         []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
@@ -1829,7 +1827,7 @@ type SetDeletionProtection struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	KeyId         []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
 	Enabled       bool                   `protobuf:"varint,2,opt,name=enabled,proto3" json:"enabled,omitempty"`
-	Description   string                 `protobuf:"bytes,3,opt,name=description,proto3" json:"description,omitempty"` // kept while it is enabled
+	Description   string                 `protobuf:"bytes,3,opt,name=description,proto3" json:"description,omitempty"` // stored only while protection is enabled
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1940,10 +1938,10 @@ func (x *UpdateRotationPolicy) GetIntervalMs() int64 {
 type SetKeyPolicy struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	KeyId      []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
-	Policy     string                 `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"` // empty: none
+	Policy     string                 `protobuf:"bytes,2,opt,name=policy,proto3" json:"policy,omitempty"` // empty: remove the policy
 	Principals *Principals            `protobuf:"bytes,3,opt,name=principals,proto3" json:"principals,omitempty"`
-	// If not 0, the key may be in any state, and the command is OVERTAKEN if its
-	// tags or policy have changed after this index.
+	// If not 0, the key may be in any state, and the result is OVERTAKEN if the key's tags or policy changed after
+	// this log index.
 	SeenAt        uint64 `protobuf:"varint,4,opt,name=seen_at,json=seenAt,proto3" json:"seen_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2007,12 +2005,12 @@ func (x *SetKeyPolicy) GetSeenAt() uint64 {
 	return 0
 }
 
-// TagKeys gives tags to keys, to all of them or to none.
+// TagKeys atomically adds tags to several keys.
 type TagKeys struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	KeyIds        [][]byte               `protobuf:"bytes,1,rep,name=key_ids,json=keyIds,proto3" json:"key_ids,omitempty"`
 	Tags          []*Tag                 `protobuf:"bytes,2,rep,name=tags,proto3" json:"tags,omitempty"`
-	Limit         uint32                 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"` // tags of each key; 0: none
+	Limit         uint32                 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"` // maximum tags per key; 0: unlimited
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2068,13 +2066,12 @@ func (x *TagKeys) GetLimit() uint32 {
 	return 0
 }
 
-// UntagKeys takes tags from keys, from all of them or from none. A tag that a
-// key does not have is no error.
+// UntagKeys atomically removes tags from several keys. A missing tag is not an error.
 type UntagKeys struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	KeyIds        [][]byte               `protobuf:"bytes,1,rep,name=key_ids,json=keyIds,proto3" json:"key_ids,omitempty"`
 	TagKeys       []string               `protobuf:"bytes,2,rep,name=tag_keys,json=tagKeys,proto3" json:"tag_keys,omitempty"`
-	All           bool                   `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"` // every tag; without tag_keys
+	All           bool                   `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"` // remove every tag; tag_keys must be empty
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2130,17 +2127,16 @@ func (x *UntagKeys) GetAll() bool {
 	return false
 }
 
-// CreateImportToken lets the material of a key come in. A key has ten tokens at
-// the most; a new one takes the place of the oldest, also where the region has
-// as many as limit says.
+// CreateImportToken stores a token for importing a key's material. A key has at most ten tokens. At that limit, or
+// at the region's limit, a new token evicts the key's oldest.
 type CreateImportToken struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	KeyId         []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
 	TokenHash     []byte                 `protobuf:"bytes,2,opt,name=token_hash,json=tokenHash,proto3" json:"token_hash,omitempty"` // 16 bytes
-	Wrapped       []byte                 `protobuf:"bytes,3,opt,name=wrapped,proto3" json:"wrapped,omitempty"`                      // the private key that the material is encrypted for
-	Scheme        string                 `protobuf:"bytes,4,opt,name=scheme,proto3" json:"scheme,omitempty"`                        // how, in the API's words
-	TtlMs         int64                  `protobuf:"varint,5,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`            // from the command's stamp
-	Limit         uint64                 `protobuf:"varint,6,opt,name=limit,proto3" json:"limit,omitempty"`                         // tokens of the region; 0: none
+	Wrapped       []byte                 `protobuf:"bytes,3,opt,name=wrapped,proto3" json:"wrapped,omitempty"`                      // the wrapped private key that decrypts the material
+	Scheme        string                 `protobuf:"bytes,4,opt,name=scheme,proto3" json:"scheme,omitempty"`                        // the API's name of the encryption scheme
+	TtlMs         int64                  `protobuf:"varint,5,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`            // counted from the command's timestamp
+	Limit         uint64                 `protobuf:"varint,6,opt,name=limit,proto3" json:"limit,omitempty"`                         // maximum tokens in the region; 0: unlimited
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2217,13 +2213,13 @@ func (x *CreateImportToken) GetLimit() uint64 {
 	return 0
 }
 
-// ImportKeyMaterial gives a key its material and uses the token up.
+// ImportKeyMaterial stores a key's material and consumes the token.
 type ImportKeyMaterial struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	KeyId         []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
-	TokenHash     []byte                 `protobuf:"bytes,2,opt,name=token_hash,json=tokenHash,proto3" json:"token_hash,omitempty"` // none where UseImportToken came before
-	VersionId     []byte                 `protobuf:"bytes,3,opt,name=version_id,json=versionId,proto3" json:"version_id,omitempty"` // new, or import_version of the key if it has one
-	Algorithm     uint32                 `protobuf:"varint,4,opt,name=algorithm,proto3" json:"algorithm,omitempty"`                 // of the key's spec
+	TokenHash     []byte                 `protobuf:"bytes,2,opt,name=token_hash,json=tokenHash,proto3" json:"token_hash,omitempty"` // empty if UseImportToken has already consumed the token
+	VersionId     []byte                 `protobuf:"bytes,3,opt,name=version_id,json=versionId,proto3" json:"version_id,omitempty"` // the key's import_version if it has one, otherwise a new id
+	Algorithm     uint32                 `protobuf:"varint,4,opt,name=algorithm,proto3" json:"algorithm,omitempty"`                 // must match the key's spec
 	Wrapped       []byte                 `protobuf:"bytes,5,opt,name=wrapped,proto3" json:"wrapped,omitempty"`
 	Fingerprint   []byte                 `protobuf:"bytes,6,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
 	ExpiresMs     int64                  `protobuf:"varint,7,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"` // Unix ms; 0: never
@@ -2310,8 +2306,8 @@ func (x *ImportKeyMaterial) GetExpiresMs() int64 {
 	return 0
 }
 
-// UseImportToken uses a token up before an import with it is tried: of all who
-// try, one is told that it was there.
+// UseImportToken consumes a token before an import is attempted. Of several concurrent attempts, only one
+// succeeds.
 type UseImportToken struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	KeyId         []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
@@ -2364,7 +2360,7 @@ func (x *UseImportToken) GetTokenHash() []byte {
 	return nil
 }
 
-// DeleteKeyMaterial takes the imported material out. The same may come again.
+// DeleteKeyMaterial deletes a key's imported material. The same material may be imported again.
 type DeleteKeyMaterial struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	KeyId         []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
@@ -2409,8 +2405,7 @@ func (x *DeleteKeyMaterial) GetKeyId() []byte {
 	return nil
 }
 
-// ExpireKeyMaterial takes the material out of keys where it has expired by the
-// command's stamp.
+// ExpireKeyMaterial deletes the material of the listed keys if it has expired at the command's timestamp.
 type ExpireKeyMaterial struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	KeyIds        [][]byte               `protobuf:"bytes,1,rep,name=key_ids,json=keyIds,proto3" json:"key_ids,omitempty"`
@@ -2455,13 +2450,13 @@ func (x *ExpireKeyMaterial) GetKeyIds() [][]byte {
 	return nil
 }
 
-// AddTransportKey gives the region a new transport key. The one before it stays,
-// for what is on its way; older ones go.
+// AddTransportKey adds a new transport key. The previous key is kept for transfers in flight, and older keys are
+// removed.
 type AddTransportKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Expected      uint32                 `protobuf:"varint,1,opt,name=expected,proto3" json:"expected,omitempty"` // the newest version, 0 for none; PRIMARY_CHANGED if it is another
+	Expected      uint32                 `protobuf:"varint,1,opt,name=expected,proto3" json:"expected,omitempty"` // the newest version, or 0 for none; PRIMARY_CHANGED if it differs
 	Public        []byte                 `protobuf:"bytes,2,opt,name=public,proto3" json:"public,omitempty"`      // HPKE, MLKEM768-P256
-	Wrapped       []byte                 `protobuf:"bytes,3,opt,name=wrapped,proto3" json:"wrapped,omitempty"`    // the private half, sealed under the region's KEK for version expected + 1
+	Wrapped       []byte                 `protobuf:"bytes,3,opt,name=wrapped,proto3" json:"wrapped,omitempty"`    // the private key, wrapped by the region's KEK for version expected + 1
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2517,9 +2512,9 @@ func (x *AddTransportKey) GetWrapped() []byte {
 	return nil
 }
 
-// DestroyKeys removes keys whose deletion is due by the command's stamp, with
-// versions, aliases, tags and policies. Tombstones of the versions stay.
-// From feature level 5 on all but the aliases is set aside until PurgeKeys.
+// DestroyKeys removes the listed keys whose deletion is due at the command's timestamp, with their versions,
+// aliases, tags and policies. Each version leaves a tombstone. From feature level 5 on, everything except the
+// aliases is soft-deleted until PurgeKeys.
 type DestroyKeys struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	KeyIds        [][]byte               `protobuf:"bytes,1,rep,name=key_ids,json=keyIds,proto3" json:"key_ids,omitempty"`
@@ -2564,8 +2559,7 @@ func (x *DestroyKeys) GetKeyIds() [][]byte {
 	return nil
 }
 
-// RaiseFeatureLevel has the region use what came with a level. A lower one
-// changes nothing.
+// RaiseFeatureLevel enables the features of a level in the region. A lower level changes nothing.
 type RaiseFeatureLevel struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Level         uint32                 `protobuf:"varint,1,opt,name=level,proto3" json:"level,omitempty"`
@@ -2610,8 +2604,8 @@ func (x *RaiseFeatureLevel) GetLevel() uint32 {
 	return 0
 }
 
-// SetRoster replaces the roster by its next revision; OVERTAKEN if another
-// change came first.
+// SetRoster replaces the desired membership with its next revision. The result is OVERTAKEN if another change came
+// first.
 type SetRoster struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Roster        *Roster                `protobuf:"bytes,1,opt,name=roster,proto3" json:"roster,omitempty"`
@@ -2656,23 +2650,23 @@ func (x *SetRoster) GetRoster() *Roster {
 	return nil
 }
 
-// Result is what applying a command came to, the same on every node.
+// Result is the outcome of applying a command. It is the same on every node.
 type Result struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	Code             Code                   `protobuf:"varint,1,opt,name=code,proto3,enum=meridian.store.Code" json:"code,omitempty"`
-	CommandIndex     uint64                 `protobuf:"varint,2,opt,name=command_index,json=commandIndex,proto3" json:"command_index,omitempty"`              // of the entry that had the effect
-	KeyId            []byte                 `protobuf:"bytes,3,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`                                    // of key; of TagKeys and UntagKeys: the key that refused
-	Key              *KeyRecord             `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`                                                     // the key after the command, where there is one
-	State            KeyState               `protobuf:"varint,5,opt,name=state,proto3,enum=meridian.store.KeyState" json:"state,omitempty"`                   // with KEY_STATE: what refused
+	CommandIndex     uint64                 `protobuf:"varint,2,opt,name=command_index,json=commandIndex,proto3" json:"command_index,omitempty"`              // log index of the entry that first applied the command
+	KeyId            []byte                 `protobuf:"bytes,3,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`                                    // the id of key; for TagKeys and UntagKeys, the rejected key
+	Key              *KeyRecord             `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`                                                     // the key after the command, if any
+	State            KeyState               `protobuf:"varint,5,opt,name=state,proto3,enum=meridian.store.KeyState" json:"state,omitempty"`                   // with KEY_STATE: the state that caused the rejection
 	Limit            uint64                 `protobuf:"varint,6,opt,name=limit,proto3" json:"limit,omitempty"`                                                // with LIMIT
-	What             string                 `protobuf:"bytes,7,opt,name=what,proto3" json:"what,omitempty"`                                                   // with LIMIT: what is limited; with INVALID: why
-	VersionId        []byte                 `protobuf:"bytes,8,opt,name=version_id,json=versionId,proto3" json:"version_id,omitempty"`                        // of CreateKey, AddKeyVersion, SwitchPrimary and ImportKeyMaterial
-	AliasKeyId       []byte                 `protobuf:"bytes,9,opt,name=alias_key_id,json=aliasKeyId,proto3" json:"alias_key_id,omitempty"`                   // the key that the alias named before, of UpdateAlias and DeleteAlias
-	Destroyed        [][]byte               `protobuf:"bytes,10,rep,name=destroyed,proto3" json:"destroyed,omitempty"`                                        // of DestroyKeys and PurgeKeys
-	NotDue           [][]byte               `protobuf:"bytes,11,rep,name=not_due,json=notDue,proto3" json:"not_due,omitempty"`                                // of DestroyKeys and ExpireKeyMaterial
-	ExpiresMs        int64                  `protobuf:"varint,12,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`                      // of CreateImportToken: when the token does
-	Expired          [][]byte               `protobuf:"bytes,13,rep,name=expired,proto3" json:"expired,omitempty"`                                            // of ExpireKeyMaterial: whose material is gone
-	TransportVersion uint32                 `protobuf:"varint,14,opt,name=transport_version,json=transportVersion,proto3" json:"transport_version,omitempty"` // of AddTransportKey: the newest
+	What             string                 `protobuf:"bytes,7,opt,name=what,proto3" json:"what,omitempty"`                                                   // with LIMIT: the limited resource; with INVALID: the reason
+	VersionId        []byte                 `protobuf:"bytes,8,opt,name=version_id,json=versionId,proto3" json:"version_id,omitempty"`                        // CreateKey, AddKeyVersion, SwitchPrimary, ImportKeyMaterial
+	AliasKeyId       []byte                 `protobuf:"bytes,9,opt,name=alias_key_id,json=aliasKeyId,proto3" json:"alias_key_id,omitempty"`                   // UpdateAlias, DeleteAlias: the alias's previous target
+	Destroyed        [][]byte               `protobuf:"bytes,10,rep,name=destroyed,proto3" json:"destroyed,omitempty"`                                        // DestroyKeys, PurgeKeys: the keys that were removed
+	NotDue           [][]byte               `protobuf:"bytes,11,rep,name=not_due,json=notDue,proto3" json:"not_due,omitempty"`                                // DestroyKeys, PurgeKeys, ExpireKeyMaterial: the keys that were not due
+	ExpiresMs        int64                  `protobuf:"varint,12,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`                      // CreateImportToken: when the token expires
+	Expired          [][]byte               `protobuf:"bytes,13,rep,name=expired,proto3" json:"expired,omitempty"`                                            // ExpireKeyMaterial: the keys whose material was deleted
+	TransportVersion uint32                 `protobuf:"varint,14,opt,name=transport_version,json=transportVersion,proto3" json:"transport_version,omitempty"` // AddTransportKey: the new version
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -2805,11 +2799,11 @@ func (x *Result) GetTransportVersion() uint32 {
 	return 0
 }
 
-// TrustRegion pins another region, in place of what was pinned of it.
+// TrustRegion pins the identity of another region, replacing any earlier entry for that region.
 type TrustRegion struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Region        *TrustedRegion         `protobuf:"bytes,1,opt,name=region,proto3" json:"region,omitempty"`
-	Limit         uint32                 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"` // of trusted regions
+	Limit         uint32                 `protobuf:"varint,2,opt,name=limit,proto3" json:"limit,omitempty"` // maximum number of trusted regions
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2858,7 +2852,7 @@ func (x *TrustRegion) GetLimit() uint32 {
 	return 0
 }
 
-// UntrustRegion takes the pin out, if there is one.
+// UntrustRegion removes a trusted region, if it exists.
 type UntrustRegion struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2903,7 +2897,7 @@ func (x *UntrustRegion) GetId() string {
 	return ""
 }
 
-// PurgeKeys destroys deleted keys whose grace is over by the command's stamp.
+// PurgeKeys destroys the listed soft-deleted keys whose undelete window has passed at the command's timestamp.
 type PurgeKeys struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	KeyIds        [][]byte               `protobuf:"bytes,1,rep,name=key_ids,json=keyIds,proto3" json:"key_ids,omitempty"`
@@ -2948,7 +2942,7 @@ func (x *PurgeKeys) GetKeyIds() [][]byte {
 	return nil
 }
 
-// UndeleteKey gives a deleted key back, disabled and without aliases.
+// UndeleteKey reinstates a soft-deleted key, disabled and without its aliases.
 type UndeleteKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	KeyId         []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
@@ -2993,8 +2987,7 @@ func (x *UndeleteKey) GetKeyId() []byte {
 	return nil
 }
 
-// RevokeNode has the roster name a node as removed, whatever its revision, and
-// ends all join tokens.
+// RevokeNode marks a node as removed, regardless of the membership's revision, and invalidates all join tokens.
 type RevokeNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -3039,9 +3032,8 @@ func (x *RevokeNode) GetId() string {
 	return ""
 }
 
-// Grounds say what a user's write was allowed by. It is OVERTAKEN if the access
-// key, the user, its policies, or tags or policy of one of the keys have changed
-// after the index.
+// Grounds are the preconditions under which a user's write was authorized. The result is OVERTAKEN if the access
+// key, the user's permissions or policies, or the tags or policy of one of the keys changed after the log index.
 type Grounds struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	AccessKeyId   string                 `protobuf:"bytes,1,opt,name=access_key_id,json=accessKeyId,proto3" json:"access_key_id,omitempty"`
@@ -3110,15 +3102,15 @@ func (x *Grounds) GetKeyIds() [][]byte {
 	return nil
 }
 
-// SetUser replaces a user. It is OVERTAKEN if that has another revision, a new
-// name or access key id is taken, or a policy is missing.
+// SetUser creates, replaces or deletes a user. The result is OVERTAKEN if the user has another revision, a new
+// name or access key id is taken, or an attached policy does not exist.
 type SetUser struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`            // before
-	Revision      uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`   // 0: there is no such user
-	User          *User                  `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`            // none: it is deleted
-	Limit         uint64                 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`         // users of the region
-	Withdraws     bool                   `protobuf:"varint,5,opt,name=withdraws,proto3" json:"withdraws,omitempty"` // it takes access away, and so may pass a nearly full disk
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`            // the name before the change
+	Revision      uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`   // the expected revision; 0: the user must not exist
+	User          *User                  `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`            // unset: delete the user
+	Limit         uint64                 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`         // maximum users in the region
+	Withdraws     bool                   `protobuf:"varint,5,opt,name=withdraws,proto3" json:"withdraws,omitempty"` // the change revokes access, so it is allowed on a nearly full disk
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3188,14 +3180,14 @@ func (x *SetUser) GetWithdraws() bool {
 	return false
 }
 
-// SetNamedPolicy replaces a policy. It is OVERTAKEN if that has another revision,
-// or is to go while a user has it.
+// SetNamedPolicy creates, replaces or deletes a policy. The result is OVERTAKEN if the policy has another
+// revision, or would be deleted while it is attached to a user.
 type SetNamedPolicy struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Revision      uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"` // 0: there is no such policy
-	Policy        *NamedPolicy           `protobuf:"bytes,3,opt,name=policy,proto3" json:"policy,omitempty"`      // none: it is deleted
-	Limit         uint64                 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`       // policies of the region
+	Revision      uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"` // the expected revision; 0: the policy must not exist
+	Policy        *NamedPolicy           `protobuf:"bytes,3,opt,name=policy,proto3" json:"policy,omitempty"`      // unset: delete the policy
+	Limit         uint64                 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`       // maximum policies in the region
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -21,20 +21,20 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Parcel is a user on its way to another region, inside a message that is sealed
-// to that one's transport key. Regions are upgraded apart: one that does not know
-// a field refuses the parcel, for the field might restrict the user.
+// Parcel is an exported user. It is transferred to another region inside a message that is encrypted to that
+// region's transport key. Regions are upgraded independently, and a region rejects an export with an unknown
+// field, because the field might restrict the user.
 type Parcel struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
-	Account        string                 `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"` // that it comes from
-	MadeMs         int64                  `protobuf:"varint,2,opt,name=made_ms,json=madeMs,proto3" json:"made_ms,omitempty"`
-	User           *User                  `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"` // without what is wrapped
+	Account        string                 `protobuf:"bytes,1,opt,name=account,proto3" json:"account,omitempty"`              // the source account
+	MadeMs         int64                  `protobuf:"varint,2,opt,name=made_ms,json=madeMs,proto3" json:"made_ms,omitempty"` // time of the export
+	User           *User                  `protobuf:"bytes,3,opt,name=user,proto3" json:"user,omitempty"`                    // without the wrapped secrets
 	WithAccessKeys bool                   `protobuf:"varint,4,opt,name=with_access_keys,json=withAccessKeys,proto3" json:"with_access_keys,omitempty"`
-	Secrets        map[string][]byte      `protobuf:"bytes,5,rep,name=secrets,proto3" json:"secrets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by access key
-	Policies       []*NamedPolicy         `protobuf:"bytes,6,rep,name=policies,proto3" json:"policies,omitempty"`                                                                         // the custom ones, with the default version alone
-	Aliases        map[string]*Aliases    `protobuf:"bytes,7,rep,name=aliases,proto3" json:"aliases,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by the id of each key that they name
-	// The first few keys whose own policies allow or deny the user something, and
-	// how many there are. Those policies stay.
+	Secrets        map[string][]byte      `protobuf:"bytes,5,rep,name=secrets,proto3" json:"secrets,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by access key id
+	Policies       []*NamedPolicy         `protobuf:"bytes,6,rep,name=policies,proto3" json:"policies,omitempty"`                                                                         // the custom policies, with only their default version
+	Aliases        map[string]*Aliases    `protobuf:"bytes,7,rep,name=aliases,proto3" json:"aliases,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // by key id, for the keys that the policies name
+	// The first few keys whose key policy allows or denies the user anything, and the total number of such keys. Key
+	// policies are not exported.
 	KeyPolicies    []string `protobuf:"bytes,8,rep,name=key_policies,json=keyPolicies,proto3" json:"key_policies,omitempty"`
 	KeyPolicyCount uint32   `protobuf:"varint,9,opt,name=key_policy_count,json=keyPolicyCount,proto3" json:"key_policy_count,omitempty"`
 	unknownFields  protoimpl.UnknownFields

@@ -4,10 +4,9 @@
 // 	protoc        v3.21.12
 // source: store/storepb/record.proto
 
-// Records of a region's state, as bbolt holds them: the message, followed by
-// the first 8 bytes of SHA-256 over bucket, key and message. Times are Unix
-// milliseconds. A text that is empty stands for the usual value where the
-// field says so: a million records carry it.
+// The records of a region's state. bbolt stores each message followed by the first 8 bytes of a SHA-256 over
+// bucket, key and message. Times are Unix milliseconds. Where a field documents a default, the empty string stands
+// for it, which keeps millions of records small.
 
 package storepb
 
@@ -34,7 +33,7 @@ const (
 	KeyState_DISABLED              KeyState = 2
 	KeyState_PENDING_DELETION      KeyState = 3
 	KeyState_PENDING_IMPORT        KeyState = 4
-	KeyState_DELETED               KeyState = 5 // only of records that are set aside, until delete_at_ms
+	KeyState_DELETED               KeyState = 5 // soft-deleted until delete_at_ms
 )
 
 // Enum value maps for KeyState.
@@ -88,7 +87,7 @@ type Seat_Role int32
 
 const (
 	Seat_VOTER     Seat_Role = 0
-	Seat_JOINER    Seat_Role = 1 // becomes a voter once it has kept up
+	Seat_JOINER    Seat_Role = 1 // is promoted to voter once it keeps up with the log
 	Seat_NON_VOTER Seat_Role = 2
 	Seat_LEAVING   Seat_Role = 3
 	Seat_REMOVED   Seat_Role = 4
@@ -139,6 +138,7 @@ func (Seat_Role) EnumDescriptor() ([]byte, []int) {
 	return file_store_storepb_record_proto_rawDescGZIP(), []int{14, 0}
 }
 
+// KeyRecord holds a key's metadata. Its versions, tags and policy are separate records.
 type KeyRecord struct {
 	state                         protoimpl.MessageState `protogen:"open.v1"`
 	State                         KeyState               `protobuf:"varint,1,opt,name=state,proto3,enum=meridian.store.KeyState" json:"state,omitempty"`
@@ -149,25 +149,25 @@ type KeyRecord struct {
 	Description                   string                 `protobuf:"bytes,6,opt,name=description,proto3" json:"description,omitempty"`
 	Creator                       string                 `protobuf:"bytes,7,opt,name=creator,proto3" json:"creator,omitempty"`
 	CreatedMs                     int64                  `protobuf:"varint,8,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
-	DeleteAtMs                    int64                  `protobuf:"varint,9,opt,name=delete_at_ms,json=deleteAtMs,proto3" json:"delete_at_ms,omitempty"`           // 0: not pending deletion
-	PrimaryVersion                []byte                 `protobuf:"bytes,10,opt,name=primary_version,json=primaryVersion,proto3" json:"primary_version,omitempty"` // 16 bytes, or none
-	Versions                      uint32                 `protobuf:"varint,11,opt,name=versions,proto3" json:"versions,omitempty"`
+	DeleteAtMs                    int64                  `protobuf:"varint,9,opt,name=delete_at_ms,json=deleteAtMs,proto3" json:"delete_at_ms,omitempty"`              // 0: no deletion or purge is scheduled
+	PrimaryVersion                []byte                 `protobuf:"bytes,10,opt,name=primary_version,json=primaryVersion,proto3" json:"primary_version,omitempty"`    // 16 bytes; empty if the key has no material
+	Versions                      uint32                 `protobuf:"varint,11,opt,name=versions,proto3" json:"versions,omitempty"`                                     // number of versions
 	LastRotationMs                int64                  `protobuf:"varint,12,opt,name=last_rotation_ms,json=lastRotationMs,proto3" json:"last_rotation_ms,omitempty"` // 0: created_ms
 	RotationIntervalMs            int64                  `protobuf:"varint,13,opt,name=rotation_interval_ms,json=rotationIntervalMs,proto3" json:"rotation_interval_ms,omitempty"`
 	NextRotationMs                int64                  `protobuf:"varint,14,opt,name=next_rotation_ms,json=nextRotationMs,proto3" json:"next_rotation_ms,omitempty"`
 	DeletionProtection            bool                   `protobuf:"varint,15,opt,name=deletion_protection,json=deletionProtection,proto3" json:"deletion_protection,omitempty"`
 	DeletionProtectionDescription string                 `protobuf:"bytes,16,opt,name=deletion_protection_description,json=deletionProtectionDescription,proto3" json:"deletion_protection_description,omitempty"`
-	StateChangedMs                int64                  `protobuf:"varint,17,opt,name=state_changed_ms,json=stateChangedMs,proto3" json:"state_changed_ms,omitempty"` // 0: never since it was created
+	StateChangedMs                int64                  `protobuf:"varint,17,opt,name=state_changed_ms,json=stateChangedMs,proto3" json:"state_changed_ms,omitempty"` // 0: unchanged since creation
 	StateChangedBy                string                 `protobuf:"bytes,18,opt,name=state_changed_by,json=stateChangedBy,proto3" json:"state_changed_by,omitempty"`
-	Tags                          uint32                 `protobuf:"varint,19,opt,name=tags,proto3" json:"tags,omitempty"`
-	Policy                        bool                   `protobuf:"varint,20,opt,name=policy,proto3" json:"policy,omitempty"`                                                  // whether there is a policy record
-	NextVersion                   []byte                 `protobuf:"bytes,21,opt,name=next_version,json=nextVersion,proto3" json:"next_version,omitempty"`                      // 16 bytes: added, and to become primary; or none
-	MaterialExpiresMs             int64                  `protobuf:"varint,22,opt,name=material_expires_ms,json=materialExpiresMs,proto3" json:"material_expires_ms,omitempty"` // of imported material; 0: never
-	ImportFingerprint             []byte                 `protobuf:"bytes,23,opt,name=import_fingerprint,json=importFingerprint,proto3" json:"import_fingerprint,omitempty"`    // of the material that was imported; stays when it is deleted
-	ImportVersion                 []byte                 `protobuf:"bytes,24,opt,name=import_version,json=importVersion,proto3" json:"import_version,omitempty"`                // 16 bytes: the version that it is, or none; stays, too
-	ImportCreatedMs               int64                  `protobuf:"varint,25,opt,name=import_created_ms,json=importCreatedMs,proto3" json:"import_created_ms,omitempty"`       // when that version was made; stays, too
-	ImportTokens                  [][]byte               `protobuf:"bytes,26,rep,name=import_tokens,json=importTokens,proto3" json:"import_tokens,omitempty"`                   // hashes of those that were given out and not used, the oldest first
-	TermsChanged                  uint64                 `protobuf:"varint,27,opt,name=terms_changed,json=termsChanged,proto3" json:"terms_changed,omitempty"`                  // index of the last change to tags or policy
+	Tags                          uint32                 `protobuf:"varint,19,opt,name=tags,proto3" json:"tags,omitempty"`                                                      // number of tags
+	Policy                        bool                   `protobuf:"varint,20,opt,name=policy,proto3" json:"policy,omitempty"`                                                  // whether the key has a PolicyRecord
+	NextVersion                   []byte                 `protobuf:"bytes,21,opt,name=next_version,json=nextVersion,proto3" json:"next_version,omitempty"`                      // 16 bytes: the pending version, not yet primary; or empty
+	MaterialExpiresMs             int64                  `protobuf:"varint,22,opt,name=material_expires_ms,json=materialExpiresMs,proto3" json:"material_expires_ms,omitempty"` // when the imported material expires; 0: never
+	ImportFingerprint             []byte                 `protobuf:"bytes,23,opt,name=import_fingerprint,json=importFingerprint,proto3" json:"import_fingerprint,omitempty"`    // identifies the imported material; kept after its deletion
+	ImportVersion                 []byte                 `protobuf:"bytes,24,opt,name=import_version,json=importVersion,proto3" json:"import_version,omitempty"`                // 16 bytes: id of the imported version, or empty; also kept
+	ImportCreatedMs               int64                  `protobuf:"varint,25,opt,name=import_created_ms,json=importCreatedMs,proto3" json:"import_created_ms,omitempty"`       // creation time of that version; also kept
+	ImportTokens                  [][]byte               `protobuf:"bytes,26,rep,name=import_tokens,json=importTokens,proto3" json:"import_tokens,omitempty"`                   // hashes of the unused import tokens, oldest first
+	TermsChanged                  uint64                 `protobuf:"varint,27,opt,name=terms_changed,json=termsChanged,proto3" json:"terms_changed,omitempty"`                  // log index of the last change to the tags or the policy
 	unknownFields                 protoimpl.UnknownFields
 	sizeCache                     protoimpl.SizeCache
 }
@@ -395,7 +395,7 @@ type VersionRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	CreatedMs     int64                  `protobuf:"varint,1,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
 	Algorithm     uint32                 `protobuf:"varint,2,opt,name=algorithm,proto3" json:"algorithm,omitempty"`
-	Wrapped       []byte                 `protobuf:"bytes,3,opt,name=wrapped,proto3" json:"wrapped,omitempty"`
+	Wrapped       []byte                 `protobuf:"bytes,3,opt,name=wrapped,proto3" json:"wrapped,omitempty"` // the material, wrapped by the region's key-encryption key (KEK)
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -610,7 +610,7 @@ func (x *TagRecord) GetValue() string {
 type PolicyRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Policy        string                 `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
-	Principals    *Principals            `protobuf:"bytes,2,opt,name=principals,proto3" json:"principals,omitempty"` // none: the policy is not judged
+	Principals    *Principals            `protobuf:"bytes,2,opt,name=principals,proto3" json:"principals,omitempty"` // unset: the policy is stored but not enforced
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -659,10 +659,10 @@ func (x *PolicyRecord) GetPrincipals() *Principals {
 	return nil
 }
 
-// Tombstone outlives a destroyed key version, for ever.
+// Tombstone permanently records that a key version was destroyed.
 type Tombstone struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"` // of the command that destroyed it
+	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"` // log index of the command that destroyed the version
 	DestroyedMs   int64                  `protobuf:"varint,2,opt,name=destroyed_ms,json=destroyedMs,proto3" json:"destroyed_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -712,12 +712,12 @@ func (x *Tombstone) GetDestroyedMs() int64 {
 	return 0
 }
 
-// ImportTokenRecord is what a token for the import of key material stands for.
+// ImportTokenRecord holds the private key that decrypts the material imported with one token.
 type ImportTokenRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	KeyId         []byte                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"` // 16 bytes
-	Wrapped       []byte                 `protobuf:"bytes,2,opt,name=wrapped,proto3" json:"wrapped,omitempty"`          // the private key, sealed under the region's KEK
-	Scheme        string                 `protobuf:"bytes,3,opt,name=scheme,proto3" json:"scheme,omitempty"`            // how the material comes encrypted, in the API's words
+	Wrapped       []byte                 `protobuf:"bytes,2,opt,name=wrapped,proto3" json:"wrapped,omitempty"`          // the private key, wrapped by the region's KEK
+	Scheme        string                 `protobuf:"bytes,3,opt,name=scheme,proto3" json:"scheme,omitempty"`            // the API's name of the scheme that encrypts the material
 	ExpiresMs     int64                  `protobuf:"varint,4,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -784,7 +784,7 @@ func (x *ImportTokenRecord) GetExpiresMs() int64 {
 type WrappedKeyring struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Provider      string                 `protobuf:"bytes,1,opt,name=provider,proto3" json:"provider,omitempty"`
-	KeyId         string                 `protobuf:"bytes,2,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"` // the root key, or its version, that wrapped it
+	KeyId         string                 `protobuf:"bytes,2,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"` // the root key, or root key version, that wrapped the keyring
 	Ciphertext    []byte                 `protobuf:"bytes,3,opt,name=ciphertext,proto3" json:"ciphertext,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -851,7 +851,7 @@ type RegionRecord struct {
 	Canary        []byte                 `protobuf:"bytes,6,opt,name=canary,proto3" json:"canary,omitempty"`
 	FeatureLevel  uint32                 `protobuf:"varint,7,opt,name=feature_level,json=featureLevel,proto3" json:"feature_level,omitempty"`
 	CreatedMs     int64                  `protobuf:"varint,8,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
-	RestoredMs    int64                  `protobuf:"varint,9,opt,name=restored_ms,json=restoredMs,proto3" json:"restored_ms,omitempty"` // when the data epoch began; 0: with the region
+	RestoredMs    int64                  `protobuf:"varint,9,opt,name=restored_ms,json=restoredMs,proto3" json:"restored_ms,omitempty"` // when the data epoch began; 0: the region was never restored
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -949,8 +949,7 @@ func (x *RegionRecord) GetRestoredMs() int64 {
 	return 0
 }
 
-// TransportKeysRecord holds the key pairs under which data keys come in from
-// other regions, the oldest first.
+// TransportKeysRecord holds the key pairs that receive data keys from other regions, oldest first.
 type TransportKeysRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Keys          []*TransportKeyRecord  `protobuf:"bytes,1,rep,name=keys,proto3" json:"keys,omitempty"`
@@ -999,7 +998,7 @@ type TransportKeyRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Version       uint32                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
 	Public        []byte                 `protobuf:"bytes,2,opt,name=public,proto3" json:"public,omitempty"`
-	Wrapped       []byte                 `protobuf:"bytes,3,opt,name=wrapped,proto3" json:"wrapped,omitempty"` // the private half, sealed under the region's KEK
+	Wrapped       []byte                 `protobuf:"bytes,3,opt,name=wrapped,proto3" json:"wrapped,omitempty"` // the private key, wrapped by the region's KEK
 	CreatedMs     int64                  `protobuf:"varint,4,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1115,17 +1114,16 @@ func (x *NodeRecord) GetRegisteredMs() int64 {
 	return 0
 }
 
-// Roster is who is to take part in the region, who may join it, and who vouches
-// for them. The leader makes Raft's configuration follow it.
+// Roster is the region's desired membership, with the join tokens and the CAs. The leader reconciles the Raft
+// configuration with it.
 type Roster struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
-	Revision uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"` // from 1
-	// Also those that were removed. A voter that formed the region has none until
-	// there is something to say of it.
+	Revision uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"` // starts at 1
+	// The members, including removed ones. A voter that bootstrapped the region has no entry until one is needed.
 	Seats         []*Seat      `protobuf:"bytes,2,rep,name=seats,proto3" json:"seats,omitempty"`
 	Tokens        []*JoinToken `protobuf:"bytes,3,rep,name=tokens,proto3" json:"tokens,omitempty"`
-	Nodes         *Authority   `protobuf:"bytes,4,opt,name=nodes,proto3" json:"nodes,omitempty"` // none: certificates are the operator's
-	Api           *Authority   `protobuf:"bytes,5,opt,name=api,proto3" json:"api,omitempty"`
+	Nodes         *Authority   `protobuf:"bytes,4,opt,name=nodes,proto3" json:"nodes,omitempty"` // the CA for node certificates; unset: the operator provides them
+	Api           *Authority   `protobuf:"bytes,5,opt,name=api,proto3" json:"api,omitempty"`     // the CA for API certificates
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1195,15 +1193,17 @@ func (x *Roster) GetApi() *Authority {
 	return nil
 }
 
-// Seat is a node in the roster.
+// Seat is one member's entry in the desired membership.
 type Seat struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Role          Seat_Role              `protobuf:"varint,2,opt,name=role,proto3,enum=meridian.store.Seat_Role" json:"role,omitempty"`
-	Address       string                 `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`                            // with which it joined; of a removed one: where it may still serve an earlier data epoch
-	Key           []byte                 `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`                                    // SHA-256 of its public key, which counts in place of a certificate
-	ArriveByMs    int64                  `protobuf:"varint,5,opt,name=arrive_by_ms,json=arriveByMs,proto3" json:"arrive_by_ms,omitempty"` // it is taken out if it is silent then; 0: it has caught up once
-	Replaces      string                 `protobuf:"bytes,6,opt,name=replaces,proto3" json:"replaces,omitempty"`                          // a node that leaves for it
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Role  Seat_Role              `protobuf:"varint,2,opt,name=role,proto3,enum=meridian.store.Seat_Role" json:"role,omitempty"`
+	// The address with which the node joined. For a removed node, the address at which it may still serve an earlier
+	// data epoch.
+	Address       string `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
+	Key           []byte `protobuf:"bytes,4,opt,name=key,proto3" json:"key,omitempty"`                                    // SHA-256 of the node's public key, accepted in place of a certificate
+	ArriveByMs    int64  `protobuf:"varint,5,opt,name=arrive_by_ms,json=arriveByMs,proto3" json:"arrive_by_ms,omitempty"` // the node is removed if it is unreachable after this; 0: it has caught up
+	Replaces      string `protobuf:"bytes,6,opt,name=replaces,proto3" json:"replaces,omitempty"`                          // id of the node that this node replaces
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1280,12 +1280,12 @@ func (x *Seat) GetReplaces() string {
 	return ""
 }
 
-// JoinToken lets nodes join.
+// JoinToken authorizes new nodes to join.
 type JoinToken struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Hash          []byte                 `protobuf:"bytes,1,opt,name=hash,proto3" json:"hash,omitempty"` // SHA-256 of the secret
 	ExpiresMs     int64                  `protobuf:"varint,2,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`
-	Uses          uint32                 `protobuf:"varint,3,opt,name=uses,proto3" json:"uses,omitempty"`
+	Uses          uint32                 `protobuf:"varint,3,opt,name=uses,proto3" json:"uses,omitempty"` // the number of nodes that may use the token
 	Used          []*TokenUse            `protobuf:"bytes,4,rep,name=used,proto3" json:"used,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1351,7 +1351,7 @@ func (x *JoinToken) GetUsed() []*TokenUse {
 
 type TokenUse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"` // SHA-256 of the joiner's public key
+	Key           []byte                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"` // SHA-256 of the joining node's public key
 	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1401,13 +1401,13 @@ func (x *TokenUse) GetNode() string {
 	return ""
 }
 
-// Authority issues certificates.
+// Authority is a certificate authority (CA).
 type Authority struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Chain         []byte                 `protobuf:"bytes,1,opt,name=chain,proto3" json:"chain,omitempty"`       // PEM: its certificate, then those above it
-	Wrapped       []byte                 `protobuf:"bytes,2,opt,name=wrapped,proto3" json:"wrapped,omitempty"`   // its private key, sealed under the region's KEK
-	Bridge        []byte                 `protobuf:"bytes,3,opt,name=bridge,proto3" json:"bridge,omitempty"`     // PEM: certificates by which earlier authorities vouch for it
-	Previous      []byte                 `protobuf:"bytes,4,opt,name=previous,proto3" json:"previous,omitempty"` // PEM: the root of the one before
+	Chain         []byte                 `protobuf:"bytes,1,opt,name=chain,proto3" json:"chain,omitempty"`       // PEM: the CA's certificate, followed by its issuers
+	Wrapped       []byte                 `protobuf:"bytes,2,opt,name=wrapped,proto3" json:"wrapped,omitempty"`   // the CA's private key, wrapped by the region's KEK
+	Bridge        []byte                 `protobuf:"bytes,3,opt,name=bridge,proto3" json:"bridge,omitempty"`     // PEM: cross-certificates that earlier CAs issued for this CA
+	Previous      []byte                 `protobuf:"bytes,4,opt,name=previous,proto3" json:"previous,omitempty"` // PEM: the root certificate of the previous CA
 	SinceMs       int64                  `protobuf:"varint,5,opt,name=since_ms,json=sinceMs,proto3" json:"since_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1478,6 +1478,7 @@ func (x *Authority) GetSinceMs() int64 {
 	return 0
 }
 
+// NonceRecord records which command used a nonce, to prevent replay.
 type NonceRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	CommandId     []byte                 `protobuf:"bytes,1,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"`
@@ -1530,11 +1531,12 @@ func (x *NonceRecord) GetExpiresMs() int64 {
 	return 0
 }
 
+// ResultRecord stores a command's result, so that a retry gets the same result.
 type ResultRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Result        []byte                 `protobuf:"bytes,1,opt,name=result,proto3" json:"result,omitempty"` // a Result
+	Result        []byte                 `protobuf:"bytes,1,opt,name=result,proto3" json:"result,omitempty"` // an encoded Result
 	ExpiresMs     int64                  `protobuf:"varint,2,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`
-	Index         uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`                      // of the command's entry
+	Index         uint64                 `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`                      // log index of the command
 	BodyHash      []byte                 `protobuf:"bytes,4,opt,name=body_hash,json=bodyHash,proto3" json:"body_hash,omitempty"` // SHA-256 of the command's body
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1598,23 +1600,23 @@ func (x *ResultRecord) GetBodyHash() []byte {
 	return nil
 }
 
-// StateRecord is written in the transaction of every batch.
+// StateRecord holds the applied position, the state hash and the counters. Every batch writes it.
 type StateRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"` // of the file: 1
+	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"` // version of the file format: 1
 	AppliedIndex  uint64                 `protobuf:"varint,2,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
 	AppliedTerm   uint64                 `protobuf:"varint,3,opt,name=applied_term,json=appliedTerm,proto3" json:"applied_term,omitempty"`
 	LastStampMs   int64                  `protobuf:"varint,4,opt,name=last_stamp_ms,json=lastStampMs,proto3" json:"last_stamp_ms,omitempty"`
-	StateHash     []byte                 `protobuf:"bytes,5,opt,name=state_hash,json=stateHash,proto3" json:"state_hash,omitempty"` // 32 bytes; combines the records of every bucket but meta's own
+	StateHash     []byte                 `protobuf:"bytes,5,opt,name=state_hash,json=stateHash,proto3" json:"state_hash,omitempty"` // 32 bytes; combines the records of every bucket except meta
 	Keys          uint64                 `protobuf:"varint,6,opt,name=keys,proto3" json:"keys,omitempty"`
 	Versions      uint64                 `protobuf:"varint,7,opt,name=versions,proto3" json:"versions,omitempty"`
 	Aliases       uint64                 `protobuf:"varint,8,opt,name=aliases,proto3" json:"aliases,omitempty"`
 	Tombstones    uint64                 `protobuf:"varint,9,opt,name=tombstones,proto3" json:"tombstones,omitempty"`
 	Nonces        uint64                 `protobuf:"varint,10,opt,name=nonces,proto3" json:"nonces,omitempty"`
 	Results       uint64                 `protobuf:"varint,11,opt,name=results,proto3" json:"results,omitempty"`
-	Records       uint64                 `protobuf:"varint,12,opt,name=records,proto3" json:"records,omitempty"` // all that state_hash combines
+	Records       uint64                 `protobuf:"varint,12,opt,name=records,proto3" json:"records,omitempty"` // number of records in state_hash
 	ImportTokens  uint64                 `protobuf:"varint,13,opt,name=import_tokens,json=importTokens,proto3" json:"import_tokens,omitempty"`
-	AccessIndex   uint64                 `protobuf:"varint,14,opt,name=access_index,json=accessIndex,proto3" json:"access_index,omitempty"` // of the last change to users or their policies
+	AccessIndex   uint64                 `protobuf:"varint,14,opt,name=access_index,json=accessIndex,proto3" json:"access_index,omitempty"` // log index of the last change to users or named policies
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1747,8 +1749,7 @@ func (x *StateRecord) GetAccessIndex() uint64 {
 	return 0
 }
 
-// ConfigurationRecord holds the newest Raft configuration that came through
-// the log.
+// ConfigurationRecord holds the latest applied Raft configuration.
 type ConfigurationRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
@@ -1894,10 +1895,10 @@ func (x *SnapshotTrailer) GetDatabaseBytes() uint64 {
 	return 0
 }
 
-// TrustRecord has the regions to which data keys may be exported.
+// TrustRecord lists the regions to which data keys may be exported.
 type TrustRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Regions       []*TrustedRegion       `protobuf:"bytes,1,rep,name=regions,proto3" json:"regions,omitempty"` // in the order of their ids
+	Regions       []*TrustedRegion       `protobuf:"bytes,1,rep,name=regions,proto3" json:"regions,omitempty"` // sorted by id
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1939,13 +1940,13 @@ func (x *TrustRecord) GetRegions() []*TrustedRegion {
 	return nil
 }
 
-// TrustedRegion is what is pinned of another region. Nothing of it is secret.
+// TrustedRegion holds the pinned identity of another region. It contains no secrets.
 type TrustedRegion struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	TransportKey  []byte                 `protobuf:"bytes,2,opt,name=transport_key,json=transportKey,proto3" json:"transport_key,omitempty"` // SHA-256 of the public half
+	TransportKey  []byte                 `protobuf:"bytes,2,opt,name=transport_key,json=transportKey,proto3" json:"transport_key,omitempty"` // SHA-256 of the public transport key
 	Endpoints     []string               `protobuf:"bytes,3,rep,name=endpoints,proto3" json:"endpoints,omitempty"`                           // https://host:port
-	Ca            string                 `protobuf:"bytes,4,opt,name=ca,proto3" json:"ca,omitempty"`                                         // PEM, vouches for the endpoints; empty: the system's authorities do
+	Ca            string                 `protobuf:"bytes,4,opt,name=ca,proto3" json:"ca,omitempty"`                                         // PEM: the CA for the endpoints; empty: use the system's CAs
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2008,10 +2009,10 @@ func (x *TrustedRegion) GetCa() string {
 	return ""
 }
 
-// User is who calls with access keys of its own.
+// User is a principal with its own access keys and policies.
 type User struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
-	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // digits, never given again
+	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // decimal digits; never reused
 	Name        string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	DisplayName string                 `protobuf:"bytes,3,opt,name=display_name,json=displayName,proto3" json:"display_name,omitempty"`
 	MobilePhone string                 `protobuf:"bytes,4,opt,name=mobile_phone,json=mobilePhone,proto3" json:"mobile_phone,omitempty"`
@@ -2023,10 +2024,10 @@ type User struct {
 	Policies    []*Attachment          `protobuf:"bytes,10,rep,name=policies,proto3" json:"policies,omitempty"`
 	Disabled    bool                   `protobuf:"varint,11,opt,name=disabled,proto3" json:"disabled,omitempty"`
 	Rates       *Rates                 `protobuf:"bytes,12,opt,name=rates,proto3" json:"rates,omitempty"`
-	// Indexes, which applying sets.
-	Revision      uint64 `protobuf:"varint,13,opt,name=revision,proto3" json:"revision,omitempty"`                                // of the last change
-	RightsChanged uint64 `protobuf:"varint,14,opt,name=rights_changed,json=rightsChanged,proto3" json:"rights_changed,omitempty"` // of the last to policies or disabled
-	FirstId       string `protobuf:"bytes,20,opt,name=first_id,json=firstId,proto3" json:"first_id,omitempty"`                    // if it was imported: its id where it was made
+	// Log indexes, which the store sets when it applies a change.
+	Revision      uint64 `protobuf:"varint,13,opt,name=revision,proto3" json:"revision,omitempty"`                                // the last change to the user
+	RightsChanged uint64 `protobuf:"varint,14,opt,name=rights_changed,json=rightsChanged,proto3" json:"rights_changed,omitempty"` // the last change to policies or disabled
+	FirstId       string `protobuf:"bytes,20,opt,name=first_id,json=firstId,proto3" json:"first_id,omitempty"`                    // for an imported user, the id in the region that created it
 	// The regions that the user was exported to or imported from.
 	Transfers []*Transfer `protobuf:"bytes,21,rep,name=transfers,proto3" json:"transfers,omitempty"`
 	// The policies that were detached from a transferred user here, oldest first.
@@ -2185,11 +2186,11 @@ func (x *User) GetDetached() []*Attachment {
 	return nil
 }
 
-// Transfer is another region that has a copy of a user.
+// Transfer records another region that has a copy of a user.
 type Transfer struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Region string                 `protobuf:"bytes,1,opt,name=region,proto3" json:"region,omitempty"`
-	// The user's revision there in the newest export that was imported; 0: none was.
+	// The user's revision in that region, as of the newest export that was imported here; 0: no import.
 	ImportedRevision uint64 `protobuf:"varint,2,opt,name=imported_revision,json=importedRevision,proto3" json:"imported_revision,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -2288,14 +2289,14 @@ func (x *DeletedUser) GetTransfers() []*Transfer {
 type AccessKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Wrapped       []byte                 `protobuf:"bytes,2,opt,name=wrapped,proto3" json:"wrapped,omitempty"` // the secret, sealed under the region's KEK
+	Wrapped       []byte                 `protobuf:"bytes,2,opt,name=wrapped,proto3" json:"wrapped,omitempty"` // the secret, wrapped by the region's KEK
 	Inactive      bool                   `protobuf:"varint,3,opt,name=inactive,proto3" json:"inactive,omitempty"`
-	OnlyV3        bool                   `protobuf:"varint,4,opt,name=only_v3,json=onlyV3,proto3" json:"only_v3,omitempty"`
+	OnlyV3        bool                   `protobuf:"varint,4,opt,name=only_v3,json=onlyV3,proto3" json:"only_v3,omitempty"` // accept only V3 request signatures
 	CreatedMs     int64                  `protobuf:"varint,5,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
 	ExpiresMs     int64                  `protobuf:"varint,6,opt,name=expires_ms,json=expiresMs,proto3" json:"expires_ms,omitempty"`   // 0: never
 	ExportedTo    []string               `protobuf:"bytes,7,rep,name=exported_to,json=exportedTo,proto3" json:"exported_to,omitempty"` // regions
 	ImportedFrom  string                 `protobuf:"bytes,8,opt,name=imported_from,json=importedFrom,proto3" json:"imported_from,omitempty"`
-	Changed       uint64                 `protobuf:"varint,9,opt,name=changed,proto3" json:"changed,omitempty"` // an index, which applying sets
+	Changed       uint64                 `protobuf:"varint,9,opt,name=changed,proto3" json:"changed,omitempty"` // log index of the last change; set by the store
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2393,10 +2394,10 @@ func (x *AccessKey) GetChanged() uint64 {
 	return 0
 }
 
-// AccessKeyOwner leads from the id of an access key to its user.
+// AccessKeyOwner maps an access key id to its user.
 type AccessKeyOwner struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	User          string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"` // its name; empty: the access key was deleted
+	User          string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"` // the user's name; empty: the access key was deleted
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2438,11 +2439,11 @@ func (x *AccessKeyOwner) GetUser() string {
 	return ""
 }
 
-// Attachment gives a user a policy.
+// Attachment attaches a policy to a user.
 type Attachment struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	System        bool                   `protobuf:"varint,2,opt,name=system,proto3" json:"system,omitempty"` // it comes with the build
+	System        bool                   `protobuf:"varint,2,opt,name=system,proto3" json:"system,omitempty"` // the policy is built into the program
 	AttachedMs    int64                  `protobuf:"varint,3,opt,name=attached_ms,json=attachedMs,proto3" json:"attached_ms,omitempty"`
 	ImportedFrom  string                 `protobuf:"bytes,4,opt,name=imported_from,json=importedFrom,proto3" json:"imported_from,omitempty"` // a region
 	unknownFields protoimpl.UnknownFields
@@ -2507,12 +2508,12 @@ func (x *Attachment) GetImportedFrom() string {
 	return ""
 }
 
-// Rates are calls a second on each node; 0: any number.
+// Rates are a user's limits in calls per second on each node; 0: unlimited.
 type Rates struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Symmetric     uint32                 `protobuf:"varint,1,opt,name=symmetric,proto3" json:"symmetric,omitempty"`
 	Asymmetric    uint32                 `protobuf:"varint,2,opt,name=asymmetric,proto3" json:"asymmetric,omitempty"`
-	KeyMaking     uint32                 `protobuf:"varint,3,opt,name=key_making,json=keyMaking,proto3" json:"key_making,omitempty"`
+	KeyMaking     uint32                 `protobuf:"varint,3,opt,name=key_making,json=keyMaking,proto3" json:"key_making,omitempty"` // CreateKey, CreateKeyVersion and GetParametersForImport
 	Writes        uint32                 `protobuf:"varint,4,opt,name=writes,proto3" json:"writes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2576,17 +2577,17 @@ func (x *Rates) GetWrites() uint32 {
 	return 0
 }
 
-// NamedPolicy is a policy for users.
+// NamedPolicy is a custom policy that can be attached to users.
 type NamedPolicy struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Name           string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Description    string                 `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
 	CreatedMs      int64                  `protobuf:"varint,3,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
 	UpdatedMs      int64                  `protobuf:"varint,4,opt,name=updated_ms,json=updatedMs,proto3" json:"updated_ms,omitempty"`
-	Versions       []*PolicyVersion       `protobuf:"bytes,5,rep,name=versions,proto3" json:"versions,omitempty"` // the oldest first
+	Versions       []*PolicyVersion       `protobuf:"bytes,5,rep,name=versions,proto3" json:"versions,omitempty"` // oldest first
 	DefaultVersion uint32                 `protobuf:"varint,6,opt,name=default_version,json=defaultVersion,proto3" json:"default_version,omitempty"`
-	LastVersion    uint32                 `protobuf:"varint,7,opt,name=last_version,json=lastVersion,proto3" json:"last_version,omitempty"` // that was ever made
-	Revision       uint64                 `protobuf:"varint,8,opt,name=revision,proto3" json:"revision,omitempty"`                          // the index of the last change, which applying sets
+	LastVersion    uint32                 `protobuf:"varint,7,opt,name=last_version,json=lastVersion,proto3" json:"last_version,omitempty"` // the highest version number ever assigned
+	Revision       uint64                 `protobuf:"varint,8,opt,name=revision,proto3" json:"revision,omitempty"`                          // log index of the last change; set by the store
 	// The policy's revision in the region that it was last imported from.
 	ImportedRevision uint64 `protobuf:"varint,9,opt,name=imported_revision,json=importedRevision,proto3" json:"imported_revision,omitempty"`
 	unknownFields    protoimpl.UnknownFields
@@ -2754,7 +2755,7 @@ func (x *PolicyVersion) GetImportedFrom() string {
 	return ""
 }
 
-// Principals are the users that a key's policy named when it was written.
+// Principals lists the users that a key policy named, with the ids that they had when the policy was written.
 type Principals struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Users         []*Principal           `protobuf:"bytes,1,rep,name=users,proto3" json:"users,omitempty"`

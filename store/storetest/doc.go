@@ -1,5 +1,5 @@
-// Package storetest fills state files for tests and benchmarks, and makes what a later build
-// would leave.
+// Package storetest builds large state files for tests and benchmarks, and snapshots that look like those of a newer
+// build.
 //
-// Only tests import it, and the program's benchmarks do.
+// Only tests and the program's benchmark commands import it.
 package storetest

@@ -16,21 +16,19 @@ import (
 	"meridian/store/storepb"
 )
 
-// chunkKeys is how many keys go into one transaction.
+// chunkKeys is the number of keys per transaction.
 const chunkKeys = 50_000
 
-// grownFill is how full the pages of a bucket are that has grown by random
-// keys: 1/2 to 1 after splits, ln 2 on average.
-const grownFill = 0.69
+// randomInsertFill is the average page fill of a bucket that has grown by random inserts. Splits leave pages between
+// half full and full, and ln 2 full on average.
+const randomInsertFill = 0.69
 
-// Fill adds n enabled keys, each with one version, to the state file at path.
-// A region must have been made in it, and no store may have it open. wrap
-// seals 32 random bytes as the material of each version.
+// Fill adds n enabled keys, each with one version, to the state file at path. The region must be initialized, and no
+// store may have the file open. wrap wraps the 32 random bytes of each version's material.
 //
-// The file is as if the keys had been created one by one, a millisecond apart,
-// before the last stamp: checksums, counters and state hash are right, and
-// pages are as full as random ids would leave them. Only the applied index
-// does not tell of it: nodes of one region need copies of the same file.
+// The result looks as if the keys had been created one by one, a millisecond apart, before the state's last timestamp.
+// Checksums, counters and the state hash are correct, and pages are as full as random ids would leave them. The applied
+// index does not change, so all nodes of a region need a copy of the same file.
 func Fill(path string, n int, wrap func(crypto.Binding, []byte) ([]byte, error)) error {
 	db, err := bbolt.Open(path, 0o600, &bbolt.Options{
 		Timeout:         time.Second,
@@ -48,40 +46,42 @@ func Fill(path string, n int, wrap func(crypto.Binding, []byte) ([]byte, error))
 	slices.SortFunc(f.sorted, func(a, b int32) int { return bytes.Compare(f.ids[a][:], f.ids[b][:]) })
 	for from := 0; from < n; from += chunkKeys {
 		to := min(from+chunkKeys, n)
-		if err := db.Update(func(tx *bbolt.Tx) error { return f.chunk(tx, from, to) }); err != nil {
+		if err := db.Update(func(tx *bbolt.Tx) error { return f.writeChunk(tx, from, to) }); err != nil {
 			return errors.Join(fmt.Errorf("storetest: %w", err), db.Close())
 		}
 	}
 	return db.Close()
 }
 
-// filler holds the ids in order of creation, and that order sorted by id.
+// A filler holds the state of Fill. ids is in creation order, and sorted lists the indexes of ids in id order.
 type filler struct {
 	db     *bbolt.DB
 	wrap   func(crypto.Binding, []byte) ([]byte, error)
 	ids    []crypto.KeyID
 	sorted []int32
 
-	region string
-	first  int64 // Unix ms at which the first key was created
-	hash   record.Digest
+	region         string
+	firstCreatedMs int64 // creation time of the first key
+	hash           record.Digest
 }
 
-// chunk adds the keys that come from-th to to-th by id, and the order entries
-// that come so by creation.
-func (f *filler) chunk(tx *bbolt.Tx, from, to int) error {
-	state, err := f.begin(tx, from == 0)
+// writeChunk writes the keys at positions [from, to) in id order, and the Created entries at the same positions in
+// creation order, so that every bucket is written sequentially.
+func (f *filler) writeChunk(tx *bbolt.Tx, from, to int) error {
+	state, err := f.loadState(tx, from == 0)
 	if err != nil {
 		return err
 	}
 	keys := bucket(tx, record.Keys)
 	versions := bucket(tx, record.Versions)
 	created := bucket(tx, record.Created)
-	keys.FillPercent, versions.FillPercent, created.FillPercent = grownFill, grownFill, 0.9
+	keys.FillPercent = randomInsertFill
+	versions.FillPercent = randomInsertFill
+	created.FillPercent = 0.9
 	for _, i := range f.sorted[from:to] {
 		id := f.ids[i]
 		version := crypto.NewVersionID()
-		createdMs := f.first + int64(i)
+		createdMs := f.firstCreatedMs + int64(i)
 		var material [32]byte
 		rand.Read(material[:])
 		wrapped, err := f.wrap(crypto.MaterialOf(f.region, id, version, crypto.AlgorithmXAES256GCM), material[:])
@@ -106,19 +106,21 @@ func (f *filler) chunk(tx *bbolt.Tx, from, to int) error {
 		}
 	}
 	for i := from; i < to; i++ {
-		if err := f.put(record.Created, created, record.CreatedKey(f.first+int64(i), f.ids[i]), nil); err != nil {
+		key := record.CreatedKey(f.firstCreatedMs+int64(i), f.ids[i])
+		if err := f.put(record.Created, created, key, nil); err != nil {
 			return err
 		}
 	}
 	n := uint64(to - from)
-	state.Keys = state.Keys + n
-	state.Versions = state.Versions + n
-	state.Records = state.Records + 3*n
-	return f.end(tx, state)
+	state.Keys += n
+	state.Versions += n
+	state.Records += 3 * n
+	return f.saveState(tx, state)
 }
 
-// begin reads the state record, and the first time what the keys depend on.
-func (f *filler) begin(tx *bbolt.Tx, first bool) (*storepb.StateRecord, error) {
+// loadState reads the state record. For the first chunk it also initializes the filler's region, hash and first
+// creation time.
+func (f *filler) loadState(tx *bbolt.Tx, first bool) (*storepb.StateRecord, error) {
 	state := new(storepb.StateRecord)
 	if err := load(tx, record.Meta, record.MetaState, state); err != nil {
 		return nil, err
@@ -135,17 +137,17 @@ func (f *filler) begin(tx *bbolt.Tx, first bool) (*storepb.StateRecord, error) {
 	}
 	f.region = region.Region
 	f.hash = record.Digest(state.StateHash)
-	f.first = max(1, state.LastStampMs-int64(len(f.ids)))
+	f.firstCreatedMs = max(1, state.LastStampMs-int64(len(f.ids)))
 	return state, nil
 }
 
-// end writes the state record.
-func (f *filler) end(tx *bbolt.Tx, state *storepb.StateRecord) error {
+// saveState writes the state record with the updated hash.
+func (f *filler) saveState(tx *bbolt.Tx, state *storepb.StateRecord) error {
 	state.StateHash = f.hash[:]
-	return save(tx, state)
+	return putState(tx, state)
 }
 
-// put writes a new record.
+// put writes a new record and adds it to the state hash.
 func (f *filler) put(id record.Bucket, b *bbolt.Bucket, key []byte, m proto.Message) error {
 	var message []byte
 	if m != nil {
@@ -155,8 +157,8 @@ func (f *filler) put(id record.Bucket, b *bbolt.Bucket, key []byte, m proto.Mess
 			return err
 		}
 	}
-	value, d := record.Seal(id, key, message)
-	f.hash.Add(d)
+	value, d := record.AppendChecksum(id, key, message)
+	f.hash.Toggle(d)
 	return b.Put(key, value)
 }
 
@@ -169,7 +171,7 @@ func load(tx *bbolt.Tx, id record.Bucket, key []byte, m proto.Message) error {
 	if value == nil {
 		return fmt.Errorf("no %s record: the region was not made", id.Name())
 	}
-	message, _, ok := record.Open(id, key, value)
+	message, _, ok := record.VerifyChecksum(id, key, value)
 	if !ok {
 		return fmt.Errorf("%s record has a wrong checksum", id.Name())
 	}

@@ -15,16 +15,17 @@ import (
 	"meridian/store/storepb"
 )
 
-// Later makes a snapshot one of a later build, whose files have another format. It works in a folder.
+// NewerFormatSnapshot returns a copy of a snapshot with its file format incremented, as a newer build would write it.
+// It creates a scratch file in dir.
 func Later(snapshot []byte, dir string) ([]byte, error) {
-	const head = 16 // a magic of eight bytes, and the length of the database
-	end := head + int(binary.BigEndian.Uint64(snapshot[8:]))
+	const headerBytes = 16 // the 8-byte magic and the database length
+	end := headerBytes + int(binary.BigEndian.Uint64(snapshot[8:]))
 	trailer := new(storepb.SnapshotTrailer)
 	if err := proto.Unmarshal(snapshot[end+4:len(snapshot)-sha256.Size], trailer); err != nil {
 		return nil, fmt.Errorf("storetest: %w", err)
 	}
 	path := filepath.Join(dir, "later.db")
-	if err := os.WriteFile(path, snapshot[head:end], 0o600); err != nil {
+	if err := os.WriteFile(path, snapshot[headerBytes:end], 0o600); err != nil {
 		return nil, err
 	}
 	if err := raiseFormat(path); err != nil {
@@ -39,13 +40,14 @@ func Later(snapshot []byte, dir string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	later := binary.BigEndian.AppendUint64(snapshot[:8:8], uint64(len(database)))
-	later = append(later, database...)
-	later = append(binary.BigEndian.AppendUint32(later, uint32(len(encoded))), encoded...)
-	sum := sha256.Sum256(later)
-	return append(later, sum[:]...), nil
+	newer := binary.BigEndian.AppendUint64(snapshot[:8:8], uint64(len(database)))
+	newer = append(newer, database...)
+	newer = append(binary.BigEndian.AppendUint32(newer, uint32(len(encoded))), encoded...)
+	sum := sha256.Sum256(newer)
+	return append(newer, sum[:]...), nil
 }
 
+// raiseFormat increments the format in the state record of the file at path.
 func raiseFormat(path string) error {
 	db, err := bbolt.Open(path, 0o600, nil)
 	if err != nil {
@@ -57,15 +59,15 @@ func raiseFormat(path string) error {
 			return err
 		}
 		state.Format++
-		return save(tx, state)
+		return putState(tx, state)
 	}), db.Close())
 }
 
-func save(tx *bbolt.Tx, state *storepb.StateRecord) error {
+func putState(tx *bbolt.Tx, state *storepb.StateRecord) error {
 	message, err := proto.Marshal(state)
 	if err != nil {
 		return err
 	}
-	value, _ := record.Seal(record.Meta, record.MetaState, message)
+	value, _ := record.AppendChecksum(record.Meta, record.MetaState, message)
 	return bucket(tx, record.Meta).Put(record.MetaState, value)
 }

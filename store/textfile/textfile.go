@@ -19,13 +19,14 @@ import (
 	"meridian/store/bounded"
 )
 
-// Read reads a text of at most limit bytes in UTF-8, and removes the blanks around each line. name is for errors.
+// Read reads a text of at most limit bytes, measured in UTF-8, and trims the whitespace around each line. name
+// identifies the input in errors.
 func Read(r io.Reader, name string, limit int) ([]byte, error) {
 	text, err := read(r, name, limit)
 	return trimLines(text), err
 }
 
-// ReadIndented is [Read] for JSON and YAML. It keeps the blanks, and rejects bytes that are not UTF-8.
+// ReadIndented is [Read] for JSON and YAML. It keeps whitespace, and rejects invalid UTF-8.
 func ReadIndented(r io.Reader, name string, limit int) ([]byte, error) {
 	text, err := read(r, name, limit)
 	if err == nil && !utf8.Valid(text) {
@@ -59,7 +60,7 @@ func Normalize(data []byte) ([]byte, error) {
 }
 
 // ASCII is for an input that may be binary or text, such as a signature or a secret. If data is printable ASCII in any
-// accepted encoding, ASCII returns a copy without the blanks around it and around each line.
+// accepted encoding, ASCII returns a copy with the whitespace around the text and around each line trimmed.
 func ASCII(data []byte) (text []byte, ok bool) {
 	text, err := Normalize(data)
 	if err != nil || bytes.ContainsFunc(text, func(r rune) bool { return r > '~' || r < ' ' && !unicode.IsSpace(r) }) {
@@ -84,9 +85,10 @@ func ReadSecret(r io.Reader, name string, limit int) ([]byte, error) {
 	return text, nil
 }
 
+// read reads and decodes a text without trimming it. limit applies to the decoded text.
 func read(r io.Reader, name string, limit int) ([]byte, error) {
 	tooLong := fmt.Errorf("%s %w than %d bytes", name, bounded.ErrTooLong, limit)
-	data, err := bounded.Read(r, name, 2*limit+len(markUTF8)) // room for UTF-16
+	data, err := bounded.Read(r, name, 2*limit+len(utf8BOM)) // UTF-16 needs twice the bytes
 	if errors.Is(err, bounded.ErrTooLong) {
 		return nil, tooLong
 	}
@@ -105,9 +107,10 @@ func read(r io.Reader, name string, limit int) ([]byte, error) {
 	return text, nil
 }
 
-const markUTF8 = "\xef\xbb\xbf"
+const utf8BOM = "\xef\xbb\xbf"
 
-// decode returns a copy in UTF-8 with LF, without byte order marks at the start of lines. Concatenated files have those.
+// decode returns a copy of data in UTF-8 with LF line ends. It removes byte order marks at the start of every line,
+// because concatenated files have them there.
 func decode(data []byte) ([]byte, error) {
 	var text []byte
 	switch order := utf16Order(data); {
@@ -122,7 +125,7 @@ func decode(data []byte) ([]byte, error) {
 	}
 	kept := text[:0]
 	for rest := text; len(rest) > 0; {
-		rest = bytes.TrimPrefix(rest, []byte(markUTF8))
+		rest = bytes.TrimPrefix(rest, []byte(utf8BOM))
 		end := bytes.IndexAny(rest, "\r\n")
 		if end < 0 {
 			kept = append(kept, rest...)
@@ -139,7 +142,8 @@ func decode(data []byte) ([]byte, error) {
 	return kept, nil
 }
 
-// utf16Order recognizes UTF-16 by its byte order mark, or by two ASCII characters at its start. It returns nil otherwise.
+// utf16Order returns the byte order of UTF-16 data, which it recognizes by a byte order mark or by two ASCII characters
+// at the start. It returns nil for other data.
 func utf16Order(data []byte) binary.ByteOrder {
 	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
 		isASCII := func(at int) bool { return order.Uint16(data[at:]) != 0 && order.Uint16(data[at:]) < utf8.RuneSelf }
@@ -165,7 +169,7 @@ func fromUTF16(data []byte, order binary.ByteOrder) []byte {
 	return text
 }
 
-// trimLines removes the blanks around each line, in place.
+// trimLines trims the whitespace around each line in place, and wipes the bytes that become unused.
 func trimLines(text []byte) []byte {
 	kept := text[:0]
 	for line := range bytes.Lines(text) {

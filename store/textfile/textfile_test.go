@@ -49,7 +49,7 @@ func TestOtherEncodingsAreNamed(t *testing.T) {
 }
 
 func TestLimitCountsUTF8Bytes(t *testing.T) {
-	for _, form := range []struct{ mark, char string }{{"", "a"}, {markUTF8, "a"}, {"\xff\xfe", "a\x00"}} {
+	for _, form := range []struct{ mark, char string }{{"", "a"}, {utf8BOM, "a"}, {"\xff\xfe", "a\x00"}} {
 		for count, want := range map[int]error{8: nil, 9: bounded.ErrTooLong, 99: bounded.ErrTooLong} {
 			_, err := Read(strings.NewReader(form.mark+strings.Repeat(form.char, count)), "f", 8)
 			if !errors.Is(err, want) || err != nil && err.Error() != "f is longer than 8 bytes" {

@@ -1,2 +1,2 @@
-// Package durabletest shows, for tests, what is synced, and when.
+// Package durabletest lets tests observe which files are synced, and in which order.
 package durabletest

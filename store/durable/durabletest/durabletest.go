@@ -9,12 +9,12 @@ import (
 	"meridian/store/durable"
 )
 
-// Syncs runs f and returns what it syncs, each with the names that were in dir at
-// that time.
+// Syncs runs f and returns one string for each call of durable.Sync, of the form "PATH with NAMES". PATH is the synced
+// file, relative to dir, and NAMES are the entries of dir at that moment.
 func Syncs(t *testing.T, dir string, f func() error) (seen []string) {
 	t.Helper()
-	really := durable.Sync
-	defer func() { durable.Sync = really }()
+	realSync := durable.Sync
+	defer func() { durable.Sync = realSync }()
 	durable.Sync = func(file *os.File) error {
 		entries, err := os.ReadDir(dir)
 		if err != nil {
@@ -24,12 +24,12 @@ func Syncs(t *testing.T, dir string, f func() error) (seen []string) {
 		for _, e := range entries {
 			names = append(names, e.Name())
 		}
-		what, err := filepath.Rel(dir, file.Name())
+		synced, err := filepath.Rel(dir, file.Name())
 		if err != nil {
 			t.Error(err)
 		}
-		seen = append(seen, what+" with "+strings.Join(names, " "))
-		return really(file)
+		seen = append(seen, synced+" with "+strings.Join(names, " "))
+		return realSync(file)
 	}
 	if err := f(); err != nil {
 		t.Error(err)

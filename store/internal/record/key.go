@@ -11,24 +11,24 @@ import (
 // IDBytes is the length of key ids, version ids and command ids.
 const IDBytes = 16
 
-// VersionKey names a key version in Versions and Tombstones.
+// VersionKey returns the key of a key version in the Versions and Tombstones buckets.
 func VersionKey(id crypto.KeyID, version crypto.VersionID) []byte {
 	return append(append(make([]byte, 0, 2*IDBytes), id[:]...), version[:]...)
 }
 
-// CreatedKey sorts keys by creation, then id.
+// CreatedKey returns a key of the Created bucket, which sorts by creation time and then by key id.
 func CreatedKey(createdMs int64, id crypto.KeyID) []byte {
 	return append(binary.BigEndian.AppendUint64(make([]byte, 0, 8+IDBytes), uint64(createdMs)), id[:]...)
 }
 
-// TimedKey sorts the entries of a kind by time in Due and Expiry.
+// TimedKey returns a key of the Due or Expiry bucket, which sorts by kind, time and id.
 func TimedKey(kind byte, ms int64, id [IDBytes]byte) []byte {
 	key := append(make([]byte, 0, 1+8+IDBytes), kind)
 	key = binary.BigEndian.AppendUint64(key, uint64(ms))
 	return append(key, id[:]...)
 }
 
-// ParseTimedKey takes a key of Due or Expiry apart.
+// ParseTimedKey parses the output of TimedKey.
 func ParseTimedKey(key []byte) (kind byte, ms int64, id [IDBytes]byte, ok bool) {
 	if len(key) != 1+8+IDBytes {
 		return 0, 0, id, false
@@ -36,19 +36,18 @@ func ParseTimedKey(key []byte) (kind byte, ms int64, id [IDBytes]byte, ok bool) 
 	return key[0], int64(binary.BigEndian.Uint64(key[1:])), [IDBytes]byte(key[9:]), true
 }
 
-// Under builds the key of something that belongs to a key id: an alias in
-// KeyAliases, a tag in Tags.
-func Under(id crypto.KeyID, name string) []byte {
+// ChildKey returns the key of a named record that belongs to a KMS key: an alias in KeyAliases, or a tag in Tags.
+func ChildKey(id crypto.KeyID, name string) []byte {
 	return append(append(make([]byte, 0, IDBytes+len(name)), id[:]...), name...)
 }
 
-// AliasNameKey is the key of AliasNames.
+// AliasNameKey returns the key of an alias in the AliasNames bucket.
 func AliasNameKey(name []byte) []byte {
 	sum := sha256.Sum256(name)
 	return sum[:IDBytes]
 }
 
-// NonceKey hashes a nonce with the access key that used it: both may be of any
+// NonceKey returns a key of the Nonces bucket. It hashes the access key id and the nonce, because both can have any
 // length.
 func NonceKey(accessKeyID, nonce string) [IDBytes]byte {
 	in := binary.BigEndian.AppendUint32(nil, uint32(len(accessKeyID)))
@@ -57,26 +56,33 @@ func NonceKey(accessKeyID, nonce string) [IDBytes]byte {
 	return [IDBytes]byte(sum[:])
 }
 
-const asidePrefix = "deleted/"
+const softDeletedPrefix = "deleted/"
 
-// AsideKey is where in Region a record of a deleted key lies. A bucket for them would be a new format of files, snapshots and backups.
-func AsideKey(from Bucket, key []byte) []byte {
-	return append(append([]byte(asidePrefix), byte(from)), key...)
+// SoftDeletedKey returns the key in the Region bucket under which a record of a soft-deleted KMS key is kept. from and
+// key are the record's original bucket and key. A separate bucket would have changed the format of files, snapshots and
+// backups.
+func SoftDeletedKey(from Bucket, key []byte) []byte {
+	return append(append([]byte(softDeletedPrefix), byte(from)), key...)
 }
 
-// ParseAsideKey says where such a record came from.
-func ParseAsideKey(aside []byte) (from Bucket, key []byte, ok bool) {
-	rest, ok := bytes.CutPrefix(aside, []byte(asidePrefix))
-	if !ok || len(rest) == 0 || Bucket(rest[0]) >= Buckets {
+// ParseSoftDeletedKey returns the original bucket and key of a soft-deleted record, or false if regionKey is not the
+// output of SoftDeletedKey.
+func ParseSoftDeletedKey(regionKey []byte) (from Bucket, key []byte, ok bool) {
+	rest, ok := bytes.CutPrefix(regionKey, []byte(softDeletedPrefix))
+	if !ok || len(rest) == 0 || Bucket(rest[0]) >= NumBuckets {
 		return 0, nil, false
 	}
 	return Bucket(rest[0]), rest[1:], true
 }
 
-// UserKey, OwnerKey and NamedPolicyKey lie in Region too.
-func UserKey(name string) []byte         { return []byte("user/" + name) }
+// UserKey returns the key of a user in the Region bucket.
+func UserKey(name string) []byte { return []byte("user/" + name) }
+
+// OwnerKey returns the key in the Region bucket that maps an access key to its user.
 func OwnerKey(accessKeyID string) []byte { return []byte("access-key/" + accessKeyID) }
-func NamedPolicyKey(name string) []byte  { return []byte("policy/" + name) }
+
+// NamedPolicyKey returns the key of a named policy in the Region bucket.
+func NamedPolicyKey(name string) []byte { return []byte("policy/" + name) }
 
 // DeletedUserKey is the key of a user's tombstone in Region.
 func DeletedUserKey(originalID string) []byte { return []byte("deleted-user/" + originalID) }

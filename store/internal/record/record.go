@@ -5,19 +5,19 @@ import (
 	"encoding/binary"
 )
 
-// Bucket is a bucket of the file.
+// Bucket identifies a bucket of the state file.
 type Bucket uint8
 
-// The buckets, with what their keys and values are. id is a key's 16 bytes.
+// The buckets, each described as "key -> value". Index buckets have only keys. id is the 16-byte id of a KMS key.
 const (
 	Meta         Bucket = iota // MetaState, MetaConfiguration: outside the state hash
-	Region                     // RegionKey -> RegionRecord, and what else there is one of; AsideKey
+	Region                     // RegionKey and other singletons; users, named policies, soft-deleted records
 	Nodes                      // node id -> NodeRecord
 	Keys                       // id -> KeyRecord
 	Versions                   // id, version id -> VersionRecord
 	Created                    // created ms, id: the order in which keys are listed
 	Aliases                    // name -> AliasRecord
-	AliasNames                 // first 16 bytes of SHA-256(name): a second witness that a name is taken
+	AliasNames                 // first 16 bytes of SHA-256(name): confirms that a name is taken
 	KeyAliases                 // id, name
 	Tags                       // id, tag key -> TagRecord
 	Policies                   // id -> PolicyRecord
@@ -27,65 +27,66 @@ const (
 	Results                    // command id -> ResultRecord
 	Expiry                     // kind, expires ms, 16 bytes: ExpireNonce, ExpireResult, ExpireImportToken
 	ImportTokens               // hash of the token -> ImportTokenRecord
-	Buckets                    // how many there are
+	NumBuckets                 // the number of buckets
 )
 
-var names = [Buckets]string{
+var bucketNames = [NumBuckets]string{
 	"meta", "region", "nodes", "keys", "versions", "created", "aliases", "alias-names", "key-aliases", "tags",
 	"policies", "due", "tombstones", "nonces", "results", "expiry",
 	"import-tokens",
 }
 
 // Name returns the bucket's name in the file.
-func (b Bucket) Name() string { return names[b] }
+func (b Bucket) Name() string { return bucketNames[b] }
 
-// Sequential says that keys of the bucket arrive nearly in order, so that its
-// pages can be filled.
+// Sequential reports whether the bucket's keys are inserted nearly in order, so that its pages can be filled further.
 func (b Bucket) Sequential() bool { return b == Created || b == Expiry || b == Due }
 
-// The keys of Meta and Region.
+// The keys of the singleton records in Meta and Region.
 var (
 	MetaState         = []byte("state")         // -> StateRecord
 	MetaConfiguration = []byte("configuration") // -> ConfigurationRecord
 	RegionKey         = []byte("region")
 	TransportKeys     = []byte("transport-keys") // -> TransportKeysRecord
-	Roster            = []byte("roster")         // -> Roster
+	Membership        = []byte("roster")         // -> Roster
 	Trust             = []byte("trust")          // -> TrustRecord
 )
 
-// The kinds of Due and Expiry, the first byte of their keys.
+// The kinds of entries in the Due bucket. The kind is the first byte of the key.
 const (
 	DueDeletion byte = iota + 1
 	DueRotation
-	DueSwitch // from the time on at which the next version was added
+	DueSwitch // its time is when the pending version was added
 	DueExpiry
 	DuePurge
 )
+
+// The kinds of entries in the Expiry bucket.
 const (
 	ExpireNonce byte = iota + 1
 	ExpireResult
 	ExpireImportToken
 )
 
-// ChecksumBytes end every value.
+// ChecksumBytes is the length of the checksum at the end of every value.
 const ChecksumBytes = 8
 
-// Digest is SHA-256 over a record.
+// Digest is the SHA-256 of one record, or the XOR of the digests of many records.
 type Digest [sha256.Size]byte
 
-// Add combines the digest into the hash of many records, or takes it out
-// again: the order does not matter.
-func (d *Digest) Add(other Digest) {
+// Toggle XORs other into d. That adds a record to a combined hash, or removes a record that was added before. The order
+// of calls does not matter.
+func (d *Digest) Toggle(other Digest) {
 	for i := range d {
 		d[i] ^= other[i]
 	}
 }
 
-// DigestOf hashes bucket, key and message, each with its length.
+// DigestOf hashes the bucket name and the key, each prefixed with its length, followed by the message.
 func DigestOf(b Bucket, key, message []byte) Digest {
-	var room [512]byte
-	name := names[b]
-	in := append(room[:0], byte(len(name)))
+	var buf [512]byte
+	name := bucketNames[b]
+	in := append(buf[:0], byte(len(name)))
 	in = append(in, name...)
 	in = binary.BigEndian.AppendUint32(in, uint32(len(key)))
 	in = append(in, key...)
@@ -93,16 +94,16 @@ func DigestOf(b Bucket, key, message []byte) Digest {
 	return sha256.Sum256(in)
 }
 
-// Seal appends the checksum to message. It returns the value to store, which
-// may share message's memory, and the record's digest.
-func Seal(b Bucket, key, message []byte) ([]byte, Digest) {
+// AppendChecksum appends the checksum to message. It returns the value to store, which may share memory with message,
+// and the record's digest.
+func AppendChecksum(b Bucket, key, message []byte) ([]byte, Digest) {
 	d := DigestOf(b, key, message)
 	return append(message, d[:ChecksumBytes]...), d
 }
 
-// Open takes the checksum off a value and checks it. The message shares the
-// value's memory.
-func Open(b Bucket, key, value []byte) (message []byte, d Digest, ok bool) {
+// VerifyChecksum verifies the checksum of a stored value. It returns the message, which shares memory with value, and
+// the record's digest.
+func VerifyChecksum(b Bucket, key, value []byte) (message []byte, d Digest, ok bool) {
 	n := len(value) - ChecksumBytes
 	if n < 0 {
 		return nil, d, false

@@ -11,7 +11,7 @@ import (
 
 // The layout of a value is fixed: files of one build are read by the next.
 func TestSealIsFixed(t *testing.T) {
-	value, d := Seal(Keys, []byte("key"), []byte("message"))
+	value, d := AppendChecksum(Keys, []byte("key"), []byte("message"))
 	const want = "ff588a2c68825dea"
 	if got := hex.EncodeToString(value); got != hex.EncodeToString([]byte("message"))+want {
 		t.Errorf("value %s", got)
@@ -23,30 +23,30 @@ func TestSealIsFixed(t *testing.T) {
 
 func TestOpenRefusesWhatIsNotSealed(t *testing.T) {
 	key, message := []byte("key"), []byte("message")
-	value, d := Seal(Keys, key, bytes.Clone(message))
-	if got, gotDigest, ok := Open(Keys, key, value); !ok || !bytes.Equal(got, message) || gotDigest != d {
+	value, d := AppendChecksum(Keys, key, bytes.Clone(message))
+	if got, gotDigest, ok := VerifyChecksum(Keys, key, value); !ok || !bytes.Equal(got, message) || gotDigest != d {
 		t.Fatalf("%q, %v", got, ok)
 	}
 	for i := range value {
 		for bit := range 8 {
 			damaged := bytes.Clone(value)
 			damaged[i] ^= 1 << bit
-			if _, _, ok := Open(Keys, key, damaged); ok {
+			if _, _, ok := VerifyChecksum(Keys, key, damaged); ok {
 				t.Errorf("bit %d of byte %d may differ", bit, i)
 			}
 		}
 	}
-	if _, _, ok := Open(Versions, key, value); ok {
+	if _, _, ok := VerifyChecksum(Versions, key, value); ok {
 		t.Error("opens in another bucket")
 	}
-	if _, _, ok := Open(Keys, []byte("kez"), value); ok {
+	if _, _, ok := VerifyChecksum(Keys, []byte("kez"), value); ok {
 		t.Error("opens under another key")
 	}
-	if _, _, ok := Open(Keys, append(key, 'm'), value[1:]); ok {
+	if _, _, ok := VerifyChecksum(Keys, append(key, 'm'), value[1:]); ok {
 		t.Error("opens with a byte moved from the message to the key")
 	}
 	for n := range ChecksumBytes {
-		if _, _, ok := Open(Keys, key, value[:n]); ok {
+		if _, _, ok := VerifyChecksum(Keys, key, value[:n]); ok {
 			t.Errorf("opens with %d bytes", n)
 		}
 	}

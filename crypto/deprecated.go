@@ -1,0 +1,52 @@
+package crypto
+
+import (
+	"encoding/binary"
+	"fmt"
+)
+
+// XAES is the first release's type for an XAES-256-GCM cipher.
+//
+// Deprecated: Use [XGCM].
+type XAES = XGCM
+
+// XSM4 is the first release's type for an XSM4-GCM cipher.
+//
+// Deprecated: Use [XGCM].
+type XSM4 = XGCM
+
+// NewXSM4 returns an XSM4-GCM cipher for a 16-byte key. It fails with [ErrNotApproved] in FIPS 140-only mode.
+//
+// Deprecated: Use [NewCipher] with [AlgorithmXSM4GCM].
+func NewXSM4(key []byte) (*XSM4, error) { return newXGCM(AlgorithmXSM4GCM, key) }
+
+// IsZero reports whether id is the zero value, which means no key.
+//
+// Deprecated: Compare id with KeyID{}.
+func (id KeyID) IsZero() bool { return id == KeyID{} }
+
+// Epoch returns the epoch of the current KEK, or 0 if the keyring is closed.
+//
+// Deprecated: Callers do not need the epoch, because [Keyring.Wrap] and [Keyring.Unwrap] select the KEK.
+func (k *Keyring) Epoch() uint32 {
+	k.mu.RLock()
+	defer k.mu.RUnlock()
+	if k.arena == nil {
+		return 0
+	}
+	return k.entries[len(k.entries)-1].epoch
+}
+
+// WrappedEpoch returns the epoch of the KEK that wrapped a secret, or [ErrUnwrap] if wrapped is malformed. The epoch is
+// not authenticated until [Keyring.Unwrap] succeeds.
+//
+// Deprecated: Callers do not need the epoch, because [Keyring.Unwrap] selects the KEK.
+func WrappedEpoch(wrapped []byte) (uint32, error) {
+	if len(wrapped) < WrapOverhead {
+		return 0, fmt.Errorf("%w: cut short", ErrUnwrap)
+	}
+	if wrapped[0] != wrappedFormat {
+		return 0, fmt.Errorf("%w: format 0x%02x is unknown", ErrUnwrap, wrapped[0])
+	}
+	return binary.BigEndian.Uint32(wrapped[1:]), nil
+}

@@ -1,0 +1,231 @@
+// Package contextjson parses the JSON form of an encryption context: an object whose values are all strings (RFC 8259).
+//
+// It is stricter than encoding/json, which would keep only the last of two equal names, turn null into an empty string,
+// and replace every lone surrogate with U+FFFD. Each of these would map different contexts to the same value.
+package contextjson
+
+import (
+	"bytes"
+	"strconv"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+// The reasons for which Parse rejects its input. Package crypto exports them under the same names.
+const (
+	ReasonNotObject     = "not a JSON object"
+	ReasonSyntax        = "not valid JSON"
+	ReasonNotString     = "a value is not a string"
+	ReasonLoneSurrogate = "half of a surrogate pair in an escape"
+	ReasonEmptyName     = "an empty name"
+	ReasonTrailing      = "text after the object"
+)
+
+// Error describes why the input was rejected. It contains no part of the input.
+type Error struct {
+	Reason string // one of the Reason constants
+	Offset int    // byte offset in the input
+}
+
+// Pair is a field of the object, with its escapes decoded.
+type Pair struct {
+	Name, Value []byte
+}
+
+// Parse appends the fields of the JSON object in text to dst, in input order and including duplicates. text must be
+// valid UTF-8. The pairs may refer to its memory.
+func Parse(dst []Pair, text []byte) ([]Pair, *Error) {
+	s := scanner{text: text}
+	return s.scanObject(dst)
+}
+
+// A scanner reads one JSON object from valid UTF-8.
+type scanner struct {
+	text []byte
+	pos  int
+	// unescaped holds the decoded form of every string that had escapes, back to back. Decoding never lengthens a
+	// string, so the buffer is allocated once and earlier strings never move.
+	unescaped []byte
+}
+
+func (s *scanner) fail(reason string) *Error { return &Error{reason, s.pos} }
+
+// skipWhitespace skips whitespace as RFC 8259 defines it.
+func (s *scanner) skipWhitespace() {
+	for s.pos < len(s.text) {
+		switch s.text[s.pos] {
+		case ' ', '\t', '\n', '\r':
+			s.pos++
+		default:
+			return
+		}
+	}
+}
+
+// consume advances past c if c is the next byte, and reports whether it did.
+func (s *scanner) consume(c byte) bool {
+	if s.pos < len(s.text) && s.text[s.pos] == c {
+		s.pos++
+		return true
+	}
+	return false
+}
+
+// scanObject reads the whole input as one object and appends its fields to pairs, in input order.
+func (s *scanner) scanObject(pairs []Pair) ([]Pair, *Error) {
+	s.skipWhitespace()
+	if !s.consume('{') {
+		return nil, s.fail(ReasonNotObject)
+	}
+	s.skipWhitespace()
+	if !s.consume('}') {
+		for {
+			p, err := s.scanField()
+			if err != nil {
+				return nil, err
+			}
+			pairs = append(pairs, p)
+			s.skipWhitespace()
+			if s.consume('}') {
+				break
+			}
+			if !s.consume(',') {
+				return nil, s.fail(ReasonSyntax)
+			}
+			s.skipWhitespace()
+		}
+	}
+	s.skipWhitespace()
+	if s.pos < len(s.text) {
+		return nil, s.fail(ReasonTrailing)
+	}
+	return pairs, nil
+}
+
+// scanField reads a name, a colon and a string value.
+func (s *scanner) scanField() (p Pair, err *Error) {
+	if !s.consume('"') {
+		return p, s.fail(ReasonSyntax)
+	}
+	start := s.pos
+	p.Name, err = s.scanString()
+	if err != nil {
+		return p, err
+	}
+	if len(p.Name) == 0 {
+		return p, &Error{ReasonEmptyName, start}
+	}
+	s.skipWhitespace()
+	if !s.consume(':') {
+		return p, s.fail(ReasonSyntax)
+	}
+	s.skipWhitespace()
+	if !s.consume('"') {
+		if s.pos < len(s.text) && bytes.IndexByte([]byte("{[tfn-0123456789"), s.text[s.pos]) >= 0 {
+			return p, s.fail(ReasonNotString)
+		}
+		return p, s.fail(ReasonSyntax)
+	}
+	p.Value, err = s.scanString()
+	return p, err
+}
+
+// scanString reads a string whose opening quote is already consumed. If the string has no escapes, the result is a
+// subslice of the input.
+func (s *scanner) scanString() ([]byte, *Error) {
+	start := s.pos
+	for s.pos < len(s.text) {
+		switch c := s.text[s.pos]; {
+		case c == '"':
+			s.pos++
+			return s.text[start : s.pos-1], nil
+		case c == '\\':
+			return s.unescape(start)
+		case c < ' ':
+			return nil, s.fail(ReasonSyntax)
+		}
+		s.pos++
+	}
+	return nil, s.fail(ReasonSyntax)
+}
+
+// unescape continues scanString at the string's first escape. start is the offset of the string's first byte.
+func (s *scanner) unescape(start int) ([]byte, *Error) {
+	if s.unescaped == nil {
+		s.unescaped = make([]byte, 0, len(s.text)-start)
+	}
+	out := append(s.unescaped[len(s.unescaped):], s.text[start:s.pos]...)
+	for s.pos < len(s.text) {
+		c := s.text[s.pos]
+		switch {
+		case c == '"':
+			s.pos++
+			s.unescaped = s.unescaped[:len(s.unescaped)+len(out)]
+			return out, nil
+		case c < ' ':
+			return nil, s.fail(ReasonSyntax)
+		case c != '\\':
+			out = append(out, c)
+			s.pos++
+			continue
+		}
+		if s.pos+1 == len(s.text) {
+			break
+		}
+		switch e := s.text[s.pos+1]; e {
+		case '"', '\\', '/':
+			out = append(out, e)
+		case 'b':
+			out = append(out, '\b')
+		case 'f':
+			out = append(out, '\f')
+		case 'n':
+			out = append(out, '\n')
+		case 'r':
+			out = append(out, '\r')
+		case 't':
+			out = append(out, '\t')
+		case 'u':
+			r, err := s.scanCodePoint()
+			if err != nil {
+				return nil, err
+			}
+			out = utf8.AppendRune(out, r)
+			continue
+		default:
+			return nil, s.fail(ReasonSyntax)
+		}
+		s.pos += 2
+	}
+	return nil, s.fail(ReasonSyntax)
+}
+
+// scanCodePoint reads one \uXXXX escape, or two that form a surrogate pair.
+func (s *scanner) scanCodePoint() (rune, *Error) {
+	first, ok := s.peekCodeUnit()
+	if !ok {
+		return 0, s.fail(ReasonSyntax)
+	}
+	if !utf16.IsSurrogate(first) {
+		s.pos += 6
+		return first, nil
+	}
+	start := s.pos
+	s.pos += 6
+	if second, ok := s.peekCodeUnit(); ok {
+		if r := utf16.DecodeRune(first, second); r != utf8.RuneError {
+			s.pos += 6
+			return r, nil
+		}
+	}
+	return 0, &Error{ReasonLoneSurrogate, start}
+}
+
+// peekCodeUnit returns the UTF-16 code unit of the next \uXXXX escape without consuming it.
+func (s *scanner) peekCodeUnit() (rune, bool) {
+	if len(s.text)-s.pos < 6 || s.text[s.pos] != '\\' || s.text[s.pos+1] != 'u' {
+		return 0, false
+	}
+	r, err := strconv.ParseUint(string(s.text[s.pos+2:s.pos+6]), 16, 16)
+	return rune(r), err == nil
+}
