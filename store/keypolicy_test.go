@@ -1,8 +1,11 @@
 package store
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
+	"meridian/store/policy"
 	"meridian/store/storepb"
 )
 
@@ -25,4 +28,88 @@ func TestKeyPolicy(t *testing.T) {
 	r.timestamp += 7 * dayMs
 	r.mustApply(&storepb.DestroyKeys{KeyIds: [][]byte{idOf(1)}})
 	r.check()
+}
+
+func offers(t *testing.T, v *View, action string) bool {
+	p, err := v.AttachedPolicy("p")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p.Offers(action)
+}
+
+// termsOf says what a view has for key 1: its tags, whether its policy lets ann in, and whether p is at its first version.
+func termsOf(t *testing.T, v *View) string {
+	terms, err := v.Terms(id(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return fmt.Sprint(terms.Tags, policy.Allowed(&policy.Request{User: "id-ann", Action: "kms:Decrypt"}, nil, terms.Policy), offers(t, v, "kms:Decrypt"))
+}
+
+// granting names ann, who had an id then; without one the policy is not judged.
+func granting(id string) *storepb.SetKeyPolicy {
+	principal := `"Principal":{"RAM":"` + policy.UserARN(initRegion().Account, "ann") + `"},"Action"`
+	c := &storepb.SetKeyPolicy{KeyId: idOf(1), Policy: strings.Replace(allowing("*"), `"Action"`, principal, 1)}
+	if id != "" {
+		c.Principals = &storepb.Principals{Users: []*storepb.Principal{{Name: "ann", Id: id}}}
+	}
+	return c
+}
+
+func TestViewsJudgeByTheirOwnTermsAndPolicies(t *testing.T) {
+	r := accessRegion(t)
+	type kept struct {
+		view *View
+		want string
+	}
+	var all []kept
+	after := func(want string, bodies ...any) {
+		t.Helper()
+		for _, body := range bodies {
+			r.mustApply(body)
+		}
+		all = append(all, kept{r.view(), want})
+		for _, k := range append(all[len(all)-1:len(all):len(all)], all...) { // the newest before and after the others
+			if got := termsOf(t, k.view); got != k.want {
+				t.Fatalf("at %d the view of %d has %s, want %s", r.index, k.view.Index(), got, k.want)
+			}
+		}
+	}
+	after("map[] false true")
+	after("map[a:1] false true", tagging([]int{1}, "a=1"))
+	after("map[a:2] false true", tagging([]int{2, 1}, "a=2"))
+	after("map[a:2] false true", granting(""))
+	after("map[a:2] true true", granting("id-ann"))
+	after("map[a:2] false true", granting("id-of-an-earlier-ann"))
+	after("map[a:2] true false", granting("id-ann"), r.choosing("p", 2))
+	r.delete(1)
+	after("map[] false false")
+	after("map[a:2] true false", &storepb.UndeleteKey{KeyId: idOf(1)})
+	after("map[] true true", untagging([]int{1}, "a"), r.choosing("p", 1))
+	after("map[b:] false true", tagging([]int{1}, "b"), &storepb.SetKeyPolicy{KeyId: idOf(1)})
+}
+
+func TestTermsAndPoliciesAreCompiledOnce(t *testing.T) {
+	r := accessRegion(t)
+	r.mustApply(granting("id-ann"))
+	v := r.view()
+	if n := testing.AllocsPerRun(10, func() {
+		if terms, err := v.Terms(id(1)); err != nil || terms.Policy == nil || !offers(t, v, "kms:Decrypt") {
+			t.Fatal(terms, err)
+		}
+	}); n != 0 {
+		t.Errorf("%v allocations", n)
+	}
+}
+
+// Nodes of older builds would come to another state hash.
+func TestChangedTermsAreNotNotedBeforeTheirLevel(t *testing.T) {
+	r, c := guardedRegion(t), createKey(1)
+	c.Policy = "{}"
+	r.mustApply(c)
+	r.mustApply(tagging([]int{1}, "a"))
+	if k := r.mustApply(granting("")).Key; k.TermsChanged != 0 {
+		t.Error(k)
+	}
 }

@@ -1,9 +1,13 @@
 package store
 
 import (
+	"bytes"
+	"math"
+
 	"google.golang.org/protobuf/proto"
 
 	"meridian/crypto"
+	"meridian/store/internal/record"
 	"meridian/store/storepb"
 )
 
@@ -47,6 +51,108 @@ func (a *applier) removeMaterial(id crypto.KeyID, old *storepb.KeyRecord) *store
 	k.MaterialExpiresMs = 0
 	if k.State != storepb.KeyState_PENDING_DELETION {
 		a.setState(k, storepb.KeyState_PENDING_IMPORT)
+	}
+	a.putKey(id, old, k)
+	return k
+}
+
+// importKeyMaterial stores imported material in a key and consumes the import token, if the command has one. A key only
+// ever accepts the same material: after the material was deleted or has expired, importing it again recreates the same
+// version. If the key still has the material, only the expiry time changes.
+func (a *applier) importKeyMaterial(c *storepb.ImportKeyMaterial) (*storepb.Result, error) {
+	id, err := parseKeyID(c.KeyId)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := parseVersionID(c.VersionId); err != nil {
+		return nil, err
+	}
+	if err := checkImport(c); err != nil {
+		return nil, err
+	}
+	old, err := a.loadKey(id)
+	if err != nil {
+		return nil, err
+	}
+	switch {
+	case old.Origin != originExternal:
+		return nil, reject(storepb.Code_UNSUPPORTED_ORIGIN)
+	case old.State == storepb.KeyState_PENDING_DELETION:
+		return nil, rejectState(old.State)
+	case c.ExpiresMs != 0 && c.ExpiresMs <= a.timestamp:
+		return nil, reject(storepb.Code_IN_PAST)
+	}
+	if err := checkAlgorithmMatchesSpec(old.Spec, c.Algorithm); err != nil {
+		return nil, err
+	}
+	usesToken := len(c.TokenHash) > 0
+	if usesToken {
+		if err := a.checkTokenUsable(id, [record.IDBytes]byte(c.TokenHash)); err != nil {
+			return nil, err
+		}
+	}
+	if err := checkSameMaterial(c, old); err != nil {
+		return nil, err
+	}
+	if usesToken {
+		a.removeTokenRecords([][]byte{c.TokenHash})
+	}
+	k := a.storeImportedMaterial(id, c, old)
+	return &storepb.Result{Code: storepb.Code_OK, KeyId: c.KeyId, Key: k, VersionId: c.VersionId}, nil
+}
+
+// checkImport rejects an ImportKeyMaterial command with a missing or malformed field.
+func checkImport(c *storepb.ImportKeyMaterial) error {
+	switch {
+	case len(c.TokenHash) != 0 && len(c.TokenHash) != record.IDBytes:
+		return rejectInvalid("token hash of %d bytes", len(c.TokenHash))
+	case c.Algorithm == 0 || c.Algorithm > math.MaxUint8:
+		return rejectInvalid("algorithm %d", c.Algorithm)
+	case len(c.Wrapped) == 0:
+		return rejectInvalid("a version without material")
+	case len(c.Fingerprint) == 0:
+		return rejectInvalid("material without a fingerprint")
+	case c.ExpiresMs < 0 || c.ExpiresMs > maxTimestampMs:
+		return rejectInvalid("material that expires at %d", c.ExpiresMs)
+	}
+	return nil
+}
+
+// checkSameMaterial rejects material that differs from the material previously imported into the key. A fingerprint is
+// bound to its version id. If the version ids differ, the proposer did not know of the earlier import and the
+// fingerprints cannot be compared, so the result is PRIMARY_CHANGED instead of MATERIAL_DIFFERS.
+func checkSameMaterial(c *storepb.ImportKeyMaterial, k *storepb.KeyRecord) error {
+	switch {
+	case len(k.ImportVersion) == 0:
+		return nil
+	case !bytes.Equal(k.ImportVersion, c.VersionId):
+		return reject(storepb.Code_PRIMARY_CHANGED)
+	case !bytes.Equal(k.ImportFingerprint, c.Fingerprint):
+		return reject(storepb.Code_MATERIAL_DIFFERS)
+	}
+	return nil
+}
+
+// storeImportedMaterial adds the imported version if the key lacks it, sets the expiry time, and enables a key that was
+// PendingImport. It writes and returns the updated key record.
+func (a *applier) storeImportedMaterial(
+	id crypto.KeyID, c *storepb.ImportKeyMaterial, old *storepb.KeyRecord,
+) *storepb.KeyRecord {
+	k := proto.CloneOf(old)
+	k.ImportTokens = withoutToken(k.ImportTokens, c.TokenHash)
+	k.MaterialExpiresMs = c.ExpiresMs
+	if len(k.ImportVersion) == 0 {
+		k.ImportVersion = c.VersionId
+		k.ImportFingerprint = c.Fingerprint
+		k.ImportCreatedMs = a.timestamp
+	}
+	if len(k.PrimaryVersion) == 0 {
+		k.PrimaryVersion = c.VersionId
+		k.Versions = 1
+		a.putVersion(id, crypto.VersionID(c.VersionId), k.ImportCreatedMs, c.Algorithm, c.Wrapped)
+	}
+	if a.effectiveState(old) == storepb.KeyState_PENDING_IMPORT {
+		a.setState(k, storepb.KeyState_ENABLED)
 	}
 	a.putKey(id, old, k)
 	return k
