@@ -2,6 +2,7 @@ package auditlog
 
 import (
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -16,7 +17,9 @@ import (
 
 var errNotInPlace = errors.New("the file was removed, replaced or truncated")
 
-// checkInPlace returns errNotInPlace or nil. The next write or sync reports an error of the disk.
+// checkInPlace returns errNotInPlace if the file's path no longer leads to the records that were written. Any other
+// error means that the file could not be read, so the result is unknown. A failing stat is ignored, because the next
+// write or sync reports the disk error.
 func (f *openFile) checkInPlace() error {
 	named, err := os.Stat(f.Path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -31,10 +34,25 @@ func (f *openFile) checkInPlace() error {
 	}
 	// A write after a truncation restores the size, and leaves zeros before it.
 	var first [1]byte
-	if n, _ := f.fd.ReadAt(first[:], 0); f.size > 0 && n == 1 && first[0] != '{' {
+	n, err := f.fd.ReadAt(first[:], 0)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return err
+	}
+	if f.size > 0 && n == 1 && first[0] != '{' {
 		return errNotInPlace
 	}
 	return nil
+}
+
+// warnUnreadable logs, once for each file, that checkInPlace could not read the file. A read error does not prove that
+// records are lost, so the chain continues. The caller holds w.syncing.
+func (w *writer) warnUnreadable(f *openFile, err error) {
+	if f.warnedUnreadable {
+		return
+	}
+	f.warnedUnreadable = true
+	w.trail.cfg.Logger.Warn("An open file of the audit trail can't be read, so a truncation may go unnoticed.",
+		"event", "audit_upkeep_failed", "file", f.Path, "error", err.Error())
 }
 
 func (w *writer) noteLost(f *openFile) {

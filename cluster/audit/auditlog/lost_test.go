@@ -1,9 +1,12 @@
 package auditlog
 
 import (
+	"bytes"
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 )
@@ -57,5 +60,27 @@ func TestAgeOfTheOldestRecord(t *testing.T) {
 	must(t, n.Trim(n.now()))
 	if age := n.Stats(Uses).OldestAge; age != time.Hour {
 		t.Errorf("the age is %v", age)
+	}
+}
+
+func TestAnUnreadableOpenFileIsLoggedOnceAndKeepsItsChain(t *testing.T) {
+	var logged bytes.Buffer
+	n := newNode(t, "a", func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&logged, nil)) })
+	chain := n.Chain()
+	file := n.uses.file
+	writeOnly, err := os.OpenFile(file.Path, os.O_WRONLY, 0)
+	must(t, err)
+	must(t, file.fd.Close())
+	file.fd = writeOnly
+
+	for range 2 {
+		n.fill(Uses, 1)
+		must(t, n.Tend())
+	}
+	if n.Chain() != chain || n.Stats(Uses).Lost != 0 {
+		t.Errorf("chain %s after %s, %+v", n.Chain(), chain, n.Stats(Uses))
+	}
+	if warnings := strings.Count(logged.String(), "audit_upkeep_failed"); warnings != 1 {
+		t.Errorf("got %d warnings, want 1:\n%s", warnings, &logged)
 	}
 }

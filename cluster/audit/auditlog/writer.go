@@ -78,7 +78,9 @@ type openFile struct {
 	fd           *os.File
 	size, synced int64
 	listed       bool // its name is synced
-	lost         bool // it is in writer.lost, or was
+	lost         bool // the file is or was in writer.lost
+
+	warnedUnreadable bool // a read error was logged; guarded by writer.syncing
 }
 
 // failure is an error of the disk, until that takes lines again.

@@ -26,8 +26,14 @@ func (w *writer) sync() (Stream, mark, error) {
 	}
 	w.writing.Unlock()
 	for i := range copies {
-		if !copies[i].lost && watched("audit trail: stat", copies[i].checkInPlace) != nil {
+		if copies[i].lost {
+			continue
+		}
+		switch err := watched("audit trail: stat", copies[i].checkInPlace); {
+		case errors.Is(err, errNotInPlace):
 			w.noteLost(files[i])
+		case err != nil:
+			w.warnUnreadable(files[i], err)
 		}
 	}
 	if f != nil {
