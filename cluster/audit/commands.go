@@ -15,44 +15,50 @@ import (
 	"meridian/store/storepb"
 )
 
-// commandID is a command as lines name it.
+// commandID identifies a Raft command in audit records.
 type commandID struct {
-	id     string
-	change string // the name of its body, such as DisableKey
+	id     string // the command's UUID; empty for a membership change
+	change string // type name of the command's body, such as DisableKey
 }
 
-// Begin returns when a command of a request has its line. After an error it must not be sent.
+// BeginCommand writes the "begun" record for a command that a request is about to propose. If it returns an error, the
+// command must not be proposed: no change may happen without a record.
 func (r *Recorder) Begin(record *Record, c *storepb.Command) error {
 	if r == nil {
 		return nil
 	}
 	body := c.ProtoReflect().Get(c.ProtoReflect().WhichOneof(commandBody)).Message()
-	record.nameKeys(body)
+	record.addCommandKeys(body)
 	id, err := uuid.FromBytes(c.Id)
 	if err != nil {
 		return err
 	}
-	return r.begin(record, commandID{id.String(), string(body.Descriptor().Name())})
+	return r.writeBegun(record, commandID{id.String(), string(body.Descriptor().Name())})
 }
 
-func (r *Recorder) begin(record *Record, command commandID) error {
-	before := record.command
+// writeBegun writes a "begun" record and makes command the request's current command. After an error, the previous
+// command stays current.
+func (r *Recorder) writeBegun(record *Record, command commandID) error {
+	previous := record.command
 	record.command = command
-	record.describe(EventBegun, r.digestKey())
-	err := r.trail.Write(auditlog.Changes, record.line)
-	if errors.Is(err, auditlog.ErrLate) && before.change == "" { // else the request ends as one that has begun
-		r.ended(record, outcomeNotSent, time.Now())
+	record.encode(EventBegun, r.digestKey())
+	err := r.log.Write(auditlog.Changes, record.body)
+	// A queued "begun" record will be written later, and needs a matching "ended" record. If the request has an earlier
+	// command, it gets an "ended" record anyway.
+	if errors.Is(err, auditlog.ErrQueued) && previous.change == "" {
+		r.finishInternal(record, outcomeNotSent, time.Now())
 	}
 	if err != nil {
-		record.command = before
+		record.command = previous
 	}
 	return err
 }
 
 var commandBody = new(storepb.Command).ProtoReflect().Descriptor().Oneofs().ByName("body")
 
-// nameKeys notes the keys of a command, by the names that all bodies give them.
-func (r *Record) nameKeys(body protoreflect.Message) {
+// addCommandKeys adds the keys and the version that a command refers to. It relies on all command bodies using the same
+// field names.
+func (r *Record) addCommandKeys(body protoreflect.Message) {
 	var key, version []byte
 	body.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		switch f.Name() {
@@ -73,24 +79,27 @@ func (r *Record) nameKeys(body protoreflect.Message) {
 	}
 }
 
-// NamedBytes is Named for an id as commands and results have it, if there is one.
+// AddKeyBytes is like AddKey for an id in the byte form that commands and results use. It ignores an id of the wrong
+// length, such as an unset field.
 func (r *Record) NamedBytes(key []byte) {
 	if len(key) == len(crypto.KeyID{}) {
 		r.Named(crypto.KeyID(key))
 	}
 }
 
-// Proposes implements [cluster.Recorder].
+// Proposes implements [cluster.Recorder]. It writes the "begun" record for a command that the region proposes by
+// itself, and returns a function that writes the "ended" record.
 func (r *Recorder) Proposes(c *storepb.Command) (ended func(*storepb.Result, error), err error) {
-	id, _ := uuid.FromBytes(c.Id) // Begin says so
+	id, _ := uuid.FromBytes(c.Id) // BeginCommand reports an invalid id
 	body := c.ProtoReflect().WhichOneof(commandBody).Message()
 	record := &Record{RequestID: id.String(), Action: string(body.Name()), Who: cluster.Principal}
-	began := time.Now()
+	start := time.Now()
 	if err := r.Begin(record, c); err != nil {
 		return nil, err
 	}
 	return func(result *storepb.Result, err error) {
-		if done := append(result.GetDestroyed(), result.GetExpired()...); len(done) > 0 { // the others were not due
+		// List only the keys that the command did destroy or expire. The others were not due.
+		if done := append(result.GetDestroyed(), result.GetExpired()...); len(done) > 0 {
 			record.Keys = nil
 			for _, key := range done {
 				record.NamedBytes(key)
@@ -101,31 +110,33 @@ func (r *Recorder) Proposes(c *storepb.Command) (ended func(*storepb.Result, err
 		if err != nil {
 			outcome = outcomeNotSent
 		}
-		r.ended(record, outcome, began)
+		r.finishInternal(record, outcome, start)
 	}, nil
 }
 
-// outcomeNotSent is that of a command which has not reached the log.
+// outcomeNotSent is the outcome of a command that did not reach the Raft log.
 const outcomeNotSent = "NOT_SENT"
 
-// Steps implements [cluster.Recorder].
+// Steps implements [cluster.Recorder]. It writes the "begun" record for one step of a membership change, and returns a
+// function that writes the "ended" record.
 func (r *Recorder) Steps(step, member string) (ended func(error), err error) {
 	record := &Record{RequestID: uuid.NewString(), Action: step, Who: cluster.Principal}
-	began := time.Now()
+	start := time.Now()
 	record.Param("NodeId", member)
-	if err := r.begin(record, commandID{change: step}); err != nil {
+	if err := r.writeBegun(record, commandID{change: step}); err != nil {
 		return nil, err
 	}
 	return func(err error) {
-		if err != nil { // the next leader may have the entry
-			r.ended(record, OutcomeUnknown, began)
+		if err != nil { // the next leader may still commit the entry
+			r.finishInternal(record, OutcomeUnknown, start)
 		} else {
-			r.ended(record, OutcomeOK, began)
+			r.finishInternal(record, OutcomeOK, start)
 		}
 	}, nil
 }
 
-// Happened implements [cluster.EventRecorder].
+// Happened implements [cluster.EventRecorder]. It records an event that has no command as a change, and syncs the
+// record.
 func (r *Recorder) Happened(e cluster.Event) error {
 	record := &Record{RequestID: uuid.NewString(), Action: e.Action, Who: cluster.Principal, Lasting: true}
 	for _, name := range slices.Sorted(maps.Keys(e.Params)) {
@@ -135,11 +146,11 @@ func (r *Recorder) Happened(e cluster.Event) error {
 	if err := r.Conclude(record, OutcomeOK, 0); err != nil {
 		return err
 	}
-	_, _, err := r.trail.Sync(auditlog.Changes)
+	_, _, err := r.log.Sync(auditlog.Changes)
 	return err
 }
 
-// OwnActions returns the actions of the lines that the region writes about itself.
+// InternalActions returns the action names that can appear in records of the region's own actions.
 func OwnActions() []string {
 	names := cluster.RecordedActions()
 	for i := range commandBody.Fields().Len() {
@@ -148,12 +159,13 @@ func OwnActions() []string {
 	return names
 }
 
-// OwnOutcomes returns the outcomes that are not error codes of the API.
+// InternalOutcomes returns the outcome names that are not error codes of the API.
 func OwnOutcomes() []string {
 	return append(slices.Collect(maps.Keys(storepb.Code_value)), OutcomeUnknown, OutcomeRefused, outcomeNotSent)
 }
 
-func (r *Recorder) ended(record *Record, outcome string, began time.Time) {
+// finishInternal encodes and writes the final record of an action, and logs an error instead of returning it.
+func (r *Recorder) finishInternal(record *Record, outcome string, start time.Time) {
 	r.Describe(record)
-	r.complain(r.Conclude(record, outcome, time.Since(began)))
+	r.logError(r.Conclude(record, outcome, time.Since(start)))
 }

@@ -12,25 +12,32 @@ import (
 	"meridian/cluster/audit/auditlog"
 )
 
-// MaxCursorBytes bounds the text of a cursor: that is some hundred chains.
+// MaxCursorBytes is the maximum length of an encoded cursor. It is enough for a few hundred chains.
 const MaxCursorBytes = 16 << 10
 
-// Cursor is how far a reader has come in all streams of a region. As a text it is, with commas between, CHAIN:CHANGES:USES for each
-// chain, :gone behind one that no member has, and since=TIME while a node has not been heard yet.
+// Cursor is a reader's position in all audit streams of a region.
+//
+// Its string form is a comma-separated list. Each chain has an entry CHAIN:CHANGES:USES, followed by ":gone" if no
+// member has the chain. A last entry since=TIME is present until every node has responded.
 type Cursor struct {
-	Lines map[auditlog.Stream]uint64 // the last that was passed
-	Gone  map[string]bool            // chains: one comes back with a host that rejoins, and must not be read again then
-	Since time.Time                  // where a stream begins that it does not name; zero: with its first line
+	// Positions has the number of the last record that the reader has passed in each stream.
+	Lines map[auditlog.Stream]uint64
+	// Gone marks the chains that no member has. Their positions are kept, because a chain comes back when its host
+	// rejoins, and must not be read twice.
+	Gone map[string]bool
+	// Since is where streams without a position start. If it is zero, they start at their first record.
+	Since time.Time
 }
 
-// ErrCursor says that a text is none.
-var ErrCursor = errors.New("not a cursor of the audit trail")
+// ErrInvalidCursor is returned by [ParseCursor] for a malformed cursor.
+var ErrInvalidCursor = errors.New("not a cursor of the audit trail")
 
 const sincePrefix, goneSuffix = "since=", ":gone"
 
-// maxGone is how many chains that are gone a cursor remembers.
-const maxGone = 8
+// maxGoneChains is the maximum number of gone chains that a cursor remembers.
+const maxGoneChains = 8
 
+// String encodes the cursor for [ParseCursor].
 func (c Cursor) String() string {
 	chains := map[string]bool{}
 	for s := range c.Lines {
@@ -55,17 +62,22 @@ func (c Cursor) String() string {
 	return strings.TrimPrefix(string(b), ",")
 }
 
-// ParseCursor reads what String returns, and nothing else. The empty text is before all lines.
+// ParseCursor parses a cursor. It accepts only the exact form that [Cursor.String] returns. The empty string is the
+// position before all records.
 func ParseCursor(text string) (Cursor, error) {
 	if len(text) > MaxCursorBytes {
-		return Cursor{}, ErrCursor
+		return Cursor{}, ErrInvalidCursor
 	}
 	c := Cursor{}.clone()
-	for entry := range strings.SplitSeq(text, ",") { // what is not understood is missed at the end
+	// Malformed entries are skipped here, and caught by the comparison after the loop.
+	for entry := range strings.SplitSeq(text, ",") {
 		entry, gone := strings.CutSuffix(entry, goneSuffix)
-		if stamp, ok := strings.CutPrefix(entry, sincePrefix); ok {
-			c.Since, _ = time.Parse(auditlog.TimeLayout, stamp)
-		} else if fields := strings.Split(entry, ":"); len(fields) == 1+len(auditlog.Kinds) && auditlog.NodeOf(fields[0]) != "" {
+		if timestamp, ok := strings.CutPrefix(entry, sincePrefix); ok {
+			c.Since, _ = time.Parse(auditlog.TimeLayout, timestamp)
+			continue
+		}
+		fields := strings.Split(entry, ":")
+		if len(fields) == 1+len(auditlog.Kinds) && auditlog.NodeOf(fields[0]) != "" {
 			c.Gone[fields[0]] = gone
 			for i, kind := range auditlog.Kinds {
 				if n, err := strconv.ParseUint(fields[1+i], 10, 63); err == nil {
@@ -75,11 +87,12 @@ func ParseCursor(text string) (Cursor, error) {
 		}
 	}
 	if c.String() != text {
-		return Cursor{}, ErrCursor
+		return Cursor{}, ErrInvalidCursor
 	}
 	return c, nil
 }
 
+// clone returns a deep copy whose maps are not nil.
 func (c Cursor) clone() Cursor {
 	clone := Cursor{map[auditlog.Stream]uint64{}, map[string]bool{}, c.Since}
 	maps.Copy(clone.Lines, c.Lines)
@@ -87,13 +100,13 @@ func (c Cursor) clone() Cursor {
 	return clone
 }
 
-// forgetOldest bounds the chains that are gone.
-func (c Cursor) forgetOldest() {
+// trimGone drops the oldest gone chains and their positions until at most maxGoneChains are left.
+func (c Cursor) trimGone() {
 	maps.DeleteFunc(c.Gone, func(_ string, gone bool) bool { return !gone })
 	gone := slices.SortedFunc(maps.Keys(c.Gone), func(a, b string) int {
 		return cmp.Or(auditlog.Begun(a).Compare(auditlog.Begun(b)), strings.Compare(a, b))
 	})
-	for _, chain := range gone[:max(len(gone)-maxGone, 0)] {
+	for _, chain := range gone[:max(len(gone)-maxGoneChains, 0)] {
 		maps.DeleteFunc(c.Lines, func(s auditlog.Stream, _ uint64) bool { return s.Chain == chain })
 		delete(c.Gone, chain)
 	}

@@ -10,22 +10,25 @@ import (
 	"meridian/crypto"
 )
 
-// digestBytes is how much of an HMAC a line has.
+// digestBytes is the length to which a digest's HMAC is truncated.
 const digestBytes = 15
 
-// digestKey makes the digests of the values of encryption contexts: HMAC-SHA-256 of the pair as a blob encodes it. They are the same
-// on all nodes of a region, and tell nothing to whoever has no keyring but which are equal.
+// digestKey is the key for the digests that replace encryption context values in records. A digest is the HMAC-SHA-256
+// of a name-value pair, encoded as in a ciphertext blob. All nodes of a region compute the same digests. Without the
+// keyring, a reader learns only which pairs are equal.
 type digestKey crypto.Secret
 
 func (k *digestKey) newMAC() hash.Hash { return hmac.New(sha256.New, *k) }
 
-func appendDigest(b []byte, mac hash.Hash, room *[sha256.Size]byte, pair []byte) []byte {
+// appendDigest appends the base64url digest of an encoded pair. buf is scratch space that avoids an allocation.
+func appendDigest(b []byte, mac hash.Hash, buf *[sha256.Size]byte, pair []byte) []byte {
 	mac.Reset()
 	mac.Write(pair)
-	return base64.RawURLEncoding.AppendEncode(b, mac.Sum(room[:0])[:digestBytes])
+	return base64.RawURLEncoding.AppendEncode(b, mac.Sum(buf[:0])[:digestBytes])
 }
 
-// WantContext narrows a filter to the lines that have all pairs of a context. Error: [trail.ErrSealed].
+// RequireContext restricts f to the records that have every pair of an encryption context. It returns
+// [auditlog.ErrSealed] while the node is sealed.
 func (r *Recorder) WantContext(f *Filter, context crypto.Context) error {
 	k := r.keys()
 	if k == nil {
@@ -34,8 +37,10 @@ func (r *Recorder) WantContext(f *Filter, context crypto.Context) error {
 	mac := k.digests.newMAC()
 	for name, pair := range context.Encoded() {
 		value := `:"` + string(appendDigest(nil, mac, new([sha256.Size]byte), pair)) + `"`
-		// Earlier releases did not shorten names.
-		f.Want(string(auditlog.Quote(nil, Shorten(name, MaxNameBytes)))+value, string(auditlog.Quote(nil, name))+value)
+		// Match the full name too, because earlier releases did not truncate names.
+		truncatedName := string(auditlog.Quote(nil, Shorten(name, MaxNameBytes)))
+		fullName := string(auditlog.Quote(nil, name))
+		f.Want(truncatedName+value, fullName+value)
 	}
 	return nil
 }

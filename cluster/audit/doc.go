@@ -1,8 +1,12 @@
-// Package audit tells a node's trail who did what.
+// Package audit records who did what on a node, and searches the audit logs of a whole region.
 //
-// The nouns: a [Recorder] is opened with its node. It writes the lines of what the region does itself, signs checkpoints and exchanges
-// them with the other nodes. A [Record] gathers what one request has touched, until its lines are written. A [Query] asks all members
-// for a [Page] of lines behind a [Cursor].
+// Each node has a [Recorder]. It writes the records of requests and of the region's own actions, signs checkpoints,
+// and exchanges them with the other nodes. A [PendingRecord] collects the details of one request until its records
+// are written. [Recorder.Search] sends a [Query] to all members and returns the [SearchPage] after a [Cursor].
 //
-// Below it: trail is the files, verify judges them without a server, and usage counts who uses which key.
+// A command is proposed only after its "begun" record has been written, and a response is sent only after its
+// request's record has been written. The exceptions are unauthenticated and minor requests, which are sampled. If a
+// crash interrupts a write, the next process looks up its outcome and adds the "ended" record.
+//
+// Subpackages: auditlog stores the files, verify checks copies of them offline, and usage counts who uses which key.
 package audit

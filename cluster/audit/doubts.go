@@ -9,53 +9,61 @@ import (
 )
 
 const (
-	// maxDoubts bounds the writes whose outcome is looked for, and doubtLooks how often the region says that it has none.
-	maxDoubts  = 4096
-	doubtLooks = 3
+	// maxInDoubtWrites is the maximum number of writes whose outcome is being looked up.
+	maxInDoubtWrites = 4096
+	// maxResultLookups is the number of lookups without a result after which a write is dropped.
+	maxResultLookups = 3
 )
 
-// doubts are the writes that have ended as unknown. Whoever hangs up behind a request must not keep its outcome out of the trail.
-type doubts struct {
-	mu   sync.Mutex
-	open []unfinished
+// inDoubtWrites holds the writes that ended with an unknown outcome. Their results are looked up later, so that a
+// client cannot keep an outcome out of the audit log by disconnecting.
+type inDoubtWrites struct {
+	mu     sync.Mutex
+	writes []unresolvedWrite
 }
 
-func (d *doubts) add(more ...unfinished) {
+// add appends writes, and drops those that exceed maxInDoubtWrites.
+func (d *inDoubtWrites) add(more ...unresolvedWrite) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.open = append(d.open, more[:min(len(more), maxDoubts-len(d.open))]...)
+	d.writes = append(d.writes, more[:min(len(more), maxInDoubtWrites-len(d.writes))]...)
 }
 
-func (d *doubts) take() (open []unfinished) {
+func (d *inDoubtWrites) takeAll() (writes []unresolvedWrite) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	open, d.open = d.open, nil
-	return open
+	writes, d.writes = d.writes, nil
+	return writes
 }
 
-// doubt takes a record that was described.
-func (r *Recorder) doubt(record *Record) {
-	r.doubts.add(unfinished{
-		Action: record.Action, Who: record.Who, Command: record.command.id, Change: record.command.change, rest: behindEvent(record.line, EventEnded),
+// trackInDoubt queues a request for resolveInDoubt. The record must be encoded, and must not have its outcome yet.
+func (r *Recorder) trackInDoubt(record *Record) {
+	r.inDoubt.add(unresolvedWrite{
+		Action:  record.Action,
+		Who:     record.Who,
+		Command: record.command.id,
+		Change:  record.command.change,
+		fields:  fieldsAfterEvent(record.body, EventEnded),
 	})
 }
 
-// settle gives a line to the doubts that the region has a result of.
-func (r *Recorder) settle(ctx context.Context) {
-	open := r.doubts.take()
-	if len(open) == 0 {
+// resolveInDoubt writes a "settled" record for each in-doubt write whose result the region now has. The other writes
+// stay queued until they reach maxResultLookups.
+func (r *Recorder) resolveInDoubt(ctx context.Context) {
+	writes := r.inDoubt.takeAll()
+	if len(writes) == 0 {
 		return
 	}
-	results, err := r.results(ctx, open)
+	results, err := r.lookUpResults(ctx, writes)
 	for i := range results {
-		open[i].looks++
+		writes[i].lookups++
 		if results[i] != nil {
-			r.complain(r.trail.Owe(auditlog.Changes, open[i].line(EventSettled, results[i])))
-			open[i].looks = doubtLooks
+			r.logError(r.log.WriteOrQueue(auditlog.Changes, writes[i].outcomeBody(EventSettled, results[i])))
+			writes[i].lookups = maxResultLookups
 		}
 	}
-	if err == nil { // else there is no leader yet
-		open = slices.DeleteFunc(open, func(u unfinished) bool { return u.looks >= doubtLooks })
+	if err == nil { // after an error, such as having no leader, all writes stay queued
+		writes = slices.DeleteFunc(writes, func(u unresolvedWrite) bool { return u.lookups >= maxResultLookups })
 	}
-	r.doubts.add(open...)
+	r.inDoubt.add(writes...)
 }

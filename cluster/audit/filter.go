@@ -8,24 +8,28 @@ import (
 	"meridian/cluster/audit/auditlog"
 )
 
-// OutcomeRefused stands in a filter for all that was not done: an error, or a batch with rows that were refused.
+// OutcomeRejected is a value for [Filter.Outcome]. It matches every request that failed, and every batch with rejected
+// rows.
 const OutcomeRefused = "refused"
 
-// Filter says which lines are wanted. The zero value takes all.
+// Filter selects records. The zero value matches all. It is sent to other nodes as JSON, so its field names are part of
+// the peer protocol.
 //
-// Lines are not decoded: a quote within a text is escaped, so "NAME":"VALUE" is always a member. Users choose the names in a context,
-// but not the digests behind them.
+// Records are matched as bytes, without decoding. That is safe because quotes inside strings are escaped, so
+// "NAME":"VALUE" is always a field. Users choose the names in an encryption context, but cannot choose the values,
+// which are digests.
 type Filter struct {
-	Members  [][]string // of each list a line has one
-	Outcome  string
-	Requests bool      // not what a trail says of itself
-	Until    time.Time // the first that is not wanted
+	Members  [][]string // encoded JSON fields; a record must contain one field from each list
+	Outcome  string     // compared without regard to case; empty matches any
+	Requests bool       // match only requests and commands, not the log's own events
+	Until    time.Time  // exclusive upper bound; zero means none
 }
 
-// Member is a text as lines have it under a name.
+// EncodeField returns a string field as it appears in records, or "" if value is empty.
 func Member(name, value string) string { return string(auditlog.Members{}.Text(name, value)) }
 
-// Want narrows a filter to the lines that have one of some members. Empty ones are none, and none at all ask for nothing.
+// RequireAny restricts f to the records that contain at least one of the encoded fields. It ignores empty strings, and
+// does nothing if no field is left.
 func (f *Filter) Want(oneOf ...string) {
 	oneOf = slices.DeleteFunc(oneOf, func(m string) bool { return m == "" })
 	if len(oneOf) > 0 {
@@ -33,35 +37,38 @@ func (f *Filter) Want(oneOf ...string) {
 	}
 }
 
-func (f *Filter) tooLate(t time.Time) bool { return !f.Until.IsZero() && !t.Before(f.Until) }
+func (f *Filter) isPastWindow(t time.Time) bool { return !f.Until.IsZero() && !t.Before(f.Until) }
 
-func (f *Filter) matches(l auditlog.Line) bool {
-	concluded := l.Body.Is(EventRequest) || l.Body.Is(EventEnded) || l.Body.Is(EventSettled)
-	if f.tooLate(l.Time) || f.Requests && !concluded && !l.Body.Is(EventBegun) {
+func (f *Filter) matches(rec auditlog.Line) bool {
+	isFinal := rec.Body.Is(EventRequest) || rec.Body.Is(EventEnded) || rec.Body.Is(EventSettled)
+	if f.isPastWindow(rec.Time) || f.Requests && !isFinal && !rec.Body.Is(EventBegun) {
 		return false
 	}
 	for _, oneOf := range f.Members {
-		if !slices.ContainsFunc(oneOf, func(m string) bool { return bytes.Contains(l.Body, []byte(m)) }) {
+		if !slices.ContainsFunc(oneOf, func(m string) bool { return bytes.Contains(rec.Body, []byte(m)) }) {
 			return false
 		}
 	}
-	return f.Outcome == "" || concluded && hasOutcome(l.Body, f.Outcome)
+	return f.Outcome == "" || isFinal && hasOutcome(rec.Body, f.Outcome)
 }
 
-// hasOutcome looks at the last member of that name: one of a context stands before it.
+// hasOutcome reports whether a record's outcome matches want. It uses the last "outcome" field, because an encryption
+// context, which comes earlier, may contain that name too.
 func hasOutcome(body []byte, want string) bool {
-	const opening = `,"outcome":"`
-	at := bytes.LastIndex(body, []byte(opening))
+	const prefix = `,"outcome":"`
+	at := bytes.LastIndex(body, []byte(prefix))
 	if at < 0 {
 		return false
 	}
-	outcome, _, _ := bytes.Cut(body[at+len(opening):], []byte(`"`))
+	outcome, _, _ := bytes.Cut(body[at+len(prefix):], []byte(`"`))
 	if want != OutcomeRefused {
 		return bytes.EqualFold(outcome, []byte(want))
 	}
 	if string(outcome) != OutcomeOK {
 		return string(outcome) != OutcomeUnknown
 	}
-	_, count, _ := bytes.Cut(body, []byte(`,"refused":`)) // the keys stand before a context
+	// A successful batch matches if it has rejected rows. The count is a number and precedes the context, where the
+	// same name would have a string value.
+	_, count, _ := bytes.Cut(body, []byte(`,"refused":`))
 	return len(count) > 0 && count[0] != '"'
 }

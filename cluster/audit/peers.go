@@ -16,20 +16,22 @@ const (
 	peerTimeout                    = 2 * time.Second
 )
 
-// peers is what the other nodes have been told.
-type peers struct {
-	mu   sync.Mutex        // one exchange at a time
-	told map[string]string // the checkpoints that each has of this node; none: it was not reached since the start
+// peerState tracks which of this node's checkpoints the other members have received.
+type peerState struct {
+	mu sync.Mutex // held for a whole exchange
+	// the last checkpoints delivered, by member; no entry until the member is first reached
+	sent map[string]string
 }
 
-// offer is what a node sends to another. The answer is a file of checkpoints: at the first time all that the other has held.
-type offer struct {
-	Checkpoints string // its own
-	First       bool
+// checkpointOffer is the request in which a node sends its checkpoints to another member.
+type checkpointOffer struct {
+	Checkpoints string // the sender's own checkpoints, as a file
+	First       bool   // first contact: the receiver responds with all checkpoints that it has
 }
 
-// exchange tells the nodes that have not got the last checkpoints. One that is away is told the next time.
-func (r *Recorder) exchange(ctx context.Context) {
+// exchangeCheckpoints sends this node's latest checkpoints, in parallel, to the members that do not have them yet. An
+// unreachable member is tried again on the next call. It does nothing while the node is sealed.
+func (r *Recorder) exchangeCheckpoints(ctx context.Context) {
 	if r.keys() == nil {
 		return
 	}
@@ -37,55 +39,60 @@ func (r *Recorder) exchange(ctx context.Context) {
 	defer r.peers.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
-	own := string(auditlog.FormatCheckpoints(r.own()))
+	checkpoints := string(auditlog.FormatCheckpoints(r.ownCheckpoints()))
 	ids := r.node.MemberIDs()
 	reached := make([]bool, len(ids))
 	var wg sync.WaitGroup
 	for i, id := range ids {
-		if told, known := r.peers.told[id]; id != r.cfg.Node && (!known || told != own) {
-			wg.Go(func() { reached[i] = r.tell(ctx, id, offer{own, !known}) })
+		if sent, known := r.peers.sent[id]; id != r.cfg.Node && (!known || sent != checkpoints) {
+			wg.Go(func() { reached[i] = r.sendCheckpoints(ctx, id, checkpointOffer{checkpoints, !known}) })
 		}
 	}
 	wg.Wait()
 	for i, id := range ids {
 		if reached[i] {
-			r.peers.told[id] = own
+			r.peers.sent[id] = checkpoints
 		}
 	}
 }
 
-// own returns the last checkpoints of the chain that the node writes.
-func (r *Recorder) own() []auditlog.Checkpoint {
-	chain := r.trail.Chain()
-	return slices.DeleteFunc(r.trail.Held(), func(c auditlog.Checkpoint) bool { return c.Stream.Chain != chain })
+// ownCheckpoints returns the latest checkpoints of the chain that this node is writing.
+func (r *Recorder) ownCheckpoints() []auditlog.Checkpoint {
+	chain := r.log.Chain()
+	return slices.DeleteFunc(r.log.LatestCheckpoints(), func(c auditlog.Checkpoint) bool { return c.Stream.Chain != chain })
 }
 
-func (r *Recorder) tell(ctx context.Context, id string, o offer) bool {
-	question, _ := json.Marshal(o) // texts can't fail
-	answer, err := r.node.RecallAt(ctx, id, topicCheckpoints, question)
-	if err != nil { // it is away, sealed, or keeps no trail
+// sendCheckpoints sends an offer to a member and stores the checkpoints in the response. It reports whether both
+// succeeded.
+func (r *Recorder) sendCheckpoints(ctx context.Context, id string, o checkpointOffer) bool {
+	request, _ := json.Marshal(o) // cannot fail for this type
+	response, err := r.node.RecallAt(ctx, id, topicCheckpoints, request)
+	if err != nil { // the member is unreachable or sealed, or has no audit log
 		return false
 	}
-	err = r.hold(answer)
-	r.complain(err)
+	err = r.addCheckpoints(response)
+	r.logError(err)
 	return err == nil
 }
 
-func (r *Recorder) hold(file []byte) error {
+// addCheckpoints parses a file of checkpoints from another node and adds them to the log.
+func (r *Recorder) addCheckpoints(file []byte) error {
 	all, err := auditlog.ParseCheckpoints(file)
 	if err != nil {
 		return err
 	}
-	return r.trail.Hold(all)
+	return r.log.AddCheckpoints(all)
 }
 
-func (r *Recorder) answerPeer(_ context.Context, question []byte) (answer []byte, err error) {
-	var o offer
-	if err := json.Unmarshal(question, &o); err != nil {
+// handleCheckpoints serves a checkpointOffer. On first contact it responds with the checkpoints that it had before the
+// offer, which lets the sender detect that its own disk was rolled back.
+func (r *Recorder) handleCheckpoints(_ context.Context, request []byte) (response []byte, err error) {
+	var o checkpointOffer
+	if err := json.Unmarshal(request, &o); err != nil {
 		return nil, err
 	}
 	if o.First {
-		answer = auditlog.FormatCheckpoints(r.trail.Held())
+		response = auditlog.FormatCheckpoints(r.log.LatestCheckpoints())
 	}
-	return answer, r.hold([]byte(o.Checkpoints))
+	return response, r.addCheckpoints([]byte(o.Checkpoints))
 }

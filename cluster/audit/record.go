@@ -11,80 +11,82 @@ import (
 	"meridian/crypto"
 )
 
-// Events of requests, and of what the region does itself.
+// Events for requests and for the region's own actions.
 const (
-	EventRequest  = "request"  // one that has sent no command
-	EventBegun    = "begun"    // a command, before it goes to the leader
-	EventEnded    = "ended"    // a request that has sent some
-	EventSettled  = "settled"  // one that has ended as unknown, when the region knows more
-	EventRefusals = "refusals" // counts the requests that sampling has left without a line
+	EventRequest    = "request"  // a request that proposed no command
+	EventBegun      = "begun"    // a command, before it is sent to the leader
+	EventEnded      = "ended"    // a request that proposed at least one command
+	EventSettled    = "settled"  // the outcome of a request that had ended as unknown
+	EventRejections = "refusals" // counts of the requests that sampling left without a record
 )
 
-// Outcomes that are no codes of errors.
+// Outcomes that are not error codes.
 const (
 	OutcomeOK      = "OK"
 	OutcomeUnknown = "unknown"
 )
 
 const (
-	// MaxReasonBytes is how much of a reason a line has.
+	// MaxReasonBytes is the length at which a request's reason is truncated.
 	MaxReasonBytes = 1024
-	// MaxNameBytes is how much of a name in an encryption context a line has.
+	// MaxNameBytes is the length at which a name in an encryption context is truncated.
 	MaxNameBytes = 128
-	// A request that did nothing gets a shorter line, because any user can send one.
-	minorReasonBytes  = 256
-	minorContextNames = 16
-	// keptLineBytes is the most room that a record keeps for the next request.
-	keptLineBytes = 4 << 10
+	// A minor request gets a shorter record, because any user can send one.
+	maxMinorReasonBytes  = 256
+	maxMinorContextNames = 16
+	// maxRetainedBodyBytes is the largest buffer that Reset keeps for the next request.
+	maxRetainedBodyBytes = 4 << 10
 )
 
-// Record is what one request has named and used. Its texts may point into the request.
+// PendingRecord collects the details of one request, from which the [Recorder] writes its audit records. Its strings
+// may alias the request's buffer, so it must be encoded before that buffer is wiped.
 type Record struct {
 	RequestID, Action string
-	Who, AccessKeyID  string // Who is empty before authentication, and the other only claimed
-	From, Reason      string
+	Who, AccessKeyID  string // before authentication, Who is empty and AccessKeyID is only a claim
+	From, Reason      string // the client's address, and the reason that the caller gave
 	Alias             string
-	Made              string // the id of an access key
+	Made              string // id of the access key that the request created
 	Keys              []Use
-	Batch             bool // its keys have rows
-	Unknown           bool // whether its write was done
-	Lasting           bool // it counts as a change if it succeeds, although it has no command
-	Minor             bool // it failed, or needs no permission. A user's minor requests are sampled
+	Batch             bool // the request is a batch, so Keys have row counts
+	Unknown           bool // it is not known whether the write was applied
+	Lasting           bool // on success, log the request as a change even if it has no command
+	Minor             bool // the request failed or needs no permission; such requests are sampled
 
 	Context, SourceContext crypto.Context
 
-	params  auditlog.Members
-	grant   auditlog.Members // more parameters, of the last command that granted anything
-	command commandID        // the last that has begun
-	line    auditlog.Members
-	mac     hash.Hash // of digests
-	digest  [32]byte
+	params    auditlog.Members
+	grant     auditlog.Members // further parameters, from the last command that granted anything
+	command   commandID        // the last command that has a "begun" record
+	body      auditlog.Members // the encoded record
+	mac       hash.Hash        // computes context digests; kept across Reset
+	digestBuf [32]byte
 }
 
-// Use is a key that a request has named, and the version if it came so far.
+// KeyUse is a key that a request referred to. Version is zero unless the request got far enough to use a version.
 type Use struct {
 	Key           crypto.KeyID
 	Version       crypto.VersionID
-	Rows, Refused int // of a batch
+	Rows, Refused int // numbers of successful and rejected rows of a batch
 }
 
-// Reset makes it ready for the next request.
+// Reset clears r for the next request. It keeps the buffers unless they have grown large.
 func (r *Record) Reset() {
-	if cap(r.line) > keptLineBytes || cap(r.Keys) > 4 {
-		r.line = nil
+	if cap(r.body) > maxRetainedBodyBytes || cap(r.Keys) > 4 {
+		r.body = nil
 		r.Keys = nil
 	}
-	*r = Record{Keys: r.Keys[:0], params: r.params[:0], line: r.line[:0], mac: r.mac}
+	*r = Record{Keys: r.Keys[:0], params: r.params[:0], body: r.body[:0], mac: r.mac}
 }
 
-// Named notes a key.
+// AddKey adds a key that the request refers to, unless it is already listed.
 func (r *Record) Named(key crypto.KeyID) {
 	if !slices.ContainsFunc(r.Keys, func(u Use) bool { return u.Key == key }) {
 		r.Keys = append(r.Keys, Use{Key: key})
 	}
 }
 
-// Used notes a version of a key.
+// AddKeyVersion adds a key version that the request used. If the key is listed without a version, that entry is
+// completed.
 func (r *Record) Used(key crypto.KeyID, version crypto.VersionID) {
 	for i, u := range r.Keys {
 		if u.Key == key && (u.Version.IsZero() || u.Version == version) {
@@ -95,27 +97,28 @@ func (r *Record) Used(key crypto.KeyID, version crypto.VersionID) {
 	r.Keys = append(r.Keys, Use{Key: key, Version: version})
 }
 
-// Param notes a parameter that is no secret, and none of a user's data.
-// The first value of a name counts.
+// AddParam adds a request parameter. The value must not be a secret or user data. If a name is added twice, the first
+// value is kept.
 func (r *Record) Param(name, value string) {
 	if len(r.params) == 0 || !bytes.Contains(r.params, auditlog.Members{}.Name(name)) {
 		r.params = r.params.Text(name, value)
 	}
 }
 
-// Grant notes the parameters that say what a command grants, in place of those of an earlier command of the request.
+// SetGrantParams sets the parameters that describe the permissions that a command grants. They replace those of an
+// earlier command of the same request.
 func (r *Record) Grant(params auditlog.Members) { r.grant = params }
 
-// describe writes all but the outcome.
-func (r *Record) describe(event string, digests *digestKey) {
-	m := r.line.Event(event).Text("request", r.RequestID).Text("action", r.Action).Text("who", r.Who).
+// encode writes all fields except the outcome into r.body.
+func (r *Record) encode(event string, digests *digestKey) {
+	m := r.body.Event(event).Text("request", r.RequestID).Text("action", r.Action).Text("who", r.Who).
 		Text("access_key", r.AccessKeyID).Text("from", r.From)
 	if len(r.Keys) == 1 && !r.Batch {
 		m = r.Keys[0].appendTo(m)
 	} else if len(r.Keys) > 0 {
 		m = append(m.Name("keys"), '[')
 		for _, u := range r.Keys {
-			m = append(u.appendTo(append(m.Next(), '{')), '}')
+			m = append(u.appendTo(append(m.Comma(), '{')), '}')
 		}
 		m = append(m, ']')
 	}
@@ -124,19 +127,19 @@ func (r *Record) describe(event string, digests *digestKey) {
 	if len(r.params)+len(r.grant) > 0 {
 		m = append(append(m.Name("params"), '{'), r.params...)
 		if len(r.grant) > 0 {
-			m = append(m.Next(), r.grant...)
+			m = append(m.Comma(), r.grant...)
 		}
 		m = append(m, '}')
 	}
 	reasonBytes := MaxReasonBytes
 	if r.isSampled() {
-		reasonBytes = minorReasonBytes
+		reasonBytes = maxMinorReasonBytes
 	}
 	m = m.Text("reason", Shorten(r.Reason, reasonBytes))
 	if r.Begun() {
 		m = m.Text("command", r.command.id).Text("change", r.command.change)
 	}
-	r.line = m
+	r.body = m
 }
 
 func (u *Use) appendTo(m auditlog.Members) auditlog.Members {
@@ -153,7 +156,11 @@ func (u *Use) appendTo(m auditlog.Members) auditlog.Members {
 	return m
 }
 
-func (r *Record) appendContext(m auditlog.Members, name string, context crypto.Context, digests *digestKey) auditlog.Members {
+// appendContext appends an encryption context as an object that maps its names to digests. The digests are empty while
+// the node is sealed. For a sampled request, an ellipsis replaces the names after maxMinorContextNames.
+func (r *Record) appendContext(
+	m auditlog.Members, name string, context crypto.Context, digests *digestKey,
+) auditlog.Members {
 	if context.Empty() {
 		return m
 	}
@@ -164,35 +171,37 @@ func (r *Record) appendContext(m auditlog.Members, name string, context crypto.C
 	names := 0
 	for name, pair := range context.Encoded() {
 		names++
-		if names > minorContextNames && r.isSampled() {
-			m = append(auditlog.Quote(m.Next(), ellipsis), `:""`...)
+		if names > maxMinorContextNames && r.isSampled() {
+			m = append(auditlog.Quote(m.Comma(), ellipsis), `:""`...)
 			break
 		}
-		m = append(auditlog.Quote(m.Next(), Shorten(name, MaxNameBytes)), `:"`...)
+		m = append(auditlog.Quote(m.Comma(), Shorten(name, MaxNameBytes)), `:"`...)
 		if r.mac != nil {
-			m = appendDigest(m, r.mac, &r.digest, pair)
+			m = appendDigest(m, r.mac, &r.digestBuf, pair)
 		}
 		m = append(m, '"')
 	}
 	return append(m, '}')
 }
 
-// Begun reports whether a command may have been sent for the request.
+// HasCommand reports whether a command may have been proposed for the request.
 func (r *Record) Begun() bool { return r.command.change != "" }
 
-func (r *Record) conclude(outcome string, took time.Duration) auditlog.Members {
+// appendOutcome completes the encoded record with the outcome and the duration, and returns it.
+func (r *Record) appendOutcome(outcome string, elapsed time.Duration) auditlog.Members {
 	if r.Unknown {
 		outcome = OutcomeUnknown
 	}
-	r.line = r.line.Text("outcome", outcome).Number("micros", uint64(max(took.Microseconds(), 0)))
-	return r.line
+	r.body = r.body.Text("outcome", outcome).Number("micros", uint64(max(elapsed.Microseconds(), 0)))
+	return r.body
 }
 
+// isSampled reports whether the request is subject to sampling and to the limits for minor requests.
 func (r *Record) isSampled() bool { return r.Minor && !r.Begun() }
 
 const ellipsis = "…"
 
-// Shorten cuts a text after limit bytes, and marks the cut.
+// Truncate cuts text to at most limit bytes and appends an ellipsis. Text within the limit is returned unchanged.
 func Shorten(text string, limit int) string {
 	if len(text) <= limit {
 		return text

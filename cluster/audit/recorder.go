@@ -21,13 +21,13 @@ import (
 )
 
 const (
-	// DefaultInterval is the time between two checkpoints while there are new lines.
+	// DefaultInterval is the time between checkpoints while new records are being written.
 	DefaultInterval = 5 * time.Second
-	// retryInterval is how often a disk that fails is tried.
+	// retryInterval is the time between attempts to write to a failing disk.
 	retryInterval = 250 * time.Millisecond
 )
 
-// Node is what a recorder needs of its own. *cluster.Node is one.
+// Node is the part of *cluster.Node that a [Recorder] uses.
 type Node interface {
 	Incarnation() []byte
 	MemberIDs() []string
@@ -35,45 +35,47 @@ type Node interface {
 	RecallAt(ctx context.Context, id string, topic cluster.Topic, question []byte) ([]byte, error)
 	ReadWith(ctx context.Context, o cluster.ReadOptions, f func(v *store.View) error) error
 	Derive(crypto.Purpose) (crypto.Secret, error)
-	// Watched ends the process if a call to storage hangs.
+	// Watched runs a storage operation, and terminates the process if it hangs.
 	Watched(name string, call func() error) error
 }
 
-// Config is that of the trail, without what the node knows.
+// Config configures a [Recorder]. Start fills in the fields of the embedded Config that come from the node:
+// Incarnation, Members, Watchdog and Key.
 type Config struct {
 	auditlog.Config
 	Region  string
-	Metrics prometheus.Registerer // default: none
+	Metrics prometheus.Registerer // nil disables metrics
 
-	// Seams for tests.
-	Interval  time.Duration
-	Sample    *rate.Limiter // of refusals before authentication
+	// The remaining fields are overridden only by tests.
+	Interval  time.Duration // default: DefaultInterval
+	Sample    *rate.Limiter // limits the records of unauthenticated requests
 	UserBurst int           // default: SampleBurst
 }
 
-// Recorder writes the trail of a node. One that is nil writes nothing.
+// Recorder writes a node's audit log, maintains it in the background, and serves searches. It is safe for concurrent
+// use. The methods that record requests do nothing on a nil Recorder.
 type Recorder struct {
-	cfg     Config
-	node    Node
-	trail   *auditlog.Trail
-	derived atomic.Pointer[derived]
-	samples *samples
-	doubts  doubts
-	peers   peers
-	calm    rate.Sometimes
+	cfg        Config
+	node       Node
+	log        *auditlog.Log
+	cachedKeys atomic.Pointer[derivedKeys]
+	sampler    *sampler
+	inDoubt    inDoubtWrites
+	peers      peerState
+	logLimiter rate.Sometimes // for logError
 
-	stop    context.CancelFunc
-	running sync.WaitGroup
-	closing sync.Once
+	stop      context.CancelFunc
+	running   sync.WaitGroup
+	closeOnce sync.Once
 }
 
-// derived are the keys that follow from the region's keyring.
-type derived struct {
-	signing *auditlog.Key
+// derivedKeys are the audit keys that are derived from the region's keyring.
+type derivedKeys struct {
+	signing *auditlog.SigningKey
 	digests digestKey
 }
 
-// New makes a recorder that its node opens.
+// New returns a Recorder that is not started yet. The node starts it by calling Open.
 func New(cfg Config) *Recorder {
 	cfg.Interval = cmp.Or(cfg.Interval, DefaultInterval)
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
@@ -81,39 +83,50 @@ func New(cfg Config) *Recorder {
 		cfg.Now = time.Now
 	}
 	return &Recorder{
-		cfg: cfg, calm: rate.Sometimes{Interval: time.Minute}, peers: peers{told: map[string]string{}},
-		samples: newSamples(cmp.Or(cfg.Sample, rate.NewLimiter(SampleRate, SampleBurst)), cmp.Or(cfg.UserBurst, SampleBurst)),
+		cfg:        cfg,
+		logLimiter: rate.Sometimes{Interval: time.Minute},
+		peers:      peerState{sent: map[string]string{}},
+		sampler: newSampler(
+			cmp.Or(cfg.Sample, rate.NewLimiter(SampleRate, SampleBurst)),
+			cmp.Or(cfg.UserBurst, SampleBurst),
+		),
 	}
 }
 
 // Open implements [cluster.Recorder].
 func (r *Recorder) Open(n *cluster.Node) error { return r.Start(n) }
 
-// Start opens the trail. Nothing but Close comes before it.
+// Start opens the audit log, registers the handlers for other members, and starts the background goroutines. Only Close
+// may be called before Start.
 func (r *Recorder) Start(n Node) (err error) {
 	cfg := r.cfg.Config
-	r.node, cfg.Incarnation, cfg.Members, cfg.Watched, cfg.Key = n, n.Incarnation(), n.MemberIDs, n.Watched, r.signingKey
-	r.trail, err = auditlog.Open(cfg)
+	r.node = n
+	cfg.Incarnation = n.Incarnation()
+	cfg.Members = n.MemberIDs
+	cfg.Watchdog = n.Watched
+	cfg.Key = r.signingKey
+	r.log, err = auditlog.Open(cfg)
 	if err != nil {
 		return fmt.Errorf("audit trail: %w", err)
 	}
-	open, err := findUnfinished(cfg.Dir)
+	unresolved, err := findUnfinished(cfg.Dir)
 	if err == nil && r.cfg.Metrics != nil {
-		err = r.cfg.Metrics.Register(metrics{r})
+		err = r.cfg.Metrics.Register(collector{r})
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("audit trail: %w", err), r.trail.Abort())
+		return errors.Join(fmt.Errorf("audit trail: %w", err), r.log.Abort())
 	}
-	r.complain(r.trail.Tend())
-	n.SetMemory(topicCheckpoints, r.answerPeer)
-	r.answerReaders()
+	r.logError(r.log.Maintain())
+	n.SetMemory(topicCheckpoints, r.handleCheckpoints)
+	r.registerReadHandlers()
 	var ctx context.Context
 	ctx, r.stop = context.WithCancel(context.Background())
-	r.running.Go(func() { r.keepSigning(ctx) })
-	r.running.Go(func() { r.keepTending(ctx) })
+	r.running.Go(func() { r.checkpointLoop(ctx) })
+	r.running.Go(func() { r.maintenanceLoop(ctx) })
 	r.running.Go(func() {
-		for r.finish(ctx, open); wait.Sleep(ctx, r.cfg.Interval, nil) == nil; {
-			r.settle(ctx)
+		r.recoverUnfinished(ctx, unresolved)
+		for wait.Sleep(ctx, r.cfg.Interval, nil) == nil {
+			r.resolveInDoubt(ctx)
 		}
 	})
 	return nil
@@ -121,9 +134,9 @@ func (r *Recorder) Start(n Node) (err error) {
 
 func (r *Recorder) now() time.Time { return r.cfg.Now() }
 
-// keys is nil until the node was unsealed.
-func (r *Recorder) keys() *derived {
-	if k := r.derived.Load(); k != nil {
+// keys returns the audit keys, deriving them on first use. It returns nil until the node has been unsealed.
+func (r *Recorder) keys() *derivedKeys {
+	if k := r.cachedKeys.Load(); k != nil {
 		return k
 	}
 	seed, errSeed := r.node.Derive(crypto.PurposeCheckpoint)
@@ -132,15 +145,15 @@ func (r *Recorder) keys() *derived {
 	if errSeed != nil || errDigests != nil {
 		return nil
 	}
-	signing, err := auditlog.NewKey(r.cfg.Region, seed)
-	r.complain(err)
+	signing, err := auditlog.NewSigningKey(r.cfg.Region, seed)
+	r.logError(err)
 	if err == nil {
-		r.derived.CompareAndSwap(nil, &derived{signing, digestKey(digests)})
+		r.cachedKeys.CompareAndSwap(nil, &derivedKeys{signing, digestKey(digests)})
 	}
-	return r.derived.Load()
+	return r.cachedKeys.Load()
 }
 
-func (r *Recorder) signingKey() *auditlog.Key {
+func (r *Recorder) signingKey() *auditlog.SigningKey {
 	if k := r.keys(); k != nil {
 		return k.signing
 	}
@@ -154,47 +167,53 @@ func (r *Recorder) digestKey() *digestKey {
 	return nil
 }
 
-// complain logs what nobody waits for, and is tried again.
-func (r *Recorder) complain(err error) {
+// logError logs an error that has no caller to return to, at most once per minute. It ignores nil and ErrClosed.
+func (r *Recorder) logError(err error) {
 	if err != nil && !errors.Is(err, auditlog.ErrClosed) {
-		r.calm.Do(func() {
-			r.cfg.Logger.Warn("The audit trail is not kept as it should be.", "event", "audit_upkeep_failed", "error", err.Error())
+		r.logLimiter.Do(func() {
+			r.cfg.Logger.Warn("The audit trail is not kept as it should be.",
+				"event", "audit_upkeep_failed", "error", err.Error())
 		})
 	}
 }
 
-// keepSigning asks the others before it signs for the first time: the disk may have gone back.
-func (r *Recorder) keepSigning(ctx context.Context) {
-	for soon := (wait.Backoff{Least: r.cfg.Interval / 100, Most: r.cfg.Interval}); r.keys() == nil && soon.Wait(ctx); {
-		r.complain(r.checkpoint()) // which syncs
+// checkpointLoop publishes a checkpoint at every interval until ctx is done. It waits for the node to be unsealed, and
+// then contacts the other members before it signs, because their checkpoints reveal whether this disk was rolled back.
+func (r *Recorder) checkpointLoop(ctx context.Context) {
+	backoff := wait.Backoff{Least: r.cfg.Interval / 100, Most: r.cfg.Interval}
+	for r.keys() == nil && backoff.Wait(ctx) {
+		r.logError(r.checkpoint()) // without a key, this only syncs
 	}
-	r.exchange(ctx)
-	for ; ctx.Err() == nil; _ = wait.Sleep(ctx, r.cfg.Interval, nil) {
+	r.exchangeCheckpoints(ctx)
+	for ctx.Err() == nil {
 		r.Publish(ctx)
+		_ = wait.Sleep(ctx, r.cfg.Interval, nil) // the loop condition checks ctx
 	}
 }
 
-func (r *Recorder) checkpoint() error { return errors.Join(r.writeCounts(), r.trail.Checkpoint()) }
+func (r *Recorder) checkpoint() error { return errors.Join(r.writeSampledCounts(), r.log.Checkpoint()) }
 
-// keepTending does not wait for checkpoints, nor they for it.
-func (r *Recorder) keepTending(ctx context.Context) {
-	var trimmed time.Time
-	for pause := r.cfg.Interval; wait.Sleep(ctx, pause, r.trail.Due()) == nil; {
-		r.complain(r.trail.Tend())
+// maintenanceLoop maintains and trims the log until ctx is done. It has its own goroutine, so that compression and
+// checkpoints do not delay each other.
+func (r *Recorder) maintenanceLoop(ctx context.Context) {
+	var lastTrim time.Time
+	for pause := r.cfg.Interval; wait.Sleep(ctx, pause, r.log.MaintenanceDue()) == nil; {
+		r.logError(r.log.Maintain())
 		pause = r.cfg.Interval
-		if r.trail.Stats(auditlog.Uses).Failing || r.trail.Stats(auditlog.Changes).Failing {
+		if r.log.Stats(auditlog.Uses).Failing || r.log.Stats(auditlog.Changes).Failing {
 			pause = min(pause, retryInterval)
 		}
-		if time.Since(trimmed) >= r.cfg.Interval && r.keys() != nil {
-			r.complain(r.trail.Trim(r.agreedTime(ctx)))
-			trimmed = time.Now()
+		if time.Since(lastTrim) >= r.cfg.Interval && r.keys() != nil {
+			r.logError(r.log.Trim(r.retentionTime(ctx)))
+			lastTrim = time.Now()
 		}
 	}
 }
 
-// agreedTime is not ahead of the region's last write: one clock that jumps must not remove the changes of years.
-func (r *Recorder) agreedTime(ctx context.Context) (agreed time.Time) {
-	// Without a fresh view nothing is old.
+// retentionTime returns the time against which retention is measured: the earlier of the local clock and the timestamp
+// of the region's last write. This keeps one clock that jumps ahead from deleting years of changes.
+func (r *Recorder) retentionTime(ctx context.Context) (agreed time.Time) {
+	// If the node has no lease, the time stays zero, and nothing expires.
 	_ = r.node.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) error {
 		agreed = v.LastStamp()
 		return nil
@@ -205,38 +224,39 @@ func (r *Recorder) agreedTime(ctx context.Context) (agreed time.Time) {
 	return agreed
 }
 
-// Err returns why the trail refuses requests; nil if it does not.
+// Err returns the audit log failure because of which requests must be rejected, or nil.
 func (r *Recorder) Err() error {
 	if r == nil {
 		return nil
 	}
-	return r.trail.Err()
+	return r.log.Err()
 }
 
-// Publish signs what is new, and gives that to the other nodes.
+// Publish signs checkpoints for the new records and sends them to the other members.
 func (r *Recorder) Publish(ctx context.Context) {
 	if r != nil {
-		r.complain(r.checkpoint())
-		r.exchange(ctx)
+		r.logError(r.checkpoint())
+		r.exchangeCheckpoints(ctx)
 	}
 }
 
-// Close ends the trail, once the node proposes nothing any more.
+// Close stops the background work, and signs and closes the log. Call it after the node has stopped proposing commands.
 func (r *Recorder) Close() error {
-	return r.end(func() error { return errors.Join(r.writeCounts(), r.trail.Close()) })
+	return r.shutdown(func() error { return errors.Join(r.writeSampledCounts(), r.log.Close()) })
 }
 
-// Abort ends it as a kill would.
-func (r *Recorder) Abort() error { return r.end(func() error { return r.trail.Abort() }) }
+// Abort stops the background work and closes the log as a crash would.
+func (r *Recorder) Abort() error { return r.shutdown(func() error { return r.log.Abort() }) }
 
-func (r *Recorder) end(how func() error) (err error) {
+// shutdown stops the goroutines and then calls closeLog, only once. It does nothing if the Recorder was not started.
+func (r *Recorder) shutdown(closeLog func() error) (err error) {
 	if r == nil || r.stop == nil {
 		return nil
 	}
-	r.closing.Do(func() {
+	r.closeOnce.Do(func() {
 		r.stop()
 		r.running.Wait()
-		err = how()
+		err = closeLog()
 	})
 	return err
 }

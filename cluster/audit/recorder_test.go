@@ -28,13 +28,13 @@ type recordedRegion struct {
 	recorders sync.Map // by node
 }
 
-// opened tells the region which recorder a node has taken.
-type opened struct {
+// trackedRecorder tells the region which recorder a node has taken.
+type trackedRecorder struct {
 	*Recorder
 	tell func()
 }
 
-func (o opened) Open(n *cluster.Node) error {
+func (o trackedRecorder) Open(n *cluster.Node) error {
 	defer o.tell()
 	return o.Recorder.Open(n)
 }
@@ -54,7 +54,7 @@ func newRecordedRegion(t *testing.T, nodes int, changes ...func(*Config)) *recor
 			change(&cfg)
 		}
 		recorder := New(cfg)
-		c.Recorder = opened{recorder, func() { r.recorders.Store(i, recorder) }}
+		c.Recorder = trackedRecorder{recorder, func() { r.recorders.Store(i, recorder) }}
 	}})
 	return r
 }
@@ -71,8 +71,8 @@ func (r *recordedRegion) must(err error) {
 	}
 }
 
-// recordedLine is what the tests read of a line.
-type recordedLine struct {
+// decodedRecord is what the tests read of a line.
+type decodedRecord struct {
 	Event, Request, Action, Who, Key, Outcome string
 	CommandOutcome                            string `json:"command_outcome"`
 	Recovered                                 bool
@@ -80,9 +80,9 @@ type recordedLine struct {
 	Counts                                    map[string]int
 }
 
-// lines returns those of a node that match.
-func (r *recordedRegion) lines(i int, kind auditlog.Kind, match func(recordedLine) bool) (found []recordedLine) {
-	t := r.recorder(i).trail
+// records returns those of a node that match.
+func (r *recordedRegion) records(i int, kind auditlog.Kind, match func(decodedRecord) bool) (found []decodedRecord) {
+	t := r.recorder(i).log
 	files, err := auditlog.Files(filepath.Join(t.Dir(), t.Chain()), kind)
 	r.must(err)
 	for _, f := range auditlog.Distinct(files) {
@@ -91,7 +91,7 @@ func (r *recordedRegion) lines(i int, kind auditlog.Kind, match func(recordedLin
 			r.must(err)
 		}
 		for raw := range bytes.Lines(text) {
-			var l recordedLine
+			var l decodedRecord
 			if parsed, err := auditlog.ParseLine(raw); err == nil && parsed.Body.Decode(&l) == nil && match(l) {
 				found = append(found, l)
 			}
@@ -110,11 +110,11 @@ func (r *recordedRegion) await(what string, done func() bool) {
 }
 
 // awaitChange waits until some node has a line.
-func (r *recordedRegion) awaitChange(what string, match func(recordedLine) bool) (l recordedLine) {
+func (r *recordedRegion) awaitChange(what string, match func(decodedRecord) bool) (l decodedRecord) {
 	r.t.Helper()
 	r.await(what, func() bool {
 		for i := range r.Len() {
-			if found := r.lines(i, auditlog.Changes, match); len(found) > 0 {
+			if found := r.records(i, auditlog.Changes, match); len(found) > 0 {
 				l = found[0]
 				return true
 			}
@@ -149,21 +149,21 @@ func TestWhatTheRegionDoesItselfHasLines(t *testing.T) {
 		r.must(err)
 		member := r.Config(r.Follower()).NodeID
 		r.await("a demotion", func() bool { return r.Node(0).Membership().Assign(t.Context(), member, roster.NonVoter, false) == nil })
-		for action, about := range map[string]func(recordedLine) bool{
-			"InitRegion":        func(recordedLine) bool { return true },
-			"ExpireKeyMaterial": func(l recordedLine) bool { return l.Key == key.String() },
-			"DemoteMember":      func(l recordedLine) bool { return l.Params["NodeId"] == member },
+		for action, about := range map[string]func(decodedRecord) bool{
+			"InitRegion":        func(decodedRecord) bool { return true },
+			"ExpireKeyMaterial": func(l decodedRecord) bool { return l.Key == key.String() },
+			"DemoteMember":      func(l decodedRecord) bool { return l.Params["NodeId"] == member },
 		} {
-			ended := r.awaitChange(action, func(l recordedLine) bool { return l.Action == action && l.Outcome == OutcomeOK && about(l) })
-			begun := r.awaitChange("its beginning", func(l recordedLine) bool { return l.Request == ended.Request && l.Event == EventBegun })
+			ended := r.awaitChange(action, func(l decodedRecord) bool { return l.Action == action && l.Outcome == OutcomeOK && about(l) })
+			begun := r.awaitChange("its beginning", func(l decodedRecord) bool { return l.Request == ended.Request && l.Event == EventBegun })
 			if begun.Who != cluster.Principal || ended.Event != EventEnded {
 				t.Errorf("%+v, %+v", begun, ended)
 			}
 		}
 		for i := range r.Len() {
 			r.await("each node's last checkpoints at the others", func() bool {
-				own := r.recorder(i).own()
-				held := r.recorder((i + 1) % r.Len()).trail.Held()
+				own := r.recorder(i).ownCheckpoints()
+				held := r.recorder((i + 1) % r.Len()).log.LatestCheckpoints()
 				return len(own) == 2 && !slices.ContainsFunc(own, func(c auditlog.Checkpoint) bool {
 					return !slices.ContainsFunc(held, func(h auditlog.Checkpoint) bool { return h.Note == c.Note })
 				})
@@ -183,7 +183,7 @@ func TestAStartAddsTheOutcomesThatAKillLeftOut(t *testing.T) {
 		r.begin("refused", clustertest.Disable(crypto.KeyID{1}), true)
 		r.begin("half", &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}, true)
 		r.begin("unsent", clustertest.Enable(key), false)
-		want := []recordedLine{
+		want := []decodedRecord{
 			{Request: "whole", Key: key.String(), Outcome: OutcomeOK},
 			{Request: "done", Key: key.String(), Outcome: OutcomeOK, Recovered: true},
 			{Request: "refused", Key: crypto.KeyID{1}.String(), Outcome: "KEY_NOT_FOUND", Recovered: true},
@@ -195,10 +195,10 @@ func TestAStartAddsTheOutcomesThatAKillLeftOut(t *testing.T) {
 			r.Kill(0)
 			r.must(r.Start(0))
 			r.WaitReady()
-			r.awaitChange("the last outcome", func(l recordedLine) bool { return l.Request == "unsent" && l.Event == EventEnded })
-			open, err := findUnfinished(r.recorder(0).trail.Dir())
-			got := r.lines(0, auditlog.Changes, func(l recordedLine) bool { return l.Event == EventEnded && l.Who == "user/a" })
-			if err != nil || slices.ContainsFunc(open, func(u unfinished) bool { return u.Who == "user/a" }) || !slices.EqualFunc(got, want, func(a, b recordedLine) bool {
+			r.awaitChange("the last outcome", func(l decodedRecord) bool { return l.Request == "unsent" && l.Event == EventEnded })
+			open, err := findUnfinished(r.recorder(0).log.Dir())
+			got := r.records(0, auditlog.Changes, func(l decodedRecord) bool { return l.Event == EventEnded && l.Who == "user/a" })
+			if err != nil || slices.ContainsFunc(open, func(u unresolvedWrite) bool { return u.Who == "user/a" }) || !slices.EqualFunc(got, want, func(a, b decodedRecord) bool {
 				return a.Request == b.Request && a.Key == b.Key && a.Outcome == b.Outcome && a.CommandOutcome == b.CommandOutcome && a.Recovered == b.Recovered
 			}) {
 				t.Fatalf("%+v, open: %d, %v", got, len(open), err)
@@ -218,18 +218,18 @@ func TestAnUnknownOutcomeIsSettled(t *testing.T) {
 			r.must(recorder.Conclude(record, "InternalFailure", 0))
 		}
 		r.await("the end of all doubts", func() bool {
-			recorder.settle(t.Context())
-			return len(recorder.doubts.open) == 0
+			recorder.resolveInDoubt(t.Context())
+			return len(recorder.inDoubt.writes) == 0
 		})
-		if got := r.lines(0, auditlog.Changes, func(l recordedLine) bool { return l.Event == EventSettled }); len(got) != 1 || got[0].Request != "done" || got[0].Outcome != OutcomeOK {
+		if got := r.records(0, auditlog.Changes, func(l decodedRecord) bool { return l.Event == EventSettled }); len(got) != 1 || got[0].Request != "done" || got[0].Outcome != OutcomeOK {
 			t.Errorf("%+v", got)
 		}
 		p, err := recorder.Search(t.Context(), Query{Filter: Filter{Requests: true, Outcome: OutcomeOK, Members: [][]string{{Member("request", "done")}}}})
 		if err != nil || len(p.Lines) != 1 {
 			t.Errorf("a search finds %+v, %v", p, err)
 		}
-		if recorder.doubts.add(make([]unfinished, maxDoubts+1)...); len(recorder.doubts.open) != maxDoubts {
-			t.Errorf("%d doubts", len(recorder.doubts.open))
+		if recorder.inDoubt.add(make([]unresolvedWrite, maxInDoubtWrites+1)...); len(recorder.inDoubt.writes) != maxInDoubtWrites {
+			t.Errorf("%d doubts", len(recorder.inDoubt.writes))
 		}
 	})
 }
@@ -248,7 +248,7 @@ func TestStrangersAreSampledAndCounted(t *testing.T) {
 		}
 		r.must(recorder.Close())
 		got := map[string]int{}
-		for _, l := range r.lines(0, auditlog.Uses, func(recordedLine) bool { return true }) {
+		for _, l := range r.records(0, auditlog.Uses, func(decodedRecord) bool { return true }) {
 			got[l.Request]++
 			got["counted"] += l.Counts["Refused"]
 		}
@@ -273,8 +273,8 @@ func TestTheRegionDoesNothingWithoutItsLine(t *testing.T) {
 func TestAClockThatJumpsMakesNothingOld(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		r := newRecordedRegion(t, 1, func(c *Config) { c.Now = func() time.Time { return time.Now().AddDate(10, 0, 0) } })
-		r.await("a time", func() bool { return !r.recorder(0).agreedTime(context.Background()).IsZero() })
-		if agreed := r.recorder(0).agreedTime(t.Context()); agreed.After(time.Now()) {
+		r.await("a time", func() bool { return !r.recorder(0).retentionTime(context.Background()).IsZero() })
+		if agreed := r.recorder(0).retentionTime(t.Context()); agreed.After(time.Now()) {
 			t.Error(agreed)
 		}
 	})

@@ -6,7 +6,7 @@ import (
 	"meridian/cluster/audit/auditlog"
 )
 
-// Describe takes from a record what its line needs of the request, which may be wiped then.
+// Encode copies the request's details into the record's own buffer. After that, the request may be wiped.
 func (r *Recorder) Describe(record *Record) {
 	if r == nil {
 		return
@@ -15,30 +15,32 @@ func (r *Recorder) Describe(record *Record) {
 	if record.Begun() {
 		event = EventEnded
 	}
-	record.describe(event, r.digestKey())
+	record.encode(event, r.digestKey())
 }
 
-// Conclude returns when the line of a record that was described is written. After an error the answer must not leave.
-func (r *Recorder) Conclude(record *Record, outcome string, took time.Duration) error {
+// Finish adds the outcome to an encoded record and writes it. Changes go to the Changes stream, and everything else to
+// Uses. Unauthenticated and minor requests are sampled, and may only be counted. If Finish returns an error, the
+// response must not be sent.
+func (r *Recorder) Conclude(record *Record, outcome string, elapsed time.Duration) error {
 	switch {
 	case r == nil:
 		return nil
 	case record.Begun():
 		if record.Unknown {
-			r.doubt(record)
+			r.trackInDoubt(record)
 		}
-		return r.trail.Owe(auditlog.Changes, record.conclude(outcome, took))
+		return r.log.WriteOrQueue(auditlog.Changes, record.appendOutcome(outcome, elapsed))
 	case record.Lasting && outcome == OutcomeOK:
-		return r.trail.Write(auditlog.Changes, record.conclude(outcome, took))
+		return r.log.Write(auditlog.Changes, record.appendOutcome(outcome, elapsed))
 	case record.Who == "":
-		// A stranger is refused either way, and can't be told more by a line that is missing.
-		if !r.samples.admit("", r.now()) || r.trail.Write(auditlog.Uses, record.conclude(outcome, took)) != nil {
-			r.samples.count("", outcome)
+		// An unauthenticated request is rejected anyway, so a failure to write its record does not change the response.
+		if !r.sampler.allow("", r.now()) || r.log.Write(auditlog.Uses, record.appendOutcome(outcome, elapsed)) != nil {
+			r.sampler.count("", outcome)
 		}
 		return nil
-	case record.Minor && !r.samples.admit(record.Who, r.now()):
-		r.samples.count(record.Who, outcome)
+	case record.Minor && !r.sampler.allow(record.Who, r.now()):
+		r.sampler.count(record.Who, outcome)
 		return nil
 	}
-	return r.trail.Write(auditlog.Uses, record.conclude(outcome, took))
+	return r.log.Write(auditlog.Uses, record.appendOutcome(outcome, elapsed))
 }

@@ -12,31 +12,38 @@ import (
 	"meridian/cluster/audit/auditlog"
 )
 
-// Anyone can cause rejections, and they must not evict the lines of other callers. So a node records a burst of them,
-// then a few per second, and only counts the rest.
+// Any client can cause rejections, and they must not evict the records of other callers. So a node records a burst of
+// them, then a few per second, and only counts the rest.
 const (
 	SampleBurst    = 100
 	SampleRate     = 10 // per second, for all unauthenticated requests together
 	UserSampleRate = 1  // per second, for the minor requests of each user
 )
 
-// samples decides which requests get a line, and counts the others. The caller "" stands for all unauthenticated ones.
-type samples struct {
-	strangers *rate.Limiter
-	userBurst int
+// sampler decides which requests get a record, and counts the others. The caller "" stands for all unauthenticated
+// requests.
+type sampler struct {
+	unauthenticated *rate.Limiter
+	userBurst       int
 
 	mu     sync.Mutex
 	users  map[string]*rate.Limiter
 	counts map[string]map[string]uint64 // by caller and outcome
 }
 
-func newSamples(strangers *rate.Limiter, userBurst int) *samples {
-	return &samples{strangers: strangers, userBurst: userBurst, users: map[string]*rate.Limiter{}, counts: map[string]map[string]uint64{}}
+func newSampler(unauthenticated *rate.Limiter, userBurst int) *sampler {
+	return &sampler{
+		unauthenticated: unauthenticated,
+		userBurst:       userBurst,
+		users:           map[string]*rate.Limiter{},
+		counts:          map[string]map[string]uint64{},
+	}
 }
 
-func (s *samples) admit(who string, now time.Time) bool {
+// allow reports whether the caller's request gets a record of its own.
+func (s *sampler) allow(who string, now time.Time) bool {
 	if who == "" {
-		return s.strangers.AllowN(now, 1)
+		return s.unauthenticated.AllowN(now, 1)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -46,7 +53,8 @@ func (s *samples) admit(who string, now time.Time) bool {
 	return s.users[who].AllowN(now, 1)
 }
 
-func (s *samples) count(who, outcome string) {
+// count counts a request that got no record.
+func (s *sampler) count(who, outcome string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.counts[who] == nil {
@@ -56,7 +64,7 @@ func (s *samples) count(who, outcome string) {
 }
 
 // takeCounts returns the counts since the last call, and forgets the limiters that have refilled.
-func (s *samples) takeCounts(now time.Time) map[string]map[string]uint64 {
+func (s *sampler) takeCounts(now time.Time) map[string]map[string]uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.users, func(_ string, l *rate.Limiter) bool { return l.TokensAt(now) >= float64(s.userBurst) })
@@ -65,15 +73,15 @@ func (s *samples) takeCounts(now time.Time) map[string]map[string]uint64 {
 	return counts
 }
 
-// writeCounts writes one line for each caller with requests that were only counted.
-func (r *Recorder) writeCounts() (err error) {
-	counts := r.samples.takeCounts(r.now())
+// writeSampledCounts writes one record for each caller that has requests which were only counted.
+func (r *Recorder) writeSampledCounts() (err error) {
+	counts := r.sampler.takeCounts(r.now())
 	for _, who := range slices.Sorted(maps.Keys(counts)) {
-		m := append(auditlog.Members{}.Event(EventRefusals).Text("who", who).Name("counts"), '{')
+		m := append(auditlog.Members{}.Event(EventRejections).Text("who", who).Name("counts"), '{')
 		for _, outcome := range slices.Sorted(maps.Keys(counts[who])) {
 			m = m.Number(outcome, counts[who][outcome])
 		}
-		err = errors.Join(err, r.trail.Owe(auditlog.Uses, append(m, '}')))
+		err = errors.Join(err, r.log.WriteOrQueue(auditlog.Uses, append(m, '}')))
 	}
 	return err
 }

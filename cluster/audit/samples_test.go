@@ -10,7 +10,7 @@ import (
 )
 
 func TestOneUsersRejectionsAreSampledAndCounted(t *testing.T) {
-	r := newSearched(t, "a")
+	r := newSearchRegion(t, "a")
 	n := r.node("a")
 	conclude := func(who string, minor bool, count int) {
 		for range count {
@@ -47,7 +47,7 @@ func TestOneUsersRejectionsAreSampledAndCounted(t *testing.T) {
 }
 
 func TestANewSearchNamesTheRecordsOfARemovedNode(t *testing.T) {
-	r := newSearched(t, "a", "b")
+	r := newSearchRegion(t, "a", "b")
 	r.write("b", auditlog.Changes, 2, 0)
 	r.node("b").Publish(t.Context())
 	r.remove("b")

@@ -16,18 +16,18 @@ import (
 	"meridian/cluster/audit/auditlog"
 )
 
-const topicLines cluster.Topic = "audit lines"
+const topicScan cluster.Topic = "audit lines"
 
-// What a node does for one question, in each kind. Two runs fit into a message.
+// Limits on a node's work for one scanRequest, for each kind. The results of both kinds must fit into one message.
 const (
-	runBytes  = 320 << 10
-	runGaps   = 100
-	scanBytes = 64 << 20
-	scanTime  = time.Second
+	maxScanResultBytes = 320 << 10
+	maxScanResultGaps  = 100
+	maxScannedBytes    = 64 << 20
+	maxScanTime        = time.Second
 )
 
-// scanQuestion is a [Query] on its way to a node.
-type scanQuestion struct {
+// scanRequest is the JSON form of a [Query] that is sent to each member.
+type scanRequest struct {
 	Filter     Filter
 	Kinds      []auditlog.Kind
 	Cursor     string
@@ -35,45 +35,51 @@ type scanQuestion struct {
 	BestEffort bool
 }
 
-// run is what a node has found in the streams of one kind, chain after chain.
-type run struct {
-	Text    []byte `json:"-"` // the lines
-	Spans   []span // of each chain, also of those that it has not come to
+// scanResult is what one node found in its streams of one kind, oldest chain first. It is sent as JSON.
+type scanResult struct {
+	Text    []byte         `json:"-"` // the matching records
+	Spans   []scannedRange // one for each chain, even if the scan stopped before it
 	Gaps    []Gap
-	Sampled []string // users of whom some requests were only counted
-	More    bool
-	Reached time.Time // of the last line that was looked at
+	Sampled []string  // users with requests that were only counted
+	More    bool      // the scan stopped at a limit
+	Reached time.Time // time of the last record examined
 }
 
-// span is the lines of a stream that were looked at: those after From, up to To.
-type span struct {
+// scannedRange is the records of a stream that a scan has examined: those after From, up to and including To.
+type scannedRange struct {
 	Stream   auditlog.Stream
 	From, To uint64
 }
 
-// scanner reads a node's folder for those who search.
+// scanner serves scan requests from this node's files.
 type scanner struct {
 	*Recorder
-	turn  chan struct{}              // one at a time, so that searches take one processor at the most
-	ends  map[auditlog.Stream]uint64 // of former chains, which take no more lines
-	begun map[auditlog.Kind]unpacked // in which the last run has stopped: a file has many pages
+	semaphore    chan struct{}                      // allows one scan at a time, on one core; guards the maps
+	endedStreams map[auditlog.Stream]uint64         // cache of the last record numbers of ended streams
+	partlyRead   map[auditlog.Kind]decompressedFile // the file in which the last scan stopped, for the next page
 }
 
-type unpacked struct {
+type decompressedFile struct {
 	path string
 	text []byte
 }
 
-// answerReaders has the node answer searches, and who asks for checkpoints.
-func (r *Recorder) answerReaders() {
-	s := &scanner{Recorder: r, turn: make(chan struct{}, 1), ends: map[auditlog.Stream]uint64{}, begun: map[auditlog.Kind]unpacked{}}
-	r.node.SetMemory(topicLines, s.answer)
-	r.node.SetMemory(topicSigned, r.answerSigned)
+// registerReadHandlers registers the handlers for other members' searches and checkpoint requests.
+func (r *Recorder) registerReadHandlers() {
+	s := &scanner{
+		Recorder:     r,
+		semaphore:    make(chan struct{}, 1),
+		endedStreams: map[auditlog.Stream]uint64{},
+		partlyRead:   map[auditlog.Kind]decompressedFile{},
+	}
+	r.node.SetMemory(topicScan, s.handleScan)
+	r.node.SetMemory(topicSign, r.handleSign)
 }
 
-func (s *scanner) answer(ctx context.Context, question []byte) ([]byte, error) {
-	var q scanQuestion
-	if err := json.Unmarshal(question, &q); err != nil {
+// handleScan serves a scanRequest, and responds with one scanResult for each requested kind.
+func (s *scanner) handleScan(ctx context.Context, request []byte) ([]byte, error) {
+	var q scanRequest
+	if err := json.Unmarshal(request, &q); err != nil {
 		return nil, err
 	}
 	cursor, err := ParseCursor(q.Cursor)
@@ -81,39 +87,40 @@ func (s *scanner) answer(ctx context.Context, question []byte) ([]byte, error) {
 		return nil, err
 	}
 	select {
-	case s.turn <- struct{}{}:
-		defer func() { <-s.turn }()
+	case s.semaphore <- struct{}{}:
+		defer func() { <-s.semaphore }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	chains, err := s.ownChains()
+	chains, err := s.localChains()
 	if err != nil {
 		return nil, err
 	}
-	var runs []run
+	var results []scanResult
 	for _, kind := range auditlog.Kinds {
 		if slices.Contains(q.Kinds, kind) {
-			sc := scan{scanner: s, scanQuestion: q, cursor: cursor, began: time.Now()}
-			if err := sc.streams(chains, kind); err != nil {
+			sc := scan{scanner: s, scanRequest: q, cursor: cursor, startTime: time.Now()}
+			if err := sc.scanChains(chains, kind); err != nil {
 				return nil, err
 			}
-			runs = append(runs, sc.run)
+			results = append(results, sc.scanResult)
 		}
 	}
-	return formatRuns(runs)
+	return encodeScanResults(results)
 }
 
-// formatRuns is JSON, and then each text behind a zero, which no line has. Decoding them would cost as much as all else.
-func formatRuns(runs []run) ([]byte, error) {
-	answer, err := json.Marshal(runs)
-	for _, run := range runs {
-		answer = append(append(answer, 0), run.Text...)
+// encodeScanResults encodes the results as JSON, followed by each result's Text after a zero byte, which no record
+// contains. The texts stay outside the JSON because decoding them would cost as much as the rest of the search.
+func encodeScanResults(results []scanResult) ([]byte, error) {
+	response, err := json.Marshal(results)
+	for _, result := range results {
+		response = append(append(response, 0), result.Text...)
 	}
-	return answer, err
+	return response, err
 }
 
-// ownChains are those of the folder, without copies of what another member writes.
-func (r *Recorder) ownChains() ([]string, error) {
+// localChains returns the chains in this node's directory, except for copies of the chains of other current members.
+func (r *Recorder) localChains() ([]string, error) {
 	chains, err := auditlog.Chains(r.cfg.Dir)
 	members := r.node.MemberIDs()
 	return slices.DeleteFunc(chains, func(chain string) bool {
@@ -121,9 +128,10 @@ func (r *Recorder) ownChains() ([]string, error) {
 	}), err
 }
 
-// signedLines is how far the last checkpoint of a stream goes that the node holds.
-func (r *Recorder) signedLines(stream auditlog.Stream) (lines uint64, held bool) {
-	for _, c := range r.trail.Held() {
+// lastSignedRecord returns the number of the last record that the latest known checkpoint of a stream covers. held is
+// false if the node has no checkpoint of the stream.
+func (r *Recorder) lastSignedRecord(stream auditlog.Stream) (lastRecord uint64, held bool) {
+	for _, c := range r.log.LatestCheckpoints() {
 		if c.Stream == stream {
 			return c.Lines, true
 		}
@@ -131,19 +139,22 @@ func (r *Recorder) signedLines(stream auditlog.Stream) (lines uint64, held bool)
 	return 0, false
 }
 
-// signedSince reports whether a stream may have had lines after a time.
-func (r *Recorder) signedSince(stream auditlog.Stream, since time.Time) bool {
-	return slices.ContainsFunc(r.trail.Held(), func(c auditlog.Checkpoint) bool { return c.Stream == stream && mayReach(c, since) })
+// mayHaveRecordsSince reports whether a stream's latest checkpoint suggests that it had records after since.
+func (r *Recorder) mayHaveRecordsSince(stream auditlog.Stream, since time.Time) bool {
+	return slices.ContainsFunc(r.log.LatestCheckpoints(), func(c auditlog.Checkpoint) bool {
+		return c.Stream == stream && mayExtendPast(c, since)
+	})
 }
 
-// mayReach reports whether the stream of a checkpoint may have lines after a time. A node that stops suddenly has
-// written for some seconds after its last checkpoint.
-func mayReach(c auditlog.Checkpoint, since time.Time) bool {
+// mayExtendPast reports whether the stream of a checkpoint may have records after since. A node that crashed has
+// written for a few seconds after its last checkpoint.
+func mayExtendPast(c auditlog.Checkpoint, since time.Time) bool {
 	return c.Time.Add(2 * DefaultInterval).After(since)
 }
 
-// files lists twice: a file that is packed meanwhile may be in a list under neither of its names.
-func (s *scanner) files(stream auditlog.Stream) (files []auditlog.File, err error) {
+// listFiles returns a stream's files in order. It reads the directory twice, because a single listing can miss both
+// names of a file that is being compressed.
+func (s *scanner) listFiles(stream auditlog.Stream) (files []auditlog.File, err error) {
 	for range 2 {
 		listed, err := auditlog.Files(filepath.Join(s.cfg.Dir, stream.Chain), stream.Kind)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -155,98 +166,106 @@ func (s *scanner) files(stream auditlog.Stream) (files []auditlog.File, err erro
 	return slices.CompactFunc(files, func(a, b auditlog.File) bool { return a.First == b.First }), nil
 }
 
-// formerEnd is the last line that a former chain has had.
-func (s *scanner) formerEnd(stream auditlog.Stream, files []auditlog.File) uint64 {
-	end, known := s.ends[stream]
+// lastRecordOfEnded returns the number of the last record that an ended stream ever had, according to its last file and
+// its latest checkpoint. Corrupt records at the end are counted too.
+func (s *scanner) lastRecordOfEnded(stream auditlog.Stream, files []auditlog.File) uint64 {
+	end, known := s.endedStreams[stream]
 	if !known && len(files) > 0 {
 		last := files[len(files)-1]
-		text, err := last.Read() // an error is met again when its lines are wanted
+		text, err := last.Read() // scanFile handles a read error when it needs the records
 		end = max(last.First, 1) - 1
 		for raw := range bytes.Lines(text) {
-			l, _ := auditlog.ParseLine(raw)
-			end = cmp.Or(l.Number, end+1)
+			rec, _ := auditlog.ParseLine(raw)
+			end = cmp.Or(rec.Number, end+1)
 		}
 		end = max(end, last.First)
 		if err == nil {
-			s.ends[stream] = end
+			s.endedStreams[stream] = end
 		}
 	}
-	signed, _ := s.signedLines(stream)
+	signed, _ := s.lastSignedRecord(stream)
 	return max(end, signed)
 }
 
-// scan makes a run.
+// scan is the state of one scanRequest for one kind. It builds a scanResult.
 type scan struct {
 	*scanner
-	scanQuestion
-	run
-	cursor  Cursor
-	began   time.Time
-	scanned int // bytes
+	scanRequest
+	scanResult
+	cursor       Cursor
+	startTime    time.Time
+	scannedBytes int
 }
 
-// streams goes no further than is synced: after a loss of power the numbers of other lines are given again.
-func (s *scan) streams(chains []string, kind auditlog.Kind) error {
-	written, synced, failing := s.trail.Sync(kind)
-	if failing != nil && !s.BestEffort {
-		synced, _ = s.signedLines(written)
+// scanChains scans each chain's stream of the given kind. It stops at the last synced record, because the numbers of
+// unsynced records are reused after a power loss. If the sync fails, it stops at the last signed record, unless the
+// request is best effort.
+func (s *scan) scanChains(chains []string, kind auditlog.Kind) error {
+	current, synced, syncErr := s.log.Sync(kind)
+	if syncErr != nil && !s.BestEffort {
+		synced, _ = s.lastSignedRecord(current)
 	}
 	for _, chain := range chains {
 		stream := auditlog.Stream{Chain: chain, Kind: kind}
 		end := synced
-		if auditlog.Begun(chain).After(auditlog.Begun(written.Chain)) { // it is just beginning
+		if auditlog.Begun(chain).After(auditlog.Begun(current.Chain)) { // it began after the sync
 			continue
 		}
-		files, err := s.files(stream)
+		files, err := s.listFiles(stream)
 		if err != nil {
 			return err
 		}
-		if stream != written {
-			end = s.formerEnd(stream, files)
+		if stream != current {
+			end = s.lastRecordOfEnded(stream, files)
 		}
-		from := s.start(stream, files, end)
-		if from > end && stream == written && failing == nil {
+		from := s.startPosition(stream, files, end)
+		if from > end && stream == current && syncErr == nil {
 			s.Gaps = append(s.Gaps, Gap{Stream: stream, From: end + 1, To: from, Why: GapWentBack})
 			from = end
 		}
-		at := span{stream, from, from}
-		if err := s.stream(&at, files, end); err != nil {
+		scanned := scannedRange{stream, from, from}
+		if err := s.scanStream(&scanned, files, end); err != nil {
 			return err
 		}
-		s.Spans = append(s.Spans, at)
+		s.Spans = append(s.Spans, scanned)
 	}
 	return nil
 }
 
-// start is the last line of a stream that is not wanted.
-func (s *scan) start(stream auditlog.Stream, files []auditlog.File, end uint64) uint64 {
+// startPosition returns the number of the record after which the scan of a stream starts. That is the cursor's position
+// if it has one. Otherwise it follows from the request's Last, or from the cursor's Since.
+func (s *scan) startPosition(stream auditlog.Stream, files []auditlog.File, end uint64) uint64 {
 	if n, ok := s.cursor.Lines[stream]; ok {
 		return n
 	}
 	switch since := s.cursor.Since; {
 	case s.Last > 0 && len(files) > 0:
 		return min(end, max(end-min(end, s.Last), files[0].First-1))
-	case since.IsZero(), len(files) > 0 && !files[0].Began.Before(since), len(files) == 0 && s.signedSince(stream, since):
+	case since.IsZero(),
+		len(files) > 0 && !files[0].Start.Before(since),
+		len(files) == 0 && s.mayHaveRecordsSince(stream, since):
+		// Removed records may be in the window too. Starting at 0 reports them as a gap.
 		return 0
 	default:
-		return min(end, lastBefore(files, since))
+		return min(end, lastRecordBefore(files, since))
 	}
 }
 
-// lastBefore is the line before the first that is not older than a time; without one, a number beyond all.
-func lastBefore(files []auditlog.File, since time.Time) uint64 {
+// lastRecordBefore returns the number of the record that precedes the first record at or after since. If all records
+// are older, it returns the maximum uint64.
+func lastRecordBefore(files []auditlog.File, since time.Time) uint64 {
 	for i, f := range files {
-		if i+1 < len(files) && files[i+1].Began.Add(time.Second).Before(since) {
+		if i+1 < len(files) && files[i+1].Start.Add(time.Second).Before(since) {
 			continue
 		}
 		before := f.First - 1
 		text, err := f.Read()
-		if err != nil { // it is met again
+		if err != nil { // scanFile handles the error
 			return before
 		}
 		for raw := range bytes.Lines(text) {
-			if l, err := auditlog.ParseLine(raw); err == nil && l.Time.Before(since) {
-				before = l.Number
+			if rec, err := auditlog.ParseLine(raw); err == nil && rec.Time.Before(since) {
+				before = rec.Number
 			} else if err == nil {
 				return before
 			}
@@ -255,91 +274,106 @@ func lastBefore(files []auditlog.File, since time.Time) uint64 {
 	return 1<<64 - 1
 }
 
-// stream moves a span on towards the end, as far as the run has room.
-func (s *scan) stream(at *span, files []auditlog.File, end uint64) error {
+// scanStream advances scanned through the stream's files up to record end. If it reaches a limit first, it sets More
+// and stops.
+func (s *scan) scanStream(scanned *scannedRange, files []auditlog.File, end uint64) error {
 	for i, f := range files {
 		last := end
 		if i+1 < len(files) {
 			last = min(end, files[i+1].First-1)
 		}
-		if last <= at.To || f.First > end {
+		if last <= scanned.To || f.First > end {
 			continue
 		}
-		s.More = s.More || s.scanned >= scanBytes || s.scanned > 0 && time.Since(s.began) > scanTime || len(s.Gaps) >= runGaps
+		outOfTime := s.scannedBytes > 0 && time.Since(s.startTime) > maxScanTime
+		s.More = s.More || s.scannedBytes >= maxScannedBytes || outOfTime || len(s.Gaps) >= maxScanResultGaps
 		if s.More {
 			return nil
 		}
-		s.pass(at, f.First-1, GapRemoved, f.Began)
-		if s.Filter.tooLate(f.Began) { // the next may not be: clocks are set back
-			at.To = last
-		} else if err := s.file(at, f, last); err != nil {
+		s.skipGap(scanned, f.First-1, GapRemoved, f.Start)
+		// skip only this file, because the clock may have been set back later
+		if s.Filter.isPastWindow(f.Start) {
+			scanned.To = last
+		} else if err := s.scanFile(scanned, f, last); err != nil {
 			return err
 		}
 	}
 	if !s.More {
-		s.pass(at, end, GapRemoved, time.Time{})
+		s.skipGap(scanned, end, GapRemoved, time.Time{})
 	}
 	return nil
 }
 
-// pass moves a span on over lines that are not there, if there are any.
-func (s *scan) pass(at *span, to uint64, why string, before time.Time) {
-	if at.To < to {
-		s.Gaps = append(s.Gaps, Gap{at.Stream, at.To + 1, to, why, before})
-		at.To = to
+// skipGap advances scanned to record number to, and reports the skipped records as a gap. It does nothing if the scan
+// has already reached that record.
+func (s *scan) skipGap(scanned *scannedRange, to uint64, reason string, before time.Time) {
+	if scanned.To < to {
+		s.Gaps = append(s.Gaps, Gap{scanned.Stream, scanned.To + 1, to, reason, before})
+		scanned.To = to
 	}
 }
 
-func (s *scan) read(kind auditlog.Kind, f auditlog.File) ([]byte, error) {
-	if begun := s.begun[kind]; begun.path == f.Path {
-		delete(s.begun, kind)
-		return begun.text, nil
+// readFile returns a file's records, from partlyRead if the previous scan stopped in that file.
+func (s *scan) readFile(kind auditlog.Kind, f auditlog.File) ([]byte, error) {
+	if cached := s.partlyRead[kind]; cached.path == f.Path {
+		delete(s.partlyRead, kind)
+		return cached.text, nil
 	}
 	return f.Read()
 }
 
-func (s *scan) file(at *span, f auditlog.File, last uint64) error {
-	text, err := s.read(at.Stream.Kind, f)
+// scanFile adds the file's matching records, up to number last, to the result. It reports missing and corrupt records
+// as gaps, and sets More when the result is full.
+func (s *scan) scanFile(scanned *scannedRange, f auditlog.File, last uint64) error {
+	text, err := s.readFile(scanned.Stream.Kind, f)
 	if errors.Is(err, fs.ErrNotExist) {
-		s.pass(at, last, GapRemoved, time.Time{})
-	} else if err != nil && !errors.Is(err, auditlog.ErrUnreadable) && !s.BestEffort { // it may be read another time
+		s.skipGap(scanned, last, GapRemoved, time.Time{})
+	} else if err != nil && !errors.Is(err, auditlog.ErrUnreadable) && !s.BestEffort {
+		// The error may be transient, so the cursor must not move past the file.
 		return err
 	}
-	s.scanned += len(text)
-	known := 0
-	if at.To >= f.First { // what is left of that line is none
-		known = max(0, bytes.Index(text, fmt.Appendf(nil, `/%s/%d","time":"`, at.Stream.Kind, at.To)))
+	s.scannedBytes += len(text)
+	offset := 0
+	// Jump into the last record that was already scanned. The loop skips its remainder, which does not parse.
+	if scanned.To >= f.First {
+		offset = max(0, bytes.Index(text, fmt.Appendf(nil, `/%s/%d","time":"`, scanned.Stream.Kind, scanned.To)))
 	}
-	for raw := range bytes.Lines(text[known:]) {
-		l, err := auditlog.ParseLine(raw)
-		if err != nil || l.Stream != at.Stream || l.Number <= at.To || l.Number > last || len(raw) > runBytes {
+	for raw := range bytes.Lines(text[offset:]) {
+		rec, err := auditlog.ParseLine(raw)
+		if err != nil || rec.Stream != scanned.Stream {
 			continue
 		}
-		s.pass(at, l.Number-1, GapDamaged, l.Time)
-		s.noteSampled(l)
-		wanted := s.Filter.matches(l)
-		s.Reached, s.More = l.Time, len(s.Gaps) >= runGaps || wanted && len(s.Text)+len(raw) > runBytes
+		if rec.Number <= scanned.To || rec.Number > last || len(raw) > maxScanResultBytes {
+			continue
+		}
+		s.skipGap(scanned, rec.Number-1, GapDamaged, rec.Time)
+		s.collectSampledUser(rec)
+		wanted := s.Filter.matches(rec)
+		s.Reached = rec.Time
+		s.More = len(s.Gaps) >= maxScanResultGaps || wanted && len(s.Text)+len(raw) > maxScanResultBytes
 		if s.More {
 			if f.Packed() {
-				s.begun[at.Stream.Kind] = unpacked{f.Path, text}
+				s.partlyRead[scanned.Stream.Kind] = decompressedFile{f.Path, text}
 			}
 			return nil
 		}
-		at.To = l.Number
+		scanned.To = rec.Number
 		if wanted {
 			s.Text = append(s.Text, raw...)
 		}
 	}
-	s.pass(at, last, GapDamaged, time.Time{})
+	s.skipGap(scanned, last, GapDamaged, time.Time{})
 	return nil
 }
 
-func (s *scan) noteSampled(l auditlog.Line) {
-	if !l.Body.Is(EventRefusals) || s.Filter.tooLate(l.Time.Add(-DefaultInterval)) { // it counts the seconds before it
+// collectSampledUser adds a user to Sampled if rec counts requests of that user that got no record. Such a record
+// covers the interval before it, so it may lie slightly after the search window.
+func (s *scan) collectSampledUser(rec auditlog.Line) {
+	if !rec.Body.Is(EventRejections) || s.Filter.isPastWindow(rec.Time.Add(-DefaultInterval)) {
 		return
 	}
 	var counts struct{ Who string }
-	if l.Body.Decode(&counts) == nil && counts.Who != "" && !slices.Contains(s.Sampled, counts.Who) {
+	if rec.Body.Decode(&counts) == nil && counts.Who != "" && !slices.Contains(s.Sampled, counts.Who) {
 		s.Sampled = append(s.Sampled, counts.Who)
 	}
 }

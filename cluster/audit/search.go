@@ -17,237 +17,264 @@ import (
 )
 
 const (
-	// PageBytes bounds the lines of a page.
+	// MaxPageBytes is the maximum total size of the records in a page.
 	PageBytes = 1 << 20
-	// askTimeout is for a member that may have to wait for other searches, and for its disk.
-	askTimeout = 6 * time.Second
-	// newcomerTime is for how long a chain may be of a member that this node has not heard of.
-	newcomerTime = time.Minute
+	// queryTimeout is how long a member may take to respond. It may have to wait for other searches and for its disk.
+	queryTimeout = 6 * time.Second
+	// newMemberGrace is how long a new chain of an unknown node is assumed to belong to a member that has just joined.
+	newMemberGrace = time.Minute
 )
 
-// Query asks for lines of all members.
+// Query describes a search of the members' audit logs.
 type Query struct {
 	Filter Filter
-	Node   string        // only this member
-	Kind   auditlog.Kind // only these
-	After  Cursor
-	Last   uint64 // streams that After does not name begin so many lines before their ends
-	// BestEffort takes from a disk that fails also what is not synced, and passes over files that it can't read.
+	Node   string        // if set, search only this member
+	Kind   auditlog.Kind // if set, search only this kind
+	After  Cursor        // where to continue
+	Last   uint64        // if set, streams without a position in After start this many records before their end
+	// BestEffort also returns unsynced records from a failing disk, and skips files that cannot be read.
 	BestEffort bool
 }
 
-// Page is the next lines that a query asks for: those of a stream in their order, and all by their times.
+// SearchPage is one page of search results. The records of a stream keep their order, and the streams are merged by
+// time.
 type Page struct {
-	Lines       []string // as the files have them, without line feeds
-	Start, Next Cursor   // before the first, and behind all that was looked at
-	More        bool     // also if there are no lines: each node looks at so much
-	Silent      []string // members whose lines come when they answer
+	Lines       []string // as stored in the files, without line feeds
+	Start, Next Cursor   // positions before the page, and after all that was examined
+	More        bool     // can be true for an empty page, because each node limits its scan
+	Silent      []string // members that did not respond; later pages have their records
 	Gaps        []Gap
-	Sampled     []string // users of whom some requests were only counted
+	Sampled     []string // users with requests that were only counted
 }
 
-// Gap is lines that a reader would have come to, and that are not there.
+// Gap is a range of records that a search should have passed through, but that are not available. It is sent between
+// nodes as JSON.
 type Gap struct {
 	Stream   auditlog.Stream
-	From, To uint64 // To is zero if nobody knows
-	Why      string
-	Before   time.Time // of the next line that is there, if it is known
+	From, To uint64    // inclusive; To is zero if the end is unknown
+	Why      string    // one of the Gap constants
+	Before   time.Time // time of the next available record, if known
 }
 
-// Why lines are not there.
+// Reasons for a [Gap].
 const (
-	GapRemoved  = "removed"   // the oldest that are kept are later ones
-	GapDamaged  = "damaged"   // or missing between others
+	GapRemoved  = "removed"   // older than the oldest record that is kept
+	GapDamaged  = "damaged"   // corrupt, or missing between other records
 	GapGone     = "gone"      // no member has the chain
-	GapWentBack = "went back" // the cursor is ahead of the chain, which gives these numbers again
+	GapWentBack = "went back" // the cursor is ahead of the chain, which will reuse these numbers
 )
 
-// ErrNoMember says that a query names a node that is none.
+// ErrNotMember is returned when [Query.Node] is not a member of the region.
 var ErrNoMember = errors.New("no member of the region")
 
-// Search returns a page.
+// Search sends q to the members and merges their results into one page. A member that does not respond is listed in the
+// page, and is not an error.
 func (r *Recorder) Search(ctx context.Context, q Query) (*Page, error) {
 	members := r.node.MemberIDs()
-	asked := members
+	targets := members
 	if q.Node != "" {
-		asked = []string{q.Node}
+		targets = []string{q.Node}
 		if !slices.Contains(members, q.Node) {
 			return nil, ErrNoMember
 		}
 	}
 	p := &Page{Start: q.After.clone()}
-	if q.Last > 0 { // for who is silent
+	if q.Last > 0 { // members that are unreachable now will start from this time
 		p.Start.Since = r.now()
 	}
-	question := scanQuestion{q.Filter, auditlog.Kinds[:], p.Start.String(), q.Last, q.BestEffort}
+	request := scanRequest{q.Filter, auditlog.Kinds[:], p.Start.String(), q.Last, q.BestEffort}
 	if q.Kind != "" {
-		question.Kinds = []auditlog.Kind{q.Kind}
+		request.Kinds = []auditlog.Kind{q.Kind}
 	}
-	text, err := json.Marshal(question)
+	text, err := json.Marshal(request)
 	if err != nil {
 		return nil, err
 	}
-	var runs []*merging
-	runs, p.Silent = askAll(ctx, r.node, asked, topicLines, text, parseRuns)
-	there := map[string]bool{}
-	for _, run := range runs {
-		for _, at := range run.Spans {
-			p.Start.Lines[at.Stream], there[at.Stream.Chain] = at.From, true
-			delete(p.Start.Gone, at.Stream.Chain)
+	var sources []*mergeSource
+	sources, p.Silent = queryMembers(ctx, r.node, targets, topicScan, text, decodeScanResults)
+	foundChains := map[string]bool{}
+	for _, source := range sources {
+		for _, scanned := range source.Spans {
+			p.Start.Lines[scanned.Stream] = scanned.From
+			foundChains[scanned.Stream.Chain] = true
+			delete(p.Start.Gone, scanned.Stream.Chain)
 		}
 	}
 	if len(p.Silent) == 0 {
 		p.Start.Since = time.Time{}
 	}
 	if q.Node == "" {
-		r.markGone(ctx, p, members, there)
+		r.markGone(ctx, p, members, foundChains)
 		if len(q.After.Lines) == 0 && q.Last == 0 {
-			p.Gaps = append(p.Gaps, r.unreachable(q, p.Silent, there)...)
+			p.Gaps = append(p.Gaps, r.goneStreamGaps(q, p.Silent, foundChains)...)
 		}
 	}
-	p.merge(runs)
+	p.merge(sources)
 	return p, ctx.Err()
 }
 
-// askAll asks members at once, and returns what their answers hold, and those that gave none.
-func askAll[T any](ctx context.Context, n Node, ids []string, topic cluster.Topic, question []byte, parse func([]byte) ([]T, error)) (all []T, silent []string) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+// queryMembers sends a request to the given members in parallel. It returns the concatenation of their parsed
+// responses, and the members that gave no valid response.
+func queryMembers[T any](
+	ctx context.Context, n Node, ids []string, topic cluster.Topic, request []byte, parse func([]byte) ([]T, error),
+) (all []T, unreachable []string) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	answers := make([][]T, len(ids))
+	responses := make([][]T, len(ids))
 	errs := make([]error, len(ids))
 	var wg sync.WaitGroup
 	for i, id := range ids {
 		wg.Go(func() {
-			var answer []byte
-			answer, errs[i] = n.RecallAt(ctx, id, topic, question)
+			var response []byte
+			response, errs[i] = n.RecallAt(ctx, id, topic, request)
 			if errs[i] == nil {
-				answers[i], errs[i] = parse(answer)
+				responses[i], errs[i] = parse(response)
 			}
 		})
 	}
 	wg.Wait()
 	for i, id := range ids {
-		if errs[i] != nil { // it is away, keeps no trail, or can't read it
-			silent = append(silent, id)
+		if errs[i] != nil { // the member is down, has no audit log, or cannot read it
+			unreachable = append(unreachable, id)
 		} else {
-			all = append(all, answers[i]...)
+			all = append(all, responses[i]...)
 		}
 	}
-	return all, silent
+	return all, unreachable
 }
 
-// unreachable returns the streams that may have lines in the window of a new search, but that no member has. They went
-// with a removed node or a lost disk; the other nodes still hold their checkpoints.
-func (r *Recorder) unreachable(q Query, silent []string, there map[string]bool) (gaps []Gap) {
-	for _, c := range r.trail.Held() {
+// goneStreamGaps returns a gap for each stream that may have records in the window of a new search, but that no member
+// has. Such a stream was lost with a removed node or a disk; the other nodes still have its checkpoints.
+func (r *Recorder) goneStreamGaps(q Query, unreachable []string, foundChains map[string]bool) (gaps []Gap) {
+	for _, c := range r.log.LatestCheckpoints() {
 		s := c.Stream
-		inWindow := mayReach(c, q.After.Since) && !q.Filter.tooLate(auditlog.Begun(s.Chain)) && (q.Kind == "" || q.Kind == s.Kind)
-		if inWindow && !there[s.Chain] && !slices.Contains(silent, auditlog.NodeOf(s.Chain)) {
+		inWindow := mayExtendPast(c, q.After.Since) && !q.Filter.isPastWindow(auditlog.Begun(s.Chain)) &&
+			(q.Kind == "" || q.Kind == s.Kind)
+		if inWindow && !foundChains[s.Chain] && !slices.Contains(unreachable, auditlog.NodeOf(s.Chain)) {
 			gaps = append(gaps, Gap{Stream: s, From: 1, Why: GapGone})
 		}
 	}
 	return gaps
 }
 
-// markGone tells once of each chain in the cursor that no member has any more.
-func (r *Recorder) markGone(ctx context.Context, p *Page, members []string, there map[string]bool) {
-	told := maps.Clone(p.Start.Gone)
-	defer p.Start.forgetOldest()
-	knowsMembers := sync.OnceValue(func() bool {
+// markGone marks the cursor's chains that no member has any more, and reports their unread records as gaps, once for
+// each chain.
+func (r *Recorder) markGone(ctx context.Context, p *Page, members []string, foundChains map[string]bool) {
+	reported := maps.Clone(p.Start.Gone)
+	defer p.Start.trimGone()
+	membersAreCurrent := sync.OnceValue(func() bool {
 		ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 		defer cancel()
-		return r.node.ReadWith(ctx, cluster.ReadOptions{Linearizable: true}, func(*store.View) error { return nil }) == nil &&
-			slices.Equal(members, r.node.MemberIDs())
+		err := r.node.ReadWith(ctx, cluster.ReadOptions{Linearizable: true}, func(*store.View) error { return nil })
+		return err == nil && slices.Equal(members, r.node.MemberIDs())
 	})
-	for _, s := range slices.SortedFunc(maps.Keys(p.Start.Lines), func(a, b auditlog.Stream) int { return strings.Compare(a.String(), b.String()) }) {
+	byName := func(a, b auditlog.Stream) int { return strings.Compare(a.String(), b.String()) }
+	for _, s := range slices.SortedFunc(maps.Keys(p.Start.Lines), byName) {
 		node := auditlog.NodeOf(s.Chain)
-		if there[s.Chain] || told[s.Chain] || slices.Contains(p.Silent, node) ||
-			!slices.Contains(members, node) && (len(p.Silent) > 0 || r.now().Sub(auditlog.Begun(s.Chain)) < newcomerTime || !knowsMembers()) {
+		if foundChains[s.Chain] || reported[s.Chain] || slices.Contains(p.Silent, node) {
 			continue
 		}
-		if signed, held := r.signedLines(s); !held || signed > p.Start.Lines[s] {
+		// The chain of a non-member may be stored on an unreachable member, or its node may have just joined.
+		if !slices.Contains(members, node) &&
+			(len(p.Silent) > 0 || r.now().Sub(auditlog.Begun(s.Chain)) < newMemberGrace || !membersAreCurrent()) {
+			continue
+		}
+		if signed, held := r.lastSignedRecord(s); !held || signed > p.Start.Lines[s] {
 			p.Gaps = append(p.Gaps, Gap{Stream: s, From: p.Start.Lines[s] + 1, To: signed, Why: GapGone})
 		}
 		p.Start.Gone[s.Chain] = true
 	}
 }
 
-// merging is a run with the lines that are not in the page yet.
-type merging struct {
-	run
-	left []foundLine
+// mergeSource is a scanResult together with its records that are not in the page yet.
+type mergeSource struct {
+	scanResult
+	remaining []foundRecord
 }
 
-type foundLine struct {
+// foundRecord is a parsed record and its text, without the line feed.
+type foundRecord struct {
 	auditlog.Line
 	text []byte
 }
 
-func parseRuns(answer []byte) (all []*merging, err error) {
-	var runs []run
-	parts := bytes.Split(answer, []byte{0})
-	if err := json.Unmarshal(parts[0], &runs); err != nil {
+// decodeScanResults decodes the output of encodeScanResults.
+func decodeScanResults(response []byte) (all []*mergeSource, err error) {
+	var sources []scanResult
+	parts := bytes.Split(response, []byte{0})
+	if err := json.Unmarshal(parts[0], &sources); err != nil {
 		return nil, err
 	}
-	if len(parts) != 1+len(runs) {
-		return nil, auditlog.ErrCut
+	if len(parts) != 1+len(sources) {
+		return nil, auditlog.ErrTruncated
 	}
-	for i, run := range runs {
-		m := &merging{run: run}
+	for i, source := range sources {
+		m := &mergeSource{scanResult: source}
 		for raw := range bytes.Lines(parts[1+i]) {
-			l, err := auditlog.ParseLine(raw)
+			rec, err := auditlog.ParseLine(raw)
 			if err != nil {
 				return nil, err
 			}
-			m.left = append(m.left, foundLine{l, raw[:len(raw)-1]})
+			m.remaining = append(m.remaining, foundRecord{rec, raw[:len(raw)-1]})
 		}
 		all = append(all, m)
 	}
 	return all, nil
 }
 
-// merge takes lines by their times, and none later than the slowest run has come: that may have earlier ones. The slowest gives
-// all its own, so that a clock that was set back stops nothing.
-func (p *Page) merge(runs []*merging) {
-	var slowest *merging
-	for _, m := range runs {
+// merge fills the page with the sources' records in time order, and sets Next.
+//
+// It takes no record that is later than the time which the slowest unfinished scan has reached, because that scan may
+// still find earlier records. The slowest scan's own records are exempt, so that a clock that was set back cannot stall
+// the search.
+func (p *Page) merge(sources []*mergeSource) {
+	var slowest *mergeSource
+	for _, m := range sources {
 		if m.More && (slowest == nil || m.Reached.Before(slowest.Reached)) {
 			slowest = m
 		}
 	}
 	p.Next = p.Start.clone()
 	for size := 0; ; {
-		var next *merging
-		for _, m := range runs {
-			due := len(m.left) > 0 && (slowest == nil || m == slowest || !m.left[0].Time.After(slowest.Reached))
-			if due && (next == nil || m.left[0].Time.Before(next.left[0].Time)) {
+		var next *mergeSource
+		for _, m := range sources {
+			if len(m.remaining) == 0 {
+				continue
+			}
+			head := m.remaining[0]
+			eligible := slowest == nil || m == slowest || !head.Time.After(slowest.Reached)
+			if eligible && (next == nil || head.Time.Before(next.remaining[0].Time)) {
 				next = m
 			}
 		}
-		if next == nil || size+len(next.left[0].text) > PageBytes {
+		if next == nil || size+len(next.remaining[0].text) > PageBytes {
 			break
 		}
-		l := next.left[0]
-		next.left = next.left[1:]
-		if l.Number > p.Next.Lines[l.Stream] { // two members may have the folder of a former one
-			p.Lines, p.Next.Lines[l.Stream], size = append(p.Lines, string(l.text)), l.Number, size+len(l.text)
+		rec := next.remaining[0]
+		next.remaining = next.remaining[1:]
+		// Skip duplicates: two members may both have the directory of a former member.
+		if rec.Number > p.Next.Lines[rec.Stream] {
+			p.Lines = append(p.Lines, string(rec.text))
+			p.Next.Lines[rec.Stream] = rec.Number
+			size += len(rec.text)
 		}
 	}
-	for _, m := range runs {
-		p.conclude(m)
+	for _, m := range sources {
+		p.advancePast(m)
 	}
 }
 
-// conclude moves the cursor up to the first line that is left of a run, and takes the gaps that it has passed.
-func (p *Page) conclude(m *merging) {
-	p.More = p.More || m.More || len(m.left) > 0
+// advancePast moves p.Next over all that a source has scanned, up to its first record that is not in the page. It adds
+// the gaps that the cursor has now passed, and the source's sampled users.
+func (p *Page) advancePast(m *mergeSource) {
+	p.More = p.More || m.More || len(m.remaining) > 0
 	p.Sampled = slices.Compact(slices.Sorted(slices.Values(append(p.Sampled, m.Sampled...))))
-	for _, at := range m.Spans {
-		if len(m.left) > 0 && m.left[0].Stream == at.Stream {
-			p.Next.Lines[at.Stream] = max(p.Next.Lines[at.Stream], m.left[0].Number-1)
+	for _, scanned := range m.Spans {
+		if len(m.remaining) > 0 && m.remaining[0].Stream == scanned.Stream {
+			p.Next.Lines[scanned.Stream] = max(p.Next.Lines[scanned.Stream], m.remaining[0].Number-1)
 			break
 		}
-		p.Next.Lines[at.Stream] = max(p.Next.Lines[at.Stream], at.To)
+		p.Next.Lines[scanned.Stream] = max(p.Next.Lines[scanned.Stream], scanned.To)
 	}
 	for _, g := range m.Gaps {
 		if g.To <= p.Next.Lines[g.Stream] || g.Why == GapWentBack {

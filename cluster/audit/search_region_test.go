@@ -20,8 +20,8 @@ import (
 	"meridian/store"
 )
 
-// searched is a region of recorders with real trails, whose clock goes on by 100 ms each time that it is read.
-type searched struct {
+// searchRegion is a region of recorders with real trails, whose clock goes on by 100 ms each time that it is read.
+type searchRegion struct {
 	testing.TB
 	fileBytes  int64
 	clock      atomic.Int64
@@ -29,20 +29,20 @@ type searched struct {
 	written    []string // requests, in their order
 
 	mu    sync.Mutex
-	nodes map[string]*searchedNode // the members
+	nodes map[string]*searchNode // the members
 }
 
-type searchedNode struct {
+type searchNode struct {
 	*Recorder
-	region   *searched
+	region   *searchRegion
 	id, dir  string
 	disk     byte
 	away     atomic.Bool
 	memories sync.Map
 }
 
-func newSearched(tb testing.TB, ids ...string) *searched {
-	r := &searched{TB: tb, fileBytes: 100 << 10, nodes: map[string]*searchedNode{}}
+func newSearchRegion(tb testing.TB, ids ...string) *searchRegion {
+	r := &searchRegion{TB: tb, fileBytes: 100 << 10, nodes: map[string]*searchNode{}}
 	r.clock.Store(time.Date(2026, 12, 25, 8, 0, 0, 0, time.UTC).UnixNano())
 	for _, id := range ids {
 		r.start(id, tb.TempDir(), 1)
@@ -50,14 +50,14 @@ func newSearched(tb testing.TB, ids ...string) *searched {
 	return r
 }
 
-func (r *searched) now() time.Time {
+func (r *searchRegion) now() time.Time {
 	return time.Unix(0, r.clock.Add(int64(100*time.Millisecond))).UTC()
 }
 
 // start makes a member, or puts another process in its place. On another disk that begins a chain.
-func (r *searched) start(id, dir string, disk byte) *searchedNode {
+func (r *searchRegion) start(id, dir string, disk byte) *searchNode {
 	r.remove(id)
-	n := &searchedNode{region: r, id: id, dir: dir, disk: disk}
+	n := &searchNode{region: r, id: id, dir: dir, disk: disk}
 	n.Recorder = New(Config{Config: auditlog.Config{Dir: dir, Node: id, FileBytes: r.fileBytes, KeepUses: 1 << 40, Now: r.now}, Region: "r", Interval: time.Hour})
 	r.mu.Lock()
 	r.nodes[id] = n
@@ -69,7 +69,7 @@ func (r *searched) start(id, dir string, disk byte) *searchedNode {
 	return n
 }
 
-func (r *searched) remove(id string) {
+func (r *searchRegion) remove(id string) {
 	if n := r.node(id); n != nil {
 		r.must(n.Close())
 	}
@@ -78,30 +78,30 @@ func (r *searched) remove(id string) {
 	delete(r.nodes, id)
 }
 
-func (r *searched) node(id string) *searchedNode {
+func (r *searchRegion) node(id string) *searchNode {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.nodes[id]
 }
 
-func (r *searched) must(err error) {
+func (r *searchRegion) must(err error) {
 	r.Helper()
 	if err != nil {
 		r.Fatal(err)
 	}
 }
 
-func (n *searchedNode) Incarnation() []byte { return []byte{0, 0, 0, n.disk} }
+func (n *searchNode) Incarnation() []byte { return []byte{0, 0, 0, n.disk} }
 
-func (n *searchedNode) MemberIDs() []string {
+func (n *searchNode) MemberIDs() []string {
 	n.region.mu.Lock()
 	defer n.region.mu.Unlock()
 	return slices.Sorted(maps.Keys(n.region.nodes))
 }
 
-func (n *searchedNode) SetMemory(topic cluster.Topic, m cluster.Memory) { n.memories.Store(topic, m) }
+func (n *searchNode) SetMemory(topic cluster.Topic, m cluster.Memory) { n.memories.Store(topic, m) }
 
-func (n *searchedNode) RecallAt(ctx context.Context, id string, topic cluster.Topic, question []byte) ([]byte, error) {
+func (n *searchNode) RecallAt(ctx context.Context, id string, topic cluster.Topic, question []byte) ([]byte, error) {
 	if other := n.region.node(id); other != nil && !other.away.Load() {
 		if m, ok := other.memories.Load(topic); ok {
 			answer, err := m.(cluster.Memory)(ctx, question)
@@ -114,38 +114,38 @@ func (n *searchedNode) RecallAt(ctx context.Context, id string, topic cluster.To
 	return nil, errors.New("away")
 }
 
-func (n *searchedNode) ReadWith(context.Context, cluster.ReadOptions, func(*store.View) error) error {
+func (n *searchNode) ReadWith(context.Context, cluster.ReadOptions, func(*store.View) error) error {
 	if n.region.leaderless.Load() {
 		return cluster.ErrUnavailable
 	}
 	return nil
 }
 
-func (n *searchedNode) Derive(crypto.Purpose) (crypto.Secret, error) { return make([]byte, 32), nil }
+func (n *searchNode) Derive(crypto.Purpose) (crypto.Secret, error) { return make([]byte, 32), nil }
 
-func (n *searchedNode) Watched(_ string, call func() error) error { return call() }
+func (n *searchNode) Watched(_ string, call func() error) error { return call() }
 
 // write writes the lines of some requests, each with so many bytes more than it needs.
-func (r *searched) write(id string, kind auditlog.Kind, count, padding int) {
+func (r *searchRegion) write(id string, kind auditlog.Kind, count, padding int) {
 	r.Helper()
 	for range count {
 		request := fmt.Sprintf("%s-%d", id, len(r.written))
 		r.written = append(r.written, request)
-		r.must(r.node(id).trail.Write(kind, auditlog.Members{}.Event(EventRequest).Text("request", request).Text("reason", strings.Repeat("x", padding))))
+		r.must(r.node(id).log.Write(kind, auditlog.Members{}.Event(EventRequest).Text("request", request).Text("reason", strings.Repeat("x", padding))))
 	}
-	r.must(r.node(id).trail.Tend())
+	r.must(r.node(id).log.Maintain())
 }
 
-func (r *searched) files(id string, kind auditlog.Kind) []auditlog.File {
+func (r *searchRegion) files(id string, kind auditlog.Kind) []auditlog.File {
 	n := r.node(id)
-	r.must(n.trail.Tend())
-	files, err := auditlog.Files(filepath.Join(n.dir, n.trail.Chain()), kind)
+	r.must(n.log.Maintain())
+	files, err := auditlog.Files(filepath.Join(n.dir, n.log.Chain()), kind)
 	r.must(err)
 	return files
 }
 
-// found is all pages of a query.
-type found struct {
+// searchResults is all pages of a query.
+type searchResults struct {
 	Page
 	requests []string
 	cursors  []Cursor // behind each line
@@ -153,7 +153,7 @@ type found struct {
 }
 
 // search asks the first member for requests. Its cursors go through their texts.
-func (r *searched) search(q Query) (f found) {
+func (r *searchRegion) search(q Query) (f searchResults) {
 	r.Helper()
 	q.Filter.Requests = true
 	for f.More = true; f.More; f.pages++ {
@@ -168,7 +168,7 @@ func (r *searched) search(q Query) (f found) {
 			r.must(err)
 			at, size = at.clone(), size+len(text)
 			at.Lines[l.Stream] = l.Number
-			f.requests, f.cursors = append(f.requests, requestOf(l.Body)), append(f.cursors, at)
+			f.requests, f.cursors = append(f.requests, requestIDOf(l.Body)), append(f.cursors, at)
 		}
 		if size > PageBytes {
 			r.Errorf("a page has %d bytes", size)
@@ -181,7 +181,7 @@ func (r *searched) search(q Query) (f found) {
 }
 
 // finds wants exactly some requests, and so many gaps.
-func (r *searched) finds(q Query, requests []string, gaps int) found {
+func (r *searchRegion) finds(q Query, requests []string, gaps int) searchResults {
 	r.Helper()
 	f := r.search(q)
 	if !slices.Equal(f.requests, requests) || len(f.Gaps) != gaps {
@@ -191,7 +191,7 @@ func (r *searched) finds(q Query, requests []string, gaps int) found {
 }
 
 // change rewrites a file that is not packed, in its place.
-func (r *searched) change(f auditlog.File, old, with string) {
+func (r *searchRegion) change(f auditlog.File, old, with string) {
 	text, err := os.ReadFile(f.Path)
 	r.must(err)
 	r.must(os.WriteFile(f.Path, []byte(strings.ReplaceAll(string(text), old, with)), 0o600))

@@ -16,7 +16,7 @@ import (
 )
 
 func TestSearchMergesPagesOfAllNodesByTime(t *testing.T) {
-	r := newSearched(t, "a", "b", "c")
+	r := newSearchRegion(t, "a", "b", "c")
 	for range 8 {
 		r.write("a", auditlog.Uses, 5, 30<<10)
 		r.write("b", auditlog.Uses, 1, 150<<10)
@@ -32,7 +32,7 @@ func TestSearchMergesPagesOfAllNodesByTime(t *testing.T) {
 		t.Errorf("%d pages", f.pages)
 	}
 	r.finds(Query{After: f.Next}, nil, 0)
-	r.finds(Query{Node: "b"}, of(r.written, "b"), 0)
+	r.finds(Query{Node: "b"}, requestsOn(r.written, "b"), 0)
 	if got := r.search(Query{Node: "c", Kind: auditlog.Changes}); len(got.requests) != 8 {
 		t.Errorf("changes of c: %v", got.requests)
 	}
@@ -41,12 +41,12 @@ func TestSearchMergesPagesOfAllNodesByTime(t *testing.T) {
 	}
 }
 
-func of(requests []string, nodes ...string) []string {
+func requestsOn(requests []string, nodes ...string) []string {
 	return slices.DeleteFunc(slices.Clone(requests), func(r string) bool { return !slices.Contains(nodes, r[:1]) })
 }
 
 func TestAReaderGoesOnBehindEachLine(t *testing.T) {
-	r := newSearched(t, "a", "b")
+	r := newSearchRegion(t, "a", "b")
 	for disk := range byte(2) {
 		r.write("a", auditlog.Uses, 3, 60<<10)
 		r.write("b", auditlog.Changes, 2, 0)
@@ -60,7 +60,7 @@ func TestAReaderGoesOnBehindEachLine(t *testing.T) {
 }
 
 func TestAReaderFollowsWhileFilesArePacked(t *testing.T) {
-	r := newSearched(t, "a")
+	r := newSearchRegion(t, "a")
 	const count = 40
 	var writing sync.WaitGroup
 	defer writing.Wait()
@@ -69,7 +69,7 @@ func TestAReaderFollowsWhileFilesArePacked(t *testing.T) {
 			r.write("a", auditlog.Uses, 1, 40<<10)
 		}
 	})
-	var f found
+	var f searchResults
 	var got []string
 	for len(got) < count && !t.Failed() {
 		if f = r.search(Query{After: f.Next}); len(f.Gaps)+len(f.Silent) > 0 {
@@ -83,7 +83,7 @@ func TestAReaderFollowsWhileFilesArePacked(t *testing.T) {
 }
 
 func TestSearchByTime(t *testing.T) {
-	r := newSearched(t, "a")
+	r := newSearchRegion(t, "a")
 	var times []time.Time // before each line
 	for range 9 {
 		r.clock.Add(int64(400 * time.Millisecond))
@@ -105,7 +105,7 @@ func TestSearchByTime(t *testing.T) {
 }
 
 func TestLinesOfANodeThatWasAwayComeLater(t *testing.T) {
-	r := newSearched(t, "a", "b")
+	r := newSearchRegion(t, "a", "b")
 	r.write("b", auditlog.Uses, 2, 0)
 	first := r.finds(Query{}, r.written, 0)
 	r.node("b").away.Store(true)
@@ -113,7 +113,7 @@ func TestLinesOfANodeThatWasAwayComeLater(t *testing.T) {
 	r.write("b", auditlog.Uses, 2, 0)
 	r.write("a", auditlog.Uses, 1, 0)
 	var cursors []Cursor
-	for _, before := range []found{first, last} {
+	for _, before := range []searchResults{first, last} {
 		f := r.finds(Query{After: before.Next}, r.written[4:], 0)
 		if cursors = append(cursors, f.cursors[0]); !slices.Equal(f.Silent, []string{"b"}) {
 			t.Errorf("silent: %v", f.Silent)
@@ -128,15 +128,15 @@ func TestLinesOfANodeThatWasAwayComeLater(t *testing.T) {
 }
 
 func TestACursorFollowsTheMembers(t *testing.T) {
-	r := newSearched(t, "a", "b", "c")
+	r := newSearchRegion(t, "a", "b", "c")
 	r.write("b", auditlog.Uses, 1, 0)
 	r.write("c", auditlog.Uses, 1, 0)
 	cursor := r.finds(Query{}, r.written, 0).Next
 	r.write("b", auditlog.Uses, 2, 0)
-	lost, left := auditlog.Stream{Chain: r.node("b").trail.Chain(), Kind: auditlog.Uses}, r.node("c").trail.Chain()
+	lost, left := auditlog.Stream{Chain: r.node("b").log.Chain(), Kind: auditlog.Uses}, r.node("c").log.Chain()
 	r.node("b").Publish(t.Context())
 	r.start("b", t.TempDir(), 2)
-	leftDir := r.node("c").trail.Dir()
+	leftDir := r.node("c").log.Dir()
 	r.remove("c")
 	r.start("d", t.TempDir(), 1)
 	r.write("b", auditlog.Uses, 1, 0)
@@ -155,7 +155,7 @@ func TestACursorFollowsTheMembers(t *testing.T) {
 	for _, tc := range []struct {
 		later            time.Duration
 		leaderless, kept bool
-	}{{0, false, true}, {newcomerTime, true, true}, {0, false, false}} {
+	}{{0, false, true}, {newMemberGrace, true, true}, {0, false, false}} {
 		r.clock.Add(int64(tc.later))
 		r.leaderless.Store(tc.leaderless)
 		if next := r.search(Query{After: f.Next}).Next; next.Gone[left] == tc.kept {
@@ -168,18 +168,18 @@ func TestACursorFollowsTheMembers(t *testing.T) {
 	if again := r.search(Query{After: after}); len(again.requests)+len(again.Gaps) > 0 || again.Next.Gone[left] {
 		t.Errorf("found again %v, %v, up to %s", again.requests, again.Gaps, again.Next)
 	}
-	for i := range maxGone {
+	for i := range maxGoneChains {
 		chain := fmt.Sprintf("x.00000000.%d", i+1)
 		after.Gone[chain], after.Lines[auditlog.Stream{Chain: chain, Kind: auditlog.Uses}] = true, 1
 	}
-	after.forgetOldest()
-	if read, err := ParseCursor(after.String()); err != nil || strings.Count(read.String(), goneSuffix) != maxGone || !read.Gone[left] {
+	after.trimGone()
+	if read, err := ParseCursor(after.String()); err != nil || strings.Count(read.String(), goneSuffix) != maxGoneChains || !read.Gone[left] {
 		t.Errorf("%s: %v", after, err)
 	}
 }
 
 func TestLinesThatAreNotThereAreNamed(t *testing.T) {
-	r := newSearched(t, "a")
+	r := newSearchRegion(t, "a")
 	r.write("a", auditlog.Uses, 11, 45<<10) // two to a file
 	r.write("a", auditlog.Uses, 2, 0)
 	whole, files := r.finds(Query{}, r.written, 0), r.files("a", auditlog.Uses)
@@ -191,7 +191,7 @@ func TestLinesThatAreNotThereAreNamed(t *testing.T) {
 	if want := []string{"a-2", "a-3", "a-8", "a-9", "a-10", "a-12"}; !slices.Equal(f.requests, want) {
 		t.Errorf("found %v, want %v", f.requests, want)
 	}
-	stream := auditlog.Stream{Chain: r.node("a").trail.Chain(), Kind: auditlog.Uses}
+	stream := auditlog.Stream{Chain: r.node("a").log.Chain(), Kind: auditlog.Uses}
 	changed := whole.cursors[11].Lines[stream]
 	want := fmt.Sprintf("removed 1-%d damaged %d-%d damaged %d-%d damaged %d-%[6]d ",
 		files[1].First-1, files[2].First, files[3].First-1, files[3].First, files[4].First-1, changed)
@@ -211,21 +211,21 @@ func TestLinesThatAreNotThereAreNamed(t *testing.T) {
 }
 
 func TestEachOfManyGapsIsNamedOnce(t *testing.T) {
-	r := newSearched(t, "a")
+	r := newSearchRegion(t, "a")
 	var whole []string
-	for range runGaps + 1 {
+	for range maxScanResultGaps + 1 {
 		r.write("a", auditlog.Uses, 1, 1)
 		r.write("a", auditlog.Uses, 1, 0)
 		whole = append(whole, r.written[len(r.written)-1])
 	}
 	r.change(r.files("a", auditlog.Uses)[0], `"x"`, `"y"`)
-	if f := r.finds(Query{}, whole, runGaps+1); f.pages != 2 {
+	if f := r.finds(Query{}, whole, maxScanResultGaps+1); f.pages != 2 {
 		t.Errorf("%d pages", f.pages)
 	}
 }
 
 func TestAShipperGetsOnlyWhatIsSynced(t *testing.T) {
-	r := newSearched(t, "a")
+	r := newSearchRegion(t, "a")
 	r.write("a", auditlog.Uses, 2, 0)
 	r.node("a").Publish(t.Context())
 	r.write("a", auditlog.Uses, 1, 0)
@@ -235,7 +235,7 @@ func TestAShipperGetsOnlyWhatIsSynced(t *testing.T) {
 }
 
 func TestAShipperWaitsForAFileThatCantBeRead(t *testing.T) {
-	r := newSearched(t, "a")
+	r := newSearchRegion(t, "a")
 	r.write("a", auditlog.Uses, 3, 45<<10)
 	path := r.files("a", auditlog.Uses)[0].Path
 	r.must(os.Remove(path))
@@ -248,7 +248,7 @@ func TestAShipperWaitsForAFileThatCantBeRead(t *testing.T) {
 
 // Users choose the names in a context, and the texts of reasons.
 func TestFiltersAreNotFooled(t *testing.T) {
-	r := newSearched(t, "a")
+	r := newSearchRegion(t, "a")
 	context, err := crypto.ParseContext([]byte(`{"a":"","key":"k","outcome":"OK","refused":"1","x\"action":"Decrypt"}`))
 	r.must(err)
 	for _, one := range []struct {
@@ -264,7 +264,7 @@ func TestFiltersAreNotFooled(t *testing.T) {
 		r.node("a").Describe(&one.Record)
 		r.must(r.node("a").Conclude(&one.Record, one.outcome, 0))
 	}
-	r.must(r.node("a").begin(&Record{RequestID: "begun", Context: context}, commandID{change: "Any"}))
+	r.must(r.node("a").writeBegun(&Record{RequestID: "begun", Context: context}, commandID{change: "Any"}))
 	for outcome, want := range map[string][]string{"ok": {"sly", "rows"}, "Denied": {"denied"}, OutcomeRefused: {"denied", "rows"}, OutcomeUnknown: {"unknown"}} {
 		r.finds(Query{Filter: Filter{Outcome: outcome}}, want, 0)
 	}
@@ -272,14 +272,14 @@ func TestFiltersAreNotFooled(t *testing.T) {
 }
 
 func TestCheckpointsOfAllMembers(t *testing.T) {
-	r := newSearched(t, "a", "b", "c")
-	former, gone := r.node("a").trail.Chain(), r.node("c").trail.Chain()
+	r := newSearchRegion(t, "a", "b", "c")
+	former, gone := r.node("a").log.Chain(), r.node("c").log.Chain()
 	r.node("c").Publish(t.Context())
 	r.start("a", r.node("a").dir, 2)
 	r.start("c", t.TempDir(), 2).Publish(t.Context())
 	r.node("c").away.Store(true)
 	r.write("b", auditlog.Uses, 3, 0)
-	stream, lines, err := r.node("b").trail.Sync(auditlog.Uses)
+	stream, lines, err := r.node("b").log.Sync(auditlog.Uses)
 	r.must(err)
 	all, silent := r.node("a").Checkpoints(t.Context())
 	var chains []string
@@ -288,7 +288,7 @@ func TestCheckpointsOfAllMembers(t *testing.T) {
 			t.Errorf("%d of %d lines are signed", c.Lines, lines)
 		}
 	}
-	want := []string{former, r.node("a").trail.Chain(), stream.Chain, r.node("c").trail.Chain()}
+	want := []string{former, r.node("a").log.Chain(), stream.Chain, r.node("c").log.Chain()}
 	if len(all) != 2*len(want) || !slices.Equal(slices.Compact(chains), want) || !slices.Equal(silent, []string{"c"}) {
 		t.Errorf("checkpoints of %v, silent %v; want %v and not %s", chains, silent, want, gone)
 	}
@@ -317,17 +317,17 @@ func FuzzSearchMessages(f *testing.F) {
 		if c, err := ParseCursor(text); err == nil && c.String() != text {
 			t.Errorf("%q is read as %q", text, c)
 		}
-		if runs, err := parseRuns([]byte(text)); err == nil {
+		if runs, err := decodeScanResults([]byte(text)); err == nil {
 			new(Page).merge(runs)
 		}
-		_, _ = parseSigned([]byte(text))
+		_, _ = decodeSignResponse([]byte(text))
 		hasOutcome([]byte(text), OutcomeRefused)
 	})
 }
 
 // BenchmarkSearch goes through 100 MB of packed lines, for none of them and for all.
 func BenchmarkSearch(b *testing.B) {
-	r := newSearched(b)
+	r := newSearchRegion(b)
 	r.fileBytes = 4 << 20
 	n := r.start("a", b.TempDir(), 1)
 	context, err := crypto.ParseContext([]byte(`{"customer":"42"}`))
@@ -338,7 +338,7 @@ func BenchmarkSearch(b *testing.B) {
 			From: "127.0.0.1:57260", Keys: []Use{{Key: crypto.KeyID{1}, Version: crypto.VersionID{1}}}, Context: context}
 		n.Describe(&record)
 		r.must(n.Conclude(&record, OutcomeOK, time.Millisecond))
-		size += len(record.line) + 160
+		size += len(record.body) + 160
 	}
 	r.files("a", auditlog.Uses)
 	for name, action := range map[string]string{"none": "Encrypt", "all": "Decrypt"} {

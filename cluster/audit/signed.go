@@ -11,15 +11,16 @@ import (
 	"meridian/cluster/audit/auditlog"
 )
 
-const topicSigned cluster.Topic = "audit signed"
+const topicSign cluster.Topic = "audit signed"
 
-// signedAnswer is what a node holds when it has signed.
-type signedAnswer struct {
-	Chains      []string // in its folder
-	Checkpoints string
+// signResponse is a member's response after it has signed its latest records.
+type signResponse struct {
+	Chains      []string // the member's local chains
+	Checkpoints string   // all checkpoints that the member has, as a file
 }
 
-func (r *Recorder) answerSigned(ctx context.Context, _ []byte) ([]byte, error) {
+// handleSign serves [Recorder.Checkpoints]: it signs and publishes new checkpoints, and responds with a signResponse.
+func (r *Recorder) handleSign(ctx context.Context, _ []byte) ([]byte, error) {
 	if r.keys() == nil {
 		return nil, auditlog.ErrSealed
 	}
@@ -27,46 +28,49 @@ func (r *Recorder) answerSigned(ctx context.Context, _ []byte) ([]byte, error) {
 	if err := r.Err(); err != nil {
 		return nil, err
 	}
-	chains, err := r.ownChains()
+	chains, err := r.localChains()
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(signedAnswer{chains, string(auditlog.FormatCheckpoints(r.trail.Held()))})
+	return json.Marshal(signResponse{chains, string(auditlog.FormatCheckpoints(r.log.LatestCheckpoints()))})
 }
 
-// heldCheckpoint is one that a member holds.
-type heldCheckpoint struct {
+// memberCheckpoint is a checkpoint from a member's signResponse.
+type memberCheckpoint struct {
 	auditlog.Checkpoint
-	own bool // it has the chain
+	isLocal bool // that member stores the checkpoint's chain
 }
 
-func parseSigned(answer []byte) (held []heldCheckpoint, err error) {
-	var a signedAnswer
-	if err := json.Unmarshal(answer, &a); err != nil {
+func decodeSignResponse(response []byte) (held []memberCheckpoint, err error) {
+	var a signResponse
+	if err := json.Unmarshal(response, &a); err != nil {
 		return nil, err
 	}
 	all, err := auditlog.ParseCheckpoints([]byte(a.Checkpoints))
 	for _, c := range all {
-		held = append(held, heldCheckpoint{c, slices.Contains(a.Chains, c.Stream.Chain)})
+		held = append(held, memberCheckpoint{c, slices.Contains(a.Chains, c.Stream.Chain)})
 	}
 	return held, err
 }
 
-// Checkpoints has each member sign what it has now, and returns the last checkpoints of the chains in their folders. Of a member that
-// is silent they are those that the others hold of its newest chain.
-func (r *Recorder) Checkpoints(ctx context.Context) (all []auditlog.Checkpoint, silent []string) {
-	held, silent := askAll(ctx, r.node, r.node.MemberIDs(), topicSigned, nil, parseSigned)
+// Checkpoints makes every member sign its latest records, and returns the latest checkpoint of each stream that the
+// members store. For an unreachable member, it returns the checkpoints that the others have of that member's newest
+// chain.
+func (r *Recorder) Checkpoints(ctx context.Context) (all []auditlog.Checkpoint, unreachable []string) {
+	held, unreachable := queryMembers(ctx, r.node, r.node.MemberIDs(), topicSign, nil, decodeSignResponse)
 	newest := map[string]string{} // chains, by node
 	for _, c := range held {
-		if node := auditlog.NodeOf(c.Stream.Chain); slices.Contains(silent, node) && auditlog.Begun(c.Stream.Chain).After(auditlog.Begun(newest[node])) {
+		node := auditlog.NodeOf(c.Stream.Chain)
+		if slices.Contains(unreachable, node) && auditlog.Begun(c.Stream.Chain).After(auditlog.Begun(newest[node])) {
 			newest[node] = c.Stream.Chain
 		}
 	}
 	last := map[auditlog.Stream]auditlog.Checkpoint{}
 	for _, c := range held {
-		if (c.own || c.Stream.Chain == newest[auditlog.NodeOf(c.Stream.Chain)]) && c.Lines > last[c.Stream].Lines {
+		if (c.isLocal || c.Stream.Chain == newest[auditlog.NodeOf(c.Stream.Chain)]) && c.Lines > last[c.Stream].Lines {
 			last[c.Stream] = c.Checkpoint
 		}
 	}
-	return slices.SortedFunc(maps.Values(last), func(a, b auditlog.Checkpoint) int { return strings.Compare(a.Note, b.Note) }), silent
+	byNote := func(a, b auditlog.Checkpoint) int { return strings.Compare(a.Note, b.Note) }
+	return slices.SortedFunc(maps.Values(last), byNote), unreachable
 }

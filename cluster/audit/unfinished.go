@@ -17,17 +17,19 @@ import (
 	"meridian/store/storepb"
 )
 
-// unfinished is a write whose outcome is wanted.
-type unfinished struct {
+// unresolvedWrite is a write whose outcome is not in the audit log yet. The exported fields are decoded from its
+// record.
+type unresolvedWrite struct {
 	Action, Who     string
 	Command, Change string
-	rest            auditlog.Members // of its last line, behind the event
-	looks           int              // for its result, in vain
+	fields          auditlog.Members // the fields of its last record, after "event"
+	lookups         int              // lookups that found no result
 }
 
-// findUnfinished returns those that an earlier process has begun and not ended. They are in the last files: a node that can fill
-// one has a leader, and has given the older ones their outcomes.
-func findUnfinished(dir string) (open []unfinished, err error) {
+// findUnfinished returns the writes for which an earlier process wrote a "begun" record but no "ended" record. It reads
+// only the last few files of changes: a node that filled a file had a leader, and so has already resolved the older
+// writes.
+func findUnfinished(dir string) (writes []unresolvedWrite, err error) {
 	const lastFiles = 3
 	chains, err := auditlog.Chains(dir)
 	if err != nil {
@@ -49,61 +51,68 @@ func findUnfinished(dir string) (open []unfinished, err error) {
 			return nil, err
 		}
 		for raw := range bytes.Lines(text) {
-			switch l, _ := auditlog.ParseLine(raw); { // one that is damaged has no body
-			case l.Body.Is(EventBegun):
-				byRequest[requestOf(l.Body)], order = l.Body, append(order, requestOf(l.Body))
-			case l.Body.Is(EventEnded):
-				delete(byRequest, requestOf(l.Body))
+			rec, _ := auditlog.ParseLine(raw) // a corrupt record has no body, and matches no case
+			switch {
+			case rec.Body.Is(EventBegun):
+				request := requestIDOf(rec.Body)
+				byRequest[request] = rec.Body
+				order = append(order, request)
+			case rec.Body.Is(EventEnded):
+				delete(byRequest, requestIDOf(rec.Body))
 			}
 		}
 	}
 	for _, request := range order {
 		if body, ok := byRequest[request]; ok {
-			u := unfinished{rest: behindEvent(body, EventBegun)}
+			u := unresolvedWrite{fields: fieldsAfterEvent(body, EventBegun)}
 			if err := body.Decode(&u); err != nil {
 				return nil, err
 			}
-			open = append(open, u)
+			writes = append(writes, u)
 			delete(byRequest, request)
 		}
 	}
-	return open, nil
+	return writes, nil
 }
 
-func requestOf(body auditlog.Members) string {
+func requestIDOf(body auditlog.Members) string {
 	_, rest, _ := bytes.Cut(body, []byte(`"request":"`))
 	id, _, _ := bytes.Cut(rest, []byte(`"`))
 	return string(id)
 }
 
-func behindEvent(body auditlog.Members, event string) auditlog.Members {
+// fieldsAfterEvent returns a copy of body without its leading "event" field, which must have the given value.
+func fieldsAfterEvent(body auditlog.Members, event string) auditlog.Members {
 	return slices.Clone(body[len(auditlog.Members{}.Event(event)):])
 }
 
-// finish gives the unfinished writes their outcomes, as soon as the region has a leader.
-func (r *Recorder) finish(ctx context.Context, open []unfinished) {
+// recoverUnfinished writes an "ended" record for each write that a crash interrupted. It retries until the region has a
+// leader or ctx is done.
+func (r *Recorder) recoverUnfinished(ctx context.Context, writes []unresolvedWrite) {
 	retry := wait.Backoff{Least: 50 * time.Millisecond, Most: time.Second}
-	for len(open) > 0 && retry.Wait(ctx) {
-		results, err := r.results(ctx, open)
+	for len(writes) > 0 && retry.Wait(ctx) {
+		results, err := r.lookUpResults(ctx, writes)
 		if err != nil {
 			continue
 		}
-		for i, u := range open {
-			r.complain(r.trail.Owe(auditlog.Changes, u.line(EventEnded, results[i]).Flag("recovered", true)))
+		for i, u := range writes {
+			body := u.outcomeBody(EventEnded, results[i]).Flag("recovered", true)
+			r.logError(r.log.WriteOrQueue(auditlog.Changes, body))
 		}
 		return
 	}
 }
 
-// results returns what the region remembers of each command, as of a state that has all that is committed.
-func (r *Recorder) results(ctx context.Context, open []unfinished) ([]*storepb.Result, error) {
+// lookUpResults returns the stored result of each write's command, or nil where the region has none. The read is
+// linearizable, so it sees every committed command.
+func (r *Recorder) lookUpResults(ctx context.Context, writes []unresolvedWrite) ([]*storepb.Result, error) {
 	if r.keys() == nil {
 		return nil, auditlog.ErrSealed
 	}
-	results := make([]*storepb.Result, len(open))
+	results := make([]*storepb.Result, len(writes))
 	err := r.node.ReadWith(ctx, cluster.ReadOptions{Linearizable: true}, func(v *store.View) (err error) {
-		for i, u := range open {
-			if id, noID := uuid.Parse(u.Command); noID == nil && err == nil {
+		for i, u := range writes {
+			if id, parseErr := uuid.Parse(u.Command); parseErr == nil && err == nil {
 				results[i], err = v.Result(id[:])
 			}
 		}
@@ -115,17 +124,21 @@ func (r *Recorder) results(ctx context.Context, open []unfinished) ([]*storepb.R
 	return results, nil
 }
 
-// preparing are the changes after which a request may go on with others, and so are all of importUser.
-var preparing = []string{"UseNonce", "UseImportToken", "AddKeyVersion"}
+// preparatoryChanges are the commands after which a request may propose further commands. The same is true of every
+// command of actionImportUser.
+var preparatoryChanges = []string{"UseNonce", "UseImportToken", "AddKeyVersion"}
 
-const importUser = "ImportUser"
+const actionImportUser = "ImportUser"
 
-func (u *unfinished) line(event string, result *storepb.Result) auditlog.Members {
-	m := append(auditlog.Members{}.Event(event), u.rest...)
-	switch {
-	case result == nil:
+// outcomeBody returns the body of the record that gives the write's outcome; result may be nil. If only a preparatory
+// command of a request is known to have succeeded, the outcome of the request itself is unknown.
+func (u *unresolvedWrite) outcomeBody(event string, result *storepb.Result) auditlog.Members {
+	m := append(auditlog.Members{}.Event(event), u.fields...)
+	if result == nil {
 		return m.Text("outcome", OutcomeUnknown)
-	case u.Who != cluster.Principal && result.Code == storepb.Code_OK && (slices.Contains(preparing, u.Change) || u.Action == importUser):
+	}
+	isPreparatory := slices.Contains(preparatoryChanges, u.Change) || u.Action == actionImportUser
+	if u.Who != cluster.Principal && result.Code == storepb.Code_OK && isPreparatory {
 		return m.Text("outcome", OutcomeUnknown).Text("command_outcome", OutcomeOK)
 	}
 	return m.Text("outcome", result.Code.String())

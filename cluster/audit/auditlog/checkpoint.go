@@ -17,7 +17,7 @@ import (
 	"meridian/store/textfile"
 )
 
-// Checkpoint says, signed, what the hash of a stream was at a line. It is a signed note (c2sp.org/signed-note):
+// Checkpoint is a signed statement of a stream's hash at one record. It is a signed note (c2sp.org/signed-note):
 //
 //	CHAIN/uses
 //	1234
@@ -29,46 +29,48 @@ import (
 //
 //	— cn-hangzhou BASE64
 //
-// A removal has the lines "removed WHY" and "until TIME" in place of the last two.
+// A removal is a checkpoint which states that all records up to its own were deleted. Its note has the lines
+// "removed REASON" and "until TIME" in place of "news" and "members".
 type Checkpoint struct {
 	Stream Stream
-	Lines  uint64
-	Hash   Hash
-	Time   time.Time // of signing
-	Key    string    // that has signed it: the region's, unless somebody has made up another
+	Lines  uint64    // number of the last record covered
+	Hash   Hash      // hash of the group that ends with that record
+	Time   time.Time // when the checkpoint was signed
+	Key    string    // public key of the signer; the region's key, unless the checkpoint is forged
 
-	// News is the last line that holds no checkpoint. A checkpoint gets a line only if that has moved on, or they would never end.
+	// LastSubstantive is the number of the last record that is not merely a logged checkpoint. A checkpoint is logged
+	// only if this number has advanced. Otherwise each logged checkpoint would cause another, forever.
 	News    uint64
-	Members []string // of the region
+	Members []string // ids of the region's members at the time of signing
 
-	Removed string    // why the lines up to here are gone; empty: it is no removal
-	Until   time.Time // of the last of them
+	Removed string    // why the records were deleted; empty unless this is a removal
+	Until   time.Time // for a removal, the time of the last deleted record
 
-	Note string // all of this as it was signed
+	Note string // the complete signed note
 }
 
-// Why lines are removed.
+// Reasons for a removal: the configured retention, or a lack of disk space.
 const (
 	RemovedByKeep   = "keep"
 	RemovedDiskFull = "disk full"
 )
 
-// ErrCheckpoint says that a text is none, or was changed.
-var ErrCheckpoint = errors.New("not a signed checkpoint")
+// ErrInvalidCheckpoint is returned for a checkpoint that is malformed or whose signature is invalid.
+var ErrInvalidCheckpoint = errors.New("not a signed checkpoint")
 
-// MaxCheckpointsBytes bounds a file of checkpoints.
+// MaxCheckpointsBytes is the maximum size of a file of checkpoints.
 const MaxCheckpointsBytes = 16 << 20
 
-// Key signs the checkpoints of a region.
-type Key struct {
+// SigningKey is the Ed25519 key that signs a region's checkpoints.
+type SigningKey struct {
 	note.Verifier
 	public  string
 	private ed25519.PrivateKey
 }
 
-// NewKey makes the key that follows from 32 secret bytes.
-func NewKey(region string, seed []byte) (*Key, error) {
-	k := &Key{private: ed25519.NewKeyFromSeed(seed)}
+// NewSigningKey derives a region's signing key from a secret seed of 32 bytes.
+func NewSigningKey(region string, seed []byte) (*SigningKey, error) {
+	k := &SigningKey{private: ed25519.NewKeyFromSeed(seed)}
 	var err error
 	k.public, err = note.NewEd25519VerifierKey(region, k.private.Public().(ed25519.PublicKey))
 	if err == nil {
@@ -77,63 +79,76 @@ func NewKey(region string, seed []byte) (*Key, error) {
 	return k, err
 }
 
-// Public is what [Checkpoint.Key] has.
-func (k *Key) Public() string { return k.public }
+// Public returns the public key in the form that [Checkpoint.Key] uses.
+func (k *SigningKey) Public() string { return k.public }
 
 // Sign implements note.Signer.
-func (k *Key) Sign(message []byte) ([]byte, error) { return ed25519.Sign(k.private, message), nil }
+func (k *SigningKey) Sign(message []byte) ([]byte, error) {
+	return ed25519.Sign(k.private, message), nil
+}
 
-// Signed returns a checkpoint with its key and note.
-func (k *Key) Signed(c Checkpoint) (Checkpoint, error) {
+// SignCheckpoint signs c and returns it with Key and Note set.
+func (k *SigningKey) SignCheckpoint(c Checkpoint) (Checkpoint, error) {
 	c.Key = k.public
-	signed, err := note.Sign(&note.Note{Text: c.text()}, k)
+	signed, err := note.Sign(&note.Note{Text: c.noteText()}, k)
 	c.Note = string(signed)
 	return c, err
 }
 
-func (c *Checkpoint) text() string {
-	text := fmt.Sprintf("%s\n%d\n%s\ntime %s\nkey %s\n", c.Stream, c.Lines, c.Hash, c.Time.UTC().Format(TimeLayout), c.Key)
+// noteText returns the part of the note that the signature covers.
+func (c *Checkpoint) noteText() string {
+	text := fmt.Sprintf("%s\n%d\n%s\ntime %s\nkey %s\n",
+		c.Stream, c.Lines, c.Hash, c.Time.UTC().Format(TimeLayout), c.Key)
 	if c.Removed != "" {
 		return text + fmt.Sprintf("removed %s\nuntil %s\n", c.Removed, c.Until.UTC().Format(TimeLayout))
 	}
 	return text + fmt.Sprintf("news %d\n%s\n", c.News, strings.Join(append([]string{"members"}, c.Members...), " "))
 }
 
-// ParseCheckpoint reads a note that the key has signed which it names. Whether that is the right key is for the caller to judge.
+// ParseCheckpoint parses a signed note and verifies its signature with the public key that the note itself names. The
+// caller must check that this key is the region's.
 func ParseCheckpoint(signed string) (Checkpoint, error) {
 	text, _, _ := strings.Cut(signed, "\n\n")
 	lines := strings.Split(text, "\n")
 	if len(lines) < 3 {
-		return Checkpoint{}, ErrCheckpoint
+		return Checkpoint{}, ErrInvalidCheckpoint
 	}
-	named := map[string]string{}
+	fields := map[string]string{}
 	for _, line := range lines[3:] {
 		name, value, _ := strings.Cut(line, " ")
-		named[name] = value
+		fields[name] = value
 	}
-	c := Checkpoint{Key: named["key"], Members: strings.Fields(named["members"]), Removed: named["removed"], Note: signed}
+	c := Checkpoint{
+		Key:     fields["key"],
+		Members: strings.Fields(fields["members"]),
+		Removed: fields["removed"],
+		Note:    signed,
+	}
 	var ok bool
 	var errs [5]error
 	c.Stream, ok = ParseStream(lines[0])
 	c.Lines, errs[0] = strconv.ParseUint(lines[1], 10, 63)
 	c.Hash, errs[1] = tlog.ParseHash(lines[2])
-	c.Time, errs[2] = time.Parse(TimeLayout, named["time"])
+	c.Time, errs[2] = time.Parse(TimeLayout, fields["time"])
 	if c.Removed == "" {
-		c.News, errs[3] = strconv.ParseUint(named["news"], 10, 63)
+		c.News, errs[3] = strconv.ParseUint(fields["news"], 10, 63)
 	} else {
-		c.Until, errs[3] = time.Parse(TimeLayout, named["until"])
+		c.Until, errs[3] = time.Parse(TimeLayout, fields["until"])
 	}
 	verifier, err := note.NewVerifier(c.Key)
 	if !ok || c.Lines == 0 || cmp.Or(err, cmp.Or(errs[:]...)) != nil {
-		return Checkpoint{}, ErrCheckpoint
+		return Checkpoint{}, ErrInvalidCheckpoint
 	}
-	if opened, err := note.Open([]byte(signed), note.VerifierList(verifier)); err != nil || opened.Text != text+"\n" {
-		return Checkpoint{}, fmt.Errorf("%w: the signature of %s does not hold", ErrCheckpoint, ID(c.Stream, c.Lines))
+	opened, err := note.Open([]byte(signed), note.VerifierList(verifier))
+	if err != nil || opened.Text != text+"\n" {
+		return Checkpoint{}, fmt.Errorf("%w: the signature of %s does not hold",
+			ErrInvalidCheckpoint, ID(c.Stream, c.Lines))
 	}
 	return c, nil
 }
 
-// ParseCheckpoints reads notes that stand one behind the other, also as an editor or a mail has left them.
+// ParseCheckpoints parses a file of concatenated notes. It tolerates the changes to encoding and line endings that
+// editors and mail programs make. With an error, it also returns the checkpoints that precede the invalid note.
 func ParseCheckpoints(file []byte) (all []Checkpoint, err error) {
 	text, err := textfile.Normalize(file)
 	if err != nil {
@@ -157,12 +172,12 @@ func ParseCheckpoints(file []byte) (all []Checkpoint, err error) {
 		}
 	}
 	if signed.Len() > 0 {
-		return all, fmt.Errorf("%w: it ends without a signature", ErrCheckpoint)
+		return all, fmt.Errorf("%w: it ends without a signature", ErrInvalidCheckpoint)
 	}
 	return all, nil
 }
 
-// FormatCheckpoints is the file that ParseCheckpoints reads, in the order of the notes.
+// FormatCheckpoints returns the notes, sorted, as a file that [ParseCheckpoints] can read.
 func FormatCheckpoints(all []Checkpoint) []byte {
 	notes := make([]string, len(all))
 	for i := range all {
@@ -172,12 +187,12 @@ func FormatCheckpoints(all []Checkpoint) []byte {
 	return []byte(strings.Join(notes, "\n"))
 }
 
-// Note returns the checkpoint or removal that a line holds, as it was signed.
-func (m Members) Note() (signed string, ok bool) {
-	if !m.Is(EventCheckpoint) && !m.Is(EventFollows) && !m.Is(EventRemoved) {
+// SignedNote returns the note of the checkpoint or removal that a record body carries. ok is false for other events.
+func (f Members) Note() (signed string, ok bool) {
+	if !f.Is(EventCheckpoint) && !f.Is(EventFollows) && !f.Is(EventRemoved) {
 		return "", false
 	}
-	var line struct{ Note string }
-	err := m.Decode(&line)
-	return line.Note, err == nil
+	var fields struct{ Note string }
+	err := f.Decode(&fields)
+	return fields.Note, err == nil
 }

@@ -1,22 +1,37 @@
-// Package auditlog is the audit trail as files: how they are written, kept, read and verified. It knows neither requests nor other nodes.
+// Package auditlog stores a node's audit log in files: it writes, signs, compresses, trims and parses them. It knows
+// nothing about requests and does not talk to other nodes; package audit does that.
 //
-// A node's folder holds a folder for each chain. A chain has two streams of lines, [Changes] and [Uses], and the file CHECKPOINTS:
+// A [Log] is a node's audit directory, opened for writing. A [File] holds records, and [ParseRecord] parses each.
 //
-//	NODE.INCARNATION.BEGUN/changes-000000000001-20261225T220000Z.jsonl       named for its first line; packed as .jsonl.zst when it is full
+// # Chains and streams
+//
+// A node's directory has a subdirectory for each chain. A node keeps writing one chain across restarts. It starts
+// another only when it cannot continue the last one, for example after corruption or on a new disk. A chain has two
+// streams of records, [Changes] and [Uses], and the file CHECKPOINTS:
+//
+//	NODE.INCARNATION.START/changes-000000000001-20261225T220000Z.jsonl
 //	                       uses-000000000001-20261225T220000Z.jsonl
-//	                       CHECKPOINTS                                       the newest of each stream that the node knows, and its last removals
+//	                       CHECKPOINTS
 //
-// A line is a JSON object. Lines of a stream are numbered from 1, and written in groups, of which none spans two files:
+// A file is named after the number and time of its first record, and is compressed to .jsonl.zst when it is full.
+// CHECKPOINTS has the latest checkpoint of every stream that the node knows of, and the node's latest removals.
 //
-//	{"line":"CHAIN/uses/7","time":"2026-12-25T22:00:00.000000Z","node":"NODE","event":...,"crc":"1b2c3d4e"}
-//	{"line":"CHAIN/uses/8","time":"2026-12-25T22:00:00.000031Z","node":"NODE","event":...,"hash":"BASE64","crc":"5f6a7b8c"}
+// # Records
 //
-// crc is the CRC-32C of what stands in the line before its comma. It tells which line was changed, and proves nothing. hash ends a
-// group: it is SHA-256 of the hash before it (32 zeros for the first) and of the group's bytes up to its comma. The last file of
-// a stream may end in zeros.
+// A record is a JSON object on one line. The records of a stream are numbered from 1. They are written in groups,
+// and a group never spans two files:
 //
-// A [Checkpoint] signs one such hash, and so all lines up to it. Checkpoints stand in lines too, those of other nodes as well. So
-// does a removal, which signs the last line that is gone: the hashes go on from there.
+//	{"line":"CHAIN/uses/7","time":"2026-12-25T22:00:00.000000Z","node":"NODE",...,"crc":"1b2c3d4e"}
+//	{"line":"CHAIN/uses/8","time":"2026-12-25T22:00:00.000031Z","node":"NODE",...,"hash":"BASE64","crc":"5f6a7b8c"}
 //
-// The nouns: a [Trail] is the folder as its node writes it; a [File] has lines, which [ParseLine] takes apart.
+// "crc" is the CRC-32C of the record up to the comma before that field. It locates a modified record, but is no
+// protection against tampering. "hash" marks the last record of a group. It is the SHA-256 of the previous group's
+// hash (32 zeros for the first group), followed by the group's bytes up to the comma before that field. Files are
+// preallocated, so the last file of a stream may end in zeros.
+//
+// # Checkpoints
+//
+// A [Checkpoint] signs one group hash, and thereby all records up to it. Checkpoints, including those of other nodes,
+// are also logged as records. A removal is a checkpoint of the last record that retention has deleted; verification
+// of the hash chain starts from its hash.
 package auditlog

@@ -21,47 +21,50 @@ import (
 )
 
 const (
-	// CheckpointsFile is in the folder of each chain. Its name sorts first, so that rsync copies it before the lines that it covers.
-	CheckpointsFile = "CHECKPOINTS"
-	packedSuffix    = ".zst"
-	nameTime        = "20060102T150405Z"
+	// CheckpointsFile is the name of the file of checkpoints in each chain's directory. The name sorts first, so that
+	// rsync copies the checkpoints before the records that they cover.
+	CheckpointsFile  = "CHECKPOINTS"
+	compressedSuffix = ".zst"
+	fileTimeLayout   = "20060102T150405Z"
 
-	// maxFileBytes bounds the lines of a file: that many are never written to one.
+	// maxFileBytes is the largest uncompressed file that Read accepts. The writer never produces a file that large.
 	maxFileBytes = 64 << 20
 )
 
-// chainName names a new chain. Those of a node sort by when they began.
-func chainName(node string, incarnation []byte, begun time.Time) string {
-	return fmt.Sprintf("%s.%x.%s", node, incarnation[:4], strconv.FormatInt(begun.UnixMilli(), 36))
+// chainName returns the name of a new chain: NODE.INCARNATION.START. The chains of a node sort by start time.
+func chainName(node string, incarnation []byte, start time.Time) string {
+	return fmt.Sprintf("%s.%x.%s", node, incarnation[:4], strconv.FormatInt(start.UnixMilli(), 36))
 }
 
-// NodeOf returns whose a chain is; nothing for a text that names none.
+// NodeOf returns the id of the node that writes a chain, or "" if chain is not a valid chain name.
 func NodeOf(chain string) string {
-	node, _, _ := splitChain(chain)
+	node, _, _ := parseChainName(chain)
 	return node
 }
 
-// Begun returns when a chain began.
+// ChainStart returns the start time that is encoded in a chain's name.
 func Begun(chain string) time.Time {
-	_, _, ms := splitChain(chain)
+	_, _, ms := parseChainName(chain)
 	return time.UnixMilli(ms)
 }
 
-func splitChain(chain string) (node, incarnation string, begunMs int64) {
+// parseChainName splits a chain's name, and returns zero values if it is invalid. It parses from the end, because a
+// node id may contain dots.
+func parseChainName(chain string) (node, incarnation string, startMs int64) {
 	last := strings.LastIndexByte(chain, '.')
 	first := last - len(".01234567")
-	begunMs, err := strconv.ParseInt(chain[last+1:], 36, 64)
-	if err != nil || first < 1 || chain[first] != '.' || strings.ContainsFunc(chain, foreignToNames) {
+	startMs, err := strconv.ParseInt(chain[last+1:], 36, 64)
+	if err != nil || first < 1 || chain[first] != '.' || strings.ContainsFunc(chain, isInvalidNameRune) {
 		return "", "", 0
 	}
-	return chain[:first], chain[first+1 : last], begunMs
+	return chain[:first], chain[first+1 : last], startMs
 }
 
-func foreignToNames(r rune) bool {
+func isInvalidNameRune(r rune) bool {
 	return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && r != '.' && r != '_' && r != '-'
 }
 
-// Chains returns those of a node's folder, the oldest first.
+// ListChains returns the names of the chains in a node's audit directory, oldest first.
 func Chains(dir string) (chains []string, err error) {
 	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
@@ -73,59 +76,61 @@ func Chains(dir string) (chains []string, err error) {
 	return chains, err
 }
 
-// File holds lines of a stream.
+// File is a file of consecutive records of one stream. First and Start are taken from its name.
 type File struct {
 	Path  string
-	First uint64    // the number of its first line
-	Began time.Time // the second of that line
+	First uint64    // number of the first record
+	Start time.Time // time of the first record, truncated to the second
 }
 
-var fileName = regexp.MustCompile(`^(changes|uses)-([0-9]{12,18})-([0-9]{8}T[0-9]{6}Z)\.jsonl(\.zst)?$`)
+var fileNamePattern = regexp.MustCompile(`^(changes|uses)-([0-9]{12,18})-([0-9]{8}T[0-9]{6}Z)\.jsonl(\.zst)?$`)
 
-func newFile(chainDir string, kind Kind, first uint64, began time.Time) File {
-	began = began.UTC().Truncate(time.Second)
-	return File{filepath.Join(chainDir, fmt.Sprintf("%s-%012d-%s.jsonl", kind, first, began.Format(nameTime))), first, began}
+func newFile(chainDir string, kind Kind, first uint64, start time.Time) File {
+	start = start.UTC().Truncate(time.Second)
+	name := fmt.Sprintf("%s-%012d-%s.jsonl", kind, first, start.Format(fileTimeLayout))
+	return File{Path: filepath.Join(chainDir, name), First: first, Start: start}
 }
 
-// Files returns those of a kind in the folder of a chain, in the order of their lines. One that is being packed is there twice, the
-// packed one last.
+// ListFiles returns the files of one stream of a chain, in record order. A file that is being compressed may be listed
+// twice, with the compressed copy last; see [DedupFiles].
 func Files(chainDir string, kind Kind) (files []File, err error) {
 	entries, err := os.ReadDir(chainDir)
 	for _, e := range entries {
-		m := fileName.FindStringSubmatch(e.Name())
+		m := fileNamePattern.FindStringSubmatch(e.Name())
 		if m == nil || m[1] != string(kind) {
 			continue
 		}
-		first, _ := strconv.ParseUint(m[2], 10, 63) // it has few enough digits
-		if began, err := time.Parse(nameTime, m[3]); err == nil {
-			files = append(files, File{filepath.Join(chainDir, e.Name()), first, began})
+		first, _ := strconv.ParseUint(m[2], 10, 63) // the pattern allows at most 18 digits
+		if start, err := time.Parse(fileTimeLayout, m[3]); err == nil {
+			files = append(files, File{filepath.Join(chainDir, e.Name()), first, start})
 		}
 	}
 	slices.SortStableFunc(files, func(a, b File) int { return cmp.Compare(a.First, b.First) })
 	return files, err
 }
 
-// Distinct takes out the files that are there packed as well.
+// DedupFiles drops each uncompressed file that is directly followed by its compressed copy.
 func Distinct(files []File) (distinct []File) {
 	for i, f := range files {
-		if i+1 == len(files) || files[i+1].Path != f.Path+packedSuffix {
+		if i+1 == len(files) || files[i+1].Path != f.Path+compressedSuffix {
 			distinct = append(distinct, f)
 		}
 	}
 	return distinct
 }
 
-// Packed reports whether the file is.
-func (f File) Packed() bool { return strings.HasSuffix(f.Path, packedSuffix) }
+// IsCompressed reports whether the file's name has the zstd suffix.
+func (f File) Packed() bool { return strings.HasSuffix(f.Path, compressedSuffix) }
 
-var unpacker = sync.OnceValues(func() (*zstd.Decoder, error) {
+var sharedDecoder = sync.OnceValues(func() (*zstd.Decoder, error) {
 	return zstd.NewReader(nil, zstd.WithDecoderMaxMemory(maxFileBytes))
 })
 
-// ErrUnreadable says that a file is too large, or does not unpack.
+// ErrUnreadable is returned for a file that is too large, is not a regular file, or cannot be decompressed.
 var ErrUnreadable = errors.New("no file of an audit trail")
 
-// Read returns the lines, also if the file was packed since it was listed.
+// Read returns the file's records, decompressed and without trailing zeros. If the file was compressed after it was
+// listed, Read uses the compressed copy.
 func (f File) Read() ([]byte, error) {
 	if info, err := os.Stat(f.Path); err == nil && (info.Size() > maxFileBytes || !info.Mode().IsRegular()) {
 		return nil, fmt.Errorf("%s: %w", f.Path, ErrUnreadable)
@@ -133,11 +138,11 @@ func (f File) Read() ([]byte, error) {
 	text, err := os.ReadFile(f.Path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && !f.Packed():
-		return File{Path: f.Path + packedSuffix}.Read()
+		return File{Path: f.Path + compressedSuffix}.Read()
 	case err != nil || !f.Packed():
 		return bytes.TrimRight(text, "\x00"), err
 	}
-	zst, err := unpacker()
+	zst, err := sharedDecoder()
 	if err != nil {
 		return nil, err
 	}
@@ -148,7 +153,8 @@ func (f File) Read() ([]byte, error) {
 	return text, nil
 }
 
-// ReadCheckpoints returns those of a chain's file; beside an error, those that stand before it.
+// ReadCheckpoints reads a chain's CHECKPOINTS file. With a parse error, it also returns the checkpoints that precede
+// the error.
 func ReadCheckpoints(chainDir string) ([]Checkpoint, error) {
 	text, err := bounded.ReadFile(filepath.Join(chainDir, CheckpointsFile), MaxCheckpointsBytes)
 	if err != nil {

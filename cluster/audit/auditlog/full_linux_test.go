@@ -16,7 +16,7 @@ func TestAFullDiskRefusesNoLine(t *testing.T) {
 	}
 	t.Cleanup(func() { must(t, syscall.Unmount(volume, 0)) })
 	n := newNode(t, "a", func(c *Config) { c.Dir, c.FileBytes = filepath.Join(volume, "audit"), 16<<10 })
-	must(t, n.Tend())
+	must(t, n.Maintain())
 	n.flood(300)
 	other, err := os.Create(filepath.Join(volume, "other"))
 	must(t, err)
@@ -29,15 +29,15 @@ func TestAFullDiskRefusesNoLine(t *testing.T) {
 			n.fill(Changes, 1)
 		}
 		if i%100 == 99 { // each file would be too old
-			n.clock.Add(int64(fileSpan))
+			n.clock.Add(int64(maxFileAge))
 		}
 		if i == 500 {
 			must(t, n.Abort())
 			n.open()
 		}
-		_ = n.Tend() // what it can't do must not show
+		_ = n.Maintain() // what it can't do must not show
 	}
-	must(t, errors.Join(n.Err(), other.Truncate(0), n.Checkpoint(), n.Tend()))
+	must(t, errors.Join(n.Err(), other.Truncate(0), n.Checkpoint(), n.Maintain()))
 	if said := n.events(Uses, EventRemoved); len(said) == 0 || said[0].Why != RemovedDiskFull || len(n.events(Changes, "use")) != 50 {
 		t.Errorf("%+v", said)
 	}

@@ -13,43 +13,48 @@ import (
 	"meridian/store/durable"
 )
 
-// heldAs is the place of a checkpoint, which a later one takes.
-type heldAs struct {
+// checkpointSlot is the key of Log.checkpoints. The log keeps only the latest checkpoint and the latest removal of each
+// stream.
+type checkpointSlot struct {
 	stream  Stream
 	removal bool
 }
 
-// ErrSealed says that the region's key is not there yet.
+// ErrSealed is returned when the region's signing key is needed while the node is sealed.
 var ErrSealed = errors.New("the audit trail has no key while the node is sealed")
 
-// load takes the checkpoints of the chain's file. What is lost of them, lines and other nodes have.
-func (t *Trail) load() {
+// loadCheckpoints reads the current chain's CHECKPOINTS file. A failure is only logged, because the records and the
+// other nodes have copies of the checkpoints. The caller holds mu.
+func (t *Log) loadCheckpoints() {
 	all, err := ReadCheckpoints(filepath.Join(t.cfg.Dir, t.chain))
-	t.saved = err == nil
-	if !t.saved {
-		t.cfg.Logger.Warn("The last checkpoints of the audit trail can't be read.", "event", "audit_checkpoints_lost", "error", err.Error())
+	t.checkpointsSaved = err == nil
+	if !t.checkpointsSaved {
+		t.cfg.Logger.Warn("The last checkpoints of the audit trail can't be read.",
+			"event", "audit_checkpoints_lost", "error", err.Error())
 	}
 	for _, c := range all {
-		t.held[heldAs{c.Stream, c.Removed != ""}] = c
+		t.checkpoints[checkpointSlot{c.Stream, c.Removed != ""}] = c
 	}
 }
 
-func (t *Trail) save() error {
-	if t.saved {
+// saveCheckpoints replaces the current chain's CHECKPOINTS file if it is out of date. The caller holds mu.
+func (t *Log) saveCheckpoints() error {
+	if t.checkpointsSaved {
 		return nil
 	}
-	text := FormatCheckpoints(slices.Collect(maps.Values(t.held)))
-	err := t.cfg.Watched("audit trail: checkpoints", func() error {
+	text := FormatCheckpoints(slices.Collect(maps.Values(t.checkpoints)))
+	err := t.cfg.Watchdog("audit trail: checkpoints", func() error {
 		return durable.WriteFile(filepath.Join(t.cfg.Dir, t.chain, CheckpointsFile), text, 0o600)
 	})
-	t.saved = err == nil
+	t.checkpointsSaved = err == nil
 	return err
 }
 
-// Checkpoint syncs what was written, and signs that if it is new.
-func (t *Trail) Checkpoint() (err error) {
+// Checkpoint syncs both streams and signs a checkpoint for each one that has new records. While the node is sealed, it
+// syncs without signing.
+func (t *Log) Checkpoint() (err error) {
 	var streams [len(Kinds)]Stream
-	var ends [len(Kinds)]mark
+	var ends [len(Kinds)]streamPosition
 	var errs [len(Kinds)]error
 	for i, kind := range Kinds {
 		streams[i], ends[i], errs[i] = t.writer(kind).sync()
@@ -57,60 +62,73 @@ func (t *Trail) Checkpoint() (err error) {
 	key := t.cfg.Key()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var news []Checkpoint
+	var toLog []Checkpoint
 	for i, end := range ends {
-		if key == nil || errs[i] != nil || end.lines <= t.held[heldAs{streams[i], false}].Lines {
+		if key == nil || errs[i] != nil || end.lastRecord <= t.checkpoints[checkpointSlot{streams[i], false}].Lines {
 			continue
 		}
-		c, err := key.Signed(Checkpoint{Stream: streams[i], Lines: end.lines, Hash: end.hash, News: end.news, Time: t.cfg.Now(), Members: t.cfg.Members()})
+		c, err := key.SignCheckpoint(Checkpoint{
+			Stream:  streams[i],
+			Lines:   end.lastRecord,
+			Hash:    end.hash,
+			News:    end.lastSubstantive,
+			Time:    t.cfg.Now(),
+			Members: t.cfg.Members(),
+		})
 		errs[i] = err
-		if err == nil && t.hold(c) {
-			news = append(news, c)
+		if err == nil && t.storeCheckpoint(c) {
+			toLog = append(toLog, c)
 		}
 	}
-	err = t.save() // first: the file never lacks what a line has
-	for _, c := range news {
-		t.note(c)
+	// Save before logging, so that CHECKPOINTS is never behind a checkpoint in a record.
+	err = t.saveCheckpoints()
+	for _, c := range toLog {
+		t.logCheckpoint(c)
 	}
 	return errors.Join(append(errs[:], err)...)
 }
 
-// hold keeps a checkpoint unless a later one is held, and reports whether it deserves a line.
-func (t *Trail) hold(c Checkpoint) (news bool) {
-	as := heldAs{c.Stream, c.Removed != ""}
-	before := t.held[as]
+// storeCheckpoint keeps c in memory if it is later than the checkpoint in its slot. It reports whether c covers new
+// substantive records and so should be logged. The caller holds mu.
+func (t *Log) storeCheckpoint(c Checkpoint) (needsRecord bool) {
+	slot := checkpointSlot{c.Stream, c.Removed != ""}
+	before := t.checkpoints[slot]
 	if c.Lines <= before.Lines {
 		return false
 	}
-	t.held[as], t.saved = c, false
+	t.checkpoints[slot] = c
+	t.checkpointsSaved = false
 	return c.News > before.News
 }
 
-// note gives a checkpoint its line: in the stream of its own kind, so that those of uses push no change out.
-func (t *Trail) note(c Checkpoint) {
-	if t.ended(c.Stream.Chain) {
-		t.owe(Changes, Members{}.Event(EventFollows).Text("note", c.Note), owed)
+// logCheckpoint writes c as a record. The checkpoint of a live chain goes to the stream of its own kind, so that
+// frequent checkpoints of uses do not crowd out changes. The checkpoint of an ended chain goes to Changes as a
+// "follows" event. The caller holds mu.
+func (t *Log) logCheckpoint(c Checkpoint) {
+	if t.hasEnded(c.Stream.Chain) {
+		t.writeInternal(Changes, Members{}.Event(EventFollows).Text("note", c.Note), modeQueue)
 	} else {
-		t.owe(c.Stream.Kind, Members{}.Event(EventCheckpoint).Text("note", c.Note), quiet)
+		t.writeInternal(c.Stream.Kind, Members{}.Event(EventCheckpoint).Text("note", c.Note), modeQueueCheckpoint)
 	}
 }
 
-// ended reports whether a chain is a former one of this node, or that of a node that is no member.
-func (t *Trail) ended(chain string) bool {
+// hasEnded reports whether a chain is an earlier chain of this node, or belongs to a node that is not a member.
+func (t *Log) hasEnded(chain string) bool {
 	node := NodeOf(chain)
 	return chain != t.chain && (node == t.cfg.Node || !slices.Contains(t.cfg.Members(), node))
 }
 
-// Held returns the last checkpoint of each stream that the node knows of, its own too.
-func (t *Trail) Held() []Checkpoint {
+// LatestCheckpoints returns the latest checkpoint of every stream that the node knows of, including its own streams. It
+// omits removals.
+func (t *Log) LatestCheckpoints() []Checkpoint {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.checkpoints()
+	return t.latestCheckpointsLocked()
 }
 
-func (t *Trail) checkpoints() (all []Checkpoint) {
-	for as, c := range t.held {
-		if !as.removal {
+func (t *Log) latestCheckpointsLocked() (all []Checkpoint) {
+	for slot, c := range t.checkpoints {
+		if !slot.removal {
 			all = append(all, c)
 		}
 	}
@@ -118,8 +136,9 @@ func (t *Trail) checkpoints() (all []Checkpoint) {
 	return all
 }
 
-// Hold keeps checkpoints that another node has sent. If the node's own chain does not have what one of them says, a new one begins.
-func (t *Trail) Hold(all []Checkpoint) error {
+// AddCheckpoints stores and logs checkpoints that another node has sent. It rejects removals and checkpoints of another
+// key. If a checkpoint of this node's current chain does not match the local files, a new chain starts.
+func (t *Log) AddCheckpoints(all []Checkpoint) error {
 	key := t.cfg.Key()
 	if key == nil {
 		return ErrSealed
@@ -128,38 +147,44 @@ func (t *Trail) Hold(all []Checkpoint) error {
 	defer t.mu.Unlock()
 	for _, c := range all {
 		if c.Key != key.Public() || c.Removed != "" {
-			return fmt.Errorf("%w of this region: %s", ErrCheckpoint, ID(c.Stream, c.Lines))
+			return fmt.Errorf("%w of this region: %s", ErrInvalidCheckpoint, ID(c.Stream, c.Lines))
 		}
 		if c.Stream.Chain == t.chain {
-			if err := t.compare(c); err != nil {
+			if err := t.checkRollback(c); err != nil {
 				return err
 			}
-		} else if t.hold(c) {
-			t.note(c)
+		} else if t.storeCheckpoint(c) {
+			t.logCheckpoint(c)
 		}
 	}
 	return nil
 }
 
-// compare begins a new chain unless this one has a checkpoint's line.
-func (t *Trail) compare(c Checkpoint) error {
-	if own := t.held[heldAs{c.Stream, false}]; c.Hash == own.Hash || c.Lines <= t.held[heldAs{c.Stream, true}].Lines {
+// checkRollback compares the local files with a checkpoint of the current chain that came from another node. If the
+// signed record is missing or has another hash, the disk was rolled back, and checkRollback starts a new chain. The
+// caller holds mu.
+func (t *Log) checkRollback(c Checkpoint) error {
+	latest := t.checkpoints[checkpointSlot{c.Stream, false}]
+	lastRemoved := t.checkpoints[checkpointSlot{c.Stream, true}].Lines
+	if c.Hash == latest.Hash || c.Lines <= lastRemoved {
 		return nil
 	}
-	if l, err := lineAt(filepath.Join(t.cfg.Dir, t.chain), c.Stream.Kind, c.Lines); err != nil || l.Hash == c.Hash {
+	rec, err := readRecord(filepath.Join(t.cfg.Dir, t.chain), c.Stream.Kind, c.Lines)
+	if err != nil || rec.Hash == c.Hash {
 		return err
 	}
 	if f := cmp.Or(t.changes.failure.Load(), t.uses.failure.Load()); f != nil {
 		return f
 	}
-	t.cfg.Logger.Error("Another node holds a checkpoint of lines that this one has lost. A new chain of the audit trail begins.",
+	t.cfg.Logger.Error(
+		"Another node holds a checkpoint of lines that this one has lost. A new chain of the audit trail begins.",
 		"event", "audit_behind", "line", ID(c.Stream, c.Lines))
-	t.held[heldAs{c.Stream, false}] = c
-	return t.begin(BeganBehind)
+	t.checkpoints[checkpointSlot{c.Stream, false}] = c
+	return t.beginChain(BeganBehind)
 }
 
-// lineAt returns a line; none if it is not there.
-func lineAt(chainDir string, kind Kind, number uint64) (Line, error) {
+// readRecord returns the record with the given number, or the zero Record if the chain's files do not have it.
+func readRecord(chainDir string, kind Kind, number uint64) (Line, error) {
 	files, err := Files(chainDir, kind)
 	files = slices.DeleteFunc(files, func(f File) bool { return f.First > number })
 	if err != nil || len(files) == 0 {
@@ -167,31 +192,34 @@ func lineAt(chainDir string, kind Kind, number uint64) (Line, error) {
 	}
 	text, err := files[len(files)-1].Read()
 	for raw := range bytes.Lines(text) {
-		if l, err := ParseLine(raw); err == nil && l.Number == number {
-			return l, nil
+		if rec, err := ParseLine(raw); err == nil && rec.Number == number {
+			return rec, nil
 		}
 	}
 	return Line{}, err
 }
 
-// forget drops what is held of chains that have ended, are not here, and are older than changes are kept.
-func (t *Trail) forget(now time.Time, here []string) {
+// expireCheckpoints drops the checkpoints that are older than KeepChanges and belong to a superseded chain that has no
+// local directory.
+func (t *Log) expireCheckpoints(now time.Time, localChains []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for as, c := range t.held {
-		if now.Sub(c.Time) > t.cfg.KeepChanges && !slices.Contains(here, c.Stream.Chain) && t.replaced(c.Stream.Chain) {
-			delete(t.held, as)
-			t.saved = false
+	for slot, c := range t.checkpoints {
+		expired := now.Sub(c.Time) > t.cfg.KeepChanges
+		if expired && !slices.Contains(localChains, c.Stream.Chain) && t.isSuperseded(c.Stream.Chain) {
+			delete(t.checkpoints, slot)
+			t.checkpointsSaved = false
 		}
 	}
 }
 
-// replaced reports whether a chain has ended, or its node has a later one.
-func (t *Trail) replaced(chain string) bool {
-	for as := range t.held {
-		if other := as.stream.Chain; NodeOf(other) == NodeOf(chain) && Begun(other).After(Begun(chain)) {
+// isSuperseded reports whether a chain has ended, or its node is known to have a later chain. The caller holds mu.
+func (t *Log) isSuperseded(chain string) bool {
+	for slot := range t.checkpoints {
+		other := slot.stream.Chain
+		if NodeOf(other) == NodeOf(chain) && Begun(other).After(Begun(chain)) {
 			return true
 		}
 	}
-	return t.ended(chain)
+	return t.hasEnded(chain)
 }

@@ -7,13 +7,13 @@ import (
 	"time"
 )
 
-func (n *node) own() []Checkpoint {
-	return slices.DeleteFunc(n.Held(), func(c Checkpoint) bool { return c.Stream.Chain != n.Chain() })
+func (n *node) ownCheckpoints() []Checkpoint {
+	return slices.DeleteFunc(n.LatestCheckpoints(), func(c Checkpoint) bool { return c.Stream.Chain != n.Chain() })
 }
 
-func tick(t *testing.T, a, b *node) {
+func exchangeCheckpoints(t *testing.T, a, b *node) {
 	t.Helper()
-	must(t, errors.Join(a.Checkpoint(), b.Hold(a.own()), b.Checkpoint(), a.Hold(b.own())))
+	must(t, errors.Join(a.Checkpoint(), b.AddCheckpoints(a.ownCheckpoints()), b.Checkpoint(), a.AddCheckpoints(b.ownCheckpoints())))
 }
 
 func TestCheckpointsComeToRest(t *testing.T) {
@@ -21,48 +21,48 @@ func TestCheckpointsComeToRest(t *testing.T) {
 	for round := 1; round <= 2; round++ {
 		a.fill(Uses, 1)
 		for range 4 {
-			tick(t, a, b)
+			exchangeCheckpoints(t, a, b)
 		}
 		// Each has those of b's beginning and of a's rounds.
 		if ofA, ofB := a.events(Uses, EventCheckpoint), b.events(Uses, EventCheckpoint); len(ofA) != round+1 || len(ofB) != round+1 {
 			t.Fatalf("round %d: %d and %d lines of checkpoints", round, len(ofA), len(ofB))
 		}
 		saved, err := ReadCheckpoints(b.chainDir())
-		if lines := a.lines(Uses); err != nil || len(saved) != 4 || saved[1].Hash != lines[len(lines)-1].Hash {
+		if lines := a.records(Uses); err != nil || len(saved) != 4 || saved[1].Hash != lines[len(lines)-1].Hash {
 			t.Errorf("round %d: b has %+v, %v", round, saved, err)
 		}
 	}
 }
 
 func TestOnlyTheRegionsCheckpointsAreHeld(t *testing.T) {
-	a, b := newNode(t, "a"), newNode(t, "b", func(c *Config) { c.Key = func() *Key { return testKey(t, 2) } })
+	a, b := newNode(t, "a"), newNode(t, "b", func(c *Config) { c.Key = func() *SigningKey { return testKey(t, 2) } })
 	must(t, b.Checkpoint())
-	if err := a.Hold(b.own()); !errors.Is(err, ErrCheckpoint) {
+	if err := a.AddCheckpoints(b.ownCheckpoints()); !errors.Is(err, ErrInvalidCheckpoint) {
 		t.Error(err)
 	}
 	a.sealed.Store(true)
-	if err := errors.Join(a.Checkpoint(), a.Hold(b.own())); !errors.Is(err, ErrSealed) || len(a.Held()) > 0 {
-		t.Errorf("sealed: %v, %d held", err, len(a.Held()))
+	if err := errors.Join(a.Checkpoint(), a.AddCheckpoints(b.ownCheckpoints())); !errors.Is(err, ErrSealed) || len(a.LatestCheckpoints()) > 0 {
+		t.Errorf("sealed: %v, %d held", err, len(a.LatestCheckpoints()))
 	}
 }
 
 func TestADiskThatWentBackBeginsAChain(t *testing.T) {
 	for _, meanwhile := range []int{0, 30} { // lines before another node says so
 		a, b := newNode(t, "a"), newNode(t, "b")
-		tick(t, a, b)
-		old, earlier, chain := copyOf(t, a.config.Dir), b.Held(), a.Chain()
+		exchangeCheckpoints(t, a, b)
+		old, earlier, chain := copyOf(t, a.config.Dir), b.LatestCheckpoints(), a.Chain()
 		a.fill(Uses, 5)
-		tick(t, a, b)
-		if must(t, a.Hold(earlier)); a.Chain() != chain {
+		exchangeCheckpoints(t, a, b)
+		if must(t, a.AddCheckpoints(earlier)); a.Chain() != chain {
 			t.Fatal("an earlier checkpoint has ended the chain")
 		}
-		last := b.held[heldAs{Stream{chain, Uses}, false}]
+		last := b.checkpoints[checkpointSlot{Stream{chain, Uses}, false}]
 		must(t, a.Abort())
 		a.config.Dir = old
 		a.clock.Add(1e9)
 		a.open()
 		a.fill(Uses, meanwhile)
-		must(t, errors.Join(a.Hold(b.Held()), a.Hold(b.Held())))
+		must(t, errors.Join(a.AddCheckpoints(b.LatestCheckpoints()), a.AddCheckpoints(b.LatestCheckpoints())))
 		a.fill(Uses, 1)
 		chains, _ := Chains(old)
 		if len(chains) != 2 || a.events(Uses, EventBegan)[0].Why != BeganBehind || !slices.Contains(a.follows(), ID(last.Stream, last.Lines)) {
@@ -74,18 +74,18 @@ func TestADiskThatWentBackBeginsAChain(t *testing.T) {
 func TestANewDiskNamesWhatOthersHold(t *testing.T) {
 	for _, id := range []string{"a", "c"} { // the same node, and one in its place
 		a, b := newNode(t, "a"), newNode(t, "b")
-		tick(t, a, b)
+		exchangeCheckpoints(t, a, b)
 		next := newNode(t, id, func(c *Config) {
 			c.Incarnation, c.Members = []byte("next"), func() []string { return []string{id, "b"} }
 		})
-		must(t, next.Hold(b.Held()))
+		must(t, next.AddCheckpoints(b.LatestCheckpoints()))
 		if want := []string{a.Chain() + "/changes/2", a.Chain() + "/uses/1"}; !slices.Equal(next.follows(), want) {
 			t.Errorf("%s follows %q", id, next.follows())
 		}
 		for age, want := range []int{4, 2} { // b's stay, however old
 			must(t, next.Trim(next.now().Add(DefaultKeepChanges+time.Duration(age))))
-			if len(next.Held()) != want {
-				t.Errorf("%s holds %d", id, len(next.Held()))
+			if len(next.LatestCheckpoints()) != want {
+				t.Errorf("%s holds %d", id, len(next.LatestCheckpoints()))
 			}
 		}
 	}

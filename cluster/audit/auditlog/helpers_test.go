@@ -12,7 +12,7 @@ import (
 
 // node is a folder with its clock, and the trail that is open on it.
 type node struct {
-	*Trail
+	*Log
 	tb     testing.TB
 	config Config
 	clock  atomic.Int64
@@ -20,9 +20,9 @@ type node struct {
 	sealed atomic.Bool
 }
 
-func testKey(tb testing.TB, seed byte) *Key {
+func testKey(tb testing.TB, seed byte) *SigningKey {
 	tb.Helper()
-	k, err := NewKey("cn-test-1", bytes.Repeat([]byte{seed}, 32))
+	k, err := NewSigningKey("cn-test-1", bytes.Repeat([]byte{seed}, 32))
 	must(tb, err)
 	return k
 }
@@ -40,11 +40,11 @@ func newNode(tb testing.TB, id string, changes ...func(*Config)) *node {
 	n.clock.Store(time.Date(2026, 12, 25, 8, 0, 0, 0, time.UTC).UnixNano())
 	n.free.Store(1 << 40)
 	n.config = Config{
-		Dir: filepath.Join(tb.TempDir(), "audit"), Node: id, Incarnation: []byte("disk"), FileBytes: 4 << 10, Boot: "first",
-		Now:     n.now,
-		Free:    func(string) (uint64, error) { return n.free.Load(), nil },
-		Members: func() []string { return []string{"a", "b"} },
-		Key: func() *Key {
+		Dir: filepath.Join(tb.TempDir(), "audit"), Node: id, Incarnation: []byte("disk"), FileBytes: 4 << 10, BootID: "first",
+		Now:       n.now,
+		FreeBytes: func(string) (uint64, error) { return n.free.Load(), nil },
+		Members:   func() []string { return []string{"a", "b"} },
+		Key: func() *SigningKey {
 			if n.sealed.Load() {
 				return nil
 			}
@@ -64,19 +64,19 @@ func (n *node) now() time.Time { return time.Unix(0, n.clock.Load()).UTC() }
 func (n *node) open() {
 	n.tb.Helper()
 	var err error
-	n.Trail, err = Open(n.config)
+	n.Log, err = Open(n.config)
 	must(n.tb, err)
 }
 
 func (n *node) chainDir() string { return filepath.Join(n.config.Dir, n.Chain()) }
 
-func use(text string) Members { return Members{}.Event("use").Text("text", text) }
+func useEvent(text string) Members { return Members{}.Event("use").Text("text", text) }
 
 // fill writes lines of some 300 bytes.
 func (n *node) fill(kind Kind, lines int) {
 	n.tb.Helper()
 	for range lines {
-		must(n.tb, n.Write(kind, use(strings.Repeat("x", 100))))
+		must(n.tb, n.Write(kind, useEvent(strings.Repeat("x", 100))))
 	}
 }
 
@@ -87,9 +87,9 @@ func (n *node) files(kind Kind) []File {
 	return files
 }
 
-// lines returns those of a kind that are there, and demands that they follow each other by number and hash, from the first or
+// records returns those of a kind that are there, and demands that they follow each other by number and hash, from the first or
 // from the last removal.
-func (n *node) lines(kind Kind) (all []Line) {
+func (n *node) records(kind Kind) (all []Line) {
 	n.tb.Helper()
 	held, err := ReadCheckpoints(n.chainDir())
 	must(n.tb, err)
@@ -109,10 +109,10 @@ func (n *node) lines(kind Kind) (all []Line) {
 		group, at := 0, 0
 		for raw := range bytes.Lines(text) {
 			l, err := ParseLine(raw)
-			if number++; err != nil || l.Number != number || l.Hashed > 0 && l.Hash != GroupHash(hash, text[group:at+l.Hashed]) {
+			if number++; err != nil || l.Number != number || l.HashedBytes > 0 && l.Hash != GroupHash(hash, text[group:at+l.HashedBytes]) {
 				n.tb.Fatalf("line %d is %q: %v", number, raw, err)
 			}
-			if at += len(raw); l.Hashed > 0 {
+			if at += len(raw); l.HashedBytes > 0 {
 				hash, group = l.Hash, at
 			}
 			all = append(all, l)
@@ -124,18 +124,18 @@ func (n *node) lines(kind Kind) (all []Line) {
 	return all
 }
 
-// told is what the trail says of itself in a line.
-type told struct {
+// eventFields is what the trail says of itself in a line.
+type eventFields struct {
 	Why, Cause, Note     string
 	After, Seen, Refused uint64
 	AfterCrash           bool `json:"after_crash"`
 }
 
-func (n *node) events(kind Kind, event string) (all []told) {
+func (n *node) events(kind Kind, event string) (all []eventFields) {
 	n.tb.Helper()
-	for _, l := range n.lines(kind) {
+	for _, l := range n.records(kind) {
 		if l.Body.Is(event) {
-			all = append(all, told{})
+			all = append(all, eventFields{})
 			must(n.tb, l.Body.Decode(&all[len(all)-1]))
 		}
 	}

@@ -18,14 +18,14 @@ const goldenLine = `{"line":"hz.1.6469736b.abc/uses/1","time":"2026-12-25T08:00:
 func TestLineIsAsSpecified(t *testing.T) {
 	s := Stream{"hz.1.6469736b.abc", Uses}
 	at := time.Date(2026, 12, 25, 8, 0, 0, 0, time.UTC)
-	text := append((&head{stream: s, node: "hz.1"}).appendTo(nil, 1, at), use("x")...)
+	text := append((&headerFormatter{stream: s, node: "hz.1"}).appendTo(nil, 1, at), useEvent("x")...)
 	hashed, hash := len(text), GroupHash(Hash{}, text)
 	text = appendHash(text, hash)
 	if text = appendCRC(text, text); string(text) != goldenLine {
 		t.Fatalf("%s", text)
 	}
 	l, err := ParseLine(text)
-	if want := (Line{s, 1, at, use("x"), hash, hashed}); err != nil || !reflect.DeepEqual(l, want) || NodeOf(s.Chain) != "hz.1" {
+	if want := (Line{s, 1, at, useEvent("x"), hash, hashed}); err != nil || !reflect.DeepEqual(l, want) || NodeOf(s.Chain) != "hz.1" {
 		t.Errorf("%+v, %v", l, err)
 	}
 	for i := range text {
@@ -34,7 +34,7 @@ func TestLineIsAsSpecified(t *testing.T) {
 		if _, err := ParseLine(changed); err == nil {
 			t.Errorf("byte %d is changed unseen", i)
 		}
-		if _, err := ParseLine(text[:i]); !errors.Is(err, ErrCut) {
+		if _, err := ParseLine(text[:i]); !errors.Is(err, ErrTruncated) {
 			t.Errorf("cut at %d: %v", i, err)
 		}
 	}
@@ -48,7 +48,7 @@ func signedCheckpoints(tb testing.TB) []Checkpoint {
 	}
 	for i := range all {
 		var err error
-		all[i], err = testKey(tb, 1).Signed(all[i])
+		all[i], err = testKey(tb, 1).SignCheckpoint(all[i])
 		must(tb, err)
 	}
 	return all
@@ -64,11 +64,11 @@ func TestCheckpointsAreReadAsPeopleKeepThem(t *testing.T) {
 	}
 	note := want[0].Note
 	for i := range strings.Index(note, "\n\n") {
-		if _, err := ParseCheckpoint(note[:i] + string(note[i]^1) + note[i+1:]); !errors.Is(err, ErrCheckpoint) {
+		if _, err := ParseCheckpoint(note[:i] + string(note[i]^1) + note[i+1:]); !errors.Is(err, ErrInvalidCheckpoint) {
 			t.Errorf("byte %d changed: %v", i, err)
 		}
 	}
-	if got, err := ParseCheckpoints([]byte(file[:len(file)-120])); len(got) != 1 || !errors.Is(err, ErrCheckpoint) {
+	if got, err := ParseCheckpoints([]byte(file[:len(file)-120])); len(got) != 1 || !errors.Is(err, ErrInvalidCheckpoint) {
 		t.Errorf("cut: %d, %v", len(got), err)
 	}
 }
@@ -78,7 +78,7 @@ func FuzzTrail(f *testing.F) {
 	f.Add(string(FormatCheckpoints(signedCheckpoints(f))))
 	f.Add("\"\\\n\x00\x1b[2J\x7f\u0085\u2028\u202e\xff é 😀")
 	f.Fuzz(func(t *testing.T, text string) {
-		if l, err := ParseLine([]byte(text)); err == nil && (l.Number == 0 || l.Hashed > len(text)) {
+		if l, err := ParseLine([]byte(text)); err == nil && (l.Number == 0 || l.HashedBytes > len(text)) {
 			t.Errorf("%+v", l)
 		}
 		all, _ := ParseCheckpoints([]byte(text))

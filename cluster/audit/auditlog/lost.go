@@ -12,8 +12,8 @@ import (
 )
 
 // A cleanup job or logrotate can remove, rename or truncate a file while the node writes to it. The writes keep
-// succeeding, but nobody can read them. So each sync checks that the open files are still in place. If one is not, the
-// hash chain cannot go on: Tend begins a new chain, and records which lines are gone.
+// succeeding, but their records cannot be read. So each sync checks that the open files are still in place. If a file
+// is not, the hash chain cannot continue: Maintain starts a new chain, and logs which records are gone.
 
 var errNotInPlace = errors.New("the file was removed, replaced or truncated")
 
@@ -51,74 +51,76 @@ func (w *writer) warnUnreadable(f *openFile, err error) {
 		return
 	}
 	f.warnedUnreadable = true
-	w.trail.cfg.Logger.Warn("An open file of the audit trail can't be read, so a truncation may go unnoticed.",
+	w.log.cfg.Logger.Warn("An open file of the audit trail can't be read, so a truncation may go unnoticed.",
 		"event", "audit_upkeep_failed", "file", f.Path, "error", err.Error())
 }
 
-func (w *writer) noteLost(f *openFile) {
-	w.writing.Lock()
-	defer w.writing.Unlock()
+func (w *writer) markLost(f *openFile) {
+	w.writeMu.Lock()
+	defer w.writeMu.Unlock()
 	f.lost = true
 	w.lost = append(w.lost, f)
 	w.lostCount.Add(1)
-	w.trail.cfg.Logger.Error("An open file of the audit trail was removed, replaced or truncated. Its lines are lost, and a new chain begins.",
+	w.log.cfg.Logger.Error(
+		"An open file of the audit trail was removed, replaced or truncated. Its lines are lost, and a new chain begins.",
 		"event", "audit_file_lost", "file", f.Path)
-	wait.Signal(w.trail.due)
+	wait.Signal(w.log.maintenanceDue)
 }
 
 func (w *writer) hasLost() bool {
-	w.writing.Lock()
-	defer w.writing.Unlock()
+	w.writeMu.Lock()
+	defer w.writeMu.Unlock()
 	return len(w.lost) > 0
 }
 
-// takeLost returns a line for each lost file.
-func (w *writer) takeLost() (lines []Members) {
-	w.writing.Lock()
-	defer w.writing.Unlock()
+// takeLostEvents returns a "file_lost" event for each lost file, and clears the list of lost files.
+func (w *writer) takeLostEvents() (events []Members) {
+	w.writeMu.Lock()
+	defer w.writeMu.Unlock()
 	for _, f := range w.lost {
-		line := Members{}.Event(EventFileLost).Text("file", filepath.Base(f.Path)).Time("since", f.Began)
-		lines = append(lines, line.Text("first", ID(f.stream, f.First)).Number("last", f.last))
+		event := Members{}.Event(EventFileLost).Text("file", filepath.Base(f.Path)).Time("since", f.Start)
+		events = append(events, event.Text("first", ID(f.stream, f.First)).Number("last", f.lastRecord))
 	}
 	w.lost = nil
-	return lines
+	return events
 }
 
-// replaceLost begins a new chain if an open file was lost.
-func (t *Trail) replaceLost() error {
+// recoverFromLostFiles starts a new chain if an open file was lost, and logs the loss in that chain.
+func (t *Log) recoverFromLostFiles() error {
 	if !t.changes.hasLost() && !t.uses.hasLost() {
 		return nil
 	}
 	if err := t.restoreDirectories(); err != nil {
 		return err
 	}
-	// The checkpoint tells readers how many lines the old chain had.
+	// The checkpoint tells readers how many records the old chain had.
 	if err := errors.Join(t.changes.repair(), t.uses.repair(), ignoreFull(t.Checkpoint())); err != nil {
 		return err
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if err := t.begin(BeganFileLost); err != nil {
+	if err := t.beginChain(BeganFileLost); err != nil {
 		return err
 	}
-	for _, line := range append(t.changes.takeLost(), t.uses.takeLost()...) {
-		t.owe(Changes, line, owed)
+	for _, event := range append(t.changes.takeLostEvents(), t.uses.takeLostEvents()...) {
+		t.writeInternal(Changes, event, modeQueue)
 	}
 	return nil
 }
 
-// restoreDirectories creates what may have been removed together with the file.
-func (t *Trail) restoreDirectories() error {
+// restoreDirectories recreates the directories, the lock and the running marker, which may have been removed together
+// with the file.
+func (t *Log) restoreDirectories() error {
 	if err := os.MkdirAll(filepath.Join(t.cfg.Dir, t.Chain()), 0o700); err != nil {
 		return err
 	}
-	if !disk.TryLock(t.folder) { // it is no longer the directory of that name
-		folder, err := lockDir(t.cfg.Dir)
+	if !disk.TryLock(t.lockedDir) { // the open directory is no longer the one at cfg.Dir
+		lockedDir, err := lockDir(t.cfg.Dir)
 		if err != nil {
 			return err
 		}
-		_ = t.folder.Close() // it was only read
-		t.folder = folder
+		_ = t.lockedDir.Close() // it was only open for reading
+		t.lockedDir = lockedDir
 	}
 	return t.markRunning(nil)
 }

@@ -24,12 +24,12 @@ func TestALostOpenFileBeginsANewChain(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, "a")
 			n.fill(Uses, 2)
-			must(t, n.Tend())
+			must(t, n.Maintain())
 			before := n.Chain()
 			must(t, lose(n.files(Uses)[0].Path))
 			n.fill(Uses, 1)
-			_ = n.Tend() // without its directory, the first attempt also fails to allocate the next file
-			must(t, n.Tend())
+			_ = n.Maintain() // without its directory, the first attempt also fails to allocate the next file
+			must(t, n.Maintain())
 
 			n.fill(Uses, 1)
 			must(t, n.Checkpoint())
@@ -40,7 +40,7 @@ func TestALostOpenFileBeginsANewChain(t *testing.T) {
 				First string
 				Last  uint64
 			}
-			for _, l := range n.lines(Changes) {
+			for _, l := range n.records(Changes) {
 				if l.Body.Is(EventFileLost) {
 					must(t, l.Body.Decode(&gap))
 				}
@@ -75,7 +75,7 @@ func TestAnUnreadableOpenFileIsLoggedOnceAndKeepsItsChain(t *testing.T) {
 
 	for range 2 {
 		n.fill(Uses, 1)
-		must(t, n.Tend())
+		must(t, n.Maintain())
 	}
 	if n.Chain() != chain || n.Stats(Uses).Lost != 0 {
 		t.Errorf("chain %s after %s, %+v", n.Chain(), chain, n.Stats(Uses))

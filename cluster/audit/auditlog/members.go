@@ -9,102 +9,105 @@ import (
 	"unicode/utf8"
 )
 
-// Members are those of a JSON object, without its braces: the body of a line. The methods append one, as append does.
+// Fields is the encoded fields of a JSON object, without the braces. A record's body is a Fields. Like the built-in
+// append, the methods that add a field return the extended slice.
 type Members []byte
 
-// Events that a trail writes of itself.
+// Events that the log writes about itself. Each comment lists the event's fields.
 const (
-	EventBegan      = "began"      // the chain: why
-	EventStarted    = "started"    // the node
-	EventStopped    = "stopped"    // the node, in order
-	EventLost       = "lost"       // lines that were not synced: cause, after, since, seen
-	EventFileLost   = "file_lost"  // an open file that another program removed: file, since, first, last
-	EventResumed    = "resumed"    // after an error of the disk: since, error, refused
-	EventCheckpoint = "checkpoint" // note
-	EventFollows    = "follows"    // note: the last checkpoint of a chain that has ended
-	EventRemoved    = "removed"    // note
+	EventBegan      = "began"      // a chain started: why
+	EventStarted    = "started"    // the node started: after_crash
+	EventStopped    = "stopped"    // the node shut down cleanly
+	EventLost       = "lost"       // unsynced records may be lost: cause, after, since, seen
+	EventFileLost   = "file_lost"  // another program removed an open file: file, since, first, last
+	EventResumed    = "resumed"    // writing resumed after a disk error: since, error, after, refused
+	EventCheckpoint = "checkpoint" // a checkpoint of a live chain: note
+	EventFollows    = "follows"    // the last checkpoint of an ended chain: note
+	EventRemoved    = "removed"    // old records were deleted: why, up_to, note
 )
 
-// Event begins a body in the room of m.
-func (m Members) Event(name string) Members { return m[:0].Text("event", name) }
+// Event starts a new body with the "event" field. It overwrites f, reusing its capacity.
+func (f Members) Event(name string) Members { return f[:0].Text("event", name) }
 
-// Is reports whether a body is that of an event.
-func (m Members) Is(event string) bool {
-	rest, ok := bytes.CutPrefix(m, []byte(`"event":"`))
+// IsEvent reports whether f starts with the given event.
+func (f Members) Is(event string) bool {
+	rest, ok := bytes.CutPrefix(f, []byte(`"event":"`))
 	return ok && len(rest) > len(event) && string(rest[:len(event)]) == event && rest[len(event)] == '"'
 }
 
-// Decode is json.Unmarshal of the object.
-func (m Members) Decode(v any) error {
-	return json.Unmarshal(slices.Concat([]byte("{"), m, []byte("}")), v)
+// Decode unmarshals the fields into v as a JSON object.
+func (f Members) Decode(v any) error {
+	return json.Unmarshal(slices.Concat([]byte("{"), f, []byte("}")), v)
 }
 
-// Next appends the comma between two members or items, if one is due.
-func (m Members) Next() Members {
-	if len(m) == 0 || m[len(m)-1] == '{' || m[len(m)-1] == '[' {
-		return m
+// Comma appends a comma, unless f is empty or has just opened an object or array.
+func (f Members) Comma() Members {
+	if len(f) == 0 || f[len(f)-1] == '{' || f[len(f)-1] == '[' {
+		return f
 	}
-	return append(m, ',')
+	return append(f, ',')
 }
 
-// Name appends the name of a member, which is one of ours; its value comes next.
-func (m Members) Name(name string) Members {
-	return append(append(append(m.Next(), '"'), name...), `":`...)
+// Name appends a field name and its colon; the caller appends the value. The name is not escaped, so it must not come
+// from a user.
+func (f Members) Name(name string) Members {
+	return append(append(append(f.Comma(), '"'), name...), `":`...)
 }
 
-// Text appends a member, unless its value is empty.
-func (m Members) Text(name, value string) Members {
+// Text appends a string field. It omits an empty value.
+func (f Members) Text(name, value string) Members {
 	if value == "" {
-		return m
+		return f
 	}
-	return Quote(m.Name(name), value)
+	return Quote(f.Name(name), value)
 }
 
-// Number appends a member.
-func (m Members) Number(name string, value uint64) Members {
-	return strconv.AppendUint(m.Name(name), value, 10)
+// Number appends an integer field.
+func (f Members) Number(name string, value uint64) Members {
+	return strconv.AppendUint(f.Name(name), value, 10)
 }
 
-// Flag appends a member that is true, and none that is false.
-func (m Members) Flag(name string, value bool) Members {
+// Flag appends a boolean field. It omits a false value.
+func (f Members) Flag(name string, value bool) Members {
 	if !value {
-		return m
+		return f
 	}
-	return append(m.Name(name), "true"...)
+	return append(f.Name(name), "true"...)
 }
 
-// Time appends a member, unless its value is zero.
-func (m Members) Time(name string, value time.Time) Members {
+// Time appends a time field in [TimeLayout]. It omits a zero value.
+func (f Members) Time(name string, value time.Time) Members {
 	if value.IsZero() {
-		return m
+		return f
 	}
-	return append(value.UTC().AppendFormat(append(m.Name(name), '"'), TimeLayout), '"')
+	return append(value.UTC().AppendFormat(append(f.Name(name), '"'), TimeLayout), '"')
 }
 
-// Quote appends a JSON string. What a terminal or an editor would act on is escaped, and what is no UTF-8 becomes U+FFFD.
-func Quote(m Members, text string) Members {
+// Quote appends text as a JSON string. It escapes control characters, line separators and bidirectional controls, which
+// a terminal or editor would interpret. Invalid UTF-8 becomes U+FFFD.
+func Quote(f Members, text string) Members {
 	const digits = "0123456789abcdef"
-	m = append(m, '"')
-	plain := 0
+	f = append(f, '"')
+	plain := 0 // start of the bytes that need no escaping and are not yet appended
 	for i := 0; i < len(text); {
 		if c := text[i]; c >= ' ' && c < 0x7f && c != '"' && c != '\\' {
 			i++
 			continue
 		}
 		r, size := utf8.DecodeRuneInString(text[i:])
-		m = append(m, text[plain:i]...)
+		f = append(f, text[plain:i]...)
 		switch {
 		case r == '"', r == '\\':
-			m = append(m, '\\', byte(r))
+			f = append(f, '\\', byte(r))
 		case r == '\n':
-			m = append(m, `\n`...)
+			f = append(f, `\n`...)
 		case r < 0xa0, r == utf8.RuneError, 0x2028 <= r && r <= 0x202e, 0x2066 <= r && r <= 0x2069:
-			m = append(m, '\\', 'u', digits[r>>12], digits[r>>8&15], digits[r>>4&15], digits[r&15])
+			f = append(f, '\\', 'u', digits[r>>12], digits[r>>8&15], digits[r>>4&15], digits[r&15])
 		default:
-			m = append(m, text[i:i+size]...)
+			f = append(f, text[i:i+size]...)
 		}
 		i += size
 		plain = i
 	}
-	return append(append(m, text[plain:]...), '"')
+	return append(append(f, text[plain:]...), '"')
 }

@@ -12,20 +12,21 @@ import (
 	"meridian/store/durable"
 )
 
-// spares are the next file of each kind, allocated before it is needed: a disk that is full then refuses no line.
-type spares struct {
-	dir   string
-	bytes int64
-	mu    sync.Mutex
+// preallocator keeps a spare file for each kind, allocated before it is needed, so that records can still be written
+// after the disk has filled up.
+type preallocator struct {
+	dir       string
+	fileBytes int64
+	mu        sync.Mutex
 }
 
-func (s *spares) path(kind Kind) string { return filepath.Join(s.dir, "next-"+string(kind)) }
+func (s *preallocator) path(kind Kind) string { return filepath.Join(s.dir, "next-"+string(kind)) }
 
-// take gives the spare of a kind its name, and opens it.
-func (s *spares) take(kind Kind, path string) (*os.File, error) {
+// claim renames the spare file of a kind to path and opens it. If there is no spare file, claim allocates one first.
+func (s *preallocator) claim(kind Kind, path string) (*os.File, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.allocate(kind); err != nil { // unless that was done in time
+	if err := s.ensureLocked(kind); err != nil {
 		return nil, err
 	}
 	if err := os.Rename(s.path(kind), path); err != nil {
@@ -34,51 +35,52 @@ func (s *spares) take(kind Kind, path string) (*os.File, error) {
 	return os.OpenFile(path, os.O_RDWR, 0)
 }
 
-// provide makes the spare of a kind unless it is there.
-func (s *spares) provide(kind Kind) error {
+// ensure allocates the spare file of a kind unless it exists.
+func (s *preallocator) ensure(kind Kind) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.allocate(kind)
+	return s.ensureLocked(kind)
 }
 
-func (s *spares) allocate(kind Kind) error {
+func (s *preallocator) ensureLocked(kind Kind) error {
 	if _, err := os.Stat(s.path(kind)); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return s.make(kind, func(f *os.File) error { return disk.AllocateAhead(f, s.bytes) })
+	return s.create(kind, func(f *os.File) error { return disk.AllocateAhead(f, s.fileBytes) })
 }
 
-// recycle makes the spare of a kind of a file that is not needed any more. Room that is given back might not be had again.
-func (s *spares) recycle(kind Kind, path string) error {
+// recycle turns the obsolete file at path into the spare file of a kind, by zeroing it. On a full disk this is safer
+// than deleting the file, because another writer could take the freed space.
+func (s *preallocator) recycle(kind Kind, path string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := os.Rename(path, s.path(kind)+".new"); err != nil {
 		return err
 	}
-	return s.make(kind, func(f *os.File) error {
+	return s.create(kind, func(f *os.File) error {
 		info, err := f.Stat()
 		if err != nil {
 			return err
 		}
-		return disk.WriteZeros(f, max(info.Size(), s.bytes))
+		return disk.WriteZeros(f, max(info.Size(), s.fileBytes))
 	})
 }
 
-// make has a spare appear whole or not at all.
-func (s *spares) make(kind Kind, prepare func(*os.File) error) error {
-	unfinished := s.path(kind) + ".new"
-	f, err := os.OpenFile(unfinished, os.O_CREATE|os.O_WRONLY, 0o600)
+// create prepares the spare file under a temporary name and then renames it, so that a spare file is always complete.
+func (s *preallocator) create(kind Kind, prepare func(*os.File) error) error {
+	tempPath := s.path(kind) + ".new"
+	f, err := os.OpenFile(tempPath, os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
 	if err := cmp.Or(prepare(f), f.Close()); err != nil {
-		return errors.Join(err, os.Remove(unfinished))
+		return errors.Join(err, os.Remove(tempPath))
 	}
-	return os.Rename(unfinished, s.path(kind))
+	return os.Rename(tempPath, s.path(kind))
 }
 
-// sweep removes what a kill has left.
-func (s *spares) sweep() (err error) {
+// removeTempFiles removes the temporary files that a crash has left behind.
+func (s *preallocator) removeTempFiles() (err error) {
 	for _, kind := range Kinds {
 		err = errors.Join(err, os.RemoveAll(s.path(kind)+".new"))
 	}

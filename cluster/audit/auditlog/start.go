@@ -16,65 +16,70 @@ import (
 	"meridian/store/durable"
 )
 
-// Why a chain begins.
+// Reasons for starting a chain: the "why" field of [EventBegan].
 const (
-	BeganNew      = "new"       // there is none of this node and disk
-	BeganDamaged  = "damaged"   // the last one lacks what it has signed
-	BeganBehind   = "behind"    // it lacks what another node holds a checkpoint of: the disk has gone back
+	BeganNew      = "new"       // there is no chain of this node and disk
+	BeganCorrupt  = "damaged"   // the last chain is corrupt, or lacks records that it has signed
+	BeganBehind   = "behind"    // the disk was rolled back: it lacks records of another node's checkpoint
 	BeganFileLost = "file lost" // another program removed, replaced or truncated an open file
 )
 
-// Why lines are lost.
+// Causes of lost records: the "cause" field of [EventLost].
 const (
-	LostPower = "power" // the host has started anew while the node ran
-	LostTorn  = "torn"  // it has not, but the last write is not whole
+	LostPower = "power" // the host rebooted while the node was running
+	LostTorn  = "torn"  // the host did not reboot, but the last write is incomplete
 )
 
-// runningPrefix begins the name of a file that is there from Open to Close, and which ends in the run of the host. A name needs no
-// room on a full disk.
+// runningPrefix starts the name of the running marker, an empty file that exists from Open to Close. A marker that Open
+// finds means a crash. The rest of the name is the host's boot id, which reveals a reboot. The id is in the name
+// because a name needs no data block on a full disk.
 const runningPrefix = "running-"
 
-func (t *Trail) runningMarker() string { return filepath.Join(t.cfg.Dir, runningPrefix+t.cfg.Boot) }
+func (t *Log) runningMarker() string { return filepath.Join(t.cfg.Dir, runningPrefix+t.cfg.BootID) }
 
-// bootID is empty where the system does not tell.
+// bootID returns the kernel's id for this boot of the host, or "" if the system has none.
 func bootID() string {
 	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	return strings.TrimSpace(string(id))
 }
 
-var errDamaged = errors.New("lines are damaged that were synced")
+var errCorrupt = errors.New("lines are damaged that were synced")
 
-func (t *Trail) start() error {
+// start resumes the newest chain or begins a new one, logs the "started" event, and creates the running marker.
+func (t *Log) start() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	chains, err := Chains(t.cfg.Dir)
 	if err != nil {
 		return err
 	}
-	markers, err := t.markers()
-	if err = errors.Join(err, t.spares.sweep()); err != nil {
+	markers, err := t.listRunningMarkers()
+	if err = errors.Join(err, t.prealloc.removeTempFiles()); err != nil {
 		return err
 	}
-	why := BeganNew
+	reason := BeganNew
 	if len(chains) > 0 {
 		t.chain = chains[len(chains)-1]
-		t.load()
-		rebooted := slices.ContainsFunc(markers, func(m string) bool { return m != t.runningMarker() || t.cfg.Boot == "" })
-		why, err = t.resume(rebooted)
+		t.loadCheckpoints()
+		// Without a boot id, every crash has to be treated as a possible power loss.
+		rebooted := slices.ContainsFunc(markers, func(marker string) bool {
+			return marker != t.runningMarker() || t.cfg.BootID == ""
+		})
+		reason, err = t.resumeChain(rebooted)
 		if err != nil {
 			return err
 		}
 	}
-	if why != "" {
-		if err := t.begin(why); err != nil {
+	if reason != "" {
+		if err := t.beginChain(reason); err != nil {
 			return err
 		}
 	}
-	t.owe(Changes, Members{}.Event(EventStarted).Flag("after_crash", len(markers) > 0), owed)
+	t.writeInternal(Changes, Members{}.Event(EventStarted).Flag("after_crash", len(markers) > 0), modeQueue)
 	return t.markRunning(markers)
 }
 
-func (t *Trail) markers() (paths []string, err error) {
+func (t *Log) listRunningMarkers() (paths []string, err error) {
 	entries, err := os.ReadDir(t.cfg.Dir)
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), runningPrefix) {
@@ -84,7 +89,8 @@ func (t *Trail) markers() (paths []string, err error) {
 	return paths, err
 }
 
-func (t *Trail) markRunning(older []string) error {
+// markRunning creates the running marker of this boot, and removes the older markers.
+func (t *Log) markRunning(older []string) error {
 	if err := os.WriteFile(t.runningMarker(), nil, 0o600); err != nil {
 		return err
 	}
@@ -98,35 +104,39 @@ func (t *Trail) markRunning(older []string) error {
 	return durable.SyncDir(t.cfg.Dir)
 }
 
-// resume goes on behind the last whole group of each stream, and returns why the chain ends there, if it does.
-func (t *Trail) resume(rebooted bool) (why string, err error) {
-	if node, incarnation, _ := splitChain(t.chain); node != t.cfg.Node || incarnation != hex.EncodeToString(t.cfg.Incarnation[:4]) {
-		why = BeganNew
+// resumeChain positions both writers after the last complete group of the current chain. If the chain cannot be
+// continued, it returns the reason for beginning a new one; otherwise the reason is empty.
+func (t *Log) resumeChain(rebooted bool) (reason string, err error) {
+	node, incarnation, _ := parseChainName(t.chain)
+	if node != t.cfg.Node || incarnation != hex.EncodeToString(t.cfg.Incarnation[:4]) {
+		reason = BeganNew
 	}
 	for _, kind := range Kinds {
-		if err := t.resumeStream(Stream{t.chain, kind}, rebooted); errors.Is(err, errDamaged) {
-			t.cfg.Logger.Error("The audit trail is damaged. It stays as it is, and a new chain begins.", "event", "audit_damaged", "error", err.Error())
-			why = BeganDamaged
+		if err := t.resumeStream(Stream{t.chain, kind}, rebooted); errors.Is(err, errCorrupt) {
+			t.cfg.Logger.Error("The audit trail is damaged. It stays as it is, and a new chain begins.",
+				"event", "audit_damaged", "error", err.Error())
+			reason = BeganCorrupt
 		} else if err != nil {
 			return "", err
 		}
 	}
-	return why, durable.Sweep(filepath.Join(t.cfg.Dir, t.chain))
+	return reason, durable.Sweep(filepath.Join(t.cfg.Dir, t.chain))
 }
 
-// resumeStream changes nothing unless the stream has all that was signed.
-func (t *Trail) resumeStream(s Stream, rebooted bool) error {
-	tail := tail{stream: s}
-	signed := t.held[heldAs{s, false}]
-	if err := tail.find(filepath.Join(t.cfg.Dir, s.Chain)); err != nil {
+// resumeStream positions a stream's writer after the last complete group, and logs a "lost" event if later records may
+// have been lost. If the stream lacks signed records, resumeStream returns errCorrupt and leaves the files untouched.
+func (t *Log) resumeStream(s Stream, rebooted bool) error {
+	tail := streamTail{stream: s}
+	signed := t.checkpoints[checkpointSlot{s, false}]
+	if err := tail.load(filepath.Join(t.cfg.Dir, s.Chain)); err != nil {
 		return err
 	}
-	if tail.end.lines < signed.Lines {
-		return fmt.Errorf("%w: %s", errDamaged, ID(s, tail.end.lines+1))
+	if tail.end.lastRecord < signed.Lines {
+		return fmt.Errorf("%w: %s", errCorrupt, ID(s, tail.end.lastRecord+1))
 	}
-	tail.end.news = tail.end.lines
-	if tail.end.lines == signed.Lines {
-		tail.end.news = signed.News
+	tail.end.lastSubstantive = tail.end.lastRecord
+	if tail.end.lastRecord == signed.Lines {
+		tail.end.lastSubstantive = signed.News
 	}
 	if err := t.writer(s.Kind).resume(&tail); err != nil {
 		return err
@@ -136,30 +146,32 @@ func (t *Trail) resumeStream(s Stream, rebooted bool) error {
 		cause = LostPower
 	}
 	if rebooted || tail.torn {
-		lost := Members{}.Event(EventLost).Text("cause", cause).Number("after", tail.end.lines).Time("since", tail.time)
-		t.owe(s.Kind, lost.Number("seen", max(tail.seen, tail.end.lines)), owed)
+		lost := Members{}.Event(EventLost).
+			Text("cause", cause).Number("after", tail.end.lastRecord).Time("since", tail.lastTime)
+		t.writeInternal(s.Kind, lost.Number("seen", max(tail.maxSeen, tail.end.lastRecord)), modeQueue)
 	}
 	return nil
 }
 
-// tail is how a stream ends.
-type tail struct {
-	stream Stream
-	end    mark
-	time   time.Time // of the last line
-	files  []tailFile
-	torn   bool   // something stands behind the last whole group
-	seen   uint64 // the highest line there
+// streamTail describes the end of a stream as it is found on disk at startup.
+type streamTail struct {
+	stream   Stream
+	end      streamPosition // end of the last complete group
+	lastTime time.Time      // time of that group's last record
+	files    []tailFile
+	torn     bool   // there is data after the last complete group
+	maxSeen  uint64 // highest record number found, even in that data
 }
 
-// tailFile is one that is not packed.
+// tailFile is an uncompressed file at the end of a stream.
 type tailFile struct {
 	File
-	whole, size int64 // bytes of groups that count, and of all
+	validBytes, size int64 // length of the valid groups, and of all data without trailing zeros
 }
 
-// find reads from the last packed file on: those before were synced.
-func (t *tail) find(dir string) error {
+// load reads the stream's files from the last compressed file on. Earlier files were synced, so they cannot be torn.
+// load returns errCorrupt for damage that a crash cannot explain.
+func (t *streamTail) load(dir string) error {
 	files, err := Files(dir, t.stream.Kind)
 	if err != nil {
 		return err
@@ -174,53 +186,60 @@ func (t *tail) find(dir string) error {
 	for i, f := range files[from:] {
 		text, err := f.Read()
 		if errors.Is(err, ErrUnreadable) {
-			return fmt.Errorf("%w: %w", errDamaged, err)
+			return fmt.Errorf("%w: %w", errCorrupt, err)
 		} else if err != nil {
 			return err
 		}
 		if i == 0 {
-			t.end.lines = f.First - 1
+			t.end.lastRecord = f.First - 1
 		}
-		whole := t.follow(text, i == 0 && f.First > 1)
+		startsMidStream := i == 0 && f.First > 1
+		validBytes := t.scanGroups(text, startsMidStream)
 		switch {
-		case i == 0 && f.First > 1 && whole == 0, f.Packed() && t.torn:
-			return fmt.Errorf("%w: %s", errDamaged, f.Path)
+		case startsMidStream && validBytes == 0, f.Packed() && t.torn:
+			return fmt.Errorf("%w: %s", errCorrupt, f.Path)
 		case !f.Packed():
-			t.files = append(t.files, tailFile{f, int64(whole), int64(len(text))})
+			t.files = append(t.files, tailFile{f, int64(validBytes), int64(len(text))})
 		}
 	}
 	return nil
 }
 
-// follow goes through the groups of a file, and returns the bytes of those that continue the stream.
-func (t *tail) follow(text []byte, hashUnknown bool) (whole int) {
-	at := 0
-	number := t.end.lines
+// scanGroups advances t.end over the groups in text that continue the stream, and returns their length. The first
+// invalid record or hash sets t.torn. If hashUnknown is set, the previous hash is not available, so the first group's
+// hash is trusted.
+func (t *streamTail) scanGroups(text []byte, hashUnknown bool) (validBytes int) {
+	offset := 0
+	number := t.end.lastRecord
 	for raw := range bytes.Lines(text) {
-		l, err := ParseLine(raw)
-		t.seen = max(t.seen, l.Number)
+		rec, err := ParseLine(raw)
+		t.maxSeen = max(t.maxSeen, rec.Number)
 		number++
-		t.torn = t.torn || err != nil || l.Stream != t.stream || l.Number != number
-		if !t.torn && l.Hashed > 0 {
-			t.torn = !hashUnknown && GroupHash(t.end.hash, text[whole:at+l.Hashed]) != l.Hash
+		t.torn = t.torn || err != nil || rec.Stream != t.stream || rec.Number != number
+		if !t.torn && rec.HashedBytes > 0 {
+			t.torn = !hashUnknown && GroupHash(t.end.hash, text[validBytes:offset+rec.HashedBytes]) != rec.Hash
 			if !t.torn {
-				t.end = mark{lines: number, hash: l.Hash}
-				t.time = l.Time
-				whole = at + len(raw)
+				t.end = streamPosition{lastRecord: number, hash: rec.Hash}
+				t.lastTime = rec.Time
+				validBytes = offset + len(raw)
 				hashUnknown = false
 			}
 		}
-		at += len(raw)
+		offset += len(raw)
 	}
-	t.torn = t.torn || whole < len(text)
-	return whole
+	t.torn = t.torn || validBytes < len(text)
+	return validBytes
 }
 
-// resume takes the files of a tail over, without what does not count. That is overwritten: the room stays the file's.
-func (w *writer) resume(t *tail) error {
-	w.head, w.end, w.number, w.news = headOf(t.stream), t.end, t.end.lines, t.end.news
+// resume opens the files of a tail for writing, and discards the data after the last complete group. That data is
+// zeroed rather than truncated, so that the file keeps its preallocated space.
+func (w *writer) resume(t *streamTail) error {
+	w.headerFormatter = newHeaderFormatter(t.stream)
+	w.end = t.end
+	w.lastNumber = t.end.lastRecord
+	w.lastSubstantive = t.end.lastSubstantive
 	for _, f := range t.files {
-		if f.whole == 0 {
+		if f.validBytes == 0 {
 			if err := os.Remove(f.Path); err != nil {
 				return err
 			}
@@ -230,37 +249,38 @@ func (w *writer) resume(t *tail) error {
 		if err != nil {
 			return err
 		}
-		w.leaveFile()
-		w.file = &openFile{File: f.File, stream: t.stream, last: t.end.lines, fd: fd, size: f.whole}
-		if _, err := fd.WriteAt(make([]byte, f.size-f.whole), f.whole); err != nil {
+		w.retireFile()
+		w.file = &openFile{File: f.File, stream: t.stream, lastRecord: t.end.lastRecord, fd: fd, size: f.validBytes}
+		if _, err := fd.WriteAt(make([]byte, f.size-f.validBytes), f.validBytes); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// begin starts a new chain, which names the checkpoints that are held.
-func (t *Trail) begin(why string) error {
-	begun := t.cfg.Now()
-	if last := Begun(t.chain); begun.UnixMilli() <= last.UnixMilli() {
-		begun = last.Add(time.Millisecond)
+// beginChain starts a new chain and logs every known checkpoint in it, which links it to the earlier chains. The new
+// chain sorts after the current one even if the clock was set back. The caller holds mu.
+func (t *Log) beginChain(reason string) error {
+	start := t.cfg.Now()
+	if last := Begun(t.chain); start.UnixMilli() <= last.UnixMilli() {
+		start = last.Add(time.Millisecond)
 	}
-	chain := chainName(t.cfg.Node, t.cfg.Incarnation, begun)
+	chain := chainName(t.cfg.Node, t.cfg.Incarnation, start)
 	if err := os.Mkdir(filepath.Join(t.cfg.Dir, chain), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	t.chain = chain
-	t.saved = false
-	if err := errors.Join(t.save(), durable.SyncDir(t.cfg.Dir)); err != nil && !disk.IsFull(err) {
+	t.checkpointsSaved = false
+	if err := errors.Join(t.saveCheckpoints(), durable.SyncDir(t.cfg.Dir)); err != nil && !disk.IsFull(err) {
 		return err
 	}
 	for _, kind := range Kinds {
-		if err := t.writer(kind).begin(chain, Members{}.Event(EventBegan).Text("why", why)); err != nil {
+		if err := t.writer(kind).beginChain(chain, Members{}.Event(EventBegan).Text("why", reason)); err != nil {
 			return err
 		}
 	}
-	for _, c := range t.checkpoints() {
-		t.note(c)
+	for _, c := range t.latestCheckpointsLocked() {
+		t.logCheckpoint(c)
 	}
 	return nil
 }

@@ -12,9 +12,9 @@ import (
 func TestAStartGoesOnWithTheChain(t *testing.T) {
 	n := newNode(t, "a")
 	chain := n.Chain()
-	for round, end := range []func(*Trail) error{(*Trail).Close, (*Trail).Abort, (*Trail).Close} {
+	for round, end := range []func(*Log) error{(*Log).Close, (*Log).Abort, (*Log).Close} {
 		n.fill(Uses, 30)
-		must(t, errors.Join(n.Tend(), end(n.Trail)))
+		must(t, errors.Join(n.Maintain(), end(n.Log)))
 		n.open()
 		if started := n.events(Changes, EventStarted); n.Chain() != chain || started[round+1].AfterCrash != (round == 1) {
 			t.Errorf("round %d: chain %s, %+v", round, n.Chain(), started)
@@ -32,7 +32,7 @@ func TestAStopLeavesNoLineWithoutCheckpoint(t *testing.T) {
 	held, err := ReadCheckpoints(n.chainDir())
 	must(t, err)
 	for i, kind := range Kinds {
-		lines := n.lines(kind)
+		lines := n.records(kind)
 		if last := lines[len(lines)-1]; held[i].Lines != last.Number || held[i].Hash != last.Hash {
 			t.Errorf("%s end at %d, the checkpoint at %d", kind, last.Number, held[i].Lines)
 		}
@@ -63,14 +63,14 @@ func TestWhatPowerHasTakenIsSaid(t *testing.T) {
 		boot   string
 		damage func(first []byte) []byte
 		second bool // is there
-		want   told
+		want   eventFields
 	}{
-		"cut at a line":   {"second", func(b []byte) []byte { return b[:lineEnd(b, 7)] }, false, told{Cause: LostPower, After: 7, Seen: 7}},
-		"cut within one":  {"second", func(b []byte) []byte { return b[:lineEnd(b, 7)+9] }, false, told{Cause: LostPower, After: 7, Seen: 7}},
-		"a later file is": {"second", func(b []byte) []byte { return b[:lineEnd(b, 7)] }, true, told{Cause: LostPower, After: 7, Seen: 25}},
-		"a hole":          {"second", func(b []byte) []byte { clear(b[lineEnd(b, 6):][:512]); return b }, true, told{Cause: LostPower, After: 6, Seen: 25}},
-		"nothing":         {"second", func(b []byte) []byte { return b }, true, told{Cause: LostPower, After: 25, Seen: 25}},
-		"killed in one":   {"first", func(b []byte) []byte { return b[:lineEnd(b, 7)+9] }, false, told{Cause: LostTorn, After: 7, Seen: 7}},
+		"cut at a line":   {"second", func(b []byte) []byte { return b[:lineEnd(b, 7)] }, false, eventFields{Cause: LostPower, After: 7, Seen: 7}},
+		"cut within one":  {"second", func(b []byte) []byte { return b[:lineEnd(b, 7)+9] }, false, eventFields{Cause: LostPower, After: 7, Seen: 7}},
+		"a later file is": {"second", func(b []byte) []byte { return b[:lineEnd(b, 7)] }, true, eventFields{Cause: LostPower, After: 7, Seen: 25}},
+		"a hole":          {"second", func(b []byte) []byte { clear(b[lineEnd(b, 6):][:512]); return b }, true, eventFields{Cause: LostPower, After: 6, Seen: 25}},
+		"nothing":         {"second", func(b []byte) []byte { return b }, true, eventFields{Cause: LostPower, After: 25, Seen: 25}},
+		"killed in one":   {"first", func(b []byte) []byte { return b[:lineEnd(b, 7)+9] }, false, eventFields{Cause: LostTorn, After: 7, Seen: 7}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n, files := unsynced(t)
@@ -78,9 +78,9 @@ func TestWhatPowerHasTakenIsSaid(t *testing.T) {
 			if edit(t, files[0].Path, c.damage); !c.second {
 				must(t, os.Remove(files[1].Path))
 			}
-			n.config.Boot = c.boot
+			n.config.BootID = c.boot
 			n.open()
-			if lost := n.events(Uses, EventLost); n.Chain() != chain || !slices.Equal(lost, []told{c.want}) {
+			if lost := n.events(Uses, EventLost); n.Chain() != chain || !slices.Equal(lost, []eventFields{c.want}) {
 				t.Errorf("chain %s: %+v", n.Chain(), lost)
 			}
 			must(t, n.Abort())
@@ -107,7 +107,7 @@ func TestAStartHidesNoDamageOfWhatWasSigned(t *testing.T) {
 				t.Errorf("%s: %s was touched: %v", name, f.Path, err)
 			}
 		}
-		if n.chainDir() == old || n.events(Changes, EventBegan)[0].Why != BeganDamaged || !slices.Contains(n.follows(), filepath.Base(old)+"/uses/4") {
+		if n.chainDir() == old || n.events(Changes, EventBegan)[0].Why != BeganCorrupt || !slices.Contains(n.follows(), filepath.Base(old)+"/uses/4") {
 			t.Errorf("%s: chain %s follows %q", name, n.Chain(), n.follows())
 		}
 	}
@@ -141,12 +141,12 @@ func TestAnotherDiskOrNodeHasAnotherChain(t *testing.T) {
 func TestAFormerChainEndsWholeAndTellsItsLoss(t *testing.T) {
 	n, files := unsynced(t)
 	edit(t, files[1].Path, func(b []byte) []byte { return b[:len(b)-9] })
-	n.config.Node, n.config.Boot = "b", "second"
+	n.config.Node, n.config.BootID = "b", "second"
 	n.open()
-	must(t, n.Tend())
+	must(t, n.Maintain())
 	text, err := files[1].Read()
 	must(t, err)
-	last, err := files[1].lastLine()
+	last, err := files[1].lastHashedRecord()
 	if lines := slices.Collect(bytes.Lines(text)); err != nil || last.Number != 25 || !last.Body.Is(EventLost) || !bytes.Contains(lines[len(lines)-1], []byte(`"node":"a"`)) {
 		t.Errorf("it ends in %q, %v", lines[len(lines)-1], err)
 	}

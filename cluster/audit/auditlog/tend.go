@@ -15,53 +15,57 @@ import (
 	"meridian/store/durable"
 )
 
-// Due is signalled when a file is full, or the disk has failed.
-func (t *Trail) Due() <-chan struct{} { return t.due }
+// MaintenanceDue returns a channel that is signalled when [Log.Maintain] has work: a file is full or lost, or a write
+// has failed.
+func (t *Log) MaintenanceDue() <-chan struct{} { return t.maintenanceDue }
 
-// Tend packs full files, allocates the next ones, and tries a disk that has failed again. Where room is wanting, uses give way.
-func (t *Trail) Tend() error {
-	t.tending.Lock()
-	defer t.tending.Unlock()
+// Maintain retries failed writes, compresses full files, preallocates the next files, and starts a new chain if an open
+// file was lost. If the disk is full, it evicts the oldest files of uses.
+func (t *Log) Maintain() error {
+	t.maintenanceMu.Lock()
+	defer t.maintenanceMu.Unlock()
 	var errs []error
-	for _, w := range []*writer{t.uses, t.changes} { // without uses nothing is answered
-		errs = append(errs, t.withRoom(w.kind, w.repair), t.packAll(w), t.provide(w.kind))
+	for _, w := range []*writer{t.uses, t.changes} { // uses first: no request is served without that stream
+		errs = append(errs, t.retryWithEviction(w.kind, w.repair), t.compressClosedFiles(w), t.preallocate(w.kind))
 	}
-	return errors.Join(append(errs, t.replaceLost())...)
+	return errors.Join(append(errs, t.recoverFromLostFiles())...)
 }
 
-func (t *Trail) provide(kind Kind) error {
-	return t.withRoom(kind, func() error { return t.spares.provide(kind) })
+func (t *Log) preallocate(kind Kind) error {
+	return t.retryWithEviction(kind, func() error { return t.prealloc.ensure(kind) })
 }
 
-// withRoom does something, and again after each file of uses that has given way to it.
-func (t *Trail) withRoom(kind Kind, do func() error) error {
+// retryWithEviction calls do. As long as do fails because the disk is full, it evicts the oldest file of uses and tries
+// again. An uncompressed file is recycled as the spare file of the given kind.
+func (t *Log) retryWithEviction(kind Kind, do func() error) error {
 	for {
 		err := do()
 		if !disk.IsFull(err) {
 			return err
 		}
-		files, errList := t.atRest(Uses)
+		files, errList := t.closedFiles(Uses)
 		if errList != nil || len(files) == 0 {
 			return errors.Join(err, errList)
 		}
 		dispose := os.Remove
 		if !files[0].Packed() {
-			dispose = func(path string) error { return t.spares.recycle(kind, path) }
+			dispose = func(path string) error { return t.prealloc.recycle(kind, path) }
 		}
-		if errRemove := t.remove(files[:1], RemovedDiskFull, dispose); errRemove != nil {
+		if errRemove := t.removeFiles(files[:1], RemovedDiskFull, dispose); errRemove != nil {
 			return errors.Join(err, errRemove)
 		}
 	}
 }
 
-// restingFile is one that takes no more lines, and is synced.
-type restingFile struct {
+// closedFile is a file that is synced and receives no more records.
+type closedFile struct {
 	File
 	stream Stream
 }
 
-// atRest returns the files of a kind that are, of all chains, the oldest first.
-func (t *Trail) atRest(kind Kind) (resting []restingFile, err error) {
+// closedFiles returns the closed files of a kind in all local chains, oldest first. It omits the last file of the
+// current stream, because a restart resumes from that file.
+func (t *Log) closedFiles(kind Kind) (closed []closedFile, err error) {
 	chains, err := Chains(t.cfg.Dir)
 	if err != nil {
 		return nil, err
@@ -72,28 +76,31 @@ func (t *Trail) atRest(kind Kind) (resting []restingFile, err error) {
 			return nil, err
 		}
 		for _, f := range files {
-			resting = append(resting, restingFile{f, Stream{chain, kind}})
+			closed = append(closed, closedFile{f, Stream{chain, kind}})
 		}
 	}
-	stream, open := t.writer(kind).open() // after the list, which then has no later file
-	if last := len(resting) - 1; last >= 0 && resting[last].stream == stream {
-		resting = resting[:last] // a start goes on from it
+	// Ask for the open files after listing, so that the listing cannot contain a file that was opened later.
+	stream, open := t.writer(kind).openPaths()
+	if last := len(closed) - 1; last >= 0 && closed[last].stream == stream {
+		closed = closed[:last]
 	}
-	return slices.DeleteFunc(resting, func(f restingFile) bool { return slices.Contains(open, f.Path) }), nil
+	return slices.DeleteFunc(closed, func(f closedFile) bool { return slices.Contains(open, f.Path) }), nil
 }
 
-func (t *Trail) packAll(w *writer) error {
+// compressClosedFiles syncs w and compresses its closed files. If the disk is full, the work is left for a later call.
+// For uses, it first evicts the oldest compressed file, which frees about the space needed, and tries once more.
+func (t *Log) compressClosedFiles(w *writer) error {
 	if _, _, err := w.sync(); err != nil {
 		return err
 	}
-	files, err := t.atRest(w.kind)
+	files, err := t.closedFiles(w.kind)
 	for _, f := range files {
 		if f.Packed() {
 			continue
 		}
-		err := t.pack(f.File)
-		if oldest := files[0]; disk.IsFull(err) && w.kind == Uses && oldest.Packed() { // about as much as it takes
-			return errors.Join(t.remove(files[:1], RemovedDiskFull, os.Remove), ignoreFull(t.pack(f.File)))
+		err := t.compress(f.File)
+		if disk.IsFull(err) && w.kind == Uses && files[0].Packed() {
+			return errors.Join(t.removeFiles(files[:1], RemovedDiskFull, os.Remove), ignoreFull(t.compress(f.File)))
 		}
 		if err != nil {
 			return ignoreFull(err)
@@ -102,7 +109,7 @@ func (t *Trail) packAll(w *writer) error {
 	return err
 }
 
-// ignoreFull is for what can wait until there is room.
+// ignoreFull returns nil for a disk-full error, and err otherwise. It is for work that can wait for free space.
 func ignoreFull(err error) error {
 	if disk.IsFull(err) {
 		return nil
@@ -110,34 +117,37 @@ func ignoreFull(err error) error {
 	return err
 }
 
-// pack writes a file anew, without the zeros at its end. It goes block by block, which keeps the caches of those who answer.
-func (t *Trail) pack(f File) error {
+// compress replaces f with a compressed copy that omits the trailing zeros. It streams in small blocks, so that it does
+// not flush the CPU caches that request handlers use.
+func (t *Log) compress(f File) error {
 	fd, err := os.Open(f.Path)
 	if err != nil {
 		return err
 	}
 	defer fd.Close()
 	size, err := sizeWithoutZeros(fd)
-	if err == nil && t.packer == nil {
-		t.packer, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(64<<10))
+	if err == nil && t.encoder == nil {
+		t.encoder, err = zstd.NewWriter(nil,
+			zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(64<<10))
 	}
 	if err != nil {
 		return err
 	}
-	packed := bytes.NewBuffer(make([]byte, 0, min(size, maxFileBytes)/5))
-	t.packer.ResetContentSize(packed, size)
-	if _, err := t.packer.ReadFrom(io.LimitReader(fd, size)); err != nil {
+	compressed := bytes.NewBuffer(make([]byte, 0, min(size, maxFileBytes)/5))
+	t.encoder.ResetContentSize(compressed, size)
+	if _, err := t.encoder.ReadFrom(io.LimitReader(fd, size)); err != nil {
 		return err
 	}
-	if err := t.packer.Close(); err != nil {
+	if err := t.encoder.Close(); err != nil {
 		return err
 	}
-	if err := durable.WriteFile(f.Path+packedSuffix, packed.Bytes(), 0o600); err != nil {
+	if err := durable.WriteFile(f.Path+compressedSuffix, compressed.Bytes(), 0o600); err != nil {
 		return err
 	}
 	return os.Remove(f.Path)
 }
 
+// sizeWithoutZeros returns the size of f without its trailing zeros.
 func sizeWithoutZeros(f *os.File) (int64, error) {
 	info, err := f.Stat()
 	if err != nil {
@@ -156,24 +166,26 @@ func sizeWithoutZeros(f *os.File) (int64, error) {
 	return 0, nil
 }
 
-// Trim removes the changes that are too old at a time that the region agrees on, and the uses that take too much room.
-func (t *Trail) Trim(now time.Time) error {
-	t.tending.Lock()
-	defer t.tending.Unlock()
+// Trim applies retention: it removes the changes that are older than KeepChanges and the uses that exceed KeepUses. now
+// must be a time that the region agrees on, not just the local clock. Trim does nothing while the node is sealed,
+// because a removal has to be signed.
+func (t *Log) Trim(now time.Time) error {
+	t.maintenanceMu.Lock()
+	defer t.maintenanceMu.Unlock()
 	if t.cfg.Key() == nil {
 		return nil
 	}
-	err := errors.Join(t.trimChanges(now), t.trimUses(), t.noteOldest(t.changes), t.noteOldest(t.uses))
+	err := errors.Join(t.trimChanges(now), t.trimUses(), t.updateOldestAge(t.changes), t.updateOldestAge(t.uses))
 	chains, errList := Chains(t.cfg.Dir)
 	if errList == nil {
-		t.forget(now, chains)
-		errList = t.removeEmpty(chains)
+		t.expireCheckpoints(now, chains)
+		errList = t.removeEmptyChains(chains)
 	}
 	return errors.Join(err, errList)
 }
 
-// noteOldest notes the age of the oldest line of a kind.
-func (t *Trail) noteOldest(w *writer) error {
+// updateOldestAge updates the age of the oldest record of w's kind, for [Log.Stats].
+func (t *Log) updateOldestAge(w *writer) error {
 	chains, err := Chains(t.cfg.Dir)
 	if err != nil {
 		return err
@@ -184,51 +196,57 @@ func (t *Trail) noteOldest(w *writer) error {
 			return err
 		}
 		if len(files) > 0 {
-			w.oldestAge.Store(int64(max(0, t.cfg.Now().Sub(files[0].Began))))
+			w.oldestAge.Store(int64(max(0, t.cfg.Now().Sub(files[0].Start))))
 			break
 		}
 	}
 	return nil
 }
 
-func (t *Trail) trimChanges(now time.Time) error {
-	files, _, err := t.measure(t.changes)
+// trimChanges removes the oldest files of changes whose records are all older than KeepChanges.
+func (t *Log) trimChanges(now time.Time) error {
+	files, _, err := t.measureFiles(t.changes)
 	old := 0
-	for ; err == nil && old < len(files) && now.Sub(files[old].Began) > t.cfg.KeepChanges+fileSpan; old++ {
+	for ; err == nil && old < len(files) && now.Sub(files[old].Start) > t.cfg.KeepChanges+maxFileAge; old++ {
 		var last Line
-		last, err = files[old].lastLine()
-		if err != nil || now.Sub(last.Time) <= t.cfg.KeepChanges { // on a full disk it took lines for longer
+		last, err = files[old].lastHashedRecord()
+		// Check the last record too: on a full disk, a file can receive records for longer than maxFileAge.
+		if err != nil || now.Sub(last.Time) <= t.cfg.KeepChanges {
 			break
 		}
 	}
-	return errors.Join(err, t.remove(files[:old], RemovedByKeep, os.Remove))
+	return errors.Join(err, t.removeFiles(files[:old], RemovedByKeep, os.Remove))
 }
 
-// trimUses leaves room for the writes that the node would take without a trail, but for a few files.
-func (t *Trail) trimUses() error {
-	files, sizes, err := t.measure(t.uses)
-	free, errFree := t.cfg.Free(t.cfg.Dir)
+// trimUses removes the oldest files of uses until they fit into KeepUses. It lowers that limit if necessary to leave
+// MinFree bytes free, so that the audit log does not make the node reject writes. It never lowers the limit below four
+// files.
+func (t *Log) trimUses() error {
+	files, sizes, err := t.measureFiles(t.uses)
+	free, errFree := t.cfg.FreeBytes(t.cfg.Dir)
 	if err = errors.Join(err, errFree); err != nil {
 		return err
 	}
-	size := t.uses.bytes.Load()
-	why := RemovedByKeep
+	size := t.uses.diskBytes.Load()
+	reason := RemovedByKeep
 	limit := t.cfg.KeepUses
-	if room := max(size+int64(min(free, 1<<62))-int64(t.cfg.MinFree)-2*t.cfg.FileBytes, 4*t.cfg.FileBytes); room < limit {
-		why = RemovedDiskFull
-		limit = room
+	available := size + int64(min(free, 1<<62)) - int64(t.cfg.MinFree) - 2*t.cfg.FileBytes
+	if diskLimit := max(available, 4*t.cfg.FileBytes); diskLimit < limit {
+		reason = RemovedDiskFull
+		limit = diskLimit
 	}
-	over := 0
-	for ; over < len(files) && size > limit; over++ {
-		size -= sizes[over]
+	evictCount := 0
+	for ; evictCount < len(files) && size > limit; evictCount++ {
+		size -= sizes[evictCount]
 	}
-	t.uses.bytes.Store(size)
-	return t.remove(files[:over], why, os.Remove)
+	t.uses.diskBytes.Store(size)
+	return t.removeFiles(files[:evictCount], reason, os.Remove)
 }
 
-// measure returns the files at rest with their sizes, and notes the sum, with the open file and the next.
-func (t *Trail) measure(w *writer) (files []restingFile, sizes []int64, err error) {
-	files, err = t.atRest(w.kind)
+// measureFiles returns the closed files of w's kind and their sizes. It stores the total in w.diskBytes, adding
+// FileBytes each for the open file and the spare file.
+func (t *Log) measureFiles(w *writer) (files []closedFile, sizes []int64, err error) {
+	files, err = t.closedFiles(w.kind)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -239,26 +257,27 @@ func (t *Trail) measure(w *writer) (files []restingFile, sizes []int64, err erro
 			return nil, nil, err
 		}
 		sizes = append(sizes, info.Size())
-		sum = sum + info.Size()
+		sum += info.Size()
 	}
-	w.bytes.Store(sum)
+	w.diskBytes.Store(sum)
 	return files, sizes, nil
 }
 
-// remove disposes of the oldest files of a kind, once signed lines say so.
-func (t *Trail) remove(files []restingFile, why string, dispose func(path string) error) error {
+// removeFiles logs a signed removal for each stream in files, and then calls dispose for each file. The files must be
+// the oldest of their kind, in order.
+func (t *Log) removeFiles(files []closedFile, reason string, dispose func(path string) error) error {
 	if len(files) == 0 {
 		return nil
 	}
 	for i, f := range files {
 		if i+1 == len(files) || files[i+1].stream != f.stream {
-			if err := t.announce(f, why); err != nil {
+			if err := t.logRemoval(f, reason); err != nil {
 				return err
 			}
 		}
 	}
-	if why == RemovedDiskFull {
-		t.gaveWay.Add(uint64(len(files)))
+	if reason == RemovedDiskFull {
+		t.diskFullEvictions.Add(uint64(len(files)))
 	}
 	for _, f := range files {
 		if err := dispose(f.Path); err != nil {
@@ -269,47 +288,58 @@ func (t *Trail) remove(files []restingFile, why string, dispose func(path string
 	return nil
 }
 
-// announce says that the lines up to the end of a file are removed. On a full disk that may reach it only when they are.
-func (t *Trail) announce(f restingFile, why string) error {
+// logRemoval signs, logs and stores a removal of all records up to the end of f. A full disk is not an error here: the
+// removal may reach the disk only after the files are gone.
+func (t *Log) logRemoval(f closedFile, reason string) error {
 	key := t.cfg.Key()
 	if key == nil {
 		return ErrSealed
 	}
-	last, err := f.lastLine()
+	last, err := f.lastHashedRecord()
 	if err != nil {
 		return err
 	}
-	c, err := key.Signed(Checkpoint{Stream: f.stream, Lines: last.Number, Hash: last.Hash, Time: t.cfg.Now(), Removed: why, Until: last.Time})
+	c, err := key.SignCheckpoint(Checkpoint{
+		Stream:  f.stream,
+		Lines:   last.Number,
+		Hash:    last.Hash,
+		Time:    t.cfg.Now(),
+		Removed: reason,
+		Until:   last.Time,
+	})
 	if err != nil {
 		return err
 	}
 	kind := f.stream.Kind
-	t.owe(kind, Members{}.Event(EventRemoved).Text("why", why).Text("up_to", ID(f.stream, c.Lines)).Text("note", c.Note), owed)
+	event := Members{}.Event(EventRemoved).Text("why", reason).Text("up_to", ID(f.stream, c.Lines)).Text("note", c.Note)
+	t.writeInternal(kind, event, modeQueue)
 	_, _, err = t.writer(kind).sync()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.hold(c)
-	return errors.Join(ignoreFull(err), ignoreFull(t.save()))
+	t.storeCheckpoint(c)
+	return errors.Join(ignoreFull(err), ignoreFull(t.saveCheckpoints()))
 }
 
-// lastLine is the last that has a hash. A file that has none stays damaged for whoever verifies what follows.
-func (f File) lastLine() (Line, error) {
+// lastHashedRecord returns the file's last record that ends a group. If a corrupt file has none, it returns a
+// placeholder with the file's first number and no hash, so that a verifier still sees the corruption after the file is
+// removed.
+func (f File) lastHashedRecord() (Line, error) {
 	text, err := f.Read()
 	if err != nil && !errors.Is(err, ErrUnreadable) {
 		return Line{}, err
 	}
 	for len(text) > 0 {
 		at := bytes.LastIndexByte(text[:len(text)-1], '\n') + 1
-		if l, _ := ParseLine(text[at:]); l.Hashed > 0 {
-			return l, nil
+		if rec, _ := ParseLine(text[at:]); rec.HashedBytes > 0 {
+			return rec, nil
 		}
 		text = text[:at]
 	}
-	return Line{Number: f.First, Time: f.Began}, nil
+	return Line{Number: f.First, Time: f.Start}, nil
 }
 
-// removeEmpty removes the folders of former chains that have no lines any more.
-func (t *Trail) removeEmpty(chains []string) error {
+// removeEmptyChains removes the directories of earlier chains that contain nothing but CHECKPOINTS.
+func (t *Log) removeEmptyChains(chains []string) error {
 	for _, chain := range chains {
 		dir := filepath.Join(t.cfg.Dir, chain)
 		if chain == t.Chain() {

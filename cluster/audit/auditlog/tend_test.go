@@ -15,10 +15,10 @@ import (
 func (n *node) flood(lines int) {
 	n.tb.Helper()
 	for range lines {
-		must(n.tb, n.Write(Uses, use(rand.Text()+rand.Text())))
+		must(n.tb, n.Write(Uses, useEvent(rand.Text()+rand.Text())))
 		select {
-		case <-n.Due():
-			must(n.tb, errors.Join(n.Tend(), n.Trim(n.now())))
+		case <-n.MaintenanceDue():
+			must(n.tb, errors.Join(n.Maintain(), n.Trim(n.now())))
 		default:
 		}
 	}
@@ -47,7 +47,7 @@ func TestUsesAreKeptBySizeAndPushNoChangeOut(t *testing.T) {
 		t.Errorf("%+v, %v", last, err)
 	}
 	must(t, n.Abort())
-	if n.open(); n.events(Changes, EventBegan)[0].Why != BeganNew || len(n.lines(Uses)) == 0 {
+	if n.open(); n.events(Changes, EventBegan)[0].Why != BeganNew || len(n.records(Uses)) == 0 {
 		t.Error("the chain does not go on")
 	}
 }
@@ -56,17 +56,17 @@ func TestChangesAreKeptByTime(t *testing.T) {
 	const keep = 72 * time.Hour
 	n := newNode(t, "a", func(c *Config) { c.KeepChanges = keep })
 	began := n.now()
-	n.clock.Add(int64(fileSpan - time.Second))
+	n.clock.Add(int64(maxFileAge - time.Second))
 	n.fill(Changes, 1) // the last that the first file takes
 	n.clock.Add(int64(time.Second))
 	n.fill(Changes, 1)
-	must(t, errors.Join(n.Tend(), n.Trim(began.Add(keep+fileSpan))))
+	must(t, errors.Join(n.Maintain(), n.Trim(began.Add(keep+maxFileAge))))
 	n.sealed.Store(true)
 	if must(t, n.Trim(began.Add(10*keep))); len(n.events(Changes, "use")) != 2 {
 		t.Error("removed too early, or unsigned")
 	}
 	n.sealed.Store(false)
-	must(t, n.Trim(began.Add(keep+fileSpan+time.Second)))
+	must(t, n.Trim(began.Add(keep+maxFileAge+time.Second)))
 	if said := n.events(Changes, EventRemoved); len(n.events(Changes, "use")) != 1 || len(said) != 1 {
 		t.Errorf("%+v", said)
 	}
@@ -103,7 +103,7 @@ func TestUsesGiveWayBeforeWritesAreRefused(t *testing.T) {
 			t.Errorf("with %d free %d of %d bytes are left", c.free, n.bytesOf(Uses), size)
 		}
 	}
-	if said := n.events(Uses, EventRemoved); said[len(said)-1].Why != RemovedDiskFull || n.Stats(Uses).GaveWay == 0 {
+	if said := n.events(Uses, EventRemoved); said[len(said)-1].Why != RemovedDiskFull || n.Stats(Uses).EvictedDiskFull == 0 {
 		t.Errorf("%+v", said)
 	}
 }
@@ -112,7 +112,7 @@ func TestPackingLeavesOutTheZerosAtTheEnd(t *testing.T) {
 	n := newNode(t, "a")
 	for _, c := range []struct{ text, zeros int }{{0, 0}, {0, 9}, {9, 0}, {9, 40 << 10}, {200 << 10, 16 << 10}} {
 		f, want := File{Path: filepath.Join(t.TempDir(), "f")}, bytes.Repeat([]byte{'x'}, c.text)
-		must(t, errors.Join(os.WriteFile(f.Path, slices.Concat(want, make([]byte, c.zeros)), 0o600), n.pack(f)))
+		must(t, errors.Join(os.WriteFile(f.Path, slices.Concat(want, make([]byte, c.zeros)), 0o600), n.compress(f)))
 		if got, err := f.Read(); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("%+v: %d bytes, %v", c, len(got), err)
 		}

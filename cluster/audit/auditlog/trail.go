@@ -15,7 +15,7 @@ import (
 	"meridian/cluster/disk"
 )
 
-// What is kept unless it is configured, and the least that may be.
+// Default and minimum values of [Config.KeepChanges] and [Config.KeepUses].
 const (
 	DefaultKeepChanges = 400 * 24 * time.Hour
 	DefaultKeepUses    = 1 << 30
@@ -23,81 +23,90 @@ const (
 	MinKeepUses        = 4 << 20
 )
 
-// Config says where a trail is, and what it keeps.
+// Config configures the location and retention of a [Log].
 type Config struct {
 	Dir         string
 	Node        string
-	Incarnation []byte // of the node's disk: four bytes or more
+	Incarnation []byte // identifies the node's disk; at least four bytes
 
-	KeepChanges time.Duration
-	KeepUses    int64  // bytes on disk
-	SyncAlways  bool   // a line counts as written when it is synced
-	MinFree     uint64 // bytes of the volume that uses leave to others
+	KeepChanges time.Duration // how long changes are kept
+	KeepUses    int64         // disk space for uses, in bytes
+	SyncAlways  bool          // sync each group before its writes return
+	MinFree     uint64        // uses are evicted to keep this many bytes of the volume free
 
-	// Key returns the region's; nil while the node is sealed. Then nothing is signed, and nothing removed.
-	Key func() *Key
-	// Members returns those of the region.
+	// Key returns the region's signing key, or nil while the node is sealed. Without the key, nothing is signed or
+	// removed.
+	Key func() *SigningKey
+	// Members returns the ids of the region's members.
 	Members func() []string
-	// Watched makes a call that must not hang. Default: it may.
-	Watched func(name string, call func() error) error
-	Logger  *slog.Logger
+	// Watchdog runs a disk operation that must not hang. By default, the operation is not monitored.
+	Watchdog func(name string, call func() error) error
+	Logger   *slog.Logger
 
-	// Seams for tests.
-	FileBytes int64
+	// The remaining fields are overridden only by tests.
+	FileBytes int64 // size at which a file is full
 	Now       func() time.Time
-	Free      func(dir string) (uint64, error)
-	Boot      string // tells the runs of the host apart
+	FreeBytes func(dir string) (uint64, error)
+	BootID    string // changes when the host reboots
 }
 
 func (c *Config) setDefaults() {
 	c.KeepChanges = cmp.Or(c.KeepChanges, DefaultKeepChanges)
 	c.KeepUses = cmp.Or(c.KeepUses, DefaultKeepUses)
 	c.FileBytes = cmp.Or(c.FileBytes, min(max(c.KeepUses/256, 512<<10), 16<<20))
-	c.Boot = cmp.Or(c.Boot, bootID())
+	c.BootID = cmp.Or(c.BootID, bootID())
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	if c.Watched == nil {
-		c.Watched = func(_ string, call func() error) error { return call() }
+	if c.Watchdog == nil {
+		c.Watchdog = func(_ string, call func() error) error { return call() }
 	}
-	if c.Free == nil {
-		c.Free = disk.FreeBytes
+	if c.FreeBytes == nil {
+		c.FreeBytes = disk.FreeBytes
 	}
 }
 
-// Trail is a node's folder, as that writes it. Whoever has opened it calls Checkpoint and Trim every few seconds, and Tend
-// whenever it is Due.
-type Trail struct {
-	cfg           Config
-	folder        *os.File // locked
-	changes, uses *writer
-	spares        spares
-	due           chan struct{}
-	tending       sync.Mutex // files are packed or removed; taken before mu
-	packer        *zstd.Encoder
-	gaveWay       atomic.Uint64
+// Log is a node's audit directory, opened for writing. It is safe for concurrent use.
+//
+// A Log has no goroutines. Its owner must call Checkpoint and Trim every few seconds, and Maintain whenever
+// MaintenanceDue is signalled.
+type Log struct {
+	cfg               Config
+	lockedDir         *os.File // holds the file lock on cfg.Dir
+	changes, uses     *writer
+	prealloc          preallocator
+	maintenanceDue    chan struct{}
+	maintenanceMu     sync.Mutex    // held while compressing or removing files; taken before mu
+	encoder           *zstd.Encoder // created on first use; guarded by maintenanceMu
+	diskFullEvictions atomic.Uint64 // files
 
-	mu    sync.Mutex
-	chain string
-	held  map[heldAs]Checkpoint
-	saved bool // held is in the chain's file
+	mu               sync.Mutex // guards the fields below
+	chain            string     // name of the chain that is being written
+	checkpoints      map[checkpointSlot]Checkpoint
+	checkpointsSaved bool // the chain's CHECKPOINTS file is up to date
 }
 
-// Open goes on with the folder's chain, or begins one. Lines that it can't write yet are written as soon as it can.
-func Open(cfg Config) (*Trail, error) {
+// Open locks cfg.Dir and resumes its newest chain, or starts a new chain. If the disk is full, the startup records are
+// queued and written as soon as there is space.
+func Open(cfg Config) (*Log, error) {
 	cfg.setDefaults()
 	if err := os.MkdirAll(cfg.Dir, 0o700); err != nil {
 		return nil, err
 	}
-	folder, err := lockDir(cfg.Dir)
+	lockedDir, err := lockDir(cfg.Dir)
 	if err != nil {
 		return nil, err
 	}
-	t := &Trail{
-		cfg: cfg, folder: folder, spares: spares{dir: cfg.Dir, bytes: cfg.FileBytes}, due: make(chan struct{}, 1), held: map[heldAs]Checkpoint{},
+	t := &Log{
+		cfg:            cfg,
+		lockedDir:      lockedDir,
+		prealloc:       preallocator{dir: cfg.Dir, fileBytes: cfg.FileBytes},
+		maintenanceDue: make(chan struct{}, 1),
+		checkpoints:    map[checkpointSlot]Checkpoint{},
 	}
-	t.changes, t.uses = &writer{trail: t, kind: Changes}, &writer{trail: t, kind: Uses}
+	t.changes = &writer{log: t, kind: Changes}
+	t.uses = &writer{log: t, kind: Uses}
 	if err := t.start(); err != nil {
 		return nil, errors.Join(err, t.Abort())
 	}
@@ -105,31 +114,38 @@ func Open(cfg Config) (*Trail, error) {
 }
 
 func lockDir(dir string) (*os.File, error) {
-	folder, err := os.Open(dir)
-	if err == nil && !disk.TryLock(folder) {
-		return nil, errors.Join(fmt.Errorf("another node writes its audit trail to %s", dir), folder.Close())
+	locked, err := os.Open(dir)
+	if err == nil && !disk.TryLock(locked) {
+		return nil, errors.Join(fmt.Errorf("another node writes its audit trail to %s", dir), locked.Close())
 	}
-	return folder, err
+	return locked, err
 }
 
-func (t *Trail) writer(kind Kind) *writer {
+func (t *Log) writer(kind Kind) *writer {
 	if kind == Changes {
 		return t.changes
 	}
 	return t.uses
 }
 
-// Write returns when a line is written. After an error ([ErrLate]: it will be) what it tells of must not be done or answered.
-func (t *Trail) Write(kind Kind, body Members) error { return t.writer(kind).write(body, refusable) }
+// Write appends a record and returns when it has been written to the file. After an error, the caller must not perform
+// or respond to the request that the record describes. If the error wraps [ErrQueued], the record will still be written
+// once the disk recovers.
+func (t *Log) Write(kind Kind, body Members) error { return t.writer(kind).write(body, modeReject) }
 
-// Owe is Write for what has happened already: while the disk fails the line waits in memory, if there is room.
-func (t *Trail) Owe(kind Kind, body Members) error { return t.writer(kind).write(body, owed) }
+// WriteOrQueue is Write for what has happened already: while the disk fails the line waits in memory, if there is room.
+func (t *Log) WriteOrQueue(kind Kind, body Members) error {
+	return t.writer(kind).write(body, modeQueue)
+}
 
-// owe is Owe where nobody waits for the line. A failure is logged, and Err tells it.
-func (t *Trail) owe(kind Kind, body Members, p priority) { _ = t.writer(kind).write(body, p) }
+// writeInternal is Owe where nobody waits for the line. A failure is logged, and Err tells it.
+func (t *Log) writeInternal(kind Kind, body Members, mode writeMode) {
+	_ = t.writer(kind).write(body, mode)
+}
 
-// Err returns why requests are refused. A disk without room for changes refuses writes alone, as it would without a trail.
-func (t *Trail) Err() error {
+// Err returns the failure because of which all requests must be rejected, or nil. A lack of space for changes is not
+// such a failure: it only rejects writes, as a full disk would without an audit log.
+func (t *Log) Err() error {
 	if f := t.uses.failure.Load(); f != nil {
 		return f
 	}
@@ -139,50 +155,51 @@ func (t *Trail) Err() error {
 	return nil
 }
 
-// Dir is the node's folder.
-func (t *Trail) Dir() string { return t.cfg.Dir }
+// Dir returns the node's audit directory.
+func (t *Log) Dir() string { return t.cfg.Dir }
 
-// Chain is the one that is written.
-func (t *Trail) Chain() string {
+// Chain returns the name of the chain that is being written.
+func (t *Log) Chain() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.chain
 }
 
-// Sync puts the lines of a kind on disk, and returns the last of them: no loss of power gives its number to another.
-func (t *Trail) Sync(kind Kind) (s Stream, lines uint64, err error) {
+// Sync flushes the written records of a kind to disk. It returns the current stream and the number of its last record.
+// If err is nil, a power loss can no longer cause that number to be reused.
+func (t *Log) Sync(kind Kind) (s Stream, lastRecord uint64, err error) {
 	s, end, err := t.writer(kind).sync()
-	return s, end.lines, err
+	return s, end.lastRecord, err
 }
 
-// Stats are the figures of one kind.
+// Stats are the statistics of one kind of records.
 type Stats struct {
-	Lines     uint64        // written by this process
-	Bytes     int64         // on disk, as of the last Trim
-	GaveWay   uint64        // files that were removed for want of room
-	Evicted   uint64        // files that were removed for that reason or because of the limits
-	Lost      uint64        // open files that another program removed
-	OldestAge time.Duration // of the oldest line, as of the last Trim
-	Failing   bool
+	Records         uint64        // written by this process
+	Bytes           int64         // on disk, as of the last Trim
+	EvictedDiskFull uint64        // files removed for lack of disk space; only for uses
+	Evicted         uint64        // files removed for lack of disk space or by retention
+	Lost            uint64        // open files that another program removed
+	OldestAge       time.Duration // age of the oldest record, as of the last Trim
+	Failing         bool          // writes are failing, or the log is closed
 }
 
-// Stats returns those of a kind.
-func (t *Trail) Stats(kind Kind) Stats {
+// Stats returns the statistics of a kind.
+func (t *Log) Stats(kind Kind) Stats {
 	w := t.writer(kind)
-	s := Stats{Lines: w.written.Load(), Bytes: w.bytes.Load(), Failing: w.failure.Load() != nil}
+	s := Stats{Records: w.written.Load(), Bytes: w.diskBytes.Load(), Failing: w.failure.Load() != nil}
 	s.Evicted = w.evicted.Load()
 	s.Lost = w.lostCount.Load()
 	s.OldestAge = time.Duration(w.oldestAge.Load())
 	if kind == Uses {
-		s.GaveWay = t.gaveWay.Load()
+		s.EvictedDiskFull = t.diskFullEvictions.Load()
 	}
 	return s
 }
 
-// Close ends the trail so that a checkpoint covers every line.
-func (t *Trail) Close() error {
-	err := t.Owe(Changes, Members{}.Event(EventStopped))
-	for range 2 { // the second is of the lines that hold the first
+// Close logs the "stopped" event, signs checkpoints that cover every record, and closes the log.
+func (t *Log) Close() error {
+	err := t.WriteOrQueue(Changes, Members{}.Event(EventStopped))
+	for range 2 { // the second round covers the records that log the first round's checkpoints
 		err = cmp.Or(err, t.Checkpoint())
 	}
 	if err == nil {
@@ -191,7 +208,7 @@ func (t *Trail) Close() error {
 	return errors.Join(err, t.Abort())
 }
 
-// Abort ends it as a kill would.
-func (t *Trail) Abort() error {
-	return errors.Join(t.changes.close(), t.uses.close(), t.folder.Close())
+// Abort closes the log without syncing or signing, which leaves the files as a crash would.
+func (t *Log) Abort() error {
+	return errors.Join(t.changes.close(), t.uses.close(), t.lockedDir.Close())
 }

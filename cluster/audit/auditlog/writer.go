@@ -14,144 +14,155 @@ import (
 )
 
 const (
-	// maxGroupBytes is from where on a group takes no more lines.
+	// maxGroupBytes is the size at which a group accepts no more records.
 	maxGroupBytes = 1 << 20
-	// keptGroupBytes is the most room that is kept from one group for the next.
-	keptGroupBytes = 64 << 10
-	// fileSpan is for how long a file takes lines, so that they can be removed by their age.
-	fileSpan = 24 * time.Hour
+	// maxRetainedGroupBytes is the largest group buffer that is reused for the next group.
+	maxRetainedGroupBytes = 64 << 10
+	// maxFileAge is how long a file receives records. Retention removes whole files, so a file must not span a long
+	// time.
+	maxFileAge = 24 * time.Hour
 )
 
-// ErrClosed says that the trail takes no more lines.
+// ErrClosed is returned for a write to a closed log.
 var ErrClosed = errors.New("the audit trail is closed")
 
-// ErrLate is beside the error of a line that is written all the same, once the disk takes it.
-var ErrLate = errors.New("a line waits")
+// ErrQueued accompanies a write error if the record stays queued and will be written once the disk recovers.
+var ErrQueued = errors.New("a line waits")
 
-// writer writes the lines of one kind. Whoever finds it idle writes at once; what comes meanwhile is the next group.
+// writer appends the records of one kind, with group commit. A caller that finds the writer idle writes immediately.
+// Records that arrive during that write form the next group, which the first of their callers writes for all.
+//
+// After a disk error the writer rejects records until repair succeeds. The lock order is syncMu, writeMu, mu.
 type writer struct {
-	trail *Trail
-	kind  Kind
+	log  *Log
+	kind Kind
 
-	syncing sync.Mutex // one sync at a time; taken first
-	writing sync.Mutex // guards what is on its way to the disk; taken before mu
-	out     group      // is being written, or could not be
-	end     mark       // of what is written
-	file    *openFile
-	filled  []*openFile // not yet synced and closed
-	lost    []*openFile // not yet recorded
+	syncMu   sync.Mutex     // serializes sync, repair and close
+	writeMu  sync.Mutex     // held while writing a group; guards the fields below
+	flushing group          // the group that is being written, or whose write failed
+	end      streamPosition // end of the last written group
+	file     *openFile      // the current file; nil before the stream's first write
+	retired  []*openFile    // earlier files that are not yet synced and closed
+	lost     []*openFile    // lost files that are not yet logged
 
-	mu      sync.Mutex
-	head    // of the stream that is written
-	pending group
-	number  uint64 // of the last line that was taken
-	news    uint64
-	taken   uint64 // lines by this process
+	mu              sync.Mutex // guards the fields below
+	headerFormatter            // for the current stream; changing the stream also needs writeMu
+	pending         group      // the group that is collecting records
+	lastNumber      uint64     // number of the last enqueued record
+	lastSubstantive uint64     // see Checkpoint.LastSubstantive
+	enqueued        uint64     // records enqueued by this process; the count is a record's ticket
 
-	written atomic.Uint64 // of those
-	failure atomic.Pointer[failure]
-	bytes   atomic.Int64 // on disk, of all chains
+	written   atomic.Uint64                // ticket of the last written record
+	failure   atomic.Pointer[writeFailure] // nil while writes succeed
+	diskBytes atomic.Int64                 // size of this kind's files in all chains
 
-	evicted, lostCount atomic.Uint64 // files
-	oldestAge          atomic.Int64
+	evicted, lostCount atomic.Uint64 // numbers of files
+	oldestAge          atomic.Int64  // a time.Duration
 }
 
-// mark is a place between two groups.
-type mark struct {
-	lines, news uint64
-	hash        Hash
+// streamPosition is a position in a stream at the end of a group.
+type streamPosition struct {
+	lastRecord, lastSubstantive uint64
+	hash                        Hash
 }
 
-// group is lines that are written at once. Until it is sealed the last has no end.
+// group is a batch of records that is written in one call. Its last record lacks the hash and CRC until writeGroup adds
+// them.
 type group struct {
-	text  []byte
-	last  int // where that begins
-	began time.Time
-	end   mark
-	taken uint64
+	text             []byte
+	lastRecordOffset int            // where the last record starts in text
+	start            time.Time      // time of the first record
+	end              streamPosition // set by swapGroups; the hash is zero until writeGroup computes it
+	lastTicket       uint64
 }
 
+// openFile is a file that the writer has open.
 type openFile struct {
 	File
 	stream       Stream
-	last         uint64 // the number of its last line
+	lastRecord   uint64
 	fd           *os.File
-	size, synced int64
-	listed       bool // its name is synced
-	lost         bool // the file is or was in writer.lost
+	size, synced int64 // bytes written, and bytes synced
+	dirSynced    bool  // its name is synced
+	lost         bool  // the file is or was in writer.lost
 
 	warnedUnreadable bool // a read error was logged; guarded by writer.syncing
 }
 
-// failure is an error of the disk, until that takes lines again.
-type failure struct {
+// writeFailure is a disk error that stays in effect until repair succeeds.
+type writeFailure struct {
 	error
-	since   time.Time
-	after   uint64 // the last line that was written
-	refused atomic.Uint64
+	since    time.Time
+	after    uint64        // number of the last record written before the error
+	rejected atomic.Uint64 // records rejected since then
 }
 
-func (f *failure) Unwrap() error { return f.error }
+func (f *writeFailure) Unwrap() error { return f.error }
 
-// priority is how a line is treated.
-type priority uint8
+// writeMode says what happens to a record while the disk is failing, and whether the record is substantive.
+type writeMode uint8
 
 const (
-	refusable priority = iota // of what is not done unless it is written
-	owed                      // of what has happened: it waits in memory while the disk fails
-	quiet                     // owed, and no reason for a line with a checkpoint
+	// modeReject rejects the record. It is for an action that can still be denied.
+	modeReject writeMode = iota
+	// modeQueue queues the record in memory. It is for an action that has already happened.
+	modeQueue
+	// modeQueueCheckpoint is like modeQueue, but the record is not substantive: see Checkpoint.LastSubstantive.
+	modeQueueCheckpoint
 )
 
-// write returns when the line is written.
-func (w *writer) write(body Members, p priority) error {
+// write enqueues a record and returns when it has been written. If the pending group is full, write first flushes that
+// group. If the disk is failing, mode decides whether the record is rejected or queued.
+func (w *writer) write(body Members, mode writeMode) error {
 	w.mu.Lock()
 	for {
 		full := len(w.pending.text) >= maxGroupBytes
-		if f := w.failure.Load(); f != nil && (p == refusable || full || f.error == ErrClosed) {
+		if f := w.failure.Load(); f != nil && (mode == modeReject || full || f.error == ErrClosed) {
 			w.mu.Unlock()
-			f.refused.Add(1)
+			f.rejected.Add(1)
 			return f
 		}
 		if !full {
 			break
 		}
-		last := w.taken
+		last := w.enqueued
 		w.mu.Unlock()
-		_ = w.await(last) // a failure is found above
+		_ = w.flushThrough(last) // the next iteration sees a failure
 		w.mu.Lock()
 	}
-	ticket := w.take(body, p)
+	ticket := w.enqueue(body, mode)
 	w.mu.Unlock()
-	err := w.await(ticket)
+	err := w.flushThrough(ticket)
 	if err != nil {
-		return fmt.Errorf("%w; %w", err, ErrLate)
+		return fmt.Errorf("%w; %w", err, ErrQueued)
 	}
 	return nil
 }
 
-// take adds a line to the next group.
-func (w *writer) take(body Members, p priority) (ticket uint64) {
+// enqueue adds a record to the pending group and returns its ticket for flushThrough. The caller holds mu.
+func (w *writer) enqueue(body Members, mode writeMode) (ticket uint64) {
 	g := &w.pending
-	now := w.trail.cfg.Now()
+	now := w.log.cfg.Now()
 	if len(g.text) == 0 {
-		g.began = now
+		g.start = now
 	} else {
-		g.text = appendCRC(g.text, g.text[g.last:])
+		g.text = appendCRC(g.text, g.text[g.lastRecordOffset:])
 	}
-	w.number++
-	if p != quiet {
-		w.news = w.number
+	w.lastNumber++
+	if mode != modeQueueCheckpoint {
+		w.lastSubstantive = w.lastNumber
 	}
-	g.last = len(g.text)
-	g.text = append(w.head.appendTo(g.text, w.number, now), body...)
-	w.taken++
-	return w.taken
+	g.lastRecordOffset = len(g.text)
+	g.text = append(w.headerFormatter.appendTo(g.text, w.lastNumber, now), body...)
+	w.enqueued++
+	return w.enqueued
 }
 
-// await returns when a line is written, by the caller or by another.
-func (w *writer) await(ticket uint64) error {
-	w.writing.Lock()
-	defer w.writing.Unlock()
+// flushThrough returns when the record with the given ticket has been written. Unless another goroutine has already
+// written it, flushThrough writes the whole pending group.
+func (w *writer) flushThrough(ticket uint64) error {
+	w.writeMu.Lock()
+	defer w.writeMu.Unlock()
 	if w.written.Load() >= ticket {
 		return nil
 	}
@@ -159,84 +170,95 @@ func (w *writer) await(ticket uint64) error {
 		return f
 	}
 	w.mu.Lock()
-	w.swap()
+	w.swapGroups()
 	w.mu.Unlock()
-	return w.failed(w.put())
+	return w.fail(w.writeGroup())
 }
 
-// swap makes the pending group the one that goes out, with both locks held and none that waits there.
-func (w *writer) swap() {
-	w.out, w.pending = w.pending, w.out
-	w.out.end = mark{lines: w.number, news: w.news}
-	w.out.taken = w.taken
+// swapGroups makes the pending group the flushing group. The caller holds writeMu and mu, and the flushing group must
+// be empty.
+func (w *writer) swapGroups() {
+	w.flushing, w.pending = w.pending, w.flushing
+	w.flushing.end = streamPosition{lastRecord: w.lastNumber, lastSubstantive: w.lastSubstantive}
+	w.flushing.lastTicket = w.enqueued
 }
 
-// put writes the group that goes out, if there is one. It can be tried again.
-func (w *writer) put() error {
-	g := &w.out
+// writeGroup completes the flushing group with its hash and writes it, in a new file if the current file is full or too
+// old. It does nothing for an empty group, and can be retried after an error. The caller holds writeMu.
+func (w *writer) writeGroup() error {
+	g := &w.flushing
 	if len(g.text) == 0 {
 		return nil
 	}
 	if g.end.hash == (Hash{}) {
 		g.end.hash = GroupHash(w.end.hash, g.text)
 		g.text = appendHash(g.text, g.end.hash)
-		g.text = appendCRC(g.text, g.text[g.last:])
+		g.text = appendCRC(g.text, g.text[g.lastRecordOffset:])
 	}
-	fits := w.file != nil && (w.file.size == 0 || w.file.size+int64(len(g.text)) <= w.trail.cfg.FileBytes)
-	if !fits || w.file.size > 0 && g.began.Sub(w.file.Began) >= fileSpan {
-		if err := w.nextFile(); err != nil && !(fits && disk.IsFull(err)) { // age is no reason to refuse
+	fits := w.file != nil && (w.file.size == 0 || w.file.size+int64(len(g.text)) <= w.log.cfg.FileBytes)
+	tooOld := fits && w.file.size > 0 && g.start.Sub(w.file.Start) >= maxFileAge
+	if !fits || tooOld {
+		// On a full disk, keep using a file that is merely too old rather than reject the records.
+		if err := w.rotateFile(); err != nil && !(tooOld && disk.IsFull(err)) {
 			return err
 		}
 	}
 	if _, err := w.file.fd.WriteAt(g.text, w.file.size); err != nil {
 		return err
 	}
-	if w.trail.cfg.SyncAlways {
+	if w.log.cfg.SyncAlways {
 		if err := w.file.sync(); err != nil {
 			return err
 		}
 	}
 	w.file.size += int64(len(g.text))
-	w.file.last = g.end.lines
+	w.file.lastRecord = g.end.lastRecord
 	w.end = g.end
-	w.written.Store(g.taken)
+	w.written.Store(g.lastTicket)
 	g.text = g.text[:0]
-	if cap(g.text) > keptGroupBytes {
+	if cap(g.text) > maxRetainedGroupBytes {
 		g.text = nil
 	}
 	return nil
 }
 
-// nextFile goes on in the file that was allocated ahead.
-func (w *writer) nextFile() error {
-	t := w.trail
-	next := newFile(filepath.Join(t.cfg.Dir, w.stream.Chain), w.kind, w.end.lines+1, w.out.began)
-	defer wait.Signal(t.due)
-	f, err := t.spares.take(w.kind, next.Path)
+// rotateFile switches to the preallocated spare file, and asks for maintenance to prepare the next spare.
+func (w *writer) rotateFile() error {
+	t := w.log
+	next := newFile(filepath.Join(t.cfg.Dir, w.stream.Chain), w.kind, w.end.lastRecord+1, w.flushing.start)
+	defer wait.Signal(t.maintenanceDue)
+	f, err := t.prealloc.claim(w.kind, next.Path)
 	if err != nil {
 		return err
 	}
-	w.leaveFile()
+	w.retireFile()
 	w.file = &openFile{File: next, stream: w.stream, fd: f}
 	return nil
 }
 
-func (w *writer) leaveFile() {
+// retireFile stops writing to the current file. The next sync flushes and closes it.
+func (w *writer) retireFile() {
 	if w.file != nil {
-		w.filled = append(w.filled, w.file)
+		w.retired = append(w.retired, w.file)
 		w.file = nil
 	}
 }
 
-// failed has the writer refuse lines, if err is one. It is called while writing.
-func (w *writer) failed(err error) error {
+// fail puts the writer into the failed state and returns the failure, unless err is nil. Only the first failure is
+// logged and kept. The caller holds writeMu.
+func (w *writer) fail(err error) error {
 	if err == nil {
 		return nil
 	}
-	f := &failure{error: fmt.Errorf("the audit trail can't be written: %w", err), since: w.trail.cfg.Now(), after: w.end.lines}
+	f := &writeFailure{
+		error: fmt.Errorf("the audit trail can't be written: %w", err),
+		since: w.log.cfg.Now(),
+		after: w.end.lastRecord,
+	}
 	if w.failure.CompareAndSwap(nil, f) {
-		w.trail.cfg.Logger.Error("The audit trail can't be written; requests are refused until it can.", "event", "audit_failed", "error", err.Error())
-		wait.Signal(w.trail.due)
+		w.log.cfg.Logger.Error("The audit trail can't be written; requests are refused until it can.",
+			"event", "audit_failed", "error", err.Error())
+		wait.Signal(w.log.maintenanceDue)
 	}
 	return f
 }

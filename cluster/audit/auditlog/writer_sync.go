@@ -10,28 +10,33 @@ import (
 	"meridian/store/durable"
 )
 
-// sync puts what is written on disk, while others go on writing, and returns how far that goes.
-func (w *writer) sync() (Stream, mark, error) {
-	w.syncing.Lock()
-	defer w.syncing.Unlock()
-	watched := w.trail.cfg.Watched
-	_ = watched("audit trail: write", func() error { w.writing.Lock(); return nil }) // in place of each write, which it would slow
+// sync flushes the written records to disk and returns the position that they reach. It also checks that the open files
+// are still in place, and closes retired files. Writes continue during the fsync.
+func (w *writer) sync() (Stream, streamPosition, error) {
+	w.syncMu.Lock()
+	defer w.syncMu.Unlock()
+	watched := w.log.cfg.Watchdog
+	// A hung write holds writeMu. Watching this lock detects it without the cost of watching every write.
+	_ = watched("audit trail: write", func() error {
+		w.writeMu.Lock()
+		return nil
+	})
 	stream := w.stream
 	end := w.end
-	files := w.files()
+	files := w.openFiles()
 	f := w.failure.Load()
-	var copies []openFile // as they are now
+	var copies []openFile // snapshots that can be used without the lock
 	for _, f := range files {
 		copies = append(copies, *f)
 	}
-	w.writing.Unlock()
+	w.writeMu.Unlock()
 	for i := range copies {
 		if copies[i].lost {
 			continue
 		}
 		switch err := watched("audit trail: stat", copies[i].checkInPlace); {
 		case errors.Is(err, errNotInPlace):
-			w.noteLost(files[i])
+			w.markLost(files[i])
 		case err != nil:
 			w.warnUnreadable(files[i], err)
 		}
@@ -41,131 +46,135 @@ func (w *writer) sync() (Stream, mark, error) {
 	}
 	var err error
 	for _, f := range copies {
-		if err == nil && (f.synced < f.size || !f.listed) {
+		if err == nil && (f.synced < f.size || !f.dirSynced) {
 			err = watched("audit trail: sync", f.sync)
 		}
 	}
-	w.writing.Lock()
-	defer w.writing.Unlock()
+	w.writeMu.Lock()
+	defer w.writeMu.Unlock()
 	if err != nil {
-		return stream, end, w.failed(err)
+		return stream, end, w.fail(err)
 	}
 	for i, f := range files {
 		f.synced = copies[i].size
-		f.listed = true
+		f.dirSynced = true
 	}
-	return stream, end, w.failed(w.closeSynced())
+	return stream, end, w.fail(w.closeSynced())
 }
 
-// files are the open ones, in their order.
-func (w *writer) files() []*openFile {
+// openFiles returns the retired files and the current file, in record order. The caller holds writeMu.
+func (w *writer) openFiles() []*openFile {
 	if w.file == nil {
-		return slices.Clone(w.filled)
+		return slices.Clone(w.retired)
 	}
-	return append(slices.Clone(w.filled), w.file)
+	return append(slices.Clone(w.retired), w.file)
 }
 
+// closeSynced closes the oldest retired files that are completely synced. The caller holds writeMu.
 func (w *writer) closeSynced() (err error) {
-	for len(w.filled) > 0 && w.filled[0].listed && w.filled[0].synced == w.filled[0].size {
-		err = errors.Join(err, w.filled[0].fd.Close())
-		w.filled = w.filled[1:]
+	for len(w.retired) > 0 && w.retired[0].dirSynced && w.retired[0].synced == w.retired[0].size {
+		err = errors.Join(err, w.retired[0].fd.Close())
+		w.retired = w.retired[1:]
 	}
 	return err
 }
 
+// sync flushes the file, and on the first call its directory entry too.
 func (f *openFile) sync() error {
 	err := durable.Sync(f.fd)
-	if err == nil && !f.listed {
+	if err == nil && !f.dirSynced {
 		err = durable.SyncDir(filepath.Dir(f.Path))
-		f.listed = err == nil
+		f.dirSynced = err == nil
 	}
 	return err
 }
 
-// rewrite writes again what was not synced: after a sync that failed the kernel takes it for written.
-func (f *openFile) rewrite() error {
+// rewriteUnsynced writes the unsynced part of the file again and syncs it. After a failed fsync the kernel marks the
+// pages as clean, so another fsync alone would not write them.
+func (f *openFile) rewriteUnsynced() error {
 	_, err := io.Copy(io.NewOffsetWriter(f.fd, f.synced), io.NewSectionReader(f.fd, f.synced, f.size-f.synced))
 	return cmp.Or(err, f.sync())
 }
 
-// repair writes what a failure has left unwritten, and takes lines again if that works.
+// repair retries the writes that a failure has left undone. If they succeed, the writer accepts records again and logs
+// a "resumed" event.
 func (w *writer) repair() error {
-	w.syncing.Lock()
-	defer w.syncing.Unlock()
-	w.writing.Lock()
-	defer w.writing.Unlock()
+	w.syncMu.Lock()
+	defer w.syncMu.Unlock()
+	w.writeMu.Lock()
+	defer w.writeMu.Unlock()
 	f := w.failure.Load()
 	if f == nil || f.error == ErrClosed {
 		return nil
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, file := range w.files() {
-		if err := file.rewrite(); err != nil {
+	for _, file := range w.openFiles() {
+		if err := file.rewriteUnsynced(); err != nil {
 			return err
 		}
 	}
-	if err := w.drain(); err != nil {
+	if err := w.flushAll(); err != nil {
 		return err
 	}
 	w.failure.Store(nil)
-	w.trail.cfg.Logger.Info("The audit trail is written again.", "event", "audit_resumed")
-	w.take(Members{}.Event(EventResumed).Time("since", f.since).Text("error", f.Error()).
-		Number("after", f.after).Number("refused", f.refused.Load()), owed)
-	return w.failed(w.drain())
+	w.log.cfg.Logger.Info("The audit trail is written again.", "event", "audit_resumed")
+	w.enqueue(Members{}.Event(EventResumed).Time("since", f.since).Text("error", f.Error()).
+		Number("after", f.after).Number("refused", f.rejected.Load()), modeQueue)
+	return w.fail(w.flushAll())
 }
 
-// drain writes all that was taken, with both locks held.
-func (w *writer) drain() error {
-	if err := w.put(); err != nil {
+// flushAll writes the flushing group and then the pending group. The caller holds writeMu and mu.
+func (w *writer) flushAll() error {
+	if err := w.writeGroup(); err != nil {
 		return err
 	}
-	w.swap()
-	return w.put()
+	w.swapGroups()
+	return w.writeGroup()
 }
 
-// begin ends the stream, and goes on with the first line of another chain.
-func (w *writer) begin(chain string, first Members) error {
-	w.writing.Lock()
-	defer w.writing.Unlock()
+// beginChain flushes the current stream, switches to another chain, and writes first as record 1.
+func (w *writer) beginChain(chain string, first Members) error {
+	w.writeMu.Lock()
+	defer w.writeMu.Unlock()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if f := w.failure.Load(); f != nil {
 		return f
 	}
-	if err := w.failed(w.drain()); err != nil {
+	if err := w.fail(w.flushAll()); err != nil {
 		return err
 	}
-	w.leaveFile()
-	w.head = headOf(Stream{chain, w.kind})
-	w.end = mark{}
-	w.number = 0
-	w.news = 0
-	w.take(first, owed)
-	return ignoreFull(w.failed(w.drain())) // it is repaired as any line is
+	w.retireFile()
+	w.headerFormatter = newHeaderFormatter(Stream{chain, w.kind})
+	w.end = streamPosition{}
+	w.lastNumber = 0
+	w.lastSubstantive = 0
+	w.enqueue(first, modeQueue)
+	return ignoreFull(w.fail(w.flushAll())) // repair writes the record later
 }
 
-// open returns the files that are not at rest.
-func (w *writer) open() (_ Stream, paths []string) {
-	w.writing.Lock()
-	defer w.writing.Unlock()
-	for _, f := range w.files() {
+// openPaths returns the current stream and the paths of the open files.
+func (w *writer) openPaths() (_ Stream, paths []string) {
+	w.writeMu.Lock()
+	defer w.writeMu.Unlock()
+	for _, f := range w.openFiles() {
 		paths = append(paths, f.Path)
 	}
 	return w.stream, paths
 }
 
-// close refuses lines from now on.
+// close closes the files without syncing them. Later writes fail with ErrClosed.
 func (w *writer) close() (err error) {
-	w.syncing.Lock()
-	defer w.syncing.Unlock()
-	w.writing.Lock()
-	defer w.writing.Unlock()
-	w.failure.Store(&failure{error: ErrClosed})
-	for _, f := range w.files() {
+	w.syncMu.Lock()
+	defer w.syncMu.Unlock()
+	w.writeMu.Lock()
+	defer w.writeMu.Unlock()
+	w.failure.Store(&writeFailure{error: ErrClosed})
+	for _, f := range w.openFiles() {
 		err = errors.Join(err, f.fd.Close())
 	}
 	w.file = nil
-	w.filled = nil
+	w.retired = nil
 	return err
 }

@@ -23,10 +23,10 @@ func TestEachLineIsThereWhenItsWriteReturns(t *testing.T) {
 		wg.Go(func() {
 			for i := range each {
 				text := fmt.Sprintf("<%d %d>", w, i)
-				if err := n.Write(Uses, use(text)); err != nil {
+				if err := n.Write(Uses, useEvent(text)); err != nil {
 					t.Error(err)
 				}
-				if i%10 == 0 && !n.has(text) {
+				if i%10 == 0 && !n.hasRecord(text) {
 					t.Errorf("%s is not in the files", text)
 				}
 			}
@@ -34,20 +34,20 @@ func TestEachLineIsThereWhenItsWriteReturns(t *testing.T) {
 	}
 	wg.Go(func() {
 		for range 5 {
-			if err := errors.Join(n.Checkpoint(), n.Tend(), n.Trim(n.now())); err != nil {
+			if err := errors.Join(n.Checkpoint(), n.Maintain(), n.Trim(n.now())); err != nil {
 				t.Error(err)
 			}
 		}
 	})
 	wg.Wait()
-	must(t, n.Tend())
+	must(t, n.Maintain())
 	if got := len(n.events(Uses, "use")); got != writers*each {
 		t.Errorf("%d lines", got)
 	}
 }
 
-// has lists twice: one list may miss a file that is packed meanwhile.
-func (n *node) has(text string) bool {
+// hasRecord lists twice: one list may miss a file that is packed meanwhile.
+func (n *node) hasRecord(text string) bool {
 	first, _ := Files(n.chainDir(), Uses)
 	second, _ := Files(n.chainDir(), Uses)
 	for _, f := range append(first, second...) {
@@ -58,25 +58,25 @@ func (n *node) has(text string) bool {
 	return false
 }
 
-// holdWrite has a write hang until release, and waiting says how many lines have come meanwhile.
-func (n *node) holdWrite() (waiting func() uint64, release func()) {
+// blockWrite has a write hang until release, and waiting says how many lines have come meanwhile.
+func (n *node) blockWrite() (waiting func() uint64, release func()) {
 	w := n.uses
-	w.writing.Lock()
+	w.writeMu.Lock()
 	return func() uint64 {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		return w.taken - w.written.Load()
-	}, w.writing.Unlock
+		return w.enqueued - w.written.Load()
+	}, w.writeMu.Unlock
 }
 
 func TestWhatComesDuringAWriteIsOneGroup(t *testing.T) {
 	for name, c := range map[string]struct{ bytes, lines, first int }{"small": {10, 5, 5}, "bounded": {maxGroupBytes / 2, 3, 2}} {
 		n := newNode(t, "a")
-		waiting, release := n.holdWrite()
+		waiting, release := n.blockWrite()
 		var wg sync.WaitGroup
 		for range c.lines {
 			wg.Go(func() {
-				if err := n.Write(Uses, use(strings.Repeat("x", c.bytes))); err != nil {
+				if err := n.Write(Uses, useEvent(strings.Repeat("x", c.bytes))); err != nil {
 					t.Error(err)
 				}
 			})
@@ -86,9 +86,9 @@ func TestWhatComesDuringAWriteIsOneGroup(t *testing.T) {
 		}
 		release()
 		wg.Wait()
-		for i, l := range n.lines(Uses)[1:] {
-			if (l.Hashed > 0) != (i+1 >= c.first) {
-				t.Errorf("%s: line %d of %d has a hash: %v", name, i+1, c.lines, l.Hashed > 0)
+		for i, l := range n.records(Uses)[1:] {
+			if (l.HashedBytes > 0) != (i+1 >= c.first) {
+				t.Errorf("%s: line %d of %d has a hash: %v", name, i+1, c.lines, l.HashedBytes > 0)
 			}
 		}
 	}
@@ -111,7 +111,7 @@ func onSync(t *testing.T, f func() error) {
 func TestALoneLineCostsNoSyncAndNoAllocation(t *testing.T) {
 	var syncs atomic.Int32
 	onSync(t, func() error { syncs.Add(1); return nil })
-	n, body := newNode(t, "a", func(c *Config) { c.FileBytes = 1 << 20 }), use("x")
+	n, body := newNode(t, "a", func(c *Config) { c.FileBytes = 1 << 20 }), useEvent("x")
 	if allocations := testing.AllocsPerRun(100, func() { must(t, n.Write(Uses, body)) }); allocations > 0 || syncs.Load() > 0 {
 		t.Errorf("%v allocations, %d syncs", allocations, syncs.Load())
 	}
@@ -133,18 +133,18 @@ func TestAnErrorOfTheDiskRefusesUntilItIsOver(t *testing.T) {
 	n := newNode(t, "a")
 	n.fill(Changes, 2)
 	broken.Store(true)
-	for _, err := range []error{n.Checkpoint(), n.Write(Changes, use("refused")), n.Owe(Changes, use("owed")), n.Tend(), n.Err()} {
+	for _, err := range []error{n.Checkpoint(), n.Write(Changes, useEvent("refused")), n.WriteOrQueue(Changes, useEvent("owed")), n.Maintain(), n.Err()} {
 		if !errors.Is(err, syscall.EIO) {
 			t.Errorf("got %v", err)
 		}
 	}
-	if len(n.Held()) > 0 {
+	if len(n.LatestCheckpoints()) > 0 {
 		t.Error("what was not synced is signed")
 	}
 	broken.Store(false)
-	must(t, errors.Join(n.Tend(), n.Err(), n.Write(Changes, use("later"))))
+	must(t, errors.Join(n.Maintain(), n.Err(), n.Write(Changes, useEvent("later"))))
 	var bodies []string
-	for _, l := range n.lines(Changes)[4:] {
+	for _, l := range n.records(Changes)[4:] {
 		bodies = append(bodies, string(l.Body[:min(len(l.Body), 26)]))
 	}
 	if got := strings.Join(bodies, " "); got != `"event":"use","text":"owed "event":"resumed","since": "event":"use","text":"late` {
@@ -161,13 +161,13 @@ func TestAGroupThatFailedIsWrittenLater(t *testing.T) {
 	readOnly, err := os.Open(file.Path)
 	must(t, err)
 	file.fd, readOnly = readOnly, file.fd
-	if n.Write(Uses, use("x")) == nil || n.Err() == nil {
+	if n.Write(Uses, useEvent("x")) == nil || n.Err() == nil {
 		t.Fatal("a line that was not written counts")
 	}
 	file.fd, readOnly = readOnly, file.fd
-	must(t, errors.Join(readOnly.Close(), n.Tend()))
+	must(t, errors.Join(readOnly.Close(), n.Maintain()))
 	if n.fill(Uses, 1); len(n.events(Uses, "use")) != 2 || n.events(Uses, EventResumed)[0].After != 1 {
-		t.Errorf("%d lines", len(n.lines(Uses)))
+		t.Errorf("%d lines", len(n.records(Uses)))
 	}
 }
 
@@ -177,7 +177,7 @@ func TestOneNodeWritesToAFolder(t *testing.T) {
 		t.Error("a second one has opened it")
 	}
 	must(t, n.Close())
-	if err := n.Owe(Uses, use("x")); !errors.Is(err, ErrClosed) {
+	if err := n.WriteOrQueue(Uses, useEvent("x")); !errors.Is(err, ErrClosed) {
 		t.Error(err)
 	}
 }

@@ -173,7 +173,7 @@ func (r *reading) judgeNames() {
 	}
 	var misnamed []file
 	for _, f := range r.files {
-		if f.holds.first > 0 && (f.holds.first != f.First || f.time.Unix() != f.Began.Unix()) && !r.named(f.First, wholeFile) && !r.named(f.holds.first, wholeFile) {
+		if f.holds.first > 0 && (f.holds.first != f.First || f.time.Unix() != f.Start.Unix()) && !r.named(f.First, wholeFile) && !r.named(f.holds.first, wholeFile) {
 			misnamed = append(misnamed, f)
 		}
 	}

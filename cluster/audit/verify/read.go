@@ -163,7 +163,7 @@ func (r *reading) readLines(f *file, text []byte, unsynced bool) {
 		if err != nil {
 			if next := bytes.LastIndex(text[at:end], opening); next > 0 { // it has lost its line feed
 				end = at + next
-				err = auditlog.ErrCut
+				err = auditlog.ErrTruncated
 			}
 		}
 		switch raw := text[at:end]; {
@@ -181,8 +181,8 @@ func (r *reading) readLines(f *file, text []byte, unsynced bool) {
 				group = at
 			}
 			damaged = false
-			if l.Hashed > 0 {
-				r.endGroup(f, l, text[group:at+l.Hashed])
+			if l.HashedBytes > 0 {
+				r.endGroup(f, l, text[group:at+l.HashedBytes])
 			} else {
 				r.compare(l.Number)
 			}
@@ -216,7 +216,7 @@ func (r *reading) noteDamage(f *file, goesOn bool, l auditlog.Line, err error) {
 	}
 	if err == nil {
 		d.kind, d.text = Foreign, "there stands "+auditlog.ID(l.Stream, l.Number)
-	} else if errors.Is(err, auditlog.ErrCut) {
+	} else if errors.Is(err, auditlog.ErrTruncated) {
 		d.kind = Cut
 		d.text = "its end is missing"
 	}

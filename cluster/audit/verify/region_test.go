@@ -37,15 +37,15 @@ func check(err error) {
 type region struct {
 	dir    string
 	now    time.Time
-	key    *auditlog.Key
+	key    *auditlog.SigningKey
 	boot   string
-	trails map[string]*auditlog.Trail
+	trails map[string]*auditlog.Log
 	kept   [][]auditlog.Checkpoint // by an auditor, after each round
 }
 
 func newRegion(dir string, seed byte) *region {
-	r := &region{dir: dir, now: time.Date(2026, 12, 1, 8, 0, 0, 0, time.UTC), boot: "first", trails: map[string]*auditlog.Trail{}}
-	r.key = must(auditlog.NewKey("cn-test", bytes.Repeat([]byte{seed}, 32)))
+	r := &region{dir: dir, now: time.Date(2026, 12, 1, 8, 0, 0, 0, time.UTC), boot: "first", trails: map[string]*auditlog.Log{}}
+	r.key = must(auditlog.NewSigningKey("cn-test", bytes.Repeat([]byte{seed}, 32)))
 	for _, node := range nodes {
 		r.open(node, 1)
 	}
@@ -54,9 +54,9 @@ func newRegion(dir string, seed byte) *region {
 
 func (r *region) open(node string, disk byte) {
 	r.trails[node] = must(auditlog.Open(auditlog.Config{
-		Dir: filepath.Join(r.dir, node), Node: node, Incarnation: []byte{disk, 0, 0, 0}, KeepChanges: auditlog.MinKeepChanges, FileBytes: 2500, Boot: r.boot,
-		Key: func() *auditlog.Key { return r.key }, Members: func() []string { return nodes }, Now: func() time.Time { return r.now },
-		Free: func(string) (uint64, error) { return 1 << 40, nil },
+		Dir: filepath.Join(r.dir, node), Node: node, Incarnation: []byte{disk, 0, 0, 0}, KeepChanges: auditlog.MinKeepChanges, FileBytes: 2500, BootID: r.boot,
+		Key: func() *auditlog.SigningKey { return r.key }, Members: func() []string { return nodes }, Now: func() time.Time { return r.now },
+		FreeBytes: func(string) (uint64, error) { return 1 << 40, nil },
 	}))
 }
 
@@ -76,11 +76,11 @@ func (r *region) round(whoAtN1 string) {
 		check(t.Write(auditlog.Changes, request(who)))
 		check(t.Write(auditlog.Uses, request("alice")))
 		check(t.Checkpoint())
-		signed = append(signed, slices.DeleteFunc(t.Held(), func(c auditlog.Checkpoint) bool { return c.Stream.Chain != t.Chain() })...)
+		signed = append(signed, slices.DeleteFunc(t.LatestCheckpoints(), func(c auditlog.Checkpoint) bool { return c.Stream.Chain != t.Chain() })...)
 	}
 	for _, t := range r.trails {
-		check(t.Hold(signed))
-		check(t.Tend())
+		check(t.AddCheckpoints(signed))
+		check(t.Maintain())
 	}
 	r.kept = append(r.kept, signed)
 }
@@ -90,15 +90,15 @@ func (r *region) group(node string) {
 	t := r.trails[node]
 	dir := filepath.Join(t.Dir(), t.Chain())
 	check(os.Rename(dir, dir+"-away"))
-	for t.Owe(auditlog.Uses, request(strings.Repeat("b", 1500))) == nil {
+	for t.WriteOrQueue(auditlog.Uses, request(strings.Repeat("b", 1500))) == nil {
 	}
 	for range 2 {
-		if t.Owe(auditlog.Uses, request("carol")) == nil {
+		if t.WriteOrQueue(auditlog.Uses, request("carol")) == nil {
 			panic("a line is written without a folder")
 		}
 	}
 	check(os.Rename(dir+"-away", dir))
-	check(t.Tend())
+	check(t.Maintain())
 }
 
 func (r *region) close() *region {
@@ -182,11 +182,11 @@ func rehash(files []auditlog.File, edit func(number uint64, line []byte) []byte)
 		for i := range lines {
 			lines[i] = withCRC(edit(f.First+uint64(i), lines[i]))
 			l := must(auditlog.ParseLine(lines[i]))
-			if l.Hashed == 0 {
+			if l.HashedBytes == 0 {
 				group = append(group, lines[i]...)
 				continue
 			}
-			hash, group = auditlog.GroupHash(hash, append(group, lines[i][:l.Hashed]...)), nil
+			hash, group = auditlog.GroupHash(hash, append(group, lines[i][:l.HashedBytes]...)), nil
 			lines[i] = withCRC(bytes.Replace(lines[i], []byte(`"hash":"`+l.Hash.String()), []byte(`"hash":"`+hash.String()), 1))
 		}
 		writeLines(f, lines...)

@@ -78,7 +78,7 @@ func TestADroppedChainIsAFaultUntilItsChangesExpire(t *testing.T) {
 		for _, last := range held {
 			if last.Stream.Chain == filepath.Base(dropped) {
 				last.Removed = c.why
-				all = append(all, must(r.key.Signed(last)))
+				all = append(all, must(r.key.SignCheckpoint(last)))
 			}
 		}
 		check(os.WriteFile(path, auditlog.FormatCheckpoints(all), 0o600))

@@ -95,7 +95,7 @@ func TestEveryLineIsNamed(t *testing.T) {
 			try("doubled", instead(line, line), brief(Repeated, stream, n, n))
 			try("followed by text", instead(line, []byte("{}\n")), brief(Inserted, stream, n, n), brief(Cut, stream, n+1, n+1))
 			for j := i; group.last < n; j++ {
-				if must(auditlog.ParseLine(lines[j])).Hashed > 0 {
+				if must(auditlog.ParseLine(lines[j])).HashedBytes > 0 {
 					group = span{n, f.First + uint64(j)}
 				}
 			}
@@ -254,7 +254,7 @@ func TestActs(t *testing.T) {
 			f := r.files("n1", auditlog.Uses)[0]
 			lines := linesOf(f)
 			l := must(auditlog.ParseLine(lines[len(lines)-1]))
-			removal := must(must(auditlog.NewKey("cn-test", make([]byte, 32))).Signed(auditlog.Checkpoint{Stream: l.Stream, Lines: l.Number, Hash: l.Hash, Removed: "keep"}))
+			removal := must(must(auditlog.NewSigningKey("cn-test", make([]byte, 32))).SignCheckpoint(auditlog.Checkpoint{Stream: l.Stream, Lines: l.Number, Hash: l.Hash, Removed: "keep"}))
 			check(os.WriteFile(checkpointsOf(r, "n1"), auditlog.FormatCheckpoints(append(must(auditlog.ReadCheckpoints(r.chainDir("n1"))), removal)), 0o600))
 			check(os.Remove(f.Path))
 			wantFaults(t, r.verify(), brief(OtherKey, l.Stream.Chain, 0, 0), brief(Missing, uses, 1, l.Number))
