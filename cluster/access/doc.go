@@ -1,3 +1,9 @@
-// Package access knows who calls: the root, whose access keys are configured ([Identities]), and users, whose access keys and
-// policies are in the state ([Users]). [Memory] is what one node has seen of them: last uses and refusals.
+// Package access maps an access key id to the [Identity] of the caller, which has the secret for checking the request's
+// signature and the policies for authorizing it.
+//
+// The root's access keys come from the configuration and are held by [RootIdentities]. Users' access keys and policies
+// are in the replicated state, and [Users] looks them up and caches them. The two kinds of ids have different forms, so
+// neither can shadow the other. The package also defines the built-in [SystemPolicies].
+//
+// [Activity] is node-local: it records when each access key was last used, and the most recent rejected requests.
 package access

@@ -19,13 +19,13 @@ import (
 type Signature uint8
 
 const (
-	// V1 is the older scheme, HMAC over the parameters; the zero value.
+	// V1 is the older scheme, an HMAC over the parameters. It is the zero value.
 	V1 Signature = iota
 	// V3 is ACS3-HMAC-SHA256, which signs host and body as well.
 	V3
 )
 
-// String is the word used in configuration.
+// String returns the scheme's name in the configuration.
 func (s Signature) String() string {
 	if s == V3 {
 		return "v3"
@@ -33,7 +33,7 @@ func (s Signature) String() string {
 	return "v1"
 }
 
-// ParseSignature reads the word used in configuration.
+// ParseSignature parses a scheme's name in the configuration.
 func ParseSignature(word string) (s Signature, ok bool) {
 	for _, s := range []Signature{V1, V3} {
 		if word == s.String() {
@@ -43,18 +43,18 @@ func ParseSignature(word string) (s Signature, ok bool) {
 	return 0, false
 }
 
-// Key is one access key as it is configured.
+// RootKey is an access key of the root, as it is configured.
 type Key struct {
 	ID           string        // 1 to 128 of A-Z a-z 0-9 . _ -
 	Secret       crypto.Secret // at least MinSecretBytes
-	Inactive     bool          // refused, with an answer of its own, once the signature is found right
-	MinSignature Signature     // older schemes are refused
+	Inactive     bool          // correctly signed requests are rejected with a distinct error
+	MinSignature Signature     // older schemes are rejected
 }
 
-// MinSecretBytes is the shortest access key secret that is accepted.
+// MinSecretBytes is the minimum length of an access key's secret.
 const MinSecretBytes = 16
 
-// Identity is who stands behind an access key. It is shared and never modified.
+// Identity is an access key and the principal that it belongs to. It is shared between requests and never modified.
 type Identity struct {
 	AccessKeyID  string
 	Secret       crypto.Secret
@@ -63,27 +63,28 @@ type Identity struct {
 	Account      string
 	Principal    string      // ARN, acs:ram::ACCOUNT:root or acs:ram::ACCOUNT:user/NAME
 	Root         bool        // may do everything
-	Owner        share.Owner // who its share of a node is counted for
+	Owner        share.Owner // the key under which its share of a node's resources is accounted
 
-	// Of a user.
+	// These fields are set only for a user.
 	UserID, UserName string
-	Ends             time.Time // zero: never
+	Ends             time.Time // zero if the access key does not expire
 	Policies         []*policy.Policy
 	Rates            *storepb.Rates
-	index            uint64 // the access index as of which all this holds
+	accessIndex      uint64 // the state's access index at which the identity was built
 
-	// Before has the secret that the access key had before, as long as that is taken too; else nil.
+	// Previous is the identity with the access key's previous secret while a rotation accepts both. Otherwise it is
+	// nil.
 	Before *Identity
-	macs   [macKinds]sync.Pool // keyed hashes whose key is already worked in, one for each request under way
+	macs   [macKinds]sync.Pool // reusable *MAC values, which save the key setup on each request
 }
 
-// Identities holds those of an account's root. It is safe for concurrent use.
+// RootIdentities holds the identities of the root's access keys. It is safe for concurrent use.
 type Identities struct {
 	byKey atomic.Pointer[map[string]*Identity]
 	dummy *Identity
 }
 
-// NewRoot returns them. See SetRoot.
+// NewRoot returns the identities for the given keys, which must be valid as [RootIdentities.SetRoot] requires.
 func NewRoot(account string, keys ...Key) (*Identities, error) {
 	ids := &Identities{dummy: &Identity{AccessKeyID: "unknown", Secret: make(crypto.Secret, 2*MinSecretBytes)}}
 	if err := ids.SetRoot(account, keys...); err != nil {
@@ -92,8 +93,8 @@ func NewRoot(account string, keys ...Key) (*Identities, error) {
 	return ids, nil
 }
 
-// SetRoot gives the account's root other access keys from now on. Where two have one id, the second is what the first was
-// before, and both secrets are taken. Every mistake in the keys is reported, and then nothing changes.
+// SetRoot atomically replaces the root's access keys. If two keys have the same id, the second has the previous secret,
+// and both secrets are accepted. If any key is invalid, SetRoot reports all problems and changes nothing.
 func (ids *Identities) SetRoot(account string, keys ...Key) error {
 	byKey := make(map[string]*Identity, len(keys))
 	var problems []error
@@ -103,9 +104,11 @@ func (ids *Identities) SetRoot(account string, keys ...Key) error {
 	for _, k := range keys {
 		switch {
 		case !ValidKeyID(k.ID):
-			problems = append(problems, fmt.Errorf("access: access key id %q: want 1 to 128 of A-Z a-z 0-9 . _ -", k.ID))
+			problems = append(problems,
+				fmt.Errorf("access: access key id %q: want 1 to 128 of A-Z a-z 0-9 . _ -", k.ID))
 		case IsUserKeyID(k.ID):
-			problems = append(problems, fmt.Errorf("access: access key id %s has the form of a user's: give the root another", k.ID))
+			problems = append(problems,
+				fmt.Errorf("access: access key id %s has the form of a user's: give the root another", k.ID))
 		case CheckSecret(k.Secret) != nil:
 			problems = append(problems, fmt.Errorf("access: secret of %s: %w", k.ID, CheckSecret(k.Secret)))
 		case byKey[k.ID] != nil && byKey[k.ID].Before != nil:
@@ -115,8 +118,8 @@ func (ids *Identities) SetRoot(account string, keys ...Key) error {
 				AccessKeyID: k.ID, Secret: k.Secret, Active: !k.Inactive, MinSignature: k.MinSignature,
 				Account: account, Principal: policy.RootARN(account), Root: true, Owner: share.Owner(k.ID),
 			}
-			if now := byKey[k.ID]; now != nil {
-				now.Before = id
+			if current := byKey[k.ID]; current != nil {
+				current.Before = id
 			} else {
 				byKey[k.ID] = id
 			}
@@ -135,14 +138,14 @@ func (ids *Identities) Lookup(accessKeyID string) (*Identity, bool) {
 	return id, ok
 }
 
-// IDs returns those of the access keys.
+// IDs returns the ids of the root's access keys, in no particular order.
 func (ids *Identities) IDs() []string { return slices.Collect(maps.Keys(*ids.byKey.Load())) }
 
-// Dummy is an identity that nobody has: a request with an unknown access key is checked against it, so that the refusal
-// takes as long as one for a wrong signature.
+// Dummy returns an identity that belongs to no caller. A request with an unknown access key is checked against it, so
+// that its rejection takes as long as that of a wrong signature.
 func (ids *Identities) Dummy() *Identity { return ids.dummy }
 
-// CheckSecret says what is wrong with the secret of an access key. It never repeats it.
+// CheckSecret returns an error if secret is too short for an access key. The error never contains the secret.
 func CheckSecret(secret crypto.Secret) error {
 	if len(secret) < MinSecretBytes {
 		return fmt.Errorf("it is shorter than %d bytes", MinSecretBytes)

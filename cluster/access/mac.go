@@ -23,16 +23,17 @@ const (
 	macKinds = iota
 )
 
-// MAC is a keyed hash ready for one request; give it back with Release.
+// MAC is a keyed hash for one request. Return it to its pool with Release.
 type MAC struct {
 	hash.Hash
 	pool *sync.Pool
 }
 
-// SHA1Allowed reports whether HMAC-SHA1 may be used: the FIPS-only mode forbids it, and would panic.
+// SHA1Allowed reports whether HMAC-SHA1 may be used. In FIPS-only mode, using it panics.
 func SHA1Allowed() bool { return !fips140.Enforced() }
 
-// MAC returns a fresh keyed hash of the identity's secret. V1SHA1 must not be asked for unless SHA1Allowed.
+// MAC returns an empty hash that is keyed with the identity's secret. The caller must check [SHA1Allowed] before it
+// requests V1SHA1.
 func (id *Identity) MAC(kind MACKind) *MAC {
 	pool := &id.macs[kind]
 	if m, ok := pool.Get().(*MAC); ok {
@@ -50,13 +51,14 @@ func (id *Identity) MAC(kind MACKind) *MAC {
 	return m
 }
 
-// Release makes the hash ready for the next request.
+// Release resets the hash and returns it to its pool. The caller must not use it afterwards.
 func (m *MAC) Release() {
 	m.Reset()
 	m.pool.Put(m)
 }
 
-// v1Key is the secret and "&", with room for no more.
+// v1Key returns the HMAC key of the V1 scheme: the secret followed by "&". It allocates the exact size, so that append
+// leaves no extra copy of the secret.
 func (id *Identity) v1Key() []byte {
 	key := make([]byte, 0, len(id.Secret)+1)
 	return append(append(key, id.Secret...), '&')

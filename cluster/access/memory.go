@@ -11,54 +11,55 @@ import (
 	"meridian/store/policy"
 )
 
-// RefusalsKept is how many a node remembers.
+// MaxRejections is the number of rejected requests that a node remembers.
 const RefusalsKept = 10_000
 
-// Memory is what a node has seen of known access keys.
+// Activity records, for one node, when each known access key was last used and which requests were recently rejected.
+// It is safe for concurrent use.
 type Memory struct {
-	since time.Time
-	used  sync.Map // access key id to *atomic.Int64, Unix seconds
+	since    time.Time // uses before this time are unknown
+	lastUsed sync.Map  // access key id to *atomic.Int64, Unix seconds
 
-	mu       sync.Mutex
-	refusals [RefusalsKept]*Refusal
-	next     int
+	mu         sync.Mutex
+	rejections [RefusalsKept]*Refusal // a ring buffer
+	next       int                    // index of the next slot to overwrite
 }
 
-// Refusal is a request that was refused, without its parameters.
+// RejectedRequest describes a rejected request, without its parameters. It is sent between nodes as JSON.
 type Refusal struct {
 	RequestID, AccessKeyID, Principal string
 	Action, Code, Source              string
 	Time                              time.Time
-	Dated                             time.Time // by the caller's clock; zero: unreadable
-	Denial                            *Denial   // if a permission was missing
+	Dated                             time.Time // the request's own timestamp; zero if it did not parse
+	Denial                            *Denial   // set if a permission was missing
 }
 
-// Denial is a permission that was missing.
+// Denial describes the permission that a request lacked.
 type Denial struct {
 	Action, Resource string
-	Key              crypto.KeyID // that it was judged for, if any
+	Key              crypto.KeyID // the key for which the policies were evaluated, if any
 	RootOnly         bool
 	policy.Reason
 }
 
-// NewMemory makes one that begins now.
+// NewActivity returns an empty Activity that knows of uses from now on.
 func NewMemory(now time.Time) *Memory { return &Memory{since: now} }
 
-// Used notes that an access key has signed a request.
+// RecordUse notes that an access key has signed a request.
 func (m *Memory) Used(accessKeyID string, now time.Time) {
-	found, ok := m.used.Load(accessKeyID)
+	found, ok := m.lastUsed.Load(accessKeyID)
 	if !ok {
-		found, _ = m.used.LoadOrStore(accessKeyID, new(atomic.Int64))
+		found, _ = m.lastUsed.LoadOrStore(accessKeyID, new(atomic.Int64))
 	}
 	if last := found.(*atomic.Int64); last.Load() != now.Unix() {
 		last.Store(now.Unix())
 	}
 }
 
-// LastUsed returns when it last has; zero if never.
+// LastUsed returns when the access key last signed a request on this node, or the zero time if no use is known.
 func (m *Memory) LastUsed(accessKeyID string) time.Time {
 	var last int64
-	if found, ok := m.used.Load(accessKeyID); ok {
+	if found, ok := m.lastUsed.Load(accessKeyID); ok {
 		last = found.(*atomic.Int64).Load()
 	}
 	if last == 0 {
@@ -67,17 +68,18 @@ func (m *Memory) LastUsed(accessKeyID string) time.Time {
 	return time.Unix(last, 0).UTC()
 }
 
-// Refused keeps a refusal in place of the oldest.
+// RecordRejection remembers a rejected request. When the buffer is full, the oldest is evicted.
 func (m *Memory) Refused(r *Refusal) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.refusals[m.next], m.next = r, (m.next+1)%RefusalsKept
+	m.rejections[m.next] = r
+	m.next = (m.next + 1) % RefusalsKept
 }
 
-func (m *Memory) refusal(requestID string) *Refusal {
+func (m *Memory) findRejection(requestID string) *Refusal {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, r := range &m.refusals {
+	for _, r := range &m.rejections {
 		if r != nil && r.RequestID == requestID {
 			return r
 		}
@@ -85,23 +87,23 @@ func (m *Memory) refusal(requestID string) *Refusal {
 	return nil
 }
 
-// Topic is that of a Memory among those of its node. It has no name, for it was the first.
+// Topic is the peer query topic that [Activity.HandleQuery] serves. The empty string is part of the peer protocol.
 const Topic = ""
 
-// Question is what nodes ask each other's memory, as JSON: one of both.
+// ActivityQuery is the JSON request for another node's [Activity]. Set one of the two fields.
 type Question struct{ RequestID, AccessKeyID string }
 
-// Answer is what a memory has on a question.
+// ActivityResponse is the JSON response to an [ActivityQuery].
 type Answer struct {
-	Refusal         *Refusal
+	Refusal         *Refusal  // nil if the node does not remember the request
 	LastUsed, Since time.Time // uses before Since are not known
 }
 
-// Answer is a cluster.Memory.
-func (m *Memory) Answer(_ context.Context, question []byte) ([]byte, error) {
+// HandleQuery serves a JSON [ActivityQuery].
+func (m *Memory) Answer(_ context.Context, request []byte) ([]byte, error) {
 	var q Question
-	if err := json.Unmarshal(question, &q); err != nil {
+	if err := json.Unmarshal(request, &q); err != nil {
 		return nil, err
 	}
-	return json.Marshal(Answer{m.refusal(q.RequestID), m.LastUsed(q.AccessKeyID), m.since})
+	return json.Marshal(Answer{m.findRejection(q.RequestID), m.LastUsed(q.AccessKeyID), m.since})
 }

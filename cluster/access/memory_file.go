@@ -18,53 +18,61 @@ import (
 )
 
 const (
-	saveInterval = time.Minute
-	maxUsesBytes = 16 << 20
+	saveInterval         = time.Minute
+	maxLastUsedFileBytes = 16 << 20
 )
 
-// uses is the file of last uses.
-type uses struct {
+// lastUsedFile is the JSON file in which the last uses survive a restart.
+type lastUsedFile struct {
 	Since time.Time        `json:"since"`
 	Used  map[string]int64 `json:"used"` // Unix seconds by access key
 }
 
-// Keep takes last uses from a file, and writes them there each minute and at stop. It comes before any other call.
+// Persist loads the last uses from path, and starts a goroutine that saves them every minute if they have changed. stop
+// saves them once more and waits for the goroutine. Call Persist before any other method.
 func (m *Memory) Keep(path string, state State, log *slog.Logger) (stop func()) {
-	complain := func(err error) {
-		log.Warn("when access keys were last used may be forgotten", "event", "access.last_used", "error", err.Error())
+	logError := func(err error) {
+		log.Warn("when access keys were last used may be forgotten",
+			"event", "access.last_used", "error", err.Error())
 	}
 	if err := m.load(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		complain(err)
+		logError(err)
 	}
-	running, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
-	saved := m.uses()
+	saved := m.snapshot()
 	go func() {
 		defer close(done)
 		for more := true; more; {
-			more = wait.Sleep(running, saveInterval, nil) == nil
+			more = wait.Sleep(ctx, saveInterval, nil) == nil
 			if more {
-				m.forgetDeleted(running, state)
+				m.forgetDeleted(ctx, state)
 			}
-			if now := m.uses(); maps.Equal(now.Used, saved.Used) {
+			current := m.snapshot()
+			if maps.Equal(current.Used, saved.Used) {
 				continue
-			} else if err := now.save(path); err != nil {
-				complain(err)
-			} else {
-				saved = now
 			}
+			if err := current.save(path); err != nil {
+				logError(err)
+				continue
+			}
+			saved = current
 		}
 	}()
-	return func() { cancel(); <-done }
+	return func() {
+		cancel()
+		<-done
+	}
 }
 
+// load reads the last uses from path. If the file is invalid, it changes nothing.
 func (m *Memory) load(path string) error {
-	var u uses
-	text, err := bounded.ReadFile(path, maxUsesBytes)
+	var u lastUsedFile
+	text, err := bounded.ReadFile(path, maxLastUsedFileBytes)
 	if err == nil {
 		err = json.Unmarshal(text, &u)
 	}
-	if err == nil && !u.plausible() {
+	if err == nil && !u.hasValidTimes() {
 		err = errors.New(path + " holds a time that is none")
 	}
 	if err != nil {
@@ -77,16 +85,17 @@ func (m *Memory) load(path string) error {
 	return nil
 }
 
-// plausible is false for a file that would make a node claim to know what it does not, or that JSON can't answer from.
-func (u uses) plausible() bool {
+// hasValidTimes reports whether all times are after 1970 and before the year 9999. An earlier time would make the node
+// claim knowledge that it lacks, and a later time might not be encodable in a JSON response.
+func (u lastUsedFile) hasValidTimes() bool {
 	const year9999 = 253370764800
 	times := append(slices.Collect(maps.Values(u.Used)), u.Since.Unix())
 	return slices.Min(times) > 0 && slices.Max(times) < year9999
 }
 
-func (m *Memory) uses() uses {
-	u := uses{m.since, map[string]int64{}}
-	for id := range m.used.Range {
+func (m *Memory) snapshot() lastUsedFile {
+	u := lastUsedFile{m.since, map[string]int64{}}
+	for id := range m.lastUsed.Range {
 		if at := m.LastUsed(id.(string)); !at.IsZero() {
 			u.Used[id.(string)] = at.Unix()
 		}
@@ -94,7 +103,7 @@ func (m *Memory) uses() uses {
 	return u
 }
 
-func (u uses) save(path string) error {
+func (u lastUsedFile) save(path string) error {
 	text, err := json.Marshal(u)
 	if err != nil {
 		return err
@@ -102,9 +111,10 @@ func (u uses) save(path string) error {
 	return durable.WriteFile(path, text, 0o600)
 }
 
-// forgetDeleted leaves to the next time what it can't tell.
+// forgetDeleted drops the last uses of users' access keys that no longer exist. If the state cannot be read, it leaves
+// them for the next call.
 func (m *Memory) forgetDeleted(ctx context.Context, state State) {
-	for id := range m.uses().Used {
+	for id := range m.snapshot().Used {
 		gone := false
 		err := state.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) error {
 			user, _, err := v.Owner(id)
@@ -112,7 +122,7 @@ func (m *Memory) forgetDeleted(ctx context.Context, state State) {
 			return err
 		})
 		if err == nil && gone {
-			m.used.Delete(id)
+			m.lastUsed.Delete(id)
 		}
 	}
 }

@@ -20,7 +20,7 @@ import (
 
 var start = time.Date(2026, 11, 24, 8, 0, 0, 0, time.UTC)
 
-func ask(t *testing.T, m *Memory, q Question) (a Answer) {
+func query(t *testing.T, m *Memory, q Question) (a Answer) {
 	t.Helper()
 	text, err := json.Marshal(q)
 	if err == nil {
@@ -37,7 +37,7 @@ func ask(t *testing.T, m *Memory, q Question) (a Answer) {
 
 func TestTheLastRefusalsAreKept(t *testing.T) {
 	m := NewMemory(start)
-	kept := func(i int) bool { return ask(t, m, Question{RequestID: strconv.Itoa(i)}).Refusal != nil }
+	kept := func(i int) bool { return query(t, m, Question{RequestID: strconv.Itoa(i)}).Refusal != nil }
 	for i := range 10_000 {
 		m.Refused(&Refusal{RequestID: strconv.Itoa(i)})
 	}
@@ -91,7 +91,7 @@ func TestLastUsesAreSavedEachMinute(t *testing.T) {
 			synctest.Wait()
 			saved := NewMemory(time.Now())
 			if err := saved.load(path); err != nil || !saved.since.Equal(start) || !saved.LastUsed("root").Equal(start) || saved.LastUsed(deleted).IsZero() == noLease {
-				t.Errorf("without a lease %v: saved are %+v, %v", noLease, saved.uses(), err)
+				t.Errorf("without a lease %v: saved are %+v, %v", noLease, saved.snapshot(), err)
 			}
 		}
 	})
@@ -113,7 +113,7 @@ func FuzzLastUses(f *testing.F) {
 		}
 		m := NewMemory(start)
 		err := m.load(path)
-		if a := ask(t, m, Question{AccessKeyID: "a"}); a.Since.IsZero() || err != nil && (!a.Since.Equal(start) || len(m.uses().Used) > 0) {
+		if a := query(t, m, Question{AccessKeyID: "a"}); a.Since.IsZero() || err != nil && (!a.Since.Equal(start) || len(m.snapshot().Used) > 0) {
 			t.Errorf("%q: %v, and then %+v", text, err, a)
 		}
 	})

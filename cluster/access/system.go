@@ -11,36 +11,49 @@ import (
 	"meridian/store/storepb"
 )
 
-// System policies name each action, so that none gets into them unseen.
+// The groups of actions in the system policies. They use no wildcards, so that a new action is never granted by
+// accident.
 var (
-	reading = prefixed("kms:", `DescribeAccountKmsStatus DescribeKey DescribeKeyVersion GetKeyPolicy GetPublicKey ListAliases ListAliasesByKeyId
+	kmsReadActions = quotedActions("kms:",
+		`DescribeAccountKmsStatus DescribeKey DescribeKeyVersion GetKeyPolicy GetPublicKey ListAliases ListAliasesByKeyId
 		ListKeyVersions ListKeys ListResourceTags ListTagResources`)
-	using = prefixed("kms:", `AsymmetricDecrypt AsymmetricEncrypt AsymmetricSign AsymmetricVerify Decrypt DescribeKey Encrypt GenerateDataKey
+	kmsCryptoActions = quotedActions("kms:",
+		`AsymmetricDecrypt AsymmetricEncrypt AsymmetricSign AsymmetricVerify Decrypt DescribeKey Encrypt GenerateDataKey
 		GenerateDataKeyWithoutPlaintext GetPublicKey GetRandomPassword ListKeyVersions ReEncryptFrom ReEncryptTo`)
-	managing = prefixed("kms:", `CancelKeyDeletion CreateAlias CreateKey CreateKeyVersion DeleteAlias DeleteKeyMaterial DisableKey
+	kmsManageActions = quotedActions("kms:",
+		`CancelKeyDeletion CreateAlias CreateKey CreateKeyVersion DeleteAlias DeleteKeyMaterial DisableKey
 		EnableKey ExportDataKey GenerateAndExportDataKey GetParametersForImport ImportKeyMaterial ScheduleKeyDeletion
 		SetDeletionProtection SetKeyPolicy TagResource TagResources UntagResource UntagResources UpdateAlias
 		UpdateKeyDescription UpdateRotationPolicy`)
-	onAccount  = prefixed("kms:", `DescribeFeatureLevel GetTransportKey ListTrustedRegions OpenKmsService RecordReport`)
-	readingRAM = prefixed("ram:", `GetAccessKeyLastUsed GetPolicy GetPolicyVersion GetUser ListAccessKeys ListEntitiesForPolicy ListGroupsForUser
+	kmsAccountActions = quotedActions("kms:",
+		`DescribeFeatureLevel GetTransportKey ListTrustedRegions OpenKmsService RecordReport`)
+	ramReadActions = quotedActions("ram:",
+		`GetAccessKeyLastUsed GetPolicy GetPolicyVersion GetUser ListAccessKeys ListEntitiesForPolicy ListGroupsForUser
 		ListPolicies ListPoliciesForUser ListPolicyVersions ListTagResources ListUsers`)
-	managingRAM = prefixed("ram:", `AttachPolicyToUser CheckPolicy CreateAccessKey CreatePolicy CreatePolicyVersion CreateUser DeleteAccessKey DeleteLoginProfile
+	ramManageActions = quotedActions("ram:",
+		`AttachPolicyToUser CheckPolicy CreateAccessKey CreatePolicy CreatePolicyVersion CreateUser DeleteAccessKey DeleteLoginProfile
 		DeletePolicy DeletePolicyVersion DeleteUser DetachPolicyFromUser RestrictUser SetDefaultPolicyVersion UnbindMFADevice UpdateAccessKey
 		UpdatePolicyDescription UpdateUser`)
-	auditing  = prefixed("meridian:", `GetAuditCheckpoints SearchAuditTrail`)
-	operating = prefixed("meridian:", `DescribeCluster SaveBackup`)
+	auditActions   = quotedActions("meridian:", `GetAuditCheckpoints SearchAuditTrail`)
+	clusterActions = quotedActions("meridian:", `DescribeCluster SaveBackup`)
 )
 
-// SystemPolicies are in the order of their names, and never modified.
+// SystemPolicies are the built-in policies, sorted by name. They must not be modified.
 var SystemPolicies = []*storepb.NamedPolicy{
-	system("AdministratorAccess", "Everything that is not for the root alone.", reading, using, managing, onAccount, readingRAM, managingRAM, auditing, operating),
-	system(cryptoAdminAccess, "Manage and use every key and alias, without the actions on the region as a whole.", reading, using, managing),
-	system("AliyunKMSCryptoUserAccess", "Use every key.", using),
-	system("AliyunKMSFullAccess", "Manage and use every key.", reading, using, managing, onAccount),
-	system("AliyunKMSReadOnlyAccess", "Look at every key.", reading),
-	system(ramFullAccess, "Manage users, access keys and policies.", readingRAM, managingRAM),
-	system("AliyunRAMReadOnlyAccess", "Look at users and policies, and have refusals explained.", readingRAM),
-	system("MeridianAuditAccess", "Read the audit trail, and have it signed.", auditing),
+	newSystemPolicy("AdministratorAccess", "Everything that is not for the root alone.",
+		kmsReadActions, kmsCryptoActions, kmsManageActions, kmsAccountActions,
+		ramReadActions, ramManageActions, auditActions, clusterActions),
+	newSystemPolicy(cryptoAdminAccess,
+		"Manage and use every key and alias, without the actions on the region as a whole.",
+		kmsReadActions, kmsCryptoActions, kmsManageActions),
+	newSystemPolicy("AliyunKMSCryptoUserAccess", "Use every key.", kmsCryptoActions),
+	newSystemPolicy("AliyunKMSFullAccess", "Manage and use every key.",
+		kmsReadActions, kmsCryptoActions, kmsManageActions, kmsAccountActions),
+	newSystemPolicy("AliyunKMSReadOnlyAccess", "Look at every key.", kmsReadActions),
+	newSystemPolicy(ramFullAccess, "Manage users, access keys and policies.", ramReadActions, ramManageActions),
+	newSystemPolicy("AliyunRAMReadOnlyAccess", "Look at users and policies, and have refusals explained.",
+		ramReadActions),
+	newSystemPolicy("MeridianAuditAccess", "Read the audit trail, and have it signed.", auditActions),
 }
 
 const (
@@ -62,16 +75,19 @@ func IsReservedPolicyName(name string) bool {
 	return SystemPolicy(name) != nil && SystemPolicyLevel(name) == store.AccessLevel
 }
 
-// compiledSystem spares each identity its own, which it would need anew after any change to any user.
-var compiledSystem = func() map[string]func() (*policy.Policy, error) {
+// compiledSystemPolicies parses each system policy once, on first use. Identities share the result, because they are
+// rebuilt after every change to any user.
+var compiledSystemPolicies = func() map[string]func() (*policy.Policy, error) {
 	all := map[string]func() (*policy.Policy, error){}
 	for _, p := range SystemPolicies {
-		all[p.Name] = sync.OnceValues(func() (*policy.Policy, error) { return policy.Parse(p.Name, p.Default().Document) })
+		all[p.Name] = sync.OnceValues(func() (*policy.Policy, error) {
+			return policy.Parse(p.Name, p.Default().Document)
+		})
 	}
 	return all
 }()
 
-// SystemPolicy returns the one of a name, or nil.
+// SystemPolicy returns the system policy with the given name, or nil.
 func SystemPolicy(name string) *storepb.NamedPolicy {
 	for _, p := range SystemPolicies {
 		if p.Name == name {
@@ -81,19 +97,22 @@ func SystemPolicy(name string) *storepb.NamedPolicy {
 	return nil
 }
 
-func prefixed(prefix, names string) (actions []string) {
+// quotedActions turns names that are separated by white space into JSON strings with a service prefix.
+func quotedActions(prefix, names string) (actions []string) {
 	for name := range strings.FieldsSeq(names) {
 		actions = append(actions, `"`+prefix+name+`"`)
 	}
 	return actions
 }
 
-func system(name, description string, groups ...[]string) *storepb.NamedPolicy {
+// newSystemPolicy returns a policy that allows the given groups of actions on all resources.
+func newSystemPolicy(name, description string, groups ...[]string) *storepb.NamedPolicy {
 	actions := slices.Compact(slices.Sorted(slices.Values(slices.Concat(groups...))))
-	document := `{"Version":"1","Statement":[{"Effect":"Allow","Action":[` + strings.Join(actions, ",") + `],"Resource":"*"}]}`
-	made := time.Date(2026, 12, 25, 0, 0, 0, 0, time.UTC).UnixMilli()
+	document := `{"Version":"1","Statement":[{"Effect":"Allow","Action":[` + strings.Join(actions, ",") +
+		`],"Resource":"*"}]}`
+	created := time.Date(2026, 12, 25, 0, 0, 0, 0, time.UTC).UnixMilli()
 	return &storepb.NamedPolicy{
-		Name: name, Description: description, CreatedMs: made, UpdatedMs: made, DefaultVersion: 1, LastVersion: 1,
-		Versions: []*storepb.PolicyVersion{{Number: 1, Document: document, CreatedMs: made}},
+		Name: name, Description: description, CreatedMs: created, UpdatedMs: created, DefaultVersion: 1, LastVersion: 1,
+		Versions: []*storepb.PolicyVersion{{Number: 1, Document: document, CreatedMs: created}},
 	}
 }

@@ -17,94 +17,107 @@ import (
 	"meridian/store/storepb"
 )
 
-// State is where users are kept. *cluster.Node is one.
+// State gives access to the replicated state and the keyring. *cluster.Node implements it.
 type State interface {
 	ReadWith(ctx context.Context, o cluster.ReadOptions, f func(*store.View) error) error
 	Applied() uint64
 	Unwrap(b crypto.Binding, wrapped []byte) (crypto.Secret, error)
 }
 
-// Users finds the identities of users. Those that have called since the last change to any user or policy are found without a lock.
+// Users looks up the identities of users' access keys. It caches them until the next change to any user or policy, and
+// a cache hit takes no lock. It is safe for concurrent use.
 type Users struct {
-	state  State
-	newest atomic.Pointer[generation]
+	state State
+	cache atomic.Pointer[identityCache]
 }
 
-// generation has identities as of one access index.
-type generation struct {
-	index uint64
-	seen  atomic.Uint64 // the index of a view that had it
-	byKey sync.Map
+// identityCache holds identities as of one access index, which is the index of the last change to any user or policy.
+type identityCache struct {
+	accessIndex uint64
+	validAt     atomic.Uint64 // an applied index at which accessIndex was current
+	byKey       sync.Map      // access key id to *Identity
 }
 
-// NewUsers makes one.
+// NewUsers returns a Users with an empty cache.
 func NewUsers(state State) *Users {
 	u := &Users{state: state}
-	u.newest.Store(new(generation))
+	u.cache.Store(new(identityCache))
 	return u
 }
 
-// Guess returns the identity of an access key, or nil, by what this node has. It needs no lease, and nothing may be answered from
-// it: As confirms it, or Find a refusal. The first call after a write opens a view.
+// FindStale returns the identity of an access key according to this node's local state, or nil. It needs no lease, so
+// the result may be out of date, and no response may rest on it alone: confirm an identity with Refresh, and a
+// rejection with Find. The first call after any write opens a view to validate the cache.
 func (u *Users) Guess(ctx context.Context, accessKeyID string) (*Identity, error) {
-	if g := u.newest.Load(); g.seen.Load() == u.state.Applied() {
-		if id, ok := g.byKey.Load(accessKeyID); ok {
+	if cache := u.cache.Load(); cache.validAt.Load() == u.state.Applied() {
+		if id, ok := cache.byKey.Load(accessKeyID); ok {
 			return id.(*Identity), nil
 		}
 	}
 	return u.read(ctx, cluster.ReadOptions{Stale: true}, accessKeyID)
 }
 
-// Find returns the identity that the region has for an access key, or nil. Without a lease it fails at once.
+// Find returns the current identity of an access key, or nil. It fails immediately if the node has no lease.
 func (u *Users) Find(ctx context.Context, accessKeyID string) (*Identity, error) {
 	return u.read(ctx, cluster.ReadOptions{AtOnce: true}, accessKeyID)
 }
 
 func (u *Users) read(ctx context.Context, o cluster.ReadOptions, accessKeyID string) (id *Identity, err error) {
 	err = u.state.ReadWith(ctx, o, func(v *store.View) (err error) {
-		id, err = u.find(v, accessKeyID)
+		id, err = u.findInView(v, accessKeyID)
 		return err
 	})
 	return id, err
 }
 
-// As returns a user's identity as a view has it; nil if the access key is gone.
+// Refresh returns a user's identity as of the view v, or nil if the access key no longer exists.
 func (u *Users) As(v *store.View, id *Identity) (*Identity, error) {
-	if id.index == v.AccessIndex() {
+	if id.accessIndex == v.AccessIndex() {
 		return id, nil
 	}
-	return u.find(v, id.AccessKeyID)
+	return u.findInView(v, id.AccessKeyID)
 }
 
-func (u *Users) find(v *store.View, accessKeyID string) (*Identity, error) {
-	g := u.newest.Load()
-	if old := g; old.index != v.AccessIndex() {
-		g = (&generation{index: v.AccessIndex()})
-		if g.index > old.index {
-			u.newest.CompareAndSwap(old, g)
+// findInView returns the identity of an access key as of v, or nil. A view with a newer access index replaces the
+// cache. An older view uses a temporary cache.
+func (u *Users) findInView(v *store.View, accessKeyID string) (*Identity, error) {
+	cache := u.cache.Load()
+	if cache.accessIndex != v.AccessIndex() {
+		old := cache
+		cache = &identityCache{accessIndex: v.AccessIndex()}
+		if cache.accessIndex > old.accessIndex {
+			u.cache.CompareAndSwap(old, cache)
 		}
 	}
-	g.seen.Store(v.Index())
-	if id, ok := g.byKey.Load(accessKeyID); ok {
+	cache.validAt.Store(v.Index())
+	if id, ok := cache.byKey.Load(accessKeyID); ok {
 		return id.(*Identity), nil
 	}
 	user, _, err := v.Owner(accessKeyID)
 	if user == nil {
 		return nil, err
 	}
-	id, err := u.build(v, user, user.AccessKey(accessKeyID))
+	id, err := u.buildIdentity(v, user, user.AccessKey(accessKeyID))
 	if err != nil {
 		return nil, err
 	}
-	g.byKey.Store(id.AccessKeyID, id)
+	cache.byKey.Store(id.AccessKeyID, id)
 	return id, nil
 }
 
-func (u *Users) build(v *store.View, user *storepb.User, k *storepb.AccessKey) (_ *Identity, err error) {
+// buildIdentity creates the identity of a user's access key, with its policies and its unwrapped secret.
+func (u *Users) buildIdentity(v *store.View, user *storepb.User, k *storepb.AccessKey) (_ *Identity, err error) {
 	region, _ := v.Region()
 	id := &Identity{
-		AccessKeyID: k.Id, Active: !k.Inactive && !user.Disabled, Account: region.Account, Principal: policy.UserARN(region.Account, user.Name),
-		Owner: share.Owner("user " + user.Name), UserID: user.Id, UserName: user.Name, Rates: user.Rates, index: v.AccessIndex(),
+		AccessKeyID: k.Id,
+		Active:      !k.Inactive && !user.Disabled,
+		Account:     region.Account,
+		Principal:   policy.UserARN(region.Account, user.Name),
+		Owner:       share.Owner("user " + user.Name),
+		UserID:      user.Id,
+		UserName:    user.Name,
+		Rates:       user.Rates,
+		accessIndex: v.AccessIndex(),
 	}
 	if k.OnlyV3 {
 		id.MinSignature = V3
@@ -120,10 +133,10 @@ func (u *Users) build(v *store.View, user *storepb.User, k *storepb.AccessKey) (
 	return id, err
 }
 
-// Policies returns those of a user, in the order of its attachments.
+// Policies returns the parsed policies of a user, in the order of the user's attachments.
 func Policies(v *store.View, user *storepb.User) (all []*policy.Policy, _ error) {
 	for _, a := range user.Policies {
-		p, err := attached(v, a)
+		p, err := attachedPolicy(v, a)
 		if err != nil {
 			return nil, err
 		}
@@ -132,23 +145,24 @@ func Policies(v *store.View, user *storepb.User) (all []*policy.Policy, _ error)
 	return all, nil
 }
 
-func attached(v *store.View, a *storepb.Attachment) (*policy.Policy, error) {
+func attachedPolicy(v *store.View, a *storepb.Attachment) (*policy.Policy, error) {
 	if !a.System {
 		return v.AttachedPolicy(a.Name)
 	}
-	if compiled := compiledSystem[a.Name]; compiled != nil {
+	if compiled := compiledSystemPolicies[a.Name]; compiled != nil {
 		return compiled()
 	}
 	return nil, fmt.Errorf("access: this build has no system policy %s", a.Name)
 }
 
-// userKeyID is the form of users' access keys, which the root's may not have: so neither can ever hide the other.
-var userKeyID = regexp.MustCompile(`^MRDU[A-Z2-7]{20}$`)
+// userKeyIDPattern matches the ids of users' access keys. The root's ids must not match it, so that neither can shadow
+// the other.
+var userKeyIDPattern = regexp.MustCompile(`^MRDU[A-Z2-7]{20}$`)
 
-// IsUserKeyID reports whether NewAccessKey could have made an id.
-func IsUserKeyID(id string) bool { return userKeyID.MatchString(id) }
+// IsUserKeyID reports whether id has the form that [NewAccessKey] generates.
+func IsUserKeyID(id string) bool { return userKeyIDPattern.MatchString(id) }
 
-// NewAccessKey makes one for a user.
+// NewAccessKey generates a random id and secret for a user's access key.
 func NewAccessKey() (id string, secret crypto.Secret) {
 	const letters = "abcdefghijklmnopqrstuvwxyz234567"
 	secret = make(crypto.Secret, 40)

@@ -10,53 +10,59 @@ import (
 	"meridian/store"
 )
 
-// Changes are the keys and users that do not come back as they were, or not for long.
+// Changes lists the keys and users that a restore does not bring back unchanged, or that are about to be destroyed.
 type Changes struct {
-	Destroyed       []crypto.KeyID  `json:"destroyed,omitempty"`
-	Disabled        []crypto.KeyID  `json:"disabled,omitempty"`
-	WithoutMaterial []crypto.KeyID  `json:"without_material,omitempty"`
-	Cancelled       []crypto.KeyID  `json:"cancelled,omitempty"` // their deletion was: they are disabled instead
-	Deletions       []Deletion      `json:"deletions,omitempty"` // all that wait: any of them may have been cancelled
-	Lockouts        []store.Lockout `json:"lockouts,omitempty"`
+	Destroyed       []crypto.KeyID `json:"destroyed,omitempty"`
+	Disabled        []crypto.KeyID `json:"disabled,omitempty"`
+	WithoutMaterial []crypto.KeyID `json:"without_material,omitempty"`
+	// their deletion was cancelled, so they are disabled instead
+	Cancelled []crypto.KeyID `json:"cancelled,omitempty"`
+	// all pending deletions; any may have been cancelled since
+	Deletions []Deletion      `json:"deletions,omitempty"`
+	Lockouts  []store.Lockout `json:"lockouts,omitempty"` // users and access keys that are revoked again
 
-	gained int // keys that the API shows, against the state
+	keyCountDelta int // change in the number of keys that the API shows
 }
 
-// KeysOf returns how many keys there are afterwards, of a state with so many.
-func (c Changes) KeysOf(before uint64) uint64 { return uint64(int(before) + c.gained) }
+// KeyCountAfter returns the number of keys after the restore, given the number in the restored state.
+func (c Changes) KeysOf(before uint64) uint64 { return uint64(int(before) + c.keyCountDelta) }
 
-// Deletion is a key that waits to be destroyed.
+// Deletion is a key that is waiting to be destroyed.
 type Deletion struct {
 	Key     crypto.KeyID `json:"key"`
-	Due     time.Time    `json:"due"`
-	WasDue  time.Time    `json:"was_due"`
-	Deleted bool         `json:"deleted,omitempty"` // it is gone for the API already
+	Due     time.Time    `json:"due"`               // the date after the restore; set by Changes.At
+	WasDue  time.Time    `json:"was_due"`           // the original date
+	Deleted bool         `json:"deleted,omitempty"` // soft-deleted: the API no longer shows the key
 }
 
-func (c *Changes) note(k *store.Key, later *Sequel) {
-	w := later.withdrawals[k.ID]
+// addKey adds the changes that a restore makes to k, given the later revocations.
+func (c *Changes) addKey(k *store.Key, later *Sequel) {
+	w := later.keys[k.ID]
 	if k.State == store.Deleted {
-		c.gained++ // unless it goes again, below
+		c.keyCountDelta++ // the cases below subtract it again if the key stays deleted
 	}
 	switch {
 	case w.Deletes():
-		c.noteDeleted(k.ID, w.Since.Add(store.Grace))
-	case k.State == store.Deleted && later.lists == 0:
-		c.noteDeleted(k.ID, k.DeleteAt)
+		c.addSoftDeleted(k.ID, w.Since.Add(store.Grace))
+	case k.State == store.Deleted && later.listCount == 0:
+		c.addSoftDeleted(k.ID, k.DeleteAt)
 	default:
-		c.noteEffect(k, later)
+		c.addRevocationEffect(k, later)
 	}
 }
 
-func (c *Changes) noteDeleted(id crypto.KeyID, due time.Time) {
-	c.gained--
+// addSoftDeleted adds a key that is soft-deleted after the restore.
+func (c *Changes) addSoftDeleted(id crypto.KeyID, due time.Time) {
+	c.keyCountDelta--
 	c.Deletions = append(c.Deletions, Deletion{Key: id, WasDue: due, Deleted: true})
 }
 
-func (c *Changes) noteEffect(k *store.Key, later *Sequel) {
-	switch later.withdrawals[k.ID].On(k.State, k.Versions) {
+// addRevocationEffect adds the changes to a key that is not soft-deleted after the restore: the effect of its
+// revocation, if any, and whether its deletion is still pending or was cancelled.
+func (c *Changes) addRevocationEffect(k *store.Key, later *Sequel) {
+	switch later.keys[k.ID].On(k.State, k.Versions) {
 	case store.Destroys:
-		c.gained--
+		c.keyCountDelta--
 		c.Destroyed = append(c.Destroyed, k.ID)
 		return
 	case store.Disables:
@@ -65,14 +71,14 @@ func (c *Changes) noteEffect(k *store.Key, later *Sequel) {
 		c.WithoutMaterial = append(c.WithoutMaterial, k.ID)
 	}
 	switch {
-	case k.State == store.Deleted, k.State == store.PendingDeletion && later.cancels(k):
+	case k.State == store.Deleted, k.State == store.PendingDeletion && later.wasDeletionCancelled(k):
 		c.Cancelled = append(c.Cancelled, k.ID)
 	case k.State == store.PendingDeletion:
 		c.Deletions = append(c.Deletions, Deletion{Key: k.ID, WasDue: k.DeleteAt})
 	}
 }
 
-// ChangesOf returns those of a state that is no backup.
+// ChangesOf returns the changes that the revocations make to a node's state. For a backup, [Check] computes them.
 func ChangesOf(v *store.View, later *Sequel) (c Changes, err error) {
 	deleted, err := v.DeletedKeys(crypto.KeyID{}, math.MaxInt)
 	users, errUsers := v.Users("", math.MaxInt)
@@ -80,10 +86,10 @@ func ChangesOf(v *store.View, later *Sequel) (c Changes, err error) {
 		return c, err
 	}
 	for _, u := range users {
-		c.noteUser(u, later)
+		c.addUser(u, later)
 	}
 	for _, k := range deleted {
-		c.note(k, later)
+		c.addKey(k, later)
 	}
 	const pageSize = 1000
 	for offset := 0; ; offset += pageSize {
@@ -92,12 +98,13 @@ func ChangesOf(v *store.View, later *Sequel) (c Changes, err error) {
 			return c, err
 		}
 		for _, k := range keys {
-			c.note(k, later)
+			c.addKey(k, later)
 		}
 	}
 }
 
-// At returns them with the dates of a succession at a time.
+// At returns a copy with the due dates for a restore at now. No key is destroyed during a grace period after a restore,
+// because the cancellation of its deletion may have been lost.
 func (c Changes) At(now time.Time) Changes {
 	earliest := now.Add(store.Reprieve).UTC().Truncate(time.Millisecond)
 	c.Deletions = slices.Clone(c.Deletions)

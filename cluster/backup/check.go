@@ -16,32 +16,33 @@ import (
 	"meridian/store/storepb"
 )
 
-// Checked is a backup that has been read to its end with the root key.
+// Checked is a backup that [Check] has read completely and authenticated with the root key.
 type Checked struct {
 	Manifest
-	Bytes    int64
+	Bytes    int64 // size of the backup
 	Settings join.Settings
-	Roster   *storepb.Roster
-	Sequel   Sequel
-	Changes  Changes // that a restore makes
+	Roster   *storepb.Roster // the desired membership and the CAs
+	Sequel   Sequel          // revocations made after the backup
+	Changes  Changes         // what a restore would change because of them
 
 	Inventory Inventory
 
 	Users, AccessKeys uint64
 
-	ring     keys.Ring
-	close    func()
-	sum      []byte
-	unopened []string
+	ring           keys.Ring
+	close          func()
+	sum            []byte   // SHA-256 of the whole file, for Load
+	unwrapFailures []string // descriptions of the secrets that did not unwrap
 }
 
-// Check reads every record of a backup and opens every secret in it. lists may be nil. The caller closes the result.
+// Check reads and decodes every record of a backup, tries to unwrap every secret in it, and authenticates the trailer.
+// lists may be nil. The caller must close the result.
 func Check(ctx context.Context, from io.Reader, root seal.Provider, lists *Lists) (*Checked, error) {
 	r, err := NewReader(ctx, from)
 	if err != nil {
 		return nil, err
 	}
-	ring, err := r.unlock(ctx, root)
+	ring, err := r.openKeyring(ctx, root)
 	if err != nil {
 		return nil, err
 	}
@@ -57,82 +58,89 @@ func Check(ctx context.Context, from io.Reader, root seal.Provider, lists *Lists
 // Close wipes the keyring.
 func (c *Checked) Close() { c.close() }
 
-// Ring is the region's keyring, until Close.
+// Ring returns the region's keyring, which is valid until Close.
 func (c *Checked) Ring() keys.Ring { return c.ring }
 
+// check is like Check for a keyring that is already open. The result must not be closed.
 func (r *Reader) check(ring keys.Ring, lists *Lists) (c *Checked, err error) {
-	r.ring, c = ring, &Checked{Manifest: r.Manifest, Roster: new(storepb.Roster), ring: ring}
+	r.ring = ring
+	c = &Checked{Manifest: r.Manifest, Roster: new(storepb.Roster), ring: ring}
 	c.Sequel, err = lists.After(c.Origin, ring)
 	if err != nil {
 		return nil, err
 	}
-	if err := r.Each(c.look); err != nil {
+	if err := r.Each(c.checkRecord); err != nil {
 		return nil, err
 	}
 	c.Bytes = r.Bytes()
 	c.sum = r.in.sum.Sum(nil)
-	c.Settings, err = c.settings(ring)
+	c.Settings, err = c.unwrapSettings(ring)
 	return c, err
 }
 
-func (c *Checked) look(r store.Record) error {
+// checkRecord decodes one record, adds it to the summary, and tries to unwrap its secrets.
+func (c *Checked) checkRecord(r store.Record) error {
 	decoded, err := r.Decode()
 	if err != nil {
-		return errForged // its checksum is right
+		return errForged // the record's checksum was correct, so this is not accidental corruption
 	}
 	c.Inventory = append(c.Inventory, inventoryItems(decoded)...)
 	switch d := decoded.(type) {
 	case *store.Key:
-		c.Changes.note(d, &c.Sequel)
+		c.Changes.addKey(d, &c.Sequel)
 	case *store.Version:
-		err = c.open(crypto.MaterialOf(c.Region, d.KeyID, d.ID, d.Algorithm), d.Wrapped)
+		err = c.checkSecret(crypto.MaterialOf(c.Region, d.KeyID, d.ID, d.Algorithm), d.Wrapped)
 	case *storepb.TransportKeysRecord:
 		for _, k := range d.Keys {
-			err = errors.Join(err, c.open(keys.TransportBinding(c.Region, k.Version), k.Wrapped))
+			err = errors.Join(err, c.checkSecret(keys.TransportBinding(c.Region, k.Version), k.Wrapped))
 		}
 	case *storepb.User:
-		c.Users = c.Users + 1
-		c.AccessKeys = c.AccessKeys + uint64(len(d.AccessKeys))
-		c.Changes.noteUser(d, &c.Sequel)
+		c.Users++
+		c.AccessKeys += uint64(len(d.AccessKeys))
+		c.Changes.addUser(d, &c.Sequel)
 		for _, k := range d.AccessKeys {
-			err = errors.Join(err, c.open(crypto.AccessKeyOf(c.Region, d.Id, k.Id), k.Wrapped))
+			err = errors.Join(err, c.checkSecret(crypto.AccessKeyOf(c.Region, d.Id, k.Id), k.Wrapped))
 		}
 	case *storepb.Roster:
 		c.Roster = d
 		for _, a := range []*storepb.Authority{d.Nodes, d.Api} {
 			if a != nil {
-				err = errors.Join(err, c.open(keys.AuthorityBinding(c.Region, a.Chain), a.Wrapped))
+				err = errors.Join(err, c.checkSecret(keys.AuthorityBinding(c.Region, a.Chain), a.Wrapped))
 			}
 		}
 	}
 	return err
 }
 
-func (c *Checked) open(b crypto.Binding, wrapped []byte) error {
+// checkSecret unwraps a secret and wipes it. A secret that does not unwrap is noted for UnwrapError, and does not fail
+// the check.
+func (c *Checked) checkSecret(b crypto.Binding, wrapped []byte) error {
 	secret, err := c.ring.Unwrap(b, wrapped)
 	secret.Wipe()
 	switch {
 	case !errors.Is(err, crypto.ErrUnwrap):
 		return err
 	case b.Purpose == crypto.PurposeMaterial:
-		c.unopened = append(c.unopened, fmt.Sprintf("version %s of key %s", b.VersionID, b.KeyID))
+		c.unwrapFailures = append(c.unwrapFailures, fmt.Sprintf("version %s of key %s", b.VersionID, b.KeyID))
 	case b.Purpose == crypto.PurposeAccessKey:
-		c.unopened = append(c.unopened, "access key "+path.Base(b.Name))
+		c.unwrapFailures = append(c.unwrapFailures, "access key "+path.Base(b.Name))
 	default:
-		c.unopened = append(c.unopened, fmt.Sprintf("%s key %s", b.Purpose, b.Name))
+		c.unwrapFailures = append(c.unwrapFailures, fmt.Sprintf("%s key %s", b.Purpose, b.Name))
 	}
 	return nil
 }
 
-// Unopened is a Flaw if some secret did not open. It was so in the region too, and keeps no other key from being restored.
+// UnwrapError returns an [InvalidFileError] if any secret in the backup did not unwrap, and nil otherwise. Such a
+// secret was already unusable in the region, and does not prevent the other keys from being restored.
 func (c *Checked) Unopened() error {
-	if len(c.unopened) == 0 {
+	if len(c.unwrapFailures) == 0 {
 		return nil
 	}
-	return Flaw(fmt.Sprintf("is whole, but has material that did not open in the region either: %s (%d in all)", c.unopened[0], len(c.unopened)))
+	return Flaw(fmt.Sprintf("is whole, but has material that did not open in the region either: %s (%d in all)",
+		c.unwrapFailures[0], len(c.unwrapFailures)))
 }
 
-// Load reads the backup once more, into an empty store.
+// Load reads the backup a second time, into an empty store. It fails if the content differs from what was checked.
 func (c *Checked) Load(ctx context.Context, from io.Reader, into *store.Store) error {
 	r, err := NewReader(ctx, from)
 	if err == nil {

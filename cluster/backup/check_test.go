@@ -28,18 +28,18 @@ func TestEveryCutAndEveryFlippedBitIsFound(t *testing.T) {
 		t.Fatalf("%+v, %v", c, err)
 	}
 	for at := range whole {
-		if _, err := r.check(whole[:at], nil); !isFlaw(err, "is cut short") {
+		if _, err := r.check(whole[:at], nil); !isInvalidFile(err, "is cut short") {
 			t.Fatalf("cut at %d: %v", at, err)
 		}
 		for bit := range 8 {
 			whole[at] ^= 1 << bit
-			if err := readWithoutKey(t, whole); !isFlaw(err, "damaged") && (at >= len(magicStem) || err != errNoBackup) {
+			if err := readWithoutKey(t, whole); !isInvalidFile(err, "damaged") && (at >= len(magicStem) || err != errNotBackup) {
 				t.Fatalf("bit %d of byte %d: %v", bit, at, err)
 			}
 			whole[at] ^= 1 << bit
 		}
 	}
-	if _, err := r.check(append(whole, 0), nil); !isFlaw(err, "goes on after its end") {
+	if _, err := r.check(append(whole, 0), nil); !isInvalidFile(err, "goes on after its end") {
 		t.Errorf("a byte more: %v", err)
 	}
 }
@@ -71,15 +71,15 @@ func TestOnlyTheRegionMakesABackup(t *testing.T) {
 	if _, err := r.check(forged, nil); err != errForged {
 		t.Errorf("with all sums right: %v", err)
 	}
-	if _, err := newRegion(t).check(after, nil); !isFlaw(err, "needs the root key with the id "+r.manifest().RootKeys()) {
+	if _, err := newRegion(t).check(after, nil); !isInvalidFile(err, "needs the root key with the id "+r.manifest().RootKeys()) {
 		t.Errorf("another root key: %v", err)
 	}
-	if _, err := r.check(r.backup(func(m *Manifest) { m.FeatureLevel, m.Build = store.FeatureLevel+1, "9.9" }), nil); !isFlaw(err, "take build 9.9") {
+	if _, err := r.check(r.backup(func(m *Manifest) { m.FeatureLevel, m.Build = store.FeatureLevel+1, "9.9" }), nil); !isInvalidFile(err, "take build 9.9") {
 		t.Errorf("of a later build: %v", err)
 	}
 	into := must(store.Open(store.Config{Path: filepath.Join(t.TempDir(), "state.db")}))
 	defer into.Close()
-	if err := must(r.check(after, nil)).Load(t.Context(), bytes.NewReader(forged), into); !isFlaw(err, "has changed") {
+	if err := must(r.check(after, nil)).Load(t.Context(), bytes.NewReader(forged), into); !isInvalidFile(err, "has changed") {
 		t.Errorf("exchanged after the check: %v", err)
 	}
 }
@@ -102,7 +102,7 @@ func TestVersionThatDoesNotOpenIsNamed(t *testing.T) {
 	r := newRegion(t)
 	r.key(1, "r1")
 	bad := r.key(2, "another")
-	if err := must(r.check(r.backup(), nil)).Unopened(); !isFlaw(err, "of key "+bad.String()+" (1 in all)") {
+	if err := must(r.check(r.backup(), nil)).Unopened(); !isInvalidFile(err, "of key "+bad.String()+" (1 in all)") {
 		t.Error(err)
 	}
 }
@@ -113,7 +113,7 @@ func TestList(t *testing.T) {
 	backup := r.backup()
 	r.disable(off)
 	r.destroy(gone)
-	list, want := r.listFile(), Changes{Destroyed: []crypto.KeyID{gone}, Disabled: []crypto.KeyID{off}, gained: -1}
+	list, want := r.listFile(), Changes{Destroyed: []crypto.KeyID{gone}, Disabled: []crypto.KeyID{off}, keyCountDelta: -1}
 	for _, saved := range [][]byte{list, append([]byte("\ufeff"), bytes.ReplaceAll(list, []byte("\n"), []byte("\r\n"))...)} {
 		if c := must(r.check(backup, saved)); !reflect.DeepEqual(c.Changes, want) || !c.Sequel.Known.Equal(r.now) {
 			t.Errorf("%+v, known until %v", c.Changes, c.Sequel.Known)
@@ -123,12 +123,12 @@ func TestList(t *testing.T) {
 		flipped := bytes.Clone(list)
 		flipped[at] ^= 1 << (at % 8)
 		for _, bad := range [][]byte{list[:at], flipped} {
-			if _, err := r.check(backup, bad); !isFlaw(err, "") {
+			if _, err := r.check(backup, bad); !isInvalidFile(err, "") {
 				t.Fatalf("%v of\n%s", err, bad)
 			}
 		}
 	}
-	if _, err := r.check(backup, newRegion(t).listFile()); !isFlaw(err, "the data is of region r1, cluster") {
+	if _, err := r.check(backup, newRegion(t).listFile()); !isInvalidFile(err, "the data is of region r1, cluster") {
 		t.Errorf("of another cluster: %v", err)
 	}
 	r.apply(&storepb.Command{Body: &storepb.Command_EnableKey{EnableKey: &storepb.EnableKey{KeyId: off[:]}}})
@@ -152,7 +152,7 @@ func TestDiff(t *testing.T) {
 	}) {
 		t.Error(got)
 	}
-	if got, err := Diff(read(before), read(before[:len(before)-1])); len(got) > 0 || !isFlaw(err, "cut short") {
+	if got, err := Diff(read(before), read(before[:len(before)-1])); len(got) > 0 || !isInvalidFile(err, "cut short") {
 		t.Error(got, err)
 	}
 }
@@ -164,9 +164,9 @@ func FuzzFiles(f *testing.F) {
 	f.Add(r.backup())
 	f.Add(r.listFile())
 	f.Fuzz(func(t *testing.T, file []byte) {
-		_, errList := parseLists("list", file)
+		_, errList := parseRevocationFile("list", file)
 		for _, err := range []error{readWithoutKey(t, file), errList} {
-			if err != nil && !isFlaw(err, "") {
+			if err != nil && !isInvalidFile(err, "") {
 				t.Error(err)
 			}
 		}

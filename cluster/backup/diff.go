@@ -7,31 +7,34 @@ import (
 	"meridian/store"
 )
 
-// Difference is something that a backup and a region do not have alike.
+// Difference is an item that differs between a backup and the live region.
 type Difference struct {
 	Kind string `json:"kind"` // such as key, version, alias, user, access key, policy, trusted region or CA
-	Name string `json:"name"` // of a version: KEY/VERSION
-	// What each side has, such as the state of a key or user, "there" for a version, the key of an alias, the user of an
-	// access key, the default version of a policy, or a digest. Empty: the side lacks it.
+	Name string `json:"name"` // for a version: KEY/VERSION
+	// Backup and Region are the item's value on each side, or empty if that side lacks the item. Examples are the state
+	// of a key or user, "there" for a version, the key of an alias, the user of an access key, the default version of a
+	// policy, and a digest.
 	Backup string `json:"backup"`
 	Region string `json:"region"`
 }
 
-// Records is a backup that is being read, such as a Reader.
-type Records interface{ Next() (store.Record, error) }
+// RecordReader yields the records of a state in order, and then io.EOF. [Reader] implements it.
+type RecordReader interface{ Next() (store.Record, error) }
 
-// SameCluster refuses to compare a backup with another region than its own.
+// CheckSameCluster returns an error unless the backup is of the same cluster as the region.
 func SameCluster(backup, region Origin) error {
 	if backup.ClusterID != region.ClusterID {
-		return otherCluster(backup, "the node that answers", region)
+		return clusterMismatchError(backup, "the node that answers", region)
 	}
 	return nil
 }
 
-// Diff reads an earlier backup and one of now side by side.
-func Diff(backup, region Records) ([]Difference, error) {
-	sides := [2]side{{from: backup, used: true}, {from: region, used: true}}
-	for a, b := &sides[0], &sides[1]; ; {
+// Diff compares an earlier backup with a current backup of the region. It merges the two sorted streams, and keeps only
+// the records that differ in memory.
+func Diff(backup, region RecordReader) ([]Difference, error) {
+	sides := [2]diffSide{{from: backup, consumed: true}, {from: region, consumed: true}}
+	a, b := &sides[0], &sides[1]
+	for {
 		if err := cmp.Or(a.advance(), b.advance()); err != nil {
 			return nil, err
 		}
@@ -39,9 +42,9 @@ func Diff(backup, region Records) ([]Difference, error) {
 			return compareItems(a.items, b.items), nil
 		}
 		order := a.record.Compare(b.record)
-		a.used = !a.ended && (b.ended || order <= 0)
-		b.used = !b.ended && (a.ended || order >= 0)
-		if a.used && b.used && a.record.Equal(b.record) {
+		a.consumed = !a.ended && (b.ended || order <= 0)
+		b.consumed = !b.ended && (a.ended || order >= 0)
+		if a.consumed && b.consumed && a.record.Equal(b.record) {
 			continue
 		}
 		if err := cmp.Or(a.collect(), b.collect()); err != nil {
@@ -50,15 +53,17 @@ func Diff(backup, region Records) ([]Difference, error) {
 	}
 }
 
-type side struct {
-	from        Records
-	record      store.Record
-	used, ended bool
-	items       []Item // of the records that the other side does not have alike
+// diffSide is one input of Diff.
+type diffSide struct {
+	from            RecordReader
+	record          store.Record
+	consumed, ended bool   // record is used up; the input is exhausted
+	items           []Item // from the records that the other side lacks or has with another value
 }
 
-func (s *side) advance() (err error) {
-	if s.used {
+// advance reads the next record if the current one is consumed.
+func (s *diffSide) advance() (err error) {
+	if s.consumed {
 		s.record, err = s.from.Next()
 	}
 	if err == io.EOF {
@@ -68,8 +73,9 @@ func (s *side) advance() (err error) {
 	return err
 }
 
-func (s *side) collect() error {
-	if !s.used {
+// collect adds the items of the current record if it was consumed in this step.
+func (s *diffSide) collect() error {
+	if !s.consumed {
 		return nil
 	}
 	decoded, err := s.record.Decode()

@@ -1,8 +1,12 @@
-// Package backup has the files by which a region outlives its hosts.
+// Package backup writes and reads the files from which a region is restored after it has lost its hosts.
 //
-// A backup is a [Manifest], the records of the state, and a trailer that only the region's keyring can make. It is written and
-// read as a stream, so it can be checked and compared without a disk. Key material in it is wrapped as in the state.
+// A backup consists of a [Manifest], the records of the state, and a trailer that only the region's keyring can
+// produce. It is written and read as a stream, so it can be checked ([Check]) and compared ([Diff]) without a disk. Key
+// material in a backup is wrapped, as it is in the state.
 //
-// A [List] names the keys that are out of use. It is small and written at each change, so that the restore of an older backup does
-// not bring them back. A [Scheduler] keeps both in a folder. Making a node of them is for package cluster.
+// A [RevocationList] names the keys that are disabled, deleted or destroyed, and the status of all users. It is small
+// and is rewritten at each such change, so that restoring an older backup does not bring revoked keys or credentials
+// back into use. Messages call it the "list of destroyed keys".
+//
+// A [Scheduler] keeps both kinds of files up to date in a directory. Package cluster creates a node from them.
 package backup

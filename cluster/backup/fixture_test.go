@@ -62,7 +62,7 @@ func newRegion(t testing.TB) *region {
 		ClusterId: cluster, DataEpoch: random(16), Region: "r1", Account: "1", Canary: canary, FeatureLevel: 1,
 		Keyrings: []*storepb.WrappedKeyring{{Provider: w.Provider, KeyId: w.KeyID, Ciphertext: w.Ciphertext}},
 	}}})
-	r.ring = must(r.manifest().unlock(t.Context(), r.root))
+	r.ring = must(r.manifest().openKeyring(t.Context(), r.root))
 	t.Cleanup(func() { r.ring.Close(); r.ok(r.state.Close()) })
 	return r
 }
@@ -129,7 +129,7 @@ func (r *region) listFile() []byte {
 func (r *region) check(backup, list []byte) (_ *Checked, err error) {
 	var l *Lists
 	if list != nil {
-		if l, err = parseLists("list", list); err != nil {
+		if l, err = parseRevocationFile("list", list); err != nil {
 			return nil, err
 		}
 	}
@@ -140,6 +140,6 @@ func (r *region) check(backup, list []byte) (_ *Checked, err error) {
 	return c, err
 }
 
-func isFlaw(err error, words string) bool {
+func isInvalidFile(err error, words string) bool {
 	return errors.As(err, new(Flaw)) && strings.Contains(err.Error(), words) && !strings.Contains(err.Error(), "\n")
 }

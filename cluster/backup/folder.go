@@ -20,41 +20,43 @@ const (
 	listSuffix   = ".destroyed"
 )
 
-// CoverageOf returns the coverage of a backup that is made after the view.
+// CoverageOf returns the key versions that a backup is sure to contain if it is taken after the view.
 func CoverageOf(v *store.View) (protocol.BackupCoverage, error) {
 	versions, err := v.CountVersionsSince(v.LastStamp())
 	return protocol.BackupCoverage{Timestamp: v.LastStamp(), Versions: versions}, err
 }
 
-// Lacks counts the key versions of a state that the backup does not have.
-func Lacks(m protocol.BackupInfo, v *store.View) (int, error) {
+// CountMissingVersions returns the number of key versions in the state that backup m does not contain.
+func CountMissingVersions(m protocol.BackupInfo, v *store.View) (int, error) {
 	versions, err := v.CountVersionsSince(cmp.Or(m.Covers.Timestamp, m.Time))
 	return max(0, versions-m.Covers.Versions), err
 }
 
-// Folder is where scheduled backups go. Nodes and regions may share one.
+// Dir is the directory for scheduled backups and revocation files. Several nodes and regions may share it.
 type Folder string
 
-func (f Folder) path(name string) string { return filepath.Join(string(f), name) }
+func (d Folder) path(name string) string { return filepath.Join(string(d), name) }
 
-// dated is the name of a backup.
-func (f Folder) dated(o Origin) string {
-	return f.path(o.Region + o.Time.UTC().Format("-20060102T150405Z") + backupSuffix)
+// backupPath returns the path of a scheduled backup, which has the region and the time in its name.
+func (d Folder) backupPath(o Origin) string {
+	return d.path(o.Region + o.Time.UTC().Format("-20060102T150405Z") + backupSuffix)
 }
 
-// Backups returns those of a data epoch that still have the name which they were given, the oldest first.
-func (f Folder) Backups(of Origin) (all []protocol.BackupInfo, err error) {
-	entries, err := os.ReadDir(string(f))
+// Backups returns the scheduled backups of origin's data epoch, oldest first. It ignores files that were renamed or
+// cannot be read, so that they are never pruned.
+func (d Folder) Backups(origin Origin) (all []protocol.BackupInfo, err error) {
+	entries, err := os.ReadDir(string(d))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	for _, e := range entries {
-		if !e.Type().IsRegular() || !strings.HasPrefix(e.Name(), of.Region+"-") || !strings.HasSuffix(e.Name(), backupSuffix) {
+		isBackup := strings.HasPrefix(e.Name(), origin.Region+"-") && strings.HasSuffix(e.Name(), backupSuffix)
+		if !e.Type().IsRegular() || !isBackup {
 			continue
 		}
-		path := f.path(e.Name())
-		// What can't be read is not known to be ours.
-		if m, unread := ManifestIn(path); unread == nil && m.DataEpoch == of.DataEpoch && path == f.dated(m.Origin) {
+		path := d.path(e.Name())
+		m, readErr := ReadManifest(path)
+		if readErr == nil && m.DataEpoch == origin.DataEpoch && path == d.backupPath(m.Origin) {
 			all = append(all, protocol.BackupInfo{Node: m.Node, File: path, Index: m.Index, Time: m.Time})
 		}
 	}
@@ -64,15 +66,15 @@ func (f Folder) Backups(of Origin) (all []protocol.BackupInfo, err error) {
 	return all, err
 }
 
-// prune removes backups until keep are left, and never the one that was just made. It first removes those that were
-// made ahead of schedule, so that a burst of new keys does not shorten the history. Backups from before a restore stay:
-// it may have been a restore of the wrong one.
-func (f Folder) prune(made Origin, schedule Schedule) error {
-	others, err := f.Backups(made)
+// prune removes backups until schedule.Keep are left, and never removes the one that was just created. It first removes
+// those that were taken ahead of schedule, so that a burst of new keys does not shorten the history. Backups from
+// before a restore are kept, because the wrong backup may have been restored.
+func (d Folder) prune(created Origin, schedule Schedule) error {
+	others, err := d.Backups(created)
 	var early, regular []protocol.BackupInfo
 	for _, m := range others {
 		switch {
-		case m.File == f.dated(made):
+		case m.File == d.backupPath(created):
 		case len(regular) > 0 && m.Time.Sub(regular[len(regular)-1].Time) < schedule.Every*9/10:
 			early = append(early, m)
 		default:
@@ -81,42 +83,45 @@ func (f Folder) prune(made Origin, schedule Schedule) error {
 	}
 	others = append(early, regular...)
 	for _, old := range others[:max(0, len(others)+1-schedule.Keep)] {
-		if failed := os.Remove(old.File); !errors.Is(failed, fs.ErrNotExist) {
-			err = cmp.Or(err, failed)
+		if removeErr := os.Remove(old.File); !errors.Is(removeErr, fs.ErrNotExist) {
+			err = cmp.Or(err, removeErr)
 		}
 	}
 	return err
 }
 
-// begin makes a partial file that is one node's.
-func (f Folder) begin(region, node, suffix string) (*Partial, error) {
-	if err := os.MkdirAll(string(f), 0o700); err != nil {
+// createPartial creates the directory if necessary, and a partial file whose name is unique to the node.
+func (d Folder) createPartial(region, node, suffix string) (*PartialFile, error) {
+	if err := os.MkdirAll(string(d), 0o700); err != nil {
 		return nil, err
 	}
-	return Begin(f.path(region + "." + node + suffix))
+	return Begin(d.path(region + "." + node + suffix))
 }
 
-// Lists is where a region's are.
-func (f Folder) Lists(region string) string { return f.path(region + listSuffix) }
+// ListPath returns the path of a region's [RevocationFile].
+func (d Folder) Lists(region string) string { return d.path(region + listSuffix) }
 
-var errOtherRegion = errors.New("is of a region of this name that began later: stop the one that is not to serve, or give each a folder of its own")
+var errOtherRegion = errors.New("is of a region of this name that began later: " +
+	"stop the one that is not to serve, or give each a folder of its own")
 
-// putList writes a list, unless another node has written a later one.
-func (f Folder) putList(l *List, node string, ring keys.Ring) (err error) {
-	p, err := f.begin(l.Region, node, listSuffix)
+// putList writes l into the region's revocation file, replacing a file that is invalid. It does nothing if another node
+// has already written a later list of the same data epoch, and fails if the file is of a later epoch.
+func (d Folder) putList(l *List, node string, ring keys.Ring) (err error) {
+	p, err := d.createPartial(l.Region, node, listSuffix)
 	if err != nil {
 		return err
 	}
 	defer func() { err = cmp.Or(err, p.Close()) }()
-	path := f.Lists(l.Region)
+	path := d.Lists(l.Region)
 	old, err := ReadLists(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.As(err, new(Flaw)):
 		old = new(Lists)
 	case err != nil:
 		return err
-	case !l.Before(old.all[0].Origin):
-	case l.DataEpoch == old.all[0].DataEpoch:
+	case !l.Before(old.lists[0].Origin):
+		// The normal case: l is at least as new as the file.
+	case l.DataEpoch == old.lists[0].DataEpoch:
 		return nil
 	default:
 		return fmt.Errorf("%s %w", path, errOtherRegion)

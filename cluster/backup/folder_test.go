@@ -17,7 +17,7 @@ func TestPruneLeavesWhatIsNotItsOwn(t *testing.T) {
 	r, f := newRegion(t), Folder(t.TempDir())
 	put := func(suffix string, edits ...func(*Manifest)) string {
 		r.now = r.now.Add(time.Hour)
-		path := strings.TrimSuffix(f.dated(r.manifest().Origin), backupSuffix) + suffix
+		path := strings.TrimSuffix(f.backupPath(r.manifest().Origin), backupSuffix) + suffix
 		r.ok(os.WriteFile(path, r.backup(edits...), 0o600))
 		return path
 	}
@@ -38,7 +38,7 @@ func TestPruneRemovesEarlyBackupsFirst(t *testing.T) {
 	var files []string
 	for _, after := range []time.Duration{0, time.Hour, time.Minute, time.Minute, time.Minute} {
 		r.now = r.now.Add(after)
-		files = append(files, f.dated(r.manifest().Origin))
+		files = append(files, f.backupPath(r.manifest().Origin))
 		r.ok(os.WriteFile(files[len(files)-1], r.backup(), 0o600))
 	}
 	r.ok(f.prune(r.manifest().Origin, Schedule{Every: time.Hour, Keep: 3}))
@@ -63,10 +63,10 @@ func TestListInASharedFolderGoesForward(t *testing.T) {
 	}
 	// The restore was made without the list, and is made again with it.
 	file := must(os.ReadFile(f.Lists("r1")))
-	if c := must(r.check(backup, file)); len(c.Changes.Disabled) != 1 || !c.Sequel.Known.Equal(r.now) || c.Sequel.Restored.IsZero() || c.Sequel.lists != 2 {
+	if c := must(r.check(backup, file)); len(c.Changes.Disabled) != 1 || !c.Sequel.Known.Equal(r.now) || c.Sequel.Restored.IsZero() || c.Sequel.listCount != 2 {
 		t.Errorf("%+v, %+v", c.Changes, c.Sequel)
 	}
-	if _, err := r.check(backup, file[:bytes.LastIndex(file, []byte(`{"format"`))]); !isFlaw(err, "cut short") {
+	if _, err := r.check(backup, file[:bytes.LastIndex(file, []byte(`{"format"`))]); !isInvalidFile(err, "cut short") {
 		t.Errorf("cut between two lists: %v", err)
 	}
 }
@@ -108,12 +108,12 @@ func TestWhoseTurn(t *testing.T) {
 		"knows one from the future":  {protocol.BackupStatus{Newest: protocol.BackupInfo{Index: 7, Time: ago(-every)}}, "b"},
 		"wants them less often":      {protocol.BackupStatus{Every: 2 * every, Newest: protocol.BackupInfo{Index: 7, Time: ago(every)}}, "b"},
 		"knows one of other members": {protocol.BackupStatus{Newest: protocol.BackupInfo{Index: 6, Time: now}}, "b"},
-		"has new key material":       {protocol.BackupStatus{Every: every, Unbacked: 1, Tried: ago(materialPause), Newest: protocol.BackupInfo{Index: 7, Time: ago(materialPause)}}, "a"},
-		"has just backed some up":    {protocol.BackupStatus{Every: every, Unbacked: 1, Newest: protocol.BackupInfo{Index: 7, Time: ago(materialPause - 1)}}, ""},
-		"is at work":                 {protocol.BackupStatus{Every: every, Busy: ago(stalledAfter - 1)}, ""},
-		"hangs":                      {protocol.BackupStatus{Every: every, Busy: ago(stalledAfter)}, "b"},
+		"has new key material":       {protocol.BackupStatus{Every: every, Unbacked: 1, Tried: ago(minNewMaterialInterval), Newest: protocol.BackupInfo{Index: 7, Time: ago(minNewMaterialInterval)}}, "a"},
+		"has just backed some up":    {protocol.BackupStatus{Every: every, Unbacked: 1, Newest: protocol.BackupInfo{Index: 7, Time: ago(minNewMaterialInterval - 1)}}, ""},
+		"is at work":                 {protocol.BackupStatus{Every: every, Busy: ago(stallTimeout - 1)}, ""},
+		"hangs":                      {protocol.BackupStatus{Every: every, Busy: ago(stallTimeout)}, "b"},
 	} {
-		if got := whoseTurn(map[string]protocol.BackupStatus{"a": test.a, "b": {Every: every, Tried: ago(2 * every)}}, 7, now); got != test.want {
+		if got := nextBackupNode(map[string]protocol.BackupStatus{"a": test.a, "b": {Every: every, Tried: ago(2 * every)}}, 7, now); got != test.want {
 			t.Errorf("a %s: %q, want %q", name, got, test.want)
 		}
 	}

@@ -14,16 +14,17 @@ import (
 	"meridian/store/storepb"
 )
 
-// Item is one thing that a state has, with a short value that changes when the thing does.
+// Item is one object in a state, with a short value that changes whenever the object does.
 type Item struct {
 	Kind  string `json:"kind"`
 	Name  string `json:"name"`
 	Value string `json:"value"`
-	// Of is the kind and name of the item that this one belongs to. If one side lacks that, its parts are not listed.
-	Of string `json:"of,omitempty"`
+	// Parent is the kind and name of the item that this item belongs to. If one side of a comparison lacks the parent,
+	// its children are not listed separately.
+	Parent string `json:"of,omitempty"`
 }
 
-// The kinds of items that other code looks at.
+// The kinds of items that are referred to in more than one place.
 const (
 	kindUser            = "user"
 	kindAccessKey       = "access key"
@@ -34,8 +35,8 @@ const (
 
 func (i Item) id() string { return i.Kind + " " + i.Name }
 
-// Inventory is the items that decide who may do what: users, access keys, policies, trust and CAs. The list of destroyed
-// keys carries it, so that a restore can name what it undoes.
+// Inventory is the items that control access: users, access keys, policies, trusted regions and CAs. The
+// [RevocationList] includes it, so that a restore can report which changes it undoes.
 type Inventory []Item
 
 // InventoryOf returns the inventory of a state.
@@ -63,7 +64,9 @@ func InventoryOf(v *store.View) (Inventory, error) {
 
 // Trust returns the trusted regions and the CAs.
 func (inv Inventory) Trust() []Item {
-	return slices.DeleteFunc(slices.Clone(inv), func(i Item) bool { return i.Kind != kindTrustedRegion && i.Kind != kindCA })
+	return slices.DeleteFunc(slices.Clone(inv), func(i Item) bool {
+		return i.Kind != kindTrustedRegion && i.Kind != kindCA
+	})
 }
 
 // inventoryItems returns the items of a decoded record that belong to the inventory.
@@ -99,8 +102,10 @@ func userItems(u *storepb.User) []Item {
 	}
 	items := []Item{user, {"user id", u.Name, u.Id, user.id()}}
 	r := u.Rates
-	if rates := [4]uint32{r.GetSymmetric(), r.GetAsymmetric(), r.GetKeyMaking(), r.GetWrites()}; rates != [4]uint32{} {
-		value := fmt.Sprintf("symmetric %d, asymmetric %d, key-making %d, writes %d", rates[0], rates[1], rates[2], rates[3])
+	rates := [4]uint32{r.GetSymmetric(), r.GetAsymmetric(), r.GetKeyMaking(), r.GetWrites()}
+	if rates != [4]uint32{} {
+		value := fmt.Sprintf("symmetric %d, asymmetric %d, key-making %d, writes %d",
+			rates[0], rates[1], rates[2], rates[3])
 		items = append(items, Item{"user limits", u.Name, value, user.id()})
 	}
 	for _, a := range u.Policies {
@@ -127,7 +132,8 @@ func accessKeyStatus(k *storepb.AccessKey) string {
 	return status
 }
 
-// keyItems returns the items of a decoded record that are not in the inventory, because there can be millions.
+// keyItems returns the items of a decoded record that concern keys. The inventory omits them, because there can be
+// millions.
 func keyItems(decoded any) (items []Item) {
 	switch it := decoded.(type) {
 	case *store.Key:
@@ -138,20 +144,23 @@ func keyItems(decoded any) (items []Item) {
 	case store.Alias:
 		return []Item{{Kind: "alias", Name: it.Name, Value: it.KeyID.String()}}
 	case store.KeyTag:
-		return []Item{{"tag", it.KeyID.String() + "/" + it.Name, fmt.Sprintf("%q", it.Value), "key " + it.KeyID.String()}}
+		keyID := it.KeyID.String()
+		return []Item{{"tag", keyID + "/" + it.Name, fmt.Sprintf("%q", it.Value), "key " + keyID}}
 	case *storepb.TransportKeysRecord:
 		for _, k := range it.Keys {
-			items = append(items, Item{Kind: "transport key", Name: fmt.Sprint("v", k.Version), Value: digest(string(k.Public))})
+			name := fmt.Sprint("v", k.Version)
+			items = append(items, Item{Kind: "transport key", Name: name, Value: digest(string(k.Public))})
 		}
 	}
 	return items
 }
 
 func keySettings(k *store.Key) string {
-	return fmt.Sprintf("protected %t, rotation %v, description %s", k.DeletionProtection, k.RotationInterval, digest(k.Description))
+	return fmt.Sprintf("protected %t, rotation %v, description %s",
+		k.DeletionProtection, k.RotationInterval, digest(k.Description))
 }
 
-// digest is short, because it only has to show people that two values differ.
+// digest returns a short hash of text. It only has to show a person that two values differ.
 func digest(text string) string { return fmt.Sprintf("sha256:%.6x", sha256.Sum256([]byte(text))) }
 
 // compareItems returns the items whose values differ: keys, versions and aliases first, then by kind and name.
@@ -169,7 +178,7 @@ func compareItems(backup, region []Item) []Difference {
 	all := []Difference{}
 	for _, item := range slices.Concat(backup, region) {
 		id := item.id()
-		ownerOnOneSide := (before[item.Of] == "") != (after[item.Of] == "")
+		ownerOnOneSide := (before[item.Parent] == "") != (after[item.Parent] == "")
 		if before[id] != after[id] && !listed[id] && !ownerOnOneSide {
 			listed[id] = true
 			all = append(all, Difference{item.Kind, item.Name, before[id], after[id]})
@@ -182,14 +191,15 @@ func compareItems(backup, region []Item) []Difference {
 	return all
 }
 
-// Undone returns what a restore of a state with this inventory undoes. It leaves out the users and access keys that
-// the restore locks out again. It returns nil if no list has an inventory.
+// Undone returns the access changes that are undone by restoring a state with the given inventory. It omits the users
+// and access keys that the restore revokes again. It returns nil if the newest list has no inventory.
 func (s *Sequel) Undone(state Inventory) []Difference {
 	if s.inventory == nil {
 		return nil
 	}
 	return slices.DeleteFunc(compareItems(state, s.inventory), func(d Difference) bool {
-		lockedOut := slices.Contains([]string{"removed", "Disabled", "Inactive"}, cmp.Or(d.Region, "removed"))
-		return lockedOut && d.Backup != "" && slices.Contains([]string{kindUser, kindAccessKey, kindAccessKeyStatus}, d.Kind)
+		revoked := slices.Contains([]string{"removed", "Disabled", "Inactive"}, cmp.Or(d.Region, "removed"))
+		isCredential := slices.Contains([]string{kindUser, kindAccessKey, kindAccessKeyStatus}, d.Kind)
+		return revoked && d.Backup != "" && isCredential
 	})
 }

@@ -19,44 +19,48 @@ import (
 	"meridian/store/textfile"
 )
 
-// A List is JSON lines: the head, one for each key, and the keyring's fingerprint of the SHA-256 of those.
+// A RevocationList is stored as JSON lines: a header, one line for each key, and a trailer with the keyring's
+// fingerprint of the SHA-256 of those lines.
 const (
 	listFormat  = "meridian-destroyed/1"
 	listTrailer = `{"fingerprint":"%x"}` + "\n"
 )
 
-// List names all keys of a state that are out of use, all its users, and the members, who may be others than at the last backup.
+// RevocationList names all keys of a state that are out of use, and all users with their access keys. It also names the
+// members, which may have changed since the last backup.
 type List struct {
 	Origin
 	Members     []protocol.Peer    `json:"members"`
-	Users       []store.Standing   `json:"users,omitzero"`     // in the head, where older builds pass them over
+	Users       []store.Standing   `json:"users,omitzero"`     // in the header, where older builds ignore it
 	Inventory   Inventory          `json:"inventory,omitzero"` // likewise
 	Writer      string             `json:"writer,omitempty"`   // a random id of the process that wrote it
-	Withdrawals []store.Withdrawal `json:"-"`
+	Withdrawals []store.Withdrawal `json:"-"`                  // the revoked keys, one line each
 
-	text, fingerprint []byte // once it is sealed or read
+	text, fingerprint []byte // set by encodeAndSign or parseList
 }
 
-// ListOf is what a view tells of a List.
+// NewRevocationList returns the list for a view. The caller sets Members and Writer.
 func ListOf(v *store.View, now time.Time) (*List, error) {
 	all, err := v.Withdrawals()
 	users, errUsers := v.Standings()
 	inventory, errInventory := InventoryOf(v)
-	return &List{Origin: OriginOf(v, now), Users: users, Inventory: inventory, Withdrawals: all}, cmp.Or(err, errUsers, errInventory)
+	list := &List{Origin: OriginOf(v, now), Users: users, Inventory: inventory, Withdrawals: all}
+	return list, cmp.Or(err, errUsers, errInventory)
 }
 
-type listHead struct {
+// listHeader is the first line of a stored list.
+type listHeader struct {
 	Format string `json:"format"`
 	*List
-	Keys    int `json:"keys"`
-	Earlier int `json:"earlier"` // lists that follow it in its file
+	Keys    int `json:"keys"`    // number of key lines that follow
+	Earlier int `json:"earlier"` // number of older lists that follow in the file
 }
 
-// seal makes its text, for the beginning of a file.
-func (l *List) seal(earlier int, ring keys.Ring) (err error) {
+// encodeAndSign sets the list's text and fingerprint. earlier is the number of lists that will follow it in the file.
+func (l *List) encodeAndSign(earlier int, ring keys.Ring) (err error) {
 	var text bytes.Buffer
 	lines := json.NewEncoder(&text)
-	errText := lines.Encode(listHead{listFormat, l, len(l.Withdrawals), earlier})
+	errText := lines.Encode(listHeader{listFormat, l, len(l.Withdrawals), earlier})
 	for _, w := range l.Withdrawals {
 		errText = cmp.Or(errText, lines.Encode(w))
 	}
@@ -70,20 +74,20 @@ func (l *List) sum() []byte {
 	return sum[:]
 }
 
-// Lists is the file of destroyed keys: the last List of each data epoch, the newest first. So a restore that was made without the
-// file, or of the wrong backup, can be made again.
+// RevocationFile is the file REGION.destroyed. It has the last [RevocationList] of each data epoch, newest first. The
+// older lists allow a restore to be repeated if it was done without the file or from the wrong backup.
 type Lists struct {
-	name string
-	all  []*List
+	name  string
+	lists []*List
 }
 
-// write writes them, with a List in the place of its epoch's.
+// write writes newest followed by the file's lists. newest replaces the first list if that is of the same data epoch.
 func (f *Lists) write(w io.Writer, newest *List, ring keys.Ring) error {
-	earlier := f.all
+	earlier := f.lists
 	if len(earlier) > 0 && earlier[0].DataEpoch == newest.DataEpoch {
 		earlier = earlier[1:]
 	}
-	err := newest.seal(len(earlier), ring)
+	err := newest.encodeAndSign(len(earlier), ring)
 	for _, l := range append([]*List{newest}, earlier...) {
 		if err == nil {
 			_, err = fmt.Fprintf(w, "%s"+listTrailer, l.text, l.fingerprint)
@@ -92,15 +96,16 @@ func (f *Lists) write(w io.Writer, newest *List, ring keys.Ring) error {
 	return err
 }
 
-// Has reports whether there is one of a data epoch.
+// HasEpoch reports whether the file has a list of the given data epoch.
 func (f *Lists) Has(epoch string) bool {
-	return slices.ContainsFunc(f.all, func(l *List) bool { return l.DataEpoch == epoch })
+	return slices.ContainsFunc(f.lists, func(l *List) bool { return l.DataEpoch == epoch })
 }
 
-// maxLists bounds the file: it has room for millions of keys.
-const maxLists = 1 << 30
+// maxRevocationFileBytes is the maximum size of a revocation file. It is enough for millions of keys.
+const maxRevocationFileBytes = 1 << 30
 
-// ReadLists reads a file. Whether the region has written it is found out when it is used.
+// ReadRevocationFile reads and parses a revocation file. It does not authenticate the lists; RevocationsSince and
+// IsAheadOf do that.
 func ReadLists(path string) (*Lists, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -109,57 +114,61 @@ func ReadLists(path string) (*Lists, error) {
 	defer f.Close()
 	in := bufio.NewReader(f)
 	text, err := in.Peek(in.Size())
-	if _, notList := listText(text); notList == nil && err == nil { // of another file the beginning is enough to refuse it
-		text, err = bounded.Read(in, path, maxLists)
+	// Read the rest only if the file starts like a list. The first block is enough to reject any other file.
+	if _, formatErr := normalizeListFile(text); formatErr == nil && err == nil {
+		text, err = bounded.Read(in, path, maxRevocationFileBytes)
 	}
 	if err != nil && err != io.EOF {
 		return nil, err
 	}
-	return parseLists(path, text)
+	return parseRevocationFile(path, text)
 }
 
-// listText returns the normalized text of a file, if it begins as a list does.
-func listText(file []byte) ([]byte, error) {
+// normalizeListFile undoes changes of encoding and line endings, and checks that the text starts like a list.
+func normalizeListFile(file []byte) ([]byte, error) {
 	text, err := textfile.Normalize(file)
 	if err != nil {
 		return nil, Flaw(err.Error())
 	}
 	text = bytes.TrimSpace(text)
 	if !bytes.HasPrefix(text, []byte(`{"format":"`+listFormat+`"`)) {
-		return nil, Flaw("is damaged, or no list of destroyed keys: that is REGION" + listSuffix + ", beside the scheduled backups")
+		return nil, Flaw("is damaged, or no list of destroyed keys: that is REGION" + listSuffix +
+			", beside the scheduled backups")
 	}
 	return text, nil
 }
 
-func parseLists(name string, file []byte) (*Lists, error) {
-	text, err := listText(file)
+func parseRevocationFile(name string, file []byte) (*Lists, error) {
+	text, err := normalizeListFile(file)
 	if err != nil {
 		return nil, Named(name, err)
 	}
 	f := &Lists{name: name}
 	rest := bytes.NewBuffer(append(text, '\n'))
 	for more := true; more; {
-		head, whole := parseList(rest)
-		more = head.Earlier > 0
-		if !whole || !more && len(bytes.TrimSpace(rest.Bytes())) > 0 {
+		header, ok := parseList(rest)
+		more = header.Earlier > 0
+		if !ok || !more && len(bytes.TrimSpace(rest.Bytes())) > 0 {
 			return nil, Named(name, Flaw("is cut short or damaged: take another copy"))
 		}
-		f.all = append(f.all, head.List)
+		f.lists = append(f.lists, header.List)
 	}
 	return f, nil
 }
 
-func parseList(rest *bytes.Buffer) (head listHead, whole bool) {
+// parseList consumes one list from rest. ok is false if the list is truncated or malformed.
+func parseList(rest *bytes.Buffer) (header listHeader, ok bool) {
 	line := func() []byte { return rest.Next(bytes.IndexByte(rest.Bytes(), '\n') + 1) }
 	l := &List{text: rest.Bytes()}
-	head.List = l
-	for whole = json.Unmarshal(line(), &head) == nil; whole && len(l.Withdrawals) < head.Keys; {
+	header.List = l
+	ok = json.Unmarshal(line(), &header) == nil
+	for ok && len(l.Withdrawals) < header.Keys {
 		var w store.Withdrawal
-		whole = json.Unmarshal(line(), &w) == nil
+		ok = json.Unmarshal(line(), &w) == nil
 		l.Withdrawals = append(l.Withdrawals, w)
 	}
 	l.text = l.text[:len(l.text)-rest.Len()]
 	trailer := string(line())
 	_, err := fmt.Sscanf(trailer, listTrailer, &l.fingerprint)
-	return head, whole && err == nil && trailer == fmt.Sprintf(listTrailer, l.fingerprint)
+	return header, ok && err == nil && trailer == fmt.Sprintf(listTrailer, l.fingerprint)
 }

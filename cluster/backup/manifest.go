@@ -18,23 +18,30 @@ import (
 	"meridian/store"
 )
 
-// Origin is the state that a file is of.
+// Origin identifies the state from which a backup or list was taken.
 type Origin struct {
 	Region    string    `json:"region"`
 	ClusterID string    `json:"cluster_id"`
-	DataEpoch string    `json:"data_epoch"`
-	Began     time.Time `json:"began"` // that epoch
-	Index     uint64    `json:"index"`
+	DataEpoch string    `json:"data_epoch"` // changes with each restore
+	Began     time.Time `json:"began"`      // when the data epoch began
+	Index     uint64    `json:"index"`      // the state's Raft index
 	Time      time.Time `json:"time"`
 }
 
-// OriginOf is that of a view of a region.
+// OriginOf returns the origin of a file that is taken from v at now.
 func OriginOf(v *store.View, now time.Time) Origin {
 	r, _ := v.Region()
-	return Origin{r.Region, hex.EncodeToString(r.ClusterID), hex.EncodeToString(r.DataEpoch), cmp.Or(r.Restored, r.Created), v.Index(), now.UTC().Truncate(time.Millisecond)}
+	return Origin{
+		Region:    r.Region,
+		ClusterID: hex.EncodeToString(r.ClusterID),
+		DataEpoch: hex.EncodeToString(r.DataEpoch),
+		Began:     cmp.Or(r.Restored, r.Created),
+		Index:     v.Index(),
+		Time:      now.UTC().Truncate(time.Millisecond),
+	}
 }
 
-// Before reports whether another is a later state of the same data epoch, or one of a later epoch.
+// Before reports whether o is older than other: by index within a data epoch, and otherwise by the start of the epochs.
 func (o Origin) Before(other Origin) bool {
 	if o.DataEpoch != other.DataEpoch {
 		return o.Began.Before(other.Began)
@@ -42,18 +49,18 @@ func (o Origin) Before(other Origin) bool {
 	return o.Index < other.Index
 }
 
-// binding is the place of a part of a file under the keyring.
+// binding returns the context under which the keyring wraps or fingerprints the named part of a file.
 func (o Origin) binding(part string) crypto.Binding {
 	return crypto.Binding{Region: o.Region, Purpose: crypto.PurposeBackup, Name: part}
 }
 
-// Manifest says what a backup is.
+// Manifest is the header of a backup. It can be read without the root key.
 type Manifest struct {
 	Origin
-	// StaleSince is set by a node without a leader: what was acknowledged after it may be missing.
+	// StaleSince is set if the node had no leader. Writes that were acknowledged after this time may be missing.
 	StaleSince   time.Time       `json:"stale_since,omitzero"`
 	Account      string          `json:"account"`
-	Node         string          `json:"node"` // that has made it
+	Node         string          `json:"node"` // the node that took the backup
 	Build        string          `json:"build"`
 	FeatureLevel uint32          `json:"feature_level"`
 	Members      []protocol.Peer `json:"members"`
@@ -66,7 +73,7 @@ type Manifest struct {
 	Settings []byte                 `json:"settings"` // join.Settings without the root key, wrapped by the keyring
 }
 
-// ManifestOf is what a view tells of a manifest.
+// ManifestOf returns a manifest with the fields that come from the state. The caller sets the others.
 func ManifestOf(v *store.View, now time.Time) *Manifest {
 	r, _ := v.Region()
 	t := v.Totals()
@@ -76,7 +83,8 @@ func ManifestOf(v *store.View, now time.Time) *Manifest {
 	}
 }
 
-// SetSettings adds what clients need to go on that is not in the state, their access key above all.
+// SetSettings wraps and stores the settings that are not in the state, but that clients depend on after a restore. The
+// most important is the root's access key.
 func (m *Manifest) SetSettings(ring keys.Ring, s join.Settings) error {
 	plain, err := json.Marshal(s)
 	defer clear(plain)
@@ -86,7 +94,7 @@ func (m *Manifest) SetSettings(ring keys.Ring, s join.Settings) error {
 	return err
 }
 
-func (m *Manifest) settings(ring keys.Ring) (s join.Settings, err error) {
+func (m *Manifest) unwrapSettings(ring keys.Ring) (s join.Settings, err error) {
 	plain, err := ring.Unwrap(m.binding("settings"), m.Settings)
 	if err != nil {
 		return s, err
@@ -96,10 +104,11 @@ func (m *Manifest) settings(ring keys.Ring) (s join.Settings, err error) {
 	return s, err
 }
 
-// Complete is the time up to which the backup has every acknowledged write.
+// CompleteUntil returns the time up to which the backup has every acknowledged write.
 func (m *Manifest) Complete() time.Time { return cmp.Or(m.StaleSince, m.Time) }
 
-// RootKeys names those that open the backup, as the line "id" of their files does.
+// RootKeys returns the ids of the root keys that can open the backup, joined with "or". An id is the "id" line of a
+// root key file.
 func (m *Manifest) RootKeys() string {
 	var ids []string
 	for _, k := range m.Keyrings {
@@ -108,16 +117,18 @@ func (m *Manifest) RootKeys() string {
 	return strings.Join(ids, " or ")
 }
 
-// unlock opens the keyring, which the caller closes.
-func (m *Manifest) unlock(ctx context.Context, root seal.Provider) (*crypto.Keyring, error) {
+// openKeyring unwraps the backup's keyring with the root key. The caller must close it.
+func (m *Manifest) openKeyring(ctx context.Context, root seal.Provider) (*crypto.Keyring, error) {
 	cluster, err := hex.DecodeString(m.ClusterID)
 	if err != nil {
 		return nil, errForged
 	}
-	ring, _, err := keys.OpenKeyring(ctx, root, store.Region{Region: m.Region, ClusterID: cluster, Keyrings: m.Keyrings, Canary: m.Canary})
+	region := store.Region{Region: m.Region, ClusterID: cluster, Keyrings: m.Keyrings, Canary: m.Canary}
+	ring, _, err := keys.OpenKeyring(ctx, root, region)
 	switch {
 	case errors.Is(err, seal.ErrOtherKey):
-		return nil, Flaw(fmt.Sprintf("is of region %s and needs the root key with the id %s; this one is %v", m.Region, m.RootKeys(), root))
+		return nil, Flaw(fmt.Sprintf("is of region %s and needs the root key with the id %s; this one is %v",
+			m.Region, m.RootKeys(), root))
 	case errors.Is(err, seal.ErrUnwrap), errors.Is(err, crypto.ErrUnwrap):
 		return nil, errForged
 	}

@@ -14,20 +14,23 @@ import (
 	"meridian/store/durable"
 )
 
-// syncBytes is after how many a file is synced: a node on the same disk would else wait for all of it at the end.
+// syncBytes is the number of bytes between syncs of a partial file. One large sync at the end would stall a node that
+// uses the same disk.
 const syncBytes = 2 << 20
 
-// Partial is a file that gets its name once it is whole. What a killed writer leaves, the next one takes over.
-type Partial struct {
-	file     *os.File
-	room     func() error // says why no more may be written
-	unsynced int
-	named    bool
+// PartialFile is a hidden temporary file that gets its final name only when it is complete. The temporary name is
+// fixed, so the next writer reuses the file that a crashed writer has left.
+type PartialFile struct {
+	file       *os.File
+	checkSpace func() error // returns an error if there is too little free space to continue
+	unsynced   int
+	committed  bool
 }
 
-// Begin makes the partial file for a path. The caller closes it.
-func Begin(path string) (*Partial, error) {
-	f, err := os.OpenFile(filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+".partial"), os.O_RDWR|os.O_CREATE|syscall.O_NOFOLLOW, 0o600)
+// CreatePartial creates and locks the partial file for path. The caller must close it.
+func Begin(path string) (*PartialFile, error) {
+	tempPath := filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+".partial")
+	f, err := os.OpenFile(tempPath, os.O_RDWR|os.O_CREATE|syscall.O_NOFOLLOW, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("can't write in %s: %w", filepath.Dir(path), errors.Unwrap(err))
 	}
@@ -39,42 +42,44 @@ func Begin(path string) (*Partial, error) {
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return &Partial{file: f, room: func() error { return nil }}, nil
+	return &PartialFile{file: f, checkSpace: func() error { return nil }}, nil
 }
 
-func (p *Partial) Write(b []byte) (int, error) {
+// Write appends to the file. At regular intervals it syncs the file and checks the free space.
+func (p *PartialFile) Write(b []byte) (int, error) {
 	p.unsynced += len(b)
 	if p.unsynced >= syncBytes {
 		p.unsynced = 0
-		if err := cmp.Or(durable.Sync(p.file), p.room()); err != nil {
+		if err := cmp.Or(durable.Sync(p.file), p.checkSpace()); err != nil {
 			return 0, err
 		}
 	}
 	return p.file.Write(b)
 }
 
-// Commit puts it on disk under a name in the same folder.
-func (p *Partial) Commit(path string) error {
+// Commit syncs the file and renames it to path, which must be in the same directory.
+func (p *PartialFile) Commit(path string) error {
 	if err := durable.Sync(p.file); err != nil {
 		return err
 	}
 	if err := os.Rename(p.file.Name(), path); err != nil {
 		return err
 	}
-	p.named = true
+	p.committed = true
 	return durable.SyncDir(filepath.Dir(path))
 }
 
-// Close removes it unless it was committed.
-func (p *Partial) Close() error {
-	if p.named {
+// Close closes the file, and removes it unless it was committed.
+func (p *PartialFile) Close() error {
+	if p.committed {
 		return p.file.Close()
 	}
 	return errors.Join(os.Remove(p.file.Name()), p.file.Close())
 }
 
-// Replaceable refuses to put a backup in the place of anything but an earlier one of its kind.
-func Replaceable(path string, by Origin) error {
+// CheckReplaceable returns an error unless a backup with the given origin may be saved at path. That is allowed if path
+// does not exist, is an empty file, or is a backup of the same data epoch that is not newer.
+func Replaceable(path string, replacement Origin) error {
 	switch info, err := os.Lstat(path); {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
@@ -85,21 +90,22 @@ func Replaceable(path string, by Origin) error {
 	case info.Size() == 0:
 		return nil
 	}
-	switch old, err := ManifestIn(path); {
+	switch old, err := ReadManifest(path); {
 	case errors.As(err, new(Flaw)):
 		return fmt.Errorf("%s is there, and no backup that this build reads: name another file, or remove it", path)
 	case err != nil:
 		return err
-	case old.DataEpoch != by.DataEpoch:
-		return fmt.Errorf("%s is a backup of another region, or from before a restore: name another file, or move it away", path)
-	case by.Before(old.Origin):
+	case old.DataEpoch != replacement.DataEpoch:
+		return fmt.Errorf(
+			"%s is a backup of another region, or from before a restore: name another file, or move it away", path)
+	case replacement.Before(old.Origin):
 		return fmt.Errorf("%s is a newer backup than this node can give: name another file", path)
 	}
 	return nil
 }
 
-// ManifestIn reads the manifest of a file.
-func ManifestIn(path string) (*Manifest, error) {
+// ReadManifest reads the manifest of the backup at path, without authenticating it.
+func ReadManifest(path string) (*Manifest, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err

@@ -11,38 +11,46 @@ import (
 	"meridian/store"
 )
 
-// make writes a backup beside the others, reads it back, and only then gives it its name.
-func (s *Scheduler) make(ctx context.Context, schedule Schedule, region string) (err error) {
-	to := Folder(schedule.To)
+// createBackup writes a backup to a partial file, verifies it by reading it back, and only then gives it its final
+// name. It then prunes old backups.
+func (s *Scheduler) createBackup(ctx context.Context, schedule Schedule, region string) (err error) {
+	dir := Folder(schedule.To)
 	s.cfg.Logger.Info("a backup begins", "event", "backup_begins", "folder", schedule.To)
-	p, err := to.begin(region, s.cfg.Node, backupSuffix)
+	p, err := dir.createPartial(region, s.cfg.Node, backupSuffix)
 	if err != nil {
 		return err
 	}
 	defer func() { err = cmp.Or(err, p.Close()) }()
-	p.room = func() error { return s.cfg.Room(schedule.To) }
+	p.checkSpace = func() error { return s.cfg.Room(schedule.To) }
 	covers, err := store.FromView(s.cfg.State(), CoverageOf)
 	if err != nil {
 		return err
 	}
-	if err := s.write(ctx, p); err != nil {
+	if err := s.writeBackup(ctx, p); err != nil {
 		return err
 	}
-	c, err := s.readBack(ctx, p)
+	c, err := s.verifyBackup(ctx, p)
 	if err != nil {
 		return Named("the backup", err)
 	}
-	made := protocol.BackupInfo{Node: s.cfg.Node, File: to.dated(c.Origin), Index: c.Index, Time: c.Time, Covers: covers}
-	if err := p.Commit(made.File); err != nil {
+	info := protocol.BackupInfo{
+		Node:   s.cfg.Node,
+		File:   dir.backupPath(c.Origin),
+		Index:  c.Index,
+		Time:   c.Time,
+		Covers: covers,
+	}
+	if err := p.Commit(info.File); err != nil {
 		return err
 	}
-	s.learn(made)
-	s.cfg.Logger.Info("a backup is made and checked", "event", "backup_made", "file", made.File, "index", made.Index, "bytes", c.Bytes)
-	return cmp.Or(to.prune(c.Origin, schedule), Named(made.File, c.Unopened()))
+	s.setNewest(info)
+	s.cfg.Logger.Info("a backup is made and checked",
+		"event", "backup_made", "file", info.File, "index", info.Index, "bytes", c.Bytes)
+	return cmp.Or(dir.prune(c.Origin, schedule), Named(info.File, c.Unopened()))
 }
 
-func (s *Scheduler) write(ctx context.Context, p *Partial) error {
-	if err := p.room(); err != nil {
+func (s *Scheduler) writeBackup(ctx context.Context, p *PartialFile) error {
+	if err := p.checkSpace(); err != nil {
 		return err
 	}
 	stream, err := s.cfg.Open(ctx)
@@ -50,26 +58,28 @@ func (s *Scheduler) write(ctx context.Context, p *Partial) error {
 		return err
 	}
 	defer stream.Close()
-	_, err = io.Copy(io.MultiWriter(p, progress{s}), stream)
+	_, err = io.Copy(io.MultiWriter(p, progressWriter{s}), stream)
 	return err
 }
 
-func (s *Scheduler) readBack(ctx context.Context, p *Partial) (*Checked, error) {
-	paced := wait.Throttle(ctx, progress{s}, Burst, func() bool { return false })
-	r, err := NewReader(ctx, io.TeeReader(io.NewSectionReader(p.file, 0, math.MaxInt64), paced))
+// verifyBackup reads the partial file back and checks it. It is throttled, to leave the CPU and the disk to requests.
+func (s *Scheduler) verifyBackup(ctx context.Context, p *PartialFile) (*Checked, error) {
+	throttled := wait.Throttle(ctx, progressWriter{s}, Burst, func() bool { return false })
+	r, err := NewReader(ctx, io.TeeReader(io.NewSectionReader(p.file, 0, math.MaxInt64), throttled))
 	if err != nil {
 		return nil, err
 	}
 	return r.check(s.cfg.Ring, nil)
 }
 
-// Burst is after how many bytes of a backup a node rests: about a millisecond of a core.
+// ThrottleBytes is the number of backup bytes that a node processes between pauses. It takes about a millisecond of CPU
+// time.
 const Burst = bufferBytes
 
-// progress takes each write for a sign that the folder answers.
-type progress struct{ s *Scheduler }
+// progressWriter discards its input, and treats each write as a sign that the backup directory is responding.
+type progressWriter struct{ s *Scheduler }
 
-func (p progress) Write(b []byte) (int, error) {
-	p.s.getOn()
+func (p progressWriter) Write(b []byte) (int, error) {
+	p.s.markProgress()
 	return len(b), nil
 }

@@ -20,47 +20,50 @@ import (
 	"meridian/store"
 )
 
-// Schedule says which backups a node makes.
+// Schedule configures a node's scheduled backups.
 type Schedule struct {
-	Every time.Duration // 0: only the list is written
-	Keep  int
-	To    string // empty: nothing is
+	Every time.Duration // interval between backups; if 0, only the revocation list is written
+	Keep  int           // number of backups to keep
+	To    string        // the directory; if empty, nothing is written
 }
 
-// Config is what a Scheduler has to know of its node.
+// Config connects a [Scheduler] to its node.
 type Config struct {
 	Node         string
 	Ring         keys.Ring
 	Logger       *slog.Logger
 	Now          func() time.Time
-	Room         func(dir string) error // says why no more may be written there
-	Reconfigured func() uint64          // the index at which the members have last changed
+	Room         func(dir string) error // returns an error if dir has too little free space
+	Reconfigured func() uint64          // returns the index of the last membership change
 
 	State func() *store.Store
-	// StartIndex returns where the log ended at the start, if the node has been the region's only member since then and
-	// dir has been its directory for backups.
+	// StartIndex returns the last log index at the node's start. alone reports whether, ever since, the node has been
+	// the region's only member and dir has been its backup directory.
 	StartIndex func(dir string) (index uint64, alone bool)
-	// CatchUp returns an index that is not below any that was committed before the call.
+	// CatchUp returns an index that is at least as high as any that was committed before the call.
 	CatchUp func(context.Context) (uint64, error)
-	// RolledBack is told of such a list, and reports whether the node goes on.
+	// RolledBack is called when the revocation list is ahead of the region's data. It reports whether the node keeps
+	// running.
 	RolledBack func(listIndex uint64) bool
 
-	// These fail while the node does not serve.
+	// Origin, List and Open return the current origin, revocation list and backup stream. They fail while the node is
+	// not serving.
 	Origin func(context.Context) (Origin, error)
 	List   func(context.Context) (*List, error)
 	Open   func(context.Context) (io.ReadCloser, error)
-	// Others returns what the other members say that serve.
+	// PeerStatuses returns the backup status of the other members that are serving, by id.
 	Others func(context.Context) map[string]protocol.BackupStatus
 }
 
-// Scheduler makes a node's share of the region's backups, and keeps the list in its folder up to date.
+// Scheduler takes this node's share of the region's backups, and keeps the revocation list in its directory up to date.
+// The members take turns without a coordinator, by comparing their statuses. It is safe for concurrent use.
 type Scheduler struct {
-	cfg                    Config
-	rescheduled, withdrawn chan struct{}
-	writer                 string // of its lists
-	began                  time.Time
-	counted                versionCount // only takeTurns uses it
-	recount                atomic.Bool
+	cfg                      Config
+	rescheduled, listChanged chan struct{}
+	writerID                 string // identifies the lists that this process writes
+	startTime                time.Time
+	counted                  unbackedInputs // as of the last count; used only by backupLoop
+	recount                  atomic.Bool    // forces the next countUnbacked to count
 
 	mu                 sync.Mutex
 	schedule           Schedule
@@ -68,198 +71,222 @@ type Scheduler struct {
 	errBackup, errList error
 }
 
-// NewScheduler makes one that has nothing to do yet.
+// NewScheduler returns a Scheduler without a schedule. Call SetSchedule and Run.
 func NewScheduler(cfg Config) *Scheduler {
-	return &Scheduler{cfg: cfg, rescheduled: make(chan struct{}, 1), withdrawn: make(chan struct{}, 1), writer: uuid.NewString()}
+	return &Scheduler{
+		cfg:         cfg,
+		rescheduled: make(chan struct{}, 1),
+		listChanged: make(chan struct{}, 1),
+		writerID:    uuid.NewString(),
+	}
 }
 
-func (s *Scheduler) locked(f func()) {
+func (s *Scheduler) withLock(f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f()
 }
 
-// Set changes the schedule, and has what failed tried again.
+// SetSchedule changes the schedule, and clears earlier errors so that failed work is retried immediately.
 func (s *Scheduler) Set(schedule Schedule) {
 	if schedule.To == "" {
 		schedule.Every = 0
 	}
-	s.locked(func() {
-		s.schedule, s.status.Every, s.status.Tried, s.errBackup, s.errList = schedule, schedule.Every, time.Time{}, nil, nil
+	s.withLock(func() {
+		s.schedule = schedule
+		s.status.Every = schedule.Every
+		s.status.Tried = time.Time{}
+		s.errBackup = nil
+		s.errList = nil
 	})
 	wait.Signal(s.rescheduled)
 	s.Withdrawn()
 }
 
-func (s *Scheduler) current() (schedule Schedule) {
-	s.locked(func() { schedule = s.schedule })
+func (s *Scheduler) currentSchedule() (schedule Schedule) {
+	s.withLock(func() { schedule = s.schedule })
 	return schedule
 }
 
-// Withdrawn says that the list may have changed. It does not block.
+// NotifyRevocation tells the scheduler that the revocation list may have changed. It does not block.
 func (s *Scheduler) Withdrawn() {
 	s.recount.Store(true)
-	wait.Signal(s.withdrawn)
+	wait.Signal(s.listChanged)
 }
 
-// Status returns what the node says.
+// Status returns this node's backup status, including the current error, if any.
 func (s *Scheduler) Status() protocol.BackupStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	status := s.status
 	status.Conflict = errors.Is(s.errList, errOtherRegion) || errors.Is(s.errList, errRolledBack)
 	switch err := cmp.Or(s.errBackup, s.errList); {
-	case !status.Busy.IsZero() && !within(stalledAfter, status.Busy, s.cfg.Now()):
+	case !status.Busy.IsZero() && !isWithin(stallTimeout, status.Busy, s.cfg.Now()):
 		status.Error = s.schedule.To + " does not answer"
 	case errors.Is(err, syscall.EROFS):
-		status.Error = fmt.Sprintf("%v; under systemd allow ReadWritePaths=%s with systemctl edit, and restart", err, s.schedule.To)
+		status.Error = fmt.Sprintf("%v; under systemd allow ReadWritePaths=%s with systemctl edit, and restart",
+			err, s.schedule.To)
 	case err != nil:
 		status.Error = err.Error()
 	}
 	return status
 }
 
-// report notes how work in the folder has ended.
-func (s *Scheduler) report(ctx context.Context, last *error, what string, err error) {
+// setResult stores err in *result, which is errBackup or errList, and logs it with message unless it is nil. It does
+// nothing during shutdown.
+func (s *Scheduler) setResult(ctx context.Context, result *error, message string, err error) {
 	if ctx.Err() != nil {
 		return
 	}
-	s.locked(func() { *last = err })
+	s.withLock(func() { *result = err })
 	if err != nil {
-		s.cfg.Logger.Error(what, "event", "backup_failed", "error", err)
+		s.cfg.Logger.Error(message, "event", "backup_failed", "error", err)
 	}
 }
 
-// Run works until ctx ends. It does not wait for a folder that hangs.
+// Run writes backups and revocation lists until ctx is done. It then waits only briefly for its goroutines, because
+// they may be stuck on a directory that hangs.
 func (s *Scheduler) Run(ctx context.Context) {
-	s.began = s.cfg.Now()
+	s.startTime = s.cfg.Now()
 	var wg sync.WaitGroup
-	wg.Go(func() { s.keepList(ctx) })
-	wg.Go(func() { s.takeTurns(ctx) })
+	wg.Go(func() { s.listLoop(ctx) })
+	wg.Go(func() { s.backupLoop(ctx) })
 	<-ctx.Done()
 	limit, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	if wait.InTime(limit, func() error { wg.Wait(); return nil }) != nil {
-		s.cfg.Logger.Warn("the folder of the backups does not answer", "folder", s.current().To)
+	err := wait.InTime(limit, func() error {
+		wg.Wait()
+		return nil
+	})
+	if err != nil {
+		s.cfg.Logger.Warn("the folder of the backups does not answer", "folder", s.currentSchedule().To)
 	}
 }
 
-func (s *Scheduler) keepList(ctx context.Context) {
-	for again := time.Duration(0); wait.Sleep(ctx, again, s.withdrawn) == nil; {
-		again = s.writeList(ctx)
+// listLoop writes the revocation list whenever it may have changed, and periodically in between.
+func (s *Scheduler) listLoop(ctx context.Context) {
+	for delay := time.Duration(0); wait.Sleep(ctx, delay, s.listChanged) == nil; {
+		delay = s.writeList(ctx)
 	}
 }
 
-// writeList returns when it is to be written again although nothing changes: its time says up to when it is known to be right.
+// writeList writes the revocation list, and returns the delay until the next write. An unchanged list is rewritten too,
+// because its time says until when it is known to be correct.
 func (s *Scheduler) writeList(ctx context.Context) time.Duration {
 	const refresh = 15 * time.Minute
-	to := Folder(s.current().To)
-	if to == "" {
+	dir := Folder(s.currentSchedule().To)
+	if dir == "" {
 		return refresh
 	}
 	list, err := s.cfg.List(ctx)
-	if err != nil { // the node says why it does not serve
+	if err != nil { // the node is not serving, and reports that itself
 		return time.Second
 	}
-	list.Writer = s.writer
-	err = s.checkRollback(ctx, to, list.Origin)
+	list.Writer = s.writerID
+	err = s.checkRollback(ctx, dir, list.Origin)
 	if err == nil {
-		err = cmp.Or(to.putList(list, s.cfg.Node, s.cfg.Ring), to.pendingRollback(list.Region))
+		err = cmp.Or(dir.putList(list, s.cfg.Node, s.cfg.Ring), dir.pendingRollback(list.Region))
 	}
-	s.report(ctx, &s.errList, "the list of destroyed keys is not written", err)
+	s.setResult(ctx, &s.errList, "the list of destroyed keys is not written", err)
 	if err != nil {
-		return retryAfter
+		return retryInterval
 	}
-	// Every key was looked at. The rest keeps a stream of changes from taking a core.
-	_ = wait.Sleep(ctx, min(20*s.cfg.Now().Sub(list.Time), 10*time.Second), nil) // the caller ends with ctx
+	// Building the list scans every key. Pause in proportion, so that a stream of changes cannot occupy a core.
+	_ = wait.Sleep(ctx, min(20*s.cfg.Now().Sub(list.Time), 10*time.Second), nil) // listLoop checks ctx
 	return refresh
 }
 
-func (s *Scheduler) takeTurns(ctx context.Context) {
-	var seen string // the folder whose backups are known
+// backupLoop polls the members' statuses, and takes a backup whenever it is this node's turn.
+func (s *Scheduler) backupLoop(ctx context.Context) {
+	var loadedDir string // the directory whose existing backups have been read
 	for pause := time.Duration(0); wait.Sleep(ctx, pause, s.rescheduled) == nil; {
-		schedule := s.current()
+		schedule := s.currentSchedule()
 		pause = time.Hour
 		if schedule.Every == 0 {
 			continue
 		}
 		origin, err := s.cfg.Origin(ctx)
 		pause = time.Second
-		if err != nil { // the node says why it does not serve
+		if err != nil { // the node is not serving, and reports that itself
 			continue
 		}
 		pause = min(schedule.Every/10, 5*time.Second)
-		if seen != schedule.To {
-			seen = schedule.To
-			s.recall(ctx, Folder(seen), origin)
+		if loadedDir != schedule.To {
+			loadedDir = schedule.To
+			s.loadNewest(ctx, Folder(loadedDir), origin)
 		}
 		s.countUnbacked()
-		if s.claim(ctx) {
-			s.report(ctx, &s.errBackup, "a scheduled backup has failed", s.make(ctx, schedule, origin.Region))
+		if s.claimBackup(ctx) {
+			s.setResult(ctx, &s.errBackup, "a scheduled backup has failed", s.createBackup(ctx, schedule, origin.Region))
 		}
 		s.countUnbacked()
-		s.locked(func() { s.status.Busy = time.Time{} })
+		s.withLock(func() { s.status.Busy = time.Time{} })
 	}
 }
 
-// versionCount is what the number of versions without a backup depends on.
-type versionCount struct {
+// unbackedInputs is the values on which the number of versions without a backup depends.
+type unbackedInputs struct {
 	newest   protocol.BackupInfo
 	versions uint64
 }
 
-// countUnbacked updates Status.Unbacked. It looks at every version, so it does that only after a change.
+// countUnbacked updates the status with the number of key versions that no backup contains. Counting scans every
+// version, so it is done only after a change.
 func (s *Scheduler) countUnbacked() {
 	newest := s.Status().Newest
 	unbacked, err := store.FromView(s.cfg.State(), func(v *store.View) (int, error) {
-		now := versionCount{newest, v.Totals().Versions}
-		if !s.recount.Swap(false) && now == s.counted {
+		inputs := unbackedInputs{newest, v.Totals().Versions}
+		if !s.recount.Swap(false) && inputs == s.counted {
 			return s.Status().Unbacked, nil
 		}
-		s.counted = now
-		return Lacks(newest, v)
+		s.counted = inputs
+		return CountMissingVersions(newest, v)
 	})
 	if err != nil {
 		s.recount.Store(true)
 		s.cfg.Logger.Warn("the key versions without a backup are not counted", "error", err)
 		return
 	}
-	s.locked(func() { s.status.Unbacked = unbacked })
+	s.withLock(func() { s.status.Unbacked = unbacked })
 }
 
-func (s *Scheduler) getOn() { s.locked(func() { s.status.Busy = s.cfg.Now() }) }
+// markProgress marks the node as busy now. If the time is not refreshed within stallTimeout, the node counts as
+// stalled.
+func (s *Scheduler) markProgress() { s.withLock(func() { s.status.Busy = s.cfg.Now() }) }
 
-// recall finds the newest backup of an earlier process.
-func (s *Scheduler) recall(ctx context.Context, f Folder, of Origin) {
-	s.getOn()
-	all, err := f.Backups(of)
-	s.report(ctx, &s.errBackup, "the folder of the backups can't be read", err)
+// loadNewest finds the newest backup that is already in dir, for example from an earlier process.
+func (s *Scheduler) loadNewest(ctx context.Context, dir Folder, origin Origin) {
+	s.markProgress()
+	all, err := dir.Backups(origin)
+	s.setResult(ctx, &s.errBackup, "the folder of the backups can't be read", err)
 	if len(all) > 0 {
-		s.locked(func() { s.status.Newest = all[len(all)-1] })
+		s.withLock(func() { s.status.Newest = all[len(all)-1] })
 	}
 }
 
-// claim asks the others, says that this node is busy, and asks again: of two that do so at once, one at least sees the other.
-func (s *Scheduler) claim(ctx context.Context) bool {
-	own := s.Status()
-	own.Busy = time.Time{}
+// claimBackup reports whether this node should take a backup now. It checks whose turn it is, marks itself busy, and
+// checks again. If two nodes do that concurrently, at least one of them sees that the other is busy.
+func (s *Scheduler) claimBackup(ctx context.Context) bool {
+	local := s.Status()
+	local.Busy = time.Time{}
 	for range 2 {
 		nodes := s.cfg.Others(ctx)
 		now := s.cfg.Now()
-		nodes[s.cfg.Node] = own
-		s.learn(Newest(nodes, now))
-		if whoseTurn(nodes, s.cfg.Reconfigured(), now) != s.cfg.Node {
+		nodes[s.cfg.Node] = local
+		s.setNewest(Newest(nodes, now))
+		if nextBackupNode(nodes, s.cfg.Reconfigured(), now) != s.cfg.Node {
 			return false
 		}
-		s.getOn()
+		s.markProgress()
 	}
-	s.locked(func() { s.status.Tried = s.cfg.Now() })
+	s.withLock(func() { s.status.Tried = s.cfg.Now() })
 	return true
 }
 
-// learn takes the region's newest backup, which no list should be older than.
-func (s *Scheduler) learn(newest protocol.BackupInfo) {
-	s.locked(func() {
+// setNewest stores the region's newest backup. If that backup is new, it triggers a write of the revocation list,
+// because the list should not be older than the backup.
+func (s *Scheduler) setNewest(newest protocol.BackupInfo) {
+	s.withLock(func() {
 		if newest.Index > s.status.Newest.Index {
 			s.Withdrawn()
 		}

@@ -13,37 +13,41 @@ import (
 	"meridian/store"
 )
 
-// Sequel is what Lists tell of the time after a state. The zero one tells nothing.
+// Revocations is what the revocation lists say about the time after a given state. The zero value means that nothing is
+// known.
 type Sequel struct {
-	Index    uint64    // the highest that the region has reached
-	Known    time.Time // up to which the state's own data epoch is told of
-	Restored time.Time // when a later one began
-	Members  []protocol.Peer
+	Index    uint64          // the highest index that the region is known to have reached
+	Known    time.Time       // time of the last list of the state's own data epoch
+	Restored time.Time       // when a later data epoch began, if any did
+	Members  []protocol.Peer // the members named by any of the lists
 
-	withdrawals map[crypto.KeyID]store.Withdrawal
-	lists       int
-	waiting     map[deletion]int // in so many of them
-	standings   []standings      // of those that tell of users
-	inventory   Inventory        // of the newest
+	keys             map[crypto.KeyID]store.Withdrawal
+	listCount        int
+	pendingDeletions map[scheduledDeletion]int // the number of lists that have each pending deletion
+	userLists        []userList                // from the lists that include users, oldest first
+	inventory        Inventory                 // from the newest list
 }
 
-// deletion is a key, and when that was scheduled.
-type deletion struct {
+// scheduledDeletion identifies one scheduling of a key's deletion, by the key and the time of the request.
+type scheduledDeletion struct {
 	key    crypto.KeyID
 	unixMs int64
 }
 
-// After returns the Sequel of a state; f may be nil. Lists that are older than the state do not count: what they name may be in use again.
+// RevocationsSince authenticates the lists of the state's cluster, and merges those that are not older than the state.
+// Older lists are ignored, because their keys may be in use again. It fails if no list is of that cluster. f may be
+// nil.
 func (f *Lists) After(state Origin, ring keys.Ring) (s Sequel, err error) {
 	if f == nil {
 		return s, nil
 	}
-	err = otherCluster(f.all[0].Origin, "the data", state)
-	for _, l := range slices.Backward(f.all) {
+	// overwritten by any list of the right cluster
+	err = clusterMismatchError(f.lists[0].Origin, "the data", state)
+	for _, l := range slices.Backward(f.lists) {
 		if l.ClusterID != state.ClusterID {
 			continue
 		}
-		if err = authentic(ring, l.binding("list"), l.fingerprint, l.sum()); err != nil {
+		if err = verifyFingerprint(ring, l.binding("list"), l.fingerprint, l.sum()); err != nil {
 			break
 		}
 		if !l.Before(state) {
@@ -53,15 +57,19 @@ func (f *Lists) After(state Origin, ring keys.Ring) (s Sequel, err error) {
 	return s, Named(f.name, err)
 }
 
-// AheadOf reports whether the region has written one of the lists at a later state than this one.
+// IsAheadOf reports whether the file has an authentic list of the same cluster that is later than state.
 func (f *Lists) AheadOf(state Origin, ring keys.Ring) bool {
-	return slices.ContainsFunc(f.all, func(l *List) bool {
-		return l.ClusterID == state.ClusterID && state.Before(l.Origin) && authentic(ring, l.binding("list"), l.fingerprint, l.sum()) == nil
+	return slices.ContainsFunc(f.lists, func(l *List) bool {
+		return l.ClusterID == state.ClusterID && state.Before(l.Origin) &&
+			verifyFingerprint(ring, l.binding("list"), l.fingerprint, l.sum()) == nil
 	})
 }
 
+// add merges a list into s. Lists must be added oldest first. A later list cannot undo the destruction of a key or the
+// loss of its material.
 func (s *Sequel) add(l *List, state Origin) {
-	s.Index, s.Members = max(s.Index, l.Index), append(s.Members, l.Members...)
+	s.Index = max(s.Index, l.Index)
+	s.Members = append(s.Members, l.Members...)
 	if l.DataEpoch == state.DataEpoch {
 		s.Known = l.Time
 	} else {
@@ -69,40 +77,44 @@ func (s *Sequel) add(l *List, state Origin) {
 	}
 	s.inventory = l.Inventory
 	if l.Users != nil {
-		s.standings = append(s.standings, standingsOf(l, state))
+		s.userLists = append(s.userLists, newUserList(l, state))
 	}
-	if s.withdrawals == nil {
-		s.withdrawals = make(map[crypto.KeyID]store.Withdrawal, len(l.Withdrawals))
-		s.waiting = make(map[deletion]int)
+	if s.keys == nil {
+		s.keys = make(map[crypto.KeyID]store.Withdrawal, len(l.Withdrawals))
+		s.pendingDeletions = make(map[scheduledDeletion]int)
 	}
-	for id, w := range s.withdrawals {
-		if w.Deletes() { // unless this list says so too, it may have been undeleted
+	for id, w := range s.keys {
+		if w.Deletes() { // the key may have been undeleted, unless this list has it as deleted too
 			w.State = store.Disabled.String()
-			s.withdrawals[id] = w
+			s.keys[id] = w
 		}
 	}
 	for _, w := range l.Withdrawals {
-		if earlier := s.withdrawals[w.Key]; earlier.State != store.Destroyed {
+		if earlier := s.keys[w.Key]; earlier.State != store.Destroyed {
 			w.NoMaterial = w.NoMaterial || earlier.NoMaterial
-			s.withdrawals[w.Key] = w
+			s.keys[w.Key] = w
 		}
 		if w.State == store.PendingDeletion.String() {
-			s.waiting[deletion{w.Key, w.Since.UnixMilli()}]++
+			s.pendingDeletions[scheduledDeletion{w.Key, w.Since.UnixMilli()}]++
 		}
 	}
-	s.lists++
+	s.listCount++
 }
 
-// Withdrawals are the keys that any of the lists has out of use.
+// Keys returns the keys that any of the lists has out of use, sorted by id.
 func (s *Sequel) Withdrawals() []store.Withdrawal {
-	return slices.SortedFunc(maps.Values(s.withdrawals), func(a, b store.Withdrawal) int { return bytes.Compare(a.Key[:], b.Key[:]) })
+	return slices.SortedFunc(maps.Values(s.keys), func(a, b store.Withdrawal) int {
+		return bytes.Compare(a.Key[:], b.Key[:])
+	})
 }
 
-// cancels reports whether the deletion for which a key waits was taken back, also if it was scheduled anew.
-func (s *Sequel) cancels(k *store.Key) bool {
-	return s.waiting[deletion{k.ID, k.StateChanged.UnixMilli()}] < s.lists
+// wasDeletionCancelled reports whether k's pending deletion was cancelled later, which shows as its absence from a
+// list. That includes a deletion that was cancelled and then scheduled again.
+func (s *Sequel) wasDeletionCancelled(k *store.Key) bool {
+	return s.pendingDeletions[scheduledDeletion{k.ID, k.StateChanged.UnixMilli()}] < s.listCount
 }
 
-func otherCluster(own Origin, what string, other Origin) error {
-	return Flaw(fmt.Sprintf("is of region %s, cluster %s; %s is of region %s, cluster %s", own.Region, own.ClusterID, what, other.Region, other.ClusterID))
+func clusterMismatchError(file Origin, otherName string, other Origin) error {
+	return Flaw(fmt.Sprintf("is of region %s, cluster %s; %s is of region %s, cluster %s",
+		file.Region, file.ClusterID, otherName, other.Region, other.ClusterID))
 }

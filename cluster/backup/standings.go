@@ -9,18 +9,20 @@ import (
 	"meridian/store/storepb"
 )
 
-// standings are the users of one List, by their ids.
-type standings struct {
+// userList is the users of one [RevocationList].
+type userList struct {
 	byID map[string]store.Standing
 	time time.Time
-	// lacking is the fate of what it does not name. A later data epoch may come of an older backup, and never have had it.
-	lacking string
+	// statusIfAbsent applies to a user or access key that the list does not name. Within the state's own data epoch,
+	// absence means deletion. A later epoch may come from an older backup that never had it, so then it is only
+	// disabled.
+	statusIfAbsent string
 }
 
-func standingsOf(l *List, state Origin) standings {
-	s := standings{make(map[string]store.Standing, len(l.Users)), l.Time, store.FateDisabled}
+func newUserList(l *List, state Origin) userList {
+	s := userList{make(map[string]store.Standing, len(l.Users)), l.Time, store.FateDisabled}
 	if l.DataEpoch == state.DataEpoch {
-		s.lacking = store.FateDeleted
+		s.statusIfAbsent = store.FateDeleted
 	}
 	for _, u := range l.Users {
 		s.byID[u.ID] = u
@@ -28,49 +30,56 @@ func standingsOf(l *List, state Origin) standings {
 	return s
 }
 
-func (s standings) ofUser(u *storepb.User) (fate string) {
-	switch later, has := s.byID[u.Id]; {
+// userStatus returns the revocation that the list implies for u: disabled, deleted, or "" for none.
+func (s userList) userStatus(u *storepb.User) (status string) {
+	later, has := s.byID[u.Id]
+	switch {
 	case !has:
-		return s.lacking
+		return s.statusIfAbsent
 	case later.Disabled:
 		return store.FateDisabled
 	}
 	return ""
 }
 
-func (s standings) ofAccessKey(u *storepb.User, k *storepb.AccessKey) (fate string) {
+// accessKeyStatus returns the revocation that the list implies for an access key: disabled, deleted, or "" for none.
+func (s userList) accessKeyStatus(u *storepb.User, k *storepb.AccessKey) (status string) {
 	switch later := s.byID[u.Id]; {
 	case slices.Contains(later.Active, k.Id):
 		return ""
 	case slices.Contains(later.Inactive, k.Id):
 		return store.FateDisabled
 	}
-	return s.lacking
+	return s.statusIfAbsent
 }
 
-// fate is the first that a list has, unless that is how things are. The oldest list comes first, and no other deletes.
-func (s *Sequel) fate(disabled bool, of func(standings) string) (fate string) {
-	for _, list := range s.standings {
-		fate = cmp.Or(fate, of(list))
+// restoredStatus returns the revocation that a restore applies to a user or access key, or "" for none. The oldest list
+// with a revocation decides; only that list can be of the state's own epoch and so delete. Disabling is omitted if the
+// user or key is already disabled.
+func (s *Sequel) restoredStatus(disabled bool, statusIn func(userList) string) (status string) {
+	for _, list := range s.userLists {
+		status = cmp.Or(status, statusIn(list))
 	}
-	if disabled && fate == store.FateDisabled {
+	if disabled && status == store.FateDisabled {
 		return ""
 	}
-	return fate
+	return status
 }
 
-// ended reports whether an access key is known to have ended by itself.
-func (s *Sequel) ended(k *storepb.AccessKey) bool {
-	return slices.ContainsFunc(s.standings, func(list standings) bool { return k.Ended(list.time) })
+// hasExpired reports whether an access key had expired by the time of any of the lists.
+func (s *Sequel) hasExpired(k *storepb.AccessKey) bool {
+	return slices.ContainsFunc(s.userLists, func(list userList) bool { return k.Ended(list.time) })
 }
 
-// noteUser notes what a user has lost since.
-func (c *Changes) noteUser(u *storepb.User, later *Sequel) {
-	l := store.Lockout{User: u.Name, Fate: later.fate(u.Disabled, func(s standings) string { return s.ofUser(u) })}
+// addUser adds the revocations of a user and its access keys. If the user is revoked, its active access keys are listed
+// too. Expired access keys are omitted.
+func (c *Changes) addUser(u *storepb.User, later *Sequel) {
+	userStatus := later.restoredStatus(u.Disabled, func(s userList) string { return s.userStatus(u) })
+	l := store.Lockout{User: u.Name, Fate: userStatus}
 	for _, k := range u.AccessKeys {
-		fate := later.fate(k.Inactive, func(s standings) string { return s.ofAccessKey(u, k) })
-		if (fate != "" || l.Fate != "" && !k.Inactive) && !later.ended(k) {
-			l.AccessKeys = append(l.AccessKeys, store.LockedKey{ID: k.Id, Fate: fate})
+		status := later.restoredStatus(k.Inactive, func(s userList) string { return s.accessKeyStatus(u, k) })
+		if (status != "" || l.Fate != "" && !k.Inactive) && !later.hasExpired(k) {
+			l.AccessKeys = append(l.AccessKeys, store.LockedKey{ID: k.Id, Fate: status})
 		}
 	}
 	if l.Fate != "" || len(l.AccessKeys) > 0 {

@@ -38,7 +38,7 @@ func (r *region) editUser(name string, edit func(*storepb.User)) {
 
 func disable(u *storepb.User) { u.Disabled = true }
 
-func (r *region) wantLockouts(backup, list []byte, want string) {
+func (r *region) wantUserRevocations(backup, list []byte, want string) {
 	r.Helper()
 	if got := fmt.Sprint(must(r.check(backup, list)).Changes.Lockouts); got != want {
 		r.Errorf("locked out: %s\nwant %s", got, want)
@@ -59,7 +59,7 @@ func TestListTellsOfUsersAndAccessKeys(t *testing.T) {
 	older := r.listFile()
 	r.user("kim", "K1")
 	backup := r.backup()
-	r.wantLockouts(backup, r.listFile(), "[]")
+	r.wantUserRevocations(backup, r.listFile(), "[]")
 	r.now = r.now.Add(time.Hour)
 	r.editUser("ann", func(u *storepb.User) {
 		k := u.AccessKeys
@@ -69,9 +69,9 @@ func TestListTellsOfUsersAndAccessKeys(t *testing.T) {
 	r.editUser("bob", disable)
 	r.editUser("eve", nil)
 	r.user("eve", "E2")
-	r.wantLockouts(backup, r.listFile(), "[{ann  [{off disabled} {gone deleted} {ends deleted}]} {bob disabled [{B1 }]} {eve deleted [{E1 deleted}]}]")
-	r.wantLockouts(backup, older, "[]")
-	r.wantLockouts(backup, nil, "[]")
+	r.wantUserRevocations(backup, r.listFile(), "[{ann  [{off disabled} {gone deleted} {ends deleted}]} {bob disabled [{B1 }]} {eve deleted [{E1 deleted}]}]")
+	r.wantUserRevocations(backup, older, "[]")
+	r.wantUserRevocations(backup, nil, "[]")
 }
 
 func TestListOfARegionWhoseLastUserIsDeleted(t *testing.T) {
@@ -82,7 +82,7 @@ func TestListOfARegionWhoseLastUserIsDeleted(t *testing.T) {
 	r.user("ann", "A1")
 	backup := r.backup()
 	r.editUser("ann", nil)
-	r.wantLockouts(backup, r.listFile(), "[{ann deleted [{A1 deleted}]}]")
+	r.wantUserRevocations(backup, r.listFile(), "[{ann deleted [{A1 deleted}]}]")
 }
 
 // What a later data epoch lacks it may never have had.
@@ -91,7 +91,7 @@ func TestListOfALaterEpochOnlyDisables(t *testing.T) {
 	r.user("ann", "A1", "A2", "A3")
 	backup := r.backup()
 	r.editUser("ann", func(u *storepb.User) { u.AccessKeys = u.AccessKeys[1:] })
-	own := must(parseLists("list", r.listFile()))
+	own := must(parseRevocationFile("list", r.listFile()))
 	withLater := func() []byte {
 		var file bytes.Buffer
 		later := r.list()
@@ -100,9 +100,9 @@ func TestListOfALaterEpochOnlyDisables(t *testing.T) {
 		return file.Bytes()
 	}
 	r.editUser("ann", func(u *storepb.User) { u.AccessKeys = u.AccessKeys[1:] })
-	r.wantLockouts(backup, withLater(), "[{ann  [{A1 deleted} {A2 disabled}]}]")
+	r.wantUserRevocations(backup, withLater(), "[{ann  [{A1 deleted} {A2 disabled}]}]")
 	r.editUser("ann", nil)
-	r.wantLockouts(backup, withLater(), "[{ann disabled [{A1 deleted} {A2 disabled} {A3 disabled}]}]")
+	r.wantUserRevocations(backup, withLater(), "[{ann disabled [{A1 deleted} {A2 disabled} {A3 disabled}]}]")
 }
 
 // Older builds read the head, as many lines as it counts keys, and the fingerprint.
@@ -128,7 +128,7 @@ func TestCheckOpensAccessKeys(t *testing.T) {
 		t.Errorf("%d users, %d access keys, %v", c.Users, c.AccessKeys, c.Unopened())
 	}
 	r.editUser("ann", func(u *storepb.User) { u.AccessKeys[1].Wrapped = u.AccessKeys[0].Wrapped })
-	if err := must(r.check(r.backup(), nil)).Unopened(); !isFlaw(err, ": access key A2 (1 in all)") {
+	if err := must(r.check(r.backup(), nil)).Unopened(); !isInvalidFile(err, ": access key A2 (1 in all)") {
 		t.Error(err)
 	}
 }

@@ -19,11 +19,13 @@ import (
 	"meridian/store"
 )
 
-// A backup is
+// The format of a backup is
 //
-//	"MERIBAK1" || u32(bytes of the manifest) || manifest as JSON || SUM || dump of the state || the keyring's fingerprint of SUM || SUM
+//	"MERIBAK1" || u32(length of the manifest) || manifest as JSON || SUM ||
+//	dump of the state || the keyring's fingerprint of SUM || SUM
 //
-// where each SUM is the SHA-256 of all before it. The sums tell damage to anybody, the fingerprint forgery to who has the root key.
+// where each SUM is the SHA-256 of all preceding bytes. The sums let any reader detect corruption. The fingerprint lets
+// a reader with the root key detect forgery.
 const (
 	magicStem        = "MERIBAK"
 	magic            = magicStem + "1"
@@ -31,20 +33,21 @@ const (
 	bufferBytes      = 64 << 10
 )
 
-// Flaw is what is wrong with the content of a file. Its text follows the file's name.
+// InvalidFileError describes a problem with the content of a file. The text is a predicate, such as "is damaged", to
+// which [WithFileName] adds the subject.
 type Flaw string
 
 func (f Flaw) Error() string { return string(f) }
 
 const (
-	errNoBackup Flaw = "is not a backup of Meridian; if it is compressed or encrypted, unpack it first"
-	errForged   Flaw = "was changed after the region had written it: take another copy"
+	errNotBackup Flaw = "is not a backup of Meridian; if it is compressed or encrypted, unpack it first"
+	errForged    Flaw = "was changed after the region had written it: take another copy"
 )
 
-// Named puts the name of a file before a Flaw.
+// WithFileName prefixes an [InvalidFileError] with the name of the file. It returns other errors unchanged.
 func Named(name string, err error) error {
-	if flaw, ok := err.(Flaw); ok {
-		return fmt.Errorf("%s %w", name, flaw)
+	if invalid, ok := err.(Flaw); ok {
+		return fmt.Errorf("%s %w", name, invalid)
 	}
 	return err
 }
@@ -58,11 +61,12 @@ func Write(w io.Writer, m *Manifest, v *store.View, ring keys.Ring) error {
 	sum := sha256.New()
 	out := bufio.NewWriterSize(io.MultiWriter(w, sum), bufferBytes)
 	write := func(b []byte) error {
-		_, _ = out.Write(b) // Flush tells the first error
+		_, _ = out.Write(b) // Flush returns the first error
 		return out.Flush()
 	}
 	withSum := func(b []byte) error { return cmp.Or(write(b), write(sum.Sum(nil))) }
-	if err := withSum(append(binary.BigEndian.AppendUint32([]byte(magic), uint32(len(manifest))), manifest...)); err != nil {
+	header := binary.BigEndian.AppendUint32([]byte(magic), uint32(len(manifest)))
+	if err := withSum(append(header, manifest...)); err != nil {
 		return err
 	}
 	if err := cmp.Or(v.Dump(out), out.Flush()); err != nil {
@@ -75,23 +79,24 @@ func Write(w io.Writer, m *Manifest, v *store.View, ring keys.Ring) error {
 	return withSum(fingerprint)
 }
 
-// Reader reads a backup. Errors are a Flaw, or those of its source.
+// Reader reads a backup as a stream and verifies its checksums. Its errors are an [InvalidFileError], or come from the
+// source.
 type Reader struct {
 	Manifest
-	ring keys.Ring // nil: the fingerprint is not looked at
-	in   *summing
+	ring keys.Ring // if nil, the trailer's fingerprint is not verified
+	in   *hashingReader
 	dump store.DumpReader
 }
 
-// summing adds up what is read through it, until ctx ends.
-type summing struct {
+// hashingReader hashes and counts the bytes that are read through it. It fails once ctx is done.
+type hashingReader struct {
 	ctx   context.Context
 	from  *bufio.Reader
 	sum   hash.Hash
 	bytes int64
 }
 
-func (s *summing) Read(b []byte) (int, error) {
+func (s *hashingReader) Read(b []byte) (int, error) {
 	if err := s.ctx.Err(); err != nil {
 		return 0, err
 	}
@@ -101,20 +106,21 @@ func (s *summing) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// NewReader reads as far as the manifest.
+// NewReader reads the start of a backup, up to and including the manifest.
 func NewReader(ctx context.Context, from io.Reader) (*Reader, error) {
-	r := &Reader{in: &summing{ctx: ctx, from: bufio.NewReaderSize(from, bufferBytes), sum: sha256.New()}}
+	r := &Reader{in: &hashingReader{ctx: ctx, from: bufio.NewReaderSize(from, bufferBytes), sum: sha256.New()}}
 	r.dump.From = r.in
-	head, err := r.read(len(magic) + 4)
-	switch begins := string(head[:min(len(head), len(magicStem))]); {
-	case !strings.HasPrefix(magicStem, begins):
-		return nil, errNoBackup
+	header, err := r.read(len(magic) + 4)
+	prefix := string(header[:min(len(header), len(magicStem))])
+	switch {
+	case !strings.HasPrefix(magicStem, prefix):
+		return nil, errNotBackup
 	case err != nil:
 		return nil, err
-	case string(head[:len(magic)]) != magic:
-		return nil, Flaw(fmt.Sprintf("is damaged, or of a format that takes a newer build (%q)", head[:len(magic)]))
+	case string(header[:len(magic)]) != magic:
+		return nil, Flaw(fmt.Sprintf("is damaged, or of a format that takes a newer build (%q)", header[:len(magic)]))
 	}
-	if err := r.readManifest(binary.BigEndian.Uint32(head[len(magic):])); err != nil {
+	if err := r.readManifest(binary.BigEndian.Uint32(header[len(magic):])); err != nil {
 		return nil, err
 	}
 	return r, nil
@@ -122,11 +128,11 @@ func NewReader(ctx context.Context, from io.Reader) (*Reader, error) {
 
 func (r *Reader) readManifest(size uint32) error {
 	if size > maxManifestBytes {
-		return r.damaged("its manifest is too long")
+		return r.corruptError("its manifest is too long")
 	}
 	text, err := r.read(int(size))
 	if err == nil {
-		err = r.readSum()
+		err = r.verifyChecksum()
 	}
 	switch {
 	case err != nil:
@@ -134,15 +140,15 @@ func (r *Reader) readManifest(size uint32) error {
 	case json.Unmarshal(text, &r.Manifest) != nil || !crypto.ValidRegion(r.Region):
 		return errForged
 	case r.FeatureLevel > store.FeatureLevel:
-		return r.tooNew()
+		return r.tooNewError()
 	}
 	return nil
 }
 
-// Bytes is how many have been read.
+// Bytes returns the number of bytes read so far.
 func (r *Reader) Bytes() int64 { return r.in.bytes }
 
-// Next returns the next record, and io.EOF when the backup has proved to be whole.
+// Next returns the next record. It returns io.EOF only after the trailer has shown that the backup is complete.
 func (r *Reader) Next() (store.Record, error) {
 	record, err := r.dump.Next()
 	switch {
@@ -150,16 +156,16 @@ func (r *Reader) Next() (store.Record, error) {
 	case err == io.EOF:
 		err = r.readTrailer()
 	case errors.Is(err, io.ErrUnexpectedEOF):
-		err = r.cutShort()
+		err = r.truncatedError()
 	case errors.Is(err, store.ErrFeatureLevel):
-		err = r.tooNew()
+		err = r.tooNewError()
 	case errors.Is(err, store.ErrDamaged):
-		err = r.damaged(strings.TrimPrefix(err.Error(), store.ErrDamaged.Error()+": "))
+		err = r.corruptError(strings.TrimPrefix(err.Error(), store.ErrDamaged.Error()+": "))
 	}
 	return record, err
 }
 
-// Each calls f with each record that is left.
+// Each calls f with each remaining record, and stops at the first error.
 func (r *Reader) Each(f func(store.Record) error) error {
 	for {
 		record, err := r.Next()
@@ -175,26 +181,29 @@ func (r *Reader) Each(f func(store.Record) error) error {
 	}
 }
 
+// readTrailer verifies the final checksum and, if r has a keyring, the fingerprint. It returns io.EOF if they are valid
+// and nothing follows them.
 func (r *Reader) readTrailer() error {
 	sum := r.in.sum.Sum(nil)
 	fingerprint, err := r.read(crypto.FingerprintBytes)
 	if err == nil {
-		err = r.readSum()
+		err = r.verifyChecksum()
 	}
 	if err == nil && r.ring != nil {
-		err = authentic(r.ring, r.binding("trailer"), fingerprint, sum)
+		err = verifyFingerprint(r.ring, r.binding("trailer"), fingerprint, sum)
 	}
 	if err != nil {
 		return err
 	}
 	_, err = r.in.from.Peek(1)
 	if err == nil {
-		return r.damaged("it goes on after its end")
+		return r.corruptError("it goes on after its end")
 	}
 	return err
 }
 
-func authentic(ring keys.Ring, b crypto.Binding, fingerprint, sum []byte) error {
+// verifyFingerprint returns errForged unless fingerprint is the keyring's fingerprint of sum.
+func verifyFingerprint(ring keys.Ring, b crypto.Binding, fingerprint, sum []byte) error {
 	same, err := ring.SameMaterial(b, fingerprint, sum)
 	if errors.Is(err, crypto.ErrFingerprint) || err == nil && !same {
 		return errForged
@@ -202,34 +211,39 @@ func authentic(ring keys.Ring, b crypto.Binding, fingerprint, sum []byte) error 
 	return err
 }
 
-func (r *Reader) readSum() error {
+// verifyChecksum reads a SUM and compares it with the hash of all preceding bytes.
+func (r *Reader) verifyChecksum() error {
 	want := r.in.sum.Sum(nil)
 	got, err := r.read(len(want))
 	if err == nil && !bytes.Equal(got, want) {
-		return r.damaged("a checksum is wrong")
+		return r.corruptError("a checksum is wrong")
 	}
 	return err
 }
 
+// read reads exactly size bytes. If the backup ends before that, it returns the bytes that it got and an error.
 func (r *Reader) read(size int) ([]byte, error) {
 	b := make([]byte, size)
 	n, err := io.ReadFull(r.in, b)
 	if err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF) {
-		err = r.cutShort()
+		err = r.truncatedError()
 	}
 	return b[:n], err
 }
 
-const takeAnother = "take another copy, or an earlier backup"
+const corruptAdvice = "take another copy, or an earlier backup"
 
-func (r *Reader) cutShort() error {
-	return Flaw(fmt.Sprintf("is cut short or damaged: it ends after %d bytes, before its trailer; %s", r.Bytes(), takeAnother))
+func (r *Reader) truncatedError() error {
+	return Flaw(fmt.Sprintf("is cut short or damaged: it ends after %d bytes, before its trailer; %s",
+		r.Bytes(), corruptAdvice))
 }
 
-func (r *Reader) damaged(how string) error {
-	return Flaw(fmt.Sprintf("is damaged before byte %d: %s; %s", r.Bytes(), how, takeAnother))
+func (r *Reader) corruptError(detail string) error {
+	return Flaw(fmt.Sprintf("is damaged before byte %d: %s; %s", r.Bytes(), detail, corruptAdvice))
 }
 
-func (r *Reader) tooNew() error {
-	return Flaw(fmt.Sprintf("has feature level %d, and this build knows %d: take build %s, which made it, or a newer one", r.FeatureLevel, store.FeatureLevel, r.Build))
+func (r *Reader) tooNewError() error {
+	return Flaw(fmt.Sprintf(
+		"has feature level %d, and this build knows %d: take build %s, which made it, or a newer one",
+		r.FeatureLevel, store.FeatureLevel, r.Build))
 }

@@ -8,52 +8,57 @@ import (
 )
 
 const (
-	// retryAfter is how long a node waits at most after a failure.
-	retryAfter = time.Minute
-	// materialPause is the least time between two backups for new key material.
-	materialPause = 30 * time.Second
-	// stalledAfter is when the others go on beside a node whose folder hangs.
-	stalledAfter = time.Minute
-	// clocksDiffer is by how much a time may lie ahead. One beyond it is of a clock that was wrong, and holds nobody up.
-	clocksDiffer = time.Minute
+	// retryInterval is the longest that a node waits before it retries after a failure.
+	retryInterval = time.Minute
+	// minNewMaterialInterval is the minimum time between backups that new key material triggers.
+	minNewMaterialInterval = 30 * time.Second
+	// stallTimeout is how long a busy node may make no progress before the other nodes take over.
+	stallTimeout = time.Minute
+	// maxClockSkew is how far in the future a reported time may be. A later time comes from a wrong clock, and is
+	// ignored so that it cannot hold up backups.
+	maxClockSkew = time.Minute
 )
 
-// within reports whether less than d has passed since a time.
-func within(d time.Duration, since, now time.Time) bool {
-	return now.Sub(since) < d && since.Sub(now) < clocksDiffer
+// isWithin reports whether since is less than d before now. It is false for a time too far in the future.
+func isWithin(d time.Duration, since, now time.Time) bool {
+	return now.Sub(since) < d && since.Sub(now) < maxClockSkew
 }
 
-// Newest returns the newest backup that any node knows of, the zero one if there is none.
+// Newest returns the newest backup that any node knows of, or the zero value. It ignores backups dated too far in the
+// future.
 func Newest(nodes map[string]protocol.BackupStatus, now time.Time) (newest protocol.BackupInfo) {
 	for _, s := range nodes {
-		if s.Newest.Time.After(newest.Time) && s.Newest.Time.Sub(now) < clocksDiffer {
+		if s.Newest.Time.After(newest.Time) && s.Newest.Time.Sub(now) < maxClockSkew {
 			newest = s.Newest
 		}
 	}
 	return newest
 }
 
-// whoseTurn returns the node that is to make a backup now, if any is: the one that has not tried for longest. One is due early when the
-// members have changed, at an index: a restore looks for the region where the backup says that it is. One is also due early for new
-// key material.
-func whoseTurn(nodes map[string]protocol.BackupStatus, reconfigured uint64, now time.Time) (next string) {
+// nextBackupNode returns the node that should take a backup now, or "" if none is due or a node is busy. Among the
+// eligible nodes, it picks the one whose last attempt is oldest, and then the lowest id.
+//
+// A backup is due early if there is new key material, or if the newest backup predates the membership change at index
+// reconfigured. A restore looks for the region at the addresses in the backup, so they must be current.
+func nextBackupNode(nodes map[string]protocol.BackupStatus, reconfigured uint64, now time.Time) (next string) {
 	newest := Newest(nodes, now)
 	if newest.Index < reconfigured {
 		newest = protocol.BackupInfo{}
 	}
 	for id, s := range nodes {
 		every := s.Every
-		retry := min(s.Every, retryAfter)
+		retry := min(s.Every, retryInterval)
 		if s.Unbacked > 0 {
-			every = min(every, materialPause)
+			every = min(every, minNewMaterialInterval)
 		}
 		if s.Unbacked > 0 && s.Error == "" {
 			retry = every
 		}
 		switch {
-		case within(stalledAfter, s.Busy, now):
+		case isWithin(stallTimeout, s.Busy, now):
 			return ""
-		case s.Every == 0, !s.Busy.IsZero(), within(every, newest.Time, now), within(retry, s.Tried, now):
+		case s.Every == 0, !s.Busy.IsZero(), isWithin(every, newest.Time, now), isWithin(retry, s.Tried, now):
+			// The node has no schedule, is stalled, is not due, or has tried recently.
 		case next == "" || cmp.Or(s.Tried.Compare(nodes[next].Tried), cmp.Compare(id, next)) < 0:
 			next = id
 		}

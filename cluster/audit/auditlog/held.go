@@ -25,46 +25,46 @@ var ErrSealed = errors.New("the audit trail has no key while the node is sealed"
 
 // loadCheckpoints reads the current chain's CHECKPOINTS file. A failure is only logged, because the records and the
 // other nodes have copies of the checkpoints. The caller holds mu.
-func (t *Log) loadCheckpoints() {
-	all, err := ReadCheckpoints(filepath.Join(t.cfg.Dir, t.chain))
-	t.checkpointsSaved = err == nil
-	if !t.checkpointsSaved {
-		t.cfg.Logger.Warn("The last checkpoints of the audit trail can't be read.",
+func (l *Log) loadCheckpoints() {
+	all, err := ReadCheckpoints(filepath.Join(l.cfg.Dir, l.chain))
+	l.checkpointsSaved = err == nil
+	if !l.checkpointsSaved {
+		l.cfg.Logger.Warn("The last checkpoints of the audit trail can't be read.",
 			"event", "audit_checkpoints_lost", "error", err.Error())
 	}
 	for _, c := range all {
-		t.checkpoints[checkpointSlot{c.Stream, c.Removed != ""}] = c
+		l.checkpoints[checkpointSlot{c.Stream, c.Removed != ""}] = c
 	}
 }
 
 // saveCheckpoints replaces the current chain's CHECKPOINTS file if it is out of date. The caller holds mu.
-func (t *Log) saveCheckpoints() error {
-	if t.checkpointsSaved {
+func (l *Log) saveCheckpoints() error {
+	if l.checkpointsSaved {
 		return nil
 	}
-	text := FormatCheckpoints(slices.Collect(maps.Values(t.checkpoints)))
-	err := t.cfg.Watchdog("audit trail: checkpoints", func() error {
-		return durable.WriteFile(filepath.Join(t.cfg.Dir, t.chain, CheckpointsFile), text, 0o600)
+	text := FormatCheckpoints(slices.Collect(maps.Values(l.checkpoints)))
+	err := l.cfg.Watchdog("audit trail: checkpoints", func() error {
+		return durable.WriteFile(filepath.Join(l.cfg.Dir, l.chain, CheckpointsFile), text, 0o600)
 	})
-	t.checkpointsSaved = err == nil
+	l.checkpointsSaved = err == nil
 	return err
 }
 
 // Checkpoint syncs both streams and signs a checkpoint for each one that has new records. While the node is sealed, it
 // syncs without signing.
-func (t *Log) Checkpoint() (err error) {
+func (l *Log) Checkpoint() (err error) {
 	var streams [len(Kinds)]Stream
 	var ends [len(Kinds)]streamPosition
 	var errs [len(Kinds)]error
 	for i, kind := range Kinds {
-		streams[i], ends[i], errs[i] = t.writer(kind).sync()
+		streams[i], ends[i], errs[i] = l.writer(kind).sync()
 	}
-	key := t.cfg.Key()
-	t.mu.Lock()
-	defer t.mu.Unlock()
+	key := l.cfg.Key()
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	var toLog []Checkpoint
 	for i, end := range ends {
-		if key == nil || errs[i] != nil || end.lastRecord <= t.checkpoints[checkpointSlot{streams[i], false}].Lines {
+		if key == nil || errs[i] != nil || end.lastRecord <= l.checkpoints[checkpointSlot{streams[i], false}].Lines {
 			continue
 		}
 		c, err := key.SignCheckpoint(Checkpoint{
@@ -72,62 +72,62 @@ func (t *Log) Checkpoint() (err error) {
 			Lines:   end.lastRecord,
 			Hash:    end.hash,
 			News:    end.lastSubstantive,
-			Time:    t.cfg.Now(),
-			Members: t.cfg.Members(),
+			Time:    l.cfg.Now(),
+			Members: l.cfg.Members(),
 		})
 		errs[i] = err
-		if err == nil && t.storeCheckpoint(c) {
+		if err == nil && l.storeCheckpoint(c) {
 			toLog = append(toLog, c)
 		}
 	}
 	// Save before logging, so that CHECKPOINTS is never behind a checkpoint in a record.
-	err = t.saveCheckpoints()
+	err = l.saveCheckpoints()
 	for _, c := range toLog {
-		t.logCheckpoint(c)
+		l.logCheckpoint(c)
 	}
 	return errors.Join(append(errs[:], err)...)
 }
 
 // storeCheckpoint keeps c in memory if it is later than the checkpoint in its slot. It reports whether c covers new
 // substantive records and so should be logged. The caller holds mu.
-func (t *Log) storeCheckpoint(c Checkpoint) (needsRecord bool) {
+func (l *Log) storeCheckpoint(c Checkpoint) (needsRecord bool) {
 	slot := checkpointSlot{c.Stream, c.Removed != ""}
-	before := t.checkpoints[slot]
+	before := l.checkpoints[slot]
 	if c.Lines <= before.Lines {
 		return false
 	}
-	t.checkpoints[slot] = c
-	t.checkpointsSaved = false
+	l.checkpoints[slot] = c
+	l.checkpointsSaved = false
 	return c.News > before.News
 }
 
 // logCheckpoint writes c as a record. The checkpoint of a live chain goes to the stream of its own kind, so that
 // frequent checkpoints of uses do not crowd out changes. The checkpoint of an ended chain goes to Changes as a
 // "follows" event. The caller holds mu.
-func (t *Log) logCheckpoint(c Checkpoint) {
-	if t.hasEnded(c.Stream.Chain) {
-		t.writeInternal(Changes, Members{}.Event(EventFollows).Text("note", c.Note), modeQueue)
+func (l *Log) logCheckpoint(c Checkpoint) {
+	if l.hasEnded(c.Stream.Chain) {
+		l.writeInternal(Changes, Members{}.Event(EventFollows).Text("note", c.Note), modeQueue)
 	} else {
-		t.writeInternal(c.Stream.Kind, Members{}.Event(EventCheckpoint).Text("note", c.Note), modeQueueCheckpoint)
+		l.writeInternal(c.Stream.Kind, Members{}.Event(EventCheckpoint).Text("note", c.Note), modeQueueCheckpoint)
 	}
 }
 
 // hasEnded reports whether a chain is an earlier chain of this node, or belongs to a node that is not a member.
-func (t *Log) hasEnded(chain string) bool {
+func (l *Log) hasEnded(chain string) bool {
 	node := NodeOf(chain)
-	return chain != t.chain && (node == t.cfg.Node || !slices.Contains(t.cfg.Members(), node))
+	return chain != l.chain && (node == l.cfg.Node || !slices.Contains(l.cfg.Members(), node))
 }
 
 // LatestCheckpoints returns the latest checkpoint of every stream that the node knows of, including its own streams. It
 // omits removals.
-func (t *Log) LatestCheckpoints() []Checkpoint {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.latestCheckpointsLocked()
+func (l *Log) LatestCheckpoints() []Checkpoint {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.latestCheckpointsLocked()
 }
 
-func (t *Log) latestCheckpointsLocked() (all []Checkpoint) {
-	for slot, c := range t.checkpoints {
+func (l *Log) latestCheckpointsLocked() (all []Checkpoint) {
+	for slot, c := range l.checkpoints {
 		if !slot.removal {
 			all = append(all, c)
 		}
@@ -138,23 +138,23 @@ func (t *Log) latestCheckpointsLocked() (all []Checkpoint) {
 
 // AddCheckpoints stores and logs checkpoints that another node has sent. It rejects removals and checkpoints of another
 // key. If a checkpoint of this node's current chain does not match the local files, a new chain starts.
-func (t *Log) AddCheckpoints(all []Checkpoint) error {
-	key := t.cfg.Key()
+func (l *Log) AddCheckpoints(all []Checkpoint) error {
+	key := l.cfg.Key()
 	if key == nil {
 		return ErrSealed
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	for _, c := range all {
 		if c.Key != key.Public() || c.Removed != "" {
 			return fmt.Errorf("%w of this region: %s", ErrInvalidCheckpoint, ID(c.Stream, c.Lines))
 		}
-		if c.Stream.Chain == t.chain {
-			if err := t.checkRollback(c); err != nil {
+		if c.Stream.Chain == l.chain {
+			if err := l.checkRollback(c); err != nil {
 				return err
 			}
-		} else if t.storeCheckpoint(c) {
-			t.logCheckpoint(c)
+		} else if l.storeCheckpoint(c) {
+			l.logCheckpoint(c)
 		}
 	}
 	return nil
@@ -163,24 +163,24 @@ func (t *Log) AddCheckpoints(all []Checkpoint) error {
 // checkRollback compares the local files with a checkpoint of the current chain that came from another node. If the
 // signed record is missing or has another hash, the disk was rolled back, and checkRollback starts a new chain. The
 // caller holds mu.
-func (t *Log) checkRollback(c Checkpoint) error {
-	latest := t.checkpoints[checkpointSlot{c.Stream, false}]
-	lastRemoved := t.checkpoints[checkpointSlot{c.Stream, true}].Lines
+func (l *Log) checkRollback(c Checkpoint) error {
+	latest := l.checkpoints[checkpointSlot{c.Stream, false}]
+	lastRemoved := l.checkpoints[checkpointSlot{c.Stream, true}].Lines
 	if c.Hash == latest.Hash || c.Lines <= lastRemoved {
 		return nil
 	}
-	rec, err := readRecord(filepath.Join(t.cfg.Dir, t.chain), c.Stream.Kind, c.Lines)
+	rec, err := readRecord(filepath.Join(l.cfg.Dir, l.chain), c.Stream.Kind, c.Lines)
 	if err != nil || rec.Hash == c.Hash {
 		return err
 	}
-	if f := cmp.Or(t.changes.failure.Load(), t.uses.failure.Load()); f != nil {
+	if f := cmp.Or(l.changes.failure.Load(), l.uses.failure.Load()); f != nil {
 		return f
 	}
-	t.cfg.Logger.Error(
+	l.cfg.Logger.Error(
 		"Another node holds a checkpoint of lines that this one has lost. A new chain of the audit trail begins.",
 		"event", "audit_behind", "line", ID(c.Stream, c.Lines))
-	t.checkpoints[checkpointSlot{c.Stream, false}] = c
-	return t.beginChain(BeganBehind)
+	l.checkpoints[checkpointSlot{c.Stream, false}] = c
+	return l.beginChain(BeganBehind)
 }
 
 // readRecord returns the record with the given number, or the zero Record if the chain's files do not have it.
@@ -201,25 +201,25 @@ func readRecord(chainDir string, kind Kind, number uint64) (Line, error) {
 
 // expireCheckpoints drops the checkpoints that are older than KeepChanges and belong to a superseded chain that has no
 // local directory.
-func (t *Log) expireCheckpoints(now time.Time, localChains []string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for slot, c := range t.checkpoints {
-		expired := now.Sub(c.Time) > t.cfg.KeepChanges
-		if expired && !slices.Contains(localChains, c.Stream.Chain) && t.isSuperseded(c.Stream.Chain) {
-			delete(t.checkpoints, slot)
-			t.checkpointsSaved = false
+func (l *Log) expireCheckpoints(now time.Time, localChains []string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for slot, c := range l.checkpoints {
+		expired := now.Sub(c.Time) > l.cfg.KeepChanges
+		if expired && !slices.Contains(localChains, c.Stream.Chain) && l.isSuperseded(c.Stream.Chain) {
+			delete(l.checkpoints, slot)
+			l.checkpointsSaved = false
 		}
 	}
 }
 
 // isSuperseded reports whether a chain has ended, or its node is known to have a later chain. The caller holds mu.
-func (t *Log) isSuperseded(chain string) bool {
-	for slot := range t.checkpoints {
+func (l *Log) isSuperseded(chain string) bool {
+	for slot := range l.checkpoints {
 		other := slot.stream.Chain
 		if NodeOf(other) == NodeOf(chain) && Begun(other).After(Begun(chain)) {
 			return true
 		}
 	}
-	return t.hasEnded(chain)
+	return l.hasEnded(chain)
 }

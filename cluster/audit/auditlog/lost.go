@@ -45,7 +45,7 @@ func (f *openFile) checkInPlace() error {
 }
 
 // warnUnreadable logs, once for each file, that checkInPlace could not read the file. A read error does not prove that
-// records are lost, so the chain continues. The caller holds w.syncing.
+// records are lost, so the chain continues. The caller holds w.syncMu.
 func (w *writer) warnUnreadable(f *openFile, err error) {
 	if f.warnedUnreadable {
 		return
@@ -55,6 +55,7 @@ func (w *writer) warnUnreadable(f *openFile, err error) {
 		"event", "audit_upkeep_failed", "file", f.Path, "error", err.Error())
 }
 
+// markLost notes that f is no longer in place, and asks for maintenance, which starts a new chain.
 func (w *writer) markLost(f *openFile) {
 	w.writeMu.Lock()
 	defer w.writeMu.Unlock()
@@ -86,41 +87,41 @@ func (w *writer) takeLostEvents() (events []Members) {
 }
 
 // recoverFromLostFiles starts a new chain if an open file was lost, and logs the loss in that chain.
-func (t *Log) recoverFromLostFiles() error {
-	if !t.changes.hasLost() && !t.uses.hasLost() {
+func (l *Log) recoverFromLostFiles() error {
+	if !l.changes.hasLost() && !l.uses.hasLost() {
 		return nil
 	}
-	if err := t.restoreDirectories(); err != nil {
+	if err := l.restoreDirectories(); err != nil {
 		return err
 	}
 	// The checkpoint tells readers how many records the old chain had.
-	if err := errors.Join(t.changes.repair(), t.uses.repair(), ignoreFull(t.Checkpoint())); err != nil {
+	if err := errors.Join(l.changes.repair(), l.uses.repair(), ignoreFull(l.Checkpoint())); err != nil {
 		return err
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if err := t.beginChain(BeganFileLost); err != nil {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err := l.beginChain(BeganFileLost); err != nil {
 		return err
 	}
-	for _, event := range append(t.changes.takeLostEvents(), t.uses.takeLostEvents()...) {
-		t.writeInternal(Changes, event, modeQueue)
+	for _, event := range append(l.changes.takeLostEvents(), l.uses.takeLostEvents()...) {
+		l.writeInternal(Changes, event, modeQueue)
 	}
 	return nil
 }
 
 // restoreDirectories recreates the directories, the lock and the running marker, which may have been removed together
 // with the file.
-func (t *Log) restoreDirectories() error {
-	if err := os.MkdirAll(filepath.Join(t.cfg.Dir, t.Chain()), 0o700); err != nil {
+func (l *Log) restoreDirectories() error {
+	if err := os.MkdirAll(filepath.Join(l.cfg.Dir, l.Chain()), 0o700); err != nil {
 		return err
 	}
-	if !disk.TryLock(t.lockedDir) { // the open directory is no longer the one at cfg.Dir
-		lockedDir, err := lockDir(t.cfg.Dir)
+	if !disk.TryLock(l.lockedDir) { // the open directory is no longer the one at cfg.Dir
+		lockedDir, err := lockDir(l.cfg.Dir)
 		if err != nil {
 			return err
 		}
-		_ = t.lockedDir.Close() // it was only open for reading
-		t.lockedDir = lockedDir
+		_ = l.lockedDir.Close() // it was only open for reading
+		l.lockedDir = lockedDir
 	}
-	return t.markRunning(nil)
+	return l.markRunning(nil)
 }

@@ -35,7 +35,7 @@ const (
 // because a name needs no data block on a full disk.
 const runningPrefix = "running-"
 
-func (t *Log) runningMarker() string { return filepath.Join(t.cfg.Dir, runningPrefix+t.cfg.BootID) }
+func (l *Log) runningMarker() string { return filepath.Join(l.cfg.Dir, runningPrefix+l.cfg.BootID) }
 
 // bootID returns the kernel's id for this boot of the host, or "" if the system has none.
 func bootID() string {
@@ -46,89 +46,89 @@ func bootID() string {
 var errCorrupt = errors.New("lines are damaged that were synced")
 
 // start resumes the newest chain or begins a new one, logs the "started" event, and creates the running marker.
-func (t *Log) start() error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	chains, err := Chains(t.cfg.Dir)
+func (l *Log) start() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	chains, err := Chains(l.cfg.Dir)
 	if err != nil {
 		return err
 	}
-	markers, err := t.listRunningMarkers()
-	if err = errors.Join(err, t.prealloc.removeTempFiles()); err != nil {
+	markers, err := l.listRunningMarkers()
+	if err = errors.Join(err, l.prealloc.removeTempFiles()); err != nil {
 		return err
 	}
 	reason := BeganNew
 	if len(chains) > 0 {
-		t.chain = chains[len(chains)-1]
-		t.loadCheckpoints()
+		l.chain = chains[len(chains)-1]
+		l.loadCheckpoints()
 		// Without a boot id, every crash has to be treated as a possible power loss.
 		rebooted := slices.ContainsFunc(markers, func(marker string) bool {
-			return marker != t.runningMarker() || t.cfg.BootID == ""
+			return marker != l.runningMarker() || l.cfg.BootID == ""
 		})
-		reason, err = t.resumeChain(rebooted)
+		reason, err = l.resumeChain(rebooted)
 		if err != nil {
 			return err
 		}
 	}
 	if reason != "" {
-		if err := t.beginChain(reason); err != nil {
+		if err := l.beginChain(reason); err != nil {
 			return err
 		}
 	}
-	t.writeInternal(Changes, Members{}.Event(EventStarted).Flag("after_crash", len(markers) > 0), modeQueue)
-	return t.markRunning(markers)
+	l.writeInternal(Changes, Members{}.Event(EventStarted).Flag("after_crash", len(markers) > 0), modeQueue)
+	return l.markRunning(markers)
 }
 
-func (t *Log) listRunningMarkers() (paths []string, err error) {
-	entries, err := os.ReadDir(t.cfg.Dir)
+func (l *Log) listRunningMarkers() (paths []string, err error) {
+	entries, err := os.ReadDir(l.cfg.Dir)
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), runningPrefix) {
-			paths = append(paths, filepath.Join(t.cfg.Dir, e.Name()))
+			paths = append(paths, filepath.Join(l.cfg.Dir, e.Name()))
 		}
 	}
 	return paths, err
 }
 
 // markRunning creates the running marker of this boot, and removes the older markers.
-func (t *Log) markRunning(older []string) error {
-	if err := os.WriteFile(t.runningMarker(), nil, 0o600); err != nil {
+func (l *Log) markRunning(older []string) error {
+	if err := os.WriteFile(l.runningMarker(), nil, 0o600); err != nil {
 		return err
 	}
 	for _, path := range older {
-		if path != t.runningMarker() {
+		if path != l.runningMarker() {
 			if err := os.Remove(path); err != nil {
 				return err
 			}
 		}
 	}
-	return durable.SyncDir(t.cfg.Dir)
+	return durable.SyncDir(l.cfg.Dir)
 }
 
 // resumeChain positions both writers after the last complete group of the current chain. If the chain cannot be
 // continued, it returns the reason for beginning a new one; otherwise the reason is empty.
-func (t *Log) resumeChain(rebooted bool) (reason string, err error) {
-	node, incarnation, _ := parseChainName(t.chain)
-	if node != t.cfg.Node || incarnation != hex.EncodeToString(t.cfg.Incarnation[:4]) {
+func (l *Log) resumeChain(rebooted bool) (reason string, err error) {
+	node, incarnation, _ := parseChainName(l.chain)
+	if node != l.cfg.Node || incarnation != hex.EncodeToString(l.cfg.Incarnation[:4]) {
 		reason = BeganNew
 	}
 	for _, kind := range Kinds {
-		if err := t.resumeStream(Stream{t.chain, kind}, rebooted); errors.Is(err, errCorrupt) {
-			t.cfg.Logger.Error("The audit trail is damaged. It stays as it is, and a new chain begins.",
+		if err := l.resumeStream(Stream{l.chain, kind}, rebooted); errors.Is(err, errCorrupt) {
+			l.cfg.Logger.Error("The audit trail is damaged. It stays as it is, and a new chain begins.",
 				"event", "audit_damaged", "error", err.Error())
 			reason = BeganCorrupt
 		} else if err != nil {
 			return "", err
 		}
 	}
-	return reason, durable.Sweep(filepath.Join(t.cfg.Dir, t.chain))
+	return reason, durable.Sweep(filepath.Join(l.cfg.Dir, l.chain))
 }
 
 // resumeStream positions a stream's writer after the last complete group, and logs a "lost" event if later records may
 // have been lost. If the stream lacks signed records, resumeStream returns errCorrupt and leaves the files untouched.
-func (t *Log) resumeStream(s Stream, rebooted bool) error {
+func (l *Log) resumeStream(s Stream, rebooted bool) error {
 	tail := streamTail{stream: s}
-	signed := t.checkpoints[checkpointSlot{s, false}]
-	if err := tail.load(filepath.Join(t.cfg.Dir, s.Chain)); err != nil {
+	signed := l.checkpoints[checkpointSlot{s, false}]
+	if err := tail.load(filepath.Join(l.cfg.Dir, s.Chain)); err != nil {
 		return err
 	}
 	if tail.end.lastRecord < signed.Lines {
@@ -138,7 +138,7 @@ func (t *Log) resumeStream(s Stream, rebooted bool) error {
 	if tail.end.lastRecord == signed.Lines {
 		tail.end.lastSubstantive = signed.News
 	}
-	if err := t.writer(s.Kind).resume(&tail); err != nil {
+	if err := l.writer(s.Kind).resume(&tail); err != nil {
 		return err
 	}
 	cause := LostTorn
@@ -148,7 +148,7 @@ func (t *Log) resumeStream(s Stream, rebooted bool) error {
 	if rebooted || tail.torn {
 		lost := Members{}.Event(EventLost).
 			Text("cause", cause).Number("after", tail.end.lastRecord).Time("since", tail.lastTime)
-		t.writeInternal(s.Kind, lost.Number("seen", max(tail.maxSeen, tail.end.lastRecord)), modeQueue)
+		l.writeInternal(s.Kind, lost.Number("seen", max(tail.maxSeen, tail.end.lastRecord)), modeQueue)
 	}
 	return nil
 }
@@ -260,27 +260,27 @@ func (w *writer) resume(t *streamTail) error {
 
 // beginChain starts a new chain and logs every known checkpoint in it, which links it to the earlier chains. The new
 // chain sorts after the current one even if the clock was set back. The caller holds mu.
-func (t *Log) beginChain(reason string) error {
-	start := t.cfg.Now()
-	if last := Begun(t.chain); start.UnixMilli() <= last.UnixMilli() {
+func (l *Log) beginChain(reason string) error {
+	start := l.cfg.Now()
+	if last := Begun(l.chain); start.UnixMilli() <= last.UnixMilli() {
 		start = last.Add(time.Millisecond)
 	}
-	chain := chainName(t.cfg.Node, t.cfg.Incarnation, start)
-	if err := os.Mkdir(filepath.Join(t.cfg.Dir, chain), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+	chain := chainName(l.cfg.Node, l.cfg.Incarnation, start)
+	if err := os.Mkdir(filepath.Join(l.cfg.Dir, chain), 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	t.chain = chain
-	t.checkpointsSaved = false
-	if err := errors.Join(t.saveCheckpoints(), durable.SyncDir(t.cfg.Dir)); err != nil && !disk.IsFull(err) {
+	l.chain = chain
+	l.checkpointsSaved = false
+	if err := errors.Join(l.saveCheckpoints(), durable.SyncDir(l.cfg.Dir)); err != nil && !disk.IsFull(err) {
 		return err
 	}
 	for _, kind := range Kinds {
-		if err := t.writer(kind).beginChain(chain, Members{}.Event(EventBegan).Text("why", reason)); err != nil {
+		if err := l.writer(kind).beginChain(chain, Members{}.Event(EventBegan).Text("why", reason)); err != nil {
 			return err
 		}
 	}
-	for _, c := range t.latestCheckpointsLocked() {
-		t.logCheckpoint(c)
+	for _, c := range l.latestCheckpointsLocked() {
+		l.logCheckpoint(c)
 	}
 	return nil
 }

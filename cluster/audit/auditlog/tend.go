@@ -17,41 +17,41 @@ import (
 
 // MaintenanceDue returns a channel that is signalled when [Log.Maintain] has work: a file is full or lost, or a write
 // has failed.
-func (t *Log) MaintenanceDue() <-chan struct{} { return t.maintenanceDue }
+func (l *Log) MaintenanceDue() <-chan struct{} { return l.maintenanceDue }
 
 // Maintain retries failed writes, compresses full files, preallocates the next files, and starts a new chain if an open
 // file was lost. If the disk is full, it evicts the oldest files of uses.
-func (t *Log) Maintain() error {
-	t.maintenanceMu.Lock()
-	defer t.maintenanceMu.Unlock()
+func (l *Log) Maintain() error {
+	l.maintenanceMu.Lock()
+	defer l.maintenanceMu.Unlock()
 	var errs []error
-	for _, w := range []*writer{t.uses, t.changes} { // uses first: no request is served without that stream
-		errs = append(errs, t.retryWithEviction(w.kind, w.repair), t.compressClosedFiles(w), t.preallocate(w.kind))
+	for _, w := range []*writer{l.uses, l.changes} { // uses first: no request is served without that stream
+		errs = append(errs, l.retryWithEviction(w.kind, w.repair), l.compressClosedFiles(w), l.preallocate(w.kind))
 	}
-	return errors.Join(append(errs, t.recoverFromLostFiles())...)
+	return errors.Join(append(errs, l.recoverFromLostFiles())...)
 }
 
-func (t *Log) preallocate(kind Kind) error {
-	return t.retryWithEviction(kind, func() error { return t.prealloc.ensure(kind) })
+func (l *Log) preallocate(kind Kind) error {
+	return l.retryWithEviction(kind, func() error { return l.prealloc.ensure(kind) })
 }
 
 // retryWithEviction calls do. As long as do fails because the disk is full, it evicts the oldest file of uses and tries
 // again. An uncompressed file is recycled as the spare file of the given kind.
-func (t *Log) retryWithEviction(kind Kind, do func() error) error {
+func (l *Log) retryWithEviction(kind Kind, do func() error) error {
 	for {
 		err := do()
 		if !disk.IsFull(err) {
 			return err
 		}
-		files, errList := t.closedFiles(Uses)
+		files, errList := l.closedFiles(Uses)
 		if errList != nil || len(files) == 0 {
 			return errors.Join(err, errList)
 		}
 		dispose := os.Remove
 		if !files[0].Packed() {
-			dispose = func(path string) error { return t.prealloc.recycle(kind, path) }
+			dispose = func(path string) error { return l.prealloc.recycle(kind, path) }
 		}
-		if errRemove := t.removeFiles(files[:1], RemovedDiskFull, dispose); errRemove != nil {
+		if errRemove := l.removeFiles(files[:1], RemovedDiskFull, dispose); errRemove != nil {
 			return errors.Join(err, errRemove)
 		}
 	}
@@ -65,13 +65,13 @@ type closedFile struct {
 
 // closedFiles returns the closed files of a kind in all local chains, oldest first. It omits the last file of the
 // current stream, because a restart resumes from that file.
-func (t *Log) closedFiles(kind Kind) (closed []closedFile, err error) {
-	chains, err := Chains(t.cfg.Dir)
+func (l *Log) closedFiles(kind Kind) (closed []closedFile, err error) {
+	chains, err := Chains(l.cfg.Dir)
 	if err != nil {
 		return nil, err
 	}
 	for _, chain := range chains {
-		files, err := Files(filepath.Join(t.cfg.Dir, chain), kind)
+		files, err := Files(filepath.Join(l.cfg.Dir, chain), kind)
 		if err != nil {
 			return nil, err
 		}
@@ -80,7 +80,7 @@ func (t *Log) closedFiles(kind Kind) (closed []closedFile, err error) {
 		}
 	}
 	// Ask for the open files after listing, so that the listing cannot contain a file that was opened later.
-	stream, open := t.writer(kind).openPaths()
+	stream, open := l.writer(kind).openPaths()
 	if last := len(closed) - 1; last >= 0 && closed[last].stream == stream {
 		closed = closed[:last]
 	}
@@ -89,18 +89,18 @@ func (t *Log) closedFiles(kind Kind) (closed []closedFile, err error) {
 
 // compressClosedFiles syncs w and compresses its closed files. If the disk is full, the work is left for a later call.
 // For uses, it first evicts the oldest compressed file, which frees about the space needed, and tries once more.
-func (t *Log) compressClosedFiles(w *writer) error {
+func (l *Log) compressClosedFiles(w *writer) error {
 	if _, _, err := w.sync(); err != nil {
 		return err
 	}
-	files, err := t.closedFiles(w.kind)
+	files, err := l.closedFiles(w.kind)
 	for _, f := range files {
 		if f.Packed() {
 			continue
 		}
-		err := t.compress(f.File)
+		err := l.compress(f.File)
 		if disk.IsFull(err) && w.kind == Uses && files[0].Packed() {
-			return errors.Join(t.removeFiles(files[:1], RemovedDiskFull, os.Remove), ignoreFull(t.compress(f.File)))
+			return errors.Join(l.removeFiles(files[:1], RemovedDiskFull, os.Remove), ignoreFull(l.compress(f.File)))
 		}
 		if err != nil {
 			return ignoreFull(err)
@@ -119,26 +119,26 @@ func ignoreFull(err error) error {
 
 // compress replaces f with a compressed copy that omits the trailing zeros. It streams in small blocks, so that it does
 // not flush the CPU caches that request handlers use.
-func (t *Log) compress(f File) error {
+func (l *Log) compress(f File) error {
 	fd, err := os.Open(f.Path)
 	if err != nil {
 		return err
 	}
 	defer fd.Close()
 	size, err := sizeWithoutZeros(fd)
-	if err == nil && t.encoder == nil {
-		t.encoder, err = zstd.NewWriter(nil,
+	if err == nil && l.encoder == nil {
+		l.encoder, err = zstd.NewWriter(nil,
 			zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(64<<10))
 	}
 	if err != nil {
 		return err
 	}
 	compressed := bytes.NewBuffer(make([]byte, 0, min(size, maxFileBytes)/5))
-	t.encoder.ResetContentSize(compressed, size)
-	if _, err := t.encoder.ReadFrom(io.LimitReader(fd, size)); err != nil {
+	l.encoder.ResetContentSize(compressed, size)
+	if _, err := l.encoder.ReadFrom(io.LimitReader(fd, size)); err != nil {
 		return err
 	}
-	if err := t.encoder.Close(); err != nil {
+	if err := l.encoder.Close(); err != nil {
 		return err
 	}
 	if err := durable.WriteFile(f.Path+compressedSuffix, compressed.Bytes(), 0o600); err != nil {
@@ -169,34 +169,34 @@ func sizeWithoutZeros(f *os.File) (int64, error) {
 // Trim applies retention: it removes the changes that are older than KeepChanges and the uses that exceed KeepUses. now
 // must be a time that the region agrees on, not just the local clock. Trim does nothing while the node is sealed,
 // because a removal has to be signed.
-func (t *Log) Trim(now time.Time) error {
-	t.maintenanceMu.Lock()
-	defer t.maintenanceMu.Unlock()
-	if t.cfg.Key() == nil {
+func (l *Log) Trim(now time.Time) error {
+	l.maintenanceMu.Lock()
+	defer l.maintenanceMu.Unlock()
+	if l.cfg.Key() == nil {
 		return nil
 	}
-	err := errors.Join(t.trimChanges(now), t.trimUses(), t.updateOldestAge(t.changes), t.updateOldestAge(t.uses))
-	chains, errList := Chains(t.cfg.Dir)
+	err := errors.Join(l.trimChanges(now), l.trimUses(), l.updateOldestAge(l.changes), l.updateOldestAge(l.uses))
+	chains, errList := Chains(l.cfg.Dir)
 	if errList == nil {
-		t.expireCheckpoints(now, chains)
-		errList = t.removeEmptyChains(chains)
+		l.expireCheckpoints(now, chains)
+		errList = l.removeEmptyChains(chains)
 	}
 	return errors.Join(err, errList)
 }
 
 // updateOldestAge updates the age of the oldest record of w's kind, for [Log.Stats].
-func (t *Log) updateOldestAge(w *writer) error {
-	chains, err := Chains(t.cfg.Dir)
+func (l *Log) updateOldestAge(w *writer) error {
+	chains, err := Chains(l.cfg.Dir)
 	if err != nil {
 		return err
 	}
 	for _, chain := range chains {
-		files, err := Files(filepath.Join(t.cfg.Dir, chain), w.kind)
+		files, err := Files(filepath.Join(l.cfg.Dir, chain), w.kind)
 		if err != nil {
 			return err
 		}
 		if len(files) > 0 {
-			w.oldestAge.Store(int64(max(0, t.cfg.Now().Sub(files[0].Start))))
+			w.oldestAge.Store(int64(max(0, l.cfg.Now().Sub(files[0].Start))))
 			break
 		}
 	}
@@ -204,34 +204,34 @@ func (t *Log) updateOldestAge(w *writer) error {
 }
 
 // trimChanges removes the oldest files of changes whose records are all older than KeepChanges.
-func (t *Log) trimChanges(now time.Time) error {
-	files, _, err := t.measureFiles(t.changes)
+func (l *Log) trimChanges(now time.Time) error {
+	files, _, err := l.measureFiles(l.changes)
 	old := 0
-	for ; err == nil && old < len(files) && now.Sub(files[old].Start) > t.cfg.KeepChanges+maxFileAge; old++ {
+	for ; err == nil && old < len(files) && now.Sub(files[old].Start) > l.cfg.KeepChanges+maxFileAge; old++ {
 		var last Line
 		last, err = files[old].lastHashedRecord()
 		// Check the last record too: on a full disk, a file can receive records for longer than maxFileAge.
-		if err != nil || now.Sub(last.Time) <= t.cfg.KeepChanges {
+		if err != nil || now.Sub(last.Time) <= l.cfg.KeepChanges {
 			break
 		}
 	}
-	return errors.Join(err, t.removeFiles(files[:old], RemovedByKeep, os.Remove))
+	return errors.Join(err, l.removeFiles(files[:old], RemovedByKeep, os.Remove))
 }
 
 // trimUses removes the oldest files of uses until they fit into KeepUses. It lowers that limit if necessary to leave
 // MinFree bytes free, so that the audit log does not make the node reject writes. It never lowers the limit below four
 // files.
-func (t *Log) trimUses() error {
-	files, sizes, err := t.measureFiles(t.uses)
-	free, errFree := t.cfg.FreeBytes(t.cfg.Dir)
+func (l *Log) trimUses() error {
+	files, sizes, err := l.measureFiles(l.uses)
+	free, errFree := l.cfg.FreeBytes(l.cfg.Dir)
 	if err = errors.Join(err, errFree); err != nil {
 		return err
 	}
-	size := t.uses.diskBytes.Load()
+	size := l.uses.diskBytes.Load()
 	reason := RemovedByKeep
-	limit := t.cfg.KeepUses
-	available := size + int64(min(free, 1<<62)) - int64(t.cfg.MinFree) - 2*t.cfg.FileBytes
-	if diskLimit := max(available, 4*t.cfg.FileBytes); diskLimit < limit {
+	limit := l.cfg.KeepUses
+	available := size + int64(min(free, 1<<62)) - int64(l.cfg.MinFree) - 2*l.cfg.FileBytes
+	if diskLimit := max(available, 4*l.cfg.FileBytes); diskLimit < limit {
 		reason = RemovedDiskFull
 		limit = diskLimit
 	}
@@ -239,18 +239,18 @@ func (t *Log) trimUses() error {
 	for ; evictCount < len(files) && size > limit; evictCount++ {
 		size -= sizes[evictCount]
 	}
-	t.uses.diskBytes.Store(size)
-	return t.removeFiles(files[:evictCount], reason, os.Remove)
+	l.uses.diskBytes.Store(size)
+	return l.removeFiles(files[:evictCount], reason, os.Remove)
 }
 
 // measureFiles returns the closed files of w's kind and their sizes. It stores the total in w.diskBytes, adding
 // FileBytes each for the open file and the spare file.
-func (t *Log) measureFiles(w *writer) (files []closedFile, sizes []int64, err error) {
-	files, err = t.closedFiles(w.kind)
+func (l *Log) measureFiles(w *writer) (files []closedFile, sizes []int64, err error) {
+	files, err = l.closedFiles(w.kind)
 	if err != nil {
 		return nil, nil, err
 	}
-	sum := 2 * t.cfg.FileBytes
+	sum := 2 * l.cfg.FileBytes
 	for _, f := range files {
 		info, err := os.Stat(f.Path)
 		if err != nil {
@@ -265,33 +265,33 @@ func (t *Log) measureFiles(w *writer) (files []closedFile, sizes []int64, err er
 
 // removeFiles logs a signed removal for each stream in files, and then calls dispose for each file. The files must be
 // the oldest of their kind, in order.
-func (t *Log) removeFiles(files []closedFile, reason string, dispose func(path string) error) error {
+func (l *Log) removeFiles(files []closedFile, reason string, dispose func(path string) error) error {
 	if len(files) == 0 {
 		return nil
 	}
 	for i, f := range files {
 		if i+1 == len(files) || files[i+1].stream != f.stream {
-			if err := t.logRemoval(f, reason); err != nil {
+			if err := l.logRemoval(f, reason); err != nil {
 				return err
 			}
 		}
 	}
 	if reason == RemovedDiskFull {
-		t.diskFullEvictions.Add(uint64(len(files)))
+		l.diskFullEvictions.Add(uint64(len(files)))
 	}
 	for _, f := range files {
 		if err := dispose(f.Path); err != nil {
 			return err
 		}
-		t.writer(f.stream.Kind).evicted.Add(1)
+		l.writer(f.stream.Kind).evicted.Add(1)
 	}
 	return nil
 }
 
 // logRemoval signs, logs and stores a removal of all records up to the end of f. A full disk is not an error here: the
 // removal may reach the disk only after the files are gone.
-func (t *Log) logRemoval(f closedFile, reason string) error {
-	key := t.cfg.Key()
+func (l *Log) logRemoval(f closedFile, reason string) error {
+	key := l.cfg.Key()
 	if key == nil {
 		return ErrSealed
 	}
@@ -303,7 +303,7 @@ func (t *Log) logRemoval(f closedFile, reason string) error {
 		Stream:  f.stream,
 		Lines:   last.Number,
 		Hash:    last.Hash,
-		Time:    t.cfg.Now(),
+		Time:    l.cfg.Now(),
 		Removed: reason,
 		Until:   last.Time,
 	})
@@ -312,12 +312,12 @@ func (t *Log) logRemoval(f closedFile, reason string) error {
 	}
 	kind := f.stream.Kind
 	event := Members{}.Event(EventRemoved).Text("why", reason).Text("up_to", ID(f.stream, c.Lines)).Text("note", c.Note)
-	t.writeInternal(kind, event, modeQueue)
-	_, _, err = t.writer(kind).sync()
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.storeCheckpoint(c)
-	return errors.Join(ignoreFull(err), ignoreFull(t.saveCheckpoints()))
+	l.writeInternal(kind, event, modeQueue)
+	_, _, err = l.writer(kind).sync()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.storeCheckpoint(c)
+	return errors.Join(ignoreFull(err), ignoreFull(l.saveCheckpoints()))
 }
 
 // lastHashedRecord returns the file's last record that ends a group. If a corrupt file has none, it returns a
@@ -339,10 +339,10 @@ func (f File) lastHashedRecord() (Line, error) {
 }
 
 // removeEmptyChains removes the directories of earlier chains that contain nothing but CHECKPOINTS.
-func (t *Log) removeEmptyChains(chains []string) error {
+func (l *Log) removeEmptyChains(chains []string) error {
 	for _, chain := range chains {
-		dir := filepath.Join(t.cfg.Dir, chain)
-		if chain == t.Chain() {
+		dir := filepath.Join(l.cfg.Dir, chain)
+		if chain == l.Chain() {
 			break
 		}
 		entries, err := os.ReadDir(dir)

@@ -98,19 +98,19 @@ func Open(cfg Config) (*Log, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &Log{
+	l := &Log{
 		cfg:            cfg,
 		lockedDir:      lockedDir,
 		prealloc:       preallocator{dir: cfg.Dir, fileBytes: cfg.FileBytes},
 		maintenanceDue: make(chan struct{}, 1),
 		checkpoints:    map[checkpointSlot]Checkpoint{},
 	}
-	t.changes = &writer{log: t, kind: Changes}
-	t.uses = &writer{log: t, kind: Uses}
-	if err := t.start(); err != nil {
-		return nil, errors.Join(err, t.Abort())
+	l.changes = &writer{log: l, kind: Changes}
+	l.uses = &writer{log: l, kind: Uses}
+	if err := l.start(); err != nil {
+		return nil, errors.Join(err, l.Abort())
 	}
-	return t, nil
+	return l, nil
 }
 
 func lockDir(dir string) (*os.File, error) {
@@ -121,54 +121,55 @@ func lockDir(dir string) (*os.File, error) {
 	return locked, err
 }
 
-func (t *Log) writer(kind Kind) *writer {
+func (l *Log) writer(kind Kind) *writer {
 	if kind == Changes {
-		return t.changes
+		return l.changes
 	}
-	return t.uses
+	return l.uses
 }
 
 // Write appends a record and returns when it has been written to the file. After an error, the caller must not perform
 // or respond to the request that the record describes. If the error wraps [ErrQueued], the record will still be written
 // once the disk recovers.
-func (t *Log) Write(kind Kind, body Members) error { return t.writer(kind).write(body, modeReject) }
+func (l *Log) Write(kind Kind, body Members) error { return l.writer(kind).write(body, modeReject) }
 
-// WriteOrQueue is Write for what has happened already: while the disk fails the line waits in memory, if there is room.
-func (t *Log) WriteOrQueue(kind Kind, body Members) error {
-	return t.writer(kind).write(body, modeQueue)
+// WriteOrQueue is like Write, but for an event that has already happened. While the disk is failing, it still returns
+// an error, but queues the record in memory unless the queue is full.
+func (l *Log) WriteOrQueue(kind Kind, body Members) error {
+	return l.writer(kind).write(body, modeQueue)
 }
 
-// writeInternal is Owe where nobody waits for the line. A failure is logged, and Err tells it.
-func (t *Log) writeInternal(kind Kind, body Members, mode writeMode) {
-	_ = t.writer(kind).write(body, mode)
+// writeInternal writes a record about the log itself. It drops the error, which the writer logs and Err reports.
+func (l *Log) writeInternal(kind Kind, body Members, mode writeMode) {
+	_ = l.writer(kind).write(body, mode)
 }
 
 // Err returns the failure because of which all requests must be rejected, or nil. A lack of space for changes is not
 // such a failure: it only rejects writes, as a full disk would without an audit log.
-func (t *Log) Err() error {
-	if f := t.uses.failure.Load(); f != nil {
+func (l *Log) Err() error {
+	if f := l.uses.failure.Load(); f != nil {
 		return f
 	}
-	if f := t.changes.failure.Load(); f != nil && !disk.IsFull(f) {
+	if f := l.changes.failure.Load(); f != nil && !disk.IsFull(f) {
 		return f
 	}
 	return nil
 }
 
 // Dir returns the node's audit directory.
-func (t *Log) Dir() string { return t.cfg.Dir }
+func (l *Log) Dir() string { return l.cfg.Dir }
 
 // Chain returns the name of the chain that is being written.
-func (t *Log) Chain() string {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.chain
+func (l *Log) Chain() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.chain
 }
 
 // Sync flushes the written records of a kind to disk. It returns the current stream and the number of its last record.
 // If err is nil, a power loss can no longer cause that number to be reused.
-func (t *Log) Sync(kind Kind) (s Stream, lastRecord uint64, err error) {
-	s, end, err := t.writer(kind).sync()
+func (l *Log) Sync(kind Kind) (s Stream, lastRecord uint64, err error) {
+	s, end, err := l.writer(kind).sync()
 	return s, end.lastRecord, err
 }
 
@@ -184,31 +185,31 @@ type Stats struct {
 }
 
 // Stats returns the statistics of a kind.
-func (t *Log) Stats(kind Kind) Stats {
-	w := t.writer(kind)
+func (l *Log) Stats(kind Kind) Stats {
+	w := l.writer(kind)
 	s := Stats{Records: w.written.Load(), Bytes: w.diskBytes.Load(), Failing: w.failure.Load() != nil}
 	s.Evicted = w.evicted.Load()
 	s.Lost = w.lostCount.Load()
 	s.OldestAge = time.Duration(w.oldestAge.Load())
 	if kind == Uses {
-		s.EvictedDiskFull = t.diskFullEvictions.Load()
+		s.EvictedDiskFull = l.diskFullEvictions.Load()
 	}
 	return s
 }
 
 // Close logs the "stopped" event, signs checkpoints that cover every record, and closes the log.
-func (t *Log) Close() error {
-	err := t.WriteOrQueue(Changes, Members{}.Event(EventStopped))
+func (l *Log) Close() error {
+	err := l.WriteOrQueue(Changes, Members{}.Event(EventStopped))
 	for range 2 { // the second round covers the records that log the first round's checkpoints
-		err = cmp.Or(err, t.Checkpoint())
+		err = cmp.Or(err, l.Checkpoint())
 	}
 	if err == nil {
-		err = os.Remove(t.runningMarker())
+		err = os.Remove(l.runningMarker())
 	}
-	return errors.Join(err, t.Abort())
+	return errors.Join(err, l.Abort())
 }
 
 // Abort closes the log without syncing or signing, which leaves the files as a crash would.
-func (t *Log) Abort() error {
-	return errors.Join(t.changes.close(), t.uses.close(), t.lockedDir.Close())
+func (l *Log) Abort() error {
+	return errors.Join(l.changes.close(), l.uses.close(), l.lockedDir.Close())
 }

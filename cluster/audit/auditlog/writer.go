@@ -83,10 +83,10 @@ type openFile struct {
 	lastRecord   uint64
 	fd           *os.File
 	size, synced int64 // bytes written, and bytes synced
-	dirSynced    bool  // its name is synced
+	dirSynced    bool  // the file's directory entry is synced
 	lost         bool  // the file is or was in writer.lost
 
-	warnedUnreadable bool // a read error was logged; guarded by writer.syncing
+	warnedUnreadable bool // a read error was logged; guarded by writer.syncMu
 }
 
 // writeFailure is a disk error that stays in effect until repair succeeds.

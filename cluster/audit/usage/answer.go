@@ -14,60 +14,65 @@ import (
 	"meridian/store"
 )
 
-// Topic is what a node's counter answers under.
+// Topic is the peer query topic that [Counter.HandleQuery] serves.
 const Topic cluster.Topic = "usage"
 
-// MaxRows bounds the versions of an answer, and its pairs of user and key. Those that were used last are kept.
+// MaxRows is the maximum number of versions, and of principal-key pairs, in a response. The most recently used are
+// kept.
 const MaxRows = 2000
 
-// maxScanned bounds the pairs among which those are chosen.
-const maxScanned = 10 * MaxRows
+// maxScannedPairs is the maximum number of pairs from which those rows are chosen.
+const maxScannedPairs = 10 * MaxRows
 
-// Question asks for the uses of one key, or else for those by some principals.
+// Query asks for the uses of one key or, if Key is nil, for the uses by the principals in Who. It is sent to other
+// nodes as JSON.
 type Question struct {
 	Key *crypto.KeyID `json:",omitempty"`
 	Who []string      `json:",omitempty"`
 }
 
-// Use is how often somebody has used a key in the last [Days] days, and when last.
+// KeyUsage says how often a principal has used a key in the last [Days] days, and when it last did.
 type Use struct {
 	Who   string
 	Key   crypto.KeyID
 	Calls uint64
-	Last  int64 // Unix s
+	Last  int64 // Unix seconds
 }
 
-// lastUse is that of a version, however long ago.
-type lastUse struct {
+// versionUse is the last use of a key version. It is kept even when it is older than [Days] days.
+type versionUse struct {
 	Version []byte
 	Last    int64
 }
 
-// answer is what one node knows.
-type answer struct {
-	Since, Left int64 // as in head
-	Removed     uint64
+// queryResponse is one node's JSON response to a [Query].
+type queryResponse struct {
+	Since, Left int64  // metadata.since and metadata.removedAt
+	Removed     uint64 // metadata.removedNodes
 	Uses        []Use
-	Versions    []lastUse
+	Versions    []versionUse
 	Truncated   bool
 }
 
-type pair struct {
+type principalKey struct {
 	who string
 	key crypto.KeyID
 }
 
-// sums are uses that are being added up.
-type sums struct {
-	pairs     map[pair]tally
-	versions  rows
-	truncated bool
+// aggregator adds up the uses that match a query.
+type aggregator struct {
+	pairs     map[principalKey]useStats
+	versions  statsRows // by version id
+	truncated bool      // some pairs were dropped
 }
 
-func newSums() *sums { return &sums{pairs: map[pair]tally{}, versions: rows{}} }
+func newAggregator() *aggregator {
+	return &aggregator{pairs: map[principalKey]useStats{}, versions: statsRows{}}
+}
 
-func (s *sums) add(p pair, t tally) (room bool) {
-	if _, known := s.pairs[p]; !known && len(s.pairs) >= maxScanned {
+// add adds t to a pair's total. If the pair is new and maxScannedPairs is reached, it drops the pair and returns false.
+func (s *aggregator) add(p principalKey, t useStats) (added bool) {
+	if _, known := s.pairs[p]; !known && len(s.pairs) >= maxScannedPairs {
 		s.truncated = true
 		return false
 	}
@@ -75,8 +80,8 @@ func (s *sums) add(p pair, t tally) (room bool) {
 	return true
 }
 
-// uses has the latest first.
-func (s *sums) uses() (all []Use) {
+// sortedUses returns the totals, most recently used first.
+func (s *aggregator) sortedUses() (all []Use) {
 	for p, t := range s.pairs {
 		all = append(all, Use{p.who, p.key, t.calls, t.last})
 	}
@@ -86,81 +91,90 @@ func (s *sums) uses() (all []Use) {
 	return all
 }
 
-// Answer is a [cluster.Memory].
-func (c *Counter) Answer(ctx context.Context, question []byte) ([]byte, error) {
+// HandleQuery serves a JSON [Query] from this node's saved and unsaved counts.
+func (c *Counter) Answer(ctx context.Context, request []byte) ([]byte, error) {
 	var q Question
-	if err := json.Unmarshal(question, &q); err != nil {
+	if err := json.Unmarshal(request, &q); err != nil {
 		return nil, err
 	}
 	var removed uint64
 	err := c.cfg.State.ReadWith(ctx, cluster.ReadOptions{}, func(v *store.View) (err error) {
-		removed, err = countRemoved(v)
+		removed, err = countRemovedNodes(v)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	var a answer
-	s := newSums()
-	first := firstDay(c.cfg.Now())
-	err = c.inTurn(ctx, func() error {
-		c.noteRemoved(removed)
-		err := c.read(func(tx *bbolt.Tx) error { return s.addSaved(tx, q, first) })
-		c.complain(err)
-		if err != nil && passes(err) { // else the gap says it
+	var resp queryResponse
+	s := newAggregator()
+	firstDay := oldestKeptDay(c.cfg.Now())
+	err = c.runExclusive(ctx, func() error {
+		c.observeRemovedNodes(removed)
+		err := c.view(func(tx *bbolt.Tx) error { return s.addSaved(tx, q, firstDay) })
+		c.logError(err)
+		if err != nil && isTransient(err) { // for a corrupt file, meta.since reports the gap
 			return err
 		}
-		s.addUnsaved(c.unsaved, q, first)
-		a.Since = c.head.since
-		a.Left = c.head.left
-		a.Removed = c.head.removed
+		s.addUnsaved(c.unsaved, q, firstDay)
+		resp.Since = c.meta.since
+		resp.Left = c.meta.removedAt
+		resp.Removed = c.meta.removedNodes
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
 	for version, t := range s.versions {
-		a.Versions = append(a.Versions, lastUse{[]byte(version), t.last})
+		resp.Versions = append(resp.Versions, versionUse{[]byte(version), t.last})
 	}
-	slices.SortFunc(a.Versions, func(a, b lastUse) int { return cmp.Compare(b.Last, a.Last) })
-	if len(a.Versions) > MaxRows { // of the others it is only known that they were not used later
-		a.Since = max(a.Since, time.Unix(a.Versions[MaxRows].Last+1, 0).UnixMilli())
-		a.Versions = a.Versions[:MaxRows]
+	slices.SortFunc(resp.Versions, func(resp, b versionUse) int { return cmp.Compare(b.Last, resp.Last) })
+	if len(resp.Versions) > MaxRows {
+		// Move Since past the last use of the dropped versions, so that they do not appear to be unused.
+		resp.Since = max(resp.Since, time.Unix(resp.Versions[MaxRows].Last+1, 0).UnixMilli())
+		resp.Versions = resp.Versions[:MaxRows]
 	}
-	a.Uses = s.uses()[:min(len(s.pairs), MaxRows)]
-	a.Truncated = s.truncated || len(s.pairs) > MaxRows
-	return json.Marshal(a)
+	resp.Uses = s.sortedUses()[:min(len(s.pairs), MaxRows)]
+	resp.Truncated = s.truncated || len(s.pairs) > MaxRows
+	return json.Marshal(resp)
 }
 
-func (s *sums) addSaved(tx *bbolt.Tx, q Question, first uint32) error {
+// addSaved adds the matching uses from the file. Uses by principal count from firstDay on.
+func (s *aggregator) addSaved(tx *bbolt.Tx, q Question, firstDay uint32) error {
 	if q.Key == nil {
-		return eachDay(tx, first, func(day *bbolt.Bucket) (err error) {
+		return forEachDay(tx, firstDay, func(day *bbolt.Bucket) (err error) {
 			for _, who := range q.Who {
-				err = cmp.Or(err, scan(day, byUser+who+"\x00", func(key []byte, t tally) bool { return s.add(pair{who, crypto.KeyID(key)}, t) }))
+				add := func(key []byte, t useStats) bool { return s.add(principalKey{who, crypto.KeyID(key)}, t) }
+				err = cmp.Or(err, scanPrefix(day, byUserPrefix+who+"\x00", add))
 			}
 			return err
 		})
 	}
 	key := string(q.Key[:])
+	addVersion := func(version []byte, t useStats) bool {
+		s.versions.add(string(version), t)
+		return true
+	}
+	addPrincipal := func(who []byte, t useStats) bool { return s.add(principalKey{string(who), *q.Key}, t) }
 	return cmp.Or(
-		scan(tx.Bucket(versionsBucket), key, func(version []byte, t tally) bool { s.versions.add(string(version), t); return true }),
-		eachDay(tx, first, func(day *bbolt.Bucket) error {
-			return scan(day, byKey+key, func(who []byte, t tally) bool { return s.add(pair{string(who), *q.Key}, t) })
+		scanPrefix(tx.Bucket(versionsBucket), key, addVersion),
+		forEachDay(tx, firstDay, func(day *bbolt.Bucket) error {
+			return scanPrefix(day, byKeyPrefix+key, addPrincipal)
 		}))
 }
 
-func (s *sums) addUnsaved(unsaved counts, q Question, first uint32) {
-	asked := map[string]bool{}
+// addUnsaved adds the matching uses that are not in the file yet.
+func (s *aggregator) addUnsaved(unsaved statsByCounter, q Question, firstDay uint32) {
+	wanted := map[string]bool{}
 	for _, who := range q.Who {
-		asked[who] = true
+		wanted[who] = true
 	}
-	for at, t := range unsaved {
-		ofKey := q.Key != nil && at.key == *q.Key
-		if ofKey {
-			s.versions.add(string(at.version[:]), t)
+	for counter, t := range unsaved {
+		matchesKey := q.Key != nil && counter.key == *q.Key
+		if matchesKey {
+			s.versions.add(string(counter.version[:]), t)
 		}
-		if at.day >= first && (ofKey || asked[at.who]) {
-			s.add(pair{at.who, at.key}, t)
+		if counter.day >= firstDay && (matchesKey || wanted[counter.who]) {
+			s.add(principalKey{counter.who, counter.key}, t)
 		}
 	}
 }

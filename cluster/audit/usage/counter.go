@@ -14,133 +14,148 @@ import (
 )
 
 const (
-	// Days is for how many days before the present one it is known who has used a key.
+	// Days is the number of days before today for which uses are kept by principal.
 	Days = 30
-	// SaveInterval is the most that a kill loses.
+	// SaveInterval is the time between saves, and so the most that a crash loses.
 	SaveInterval = time.Minute
-	// MaxUnsaved bounds the counts that wait for a save. Half of it brings the save forward.
+	// MaxUnsaved is the maximum number of counters that wait for a save. Reaching half of it triggers an early save.
 	MaxUnsaved = 100_000
 )
 
-// State is the region's, as a node sees it.
+// State gives read access to the region's replicated state.
 type State interface {
 	ReadWith(ctx context.Context, o cluster.ReadOptions, f func(v *store.View) error) error
 }
 
-// Config says where a node keeps its counts.
+// Config configures a [Counter].
 type Config struct {
-	Path    string // empty: they are forgotten at a stop
-	Process uint64 // counts the processes of the node
-	First   bool   // it has never served before
+	Path    string // the file; if empty, counts are kept only in memory
+	Process uint64 // sequence number of this start of the node
+	First   bool   // the node has never served before, so no uses are missing
 	State   State
 	Now     func() time.Time
 	Logger  *slog.Logger
 }
 
-// slot is what is counted apart.
-type slot struct {
+// counterKey identifies one counter: the uses of a key version by a principal on a day.
+type counterKey struct {
 	key     crypto.KeyID
 	version crypto.VersionID
 	who     string
 	day     uint32
 }
 
-// tally is how often something was used, and when last, in Unix seconds.
-type tally struct {
+// useStats is a number of calls and the time of the last one, in Unix seconds.
+type useStats struct {
 	calls uint64
 	last  int64
 }
 
-func (t tally) plus(u tally) tally { return tally{t.calls + u.calls, max(t.last, u.last)} }
+func (t useStats) plus(u useStats) useStats { return useStats{t.calls + u.calls, max(t.last, u.last)} }
 
-type counts map[slot]tally
+type statsByCounter map[counterKey]useStats
 
-// add is false if there is no room.
-func (c counts) add(s slot, t tally) bool {
-	had, known := c[s]
+// add adds t to a counter. It returns false if the counter is new and MaxUnsaved is reached.
+func (c statsByCounter) add(s counterKey, t useStats) bool {
+	previous, known := c[s]
 	if !known && len(c) >= MaxUnsaved {
 		return false
 	}
-	c[s] = had.plus(t)
+	c[s] = previous.plus(t)
 	return true
 }
 
 func dayOf(t time.Time) uint32 { return uint32(max(t.Unix(), 0) / (24 * 60 * 60)) }
 
-// firstDay is the oldest that is kept.
-func firstDay(now time.Time) uint32 { return max(dayOf(now), Days) - Days }
+// oldestKeptDay returns the oldest day whose uses are still kept.
+func oldestKeptDay(now time.Time) uint32 { return max(dayOf(now), Days) - Days }
 
-// Counter counts the uses of keys on one node.
+// Counter counts the uses of keys on one node. It is safe for concurrent use.
 type Counter struct {
 	cfg Config
 
-	mu      sync.Mutex // all that a request waits for
-	fresh   counts
-	dropped bool
+	mu      sync.Mutex     // guards active and dropped; the only lock that requests take
+	active  statsByCounter // receives new counts
+	dropped bool           // a count was lost because active was full
 
-	turn    chan struct{} // who has put something in owns what follows, and the file
-	spare   counts        // empty, to take the place of fresh
-	unsaved counts
-	head    head
-	onDisk  *head  // nil: there is no file yet
-	swept   []byte // where the search for destroyed versions goes on
+	semaphore   chan struct{}  // held by runExclusive; guards the fields below and the file
+	spare       statsByCounter // an empty map to swap with active
+	unsaved     statsByCounter
+	meta        metadata
+	savedMeta   *metadata // the metadata in the file; nil if there is no file
+	sweepCursor []byte    // the version at which the search for destroyed versions continues
 
-	crowded chan struct{}
-	stop    func()
+	saveEarly chan struct{}
+	stop      func()
 }
 
-// Open goes on from the file, or without it. Close ends it.
+// Open loads the file, if it is usable, and starts saving in the background. The caller must call Close.
 func Open(cfg Config) *Counter {
-	c := &Counter{cfg: cfg, fresh: counts{}, spare: counts{}, unsaved: counts{}, turn: make(chan struct{}, 1), crowded: make(chan struct{}, 1), stop: func() {}}
+	c := &Counter{
+		cfg:       cfg,
+		active:    statsByCounter{},
+		spare:     statsByCounter{},
+		unsaved:   statsByCounter{},
+		semaphore: make(chan struct{}, 1),
+		saveEarly: make(chan struct{}, 1),
+		stop:      func() {},
+	}
 	if cfg.Path != "" {
-		c.complain(c.load())
+		c.logError(c.load())
 	}
-	if first := cfg.First && c.onDisk == nil; !first && (c.head.closedBy == 0 || c.head.closedBy+1 != cfg.Process) {
-		c.noteGap()
+	isFirstStart := cfg.First && c.savedMeta == nil
+	closedByPreviousProcess := c.meta.closedBy != 0 && c.meta.closedBy+1 == cfg.Process
+	if !isFirstStart && !closedByPreviousProcess {
+		c.markGap()
 	}
-	c.head.closedBy = 0
+	c.meta.closedBy = 0
 	if cfg.Path != "" {
 		ctx, cancel := context.WithCancel(context.Background())
 		var running sync.WaitGroup
 		running.Go(func() {
-			for wait.Sleep(ctx, SaveInterval, c.crowded) == nil {
-				c.complain(c.tend(ctx))
+			for wait.Sleep(ctx, SaveInterval, c.saveEarly) == nil {
+				c.logError(c.maintain(ctx))
 			}
 		})
 		c.stop = sync.OnceFunc(func() {
 			cancel()
 			running.Wait()
-			c.complain(c.inTurn(context.Background(), func() error { c.head.closedBy = cfg.Process; return c.save() }))
+			c.logError(c.runExclusive(context.Background(), func() error {
+				c.meta.closedBy = cfg.Process
+				return c.save()
+			}))
 		})
 	}
 	return c
 }
 
-// Close saves, and so tells the next process that nothing is missing.
+// Close saves the counts and marks the file as cleanly closed, which tells the next process that no use is missing.
 func (c *Counter) Close() { c.stop() }
 
-// Count notes calls, or rows of a batch, that have succeeded. It keeps who.
+// Count records successful calls, or successful rows of a batch. It retains who, so that string must not alias a
+// request's buffer.
 func (c *Counter) Count(key crypto.KeyID, version crypto.VersionID, who string, calls int, at time.Time) {
-	s := slot{key, version, who, dayOf(at)}
+	s := counterKey{key, version, who, dayOf(at)}
 	c.mu.Lock()
-	c.dropped = !c.fresh.add(s, tally{uint64(calls), at.Unix()}) || c.dropped
-	crowded := len(c.fresh) == MaxUnsaved/2
+	c.dropped = !c.active.add(s, useStats{uint64(calls), at.Unix()}) || c.dropped
+	halfFull := len(c.active) == MaxUnsaved/2
 	c.mu.Unlock()
-	if crowded {
-		wait.Signal(c.crowded)
+	if halfFull {
+		wait.Signal(c.saveEarly)
 	}
 }
 
-// inTurn runs f when all that was counted is in unsaved, or in the file.
-func (c *Counter) inTurn(ctx context.Context, f func() error) error {
+// runExclusive runs f with exclusive access to the file and the unsaved counts. It first moves the active counts to
+// unsaved, so that f sees everything counted so far.
+func (c *Counter) runExclusive(ctx context.Context, f func() error) error {
 	select {
-	case c.turn <- struct{}{}:
-		defer func() { <-c.turn }()
+	case c.semaphore <- struct{}{}:
+		defer func() { <-c.semaphore }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 	c.mu.Lock()
-	c.fresh, c.spare = c.spare, c.fresh
+	c.active, c.spare = c.spare, c.active
 	dropped := c.dropped
 	c.dropped = false
 	c.mu.Unlock()
@@ -149,43 +164,48 @@ func (c *Counter) inTurn(ctx context.Context, f func() error) error {
 	}
 	clear(c.spare)
 	if dropped {
-		c.noteGap()
+		c.markGap()
 	}
 	return f()
 }
 
-func (c *Counter) noteGap() { c.head.since = max(c.head.since, c.cfg.Now().UnixMilli()) }
+// markGap records that uses before now may be missing.
+func (c *Counter) markGap() { c.meta.since = max(c.meta.since, c.cfg.Now().UnixMilli()) }
 
-func (c *Counter) complain(err error) {
+func (c *Counter) logError(err error) {
 	if err != nil {
-		c.cfg.Logger.Warn("Who has used which key may be forgotten.", "event", "usage_not_kept", "error", err.Error())
+		c.cfg.Logger.Warn("Who has used which key may be forgotten.",
+			"event", "usage_not_kept", "error", err.Error())
 	}
 }
 
-// tend is the work of each minute. What needs the state is left to the next time if the node has no lease.
-func (c *Counter) tend(ctx context.Context) error {
-	return c.inTurn(ctx, func() error {
-		var old outdated
+// maintain deletes expired entries and saves the counts. If the node has no lease, it cannot read the state, and only
+// saves.
+func (c *Counter) maintain(ctx context.Context) error {
+	return c.runExclusive(ctx, func() error {
+		var expired expiredEntries
 		var removed uint64
-		some, err := c.nextSample()
-		unread := c.cfg.State.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) (err error) {
-			old, err = some.outdated(v, c.cfg.Now())
+		batch, err := c.nextSweepBatch()
+		readErr := c.cfg.State.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) (err error) {
+			expired, err = batch.findExpired(v, c.cfg.Now())
 			if err == nil {
-				removed, err = countRemoved(v)
+				removed, err = countRemovedNodes(v)
 			}
 			return err
 		})
-		if unread == nil {
-			c.noteRemoved(removed)
-			err = errors.Join(err, c.forget(old))
+		if readErr == nil {
+			c.observeRemovedNodes(removed)
+			err = errors.Join(err, c.deleteExpired(expired))
 		}
 		return errors.Join(err, c.save())
 	})
 }
 
-// noteRemoved keeps a time by which the removed nodes had left with their counts: the roster has none.
-func (c *Counter) noteRemoved(n uint64) {
-	if n != c.head.removed {
-		c.head.removed, c.head.left = n, c.cfg.Now().UnixMilli()
+// observeRemovedNodes notes the current time if the number of removed nodes has changed. A removed node takes its
+// counts with it, and the stored membership does not say when it was removed.
+func (c *Counter) observeRemovedNodes(n uint64) {
+	if n != c.meta.removedNodes {
+		c.meta.removedNodes = n
+		c.meta.removedAt = c.cfg.Now().UnixMilli()
 	}
 }

@@ -20,38 +20,42 @@ import (
 )
 
 var (
-	headBucket, versionsBucket, daysBucket = []byte("head"), []byte("versions"), []byte("days")
-	headKey                                = []byte("1")
+	metaBucket     = []byte("head")
+	versionsBucket = []byte("versions")
+	daysBucket     = []byte("days")
+	metaKey        = []byte("1")
 
-	errDamaged = errors.New("the file is damaged")
+	errCorrupt = errors.New("the file is damaged")
 )
 
-// The first bytes of the keys of a day.
-const byKey, byUser = "k", "u"
+// Key prefixes of the two indexes in a day's bucket.
+const byKeyPrefix, byUserPrefix = "k", "u"
 
-// head says how far the counts can be relied on.
-type head struct {
-	since    int64  // Unix ms: no use is missing from then on
-	left     int64  // Unix ms: by then the removed nodes had left
-	removed  uint64 // how many those are
-	closedBy uint64 // the process; 0: it runs, or was killed
+// metadata says from when the counts are complete.
+type metadata struct {
+	since        int64  // Unix ms; no use on this node is missing from then on
+	removedAt    int64  // Unix ms; when this node noticed the last removal of a node
+	removedNodes uint64 // number of removed nodes at that time
+	closedBy     uint64 // the process that closed the file; 0 while it runs, or after a crash
 }
 
 func checksum(key, value []byte) uint32 {
 	return crc32.Update(crc32.ChecksumIEEE(key), crc32.IEEETable, value)
 }
 
-func encode(key []byte, numbers ...uint64) (value []byte) {
+// encodeValue returns the stored form of numbers, with a checksum that also covers key.
+func encodeValue(key []byte, numbers ...uint64) (value []byte) {
 	for _, n := range numbers {
 		value = binary.BigEndian.AppendUint64(value, n)
 	}
 	return binary.BigEndian.AppendUint32(value, checksum(key, value))
 }
 
-func decode(key, value []byte, numbers []uint64) error {
+// decodeValue fills numbers from a stored value. It returns errCorrupt if the length or checksum is wrong.
+func decodeValue(key, value []byte, numbers []uint64) error {
 	end := 8 * len(numbers)
 	if len(value) != end+crc32.Size || binary.BigEndian.Uint32(value[end:]) != checksum(key, value[:end]) {
-		return errDamaged
+		return errCorrupt
 	}
 	for i := range numbers {
 		numbers[i] = binary.BigEndian.Uint64(value[8*i:])
@@ -59,34 +63,36 @@ func decode(key, value []byte, numbers []uint64) error {
 	return nil
 }
 
-func decodeTally(key, value []byte) (tally, error) {
+func decodeStats(key, value []byte) (useStats, error) {
 	var n [2]uint64
-	err := decode(key, value, n[:])
-	return tally{n[0], int64(n[1])}, err
+	err := decodeValue(key, value, n[:])
+	return useStats{n[0], int64(n[1])}, err
 }
 
-func readHead(tx *bbolt.Tx) (*head, error) {
-	if tx.Bucket(headBucket) == nil || tx.Bucket(versionsBucket) == nil || tx.Bucket(daysBucket) == nil {
-		return nil, errDamaged
+func readMetadata(tx *bbolt.Tx) (*metadata, error) {
+	if tx.Bucket(metaBucket) == nil || tx.Bucket(versionsBucket) == nil || tx.Bucket(daysBucket) == nil {
+		return nil, errCorrupt
 	}
 	var n [4]uint64
-	if err := decode(headKey, tx.Bucket(headBucket).Get(headKey), n[:]); err != nil {
+	if err := decodeValue(metaKey, tx.Bucket(metaBucket).Get(metaKey), n[:]); err != nil {
 		return nil, err
 	}
-	return &head{int64(n[0]), int64(n[1]), n[2], n[3]}, nil
+	return &metadata{int64(n[0]), int64(n[1]), n[2], n[3]}, nil
 }
 
-// transact has the file open for one transaction, so that nothing of a damaged one is held. That one is removed, and leaves a gap.
+// transact opens the file, runs f in one transaction, and closes the file again, so that no state of a corrupt file
+// stays in memory. After any error that is not transient, it deletes the file and marks a gap in the counts.
 func (c *Counter) transact(write bool, f func(*bbolt.Tx) error) error {
-	err := guarded(func() (err error) {
-		db, err := bbolt.Open(c.cfg.Path, 0o600, &bbolt.Options{ReadOnly: !write, Timeout: time.Second, NoStatistics: true})
+	err := catchCorruption(func() (err error) {
+		options := &bbolt.Options{ReadOnly: !write, Timeout: time.Second, NoStatistics: true}
+		db, err := bbolt.Open(c.cfg.Path, 0o600, options)
 		if err != nil {
 			return err
 		}
 		defer func() { err = errors.Join(err, db.Close()) }()
 		checked := func(tx *bbolt.Tx) error {
-			if c.onDisk != nil {
-				if _, err := readHead(tx); err != nil {
+			if c.savedMeta != nil {
+				if _, err := readMetadata(tx); err != nil {
 					return err
 				}
 			}
@@ -97,25 +103,29 @@ func (c *Counter) transact(write bool, f func(*bbolt.Tx) error) error {
 		}
 		return db.View(checked)
 	})
-	if err == nil || passes(err) {
+	if err == nil || isTransient(err) {
 		return err
 	}
-	c.onDisk = nil
-	c.noteGap()
-	if gone := os.Remove(c.cfg.Path); !errors.Is(gone, fs.ErrNotExist) {
-		err = errors.Join(err, gone)
+	c.savedMeta = nil
+	c.markGap()
+	if removeErr := os.Remove(c.cfg.Path); !errors.Is(removeErr, fs.ErrNotExist) {
+		err = errors.Join(err, removeErr)
 	}
 	return fmt.Errorf("%s is begun anew: %w", c.cfg.Path, err)
 }
 
-// passes reports whether err is caused by a lack of resources or by a lock timeout. Such an error does not mean that
+// isTransient reports whether err is caused by a lack of resources or by a lock timeout. Such an error does not mean that
 // the file is corrupt, so the file is kept.
 //
 // The function compares messages because errors.Is cannot see the cause. When bbolt (as of v1.5.0) fails to grow or map
 // its file, which is where ENOSPC, EDQUOT, EFBIG and ENOMEM arise, it formats the errno with %s and does not wrap it:
 // see DB.grow and DB.allocate.
-func passes(err error) bool {
-	for _, want := range []error{syscall.ENOSPC, syscall.EDQUOT, syscall.EFBIG, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, bolterrors.ErrTimeout} {
+func isTransient(err error) bool {
+	transient := []error{
+		syscall.ENOSPC, syscall.EDQUOT, syscall.EFBIG, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM,
+		bolterrors.ErrTimeout,
+	}
+	for _, want := range transient {
 		if strings.Contains(err.Error(), want.Error()) {
 			return true
 		}
@@ -123,117 +133,123 @@ func passes(err error) bool {
 	return false
 }
 
-// guarded turns what a damaged file provokes in bbolt into an error.
-func guarded(f func() error) (err error) {
+// catchCorruption calls f, and returns errCorrupt for the panics and memory faults that a corrupt file causes in bbolt.
+func catchCorruption(f func() error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
-			err = fmt.Errorf("%w: %v", errDamaged, p)
+			err = fmt.Errorf("%w: %v", errCorrupt, p)
 		}
 	}()
 	return f()
 }
 
+// load reads the metadata from the file, if the file exists.
 func (c *Counter) load() error {
 	if _, err := os.Stat(c.cfg.Path); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	err := c.transact(false, func(tx *bbolt.Tx) (err error) {
-		c.onDisk, err = readHead(tx)
+		c.savedMeta, err = readMetadata(tx)
 		return err
 	})
-	if c.onDisk != nil {
-		c.head = *c.onDisk
+	if c.savedMeta != nil {
+		c.meta = *c.savedMeta
 	}
 	return err
 }
 
-// read does nothing while there is no file.
-func (c *Counter) read(f func(*bbolt.Tx) error) error {
-	if c.onDisk == nil {
+// view runs f in a read-only transaction. It does nothing if there is no file.
+func (c *Counter) view(f func(*bbolt.Tx) error) error {
+	if c.savedMeta == nil {
 		return nil
 	}
 	return c.transact(false, f)
 }
 
-// save adds what is unsaved to the file. After an error it stays for the next time.
+// save adds the unsaved counts to the file and writes the metadata. After an error, the counts are kept for the next
+// save.
 func (c *Counter) save() error {
-	if len(c.unsaved) == 0 && c.onDisk != nil && *c.onDisk == c.head {
+	if len(c.unsaved) == 0 && c.savedMeta != nil && *c.savedMeta == c.meta {
 		return nil
 	}
-	h := c.head
+	h := c.meta
 	err := c.transact(true, func(tx *bbolt.Tx) error {
-		heads, errHead := tx.CreateBucketIfNotExists(headBucket)
+		meta, errMeta := tx.CreateBucketIfNotExists(metaBucket)
 		versions, errVersions := tx.CreateBucketIfNotExists(versionsBucket)
 		days, errDays := tx.CreateBucketIfNotExists(daysBucket)
-		if err := errors.Join(errHead, errVersions, errDays); err != nil {
+		if err := errors.Join(errMeta, errVersions, errDays); err != nil {
 			return err
 		}
-		ofVersions, ofDays := c.unsaved.rows()
-		for day, some := range ofDays {
-			b, err := days.CreateBucketIfNotExists(dayName(day))
+		versionRows, rowsByDay := c.unsaved.toRows()
+		for day, dayRows := range rowsByDay {
+			b, err := days.CreateBucketIfNotExists(dayBucketName(day))
 			if err == nil {
-				err = some.addTo(b)
+				err = dayRows.addTo(b)
 			}
 			if err != nil {
 				return err
 			}
 		}
-		return errors.Join(ofVersions.addTo(versions), heads.Put(headKey, encode(headKey, uint64(h.since), uint64(h.left), h.removed, h.closedBy)))
+		encodedMeta := encodeValue(metaKey, uint64(h.since), uint64(h.removedAt), h.removedNodes, h.closedBy)
+		return errors.Join(versionRows.addTo(versions), meta.Put(metaKey, encodedMeta))
 	})
 	if err == nil {
-		c.onDisk = &h
-		c.unsaved = counts{}
+		c.savedMeta = &h
+		c.unsaved = statsByCounter{}
 	}
 	return err
 }
 
-func dayName(day uint32) []byte { return binary.BigEndian.AppendUint32(nil, day) }
+func dayBucketName(day uint32) []byte { return binary.BigEndian.AppendUint32(nil, day) }
 
-// rows are tallies by their keys in a bucket, or by the ends of those.
-type rows map[string]tally
+// statsRows maps a bucket's keys, or their suffixes, to statistics.
+type statsRows map[string]useStats
 
-func (r rows) add(key string, t tally) { r[key] = r[key].plus(t) }
+func (r statsRows) add(key string, t useStats) { r[key] = r[key].plus(t) }
 
-func (c counts) rows() (ofVersions rows, ofDays map[uint32]rows) {
-	ofVersions = rows{}
-	ofDays = map[uint32]rows{}
+// toRows groups the counters into rows for the versions bucket and for each day's bucket.
+func (c statsByCounter) toRows() (versionRows statsRows, rowsByDay map[uint32]statsRows) {
+	versionRows = statsRows{}
+	rowsByDay = map[uint32]statsRows{}
 	for s, t := range c {
-		if ofDays[s.day] == nil {
-			ofDays[s.day] = rows{}
+		if rowsByDay[s.day] == nil {
+			rowsByDay[s.day] = statsRows{}
 		}
 		key := string(s.key[:])
-		ofVersions.add(key+string(s.version[:]), t)
-		ofDays[s.day].add(byKey+key+s.who, t)
-		ofDays[s.day].add(byUser+s.who+"\x00"+key, t)
+		versionRows.add(key+string(s.version[:]), t)
+		rowsByDay[s.day].add(byKeyPrefix+key+s.who, t)
+		rowsByDay[s.day].add(byUserPrefix+s.who+"\x00"+key, t)
 	}
-	return ofVersions, ofDays
+	return versionRows, rowsByDay
 }
 
-// addTo goes in order: bbolt splits no page before the end of a transaction.
-func (r rows) addTo(b *bbolt.Bucket) error {
+// addTo adds the rows to the values in b. It inserts in key order, because bbolt does not split pages before the
+// commit, which makes random inserts slow.
+func (r statsRows) addTo(b *bbolt.Bucket) error {
 	for _, name := range slices.Sorted(maps.Keys(r)) {
 		key := []byte(name)
 		t := r[name]
 		if value := b.Get(key); value != nil {
-			had, err := decodeTally(key, value)
+			previous, err := decodeStats(key, value)
 			if err != nil {
 				return err
 			}
-			t = t.plus(had)
+			t = t.plus(previous)
 		}
-		if err := b.Put(key, encode(key, t.calls, uint64(t.last))); err != nil {
+		if err := b.Put(key, encodeValue(key, t.calls, uint64(t.last))); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// scan calls f for the rows that begin with a prefix, with the rest of their keys, while it wants more.
-func scan(b *bbolt.Bucket, prefix string, f func(rest []byte, t tally) (more bool)) error {
-	at := b.Cursor()
-	for key, value := at.Seek([]byte(prefix)); bytes.HasPrefix(key, []byte(prefix)); key, value = at.Next() {
-		t, err := decodeTally(key, value)
+// scanPrefix calls f for each row whose key starts with prefix, passing the rest of the key, until f returns false.
+func scanPrefix(b *bbolt.Bucket, prefix string, f func(rest []byte, t useStats) (more bool)) error {
+	cursor := b.Cursor()
+	start := []byte(prefix)
+	for key, value := cursor.Seek(start); bytes.HasPrefix(key, start); key, value = cursor.Next() {
+		t, err := decodeStats(key, value)
 		if err != nil || !f(key[len(prefix):], t) {
 			return err
 		}
@@ -241,11 +257,11 @@ func scan(b *bbolt.Bucket, prefix string, f func(rest []byte, t tally) (more boo
 	return nil
 }
 
-// eachDay calls f for the buckets from a day on.
-func eachDay(tx *bbolt.Tx, first uint32, f func(*bbolt.Bucket) error) error {
+// forEachDay calls f with the bucket of each day from first on.
+func forEachDay(tx *bbolt.Tx, first uint32, f func(*bbolt.Bucket) error) error {
 	days := tx.Bucket(daysBucket)
 	return days.ForEachBucket(func(name []byte) error {
-		if bytes.Compare(name, dayName(first)) < 0 {
+		if bytes.Compare(name, dayBucketName(first)) < 0 {
 			return nil
 		}
 		return f(days.Bucket(name))

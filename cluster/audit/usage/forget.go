@@ -11,59 +11,64 @@ import (
 	"meridian/store"
 )
 
-// sweptAtOnce is of how many versions it is asked each minute whether they were destroyed.
-const sweptAtOnce = 1000
+// sweepBatchSize is the number of versions that each maintenance run checks for having been destroyed.
+const sweepBatchSize = 1000
 
 const idBytes = len(crypto.KeyID{})
 
-// sample is a little of what the file has.
-type sample struct {
-	versions [][]byte
-	oldest   []byte // day
+// sweepBatch is the entries of the file that one maintenance run checks for expiry.
+type sweepBatch struct {
+	versions  [][]byte // keys of the versions bucket
+	oldestDay []byte   // name of the oldest day's bucket, or nil
 }
 
-// outdated is what the file need not keep.
-type outdated struct {
+// expiredEntries is the part of a sweepBatch that can be deleted.
+type expiredEntries struct {
 	versions [][]byte
 	day      []byte
 }
 
-// nextSample goes round the versions, a few at a time.
-func (c *Counter) nextSample() (s sample, err error) {
-	err = c.read(func(tx *bbolt.Tx) error {
+// nextSweepBatch returns the oldest day and the next versions after sweepCursor. After the last version, it starts
+// over.
+func (c *Counter) nextSweepBatch() (s sweepBatch, err error) {
+	err = c.view(func(tx *bbolt.Tx) error {
 		oldest, _ := tx.Bucket(daysBucket).Cursor().First()
-		at := tx.Bucket(versionsBucket).Cursor()
-		key, _ := at.Seek(c.swept)
-		for ; key != nil && len(s.versions) < sweptAtOnce; key, _ = at.Next() {
+		cursor := tx.Bucket(versionsBucket).Cursor()
+		key, _ := cursor.Seek(c.sweepCursor)
+		for ; key != nil && len(s.versions) < sweepBatchSize; key, _ = cursor.Next() {
 			if len(key) != 2*idBytes {
-				return errDamaged
+				return errCorrupt
 			}
 			s.versions = append(s.versions, bytes.Clone(key))
 		}
-		s.oldest = bytes.Clone(oldest)
-		c.swept = bytes.Clone(key)
+		s.oldestDay = bytes.Clone(oldest)
+		c.sweepCursor = bytes.Clone(key)
 		return nil
 	})
 	return s, err
 }
 
-// outdated takes no time that is ahead of the region's last write: one clock that jumps must not remove a month.
-func (s sample) outdated(v *store.View, now time.Time) (old outdated, _ error) {
-	if s.oldest != nil && bytes.Compare(s.oldest, dayName(min(firstDay(now), firstDay(v.LastStamp())))) < 0 {
-		old.day = s.oldest
+// findExpired returns the versions of destroyed keys, and the oldest day if it is no longer kept. The day must have
+// expired both by now and by the region's last write, so that one clock that jumps ahead cannot delete a month of
+// counts.
+func (s sweepBatch) findExpired(v *store.View, now time.Time) (expired expiredEntries, _ error) {
+	firstKept := dayBucketName(min(oldestKeptDay(now), oldestKeptDay(v.LastStamp())))
+	if s.oldestDay != nil && bytes.Compare(s.oldestDay, firstKept) < 0 {
+		expired.day = s.oldestDay
 	}
 	for _, name := range s.versions {
 		destroyed, err := isDestroyed(v, crypto.KeyID(name[:idBytes]))
 		if err != nil {
-			return outdated{}, err
-		} else if destroyed {
-			old.versions = append(old.versions, name)
+			return expiredEntries{}, err
+		}
+		if destroyed {
+			expired.versions = append(expired.versions, name)
 		}
 	}
-	return old, nil
+	return expired, nil
 }
 
-// isDestroyed is false for a deleted key that the root can still get back.
+// isDestroyed reports whether a key is permanently gone. A soft-deleted key, which the root can still undelete, is not.
 func isDestroyed(v *store.View, id crypto.KeyID) (bool, error) {
 	if _, err := v.Key(id); !errors.Is(err, store.ErrKeyNotFound) {
 		return false, err
@@ -72,19 +77,19 @@ func isDestroyed(v *store.View, id crypto.KeyID) (bool, error) {
 	return len(deleted) == 0 || deleted[0].ID != id, err
 }
 
-func (c *Counter) forget(old outdated) error {
-	if c.onDisk == nil || old.day == nil && old.versions == nil {
+func (c *Counter) deleteExpired(expired expiredEntries) error {
+	if c.savedMeta == nil || expired.day == nil && expired.versions == nil {
 		return nil
 	}
 	return c.transact(true, func(tx *bbolt.Tx) error {
-		for _, name := range old.versions {
+		for _, name := range expired.versions {
 			if err := tx.Bucket(versionsBucket).Delete(name); err != nil {
 				return err
 			}
 		}
-		if old.day == nil {
+		if expired.day == nil {
 			return nil
 		}
-		return tx.Bucket(daysBucket).DeleteBucket(old.day)
+		return tx.Bucket(daysBucket).DeleteBucket(expired.day)
 	})
 }

@@ -12,26 +12,26 @@ import (
 	"meridian/store/storepb"
 )
 
-// Region is all nodes, as one of them reaches them.
+// Region gives access to the replicated state, and queries all members.
 type Region interface {
 	State
 	Recall(ctx context.Context, topic cluster.Topic, question []byte) []cluster.Recalled
 }
 
-// Report is what the nodes know together.
+// Report is the merged usage counts of all nodes.
 type Report struct {
-	Uses      []Use // the latest first
-	Truncated bool  // there are more of those, or they have more calls
-	Last      time.Time
-	// Since is from when on no use is missing but those on the Silent nodes.
+	Uses      []Use     // most recently used first
+	Truncated bool      // Uses omits some pairs, or undercounts their calls
+	Last      time.Time // last use of any version of the queried key
+	// Since is the time from which no use is missing, except for those on the Unreachable nodes.
 	Since  time.Time
-	Silent []string
+	Silent []string // nodes whose counts are missing
 
-	versions rows
-	removed  uint64 // nodes that Since allows for
+	versions     statsRows
+	removedNodes uint64 // number of node removals that Since accounts for
 }
 
-// LastUse is zero for a version of which none is known.
+// LastUse returns when a version was last used, or the zero time if no use is known.
 func (r *Report) LastUse(version crypto.VersionID) time.Time {
 	if t, known := r.versions[string(version[:])]; known {
 		return time.Unix(t.last, 0)
@@ -39,72 +39,76 @@ func (r *Report) LastUse(version crypto.VersionID) time.Time {
 	return time.Time{}
 }
 
-// Whole reports whether all nodes have counted all the time since something was made.
-func (r *Report) Whole(made time.Time) bool { return len(r.Silent) == 0 && !r.Since.After(made) }
+// IsCompleteSince reports whether the report has every use on every node since the given time.
+func (r *Report) Whole(created time.Time) bool { return len(r.Silent) == 0 && !r.Since.After(created) }
 
-// Gather asks all nodes.
+// Gather queries all members and merges their counts.
 func Gather(ctx context.Context, region Region, q Question) (*Report, error) {
-	question, _ := json.Marshal(q) // texts can't fail
-	recalled := region.Recall(ctx, Topic, question)
-	r := merge(recalled)
-	// Afterwards, for a node may have left meanwhile.
+	request, _ := json.Marshal(q) // cannot fail for this type
+	replies := region.Recall(ctx, Topic, request)
+	r := mergeResponses(replies)
+	// Read the membership after the responses, because a node may have been removed in the meantime.
 	return r, region.ReadWith(ctx, cluster.ReadOptions{}, func(v *store.View) error {
-		if removed, err := countRemoved(v); err != nil {
+		removed, err := countRemovedNodes(v)
+		if err != nil {
 			return err
-		} else if removed > r.removed && v.LastStamp().After(r.Since) {
+		}
+		if removed > r.removedNodes && v.LastStamp().After(r.Since) {
 			r.Since = v.LastStamp()
 		}
 		roster, err := v.Roster()
 		for _, s := range roster.GetSeats() {
-			asked := slices.ContainsFunc(recalled, func(a cluster.Recalled) bool { return a.Node == s.Id })
-			if s.Role == storepb.Seat_LEAVING && !asked && !slices.Contains(r.Silent, s.Id) {
+			queried := slices.ContainsFunc(replies, func(a cluster.Recalled) bool { return a.Node == s.Id })
+			if s.Role == storepb.Seat_LEAVING && !queried && !slices.Contains(r.Silent, s.Id) {
 				r.Silent = append(r.Silent, s.Id)
 			}
 		}
-		if about, _ := v.Region(); about.Restored.After(r.Since) {
-			r.Since = about.Restored
+		if info, _ := v.Region(); info.Restored.After(r.Since) {
+			r.Since = info.Restored
 		}
 		return err
 	})
 }
 
-func merge(recalled []cluster.Recalled) *Report {
+// mergeResponses adds up the nodes' responses. A node without a valid response counts as unreachable.
+func mergeResponses(replies []cluster.Recalled) *Report {
 	r := new(Report)
-	s := newSums()
-	var since, left int64
-	for _, said := range recalled {
-		var a answer
-		if said.Err != nil || json.Unmarshal(said.Answer, &a) != nil {
-			r.Silent = append(r.Silent, said.Node)
+	s := newAggregator()
+	var since, removedAt int64
+	for _, reply := range replies {
+		var resp queryResponse
+		if reply.Err != nil || json.Unmarshal(reply.Answer, &resp) != nil {
+			r.Silent = append(r.Silent, reply.Node)
 			continue
 		}
-		// A node that was away, or joined later, has noticed a removal late: the first to notice the last one counts.
-		if a.Removed > r.removed || a.Removed == r.removed && a.Left < left {
-			r.removed = a.Removed
-			left = a.Left
+		// A node that was down, or joined later, noticed a removal late. Use the earliest time at which any node
+		// noticed the last removal.
+		if resp.Removed > r.removedNodes || resp.Removed == r.removedNodes && resp.Left < removedAt {
+			r.removedNodes = resp.Removed
+			removedAt = resp.Left
 		}
-		since = max(since, a.Since)
-		s.truncated = s.truncated || a.Truncated
-		for _, u := range a.Uses {
-			s.add(pair{u.Who, u.Key}, tally{u.Calls, u.Last})
+		since = max(since, resp.Since)
+		s.truncated = s.truncated || resp.Truncated
+		for _, u := range resp.Uses {
+			s.add(principalKey{u.Who, u.Key}, useStats{u.Calls, u.Last})
 		}
-		for _, v := range a.Versions {
-			s.versions.add(string(v.Version), tally{last: v.Last})
+		for _, v := range resp.Versions {
+			s.versions.add(string(v.Version), useStats{last: v.Last})
 			if at := time.Unix(v.Last, 0); at.After(r.Last) {
 				r.Last = at
 			}
 		}
 	}
-	r.Uses = s.uses()[:min(len(s.pairs), MaxRows)]
+	r.Uses = s.sortedUses()[:min(len(s.pairs), MaxRows)]
 	r.Truncated = s.truncated || len(s.pairs) > MaxRows
 	r.versions = s.versions
-	if max(since, left) > 0 {
-		r.Since = time.UnixMilli(max(since, left))
+	if max(since, removedAt) > 0 {
+		r.Since = time.UnixMilli(max(since, removedAt))
 	}
 	return r
 }
 
-func countRemoved(v *store.View) (n uint64, _ error) {
+func countRemovedNodes(v *store.View) (n uint64, _ error) {
 	roster, err := v.Roster()
 	for _, s := range roster.GetSeats() {
 		if s.Role == storepb.Seat_REMOVED {

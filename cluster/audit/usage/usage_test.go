@@ -86,7 +86,7 @@ func (r *region) makeKey(id crypto.KeyID) {
 	}}})
 }
 
-func (r *region) seat(revision uint64, role storepb.Seat_Role) {
+func (r *region) setMemberRole(revision uint64, role storepb.Seat_Role) {
 	r.apply(&storepb.Command{Body: &storepb.Command_SetRoster{SetRoster: &storepb.SetRoster{Roster: &storepb.Roster{
 		Revision: revision, Seats: []*storepb.Seat{{Id: "old", Role: role}},
 	}}}})
@@ -139,7 +139,7 @@ func (r *region) Recall(ctx context.Context, _ cluster.Topic, question []byte) (
 	return all
 }
 
-func (r *region) ask(q Question) *Report {
+func (r *region) gather(q Question) *Report {
 	r.tb.Helper()
 	report, err := Gather(context.Background(), r, q)
 	must(r.tb, err)
@@ -149,7 +149,7 @@ func (r *region) ask(q Question) *Report {
 // want returns the report of key, whose callers are such as "app:2".
 func (r *region) want(callers string, since time.Time) *Report {
 	r.tb.Helper()
-	report := r.ask(Question{Key: &key})
+	report := r.gather(Question{Key: &key})
 	var got []string
 	for _, u := range report.Uses {
 		got = append(got, fmt.Sprint(u.Who, ":", u.Calls))
@@ -168,7 +168,7 @@ func TestSavedAndUnsavedOfAllNodesAddUp(t *testing.T) {
 	for range 2 {
 		a.Count(key, v1, "app", 1, began)
 		a.Count(other, v1, "app", 7, began)
-		must(t, a.inTurn(t.Context(), a.save))
+		must(t, a.runExclusive(t.Context(), a.save))
 	}
 	a.Count(key, v2, "app", 500, began.Add(time.Second))
 	b.Count(key, v1, "app", 1, began.Add(-day))
@@ -178,7 +178,7 @@ func TestSavedAndUnsavedOfAllNodesAddUp(t *testing.T) {
 		t.Errorf("%+v", report)
 	}
 	want := []Use{{"app", key, 503, began.Unix() + 1}, {"app", other, 14, began.Unix()}}
-	if got := r.ask(Question{Who: []string{"app"}}).Uses; !slices.Equal(got, want) {
+	if got := r.gather(Question{Who: []string{"app"}}).Uses; !slices.Equal(got, want) {
 		t.Errorf("by user: %v", got)
 	}
 	b.silent = true
@@ -214,7 +214,7 @@ func TestWhatLeavesAGap(t *testing.T) {
 			r := newRegion(t, 1)
 			n := r.nodes[0]
 			n.Count(key, v1, "app", 1, began)
-			must(t, n.inTurn(t.Context(), n.save))
+			must(t, n.runExclusive(t.Context(), n.save))
 			n.Count(key, v1, "app", 1, began)
 			tt.happens(r, n)
 			since := map[bool]time.Time{true: r.now}[tt.gap]
@@ -230,13 +230,13 @@ func TestWhatLeavesAGap(t *testing.T) {
 
 func TestANodeThatLeavesTakesItsCounts(t *testing.T) {
 	r := newRegion(t, 1)
-	r.seat(1, storepb.Seat_LEAVING)
+	r.setMemberRole(1, storepb.Seat_LEAVING)
 	if report := r.want("", always); !slices.Equal(report.Silent, []string{"old"}) {
 		t.Errorf("%+v", report)
 	}
-	r.asked = func() { r.asked = nil; r.seat(2, storepb.Seat_REMOVED) }
+	r.asked = func() { r.asked = nil; r.setMemberRole(2, storepb.Seat_REMOVED) }
 	r.want("", began)
-	must(t, r.nodes[0].tend(t.Context()))
+	must(t, r.nodes[0].maintain(t.Context()))
 	r.now = r.now.Add(day)
 	r.join() // which notices it only now
 	r.want("", began)
@@ -256,20 +256,20 @@ func TestOldDaysAndDestroyedKeysGo(t *testing.T) {
 	n.Count(other, v1, "app", 1, began) // which is not there
 	kept := func(want string) {
 		t.Helper()
-		must(t, n.tend(t.Context()))
-		if s, err := n.nextSample(); err != nil || fmt.Sprint(len(s.versions), s.oldest != nil) != want {
+		must(t, n.maintain(t.Context()))
+		if s, err := n.nextSweepBatch(); err != nil || fmt.Sprint(len(s.versions), s.oldestDay != nil) != want {
 			t.Errorf("versions and days: %v, want %s (%v)", s, want, err)
 		}
 	}
 	kept("2 true")
 	r.now = began.Add(Days * day)
-	r.seat(1, storepb.Seat_VOTER)
+	r.setMemberRole(1, storepb.Seat_VOTER)
 	kept("1 true")
 	r.want("app:1", always)
 	r.now = r.now.Add(day)
 	kept("1 true") // by this clock alone
 	r.want("", always)
-	r.seat(2, storepb.Seat_VOTER)
+	r.setMemberRole(2, storepb.Seat_VOTER)
 	kept("1 false")
 	if report := r.want("", always); !report.LastUse(v1).Equal(began) {
 		t.Errorf("the last use is gone: %+v", report)
@@ -280,9 +280,9 @@ func TestASaveThatFailsLosesNothing(t *testing.T) {
 	r := newRegion(t, 1)
 	n := r.nodes[0]
 	n.Count(key, v1, "app", 1, began)
-	must(t, n.inTurn(t.Context(), n.save))
+	must(t, n.runExclusive(t.Context(), n.save))
 	n.Count(key, v1, "app", 1, began)
-	err := n.inTurn(t.Context(), func() error {
+	err := n.runExclusive(t.Context(), func() error {
 		return n.transact(true, func(*bbolt.Tx) error { return errors.New("file resize error: no space left on device") })
 	})
 	if err == nil {
@@ -301,19 +301,19 @@ func TestBounds(t *testing.T) {
 		}
 	}
 	count(key, 0, MaxRows)
-	if report := r.ask(Question{Key: &key}); len(report.Uses) != MaxRows || report.Truncated || !report.Since.IsZero() {
+	if report := r.gather(Question{Key: &key}); len(report.Uses) != MaxRows || report.Truncated || !report.Since.IsZero() {
 		t.Errorf("%d uses, truncated %v, since %v", len(report.Uses), report.Truncated, report.Since)
 	}
 	count(key, MaxRows, MaxRows+1)
-	if report := r.ask(Question{Key: &key}); len(report.Uses) != MaxRows || !report.Truncated || report.Whole(began.Add(-MaxRows*time.Second)) {
+	if report := r.gather(Question{Key: &key}); len(report.Uses) != MaxRows || !report.Truncated || report.Whole(began.Add(-MaxRows*time.Second)) {
 		t.Errorf("%d uses, truncated %v, since %v", len(report.Uses), report.Truncated, report.Since)
 	}
 	count(other, MaxRows+1, MaxUnsaved)
-	if since := r.ask(Question{}).Since; !since.IsZero() || len(n.crowded) != 1 {
-		t.Errorf("since %v; saves brought forward: %d", since, len(n.crowded))
+	if since := r.gather(Question{}).Since; !since.IsZero() || len(n.saveEarly) != 1 {
+		t.Errorf("since %v; saves brought forward: %d", since, len(n.saveEarly))
 	}
 	count(other, MaxUnsaved, MaxUnsaved+1)
-	if since := r.ask(Question{}).Since; !since.Equal(began) || len(n.unsaved) != MaxUnsaved {
+	if since := r.gather(Question{}).Since; !since.Equal(began) || len(n.unsaved) != MaxUnsaved {
 		t.Errorf("since %v, with %d counts", since, len(n.unsaved))
 	}
 }
@@ -327,15 +327,15 @@ func TestCountAllocatesNothing(t *testing.T) {
 
 // The values of the file, the answer of another node, and its question.
 func FuzzUsage(f *testing.F) {
-	f.Add(encode(headKey, 1, 2))
+	f.Add(encodeValue(metaKey, 1, 2))
 	f.Add([]byte(`{"Key":"01000000-0000-0000-0000-000000000000","Who":["a"],"Since":1,"Uses":[{"Who":"a","Calls":1}],"Versions":[{"Version":"AQ==","Last":1}]}`))
 	c := Open(Config{First: true, State: newRegion(f, 0), Now: time.Now})
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if got, err := decodeTally(headKey, data); err == nil && !bytes.Equal(encode(headKey, got.calls, uint64(got.last)), data) {
+		if got, err := decodeStats(metaKey, data); err == nil && !bytes.Equal(encodeValue(metaKey, got.calls, uint64(got.last)), data) {
 			t.Errorf("%v is written otherwise", got)
 		}
-		merge([]cluster.Recalled{{Answer: data}})
-		if answer, err := c.Answer(t.Context(), data); err == nil && len(merge([]cluster.Recalled{{Answer: answer}}).Silent) > 0 {
+		mergeResponses([]cluster.Recalled{{Answer: data}})
+		if answer, err := c.Answer(t.Context(), data); err == nil && len(mergeResponses([]cluster.Recalled{{Answer: answer}}).Silent) > 0 {
 			t.Errorf("%s is not understood", answer)
 		}
 	})

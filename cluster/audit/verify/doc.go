@@ -1,15 +1,19 @@
-// Package verify judges copies of audit trails, with the files alone. It writes nothing, and keeps one file and the checkpoints in memory.
+// Package verify checks copies of audit logs offline, using only the files. It writes nothing, and keeps only one file
+// and the checkpoints in memory.
 //
-// [Folders] reads everything twice. The first time it gathers the checkpoints, with who holds them: the auditor, the file CHECKPOINTS
-// of a chain, or its lines. The second time it follows each stream, whose files it lists anew, so that they have all that those
-// checkpoints cover even while a node writes them:
+// [Dirs] reads everything twice. The first pass collects the checkpoints and notes where each was found: with the
+// auditor, in a chain's CHECKPOINTS file, or in a chain's records. The second pass follows each stream. It lists the
+// files again, so that they contain all that the checkpoints cover even while a node is writing them.
 //
-//   - a line's sum tells that it was changed or cut, and its neighbours which it is;
-//   - the numbers tell what is missing, moved or there twice;
-//   - the hash of a group tells a change whose sum was made anew;
-//   - the checkpoints tell between which two of them the hashes were made anew;
-//   - the auditor's tell that even if all others were signed anew.
+// Each check detects a more careful kind of tampering than the one before:
 //
-// After a fault it takes up again at the next hash, so that one act is one [Finding]. Without a fault, every group from [Stream.First]
-// to [Stream.Last] has the hash that follows from the one before.
+//   - a record's CRC shows that it was modified or truncated, and its neighbours show which record it is;
+//   - the record numbers show which records are missing, moved or repeated;
+//   - a group's hash shows a modification whose CRC was recomputed;
+//   - the checkpoints show between which two of them the hashes were recomputed;
+//   - the auditor's checkpoints show that even if all other checkpoints were signed again.
+//
+// A [Finding] is either a fault, which fails the verification, or a note. After a fault, verification resumes at the
+// next hash, so that one act of tampering gives one finding. In a stream without faults, every group from
+// [StreamResult.First] to [StreamResult.Last] has the hash that follows from the previous group.
 package verify

@@ -9,48 +9,63 @@ import (
 	"meridian/cluster/audit/auditlog"
 )
 
-// readEvent takes what a line says of the trail itself, or of a report. One that does not decode was not written by a node, which
-// its hash tells.
-func (r *reading) readEvent(l auditlog.Line) {
+// readEvent adds notes for the log's own events, and collects the records of the reports in Options.Reports. It ignores
+// a record that does not decode: no node wrote it, and the hash check reveals that.
+func (r *streamVerifier) readEvent(rec auditlog.Line) {
 	var e struct {
 		Cause, Why, Error    string
 		After, Seen, Refused uint64
 		Since                time.Time
 	}
-	switch at := (span{l.Number, l.Number}); {
-	case l.Body.Is(auditlog.EventLost) && l.Body.Decode(&e) == nil:
-		loss := Loss{e.Cause, e.After, e.Seen, e.Since, l.Time}
+	at := recordRange{rec.Number, rec.Number}
+	isChange := rec.Stream.Kind == auditlog.Changes
+	switch {
+	case rec.Body.Is(auditlog.EventLost) && rec.Body.Decode(&e) == nil:
+		loss := Loss{Cause: e.Cause, After: e.After, Seen: e.Seen, Since: e.Since, Until: rec.Time}
 		r.lost = append(r.lost, loss)
-		r.note(Lost, at, "%s", loss.text())
-	case l.Body.Is(auditlog.EventResumed) && l.Body.Decode(&e) == nil:
-		r.note(Resumed, at, "the disk took no lines from %s to %s, and %d were refused: %s", stamp(e.Since), stamp(l.Time), e.Refused, e.Error)
-	case l.Body.Is(auditlog.EventBegan) && l.Stream.Kind == auditlog.Changes && l.Body.Decode(&e) == nil && e.Why != auditlog.BeganNew:
-		r.note(Began, at, "the node began this chain at %s, for its last one lacked lines that it had signed (%s)", stamp(l.Time), e.Why)
-	case len(r.Reports) > 0 && l.Stream.Kind == auditlog.Changes:
-		if record, ok := RecordIn(l); ok && slices.Contains(r.Reports, record.Digest) {
-			r.records = append(r.records, record)
+		r.addNote(Lost, at, "%s", loss.describe())
+	case rec.Body.Is(auditlog.EventResumed) && rec.Body.Decode(&e) == nil:
+		r.addNote(Resumed, at, "the disk took no lines from %s to %s, and %d were refused: %s",
+			formatTime(e.Since), formatTime(rec.Time), e.Refused, e.Error)
+	case rec.Body.Is(auditlog.EventBegan) && isChange && rec.Body.Decode(&e) == nil && e.Why != auditlog.BeganNew:
+		r.addNote(Began, at, "the node began this chain at %s, for its last one lacked lines that it had signed (%s)",
+			formatTime(rec.Time), e.Why)
+	case len(r.Reports) > 0 && isChange:
+		if record, ok := ParseReportRecord(rec); ok && slices.Contains(r.Reports, record.Digest) {
+			r.reportRecords = append(r.reportRecords, record)
 		}
 	}
 }
 
-func (l Loss) text() string {
+func (l Loss) describe() string {
 	if l.Cause != auditlog.LostPower {
-		return fmt.Sprintf("the write behind line %d was not whole at the start at %s; nothing of it had been answered", l.After, stamp(l.Until))
+		return fmt.Sprintf(
+			"the write behind line %d was not whole at the start at %s; nothing of it had been answered",
+			l.After, formatTime(l.Until))
 	}
-	text := fmt.Sprintf("the host lost power: what was written behind line %d, between %s and %s, may be lost", l.After, stamp(l.Since), stamp(l.Until))
+	text := fmt.Sprintf("the host lost power: what was written behind line %d, between %s and %s, may be lost",
+		l.After, formatTime(l.Since), formatTime(l.Until))
 	if l.Seen > l.After {
-		text += fmt.Sprintf("; what were %s surely is", span{l.After + 1, l.Seen})
+		text += fmt.Sprintf("; what were %s surely is", recordRange{l.After + 1, l.Seen})
 	}
 	return text
 }
 
-// RecordIn returns the record of a report, if a line is one.
-func RecordIn(l auditlog.Line) (_ Record, ok bool) {
+// ParseReportRecord extracts the details of a successful RecordReport request. ok is false for any other record.
+func ParseReportRecord(rec auditlog.Line) (_ Record, ok bool) {
 	var e struct {
 		Action, Who, Outcome string
 		Params               struct{ Digest string }
 	}
 	const action = "RecordReport"
-	ok = l.Body.Is("ended") && bytes.Contains(l.Body, []byte(action)) && l.Body.Decode(&e) == nil && e.Action == action && e.Outcome == "OK"
-	return Record{Digest: e.Params.Digest, Line: auditlog.ID(l.Stream, l.Number), Time: l.Time, Who: e.Who, number: l.Number}, ok
+	// The byte search avoids decoding most records.
+	ok = rec.Body.Is("ended") && bytes.Contains(rec.Body, []byte(action)) &&
+		rec.Body.Decode(&e) == nil && e.Action == action && e.Outcome == "OK"
+	return Record{
+		Digest: e.Params.Digest,
+		Line:   auditlog.ID(rec.Stream, rec.Number),
+		Time:   rec.Time,
+		Who:    e.Who,
+		number: rec.Number,
+	}, ok
 }

@@ -13,24 +13,25 @@ import (
 	"meridian/cluster/audit/auditlog"
 )
 
-// chain is the folder of one.
-type chain struct {
+// chainDir is a directory that contains the files of one chain.
+type chainDir struct {
 	name, dir string
-	forged    []Finding // lines with a checkpoint whose signature does not hold
+	forged    []Finding // records that carry an invalid checkpoint
 }
 
-// findChains returns those in and below the folders, by name.
-func findChains(folders []string) (chains []*chain, err error) {
-	for _, folder := range folders {
+// findChains returns the chains in and below the root directories, sorted by node and start time. It fails if a root
+// has no chain, or a chain is found twice.
+func findChains(roots []string) (chains []*chainDir, err error) {
+	for _, root := range roots {
 		before := len(chains)
-		// The separator has a link followed.
-		err := filepath.WalkDir(folder+string(filepath.Separator), func(dir string, e fs.DirEntry, err error) error {
+		// The trailing separator makes WalkDir follow a root that is a symbolic link.
+		err := filepath.WalkDir(root+string(filepath.Separator), func(dir string, e fs.DirEntry, err error) error {
 			if err != nil || !e.IsDir() {
 				return err
 			}
-			name, err := chainIn(dir)
+			name, err := chainNameIn(dir)
 			if name != "" {
-				chains = append(chains, &chain{name: name, dir: filepath.Clean(dir)})
+				chains = append(chains, &chainDir{name: name, dir: filepath.Clean(dir)})
 			}
 			return err
 		})
@@ -38,11 +39,15 @@ func findChains(folders []string) (chains []*chain, err error) {
 			return nil, err
 		}
 		if len(chains) == before {
-			return nil, fmt.Errorf("%s: %w", folder, ErrNoTrail)
+			return nil, fmt.Errorf("%s: %w", root, ErrNoTrail)
 		}
 	}
-	slices.SortStableFunc(chains, func(a, b *chain) int {
-		return cmp.Or(cmp.Compare(auditlog.NodeOf(a.name), auditlog.NodeOf(b.name)), auditlog.Begun(a.name).Compare(auditlog.Begun(b.name)), cmp.Compare(a.name, b.name))
+	slices.SortStableFunc(chains, func(a, b *chainDir) int {
+		return cmp.Or(
+			cmp.Compare(auditlog.NodeOf(a.name), auditlog.NodeOf(b.name)),
+			auditlog.Begun(a.name).Compare(auditlog.Begun(b.name)),
+			cmp.Compare(a.name, b.name),
+		)
 	})
 	for i := 1; i < len(chains); i++ {
 		if a, b := chains[i-1], chains[i]; a.name == b.name {
@@ -52,8 +57,9 @@ func findChains(folders []string) (chains []*chain, err error) {
 	return chains, nil
 }
 
-// chainIn returns the chain whose files a folder has, if any. A copy may have got another name: then its lines tell.
-func chainIn(dir string) (string, error) {
+// chainNameIn returns the name of the chain whose files are in dir, or "". If the directory was renamed when it was
+// copied, the name is taken from the first valid record.
+func chainNameIn(dir string) (string, error) {
 	files, err := allFiles(dir)
 	if err != nil {
 		return "", err
@@ -64,10 +70,10 @@ func chainIn(dir string) (string, error) {
 		}
 	}
 	for _, f := range files {
-		text, _ := f.Read() // the next may do
+		text, _ := f.Read() // on an error, try the next file
 		for raw := range bytes.Lines(text) {
-			if l, err := auditlog.ParseLine(raw); err == nil {
-				return l.Stream.Chain, nil
+			if rec, err := auditlog.ParseLine(raw); err == nil {
+				return rec.Stream.Chain, nil
 			}
 		}
 	}
@@ -85,8 +91,9 @@ func allFiles(dir string) (all []auditlog.File, err error) {
 	return all, nil
 }
 
-// strays names what else is in the folder, but for what is hidden: the unfinished files of a node or of rsync.
-func (c *chain) strays() (findings []Finding, err error) {
+// unknownFiles returns a note for each entry of the directory that is not part of an audit log. It ignores hidden
+// files, which are the temporary files of a node or of rsync.
+func (c *chainDir) unknownFiles() (findings []Finding, err error) {
 	entries, err := os.ReadDir(c.dir)
 	if err != nil {
 		return nil, err
@@ -95,11 +102,16 @@ func (c *chain) strays() (findings []Finding, err error) {
 	known := map[string]bool{auditlog.CheckpointsFile: true}
 	for _, f := range files {
 		name := filepath.Base(f.Path)
-		known[name], known[strings.TrimSuffix(name, ".zst")] = true, true
+		known[name] = true
+		known[strings.TrimSuffix(name, ".zst")] = true
 	}
 	for _, e := range entries {
 		if !known[e.Name()] && !strings.HasPrefix(e.Name(), ".") {
-			findings = append(findings, Finding{Kind: Stray, File: filepath.Join(c.dir, e.Name()), Text: "no file of a trail has such a name; it was not read"})
+			findings = append(findings, Finding{
+				Kind: Stray,
+				File: filepath.Join(c.dir, e.Name()),
+				Text: "no file of a trail has such a name; it was not read",
+			})
 		}
 	}
 	return findings, err

@@ -8,130 +8,145 @@ import (
 	"slices"
 )
 
-// judge adds the findings that take the whole stream, and sums it up.
-func (r *reading) judge() Stream {
+// finish runs the checks that need the whole stream, after all files have been read, and returns the stream's summary.
+func (r *streamVerifier) finish() Stream {
 	s := Stream{Name: r.stream.String(), Folder: r.chain.dir, First: 1, Lost: r.lost}
-	if r.open > r.due {
-		r.tear()
+	if r.groupStart > r.requiredLast {
+		r.markTorn()
 	}
-	if r.disordered() {
-		r.fault(Disorder, span{}, "", "it has more than %d breaks, and was not read beyond line %d", maxDisorder, r.last)
+	if r.hasTooManyBreaks() {
+		r.addFault(Disorder, recordRange{}, "",
+			"it has more than %d breaks, and was not read beyond line %d", maxBreaks, r.lastNumber)
 	}
-	wanted := allLines()
-	r.judgeOrder(&wanted)
-	r.judgeDamage(&wanted)
-	s.Last = wanted[len(wanted)-1].first - 1
+	missing := allMissing()
+	r.checkOrder(&missing)
+	r.checkCorruption(&missing)
+	s.Last = missing[len(missing)-1].first - 1
 	if r.torn.first > 0 {
 		s.Last = min(s.Last, r.torn.first-1)
-		r.note(Torn, r.torn, "the last write is not whole, and does not count; no checkpoint covers it")
+		r.addNote(Torn, r.torn, "the last write is not whole, and does not count; no checkpoint covers it")
 	}
-	if !r.disordered() {
-		r.judgeGaps(wanted, &s)
+	if !r.hasTooManyBreaks() {
+		r.checkGaps(missing, &s)
 	}
-	r.judgeNames()
-	r.judgeHashes()
+	r.checkFileNames()
+	r.checkCheckpoints()
 	for _, f := range r.chain.forged {
-		if f.Stream == s.Name && !r.named(f.First, nil) {
+		if f.Stream == s.Name && !r.hasFaultAt(f.First, nil) {
 			r.findings = append(r.findings, f)
 		}
 	}
 	if s.Removed != nil {
-		r.findings = append(append(r.findings, s.Removed.finding(r.stream)), r.unproved(r.stream, s.Removed.Last)...)
+		r.findings = append(r.findings, s.Removed.finding(r.stream))
+		r.findings = append(r.findings, r.checkUnproved(r.stream, s.Removed.Last)...)
 	}
 	slices.SortStableFunc(r.findings, func(a, b Finding) int { return cmp.Compare(a.First, b.First) })
-	r.sumUp(&s)
+	r.summarize(&s)
 	return s
 }
 
-func (r *reading) sumUp(s *Stream) {
+// summarize fills in the counts of s, and how far checkpoints cover and prove the stream.
+func (r *streamVerifier) summarize(s *Stream) {
 	if s.Last < s.First {
 		s.First = 0
 		s.Last = 0
 	} else {
-		s.Lines = span{s.First, s.Last}.count()
+		s.Lines = recordRange{s.First, s.Last}.count()
 		s.Since = r.times[s.First]
 	}
-	sound := s.Last
+	lastValid := s.Last
 	for _, f := range r.findings {
 		if f.Fault {
 			s.Faults++
-			sound = min(sound, max(f.First, 1)-1)
+			lastValid = min(lastValid, max(f.First, 1)-1)
 		}
 	}
 	for m, matches := range r.matches {
-		if matches && s.First <= m.line && m.line <= s.Last {
-			s.Covered = max(s.Covered, m.line)
-			if auditors(m) && m.line <= sound {
-				s.Proved = max(s.Proved, m.line)
+		if matches && s.First <= m.record && m.record <= s.Last {
+			s.Covered = max(s.Covered, m.record)
+			if isFromAuditor(m) && m.record <= lastValid {
+				s.Proved = max(s.Proved, m.record)
 			}
 		}
 	}
 }
 
-func (r *reading) judgeOrder(wanted *gaps) {
-	once, again := wanted.once(r.runs)
-	for _, run := range again {
-		r.fault(Repeated, run.span, r.pathOf(run), "there once more, %s", behind(run.after))
+// checkOrder reports repeated and moved records, and removes all records that were found from missing.
+func (r *streamVerifier) checkOrder(missing *missingRanges) {
+	unique, repeated := missing.deduplicate(r.runs)
+	for _, run := range repeated {
+		r.addFault(Repeated, run.recordRange, r.pathOf(run), "there once more, %s", describePosition(run.after))
 	}
-	for _, run := range moved(once) {
-		r.fault(Moved, run.span, r.pathOf(run), "out of place, %s", behind(run.after))
+	for _, run := range findMoved(unique) {
+		r.addFault(Moved, run.recordRange, r.pathOf(run), "out of place, %s", describePosition(run.after))
 	}
 }
 
-// pathOf returns the file in which a part of a run begins.
-func (r *reading) pathOf(part run) string {
-	from := slices.IndexFunc(r.files, func(f file) bool { return f.Path == part.path })
-	for part.after+1 == part.first && from+1 < len(r.files) &&
-		r.files[from+1].holds.first == r.files[from].holds.last+1 && r.files[from+1].holds.first <= part.first {
+// pathOf returns the path of the file in which a part of a run starts. A run may continue over several files.
+func (r *streamVerifier) pathOf(part recordRun) string {
+	from := slices.IndexFunc(r.files, func(f scannedFile) bool { return f.Path == part.path })
+	for part.after+1 == part.first && from+1 < len(r.files) {
+		current, next := r.files[from].records, r.files[from+1].records
+		if next.first != current.last+1 || next.first > part.first {
+			break
+		}
 		from++
 	}
 	return r.files[from].Path
 }
 
-func behind(line uint64) string {
-	if line == 0 {
+// describePosition describes the position after the given record, for a finding.
+func describePosition(number uint64) string {
+	if number == 0 {
 		return "before all others"
 	}
-	return fmt.Sprintf("behind line %d", line)
+	return fmt.Sprintf("behind line %d", number)
 }
 
-// judgeDamage gives damaged text the numbers that are wanted where it stands. Where none is, it was put in.
-func (r *reading) judgeDamage(wanted *gaps) {
-	for _, d := range r.damage {
-		if d.first <= r.due && d.after == r.last { // a line feed that was put in makes no further line
-			d.last = min(d.last, r.due)
+// checkCorruption reports each corrupt range as the records that are missing at its position, and removes those from
+// missing. If no record is missing there, the text was inserted.
+func (r *streamVerifier) checkCorruption(missing *missingRanges) {
+	for _, d := range r.corrupt {
+		// A line feed inserted into the last record splits it in two, but does not add a record.
+		if d.first <= r.requiredLast && d.after == r.lastNumber {
+			d.last = min(d.last, r.requiredLast)
 		}
-		lines, _ := wanted.fill(d.span)
-		switch at := (span{d.after, d.after}); {
-		case len(lines) > 0:
-			r.fault(d.kind, span{lines[0].first, lines[len(lines)-1].last}, d.path, "%s", d.text)
+		filled, _ := missing.fill(d.recordRange)
+		switch at := (recordRange{d.after, d.after}); {
+		case len(filled) > 0:
+			r.addFault(d.kind, recordRange{filled[0].first, filled[len(filled)-1].last}, d.path, "%s", d.text)
 		case d.kind == Unreadable:
-			r.fault(d.kind, span{}, d.path, "%s", d.text)
+			r.addFault(d.kind, recordRange{}, d.path, "%s", d.text)
 		case d.kind == Foreign:
-			r.fault(d.kind, at, d.path, "%s %s", behind(d.after), d.text)
+			r.addFault(d.kind, at, d.path, "%s %s", describePosition(d.after), d.text)
 		default:
-			r.fault(Inserted, at, d.path, "%s stands text that is no line of the trail", behind(d.after))
+			r.addFault(Inserted, at, d.path, "%s stands text that is no line of the trail", describePosition(d.after))
 		}
 	}
 }
 
-// judgeGaps tells what was removed from what is missing. What stands before a removal's gap leads to no later checkpoint.
-func (r *reading) judgeGaps(wanted gaps, s *Stream) {
-	end := &wanted[len(wanted)-1]
-	if last := r.marks.last(anyMark); last > r.due && last > s.Last && s.Last >= r.due {
-		r.note(Later, span{s.Last + 1, last}, "not here, and only other nodes know of them: they were written after this folder was copied, or taken from it")
+// checkGaps reports the ranges that are still missing, except for those that a signed removal explains. It sets s.First
+// to the record after the removal, because no later checkpoint proves the records before it.
+func (r *streamVerifier) checkGaps(missing missingRanges, s *Stream) {
+	end := &missing[len(missing)-1]
+	if last := r.checkpoints.lastRecord(anyCheckpoint); last > r.requiredLast && last > s.Last && s.Last >= r.requiredLast {
+		r.addNote(Later, recordRange{s.Last + 1, last},
+			"not here, and only other nodes know of them: they were written after this folder was copied, "+
+				"or taken from it")
 	}
-	end.last = r.due
+	end.last = r.requiredLast
 	if len(r.files) == 0 {
-		end.last = max(r.due, 1)
+		end.last = max(r.requiredLast, 1)
 	}
-	for _, gap := range wanted {
+	for _, gap := range missing {
 		if gap.first > gap.last {
 			continue
 		}
-		removal := r.marks.removalIn(gap)
-		if later := r.marks.removals(span{gap.last, math.MaxUint64}); gap.first == 1 && len(later) > 0 {
-			removal = later[0] // if beyond the gap, the node was killed while it removed the files
+		removal := r.checkpoints.lastRemovalIn(gap)
+		later := r.checkpoints.removals(recordRange{gap.last, math.MaxUint64})
+		if gap.first == 1 && len(later) > 0 {
+			// The removal extends past the gap if the node crashed while it was deleting the files.
+			removal = later[0]
 		}
 		if removal != nil {
 			s.Removed = removal
@@ -139,96 +154,123 @@ func (r *reading) judgeGaps(wanted gaps, s *Stream) {
 			gap.first = removal.Last + 1
 		}
 		if gap.first <= gap.last {
-			r.missing(gap)
+			r.reportMissing(gap)
 		}
 	}
 	if len(r.runs) > 0 && r.runs[0].first < s.First {
-		r.note(Leftover, span{r.runs[0].first, s.First - 1}, "some of these were removed and others are still there, of which nothing is proved")
+		r.addNote(Leftover, recordRange{r.runs[0].first, s.First - 1},
+			"some of these were removed and others are still there, of which nothing is proved")
 	}
 }
 
-func (r *reading) missing(gap span) {
-	in := slices.IndexFunc(r.files, func(f file) bool { return f.First > gap.first })
-	if in < 0 {
-		in = len(r.files)
+// reportMissing adds a fault for a range of missing records. The text depends on whether whole files, the end of the
+// stream, or records inside a file are missing.
+func (r *streamVerifier) reportMissing(gap recordRange) {
+	fileIndex := slices.IndexFunc(r.files, func(f scannedFile) bool { return f.First > gap.first })
+	if fileIndex < 0 {
+		fileIndex = len(r.files)
 	}
-	before := slices.ContainsFunc(r.files, func(f file) bool { return f.First == gap.last+1 })
-	in--
+	nextFileFollows := slices.ContainsFunc(r.files, func(f scannedFile) bool { return f.First == gap.last+1 })
+	fileIndex--
 	switch {
 	case len(r.files) == 0:
-		r.fault(Missing, gap, "", "no file of this stream is there")
-	case in < 0, before && r.files[in].holds.last == gap.first-1 && r.files[in].holds.first > 0:
-		r.fault(Missing, gap, "", "a whole file or more, or the end of one, is not there")
-	case gap.last == r.due && gap.first > r.last:
-		r.fault(Missing, gap, r.files[in].Path, "the stream ends before, and %s has a checkpoint of line %d", r.marks[r.due][0].holders[0], r.due)
+		r.addFault(Missing, gap, "", "no file of this stream is there")
+	case fileIndex < 0,
+		nextFileFollows && r.files[fileIndex].records.last == gap.first-1 && r.files[fileIndex].records.first > 0:
+		r.addFault(Missing, gap, "", "a whole file or more, or the end of one, is not there")
+	case gap.last == r.requiredLast && gap.first > r.lastNumber:
+		r.addFault(Missing, gap, r.files[fileIndex].Path, "the stream ends before, and %s has a checkpoint of line %d",
+			r.checkpoints[r.requiredLast][0].sources[0], r.requiredLast)
 	default:
-		r.fault(Missing, gap, r.files[in].Path, "not there")
+		r.addFault(Missing, gap, r.files[fileIndex].Path, "not there")
 	}
 }
 
-// judgeNames names the files that begin with another line than they say, unless a fault of that line is why.
-func (r *reading) judgeNames() {
+// checkFileNames reports the files whose name does not match the number or time of their first record. It skips a file
+// if another fault at that record explains the mismatch, unless that fault is that the whole file was moved.
+func (r *streamVerifier) checkFileNames() {
 	wholeFile := func(f Finding) bool {
-		return f.Kind == Moved && slices.ContainsFunc(r.files, func(in file) bool { return in.holds == span{f.First, f.Last} })
+		return f.Kind == Moved && slices.ContainsFunc(r.files, func(in scannedFile) bool {
+			return in.records == recordRange{f.First, f.Last}
+		})
 	}
-	var misnamed []file
+	var misnamed []scannedFile
 	for _, f := range r.files {
-		if f.holds.first > 0 && (f.holds.first != f.First || f.time.Unix() != f.Start.Unix()) && !r.named(f.First, wholeFile) && !r.named(f.holds.first, wholeFile) {
+		mismatch := f.records.first > 0 && (f.records.first != f.First || f.firstTime.Unix() != f.Start.Unix())
+		if mismatch && !r.hasFaultAt(f.First, wholeFile) && !r.hasFaultAt(f.records.first, wholeFile) {
 			misnamed = append(misnamed, f)
 		}
 	}
 	for _, f := range misnamed {
-		r.fault(Renamed, span{f.holds.first, max(f.holds.first, f.holds.last)}, f.Path, "the file begins with line %d of %s, which is not what its name says", f.holds.first, stamp(f.time))
+		r.addFault(Renamed, recordRange{f.records.first, max(f.records.first, f.records.last)}, f.Path,
+			"the file begins with line %d of %s, which is not what its name says",
+			f.records.first, formatTime(f.firstTime))
 	}
 }
 
-// named reports whether a fault has a line.
-func (r *reading) named(line uint64, except func(Finding) bool) bool {
-	return slices.ContainsFunc(r.findings, func(f Finding) bool { return f.Fault && f.has(line) && (except == nil || !except(f)) })
+// hasFaultAt reports whether a fault covers the given record. It ignores the faults that except matches; except may be
+// nil.
+func (r *streamVerifier) hasFaultAt(number uint64, except func(Finding) bool) bool {
+	return slices.ContainsFunc(r.findings, func(f Finding) bool {
+		return f.Fault && f.covers(number) && (except == nil || !except(f))
+	})
 }
 
-// bracket is the last checkpoint of a holder that the lines agree with, if any, and the first that they do not.
-type bracket struct {
-	holder    holder
-	good, bad *mark
+// mismatchBounds locates a rewrite by the checkpoints of one source. bad is the first checkpoint that the records do
+// not match, and good is the last matching checkpoint before it, if any.
+type mismatchBounds struct {
+	source    checkpointSource
+	good, bad *knownCheckpoint
 }
 
-func (b bracket) lines() span {
+// records returns the range in which the first rewritten record must be.
+func (b mismatchBounds) records() recordRange {
 	if b.good == nil {
-		return span{1, b.bad.line}
+		return recordRange{1, b.bad.record}
 	}
-	return span{min(b.good.line+1, b.bad.line), b.bad.line}
+	return recordRange{min(b.good.record+1, b.bad.record), b.bad.record}
 }
 
-// judgeHashes asks each holder apart: one whose checkpoints were signed anew agrees with everything, and tells nothing.
-func (r *reading) judgeHashes() {
-	brackets := map[holder]bracket{}
-	for _, line := range slices.Sorted(maps.Keys(r.marks)) {
-		for _, m := range r.marks[line] {
+// checkCheckpoints adds a fault if the records do not match a checkpoint, naming the narrowest range that any source
+// gives. It evaluates each source separately, because a source whose checkpoints an attacker has signed again matches
+// everything.
+func (r *streamVerifier) checkCheckpoints() {
+	bounds := map[checkpointSource]mismatchBounds{}
+	for _, number := range slices.Sorted(maps.Keys(r.checkpoints)) {
+		for _, m := range r.checkpoints[number] {
 			matches, found := r.matches[m]
-			for _, h := range m.holders {
-				if b := brackets[h]; found && b.bad == nil && matches {
-					brackets[h] = bracket{h, m, nil}
-				} else if found && b.bad == nil {
-					brackets[h] = bracket{h, b.good, m}
+			for _, h := range m.sources {
+				b := bounds[h]
+				if !found || b.bad != nil {
+					continue
+				}
+				if matches {
+					bounds[h] = mismatchBounds{h, m, nil}
+				} else {
+					bounds[h] = mismatchBounds{h, b.good, m}
 				}
 			}
 		}
 	}
-	maps.DeleteFunc(brackets, func(_ holder, b bracket) bool { return b.bad == nil })
-	if len(brackets) == 0 {
+	maps.DeleteFunc(bounds, func(_ checkpointSource, b mismatchBounds) bool { return b.bad == nil })
+	if len(bounds) == 0 {
 		return
 	}
-	b := slices.MinFunc(slices.Collect(maps.Values(brackets)), func(a, b bracket) int {
-		return cmp.Or(cmp.Compare(a.lines().count(), b.lines().count()), cmp.Compare(a.holder.chain, b.holder.chain), cmp.Compare(a.holder.String(), b.holder.String()))
+	b := slices.MinFunc(slices.Collect(maps.Values(bounds)), func(a, b mismatchBounds) int {
+		return cmp.Or(
+			cmp.Compare(a.records().count(), b.records().count()),
+			cmp.Compare(a.source.chain, b.source.chain),
+			cmp.Compare(a.source.String(), b.source.String()),
+		)
 	})
 	text := "the hashes were made anew before"
 	if b.good != nil {
-		text = fmt.Sprintf("the hashes were made anew between the checkpoint of line %d at %s and", b.good.line, stamp(b.good.time))
+		text = fmt.Sprintf("the hashes were made anew between the checkpoint of line %d at %s and",
+			b.good.record, formatTime(b.good.time))
 	}
-	text += fmt.Sprintf(" the checkpoint of line %d at %s (from %s)", b.bad.line, stamp(b.bad.time), b.holder)
-	if own, ok := brackets[auditor]; ok && b.holder != auditor {
-		text += fmt.Sprintf("; your checkpoint says within %s", own.lines())
+	text += fmt.Sprintf(" the checkpoint of line %d at %s (from %s)", b.bad.record, formatTime(b.bad.time), b.source)
+	if auditorBounds, ok := bounds[auditor]; ok && b.source != auditor {
+		text += fmt.Sprintf("; your checkpoint says within %s", auditorBounds.records())
 	}
-	r.fault(Rehashed, b.lines(), "", "%s", text)
+	r.addFault(Rehashed, b.records(), "", "%s", text)
 }

@@ -13,253 +13,300 @@ import (
 )
 
 const (
-	// maxDisorder is after how many breaks a stream is not read any further.
-	maxDisorder = 2000
-	// maxReadings is how often a stream is begun anew because its node has removed a file meanwhile.
-	maxReadings = 20
+	// maxBreaks is the number of discontinuities after which the rest of a stream is not read.
+	maxBreaks = 2000
+	// maxReadAttempts limits how often a stream is read from the start because a running node has removed one of its
+	// files.
+	maxReadAttempts = 20
 )
 
-// reading follows the lines of one stream.
-type reading struct {
+// streamVerifier holds the state for verifying one stream. readFiles fills it, and finish evaluates it.
+type streamVerifier struct {
 	*verifier
-	chain  *chain
-	stream auditlog.Stream
-	marks  marks
-	due    uint64 // the last line that has to be there
+	chain        *chainDir
+	stream       auditlog.Stream
+	checkpoints  streamCheckpoints
+	requiredLast uint64 // the last record that must be present
 
-	files    []file
-	runs     []run
-	damage   []damage
-	matches  map[*mark]bool // of those whose lines were found
-	times    map[uint64]time.Time
-	findings []Finding
-	broken   int // groups
-	lost     []Loss
-	records  []Record
+	files         []scannedFile
+	runs          []recordRun
+	corrupt       []corruptRange
+	matches       map[*knownCheckpoint]bool // for each checkpoint whose record was found: the hash is equal
+	times         map[uint64]time.Time      // times of the records at which the stream may start
+	findings      []Finding
+	brokenGroups  int // groups with a wrong hash
+	lost          []Loss
+	reportRecords []Record
 
-	last   uint64          // the number of the line before
-	before []auditlog.Hash // what the hash before the open group may be; none: unknown
-	open   uint64          // the first line of that group; 0: there is none
-	torn   span            // of the last write, if that is not whole
+	lastNumber uint64          // number of the previous valid record
+	prevHashes []auditlog.Hash // candidates for the hash before the current group; empty if unknown
+	groupStart uint64          // first record of the current group; 0 between groups
+	torn       recordRange     // the records of an incomplete last write
 }
 
-// file is one with what was found in it.
-type file struct {
+// scannedFile is a file and a summary of its content.
+type scannedFile struct {
 	auditlog.File
-	holds span      // its first and its last sound line
-	time  time.Time // of the first
+	records   recordRange // its first and last valid record
+	firstTime time.Time   // time of its first valid record
 }
 
-// run is sound lines that follow one another by their numbers.
-type run struct {
-	span
-	path  string // of the first
-	after uint64 // the line that stands before it
+// recordRun is a sequence of valid records with consecutive numbers.
+type recordRun struct {
+	recordRange
+	path  string // file of the first record
+	after uint64 // number of the record that precedes the run in the files
 }
 
-// damage is text where lines should be.
-type damage struct {
-	span  // that it would have by its neighbours
-	kind  Kind
-	text  string
-	path  string
-	after uint64
+// corruptRange is invalid text in place of records.
+type corruptRange struct {
+	recordRange // the numbers that it should have, judging by its neighbours
+	kind        Kind
+	text        string // for the finding
+	path        string
+	after       uint64 // number of the preceding valid record
 }
 
-func (v *verifier) read(ctx context.Context, c *chain, kind auditlog.Kind) (*reading, error) {
+// readStream reads all files of one stream. It starts over if a file disappears while it is reading.
+func (v *verifier) readStream(ctx context.Context, c *chainDir, kind auditlog.Kind) (*streamVerifier, error) {
 	s := auditlog.Stream{Chain: c.name, Kind: kind}
 	for n := 1; ; n++ {
 		files, err := auditlog.Files(c.dir, kind)
 		if err != nil {
 			return nil, err
 		}
-		if len(files) == 0 || files[0].First > 1 && v.signed.streams[s].removalIn(span{files[0].First - 1, files[0].First - 1}) == nil {
-			v.gatherRemovals(s)
+		// If the start of the stream is missing, a running node may have removed it since the first pass.
+		if len(files) == 0 || files[0].First > 1 &&
+			v.index.streams[s].lastRemovalIn(recordRange{files[0].First - 1, files[0].First - 1}) == nil {
+			v.collectNewRemovals(s)
 		}
-		r := &reading{verifier: v, chain: c, stream: s, marks: v.signed.streams[s], matches: map[*mark]bool{}, times: map[uint64]time.Time{}}
-		r.due = r.lastDue()
-		if err := r.readFiles(ctx, files, n < maxReadings); !errors.Is(err, fs.ErrNotExist) {
+		r := &streamVerifier{
+			verifier:    v,
+			chain:       c,
+			stream:      s,
+			checkpoints: v.index.streams[s],
+			matches:     map[*knownCheckpoint]bool{},
+			times:       map[uint64]time.Time{},
+		}
+		r.requiredLast = r.lastRequiredRecord()
+		if err := r.readFiles(ctx, files, n < maxReadAttempts); !errors.Is(err, fs.ErrNotExist) {
 			return r, err
 		}
 	}
 }
 
-// lastDue leaves out what only other nodes know of, if the auditor says how far the stream went: folders are copied one after the other.
-func (r *reading) lastDue() uint64 {
-	if r.marks.last(auditors) == 0 {
-		return r.marks.last(anyMark)
+// lastRequiredRecord returns the last record that must be present: the highest one that a checkpoint covers. If the
+// auditor has a checkpoint of the stream, checkpoints that only other nodes have are ignored, because those nodes'
+// directories may have been copied later.
+func (r *streamVerifier) lastRequiredRecord() uint64 {
+	if r.checkpoints.lastRecord(isFromAuditor) == 0 {
+		return r.checkpoints.lastRecord(anyCheckpoint)
 	}
-	return r.marks.last(func(m *mark) bool {
-		return slices.ContainsFunc(m.holders, func(h holder) bool {
+	return r.checkpoints.lastRecord(func(m *knownCheckpoint) bool {
+		return slices.ContainsFunc(m.sources, func(h checkpointSource) bool {
 			return h == auditor || auditlog.NodeOf(h.chain) == auditlog.NodeOf(r.stream.Chain)
 		})
 	})
 }
 
-func (r *reading) readFiles(ctx context.Context, listed []auditlog.File, again bool) error {
+// readFiles reads the stream's files in order. If canRetry is set, a file that has disappeared is an error; otherwise
+// it counts as unreadable.
+func (r *streamVerifier) readFiles(ctx context.Context, listed []auditlog.File, canRetry bool) error {
 	files := auditlog.Distinct(listed)
 	for i, f := range files {
-		if ctx.Err() != nil || r.disordered() {
+		if ctx.Err() != nil || r.hasTooManyBreaks() {
 			return ctx.Err()
 		}
 		text, err := f.Read()
-		if again && errors.Is(err, fs.ErrNotExist) {
+		if canRetry && errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		r.files = append(r.files, file{File: f})
+		r.files = append(r.files, scannedFile{File: f})
 		if err != nil {
-			lines := span{f.First, max(f.First, r.due)}
+			records := recordRange{f.First, max(f.First, r.requiredLast)}
 			if i+1 < len(files) {
-				lines.last = max(f.First+1, files[i+1].First) - 1
+				records.last = max(f.First+1, files[i+1].First) - 1
 			}
-			r.damage = append(r.damage, damage{lines, Unreadable, "the file can't be read: " + err.Error(), f.Path, r.last})
-			r.before = nil
-			r.open = 0
+			r.corrupt = append(r.corrupt, corruptRange{
+				recordRange: records,
+				kind:        Unreadable,
+				text:        "the file can't be read: " + err.Error(),
+				path:        f.Path,
+				after:       r.lastNumber,
+			})
+			r.prevHashes = nil
+			r.groupStart = 0
 			continue
 		}
 		if at := slices.Index(listed, f); at > 0 && f.Path == listed[at-1].Path+".zst" {
-			r.compareCopy(listed[at-1], text)
+			r.compareWithCompressed(listed[at-1], text)
 		}
+		// A node compresses a file only after a sync, so only the files after the last compressed one can be torn.
 		unsynced := !slices.ContainsFunc(files[i:], auditlog.File.Packed)
-		if unsynced && i > 0 && !files[i-1].Packed() && f.First > r.last+1 && r.last >= r.due {
-			r.tear() // the name of a file has outlasted the end of the one before
+		if unsynced && i > 0 && !files[i-1].Packed() && f.First > r.lastNumber+1 && r.lastNumber >= r.requiredLast {
+			r.markTorn() // a power loss kept this file, but lost the end of the previous one
 		}
-		r.readLines(&r.files[i], text, unsynced)
+		r.readRecords(&r.files[i], text, unsynced)
 	}
 	return nil
 }
 
-func (r *reading) disordered() bool { return len(r.runs)+len(r.damage)+r.broken > maxDisorder }
+func (r *streamVerifier) hasTooManyBreaks() bool {
+	return len(r.runs)+len(r.corrupt)+r.brokenGroups > maxBreaks
+}
 
-// compareCopy judges a file that is there packed as well. It may have been copied before it was full.
-func (r *reading) compareCopy(f auditlog.File, packed []byte) {
+// compareWithCompressed checks that an uncompressed file is a prefix of its compressed copy. It may be shorter, because
+// it may have been copied before it was full.
+func (r *streamVerifier) compareWithCompressed(f auditlog.File, decompressed []byte) {
 	text, err := f.Read()
 	if err != nil {
-		r.fault(Unreadable, span{}, f.Path, "the file can't be read: %v", err)
+		r.addFault(Unreadable, recordRange{}, f.Path, "the file can't be read: %v", err)
 		return
 	}
 	number := f.First
 	for raw := range bytes.Lines(text) {
 		var same bool
-		packed, same = bytes.CutPrefix(packed, raw)
+		decompressed, same = bytes.CutPrefix(decompressed, raw)
 		if !same {
-			r.fault(Changed, span{number, number}, f.Path, "it is not as in the packed file of the same name")
+			r.addFault(Changed, recordRange{number, number}, f.Path,
+				"it is not as in the packed file of the same name")
 			return
 		}
 		number++
 	}
 }
 
-func (r *reading) readLines(f *file, text []byte, unsynced bool) {
-	opening := []byte(`{"line":"` + r.stream.Chain + "/")
-	var end, group int // of the line, and where the open group begins
-	damaged := false   // the line before
-	for at := 0; at < len(text) && !r.disordered(); at = end {
-		end = at + bytes.IndexByte(text[at:], '\n') + 1
-		if end == at {
+// readRecords parses the text of one file, tracks the record numbers, and verifies the group hashes. unsynced says that
+// a crash may have torn the file.
+func (r *streamVerifier) readRecords(f *scannedFile, text []byte, unsynced bool) {
+	recordPrefix := []byte(`{"line":"` + r.stream.Chain + "/")
+	var end, group int    // offsets of the end of the record, and of the start of its group
+	afterCorrupt := false // the previous record was corrupt
+	for start := 0; start < len(text) && !r.hasTooManyBreaks(); start = end {
+		end = start + bytes.IndexByte(text[start:], '\n') + 1
+		if end == start {
 			end = len(text)
 		}
-		l, err := auditlog.ParseLine(text[at:end])
+		rec, err := auditlog.ParseLine(text[start:end])
 		if err != nil {
-			if next := bytes.LastIndex(text[at:end], opening); next > 0 { // it has lost its line feed
-				end = at + next
+			// A record that has lost its line feed runs into the next record.
+			if next := bytes.LastIndex(text[start:end], recordPrefix); next > 0 {
+				end = start + next
 				err = auditlog.ErrTruncated
 			}
 		}
-		switch raw := text[at:end]; {
-		case err != nil && unsynced && r.last >= r.due && (bytes.IndexByte(raw, 0) >= 0 || end == len(text) && raw[len(raw)-1] != '\n'):
-			r.tear()
-		case err != nil || l.Stream != r.stream:
-			r.noteDamage(f, damaged, l, err)
-			damaged = true
-		case r.torn.first > 0 && l.Number >= r.torn.first:
-			r.torn.last = max(r.torn.last, l.Number)
+		raw := text[start:end]
+		// A torn write leaves zeros or an unterminated record, and only after the last record that is required.
+		isTorn := err != nil && unsynced && r.lastNumber >= r.requiredLast &&
+			(bytes.IndexByte(raw, 0) >= 0 || end == len(text) && raw[len(raw)-1] != '\n')
+		switch {
+		case isTorn:
+			r.markTorn()
+		case err != nil || rec.Stream != r.stream:
+			r.addCorruption(f, afterCorrupt, rec, err)
+			afterCorrupt = true
+		case r.torn.first > 0 && rec.Number >= r.torn.first:
+			r.torn.last = max(r.torn.last, rec.Number)
 		default:
-			r.place(f, l, damaged)
-			if r.open == 0 {
-				r.open = l.Number
-				group = at
+			r.trackRecord(f, rec, afterCorrupt)
+			if r.groupStart == 0 {
+				r.groupStart = rec.Number
+				group = start
 			}
-			damaged = false
-			if l.HashedBytes > 0 {
-				r.endGroup(f, l, text[group:at+l.HashedBytes])
+			afterCorrupt = false
+			if rec.HashedBytes > 0 {
+				r.verifyGroup(f, rec, text[group:start+rec.HashedBytes])
 			} else {
-				r.compare(l.Number)
+				r.matchCheckpoints(rec.Number)
 			}
-			r.readEvent(l)
+			r.readEvent(rec)
 		}
 	}
 }
 
-// tear has the stream end with its last whole group, as its node would.
-func (r *reading) tear() {
+// markTorn ends the stream after its last complete group, as the node would at its next start.
+func (r *streamVerifier) markTorn() {
 	if r.torn.first == 0 {
-		r.torn = span{r.last + 1, r.last + 1}
-		if r.open > r.due {
-			r.torn.first = r.open
+		r.torn = recordRange{r.lastNumber + 1, r.lastNumber + 1}
+		if r.groupStart > r.requiredLast {
+			r.torn.first = r.groupStart
 		}
 	}
-	r.before = nil
-	r.open = 0
+	r.prevHashes = nil
+	r.groupStart = 0
 }
 
-func (r *reading) noteDamage(f *file, goesOn bool, l auditlog.Line, err error) {
-	r.before = nil
-	r.open = 0
-	if goesOn {
-		r.damage[len(r.damage)-1].last++
+// addCorruption notes a record that does not parse or, if err is nil, belongs to another stream. Consecutive corrupt
+// records form one range.
+func (r *streamVerifier) addCorruption(f *scannedFile, extendsPrevious bool, rec auditlog.Line, err error) {
+	r.prevHashes = nil
+	r.groupStart = 0
+	if extendsPrevious {
+		r.corrupt[len(r.corrupt)-1].last++
 		return
 	}
-	d := damage{span{r.last + 1, r.last + 1}, Changed, "not as it was written", f.Path, r.last}
-	if f.holds.first == 0 {
-		d.span = span{f.First, f.First}
+	d := corruptRange{
+		recordRange: recordRange{r.lastNumber + 1, r.lastNumber + 1},
+		kind:        Changed,
+		text:        "not as it was written",
+		path:        f.Path,
+		after:       r.lastNumber,
+	}
+	if f.records.first == 0 {
+		d.recordRange = recordRange{f.First, f.First}
 	}
 	if err == nil {
-		d.kind, d.text = Foreign, "there stands "+auditlog.ID(l.Stream, l.Number)
+		d.kind = Foreign
+		d.text = "there stands " + auditlog.ID(rec.Stream, rec.Number)
 	} else if errors.Is(err, auditlog.ErrTruncated) {
 		d.kind = Cut
 		d.text = "its end is missing"
 	}
-	r.damage = append(r.damage, d)
+	r.corrupt = append(r.corrupt, d)
 }
 
-// place notes where a sound line stands, and what is known of the hash before it.
-func (r *reading) place(f *file, l auditlog.Line, afterDamage bool) {
-	follows := len(r.runs) > 0 && l.Number == r.last+1
-	if f.holds.first == 0 {
-		f.holds.first = l.Number
-		f.time = l.Time
-		if afterDamage { // more may be gone of the file's beginning
-			if d := &r.damage[len(r.damage)-1]; l.Number > d.last+1 {
-				d.span = span{l.Number - d.count(), l.Number - 1}
+// trackRecord adds a valid record to the current run, or starts a new run if its number does not follow. At the start
+// of a run, the previous hash is known only for record 1 or after a removal.
+func (r *streamVerifier) trackRecord(f *scannedFile, rec auditlog.Line, afterCorrupt bool) {
+	follows := len(r.runs) > 0 && rec.Number == r.lastNumber+1
+	if f.records.first == 0 {
+		f.records.first = rec.Number
+		f.firstTime = rec.Time
+		// Earlier records of the file may be missing too, so number the corrupt text backwards from this record.
+		if afterCorrupt {
+			if d := &r.corrupt[len(r.corrupt)-1]; rec.Number > d.last+1 {
+				d.recordRange = recordRange{rec.Number - d.count(), rec.Number - 1}
 			}
 		}
-		if follows && r.open > 0 {
-			r.fault(Moved, span{r.open, l.Number}, f.Path, "they were written together, and stand in two files")
-			r.before = nil
-			r.open = 0
+		if follows && r.groupStart > 0 {
+			r.addFault(Moved, recordRange{r.groupStart, rec.Number}, f.Path,
+				"they were written together, and stand in two files")
+			r.prevHashes = nil
+			r.groupStart = 0
 		}
 	}
-	removed := r.removedAt(l.Number - 1)
+	startHashes := r.startHashesAfter(rec.Number - 1)
 	if follows {
-		r.runs[len(r.runs)-1].last = l.Number
+		r.runs[len(r.runs)-1].last = rec.Number
 	} else {
-		r.runs = append(r.runs, run{span{l.Number, l.Number}, f.Path, r.last})
-		r.before = removed
-		r.open = 0
+		r.runs = append(r.runs, recordRun{recordRange{rec.Number, rec.Number}, f.Path, r.lastNumber})
+		r.prevHashes = startHashes
+		r.groupStart = 0
 	}
-	if removed != nil {
-		r.times[l.Number] = l.Time
+	if startHashes != nil {
+		r.times[rec.Number] = rec.Time
 	}
-	r.last, f.holds.last = l.Number, l.Number
+	r.lastNumber = rec.Number
+	f.records.last = rec.Number
 }
 
-// removedAt returns the hashes from which a stream may begin behind a line.
-func (r *reading) removedAt(line uint64) (hashes []auditlog.Hash) {
-	if line == 0 {
+// startHashesAfter returns the hashes from which the stream may legitimately start after the given record: the zero
+// hash for record 0, and otherwise the hashes of the removals that end there.
+func (r *streamVerifier) startHashesAfter(number uint64) (hashes []auditlog.Hash) {
+	if number == 0 {
 		return []auditlog.Hash{{}}
 	}
-	for _, m := range r.marks[line] {
+	for _, m := range r.checkpoints[number] {
 		if m.removal != nil {
 			hashes = append(hashes, m.hash)
 		}
@@ -267,31 +314,49 @@ func (r *reading) removedAt(line uint64) (hashes []auditlog.Hash) {
 	return hashes
 }
 
-// endGroup goes on from the hash that the line has, and if that is wrong from the right one too: it may be what was changed.
-func (r *reading) endGroup(f *file, l auditlog.Line, group []byte) {
-	sound := len(r.before) == 0 || slices.ContainsFunc(r.before, func(h auditlog.Hash) bool { return auditlog.GroupHash(h, group) == l.Hash })
-	if sound {
-		r.before = append(r.before[:0], l.Hash)
+// verifyGroup checks the hash of the group that rec ends. After a mismatch, the next group may follow from either the
+// stored hash or the computed one, because the stored hash itself may be what was modified.
+func (r *streamVerifier) verifyGroup(f *scannedFile, rec auditlog.Line, group []byte) {
+	valid := len(r.prevHashes) == 0 || slices.ContainsFunc(r.prevHashes, func(h auditlog.Hash) bool {
+		return auditlog.GroupHash(h, group) == rec.Hash
+	})
+	if valid {
+		r.prevHashes = append(r.prevHashes[:0], rec.Hash)
 	} else {
-		r.before = []auditlog.Hash{l.Hash, auditlog.GroupHash(r.before[0], group)}
-		r.broken++
-		r.fault(Changed, span{r.open, l.Number}, f.Path, "the hash of this group does not follow from its lines and the hash before")
+		r.prevHashes = []auditlog.Hash{rec.Hash, auditlog.GroupHash(r.prevHashes[0], group)}
+		r.brokenGroups++
+		r.addFault(Changed, recordRange{r.groupStart, rec.Number}, f.Path,
+			"the hash of this group does not follow from its lines and the hash before")
 	}
-	r.open = 0
-	r.compare(l.Number, r.before...)
+	r.groupStart = 0
+	r.matchCheckpoints(rec.Number, r.prevHashes...)
 }
 
-// compare notes which checkpoints of a line have its hash.
-func (r *reading) compare(line uint64, hashes ...auditlog.Hash) {
-	for _, m := range r.marks[line] {
+// matchCheckpoints notes, for each checkpoint of the given record, whether it has one of the hashes.
+func (r *streamVerifier) matchCheckpoints(number uint64, hashes ...auditlog.Hash) {
+	for _, m := range r.checkpoints[number] {
 		r.matches[m] = r.matches[m] || slices.Contains(hashes, m.hash)
 	}
 }
 
-func (r *reading) fault(kind Kind, lines span, path, format string, args ...any) {
-	r.findings = append(r.findings, Finding{kind, true, r.stream.String(), lines.first, lines.last, path, fmt.Sprintf(format, args...)})
+func (r *streamVerifier) addFault(kind Kind, records recordRange, path, format string, args ...any) {
+	r.findings = append(r.findings, Finding{
+		Kind:   kind,
+		Fault:  true,
+		Stream: r.stream.String(),
+		First:  records.first,
+		Last:   records.last,
+		File:   path,
+		Text:   fmt.Sprintf(format, args...),
+	})
 }
 
-func (r *reading) note(kind Kind, lines span, format string, args ...any) {
-	r.findings = append(r.findings, Finding{kind, false, r.stream.String(), lines.first, lines.last, "", fmt.Sprintf(format, args...)})
+func (r *streamVerifier) addNote(kind Kind, records recordRange, format string, args ...any) {
+	r.findings = append(r.findings, Finding{
+		Kind:   kind,
+		Stream: r.stream.String(),
+		First:  records.first,
+		Last:   records.last,
+		Text:   fmt.Sprintf(format, args...),
+	})
 }

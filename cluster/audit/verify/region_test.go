@@ -108,9 +108,9 @@ func (r *region) close() *region {
 	return r
 }
 
-// story has packed files, a group of three lines on n2, a report on n3, and a removal on n3. One change on n1 is by who.
+// writeSampleRegion has packed files, a group of three lines on n2, a report on n3, and a removal on n3. One change on n1 is by who.
 // It is moved out of the folder in which it was written, whose name a line has.
-func story(t testing.TB, dir string, seed byte, who string) *region {
+func writeSampleRegion(t testing.TB, dir string, seed byte, who string) *region {
 	defer func() { check(os.RemoveAll(dir)) }()
 	r := newRegion(dir, seed)
 	r.round("alice")
@@ -144,7 +144,7 @@ func (r *region) verify(rounds ...int) *Result {
 	for _, round := range rounds {
 		o.Checkpoints = append(o.Checkpoints, r.kept[round]...)
 	}
-	return verifyFolders(o, r.dir)
+	return verifyDirs(o, r.dir)
 }
 
 // copy is one that a test may spoil.
@@ -155,14 +155,14 @@ func (r *region) copy(t testing.TB) *region {
 	return &c
 }
 
-func linesOf(f auditlog.File) [][]byte { return slices.Collect(bytes.Lines(must(f.Read()))) }
+func recordsOf(f auditlog.File) [][]byte { return slices.Collect(bytes.Lines(must(f.Read()))) }
 
-var packer = must(zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1)))
+var encoder = must(zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1)))
 
-func writeLines(f auditlog.File, lines ...[]byte) {
+func writeRecords(f auditlog.File, lines ...[]byte) {
 	text := slices.Concat(lines...)
 	if f.Packed() {
-		text = packer.EncodeAll(text, nil)
+		text = encoder.EncodeAll(text, nil)
 	}
 	check(os.WriteFile(f.Path, text, 0o600))
 }
@@ -178,7 +178,7 @@ func rehash(files []auditlog.File, edit func(number uint64, line []byte) []byte)
 	var hash auditlog.Hash
 	var group []byte
 	for _, f := range files {
-		lines := linesOf(f)
+		lines := recordsOf(f)
 		for i := range lines {
 			lines[i] = withCRC(edit(f.First+uint64(i), lines[i]))
 			l := must(auditlog.ParseLine(lines[i]))
@@ -189,6 +189,6 @@ func rehash(files []auditlog.File, edit func(number uint64, line []byte) []byte)
 			hash, group = auditlog.GroupHash(hash, append(group, lines[i][:l.HashedBytes]...)), nil
 			lines[i] = withCRC(bytes.Replace(lines[i], []byte(`"hash":"`+l.Hash.String()), []byte(`"hash":"`+hash.String()), 1))
 		}
-		writeLines(f, lines...)
+		writeRecords(f, lines...)
 	}
 }

@@ -11,69 +11,72 @@ import (
 	"meridian/cluster/audit/auditlog"
 )
 
-// MaxFindings is how many a result lists.
+// MaxFindings is the maximum number of findings that a [Result] lists.
 const MaxFindings = 200
 
-// Result is the verdict on some folders.
+// Result is the outcome of a verification. The logs are intact if Faults is zero.
 type Result struct {
-	Key        string    `json:"key"`        // that signs the checkpoints; empty: there are none
-	Checkpoint bool      `json:"checkpoint"` // it is the auditor's; else only the trail's own word
+	Key        string    `json:"key"`        // the checkpoints' public key; empty if there are none
+	Checkpoint bool      `json:"checkpoint"` // the auditor gave checkpoints; otherwise the logs vouch for themselves
 	Streams    []Stream  `json:"streams"`
-	Trimmed    bool      `json:"trimmed"` // changes were removed
+	Trimmed    bool      `json:"trimmed"` // some changes were removed
 	Faults     int       `json:"faults"`
-	Findings   []Finding `json:"findings"` // the faults first
-	Omitted    int       `json:"omitted"`  // findings beyond MaxFindings
+	Findings   []Finding `json:"findings"` // faults first
+	Omitted    int       `json:"omitted"`  // number of findings beyond MaxFindings
 	Records    []Record  `json:"records,omitempty"`
 }
 
-// Stream is what was found of one. Its figures are numbers of lines, and 0 where there is none.
+// StreamResult summarizes one stream. First, Last, Covered and Proved are record numbers, or 0 if there is no such
+// record.
 type Stream struct {
 	Name    string    `json:"name"` // CHAIN/KIND
 	Folder  string    `json:"folder"`
-	First   uint64    `json:"first"` // behind what was removed
+	First   uint64    `json:"first"` // the first record after any removal
 	Last    uint64    `json:"last"`
-	Lines   uint64    `json:"lines"`          // from the one to the other
-	Since   time.Time `json:"since,omitzero"` // of the first
-	Covered uint64    `json:"covered"`        // the last that a checkpoint has the hash of
-	Proved  uint64    `json:"proved"`         // the last that the auditor's has the hash of, with no fault up to there
+	Lines   uint64    `json:"lines"`          // number of records from First to Last
+	Since   time.Time `json:"since,omitzero"` // time of record First
+	Covered uint64    `json:"covered"`        // the last record that matches a checkpoint
+	Proved  uint64    `json:"proved"`         // the last to match the auditor's checkpoint, with no fault before it
 	Faults  int       `json:"faults"`
 	Removed *Removal  `json:"removed,omitempty"`
 	Lost    []Loss    `json:"lost,omitempty"`
 }
 
-// Uncovered is how many last lines no checkpoint covers.
+// Uncovered returns the number of records at the end of the stream that no checkpoint covers.
 func (s *Stream) Uncovered() uint64 { return min(s.Last-min(s.Covered, s.Last), s.Lines) }
 
-// Removal is the signed word that the first lines of a stream are gone.
+// Removal is a signed statement that a stream's records up to Last were deleted.
 type Removal struct {
 	Last  uint64    `json:"last"`
-	Until time.Time `json:"until"` // of that line
-	Time  time.Time `json:"time"`
+	Until time.Time `json:"until"` // time of record Last
+	Time  time.Time `json:"time"`  // when the removal was signed
 	Why   string    `json:"why"`
 }
 
-// Loss is what a node has found at its start. The numbers of lines that are lost were given to others.
+// Loss is a node's report, at startup, that unsynced records may have been lost. Their numbers were reused for later
+// records.
 type Loss struct {
-	Cause string    `json:"cause"` // trail.LostPower or trail.LostTorn
-	After uint64    `json:"after"` // the last line that was whole
-	Seen  uint64    `json:"seen"`  // the last of which something was left
-	Since time.Time `json:"since"` // of line After
-	Until time.Time `json:"until"` // the start
+	Cause string    `json:"cause"` // auditlog.LostPower or auditlog.LostTorn
+	After uint64    `json:"after"` // the last intact record
+	Seen  uint64    `json:"seen"`  // the highest record of which a remnant was found
+	Since time.Time `json:"since"` // time of record After
+	Until time.Time `json:"until"` // time of the startup
 }
 
-// Record is a line that says that a report was recorded.
+// ReportRecord is the audit record of a successful RecordReport request, which logs a report's digest.
 type Record struct {
 	Digest  string    `json:"digest"`
-	Line    string    `json:"line"`
+	Line    string    `json:"line"` // the record's id
 	Time    time.Time `json:"time"`
 	Who     string    `json:"who"`
-	Covered bool      `json:"covered"` // by a checkpoint, in a stream without a fault
-	Proved  bool      `json:"proved"`  // by the auditor's
+	Covered bool      `json:"covered"` // a checkpoint covers it, and its stream has no fault
+	Proved  bool      `json:"proved"`  // the same, with the auditor's checkpoint
 
 	number uint64
 }
 
-// Finding is a fault, or a note.
+// Finding is a fault, which fails the verification, or a note, which does not. First and Last are the records that it
+// concerns.
 type Finding struct {
 	Kind   Kind   `json:"kind"`
 	Fault  bool   `json:"fault"`
@@ -81,48 +84,48 @@ type Finding struct {
 	First  uint64 `json:"first,omitempty"`
 	Last   uint64 `json:"last,omitempty"`
 	File   string `json:"file,omitempty"`
-	Text   string `json:"text"` // fit for a terminal
+	Text   string `json:"text"` // safe to print on a terminal
 }
 
-// Kind is what was found.
+// Kind classifies a [Finding].
 type Kind string
 
-// Faults.
+// Kinds of faults.
 const (
-	Changed     Kind = "changed"     // a line; or one of a group, if its sum was made anew
-	Cut         Kind = "cut"         // a line
-	Inserted    Kind = "inserted"    // text behind the line First
-	Moved       Kind = "moved"       // lines
-	Repeated    Kind = "repeated"    // lines
-	Missing     Kind = "missing"     // lines, files or a chain
-	Foreign     Kind = "foreign"     // lines of another stream
-	Renamed     Kind = "renamed"     // a file
-	Unreadable  Kind = "unreadable"  // a file
-	Rehashed    Kind = "rehashed"    // between the checkpoints of the lines First-1 and Last
-	OtherKey    Kind = "other_key"   // has signed checkpoints
-	Checkpoints Kind = "checkpoints" // the file, or one in a line
-	Disorder    Kind = "disorder"    // too much of it to go on
-	Unproved    Kind = "unproved"    // the auditor's checkpoint is of lines that were removed; a fault only for changes
+	Changed     Kind = "changed"     // a record was modified, or a group does not match its hash
+	Cut         Kind = "cut"         // a record is truncated
+	Inserted    Kind = "inserted"    // text was inserted after record First
+	Moved       Kind = "moved"       // records are out of order
+	Repeated    Kind = "repeated"    // records appear twice
+	Missing     Kind = "missing"     // records, files or a chain are missing
+	Foreign     Kind = "foreign"     // records belong to another stream
+	Renamed     Kind = "renamed"     // a file's name does not match its content
+	Unreadable  Kind = "unreadable"  // a file cannot be read
+	Rehashed    Kind = "rehashed"    // hashes were recomputed between the checkpoints at First-1 and Last
+	OtherKey    Kind = "other_key"   // checkpoints are signed by another key
+	Checkpoints Kind = "checkpoints" // the CHECKPOINTS file or a logged checkpoint is invalid
+	Disorder    Kind = "disorder"    // the stream has too many breaks to be read further
+	Unproved    Kind = "unproved"    // the auditor's checkpoint covers only removed records; a note for uses
 )
 
-// Notes.
+// Kinds of notes.
 const (
-	Removed  Kind = "removed"  // by a signed removal; a fault for changes that went for another reason than their age
-	Leftover Kind = "leftover" // lines that were removed and are there, but lead to no others
-	Torn     Kind = "torn"     // the last write
+	Removed  Kind = "removed"  // a signed removal; a fault if changes were removed for a reason other than age
+	Leftover Kind = "leftover" // removed records that are still present, but cannot be verified
+	Torn     Kind = "torn"     // the last write is incomplete
 	Lost     Kind = "lost"     // see Loss
-	Resumed  Kind = "resumed"  // after an error of the disk
-	Began    Kind = "began"    // a chain, since the one before was damaged or had gone back
-	Later    Kind = "later"    // lines that were written after their folder was copied
-	Absent   Kind = "absent"   // a chain that was not given
-	Stray    Kind = "stray"    // a file that is none of a trail
+	Resumed  Kind = "resumed"  // writing resumed after a disk error
+	Began    Kind = "began"    // a new chain replaced one that was, for example, corrupt or rolled back
+	Later    Kind = "later"    // records were written after the directory was copied
+	Absent   Kind = "absent"   // a known chain is not in the given directories
+	Stray    Kind = "stray"    // a file is not part of an audit log
 )
 
-// String is the finding in one line.
+// String formats the finding as one line.
 func (f Finding) String() string {
 	where := f.Stream
 	if f.First > 0 {
-		where += " " + span{f.First, f.Last}.String()
+		where += " " + recordRange{f.First, f.Last}.String()
 	}
 	if f.File != "" && where == "" {
 		where = printable(f.File)
@@ -132,9 +135,10 @@ func (f Finding) String() string {
 	return fmt.Sprintf("%s: %s: %s", f.Kind, where, f.Text)
 }
 
-func (f *Finding) has(line uint64) bool { return f.First <= line && line <= f.Last }
+func (f *Finding) covers(number uint64) bool { return f.First <= number && number <= f.Last }
 
-// add counts findings, and lists those that there is room for.
+// add counts the findings and inserts them by importance: faults, then notes about removals, then other notes. The
+// least important are dropped beyond MaxFindings.
 func (r *Result) add(findings ...Finding) {
 	for _, f := range findings {
 		f.Text = printable(f.Text)
@@ -145,7 +149,7 @@ func (r *Result) add(findings ...Finding) {
 		if f.Fault {
 			at = min(r.Faults, at)
 			r.Faults++
-		} else if f.Kind == Removed || f.Kind == Unproved { // no flood of other notes may hide them
+		} else if f.Kind == Removed || f.Kind == Unproved { // other notes must not crowd these out
 			at = min(r.Faults, at)
 		}
 		r.Findings = slices.Insert(r.Findings, at, f)
@@ -156,7 +160,7 @@ func (r *Result) add(findings ...Finding) {
 	}
 }
 
-// printable escapes a text with something in it that a terminal would act on.
+// printable escapes text if it contains characters that a terminal would interpret.
 func printable(text string) string {
 	if !strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) || r == unicode.ReplacementChar }) {
 		return text
@@ -165,4 +169,4 @@ func printable(text string) string {
 	return quoted[1 : len(quoted)-1]
 }
 
-func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }

@@ -17,56 +17,58 @@ import (
 	"meridian/cluster/audit/auditlog"
 )
 
-// holder is a place where checkpoints are kept. Whoever makes hashes anew may have got at some, and not at others.
-type holder struct {
-	chain string // empty: the auditor
-	file  bool   // its CHECKPOINTS, not its lines
+// checkpointSource is a place where a checkpoint was found. An attacker who rewrites a log may have reached some
+// sources but not others.
+type checkpointSource struct {
+	chain  string // empty for the auditor
+	isFile bool   // the chain's CHECKPOINTS file, rather than its records
 }
 
-var auditor holder
+// auditor is the source of the checkpoints in [Options].
+var auditor checkpointSource
 
-func (h holder) String() string {
+func (source checkpointSource) String() string {
 	switch {
-	case h == auditor:
+	case source == auditor:
 		return "your checkpoint"
-	case h.file:
-		return h.chain + "/" + auditlog.CheckpointsFile
+	case source.isFile:
+		return source.chain + "/" + auditlog.CheckpointsFile
 	}
-	return "the lines of " + h.chain
+	return "the lines of " + source.chain
 }
 
-// mark is a checkpoint or a removal, without its text.
-type mark struct {
+// knownCheckpoint is a checkpoint or removal without its note, together with the places where it was found.
+type knownCheckpoint struct {
 	stream  auditlog.Stream
-	line    uint64
+	record  uint64 // number of the last record covered
 	hash    auditlog.Hash
 	time    time.Time
 	key     string
-	removal *Removal
-	holders []holder
+	removal *Removal // nil unless it is a removal
+	sources []checkpointSource
 }
 
-// marks are those of a stream, by their lines.
-type marks map[uint64][]*mark
+// streamCheckpoints is the checkpoints of one stream, by record number.
+type streamCheckpoints map[uint64][]*knownCheckpoint
 
-func anyMark(*mark) bool    { return true }
-func auditors(m *mark) bool { return slices.Contains(m.holders, auditor) }
+func anyCheckpoint(*knownCheckpoint) bool   { return true }
+func isFromAuditor(m *knownCheckpoint) bool { return slices.Contains(m.sources, auditor) }
 
-// last returns the highest line of some.
-func (ms marks) last(of func(*mark) bool) (last uint64) {
-	for line, at := range ms {
-		if line > last && slices.ContainsFunc(at, of) {
-			last = line
+// lastRecord returns the highest record number that has a matching checkpoint, or 0.
+func (ms streamCheckpoints) lastRecord(match func(*knownCheckpoint) bool) (last uint64) {
+	for number, checkpoints := range ms {
+		if number > last && slices.ContainsFunc(checkpoints, match) {
+			last = number
 		}
 	}
 	return last
 }
 
-// removals returns those that end in a span, in the order of their lines.
-func (ms marks) removals(in span) (removals []*Removal) {
-	for line, at := range ms {
-		for _, m := range at {
-			if m.removal != nil && in.first <= line && line <= in.last {
+// removals returns the removals that end within a range, in record order.
+func (ms streamCheckpoints) removals(in recordRange) (removals []*Removal) {
+	for number, checkpoints := range ms {
+		for _, m := range checkpoints {
+			if m.removal != nil && in.first <= number && number <= in.last {
 				removals = append(removals, m.removal)
 			}
 		}
@@ -75,75 +77,92 @@ func (ms marks) removals(in span) (removals []*Removal) {
 	return removals
 }
 
-// removalIn returns the last of them, or nil.
-func (ms marks) removalIn(s span) *Removal {
+// lastRemovalIn returns the last removal that ends within a range, or nil.
+func (ms streamCheckpoints) lastRemovalIn(s recordRange) *Removal {
 	if removals := ms.removals(s); len(removals) > 0 {
 		return removals[len(removals)-1]
 	}
 	return nil
 }
 
+// finding returns the finding for a removal. It is a fault if changes were removed for a reason other than retention.
 func (r *Removal) finding(s auditlog.Stream) Finding {
 	return Finding{
-		Kind: Removed, Fault: s.Kind == auditlog.Changes && r.Why != auditlog.RemovedByKeep, Stream: s.String(), First: 1, Last: r.Last,
-		Text: fmt.Sprintf("written until %s, removed at %s (%s)", stamp(r.Until), stamp(r.Time), r.Why),
+		Kind:   Removed,
+		Fault:  s.Kind == auditlog.Changes && r.Why != auditlog.RemovedByKeep,
+		Stream: s.String(),
+		First:  1,
+		Last:   r.Last,
+		Text:   fmt.Sprintf("written until %s, removed at %s (%s)", formatTime(r.Until), formatTime(r.Time), r.Why),
 	}
 }
 
-// signed is all checkpoints that were found.
-type signed struct {
-	notes   map[[sha256.Size]byte]*mark
-	streams map[auditlog.Stream]marks
-	newest  map[string]auditlog.Checkpoint // by key
+// checkpointIndex holds all checkpoints that were found.
+type checkpointIndex struct {
+	notes   map[[sha256.Size]byte]*knownCheckpoint // by the hash of the note
+	streams map[auditlog.Stream]streamCheckpoints
+	newest  map[string]auditlog.Checkpoint // by signing key
 }
 
-func newSigned() *signed {
-	return &signed{notes: map[[sha256.Size]byte]*mark{}, streams: map[auditlog.Stream]marks{}, newest: map[string]auditlog.Checkpoint{}}
+func newCheckpointIndex() *checkpointIndex {
+	return &checkpointIndex{
+		notes:   map[[sha256.Size]byte]*knownCheckpoint{},
+		streams: map[auditlog.Stream]streamCheckpoints{},
+		newest:  map[string]auditlog.Checkpoint{},
+	}
 }
 
-func (s *signed) hold(h holder, c auditlog.Checkpoint) {
+// add indexes a verified checkpoint unless it is already known, and notes its source.
+func (s *checkpointIndex) add(source checkpointSource, c auditlog.Checkpoint) {
 	id := sha256.Sum256([]byte(c.Note))
 	if s.notes[id] == nil {
-		// The texts of a checkpoint point into its note, which is not to stay.
+		// Intern the strings. They alias the note, and would keep all of it in memory.
 		c.Stream.Chain = unique.Make(c.Stream.Chain).Value()
-		m := &mark{stream: c.Stream, line: c.Lines, hash: c.Hash, time: c.Time, key: unique.Make(c.Key).Value()}
+		m := &knownCheckpoint{
+			stream: c.Stream,
+			record: c.Lines,
+			hash:   c.Hash,
+			time:   c.Time,
+			key:    unique.Make(c.Key).Value(),
+		}
 		if c.Removed != "" {
 			m.removal = &Removal{Last: c.Lines, Until: c.Until, Time: c.Time, Why: c.Removed}
 		} else if !c.Time.Before(s.newest[c.Key].Time) {
 			s.newest[m.key] = c
 		}
 		if s.streams[c.Stream] == nil {
-			s.streams[c.Stream] = marks{}
+			s.streams[c.Stream] = streamCheckpoints{}
 		}
-		s.notes[id], s.streams[c.Stream][c.Lines] = m, append(s.streams[c.Stream][c.Lines], m)
+		s.notes[id] = m
+		s.streams[c.Stream][c.Lines] = append(s.streams[c.Stream][c.Lines], m)
 	}
-	s.notes[id].heldBy(h)
+	s.notes[id].addSource(source)
 }
 
-func (m *mark) heldBy(h holder) {
-	if !slices.Contains(m.holders, h) {
-		m.holders = append(m.holders, h)
+func (m *knownCheckpoint) addSource(source checkpointSource) {
+	if !slices.Contains(m.sources, source) {
+		m.sources = append(m.sources, source)
 	}
 }
 
-// holdNote checks a signature only the first time that it comes.
-func (s *signed) holdNote(h holder, note string) error {
+// addNote is like add for an unparsed note. It verifies the signature only the first time that it sees the note.
+func (s *checkpointIndex) addNote(source checkpointSource, note string) error {
 	if m := s.notes[sha256.Sum256([]byte(note))]; m != nil {
-		m.heldBy(h)
+		m.addSource(source)
 		return nil
 	}
 	c, err := auditlog.ParseCheckpoint(note)
 	if err == nil {
-		s.hold(h, c)
+		s.add(source, c)
 	}
 	return err
 }
 
-// commonKey returns the key that most checkpoints have.
-func (s *signed) commonKey() (key string) {
+// mostCommonKey returns the key that signed the most checkpoints, counting each source of a checkpoint.
+func (s *checkpointIndex) mostCommonKey() (key string) {
 	counts := map[string]int{}
 	for _, m := range s.notes {
-		counts[m.key] += len(m.holders)
+		counts[m.key] += len(m.sources)
 	}
 	for _, k := range slices.Sorted(maps.Keys(counts)) {
 		if counts[k] > counts[key] {
@@ -153,28 +172,30 @@ func (s *signed) commonKey() (key string) {
 	return key
 }
 
-// keepOnly drops the checkpoints of other keys, and names who holds some.
-func (s *signed) keepOnly(key string) (findings []Finding) {
-	texts := map[Finding]bool{}
+// dropOtherKeys removes the checkpoints that key did not sign, and returns a fault for each chain that contained any.
+func (s *checkpointIndex) dropOtherKeys(key string) (findings []Finding) {
+	distinct := map[Finding]bool{}
 	for id, m := range s.notes {
 		if m.key == key {
 			continue
 		}
-		for _, h := range m.holders {
-			texts[Finding{Kind: OtherKey, Fault: true, Stream: h.chain, Text: "it holds checkpoints of another key, " + m.key}] = true
+		for _, source := range m.sources {
+			text := "it holds checkpoints of another key, " + m.key
+			distinct[Finding{Kind: OtherKey, Fault: true, Stream: source.chain, Text: text}] = true
 		}
 		ms := s.streams[m.stream]
-		ms[m.line] = slices.DeleteFunc(ms[m.line], func(other *mark) bool { return other == m })
-		if len(ms[m.line]) == 0 {
-			delete(ms, m.line)
+		ms[m.record] = slices.DeleteFunc(ms[m.record], func(other *knownCheckpoint) bool { return other == m })
+		if len(ms[m.record]) == 0 {
+			delete(ms, m.record)
 		}
 		delete(s.notes, id)
 	}
-	return slices.SortedFunc(maps.Keys(texts), func(a, b Finding) int { return cmp.Compare(a.String(), b.String()) })
+	return slices.SortedFunc(maps.Keys(distinct), func(a, b Finding) int { return cmp.Compare(a.String(), b.String()) })
 }
 
-// gather takes the checkpoints of a chain: those of its lines first, for a node saves one before it gives it a line.
-func (v *verifier) gather(ctx context.Context, c *chain) error {
+// collectCheckpoints is the first pass over a chain: it indexes the checkpoints in the records and in CHECKPOINTS. It
+// reads the records first. A node saves a checkpoint before logging it, so in that order the file is never behind.
+func (v *verifier) collectCheckpoints(ctx context.Context, c *chainDir) error {
 	files, err := allFiles(c.dir)
 	if err != nil {
 		return err
@@ -183,30 +204,41 @@ func (v *verifier) gather(ctx context.Context, c *chain) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		text, _ := f.Read() // the second reading names what is damaged
+		text, _ := f.Read() // the second pass reports unreadable files
 		for raw := range bytes.Lines(text) {
 			if !bytes.Contains(raw, []byte(`"note":"`)) {
 				continue
 			}
-			l, _ := auditlog.ParseLine(raw)
-			if note, ok := l.Body.Note(); ok && l.Stream.Chain == c.name {
-				if err := v.signed.holdNote(holder{chain: c.name}, note); err != nil && len(c.forged) < maxDisorder {
-					c.forged = append(c.forged, Finding{Checkpoints, true, l.Stream.String(), l.Number, l.Number, f.Path, err.Error()})
+			rec, _ := auditlog.ParseLine(raw)
+			if note, ok := rec.Body.Note(); ok && rec.Stream.Chain == c.name {
+				err := v.index.addNote(checkpointSource{chain: c.name}, note)
+				if err != nil && len(c.forged) < maxBreaks {
+					c.forged = append(c.forged, Finding{
+						Kind:   Checkpoints,
+						Fault:  true,
+						Stream: rec.Stream.String(),
+						First:  rec.Number,
+						Last:   rec.Number,
+						File:   f.Path,
+						Text:   err.Error(),
+					})
 				}
 			}
 		}
 	}
-	if problem := v.gatherFile(c); problem != "" {
-		v.result.add(Finding{Kind: Checkpoints, Fault: true, File: filepath.Join(c.dir, auditlog.CheckpointsFile), Text: problem})
+	if problem := v.collectFromFile(c); problem != "" {
+		path := filepath.Join(c.dir, auditlog.CheckpointsFile)
+		v.result.add(Finding{Kind: Checkpoints, Fault: true, File: path, Text: problem})
 	}
 	return nil
 }
 
-// gatherFile takes those of CHECKPOINTS, and returns what is wrong with it.
-func (v *verifier) gatherFile(c *chain) (problem string) {
+// collectFromFile indexes the checkpoints in a chain's CHECKPOINTS file. It returns a description of any problem with
+// the file, or "".
+func (v *verifier) collectFromFile(c *chainDir) (problem string) {
 	all, err := auditlog.ReadCheckpoints(c.dir)
 	for _, held := range all {
-		v.signed.hold(holder{c.name, true}, held)
+		v.index.add(checkpointSource{c.name, true}, held)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return "the file is missing"
@@ -214,27 +246,28 @@ func (v *verifier) gatherFile(c *chain) (problem string) {
 		return "the file is not as it was written: " + err.Error()
 	}
 	for _, kind := range auditlog.Kinds {
-		ms := v.signed.streams[auditlog.Stream{Chain: c.name, Kind: kind}]
-		last := func(h holder) uint64 {
-			return ms.last(func(m *mark) bool { return m.removal == nil && slices.Contains(m.holders, h) })
+		ms := v.index.streams[auditlog.Stream{Chain: c.name, Kind: kind}]
+		last := func(source checkpointSource) uint64 {
+			return ms.lastRecord(func(m *knownCheckpoint) bool { return m.removal == nil && slices.Contains(m.sources, source) })
 		}
-		if last(holder{c.name, true}) == 0 && last(holder{c.name, false}) > 0 {
+		if last(checkpointSource{c.name, true}) == 0 && last(checkpointSource{c.name, false}) > 0 {
 			return fmt.Sprintf("the checkpoint of its own %s was taken out", kind)
 		}
 	}
 	return ""
 }
 
-// gatherRemovals takes those that a running node has signed since. Its newest chain has them for the former ones too.
-func (v *verifier) gatherRemovals(s auditlog.Stream) {
+// collectNewRemovals indexes the removals from s that a running node has signed since the first pass. It reads all
+// chains of the node, because the newest chain holds the removals of the earlier ones.
+func (v *verifier) collectNewRemovals(s auditlog.Stream) {
 	for _, c := range v.chains {
 		if auditlog.NodeOf(c.name) != auditlog.NodeOf(s.Chain) {
 			continue
 		}
-		all, _ := auditlog.ReadCheckpoints(c.dir) // gatherFile has said so
+		all, _ := auditlog.ReadCheckpoints(c.dir) // collectFromFile has reported any error
 		for _, held := range all {
 			if held.Removed != "" && held.Stream == s && held.Key == v.result.Key {
-				v.signed.hold(holder{c.name, true}, held)
+				v.index.add(checkpointSource{c.name, true}, held)
 			}
 		}
 	}

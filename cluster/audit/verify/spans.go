@@ -7,70 +7,74 @@ import (
 	"slices"
 )
 
-// span is the lines from one to another.
-type span struct{ first, last uint64 }
+// recordRange is an inclusive range of record numbers.
+type recordRange struct{ first, last uint64 }
 
-func (s span) count() uint64 { return s.last + 1 - s.first }
+func (s recordRange) count() uint64 { return s.last + 1 - s.first }
 
-func (s span) String() string {
+func (s recordRange) String() string {
 	if s.first == s.last {
 		return fmt.Sprintf("line %d", s.first)
 	}
 	return fmt.Sprintf("lines %d-%d", s.first, s.last)
 }
 
-// gaps are the lines that were not found yet, in their order. The last has no end.
-type gaps []span
+// missingRanges is the sorted ranges of records that have not been found yet. The last range is open-ended.
+type missingRanges []recordRange
 
-func allLines() gaps { return gaps{{1, math.MaxUint64 - 1}} }
+func allMissing() missingRanges { return missingRanges{{1, math.MaxUint64 - 1}} }
 
-// fill takes a span out, and returns its parts that were still wanted, and the others.
-func (g *gaps) fill(s span) (wanted, twice []span) {
-	var left gaps
+// fill marks the records of s as found. It returns the parts of s that were missing, and the parts that had already
+// been found.
+func (g *missingRanges) fill(s recordRange) (filled, duplicates []recordRange) {
+	var remaining missingRanges
 	next := s.first
 	for _, gap := range *g {
-		both := span{max(gap.first, s.first), min(gap.last, s.last)}
-		if both.first > both.last {
-			left = append(left, gap)
+		overlap := recordRange{max(gap.first, s.first), min(gap.last, s.last)}
+		if overlap.first > overlap.last {
+			remaining = append(remaining, gap)
 			continue
 		}
-		if gap.first < both.first {
-			left = append(left, span{gap.first, both.first - 1})
+		if gap.first < overlap.first {
+			remaining = append(remaining, recordRange{gap.first, overlap.first - 1})
 		}
-		if both.last < gap.last {
-			left = append(left, span{both.last + 1, gap.last})
+		if overlap.last < gap.last {
+			remaining = append(remaining, recordRange{overlap.last + 1, gap.last})
 		}
-		if next < both.first {
-			twice = append(twice, span{next, both.first - 1})
+		if next < overlap.first {
+			duplicates = append(duplicates, recordRange{next, overlap.first - 1})
 		}
-		wanted = append(wanted, both)
-		next = both.last + 1
+		filled = append(filled, overlap)
+		next = overlap.last + 1
 	}
-	*g = left
+	*g = remaining
 	if next <= s.last {
-		twice = append(twice, span{next, s.last})
+		duplicates = append(duplicates, recordRange{next, s.last})
 	}
-	return wanted, twice
+	return filled, duplicates
 }
 
-// once parts runs into the lines that count and those that are there again. Of two, that in the longer run counts.
-func (g *gaps) once(runs []run) (once, again []run) {
+// deduplicate marks the runs as found, and splits them into first occurrences and repetitions. If a record is in two
+// runs, the longer run has the first occurrence. unique keeps the order of runs.
+func (g *missingRanges) deduplicate(runs []recordRun) (unique, repeated []recordRun) {
 	order := make([]int, len(runs))
 	for i := range order {
 		order[i] = i
 	}
 	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(runs[b].count(), runs[a].count()) })
-	parts := make([][]run, len(runs))
+	parts := make([][]recordRun, len(runs))
 	for _, i := range order {
-		wanted, twice := g.fill(runs[i].span)
-		parts[i], again = runs[i].parts(wanted), append(again, runs[i].parts(twice)...)
+		filled, duplicates := g.fill(runs[i].recordRange)
+		parts[i] = runs[i].split(filled)
+		repeated = append(repeated, runs[i].split(duplicates)...)
 	}
-	return slices.Concat(parts...), again
+	return slices.Concat(parts...), repeated
 }
 
-func (r run) parts(spans []span) (parts []run) {
+// split returns the parts of the run that the given subranges select.
+func (r recordRun) split(spans []recordRange) (parts []recordRun) {
 	for _, s := range spans {
-		part := run{s, r.path, r.after}
+		part := recordRun{s, r.path, r.after}
 		if s.first > r.first {
 			part.after = s.first - 1
 		}
@@ -79,16 +83,19 @@ func (r run) parts(spans []span) (parts []run) {
 	return parts
 }
 
-// moved returns the fewest lines without which the runs are in order.
-func moved(runs []run) (out []run) {
-	weight := make([]uint64, len(runs))
-	before := make([]int, len(runs)) // of the heaviest order that ends in each
+// findMoved returns the runs that are out of order. It keeps the ascending subsequence with the most records, so that
+// as few records as possible are reported.
+func findMoved(runs []recordRun) (out []recordRun) {
+	weight := make([]uint64, len(runs)) // records in the best subsequence that ends with each run
+	previous := make([]int, len(runs))  // the preceding run of that subsequence, or -1
 	best := -1
 	for i, r := range runs {
-		weight[i], before[i] = r.count(), -1
+		weight[i] = r.count()
+		previous[i] = -1
 		for j := range i {
 			if runs[j].last < r.first && weight[j]+r.count() > weight[i] {
-				weight[i], before[i] = weight[j]+r.count(), j
+				weight[i] = weight[j] + r.count()
+				previous[i] = j
 			}
 		}
 		if best < 0 || weight[i] > weight[best] {
@@ -97,7 +104,7 @@ func moved(runs []run) (out []run) {
 	}
 	for i, r := range slices.Backward(runs) {
 		if i == best {
-			best = before[i]
+			best = previous[i]
 		} else {
 			out = append(out, r)
 		}

@@ -12,105 +12,111 @@ import (
 	"meridian/cluster/audit/auditlog"
 )
 
-// Options are what the auditor brings.
+// Options is the auditor's input to a verification.
 type Options struct {
-	Checkpoints []auditlog.Checkpoint // that were kept elsewhere
-	Reports     []string              // SHA-256 in lower-case hex, whose records are looked for
-	Now         time.Time             // by the auditor's clock
+	Checkpoints []auditlog.Checkpoint // checkpoints that the auditor has kept outside the region
+	Reports     []string              // SHA-256 digests, in lower-case hex, of reports to look for
+	Now         time.Time             // the auditor's clock
 }
 
-// Why there is no verdict.
+// Errors that prevent a verification.
 var (
 	ErrNoTrail = errors.New("no audit trail is in it or below it")
 	ErrTwice   = errors.New("a chain is given twice")
 	ErrKeys    = errors.New("the checkpoints that are given are signed by different keys")
 )
 
-// Folders verifies the trails of one region. A folder is that of a chain, or any above it. What is wrong with a trail is no error.
-func Folders(ctx context.Context, folders []string, o Options) (*Result, error) {
-	chains, err := findChains(folders)
+// Dirs verifies the audit logs of one region. Each directory may be a chain's directory or any ancestor of it. Problems
+// with the logs are returned as findings in the result, not as an error.
+func Folders(ctx context.Context, dirs []string, o Options) (*Result, error) {
+	chains, err := findChains(dirs)
 	if err != nil {
 		return nil, err
 	}
-	v := &verifier{Options: o, chains: chains, signed: newSigned()}
+	v := &verifier{Options: o, chains: chains, index: newCheckpointIndex()}
 	v.result = Result{Checkpoint: len(o.Checkpoints) > 0, Streams: []Stream{}, Findings: []Finding{}}
 	for _, c := range o.Checkpoints {
 		if c.Key != o.Checkpoints[0].Key {
 			return nil, ErrKeys
 		}
-		v.signed.hold(auditor, c)
+		v.index.add(auditor, c)
 		v.result.Key = c.Key
 	}
 	for _, c := range chains {
-		if err := v.gather(ctx, c); err != nil {
+		if err := v.collectCheckpoints(ctx, c); err != nil {
 			return nil, err
 		}
 	}
-	v.result.Key = cmp.Or(v.result.Key, v.signed.commonKey())
-	v.result.add(v.signed.keepOnly(v.result.Key)...)
+	v.result.Key = cmp.Or(v.result.Key, v.index.mostCommonKey())
+	v.result.add(v.index.dropOtherKeys(v.result.Key)...)
 	for _, c := range chains {
 		if err := v.verifyChain(ctx, c); err != nil {
 			return nil, err
 		}
 	}
-	v.judgeAbsent()
+	v.checkAbsentChains()
 	return &v.result, nil
 }
 
+// verifier holds the state of one call to Dirs.
 type verifier struct {
 	Options
-	chains []*chain
-	signed *signed
+	chains []*chainDir
+	index  *checkpointIndex
 	result Result
 }
 
-func (v *verifier) verifyChain(ctx context.Context, c *chain) error {
+// verifyChain is the second pass over a chain. It verifies both streams and adds the outcome to the result.
+func (v *verifier) verifyChain(ctx context.Context, c *chainDir) error {
 	for _, kind := range auditlog.Kinds {
-		r, err := v.read(ctx, c, kind)
+		r, err := v.readStream(ctx, c, kind)
 		if err != nil {
 			return err
 		}
-		stream := r.judge()
+		stream := r.finish()
 		v.result.Streams = append(v.result.Streams, stream)
 		v.result.add(r.findings...)
-		for _, record := range r.records {
-			sound := stream.Faults == 0 && record.number >= stream.First
-			record.Covered = sound && record.number <= stream.Covered
-			record.Proved = sound && record.number <= stream.Proved
+		for _, record := range r.reportRecords {
+			valid := stream.Faults == 0 && record.number >= stream.First
+			record.Covered = valid && record.number <= stream.Covered
+			record.Proved = valid && record.number <= stream.Proved
 			v.result.Records = append(v.result.Records, record)
 		}
 	}
-	strays, err := c.strays()
-	v.result.add(strays...)
+	unknown, err := c.unknownFiles()
+	v.result.add(unknown...)
 	return err
 }
 
-// judgeAbsent names the streams that have checkpoints and no folder.
-func (v *verifier) judgeAbsent() {
+// checkAbsentChains reports the streams that have checkpoints but no directory. That is a fault if the auditor's
+// checkpoint covers the stream, or if it is a member's current chain and the logs of several nodes were given.
+func (v *verifier) checkAbsentChains() {
 	given := map[string]bool{}
 	nodes := map[string]bool{}
 	for _, c := range v.chains {
-		given[c.name], nodes[auditlog.NodeOf(c.name)] = true, true
+		given[c.name] = true
+		nodes[auditlog.NodeOf(c.name)] = true
 	}
-	streams := slices.SortedFunc(maps.Keys(v.signed.streams), func(a, b auditlog.Stream) int { return cmp.Compare(a.String(), b.String()) })
-	members := v.signed.newest[v.result.Key].Members
+	byName := func(a, b auditlog.Stream) int { return cmp.Compare(a.String(), b.String()) }
+	streams := slices.SortedFunc(maps.Keys(v.index.streams), byName)
+	members := v.index.newest[v.result.Key].Members
 	for _, s := range streams {
-		marks := v.signed.streams[s]
-		if given[s.Chain] || len(marks) == 0 {
+		checkpoints := v.index.streams[s]
+		if given[s.Chain] || len(checkpoints) == 0 {
 			continue
 		}
-		f := Finding{Kind: Absent, Stream: s.String(), First: 1, Last: marks.last(anyMark)}
-		if removal := marks.removalIn(span{1, f.Last}); removal != nil {
+		f := Finding{Kind: Absent, Stream: s.String(), First: 1, Last: checkpoints.lastRecord(anyCheckpoint)}
+		if removal := checkpoints.lastRemovalIn(recordRange{1, f.Last}); removal != nil {
 			v.result.add(removal.finding(s))
-			v.result.add(v.unproved(s, removal.Last)...)
+			v.result.add(v.checkUnproved(s, removal.Last)...)
 			f.First = removal.Last + 1
 			if f.First > f.Last {
 				continue
 			}
 		}
-		current := slices.Contains(members, auditlog.NodeOf(s.Chain)) && !replaced(s.Chain, streams)
+		current := slices.Contains(members, auditlog.NodeOf(s.Chain)) && !isSuperseded(s.Chain, streams)
 		switch {
-		case marks.last(auditors) >= f.First:
+		case checkpoints.lastRecord(isFromAuditor) >= f.First:
 			f.Kind = Missing
 			f.Fault = true
 			f.Text = "your checkpoint names this chain, and no folder has it"
@@ -121,23 +127,27 @@ func (v *verifier) judgeAbsent() {
 		case current:
 			f.Text = "the folder of this node is not given"
 		default:
-			f.Text = "this chain has ended, and no folder has it: it was lost or replaced with its disk, or is not given"
+			f.Text = "this chain has ended, and no folder has it: " +
+				"it was lost or replaced with its disk, or is not given"
 		}
 		v.result.add(f)
 	}
 }
 
-// replaced reports whether the node of a chain has a later one.
-func replaced(chain string, among []auditlog.Stream) bool {
+// isSuperseded reports whether one of the streams belongs to a later chain of the same node.
+func isSuperseded(chain string, among []auditlog.Stream) bool {
 	return slices.ContainsFunc(among, func(s auditlog.Stream) bool {
-		return auditlog.NodeOf(s.Chain) == auditlog.NodeOf(chain) && auditlog.Begun(s.Chain).After(auditlog.Begun(chain))
+		return auditlog.NodeOf(s.Chain) == auditlog.NodeOf(chain) &&
+			auditlog.Begun(s.Chain).After(auditlog.Begun(chain))
 	})
 }
 
-// unproved names the auditor's checkpoints of lines that are removed. Whoever has the key can sign a removal, and write what he likes
-// behind it or in a new chain. That must not pass for changes, unless all of the chain is gone and the auditor's own checkpoint of it is
-// older than changes are kept by default.
-func (v *verifier) unproved(s auditlog.Stream, removed uint64) (findings []Finding) {
+// checkUnproved reports an auditor's checkpoint that covers only removed records, and so proves nothing. An attacker
+// with the signing key could sign a removal, and then write anything after it or in a new chain.
+//
+// For changes this is a fault, unless the whole stream is removed and the auditor's checkpoint is older than the
+// default retention.
+func (v *verifier) checkUnproved(s auditlog.Stream, removed uint64) (findings []Finding) {
 	var last auditlog.Checkpoint
 	for _, c := range v.Checkpoints {
 		if c.Stream == s && c.Removed == "" && c.Lines <= removed && c.Lines > last.Lines {
@@ -147,9 +157,15 @@ func (v *verifier) unproved(s auditlog.Stream, removed uint64) (findings []Findi
 	if last.Lines == 0 {
 		return nil
 	}
-	expired := v.signed.streams[s].last(anyMark) <= removed && v.Now.Sub(last.Time) > auditlog.DefaultKeepChanges
+	expired := v.index.streams[s].lastRecord(anyCheckpoint) <= removed &&
+		v.Now.Sub(last.Time) > auditlog.DefaultKeepChanges
 	return []Finding{{
-		Kind: Unproved, Fault: s.Kind == auditlog.Changes && !expired, Stream: s.String(), First: 1, Last: last.Lines,
-		Text: fmt.Sprintf("all that your checkpoint covers is removed: it proves nothing of what follows line %d", removed),
+		Kind:   Unproved,
+		Fault:  s.Kind == auditlog.Changes && !expired,
+		Stream: s.String(),
+		First:  1,
+		Last:   last.Lines,
+		Text: fmt.Sprintf("all that your checkpoint covers is removed: it proves nothing of what follows line %d",
+			removed),
 	}}
 }

@@ -17,7 +17,7 @@ import (
 	"meridian/cluster/audit/auditlog"
 )
 
-func verifyFolders(o Options, folders ...string) *Result {
+func verifyDirs(o Options, folders ...string) *Result {
 	return must(Folders(context.Background(), folders, o))
 }
 
@@ -70,19 +70,19 @@ func TestEveryLineIsNamed(t *testing.T) {
 		t.Skip("slow and sequential")
 	}
 	t.Parallel()
-	r := story(t, t.TempDir(), 1, "alice")
+	r := writeSampleRegion(t, t.TempDir(), 1, "alice")
 	grouped := 0
 	eachFile(r, func(stream string, files []auditlog.File, at int) {
 		f := files[at]
-		lines := linesOf(f)
-		defer writeLines(f, lines...)
+		lines := recordsOf(f)
+		defer writeRecords(f, lines...)
 		node := filepath.Dir(f.Path)
-		group := span{f.First, 0}
+		group := recordRange{f.First, 0}
 		for i, line := range lines {
 			n := f.First + uint64(i)
 			try := func(act string, edited [][]byte, oneOf ...string) {
-				writeLines(f, edited...)
-				if got := briefs(verifyFolders(Options{}, node).faults()); len(got) != 1 || !slices.Contains(oneOf, got[0]) {
+				writeRecords(f, edited...)
+				if got := briefs(verifyDirs(Options{}, node).faults()); len(got) != 1 || !slices.Contains(oneOf, got[0]) {
 					t.Errorf("%s/%d %s: faults %q, want one of %q", stream, n, act, got, oneOf)
 				}
 			}
@@ -96,7 +96,7 @@ func TestEveryLineIsNamed(t *testing.T) {
 			try("followed by text", instead(line, []byte("{}\n")), brief(Inserted, stream, n, n), brief(Cut, stream, n+1, n+1))
 			for j := i; group.last < n; j++ {
 				if must(auditlog.ParseLine(lines[j])).HashedBytes > 0 {
-					group = span{n, f.First + uint64(j)}
+					group = recordRange{n, f.First + uint64(j)}
 				}
 			}
 			if group.count() > 1 {
@@ -105,10 +105,10 @@ func TestEveryLineIsNamed(t *testing.T) {
 			try("changed with its sum", instead(withCRC(changed)), brief(Changed, stream, group.first, group.last))
 			// To the far end of the stream.
 			if other := files[len(files)-1]; at+1 < len(files) {
-				theirs := linesOf(other)
-				writeLines(other, append(slices.Clone(theirs), line)...)
+				theirs := recordsOf(other)
+				writeRecords(other, append(slices.Clone(theirs), line)...)
 				try("moved", instead(), brief(Moved, stream, n, n), brief(Moved, stream, n+1, n+1))
-				writeLines(other, theirs...)
+				writeRecords(other, theirs...)
 			} else if i > 0 {
 				try("moved", append([][]byte{line}, instead()...), brief(Moved, stream, n, n), brief(Moved, stream, n-1, n-1))
 			}
@@ -125,12 +125,12 @@ func TestEveryFileIsNamed(t *testing.T) {
 		t.Skip("slow and sequential")
 	}
 	t.Parallel()
-	r := story(t, t.TempDir(), 1, "alice")
+	r := writeSampleRegion(t, t.TempDir(), 1, "alice")
 	packed := 0
 	eachFile(r, func(stream string, files []auditlog.File, at int) {
 		f := files[at]
-		lines, stored := linesOf(f), must(os.ReadFile(f.Path))
-		all := span{f.First, f.First + uint64(len(lines)) - 1}
+		lines, stored := recordsOf(f), must(os.ReadFile(f.Path))
+		all := recordRange{f.First, f.First + uint64(len(lines)) - 1}
 		want := func(kind Kind) {
 			t.Helper()
 			wantFaults(t, r.verify(2), brief(kind, stream, all.first, all.last))
@@ -148,7 +148,7 @@ func TestEveryFileIsNamed(t *testing.T) {
 			t.Errorf("%s is there twice: faults %q", f.Path, got)
 		}
 		check(os.Remove(redated))
-		if writeLines(f); !f.Packed() {
+		if writeRecords(f); !f.Packed() {
 			want(Missing)
 		} else {
 			packed++
@@ -157,9 +157,9 @@ func TestEveryFileIsNamed(t *testing.T) {
 		}
 		if at > 0 {
 			other := files[at-1]
-			theirs := linesOf(other)
-			writeLines(f, theirs...)
-			writeLines(other, lines...)
+			theirs := recordsOf(other)
+			writeRecords(f, theirs...)
+			writeRecords(other, lines...)
 			faults := r.verify(2).faults()
 			named := func(f auditlog.File) bool {
 				return slices.ContainsFunc(faults, func(in Finding) bool { return in.File == f.Path })
@@ -167,9 +167,9 @@ func TestEveryFileIsNamed(t *testing.T) {
 			if !named(f) || !named(other) {
 				t.Errorf("%s is swapped with the one before: faults %v", f.Path, faults)
 			}
-			writeLines(other, theirs...)
+			writeRecords(other, theirs...)
 		}
-		writeLines(f, lines...)
+		writeRecords(f, lines...)
 	})
 	if packed < len(nodes) {
 		t.Errorf("%d files are packed", packed)
@@ -179,7 +179,7 @@ func TestEveryFileIsNamed(t *testing.T) {
 func TestActs(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	honest := story(t, dir, 1, "alice")
+	honest := writeSampleRegion(t, dir, 1, "alice")
 	changes, uses, trimmed := honest.stream("n1", auditlog.Changes), honest.stream("n1", auditlog.Uses), honest.stream("n3", auditlog.Changes)
 	lineIn := func(round int, stream string) uint64 {
 		return honest.kept[round][slices.IndexFunc(honest.kept[round], func(c auditlog.Checkpoint) bool { return c.Stream.String() == stream })].Lines
@@ -189,10 +189,10 @@ func TestActs(t *testing.T) {
 	addToUses := func(r *region, text string) {
 		files := r.files("n1", auditlog.Uses)
 		last := files[len(files)-1]
-		writeLines(last, append(linesOf(last), []byte(text))...)
+		writeRecords(last, append(recordsOf(last), []byte(text))...)
 	}
 	checkpointsOf := func(r *region, node string) string { return filepath.Join(r.chainDir(node), auditlog.CheckpointsFile) }
-	forged := story(t, dir, 1, "mallory")
+	forged := writeSampleRegion(t, dir, 1, "mallory")
 	between := brief(Rehashed, changes, lineIn(0, changes)+1, lineIn(1, changes))
 
 	for name, test := range map[string]func(*testing.T, *region){
@@ -234,15 +234,15 @@ func TestActs(t *testing.T) {
 		},
 		"hashes anew with the key on all": func(t *testing.T, r *region) {
 			wantFaults(t, forged.verify())
-			got := verifyFolders(Options{Checkpoints: slices.Concat(r.kept[0][:4], r.kept[1])}, forged.dir)
+			got := verifyDirs(Options{Checkpoints: slices.Concat(r.kept[0][:4], r.kept[1])}, forged.dir)
 			wantFaults(t, got, between)
 			if s := got.stream(changes); s.Proved != lineIn(0, changes) {
 				t.Errorf("proved up to %d", s.Proved)
 			}
 		},
 		"all signed by another key": func(t *testing.T, r *region) {
-			other := story(t, dir, 2, "alice")
-			got := verifyFolders(Options{Checkpoints: r.kept[2]}, other.dir)
+			other := writeSampleRegion(t, dir, 2, "alice")
+			got := verifyDirs(Options{Checkpoints: r.kept[2]}, other.dir)
 			if !slices.Contains(briefs(got.faults()), brief(OtherKey, r.trails["n1"].Chain(), 0, 0)) || got.Key != r.key.Public() {
 				t.Errorf("%+v", got)
 			}
@@ -252,7 +252,7 @@ func TestActs(t *testing.T) {
 		},
 		"a removal signed by another key": func(t *testing.T, r *region) {
 			f := r.files("n1", auditlog.Uses)[0]
-			lines := linesOf(f)
+			lines := recordsOf(f)
 			l := must(auditlog.ParseLine(lines[len(lines)-1]))
 			removal := must(must(auditlog.NewSigningKey("cn-test", make([]byte, 32))).SignCheckpoint(auditlog.Checkpoint{Stream: l.Stream, Lines: l.Number, Hash: l.Hash, Removed: "keep"}))
 			check(os.WriteFile(checkpointsOf(r, "n1"), auditlog.FormatCheckpoints(append(must(auditlog.ReadCheckpoints(r.chainDir("n1"))), removal)), 0o600))
@@ -261,23 +261,23 @@ func TestActs(t *testing.T) {
 		},
 		"a hash alone": func(t *testing.T, r *region) {
 			f := r.files("n1", auditlog.Uses)[0]
-			lines := linesOf(f)
+			lines := recordsOf(f)
 			lines[1] = withCRC(bytes.Replace(lines[1], []byte(must(auditlog.ParseLine(lines[1])).Hash.String()), []byte(auditlog.Hash{}.String()), 1))
-			writeLines(f, lines...)
+			writeRecords(f, lines...)
 			wantFaults(t, r.verify(2), brief(Changed, uses, 2, 2))
 		},
 		"the file of another node": func(t *testing.T, r *region) {
 			f := r.files("n1", auditlog.Uses)[0]
-			n := uint64(len(linesOf(f)))
-			writeLines(f, linesOf(r.files("n3", auditlog.Uses)[0])...)
+			n := uint64(len(recordsOf(f)))
+			writeRecords(f, recordsOf(r.files("n3", auditlog.Uses)[0])...)
 			wantFaults(t, r.verify(2), brief(Foreign, uses, 1, n))
 		},
 		"a copy from before it was packed": func(t *testing.T, r *region) {
 			f := r.files("n1", auditlog.Uses)[0]
-			lines, plain := linesOf(f), auditlog.File{Path: strings.TrimSuffix(f.Path, ".zst")}
-			writeLines(plain, lines[0], lines[1][:20])
+			lines, plain := recordsOf(f), auditlog.File{Path: strings.TrimSuffix(f.Path, ".zst")}
+			writeRecords(plain, lines[0], lines[1][:20])
 			wantFaults(t, r.verify(2))
-			writeLines(plain, lines[0], lines[2])
+			writeRecords(plain, lines[0], lines[2])
 			wantFaults(t, r.verify(2), brief(Changed, uses, 2, 2))
 		},
 		"a torn tail": func(t *testing.T, r *region) {
@@ -287,7 +287,7 @@ func TestActs(t *testing.T) {
 			wantNote(t, got, brief(Torn, uses, end+1, end+1), "not whole")
 		},
 		"an old line behind a torn tail": func(t *testing.T, r *region) {
-			addToUses(r, "\x00\n"+string(linesOf(r.files("n1", auditlog.Uses)[0])[1]))
+			addToUses(r, "\x00\n"+string(recordsOf(r.files("n1", auditlog.Uses)[0])[1]))
 			wantFaults(t, r.verify(2), brief(Repeated, uses, 2, 2))
 		},
 		"CHECKPOINTS": func(t *testing.T, r *region) {
@@ -308,12 +308,12 @@ func TestActs(t *testing.T) {
 			check(os.RemoveAll(filepath.Join(r.dir, "n3")))
 			wantFaults(t, r.verify())
 			wantNote(t, r.verify(), brief(Absent, uses, 1, lineIn(2, uses)), "not given")
-			wantFaults(t, verifyFolders(Options{Checkpoints: r.kept[2][:4]}, r.dir), missing...)
+			wantFaults(t, verifyDirs(Options{Checkpoints: r.kept[2][:4]}, r.dir), missing...)
 		},
 		"too much disorder": func(t *testing.T, r *region) {
-			line := string(linesOf(r.files("n1", auditlog.Uses)[0])[0])
-			addToUses(r, strings.Repeat(line, maxDisorder-1))
-			if got := r.verify(); got.Faults != maxDisorder-1 || len(got.Findings) != MaxFindings || got.Omitted < got.Faults-MaxFindings || !got.Findings[MaxFindings-1].Fault {
+			line := string(recordsOf(r.files("n1", auditlog.Uses)[0])[0])
+			addToUses(r, strings.Repeat(line, maxBreaks-1))
+			if got := r.verify(); got.Faults != maxBreaks-1 || len(got.Findings) != MaxFindings || got.Omitted < got.Faults-MaxFindings || !got.Findings[MaxFindings-1].Fault {
 				t.Errorf("%d faults, %d listed, %d omitted", got.Faults, len(got.Findings), got.Omitted)
 			}
 			addToUses(r, line)
@@ -332,7 +332,7 @@ func TestActs(t *testing.T) {
 			check(os.WriteFile(filepath.Join(r.dir, "copy", "\x1b[2J"), nil, 0o600))
 			link := filepath.Join(t.TempDir(), "link")
 			check(os.Symlink(r.dir, link))
-			got := verifyFolders(Options{Checkpoints: r.kept[2]}, link)
+			got := verifyDirs(Options{Checkpoints: r.kept[2]}, link)
 			wantFaults(t, got)
 			if text := fmt.Sprint(got.Findings); !strings.Contains(text, `\x1b[2J`) {
 				t.Errorf("%q", text)
@@ -352,14 +352,14 @@ func TestFoldersCopiedInTurn(t *testing.T) {
 	r.close()
 	folders := []string{early.chainDir("n1"), r.chainDir("n2"), r.chainDir("n3")}
 	changes, uses := r.stream("n1", auditlog.Changes), r.stream("n1", auditlog.Uses)
-	got := verifyFolders(Options{Checkpoints: r.kept[0]}, folders...)
+	got := verifyDirs(Options{Checkpoints: r.kept[0]}, folders...)
 	wantFaults(t, got)
 	wantNote(t, got, brief(Later, uses, 6, 6), "only other nodes")
 	if s := got.stream(uses); s.Uncovered() != 3 {
 		t.Errorf("%+v", s)
 	}
 	for _, o := range []Options{{}, {Checkpoints: r.kept[1]}} {
-		wantFaults(t, verifyFolders(o, folders...), brief(Missing, changes, 7, 7), brief(Missing, uses, 6, 6))
+		wantFaults(t, verifyDirs(o, folders...), brief(Missing, changes, 7, 7), brief(Missing, uses, 6, 6))
 	}
 }
 
@@ -372,9 +372,9 @@ func TestLossesAreNotes(t *testing.T) {
 		check(r.trails[node].Abort())
 	}
 	f := r.files("n1", auditlog.Uses)[0]
-	lines := linesOf(f)
+	lines := recordsOf(f)
 	clear(lines[3][10:20])
-	writeLines(f, lines...)
+	writeRecords(f, lines...)
 	got := r.verify(0)
 	wantFaults(t, got)
 	wantNote(t, got, brief(Torn, uses, 4, 5), "not whole")
@@ -414,7 +414,7 @@ func TestRunningNodes(t *testing.T) {
 			running = false
 		default:
 		}
-		wantFaults(t, verifyFolders(Options{}, r.dir))
+		wantFaults(t, verifyDirs(Options{}, r.dir))
 	}
 }
 
@@ -424,13 +424,13 @@ var writeGolden = flag.Bool("verify.golden", false, "write testdata/golden, unle
 func TestGoldenTrail(t *testing.T) {
 	const dir = "testdata/golden"
 	if *writeGolden {
-		r := story(t, "testdata/new", 1, "alice")
+		r := writeSampleRegion(t, "testdata/new", 1, "alice")
 		for _, node := range nodes {
 			check(os.CopyFS(filepath.Join(dir, r.trails[node].Chain()), os.DirFS(r.chainDir(node))))
 		}
 		check(os.WriteFile(dir+".txt", auditlog.FormatCheckpoints(r.kept[2]), 0o600))
 	}
-	got := verifyFolders(Options{Checkpoints: must(auditlog.ParseCheckpoints(must(os.ReadFile(dir + ".txt"))))}, dir)
+	got := verifyDirs(Options{Checkpoints: must(auditlog.ParseCheckpoints(must(os.ReadFile(dir + ".txt"))))}, dir)
 	if wantFaults(t, got); len(got.Streams) != 6 || slices.ContainsFunc(got.Streams, func(s Stream) bool { return s.Proved == 0 || s.Uncovered() > 0 }) {
 		t.Errorf("%+v", got.Streams)
 	}
@@ -453,8 +453,8 @@ func FuzzFile(f *testing.F) {
 				lines[i] = withCRC(line)
 			}
 		}
-		writeLines(file, lines...)
-		got := verifyFolders(Options{Reports: []string{reportDigest}}, dir)
+		writeRecords(file, lines...)
+		got := verifyDirs(Options{Reports: []string{reportDigest}}, dir)
 		must(json.Marshal(got))
 		if got.Faults == 0 && !bytes.HasPrefix(slices.Concat(lines...), written) {
 			t.Errorf("no fault: %+v", got)
