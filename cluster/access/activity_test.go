@@ -52,7 +52,7 @@ func TestTheLastRefusalsAreKept(t *testing.T) {
 	}
 }
 
-// noUsers is a region without any, or a node without a lease.
+// noUsers is a State without users. It can also simulate a node without a lease.
 type noUsers struct {
 	State
 	store   *store.Store

@@ -59,7 +59,9 @@ func (r *Recorder) exchangeCheckpoints(ctx context.Context) {
 // ownCheckpoints returns the latest checkpoints of the chain that this node is writing.
 func (r *Recorder) ownCheckpoints() []auditlog.Checkpoint {
 	chain := r.log.Chain()
-	return slices.DeleteFunc(r.log.LatestCheckpoints(), func(c auditlog.Checkpoint) bool { return c.Stream.Chain != chain })
+	return slices.DeleteFunc(r.log.LatestCheckpoints(), func(c auditlog.Checkpoint) bool {
+		return c.Stream.Chain != chain
+	})
 }
 
 // sendCheckpoints sends an offer to a member and stores the checkpoints in the response. It reports whether both

@@ -21,14 +21,14 @@ import (
 	"meridian/store/storepb"
 )
 
-// recordedRegion is real nodes, each with a trail.
+// recordedRegion is a region of real nodes, each with an audit log.
 type recordedRegion struct {
 	*clustertest.Cluster
 	t         *testing.T
 	recorders sync.Map // by node
 }
 
-// trackedRecorder tells the region which recorder a node has taken.
+// trackedRecorder registers itself with the region when its node opens it.
 type trackedRecorder struct {
 	*Recorder
 	tell func()
@@ -71,7 +71,7 @@ func (r *recordedRegion) must(err error) {
 	}
 }
 
-// decodedRecord is what the tests read of a line.
+// decodedRecord has the fields of a record that the tests read.
 type decodedRecord struct {
 	Event, Request, Action, Who, Key, Outcome string
 	CommandOutcome                            string `json:"command_outcome"`
@@ -80,7 +80,7 @@ type decodedRecord struct {
 	Counts                                    map[string]int
 }
 
-// records returns those of a node that match.
+// records returns the matching records of node i.
 func (r *recordedRegion) records(i int, kind auditlog.Kind, match func(decodedRecord) bool) (found []decodedRecord) {
 	t := r.recorder(i).log
 	files, err := auditlog.Files(filepath.Join(t.Dir(), t.Chain()), kind)
@@ -109,7 +109,7 @@ func (r *recordedRegion) await(what string, done func() bool) {
 	}
 }
 
-// awaitChange waits until some node has a line.
+// awaitChange waits until any node has a matching record of a change, and returns it.
 func (r *recordedRegion) awaitChange(what string, match func(decodedRecord) bool) (l decodedRecord) {
 	r.t.Helper()
 	r.await(what, func() bool {
@@ -130,7 +130,7 @@ func (r *recordedRegion) newKey() crypto.KeyID {
 	return key
 }
 
-// begin has a request's command begun on the first node, and applied if it is sent.
+// begin writes the "begun" record of a command on the first node. If sent is set, it also applies the command.
 func (r *recordedRegion) begin(request string, c *storepb.Command, sent bool) *Record {
 	record := &Record{RequestID: request, Action: "Any", Who: "user/a"}
 	c.Id, c.Origin = cluster.NewCommandID(), &storepb.Origin{RequestId: request}

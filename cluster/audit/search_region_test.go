@@ -20,7 +20,7 @@ import (
 	"meridian/store"
 )
 
-// searchRegion is a region of recorders with real trails, whose clock goes on by 100 ms each time that it is read.
+// searchRegion is a region of recorders with real audit logs. Its clock advances by 100 ms each time it is read.
 type searchRegion struct {
 	testing.TB
 	fileBytes  int64
@@ -54,7 +54,7 @@ func (r *searchRegion) now() time.Time {
 	return time.Unix(0, r.clock.Add(int64(100*time.Millisecond))).UTC()
 }
 
-// start makes a member, or puts another process in its place. On another disk that begins a chain.
+// start starts or restarts a member. A different disk begins a new chain.
 func (r *searchRegion) start(id, dir string, disk byte) *searchNode {
 	r.remove(id)
 	n := &searchNode{region: r, id: id, dir: dir, disk: disk}
@@ -125,7 +125,7 @@ func (n *searchNode) Derive(crypto.Purpose) (crypto.Secret, error) { return make
 
 func (n *searchNode) Watched(_ string, call func() error) error { return call() }
 
-// write writes the lines of some requests, each with so many bytes more than it needs.
+// write writes the records of count requests, each with padding extra bytes.
 func (r *searchRegion) write(id string, kind auditlog.Kind, count, padding int) {
 	r.Helper()
 	for range count {
@@ -144,7 +144,7 @@ func (r *searchRegion) files(id string, kind auditlog.Kind) []auditlog.File {
 	return files
 }
 
-// searchResults is all pages of a query.
+// searchResults is all pages of a query, combined.
 type searchResults struct {
 	Page
 	requests []string
@@ -152,7 +152,7 @@ type searchResults struct {
 	pages    int
 }
 
-// search asks the first member for requests. Its cursors go through their texts.
+// search pages through the requests that match q on the first member. Each cursor is encoded and parsed again.
 func (r *searchRegion) search(q Query) (f searchResults) {
 	r.Helper()
 	q.Filter.Requests = true
@@ -180,7 +180,7 @@ func (r *searchRegion) search(q Query) (f searchResults) {
 	return f
 }
 
-// finds wants exactly some requests, and so many gaps.
+// finds checks that q returns exactly the given requests and number of gaps.
 func (r *searchRegion) finds(q Query, requests []string, gaps int) searchResults {
 	r.Helper()
 	f := r.search(q)
@@ -190,7 +190,7 @@ func (r *searchRegion) finds(q Query, requests []string, gaps int) searchResults
 	return f
 }
 
-// change rewrites a file that is not packed, in its place.
+// change replaces text in an uncompressed file.
 func (r *searchRegion) change(f auditlog.File, old, with string) {
 	text, err := os.ReadFile(f.Path)
 	r.must(err)

@@ -11,7 +11,7 @@ import (
 	"meridian/store/storepb"
 )
 
-// restored says what a restore makes of the only key, and holds that against what it tells.
+// restored returns the state of the only key after a restore, and checks it against the predicted Changes.
 func (r *region) restored(backup, list []byte, id crypto.KeyID) string {
 	c, state := must(r.check(backup, list)), must(store.Open(store.Config{Path: filepath.Join(r.TempDir(), "state.db")}))
 	defer state.Close()

@@ -21,7 +21,7 @@ import (
 
 const rootSecret = "the secret of the root's access key"
 
-// region is a state with its keys, and no node.
+// region is a store and its keyring, without a node.
 type region struct {
 	testing.TB
 	state *store.Store
@@ -77,7 +77,7 @@ func (r *region) apply(c *storepb.Command) {
 	}
 }
 
-// key makes one whose material is wrapped for a region, and whose version has the same id.
+// key creates a key whose material is wrapped for the given region. Its version has the same id as the key.
 func (r *region) key(n byte, wrappedFor string) crypto.KeyID {
 	id := crypto.KeyID{n}
 	r.apply(&storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: &storepb.CreateKey{
@@ -125,7 +125,7 @@ func (r *region) listFile() []byte {
 	return b.Bytes()
 }
 
-// check takes the files; list may be nil.
+// check runs Check on the contents of a backup and a revocation file. list may be nil.
 func (r *region) check(backup, list []byte) (_ *Checked, err error) {
 	var l *Lists
 	if list != nil {

@@ -45,11 +45,11 @@ func InventoryOf(v *store.View) (Inventory, error) {
 	policies, errPolicies := v.NamedPolicies("", math.MaxInt)
 	keyPolicies, errKeyPolicies := v.KeyPolicies()
 	trusted, errTrusted := v.TrustedRegions()
-	roster, errRoster := v.Roster()
-	if err := errors.Join(errUsers, errPolicies, errKeyPolicies, errTrusted, errRoster); err != nil {
+	membership, errMembership := v.Roster()
+	if err := errors.Join(errUsers, errPolicies, errKeyPolicies, errTrusted, errMembership); err != nil {
 		return nil, err
 	}
-	all := slices.Concat(inventoryItems(roster), inventoryItems(&storepb.TrustRecord{Regions: trusted}))
+	all := slices.Concat(inventoryItems(membership), inventoryItems(&storepb.TrustRecord{Regions: trusted}))
 	for _, u := range users {
 		all = append(all, inventoryItems(u)...)
 	}

@@ -25,7 +25,7 @@ func (r *region) user(name string, accessKeys ...string) {
 	r.setUser(&storepb.SetUser{Name: name, User: u, Limit: 100})
 }
 
-// editUser deletes the user if edit is nil.
+// editUser applies edit to a user, or deletes the user if edit is nil.
 func (r *region) editUser(name string, edit func(*storepb.User)) {
 	u := must(store.FromView(r.state, func(v *store.View) (*storepb.User, error) { return v.User(name) }))
 	c := &storepb.SetUser{Name: name, Revision: u.Revision}

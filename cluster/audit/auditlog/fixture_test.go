@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// node is a folder with its clock, and the trail that is open on it.
+// node is an open Log with a fake clock, fake free space and a switch for sealing.
 type node struct {
 	*Log
 	tb     testing.TB
@@ -72,7 +72,7 @@ func (n *node) chainDir() string { return filepath.Join(n.config.Dir, n.Chain())
 
 func useEvent(text string) Members { return Members{}.Event("use").Text("text", text) }
 
-// fill writes lines of some 300 bytes.
+// fill writes records of about 300 bytes each.
 func (n *node) fill(kind Kind, lines int) {
 	n.tb.Helper()
 	for range lines {
@@ -87,8 +87,8 @@ func (n *node) files(kind Kind) []File {
 	return files
 }
 
-// records returns those of a kind that are there, and demands that they follow each other by number and hash, from the first or
-// from the last removal.
+// records returns the stored records of a kind. It fails the test unless their numbers and hashes are continuous from
+// record 1 or from the last removal.
 func (n *node) records(kind Kind) (all []Line) {
 	n.tb.Helper()
 	held, err := ReadCheckpoints(n.chainDir())
@@ -124,7 +124,7 @@ func (n *node) records(kind Kind) (all []Line) {
 	return all
 }
 
-// eventFields is what the trail says of itself in a line.
+// eventFields has the fields of the log's own events.
 type eventFields struct {
 	Why, Cause, Note     string
 	After, Seen, Refused uint64

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// flood writes uses that hardly pack, as a node would.
+// flood writes uses that compress poorly, and maintains the log as a node would.
 func (n *node) flood(lines int) {
 	n.tb.Helper()
 	for range lines {

@@ -12,7 +12,7 @@ import (
 	"unicode"
 )
 
-// The sums of this line were made by other implementations.
+// The hash and CRC of goldenLine were computed by independent implementations.
 const goldenLine = `{"line":"hz.1.6469736b.abc/uses/1","time":"2026-12-25T08:00:00.000000Z","node":"hz.1","event":"use","text":"x","hash":"GQOKq0vr6ml6ltQehjScQkqRg29dySJ4qjFWhA2QJ4E=","crc":"63547ba0"}` + "\n"
 
 func TestLineIsAsSpecified(t *testing.T) {

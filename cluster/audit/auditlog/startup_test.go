@@ -39,7 +39,7 @@ func TestAStopLeavesNoLineWithoutCheckpoint(t *testing.T) {
 	}
 }
 
-// unsynced has lines 1 to 4 of uses under a checkpoint, and returns the files of the others, which are not synced.
+// unsynced returns a node whose uses 1 to 4 are covered by a checkpoint, and the files of its later, unsynced uses.
 func unsynced(t *testing.T) (*node, []File) {
 	n := newNode(t, "a")
 	n.fill(Uses, 3)
@@ -53,7 +53,7 @@ func unsynced(t *testing.T) (*node, []File) {
 	return n, files
 }
 
-// lineEnd is where a line of a file ends.
+// lineEnd returns the offset after the given number of lines.
 func lineEnd(text []byte, lines int) int {
 	return len(bytes.Join(slices.Collect(bytes.Lines(text))[:lines], nil))
 }
@@ -113,7 +113,7 @@ func TestAStartHidesNoDamageOfWhatWasSigned(t *testing.T) {
 	}
 }
 
-// follows returns the lines that the chain names of those before it.
+// follows returns the record ids of earlier chains that the current chain logs as "follows" events.
 func (n *node) follows() (ids []string) {
 	for _, said := range n.events(Changes, EventFollows) {
 		c, err := ParseCheckpoint(said.Note)

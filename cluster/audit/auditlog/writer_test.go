@@ -46,7 +46,8 @@ func TestEachLineIsThereWhenItsWriteReturns(t *testing.T) {
 	}
 }
 
-// hasRecord lists twice: one list may miss a file that is packed meanwhile.
+// hasRecord reports whether a file contains text. It lists twice, because one listing may miss a file that is being
+// compressed.
 func (n *node) hasRecord(text string) bool {
 	first, _ := Files(n.chainDir(), Uses)
 	second, _ := Files(n.chainDir(), Uses)
@@ -58,7 +59,7 @@ func (n *node) hasRecord(text string) bool {
 	return false
 }
 
-// blockWrite has a write hang until release, and waiting says how many lines have come meanwhile.
+// blockWrite makes a write hang until release is called. waiting returns the number of records enqueued meanwhile.
 func (n *node) blockWrite() (waiting func() uint64, release func()) {
 	w := n.uses
 	w.writeMu.Lock()
@@ -94,7 +95,7 @@ func TestWhatComesDuringAWriteIsOneGroup(t *testing.T) {
 	}
 }
 
-// onSync has f run before each sync of a file of lines.
+// onSync makes f run before each sync of a file of records.
 func onSync(t *testing.T, f func() error) {
 	really := durable.Sync
 	t.Cleanup(func() { durable.Sync = really })

@@ -114,12 +114,12 @@ func (c *Counter) transact(write bool, f func(*bbolt.Tx) error) error {
 	return fmt.Errorf("%s is begun anew: %w", c.cfg.Path, err)
 }
 
-// isTransient reports whether err is caused by a lack of resources or by a lock timeout. Such an error does not mean that
-// the file is corrupt, so the file is kept.
+// isTransient reports whether err is caused by a lack of resources or by a lock timeout. Such an error does not mean
+// that the file is corrupt, so the file is kept.
 //
 // The function compares messages because errors.Is cannot see the cause. When bbolt (as of v1.5.0) fails to grow or map
-// its file, which is where ENOSPC, EDQUOT, EFBIG and ENOMEM arise, it formats the errno with %s and does not wrap it:
-// see DB.grow and DB.allocate.
+// its file, which is where ENOSPC, EDQUOT, EFBIG and ENOMEM can arise, it formats the errno with %s and does not wrap
+// it: see DB.grow and DB.allocate.
 func isTransient(err error) bool {
 	transient := []error{
 		syscall.ENOSPC, syscall.EDQUOT, syscall.EFBIG, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM,

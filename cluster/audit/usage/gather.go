@@ -56,8 +56,8 @@ func Gather(ctx context.Context, region Region, q Question) (*Report, error) {
 		if removed > r.removedNodes && v.LastStamp().After(r.Since) {
 			r.Since = v.LastStamp()
 		}
-		roster, err := v.Roster()
-		for _, s := range roster.GetSeats() {
+		membership, err := v.Roster()
+		for _, s := range membership.GetSeats() {
 			queried := slices.ContainsFunc(replies, func(a cluster.Recalled) bool { return a.Node == s.Id })
 			if s.Role == storepb.Seat_LEAVING && !queried && !slices.Contains(r.Silent, s.Id) {
 				r.Silent = append(r.Silent, s.Id)
@@ -109,8 +109,8 @@ func mergeResponses(replies []cluster.Recalled) *Report {
 }
 
 func countRemovedNodes(v *store.View) (n uint64, _ error) {
-	roster, err := v.Roster()
-	for _, s := range roster.GetSeats() {
+	membership, err := v.Roster()
+	for _, s := range membership.GetSeats() {
 		if s.Role == storepb.Seat_REMOVED {
 			n++
 		}

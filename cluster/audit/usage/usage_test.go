@@ -31,7 +31,7 @@ var (
 	began      = time.Date(2027, 1, 1, 12, 0, 0, 0, time.UTC)
 )
 
-// region has a real state, and nodes that are nothing but counters.
+// region is a real store with nodes that consist only of a Counter.
 type region struct {
 	tb    testing.TB
 	store *store.Store
@@ -106,7 +106,8 @@ func (r *region) start(n *node, cfg Config) {
 	r.tb.Cleanup(n.Counter.Close)
 }
 
-// restart is an hour and some processes later. Without a Close before it, it is a kill.
+// restart reopens the node an hour and the given number of processes later. Without a Close before it, it simulates a
+// crash.
 func (r *region) restart(n *node, processes uint64) {
 	cfg := n.cfg
 	r.now, cfg.First, cfg.Process = r.now.Add(time.Hour), false, cfg.Process+processes
@@ -146,7 +147,7 @@ func (r *region) gather(q Question) *Report {
 	return report
 }
 
-// want returns the report of key, whose callers are such as "app:2".
+// want gathers the report for key, checks its callers (such as "app:2") and its Since, and returns it.
 func (r *region) want(callers string, since time.Time) *Report {
 	r.tb.Helper()
 	report := r.gather(Question{Key: &key})

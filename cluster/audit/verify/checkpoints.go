@@ -248,7 +248,9 @@ func (v *verifier) collectFromFile(c *chainDir) (problem string) {
 	for _, kind := range auditlog.Kinds {
 		ms := v.index.streams[auditlog.Stream{Chain: c.name, Kind: kind}]
 		last := func(source checkpointSource) uint64 {
-			return ms.lastRecord(func(m *knownCheckpoint) bool { return m.removal == nil && slices.Contains(m.sources, source) })
+			return ms.lastRecord(func(m *knownCheckpoint) bool {
+				return m.removal == nil && slices.Contains(m.sources, source)
+			})
 		}
 		if last(checkpointSource{c.name, true}) == 0 && last(checkpointSource{c.name, false}) > 0 {
 			return fmt.Sprintf("the checkpoint of its own %s was taken out", kind)

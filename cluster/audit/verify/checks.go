@@ -10,7 +10,7 @@ import (
 
 // finish runs the checks that need the whole stream, after all files have been read, and returns the stream's summary.
 func (r *streamVerifier) finish() Stream {
-	s := Stream{Name: r.stream.String(), Folder: r.chain.dir, First: 1, Lost: r.lost}
+	s := Stream{Name: r.stream.String(), Dir: r.chain.dir, First: 1, Lost: r.lost}
 	if r.groupStart > r.requiredLast {
 		r.markTorn()
 	}
@@ -129,7 +129,8 @@ func (r *streamVerifier) checkCorruption(missing *missingRanges) {
 // to the record after the removal, because no later checkpoint proves the records before it.
 func (r *streamVerifier) checkGaps(missing missingRanges, s *Stream) {
 	end := &missing[len(missing)-1]
-	if last := r.checkpoints.lastRecord(anyCheckpoint); last > r.requiredLast && last > s.Last && s.Last >= r.requiredLast {
+	last := r.checkpoints.lastRecord(anyCheckpoint)
+	if last > r.requiredLast && last > s.Last && s.Last >= r.requiredLast {
 		r.addNote(Later, recordRange{s.Last + 1, last},
 			"not here, and only other nodes know of them: they were written after this folder was copied, "+
 				"or taken from it")

@@ -108,7 +108,7 @@ func (c *chainDir) unknownFiles() (findings []Finding, err error) {
 	for _, e := range entries {
 		if !known[e.Name()] && !strings.HasPrefix(e.Name(), ".") {
 			findings = append(findings, Finding{
-				Kind: Stray,
+				Kind: UnknownFile,
 				File: filepath.Join(c.dir, e.Name()),
 				Text: "no file of a trail has such a name; it was not read",
 			})

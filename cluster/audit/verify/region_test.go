@@ -18,7 +18,7 @@ import (
 
 var nodes = []string{"n1", "n2", "n3"}
 
-// reportDigest is that of the line "report".
+// reportDigest is the SHA-256 of the line "report".
 const reportDigest = "331d26d6d8f862e46ba900811be8a7a1e4dbaa229b14c99becfd5e5151490d95"
 
 func must[T any](v T, err error) T {
@@ -26,25 +26,25 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// check is for what sets a test up.
+// check panics on an error during test setup.
 func check(err error) {
 	if err != nil {
 		panic(err)
 	}
 }
 
-// region writes trails as nodes do. Two that do the same write the same bytes.
+// region writes audit logs as nodes do. It is deterministic: the same calls produce the same bytes.
 type region struct {
-	dir    string
-	now    time.Time
-	key    *auditlog.SigningKey
-	boot   string
-	trails map[string]*auditlog.Log
-	kept   [][]auditlog.Checkpoint // by an auditor, after each round
+	dir  string
+	now  time.Time
+	key  *auditlog.SigningKey
+	boot string
+	logs map[string]*auditlog.Log
+	kept [][]auditlog.Checkpoint // by an auditor, after each round
 }
 
 func newRegion(dir string, seed byte) *region {
-	r := &region{dir: dir, now: time.Date(2026, 12, 1, 8, 0, 0, 0, time.UTC), boot: "first", trails: map[string]*auditlog.Log{}}
+	r := &region{dir: dir, now: time.Date(2026, 12, 1, 8, 0, 0, 0, time.UTC), boot: "first", logs: map[string]*auditlog.Log{}}
 	r.key = must(auditlog.NewSigningKey("cn-test", bytes.Repeat([]byte{seed}, 32)))
 	for _, node := range nodes {
 		r.open(node, 1)
@@ -53,7 +53,7 @@ func newRegion(dir string, seed byte) *region {
 }
 
 func (r *region) open(node string, disk byte) {
-	r.trails[node] = must(auditlog.Open(auditlog.Config{
+	r.logs[node] = must(auditlog.Open(auditlog.Config{
 		Dir: filepath.Join(r.dir, node), Node: node, Incarnation: []byte{disk, 0, 0, 0}, KeepChanges: auditlog.MinKeepChanges, FileBytes: 2500, BootID: r.boot,
 		Key: func() *auditlog.SigningKey { return r.key }, Members: func() []string { return nodes }, Now: func() time.Time { return r.now },
 		FreeBytes: func(string) (uint64, error) { return 1 << 40, nil },
@@ -64,12 +64,12 @@ func request(who string) auditlog.Members {
 	return auditlog.Members{}.Event("request").Text("who", who)
 }
 
-// round has each node write a line of each kind, sign, and tell the others.
+// round makes each node write a record of each kind, sign checkpoints, and share them with the others.
 func (r *region) round(whoAtN1 string) {
 	r.now = r.now.Add(time.Minute)
 	var signed []auditlog.Checkpoint
 	for _, node := range nodes {
-		t, who := r.trails[node], "alice"
+		t, who := r.logs[node], "alice"
 		if node == "n1" {
 			who = whoAtN1
 		}
@@ -78,16 +78,16 @@ func (r *region) round(whoAtN1 string) {
 		check(t.Checkpoint())
 		signed = append(signed, slices.DeleteFunc(t.LatestCheckpoints(), func(c auditlog.Checkpoint) bool { return c.Stream.Chain != t.Chain() })...)
 	}
-	for _, t := range r.trails {
+	for _, t := range r.logs {
 		check(t.AddCheckpoints(signed))
 		check(t.Maintain())
 	}
 	r.kept = append(r.kept, signed)
 }
 
-// group writes lines at once: they wait while the next file can't be begun.
-func (r *region) group(node string) {
-	t := r.trails[node]
+// writeGroup writes several records as one group. They queue up while the next file cannot be created.
+func (r *region) writeGroup(node string) {
+	t := r.logs[node]
 	dir := filepath.Join(t.Dir(), t.Chain())
 	check(os.Rename(dir, dir+"-away"))
 	for t.WriteOrQueue(auditlog.Uses, request(strings.Repeat("b", 1500))) == nil {
@@ -102,43 +102,43 @@ func (r *region) group(node string) {
 }
 
 func (r *region) close() *region {
-	for _, t := range r.trails {
+	for _, t := range r.logs {
 		check(t.Close())
 	}
 	return r
 }
 
-// writeSampleRegion has packed files, a group of three lines on n2, a report on n3, and a removal on n3. One change on n1 is by who.
-// It is moved out of the folder in which it was written, whose name a line has.
+// writeSampleRegion writes logs with compressed files, a group of three records on n2, and a report and a removal on
+// n3. One change on n1 is by who. It returns a copy and removes dir, whose path appears in one record.
 func writeSampleRegion(t testing.TB, dir string, seed byte, who string) *region {
 	defer func() { check(os.RemoveAll(dir)) }()
 	r := newRegion(dir, seed)
 	r.round("alice")
 	r.now = r.now.Add(72 * time.Hour)
-	r.group("n2")
+	r.writeGroup("n2")
 	ended := auditlog.Members{}.Event("ended").Text("action", "RecordReport").Text("who", "dora")
 	ended = append(append(ended.Name("params"), '{').Text("Digest", reportDigest), '}')
-	check(r.trails["n3"].Write(auditlog.Changes, slices.Clone(ended).Text("outcome", "Forbidden")))
-	check(r.trails["n3"].Write(auditlog.Changes, ended.Text("outcome", "OK")))
+	check(r.logs["n3"].Write(auditlog.Changes, slices.Clone(ended).Text("outcome", "Forbidden")))
+	check(r.logs["n3"].Write(auditlog.Changes, ended.Text("outcome", "OK")))
 	r.round(who)
-	check(r.trails["n3"].Trim(r.now))
+	check(r.logs["n3"].Trim(r.now))
 	r.round("alice")
 	return r.close().copy(t)
 }
 
 func (r *region) chainDir(node string) string {
-	return filepath.Join(r.dir, node, r.trails[node].Chain())
+	return filepath.Join(r.dir, node, r.logs[node].Chain())
 }
 
 func (r *region) stream(node string, kind auditlog.Kind) string {
-	return auditlog.Stream{Chain: r.trails[node].Chain(), Kind: kind}.String()
+	return auditlog.Stream{Chain: r.logs[node].Chain(), Kind: kind}.String()
 }
 
 func (r *region) files(node string, kind auditlog.Kind) []auditlog.File {
 	return must(auditlog.Files(r.chainDir(node), kind))
 }
 
-// verify takes the checkpoints of some rounds, counted from 0.
+// verify verifies the region with the checkpoints of the given rounds, counted from 0, as the auditor's.
 func (r *region) verify(rounds ...int) *Result {
 	o := Options{Reports: []string{reportDigest}}
 	for _, round := range rounds {
@@ -147,7 +147,7 @@ func (r *region) verify(rounds ...int) *Result {
 	return verifyDirs(o, r.dir)
 }
 
-// copy is one that a test may spoil.
+// copy returns a copy of the region that a test may tamper with.
 func (r *region) copy(t testing.TB) *region {
 	c := *r
 	c.dir = t.TempDir()
@@ -167,13 +167,13 @@ func writeRecords(f auditlog.File, lines ...[]byte) {
 	check(os.WriteFile(f.Path, text, 0o600))
 }
 
-// withCRC makes the sum of a line anew.
+// withCRC recomputes the CRC of a record.
 func withCRC(line []byte) []byte {
 	text := line[:bytes.LastIndex(line, []byte(`,"crc":"`))]
 	return fmt.Appendf(nil, `%s,"crc":"%08x"}`+"\n", text, crc32.Checksum(text, crc32.MakeTable(crc32.Castagnoli)))
 }
 
-// rehash edits the lines of a stream that begins with line 1, and makes sums and hashes anew.
+// rehash edits the records of a stream that starts at record 1, and recomputes their CRCs and hashes.
 func rehash(files []auditlog.File, edit func(number uint64, line []byte) []byte) {
 	var hash auditlog.Hash
 	var group []byte

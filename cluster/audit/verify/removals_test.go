@@ -21,7 +21,7 @@ func TestRemovedFilesThatAreStillThere(t *testing.T) {
 	r.now = r.now.Add(24 * time.Hour)
 	r.round("alice")
 	changes, old := r.stream("n1", auditlog.Changes), r.copy(t).files("n1", auditlog.Changes)
-	check(r.trails["n1"].Trim(r.now))
+	check(r.logs["n1"].Trim(r.now))
 	r.close()
 	removed := r.files("n1", auditlog.Changes)[0].First - 1
 	old = slices.DeleteFunc(old, func(f auditlog.File) bool { return f.First > removed })
@@ -53,7 +53,7 @@ func TestADroppedChainIsAFaultUntilItsChangesExpire(t *testing.T) {
 	t.Parallel()
 	r := newRegion(t.TempDir(), 1)
 	r.round("alice")
-	check(r.trails["n1"].Close())
+	check(r.logs["n1"].Close())
 	dropped, held := r.chainDir("n1"), must(auditlog.ReadCheckpoints(r.chainDir("n1")))
 	check(os.RemoveAll(dropped))
 	r.now = r.now.Add(time.Hour)

@@ -30,7 +30,7 @@ type Result struct {
 // record.
 type Stream struct {
 	Name    string    `json:"name"` // CHAIN/KIND
-	Folder  string    `json:"folder"`
+	Dir     string    `json:"folder"`
 	First   uint64    `json:"first"` // the first record after any removal
 	Last    uint64    `json:"last"`
 	Lines   uint64    `json:"lines"`          // number of records from First to Last
@@ -93,7 +93,7 @@ type Kind string
 // Kinds of faults.
 const (
 	Changed     Kind = "changed"     // a record was modified, or a group does not match its hash
-	Cut         Kind = "cut"         // a record is truncated
+	Truncated   Kind = "cut"         // a record is truncated
 	Inserted    Kind = "inserted"    // text was inserted after record First
 	Moved       Kind = "moved"       // records are out of order
 	Repeated    Kind = "repeated"    // records appear twice
@@ -110,15 +110,15 @@ const (
 
 // Kinds of notes.
 const (
-	Removed  Kind = "removed"  // a signed removal; a fault if changes were removed for a reason other than age
-	Leftover Kind = "leftover" // removed records that are still present, but cannot be verified
-	Torn     Kind = "torn"     // the last write is incomplete
-	Lost     Kind = "lost"     // see Loss
-	Resumed  Kind = "resumed"  // writing resumed after a disk error
-	Began    Kind = "began"    // a new chain replaced one that was, for example, corrupt or rolled back
-	Later    Kind = "later"    // records were written after the directory was copied
-	Absent   Kind = "absent"   // a known chain is not in the given directories
-	Stray    Kind = "stray"    // a file is not part of an audit log
+	Removed     Kind = "removed"  // a signed removal; a fault if changes were removed for a reason other than age
+	Leftover    Kind = "leftover" // removed records that are still present, but cannot be verified
+	Torn        Kind = "torn"     // the last write is incomplete
+	Lost        Kind = "lost"     // see Loss
+	Resumed     Kind = "resumed"  // writing resumed after a disk error
+	Began       Kind = "began"    // a new chain replaced one that was, for example, corrupt or rolled back
+	Later       Kind = "later"    // records were written after the directory was copied
+	Absent      Kind = "absent"   // a known chain is not in the given directories
+	UnknownFile Kind = "stray"    // a file is not part of an audit log
 )
 
 // String formats the finding as one line.

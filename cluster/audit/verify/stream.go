@@ -60,7 +60,7 @@ type recordRun struct {
 
 // corruptRange is invalid text in place of records.
 type corruptRange struct {
-	recordRange // the numbers that it should have, judging by its neighbours
+	recordRange // the numbers that it should have, according to its neighbours
 	kind        Kind
 	text        string // for the finding
 	path        string
@@ -259,7 +259,7 @@ func (r *streamVerifier) addCorruption(f *scannedFile, extendsPrevious bool, rec
 		d.kind = Foreign
 		d.text = "there stands " + auditlog.ID(rec.Stream, rec.Number)
 	} else if errors.Is(err, auditlog.ErrTruncated) {
-		d.kind = Cut
+		d.kind = Truncated
 		d.text = "its end is missing"
 	}
 	r.corrupt = append(r.corrupt, d)

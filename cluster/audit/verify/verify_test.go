@@ -27,7 +27,7 @@ func (r *Result) stream(name string) Stream {
 	return r.Streams[slices.IndexFunc(r.Streams, func(s Stream) bool { return s.Name == name })]
 }
 
-// brief is kind, stream and lines of a finding.
+// brief formats the kind, stream and record range of a finding for comparison.
 func brief(kind Kind, stream string, first, last uint64) string {
 	return fmt.Sprintf("%s %s %d-%d", kind, stream, first, last)
 }
@@ -89,11 +89,11 @@ func TestEveryLineIsNamed(t *testing.T) {
 			instead := func(with ...[]byte) [][]byte { return slices.Replace(slices.Clone(lines), i, i+1, with...) }
 			changed := bytes.Replace(line, []byte(`"node":"n`), []byte(`"node":"m`), 1)
 			try("changed", instead(changed), brief(Changed, stream, n, n))
-			try("cut", instead(line[:len(line)/2], []byte("\n")), brief(Cut, stream, n, n))
-			try("cut with its line feed", instead(line[:len(line)/2]), brief(Cut, stream, n, n))
+			try("cut", instead(line[:len(line)/2], []byte("\n")), brief(Truncated, stream, n, n))
+			try("cut with its line feed", instead(line[:len(line)/2]), brief(Truncated, stream, n, n))
 			try("removed", instead(), brief(Missing, stream, n, n))
 			try("doubled", instead(line, line), brief(Repeated, stream, n, n))
-			try("followed by text", instead(line, []byte("{}\n")), brief(Inserted, stream, n, n), brief(Cut, stream, n+1, n+1))
+			try("followed by text", instead(line, []byte("{}\n")), brief(Inserted, stream, n, n), brief(Truncated, stream, n+1, n+1))
 			for j := i; group.last < n; j++ {
 				if must(auditlog.ParseLine(lines[j])).HashedBytes > 0 {
 					group = recordRange{n, f.First + uint64(j)}
@@ -139,7 +139,7 @@ func TestEveryFileIsNamed(t *testing.T) {
 		want(Missing)
 		renamed := strings.Replace(f.Path, "Z.jsonl", "Z.old", 1)
 		check(os.WriteFile(renamed, stored, 0o600))
-		wantNote(t, r.verify(2), brief(Stray, "", 0, 0), "not read")
+		wantNote(t, r.verify(2), brief(UnknownFile, "", 0, 0), "not read")
 		redated := filepath.Join(filepath.Dir(f.Path), strings.Replace(filepath.Base(f.Path), "-2026", "-2025", 1))
 		check(os.Rename(renamed, redated))
 		want(Renamed)
@@ -243,7 +243,7 @@ func TestActs(t *testing.T) {
 		"all signed by another key": func(t *testing.T, r *region) {
 			other := writeSampleRegion(t, dir, 2, "alice")
 			got := verifyDirs(Options{Checkpoints: r.kept[2]}, other.dir)
-			if !slices.Contains(briefs(got.faults()), brief(OtherKey, r.trails["n1"].Chain(), 0, 0)) || got.Key != r.key.Public() {
+			if !slices.Contains(briefs(got.faults()), brief(OtherKey, r.logs["n1"].Chain(), 0, 0)) || got.Key != r.key.Public() {
 				t.Errorf("%+v", got)
 			}
 			if _, err := Folders(t.Context(), []string{r.dir}, Options{Checkpoints: slices.Concat(r.kept[2], other.kept[2])}); !errors.Is(err, ErrKeys) {
@@ -369,7 +369,7 @@ func TestLossesAreNotes(t *testing.T) {
 	r.round("alice")
 	uses, lostChain := r.stream("n1", auditlog.Uses), r.stream("n2", auditlog.Uses)
 	for _, node := range nodes[:2] {
-		check(r.trails[node].Abort())
+		check(r.logs[node].Abort())
 	}
 	f := r.files("n1", auditlog.Uses)[0]
 	lines := recordsOf(f)
@@ -404,7 +404,7 @@ func TestRunningNodes(t *testing.T) {
 		for range 8 {
 			r.now = r.now.Add(25 * time.Hour)
 			r.round("alice")
-			check(r.trails["n1"].Trim(r.now))
+			check(r.logs["n1"].Trim(r.now))
 		}
 		r.close()
 	}()
@@ -426,7 +426,7 @@ func TestGoldenTrail(t *testing.T) {
 	if *writeGolden {
 		r := writeSampleRegion(t, "testdata/new", 1, "alice")
 		for _, node := range nodes {
-			check(os.CopyFS(filepath.Join(dir, r.trails[node].Chain()), os.DirFS(r.chainDir(node))))
+			check(os.CopyFS(filepath.Join(dir, r.logs[node].Chain()), os.DirFS(r.chainDir(node))))
 		}
 		check(os.WriteFile(dir+".txt", auditlog.FormatCheckpoints(r.kept[2]), 0o600))
 	}
