@@ -19,7 +19,7 @@ const (
 // peerState tracks which of this node's checkpoints the other members have received.
 type peerState struct {
 	mu sync.Mutex // held for a whole exchange
-	// the last checkpoints delivered, by member; no entry until the member is first reached
+	// sent has the last checkpoints delivered to each member. A member has no entry until it is first reached.
 	sent map[string]string
 }
 

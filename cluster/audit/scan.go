@@ -291,7 +291,7 @@ func (s *scan) scanStream(scanned *scannedRange, files []auditlog.File, end uint
 			return nil
 		}
 		s.skipGap(scanned, f.First-1, GapRemoved, f.Start)
-		// skip only this file, because the clock may have been set back later
+		// Skip only this file and not the later ones, because the clock may have been set back.
 		if s.Filter.isPastWindow(f.Start) {
 			scanned.To = last
 		} else if err := s.scanFile(scanned, f, last); err != nil {

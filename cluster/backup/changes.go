@@ -15,9 +15,9 @@ type Changes struct {
 	Destroyed       []crypto.KeyID `json:"destroyed,omitempty"`
 	Disabled        []crypto.KeyID `json:"disabled,omitempty"`
 	WithoutMaterial []crypto.KeyID `json:"without_material,omitempty"`
-	// their deletion was cancelled, so they are disabled instead
+	// Cancelled lists the keys whose deletion was cancelled. They are disabled instead.
 	Cancelled []crypto.KeyID `json:"cancelled,omitempty"`
-	// all pending deletions; any may have been cancelled since
+	// Deletions lists all pending deletions, because any of them may have been cancelled since.
 	Deletions []Deletion      `json:"deletions,omitempty"`
 	Lockouts  []store.Lockout `json:"lockouts,omitempty"` // users and access keys that are revoked again
 

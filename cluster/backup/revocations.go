@@ -41,7 +41,7 @@ func (f *Lists) After(state Origin, ring keys.Ring) (s Sequel, err error) {
 	if f == nil {
 		return s, nil
 	}
-	// overwritten by any list of the right cluster
+	// Any list of the right cluster overwrites this error.
 	err = clusterMismatchError(f.lists[0].Origin, "the data", state)
 	for _, l := range slices.Backward(f.lists) {
 		if l.ClusterID != state.ClusterID {
