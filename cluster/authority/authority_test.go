@@ -50,16 +50,16 @@ func TestClientsOfEarlierAuthoritiesGoOn(t *testing.T) {
 		}
 	}
 	last := must(Parse(line[3].Chain(), must(line[3].Key()), line[3].Bridge()))
-	shown := must(last.Issue(s, now, Lifetime))
+	chain := must(last.Issue(s, now, Lifetime))
 	for i, trusted := range line {
-		if _, err := shown[0].Verify(x509.VerifyOptions{DNSName: "kms.example", Roots: Pool(trusted.Root()), Intermediates: Pool(shown[1:]...), CurrentTime: now}); err != nil {
+		if _, err := chain[0].Verify(x509.VerifyOptions{DNSName: "kms.example", Roots: Pool(trusted.Root()), Intermediates: Pool(chain[1:]...), CurrentTime: now}); err != nil {
 			t.Errorf("a client of authority %d: %v", i, err)
 		}
 	}
 	if next := must(New("r1", now)); must(next.Succeed(last, s, now)) || next.Bridge() != nil {
 		t.Error("an authority that may sign no other vouches for one")
 	}
-	if later := now.Add(ownLifetime + day); must(must(New("r1", later)).Succeed(line[0], s, later)) {
+	if later := now.Add(caLifetime + day); must(must(New("r1", later)).Succeed(line[0], s, later)) {
 		t.Error("an authority that has ended vouches for one")
 	}
 }
@@ -75,10 +75,10 @@ func TestAuthoritiesThatWillNotDo(t *testing.T) {
 		"incompatible key usag": func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} },
 		"not permitted":         func(c *x509.Certificate) { c.PermittedDNSDomains = []string{"other.example"} },
 	} {
-		a, err := intermediate(edit)
+		ca, err := intermediate(edit)
 		if err == nil {
-			_, err = a.Issue(s, now, Lifetime)
-			err = cmp.Or(a.Usable(now), err)
+			_, err = ca.Issue(s, now, Lifetime)
+			err = cmp.Or(ca.Usable(now), err)
 		}
 		if !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %s", err, want)
@@ -87,12 +87,12 @@ func TestAuthoritiesThatWillNotDo(t *testing.T) {
 }
 
 func TestChainsGoUpToTheirRoot(t *testing.T) {
-	a, other := must(intermediate(func(*x509.Certificate) {})), must(New("other", now))
+	ca, other := must(intermediate(func(*x509.Certificate) {})), must(New("other", now))
 	for want, chain := range map[string][]byte{
-		"append the certificate of": Encode(a.Certificate()),
-		"which has not signed it":   Encode(a.Certificate(), a.Root(), other.Root()),
+		"append the certificate of": Encode(ca.Certificate()),
+		"which has not signed it":   Encode(ca.Certificate(), ca.Root(), other.Root()),
 	} {
-		if err := must(Parse(chain, must(a.Key()), nil)).Usable(now); !strings.Contains(fmt.Sprint(err), want) {
+		if err := must(Parse(chain, must(ca.Key()), nil)).Usable(now); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}
@@ -100,7 +100,7 @@ func TestChainsGoUpToTheirRoot(t *testing.T) {
 
 func TestRenewals(t *testing.T) {
 	dir := t.TempDir()
-	a, theirs := must(intermediate(func(*x509.Certificate) {})), must(New("theirs", now))
+	ca, theirs := must(intermediate(func(*x509.Certificate) {})), must(New("theirs", now))
 	s, key := subject("balancer.example")
 	r := &Renewer{Use: API, CertFile: filepath.Join(dir, "api.pem"), CAFile: filepath.Join(dir, "ca.crt"), DataDir: dir}
 	putTheirs := func() {
@@ -126,16 +126,16 @@ func TestRenewals(t *testing.T) {
 	} {
 		before := must(os.ReadFile(r.CertFile))
 		r.Subject.Hosts = []string{step.host}
-		got := must(r.Renew(a, Encode(a.Root()), now.Add(step.after), step.force))
+		got := must(r.Renew(ca, Encode(ca.Root()), now.Add(step.after), step.force))
 		if got != step.want || bytes.Equal(before, must(os.ReadFile(r.CertFile))) != (got == Fresh) {
 			t.Errorf("%s: outcome %d, want %d", step.why, got, step.want)
 		}
 	}
 	leaf := must(tls.LoadX509KeyPair(r.CertFile, r.CertFile)).Leaf
-	if !slices.Equal(Hosts(leaf), []string{"balancer.example", "fd00::1"}) || !leaf.NotAfter.Equal(a.End()) || !must(ReadFile(r.CAFile))[0].Equal(a.Root()) {
+	if !slices.Equal(Hosts(leaf), []string{"balancer.example", "fd00::1"}) || !leaf.NotAfter.Equal(ca.End()) || !must(ReadFile(r.CAFile))[0].Equal(ca.Root()) {
 		t.Errorf("the last one is for %v until %v", Hosts(leaf), leaf.NotAfter)
 	}
-	if putTheirs(); must(r.Renew(a, nil, now, true)) != Foreign || !theirs.Signed(must(ReadFile(r.CertFile))[0]) {
+	if putTheirs(); must(r.Renew(ca, nil, now, true)) != Foreign || !theirs.Signed(must(ReadFile(r.CertFile))[0]) {
 		t.Error("the operator's own certificate is replaced")
 	}
 }

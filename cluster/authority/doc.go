@@ -1,5 +1,7 @@
-// Package authority issues the certificates of a region: those by which its nodes know each other, and those of its API.
+// Package authority is the region's certificate authority (CA). It issues the certificates with which nodes
+// authenticate to each other, and the TLS certificates of the API.
 //
-// The nouns: an [Authority] signs for a [Subject]; a [Renewer] keeps a node's certificate files fresh. A key is made once, on its
-// host, and never leaves it: a renewal is a new certificate for the same key. The package knows neither node nor network.
+// A [CA] signs certificates for a [Subject], and a [Renewer] renews a node's certificate files. A node's private key is
+// generated once on its host and never leaves it: a renewal issues a new certificate for the same key. The package does
+// not use the network and does not depend on cluster.Node.
 package authority

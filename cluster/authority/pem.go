@@ -18,7 +18,7 @@ import (
 
 const certificateBlock = "CERTIFICATE"
 
-// NewKey makes a P-256 key, and its PEM.
+// NewKey generates a P-256 private key and also returns it as PKCS #8 PEM.
 func NewKey() (crypto.Signer, []byte, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -28,7 +28,7 @@ func NewKey() (crypto.Signer, []byte, error) {
 	return key, text, err
 }
 
-// ParseKey reads what NewKey has written.
+// ParseKey parses a private key in PKCS #8 PEM, as NewKey returns it.
 func ParseKey(text []byte) (crypto.Signer, error) {
 	block, _ := pem.Decode(text)
 	if block == nil {
@@ -47,7 +47,7 @@ func encodeKey(key crypto.Signer) ([]byte, error) {
 	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), err
 }
 
-// Fingerprint is the SHA-256 of a certificate's public key.
+// Fingerprint returns the SHA-256 of a certificate's public key, so it stays the same across renewals.
 func Fingerprint(cert *x509.Certificate) []byte {
 	sum := sha256.Sum256(cert.RawSubjectPublicKeyInfo)
 	return sum[:]
@@ -61,7 +61,7 @@ func Encode(certs ...*x509.Certificate) (text []byte) {
 	return text
 }
 
-// EncodePair writes certificates and their key as PEM.
+// EncodePair returns a certificate chain and its private key as PEM.
 func EncodePair(pair tls.Certificate) (chain, key []byte, err error) {
 	for _, der := range pair.Certificate {
 		chain = append(chain, Encode(&x509.Certificate{Raw: der})...)
@@ -70,14 +70,16 @@ func EncodePair(pair tls.Certificate) (chain, key []byte, err error) {
 	return chain, key, err
 }
 
-// Decode reads the certificates in PEM, of which there is at least one.
+// Decode parses the certificates in PEM text. It skips other blocks and certificates that Go cannot parse, which a
+// bundle may contain, and fails only if none is left.
 func Decode(text []byte) (certs []*x509.Certificate, err error) {
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != certificateBlock {
 			continue
 		}
-		cert, bad := x509.ParseCertificate(block.Bytes)
-		if err = errors.Join(err, bad); bad == nil { // a bundle may have some that Go does not take
+		cert, parseErr := x509.ParseCertificate(block.Bytes)
+		err = errors.Join(err, parseErr)
+		if parseErr == nil {
 			certs = append(certs, cert)
 		}
 	}
@@ -87,7 +89,7 @@ func Decode(text []byte) (certs []*x509.Certificate, err error) {
 	return certs, nil
 }
 
-// ReadFile is Decode for a file.
+// ReadFile reads a PEM file and parses its certificates with Decode.
 func ReadFile(path string) ([]*x509.Certificate, error) {
 	text, err := textfile.ReadFile(path, bounded.Settings)
 	if err != nil {
@@ -100,7 +102,7 @@ func ReadFile(path string) ([]*x509.Certificate, error) {
 	return certs, nil
 }
 
-// Pool collects certificates to verify with.
+// Pool returns a certificate pool that contains certs.
 func Pool(certs ...*x509.Certificate) *x509.CertPool {
 	pool := x509.NewCertPool()
 	for _, cert := range certs {

@@ -19,52 +19,55 @@ import (
 	"meridian/store/durable"
 )
 
-// renewBefore is how long before its end a certificate is renewed.
+// renewBefore is how long before its expiry a certificate is renewed.
 const renewBefore = 30 * day
 
-// Use is what an authority is for.
+// Use says which certificates a CA issues.
 type Use string
 
-// The two authorities of a region.
+// A region has one CA for its nodes and one for its API.
 const (
 	Nodes Use = "nodes"
 	API   Use = "api"
 )
 
-// Renewer keeps one certificate of a node fresh, in the file that its configuration names.
+// Renewer renews one of a node's certificates in place, in the file that the node's configuration names.
 type Renewer struct {
 	Use      Use
 	CertFile string
-	CAFile   string  // is kept at what has to be trusted; empty: none
-	DataDir  string  // has the note
-	Subject  Subject // but for the key, which is that of the certificate in the file
+	CAFile   string  // kept up to date with the CAs to trust; empty if there is no such file
+	DataDir  string  // holds the renewal record
+	Subject  Subject // Key is ignored: the key of the current certificate is used
 }
 
-// note is what a node remembers of its last certificate.
-type note struct {
-	Authority []byte   `json:"authority"` // its fingerprint
-	Hosts     []string `json:"hosts"`     // that came from the configuration; the others were the operator's, and stay
+// renewalRecord is stored in the data directory and describes the last certificate that the node obtained.
+type renewalRecord struct {
+	Authority []byte   `json:"authority"` // the fingerprint of the issuing CA
+	Hosts     []string `json:"hosts"`     // from the configuration; other hosts are the operator's and are kept
 }
 
-func notePath(dataDir string, use Use) string { return filepath.Join(dataDir, "renews-"+string(use)) }
+func recordPath(dataDir string, use Use) string { return filepath.Join(dataDir, "renews-"+string(use)) }
 
-// Renews reports whether the node of a data folder renews a certificate itself, and so has to start with one that has ended.
+// IsAutoRenewed reports whether the node with this data directory renews the certificate itself. Such a node must be
+// allowed to start with an expired certificate.
 func Renews(dataDir string, use Use) bool {
-	_, err := os.Stat(notePath(dataDir, use))
+	_, err := os.Stat(recordPath(dataDir, use))
 	return err == nil
 }
 
-// Note remembers that the certificate came from the authority with this fingerprint.
-func (r *Renewer) Note(authority []byte) error {
-	text, err := json.Marshal(note{authority, canonical(r.Subject.Hosts)})
+// RecordIssuer writes the renewal record: the fingerprint of the CA that issued the certificate, and the configured
+// hosts.
+func (r *Renewer) Note(fingerprint []byte) error {
+	text, err := json.Marshal(renewalRecord{fingerprint, canonicalHosts(r.Subject.Hosts)})
 	if err != nil {
 		return err
 	}
-	return writeIfChanged(notePath(r.DataDir, r.Use), text)
+	return writeIfChanged(recordPath(r.DataDir, r.Use), text)
 }
 
-func (r *Renewer) lastNote() (last note, err error) {
-	path := notePath(r.DataDir, r.Use)
+// readRecord returns the renewal record, or the zero value if there is none.
+func (r *Renewer) readRecord() (last renewalRecord, err error) {
+	path := recordPath(r.DataDir, r.Use)
 	text, err := bounded.ReadFile(path, bounded.Settings)
 	if errors.Is(err, fs.ErrNotExist) {
 		return last, nil
@@ -75,41 +78,44 @@ func (r *Renewer) lastNote() (last note, err error) {
 	return last, err
 }
 
-// Writable says why the files could not be replaced.
+// CheckWritable returns an error if the process could not replace the certificate file or the CA file.
 func (r *Renewer) Writable() error {
 	for _, file := range []string{r.CertFile, r.CAFile} {
 		if err := unix.Access(filepath.Dir(file), unix.W_OK); err != nil && file != "" {
-			return fmt.Errorf("the server may not write in %s (%w): give the folder to its user, and under systemd install the unit of this build", filepath.Dir(file), err)
+			return fmt.Errorf("the server may not write in %s (%w): "+
+				"give the folder to its user, and under systemd install the unit of this build", filepath.Dir(file), err)
 		}
 	}
 	return nil
 }
 
-// Outcome is what Renew has come to.
+// Outcome is the result of Renew.
 type Outcome int
 
 // The outcomes.
 const (
-	Fresh   Outcome = iota // nothing had to be done
+	Fresh   Outcome = iota // the certificate was not replaced
 	Renewed                // the file has a new certificate
-	Foreign                // the operator has put another's certificate in place of the API's: that is theirs to renew
+	Foreign                // the operator has installed an API certificate from another CA, and must renew it
 )
 
-// Renew makes a new certificate if the one in the file ends soon, is for other hosts or of an earlier authority, or if force says
-// so. trusted is what CAFile is to hold.
-func (r *Renewer) Renew(a *Authority, trusted []byte, now time.Time, force bool) (Outcome, error) {
+// Renew issues a new certificate if the current one expires soon, names the wrong hosts or comes from an earlier CA, or
+// if force is set. It also writes trusted to CAFile.
+func (r *Renewer) Renew(ca *Authority, trusted []byte, now time.Time, force bool) (Outcome, error) {
 	old, errOld := ReadFile(r.CertFile)
-	last, errLast := r.lastNote()
+	last, errLast := r.readRecord()
 	if err := errors.Join(errOld, errLast); err != nil {
 		return Fresh, err
 	}
 	cert := old[0]
-	known := bytes.Equal(last.Authority, Fingerprint(a.Certificate()))
-	if r.Use == API && known && !a.Signed(cert) {
+	sameCA := bytes.Equal(last.Authority, Fingerprint(ca.Certificate()))
+	if r.Use == API && sameCA && !ca.Signed(cert) {
 		return Foreign, nil
 	}
-	if !Renews(r.DataDir, r.Use) { // first: after a crash the files may not fit each other
-		if err := writeIfChanged(notePath(r.DataDir, r.Use), []byte("{}")); err != nil {
+	// Create the record before touching the files: after a crash they may not match each other, and the node must still
+	// be allowed to start.
+	if !Renews(r.DataDir, r.Use) {
+		if err := writeIfChanged(recordPath(r.DataDir, r.Use), []byte("{}")); err != nil {
 			return Fresh, err
 		}
 	}
@@ -119,27 +125,29 @@ func (r *Renewer) Renew(a *Authority, trusted []byte, now time.Time, force bool)
 		}
 	}
 	s := r.Subject
-	theirs := slices.DeleteFunc(Hosts(cert), func(host string) bool { return slices.Contains(last.Hosts, host) })
-	s.Key, s.Hosts = cert.PublicKey, canonical(append(theirs, s.Hosts...))
-	if !force && known && a.Signed(cert) && slices.Equal(s.Hosts, Hosts(cert)) && !due(cert, a, now) {
+	operatorHosts := slices.DeleteFunc(Hosts(cert), func(host string) bool { return slices.Contains(last.Hosts, host) })
+	s.Key = cert.PublicKey
+	s.Hosts = canonicalHosts(append(operatorHosts, s.Hosts...))
+	if !force && sameCA && ca.Signed(cert) && slices.Equal(s.Hosts, Hosts(cert)) && !isRenewalDue(cert, ca, now) {
 		return Fresh, nil
 	}
-	next, err := a.Issue(s, now, Lifetime)
+	next, err := ca.Issue(s, now, Lifetime)
 	if err == nil {
 		err = replaceCertificates(r.CertFile, Encode(next...))
 	}
 	if err != nil {
 		return Fresh, err
 	}
-	return Renewed, r.Note(Fingerprint(a.Certificate()))
+	return Renewed, r.Note(Fingerprint(ca.Certificate()))
 }
 
-// due reports whether another certificate would have better dates. One from the future was made by a clock that was wrong.
-func due(cert *x509.Certificate, a *Authority, now time.Time) bool {
-	return now.Before(cert.NotBefore) || cert.NotAfter.Sub(now) < renewBefore && cert.NotAfter.Before(a.End())
+// isRenewalDue reports whether a new certificate would have better dates. That is so if cert expires soon and the CA
+// outlives it, or if cert is not valid yet, which means that a wrong clock issued it.
+func isRenewalDue(cert *x509.Certificate, ca *Authority, now time.Time) bool {
+	return now.Before(cert.NotBefore) || cert.NotAfter.Sub(now) < renewBefore && cert.NotAfter.Before(ca.End())
 }
 
-// replaceCertificates leaves a key that lies in the same file.
+// replaceCertificates replaces the certificates in a PEM file and keeps its other blocks, such as a private key.
 func replaceCertificates(path string, certs []byte) error {
 	old, err := bounded.ReadFile(path, bounded.Settings)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

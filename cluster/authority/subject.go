@@ -16,14 +16,15 @@ const (
 	spiffeTrust  = "meridian"
 )
 
-// Subject is what a certificate says.
+// Subject describes the holder of a certificate.
 type Subject struct {
 	Key    crypto.PublicKey
 	Node   string
-	Region string   // in which the certificate makes its holder that node; empty for one of the API
-	Hosts  []string // names and addresses by which clients call
+	Region string   // set for a node certificate; empty for an API certificate
+	Hosts  []string // the DNS names and IP addresses that clients dial
 }
 
+// template returns the certificate template for s. A node certificate also gets a SPIFFE URI and client authentication.
 func (s Subject) template() (*x509.Certificate, error) {
 	t := &x509.Certificate{
 		Subject:     pkix.Name{CommonName: s.Node},
@@ -48,17 +49,17 @@ func (s Subject) template() (*x509.Certificate, error) {
 	return t, nil
 }
 
-// Hosts returns the names and addresses of a certificate.
+// Hosts returns a certificate's DNS names and IP addresses in canonical form.
 func Hosts(cert *x509.Certificate) []string {
 	hosts := slices.Clone(cert.DNSNames)
 	for _, ip := range cert.IPAddresses {
 		hosts = append(hosts, ip.String())
 	}
-	return canonical(hosts)
+	return canonicalHosts(hosts)
 }
 
-// canonical spells and orders hosts in one way.
-func canonical(hosts []string) (all []string) {
+// canonicalHosts returns hosts normalized, sorted and without duplicates, so that two lists can be compared.
+func canonicalHosts(hosts []string) (all []string) {
 	for _, host := range hosts {
 		if ip := net.ParseIP(host); ip != nil {
 			host = ip.String()
@@ -69,7 +70,7 @@ func canonical(hosts []string) (all []string) {
 	return slices.Compact(all)
 }
 
-// NodeName reads the one URI of a node certificate.
+// NodeName returns the region and node id in a node certificate's only URI, spiffe://meridian/<region>/<node id>.
 func NodeName(cert *x509.Certificate) (region, id string, err error) {
 	if len(cert.URIs) != 1 {
 		return "", "", fmt.Errorf("certificate has %d URIs, a node's has exactly one", len(cert.URIs))

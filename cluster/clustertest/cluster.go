@@ -22,11 +22,11 @@ import (
 	"meridian/store"
 )
 
-// Account of every region that is made here.
+// Account is the account id of every test region.
 const Account = "1234567890123456"
 
-// settleLimit bounds how long a region may take to come to rest.
-const settleLimit = 30 * time.Second
+// settleTimeout bounds each wait for a region, such as for a start, a stop or an election.
+const settleTimeout = 30 * time.Second
 
 // Options describe a region. The zero value is three nodes with timeouts short
 // enough for tests.
@@ -36,8 +36,8 @@ type Options struct {
 	Prefix string // of the nodes' names; default: n, for n1 and so on
 	// Configure changes a node's configuration before each of its starts.
 	Configure func(i int, c *cluster.Config)
-	// Log takes the nodes' log lines. Default: discarded, unless the environment
-	// has MERIDIAN_TEST_LOG, which sends them to standard error.
+	// Log receives the nodes' log records. By default they are discarded, or written to standard error if
+	// MERIDIAN_TEST_LOG is set.
 	Log slog.Handler
 }
 
@@ -50,15 +50,15 @@ type Cluster struct {
 	ca      *transport.CA
 	rootKey string
 	voters  []cluster.Voter
-	members []*member
+	nodes   []*testNode
 
-	ctx     context.Context // ends starts that still wait for other nodes
+	ctx     context.Context // cancels starts that still wait for other nodes
 	cancel  context.CancelFunc
 	opening sync.WaitGroup
 }
 
-// member is one node, running or not.
-type member struct {
+// testNode is one node of a Cluster, running or not.
+type testNode struct {
 	dir  string
 	cert transport.Config
 	link *link
@@ -66,38 +66,38 @@ type member struct {
 	mu     sync.Mutex
 	node   *cluster.Node
 	seal   seal.Provider
-	opened chan struct{} // closed when the start that is under way ends; nil: none is
+	opened chan struct{} // closed when the start in progress ends; nil if there is none
 	exited error         // first reason that the node gave for ending its process
 }
 
-// New forms a region, waits until every node is ready, and stops all nodes when
-// the test ends.
+// New bootstraps a region and waits until every node is ready. All nodes are killed when the test ends.
 func New(tb testing.TB, o Options) *Cluster {
 	tb.Helper()
 	r := Prepare(tb, o)
-	for i := range r.members {
-		if err := r.Start(i); err != nil && len(r.members) == 1 {
+	for i := range r.nodes {
+		if err := r.Start(i); err != nil && len(r.nodes) == 1 {
 			tb.Fatal(err)
 		}
 	}
 	r.WaitReady()
-	r.waitMade()
+	r.waitInitialized()
 	return r
 }
 
-// waitMade waits until a new region has all that it gets by itself, so that those writes are not taken for a test's.
-func (r *Cluster) waitMade() {
+// waitInitialized waits until every node has applied the writes that a new region makes by itself, so that a test does
+// not mistake them for its own.
+func (r *Cluster) waitInitialized() {
 	r.tb.Helper()
-	ctx, cancel := context.WithTimeout(r.ctx, settleLimit)
+	ctx, cancel := context.WithTimeout(r.ctx, settleTimeout)
 	defer cancel()
-	for i := range r.members {
+	for i := range r.nodes {
 		for {
-			var made bool
+			var initialized bool
 			err := r.Node(i).ReadWith(ctx, cluster.ReadOptions{}, func(v *store.View) (err error) {
-				made, err = r.isMade(v)
+				initialized, err = r.isInitialized(v)
 				return err
 			})
-			if err == nil && made {
+			if err == nil && initialized {
 				break
 			}
 			select {
@@ -109,8 +109,8 @@ func (r *Cluster) waitMade() {
 	}
 }
 
-// isMade reports whether v has the transport key, the newest feature level and every voter.
-func (r *Cluster) isMade(v *store.View) (bool, error) {
+// isInitialized reports whether v has the transport key, the newest feature level and every voter.
+func (r *Cluster) isInitialized(v *store.View) (bool, error) {
 	keys, err := v.TransportKeys()
 	region, _ := v.Region()
 	if err != nil || len(keys) == 0 || region.FeatureLevel < store.FeatureLevel {
@@ -124,7 +124,7 @@ func (r *Cluster) isMade(v *store.View) (bool, error) {
 	return true, nil
 }
 
-// Prepare lays a region out without starting a node.
+// Prepare creates the keys, certificates and addresses of a region without starting any node.
 func Prepare(tb testing.TB, o Options) *Cluster {
 	tb.Helper()
 	if o.Nodes == 0 {
@@ -155,16 +155,21 @@ func Prepare(tb testing.TB, o Options) *Cluster {
 	}
 	for i, address := range r.addresses(o.Nodes) {
 		r.voters = append(r.voters, cluster.Voter{ID: fmt.Sprintf("%s%d", o.Prefix, i+1), Address: address})
-		m := &member{dir: filepath.Join(r.root, r.voters[i].ID), cert: r.issue(r.voters[i]), link: newLink(r.sim)}
+		m := &testNode{
+			dir:  filepath.Join(r.root, r.voters[i].ID),
+			cert: r.issueCertificate(r.voters[i]),
+			link: newLink(r.sim),
+		}
 		m.cert.Listen = m.link.listen
 		m.cert.Dial = m.link.dial
-		r.members = append(r.members, m)
+		r.nodes = append(r.nodes, m)
 	}
 	tb.Cleanup(r.close)
 	return r
 }
 
-func (r *Cluster) issue(v cluster.Voter) transport.Config {
+// issueCertificate writes a node's certificate files and returns a transport configuration that names them.
+func (r *Cluster) issueCertificate(v cluster.Voter) transport.Config {
 	cert, key, err := r.ca.Issue(v.ID, []string{"127.0.0.1"})
 	if err != nil {
 		r.tb.Fatal(err)
@@ -184,7 +189,7 @@ func (r *Cluster) issue(v cluster.Voter) transport.Config {
 
 // Config returns the configuration of a node as Start uses it.
 func (r *Cluster) Config(i int) cluster.Config {
-	m := r.members[i]
+	m := r.nodes[i]
 	c := cluster.Config{
 		NodeID: r.voters[i].ID, Region: r.options.Region, Account: Account,
 		DataDir: m.dir, Voters: r.voters, Transport: m.cert,
@@ -207,7 +212,7 @@ func (r *Cluster) Config(i int) cluster.Config {
 	return c
 }
 
-func (m *member) exit(reason error) {
+func (m *testNode) exit(reason error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.exited == nil {
@@ -215,20 +220,22 @@ func (m *member) exit(reason error) {
 	}
 }
 
-// Start starts a node that does not run. Nodes wait for each other, so it returns before the node is there at the first start of a
-// region, and while no majority is started; WaitReady waits for them and reports their errors.
+// Start starts a stopped node and normally waits until it is open. Nodes wait for each other, so Start returns early
+// during the bootstrap of a region, and while no majority has been started. WaitReady waits for such starts and reports
+// their errors.
 func (r *Cluster) Start(i int) error {
-	m := r.members[i]
+	m := r.nodes[i]
 	c := r.Config(i)
 	_, err := os.Stat(filepath.Join(m.dir, "raft.db"))
-	forming := errors.Is(err, os.ErrNotExist) && len(r.members) > 1
+	bootstrapping := errors.Is(err, os.ErrNotExist) && len(r.nodes) > 1
 	alone := make(chan struct{}, 1)
-	told := c.Phase
+	onPhase := c.Phase
 	c.Phase = func(phase string) {
-		if told != nil {
-			told(phase)
+		if onPhase != nil {
+			onPhase(phase)
 		}
-		if running, starts := r.started(); strings.HasPrefix(phase, "waiting") && running+len(starts) <= len(r.members)/2 {
+		running, starts := r.runningAndStarting()
+		if strings.HasPrefix(phase, "waiting") && running+len(starts) <= len(r.nodes)/2 {
 			wait.Signal(alone)
 		}
 	}
@@ -238,7 +245,7 @@ func (r *Cluster) Start(i int) error {
 	m.mu.Unlock()
 	result := make(chan error, 1)
 	r.opening.Go(func() { result <- r.open(m, c) })
-	if forming {
+	if bootstrapping {
 		return nil
 	}
 	select {
@@ -249,16 +256,16 @@ func (r *Cluster) Start(i int) error {
 			return err
 		}
 	}
-	_, starts := r.started() // those that have waited for this one
+	_, starts := r.runningAndStarting() // the nodes that were waiting for this one
 	for _, opened := range starts {
 		<-opened
 	}
 	return nil
 }
 
-// started returns how many nodes run, and the starts that are under way.
-func (r *Cluster) started() (running int, starts []chan struct{}) {
-	for _, m := range r.members {
+// runningAndStarting returns the number of running nodes, and a channel for each start in progress.
+func (r *Cluster) runningAndStarting() (running int, starts []chan struct{}) {
+	for _, m := range r.nodes {
 		m.mu.Lock()
 		if m.node != nil {
 			running++
@@ -271,8 +278,8 @@ func (r *Cluster) started() (running int, starts []chan struct{}) {
 	return running, starts
 }
 
-func (r *Cluster) open(m *member, c cluster.Config) error {
-	ctx, cancel := context.WithTimeout(r.ctx, settleLimit)
+func (r *Cluster) open(m *testNode, c cluster.Config) error {
+	ctx, cancel := context.WithTimeout(r.ctx, settleTimeout)
 	defer cancel()
 	var node *cluster.Node
 	root, err := seal.OpenFile(r.rootKey)
@@ -293,26 +300,27 @@ func (r *Cluster) open(m *member, c cluster.Config) error {
 	return err
 }
 
-// Kill ends a node as a crash would: nothing is handed over.
+// Kill stops a node as a crash would, without transferring leadership.
 func (r *Cluster) Kill(i int) {
-	if node, root := r.members[i].take(); node != nil {
+	if node, root := r.nodes[i].detach(); node != nil {
 		_ = node.Abort()
 		_ = root.Close()
 	}
 }
 
-// Stop ends a node in order.
+// Stop shuts a node down gracefully.
 func (r *Cluster) Stop(i int) error {
-	node, root := r.members[i].take()
+	node, root := r.nodes[i].detach()
 	if node == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), settleLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), settleTimeout)
 	defer cancel()
 	return errors.Join(node.Shutdown(ctx), root.Close())
 }
 
-func (m *member) take() (*cluster.Node, seal.Provider) {
+// detach marks the node as stopped, and returns the running node and its root key for the caller to close.
+func (m *testNode) detach() (*cluster.Node, seal.Provider) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	node := m.node
@@ -322,22 +330,22 @@ func (m *member) take() (*cluster.Node, seal.Provider) {
 	return node, root
 }
 
-// Wipe removes the data folder of a node that does not run.
+// Wipe removes the data directory of a stopped node.
 func (r *Cluster) Wipe(i int) {
-	if err := os.RemoveAll(r.members[i].dir); err != nil {
+	if err := os.RemoveAll(r.nodes[i].dir); err != nil {
 		r.tb.Fatal(err)
 	}
 }
 
-// Dir returns the data folder of a node.
-func (r *Cluster) Dir(i int) string { return r.members[i].dir }
+// Dir returns the data directory of a node.
+func (r *Cluster) Dir(i int) string { return r.nodes[i].dir }
 
 // Len returns the number of nodes.
-func (r *Cluster) Len() int { return len(r.members) }
+func (r *Cluster) Len() int { return len(r.nodes) }
 
 // Node returns a running node, nil when it does not run.
 func (r *Cluster) Node(i int) *cluster.Node {
-	m := r.members[i]
+	m := r.nodes[i]
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.node
@@ -345,17 +353,17 @@ func (r *Cluster) Node(i int) *cluster.Node {
 
 // Exited returns why a node ended its process or did not start.
 func (r *Cluster) Exited(i int) error {
-	m := r.members[i]
+	m := r.nodes[i]
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.exited
 }
 
-// Leader waits until some running node leads and returns it.
+// Leader waits until a running node is the leader and returns its index.
 func (r *Cluster) Leader() int {
 	r.tb.Helper()
-	for deadline := time.Now().Add(settleLimit); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
-		for i := range r.members {
+	for deadline := time.Now().Add(settleTimeout); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
+		for i := range r.nodes {
 			if n := r.Node(i); n != nil && n.Status().Role == "leader" {
 				return i
 			}
@@ -365,11 +373,11 @@ func (r *Cluster) Leader() int {
 	return -1
 }
 
-// Follower returns some running node that does not lead.
+// Follower returns the index of a running node that is not the leader.
 func (r *Cluster) Follower() int {
 	r.tb.Helper()
 	leader := r.Leader()
-	for i := range r.members {
+	for i := range r.nodes {
 		if i != leader && r.Node(i) != nil {
 			return i
 		}
@@ -381,9 +389,9 @@ func (r *Cluster) Follower() int {
 // WaitReady waits until every node runs and is ready.
 func (r *Cluster) WaitReady() {
 	r.tb.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), settleLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), settleTimeout)
 	defer cancel()
-	for i := range r.members {
+	for i := range r.nodes {
 		for {
 			err := r.Exited(i)
 			if err != nil {
@@ -402,13 +410,13 @@ func (r *Cluster) WaitReady() {
 	}
 }
 
-// close stops whatever runs.
+// close kills all running nodes.
 func (r *Cluster) close() {
 	r.cancel()
 	r.opening.Wait()
 	var wg sync.WaitGroup
-	for i := range r.members {
-		r.Mend(i) // nobody waits for what never comes
+	for i := range r.nodes {
+		r.Mend(i) // unblocks I/O on a link that is cut
 		wg.Go(func() { r.Kill(i) })
 	}
 	wg.Wait()
@@ -422,12 +430,10 @@ func (r *Cluster) addresses(count int) []string {
 	return freeAddresses(r.tb, count)
 }
 
-// given are the addresses that a region of this process has: its nodes may not
-// run at the moment.
-var given sync.Map
+// assignedAddresses holds the addresses of all regions in this process, which stay reserved while a node is stopped.
+var assignedAddresses sync.Map
 
-// freeAddresses finds ports of loopback that nobody listens on and no other
-// region has.
+// freeAddresses returns loopback addresses that are not in use and not assigned to another region.
 func freeAddresses(tb testing.TB, count int) []string {
 	tb.Helper()
 	var addresses []string
@@ -438,7 +444,7 @@ func freeAddresses(tb testing.TB, count int) []string {
 			tb.Fatal(err)
 		}
 		open = append(open, l)
-		if _, taken := given.LoadOrStore(l.Addr().String(), true); !taken {
+		if _, taken := assignedAddresses.LoadOrStore(l.Addr().String(), true); !taken {
 			addresses = append(addresses, l.Addr().String())
 		}
 	}
@@ -448,8 +454,8 @@ func freeAddresses(tb testing.TB, count int) []string {
 	return addresses
 }
 
-// listenAgain listens on an address that a stopped node may not have left yet.
-func listenAgain(network, address string) (net.Listener, error) {
+// listenWithRetry listens on an address that a stopped node may not have released yet.
+func listenWithRetry(network, address string) (net.Listener, error) {
 	for deadline := time.Now().Add(5 * time.Second); ; time.Sleep(20 * time.Millisecond) {
 		l, err := net.Listen(network, address)
 		if err == nil || time.Now().After(deadline) {
@@ -458,12 +464,14 @@ func listenAgain(network, address string) (net.Listener, error) {
 	}
 }
 
-// Stranger returns the configuration of one node more than the region has, with
-// a certificate of its CA and all of them as voters.
+// NonMemberConfig returns the configuration of an extra node that is not a member. It has a certificate from the
+// region's CA, and lists itself and all members as voters.
 func (r *Cluster) Stranger(id string) cluster.Config {
 	v := cluster.Voter{ID: id, Address: r.addresses(1)[0]}
 	c := r.Config(0)
-	c.NodeID, c.DataDir, c.Transport = id, filepath.Join(r.root, id), r.issue(v)
+	c.NodeID = id
+	c.DataDir = filepath.Join(r.root, id)
+	c.Transport = r.issueCertificate(v)
 	link := newLink(r.sim)
 	c.Transport.Listen = link.listen
 	c.Transport.Dial = link.dial

@@ -11,13 +11,13 @@ import (
 	"meridian/store/storepb"
 )
 
-// CreateKey makes a key with material on a node.
+// CreateKey creates a symmetric key through node n.
 func CreateKey(ctx context.Context, n *cluster.Node, region string) (crypto.KeyID, error) {
 	return CreateKeyWith(ctx, n, region, &storepb.CreateKey{Algorithm: uint32(crypto.AlgorithmXAES256GCM)})
 }
 
-// CreateKeyWith makes a key with material of c's algorithm, and fills in the rest
-// of what every key has.
+// CreateKeyWith creates a key from c through node n. It generates material for c's algorithm and fills in the ids and
+// the creator.
 func CreateKeyWith(ctx context.Context, n *cluster.Node, region string, c *storepb.CreateKey) (crypto.KeyID, error) {
 	key := crypto.NewKeyID()
 	version := crypto.NewVersionID()
@@ -32,11 +32,11 @@ func CreateKeyWith(ctx context.Context, n *cluster.Node, region string, c *store
 	return key, Decide(n.Propose(ctx, &storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: c}}))
 }
 
-// NewVersion makes material and has a node wrap it for its place.
-func NewVersion(n *cluster.Node, place crypto.Binding) ([]byte, error) {
-	material := crypto.NewMaterial(place.Algorithm)
-	if !place.Algorithm.Symmetric() {
-		pair, err := crypto.GenerateKey(place.Algorithm)
+// NewVersion generates key material and has node n wrap it for binding.
+func NewVersion(n *cluster.Node, binding crypto.Binding) ([]byte, error) {
+	material := crypto.NewMaterial(binding.Algorithm)
+	if !binding.Algorithm.Symmetric() {
+		pair, err := crypto.GenerateKey(binding.Algorithm)
 		if err != nil {
 			return nil, err
 		}
@@ -46,24 +46,23 @@ func NewVersion(n *cluster.Node, place crypto.Binding) ([]byte, error) {
 		}
 	}
 	defer material.Wipe()
-	return n.Wrap(place, material)
+	return n.Wrap(binding, material)
 }
 
-// ImportKey makes a key and imports material into it; a zero time means that it
-// never expires. What the caller of the API does with the public key of the token
-// is left out: the state does not look at it.
+// ImportKey creates a key and imports material into it. A zero expires means that the material never expires. It skips
+// the encryption under the import token's public key, which the state machine does not check.
 func ImportKey(ctx context.Context, n *cluster.Node, region string, expires time.Time) (crypto.KeyID, error) {
 	key := crypto.NewKeyID()
 	version := crypto.NewVersionID()
 	token := crypto.NewVersionID()
-	place := crypto.MaterialOf(region, key, version, crypto.AlgorithmXAES256GCM)
-	material := crypto.NewMaterial(place.Algorithm)
+	binding := crypto.MaterialOf(region, key, version, crypto.AlgorithmXAES256GCM)
+	material := crypto.NewMaterial(binding.Algorithm)
 	defer material.Wipe()
-	wrapped, err := n.Wrap(place, material)
+	wrapped, err := n.Wrap(binding, material)
 	if err != nil {
 		return key, err
 	}
-	fingerprint, err := n.Fingerprint(place, material)
+	fingerprint, err := n.Fingerprint(binding, material)
 	if err != nil {
 		return key, err
 	}
@@ -72,13 +71,16 @@ func ImportKey(ctx context.Context, n *cluster.Node, region string, expires time
 		expiresMs = expires.UnixMilli()
 	}
 	for _, c := range []*storepb.Command{
-		{Body: &storepb.Command_CreateKey{CreateKey: &storepb.CreateKey{KeyId: key[:], Origin: "EXTERNAL", Creator: Account}}},
+		{Body: &storepb.Command_CreateKey{CreateKey: &storepb.CreateKey{
+			KeyId: key[:], Origin: "EXTERNAL", Creator: Account,
+		}}},
 		{Body: &storepb.Command_CreateImportToken{CreateImportToken: &storepb.CreateImportToken{
-			KeyId: key[:], TokenHash: token[:], Wrapped: wrapped, Scheme: string(crypto.RSAESOAEPSHA256), TtlMs: time.Hour.Milliseconds(),
+			KeyId: key[:], TokenHash: token[:], Wrapped: wrapped,
+			Scheme: string(crypto.RSAESOAEPSHA256), TtlMs: time.Hour.Milliseconds(),
 		}}},
 		{Body: &storepb.Command_ImportKeyMaterial{ImportKeyMaterial: &storepb.ImportKeyMaterial{
-			KeyId: key[:], TokenHash: token[:], VersionId: version[:], Algorithm: uint32(place.Algorithm), Wrapped: wrapped,
-			Fingerprint: fingerprint, ExpiresMs: expiresMs,
+			KeyId: key[:], TokenHash: token[:], VersionId: version[:], Algorithm: uint32(binding.Algorithm),
+			Wrapped: wrapped, Fingerprint: fingerprint, ExpiresMs: expiresMs,
 		}}},
 	} {
 		if err := Settle(ctx, n, c); err != nil {
@@ -90,12 +92,16 @@ func ImportKey(ctx context.Context, n *cluster.Node, region string, expires time
 
 // DeleteMaterial returns the command that deletes a key's imported material.
 func DeleteMaterial(key crypto.KeyID) *storepb.Command {
-	return &storepb.Command{Body: &storepb.Command_DeleteKeyMaterial{DeleteKeyMaterial: &storepb.DeleteKeyMaterial{KeyId: key[:]}}}
+	return &storepb.Command{Body: &storepb.Command_DeleteKeyMaterial{
+		DeleteKeyMaterial: &storepb.DeleteKeyMaterial{KeyId: key[:]},
+	}}
 }
 
 // Protect returns the command that turns a key's protection against deletion on or off.
 func Protect(key crypto.KeyID, on bool) *storepb.Command {
-	return &storepb.Command{Body: &storepb.Command_SetDeletionProtection{SetDeletionProtection: &storepb.SetDeletionProtection{KeyId: key[:], Enabled: on}}}
+	return &storepb.Command{Body: &storepb.Command_SetDeletionProtection{
+		SetDeletionProtection: &storepb.SetDeletionProtection{KeyId: key[:], Enabled: on},
+	}}
 }
 
 // Disable returns the command that disables a key.
@@ -110,10 +116,12 @@ func Enable(key crypto.KeyID) *storepb.Command {
 
 // Describe returns the command that sets a key's description.
 func Describe(key crypto.KeyID, text string) *storepb.Command {
-	return &storepb.Command{Body: &storepb.Command_UpdateKeyDescription{UpdateKeyDescription: &storepb.UpdateKeyDescription{KeyId: key[:], Description: text}}}
+	return &storepb.Command{Body: &storepb.Command_UpdateKeyDescription{
+		UpdateKeyDescription: &storepb.UpdateKeyDescription{KeyId: key[:], Description: text},
+	}}
 }
 
-// Settle proposes a command, and retries it under the same id until a leader has decided it.
+// ProposeWithRetry proposes a command, and retries it under the same id until its outcome is known.
 func Settle(ctx context.Context, n *cluster.Node, c *storepb.Command) error {
 	for {
 		err := Decide(n.Propose(ctx, c))
@@ -123,7 +131,7 @@ func Settle(ctx context.Context, n *cluster.Node, c *storepb.Command) error {
 	}
 }
 
-// Decide turns a result that is not OK into an error.
+// ResultError returns err, or an error for a result that is not OK.
 func Decide(result *storepb.Result, err error) error {
 	if err != nil {
 		return err

@@ -7,23 +7,26 @@ import (
 	"time"
 )
 
-// link is a node's connection to the network. While it is cut, bytes in either
-// direction stand still, as with a hung machine or a dead switch; when it is
-// mended, the connections that stood still break.
+// link is a node's connection to the network. While it is cut, traffic in both directions stalls, as with a hung
+// machine or a dead switch. When it is reconnected, the stalled connections break.
 type link struct {
 	dialNetwork   func(ctx context.Context, network, address string) (net.Conn, error)
 	listenNetwork func(network, address string) (net.Listener, error)
 	latency       time.Duration // added to each read
 
-	mu    sync.Mutex
-	deaf  bool          // takes no connections
-	cut   chan struct{} // closed when mended; nil: not cut
-	conns map[*linkConn]struct{}
+	mu             sync.Mutex
+	inboundBlocked bool          // inbound connections are closed on accept
+	cut            chan struct{} // closed on reconnect; nil if the link is not cut
+	conns          map[*linkConn]struct{}
 }
 
 // newLink returns a link to the network of a simulation, or to loopback if sim is nil.
 func newLink(sim *simulation) *link {
-	l := &link{dialNetwork: new(net.Dialer).DialContext, listenNetwork: listenAgain, conns: map[*linkConn]struct{}{}}
+	l := &link{
+		dialNetwork:   new(net.Dialer).DialContext,
+		listenNetwork: listenWithRetry,
+		conns:         map[*linkConn]struct{}{},
+	}
 	if sim != nil {
 		l.dialNetwork = sim.Dial
 		l.listenNetwork = sim.Listen
@@ -34,7 +37,7 @@ func newLink(sim *simulation) *link {
 
 // Cut takes a node off the network.
 func (r *Cluster) Cut(i int) {
-	l := r.members[i].link
+	l := r.nodes[i].link
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.cut == nil {
@@ -42,15 +45,15 @@ func (r *Cluster) Cut(i int) {
 	}
 }
 
-// Mend puts it back.
+// Reconnect undoes Cut and BlockInbound. It closes all of the node's existing connections.
 func (r *Cluster) Mend(i int) {
-	l := r.members[i].link
+	l := r.nodes[i].link
 	l.mu.Lock()
 	if l.cut != nil {
 		close(l.cut)
 		l.cut = nil
 	}
-	l.deaf = false
+	l.inboundBlocked = false
 	conns := l.conns
 	l.conns = make(map[*linkConn]struct{})
 	l.mu.Unlock()
@@ -59,12 +62,11 @@ func (r *Cluster) Mend(i int) {
 	}
 }
 
-// Deafen ends the connections that others have made to a node, and lets nobody make another one; those that it makes itself
-// go on.
+// BlockInbound closes a node's inbound connections and rejects new ones. Its outbound connections keep working.
 func (r *Cluster) Deafen(i int) {
-	l := r.members[i].link
+	l := r.nodes[i].link
 	l.mu.Lock()
-	l.deaf = true
+	l.inboundBlocked = true
 	var incoming []*linkConn
 	for c := range l.conns {
 		if c.incoming {
@@ -78,7 +80,7 @@ func (r *Cluster) Deafen(i int) {
 }
 
 func (l *link) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	if err := l.wait(ctx.Done()); err != nil {
+	if err := l.waitIfCut(ctx.Done()); err != nil {
 		return nil, err
 	}
 	conn, err := l.dialNetwork(ctx, network, address)
@@ -108,12 +110,12 @@ func (l linkListener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		l.link.mu.Lock()
-		deaf := l.link.deaf
+		blocked := l.link.inboundBlocked
 		l.link.mu.Unlock()
-		if !deaf {
+		if !blocked {
 			return l.link.add(conn, true), nil
 		}
-		_ = conn.Close() // that is what it is for
+		_ = conn.Close()
 	}
 }
 
@@ -125,18 +127,18 @@ func (l *link) add(conn net.Conn, incoming bool) net.Conn {
 	return c
 }
 
-// wait returns nil unless the link is cut; then it waits until it is mended, or
-// gives up, and returns an error either way.
-func (l *link) wait(giveUp <-chan struct{}) error {
+// waitIfCut returns nil unless the link is cut. In that case it blocks until the link is reconnected or canceled is
+// closed, and then returns an error either way.
+func (l *link) waitIfCut(canceled <-chan struct{}) error {
 	l.mu.Lock()
-	cut := l.cut
+	reconnected := l.cut
 	l.mu.Unlock()
-	if cut == nil {
+	if reconnected == nil {
 		return nil
 	}
 	select {
-	case <-cut:
-	case <-giveUp:
+	case <-reconnected:
+	case <-canceled:
 	}
 	return net.ErrClosed
 }
@@ -154,14 +156,14 @@ func (c *linkConn) Read(p []byte) (int, error) {
 	if err == nil {
 		c.delay()
 	}
-	if cut := c.link.wait(c.closed); cut != nil {
+	if cut := c.link.waitIfCut(c.closed); cut != nil {
 		return 0, cut
 	}
 	return n, err
 }
 
 func (c *linkConn) Write(p []byte) (int, error) {
-	if cut := c.link.wait(c.closed); cut != nil {
+	if cut := c.link.waitIfCut(c.closed); cut != nil {
 		return 0, cut
 	}
 	n, err := c.Conn.Write(p)

@@ -13,10 +13,12 @@ import (
 	"meridian/cluster/transport"
 )
 
-// AppendUncommitted appends entries to the log of a node that does not run, as it would have as a leader that was cut off.
+// AppendUncommitted appends entries to the log of a stopped node, as if it had been a partitioned leader.
 func AppendUncommitted(dir string, entries ...raft.Log) error {
 	log, err := raftlog.Open(dir, nil, raftlog.Options{
-		Logger: hclog.NewNullLogger(), Watch: disk.NewWatchdog(time.Minute, nil), Fail: func(error) {}, // each is returned as well
+		Logger: hclog.NewNullLogger(),
+		Watch:  disk.NewWatchdog(time.Minute, nil),
+		Fail:   func(error) {}, // the errors are also returned
 	})
 	if err != nil {
 		return err
@@ -34,7 +36,7 @@ func AppendUncommitted(dir string, entries ...raft.Log) error {
 	return errors.Join(err, log.Close())
 }
 
-// Configuration returns the entry that makes these the voters.
+// Configuration returns a Raft configuration entry with the given voters.
 func Configuration(voters ...cluster.Voter) raft.Log {
 	var c raft.Configuration
 	for _, v := range voters {
@@ -43,8 +45,8 @@ func Configuration(voters ...cluster.Voter) raft.Log {
 	return raft.Log{Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(c)}
 }
 
-// SendSnapshot sends the newest snapshot in a data folder to a node, as a message of the leader of a term that arrives late. The
-// leader's configuration names its own address in Advertise, and a free one to listen on.
+// SendSnapshot sends the newest snapshot in dir to a node, imitating a delayed message from the leader of term. In
+// leader, Advertise must be the leader's address and Address a free one to listen on.
 func SendSnapshot(leader transport.Config, term uint64, dir string, to cluster.Voter) error {
 	snapshots, err := raftlog.OpenSnapshots(dir, disk.Limits{}, hclog.NewNullLogger())
 	if err != nil {
@@ -64,15 +66,17 @@ func SendSnapshot(leader transport.Config, term uint64, dir string, to cluster.V
 		return err
 	}
 	defer t.Close()
-	network := raft.NewNetworkTransportWithLogger(t.Raft(), 1, settleLimit, hclog.NewNullLogger())
+	network := raft.NewNetworkTransportWithLogger(t.Raft(), 1, settleTimeout, hclog.NewNullLogger())
 	defer network.Close()
-	var answer raft.InstallSnapshotResponse
+	var resp raft.InstallSnapshotResponse
 	err = network.InstallSnapshot(raft.ServerID(to.ID), raft.ServerAddress(to.Address), &raft.InstallSnapshotRequest{
-		RPCHeader:       raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.NodeID), Addr: []byte(leader.Advertise)},
+		RPCHeader: raft.RPCHeader{
+			ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.NodeID), Addr: []byte(leader.Advertise),
+		},
 		SnapshotVersion: meta.Version, Term: term, LastLogIndex: meta.Index, LastLogTerm: meta.Term, Size: meta.Size,
 		Configuration: raft.EncodeConfiguration(meta.Configuration), ConfigurationIndex: meta.ConfigurationIndex,
-	}, &answer, data)
-	if err == nil && !answer.Success {
+	}, &resp, data)
+	if err == nil && !resp.Success {
 		err = errors.New("the snapshot was refused")
 	}
 	return err

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// Unpack writes the files below a folder, all of them gzip, to the same places below another one.
+// Decompress gunzips every file under from to the same relative path under to, without the .gz suffix.
 func Unpack(tb testing.TB, from, to string) {
 	tb.Helper()
 	err := filepath.WalkDir(from, func(path string, entry fs.DirEntry, err error) error {
@@ -22,20 +22,20 @@ func Unpack(tb testing.TB, from, to string) {
 		if err != nil {
 			return err
 		}
-		return unpackFile(path, filepath.Join(to, name))
+		return decompressFile(path, filepath.Join(to, name))
 	})
 	if err != nil {
 		tb.Fatal(err)
 	}
 }
 
-func unpackFile(from, to string) error {
-	packed, err := os.Open(from)
+func decompressFile(from, to string) error {
+	compressed, err := os.Open(from)
 	if err != nil {
 		return err
 	}
-	defer packed.Close()
-	r, err := gzip.NewReader(packed)
+	defer compressed.Close()
+	r, err := gzip.NewReader(compressed)
 	if err != nil {
 		return err
 	}

@@ -12,11 +12,11 @@ import (
 // transfer: 1 MiB on virtiofs.
 func availableBytes(s *unix.Statfs_t) uint64 { return s.Bavail * uint64(cmp.Or(s.Frsize, s.Bsize)) }
 
-// allocate asks for size bytes of the volume for f.
+// allocate reserves size bytes of the volume for f and extends f to that size.
 func allocate(f *os.File, size int64) error { return fallocate(f, 0, size) }
 
-// AllocateAhead takes size bytes of the volume for an empty file that is going to be written. It stays empty where the file system
-// can do that, and else has zeros.
+// Preallocate reserves size bytes of the volume for an empty file that is about to be written. The file's size stays 0
+// if the file system supports that. Otherwise the file is filled with zeros.
 func AllocateAhead(f *os.File, size int64) error { return fallocate(f, unix.FALLOC_FL_KEEP_SIZE, size) }
 
 func fallocate(f *os.File, mode uint32, size int64) error {

@@ -24,7 +24,7 @@ func TestReserveHoldsSpaceWhereAllocatingDoesNot(t *testing.T) {
 	}
 	defer f.Close()
 	const size = 1<<20 + 4096
-	if err := takeSpace(f, size, (*os.File).Truncate); err != nil {
+	if err := occupySpace(f, size, (*os.File).Truncate); err != nil {
 		t.Fatal(err)
 	}
 	content, err := os.ReadFile(f.Name())

@@ -10,8 +10,8 @@ import (
 
 func availableBytes(s *unix.Statfs_t) uint64 { return s.Bavail * uint64(s.Bsize) }
 
-// allocate asks for size bytes of the volume for f.
+// allocate reserves size bytes of the volume for f by writing zeros.
 func allocate(f *os.File, size int64) error { return WriteZeros(f, size) }
 
-// AllocateAhead takes size bytes of the volume for an empty file that is going to be written.
+// Preallocate reserves size bytes of the volume for an empty file that is about to be written, by writing zeros.
 func AllocateAhead(f *os.File, size int64) error { return WriteZeros(f, size) }

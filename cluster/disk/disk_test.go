@@ -17,16 +17,16 @@ import (
 	"meridian/store/durable/durabletest"
 )
 
-// folder is one that nobody watches.
-func folder(path string, limits Limits) *Folder {
+// newTestDir is one that nobody watches.
+func newTestDir(path string, limits Limits) *Folder {
 	return &Folder{path: path, limits: limits, log: slog.New(slog.DiscardHandler)}
 }
 
 func TestWatchdogReportsAStalledCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit = 10 * time.Second
-		stalled := make(chan error, 1)
-		w := NewWatchdog(limit, func(err error) { stalled <- err })
+		onStall := make(chan error, 1)
+		w := NewWatchdog(limit, func(err error) { onStall <- err })
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go w.watchCalls(ctx)
@@ -37,13 +37,13 @@ func TestWatchdogReportsAStalledCall(t *testing.T) {
 		slow := w.Enter("raft log: append")
 		time.Sleep(limit - time.Second)
 		select {
-		case err := <-stalled:
+		case err := <-onStall:
 			t.Fatalf("too early: %v", err)
 		default:
 		}
 		time.Sleep(2 * time.Second)
 		select {
-		case err := <-stalled:
+		case err := <-onStall:
 			if !errors.Is(err, ErrNoWrites) || !strings.Contains(err.Error(), "raft log: append") {
 				t.Errorf("error %v does not name the call", err)
 			}
@@ -74,7 +74,7 @@ func TestWatchdogDoesNotTakeAPauseForAStall(t *testing.T) {
 
 func TestSpaceRefusesWritesBeforeTheDiskIsFull(t *testing.T) {
 	var free uint64 = 100 << 20
-	f := folder(t.TempDir(), Limits{MinFree: 40 << 20, Reserve: 1 << 20, Free: func(string) (uint64, error) { return free, nil }})
+	f := newTestDir(t.TempDir(), Limits{MinFree: 40 << 20, Reserve: 1 << 20, Free: func(string) (uint64, error) { return free, nil }})
 	reserve := func() bool { _, err := os.Stat(f.reservePath()); return err == nil }
 	for _, step := range []struct {
 		free         uint64
@@ -114,7 +114,7 @@ func TestProbeDisk(t *testing.T) {
 
 func TestProbeOfAFullDiskGivesTheReserveUp(t *testing.T) {
 	dir := t.TempDir()
-	f := folder(dir, Limits{Reserve: 1, StallLimit: 10 * time.Second})
+	f := newTestDir(dir, Limits{Reserve: 1, StallLimit: 10 * time.Second})
 	full := func() { // each write to the link fails with ENOSPC; the probe removes it
 		t.Helper()
 		if err := os.Symlink("/dev/full", filepath.Join(dir, "probe")); err != nil {
@@ -159,7 +159,7 @@ func TestSmallFilesAreOnDisk(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got := durabletest.Syncs(t, dir, func() error { return test.do(folder(dir, Limits{})) }); !slices.Equal(got, test.want) {
+		if got := durabletest.Syncs(t, dir, func() error { return test.do(newTestDir(dir, Limits{})) }); !slices.Equal(got, test.want) {
 			t.Errorf("%s: synced %q, want %q", test.name, got, test.want)
 		}
 	}
@@ -170,7 +170,7 @@ func TestMarkerOnAHungDisk(t *testing.T) {
 	really, hung, calls := durable.Sync, make(chan struct{}), make(chan string, 2)
 	defer func() { durable.Sync = really }()
 	durable.Sync = func(f *os.File) error { <-hung; calls <- f.Name(); return nil }
-	if err := folder(t.TempDir(), Limits{StallLimit: 10 * time.Millisecond}).MarkInTime("m"); !errors.Is(err, ErrNoWrites) {
+	if err := newTestDir(t.TempDir(), Limits{StallLimit: 10 * time.Millisecond}).MarkInTime("m"); !errors.Is(err, ErrNoWrites) {
 		t.Errorf("made, or another error: %v", err)
 	}
 	close(hung)

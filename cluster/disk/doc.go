@@ -1,8 +1,9 @@
-// Package disk keeps a node's data folder: how much room its volume has left, calls to storage that hang, and the marker files
-// that tell the next start how the last run ended.
+// Package disk monitors a node's data directory. It tracks the free space on the volume, detects storage calls that
+// hang, and manages the marker files that tell the next start how the last run ended.
 //
-// The nouns: a [Folder] is opened once and has a [Watchdog]; whoever calls storage enters and leaves it. A reserve is a file that
-// is given up when the volume is full, so that the node can go on refusing writes and answering.
+// A [Dir] is opened once per node and has a [Watchdog], with which callers register each storage call. A Dir also keeps
+// a reserve file and deletes it when the volume is full, so that the node can keep serving reads while it rejects
+// writes.
 //
-// It may import store/durable, and knows nothing of what the files hold.
+// The package may import store/durable and wait. It knows nothing about the contents of the files.
 package disk

@@ -16,22 +16,21 @@ import (
 	"meridian/store/durable"
 )
 
-// ErrNoWrites says that the folder cannot be written in time.
+// ErrNoWrites means that a write to the data directory failed or timed out.
 var ErrNoWrites = errors.New("cluster: the disk does not take writes")
 
-// Limits are those of the folder's volume. Zero sizes and durations mean their defaults.
+// Limits are the thresholds for the data directory's volume. A zero size or duration selects the default.
 type Limits struct {
-	StallLimit   time.Duration // a call to storage that takes longer ends the process. Default: 10 s
-	MinFree      uint64        // bytes; below, writes are refused before they are proposed. Default: 256 MiB
-	Reserve      int64         // bytes of a file kept to be given up when the disk is full; < 0: none. Default: 64 MiB
-	MaxStateSize int           // bytes of the state file. Default: no bound
+	StallLimit   time.Duration // a storage call that takes longer ends the process. Default: 10 s
+	MinFree      uint64        // with fewer free bytes, writes are rejected before they are proposed. Default: 256 MiB
+	Reserve      int64         // size of a file that is deleted when the disk is full; < 0 for none. Default: 64 MiB
+	MaxStateSize int           // maximum size of the state file in bytes. Default: unlimited
 
-	// Free returns the bytes that are free on the volume of a folder. A seam
-	// for tests.
+	// Free returns the free bytes on the volume of dir. Tests replace it.
 	Free func(dir string) (uint64, error)
 }
 
-// SetDefaults fills in what is zero.
+// SetDefaults replaces zero fields with their defaults.
 func (l *Limits) SetDefaults() {
 	l.StallLimit = cmp.Or(l.StallLimit, 10*time.Second)
 	l.MinFree = cmp.Or(l.MinFree, 256<<20)
@@ -41,56 +40,57 @@ func (l *Limits) SetDefaults() {
 	}
 }
 
-// Folder is a node's data folder.
+// Dir is a node's data directory.
 type Folder struct {
-	*Watchdog // over the calls to storage there
+	*Watchdog // watches the storage calls in the directory
 
 	path   string
 	limits Limits
 	log    *slog.Logger
 
-	left        atomic.Uint64 // bytes that are free
-	low         atomic.Bool
-	madeReserve atomic.Bool
-	looks       atomic.Int64 // in a row that found space low
+	free           atomic.Uint64 // free bytes at the last check
+	low            atomic.Bool
+	createdReserve atomic.Bool
+	lowChecks      atomic.Int64 // consecutive checks that found space low
 }
 
-// Open makes the folder if it is missing, and tries whether it takes writes. stalled is told when a call to storage hangs.
-func Open(ctx context.Context, path string, limits Limits, log *slog.Logger, stalled func(error)) (*Folder, error) {
+// Open creates the directory if necessary and checks that it accepts writes. While Run is running, onStall is called if
+// a storage call hangs.
+func Open(ctx context.Context, path string, limits Limits, log *slog.Logger, onStall func(error)) (*Folder, error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return nil, fmt.Errorf("data folder: %w", err)
 	}
-	f := &Folder{Watchdog: NewWatchdog(limits.StallLimit, stalled), path: path, limits: limits, log: log}
-	if err := f.probe(ctx); err != nil {
+	d := &Folder{Watchdog: NewWatchdog(limits.StallLimit, onStall), path: path, limits: limits, log: log}
+	if err := d.probe(ctx); err != nil {
 		return nil, err
 	}
-	f.Look()
-	return f, nil
+	d.Look()
+	return d, nil
 }
 
-// Run watches space and calls until ctx ends.
-func (f *Folder) Run(ctx context.Context) {
+// Run monitors the free space and the storage calls until ctx is cancelled.
+func (d *Folder) Run(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	wg.Go(func() { f.watchCalls(ctx) })
-	f.watchSpace(ctx)
+	wg.Go(func() { d.watchCalls(ctx) })
+	d.watchSpace(ctx)
 }
 
-// SetAside keeps a file or folder under a name that says why, in place of an
-// earlier one of the same kind that was set aside for the same reason.
-func (f *Folder) SetAside(path, kind, why string, now time.Time) error {
-	prefix := filepath.Join(f.path, kind+"."+why+"-")
+// Quarantine renames a file or directory to KIND.REASON-TIMESTAMP in the data directory, and deletes earlier ones with
+// the same kind and reason. It does nothing if path does not exist.
+func (d *Folder) SetAside(path, kind, reason string, now time.Time) error {
+	prefix := filepath.Join(d.path, kind+"."+reason+"-")
 	older, err := filepath.Glob(prefix + "*")
 	if err != nil {
 		return err
 	}
-	at := prefix + now.UTC().Format("20060102T150405.000000")
-	name := at
-	for i := 1; ; i++ { // several may be set aside within a moment
+	base := prefix + now.UTC().Format("20060102T150405.000000")
+	name := base
+	for i := 1; ; i++ { // the timestamp may not be unique
 		if _, err := os.Lstat(name); errors.Is(err, fs.ErrNotExist) {
 			break
 		}
-		name = fmt.Sprintf("%s-%d", at, i)
+		name = fmt.Sprintf("%s-%d", base, i)
 	}
 	err = os.Rename(path, name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -102,5 +102,5 @@ func (f *Folder) SetAside(path, kind, why string, now time.Time) error {
 	for _, name := range older {
 		err = errors.Join(err, os.RemoveAll(name))
 	}
-	return errors.Join(err, durable.SyncDir(f.path))
+	return errors.Join(err, durable.SyncDir(d.path))
 }

@@ -12,7 +12,7 @@ import (
 	"meridian/store/durable"
 )
 
-// FreeBytes returns what an unprivileged process may still write below dir.
+// FreeBytes returns the bytes available to an unprivileged process on the volume of dir.
 func FreeBytes(dir string) (uint64, error) {
 	var s unix.Statfs_t
 	if err := unix.Statfs(dir, &s); err != nil {
@@ -21,17 +21,18 @@ func FreeBytes(dir string) (uint64, error) {
 	return availableBytes(&s), nil
 }
 
-// IsFull reports whether an error is for want of room.
+// IsFull reports whether err means that the volume is full or a quota is exhausted.
 func IsFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
 
-// WriteZeros fills f, where space cannot be taken otherwise.
+// WriteZeros writes size zero bytes to f and syncs it. It is the fallback where space cannot be preallocated.
 func WriteZeros(f *os.File, size int64) error { return fill(f, size, func([]byte) {}) }
 
-// writeNoise fills f with data that a file system cannot compress or leave out.
-func writeNoise(f *os.File, size int64) error {
+// writeRandom fills f with random data, which a file system can neither compress nor store as a hole.
+func writeRandom(f *os.File, size int64) error {
 	return fill(f, size, func(block []byte) { cryptorand.Read(block) })
 }
 
+// fill writes size bytes to f, calling prepare on the buffer before each write, and then syncs f.
 func fill(f *os.File, size int64, prepare func(block []byte)) error {
 	block := make([]byte, 1<<20)
 	for size > 0 {
@@ -45,9 +46,9 @@ func fill(f *os.File, size int64, prepare func(block []byte)) error {
 	return durable.Sync(f)
 }
 
-// holdsSpace reports whether a file takes as much of its volume as its size says. On ZFS, a file from fallocate or a
-// file of zeros takes none.
-func holdsSpace(info fs.FileInfo) bool {
+// occupiesSpace reports whether a file uses as much of its volume as its size says. On ZFS, a file from fallocate or a
+// file of zeros uses none.
+func occupiesSpace(info fs.FileInfo) bool {
 	const blockBytes = 512
 	stat, ok := info.Sys().(*syscall.Stat_t)
 	return !ok || stat.Blocks*blockBytes >= info.Size()

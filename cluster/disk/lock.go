@@ -6,8 +6,9 @@ import (
 	"syscall"
 )
 
-// TryLock has a file or folder for the caller alone until it is closed. It reports false if another has it, or has renamed it since
-// it was opened. Where the file system knows no locks, nobody is kept out.
+// TryLock takes an exclusive flock on a file or directory without blocking. The lock lasts until f is closed. It
+// returns false if the lock is already held, or if f was renamed or removed after it was opened. On a file system
+// without locks, it excludes no other process.
 func TryLock(f *os.File) bool {
 	if errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK) {
 		return false

@@ -12,48 +12,48 @@ import (
 	"meridian/store/durable"
 )
 
-// Marker files tell the next start how the last run ended: what counts is that the
-// file is there, or how long it is.
+// Marker files tell the next start how the last run ended. Only their existence or their length matters.
 
-// Mark makes a marker, an empty file, on disk when it returns.
-func (f *Folder) Mark(name string) error {
-	marker, err := os.OpenFile(filepath.Join(f.path, name), os.O_CREATE|os.O_WRONLY, 0o600)
+// CreateMarker durably creates an empty marker file.
+func (d *Folder) Mark(name string) error {
+	marker, err := os.OpenFile(filepath.Join(d.path, name), os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
-	return errors.Join(durable.Sync(marker), marker.Close(), durable.SyncDir(f.path))
+	return errors.Join(durable.Sync(marker), marker.Close(), durable.SyncDir(d.path))
 }
 
-// MarkInTime is Mark, but does not wait for a disk that hangs: the watchdog's own fault would come too late for a node that has
-// one already.
-func (f *Folder) MarkInTime(name string) error {
-	limit := f.limits.StallLimit
-	ctx, cancel := context.WithTimeoutCause(context.Background(), limit, fmt.Errorf("%w: %s is not made after %v", ErrNoWrites, name, limit))
+// CreateMarkerWithTimeout is like CreateMarker, but gives up after the stall limit. It is for a node that is already
+// failing, for which the watchdog's report would come too late.
+func (d *Folder) MarkInTime(name string) error {
+	limit := d.limits.StallLimit
+	cause := fmt.Errorf("%w: %s is not made after %v", ErrNoWrites, name, limit)
+	ctx, cancel := context.WithTimeoutCause(context.Background(), limit, cause)
 	defer cancel()
-	return wait.InTime(ctx, func() error { return f.Mark(name) })
+	return wait.InTime(ctx, func() error { return d.Mark(name) })
 }
 
-// Marked reports whether there is such a marker.
-func (f *Folder) Marked(name string) (bool, error) {
-	_, err := os.Stat(filepath.Join(f.path, name))
+// HasMarker reports whether a marker exists.
+func (d *Folder) Marked(name string) (bool, error) {
+	_, err := os.Stat(filepath.Join(d.path, name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
 	return err == nil, err
 }
 
-// Unmark removes a marker, if there is one.
-func (f *Folder) Unmark(name string) error {
-	err := os.Remove(filepath.Join(f.path, name))
+// RemoveMarker durably removes a marker, if it exists.
+func (d *Folder) Unmark(name string) error {
+	err := os.Remove(filepath.Join(d.path, name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	return errors.Join(err, durable.SyncDir(f.path))
+	return errors.Join(err, durable.SyncDir(d.path))
 }
 
-// CountUp adds one to a marker that counts, on disk when it returns, and returns what it was before.
-func (f *Folder) CountUp(name string) (before int64, err error) {
-	marker, err := os.OpenFile(filepath.Join(f.path, name), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+// IncrementMarker durably adds one to a counter marker, whose value is its length, and returns the previous value.
+func (d *Folder) CountUp(name string) (before int64, err error) {
+	marker, err := os.OpenFile(filepath.Join(d.path, name), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
 	if err != nil {
 		return 0, err
 	}
@@ -62,5 +62,5 @@ func (f *Folder) CountUp(name string) (before int64, err error) {
 		before = info.Size()
 		_, err = marker.Write([]byte{'.'})
 	}
-	return before, errors.Join(err, durable.Sync(marker), marker.Close(), durable.SyncDir(f.path))
+	return before, errors.Join(err, durable.Sync(marker), marker.Close(), durable.SyncDir(d.path))
 }

@@ -15,132 +15,134 @@ import (
 )
 
 const (
-	spaceInterval = 5 * time.Second // between two looks
-	reserveName   = "reserve"
+	spaceCheckInterval = 5 * time.Second
+	reserveName        = "reserve"
 )
 
-// Room returns the bytes that are free, and how many have to be lest writes are refused.
-func (f *Folder) Room() (left, least uint64) { return f.left.Load(), f.limits.MinFree }
+// FreeSpace returns the free bytes at the last check, and the threshold below which writes are rejected.
+func (d *Folder) Room() (free, minFree uint64) { return d.free.Load(), d.limits.MinFree }
 
-// Low reports whether writes must be refused.
-func (f *Folder) Low() bool { return f.low.Load() }
+// Low reports whether free space is below the threshold, so that writes must be rejected.
+func (d *Folder) Low() bool { return d.low.Load() }
 
-// StaysLow reports whether space was low at the look before the last one, too.
-func (f *Folder) StaysLow() bool { return f.looks.Load() > 1 }
+// StaysLow reports whether both of the last two checks found space low.
+func (d *Folder) StaysLow() bool { return d.lowChecks.Load() > 1 }
 
-// watchSpace looks at the volume until ctx ends.
-func (f *Folder) watchSpace(ctx context.Context) {
-	ticker := time.NewTicker(spaceInterval)
+// watchSpace calls CheckSpace periodically until ctx is cancelled.
+func (d *Folder) watchSpace(ctx context.Context) {
+	ticker := time.NewTicker(spaceCheckInterval)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
-			f.Look()
+			d.Look()
 		}
 	}
 }
 
-// Look measures once and acts on it.
-func (f *Folder) Look() {
-	left, err := f.limits.Free(f.path)
+// CheckSpace measures the free space and updates Low. It deletes the reserve file when the volume is almost full, and
+// creates it when there is enough space.
+func (d *Folder) Look() {
+	free, err := d.limits.Free(d.path)
 	if err != nil {
-		f.log.Error("free space of the data folder cannot be read", "dir", f.path, "error", err)
+		d.log.Error("free space of the data folder cannot be read", "dir", d.path, "error", err)
 		return
 	}
-	f.left.Store(left)
-	low := left < f.limits.MinFree
+	d.free.Store(free)
+	low := free < d.limits.MinFree
 	if low {
-		f.looks.Add(1)
+		d.lowChecks.Add(1)
 	} else {
-		f.looks.Store(0)
+		d.lowChecks.Store(0)
 	}
-	if was := f.low.Swap(low); was != low {
+	if was := d.low.Swap(low); was != low {
 		if low {
-			f.log.Error("disk nearly full", "dir", f.path, "free_bytes", left, "low_water_bytes", f.limits.MinFree)
+			d.log.Error("disk nearly full", "dir", d.path, "free_bytes", free, "low_water_bytes", d.limits.MinFree)
 		} else {
-			f.log.Info("disk has room again", "dir", f.path, "free_bytes", left)
+			d.log.Info("disk has room again", "dir", d.path, "free_bytes", free)
 		}
 	}
 	switch {
-	case f.limits.Reserve <= 0:
-	case left < f.limits.MinFree/4:
-		err = f.giveUp()
-	case left > f.limits.MinFree+uint64(f.limits.Reserve):
-		err = f.keepReserve()
+	case d.limits.Reserve <= 0:
+	case free < d.limits.MinFree/4:
+		err = d.releaseReserve()
+	case free > d.limits.MinFree+uint64(d.limits.Reserve):
+		err = d.ensureReserve()
 	}
 	if err != nil {
-		f.log.Warn("reserve file", "error", err)
+		d.log.Warn("reserve file", "error", err)
 	}
 }
 
-func (f *Folder) reservePath() string { return filepath.Join(f.path, reserveName) }
+func (d *Folder) reservePath() string { return filepath.Join(d.path, reserveName) }
 
-// keepReserve makes the reserve file unless it is there already.
-func (f *Folder) keepReserve() error {
-	// ZFS counts the blocks of a file some seconds after they are written, so a reserve of this process is trusted.
-	info, err := os.Stat(f.reservePath())
-	if err == nil && info.Size() == f.limits.Reserve && (f.madeReserve.Load() || holdsSpace(info)) {
+// ensureReserve creates the reserve file unless a complete one exists.
+func (d *Folder) ensureReserve() error {
+	// ZFS accounts for a file's blocks some seconds after they are written, so trust a reserve that this process
+	// created.
+	info, err := os.Stat(d.reservePath())
+	if err == nil && info.Size() == d.limits.Reserve && (d.createdReserve.Load() || occupiesSpace(info)) {
 		return nil
 	}
-	reserve, err := os.OpenFile(f.reservePath(), os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
+	reserve, err := os.OpenFile(d.reservePath(), os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
 	defer reserve.Close()
-	if err := takeSpace(reserve, f.limits.Reserve, allocate); err != nil {
-		_ = os.Remove(f.reservePath())
-		return fmt.Errorf("allocating %d bytes: %w", f.limits.Reserve, err)
+	if err := occupySpace(reserve, d.limits.Reserve, allocate); err != nil {
+		_ = os.Remove(d.reservePath())
+		return fmt.Errorf("allocating %d bytes: %w", d.limits.Reserve, err)
 	}
-	f.madeReserve.Store(true)
+	d.createdReserve.Store(true)
 	return nil
 }
 
-// takeSpace makes an empty file hold size bytes of its volume. It writes them if allocating does not do that.
-func takeSpace(f *os.File, size int64, allocate func(*os.File, int64) error) error {
+// occupySpace makes an empty file use size bytes of its volume. If allocate does not achieve that, it writes random
+// data.
+func occupySpace(f *os.File, size int64, allocate func(*os.File, int64) error) error {
 	if err := allocate(f, size); err != nil {
 		return err
 	}
 	info, err := f.Stat()
-	if err != nil || holdsSpace(info) {
+	if err != nil || occupiesSpace(info) {
 		return err
 	}
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return err
 	}
-	return writeNoise(f, size)
+	return writeRandom(f, size)
 }
 
-// giveUp removes the reserve file, if there is one.
-func (f *Folder) giveUp() error {
-	err := os.Remove(f.reservePath())
+// releaseReserve deletes the reserve file, if it exists.
+func (d *Folder) releaseReserve() error {
+	err := os.Remove(d.reservePath())
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err == nil:
-		f.log.Error("disk full: the reserve was given up", "dir", f.path, "bytes", f.limits.Reserve)
+		d.log.Error("disk full: the reserve was given up", "dir", d.path, "bytes", d.limits.Reserve)
 	}
 	return err
 }
 
-// probe probes the disk at the start. On a full one the reserve is given up
-// first: a node that ended for lack of space can start again, refuse writes and
-// help the region to a majority. It is not given up before the disk has answered
-// once: on one that hangs, nothing but the probe has a limit.
-func (f *Folder) probe(ctx context.Context) error {
-	err := probeDisk(ctx, f.path, f.limits.StallLimit)
+// probe checks at start-up that the disk accepts writes. If the disk is full, it releases the reserve and tries again,
+// so that a node that exited for lack of space can restart, reject writes and still count towards the quorum. The
+// reserve is released only after a first probe has returned, because only the probe has a timeout if the disk hangs.
+func (d *Folder) probe(ctx context.Context) error {
+	err := probeDisk(ctx, d.path, d.limits.StallLimit)
 	if !IsFull(err) {
 		return err
 	}
-	if err := f.giveUp(); err != nil {
+	if err := d.releaseReserve(); err != nil {
 		return fmt.Errorf("%w: giving up the reserve: %w", ErrNoWrites, err)
 	}
-	return probeDisk(ctx, f.path, f.limits.StallLimit)
+	return probeDisk(ctx, d.path, d.limits.StallLimit)
 }
 
-// probeDisk writes and syncs one page within the limit. A node whose disk hangs
-// must not take part in elections, which it might win.
+// probeDisk writes and syncs one page within limit. A node whose disk hangs must not take part in elections, because it
+// might win.
 func probeDisk(ctx context.Context, dir string, limit time.Duration) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("a write to %s has not returned for %v", dir, limit))
 	defer cancel()

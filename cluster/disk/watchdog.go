@@ -9,16 +9,15 @@ import (
 	"time"
 )
 
-// watchTicks is how many ticks of the watchdog make the stall limit.
+// watchTicks is the number of watchdog ticks in one stall limit.
 const watchTicks = 20
 
-// Watchdog knows every call to storage that is under way and reports one that
-// takes longer than the limit. It counts its own ticks instead of reading a
-// clock: while the whole process stands still there are no ticks, so a process
-// that was stopped, or a machine that slept, is not taken for a hung disk.
+// Watchdog tracks the storage calls in flight and reports one that exceeds the limit. It counts its own ticks instead
+// of reading a clock. No ticks occur while the whole process is paused, so a stopped process or a suspended machine is
+// not mistaken for a hung disk.
 type Watchdog struct {
 	limit   time.Duration
-	stalled func(error)
+	onStall func(error)
 	hang    atomic.Pointer[hang] // set by tests only
 
 	mu    sync.Mutex
@@ -26,18 +25,18 @@ type Watchdog struct {
 	calls map[*Call]struct{}
 }
 
-// Call is one to storage.
+// Call is a storage call in flight.
 type Call struct {
 	name  string
-	since uint64 // tick
+	since uint64 // the tick at which the call began
 }
 
-// NewWatchdog makes one that tells stalled of the first call that takes longer than limit.
-func NewWatchdog(limit time.Duration, stalled func(error)) *Watchdog {
-	return &Watchdog{limit: limit, stalled: stalled, calls: make(map[*Call]struct{})}
+// NewWatchdog returns a Watchdog that calls onStall for the first storage call that takes longer than limit.
+func NewWatchdog(limit time.Duration, onStall func(error)) *Watchdog {
+	return &Watchdog{limit: limit, onStall: onStall, calls: make(map[*Call]struct{})}
 }
 
-// watchCalls ticks until ctx ends. A stall is reported once.
+// watchCalls ticks until ctx is cancelled or it has reported a stall.
 func (w *Watchdog) watchCalls(ctx context.Context) {
 	ticker := time.NewTicker(max(w.limit/watchTicks, time.Millisecond))
 	defer ticker.Stop()
@@ -47,20 +46,20 @@ func (w *Watchdog) watchCalls(ctx context.Context) {
 			return
 		case <-ticker.C:
 			if name, ok := w.advance(); ok {
-				w.stalled(fmt.Errorf("%w: %s has not returned for %v", ErrNoWrites, name, w.limit))
+				w.onStall(fmt.Errorf("%w: %s has not returned for %v", ErrNoWrites, name, w.limit))
 				return
 			}
 		}
 	}
 }
 
-// advance makes one tick and names a call that is over the limit.
+// advance counts one tick and returns the name of a call that has exceeded the limit, if there is one.
 func (w *Watchdog) advance() (name string, over bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.tick++
 	for call := range w.calls {
-		// One more, because the first tick may come right after the call began.
+		// Wait for one extra tick, because the first may come right after the call began.
 		if w.tick-call.since > watchTicks {
 			return call.name, true
 		}
@@ -68,7 +67,7 @@ func (w *Watchdog) advance() (name string, over bool) {
 	return "", false
 }
 
-// Enter notes that a call begins; the caller hands what it returns to Leave.
+// Enter registers the start of a storage call. The caller must pass the result to Leave.
 func (w *Watchdog) Enter(name string) *Call {
 	if h := w.hang.Load(); h != nil && strings.HasPrefix(name, h.prefix) {
 		<-h.released
@@ -80,7 +79,7 @@ func (w *Watchdog) Enter(name string) *Call {
 	return call
 }
 
-// Leave notes that a call has returned.
+// Leave registers that a storage call has returned.
 func (w *Watchdog) Leave(call *Call) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

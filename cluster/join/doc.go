@@ -1,8 +1,9 @@
-// Package join is how a host asks to become a node: one [Request] and one [Answer], as JSON over TLS on the cluster listener of
-// any member.
+// Package join defines the protocol by which a host becomes a node, and implements the host's side of it. The host
+// sends one [Request] and receives one [Response], as JSON over TLS on the cluster listener of any member.
 //
-// The member proves itself with a node's certificate of the authority that the [Token] names. The host proves itself with the token's
-// secret; the certificate that it shows is its request for one, and proves that it has the key.
+// The member authenticates with a node certificate from the CA whose fingerprint is in the [Token]. The host
+// authenticates with the token's secret. Its TLS certificate serves as a certificate request, because it proves that
+// the host has the private key.
 //
-// The package may import authority, roster and transport, and knows no node.
+// The package may import authority, roster and transport. It does not depend on cluster.Node.
 package join

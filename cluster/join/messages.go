@@ -7,42 +7,43 @@ import (
 	"meridian/cluster/roster"
 )
 
-// Limit bounds the time that a member takes to answer.
+// ResponseTimeout bounds the time that a member takes to respond.
 const Limit = 30 * time.Second
 
-// Request is what the host sends.
+// Request is the message that the joining host sends.
 type Request struct {
 	roster.Application
-	Time    time.Time `json:"time"`
-	Level   uint32    `json:"level"`    // the highest feature level that its build knows
-	APIKey  []byte    `json:"api_key"`  // public, PKIX; none: it has a certificate for its API
-	Hosts   []string  `json:"hosts"`    // that one is to be for
-	RootKey string    `json:"root_key"` // id of the root key that it has; empty: it needs the key
+	Time    time.Time `json:"time"`     // the host's wall clock
+	Level   uint32    `json:"level"`    // the highest feature level that the host's build supports
+	APIKey  []byte    `json:"api_key"`  // public key (PKIX) for an API certificate; empty if it has one
+	Hosts   []string  `json:"hosts"`    // the names and addresses for the API certificate
+	RootKey string    `json:"root_key"` // id of the host's root key; empty if it needs the key
 }
 
-// Answer is what the member sends.
+// Response is the member's response to a Request.
 type Answer struct {
-	Refusal string `json:"refusal,omitempty"` // one line that says what to do; nothing else is set but Passing
-	Passing bool   `json:"passing,omitempty"` // the same request may do later
+	Refusal string `json:"refusal,omitempty"` // why the join is rejected; if set, only Passing is valid too
+	Passing bool   `json:"passing,omitempty"` // the rejection is temporary, so the request may be retried
 
-	Node     string          `json:"node,omitempty"`
-	Nodes    Issued          `json:"nodes,omitzero"`
-	API      Issued          `json:"api,omitzero"`
-	Book     json.RawMessage `json:"book,omitempty"` // of package members
+	Node     string          `json:"node,omitempty"` // the id assigned to the host
+	Nodes    Issued          `json:"nodes,omitzero"` // from the node CA
+	API      Issued          `json:"api,omitzero"`   // from the API CA
+	Book     json.RawMessage `json:"book,omitempty"` // the encoded peer list of package members
 	Settings Settings        `json:"settings,omitzero"`
 }
 
-// Issued is what a node has from one authority. Where the region does not have its key, there is only Trusted, or nothing.
+// Issued holds the certificates that a new node receives from one CA. If the region does not have that CA's private
+// key, at most Trusted is set.
 type Issued struct {
-	Certificate []byte `json:"certificate,omitempty"` // PEM
-	Trusted     []byte `json:"trusted,omitempty"`     // PEM
-	Authority   []byte `json:"authority,omitempty"`   // its fingerprint
+	Certificate []byte `json:"certificate,omitempty"` // the node's certificate chain, PEM
+	Trusted     []byte `json:"trusted,omitempty"`     // the CA certificates to trust, PEM
+	Authority   []byte `json:"authority,omitempty"`   // the CA's fingerprint
 }
 
-// Settings are what all nodes of a region have alike, outside its state.
+// Settings are the values that all nodes of a region share but that are not part of the replicated state.
 type Settings struct {
-	Values         []string `json:"values"`             // of the configuration, as PATH=VALUE
-	RootKey        []byte   `json:"root_key,omitempty"` // the file
+	Values         []string `json:"values"`             // configuration settings, as PATH=VALUE
+	RootKey        []byte   `json:"root_key,omitempty"` // the contents of the root key file
 	RootSecret     []byte   `json:"root_secret"`
 	PreviousSecret []byte   `json:"previous_secret,omitempty"`
 }

@@ -10,31 +10,34 @@ import (
 	"strings"
 )
 
-// Token is what an operator carries from a member to a new host.
+// Token is a join token, which an operator copies from a member to a new host.
 type Token struct {
 	Secret    [16]byte
-	Authority [sha256.Size]byte // fingerprint of the one that vouches for the nodes
+	Authority [sha256.Size]byte // fingerprint of the node CA
 	Region    string
-	Address   string // of a member
+	Address   string // the cluster address of a member
 }
 
 const tokenPrefix = "mer1."
 
-// Text is the token as it is typed: after the prefix, in Base64 for URLs, a CRC-32 of the rest, secret, authority, and
-// "REGION ADDRESS".
+// Text returns the token's printable form: the prefix, followed by the URL-safe Base64 of a CRC-32 and the body that it
+// covers. The body is the secret, the CA fingerprint and "REGION ADDRESS".
 func (t Token) Text() string {
 	body := slices.Concat(t.Secret[:], t.Authority[:], []byte(t.Region+" "+t.Address))
-	return tokenPrefix + base64.RawURLEncoding.EncodeToString(append(binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE(body)), body...))
+	checksum := binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE(body))
+	return tokenPrefix + base64.RawURLEncoding.EncodeToString(append(checksum, body...))
 }
 
-// ParseToken reads what Text has written, also where a terminal has broken the line.
+// ParseToken parses the output of Text. It ignores white space, because a terminal may have wrapped the token.
 func ParseToken(text string) (t Token, err error) {
 	encoded, ok := strings.CutPrefix(strings.Join(strings.Fields(text), ""), tokenPrefix)
 	if !ok {
-		return t, errors.New("that is no token: one begins with " + tokenPrefix + " and is printed by `meridian init`, or on a member by `meridian cluster token`")
+		return t, errors.New("that is no token: one begins with " + tokenPrefix +
+			" and is printed by `meridian init`, or on a member by `meridian cluster token`")
 	}
 	raw, err := base64.RawURLEncoding.DecodeString(encoded)
-	if err != nil || len(raw) < crc32.Size+len(t.Secret)+len(t.Authority) || binary.BigEndian.Uint32(raw) != crc32.ChecksumIEEE(raw[crc32.Size:]) {
+	tooShort := len(raw) < crc32.Size+len(t.Secret)+len(t.Authority)
+	if err != nil || tooShort || binary.BigEndian.Uint32(raw) != crc32.ChecksumIEEE(raw[crc32.Size:]) {
 		return t, errors.New("the token is cut short or mistyped: copy the whole of it again")
 	}
 	rest := raw[crc32.Size:]

@@ -59,7 +59,7 @@ func TestWhoMayAnswerAJoin(t *testing.T) {
 	} {
 		shown, err := test.by.Issue(authority.Subject{Key: key.Public(), Node: "n1", Region: test.region}, then, time.Hour)
 		if err == nil {
-			err = token.verify(tls.ConnectionState{PeerCertificates: append(shown, other.Root(), own.Root())})
+			err = token.verifyMember(tls.ConnectionState{PeerCertificates: append(shown, other.Root(), own.Root())})
 		}
 		if err != test.want {
 			t.Errorf("%s: %v", name, err)

@@ -8,7 +8,7 @@ import (
 	"meridian/store"
 )
 
-// canary is the text that shows that a keyring is the region's own.
+// canary is a known plaintext that the region stores wrapped. Unwrapping it proves that a keyring is the region's own.
 const canary = "meridian canary: the keyring of this region is open"
 
 func canaryBinding(region string, clusterID []byte) crypto.Binding {
@@ -17,7 +17,7 @@ func canaryBinding(region string, clusterID []byte) crypto.Binding {
 	return b
 }
 
-// checkCanary proves that the keyring opens what the region has sealed.
+// checkCanary returns an error unless ring unwraps the region's canary to the expected plaintext.
 func checkCanary(ring *crypto.Keyring, region store.Region) error {
 	text, err := ring.Unwrap(canaryBinding(region.Region, region.ClusterID), region.Canary)
 	if err != nil {

@@ -13,43 +13,41 @@ import (
 )
 
 const (
-	cipherIdle  = time.Hour // how long a key version that nobody uses stays ready
-	cipherCount = 10_000    // key versions that are ready at the most
+	cipherIdleTimeout = time.Hour // an unused key is evicted after this long
+	maxCachedVersions = 10_000
 )
 
-// ciphers keeps key versions ready to use, bounded by count and time. It holds
-// only what cannot change, the material of a version: whether a key may be used
-// is read from the view each time. An applied command that takes a key out of
-// use drops its material.
-type ciphers struct {
+// cipherCache caches unwrapped key versions, bounded by count and idle time. It holds only key material, which is
+// immutable. Whether a key may be used is read from the view on every request. Applying a command that takes a key out
+// of use invalidates its entry.
+type cipherCache struct {
 	region string
 	cache  *otter.Cache[crypto.KeyID, *keyCiphers]
-	// drops counts invalidations, and dropped is where the state was at the last
-	// one. Material that was read before one, or from a view from before it, and
-	// would be put in after it is not kept.
-	drops   atomic.Uint64
-	dropped atomic.Uint64
+	// invalidations counts the calls of invalidate, and invalidatedAt is the applied index at the last one. They keep a
+	// concurrent reader from inserting material that it read before an invalidation, or from an older view.
+	invalidations atomic.Uint64
+	invalidatedAt atomic.Uint64
 }
 
 var (
-	// errMaterial: the record is intact, but its material does not open.
+	// errMaterial means that a record is intact but its key material cannot be unwrapped or parsed.
 	errMaterial = errors.New("cluster: key material does not open under the region's keyring")
-	// errAlgorithm: the record is intact, but of an algorithm that this build does not
-	// have, or that is not for what was asked.
+	// errAlgorithm means that a record is intact but its algorithm is unknown to this build or does not suit the
+	// operation.
 	errAlgorithm = errors.New("cluster: the key version's algorithm is unknown to this build, or not for this")
 )
 
-// keyCiphers are the versions of one key that are ready. Immutable.
-type keyCiphers struct{ versions []readyVersion }
+// keyCiphers holds the cached versions of one key. It is immutable.
+type keyCiphers struct{ versions []cachedVersion }
 
-// readyVersion is a key version ready to use: a cipher or a key pair.
-type readyVersion struct {
+// cachedVersion is an unwrapped key version. Exactly one of cipher and private is set.
+type cachedVersion struct {
 	id      crypto.VersionID
-	cipher  crypto.Cipher      // of a symmetric one
-	private *crypto.PrivateKey // of an asymmetric one
+	cipher  crypto.Cipher      // for a symmetric key
+	private *crypto.PrivateKey // for an asymmetric key
 }
 
-func (k *keyCiphers) find(version crypto.VersionID) *readyVersion {
+func (k *keyCiphers) find(version crypto.VersionID) *cachedVersion {
 	for i := len(k.versions) - 1; i >= 0; i-- { // the newest is used most
 		if k.versions[i].id == version {
 			return &k.versions[i]
@@ -58,28 +56,28 @@ func (k *keyCiphers) find(version crypto.VersionID) *readyVersion {
 	return nil
 }
 
-func newCiphers(region string) (*ciphers, error) {
+func newCipherCache(region string) (*cipherCache, error) {
 	cache, err := otter.New(&otter.Options[crypto.KeyID, *keyCiphers]{
-		MaximumWeight:    cipherCount,
+		MaximumWeight:    maxCachedVersions,
 		Weigher:          func(_ crypto.KeyID, k *keyCiphers) uint32 { return uint32(len(k.versions)) },
-		ExpiryCalculator: otter.ExpiryAccessing[crypto.KeyID, *keyCiphers](cipherIdle),
+		ExpiryCalculator: otter.ExpiryAccessing[crypto.KeyID, *keyCiphers](cipherIdleTimeout),
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &ciphers{region: region, cache: cache}, nil
+	return &cipherCache{region: region, cache: cache}, nil
 }
 
-func (c *ciphers) close() {
-	c.drop(c.dropped.Load())
+func (c *cipherCache) close() {
+	c.invalidate(c.invalidatedAt.Load())
 	c.cache.StopAllGoroutines()
 }
 
-// drop takes the material of keys out, which are out of use from an index on; of
-// all of them if none is named.
-func (c *ciphers) drop(index uint64, ids ...crypto.KeyID) {
-	c.dropped.Store(index)
-	c.drops.Add(1)
+// invalidate evicts the given keys, or all keys if ids is empty. index is the applied index from which they may be out
+// of use.
+func (c *cipherCache) invalidate(index uint64, ids ...crypto.KeyID) {
+	c.invalidatedAt.Store(index)
+	c.invalidations.Add(1)
 	for _, id := range ids {
 		c.cache.Invalidate(id)
 	}
@@ -88,55 +86,63 @@ func (c *ciphers) drop(index uint64, ids ...crypto.KeyID) {
 	}
 }
 
-// cipher returns the cipher of a version of a symmetric key, which belongs to the view.
-func (c *ciphers) cipher(ring *crypto.Keyring, v *store.View, id crypto.KeyID, version crypto.VersionID) (crypto.Cipher, error) {
-	ready, err := c.get(ring, v, id, version)
+// cipher returns the cipher for a version of a symmetric key that was read from v.
+func (c *cipherCache) cipher(
+	ring *crypto.Keyring, v *store.View, id crypto.KeyID, version crypto.VersionID,
+) (crypto.Cipher, error) {
+	cached, err := c.get(ring, v, id, version)
 	if err != nil {
 		return nil, err
 	}
-	if ready.cipher == nil {
-		return nil, fmt.Errorf("%w: key %s, version %s: %v is no cipher", errAlgorithm, id, version, ready.private.Algorithm())
+	if cached.cipher == nil {
+		return nil, fmt.Errorf("%w: key %s, version %s: %v is no cipher",
+			errAlgorithm, id, version, cached.private.Algorithm())
 	}
-	return ready.cipher, nil
+	return cached.cipher, nil
 }
 
-// privateKey returns the key pair that is a version of an asymmetric key, which
-// belongs to the view.
-func (c *ciphers) privateKey(ring *crypto.Keyring, v *store.View, id crypto.KeyID, version crypto.VersionID) (*crypto.PrivateKey, error) {
-	ready, err := c.get(ring, v, id, version)
+// privateKey returns the private key for a version of an asymmetric key that was read from v.
+func (c *cipherCache) privateKey(
+	ring *crypto.Keyring, v *store.View, id crypto.KeyID, version crypto.VersionID,
+) (*crypto.PrivateKey, error) {
+	cached, err := c.get(ring, v, id, version)
 	if err != nil {
 		return nil, err
 	}
-	if ready.private == nil {
-		return nil, fmt.Errorf("%w: key %s, version %s: %v has no key pair", errAlgorithm, id, version, ready.cipher.Algorithm())
+	if cached.private == nil {
+		return nil, fmt.Errorf("%w: key %s, version %s: %v has no key pair",
+			errAlgorithm, id, version, cached.cipher.Algorithm())
 	}
-	return ready.private, nil
+	return cached.private, nil
 }
 
-// get returns a version of the key, which belongs to the view, ready to use.
-func (c *ciphers) get(ring *crypto.Keyring, v *store.View, id crypto.KeyID, version crypto.VersionID) (*readyVersion, error) {
+// get returns a key version from the cache. On a miss it reads the version from v, unwraps it, and caches it unless v
+// is older than the last invalidation.
+func (c *cipherCache) get(
+	ring *crypto.Keyring, v *store.View, id crypto.KeyID, version crypto.VersionID,
+) (*cachedVersion, error) {
 	if k, ok := c.cache.GetIfPresent(id); ok {
-		if ready := k.find(version); ready != nil {
-			return ready, nil
+		if cached := k.find(version); cached != nil {
+			return cached, nil
 		}
 	}
-	drops := c.drops.Load()
+	invalidations := c.invalidations.Load()
 	record, err := v.Version(id, version)
 	if err != nil {
 		return nil, err
 	}
-	ready, err := c.open(ring, record)
+	cached, err := c.unwrapVersion(ring, record)
 	if err != nil {
 		return nil, err
 	}
-	if v.Index() >= c.dropped.Load() {
-		c.keep(drops, id, *ready)
+	if v.Index() >= c.invalidatedAt.Load() {
+		c.insert(invalidations, id, *cached)
 	}
-	return ready, nil
+	return cached, nil
 }
 
-// open makes a version ready to use.
-func (c *ciphers) open(ring *crypto.Keyring, record *store.Version) (*readyVersion, error) {
+// unwrapVersion unwraps a version's key material and builds its cipher or private key.
+func (c *cipherCache) unwrapVersion(ring *crypto.Keyring, record *store.Version) (*cachedVersion, error) {
 	switch err := record.Algorithm.Available(); {
 	case errors.Is(err, crypto.ErrAlgorithm):
 		return nil, fmt.Errorf("%w: key %s, version %s: %v", errAlgorithm, record.KeyID, record.ID, record.Algorithm)
@@ -147,25 +153,25 @@ func (c *ciphers) open(ring *crypto.Keyring, record *store.Version) (*readyVersi
 	if errors.Is(err, crypto.ErrKeyringClosed) {
 		return nil, ErrSealed
 	}
-	ready := &readyVersion{id: record.ID}
+	cached := &cachedVersion{id: record.ID}
 	switch {
 	case err != nil:
 	case record.Algorithm.Symmetric():
-		ready.cipher, err = crypto.NewCipher(record.Algorithm, material)
+		cached.cipher, err = crypto.NewCipher(record.Algorithm, material)
 	default:
-		ready.private, err = crypto.ParsePrivateKey(record.Algorithm, material)
+		cached.private, err = crypto.ParsePrivateKey(record.Algorithm, material)
 	}
 	material.Wipe()
 	if err != nil {
 		return nil, fmt.Errorf("%w: key %s, version %s: %w", errMaterial, record.KeyID, record.ID, err)
 	}
-	return ready, nil
+	return cached, nil
 }
 
-// keep adds a version unless anything was dropped since the count was read.
-func (c *ciphers) keep(drops uint64, id crypto.KeyID, add readyVersion) {
+// insert caches a version, unless an invalidation has happened since the caller read the given count.
+func (c *cipherCache) insert(invalidations uint64, id crypto.KeyID, add cachedVersion) {
 	c.cache.Compute(id, func(old *keyCiphers, found bool) (*keyCiphers, otter.ComputeOp) {
-		if c.drops.Load() != drops {
+		if c.invalidations.Load() != invalidations {
 			return old, otter.CancelOp
 		}
 		k := new(keyCiphers)

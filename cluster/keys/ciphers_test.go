@@ -15,7 +15,7 @@ import (
 )
 
 // cipherFixture is a store with one key of one version.
-func cipherFixture(t testing.TB) (c *ciphers, ring *crypto.Keyring, v *store.View, key crypto.KeyID, version crypto.VersionID) {
+func cipherFixture(t testing.TB) (c *cipherCache, ring *crypto.Keyring, v *store.View, key crypto.KeyID, version crypto.VersionID) {
 	t.Helper()
 	return cipherFixtureOf(t, crypto.AlgorithmXAES256GCM)
 }
@@ -26,7 +26,7 @@ var specOf = map[crypto.Algorithm]string{
 	crypto.AlgorithmRSA3072: "RSA_3072", crypto.AlgorithmECP256: "EC_P256", crypto.AlgorithmECP256K: "EC_P256K", crypto.AlgorithmSM2: "EC_SM2",
 }
 
-func cipherFixtureOf(t testing.TB, algorithm crypto.Algorithm) (c *ciphers, ring *crypto.Keyring, v *store.View, key crypto.KeyID, version crypto.VersionID) {
+func cipherFixtureOf(t testing.TB, algorithm crypto.Algorithm) (c *cipherCache, ring *crypto.Keyring, v *store.View, key crypto.KeyID, version crypto.VersionID) {
 	t.Helper()
 	must := func(err error) {
 		t.Helper()
@@ -73,7 +73,7 @@ func cipherFixtureOf(t testing.TB, algorithm crypto.Algorithm) (c *ciphers, ring
 	v, err = s.View()
 	must(err)
 	t.Cleanup(v.Close)
-	c, err = newCiphers("r1")
+	c, err = newCipherCache("r1")
 	must(err)
 	t.Cleanup(c.close)
 	return c, ring, v, key, version
@@ -88,11 +88,11 @@ func TestCipherIsKeptUntilItsKeyIsDropped(t *testing.T) {
 	if again, err := c.cipher(ring, v, key, version); err != nil || again != first {
 		t.Errorf("not kept: %v", err)
 	}
-	c.drop(v.Index(), crypto.NewKeyID())
+	c.invalidate(v.Index(), crypto.NewKeyID())
 	if again, _ := c.cipher(ring, v, key, version); again != first {
 		t.Error("another key's drop took it away")
 	}
-	c.drop(v.Index(), key)
+	c.invalidate(v.Index(), key)
 	if again, err := c.cipher(ring, v, key, version); err != nil || again == first {
 		t.Errorf("still there after the drop: %v", err)
 	}
@@ -104,13 +104,13 @@ func TestCipherIsKeptUntilItsKeyIsDropped(t *testing.T) {
 // Material that was read before a drop must not come in after it.
 func TestDropWinsOverALateReader(t *testing.T) {
 	c, ring, v, key, version := cipherFixture(t)
-	drops := c.drops.Load()
+	drops := c.invalidations.Load()
 	x, err := c.cipher(ring, v, key, version)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.drop(v.Index(), key)
-	c.keep(drops, key, readyVersion{id: version, cipher: x})
+	c.invalidate(v.Index(), key)
+	c.insert(drops, key, cachedVersion{id: version, cipher: x})
 	if _, ok := c.cache.GetIfPresent(key); ok {
 		t.Error("dropped material came back")
 	}
@@ -120,7 +120,7 @@ func TestDropWinsOverALateReader(t *testing.T) {
 // leaves no material behind, however late it comes.
 func TestDropWinsOverAnOlderView(t *testing.T) {
 	c, ring, v, key, version := cipherFixture(t)
-	c.drop(v.Index()+1, key)
+	c.invalidate(v.Index()+1, key)
 	if _, err := c.cipher(ring, v, key, version); err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +146,7 @@ func TestCipherUnderAnotherKeyring(t *testing.T) {
 
 func TestVersionOfAnUnknownAlgorithm(t *testing.T) {
 	c, ring, _, key, version := cipherFixture(t)
-	_, err := c.open(ring, &store.Version{KeyID: key, ID: version, Algorithm: 99, Wrapped: []byte("wrapped")})
+	_, err := c.unwrapVersion(ring, &store.Version{KeyID: key, ID: version, Algorithm: 99, Wrapped: []byte("wrapped")})
 	if !errors.Is(err, errAlgorithm) || errors.Is(err, store.ErrDamaged) {
 		t.Fatalf("error %v, want errAlgorithm, which does not end the process", err)
 	}
@@ -182,7 +182,7 @@ func TestVersionsOfEveryAlgorithm(t *testing.T) {
 					t.Errorf("not kept: %v", err)
 				}
 			}
-			c.drop(v.Index()+1, key)
+			c.invalidate(v.Index()+1, key)
 			if _, err := c.get(ring, v, key, version); err != nil {
 				t.Fatal(err)
 			}
@@ -203,7 +203,7 @@ func TestVersionThatDoesNotOpen(t *testing.T) {
 		}
 		other := *record
 		other.ID = crypto.NewVersionID()
-		if _, err := c.open(ring, &other); !errors.Is(err, errMaterial) {
+		if _, err := c.unwrapVersion(ring, &other); !errors.Is(err, errMaterial) {
 			t.Errorf("%v of another version: %v, want errMaterial", a, err)
 		}
 		// It opens, and is none of the algorithm that its record says.
@@ -213,7 +213,7 @@ func TestVersionThatDoesNotOpen(t *testing.T) {
 		}
 		other = *record
 		other.Wrapped = wrapped
-		if _, err := c.open(ring, &other); !errors.Is(err, errMaterial) {
+		if _, err := c.unwrapVersion(ring, &other); !errors.Is(err, errMaterial) {
 			t.Errorf("%v of no material: %v, want errMaterial", a, err)
 		}
 	}

@@ -1,6 +1,8 @@
-// Package keys has the region's key material ready to use on this node, as long as the root key opens the region's keyring.
+// Package keys unseals a node and gives it access to the region's key material.
 //
-// The nouns: a [Keeper] opens the keyring; what can be used meanwhile is [Material]. What may be used is not decided here: callers
-// read the state of a key from the same view that they hand over. It may import wait, store and crypto, and knows neither Raft
-// nor other nodes.
+// An [Unsealer] unwraps the region's keyring with the root key. From then on, [Material] wraps and unwraps key material
+// under that keyring and caches unwrapped key versions. The package does not decide whether a key may be used: callers
+// read the key's state from the same view that they pass in.
+//
+// The package may import wait, store and crypto. It knows nothing about Raft or other nodes.
 package keys

@@ -9,10 +9,12 @@ import (
 	"meridian/crypto/seal"
 )
 
-// Generate makes the keyring of a new region, wrapped under the root key, and the canary that it seals. The root key is tried
-// with wrap and unwrap before anybody relies on it.
-func (k *Keeper) Generate(ctx context.Context, clusterID []byte) (wrapped seal.Wrapped, sealed []byte, err error) {
-	if k.cfg.Seal == nil {
+// Generate creates the keyring of a new region. It returns the keyring wrapped under the root key, and the canary
+// wrapped under the keyring. It first proves that the root key can unwrap the keyring again.
+func (u *Keeper) Generate(
+	ctx context.Context, clusterID []byte,
+) (wrapped seal.Wrapped, wrappedCanary []byte, err error) {
+	if u.cfg.Seal == nil {
 		return wrapped, nil, fmt.Errorf("%w: making the region needs a root key", ErrSealed)
 	}
 	ring, err := crypto.GenerateKeyring()
@@ -20,15 +22,15 @@ func (k *Keeper) Generate(ctx context.Context, clusterID []byte) (wrapped seal.W
 		return wrapped, nil, err
 	}
 	defer ring.Close()
-	wrapped, err = wrapKeyring(ctx, k.cfg.Seal, ring, seal.KeyringAAD(k.cfg.Region, clusterID))
+	wrapped, err = wrapKeyring(ctx, u.cfg.Seal, ring, seal.KeyringAAD(u.cfg.Region, clusterID))
 	if err != nil {
 		return wrapped, nil, err
 	}
-	sealed, err = ring.Wrap(canaryBinding(k.cfg.Region, clusterID), []byte(canary))
-	return wrapped, sealed, err
+	wrappedCanary, err = ring.Wrap(canaryBinding(u.cfg.Region, clusterID), []byte(canary))
+	return wrapped, wrappedCanary, err
 }
 
-// wrapKeyring wraps a keyring and proves that it can be had back.
+// wrapKeyring wraps a keyring under the root key and verifies the result by unwrapping it.
 func wrapKeyring(ctx context.Context, provider seal.Provider, ring *crypto.Keyring, aad []byte) (seal.Wrapped, error) {
 	plain := ring.Marshal()
 	defer plain.Wipe()
@@ -36,12 +38,12 @@ func wrapKeyring(ctx context.Context, provider seal.Provider, ring *crypto.Keyri
 	if err != nil {
 		return seal.Wrapped{}, fmt.Errorf("wrapping the keyring under the root key: %w", err)
 	}
-	back, err := provider.Unwrap(ctx, wrapped, aad)
+	unwrapped, err := provider.Unwrap(ctx, wrapped, aad)
 	if err != nil {
 		return seal.Wrapped{}, fmt.Errorf("unwrapping the keyring under the root key: %w", err)
 	}
-	defer back.Wipe()
-	if !back.Equal(plain) {
+	defer unwrapped.Wipe()
+	if !unwrapped.Equal(plain) {
 		return seal.Wrapped{}, errors.New("cluster: the root key returned another keyring than it wrapped")
 	}
 	return wrapped, nil

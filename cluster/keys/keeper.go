@@ -15,87 +15,95 @@ import (
 	"meridian/store"
 )
 
-// ErrForeign: the state is of another region than configured.
+// ErrForeign means that the stored state belongs to a different region or account than the configured one.
 var ErrForeign = errors.New("cluster: the data folder belongs elsewhere")
 
-// Config is what a keeper needs.
+// Config configures an Unsealer.
 type Config struct {
 	Region, Account string
-	Seal            seal.Provider // holds the root key; nil: the node stays sealed
+	Seal            seal.Provider // holds the root key; if nil, the node stays sealed
 	Logger          *slog.Logger
-	State           func() *store.Store // nil before it is open
+	State           func() *store.Store // returns nil until the store is open
 }
 
-// Keeper opens the region's keyring with the root key, as soon as there is a region, and again when it was replaced. A provider
-// that is down is asked again; meanwhile the node replicates and refuses crypto.
+// Unsealer unwraps the region's keyring with the root key as soon as the region exists, and again whenever the keyring
+// is replaced. It retries while the root key's provider is down. Meanwhile the node replicates but rejects
+// cryptographic operations.
 type Keeper struct {
 	Material
-	cfg    Config
-	why    atomic.Pointer[string] // it stays sealed
-	look   chan struct{}          // signalled when the region may have appeared or changed
-	try    chan struct{}          // signalled when the root key may have come
-	opened chan struct{}
+	cfg           Config
+	sealedReason  atomic.Pointer[string] // the last error of unsealing
+	regionChanged chan struct{}          // signaled when the region may have appeared or changed
+	retryNow      chan struct{}          // signaled when the root key may have become available
+	unsealed      chan struct{}
 }
 
-// New makes a keeper that holds nothing yet.
+// New returns a sealed Unsealer.
 func New(cfg Config) (*Keeper, error) {
-	ciphers, err := newCiphers(cfg.Region)
+	ciphers, err := newCipherCache(cfg.Region)
 	if err != nil {
 		return nil, err
 	}
 	return &Keeper{
-		Material: Material{region: cfg.Region, ciphers: ciphers}, cfg: cfg,
-		look: make(chan struct{}, 1), try: make(chan struct{}, 1), opened: make(chan struct{}, 1),
+		Material:      Material{region: cfg.Region, ciphers: ciphers},
+		cfg:           cfg,
+		regionChanged: make(chan struct{}, 1),
+		retryNow:      make(chan struct{}, 1),
+		unsealed:      make(chan struct{}, 1),
 	}, nil
 }
 
-// Close wipes everything.
-func (k *Keeper) Close() {
-	k.ciphers.close()
-	if ring := k.ring.Swap(nil); ring != nil {
+// Close empties the cache and wipes the keyring.
+func (u *Keeper) Close() {
+	u.ciphers.close()
+	if ring := u.ring.Swap(nil); ring != nil {
 		ring.Close()
 	}
 }
 
-// Opened is signalled when the keyring was opened.
-func (k *Keeper) Opened() <-chan struct{} { return k.opened }
+// Unsealed returns a channel that is signaled each time a keyring has been unwrapped.
+func (u *Keeper) Opened() <-chan struct{} { return u.unsealed }
 
-// Look has the keeper look at the region, which may be new.
-func (k *Keeper) Look() { wait.Signal(k.look) }
+// CheckRegion makes Run reread the region's record, which may have been created or changed.
+func (u *Keeper) Look() { wait.Signal(u.regionChanged) }
 
-// Changed drops the material of keys that a command has changed, of all of them where the state was replaced.
-func (k *Keeper) Changed(ids ...crypto.KeyID) {
-	index, _ := k.cfg.State().Applied()
-	k.ciphers.drop(index, ids...)
+// Invalidate evicts the cached material of keys that a command has changed. Without ids, as after the state was
+// replaced, it evicts all keys and calls CheckRegion.
+func (u *Keeper) Changed(ids ...crypto.KeyID) {
+	index, _ := u.cfg.State().Applied()
+	u.ciphers.invalidate(index, ids...)
 	if len(ids) == 0 {
-		k.Look()
+		u.Look()
 	}
 }
 
-// Run keeps the keyring open until ctx ends. Error: ErrForeign.
-func (k *Keeper) Run(ctx context.Context) error {
+// Run unseals the node after each CheckRegion that finds a new keyring, and retries with backoff. It returns nil when
+// ctx is cancelled, or ErrForeign.
+func (u *Keeper) Run(ctx context.Context) error {
 	retry := wait.Backoff{Least: 500 * time.Millisecond, Most: 30 * time.Second}
-	var open []byte // ciphertext of the keyring that is open
+	var unsealedFrom []byte // the ciphertext of the keyring in use
 	for {
 		select {
-		case <-k.look:
+		case <-u.regionChanged:
 		case <-ctx.Done():
 			return nil
 		}
 		for {
-			region, ok, err := k.cfg.State().Region()
+			region, ok, err := u.cfg.State().Region()
 			if err != nil {
-				k.cfg.Logger.Error("the region's keyring cannot be read", "error", err)
+				u.cfg.Logger.Error("the region's keyring cannot be read", "error", err)
 				if !retry.Wait(ctx) {
 					return nil
 				}
 				continue
 			}
-			if !ok || !k.Sealed() && len(region.Keyrings) > 0 && bytes.Equal(open, region.Keyrings[0].Ciphertext) {
+			upToDate := ok && !u.Sealed() && len(region.Keyrings) > 0 &&
+				bytes.Equal(unsealedFrom, region.Keyrings[0].Ciphertext)
+			if !ok || upToDate {
 				break
 			}
-			if err = k.unseal(ctx, region); err == nil {
-				open = region.Keyrings[0].Ciphertext
+			if err = u.unseal(ctx, region); err == nil {
+				unsealedFrom = region.Keyrings[0].Ciphertext
 				retry.Reset()
 				break
 			}
@@ -103,85 +111,87 @@ func (k *Keeper) Run(ctx context.Context) error {
 				return err
 			}
 			text := err.Error()
-			k.why.Store(&text)
-			k.cfg.Logger.Error("the node stays sealed", "error", err)
-			if !retry.WaitOr(ctx, k.try) {
+			u.sealedReason.Store(&text)
+			u.cfg.Logger.Error("the node stays sealed", "error", err)
+			if !retry.WaitOr(ctx, u.retryNow) {
 				return nil
 			}
 		}
 	}
 }
 
-// Why is why the node stays sealed, in words; empty while that is not known.
-func (k *Keeper) Why() string {
-	if text := k.why.Load(); text != nil {
+// SealedReason returns why the last attempt to unseal failed, or "" if there was none or it succeeded.
+func (u *Keeper) Why() string {
+	if text := u.sealedReason.Load(); text != nil {
 		return *text
 	}
 	return ""
 }
 
-// Check returns nil if the keyring is open and the region's own.
-func (k *Keeper) Check(region store.Region) error {
-	if ring := k.ring.Load(); ring != nil {
+// Check returns nil if the node is unsealed and its keyring is the given region's.
+func (u *Keeper) Check(region store.Region) error {
+	if ring := u.ring.Load(); ring != nil {
 		return checkCanary(ring, region)
 	}
-	if why := k.Why(); why != "" {
-		return fmt.Errorf("%w: %s", ErrSealed, why)
+	if reason := u.Why(); reason != "" {
+		return fmt.Errorf("%w: %s", ErrSealed, reason)
 	}
 	return ErrSealed
 }
 
-// Try opens the region's keyring with the root key as it is now, for it may
-// have been replaced: a sealed node is unsealed by that. The error is why it does
-// not open; an open node goes on.
-func (k *Keeper) Try(ctx context.Context) error {
-	region, ok, err := k.cfg.State().Region()
+// TryRootKey tests whether the root key, which may have been replaced, unwraps the region's keyring. On success it
+// makes a sealed node retry immediately. A failure does not seal a node that is unsealed.
+func (u *Keeper) Try(ctx context.Context) error {
+	region, ok, err := u.cfg.State().Region()
 	if err != nil || !ok {
 		return err
 	}
-	ring, _, err := k.open(ctx, region)
+	ring, _, err := u.unwrap(ctx, region)
 	if err != nil {
 		return err
 	}
 	ring.Close()
-	wait.Signal(k.try)
+	wait.Signal(u.retryNow)
 	return nil
 }
 
-func (k *Keeper) unseal(ctx context.Context, region store.Region) error {
-	ring, w, err := k.open(ctx, region)
+// unseal unwraps the region's keyring, puts it in place of the current one, and empties the cache.
+func (u *Keeper) unseal(ctx context.Context, region store.Region) error {
+	ring, w, err := u.unwrap(ctx, region)
 	if err != nil {
 		return err
 	}
-	k.why.Store(nil)
-	if old := k.ring.Swap(ring); old != nil {
+	u.sealedReason.Store(nil)
+	if old := u.ring.Swap(ring); old != nil {
 		old.Close()
 	}
-	index, _ := k.cfg.State().Applied()
-	k.ciphers.drop(index)
-	wait.Signal(k.opened)
-	k.cfg.Logger.Info("unsealed", "provider", w.Provider, "root_key", w.KeyID)
+	index, _ := u.cfg.State().Applied()
+	u.ciphers.invalidate(index)
+	wait.Signal(u.unsealed)
+	u.cfg.Logger.Info("unsealed", "provider", w.Provider, "root_key", w.KeyID)
 	return nil
 }
 
-// open unwraps the region's keyring with the root key, and proves that it is
-// the region's.
-func (k *Keeper) open(ctx context.Context, region store.Region) (*crypto.Keyring, store.WrappedKeyring, error) {
-	if region.Region != k.cfg.Region || region.Account != k.cfg.Account {
+// unwrap checks that region is the configured one, and unwraps its keyring with the configured root key.
+func (u *Keeper) unwrap(ctx context.Context, region store.Region) (*crypto.Keyring, store.WrappedKeyring, error) {
+	if region.Region != u.cfg.Region || region.Account != u.cfg.Account {
 		return nil, store.WrappedKeyring{}, fmt.Errorf("%w: the region is %q of account %q, configured are %q and %q",
-			ErrForeign, region.Region, region.Account, k.cfg.Region, k.cfg.Account)
+			ErrForeign, region.Region, region.Account, u.cfg.Region, u.cfg.Account)
 	}
-	if k.cfg.Seal == nil {
+	if u.cfg.Seal == nil {
 		return nil, store.WrappedKeyring{}, fmt.Errorf("%w: no root key is configured", ErrSealed)
 	}
-	return OpenKeyring(ctx, k.cfg.Seal, region)
+	return OpenKeyring(ctx, u.cfg.Seal, region)
 }
 
-// OpenKeyring returns a region's keyring, which the caller closes, and the wrapping that the root key has opened.
-func OpenKeyring(ctx context.Context, root seal.Provider, region store.Region) (*crypto.Keyring, store.WrappedKeyring, error) {
+// UnwrapKeyring tries root on each wrapped copy of a region's keyring. It returns the keyring, which the caller must
+// close, and the copy that it came from. If all fail, the error wraps ErrSealed.
+func OpenKeyring(
+	ctx context.Context, root seal.Provider, region store.Region,
+) (*crypto.Keyring, store.WrappedKeyring, error) {
 	var errs []error
 	for _, w := range region.Keyrings {
-		ring, err := unwrapKeyring(ctx, root, region, w)
+		ring, err := unwrapAndVerify(ctx, root, region, w)
 		if err == nil {
 			return ring, w, nil
 		}
@@ -190,7 +200,10 @@ func OpenKeyring(ctx context.Context, root seal.Provider, region store.Region) (
 	return nil, store.WrappedKeyring{}, errors.Join(append(errs, ErrSealed)...)
 }
 
-func unwrapKeyring(ctx context.Context, root seal.Provider, region store.Region, w store.WrappedKeyring) (*crypto.Keyring, error) {
+// unwrapAndVerify unwraps one copy of the keyring and checks it against the region's canary.
+func unwrapAndVerify(
+	ctx context.Context, root seal.Provider, region store.Region, w store.WrappedKeyring,
+) (*crypto.Keyring, error) {
 	if w.Provider != root.Name() {
 		return nil, fmt.Errorf("the keyring is wrapped by %q, configured is %q", w.Provider, root.Name())
 	}

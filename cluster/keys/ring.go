@@ -7,7 +7,7 @@ import (
 	"meridian/crypto"
 )
 
-// Ring is a region's keyring: the Material of a node, or a crypto.Keyring that a command has opened.
+// Ring is a region's keyring: either a running node's Material, or a crypto.Keyring that a CLI command has unwrapped.
 type Ring interface {
 	Wrap(b crypto.Binding, material []byte) ([]byte, error)
 	Unwrap(b crypto.Binding, wrapped []byte) (crypto.Secret, error)
@@ -15,7 +15,7 @@ type Ring interface {
 	SameMaterial(b crypto.Binding, fingerprint, material []byte) (bool, error)
 }
 
-// AuthorityBinding is the place of the key of an authority with these certificates.
+// CABinding returns the binding under which the private key of the CA with this certificate chain is wrapped.
 func AuthorityBinding(region string, chain []byte) crypto.Binding {
 	sum := sha256.Sum256(chain)
 	return crypto.Binding{Region: region, Purpose: crypto.PurposeAuthority, Name: hex.EncodeToString(sum[:])}

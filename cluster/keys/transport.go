@@ -10,8 +10,8 @@ import (
 	"meridian/store/storepb"
 )
 
-// TransportKey returns a version of the region's transport key that v shows, 0 for
-// the newest, ready to use. Errors: ErrSealed, store.ErrNoTransportKey.
+// TransportKey unwraps a version of the region's transport key as of v. Version 0 selects the newest. Its errors
+// include ErrSealed and store.ErrNoTransportKey.
 func (m *Material) TransportKey(v *store.View, version uint32) (*crypto.TransportKey, error) {
 	record, err := v.TransportKey(version)
 	if err != nil {
@@ -30,13 +30,14 @@ func (m *Material) TransportKey(v *store.View, version uint32) (*crypto.Transpor
 		return nil, fmt.Errorf("%w: transport key, version %d: %w", errMaterial, record.Version, err)
 	}
 	if string(k.Public().Bytes()) != string(record.Public) {
-		return nil, fmt.Errorf("%w: transport key, version %d: its halves are of two pairs", errMaterial, record.Version)
+		return nil, fmt.Errorf("%w: transport key, version %d: its halves are of two pairs",
+			errMaterial, record.Version)
 	}
 	return k, nil
 }
 
-// NewTransportKey makes the command that gives the region a transport key after the
-// version that is expected to be the newest, 0 for none. Error: ErrSealed.
+// NewTransportKey generates a transport key and returns the command that adds it as version expected+1. expected is the
+// current newest version, or 0 if there is none.
 func (m *Material) NewTransportKey(expected uint32) (*storepb.AddTransportKey, error) {
 	k, err := crypto.GenerateTransportKey()
 	if err != nil {
@@ -54,7 +55,11 @@ func (m *Material) NewTransportKey(expected uint32) (*storepb.AddTransportKey, e
 	return &storepb.AddTransportKey{Expected: expected, Public: k.Public().Bytes(), Wrapped: wrapped}, nil
 }
 
-// TransportBinding is the place of the private half of a transport key.
+// TransportBinding returns the binding under which a transport key's private key is wrapped.
 func TransportBinding(region string, version uint32) crypto.Binding {
-	return crypto.Binding{Region: region, Purpose: crypto.PurposeTransport, Name: strconv.FormatUint(uint64(version), 10)}
+	return crypto.Binding{
+		Region:  region,
+		Purpose: crypto.PurposeTransport,
+		Name:    strconv.FormatUint(uint64(version), 10),
+	}
 }

@@ -14,165 +14,192 @@ import (
 	"meridian/cluster/wait"
 )
 
-// callBackLimit bounds the call to a newcomer's address.
-const callBackLimit = time.Second
+// callbackTimeout bounds the call that checks which process listens at a starting node's address.
+const callbackTimeout = time.Second
 
-// Identify says which process this is.
-func (g *Gate) Identify() *clusterpb.Run { return g.run.Load().message() }
+// Identify returns the run of this process, by which a caller can tell it from another process with the same node id.
+func (a *Gate) Identify() *clusterpb.Run { return a.run.Load().toProto() }
 
-// Answer answers a node's greeting.
-func (g *Gate) Answer(ctx context.Context, sender string, r *clusterpb.EnterRequest) (*clusterpb.EnterResponse, error) {
-	if transport.Foreign(ctx) {
-		g.Foreigner(sender, r.Address)
-		return g.farewell(), nil
+// HandleHandshake serves the Enter RPC, the handshake that the node sender makes at start-up and repeats later.
+//
+// It merges the sender's peer list and calls the sender back to detect a duplicate process or a changed address. If the
+// sender still waits for admission and this node is the leader, it commits a barrier and admits the sender. A node that
+// was removed, or that belongs to another region, receives only a minimal rejection.
+func (a *Gate) Answer(ctx context.Context, sender string, r *clusterpb.EnterRequest) (*clusterpb.EnterResponse, error) {
+	if transport.IsForeign(ctx) {
+		a.Foreigner(sender, r.Address)
+		return a.rejection(), nil
 	}
-	if g.cfg.Book.Removed(sender) {
-		return g.farewell(sender), nil
+	if a.cfg.Book.Removed(sender) {
+		return a.rejection(sender), nil
 	}
-	theirs := runOf(r.Run)
-	if len(theirs.Token) != tokenBytes {
-		return nil, status.Errorf(codes.InvalidArgument, "token of %d bytes", len(theirs.Token))
+	senderRun := runFromProto(r.Run)
+	if len(senderRun.Token) != tokenBytes {
+		return nil, status.Errorf(codes.InvalidArgument, "token of %d bytes", len(senderRun.Token))
 	}
-	switch err := g.learn(sender, r.Address, r.Book); {
+	switch err := a.mergePeerList(sender, r.Address, r.Book); {
 	case errors.Is(err, errForeign):
-		return g.farewell(), nil
+		return a.rejection(), nil
 	case err != nil:
 		return nil, err
 	}
-	defer wait.Signal(g.greeted)
-	if !g.cfg.Book.Has(sender) { // it may have joined while this node was away, and need this answer for a majority
-		return g.testify(sender, new(clusterpb.EnterResponse))
+	defer wait.Signal(a.handshakeReceived)
+	// An unknown sender may have joined while this node was down, and may need this response to reach a quorum.
+	if !a.cfg.Book.Has(sender) {
+		return a.completeResponse(sender, new(clusterpb.EnterResponse))
 	}
-	answer := g.locate(ctx, protocol.Peer{ID: sender, Address: r.Address}, theirs)
+	resp := a.verifyAddress(ctx, protocol.Peer{ID: sender, Address: r.Address}, senderRun)
 	if ctx.Err() != nil {
-		return nil, ctx.Err() // which says nothing about who is at the address
+		return nil, ctx.Err() // a cancelled callback proves nothing about the sender's address
 	}
-	if answer.Copy || answer.Moved {
-		g.turnAway(protocol.DuplicateNode{ID: sender, Address: r.Address, Known: answer.Called, Copy: answer.Copy})
-		return g.testify(sender, answer)
+	if resp.Copy || resp.Moved {
+		a.recordRejection(protocol.DuplicateNode{ID: sender, Address: r.Address, Known: resp.Called, Copy: resp.Copy})
+		return a.completeResponse(sender, resp)
 	}
-	if err := g.follow(protocol.Peer{ID: sender, Address: r.Address}, theirs, answer); err != nil {
+	if err := a.acceptNewAddress(protocol.Peer{ID: sender, Address: r.Address}, senderRun, resp); err != nil {
 		return nil, err
 	}
-	g.strays.arrived(sender)
-	if answer.Unreached == "" { // else it may be a copy, for whose run the original would be blamed
-		if err := g.witness.note(sender, theirs); err != nil {
+	a.rejected.clearMoved(sender)
+	// Record the run only if the callback reached the sender. Otherwise the sender may be a duplicate, and the real
+	// node would later look rolled back because its disk lacks that run.
+	if resp.Unreached == "" {
+		if err := a.peerRuns.record(sender, senderRun); err != nil {
 			return nil, err
 		}
 	}
-	if theirs.Start == 0 && g.cfg.Leader().ID == g.cfg.Self {
-		// It fails if there is no majority without the newcomer. Then this node steps down, and is greeted again.
-		answer.LetIn = g.cfg.Barrier(ctx) == nil
+	if senderRun.Start == 0 && a.cfg.Leader().ID == a.cfg.Self {
+		// The barrier fails if there is no quorum without the sender. This node then steps down, and the sender
+		// retries.
+		resp.LetIn = a.cfg.Barrier(ctx) == nil
 	}
-	return g.testify(sender, answer)
+	return a.completeResponse(sender, resp)
 }
 
-// farewell tells no more than which region this is, and who was removed.
-func (g *Gate) farewell(removed ...string) *clusterpb.EnterResponse {
-	p := &page{Identity: g.cfg.Book.page.Load().Identity, Removed: removed}
-	return &clusterpb.EnterResponse{Book: p.text()}
+// rejection builds a response that reveals only the region's identity and the given ids of removed nodes.
+func (a *Gate) rejection(removed ...string) *clusterpb.EnterResponse {
+	p := &peerData{Identity: a.cfg.Book.current.Load().Identity, Removed: removed}
+	return &clusterpb.EnterResponse{Book: p.marshal()}
 }
 
-// learn takes what another node knows of the members.
-func (g *Gate) learn(id, address string, book []byte) error {
-	err := g.cfg.Book.Merge(book)
+// mergePeerList merges the encoded peer list of another node into the local one. If that node turns out to belong to
+// another region, it is also reported as foreign.
+func (a *Gate) mergePeerList(id, address string, encoded []byte) error {
+	err := a.cfg.Book.Merge(encoded)
 	if errors.Is(err, errForeign) {
-		g.Foreigner(id, address)
+		a.Foreigner(id, address)
 	}
 	return err
 }
 
-// Foreigner tells of a node of another region of this name, for some seconds.
-func (g *Gate) Foreigner(id, address string) {
-	g.turnAway(protocol.DuplicateNode{ID: id, Address: address, Foreign: true})
+// ReportForeignNode lists a node of another region with the same name in RejectedNodes for a few seconds.
+func (a *Gate) Foreigner(id, address string) {
+	a.recordRejection(protocol.DuplicateNode{ID: id, Address: address, Foreign: true})
 }
 
-func (g *Gate) turnAway(stray protocol.DuplicateNode) {
-	if g.strays.add(stray) {
-		g.cfg.Logger.Error("a node is not let in", "peer", stray.ID, "why", stray.String())
+// recordRejection adds a process to RejectedNodes, and logs it unless it is already listed.
+func (a *Gate) recordRejection(node protocol.DuplicateNode) {
+	if a.rejected.add(node) {
+		a.cfg.Logger.Error("a node is not let in", "peer", node.ID, "why", node.String())
 	}
 }
 
-// locate calls a node that greets: first where it is known to be, for there a copy has its original, then where it says it is.
-func (g *Gate) locate(ctx context.Context, says protocol.Peer, theirs run) *clusterpb.EnterResponse {
-	answer := g.callBack(ctx, protocol.Peer{ID: says.ID}, theirs)
-	answer.Called = g.cfg.Book.AddressOf(says.ID)
-	_, detour := g.cfg.Via[says.ID]
+// verifyAddress calls back the sender of a handshake and returns a response with the findings.
+//
+// It first calls the address on record: if another process with the sender's id responds there, the sender is a
+// duplicate (Copy). If the sender claims a different address, that one is called next. NewAddress means that the sender
+// was reached under its new address, and Moved that it was reached at neither. Expected means that it was reached
+// through a dial override that the operator configured.
+func (a *Gate) verifyAddress(
+	ctx context.Context, claimed protocol.Peer, senderRun processRun,
+) *clusterpb.EnterResponse {
+	resp := a.callBack(ctx, protocol.Peer{ID: claimed.ID}, senderRun)
+	resp.Called = a.cfg.Book.AddressOf(claimed.ID)
+	_, overridden := a.cfg.Via[claimed.ID]
 	switch {
-	case answer.Copy, says.Address == answer.Called:
-	case detour && answer.Unreached == "":
-		answer.NewAddress = true
-		answer.Expected = true
+	case resp.Copy, claimed.Address == resp.Called:
+	case overridden && resp.Unreached == "":
+		resp.NewAddress = true
+		resp.Expected = true
 	default:
-		there := g.callBack(ctx, says, theirs)
-		answer.NewAddress = there.Unreached == "" && !there.Copy
-		if answer.NewAddress {
-			answer.Unreached = ""
+		atClaimed := a.callBack(ctx, claimed, senderRun)
+		resp.NewAddress = atClaimed.Unreached == "" && !atClaimed.Copy
+		if resp.NewAddress {
+			resp.Unreached = ""
 		}
-		answer.Moved = answer.Unreached != ""
+		resp.Moved = resp.Unreached != ""
 	}
-	return answer
+	return resp
 }
 
-// follow takes a node's new address once it has been let in. Until then it may be a copy that another member turns away, and the
-// address serves for greetings alone.
-func (g *Gate) follow(m protocol.Peer, theirs run, answer *clusterpb.EnterResponse) error {
+// acceptNewAddress stores a node's verified new address in the peer list once the node has been admitted. Until then
+// the node may be a duplicate that another member rejects, so the address is only kept as pending and used for
+// handshakes.
+func (a *Gate) acceptNewAddress(m protocol.Peer, senderRun processRun, resp *clusterpb.EnterResponse) error {
 	switch {
-	case !answer.NewAddress:
+	case !resp.NewAddress:
 		return nil
-	case theirs.Start == 0:
-		g.arriving.Store(m.ID, m.Address)
+	case senderRun.Start == 0:
+		a.pendingAddresses.Store(m.ID, m.Address)
 		return nil
 	}
-	g.arriving.Delete(m.ID)
-	g.cfg.Logger.Info("a node has moved", "peer", m.ID, "address", m.Address, "before", answer.Called)
-	return g.cfg.Book.announce(m.ID, m.Address, theirs.Start)
+	a.pendingAddresses.Delete(m.ID)
+	a.cfg.Logger.Info("a node has moved", "peer", m.ID, "address", m.Address, "before", resp.Called)
+	return a.cfg.Book.announceAddress(m.ID, m.Address, senderRun.Start)
 }
 
-// callBack finds out whether it is a given process that answers at an address; without one, wherever the member is dialled.
-func (g *Gate) callBack(ctx context.Context, m protocol.Peer, expected run) *clusterpb.EnterResponse {
-	answer := &clusterpb.EnterResponse{Called: m.Address}
-	there, err := g.identify(ctx, m.ID, m.Address)
-	if err == nil || knowsNoGreetings(err) {
-		answer.Copy = !there.is(expected)
+// callBack checks whether the process that responds as member m is the expected run. It sets Copy if another process
+// responds, and Unreached if none does. With an empty m.Address, it calls the address at which the member is normally
+// dialed.
+func (a *Gate) callBack(ctx context.Context, m protocol.Peer, expected processRun) *clusterpb.EnterResponse {
+	resp := &clusterpb.EnterResponse{Called: m.Address}
+	found, err := a.identifyAt(ctx, m.ID, m.Address)
+	if err == nil || isHandshakeUnsupported(err) {
+		resp.Copy = !found.equal(expected)
 	} else {
-		answer.Unreached, _ = transport.Explain(err)
+		resp.Unreached, _ = transport.Explain(err)
 	}
-	return answer
+	return resp
 }
 
-func (g *Gate) identify(ctx context.Context, id, address string) (run, error) {
-	ctx, cancel := context.WithTimeout(ctx, callBackLimit)
+// identifyAt asks the process that listens as node id at address for its run.
+func (a *Gate) identifyAt(ctx context.Context, id, address string) (processRun, error) {
+	ctx, cancel := context.WithTimeout(ctx, callbackTimeout)
 	defer cancel()
-	conn, err := g.cfg.Connect(id, address)
+	conn, err := a.cfg.Connect(id, address)
 	if err != nil {
-		return run{}, err
+		return processRun{}, err
 	}
 	defer conn.Close()
-	there, err := clusterpb.NewInternodeClient(conn).Identify(ctx, &clusterpb.IdentifyRequest{})
-	return runOf(there), err
+	found, err := clusterpb.NewInternodeClient(conn).Identify(ctx, &clusterpb.IdentifyRequest{})
+	return runFromProto(found), err
 }
 
-func knowsNoGreetings(err error) bool { return status.Code(err) == codes.Unimplemented }
+// isHandshakeUnsupported reports whether a call failed because the peer runs an older build without the handshake.
+func isHandshakeUnsupported(err error) bool { return status.Code(err) == codes.Unimplemented }
 
-// testify adds to an answer what this node knows of the region and remembers of the sender.
-func (g *Gate) testify(sender string, a *clusterpb.EnterResponse) (*clusterpb.EnterResponse, error) {
-	last, applied, errRun := g.witness.recall(sender)
-	end, errEnd := g.cfg.Log.End()
-	term, errTerm := g.values.Term()
+// completeResponse adds to resp this node's term, log position, leader and peer list, and the last run and applied
+// index that it remembers for the sender. The sender compares these with its own disk to detect a rollback.
+func (a *Gate) completeResponse(sender string, resp *clusterpb.EnterResponse) (*clusterpb.EnterResponse, error) {
+	last, applied, errRun := a.peerRuns.lookup(sender)
+	end, errEnd := a.cfg.Log.End()
+	term, errTerm := a.values.Term()
 	if err := errors.Join(errRun, errEnd, errTerm); err != nil {
 		return nil, err
 	}
-	leader := g.cfg.Leader()
-	a.Run, a.Remembered, a.Applied = g.Identify(), last.message(), applied
-	a.Term, a.LastTerm, a.LastIndex = term, end.Term, end.Index
-	a.LeaderId = leader.ID
-	a.LeaderAddress = leader.Address
-	a.Healing = !g.entering.Load()
-	a.Book = g.cfg.Book.Tell()
-	a.Arriving = make(map[string]string)
-	for id, address := range g.arriving.Range {
-		a.Arriving[id.(string)] = address.(string)
+	leader := a.cfg.Leader()
+	resp.Run = a.Identify()
+	resp.Remembered = last.toProto()
+	resp.Applied = applied
+	resp.Term = term
+	resp.LastTerm = end.Term
+	resp.LastIndex = end.Index
+	resp.LeaderId = leader.ID
+	resp.LeaderAddress = leader.Address
+	resp.Healing = !a.admissionStarted.Load()
+	resp.Book = a.cfg.Book.Tell()
+	resp.Arriving = make(map[string]string)
+	for id, address := range a.pendingAddresses.Range {
+		resp.Arriving[id.(string)] = address.(string)
 	}
-	return a, nil
+	return resp, nil
 }

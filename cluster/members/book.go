@@ -20,227 +20,252 @@ import (
 	"meridian/store/storepb"
 )
 
-// Book is who takes part in the region, and where: what the latest configuration says that was applied here or at a node that has
-// told of it, and before the first one bootstrap.voters. It is kept beside Raft's log, for a node that has lost its state. A
-// configuration that is only in the log does not count: the next leader may take it back.
+// PeerList holds the members of the region with their addresses and public keys. It is safe for concurrent use.
+//
+// The members are those of the latest Raft configuration that this node has applied, or that a peer has applied and
+// reported. Before the first configuration they are bootstrap.voters. A configuration that is only in the log does not
+// count, because the next leader may discard it. The list is persisted in Raft's stable store, so a node that has lost
+// its state can still find its peers.
 type Book struct {
-	// Gone is told of a node that has moved or was removed. It is set before others use the Book.
+	// OnAddressInvalid is called for a member that has changed its address or left the configuration. Set it before
+	// sharing the list.
 	Gone func(id string)
-	// Barred is told of one that is Removed, likewise.
+	// OnRemoved is called for a node for which IsRemoved has become true. Set it before sharing the list.
 	Barred func(id string)
 
-	boot   func() lease.Instant
-	values raftlog.Values
+	bootTime func() lease.Instant
+	values   raftlog.Values
 
-	inState atomic.Pointer[appliedSince]
-	page    atomic.Pointer[page]
-	writing sync.Mutex
+	applied atomic.Pointer[appliedConfiguration]
+	current atomic.Pointer[peerData] // immutable; replaced as a whole by update
+	writeMu sync.Mutex
 	changed chan struct{}
 }
 
-// appliedSince is a configuration that the state machine has applied, and since when this process knows that.
-type appliedSince struct {
+// appliedConfiguration is a Raft configuration that the FSM has applied, with the time at which this process saw it.
+type appliedConfiguration struct {
 	members lease.Members
 	since   lease.Instant
 }
 
 const keyMembers = "meridian.members"
 
-// OpenBook reads what a data folder knows of the members. first are those with which the region is formed, if it is by them.
-func OpenBook(values raftlog.Values, first []protocol.Peer, boot func() lease.Instant) (*Book, error) {
-	p := new(page)
+// OpenPeerList loads the peer list from the stable store. If no Raft configuration has been stored yet, the members are
+// bootstrapVoters, if any are given.
+func OpenBook(values raftlog.Values, bootstrapVoters []protocol.Peer, bootTime func() lease.Instant) (*Book, error) {
+	p := new(peerData)
 	if err := values.Load(keyMembers, p); err != nil {
 		return nil, err
 	}
-	if p.Index == 0 && len(first) > 0 {
-		p.Members = first
+	if p.Index == 0 && len(bootstrapVoters) > 0 {
+		p.Members = bootstrapVoters
 	}
-	b := &Book{Gone: func(string) {}, Barred: func(string) {}, boot: boot, values: values, changed: make(chan struct{}, 1)}
-	b.inState.Store(&appliedSince{since: boot()})
-	b.page.Store(p.clone())
-	return b, nil
+	l := &Book{
+		Gone:     func(string) {},
+		Barred:   func(string) {},
+		bootTime: bootTime,
+		values:   values,
+		changed:  make(chan struct{}, 1),
+	}
+	l.applied.Store(&appliedConfiguration{since: bootTime()})
+	l.current.Store(p.clone())
+	return l, nil
 }
 
-// ReadBook makes a Book of what [Book.Tell] returned. It is only for looking members up.
-func ReadBook(told []byte) (*Book, error) {
-	p := new(page)
-	if err := json.Unmarshal(told, p); err != nil {
+// ParsePeerList decodes the output of [PeerList.Marshal] into a read-only list for looking up members.
+func ReadBook(encoded []byte) (*Book, error) {
+	p := new(peerData)
+	if err := json.Unmarshal(encoded, p); err != nil {
 		return nil, err
 	}
-	b := new(Book)
-	b.page.Store(p)
-	return b, nil
+	l := new(Book)
+	l.current.Store(p)
+	return l, nil
 }
 
-// change writes a changed page, and then shows it.
-func (b *Book) change(edit func(*page)) error {
-	b.writing.Lock()
-	defer b.writing.Unlock()
-	old := b.page.Load()
+// update applies edit to a copy of the list. If that changed anything, it persists the copy, then publishes it, and
+// then signals Changed and runs the callbacks.
+func (l *Book) update(edit func(*peerData)) error {
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
+	old := l.current.Load()
 	p := old.clone()
 	edit(p)
 	if reflect.DeepEqual(p, old) {
 		return nil
 	}
-	if err := b.values.Save(keyMembers, p); err != nil {
+	if err := l.values.Save(keyMembers, p); err != nil {
 		return err
 	}
-	b.page.Store(p)
-	wait.Signal(b.changed)
+	l.current.Store(p)
+	wait.Signal(l.changed)
 	for _, id := range p.Removed[len(old.Removed):] {
-		b.Barred(id)
+		l.Barred(id)
 	}
 	for _, m := range old.Members {
 		if p.addressOf(m.ID) != old.addressOf(m.ID) || p.find(m.ID).ID == "" {
-			b.Gone(m.ID)
+			l.Gone(m.ID)
 		}
 	}
 	return nil
 }
 
-// Apply takes a configuration that the state has, as Raft encodes it.
-func (b *Book) Apply(index uint64, configuration []byte) error {
+// Apply records a Raft-encoded configuration that the FSM has applied at index. An older one is ignored.
+func (l *Book) Apply(index uint64, configuration []byte) error {
 	servers := raft.DecodeConfiguration(configuration).Servers
-	if b.inState.Load().members.Index < index {
-		b.inState.Store(&appliedSince{BySuffrage(servers, index), b.boot()})
+	if l.applied.Load().members.Index < index {
+		l.applied.Store(&appliedConfiguration{BySuffrage(servers, index), l.bootTime()})
 	}
-	return b.change(func(p *page) { p.configure(index, Of(servers)) })
+	return l.update(func(p *peerData) { p.applyConfiguration(index, Of(servers)) })
 }
 
-// ApplyRoster takes the roster that the state has, and the region's cluster id and data epoch, which began with a restore or not.
-func (b *Book) ApplyRoster(identity []byte, restored time.Time, roster *storepb.Roster) error {
-	return b.change(func(p *page) {
+// ApplyDesiredMembership records the addresses, keys and removals in the desired membership that the FSM has applied.
+// It also records the region's identity (cluster id and data epoch) and the time of the restore that began the epoch,
+// if any.
+func (l *Book) ApplyRoster(identity []byte, restored time.Time, desired *storepb.Roster) error {
+	return l.update(func(p *peerData) {
 		p.Identity = identity
 		p.Restored = restored
-		for _, seat := range roster.Seats {
-			p.seat(seat)
+		for _, spec := range desired.Seats {
+			p.applySpec(spec)
 		}
 	})
 }
 
-// announce takes the address that a run of a node has.
-func (b *Book) announce(id, address string, start uint64) error {
-	return b.change(func(p *page) {
+// announceAddress records a new address of node id, announced by its run number start. The entry always gets a higher
+// number than the one it replaces, so that it wins when lists are merged.
+func (l *Book) announceAddress(id, address string, start uint64) error {
+	return l.update(func(p *peerData) {
 		if address != p.addressOf(id) {
-			p.learn(id, entry{Address: address, Start: max(start, p.Nodes[id].Start+1)})
+			p.mergeNode(id, nodeInfo{Address: address, Start: max(start, p.Nodes[id].Start+1)})
 		}
 	})
 }
 
-// Changed is signalled after a change. It has one receiver.
-func (b *Book) Changed() <-chan struct{} { return b.changed }
+// Changed returns a channel that is signaled after each change. It supports only one receiver.
+func (l *Book) Changed() <-chan struct{} { return l.changed }
 
-// Tell returns the Book for another node, which gives it to Merge.
-func (b *Book) Tell() []byte { return b.page.Load().text() }
+// Marshal encodes the list for another node, which passes it to Merge.
+func (l *Book) Tell() []byte { return l.current.Load().marshal() }
 
-// errForeign is about a node with the same region's name and authority, but not its data.
+// errForeign means that a node has this region's name and CA but different data, for example after a restore.
 var errForeign = errors.New("it belongs to another region of this name")
 
-// Merge adds what another node knows; older builds tell nothing.
-func (b *Book) Merge(told []byte) error {
-	if len(told) == 0 {
+// Merge adds the contents of another node's encoded list. It returns errForeign if the two lists have different
+// identities or have forked. It ignores empty input, which older builds send.
+func (l *Book) Merge(encoded []byte) error {
+	if len(encoded) == 0 {
 		return nil
 	}
-	theirs := new(page)
-	own := b.page.Load()
-	if err := json.Unmarshal(told, theirs); err != nil {
+	remote := new(peerData)
+	local := l.current.Load()
+	if err := json.Unmarshal(encoded, remote); err != nil {
 		return err
 	}
 	switch {
-	case len(own.Members) == 0: // a joiner
-	case own.Identity == nil || theirs.Identity == nil:
+	case len(local.Members) == 0: // a joining node has no list yet and accepts any
+	// without both identities the lists cannot be compared
+	case local.Identity == nil || remote.Identity == nil:
 		return nil
-	case !bytes.Equal(own.Identity, theirs.Identity), theirs.forkedFrom(own), own.forkedFrom(theirs):
+	case !bytes.Equal(local.Identity, remote.Identity), remote.forkedFrom(local), local.forkedFrom(remote):
 		return errForeign
 	}
-	return b.change(func(p *page) { p.merge(theirs) })
+	return l.update(func(p *peerData) { p.merge(remote) })
 }
 
-// Applied returns the configuration that the state has, and since when this process knows it.
-func (b *Book) Applied() (lease.Members, lease.Instant) {
-	applied := b.inState.Load()
+// Applied returns the configuration that the local FSM has applied, and the time at which this process first saw it.
+func (l *Book) Applied() (lease.Members, lease.Instant) {
+	applied := l.applied.Load()
 	return applied.members, applied.since
 }
 
-// Identity is the region's cluster id and data epoch; nil before they are known.
-func (b *Book) Identity() []byte { return b.page.Load().Identity }
+// Identity returns the region's cluster id and data epoch, or nil if they are not known yet.
+func (l *Book) Identity() []byte { return l.current.Load().Identity }
 
-// Restored is when that epoch began; zero: with the region. A joiner knows it before it has the state.
-func (b *Book) Restored() time.Time { return b.page.Load().Restored }
+// RestoredAt returns the time of the restore that began the data epoch, or zero if the region was never restored. A
+// joining node learns it before it has received the state.
+func (l *Book) Restored() time.Time { return l.current.Load().Restored }
 
-// Index is that of the configuration which the members are from; 0 before the first.
-func (b *Book) Index() uint64 { return b.page.Load().Index }
+// Index returns the log index of the configuration that the members come from, or 0 before the first one.
+func (l *Book) Index() uint64 { return l.current.Load().Index }
 
 // Has reports whether a node is a member.
-func (b *Book) Has(id string) bool { return b.page.Load().find(id).ID != "" }
+func (l *Book) Has(id string) bool { return l.current.Load().find(id).ID != "" }
 
-// Votes reports whether it is a voter.
-func (b *Book) Votes(id string) bool { return b.page.Load().find(id).Voter }
+// IsVoter reports whether a node is a voting member.
+func (l *Book) Votes(id string) bool { return l.current.Load().find(id).Voter }
 
-// Removed reports whether a node is out for good. One that was revoked is, while the configuration still has it.
-func (b *Book) Removed(id string) bool { return slices.Contains(b.page.Load().Removed, id) }
+// IsRemoved reports whether a node was permanently removed. A revoked node counts as removed even while it is still in
+// the Raft configuration.
+func (l *Book) Removed(id string) bool { return slices.Contains(l.current.Load().Removed, id) }
 
-// Key returns the fingerprint of a node's public key, nil if the region has none.
-func (b *Book) Key(id string) []byte { return b.page.Load().Nodes[id].Key }
+// Key returns the fingerprint of a node's public key, or nil if the region has none on record.
+func (l *Book) Key(id string) []byte { return l.current.Load().Nodes[id].Key }
 
-// Pin is Key where that counts in place of a certificate: for members, and for those to be told of their removal. Any node can tell
-// of a key for a made-up id, with which it would outlast its revocation.
-func (b *Book) Pin(id string) []byte {
-	if !b.Has(id) && !b.Removed(id) {
+// PinnedKey returns the key fingerprint that authenticates a node in place of CA validation, or nil. Only members have
+// one, and removed nodes, which must be able to connect to learn of their removal. Keys of other ids are ignored: any
+// node can gossip a key for an invented id, and could use it to get around its own revocation.
+func (l *Book) Pin(id string) []byte {
+	if !l.Has(id) && !l.Removed(id) {
 		return nil
 	}
-	return b.Key(id)
+	return l.Key(id)
 }
 
-// AddressOf returns where a node is, "" if that is not known.
-func (b *Book) AddressOf(id string) string { return b.page.Load().addressOf(id) }
+// AddressOf returns a node's current address, or "" if it is unknown.
+func (l *Book) AddressOf(id string) string { return l.current.Load().addressOf(id) }
 
-// Locate is AddressOf, and reports whether the node has moved there.
-func (b *Book) Locate(id string) (address string, moved bool) {
-	p := b.page.Load()
+// Locate is like AddressOf, and also reports whether the node announced the address after it had joined.
+func (l *Book) Locate(id string) (address string, moved bool) {
+	p := l.current.Load()
 	return p.addressOf(id), p.Nodes[id].Start > 0
 }
 
-// Label returns what Raft has as a member's address. That never changes and is nobody else's, for Raft remembers votes by it: the id,
-// or of a voter that formed the region its first address, which older builds dial.
-func (b *Book) Label(id string) string { return cmp.Or(b.page.Load().find(id).Address, id) }
+// RaftAddress returns a member's address in the Raft configuration. Raft records votes by this address, so it is unique
+// and never changes. It is the node id, except for a bootstrap voter, which keeps its first network address because
+// older builds dial it.
+func (l *Book) Label(id string) string { return cmp.Or(l.current.Load().find(id).Address, id) }
 
-// At returns the node with a Label, and whether it is a member.
-func (b *Book) At(label string) (id string, ok bool) {
-	for _, m := range b.page.Load().Members {
-		if m.Address == label {
+// FindByRaftAddress is the inverse of RaftAddress. If no member matches, it returns its argument and false.
+func (l *Book) At(raftAddress string) (id string, ok bool) {
+	for _, m := range l.current.Load().Members {
+		if m.Address == raftAddress {
 			return m.ID, true
 		}
 	}
-	return label, false
+	return raftAddress, false
 }
 
-// All returns the members, each where it is.
-func (b *Book) All() []protocol.Peer { return b.Located(b.page.Load().Members) }
+// All returns the members with their current addresses.
+func (l *Book) All() []protocol.Peer { return l.Located(l.current.Load().Members) }
 
-// Located returns the members of a configuration, each where it is.
-func (b *Book) Located(members []protocol.Peer) (located []protocol.Peer) {
+// WithCurrentAddresses returns a copy of members in which each address is replaced by the current one, if known.
+func (l *Book) Located(members []protocol.Peer) (located []protocol.Peer) {
 	for _, m := range members {
-		m.Address = cmp.Or(b.AddressOf(m.ID), m.Address)
+		m.Address = cmp.Or(l.AddressOf(m.ID), m.Address)
 		located = append(located, m)
 	}
 	return located
 }
 
-// Others returns the members but one.
-func (b *Book) Others(self string) []protocol.Peer {
-	return slices.DeleteFunc(b.All(), func(m protocol.Peer) bool { return m.ID == self })
+// Others is like All, but leaves out self.
+func (l *Book) Others(self string) []protocol.Peer {
+	return slices.DeleteFunc(l.All(), func(m protocol.Peer) bool { return m.ID == self })
 }
 
-// Of returns the members of a configuration.
+// PeersOf converts the servers of a Raft configuration to peers.
 func Of(servers []raft.Server) (members []protocol.Peer) {
 	for _, s := range servers {
-		members = append(members, protocol.Peer{ID: string(s.ID), Address: string(s.Address), Voter: s.Suffrage == raft.Voter})
+		members = append(members, protocol.Peer{
+			ID:      string(s.ID),
+			Address: string(s.Address),
+			Voter:   s.Suffrage == raft.Voter,
+		})
 	}
 	return members
 }
 
-// BySuffrage orders a Raft configuration by suffrage.
+// SplitBySuffrage splits the servers of the Raft configuration at index into voters and non-voters.
 func BySuffrage(servers []raft.Server, index uint64) lease.Members {
 	m := lease.Members{Index: index}
 	for _, s := range servers {

@@ -31,7 +31,7 @@ func openLog(t *testing.T) *raftlog.Log {
 	return log
 }
 
-func openBook(t *testing.T, log *raftlog.Log, first ...string) *Book {
+func openPeerList(t *testing.T, log *raftlog.Log, first ...string) *Book {
 	t.Helper()
 	var members []protocol.Peer
 	for _, id := range first {
@@ -46,7 +46,7 @@ func openBook(t *testing.T, log *raftlog.Log, first ...string) *Book {
 // the region is formed.
 func TestBookIsWhatWasApplied(t *testing.T) {
 	log := openLog(t)
-	b := openBook(t, log, "a", "b", "c")
+	b := openPeerList(t, log, "a", "b", "c")
 	if !b.Has("b") || b.AddressOf("b") != "b:1" || b.Has("x") {
 		t.Errorf("before the first configuration: %+v", b.All())
 	}
@@ -65,10 +65,10 @@ func TestBookIsWhatWasApplied(t *testing.T) {
 			c.Servers = append(c.Servers, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id + ":2")})
 		}
 		must(t, b.Apply(step.index, raft.EncodeConfiguration(c)))
-		for _, b := range []*Book{b, openBook(t, log, "a", "edited")} {
+		for _, b := range []*Book{b, openPeerList(t, log, "a", "edited")} {
 			for _, id := range (ids{"a", "b", "c", "x", "edited"}) {
 				if b.Has(id) != slices.Contains(step.members, id) || b.Removed(id) != slices.Contains(step.removed, id) {
-					t.Errorf("at %d, of %s: %+v", step.index, id, b.page.Load())
+					t.Errorf("at %d, of %s: %+v", step.index, id, b.current.Load())
 				}
 			}
 			if id, ok := b.At("a:2"); id != "a" || !ok {

@@ -1,27 +1,40 @@
-// Package members knows who takes part in a region, and lets a node in before its Raft starts.
+// Package members keeps a node's list of peers, and decides at start-up whether the node may take part in Raft.
 //
-// Raft counts on two things that it cannot check: that a disk never forgets, and that an id is one process. A machine that is
-// restored from a snapshot breaks the first, a copied folder the second. So at each start, a run, a node first greets the others:
+// A [PeerList] holds the region's members with their addresses and keys. An [Admitter] runs the admission handshake
+// (the Enter RPC) for its own node and responds to the handshakes of the others. A "run" is one start of a node's
+// process, identified by a counter and a random token.
 //
-//  1. Copies. Whoever is greeted calls the address that it has for the newcomer, and so does the newcomer. If another process
-//     answers there, the newcomer is a copy and ends. No answer is no refusal, unless the newcomer announces another address and
-//     is not reached there either. Without a leader a new address takes more than half of the other voters. (answer.go, hearing.go)
-//  2. With a leader. It commits a barrier while the newcomer is outside. A majority without the newcomer then holds all that
-//     was committed, so that what its disk has forgotten does no harm. (answer.go)
-//  3. Without a leader the node goes on once all voters have answered; or once a majority has for a while, and none remembers
-//     more of it than its disk has. (hearing.go)
-//  4. It then votes for no log, not even its own, that is older than the newest it has heard of: for a few elections from when
-//     that log's node can stand, or for good where its own disk is known to be old. (enter.go, stay.go)
-//  5. Before Raft starts it gives up its vote in the highest term that it has heard of, for it may have forgotten one. If a voter
-//     is missing and nobody leads, it first steps ahead by a random number of terms, so that no forgotten term is used again.
-//     It notes the run, and so do the members that reach it. (enter.go, memory.go)
-//  6. A build that knows no greetings counts as a member that has no objection. (hearing.go)
-//  7. A node goes on greeting those who have not noted its run, all while it hears no leader, and as the leader the silent ones. (stay.go)
-//  8. Greetings and answers carry the Book. So a node that was away learns who has come, gone and moved, and that it was removed
-//     itself; but only from a node of its own cluster id and data epoch. (page.go)
+// # Admission
 //
-// Package cluster/internal/simulation has the schedules that need each rule, and docs/consistency.md what no node can detect.
+// Raft relies on two things that it cannot check: a disk never loses what was synced, and a node id belongs to one
+// process. A machine restored from a snapshot breaks the first assumption, and a copied data directory the second. So
+// on each start, before Raft runs, a node handshakes with the other members under these rules:
 //
-// The nouns: the [Book] lists each [Member]; the [Gate] greets and answers greetings. It may import clusterpb, lease, raftlog,
-// storepb, transport and wait, and knows no node.
+//  1. Duplicates. Each member calls back the address that it has on record for the starting node, and so does the
+//     starting node itself. If another process responds there, the starting node is a duplicate and exits. A failed
+//     callback is no objection, unless the node claims a new address and is unreachable there too. Without a leader,
+//     more than half of the other voters must accept a new address. (handler.go, decision.go)
+//  2. With a leader. The leader commits a barrier while the starting node is still outside Raft. A quorum without
+//     that node then holds every committed entry, so a rollback of its disk does no harm. (handler.go)
+//  3. Without a leader. The node proceeds once all voters have responded. It also proceeds once a majority has been
+//     responding for a while, unless a member remembers a run or an index that its disk lacks. (decision.go)
+//  4. Vote floor. After admission without a leader, the node votes for no log, including its own, that is older than
+//     the newest log it has heard of. This lasts for a few elections from the time when the node with that log can
+//     campaign, or indefinitely if the local disk is known to have been rolled back. (admission.go, maintain.go)
+//  5. Forgotten votes. Before Raft starts, the node gives up its vote in the highest term that it has heard of, because
+//     it may have lost the record of a vote. If a voter is missing and there is no leader, it first skips a random
+//     number of terms, so that no forgotten term is reused. It then records the run, and so do the members that can
+//     reach it. (admission.go, runs.go)
+//  6. Older builds. A member that does not implement the handshake counts as having no objection. (decision.go)
+//  7. Afterwards. The node keeps handshaking with the members that have not recorded its run, and with all members
+//     while it knows no leader. A leader also handshakes with members that renew no lease. (maintain.go)
+//  8. Gossip. Requests and responses carry the peer list. A node that was down thus learns which members have joined,
+//     left or moved, and whether it was removed itself. It trusts only nodes with its own cluster id and data epoch.
+//     (peerdata.go)
+//
+// Package cluster/internal/simulation has the scenarios that need each rule, and docs/consistency.md lists the cases
+// that no node can detect.
+//
+// The package may import clusterpb, lease, protocol, raftlog, storepb, transport and wait. It does not depend on
+// cluster.Node.
 package members

@@ -16,230 +16,261 @@ import (
 )
 
 const (
-	// greetingLimit bounds a greeting, with the call back and the barrier in it.
-	greetingLimit = 5 * time.Second
-	// termStep bounds the step over terms that the node may have forgotten.
-	termStep = 1 << 20
-	// preferNewest is for how long the newest log gets the only vote of a node that has forgotten nothing, as far as anybody
-	// knows, in heartbeat timeouts. It has an end because that log's node may have gone again.
-	preferNewest = 10
+	// handshakeTimeout bounds one handshake, including the receiver's callback and barrier.
+	handshakeTimeout = 5 * time.Second
+	// maxTermJump bounds the random number of terms that a node skips to get past terms it may have forgotten.
+	maxTermJump = 1 << 20
+	// preferNewestHeartbeats is how long, in heartbeat timeouts, a node with no sign of a rollback votes only for logs
+	// as new as the newest it has heard of. The restriction expires because the node with that log may have gone down
+	// again.
+	preferNewestHeartbeats = 10
 )
 
-// Enter greets the members until the node is let in, and readies its data folder for Raft. waits is told why not yet, whenever
-// that changes. Errors: ErrCopy, ErrRemoved, and those of ctx and the disk.
-func (g *Gate) Enter(ctx context.Context, waits func(why string)) error {
-	g.entering.Store(true)
-	h, err := g.newHearing()
+// WaitForAdmission handshakes with the members until this node is admitted, and then prepares the stable store so that
+// Raft can start. While it waits, it calls onWait with the reason each time the reason changes.
+//
+// It returns ErrDuplicateNode, ErrRemoved, a context error or a storage error.
+func (a *Gate) Enter(ctx context.Context, onWait func(why string)) error {
+	a.admissionStarted.Store(true)
+	attempt, err := a.newAttempt()
 	if err != nil {
 		return err
 	}
-	grounds, err := g.hear(ctx, h, waits)
+	basis, err := a.collectReplies(ctx, attempt, onWait)
 	if err != nil {
 		return err
 	}
-	if err := g.begin(h, grounds); err != nil {
+	if err := a.prepareForRaft(attempt, basis); err != nil {
 		return err
 	}
-	g.obstacle.Store(nil)
-	g.cfg.Logger.Info("the node is let in", "by", grounds.String(), "start", g.Start())
-	if h.oldDisk {
-		g.rolledBack.Store(time.Now().Unix())
-		g.cfg.Logger.Warn("the disk of this node had gone back to an earlier state: it catches up with the others", "writes_may_be_lost", grounds == byMajority)
+	a.notReady.Store(nil)
+	a.cfg.Logger.Info("the node is let in", "by", basis.String(), "start", a.Start())
+	if attempt.rolledBack {
+		a.rolledBackAt.Store(time.Now().Unix())
+		a.cfg.Logger.Warn("the disk of this node had gone back to an earlier state: it catches up with the others",
+			"writes_may_be_lost", basis == byMajority)
 	}
-	// Those who are there note the run before it promises anything. Stay tells the rest.
-	there := slices.DeleteFunc(g.cfg.Book.Others(g.cfg.Self), func(m protocol.Peer) bool { return h.replies[m.ID].EnterResponse == nil })
-	_, err = g.greetAll(ctx, there)
+	// Have the members that responded record this run before Raft votes or acknowledges anything. Maintain notifies the
+	// rest.
+	responders := slices.DeleteFunc(a.cfg.Book.Others(a.cfg.Self), func(m protocol.Peer) bool {
+		return attempt.replies[m.ID].EnterResponse == nil
+	})
+	_, err = a.handshakeAll(ctx, responders)
 	return err
 }
 
-func (g *Gate) newHearing() (*hearing, error) {
-	h := &hearing{cfg: &g.cfg, began: time.Now(), replies: make(map[string]reply)}
+// newAttempt starts an admission attempt from the log position, term and run history on disk.
+func (a *Gate) newAttempt() (*admissionAttempt, error) {
+	attempt := &admissionAttempt{cfg: &a.cfg, started: time.Now(), replies: make(map[string]handshakeReply)}
 	var errEnd, errTerm error
-	h.end, errEnd = g.cfg.Log.End()
-	h.term, errTerm = g.values.Term()
-	err := errors.Join(errEnd, errTerm, g.values.Load(keyHistory, &h.history))
-	h.oldDisk = h.end.Before(h.history.Owed)
-	h.seat(g.cfg.Book.All())
-	return h, err
+	attempt.logEnd, errEnd = a.cfg.Log.End()
+	attempt.term, errTerm = a.values.Term()
+	err := errors.Join(errEnd, errTerm, a.values.Load(keyHistory, &attempt.history))
+	attempt.rolledBack = attempt.logEnd.Before(attempt.history.RequiredLog)
+	attempt.setMembers(a.cfg.Book.All())
+	return attempt, err
 }
 
-// hear greets each member again and again, none waiting for another, until the replies let the node in.
-func (g *Gate) hear(ctx context.Context, h *hearing, waits func(why string)) (admission, error) {
-	replies := make(chan reply)
-	over := make(chan struct{})
-	defer close(over)
-	underWay := make(map[string]bool)
-	greet := func(again bool) {
-		for _, m := range h.members {
-			if answered := h.replies[m.ID].EnterResponse != nil; underWay[m.ID] || answered && (!again || m.ID == g.cfg.Self) {
+// collectReplies handshakes with all members concurrently and repeatedly until their replies admit the node, and
+// returns the basis of the admission. A slow member does not delay the handshakes with the others.
+func (a *Gate) collectReplies(
+	ctx context.Context, attempt *admissionAttempt, onWait func(why string),
+) (admissionBasis, error) {
+	replies := make(chan handshakeReply)
+	done := make(chan struct{})
+	defer close(done)
+	inFlight := make(map[string]bool)
+	// startHandshakes contacts each member that has no handshake in flight. Members that have already responded are
+	// contacted again only if repeat is set, and this node itself is not.
+	startHandshakes := func(repeat bool) {
+		for _, m := range attempt.members {
+			responded := attempt.replies[m.ID].EnterResponse != nil
+			skip := responded && (!repeat || m.ID == a.cfg.Self)
+			if inFlight[m.ID] || skip {
 				continue
 			}
-			underWay[m.ID] = true
-			g.cfg.Go(func(ctx context.Context) { // one that is broken off would leave a complaint in the member's log
+			inFlight[m.ID] = true
+			// Use the node's context, so that the handshake outlives this function: the member would log a cancelled
+			// one as a failure.
+			a.cfg.Go(func(ctx context.Context) {
 				select {
-				case replies <- g.greet(ctx, m):
-				case <-over:
+				case replies <- a.handshake(ctx, m):
+				case <-done:
 				}
 			})
 		}
 	}
-	ticker := time.NewTicker(g.cfg.Heartbeat / 2)
+	ticker := time.NewTicker(a.cfg.Heartbeat / 2)
 	defer ticker.Stop()
-	quiet := time.Now().Add(g.cfg.Heartbeat) // an ordinary start is over by then
-	for greet(true); ; {
+	reportAfter := time.Now().Add(a.cfg.Heartbeat) // a normal start has finished by then
+	startHandshakes(true)
+	for {
 		select {
 		case <-ctx.Done():
-			return notYet, fmt.Errorf("waiting to be let in: %w", ctx.Err())
+			return notAdmitted, fmt.Errorf("waiting to be let in: %w", ctx.Err())
 		case <-ticker.C:
-			greet(true)
-		case <-g.greeted:
-			greet(false)
+			startHandshakes(true)
+		case <-a.handshakeReceived:
+			startHandshakes(false)
 		case r := <-replies:
-			delete(underWay, r.from)
-			if err := g.ends(r); err != nil {
-				for range underWay { // it is the members who tell of a copy, so each has to see it
+			delete(inFlight, r.from)
+			if err := a.fatalError(r); err != nil {
+				// Let the remaining handshakes finish: the members report duplicates, so each must see this one.
+				for range inFlight {
 					<-replies
 				}
-				return notYet, err
+				return notAdmitted, err
 			}
-			h.take(r)
-			h.seat(g.cfg.Book.All())
+			attempt.addReply(r)
+			attempt.setMembers(a.cfg.Book.All())
 		}
-		grounds, obstacle := h.decide(time.Now())
-		if grounds != notYet {
-			return grounds, nil
+		basis, notReady := attempt.decide(time.Now())
+		if basis != notAdmitted {
+			return basis, nil
 		}
-		if time.Now().After(quiet) && g.report(obstacle) {
-			waits(obstacle.Text)
+		if time.Now().After(reportAfter) && a.setNotReady(notReady) {
+			onWait(notReady.Text)
 		}
 	}
 }
 
-// report publishes why the node may not take part, and says whether that is news.
-func (g *Gate) report(o *Obstacle) bool {
-	if old := g.obstacle.Swap(o); o == nil || old != nil && *old == *o {
+// setNotReady publishes why the node cannot take part, or clears the reason if it is nil. It logs a reason that differs
+// from the previous one, and reports whether it did.
+func (a *Gate) setNotReady(reason *Obstacle) bool {
+	old := a.notReady.Swap(reason)
+	if reason == nil || old != nil && *old == *reason {
 		return false
 	}
-	g.cfg.Logger.Warn("the node may not take part", "reason", o.Reason, "why", o.Text)
+	a.cfg.Logger.Warn("the node may not take part", "reason", reason.Reason, "why", reason.Text)
 	return true
 }
 
-// greet greets one member. The node itself has nothing to tell, but for who answers at its address.
-func (g *Gate) greet(ctx context.Context, m protocol.Peer) reply {
-	this := *g.run.Load()
-	if m.ID == g.cfg.Self {
-		return reply{m.ID, g.callBack(ctx, m, this), nil}
+// handshake performs one handshake with member m, merges its peer list and records its run. If m is unreachable and has
+// a pending address, that address is tried too. If m is this node, handshake only checks which process listens at its
+// address.
+func (a *Gate) handshake(ctx context.Context, m protocol.Peer) handshakeReply {
+	current := *a.run.Load()
+	if m.ID == a.cfg.Self {
+		return handshakeReply{m.ID, a.callBack(ctx, m, current), nil}
 	}
-	answer, err := g.greetAt(ctx, m.ID, "")
-	if address, ok := g.arriving.Load(m.ID); ok && status.Code(err) == codes.Unavailable {
-		answer, err = g.greetAt(ctx, m.ID, address.(string))
+	resp, err := a.handshakeAt(ctx, m.ID, "")
+	if address, ok := a.pendingAddresses.Load(m.ID); ok && status.Code(err) == codes.Unavailable {
+		resp, err = a.handshakeAt(ctx, m.ID, address.(string))
 		if err != nil {
-			g.arriving.CompareAndDelete(m.ID, address)
+			a.pendingAddresses.CompareAndDelete(m.ID, address)
 		}
 	}
 	if err == nil {
-		err = g.learn(m.ID, m.Address, answer.Book)
+		err = a.mergePeerList(m.ID, m.Address, resp.Book)
 	}
 	if err == nil {
-		err = g.witness.note(m.ID, runOf(answer.Run))
+		err = a.peerRuns.record(m.ID, runFromProto(resp.Run))
 	}
 	if err != nil {
-		return reply{from: m.ID, err: err}
+		return handshakeReply{from: m.ID, err: err}
 	}
-	for id, address := range answer.Arriving {
-		if this.Start == 0 && id != g.cfg.Self { // nodes that have moved at once need each other's answers
-			g.arriving.LoadOrStore(id, address)
+	for id, address := range resp.Arriving {
+		// Nodes that have moved at the same time need each other's responses to be admitted.
+		if current.Start == 0 && id != a.cfg.Self {
+			a.pendingAddresses.LoadOrStore(id, address)
 		}
 	}
-	return reply{m.ID, answer, nil}
+	return handshakeReply{m.ID, resp, nil}
 }
 
-func (g *Gate) greetAt(ctx context.Context, id, address string) (*clusterpb.EnterResponse, error) {
-	ctx, cancel := context.WithTimeout(ctx, greetingLimit)
+// handshakeAt calls Enter on node id at address, or at its usual address if address is empty.
+func (a *Gate) handshakeAt(ctx context.Context, id, address string) (*clusterpb.EnterResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
-	conn, err := g.cfg.Connect(id, address)
+	conn, err := a.cfg.Connect(id, address)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close()
-	return clusterpb.NewInternodeClient(conn).Enter(ctx, &clusterpb.EnterRequest{Run: g.Identify(), Address: g.cfg.Address, Book: g.cfg.Book.Tell()})
+	req := &clusterpb.EnterRequest{Run: a.Identify(), Address: a.cfg.Address, Book: a.cfg.Book.Tell()}
+	return clusterpb.NewInternodeClient(conn).Enter(ctx, req)
 }
 
-// ends returns why the node can't go on after a reply: ErrRemoved, ErrCopy.
-func (g *Gate) ends(r reply) error {
+// fatalError returns ErrRemoved or ErrDuplicateNode if the node must exit after reply r, and otherwise nil.
+func (a *Gate) fatalError(r handshakeReply) error {
 	switch {
-	case g.cfg.Book.Removed(g.cfg.Self):
+	case a.cfg.Book.Removed(a.cfg.Self):
 		return ErrRemoved
 	case r.GetCopy():
-		return fmt.Errorf("%w: %s", ErrCopy, r.stray(&g.cfg))
+		return fmt.Errorf("%w: %s", ErrCopy, r.asDuplicate(&a.cfg))
 	}
 	return nil
 }
 
-// begin writes what has to be on disk before Raft starts.
-func (g *Gate) begin(h *hearing, grounds admission) error {
-	term := h.term
-	// An older build does not tell of its leader, whom a step would depose.
-	_, older := h.find(func(r reply) bool { return knowsNoGreetings(r.err) })
-	// A node that knows no others can't know whether some have joined since its disk was written.
-	if alone := len(h.members) == 1 && len(h.history.Runs) > 0; alone || grounds == byMajority && !older {
-		term += 1 + rand.Uint64N(termStep)
+// prepareForRaft does what must precede the start of Raft once the node is admitted: it gives up the vote in the
+// highest known term, sets the vote floor, and records the run.
+func (a *Gate) prepareForRaft(attempt *admissionAttempt, basis admissionBasis) error {
+	term := attempt.term
+	// An older build does not report its leader, and a jump in the term would depose that leader.
+	_, hasOlderBuild := attempt.findReply(func(r handshakeReply) bool { return isHandshakeUnsupported(r.err) })
+	// A restarted node that knows no other member cannot tell whether some have joined since its disk was written.
+	alone := len(attempt.members) == 1 && len(attempt.history.Runs) > 0
+	if alone || basis == byMajority && !hasOlderBuild {
+		term += 1 + rand.Uint64N(maxTermJump)
 	}
-	if err := g.values.Abstain(term); err != nil {
+	if err := a.values.Abstain(term); err != nil {
 		return err
 	}
-	h.history.Owed = protocol.LogPosition{}
-	h.history.Address = g.cfg.Address
+	attempt.history.RequiredLog = protocol.LogPosition{}
+	attempt.history.Address = a.cfg.Address
 	switch {
-	case grounds == byLeader:
-	case h.oldDisk && !g.cfg.Restored:
-		h.history.Owed = h.newest
-		g.floor.Store(&floor{end: h.newest, at: h.newestAt})
+	case basis == byLeader:
+	case attempt.rolledBack && !a.cfg.Restored:
+		attempt.history.RequiredLog = attempt.newestLog
+		a.voteFloor.Store(&voteFloor{end: attempt.newestLog, nodeID: attempt.newestLogNode})
 	default:
-		g.prefer(h.newest)
+		a.preferLog(attempt.newestLog)
 	}
-	if err := g.beginRun(&h.history); err != nil || slices.ContainsFunc(h.members, h.otherVoter) {
+	if err := a.recordRun(&attempt.history); err != nil || slices.ContainsFunc(attempt.members, attempt.isOtherVoter) {
 		return err
 	}
-	return g.cfg.Book.announce(g.cfg.Self, g.cfg.Address, g.Start()) // else the members do, once they have reached it there
+	// This node has no other voter, so it records its address itself. Otherwise the members do that once they have
+	// reached it there.
+	return a.cfg.Book.announceAddress(a.cfg.Self, a.cfg.Address, a.Start())
 }
 
-// beginRun numbers this run above all of a history, and adds it.
-func (g *Gate) beginRun(h *history) error {
-	last, err := g.values.Number(keyStart)
+// recordRun gives this run a number above the stored counter and all runs in h, adds it to h, and persists both.
+func (a *Gate) recordRun(h *runHistory) error {
+	last, err := a.values.Number(keyStart)
 	if err != nil {
 		return err
 	}
 	for _, r := range h.Runs {
 		last = max(last, r.Start)
 	}
-	this := run{Start: last + 1, Token: g.run.Load().Token}
-	if err := g.values.Raise(keyStart, this.Start); err != nil {
+	current := processRun{Start: last + 1, Token: a.run.Load().Token}
+	if err := a.values.Raise(keyStart, current.Start); err != nil {
 		return err
 	}
-	h.add(this)
-	if err := g.values.Save(keyHistory, h); err != nil {
+	h.add(current)
+	if err := a.values.Save(keyHistory, h); err != nil {
 		return err
 	}
-	g.run.Store(&this)
+	a.run.Store(&current)
 	return nil
 }
 
-// floor is the oldest log that the node votes for. The log of every later leader is above it, so it is never taken away.
-type floor struct {
-	end   protocol.LogPosition
-	at    string    // the member that has it
-	until time.Time // zero: for good
+// voteFloor is the oldest log position for which the node votes. It never needs to be cleared, because the log of every
+// later leader is above it.
+type voteFloor struct {
+	end    protocol.LogPosition
+	nodeID string    // the member that has this log
+	until  time.Time // when the floor expires; zero means never
 }
 
-// prefer keeps the node's vote for a log, for a while from now.
-func (g *Gate) prefer(end protocol.LogPosition) {
-	g.floor.Store(&floor{end: end, until: time.Now().Add(preferNewest * g.cfg.Heartbeat)})
+// preferLog sets a temporary vote floor at end, which expires after preferNewestHeartbeats.
+func (a *Gate) preferLog(end protocol.LogPosition) {
+	a.voteFloor.Store(&voteFloor{end: end, until: time.Now().Add(preferNewestHeartbeats * a.cfg.Heartbeat)})
 }
 
-// Electable reports whether a log that ends with this entry may get the node's vote.
-func (g *Gate) Electable(term, index uint64) bool {
-	f := g.floor.Load()
+// Electable reports whether this node may vote for a log whose last entry has the given term and index.
+func (a *Gate) Electable(term, index uint64) bool {
+	f := a.voteFloor.Load()
 	lapsed := !f.until.IsZero() && time.Now().After(f.until)
 	return lapsed || !protocol.LogPosition{Term: term, Index: index}.Before(f.end)
 }

@@ -15,96 +15,102 @@ import (
 	"meridian/cluster/raftlog"
 )
 
-// ErrCopy says that another process runs as this node.
+// ErrDuplicateNode means that another process is already running with this node's id.
 var ErrCopy = errors.New("cluster: this node runs twice")
 
-// ErrRemoved says that the region goes on without this node.
+// ErrRemoved means that this node has been removed from the region.
 var ErrRemoved = errors.New("cluster: this node was removed from its region, and its id is never used again. " +
 	"To bring this host back: meridian join TOKEN --rejoin, with a token of `meridian cluster token` on a member")
 
-// Config is what a Gate has to know of its node.
+// Config connects an Admitter to its node.
 type Config struct {
-	Self      string
-	Address   string            // that it is configured with, which may not be the Book's
-	Via       map[string]string // where it dials members instead of at their addresses
-	Restored  bool              // the operator wants it to go on although its disk is old
-	Heartbeat time.Duration     // Raft's timeout, by which the waits here go
+	Self      string            // this node's id
+	Address   string            // the configured address, which may differ from the one in the peer list
+	Via       map[string]string // by node id: addresses to dial instead of the members' own
+	Restored  bool              // the operator allows a start from a rolled-back disk (--restored)
+	Heartbeat time.Duration     // Raft's heartbeat timeout; the waits in this package are multiples of it
 
 	Book   *Book
 	Log    *raftlog.Log
 	Logger *slog.Logger
 
-	// Connect makes a new connection, to wherever a member is dialled if address is empty. One that is kept may lead to a process that is gone, or pause between its attempts.
+	// Connect opens a new connection to node id at address, or at the member's usual address if address is empty.
+	// Handshakes avoid shared connections, which may lead to a dead process or be in reconnect backoff.
 	Connect func(id, address string) (*grpc.ClientConn, error)
-	// Go runs f in a goroutine, with a context that ends when the node stops.
+	// Go runs f in a goroutine, with a context that is cancelled when the node stops.
 	Go func(f func(context.Context))
-	// Leader returns who leads as far as Raft knows here; nobody before it runs.
+	// Leader returns the leader known to the local Raft, or the zero value if there is none or Raft has not started.
 	Leader func() protocol.Peer
-	// Barrier commits and applies an entry, as the leader.
+	// Barrier commits and applies a barrier entry. It is called only on the leader.
 	Barrier func(ctx context.Context) error
 }
 
-// Gate lets its node into the region, and the other nodes in.
+// Admitter obtains admission to the region for its own node, and responds to the handshakes of other nodes. The package
+// documentation lists the rules.
 type Gate struct {
-	cfg     Config
-	values  raftlog.Values
-	witness witness
-	strays  strays
+	cfg      Config
+	values   raftlog.Values
+	peerRuns peerRuns
+	rejected rejectedNodes
 
-	run      atomic.Pointer[run]
-	entering atomic.Bool // Enter was called
-	floor    atomic.Pointer[floor]
-	obstacle atomic.Pointer[Obstacle]
-	told     sync.Map      // ids of the members that have noted this run
-	heard    sync.Map      // ids of those that have renewed a lease since Stay last looked
-	arriving sync.Map      // id: a new address at which that member waits to be let in
-	greeted  chan struct{} // somebody is there who may not have been before
+	run atomic.Pointer[processRun] // the current run; its Start is 0 until admission
+	// WaitForAdmission was called; until then the node is still rebuilding its state
+	admissionStarted  atomic.Bool
+	voteFloor         atomic.Pointer[voteFloor]
+	notReady          atomic.Pointer[Obstacle]
+	notified          sync.Map      // ids of the members that have recorded this run
+	renewed           sync.Map      // ids of the members that have renewed a lease since Maintain last checked
+	pendingAddresses  sync.Map      // id -> new address at which that member waits for admission
+	handshakeReceived chan struct{} // signaled on an incoming handshake: a peer may have just come up
 
-	rolledBack atomic.Int64 // Unix seconds
+	rolledBackAt atomic.Int64 // Unix seconds
 }
 
+// tokenBytes is the length of the random token that identifies a run.
 const tokenBytes = 16
 
-// NewGate makes a Gate, which answers greetings from now on.
+// NewAdmitter returns an Admitter for a new run. It can respond to handshakes immediately.
 func NewGate(cfg Config) *Gate {
-	g := &Gate{cfg: cfg, values: raftlog.Values{StableStore: cfg.Log}, greeted: make(chan struct{}, 1)}
-	g.witness.values = g.values
-	this := &run{Token: make([]byte, tokenBytes)}
-	rand.Read(this.Token)
-	g.run.Store(this)
-	g.floor.Store(new(floor))
-	return g
+	a := &Gate{cfg: cfg, values: raftlog.Values{StableStore: cfg.Log}, handshakeReceived: make(chan struct{}, 1)}
+	a.peerRuns.values = a.values
+	current := &processRun{Token: make([]byte, tokenBytes)}
+	rand.Read(current.Token)
+	a.run.Store(current)
+	a.voteFloor.Store(new(voteFloor))
+	return a
 }
 
-// Start is the number of this run among the node's, higher than any that a member remembers; 0 until it is let in.
-func (g *Gate) Start() uint64 { return g.run.Load().Start }
+// StartCount returns the number of the current run, which is higher than any that a responding member remembers for
+// this node. It is 0 until the node is admitted.
+func (a *Gate) Start() uint64 { return a.run.Load().Start }
 
-// RolledBack is when the node was let in with a disk that had gone back, in Unix seconds; 0 if it was not.
-func (g *Gate) RolledBack() int64 { return g.rolledBack.Load() }
+// RolledBackAt returns the Unix time at which the node was admitted with a rolled-back disk, or 0 if it was not.
+func (a *Gate) RolledBack() int64 { return a.rolledBackAt.Load() }
 
-// Applied takes a member's word for how far it is. A disk that comes back with less has gone back, also within one run.
-func (g *Gate) Applied(id string, index uint64) {
-	g.witness.applied.Store(id, index)
-	g.heard.Store(id, true)
+// RecordApplied records the applied index that a member reported in a lease renewal. If the member later starts with a
+// shorter log, its disk was rolled back, even if the disk still has its last run.
+func (a *Gate) Applied(id string, index uint64) {
+	a.peerRuns.applied.Store(id, index)
+	a.renewed.Store(id, true)
 }
 
-// Obstacle is why a node may not take part.
+// NotReady explains why a node cannot take part in the region yet.
 type Obstacle struct {
-	Reason string // one of the three below
-	Text   string // for people, with what to do
+	Reason string // Waiting, OldDisk or Unreachable
+	Text   string // a message for the operator, including what to do
 }
 
-// The reasons of an Obstacle.
+// Values of NotReady.Reason.
 const (
-	Waiting     = protocol.RefusesWaiting     // for a leader or a majority to let it in
-	OldDisk     = protocol.RefusesOldDisk     // it has forgotten something, which a voter that is away may be the only one to have
-	Unreachable = protocol.RefusesUnreachable // the others call it where it does not answer
+	Waiting     = protocol.RefusesWaiting     // waiting for a leader or a majority to admit it
+	OldDisk     = protocol.RefusesOldDisk     // rolled back; only a missing voter may have the lost data
+	Unreachable = protocol.RefusesUnreachable // its peers cannot reach it at the address they dial
 )
 
-// Obstacle returns why the node may not take part, nil if nothing is known.
-func (g *Gate) Obstacle() *Obstacle {
-	if g.cfg.Leader().ID != "" {
+// NotReady returns why the node cannot take part. It returns nil if the node knows a leader or no reason is known.
+func (a *Gate) Obstacle() *Obstacle {
+	if a.cfg.Leader().ID != "" {
 		return nil
 	}
-	return g.obstacle.Load()
+	return a.notReady.Load()
 }

@@ -11,23 +11,26 @@ import (
 	"meridian/cluster/transport"
 )
 
-// reply is what came of a greeting.
-type reply struct {
+// handshakeReply is the outcome of a handshake with one member. The zero value means that there is none yet.
+type handshakeReply struct {
 	from                     string
-	*clusterpb.EnterResponse // nil with an error
+	*clusterpb.EnterResponse // nil if err is set
 	err                      error
 }
 
-// counts reports whether the member is there and has nothing against the node's address.
-func (r reply) counts() bool { return knowsNoGreetings(r.err) || r.EnterResponse != nil && !r.Moved }
+// counts reports whether the reply counts towards a quorum: the member responded and did not reject this node's
+// address, or it runs an older build without the handshake.
+func (r handshakeReply) counts() bool {
+	return isHandshakeUnsupported(r.err) || r.EnterResponse != nil && !r.Moved
+}
 
-// end is that of the member's log.
-func (r reply) end() protocol.LogPosition {
+// logEnd returns the position of the last entry in the member's log.
+func (r handshakeReply) logEnd() protocol.LogPosition {
 	return protocol.LogPosition{Term: r.GetLastTerm(), Index: r.GetLastIndex()}
 }
 
-// whyNot says why the member has not let the node in.
-func (r reply) whyNot() string {
+// failureReason describes, for the operator, why the member has not admitted this node.
+func (r handshakeReply) failureReason() string {
 	if r.err == nil {
 		return "no answer yet"
 	}
@@ -35,146 +38,165 @@ func (r reply) whyNot() string {
 	return reason
 }
 
-// hearing collects the replies to a node's greetings, and decides by them. It does no I/O.
-type hearing struct {
+// admissionAttempt collects the replies to a starting node's handshakes and decides whether the node is admitted. It
+// does no I/O.
+type admissionAttempt struct {
 	cfg     *Config
-	members []protocol.Peer // the node among them
-	began   time.Time
-	history history
-	end     protocol.LogPosition // of the node's log
+	members []protocol.Peer // including this node
+	started time.Time
+	history runHistory
+	logEnd  protocol.LogPosition // of this node's log
 
-	replies  map[string]reply // the latest of each
-	majority time.Time        // since when one has answered without a leader
+	replies       map[string]handshakeReply // the latest reply of each member
+	majoritySince time.Time                 // since when a majority has been responding without a leader
 
-	// What has been heard stays true when its teller goes away.
-	term     uint64
-	newest   protocol.LogPosition
-	newestAt string
-	oldDisk  bool
+	// These fields accumulate over all replies, and remain valid when the member that reported them goes down.
+	term          uint64 // the highest term seen
+	newestLog     protocol.LogPosition
+	newestLogNode string
+	rolledBack    bool // this node's disk has lost data
 }
 
-// admission is on what grounds a node goes on.
-type admission int
+// admissionBasis says by which rule a node was admitted.
+type admissionBasis int
 
 const (
-	notYet admission = iota
+	notAdmitted admissionBasis = iota
 	byLeader
 	byAll
 	byMajority
 )
 
-func (a admission) String() string {
-	return [...]string{"nobody", "the leader", "all voters", "a majority"}[a]
+func (b admissionBasis) String() string {
+	return [...]string{"nobody", "the leader", "all voters", "a majority"}[b]
 }
 
-// patience is how long a majority waits for the other voters, in heartbeat timeouts.
-const patience = 2
+// majorityWaitHeartbeats is how long, in heartbeat timeouts, a node that has a majority waits for the other voters.
+const majorityWaitHeartbeats = 2
 
-func (h *hearing) take(r reply) {
-	h.replies[r.from] = r
-	h.term = max(h.term, r.GetTerm())
-	if end := r.end(); h.newest.Before(end) {
-		h.newest = end
-		h.newestAt = r.from
+// addReply stores a reply and updates the highest term and the newest log. It concludes that the local disk was rolled
+// back if the member remembers a run or an applied index of this node that the disk does not have.
+func (a *admissionAttempt) addReply(r handshakeReply) {
+	a.replies[r.from] = r
+	a.term = max(a.term, r.GetTerm())
+	if end := r.logEnd(); a.newestLog.Before(end) {
+		a.newestLog = end
+		a.newestLogNode = r.from
 	}
-	remembered := runOf(r.GetRemembered())
-	h.oldDisk = h.oldDisk || h.history.lacks(remembered) || h.end.Index < r.GetApplied()
-	h.history.add(remembered)
+	remembered := runFromProto(r.GetRemembered())
+	a.rolledBack = a.rolledBack || a.history.lacks(remembered) || a.logEnd.Index < r.GetApplied()
+	a.history.add(remembered)
 }
 
-// seat takes the members as they are known now: a node that was away learns of changes from the replies.
-func (h *hearing) seat(members []protocol.Peer) {
-	h.members = members
+// setMembers replaces the list of members, because a node that was down learns of membership changes from the replies.
+// It modifies members.
+func (a *admissionAttempt) setMembers(members []protocol.Peer) {
+	a.members = members
 	for i, m := range members {
-		if m.ID == h.cfg.Self { // if the folder is a copy, its original is where it ran last
-			members[i].Address = cmp.Or(h.history.Address, m.Address)
+		// Call this node at the address of its last run: if the data directory is a copy, the original listens there.
+		if m.ID == a.cfg.Self {
+			members[i].Address = cmp.Or(a.history.Address, m.Address)
 		}
 	}
 }
 
-func (h *hearing) otherVoter(m protocol.Peer) bool { return m.Voter && m.ID != h.cfg.Self }
+func (a *admissionAttempt) isOtherVoter(m protocol.Peer) bool { return m.Voter && m.ID != a.cfg.Self }
 
-// find returns the first reply of a kind.
-func (h *hearing) find(is func(reply) bool) (reply, bool) {
-	for _, m := range h.members {
-		if r := h.replies[m.ID]; is(r) {
+// findReply returns the first reply that matches. A member that has not replied is represented by the zero reply.
+func (a *admissionAttempt) findReply(matches func(handshakeReply) bool) (handshakeReply, bool) {
+	for _, m := range a.members {
+		if r := a.replies[m.ID]; matches(r) {
 			return r, true
 		}
 	}
-	return reply{}, false
+	return handshakeReply{}, false
 }
 
-// decide returns on what grounds the node goes on, or else why not.
-func (h *hearing) decide(now time.Time) (admission, *Obstacle) {
-	if _, ok := h.find(func(r reply) bool { return r.GetLetIn() || knowsNoGreetings(h.replies[r.GetLeaderId()].err) }); ok {
+// decide returns the basis on which the node is admitted at time now, or notAdmitted and the reason.
+func (a *admissionAttempt) decide(now time.Time) (admissionBasis, *Obstacle) {
+	// A leader that runs an older build cannot admit a node explicitly, so it counts as having done so.
+	_, leaderAdmits := a.findReply(func(r handshakeReply) bool {
+		return r.GetLetIn() || isHandshakeUnsupported(a.replies[r.GetLeaderId()].err)
+	})
+	if leaderAdmits {
 		return byLeader, nil
 	}
-	missing, majority := h.missing()
-	led, hasLeader := h.find(func(r reply) bool { return r.GetLeaderId() != "" })
-	if hasLeader || !majority || h.majority.IsZero() {
-		h.majority = now
+	missing, majority := a.missingVoters()
+	withLeader, hasLeader := a.findReply(func(r handshakeReply) bool { return r.GetLeaderId() != "" })
+	if hasLeader || !majority || a.majoritySince.IsZero() {
+		a.majoritySince = now
 	}
 	switch {
 	case hasLeader:
-		return notYet, h.obstacle(Waiting, h.awaitLeader(led))
-	case len(missing) == 0 && h.unasked() && now.Sub(h.began) < patience*h.cfg.Heartbeat:
-		return notYet, &Obstacle{Waiting, "for the non-voters, who may have become voters since this disk was written"}
+		return notAdmitted, a.notReady(Waiting, a.describeLeaderWait(withLeader))
+	case len(missing) == 0 && a.hasPendingHandshake() && now.Sub(a.started) < majorityWaitHeartbeats*a.cfg.Heartbeat:
+		const text = "for the non-voters, who may have become voters since this disk was written"
+		return notAdmitted, &Obstacle{Waiting, text}
 	case len(missing) == 0:
 		return byAll, nil
-	case h.oldDisk && !h.cfg.Restored:
-		return notYet, h.obstacle(OldDisk, oldDiskAdvice(strings.Join(missing, ", ")))
-	case now.Sub(h.majority) >= patience*h.cfg.Heartbeat:
+	case a.rolledBack && !a.cfg.Restored:
+		return notAdmitted, a.notReady(OldDisk, rolledBackAdvice(strings.Join(missing, ", ")))
+	case now.Sub(a.majoritySince) >= majorityWaitHeartbeats*a.cfg.Heartbeat:
 		return byMajority, nil
 	}
-	return notYet, h.obstacle(Waiting, "nobody leads, and too few voters answer. Start "+strings.Join(missing, " or "))
+	text := "nobody leads, and too few voters answer. Start " + strings.Join(missing, " or ")
+	return notAdmitted, a.notReady(Waiting, text)
 }
 
-// missing names the voters whose answer does not count, each with the reason, and reports whether the others are a majority.
-func (h *hearing) missing() (missing []string, majority bool) {
+// missingVoters describes each voter whose reply does not count, with the reason, and reports whether the remaining
+// voters are a majority. A node with an unexpected new address also needs more than half of the other voters.
+func (a *admissionAttempt) missingVoters() (missing []string, majority bool) {
 	voters := 0
-	for _, m := range h.members {
+	for _, m := range a.members {
 		if !m.Voter {
 			continue
 		}
 		voters++
-		if r := h.replies[m.ID]; !r.counts() {
-			missing = append(missing, fmt.Sprintf("%s at %s (%s)", m.ID, m.Address, r.whyNot()))
+		if r := a.replies[m.ID]; !r.counts() {
+			missing = append(missing, fmt.Sprintf("%s at %s (%s)", m.ID, m.Address, r.failureReason()))
 		}
 	}
-	if _, moved := h.find(func(r reply) bool { return r.GetNewAddress() && !r.GetExpected() }); moved && 2*len(missing) >= voters-1 {
-		return missing, false // those that are missing could make a majority with its original
+	_, moved := a.findReply(func(r handshakeReply) bool { return r.GetNewAddress() && !r.GetExpected() })
+	if moved && 2*len(missing) >= voters-1 {
+		// This node may be a duplicate, and the missing voters could form a quorum with the original.
+		return missing, false
 	}
 	return missing, voters-len(missing) > voters/2
 }
 
-// unasked reports whether a first greeting is still under way.
-func (h *hearing) unasked() bool {
-	_, some := h.find(func(r reply) bool { return r.from == "" })
-	return some
+// hasPendingHandshake reports whether the first handshake with some member is still in flight.
+func (a *admissionAttempt) hasPendingHandshake() bool {
+	_, pending := a.findReply(func(r handshakeReply) bool { return r.from == "" })
+	return pending
 }
 
-func (h *hearing) awaitLeader(led reply) string {
-	if led.LeaderId == h.cfg.Self {
-		return led.from + " follows another process of this node. If that lasts, this one is a copy: stop it"
+// describeLeaderWait explains why the node is still waiting although the reply withLeader names a leader.
+func (a *admissionAttempt) describeLeaderWait(withLeader handshakeReply) string {
+	if withLeader.LeaderId == a.cfg.Self {
+		return withLeader.from +
+			" follows another process of this node. If that lasts, this one is a copy: stop it"
 	}
-	return fmt.Sprintf("the leader, %s at %s, has not let it in (%s). If that lasts, check the network between them (listen.cluster)",
-		led.LeaderId, led.LeaderAddress, h.replies[led.LeaderId].whyNot())
+	return fmt.Sprintf(
+		"the leader, %s at %s, has not let it in (%s). If that lasts, check the network between them (listen.cluster)",
+		withLeader.LeaderId, withLeader.LeaderAddress, a.replies[withLeader.LeaderId].failureReason())
 }
 
-// obstacle is the given one, unless the node's address is what has to be mended first.
-func (h *hearing) obstacle(reason, text string) *Obstacle {
-	if r, ok := h.find(reply.GetMoved); ok {
-		return &Obstacle{Unreachable, r.stray(h.cfg).String()}
+// notReady returns the given reason, unless a member has rejected this node's address, which must be fixed first.
+func (a *admissionAttempt) notReady(reason, text string) *Obstacle {
+	if r, ok := a.findReply(handshakeReply.GetMoved); ok {
+		return &Obstacle{Unreachable, r.asDuplicate(a.cfg).String()}
 	}
 	return &Obstacle{reason, text}
 }
 
-// stray is the node as a member sees it that has turned it away.
-func (r reply) stray(cfg *Config) protocol.DuplicateNode {
+// asDuplicate describes this node from the point of view of the member that rejected it.
+func (r handshakeReply) asDuplicate(cfg *Config) protocol.DuplicateNode {
 	return protocol.DuplicateNode{ID: cfg.Self, Address: cfg.Address, Known: r.Called, Copy: r.Copy}
 }
 
-func oldDiskAdvice(missing string) string {
-	return "its disk has gone back to an earlier state, and what it has forgotten may be on no node that answers. Start " + missing +
-		". If that data is gone for good, start this node once with `meridian server --restored`: acknowledged writes may be lost then"
+// rolledBackAdvice tells the operator of a node with a rolled-back disk which voters to start.
+func rolledBackAdvice(missing string) string {
+	return "its disk has gone back to an earlier state, and what it has forgotten may be on no node that answers. " +
+		"Start " + missing + ". If that data is gone for good, start this node once with " +
+		"`meridian server --restored`: acknowledged writes may be lost then"
 }

@@ -11,22 +11,22 @@ import (
 )
 
 func TestHistoryAtItsBound(t *testing.T) {
-	own := func(start uint64) run { return run{start, []byte{byte(start)}} }
-	forgotten := func(start uint64) run { return run{start, []byte("forgotten")} }
-	var h history
-	if h.lacks(run{}) || !h.lacks(forgotten(1)) {
+	own := func(start uint64) processRun { return processRun{start, []byte{byte(start)}} }
+	forgotten := func(start uint64) processRun { return processRun{start, []byte("forgotten")} }
+	var h runHistory
+	if h.lacks(processRun{}) || !h.lacks(forgotten(1)) {
 		t.Error("a folder without runs lacks all but none")
 	}
-	for last := uint64(1); last <= runsKept+2; last++ {
+	for last := uint64(1); last <= maxRuns+2; last++ {
 		h.add(own(last))
 		h.add(own(last))
-		if want := min(int(last), runsKept); len(h.Runs) != want {
+		if want := min(int(last), maxRuns); len(h.Runs) != want {
 			t.Fatalf("%d runs are kept, want %d", len(h.Runs), want)
 		}
 		if h.lacks(own(1)) || h.lacks(own(last)) || !h.lacks(forgotten(last)) || !h.lacks(forgotten(last+1)) {
 			t.Fatalf("after %d runs its own are not told from others", last)
 		}
-		if h.lacks(forgotten(1)) != (last < runsKept) {
+		if h.lacks(forgotten(1)) != (last < maxRuns) {
 			t.Fatalf("after %d runs the oldest is judged wrongly", last)
 		}
 	}
@@ -35,11 +35,11 @@ func TestHistoryAtItsBound(t *testing.T) {
 // A node that is not known here is answered, but leaves nothing on the disk.
 func TestGreetingOfAStranger(t *testing.T) {
 	log := openLog(t)
-	g := NewGate(Config{Self: "a", Book: openBook(t, log, "a", "b"), Log: log, Leader: func() protocol.Peer { return protocol.Peer{ID: "a"} }})
+	a := NewGate(Config{Self: "a", Book: openPeerList(t, log, "a", "b"), Log: log, Leader: func() protocol.Peer { return protocol.Peer{ID: "a"} }})
 	for size, want := range map[int]codes.Code{0: codes.InvalidArgument, tokenBytes: codes.OK, tokenBytes + 1: codes.InvalidArgument} {
-		answer, err := g.Answer(t.Context(), "x", &clusterpb.EnterRequest{Run: &clusterpb.Run{Start: 7, Token: make([]byte, size)}})
-		if status.Code(err) != want || answer.GetLetIn() || answer.GetRemembered().GetStart() != 0 {
-			t.Errorf("token of %d bytes: %v, %v", size, answer, err)
+		resp, err := a.Answer(t.Context(), "x", &clusterpb.EnterRequest{Run: &clusterpb.Run{Start: 7, Token: make([]byte, size)}})
+		if status.Code(err) != want || resp.GetLetIn() || resp.GetRemembered().GetStart() != 0 {
+			t.Errorf("token of %d bytes: %v, %v", size, resp, err)
 		}
 	}
 }

@@ -11,103 +11,111 @@ import (
 	"meridian/store/storepb"
 )
 
-// page is what a Book keeps and tells. All of it only grows or has a number that does, so pages merge in any order.
-type page struct {
-	Identity []byte           `json:"identity,omitempty"` // cluster id and data epoch
-	Restored time.Time        `json:"restored,omitzero"`
-	Index    uint64           `json:"index"`             // of the configuration; 0: there was none yet
-	Members  []protocol.Peer  `json:"members"`           // with Raft's addresses
-	Removed  []string         `json:"removed,omitempty"` // were members before
-	Nodes    map[string]entry `json:"nodes,omitempty"`
+// peerData is the content of a PeerList, as it is stored and sent to peers. Its parts either only grow or carry a
+// number that only grows, so copies can be merged in any order.
+type peerData struct {
+	Identity []byte              `json:"identity,omitempty"` // cluster id and data epoch
+	Restored time.Time           `json:"restored,omitzero"`
+	Index    uint64              `json:"index"`             // of the Raft configuration; 0 before the first
+	Members  []protocol.Peer     `json:"members"`           // with their Raft addresses
+	Removed  []string            `json:"removed,omitempty"` // ids of former members
+	Nodes    map[string]nodeInfo `json:"nodes,omitempty"`
 }
 
-// entry is what Raft's configuration does not say of a node.
-type entry struct {
+// nodeInfo holds the facts about a node that the Raft configuration lacks.
+type nodeInfo struct {
 	Address string `json:"address,omitempty"`
-	Start   uint64 `json:"start,omitempty"` // of the run that announced the address; 0: it joined with it
-	Key     []byte `json:"key,omitempty"`   // stays after a removal, so that the node can be told of that
+	Start   uint64 `json:"start,omitempty"` // the run that announced Address; 0 if the node joined with it
+	Key     []byte `json:"key,omitempty"`   // kept after removal, so that the node can connect and learn of it
 }
 
-func (p *page) text() []byte {
-	text, _ := json.Marshal(p) // never fails for these types
-	return text
+func (p *peerData) marshal() []byte {
+	encoded, _ := json.Marshal(p) // never fails for these types
+	return encoded
 }
 
-func (p *page) clone() *page {
+func (p *peerData) clone() *peerData {
 	c := *p
 	c.Removed = slices.Clone(p.Removed)
-	c.Nodes = make(map[string]entry)
+	c.Nodes = make(map[string]nodeInfo)
 	maps.Copy(c.Nodes, p.Nodes)
 	return &c
 }
 
-// find returns a member, the zero one for another node.
-func (p *page) find(id string) protocol.Peer {
+// find returns the member with the given id, or the zero Peer if there is none.
+func (p *peerData) find(id string) protocol.Peer {
 	if i := slices.IndexFunc(p.Members, func(m protocol.Peer) bool { return m.ID == id }); i >= 0 {
 		return p.Members[i]
 	}
 	return protocol.Peer{}
 }
 
-func (p *page) addressOf(id string) string { return cmp.Or(p.Nodes[id].Address, p.find(id).Address) }
+func (p *peerData) addressOf(id string) string {
+	return cmp.Or(p.Nodes[id].Address, p.find(id).Address)
+}
 
-// configure takes a committed configuration, if it is newer.
-func (p *page) configure(index uint64, members []protocol.Peer) {
+// applyConfiguration adopts a committed configuration if it is newer than the current one. Members that are no longer
+// in it are marked as removed, unless they came from bootstrap.voters and not from a configuration.
+func (p *peerData) applyConfiguration(index uint64, members []protocol.Peer) {
 	if index <= p.Index {
 		return
 	}
-	before := p.Members
-	formed := p.Index > 0
+	previous := p.Members
+	bootstrapped := p.Index > 0
 	p.Index = index
 	p.Members = members
-	for _, m := range before {
-		if formed && p.find(m.ID).ID == "" {
+	for _, m := range previous {
+		if bootstrapped && p.find(m.ID).ID == "" {
 			p.remove(m.ID)
 		}
 	}
 }
 
-func (p *page) remove(id string) {
+func (p *peerData) remove(id string) {
 	if !slices.Contains(p.Removed, id) {
 		p.Removed = append(p.Removed, id)
 	}
 }
 
-func (p *page) learn(id string, news entry) {
+// mergeNode merges an update into a node's entry. The address announced by the later run wins, and a known key is never
+// replaced.
+func (p *peerData) mergeNode(id string, update nodeInfo) {
 	e := p.Nodes[id]
-	if e.Address == "" || news.Start > e.Start {
-		e.Address = news.Address
-		e.Start = news.Start
+	if e.Address == "" || update.Start > e.Start {
+		e.Address = update.Address
+		e.Start = update.Start
 	}
 	if e.Key == nil {
-		e.Key = news.Key
+		e.Key = update.Key
 	}
 	p.Nodes[id] = e
 }
 
-func (p *page) seat(s *storepb.Seat) {
-	p.learn(s.Id, entry{Address: s.Address, Key: s.Key})
+// applySpec merges one entry of the desired membership.
+func (p *peerData) applySpec(s *storepb.Seat) {
+	p.mergeNode(s.Id, nodeInfo{Address: s.Address, Key: s.Key})
 	if s.Role == storepb.Seat_REMOVED {
 		p.remove(s.Id)
 	}
 }
 
-// forkedFrom reports whether p is further than another page and has never heard of one of its members. It would read as their removal.
-func (p *page) forkedFrom(other *page) bool {
+// forkedFrom reports whether p is at least as recent as other and yet has never heard of one of other's members. The
+// two then describe different histories, and merging them would wrongly mark that member as removed.
+func (p *peerData) forkedFrom(other *peerData) bool {
 	return other.Index > 0 && p.Index >= other.Index && slices.ContainsFunc(other.Members, func(m protocol.Peer) bool {
-		_, seated := p.Nodes[m.ID]
-		return !seated && p.find(m.ID).ID == "" && !slices.Contains(p.Removed, m.ID)
+		_, known := p.Nodes[m.ID]
+		return !known && p.find(m.ID).ID == "" && !slices.Contains(p.Removed, m.ID)
 	})
 }
 
-func (p *page) merge(theirs *page) {
-	p.Identity = theirs.Identity
-	p.Restored = theirs.Restored
-	p.configure(theirs.Index, theirs.Members)
-	for _, id := range theirs.Removed {
+func (p *peerData) merge(remote *peerData) {
+	p.Identity = remote.Identity
+	p.Restored = remote.Restored
+	p.applyConfiguration(remote.Index, remote.Members)
+	for _, id := range remote.Removed {
 		p.remove(id)
 	}
-	for id, e := range theirs.Nodes {
-		p.learn(id, e)
+	for id, e := range remote.Nodes {
+		p.mergeNode(id, e)
 	}
 }

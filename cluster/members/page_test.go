@@ -14,7 +14,7 @@ import (
 	"meridian/store/storepb"
 )
 
-func bookOf(t *testing.T, identity string) *Book {
+func peerListOf(t *testing.T, identity string) *Book {
 	t.Helper()
 	b, err := OpenBook(raftlog.Values{StableStore: openLog(t)}, []protocol.Peer{{"a", "a:1", true}, {"b", "b:1", true}}, func() lease.Instant { return 0 })
 	must(t, err)
@@ -23,12 +23,12 @@ func bookOf(t *testing.T, identity string) *Book {
 }
 
 func TestBooksMergeInAnyOrder(t *testing.T) {
-	news := []*Book{bookOf(t, "r"), bookOf(t, "r"), bookOf(t, "r")}
-	must(t, news[0].announce("a", "earlier:1", 4))
-	must(t, news[1].announce("a", "later:1", 5))
+	news := []*Book{peerListOf(t, "r"), peerListOf(t, "r"), peerListOf(t, "r")}
+	must(t, news[0].announceAddress("a", "earlier:1", 4))
+	must(t, news[1].announceAddress("a", "later:1", 5))
 	must(t, news[2].ApplyRoster([]byte("r"), time.Time{}, &storepb.Roster{Seats: []*storepb.Seat{{Id: "a", Address: "first:1", Key: []byte("k")}, {Id: "b", Role: storepb.Seat_REMOVED}}}))
 	for _, order := range [][]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
-		b := bookOf(t, "r")
+		b := peerListOf(t, "r")
 		for _, i := range order {
 			must(t, b.Merge(news[i].Tell()))
 		}
@@ -36,14 +36,14 @@ func TestBooksMergeInAnyOrder(t *testing.T) {
 			t.Errorf("in the order %v: %s", order, got)
 		}
 	}
-	if b := bookOf(t, "another"); !errors.Is(b.Merge(news[2].Tell()), errForeign) || b.Removed("b") {
+	if b := peerListOf(t, "another"); !errors.Is(b.Merge(news[2].Tell()), errForeign) || b.Removed("b") {
 		t.Error("another region is believed")
 	}
 }
 
 // A first node that has gone back to when it was alone, and was joined by others then.
 func TestAnotherHistoryRemovesNobody(t *testing.T) {
-	own, forked := bookOf(t, "r"), bookOf(t, "r")
+	own, forked := peerListOf(t, "r"), peerListOf(t, "r")
 	must(t, own.Apply(10, raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: "a"}, {ID: "b"}}})))
 	must(t, forked.Apply(20, raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: "a"}, {ID: "x"}}})))
 	if !errors.Is(own.Merge(forked.Tell()), errForeign) || !errors.Is(forked.Merge(own.Tell()), errForeign) || !own.Has("b") {
@@ -52,8 +52,8 @@ func TestAnotherHistoryRemovesNobody(t *testing.T) {
 }
 
 func TestKeyOfAMadeUpIDIsNoPin(t *testing.T) {
-	b := bookOf(t, "region")
-	if err := b.change(func(p *page) { p.learn("made-up", entry{Key: []byte("k")}) }); err != nil || b.Pin("made-up") != nil {
+	b := peerListOf(t, "region")
+	if err := b.update(func(p *peerData) { p.mergeNode("made-up", nodeInfo{Key: []byte("k")}) }); err != nil || b.Pin("made-up") != nil {
 		t.Errorf("pin %q, %v", b.Pin("made-up"), err)
 	}
 }

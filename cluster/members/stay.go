@@ -11,82 +11,93 @@ import (
 	"meridian/cluster/wait"
 )
 
-// greetAgain is the time between the greetings of a node that takes part, in heartbeat timeouts.
-const greetAgain = 4
+// handshakeIntervalHeartbeats is the time between the handshakes of an admitted node, in heartbeat timeouts.
+const handshakeIntervalHeartbeats = 4
 
-// Stay goes on after Enter, until ctx ends. It greets the members that have not noted this run, and all of them while no leader is
-// heard: they may be calling another process, or another address. A leader also greets those that ask it for no lease: their
-// disks may not know of it. Errors: ErrCopy, ErrRemoved.
-func (g *Gate) Stay(ctx context.Context) error {
-	for leaderless := false; ; leaderless = g.cfg.Leader().ID == "" {
-		replies, err := g.greetAll(ctx, slices.DeleteFunc(g.cfg.Book.Others(g.cfg.Self), func(m protocol.Peer) bool {
-			_, told := g.told.Load(m.ID)
-			if _, heard := g.heard.LoadAndDelete(m.ID); !heard && g.cfg.Leader().ID == g.cfg.Self {
+// Maintain keeps handshaking after WaitForAdmission has succeeded, until ctx is cancelled. It contacts:
+//
+//   - the members that have not recorded this run;
+//   - all members while no leader is known, because they may be calling another process or another address;
+//   - on the leader, the members that renew no lease, because their disks may not know this node.
+//
+// It returns ErrDuplicateNode or ErrRemoved if the node must exit.
+func (a *Gate) Stay(ctx context.Context) error {
+	for leaderless := false; ; leaderless = a.cfg.Leader().ID == "" {
+		canSkip := func(m protocol.Peer) bool {
+			_, notified := a.notified.Load(m.ID)
+			_, renewed := a.renewed.LoadAndDelete(m.ID)
+			if !renewed && a.cfg.Leader().ID == a.cfg.Self {
 				return false
 			}
-			return told && !leaderless && !g.cfg.Book.Removed(g.cfg.Self)
-		}))
+			return notified && !leaderless && !a.cfg.Book.Removed(a.cfg.Self)
+		}
+		replies, err := a.handshakeAll(ctx, slices.DeleteFunc(a.cfg.Book.Others(a.cfg.Self), canSkip))
 		if err != nil {
 			return err
 		}
 		if leaderless {
-			g.report(cmp.Or(g.unreached(replies), g.awaitNewest(replies)))
+			a.setNotReady(cmp.Or(a.checkReachable(replies), a.checkVoteFloor(replies)))
 		} else {
-			g.report(nil)
+			a.setNotReady(nil)
 		}
-		if wait.Sleep(ctx, greetAgain*g.cfg.Heartbeat, nil) != nil {
+		if wait.Sleep(ctx, handshakeIntervalHeartbeats*a.cfg.Heartbeat, nil) != nil {
 			return nil
 		}
 	}
 }
 
-// greetAll tells members of this run, all at once. Errors: ErrCopy, ErrRemoved.
-func (g *Gate) greetAll(ctx context.Context, members []protocol.Peer) ([]reply, error) {
-	replies := make([]reply, len(members))
+// handshakeAll handshakes with the given members concurrently, and remembers which of them have recorded this run. It
+// returns ErrDuplicateNode or ErrRemoved if a reply requires the node to exit.
+func (a *Gate) handshakeAll(ctx context.Context, members []protocol.Peer) ([]handshakeReply, error) {
+	replies := make([]handshakeReply, len(members))
 	var wg sync.WaitGroup
 	for i, m := range members {
-		wg.Go(func() { replies[i] = g.greet(ctx, m) })
+		wg.Go(func() { replies[i] = a.handshake(ctx, m) })
 	}
 	wg.Wait()
 	for _, r := range replies {
-		if err := g.ends(r); err != nil {
+		if err := a.fatalError(r); err != nil {
 			return nil, err
 		}
-		// An older build learns of the run when it is upgraded, from the answer to its own greeting.
-		if g.run.Load().is(runOf(r.GetRemembered())) || knowsNoGreetings(r.err) {
-			g.told.Store(r.from, true)
+		// An older build will learn of the run after its upgrade, from the response to its own handshake.
+		if a.run.Load().equal(runFromProto(r.GetRemembered())) || isHandshakeUnsupported(r.err) {
+			a.notified.Store(r.from, true)
 		}
 	}
 	return replies, nil
 }
 
-// unreached says who does not reach this node, if anybody has told.
-func (g *Gate) unreached(replies []reply) *Obstacle {
+// checkReachable returns a reason if some member has reported that it cannot reach this node, and otherwise nil.
+func (a *Gate) checkReachable(replies []handshakeReply) *Obstacle {
 	for _, r := range replies {
 		switch {
 		case r.GetMoved():
-			return &Obstacle{Unreachable, r.stray(&g.cfg).String()}
+			return &Obstacle{Unreachable, r.asDuplicate(&a.cfg).String()}
 		case r.GetUnreached() != "":
-			return &Obstacle{Unreachable, fmt.Sprintf("%s does not reach it at %s (%s). Check the firewall before that port, and cluster.dial of %[1]s", r.from, r.Called, r.Unreached)}
+			return &Obstacle{Unreachable, fmt.Sprintf(
+				"%s does not reach it at %s (%s). Check the firewall before that port, and cluster.dial of %[1]s",
+				r.from, r.Called, r.Unreached)}
 		}
 	}
 	return nil
 }
 
-// awaitNewest says for whom the node keeps its vote, if it does. The time for that does not run while that member heals.
-func (g *Gate) awaitNewest(replies []reply) *Obstacle {
-	f := g.floor.Load()
-	// The log has no end for a moment while a leader cuts it back; its other errors end the process.
-	if end, err := g.cfg.Log.End(); err != nil || !end.Before(f.end) {
+// checkVoteFloor returns a reason if this node's log is below its vote floor and the node is waiting for a specific
+// member with a newer log. While such a member is rebuilding its state, checkVoteFloor also extends a temporary floor.
+func (a *Gate) checkVoteFloor(replies []handshakeReply) *Obstacle {
+	f := a.voteFloor.Load()
+	// End fails briefly while a leader truncates the log. Any other log error terminates the process anyway.
+	if end, err := a.cfg.Log.End(); err != nil || !end.Before(f.end) {
 		return nil
 	}
 	if f.until.IsZero() {
-		return &Obstacle{OldDisk, oldDiskAdvice(f.at)}
+		return &Obstacle{OldDisk, rolledBackAdvice(f.nodeID)}
 	}
 	for _, r := range replies {
-		if r.GetHealing() && !r.end().Before(f.end) {
-			g.prefer(f.end)
-			return &Obstacle{Waiting, r.from + " has the newest log, and leads once it has rebuilt its state. To go on without what only it has, stop it"}
+		if r.GetHealing() && !r.logEnd().Before(f.end) {
+			a.preferLog(f.end)
+			return &Obstacle{Waiting, r.from + " has the newest log, and leads once it has rebuilt its state. " +
+				"To go on without what only it has, stop it"}
 		}
 	}
 	return nil

@@ -8,64 +8,70 @@ import (
 	"meridian/cluster/api/protocol"
 )
 
-// For how long a stray is told of. A copy greets once and ends; a node that has moved greets again and again.
+// How long a rejected process stays listed. A duplicate handshakes once and exits, so it is kept for longer than a
+// moved or foreign node, which keeps retrying.
 const (
-	copyShown  = 10 * time.Minute
-	movedShown = 10 * time.Second
+	duplicateRetention = 10 * time.Minute
+	rejectionRetention = 10 * time.Second
 )
 
-// strays are those that a node has turned away lately, at most one of each kind for a member.
-type strays struct {
-	mu    sync.Mutex
-	shown []shownStray
+// rejectedNodes lists the processes that this node has recently rejected. For each node id it keeps at most one
+// duplicate and one other entry.
+type rejectedNodes struct {
+	mu      sync.Mutex
+	entries []rejectedNode
 }
 
-type shownStray struct {
+type rejectedNode struct {
 	protocol.DuplicateNode
 	until time.Time
 }
 
-// Strays returns the processes that this node has turned away lately.
-func (g *Gate) Strays() []protocol.DuplicateNode { return g.strays.list() }
+// RejectedNodes returns the processes whose handshake this node has recently rejected.
+func (a *Gate) Strays() []protocol.DuplicateNode { return a.rejected.list() }
 
-func (s *strays) list() (list []protocol.DuplicateNode) {
+func (s *rejectedNodes) list() (list []protocol.DuplicateNode) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, one := range s.shown {
-		if time.Now().Before(one.until) {
-			list = append(list, one.DuplicateNode)
+	for _, node := range s.entries {
+		if time.Now().Before(node.until) {
+			list = append(list, node.DuplicateNode)
 		}
 	}
 	return list
 }
 
-// Copies counts the copies among Strays.
-func (g *Gate) Copies() int64 {
-	return int64(len(slices.DeleteFunc(g.Strays(), func(one protocol.DuplicateNode) bool { return !one.Copy })))
+// DuplicateCount returns how many of RejectedNodes are duplicates of a running member.
+func (a *Gate) Copies() int64 {
+	duplicates := slices.DeleteFunc(a.Strays(), func(node protocol.DuplicateNode) bool { return !node.Copy })
+	return int64(len(duplicates))
 }
 
-// Foreigners counts the nodes of another region among Strays.
-func (g *Gate) Foreigners() int64 {
-	return int64(len(slices.DeleteFunc(g.Strays(), func(one protocol.DuplicateNode) bool { return !one.Foreign })))
+// ForeignNodeCount returns how many of RejectedNodes belong to another region.
+func (a *Gate) Foreigners() int64 {
+	foreign := slices.DeleteFunc(a.Strays(), func(node protocol.DuplicateNode) bool { return !node.Foreign })
+	return int64(len(foreign))
 }
 
-// add reports whether the stray is news.
-func (s *strays) add(one protocol.DuplicateNode) bool {
-	news := !slices.Contains(s.list(), one)
-	shown := movedShown
-	if one.Copy {
-		shown = copyShown
+// add lists a rejected process or refreshes its entry, and reports whether it was not listed before.
+func (s *rejectedNodes) add(node protocol.DuplicateNode) bool {
+	isNew := !slices.Contains(s.list(), node)
+	retention := rejectionRetention
+	if node.Copy {
+		retention = duplicateRetention
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.shown = slices.DeleteFunc(s.shown, func(old shownStray) bool { return old.ID == one.ID && old.Copy == one.Copy })
-	s.shown = append(s.shown, shownStray{one, time.Now().Add(shown)})
-	return news
+	s.entries = slices.DeleteFunc(s.entries, func(old rejectedNode) bool {
+		return old.ID == node.ID && old.Copy == node.Copy
+	})
+	s.entries = append(s.entries, rejectedNode{node, time.Now().Add(retention)})
+	return isNew
 }
 
-// arrived takes back that a member has moved.
-func (s *strays) arrived(id string) {
+// clearMoved unlists a member whose address has now been accepted. An entry for a duplicate stays.
+func (s *rejectedNodes) clearMoved(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.shown = slices.DeleteFunc(s.shown, func(old shownStray) bool { return old.ID == id && !old.Copy })
+	s.entries = slices.DeleteFunc(s.entries, func(old rejectedNode) bool { return old.ID == id && !old.Copy })
 }

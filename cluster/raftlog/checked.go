@@ -10,90 +10,89 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// ErrLogDamaged: what the Raft log on disk holds is not what was written to it.
+// ErrLogCorrupt means that an entry or value read from the Raft log differs from the one that was written.
 var ErrLogDamaged = errors.New("cluster: the Raft log is damaged")
 
-// checksumBytes is the length of the checksum behind each value and each entry's
-// data: the beginning of a SHA-256 digest.
+// checksumBytes is the length of the checksum, a truncated SHA-256, that follows each value and each entry's data.
 const checksumBytes = 8
 
-// checkedLog puts a checksum behind everything that the Raft log keeps and looks
-// at it whenever something is read: bbolt checksums only its meta pages, and a
-// leader would hand a damaged entry on to healthy nodes.
-type checkedLog struct{ logBackend }
+// checksumLog appends a checksum to every entry and stable value, and verifies it on each read. bbolt checksums only
+// its meta pages, and a leader would otherwise replicate a corrupt entry to healthy nodes.
+type checksumLog struct{ logBackend }
 
-// entrySum covers all of an entry that Raft goes by.
-func entrySum(entry *raft.Log, data []byte) []byte {
-	var head [33]byte
-	binary.BigEndian.PutUint64(head[0:], entry.Index)
-	binary.BigEndian.PutUint64(head[8:], entry.Term)
-	head[16] = byte(entry.Type)
-	binary.BigEndian.PutUint64(head[17:], uint64(len(data)))
-	binary.BigEndian.PutUint64(head[25:], uint64(len(entry.Extensions)))
+// entryChecksum covers every field of an entry that Raft relies on. data is the entry's data without a checksum.
+func entryChecksum(entry *raft.Log, data []byte) []byte {
+	var header [33]byte
+	binary.BigEndian.PutUint64(header[0:], entry.Index)
+	binary.BigEndian.PutUint64(header[8:], entry.Term)
+	header[16] = byte(entry.Type)
+	binary.BigEndian.PutUint64(header[17:], uint64(len(data)))
+	binary.BigEndian.PutUint64(header[25:], uint64(len(entry.Extensions)))
 	h := sha256.New()
-	h.Write(head[:])
+	h.Write(header[:])
 	h.Write(data)
 	h.Write(entry.Extensions)
 	return h.Sum(nil)[:checksumBytes]
 }
 
-// valueSum covers a stable value and the key that it belongs to.
-func valueSum(key, value []byte) []byte {
-	var head [8]byte
-	binary.BigEndian.PutUint64(head[:], uint64(len(key)))
+// valueChecksum covers a stable value and its key.
+func valueChecksum(key, value []byte) []byte {
+	var header [8]byte
+	binary.BigEndian.PutUint64(header[:], uint64(len(key)))
 	h := sha256.New()
-	h.Write(head[:])
+	h.Write(header[:])
 	h.Write(key)
 	h.Write(value)
 	return h.Sum(nil)[:checksumBytes]
 }
 
-func (c checkedLog) StoreLog(entry *raft.Log) error { return c.StoreLogs([]*raft.Log{entry}) }
+func (c checksumLog) StoreLog(entry *raft.Log) error { return c.StoreLogs([]*raft.Log{entry}) }
 
-// StoreLogs leaves the entries as they are: Raft goes on using them.
-func (c checkedLog) StoreLogs(entries []*raft.Log) error {
-	guarded := make([]*raft.Log, len(entries))
+// StoreLogs appends the checksums to copies of the entries, because Raft keeps using the originals.
+func (c checksumLog) StoreLogs(entries []*raft.Log) error {
+	stored := make([]*raft.Log, len(entries))
 	for i, entry := range entries {
-		g := *entry
-		g.Data = append(bytes.Clone(entry.Data), entrySum(entry, entry.Data)...)
-		guarded[i] = &g
+		copied := *entry
+		copied.Data = append(bytes.Clone(entry.Data), entryChecksum(entry, entry.Data)...)
+		stored[i] = &copied
 	}
-	return c.logBackend.StoreLogs(guarded)
+	return c.logBackend.StoreLogs(stored)
 }
 
-func (c checkedLog) GetLog(index uint64, entry *raft.Log) error {
+func (c checksumLog) GetLog(index uint64, entry *raft.Log) error {
 	if err := c.logBackend.GetLog(index, entry); err != nil {
 		return err
 	}
-	at := len(entry.Data) - checksumBytes
-	if at < 0 || entry.Index != index || !bytes.Equal(entry.Data[at:], entrySum(entry, entry.Data[:at])) {
+	dataLen := len(entry.Data) - checksumBytes
+	if dataLen < 0 || entry.Index != index ||
+		!bytes.Equal(entry.Data[dataLen:], entryChecksum(entry, entry.Data[:dataLen])) {
 		return fmt.Errorf("%w: entry %d; %s", ErrLogDamaged, index, StaysAway)
 	}
-	entry.Data = entry.Data[:at:at]
+	entry.Data = entry.Data[:dataLen:dataLen]
 	return nil
 }
 
-func (c checkedLog) Set(key, value []byte) error {
-	return c.logBackend.Set(key, append(bytes.Clone(value), valueSum(key, value)...))
+func (c checksumLog) Set(key, value []byte) error {
+	return c.logBackend.Set(key, append(bytes.Clone(value), valueChecksum(key, value)...))
 }
 
-func (c checkedLog) Get(key []byte) ([]byte, error) {
-	guarded, err := c.logBackend.Get(key)
+func (c checksumLog) Get(key []byte) ([]byte, error) {
+	stored, err := c.logBackend.Get(key)
 	if err != nil {
 		return nil, err
 	}
-	at := len(guarded) - checksumBytes
-	if at < 0 || !bytes.Equal(guarded[at:], valueSum(key, guarded[:at])) {
+	dataLen := len(stored) - checksumBytes
+	if dataLen < 0 || !bytes.Equal(stored[dataLen:], valueChecksum(key, stored[:dataLen])) {
 		return nil, fmt.Errorf("%w: value %q; %s", ErrLogDamaged, key, StaysAway)
 	}
-	return guarded[:at:at], nil
+	return stored[:dataLen:dataLen], nil
 }
 
-func (c checkedLog) SetUint64(key []byte, value uint64) error {
+func (c checksumLog) SetUint64(key []byte, value uint64) error {
 	return c.Set(key, binary.BigEndian.AppendUint64(nil, value))
 }
 
-func (c checkedLog) GetUint64(key []byte) (uint64, error) {
+func (c checksumLog) GetUint64(key []byte) (uint64, error) {
 	value, err := c.Get(key)
 	if err != nil {
 		return 0, err

@@ -30,20 +30,20 @@ func (d *diskInMemory) Get(key []byte) ([]byte, error) {
 func TestCheckedLogReturnsWhatItWasGiven(t *testing.T) {
 	for name, backend := range map[string]logBackend{"memory": newDisk(), "bbolt": boltLog(t)} {
 		t.Run(name, func(t *testing.T) {
-			c := checkedLog{backend}
+			c := checksumLog{backend}
 			entries := []*raft.Log{
 				{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: []byte("voters")},
 				{Index: 2, Term: 1, Type: raft.LogNoop},
 				{Index: 3, Term: 4, Type: raft.LogCommand, Data: []byte("command"), Extensions: []byte("more")},
 			}
-			fine(t, c.StoreLogs(entries[:2]))
-			fine(t, c.StoreLog(entries[2]))
+			must(t, c.StoreLogs(entries[:2]))
+			must(t, c.StoreLog(entries[2]))
 			if string(entries[0].Data) != "voters" {
 				t.Error("Raft's own entry was changed")
 			}
 			for _, want := range entries {
 				var got raft.Log
-				fine(t, c.GetLog(want.Index, &got))
+				must(t, c.GetLog(want.Index, &got))
 				if got.Index != want.Index || got.Term != want.Term || got.Type != want.Type ||
 					string(got.Data) != string(want.Data) || string(got.Extensions) != string(want.Extensions) {
 					t.Errorf("entry %d: %+v, want %+v", want.Index, got, *want)
@@ -53,8 +53,8 @@ func TestCheckedLogReturnsWhatItWasGiven(t *testing.T) {
 			if err := c.GetLog(9, &none); !errors.Is(err, raft.ErrLogNotFound) {
 				t.Errorf("missing entry: %v", err)
 			}
-			fine(t, c.Set([]byte("name"), []byte("value")))
-			fine(t, c.SetUint64([]byte("CurrentTerm"), 7))
+			must(t, c.Set([]byte("name"), []byte("value")))
+			must(t, c.SetUint64([]byte("CurrentTerm"), 7))
 			if v, err := c.Get([]byte("name")); err != nil || string(v) != "value" {
 				t.Errorf("value %q, %v", v, err)
 			}
@@ -68,7 +68,7 @@ func TestCheckedLogReturnsWhatItWasGiven(t *testing.T) {
 	}
 }
 
-func fine(t *testing.T, err error) {
+func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -76,19 +76,19 @@ func fine(t *testing.T, err error) {
 }
 
 func boltLog(t *testing.T) logBackend {
-	db, err := raftboltdb.New(options(filepath.Join(t.TempDir(), "raft.db")))
-	fine(t, err)
-	t.Cleanup(func() { fine(t, db.Close()) })
+	db, err := raftboltdb.New(boltOptions(filepath.Join(t.TempDir(), "raft.db")))
+	must(t, err)
+	t.Cleanup(func() { must(t, db.Close()) })
 	return db
 }
 
 func TestCheckedLogRefusesEveryDamage(t *testing.T) {
 	d := newDisk()
-	c := checkedLog{d}
+	c := checksumLog{d}
 	entry := &raft.Log{Index: 5, Term: 2, Type: raft.LogCommand, Data: []byte("disable the key"), Extensions: []byte("x")}
-	fine(t, c.StoreLog(entry))
+	must(t, c.StoreLog(entry))
 	var stored raft.Log
-	fine(t, d.GetLog(5, &stored))
+	must(t, d.GetLog(5, &stored))
 	damage := map[string]func(*raft.Log){
 		"term":       func(l *raft.Log) { l.Term++ },
 		"type":       func(l *raft.Log) { l.Type = raft.LogNoop },
@@ -105,14 +105,14 @@ func TestCheckedLogRefusesEveryDamage(t *testing.T) {
 	for name, change := range damage {
 		bad := stored
 		change(&bad)
-		fine(t, d.StoreLog(&bad))
+		must(t, d.StoreLog(&bad))
 		var got raft.Log
 		if err := c.GetLog(5, &got); !errors.Is(err, ErrLogDamaged) {
 			t.Errorf("%s: %v, %+v", name, err, got)
 		}
 	}
 
-	fine(t, c.SetUint64([]byte("CurrentTerm"), 7))
+	must(t, c.SetUint64([]byte("CurrentTerm"), 7))
 	good := d.values["CurrentTerm"]
 	for i := range good {
 		bad := append([]byte(nil), good...)

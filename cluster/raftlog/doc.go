@@ -1,7 +1,9 @@
-// Package raftlog keeps what Raft must not forget: its log, term and vote, and the snapshots of the state.
+// Package raftlog is Raft's durable storage: the log, the current term and vote, and the snapshots of the state.
 //
-// The rule: what Raft was told is on disk is there, and comes back as it was written, or the process ends. So everything has a
-// checksum, every error of storage is fatal, and a snapshot stops before it fills the disk.
+// Its invariant is that data reported to Raft as stored is on disk and reads back unchanged, or else the process
+// exits. So every entry and value has a checksum, every storage error is fatal, and a snapshot is aborted before it
+// fills the disk.
 //
-// The nouns: a [Log] has entries, stable values and [Snapshots]. It may import disk and store, and knows no node.
+// A [Log] is the log store and the stable store, [Values] gives typed access to the latter, and [Snapshots] is the
+// snapshot store. The package may import disk, protocol and store. It does not depend on cluster.Node.
 package raftlog

@@ -6,52 +6,53 @@ import (
 	"meridian/cluster/api/protocol"
 )
 
-// End returns the last entry that the log or a snapshot has.
-func (s *Log) End() (protocol.LogPosition, error) {
-	last, err := s.LastIndex()
+// End returns the position of the last entry in the log or in the newest snapshot, whichever has the higher index.
+func (l *Log) End() (protocol.LogPosition, error) {
+	last, err := l.LastIndex()
 	if err != nil {
 		return protocol.LogPosition{}, err
 	}
-	label, err := s.Snapshots.label()
-	if err != nil || last <= label.Index {
-		return label, err
+	snapshot, err := l.Snapshots.newestPosition()
+	if err != nil || last <= snapshot.Index {
+		return snapshot, err
 	}
 	var entry raft.Log
-	err = s.GetLog(last, &entry)
-	return protocol.LogPosition{entry.Term, entry.Index}, err
+	err = l.GetLog(last, &entry)
+	return protocol.LogPosition{Term: entry.Term, Index: entry.Index}, err
 }
 
-// Replaced reports whether the newest snapshot contradicts the log. Such a log is a lost leader's: the
-// process ended while it installed the snapshot, or the snapshot was fetched for a lost state.
-func (s *Log) Replaced() (bool, error) {
-	label, err := s.Snapshots.label()
+// IsSuperseded reports whether the log has an entry at the newest snapshot's index, but with a different term. Such a
+// log came from a deposed leader. It is left behind if the process exits while installing the snapshot, or if the
+// snapshot was fetched to rebuild a lost state.
+func (l *Log) Replaced() (bool, error) {
+	snapshot, err := l.Snapshots.newestPosition()
 	if err != nil {
 		return false, err
 	}
 	var entry raft.Log
-	if err = s.GetLog(label.Index, &entry); IsMissing(err) {
+	if err = l.GetLog(snapshot.Index, &entry); IsMissing(err) {
 		return false, nil
 	}
-	return entry.Term != label.Term, err
+	return entry.Term != snapshot.Term, err
 }
 
-// DropIfReplaced empties such a log, before Raft runs.
-func (s *Log) DropIfReplaced() error {
-	if replaced, err := s.Replaced(); err != nil || !replaced {
+// DropIfSuperseded deletes all entries if IsSuperseded is true. Call it before Raft starts.
+func (l *Log) DropIfReplaced() error {
+	if superseded, err := l.Replaced(); err != nil || !superseded {
 		return err
 	}
-	last, err := s.LastIndex()
+	last, err := l.LastIndex()
 	if err != nil {
 		return err
 	}
-	return s.DeleteRange(0, last)
+	return l.DeleteRange(0, last)
 }
 
-// label returns the last entry that the newest snapshot covers, zero without one.
-func (s *Snapshots) label() (protocol.LogPosition, error) {
+// newestPosition returns the last entry that the newest snapshot covers, or zero if there is no snapshot.
+func (s *Snapshots) newestPosition() (protocol.LogPosition, error) {
 	list, err := s.List()
 	if err != nil || len(list) == 0 {
 		return protocol.LogPosition{}, err
 	}
-	return protocol.LogPosition{list[0].Term, list[0].Index}, nil
+	return protocol.LogPosition{Term: list[0].Term, Index: list[0].Index}, nil
 }

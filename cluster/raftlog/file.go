@@ -16,33 +16,34 @@ import (
 	"meridian/store/durable"
 )
 
-// File is the log's file in the data folder. It also has Raft's term and vote, and what the node knows about itself.
+// File is the name of the log's file in the data directory. The file also holds Raft's term and vote, and the node's
+// own stable values.
 const File = "raft.db"
 
 var (
-	// ErrNoLog: the log is missing, or cannot be read.
+	// ErrNoLog means that the log file is missing or unreadable.
 	ErrNoLog = errors.New("cluster: the Raft log is missing")
-	// ErrInUse: another process has the data folder open.
+	// ErrInUse means that another process has the data directory open.
 	ErrInUse = errors.New("cluster: another process uses this data folder")
 )
 
-// openFile opens the log's file, or makes it complete with its first values: under a
-// temporary name first, because the first write of a bbolt file is not
-// power-safe.
-func openFile(dir string, first func(raft.StableStore) error) (db *raftboltdb.BoltStore, err error) {
+// openFile opens the log's file in dir. If the file does not exist, it is first created with createFile.
+func openFile(dir string, initialize func(raft.StableStore) error) (db *raftboltdb.BoltStore, err error) {
 	path := filepath.Join(dir, File)
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		if err := makeFile(path, first); err != nil {
+		if err := createFile(path, initialize); err != nil {
 			return nil, fmt.Errorf("making %s: %w", path, err)
 		}
 	}
-	if err = wholeFile(path); err == nil {
-		db, err = raftboltdb.New(options(path))
+	if err = checkNotTruncated(path); err == nil {
+		db, err = raftboltdb.New(boltOptions(path))
 	}
 	if errors.Is(err, bolterrors.ErrTimeout) {
-		return nil, fmt.Errorf("%w: %s is locked; stop the other one, or give this node a folder of its own", ErrInUse, path)
+		return nil, fmt.Errorf("%w: %s is locked; stop the other one, or give this node a folder of its own",
+			ErrInUse, path)
 	}
-	if errors.Is(err, bolterrors.ErrInvalid) || errors.Is(err, bolterrors.ErrChecksum) || errors.Is(err, bolterrors.ErrVersionMismatch) {
+	if errors.Is(err, bolterrors.ErrInvalid) || errors.Is(err, bolterrors.ErrChecksum) ||
+		errors.Is(err, bolterrors.ErrVersionMismatch) {
 		return nil, fmt.Errorf("%w: %s cannot be read: %w; %s", ErrNoLog, path, err, StaysAway)
 	}
 	if err != nil {
@@ -51,8 +52,9 @@ func openFile(dir string, first func(raft.StableStore) error) (db *raftboltdb.Bo
 	return db, nil
 }
 
-// wholeFile finds a file that is cut short. To write, bbolt would walk all pages in a goroutine of its own, and end the process.
-func wholeFile(path string) error {
+// checkNotTruncated opens the file read-only and fails if it is shorter than its meta page says. Opening such a file
+// for writing would crash the process, because bbolt then walks all pages in a goroutine of its own.
+func checkNotTruncated(path string) error {
 	if info, err := os.Stat(path); err != nil || info.Size() == 0 {
 		return err
 	}
@@ -70,9 +72,9 @@ func wholeFile(path string) error {
 	})
 }
 
-// options never has NoSync, in either place: a vote, a term or an entry that
-// was answered has to be on disk.
-func options(path string) raftboltdb.Options {
+// boltOptions returns the options for the log's file. NoSync must never be set, here or in BoltOptions: a vote, a term
+// or an entry must be on disk before Raft acknowledges it.
+func boltOptions(path string) raftboltdb.Options {
 	return raftboltdb.Options{
 		Path:                    path,
 		MsgpackUseNewTimeFormat: true,
@@ -85,22 +87,24 @@ func options(path string) raftboltdb.Options {
 	}
 }
 
-// Make makes the log of a node that has never started, with the values that first sets.
-func Make(dir string, first func(raft.StableStore) error) error {
-	return makeFile(filepath.Join(dir, File), first)
+// Create creates the log of a node that has never started. initialize sets its first stable values.
+func Make(dir string, initialize func(raft.StableStore) error) error {
+	return createFile(filepath.Join(dir, File), initialize)
 }
 
-func makeFile(path string, first func(raft.StableStore) error) error {
-	fresh := path + ".new"
-	if err := os.Remove(fresh); err != nil && !errors.Is(err, fs.ErrNotExist) {
+// createFile creates and initializes the file under a temporary name and then renames it, because the first write to a
+// bbolt file is not safe against power loss.
+func createFile(path string, initialize func(raft.StableStore) error) error {
+	tempPath := path + ".new"
+	if err := os.Remove(tempPath); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	db, err := raftboltdb.New(options(fresh))
+	db, err := raftboltdb.New(boltOptions(tempPath))
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(first(checkedLog{db}), db.Close()); err != nil {
+	if err := errors.Join(initialize(checksumLog{db}), db.Close()); err != nil {
 		return err
 	}
-	return errors.Join(os.Rename(fresh, path), durable.SyncDir(filepath.Dir(path)))
+	return errors.Join(os.Rename(tempPath, path), durable.SyncDir(filepath.Dir(path)))
 }

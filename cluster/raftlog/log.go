@@ -14,59 +14,59 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 )
 
-// StaysAway ends the refusal of a data folder that must not speak for its node.
-const StaysAway = "this node stays away and the others go on while they are a majority; to bring this host back under a new id: meridian join TOKEN --rejoin, " +
-	"with a token of `meridian cluster token` on another node. If the region has no other node: meridian recover --without-log, " +
+// RecoveryAdvice is appended to errors about a data directory that can no longer be used under its node id.
+const StaysAway = "this node stays away and the others go on while they are a majority; " +
+	"to bring this host back under a new id: meridian join TOKEN --rejoin, " +
+	"with a token of `meridian cluster token` on another node. " +
+	"If the region has no other node: meridian recover --without-log, " +
 	"or meridian backup restore if state.db is lost too"
 
-// ErrStorage marks an error of storage: never an answer, always the end of the
-// process.
+// ErrStorage wraps a storage error. Such an error is always fatal to the process and is never sent as a response.
 var ErrStorage = errors.New("cluster: storage failed")
 
-// logBackend is what a Raft log on disk offers; *raftboltdb.BoltStore is one.
+// logBackend is a combined log store and stable store, such as *raftboltdb.BoltStore.
 type logBackend interface {
 	raft.LogStore
 	raft.StableStore
 }
 
-// Log is Raft's log and stable store on disk, under the watchdog. Raft goes on
-// after some errors of storage and panics on others; here each ends the process,
-// because after a failed write or sync nobody knows what the disk holds.
+// Log is Raft's log store and stable store on disk. Every call runs under the disk watchdog.
+//
+// Raft itself continues after some storage errors and panics on others. Log reports each of them as fatal, because the
+// contents of the disk are unknown after a failed write or sync.
 type Log struct {
 	Snapshots *Snapshots
 
-	db      io.Closer
-	backend logBackend
-	watch   *disk.Watchdog
-	fail    func(error)
-	observe func(operation string, took time.Duration)
+	db       io.Closer
+	backend  logBackend
+	watchdog *disk.Watchdog
+	fail     func(error)
+	observe  func(operation string, took time.Duration)
 
-	// newestConfiguration is the highest index of a configuration entry that
-	// was ever in the log, as far as this process has seen; Raft itself does
-	// not tell the index of its latest configuration. A higher one than the true
-	// one does no harm.
+	// newestConfiguration is the highest index of any configuration entry that this process has seen in the log. It is
+	// tracked here because Raft does not expose the index of its latest configuration. It is not lowered when entries
+	// are deleted, since a value that is too high does no harm.
 	newestConfiguration atomic.Uint64
 
-	// labelled returns the term that a snapshot here is labelled with, if one has
-	// this index.
-	labelled func(index uint64) (term uint64, ok bool)
+	// snapshotTerm returns the term of the snapshot that ends at index, if there is one.
+	snapshotTerm func(index uint64) (term uint64, ok bool)
 }
 
-// Options are what a log needs besides its folder.
+// Options configure a Log.
 type Options struct {
 	Limits disk.Limits
 	Logger hclog.Logger
 	Watch  *disk.Watchdog
-	// Fail is told of an error of storage, after which nobody knows what the disk holds.
+	// Fail is called with every storage error, and must stop the node.
 	Fail func(error)
-	// Observe is told how long each call to the log took.
+	// Observe, if set, receives the duration of each storage call.
 	Observe func(operation string, took time.Duration)
 }
 
-// Open opens the log in a folder and its snapshots. Where there is none it makes one that begins with the values that first
-// sets. Errors: ErrInUse, ErrNoLog, and the disk's.
-func Open(dir string, first func(raft.StableStore) error, o Options) (*Log, error) {
-	db, err := openFile(dir, first)
+// Open opens the log and the snapshots in dir. If there is no log, it creates one and calls initialize to set the first
+// stable values. It returns ErrInUse, ErrNoLog or an I/O error.
+func Open(dir string, initialize func(raft.StableStore) error, o Options) (*Log, error) {
+	db, err := openFile(dir, initialize)
 	if err != nil {
 		return nil, err
 	}
@@ -75,127 +75,148 @@ func Open(dir string, first func(raft.StableStore) error, o Options) (*Log, erro
 		return nil, errors.Join(err, db.Close())
 	}
 	return &Log{
-		Snapshots: snapshots, db: db, backend: checkedLog{db}, watch: o.Watch, fail: o.Fail, observe: o.Observe, labelled: snapshots.labelled,
+		Snapshots:    snapshots,
+		db:           db,
+		backend:      checksumLog{db},
+		watchdog:     o.Watch,
+		fail:         o.Fail,
+		observe:      o.Observe,
+		snapshotTerm: snapshots.termAt,
 	}, nil
 }
 
-// Close closes the files.
-func (s *Log) Close() error { return s.db.Close() }
+// Close closes the log's file.
+func (l *Log) Close() error { return l.db.Close() }
 
-// NewestConfiguration is the highest index of a configuration entry that was ever in the log, as far as this process has seen.
-func (s *Log) NewestConfiguration() uint64 { return s.newestConfiguration.Load() }
+// NewestConfiguration returns the highest index of any configuration entry that this process has stored or found with
+// FindConfigurations. The entry may have been deleted since.
+func (l *Log) NewestConfiguration() uint64 { return l.newestConfiguration.Load() }
 
-// FindConfigurations looks for configuration entries from an index on.
-func (s *Log) FindConfigurations(from, to uint64) error {
+// FindConfigurations scans the entries from through to, inclusive, and updates NewestConfiguration.
+func (l *Log) FindConfigurations(from, to uint64) error {
 	for i := from; i <= to; i++ {
 		var entry raft.Log
-		if err := s.GetLog(i, &entry); err != nil {
+		if err := l.GetLog(i, &entry); err != nil {
 			return err
 		}
-		s.see(&entry)
+		l.trackConfiguration(&entry)
 	}
 	return nil
 }
 
-func (s *Log) see(entry *raft.Log) {
-	if entry.Type == raft.LogConfiguration && entry.Index > s.newestConfiguration.Load() {
-		s.newestConfiguration.Store(entry.Index)
+func (l *Log) trackConfiguration(entry *raft.Log) {
+	if entry.Type == raft.LogConfiguration && entry.Index > l.newestConfiguration.Load() {
+		l.newestConfiguration.Store(entry.Index)
 	}
 }
 
 var _ raft.MonotonicLogStore = (*Log)(nil)
 
-// IsMonotonic makes Raft empty the log when it installs a snapshot. Otherwise
-// it keeps what lies near the end or beyond the snapshot, entries that were
-// perhaps never committed among them, and a gap may follow.
-func (s *Log) IsMonotonic() bool { return true }
+// IsMonotonic returns true so that Raft empties the log when it installs a snapshot. Otherwise Raft keeps the trailing
+// entries, including some that may never have been committed, and the log can end up with a gap.
+func (l *Log) IsMonotonic() bool { return true }
 
-func (s *Log) do(name string, f func() error) error {
+// callStorage runs one storage operation under the watchdog and records its duration. Any error other than "not found"
+// is wrapped in ErrStorage and reported as fatal.
+func (l *Log) callStorage(name string, f func() error) error {
 	started := time.Now()
-	call := s.watch.Enter(name)
+	call := l.watchdog.Enter(name)
 	err := f()
-	s.watch.Leave(call)
-	if s.observe != nil {
-		s.observe(name, time.Since(started))
+	l.watchdog.Leave(call)
+	if l.observe != nil {
+		l.observe(name, time.Since(started))
 	}
 	if err == nil || IsMissing(err) {
 		return err
 	}
 	err = fmt.Errorf("%w: %s: %w", ErrStorage, name, err)
-	s.fail(err)
+	l.fail(err)
 	return err
 }
 
-// IsMissing tells an entry or key that is not there from a failure.
+// IsMissing reports whether err only means that an entry or key does not exist.
 func IsMissing(err error) bool {
 	return errors.Is(err, raft.ErrLogNotFound) || errors.Is(err, raftboltdb.ErrKeyNotFound)
 }
 
-func (s *Log) FirstIndex() (index uint64, err error) {
-	err = s.do("raft log: first index", func() error { index, err = s.backend.FirstIndex(); return err })
+func (l *Log) FirstIndex() (index uint64, err error) {
+	err = l.callStorage("raft log: first index", func() error {
+		index, err = l.backend.FirstIndex()
+		return err
+	})
 	return index, err
 }
 
-func (s *Log) LastIndex() (index uint64, err error) {
-	err = s.do("raft log: last index", func() error { index, err = s.backend.LastIndex(); return err })
+func (l *Log) LastIndex() (index uint64, err error) {
+	err = l.callStorage("raft log: last index", func() error {
+		index, err = l.backend.LastIndex()
+		return err
+	})
 	return index, err
 }
 
-func (s *Log) GetLog(index uint64, entry *raft.Log) error {
-	err := s.do("raft log: read", func() error { return s.backend.GetLog(index, entry) })
-	if err != nil && IsMissing(err) && s.endOfSnapshot(index, entry) {
+func (l *Log) GetLog(index uint64, entry *raft.Log) error {
+	err := l.callStorage("raft log: read", func() error { return l.backend.GetLog(index, entry) })
+	if err != nil && IsMissing(err) && l.fillFromSnapshot(index, entry) {
 		return nil
 	}
 	return err
 }
 
-// endOfSnapshot stands in for the last entry that a snapshot covers, where the log
-// begins right behind it. Raft knows its term only while the log is empty: a leader
-// that had no answer to the first entries after a snapshot sends them again, the
-// follower does not find the entry before them, and gets the snapshot, again and
-// again. Only index and term are ever looked at. The first entry of all a leader
-// would send as it is read here.
-func (s *Log) endOfSnapshot(index uint64, entry *raft.Log) bool {
-	if s.labelled == nil || index <= 1 {
+// fillFromSnapshot synthesizes the last entry that a snapshot covers, if index is that entry and the log begins right
+// after it. It reports whether it filled in entry.
+//
+// Raft knows the term of that entry only while the log is empty. If a leader resends the first entries after a snapshot
+// because it got no response, the follower would not find the preceding entry and would be sent the snapshot again and
+// again. Raft reads only the index and term of that entry. Index 1 is excluded, because a leader would replicate the
+// synthetic entry as if it were real.
+func (l *Log) fillFromSnapshot(index uint64, entry *raft.Log) bool {
+	if l.snapshotTerm == nil || index <= 1 {
 		return false
 	}
-	if first, err := s.FirstIndex(); err != nil || first != index+1 {
+	if first, err := l.FirstIndex(); err != nil || first != index+1 {
 		return false
 	}
-	term, ok := s.labelled(index)
+	term, ok := l.snapshotTerm(index)
 	if ok {
 		*entry = raft.Log{Index: index, Term: term, Type: raft.LogNoop}
 	}
 	return ok
 }
 
-func (s *Log) StoreLog(entry *raft.Log) error { return s.StoreLogs([]*raft.Log{entry}) }
+func (l *Log) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
-func (s *Log) StoreLogs(entries []*raft.Log) error {
+func (l *Log) StoreLogs(entries []*raft.Log) error {
 	for _, entry := range entries {
-		s.see(entry)
+		l.trackConfiguration(entry)
 	}
-	return s.do("raft log: append", func() error { return s.backend.StoreLogs(entries) })
+	return l.callStorage("raft log: append", func() error { return l.backend.StoreLogs(entries) })
 }
 
-func (s *Log) DeleteRange(from, to uint64) error {
-	return s.do("raft log: delete", func() error { return s.backend.DeleteRange(from, to) })
+func (l *Log) DeleteRange(from, to uint64) error {
+	return l.callStorage("raft log: delete", func() error { return l.backend.DeleteRange(from, to) })
 }
 
-func (s *Log) Set(key, value []byte) error {
-	return s.do("raft log: set", func() error { return s.backend.Set(key, value) })
+func (l *Log) Set(key, value []byte) error {
+	return l.callStorage("raft log: set", func() error { return l.backend.Set(key, value) })
 }
 
-func (s *Log) Get(key []byte) (value []byte, err error) {
-	err = s.do("raft log: get", func() error { value, err = s.backend.Get(key); return err })
+func (l *Log) Get(key []byte) (value []byte, err error) {
+	err = l.callStorage("raft log: get", func() error {
+		value, err = l.backend.Get(key)
+		return err
+	})
 	return value, err
 }
 
-func (s *Log) SetUint64(key []byte, value uint64) error {
-	return s.do("raft log: set", func() error { return s.backend.SetUint64(key, value) })
+func (l *Log) SetUint64(key []byte, value uint64) error {
+	return l.callStorage("raft log: set", func() error { return l.backend.SetUint64(key, value) })
 }
 
-func (s *Log) GetUint64(key []byte) (value uint64, err error) {
-	err = s.do("raft log: get", func() error { value, err = s.backend.GetUint64(key); return err })
+func (l *Log) GetUint64(key []byte) (value uint64, err error) {
+	err = l.callStorage("raft log: get", func() error {
+		value, err = l.backend.GetUint64(key)
+		return err
+	})
 	return value, err
 }

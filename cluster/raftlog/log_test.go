@@ -22,7 +22,7 @@ func TestRaftLogIsEmptiedForASnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = db.Close() }()
-	s := &Log{backend: checkedLog{db}, watch: disk.NewWatchdog(time.Minute, nil), fail: func(err error) { t.Error(err) }}
+	s := &Log{backend: checksumLog{db}, watchdog: disk.NewWatchdog(time.Minute, nil), fail: func(err error) { t.Error(err) }}
 	logs, err := raft.NewLogCache(512, s)
 	if err != nil {
 		t.Fatal(err)
@@ -68,9 +68,9 @@ func TestRaftLogKnowsTheEntryBeforeItsFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = db.Close() }()
-	s := &Log{backend: checkedLog{db}, watch: disk.NewWatchdog(time.Minute, nil), fail: func(err error) { t.Error(err) }}
+	s := &Log{backend: checksumLog{db}, watchdog: disk.NewWatchdog(time.Minute, nil), fail: func(err error) { t.Error(err) }}
 	labels := map[uint64]uint64{1: 1, 30: 2, 40: 3, 60: 5}
-	s.labelled = func(index uint64) (uint64, bool) { term, ok := labels[index]; return term, ok }
+	s.snapshotTerm = func(index uint64) (uint64, bool) { term, ok := labels[index]; return term, ok }
 	for _, tc := range []struct {
 		from, to uint64 // the log
 		known    uint64 // besides; 0: nothing
@@ -101,7 +101,7 @@ func TestRaftLogKnowsTheEntryBeforeItsFirst(t *testing.T) {
 // A new log has its name on disk before the node goes on.
 func TestRaftFileIsOnDisk(t *testing.T) {
 	dir := t.TempDir()
-	if got := durabletest.Syncs(t, dir, func() error { return makeFile(filepath.Join(dir, File), func(raft.StableStore) error { return nil }) }); !slices.Equal(got, []string{". with " + File}) {
+	if got := durabletest.Syncs(t, dir, func() error { return createFile(filepath.Join(dir, File), func(raft.StableStore) error { return nil }) }); !slices.Equal(got, []string{". with " + File}) {
 		t.Errorf("synced %q", got)
 	}
 }
@@ -109,7 +109,7 @@ func TestRaftFileIsOnDisk(t *testing.T) {
 // raft-boltdb keeps the database to itself, so this can only look at what it is
 // told; the suite of faults watches the system calls.
 func TestRaftLogIsSynced(t *testing.T) {
-	if o := options("x"); o.NoSync || o.BoltOptions.NoSync || o.BoltOptions.NoGrowSync {
+	if o := boltOptions("x"); o.NoSync || o.BoltOptions.NoSync || o.BoltOptions.NoGrowSync {
 		t.Errorf("options %+v, %+v: what Raft answers for may not be on disk", o, o.BoltOptions)
 	}
 }

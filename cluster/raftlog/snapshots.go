@@ -16,50 +16,49 @@ import (
 )
 
 const (
-	snapshotsKept = 2
-	// Raft's own names below the data folder.
+	retainedSnapshots = 2
+	// These names are chosen by raft.FileSnapshotStore.
 	snapshotsDir  = "snapshots"
 	snapshotState = "state.bin"
 
-	// How often a snapshot that is written looks at the free space, and waits until
-	// the disk has it: the state and the log on the same disk would else wait for
-	// all of it at its end.
-	settleBytes = 2 << 20
+	// syncIntervalBytes is how much of a snapshot is written between two syncs and free-space checks. A single large
+	// sync at the end would stall the state and the log, which are on the same disk.
+	syncIntervalBytes = 2 << 20
 )
 
-// Snapshots is Raft's snapshot store on disk. It stops a snapshot, also one that
-// the leader sends, before it fills the volume.
+// Snapshots is Raft's snapshot store on disk. It aborts a snapshot, including one received from the leader, before it
+// fills the volume.
 type Snapshots struct {
 	*raft.FileSnapshotStore
-	dir  string
-	free func(dir string) (uint64, error)
-	keep uint64 // bytes that must stay free
+	dir       string
+	freeBytes func(dir string) (uint64, error)
+	minFree   uint64 // bytes that must stay free
 
-	removing sync.Mutex   // the node's own snapshot and one of the leader's may end together
+	removing sync.Mutex   // a local snapshot and one from the leader may finish concurrently
 	reading  sync.RWMutex // held for reading while a snapshot is open
 }
 
-// OpenSnapshots opens the snapshots in a data folder.
-func OpenSnapshots(dir string, d disk.Limits, log hclog.Logger) (*Snapshots, error) {
-	// Raft keeps one more than we: it would remove it at one blow.
-	files, err := raft.NewFileSnapshotStoreWithLogger(dir, snapshotsKept+1, log)
+// OpenSnapshots opens the snapshot store in a data directory and deletes incomplete snapshots.
+func OpenSnapshots(dir string, limits disk.Limits, log hclog.Logger) (*Snapshots, error) {
+	// Let Raft retain one more than removeOld does, so that Raft never deletes a large file in one step.
+	files, err := raft.NewFileSnapshotStoreWithLogger(dir, retainedSnapshots+1, log)
 	if err != nil {
 		return nil, fmt.Errorf("snapshot folder: %w", err)
 	}
-	// Raft leaves over what it was writing when it was killed.
-	left, err := filepath.Glob(filepath.Join(dir, snapshotsDir, "*.tmp"))
+	// Raft leaves a temporary directory behind if the process is killed during a snapshot.
+	leftovers, err := filepath.Glob(filepath.Join(dir, snapshotsDir, "*.tmp"))
 	if err != nil {
 		return nil, err
 	}
-	for _, path := range left {
+	for _, path := range leftovers {
 		if err := os.RemoveAll(path); err != nil {
 			return nil, err
 		}
 	}
-	return &Snapshots{FileSnapshotStore: files, dir: dir, free: d.Free, keep: d.MinFree / 2}, nil
+	return &Snapshots{FileSnapshotStore: files, dir: dir, freeBytes: limits.Free, minFree: limits.MinFree / 2}, nil
 }
 
-// Open opens a snapshot, which Raft sends to another node or restores.
+// Open opens a snapshot for Raft to send or restore. No snapshot is truncated until the reader is closed.
 func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	s.reading.RLock()
 	meta, file, err := s.FileSnapshotStore.Open(id)
@@ -72,15 +71,15 @@ func (s *Snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 
 type openSnapshot struct {
 	io.ReadCloser
-	closed func()
+	onClose func()
 }
 
 func (s *openSnapshot) Close() error {
-	defer s.closed()
+	defer s.onClose()
 	return s.ReadCloser.Close()
 }
 
-// removeOld removes all but the newest snapshots.
+// removeOld removes all but the newest retainedSnapshots snapshots.
 func (s *Snapshots) removeOld() error {
 	s.removing.Lock()
 	defer s.removing.Unlock()
@@ -88,13 +87,15 @@ func (s *Snapshots) removeOld() error {
 	if err != nil {
 		return err
 	}
-	for _, old := range list[min(snapshotsKept, len(list)):] {
+	for _, old := range list[min(retainedSnapshots, len(list)):] {
 		path := s.Path(old.ID)
-		if err := os.Rename(path, path+".tmp"); err != nil { // no snapshot any more, however far this comes
+		// Rename first, so that a partly deleted snapshot is never listed, even after a crash.
+		if err := os.Rename(path, path+".tmp"); err != nil {
 			return err
 		}
-		if s.reading.TryLock() { // else it may be this one that is open, and stays readable until it is closed
-			err = shrink(filepath.Join(path+".tmp", snapshotState))
+		// Skip the truncation while any snapshot is open. It may be this one, which stays readable after an unlink.
+		if s.reading.TryLock() {
+			err = truncateGradually(filepath.Join(path+".tmp", snapshotState))
 			s.reading.Unlock()
 		}
 		if err = errors.Join(err, os.RemoveAll(path+".tmp")); err != nil {
@@ -104,9 +105,10 @@ func (s *Snapshots) removeOld() error {
 	return nil
 }
 
-// shrink gives back a file's room little by little: while a file system takes back a large file, every sync on the disk waits.
-func shrink(path string) error {
-	const step = 8 << 20 // a few milliseconds of its work
+// truncateGradually frees a file's space in small steps, because every sync on the disk waits while the file system
+// frees a large file.
+func truncateGradually(path string) error {
+	const step = 8 << 20 // takes the file system a few milliseconds
 	f, err := os.Stat(path)
 	if err != nil {
 		return err
@@ -117,12 +119,12 @@ func shrink(path string) error {
 	return err
 }
 
-// Path is where a snapshot is.
+// Path returns the directory of a snapshot.
 func (s *Snapshots) Path(id string) string { return filepath.Join(s.dir, snapshotsDir, id) }
 
-// Newest returns the newest snapshot and the index of the state inside it; nil
-// when there is none. An error with a snapshot is that snapshot's.
-func (s *Snapshots) Newest() (meta *raft.SnapshotMeta, inside uint64, err error) {
+// Newest returns the newest snapshot and the applied index of the state inside it, or nil if there is no snapshot. If
+// it returns both a snapshot and an error, that snapshot is unreadable.
+func (s *Snapshots) Newest() (meta *raft.SnapshotMeta, stateIndex uint64, err error) {
 	list, err := s.List()
 	if err != nil || len(list) == 0 {
 		return nil, 0, err
@@ -132,18 +134,18 @@ func (s *Snapshots) Newest() (meta *raft.SnapshotMeta, inside uint64, err error)
 		return list[0], 0, err
 	}
 	defer f.Close()
-	inside, err = store.SnapshotIndex(f)
+	stateIndex, err = store.SnapshotIndex(f)
 	if err != nil {
 		return list[0], 0, fmt.Errorf("snapshot %s: %w", list[0].ID, err)
 	}
-	return list[0], inside, nil
+	return list[0], stateIndex, nil
 }
 
-// labelled returns the term of the entry that a snapshot with this index ends with.
-func (s *Snapshots) labelled(index uint64) (term uint64, ok bool) {
+// termAt returns the term of the snapshot that ends at index, if there is one.
+func (s *Snapshots) termAt(index uint64) (term uint64, ok bool) {
 	list, err := s.List()
 	if err != nil {
-		return 0, false // the entry is missing, then
+		return 0, false // the caller reports the entry as missing
 	}
 	for _, meta := range list {
 		if meta.Index == index {
@@ -154,7 +156,13 @@ func (s *Snapshots) labelled(index uint64) (term uint64, ok bool) {
 }
 
 // Create implements [raft.SnapshotStore].
-func (s *Snapshots) Create(version raft.SnapshotVersion, index, term uint64, configuration raft.Configuration, configurationIndex uint64, transport raft.Transport) (raft.SnapshotSink, error) {
+func (s *Snapshots) Create(
+	version raft.SnapshotVersion,
+	index, term uint64,
+	configuration raft.Configuration,
+	configurationIndex uint64,
+	transport raft.Transport,
+) (raft.SnapshotSink, error) {
 	if err := s.checkSpace(); err != nil {
 		return nil, err
 	}
@@ -170,27 +178,30 @@ func (s *Snapshots) Create(version raft.SnapshotVersion, index, term uint64, con
 }
 
 func (s *Snapshots) checkSpace() error {
-	left, err := s.free(s.dir)
+	free, err := s.freeBytes(s.dir)
 	if err != nil {
 		return err
 	}
-	if left < s.keep {
-		return fmt.Errorf("cluster: no room for a snapshot: %d bytes are free, %d must stay free: free space on the volume of %s", left, s.keep, s.dir)
+	if free < s.minFree {
+		return fmt.Errorf("cluster: no room for a snapshot: %d bytes are free, %d must stay free: "+
+			"free space on the volume of %s", free, s.minFree, s.dir)
 	}
 	return nil
 }
 
+// boundedSink is a snapshot sink that checks the free space and syncs every syncIntervalBytes, and removes old
+// snapshots when it is closed.
 type boundedSink struct {
 	raft.SnapshotSink
 	snapshots *Snapshots
-	file      *os.File // what the sink writes
-	unsettled int
+	file      *os.File // a second handle on the sink's file, used only to sync it
+	unsynced  int
 }
 
 func (s *boundedSink) Write(p []byte) (int, error) {
-	s.unsettled += len(p)
-	if s.unsettled >= settleBytes {
-		s.unsettled = 0
+	s.unsynced += len(p)
+	if s.unsynced >= syncIntervalBytes {
+		s.unsynced = 0
 		if err := s.snapshots.checkSpace(); err != nil {
 			return 0, err
 		}

@@ -53,7 +53,7 @@ func TestErrorsOfTheRaftLogEndTheProcess(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			var fault error
-			s := &Log{backend: &faultyLog{err: test.err}, watch: disk.NewWatchdog(time.Second, nil), fail: func(err error) { fault = err }}
+			s := &Log{backend: &faultyLog{err: test.err}, watchdog: disk.NewWatchdog(time.Second, nil), fail: func(err error) { fault = err }}
 			if err := test.call(s); !errors.Is(err, test.err) {
 				t.Errorf("error %v, want %v", err, test.err)
 			}
@@ -85,7 +85,7 @@ func TestSnapshotStopsBeforeTheDiskIsFull(t *testing.T) {
 		t.Fatal(err)
 	}
 	free = 10<<20 - 1
-	for range 2 * settleBytes / len(chunk) {
+	for range 2 * syncIntervalBytes / len(chunk) {
 		if _, err = sink.Write(chunk); err != nil {
 			break
 		}

@@ -14,10 +14,11 @@ const (
 	keyCandidate = "LastVoteCand"
 )
 
-// Values are the stable values beside the log, by name. One that was never set is zero. Each is on disk when it has been set.
+// Values gives typed access to Raft's stable store. A value that was never set reads as zero, and a write is on disk
+// when it returns.
 type Values struct{ raft.StableStore }
 
-// Bytes returns a value as it was set.
+// Bytes returns the raw value of key, or nil if it is not set.
 func (v Values) Bytes(key string) ([]byte, error) {
 	value, err := v.Get([]byte(key))
 	if IsMissing(err) {
@@ -26,7 +27,7 @@ func (v Values) Bytes(key string) ([]byte, error) {
 	return value, err
 }
 
-// Number returns a value that is a number.
+// Uint64 returns the numeric value of key, or 0 if it is not set.
 func (v Values) Number(key string) (uint64, error) {
 	value, err := v.GetUint64([]byte(key))
 	if IsMissing(err) {
@@ -35,7 +36,7 @@ func (v Values) Number(key string) (uint64, error) {
 	return value, err
 }
 
-// Raise sets a number unless it is higher.
+// Raise sets the numeric value of key to the given value, unless it is already at least that high.
 func (v Values) Raise(key string, to uint64) error {
 	known, err := v.Number(key)
 	if err != nil || known >= to {
@@ -44,7 +45,7 @@ func (v Values) Raise(key string, to uint64) error {
 	return v.SetUint64([]byte(key), to)
 }
 
-// Load reads what Save has set.
+// Load decodes the JSON value of key. If the key is not set, it leaves into unchanged.
 func (v Values) Load(key string, into any) error {
 	text, err := v.Bytes(key)
 	if err != nil || text == nil {
@@ -56,7 +57,7 @@ func (v Values) Load(key string, into any) error {
 	return nil
 }
 
-// Save sets a value as JSON.
+// Save stores value under key as JSON.
 func (v Values) Save(key string, value any) error {
 	text, err := json.Marshal(value)
 	if err != nil {
@@ -68,16 +69,17 @@ func (v Values) Save(key string, value any) error {
 // Term returns Raft's current term.
 func (v Values) Term() (uint64, error) { return v.Number(keyTerm) }
 
-// Abstain leaves the node no vote to give in a term or below it, before Raft runs. The order of the writes is such that a crash
-// between two of them gives nobody a vote.
+// Abstain ensures that the node cannot vote in term or any earlier term. It records a vote for a nonexistent candidate
+// and raises the current term. Call it before Raft starts. The writes are ordered so that a crash between two of them
+// grants no vote.
 func (v Values) Abstain(term uint64) error {
 	voted, err := v.Number(keyVoteTerm)
 	if err != nil {
 		return err
 	}
 	if voted < term {
-		const nobody = "-"
-		if err := v.Set([]byte(keyCandidate), []byte(nobody)); err != nil {
+		const noCandidate = "-"
+		if err := v.Set([]byte(keyCandidate), []byte(noCandidate)); err != nil {
 			return err
 		}
 		if err := v.SetUint64([]byte(keyVoteTerm), term); err != nil {

@@ -7,49 +7,54 @@ import (
 	"meridian/store/storepb"
 )
 
-// Assign gives a member the role of Voter, NonVoter or Leaving, as an operator wants it. The same again changes nothing.
+// Assign sets a node's desired role to Voter, NonVoter or Leaving on behalf of an operator. It is idempotent. It
+// rejects the promotion of an unhealthy node, and a demotion or removal that would leave no healthy quorum.
 func (r *Region) Assign(id string, role Role) error {
 	if err := r.Known(id); err != nil {
 		return err
 	}
 	switch n := r.Member(id); {
 	case r.Role(id) == Removed && role == Leaving:
-		r.Seat(id).Address = "" // it is not Watched any more
+		r.Seat(id).Address = "" // drops it from FormerAddresses
 		return nil
-	case r.Role(id) == role, r.leaves(id) && role == Leaving:
+	case r.Role(id) == role, r.isLeaving(id) && role == Leaving:
 		return nil
-	case r.leaves(id):
+	case r.isLeaving(id):
 		return Refuse("%s was removed, and its id is never used again; on its host: meridian join TOKEN --rejoin", id)
-	case role == Voter && !r.votes(n):
-		if err := r.promotable(id); err != nil {
+	case role == Voter && !r.staysVoter(n):
+		if err := r.checkPromotable(id); err != nil {
 			return err
 		}
-	case role != Voter && r.votes(n):
-		if err := sound(r.those(r.votes), id); err != nil {
+	case role != Voter && r.staysVoter(n):
+		if err := checkQuorumWithout(r.filterMembers(r.staysVoter), id); err != nil {
 			return err
 		}
 	}
-	seat := r.Seat(id)
-	seat.Role = role
+	spec := r.Seat(id)
+	spec.Role = role
 	if role != Voter {
-		seat.Replaces = "" // a voter does not leave for one that will not vote
+		spec.Replaces = "" // a voter must not be replaced by a node that will not vote
 	}
 	return nil
 }
 
-func (r *Region) promotable(id string) error {
+// checkPromotable returns an error unless the node is a healthy member and the region has fewer than MaxVoters.
+func (r *Region) checkPromotable(id string) error {
 	switch n := r.Member(id); {
 	case n.ID == "":
 		return Refuse("%s is only being added: promote it once it serves (meridian cluster status)", id)
 	case n.Unfit != "":
-		return Refuse("%s %s, and as a voter would count against the majority: promote it once it serves (meridian cluster status)", id, n.Unfit)
-	case len(r.those(func(n Node) bool { return r.votes(n) || r.Role(n.ID) == Voter })) >= MaxVoters:
-		return Refuse("the region has %d voters, the most there can be: first demote one (meridian cluster demote NODE)", MaxVoters)
+		return Refuse("%s %s, and as a voter would count against the majority: "+
+			"promote it once it serves (meridian cluster status)", id, n.Unfit)
+	case len(r.filterMembers(func(n Node) bool { return r.staysVoter(n) || r.Role(n.ID) == Voter })) >= MaxVoters:
+		return Refuse("the region has %d voters, the most there can be: "+
+			"first demote one (meridian cluster demote NODE)", MaxVoters)
 	}
 	return nil
 }
 
-// Reached reports whether a node is what it is to be.
+// Reached reports whether Raft's configuration matches a node's desired role. It is false for the transitional roles
+// Joiner and Leaving.
 func (r *Region) Reached(id string) bool {
 	switch n := r.Member(id); r.Role(id) {
 	case Voter:
@@ -62,11 +67,13 @@ func (r *Region) Reached(id string) bool {
 	return false
 }
 
-// Successor returns the voter that is to lead: the one that is wanted, or if none is, any but the leader.
+// PickNextLeader returns the target of a leadership transfer: wanted if it is a healthy voter or, if wanted is empty,
+// any healthy voter other than the leader.
 func (r *Region) Successor(wanted string) (string, error) {
 	if wanted == "" {
-		if fit := r.those(func(n Node) bool { return r.votes(n) && n.Unfit == "" && n.ID != r.Leader }); len(fit) > 0 {
-			return fit[0].ID, nil
+		healthy := r.filterMembers(func(n Node) bool { return r.staysVoter(n) && n.Unfit == "" && n.ID != r.Leader })
+		if len(healthy) > 0 {
+			return healthy[0].ID, nil
 		}
 		return "", Refuse("no voter but %s is up: first start or promote another (meridian cluster status)", r.Leader)
 	}
@@ -74,9 +81,9 @@ func (r *Region) Successor(wanted string) (string, error) {
 		return "", err
 	}
 	switch n := r.Member(wanted); {
-	case r.leaves(wanted):
+	case r.isLeaving(wanted):
 		return "", Refuse("%s was removed: name a member, or none", wanted)
-	case !r.votes(n):
+	case !r.staysVoter(n):
 		return "", Refuse("%s is no voter: first meridian cluster promote %[1]s", wanted)
 	case n.Unfit != "":
 		return "", Refuse("%s %s: name another voter, or none", wanted, n.Unfit)
@@ -84,19 +91,24 @@ func (r *Region) Successor(wanted string) (string, error) {
 	return wanted, nil
 }
 
-// Revocable refuses to cut a voter off without which the others could not even remove it.
+// CheckRevocable returns an error if revoking a voter would leave too few responsive voters to commit its removal. A
+// revoked node is disconnected immediately, but counts towards the quorum size until it is removed.
 func (r *Region) Revocable(id string) error {
 	if !r.Member(id).Voter || r.Role(id) == Removed {
 		return nil
 	}
-	up := r.those(func(n Node) bool { return n.Voter && n.ID != id && !n.Silent })
+	up := r.filterMembers(func(n Node) bool { return n.Voter && n.ID != id && !n.Silent })
 	if voters := len(r.voters()); len(up) <= voters/2 {
-		return Refuse("without %s, %d of %d voters would answer, which is no majority: first start the others, join more, or meridian cluster demote %[1]s", id, len(up), voters)
+		return Refuse("without %s, %d of %d voters would answer, which is no majority: "+
+			"first start the others, join more, or meridian cluster demote %[1]s", id, len(up), voters)
 	}
 	return nil
 }
 
-// revoked reports whether a key is that of a node which was. Seats that a succession has removed keep an address besides.
-func (r *Region) revoked(key []byte) bool {
-	return slices.ContainsFunc(r.Seats, func(s *storepb.Seat) bool { return s.Role == Removed && s.Address == "" && bytes.Equal(s.Key, key) })
+// isRevokedKey reports whether key belongs to a revoked node. Nodes removed by ResetToSingleNode also keep their key,
+// but are told apart by still having an address.
+func (r *Region) isRevokedKey(key []byte) bool {
+	return slices.ContainsFunc(r.Seats, func(s *storepb.Seat) bool {
+		return s.Role == Removed && s.Address == "" && bytes.Equal(s.Key, key)
+	})
 }

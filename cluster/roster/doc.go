@@ -1,9 +1,13 @@
-// Package roster has the rules by which members come and go.
+// Package roster holds the rules for a region's desired membership: joining, promoting, demoting and removing nodes.
 //
-// The roster, in the replicated state, says who is to take part; Raft's configuration says who does. Operators and joiners change
-// only the roster, on any node. The leader then takes one step at a time towards it, each chosen from what is committed and from
-// who answers now. So whatever is killed at whichever step, the next leader goes on.
+// The desired membership (storepb.Roster) is part of the replicated state. It has one spec (storepb.Seat) per node,
+// which gives the role that the node should have. Raft's configuration is the actual membership. Operators and joining
+// hosts change only the desired membership, through any node. The leader then reconciles Raft with it one [Step] at a
+// time, and chooses each step only from committed state and the current health of the members. A new leader can
+// therefore resume after a crash at any point.
 //
-// A [Region] is a roster with the [Node]s as they answer. Its methods decide, and change that copy; they do no I/O and read no
-// clock. What must not be done is a [Refusal]. The package may import storepb.
+// A [Region] is a copy of the desired membership together with the actual members, each a [Node]. Its methods make
+// decisions and modify that copy. They do no I/O and read no clock. A forbidden change yields a [RejectedError].
+//
+// The package may import storepb.
 package roster

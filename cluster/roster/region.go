@@ -15,10 +15,11 @@ const (
 	MaxMembers = 32
 )
 
-// Role is what a node is to be.
+// Role is a node's desired role.
 type Role = storepb.Seat_Role
 
-// The roles.
+// The roles. A Joiner is promoted automatically once it has kept up, and a Leaving node becomes Removed once it is out
+// of Raft's configuration.
 const (
 	Voter    = storepb.Seat_VOTER
 	Joiner   = storepb.Seat_JOINER
@@ -27,16 +28,16 @@ const (
 	Removed  = storepb.Seat_REMOVED
 )
 
-// Node is a member of the applied configuration, as it answers.
+// Node is a member of the applied Raft configuration, with its current health.
 type Node struct {
 	ID, Address string
 	Voter       bool
-	Silent      bool   // it does not answer
-	Unfit       string // why nobody can count on it now, such as "is sealed"; empty: it keeps up
-	Steady      bool   // it has for long enough to vote
+	Silent      bool   // the node is unresponsive
+	Unfit       string // why the node is unhealthy, such as "is sealed"; empty if it is healthy
+	Steady      bool   // the node has been healthy for long enough to be promoted
 }
 
-// Region is what the rules go by.
+// Region is the input of the membership rules: the desired membership, the actual members, the leader and the time.
 type Region struct {
 	*storepb.Roster
 	Members []Node
@@ -44,18 +45,18 @@ type Region struct {
 	Now     time.Time
 }
 
-// Refusal says in one line why something is not done, and what to do.
+// RejectedError is a rejected membership change. Its text is one line that gives the reason and the remedy.
 type Refusal struct {
 	Text    string
-	Unknown bool // it names a node that there is not
+	Unknown bool // the request names a node that does not exist
 }
 
 func (r *Refusal) Error() string { return r.Text }
 
-// Refuse makes a Refusal.
+// Reject returns a RejectedError with a formatted text.
 func Refuse(format string, args ...any) error { return &Refusal{Text: fmt.Sprintf(format, args...)} }
 
-// Member returns a member, the zero one for another node.
+// Member returns the member with the given id, or the zero Node if there is none.
 func (r *Region) Member(id string) Node {
 	if i := slices.IndexFunc(r.Members, func(n Node) bool { return n.ID == id }); i >= 0 {
 		return r.Members[i]
@@ -63,68 +64,75 @@ func (r *Region) Member(id string) Node {
 	return Node{}
 }
 
-func (r *Region) findSeat(id string) *storepb.Seat {
+func (r *Region) findSpec(id string) *storepb.Seat {
 	if i := slices.IndexFunc(r.Seats, func(s *storepb.Seat) bool { return s.Id == id }); i >= 0 {
 		return r.Seats[i]
 	}
 	return nil
 }
 
-// Seat returns the seat of a node, to be changed. A voter that formed the region gets one now.
+// EnsureSpec returns a node's spec for modification, and adds one if there is none. A bootstrap voter has no spec until
+// something about it changes.
 func (r *Region) Seat(id string) *storepb.Seat {
-	if r.findSeat(id) == nil {
+	if r.findSpec(id) == nil {
 		r.Seats = append(r.Seats, &storepb.Seat{Id: id})
 	}
-	return r.findSeat(id)
+	return r.findSpec(id)
 }
 
-// Role returns what a member is to be.
-func (r *Region) Role(id string) Role { return r.findSeat(id).GetRole() }
+// Role returns a node's desired role. A node without a spec is a Voter.
+func (r *Region) Role(id string) Role { return r.findSpec(id).GetRole() }
 
-// leaves reports whether a node is on its way out, or out.
-func (r *Region) leaves(id string) bool { return r.Role(id) == Leaving || r.Role(id) == Removed }
+// isLeaving reports whether a node is being removed or has been removed.
+func (r *Region) isLeaving(id string) bool { return r.Role(id) == Leaving || r.Role(id) == Removed }
 
-// votes reports whether a member is a voter, and to stay one.
-func (r *Region) votes(n Node) bool {
+// staysVoter reports whether a member is a voter and is meant to remain one.
+func (r *Region) staysVoter(n Node) bool {
 	return n.Voter && (r.Role(n.ID) == Voter || r.Role(n.ID) == Joiner)
 }
 
-// taken reports whether an id is or was a node's.
-func (r *Region) taken(id string) bool { return r.Member(id).ID != "" || r.findSeat(id) != nil }
+// isIDTaken reports whether a current or former node has the id.
+func (r *Region) isIDTaken(id string) bool { return r.Member(id).ID != "" || r.findSpec(id) != nil }
 
-// Known refuses an id that never was a node's.
+// CheckKnown returns an error unless a current or former node has the id.
 func (r *Region) Known(id string) error {
-	if r.taken(id) {
+	if r.isIDTaken(id) {
 		return nil
 	}
 	var ids []string
 	for _, n := range r.Members {
 		ids = append(ids, n.ID)
 	}
-	return &Refusal{Unknown: true, Text: fmt.Sprintf("the region has no node %q; its members are %s", id, strings.Join(ids, ", "))}
+	text := fmt.Sprintf("the region has no node %q; its members are %s", id, strings.Join(ids, ", "))
+	return &Refusal{Unknown: true, Text: text}
 }
 
-// those returns the members of a kind.
-func (r *Region) those(are func(Node) bool) []Node {
-	return slices.DeleteFunc(slices.Clone(r.Members), func(n Node) bool { return !are(n) })
+// filterMembers returns the members that match, in a new slice.
+func (r *Region) filterMembers(matches func(Node) bool) []Node {
+	return slices.DeleteFunc(slices.Clone(r.Members), func(n Node) bool { return !matches(n) })
 }
 
-// sound refuses unless a majority keeps up of the voters that are left without a node.
-func sound(voters []Node, without string) error {
+// checkQuorumWithout returns an error unless a majority of the voters that remain without the given node is healthy. It
+// modifies voters.
+func checkQuorumWithout(voters []Node, without string) error {
 	voters = slices.DeleteFunc(voters, func(n Node) bool { return n.ID == without })
 	if len(voters) == 0 {
-		return Refuse("%s is the last voter, and a region needs one: first join another node and promote it (meridian cluster token)", without)
+		return Refuse("%s is the last voter, and a region needs one: "+
+			"first join another node and promote it (meridian cluster token)", without)
 	}
-	var troubles, ids []string
+	var problems, ids []string
 	for _, n := range voters {
 		if n.Unfit != "" {
-			troubles = append(troubles, n.ID+" "+n.Unfit)
+			problems = append(problems, n.ID+" "+n.Unfit)
 			ids = append(ids, n.ID)
 		}
 	}
-	if up, need := len(voters)-len(ids), len(voters)/2+1; up < need {
-		return Refuse("without %s, %d of %d voters would be up, and a majority is %d: %s. First bring %s back, or remove it: meridian cluster remove %[6]s",
-			without, up, len(voters), need, strings.Join(troubles, ", "), ids[0])
+	up := len(voters) - len(ids)
+	need := len(voters)/2 + 1
+	if up < need {
+		return Refuse("without %s, %d of %d voters would be up, and a majority is %d: %s. "+
+			"First bring %s back, or remove it: meridian cluster remove %[6]s",
+			without, up, len(voters), need, strings.Join(problems, ", "), ids[0])
 	}
 	return nil
 }

@@ -156,7 +156,7 @@ func TestTokensAtTheirLimits(t *testing.T) {
 	for i := range byte(MaxTokens) {
 		wantIn(t, invite(i), "[]")
 	}
-	r.Now = r.Now.Add(TokenLife)
+	r.Now = r.Now.Add(TokenLifetime)
 	wantIn(t, invite(100), "the most there can be")
 	wantIn(t, use(0, "key", "x"), "x<nil>")
 	wantIn(t, use(0, "key", "x"), "x<nil>")
@@ -204,5 +204,5 @@ func TestRandomChanges(t *testing.T) {
 }
 
 func (r *Region) hasMajority() bool {
-	return 2*len(r.those(func(n Node) bool { return n.Voter && !n.Silent })) > len(r.voters())
+	return 2*len(r.filterMembers(func(n Node) bool { return n.Voter && !n.Silent })) > len(r.voters())
 }

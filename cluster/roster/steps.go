@@ -7,7 +7,7 @@ import (
 	"meridian/store/storepb"
 )
 
-// Step is a change of Raft's configuration, or of who leads.
+// Step is one change of Raft's configuration, or a leadership transfer.
 type Step string
 
 // The steps.
@@ -20,12 +20,17 @@ const (
 	HandOver Step = "hand over" // a leader never demotes or removes itself
 )
 
-// Settled reports whether there is nothing to do, whoever answers.
+// Settled reports whether reconciliation is complete, whatever the members' health: every node has reached its role,
+// and no join or replacement is in progress.
 func (r *Region) Settled() bool {
-	return !slices.ContainsFunc(r.Seats, func(s *storepb.Seat) bool { return !r.Reached(s.Id) || s.ArriveByMs != 0 || s.Replaces != "" })
+	return !slices.ContainsFunc(r.Seats, func(s *storepb.Seat) bool {
+		return !r.Reached(s.Id) || s.ArriveByMs != 0 || s.Replaces != ""
+	})
 }
 
-// Update notes in the roster what has come about.
+// Update advances the desired membership to reflect progress. It completes removals and promotions, clears the deadline
+// of a joining node that has caught up, removes one that is unresponsive past its deadline, and starts the removal of
+// replaced nodes.
 func (r *Region) Update() {
 	for _, s := range r.Seats {
 		n := r.Member(s.Id)
@@ -40,26 +45,31 @@ func (r *Region) Update() {
 			s.Role = Leaving
 			s.Replaces = ""
 		}
-		// A dead node goes first, or it would count against a larger majority. One that answers serves until it is replaced.
-		if old := s.Replaces; old != "" && (r.leaves(old) || r.Member(old).Silent || r.Reached(s.Id) && s.ArriveByMs == 0) {
+		// An unresponsive node is removed first, or it would count against the larger quorum. A responsive one serves
+		// until its replacement is ready.
+		old := s.Replaces
+		replacementReady := r.Reached(s.Id) && s.ArriveByMs == 0
+		if old != "" && (r.isLeaving(old) || r.Member(old).Silent || replacementReady) {
 			s.Replaces = ""
-			if !r.leaves(old) {
+			if !r.isLeaving(old) {
 				r.Seat(old).Role = Leaving
 			}
 		}
 	}
 }
 
-// Next returns the next step and its node, for a roster that is up to date.
+// Next returns the next reconciliation step and the node that it applies to. Call Update first. Removals and demotions
+// come before additions, and promotions come last.
 //
-// A voter is demoted before it is removed. It still answers then, for a member that restarts and has applied neither change; and who
-// has the second in its log knows that the first is committed.
+// A voter is demoted before it is removed. While demoted it still responds, which a member needs that restarts without
+// having applied either change. Also, a node that has the removal in its log knows that the demotion is committed.
 func (r *Region) Next() (Step, string) {
 	for _, n := range r.Members {
 		switch {
-		case !n.Voter && r.leaves(n.ID):
+		case !n.Voter && r.isLeaving(n.ID):
 			return Remove, n.ID
-		case !n.Voter || r.votes(n) || sound(r.voters(), n.ID) != nil:
+		case !n.Voter || r.staysVoter(n) || checkQuorumWithout(r.voters(), n.ID) != nil:
+			// The node needs no demotion, or demoting it now would be unsafe.
 		case n.ID != r.Leader:
 			return Demote, n.ID
 		default:
@@ -69,19 +79,21 @@ func (r *Region) Next() (Step, string) {
 		}
 	}
 	for _, s := range r.Seats {
-		if !r.leaves(s.Id) && r.Member(s.Id).ID == "" {
+		if !r.isLeaving(s.Id) && r.Member(s.Id).ID == "" {
 			return Add, s.Id
 		}
 	}
 	return r.nextPromotion()
 }
 
-func (r *Region) voters() []Node { return r.those(func(n Node) bool { return n.Voter }) }
+func (r *Region) voters() []Node { return r.filterMembers(func(n Node) bool { return n.Voter }) }
 
+// nextPromotion picks a healthy non-voter that has caught up and should vote, or returns Wait if there is none.
 func (r *Region) nextPromotion() (Step, string) {
-	ready := r.those(func(n Node) bool {
-		s := r.findSeat(n.ID)
-		return !n.Voter && n.Unfit == "" && s != nil && s.ArriveByMs == 0 && (s.Role == Voter || s.Role == Joiner && n.Steady)
+	ready := r.filterMembers(func(n Node) bool {
+		s := r.findSpec(n.ID)
+		caughtUp := !n.Voter && n.Unfit == "" && s != nil && s.ArriveByMs == 0
+		return caughtUp && (s.Role == Voter || s.Role == Joiner && n.Steady)
 	})
 	for _, n := range ready {
 		if r.whyNotPromoted(n.ID, len(ready)) == "" {
@@ -91,10 +103,11 @@ func (r *Region) nextPromotion() (Step, string) {
 	return Wait, ""
 }
 
-// whyNotPromoted is what a node waits for that is one of so many which are ready to vote.
+// whyNotPromoted returns why a node must not be promoted yet, or "" if it may be. ready is the number of nodes that are
+// ready for promotion. A promotion requested by an operator, or one that replaces a voter, is never delayed.
 func (r *Region) whyNotPromoted(id string, ready int) string {
-	switch voters := len(r.those(r.votes)); {
-	case r.Role(id) == Voter, r.Member(r.findSeat(id).GetReplaces()).Voter:
+	switch voters := len(r.filterMembers(r.staysVoter)); {
+	case r.Role(id) == Voter, r.Member(r.findSpec(id).GetReplaces()).Voter:
 	case voters >= MaxVoters:
 		return "becomes a voter when another is demoted: the region has the most there can be"
 	case voters == 1 && ready < 2:
@@ -103,19 +116,19 @@ func (r *Region) whyNotPromoted(id string, ready int) string {
 	return ""
 }
 
-// Pending says what a member waits for, if anything.
+// Pending describes, for the operator, the change that a member is waiting for. It returns "" if there is none.
 func (r *Region) Pending(id string) string {
 	switch n := r.Member(id); {
-	case r.Reached(id), r.votes(n):
+	case r.Reached(id), r.staysVoter(n):
 		return ""
 	case n.Voter:
-		if err := sound(r.voters(), id); err != nil {
+		if err := checkQuorumWithout(r.voters(), id); err != nil {
 			return "keeps its vote for now: " + err.Error()
 		}
 		return "gives up its vote"
-	case r.leaves(id):
+	case r.isLeaving(id):
 		return "is removed once its lease has ended"
 	}
-	joiners := r.those(func(n Node) bool { return r.Role(n.ID) == Joiner && (n.ID == id || n.Unfit == "") })
+	joiners := r.filterMembers(func(n Node) bool { return r.Role(n.ID) == Joiner && (n.ID == id || n.Unfit == "") })
 	return cmp.Or(r.whyNotPromoted(id, len(joiners)), "becomes a voter once it has kept up for 10 s")
 }

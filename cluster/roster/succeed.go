@@ -7,8 +7,9 @@ import (
 	"meridian/store/storepb"
 )
 
-// Succeed makes the roster that of a region which is restored or recovered, with one node. All others are removed, and keep their
-// address to be Watched, and their key to be told why they are turned away.
+// ResetToSingleNode rewrites the membership for a restored or recovered region whose only member is the given node, and
+// drops all join tokens. Every other node is marked as removed. Those nodes keep their address for FormerAddresses, and
+// their key so that they can connect and learn why they are rejected.
 func (r *Region) Succeed(id, address string) {
 	for _, n := range r.Members {
 		r.Seat(n.ID).Address = n.Address
@@ -16,15 +17,16 @@ func (r *Region) Succeed(id, address string) {
 	for _, s := range r.Seats {
 		*s = storepb.Seat{Id: s.Id, Role: Removed, Address: s.Address, Key: s.Key}
 	}
-	seat := r.Seat(id)
-	seat.Role = Voter
-	seat.Address = address
-	r.Revision = r.Revision + 1
+	spec := r.Seat(id)
+	spec.Role = Voter
+	spec.Address = address
+	r.Revision++
 	r.Tokens = nil
 	r.Members = []Node{{ID: id, Address: address, Voter: true}}
 }
 
-// Watched returns the addresses at which nodes from before a succession may still serve.
+// FormerAddresses returns the addresses at which nodes from before a restore or recovery may still be serving. It
+// leaves out addresses that current members use.
 func (r *Region) Watched() (addresses []string) {
 	for _, s := range r.Seats {
 		taken := slices.ContainsFunc(r.Members, func(n Node) bool { return n.Address == s.Address })
@@ -35,8 +37,8 @@ func (r *Region) Watched() (addresses []string) {
 	return addresses
 }
 
-// Seated reports whether the holder of a key takes part under an id, or is about to.
+// HasSpecWithKey reports whether id has a spec that is not removed and that either pins this key or pins none.
 func (r *Region) Seated(id string, key []byte) bool {
-	s := r.findSeat(id)
+	s := r.findSpec(id)
 	return s != nil && s.Role != Removed && (s.Key == nil || bytes.Equal(s.Key, key))
 }

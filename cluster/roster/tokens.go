@@ -12,57 +12,69 @@ import (
 )
 
 const (
-	// TokenLife is for how long a token lets nodes join.
-	TokenLife = 15 * time.Minute
-	// MaxTokens bounds those that are kept. One that has ended stays while there is room, so that its holder is told so.
+	// TokenLifetime is how long a join token is valid.
+	TokenLifetime = 15 * time.Minute
+	// MaxTokens bounds the stored tokens. An expired token is kept until its slot is needed, so that its user can be
+	// told that it has expired.
 	MaxTokens = 64
 
-	anotherToken = "make another on a member: meridian cluster token"
+	newTokenAdvice = "make another on a member: meridian cluster token"
 )
 
-// Invite adds a token for so many joins, and returns when it ends.
+// AddToken stores the hash of a join token that is valid for the given number of joins, and returns its expiry.
 func (r *Region) Invite(secret []byte, uses int) (time.Time, error) {
 	if len(r.Tokens) >= MaxTokens {
-		i := slices.IndexFunc(r.Tokens, r.ended)
+		i := slices.IndexFunc(r.Tokens, r.isExpired)
 		if i < 0 {
-			return time.Time{}, Refuse("%d tokens were made within 15 minutes, the most there can be: use one of them, or wait until the first has ended", MaxTokens)
+			return time.Time{}, Refuse("%d tokens were made within 15 minutes, the most there can be: "+
+				"use one of them, or wait until the first has ended", MaxTokens)
 		}
 		r.Tokens = slices.Delete(r.Tokens, i, i+1)
 	}
 	hash := sha256.Sum256(secret)
-	end := r.Now.Add(TokenLife)
-	r.Tokens = append(r.Tokens, &storepb.JoinToken{Hash: hash[:], ExpiresMs: end.UnixMilli(), Uses: uint32(uses)})
-	return end, nil
+	expiry := r.Now.Add(TokenLifetime)
+	r.Tokens = append(r.Tokens, &storepb.JoinToken{
+		Hash:      hash[:],
+		ExpiresMs: expiry.UnixMilli(),
+		Uses:      uint32(uses),
+	})
+	return expiry, nil
 }
 
-// ended is also true of a token that a clock far ahead has made.
-func (r *Region) ended(t *storepb.JoinToken) bool {
+// isExpired reports whether a token has expired. A token that expires implausibly late was created by a clock that was
+// far ahead, and counts as expired too.
+func (r *Region) isExpired(t *storepb.JoinToken) bool {
 	left := time.UnixMilli(t.ExpiresMs).Sub(r.Now)
-	return left < 0 || left > 2*TokenLife
+	return left < 0 || left > 2*TokenLifetime
 }
 
-// Token returns the token with a secret, if the holder of a key may use it.
+// Token returns the token with the given secret if the host with the given key may use it: the token has not expired,
+// and either has uses left or was already used by that key.
 func (r *Region) Token(secret, key []byte) (*storepb.JoinToken, error) {
 	hash := sha256.Sum256(secret)
-	i := slices.IndexFunc(r.Tokens, func(t *storepb.JoinToken) bool { return subtle.ConstantTimeCompare(t.Hash, hash[:]) == 1 })
+	i := slices.IndexFunc(r.Tokens, func(t *storepb.JoinToken) bool {
+		return subtle.ConstantTimeCompare(t.Hash, hash[:]) == 1
+	})
 	if i < 0 {
-		return nil, Refuse("the region does not know this token, which is old or of another region; %s", anotherToken)
+		return nil, Refuse("the region does not know this token, which is old or of another region; %s", newTokenAdvice)
 	}
 	switch t := r.Tokens[i]; {
-	case r.ended(t):
-		return nil, Refuse("the token has ended: it was good for the 15 minutes until %s; %s", time.UnixMilli(t.ExpiresMs).UTC().Format(time.RFC3339), anotherToken)
-	case useBy(t, key) == nil && len(t.Used) >= int(t.Uses):
+	case r.isExpired(t):
+		return nil, Refuse("the token has ended: it was good for the 15 minutes until %s; %s",
+			time.UnixMilli(t.ExpiresMs).UTC().Format(time.RFC3339), newTokenAdvice)
+	case findTokenUse(t, key) == nil && len(t.Used) >= int(t.Uses):
 		var ids []string
 		for _, use := range t.Used {
 			ids = append(ids, use.Node)
 		}
-		return nil, Refuse("the token is used up, by %s; %s", strings.Join(ids, " and "), anotherToken)
+		return nil, Refuse("the token is used up, by %s; %s", strings.Join(ids, " and "), newTokenAdvice)
 	default:
 		return t, nil
 	}
 }
 
-func useBy(t *storepb.JoinToken, key []byte) *storepb.TokenUse {
+// findTokenUse returns the record of key having used t, or nil.
+func findTokenUse(t *storepb.JoinToken, key []byte) *storepb.TokenUse {
 	if i := slices.IndexFunc(t.Used, func(u *storepb.TokenUse) bool { return bytes.Equal(u.Key, key) }); i >= 0 {
 		return t.Used[i]
 	}

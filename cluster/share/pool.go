@@ -1,5 +1,6 @@
-// Package share divides what a node has among those who want it: a [Pool] an amount, such as memory or connections, and a
-// [Queue] time. Nobody has a fixed part. Whoever holds most gives way first.
+// Package share implements fair sharing of a node's resources among clients. A [Pool] shares an amount, such as memory
+// or connections, and a [Queue] shares processing time. No [Owner] has a fixed quota: when a resource runs short, the
+// owner that uses the most is limited or evicted first.
 package share
 
 import (
@@ -9,156 +10,181 @@ import (
 	"time"
 )
 
-// Owner is who something is counted for: a user, an access key of the root, or what Address returns.
+// Owner identifies the client that usage is charged to: a user, a root access key, or the result of OwnerOfAddress.
 type Owner string
 
-// Address is the owner of what comes from there: an IPv4 address, or the /64 of which an IPv6 host may use any.
+// OwnerOfAddress returns the owner for a remote address: the IPv4 address, or the /64 prefix for IPv6, because one host
+// may use any address in it.
 func Address(from net.Addr) Owner {
-	at, _ := netip.ParseAddrPort(from.String()) // all that is no IP is one owner
-	ip := at.Addr().Unmap()
+	addrPort, _ := netip.ParseAddrPort(from.String()) // all non-IP addresses share one owner
+	ip := addrPort.Addr().Unmap()
 	return Owner(netip.PrefixFrom(ip, min(ip.BitLen(), 64)).Masked().String())
 }
 
-// Admits is the rule of all sharing: may an owner who holds some of what is used take more? Seven eighths go to whoever comes.
-// The rest is for those who would hold no more than is free, so that each takes half of it at the most.
+// Admits is the fairness rule of this package. Given a resource's size and total usage, it reports whether an owner
+// that holds held units may take more units.
+//
+// The first seven eighths are first come, first served. Beyond that, an owner may hold no more in total than is
+// currently free, so that repeated small requests take at most about half of the remainder.
 func Admits(size, used, held, more int) bool {
 	return used+more <= size-size/8 || held+more <= size-used
 }
 
-// Pool shares out an amount. Where it does not admit a claim, claims that can give way do: the oldest of whoever holds most.
+// Pool shares a fixed amount among owners. If Admits rejects a request, the pool evicts evictable claims, starting with
+// the oldest claim of the owner that holds the most. It is safe for concurrent use.
 type Pool struct {
-	Size  int
-	Each  int           // bounds one owner; zero: nothing does
-	Grace time.Duration // for which a claim is safe from its owner's others; from who holds a tenth as much, a tenth as long
+	Size int
+	Each int // zero means no limit per owner
+	// Grace is how long a new claim is protected from eviction by its own owner. It shrinks in proportion for a smaller
+	// requester: against an owner that would hold a tenth as much, it is a tenth as long.
+	Grace time.Duration
 
-	mu      sync.Mutex
-	used    int
-	holders map[Owner]*holder
+	mu     sync.Mutex
+	used   int
+	owners map[Owner]*ownerUsage
 }
 
-type holder struct {
+// ownerUsage is the part of a pool that one owner holds.
+type ownerUsage struct {
 	owner Owner
 	held  int
-	ring  Claim // of the claims that can give way; the oldest is next
+	ring  Claim // sentinel of the circular list of evictable claims; ring.next is the oldest
 }
 
-var spareHolders = sync.Pool{New: func() any { return new(holder) }}
+var usagePool = sync.Pool{New: func() any { return new(ownerUsage) }}
 
-// Claim is a part of one pool. The zero value holds nothing.
+// Claim is an amount held in one pool. The zero value holds nothing.
 type Claim struct {
-	holder     *holder
+	usage      *ownerUsage
 	amount     int
-	giveWay    func()
-	gaveWay    bool
+	onEvict    func()
+	evicted    bool
 	since      time.Time
 	prev, next *Claim
 }
 
-// Hold makes c a claim of owner to an amount above zero. If that is not admitted, or c has given way, it holds nothing.
+// Acquire sets c to hold amount, which must be positive, for owner. It replaces any amount that c held before. If the
+// amount is not admitted, or c was evicted and has not been released since, it returns false and c holds nothing.
 //
-// If giveWay is not nil, the pool may take the claim back and call it. It must neither wait nor use the pool.
-func (p *Pool) Hold(c *Claim, owner Owner, amount int, giveWay func()) bool {
+// If onEvict is not nil, the claim is evictable and the pool calls onEvict when it evicts it. onEvict must neither
+// block nor use the pool.
+func (p *Pool) Hold(c *Claim, owner Owner, amount int, onEvict func()) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	h := c.holder
+	usage := c.usage
 	more := amount - c.amount
-	if h != nil && h.owner == owner && (more <= 0 || p.Each == 0 && Admits(p.Size, p.used, h.held, more)) {
-		p.empty(c) // as most calls do: the map is spared
-	} else if p.remove(c); !c.gaveWay && p.makeRoom(owner, amount) {
-		h = p.holder(owner)
+	sameOwner := usage != nil && usage.owner == owner
+	if sameOwner && (more <= 0 || p.Each == 0 && Admits(p.Size, p.used, usage.held, more)) {
+		p.resetClaim(c) // the common case, which avoids the map
 	} else {
-		return false
+		p.remove(c)
+		if c.evicted || !p.evictFor(owner, amount) {
+			return false
+		}
+		usage = p.usageOf(owner)
 	}
-	c.holder = h
+	c.usage = usage
 	c.amount = amount
-	c.giveWay = giveWay
-	h.held = h.held + amount
-	p.used = p.used + amount
-	if giveWay != nil {
+	c.onEvict = onEvict
+	usage.held += amount
+	p.used += amount
+	if onEvict != nil {
 		c.since = time.Now()
-		c.prev = h.ring.prev
-		c.next = &h.ring
-		c.prev.next, c.next.prev = c, c
+		c.prev = usage.ring.prev
+		c.next = &usage.ring
+		c.prev.next = c
+		c.next.prev = c
 	}
 	return true
 }
 
-// Release gives back what c holds, and makes it as new.
+// Release returns c's amount to the pool and resets c, so that it can be used again even after an eviction.
 func (p *Pool) Release(c *Claim) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.remove(c)
-	c.gaveWay = false
+	c.evicted = false
 }
 
-// Used is what all claims hold.
+// Used returns the total amount that is held.
 func (p *Pool) Used() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.used
 }
 
-func (p *Pool) holder(owner Owner) *holder {
-	h := p.holders[owner]
-	if h == nil {
-		if p.holders == nil {
-			p.holders = map[Owner]*holder{}
+// usageOf returns the usage record of an owner, and creates it if necessary.
+func (p *Pool) usageOf(owner Owner) *ownerUsage {
+	usage := p.owners[owner]
+	if usage == nil {
+		if p.owners == nil {
+			p.owners = map[Owner]*ownerUsage{}
 		}
-		h = spareHolders.Get().(*holder)
-		h.owner, h.ring.prev, h.ring.next, p.holders[owner] = owner, &h.ring, &h.ring, h
+		usage = usagePool.Get().(*ownerUsage)
+		usage.owner = owner
+		usage.ring.prev = &usage.ring
+		usage.ring.next = &usage.ring
+		p.owners[owner] = usage
 	}
-	return h
+	return usage
 }
 
+// remove releases c, if it holds anything, and drops its owner's record if the owner holds nothing else.
 func (p *Pool) remove(c *Claim) {
-	if h := c.holder; h != nil {
-		p.empty(c)
-		if h.held == 0 {
-			delete(p.holders, h.owner)
-			spareHolders.Put(h)
+	if usage := c.usage; usage != nil {
+		p.resetClaim(c)
+		if usage.held == 0 {
+			delete(p.owners, usage.owner)
+			usagePool.Put(usage)
 		}
 	}
 }
 
-func (p *Pool) empty(c *Claim) {
-	if c.giveWay != nil {
-		c.prev.next, c.next.prev = c.next, c.prev
+// resetClaim subtracts c's amount, unlinks c and zeroes it. It keeps the owner's record.
+func (p *Pool) resetClaim(c *Claim) {
+	if c.onEvict != nil {
+		c.prev.next = c.next
+		c.next.prev = c.prev
 	}
-	c.holder.held = c.holder.held - c.amount
-	p.used = p.used - c.amount
+	c.usage.held -= c.amount
+	p.used -= c.amount
 	*c = Claim{}
 }
 
-func (p *Pool) makeRoom(owner Owner, more int) bool {
+// evictFor evicts claims until owner may take more units, and reports whether that succeeded.
+func (p *Pool) evictFor(owner Owner, more int) bool {
 	for {
 		held := 0
-		if h := p.holders[owner]; h != nil {
-			held = h.held
+		if usage := p.owners[owner]; usage != nil {
+			held = usage.held
 		}
-		beyondOwn := p.Each > 0 && held+more > p.Each
-		if !beyondOwn && Admits(p.Size, p.used, held, more) {
+		overOwnerLimit := p.Each > 0 && held+more > p.Each
+		if !overOwnerLimit && Admits(p.Size, p.used, held, more) {
 			return true
 		}
-		c := p.firstToGo(owner, held+more, beyondOwn)
+		c := p.pickVictim(owner, held+more, overOwnerLimit)
 		if c == nil {
 			return false
 		}
-		c.giveWay()
+		c.onEvict()
 		p.remove(c)
-		c.gaveWay = true
+		c.evicted = true
 	}
 }
 
-// firstToGo finds the claim that gives way to an owner who wants to hold so much: its own, or of one who holds at least that.
-func (p *Pool) firstToGo(owner Owner, wants int, ownOnly bool) (first *Claim) {
+// pickVictim returns the claim to evict for an owner that wants to hold wants units in total, or nil if there is none.
+// The candidates are the oldest evictable claim of that owner and, unless ownOnly is set, of each owner that holds at
+// least wants. Among the candidates past their grace period, it picks the one whose owner holds the most.
+func (p *Pool) pickVictim(owner Owner, wants int, ownOnly bool) (victim *Claim) {
 	now := time.Now()
-	for _, h := range p.holders {
-		c := h.ring.next
-		grace := time.Duration(float64(p.Grace) * min(1, float64(wants)/float64(h.held)))
-		may := h.owner == owner || !ownOnly && h.held >= wants
-		if may && c != &h.ring && now.Sub(c.since) >= grace && (first == nil || h.held > first.holder.held) {
-			first = c
+	for _, usage := range p.owners {
+		c := usage.ring.next
+		grace := time.Duration(float64(p.Grace) * min(1, float64(wants)/float64(usage.held)))
+		eligible := usage.owner == owner || !ownOnly && usage.held >= wants
+		evictable := c != &usage.ring && now.Sub(c.since) >= grace
+		if eligible && evictable && (victim == nil || usage.held > victim.usage.held) {
+			victim = c
 		}
 	}
-	return first
+	return victim
 }

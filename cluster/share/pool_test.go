@@ -24,8 +24,8 @@ func TestAddress(t *testing.T) {
 }
 
 // fill takes one after the other for an owner, and returns how many it got.
-func fill(p *Pool, owner Owner, giveWay func()) (n int) {
-	for p.Hold(new(Claim), owner, 1, giveWay) {
+func fill(p *Pool, owner Owner, onEvict func()) (n int) {
+	for p.Hold(new(Claim), owner, 1, onEvict) {
 		n++
 	}
 	return n
@@ -113,8 +113,8 @@ func TestPoolAddsUp(t *testing.T) {
 			}
 		})
 	}
-	if all.Wait(); p.used != 0 || len(p.holders) != 0 {
-		t.Errorf("left: %d, of %d owners", p.used, len(p.holders))
+	if all.Wait(); p.used != 0 || len(p.owners) != 0 {
+		t.Errorf("left: %d, of %d owners", p.used, len(p.owners))
 	}
 }
 

@@ -8,134 +8,150 @@ import (
 	"time"
 )
 
-// ErrBusy says that work was not begun: too much of its owner's waits, or has waited for too long.
+// ErrBusy means that a task was not started, because its owner has too many tasks waiting or it waited too long.
 var ErrBusy = errors.New("share: work comes faster than it is done")
 
-// groupTime is the time after which no further piece of a group is begun.
-const groupTime = 10 * time.Millisecond
+// maxBatchTime is the time after which a batch starts no further task.
+const maxBatchTime = 10 * time.Millisecond
 
-// Queue bounds how much work runs at once. Owners take turns, however much of each waits.
+// Queue bounds the number of tasks that run concurrently. Waiting owners are served round-robin, however many tasks
+// each has queued.
 type Queue struct {
-	Slots    int           // pieces that run at once
-	Places   int           // pieces that wait, by the rule of Admits
-	Patience time.Duration // after which a piece gives up, unless more of another owner's wait
-	// Group is how many pieces of one owner may be done before any of them returns. Waking a thread after each millisecond of
-	// RSA costs an eighth of it.
+	Slots    int           // the number of tasks that may run concurrently
+	Places   int           // the capacity for waiting tasks, shared according to Admits
+	Patience time.Duration // a task fails after waiting this long, unless another owner has more waiting
+	// MaxBatch is how many tasks of one owner may run back to back before their callers are woken. Waking a thread
+	// after each millisecond of RSA would add an eighth to its cost.
 	Group int
 
 	mu               sync.Mutex
 	running, waiting int
-	lines            []*line // the first has the next turn
+	backlogs         []*backlog // in round-robin order; the first is served next
 }
 
-type line struct {
-	owner  Owner
-	pieces []*piece // never none
+// backlog holds the waiting tasks of one owner.
+type backlog struct {
+	owner Owner
+	tasks []*queuedTask // not empty while the backlog is in Queue.backlogs
 }
 
-type piece struct {
+type queuedTask struct {
 	work func()
 	done chan struct{}
 }
 
-// Do does work when its turn has come, maybe in another goroutine, or says why it was not begun. The work must not panic.
+// Do runs work once a slot is free, possibly in another goroutine, and waits for it to finish. If it returns an error,
+// which is ErrBusy or the cause of ctx, work was not started. work must not panic.
 func (q *Queue) Do(ctx context.Context, owner Owner, work func()) error {
-	l, p, err := q.enter(owner, work)
+	b, task, err := q.enqueue(owner, work)
 	if err != nil {
 		return err
 	}
-	if p == nil {
-		defer q.pass()
+	if task == nil {
+		defer q.releaseSlot()
 		work()
 		return nil
 	}
-	for ended := ctx.Done(); ; {
+	canceled := ctx.Done()
+	for {
 		select {
-		case <-p.done:
+		case <-task.done:
 			return nil
-		case <-ended:
-			ended = nil
-			if q.leave(l, p, true) {
+		case <-canceled:
+			canceled = nil // if the task has already started, keep waiting for it
+			if q.withdraw(b, task, true) {
 				return context.Cause(ctx)
 			}
 		case <-time.After(q.Patience):
-			if q.leave(l, p, false) {
+			if q.withdraw(b, task, false) {
 				return ErrBusy
 			}
 		}
 	}
 }
 
-// enter takes a slot, or returns a place in the owner's line.
-func (q *Queue) enter(owner Owner, work func()) (*line, *piece, error) {
+// enqueue takes a free slot for the caller and returns a nil task. If no slot is free, it appends a task to the owner's
+// backlog, or returns ErrBusy.
+func (q *Queue) enqueue(owner Owner, work func()) (*backlog, *queuedTask, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.running < q.Slots {
 		q.running++
 		return nil, nil, nil
 	}
-	l := &line{owner: owner}
-	p := &piece{work, make(chan struct{})}
-	if i := slices.IndexFunc(q.lines, func(l *line) bool { return l.owner == owner }); i >= 0 {
-		l = q.lines[i]
+	b := &backlog{owner: owner}
+	task := &queuedTask{work, make(chan struct{})}
+	if i := slices.IndexFunc(q.backlogs, func(b *backlog) bool { return b.owner == owner }); i >= 0 {
+		b = q.backlogs[i]
 	}
-	if !Admits(q.Places, q.waiting, len(l.pieces), 1) {
+	if !Admits(q.Places, q.waiting, len(b.tasks), 1) {
 		return nil, nil, ErrBusy
 	}
-	l.pieces, q.waiting = append(l.pieces, p), q.waiting+1
-	if len(l.pieces) == 1 {
-		q.lines = append(q.lines, l)
+	b.tasks = append(b.tasks, task)
+	q.waiting++
+	if len(b.tasks) == 1 {
+		q.backlogs = append(q.backlogs, b)
 	}
-	return l, p, nil
+	return b, task, nil
 }
 
-// leave takes back a piece that is not begun: in any case, or if no line is longer than its own.
-func (q *Queue) leave(l *line, p *piece, inAnyCase bool) bool {
+// withdraw removes a task that has not started, and reports whether it did. Unless force is set, it leaves the task
+// queued if another owner has a longer backlog.
+func (q *Queue) withdraw(b *backlog, task *queuedTask, force bool) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	i := slices.Index(l.pieces, p)
-	if i < 0 || !inAnyCase && slices.ContainsFunc(q.lines, func(other *line) bool { return len(other.pieces) > len(l.pieces) }) {
+	i := slices.Index(b.tasks, task)
+	isLonger := func(other *backlog) bool { return len(other.tasks) > len(b.tasks) }
+	if i < 0 || !force && slices.ContainsFunc(q.backlogs, isLonger) {
 		return false
 	}
-	l.pieces, q.waiting = slices.Delete(l.pieces, i, i+1), q.waiting-1
-	if len(l.pieces) == 0 {
-		q.lines = slices.DeleteFunc(q.lines, func(other *line) bool { return other == l })
+	b.tasks = slices.Delete(b.tasks, i, i+1)
+	q.waiting--
+	if len(b.tasks) == 0 {
+		q.backlogs = slices.DeleteFunc(q.backlogs, func(other *backlog) bool { return other == b })
 	}
 	return true
 }
 
-// pass gives a slot to the next piece, or back.
-func (q *Queue) pass() {
+// releaseSlot hands the caller's slot to the next waiting task, or frees it if none is waiting.
+func (q *Queue) releaseSlot() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.waiting == 0 {
 		q.running--
 		return
 	}
-	go q.doGroup(q.next())
+	go q.runBatch(q.dequeue())
 }
 
-func (q *Queue) next() (*line, *piece) {
-	l := q.lines[0]
-	p := q.lines[0].pieces[0]
-	l.pieces[0] = nil
-	q.lines, l.pieces, q.waiting = q.lines[1:], l.pieces[1:], q.waiting-1
-	if len(l.pieces) > 0 {
-		q.lines = append(q.lines, l)
+// dequeue takes the first task of the first backlog and moves that backlog to the end. The caller holds mu.
+func (q *Queue) dequeue() (*backlog, *queuedTask) {
+	b := q.backlogs[0]
+	task := q.backlogs[0].tasks[0]
+	b.tasks[0] = nil
+	q.backlogs = q.backlogs[1:]
+	b.tasks = b.tasks[1:]
+	q.waiting--
+	if len(b.tasks) > 0 {
+		q.backlogs = append(q.backlogs, b)
 	}
-	return l, p
+	return b, task
 }
 
-// doGroup does a piece, and more of its line while no other waits and enough is left to keep the slots busy afterwards.
-func (q *Queue) doGroup(l *line, p *piece) {
-	defer q.pass() // last, so that the next group runs on this processor and those that are done find another
-	for done, began := 1, time.Now(); p != nil; done++ {
-		defer close(p.done)
-		p.work()
+// runBatch runs task, and then further tasks of the same backlog while no other owner is waiting and enough tasks
+// remain to keep all slots busy afterwards. It wakes their callers only at the end.
+func (q *Queue) runBatch(b *backlog, task *queuedTask) {
+	// This runs last, so that the next batch stays on this processor and the woken callers move to another.
+	defer q.releaseSlot()
+	started := time.Now()
+	for done := 1; task != nil; done++ {
+		defer close(task.done)
+		task.work()
 		q.mu.Lock()
-		p = nil
-		if done < q.Group && len(q.lines) == 1 && len(l.pieces) > done*q.Slots && time.Since(began) < groupTime {
-			_, p = q.next()
+		task = nil
+		onlyOwner := len(q.backlogs) == 1
+		if done < q.Group && onlyOwner && len(b.tasks) > done*q.Slots && time.Since(started) < maxBatchTime {
+			_, task = q.dequeue()
 		}
 		q.mu.Unlock()
 	}

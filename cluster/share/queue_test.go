@@ -16,10 +16,10 @@ type outcome struct {
 	err  error
 }
 
-// ask queues pieces that take so long, one behind the other.
-func ask(ctx context.Context, q *Queue, owner Owner, pieces int, each time.Duration) chan outcome {
-	done, began := make(chan outcome, pieces), time.Now()
-	for range pieces {
+// submitTasks queues pieces that take so long, one behind the other.
+func submitTasks(ctx context.Context, q *Queue, owner Owner, tasks int, each time.Duration) chan outcome {
+	done, began := make(chan outcome, tasks), time.Now()
+	for range tasks {
 		go func() {
 			err := q.Do(ctx, owner, func() { time.Sleep(each) })
 			done <- outcome{time.Since(began), err}
@@ -47,10 +47,10 @@ const ms = time.Millisecond
 func TestOwnersTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := &Queue{Slots: 1, Places: 80, Patience: 7 * ms, Group: 8}
-		running := ask(t.Context(), q, "flood", 1, 2*ms)
-		other := ask(t.Context(), q, "other", 3, 2*ms)
+		running := submitTasks(t.Context(), q, "flood", 1, 2*ms)
+		other := submitTasks(t.Context(), q, "other", 3, 2*ms)
 		time.Sleep(ms / 2)
-		flood := ask(t.Context(), q, "flood", 100, 2*ms)
+		flood := submitTasks(t.Context(), q, "flood", 100, 2*ms)
 		wantOutcomes(t, running, map[outcome]int{{2 * ms, nil}: 1})
 		wantOutcomes(t, other, map[outcome]int{{4 * ms, nil}: 1, {8 * ms, nil}: 1, {10 * ms, nil}: 1})
 		wantOutcomes(t, flood, map[outcome]int{{0, ErrBusy}: 33, {5*ms + ms/2, nil}: 1, {7 * ms, ErrBusy}: 66})
@@ -60,9 +60,9 @@ func TestOwnersTakeTurns(t *testing.T) {
 func TestGroups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := &Queue{Slots: 1, Places: 80, Patience: time.Hour, Group: 4}
-		wantOutcomes(t, ask(t.Context(), q, "a", 11, ms), map[outcome]int{{ms, nil}: 1, {5 * ms, nil}: 4, {8 * ms, nil}: 3, {10 * ms, nil}: 2, {11 * ms, nil}: 1})
+		wantOutcomes(t, submitTasks(t.Context(), q, "a", 11, ms), map[outcome]int{{ms, nil}: 1, {5 * ms, nil}: 4, {8 * ms, nil}: 3, {10 * ms, nil}: 2, {11 * ms, nil}: 1})
 		synctest.Wait()
-		wantOutcomes(t, ask(t.Context(), q, "a", 4, groupTime), map[outcome]int{{10 * ms, nil}: 1, {20 * ms, nil}: 1, {30 * ms, nil}: 1, {40 * ms, nil}: 1})
+		wantOutcomes(t, submitTasks(t.Context(), q, "a", 4, maxBatchTime), map[outcome]int{{10 * ms, nil}: 1, {20 * ms, nil}: 1, {30 * ms, nil}: 1, {40 * ms, nil}: 1})
 	})
 }
 
@@ -71,7 +71,7 @@ func TestWorkThatIsBegunIsAwaited(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*ms)
 		defer cancel()
 		q := &Queue{Slots: 2, Places: 80, Patience: time.Hour}
-		wantOutcomes(t, ask(ctx, q, "a", 7, 2*ms), map[outcome]int{{2 * ms, nil}: 2, {4 * ms, nil}: 2, {3 * ms, context.DeadlineExceeded}: 3})
+		wantOutcomes(t, submitTasks(ctx, q, "a", 7, 2*ms), map[outcome]int{{2 * ms, nil}: 2, {4 * ms, nil}: 2, {3 * ms, context.DeadlineExceeded}: 3})
 	})
 }
 
@@ -100,8 +100,8 @@ func TestQueueAddsUp(t *testing.T) {
 			})
 		}
 		all.Wait()
-		if synctest.Wait(); q.running != 0 || q.waiting != 0 || len(q.lines) != 0 {
-			t.Errorf("left: %d running, %d waiting in %d lines", q.running, q.waiting, len(q.lines))
+		if synctest.Wait(); q.running != 0 || q.waiting != 0 || len(q.backlogs) != 0 {
+			t.Errorf("left: %d running, %d waiting in %d lines", q.running, q.waiting, len(q.backlogs))
 		}
 	})
 }

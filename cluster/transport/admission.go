@@ -13,28 +13,27 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// A certificate of the region's CA only opens a connection. Each call passes
-// here: the sender is taken from the certificate, Config.Admit decides whether it
-// may make the call, and only then the method runs.
+// A valid certificate only lets a node connect. Every RPC also passes through the interceptors in this file, which take
+// the sender from the certificate and ask Config.Admit to authorize the call before the handler runs.
 
 type senderKey struct{}
 
-// Sender returns the id of the node that made a call and was admitted to it,
-// from its certificate; empty outside of calls.
+// Sender returns the authenticated id of the node that made the current RPC, or "" if ctx does not belong to an RPC.
 func Sender(ctx context.Context) string {
 	info, _ := ctx.Value(senderKey{}).(authInfo)
 	return info.nodeID
 }
 
-// Foreign reports whether a greeting is from a node with another Identity.
-func Foreign(ctx context.Context) bool {
+// IsForeign reports whether the current RPC comes from a node with a different Config.Identity. Such a node can only
+// call Enter, the start-up handshake.
+func IsForeign(ctx context.Context) bool {
 	info, _ := ctx.Value(senderKey{}).(authInfo)
 	return info.foreign
 }
 
-const isForeign = "belongs to another region of this name"
+const foreignReason = "belongs to another region of this name"
 
-// admitCall returns the context of a call that may go on.
+// admitCall authorizes an RPC and returns a context that carries its sender.
 func (t *Transport) admitCall(ctx context.Context, method string) (context.Context, error) {
 	p, _ := peer.FromContext(ctx)
 	if p == nil {
@@ -45,7 +44,7 @@ func (t *Transport) admitCall(ctx context.Context, method string) (context.Conte
 		return nil, status.Error(codes.Unauthenticated, "no sender")
 	}
 	if info.foreign && method != clusterpb.Internode_Enter_FullMethodName {
-		return nil, status.Errorf(codes.PermissionDenied, "%s %s", info.nodeID, isForeign)
+		return nil, status.Errorf(codes.PermissionDenied, "%s %s", info.nodeID, foreignReason)
 	}
 	if t.cfg.Admit != nil {
 		if err := t.cfg.Admit(info.nodeID, method); err != nil {
@@ -55,24 +54,29 @@ func (t *Transport) admitCall(ctx context.Context, method string) (context.Conte
 	return context.WithValue(ctx, senderKey{}, info), nil
 }
 
-func (t *Transport) unary(ctx context.Context, request any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (answer any, err error) {
+func (t *Transport) interceptUnary(
+	ctx context.Context, request any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler,
+) (resp any, err error) {
 	ctx, err = t.admitCall(ctx, info.FullMethod)
 	if err != nil {
 		return nil, err
 	}
-	defer t.caught(info.FullMethod, &err)
+	defer t.recoverPanic(info.FullMethod, &err)
 	return handle(ctx, request)
 }
 
-func (t *Transport) stream(server any, s grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) (err error) {
+func (t *Transport) interceptStream(
+	server any, s grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler,
+) (err error) {
 	ctx, err := t.admitCall(s.Context(), info.FullMethod)
 	if err != nil {
 		return err
 	}
-	defer t.caught(info.FullMethod, &err)
+	defer t.recoverPanic(info.FullMethod, &err)
 	return handle(server, admittedStream{s, ctx})
 }
 
+// admittedStream is a server stream with the context from admitCall.
 type admittedStream struct {
 	grpc.ServerStream
 	ctx context.Context
@@ -80,10 +84,9 @@ type admittedStream struct {
 
 func (s admittedStream) Context() context.Context { return s.ctx }
 
-// caught hands a panic of a method to the configuration, with its stack: gRPC
-// would let it end the process without a word in the log. Without anybody to
-// tell it goes on.
-func (t *Transport) caught(method string, err *error) {
+// recoverPanic, when deferred, passes a handler's panic and its stack to Config.Panicked and fails the RPC. gRPC would
+// let the panic end the process without a log record. If Panicked is nil, the panic continues.
+func (t *Transport) recoverPanic(method string, err *error) {
 	if t.cfg.Panicked == nil {
 		return
 	}

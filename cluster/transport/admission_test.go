@@ -12,20 +12,20 @@ import (
 	"meridian/cluster/internal/clusterpb"
 )
 
-// brittle panics at every call.
-type brittle struct {
+// panickingServer panics at every call.
+type panickingServer struct {
 	clusterpb.UnimplementedInternodeServer
 }
 
-func (brittle) Ack(context.Context, *clusterpb.AckRequest) (*clusterpb.AckResponse, error) {
+func (panickingServer) Ack(context.Context, *clusterpb.AckRequest) (*clusterpb.AckResponse, error) {
 	panic("ack of " + "nothing")
 }
 
-func (brittle) FetchState(_ *clusterpb.FetchStateRequest, s grpc.ServerStreamingServer[clusterpb.FetchStateResponse]) error {
+func (panickingServer) FetchState(_ *clusterpb.FetchStateRequest, s grpc.ServerStreamingServer[clusterpb.FetchStateResponse]) error {
 	panic("state for " + Sender(s.Context()))
 }
 
-func brittlePair(t *testing.T, configure func(*Config)) clusterpb.InternodeClient {
+func panickingPair(t *testing.T, configure func(*Config)) clusterpb.InternodeClient {
 	t.Helper()
 	ca := newTestCA(t, "r1")
 	a, _ := open(t, ca.config("a"))
@@ -35,7 +35,7 @@ func brittlePair(t *testing.T, configure func(*Config)) clusterpb.InternodeClien
 	if err != nil {
 		t.Fatal(err)
 	}
-	clusterpb.RegisterInternodeServer(b.Server(), brittle{})
+	clusterpb.RegisterInternodeServer(b.Server(), panickingServer{})
 	b.Start()
 	t.Cleanup(func() { _ = b.Close() })
 	conn, err := connect(t, a, "b", b.Addr().String())
@@ -55,7 +55,7 @@ func fetch(ctx context.Context, c clusterpb.InternodeClient) error {
 
 func TestPanicOfACallIsReported(t *testing.T) {
 	reports := make(chan error, 2)
-	c := brittlePair(t, func(cfg *Config) { cfg.Panicked = func(err error) { reports <- err } })
+	c := panickingPair(t, func(cfg *Config) { cfg.Panicked = func(err error) { reports <- err } })
 	_, err := c.Ack(t.Context(), &clusterpb.AckRequest{})
 	if status.Code(err) != codes.Internal {
 		t.Errorf("answer %v, want Internal", err)
@@ -72,7 +72,7 @@ func TestPanicOfACallIsReported(t *testing.T) {
 }
 
 func TestCallsThatAreNotAdmittedDoNotRun(t *testing.T) {
-	c := brittlePair(t, func(cfg *Config) {
+	c := panickingPair(t, func(cfg *Config) {
 		cfg.Admit = func(nodeID, method string) error {
 			return status.Errorf(codes.PermissionDenied, "%s, %s", nodeID, method)
 		}

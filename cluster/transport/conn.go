@@ -7,28 +7,28 @@ import (
 	"time"
 )
 
-var errTooMuch = errors.New("transport: too many bytes before authentication")
+var errPreAuthLimit = errors.New("transport: too many bytes before authentication")
 
-// limitedConn bounds what is read until lifted is set, by the goroutine that
-// also did the reading.
+// limitedConn bounds the bytes read from a connection before authentication. The fields need no lock, because the
+// goroutine that reads the handshake is the one that sets unlimited.
 type limitedConn struct {
 	net.Conn
-	left   int
-	lifted bool
+	remaining int
+	unlimited bool
 }
 
 func (c *limitedConn) Read(p []byte) (int, error) {
-	if c.lifted {
+	if c.unlimited {
 		return c.Conn.Read(p)
 	}
-	if c.left <= 0 {
-		return 0, errTooMuch
+	if c.remaining <= 0 {
+		return 0, errPreAuthLimit
 	}
-	if len(p) > c.left {
-		p = p[:c.left]
+	if len(p) > c.remaining {
+		p = p[:c.remaining]
 	}
 	n, err := c.Conn.Read(p)
-	c.left -= n
+	c.remaining -= n
 	return n, err
 }
 
@@ -36,28 +36,28 @@ func (c *limitedConn) Read(p []byte) (int, error) {
 type peerConn struct {
 	net.Conn
 	nodeID  string
-	foreign bool // it has named another identity
+	foreign bool // the peer presented a different Config.Identity
 }
 
-// raftConn is a Raft stream that its layer closes at shutdown: Raft itself
-// leaves inbound streams open.
+// raftConn is a Raft stream that the RaftLayer tracks in order to close it at shutdown. Raft itself leaves inbound
+// streams open.
 type raftConn struct {
 	net.Conn
-	layer *RaftLayer
-	to    string // the node that was dialled; empty: the stream came in
-	// awaited: a read deadline stands until the first bytes came.
-	awaited atomic.Bool
+	layer        *RaftLayer
+	dialedNodeID string // empty for an inbound stream
+	// awaitingFirstRead is true while a read deadline is set, which the first bytes clear.
+	awaitingFirstRead atomic.Bool
 }
 
 func (c *raftConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if n > 0 && c.awaited.Load() && c.awaited.Swap(false) {
+	if n > 0 && c.awaitingFirstRead.Load() && c.awaitingFirstRead.Swap(false) {
 		_ = c.SetReadDeadline(time.Time{})
 	}
 	return n, err
 }
 
 func (c *raftConn) Close() error {
-	c.layer.forget(c)
+	c.layer.unregister(c)
 	return c.Conn.Close()
 }

@@ -15,27 +15,33 @@ import (
 	"meridian/cluster/authority"
 )
 
-// ErrPeer means that the other side of a connection is not who it must be.
+// ErrPeer means that the peer of a connection failed authentication or is not the expected node.
 var ErrPeer = errors.New("transport: peer refused")
 
-// credentials are a node's certificate and the CA by which it judges others.
-// The certificate is read again when its file changed, so that it can be renewed
-// under a running node; the CA when the node is told to.
+// credentials holds a node's certificate and the CAs against which it verifies peers. The certificate is reloaded
+// whenever its file changes, so it can be renewed while the node runs. The CAs are reloaded only by ReloadCA.
 type credentials struct {
 	region, nodeID            string
 	certFile, keyFile, caFile string
 	roots                     atomic.Pointer[[]*x509.Certificate]
-	key                       func(nodeID string) []byte
+	pinnedKey                 func(nodeID string) []byte
 
-	mu   sync.Mutex
-	read os.FileInfo // of the file that cert is from
-	cert *tls.Certificate
+	mu       sync.Mutex
+	certInfo os.FileInfo // of the file that cert was loaded from
+	cert     *tls.Certificate
 }
 
 func loadCredentials(cfg *Config) (*credentials, error) {
-	c := &credentials{region: cfg.Region, nodeID: cfg.NodeID, certFile: cfg.CertFile, keyFile: cfg.KeyFile, caFile: cfg.CAFile, key: cfg.Key}
-	if c.key == nil {
-		c.key = func(string) []byte { return nil }
+	c := &credentials{
+		region:    cfg.Region,
+		nodeID:    cfg.NodeID,
+		certFile:  cfg.CertFile,
+		keyFile:   cfg.KeyFile,
+		caFile:    cfg.CAFile,
+		pinnedKey: cfg.Key,
+	}
+	if c.pinnedKey == nil {
+		c.pinnedKey = func(string) []byte { return nil }
 	}
 	if err := c.loadCA(); err != nil {
 		return nil, err
@@ -43,7 +49,7 @@ func loadCredentials(cfg *Config) (*credentials, error) {
 	return c, nil
 }
 
-// loadPair reads the certificate and its key, which have to be those of this node.
+// loadPair reads the certificate and its key, and checks that they name this node and match its pinned key, if any.
 func (c *credentials) loadPair() (*tls.Certificate, error) {
 	cert, err := LoadPair(c.certFile, c.keyFile)
 	if err != nil {
@@ -54,32 +60,37 @@ func (c *credentials) loadPair() (*tls.Certificate, error) {
 		return nil, err
 	}
 	if region != c.region || id != c.nodeID {
-		return nil, fmt.Errorf("%s names node %q of region %q, this is node %q of region %q", c.certFile, id, region, c.nodeID, c.region)
+		return nil, fmt.Errorf("%s names node %q of region %q, this is node %q of region %q",
+			c.certFile, id, region, c.nodeID, c.region)
 	}
-	if known := c.key(id); known != nil && !bytes.Equal(known, authority.Fingerprint(cert.Leaf)) {
-		return nil, fmt.Errorf("%s is not the key by which the region knows %s: put that back, or join under a new id (meridian join TOKEN --rejoin)", c.keyFile, id)
+	if known := c.pinnedKey(id); known != nil && !bytes.Equal(known, authority.Fingerprint(cert.Leaf)) {
+		return nil, fmt.Errorf("%s is not the key by which the region knows %s: "+
+			"put that back, or join under a new id (meridian join TOKEN --rejoin)", c.keyFile, id)
 	}
 	return &cert, nil
 }
 
-// loadCA reads the CA. One that did not sign the node's own certificate changes
-// nothing: the node would be alone.
+// loadCA reads the CA file. If the node's own certificate does not verify against it, loadCA fails and keeps the
+// previous CAs, because the node would be isolated. That does not apply to a node with a pinned key, which its peers
+// accept by that key.
 func (c *credentials) loadCA() error {
 	roots, err := authority.ReadFile(c.caFile)
 	if err != nil {
 		return fmt.Errorf("cluster CA: %w", err)
 	}
-	if _, err := c.anchor(roots); err != nil && (c.key(c.nodeID) == nil || !errors.Is(err, errNotGood)) {
+	_, err = c.findTrustAnchor(roots)
+	if err != nil && (c.pinnedKey(c.nodeID) == nil || !errors.Is(err, errUntrusted)) {
 		return err
 	}
 	c.roots.Store(&roots)
 	return nil
 }
 
-var errNotGood = errors.New("is not good with the CA")
+var errUntrusted = errors.New("is not good with the CA")
 
-// anchor returns the one of some CAs that vouches for the node's own certificate.
-func (c *credentials) anchor(roots []*x509.Certificate) (*x509.Certificate, error) {
+// findTrustAnchor returns the root against which the node's own certificate verifies, or an error that wraps
+// errUntrusted if there is none.
+func (c *credentials) findTrustAnchor(roots []*x509.Certificate) (*x509.Certificate, error) {
 	cert, err := c.certificate()
 	if err != nil {
 		return nil, fmt.Errorf("cluster certificate: %w", err)
@@ -88,21 +99,23 @@ func (c *credentials) anchor(roots []*x509.Certificate) (*x509.Certificate, erro
 	if err != nil {
 		return nil, fmt.Errorf("cluster certificate: %w", err)
 	}
-	root, err := verify(chain, roots, x509.ExtKeyUsageAny)
+	root, err := verifyChain(chain, roots, x509.ExtKeyUsageAny)
 	if err != nil {
-		return nil, fmt.Errorf("cluster certificate %s %w %s: %w", c.certFile, errNotGood, c.caFile, err)
+		return nil, fmt.Errorf("cluster certificate %s %w %s: %w", c.certFile, errUntrusted, c.caFile, err)
 	}
 	return root, nil
 }
 
-// Authorities returns the CAs that the node trusts.
+// TrustedCAs returns the CA certificates that the node trusts.
 func (t *Transport) Authorities() []*x509.Certificate { return *t.credentials.roots.Load() }
 
-// Anchor returns the one of them that vouches for this node.
-func (t *Transport) Anchor() (*x509.Certificate, error) { return t.credentials.anchor(t.Authorities()) }
+// TrustAnchor returns the trusted CA against which this node's own certificate verifies.
+func (t *Transport) Anchor() (*x509.Certificate, error) {
+	return t.credentials.findTrustAnchor(t.Authorities())
+}
 
-// ReloadCA reads the region's CA again; connections from now on are judged by it. The node's own certificate is read when it
-// is needed: here it is only tried, for whoever has just changed it.
+// ReloadCA rereads the CA file, which applies to new connections. It also validates the node's certificate files, to
+// give an operator who has just changed them an immediate error. Those files are otherwise loaded on demand.
 func (t *Transport) ReloadCA() error {
 	if _, err := t.credentials.loadPair(); err != nil {
 		return fmt.Errorf("cluster certificate: %w", err)
@@ -110,28 +123,28 @@ func (t *Transport) ReloadCA() error {
 	return t.credentials.loadCA()
 }
 
-// CheckCertificate reads the files of c and says whether the certificate is that
-// of c's node, by c's CA.
+// CheckCertificate reads the files named in c and checks that the certificate belongs to c's node and is trusted.
 func CheckCertificate(c Config) error {
 	_, err := loadCredentials(&c)
 	return err
 }
 
-// CertificateEnd is when the certificate that this node shows expires.
+// CertificateExpiry returns when the certificate that this node presents expires.
 func (t *Transport) CertificateEnd() time.Time {
 	cert, err := t.credentials.certificate()
 	if err != nil {
-		return time.Time{} // never: the one that Open read stays
+		return time.Time{} // unreachable: the certificate that Open loaded is the fallback
 	}
 	return cert.Leaf.NotAfter
 }
 
-// certificate returns the newest usable certificate.
+// certificate returns the node's certificate, and reloads it if the file has changed. If the new file is unusable, it
+// keeps returning the previous certificate.
 func (c *credentials) certificate() (*tls.Certificate, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	info, err := os.Stat(c.certFile)
-	if err == nil && c.cert != nil && os.SameFile(info, c.read) && info.ModTime().Equal(c.read.ModTime()) {
+	if err == nil && c.cert != nil && os.SameFile(info, c.certInfo) && info.ModTime().Equal(c.certInfo.ModTime()) {
 		return c.cert, nil
 	}
 	var cert *tls.Certificate
@@ -140,11 +153,11 @@ func (c *credentials) certificate() (*tls.Certificate, error) {
 	}
 	if err != nil {
 		if c.cert != nil {
-			return c.cert, nil // half-written renewal, or another node's: the next handshake looks again
+			return c.cert, nil // the file is half written or another node's; the next handshake retries
 		}
 		return nil, err
 	}
 	c.cert = cert
-	c.read = info
+	c.certInfo = info
 	return c.cert, nil
 }

@@ -12,38 +12,42 @@ import (
 	"meridian/cluster/authority"
 )
 
-// connectTimeout bounds the wait for an address that is gone without a word.
+// connectTimeout bounds a TCP connect to an address that drops packets.
 const connectTimeout = 2 * time.Second
 
-// dial opens an authenticated connection to a node for one protocol: at an address, or if that is empty wherever the node is.
+// dial opens an authenticated, tracked connection to a member for one protocol. If address is empty, the node's address
+// is looked up.
 func (t *Transport) dial(ctx context.Context, address, nodeID, protocol string) (net.Conn, error) {
-	conn, err := t.reach(ctx, address, nodeID, protocol)
+	conn, err := t.dialTLS(ctx, address, nodeID, protocol)
 	if err != nil {
 		return nil, err
 	}
 	tracked := t.track(conn, nodeID)
-	if err := t.member(nodeID); err != nil {
+	if err := t.checkMember(nodeID); err != nil {
 		_ = tracked.Close()
 		return nil, err
 	}
 	return tracked, nil
 }
 
-func (t *Transport) reach(ctx context.Context, address, nodeID, protocol string) (net.Conn, error) {
-	config := t.clientTLS(protocol, t.expect(nodeID))
+// dialTLS connects to a node and verifies its certificate. If address is empty, it uses the override in Config.Via or
+// else Config.Locate. If the node has an override but has also moved, it tries the override first and then the new
+// address.
+func (t *Transport) dialTLS(ctx context.Context, address, nodeID, protocol string) (net.Conn, error) {
+	config := t.clientTLS(protocol, t.nodeVerifier(nodeID))
 	if address != "" {
 		return t.cfg.handshake(ctx, address, config)
 	}
 	address, moved := t.cfg.Locate(nodeID)
-	via, detour := t.cfg.Via[nodeID]
+	via, overridden := t.cfg.Via[nodeID]
 	switch {
-	case detour && moved && via != address:
-		first, cancel := halfOf(ctx)
+	case overridden && moved && via != address:
+		first, cancel := withHalfTimeout(ctx)
 		defer cancel()
 		if conn, err := t.cfg.handshake(first, via, config); err == nil {
 			return conn, nil
 		}
-	case detour:
+	case overridden:
 		address = via
 	case address == "":
 		return nil, fmt.Errorf("the address of %s is not known yet", nodeID)
@@ -51,14 +55,15 @@ func (t *Transport) reach(ctx context.Context, address, nodeID, protocol string)
 	return t.cfg.handshake(ctx, address, config)
 }
 
-// halfOf leaves time for a second attempt.
-func halfOf(ctx context.Context) (context.Context, context.CancelFunc) {
+// withHalfTimeout returns a context with half of ctx's remaining time, which leaves time for a second attempt.
+func withHalfTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if end, ok := ctx.Deadline(); ok {
 		return context.WithTimeout(ctx, time.Until(end)/2)
 	}
 	return context.WithCancel(ctx)
 }
 
+// handshake connects to address and performs the client side of the TLS handshake.
 func (c *Config) handshake(ctx context.Context, address string, config *tls.Config) (net.Conn, error) {
 	dial := c.Dial
 	if dial == nil {
@@ -80,22 +85,27 @@ func (c *Config) handshake(ctx context.Context, address string, config *tls.Conf
 	return conn, nil
 }
 
-// Probe returns the id and the key's fingerprint of the node of a region that answers at an address; no id if there is none. It
-// shows no certificate and trusts none, so it tells no more than that something runs there which says so.
+// Probe returns the id and key fingerprint of the node of region that listens at address, or "" if there is none. It
+// neither presents nor verifies a certificate, so the result is only an unauthenticated claim.
 func (c *Config) Probe(ctx context.Context, region, address string) (id string, key []byte) {
-	conn, err := c.handshake(ctx, address, &tls.Config{MinVersion: tls.VersionTLS13, NextProtos: []string{ProtocolRPC}, InsecureSkipVerify: true}) //nolint:gosec // nothing is sent
+	conn, err := c.handshake(ctx, address, &tls.Config{
+		MinVersion:         tls.VersionTLS13,
+		NextProtos:         []string{ProtocolRPC},
+		InsecureSkipVerify: true, //nolint:gosec // nothing is sent
+	})
 	if err != nil {
 		return "", nil
 	}
 	defer conn.Close()
-	shown := conn.(*tls.Conn).ConnectionState().PeerCertificates[0]
-	if named, id, err := authority.NodeName(shown); err == nil && named == region {
-		return id, authority.Fingerprint(shown)
+	leaf := conn.(*tls.Conn).ConnectionState().PeerCertificates[0]
+	if certRegion, id, err := authority.NodeName(leaf); err == nil && certRegion == region {
+		return id, authority.Fingerprint(leaf)
 	}
 	return "", nil
 }
 
-// ReachJoiner says why the holder of a key does not answer at the address with which it wants to join.
+// VerifyJoinerAddress calls back a joining host and checks that the listener at address has the key with the given
+// fingerprint.
 func (t *Transport) ReachJoiner(ctx context.Context, address string, key []byte) error {
 	conn, err := t.cfg.handshake(ctx, address, t.clientTLS(ProtocolJoin, func(chain []*x509.Certificate) error {
 		if !bytes.Equal(key, authority.Fingerprint(chain[0])) {
@@ -104,18 +114,19 @@ func (t *Transport) ReachJoiner(ctx context.Context, address string, key []byte)
 		return nil
 	}))
 	if err == nil {
-		_ = conn.Close() // the joiner may have been first
+		_ = conn.Close() // the joining host may have closed it first
 	}
 	return err
 }
 
-// Disconnect closes the connections to a node that has moved or was removed. An address that is gone closes none.
+// Disconnect closes the outbound connections to a node that has moved or was removed. Connections to an address that
+// has disappeared would otherwise stay open.
 func (t *Transport) Disconnect(nodeID string) {
 	t.raft.disconnect(nodeID)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if client := t.clients[nodeID]; client != nil {
 		delete(t.clients, nodeID)
-		t.wg.Go(func() { _ = client.Close() }) // it waits until it has said so
+		t.wg.Go(func() { _ = client.Close() }) // Close blocks while it notifies the peer
 	}
 }

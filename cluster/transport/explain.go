@@ -8,46 +8,51 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// failures are what a call may fail with, by a part of the error's
-// text, which is all that gRPC leaves of its cause.
-var failures = []struct{ text, reason, repair string }{
-	{"connection refused", "connection refused", "start that node, or put its listen.cluster address into bootstrap.voters"},
+// knownFailures maps a substring of an error's text to a reason and a remedy. The text is all that gRPC preserves of
+// the cause. The first match wins.
+var knownFailures = []struct{ text, reason, repair string }{
+	{"connection refused", "connection refused",
+		"start that node, or put its listen.cluster address into bootstrap.voters"},
 	{"no such host", "no such host", "correct its host name in bootstrap.voters, or the name service"},
 	{"no route to host", "no route to host", "check its address in bootstrap.voters, the network and the firewall"},
-	{"network is unreachable", "network is unreachable", "check its address in bootstrap.voters and this machine's routes"},
-	{"unknown authority", "bad certificate: signed by another CA", "give both nodes certificates of the same CA, and its ca.crt as listen.cluster.tls.ca"},
+	{"network is unreachable", "network is unreachable",
+		"check its address in bootstrap.voters and this machine's routes"},
+	{"unknown authority", "bad certificate: signed by another CA",
+		"give both nodes certificates of the same CA, and its ca.crt as listen.cluster.tls.ca"},
 	{"expired", "bad certificate: expired or not yet valid", "renew the certificate, or set the clocks"},
 	{"certificate", "bad certificate", "bad certificate: is its CA the same?"},
-	{"handshake", "the TLS handshake fails", "check that its address in bootstrap.voters is its listen.cluster, not another listener"},
-	{"first record does not look like", "no TLS there", "check that its address in bootstrap.voters is its listen.cluster, not another listener"},
+	{"handshake", "the TLS handshake fails",
+		"check that its address in bootstrap.voters is its listen.cluster, not another listener"},
+	{"first record does not look like", "no TLS there",
+		"check that its address in bootstrap.voters is its listen.cluster, not another listener"},
 	{"timeout", "no answer", "check its address in bootstrap.voters, the network and the firewall"},
 }
 
-const sameVoters = "make bootstrap.voters the same on every node"
+const sameVotersAdvice = "make bootstrap.voters the same on every node"
 
-// Explain names the cause of a failed call, the same text while the cause
-// is the same, and what to do about it while a region is formed.
+// Explain turns the error of an internode call into a short reason, which is stable for a given cause, and a remedy
+// that applies while a region is being bootstrapped.
 func Explain(err error) (reason, repair string) {
 	text := status.Convert(err).Message()
-	// Ours, and complete: the peer's certificate names somebody else.
+	// This is our own ErrPeer message, which already says it all: the peer's certificate names another node.
 	if _, other, ok := strings.Cut(text, "transport: peer refused: node "); ok {
 		other = strings.ReplaceAll(strings.TrimSuffix(other, `"`), `\"`, `"`)
 		return "node " + other, "check the addresses in bootstrap.voters: another node is behind this one"
 	}
-	for _, f := range failures {
+	for _, f := range knownFailures {
 		if strings.Contains(text, f.text) {
 			return f.reason, f.repair
 		}
 	}
 	if status.Code(err) == codes.PermissionDenied {
-		return text, sameVoters
+		return text, sameVotersAdvice
 	}
 	if status.Code(err) == codes.DeadlineExceeded {
 		return "no answer", "check its address in bootstrap.voters, the network and the firewall"
 	}
-	var own interface{ GRPCStatus() *status.Status }
-	if !errors.As(err, &own) {
-		return text, sameVoters
+	var statusErr interface{ GRPCStatus() *status.Status }
+	if !errors.As(err, &statusErr) {
+		return text, sameVotersAdvice
 	}
 	return text, "look into that node's log"
 }

@@ -12,45 +12,53 @@ import (
 	"meridian/cluster/authority"
 )
 
-// serverTLS is the configuration of one connection that comes in; it sets peer to the node that has proven itself.
+// serverTLS returns the TLS configuration for one inbound connection. The handshake stores the id of the authenticated
+// node in *peer, except on a join connection.
 func (t *Transport) serverTLS(peer *string) *tls.Config {
 	protocols := []string{ProtocolRaft, ProtocolRPC}
 	if t.cfg.Join != nil {
 		protocols = append(protocols, ProtocolJoin)
 	}
 	return &tls.Config{
-		MinVersion: tls.VersionTLS13, NextProtos: protocols, ClientAuth: tls.RequireAnyClientCert, GetCertificate: t.show,
+		MinVersion:     tls.VersionTLS13,
+		NextProtos:     protocols,
+		ClientAuth:     tls.RequireAnyClientCert,
+		GetCertificate: t.serverCertificate,
 		VerifyConnection: func(state tls.ConnectionState) (err error) {
-			if state.NegotiatedProtocol != ProtocolJoin { // a joiner has its token instead
+			if state.NegotiatedProtocol != ProtocolJoin { // a joining host authenticates with its token
 				*peer, err = t.Identify(state.PeerCertificates, x509.ExtKeyUsageClientAuth)
 			}
 			return err
 		},
-		SessionTicketsDisabled: true, // every connection is judged anew
+		SessionTicketsDisabled: true, // every connection is verified in full
 	}
 }
 
-// show returns the node's certificate, to a joiner with the CAs: it knows only a fingerprint.
-func (t *Transport) show(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-	own, err := t.credentials.certificate()
+// serverCertificate returns the node's certificate. For a joining host it appends the trusted CAs, because that host
+// knows only the CA's fingerprint.
+func (t *Transport) serverCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+	cert, err := t.credentials.certificate()
 	if err != nil || !slices.Contains(hello.SupportedProtos, ProtocolJoin) {
-		return own, err
+		return cert, err
 	}
-	whole := *own
+	withRoots := *cert
 	for _, root := range t.Authorities() {
-		whole.Certificate = append(slices.Clip(whole.Certificate), root.Raw)
+		withRoots.Certificate = append(slices.Clip(withRoots.Certificate), root.Raw)
 	}
-	return &whole, nil
+	return &withRoots, nil
 }
 
-// clientTLS leaves it to verify who answers, because a node is not known by the host name that was dialled.
+// clientTLS returns the TLS configuration for an outbound connection. verify replaces the standard verification,
+// because a node is identified by its certificate URI and not by the host name that was dialed.
 func (t *Transport) clientTLS(protocol string, verify func([]*x509.Certificate) error) *tls.Config {
 	return &tls.Config{
-		MinVersion:           tls.VersionTLS13,
-		NextProtos:           []string{protocol},
-		ServerName:           t.identityName(),
-		InsecureSkipVerify:   true, //nolint:gosec // VerifyConnection below does it
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return t.credentials.certificate() },
+		MinVersion:         tls.VersionTLS13,
+		NextProtos:         []string{protocol},
+		ServerName:         t.identityName(),
+		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection below does it
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			return t.credentials.certificate()
+		},
 		VerifyConnection: func(state tls.ConnectionState) error {
 			if err := verify(state.PeerCertificates); err != nil || state.NegotiatedProtocol == protocol {
 				return err
@@ -60,7 +68,8 @@ func (t *Transport) clientTLS(protocol string, verify func([]*x509.Certificate) 
 	}
 }
 
-// identityName is the Identity as a caller names it, in the place of a host's name. The first release names none, and looks at none.
+// identityName encodes Config.Identity for the TLS server name (SNI), where a client sends it instead of a host name.
+// The first release neither sends nor checks it.
 func (t *Transport) identityName() string {
 	if t.cfg.Identity == nil {
 		return ""
@@ -68,13 +77,15 @@ func (t *Transport) identityName() string {
 	return base32.HexEncoding.WithPadding(base32.NoPadding).EncodeToString(t.cfg.Identity())
 }
 
-func (t *Transport) foreign(named string) bool {
-	own := t.identityName()
-	return named != "" && own != "" && named != own
+// isForeignIdentity reports whether a client's identity and the local one are both known and differ.
+func (t *Transport) isForeignIdentity(claimed string) bool {
+	local := t.identityName()
+	return claimed != "" && local != "" && claimed != local
 }
 
-// expect verifies a node; any of the region, if nodeID is empty.
-func (t *Transport) expect(nodeID string) func([]*x509.Certificate) error {
+// nodeVerifier returns a function that accepts only the certificate of nodeID, or that of any node of the region if
+// nodeID is empty.
+func (t *Transport) nodeVerifier(nodeID string) func([]*x509.Certificate) error {
 	return func(chain []*x509.Certificate) error {
 		id, err := t.Identify(chain, x509.ExtKeyUsageServerAuth)
 		if err == nil && nodeID != "" && id != nodeID {
@@ -84,20 +95,22 @@ func (t *Transport) expect(nodeID string) func([]*x509.Certificate) error {
 	}
 }
 
-// Identify returns the node of this region whose certificates these are. Where the region has a key for it, that counts alone: a
-// node that was off while its certificate ended, or while the authority was exchanged, can only renew it once it is in.
+// Identify authenticates a certificate chain and returns the id of its node, which must belong to this region.
+//
+// If the region has pinned a key for the node, only that key is checked, and neither the issuer nor the dates. A node
+// that was down while its certificate expired or the CA was rotated must be able to connect in order to renew it.
 func (t *Transport) Identify(chain []*x509.Certificate, usage x509.ExtKeyUsage) (string, error) {
 	region, id, err := authority.NodeName(chain[0])
-	switch known := t.credentials.key(id); {
+	switch known := t.credentials.pinnedKey(id); {
 	case err != nil:
 	case region != t.cfg.Region:
 		err = fmt.Errorf("node %q belongs to region %q, this is %q", id, region, t.cfg.Region)
 	case known == nil:
-		_, err = verify(chain, t.Authorities(), usage)
+		_, err = verifyChain(chain, t.Authorities(), usage)
 	case !bytes.Equal(known, authority.Fingerprint(chain[0])):
 		err = fmt.Errorf("node %q shows another key than the region has for it", id)
 	case time.Now().After(chain[0].NotAfter):
-		t.complain("the certificate of "+id+" has run out; it is let in by its key, and renews it", "peer", id)
+		t.logWarning("the certificate of "+id+" has run out; it is let in by its key, and renews it", "peer", id)
 	}
 	if err != nil {
 		return "", fmt.Errorf("%w: %w", ErrPeer, err)
@@ -105,10 +118,12 @@ func (t *Transport) Identify(chain []*x509.Certificate, usage x509.ExtKeyUsage) 
 	return id, nil
 }
 
-// verify returns the root that vouches for a chain now.
-func verify(chain, roots []*x509.Certificate, usage x509.ExtKeyUsage) (*x509.Certificate, error) {
+// verifyChain verifies chain at the current time and returns the root that it leads to.
+func verifyChain(chain, roots []*x509.Certificate, usage x509.ExtKeyUsage) (*x509.Certificate, error) {
 	paths, err := chain[0].Verify(x509.VerifyOptions{
-		Roots: authority.Pool(roots...), Intermediates: authority.Pool(chain[1:]...), KeyUsages: []x509.ExtKeyUsage{usage},
+		Roots:         authority.Pool(roots...),
+		Intermediates: authority.Pool(chain[1:]...),
+		KeyUsages:     []x509.ExtKeyUsage{usage},
 	})
 	if err != nil {
 		return nil, err

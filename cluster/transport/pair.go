@@ -11,7 +11,8 @@ import (
 	"meridian/store/textfile"
 )
 
-// LoadPair reads a certificate and its key, and says what to do about files that other servers take.
+// LoadPair is like [tls.LoadX509KeyPair], but explains how to fix two kinds of files that other servers accept: an
+// encrypted key, and a chain that does not begin with the leaf.
 func LoadPair(certFile, keyFile string) (tls.Certificate, error) {
 	chain, certErr := textfile.ReadFile(certFile, bounded.Settings)
 	key, keyErr := textfile.ReadFile(keyFile, bounded.Settings)
@@ -23,16 +24,18 @@ func LoadPair(certFile, keyFile string) (tls.Certificate, error) {
 	switch {
 	case err == nil:
 	case hasPassword(key):
-		err = fmt.Errorf("%s has a password, which Meridian does not ask for: openssl pkey -in %s -out FILE writes it without one", keyFile, keyFile)
-	case ownIsLater(chain, key):
-		err = fmt.Errorf("%s begins with the certificate of an authority: the one of this key comes first, then those that signed it", certFile)
+		err = fmt.Errorf("%s has a password, which Meridian does not ask for: "+
+			"openssl pkey -in %s -out FILE writes it without one", keyFile, keyFile)
+	case isLeafMisplaced(chain, key):
+		err = fmt.Errorf("%s begins with the certificate of an authority: "+
+			"the one of this key comes first, then those that signed it", certFile)
 	default:
 		err = fmt.Errorf("%s and %s: %w", certFile, keyFile, err)
 	}
 	return pair, err
 }
 
-// hasPassword says that a private key is encrypted, in either form of PEM.
+// hasPassword reports whether PEM text contains an encrypted private key, in PKCS #8 or the legacy format.
 func hasPassword(text []byte) bool {
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type == "ENCRYPTED PRIVATE KEY" || strings.Contains(block.Headers["Proc-Type"], "ENCRYPTED") {
@@ -42,8 +45,8 @@ func hasPassword(text []byte) bool {
 	return false
 }
 
-// ownIsLater says that the certificate of a key is in a chain, and not the first.
-func ownIsLater(chain, key []byte) bool {
+// isLeafMisplaced reports whether the certificate that matches key is in chain at a position other than the first.
+func isLeafMisplaced(chain, key []byte) bool {
 	_, rest := pem.Decode(chain)
 	for block, rest := pem.Decode(rest); block != nil; block, rest = pem.Decode(rest) {
 		if _, err := tls.X509KeyPair(pem.EncodeToMemory(block), key); err == nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// ErrUnreachable marks a stream that could not be opened: nothing was sent.
+// ErrUnreachable means that a Raft stream could not be opened, so nothing was sent.
 var ErrUnreachable = errors.New("transport: node cannot be reached")
 
 var errNotReady = errors.New("transport: Raft does not take streams yet")
@@ -49,7 +49,7 @@ func (l *RaftLayer) Accept() (net.Conn, error) {
 	}
 }
 
-// Dial opens a stream to the node at address. Error: ErrUnreachable.
+// Dial opens a stream to the node with the given Raft address. A failure to connect wraps ErrUnreachable.
 func (l *RaftLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
@@ -57,25 +57,25 @@ func (l *RaftLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net
 	if l.transport.cfg.PeerID != nil {
 		nodeID, _ = l.transport.cfg.PeerID(string(address))
 	}
-	if err := l.transport.member(nodeID); err != nil {
+	if err := l.transport.checkMember(nodeID); err != nil {
 		return nil, err
 	}
 	if l.transport.cfg.Locate != nil {
-		address = "" // it only names the node
+		address = "" // the Raft address only identifies the node, so let dial look up where it is
 	}
 	conn, err := l.transport.dial(ctx, string(address), nodeID, ProtocolRaft)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnreachable, err)
 	}
-	return l.keep(conn, nodeID)
+	return l.register(conn, nodeID)
 }
 
 // Addr returns the node's address in Raft's configuration.
 func (l *RaftLayer) Addr() net.Addr {
-	return advertised(cmp.Or(l.transport.cfg.Label, l.transport.cfg.Advertise))
+	return advertisedAddr(cmp.Or(l.transport.cfg.Label, l.transport.cfg.Advertise))
 }
 
-// Close ends the layer and all its streams; the listener stays.
+// Close closes the layer and all its streams. The transport's listener stays open.
 func (l *RaftLayer) Close() error {
 	l.mu.Lock()
 	conns := l.conns
@@ -90,38 +90,40 @@ func (l *RaftLayer) Close() error {
 	return nil
 }
 
-// disconnect breaks the streams to a node; Raft closes them when it finds that.
+// disconnect breaks the outbound streams to a node. Raft closes them when it sees the error.
 func (l *RaftLayer) disconnect(nodeID string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for conn := range l.conns {
-		if conn.to == nodeID {
-			_ = conn.Conn.(*standing).raw.Close()
+		if conn.dialedNodeID == nodeID {
+			_ = conn.Conn.(*trackedConn).raw.Close()
 		}
 	}
 }
 
+// deliver queues an inbound stream of a member for Accept. It does not block.
 func (l *RaftLayer) deliver(peer *peerConn) error {
-	if err := l.transport.member(peer.nodeID); err != nil {
+	if err := l.transport.checkMember(peer.nodeID); err != nil {
 		return err
 	}
-	conn, err := l.keep(peer, "")
+	conn, err := l.register(peer, "")
 	if err != nil {
 		return err
 	}
-	conn.awaited.Store(true)
+	conn.awaitingFirstRead.Store(true)
 	_ = conn.SetReadDeadline(time.Now().Add(firstFrameTimeout))
 	select {
 	case l.accepted <- conn:
 		return nil
-	default: // Raft does not run yet, or is far behind: the peer dials again
+	default: // Raft has not started or is far behind; the peer will redial
 		_ = conn.Close()
 		return errNotReady
 	}
 }
 
-func (l *RaftLayer) keep(raw net.Conn, to string) (*raftConn, error) {
-	conn := &raftConn{Conn: raw, layer: l, to: to}
+// register adds a stream to those that Close closes. If the layer is already closed, it closes the stream and fails.
+func (l *RaftLayer) register(raw net.Conn, dialedNodeID string) (*raftConn, error) {
+	conn := &raftConn{Conn: raw, layer: l, dialedNodeID: dialedNodeID}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.conns == nil {
@@ -132,14 +134,14 @@ func (l *RaftLayer) keep(raw net.Conn, to string) (*raftConn, error) {
 	return conn, nil
 }
 
-func (l *RaftLayer) forget(conn *raftConn) {
+func (l *RaftLayer) unregister(conn *raftConn) {
 	l.mu.Lock()
 	delete(l.conns, conn)
 	l.mu.Unlock()
 }
 
-// advertised is an address as text: it need not resolve here.
-type advertised string
+// advertisedAddr is a net.Addr that is only a string, so it does not have to resolve on this host.
+type advertisedAddr string
 
-func (advertised) Network() string  { return "tcp" }
-func (a advertised) String() string { return string(a) }
+func (advertisedAddr) Network() string  { return "tcp" }
+func (a advertisedAddr) String() string { return string(a) }

@@ -15,27 +15,29 @@ import (
 	"google.golang.org/grpc/stats"
 )
 
-// MaxMessage bounds an internode message, in bytes; a caller may allow a larger
-// answer. The largest is a call that forwards many commands; one of them has some
-// 100 KiB with all its tags and policies.
+// MaxMessage bounds an internode message, in bytes. A caller may allow a larger response. The largest message is a
+// batch of forwarded commands, each of up to about 100 KiB with all its tags and policies.
 const MaxMessage = 1 << 20
 
 func newServer(t *Transport) *grpc.Server {
 	return grpc.NewServer(
-		grpc.Creds(&handshaken{}),
-		grpc.UnaryInterceptor(t.unary),
-		grpc.StreamInterceptor(t.stream),
+		grpc.Creds(&preAuthenticated{}),
+		grpc.UnaryInterceptor(t.interceptUnary),
+		grpc.StreamInterceptor(t.interceptStream),
 		grpc.MaxRecvMsgSize(MaxMessage),
 		grpc.MaxConcurrentStreams(4096),
 		grpc.ConnectionTimeout(handshakeTimeout),
 		grpc.WaitForHandlers(true),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second, PermitWithoutStream: true}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{
+			MinTime:             5 * time.Second,
+			PermitWithoutStream: true,
+		}),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: 15 * time.Second, Timeout: 5 * time.Second}),
 	)
 }
 
-// Client returns the connection for calls to one node. It is shared, connects
-// when first used, connects again after a failure, and is closed by Close.
+// Client returns the shared gRPC connection to a node. It connects on first use, reconnects after a failure, and is
+// closed by Close.
 func (t *Transport) Client(nodeID string) (*grpc.ClientConn, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -53,19 +55,29 @@ func (t *Transport) Client(nodeID string) (*grpc.ClientConn, error) {
 	return conn, nil
 }
 
-// Connect is Client for a connection that is the caller's alone, who closes it. With an address it goes there and nowhere else.
+// Connect is like Client, but returns a new connection that the caller must close. If address is not empty, only that
+// address is dialed.
 func (t *Transport) Connect(nodeID, address string) (*grpc.ClientConn, error) {
 	return grpc.NewClient("passthrough:///"+nodeID,
-		grpc.WithTransportCredentials(&handshaken{nodeID: nodeID}),
+		grpc.WithTransportCredentials(&preAuthenticated{nodeID: nodeID}),
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
 			return t.dial(ctx, address, nodeID, ProtocolRPC)
 		}),
 		// A peer that restarts must be found again within a fraction of an election.
 		grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff:           backoff.Config{BaseDelay: 25 * time.Millisecond, Multiplier: 1.5, Jitter: 0.2, MaxDelay: 500 * time.Millisecond},
+			Backoff: backoff.Config{
+				BaseDelay:  25 * time.Millisecond,
+				Multiplier: 1.5,
+				Jitter:     0.2,
+				MaxDelay:   500 * time.Millisecond,
+			},
 			MinConnectTimeout: 2 * time.Second,
 		}),
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second, PermitWithoutStream: true}),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{
+			Time:                10 * time.Second,
+			Timeout:             5 * time.Second,
+			PermitWithoutStream: true,
+		}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(MaxMessage)),
 		grpc.WithStatsHandler(sendWatcher{}),
 		grpc.WithDisableServiceConfig(),
@@ -73,23 +85,23 @@ func (t *Transport) Connect(nodeID, address string) (*grpc.ClientConn, error) {
 	)
 }
 
-// Sent tells whether a call left this node. A call that failed before is known
-// not to have reached the other side.
-type Sent struct{ left atomic.Bool }
+// SendTracker records whether an RPC was handed to a connection. An RPC that failed before that has certainly not
+// reached the peer.
+type SendTracker struct{ sent atomic.Bool }
 
-type sentKey struct{}
+type sendTrackerKey struct{}
 
-// WatchSend returns a context for one call and the record of its departure.
-func WatchSend(ctx context.Context) (context.Context, *Sent) {
-	s := new(Sent)
-	return context.WithValue(ctx, sentKey{}, s), s
+// TrackSend returns a context for one RPC and the tracker for that RPC.
+func WatchSend(ctx context.Context) (context.Context, *SendTracker) {
+	s := new(SendTracker)
+	return context.WithValue(ctx, sendTrackerKey{}, s), s
 }
 
-// Left reports whether any part of the call may have reached the wire.
-func (s *Sent) Left() bool { return s.left.Load() }
+// MaybeSent reports whether any part of the RPC may have reached the network.
+func (s *SendTracker) Left() bool { return s.sent.Load() }
 
-// sendWatcher marks the Sent of a call when its header is handed to the
-// connection, which happens before the message is.
+// sendWatcher is a gRPC stats handler that sets an RPC's SendTracker when its header is handed to the connection, which
+// happens before the message is sent.
 type sendWatcher struct{}
 
 func (sendWatcher) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
@@ -100,13 +112,13 @@ func (sendWatcher) HandleConn(context.Context, stats.ConnStats) {}
 func (sendWatcher) HandleRPC(ctx context.Context, event stats.RPCStats) {
 	switch event.(type) {
 	case *stats.OutHeader, *stats.OutPayload:
-		if s, ok := ctx.Value(sentKey{}).(*Sent); ok {
-			s.left.Store(true)
+		if s, ok := ctx.Value(sendTrackerKey{}).(*SendTracker); ok {
+			s.sent.Store(true)
 		}
 	}
 }
 
-// rpcListener gives gRPC the connections that were admitted for it.
+// rpcListener is the net.Listener through which the gRPC server receives authenticated connections.
 type rpcListener struct {
 	address net.Addr
 	conns   chan *peerConn
@@ -143,7 +155,7 @@ func (l *rpcListener) Close() error {
 
 func (l *rpcListener) Addr() net.Addr { return l.address }
 
-// authInfo carries the peer's name into a call.
+// authInfo carries the authenticated peer of a connection to its RPCs.
 type authInfo struct {
 	grpccredentials.CommonAuthInfo
 	nodeID  string
@@ -152,22 +164,24 @@ type authInfo struct {
 
 func (authInfo) AuthType() string { return "meridian-mtls" }
 
-// handshaken are gRPC credentials for connections that the transport has
-// authenticated already.
-type handshaken struct{ nodeID string }
+// preAuthenticated implements gRPC transport credentials for connections on which the transport has already completed
+// TLS. It performs no handshake and only passes on the peer's identity.
+type preAuthenticated struct{ nodeID string }
 
-func (h *handshaken) info(nodeID string) authInfo {
+func (h *preAuthenticated) info(nodeID string) authInfo {
 	return authInfo{
 		CommonAuthInfo: grpccredentials.CommonAuthInfo{SecurityLevel: grpccredentials.PrivacyAndIntegrity},
 		nodeID:         nodeID,
 	}
 }
 
-func (h *handshaken) ClientHandshake(_ context.Context, _ string, conn net.Conn) (net.Conn, grpccredentials.AuthInfo, error) {
+func (h *preAuthenticated) ClientHandshake(
+	_ context.Context, _ string, conn net.Conn,
+) (net.Conn, grpccredentials.AuthInfo, error) {
 	return conn, h.info(h.nodeID), nil
 }
 
-func (h *handshaken) ServerHandshake(conn net.Conn) (net.Conn, grpccredentials.AuthInfo, error) {
+func (h *preAuthenticated) ServerHandshake(conn net.Conn) (net.Conn, grpccredentials.AuthInfo, error) {
 	p, ok := conn.(*peerConn)
 	if !ok {
 		return nil, nil, errors.New("transport: connection was not authenticated")
@@ -177,10 +191,12 @@ func (h *handshaken) ServerHandshake(conn net.Conn) (net.Conn, grpccredentials.A
 	return p, info, nil
 }
 
-func (h *handshaken) Info() grpccredentials.ProtocolInfo {
+func (h *preAuthenticated) Info() grpccredentials.ProtocolInfo {
 	return grpccredentials.ProtocolInfo{SecurityProtocol: "tls"}
 }
 
-func (h *handshaken) Clone() grpccredentials.TransportCredentials { return &handshaken{h.nodeID} }
+func (h *preAuthenticated) Clone() grpccredentials.TransportCredentials {
+	return &preAuthenticated{h.nodeID}
+}
 
-func (h *handshaken) OverrideServerName(string) error { return nil }
+func (h *preAuthenticated) OverrideServerName(string) error { return nil }

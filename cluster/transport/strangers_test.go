@@ -45,7 +45,7 @@ func TestHandshakeBytesAreBounded(t *testing.T) {
 		conn := dial()
 		// TLS records that announce a ClientHello of 64 KiB and never complete it.
 		record := "\x16\x03\x01\x00\x04"
-		junk := record + "\x01\x00\xff\xff" + strings.Repeat(record+"junk", handshakeMaxBytes/len(record+"junk"))
+		junk := record + "\x01\x00\xff\xff" + strings.Repeat(record+"junk", maxHandshakeBytes/len(record+"junk"))
 		began := time.Now()
 		_, _ = conn.Write([]byte(junk)) // It fails if the server closes the connection first.
 		if !isClosed(conn) || time.Since(began) >= handshakeTimeout {
@@ -58,7 +58,7 @@ func TestOldestHandshakesAreEvicted(t *testing.T) {
 	simulateServer(t, func(t *testing.T, _ *Transport, dial func() net.Conn) {
 		const excess = 8
 		var conns []net.Conn
-		for range handshakesAtOnce + excess {
+		for range maxConcurrentHandshakes + excess {
 			conns = append(conns, dial())
 		}
 		for i, want := range map[int]bool{0: true, excess: true, len(conns) - 1: false} {
@@ -87,12 +87,12 @@ func TestLimitedConn(t *testing.T) {
 	near, far := net.Pipe()
 	defer near.Close()
 	go func() { _, _ = far.Write(make([]byte, 64)); _ = far.Close() }()
-	c := &limitedConn{Conn: near, left: 10}
+	c := &limitedConn{Conn: near, remaining: 10}
 	n, err := io.ReadFull(c, make([]byte, 20))
-	if n != 10 || !errors.Is(err, errTooMuch) {
+	if n != 10 || !errors.Is(err, errPreAuthLimit) {
 		t.Fatalf("read %d, %v; want 10 and the limit", n, err)
 	}
-	c.lifted = true
+	c.unlimited = true
 	if n, _ := io.ReadFull(c, make([]byte, 20)); n != 20 {
 		t.Fatalf("after lift read %d, want 20", n)
 	}

@@ -25,9 +25,9 @@ const (
 
 // Limits on connections that have not authenticated yet.
 const (
-	handshakeTimeout  = 5 * time.Second
-	handshakeMaxBytes = 64 << 10
-	handshakesAtOnce  = 128 // beyond, the oldest of the address with the most gives way
+	handshakeTimeout        = 5 * time.Second
+	maxHandshakeBytes       = 64 << 10
+	maxConcurrentHandshakes = 128 // above this, the oldest one of the busiest address is evicted
 	// A peer that opened a Raft stream must use it within this time.
 	firstFrameTimeout = 10 * time.Second
 )
@@ -44,44 +44,50 @@ type Config struct {
 	KeyFile  string
 	CAFile   string // the region's CA
 
-	// Via holds the addresses at which nodes are dialled instead of their own, by node id; one that has moved is also tried there.
+	// Via maps node ids to addresses that are dialed instead of the nodes' own. For a node that has moved, the new
+	// address is tried as well.
 	Via map[string]string
 
 	Logger *slog.Logger
 
-	// PeerID tells which node is expected behind an address, so that a stream
-	// to another member is refused. Nil: any member of the region is accepted.
+	// PeerID returns the node that is expected behind a Raft address, so that a stream to another node is rejected. If
+	// it is nil, any node of the region is accepted.
 	PeerID func(address string) (nodeID string, ok bool)
 
-	// Locate returns where a node is, and whether it has moved there. Nil: Raft's addresses are dialled as they are.
+	// Locate returns a node's current address, and whether the node has moved there. If it is nil, Raft addresses are
+	// dialed as they are.
 	Locate func(nodeID string) (address string, moved bool)
 
-	// Key returns the fingerprint of the public key that the region has for a node. Nil, or nil from it: the CA decides.
+	// Key returns the fingerprint of the public key that the region has pinned for a node. If Key is nil or returns
+	// nil, the node's certificate is verified against the CA.
 	Key func(nodeID string) []byte
 
-	// Identity returns the region's cluster id and data epoch. A node that names another may greet, and no more. Nil, or nil from it: not known.
+	// Identity returns the region's cluster id and data epoch. A node that presents a different identity may only call
+	// the start-up handshake. If Identity is nil or returns nil, identities are not compared.
 	Identity func() []byte
 
-	// Join answers a host that wants to join. It has proven nothing, and what it may send is bounded. Nil: none is answered.
+	// Join serves the connection of a host that wants to join. The host is unauthenticated, and the bytes that it may
+	// send are bounded. If Join is nil, the join protocol is not offered.
 	Join func(ctx context.Context, conn *tls.Conn) error
 
-	// Member tells which nodes may open Raft streams, and are dialled. Nil: any of the region.
+	// Member reports whether a node may open Raft streams and may be dialed. If it is nil, every node of the region
+	// may.
 	Member func(nodeID string) bool
 
-	// Admit returns the gRPC status with which a node's call of a method, by its
-	// full name, is refused. Nil: any node of the region may make any call.
+	// Admit authorizes a node's call of a method, given by its full name, and returns a gRPC status error to deny it.
+	// If it is nil, any node of the region may make any call.
 	Admit func(nodeID, method string) error
 
-	// Panicked is told of a panic in a method's handler, which is answered with
-	// an internal error. Nil: the panic ends the process.
+	// Panicked is called when an RPC handler panics, and the RPC then fails with an internal error. If it is nil, the
+	// panic ends the process.
 	Panicked func(error)
 
-	// Seams for tests; nil means package net.
+	// Listen and Dial let tests replace the network. The defaults are those of package net.
 	Listen func(network, address string) (net.Listener, error)
 	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// Validate reports every mistake in c at once.
+// Validate returns an error that lists every invalid setting in c.
 func (c *Config) Validate() error {
 	var errs []error
 	for _, f := range []struct{ name, value string }{
@@ -116,22 +122,22 @@ type Transport struct {
 	raft        *RaftLayer
 	rpc         *rpcListener
 	handshakes  share.Pool
-	complaints  *rate.Limiter
+	logLimiter  *rate.Limiter
 
-	running context.Context // until Close
+	running context.Context // cancelled by Close
 	stop    context.CancelFunc
 	wg      sync.WaitGroup
 	once    sync.Once
 
-	standing sync.Map // of *standing
+	tracked sync.Map // the keys are *trackedConn
 
 	mu      sync.Mutex
 	closed  bool
 	clients map[string]*grpc.ClientConn
 }
 
-// Open reads the certificates and starts to listen. Nothing is accepted before
-// Start, so that services can be registered on Server first.
+// Open loads the certificates and starts listening. No connection is accepted before Start, so that services can be
+// registered on Server first.
 func Open(cfg Config) (*Transport, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -160,14 +166,16 @@ func Open(cfg Config) (*Transport, error) {
 func newTransport(cfg Config) (*Transport, error) {
 	creds, err := loadCredentials(&cfg)
 	return &Transport{
-		cfg: cfg, credentials: creds,
-		handshakes: share.Pool{Size: handshakesAtOnce},
-		complaints: rate.NewLimiter(rate.Every(time.Second), 5),
-		clients:    make(map[string]*grpc.ClientConn),
+		cfg:         cfg,
+		credentials: creds,
+		handshakes:  share.Pool{Size: maxConcurrentHandshakes},
+		logLimiter:  rate.NewLimiter(rate.Every(time.Second), 5),
+		clients:     make(map[string]*grpc.ClientConn),
 	}, err
 }
 
-// Caller returns Connect for a node that does not run.
+// NewConnector returns a function like [Transport.Connect] without opening a listener. It lets a command call peers
+// with the credentials of a stopped node.
 func Caller(cfg Config) (connect func(nodeID, address string) (*grpc.ClientConn, error), err error) {
 	t, err := newTransport(cfg)
 	return t.Connect, err
@@ -185,14 +193,14 @@ func (t *Transport) Addr() net.Addr { return t.listener.Addr() }
 // Start accepts connections until Close.
 func (t *Transport) Start() {
 	t.wg.Go(func() { _ = t.server.Serve(t.rpc) })
-	t.wg.Go(t.accept)
+	t.wg.Go(t.acceptLoop)
 }
 
 // Close stops listening, closes every connection, in both directions and also
 // those in use, and waits for the goroutines of the transport.
 func (t *Transport) Close() error {
 	t.once.Do(func() {
-		t.stop() // ends handshakes, too
+		t.stop() // also cancels handshakes
 		_ = t.listener.Close()
 		t.mu.Lock()
 		t.closed = true
@@ -210,7 +218,9 @@ func (t *Transport) Close() error {
 	return nil
 }
 
-func (t *Transport) accept() {
+// acceptLoop accepts connections until Close, and authenticates each in its own goroutine. The slots for
+// unauthenticated connections are shared fairly among remote addresses.
+func (t *Transport) acceptLoop() {
 	const pause = 50 * time.Millisecond // after a failure such as too many open files
 	for {
 		conn, err := t.listener.Accept()
@@ -219,33 +229,33 @@ func (t *Transport) accept() {
 			case <-t.running.Done():
 				return
 			case <-time.After(pause):
-				t.complain("accepting failed", "error", err)
+				t.logWarning("accepting failed", "error", err)
 				continue
 			}
 		}
-		place := new(share.Claim)
-		if !t.handshakes.Hold(place, share.Address(conn.RemoteAddr()), 1, func() { _ = conn.Close() }) {
+		slot := new(share.Claim)
+		if !t.handshakes.Hold(slot, share.Address(conn.RemoteAddr()), 1, func() { _ = conn.Close() }) {
 			_ = conn.Close()
-			t.complain("too many connections wait to authenticate", "remote", conn.RemoteAddr())
+			t.logWarning("too many connections wait to authenticate", "remote", conn.RemoteAddr())
 			continue
 		}
 		t.wg.Go(func() {
-			defer t.handshakes.Release(place)
-			if err := t.admit(conn); err != nil {
+			defer t.handshakes.Release(slot)
+			if err := t.authenticate(conn); err != nil {
 				_ = conn.Close()
-				host, reason := refusal(conn, err)
-				t.complain(fmt.Sprintf("refused the connection of %s: %s", host, reason), "remote", host)
+				host, reason := describeRejection(conn, err)
+				t.logWarning(fmt.Sprintf("refused the connection of %s: %s", host, reason), "remote", host)
 			}
 		})
 	}
 }
 
-// refusal names the host, and the reason without ports: the same text for the
-// same cause, so that a log can hold back its repetitions.
-func refusal(conn net.Conn, err error) (host, reason string) {
+// describeRejection returns the remote host and the reason for rejecting its connection, both without ports. The text
+// is thus the same for the same cause, which lets the logger suppress repeats.
+func describeRejection(conn net.Conn, err error) (host, reason string) {
 	host = conn.RemoteAddr().String()
-	if only, _, split := net.SplitHostPort(host); split == nil {
-		host = only
+	if withoutPort, _, splitErr := net.SplitHostPort(host); splitErr == nil {
+		host = withoutPort
 	}
 	if cause, ok := errors.AsType[*net.OpError](err); ok {
 		return host, cause.Err.Error()
@@ -253,9 +263,9 @@ func refusal(conn net.Conn, err error) (host, reason string) {
 	return host, err.Error()
 }
 
-// admit authenticates one connection and hands it to its protocol.
-func (t *Transport) admit(raw net.Conn) error {
-	limited := &limitedConn{Conn: raw, left: handshakeMaxBytes}
+// authenticate performs the TLS handshake on an inbound connection and hands the connection to its protocol.
+func (t *Transport) authenticate(raw net.Conn) error {
+	limited := &limitedConn{Conn: raw, remaining: maxHandshakeBytes}
 	var id string
 	conn := tls.Server(limited, t.serverTLS(&id))
 	ctx, cancel := context.WithTimeout(t.running, handshakeTimeout)
@@ -267,11 +277,12 @@ func (t *Transport) admit(raw net.Conn) error {
 	if state.NegotiatedProtocol == ProtocolJoin {
 		return t.serveJoin(conn)
 	}
-	limited.lifted = true
+	limited.unlimited = true
 	tracked := t.track(conn, id)
-	err := t.deliver(&peerConn{Conn: tracked, nodeID: id, foreign: t.foreign(state.ServerName)}, state.NegotiatedProtocol)
+	peer := &peerConn{Conn: tracked, nodeID: id, foreign: t.isForeignIdentity(state.ServerName)}
+	err := t.deliver(peer, state.NegotiatedProtocol)
 	if err != nil {
-		t.standing.Delete(tracked)
+		t.tracked.Delete(tracked)
 	}
 	return err
 }
@@ -280,7 +291,7 @@ func (t *Transport) deliver(peer *peerConn, protocol string) error {
 	switch protocol {
 	case ProtocolRaft:
 		if peer.foreign {
-			return fmt.Errorf("%w: %s %s", ErrPeer, peer.nodeID, isForeign)
+			return fmt.Errorf("%w: %s %s", ErrPeer, peer.nodeID, foreignReason)
 		}
 		return t.raft.deliver(peer)
 	case ProtocolRPC:
@@ -289,6 +300,7 @@ func (t *Transport) deliver(peer *peerConn, protocol string) error {
 	return fmt.Errorf("protocol %q is not served here", protocol)
 }
 
+// serveJoin passes a join connection to Config.Join with a read deadline, and closes it afterwards or on Close.
 func (t *Transport) serveJoin(conn *tls.Conn) error {
 	defer conn.Close()
 	defer context.AfterFunc(t.running, func() { _ = conn.NetConn().Close() })()
@@ -298,9 +310,9 @@ func (t *Transport) serveJoin(conn *tls.Conn) error {
 	return t.cfg.Join(t.running, conn)
 }
 
-// complain logs at a bounded rate: whoever reaches the port can cause these.
-func (t *Transport) complain(message string, args ...any) {
-	if t.cfg.Logger != nil && t.complaints.Allow() {
+// logWarning logs at a bounded rate, because any host that can reach the port can trigger these messages.
+func (t *Transport) logWarning(message string, args ...any) {
+	if t.cfg.Logger != nil && t.logLimiter.Allow() {
 		t.cfg.Logger.Warn("cluster listener: "+message, args...)
 	}
 }

@@ -203,7 +203,7 @@ func TestPeersAreRefused(t *testing.T) {
 	foreign := newTestCA(t, "r2")
 	// A certificate of the right CA which names another region.
 	misissued := newTestCA(t, "r1")
-	misissued.ca = &CA{"r9", ca.ca.authority}
+	misissued.ca = &CA{"r9", ca.ca.issuer}
 
 	for _, test := range []struct {
 		name string
@@ -249,7 +249,7 @@ func TestPeersAreRefused(t *testing.T) {
 		"TLS 1.2":          func(c *tls.Config) { c.MinVersion, c.MaxVersion = tls.VersionTLS12, tls.VersionTLS12 },
 	} {
 		t.Run(name, func(t *testing.T) {
-			cfg := member.clientTLS(ProtocolRPC, member.expect(""))
+			cfg := member.clientTLS(ProtocolRPC, member.nodeVerifier(""))
 			cfg.VerifyConnection = nil
 			adapt(cfg)
 			conn, err := tls.Dial("tcp", address, cfg)

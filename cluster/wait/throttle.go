@@ -7,9 +7,10 @@ import (
 )
 
 const (
-	restRatio = 4
-	// maxRest bounds the rests of a MiB, so that a disk or a network that is slow for another reason does not make a copy endless.
-	maxRest = 200 * time.Millisecond
+	// pauseRatio is the length of a pause as a multiple of the time that the preceding burst took.
+	pauseRatio = 4
+	// maxPausePerMiB bounds the pauses, so that a disk or network that is already slow does not make a copy endless.
+	maxPausePerMiB = 200 * time.Millisecond
 )
 
 type throttledWriter struct {
@@ -18,14 +19,15 @@ type throttledWriter struct {
 	burst int
 	idle  func() bool
 
-	written int // since the last rest
-	began   time.Time
+	written    int // bytes since the last pause
+	burstStart time.Time
 }
 
-// Throttle returns a writer that rests after each burst of bytes, for a multiple of the time that they took, unless idle says that
-// nobody is served: calls have most of a core and of the disk for themselves. It fails once ctx has ended.
+// Throttle returns a writer that pauses after every burst bytes, for a multiple of the time that they took. A
+// background copy thus leaves most of a core and of the disk to requests. It does not pause while idle returns true.
+// Once ctx is cancelled, the write that completes a burst fails.
 func Throttle(ctx context.Context, w io.Writer, burst int, idle func() bool) io.Writer {
-	return &throttledWriter{ctx: ctx, w: w, burst: burst, idle: idle, began: time.Now()}
+	return &throttledWriter{ctx: ctx, w: w, burst: burst, idle: idle, burstStart: time.Now()}
 }
 
 func (t *throttledWriter) Write(b []byte) (int, error) {
@@ -36,8 +38,9 @@ func (t *throttledWriter) Write(b []byte) (int, error) {
 	}
 	t.written = 0
 	if !t.idle() {
-		_ = Sleep(t.ctx, min(restRatio*time.Since(t.began), maxRest*time.Duration(t.burst)>>20), nil) // its error is returned below
+		pause := min(pauseRatio*time.Since(t.burstStart), maxPausePerMiB*time.Duration(t.burst)>>20)
+		_ = Sleep(t.ctx, pause, nil) // the context's error is returned below
 	}
-	t.began = time.Now()
+	t.burstStart = time.Now()
 	return n, t.ctx.Err()
 }

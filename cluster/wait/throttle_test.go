@@ -19,7 +19,7 @@ func TestThrottledWriterRestsForAMultipleOfItsWork(t *testing.T) {
 	}{
 		{20 * time.Millisecond, false, 100 * time.Millisecond},
 		{20 * time.Millisecond, true, 20 * time.Millisecond},
-		{time.Second, false, time.Second + maxRest},
+		{time.Second, false, time.Second + maxPausePerMiB},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			slow := writerFunc(func(b []byte) (int, error) { time.Sleep(tc.work); return len(b), nil })

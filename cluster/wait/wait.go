@@ -1,14 +1,16 @@
-// Package wait has the ways to wait: for a moment, for whoever signals, with growing pauses, and for calls that may never return.
+// Package wait has small helpers for waiting: cancellable sleep, wake-up signals, exponential backoff, write
+// throttling, and timeouts for calls that may never return.
 package wait
 
 import (
 	"context"
 	mathrand "math/rand/v2"
 	"time"
+
+	"github.com/cenkalti/backoff/v5"
 )
 
-// Sleep waits for a moment, or until something is signalled. It returns the error of
-// ctx, with which it ends.
+// Sleep waits until d has passed, early is signaled or ctx is cancelled, and returns ctx.Err(). early may be nil.
 func Sleep(ctx context.Context, d time.Duration, early <-chan struct{}) error {
 	select {
 	case <-time.After(d):
@@ -18,35 +20,36 @@ func Sleep(ctx context.Context, d time.Duration, early <-chan struct{}) error {
 	return ctx.Err()
 }
 
-// Backoff waits longer after each failure, with jitter. Its waits return false when
-// ctx ends.
+// Backoff is an exponential backoff for retry loops. The first wait is Min, and each further wait doubles up to Max.
+// Every wait has a jitter of ±25%. Create it as a struct literal; it is not safe for concurrent use.
 type Backoff struct {
 	Least, Most time.Duration
-	next        time.Duration
+	intervals   backoff.ExponentialBackOff
 }
 
-// Wait waits once more.
+// Wait sleeps for the next interval. It returns false if ctx is cancelled.
 func (b *Backoff) Wait(ctx context.Context) bool { return b.WaitOr(ctx, nil) }
 
-// WaitOr is Wait, and ends early when something is signalled.
+// WaitOr is like Wait, but also returns when early is signaled.
 func (b *Backoff) WaitOr(ctx context.Context, early <-chan struct{}) bool {
-	if b.next == 0 {
-		b.next = b.Least
-	}
-	d := Jitter(b.next)
-	b.next = min(2*b.next, b.Most)
-	return Sleep(ctx, d, early) == nil
+	// The parameters are set on each call because a Backoff has no constructor.
+	b.intervals.InitialInterval = b.Least
+	b.intervals.MaxInterval = b.Most
+	b.intervals.Multiplier = 2
+	b.intervals.RandomizationFactor = 0.25
+	return Sleep(ctx, b.intervals.NextBackOff(), early) == nil
 }
 
-// Reset begins anew with the least wait.
-func (b *Backoff) Reset() { b.next = 0 }
+// Reset makes the next wait the shortest one again.
+func (b *Backoff) Reset() { b.intervals = backoff.ExponentialBackOff{} }
 
-// Jitter returns d, give or take a quarter.
+// Jitter returns a random duration within ±25% of d.
 func Jitter(d time.Duration) time.Duration {
 	return d*3/4 + time.Duration(mathrand.Int64N(int64(d)/2+1))
 }
 
-// Signal wakes whoever waits on a channel of one place, now or later.
+// Signal does a non-blocking send on c. With a buffer of one, the receiver wakes up now or on its next receive, and
+// repeated signals coalesce.
 func Signal(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -54,8 +57,8 @@ func Signal(c chan<- struct{}) {
 	}
 }
 
-// InTime waits for f at most until ctx ends, and then returns the cause: on a disk
-// that hangs f may never return.
+// Await runs f in a goroutine and returns its error, or the cause of ctx if ctx is cancelled first. In that case f
+// keeps running. It is for calls that may never return, such as I/O on a hung disk.
 func InTime(ctx context.Context, f func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- f() }()

@@ -1,4 +1,4 @@
-// Package leftover looks, in tests, for secrets that were not wiped: in all that the process has allocated.
+// Package leftover lets tests search the process's heap for secrets that were not wiped.
 //
 // Only tests import it.
 package leftover

@@ -9,17 +9,17 @@ import (
 	"testing"
 )
 
-// Secret is one that the test knows, turned over bit by bit: so it does not lie in memory for the test itself.
+// Secret is a secret stored with its bits inverted, so that the test's own copy is not found in the heap.
 type Secret []byte
 
-// New draws a secret.
+// New generates a random secret.
 func New(size int) Secret {
 	secret := make([]byte, size)
 	rand.Read(secret)
 	return Hide(secret)
 }
 
-// Hide takes a secret away from where it is.
+// Hide returns secret as a Secret and zeroes the original.
 func Hide(secret []byte) Secret {
 	s := make(Secret, len(secret))
 	for i := range secret {
@@ -28,7 +28,7 @@ func Hide(secret []byte) Secret {
 	return s
 }
 
-// AppendTo appends the secret as it is. Wiping that is the caller's.
+// AppendTo appends the plaintext secret to b. The caller must wipe the result.
 func (s Secret) AppendTo(b []byte) []byte {
 	for _, c := range s {
 		b = append(b, ^c)
@@ -36,20 +36,21 @@ func (s Secret) AppendTo(b []byte) []byte {
 	return b
 }
 
-// In says whether the secret lies in memory.
-func (s Secret) In(memory []byte) bool {
+// In reports whether heap contains the plaintext secret.
+func (s Secret) In(heap []byte) bool {
 	secret := s.AppendTo(make([]byte, 0, len(s)))
 	defer clear(secret)
-	return bytes.Contains(memory, secret)
+	return bytes.Contains(heap, secret)
 }
 
-// After returns what the process has allocated when work is done, what it has given up meanwhile included.
+// HeapAfter runs work with garbage collection disabled and returns a heap dump, which thus includes the garbage that
+// work produced. It fails the test if a control secret cannot be found in the dump.
 func After(t testing.TB, work func()) []byte {
 	t.Helper()
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
-	left := New(48)
-	lies := left.AppendTo(make([]byte, 0, len(left)))
-	defer clear(lies)
+	control := New(48)
+	plainControl := control.AppendTo(make([]byte, 0, len(control)))
+	defer clear(plainControl)
 	work()
 	file, err := os.Create(filepath.Join(t.TempDir(), "heap"))
 	if err != nil {
@@ -57,12 +58,12 @@ func After(t testing.TB, work func()) []byte {
 	}
 	defer file.Close()
 	debug.WriteHeapDump(file.Fd())
-	memory, err := os.ReadFile(file.Name())
+	heap, err := os.ReadFile(file.Name())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if !left.In(memory) {
+	if !control.In(heap) {
 		t.Fatal("what lies in memory is not found there")
 	}
-	return memory
+	return heap
 }

@@ -1,10 +1,9 @@
-// Package boottime reads the clock that leases are counted on: the time since the
-// host was booted, suspend included (CLOCK_BOOTTIME).
+// Package boottime reads the clock on which leases are measured: the time since the host booted, including suspend
+// (CLOCK_BOOTTIME).
 //
-// Every answer looks at it once, and asking the kernel takes up to 1.3 µs. So it is
-// counted by Go's monotonic clock, which stands still while the host sleeps, and a
-// distance that is read anew whenever the wall clock has moved against that clock:
-// a sleep shows there, as does a wall clock that is set.
+// Every response reads this clock once, and the system call takes up to 1.3 µs. So the value is computed from Go's
+// monotonic clock, which stops during a suspend, plus a cached offset. The offset is measured again whenever the wall
+// clock has moved relative to the monotonic clock, as it does after a suspend or when it is set.
 //
 // It imports nothing of the project.
 package boottime

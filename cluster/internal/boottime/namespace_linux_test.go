@@ -15,7 +15,7 @@ import (
 func TestNowIsTheBootClock(t *testing.T) {
 	const ahead, tell = 3_000_000 * time.Second, "MERIDIAN_TELL_BOOTTIME"
 	if os.Getenv(tell) != "" {
-		fmt.Printf("now %d %d\n", Now(), system())
+		fmt.Printf("now %d %d\n", Now(), readBootClock())
 		return
 	}
 	c := exec.Command("unshare", "--time", "--boottime", strconv.Itoa(int(ahead/time.Second)), "--fork",

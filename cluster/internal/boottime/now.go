@@ -6,35 +6,34 @@ import (
 	"time"
 )
 
-// distance is how far two clocks are ahead of the monotonic one, which begins with
-// the process.
-type distance struct{ boot, wall time.Duration }
+// clockOffsets holds how far the boot clock and the wall clock are ahead of the monotonic time since start.
+type clockOffsets struct{ boot, wall time.Duration }
 
 var (
-	start     = time.Now()
-	last      atomic.Pointer[distance]
-	measuring sync.Mutex
+	start       = time.Now()
+	lastOffsets atomic.Pointer[clockOffsets]
+	measuring   sync.Mutex
 )
 
-// apart is by how much the wall clock may move against the monotonic one before the
-// boot clock is read: far less than leases allow for.
-const apart = time.Millisecond
+// maxWallDrift is how far the wall clock may move relative to the monotonic clock before the boot clock is read again.
+// It is far below the margin of a lease.
+const maxWallDrift = time.Millisecond
 
-// Now is the time since the host was booted, suspend included.
+// Now returns the time since the host booted, including suspend.
 func Now() time.Duration {
 	now := time.Now()
 	elapsed := now.Sub(start)
 	wall := time.Duration(now.UnixNano()) - elapsed
-	d := last.Load()
-	if d == nil || (wall-d.wall).Abs() > apart {
-		d = measure(wall)
+	d := lastOffsets.Load()
+	if d == nil || (wall-d.wall).Abs() > maxWallDrift {
+		d = measureOffsets(wall)
 	}
 	return elapsed + d.boot
 }
 
-// measure reads the boot clock. It is never behind what it was: a sleep only ever
-// takes it further ahead.
-func measure(wall time.Duration) *distance {
+// measureOffsets measures the boot clock's offset and caches it together with the given wall clock offset. The boot
+// offset never decreases, since a suspend can only increase it.
+func measureOffsets(wall time.Duration) *clockOffsets {
 	measuring.Lock()
 	defer measuring.Unlock()
 	const tries = 8 // the process may be paused between the readings
@@ -42,20 +41,20 @@ func measure(wall time.Duration) *distance {
 	best := time.Hour
 	for range tries {
 		before := time.Since(start)
-		now := system()
+		now := readBootClock()
 		took := time.Since(start) - before
 		if took < best {
 			boot = now - before
 			best = took
 		}
-		if best <= apart/10 {
+		if best <= maxWallDrift/10 {
 			break
 		}
 	}
-	if old := last.Load(); old != nil {
+	if old := lastOffsets.Load(); old != nil {
 		boot = max(boot, old.boot)
 	}
-	d := &distance{boot, wall}
-	last.Store(d)
+	d := &clockOffsets{boot, wall}
+	lastOffsets.Store(d)
 	return d
 }

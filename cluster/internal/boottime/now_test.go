@@ -9,7 +9,7 @@ import (
 // TestNowIsTheKernels compares both ways to read the clock.
 func TestNowIsTheKernels(t *testing.T) {
 	for range 1000 {
-		if before, now, after := system(), Now(), system(); now < before-apart || now > after+apart {
+		if before, now, after := readBootClock(), Now(), readBootClock(); now < before-maxWallDrift || now > after+maxWallDrift {
 			t.Fatalf("%v, not from %v to %v", now, before, after)
 		}
 	}
@@ -18,15 +18,15 @@ func TestNowIsTheKernels(t *testing.T) {
 // TestSleepIsCounted has the boot clock and the wall clock go on while the monotonic
 // one stood still, as after a sleep of the host, and only the wall clock be set.
 func TestSleepIsCounted(t *testing.T) {
-	defer last.Store(nil)
+	defer lastOffsets.Store(nil)
 	const slept = time.Hour
-	was := *last.Load()
-	last.Store(&distance{was.boot - slept, was.wall - slept})
-	if now, want := Now(), system(); (now - want).Abs() > apart {
+	was := *lastOffsets.Load()
+	lastOffsets.Store(&clockOffsets{was.boot - slept, was.wall - slept})
+	if now, want := Now(), readBootClock(); (now - want).Abs() > maxWallDrift {
 		t.Errorf("after a sleep the clock is at %v, want %v", now, want)
 	}
-	last.Store(&distance{was.boot, was.wall + slept})
-	if now, want := Now(), system(); (now - want).Abs() > apart {
+	lastOffsets.Store(&clockOffsets{was.boot, was.wall + slept})
+	if now, want := Now(), readBootClock(); (now - want).Abs() > maxWallDrift {
 		t.Errorf("after the wall clock was set the clock is at %v, want %v", now, want)
 	}
 }
@@ -40,7 +40,7 @@ func TestNowNeverGoesBack(t *testing.T) {
 			before := Now()
 			for i := range 20_000 {
 				if i%100 == 0 {
-					measure(0) // the next look measures as well
+					measureOffsets(0) // the next look measures as well
 				}
 				now := Now()
 				if now < before {

@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// system asks the kernel for the boot clock.
-func system() time.Duration {
+// readBootClock reads CLOCK_BOOTTIME from the kernel.
+func readBootClock() time.Duration {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_BOOTTIME, &t); err != nil {
 		panic("CLOCK_BOOTTIME cannot be read: " + err.Error()) // every Linux that Go runs on has it

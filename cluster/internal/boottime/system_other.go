@@ -4,6 +4,6 @@ package boottime
 
 import "time"
 
-// system stands still while the host sleeps, where there is no clock that goes on;
-// the lease layer then notices the sleep by the wall clock.
-func system() time.Duration { return time.Since(start) }
+// readBootClock falls back to the monotonic clock, which stops during a suspend. The lease layer then detects the
+// suspend from the wall clock.
+func readBootClock() time.Duration { return time.Since(start) }

@@ -27,7 +27,7 @@ type Proposed_Outcome int32
 
 const (
 	Proposed_OUTCOME_UNSPECIFIED Proposed_Outcome = 0
-	// The command was applied or refused for good; result holds it.
+	// The command was applied or permanently rejected; result holds it.
 	Proposed_OUTCOME_DECIDED Proposed_Outcome = 1
 	// Certainly not proposed here: ask the leader.
 	Proposed_OUTCOME_NOT_LEADER Proposed_Outcome = 2
@@ -36,7 +36,7 @@ const (
 	// Certainly not proposed: too many writes are waiting.
 	Proposed_OUTCOME_THROTTLED Proposed_Outcome = 4
 	// Certainly not proposed: the disk of the leader, or of so many nodes that
-	// no majority has room, is nearly full; reason is the id of one of them.
+	// no majority has space, is nearly full; reason is the id of one of them.
 	Proposed_OUTCOME_DISK_FULL Proposed_Outcome = 5
 	// Certainly not proposed: the leader does not understand the command.
 	Proposed_OUTCOME_REFUSED Proposed_Outcome = 6
@@ -93,10 +93,10 @@ func (Proposed_Outcome) EnumDescriptor() ([]byte, []int) {
 
 type ProposeRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Marshalled store commands, complete but for the leader's stamp.
+	// Marshalled store commands, complete except for the leader's timestamp.
 	Commands [][]byte `protobuf:"bytes,1,rep,name=commands,proto3" json:"commands,omitempty"`
-	// Time that the sender still holds the last of the writes, in milliseconds: one
-	// that is held for less may take effect when nobody waits for it any more.
+	// The longest remaining timeout among the writes, in milliseconds. A write with
+	// a shorter one may take effect after its caller has stopped waiting.
 	HoldMs        uint32 `protobuf:"varint,2,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -148,7 +148,7 @@ func (x *ProposeRequest) GetHoldMs() uint32 {
 
 type ProposeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One for each command, in their order.
+	// One outcome per command, in the same order.
 	Proposed      []*Proposed `protobuf:"bytes,1,rep,name=proposed,proto3" json:"proposed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -382,7 +382,7 @@ type ConfirmResponse struct {
 	// The receiver's Raft term, read after the request came in.
 	Term       uint64 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
 	WallUnixMs int64  `protobuf:"varint,2,opt,name=wall_unix_ms,json=wallUnixMs,proto3" json:"wall_unix_ms,omitempty"`
-	// The latest stamp that the receiver takes; 0 from builds below feature level 5.
+	// The latest timestamp that the receiver accepts; 0 from builds below feature level 5.
 	HorizonUnixMs int64 `protobuf:"varint,4,opt,name=horizon_unix_ms,json=horizonUnixMs,proto3" json:"horizon_unix_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -813,7 +813,7 @@ func (*LeftResponse) Descriptor() ([]byte, []int) {
 
 type GreetRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 16 random bytes, made when the sender's data folder was first used.
+	// 16 random bytes, made when the sender's data directory was first used.
 	Incarnation   []byte `protobuf:"bytes,1,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -921,7 +921,7 @@ func (x *GreetResponse) GetIncarnation() []byte {
 // Run is one start of a node's process.
 type Run struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Its number; 0 until it has been let in.
+	// The run's number; 0 until the node is admitted.
 	Start uint64 `protobuf:"varint,1,opt,name=start,proto3" json:"start,omitempty"`
 	// 16 random bytes.
 	Token         []byte `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`
@@ -1012,9 +1012,9 @@ func (*IdentifyRequest) Descriptor() ([]byte, []int) {
 type EnterRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Run   *Run                   `protobuf:"bytes,1,opt,name=run,proto3" json:"run,omitempty"`
-	// Where the sender is, by its own configuration.
+	// The sender's configured address.
 	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
-	// What the sender knows of the members: see members.Book.
+	// The sender's encoded peer list: see members.PeerList.
 	Book          []byte `protobuf:"bytes,3,opt,name=book,proto3" json:"book,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1073,15 +1073,16 @@ func (x *EnterRequest) GetBook() []byte {
 
 type EnterResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The receiver leads, and has committed a barrier since the request came.
+	// The sender is admitted: the receiver is the leader, and has committed a
+	// barrier since the request arrived.
 	LetIn bool `protobuf:"varint,1,opt,name=let_in,json=letIn,proto3" json:"let_in,omitempty"`
-	// The address that the receiver has for the sender, and has called.
+	// The sender's address on record, which the receiver has called back.
 	Called string `protobuf:"bytes,2,opt,name=called,proto3" json:"called,omitempty"`
-	// Another process has answered there.
+	// Another process responded there, so the sender is a duplicate.
 	Copy bool `protobuf:"varint,3,opt,name=copy,proto3" json:"copy,omitempty"`
-	// Why nobody has answered there; empty: somebody has.
+	// Why the callback failed; empty if a process responded.
 	Unreached string `protobuf:"bytes,4,opt,name=unreached,proto3" json:"unreached,omitempty"`
-	// Nobody has, and the sender has named another address, where it does not either.
+	// The callback failed, and so did one to the different address that the sender claims.
 	Moved bool `protobuf:"varint,5,opt,name=moved,proto3" json:"moved,omitempty"`
 	// The sender's last run that the receiver knows of, and an index that the
 	// sender had applied in it.
@@ -1094,14 +1095,15 @@ type EnterResponse struct {
 	LastIndex     uint64 `protobuf:"varint,11,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
 	LeaderId      string `protobuf:"bytes,12,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"`
 	LeaderAddress string `protobuf:"bytes,13,opt,name=leader_address,json=leaderAddress,proto3" json:"leader_address,omitempty"`
-	// It heals its state, and will ask to be let in after that.
-	Healing bool   `protobuf:"varint,14,opt,name=healing,proto3" json:"healing,omitempty"`
-	Book    []byte `protobuf:"bytes,15,opt,name=book,proto3" json:"book,omitempty"`
-	// The sender has named another address, and was reached.
+	// The receiver is rebuilding its state, and will ask for admission afterwards.
+	Healing bool `protobuf:"varint,14,opt,name=healing,proto3" json:"healing,omitempty"`
+	// The receiver's encoded peer list.
+	Book []byte `protobuf:"bytes,15,opt,name=book,proto3" json:"book,omitempty"`
+	// The sender claims a new address, and the callback reached it.
 	NewAddress bool `protobuf:"varint,16,opt,name=new_address,json=newAddress,proto3" json:"new_address,omitempty"`
-	// That was through the receiver's cluster.dial.
+	// That callback went through the receiver's cluster.dial override.
 	Expected bool `protobuf:"varint,17,opt,name=expected,proto3" json:"expected,omitempty"`
-	// Members that wait to be let in at new addresses, by id.
+	// Members that wait for admission at new addresses, by id.
 	Arriving      map[string]string `protobuf:"bytes,18,rep,name=arriving,proto3" json:"arriving,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1266,8 +1268,8 @@ func (x *EnterResponse) GetArriving() map[string]string {
 type CompareStateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Index uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
-	// The sender's state hash at the index: a receiver that differs looks at once
-	// at what the others have.
+	// The sender's state hash at the index. A receiver with a different hash
+	// immediately compares its state with the other members.
 	Hash          []byte `protobuf:"bytes,2,opt,name=hash,proto3" json:"hash,omitempty"`
 	DataEpoch     []byte `protobuf:"bytes,3,opt,name=data_epoch,json=dataEpoch,proto3" json:"data_epoch,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1388,7 +1390,8 @@ func (x *CompareStateResponse) GetDataEpoch() []byte {
 
 type FetchStateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What the snapshot must cover: the sender's Raft log does not begin before.
+	// The index that the snapshot must cover, because the sender's Raft log lacks
+	// the entries before it.
 	MinIndex      uint64 `protobuf:"varint,1,opt,name=min_index,json=minIndex,proto3" json:"min_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1483,7 +1486,7 @@ func (x *FetchStateResponse) GetData() []byte {
 	return nil
 }
 
-// StateHeader is the label of a Raft snapshot.
+// StateHeader is the metadata of a Raft snapshot.
 type StateHeader struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Index uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
@@ -1740,9 +1743,9 @@ func (*HandOverResponse) Descriptor() ([]byte, []int) {
 
 type CertifyRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What its state has to have first.
+	// The index that the receiver must have applied first.
 	MinIndex uint64 `protobuf:"varint,1,opt,name=min_index,json=minIndex,proto3" json:"min_index,omitempty"`
-	// Renew them although they are not due.
+	// Renew the certificates even if they are not due.
 	Force         bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1794,13 +1797,13 @@ func (x *CertifyRequest) GetForce() bool {
 
 type CertifyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// DER; none of an API without TLS.
+	// DER. The API certificate is empty if the API does not use TLS.
 	NodeCertificate []byte `protobuf:"bytes,1,opt,name=node_certificate,json=nodeCertificate,proto3" json:"node_certificate,omitempty"`
 	ApiCertificate  []byte `protobuf:"bytes,2,opt,name=api_certificate,json=apiCertificate,proto3" json:"api_certificate,omitempty"`
-	// Why it could not put others in their place; empty: it could.
+	// Why the receiver would be unable to replace each certificate; empty if it can.
 	NodeObstacle string `protobuf:"bytes,3,opt,name=node_obstacle,json=nodeObstacle,proto3" json:"node_obstacle,omitempty"`
 	ApiObstacle  string `protobuf:"bytes,4,opt,name=api_obstacle,json=apiObstacle,proto3" json:"api_obstacle,omitempty"`
-	// That the next one of its API would be for.
+	// The hosts that the next API certificate would name.
 	Hosts []string `protobuf:"bytes,5,rep,name=hosts,proto3" json:"hosts,omitempty"`
 	// Why a renewal has failed.
 	Error         string `protobuf:"bytes,6,opt,name=error,proto3" json:"error,omitempty"`
@@ -1880,7 +1883,7 @@ func (x *CertifyResponse) GetError() string {
 	return ""
 }
 
-// Both are JSON: see access.Question.
+// The question and the response are JSON: see package access.
 type RecallRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Question      []byte                 `protobuf:"bytes,1,opt,name=question,proto3" json:"question,omitempty"`
@@ -1936,7 +1939,7 @@ func (x *RecallRequest) GetTopic() string {
 type RecallResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Answer        []byte                 `protobuf:"bytes,1,opt,name=answer,proto3" json:"answer,omitempty"`
-	Topic         string                 `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"` // a build that knows no topics answers from its only memory
+	Topic         string                 `protobuf:"bytes,2,opt,name=topic,proto3" json:"topic,omitempty"` // empty from a build without topics, which has only one handler
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -42,27 +42,28 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type InternodeClient interface {
-	// Propose hands finished commands to the leader, and returns once each has an
+	// Propose forwards commands to the leader, and returns once each has an
 	// outcome.
 	Propose(ctx context.Context, in *ProposeRequest, opts ...grpc.CallOption) (*ProposeResponse, error)
 	// ReadIndex asks the leader for an index that covers every write that was
 	// acknowledged before the call.
 	ReadIndex(ctx context.Context, in *ReadIndexRequest, opts ...grpc.CallOption) (*ReadIndexResponse, error)
-	// Confirm tells the leader the receiver's Raft term and wall clock.
+	// Confirm returns to the leader the receiver's Raft term and wall clock.
 	Confirm(ctx context.Context, in *ConfirmRequest, opts ...grpc.CallOption) (*ConfirmResponse, error)
-	// Renew asks the leader for a read lease; an answer with granted false is a
-	// renewal that it did not take.
+	// Renew asks the leader for a read lease; granted is false if the leader
+	// ignored the renewal.
 	Renew(ctx context.Context, in *RenewRequest, opts ...grpc.CallOption) (*RenewResponse, error)
-	// Ack tells the leader what the sender has applied.
+	// Ack reports the sender's applied index to the leader.
 	Ack(ctx context.Context, in *AckRequest, opts ...grpc.CallOption) (*AckResponse, error)
-	// Left tells the leader that the sender has stopped to answer.
+	// Left reports to the leader that the sender has stopped serving reads.
 	Left(ctx context.Context, in *LeftRequest, opts ...grpc.CallOption) (*LeftResponse, error)
 	// Greet is exchanged before a node takes part in Raft for the first time.
 	Greet(ctx context.Context, in *GreetRequest, opts ...grpc.CallOption) (*GreetResponse, error)
-	// Enter is a node's greeting at each start, before it takes part in Raft, and
-	// while it hears no leader: see package members.
+	// Enter is the admission handshake. A node calls it at each start, before it
+	// takes part in Raft, and while it knows no leader: see package members.
 	Enter(ctx context.Context, in *EnterRequest, opts ...grpc.CallOption) (*EnterResponse, error)
-	// Identify says which process of a node answers at an address.
+	// Identify returns the receiver's run, which tells two processes with the
+	// same node id apart.
 	Identify(ctx context.Context, in *IdentifyRequest, opts ...grpc.CallOption) (*Run, error)
 	// CompareState asks for the receiver's state hash at an index.
 	CompareState(ctx context.Context, in *CompareStateRequest, opts ...grpc.CallOption) (*CompareStateResponse, error)
@@ -71,11 +72,11 @@ type InternodeClient interface {
 	FetchState(ctx context.Context, in *FetchStateRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FetchStateResponse], error)
 	// Describe returns the receiver's own state, for operators.
 	Describe(ctx context.Context, in *DescribeRequest, opts ...grpc.CallOption) (*DescribeResponse, error)
-	// HandOver asks the leader to give leadership to a voter.
+	// HandOver asks the leader to transfer leadership to a voter.
 	HandOver(ctx context.Context, in *HandOverRequest, opts ...grpc.CallOption) (*HandOverResponse, error)
-	// Certify has the receiver look at its certificates now.
+	// Certify makes the receiver check its certificates now, and renew them if due.
 	Certify(ctx context.Context, in *CertifyRequest, opts ...grpc.CallOption) (*CertifyResponse, error)
-	// Recall asks for what the receiver alone remembers of its callers.
+	// Recall queries data about API callers that only the receiver has.
 	Recall(ctx context.Context, in *RecallRequest, opts ...grpc.CallOption) (*RecallResponse, error)
 }
 
@@ -250,27 +251,28 @@ func (c *internodeClient) Recall(ctx context.Context, in *RecallRequest, opts ..
 // All implementations must embed UnimplementedInternodeServer
 // for forward compatibility.
 type InternodeServer interface {
-	// Propose hands finished commands to the leader, and returns once each has an
+	// Propose forwards commands to the leader, and returns once each has an
 	// outcome.
 	Propose(context.Context, *ProposeRequest) (*ProposeResponse, error)
 	// ReadIndex asks the leader for an index that covers every write that was
 	// acknowledged before the call.
 	ReadIndex(context.Context, *ReadIndexRequest) (*ReadIndexResponse, error)
-	// Confirm tells the leader the receiver's Raft term and wall clock.
+	// Confirm returns to the leader the receiver's Raft term and wall clock.
 	Confirm(context.Context, *ConfirmRequest) (*ConfirmResponse, error)
-	// Renew asks the leader for a read lease; an answer with granted false is a
-	// renewal that it did not take.
+	// Renew asks the leader for a read lease; granted is false if the leader
+	// ignored the renewal.
 	Renew(context.Context, *RenewRequest) (*RenewResponse, error)
-	// Ack tells the leader what the sender has applied.
+	// Ack reports the sender's applied index to the leader.
 	Ack(context.Context, *AckRequest) (*AckResponse, error)
-	// Left tells the leader that the sender has stopped to answer.
+	// Left reports to the leader that the sender has stopped serving reads.
 	Left(context.Context, *LeftRequest) (*LeftResponse, error)
 	// Greet is exchanged before a node takes part in Raft for the first time.
 	Greet(context.Context, *GreetRequest) (*GreetResponse, error)
-	// Enter is a node's greeting at each start, before it takes part in Raft, and
-	// while it hears no leader: see package members.
+	// Enter is the admission handshake. A node calls it at each start, before it
+	// takes part in Raft, and while it knows no leader: see package members.
 	Enter(context.Context, *EnterRequest) (*EnterResponse, error)
-	// Identify says which process of a node answers at an address.
+	// Identify returns the receiver's run, which tells two processes with the
+	// same node id apart.
 	Identify(context.Context, *IdentifyRequest) (*Run, error)
 	// CompareState asks for the receiver's state hash at an index.
 	CompareState(context.Context, *CompareStateRequest) (*CompareStateResponse, error)
@@ -279,11 +281,11 @@ type InternodeServer interface {
 	FetchState(*FetchStateRequest, grpc.ServerStreamingServer[FetchStateResponse]) error
 	// Describe returns the receiver's own state, for operators.
 	Describe(context.Context, *DescribeRequest) (*DescribeResponse, error)
-	// HandOver asks the leader to give leadership to a voter.
+	// HandOver asks the leader to transfer leadership to a voter.
 	HandOver(context.Context, *HandOverRequest) (*HandOverResponse, error)
-	// Certify has the receiver look at its certificates now.
+	// Certify makes the receiver check its certificates now, and renew them if due.
 	Certify(context.Context, *CertifyRequest) (*CertifyResponse, error)
-	// Recall asks for what the receiver alone remembers of its callers.
+	// Recall queries data about API callers that only the receiver has.
 	Recall(context.Context, *RecallRequest) (*RecallResponse, error)
 	mustEmbedUnimplementedInternodeServer()
 }

@@ -9,13 +9,16 @@ import (
 	"meridian/store/storepb"
 )
 
-// destroyDue deletes keys whose waiting time is over; below store.GuardLevel that destroys them.
-func (j *Jobs) destroyDue(now time.Time) error {
-	ids, err := j.due(now, (*store.View).DueDeletions)
+// deleteDue deletes the keys whose pending-deletion window has passed. Below store.GuardLevel that destroys them, and
+// from that level on they remain until purgeDue.
+func (j *Jobs) deleteDue(now time.Time) error {
+	ids, err := j.findDue(now, (*store.View).DueDeletions)
 	if err != nil || len(ids) == 0 {
 		return err
 	}
-	result, err := j.Propose(j.ctx, &storepb.Command{Body: &storepb.Command_DestroyKeys{DestroyKeys: &storepb.DestroyKeys{KeyIds: ids}}})
+	result, err := j.Propose(j.ctx, &storepb.Command{
+		Body: &storepb.Command_DestroyKeys{DestroyKeys: &storepb.DestroyKeys{KeyIds: ids}},
+	})
 	if err != nil {
 		return err
 	}
@@ -29,13 +32,15 @@ func (j *Jobs) destroyDue(now time.Time) error {
 	return nil
 }
 
-// purgeDue destroys deleted keys whose grace is over.
+// purgeDue permanently destroys the soft-deleted keys whose grace period has passed.
 func (j *Jobs) purgeDue(now time.Time) error {
-	ids, err := j.due(now, (*store.View).DuePurges)
+	ids, err := j.findDue(now, (*store.View).DuePurges)
 	if err != nil || len(ids) == 0 {
 		return err
 	}
-	result, err := j.Propose(j.ctx, &storepb.Command{Body: &storepb.Command_PurgeKeys{PurgeKeys: &storepb.PurgeKeys{KeyIds: ids}}})
+	result, err := j.Propose(j.ctx, &storepb.Command{
+		Body: &storepb.Command_PurgeKeys{PurgeKeys: &storepb.PurgeKeys{KeyIds: ids}},
+	})
 	if err != nil {
 		return err
 	}
@@ -49,9 +54,10 @@ func (j *Jobs) purgeDue(now time.Time) error {
 	return nil
 }
 
-// keepTime stamps a state that nobody has written to for an hour. A false leader can date commands back to the last stamp: after ten
-// quiet days a whole destruction would fit between that and now.
-func (j *Jobs) keepTime(now time.Time) error {
+// refreshTimestamp proposes a no-op command if the state's last timestamp is over an hour old. A malicious leader can
+// backdate commands to that timestamp. After ten idle days it could otherwise fit all waiting periods of a key's
+// destruction between then and now.
+func (j *Jobs) refreshTimestamp(now time.Time) error {
 	stale, err := store.FromView(j.Store, func(v *store.View) (bool, error) {
 		region, _ := v.Region()
 		return region.FeatureLevel >= store.GuardLevel && now.Sub(v.LastStamp()) > time.Hour, nil
@@ -62,28 +68,32 @@ func (j *Jobs) keepTime(now time.Time) error {
 	return err
 }
 
-// expireDue takes imported material out where it has expired.
+// expireDue deletes imported key material that has expired.
 func (j *Jobs) expireDue(now time.Time) error {
-	ids, err := j.due(now, (*store.View).DueExpiries)
+	ids, err := j.findDue(now, (*store.View).DueExpiries)
 	if err != nil || len(ids) == 0 {
 		return err
 	}
-	result, err := j.Propose(j.ctx, &storepb.Command{Body: &storepb.Command_ExpireKeyMaterial{ExpireKeyMaterial: &storepb.ExpireKeyMaterial{KeyIds: ids}}})
+	result, err := j.Propose(j.ctx, &storepb.Command{
+		Body: &storepb.Command_ExpireKeyMaterial{ExpireKeyMaterial: &storepb.ExpireKeyMaterial{KeyIds: ids}},
+	})
 	if err != nil {
 		return err
 	}
 	switch result.Code {
 	case storepb.Code_OK:
 		j.Logger.Info("imported key material expired", "keys", len(result.Expired))
-	case storepb.Code_NOT_DUE: // it was imported again, or is gone
+	case storepb.Code_NOT_DUE: // the material was reimported or deleted in the meantime
 	default:
 		return fmt.Errorf("expiring key material: %s", result.Code)
 	}
 	return nil
 }
 
-// due returns keys that are due by now, up to Batch of them.
-func (j *Jobs) due(now time.Time, find func(v *store.View, now time.Time, limit int) ([]crypto.KeyID, error)) (ids [][]byte, err error) {
+// findDue runs the query find on the current state and returns the ids of up to BatchSize keys that are due at now.
+func (j *Jobs) findDue(
+	now time.Time, find func(v *store.View, now time.Time, limit int) ([]crypto.KeyID, error),
+) (ids [][]byte, err error) {
 	found, err := store.FromView(j.Store, func(v *store.View) ([]crypto.KeyID, error) { return find(v, now, Batch) })
 	for _, id := range found {
 		ids = append(ids, id[:])

@@ -1,10 +1,11 @@
-// Package jobs does what the leader of a region does by the clock: it destroys keys whose waiting time is over, takes out material
-// that expired, rotates keys, finishes rotations that were left behind, and makes the first transport key.
+// Package jobs runs the periodic jobs of a region's leader. They delete and purge keys whose waiting period has passed,
+// remove expired key material, rotate keys, finish abandoned rotations, and create the first transport key.
 //
-// The rule: nothing that cannot be taken back is done by this node's clock alone, nor on a disk that is nearly full. What applying
-// a command finds to be too early, or done already, is no error: the next look sees how things are.
+// Nothing irreversible is done on the word of this node's clock alone, and no key is destroyed while the disk is nearly
+// full. A command that turns out to be too early or already done is not an error, because the next pass rereads the
+// state.
 //
-// It may import keys and store, and knows neither Raft nor other nodes.
+// The package may import keys and store. It knows nothing about Raft or other nodes.
 package jobs
 
 import (
@@ -19,53 +20,52 @@ import (
 	"meridian/store/storepb"
 )
 
-// Batch bounds what one look takes on.
+// BatchSize bounds the keys that one job handles in one pass.
 const Batch = 64
 
-// Config is what the jobs need of the node that leads.
+// Config connects the jobs to the leader's node.
 type Config struct {
 	Region      string
-	KeyVersions int           // that the region may have; 0: no bound
-	KeyLimit    int           // keys that the region may have; 0: no bound
-	Hold        time.Duration // of a write: whoever began something has given up after that
+	KeyVersions int           // the maximum number of key versions in the region; 0 for no limit
+	KeyLimit    int           // the maximum number of keys in the region; 0 for no limit
+	Hold        time.Duration // how long a write may be pending before its caller gives up
 	BootTime    func() time.Duration
 	Logger      *slog.Logger
 	Metrics     *Metrics
 	Store       *store.Store
 	Keys        *keys.Material
 	Propose     func(context.Context, *storepb.Command) (*storepb.Result, error)
-	// Released waits until no node can answer from before an index that this one has applied.
+	// WaitReleased waits until no node can serve a state older than index, which this node has applied.
 	Released func(ctx context.Context, index uint64) error
-	// DiskLow says that this node's disk is nearly full.
+	// DiskLow reports whether this node's disk is nearly full.
 	DiskLow func() bool
 }
 
-// Jobs are those of one term.
+// Jobs holds the state of the jobs during one term of leadership.
 type Jobs struct {
 	Config
-	ctx  context.Context // the term's
-	held bool            // the region has no room for versions that are due
-	seen map[crypto.VersionID]*waitingVersion
+	ctx              context.Context                      // cancelled when the term ends
+	rotationsBlocked bool                                 // due rotations are blocked by the limit on key versions
+	seen             map[crypto.VersionID]*pendingVersion // the pending versions of the previous pass
 }
 
-// New begins the jobs of a term, which ends with ctx.
+// New returns the jobs for one term. ctx must be cancelled when the term ends.
 func New(ctx context.Context, cfg Config) *Jobs { return &Jobs{Config: cfg, ctx: ctx} }
 
-// Do does what is due, at a time that a quorum of the voters has just agreed on, or without one. A clock that jumped must not
-// destroy anything, or have it expire.
-func (j *Jobs) Do(now time.Time, agreed bool) error {
+// RunDue runs one pass of all jobs. timeConfirmed says whether a quorum of voters has just agreed with now. If not, the
+// jobs that depend on the time are skipped, so that a clock jump cannot destroy a key or expire its material.
+func (j *Jobs) Do(now time.Time, timeConfirmed bool) error {
 	var errs []error
-	if agreed {
+	if timeConfirmed {
 		errs = append(errs, j.expireDue(now))
 	}
 	if j.DiskLow() {
-		// Rotations would be refused, and nothing is destroyed for good in a
-		// region that is in trouble.
+		// Rotations would be rejected, and no key is permanently destroyed while the region is unhealthy.
 		return errors.Join(errs...)
 	}
-	errs = append(errs, j.EnsureTransportKey(), j.finishSwitches())
-	if agreed {
-		errs = append(errs, j.rotateDue(now), j.destroyDue(now), j.purgeDue(now), j.keepTime(now))
+	errs = append(errs, j.EnsureTransportKey(), j.finishAbandonedRotations())
+	if timeConfirmed {
+		errs = append(errs, j.rotateDue(now), j.deleteDue(now), j.purgeDue(now), j.refreshTimestamp(now))
 	}
 	return errors.Join(errs...)
 }

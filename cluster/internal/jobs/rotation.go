@@ -12,7 +12,7 @@ import (
 	"meridian/store/storepb"
 )
 
-// errVersionLimit says that the region has no room for another version.
+// errVersionLimit means that the region has reached its limit on key versions.
 var errVersionLimit = errors.New("the region has as many key versions as it may")
 
 // rotateDue gives every key whose rotation is due a new primary version.
@@ -25,13 +25,14 @@ func (j *Jobs) rotateDue(now time.Time) error {
 		return err
 	}
 	var errs []error
-	if due.unserved > 0 {
-		errs = append(errs, fmt.Errorf("%d keys that are due are of a spec that this node does not serve in FIPS-only mode", due.unserved))
+	if due.unsupported > 0 {
+		errs = append(errs, fmt.Errorf(
+			"%d keys that are due are of a spec that this node does not serve in FIPS-only mode", due.unsupported))
 	}
 	for _, k := range due.keys {
 		err := j.rotate(k, crypto.VersionID{})
 		if errors.Is(err, errVersionLimit) {
-			due.held = true
+			due.blocked = true
 			break
 		}
 		if err != nil {
@@ -41,32 +42,32 @@ func (j *Jobs) rotateDue(now time.Time) error {
 			break
 		}
 	}
-	j.holdBack(due.held)
+	j.setRotationsBlocked(due.blocked)
 	return errors.Join(errs...)
 }
 
-// holdBack raises and ends the alarm over rotations for which there is no room.
-func (j *Jobs) holdBack(on bool) {
-	j.Metrics.hold(on)
+// setRotationsBlocked updates the gauge for rotations that the limit on key versions blocks, and logs each change.
+func (j *Jobs) setRotationsBlocked(blocked bool) {
+	j.Metrics.setRotationsBlocked(blocked)
 	switch {
-	case on && !j.held:
-		j.Logger.Error("keys that are due are not rotated: the key versions that limits.key_versions has left are kept for new keys", "limit", j.KeyVersions)
-	case !on && j.held:
+	case blocked && !j.rotationsBlocked:
+		j.Logger.Error("keys that are due are not rotated: "+
+			"the key versions that limits.key_versions has left are kept for new keys", "limit", j.KeyVersions)
+	case !blocked && j.rotationsBlocked:
 		j.Logger.Info("there is room for key versions again: keys that are due are rotated")
 	}
-	j.held = on
+	j.rotationsBlocked = blocked
 }
 
 // dueKeys are keys whose rotation is due.
 type dueKeys struct {
-	keys     []*store.Key
-	unserved int  // others that cannot be rotated here
-	held     bool // there are others for whose versions there is no room
+	keys        []*store.Key
+	unsupported int  // further due keys whose algorithm is unavailable on this node
+	blocked     bool // further keys are due, but the limit on key versions blocks them
 }
 
-// dueRotations returns up to Batch keys. It goes past those that have a version
-// in waiting already, and past the unserved ones that cannot be rotated here:
-// however many they are, they keep no other key from its turn.
+// dueRotations returns up to BatchSize keys to rotate. Keys that already have a pending version or an unsupported
+// algorithm are skipped and do not count towards the batch, so they cannot starve other keys.
 func (j *Jobs) dueRotations(now time.Time) (due dueKeys, err error) {
 	v, err := j.Store.View()
 	if err != nil {
@@ -77,9 +78,9 @@ func (j *Jobs) dueRotations(now time.Time) (due dueKeys, err error) {
 	if err != nil {
 		return due, err
 	}
-	room := Batch
+	capacity := Batch
 	if j.KeyVersions > 0 {
-		room = max(0, keys.RotationLimit(j.KeyVersions, j.KeyLimit, v.Totals())-int(v.Totals().Versions))
+		capacity = max(0, keys.RotationLimit(j.KeyVersions, j.KeyLimit, v.Totals())-int(v.Totals().Versions))
 	}
 	for _, id := range ids {
 		k, err := v.Key(id)
@@ -88,9 +89,9 @@ func (j *Jobs) dueRotations(now time.Time) (due dueKeys, err error) {
 			return due, err
 		case !k.NextVersion.IsZero():
 		case k.Algorithm().Available() != nil:
-			due.unserved++
-		case len(due.keys) == room:
-			due.held = true
+			due.unsupported++
+		case len(due.keys) == capacity:
+			due.blocked = true
 			return due, nil
 		default:
 			due.keys = append(due.keys, k)
@@ -102,38 +103,43 @@ func (j *Jobs) dueRotations(now time.Time) (due dueKeys, err error) {
 	return due, nil
 }
 
-// rotate gives a symmetric key a new primary version, in place of one that waits
-// to be and does not work if there is one. Error: errVersionLimit.
+// rotate adds a new version to a symmetric key and makes it primary. replaces is a pending version that failed its
+// self-check, or zero. It returns errVersionLimit if the region cannot hold another version.
 func (j *Jobs) rotate(k *store.Key, replaces crypto.VersionID) error {
-	place := crypto.MaterialOf(j.Region, k.ID, crypto.NewVersionID(), k.Algorithm())
-	wrapped, err := j.newMaterial(place)
+	binding := crypto.MaterialOf(j.Region, k.ID, crypto.NewVersionID(), k.Algorithm())
+	wrapped, err := j.newMaterial(binding)
 	if err != nil {
 		return err
 	}
-	command := keys.AddVersion(k, keys.NewVersion{Place: place, Wrapped: wrapped, Replaces: replaces, RegionLimit: j.KeyVersions})
+	command := keys.AddVersion(k, keys.NewVersion{
+		Place:       binding,
+		Wrapped:     wrapped,
+		Replaces:    replaces,
+		RegionLimit: j.KeyVersions,
+	})
 	result, err := j.Propose(j.ctx, command)
 	if err != nil {
 		return err
 	}
 	switch result.Code {
 	case storepb.Code_OK:
-		return j.switchTo(place, wrapped)
+		return j.makePrimary(binding, wrapped)
 	case storepb.Code_PRIMARY_CHANGED, storepb.Code_KEY_STATE, storepb.Code_KEY_NOT_FOUND:
-		return nil // somebody was faster
+		return nil // a concurrent command changed the key
 	case storepb.Code_LIMIT:
 		return errVersionLimit
 	}
 	return errors.New(result.Code.String())
 }
 
-// newMaterial makes the material of a version of a symmetric key, and sees that it
-// works before there is a version.
-func (j *Jobs) newMaterial(place crypto.Binding) ([]byte, error) {
-	material := crypto.NewMaterial(place.Algorithm)
+// newMaterial generates and wraps the material for a version of a symmetric key, and self-checks it before the version
+// is added.
+func (j *Jobs) newMaterial(binding crypto.Binding) ([]byte, error) {
+	material := crypto.NewMaterial(binding.Algorithm)
 	defer material.Wipe()
-	wrapped, err := j.Keys.Wrap(place, material)
+	wrapped, err := j.Keys.Wrap(binding, material)
 	if err != nil {
 		return nil, err
 	}
-	return wrapped, j.Keys.SelfCheck(place, wrapped)
+	return wrapped, j.Keys.SelfCheck(binding, wrapped)
 }

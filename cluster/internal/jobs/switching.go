@@ -12,60 +12,60 @@ import (
 	"meridian/store/storepb"
 )
 
-// switchTo has a version used that every node has.
-func (j *Jobs) switchTo(place crypto.Binding, wrapped []byte) error {
-	if err := j.Keys.SelfCheck(place, wrapped); err != nil {
-		return fmt.Errorf("version %s stays out of use: %w", place.VersionID, err)
+// makePrimary self-checks a pending version and makes it the primary one. Every serving node must already have it.
+func (j *Jobs) makePrimary(binding crypto.Binding, wrapped []byte) error {
+	if err := j.Keys.SelfCheck(binding, wrapped); err != nil {
+		return fmt.Errorf("version %s stays out of use: %w", binding.VersionID, err)
 	}
-	result, err := j.Propose(j.ctx, keys.SwitchPrimary(place))
+	result, err := j.Propose(j.ctx, keys.SwitchPrimary(binding))
 	if err != nil {
 		return err
 	}
 	switch result.Code {
 	case storepb.Code_OK:
-		j.Logger.Info("key rotated", "key", place.KeyID.String(), "version", place.VersionID.String())
+		j.Logger.Info("key rotated", "key", binding.KeyID.String(), "version", binding.VersionID.String())
 	case storepb.Code_PRIMARY_CHANGED, storepb.Code_KEY_NOT_FOUND:
-		// Somebody was faster.
+		// A concurrent command changed the key.
 	default:
 		return errors.New(result.Code.String())
 	}
 	return nil
 }
 
-// waitingVersion is a version that waits to become primary.
-type waitingVersion struct {
+// pendingVersion is a key version that was added but has not become primary yet.
+type pendingVersion struct {
 	key     *store.Key
 	version *store.Version
-	since   time.Duration // when the leader first saw it wait
-	bad     bool          // it fails its check
+	since   time.Duration // the boot time at which this leader first saw it
+	bad     bool          // its failed self-check has been reported
 }
 
-// switchBatch bounds the versions in waiting that one look takes on: many more
-// than there can be, so that those that fail their check do not hide others.
-const switchBatch = 4096
+// maxPendingVersions bounds the pending versions that one pass reads. It is far more than can be expected, so that
+// versions that fail their self-check do not hide others.
+const maxPendingVersions = 4096
 
-// finishSwitches finishes rotations that whoever began them has left behind. A
-// version that has waited for as long as a write is held waits in vain. The time of day does not matter to it: a switch that comes
-// early does no harm.
-func (j *Jobs) finishSwitches() error {
+// finishAbandonedRotations finishes the rotations whose version has been pending for longer than the write timeout,
+// which means that the original caller has given up. It does not need a confirmed time, because switching early does no
+// harm.
+func (j *Jobs) finishAbandonedRotations() error {
 	if j.Keys.Sealed() {
 		return nil
 	}
-	waiting, index, err := j.waitingVersions()
+	pending, index, err := j.pendingVersions()
 	if err != nil {
 		return err
 	}
-	j.Metrics.versionsWaiting.Set(float64(len(waiting)))
-	left := j.left(waiting)
-	if len(left) == 0 {
+	j.Metrics.versionsWaiting.Set(float64(len(pending)))
+	abandoned := j.findAbandoned(pending)
+	if len(abandoned) == 0 {
 		return nil
 	}
 	if err := j.Released(j.ctx, index); err != nil {
 		return err
 	}
 	var errs []error
-	for _, v := range left {
-		if err := j.finishOne(v); err != nil {
+	for _, v := range abandoned {
+		if err := j.finishRotation(v); err != nil {
 			errs = append(errs, fmt.Errorf("finishing the rotation of key %s: %w", v.key.ID, err))
 		}
 		if j.ctx.Err() != nil {
@@ -75,10 +75,11 @@ func (j *Jobs) finishSwitches() error {
 	return errors.Join(errs...)
 }
 
-// left notes what waits, and returns what has waited for too long.
-func (j *Jobs) left(waiting []*waitingVersion) (left []*waitingVersion) {
-	seen := make(map[crypto.VersionID]*waitingVersion, len(waiting))
-	for _, v := range waiting {
+// findAbandoned tracks since when each version has been pending, and returns those that have exceeded the write
+// timeout.
+func (j *Jobs) findAbandoned(pending []*pendingVersion) (abandoned []*pendingVersion) {
+	seen := make(map[crypto.VersionID]*pendingVersion, len(pending))
+	for _, v := range pending {
 		v.since = j.BootTime()
 		if before := j.seen[v.version.ID]; before != nil {
 			v.since = before.since
@@ -86,18 +87,18 @@ func (j *Jobs) left(waiting []*waitingVersion) (left []*waitingVersion) {
 		}
 		seen[v.version.ID] = v
 		if j.BootTime()-v.since >= j.Hold {
-			left = append(left, v)
+			abandoned = append(abandoned, v)
 		}
 	}
 	j.seen = seen
-	return left
+	return abandoned
 }
 
-// finishOne has a version used, or replaced if it does not work: nothing was
-// sealed under it yet. One of a key that is not enabled waits until the key is.
-func (j *Jobs) finishOne(v *waitingVersion) error {
-	place := crypto.MaterialOf(j.Region, v.key.ID, v.version.ID, v.version.Algorithm)
-	err := j.switchTo(place, v.version.Wrapped)
+// finishRotation makes a pending version primary. If the version fails its self-check, it is replaced with a new one,
+// which is safe because nothing has been encrypted under it. The replacement waits until the key is enabled.
+func (j *Jobs) finishRotation(v *pendingVersion) error {
+	binding := crypto.MaterialOf(j.Region, v.key.ID, v.version.ID, v.version.Algorithm)
+	err := j.makePrimary(binding, v.version.Wrapped)
 	if !errors.Is(err, crypto.ErrSelfCheck) && !errors.Is(err, crypto.ErrUnwrap) {
 		return err
 	}
@@ -113,15 +114,14 @@ func (j *Jobs) finishOne(v *waitingVersion) error {
 	return j.rotate(v.key, v.version.ID)
 }
 
-// waitingVersions returns the versions that wait to become primary, and the index
-// of the state that shows them.
-func (j *Jobs) waitingVersions() (waiting []*waitingVersion, index uint64, err error) {
+// pendingVersions returns the pending versions and the index of the view that they were read from.
+func (j *Jobs) pendingVersions() (pending []*pendingVersion, index uint64, err error) {
 	v, err := j.Store.View()
 	if err != nil {
 		return nil, 0, err
 	}
 	defer v.Close()
-	ids, err := v.DueSwitches(time.UnixMilli(math.MaxInt64), switchBatch)
+	ids, err := v.DueSwitches(time.UnixMilli(math.MaxInt64), maxPendingVersions)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -134,7 +134,7 @@ func (j *Jobs) waitingVersions() (waiting []*waitingVersion, index uint64, err e
 		if err != nil {
 			return nil, 0, err
 		}
-		waiting = append(waiting, &waitingVersion{key: k, version: version})
+		pending = append(pending, &pendingVersion{key: k, version: version})
 	}
-	return waiting, v.Index(), nil
+	return pending, v.Index(), nil
 }

@@ -7,7 +7,7 @@ import (
 	"meridian/store/storepb"
 )
 
-// EnsureTransportKey gives the region its first transport key.
+// EnsureTransportKey creates the region's first transport key, unless one exists or the node is sealed.
 func (j *Jobs) EnsureTransportKey() error {
 	if j.Keys.Sealed() {
 		return nil
@@ -26,7 +26,8 @@ func (j *Jobs) EnsureTransportKey() error {
 		return fmt.Errorf("making the transport key: %w", err)
 	case result.Code == storepb.Code_OK:
 		j.Logger.Info("the region has a transport key", "version", result.TransportVersion)
-	case result.Code != storepb.Code_PRIMARY_CHANGED: // somebody was faster
+	// PRIMARY_CHANGED means that a concurrent command created it
+	case result.Code != storepb.Code_PRIMARY_CHANGED:
 		return fmt.Errorf("making the transport key: %s %s", result.Code, result.What)
 	}
 	return nil

@@ -5,11 +5,10 @@ import (
 	"slices"
 )
 
-// authority is the newest time at which this server knows that it was still
-// the leader of the table's term (rule 5); ok is false if it leads no more.
-// The caller holds mu and has opened a table.
-func (n *Node) authority(now Instant) (x Instant, ok bool) {
-	t := n.table
+// quorumTime returns x, the latest time at which this server is known to have still been the leader of its open term
+// (rule 5). ok is false if it no longer leads. The caller holds mu, and a term is open.
+func (n *Node) quorumTime(now Instant) (x Instant, ok bool) {
+	t := n.leader
 	n.lastLed = now
 	if n.cfg.Raft.Leading() != t.term {
 		return Never, false
@@ -25,19 +24,19 @@ func (n *Node) authority(now Instant) (x Instant, ok bool) {
 	}), true
 }
 
-// quorumNewest is the newest time that a majority of the voters has reached.
+// quorumNewest returns the latest time that a majority of the voters has reached.
 func quorumNewest(voters []NodeID, at func(NodeID) Instant) Instant {
-	return nth(voters, at, func(a, b Instant) int { return cmp.Compare(b, a) })
+	return medianTime(voters, at, func(a, b Instant) int { return cmp.Compare(b, a) })
 }
 
-// quorumOldest is the oldest of the newest times of any majority of the voters:
-// whichever majority one looks at, one of it is at or after this time.
+// quorumOldest returns the earliest time such that a majority of the voters is at or before it. Every majority includes
+// a voter that is at or after this time.
 func quorumOldest(voters []NodeID, at func(NodeID) Instant) Instant {
-	return nth(voters, at, cmp.Compare[Instant])
+	return medianTime(voters, at, cmp.Compare[Instant])
 }
 
-// nth sorts the times of all voters and takes the one at half their number.
-func nth(voters []NodeID, at func(NodeID) Instant, order func(a, b Instant) int) Instant {
+// medianTime sorts the times of all voters in the given order and returns the one at index len/2.
+func medianTime(voters []NodeID, at func(NodeID) Instant, order func(a, b Instant) int) Instant {
 	if len(voters) == 0 {
 		return Never
 	}

@@ -10,7 +10,7 @@ type Instant = time.Duration
 // Never is an instant before all others.
 const Never Instant = -1 << 62
 
-// Clock is what the package knows of time.
+// Clock is the package's only source of time.
 type Clock interface {
 	// Boot reads CLOCK_BOOTTIME.
 	Boot() Instant
@@ -19,22 +19,22 @@ type Clock interface {
 	Wall() time.Duration
 }
 
-// clocksJumped tells whether wall and boot clock have moved apart by more than
-// the margin since the last look, as after a suspend of a virtual machine that
-// stopped the boot clock (rule 1). The caller then drops what it holds.
+// clocksJumped reports whether the offset between the wall clock and the boot clock has changed by more than the margin
+// since the last check (rule 1). That happens when a suspended virtual machine's boot clock was stopped. The caller
+// must then drop its grants.
 func (n *Node) clocksJumped(now Instant) bool {
-	if n.moved(int64(n.cfg.Clock.Wall()-now)) == 0 {
+	if n.offsetDrift(int64(n.cfg.Clock.Wall()-now)) == 0 {
 		return false
 	}
 	// The process may have been paused between the two readings.
-	low, high := n.apartNow()
-	return n.moved(low) > 0 || n.moved(high) < 0
+	low, high := n.measureOffset()
+	return n.offsetDrift(low) > 0 || n.offsetDrift(high) < 0
 }
 
-// moved is 0 if a distance of the clocks is within the margin of the last one
-// noted, else its direction.
-func (n *Node) moved(apart int64) int {
-	switch d := apart - n.apart.Load(); {
+// offsetDrift compares a clock offset with the last recorded one. It returns 0 if they are within the margin, 1 if
+// offset is higher, and -1 if it is lower.
+func (n *Node) offsetDrift(offset int64) int {
+	switch d := offset - n.clockOffset.Load(); {
 	case d > int64(n.cfg.Margin):
 		return 1
 	case d < -int64(n.cfg.Margin):
@@ -43,9 +43,9 @@ func (n *Node) moved(apart int64) int {
 	return 0
 }
 
-// apartNow bounds the present distance of the clocks: the wall clock is read
-// between two readings of the boot clock, again if a pause came in between.
-func (n *Node) apartNow() (low, high int64) {
+// measureOffset returns bounds for the current offset of the wall clock from the boot clock. It reads the wall clock
+// between two readings of the boot clock, and retries if the process was paused in between.
+func (n *Node) measureOffset() (low, high int64) {
 	for range 4 {
 		before := n.cfg.Clock.Boot()
 		wall := n.cfg.Clock.Wall()
@@ -59,18 +59,18 @@ func (n *Node) apartNow() (low, high int64) {
 	return low, high
 }
 
-// noteClocks drops everything that rests on the boot clock if it jumped, and
-// remembers the present distance of the clocks. The caller holds mu.
-func (n *Node) noteClocks(now Instant) {
+// checkClocks records the current clock offset. If the clocks have jumped, it drops everything that depends on the boot
+// clock and makes a renewal due. The caller holds mu.
+func (n *Node) checkClocks(now Instant) {
 	jumped := n.clocksJumped(now)
-	low, high := n.apartNow()
-	n.apart.Store(low + (high-low)/2)
+	low, high := n.measureOffset()
+	n.clockOffset.Store(low + (high-low)/2)
 	if !jumped {
 		return
 	}
 	n.dropGrants()
-	if n.table != nil {
-		clear(n.table.echoes)
+	if n.leader != nil {
+		clear(n.leader.echoes)
 	}
 	n.renewAt = now
 }

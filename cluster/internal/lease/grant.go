@@ -2,21 +2,20 @@ package lease
 
 import "errors"
 
-// ErrNotLeader says that this server leads no term that it has opened.
+// ErrNotLeader means that this server is not the leader of a term that it has opened.
 var ErrNotLeader = errors.New("lease: this server leads no open term")
 
-// OnRenew answers a renewal (rules 2, 7, 16). The sender is the one that its
-// certificate names. ok is false when there is nothing to answer: this server
-// does not lead, or the renewal is late or doubled.
+// OnRenew handles a renewal from the authenticated server from, and returns the grant to send back (rules 2, 7, 16). ok
+// is false if there is nothing to send: this server does not lead, or the renewal is late or a duplicate.
 func (n *Node) OnRenew(from NodeID, m Renew) (g Grant, ok bool) {
 	n.mu.Lock()
-	t := n.table
+	t := n.leader
 	if t == nil || n.stopped || from == n.cfg.Self || n.cfg.Raft.Leading() != t.term {
 		n.mu.Unlock()
 		return Grant{}, false
 	}
 	now := n.cfg.Clock.Boot()
-	n.noteClocks(now)
+	n.checkClocks(now)
 	r := t.record(from)
 	r.acked = max(r.acked, m.Applied)
 	if !r.newest.before(m.Name) {
@@ -25,9 +24,9 @@ func (n *Node) OnRenew(from NodeID, m Renew) (g Grant, ok bool) {
 		return Grant{}, false
 	}
 	r.newest = m.Name
-	t.note(from, r, m, now)
+	t.recordRenewal(from, r, m, now)
 
-	x, leads := n.authority(now)
+	x, leads := n.quorumTime(now)
 	if !leads {
 		n.mu.Unlock()
 		return Grant{}, false
@@ -43,8 +42,9 @@ func (n *Node) OnRenew(from NodeID, m Renew) (g Grant, ok bool) {
 	return g, true
 }
 
-// note keeps what a renewal tells of the sender. The caller holds mu.
-func (t *table) note(from NodeID, r *record, m Renew, now Instant) {
+// recordRenewal records the sender's echo (rule 5) and, from its first renewal in this term, its bound (rule 12). The
+// caller holds mu.
+func (t *termState) recordRenewal(from NodeID, r *followerRecord, m Renew, now Instant) {
 	if m.Echo.Term == t.term {
 		if old, ok := t.echoes[from]; !ok || m.Echo.Sent > old {
 			t.echoes[from] = m.Echo.Sent
@@ -56,20 +56,19 @@ func (t *table) note(from NodeID, r *record, m Renew, now Instant) {
 	}
 }
 
-// mayGrant tells whether a server may hold a lease of this leader (rules 7 and
-// 16). The caller holds mu.
-func (n *Node) mayGrant(id NodeID, r *record, applied uint64) bool {
+// mayGrant reports whether a server may hold a lease from this leader (rules 7 and 16). The caller holds mu.
+func (n *Node) mayGrant(id NodeID, r *followerRecord, applied uint64) bool {
 	if applied < r.fsmAtPrevious {
 		return false
 	}
 	members, _ := n.cfg.Machine.Configuration()
-	return members.has(id) && n.cfg.Raft.Latest().has(id) && !n.table.leaving[id]
+	return members.has(id) && n.cfg.Raft.Latest().has(id) && !n.leader.leaving[id]
 }
 
 // issue records that the server may hold a grant until x + D + m, and only
 // then reads c: a write up to c is covered by c, one beyond it finds the record
 // (rule 7). The caller holds mu.
-func (n *Node) issue(r *record, g *Grant, x Instant) {
+func (n *Node) issue(r *followerRecord, g *Grant, x Instant) {
 	if g.Length > 0 {
 		r.end = max(r.end, x+n.cfg.Length+n.cfg.Margin)
 	}
@@ -84,20 +83,20 @@ func (n *Node) interleave() {
 	}
 }
 
-// SelfGrant is the leader's lease to itself, by the same authority (rule 7). It
-// is called when a renewal is due and this server leads.
+// SelfGrant gives the leader a lease of its own, based on the same quorum time (rule 7). The owner calls it when a
+// renewal is due and this server leads.
 func (n *Node) SelfGrant() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.table == nil || n.stopped {
+	if n.leader == nil || n.stopped {
 		return
 	}
 	now := n.cfg.Clock.Boot()
-	n.noteClocks(now)
+	n.checkClocks(now)
 	n.renewAt = now + n.cfg.Renewal
-	x, leads := n.authority(now)
+	x, leads := n.quorumTime(now)
 	if !leads || x == Never || x+n.cfg.Length <= now {
 		return
 	}
-	n.addGrant(now, grant{x + n.cfg.Length, n.table.minView})
+	n.addGrant(now, grant{x + n.cfg.Length, n.leader.minView})
 }

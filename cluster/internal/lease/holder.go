@@ -2,8 +2,7 @@ package lease
 
 import "time"
 
-// grant lets this server answer until end, on its own clock, from a view at
-// index minView or later.
+// grant lets this server serve reads until end, on its own clock, from a view at index minView or later.
 type grant struct {
 	end     Instant
 	minView uint64
@@ -15,8 +14,8 @@ type sentRenewal struct {
 	at  Instant
 }
 
-// heard remembers when a grant of a term was last kept.
-type heard struct {
+// lastGrant records when this server last accepted a grant of a term.
+type lastGrant struct {
 	term uint64
 	at   Instant
 }
@@ -24,14 +23,13 @@ type heard struct {
 // emptyGrantRetry is how soon a node asks again after a grant of length 0.
 const emptyGrantRetry = 5 * time.Millisecond
 
-// MayAnswer tells whether an answer that was worked out from a view at this
-// index may leave now (rule 8). It is called after the work, just before the
-// answer, and takes no lock.
+// MayAnswer reports whether a response computed from a view at this index may be sent now (rule 8). Call it after the
+// work, just before responding. It takes no lock unless the clocks have jumped.
 func (n *Node) MayAnswer(view uint64) bool {
 	now := n.cfg.Clock.Boot()
 	if n.clocksJumped(now) {
 		n.mu.Lock()
-		n.noteClocks(now)
+		n.checkClocks(now)
 		n.mu.Unlock()
 		return false
 	}
@@ -43,8 +41,8 @@ func (n *Node) MayAnswer(view uint64) bool {
 	return false
 }
 
-// Promising tells whether a view at this index could be answered from under some
-// grant, if that has not ended; the clock is not looked at.
+// CoversView reports whether some grant allows serving from a view at this index. It does not read the clock, so that
+// grant may have expired.
 func (n *Node) Promising(view uint64) bool {
 	for _, g := range *n.grants.Load() {
 		if view >= g.minView {
@@ -54,11 +52,10 @@ func (n *Node) Promising(view uint64) bool {
 	return false
 }
 
-// Live tells whether some grant has not ended: if MayAnswer says no and Live
-// says yes, a newer view may be answered from.
+// Live reports whether some grant has not expired. If MayAnswer is false and Live is true, a newer view may be served.
 func (n *Node) Live() bool { return n.Until() > n.cfg.Clock.Boot() }
 
-// Until is the end of the last of the grants; Never if there is none.
+// Expiry returns when the last grant expires, or Never if there is none.
 func (n *Node) Until() Instant {
 	end := Never
 	for _, g := range *n.grants.Load() {
@@ -67,8 +64,7 @@ func (n *Node) Until() Instant {
 	return end
 }
 
-// Floor is the lowest index of a view that may be answered from now; ok is false
-// if no grant is live.
+// MinView returns the lowest index of a view that may be served now. ok is false if no grant is live.
 func (n *Node) Floor() (view uint64, ok bool) {
 	now := n.cfg.Clock.Boot()
 	for _, g := range *n.grants.Load() {
@@ -80,14 +76,14 @@ func (n *Node) Floor() (view uint64, ok bool) {
 	return view, ok
 }
 
-// RenewNow makes the next renewal due at once, because another leader is known.
+// RenewNow makes the next renewal due immediately. The owner calls it when the leader changes.
 func (n *Node) RenewNow() {
 	n.mu.Lock()
 	n.renewAt = n.cfg.Clock.Boot()
 	n.mu.Unlock()
 }
 
-// NextRenewal is when Renew is due next.
+// NextRenewal returns when Renew is next due. After a change of term, it is due immediately.
 func (n *Node) NextRenewal() Instant {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -105,7 +101,7 @@ func (n *Node) Renew() (m Renew, ok bool) {
 	defer n.mu.Unlock()
 	term := n.cfg.Raft.Term()
 	now := n.cfg.Clock.Boot()
-	n.noteClocks(now)
+	n.checkClocks(now)
 	n.lastTerm = term
 	n.renewAt = now + n.cfg.Renewal
 	if n.stopped {
@@ -118,15 +114,15 @@ func (n *Node) Renew() (m Renew, ok bool) {
 		Name:    Name{n.cfg.Start, n.seq},
 		Applied: n.cfg.Machine.Index(),
 		Echo:    n.echo,
-		Age:     now - n.keptBelow(term),
+		Age:     now - n.lastActiveBefore(term),
 	}, true
 }
 
-// keptBelow is the latest time at which this server kept a grant of a term
-// below the given one, led, or started (rule 12).
-func (n *Node) keptBelow(term uint64) Instant {
+// lastActiveBefore returns the latest time at which this server accepted a grant of a term below the given one, acted
+// as leader, or started (rule 12).
+func (n *Node) lastActiveBefore(term uint64) Instant {
 	at := max(n.started, n.lastLed)
-	for _, h := range n.heard {
+	for _, h := range n.lastGrants {
 		if h.term < term {
 			at = max(at, h.at)
 		}
@@ -134,7 +130,8 @@ func (n *Node) keptBelow(term uint64) Instant {
 	return at
 }
 
-// OnGrant takes a grant (rule 4).
+// OnGrant handles a grant from the leader (rule 4). It keeps the leader's timestamp to echo and, if the grant has a
+// length, holds it from the time when the matching renewal was sent.
 func (n *Node) OnGrant(g Grant) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -142,14 +139,14 @@ func (n *Node) OnGrant(g Grant) {
 		return
 	}
 	now := n.cfg.Clock.Boot()
-	n.noteClocks(now)
+	n.checkClocks(now)
 	if g.Term > n.echo.Term || g.Term == n.echo.Term && g.Sent > n.echo.Sent {
 		n.echo = Echo{g.Term, g.Sent}
-		if g.Term > n.heard[0].term {
-			n.heard[1] = n.heard[0]
-			n.heard[0].term = g.Term
+		if g.Term > n.lastGrants[0].term {
+			n.lastGrants[1] = n.lastGrants[0]
+			n.lastGrants[0].term = g.Term
 		}
-		n.heard[0].at = now
+		n.lastGrants[0].at = now
 	}
 	if g.Length <= 0 {
 		n.renewAt = min(n.renewAt, now+emptyGrantRetry)
@@ -162,8 +159,8 @@ func (n *Node) OnGrant(g Grant) {
 	n.addGrant(now, grant{sent.at + g.Length, g.MinView})
 }
 
-// addGrant keeps a grant beside those that have not ended, without those that
-// it makes needless. The caller holds mu.
+// addGrant adds g to the held grants unless one of them is at least as good, and drops those that have expired or that
+// g makes redundant. The caller holds mu.
 func (n *Node) addGrant(now Instant, g grant) {
 	old := *n.grants.Load()
 	live := make([]grant, 0, len(old)+1)

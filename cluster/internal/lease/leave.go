@@ -2,43 +2,42 @@ package lease
 
 import "errors"
 
-// Leave is the last step of a clean stop, after leadership has been handed on:
-// from now on this server answers nothing, and what it returns may be sent to
-// the leader, once, so that no write waits for it (rule 13).
+// Leave is the last step of a clean stop, after leadership has been transferred. From now on this server serves no
+// reads. The owner may send the result to the leader once, so that no write waits for this server (rule 13).
 func (n *Node) Leave() Left {
 	n.mu.Lock()
 	n.stopped = true
 	n.dropGrants()
 	l := Left{Term: n.cfg.Raft.Term(), Name: Name{n.cfg.Start, n.seq}}
-	t := n.table
-	n.table = nil
+	t := n.leader
+	n.leader = nil
 	n.mu.Unlock()
-	t.fail()
+	t.failWaiters()
 	return l
 }
 
-// OnLeft takes the message of a server that has stopped (rule 13).
+// OnLeft handles the message of a server that has stopped (rule 13).
 func (n *Node) OnLeft(from NodeID, l Left) {
 	n.mu.Lock()
 	if from != n.cfg.Self {
-		t := n.table
+		t := n.leader
 		if t != nil {
-			t.left(from, l)
+			t.recordLeft(from, l)
 		}
-		// The successor of a server that stops, and has just handed leadership
-		// over, hears of it while it still opens its term.
+		// A leader that stops transfers leadership first, so the message can arrive while the new leader is still
+		// opening its term. Keep it for OpenTerm.
 		if t == nil || t.term < l.Term {
-			n.early[from] = l
+			n.earlyLeft[from] = l
 		}
 	}
 	n.mu.Unlock()
 	n.Release()
 }
 
-// left notes that a server holds nothing any more.
-func (t *table) left(from NodeID, l Left) {
+// recordLeft records that a server no longer holds any grant.
+func (t *termState) recordLeft(from NodeID, l Left) {
 	if l.Term == t.term {
-		delete(t.bornOld, from)
+		delete(t.inherited, from)
 	}
 	if r := t.record(from); !l.Name.before(r.newest) {
 		r.newest = l.Name
@@ -46,8 +45,7 @@ func (t *table) left(from NodeID, l Left) {
 	}
 }
 
-// ErrOwnRemoval says that a leader must hand leadership on before it is
-// removed or demoted.
+// ErrOwnRemoval means that a leader must transfer leadership before it is removed or demoted.
 var ErrOwnRemoval = errors.New("lease: a leader does not remove itself")
 
 // MarkLeaving is the first step of removing a server: it gets no more grants
@@ -58,19 +56,19 @@ func (n *Node) MarkLeaving(id NodeID) error {
 	if id == n.cfg.Self {
 		return ErrOwnRemoval
 	}
-	if n.table == nil || n.cfg.Raft.Leading() != n.table.term {
+	if n.leader == nil || n.cfg.Raft.Leading() != n.leader.term {
 		return ErrNotLeader
 	}
-	n.table.leaving[id] = true
+	n.leader.leaving[id] = true
 	return nil
 }
 
-// Removable tells whether the removal of a server may be proposed: it is marked
-// as leaving and may hold nothing, of this leader or an earlier one (rule 15).
+// Removable reports whether the removal of a server may be proposed: it is marked as leaving and can hold no grant from
+// this leader or an earlier one (rule 15).
 func (n *Node) Removable(id NodeID) (bool, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	t := n.table
+	t := n.leader
 	if t == nil || n.cfg.Raft.Leading() != t.term {
 		return false, ErrNotLeader
 	}
@@ -78,5 +76,5 @@ func (n *Node) Removable(id NodeID) (bool, error) {
 		return false, nil
 	}
 	now := n.cfg.Clock.Boot()
-	return now >= n.holdEnd(t, id, now), nil
+	return now >= n.grantsEnd(t, id, now), nil
 }

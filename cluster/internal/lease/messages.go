@@ -5,11 +5,11 @@ import "time"
 // NodeID names a server of the region, as Raft does.
 type NodeID string
 
-// Name is the name of a renewal (rule 2). Start counts the processes that the
-// server has had with its present data, Seq the renewals of that process.
+// Name identifies and orders the renewals of one server (rule 2). Start counts the server's process starts on its
+// current data, and Seq the renewals of that process.
 type Name struct{ Start, Seq uint64 }
 
-// before tells whether n is an older name than m.
+// before reports whether n is older than m.
 func (n Name) before(m Name) bool {
 	return n.Start < m.Start || n.Start == m.Start && n.Seq < m.Seq
 }
@@ -25,24 +25,25 @@ type Echo struct {
 type Renew struct {
 	Term    uint64 // Raft term of the sender, read before the other fields
 	Name    Name
-	Applied uint64        // FSM index of the sender, durable
-	Echo    Echo          // zero: none
-	Age     time.Duration // time since the sender kept a grant of a term below Term, led, or started; the latest of them
+	Applied uint64 // FSM index of the sender, durable
+	Echo    Echo   // zero: none
+	// Age is the time since the sender last accepted a grant of a term below Term, acted as leader, or started.
+	Age time.Duration
 }
 
-// Grant answers a renewal.
+// Grant is the leader's response to a renewal.
 type Grant struct {
 	Term    uint64
-	Sent    Instant       // the leader's clock when it took the renewal; echoed by the holder
+	Sent    Instant       // the leader's clock when it handled the renewal; echoed by the holder
 	Name    Name          // of the renewal
-	MinView uint64        // c: lowest index of a view that may be answered from
+	MinView uint64        // c: the lowest index of a view that may be served
 	Length  time.Duration // L, counted from the sending of the renewal; 0: only to be echoed
 }
 
-// Ack tells the leader that everything up to Applied is durable and visible.
+// Ack reports to the leader that everything up to Applied is durable and visible.
 type Ack struct{ Applied uint64 }
 
-// Left tells the leader that the sender has dropped its grants for good.
+// Left reports to the leader that the sender has permanently dropped its grants.
 type Left struct {
 	Term uint64
 	Name Name

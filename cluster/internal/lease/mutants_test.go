@@ -12,7 +12,7 @@ import (
 
 var tryMutants = flag.Bool("lease.mutants", false, "run the simulation with each mistake of TestMutants")
 
-// mistake is one in the rules, or in what their owner has to do, that the
+// mistake is a seeded bug, in the rules or in what their owner has to do, that the
 // simulation must catch.
 type mistake struct {
 	name  string
@@ -34,18 +34,18 @@ var mutants = []mistake{
 		{"release.go", "upTo = min(upTo, acked)", ""},
 	}},
 	{"release wait ignores non-voters", []edit{
-		{"release.go", "if end := n.holdEnd(t, id, now); now < end {",
-			"if members, _ := n.cfg.Machine.Configuration(); !voterIndex(members, id) {\ncontinue\n}\nif end := n.holdEnd(t, id, now); now < end {"},
+		{"release.go", "if end := n.grantsEnd(t, id, now); now < end {",
+			"if members, _ := n.cfg.Machine.Configuration(); !voterIndex(members, id) {\ncontinue\n}\nif end := n.grantsEnd(t, id, now); now < end {"},
 	}},
 	{"new leader releases at once", []edit{
-		{"table.go", "if id != n.cfg.Self {", "if false {"},
+		{"term.go", "if id != n.cfg.Self {", "if false {"},
 	}},
 	{"renewal in a new term clears the old lease at the leader", []edit{
-		{"grant.go", "if m.Term == t.term && !r.bounded {", "if m.Term == t.term {\ndelete(t.bornOld, from)\n}\nif m.Term == t.term && !r.bounded {"},
+		{"grant.go", "if m.Term == t.term && !r.bounded {", "if m.Term == t.term {\ndelete(t.inherited, from)\n}\nif m.Term == t.term && !r.bounded {"},
 	}},
 	{"leader keeps the records of an earlier term when it wins again", []edit{
-		{"table.go", "old := n.table\n",
-			"old := n.table\nif old != nil {\nt.records, t.bornOld = old.records, map[NodeID]bool{}\nfor _, r := range t.records {\nr.bounded = false\n}\n}\n"},
+		{"term.go", "old := n.leader\n",
+			"old := n.leader\nif old != nil {\nt.records, t.inherited = old.records, map[NodeID]bool{}\nfor _, r := range t.records {\nr.bounded = false\n}\n}\n"},
 	}},
 	{"authority measured at the receipt of the echo", []edit{
 		{"grant.go", "if m.Echo.Term == t.term {", "if m.Echo.Term == t.term {\nm.Echo.Sent = now"},
@@ -57,20 +57,20 @@ var mutants = []mistake{
 		{"holder.go", "g.Term != n.cfg.Raft.Term()", "g.Term != n.lastTerm"},
 	}},
 	{"leader grants without its own authority", []edit{
-		{"authority.go", "if v == n.cfg.Self {", "if true {"},
+		{"quorum.go", "if v == n.cfg.Self {", "if true {"},
 	}},
 	{"authority over the applied configuration", []edit{
-		{"authority.go", "return quorumNewest(n.cfg.Raft.Latest().Voters,", "members, _ := n.cfg.Machine.Configuration()\nreturn quorumNewest(members.Voters,"},
+		{"quorum.go", "return quorumNewest(n.cfg.Raft.Latest().Voters,", "members, _ := n.cfg.Machine.Configuration()\nreturn quorumNewest(members.Voters,"},
 	}},
 	{"removal proposed at once", []edit{
-		{"leave.go", "return now >= n.holdEnd(t, id, now), nil", "delete(t.records, id)\ndelete(t.bornOld, id)\nreturn now >= Never, nil"},
-		{"grant.go", " && n.cfg.Raft.Latest().has(id) && !n.table.leaving[id]", ""},
+		{"leave.go", "return now >= n.grantsEnd(t, id, now), nil", "delete(t.records, id)\ndelete(t.inherited, id)\nreturn now >= Never, nil"},
+		{"grant.go", " && n.cfg.Raft.Latest().has(id) && !n.leader.leaving[id]", ""},
 	}},
 	{"new leader removes a server that has no grant of its own", []edit{
-		{"leave.go", "n.holdEnd(t, id, now)", "t.record(id).end"},
+		{"leave.go", "n.grantsEnd(t, id, now)", "t.record(id).end"},
 	}},
 	{"grants go on while the removal is in flight", []edit{
-		{"grant.go", " && n.cfg.Raft.Latest().has(id) && !n.table.leaving[id]", ""},
+		{"grant.go", " && n.cfg.Raft.Latest().has(id) && !n.leader.leaving[id]", ""},
 	}},
 	{"lease to a server whose configuration is not committed", []edit{
 		{"grant.go", "members.has(id) && n.cfg.Raft.Latest().has(id)", "(members.has(id) || n.cfg.Raft.Latest().has(id))"},
@@ -83,11 +83,11 @@ var mutants = []mistake{
 		{"leave.go", "if l.Term == t.term {", "if true {"},
 	}},
 	{"grant recorded after sending", []edit{ // when the next renewal comes
-		{"table.go", "newest        Name\n", "newest Name\nsent Instant\n"},
+		{"term.go", "newest        Name\n", "newest Name\nsent Instant\n"},
 		{"grant.go", "r.end = max(r.end, x+n.cfg.Length+n.cfg.Margin)", "r.end, r.sent = max(r.end, r.sent), x+n.cfg.Length+n.cfg.Margin"},
 	}},
 	{"c read before the record", []edit{ // and the lock given up in between
-		{"grant.go", "issue(r *record, g *Grant, x Instant) {", "issue(r *record, g *Grant, x Instant) {\ng.MinView = n.cfg.Machine.Index()\nn.mu.Unlock()\nn.interleave()\nn.mu.Lock()"},
+		{"grant.go", "issue(r *followerRecord, g *Grant, x Instant) {", "issue(r *followerRecord, g *Grant, x Instant) {\ng.MinView = n.cfg.Machine.Index()\nn.mu.Unlock()\nn.interleave()\nn.mu.Lock()"},
 		{"grant.go", "	n.interleave()\n	g.MinView = n.cfg.Machine.Index()\n	n.interleave()\n", ""},
 	}},
 	{"grants before the term's barrier is applied", []edit{

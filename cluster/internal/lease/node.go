@@ -20,8 +20,7 @@ func (m Members) has(id NodeID) bool {
 	return slices.Contains(m.Voters, id) || slices.Contains(m.NonVoters, id)
 }
 
-// Raft is what the package asks of the consensus layer, which runs beside it
-// and is not guarded by its lock.
+// Raft is the package's view of the consensus layer, which runs concurrently and is not guarded by the Node's lock.
 type Raft interface {
 	// Term is the current term, as a vote would see it.
 	Term() uint64
@@ -32,13 +31,13 @@ type Raft interface {
 	Latest() Members
 }
 
-// Machine is what the package asks of the state machine.
-type Machine interface {
+// FSM is the package's view of Raft's state machine.
+type FSM interface {
 	// Index is the FSM index: of the last command or configuration that is
 	// durable and shown by new views.
 	Index() uint64
-	// Configuration is the newest one the state machine has applied, and since
-	// when this process knows that (its start, if it found it on disk).
+	// Configuration returns the newest configuration that the FSM has applied, and since when this process has known
+	// it. For a configuration found on disk, that is the start of the process.
 	Configuration() (Members, Instant)
 }
 
@@ -51,7 +50,7 @@ type Config struct {
 	Renewal time.Duration // R
 	Clock   Clock
 	Raft    Raft
-	Machine Machine
+	Machine FSM
 
 	// interleave is called at some points of the code, so that a test can let
 	// the rest of the process move on there.
@@ -87,32 +86,33 @@ type Node struct {
 	cfg     Config
 	started Instant
 
-	grants atomic.Pointer[[]grant] // live ones, newest last; replaced, never changed
-	apart  atomic.Int64            // wall minus boot clock at the last look
+	grants      atomic.Pointer[[]grant] // live ones, newest last; replaced, never changed
+	clockOffset atomic.Int64            // wall clock minus boot clock at the last check
 
 	mu          sync.Mutex
 	seq         uint64
 	outstanding [16]sentRenewal // the newest renewals of this process
 	echo        Echo
-	heard       [2]heard        // the two newest terms a grant was kept of, newest first
-	lastLed     Instant         // when it last counted itself in an authority
+	lastGrants  [2]lastGrant    // for the two newest terms with an accepted grant, newest first
+	lastLed     Instant         // when it last counted itself in quorumTime
 	renewAt     Instant         // when the next renewal is due
 	lastTerm    uint64          // Raft term at the last renewal
 	stopped     bool            // set by Leave
 	opening     Opening         // the term it last saw itself lead
-	table       *table          // the term it has opened; nil if none
-	early       map[NodeID]Left // the newest message of each server that has stopped
+	leader      *termState      // the state of the term it has opened; nil if none
+	earlyLeft   map[NodeID]Left // Left messages that arrived before their term was opened
 }
 
-// New makes the lease layer of a server that has just started.
+// New returns the lease layer of a server that has just started.
 func New(cfg Config) (*Node, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
 	now := cfg.Clock.Boot()
-	n := &Node{cfg: cfg, started: now, lastLed: Never, renewAt: now, early: map[NodeID]Left{}}
-	n.heard[0].at, n.heard[1].at = Never, Never
-	n.apart.Store(int64(cfg.Clock.Wall() - now))
+	n := &Node{cfg: cfg, started: now, lastLed: Never, renewAt: now, earlyLeft: map[NodeID]Left{}}
+	n.lastGrants[0].at = Never
+	n.lastGrants[1].at = Never
+	n.clockOffset.Store(int64(cfg.Clock.Wall() - now))
 	n.grants.Store(&[]grant{})
 	return n, nil
 }

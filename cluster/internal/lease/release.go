@@ -6,8 +6,7 @@ import (
 	"slices"
 )
 
-// ErrUnknown says that the term of a write is over: its fate is decided
-// elsewhere.
+// ErrUnknown means that the term of a write ended before the write was released, so this server cannot acknowledge it.
 var ErrUnknown = errors.New("lease: the term of this write is over")
 
 // waiter is a write that is applied here and not yet released.
@@ -22,35 +21,37 @@ type waiter struct {
 // called exactly once, perhaps before Await returns, and must not block.
 func (n *Node) Await(term, index uint64, done func(error)) {
 	n.mu.Lock()
-	t := n.table
+	t := n.leader
 	if t == nil || t.term != term || n.stopped {
 		n.mu.Unlock()
 		done(ErrUnknown)
 		return
 	}
-	at, _ := slices.BinarySearchFunc(t.waiting, index, func(w waiter, index uint64) int { return cmp.Compare(w.index, index) })
+	at, _ := slices.BinarySearchFunc(t.waiting, index, func(w waiter, index uint64) int {
+		return cmp.Compare(w.index, index)
+	})
 	t.waiting = slices.Insert(t.waiting, at, waiter{index, done})
 	n.mu.Unlock()
 	n.Release()
 }
 
-// OnAck takes a server's applied index (rule 9). Acks need no term: an applied
-// index is committed, and durable.
+// OnAck records a server's applied index (rule 9). Acks need no term, because an applied index is committed and
+// durable.
 func (n *Node) OnAck(from NodeID, a Ack) {
 	n.mu.Lock()
-	if n.table != nil && from != n.cfg.Self {
-		r := n.table.record(from)
+	if n.leader != nil && from != n.cfg.Self {
+		r := n.leader.record(from)
 		r.acked = max(r.acked, a.Applied)
 	}
 	n.mu.Unlock()
 	n.Release()
 }
 
-// Release passes on whatever may be acknowledged now. The owner calls it when
-// the state machine has moved on and at the time that NextRelease names.
+// Release completes the waiting writes that may be acknowledged now. The owner calls it when the FSM has advanced, and
+// at the time that NextRelease returns.
 func (n *Node) Release() {
 	n.mu.Lock()
-	t := n.table
+	t := n.leader
 	if t == nil || len(t.waiting) == 0 {
 		n.mu.Unlock()
 		return
@@ -68,9 +69,9 @@ func (n *Node) Release() {
 	}
 }
 
-// watermark is the index up to which every server has applied, or may answer
-// nothing. The caller holds mu.
-func (n *Node) watermark(t *table, now Instant) uint64 {
+// watermark returns the highest index that this server and every server that may hold a grant have applied. The caller
+// holds mu.
+func (n *Node) watermark(t *termState, now Instant) uint64 {
 	upTo := n.cfg.Machine.Index()
 	n.eachHolder(t, now, func(acked uint64, _ Instant) {
 		upTo = min(upTo, acked)
@@ -78,37 +79,37 @@ func (n *Node) watermark(t *table, now Instant) uint64 {
 	return upTo
 }
 
-// eachHolder calls f for every other server that may hold a grant, in the
-// configuration or not, with the end of what it may hold.
-func (n *Node) eachHolder(t *table, now Instant, f func(acked uint64, end Instant)) {
+// eachHolder calls f for every other server that may hold a grant, whether or not it is in the configuration, with its
+// acked index and the latest expiry of its grants.
+func (n *Node) eachHolder(t *termState, now Instant, f func(acked uint64, end Instant)) {
 	if now >= t.won+n.cfg.Length+n.cfg.Margin {
-		clear(t.bornOld) // rule 11's assumption has run out
+		clear(t.inherited) // rule 11's assumption has run out
 	}
 	for id, r := range t.records {
-		if end := n.holdEnd(t, id, now); now < end {
+		if end := n.grantsEnd(t, id, now); now < end {
 			f(r.acked, end)
 		}
 	}
 }
 
-// holdEnd is when a server's grants have all ended, as far as the leader knows.
-func (n *Node) holdEnd(t *table, id NodeID, now Instant) Instant {
+// grantsEnd returns the time by which all grants of a server have expired, as far as the leader knows.
+func (n *Node) grantsEnd(t *termState, id NodeID, now Instant) Instant {
 	end := t.record(id).end
-	if t.bornOld[id] {
-		end = max(end, n.oldEnd(t, now))
+	if t.inherited[id] {
+		end = max(end, n.inheritedEnd(t, now))
 	}
 	return end
 }
 
-// oldEnd is when the grants of all earlier leaders have ended (rules 11, 12).
-func (n *Node) oldEnd(t *table, now Instant) Instant {
+// inheritedEnd returns the time by which the grants of all earlier leaders have expired (rules 11, 12).
+func (n *Node) inheritedEnd(t *termState, now Instant) Instant {
 	base := t.won
 	members, since := n.cfg.Machine.Configuration()
 	latest := n.cfg.Raft.Latest()
 	if members.Index == latest.Index && now-since >= n.cfg.Length+n.cfg.Margin {
 		base = min(base, quorumOldest(latest.Voters, func(v NodeID) Instant {
 			if v == n.cfg.Self {
-				return t.before
+				return t.lastActive
 			}
 			if r := t.records[v]; r != nil && r.bounded {
 				return r.bound
@@ -119,12 +120,12 @@ func (n *Node) oldEnd(t *table, now Instant) Instant {
 	return base + n.cfg.Length + n.cfg.Margin
 }
 
-// NextRelease is when a record ends that holds a waiting write back; ok is
-// false if no write waits.
+// NextRelease returns the next expiry among the grants that block the first waiting write. ok is false if no write is
+// blocked.
 func (n *Node) NextRelease() (at Instant, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	t := n.table
+	t := n.leader
 	if t == nil || len(t.waiting) == 0 {
 		return 0, false
 	}

@@ -36,7 +36,7 @@ func TestRule13LateGoodbye(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			s := leased(t)
-			name := s.servers[0].lease.table.record(simID(1)).newest
+			name := s.servers[0].lease.leader.record(simID(1)).newest
 			s.must(name.Start > 0 && name.Seq > 1, "1 has taken no lease")
 			s.servers[0].lease.OnLeft(simID(1), Left{Term: 1, Name: tt.older(name)})
 			index, outcome := s.wait(0)

@@ -2,22 +2,22 @@ package lease
 
 import "math"
 
-// table is all that a leader knows of one term. It is made anew for each term
-// that it opens, also when the same server wins again (rule 6).
-type table struct {
-	term    uint64
-	won     Instant // when this server first saw itself lead the term
-	before  Instant // its own keptBelow(term) at that moment (rule 12)
-	minView uint64  // FSM index after the barrier: c of the leader's own grants
-	bornOld map[NodeID]bool
-	records map[NodeID]*record
-	echoes  map[NodeID]Instant
-	leaving map[NodeID]bool
-	waiting []waiter // by rising index
+// termState is a leader's state for one term. Each term that it opens starts with a new one, even if the same server
+// wins again (rule 6).
+type termState struct {
+	term       uint64
+	won        Instant         // when this server first saw itself lead the term
+	lastActive Instant         // its own lastActiveBefore(term) at that moment (rule 12)
+	minView    uint64          // FSM index after the barrier: c of the leader's own grants
+	inherited  map[NodeID]bool // servers that may hold a grant of an earlier leader (rule 11)
+	records    map[NodeID]*followerRecord
+	echoes     map[NodeID]Instant // the newest leader timestamp that each server has echoed (rule 5)
+	leaving    map[NodeID]bool    // servers that get no more grants (rule 15)
+	waiting    []waiter           // by rising index
 }
 
-// fail tells the writes that wait in a table which is given up, if there is one.
-func (t *table) fail() {
+// failWaiters completes all waiting writes with ErrUnknown. t may be nil.
+func (t *termState) failWaiters() {
 	if t == nil {
 		return
 	}
@@ -26,21 +26,21 @@ func (t *table) fail() {
 	}
 }
 
-// record is what a leader remembers of another server.
-type record struct {
-	newest        Name
+// followerRecord is the leader's record of another server.
+type followerRecord struct {
+	newest        Name    // the newest renewal received
 	acked         uint64  // FSM index that the server reported
 	end           Instant // the server may hold a grant of this term until then
 	bound         Instant // it kept no grant of an older term after this (rule 12)
-	bounded       bool
-	fsmAtPrevious uint64 // the leader's FSM index when it answered the renewal before (rule 16)
+	bounded       bool    // bound is set
+	fsmAtPrevious uint64  // the leader's FSM index at the server's previous renewal (rule 16)
 }
 
-// record returns the record of a server, made when it is first heard of.
-func (t *table) record(id NodeID) *record {
+// record returns the record of a server, and creates it if necessary.
+func (t *termState) record(id NodeID) *followerRecord {
 	r := t.records[id]
 	if r == nil {
-		r = &record{end: Never, fsmAtPrevious: math.MaxUint64}
+		r = &followerRecord{end: Never, fsmAtPrevious: math.MaxUint64}
 		t.records[id] = r
 	}
 	return r
@@ -48,30 +48,28 @@ func (t *table) record(id NodeID) *record {
 
 // Opening is a term that this server leads and has not opened yet.
 type Opening struct {
-	Term   uint64
-	won    Instant
-	before Instant
+	Term       uint64
+	won        Instant
+	lastActive Instant
 }
 
-// BeginTerm tells whether this server leads a term that is not open yet. The
-// owner then calls raft's Barrier, and OpenTerm once that has returned. It may
-// be called again for the same term if the barrier failed.
+// BeginTerm reports whether this server leads a term that is not open yet. The owner then calls raft's Barrier, and
+// OpenTerm once that has returned. It may be called again for the same term if the barrier failed.
 func (n *Node) BeginTerm() (o Opening, ok bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	term := n.cfg.Raft.Leading()
-	if term == 0 || n.stopped || n.table != nil && n.table.term == term {
+	if term == 0 || n.stopped || n.leader != nil && n.leader.term == term {
 		return Opening{}, false
 	}
 	if n.opening.Term != term {
-		n.opening = Opening{Term: term, won: n.cfg.Clock.Boot(), before: n.keptBelow(term)}
+		n.opening = Opening{Term: term, won: n.cfg.Clock.Boot(), lastActive: n.lastActiveBefore(term)}
 	}
 	return n.opening, true
 }
 
-// OpenTerm starts granting and releasing in a term whose barrier has returned
-// (rule 6). Writes that wait in the table of an earlier term become unknown.
-// It is false if the server does not lead the term any more.
+// OpenTerm starts granting and releasing in a term whose barrier has returned (rule 6). Writes that still wait from an
+// earlier term fail with ErrUnknown. It returns false if the server no longer leads the term.
 func (n *Node) OpenTerm(o Opening) bool {
 	n.mu.Lock()
 	if n.cfg.Raft.Leading() != o.Term || n.stopped {
@@ -79,48 +77,53 @@ func (n *Node) OpenTerm(o Opening) bool {
 		return false
 	}
 	members, _ := n.cfg.Machine.Configuration()
-	t := &table{
-		term: o.Term, won: o.won, before: o.before, minView: n.cfg.Machine.Index(),
-		bornOld: map[NodeID]bool{}, records: map[NodeID]*record{}, echoes: map[NodeID]Instant{}, leaving: map[NodeID]bool{},
+	t := &termState{
+		term:       o.Term,
+		won:        o.won,
+		lastActive: o.lastActive,
+		minView:    n.cfg.Machine.Index(),
+		inherited:  map[NodeID]bool{},
+		records:    map[NodeID]*followerRecord{},
+		echoes:     map[NodeID]Instant{},
+		leaving:    map[NodeID]bool{},
 	}
 	for _, ids := range [][]NodeID{members.Voters, members.NonVoters} {
 		for _, id := range ids {
 			if id != n.cfg.Self {
-				t.bornOld[id] = true
+				t.inherited[id] = true
 				t.record(id)
 			}
 		}
 	}
-	old := n.table
-	for id, l := range n.early {
+	old := n.leader
+	for id, l := range n.earlyLeft {
 		if l.Term == o.Term {
-			t.left(id, l)
+			t.recordLeft(id, l)
 		}
 	}
-	clear(n.early)
-	n.table = t
+	clear(n.earlyLeft)
+	n.leader = t
 	n.renewAt = n.cfg.Clock.Boot()
 	n.mu.Unlock()
-	old.fail()
+	old.failWaiters()
 	return true
 }
 
-// CloseTerm ends the term that this server has opened, when it knows that it
-// leads no more: writes that wait become unknown.
+// CloseTerm closes the open term once this server knows that it no longer leads. Waiting writes fail with ErrUnknown.
 func (n *Node) CloseTerm() {
 	n.mu.Lock()
-	t := n.table
-	n.table = nil
+	t := n.leader
+	n.leader = nil
 	n.mu.Unlock()
-	t.fail()
+	t.failWaiters()
 }
 
-// OpenedTerm is the term that this server grants and releases in; 0 if none.
+// OpenedTerm returns the term in which this server grants and releases, or 0 if there is none.
 func (n *Node) OpenedTerm() uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.table == nil || n.cfg.Raft.Leading() != n.table.term {
+	if n.leader == nil || n.cfg.Raft.Leading() != n.leader.term {
 		return 0
 	}
-	return n.table.term
+	return n.leader.term
 }

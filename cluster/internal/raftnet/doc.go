@@ -1,5 +1,6 @@
-// Package raftnet stands between Raft and its network, and mends there what hashicorp/raft does not do by itself: it waits for
-// a peer that is away, keeps votes from logs that are known to be old, and takes no snapshot where the log has what it covers.
+// Package raftnet wraps hashicorp/raft's network transport to add behavior that the library lacks. Its [Transport]
+// retries quickly while a peer is down, withholds votes from logs that are known to be outdated, skips snapshots that
+// the log already covers, and detects a history that has forked.
 //
-// The one noun is the [Transport]. It may import raftlog and transport, and knows no node.
+// The package may import protocol, raftlog and transport. It does not depend on cluster.Node.
 package raftnet

@@ -11,19 +11,23 @@ import (
 	"meridian/cluster/api/protocol"
 )
 
-// ErrLogReplaced ends Run, and has to end the process: Raft has emptied its log for a snapshot, but remembers where the log
-// ended (hashicorp/raft issue 697). It would vote by that, and refuse every entry that follows the snapshot.
-var ErrLogReplaced = errors.New("cluster: the leader's snapshot has replaced entries that were never committed; the node goes on from it at its next start")
+// ErrLogReplaced is returned by Run and must end the process. Raft has emptied its log to install a snapshot, but still
+// caches the old last index (hashicorp/raft issue 697). It would vote by that index and reject every entry after the
+// snapshot.
+var ErrLogReplaced = errors.New("cluster: the leader's snapshot has replaced entries that were never committed; " +
+	"the node goes on from it at its next start")
 
-// ErrForked ends Run too. The region has gone on without entries that were committed, as after --restored, and this node has applied
-// them. Raft would put the new entries in their place in the log, and leave the state as it is.
-var ErrForked = errors.New("cluster: this node has writes that its region has lost and gone on without. Copy its data folder to a safe place; " +
+// ErrForked is returned by Run if this node has applied committed entries that the region has since lost, as after
+// --restored. Raft would overwrite those entries in the log but leave their effects in the state.
+var ErrForked = errors.New("cluster: this node has writes that its region has lost and gone on without. " +
+	"Copy its data folder to a safe place; " +
 	"to give those writes up and take part again, remove state.db and snapshots from it")
 
-// Consumer is where Raft takes its messages from.
+// Consumer returns the channel from which Raft receives the RPCs that Run lets through.
 func (t *Transport) Consumer() <-chan raft.RPC { return t.incoming }
 
-// Run hands Raft what comes in, one message at a time as Raft takes them, until ctx ends. Errors: ErrForked, ErrLogReplaced.
+// Run filters incoming RPCs and passes them to Raft, one at a time, until ctx is cancelled. It returns nil, ErrForked
+// or ErrLogReplaced.
 func (t *Transport) Run(ctx context.Context) error {
 	for {
 		select {
@@ -36,79 +40,90 @@ func (t *Transport) Run(ctx context.Context) error {
 					rpc.Respond(nil, err)
 					continue
 				}
-				answer, err := t.appendEntries(ctx, *m)
-				rpc.Respond(answer, err)
+				resp, err := t.handleAppendEntries(ctx, *m)
+				rpc.Respond(resp, err)
 				if errors.Is(err, ErrForked) {
 					return err
 				}
 			case *raft.RequestPreVoteRequest:
-				rpc.Respond(t.vote(ctx, m, &m.RPCHeader, m.LastLogTerm, m.LastLogIndex))
+				rpc.Respond(t.handleVote(ctx, m, &m.RPCHeader, m.LastLogTerm, m.LastLogIndex))
 			case *raft.RequestVoteRequest:
-				rpc.Respond(t.vote(ctx, m, &m.RPCHeader, m.LastLogTerm, m.LastLogIndex))
+				rpc.Respond(t.handleVote(ctx, m, &m.RPCHeader, m.LastLogTerm, m.LastLogIndex))
 			case *raft.InstallSnapshotRequest:
-				if err := t.installSnapshot(ctx, rpc, m); err != nil {
+				if err := t.handleInstallSnapshot(ctx, rpc, m); err != nil {
 					return err
 				}
 			default:
-				rpc.Respond(t.ask(ctx, m, nil))
+				rpc.Respond(t.callRaft(ctx, m, nil))
 			}
 		}
 	}
 }
 
-// ask returns Raft's answer to a message.
-func (t *Transport) ask(ctx context.Context, message any, data io.Reader) (any, error) {
-	answer := make(chan raft.RPCResponse, 1)
+// callRaft passes a request to the local Raft and waits for its response.
+func (t *Transport) callRaft(ctx context.Context, message any, data io.Reader) (any, error) {
+	resp := make(chan raft.RPCResponse, 1)
 	select {
-	case t.incoming <- raft.RPC{Command: message, Reader: data, RespChan: answer}:
-		a := <-answer // Raft answers all that it takes
-		return a.Response, a.Error
+	case t.incoming <- raft.RPC{Command: message, Reader: data, RespChan: resp}:
+		result := <-resp // Raft responds to every RPC that it receives
+		return result.Response, result.Error
 	case <-ctx.Done():
 		return nil, raft.ErrTransportShutdown
 	}
 }
 
-// vote has a candidate judged by its log alone, as the algorithm wants it. The library also refuses an id that is no voter here, and so
-// a node that has missed a promotion would keep the only one who can win from winning. Votes are noted by address, not by this id.
-func (t *Transport) vote(ctx context.Context, request any, from *raft.RPCHeader, lastTerm, lastIndex uint64) (any, error) {
+// handleVote handles a vote or pre-vote request. It rejects a log that is not Electable, and otherwise has Raft decide
+// by the candidate's log alone, as the Raft algorithm prescribes.
+//
+// The library also rejects a candidate that is not a voter in the local configuration. A node that has missed a
+// promotion could thus block the only candidate that can win. So the id of such a member is replaced with a voter's.
+// That is safe because Raft records votes by address and not by this id.
+func (t *Transport) handleVote(
+	ctx context.Context, request any, from *raft.RPCHeader, lastTerm, lastIndex uint64,
+) (any, error) {
 	if !t.cfg.Electable(lastTerm, lastIndex) {
 		return nil, errOldLog
 	}
-	if voters, _ := t.cfg.Voters(); len(voters) > 0 && !slices.Contains(voters, raft.ServerID(from.ID)) && t.cfg.Member(string(from.ID)) {
+	voters, _ := t.cfg.Voters()
+	if len(voters) > 0 && !slices.Contains(voters, raft.ServerID(from.ID)) && t.cfg.Member(string(from.ID)) {
 		from.ID = []byte(voters[0])
 	}
-	return t.ask(ctx, request, nil)
+	return t.callRaft(ctx, request, nil)
 }
 
-// appendEntries also takes entries that begin below the node's snapshot, where Raft has nothing left to compare them with.
-func (t *Transport) appendEntries(ctx context.Context, m raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
+// handleAppendEntries passes an AppendEntries request to Raft, and returns ErrForked if it contradicts an applied
+// entry. If Raft rejects a request that begins below the local snapshot, where it has no entry to compare, the request
+// is trimmed to begin at the snapshot and passed again.
+func (t *Transport) handleAppendEntries(
+	ctx context.Context, m raft.AppendEntriesRequest,
+) (*raft.AppendEntriesResponse, error) {
 	applied, term := t.cfg.Applied()
 	current := m.Term >= term // a deposed leader may have other entries
 	if current && contradicts(&m, applied) {
 		return nil, ErrForked
 	}
-	// Raft would apply up to the end of its own log, which beyond this message may be that of a lost leader.
+	// Raft would apply up to the end of its own log, but entries beyond this request may come from a deposed leader.
 	m.LeaderCommitIndex = min(m.LeaderCommitIndex, m.PrevLogEntry+uint64(len(m.Entries)))
-	answer, err := t.askToAppend(ctx, m)
-	if err != nil || answer.Success || !current {
-		return answer, err
+	resp, err := t.callAppendEntries(ctx, m)
+	if err != nil || resp.Success || !current {
+		return resp, err
 	}
 	snapshots, err := t.cfg.Snapshots()
 	if err != nil || len(snapshots) == 0 || snapshots[0].Index <= m.PrevLogEntry {
-		return answer, err
+		return resp, err
 	}
-	// What a snapshot covers is committed, so the same in every leader's log.
-	own := protocol.LogPosition{Term: snapshots[0].Term, Index: snapshots[0].Index}
-	if contradicts(&m, own) {
+	// The entries in a snapshot are committed, so they are the same in every leader's log.
+	snapshot := protocol.LogPosition{Term: snapshots[0].Term, Index: snapshots[0].Index}
+	if contradicts(&m, snapshot) {
 		return nil, ErrForked
 	}
-	m.Entries = m.Entries[min(own.Index-m.PrevLogEntry, uint64(len(m.Entries))):]
-	m.PrevLogEntry = own.Index
-	m.PrevLogTerm = own.Term
-	return t.askToAppend(ctx, m)
+	m.Entries = m.Entries[min(snapshot.Index-m.PrevLogEntry, uint64(len(m.Entries))):]
+	m.PrevLogEntry = snapshot.Index
+	m.PrevLogTerm = snapshot.Term
+	return t.callAppendEntries(ctx, m)
 }
 
-// contradicts reports whether a message comes from a log without a committed entry.
+// contradicts reports whether a request proves that the sender's log does not contain the committed entry.
 func contradicts(m *raft.AppendEntriesRequest, committed protocol.LogPosition) bool {
 	return committed.Contradicts(protocol.LogPosition{Term: m.PrevLogTerm, Index: m.PrevLogEntry}) ||
 		slices.ContainsFunc(m.Entries, func(e *raft.Log) bool {
@@ -116,33 +131,42 @@ func contradicts(m *raft.AppendEntriesRequest, committed protocol.LogPosition) b
 		})
 }
 
-func (t *Transport) askToAppend(ctx context.Context, m raft.AppendEntriesRequest) (*raft.AppendEntriesResponse, error) {
-	answer, err := t.ask(ctx, &m, nil)
+func (t *Transport) callAppendEntries(
+	ctx context.Context, m raft.AppendEntriesRequest,
+) (*raft.AppendEntriesResponse, error) {
+	resp, err := t.callRaft(ctx, &m, nil)
 	if err != nil {
 		return nil, err
 	}
-	return answer.(*raft.AppendEntriesResponse), nil
+	return resp.(*raft.AppendEntriesResponse), nil
 }
 
-// installSnapshot keeps from Raft a snapshot whose last entry the node has: Raft would empty the log for it, and with that lose the
-// entries above, which the node may have acknowledged.
-func (t *Transport) installSnapshot(ctx context.Context, rpc raft.RPC, m *raft.InstallSnapshotRequest) error {
-	has, err := t.appendEntries(ctx, raft.AppendEntriesRequest{
-		RPCHeader: m.RPCHeader, Term: m.Term, PrevLogEntry: m.LastLogIndex, PrevLogTerm: m.LastLogTerm, LeaderCommitIndex: m.LastLogIndex,
+// handleInstallSnapshot first probes with an empty AppendEntries whether the node already has the snapshot's last
+// entry. If so, it discards the snapshot and reports success. Raft would empty the log to install it, and lose later
+// entries that the node may have acknowledged. Otherwise it passes the snapshot to Raft, and returns ErrLogReplaced if
+// the old log reached the snapshot's index.
+func (t *Transport) handleInstallSnapshot(ctx context.Context, rpc raft.RPC, m *raft.InstallSnapshotRequest) error {
+	probe, err := t.handleAppendEntries(ctx, raft.AppendEntriesRequest{
+		RPCHeader:         m.RPCHeader,
+		Term:              m.Term,
+		PrevLogEntry:      m.LastLogIndex,
+		PrevLogTerm:       m.LastLogTerm,
+		LeaderCommitIndex: m.LastLogIndex,
 	})
 	if errors.Is(err, ErrForked) {
 		return err
 	}
-	if err != nil || has.Success {
-		go func() { // the sender listens only once it has sent all; this ends with the stream
-			_, broken := io.Copy(io.Discard, rpc.Reader)
-			rpc.Respond(&raft.InstallSnapshotResponse{Term: m.Term, Success: err == nil}, errors.Join(err, broken))
+	if err != nil || probe.Success {
+		// The sender reads the response only after it has sent all data. The goroutine ends with the stream.
+		go func() {
+			_, drainErr := io.Copy(io.Discard, rpc.Reader)
+			rpc.Respond(&raft.InstallSnapshotResponse{Term: m.Term, Success: err == nil}, errors.Join(err, drainErr))
 		}()
 		return nil
 	}
-	answer, err := t.ask(ctx, m, rpc.Reader)
-	rpc.Respond(answer, err)
-	if err == nil && answer.(*raft.InstallSnapshotResponse).Success && has.LastLog >= m.LastLogIndex {
+	resp, err := t.callRaft(ctx, m, rpc.Reader)
+	rpc.Respond(resp, err)
+	if err == nil && resp.(*raft.InstallSnapshotResponse).Success && probe.LastLog >= m.LastLogIndex {
 		return ErrLogReplaced
 	}
 	return nil

@@ -41,7 +41,7 @@ func TestEntriesAsRaftGetsThem(t *testing.T) {
 		for i := c.previous + 1; i <= c.last; i++ {
 			m.Entries = append(m.Entries, &raft.Log{Index: i, Term: leaderTerm})
 		}
-		answer, err := tr.appendEntries(t.Context(), m)
+		answer, err := tr.handleAppendEntries(t.Context(), m)
 		if err != nil || answer.Success != c.taken {
 			t.Fatalf("%+v: %+v, %v", c, answer, err)
 		}
@@ -65,7 +65,7 @@ func TestForks(t *testing.T) {
 			{Term: c.leader, PrevLogTerm: c.term, PrevLogEntry: c.index},
 			{Term: c.leader, Entries: []*raft.Log{{Term: c.term, Index: c.index}}},
 		} {
-			if _, err := tr.appendEntries(stopped, m); errors.Is(err, ErrForked) != c.fork {
+			if _, err := tr.handleAppendEntries(stopped, m); errors.Is(err, ErrForked) != c.fork {
 				t.Errorf("%+v: %v", c, err)
 			}
 		}

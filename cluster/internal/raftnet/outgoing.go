@@ -12,29 +12,34 @@ import (
 )
 
 const (
-	// retryLimit bounds one wait for a peer that cannot be reached.
-	retryLimit = time.Minute
-	// retryPause is the time between two attempts.
-	retryPause = 50 * time.Millisecond
+	// retryTimeout bounds how long one request is retried while its peer is unreachable.
+	retryTimeout = time.Minute
+	// retryInterval is the time between two attempts.
+	retryInterval = 50 * time.Millisecond
 )
 
-// AppendEntries passes heartbeats through at once: they carry no log position.
-func (t *Transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+// AppendEntries sends entries to a peer, and retries while the peer is unreachable. It holds back entries for which
+// isPremature is true. Heartbeats, which carry no log position, are sent immediately and only once.
+func (t *Transport) AppendEntries(
+	id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
 	send := func() error { return t.NetworkTransport.AppendEntries(id, target, args, resp) }
 	if args.PrevLogEntry == 0 && args.LeaderCommitIndex == 0 && len(args.Entries) == 0 {
 		return send()
 	}
-	for ; t.premature(id, args.Entries); time.Sleep(retryPause) {
+	for t.isPremature(id, args.Entries) {
 		if t.IsShutdown() || !t.cfg.Leading(args.Term) {
 			return raft.ErrLeadershipLost
 		}
+		time.Sleep(retryInterval)
 	}
 	return t.retry(args.Term, send)
 }
 
-// premature reports whether entries would tell a non-voter of a configuration that is not committed, which does not need it. A node
-// that alone had its own demotion would neither stand nor vote for the shorter logs of the others, who would still need its vote.
-func (t *Transport) premature(to raft.ServerID, entries []*raft.Log) bool {
+// isPremature reports whether entries would send an uncommitted configuration to a non-voter, which is not needed to
+// commit it. If only a demoted node had the entry of its own demotion, it would neither campaign nor vote for the
+// shorter logs of the others, which would still need its vote.
+func (t *Transport) isPremature(to raft.ServerID, entries []*raft.Log) bool {
 	return slices.ContainsFunc(entries, func(e *raft.Log) bool {
 		if e.Type != raft.LogConfiguration {
 			return false
@@ -44,48 +49,66 @@ func (t *Transport) premature(to raft.ServerID, entries []*raft.Log) bool {
 	})
 }
 
-// InstallSnapshot may repeat the call with the same data: nothing of it is read
-// before there is a connection.
-func (t *Transport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+// InstallSnapshot sends a snapshot, and retries while the peer is unreachable. A retry can reuse data, because nothing
+// is read from it before there is a connection.
+func (t *Transport) InstallSnapshot(
+	id raft.ServerID,
+	target raft.ServerAddress,
+	args *raft.InstallSnapshotRequest,
+	resp *raft.InstallSnapshotResponse,
+	data io.Reader,
+) error {
 	return t.retry(args.Term, func() error { return t.NetworkTransport.InstallSnapshot(id, target, args, resp, data) })
 }
 
-// retry sends until the peer could be reached, the term is over, or retryLimit has passed. Raft doubles its pause after each
-// failed request, up to 10 seconds, and a node that returns would get nothing but heartbeats until the pause is over.
+// retry calls send until the peer is reachable, the term is over, or retryTimeout has passed. This hides the failures
+// from Raft, which doubles its backoff after each, up to 10 seconds. A node that comes back would receive only
+// heartbeats during that backoff.
 func (t *Transport) retry(term uint64, send func() error) error {
-	for giveUp := time.Now().Add(retryLimit); ; time.Sleep(retryPause) {
+	deadline := time.Now().Add(retryTimeout)
+	for {
 		err := send()
-		if !errors.Is(err, transport.ErrUnreachable) || t.IsShutdown() || !t.cfg.Leading(term) || time.Now().After(giveUp) {
+		unreachable := errors.Is(err, transport.ErrUnreachable)
+		if !unreachable || t.IsShutdown() || !t.cfg.Leading(term) || time.Now().After(deadline) {
 			return err
 		}
+		time.Sleep(retryInterval)
 	}
 }
 
-// RequestPreVote comes before every election but one that a leader asks for: the node does not stand with a log that it would not
-// vote for.
-func (t *Transport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+// RequestPreVote sends a pre-vote request, unless this node's own log is not Electable. A pre-vote precedes every
+// election except one started by a leadership transfer.
+func (t *Transport) RequestPreVote(
+	id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
+) error {
 	if !t.cfg.Electable(args.LastLogTerm, args.LastLogIndex) {
 		return errOldLog
 	}
-	return pastDeadStreams(func() error { return t.NetworkTransport.RequestPreVote(id, target, args, resp) })
+	return retryStaleStreams(func() error { return t.NetworkTransport.RequestPreVote(id, target, args, resp) })
 }
 
-// RequestVote holds also against a leader's request that was meant for an earlier process.
-func (t *Transport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+// RequestVote sends a vote request, unless this node's own log is not Electable. The check is repeated here because a
+// leadership transfer skips the pre-vote, and may have been meant for an earlier process of this node.
+func (t *Transport) RequestVote(
+	id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
+) error {
 	if !t.cfg.Electable(args.LastLogTerm, args.LastLogIndex) {
 		return errOldLog
 	}
-	return pastDeadStreams(func() error { return t.NetworkTransport.RequestVote(id, target, args, resp) })
+	return retryStaleStreams(func() error { return t.NetworkTransport.RequestVote(id, target, args, resp) })
 }
 
-// KeptStreams is how many idle streams Raft keeps to each node.
+// MaxIdleStreams is how many idle streams Raft pools for each peer.
 const KeptStreams = 3
 
-// pastDeadStreams asks again where a kept stream has failed at once. Followers don't talk, so they find out in an election that the
-// other has restarted or moved, and each such stream would cost a round. A vote may be asked for twice.
-func pastDeadStreams(ask func() error) error {
-	for kept, began := KeptStreams, time.Now(); ; kept-- {
-		if err := ask(); err == nil || kept == 0 || errors.Is(err, transport.ErrUnreachable) || time.Since(began) > time.Second {
+// retryStaleStreams repeats send after a quick failure, once for each stream that may be pooled. Followers do not talk
+// to each other, so they discover only during an election that a peer has restarted or moved, and each stale stream
+// would cost an election round. Repeating a vote request is harmless.
+func retryStaleStreams(send func() error) error {
+	started := time.Now()
+	for retries := KeptStreams; ; retries-- {
+		err := send()
+		if err == nil || retries == 0 || errors.Is(err, transport.ErrUnreachable) || time.Since(started) > time.Second {
 			return err
 		}
 	}

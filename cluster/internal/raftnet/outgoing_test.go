@@ -48,7 +48,7 @@ func TestReplicationWaitsForAPeerInsteadOfFailing(t *testing.T) {
 		if err := p.retry(7, send); err != nil {
 			t.Fatal(err)
 		}
-		if waited := time.Since(started); waited < 20*time.Second || waited > 20*time.Second+2*retryPause {
+		if waited := time.Since(started); waited < 20*time.Second || waited > 20*time.Second+2*retryInterval {
 			t.Errorf("the peer came back after 20s, it was reached after %v", waited)
 		}
 		failing.Store(true)
@@ -63,7 +63,7 @@ func TestReplicationWaitsForAPeerInsteadOfFailing(t *testing.T) {
 		}
 		leads.Store(true)
 		started = time.Now()
-		if err := p.retry(7, send); err == nil || time.Since(started) > 2*retryLimit {
+		if err := p.retry(7, send); err == nil || time.Since(started) > 2*retryTimeout {
 			t.Errorf("for ever: %v after %v", err, time.Since(started))
 		}
 		broken := errors.New("connection reset")

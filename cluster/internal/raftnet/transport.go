@@ -9,25 +9,26 @@ import (
 	"meridian/cluster/api/protocol"
 )
 
-// Config is what a Transport has to know of its node.
+// Config connects a Transport to its node.
 type Config struct {
 	// Leading reports whether the node still leads a term.
 	Leading func(term uint64) bool
-	// Electable reports whether a log that ends with this entry may get the node's vote, its own log too.
+	// Electable reports whether the node may vote for a log that ends with this entry. It also applies to the node's
+	// own log.
 	Electable func(term, index uint64) bool
 	// Applied returns the last entry that the node has applied, and its current term, read after that.
 	Applied func() (last protocol.LogPosition, term uint64)
-	// Voters returns those of the node's latest configuration, and the index up to which it knows its log to be committed.
+	// Voters returns the voters of the node's latest configuration, and the node's commit index.
 	Voters func() (ids []raft.ServerID, committed uint64)
-	// Member reports whether a node is known to be one, perhaps only from greetings.
+	// IsMember reports whether a node is in the peer list, which may be newer than the local Raft configuration.
 	Member func(id string) bool
-	// Judge says why entries are not to enter the log.
+	// Validate returns an error if received entries must not be appended to the log.
 	Judge func(context.Context, []*raft.Log) error
 	// Snapshots lists the node's snapshots, the newest first.
 	Snapshots func() ([]*raft.SnapshotMeta, error)
 }
 
-// Transport is Raft's. Nothing but heartbeats comes in unless Run runs.
+// Transport is a raft.Transport. Raft receives only heartbeats unless Run is running.
 type Transport struct {
 	*raft.NetworkTransport
 	cfg      Config
@@ -39,10 +40,10 @@ var (
 	_ raft.WithClose   = (*Transport)(nil)
 )
 
-// New puts a Transport before a network.
+// New returns a Transport that wraps network.
 func New(network *raft.NetworkTransport, cfg Config) *Transport {
 	return &Transport{NetworkTransport: network, cfg: cfg, incoming: make(chan raft.RPC)}
 }
 
-// errOldLog answers a request for a vote that Config.Electable does not allow.
+// errOldLog rejects a vote request for a log that is not Config.Electable.
 var errOldLog = errors.New("another node has a newer log, and is to lead")

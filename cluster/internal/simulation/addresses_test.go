@@ -17,9 +17,9 @@ func (r *region) copyOf(n *node) *node {
 	return &node{region: r, id: n.id, address: "elsewhere:1", dir: r.save(n), key: n.key}
 }
 
-func (r *region) endsAsACopy(n *node) {
+func (r *region) awaitDuplicateExit(n *node) {
 	r.Helper()
-	r.await("the copy ends", func() bool { return errors.Is(n.ended(), cluster.ErrCopy) })
+	r.await("the copy ends", func() bool { return errors.Is(n.exitError(), cluster.ErrCopy) })
 }
 
 func TestCopies(t *testing.T) {
@@ -28,7 +28,7 @@ func TestCopies(t *testing.T) {
 		for down := range 3 {
 			t.Run(fmt.Sprintf("of the %s, %d others down", of, down), func(t *testing.T) {
 				simulate(t, 3, func(r *region) {
-					original, second, third := r.three()
+					original, second, third := r.leaderAndFollowers()
 					if of == "follower" {
 						original, second = second, original
 					}
@@ -36,7 +36,7 @@ func TestCopies(t *testing.T) {
 					r.kill([]*node{second, third}[:down]...)
 					r.start(twin)
 					defer r.kill(twin)
-					if r.endsAsACopy(twin); twin.takesPart() {
+					if r.awaitDuplicateExit(twin); twin.isAdmitted() {
 						r.Error("the copy has taken part")
 					}
 					if down == 2 {
@@ -57,22 +57,22 @@ func TestCopyOfALoneNode(t *testing.T) {
 		twin := r.copyOf(r.nodes[0])
 		r.start(twin)
 		defer r.kill(twin)
-		r.endsAsACopy(twin)
+		r.awaitDuplicateExit(twin)
 	})
 }
 
 // A copy that names the original's address while that is down looks like a node behind a firewall, until the original is back.
 func TestCopyThatWasLetInEnds(t *testing.T) {
 	simulate(t, 3, func(r *region) {
-		_, original, _ := r.three()
+		_, original, _ := r.leaderAndFollowers()
 		twin := r.copyOf(original)
 		twin.configure = func(c *cluster.Config) { c.Transport.Advertise = original.address }
 		r.kill(original)
 		r.start(twin)
 		defer r.kill(twin)
-		r.says(twin, protocol.RefusesUnreachable, "does not reach it at "+original.address+" (connection refused)")
+		r.awaitNotReady(twin, protocol.RefusesUnreachable, "does not reach it at "+original.address+" (connection refused)")
 		r.start(original)
-		r.endsAsACopy(twin)
+		r.awaitDuplicateExit(twin)
 		if strings.Contains(r.log(), "gone back") {
 			r.Error("the original is blamed for the run of its copy")
 		}
@@ -81,36 +81,36 @@ func TestCopyThatWasLetInEnds(t *testing.T) {
 
 func TestMovedNodeWaitsUntilItIsReached(t *testing.T) {
 	simulate(t, 3, func(r *region) {
-		moved, second, third := r.three()
+		moved, second, third := r.leaderAndFollowers()
 		r.kill(r.nodes...)
 		oldHost := r.copyOf(moved)
 		oldHost.address, moved.address = moved.address, "elsewhere:1"
 		r.block(second, moved)
 		r.block(third, moved)
 		r.start(r.nodes...)
-		if r.write(second); moved.takesPart() {
+		if r.write(second); moved.isAdmitted() {
 			r.Fatal("a node takes part at an address that nobody calls")
 		}
-		r.says(moved, protocol.RefusesUnreachable, "announces elsewhere:1, but is reached neither there nor at "+oldHost.address)
+		r.awaitNotReady(moved, protocol.RefusesUnreachable, "announces elsewhere:1, but is reached neither there nor at "+oldHost.address)
 		if s := third.status().Strays; len(s) != 1 || s[0].Copy || s[0].Address != moved.address {
 			r.Errorf("%s has turned away %v", third.id, s)
 		}
-		r.join(moved, second, third)
+		r.unblock(moved, second, third)
 		r.write(moved)
 
 		// From now on it is the old host that has the copy.
 		r.start(oldHost)
 		defer r.kill(oldHost)
-		r.endsAsACopy(oldHost)
+		r.awaitDuplicateExit(oldHost)
 
 		r.block(second, moved)
 		r.block(third, moved)
-		r.says(moved, protocol.RefusesUnreachable, "does not reach it at elsewhere:1")
+		r.awaitNotReady(moved, protocol.RefusesUnreachable, "does not reach it at elsewhere:1")
 	})
 }
 
-// knowWhereAllAre waits until every node has every other's address.
-func (r *region) knowWhereAllAre() {
+// awaitAddressesKnown waits until every node has every other's address.
+func (r *region) awaitAddressesKnown() {
 	r.Helper()
 	for _, n := range r.nodes {
 		r.write(n)
@@ -126,7 +126,7 @@ func TestAllAddressesChangeOneByOne(t *testing.T) {
 			r.stop(n)
 			n.address = "new-" + n.address
 			r.start(n)
-			r.knowWhereAllAre()
+			r.awaitAddressesKnown()
 			r.await("a certificate for "+n.address, func() bool {
 				return slices.Equal(r.certificates(n.id + "-api.crt")[0].DNSNames, n.config().Certificates.Hosts)
 			})
@@ -137,15 +137,15 @@ func TestAllAddressesChangeOneByOne(t *testing.T) {
 			move(n)
 		}
 		r.restart(r.nodes...)
-		r.knowWhereAllAre()
-		r.tookSteps("promote n3")
-		r.nobodyIsBlamed()
+		r.awaitAddressesKnown()
+		r.checkLastSteps("promote n3")
+		r.checkNoRollbackReported()
 	})
 }
 
 func TestTwoNodesExchangeTheirAddresses(t *testing.T) {
 	simulate(t, 3, func(r *region) {
-		leader, second, third := r.three()
+		leader, second, third := r.leaderAndFollowers()
 		third.configure = func(c *cluster.Config) { c.Transport.Via = map[string]string{leader.id: leader.id + ":1"} } // soon out of date
 		r.restart(third)
 		for range 2 { // and back
@@ -153,7 +153,7 @@ func TestTwoNodesExchangeTheirAddresses(t *testing.T) {
 			r.kill(leader, second)
 			leader.address, second.address = second.address, leader.address
 			r.start(leader, second)
-			r.knowWhereAllAre()
+			r.awaitAddressesKnown()
 		}
 	})
 }
@@ -166,7 +166,7 @@ func TestAllAddressesChangeAtOnce(t *testing.T) {
 		}
 		r.nodes[0].configure = func(c *cluster.Config) { c.Transport.Via = map[string]string{"n2": "new-n2:1", "n3": "new-n3:1"} }
 		r.start(r.nodes...)
-		r.knowWhereAllAre()
+		r.awaitAddressesKnown()
 		r.nodes[0].configure = nil
 		r.restart(r.nodes...)
 	})
@@ -175,25 +175,25 @@ func TestAllAddressesChangeAtOnce(t *testing.T) {
 // The copy looks like a move to the one node that it reaches, with which it would be a majority.
 func TestCopyBehindAPartitionIsNoMove(t *testing.T) {
 	simulate(t, 3, func(r *region) {
-		leader, original, third := r.three()
+		leader, original, third := r.leaderAndFollowers()
 		twin := r.copyOf(original)
 		r.cut(third, leader, original)
 		r.cut(twin, leader, original)
 		r.write(leader)
 		r.start(twin)
 		defer r.kill(twin)
-		if r.pass(elections); twin.takesPart() {
+		if r.advance(severalElections); twin.isAdmitted() {
 			r.Fatal("the copy has taken part")
 		}
-		r.join(third, leader, original)
-		r.endsAsACopy(twin)
-		r.knowWhereAllAre()
+		r.unblock(third, leader, original)
+		r.awaitDuplicateExit(twin)
+		r.awaitAddressesKnown()
 	})
 }
 
 func TestUnreachableLeaderHandsOverAndItsSuccessorDies(t *testing.T) {
 	simulate(t, 3, func(r *region) {
-		deaf, second, third := r.three()
+		deaf, second, third := r.leaderAndFollowers()
 		r.block(second, deaf)
 		r.block(third, deaf)
 		began := time.Now()
@@ -202,13 +202,13 @@ func TestUnreachableLeaderHandsOverAndItsSuccessorDies(t *testing.T) {
 			r.Errorf("the hand-over took %v, more than a lease and five seconds", took)
 		}
 		r.write(successor)
-		r.says(deaf, protocol.RefusesUnreachable, "does not reach it at "+deaf.address)
+		r.awaitNotReady(deaf, protocol.RefusesUnreachable, "does not reach it at "+deaf.address)
 		if !strings.Contains(r.log(), "address="+deaf.address) {
 			r.Error("no log names the address")
 		}
 		r.kill(successor)
-		r.pass(elections)
-		r.join(deaf, second, third)
+		r.advance(severalElections)
+		r.unblock(deaf, second, third)
 		r.write(deaf)
 	})
 }

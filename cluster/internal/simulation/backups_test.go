@@ -24,13 +24,13 @@ import (
 
 func (n *node) backups() *cluster.Backups { return n.open.Load().Backups() }
 
-// saved is a backup, checked.
-type saved struct {
+// savedBackup is a backup, checked.
+type savedBackup struct {
 	*backup.Checked
 	file []byte
 }
 
-func (r *region) backUp(n *node, mayBeStale bool) saved {
+func (r *region) backUp(n *node, mayBeStale bool) savedBackup {
 	r.Helper()
 	stream, err := n.backups().Open(r.Context(), mayBeStale)
 	r.must(err)
@@ -40,12 +40,12 @@ func (r *region) backUp(n *node, mayBeStale bool) saved {
 	return r.check(file, nil)
 }
 
-func (r *region) check(file []byte, list *backup.Lists) saved {
+func (r *region) check(file []byte, list *backup.Lists) savedBackup {
 	r.Helper()
 	c, err := backup.Check(r.Context(), bytes.NewReader(file), r.seal, list)
 	r.must(err)
 	r.Cleanup(c.Close)
-	return saved{c, file}
+	return savedBackup{c, file}
 }
 
 func (r *region) lists() *backup.Lists {
@@ -57,8 +57,8 @@ func (r *region) lists() *backup.Lists {
 	return lists
 }
 
-// goOnWith starts the only node of a successor.
-func (r *region) goOnWith(n *node) *cluster.Succession {
+// continueWith starts the only node of a successor.
+func (r *region) continueWith(n *node) *cluster.Succession {
 	r.Helper()
 	r.former, r.era = append(r.former, r.nodes...), r.era+1
 	n.era = r.era
@@ -70,14 +70,14 @@ func (r *region) goOnWith(n *node) *cluster.Succession {
 	return untold
 }
 
-func (r *region) restoreOn(id string, b saved) (*node, *cluster.Succession) {
+func (r *region) restoreOn(id string, b savedBackup) (*node, *cluster.Succession) {
 	r.Helper()
-	n := r.host(id)
+	n := r.newHost(id)
 	r.voters = nil
 	plan, err := cluster.PlanRestore(r.Context(), n.config(), b.Checked, n.key.Public(), n.key.Public())
 	r.must(err)
 	r.must(plan.Do(r.Context(), bytes.NewReader(b.file)))
-	return n, r.goOnWith(n)
+	return n, r.continueWith(n)
 }
 
 func (r *region) propose(n *node, c *storepb.Command) {
@@ -106,15 +106,15 @@ func (r *region) key(n *node, id crypto.KeyID) (k *store.Key) {
 	return k
 }
 
-// offFor stops the only node for a while.
-func (r *region) offFor(d time.Duration) {
+// stopAllFor stops the only node for a while.
+func (r *region) stopAllFor(d time.Duration) {
 	r.kill(r.nodes...)
 	time.Sleep(d)
 	r.start(r.nodes...)
 	r.awaitService(r.nodes...)
 }
 
-func (r *region) awaitForeigners(at *node, ids ...string) {
+func (r *region) awaitForeignNodes(at *node, ids ...string) {
 	r.Helper()
 	slices.Sort(ids)
 	r.await(at.id+" tells of "+strings.Join(ids, ", "), func() bool {
@@ -141,14 +141,14 @@ func TestRestoreAfterACancelledDeletionWasDue(t *testing.T) {
 		r.kill(old)
 		time.Sleep(100 * day) // beyond every certificate, too
 		n, told := r.restoreOn("new", b)
-		r.hasAll(n)
+		r.checkNoLostWrites(n)
 		if due := r.key(n, kept).DeleteAt; len(told.Deletions) != 2 || !told.Deletions[0].Due.Equal(due) || due.Sub(told.At) != 7*day {
 			r.Errorf("due %v; told %+v", due, told)
 		}
-		r.offFor(7*day - time.Minute)
-		r.pass(2 * elections)
+		r.stopAllFor(7*day - time.Minute)
+		r.advance(2 * severalElections)
 		r.propose(n, cancellation(kept))
-		r.offFor(time.Minute)
+		r.stopAllFor(time.Minute)
 		r.keys = r.keys[:1]
 		r.await("the other is destroyed", func() bool { return r.key(n, meant) == nil })
 	})
@@ -164,18 +164,18 @@ func TestRestoreByTheListOfDestroyedKeys(t *testing.T) {
 		again, off, putOff, gone := r.keys[0], r.keys[1], r.keys[2], r.keys[3]
 		r.propose(old, deletion(putOff, 7))
 		b := r.backUp(old, false)
-		r.pass(time.Second)
+		r.advance(time.Second)
 		r.propose(old, cancellation(putOff))
 		r.propose(old, deletion(putOff, 30))
 		r.propose(old, deletion(gone, 7))
 		r.keys = r.keys[:2]
-		r.offFor(7 * day)
-		r.pass(2 * time.Second) // the list of the start is written, so only an update can have what follows
+		r.stopAllFor(7 * day)
+		r.advance(2 * time.Second) // the list of the start is written, so only an update can have what follows
 		r.propose(old, clustertest.Disable(again))
 		r.await("it is destroyed", func() bool { return r.key(old, gone) == nil })
 		r.propose(old, clustertest.Disable(off))
 		r.propose(old, clustertest.Enable(again))
-		r.pass(time.Second)
+		r.advance(time.Second)
 		r.kill(old)
 		n, _ := r.restoreOn("new", r.check(b.file, r.lists()))
 		if k := r.key(n, putOff); k.State != store.Disabled || !k.DeleteAt.IsZero() {
@@ -196,34 +196,34 @@ func TestOldNodesComeBackAfterARestore(t *testing.T) {
 		r.propose(n1, clustertest.Describe(r.keys[0], "lost"))
 		answered := n1.status().Applied
 		r.kill(n1, n2)
-		_, err := cluster.PlanRestore(r.Context(), r.host("new").config(), b.Checked, n1.key.Public(), nil)
-		r.refused(err, "n3 still answers")
+		_, err := cluster.PlanRestore(r.Context(), r.newHost("new").config(), b.Checked, n1.key.Public(), nil)
+		r.checkRejected(err, "n3 still answers")
 		r.kill(n3)
 
 		n, told := r.restoreOn("new", b)
 		r.must(n.open.Load().ReadWith(r.Context(), cluster.ReadOptions{MinIndex: answered + 1<<31}, func(*store.View) error { return nil }))
 		token.Address = n.address
-		_, err = r.ask(r.host("late"), token)
-		r.refused(err, "token")
-		heir := r.host("heir")
+		_, err = r.requestJoin(r.newHost("late"), token)
+		r.checkRejected(err, "token")
+		heir := r.newHost("heir")
 		heir.address = n3.address
-		if r.enter(heir, r.token(n)); !heir.open.Load().Restored().Equal(told.At) {
+		if r.joinAndStart(heir, r.token(n)); !heir.open.Load().Restored().Equal(told.At) {
 			r.Errorf("a joiner takes requests from %v on", heir.open.Load().Restored())
 		}
 		term := n.status().Term
 		r.start(n1, n2)
-		r.awaitForeigners(n, "n1", "n2")
+		r.awaitForeignNodes(n, "n1", "n2")
 		if r.write(heir); n.status().Term != term {
 			r.Error("the old nodes have caused an election")
 		}
 		r.assign(n, n1, roster.Leaving)
-		r.awaitForeigners(n, "n2")
+		r.awaitForeignNodes(n, "n2")
 	})
 }
 
 func TestBackupIsAsNewAsAnyAnswerOrSaysSo(t *testing.T) {
 	simulate(t, 3, func(r *region) {
-		leader, second, third := r.three()
+		leader, second, third := r.leaderAndFollowers()
 		r.write(leader)
 		r.cut(third, leader, second)
 		cut := time.Now()
@@ -234,7 +234,7 @@ func TestBackupIsAsNewAsAnyAnswerOrSaysSo(t *testing.T) {
 		if b := r.backUp(third, true); b.Keys != 1 || b.Complete().After(cut) {
 			r.Errorf("cut off at %v: %+v", cut, b.Manifest)
 		}
-		r.join(third, leader, second)
+		r.unblock(third, leader, second)
 		if b := r.backUp(second, true); b.Keys != 2 || !b.StaleSince.IsZero() {
 			r.Errorf("%+v", b.Manifest)
 		}
@@ -243,7 +243,7 @@ func TestBackupIsAsNewAsAnyAnswerOrSaysSo(t *testing.T) {
 
 func TestBackupThatIsNotReadHoldsNothingUp(t *testing.T) {
 	simulate(t, 3, func(r *region) {
-		leader, second, third := r.three()
+		leader, second, third := r.leaderAndFollowers()
 		var streams []io.Reader
 		for _, n := range []*node{leader, third} {
 			stream, err := n.backups().Open(r.Context(), false)
@@ -259,7 +259,7 @@ func TestBackupThatIsNotReadHoldsNothingUp(t *testing.T) {
 			r.stop(n)
 			r.start(n)
 		}
-		r.mendAll()
+		r.healAndCheck()
 		for i, want := range []error{cluster.ErrStopped, cluster.ErrUnavailable} {
 			if _, err := io.ReadAll(streams[i]); !errors.Is(err, want) {
 				r.Errorf("%v, want %v", err, want)
@@ -311,7 +311,7 @@ func TestRestoreFindsNodesThatJoinedAfterTheBackup(t *testing.T) {
 		b := r.backUp(r.nodes[0], false)
 		n1, _, _ := r.grownToThree()
 		r.kill(n1)
-		_, err := cluster.PlanRestore(r.Context(), r.host("new").config(), r.check(b.file, r.lists()).Checked, n1.key.Public(), nil)
-		r.refused(err, "n2 still answers")
+		_, err := cluster.PlanRestore(r.Context(), r.newHost("new").config(), r.check(b.file, r.lists()).Checked, n1.key.Public(), nil)
+		r.checkRejected(err, "n2 still answers")
 	})
 }

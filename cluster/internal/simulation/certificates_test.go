@@ -17,13 +17,13 @@ import (
 
 const day = 24 * time.Hour
 
-func (r *region) company() *authority.Authority {
+func (r *region) externalCA() *authority.Authority {
 	a, err := authority.New("company", time.Now())
 	r.must(err)
 	return a
 }
 
-func (r *region) bringIn(at *node, a *authority.Authority) error {
+func (r *region) importCA(at *node, a *authority.Authority) error {
 	_, err := at.members().ImportAuthority(r.Context(), cluster.Import{Authority: a, Nodes: true, API: r.voters == nil})
 	return err
 }
@@ -70,7 +70,7 @@ func TestCertificatesAreRenewedWhileTheNodeRuns(t *testing.T) {
 		r.kill(n1)
 		time.Sleep(time.Until(first.NotAfter) - 30*day - 20*time.Second)
 		r.start(n1)
-		if r.pass(15 * time.Second); !r.certificates("n1.crt")[0].Equal(first) {
+		if r.advance(15 * time.Second); !r.certificates("n1.crt")[0].Equal(first) {
 			r.Error("renewed more than 30 days before its end")
 		}
 		r.awaitFresh(".crt", r.certificates("n1-nodes.crt")[0])
@@ -80,9 +80,9 @@ func TestCertificatesAreRenewedWhileTheNodeRuns(t *testing.T) {
 func TestAuthorityIsExchangedWhileANodeIsAway(t *testing.T) {
 	simulate(t, byInit, func(r *region) {
 		n1, n2, away := r.grownToThree()
-		old, company := r.certificates("n1-ca.crt")[0], r.company()
+		old, company := r.certificates("n1-ca.crt")[0], r.externalCA()
 		r.kill(away)
-		r.must(r.bringIn(n2, company))
+		r.must(r.importCA(n2, company))
 		n4 := r.grow(n1, "n4")[0] // of whom it knows neither key nor authority
 		_, err := n1.members().TransferLeader(r.Context(), n4.id, false)
 		r.must(err)
@@ -104,19 +104,19 @@ func TestAuthorityIsExchangedWhileANodeIsAway(t *testing.T) {
 
 func TestRegionFormedByHandGetsAnAuthority(t *testing.T) {
 	simulate(t, 3, func(r *region) {
-		leader, second, third := r.three()
-		company := r.company()
-		_, err := r.ask(r.host("n4"), r.token(second))
-		r.refused(err, "issues no certificates: give --node-cert")
+		leader, second, third := r.leaderAndFollowers()
+		company := r.externalCA()
+		_, err := r.requestJoin(r.newHost("n4"), r.token(second))
+		r.checkRejected(err, "issues no certificates: give --node-cert")
 		r.kill(third)
-		r.refused(r.bringIn(second, company), "while all members serve, and "+third.id+" does not")
+		r.checkRejected(r.importCA(second, company), "while all members serve, and "+third.id+" does not")
 		r.start(third)
 		r.awaitService(third)
 		r.await(second.id+" has reconnected to "+third.id, func() bool {
 			all, err := second.open.Load().Members(r.Context())
 			return err == nil && !slices.ContainsFunc(all, func(m protocol.MemberStatus) bool { return m.Status == nil })
 		})
-		r.must(r.bringIn(second, company))
+		r.must(r.importCA(second, company))
 		r.awaitFresh(".crt", company.Root())
 		r.grow(leader, "n4")
 		r.restart(r.nodes...)

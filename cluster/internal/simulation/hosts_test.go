@@ -16,17 +16,17 @@ import (
 	"meridian/store"
 )
 
-// What init, join and the operator do.
+// These helpers do the work of `meridian init`, `meridian join` and the operator.
 
-// host is one with a key, and nothing else.
-func (r *region) host(id string) *node {
+// newHost returns a host that has only a private key.
+func (r *region) newHost(id string) *node {
 	key, text, err := authority.NewKey()
 	r.must(errors.Join(err, os.WriteFile(r.file(id+".key"), text, 0o600)))
 	return &node{region: r, id: id, address: id + ":1", dir: r.file(id), key: key, era: r.era}
 }
 
-func (r *region) found() {
-	n := r.host("n1")
+func (r *region) bootstrap() {
+	n := r.newHost("n1")
 	r.must(cluster.Found(r.Context(), n.config(), n.key.Public(), n.key.Public()))
 	r.nodes = append(r.nodes, n)
 }
@@ -41,8 +41,8 @@ func (r *region) token(at *node) join.Token {
 	return token
 }
 
-// ask has a host ask to join.
-func (r *region) ask(n *node, token join.Token, edits ...func(*join.Request)) (*join.Answer, error) {
+// requestJoin sends a join request from host n.
+func (r *region) requestJoin(n *node, token join.Token, edits ...func(*join.Request)) (*join.Answer, error) {
 	own, errOwn := join.SelfSigned(n.key)
 	listener, errListener := r.listen("", n.address)
 	request := join.Request{Application: roster.Application{Name: n.id, Address: n.address}, Time: time.Now(), Level: store.FeatureLevel}
@@ -59,10 +59,10 @@ func (r *region) ask(n *node, token join.Token, edits ...func(*join.Request)) (*
 
 func replacing(n *node) func(*join.Request) { return func(r *join.Request) { r.Replaces = n.id } }
 
-// enter is the whole of a join.
-func (r *region) enter(n *node, token join.Token, edits ...func(*join.Request)) *node {
+// joinAndStart performs a complete join and waits until the new node serves.
+func (r *region) joinAndStart(n *node, token join.Token, edits ...func(*join.Request)) *node {
 	r.Helper()
-	answer, err := r.ask(n, token, edits...)
+	answer, err := r.requestJoin(n, token, edits...)
 	r.must(err)
 	r.must(cluster.Joined(n.config(), answer))
 	r.setNodes(append(r.nodes, n))
@@ -77,13 +77,13 @@ func (r *region) setNodes(nodes []*node) {
 	r.nodes = nodes
 }
 
-// grow has hosts join, and promotes them at once.
+// grow joins new hosts and promotes them immediately.
 func (r *region) grow(at *node, ids ...string) (added []*node) {
 	r.Helper()
 	for _, id := range ids {
-		n := r.enter(r.host(id), r.token(at))
+		n := r.joinAndStart(r.newHost(id), r.token(at))
 		r.assign(at, n, roster.Voter)
-		r.await(id+" votes", func() bool { return slices.Contains(strings.Fields(n.lineup()), id) })
+		r.await(id+" votes", func() bool { return slices.Contains(strings.Fields(n.configuration()), id) })
 		added = append(added, n)
 	}
 	return added
@@ -101,8 +101,8 @@ func (r *region) assign(at, n *node, role roster.Role) {
 	r.must(at.members().Assign(r.Context(), n.id, role, false))
 }
 
-// lineup is a node's latest configuration, the non-voters in brackets.
-func (n *node) lineup() string {
+// configuration returns the ids in a node's latest Raft configuration, with non-voters in parentheses.
+func (n *node) configuration() string {
 	var ids []string
 	for _, m := range n.status().Peers {
 		if !m.Voter {
@@ -113,17 +113,18 @@ func (n *node) lineup() string {
 	return strings.Join(ids, " ")
 }
 
-func (r *region) awaitLineup(at *node, want string) {
+func (r *region) awaitConfiguration(at *node, want string) {
 	r.Helper()
-	r.await(at.id+" has "+want, func() bool { return at.lineup() == want })
+	r.await(at.id+" has "+want, func() bool { return at.configuration() == want })
 }
 
-// endsAsRemoved waits until a node has learnt of its removal, which it then knows by itself; the schedule goes on without it.
-func (r *region) endsAsRemoved(n *node) {
+// awaitRemoval waits until a node exits because it was removed, checks that it also exits after a restart, and drops it
+// from the schedule.
+func (r *region) awaitRemoval(n *node) {
 	r.Helper()
-	r.await(n.id+" ends as removed", func() bool { return errors.Is(n.ended(), cluster.ErrRemoved) })
-	if r.restart(n); !errors.Is(n.ended(), cluster.ErrRemoved) || n.listening.Load() != nil {
-		r.Errorf("%s starts again: %v", n.id, n.ended())
+	r.await(n.id+" ends as removed", func() bool { return errors.Is(n.exitError(), cluster.ErrRemoved) })
+	if r.restart(n); !errors.Is(n.exitError(), cluster.ErrRemoved) || n.listening.Load() != nil {
+		r.Errorf("%s starts again: %v", n.id, n.exitError())
 	}
 	r.forget(n)
 }
@@ -141,8 +142,8 @@ func (r *region) beforeSteps(f func(leader, step string)) {
 
 var stepLine = regexp.MustCompile(`step=(.*) member=(.*)`)
 
-// tookSteps wants these to be the last ones.
-func (r *region) tookSteps(want string) {
+// checkLastSteps checks that the leader's most recent reconciliation steps were these.
+func (r *region) checkLastSteps(want string) {
 	r.Helper()
 	var steps []string
 	for _, found := range stepLine.FindAllStringSubmatch(r.log(), -1) {
@@ -153,7 +154,7 @@ func (r *region) tookSteps(want string) {
 	}
 }
 
-func (r *region) refused(err error, words string) {
+func (r *region) checkRejected(err error, words string) {
 	r.Helper()
 	if err == nil || !strings.Contains(err.Error(), words) || strings.Contains(err.Error(), "\n") {
 		r.Errorf("got %v; want one line with %q", err, words)

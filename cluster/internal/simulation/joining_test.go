@@ -19,17 +19,17 @@ import (
 func TestRegionOfOneIsJoinedByAHostThatRebootsAndByAThird(t *testing.T) {
 	simulate(t, byInit, func(r *region) {
 		n1 := r.nodes[0]
-		n2 := r.enter(r.host("n2"), r.token(n1))
-		r.pass(elections)
+		n2 := r.joinAndStart(r.newHost("n2"), r.token(n1))
+		r.advance(severalElections)
 		r.kill(n2)
 		r.restart(n1)
 		r.write(n1)
 		r.start(n2)
-		n3 := r.enter(r.host("n3"), r.token(n2)) // which is no voter
-		if r.pass(9 * time.Second); n1.lineup() != "n1 (n2) (n3)" {
-			r.Fatalf("before two have kept up for 10 s: %s", n1.lineup())
+		n3 := r.joinAndStart(r.newHost("n3"), r.token(n2)) // which is no voter
+		if r.advance(9 * time.Second); n1.configuration() != "n1 (n2) (n3)" {
+			r.Fatalf("before two have kept up for 10 s: %s", n1.configuration())
 		}
-		r.awaitLineup(n3, "n1 n2 n3")
+		r.awaitConfiguration(n3, "n1 n2 n3")
 
 		// The term was opened by the only voter, who needed nobody's word.
 		r.cut(n1, n2, n3)
@@ -44,23 +44,23 @@ func TestFirstNodeGoesBackToWhenItWasTheOnlyVoter(t *testing.T) {
 	t.Parallel()
 	endsForGood := func(r *region, n *node) {
 		r.await("it ends", func() bool {
-			return errors.Is(n.ended(), cluster.ErrOutgrown) || errors.Is(n.ended(), cluster.ErrForked)
+			return errors.Is(n.exitError(), cluster.ErrOutgrown) || errors.Is(n.exitError(), cluster.ErrForked)
 		})
 		r.forget(n)
 	}
 	t.Run("a non-voter tells it", func(t *testing.T) {
 		simulate(t, byInit, func(r *region) {
 			n1 := r.nodes[0]
-			n2 := r.enter(r.host("n2"), r.token(n1))
+			n2 := r.joinAndStart(r.newHost("n2"), r.token(n1))
 			alone, n3 := r.save(n1), r.grow(n1, "n3")[0]
 			r.assign(n1, n2, roster.Voter)
-			r.awaitLineup(n2, "n1 n2 n3")
+			r.awaitConfiguration(n2, "n1 n2 n3")
 			r.write(n2)
 			r.restore(n1, alone)
 			r.cut(n2, n3)
-			r.pass(3 * time.Second)
+			r.advance(3 * time.Second)
 			r.start(n1)
-			r.pass(3 * time.Second)
+			r.advance(3 * time.Second)
 			endsForGood(r, n1)
 		})
 	})
@@ -78,8 +78,8 @@ func TestFirstNodeGoesBackToWhenItWasTheOnlyVoter(t *testing.T) {
 					r.write(n1)
 				}
 				r.keys = r.keys[:1] // the others are lost
-				r.join(n1, n2, n3)
-				if time.Sleep(5 * time.Second); writes > 0 || n1.ended() != nil { // else the leader was first, and it has caught up
+				r.unblock(n1, n2, n3)
+				if time.Sleep(5 * time.Second); writes > 0 || n1.exitError() != nil { // else the leader was first, and it has caught up
 					endsForGood(r, n1)
 				}
 			})
@@ -103,12 +103,12 @@ func TestJoinerGetsASnapshot(t *testing.T) {
 
 func TestJoinsThatAreRefused(t *testing.T) {
 	simulate(t, byInit, func(r *region) {
-		n1, n2 := r.nodes[0], r.host("n2")
+		n1, n2 := r.nodes[0], r.newHost("n2")
 		token := r.token(n1)
 		refuses := func(n *node, token join.Token, words string, edits ...func(*join.Request)) {
 			r.Helper()
-			_, err := r.ask(n, token, edits...)
-			r.refused(err, words)
+			_, err := r.requestJoin(n, token, edits...)
+			r.checkRejected(err, words)
 		}
 		for words, edit := range map[string]func(*join.Request){
 			"clock of this host is off by 5m1s":  func(q *join.Request) { q.Time = q.Time.Add(5*time.Minute + time.Second) },
@@ -133,56 +133,56 @@ func TestJoinsThatAreRefused(t *testing.T) {
 		refuses(n2, token, "n1 does not reach it at n2:1")
 		r.block(n2, n1)
 		refuses(n2, token, "does not reach the member at n1:1")
-		r.join(n1, n2)
+		r.unblock(n1, n2)
 
 		// None of that has used the token.
-		r.enter(n2, token, func(q *join.Request) { q.Time = q.Time.Add(5 * time.Minute) })
-		refuses(r.host("n3"), token, "used up, by n2")
+		r.joinAndStart(n2, token, func(q *join.Request) { q.Time = q.Time.Add(5 * time.Minute) })
+		refuses(r.newHost("n3"), token, "used up, by n2")
 
 		// A node that has taken part does not come again with an empty disk.
-		r.pass(time.Second)
+		r.advance(time.Second)
 		r.kill(n2)
 		refuses(n2, token, "has used the token before")
 		wiped := r.copyOf(n2)
 		wiped.dir = r.TempDir()
-		if r.start(wiped); !errors.Is(wiped.ended(), cluster.ErrNoLog) {
-			r.Errorf("a node without its disk: %v", wiped.ended())
+		if r.start(wiped); !errors.Is(wiped.exitError(), cluster.ErrNoLog) {
+			r.Errorf("a node without its disk: %v", wiped.exitError())
 		}
 	})
 }
 
 func TestJoinerIsKilledAtEachStep(t *testing.T) {
 	simulate(t, byInit, func(r *region) {
-		n1, n2, lost := r.nodes[0], r.host("n2"), r.host("lost")
+		n1, n2, lost := r.nodes[0], r.newHost("n2"), r.newHost("lost")
 		token := r.token(n1)
 		for _, written := range []bool{false, true} {
-			answer, err := r.ask(n2, token)
+			answer, err := r.requestJoin(n2, token)
 			if r.must(err); written {
 				r.must(cluster.Joined(n2.config(), answer))
 			}
 			r.restart(n1)
 			r.awaitService(n1)
 		}
-		r.enter(n2, token)
+		r.joinAndStart(n2, token)
 		r.restart(n2)
 
 		// One never comes back while its token lasts; another is merely off then.
 		token = r.token(n1)
-		answer, err := r.ask(lost, token)
+		answer, err := r.requestJoin(lost, token)
 		r.must(err)
 		r.must(cluster.Joined(lost.config(), answer))
-		r.pass(2 * time.Second)
+		r.advance(2 * time.Second)
 		r.kill(n1, n2)
-		time.Sleep(roster.TokenLife - 10*time.Second)
+		time.Sleep(roster.TokenLifetime - 10*time.Second)
 		r.start(n1)
-		if r.pass(7 * time.Second); n1.lineup() != "n1 (n2) (lost)" {
-			r.Fatalf("before the token ends: %s", n1.lineup())
+		if r.advance(7 * time.Second); n1.configuration() != "n1 (n2) (lost)" {
+			r.Fatalf("before the token ends: %s", n1.configuration())
 		}
-		r.awaitLineup(n1, "n1 (n2)")
-		_, err = r.ask(lost, token)
-		r.refused(err, "the token has ended")
+		r.awaitConfiguration(n1, "n1 (n2)")
+		_, err = r.requestJoin(lost, token)
+		r.checkRejected(err, "the token has ended")
 		r.start(lost)
-		r.endsAsRemoved(lost)
+		r.awaitRemoval(lost)
 	})
 }
 
@@ -191,23 +191,23 @@ func TestReplacements(t *testing.T) {
 		n1, n2, n3 := r.grownToThree()
 		r.write(n3)
 		r.forget(n3)
-		r.refused(n2.members().Assign(r.Context(), n1.id, roster.Leaving, false), "1 of 2 voters would be up, and a majority is 2: n3 does not answer")
-		n4, token := r.host("n4"), r.token(n2)
+		r.checkRejected(n2.members().Assign(r.Context(), n1.id, roster.Leaving, false), "1 of 2 voters would be up, and a majority is 2: n3 does not answer")
+		n4, token := r.newHost("n4"), r.token(n2)
 		n4.address = n3.address
-		_, err := r.ask(n4, token)
-		r.refused(err, "add: --replace n3")
-		r.enter(n4, token, replacing(n3))
-		r.awaitLineup(n2, "n1 n2 n4")
-		r.tookSteps("demote n3, remove n3, add n4, promote n4")
+		_, err := r.requestJoin(n4, token)
+		r.checkRejected(err, "add: --replace n3")
+		r.joinAndStart(n4, token, replacing(n3))
+		r.awaitConfiguration(n2, "n1 n2 n4")
+		r.checkLastSteps("demote n3, remove n3, add n4, promote n4")
 
-		r.enter(r.host("n5"), r.token(n4), replacing(n1)) // which leads
+		r.joinAndStart(r.newHost("n5"), r.token(n4), replacing(n1)) // which leads
 		r.await("n1 is not ready", func() bool { return slices.Contains(n1.status().Refuses, protocol.RefusesRemoved) })
-		if err := r.tryWrite(n1, patience); !errors.Is(err, cluster.ErrStopped) {
+		if err := r.tryWrite(n1, awaitTimeout); !errors.Is(err, cluster.ErrStopped) {
 			r.Errorf("a write at a node that leaves: %v", err)
 		}
-		r.hasAll(n1)
-		r.endsAsRemoved(n1)
-		r.tookSteps("add n5, promote n5, hand over n2, demote n1, remove n1")
+		r.checkNoLostWrites(n1)
+		r.awaitRemoval(n1)
+		r.checkLastSteps("add n5, promote n5, hand over n2, demote n1, remove n1")
 	})
 }
 
@@ -215,7 +215,7 @@ func TestReplacements(t *testing.T) {
 func TestRemovedWhileCutOff(t *testing.T) {
 	simulate(t, byInit, func(r *region) {
 		n1, n2, n3 := r.grownToThree()
-		r.pass(3 * time.Second) // all have leases of full length, and nothing is left to write
+		r.advance(3 * time.Second) // all have leases of full length, and nothing is left to write
 		r.beforeSteps(func(_, step string) {
 			if step == "demote" {
 				r.cut(n3, n1, n2)
@@ -223,15 +223,15 @@ func TestRemovedWhileCutOff(t *testing.T) {
 		})
 		decided := make(chan error, 1) // as every write, that waits for the node's lease
 		go func() { decided <- n2.members().Assign(r.Context(), n3.id, roster.Leaving, false) }()
-		r.awaitLineup(n2, "n1 n2")
+		r.awaitConfiguration(n2, "n1 n2")
 		_, err := n2.members().TransferLeader(r.Context(), n2.id, false)
 		r.must(err)
 		r.write(n2)
-		r.pass(5 * time.Second)
+		r.advance(5 * time.Second)
 		r.must(<-decided)
 		term := n2.status().Term
-		r.join(n3, n1, n2)
-		if r.endsAsRemoved(n3); n2.status().Term != term {
+		r.unblock(n3, n1, n2)
+		if r.awaitRemoval(n3); n2.status().Term != term {
 			r.Error("the removed node has caused an election")
 		}
 	})
@@ -241,7 +241,7 @@ func TestRemovedWhileCutOff(t *testing.T) {
 func TestPowerFailsAtEachStep(t *testing.T) {
 	simulate(t, byInit, func(r *region) {
 		n1 := r.nodes[0]
-		n2 := r.enter(r.host("n2"), r.token(n1))
+		n2 := r.joinAndStart(r.newHost("n2"), r.token(n1))
 		for _, change := range []struct {
 			of           *node
 			role         roster.Role
@@ -262,12 +262,12 @@ func TestPowerFailsAtEachStep(t *testing.T) {
 			}
 			r.await(change.step, hit.Load)
 			r.kill(n1, n2)
-			r.join(n1, n2)
+			r.unblock(n1, n2)
 			r.start(n1, n2)
-			r.awaitLineup(n1, change.lineup)
+			r.awaitConfiguration(n1, change.lineup)
 		}
-		r.endsAsRemoved(n2)
-		r.refused(n1.members().Assign(r.Context(), n1.id, roster.NonVoter, false), "n1 is the last voter")
+		r.awaitRemoval(n2)
+		r.checkRejected(n1.members().Assign(r.Context(), n1.id, roster.NonVoter, false), "n1 is the last voter")
 	})
 }
 
@@ -278,7 +278,7 @@ func TestAwayWhileAllOthersWereReplaced(t *testing.T) {
 		n4 := r.grow(n1, "n4", "n5")[0]
 		for _, n := range []*node{n2, n1} {
 			r.assign(n4, n, roster.Leaving)
-			r.endsAsRemoved(n)
+			r.awaitRemoval(n)
 		}
 		r.write(n4)
 	})
@@ -288,8 +288,8 @@ func TestAwayWhileAllOthersWereReplaced(t *testing.T) {
 func TestAnotherIdentityIsNotBelieved(t *testing.T) {
 	simulate(t, 1, func(r *region) {
 		n1 := r.nodes[0]
-		r.must(r.bringIn(n1, r.company()))
-		n2 := r.enter(r.host("n2"), r.token(n1))
+		r.must(r.importCA(n1, r.externalCA()))
+		n2 := r.joinAndStart(r.newHost("n2"), r.token(n1))
 		own := r.save(n1)
 		r.restore(n1, r.TempDir())
 		clear(r.leaders) // the terms of another region
@@ -297,8 +297,8 @@ func TestAnotherIdentityIsNotBelieved(t *testing.T) {
 		r.await("both tell of the other", func() bool {
 			return slices.ContainsFunc(n1.status().Strays, foreign) && slices.ContainsFunc(n2.status().Strays, foreign)
 		})
-		if n2.ended() != nil || n1.lineup() != "n1" {
-			r.Errorf("n2 ends with %v, n1 has %s", n2.ended(), n1.lineup())
+		if n2.exitError() != nil || n1.configuration() != "n1" {
+			r.Errorf("n2 ends with %v, n1 has %s", n2.exitError(), n1.configuration())
 		}
 		r.restore(n1, own)
 	})
@@ -312,7 +312,7 @@ func TestLeaderIsLostWhileItDemotes(t *testing.T) {
 	simulate(t, byInit, func(r *region) {
 		n1, n2, n3 := r.grownToThree()
 		n4 := r.grow(n1, "n4")[0]
-		r.pass(time.Second)
+		r.advance(time.Second)
 		r.beforeSteps(func(leader, _ string) {
 			if leader == n1.address {
 				r.cut(n1, n2, n3)
@@ -320,9 +320,9 @@ func TestLeaderIsLostWhileItDemotes(t *testing.T) {
 		})
 		decided := make(chan error, 1)
 		go func() { decided <- n2.members().Assign(r.Context(), n4.id, roster.NonVoter, false) }()
-		r.awaitLineup(n1, "n1 n2 n3 (n4)")
+		r.awaitConfiguration(n1, "n1 n2 n3 (n4)")
 		r.kill(n1)
-		r.awaitLineup(n2, "n1 n2 n3 (n4)")
+		r.awaitConfiguration(n2, "n1 n2 n3 (n4)")
 		<-decided // its answer may have gone with the leader
 	})
 }

@@ -32,7 +32,7 @@ func (r *region) writeSome(n *node) {
 	for range 8 {
 		r.write(n)
 	}
-	r.pass(3 * time.Second)
+	r.advance(3 * time.Second)
 }
 
 // loseState kills a node, and leaves it nothing but its log.
@@ -44,7 +44,7 @@ func (r *region) loseState(n *node) {
 func TestConfigurationThatWasTakenBack(t *testing.T) {
 	simulate(t, 3, func(r *region) {
 		r.shortenLogs()
-		lost, gone, kept := r.three()
+		lost, gone, kept := r.leaderAndFollowers()
 		r.kill(lost)
 		r.must(clustertest.AppendUncommitted(lost.dir, clustertest.Configuration(lost.voter(), gone.voter())))
 		r.write(kept)
@@ -64,14 +64,14 @@ func TestSnapshotBelowWhatWasAcknowledged(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, 3, func(r *region) {
 				prepare(r)
-				leader, follower, away := r.three()
+				leader, follower, away := r.leaderAndFollowers()
 				r.stop(away)
 				r.writeSome(leader)
 				r.write(leader)
 				late := leader.transport()
 				late.Address = "unused:1"
 				r.must(clustertest.SendSnapshot(late, leader.status().Term, away.dir, follower.voter()))
-				r.must(follower.ended())
+				r.must(follower.exitError())
 				r.kill(leader)
 				r.restart(follower, away)
 				r.write(follower)
@@ -83,7 +83,7 @@ func TestSnapshotBelowWhatWasAcknowledged(t *testing.T) {
 // lostLeader leaves a node down whose log runs far past the others' snapshots, with entries that were never committed.
 func (r *region) lostLeader() *node {
 	r.shortenLogs()
-	lost, second, third := r.three()
+	lost, second, third := r.leaderAndFollowers()
 	r.kill(lost)
 	r.must(clustertest.AppendUncommitted(lost.dir, slices.Repeat([]raft.Log{{Type: raft.LogNoop}}, 100)...))
 	r.writeSome(second)
@@ -96,8 +96,8 @@ func TestSnapshotAgainstALostLeadersLog(t *testing.T) {
 	simulate(t, 3, func(r *region) {
 		lost := r.lostLeader()
 		r.start(lost)
-		r.await("the process ends", func() bool { return lost.ended() != nil || strings.Count(r.log(), "Installed remote snapshot") > 1 })
-		if err := lost.ended(); !errors.Is(err, cluster.ErrLogReplaced) {
+		r.await("the process ends", func() bool { return lost.exitError() != nil || strings.Count(r.log(), "Installed remote snapshot") > 1 })
+		if err := lost.exitError(); !errors.Is(err, cluster.ErrLogReplaced) {
 			r.Fatalf("the snapshot is sent again: %v", err)
 		}
 		r.restart(lost)

@@ -11,26 +11,26 @@ import (
 
 // network is an in-memory network on which the connections between two addresses can be blocked.
 type network struct {
-	memory *clustertest.Network
+	inMemory *clustertest.Network
 
 	mu      sync.Mutex
-	conns   map[way][]net.Conn
-	blocked map[way]bool
+	conns   map[route][]net.Conn
+	blocked map[route]bool
 }
 
-// way is who connects to whom, by their addresses.
-type way struct{ from, to string }
+// route is the direction of a connection, given by two addresses.
+type route struct{ from, to string }
 
 func newNetwork() *network {
-	return &network{memory: clustertest.NewNetwork(), conns: map[way][]net.Conn{}, blocked: map[way]bool{}}
+	return &network{inMemory: clustertest.NewNetwork(), conns: map[route][]net.Conn{}, blocked: map[route]bool{}}
 }
 
 func (n *network) listen(network, address string) (net.Listener, error) {
-	return n.memory.Listen(network, address)
+	return n.inMemory.Listen(network, address)
 }
 
-func (n *network) dial(ctx context.Context, w way) (net.Conn, error) {
-	conn, err := n.memory.Dial(ctx, "tcp", w.to)
+func (n *network) dial(ctx context.Context, w route) (net.Conn, error) {
+	conn, err := n.inMemory.Dial(ctx, "tcp", w.to)
 	if err != nil {
 		return nil, err
 	}
@@ -44,12 +44,12 @@ func (n *network) dial(ctx context.Context, w way) (net.Conn, error) {
 	return conn, nil
 }
 
-// block breaks the connections that a node has made to others, and lets it make no more. Theirs to it go on.
+// block breaks a node's outbound connections to others and prevents new ones. Its inbound connections keep working.
 func (n *network) block(from *node, to ...*node) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, other := range to {
-		w := way{from.address, other.address}
+		w := route{from.address, other.address}
 		n.blocked[w] = true
 		for _, conn := range n.conns[w] {
 			_ = conn.Close() // never fails
@@ -66,12 +66,12 @@ func (n *network) cut(one *node, others ...*node) {
 	}
 }
 
-// join takes a cut back.
-func (n *network) join(one *node, others ...*node) {
+// unblock undoes block and cut in both directions.
+func (n *network) unblock(one *node, others ...*node) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, other := range others {
-		delete(n.blocked, way{one.address, other.address})
-		delete(n.blocked, way{other.address, one.address})
+		delete(n.blocked, route{one.address, other.address})
+		delete(n.blocked, route{other.address, one.address})
 	}
 }

@@ -20,15 +20,15 @@ import (
 	"meridian/cluster/transport"
 )
 
-// node is a host with a data folder.
+// node is a host with a data directory.
 type node struct {
 	region           *region
 	id, address, dir string
-	key              crypto.Signer         // of one that init or join has made
+	key              crypto.Signer         // set for a node created by init or join
 	configure        func(*cluster.Config) // before each start
-	era              int                   // counts the restores before it: terms begin anew
-	older            atomic.Bool           // its build knows no greetings
-	*process                               // the last one
+	era              int                   // the number of earlier restores, after each of which terms restart
+	older            atomic.Bool           // its build lacks the admission handshake
+	*process                               // the most recent one
 }
 
 // process is one start of a node.
@@ -39,7 +39,7 @@ type process struct {
 	listening, open atomic.Pointer[cluster.Node]
 
 	mu     sync.Mutex
-	reason error // for which it has ended by itself
+	reason error // why the process exited by itself
 }
 
 func (p *process) exit(reason error) {
@@ -48,7 +48,7 @@ func (p *process) exit(reason error) {
 	p.reason = cmp.Or(p.reason, reason)
 }
 
-func (p *process) ended() error {
+func (p *process) exitError() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.reason
@@ -62,8 +62,8 @@ func (n *node) transport() transport.Config {
 		Region: regionName, NodeID: n.id, Address: from, Advertise: from,
 		CertFile: r.file(n.id + ".crt"), KeyFile: r.file(n.id + ".key"), CAFile: r.file("ca.crt"),
 		Listen: r.listen,
-		Dial:   func(ctx context.Context, _, to string) (net.Conn, error) { return r.dial(ctx, way{from, to}) },
-		Admit:  func(sender, method string) error { return r.betweenBuilds(n, sender, method) },
+		Dial:   func(ctx context.Context, _, to string) (net.Conn, error) { return r.dial(ctx, route{from, to}) },
+		Admit:  func(sender, method string) error { return r.emulateOlderBuild(n, sender, method) },
 	}
 }
 
@@ -71,8 +71,8 @@ func (n *node) config() cluster.Config {
 	r := n.region
 	c := cluster.Config{
 		NodeID: n.id, Region: regionName, Account: clustertest.Account, DataDir: n.dir, Voters: r.voters, Transport: n.transport(),
-		Seal: r.seal, Logger: slog.New(watcher{r, n.address, n.era}), Disk: cluster.Disk{MinFree: 1 << 20, Reserve: -1},
-		BootTime: func() time.Duration { return time.Hour + time.Since(r.began) },
+		Seal: r.seal, Logger: slog.New(logWatcher{r, n.address, n.era}), Disk: cluster.Disk{MinFree: 1 << 20, Reserve: -1},
+		BootTime: func() time.Duration { return time.Hour + time.Since(r.started) },
 	}
 	if n.key != nil {
 		c.Voters, c.Transport.CAFile = nil, r.file(n.id+"-nodes.crt")
@@ -83,7 +83,7 @@ func (n *node) config() cluster.Config {
 	return c
 }
 
-// start starts nodes, and returns when they have come as far as they can in no time.
+// start starts nodes, and returns when they are all blocked, without advancing the clock.
 func (r *region) start(nodes ...*node) {
 	for _, n := range nodes {
 		ctx, cancel := context.WithCancel(r.Context())
@@ -106,8 +106,8 @@ func (r *region) start(nodes ...*node) {
 	synctest.Wait()
 }
 
-// end takes a node out of its start, and returns it if it has come through.
-func (p *process) end() *cluster.Node {
+// detach cancels a start in progress, and returns the node if it had opened.
+func (p *process) detach() *cluster.Node {
 	p.cancel()
 	<-p.opened
 	p.listening.Store(nil)
@@ -117,14 +117,14 @@ func (p *process) end() *cluster.Node {
 // kill ends nodes as a crash does.
 func (r *region) kill(nodes ...*node) {
 	for _, n := range nodes {
-		if open := n.end(); open != nil {
+		if open := n.detach(); open != nil {
 			r.must(open.Abort())
 		}
 	}
 }
 
-// stop ends a node in order, which leaves a snapshot.
-func (r *region) stop(n *node) { r.must(n.end().Shutdown(r.Context())) }
+// stop shuts a node down gracefully, which leaves a snapshot.
+func (r *region) stop(n *node) { r.must(n.detach().Shutdown(r.Context())) }
 
 func (r *region) restart(nodes ...*node) {
 	r.kill(nodes...)
@@ -152,11 +152,11 @@ func (p *process) status() protocol.NodeStatus {
 	return protocol.NodeStatus{}
 }
 
-func (p *process) takesPart() bool { return p.open.Load() != nil }
-func (p *process) serves() bool    { return p.takesPart() && len(p.status().Refuses) == 0 }
+func (p *process) isAdmitted() bool { return p.open.Load() != nil }
+func (p *process) serves() bool     { return p.isAdmitted() && len(p.status().Refuses) == 0 }
 
-// says waits until a node refuses for a reason, with some words in its advice.
-func (r *region) says(n *node, reason, words string) {
+// awaitNotReady waits until a node reports the given reason for not serving, with advice that contains words.
+func (r *region) awaitNotReady(n *node, reason, words string) {
 	r.Helper()
 	r.await(n.id+" says "+reason+": "+words, func() bool {
 		s := n.status()

@@ -25,7 +25,7 @@ func (r *region) earlierRun(n *node) string {
 // forgetAWrite leaves all nodes down, after a write that only the witness still has: one node was away, the other's disk has gone
 // back.
 func (r *region) forgetAWrite() (witness, away, old *node) {
-	witness, away, old = r.three()
+	witness, away, old = r.leaderAndFollowers()
 	saved := r.earlierRun(old)
 	r.kill(away)
 	r.write(witness)
@@ -34,7 +34,7 @@ func (r *region) forgetAWrite() (witness, away, old *node) {
 	return witness, away, old
 }
 
-func (r *region) namesItsOldDisk(n *node) {
+func (r *region) checkRollbackReported(n *node) {
 	r.Helper()
 	r.awaitService(n)
 	if !strings.Contains(r.log(), n.address+" the disk of this node had gone back") {
@@ -46,10 +46,10 @@ func TestWitnessStartsLast(t *testing.T) {
 	simulate(t, 3, func(r *region) {
 		witness, away, old := r.forgetAWrite()
 		r.start(away, old)
-		r.pass(elections)
-		r.says(old, protocol.RefusesOldDisk, "Start "+witness.id+" at "+witness.address+" (connection refused)")
+		r.advance(severalElections)
+		r.awaitNotReady(old, protocol.RefusesOldDisk, "Start "+witness.id+" at "+witness.address+" (connection refused)")
 		r.start(witness)
-		r.namesItsOldDisk(old)
+		r.checkRollbackReported(old)
 	})
 }
 
@@ -58,8 +58,8 @@ func TestWitnessAnswersLate(t *testing.T) {
 		witness, away, old := r.forgetAWrite()
 		r.cut(witness, away, old)
 		r.start(witness, away, old)
-		r.pass(elections)
-		r.says(witness, protocol.RefusesWaiting, "too few voters answer")
+		r.advance(severalElections)
+		r.awaitNotReady(witness, protocol.RefusesWaiting, "too few voters answer")
 	})
 }
 
@@ -68,14 +68,14 @@ func TestWitnessAnswersAndGoes(t *testing.T) {
 	simulate(t, 3, func(r *region) {
 		witness, away, old := r.forgetAWrite()
 		r.start(away, old)
-		r.await("the node that was away goes on", away.takesPart)
+		r.await("the node that was away goes on", away.isAdmitted)
 		r.start(witness)
-		r.await("the old disk is let in", old.takesPart)
+		r.await("the old disk is let in", old.isAdmitted)
 		r.kill(witness)
-		r.pass(elections)
-		r.says(old, protocol.RefusesOldDisk, "Start "+witness.id)
+		r.advance(severalElections)
+		r.awaitNotReady(old, protocol.RefusesOldDisk, "Start "+witness.id)
 		r.restart(old) // nobody remembers a run that it lacks now
-		r.pass(elections)
+		r.advance(severalElections)
 	})
 }
 
@@ -89,7 +89,7 @@ func TestRestoredGoesOnWithoutTheWitness(t *testing.T) {
 		for _, later := range []int{1, 16} { // writes: fewer than are lost, and more
 			t.Run(fmt.Sprint(name, later), func(t *testing.T) {
 				simulate(t, 3, func(r *region) {
-					witness, away, old := r.three()
+					witness, away, old := r.leaderAndFollowers()
 					saved := r.earlierRun(old)
 					r.kill(away)
 					r.writeSome(witness)
@@ -101,26 +101,26 @@ func TestRestoredGoesOnWithoutTheWitness(t *testing.T) {
 					for range later {
 						r.write(old)
 					}
-					r.endsAsForked(witness)
+					r.awaitForkExit(witness)
 				})
 			})
 		}
 	}
 }
 
-func (r *region) endsAsForked(n *node) {
-	if r.join(n, r.nodes...); !n.takesPart() {
+func (r *region) awaitForkExit(n *node) {
+	if r.unblock(n, r.nodes...); !n.isAdmitted() {
 		r.start(n)
 	}
-	r.pass(2 * time.Second)
-	r.await("the witness ends", func() bool { return errors.Is(n.ended(), cluster.ErrForked) })
+	r.advance(2 * time.Second)
+	r.await("the witness ends", func() bool { return errors.Is(n.exitError(), cluster.ErrForked) })
 	r.loseState(n) // as it advises
 }
 
 // The leader has not noticed yet that it has no majority when the old disk comes back.
 func TestLeaderNeedsAMajorityWithoutTheNewcomer(t *testing.T) {
 	simulate(t, 3, func(r *region) {
-		leader, away, old := r.three()
+		leader, away, old := r.leaderAndFollowers()
 		saved := r.earlierRun(old)
 		r.cut(away, leader, old)
 		r.write(leader)
@@ -128,22 +128,22 @@ func TestLeaderNeedsAMajorityWithoutTheNewcomer(t *testing.T) {
 		r.block(leader, old)
 		r.start(old)
 		r.kill(leader)
-		r.join(away, old)
-		r.pass(elections)
+		r.unblock(away, old)
+		r.advance(severalElections)
 	})
 }
 
 // The leader takes no renewal of a lease from a run with a lower number than one before.
 func TestOldDiskCatchesUpUnderALeader(t *testing.T) {
 	simulate(t, 3, func(r *region) {
-		leader, _, old := r.three()
+		leader, _, old := r.leaderAndFollowers()
 		saved := r.earlierRun(old)
 		r.restart(old)
 		r.write(old)
 		r.restore(old, saved)
 		r.start(old)
-		r.namesItsOldDisk(old)
-		if now, _, _ := r.three(); now != leader {
+		r.checkRollbackReported(old)
+		if now, _, _ := r.leaderAndFollowers(); now != leader {
 			r.Errorf("%s has lost the lead", leader.id)
 		}
 	})
@@ -151,14 +151,14 @@ func TestOldDiskCatchesUpUnderALeader(t *testing.T) {
 
 func TestGoingBackWithinOneRunIsNamed(t *testing.T) {
 	simulate(t, 3, func(r *region) {
-		leader, follower, _ := r.three()
+		leader, follower, _ := r.leaderAndFollowers()
 		for _, old := range []*node{follower, leader} {
 			saved := r.save(old)
 			r.write(leader)
-			r.pass(time.Second)
+			r.advance(time.Second)
 			r.restore(old, saved)
 			r.start(old)
-			r.namesItsOldDisk(old)
+			r.checkRollbackReported(old)
 		}
 	})
 }
@@ -166,7 +166,7 @@ func TestGoingBackWithinOneRunIsNamed(t *testing.T) {
 // Nobody can know. But all answer, so the newest log leads, however long its node takes to heal.
 func TestLeaderGoesBackWithinOneRun(t *testing.T) {
 	simulate(t, 3, func(r *region) {
-		old, away, witness := r.three()
+		old, away, witness := r.leaderAndFollowers()
 		saved := r.save(old)
 		r.kill(away)
 		r.write(old)
@@ -174,11 +174,11 @@ func TestLeaderGoesBackWithinOneRun(t *testing.T) {
 		r.restore(old, saved)
 		witness.configure = func(c *cluster.Config) {
 			listening := c.Listening
-			c.Listening = func(n *cluster.Node) { listening(n); time.Sleep(elections) }
+			c.Listening = func(n *cluster.Node) { listening(n); time.Sleep(severalElections) }
 		}
 		r.start(r.nodes...)
-		r.pass(elections - time.Second)
-		r.says(old, protocol.RefusesWaiting, witness.id+" has the newest log")
+		r.advance(severalElections - time.Second)
+		r.awaitNotReady(old, protocol.RefusesWaiting, witness.id+" has the newest log")
 	})
 }
 
@@ -199,17 +199,17 @@ func TestAllDisksGoBack(t *testing.T) {
 // forgetATerm leaves a node down that has forgotten a term which it led. Its voter runs, and so does a node that is one term behind
 // and cut off from the voter.
 func (r *region) forgetATerm() (voter, behind, old *node) {
-	first, behind, second := r.three()
+	first, behind, second := r.leaderAndFollowers()
 	saved := map[*node]string{first: r.save(first), second: r.save(second)}
 	r.cut(behind, first, second)
 	r.cut(first, second)
-	r.pass(2 * time.Second)
-	r.join(first, second)
+	r.advance(2 * time.Second)
+	r.unblock(first, second)
 	old, others := r.leader(first, second)
 	r.awaitService(old)
 	r.restore(old, saved[old])
-	r.pass(2 * time.Second)
-	r.join(old, behind)
+	r.advance(2 * time.Second)
+	r.unblock(old, behind)
 	return others[0], behind, old
 }
 
@@ -217,7 +217,7 @@ func TestNoSecondVoteInAForgottenTerm(t *testing.T) {
 	simulate(t, 3, func(r *region) {
 		voter, behind, old := r.forgetATerm()
 		r.start(old)
-		r.await("all voters let it in", old.takesPart)
+		r.await("all voters let it in", old.isAdmitted)
 		r.kill(voter)
 		r.block(old, behind) // so that the other one is the candidate
 		r.leader(behind)
@@ -252,7 +252,7 @@ func TestRandomSchedules(t *testing.T) {
 					r.restore(old, saved)
 					r.start(old)
 					r.shake(random)
-					r.mendAll()
+					r.healAndCheck()
 				}
 			})
 		})
@@ -270,11 +270,11 @@ func (r *region) shake(random *rand.Rand) {
 		case 3:
 			r.cut(n, other)
 		case 4:
-			r.join(n, r.nodes...)
+			r.unblock(n, r.nodes...)
 		}
 		if other.serves() {
 			_ = r.tryWrite(other, 3*time.Second) // counts only if it is acknowledged
 		}
-		r.pass(time.Duration(random.IntN(3)) * time.Second)
+		r.advance(time.Duration(random.IntN(3)) * time.Second)
 	}
 }

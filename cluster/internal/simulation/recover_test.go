@@ -32,8 +32,8 @@ func (r *region) tryRecover(n *node, lost ...*node) error {
 func (r *region) recover(n *node, lost ...*node) {
 	r.Helper()
 	r.must(r.tryRecover(n, lost...))
-	r.goOnWith(n)
-	r.hasAll(n)
+	r.continueWith(n)
+	r.checkNoLostWrites(n)
 }
 
 func TestRecoverWhileTheOthersLiveBehindAPartition(t *testing.T) {
@@ -41,10 +41,10 @@ func TestRecoverWhileTheOthersLiveBehindAPartition(t *testing.T) {
 		n1, n2, n3 := r.grownToThree()
 		r.write(n1)
 		r.cut(n3, n1, n2)
-		unknown := r.host("n4") // of which the survivor never hears
+		unknown := r.newHost("n4") // of which the survivor never hears
 		r.cut(n3, unknown)
-		r.assign(n1, r.enter(unknown, r.token(n1)), roster.Voter)
-		r.awaitLineup(unknown, "n1 n2 n3 n4")
+		r.assign(n1, r.joinAndStart(unknown, r.token(n1)), roster.Voter)
+		r.awaitConfiguration(unknown, "n1 n2 n3 n4")
 		for _, to := range []string{"n4", "n2", "n1", "n4"} { // to a higher term than the successor's
 			r.awaitService(n1, n2, unknown)
 			_, err := n1.members().TransferLeader(r.Context(), to, false)
@@ -54,16 +54,16 @@ func TestRecoverWhileTheOthersLiveBehindAPartition(t *testing.T) {
 		r.write(n3)
 		term := n3.status().Term
 
-		r.join(n3, n1, n2, unknown)
-		r.awaitForeigners(n3, "n1", "n2", "n4")
-		r.awaitForeigners(unknown, "n3")
-		if r.pass(elections); n3.status().Term != term || !n3.serves() || !n1.serves() || r.key(n1, r.keys[1]) != nil {
+		r.unblock(n3, n1, n2, unknown)
+		r.awaitForeignNodes(n3, "n1", "n2", "n4")
+		r.awaitForeignNodes(unknown, "n3")
+		if r.advance(severalElections); n3.status().Term != term || !n3.serves() || !n1.serves() || r.key(n1, r.keys[1]) != nil {
 			r.Errorf("the two regions disturb each other:\n%+v\n%+v", n3.status(), n1.status())
 		}
 		r.kill(n2, unknown)
-		r.refused(r.tryRecover(n1, n2, n3, unknown), "If the region goes on there, join it")
+		r.checkRejected(r.tryRecover(n1, n2, n3, unknown), "If the region goes on there, join it")
 		r.grow(n3, "n5", "n6")
-		r.awaitForeigners(n3)
+		r.awaitForeignNodes(n3)
 	})
 }
 
@@ -71,20 +71,20 @@ func TestRecoverIsRefused(t *testing.T) {
 	simulate(t, 5, func(r *region) {
 		newest, others := r.leader(r.nodes...)
 		older, lost := others[0], others[1:]
-		r.refused(r.tryRecover(older, lost...), "the region has a leader")
+		r.checkRejected(r.tryRecover(older, lost...), "the region has a leader")
 		r.write(newest)
 		r.kill(lost[1:]...)
-		r.refused(r.tryRecover(older, lost[1:]...), "3 of 5 voters are there")
+		r.checkRejected(r.tryRecover(older, lost[1:]...), "3 of 5 voters are there")
 		r.kill(lost[0])
-		r.refused(r.tryRecover(older, lost...), newest.id+" has more")
+		r.checkRejected(r.tryRecover(older, lost...), newest.id+" has more")
 		r.restart(newest) // it tells that also while it waits to be let in
-		r.refused(r.tryRecover(older, lost...), newest.id+" has more")
+		r.checkRejected(r.tryRecover(older, lost...), newest.id+" has more")
 		r.start(older)
-		r.refused(r.tryRecover(newest, lost[1:]...), "may still be serving")
-		r.refused(r.tryRecover(newest, others...), older.id+" is not lost")
-		r.refused(r.tryRecover(newest, r.host("n9")), `no node "n9"`)
+		r.checkRejected(r.tryRecover(newest, lost[1:]...), "may still be serving")
+		r.checkRejected(r.tryRecover(newest, others...), older.id+" is not lost")
+		r.checkRejected(r.tryRecover(newest, r.newHost("n9")), `no node "n9"`)
 		r.recover(newest, lost...)
-		if r.awaitForeigners(older, newest.id); older.takesPart() {
+		if r.awaitForeignNodes(older, newest.id); older.isAdmitted() {
 			r.Error("the other survivor is let in")
 		}
 	})
@@ -94,11 +94,11 @@ func TestRecoverIsRefused(t *testing.T) {
 func TestRecoverFromAPromotion(t *testing.T) {
 	simulate(t, byInit, func(r *region) {
 		n1 := r.nodes[0]
-		n2 := r.enter(r.host("n2"), r.token(n1))
+		n2 := r.joinAndStart(r.newHost("n2"), r.token(n1))
 		r.write(n1)
 		r.beforeSteps(func(string, string) { r.cut(n1, n2) })
 		_ = n1.members().Assign(r.Context(), n2.id, roster.Voter, false) // its answer may not come any more
-		r.awaitLineup(n1, "n1 n2")
+		r.awaitConfiguration(n1, "n1 n2")
 		r.recover(n1, n2)
 	})
 }
@@ -116,7 +116,7 @@ func TestRecoverTakesAllThatTheSurvivorHas(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			simulate(t, 3, func(r *region) {
-				leader, second, n := r.three()
+				leader, second, n := r.leaderAndFollowers()
 				n.configure = func(c *cluster.Config) { c.Timing.TrailingLogs = 1 }
 				r.restart(n)
 				r.write(n)
@@ -145,22 +145,22 @@ func TestRecoverWithoutTheLog(t *testing.T) {
 		r.write(n)
 		r.kill(n)
 		r.must(os.Truncate(filepath.Join(n.dir, "raft.db"), 10_000))
-		r.refused(r.tryRecover(n), "--without-log")
+		r.checkRejected(r.tryRecover(n), "--without-log")
 		s, err := cluster.OpenSurvivor(n.config(), true)
 		r.must(err)
 		r.must(errors.Join(s.Recover(r.Context(), nil, nil), s.Close()))
-		r.goOnWith(n)
+		r.continueWith(n)
 	})
 }
 
 func TestRecoverGoesByTheList(t *testing.T) {
 	simulate(t, 3, func(r *region) {
-		leader, second, away := r.three()
+		leader, second, away := r.leaderAndFollowers()
 		leader.backups().Schedule(backup.Schedule{To: r.file("backups")})
 		r.write(away)
 		r.kill(away)
 		r.propose(leader, clustertest.Disable(r.keys[0]))
-		r.pass(time.Second)
+		r.advance(time.Second)
 		r.kill(leader, second)
 		if r.recover(away, leader, second); r.key(away, r.keys[0]).State != store.Disabled {
 			r.Error("a key is in use again")

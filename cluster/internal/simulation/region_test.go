@@ -1,9 +1,10 @@
-// Package simulation runs whole nodes, with their Raft, TLS, leases and files, on a network in memory and a clock that moves only
-// while all of them wait (testing/synctest). So a schedule can act between any two timeouts, and a minute of it takes a fraction
-// of a second. Raft draws its own timeouts: a schedule has to hold whoever wins an election.
+// Package simulation runs whole nodes, with their Raft, TLS, leases and files, on an in-memory network and a clock that
+// advances only while all of them are blocked (testing/synctest). A scenario, called a schedule, can therefore act
+// between any two timeouts, and a simulated minute takes a fraction of a second. Raft randomizes its own timeouts, so a
+// schedule must pass with any winner of an election.
 //
-// Every schedule ends with the network whole and all nodes started. Then each has to serve every write that was acknowledged, and
-// no term may have had two leaders.
+// After every schedule the network is healed and all nodes are started. Each node must then serve every acknowledged
+// write, and no term may have had two leaders.
 package simulation
 
 import (
@@ -33,50 +34,50 @@ import (
 
 const (
 	regionName = "cn-sim-1"
-	// elections is long enough for several, and for every preference among candidates to end.
-	elections = 12 * time.Second
-	// patience bounds each wait.
-	patience = time.Minute
+	// severalElections is long enough for several elections and for every temporary vote floor to expire.
+	severalElections = 12 * time.Second
+	// awaitTimeout bounds each wait.
+	awaitTimeout = time.Minute
 )
 
-// region is one under a schedule.
+// region is a simulated region under test.
 type region struct {
 	*testing.T
 	*network
-	dir    string
-	began  time.Time
-	seal   seal.Provider
-	ca     *transport.CA // of a region that is formed by hand
-	voters []cluster.Voter
-	nodes  []*node
-	keys   []crypto.KeyID // whose making was acknowledged
-	era    int
-	former []*node // of earlier eras
+	dir     string
+	started time.Time
+	seal    seal.Provider
+	ca      *transport.CA // used when the region is bootstrapped from a list of voters
+	voters  []cluster.Voter
+	nodes   []*node
+	keys    []crypto.KeyID // the keys whose creation was acknowledged
+	era     int
+	former  []*node // of earlier eras
 
 	mu      sync.Mutex
 	lines   []string
-	leaders map[string]string         // term: address
-	onStep  func(leader, step string) // before a leader changes the members
+	leaders map[string]string         // term -> the leader's address
+	onStep  func(leader, step string) // called before a leader changes the membership
 }
 
-// byInit in place of a number of voters is a region of one, as init makes it.
+// byInit, in place of a number of voters, selects a one-node region as `meridian init` creates it.
 const byInit = 0
 
-// simulate forms a region, runs a schedule and checks what it has left.
+// simulate bootstraps a region, runs a schedule and checks that no acknowledged write was lost.
 func simulate(t *testing.T, nodes int, schedule func(*region)) {
 	clustertest.Simulate(t, func(t *testing.T) {
-		r := &region{T: t, network: newNetwork(), dir: t.TempDir(), began: time.Now(), leaders: map[string]string{}}
-		r.layOut(nodes)
+		r := &region{T: t, network: newNetwork(), dir: t.TempDir(), started: time.Now(), leaders: map[string]string{}}
+		r.prepare(nodes)
 		r.start(r.nodes...)
-		defer r.end()
+		defer r.tearDown()
 		r.awaitService(r.nodes...)
-		time.Sleep(2 * time.Second) // for what a new region writes by itself
+		time.Sleep(2 * time.Second) // for the writes that a new region makes by itself
 		schedule(r)
-		r.mendAll()
+		r.healAndCheck()
 	})
 }
 
-func (r *region) layOut(nodes int) {
+func (r *region) prepare(nodes int) {
 	ca, err := transport.NewCA(regionName)
 	r.must(err)
 	r.must(os.WriteFile(r.file("ca.crt"), ca.CertPEM(), 0o600))
@@ -84,7 +85,7 @@ func (r *region) layOut(nodes int) {
 	r.seal, err = seal.OpenFile(r.file("root.key"))
 	r.must(err)
 	if r.ca = ca; nodes == byInit {
-		r.found()
+		r.bootstrap()
 	}
 	for i := range nodes {
 		id := fmt.Sprint("n", i+1)
@@ -97,9 +98,9 @@ func (r *region) layOut(nodes int) {
 	}
 }
 
-func (r *region) end() {
+func (r *region) tearDown() {
 	r.kill(append(r.former, r.nodes...)...)
-	time.Sleep(patience) // Pending calls time out before their root key is closed.
+	time.Sleep(awaitTimeout) // Pending calls time out before their root key is closed.
 	r.must(r.seal.Close())
 	if r.Failed() {
 		r.Log("\n" + r.log())
@@ -115,10 +116,10 @@ func (r *region) must(err error) {
 	}
 }
 
-// await lets time pass until something holds.
+// await advances the clock until holds returns true, and fails the test after awaitTimeout.
 func (r *region) await(what string, holds func() bool) {
 	r.Helper()
-	for limit := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+	for limit := time.Now().Add(awaitTimeout); ; time.Sleep(10 * time.Millisecond) {
 		if synctest.Wait(); holds() {
 			return
 		}
@@ -131,14 +132,14 @@ func (r *region) await(what string, holds func() bool) {
 func (r *region) awaitService(nodes ...*node) {
 	r.Helper()
 	for _, n := range nodes {
-		r.await(n.id+" serves", func() bool { return n.serves() || n.ended() != nil })
-		if err := n.ended(); err != nil {
+		r.await(n.id+" serves", func() bool { return n.serves() || n.exitError() != nil })
+		if err := n.exitError(); err != nil {
 			r.Fatalf("%s has ended: %v", n.id, err)
 		}
 	}
 }
 
-// leader waits until one of some nodes leads, and returns the others too.
+// leader waits until one of the given nodes leads, and returns it and the others.
 func (r *region) leader(among ...*node) (leader *node, others []*node) {
 	r.Helper()
 	var i int
@@ -149,18 +150,18 @@ func (r *region) leader(among ...*node) (leader *node, others []*node) {
 	return among[i], slices.Delete(slices.Clone(among), i, i+1)
 }
 
-// three returns the leader and the followers.
-func (r *region) three() (leader, second, third *node) {
+// leaderAndFollowers returns the leader and the two followers of a three-node region.
+func (r *region) leaderAndFollowers() (leader, second, third *node) {
 	r.Helper()
 	leader, others := r.leader(r.nodes...)
 	return leader, others[0], others[1]
 }
 
-// write has a node make a key, which must never be lost.
+// write creates a key through node n. The key must never be lost afterwards.
 func (r *region) write(n *node) {
 	r.Helper()
 	r.awaitService(n)
-	r.await(n.id+" takes a write", func() bool { return r.tryWrite(n, patience) == nil })
+	r.await(n.id+" takes a write", func() bool { return r.tryWrite(n, awaitTimeout) == nil })
 }
 
 func (r *region) tryWrite(n *node, within time.Duration) error {
@@ -173,21 +174,22 @@ func (r *region) tryWrite(n *node, within time.Duration) error {
 	return err
 }
 
-// pass lets time pass, in which no node may answer without a write that was acknowledged.
-func (r *region) pass(d time.Duration) {
+// advance lets d pass, and checks throughout that no node serves a state without an acknowledged write.
+func (r *region) advance(d time.Duration) {
 	r.Helper()
 	const step = 100 * time.Millisecond
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(step) {
 		synctest.Wait()
 		for _, n := range r.nodes {
 			if n.serves() {
-				r.hasAll(n)
+				r.checkNoLostWrites(n)
 			}
 		}
 	}
 }
 
-func (r *region) hasAll(n *node) {
+// checkNoLostWrites fails the test unless n has every key whose creation was acknowledged.
+func (r *region) checkNoLostWrites(n *node) {
 	r.Helper()
 	var lost error
 	r.must(n.open.Load().Read(r.Context(), func(v *store.View) error {
@@ -203,11 +205,11 @@ func (r *region) hasAll(n *node) {
 	}
 }
 
-// mendAll makes the region whole.
-func (r *region) mendAll() {
+// healAndCheck heals the network, starts all nodes, and checks that each serves every acknowledged write.
+func (r *region) healAndCheck() {
 	r.Helper()
 	for _, n := range r.nodes {
-		r.join(n, r.nodes...)
+		r.unblock(n, r.nodes...)
 		if n.listening.Load() == nil {
 			r.start(n)
 		}
@@ -215,13 +217,13 @@ func (r *region) mendAll() {
 	r.write(r.nodes[0])
 	for _, n := range r.nodes {
 		r.awaitService(n)
-		r.hasAll(n)
+		r.checkNoLostWrites(n)
 	}
 }
 
-// betweenBuilds leaves greetings unanswered where one side is of an older build. It comes to the same whether that sends none, or
-// none is understood.
-func (r *region) betweenBuilds(to *node, sender, method string) error {
+// emulateOlderBuild fails the admission handshake if either side runs an older build. Not sending a handshake and not
+// understanding one have the same effect.
+func (r *region) emulateOlderBuild(to *node, sender, method string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	older := to.older.Load() || slices.ContainsFunc(r.nodes, func(n *node) bool { return n.id == sender && n.older.Load() })
@@ -237,22 +239,22 @@ func (r *region) log() string {
 	return strings.Join(r.lines, "\n")
 }
 
-// watcher keeps a node's log, and sees in it who wins which term.
-type watcher struct {
+// logWatcher is a slog.Handler that collects a node's log and fails the test if a term has two leaders.
+type logWatcher struct {
 	region  *region
 	address string
 	era     int
 }
 
-func (w watcher) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelInfo }
-func (w watcher) WithAttrs([]slog.Attr) slog.Handler           { return w }
-func (w watcher) WithGroup(string) slog.Handler                { return w }
+func (w logWatcher) Enabled(_ context.Context, l slog.Level) bool { return l >= slog.LevelInfo }
+func (w logWatcher) WithAttrs([]slog.Attr) slog.Handler           { return w }
+func (w logWatcher) WithGroup(string) slog.Handler                { return w }
 
-func (w watcher) Handle(_ context.Context, record slog.Record) error {
+func (w logWatcher) Handle(_ context.Context, record slog.Record) error {
 	r := w.region
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	line := fmt.Sprintf("%7.3f %s %s", time.Since(r.began).Seconds(), w.address, record.Message)
+	line := fmt.Sprintf("%7.3f %s %s", time.Since(r.started).Seconds(), w.address, record.Message)
 	for a := range record.Attrs {
 		line += " " + a.String()
 		if a.Key == "step" && r.onStep != nil {

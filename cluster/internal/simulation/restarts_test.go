@@ -10,7 +10,7 @@ import (
 
 // These schedules forget nothing, and no rule may hold them up.
 
-func (r *region) nobodyIsBlamed() {
+func (r *region) checkNoRollbackReported() {
 	r.Helper()
 	if log := r.log(); strings.Contains(log, "gone back") || strings.Contains(log, "is not let in") {
 		r.Error("a node was taken for an old disk or a copy")
@@ -23,20 +23,20 @@ func TestHundredRestartsOnAFullDisk(t *testing.T) {
 		t.Skip("slow, and shorter tests reach the same concurrent code")
 	}
 	simulate(t, 3, func(r *region) {
-		away, second, third := r.three()
+		away, second, third := r.leaderAndFollowers()
 		r.write(away)
 		r.kill(away)
 		full := func(c *cluster.Config) { c.Disk.Free = func(string) (uint64, error) { return 0, nil } }
 		second.configure, third.configure = full, full
 		for range 100 {
 			r.restart(second, third)
-			r.await("both are let in", func() bool { return second.takesPart() && third.takesPart() })
+			r.await("both are let in", func() bool { return second.isAdmitted() && third.isAdmitted() })
 		}
 		r.kill(second, third)
 		second.configure, third.configure = nil, nil
 		r.start(away, second)
 		r.write(second)
-		r.nobodyIsBlamed()
+		r.checkNoRollbackReported()
 	})
 }
 
@@ -51,13 +51,13 @@ func TestOverwrittenEntriesAreNotMissed(t *testing.T) {
 			r.Fatal("the write is not on the one follower alone")
 		}
 		r.write(rest[0])
-		r.join(follower, rest...)
+		r.unblock(follower, rest...)
 		r.write(follower)
 		r.kill(rest[1:]...)
 		r.restart(follower)
-		r.join(leader, rest...)
+		r.unblock(leader, rest...)
 		r.write(follower)
-		r.nobodyIsBlamed()
+		r.checkNoRollbackReported()
 	})
 }
 
@@ -65,19 +65,19 @@ func TestAllStartAtOnce(t *testing.T) {
 	simulate(t, 3, func(r *region) {
 		r.write(r.nodes[0])
 		r.restart(r.nodes...)
-		r.pass(300 * time.Millisecond) // one more greeting, for a node that did not listen at the first
+		r.advance(300 * time.Millisecond) // one more greeting, for a node that did not listen at the first
 		for _, n := range r.nodes {
-			if !n.takesPart() {
+			if !n.isAdmitted() {
 				r.Errorf("%s waits although all have answered", n.id)
 			}
 		}
-		r.nobodyIsBlamed()
+		r.checkNoRollbackReported()
 	})
 }
 
 func TestTwoQuickRestarts(t *testing.T) {
 	simulate(t, 3, func(r *region) {
-		leader, second, third := r.three()
+		leader, second, third := r.leaderAndFollowers()
 		twice := func(n *node) {
 			r.restart(n)
 			r.restart(n)
@@ -87,7 +87,7 @@ func TestTwoQuickRestarts(t *testing.T) {
 		twice(leader)
 		r.kill(third)
 		twice(second)
-		r.nobodyIsBlamed()
+		r.checkNoRollbackReported()
 	})
 }
 
@@ -108,6 +108,6 @@ func TestUpgradeFromABuildWithoutGreetings(t *testing.T) {
 			r.start(n)
 			r.write(n)
 		}
-		r.nobodyIsBlamed()
+		r.checkNoRollbackReported()
 	})
 }

@@ -59,21 +59,21 @@ func TestOnlyVoterOnAnOldCopyRefusesUntilTheListIsApplied(t *testing.T) {
 					r.must(os.Rename(r.file("backups"), r.file("away"))) // not mounted yet
 					r.start(n)
 					r.writeSome(n)
-					r.pass(2 * time.Second)
+					r.advance(2 * time.Second)
 					r.must(errors.Join(os.RemoveAll(r.file("backups")), os.Rename(r.file("away"), r.file("backups"))))
 					n.backups().Schedule(backup.Schedule{To: r.file("backups")}) // has the list written again
-					r.await("the node ends", func() bool { return errors.Is(n.ended(), cluster.ErrRolledBack) })
+					r.await("the node ends", func() bool { return errors.Is(n.exitError(), cluster.ErrRolledBack) })
 					r.kill(n)
 				}
 				r.start(n)
-				r.await("the node refuses to start", func() bool { return errors.Is(n.ended(), cluster.ErrRolledBack) })
+				r.await("the node refuses to start", func() bool { return errors.Is(n.exitError(), cluster.ErrRolledBack) })
 				if !r.listNames("", r.keys[0]) {
 					r.Fatal("the list was overwritten")
 				}
 				s, err := cluster.OpenSurvivor(n.configured(), false)
 				r.must(err)
 				r.must(errors.Join(s.Recover(r.Context(), nil, r.lists()), s.Close()))
-				r.goOnWith(n)
+				r.continueWith(n)
 				if state := r.key(n, r.keys[0]).State; state != store.Disabled {
 					r.Errorf("after recover the key is %s", state)
 				}
@@ -121,12 +121,12 @@ func TestNewKeyMaterialIsBackedUpWithinAMinute(t *testing.T) {
 		r.write(n)
 		r.write(n)
 		r.await("the versions are counted", func() bool { return n.status().Backups.Unbacked == 2 })
-		r.pass(time.Until(first.Time.Add(time.Minute)))
+		r.advance(time.Until(first.Time.Add(time.Minute)))
 		second := n.status().Backups
 		if second.Newest == first || second.Unbacked != 0 {
 			r.Fatalf("after a minute: %+v", second)
 		}
-		r.pass(time.Minute)
+		r.advance(time.Minute)
 		if n.status().Backups.Newest != second.Newest {
 			r.Error("another backup was made without new key material")
 		}
@@ -149,11 +149,11 @@ func TestWayBackAfterTheOnlyVotersClockJumpedAhead(t *testing.T) {
 			}
 			return errors.Join(s.Recover(r.Context(), nil, nil), s.Close())
 		}
-		r.refused(try(false), "--reset-time")
+		r.checkRejected(try(false), "--reset-time")
 		r.must(try(true))
-		r.goOnWith(n)
+		r.continueWith(n)
 		r.write(n)
-		r.hasAll(n)
+		r.checkNoLostWrites(n)
 		if ahead := r.stampAhead(n); ahead > time.Minute {
 			r.Errorf("the region's time is still %v ahead", ahead)
 		}

@@ -93,7 +93,7 @@ func (r *region) deleted(n *node) (count int) {
 
 func TestStolenCertificateDoesNotHastenADestruction(t *testing.T) {
 	simulate(t, 3, func(r *region) {
-		leader, second, third := r.three()
+		leader, second, third := r.leaderAndFollowers()
 		r.write(leader)
 		key, thief := r.keys[len(r.keys)-1], r.steal(third)
 		defer thief.Close()
@@ -108,7 +108,7 @@ func TestStolenCertificateDoesNotHastenADestruction(t *testing.T) {
 		defer net.Close()
 		for _, n := range r.nodes {
 			for _, ahead := range []time.Duration{8 * day, 2 * day, 15*time.Minute + time.Second} {
-				r.refused(thief.lead(net, n, destroy, ahead), "confirms the stamp")
+				r.checkRejected(thief.lead(net, n, destroy, ahead), "confirms the stamp")
 			}
 			if r.key(n, key) == nil || r.stampAhead(n) > 0 {
 				r.Fatalf("%s: key %v, the region's time is %v ahead", n.id, r.key(n, key), r.stampAhead(n))
@@ -117,7 +117,7 @@ func TestStolenCertificateDoesNotHastenADestruction(t *testing.T) {
 		for _, n := range r.nodes { // so far it gets
 			r.must(thief.lead(net, n, destroy, 15*time.Minute))
 		}
-		r.pass(2 * elections)
+		r.advance(2 * severalElections)
 		if r.key(second, key) == nil || r.stampAhead(second) <= 0 {
 			r.Errorf("key %v, the region's time is %v ahead", r.key(second, key), r.stampAhead(second))
 		}
@@ -134,14 +134,14 @@ func TestDestructionTakesTwoSteps(t *testing.T) {
 		r.propose(n, deletion(back, 7))
 		r.propose(n, deletion(r.keys[1], 7))
 		r.keys = nil
-		r.offFor(day)
+		r.stopAllFor(day)
 		r.await("a quiet region keeps its time", func() bool { return r.stampAhead(n) > -time.Hour })
-		r.offFor(6 * day)
+		r.stopAllFor(6 * day)
 		r.await("both are deleted", func() bool { return r.deleted(n) == 2 })
-		r.offFor(3*day - time.Minute)
-		r.pass(2 * elections)
+		r.stopAllFor(3*day - time.Minute)
+		r.advance(2 * severalElections)
 		r.propose(n, &storepb.Command{Body: &storepb.Command_UndeleteKey{UndeleteKey: &storepb.UndeleteKey{KeyId: back[:]}}})
-		r.offFor(time.Minute)
+		r.stopAllFor(time.Minute)
 		r.await("the other is destroyed", func() bool { return r.deleted(n) == 0 })
 		r.propose(n, clustertest.Enable(back))
 	})
@@ -154,25 +154,25 @@ func TestOneWrongClockNeitherMovesTimeNorStopsWrites(t *testing.T) {
 
 func oneWrongClock(t *testing.T, wrong time.Duration) {
 	simulate(t, 3, func(r *region) {
-		leader, odd, _ := r.three()
+		leader, odd, _ := r.leaderAndFollowers()
 		odd.configure = func(c *cluster.Config) { c.Now = func() time.Time { return time.Now().Add(wrong) } }
 		r.restart(odd)
 		r.write(leader)
 		r.awaitService(odd)
-		r.hasAll(odd)
+		r.checkNoLostWrites(odd)
 		_, err := leader.members().TransferLeader(r.Context(), odd.id, false)
 		r.must(err)
 		if r.write(odd); r.stampAhead(odd).Abs() > time.Minute {
 			r.Errorf("the region's time is %v ahead", r.stampAhead(odd))
 		}
 		_, err = odd.open.Load().Propose(r.Context(), deletion(r.keys[0], 7))
-		r.refused(err, "clocks")
+		r.checkRejected(err, "clocks")
 	})
 }
 
 func TestRevocationBreaksConnectionsThatStand(t *testing.T) {
 	simulate(t, 3, func(r *region) { // formed by hand
-		leader, second, robbed := r.three()
+		leader, second, robbed := r.leaderAndFollowers()
 		thief := r.steal(robbed)
 		defer thief.Close()
 		calls := thief.call(second)
@@ -181,12 +181,12 @@ func TestRevocationBreaksConnectionsThatStand(t *testing.T) {
 		stream, errStream := thief.Raft().Dial(raft.ServerAddress(second.address), time.Second)
 		r.must(errors.Join(errCall, errStream))
 
-		r.refused(robbed.members().Revoke(r.Context(), robbed.id, false, false), "ask another")
-		r.refused(leader.members().Revoke(r.Context(), "spare", false, false), "has no node")
+		r.checkRejected(robbed.members().Revoke(r.Context(), robbed.id, false, false), "ask another")
+		r.checkRejected(leader.members().Revoke(r.Context(), "spare", false, false), "has no node")
 		r.must(leader.members().Revoke(r.Context(), "spare", true, false))
 		r.must(leader.members().Revoke(r.Context(), robbed.id, false, false))
 		if len(leader.status().Peers) != 3 || thief.forward(leader, &storepb.Command{Body: cluster.RaiseTo(1)}) {
-			r.Errorf("want it refused while the configuration still has it: %s", leader.lineup())
+			r.Errorf("want it refused while the configuration still has it: %s", leader.configuration())
 		}
 
 		soon, cancel := context.WithTimeout(r.Context(), time.Second)
@@ -195,9 +195,9 @@ func TestRevocationBreaksConnectionsThatStand(t *testing.T) {
 		if _, err := io.ReadAll(stream); errors.Is(err, os.ErrDeadlineExceeded) || !calls.WaitForStateChange(soon, connectivity.Ready) {
 			r.Errorf("Raft's stream: %v; calls: %v", err, calls.GetState())
 		}
-		r.endsAsRemoved(robbed)
+		r.awaitRemoval(robbed)
 		r.await("two are left", func() bool { return len(second.status().Peers) == 2 })
-		r.refused(leader.members().Revoke(r.Context(), second.id, false, false), "no majority")
+		r.checkRejected(leader.members().Revoke(r.Context(), second.id, false, false), "no majority")
 		r.write(second)
 	})
 }
@@ -207,14 +207,14 @@ func TestRevokedLeaderComesBackWithANewKeyOnly(t *testing.T) {
 		robbed, n2, _ := r.grownToThree()
 		earlier := r.token(n2)
 		r.must(n2.members().Revoke(r.Context(), robbed.id, false, false))
-		r.endsAsRemoved(robbed)
-		r.awaitLineup(n2, "n2 n3")
-		again := r.host("n4")
-		_, err := r.ask(again, earlier)
-		r.refused(err, "does not know this token")
+		r.awaitRemoval(robbed)
+		r.awaitConfiguration(n2, "n2 n3")
+		again := r.newHost("n4")
+		_, err := r.requestJoin(again, earlier)
+		r.checkRejected(err, "does not know this token")
 		again.key = robbed.key
-		_, err = r.ask(again, r.token(n2))
-		r.refused(err, "revoked")
+		_, err = r.requestJoin(again, r.token(n2))
+		r.checkRejected(err, "revoked")
 		r.write(r.grow(n2, "n5")[0])
 	})
 }
@@ -233,7 +233,7 @@ func TestStolenCertificateMakesNoJoinToken(t *testing.T) {
 		if !thief.forward(n, &storepb.Command{Body: &storepb.Command_SetRoster{SetRoster: &storepb.SetRoster{Roster: s.Roster}}}) {
 			r.Fatal("the roster was not written")
 		}
-		_, err = r.ask(r.host("n2"), token)
-		r.refused(err, "does not know this token")
+		_, err = r.requestJoin(r.newHost("n2"), token)
+		r.checkRejected(err, "does not know this token")
 	})
 }

@@ -30,8 +30,8 @@ func (r *region) setUser(n *node, accessKeys ...string) {
 	r.propose(n, &storepb.Command{Body: &storepb.Command_SetUser{SetUser: c}})
 }
 
-// works reports whether there is an access key, and has it open and write.
-func (r *region) works(n *node, accessKey string) bool {
+// accessKeyWorks reports whether an access key exists and its secret unwraps correctly. It also makes a write with it.
+func (r *region) accessKeyWorks(n *node, accessKey string) bool {
 	r.Helper()
 	var u *storepb.User
 	write := clustertest.Describe(r.keys[0], accessKey)
@@ -53,27 +53,27 @@ func TestAccessKeyThatWasDeletedSinceDoesNotComeBack(t *testing.T) {
 	for _, way := range []string{"restore", "recover"} {
 		t.Run(way, func(t *testing.T) {
 			simulate(t, 3, func(r *region) {
-				leader, second, n := r.three()
+				leader, second, n := r.leaderAndFollowers()
 				leader.backups().Schedule(backup.Schedule{To: r.file("backups")})
 				r.write(n)
 				r.setUser(n, "kept", "leaked")
 				b := r.backUp(n, false)
 				r.kill(n)
-				r.pass(time.Second)
+				r.advance(time.Second)
 				r.setUser(leader, "kept")
-				r.pass(time.Second)
+				r.advance(time.Second)
 				r.kill(leader, second)
 				var told *cluster.Succession
 				if way == "restore" {
 					n, told = r.restoreOn("new", r.check(b.file, r.lists()))
 				} else {
 					r.must(r.tryRecover(n, leader, second))
-					told = r.goOnWith(n)
+					told = r.continueWith(n)
 				}
-				if !r.works(n, "kept") || r.works(n, "leaked") || fmt.Sprint(told.Lockouts) != "[{ann  [{leaked deleted}]}]" {
+				if !r.accessKeyWorks(n, "kept") || r.accessKeyWorks(n, "leaked") || fmt.Sprint(told.Lockouts) != "[{ann  [{leaked deleted}]}]" {
 					r.Errorf("other access keys work; told %+v", told.Lockouts)
 				}
-				if r.setUser(n, "new"); r.works(n, "kept") || !r.works(n, "new") {
+				if r.setUser(n, "new"); r.accessKeyWorks(n, "kept") || !r.accessKeyWorks(n, "new") {
 					r.Error("access keys are not exchanged afterwards")
 				}
 			})
@@ -90,7 +90,7 @@ func TestDeletedKeyIsUndeletedAfterRestoreAndRecover(t *testing.T) {
 				key := r.keys[0]
 				r.propose(n, deletion(key, 7))
 				r.keys = nil
-				r.offFor(7 * day)
+				r.stopAllFor(7 * day)
 				r.await("it is deleted", func() bool { return r.key(n, key) == nil })
 				b := r.backUp(n, false)
 				r.kill(r.nodes...)
@@ -99,17 +99,17 @@ func TestDeletedKeyIsUndeletedAfterRestoreAndRecover(t *testing.T) {
 					n, told = r.restoreOn("new", b)
 				} else {
 					r.must(r.tryRecover(n, lost...))
-					told = r.goOnWith(n)
+					told = r.continueWith(n)
 				}
 				if len(told.Deletions) != 1 || !told.Deletions[0].Deleted || r.key(n, key) != nil {
 					r.Errorf("told %+v", told)
 				}
-				r.offFor(store.Grace + day)
-				r.pass(2 * elections)
+				r.stopAllFor(store.Grace + day)
+				r.advance(2 * severalElections)
 				r.propose(n, &storepb.Command{Body: &storepb.Command_UndeleteKey{UndeleteKey: &storepb.UndeleteKey{KeyId: key[:]}}})
 				r.propose(n, clustertest.Enable(key))
 				r.keys = []crypto.KeyID{key}
-				r.hasAll(n)
+				r.checkNoLostWrites(n)
 			})
 		})
 	}
