@@ -60,7 +60,7 @@ func TestPanicOfACallIsReported(t *testing.T) {
 	if status.Code(err) != codes.Internal {
 		t.Errorf("answer %v, want Internal", err)
 	}
-	if got := (<-reports).Error(); !strings.Contains(got, "Internode/Ack: ack of nothing") || !strings.Contains(got, "admission_test.go") {
+	if got := (<-reports).Error(); !strings.Contains(got, "Internode/Ack: ack of nothing") || !strings.Contains(got, "interceptors_test.go") {
 		t.Errorf("report %q, want what, where from and the stack", got)
 	}
 	if err := fetch(t.Context(), c); status.Code(err) != codes.Internal {

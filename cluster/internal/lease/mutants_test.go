@@ -83,7 +83,7 @@ var mutants = []mistake{
 		{"leave.go", "if l.Term == t.term {", "if true {"},
 	}},
 	{"grant recorded after sending", []edit{ // when the next renewal comes
-		{"term.go", "newest        Name\n", "newest Name\nsent Instant\n"},
+		{"term.go", "type followerRecord struct {", "type followerRecord struct {\nsent Instant"},
 		{"grant.go", "r.end = max(r.end, x+n.cfg.Length+n.cfg.Margin)", "r.end, r.sent = max(r.end, r.sent), x+n.cfg.Length+n.cfg.Margin"},
 	}},
 	{"c read before the record", []edit{ // and the lock given up in between
