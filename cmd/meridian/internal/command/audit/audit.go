@@ -1,9 +1,16 @@
-// Package audit is `meridian audit`: the verbs that read the audit trail, from the nodes or from their files.
+// Package audit implements `meridian audit`, the commands that read and verify the audit log.
+//
+// `search` (searchRun) and `tail` (tailRun) page through the API action SearchAuditTrail with a searchPager. The server
+// merges the logs of all members. `checkpoint` fetches signed checkpoints for the auditor to keep, and `verify` checks
+// copies of the log files against them without a server.
+//
+// A result is never silently incomplete: the commands report unreachable nodes and gaps in the log on stderr or in the
+// exit code.
 package audit
 
 import "github.com/spf13/cobra"
 
-// NewCommand is `meridian audit`.
+// NewCommand returns `meridian audit` with its subcommands.
 func NewCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "audit",

@@ -14,18 +14,19 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// checkpointsView is the checkpoints of a region.
+// checkpointsView is the result of `meridian audit checkpoint`.
 type checkpointsView struct {
-	Key         string           `json:"key"` // that has signed them
+	Key         string           `json:"key"` // the key that signed the checkpoints
 	Checkpoints []checkpointView `json:"checkpoints"`
-	SilentNodes []string         `json:"silent_nodes,omitempty"` // theirs are the last that the others hold
+	// UnreachableNodes did not respond. Their checkpoints are the latest ones that other members hold.
+	UnreachableNodes []string `json:"silent_nodes,omitempty"`
 	cli.Answered
 }
 
 type checkpointView struct {
-	Line string `json:"line"` // the last that it covers
+	Line string `json:"line"` // the id of the last record that it covers
 	Time string `json:"time"`
-	Note string `json:"note"`
+	Note string `json:"note"` // the signed text
 }
 
 func newCheckpointCommand() *cobra.Command {
@@ -43,39 +44,54 @@ It needs meridian:GetAuditCheckpoints, as the policy MeridianAuditAccess gives i
 		Args:    cobra.NoArgs,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
-		var answer struct {
+		var body struct {
 			Checkpoints struct{ Checkpoint []string }
 			SilentNodes struct{ NodeId []string }
 		}
-		resp, err := s.CallOwn(ctx, protocol.ActionGetAuditCheckpoints, nil, &answer)
+		resp, err := s.CallOwn(ctx, protocol.ActionGetAuditCheckpoints, nil, &body)
 		if err != nil || s.Explain {
 			return err
 		}
-		all, err := checked(answer.Checkpoints.Checkpoint)
+		all, err := parseCheckpoints(body.Checkpoints.Checkpoint)
 		if err != nil {
 			return err
 		}
-		view := checkpointsView{Key: all[0].Key, SilentNodes: answer.SilentNodes.NodeId, Answered: cli.AnsweredBy(resp)}
-		for _, c := range all {
-			view.Checkpoints = append(view.Checkpoints, checkpointView{auditlog.ID(c.Stream, c.Lines), c.Time.Format(auditlog.TimeLayout), c.Note})
+		view := checkpointsView{
+			Key:              all[0].Key,
+			UnreachableNodes: body.SilentNodes.NodeId,
+			Answered:         cli.AnsweredBy(resp),
 		}
-		for _, node := range view.SilentNodes {
-			if i := slices.IndexFunc(all, func(c auditlog.Checkpoint) bool { return auditlog.NodeOf(c.Stream.Chain) == node }); i < 0 {
-				s.Warn("There is %s, and the others hold no checkpoint of it.", silence([]string{node}))
+		for _, c := range all {
+			view.Checkpoints = append(view.Checkpoints, checkpointView{
+				Line: auditlog.ID(c.Stream, c.Lines),
+				Time: c.Time.Format(auditlog.TimeLayout),
+				Note: c.Note,
+			})
+		}
+		for _, node := range view.UnreachableNodes {
+			isFromNode := func(c auditlog.Checkpoint) bool { return auditlog.NodeOf(c.Stream.Chain) == node }
+			if i := slices.IndexFunc(all, isFromNode); i < 0 {
+				s.Warn("There is %s, and the others hold no checkpoint of it.", unreachableText([]string{node}))
 			} else {
-				s.Warn("There is %s: its checkpoints are the last that the others hold, of %s.", silence([]string{node}), cli.Moment(all[i].Time))
+				s.Warn(
+					"There is %s: its checkpoints are the last that the others hold, of %s.",
+					unreachableText([]string{node}), cli.Moment(all[i].Time),
+				)
 			}
 		}
-		return s.Value(view, func(w io.Writer) { _, _ = w.Write(auditlog.FormatCheckpoints(all)) }) // into memory
+		// The write cannot fail, because w is an in-memory buffer.
+		return s.Value(view, func(w io.Writer) { _, _ = w.Write(auditlog.FormatCheckpoints(all)) })
 	})
 	v.AddTo(c)
 	return c
 }
 
-// checked reads notes, of which there are some, and which one key has signed.
-func checked(notes []string) (all []auditlog.Checkpoint, err error) {
+// parseCheckpoints parses signed checkpoint notes. It fails if there are none, or unless one key signed them all.
+func parseCheckpoints(notes []string) (all []auditlog.Checkpoint, err error) {
 	if len(notes) == 0 {
-		return nil, cli.Fail(cli.ExitUnavailable, errors.New("no node has signed its audit trail; meridian status says what is wrong"))
+		return nil, cli.Fail(cli.ExitUnavailable, errors.New(
+			"no node has signed its audit trail; meridian status says what is wrong",
+		))
 	}
 	for _, note := range notes {
 		c, err := auditlog.ParseCheckpoint(note)

@@ -18,7 +18,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// filterFlags say which lines are wanted.
+// filterFlags are the flags with which search and tail select audit records.
 type filterFlags struct {
 	users, actions, contexts                 []string
 	key, request, outcome, node, file, since onceFlag
@@ -41,11 +41,13 @@ func (f *onceFlag) Set(value string) error {
 func (f *filterFlags) addTo(c *cobra.Command) {
 	fl := c.Flags()
 	fl.Var(&f.key, "key", "`KEY` by id, ARN or alias; an alias also stands for the key that it names now")
-	fl.StringArrayVar(&f.users, "user", nil, "`NAMES` of callers: users, root, meridian (the region itself), or access key ids; a user called root is user/root")
+	fl.StringArrayVar(&f.users, "user", nil,
+		"`NAMES` of callers: users, root, meridian (the region itself), or access key ids; a user called root is user/root")
 	fl.StringArrayVar(&f.actions, "action", nil, "`NAMES` of actions or permissions, such as Encrypt,kms:Decrypt")
 	fl.Var(&f.request, "request", "`ID` of the request")
 	fl.StringArrayVar(&f.contexts, "context", nil, "`NAME=VALUE` that the encryption context has; may be repeated")
-	fl.Var(&f.outcome, "outcome", "`CODE` of the response: OK, unknown, an error code, or refused (or denied) for any error, also of a row")
+	fl.Var(&f.outcome, "outcome",
+		"`CODE` of the response: OK, unknown, an error code, or refused (or denied) for any error, also of a row")
 	fl.Var(&f.node, "node", "`ID` of the only node to ask")
 	fl.Var(&f.file, "file", "`KIND` of lines: changes (writes, members) or uses (reads, uses of keys, refusals)")
 	fl.Var(&f.since, "since", "`TIME` to begin at: 90m, 24h or 30d ago, a date or 2026-12-25T08:00 in UTC, or RFC 3339")
@@ -53,7 +55,7 @@ func (f *filterFlags) addTo(c *cobra.Command) {
 	cli.CompleteFlag(c, "file", []string{string(auditlog.Changes), string(auditlog.Uses)})
 }
 
-// params are those of SearchAuditTrail.
+// params validates the flags and returns them as parameters of SearchAuditTrail.
 func (f *filterFlags) params(ctx context.Context, s *cli.Session) (map[string]string, error) {
 	if kind := auditlog.Kind(f.file); kind != "" && kind != auditlog.Changes && kind != auditlog.Uses {
 		return nil, cli.UsageError("--file %q: want changes or uses", f.file)
@@ -75,7 +77,7 @@ func (f *filterFlags) params(ctx context.Context, s *cli.Session) (map[string]st
 		"File":       string(f.file),
 	}
 	maps.DeleteFunc(params, func(_, value string) bool { return value == "" })
-	if err := addTime(s.Printer, params, "Since", string(f.since)); err != nil {
+	if err := addTimeParam(s.Printer, params, "Since", string(f.since)); err != nil {
 		return nil, err
 	}
 	if err := cli.AddContext(params, "EncryptionContext", f.contexts); err != nil {
@@ -87,14 +89,19 @@ func (f *filterFlags) params(ctx context.Context, s *cli.Session) (map[string]st
 	return params, err
 }
 
-// addTime adds what the flag of a parameter's name says, if it is given.
-func addTime(p *cli.Printer, params map[string]string, name, text string) error {
+// addTimeParam parses text, the value of --since or --until, and stores it in params[name]. It does nothing if text is
+// empty, and warns if the time is probably not the one that the user meant.
+func addTimeParam(p *cli.Printer, params map[string]string, name, text string) error {
 	if text == "" {
 		return nil
 	}
 	t, ok := parseTime(text, time.Now())
 	if !ok {
-		return cli.UsageError("--%s %q: want how long ago, such as 90m, 24h or 30d, or a time from 1970 on, such as 2026-12-25 or 2026-12-25T08:00:00Z", strings.ToLower(name), text)
+		return cli.UsageError(
+			"--%s %q: want how long ago, such as 90m, 24h or 30d, or a time from 1970 on, "+
+				"such as 2026-12-25 or 2026-12-25T08:00:00Z",
+			strings.ToLower(name), text,
+		)
 	}
 	params[name] = t.UTC().Format(auditlog.TimeLayout)
 	if caveat := timeCaveat(name, text, t, time.Now()); caveat != "" {
@@ -103,24 +110,30 @@ func addTime(p *cli.Printer, params map[string]string, name, text string) error 
 	return nil
 }
 
-// withoutZone matches the times that parseTime takes as UTC.
-var withoutZone = regexp.MustCompile(`^\d{4}-\d\d-\d\d([T ][\d:]+)?$`)
+// zonelessTimePattern matches the times that parseTime takes as UTC.
+var zonelessTimePattern = regexp.MustCompile(`^\d{4}-\d\d-\d\d([T ][\d:]+)?$`)
 
 // timeCaveat says why a bound of a search is probably not the time that was meant, or returns "".
 func timeCaveat(name, text string, t, now time.Time) string {
 	var caveats []string
 	if name == "Since" && t.After(now) {
-		caveats = append(caveats, fmt.Sprintf("is %v in the future, so no record can match yet", t.Sub(now).Round(time.Second)))
+		caveats = append(caveats, fmt.Sprintf(
+			"is %v in the future, so no record can match yet", t.Sub(now).Round(time.Second),
+		))
 	}
-	if _, offset := now.Zone(); offset != 0 && withoutZone.MatchString(text) {
-		caveats = append(caveats, "is read as UTC; local time is written like "+t.Format("2006-01-02T15:04:05")+now.Format("Z07:00"))
+	if _, offset := now.Zone(); offset != 0 && zonelessTimePattern.MatchString(text) {
+		caveats = append(
+			caveats, "is read as UTC; local time is written like "+t.Format("2006-01-02T15:04:05")+now.Format("Z07:00"),
+		)
 	}
 	return strings.Join(caveats, ", and ")
 }
 
-// parseTime reads how long ago something was, or when. Without a zone that is in UTC, as lines are.
+// parseTime parses a duration before now (90m, 30d) or an absolute time. A time without a zone is in UTC, like the
+// audit records. ok is false if text is malformed or outside the years 1970 to 9999.
 func parseTime(text string, now time.Time) (t time.Time, ok bool) {
-	if days, err := strconv.ParseUint(strings.TrimSuffix(text, "d"), 10, 16); err == nil && strings.HasSuffix(text, "d") {
+	days, daysErr := strconv.ParseUint(strings.TrimSuffix(text, "d"), 10, 16)
+	if daysErr == nil && strings.HasSuffix(text, "d") {
 		t = now.UTC().AddDate(0, 0, -int(days))
 	} else if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
 		t = now.Add(-ago)

@@ -1,6 +1,6 @@
 package audit
 
-// Results is what each verb prints under --output json, for the schema.
+// Results maps command names to the types that they print under --output json. The JSON schema is generated from it.
 func Results() map[string]any {
 	return map[string]any{
 		"audit search":     searchView{},

@@ -15,16 +15,16 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// defaultLimit is for the formats that are written when all is there.
+// defaultLimit is the default of --limit for the output formats that are buffered, which are all except jsonl.
 const defaultLimit = 1000
 
-// searchView is what was found.
+// searchView is the result of `meridian audit search`.
 type searchView struct {
-	Lines       []line   `json:"lines"`
-	More        bool     `json:"more"` // than --limit
-	SilentNodes []string `json:"silent_nodes,omitempty"`
-	Gaps        []gap    `json:"gaps,omitempty"`
-	// SampledCallers have requests that were only counted.
+	Lines            []auditRecord `json:"lines"`
+	More             bool          `json:"more"` // --limit cut the result short
+	UnreachableNodes []string      `json:"silent_nodes,omitempty"`
+	Gaps             []auditGap    `json:"gaps,omitempty"`
+	// SampledCallers are callers for whom some rejected requests were only counted, not recorded.
 	SampledCallers []string `json:"sampled_callers,omitempty"`
 	cli.Answered
 }
@@ -61,83 +61,95 @@ of lines that are out of reach, because they were evicted or went with a removed
 		if err != nil {
 			return err
 		}
-		if err := addTime(s.Printer, params, "Until", until); err != nil {
+		if err := addTimeParam(s.Printer, params, "Until", until); err != nil {
 			return err
 		}
 		if until != "" && params["Until"] <= params["Since"] {
 			return cli.UsageError("--until %s is not after --since %s", until, filter.since)
 		}
-		params["OnlyRequests"], params["BestEffort"] = fmt.Sprint(!all), "true"
-		found := &search{Session: s, limit: limit, view: searchView{Lines: []line{}}, begun: map[string]int{}}
-		if err := found.gather(ctx, newPages(s, params)); err != nil {
+		params["OnlyRequests"] = fmt.Sprint(!all)
+		params["BestEffort"] = "true"
+		search := &searchRun{
+			Session:       s,
+			limit:         limit,
+			view:          searchView{Lines: []auditRecord{}},
+			pendingWrites: map[string]int{},
+		}
+		if err := search.fetchAll(ctx, newSearchPager(s, params)); err != nil {
 			return err
 		}
-		return found.conclude()
+		return search.finish()
 	})
 	v.AddTo(c)
 	filter.addTo(c)
 	c.Flags().StringVar(&until, "until", "", "`TIME` to end before, as for --since")
-	c.Flags().BoolVar(&all, "all", false, "also what a trail says of itself: checkpoints, starts, losses, counts of refusals")
-	c.Flags().IntVar(&limit, "limit", 0, fmt.Sprintf("`NUMBER` of rows or lines at the most; 0: all (default %d, and all for jsonl)", defaultLimit))
+	c.Flags().BoolVar(&all, "all", false,
+		"also what a trail says of itself: checkpoints, starts, losses, counts of refusals")
+	c.Flags().IntVar(&limit, "limit", 0,
+		fmt.Sprintf("`NUMBER` of rows or lines at the most; 0: all (default %d, and all for jsonl)", defaultLimit))
 	return c
 }
 
-// search is one under way.
-type search struct {
+// searchRun is the state of one run of `meridian audit search`.
+type searchRun struct {
 	*cli.Session
-	limit, taken int
-	view         searchView
-	begun        map[string]int // the rows of writes that have not ended, by request
-	first        *page
-	next         string // the time of the first line beyond the limit
+	limit         int // 0 means no limit
+	count         int // records accepted so far
+	view          searchView
+	pendingWrites map[string]int // request id of a begun write -> its index in view.Lines
+	firstPage     *searchPage
+	nextTime      string // the time of the first record beyond the limit
 }
 
-func (s *search) gather(ctx context.Context, ps *pages) error {
+// fetchAll reads pages until the search ends or exceeds the limit. It prints jsonl output immediately, and collects the
+// records for other formats.
+func (s *searchRun) fetchAll(ctx context.Context, pager *searchPager) error {
 	for more := true; more && !s.view.More; {
-		p, err := ps.next(ctx)
+		p, err := pager.next(ctx)
 		if err != nil {
 			return err
 		}
-		// Who was silent before has caught up.
 		more = p.More
-		s.view.SilentNodes = p.SilentNodes.NodeId
-		s.view.Answered = p.answered
+		// Only the last page's list matters: a node that was unreachable earlier has caught up since.
+		s.view.UnreachableNodes = p.SilentNodes.NodeId
+		s.view.Answered = p.origin
 		s.view.Gaps = append(s.view.Gaps, p.Gaps.Gap...)
 		s.view.SampledCallers = append(s.view.SampledCallers, p.SampledCallers.Who...)
 		slices.Sort(s.view.SampledCallers)
 		s.view.SampledCallers = slices.Compact(s.view.SampledCallers)
-		s.first = cmp.Or(s.first, p)
-		take := s.keep
+		s.firstPage = cmp.Or(s.firstPage, p)
+		handle := s.collectRecords
 		if s.Format == "jsonl" {
-			take = s.stream
+			handle = s.streamRecords
 		}
-		if err := take(p.Lines.Line); err != nil {
+		if err := handle(p.Lines.Line); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// admits counts a line, if the limit has room for it.
-func (s *search) admits(text string) (bool, error) {
-	if s.limit == 0 || s.taken < s.limit {
-		s.taken++
+// countTowardLimit counts a record and reports whether it is within the limit. For the first record beyond the limit,
+// it sets view.More and remembers the time at which a further search should start.
+func (s *searchRun) countTowardLimit(text string) (bool, error) {
+	if s.limit == 0 || s.count < s.limit {
+		s.count++
 		return true, nil
 	}
 	if s.view.More {
 		return false, nil
 	}
-	l, err := parseLine(text)
+	l, err := parseRecord(text)
 	s.view.More = true
-	s.next = l.Time
+	s.nextTime = l.Time
 	return false, err
 }
 
-// stream prints lines as the files have them.
-func (s *search) stream(texts []string) error {
+// streamRecords prints records immediately, exactly as they are in the log files.
+func (s *searchRun) streamRecords(texts []string) error {
 	var out []byte
 	for _, text := range texts {
-		if ok, err := s.admits(text); err != nil {
+		if ok, err := s.countTowardLimit(text); err != nil {
 			return err
 		} else if ok {
 			out = append(append(out, text...), '\n')
@@ -147,21 +159,22 @@ func (s *search) stream(texts []string) error {
 	return err
 }
 
-// keep gathers lines. For people a later one of a write takes the place of that which has begun it.
-func (s *search) keep(texts []string) error {
+// collectRecords adds records to the result. For table output, a later record of a write replaces the write's "begun"
+// record but keeps its time, so that each request has one row.
+func (s *searchRun) collectRecords(texts []string) error {
 	for _, text := range texts {
-		l, err := parseLine(text)
+		l, err := parseRecord(text)
 		if err != nil {
 			return err
 		}
-		if row, ok := s.begun[l.Request]; ok {
+		if row, ok := s.pendingWrites[l.Request]; ok {
 			l.Time = s.view.Lines[row].Time
 			s.view.Lines[row] = l
-		} else if ok, err := s.admits(text); err != nil {
+		} else if ok, err := s.countTowardLimit(text); err != nil {
 			return err
 		} else if ok {
 			if s.Human() && l.Event == audit.EventBegun {
-				s.begun[l.Request] = len(s.view.Lines)
+				s.pendingWrites[l.Request] = len(s.view.Lines)
 			}
 			s.view.Lines = append(s.view.Lines, l)
 		}
@@ -169,48 +182,57 @@ func (s *search) keep(texts []string) error {
 	return nil
 }
 
-// conclude prints what is not yet, and says what the result lacks.
-func (s *search) conclude() error {
+// finish prints the collected records and any warnings, and returns an error if the result is incomplete.
+func (s *searchRun) finish() error {
 	if s.Format != "jsonl" {
 		if err := s.Value(s.view, func(w io.Writer) { writeTable(s.Printer, w, s.view.Lines) }); err != nil {
 			return err
 		}
 	}
-	s.warnOfMissing()
+	s.warnAboutMissingRecords()
 	if s.view.More {
-		s.Warn("There are more than these %d: go on with --since %s, or give --limit 0.", s.limit, s.next)
-	} else if s.taken == 0 && s.Human() {
+		s.Warn("There are more than these %d: go on with --since %s, or give --limit 0.", s.limit, s.nextTime)
+	} else if s.count == 0 && s.Human() {
 		s.Warn("No line matches.")
 	}
-	return incomplete(s.view.SilentNodes, anyDamaged(s.view.Gaps))
+	return incompleteResultError(s.view.UnreachableNodes, hasCorruptGap(s.view.Gaps))
 }
 
-// warnOfMissing names every reason why a request that happened may be missing from the result.
-func (s *search) warnOfMissing() {
+// warnAboutMissingRecords names every reason why a request that happened may be missing from the result.
+func (s *searchRun) warnAboutMissingRecords() {
 	for _, g := range s.view.Gaps {
 		s.WarnAlways("%s", g)
 	}
 	if callers := s.view.SampledCallers; len(callers) > 0 {
-		s.Warn("Some rejected requests of %s were only counted; --all --user NAME shows the counts.", strings.Join(callers, ", "))
+		s.Warn(
+			"Some rejected requests of %s were only counted; --all --user NAME shows the counts.",
+			strings.Join(callers, ", "),
+		)
 	}
-	if s.first.RestoreDate != "" {
-		s.Warn("The region was restored or recovered at %s. Earlier records are found only on hosts that kept their disks.", s.first.RestoreDate)
+	if s.firstPage.RestoreDate != "" {
+		s.Warn(
+			"The region was restored or recovered at %s. Earlier records are found only on hosts that kept their disks.",
+			s.firstPage.RestoreDate,
+		)
 	}
-	if unknown := s.first.UnknownCallers; unknown != nil && len(unknown.Who) > 0 && s.taken == 0 {
-		s.Warn("The region has no user or access key %s now. Names are case-sensitive.", strings.Join(unknown.Who, ", "))
+	if unknown := s.firstPage.UnknownCallers; unknown != nil && len(unknown.Who) > 0 && s.count == 0 {
+		s.Warn(
+			"The region has no user or access key %s now. Names are case-sensitive.", strings.Join(unknown.Who, ", "),
+		)
 	}
 }
 
-func anyDamaged(gaps []gap) bool {
-	return slices.ContainsFunc(gaps, func(g gap) bool { return g.Why == audit.GapDamaged })
+func hasCorruptGap(gaps []auditGap) bool {
+	return slices.ContainsFunc(gaps, func(g auditGap) bool { return g.Why == audit.GapDamaged })
 }
 
-// incomplete is nil for a result that has all lines that are kept.
-func incomplete(silent []string, damaged bool) error {
+// incompleteResultError returns an error, with the matching exit code, if nodes were unreachable or records are
+// corrupt. It returns nil if the result has every record that is still retained.
+func incompleteResultError(unreachable []string, corrupt bool) error {
 	switch {
-	case len(silent) > 0:
-		return cli.Fail(cli.ExitUnavailable, errors.New("the result is incomplete: "+silence(silent)))
-	case damaged:
+	case len(unreachable) > 0:
+		return cli.Fail(cli.ExitUnavailable, errors.New("the result is incomplete: "+unreachableText(unreachable)))
+	case corrupt:
 		return cli.Fail(cli.ExitVerification, errors.New("the result is incomplete: lines are damaged or missing"))
 	}
 	return nil

@@ -13,8 +13,9 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// writeTable writes lines for people; under --quiet what names each.
-func writeTable(p *cli.Printer, w io.Writer, lines []line) {
+// writeTable writes records as a table. Under --quiet only the first column is printed, so it holds the request id or
+// the record id instead of the time.
+func writeTable(p *cli.Printer, w io.Writer, lines []auditRecord) {
 	var rows [][]string
 	for _, l := range lines {
 		row := l.row()
@@ -31,28 +32,39 @@ func writeTable(p *cli.Printer, w io.Writer, lines []line) {
 	}
 }
 
-func (l *line) row() []string {
+func (l *auditRecord) row() []string {
 	when := strings.Replace(l.Time[:min(len(l.Time), len(time.DateTime))], "T", " ", 1)
-	if l.Request == "" { // the trail speaks of itself
+	if l.Request == "" { // an event of the log itself, such as a checkpoint
 		return []string{when, l.Node, "-", "(" + l.Event + ")", "-", "-", "-", l.Line}
 	}
-	host, _, _ := net.SplitHostPort(l.From) // the region itself has none
-	return []string{when, l.who(), cmp.Or(host, l.Node), cmp.Or(l.Action, "-"), l.key(), cmp.Or(l.Outcome, l.Event), l.Request, l.details()}
+	host, _, _ := net.SplitHostPort(l.From) // empty for the region's own actions
+	return []string{
+		when,
+		l.callerText(),
+		cmp.Or(host, l.Node),
+		cmp.Or(l.Action, "-"),
+		l.keyText(),
+		cmp.Or(l.Outcome, l.Event),
+		l.Request,
+		l.detailsText(),
+	}
 }
 
-// who is as --user takes it.
-func (l *line) who() string {
+// callerText returns the caller's name in the form that --user accepts. For an unauthenticated request it returns the
+// access key id that the request claimed, with a question mark.
+func (l *auditRecord) callerText() string {
 	if l.Who == "" {
 		return "(" + cmp.Or(l.AccessKey, "unknown") + "?)"
 	}
 	who := l.Who[strings.LastIndexByte(l.Who, ':')+1:]
-	if who == "user/root" || who == "user/meridian" { // the bare names are root and the region itself
+	if who == "user/root" || who == "user/meridian" { // the bare names mean root and the region itself
 		return who
 	}
 	return strings.TrimPrefix(who, "user/")
 }
 
-func (l *line) key() string {
+// keyText returns the alias or id of the request's key, or the number of keys if it used several.
+func (l *auditRecord) keyText() string {
 	keys := map[string]bool{}
 	for _, use := range l.Keys {
 		keys[use.Key] = true
@@ -65,15 +77,17 @@ func (l *line) key() string {
 	return cmp.Or(l.Alias, l.Key, "-")
 }
 
-func (l *line) details() string {
+// detailsText returns the DETAILS column: row counts, parameters, the created resource, the names in the encryption
+// context, and the reason.
+func (l *auditRecord) detailsText() string {
 	var parts []string
-	var rows, refused uint64
+	var rows, rejected uint64
 	for _, use := range l.Keys {
-		rows = rows + use.Rows
-		refused = refused + use.Refused
+		rows += use.Rows
+		rejected += use.RejectedRows
 	}
-	if rows+refused > 0 {
-		parts = append(parts, fmt.Sprintf("rows=%d refused=%d", rows, refused))
+	if rows+rejected > 0 {
+		parts = append(parts, fmt.Sprintf("rows=%d refused=%d", rows, rejected))
 	}
 	for _, name := range slices.Sorted(maps.Keys(l.Params)) {
 		parts = append(parts, name+"="+l.Params[name])

@@ -24,9 +24,11 @@ import (
 )
 
 const (
-	lastLines = 10
-	// Each question leaves a line itself, so a trail that has nothing else to tell is asked less often.
-	leastPause, mostPause = time.Second, 5 * time.Second
+	defaultTailLines = 10
+
+	// Each poll writes an audit record itself, so polling slows down while nothing else happens.
+	minPollInterval = time.Second
+	maxPollInterval = 5 * time.Second
 )
 
 func newTailCommand() *cobra.Command {
@@ -56,31 +58,34 @@ codes are those of search. It needs meridian:SearchAuditTrail.`,
 		if err != nil {
 			return err
 		}
-		t := &tail{Session: s, follow: follow, pause: time.After}
+		t := &tailRun{Session: s, follow: follow, after: time.After}
 		if c.Flags().Changed("after") {
-			params["Cursor"], err = cursorOf(after, s.In)
+			params["Cursor"], err = parseAfterFlag(after, s.In)
 			if err != nil {
 				return err
 			}
 		} else if filter.since == "" {
-			params["Last"], t.only = fmt.Sprint(lastLines), lastLines
+			params["Last"] = fmt.Sprint(defaultTailLines)
+			t.firstPageLimit = defaultTailLines
 		}
 		signal.Ignore(syscall.SIGPIPE)
-		err = t.run(ctx, newPages(s, params))
-		if t.closed || follow && ctx.Err() != nil {
+		err = t.run(ctx, newSearchPager(s, params))
+		if t.pipeClosed || follow && ctx.Err() != nil {
 			return nil
 		}
 		return err
 	})
 	v.AddTo(c)
 	filter.addTo(c)
-	c.Flags().StringVar(&after, "after", "", "the last `LINE` that this verb has printed, or its cursor; - reads it from stdin")
+	c.Flags().StringVar(&after, "after", "",
+		"the last `LINE` that this verb has printed, or its cursor; - reads it from stdin")
 	c.Flags().BoolVarP(&follow, "follow", "f", false, "wait for more")
 	return c
 }
 
-// cursorOf reads --after.
-func cursorOf(after string, in io.Reader) (string, error) {
+// parseAfterFlag returns the cursor from --after, whose value is a cursor, a line that tail printed, or "-" to read
+// either from in. An empty value is a valid cursor that means the beginning.
+func parseAfterFlag(after string, in io.Reader) (string, error) {
 	if after == "-" {
 		text, err := textfile.Read(in, "stdin", audit.PageBytes)
 		if err != nil {
@@ -92,115 +97,133 @@ func cursorOf(after string, in io.Reader) (string, error) {
 	if strings.HasPrefix(after, "{") {
 		var l struct{ Cursor string }
 		if json.Unmarshal([]byte(after), &l) != nil {
-			return "", cli.UsageError("--after: this is not one whole line. If it was cut, remove it and give the one before")
-		} else if after = l.Cursor; after == "" {
-			return "", cli.UsageError(`--after: the line has no "cursor". Give one that meridian audit tail has printed, or begin with --since`)
+			return "", cli.UsageError(
+				"--after: this is not one whole line. If it was cut, remove it and give the one before",
+			)
+		}
+		after = l.Cursor
+		if after == "" {
+			return "", cli.UsageError(
+				`--after: the line has no "cursor". Give one that meridian audit tail has printed, or begin with --since`,
+			)
 		}
 	}
 	if _, err := audit.ParseCursor(after); err != nil {
-		return "", cli.UsageError(`--after: want a line that meridian audit tail has printed, or the value of its "cursor"`)
+		return "", cli.UsageError(
+			`--after: want a line that meridian audit tail has printed, or the value of its "cursor"`,
+		)
 	}
 	return after, nil
 }
 
-// tail is one under way.
-type tail struct {
+// tailRun is the state of one run of `meridian audit tail`.
+type tailRun struct {
 	*cli.Session
-	follow bool
-	only   int // of the first page, the last so many lines; 0: all
-	pause  func(time.Duration) <-chan time.Time
+	follow         bool
+	firstPageLimit int                                  // print only this many last records of the first page; 0: all
+	after          func(time.Duration) <-chan time.Time // time.After, except in tests
 
-	silent                   []string
-	failing, damaged, closed bool
+	unreachable   []string // the nodes that the last page lacked
+	failing       bool     // the last poll failed, and that was reported
+	sawCorruption bool     // a page reported corrupt or missing records
+	pipeClosed    bool     // the reader of stdout has gone away
 }
 
-func (t *tail) run(ctx context.Context, ps *pages) error {
-	for pause := leastPause; ; pause = min(pause+leastPause, mostPause) {
-		news, err := t.catchUp(ctx, ps)
+// run prints the available records. Under --follow it then polls until ctx ends, retrying temporary errors. The poll
+// interval grows while the log is idle.
+func (t *tailRun) run(ctx context.Context, pager *searchPager) error {
+	for interval := minPollInterval; ; interval = min(interval+minPollInterval, maxPollInterval) {
+		sawActivity, err := t.catchUp(ctx, pager)
 		switch {
 		case !t.follow && err == nil:
-			return incomplete(t.silent, t.damaged)
-		case err != nil && (!t.follow || !mayPass(err) || ctx.Err() != nil):
+			return incompleteResultError(t.unreachable, t.sawCorruption)
+		case err != nil && (!t.follow || !isRetryable(err) || ctx.Err() != nil):
 			return err
 		case err != nil && !t.failing:
 			t.failing = true
 			t.Warn("Waiting: %v", err)
 		}
-		if news {
-			pause = leastPause
+		if sawActivity {
+			interval = minPollInterval
 		}
 		select {
-		case <-t.pause(pause):
+		case <-t.after(interval):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-// mayPass says that it may help to ask again.
-func mayPass(err error) bool {
-	if refused, ok := errors.AsType[*client.Error](err); ok {
-		return refused.Status >= http.StatusInternalServerError || refused.Status == http.StatusTooManyRequests
+// isRetryable reports whether err is temporary: a server error, throttling, or an unreachable region.
+func isRetryable(err error) bool {
+	if apiErr, ok := errors.AsType[*client.Error](err); ok {
+		return apiErr.Status >= http.StatusInternalServerError || apiErr.Status == http.StatusTooManyRequests
 	}
 	return cli.ExitOf(err) == cli.ExitUnavailable
 }
 
-// catchUp prints all that there is now, and reports whether anything has happened but searches.
-func (t *tail) catchUp(ctx context.Context, ps *pages) (news bool, err error) {
+// catchUp prints pages until it reaches the end of the log. It reports whether it saw any request other than an audit
+// search.
+func (t *tailRun) catchUp(ctx context.Context, pager *searchPager) (sawActivity bool, err error) {
 	for {
-		p, err := ps.next(ctx)
+		p, err := pager.next(ctx)
 		if err != nil {
-			return news, err
+			return sawActivity, err
 		}
-		t.tell(p)
-		some, err := t.print(p)
-		news = news || some
+		t.reportChanges(p)
+		pageHadActivity, err := t.printPage(p)
+		sawActivity = sawActivity || pageHadActivity
 		if err != nil || !p.More {
-			return news, err
+			return sawActivity, err
 		}
 	}
 }
 
-// tell says what has changed about the nodes, and what is not there.
-func (t *tail) tell(p *page) {
+// reportChanges warns about the page's gaps, and about changes in reachability since the previous page.
+func (t *tailRun) reportChanges(p *searchPage) {
 	if t.failing {
 		t.Warn("The region answers again.")
 	}
-	if silent := p.SilentNodes.NodeId; t.follow && !slices.Equal(silent, t.silent) {
-		if len(silent) == 0 {
+	if unreachable := p.SilentNodes.NodeId; t.follow && !slices.Equal(unreachable, t.unreachable) {
+		if len(unreachable) == 0 {
 			t.Warn("All members answer again.")
 		} else {
-			t.Warn("Going on with %s. Lines from there come later.", silence(silent))
+			t.Warn("Going on with %s. Lines from there come later.", unreachableText(unreachable))
 		}
 	}
-	t.failing, t.silent, t.damaged = false, p.SilentNodes.NodeId, t.damaged || anyDamaged(p.Gaps.Gap)
+	t.failing = false
+	t.unreachable = p.SilentNodes.NodeId
+	t.sawCorruption = t.sawCorruption || hasCorruptGap(p.Gaps.Gap)
 	for _, g := range p.Gaps.Gap {
 		t.Warn("%s", g)
 	}
 }
 
-// print gives each line a write of its own, so that a kill hardly cuts one.
-func (t *tail) print(p *page) (news bool, err error) {
+// printPage prints the page's records, each with an added field "cursor" from which --after can resume. Each record is
+// a separate write, so that a killed process is unlikely to leave half a line. It reports whether the page has any
+// request other than an audit search.
+func (t *tailRun) printPage(p *searchPage) (sawActivity bool, err error) {
 	cursor, err := audit.ParseCursor(p.Cursor)
 	if err != nil {
 		return false, fmt.Errorf("the answer can't be read: %w", err)
 	}
-	own := []byte(audit.Member("action", protocol.ActionSearchAuditTrail))
+	searchAction := []byte(audit.Member("action", protocol.ActionSearchAuditTrail))
 	for i, text := range p.Lines.Line {
-		l, err := head(text)
+		l, err := parseLogLine(text)
 		if err != nil {
-			return news, err
+			return sawActivity, err
 		}
 		cursor.Lines[l.Stream] = l.Number
-		news = news || (l.Body.Is(audit.EventRequest) || l.Body.Is(audit.EventBegun)) && !bytes.Contains(l.Body, own)
-		if t.only > 0 && i < len(p.Lines.Line)-t.only {
+		isRequest := l.Body.Is(audit.EventRequest) || l.Body.Is(audit.EventBegun)
+		sawActivity = sawActivity || isRequest && !bytes.Contains(l.Body, searchAction)
+		if t.firstPageLimit > 0 && i < len(p.Lines.Line)-t.firstPageLimit {
 			continue
 		}
 		if _, err := io.WriteString(t.Out, text[:len(text)-1]+`,"cursor":"`+cursor.String()+"\"}\n"); err != nil {
-			t.closed = errors.Is(err, syscall.EPIPE)
-			return news, err
+			t.pipeClosed = errors.Is(err, syscall.EPIPE)
+			return sawActivity, err
 		}
 	}
-	t.only = 0
-	return news, nil
+	t.firstPageLimit = 0
+	return sawActivity, nil
 }

@@ -19,24 +19,26 @@ import (
 
 const tailedChain = "a.00000001.mjk0"
 
+// tailedLine returns an audit record with the given number, further JSON fields, and a valid checksum.
 func tailedLine(number int, members string) string {
 	text := fmt.Sprintf(`{"line":"%s/uses/%d","time":"2026-12-25T08:00:00.000000Z","node":"a",%s`, tailedChain, number, members)
 	return fmt.Sprintf(`%s,"crc":"%08x"}`, text, crc32.Checksum([]byte(text), crc32.MakeTable(crc32.Castagnoli)))
 }
 
-// pageOf has a line for each of some members, behind a number.
-func pageOf(after int, members ...string) *page {
-	p := &page{Cursor: fmt.Sprintf("%s::%d", tailedChain, after), NextCursor: fmt.Sprintf("%s::%d", tailedChain, after+len(members))}
+// pageOf returns a page with one record for each string of JSON fields, numbered from after+1.
+func pageOf(after int, members ...string) *searchPage {
+	p := &searchPage{Cursor: fmt.Sprintf("%s::%d", tailedChain, after), NextCursor: fmt.Sprintf("%s::%d", tailedChain, after+len(members))}
 	for i, m := range members {
 		p.Lines.Line = append(p.Lines.Line, tailedLine(after+1+i, m))
 	}
 	return p
 }
 
-// answering is a session with a node that gives one answer after the other: a page, or a status.
-func answering(t *testing.T, answers ...any) (s *cli.Session, stdout, stderr *bytes.Buffer, cursors chan string) {
-	next, cursors := make(chan any, len(answers)), make(chan string, len(answers))
-	for _, a := range answers {
+// scriptedSession returns a session with a fake node that sends the responses in order. Each is a page or an HTTP
+// status. The cursor of each request arrives on cursors.
+func scriptedSession(t *testing.T, responses ...any) (s *cli.Session, stdout, stderr *bytes.Buffer, cursors chan string) {
+	next, cursors := make(chan any, len(responses)), make(chan string, len(responses))
+	for _, a := range responses {
 		next <- a
 	}
 	close(next)
@@ -70,15 +72,15 @@ func answering(t *testing.T, answers ...any) (s *cli.Session, stdout, stderr *by
 
 func TestTailOutlastsWhatMayPassAndSlowsDown(t *testing.T) {
 	const use, own = `"event":"request","action":"Decrypt"`, `"event":"request","action":"SearchAuditTrail"`
-	first, silent := pageOf(0, use, use, use), pageOf(4, own)
-	first.More, silent.SilentNodes.NodeId, silent.Gaps.Gap = true, []string{"b"}, []gap{{Stream: "b/uses", From: 1, To: 9, Why: audit.GapRemoved}}
-	s, stdout, stderr, cursors := answering(t, first, pageOf(3, own), 500, 500, silent, pageOf(5, `"event":"checkpoint"`), pageOf(6), pageOf(6, use), 403)
+	first, unreachable := pageOf(0, use, use, use), pageOf(4, own)
+	first.More, unreachable.SilentNodes.NodeId, unreachable.Gaps.Gap = true, []string{"b"}, []auditGap{{Stream: "b/uses", From: 1, To: 9, Why: audit.GapRemoved}}
+	s, stdout, stderr, cursors := scriptedSession(t, first, pageOf(3, own), 500, 500, unreachable, pageOf(5, `"event":"checkpoint"`), pageOf(6), pageOf(6, use), 403)
 	var pauses []float64
-	follower := &tail{Session: s, follow: true, only: 2, pause: func(d time.Duration) <-chan time.Time {
+	follower := &tailRun{Session: s, follow: true, firstPageLimit: 2, after: func(d time.Duration) <-chan time.Time {
 		pauses = append(pauses, d.Seconds())
 		return time.After(0)
 	}}
-	if err := follower.run(t.Context(), newPages(s, map[string]string{})); cli.ExitOf(err) != cli.ExitDenied {
+	if err := follower.run(t.Context(), newSearchPager(s, map[string]string{})); cli.ExitOf(err) != cli.ExitDenied {
 		t.Errorf("it ends with %v", err)
 	}
 	if want := []float64{1, 2, 3, 4, 5, 5, 1}; !slices.Equal(pauses, want) {
@@ -92,7 +94,7 @@ func TestTailOutlastsWhatMayPassAndSlowsDown(t *testing.T) {
 	number := 1
 	for text := range strings.Lines(stdout.String()) {
 		number++
-		if cursor, err := cursorOf("-", strings.NewReader(text)); cursor != fmt.Sprintf("%s::%d", tailedChain, number) {
+		if cursor, err := parseAfterFlag("-", strings.NewReader(text)); cursor != fmt.Sprintf("%s::%d", tailedChain, number) {
 			t.Errorf("%s: cursor %q, %v", text, cursor, err)
 		}
 	}
@@ -112,7 +114,7 @@ func TestAfterTakesALineOrItsCursor(t *testing.T) {
 		tailedLine(1, `"context":{"cursor":"x"}`): `has no "cursor"`, tailedChain + "/uses/1": "want a line", `{"cursor":"x"}`: "want a line",
 		whole + strings.Repeat(" ", audit.PageBytes-len(whole)): "", whole + strings.Repeat(" ", audit.PageBytes-len(whole)+1): "want one line",
 	} {
-		got, err := cursorOf("-", strings.NewReader(after))
+		got, err := parseAfterFlag("-", strings.NewReader(after))
 		if want == "" && got != cursor || want != "" && (cli.ExitOf(err) != cli.ExitUsage || !strings.Contains(err.Error(), want)) {
 			t.Errorf("%.60q: %q, %v", after, got, err)
 		}
@@ -138,13 +140,13 @@ func TestTheTableHasARowForARequest(t *testing.T) {
 	}
 	first := pageOf(0, write("begun", "r1", ""), write("begun", "r2", ""))
 	second := pageOf(2, `"event":"request","request":"r3"`, write("ended", "r1", `,"context":{"\u001b[2J":"x"},"reason":"a\u202e\nb","outcome":"OK"`))
-	first.More, second.More, first.SilentNodes.NodeId, first.Gaps.Gap = true, true, []string{"b"}, []gap{{Stream: "a/uses", From: 3, To: 3, Why: audit.GapDamaged}}
-	s, stdout, stderr, _ := answering(t, first, second)
-	found := &search{Session: s, limit: 2, begun: map[string]int{}}
-	if err := found.gather(t.Context(), newPages(s, map[string]string{})); err != nil {
+	first.More, second.More, first.SilentNodes.NodeId, first.Gaps.Gap = true, true, []string{"b"}, []auditGap{{Stream: "a/uses", From: 3, To: 3, Why: audit.GapDamaged}}
+	s, stdout, stderr, _ := scriptedSession(t, first, second)
+	found := &searchRun{Session: s, limit: 2, pendingWrites: map[string]int{}}
+	if err := found.fetchAll(t.Context(), newSearchPager(s, map[string]string{})); err != nil {
 		t.Fatal(err)
 	}
-	if err := found.conclude(); cli.ExitOf(err) != cli.ExitVerification {
+	if err := found.finish(); cli.ExitOf(err) != cli.ExitVerification {
 		t.Errorf("it ends with %v", err)
 	}
 	const want = `TIME (UTC)           WHO  FROM  ACTION      KEY  OUTCOME  REQUEST  DETAILS
@@ -161,11 +163,11 @@ func FuzzTailedTexts(f *testing.F) {
 	f.Add(tailedLine(1, `"request":"r","keys":[{"rows":1}],"cursor":"`+tailedChain+`:1:2"`))
 	f.Add("30d")
 	f.Fuzz(func(t *testing.T, text string) {
-		_, _ = cursorOf(text, strings.NewReader(""))
+		_, _ = parseAfterFlag(text, strings.NewReader(""))
 		parseTime(text, time.Now())
-		if l, err := parseLine(text); err == nil {
+		if l, err := parseRecord(text); err == nil {
 			var table bytes.Buffer
-			if writeTable(new(cli.Printer), &table, []line{l}); strings.Count(table.String(), "\n") != 2 || strings.Contains(table.String(), "\x1b") {
+			if writeTable(new(cli.Printer), &table, []auditRecord{l}); strings.Count(table.String(), "\n") != 2 || strings.Contains(table.String(), "\x1b") {
 				t.Errorf("%q", table.String())
 			}
 		}

@@ -20,11 +20,12 @@ import (
 	"meridian/store/textfile"
 )
 
-// verifyView is the verdict on folders, and where the reports are recorded.
+// verifyView is the result of `meridian audit verify`: the findings on the log files, and whether each migration report
+// is recorded in the log.
 type verifyView struct {
 	verify.Result
-	Reports     []reportView `json:"reports,omitempty"`
-	SilentNodes []string     `json:"silent_nodes,omitempty"` // of a region that was asked
+	Reports          []reportView `json:"reports,omitempty"`
+	UnreachableNodes []string     `json:"silent_nodes,omitempty"` // set only if the region was searched
 }
 
 type reportView struct {
@@ -35,7 +36,7 @@ type reportView struct {
 
 func newVerifyCommand() *cobra.Command {
 	v := &cli.Verb{}
-	kept := []string{}
+	checkpointFiles := []string{}
 	c := &cobra.Command{
 		Use:   "verify FOLDER... [--checkpoint FILE]",
 		Short: "Prove that the files of a trail are as they were written",
@@ -59,29 +60,31 @@ for in the folders. Without a folder the region is asked, which needs meridian:S
 			return err
 		}
 		view := &verifyView{Result: verify.Result{Streams: []verify.Stream{}, Findings: []verify.Finding{}}}
-		folders, err := view.sortOut(args)
+		dirs, err := view.classifyArgs(args)
 		switch {
 		case err != nil:
 			return err
-		case len(folders) == 0 && len(kept) > 0:
+		case len(dirs) == 0 && len(checkpointFiles) > 0:
 			return cli.UsageError("--checkpoint proves files: give the folders of the trail too")
-		case len(folders) == 0:
-			return v.Run(view.ask)(c, nil)
+		case len(dirs) == 0:
+			return v.Run(view.searchRegion)(c, nil)
 		case v.Explain:
 			return cli.UsageError("--explain-api: with a folder no request is sent")
 		}
-		if err := view.read(c.Context(), folders, kept); err != nil {
+		if err := view.verifyDirs(c.Context(), dirs, checkpointFiles); err != nil {
 			return err
 		}
-		return view.conclude(v.Output.Printer(c))
+		return view.finish(v.Output.Printer(c))
 	}
 	v.AddTo(c)
-	c.Flags().StringArrayVar(&kept, "checkpoint", nil, "`FILE` with checkpoints that were kept elsewhere; may be repeated")
+	c.Flags().StringArrayVar(&checkpointFiles, "checkpoint", nil,
+		"`FILE` with checkpoints that were kept elsewhere; may be repeated")
 	return c
 }
 
-// sortOut takes the reports among the arguments, and returns the others.
-func (v *verifyView) sortOut(args []string) (folders []string, err error) {
+// classifyArgs returns the arguments that are directories. It takes each regular file as a migration report and adds it
+// to v.Reports with its digest.
+func (v *verifyView) classifyArgs(args []string) (dirs []string, err error) {
 	for _, path := range args {
 		info, err := os.Stat(path)
 		switch {
@@ -90,47 +93,54 @@ func (v *verifyView) sortOut(args []string) (folders []string, err error) {
 		case err != nil:
 			return nil, err
 		case info.IsDir():
-			folders = append(folders, path)
+			dirs = append(dirs, path)
 			continue
 		case !info.Mode().IsRegular():
 			return nil, cli.UsageError("%q is neither a folder nor a file", path)
 		}
-		digest, err := digestOf(path)
+		digest, err := reportDigest(path)
 		if err != nil {
 			return nil, err
 		}
 		v.Reports = append(v.Reports, reportView{File: path, Digest: digest})
 	}
-	return folders, nil
+	return dirs, nil
 }
 
-// digestOf is that of a report. The files of a trail, which a shell's * gives, are none.
-func digestOf(path string) (string, error) {
+// reportDigest returns the SHA-256 of a report file, in hex. It rejects checkpoint files and audit log files, which a
+// shell glob easily passes by mistake.
+func reportDigest(path string) (string, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return "", err
 	}
 	defer f.Close()
-	head, err := io.ReadAll(io.LimitReader(f, 4096))
+	prefix, err := io.ReadAll(io.LimitReader(f, 4096))
 	if err != nil {
 		return "", err
 	}
-	if notes, _ := auditlog.ParseCheckpoints(head); len(notes) > 0 {
-		return "", cli.UsageError("%q has checkpoints: give it as --checkpoint FILE, beside the folders of the trail", path)
+	if notes, _ := auditlog.ParseCheckpoints(prefix); len(notes) > 0 {
+		return "", cli.UsageError(
+			"%q has checkpoints: give it as --checkpoint FILE, beside the folders of the trail", path,
+		)
 	}
-	if strings.HasPrefix(string(head), `{"line":"`) || strings.HasSuffix(path, ".jsonl.zst") {
-		return "", cli.UsageError("%q has lines of a trail, which are verified together: give the folder of its node", path)
+	if strings.HasPrefix(string(prefix), `{"line":"`) || strings.HasSuffix(path, ".jsonl.zst") {
+		return "", cli.UsageError(
+			"%q has lines of a trail, which are verified together: give the folder of its node", path,
+		)
 	}
 	sum := sha256.New()
-	sum.Write(head)
+	sum.Write(prefix)
 	_, err = io.Copy(sum, f)
 	return fmt.Sprintf("%x", sum.Sum(nil)), err
 }
 
-func (v *verifyView) read(ctx context.Context, folders, kept []string) error {
+// verifyDirs verifies the audit logs in dirs against the checkpoints in checkpointFiles, looks for the records of
+// v.Reports, and stores the outcome in v.Result.
+func (v *verifyView) verifyDirs(ctx context.Context, dirs, checkpointFiles []string) error {
 	o := verify.Options{Now: time.Now()}
-	for _, path := range kept {
-		all, err := readKept(path)
+	for _, path := range checkpointFiles {
+		all, err := readCheckpointFile(path)
 		if err != nil {
 			return cli.UsageError("--checkpoint %q: %w; want what meridian audit checkpoint has printed", path, err)
 		}
@@ -139,7 +149,7 @@ func (v *verifyView) read(ctx context.Context, folders, kept []string) error {
 	for _, r := range v.Reports {
 		o.Reports = append(o.Reports, r.Digest)
 	}
-	result, err := verify.Folders(ctx, folders, o)
+	result, err := verify.Folders(ctx, dirs, o)
 	switch {
 	case errors.Is(err, verify.ErrNoTrail):
 		return cli.UsageError("%w; a node has it in the folder audit of its data, or in audit.dir", err)
@@ -154,7 +164,8 @@ func (v *verifyView) read(ctx context.Context, folders, kept []string) error {
 	return nil
 }
 
-func readKept(path string) ([]auditlog.Checkpoint, error) {
+// readCheckpointFile reads a file that `meridian audit checkpoint` wrote. An empty file is an error.
+func readCheckpointFile(path string) ([]auditlog.Checkpoint, error) {
 	text, err := textfile.ReadFile(path, auditlog.MaxCheckpointsBytes)
 	if err != nil {
 		return nil, err
@@ -166,14 +177,15 @@ func readKept(path string) ([]auditlog.Checkpoint, error) {
 	return all, err
 }
 
-// ask has the region look for the reports.
-func (v *verifyView) ask(ctx context.Context, s *cli.Session, _ []string) error {
+// searchRegion asks the region for the records of v.Reports and prints the result. It is used when no directory is
+// given.
+func (v *verifyView) searchRegion(ctx context.Context, s *cli.Session, _ []string) error {
 	for _, r := range v.Reports {
-		lines, silent, err := findRecords(ctx, s, r.Digest)
+		lines, unreachable, err := findReportRecords(ctx, s, r.Digest)
 		if err != nil {
 			return err
 		}
-		v.SilentNodes = append(v.SilentNodes, silent...)
+		v.UnreachableNodes = append(v.UnreachableNodes, unreachable...)
 		for _, l := range lines {
 			at, err := time.Parse(auditlog.TimeLayout, l.Time)
 			if err != nil {
@@ -182,18 +194,22 @@ func (v *verifyView) ask(ctx context.Context, s *cli.Session, _ []string) error 
 			v.Records = append(v.Records, verify.Record{Digest: r.Digest, Line: l.Line, Time: at, Who: l.Who})
 		}
 	}
-	v.SilentNodes = slices.Compact(slices.Sorted(slices.Values(v.SilentNodes)))
-	return v.conclude(s.Printer)
+	v.UnreachableNodes = slices.Compact(slices.Sorted(slices.Values(v.UnreachableNodes)))
+	return v.finish(s.Printer)
 }
 
-// counts is false for a line behind the auditor's checkpoint: anybody may have appended it.
-func (v *verifyView) counts(r verify.Record) bool { return r.Proved || !v.Checkpoint }
+// isTrusted reports whether a record counts as evidence for a report. If the auditor gave a checkpoint, a record that
+// it does not prove is not trusted, because an attacker could have appended it.
+func (v *verifyView) isTrusted(r verify.Record) bool { return r.Proved || !v.Checkpoint }
 
-// conclude prints the view, and returns what it has to fail with.
-func (v *verifyView) conclude(p *cli.Printer) error {
+// finish decides which reports are recorded and prints the result. It returns an error if the log fails verification or
+// a report has no trusted record.
+func (v *verifyView) finish(p *cli.Printer) error {
 	var unrecorded []string
 	for i, r := range v.Reports {
-		v.Reports[i].Recorded = slices.ContainsFunc(v.Records, func(record verify.Record) bool { return record.Digest == r.Digest && v.counts(record) })
+		v.Reports[i].Recorded = slices.ContainsFunc(v.Records, func(record verify.Record) bool {
+			return record.Digest == r.Digest && v.isTrusted(record)
+		})
 		if !v.Reports[i].Recorded {
 			unrecorded = append(unrecorded, cli.Printable(r.File))
 		}
@@ -203,13 +219,21 @@ func (v *verifyView) conclude(p *cli.Printer) error {
 	}
 	switch reports := strings.Join(unrecorded, ", "); {
 	case v.Faults > 0:
-		return cli.Fail(cli.ExitVerification, fmt.Errorf("the trail does not verify: %s", cli.Counted(uint64(v.Faults), "fault", "faults")))
-	case reports != "" && len(v.SilentNodes) > 0:
-		return cli.Fail(cli.ExitUnavailable, fmt.Errorf("no record of %s was found, but there is %s", reports, silence(v.SilentNodes)))
-	case reports != "" && slices.ContainsFunc(v.Records, func(r verify.Record) bool { return !v.counts(r) }):
-		return cli.Fail(cli.ExitVerification, fmt.Errorf("no record of %s is proved: take a checkpoint after it, and copy the folders again", reports))
+		return cli.Fail(cli.ExitVerification, fmt.Errorf(
+			"the trail does not verify: %s", cli.Counted(uint64(v.Faults), "fault", "faults"),
+		))
+	case reports != "" && len(v.UnreachableNodes) > 0:
+		return cli.Fail(cli.ExitUnavailable, fmt.Errorf(
+			"no record of %s was found, but there is %s", reports, unreachableText(v.UnreachableNodes),
+		))
+	case reports != "" && slices.ContainsFunc(v.Records, func(r verify.Record) bool { return !v.isTrusted(r) }):
+		return cli.Fail(cli.ExitVerification, fmt.Errorf(
+			"no record of %s is proved: take a checkpoint after it, and copy the folders again", reports,
+		))
 	case reports != "":
-		return cli.Fail(cli.ExitVerification, fmt.Errorf("this trail has no record of %s: the file was changed, or recorded elsewhere, or never", reports))
+		return cli.Fail(cli.ExitVerification, fmt.Errorf(
+			"this trail has no record of %s: the file was changed, or recorded elsewhere, or never", reports,
+		))
 	}
 	return nil
 }

@@ -28,7 +28,7 @@ func TestVerify(t *testing.T) {
 	); err != nil {
 		t.Fatal(err)
 	}
-	kept, err := readKept("golden.txt")
+	kept, err := readCheckpointFile("golden.txt")
 	kept = slices.DeleteFunc(kept, func(c auditlog.Checkpoint) bool { return c.Stream.Chain != n1 })
 	if err := cmp.Or(err, os.WriteFile("early.txt", auditlog.FormatCheckpoints(kept), 0o600)); err != nil {
 		t.Fatal(err)

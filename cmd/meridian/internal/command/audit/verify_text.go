@@ -10,7 +10,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// write is the view for people; under --quiet its faults alone.
+// write prints the result as text. Under --quiet it prints only the findings that fail verification.
 func (v *verifyView) write(p *cli.Printer, w io.Writer) {
 	if len(v.Streams) > 0 && !p.Quiet {
 		var rows [][]string
@@ -39,7 +39,9 @@ func (v *verifyView) write(p *cli.Printer, w io.Writer) {
 	for _, report := range v.Reports {
 		for _, r := range v.Records {
 			if r.Digest == report.Digest {
-				fmt.Fprintln(w, cli.Printable(fmt.Sprintf("%s was recorded by %s at %s, in %s. %s", report.File, r.Who, r.Time.Format(time.RFC3339), r.Line, v.vouches(r))))
+				text := fmt.Sprintf("%s was recorded by %s at %s, in %s. %s",
+					report.File, r.Who, r.Time.Format(time.RFC3339), r.Line, v.evidenceText(r))
+				fmt.Fprintln(w, cli.Printable(text))
 			}
 		}
 	}
@@ -60,13 +62,17 @@ func streamRow(s verify.Stream) []string {
 	if !s.Since.IsZero() {
 		since = s.Since.UTC().Format(time.RFC3339)
 	}
-	return []string{s.Name, lines, since, line(s.Proved), line(s.Covered), fmt.Sprint(s.Uncovered()), fmt.Sprint(s.Faults)}
+	return []string{
+		s.Name, lines, since, line(s.Proved), line(s.Covered), fmt.Sprint(s.Uncovered()), fmt.Sprint(s.Faults),
+	}
 }
 
+// writeVerdict prints the signing key and, if verification succeeded, how much of the log the checkpoints cover.
 func (v *verifyView) writeVerdict(w io.Writer) {
 	var lines, proved, uncovered uint64
 	for _, s := range v.Streams {
-		lines, uncovered = lines+s.Lines, uncovered+s.Uncovered()
+		lines += s.Lines
+		uncovered += s.Uncovered()
 		if s.Proved > 0 {
 			proved += s.Proved + 1 - s.First
 		}
@@ -91,7 +97,8 @@ func (v *verifyView) writeVerdict(w io.Writer) {
 	}
 }
 
-func (v *verifyView) vouches(r verify.Record) string {
+// evidenceText says how strong the evidence for a report's record is.
+func (v *verifyView) evidenceText(r verify.Record) string {
 	switch {
 	case len(v.Streams) == 0:
 		return "That is the region's word; the folders of its trail prove it."

@@ -17,21 +17,21 @@ type aliasList struct {
 	Total   int         `json:"total"`
 }
 
-// NewAliasCommand is `meridian alias`.
+// NewAliasCommand returns `meridian alias` with its subcommands.
 func NewAliasCommand() *cobra.Command {
 	v := &cli.Verb{}
 	c := &cobra.Command{Use: "alias", Short: "Create, move, list and delete aliases"}
 	v.AddTo(c)
 	c.AddCommand(
-		newAliasPointCommand(v, "create", "Give a key a name", protocol.ActionCreateAlias, "created"),
-		newAliasPointCommand(v, "retarget", "Point a name at another key", protocol.ActionUpdateAlias, "moved"),
+		newAliasSetCommand(v, "create", "Give a key a name", protocol.ActionCreateAlias, "created"),
+		newAliasSetCommand(v, "retarget", "Point a name at another key", protocol.ActionUpdateAlias, "moved"),
 		newAliasListCommand(v), newAliasDeleteCommand(v),
 	)
 	return c
 }
 
-// aliasName takes NAME for alias/NAME, and an ARN of this form for its name.
-func aliasName(text string) (string, error) {
+// parseAliasName returns the name "alias/NAME" from an argument that is either that name or the ARN of an alias.
+func parseAliasName(text string) (string, error) {
 	switch i := strings.Index(text, ":alias/"); {
 	case strings.HasPrefix(text, "acs:kms:") && i > 0:
 		return text[i+1:], nil
@@ -41,16 +41,19 @@ func aliasName(text string) (string, error) {
 	return "", cli.UsageError("%q is no alias: each begins with alias/", text)
 }
 
-// newAliasPointCommand is a verb that points a name at a key.
-func newAliasPointCommand(v *cli.Verb, verb, short, action, done string) *cobra.Command {
+// newAliasSetCommand returns `alias create` or `alias retarget`, which both point an alias at a key. The command calls
+// the given API action and reports outcome in its result.
+func newAliasSetCommand(v *cli.Verb, subcommand, short, action, outcome string) *cobra.Command {
 	var dryRun bool
 	c := &cobra.Command{
-		Use:   verb + " ALIAS KEY",
+		Use:   subcommand + " ALIAS KEY",
 		Short: short,
 		Args:  cobra.ExactArgs(2),
-		ValidArgsFunction: func(c *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
+		ValidArgsFunction: func(
+			c *cobra.Command, args []string, toComplete string,
+		) ([]cobra.Completion, cobra.ShellCompDirective) {
 			switch {
-			case len(args) == 0 && verb == "retarget":
+			case len(args) == 0 && subcommand == "retarget":
 				return v.CompleteAliases(c, args, toComplete)
 			case len(args) == 1:
 				return v.CompleteKeys(c, nil, toComplete)
@@ -59,7 +62,7 @@ func newAliasPointCommand(v *cli.Verb, verb, short, action, done string) *cobra.
 		},
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
-		name, err := aliasName(args[0])
+		name, err := parseAliasName(args[0])
 		if err != nil {
 			return err
 		}
@@ -68,30 +71,35 @@ func newAliasPointCommand(v *cli.Verb, verb, short, action, done string) *cobra.
 			return err
 		}
 		if dryRun && !s.Explain {
-			return dryRunPoint(ctx, s, verb, name, id)
+			return dryRunSetAlias(ctx, s, subcommand, name, id)
 		}
-		return carryOut(ctx, s, action, map[string]string{"AliasName": name, "KeyId": id}, change{Done: done, Alias: name, Key: id}, fmt.Sprintf("%s names key %s", name, id))
+		params := map[string]string{"AliasName": name, "KeyId": id}
+		result := changeResult{Done: outcome, Alias: name, Key: id}
+		return applyChange(ctx, s, action, params, result, fmt.Sprintf("%s names key %s", name, id))
 	})
 	cli.AddDryRun(c, &dryRun)
 	return c
 }
 
-// dryRunPoint says what create or retarget would do.
-func dryRunPoint(ctx context.Context, s *cli.Session, verb, name, id string) error {
-	k, err := possible(ctx, s, id, verb+" alias", "PendingDeletion")
+// dryRunSetAlias prints the effect that `alias create` or `alias retarget` would have. It fails if the key is pending
+// deletion, if create finds that the alias exists, or if retarget finds that it does not.
+func dryRunSetAlias(ctx context.Context, s *cli.Session, subcommand, name, id string) error {
+	k, err := describeAndCheckState(ctx, s, id, subcommand+" alias", "PendingDeletion")
 	if err != nil {
 		return err
 	}
 	old, err := s.Describe(ctx, name)
 	switch {
-	case verb == "create" && err == nil:
-		return cli.Fail(cli.ExitFailed, fmt.Errorf("%s exists already and names key %s; nothing was done", name, old.ID))
-	case verb == "create" && cli.ExitOf(err) == cli.ExitNotFound:
-		return wouldDo(s, "create "+name+" for", "key "+k.ID, "")
+	case subcommand == "create" && err == nil:
+		return cli.Fail(cli.ExitFailed, fmt.Errorf(
+			"%s exists already and names key %s; nothing was done", name, old.ID,
+		))
+	case subcommand == "create" && cli.ExitOf(err) == cli.ExitNotFound:
+		return printDryRun(s, "create "+name+" for", "key "+k.ID, "")
 	case err != nil:
 		return err
 	}
-	return wouldDo(s, "move "+name+" from key "+old.ID+" to", "key "+k.ID, "")
+	return printDryRun(s, "move "+name+" from key "+old.ID+" to", "key "+k.ID, "")
 }
 
 func newAliasListCommand(v *cli.Verb) *cobra.Command {
@@ -122,7 +130,8 @@ func newAliasListCommand(v *cli.Verb) *cobra.Command {
 			if s.Explain {
 				return cli.ErrExplained
 			}
-			return cli.Rows(s.Printer, aliasList{aliases, len(aliases)}, aliases, []string{"ALIAS", "KEY"}, func(a cli.Alias) []string {
+			header := []string{"ALIAS", "KEY"}
+			return cli.Rows(s.Printer, aliasList{aliases, len(aliases)}, aliases, header, func(a cli.Alias) []string {
 				return []string{a.Name, a.KeyID}
 			})
 		}),
@@ -138,7 +147,7 @@ func newAliasDeleteCommand(v *cli.Verb) *cobra.Command {
 		ValidArgsFunction: v.CompleteAliases,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
-		name, err := aliasName(args[0])
+		name, err := parseAliasName(args[0])
 		if err != nil {
 			return err
 		}
@@ -149,14 +158,16 @@ func newAliasDeleteCommand(v *cli.Verb) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := f.Confirm(ctx, s, &k, name, "delete the alias",
-			"  callers", "that use "+name+" fail once this command returns; the key stays, and what is encrypted under it"); err != nil {
+		effect := "that use " + name + " fail once this command returns; the key stays, and what is encrypted under it"
+		if err := f.Confirm(ctx, s, &k, name, "delete the alias", "  callers", effect); err != nil {
 			return err
 		}
 		if f.DryRun && !s.Explain {
-			return change{Use: k.Use}.would(s, "delete", name)
+			return changeResult{Use: k.Use}.printDryRun(s, "delete", name)
 		}
-		return carryOut(ctx, s, protocol.ActionDeleteAlias, f.Params(map[string]string{"AliasName": name}), change{Done: "deleted", Alias: name, Key: k.ID, Reason: f.Reason}, name+" is deleted")
+		params := f.Params(map[string]string{"AliasName": name})
+		result := changeResult{Done: "deleted", Alias: name, Key: k.ID, Reason: f.Reason}
+		return applyChange(ctx, s, protocol.ActionDeleteAlias, params, result, name+" is deleted")
 	})
 	f.AddTo(c)
 	return c

@@ -13,21 +13,21 @@ import (
 	"meridian/store/typo"
 )
 
-// pairUse is one of the two things that asymmetric keys do.
-type pairUse struct {
-	usage   string                            // of the API
-	does    string                            // in a sentence about a key
-	schemes func(a crypto.Algorithm) []string // of a spec; the first is the default
+// asymmetricUsage describes one of the two usages of an asymmetric key: signing or encryption.
+type asymmetricUsage struct {
+	apiName   string                            // the API's KeyUsage
+	operation string                            // "sign" or "encrypt", for messages
+	schemes   func(a crypto.Algorithm) []string // the algorithms of a key spec, the default first
 }
 
 var (
-	signing = pairUse{"SIGN/VERIFY", "sign", func(a crypto.Algorithm) (all []string) {
+	signUsage = asymmetricUsage{"SIGN/VERIFY", "sign", func(a crypto.Algorithm) (all []string) {
 		for _, s := range a.SignatureSchemes() {
 			all = append(all, string(s))
 		}
 		return all
 	}}
-	encrypting = pairUse{"ENCRYPT/DECRYPT", "encrypt", func(a crypto.Algorithm) (all []string) {
+	encryptUsage = asymmetricUsage{"ENCRYPT/DECRYPT", "encrypt", func(a crypto.Algorithm) (all []string) {
 		for _, s := range a.EncryptionSchemes() {
 			all = append(all, string(s))
 		}
@@ -35,8 +35,8 @@ var (
 	}}
 )
 
-// allSchemes are the algorithms of all specs, in the order of the API's documents.
-func (u pairUse) allSchemes() (all []string) {
+// allSchemes returns the algorithms that any key spec supports for this usage, in the order of the API reference.
+func (u asymmetricUsage) allSchemes() (all []string) {
 	for _, spec := range cli.KeySpecs {
 		for _, scheme := range u.schemes(spec.Algorithm) {
 			if !slices.Contains(all, scheme) {
@@ -47,54 +47,62 @@ func (u pairUse) allSchemes() (all []string) {
 	return all
 }
 
-// addAlgorithmFlag declares --algorithm, or a flag of another name.
-func (u pairUse) addAlgorithmFlag(c *cobra.Command, name string, to *string) {
-	c.Flags().StringVar(to, name, "", "`ALGORITHM`: "+typo.OrList(u.allSchemes())+" (default: the first one that the key has)")
+// addAlgorithmFlag declares a flag with the given name that selects one of this usage's algorithms.
+func (u asymmetricUsage) addAlgorithmFlag(c *cobra.Command, name string, to *string) {
+	c.Flags().StringVar(to, name, "",
+		"`ALGORITHM`: "+typo.OrList(u.allSchemes())+" (default: the first one that the key has)")
 	cli.CompleteFlag(c, name, u.allSchemes())
 }
 
-// pairKey finds an asymmetric key and its algorithm: the one that was named, else
-// the first one of its spec.
-func pairKey(ctx context.Context, s *cli.Session, text, algorithm string, use pairUse) (key, scheme string, err error) {
-	scheme, err = chooseName("--algorithm", algorithm, use.allSchemes())
+// resolveAsymmetricKey resolves a KEY argument and chooses the algorithm to use with it. If algorithm is empty, it
+// describes the key and returns the default algorithm of the key's spec.
+func resolveAsymmetricKey(
+	ctx context.Context,
+	s *cli.Session,
+	keyArg, algorithm string,
+	usage asymmetricUsage,
+) (key, scheme string, err error) {
+	scheme, err = parseAPIName("--algorithm", algorithm, usage.allSchemes())
 	if err != nil {
 		return "", "", err
 	}
-	key, err = s.KeyRef(ctx, text)
+	key, err = s.KeyRef(ctx, keyArg)
 	if err != nil || scheme != "" {
 		return key, scheme, err
 	}
 	k, err := s.Describe(ctx, key)
 	if err != nil {
-		return "", "", orName(err, "the key's algorithm")
+		return "", "", suggestFlagIfDenied(err, "the key's algorithm")
 	}
 	if s.Explain {
 		return k.ID, cli.Told("Algorithm", "the key's KeySpec"), nil
 	}
-	scheme, err = use.defaultFor(k)
+	scheme, err = usage.defaultScheme(k)
 	return k.ID, scheme, err
 }
 
-// orName tells a caller who may not ask for something that naming it spares the question.
-func orName(err error, what string) error {
+// suggestFlagIfDenied adds a hint to a permission error from looking up subject: passing the value as a flag avoids the
+// lookup. It returns other errors unchanged.
+func suggestFlagIfDenied(err error, subject string) error {
 	if cli.Forbidden(err) {
-		return cli.FailAfter(err, "%s can't be looked up, so name it by its flag (--help): ", what)
+		return cli.FailAfter(err, "%s can't be looked up, so name it by its flag (--help): ", subject)
 	}
 	return err
 }
 
-// defaultFor is the algorithm of a key if none is named; a key that cannot do what
-// is wanted is refused.
-func (u pairUse) defaultFor(k cli.Key) (string, error) {
+// defaultScheme returns the algorithm to use with k when no flag selects one. It fails if k does not have this usage.
+func (u asymmetricUsage) defaultScheme(k cli.Key) (string, error) {
 	schemes := u.schemes(cli.AlgorithmOf(k.Spec))
-	if len(schemes) > 0 && k.Usage == u.usage {
+	if len(schemes) > 0 && k.Usage == u.apiName {
 		return schemes[0], nil
 	}
-	what := "symmetric"
+	kind := "symmetric"
 	if !cli.AlgorithmOf(k.Spec).Symmetric() {
-		what = "for " + strings.ToLower(k.Usage)
+		kind = "for " + strings.ToLower(k.Usage)
 	}
-	return "", cli.Fail(cli.ExitFailed, fmt.Errorf("key %s (%s) is %s and cannot %s; one that can: meridian key create --spec RSA_2048 --usage %s",
-		k.ID, k.Spec, what, u.does, u.does))
+	return "", cli.Fail(cli.ExitFailed, fmt.Errorf(
+		"key %s (%s) is %s and cannot %s; one that can: "+
+			"meridian key create --spec RSA_2048 --usage %s",
+		k.ID, k.Spec, kind, u.operation, u.operation))
 
 }

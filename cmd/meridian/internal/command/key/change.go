@@ -15,88 +15,109 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// change is what a verb did to a key, or would do.
-type change struct {
-	Done    string      `json:"done"` // enabled, disabled, ... ; would ... in a dry run
-	Key     string      `json:"key_id,omitempty"`
-	Version string      `json:"key_version_id,omitempty"`
-	Alias   string      `json:"alias,omitempty"`
-	State   string      `json:"state,omitempty"`
-	At      string      `json:"delete_at,omitempty"`
-	Expires string      `json:"material_expires,omitempty"`
-	Reason  string      `json:"reason,omitempty"`
-	Use     *cli.KeyUse `json:"use,omitempty"`    // of a dry run
-	Rights  *cli.Rights `json:"rights,omitempty"` // likewise
+// changeResult is the result of a command that changes a key or an alias, and of every dry run.
+type changeResult struct {
+	Done     string      `json:"done"` // "enabled", "disabled", ...; "would ..." in a dry run
+	Key      string      `json:"key_id,omitempty"`
+	Version  string      `json:"key_version_id,omitempty"`
+	Alias    string      `json:"alias,omitempty"`
+	State    string      `json:"state,omitempty"`
+	DeleteAt string      `json:"delete_at,omitempty"`
+	Expires  string      `json:"material_expires,omitempty"`
+	Reason   string      `json:"reason,omitempty"`
+	Use      *cli.KeyUse `json:"use,omitempty"`    // recent use of the key; dry runs only
+	Rights   *cli.Rights `json:"rights,omitempty"` // permissions gained and lost; dry runs only
 	cli.Answered
 }
 
-// wouldDo is the result of a dry run.
-func wouldDo(s *cli.Session, verb, what, alias string) error {
-	return change{Alias: alias}.would(s, verb, what)
+// printDryRun prints "would OPERATION SUBJECT [ALIAS]" as the result of a dry run.
+func printDryRun(s *cli.Session, operation, subject, alias string) error {
+	return changeResult{Alias: alias}.printDryRun(s, operation, subject)
 }
 
-// would is wouldDo with what the preview has found.
-func (c change) would(s *cli.Session, verb, what string) error {
-	c.Done = "would " + verb
+// printDryRun prints "would OPERATION SUBJECT [ALIAS]" as the result of a dry run. Structured output also includes the
+// fields that are already set in c.
+func (c changeResult) printDryRun(s *cli.Session, operation, subject string) error {
+	c.Done = "would " + operation
 	return s.Value(c, func(w io.Writer) {
-		fmt.Fprintf(w, "would %s %s; nothing was done\n", verb, strings.TrimSpace(what+" "+c.Alias))
+		fmt.Fprintf(w, "would %s %s; nothing was done\n", operation, strings.TrimSpace(subject+" "+c.Alias))
 	})
 }
 
-// wouldBe is the result of a dry run after which a key would be something else.
-func wouldBe(s *cli.Session, done, id string) error {
-	return s.Value(change{Done: "would be " + done, Key: id}, func(w io.Writer) {
-		fmt.Fprintf(w, "key %s would be %s; nothing was done\n", id, done)
+// printDryRunOutcome prints "key ID would be OUTCOME" as the result of a dry run.
+func printDryRunOutcome(s *cli.Session, outcome, id string) error {
+	return s.Value(changeResult{Done: "would be " + outcome, Key: id}, func(w io.Writer) {
+		fmt.Fprintf(w, "key %s would be %s; nothing was done\n", id, outcome)
 	})
 }
 
-// possible describes a key, unless it is in a state in which a verb is not possible.
-func possible(ctx context.Context, s *cli.Session, ref, verb string, refused ...string) (cli.Key, error) {
+// describeAndCheckState describes a key and returns an error if the key is in one of invalidStates. The error names
+// operation as the thing that is not possible.
+func describeAndCheckState(
+	ctx context.Context,
+	s *cli.Session,
+	ref, operation string,
+	invalidStates ...string,
+) (cli.Key, error) {
 	k, err := s.Describe(ctx, ref)
 	if err == nil {
-		err = cli.RefuseStates(k, verb, refused...)
+		err = cli.RefuseStates(k, operation, invalidStates...)
 	}
 	return k, err
 }
 
-// carryOut makes the call of a verb and tells what that did.
-func carryOut(ctx context.Context, s *cli.Session, action string, params map[string]string, did change, text string) error {
+// applyChange calls a write action and, if the call succeeds, prints result or message with printChange.
+func applyChange(
+	ctx context.Context,
+	s *cli.Session,
+	action string,
+	params map[string]string,
+	result changeResult,
+	message string,
+) error {
 	resp, err := s.Call(ctx, action, params, nil)
 	if err != nil {
 		return err
 	}
-	did.Answered = cli.AnsweredBy(resp)
-	return changed(s, did, text)
+	result.Answered = cli.AnsweredBy(resp)
+	return printChange(s, result, message)
 }
 
-func changed(s *cli.Session, c change, text string) error {
+// printChange prints c as structured output. In table format it prints message, or only the key id under --quiet.
+func printChange(s *cli.Session, c changeResult, message string) error {
 	return s.Value(c, func(w io.Writer) {
 		if s.Quiet {
 			fmt.Fprintln(w, c.Key)
 			return
 		}
-		fmt.Fprintln(w, text)
+		fmt.Fprintln(w, message)
 	})
 }
 
-// newKeySimpleCommand is a verb that changes the state of a key and takes
-// nothing away; refused are the states in which it is not possible.
-func newKeySimpleCommand(v *cli.Verb, verb, short, action, done, state string, refused ...string) *cobra.Command {
+// newKeyStateCommand returns a subcommand that moves a key into state without asking for confirmation. A dry run fails
+// if the key is in one of invalidStates.
+func newKeyStateCommand(
+	v *cli.Verb,
+	name, short, action, outcome, state string,
+	invalidStates ...string,
+) *cobra.Command {
 	var dryRun bool
-	c := &cobra.Command{Use: verb + " KEY", Short: short}
+	c := &cobra.Command{Use: name + " KEY", Short: short}
 	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
 		id, err := s.KeyID(ctx, key)
 		if err != nil {
 			return err
 		}
 		if dryRun && !s.Explain {
-			k, err := possible(ctx, s, id, verb, refused...)
+			k, err := describeAndCheckState(ctx, s, id, name, invalidStates...)
 			if err != nil {
 				return err
 			}
-			return wouldDo(s, verb, "key "+k.ID, "")
+			return printDryRun(s, name, "key "+k.ID, "")
 		}
-		return carryOut(ctx, s, action, map[string]string{"KeyId": id}, change{Done: done, Key: id, State: state}, fmt.Sprintf("key %s is %s", id, done))
+		result := changeResult{Done: outcome, Key: id, State: state}
+		message := fmt.Sprintf("key %s is %s", id, outcome)
+		return applyChange(ctx, s, action, map[string]string{"KeyId": id}, result, message)
 	})
 	cli.AddDryRun(c, &dryRun)
 	return c
@@ -111,10 +132,16 @@ func newKeyDisableCommand(v *cli.Verb) *cobra.Command {
   meridian key disable alias/payments --yes --reason "leak drill"`,
 	}
 	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
-		return takeKeyAway(ctx, s, &f, key, takeAway{
-			verb: "disable", action: protocol.ActionDisableKey, done: "disabled", state: "Disabled", typed: "disable it",
-			lines:   []string{"  takes effect", "on every node when this command returns; nothing is lost: meridian key enable"},
-			refused: []string{"PendingDeletion", "PendingImport"},
+		return confirmAndApply(ctx, s, &f, key, destructiveChange{
+			operation: "disable",
+			action:    protocol.ActionDisableKey,
+			outcome:   "disabled",
+			newState:  "Disabled",
+			prompt:    "disable it",
+			previewLines: []string{
+				"  takes effect", "on every node when this command returns; nothing is lost: meridian key enable",
+			},
+			invalidStates: []string{"PendingDeletion", "PendingImport"},
 		})
 	})
 	f.AddTo(c)
@@ -135,14 +162,22 @@ get it back for three days more. Then what was encrypted under it is lost for go
 		if days < cli.MinDeletionDays || days > cli.MaxDeletionDays {
 			return cli.UsageError("--days is %d; take %d to %d", days, cli.MinDeletionDays, cli.MaxDeletionDays)
 		}
-		at := time.Now().UTC().AddDate(0, 0, days).Format("2006-01-02T15:04:05Z")
-		return takeKeyAway(ctx, s, &f, key, takeAway{
-			verb: "delete", action: protocol.ActionScheduleKeyDeletion, done: "waiting to be deleted", state: "PendingDeletion", typed: "delete it",
-			params: map[string]string{"PendingWindowInDays": strconv.Itoa(days)},
-			at:     at,
-			lines: []string{"  unusable", "on every node when this command returns", "  destroyed", cli.Day(at) + ", with all that is encrypted under it",
-				"  until then", "meridian key undelete"},
-			refused: []string{"PendingDeletion"}, check: cli.Unprotected,
+		deleteAt := time.Now().UTC().AddDate(0, 0, days).Format("2006-01-02T15:04:05Z")
+		return confirmAndApply(ctx, s, &f, key, destructiveChange{
+			operation: "delete",
+			action:    protocol.ActionScheduleKeyDeletion,
+			outcome:   "waiting to be deleted",
+			newState:  "PendingDeletion",
+			prompt:    "delete it",
+			params:    map[string]string{"PendingWindowInDays": strconv.Itoa(days)},
+			deleteAt:  deleteAt,
+			previewLines: []string{
+				"  unusable", "on every node when this command returns",
+				"  destroyed", cli.Day(deleteAt) + ", with all that is encrypted under it",
+				"  until then", "meridian key undelete",
+			},
+			invalidStates: []string{"PendingDeletion"},
+			check:         cli.Unprotected,
 		})
 	})
 	f.AddTo(c)
@@ -150,18 +185,30 @@ get it back for three days more. Then what was encrypted under it is lost for go
 	return c
 }
 
-// takeAway is a verb that takes a key away, for a time or for good.
-type takeAway struct {
-	verb, action, done, state, typed string
-	params                           map[string]string
-	at                               string              // when it is destroyed
-	lines                            []string            // of the preview
-	refused                          []string            // states in which it is not possible
-	check                            func(cli.Key) error // what else is not possible; may be nil
+// destructiveChange describes a command that makes a key unusable, temporarily or permanently, and therefore needs
+// confirmation.
+type destructiveChange struct {
+	operation     string              // names the change in messages, such as "disable"
+	action        string              // the API action
+	outcome       string              // completes "key ID is ..."
+	newState      string              // the key's state afterwards
+	prompt        string              // names the change in the confirmation prompt, such as "disable it"
+	params        map[string]string   // request parameters besides KeyId
+	deleteAt      string              // when the key will be destroyed, if ever
+	previewLines  []string            // label and value pairs that the preview adds
+	invalidStates []string            // key states that rule the change out
+	check         func(cli.Key) error // an additional precondition; may be nil
 }
 
-// takeKeyAway shows what a key is, wants it confirmed, and carries the verb out.
-func takeKeyAway(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, ref string, verb takeAway) error {
+// confirmAndApply checks that the key's state allows the change, previews the key, asks for confirmation, and then
+// applies the change. A dry run stops after the preview.
+func confirmAndApply(
+	ctx context.Context,
+	s *cli.Session,
+	f *cli.ConfirmFlags,
+	ref string,
+	change destructiveChange,
+) error {
 	if err := f.Check(s); err != nil {
 		return err
 	}
@@ -169,22 +216,28 @@ func takeKeyAway(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, ref s
 	if err != nil {
 		return err
 	}
-	if err := cli.RefuseStates(k, verb.verb, verb.refused...); err != nil {
+	if err := cli.RefuseStates(k, change.operation, change.invalidStates...); err != nil {
 		return err
 	}
-	if verb.check != nil && !s.Explain {
-		if err := verb.check(k); err != nil {
+	if change.check != nil && !s.Explain {
+		if err := change.check(k); err != nil {
 			return err
 		}
 	}
-	if err := f.Confirm(ctx, s, &k, ref, verb.typed, verb.lines...); err != nil {
+	if err := f.Confirm(ctx, s, &k, ref, change.prompt, change.previewLines...); err != nil {
 		return err
 	}
 	if f.DryRun && !s.Explain {
-		return change{Use: k.Use}.would(s, verb.verb, "key "+k.ID)
+		return changeResult{Use: k.Use}.printDryRun(s, change.operation, "key "+k.ID)
 	}
 	params := f.Params(map[string]string{"KeyId": k.ID})
-	maps.Copy(params, verb.params)
-	return carryOut(ctx, s, verb.action, params, change{Done: verb.done, Key: k.ID, State: verb.state, At: verb.at, Reason: f.Reason},
-		fmt.Sprintf("key %s is %s", k.ID, verb.done))
+	maps.Copy(params, change.params)
+	result := changeResult{
+		Done:     change.outcome,
+		Key:      k.ID,
+		State:    change.newState,
+		DeleteAt: change.deleteAt,
+		Reason:   f.Reason,
+	}
+	return applyChange(ctx, s, change.action, params, result, fmt.Sprintf("key %s is %s", k.ID, change.outcome))
 }

@@ -39,7 +39,7 @@ A key that rotates gets a new version each time; older ones still decrypt.`,
 		if err != nil {
 			return err
 		}
-		if err := aliasFree(ctx, s, f.alias); err != nil {
+		if err := checkAliasUnused(ctx, s, f.alias); err != nil {
 			return err
 		}
 		if f.policy != "" {
@@ -48,13 +48,13 @@ A key that rotates gets a new version each time; older ones still decrypt.`,
 			}
 		}
 		if f.dryRun && !s.Explain {
-			return wouldDo(s, "create", "a key of spec "+params["KeySpec"], f.alias)
+			return printDryRun(s, "create", "a key of spec "+params["KeySpec"], f.alias)
 		}
 		k, err := f.create(ctx, s, params)
 		if err != nil {
 			return err
 		}
-		return showKey(s, k)
+		return printKey(s, k)
 	})
 	f.addTo(c)
 	return c
@@ -72,35 +72,36 @@ func (f *keyCreateFlags) addTo(c *cobra.Command) {
 	fl.StringVar(&f.policy, "policy", "", "give it the policy in this `FILE` (JSON; -: stdin)")
 	fl.BoolVar(&f.protect, "protect", false, "protect it from being deleted")
 	cli.CompleteFlag(c, "spec", keySpecNames())
-	cli.CompleteFlag(c, "usage", typedWords(usageWords))
-	cli.CompleteFlag(c, "origin", typedWords(originWords))
-	cli.CompleteFlag(c, "rotate-every", rotationTimes)
+	cli.CompleteFlag(c, "usage", flagValues(usageChoices))
+	cli.CompleteFlag(c, "origin", flagValues(originChoices))
+	cli.CompleteFlag(c, "rotate-every", suggestedRotationIntervals)
 	cli.AddDryRun(c, &f.dryRun)
 	f.lint.AddTo(c)
 }
 
-// params are those of CreateKey.
+// params validates the flags and returns the parameters of CreateKey. It also normalizes f.alias and reads the file
+// that --policy names.
 func (f *keyCreateFlags) params(s *cli.Session) (map[string]string, error) {
 	var err error
 	if f.alias != "" {
 		if !cli.IsAliasRef(f.alias) {
 			return nil, cli.UsageError("--alias %q: want alias/NAME", f.alias)
 		}
-		f.alias, err = aliasName(f.alias)
+		f.alias, err = parseAliasName(f.alias)
 		if err != nil {
 			return nil, err
 		}
 	}
 	params := map[string]string{"Description": f.description}
-	params["KeySpec"], err = chooseName("--spec", f.spec, keySpecNames())
+	params["KeySpec"], err = parseAPIName("--spec", f.spec, keySpecNames())
 	if err != nil {
 		return nil, err
 	}
-	usage, err := choose("--usage", f.usage, usageWords)
+	usage, err := parseChoice("--usage", f.usage, usageChoices)
 	if err != nil {
 		return nil, err
 	}
-	origin, err := choose("--origin", f.origin, originWords)
+	origin, err := parseChoice("--origin", f.origin, originChoices)
 	if err != nil {
 		return nil, err
 	}
@@ -111,9 +112,10 @@ func (f *keyCreateFlags) params(s *cli.Session) (map[string]string, error) {
 		params["Origin"] = origin
 	}
 	if f.rotation != "" {
-		params["EnableAutomaticRotation"], params["RotationInterval"] = "true", f.rotation
+		params["EnableAutomaticRotation"] = "true"
+		params["RotationInterval"] = f.rotation
 	}
-	if err := f.checkFit(params); err != nil {
+	if err := f.checkKeySpec(params); err != nil {
 		return nil, err
 	}
 	if len(f.tags) > 0 {
@@ -133,40 +135,49 @@ func (f *keyCreateFlags) params(s *cli.Session) (map[string]string, error) {
 	return params, nil
 }
 
-// checkFit refuses what no key can be, so that a dry run does too.
-func (f *keyCreateFlags) checkFit(params map[string]string) error {
+// checkKeySpec rejects combinations of spec, usage, origin and rotation that no key can have. The check is local so
+// that a dry run fails too.
+func (f *keyCreateFlags) checkKeySpec(params map[string]string) error {
 	spec := params["KeySpec"]
 	algorithm := cli.AlgorithmOf(spec)
 	encrypts := algorithm.Symmetric() || len(algorithm.EncryptionSchemes()) > 0
 	signs := len(algorithm.SignatureSchemes()) > 0
+	wantsEncrypt := params["KeyUsage"] == usageChoices[0].apiValue
+	wantsSign := params["KeyUsage"] == usageChoices[1].apiValue
 	switch {
-	case params["KeyUsage"] == usageWords[0].api && !encrypts, params["KeyUsage"] == usageWords[1].api && !signs:
+	case wantsEncrypt && !encrypts, wantsSign && !signs:
 		return cli.UsageError("--usage %s: keys of spec %s are not for that", f.usage, spec)
 	case params["Origin"] == cli.OriginExternal && !algorithm.Symmetric():
-		return cli.UsageError("--origin external: keys of spec %s cannot be imported; those of Aliyun_AES_256 and Aliyun_SM4 can", spec)
+		return cli.UsageError(
+			"--origin external: keys of spec %s cannot be imported; those of Aliyun_AES_256 and Aliyun_SM4 can", spec,
+		)
 	case f.rotation == "":
 		return nil
 	case params["Origin"] == cli.OriginExternal:
 		return cli.UsageError("--rotate-every: a key of origin external is not rotated; import another one")
 	case !algorithm.Symmetric():
-		return cli.UsageError("--rotate-every: keys of spec %s do not rotate by themselves; meridian key rotate makes a version", spec)
+		return cli.UsageError(
+			"--rotate-every: keys of spec %s do not rotate by themselves; meridian key rotate makes a version", spec,
+		)
 	}
-	return checkRotation("--rotate-every", f.rotation)
+	return checkRotationInterval("--rotate-every", f.rotation)
 }
 
-// create makes the key, then its alias, then protects it.
+// create creates the key and then, if the flags ask for them, creates its alias and enables deletion protection. If the
+// alias cannot be created, undoCreate decides what happens to the key.
 func (f *keyCreateFlags) create(ctx context.Context, s *cli.Session, params map[string]string) (cli.Key, error) {
-	var answer struct{ KeyMetadata cli.KeyMetadata }
-	resp, err := s.Send(ctx, protocol.ActionCreateKey, params, &answer)
+	var body struct{ KeyMetadata cli.KeyMetadata }
+	resp, err := s.Send(ctx, protocol.ActionCreateKey, params, &body)
 	if err != nil {
 		return cli.Key{}, err
 	}
-	k := answer.KeyMetadata.View(resp)
+	k := body.KeyMetadata.View(resp)
 	if s.Explain {
 		k.ID = cli.Told("KeyId", protocol.ActionCreateKey)
 	}
 	if f.alias != "" {
-		resp, err := s.Send(ctx, protocol.ActionCreateAlias, map[string]string{"AliasName": f.alias, "KeyId": k.ID}, nil)
+		aliasParams := map[string]string{"AliasName": f.alias, "KeyId": k.ID}
+		resp, err := s.Send(ctx, protocol.ActionCreateAlias, aliasParams, nil)
 		if err != nil {
 			return k, undoCreate(ctx, s, k.ID, f.alias, err)
 		}
@@ -174,9 +185,12 @@ func (f *keyCreateFlags) create(ctx context.Context, s *cli.Session, params map[
 		k.Index = resp.Index
 	}
 	if f.protect {
-		resp, err := s.Send(ctx, protocol.ActionSetDeletionProtection, map[string]string{"KeyId": k.ID, "EnableDeletionProtection": "true"}, nil)
+		protectParams := map[string]string{"KeyId": k.ID, "EnableDeletionProtection": "true"}
+		resp, err := s.Send(ctx, protocol.ActionSetDeletionProtection, protectParams, nil)
 		if err != nil {
-			return k, cli.FailAfter(err, "key %s was made; that it is protected is not confirmed (meridian key protect %s): ", k.ID, k.ID)
+			return k, cli.FailAfter(err,
+				"key %s was made; that it is protected is not confirmed (meridian key protect %s): ", k.ID, k.ID,
+			)
 		}
 		k.DeletionProtection = "Enabled"
 		k.Index = resp.Index
@@ -184,22 +198,22 @@ func (f *keyCreateFlags) create(ctx context.Context, s *cli.Session, params map[
 	return k, nil
 }
 
-// showKey writes all of a key, or its id alone.
-func showKey(s *cli.Session, k cli.Key) error {
+// printKey prints all fields of a key, or only its id under --quiet.
+func printKey(s *cli.Session, k cli.Key) error {
 	if s.Explain {
 		return cli.ErrExplained
 	}
 	return s.Value(k, func(w io.Writer) {
 		if s.Quiet {
-			_, _ = io.WriteString(w, k.ID+"\n") // into memory
+			_, _ = io.WriteString(w, k.ID+"\n") // w is an in-memory buffer
 			return
 		}
 		k.Write(w)
 	})
 }
 
-// jsonText is a list of texts, or of structs of them, as JSON in a parameter.
-func jsonText(v any) string {
-	text, _ := json.Marshal(v) // never fails on those
+// jsonParam encodes a slice of strings, or of structs of strings, as a JSON request parameter.
+func jsonParam(v any) string {
+	text, _ := json.Marshal(v) // cannot fail for these types
 	return string(text)
 }

@@ -18,33 +18,39 @@ import (
 	"meridian/store/bounded"
 )
 
-// cipherAnswer is what the crypto actions answer, each a part of it.
-type cipherAnswer struct {
+// cryptoResponse is the union of the response fields of the cryptographic actions. Each action sets some of them.
+type cryptoResponse struct {
 	KeyId, KeyVersionId, CiphertextBlob, ExportedDataKey string
 	Plaintext                                            client.Plaintext
 }
 
-// cryptView is the result of a crypto verb for programs.
-type cryptView struct {
+// cryptoResult is the structured output of encrypt, decrypt, datakey and reencrypt.
+type cryptoResult struct {
 	KeyID      string           `json:"key_id"`
 	Version    string           `json:"key_version_id"`
 	Ciphertext string           `json:"ciphertext_blob,omitempty"`   // Base64
 	Plaintext  client.Plaintext `json:"plaintext,omitempty"`         // Base64
-	Exported   string           `json:"exported_data_key,omitempty"` // Base64, under a public key
+	Exported   string           `json:"exported_data_key,omitempty"` // Base64, encrypted under a public key
 	cli.Answered
 }
 
-func (a cipherAnswer) view(r client.Response) cryptView {
-	return cryptView{
-		KeyID: a.KeyId, Version: a.KeyVersionId, Ciphertext: a.CiphertextBlob, Plaintext: a.Plaintext, Exported: a.ExportedDataKey, Answered: cli.AnsweredBy(r),
+func (a cryptoResponse) result(r client.Response) cryptoResult {
+	return cryptoResult{
+		KeyID:      a.KeyId,
+		Version:    a.KeyVersionId,
+		Ciphertext: a.CiphertextBlob,
+		Plaintext:  a.Plaintext,
+		Exported:   a.ExportedDataKey,
+		Answered:   cli.AnsweredBy(r),
 	}
 }
 
-// NewEncryptCommand is `meridian encrypt`.
+// NewEncryptCommand returns `meridian encrypt`. Unless a flag indicates an asymmetric key, the command tries Encrypt
+// first and falls back to AsymmetricEncrypt, so that a symmetric key needs no DescribeKey call.
 func NewEncryptCommand() *cobra.Command {
 	v := &cli.Verb{}
 	var data dataFlags
-	var pair pairFlags
+	var asymmetric asymmetricFlags
 	var contexts []string
 	var raw, dryRun bool
 	c := &cobra.Command{
@@ -59,7 +65,8 @@ Other users of this host can read the argument, and a shell keeps it in its
 history: give a real secret on stdin or in a file.
 
 Under an asymmetric key the ciphertext is what RSA or SM2 makes, without a word
-of the key: "meridian decrypt --key KEY" opens it. RSA_2048 takes 190 bytes.`, protocol.DefaultPlaintext, protocol.MaxPlaintext),
+of the key: "meridian decrypt --key KEY" opens it. RSA_2048 takes 190 bytes.`,
+			protocol.DefaultPlaintext, protocol.MaxPlaintext),
 		Example: `  meridian encrypt alias/demo hello
   meridian encrypt alias/payments < password.txt > password.enc
   meridian encrypt alias/payments --in card.json --out card.enc --context app=pay`,
@@ -77,7 +84,8 @@ of the key: "meridian decrypt --key KEY" opens it. RSA_2048 takes 190 bytes.`, p
 		}
 		plaintext, err := data.read(s, args[1:], "the plaintext", protocol.MaxPlaintext)
 		tooLong := errors.Is(err, bounded.ErrTooLong)
-		if tooLong { // for any key: the region's refusal names the limit that holds
+		if tooLong {
+			// Send an oversized dummy plaintext: the server's error states the limit that this region is set to.
 			plaintext = make([]byte, protocol.MaxPlaintext+1)
 		} else if err != nil {
 			return err
@@ -85,37 +93,41 @@ of the key: "meridian decrypt --key KEY" opens it. RSA_2048 takes 190 bytes.`, p
 		encoded := client.PlaintextOf(plaintext)
 		clear(plaintext)
 		defer encoded.Wipe()
-		params["KeyId"], params["Plaintext"] = key, encoded.Param()
-		var answer cryptView
-		if pair.given() {
-			answer, err = pair.encrypt(ctx, s, params, dryRun)
-		} else if answer, err = crypt(ctx, s, protocol.ActionEncrypt, params, dryRun); otherKindOfKey(err) {
-			answer, err = pair.encryptInstead(ctx, s, params, dryRun, err)
+		params["KeyId"] = key
+		params["Plaintext"] = encoded.Param()
+		var result cryptoResult
+		if asymmetric.hasAlgorithmOrVersion() {
+			result, err = asymmetric.encrypt(ctx, s, params, dryRun)
+		} else {
+			result, err = callCrypto(ctx, s, protocol.ActionEncrypt, params, dryRun)
+			if isUnsupportedOperation(err) {
+				result, err = asymmetric.retryEncrypt(ctx, s, params, dryRun, err)
+			}
 		}
 		switch {
 		case tooLong:
-			return errTooLong(err)
+			return plaintextTooLongError(err)
 		case err != nil:
 			return err
 		case dryRun:
-			return wouldCrypt(s, "encrypt")
+			return printCryptoDryRun(s, "encrypt")
 		}
-		return data.writeBlob(s, answer, raw)
+		return data.writeBlob(s, result, raw)
 	})
 	v.AddTo(c)
 	data.addTo(c)
 	addContextFlag(c, &contexts)
 	addRawFlag(c, &raw)
-	pair.addTo(c, v, "the newest")
+	asymmetric.addTo(c, v, "the newest")
 	cli.AddDryRun(c, &dryRun)
 	return c
 }
 
-// NewDecryptCommand is `meridian decrypt`.
+// NewDecryptCommand returns `meridian decrypt`.
 func NewDecryptCommand() *cobra.Command {
 	v := &cli.Verb{}
 	var data dataFlags
-	var pair pairFlags
+	var asymmetric asymmetricFlags
 	var contexts []string
 	var yes, dryRun bool
 	c := &cobra.Command{
@@ -138,8 +150,10 @@ What was encrypted under an asymmetric key, here or by openssl, names no key:
 		if err := cli.AddContext(params, "EncryptionContext", contexts); err != nil {
 			return err
 		}
-		if pair.given() && pair.key == "" {
-			return cli.UsageError("--algorithm and --version are for a ciphertext of an asymmetric key, which --key names")
+		if asymmetric.hasAlgorithmOrVersion() && asymmetric.key == "" {
+			return cli.UsageError(
+				"--algorithm and --version are for a ciphertext of an asymmetric key, which --key names",
+			)
 		}
 		blob, err := data.readBlob(s, args)
 		if err != nil {
@@ -147,37 +161,38 @@ What was encrypted under an asymmetric key, here or by openssl, names no key:
 		}
 		params["CiphertextBlob"] = base64.StdEncoding.EncodeToString(blob)
 		if !dryRun {
-			if err := data.mayShow(s, yes); err != nil {
+			if err := data.confirmTerminalOutput(s, yes); err != nil {
 				return err
 			}
 		}
-		var answer cryptView
-		if pair.key != "" {
-			answer, err = pair.decrypt(ctx, s, params, dryRun)
+		var result cryptoResult
+		if asymmetric.key != "" {
+			result, err = asymmetric.decrypt(ctx, s, params, dryRun)
 		} else {
-			answer, err = crypt(ctx, s, protocol.ActionDecrypt, params, dryRun)
+			result, err = callCrypto(ctx, s, protocol.ActionDecrypt, params, dryRun)
 		}
-		defer answer.Plaintext.Wipe()
+		defer result.Plaintext.Wipe()
 		switch {
 		case err != nil:
 			return err
 		case dryRun:
-			return wouldCrypt(s, "decrypt")
+			return printCryptoDryRun(s, "decrypt")
 		}
-		return data.writePlaintext(s, answer, pair.key == "" && holdsText(blob))
+		return data.writePlaintext(s, result, asymmetric.key == "" && isTextBlob(blob))
 	})
 	v.AddTo(c)
 	data.addTo(c)
 	addContextFlag(c, &contexts)
-	pair.addKeyTo(c, v)
-	pair.addTo(c, v, "each, newest first")
+	asymmetric.addKeyFlag(c, v)
+	asymmetric.addTo(c, v, "each, newest first")
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "show the plaintext on a terminal without asking")
 	cli.AddDryRun(c, &dryRun)
 	return c
 }
 
-// mayShow asks before a plaintext goes to a terminal.
-func (f *dataFlags) mayShow(s *cli.Session, yes bool) error {
+// confirmTerminalOutput asks the user before a plaintext is written to a terminal, and fails if the user declines. It
+// does not ask if the output goes elsewhere or --yes is given.
+func (f *dataFlags) confirmTerminalOutput(s *cli.Session, yes bool) error {
 	if f.out != "" || !cli.IsTerminal(s.Out) || yes || s.Explain {
 		return nil
 	}
@@ -188,24 +203,33 @@ func (f *dataFlags) mayShow(s *cli.Session, yes bool) error {
 	return err
 }
 
-// crypt makes the crypto call of a verb, or asks whether it would succeed.
-func crypt(ctx context.Context, s *cli.Session, action string, params map[string]string, dryRun bool) (cryptView, error) {
+// callCrypto calls a cryptographic action. If dryRun is set, it only asks the server whether the call would succeed and
+// returns an empty result.
+func callCrypto(
+	ctx context.Context,
+	s *cli.Session,
+	action string,
+	params map[string]string,
+	dryRun bool,
+) (cryptoResult, error) {
 	if dryRun {
-		return cryptView{}, probe(ctx, s, action, params)
+		return cryptoResult{}, sendDryRun(ctx, s, action, params)
 	}
-	var answer cipherAnswer
-	resp, err := s.Call(ctx, action, params, &answer)
-	return answer.view(resp), err
+	var body cryptoResponse
+	resp, err := s.Call(ctx, action, params, &body)
+	return body.result(resp), err
 }
 
-// wouldCrypt is the result of a dry run of a crypto verb.
-func wouldCrypt(s *cli.Session, verb string) error {
-	return s.Value(change{Done: "would " + verb}, func(w io.Writer) { fmt.Fprintf(w, "would %s; nothing was done\n", verb) })
+// printCryptoDryRun prints "would OPERATION" as the result of a cryptographic command's dry run.
+func printCryptoDryRun(s *cli.Session, operation string) error {
+	return s.Value(changeResult{Done: "would " + operation}, func(w io.Writer) {
+		fmt.Fprintf(w, "would %s; nothing was done\n", operation)
+	})
 }
 
-// probe sends a crypto call as a dry run (API page, DryRun): the answer is always
-// an error, and one code of it is success.
-func probe(ctx context.Context, s *cli.Session, action string, params map[string]string) error {
+// sendDryRun sends a cryptographic call with DryRun=true and returns nil if the call would succeed. The API responds to
+// every dry run with an error; the code DryRunOperationError means success.
+func sendDryRun(ctx context.Context, s *cli.Session, action string, params map[string]string) error {
 	params = maps.Clone(params)
 	params["DryRun"] = "true"
 	if s.Explain {
@@ -214,7 +238,7 @@ func probe(ctx context.Context, s *cli.Session, action string, params map[string
 	}
 	resp, err := s.Client.Call(ctx, action, params, nil)
 	clear(resp.Body)
-	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == protocol.CodeDryRunOperationError {
+	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == protocol.CodeDryRunOperationError {
 		return nil
 	}
 	if err == nil {
@@ -227,14 +251,14 @@ func addRawFlag(c *cobra.Command, raw *bool) {
 	c.Flags().BoolVar(raw, "raw", false, "write the ciphertext as bytes, not as Base64")
 }
 
-// askTerminal asks a question that y answers, on the terminal itself where stdin
-// carries data.
+// askTerminal asks a yes-or-no question and reports whether the user typed "y" or "yes". If stdin is not a terminal, it
+// may carry the command's data, so the reply is read from /dev/tty.
 func askTerminal(s *cli.Session, question string) (bool, error) {
 	in := s.In
 	if !cli.IsTerminal(in) {
 		tty, err := os.Open("/dev/tty")
 		if err != nil {
-			return false, nil // nobody to ask
+			return false, nil // no terminal to ask on
 		}
 		defer tty.Close()
 		in = tty

@@ -11,95 +11,135 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// pairFlags say which asymmetric key a crypto verb uses, and how.
-type pairFlags struct{ key, algorithm, version string }
+// asymmetricFlags select the key, algorithm and key version for asymmetric encryption or decryption.
+type asymmetricFlags struct{ key, algorithm, version string }
 
-func (f *pairFlags) addTo(c *cobra.Command, v *cli.Verb, absent string) {
-	encrypting.addAlgorithmFlag(c, "algorithm", &f.algorithm)
-	addVersionFlag(c, v, &f.version, absent)
+func (f *asymmetricFlags) addTo(c *cobra.Command, v *cli.Verb, defaultVersionHelp string) {
+	encryptUsage.addAlgorithmFlag(c, "algorithm", &f.algorithm)
+	addVersionFlag(c, v, &f.version, defaultVersionHelp)
 }
 
-func (f *pairFlags) addKeyTo(c *cobra.Command, v *cli.Verb) {
+func (f *asymmetricFlags) addKeyFlag(c *cobra.Command, v *cli.Verb) {
 	c.Flags().StringVar(&f.key, "key", "", "the asymmetric `KEY` that it was encrypted under")
-	_ = c.RegisterFlagCompletionFunc("key", v.CompleteKeyFlag) // the flag is there
+	_ = c.RegisterFlagCompletionFunc("key", v.CompleteKeyFlag) // fails only for an unknown flag
 }
 
-// given says that the flags speak of an asymmetric key.
-func (f *pairFlags) given() bool { return f.algorithm != "" || f.version != "" }
+// hasAlgorithmOrVersion reports whether an algorithm or a version was given. Both apply only to asymmetric keys.
+func (f *asymmetricFlags) hasAlgorithmOrVersion() bool { return f.algorithm != "" || f.version != "" }
 
-// otherKindOfKey says that a key is not symmetric, as the action wants it.
-func otherKindOfKey(err error) bool {
-	var refused *client.Error
-	return errors.As(err, &refused) && refused.Code == protocol.CodeUnsupportedOperation
+// isUnsupportedOperation reports whether the server rejected an action as unsupported for the key, as Encrypt does for
+// an asymmetric key.
+func isUnsupportedOperation(err error) bool {
+	var apiErr *client.Error
+	return errors.As(err, &apiErr) && apiErr.Code == protocol.CodeUnsupportedOperation
 }
 
-// errContext says that only symmetric keys bind a context.
-var errContext = cli.UsageError("an asymmetric key takes no --context")
+// errAsymmetricContext rejects --context with an asymmetric key: only symmetric keys bind an encryption context.
+var errAsymmetricContext = cli.UsageError("an asymmetric key takes no --context")
 
-// encrypt encrypts what Encrypt was to, under an asymmetric key.
-func (f *pairFlags) encrypt(ctx context.Context, s *cli.Session, params map[string]string, dryRun bool) (cryptView, error) {
-	key, scheme, err := pairKey(ctx, s, params["KeyId"], f.algorithm, encrypting)
+// encrypt takes the parameters of an Encrypt request and encrypts their plaintext with AsymmetricEncrypt.
+func (f *asymmetricFlags) encrypt(
+	ctx context.Context,
+	s *cli.Session,
+	params map[string]string,
+	dryRun bool,
+) (cryptoResult, error) {
+	key, scheme, err := resolveAsymmetricKey(ctx, s, params["KeyId"], f.algorithm, encryptUsage)
 	if err != nil {
-		return cryptView{}, err
+		return cryptoResult{}, err
 	}
-	return f.encryptUnder(ctx, s, key, scheme, params, dryRun)
+	return f.encryptWithKey(ctx, s, key, scheme, params, dryRun)
 }
 
-// encryptInstead encrypts what Encrypt refused for its key, unless that is a
-// symmetric one after all: then the refusal stands.
-func (f *pairFlags) encryptInstead(ctx context.Context, s *cli.Session, params map[string]string, dryRun bool, refused error) (cryptView, error) {
+// retryEncrypt falls back to AsymmetricEncrypt after Encrypt failed with encryptErr. It returns encryptErr if the key
+// cannot be described, has an unknown spec, or is symmetric after all.
+func (f *asymmetricFlags) retryEncrypt(
+	ctx context.Context,
+	s *cli.Session,
+	params map[string]string,
+	dryRun bool,
+	encryptErr error,
+) (cryptoResult, error) {
 	k, err := s.Describe(ctx, params["KeyId"])
 	if err != nil || cli.AlgorithmOf(k.Spec) == 0 || cli.AlgorithmOf(k.Spec).Symmetric() {
-		return cryptView{}, refused
+		return cryptoResult{}, encryptErr
 	}
-	scheme, err := encrypting.defaultFor(k)
+	scheme, err := encryptUsage.defaultScheme(k)
 	if err != nil {
-		return cryptView{}, err
+		return cryptoResult{}, err
 	}
-	return f.encryptUnder(ctx, s, k.ID, scheme, params, dryRun)
+	return f.encryptWithKey(ctx, s, k.ID, scheme, params, dryRun)
 }
 
-func (f *pairFlags) encryptUnder(ctx context.Context, s *cli.Session, key, scheme string, params map[string]string, dryRun bool) (cryptView, error) {
+// encryptWithKey calls AsymmetricEncrypt with the plaintext in params, using the key version of --version or else the
+// newest one.
+func (f *asymmetricFlags) encryptWithKey(
+	ctx context.Context,
+	s *cli.Session,
+	key, scheme string,
+	params map[string]string,
+	dryRun bool,
+) (cryptoResult, error) {
 	if params["EncryptionContext"] != "" {
-		return cryptView{}, errContext
+		return cryptoResult{}, errAsymmetricContext
 	}
-	version, err := chosenVersion(ctx, s, key, f.version)
+	version, err := resolveVersion(ctx, s, key, f.version)
 	if err != nil {
-		return cryptView{}, err
+		return cryptoResult{}, err
 	}
-	params = map[string]string{"KeyId": key, "KeyVersionId": version, "Algorithm": scheme, "Plaintext": params["Plaintext"]}
-	return crypt(ctx, s, protocol.ActionAsymmetricEncrypt, params, dryRun)
+	params = map[string]string{
+		"KeyId":        key,
+		"KeyVersionId": version,
+		"Algorithm":    scheme,
+		"Plaintext":    params["Plaintext"],
+	}
+	return callCrypto(ctx, s, protocol.ActionAsymmetricEncrypt, params, dryRun)
 }
 
-// decrypt decrypts what Decrypt was to, under an asymmetric key.
-func (f *pairFlags) decrypt(ctx context.Context, s *cli.Session, params map[string]string, dryRun bool) (cryptView, error) {
+// decrypt takes the parameters of a Decrypt request and decrypts their ciphertext with AsymmetricDecrypt.
+func (f *asymmetricFlags) decrypt(
+	ctx context.Context,
+	s *cli.Session,
+	params map[string]string,
+	dryRun bool,
+) (cryptoResult, error) {
 	if params["EncryptionContext"] != "" {
-		return cryptView{}, errContext
+		return cryptoResult{}, errAsymmetricContext
 	}
-	return f.open(ctx, s, func(key, version, scheme string) (cryptView, error) {
-		params := map[string]string{"KeyId": key, "KeyVersionId": version, "Algorithm": scheme, "CiphertextBlob": params["CiphertextBlob"]}
-		return crypt(ctx, s, protocol.ActionAsymmetricDecrypt, params, dryRun)
+	return f.tryVersions(ctx, s, func(key, version, scheme string) (cryptoResult, error) {
+		params := map[string]string{
+			"KeyId":          key,
+			"KeyVersionId":   version,
+			"Algorithm":      scheme,
+			"CiphertextBlob": params["CiphertextBlob"],
+		}
+		return callCrypto(ctx, s, protocol.ActionAsymmetricDecrypt, params, dryRun)
 	})
 }
 
-// open calls with the version that is named, else with one after the other until
-// one opens the ciphertext.
-func (f *pairFlags) open(ctx context.Context, s *cli.Session, call func(key, version, scheme string) (cryptView, error)) (cryptView, error) {
-	key, scheme, err := pairKey(ctx, s, f.key, f.algorithm, encrypting)
+// tryVersions invokes call with the key version that the flags select, or else with each version, newest first, because
+// an asymmetric ciphertext does not identify its version. It moves on to the next version only when the server reports
+// that the ciphertext cannot be decrypted.
+func (f *asymmetricFlags) tryVersions(
+	ctx context.Context,
+	s *cli.Session,
+	call func(key, version, scheme string) (cryptoResult, error),
+) (cryptoResult, error) {
+	key, scheme, err := resolveAsymmetricKey(ctx, s, f.key, f.algorithm, encryptUsage)
 	if err != nil {
-		return cryptView{}, err
+		return cryptoResult{}, err
 	}
 	versions, err := versionsToTry(ctx, s, key, f.version)
 	if err != nil {
-		return cryptView{}, err
+		return cryptoResult{}, err
 	}
 	err = cli.Fail(cli.ExitNotFound, errors.New("the key has no version"))
 	for _, version := range versions {
-		var answer cryptView
-		answer, err = call(key, version, scheme)
-		if refused, ok := errors.AsType[*client.Error](err); !ok || !cli.PairRefused(refused) {
-			return answer, err
+		var result cryptoResult
+		result, err = call(key, version, scheme)
+		if apiErr, ok := errors.AsType[*client.Error](err); !ok || !cli.PairRefused(apiErr) {
+			return result, err
 		}
 	}
-	return cryptView{}, err
+	return cryptoResult{}, err
 }

@@ -22,83 +22,91 @@ import (
 	"meridian/store/textfile"
 )
 
-// dataFlags say where the data of a crypto verb comes from and goes to.
+// dataFlags hold --in and --out: the files from which a command reads its data and to which it writes its result.
 type dataFlags struct{ in, out string }
 
 func (f *dataFlags) addTo(c *cobra.Command) {
-	f.addInTo(c)
-	f.addOutTo(c)
+	f.addInFlag(c)
+	f.addOutFlag(c)
 }
 
-func (f *dataFlags) addInTo(c *cobra.Command) {
+func (f *dataFlags) addInFlag(c *cobra.Command) {
 	c.Flags().StringVar(&f.in, "in", "", "read from this `FILE` (default, and -: stdin)")
 }
 
-func (f *dataFlags) addOutTo(c *cobra.Command) {
+func (f *dataFlags) addOutFlag(c *cobra.Command) {
 	c.Flags().StringVar(&f.out, "out", "", "write to this `FILE`, for its owner only (default, and -: stdout)")
 }
 
-// read takes the data from the argument, the file or stdin, and refuses more
-// than limit bytes and nothing at all.
-func (f *dataFlags) read(s *cli.Session, arg []string, what string, limit int) ([]byte, error) {
-	from, err := f.open(s, arg, what)
+// read returns the input from arg[0] if there is an argument, and otherwise from --in or stdin. It rejects input that
+// is empty or longer than limit bytes. label names the input in messages.
+func (f *dataFlags) read(s *cli.Session, arg []string, label string, limit int) ([]byte, error) {
+	input, err := f.open(s, arg, label)
 	if err != nil {
 		return nil, err
 	}
-	defer from.Close()
-	data, err := bounded.Read(from, what, limit)
+	defer input.Close()
+	data, err := bounded.Read(input, label, limit)
 	switch {
 	case errors.Is(err, bounded.ErrTooLong):
 		return nil, cli.UsageError("%w", err)
 	case err == nil && len(data) == 0:
-		return nil, cli.UsageError("%s is empty", what)
+		return nil, cli.UsageError("%s is empty", label)
 	}
 	return data, err
 }
 
-func (f *dataFlags) open(s *cli.Session, arg []string, what string) (io.ReadCloser, error) {
+// open returns a reader for arg[0] if there is an argument, and otherwise for --in or stdin.
+func (f *dataFlags) open(s *cli.Session, arg []string, label string) (io.ReadCloser, error) {
 	switch {
 	case len(arg) == 0:
-		return openIn(s, f.in, what)
+		return openInput(s, f.in, label)
 	case f.in != "":
-		return nil, cli.UsageError("%s is given twice, as an argument and by --in", what)
+		return nil, cli.UsageError("%s is given twice, as an argument and by --in", label)
 	}
 	return io.NopCloser(strings.NewReader(arg[0])), nil
 }
 
-// readIn reads the bytes of --in or stdin.
-func readIn(s *cli.Session, path, what string, limit int) ([]byte, error) {
-	return readInWith(bounded.Read, s, path, what, limit)
+// readInput reads at most limit bytes from the file at path, or from stdin if path is empty or "-".
+func readInput(s *cli.Session, path, label string, limit int) ([]byte, error) {
+	return readInputWith(bounded.Read, s, path, label, limit)
 }
 
-// readTextIn is readIn for JSON.
-func readTextIn(s *cli.Session, path, what string, limit int) ([]byte, error) {
-	return readInWith(textfile.ReadIndented, s, path, what, limit)
+// readTextInput is like readInput for a JSON document, and also converts the text to UTF-8.
+func readTextInput(s *cli.Session, path, label string, limit int) ([]byte, error) {
+	return readInputWith(textfile.ReadIndented, s, path, label, limit)
 }
 
-func readInWith(read func(io.Reader, string, int) ([]byte, error), s *cli.Session, path, what string, limit int) ([]byte, error) {
-	from, err := openIn(s, path, what)
+// readInputWith opens the input with openInput and consumes it with read. Every failure is a usage error.
+func readInputWith(
+	read func(io.Reader, string, int) ([]byte, error),
+	s *cli.Session,
+	path, label string,
+	limit int,
+) ([]byte, error) {
+	input, err := openInput(s, path, label)
 	if err != nil {
 		return nil, err
 	}
-	defer from.Close()
-	data, err := read(from, what, limit)
+	defer input.Close()
+	data, err := read(input, label, limit)
 	if err != nil {
 		return nil, cli.UsageError("%w", err)
 	}
 	return data, nil
 }
 
-// textOrBinary normalizes an input that is text, and returns any other as it is.
-func textOrBinary(data []byte) []byte {
+// normalizeIfText returns data as normalized ASCII if it is text, and unchanged if it is binary.
+func normalizeIfText(data []byte) []byte {
 	if text, ok := textfile.ASCII(data); ok {
 		return text
 	}
 	return data
 }
 
-// openIn opens what --in names, or stdin, where a terminal is told what to type.
-func openIn(s *cli.Session, path, what string) (io.ReadCloser, error) {
+// openInput opens the file at path, or stdin if path is empty or "-". If stdin is a terminal, it prompts the user to
+// type the input that label names.
+func openInput(s *cli.Session, path, label string) (io.ReadCloser, error) {
 	if path != "" && path != "-" {
 		file, err := os.Open(path)
 		if err != nil {
@@ -107,32 +115,32 @@ func openIn(s *cli.Session, path, what string) (io.ReadCloser, error) {
 		return file, nil
 	}
 	if cli.IsTerminal(s.In) {
-		s.Hint("Type %s; Ctrl-D ends it.", what)
+		s.Hint("Type %s; Ctrl-D ends it.", label)
 	}
 	return io.NopCloser(s.In), nil
 }
 
-// maxBlobText has room for the longest form: hexadecimal in UTF-16, four bytes for
-// one, and in lines.
+// maxBlobText bounds a ciphertext as it is read. The longest form is hexadecimal in UTF-16, which takes four bytes per
+// byte, plus line breaks.
 const maxBlobText = 5 * crypto.MaxBlobBytes
 
-// readBlob reads a ciphertext, Base64 or bytes.
+// readBlob reads a ciphertext in any form that decodeBlob accepts. It rejects one that is Base64-encoded twice.
 func (f *dataFlags) readBlob(s *cli.Session, arg []string) ([]byte, error) {
 	data, err := f.read(s, arg, "the ciphertext", maxBlobText)
 	if err != nil {
 		return nil, err
 	}
-	blob, err := blobOf(data)
+	blob, err := decodeBlob(data)
 	if err == nil && crypto.IsBase64OfBlob(blob) {
 		return nil, cli.UsageError("the ciphertext is Base64-encoded twice: decode it once (base64 -d)")
 	}
 	return blob, err
 }
 
-// blobOf is the ciphertext in data, which is the bytes or text in any form of
-// [blobtext], with blanks anywhere in it. Other text is none.
-func blobOf(data []byte) ([]byte, error) {
-	data = textOrBinary(data)
+// decodeBlob returns the ciphertext in data, which holds either the raw bytes or one of the text forms of [blobtext],
+// with white space anywhere. Any other text is an error.
+func decodeBlob(data []byte) ([]byte, error) {
+	data = normalizeIfText(data)
 	blob, _, err := blobtext.ParseFile(data)
 	if err == nil {
 		return blob, nil
@@ -142,38 +150,44 @@ func blobOf(data []byte) ([]byte, error) {
 	if err == nil {
 		return blob, nil
 	}
-	return nil, cli.UsageError("the ciphertext is no Base64: %s. Wanted is what meridian encrypt wrote, or the CiphertextBlob of an answer", notBase64(string(text)))
+	return nil, cli.UsageError(
+		"the ciphertext is no Base64: %s. Wanted is what meridian encrypt wrote, or the CiphertextBlob of an answer",
+		base64Problem(string(text)),
+	)
 }
 
-// isText says that data is characters that a terminal shows.
+// isText reports whether data is UTF-8 that has only printable characters and white space.
 func isText(data []byte) bool {
-	return utf8.Valid(data) && !bytes.ContainsFunc(data, func(r rune) bool { return !unicode.IsPrint(r) && !unicode.IsSpace(r) })
+	isUnprintable := func(r rune) bool { return !unicode.IsPrint(r) && !unicode.IsSpace(r) }
+	return utf8.Valid(data) && !bytes.ContainsFunc(data, isUnprintable)
 }
 
-// notBase64 says why text is none, without showing it: it may be a plaintext.
-func notBase64(text string) string {
+// base64Problem explains why text is not valid Base64. It never quotes the text, which may be a plaintext.
+func base64Problem(text string) string {
 	const alphabet = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/"
-	bare := strings.TrimRight(text, "=")
-	at := strings.IndexFunc(bare, func(r rune) bool { return !strings.ContainsRune(alphabet, r) })
+	unpadded := strings.TrimRight(text, "=")
+	invalidAt := strings.IndexFunc(unpadded, func(r rune) bool { return !strings.ContainsRune(alphabet, r) })
 	switch {
 	case text == "":
 		return "there are only blanks"
 	case text[0] == '{':
 		return "it looks like JSON, of which only the member with the ciphertext is wanted (jq -r .ciphertext_blob)"
-	case at >= 0:
-		return fmt.Sprintf("character %d is not of its alphabet", at+1)
+	case invalidAt >= 0:
+		return fmt.Sprintf("character %d is not of its alphabet", invalidAt+1)
 	case len(text)%4 != 0:
 		return fmt.Sprintf("its %d characters are no multiple of four; was it cut?", len(text))
 	}
 	return "its end is damaged"
 }
 
-// write puts data to --out, atomically, or to stdout.
+// write writes data to the file of --out, or to stdout.
 func (f *dataFlags) write(s *cli.Session, data []byte) error {
-	return writeTo(f.out, s.Out, data)
+	return writeOutput(f.out, s.Out, data)
 }
 
-func writeTo(path string, stdout io.Writer, data []byte) error {
+// writeOutput writes data to path, or to stdout if path is empty or "-". A device or pipe is written in place. A
+// regular file is replaced atomically and always ends up with mode 0600.
+func writeOutput(path string, stdout io.Writer, data []byte) error {
 	if path == "" || path == "-" {
 		_, err := stdout.Write(data)
 		return err
@@ -186,63 +200,65 @@ func writeTo(path string, stdout io.Writer, data []byte) error {
 		_, err = file.Write(data)
 		return errors.Join(err, file.Close())
 	}
+	// durable.WriteFile would keep the mode of a file that it replaces, which could expose a plaintext to other users.
 	return renameio.WriteFile(path, data, 0o600, renameio.WithStaticPermissions(0o600))
 }
 
-// writeBlob writes a result whose point is a ciphertext.
-func (f *dataFlags) writeBlob(s *cli.Session, v cryptView, raw bool) error {
+// writeBlob writes the ciphertext of v as Base64 or raw bytes, or all of v if the output format is structured.
+func (f *dataFlags) writeBlob(s *cli.Session, v cryptoResult, raw bool) error {
 	if !s.Human() {
 		return f.writeResult(s, v, nil)
 	}
 	return writeEncoded(f.out, s, v.Ciphertext, raw)
 }
 
-// writeEncoded writes what came as Base64 so, on a line, or as bytes.
+// writeEncoded writes Base64 text to path as one line, or as the decoded bytes if raw is set.
 func writeEncoded(path string, s *cli.Session, text string, raw bool) error {
 	if !raw {
-		return writeTo(path, s.Out, []byte(text+"\n"))
+		return writeOutput(path, s.Out, []byte(text+"\n"))
 	}
 	data, err := base64.StdEncoding.DecodeString(text)
 	if err != nil {
 		return fmt.Errorf("the answer is no Base64: %w", err)
 	}
-	return writeTo(path, s.Out, data)
+	return writeOutput(path, s.Out, data)
 }
 
-// holdsText says that Decrypt answers the plaintext of a blob as it is. The answer
-// does not tell, for a text may look much like Base64.
-func holdsText(blob []byte) bool {
+// isTextBlob reports whether the blob's header marks its plaintext as text, which Decrypt returns verbatim instead of
+// as Base64. The response alone does not show this, because text can look like Base64.
+func isTextBlob(blob []byte) bool {
 	parsed, err := crypto.ParseBlob(blob)
 	return err == nil && parsed.Text
 }
 
-// plaintextOf is what the Plaintext of an answer stands for.
-func plaintextOf(answered client.Plaintext, text bool) ([]byte, error) {
-	if text {
-		return answered, nil
+// decodePlaintext returns the bytes of a response's Plaintext field, which is Base64 unless verbatim is set.
+func decodePlaintext(plaintext client.Plaintext, verbatim bool) ([]byte, error) {
+	if verbatim {
+		return plaintext, nil
 	}
-	return answered.Decode()
+	return plaintext.Decode()
 }
 
-// writePlaintext writes a result whose point is a plaintext.
-func (f *dataFlags) writePlaintext(s *cli.Session, v cryptView, text bool) error {
+// writePlaintext writes the plaintext of v as bytes, or all of v if the output format is structured. text says that the
+// plaintext is verbatim text and not Base64.
+func (f *dataFlags) writePlaintext(s *cli.Session, v cryptoResult, text bool) error {
 	if !s.Human() {
 		return f.writeResult(s, v, nil)
 	}
-	plaintext, err := plaintextOf(v.Plaintext, text)
+	plaintext, err := decodePlaintext(v.Plaintext, text)
 	if err != nil {
 		return errors.New("the answer's plaintext is no Base64")
 	}
 	defer crypto.Secret(plaintext).Wipe()
 	if f.out == "" && cli.IsTerminal(s.Out) && !bytes.HasSuffix(plaintext, []byte("\n")) {
-		plaintext = append(plaintext, '\n') // for the prompt
-		defer clear(plaintext)              // it may have moved
+		plaintext = append(plaintext, '\n') // so that the shell's prompt starts on a new line
+		defer clear(plaintext)              // append may have made a copy
 	}
 	return f.write(s, plaintext)
 }
 
-// writeResult writes a result to --out or stdout: v for programs, what table
-// writes for people.
+// writeResult writes a result to --out or stdout: v in a structured output format, and otherwise the text that table
+// writes. It wipes its buffer, which may hold a plaintext.
 func (f *dataFlags) writeResult(s *cli.Session, v any, table func(w io.Writer)) error {
 	var b bytes.Buffer
 	p := *s.Printer
@@ -254,16 +270,18 @@ func (f *dataFlags) writeResult(s *cli.Session, v any, table func(w io.Writer)) 
 	return f.write(s, b.Bytes())
 }
 
-// addContextFlag declares --context, which cli.AddContext reads.
+// addContextFlag declares the repeatable flag --context for the encryption context.
 func addContextFlag(c *cobra.Command, to *[]string) {
 	c.Flags().StringArrayVar(to, "context", nil, "encryption context, `NAME=VALUE`; may be repeated")
 }
 
-// errTooLong refuses a plaintext that no region takes, with what this one has answered to as many bytes.
-func errTooLong(answered error) error {
+// plaintextTooLongError returns the usage error for a plaintext that is too long for any region. If serverErr, the
+// response to an oversized request, is about the Plaintext parameter, its message is used because it states this
+// region's limit.
+func plaintextTooLongError(serverErr error) error {
 	reason := "the plaintext is longer than any region takes."
-	if refusal, ok := errors.AsType[*client.Error](answered); ok && refusal.Details.Parameter == "Plaintext" {
-		reason = refusal.Message
+	if apiErr, ok := errors.AsType[*client.Error](serverErr); ok && apiErr.Details.Parameter == "Plaintext" {
+		reason = apiErr.Message
 	}
 	return cli.UsageError("%s Encrypt larger data with a data key: meridian datakey", reason)
 }

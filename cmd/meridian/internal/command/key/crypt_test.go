@@ -22,7 +22,7 @@ func TestBlobOf(t *testing.T) {
 		"bytes": blob, "Base64": []byte(text), "with a line end": []byte(text + "\r\n"), "wrapped": []byte(text[:64] + "\n" + text[64:] + "\n"),
 		"for URLs": []byte(base64.RawURLEncoding.EncodeToString(blob)), "hexadecimal": []byte(`\x` + hex.EncodeToString(blob)),
 	} {
-		if got, err := blobOf(data); err != nil || !bytes.Equal(got, blob) {
+		if got, err := decodeBlob(data); err != nil || !bytes.Equal(got, blob) {
 			t.Errorf("%s: %x %v", name, got, err)
 		}
 	}
@@ -33,7 +33,7 @@ func TestBlobOf(t *testing.T) {
 		"\n ":                        "only blanks",
 		`{"ciphertext_blob":"AAAA"}`: "looks like JSON",
 	} {
-		if _, err := blobOf([]byte(data)); cli.ExitOf(err) != cli.ExitUsage || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "geheim") {
+		if _, err := decodeBlob([]byte(data)); cli.ExitOf(err) != cli.ExitUsage || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "geheim") {
 			t.Errorf("%q: %v, want %q", data, err, want)
 		}
 	}

@@ -22,7 +22,7 @@ type datakeyFlags struct {
 	plaintext, raw, dryRun          bool
 }
 
-// NewDatakeyCommand is `meridian datakey`.
+// NewDatakeyCommand returns `meridian datakey` with its subcommand export.
 func NewDatakeyCommand() *cobra.Command {
 	v := &cli.Verb{}
 	var f datakeyFlags
@@ -40,7 +40,7 @@ has the private half.`,
   meridian datakey alias/payments --out key.enc --to-public sh.pem --exported-out key.sh`,
 	}
 	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
-		action, params, err := f.request(s, c.Flags().Changed("spec"))
+		action, params, err := f.buildRequest(s, c.Flags().Changed("spec"))
 		if err != nil {
 			return err
 		}
@@ -48,15 +48,15 @@ has the private half.`,
 		if err != nil {
 			return err
 		}
-		answer, err := crypt(ctx, s, action, params, f.dryRun)
-		defer answer.Plaintext.Wipe()
+		result, err := callCrypto(ctx, s, action, params, f.dryRun)
+		defer result.Plaintext.Wipe()
 		switch {
 		case err != nil:
 			return err
 		case f.dryRun:
-			return wouldCrypt(s, "make a data key")
+			return printCryptoDryRun(s, "make a data key")
 		}
-		return f.write(s, answer)
+		return f.write(s, result)
 	})
 	v.AddTo(c)
 	f.addTo(c)
@@ -65,7 +65,7 @@ has the private half.`,
 }
 
 func (f *datakeyFlags) addTo(c *cobra.Command) {
-	f.data.addOutTo(c)
+	f.data.addOutFlag(c)
 	addContextFlag(c, &f.contexts)
 	addRawFlag(c, &f.raw)
 	cli.AddDryRun(c, &f.dryRun)
@@ -79,13 +79,16 @@ func (f *datakeyFlags) addTo(c *cobra.Command) {
 	cli.CompleteFlag(c, "spec", []string{"AES_256", "AES_128"})
 }
 
-// request is the action that the flags come to, and its parameters without a key.
-func (f *datakeyFlags) request(s *cli.Session, specGiven bool) (action string, params map[string]string, err error) {
+// buildRequest validates the flags and returns the action that they select, with all its parameters except KeyId.
+func (f *datakeyFlags) buildRequest(
+	s *cli.Session,
+	specGiven bool,
+) (action string, params map[string]string, err error) {
 	params = map[string]string{}
 	if err := cli.AddContext(params, "EncryptionContext", f.contexts); err != nil {
 		return "", nil, err
 	}
-	if err := f.check(s); err != nil {
+	if err := f.checkOutputs(s); err != nil {
 		return "", nil, err
 	}
 	switch {
@@ -97,7 +100,7 @@ func (f *datakeyFlags) request(s *cli.Session, specGiven bool) (action string, p
 		params["KeySpec"] = f.spec
 	}
 	switch {
-	case f.export.to != "":
+	case f.export.publicKeyFile != "":
 		return protocol.ActionGenerateAndExportDataKey, params, f.export.addParams(params)
 	case f.plaintext || f.plaintextOut != "":
 		return protocol.ActionGenerateDataKey, params, nil
@@ -105,17 +108,17 @@ func (f *datakeyFlags) request(s *cli.Session, specGiven bool) (action string, p
 	return protocol.ActionGenerateDataKeyWithoutPlaintext, params, nil
 }
 
-// check refuses outputs that do not go together.
-func (f *datakeyFlags) check(s *cli.Session) error {
+// checkOutputs rejects output flags that conflict, and a raw data key that would be written to a terminal.
+func (f *datakeyFlags) checkOutputs(s *cli.Session) error {
 	stdout := f.data.out == "" || f.data.out == "-"
 	switch {
 	case f.plaintext && s.Human():
 		return cli.UsageError("--plaintext needs --output json, yaml or jsonl; --plaintext-out FILE writes the bytes")
-	case f.export.to != "" && (f.plaintext || f.plaintextOut != ""):
+	case f.export.publicKeyFile != "" && (f.plaintext || f.plaintextOut != ""):
 		return cli.UsageError("--to-public and --plaintext exclude each other: what is exported is not shown")
-	case f.export.to == "" && (f.exportedOut != "" || f.export.algorithm != ""):
+	case f.export.publicKeyFile == "" && (f.exportedOut != "" || f.export.algorithm != ""):
 		return cli.UsageError("--exported-out and --algorithm need --to-public FILE")
-	case f.export.to != "" && f.exportedOut == "" && s.Human():
+	case f.export.publicKeyFile != "" && f.exportedOut == "" && s.Human():
 		return cli.UsageError("--to-public needs --exported-out FILE, or --output json, yaml or jsonl")
 	case (f.plaintextOut == "-" || f.exportedOut == "-") && stdout:
 		return cli.UsageError("stdout cannot take both; give --out FILE for the ciphertext")
@@ -125,25 +128,25 @@ func (f *datakeyFlags) check(s *cli.Session) error {
 	return nil
 }
 
-// write writes the data key in the forms that were asked for.
-func (f *datakeyFlags) write(s *cli.Session, answer cryptView) error {
+// write writes the plaintext, exported and encrypted forms of the data key to the outputs that the flags select.
+func (f *datakeyFlags) write(s *cli.Session, result cryptoResult) error {
 	if f.plaintextOut != "" {
-		opened, err := answer.Plaintext.Decode()
+		dataKey, err := result.Plaintext.Decode()
 		if err != nil {
 			return errors.New("the answer's plaintext is no Base64")
 		}
-		defer crypto.Secret(opened).Wipe()
-		if err := writeTo(f.plaintextOut, s.Out, opened); err != nil {
+		defer crypto.Secret(dataKey).Wipe()
+		if err := writeOutput(f.plaintextOut, s.Out, dataKey); err != nil {
 			return err
 		}
 	}
 	if f.exportedOut != "" {
-		if err := writeEncoded(f.exportedOut, s, answer.Exported, f.raw); err != nil {
+		if err := writeEncoded(f.exportedOut, s, result.Exported, f.raw); err != nil {
 			return err
 		}
 	}
 	if !f.plaintext {
-		answer.Plaintext = nil
+		result.Plaintext = nil
 	}
-	return f.data.writeBlob(s, answer, f.raw)
+	return f.data.writeBlob(s, result, f.raw)
 }

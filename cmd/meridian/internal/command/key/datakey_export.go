@@ -16,47 +16,55 @@ import (
 	"meridian/store/typo"
 )
 
-// exportFlags say whose public key a data key is exported to.
-type exportFlags struct{ to, algorithm string }
+// exportFlags select the public key, and the algorithm, under which a data key is exported.
+type exportFlags struct{ publicKeyFile, algorithm string }
 
 func (f *exportFlags) addTo(c *cobra.Command) {
-	c.Flags().StringVar(&f.to, "to-public", "", "`FILE` with the public key to export to, PEM or DER, of RSA_2048 or EC_SM2")
-	encrypting.addAlgorithmFlag(c, "algorithm", &f.algorithm)
+	c.Flags().StringVar(&f.publicKeyFile, "to-public", "",
+		"`FILE` with the public key to export to, PEM or DER, of RSA_2048 or EC_SM2")
+	encryptUsage.addAlgorithmFlag(c, "algorithm", &f.algorithm)
 }
 
-// exportSpecs are the kinds of public keys that a data key can be exported to.
+// exportSpecs are the specs of the public keys under which a data key can be exported.
 var exportSpecs = []string{"RSA_2048", "EC_SM2"}
 
-// addParams reads the public key.
+// addParams reads the file of --to-public, detects the public key's spec, and sets PublicKeyBlob, WrappingKeySpec and
+// WrappingAlgorithm in params.
 func (f *exportFlags) addParams(params map[string]string) error {
-	if f.to == "" {
+	if f.publicKeyFile == "" {
 		return cli.UsageError("--to-public FILE is missing")
 	}
-	der, err := readSmall("--to-public", f.to)
+	der, err := readSmallFile("--to-public", f.publicKeyFile)
 	if err != nil {
 		return err
 	}
-	der, err = publicKeyOf(textOrBinary(der))
+	der, err = parsePublicKeyFile(normalizeIfText(der))
 	if err != nil {
-		return cli.UsageError("--to-public: %s %w", f.to, err)
+		return cli.UsageError("--to-public: %s %w", f.publicKeyFile, err)
 	}
 	for _, spec := range exportSpecs {
 		_, err = crypto.ParsePublicKey(cli.AlgorithmOf(spec), der)
 		if err != nil {
 			continue
 		}
-		scheme, err := chooseName("--algorithm", f.algorithm, encrypting.schemes(cli.AlgorithmOf(spec)))
+		scheme, err := parseAPIName("--algorithm", f.algorithm, encryptUsage.schemes(cli.AlgorithmOf(spec)))
 		if scheme == "" && err == nil {
-			scheme = encrypting.schemes(cli.AlgorithmOf(spec))[0]
+			scheme = encryptUsage.schemes(cli.AlgorithmOf(spec))[0]
 		}
-		params["PublicKeyBlob"], params["WrappingKeySpec"], params["WrappingAlgorithm"] = base64.StdEncoding.EncodeToString(der), spec, scheme
+		params["PublicKeyBlob"] = base64.StdEncoding.EncodeToString(der)
+		params["WrappingKeySpec"] = spec
+		params["WrappingAlgorithm"] = scheme
 		return err
 	}
-	return cli.UsageError("--to-public: %s holds no public key of %s (SubjectPublicKeyInfo, PEM or DER)", f.to, typo.OrList(exportSpecs))
+	return cli.UsageError(
+		"--to-public: %s holds no public key of %s (SubjectPublicKeyInfo, PEM or DER)",
+		f.publicKeyFile, typo.OrList(exportSpecs),
+	)
 }
 
-// publicKeyOf takes a public key out of PEM or DER, of either form that an RSA key has. All else that is no PEM stays as it is.
-func publicKeyOf(text []byte) ([]byte, error) {
+// parsePublicKeyFile converts a public key in PEM or DER, in SubjectPublicKeyInfo or PKCS #1 form, to a DER
+// SubjectPublicKeyInfo. Input that is neither PEM nor PKCS #1 is returned unchanged, for the caller to validate.
+func parsePublicKeyFile(text []byte) ([]byte, error) {
 	block, _ := pem.Decode(text)
 	switch {
 	case block == nil:
@@ -66,7 +74,8 @@ func publicKeyOf(text []byte) ([]byte, error) {
 		return text, nil
 	case block.Type == "PUBLIC KEY":
 		return block.Bytes, nil
-	case block.Type == "RSA PUBLIC KEY": // PKCS #1, of openssl -RSAPublicKey_out, ssh-keygen -m PEM, Node.js
+	// PKCS #1, from openssl -RSAPublicKey_out, ssh-keygen -m PEM or Node.js
+	case block.Type == "RSA PUBLIC KEY":
 		key, err := x509.ParsePKCS1PublicKey(block.Bytes)
 		if err != nil {
 			return nil, errors.New("holds a damaged RSA PUBLIC KEY")
@@ -105,16 +114,16 @@ public half of an RSA key there. The region says to which public keys it exports
 			return err
 		}
 		params["CiphertextBlob"] = base64.StdEncoding.EncodeToString(blob)
-		answer, err := crypt(ctx, s, protocol.ActionExportDataKey, params, dryRun)
+		result, err := callCrypto(ctx, s, protocol.ActionExportDataKey, params, dryRun)
 		switch {
 		case err != nil:
 			return err
 		case dryRun:
-			return wouldCrypt(s, "export the data key")
+			return printCryptoDryRun(s, "export the data key")
 		case !s.Human():
-			return data.writeResult(s, answer, nil)
+			return data.writeResult(s, result, nil)
 		}
-		return writeEncoded(data.out, s, answer.Exported, raw)
+		return writeEncoded(data.out, s, result.Exported, raw)
 	})
 	data.addTo(c)
 	addContextFlag(c, &contexts)

@@ -18,7 +18,7 @@ import (
 	"meridian/store/textfile"
 )
 
-// messageFlags say what is signed: a message, which is digested here, or a digest.
+// messageFlags select the input of sign and verify: either a message, which is hashed locally, or its digest.
 type messageFlags struct{ in, digest, digestFile string }
 
 func (f *messageFlags) addTo(c *cobra.Command) {
@@ -28,24 +28,24 @@ func (f *messageFlags) addTo(c *cobra.Command) {
 	fl.StringVar(&f.digestFile, "digest-file", "", "`FILE` with its digest: 32 bytes, or hex as sha256sum writes it")
 }
 
-// fromStdin says that the message is to come from there.
-func (f *messageFlags) fromStdin() bool {
+// readsStdin reports whether the message is read from stdin.
+func (f *messageFlags) readsStdin() bool {
 	return f.digest == "" && f.digestFile == "" && (f.in == "" || f.in == "-")
 }
 
-// given is the digest that the flags give; nil where there is a message.
-func (f *messageFlags) given() ([]byte, error) {
+// explicitDigest returns the digest from --digest or --digest-file, or nil if neither flag is set.
+func (f *messageFlags) explicitDigest() ([]byte, error) {
 	switch {
 	case f.in != "" && (f.digest != "" || f.digestFile != ""), f.digest != "" && f.digestFile != "":
 		return nil, cli.UsageError("--in, --digest and --digest-file exclude each other")
 	case f.digest != "":
 		return parseDigest("--digest", []byte(f.digest))
 	case f.digestFile != "":
-		data, err := readSmall("--digest-file", f.digestFile)
+		data, err := readSmallFile("--digest-file", f.digestFile)
 		if err != nil {
 			return nil, err
 		}
-		// A shorter digest in hex may be as long: MD5 has 32 digits.
+		// Take 32 bytes as a raw digest unless they are hex digits: an MD5 digest in hex has the same length.
 		if len(data) == crypto.DigestBytes && !isHex(data) {
 			return data, nil
 		}
@@ -64,72 +64,81 @@ func isHex(text []byte) bool {
 	return err == nil
 }
 
+// parseDigest decodes a hex digest and checks its length. flag names its source in errors.
 func parseDigest(flag string, text []byte) ([]byte, error) {
 	digest, err := hex.DecodeString(string(text))
 	switch {
 	case err != nil:
 		return nil, cli.UsageError("%s: want a digest of %d bytes in hex", flag, crypto.DigestBytes)
 	case len(digest) != crypto.DigestBytes:
-		return nil, cli.UsageError("%s: the digest is %d bytes; every algorithm here signs one of %d", flag, len(digest), crypto.DigestBytes)
+		return nil, cli.UsageError(
+			"%s: the digest is %d bytes; every algorithm here signs one of %d", flag, len(digest), crypto.DigestBytes,
+		)
 	}
 	return digest, nil
 }
 
-// read reads the message, of any length, through the hashes.
-func (f *messageFlags) read(s *cli.Session, hashes ...hash.Hash) error {
-	from, err := openIn(s, f.in, "the message")
+// hashMessage streams the message, which may have any length, into all the hashes.
+func (f *messageFlags) hashMessage(s *cli.Session, hashes ...hash.Hash) error {
+	input, err := openInput(s, f.in, "the message")
 	if err != nil {
 		return err
 	}
-	defer from.Close()
+	defer input.Close()
 	var all []io.Writer
 	for _, h := range hashes {
 		all = append(all, h)
 	}
 	buffer := make([]byte, 32<<10)
 	defer clear(buffer)
-	_, err = io.CopyBuffer(io.MultiWriter(all...), struct{ io.Reader }{from}, buffer) // a file would bring its own buffer
+	// Hide the file's WriteTo method, which would copy through a buffer that is not wiped.
+	_, err = io.CopyBuffer(io.MultiWriter(all...), struct{ io.Reader }{input}, buffer)
 	return err
 }
 
-// digests are the digests of the message for versions of a key, in their order.
-// They are one and the same but for SM2DSA, which signs the public key with it.
-func (f *messageFlags) digests(ctx context.Context, s *cli.Session, key, scheme string, versions []string) ([][]byte, error) {
-	given, err := f.given()
-	if err != nil || given != nil {
-		return slices.Repeat([][]byte{given}, len(versions)), err
+// digests returns the digest to sign or verify for each of the key versions, in the same order. The digests are all
+// equal unless the scheme is SM2DSA, which hashes the version's public key together with the message.
+func (f *messageFlags) digests(
+	ctx context.Context,
+	s *cli.Session,
+	key, scheme string,
+	versions []string,
+) ([][]byte, error) {
+	explicit, err := f.explicitDigest()
+	if err != nil || explicit != nil {
+		return slices.Repeat([][]byte{explicit}, len(versions)), err
 	}
 	if scheme != string(crypto.SM2DSA) {
 		h := sha256.New()
-		err := f.read(s, h)
+		err := f.hashMessage(s, h)
 		return slices.Repeat([][]byte{h.Sum(nil)}, len(versions)), err
 	}
 	hashes := make([]hash.Hash, len(versions))
 	for i, version := range versions {
-		hashes[i], err = sm2Hash(ctx, s, key, version)
+		hashes[i], err = newSM2Hash(ctx, s, key, version)
 		if err != nil {
 			return nil, err
 		}
 	}
 	if s.Explain {
-		return make([][]byte, len(versions)), nil // not known without the public key
+		return make([][]byte, len(versions)), nil // unknown without the public key
 	}
 	all := make([][]byte, len(versions))
-	err = f.read(s, hashes...)
+	err = f.hashMessage(s, hashes...)
 	for i, h := range hashes {
 		all[i] = h.Sum(nil)
 	}
 	return all, err
 }
 
-// sm2Hash is the hash of a message that a version of an SM2 key signs; nil under
-// --explain-api.
-func sm2Hash(ctx context.Context, s *cli.Session, key, version string) (hash.Hash, error) {
-	answer, err := publicKey(ctx, s, key, version)
+// newSM2Hash fetches the public key of an SM2 key version and returns the message hash for its signatures. It returns
+// nil under --explain-api.
+func newSM2Hash(ctx context.Context, s *cli.Session, key, version string) (hash.Hash, error) {
+	view, err := fetchPublicKey(ctx, s, key, version)
 	if err != nil || s.Explain {
 		return nil, err
 	}
-	der, err := answer.der()
+	der, err := view.der()
 	if err != nil {
 		return nil, err
 	}
@@ -140,7 +149,8 @@ func sm2Hash(ctx context.Context, s *cli.Session, key, version string) (hash.Has
 	return public.NewHash(crypto.SM2DSA)
 }
 
-// digestParam is a digest as the API wants it.
+// digestParam encodes a digest as the Digest parameter. A nil digest, which occurs only under --explain-api, becomes a
+// placeholder.
 func digestParam(digest []byte) string {
 	if digest == nil {
 		return cli.Told("Digest", "the message: SM3 over Z(A) of PublicKey and the message")

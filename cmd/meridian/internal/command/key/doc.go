@@ -1,10 +1,16 @@
-// Package key has the verbs that make, change and use the keys of a region: `meridian key`
-// and `alias`, and encrypt, decrypt, reencrypt, datakey, sign, verify and public-key.
+// Package key implements the commands that create, change and use the keys of a region: `meridian key`, `alias`,
+// `encrypt`, `decrypt`, `reencrypt`, `datakey`, `sign`, `verify` and `public-key`.
 //
-// A change is what a verb did to a key, or would do under --dry-run. Data comes from an
-// argument, a file or stdin, and goes to a file or stdout. A pair is an asymmetric key,
-// whose ciphertexts and signatures name neither key nor version: verbs find both.
+// A command that changes a key prints a changeResult, and so does every --dry-run. A destructiveChange also needs
+// confirmation. The cryptographic commands read from an argument, a file or stdin, and write to a file or stdout
+// (dataFlags). Output files get mode 0600.
 //
-// Whether something is allowed is for the region to say; here is judged only what could not
-// be asked. Only main imports this package.
+// The ciphertexts and signatures of an asymmetric key do not identify the key or its version. The user therefore names
+// the key, and the command tries each version unless a flag selects one.
+//
+// Under --explain-api, requests are printed instead of sent, so responses are empty. Commands then put placeholders
+// where a value from an earlier response belongs.
+//
+// The server decides whether an operation is allowed. This package checks only its own input, and the conditions that a
+// dry run or a preview cannot ask the server about.
 package key

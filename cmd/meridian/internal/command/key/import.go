@@ -17,12 +17,12 @@ import (
 
 // importFlags are the flags of `meridian key import`.
 type importFlags struct {
-	material       materialFlags
-	wrapping       string
-	expires        string
-	parametersOnly string // folder
-	wrapped, token string // files
-	dryRun         bool
+	material               materialFlags
+	wrapping               string
+	expires                string
+	parametersDir          string // --parameters-only
+	wrappedFile, tokenFile string // --wrapped and --import-token
+	dryRun                 bool
 }
 
 func newKeyImportCommand(v *cli.Verb) *cobra.Command {
@@ -51,52 +51,55 @@ rsa_padding_mode:pkcs1.`,
   openssl rand -hex 32 | meridian key import alias/own --format hex --expires 365d`,
 	}
 	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
-		request, err := f.check(time.Now())
+		request, err := f.parse(time.Now())
 		if err != nil {
 			return err
 		}
 		switch {
-		case f.parametersOnly != "":
+		case f.parametersDir != "":
 			return f.writeParameters(ctx, s, key, request)
-		case f.wrapped != "":
+		case f.wrappedFile != "":
 			return f.importWrapped(ctx, s, key, request)
 		}
 		return f.importMaterial(ctx, s, key, request)
 	})
 	f.material.addTo(c)
 	fl := c.Flags()
-	fl.StringVar(&f.wrapping, "wrapping", "oaep-sha256", "`ALGORITHM` that encrypts it on its way: oaep-sha256, oaep-sha1 or pkcs1")
-	fl.StringVar(&f.expires, "expires", "", "have the material expire: `WHEN` is a date (2027-12-31), a time (RFC 3339) or from now (365d, 12h)")
-	fl.StringVar(&f.parametersOnly, "parameters-only", "", "import nothing; write public-key.pem and import-token into this `DIR`")
-	fl.StringVar(&f.wrapped, "wrapped", "", "import this `FILE`, material that was encrypted elsewhere")
-	fl.StringVar(&f.token, "import-token", "", "`FILE` with the token that goes with it")
-	cli.CompleteFlag(c, "wrapping", typedWords(wrappingWords))
-	_ = c.MarkFlagDirname("parameters-only") // the flag is there
+	fl.StringVar(&f.wrapping, "wrapping", "oaep-sha256",
+		"`ALGORITHM` that encrypts it on its way: oaep-sha256, oaep-sha1 or pkcs1")
+	fl.StringVar(&f.expires, "expires", "",
+		"have the material expire: `WHEN` is a date (2027-12-31), a time (RFC 3339) or from now (365d, 12h)")
+	fl.StringVar(&f.parametersDir, "parameters-only", "",
+		"import nothing; write public-key.pem and import-token into this `DIR`")
+	fl.StringVar(&f.wrappedFile, "wrapped", "", "import this `FILE`, material that was encrypted elsewhere")
+	fl.StringVar(&f.tokenFile, "import-token", "", "`FILE` with the token that goes with it")
+	cli.CompleteFlag(c, "wrapping", flagValues(wrappingChoices))
+	_ = c.MarkFlagDirname("parameters-only") // fails only for an unknown flag
 	cli.AddDryRun(c, &f.dryRun)
 	return c
 }
 
-// importRequest is what the flags of an import come to.
-type importRequest struct {
+// importOptions are the parsed values of --wrapping and --expires.
+type importOptions struct {
 	scheme  crypto.EncryptionScheme
-	expires time.Time // zero: never
+	expires time.Time // zero if the material never expires
 }
 
-// check refuses flags that do not go together.
-func (f *importFlags) check(now time.Time) (r importRequest, err error) {
-	scheme, err := choose("--wrapping", f.wrapping, wrappingWords)
+// parse rejects conflicting flags and parses --wrapping and --expires.
+func (f *importFlags) parse(now time.Time) (r importOptions, err error) {
+	scheme, err := parseChoice("--wrapping", f.wrapping, wrappingChoices)
 	if err != nil {
 		return r, err
 	}
 	r.scheme = crypto.EncryptionScheme(scheme)
 	switch {
-	case f.parametersOnly != "" && (f.wrapped != "" || f.token != "" || f.material.in != ""):
+	case f.parametersDir != "" && (f.wrappedFile != "" || f.tokenFile != "" || f.material.in != ""):
 		return r, cli.UsageError("--parameters-only imports nothing; leave out --in, --wrapped and --import-token")
-	case f.parametersOnly != "" && f.expires != "":
+	case f.parametersDir != "" && f.expires != "":
 		return r, cli.UsageError("--expires belongs to the import itself, not to --parameters-only")
-	case (f.wrapped != "") != (f.token != ""):
+	case (f.wrappedFile != "") != (f.tokenFile != ""):
 		return r, cli.UsageError("--wrapped FILE and --import-token FILE go together")
-	case f.wrapped != "" && f.material.in != "":
+	case f.wrappedFile != "" && f.material.in != "":
 		return r, cli.UsageError("--in and --wrapped exclude each other")
 	case f.expires == "":
 		return r, nil
@@ -105,13 +108,14 @@ func (f *importFlags) check(now time.Time) (r importRequest, err error) {
 	return r, err
 }
 
-// parseExpiry reads a date, which ends in UTC, a time, or a duration from now on.
+// parseExpiry parses --expires: an RFC 3339 time, a date (meaning the end of that day in UTC), or a duration from now
+// such as 365d or 12h. The result must be in the future.
 func parseExpiry(text string, now time.Time) (time.Time, error) {
 	at, err := time.Parse(time.RFC3339, text)
 	if err != nil {
 		at, err = time.Parse(time.DateOnly, text)
 		if err == nil {
-			at = at.AddDate(0, 0, 1).Add(-time.Second) // the whole day counts
+			at = at.AddDate(0, 0, 1).Add(-time.Second) // the last second of that day
 		}
 	}
 	if days, ok := strings.CutSuffix(text, "d"); err != nil && ok {
@@ -130,24 +134,30 @@ func parseExpiry(text string, now time.Time) (time.Time, error) {
 	}
 	switch {
 	case err != nil:
-		return at, cli.UsageError("--expires %q: want a date such as 2027-12-31, a time such as 2027-12-31T12:00:00Z, or 365d or 12h from now", text)
+		return at, cli.UsageError(
+			"--expires %q: want a date such as 2027-12-31, a time such as 2027-12-31T12:00:00Z, or 365d or 12h from now",
+			text,
+		)
 	case !at.After(now):
 		return at, cli.UsageError("--expires %q is not in the future", text)
 	}
 	return at, nil
 }
 
-// importMaterial wraps material here and imports it.
-func (f *importFlags) importMaterial(ctx context.Context, s *cli.Session, ref string, r importRequest) error {
-	k, err := importable(ctx, s, ref)
+// importMaterial reads plaintext key material, fetches a wrapping key from the server, wraps the material locally and
+// imports it.
+func (f *importFlags) importMaterial(ctx context.Context, s *cli.Session, ref string, r importOptions) error {
+	k, err := findImportableKey(ctx, s, ref)
 	if err != nil {
 		return err
 	}
 	if s.Explain {
-		if _, err := askImportParameters(ctx, s, k.ID, r.scheme); err != nil {
+		if _, err := fetchImportParameters(ctx, s, k.ID, r.scheme); err != nil {
 			return err
 		}
-		return importInto(ctx, s, k, cli.Told("EncryptedKeyMaterial", "the material under PublicKey"), cli.Told("ImportToken", protocol.ActionGetParametersForImport), r)
+		wrapped := cli.Told("EncryptedKeyMaterial", "the material under PublicKey")
+		token := cli.Told("ImportToken", protocol.ActionGetParametersForImport)
+		return sendImport(ctx, s, k, wrapped, token, r)
 	}
 	material, err := f.material.read(s, k.Spec)
 	if err != nil {
@@ -155,9 +165,9 @@ func (f *importFlags) importMaterial(ctx context.Context, s *cli.Session, ref st
 	}
 	defer material.Wipe()
 	if f.dryRun {
-		return wouldDo(s, "import material into", "key "+k.ID, "")
+		return printDryRun(s, "import material into", "key "+k.ID, "")
 	}
-	p, err := askImportParameters(ctx, s, k.ID, r.scheme)
+	p, err := fetchImportParameters(ctx, s, k.ID, r.scheme)
 	if err != nil {
 		return err
 	}
@@ -165,52 +175,55 @@ func (f *importFlags) importMaterial(ctx context.Context, s *cli.Session, ref st
 	if err != nil {
 		return err
 	}
-	return importInto(ctx, s, k, base64.StdEncoding.EncodeToString(wrapped), p.ImportToken, r)
+	return sendImport(ctx, s, k, base64.StdEncoding.EncodeToString(wrapped), p.ImportToken, r)
 }
 
-// importWrapped imports material that was wrapped elsewhere.
-func (f *importFlags) importWrapped(ctx context.Context, s *cli.Session, ref string, r importRequest) error {
-	wrapped, err := readWrapped(f.wrapped)
+// importWrapped imports material that another tool has wrapped, using the files of --wrapped and --import-token.
+func (f *importFlags) importWrapped(ctx context.Context, s *cli.Session, ref string, r importOptions) error {
+	wrapped, err := readWrapped(f.wrappedFile)
 	if err != nil {
 		return err
 	}
-	token, err := readToken(f.token)
+	token, err := readToken(f.tokenFile)
 	if err != nil {
 		return err
 	}
-	k, err := importable(ctx, s, ref)
+	k, err := findImportableKey(ctx, s, ref)
 	if err != nil {
 		return err
 	}
 	if f.dryRun && !s.Explain {
-		return wouldDo(s, "import material into", "key "+k.ID, "")
+		return printDryRun(s, "import material into", "key "+k.ID, "")
 	}
-	return importInto(ctx, s, k, base64.StdEncoding.EncodeToString(wrapped), token, r)
+	return sendImport(ctx, s, k, base64.StdEncoding.EncodeToString(wrapped), token, r)
 }
 
-// importable describes a key and refuses one that takes no material.
-func importable(ctx context.Context, s *cli.Session, text string) (cli.Key, error) {
-	_, k, err := s.Find(ctx, text)
+// findImportableKey describes a key and fails unless its origin is EXTERNAL and it is not pending deletion.
+func findImportableKey(ctx context.Context, s *cli.Session, keyArg string) (cli.Key, error) {
+	_, k, err := s.Find(ctx, keyArg)
 	if err != nil || s.Explain {
 		return k, err
 	}
 	if k.Origin != cli.OriginExternal {
-		return k, cli.Fail(cli.ExitFailed, fmt.Errorf("key %s makes its own material; material is imported into keys made by meridian key create --origin external", k.ID))
+		return k, cli.Fail(cli.ExitFailed, fmt.Errorf(
+			"key %s makes its own material; material is imported into keys made by meridian key create --origin external",
+			k.ID,
+		))
 	}
 	return k, cli.RefuseStates(k, "import", "PendingDeletion")
 }
 
-// importInto sends material that is wrapped, Base64.
-func importInto(ctx context.Context, s *cli.Session, k cli.Key, wrapped, token string, r importRequest) error {
+// sendImport calls ImportKeyMaterial with wrapped material in Base64, and prints the result.
+func sendImport(ctx context.Context, s *cli.Session, k cli.Key, wrapped, token string, r importOptions) error {
 	params := map[string]string{"KeyId": k.ID, "EncryptedKeyMaterial": wrapped, "ImportToken": token}
-	result := change{Done: "imported", Key: k.ID}
+	result := changeResult{Done: "imported", Key: k.ID}
 	text := fmt.Sprintf("key %s has its material", k.ID)
 	if !r.expires.IsZero() {
 		params["KeyMaterialExpireUnix"] = strconv.FormatInt(r.expires.Unix(), 10)
 		result.Expires = r.expires.UTC().Format("2006-01-02T15:04:05Z")
 		text += ", until " + result.Expires
 	}
-	return carryOut(ctx, s, protocol.ActionImportKeyMaterial, params, result, text)
+	return applyChange(ctx, s, protocol.ActionImportKeyMaterial, params, result, text)
 }
 
 func newKeyDeleteMaterialCommand(v *cli.Verb) *cobra.Command {
@@ -226,22 +239,31 @@ region's keyring and so the root key, in old log entries, snapshots, free pages
 of the state file and backups until these are written over.`,
 	}
 	v.OfKey(c, func(ctx context.Context, s *cli.Session, key string) error {
-		return takeKeyAway(ctx, s, &f, key, takeAway{
-			verb: "delete the material of", action: protocol.ActionDeleteKeyMaterial, done: "without material", state: "PendingImport", typed: "destroy its material",
-			lines: []string{"  destroyed", "for every call, on every node, when this command returns",
+		return confirmAndApply(ctx, s, &f, key, destructiveChange{
+			operation: "delete the material of",
+			action:    protocol.ActionDeleteKeyMaterial,
+			outcome:   "without material",
+			newState:  "PendingImport",
+			prompt:    "destroy its material",
+			previewLines: []string{
+				"  destroyed", "for every call, on every node, when this command returns",
 				"  on disk", "wrapped still, in logs, snapshots, free pages and copies of the data, until written over",
-				"  again", "meridian key import, with the same material; without it, all that is encrypted under the key is lost"},
-			check: imported,
+				"  again",
+				"meridian key import, with the same material; without it, all that is encrypted under the key is lost",
+			},
+			check: checkExternalOrigin,
 		})
 	})
 	f.AddTo(c)
 	return c
 }
 
-// imported refuses a key whose material was not imported.
-func imported(k cli.Key) error {
+// checkExternalOrigin rejects a key whose material was generated by the region and not imported.
+func checkExternalOrigin(k cli.Key) error {
 	if k.Origin != cli.OriginExternal {
-		return cli.Fail(cli.ExitFailed, fmt.Errorf("key %s made its own material, which goes with the key: meridian key delete %s", k.ID, k.ID))
+		return cli.Fail(cli.ExitFailed, fmt.Errorf(
+			"key %s made its own material, which goes with the key: meridian key delete %s", k.ID, k.ID,
+		))
 	}
 	return nil
 }

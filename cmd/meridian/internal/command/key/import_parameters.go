@@ -29,14 +29,14 @@ const (
 	tokenFile     = "import-token"
 )
 
-// wrappedBytes is the length of material under a public key of RSA_2048.
+// wrappedBytes is the length of key material that is wrapped under an RSA_2048 public key.
 const wrappedBytes = 256
 
-// importParameters is what GetParametersForImport answers.
+// importParameters holds the response of GetParametersForImport and the wrapping algorithm that was requested.
 type importParameters struct {
 	scheme                                  crypto.EncryptionScheme
 	ImportToken, PublicKey, TokenExpireTime string
-	answer                                  client.Response
+	response                                client.Response
 }
 
 // importParametersView is the result of `meridian key import --parameters-only`.
@@ -49,18 +49,23 @@ type importParametersView struct {
 	cli.Answered
 }
 
-// askImportParameters asks for a public key to wrap material under, and its token.
-func askImportParameters(ctx context.Context, s *cli.Session, id string, scheme crypto.EncryptionScheme) (*importParameters, error) {
+// fetchImportParameters requests a public key for wrapping key material, and the import token that goes with it.
+func fetchImportParameters(
+	ctx context.Context,
+	s *cli.Session,
+	id string,
+	scheme crypto.EncryptionScheme,
+) (*importParameters, error) {
 	p := &importParameters{scheme: scheme}
 	var err error
-	p.answer, err = s.Send(ctx, protocol.ActionGetParametersForImport, map[string]string{
+	p.response, err = s.Send(ctx, protocol.ActionGetParametersForImport, map[string]string{
 		"KeyId": id, "WrappingAlgorithm": string(scheme), "WrappingKeySpec": "RSA_2048",
 	}, p)
 	return p, err
 }
 
-// der is the SubjectPublicKeyInfo.
-func (p *importParameters) der() ([]byte, error) {
+// publicKeyDER returns the wrapping key as a DER SubjectPublicKeyInfo.
+func (p *importParameters) publicKeyDER() ([]byte, error) {
 	der, err := base64.StdEncoding.DecodeString(p.PublicKey)
 	if err != nil {
 		return nil, errors.New("the answer's public key is no Base64")
@@ -68,10 +73,10 @@ func (p *importParameters) der() ([]byte, error) {
 	return der, nil
 }
 
-// wrap encrypts material under the public key, as the API page
-// ImportKeyMaterial has it: OAEP with one hash for label and mask, and no label.
+// wrap encrypts material under the wrapping key as ImportKeyMaterial specifies. OAEP uses the same hash for the label
+// and the mask, and an empty label.
 func (p *importParameters) wrap(material crypto.Secret) ([]byte, error) {
-	der, err := p.der()
+	der, err := p.publicKeyDER()
 	if err != nil {
 		return nil, err
 	}
@@ -87,56 +92,72 @@ func (p *importParameters) wrap(material crypto.Secret) ([]byte, error) {
 	case crypto.RSAESOAEPSHA1:
 		return rsa.EncryptOAEP(sha1.New(), rand.Reader, public, material, nil)
 	case crypto.RSAESPKCS1v15:
-		//lint:ignore SA1019 the API has it for key material, and older HSMs know no other
+		//lint:ignore SA1019 the API accepts this padding for key material, and older HSMs support no other
 		return rsa.EncryptPKCS1v15(rand.Reader, public, material)
 	}
 	return rsa.EncryptOAEP(sha256.New(), rand.Reader, public, material, nil)
 }
 
-// writeParameters writes a public key and its token into a folder.
-func (f *importFlags) writeParameters(ctx context.Context, s *cli.Session, ref string, r importRequest) error {
-	k, err := importable(ctx, s, ref)
+// writeParameters implements --parameters-only: it writes a wrapping key and its import token into a directory, and
+// prints the commands that complete the import.
+func (f *importFlags) writeParameters(ctx context.Context, s *cli.Session, ref string, r importOptions) error {
+	k, err := findImportableKey(ctx, s, ref)
 	if err != nil {
 		return err
 	}
 	if f.dryRun && !s.Explain {
-		return wouldDo(s, "get parameters to import material into", "key "+k.ID, "")
+		return printDryRun(s, "get parameters to import material into", "key "+k.ID, "")
 	}
 	if !s.Explain {
-		if err := os.MkdirAll(f.parametersOnly, 0o700); err != nil {
+		if err := os.MkdirAll(f.parametersDir, 0o700); err != nil {
 			return cli.UsageError("--parameters-only: %w", err)
 		}
 	}
-	p, err := askImportParameters(ctx, s, k.ID, r.scheme)
+	p, err := fetchImportParameters(ctx, s, k.ID, r.scheme)
 	if err != nil {
 		return err
 	}
 	if s.Explain {
 		return cli.ErrExplained
 	}
-	der, err := p.der()
+	der, err := p.publicKeyDER()
 	if err != nil {
 		return err
 	}
 	view := importParametersView{
-		KeyID: k.ID, Wrapping: string(r.scheme), PublicKey: filepath.Join(f.parametersOnly, publicKeyFile),
-		Token: filepath.Join(f.parametersOnly, tokenFile), Expires: p.TokenExpireTime, Answered: cli.AnsweredBy(p.answer),
+		KeyID:     k.ID,
+		Wrapping:  string(r.scheme),
+		PublicKey: filepath.Join(f.parametersDir, publicKeyFile),
+		Token:     filepath.Join(f.parametersDir, tokenFile),
+		Expires:   p.TokenExpireTime,
+		Answered:  cli.AnsweredBy(p.response),
 	}
 	text := pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der})
-	if err := errors.Join(writeTo(view.PublicKey, s.Out, text), writeTo(view.Token, s.Out, []byte(p.ImportToken+"\n"))); err != nil {
+	keyErr := writeOutput(view.PublicKey, s.Out, text)
+	tokenErr := writeOutput(view.Token, s.Out, []byte(p.ImportToken+"\n"))
+	if err := errors.Join(keyErr, tokenErr); err != nil {
 		return err
 	}
 	return s.Value(view, func(w io.Writer) {
-		cli.Fields(w, "key", k.ID, "public key", view.PublicKey, "import token", view.Token, "expires", view.Expires, "wrapping", view.Wrapping)
+		cli.Fields(w,
+			"key", k.ID,
+			"public key", view.PublicKey,
+			"import token", view.Token,
+			"expires", view.Expires,
+			"wrapping", view.Wrapping,
+		)
 		if !s.Quiet {
-			fmt.Fprintf(w, "\nEncrypt the material under it, as by\n  openssl pkeyutl -encrypt -pubin -inkey %s -in material -out wrapped %s\nand import it by\n  meridian key import %s --wrapped wrapped --import-token %s\n",
-				cli.ShellQuote(view.PublicKey), pkeyoptOf(r.scheme), k.ID, cli.ShellQuote(view.Token))
+			fmt.Fprintf(w,
+				"\nEncrypt the material under it, as by\n  openssl pkeyutl -encrypt -pubin -inkey %s -in "+
+					"material -out wrapped %s\nand import it by\n  meridian key import %s --wrapped wrapped "+
+					"--import-token %s\n",
+				cli.ShellQuote(view.PublicKey), opensslOptions(r.scheme), k.ID, cli.ShellQuote(view.Token))
 		}
 	})
 }
 
-// pkeyoptOf is how openssl pkeyutl is told of a wrapping algorithm.
-func pkeyoptOf(scheme crypto.EncryptionScheme) string {
+// opensslOptions returns the options of `openssl pkeyutl` that select a wrapping algorithm.
+func opensslOptions(scheme crypto.EncryptionScheme) string {
 	switch scheme {
 	case crypto.RSAESOAEPSHA1:
 		return "-pkeyopt rsa_padding_mode:oaep -pkeyopt rsa_oaep_md:sha1 -pkeyopt rsa_mgf1_md:sha1"
@@ -146,29 +167,32 @@ func pkeyoptOf(scheme crypto.EncryptionScheme) string {
 	return "-pkeyopt rsa_padding_mode:oaep -pkeyopt rsa_oaep_md:sha256 -pkeyopt rsa_mgf1_md:sha256"
 }
 
-// readWrapped reads wrapped material, in any form of a ciphertext.
+// readWrapped reads wrapped key material from a file, as raw bytes or in any text form that decodeBlob accepts.
 func readWrapped(path string) ([]byte, error) {
-	data, err := readSmall("--wrapped", path)
+	data, err := readSmallFile("--wrapped", path)
 	if err != nil {
 		return nil, err
 	}
 	if len(data) == wrappedBytes {
 		return data, nil
 	}
-	decoded, err := blobOf(data)
+	decoded, err := decodeBlob(data)
 	if err != nil || len(decoded) != wrappedBytes {
-		return nil, cli.UsageError("--wrapped: want the %d bytes that encryption under the public key gives, or their Base64; %s has %d bytes", wrappedBytes, path, len(data))
+		return nil, cli.UsageError(
+			"--wrapped: want the %d bytes that encryption under the public key gives, or their Base64; %s has %d bytes",
+			wrappedBytes, path, len(data),
+		)
 	}
 	return decoded, nil
 }
 
-// readToken reads the token of an import.
+// readToken reads a Base64 import token from a file, ignoring white space.
 func readToken(path string) (string, error) {
-	data, err := readSmall("--import-token", path)
+	data, err := readSmallFile("--import-token", path)
 	if err != nil {
 		return "", err
 	}
-	token := strings.Join(strings.Fields(string(textOrBinary(data))), "")
+	token := strings.Join(strings.Fields(string(normalizeIfText(data))), "")
 	if raw, err := base64.StdEncoding.DecodeString(token); err != nil || len(raw) == 0 {
 		return "", cli.UsageError("--import-token: %s is no Base64; want the file that --parameters-only wrote", path)
 	}
@@ -178,8 +202,8 @@ func readToken(path string) (string, error) {
 // maxSmallFile bounds files whose content is known to be short.
 const maxSmallFile = 64 << 10
 
-// readSmall reads a file that a flag names.
-func readSmall(flag, path string) ([]byte, error) {
+// readSmallFile reads a file of at most maxSmallFile bytes. A failure is a usage error that names flag.
+func readSmallFile(flag, path string) ([]byte, error) {
 	data, err := bounded.ReadFile(path, maxSmallFile)
 	if err != nil {
 		return nil, cli.UsageError("%s: %w", flag, err)

@@ -13,8 +13,9 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// NewCommand is the verb with all that is done to a key, and more below it.
-func NewCommand(more ...func(*cli.Verb) *cobra.Command) *cobra.Command {
+// NewCommand returns `meridian key` with its subcommands. extra holds the constructors of further subcommands, which
+// other packages implement.
+func NewCommand(extra ...func(*cli.Verb) *cobra.Command) *cobra.Command {
 	v := &cli.Verb{}
 	c := &cobra.Command{
 		Use:   "key",
@@ -24,14 +25,27 @@ beginning of an id is enough.`,
 	}
 	v.AddTo(c)
 	c.AddCommand(
-		newKeyCreateCommand(v), newKeyListCommand(v), newKeyDescribeCommand(v), newKeyVersionsCommand(v), newKeyRotateCommand(v),
-		newKeySimpleCommand(v, "enable", "Make a disabled key usable again", protocol.ActionEnableKey, "enabled", "Enabled", "PendingDeletion", "PendingImport"),
-		newKeyUndeleteCommand(v), newKeyDeletedCommand(v),
-		newKeyDisableCommand(v), newKeyDeleteCommand(v), newKeyProtectCommand(v),
-		newKeyUpdateCommand(v), newKeyTagCommand(v), newKeyPolicyCommand(v), newKeyExportPublicCommand(v), newKeyImportCommand(v), newKeyDeleteMaterialCommand(v),
+		newKeyCreateCommand(v),
+		newKeyListCommand(v),
+		newKeyDescribeCommand(v),
+		newKeyVersionsCommand(v),
+		newKeyRotateCommand(v),
+		newKeyStateCommand(v, "enable", "Make a disabled key usable again", protocol.ActionEnableKey,
+			"enabled", "Enabled", "PendingDeletion", "PendingImport"),
+		newKeyUndeleteCommand(v),
+		newKeyDeletedCommand(v),
+		newKeyDisableCommand(v),
+		newKeyDeleteCommand(v),
+		newKeyProtectCommand(v),
+		newKeyUpdateCommand(v),
+		newKeyTagCommand(v),
+		newKeyPolicyCommand(v),
+		newKeyExportPublicCommand(v),
+		newKeyImportCommand(v),
+		newKeyDeleteMaterialCommand(v),
 	)
-	for _, verb := range more {
-		c.AddCommand(verb(v))
+	for _, newSubcommand := range extra {
+		c.AddCommand(newSubcommand(v))
 	}
 	return c
 }
@@ -46,24 +60,26 @@ func newKeyListCommand(v *cli.Verb) *cobra.Command {
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
 		return listKeys(ctx, s, states)
 	})
-	c.Flags().StringSliceVar(&states, "state", nil, "only keys in this `STATE`: Enabled, Disabled, PendingDeletion, PendingImport")
+	c.Flags().StringSliceVar(&states, "state", nil,
+		"only keys in this `STATE`: Enabled, Disabled, PendingDeletion, PendingImport")
 	return c
 }
 
-// listKeys shows all keys with state and aliases.
+// listKeys prints the keys with their aliases. If states is not empty, it prints only keys in one of those states. A
+// missing permission to list aliases or to describe a key causes a warning, not an error.
 func listKeys(ctx context.Context, s *cli.Session, states []string) error {
 	for _, state := range states {
 		if !slices.Contains([]string{"Enabled", "Disabled", "PendingDeletion", "PendingImport"}, state) {
 			return cli.UsageError("--state %q: want Enabled, Disabled, PendingDeletion or PendingImport", state)
 		}
 	}
-	keys, err := allKeys(ctx, s)
+	keys, err := describeAllKeys(ctx, s)
 	if err != nil {
 		return err
 	}
-	names := map[string][]string{}
+	aliases := map[string][]string{}
 	err = s.EachAlias(ctx, func(a cli.Alias) bool {
-		names[a.KeyID] = append(names[a.KeyID], a.Name)
+		aliases[a.KeyID] = append(aliases[a.KeyID], a.Name)
 		return true
 	})
 	if cli.Forbidden(err) {
@@ -75,7 +91,7 @@ func listKeys(ctx context.Context, s *cli.Session, states []string) error {
 		return cli.ErrExplained
 	}
 	for i, k := range keys {
-		keys[i].Aliases = append(k.Aliases, names[k.ID]...)
+		keys[i].Aliases = append(k.Aliases, aliases[k.ID]...)
 	}
 	if slices.ContainsFunc(keys, func(k cli.Key) bool { return k.ID != "" && k.State == "" }) {
 		s.Warn("The state of some keys is not known: you lack kms:DescribeKey on them.")
@@ -83,8 +99,16 @@ func listKeys(ctx context.Context, s *cli.Session, states []string) error {
 	keys = slices.DeleteFunc(keys, func(k cli.Key) bool {
 		return k.ID == "" || len(states) > 0 && !slices.Contains(states, k.State)
 	})
-	return cli.Rows(s.Printer, keyList{keys, len(keys)}, keys, []string{"KEY", "STATE", "SPEC", "CREATED", "ALIASES", "DESCRIPTION"}, func(k cli.Key) []string {
-		return []string{k.ID, cmp.Or(k.State, "?"), cmp.Or(k.Spec, "?"), cmp.Or(cli.Day(k.Created), "?"), joinShort(k.Aliases, 3), cli.Printable(cut(k.Description, 40))}
+	header := []string{"KEY", "STATE", "SPEC", "CREATED", "ALIASES", "DESCRIPTION"}
+	return cli.Rows(s.Printer, keyList{keys, len(keys)}, keys, header, func(k cli.Key) []string {
+		return []string{
+			k.ID,
+			cmp.Or(k.State, "?"),
+			cmp.Or(k.Spec, "?"),
+			cmp.Or(cli.Day(k.Created), "?"),
+			joinShort(k.Aliases, 3),
+			cli.Printable(truncate(k.Description, 40)),
+		}
 	})
 }
 
@@ -105,13 +129,13 @@ func newKeyDescribeCommand(v *cli.Verb) *cobra.Command {
 				return err
 			}
 		}
-		return showKey(s, k)
+		return printKey(s, k)
 	})
 	return c
 }
 
-// cut shortens text to n characters.
-func cut(s string, n int) string {
+// truncate shortens s to at most n characters, of which the last is then an ellipsis.
+func truncate(s string, n int) string {
 	runes := []rune(s)
 	if len(runes) <= n {
 		return s
@@ -119,7 +143,7 @@ func cut(s string, n int) string {
 	return string(runes[:n-1]) + "…"
 }
 
-// joinShort joins the first n names and counts the rest.
+// joinShort joins the first n names with commas and appends the number of remaining names, as in "a, b +3".
 func joinShort(names []string, n int) string {
 	text := strings.Join(names[:min(n, len(names))], ", ")
 	if len(names) > n {

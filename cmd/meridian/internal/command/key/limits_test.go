@@ -16,7 +16,7 @@ import (
 	"meridian/crypto"
 )
 
-// apiParam is a parameter as the action table of the server has it.
+// apiParam returns a parameter's specification from the server's action table.
 func apiParam(t *testing.T, action, name string) actions.ParamSpec {
 	t.Helper()
 	for _, a := range actions.KMS() {
@@ -37,19 +37,19 @@ func TestWordsOfTheAPI(t *testing.T) {
 		own           []string
 	}{
 		{"CreateKey", "KeySpec", keySpecNames()},
-		{"CreateKey", "KeyUsage", apiWords(usageWords)},
-		{"CreateKey", "Origin", apiWords(originWords)},
-		{"AsymmetricSign", "Algorithm", signing.allSchemes()},
-		{"AsymmetricEncrypt", "Algorithm", encrypting.allSchemes()},
+		{"CreateKey", "KeyUsage", apiValues(usageChoices)},
+		{"CreateKey", "Origin", apiValues(originChoices)},
+		{"AsymmetricSign", "Algorithm", signUsage.allSchemes()},
+		{"AsymmetricEncrypt", "Algorithm", encryptUsage.allSchemes()},
 		{"ExportDataKey", "WrappingKeySpec", exportSpecs},
-		{"GetParametersForImport", "WrappingAlgorithm", append(apiWords(wrappingWords), string(crypto.SM2PKE))}, // SM2PKE is refused
+		{"GetParametersForImport", "WrappingAlgorithm", append(apiValues(wrappingChoices), string(crypto.SM2PKE))}, // SM2PKE is refused
 	} {
 		want := slices.Sorted(slices.Values(apiParam(t, tc.action, tc.param).Enum))
 		if got := slices.Sorted(slices.Values(tc.own)); !slices.Equal(got, want) {
 			t.Errorf("%s of %s: here %q, there %q", tc.param, tc.action, got, want)
 		}
 	}
-	if p := apiParam(t, "UpdateRotationPolicy", "RotationInterval"); p.Min != int64(minRotation/time.Second) || p.Max != int64(maxRotation/time.Second) {
+	if p := apiParam(t, "UpdateRotationPolicy", "RotationInterval"); p.Min != int64(minRotationInterval/time.Second) || p.Max != int64(maxRotationInterval/time.Second) {
 		t.Errorf("rotation is from %d s to %d s there", p.Min, p.Max)
 	}
 	if p := apiParam(t, "SetKeyPolicy", "Policy"); p.Max != maxPolicyBytes {
@@ -57,9 +57,9 @@ func TestWordsOfTheAPI(t *testing.T) {
 	}
 }
 
-func apiWords(words []word) (all []string) {
+func apiValues(words []flagChoice) (all []string) {
 	for _, w := range words {
-		all = append(all, w.api)
+		all = append(all, w.apiValue)
 	}
 	return all
 }
@@ -70,7 +70,7 @@ func TestCheckRotation(t *testing.T) {
 		"6d": false, "731d": false, "167h": false, "17521h": false, "604799s": false, "63072001s": false,
 		"": false, "d": false, "30": false, "07d": false, "-7d": false, "7.5d": false, "7 d": false, "7w": false, "99999999999d": false, "2147483647d": false,
 	} {
-		if err := checkRotation("--every", text); (err == nil) != good || err != nil && cli.ExitOf(err) != cli.ExitUsage {
+		if err := checkRotationInterval("--every", text); (err == nil) != good || err != nil && cli.ExitOf(err) != cli.ExitUsage {
 			t.Errorf("%q: %v", text, err)
 		}
 	}
@@ -114,7 +114,7 @@ func TestGivenDigest(t *testing.T) {
 		"hex": {digest: text}, "upper hex": {digest: strings.ToUpper(text)}, "bytes": {digestFile: write(string(digest))},
 		"hex in a file": {digestFile: write(text)}, "with a line end": {digestFile: write(text + "\n")}, "of sha256sum": {digestFile: write(text + "  app.tar.gz\n")},
 	} {
-		if got, err := f.given(); err != nil || string(got) != string(digest) {
+		if got, err := f.explicitDigest(); err != nil || string(got) != string(digest) {
 			t.Errorf("%s: %x, %v", name, got, err)
 		}
 	}
@@ -123,7 +123,7 @@ func TestGivenDigest(t *testing.T) {
 		"bytes, short": {digestFile: write(string(digest[1:]))}, "bytes, long": {digestFile: write(string(digest) + "\x00")},
 		"empty": {digestFile: write("")}, "none": {digestFile: "none"}, "both": {digest: text, digestFile: write(text)}, "and a message": {in: "x", digest: text},
 	} {
-		if got, err := f.given(); cli.ExitOf(err) != cli.ExitUsage {
+		if got, err := f.explicitDigest(); cli.ExitOf(err) != cli.ExitUsage {
 			t.Errorf("%s: %x, %v", name, got, err)
 		}
 	}
@@ -156,7 +156,7 @@ func TestInputLimits(t *testing.T) {
 		if err := os.WriteFile(path, make([]byte, size), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if data, err := readSmall("--x", path); (err == nil) != good || good && len(data) != size {
+		if data, err := readSmallFile("--x", path); (err == nil) != good || good && len(data) != size {
 			t.Errorf("a file of %d bytes: %d bytes, %v", size, len(data), err)
 		}
 		signature := strings.Repeat("\x00", size)
@@ -202,15 +202,15 @@ func TestWrap(t *testing.T) {
 	}
 	material := make(crypto.Secret, 32)
 	_, _ = rand.Read(material) // never fails
-	for _, w := range wrappingWords {
-		p := importParameters{scheme: crypto.EncryptionScheme(w.api), PublicKey: base64.StdEncoding.EncodeToString(pair.Public().DER())}
+	for _, w := range wrappingChoices {
+		p := importParameters{scheme: crypto.EncryptionScheme(w.apiValue), PublicKey: base64.StdEncoding.EncodeToString(pair.Public().DER())}
 		wrapped, err := p.wrap(material)
 		if err != nil || len(wrapped) != wrappedBytes {
-			t.Errorf("%s: %d bytes, %v", w.typed, len(wrapped), err)
+			t.Errorf("%s: %d bytes, %v", w.flagValue, len(wrapped), err)
 			continue
 		}
 		if got, err := pair.DecryptImport(p.scheme, wrapped, len(material)); err != nil || !got.Equal(material) {
-			t.Errorf("%s: it does not come back: %v", w.typed, err)
+			t.Errorf("%s: it does not come back: %v", w.flagValue, err)
 		}
 	}
 	other, err := crypto.GenerateKey(crypto.AlgorithmRSA3072)

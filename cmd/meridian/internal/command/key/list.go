@@ -12,22 +12,25 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// allKeys describes the keys of the region, without their aliases.
-func allKeys(ctx context.Context, s *cli.Session) ([]cli.Key, error) {
+// describeAllKeys describes every key of the region, without aliases. It uses Meridian's bulk action DescribeKeys and
+// falls back to one call per key if the server rejects that action.
+func describeAllKeys(ctx context.Context, s *cli.Session) ([]cli.Key, error) {
 	keys, err := s.DescribeKeys(ctx)
-	// Older nodes and other services have codes of their own for an action or a version that they do not know.
-	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Status/100 == 4 && refused.Status != http.StatusTooManyRequests {
-		return describeEach(ctx, s)
+	// Older nodes and other services use various error codes for an unknown action or API version, so every 4xx status
+	// except throttling triggers the fallback.
+	apiErr, ok := errors.AsType[*client.Error](err)
+	if ok && apiErr.Status/100 == 4 && apiErr.Status != http.StatusTooManyRequests {
+		return describeKeysOneByOne(ctx, s)
 	}
 	return keys, err
 }
 
-// describeWorkers bounds the calls that describeEach makes at once.
-const describeWorkers = 8
+// maxConcurrentDescribes bounds the concurrent calls of describeKeysOneByOne.
+const maxConcurrentDescribes = 8
 
-// describeEach is allKeys by the KMS API alone, whose list has only ids. A key
-// that went away meanwhile is left empty, one that may not be described has its id.
-func describeEach(ctx context.Context, s *cli.Session) ([]cli.Key, error) {
+// describeKeysOneByOne lists the key ids and calls DescribeKey for each, using only the standard KMS API. A key that
+// was deleted in between yields a zero entry. A key that the caller may not describe has only its id and ARN.
+func describeKeysOneByOne(ctx context.Context, s *cli.Session) ([]cli.Key, error) {
 	keys := []cli.Key{}
 	err := s.EachKey(ctx, func(id, arn string) bool {
 		keys = append(keys, cli.Key{ID: id, ARN: arn, Aliases: []string{}})
@@ -36,11 +39,11 @@ func describeEach(ctx context.Context, s *cli.Session) ([]cli.Key, error) {
 	if err != nil {
 		return nil, err
 	}
-	workers, working := errgroup.WithContext(ctx)
-	workers.SetLimit(describeWorkers)
+	group, groupCtx := errgroup.WithContext(ctx)
+	group.SetLimit(maxConcurrentDescribes)
 	for i := range keys {
-		workers.Go(func() error {
-			k, err := s.Describe(working, keys[i].ID)
+		group.Go(func() error {
+			k, err := s.Describe(groupCtx, keys[i].ID)
 			switch {
 			case err == nil:
 				keys[i] = k
@@ -52,7 +55,7 @@ func describeEach(ctx context.Context, s *cli.Session) ([]cli.Key, error) {
 			return nil
 		})
 	}
-	err = workers.Wait()
+	err = group.Wait()
 	return keys, cmp.Or(context.Cause(ctx), err)
 }
 

@@ -21,26 +21,31 @@ import (
 // materialFormats are the forms in which key material is read.
 var materialFormats = []string{"raw", "hex", "base64"}
 
-// materialFlags say where key material comes from.
+// materialFlags select the file and the encoding of plaintext key material.
 type materialFlags struct{ in, format string }
 
 func (f *materialFlags) addTo(c *cobra.Command) {
-	c.Flags().StringVar(&f.in, "in", "", "read the material from this `FILE` (default, and -: stdin; a terminal is asked, without echo)")
+	c.Flags().StringVar(&f.in, "in", "",
+		"read the material from this `FILE` (default, and -: stdin; a terminal is asked, without echo)")
 	c.Flags().StringVar(&f.format, "format", "raw", "`FORM` it is in: raw, hex or base64")
 	cli.CompleteFlag(c, "format", materialFormats)
 }
 
-// maxMaterialText bounds what is read; no form of any material is so long.
+// maxMaterialText bounds the input. It is larger than any key material in any encoding.
 const maxMaterialText = 1024
 
-// read reads material for a key of a spec. It goes through buffers that are wiped.
+// read reads and decodes key material, and checks its length against the key spec. It rejects raw material that
+// consists of hex digits, which almost certainly lacks --format hex. Intermediate buffers are wiped; the caller wipes
+// the result.
 func (f *materialFlags) read(s *cli.Session, spec string) (crypto.Secret, error) {
 	want := cli.AlgorithmOf(spec).MaterialBytes()
 	switch {
 	case !slices.Contains(materialFormats, f.format):
 		return nil, cli.UsageError("--format %q: want %s", f.format, typo.OrList(materialFormats))
 	case want == 0:
-		return nil, cli.Fail(cli.ExitFailed, fmt.Errorf("keys of spec %s take no material that this program knows of", spec))
+		return nil, cli.Fail(cli.ExitFailed, fmt.Errorf(
+			"keys of spec %s take no material that this program knows of", spec,
+		))
 	}
 	text, err := f.readText(s)
 	if err != nil {
@@ -51,37 +56,43 @@ func (f *materialFlags) read(s *cli.Session, spec string) (crypto.Secret, error)
 	if err != nil {
 		return nil, err
 	}
-	switch digits := isDigits(text); {
+	switch digits := isHexDigits(text); {
 	case len(material) == want && f.format == "raw" && digits:
 		material.Wipe()
-		return nil, cli.UsageError("the material is %d hexadecimal digits, which stand for %d bytes: --format hex reads them", want, want/2)
+		return nil, cli.UsageError(
+			"the material is %d hexadecimal digits, which stand for %d bytes: --format hex reads them", want, want/2,
+		)
 	case len(material) == want:
 		return material, nil
 	}
 	defer material.Wipe()
-	return nil, cli.UsageError("the material is %d bytes; a key of spec %s takes %d%s", len(material), spec, want, f.lengthHint(text, want))
+	return nil, cli.UsageError(
+		"the material is %d bytes; a key of spec %s takes %d%s", len(material), spec, want, f.lengthHint(text, want),
+	)
 }
 
-// isDigits says that a text is hexadecimal digits alone, as 16 random bytes are once in 10^19.
-func isDigits(text []byte) bool {
+// isHexDigits reports whether text has only hexadecimal digits. For 16 random bytes the chance is about 1 in 10^17.
+func isHexDigits(text []byte) bool {
 	return !bytes.ContainsFunc(text, func(r rune) bool { return !strings.ContainsRune("0123456789abcdefABCDEF", r) })
 }
 
-// readText reads the material as it is given.
+// readText reads the material without decoding it. On a terminal it prompts and turns echo off.
 func (f *materialFlags) readText(s *cli.Session) (crypto.Secret, error) {
 	switch typed := cli.IsTerminal(s.In) && (f.in == "" || f.in == "-"); {
 	case typed && f.format == "raw":
-		return nil, cli.UsageError("key material is no text for a terminal; give --in FILE or a pipe, or --format hex or base64")
+		return nil, cli.UsageError(
+			"key material is no text for a terminal; give --in FILE or a pipe, or --format hex or base64",
+		)
 	case typed:
 		fmt.Fprintf(s.Err, "Key material (%s): ", f.format)
-		text, err := term.ReadPassword(int(s.In.(*os.File).Fd())) // it is one: a terminal
+		text, err := term.ReadPassword(int(s.In.(*os.File).Fd())) // a terminal is always an *os.File
 		fmt.Fprintln(s.Err)
 		return text, err
 	}
-	return readIn(s, f.in, "the material", maxMaterialText)
+	return readInput(s, f.in, "the material", maxMaterialText)
 }
 
-// decode turns text into bytes of its own.
+// decode decodes text according to --format. The result is always a new buffer, which the caller wipes.
 func (f *materialFlags) decode(text crypto.Secret) (crypto.Secret, error) {
 	if f.format == "raw" {
 		return append(crypto.Secret(nil), text...), nil
@@ -96,7 +107,7 @@ func (f *materialFlags) decode(text crypto.Secret) (crypto.Secret, error) {
 		material := make(crypto.Secret, hex.DecodedLen(len(bare)))
 		if _, err := hex.Decode(material, bare); err != nil {
 			material.Wipe()
-			return nil, cli.UsageError("the material is no hex") // the error of the decoder repeats of it
+			return nil, cli.UsageError("the material is no hex") // the decoder's error would quote the material
 		}
 		return material, nil
 	}
@@ -109,9 +120,10 @@ func (f *materialFlags) decode(text crypto.Secret) (crypto.Secret, error) {
 	return material[:n], nil
 }
 
-// twiceEncodedHint recognizes material that decodes to more Base64 or hex, as in a Kubernetes Secret.
+// twiceEncodedHint returns a hint if the decoded material is itself Base64 or hex of want bytes, as happens with a
+// Kubernetes Secret. Otherwise it returns "".
 func (f *materialFlags) twiceEncodedHint(text crypto.Secret, want int) string {
-	once, _ := f.decode(text) // the caller has decoded it before
+	once, _ := f.decode(text) // the caller has already decoded text without error
 	defer once.Wipe()
 	for _, format := range []string{"hex", "base64"} {
 		inner := materialFlags{format: format}
@@ -124,7 +136,7 @@ func (f *materialFlags) twiceEncodedHint(text crypto.Secret, want int) string {
 	return ""
 }
 
-// lengthHint guesses why material has the wrong length.
+// lengthHint guesses why the material does not have want bytes, and returns a suffix for the error message or "".
 func (f *materialFlags) lengthHint(text crypto.Secret, want int) string {
 	if f.format != "raw" {
 		return f.twiceEncodedHint(text, want)
@@ -139,7 +151,8 @@ func (f *materialFlags) lengthHint(text crypto.Secret, want int) string {
 			}
 		}
 	}
-	if bare := bytes.TrimSpace(text); (len(bare) == 32 || len(bare) == 64) && isDigits(bare) { // of a key of the other size
+	// The text may be the hex form of a key of the other size.
+	if bare := bytes.TrimSpace(text); (len(bare) == 32 || len(bare) == 64) && isHexDigits(bare) {
 		return fmt.Sprintf("; it is hexadecimal digits, of which --format hex reads %d", 2*want)
 	}
 	if len(text) == want+1 && text[want] == '\n' {

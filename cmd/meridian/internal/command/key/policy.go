@@ -14,13 +14,13 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// maxPolicyBytes is the longest policy of a key (API page SetKeyPolicy).
+// maxPolicyBytes is the API's limit on the length of a key policy (see SetKeyPolicy in the API reference).
 const maxPolicyBytes = 32768
 
 // policyView is the result of `meridian key policy get`.
 type policyView struct {
 	KeyID  string `json:"key_id"`
-	Policy string `json:"policy"` // JSON, as it was put
+	Policy string `json:"policy"` // JSON, exactly as it was stored
 	cli.Answered
 }
 
@@ -43,14 +43,14 @@ func newKeyPolicyGetCommand(v *cli.Verb) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		document, answered, err := s.KeyPolicy(ctx, id)
+		document, origin, err := s.KeyPolicy(ctx, id)
 		if err != nil {
 			return err
 		}
-		err = file.writeResult(s, policyView{id, document.Text, answered}, func(w io.Writer) {
+		err = file.writeResult(s, policyView{id, document.Text, origin}, func(w io.Writer) {
 			var pretty bytes.Buffer
 			if err := json.Indent(&pretty, []byte(document.Text), "", "  "); err != nil {
-				pretty.WriteString(document.Text) // another service's
+				pretty.WriteString(document.Text) // another service may return text that is not JSON
 			}
 			for line := range strings.Lines(pretty.String()) {
 				line = strings.TrimSuffix(line, "\n")
@@ -66,7 +66,7 @@ func newKeyPolicyGetCommand(v *cli.Verb) *cobra.Command {
 		return lint.Check(ctx, s, document)
 	})
 	lint.AddTo(c)
-	file.addOutTo(c)
+	file.addOutFlag(c)
 	return c
 }
 
@@ -91,13 +91,21 @@ On a terminal it first shows who uses the key and who gains and loses what, and 
 		}
 		return putKeyPolicy(ctx, s, &f, &lint, key, policy)
 	})
-	file.addInTo(c)
+	file.addInFlag(c)
 	f.AddTo(c)
 	lint.AddTo(c)
 	return c
 }
 
-func putKeyPolicy(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, lint *cli.LintFlags, ref, policy string) error {
+// putKeyPolicy lints a policy and stores it as the policy of a key. If a preview is wanted, it first shows the effects
+// and asks for confirmation.
+func putKeyPolicy(
+	ctx context.Context,
+	s *cli.Session,
+	f *cli.ConfirmFlags,
+	lint *cli.LintFlags,
+	ref, policy string,
+) error {
 	if err := f.CheckLeniently(s); err != nil {
 		return err
 	}
@@ -106,12 +114,13 @@ func putKeyPolicy(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, lint
 		return err
 	}
 	k := cli.Key{ID: ref}
-	seen := change{}
+	preview := changeResult{}
 	if cli.IsAliasRef(ref) || f.Looks(s) {
 		described, err := s.Describe(ctx, ref)
 		if err == nil {
 			k = described
-		} else if cli.IsAliasRef(ref) || f.DryRun || !cli.Forbidden(err) { // who may set the policy need not be allowed to see the key
+		} else if cli.IsAliasRef(ref) || f.DryRun || !cli.Forbidden(err) {
+			// A denied DescribeKey is otherwise ignored: a caller may be allowed to set the policy only.
 			return err
 		}
 	}
@@ -119,40 +128,53 @@ func putKeyPolicy(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, lint
 		return err
 	}
 	if f.Looks(s) {
-		seen, err = confirmKeyPolicy(ctx, s, f, k, ref, policy)
+		preview, err = confirmKeyPolicy(ctx, s, f, k, ref, policy)
 		if err != nil {
 			return err
 		}
 	}
 	if f.DryRun && !s.Explain {
-		return seen.would(s, "replace", "the policy of key "+k.ID)
+		return preview.printDryRun(s, "replace", "the policy of key "+k.ID)
 	}
-	return carryOut(ctx, s, protocol.ActionSetKeyPolicy, f.Params(map[string]string{"KeyId": k.ID, "Policy": policy}),
-		change{Done: "policy replaced", Key: k.ID, Reason: f.Reason}, fmt.Sprintf("key %s has the policy", k.ID))
+	params := f.Params(map[string]string{"KeyId": k.ID, "Policy": policy})
+	result := changeResult{Done: "policy replaced", Key: k.ID, Reason: f.Reason}
+	return applyChange(ctx, s, protocol.ActionSetKeyPolicy, params, result, fmt.Sprintf("key %s has the policy", k.ID))
 }
 
-func confirmKeyPolicy(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags, k cli.Key, ref, policy string) (seen change, err error) {
+// confirmKeyPolicy shows who uses the key and which permissions the new policy adds and removes, and asks for
+// confirmation. It returns those findings for the result of a dry run.
+func confirmKeyPolicy(
+	ctx context.Context,
+	s *cli.Session,
+	f *cli.ConfirmFlags,
+	k cli.Key,
+	ref, policy string,
+) (preview changeResult, err error) {
 	if err := cli.RefuseStates(k, "put policy", "PendingDeletion"); err != nil {
-		return seen, err
+		return preview, err
 	}
 	if err := f.LookAt(ctx, s, &k); err != nil {
-		return seen, err
+		return preview, err
 	}
-	seen.Use = k.Use
-	seen.Rights, err = f.RightsAfter(ctx, s, map[string]string{"Change": "KeyPolicy", "KeyId": k.ID, "Policy": policy})
+	preview.Use = k.Use
+	preview.Rights, err = f.RightsAfter(ctx, s, map[string]string{
+		"Change": "KeyPolicy",
+		"KeyId":  k.ID,
+		"Policy": policy,
+	})
 	if err != nil {
-		return seen, err
+		return preview, err
 	}
-	return seen, f.Ask(s, ref, "replace its policy", func(w io.Writer) {
+	return preview, f.Ask(s, ref, "replace its policy", func(w io.Writer) {
 		k.Preview(w, ref)
 		fmt.Fprintln(w)
-		seen.Rights.Preview(w)
+		preview.Rights.Preview(w)
 	})
 }
 
-// readPolicy reads the text of a policy.
+// readPolicy reads a key policy from --in or stdin and checks that it is valid JSON.
 func (f *dataFlags) readPolicy(s *cli.Session) (string, error) {
-	text, err := readTextIn(s, f.in, "the policy", maxPolicyBytes)
+	text, err := readTextInput(s, f.in, "the policy", maxPolicyBytes)
 	switch {
 	case err != nil:
 		return "", err

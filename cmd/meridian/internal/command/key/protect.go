@@ -31,22 +31,24 @@ material.`,
 		if err != nil {
 			return err
 		}
-		done := "protected"
+		outcome := "protected"
 		if off {
-			done = "no longer protected"
+			outcome = "no longer protected"
 		}
 		if dryRun && !s.Explain {
-			k, err := possible(ctx, s, id, "protect", "PendingDeletion")
+			k, err := describeAndCheckState(ctx, s, id, "protect", "PendingDeletion")
 			if err != nil {
 				return err
 			}
-			return wouldBe(s, done, k.ID)
+			return printDryRunOutcome(s, outcome, k.ID)
 		}
 		params := map[string]string{"KeyId": id, "EnableDeletionProtection": strconv.FormatBool(!off)}
 		if description != "" {
 			params["DeletionProtectionDescription"] = description
 		}
-		return carryOut(ctx, s, protocol.ActionSetDeletionProtection, params, change{Done: done, Key: id}, fmt.Sprintf("key %s is %s", id, done))
+		result := changeResult{Done: outcome, Key: id}
+		message := fmt.Sprintf("key %s is %s", id, outcome)
+		return applyChange(ctx, s, protocol.ActionSetDeletionProtection, params, result, message)
 	})
 	c.Flags().BoolVar(&off, "off", false, "take the protection away")
 	c.Flags().StringVar(&description, "description", "", "`TEXT` that says why it is protected")

@@ -19,7 +19,7 @@ type publicKeyView struct {
 	KeyID     string `json:"key_id"`
 	Version   string `json:"key_version_id"`
 	PublicKey string `json:"public_key"` // PEM
-	SHA256    string `json:"sha256"`     // of its DER, as peers pin it
+	SHA256    string `json:"sha256"`     // of the DER form; peers pin this value
 	cli.Answered
 }
 
@@ -39,11 +39,11 @@ openssl and whoever encrypts or verifies without the service.`,
 		if err != nil {
 			return err
 		}
-		id, err := chosenVersion(ctx, s, ref, version)
+		id, err := resolveVersion(ctx, s, ref, version)
 		if err != nil {
 			return err
 		}
-		p, err := publicKey(ctx, s, ref, id)
+		p, err := fetchPublicKey(ctx, s, ref, id)
 		if err != nil {
 			return err
 		}
@@ -52,12 +52,12 @@ openssl and whoever encrypts or verifies without the service.`,
 		}
 		return file.writeResult(s, p, func(w io.Writer) { fmt.Fprint(w, p.PublicKey) })
 	})
-	file.addOutTo(c)
+	file.addOutFlag(c)
 	addVersionFlag(c, v, &version, "the newest")
 	return c
 }
 
-// NewPublicKeyCommand is key export-public under another name.
+// NewPublicKeyCommand returns `meridian public-key`, a top-level name for `meridian key export-public`.
 func NewPublicKeyCommand() *cobra.Command {
 	v := &cli.Verb{}
 	c := newKeyExportPublicCommand(v)
@@ -67,11 +67,17 @@ func NewPublicKeyCommand() *cobra.Command {
 	return c
 }
 
-// publicKey asks for the public half of a key version.
-func publicKey(ctx context.Context, s *cli.Session, key, version string) (publicKeyView, error) {
-	var answer struct{ KeyId, KeyVersionId, PublicKey string }
-	resp, err := s.Send(ctx, protocol.ActionGetPublicKey, map[string]string{"KeyId": key, "KeyVersionId": version}, &answer)
-	p := publicKeyView{KeyID: answer.KeyId, Version: answer.KeyVersionId, PublicKey: answer.PublicKey, Answered: cli.AnsweredBy(resp)}
+// fetchPublicKey returns the public key of a key version, with its SHA-256 fingerprint.
+func fetchPublicKey(ctx context.Context, s *cli.Session, key, version string) (publicKeyView, error) {
+	var body struct{ KeyId, KeyVersionId, PublicKey string }
+	params := map[string]string{"KeyId": key, "KeyVersionId": version}
+	resp, err := s.Send(ctx, protocol.ActionGetPublicKey, params, &body)
+	p := publicKeyView{
+		KeyID:     body.KeyId,
+		Version:   body.KeyVersionId,
+		PublicKey: body.PublicKey,
+		Answered:  cli.AnsweredBy(resp),
+	}
 	if err != nil || s.Explain {
 		return p, err
 	}
@@ -81,7 +87,7 @@ func publicKey(ctx context.Context, s *cli.Session, key, version string) (public
 	return p, err
 }
 
-// der is the SubjectPublicKeyInfo.
+// der returns the public key as a DER SubjectPublicKeyInfo.
 func (p publicKeyView) der() ([]byte, error) {
 	block, _ := pem.Decode([]byte(p.PublicKey))
 	if block == nil {

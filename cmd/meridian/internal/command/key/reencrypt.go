@@ -20,12 +20,12 @@ type reencryptFlags struct {
 	contexts    []string
 	toContexts  []string
 	dropContext bool
-	pair        pairFlags // the source, where that is an asymmetric key
+	source      asymmetricFlags // set if the ciphertext is from an asymmetric key
 	toRegion    string
 	raw, dryRun bool
 }
 
-// NewReencryptCommand is `meridian reencrypt`.
+// NewReencryptCommand returns `meridian reencrypt`.
 func NewReencryptCommand() *cobra.Command {
 	v := &cli.Verb{}
 	var f reencryptFlags
@@ -53,7 +53,7 @@ that it trusts, or those of --regions FILE or of the running dev instance.`,
 		if f.dropContext && len(f.toContexts) > 0 {
 			return cli.UsageError("--to-context and --drop-context exclude each other")
 		}
-		if err := f.checkPair(); err != nil {
+		if err := f.checkSourceFlags(); err != nil {
 			return err
 		}
 		blob, err := f.data.readBlob(s, args[1:])
@@ -61,9 +61,9 @@ that it trusts, or those of --regions FILE or of the running dev instance.`,
 			return err
 		}
 		if f.toRegion != "" {
-			return f.across(ctx, v, s, args[0], blob)
+			return f.reencryptAcrossRegions(ctx, v, s, args[0], blob)
 		}
-		return f.within(ctx, s, args[0], blob)
+		return f.reencryptInRegion(ctx, s, args[0], blob)
 	})
 	v.AddTo(c)
 	f.data.addTo(c)
@@ -71,32 +71,37 @@ that it trusts, or those of --regions FILE or of the running dev instance.`,
 	addRawFlag(c, &f.raw)
 	cli.AddDryRun(c, &f.dryRun)
 	fl := c.Flags()
-	fl.StringArrayVar(&f.toContexts, "to-context", nil, "encryption context of the new ciphertext, `NAME=VALUE` (default: the old one)")
+	fl.StringArrayVar(&f.toContexts, "to-context", nil,
+		"encryption context of the new ciphertext, `NAME=VALUE` (default: the old one)")
 	fl.BoolVar(&f.dropContext, "drop-context", false, "give the new ciphertext no encryption context")
 	fl.StringVar(&f.toRegion, "to-region", "", "`ID` of another region to encrypt in")
-	fl.StringVar(&f.pair.key, "from-key", "", "the asymmetric `KEY` that it was encrypted under")
-	fl.StringVar(&f.pair.version, "from-version", "", "`ID` of the version of that key (default: each, newest first)")
-	encrypting.addAlgorithmFlag(c, "from-algorithm", &f.pair.algorithm)
-	_ = c.RegisterFlagCompletionFunc("from-key", v.CompleteKeyFlag) // the flag is there
+	fl.StringVar(&f.source.key, "from-key", "", "the asymmetric `KEY` that it was encrypted under")
+	fl.StringVar(&f.source.version, "from-version", "", "`ID` of the version of that key (default: each, newest first)")
+	encryptUsage.addAlgorithmFlag(c, "from-algorithm", &f.source.algorithm)
+	_ = c.RegisterFlagCompletionFunc("from-key", v.CompleteKeyFlag) // fails only for an unknown flag
 	return c
 }
 
-// checkPair refuses flags about an asymmetric source that do not fit.
-func (f *reencryptFlags) checkPair() error {
+// checkSourceFlags validates --from-key, --from-version and --from-algorithm against the other flags.
+func (f *reencryptFlags) checkSourceFlags() error {
 	switch {
-	case f.pair.key == "" && f.pair.given():
+	case f.source.key == "" && f.source.hasAlgorithmOrVersion():
 		return cli.UsageError("--from-version and --from-algorithm need --from-key KEY")
-	case f.pair.key != "" && f.toRegion != "":
-		return cli.UsageError("--from-key is of the region that encrypts again; leave out --to-region, and name the region by --region")
-	case f.pair.key != "" && (len(f.contexts) > 0 || f.dropContext):
-		return cli.UsageError("what an asymmetric key encrypted has no context; --to-context gives the new ciphertext one")
+	case f.source.key != "" && f.toRegion != "":
+		return cli.UsageError(
+			"--from-key is of the region that encrypts again; leave out --to-region, and name the region by --region",
+		)
+	case f.source.key != "" && (len(f.contexts) > 0 || f.dropContext):
+		return cli.UsageError(
+			"what an asymmetric key encrypted has no context; --to-context gives the new ciphertext one",
+		)
 	}
-	_, err := chooseName("--from-algorithm", f.pair.algorithm, encrypting.allSchemes())
+	_, err := parseAPIName("--from-algorithm", f.source.algorithm, encryptUsage.allSchemes())
 	return err
 }
 
-// newContext is the pairs of the new ciphertext.
-func (f *reencryptFlags) newContext() []string {
+// destinationContext returns the NAME=VALUE pairs of the new ciphertext's encryption context.
+func (f *reencryptFlags) destinationContext() []string {
 	switch {
 	case f.dropContext:
 		return nil
@@ -106,111 +111,136 @@ func (f *reencryptFlags) newContext() []string {
 	return f.contexts
 }
 
-// within lets the region do it.
-func (f *reencryptFlags) within(ctx context.Context, s *cli.Session, ref string, blob []byte) error {
+// reencryptInRegion calls ReEncrypt, so that the plaintext never leaves the server, and writes the new ciphertext.
+func (f *reencryptFlags) reencryptInRegion(ctx context.Context, s *cli.Session, ref string, blob []byte) error {
 	key, err := s.KeyRef(ctx, ref)
 	if err != nil {
 		return err
 	}
 	params := map[string]string{"CiphertextBlob": base64.StdEncoding.EncodeToString(blob), "DestinationKeyId": key}
 	if err := errors.Join(cli.AddContext(params, "SourceEncryptionContext", f.contexts),
-		cli.AddContext(params, "DestinationEncryptionContext", f.newContext())); err != nil {
+		cli.AddContext(params, "DestinationEncryptionContext", f.destinationContext())); err != nil {
 		return err
 	}
-	var answer cryptView
-	if f.pair.key != "" {
-		answer, err = f.fromPair(ctx, s, params)
+	var result cryptoResult
+	if f.source.key != "" {
+		result, err = f.reencryptFromAsymmetric(ctx, s, params)
 	} else {
-		answer, err = crypt(ctx, s, protocol.ActionReEncrypt, params, f.dryRun)
+		result, err = callCrypto(ctx, s, protocol.ActionReEncrypt, params, f.dryRun)
 	}
 	switch {
 	case err != nil:
 		return err
 	case f.dryRun:
-		return wouldCrypt(s, "encrypt it again")
+		return printCryptoDryRun(s, "encrypt it again")
 	}
-	return f.data.writeBlob(s, answer, f.raw)
+	return f.data.writeBlob(s, result, f.raw)
 }
 
-// fromPair encrypts again what was encrypted under an asymmetric key.
-func (f *reencryptFlags) fromPair(ctx context.Context, s *cli.Session, params map[string]string) (cryptView, error) {
-	return f.pair.open(ctx, s, func(key, version, scheme string) (cryptView, error) {
-		params["SourceKeyId"], params["SourceKeyVersionId"], params["SourceEncryptionAlgorithm"] = key, version, scheme
-		return crypt(ctx, s, protocol.ActionReEncrypt, params, f.dryRun)
+// reencryptFromAsymmetric calls ReEncrypt for a ciphertext of an asymmetric key, trying the key's versions in turn.
+func (f *reencryptFlags) reencryptFromAsymmetric(
+	ctx context.Context,
+	s *cli.Session,
+	params map[string]string,
+) (cryptoResult, error) {
+	return f.source.tryVersions(ctx, s, func(key, version, scheme string) (cryptoResult, error) {
+		params["SourceKeyId"] = key
+		params["SourceKeyVersionId"] = version
+		params["SourceEncryptionAlgorithm"] = scheme
+		return callCrypto(ctx, s, protocol.ActionReEncrypt, params, f.dryRun)
 	})
 }
 
-// across decrypts in one region and encrypts in the other.
-func (f *reencryptFlags) across(ctx context.Context, v *cli.Verb, s *cli.Session, ref string, blob []byte) error {
-	from, to, err := f.regions(ctx, v, s, blob)
+// reencryptAcrossRegions decrypts blob in the source region, encrypts the plaintext under the key ref in --to-region,
+// and writes the new ciphertext. The plaintext passes through this process's memory.
+func (f *reencryptFlags) reencryptAcrossRegions(
+	ctx context.Context,
+	v *cli.Verb,
+	s *cli.Session,
+	ref string,
+	blob []byte,
+) error {
+	from, to, err := f.openSessions(ctx, v, s, blob)
 	if err != nil {
 		return err
 	}
 	defer from.Client.Close()
 	defer to.Client.Close()
-	open := map[string]string{"CiphertextBlob": base64.StdEncoding.EncodeToString(blob)}
-	seal := map[string]string{}
-	if err := errors.Join(cli.AddContext(open, "EncryptionContext", f.contexts), cli.AddContext(seal, "EncryptionContext", f.newContext())); err != nil {
+	decryptParams := map[string]string{"CiphertextBlob": base64.StdEncoding.EncodeToString(blob)}
+	encryptParams := map[string]string{}
+	sourceErr := cli.AddContext(decryptParams, "EncryptionContext", f.contexts)
+	destinationErr := cli.AddContext(encryptParams, "EncryptionContext", f.destinationContext())
+	if err := errors.Join(sourceErr, destinationErr); err != nil {
 		return err
 	}
 	if s.Explain {
-		return explainAcross(ctx, from, to, ref, open, seal)
+		return explainAcrossRegions(ctx, from, to, ref, decryptParams, encryptParams)
 	}
-	// The destination first: no plaintext is taken out that cannot be put in.
-	seal["KeyId"], err = to.KeyRef(ctx, ref)
+	// Check the destination with a dry run first, so that nothing is decrypted that cannot be encrypted again.
+	encryptParams["KeyId"], err = to.KeyRef(ctx, ref)
 	if err != nil {
 		return err
 	}
-	seal["Plaintext"] = "AA=="
-	if err := probe(ctx, to, protocol.ActionEncrypt, seal); err != nil {
+	encryptParams["Plaintext"] = "AA=="
+	if err := sendDryRun(ctx, to, protocol.ActionEncrypt, encryptParams); err != nil {
 		return cli.FailAfter(err, "destination %s: ", f.toRegion)
 	}
 	if f.dryRun {
-		if err := probe(ctx, from, protocol.ActionDecrypt, open); err != nil {
+		if err := sendDryRun(ctx, from, protocol.ActionDecrypt, decryptParams); err != nil {
 			return cli.FailAfter(err, "source: ")
 		}
-		return s.Value(change{Done: "would encrypt it again in " + f.toRegion}, func(w io.Writer) {
+		return s.Value(changeResult{Done: "would encrypt it again in " + f.toRegion}, func(w io.Writer) {
 			fmt.Fprintf(w, "would encrypt it again in %s; nothing was done\n", f.toRegion)
 		})
 	}
-	var opened, sealed cipherAnswer
-	if _, err := from.Call(ctx, protocol.ActionDecrypt, open, &opened); err != nil {
+	var decrypted, encrypted cryptoResponse
+	if _, err := from.Call(ctx, protocol.ActionDecrypt, decryptParams, &decrypted); err != nil {
 		return cli.FailAfter(err, "source: ")
 	}
-	defer opened.Plaintext.Wipe()
-	seal["Plaintext"] = opened.Plaintext.Param()
-	resp, err := to.Call(ctx, protocol.ActionEncrypt, seal, &sealed)
+	defer decrypted.Plaintext.Wipe()
+	encryptParams["Plaintext"] = decrypted.Plaintext.Param()
+	resp, err := to.Call(ctx, protocol.ActionEncrypt, encryptParams, &encrypted)
 	if err != nil {
 		return cli.FailAfter(err, "destination %s: ", f.toRegion)
 	}
-	return f.data.writeBlob(s, sealed.view(resp), f.raw)
+	return f.data.writeBlob(s, encrypted.result(resp), f.raw)
 }
 
-// explainAcross prints what across sends, without its dry runs.
-func explainAcross(ctx context.Context, from, to *cli.Session, ref string, open, seal map[string]string) (err error) {
-	if _, err := from.Send(ctx, protocol.ActionDecrypt, open, nil); err != nil {
+// explainAcrossRegions implements --explain-api for reencryptAcrossRegions. It omits the dry-run requests.
+func explainAcrossRegions(
+	ctx context.Context,
+	from, to *cli.Session,
+	ref string,
+	decryptParams, encryptParams map[string]string,
+) (err error) {
+	if _, err := from.Send(ctx, protocol.ActionDecrypt, decryptParams, nil); err != nil {
 		return err
 	}
-	seal["KeyId"], err = to.KeyRef(ctx, ref)
+	encryptParams["KeyId"], err = to.KeyRef(ctx, ref)
 	if err != nil {
 		return err
 	}
-	seal["Plaintext"] = cli.Told("Plaintext", protocol.ActionDecrypt)
-	_, err = to.Call(ctx, protocol.ActionEncrypt, seal, nil)
+	encryptParams["Plaintext"] = cli.Told("Plaintext", protocol.ActionDecrypt)
+	_, err = to.Call(ctx, protocol.ActionEncrypt, encryptParams, nil)
 	return err
 }
 
-// regions opens sessions with both regions. The source is the region that the
-// flags name, else the one that the ciphertext names.
-func (f *reencryptFlags) regions(ctx context.Context, v *cli.Verb, s *cli.Session, blob []byte) (from, to *cli.Session, err error) {
-	id := "" // the one that the flags name
+// openSessions opens a session with the source region and one with the destination region. The source is the region of
+// --region or --endpoint, or else the region in the ciphertext's header. The caller closes both clients.
+func (f *reencryptFlags) openSessions(
+	ctx context.Context,
+	v *cli.Verb,
+	s *cli.Session,
+	blob []byte,
+) (from, to *cli.Session, err error) {
+	sourceID := "" // empty means the region that s calls
 	if b, err := crypto.ParseBlob(blob); err == nil && v.Flags.Region == "" && len(v.Flags.Endpoints) == 0 {
-		id = b.Region
+		sourceID = b.Region
 	}
 	if s.Target.File != nil {
-		return f.regionsOfFile(ctx, v, s, id)
+		return f.openSessionsFromFile(ctx, v, s, sourceID)
 	}
-	targets, err := s.Reach(ctx, id, f.toRegion)
+	targets, err := s.Reach(ctx, sourceID, f.toRegion)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -224,11 +254,18 @@ func (f *reencryptFlags) regions(ctx context.Context, v *cli.Verb, s *cli.Sessio
 	return from, to, err
 }
 
-func (f *reencryptFlags) regionsOfFile(ctx context.Context, v *cli.Verb, s *cli.Session, id string) (from, to *cli.Session, err error) {
+// openSessionsFromFile is openSessions for regions that a regions file or the dev instance describes. If sourceID is
+// empty or not in the file, the source is the region that s calls.
+func (f *reencryptFlags) openSessionsFromFile(
+	ctx context.Context,
+	v *cli.Verb,
+	s *cli.Session,
+	sourceID string,
+) (from, to *cli.Session, err error) {
 	file := s.Target.File
-	var source *cli.ReadyRegion // nil: the one that the flags name
-	if id != "" {
-		source, _ = cli.PickRegion(file, id, "")
+	var source *cli.ReadyRegion
+	if sourceID != "" {
+		source, _ = cli.PickRegion(file, sourceID, "")
 	}
 	if source != nil {
 		from, err = v.InRegion(ctx, s, source)

@@ -2,20 +2,21 @@ package key
 
 import "meridian/cmd/meridian/internal/cli"
 
-// Results is what each verb prints under --output json, for the schema.
+// Results maps command names to the types that they print under --output json. The JSON schema is generated from it.
 func Results() map[string]any {
 	return map[string]any{
 		"key create, key describe":      cli.Key{},
 		"key list":                      keyList{},
 		"key versions":                  versionList{},
-		"key deleted":                   deletedList{},
+		"key deleted":                   deletedKeyList{},
 		"key tag KEY":                   tagList{},
 		"key policy get":                policyView{},
 		"key import --parameters-only":  importParametersView{},
 		"key export-public, public-key": publicKeyView{},
-		"key enable, disable, delete, undelete, rotate, protect, update, tag, policy put, import, delete-material; alias create, retarget, delete; every --dry-run": change{},
+		"key enable, disable, delete, undelete, rotate, protect, update, tag, policy put, import, delete-material; " +
+			"alias create, retarget, delete; every --dry-run": changeResult{},
 		"alias list":                           aliasList{},
-		"encrypt, decrypt, datakey, reencrypt": cryptView{},
+		"encrypt, decrypt, datakey, reencrypt": cryptoResult{},
 		"sign":                                 signatureView{},
 		"verify":                               verifyView{},
 	}

@@ -13,24 +13,25 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// Bounds of the time between rotations (API page UpdateRotationPolicy).
+// Bounds of the automatic rotation interval (see UpdateRotationPolicy in the API reference).
 const (
-	minRotation = 7 * 24 * time.Hour
-	maxRotation = 730 * 24 * time.Hour
+	minRotationInterval = 7 * 24 * time.Hour
+	maxRotationInterval = 730 * 24 * time.Hour
 )
 
-// rotationTimes are what completion offers.
-var rotationTimes = []string{"30d", "90d", "180d", "365d"}
+// suggestedRotationIntervals are the values that shell completion offers.
+var suggestedRotationIntervals = []string{"30d", "90d", "180d", "365d"}
 
-// checkRotation refuses a time between rotations that the API does not take: a
-// number and d, h, m or s.
-func checkRotation(flag, text string) error {
+// checkRotationInterval rejects an interval that the API would reject. A valid interval is within the bounds and is
+// written as a number without a leading zero, followed by d, h, m or s.
+func checkRotationInterval(flag, text string) error {
 	units := map[string]time.Duration{"d": 24 * time.Hour, "h": time.Hour, "m": time.Minute, "s": time.Second}
 	if len(text) > 1 {
 		unit := units[text[len(text)-1:]]
 		n, err := strconv.ParseUint(text[:len(text)-1], 10, 31)
-		// The number is checked first: the product of a large one would not fit.
-		if err == nil && unit > 0 && n <= uint64(maxRotation/unit) && time.Duration(n)*unit >= minRotation && text[0] != '0' {
+		wellFormed := err == nil && unit > 0 && text[0] != '0'
+		// Compare n with the maximum before multiplying, because the product could overflow.
+		if wellFormed && n <= uint64(maxRotationInterval/unit) && time.Duration(n)*unit >= minRotationInterval {
 			return nil
 		}
 	}
@@ -65,7 +66,7 @@ by itself.`,
 		case f.every != "" && f.off:
 			return cli.UsageError("--every and --off exclude each other")
 		case f.every != "":
-			if err := checkRotation("--every", f.every); err != nil {
+			if err := checkRotationInterval("--every", f.every); err != nil {
 				return err
 			}
 		}
@@ -74,63 +75,74 @@ by itself.`,
 	fl := c.Flags()
 	fl.StringVar(&f.every, "every", "", "have the region rotate it after this `TIME`, 7d to 730d")
 	fl.BoolVar(&f.off, "off", false, "have the region not rotate it any more")
-	cli.CompleteFlag(c, "every", rotationTimes)
+	cli.CompleteFlag(c, "every", suggestedRotationIntervals)
 	cli.AddDryRun(c, &f.dryRun)
 	return c
 }
 
-// rotate makes a version.
-func (f *rotateFlags) rotate(ctx context.Context, s *cli.Session, text string) error {
-	ref, err := s.KeyRef(ctx, text)
+// rotate creates a new version of the key now.
+func (f *rotateFlags) rotate(ctx context.Context, s *cli.Session, keyArg string) error {
+	ref, err := s.KeyRef(ctx, keyArg)
 	if err != nil {
 		return err
 	}
 	if f.dryRun && !s.Explain {
-		k, err := rotatable(ctx, s, ref)
+		k, err := describeRotatableKey(ctx, s, ref)
 		if err != nil {
 			return err
 		}
-		return wouldDo(s, "rotate", "key "+k.ID, "")
+		return printDryRun(s, "rotate", "key "+k.ID, "")
 	}
-	var answer struct {
+	var body struct {
 		KeyVersion struct{ KeyId, KeyVersionId string }
 	}
-	resp, err := s.Call(ctx, protocol.ActionCreateKeyVersion, map[string]string{"KeyId": ref}, &answer)
+	resp, err := s.Call(ctx, protocol.ActionCreateKeyVersion, map[string]string{"KeyId": ref}, &body)
 	if err != nil {
 		return err
 	}
-	made := answer.KeyVersion
-	return changed(s, change{Done: "rotated", Key: made.KeyId, Version: made.KeyVersionId, Answered: cli.AnsweredBy(resp)},
-		fmt.Sprintf("key %s has the new version %s", made.KeyId, made.KeyVersionId))
+	version := body.KeyVersion
+	result := changeResult{
+		Done:     "rotated",
+		Key:      version.KeyId,
+		Version:  version.KeyVersionId,
+		Answered: cli.AnsweredBy(resp),
+	}
+	return printChange(s, result, fmt.Sprintf("key %s has the new version %s", version.KeyId, version.KeyVersionId))
 }
 
 // setPolicy turns automatic rotation on or off.
-func (f *rotateFlags) setPolicy(ctx context.Context, s *cli.Session, text string) error {
-	id, err := s.KeyID(ctx, text)
+func (f *rotateFlags) setPolicy(ctx context.Context, s *cli.Session, keyArg string) error {
+	id, err := s.KeyID(ctx, keyArg)
 	if err != nil {
 		return err
 	}
 	params := map[string]string{"KeyId": id, "EnableAutomaticRotation": "false"}
-	done := "no longer rotated"
+	outcome := "no longer rotated"
 	if f.every != "" {
-		params["EnableAutomaticRotation"], params["RotationInterval"], done = "true", f.every, "rotated every "+f.every
+		params["EnableAutomaticRotation"] = "true"
+		params["RotationInterval"] = f.every
+		outcome = "rotated every " + f.every
 	}
 	if f.dryRun && !s.Explain {
-		k, err := rotatable(ctx, s, id)
+		k, err := describeRotatableKey(ctx, s, id)
 		switch {
 		case err != nil:
 			return err
 		case cli.AlgorithmOf(k.Spec) != 0 && !cli.AlgorithmOf(k.Spec).Symmetric():
-			return cli.Fail(cli.ExitFailed, fmt.Errorf("key %s is of spec %s, and such keys do not rotate by themselves", k.ID, k.Spec))
+			return cli.Fail(cli.ExitFailed, fmt.Errorf(
+				"key %s is of spec %s, and such keys do not rotate by themselves", k.ID, k.Spec,
+			))
 		}
-		return wouldBe(s, done, k.ID)
+		return printDryRunOutcome(s, outcome, k.ID)
 	}
-	return carryOut(ctx, s, protocol.ActionUpdateRotationPolicy, params, change{Done: done, Key: id}, fmt.Sprintf("key %s is %s", id, done))
+	result := changeResult{Done: outcome, Key: id}
+	message := fmt.Sprintf("key %s is %s", id, outcome)
+	return applyChange(ctx, s, protocol.ActionUpdateRotationPolicy, params, result, message)
 }
 
-// rotatable describes a key for a dry run, and refuses one that gets no versions.
-func rotatable(ctx context.Context, s *cli.Session, ref string) (cli.Key, error) {
-	k, err := possible(ctx, s, ref, "rotate", "Disabled", "PendingDeletion", "PendingImport")
+// describeRotatableKey describes a key for a dry run, and fails if the key's state or origin rules out a new version.
+func describeRotatableKey(ctx context.Context, s *cli.Session, ref string) (cli.Key, error) {
+	k, err := describeAndCheckState(ctx, s, ref, "rotate", "Disabled", "PendingDeletion", "PendingImport")
 	if err == nil && strings.EqualFold(k.Origin, cli.OriginExternal) {
 		err = cli.Fail(cli.ExitFailed, fmt.Errorf("key %s has origin EXTERNAL, and such a key has one version", k.ID))
 	}

@@ -23,7 +23,7 @@ type signatureView struct {
 	cli.Answered
 }
 
-// NewSignCommand is `meridian sign`.
+// NewSignCommand returns `meridian sign`.
 func NewSignCommand() *cobra.Command {
 	v := &cli.Verb{}
 	var message messageFlags
@@ -47,15 +47,15 @@ what openssl verifies with the public key of "meridian key export-public", where
   meridian sign alias/releases --in msg --raw --out signature
   meridian sign alias/releases --digest-file SHA256 --algorithm RSA_PKCS1_SHA_256 --raw`,
 	}
-	v.OfKey(c, func(ctx context.Context, s *cli.Session, text string) error {
-		if _, err := message.given(); err != nil {
+	v.OfKey(c, func(ctx context.Context, s *cli.Session, keyArg string) error {
+		if _, err := message.explicitDigest(); err != nil {
 			return err
 		}
-		key, scheme, err := pairKey(ctx, s, text, algorithm, signing)
+		key, scheme, err := resolveAsymmetricKey(ctx, s, keyArg, algorithm, signUsage)
 		if err != nil {
 			return err
 		}
-		id, err := chosenVersion(ctx, s, key, version)
+		id, err := resolveVersion(ctx, s, key, version)
 		if err != nil {
 			return err
 		}
@@ -63,32 +63,44 @@ what openssl verifies with the public key of "meridian key export-public", where
 		if err != nil {
 			return err
 		}
-		params := map[string]string{"KeyId": key, "KeyVersionId": id, "Algorithm": scheme, "Digest": digestParam(digests[0])}
+		params := map[string]string{
+			"KeyId":        key,
+			"KeyVersionId": id,
+			"Algorithm":    scheme,
+			"Digest":       digestParam(digests[0]),
+		}
 		if dryRun {
-			if err := probe(ctx, s, protocol.ActionAsymmetricSign, params); err != nil {
+			if err := sendDryRun(ctx, s, protocol.ActionAsymmetricSign, params); err != nil {
 				return err
 			}
-			return wouldCrypt(s, "sign")
+			return printCryptoDryRun(s, "sign")
 		}
-		var answer struct{ KeyId, KeyVersionId, Value string }
-		resp, err := s.Call(ctx, protocol.ActionAsymmetricSign, params, &answer)
+		var body struct{ KeyId, KeyVersionId, Value string }
+		resp, err := s.Call(ctx, protocol.ActionAsymmetricSign, params, &body)
 		if err != nil {
 			return err
 		}
-		signature, err := base64.StdEncoding.DecodeString(answer.Value)
+		signature, err := base64.StdEncoding.DecodeString(body.Value)
 		if err != nil {
 			return fmt.Errorf("the answer's signature is no Base64: %w", err)
 		}
 		if s.Human() && raw {
 			return out.write(s, signature)
 		}
-		result := signatureView{answer.KeyId, answer.KeyVersionId, scheme, hex.EncodeToString(digests[0]), answer.Value, cli.AnsweredBy(resp)}
-		return out.writeResult(s, result, func(w io.Writer) { fmt.Fprintln(w, answer.Value) })
+		result := signatureView{
+			KeyID:     body.KeyId,
+			Version:   body.KeyVersionId,
+			Algorithm: scheme,
+			Digest:    hex.EncodeToString(digests[0]),
+			Signature: body.Value,
+			Answered:  cli.AnsweredBy(resp),
+		}
+		return out.writeResult(s, result, func(w io.Writer) { fmt.Fprintln(w, body.Value) })
 	})
 	v.AddTo(c)
 	message.addTo(c)
-	out.addOutTo(c)
-	signing.addAlgorithmFlag(c, "algorithm", &algorithm)
+	out.addOutFlag(c)
+	signUsage.addAlgorithmFlag(c, "algorithm", &algorithm)
 	addVersionFlag(c, v, &version, "the newest")
 	c.Flags().BoolVar(&raw, "raw", false, "write the signature as bytes, not as Base64")
 	cli.AddDryRun(c, &dryRun)

@@ -16,41 +16,43 @@ func keySpecNames() (names []string) {
 	return names
 }
 
-// word is a choice on the command line and what the API calls it, which is taken
-// as well.
-type word struct{ typed, api string }
+// flagChoice is one value of an enumerated flag, together with the API's name for it. The flag accepts both.
+type flagChoice struct{ flagValue, apiValue string }
 
-// Choices of several verbs.
+// The values of --usage, --origin and --wrapping.
 var (
-	usageWords    = []word{{"encrypt", "ENCRYPT/DECRYPT"}, {"sign", "SIGN/VERIFY"}}
-	originWords   = []word{{"kms", "Aliyun_KMS"}, {"external", "EXTERNAL"}}
-	wrappingWords = []word{
-		{"oaep-sha256", string(crypto.RSAESOAEPSHA256)}, {"oaep-sha1", string(crypto.RSAESOAEPSHA1)}, {"pkcs1", string(crypto.RSAESPKCS1v15)},
+	usageChoices    = []flagChoice{{"encrypt", "ENCRYPT/DECRYPT"}, {"sign", "SIGN/VERIFY"}}
+	originChoices   = []flagChoice{{"kms", "Aliyun_KMS"}, {"external", "EXTERNAL"}}
+	wrappingChoices = []flagChoice{
+		{"oaep-sha256", string(crypto.RSAESOAEPSHA256)},
+		{"oaep-sha1", string(crypto.RSAESOAEPSHA1)},
+		{"pkcs1", string(crypto.RSAESPKCS1v15)},
 	}
 )
 
-// choose finds what the API calls a choice; "" stays that.
-func choose(flag, text string, words []word) (string, error) {
+// parseChoice returns the API's name for a flag's value, ignoring case. An empty value yields "" without an error.
+func parseChoice(flag, text string, choices []flagChoice) (string, error) {
 	if text == "" {
 		return "", nil
 	}
-	for _, w := range words {
-		if strings.EqualFold(text, w.typed) || strings.EqualFold(text, w.api) {
-			return w.api, nil
+	for _, choice := range choices {
+		if strings.EqualFold(text, choice.flagValue) || strings.EqualFold(text, choice.apiValue) {
+			return choice.apiValue, nil
 		}
 	}
-	return "", cli.UsageError("%s %q: want %s", flag, text, typo.OrList(typedWords(words)))
+	return "", cli.UsageError("%s %q: want %s", flag, text, typo.OrList(flagValues(choices)))
 }
 
-func typedWords(words []word) (all []string) {
-	for _, w := range words {
-		all = append(all, w.typed)
+func flagValues(choices []flagChoice) (all []string) {
+	for _, choice := range choices {
+		all = append(all, choice.flagValue)
 	}
 	return all
 }
 
-// chooseName finds a name of the API whatever its case; "" stays that.
-func chooseName(flag, text string, names []string) (string, error) {
+// parseAPIName returns the element of names that equals a flag's value, ignoring case. An empty value yields "" without
+// an error.
+func parseAPIName(flag, text string, names []string) (string, error) {
 	if text == "" {
 		return "", nil
 	}

@@ -13,7 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// maxTags is how many tags a key can have (API page TagResource).
+// maxTags is the API's limit on the tags of a key (see TagResource in the API reference).
 const maxTags = 20
 
 // tagView is a tag as the command line shows it.
@@ -29,7 +29,7 @@ type tagList struct {
 	Total int       `json:"total"`
 }
 
-// parseTags reads NAME=VALUE pairs. What else a tag may be is the region's to say.
+// parseTags parses NAME=VALUE pairs and rejects duplicate names. Further validation is left to the server.
 func parseTags(pairs []string) ([]tagView, error) {
 	var tags []tagView
 	for _, pair := range pairs {
@@ -47,14 +47,14 @@ func parseTags(pairs []string) ([]tagView, error) {
 	return tags, nil
 }
 
-// tagsParam is tags as the API wants them.
+// tagsParam encodes tags as the API's Tags parameter.
 func tagsParam(tags []tagView) string {
 	type tag struct{ TagKey, TagValue string }
 	var all []tag
 	for _, t := range tags {
 		all = append(all, tag{t.Name, t.Value})
 	}
-	return jsonText(all)
+	return jsonParam(all)
 }
 
 func newKeyTagCommand(v *cli.Verb) *cobra.Command {
@@ -93,28 +93,29 @@ older value; --remove NAME takes one off. A key has up to 20 tags.`,
 		return changeTags(ctx, s, id, tags, remove)
 	})
 	c.Flags().StringArrayVar(&remove, "remove", nil, "take off the tag of this `NAME`; may be repeated")
-	_ = c.RegisterFlagCompletionFunc("remove", v.CompleteOfKey(tagNames)) // the flag is there
+	// fails only for an unknown flag
+	_ = c.RegisterFlagCompletionFunc("remove", v.CompleteOfKey(tagCompletions))
 	cli.AddDryRun(c, &dryRun)
 	return c
 }
 
-// tags are those of a key.
-func tags(ctx context.Context, s *cli.Session, id string) ([]tagView, error) {
-	var answer struct {
+// fetchTags returns the tags of a key. The slice is never nil, so that JSON shows an empty array.
+func fetchTags(ctx context.Context, s *cli.Session, id string) ([]tagView, error) {
+	var body struct {
 		Tags struct {
 			Tag []struct{ TagKey, TagValue string }
 		}
 	}
-	_, err := s.Send(ctx, protocol.ActionListResourceTags, map[string]string{"KeyId": id}, &answer)
+	_, err := s.Send(ctx, protocol.ActionListResourceTags, map[string]string{"KeyId": id}, &body)
 	tags := []tagView{}
-	for _, t := range answer.Tags.Tag {
+	for _, t := range body.Tags.Tag {
 		tags = append(tags, tagView{t.TagKey, t.TagValue})
 	}
 	return tags, err
 }
 
 func listTags(ctx context.Context, s *cli.Session, id string) error {
-	tags, err := tags(ctx, s, id)
+	tags, err := fetchTags(ctx, s, id)
 	if err != nil {
 		return err
 	}
@@ -126,9 +127,9 @@ func listTags(ctx context.Context, s *cli.Session, id string) error {
 	})
 }
 
-// tagNames are the tags of a key, for a shell.
-func tagNames(ctx context.Context, s *cli.Session, id string) ([]cobra.Completion, error) {
-	tags, err := tags(ctx, s, id)
+// tagCompletions returns the tag names of a key for shell completion.
+func tagCompletions(ctx context.Context, s *cli.Session, id string) ([]cobra.Completion, error) {
+	tags, err := fetchTags(ctx, s, id)
 	var found []cobra.Completion
 	for _, t := range tags {
 		found = append(found, cobra.CompletionWithDesc(t.Name, t.Value))
@@ -136,33 +137,36 @@ func tagNames(ctx context.Context, s *cli.Session, id string) ([]cobra.Completio
 	return found, err
 }
 
-// dryRunTags says what the tags would become, and refuses more than there can be.
+// dryRunTags prints the dry-run result of a tag change. It fails if the key would have more than maxTags tags.
 func dryRunTags(ctx context.Context, s *cli.Session, id string, set []tagView, remove []string) error {
-	now, err := tags(ctx, s, id)
+	current, err := fetchTags(ctx, s, id)
 	if err != nil {
 		return err
 	}
-	after := slices.DeleteFunc(now, func(t tagView) bool {
-		return slices.Contains(remove, t.Name) || slices.ContainsFunc(set, func(n tagView) bool { return n.Name == t.Name })
+	kept := slices.DeleteFunc(current, func(t tagView) bool {
+		isReplaced := slices.ContainsFunc(set, func(n tagView) bool { return n.Name == t.Name })
+		return slices.Contains(remove, t.Name) || isReplaced
 	})
-	if n := len(after) + len(set); n > maxTags {
+	if n := len(kept) + len(set); n > maxTags {
 		return cli.Fail(cli.ExitFailed, fmt.Errorf("key %s would have %d tags; it can have %d", id, n, maxTags))
 	}
-	return wouldBe(s, "tagged", id)
+	return printDryRunOutcome(s, "tagged", id)
 }
 
-// changeTags removes first, so that there is room.
+// changeTags removes and sets tags in two calls. It removes first, so that the new tags fit within the limit.
 func changeTags(ctx context.Context, s *cli.Session, id string, set []tagView, remove []string) error {
-	result := change{Done: "tagged", Key: id}
+	result := changeResult{Done: "tagged", Key: id}
 	if len(remove) > 0 {
-		resp, err := s.Send(ctx, protocol.ActionUntagResource, map[string]string{"KeyId": id, "TagKeys": jsonText(remove)}, nil)
+		params := map[string]string{"KeyId": id, "TagKeys": jsonParam(remove)}
+		resp, err := s.Send(ctx, protocol.ActionUntagResource, params, nil)
 		if err != nil {
 			return err
 		}
 		result.Answered = cli.AnsweredBy(resp)
 	}
 	if len(set) > 0 {
-		resp, err := s.Send(ctx, protocol.ActionTagResource, map[string]string{"KeyId": id, "Tags": tagsParam(set)}, nil)
+		params := map[string]string{"KeyId": id, "Tags": tagsParam(set)}
+		resp, err := s.Send(ctx, protocol.ActionTagResource, params, nil)
 		switch {
 		case err != nil && len(remove) > 0:
 			return cli.FailAfter(err, "%s taken off; nothing set: ", strings.Join(remove, ", "))
@@ -174,5 +178,5 @@ func changeTags(ctx context.Context, s *cli.Session, id string, set []tagView, r
 	if s.Explain {
 		return cli.ErrExplained
 	}
-	return changed(s, result, fmt.Sprintf("key %s is tagged", id))
+	return printChange(s, result, fmt.Sprintf("key %s is tagged", id))
 }

@@ -13,8 +13,8 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// deletedList is the keys that can still be undeleted.
-type deletedList struct {
+// deletedKeyList is the result of `meridian key deleted`: the soft-deleted keys that can still be restored.
+type deletedKeyList struct {
 	Keys []deletedKey `json:"keys"`
 }
 
@@ -26,39 +26,50 @@ type deletedKey struct {
 }
 
 func newKeyDeletedCommand(v *cli.Verb) *cobra.Command {
-	c := &cobra.Command{Use: "deleted", Short: "List the keys that are gone and can still be undeleted", Args: cli.NoArgs}
+	c := &cobra.Command{
+		Use:   "deleted",
+		Short: "List the keys that are gone and can still be undeleted",
+		Args:  cli.NoArgs,
+	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
 		all := []deletedKey{}
-		for from, more := "", true; more; more = from != "" {
-			page, next, err := deletedFrom(ctx, s, from)
+		from := ""
+		for {
+			keys, next, err := fetchDeletedKeys(ctx, s, from)
 			if err != nil {
 				return err
 			}
-			all = append(all, page...)
+			all = append(all, keys...)
+			if next == "" {
+				break
+			}
 			from = next
 		}
 		if s.Explain {
 			return cli.ErrExplained
 		}
-		return cli.Rows(s.Printer, deletedList{all}, all, []string{"KEY", "DELETED", "KEPT UNTIL", "DESCRIPTION"}, func(k deletedKey) []string {
-			return []string{k.ID, cli.Day(k.Deleted), k.Until, cli.Printable(cut(k.Description, 40))}
+		header := []string{"KEY", "DELETED", "KEPT UNTIL", "DESCRIPTION"}
+		return cli.Rows(s.Printer, deletedKeyList{all}, all, header, func(k deletedKey) []string {
+			return []string{k.ID, cli.Day(k.Deleted), k.Until, cli.Printable(truncate(k.Description, 40))}
 		})
 	})
 	return c
 }
 
-func deletedFrom(ctx context.Context, s *cli.Session, from string) (page []deletedKey, next string, err error) {
-	var answer struct {
+// fetchDeletedKeys returns one page of soft-deleted keys, starting at the key id from. next is the start of the
+// following page, or "" after the last page.
+func fetchDeletedKeys(ctx context.Context, s *cli.Session, from string) (keys []deletedKey, next string, err error) {
+	var body struct {
 		Keys struct {
 			Key []struct{ KeyId, Description, DeleteDate, DestroyDate string }
 		}
 		Next string
 	}
-	_, err = s.CallOwn(ctx, protocol.ActionListDeletedKeys, map[string]string{"From": from}, &answer)
-	for _, k := range answer.Keys.Key {
-		page = append(page, deletedKey{k.KeyId, k.Description, k.DeleteDate, k.DestroyDate})
+	_, err = s.CallOwn(ctx, protocol.ActionListDeletedKeys, map[string]string{"From": from}, &body)
+	for _, k := range body.Keys.Key {
+		keys = append(keys, deletedKey{k.KeyId, k.Description, k.DeleteDate, k.DestroyDate})
 	}
-	return page, answer.Next, err
+	return keys, body.Next, err
 }
 
 func newKeyUndeleteCommand(v *cli.Verb) *cobra.Command {
@@ -75,8 +86,8 @@ gets it back by its whole id ("meridian key deleted"), disabled and without alia
 			return err
 		}
 		err = cancelDeletion(ctx, s, id, dryRun)
-		if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == protocol.CodeForbiddenKeyNotFound {
-			return undelete(ctx, s, id, dryRun, err)
+		if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == protocol.CodeForbiddenKeyNotFound {
+			return restoreDeletedKey(ctx, s, id, dryRun, err)
 		}
 		return err
 	})
@@ -84,34 +95,40 @@ gets it back by its whole id ("meridian key deleted"), disabled and without alia
 	return c
 }
 
+// cancelDeletion cancels the scheduled deletion of a key that is still pending deletion.
 func cancelDeletion(ctx context.Context, s *cli.Session, id string, dryRun bool) error {
 	if !dryRun || s.Explain {
-		return carryOut(ctx, s, protocol.ActionCancelKeyDeletion, map[string]string{"KeyId": id}, change{Done: "kept", Key: id}, "key "+id+" is kept")
+		params := map[string]string{"KeyId": id}
+		result := changeResult{Done: "kept", Key: id}
+		return applyChange(ctx, s, protocol.ActionCancelKeyDeletion, params, result, "key "+id+" is kept")
 	}
-	k, err := possible(ctx, s, id, "undelete", "Enabled", "Disabled", "PendingImport")
+	k, err := describeAndCheckState(ctx, s, id, "undelete", "Enabled", "Disabled", "PendingImport")
 	if err != nil {
 		return err
 	}
-	return wouldDo(s, "undelete", "key "+k.ID, "")
+	return printDryRun(s, "undelete", "key "+k.ID, "")
 }
 
-// undelete gets back a key that was not found, by id or ARN. That error stands where the service keeps no deleted keys.
-func undelete(ctx context.Context, s *cli.Session, ref string, dryRun bool, notFound error) error {
+// restoreDeletedKey restores a soft-deleted key, given by id or ARN, after cancelDeletion failed with notFound. It
+// returns notFound if the key is not among the soft-deleted keys or the service does not keep any.
+func restoreDeletedKey(ctx context.Context, s *cli.Session, ref string, dryRun bool, notFound error) error {
 	id := path.Base(ref)
-	page, _, err := deletedFrom(ctx, s, id)
-	switch refused, ok := errors.AsType[*client.Error](err); {
-	case err != nil && !(ok && (refused.Status == 400 || refused.Status == 404)):
+	keys, _, err := fetchDeletedKeys(ctx, s, id)
+	apiErr, ok := errors.AsType[*client.Error](err)
+	unsupported := ok && (apiErr.Status == 400 || apiErr.Status == 404)
+	switch {
+	case err != nil && !unsupported:
 		return err
-	case len(page) == 0 || page[0].ID != id:
+	case len(keys) == 0 || keys[0].ID != id:
 		return notFound
 	case dryRun:
-		return wouldDo(s, "undelete", "key "+id, "")
+		return printDryRun(s, "undelete", "key "+id, "")
 	}
-	var answer struct{ KeyState string }
-	resp, err := s.CallOwn(ctx, protocol.ActionUndeleteKey, map[string]string{"KeyId": ref}, &answer)
+	var body struct{ KeyState string }
+	resp, err := s.CallOwn(ctx, protocol.ActionUndeleteKey, map[string]string{"KeyId": ref}, &body)
 	if err != nil {
 		return err
 	}
-	return changed(s, change{Done: "undeleted", Key: id, State: answer.KeyState, Answered: cli.AnsweredBy(resp)},
-		fmt.Sprintf("key %s is back: %s, and without aliases", id, answer.KeyState))
+	result := changeResult{Done: "undeleted", Key: id, State: body.KeyState, Answered: cli.AnsweredBy(resp)}
+	return printChange(s, result, fmt.Sprintf("key %s is back: %s, and without aliases", id, body.KeyState))
 }

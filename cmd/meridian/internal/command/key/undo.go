@@ -11,9 +11,9 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// aliasFree refuses an alias that names a key already, before one is made for
-// it; "" is none.
-func aliasFree(ctx context.Context, s *cli.Session, alias string) error {
+// checkAliasUnused fails if the alias already exists, so that `key create` stops before it creates a key. An empty
+// alias passes.
+func checkAliasUnused(ctx context.Context, s *cli.Session, alias string) error {
 	if alias == "" {
 		return nil
 	}
@@ -22,30 +22,39 @@ func aliasFree(ctx context.Context, s *cli.Session, alias string) error {
 	case s.Explain:
 		return err
 	case err == nil:
-		return cli.Fail(cli.ExitFailed, fmt.Errorf("%s is taken, by key %s; nothing was made. Point it at another key: meridian alias retarget", alias, k.ID))
+		return cli.Fail(cli.ExitFailed, fmt.Errorf(
+			"%s is taken, by key %s; nothing was made. Point it at another key: meridian alias retarget", alias, k.ID,
+		))
 	case cli.ExitOf(err) == cli.ExitNotFound:
 		return nil
 	}
 	return err
 }
 
-// undoCreate puts away a key that was to have an alias and was refused it, as
-// one that somebody else took meanwhile: what was asked for is not there, so no
-// half of it stays. Where it is unknown whether the alias was made, the key stays.
-// cause is why there is none; the result says it, and what became of the key.
+// undoCreate handles a new key whose alias could not be created, for example because another client took the alias in
+// between. It schedules the key for deletion, so that a failed command leaves no half result. If the outcome of
+// CreateAlias is unknown, it keeps the key. The returned error wraps cause and says what happened to the key.
 func undoCreate(ctx context.Context, s *cli.Session, id, alias string, cause error) error {
 	if cli.ExitOf(cause) == cli.ExitUnavailable || cli.ExitOf(cause) == cli.ExitInterrupted || ctx.Err() != nil {
-		return cli.FailAfter(cause, "key %s was made, and whether %s names it is unknown (see: meridian key describe %s; name it: meridian alias create %s %s): ",
+		return cli.FailAfter(cause,
+			"key %s was made, and whether %s names it is unknown (see: "+
+				"meridian key describe %s; name it: meridian alias create %s %s): ",
 			id, alias, id, alias, id)
 	}
-	_, err := s.Client.Call(ctx, protocol.ActionScheduleKeyDeletion, map[string]string{"KeyId": id, "PendingWindowInDays": strconv.Itoa(cli.MinDeletionDays)}, nil)
+	params := map[string]string{"KeyId": id, "PendingWindowInDays": strconv.Itoa(cli.MinDeletionDays)}
+	_, err := s.Client.Call(ctx, protocol.ActionScheduleKeyDeletion, params, nil)
 	if err != nil {
-		why := "no answer came"
-		if refused, ok := errors.AsType[*client.Error](err); ok {
-			why = refused.Code
+		reason := "no answer came"
+		if apiErr, ok := errors.AsType[*client.Error](err); ok {
+			reason = apiErr.Code
 		}
-		return cli.FailAfter(cause, "key %s was made without %s and could not be put away (%s); meridian key delete %s does that. No alias: ", id, alias, why, id)
+		return cli.FailAfter(cause,
+			"key %s was made without %s and could not be put away (%s); meridian key delete %s does that. No alias: ",
+			id, alias, reason, id,
+		)
 	}
-	return cli.FailAfter(cause, "key %s was made, could not be called %s, and is deleted in %d days (keep it: meridian key undelete %s). No alias: ",
+	return cli.FailAfter(cause,
+		"key %s was made, could not be called %s, and is deleted in %d days (keep it: "+
+			"meridian key undelete %s). No alias: ",
 		id, alias, cli.MinDeletionDays, id)
 }

@@ -28,13 +28,16 @@ func newKeyUpdateCommand(v *cli.Verb) *cobra.Command {
 			return err
 		}
 		if dryRun && !s.Explain {
-			k, err := possible(ctx, s, id, "update", "PendingDeletion")
+			k, err := describeAndCheckState(ctx, s, id, "update", "PendingDeletion")
 			if err != nil {
 				return err
 			}
-			return wouldBe(s, "updated", k.ID)
+			return printDryRunOutcome(s, "updated", k.ID)
 		}
-		return carryOut(ctx, s, protocol.ActionUpdateKeyDescription, map[string]string{"KeyId": id, "Description": description}, change{Done: "updated", Key: id}, fmt.Sprintf("key %s is updated", id))
+		params := map[string]string{"KeyId": id, "Description": description}
+		result := changeResult{Done: "updated", Key: id}
+		message := fmt.Sprintf("key %s is updated", id)
+		return applyChange(ctx, s, protocol.ActionUpdateKeyDescription, params, result, message)
 	})
 	c.Flags().StringVar(&description, "description", "", "`TEXT` that says what the key is for; empty: none")
 	cli.AddDryRun(c, &dryRun)

@@ -18,17 +18,17 @@ import (
 type verifyView struct {
 	Valid     bool   `json:"valid"`
 	KeyID     string `json:"key_id"`
-	Version   string `json:"key_version_id,omitempty"` // that made the signature
+	Version   string `json:"key_version_id,omitempty"` // the version that made the signature
 	Algorithm string `json:"algorithm"`
 	Tried     int    `json:"versions_tried"`
 	cli.Answered
 }
 
-// NewVerifyCommand is `meridian verify`.
+// NewVerifyCommand returns `meridian verify`.
 func NewVerifyCommand() *cobra.Command {
 	v := &cli.Verb{}
 	var message messageFlags
-	var signature, algorithm, version string
+	var signatureFile, algorithm, version string
 	c := &cobra.Command{
 		Use:   "verify KEY",
 		Short: "Check the signature of a message",
@@ -39,21 +39,25 @@ first, and the result says which one it was.
 The exit code is 0 if the signature is right and 6 if it is not.`,
 		Example: `  meridian verify alias/releases --in app.tar.gz --signature-file app.tar.gz.sig`,
 	}
+	// The global flag --signature selects how requests are signed, and is easily mistaken for --signature-file.
 	c.PreRunE = func(*cobra.Command, []string) error {
 		if _, ok := v.Flags.Scheme(); !ok {
-			return cli.UsageError("--signature %q: it says how requests are signed; the signature to check is --signature-file %s", v.Flags.Signature, v.Flags.Signature)
+			return cli.UsageError(
+				"--signature %q: it says how requests are signed; the signature to check is --signature-file %s",
+				v.Flags.Signature, v.Flags.Signature,
+			)
 		}
 		return nil
 	}
-	v.OfKey(c, func(ctx context.Context, s *cli.Session, text string) error {
-		value, err := readSignature(s, signature, message.fromStdin())
+	v.OfKey(c, func(ctx context.Context, s *cli.Session, keyArg string) error {
+		value, err := readSignature(s, signatureFile, message.readsStdin())
 		if err != nil {
 			return err
 		}
-		if _, err := message.given(); err != nil {
+		if _, err := message.explicitDigest(); err != nil {
 			return err
 		}
-		key, scheme, err := pairKey(ctx, s, text, algorithm, signing)
+		key, scheme, err := resolveAsymmetricKey(ctx, s, keyArg, algorithm, signUsage)
 		if err != nil {
 			return err
 		}
@@ -65,27 +69,29 @@ The exit code is 0 if the signature is right and 6 if it is not.`,
 		if err != nil {
 			return err
 		}
-		return verify(ctx, s, verification{key, scheme, base64.StdEncoding.EncodeToString(value), versions, digests})
+		request := verifyRequest{key, scheme, base64.StdEncoding.EncodeToString(value), versions, digests}
+		return verifySignature(ctx, s, request)
 	})
 	v.AddTo(c)
 	message.addTo(c)
-	c.Flags().StringVar(&signature, "signature-file", "", "`FILE` with the signature (-: stdin)")
-	signing.addAlgorithmFlag(c, "algorithm", &algorithm)
+	c.Flags().StringVar(&signatureFile, "signature-file", "", "`FILE` with the signature (-: stdin)")
+	signUsage.addAlgorithmFlag(c, "algorithm", &algorithm)
 	addVersionFlag(c, v, &version, "each, newest first")
 	return c
 }
 
-// readSignature reads a signature, Base64 or bytes.
+// readSignature reads a signature, as Base64 or raw bytes, from a file or from stdin if path is "-". stdinTaken says
+// that the message already comes from stdin.
 func readSignature(s *cli.Session, path string, stdinTaken bool) ([]byte, error) {
 	if path == "" {
 		return nil, cli.UsageError("--signature-file FILE is missing")
 	}
 	if path != "-" {
-		data, err := readSmall("--signature-file", path)
+		data, err := readSmallFile("--signature-file", path)
 		if err != nil {
 			return nil, err
 		}
-		return signatureOf(data)
+		return decodeSignature(data)
 	}
 	if stdinTaken {
 		return nil, cli.UsageError("--signature-file - and the message cannot both come from stdin")
@@ -94,12 +100,13 @@ func readSignature(s *cli.Session, path string, stdinTaken bool) ([]byte, error)
 	if err != nil {
 		return nil, cli.UsageError("--signature-file -: %w", err)
 	}
-	return signatureOf(data)
+	return decodeSignature(data)
 }
 
-// signatureOf is the signature in data: what its Base64 stands for, or the bytes.
-func signatureOf(data []byte) ([]byte, error) {
-	data = textOrBinary(data)
+// decodeSignature returns the decoded bytes if data is Base64, and data itself if it is binary. Any other text is an
+// error.
+func decodeSignature(data []byte) ([]byte, error) {
+	data = normalizeIfText(data)
 	text := strings.Join(strings.Fields(string(data)), "")
 	signature, err := base64.StdEncoding.Strict().DecodeString(text)
 	switch {
@@ -108,37 +115,43 @@ func signatureOf(data []byte) ([]byte, error) {
 	case len(text) == 0:
 		return nil, cli.UsageError("--signature-file: it is empty")
 	case isText(data):
-		return nil, cli.UsageError("--signature-file: it is no Base64: %s", notBase64(text))
+		return nil, cli.UsageError("--signature-file: it is no Base64: %s", base64Problem(text))
 	}
 	return data, nil
 }
 
-// verification is what is asked of the region, for each version its digest.
-type verification struct {
+// verifyRequest is a signature to check against several key versions. digests[i] belongs to versions[i].
+type verifyRequest struct {
 	key, scheme, signature string
 	versions               []string
 	digests                [][]byte
 }
 
-// verify asks for each version until one made the signature.
-func verify(ctx context.Context, s *cli.Session, v verification) error {
+// verifySignature calls AsymmetricVerify for each version until one accepts the signature, and prints the result. If no
+// version accepts it, the error carries the exit code for a failed verification.
+func verifySignature(ctx context.Context, s *cli.Session, v verifyRequest) error {
 	result := verifyView{KeyID: v.key, Algorithm: v.scheme}
 	for i, version := range v.versions {
-		var answer struct {
+		var body struct {
 			KeyId string
 			Value bool
 		}
 		resp, err := s.Send(ctx, protocol.ActionAsymmetricVerify, map[string]string{
-			"KeyId": v.key, "KeyVersionId": version, "Algorithm": v.scheme, "Digest": digestParam(v.digests[i]), "Value": v.signature,
-		}, &answer)
+			"KeyId":        v.key,
+			"KeyVersionId": version,
+			"Algorithm":    v.scheme,
+			"Digest":       digestParam(v.digests[i]),
+			"Value":        v.signature,
+		}, &body)
 		if err != nil {
 			return err
 		}
-		result.Tried, result.Answered = result.Tried+1, cli.AnsweredBy(resp)
-		if answer.KeyId != "" {
-			result.KeyID = answer.KeyId
+		result.Tried++
+		result.Answered = cli.AnsweredBy(resp)
+		if body.KeyId != "" {
+			result.KeyID = body.KeyId
 		}
-		if answer.Value {
+		if body.Value {
 			result.Valid = true
 			result.Version = version
 			break
@@ -147,19 +160,26 @@ func verify(ctx context.Context, s *cli.Session, v verification) error {
 	if s.Explain {
 		return cli.ErrExplained
 	}
-	if err := s.Value(result, func(w io.Writer) {
+	err := s.Value(result, func(w io.Writer) {
 		if result.Valid && s.Quiet {
 			fmt.Fprintln(w, result.Version)
 		} else if result.Valid {
-			fmt.Fprintf(w, "the signature is right: %s by key %s, version %s\n", result.Algorithm, result.KeyID, result.Version)
+			fmt.Fprintf(w,
+				"the signature is right: %s by key %s, version %s\n", result.Algorithm, result.KeyID, result.Version,
+			)
 		}
-	}); err != nil || result.Valid {
+	})
+	if err != nil || result.Valid {
 		return err
 	}
-	return cli.Fail(cli.ExitVerification, fmt.Errorf("the signature is wrong: key %s did not sign this by %s, with %s", result.KeyID, result.Algorithm, triedText(v.versions)))
+	return cli.Fail(cli.ExitVerification, fmt.Errorf(
+		"the signature is wrong: key %s did not sign this by %s, with %s",
+		result.KeyID, result.Algorithm, describeVersions(v.versions),
+	))
 }
 
-func triedText(versions []string) string {
+// describeVersions names the versions that were tried, for an error message.
+func describeVersions(versions []string) string {
 	if len(versions) == 1 {
 		return "version " + versions[0]
 	}

@@ -34,7 +34,9 @@ func newKeyVersionsCommand(v *cli.Verb) *cobra.Command {
 		for i := range versions {
 			versions[i].Primary = versions[i].ID == k.PrimaryVersion
 		}
-		return cli.Rows(s.Printer, versionList{k.ID, versions, len(versions)}, versions, []string{"VERSION", "CREATED", ""}, func(v cli.KeyVersion) []string {
+		result := versionList{k.ID, versions, len(versions)}
+		header := []string{"VERSION", "CREATED", ""}
+		return cli.Rows(s.Printer, result, versions, header, func(v cli.KeyVersion) []string {
 			if v.Primary {
 				return []string{v.ID, v.Created, "primary"}
 			}
@@ -44,27 +46,29 @@ func newKeyVersionsCommand(v *cli.Verb) *cobra.Command {
 	return c
 }
 
-// chosenVersion is the version that a flag names, else the newest one.
-func chosenVersion(ctx context.Context, s *cli.Session, key, named string) (string, error) {
-	if named != "" {
-		return named, nil
+// resolveVersion returns flagValue if it is set, and otherwise the id of the key's newest version.
+func resolveVersion(ctx context.Context, s *cli.Session, key, flagValue string) (string, error) {
+	if flagValue != "" {
+		return flagValue, nil
 	}
 	newest, _, err := s.VersionPage(ctx, key, 1, 1)
 	switch {
 	case err != nil:
-		return "", orName(err, "the key's version")
+		return "", suggestFlagIfDenied(err, "the key's version")
 	case s.Explain:
 		return cli.Told("KeyVersionId", protocol.ActionListKeyVersions), nil
 	case len(newest) == 0:
-		return "", cli.Fail(cli.ExitNotFound, fmt.Errorf("key %s has no version yet; import its material: meridian key import %s", key, key))
+		return "", cli.Fail(cli.ExitNotFound, fmt.Errorf(
+			"key %s has no version yet; import its material: meridian key import %s", key, key,
+		))
 	}
 	return newest[0].ID, nil
 }
 
-// versionsToTry are the version that a flag names, else all, newest first.
-func versionsToTry(ctx context.Context, s *cli.Session, key, named string) (ids []string, err error) {
-	if named != "" {
-		return []string{named}, nil
+// versionsToTry returns only flagValue if it is set, and otherwise the ids of all the key's versions, newest first.
+func versionsToTry(ctx context.Context, s *cli.Session, key, flagValue string) (ids []string, err error) {
+	if flagValue != "" {
+		return []string{flagValue}, nil
 	}
 	versions, err := s.Versions(ctx, key)
 	if s.Explain {
@@ -73,11 +77,11 @@ func versionsToTry(ctx context.Context, s *cli.Session, key, named string) (ids 
 	for _, v := range versions {
 		ids = append(ids, v.ID)
 	}
-	return ids, orName(err, "the key's version")
+	return ids, suggestFlagIfDenied(err, "the key's version")
 }
 
-// versionIDs are the versions of a key, for a shell.
-func versionIDs(ctx context.Context, s *cli.Session, key string) ([]cobra.Completion, error) {
+// versionCompletions returns the version ids of a key for shell completion.
+func versionCompletions(ctx context.Context, s *cli.Session, key string) ([]cobra.Completion, error) {
 	versions, err := s.Versions(ctx, key)
 	var found []cobra.Completion
 	for _, v := range versions {
@@ -86,8 +90,9 @@ func versionIDs(ctx context.Context, s *cli.Session, key string) ([]cobra.Comple
 	return found, err
 }
 
-// addVersionFlag declares --version; absent says what is taken without it.
-func addVersionFlag(c *cobra.Command, v *cli.Verb, to *string, absent string) {
-	c.Flags().StringVar(to, "version", "", "`ID` of the key version (default: "+absent+")")
-	_ = c.RegisterFlagCompletionFunc("version", v.CompleteOfKey(versionIDs)) // the flag is there
+// addVersionFlag declares --version. defaultHelp describes the default in the flag's help text.
+func addVersionFlag(c *cobra.Command, v *cli.Verb, to *string, defaultHelp string) {
+	c.Flags().StringVar(to, "version", "", "`ID` of the key version (default: "+defaultHelp+")")
+	// fails only for an unknown flag
+	_ = c.RegisterFlagCompletionFunc("version", v.CompleteOfKey(versionCompletions))
 }

@@ -13,161 +13,166 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// probeLimit bounds each call to an endpoint: longer than an election takes, so
-// that one is waited for.
-const probeLimit = 4 * time.Second
+// probeTimeout bounds each call to an endpoint. It is longer than an election, so that a probe outlasts one.
+const probeTimeout = 4 * time.Second
 
-// endpointAnswers is what one endpoint came to.
-type endpointAnswers struct {
-	node     nodeStatus
-	region   string
-	peers    []string
-	leading  bool // a majority has confirmed its leader, or nobody can say
-	problems []string
+// endpointProbe is the result of probing one API endpoint.
+type endpointProbe struct {
+	node      nodeStatus
+	region    string
+	peers     []string
+	hasLeader bool // a linearizable read did not fail as unavailable
+	problems  []string
 }
 
-// apiStatus is what the endpoints answer for themselves, all asked at once.
-func apiStatus(ctx context.Context, s *cli.Session, id string) regionStatus {
+// statusFromAPI probes all endpoints of the session concurrently and derives the region's status from the results. id
+// is the region's id in case no endpoint reports it.
+func statusFromAPI(ctx context.Context, s *cli.Session, id string) regionStatus {
 	view := regionStatus{ID: id, Source: "api", Problems: []string{}, Nodes: []nodeStatus{}}
-	found := make([]endpointAnswers, len(s.Target.Endpoints))
+	probes := make([]endpointProbe, len(s.Target.Endpoints))
 	var wg sync.WaitGroup
 	for i, e := range s.Target.Endpoints {
-		wg.Go(func() { found[i] = tryEndpoint(ctx, s, e) })
+		wg.Go(func() { probes[i] = probeEndpoint(ctx, s, e) })
 	}
 	wg.Wait()
-	leading := false
+	hasLeader := false
 	reached := false
-	for _, f := range found {
-		if f.region != "" {
-			view.ID = f.region
+	for _, probe := range probes {
+		if probe.region != "" {
+			view.ID = probe.region
 		}
-		if f.peers != nil {
-			view.Peers = f.peers
+		if probe.peers != nil {
+			view.Peers = probe.peers
 		}
-		if f.node.Refuses == "" {
-			view.Answering++
+		if probe.node.NotServing == "" {
+			view.Serving++
 		}
-		leading = leading || f.leading
-		reached = reached || f.node.Error == ""
-		view.Nodes = append(view.Nodes, f.node)
-		view.Problems = append(view.Problems, f.problems...)
+		hasLeader = hasLeader || probe.hasLeader
+		reached = reached || probe.node.Error == ""
+		view.Nodes = append(view.Nodes, probe.node)
+		view.Problems = append(view.Problems, probe.problems...)
 	}
-	view.judgeAPI(leading, reached)
+	view.evaluateProbes(hasLeader, reached)
 	return view
 }
 
-// judgeAPI says what callers get, as far as the API shows: whether any endpoint
-// could be asked, and one found a leader with a majority.
-func (r *regionStatus) judgeAPI(leading, reached bool) {
-	r.Unsealed = r.Answering
-	r.Reads = readsBy(r.Answering, len(r.Nodes))
-	r.Writes = writesRefused
-	why := ""
+// evaluateProbes sets the region's read and write availability from API probes alone. hasLeader says that an endpoint
+// found a leader with a quorum, and reached that any endpoint responded. Writes are at best unknown, because the API
+// does not show free disk space.
+func (r *regionStatus) evaluateProbes(hasLeader, reached bool) {
+	r.Unsealed = r.Serving
+	r.Reads = readAvailability(r.Serving, len(r.Nodes))
+	r.Writes = writesRejected
+	problem := ""
 	switch {
-	case leading:
+	case hasLeader:
 		r.Writes = writesUnknown
 		r.Unknown = []string{"whether the disks have room for writes", "how many more nodes may fail"}
 	case reached:
-		why = "no leader with a majority of the region answers: writes are refused. Start the nodes that are down; a node's listen.ops tells which (--ops URL)"
+		problem = "no leader with a majority of the region answers: writes are refused. " +
+			"Start the nodes that are down; a node's listen.ops tells which (--ops URL)"
 	default:
-		why = "no endpoint could be asked"
+		problem = "no endpoint could be asked"
 	}
-	if why != "" {
-		r.Problems = append([]string{why}, r.Problems...)
+	if problem != "" {
+		r.Problems = append([]string{problem}, r.Problems...)
 	}
 	r.setState()
 }
 
-// tryEndpoint asks one endpoint who it is, for something that takes a lease and
-// the keyring, and for what only a leader with a majority can vouch for.
-func tryEndpoint(ctx context.Context, s *cli.Session, endpoint string) endpointAnswers {
-	f := endpointAnswers{node: nodeStatus{ID: endpoint, Role: "node", Address: endpoint}}
+// probeEndpoint makes three concurrent calls to one endpoint. DescribeRegions identifies the node, GetTransportKey
+// needs a read lease and the keyring, and a linearizable ListKeys needs a leader with a quorum.
+func probeEndpoint(ctx context.Context, s *cli.Session, endpoint string) endpointProbe {
+	probe := endpointProbe{node: nodeStatus{ID: endpoint, Role: "node", Address: endpoint}}
 	t := *s.Target
 	t.Endpoints = []string{endpoint}
-	t.Timeout = min(t.Timeout, probeLimit)
+	t.Timeout = min(t.Timeout, probeTimeout)
 	t.Linearizable = false
 	plain, err := s.With(&t)
 	if err != nil {
-		return f.down(err)
+		return probe.asDown(err)
 	}
 	defer plain.Client.Close()
 	t.Linearizable = true
 	linearizable, err := s.With(&t)
 	if err != nil {
-		return f.down(err)
+		return probe.asDown(err)
 	}
 	defer linearizable.Client.Close()
 
-	var crypto, leader error
+	var cryptoErr, leaderErr error
 	var wg sync.WaitGroup
-	wg.Go(func() { _, crypto = plain.Client.CallOwn(ctx, protocol.ActionGetTransportKey, nil, nil) })
+	wg.Go(func() { _, cryptoErr = plain.Client.CallOwn(ctx, protocol.ActionGetTransportKey, nil, nil) })
 	wg.Go(func() {
-		_, leader = linearizable.Client.Call(ctx, protocol.ActionListKeys, map[string]string{"PageSize": "1"}, nil)
+		_, leaderErr = linearizable.Client.Call(ctx, protocol.ActionListKeys, map[string]string{"PageSize": "1"}, nil)
 	})
-	err = f.identify(ctx, plain)
+	err = probe.identify(ctx, plain)
 	wg.Wait()
 	if err != nil {
-		return f.down(err)
+		return probe.asDown(err)
 	}
-	f.leading = unavailable(leader) == ""
-	if why := unavailable(crypto); why != "" && cli.ReasonOf(crypto) != protocol.ReasonNoTransportKey {
-		f.node.Refuses = refusesNotReady
-		f.node.Sealed = cli.ReasonOf(crypto) == protocol.ReasonSealed
-		if f.node.Sealed {
-			f.node.Refuses = protocol.RefusesSealed
+	probe.hasLeader = unavailableReason(leaderErr) == ""
+	reason := unavailableReason(cryptoErr)
+	if reason != "" && cli.ReasonOf(cryptoErr) != protocol.ReasonNoTransportKey {
+		probe.node.NotServing = reasonNotReady
+		probe.node.Sealed = cli.ReasonOf(cryptoErr) == protocol.ReasonSealed
+		if probe.node.Sealed {
+			probe.node.NotServing = protocol.RefusesSealed
 		}
-		f.problems = append(f.problems, f.node.ID+" refuses: "+why)
+		probe.problems = append(probe.problems, probe.node.ID+" refuses: "+reason)
 	}
-	return f
+	return probe
 }
 
-// identify asks for the region and its peers, which every server of the API tells.
-func (f *endpointAnswers) identify(ctx context.Context, s *cli.Session) error {
-	var answer struct {
+// identify calls DescribeRegions, which every implementation of the API serves, and records the node's id, latency and
+// applied index, its region, and the peer regions.
+func (probe *endpointProbe) identify(ctx context.Context, s *cli.Session) error {
+	var body struct {
 		Regions struct{ Region []struct{ RegionId string } }
 	}
-	began := time.Now()
-	resp, err := s.Send(ctx, protocol.ActionDescribeRegions, nil, &answer)
+	start := time.Now()
+	resp, err := s.Send(ctx, protocol.ActionDescribeRegions, nil, &body)
 	if err != nil {
 		return err
 	}
-	f.node.Answered = milliseconds(time.Since(began))
-	f.region = resp.Region
-	f.node.Applied = resp.Index
+	probe.node.LatencyMillis = milliseconds(time.Since(start))
+	probe.region = resp.Region
+	probe.node.Applied = resp.Index
 	if resp.Node != "" {
-		f.node.ID = resp.Node
+		probe.node.ID = resp.Node
 	}
-	for _, r := range answer.Regions.Region {
+	for _, r := range body.Regions.Region {
 		if r.RegionId != resp.Region {
-			f.peers = append(f.peers, r.RegionId)
+			probe.peers = append(probe.peers, r.RegionId)
 		}
 	}
 	return nil
 }
 
-// down notes that an endpoint does not answer.
-func (f endpointAnswers) down(err error) endpointAnswers {
-	f.node.Role, f.node.Refuses, f.node.Error = "down", refusesDown, err.Error()
-	text := strings.TrimPrefix(err.Error(), "no node answers: ") // others may
-	if !strings.Contains(text, f.node.Address) {
-		text = f.node.Address + ": " + text
+// asDown returns the probe with its node marked as down because of err.
+func (probe endpointProbe) asDown(err error) endpointProbe {
+	probe.node.Role = "down"
+	probe.node.NotServing = reasonDown
+	probe.node.Error = err.Error()
+	text := strings.TrimPrefix(err.Error(), "no node answers: ") // only this endpoint was tried
+	if !strings.Contains(text, probe.node.Address) {
+		text = probe.node.Address + ": " + text
 	}
-	f.problems = append(f.problems, text)
-	return f
+	probe.problems = append(probe.problems, text)
+	return probe
 }
 
-// unavailable is why a node cannot answer now, empty if it can. A call that it
-// refuses for another reason, or that a service does not know, tells nothing
-// against it.
-func unavailable(err error) string {
-	var refused *client.Error
+// unavailableReason returns why a call found the node unavailable: no response, or status 503. It returns "" for
+// success and for any other API error, such as a denial or an unknown action, which says nothing against the node.
+func unavailableReason(err error) string {
+	var apiErr *client.Error
 	switch {
 	case err == nil:
 		return ""
-	case !errors.As(err, &refused):
+	case !errors.As(err, &apiErr):
 		return "no answer in time"
-	case refused.Status == http.StatusServiceUnavailable:
-		return cli.PlainMessage(refused)
+	case apiErr.Status == http.StatusServiceUnavailable:
+		return cli.PlainMessage(apiErr)
 	}
 	return ""
 }

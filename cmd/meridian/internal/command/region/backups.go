@@ -9,60 +9,69 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// backupsStatus is about the scheduled backups of a region.
+// backupsStatus describes the scheduled backups of a region.
 type backupsStatus struct {
-	Every  float64              `json:"every_seconds"`
-	Newest *protocol.BackupInfo `json:"newest,omitempty"` // that was checked
-	// Unbacked counts the key versions that no backup has yet.
+	IntervalSeconds float64              `json:"every_seconds"`
+	Newest          *protocol.BackupInfo `json:"newest,omitempty"` // the newest verified backup
+	// Unbacked counts the key versions that are not in any backup yet.
 	Unbacked int `json:"unbacked_versions"`
 
-	age time.Duration
+	age time.Duration // of Newest
 }
 
-// backupLate is by how much two intervals are exceeded before that is a problem, as in the alert.
-const backupLate = 10 * time.Minute
+// backupGracePeriod is added to two backup intervals to give the age at which the newest backup is reported as overdue.
+// The monitoring alert uses the same threshold.
+const backupGracePeriod = 10 * time.Minute
 
-func (r *regionStatus) noteBackups(members []*member, now time.Time) {
+// addBackupStatus reports members whose backups fail and, if backups are scheduled, sets r.Backups and reports an
+// overdue backup.
+func (r *regionStatus) addBackupStatus(members []*member, now time.Time) {
 	all := make(map[string]protocol.BackupStatus)
-	every := time.Duration(0)
+	interval := time.Duration(0)
 	for _, m := range members {
 		if m.Status == nil {
 			continue
 		}
 		s := m.Status.Backups
-		all[m.ID], every = s, max(every, s.Every)
+		all[m.ID] = s
+		interval = max(interval, s.Every)
 		if s.Error != "" {
 			r.Problems = append(r.Problems, m.ID+" fails at its backups: "+s.Error)
 		}
 	}
-	if every == 0 {
+	if interval == 0 {
 		return
 	}
-	r.Backups = &backupsStatus{Every: every.Seconds()}
+	r.Backups = &backupsStatus{IntervalSeconds: interval.Seconds()}
 	if newest := backup.Newest(all, now); newest.File != "" {
 		r.Backups.Newest = &newest
 		r.Backups.age = max(0, now.Sub(newest.Time)).Round(time.Second)
 	}
 	for _, s := range all {
-		if r.Backups.Newest == nil || s.Newest.File == r.Backups.Newest.File { // others count against an older backup
+		// Skip members that count unbacked versions against an older backup.
+		if r.Backups.Newest == nil || s.Newest.File == r.Backups.Newest.File {
 			r.Backups.Unbacked = max(r.Backups.Unbacked, s.Unbacked)
 		}
 	}
-	if r.Backups.age > 2*every+backupLate {
-		r.Problems = append(r.Problems, fmt.Sprintf("the newest backup is %v old, and one is due every %v. Meanwhile: meridian backup save FILE", r.Backups.age, every))
+	if r.Backups.age > 2*interval+backupGracePeriod {
+		r.Problems = append(r.Problems, fmt.Sprintf(
+			"the newest backup is %v old, and one is due every %v. Meanwhile: meridian backup save FILE",
+			r.Backups.age, interval,
+		))
 	}
 }
 
-func (b *backupsStatus) words() string {
+// summary returns the backup line of the status screen. b is nil if no backups are scheduled.
+func (b *backupsStatus) summary() string {
 	switch {
 	case b == nil:
 		return "none is scheduled (backups.to)"
 	case b.Newest == nil:
 		return "scheduled, and none is known yet"
 	}
-	words := fmt.Sprintf("%v ago, checked: %s on %s", b.age, b.Newest.File, b.Newest.Node)
+	text := fmt.Sprintf("%v ago, checked: %s on %s", b.age, b.Newest.File, b.Newest.Node)
 	if b.Unbacked > 0 {
-		words += "; " + cli.Counted(uint64(b.Unbacked), "key version is", "key versions are") + " in no backup yet"
+		text += "; " + cli.Counted(uint64(b.Unbacked), "key version is", "key versions are") + " in no backup yet"
 	}
-	return words
+	return text
 }

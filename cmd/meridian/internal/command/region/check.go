@@ -9,37 +9,44 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// checkCodes are the exit codes of --check.
-var checkCodes = map[string]int{stateOK: cli.ExitDone, stateReduced: cli.ExitFailed, stateRefused: cli.ExitUnavailable}
+// checkExitCodes maps a region's state to the exit code of `status --check`. A worse state has a higher code.
+var checkExitCodes = map[string]int{
+	stateOK:          cli.ExitDone,
+	stateDegraded:    cli.ExitFailed,
+	stateUnavailable: cli.ExitUnavailable,
+}
 
-// check prints one line, the worst region first, and ends with that one's code.
-func (view statusView) check(p *cli.Printer) error {
+// printCheck implements `status --check`. It prints all regions on one line, the worst first, and returns an error with
+// the worst region's exit code unless that region is at full strength.
+func (view statusView) printCheck(p *cli.Printer) error {
 	order := slices.Clone(view.Regions)
-	slices.SortStableFunc(order, func(a, b regionStatus) int { return checkCodes[b.State] - checkCodes[a.State] })
+	slices.SortStableFunc(order, func(a, b regionStatus) int {
+		return checkExitCodes[b.State] - checkExitCodes[a.State]
+	})
 	if p.Format == "json" {
 		p.Format = "jsonl" // the same, on one line
 	}
 	err := p.Value(view, func(w io.Writer) {
 		var parts []string
 		for i := range order {
-			parts = append(parts, order[i].checked(p.Quiet))
+			parts = append(parts, order[i].checkSummary(p.Quiet))
 		}
 		fmt.Fprintln(w, strings.Join(parts, " | "))
 	})
-	if code := checkCodes[order[0].State]; err == nil && code != cli.ExitDone {
-		return cli.Fail(code, nil) // the line has said why
+	if code := checkExitCodes[order[0].State]; err == nil && code != cli.ExitDone {
+		return cli.Fail(code, nil) // the printed line already gives the reason
 	}
 	return err
 }
 
-// checked is a region's part of the line: its state and name, and unless that is
-// enough what callers get, and the first reason why it is not more.
-func (r *regionStatus) checked(short bool) string {
+// checkSummary returns the region's part of the --check line: its state and name and, unless short is set, its
+// availability and its worst problem.
+func (r *regionStatus) checkSummary(short bool) string {
 	text := r.State + " " + r.name()
 	if short {
 		return cli.Printable(text)
 	}
-	parts := []string{strings.Join(r.service(), ", ")}
+	parts := []string{strings.Join(r.serviceSummary(), ", ")}
 	if len(r.Problems) > 0 {
 		parts = append(parts, r.Problems[0])
 	}

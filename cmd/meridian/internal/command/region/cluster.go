@@ -15,7 +15,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// NewClusterCommand is `meridian cluster`.
+// NewClusterCommand returns `meridian cluster` with its subcommands.
 func NewClusterCommand() *cobra.Command {
 	v := &cli.Verb{}
 	c := &cobra.Command{
@@ -24,45 +24,62 @@ func NewClusterCommand() *cobra.Command {
 	}
 	v.AddTo(c)
 	c.AddCommand(
-		newMembersCommand(v), newTokenCommand(v), newPromoteCommand(v), newDemoteCommand(v), newRemoveCommand(v), newRevokeCommand(v), newTransferCommand(v),
-		newRenewCommand(v), newAuthorityCommand(v), newClusterUpgradeCommand(v),
+		newMembersCommand(v),
+		newTokenCommand(v),
+		newPromoteCommand(v),
+		newDemoteCommand(v),
+		newRemoveCommand(v),
+		newRevokeCommand(v),
+		newTransferCommand(v),
+		newRenewCommand(v),
+		newCACommand(v),
+		newClusterUpgradeCommand(v),
 	)
 	return c
 }
 
-// errWould is what a dry run comes to that found nothing wrong.
-var errWould = errors.New("it would be done")
+// errDryRunOK means that the server accepted a dry run: the real call would succeed.
+var errDryRunOK = errors.New("it would be done")
 
-// change calls an action that changes the members. Errors besides the call's: errWould, cli.ErrExplained.
-func change(ctx context.Context, s *cli.Session, action string, params map[string]string, dryRun bool, out any) (cli.Answered, error) {
+// callClusterAction calls an action that changes the cluster, and decodes the response into out. It sets DryRun in
+// params. It returns errDryRunOK for a successful dry run, and cli.ErrExplained under --explain-api.
+func callClusterAction(
+	ctx context.Context,
+	s *cli.Session,
+	action string,
+	params map[string]string,
+	dryRun bool,
+	out any,
+) (cli.Answered, error) {
 	params["DryRun"] = strconv.FormatBool(dryRun)
 	resp, err := s.CallOwn(ctx, action, params, out)
-	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == protocol.CodeDryRunOperationError {
-		err = errWould
+	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == protocol.CodeDryRunOperationError {
+		err = errDryRunOK
 	} else if err == nil && s.Explain {
 		err = cli.ErrExplained
 	}
 	return cli.AnsweredBy(resp), err
 }
 
-// result ends a verb after change: with its error, with what it would have done, or with what it has.
-func result(s *cli.Session, err error, view any, would string, done func(io.Writer)) error {
-	if errors.Is(err, errWould) {
+// printOutcome finishes a command, given the error from callClusterAction. On success it prints view, or the text that
+// table writes. After a successful dry run dryRunText replaces that text. Any other error is returned.
+func printOutcome(s *cli.Session, err error, view any, dryRunText string, table func(io.Writer)) error {
+	if errors.Is(err, errDryRunOK) {
 		err = nil
-		done = func(w io.Writer) { fmt.Fprintln(w, would+"; nothing was done") }
+		table = func(w io.Writer) { fmt.Fprintln(w, dryRunText+"; nothing was done") }
 	}
 	if err != nil {
 		return err
 	}
-	return s.Value(view, done)
+	return s.Value(view, table)
 }
 
-// levelView is what a region and its nodes know of feature levels.
-type levelView struct {
-	FeatureLevel int      `json:"feature_level"` // of the region
-	KnownLevel   int      `json:"known_level"`   // the highest that all nodes know which answered
-	OlderNodes   []string `json:"older_nodes"`   // that have to be upgraded before the newest level
-	SilentNodes  []string `json:"silent_nodes"`  // that did not answer
+// featureLevelView is the result of `meridian cluster upgrade`.
+type featureLevelView struct {
+	FeatureLevel     int      `json:"feature_level"` // the region's current level
+	KnownLevel       int      `json:"known_level"`   // the highest that all reachable nodes support
+	OlderNodes       []string `json:"older_nodes"`   // need an upgrade before the newest level
+	UnreachableNodes []string `json:"silent_nodes"`  // did not respond
 	cli.Answered
 }
 
@@ -89,31 +106,43 @@ not answer has to be upgraded before it can take part again.`,
 			action = protocol.ActionDescribeFeatureLevel
 		}
 		type nodes struct{ NodeId []string }
-		var answer struct {
+		var body struct {
 			FeatureLevel, KnownLevel int
 			OlderNodes, SilentNodes  nodes
 		}
-		resp, err := s.CallOwn(ctx, action, nil, &answer)
+		resp, err := s.CallOwn(ctx, action, nil, &body)
 		if err != nil || s.Explain {
 			return err
 		}
-		view := levelView{answer.FeatureLevel, answer.KnownLevel, answer.OlderNodes.NodeId, answer.SilentNodes.NodeId, cli.AnsweredBy(resp)}
+		view := featureLevelView{
+			FeatureLevel:     body.FeatureLevel,
+			KnownLevel:       body.KnownLevel,
+			OlderNodes:       body.OlderNodes.NodeId,
+			UnreachableNodes: body.SilentNodes.NodeId,
+			Answered:         cli.AnsweredBy(resp),
+		}
 		return s.Value(view, func(w io.Writer) { view.write(w, dryRun) })
 	})
 	cli.AddDryRun(c, &dryRun)
 	return c
 }
 
-func (view *levelView) write(w io.Writer, dryRun bool) {
+func (view *featureLevelView) write(w io.Writer, dryRun bool) {
 	if dryRun && view.KnownLevel > view.FeatureLevel {
 		fmt.Fprintf(w, "feature level %d would become %d; nothing was done\n", view.FeatureLevel, view.KnownLevel)
 	} else {
 		fmt.Fprintf(w, "feature level %d, the highest that all nodes know\n", view.FeatureLevel)
 	}
 	if len(view.OlderNodes) > 0 {
-		fmt.Fprintf(w, "older builds run on %s: upgrade them first for a higher one\n", cli.Printable(strings.Join(view.OlderNodes, ", ")))
+		fmt.Fprintf(w,
+			"older builds run on %s: upgrade them first for a higher one\n",
+			cli.Printable(strings.Join(view.OlderNodes, ", ")),
+		)
 	}
-	if len(view.SilentNodes) > 0 {
-		fmt.Fprintf(w, "no answer from %s: upgrade them before they start again\n", cli.Printable(strings.Join(view.SilentNodes, ", ")))
+	if len(view.UnreachableNodes) > 0 {
+		fmt.Fprintf(w,
+			"no answer from %s: upgrade them before they start again\n",
+			cli.Printable(strings.Join(view.UnreachableNodes, ", ")),
+		)
 	}
 }

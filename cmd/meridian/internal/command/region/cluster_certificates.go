@@ -17,46 +17,58 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// certifiedView is what certificates the members have now.
-type certifiedView struct {
-	Nodes  []certifiedNode `json:"nodes,omitempty"`
-	DryRun bool            `json:"dry_run,omitempty"`
+// certificatesView is the result of `meridian cluster renew` and `cluster authority import`: when each member's
+// certificates now expire.
+type certificatesView struct {
+	Nodes  []nodeCertificates `json:"nodes,omitempty"`
+	DryRun bool               `json:"dry_run,omitempty"`
 	cli.Answered
 }
 
-type certifiedNode struct {
+type nodeCertificates struct {
 	NodeID            string `json:"id"`
 	CertificateEnd    string `json:"certificate_end,omitempty"`
 	APICertificateEnd string `json:"api_certificate_end,omitempty"`
 	CertificateError  string `json:"certificate_error,omitempty"`
 }
 
-// call calls an action after which the members have new certificates, and fails unless all have.
-func (view *certifiedView) call(ctx context.Context, s *cli.Session, action string, params map[string]string, would, others string) (err error) {
-	var answer struct {
+// reissue calls an action that gives the members new certificates, and prints their expiry dates. If any member did not
+// get its certificates, it returns an error that ends with failureHint.
+func (view *certificatesView) reissue(
+	ctx context.Context,
+	s *cli.Session,
+	action string,
+	params map[string]string,
+	dryRunText, failureHint string,
+) (err error) {
+	var body struct {
 		Nodes struct {
 			Node []struct{ NodeID, CertificateEnd, APICertificateEnd, CertificateError string }
 		}
 	}
-	view.Answered, err = change(ctx, s, action, params, view.DryRun, &answer)
+	view.Answered, err = callClusterAction(ctx, s, action, params, view.DryRun, &body)
 	var rows [][]string
 	var failed []string
-	for _, n := range answer.Nodes.Node {
-		view.Nodes = append(view.Nodes, certifiedNode(n))
-		rows = append(rows, []string{n.NodeID, cmp.Or(cli.Day(n.CertificateEnd), "–"), cmp.Or(cli.Day(n.APICertificateEnd), "–")})
+	for _, n := range body.Nodes.Node {
+		view.Nodes = append(view.Nodes, nodeCertificates(n))
+		rows = append(rows, []string{
+			n.NodeID, cmp.Or(cli.Day(n.CertificateEnd), "–"), cmp.Or(cli.Day(n.APICertificateEnd), "–"),
+		})
 		if n.CertificateError != "" {
 			failed = append(failed, n.NodeID+" ("+n.CertificateError+")")
 		}
 	}
-	err = result(s, err, view, would, func(w io.Writer) { s.Table(w, []string{"NODE", "NODE UNTIL", "API UNTIL"}, rows) })
+	err = printOutcome(s, err, view, dryRunText, func(w io.Writer) {
+		s.Table(w, []string{"NODE", "NODE UNTIL", "API UNTIL"}, rows)
+	})
 	if err == nil && failed != nil {
-		return fmt.Errorf("no new certificates yet on %s; %s", strings.Join(failed, ", "), others)
+		return fmt.Errorf("no new certificates yet on %s; %s", strings.Join(failed, ", "), failureHint)
 	}
 	return err
 }
 
 func newRenewCommand(v *cli.Verb) *cobra.Command {
-	var view certifiedView
+	var view certificatesView
 	c := &cobra.Command{
 		Use:   "renew [NODE]",
 		Short: "Renew the certificates of all nodes, or of one, now",
@@ -66,15 +78,17 @@ its start if it was off then. This does it now. The keys stay.`,
 		Args:    cobra.MaximumNArgs(1),
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
-		return view.call(ctx, s, protocol.ActionRenewCertificates, map[string]string{"NodeId": strings.Join(args, "")},
+		params := map[string]string{"NodeId": strings.Join(args, "")}
+		return view.reissue(ctx, s, protocol.ActionRenewCertificates, params,
 			"certificates would be renewed", "repeat this once that is mended")
 	})
 	cli.AddDryRun(c, &view.DryRun)
 	return c
 }
 
-func newAuthorityCommand(v *cli.Verb) *cobra.Command {
-	var view certifiedView
+// newCACommand returns `meridian cluster authority` with its only subcommand, import.
+func newCACommand(v *cli.Verb) *cobra.Command {
+	var view certificatesView
 	var cert, key, use string
 	var trusted bool
 	c := &cobra.Command{
@@ -91,17 +105,22 @@ go on. Where it can't, the import is refused until you say --clients-trust-it.`,
 		Args: cli.NoArgs,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
-		params, err := readAuthority(cert, key)
+		params, err := readCAParams(cert, key)
 		if err != nil {
 			return cli.UsageError("%w", err)
 		}
-		params["For"], params["ClientsTrustIt"] = use, strconv.FormatBool(trusted)
+		params["For"] = use
+		params["ClientsTrustIt"] = strconv.FormatBool(trusted)
 		if s.Explain {
 			params["PrivateKey"] = "{content of " + key + "}"
 		}
-		return view.call(ctx, s, protocol.ActionImportAuthority, params, "the authority would be imported", "the authority is imported, and each takes its own once that is mended")
+		return view.reissue(ctx, s, protocol.ActionImportAuthority, params,
+			"the authority would be imported",
+			"the authority is imported, and each takes its own once that is mended",
+		)
 	})
-	c.Flags().StringVar(&cert, "cert", "", "PEM `FILE`: the authority's certificate, then those above it up to the root")
+	c.Flags().StringVar(&cert, "cert", "",
+		"PEM `FILE`: the authority's certificate, then those above it up to the root")
 	c.Flags().StringVar(&key, "key", "", "PEM `FILE` with its private key")
 	c.Flags().StringVar(&use, "for", "both", "`WHAT` it signs: nodes, api or both")
 	c.Flags().BoolVar(&trusted, "clients-trust-it", false, "all clients have its root already")
@@ -112,8 +131,9 @@ go on. Where it can't, the import is refused until you say --clients-trust-it.`,
 	return group
 }
 
-// readAuthority returns the files as parameters, without what else is in them.
-func readAuthority(certFile, keyFile string) (map[string]string, error) {
+// readCAParams loads a CA's certificate chain and private key, and returns them as request parameters. It encodes them
+// again, so that nothing else in the files is sent.
+func readCAParams(certFile, keyFile string) (map[string]string, error) {
 	if certFile == "" || keyFile == "" {
 		return nil, errors.New("which authority? Give --cert FILE and --key FILE")
 	}

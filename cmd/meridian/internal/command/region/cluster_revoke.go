@@ -31,14 +31,15 @@ The node itself ends too. Its host comes back with a new key, under a new id, by
 		view := roleView{ID: args[0], Role: "removed", DryRun: flags.DryRun}
 		params := flags.Params(map[string]string{"NodeId": view.ID, "NeverJoined": strconv.FormatBool(neverJoined)})
 		if !flags.DryRun && !s.Explain {
-			s, err = beforeRemoval(ctx, s, protocol.ActionRevokeNode, params, !flags.Yes && cli.IsTerminal(s.In))
+			ask := !flags.Yes && cli.IsTerminal(s.In)
+			s, err = prepareRemoval(ctx, s, protocol.ActionRevokeNode, params, ask)
 			if err != nil {
 				return err
 			}
 			defer s.Client.Close()
 		}
-		view.Answered, err = change(ctx, s, protocol.ActionRevokeNode, params, flags.DryRun, nil)
-		return result(s, err, view, view.ID+" would be revoked", func(w io.Writer) {
+		view.Answered, err = callClusterAction(ctx, s, protocol.ActionRevokeNode, params, flags.DryRun, nil)
+		return printOutcome(s, err, view, view.ID+" would be revoked", func(w io.Writer) {
 			fmt.Fprintf(w, "%s is revoked. To bring its host back, there: meridian join TOKEN --rejoin\n", view.ID)
 		})
 	})

@@ -17,10 +17,10 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// changeLimit bounds the wait for the leader to do what was decided.
-const changeLimit = time.Minute
+// roleChangeTimeout bounds the wait for the leader to apply a committed role change.
+const roleChangeTimeout = time.Minute
 
-// roleView is what a node has become.
+// roleView is the result of the commands that change a node's role.
 type roleView struct {
 	ID     string `json:"id"`
 	Role   string `json:"role"` // leader, voter, non-voter, removed
@@ -29,7 +29,7 @@ type roleView struct {
 }
 
 func newPromoteCommand(v *cli.Verb) *cobra.Command {
-	return roleCommand(v, "voter", "a voter", &cobra.Command{
+	return newRoleCommand(v, "voter", "a voter", &cobra.Command{
 		Use:   "promote NODE",
 		Short: "Make a non-voter a voter",
 		Long: `Makes a voter of a node that joined or was demoted as a non-voter. Other joiners need no
@@ -38,7 +38,7 @@ command: the leader promotes them once they have kept up for 10 s.`,
 }
 
 func newDemoteCommand(v *cli.Verb) *cobra.Command {
-	return roleCommand(v, "non-voter", "a non-voter", &cobra.Command{
+	return newRoleCommand(v, "non-voter", "a non-voter", &cobra.Command{
 		Use:   "demote NODE",
 		Short: "Make a voter a non-voter",
 		Long: `The node goes on answering every call, but does not count for the majority until it is
@@ -47,7 +47,7 @@ promoted. Refused if that would cost the majority. A leader hands over first.`,
 }
 
 func newRemoveCommand(v *cli.Verb) *cobra.Command {
-	return roleCommand(v, "removed", "removed", &cobra.Command{
+	return newRoleCommand(v, "removed", "removed", &cobra.Command{
 		Use:   "remove NODE",
 		Short: "Take a node out of the region for good",
 		Long: `Removes a node, running or lost. Refused if that would cost the majority. A leader hands
@@ -59,25 +59,30 @@ Its host keeps the data and the root key: wipe it, or bring it back with
 	})
 }
 
-func roleCommand(v *cli.Verb, role, words string, c *cobra.Command) *cobra.Command {
+// newRoleCommand completes c as a command that gives a node the role and waits until the change has taken effect.
+// roleText completes "NODE is ..." in the output.
+func newRoleCommand(v *cli.Verb, role, roleText string, c *cobra.Command) *cobra.Command {
 	var flags cli.ConfirmFlags
-	c.Args, c.Example = cobra.ExactArgs(1), "  meridian cluster "+c.Name()+" hz-3"
+	c.Args = cobra.ExactArgs(1)
+	c.Example = "  meridian cluster " + c.Name() + " hz-3"
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) (err error) {
 		view := roleView{ID: args[0], Role: role, DryRun: flags.DryRun}
 		params := flags.Params(map[string]string{"NodeId": view.ID, "Role": role})
 		if role == "removed" && !flags.DryRun && !s.Explain {
-			s, err = beforeRemoval(ctx, s, protocol.ActionSetNodeRole, params, !flags.Yes && cli.IsTerminal(s.In))
+			s, err = prepareRemoval(ctx, s, protocol.ActionSetNodeRole, params, !flags.Yes && cli.IsTerminal(s.In))
 			if err != nil {
 				return err
 			}
 			defer s.Client.Close()
 		}
-		var all *cli.Members
-		view.Answered, err = change(ctx, s, protocol.ActionSetNodeRole, params, flags.DryRun, nil)
+		var members *cli.Members
+		view.Answered, err = callClusterAction(ctx, s, protocol.ActionSetNodeRole, params, flags.DryRun, nil)
 		if err == nil {
-			all, err = awaitRole(ctx, s, view.ID, role)
+			members, err = awaitRole(ctx, s, view.ID, role)
 		}
-		return result(s, err, view, view.ID+" would be "+words, func(w io.Writer) { fmt.Fprintf(w, "%s is %s; %s\n", view.ID, words, majorityOf(all)) })
+		return printOutcome(s, err, view, view.ID+" would be "+roleText, func(w io.Writer) {
+			fmt.Fprintf(w, "%s is %s; %s\n", view.ID, roleText, quorumSummary(members))
+		})
 	})
 	cli.AddDryRun(c, &flags.DryRun)
 	if role == "removed" {
@@ -91,14 +96,22 @@ func addRemovalFlags(c *cobra.Command, flags *cli.ConfirmFlags) {
 	c.Flags().StringVar(&flags.Reason, "reason", "", "`TEXT` that says why, for the record")
 }
 
-// beforeRemoval asks whoever sits there, and returns a session that goes on when the node has ended.
-func beforeRemoval(ctx context.Context, s *cli.Session, action string, params map[string]string, ask bool) (*cli.Session, error) {
+// prepareRemoval returns a session that also knows the HTTPS endpoints of the other members, so that it keeps working
+// after the node in params has stopped. If ask is set, it first checks the removal with a dry run and has the user type
+// the node's id. The caller closes the returned session's client.
+func prepareRemoval(
+	ctx context.Context,
+	s *cli.Session,
+	action string,
+	params map[string]string,
+	ask bool,
+) (*cli.Session, error) {
 	id := params["NodeId"]
-	all, err := s.Members(ctx)
+	members, err := s.Members(ctx)
 	if err == nil && ask {
-		_, err = change(ctx, s, action, params, true, nil)
-		if errors.Is(err, errWould) {
-			fmt.Fprintf(s.Err, "Now %s. %s can come back only under a new id.\n", majorityOf(all), id)
+		_, err = callClusterAction(ctx, s, action, params, true, nil)
+		if errors.Is(err, errDryRunOK) {
+			fmt.Fprintf(s.Err, "Now %s. %s can come back only under a new id.\n", quorumSummary(members), id)
 			err = s.WantTyped(id, "remove it")
 		}
 	}
@@ -106,7 +119,7 @@ func beforeRemoval(ctx context.Context, s *cli.Session, action string, params ma
 		return nil, err
 	}
 	endpoints := slices.Clone(s.Target.Endpoints)
-	for _, m := range all.Nodes {
+	for _, m := range members.Nodes {
 		if m.ID != id && strings.HasPrefix(m.Endpoint, "https:") {
 			endpoints = append(endpoints, m.Endpoint)
 		}
@@ -114,17 +127,22 @@ func beforeRemoval(ctx context.Context, s *cli.Session, action string, params ma
 	return s.At(endpoints...)
 }
 
-// awaitRole waits until the leader has done what was decided.
+// awaitRole polls the member list until node id has the role, and returns that list. The leader counts as a voter, and
+// a node that is not listed as removed. It gives up after roleChangeTimeout.
 func awaitRole(ctx context.Context, s *cli.Session, id, role string) (*cli.Members, error) {
-	for end := time.Now().Add(changeLimit); ; {
-		all, err := s.Members(ctx)
-		m := all.Find(id)
+	deadline := time.Now().Add(roleChangeTimeout)
+	for {
+		members, err := s.Members(ctx)
+		m := members.Find(id)
 		if err == nil && (cmp.Or(m.Role, "removed") == role || m.Role == "leader" && role == "voter") {
-			return all, nil
+			return members, nil
 		}
-		if time.Now().After(end) || wait.Sleep(ctx, 200*time.Millisecond, nil) != nil {
-			why := cmp.Or(err, fmt.Errorf("%s %s", id, cmp.Or(m.Pending, "has been given another role since")))
-			return nil, cli.Fail(cli.ExitUnavailable, fmt.Errorf("it is decided and goes on by itself, as `meridian cluster status` will show, but was not seen to end: %v", why))
+		if time.Now().After(deadline) || wait.Sleep(ctx, 200*time.Millisecond, nil) != nil {
+			cause := cmp.Or(err, fmt.Errorf("%s %s", id, cmp.Or(m.Pending, "has been given another role since")))
+			return nil, cli.Fail(cli.ExitUnavailable, fmt.Errorf(
+				"it is decided and goes on by itself, as `meridian cluster status` will show, but was not seen to end: %v",
+				cause,
+			))
 		}
 	}
 }
@@ -139,10 +157,12 @@ func newTransferCommand(v *cli.Verb) *cobra.Command {
 		Args:    cobra.MaximumNArgs(1),
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) (err error) {
-		answer := struct{ NodeId string }{strings.Join(args, "")}
-		view.Answered, err = change(ctx, s, protocol.ActionTransferLeadership, map[string]string{"NodeId": answer.NodeId}, view.DryRun, &answer)
-		view.ID = answer.NodeId
-		return result(s, err, view, cmp.Or(view.ID, "another voter")+" would lead", func(w io.Writer) { fmt.Fprintln(w, view.ID, "leads") })
+		body := struct{ NodeId string }{strings.Join(args, "")}
+		params := map[string]string{"NodeId": body.NodeId}
+		view.Answered, err = callClusterAction(ctx, s, protocol.ActionTransferLeadership, params, view.DryRun, &body)
+		view.ID = body.NodeId
+		dryRunText := cmp.Or(view.ID, "another voter") + " would lead"
+		return printOutcome(s, err, view, dryRunText, func(w io.Writer) { fmt.Fprintln(w, view.ID, "leads") })
 	})
 	cli.AddDryRun(c, &view.DryRun)
 	return c

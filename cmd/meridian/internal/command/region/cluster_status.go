@@ -12,6 +12,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
+// newMembersCommand returns `meridian cluster status`.
 func newMembersCommand(v *cli.Verb) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status",
@@ -21,71 +22,88 @@ is what "meridian status" says.`,
 		Args: cli.NoArgs,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
-		all, err := s.Members(ctx)
+		members, err := s.Members(ctx)
 		if err != nil || s.Explain {
 			return err
 		}
-		err = cli.Rows(s.Printer, all, all.Nodes, []string{"NODE", "ROLE", "ADDRESS", "CERTIFICATES", "STATE"}, func(m cli.Member) []string {
-			return []string{m.ID, m.Role, cli.Printable(m.Address), certificatesOf(m), strings.TrimSuffix(cmp.Or(m.Trouble, "keeps up")+"; "+m.Pending, "; ")}
+		header := []string{"NODE", "ROLE", "ADDRESS", "CERTIFICATES", "STATE"}
+		err = cli.Rows(s.Printer, members, members.Nodes, header, func(m cli.Member) []string {
+			state := strings.TrimSuffix(cmp.Or(m.Trouble, "keeps up")+"; "+m.Pending, "; ")
+			return []string{m.ID, m.Role, cli.Printable(m.Address), certificateExpiryText(m), state}
 		})
 		if err == nil && s.Human() && !s.Quiet {
-			writeAdvice(s.Out, all)
+			writeAdvice(s.Out, members)
 		}
 		return err
 	})
 	return c
 }
 
-func certificatesOf(m cli.Member) string {
-	end := cli.Day(min(m.CertificateEnd, cmp.Or(m.APICertificateEnd, m.CertificateEnd)))
+// certificateExpiryText says when the first of a member's certificates expires, and whether the operator has to renew
+// it by hand.
+func certificateExpiryText(m cli.Member) string {
+	expiry := cli.Day(min(m.CertificateEnd, cmp.Or(m.APICertificateEnd, m.CertificateEnd)))
 	switch {
-	case end == "":
+	case expiry == "":
 		return "–"
 	case m.RenewsCertificates:
-		return "until " + end
+		return "until " + expiry
 	}
-	return "until " + end + ", by hand"
+	return "until " + expiry + ", by hand"
 }
 
-func writeAdvice(w io.Writer, all *cli.Members) {
-	fmt.Fprintf(w, "\n%s\n", majorityOf(all))
-	if voters, answering := countVoters(all, func(m cli.Member) bool { return m.Answers }); answering <= voters/2 {
-		fmt.Fprintf(w, "! no majority: %d of %d voters answer this node, and %d have to before members can change. Start the others, or ask one of them"+ifMajorityLost+"\n", answering, voters, voters/2+1)
+// writeAdvice prints the quorum summary and what to do about unreachable members and failed renewals. Without a quorum
+// it gives no advice on single members, because membership cannot change then.
+func writeAdvice(w io.Writer, members *cli.Members) {
+	fmt.Fprintf(w, "\n%s\n", quorumSummary(members))
+	voters, reachable := countVoters(members, func(m cli.Member) bool { return m.Answers })
+	if reachable <= voters/2 {
+		fmt.Fprintf(w,
+			"! no majority: %d of %d voters answer this node, and %d have to before members can change. "+
+				"Start the others, or ask one of them"+recoverHint+"\n",
+			reachable,
+			voters,
+			voters/2+1,
+		)
 		return
 	}
-	for _, m := range all.Nodes {
+	for _, m := range members.Nodes {
 		if !m.Answers {
-			fmt.Fprintf(w, "! %s does not answer: start it. %s\n", m.ID, ifLost(m.ID))
+			fmt.Fprintf(w, "! %s does not answer: start it. %s\n", m.ID, replaceNodeHint(m.ID))
 		}
 		if m.CertificateError != "" {
-			fmt.Fprintf(w, "! %s\n", notRenewed(m.ID, m.CertificateError))
+			fmt.Fprintf(w, "! %s\n", renewalFailureText(m.ID, m.CertificateError))
 		}
 	}
 }
 
-func ifLost(id string) string {
+func replaceNodeHint(id string) string {
 	return "If it is lost: meridian cluster token, then on a new host: meridian join TOKEN --replace " + id
 }
 
-func notRenewed(id, why string) string {
-	return fmt.Sprintf("%s has not renewed a certificate: %s. Mend that, then: meridian cluster renew %[1]s", id, cli.Printable(why))
+func renewalFailureText(id, reason string) string {
+	return fmt.Sprintf(
+		"%s has not renewed a certificate: %s. Mend that, then: meridian cluster renew %[1]s",
+		id, cli.Printable(reason),
+	)
 }
 
-// majorityOf says how the voters stand.
-func majorityOf(all *cli.Members) string {
-	voters, up := countVoters(all, func(m cli.Member) bool { return m.Trouble == "" })
+// quorumSummary says how many voters are healthy and how many more may fail.
+func quorumSummary(members *cli.Members) string {
+	voters, up := countVoters(members, func(m cli.Member) bool { return m.Trouble == "" })
 	return fmt.Sprintf("voters: %d of %d up, %d may fail", up, voters, max(0, up-voters/2-1))
 }
 
-func countVoters(all *cli.Members, are func(cli.Member) bool) (voters, such int) {
-	for _, m := range all.Nodes {
+// countVoters returns the number of voters, and how many of them satisfy match.
+func countVoters(members *cli.Members, match func(cli.Member) bool) (voters, matching int) {
+	for _, m := range members.Nodes {
 		if m.Role == "non-voter" {
 			continue
 		}
 		voters++
-		if are(m) {
-			such++
+		if match(m) {
+			matching++
 		}
 	}
-	return voters, such
+	return voters, matching
 }

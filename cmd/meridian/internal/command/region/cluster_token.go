@@ -12,11 +12,12 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
+// tokenView is the result of `meridian cluster token`.
 type tokenView struct {
-	Token  string `json:"token,omitempty"`
-	Ends   string `json:"ends,omitempty"`
-	Uses   int    `json:"uses"`
-	DryRun bool   `json:"dry_run,omitempty"`
+	Token   string `json:"token,omitempty"`
+	Expires string `json:"ends,omitempty"`
+	Uses    int    `json:"uses"`
+	DryRun  bool   `json:"dry_run,omitempty"`
 	cli.Answered
 }
 
@@ -33,11 +34,12 @@ key: carry it as you would a password.`,
 		Args: cli.NoArgs,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) (err error) {
-		var answer struct{ Token, ExpireTime string }
-		view.Answered, err = change(ctx, s, protocol.ActionCreateJoinToken, map[string]string{"Uses": strconv.Itoa(view.Uses)}, view.DryRun, &answer)
-		view.Token = answer.Token
-		view.Ends = answer.ExpireTime
-		return result(s, err, view, "a token would be made", func(w io.Writer) {
+		var body struct{ Token, ExpireTime string }
+		params := map[string]string{"Uses": strconv.Itoa(view.Uses)}
+		view.Answered, err = callClusterAction(ctx, s, protocol.ActionCreateJoinToken, params, view.DryRun, &body)
+		view.Token = body.Token
+		view.Expires = body.ExpireTime
+		return printOutcome(s, err, view, "a token would be made", func(w io.Writer) {
 			s.Hint("On the new host, within 15 minutes, with --address HOST behind it:")
 			if !s.Quiet {
 				fmt.Fprint(w, "meridian join ")

@@ -6,9 +6,10 @@ import (
 	"strings"
 )
 
-// noteConflicts takes the region below full strength if it answers, but not as one: a second region has its name, its
-// data has gone back, or its nodes accept different secrets for root.
-func (r *regionStatus) noteConflicts(members []*member) {
+// addConflicts marks a region as degraded if it serves requests but is inconsistent: a second region has the same name,
+// its data was rolled back, or its nodes accept different secrets for root. Only the last case adds a problem here; the
+// others are reported with the duplicate nodes and the backups.
+func (r *regionStatus) addConflicts(members []*member) {
 	conflict := false
 	byRootKeys := map[string][]string{}
 	for _, m := range members {
@@ -16,8 +17,8 @@ func (r *regionStatus) noteConflicts(members []*member) {
 			continue
 		}
 		conflict = conflict || m.Status.Backups.Conflict
-		for _, stray := range m.Status.Strays {
-			conflict = conflict || stray.Foreign
+		for _, duplicate := range m.Status.Strays {
+			conflict = conflict || duplicate.Foreign
 		}
 		if keys := m.Status.RootKeys; keys != "" {
 			byRootKeys[keys] = append(byRootKeys[keys], m.ID)
@@ -30,10 +31,11 @@ func (r *regionStatus) noteConflicts(members []*member) {
 		}
 		slices.Sort(groups)
 		conflict = true
-		r.Problems = append(r.Problems, "the nodes accept different secrets for root's access key ("+strings.Join(groups, " versus ")+
+		r.Problems = append(r.Problems, "the nodes accept different secrets for root's access key ("+
+			strings.Join(groups, " versus ")+
 			"), so a retired secret may still work. Make access.root the same on every host, and reload the nodes")
 	}
 	if conflict && r.State == stateOK {
-		r.State = stateReduced
+		r.State = stateDegraded
 	}
 }

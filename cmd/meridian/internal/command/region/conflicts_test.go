@@ -15,18 +15,18 @@ func TestConflictsTakeARegionBelowFullStrength(t *testing.T) {
 	}{
 		"none":                  {func(*protocol.NodeStatus) {}, stateOK, ""},
 		"an earlier release":    {func(s *protocol.NodeStatus) { s.RootKeys = "" }, stateOK, ""},
-		"another root secret":   {func(s *protocol.NodeStatus) { s.RootKeys = "old" }, stateReduced, "(a, b versus c)"},
-		"a second region":       {func(s *protocol.NodeStatus) { s.Strays = []protocol.DuplicateNode{{ID: "x", Foreign: true}} }, stateReduced, "another region of the same name"},
-		"a list of another one": {func(s *protocol.NodeStatus) { s.Backups.Conflict, s.Backups.Error = true, "began later" }, stateReduced, "began later"},
+		"another root secret":   {func(s *protocol.NodeStatus) { s.RootKeys = "old" }, stateDegraded, "(a, b versus c)"},
+		"a second region":       {func(s *protocol.NodeStatus) { s.Strays = []protocol.DuplicateNode{{ID: "x", Foreign: true}} }, stateDegraded, "another region of the same name"},
+		"a list of another one": {func(s *protocol.NodeStatus) { s.Backups.Conflict, s.Backups.Error = true, "began later" }, stateDegraded, "began later"},
 	} {
 		all := []protocol.MemberStatus{serving("a", "leader", 10), serving("b", "follower", 10), serving("c", "follower", 10)}
 		for _, m := range all {
 			m.Status.RootKeys = "new"
 		}
 		c.edit(all[2].Status)
-		view := opsView(&cli.OpsStatus{Ready: true, Status: all[0].Status, Members: all})
-		if view.State != c.state || !strings.Contains(view.checked(false), c.problem) {
-			t.Errorf("%s: %s", name, view.checked(false))
+		view := statusFromOps(&cli.OpsStatus{Ready: true, Status: all[0].Status, Members: all})
+		if view.State != c.state || !strings.Contains(view.checkSummary(false), c.problem) {
+			t.Errorf("%s: %s", name, view.checkSummary(false))
 		}
 	}
 }

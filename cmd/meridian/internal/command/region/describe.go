@@ -8,7 +8,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// descriptionView is a regions file with one region.
+// descriptionView is the result of `meridian region describe`. It has the form of a regions file with one region.
 type descriptionView struct {
 	Regions []cli.Description `json:"regions"`
 }

@@ -1,9 +1,10 @@
-// Package region has the verbs for a region as a whole: `meridian status`, `meridian region`
-// and `meridian cluster`.
+// Package region implements the commands for a region as a whole: `meridian status` (health), `meridian cluster`
+// (members, certificates and feature level) and `meridian region` (trust between regions).
 //
-// What is known of a region comes from its nodes' health listeners, which tell of each
-// other, or else from its API, which tells less. It is judged by what callers get: who
-// answers reads and cryptography, who takes writes, and how many more nodes may fail.
+// `meridian status` builds a regionStatus from the best source that responds. The ops listener of any node reports on
+// all members (statusFromOps). Without one, the command probes the API endpoints, which show less (statusFromAPI). If
+// this host's own node is down, it asks the other members on their cluster ports.
 //
-// It asks as any client does; of cluster and its API it knows types alone. Only main imports this package.
+// Health is evaluated from a caller's point of view: which nodes serve reads and cryptographic calls, whether writes
+// are accepted, and how many more nodes may fail.
 package region

@@ -7,28 +7,27 @@ import (
 	"meridian/cluster/api/protocol"
 )
 
-// Reasons for which a node refuses, beside those that it tells itself.
+// Reasons why a node does not serve, in addition to the ones that nodes report themselves (see package protocol).
 const (
-	refusesDown       = "down"
-	refusesRebuilding = "rebuilding"
-	refusesNotReady   = "not_ready" // as /readyz says; the reason is text
+	reasonDown       = "down"
+	reasonRebuilding = "rebuilding"
+	reasonNotReady   = "not_ready" // /readyz fails, with a reason in free text
 )
 
-// refusal is why a member answers no reads or no cryptography, empty if it
-// answers both. led says that the region has a leader: without one, a node that
-// tells no reasons, because it is of an earlier version, refuses too.
-func (m *member) refusal(led bool) string {
+// notServingReason returns why a member does not serve reads or cryptographic calls, or "" if it serves both. A node of
+// an earlier release reports no reasons; it is assumed to have lost its lease unless hasLeader is set.
+func (m *member) notServingReason(hasLeader bool) string {
 	s := m.Status
 	switch {
 	case s == nil:
-		return refusesDown
+		return reasonDown
 	case m.ready:
 		return ""
 	case s.Role == "rebuilding":
-		return refusesRebuilding
+		return reasonRebuilding
 	case s.Role == "forming":
 		return protocol.RefusesStarting
-	case forming(s):
+	case isForming(s):
 		return protocol.RefusesNoRegion
 	case !s.Healthy:
 		return protocol.RefusesFault
@@ -39,15 +38,15 @@ func (m *member) refusal(led bool) string {
 	case s.Role == "stopped":
 		return protocol.RefusesStopping
 	case m.notReady != "":
-		return refusesNotReady
-	case s.Refuses == nil && !led:
+		return reasonNotReady
+	case s.Refuses == nil && !hasLeader:
 		return protocol.RefusesNoLease
 	}
 	return ""
 }
 
-// votes says that a member takes part in Raft.
-func (m *member) votes() bool {
+// isActiveVoter reports whether the member is a reachable, healthy voter that is running Raft.
+func (m *member) isActiveVoter() bool {
 	if m.Status == nil || !m.Voter || !m.Status.Healthy {
 		return false
 	}
@@ -58,151 +57,181 @@ func (m *member) votes() bool {
 	return false
 }
 
-// tally is what the members of a region come to.
-type tally struct {
-	nodes, answering int
-	voters, voting   int
-	counted          int     // voters that the leader can count on for a majority: they vote and hear it
-	roomy            int     // those of them whose disk has room
-	full             *member // a voter whose disk has none
-	outside          *member // one that answers, but waits to be let in
-	leader           *member // of the latest term
-	unheard          string  // what a voter says that got no answer from a leader
+// memberSummary holds the counts and the notable members from which a region's health is evaluated.
+type memberSummary struct {
+	nodes           int // all members
+	serving         int // members that serve reads and cryptographic calls
+	voters          int // configured voters
+	activeVoters    int // voters that are reachable, healthy and running Raft
+	reliableVoters  int // active voters that hear from the leader, so that it can count on them for a quorum
+	votersWithSpace int // reliable voters whose disk is not nearly full
+
+	lowDiskVoter    *member // any voter whose disk is nearly full
+	notAdmitted     *member // any member that responds but is waiting for admission
+	leader          *member // the leader with the highest term
+	leaderErrorNote string  // quotes a voter that got no response from the leader
 }
 
-func (t *tally) quorum() int { return t.voters/2 + 1 }
+func (summary *memberSummary) quorum() int { return summary.voters/2 + 1 }
 
-// led says that somebody leads and a majority follows.
-func (t *tally) led() bool {
-	if t.leader == nil || t.voting < t.quorum() {
+// hasLeader reports whether the region has a leader that a quorum follows.
+func (summary *memberSummary) hasLeader() bool {
+	if summary.leader == nil || summary.activeVoters < summary.quorum() {
 		return false
 	}
-	l := t.leader.Status.Leading
+	l := summary.leader.Status.Leading
 	return l == nil || l.Commits
 }
 
-func tallyOf(members []*member) tally {
-	t := tally{nodes: len(members)}
+// summarizeMembers counts the members by state and finds the leader. It takes two passes, because whether a member
+// serves can depend on whether there is a leader.
+func summarizeMembers(members []*member) memberSummary {
+	summary := memberSummary{nodes: len(members)}
 	for _, m := range members {
 		if m.Voter {
-			t.voters++
+			summary.voters++
 		}
 		if m.Status != nil && m.Status.Role == "waiting" {
-			t.outside = m
+			summary.notAdmitted = m
 		}
-		if !m.votes() {
+		if !m.isActiveVoter() {
 			continue
 		}
-		t.voting++
+		summary.activeVoters++
 		if m.Status.LeaderError != "" {
-			t.unheard = " (" + m.ID + " says: " + m.Status.LeaderError + ")"
+			summary.leaderErrorNote = " (" + m.ID + " says: " + m.Status.LeaderError + ")"
 		}
-		if m.Status.Role == "leader" && (t.leader == nil || m.Status.Term > t.leader.Status.Term) {
-			t.leader = m
+		if m.Status.Role == "leader" && (summary.leader == nil || m.Status.Term > summary.leader.Status.Term) {
+			summary.leader = m
 		}
 	}
 	for _, m := range members {
-		why := m.refusal(t.led())
-		if why == "" {
-			t.answering++
+		reason := m.notServingReason(summary.hasLeader())
+		if reason == "" {
+			summary.serving++
 		}
 		low := m.Status != nil && m.Status.Disk.Low
 		if m.Voter && low {
-			t.full = m
+			summary.lowDiskVoter = m
 		}
-		if m.votes() && (why == "" || why == protocol.RefusesSealed || why == protocol.RefusesAPI) {
-			t.counted++
+		followsLeader := reason == "" || reason == protocol.RefusesSealed || reason == protocol.RefusesAPI
+		if m.isActiveVoter() && followsLeader {
+			summary.reliableVoters++
 			if !low {
-				t.roomy++
+				summary.votersWithSpace++
 			}
 		}
 	}
-	return t
+	return summary
 }
 
-// mayFail is how many more nodes may fail. Reads need a majority, which leases
-// rest on, and a node that answers; writes a majority that has room, once a disk
-// has none. Without a leader both end by themselves.
-func (t *tally) mayFail() *mayFail {
-	if !t.led() {
-		return &mayFail{}
+// failureTolerance returns how many more nodes may fail. Reads need a quorum, on which leases depend, and one serving
+// node. Writes need a quorum, which must have free disk space once any voter's disk is nearly full. Without a leader
+// both numbers are zero.
+func (summary *memberSummary) failureTolerance() *failureTolerance {
+	if !summary.hasLeader() {
+		return &failureTolerance{}
 	}
-	writes := t.counted
-	if t.full != nil {
-		writes = t.roomy
+	writes := summary.reliableVoters
+	if summary.lowDiskVoter != nil {
+		writes = summary.votersWithSpace
 	}
-	return &mayFail{
-		Reads:  max(0, min(t.counted-t.quorum(), t.answering-1)),
-		Writes: max(0, writes-t.quorum()),
+	return &failureTolerance{
+		Reads:  max(0, min(summary.reliableVoters-summary.quorum(), summary.serving-1)),
+		Writes: max(0, writes-summary.quorum()),
 	}
 }
 
-// noRoom is the node whose disk is why no writes are taken, empty if there is
-// none: the leader's word, or its rule where it is of an earlier version.
-func (t *tally) noRoom() string {
-	switch s := t.leader.Status; {
+// nodeBlockingWrites returns the id of a node whose full disk causes writes to be rejected, or "". It uses the leader's
+// report, or applies the leader's rule itself if the leader runs an earlier release. There must be a leader.
+func (summary *memberSummary) nodeBlockingWrites() string {
+	switch s := summary.leader.Status; {
 	case s.Leading != nil:
 		return s.Leading.NoRoom
 	case s.Disk.Low:
-		return t.leader.ID
-	case t.full != nil && !cluster.MajorityHasSpace(t.voters, t.roomy):
-		return t.full.ID
+		return summary.leader.ID
+	case summary.lowDiskVoter != nil && !cluster.MajorityHasSpace(summary.voters, summary.votersWithSpace):
+		return summary.lowDiskVoter.ID
 	}
 	return ""
 }
 
-// judge says what callers get, and what is wrong with the region as a whole;
-// halted is what it does without a majority.
-func (r *regionStatus) judge(t *tally, halted string) {
-	r.Voters, r.Quorum, r.Answering, r.led = t.voters, t.quorum(), t.answering, t.led()
-	if why := r.writesRefused(t, halted); why != "" {
-		r.Problems = append(r.Problems, why)
+// evaluate sets the region's availability, failure tolerance and state, and records why writes are rejected if they
+// are. noQuorumText describes how the region behaves without a quorum.
+func (r *regionStatus) evaluate(summary *memberSummary, noQuorumText string) {
+	r.Voters = summary.voters
+	r.Quorum = summary.quorum()
+	r.Serving = summary.serving
+	r.hasLeader = summary.hasLeader()
+	if problem := r.evaluateWrites(summary, noQuorumText); problem != "" {
+		r.Problems = append(r.Problems, problem)
 	}
-	r.Reads = readsBy(t.answering, t.nodes)
-	r.MayFail = t.mayFail()
+	r.Reads = readAvailability(summary.serving, summary.nodes)
+	r.FailureTolerance = summary.failureTolerance()
 	r.setState()
-	whole := t.voters - t.quorum() // as many may fail while all is well
-	if r.State == stateOK && min(r.MayFail.Reads, r.MayFail.Writes) < whole {
-		r.State = stateReduced
+	fullTolerance := summary.voters - summary.quorum() // the tolerance when all voters are healthy
+	if r.State == stateOK && min(r.FailureTolerance.Reads, r.FailureTolerance.Writes) < fullTolerance {
+		r.State = stateDegraded
 	}
 }
 
-const ifMajorityLost = ". If a majority is gone for good: meridian recover"
+const recoverHint = ". If a majority is gone for good: meridian recover"
 
-// writesRefused sets whether writes are taken and returns why they are not.
-func (r *regionStatus) writesRefused(t *tally, halted string) string {
-	r.Writes = writesRefused
+// evaluateWrites sets r.Writes and returns why writes are rejected, or "" if they are accepted. It also sets r.electing
+// if an election may resolve the problem.
+func (r *regionStatus) evaluateWrites(summary *memberSummary, noQuorumText string) string {
+	r.Writes = writesRejected
 	switch {
-	case t.voters == 0:
-		return "the region is still being formed, or the nodes that were asked take no part in it yet: start all of bootstrap.voters, or ask another node (--ops)"
-	case t.voting < t.quorum() && t.outside != nil:
-		return fmt.Sprintf("no quorum: %d of %d voters must take part, and %s is not let in: %s"+ifMajorityLost, t.quorum(), t.voters, t.outside.ID, halted)
-	case t.voting < t.quorum():
-		return fmt.Sprintf("no quorum: %d of %d voters answers (need %d): %s. Start those that are down; if they run, ask another node (--ops): this one may be cut off"+ifMajorityLost, t.voting, t.voters, t.quorum(), halted)
-	case t.leader == nil:
+	case summary.voters == 0:
+		return "the region is still being formed, or the nodes that were asked take no part in it yet: " +
+			"start all of bootstrap.voters, or ask another node (--ops)"
+	case summary.activeVoters < summary.quorum() && summary.notAdmitted != nil:
+		return fmt.Sprintf(
+			"no quorum: %d of %d voters must take part, and %s is not let in: %s"+recoverHint,
+			summary.quorum(),
+			summary.voters,
+			summary.notAdmitted.ID,
+			noQuorumText,
+		)
+	case summary.activeVoters < summary.quorum():
+		return fmt.Sprintf(
+			"no quorum: %d of %d voters answers (need %d): %s. Start those that are down; if they run, "+
+				"ask another node (--ops): this one may be cut off"+recoverHint,
+			summary.activeVoters,
+			summary.voters,
+			summary.quorum(),
+			noQuorumText,
+		)
+	case summary.leader == nil:
 		r.electing = true
-		return "no leader is elected: writes are held and then refused. If that lasts, check the network between the nodes (listen.cluster), their certificates and disks"
+		return "no leader is elected: writes are held and then refused. If that lasts, " +
+			"check the network between the nodes (listen.cluster), their certificates and disks"
 	}
-	if l := t.leader.Status.Leading; l != nil && !l.Commits {
+	if l := summary.leader.Status.Leading; l != nil && !l.Commits {
 		r.electing = true
-		return t.leader.ID + " leads, but no majority confirms it" + t.unheard + ": writes are held and then refused. If that lasts, check the network between the nodes (listen.cluster)"
+		return summary.leader.ID + " leads, but no majority confirms it" + summary.leaderErrorNote +
+			": writes are held and then refused. If that lasts, check the network between the nodes (listen.cluster)"
 	}
-	if forming(t.leader.Status) {
+	if isForming(summary.leader.Status) {
 		return "no writes are taken before the region has been made"
 	}
-	switch full := t.noRoom(); full {
+	switch full := summary.nodeBlockingWrites(); full {
 	case "":
-		r.Writes = writesTaken
+		r.Writes = writesAccepted
 		return ""
-	case t.leader.ID:
-		return "writes are refused: the disk of " + full + ", which leads, is nearly full. Free space there; if a majority has room without it, another node leads in some seconds"
+	case summary.leader.ID:
+		return "writes are refused: the disk of " + full +
+			", which leads, is nearly full. Free space there; if a majority has room without it, " +
+			"another node leads in some seconds"
 	default:
-		return "writes are refused: so many disks are nearly full, that of " + full + " among them, that no majority has room. Free space there, or start voters that are down"
+		return "writes are refused: so many disks are nearly full, that of " + full +
+			" among them, that no majority has room. Free space there, or start voters that are down"
 	}
 }
 
-func readsBy(answering, nodes int) string {
-	switch answering {
+// readAvailability returns the value of regionStatus.Reads for a region in which serving of nodes members serve reads.
+func readAvailability(serving, nodes int) string {
+	switch serving {
 	case 0:
 		return readsNone
 	case nodes:
@@ -211,15 +240,15 @@ func readsBy(answering, nodes int) string {
 	return readsSome
 }
 
-// setState goes by reads and writes alone.
+// setState derives State and Healthy from Reads and Writes alone.
 func (r *regionStatus) setState() {
 	switch {
-	case r.Reads == readsNone || r.Writes == writesRefused:
-		r.State = stateRefused
+	case r.Reads == readsNone || r.Writes == writesRejected:
+		r.State = stateUnavailable
 	case r.Reads == readsSome:
-		r.State = stateReduced
+		r.State = stateDegraded
 	default:
 		r.State = stateOK
 	}
-	r.Healthy = r.State != stateRefused
+	r.Healthy = r.State != stateUnavailable
 }

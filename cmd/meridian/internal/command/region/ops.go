@@ -18,19 +18,19 @@ import (
 )
 
 const (
-	opsPort      = "9412" // unless it is configured
-	opsTimeout   = 4 * time.Second
-	maxOpsAnswer = 1 << 20
+	opsPort             = "9412" // the default port of listen.ops
+	opsTimeout          = 4 * time.Second
+	maxOpsResponseBytes = 1 << 20
 )
 
-// askOps asks all ops listeners at once. Those that do not answer are told of in
-// words.
-func askOps(ctx context.Context, urls []string) (answers []*cli.OpsStatus, failed []string) {
+// fetchOpsStatuses queries all ops listeners concurrently. It returns the statuses that it got, and one message for
+// each listener that failed.
+func fetchOpsStatuses(ctx context.Context, urls []string) (statuses []*cli.OpsStatus, failed []string) {
 	all := make([]*cli.OpsStatus, len(urls))
 	errs := make([]error, len(urls))
 	var wg sync.WaitGroup
 	for i, url := range urls {
-		wg.Go(func() { all[i], errs[i] = readOps(ctx, url) })
+		wg.Go(func() { all[i], errs[i] = fetchOpsStatus(ctx, url) })
 	}
 	wg.Wait()
 	for i, url := range urls {
@@ -40,19 +40,19 @@ func askOps(ctx context.Context, urls []string) (answers []*cli.OpsStatus, faile
 		}
 		switch {
 		case err == nil:
-			answers = append(answers, all[i])
+			statuses = append(statuses, all[i])
 		case strings.Contains(err.Error(), url):
 			failed = append(failed, "--ops: "+err.Error())
 		default:
 			failed = append(failed, "--ops "+url+": "+err.Error())
 		}
 	}
-	return answers, failed
+	return statuses, failed
 }
 
-// askOtherNodes asks the members on their cluster ports, with the certificate of this host's node, which is down. If
-// none answers, it says why in failed.
-func askOtherNodes(ctx context.Context, node *config.Config) (answers []*cli.OpsStatus, failed []string) {
+// fetchPeerStatuses queries the other members on their cluster ports, using the certificate of this host's node, which
+// is down. It returns one status for each member that responded, and one message for each that did not.
+func fetchPeerStatuses(ctx context.Context, node *config.Config) (statuses []*cli.OpsStatus, failed []string) {
 	members, err := cluster.AskOthers(ctx, node.Member())
 	if err != nil {
 		return nil, []string{"the other members cannot be asked from this host: " + err.Error()}
@@ -60,16 +60,16 @@ func askOtherNodes(ctx context.Context, node *config.Config) (answers []*cli.Ops
 	for _, m := range members {
 		switch {
 		case m.Status != nil:
-			answers = append(answers, &cli.OpsStatus{Status: m.Status, Members: members})
+			statuses = append(statuses, &cli.OpsStatus{Status: m.Status, Members: members})
 		case m.ID != node.Node.ID:
-			failed = append(failed, m.ID+" "+noAnswer+" ("+causeOf(m.Error)+")")
+			failed = append(failed, m.ID+" "+unreachableText+" ("+rootCause(m.Error)+")")
 		}
 	}
-	return answers, failed
+	return statuses, failed
 }
 
-// readOps reads /status of a node's health listener.
-func readOps(ctx context.Context, url string) (*cli.OpsStatus, error) {
+// fetchOpsStatus gets /status from a node's ops listener. A url without a scheme means HTTP.
+func fetchOpsStatus(ctx context.Context, url string) (*cli.OpsStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, opsTimeout)
 	defer cancel()
 	if !strings.Contains(url, "://") {
@@ -87,58 +87,61 @@ func readOps(ctx context.Context, url string) (*cli.OpsStatus, error) {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s answered with status %d. Is it a node's listen.ops, port %s unless configured?", url, resp.StatusCode, opsPort)
+		return nil, fmt.Errorf(
+			"%s answered with status %d. Is it a node's listen.ops, port %s unless configured?",
+			url, resp.StatusCode, opsPort,
+		)
 	}
-	var answer cli.OpsStatus
-	return &answer, json.NewDecoder(io.LimitReader(resp.Body, maxOpsAnswer)).Decode(&answer)
+	var status cli.OpsStatus
+	return &status, json.NewDecoder(io.LimitReader(resp.Body, maxOpsResponseBytes)).Decode(&status)
 }
 
-// member is a node of a region, as others tell of it or, better, it of itself.
+// member is the status of a cluster member: as the member itself reported it if it was queried, and otherwise as
+// another node reported it.
 type member struct {
 	protocol.MemberStatus
-	ready    bool   // it said so itself, having tried
-	notReady string // or that it is not, and why
+	ready    bool   // it was queried directly and passed its readiness check
+	notReady string // why it failed that check
 }
 
-// membersOf puts together what nodes of a region told, each of all members. The
-// list is of the one that reached most of them, which is a node that is cut off
-// last; what a node says itself counts before what others heard. Strangers are
-// those that answered and are not on the list.
-func membersOf(answers []*cli.OpsStatus) (base *cli.OpsStatus, members []*member, strangers []*cli.OpsStatus) {
-	most := -1
-	for _, a := range answers {
-		if n := reached(a); n > most {
+// mergeMembers merges the statuses of several nodes into one member list. The list comes from base, the node that
+// reached the most members, so that a partitioned node is used only as a last resort. A node's report on itself
+// overrides what others report about it. nonMembers are the nodes that responded but are not in base's region or list.
+func mergeMembers(statuses []*cli.OpsStatus) (base *cli.OpsStatus, members []*member, nonMembers []*cli.OpsStatus) {
+	maxReached := -1
+	for _, a := range statuses {
+		if n := countReached(a); n > maxReached {
 			base = a
-			most = n
+			maxReached = n
 		}
 	}
 	known := map[string]*member{}
 	for _, m := range base.Members {
-		one := &member{MemberStatus: m}
-		known[m.ID] = one
-		members = append(members, one)
+		entry := &member{MemberStatus: m}
+		known[m.ID] = entry
+		members = append(members, entry)
 	}
-	for _, a := range answers {
-		one := known[a.Status.NodeID]
+	for _, a := range statuses {
+		entry := known[a.Status.NodeID]
 		switch {
-		case len(base.Members) == 0 && one == nil: // nobody knows members yet
-			one = &member{MemberStatus: protocol.MemberStatus{ID: a.Status.NodeID, Address: a.Status.Address}}
-			known[one.ID] = one
-			members = append(members, one)
-		case one == nil || a.Status.Region != base.Status.Region:
-			strangers = append(strangers, a)
+		case len(base.Members) == 0 && entry == nil: // the region has no member list yet
+			entry = &member{MemberStatus: protocol.MemberStatus{ID: a.Status.NodeID, Address: a.Status.Address}}
+			known[entry.ID] = entry
+			members = append(members, entry)
+		case entry == nil || a.Status.Region != base.Status.Region:
+			nonMembers = append(nonMembers, a)
 			continue
 		}
-		one.ready = a.Ready
-		one.notReady = a.NotReady
-		one.Status = a.Status
-		one.Error = ""
+		entry.ready = a.Ready
+		entry.notReady = a.NotReady
+		entry.Status = a.Status
+		entry.Error = ""
 	}
-	return base, members, strangers
+	return base, members, nonMembers
 }
 
-// reached counts the members that a node has an answer of.
-func reached(o *cli.OpsStatus) int {
+// countReached returns the number of members whose status the reporting node obtained.
+func countReached(o *cli.OpsStatus) int {
 	n := 0
 	for _, m := range o.Members {
 		if m.Status != nil {
@@ -148,48 +151,67 @@ func reached(o *cli.OpsStatus) int {
 	return n
 }
 
-// opsView sums up what nodes told about all members of their region.
-func opsView(answers ...*cli.OpsStatus) regionStatus {
-	base, members, strangers := membersOf(answers)
-	own := base.Status
-	view := regionStatus{ID: own.Region, Source: "ops", ClusterID: own.ClusterID, Leader: own.LeaderID, Term: own.Term, Problems: []string{}, Nodes: []nodeStatus{}}
-	view.Root = base.Root
-	t := tallyOf(members)
-	if t.leader != nil {
-		view.Leader = t.leader.ID
-		view.Term = t.leader.Status.Term
+// statusFromOps evaluates a region's status from the reports of one or more of its nodes.
+func statusFromOps(statuses ...*cli.OpsStatus) regionStatus {
+	base, members, nonMembers := mergeMembers(statuses)
+	baseNode := base.Status
+	view := regionStatus{
+		ID:        baseNode.Region,
+		Source:    "ops",
+		ClusterID: baseNode.ClusterID,
+		Leader:    baseNode.LeaderID,
+		Term:      baseNode.Term,
+		Problems:  []string{},
+		Nodes:     []nodeStatus{},
 	}
-	var last uint64 // the newest index that anybody applied
+	view.Root = base.Root
+	summary := summarizeMembers(members)
+	if summary.leader != nil {
+		view.Leader = summary.leader.ID
+		view.Term = summary.leader.Status.Term
+	}
+	var maxApplied uint64
 	for _, m := range members {
 		if m.Status != nil {
-			last = max(last, m.Status.Applied)
+			maxApplied = max(maxApplied, m.Status.Applied)
 			view.FeatureLevel = max(view.FeatureLevel, m.Status.FeatureLevel)
 			view.NewestLevel = max(view.NewestLevel, m.Status.BuildLevel)
 		}
 	}
 	for _, m := range members {
-		n := m.view(&t, last)
-		if m.Status != nil && !forming(m.Status) && !m.Status.Sealed && m.Status.Healthy {
+		n := m.nodeStatus(&summary, maxApplied)
+		if m.Status != nil && !isForming(m.Status) && !m.Status.Sealed && m.Status.Healthy {
 			view.Unsealed++
 		}
 		view.Nodes = append(view.Nodes, n)
 	}
-	view.judge(&t, cli.WithoutQuorum(own.Lease, own.Hold))
+	view.evaluate(&summary, cli.WithoutQuorum(baseNode.Lease, baseNode.Hold))
 	for _, m := range members {
-		view.Problems = append(view.Problems, m.troubles(&t)...)
+		view.Problems = append(view.Problems, m.problems(&summary)...)
 	}
-	view.Problems = withStrays(view.Problems, members)
-	view.noteBackups(members, time.Now())
-	view.noteConflicts(members)
-	for _, s := range strangers {
-		view.Problems = append(view.Problems, fmt.Sprintf("--ops: %s of region %s is no member of region %s: ask nodes of one region at a time", s.Status.NodeID, s.Status.Region, view.ID))
+	view.Problems = addDuplicateNodes(view.Problems, members)
+	view.addBackupStatus(members, time.Now())
+	view.addConflicts(members)
+	for _, s := range nonMembers {
+		view.Problems = append(view.Problems, fmt.Sprintf(
+			"--ops: %s of region %s is no member of region %s: ask nodes of one region at a time",
+			s.Status.NodeID, s.Status.Region, view.ID,
+		))
 	}
 	return view
 }
 
-// view is a member as the result shows it; last is the newest index of the region.
-func (m *member) view(t *tally, last uint64) nodeStatus {
-	n := nodeStatus{ID: m.ID, Role: "non-voter", Address: m.Address, Answered: milliseconds(m.Took), Refuses: m.refusal(t.led()), Error: m.Error}
+// nodeStatus returns the member's row in the result. maxApplied is the highest index that any member has applied, from
+// which the lag is computed.
+func (m *member) nodeStatus(summary *memberSummary, maxApplied uint64) nodeStatus {
+	n := nodeStatus{
+		ID:            m.ID,
+		Role:          "non-voter",
+		Address:       m.Address,
+		LatencyMillis: milliseconds(m.Took),
+		NotServing:    m.notServingReason(summary.hasLeader()),
+		Error:         m.Error,
+	}
 	if m.Voter {
 		n.Role = "voter"
 	}
@@ -202,21 +224,26 @@ func (m *member) view(t *tally, last uint64) nodeStatus {
 		if n.Error == "" {
 			n.Error = "no answer"
 		}
-	case forming(m.Status):
+	case isForming(m.Status):
 		n.Role = "forming"
-	case m.Status.Role == "waiting": // it has not tried its root key, nor told how far it is
+	case m.Status.Role == "waiting": // not admitted, so its seal state and index mean nothing yet
 		n.DiskLow = m.Status.Disk.Low
 	default:
-		n.Applied, n.Lag, n.Sealed, n.DiskLow = m.Status.Applied, last-m.Status.Applied, m.Status.Sealed, m.Status.Disk.Low
-		if m == t.leader {
+		n.Applied = m.Status.Applied
+		n.Lag = maxApplied - m.Status.Applied
+		n.Sealed = m.Status.Sealed
+		n.DiskLow = m.Status.Disk.Low
+		if m == summary.leader {
 			n.Role = "leader"
 		}
 	}
 	return n
 }
 
-// forming says that a node has no region yet: it waits for other voters, or for
-// the leader to make it. A sealed node is one that has a region and no key to it.
-func forming(s *protocol.NodeStatus) bool {
-	return s.Role == "forming" || s.Sealed && s.SealError == "" && s.ClusterID == "" && s.Role != "rebuilding" && s.Role != "waiting"
+// isForming reports whether a node has no region yet, because it waits for other voters or for the leader to bootstrap
+// the region. Such a node also reports itself as sealed, but unlike a node that lacks its root key it has no cluster id
+// and no seal error.
+func isForming(s *protocol.NodeStatus) bool {
+	hasNoRegion := s.Sealed && s.SealError == "" && s.ClusterID == ""
+	return s.Role == "forming" || hasNoRegion && s.Role != "rebuilding" && s.Role != "waiting"
 }

@@ -13,7 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// opsListener answers /status as a test says.
+// opsListener starts a fake ops listener that serves the status that the function returns.
 func opsListener(t *testing.T, answer func() cli.OpsStatus) string {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -30,15 +30,15 @@ func TestNodesAreAskedAtOnce(t *testing.T) {
 	var asked sync.WaitGroup
 	asked.Add(3)
 	members := []protocol.MemberStatus{serving("a", "leader", 10), serving("b", "follower", 10), serving("c", "follower", 10)}
-	var region statusRegion
+	var region statusTarget
 	for _, m := range members {
-		region.ops = append(region.ops, opsListener(t, func() cli.OpsStatus {
+		region.opsURLs = append(region.opsURLs, opsListener(t, func() cli.OpsStatus {
 			asked.Done()
 			asked.Wait()
 			return cli.OpsStatus{Ready: true, Status: m.Status, Members: members}
 		}))
 	}
-	if view := region.settled(t.Context()); view.State != stateOK || len(view.Problems) != 0 {
+	if view := region.fetchSettledStatus(t.Context()); view.State != stateOK || len(view.Problems) != 0 {
 		t.Errorf("%+v", view)
 	}
 }
@@ -56,7 +56,7 @@ func TestElectionIsWaitedFor(t *testing.T) {
 		}
 		return cli.OpsStatus{Ready: true, Status: a.Status, Members: []protocol.MemberStatus{a, b, c}}
 	})
-	view := statusRegion{ops: []string{url}}.settled(t.Context())
+	view := statusTarget{opsURLs: []string{url}}.fetchSettledStatus(t.Context())
 	if view.State != stateOK || view.Leader != "c" || asked.Load() != 3 {
 		t.Errorf("asked %d times: %+v", asked.Load(), view)
 	}
@@ -76,7 +76,7 @@ func TestAddressesThatDoNotAnswer(t *testing.T) {
 		url := opsListener(t, func() cli.OpsStatus {
 			return cli.OpsStatus{Ready: true, Status: a.Status, Members: []protocol.MemberStatus{a, b, tc.third}}
 		})
-		view := statusRegion{ops: []string{gone.URL, url}}.settled(t.Context())
+		view := statusTarget{opsURLs: []string{gone.URL, url}}.fetchSettledStatus(t.Context())
 		if told := strings.Contains(strings.Join(view.Problems, "\n"), gone.URL); told != tc.told {
 			t.Errorf("%s: %q", tc.name, view.Problems)
 		}
@@ -90,7 +90,7 @@ func TestStatusOfMixedBuilds(t *testing.T) {
 	a.Status.Build, a.Status.BuildLevel, a.Status.FeatureLevel = "0.2.0+abc", 2, 1
 	b.Status.Build, b.Status.BuildLevel, b.Status.FeatureLevel = "0.2.0+abc", 2, 1
 	screen := func() string {
-		view := opsView(&cli.OpsStatus{Ready: true, Status: a.Status, Members: []protocol.MemberStatus{a, b, c}})
+		view := statusFromOps(&cli.OpsStatus{Ready: true, Status: a.Status, Members: []protocol.MemberStatus{a, b, c}})
 		var out strings.Builder
 		view.write(&out, &cli.Printer{Out: &out})
 		return out.String()

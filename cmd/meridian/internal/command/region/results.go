@@ -2,7 +2,7 @@ package region
 
 import "meridian/cmd/meridian/internal/cli"
 
-// Results is what each verb prints under --output json, for the schema.
+// Results maps command names to the types that they print under --output json. The JSON schema is generated from it.
 func Results() map[string]any {
 	return map[string]any{
 		"status":         statusView{},
@@ -10,8 +10,8 @@ func Results() map[string]any {
 		"cluster revoke": roleView{},
 		"cluster token":  tokenView{},
 		"cluster promote, demote, remove, transfer-leader": roleView{},
-		"cluster renew, authority import":                  certifiedView{},
-		"cluster upgrade":                                  levelView{},
+		"cluster renew, authority import":                  certificatesView{},
+		"cluster upgrade":                                  featureLevelView{},
 		"region describe":                                  descriptionView{},
 		"region trust":                                     trustView{},
 		"region list":                                      regionsView{},

@@ -13,7 +13,8 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// NewStatusCommand is `meridian status`.
+// NewStatusCommand returns `meridian status`. With --ops the command opens no API session, so that it needs neither an
+// endpoint nor an access key.
 func NewStatusCommand() *cobra.Command {
 	v := &cli.Verb{}
 	var ops []string
@@ -37,60 +38,62 @@ full strength. An answer takes some seconds at most: an election that is under
 way is waited for, a node that hangs is not.`,
 		Args: cli.NoArgs,
 	}
-	ask := v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
+	runWithSession := v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
 		if s.Explain {
 			_, err := s.Call(ctx, protocol.ActionDescribeRegions, nil, nil)
 			return err
 		}
-		return showStatus(ctx, s.Printer, statusRegions(ctx, s, v), check)
+		return printStatus(ctx, s.Printer, statusTargets(ctx, s, v), check)
 	})
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(ops) == 0 || v.Explain {
-			return ask(c, args)
+			return runWithSession(c, args)
 		}
 		if err := v.Output.Check(c); err != nil {
 			return err
 		}
 		ctx, stop := cli.Interruptible(c.Context())
 		defer stop()
-		return showStatus(ctx, v.Output.Printer(c), []statusRegion{{ops: ops}}, check)
+		return printStatus(ctx, v.Output.Printer(c), []statusTarget{{opsURLs: ops}}, check)
 	}
 	v.AddTo(c)
-	c.Flags().StringSliceVar(&ops, "ops", nil, "`URL` of a node's health listener (listen.ops), or several of one region")
-	c.Flags().BoolVar(&check, "check", false, "one line for cron and monitoring; exit code 0: full strength, 1: it works and bears less, 5: refused")
+	c.Flags().StringSliceVar(&ops, "ops", nil,
+		"`URL` of a node's health listener (listen.ops), or several of one region")
+	c.Flags().BoolVar(&check, "check", false,
+		"one line for cron and monitoring; exit code 0: full strength, 1: it works and bears less, 5: refused")
 	return c
 }
 
-// showStatus asks about regions, all at once, and prints what they give.
-func showStatus(ctx context.Context, p *cli.Printer, regions []statusRegion, check bool) error {
+// printStatus fetches the status of all regions concurrently and prints it, on one line if check is set.
+func printStatus(ctx context.Context, p *cli.Printer, regions []statusTarget, check bool) error {
 	view := statusView{Regions: make([]regionStatus, len(regions))}
 	var wg sync.WaitGroup
 	for i, r := range regions {
-		wg.Go(func() { view.Regions[i] = r.settled(ctx) })
+		wg.Go(func() { view.Regions[i] = r.fetchSettledStatus(ctx) })
 	}
 	wg.Wait()
 	if ctx.Err() != nil {
 		return cli.Fail(cli.ExitInterrupted, errors.New("interrupted"))
 	}
 	if check {
-		return view.check(p)
+		return view.printCheck(p)
 	}
-	return view.show(p)
+	return view.print(p)
 }
 
-// statusRegion is a region to ask about.
-type statusRegion struct {
-	id  string
-	ops []string
-	s   *cli.Session // nil: its API is not known
+// statusTarget is a region whose status is wanted, with the ways to reach it.
+type statusTarget struct {
+	id      string
+	opsURLs []string
+	session *cli.Session // nil if the region's API is not known
 }
 
-// statusRegions is the region that is called; all of the dev instance, or of
-// --regions, if none was chosen.
-func statusRegions(ctx context.Context, s *cli.Session, v *cli.Verb) []statusRegion {
+// statusTargets returns the region that the session calls. If that region comes from the dev instance or --regions and
+// no flag chose it, it returns all regions of that source.
+func statusTargets(ctx context.Context, s *cli.Session, v *cli.Verb) []statusTarget {
 	known := s.Target.Known
 	if known == nil {
-		return []statusRegion{{s: s}}
+		return []statusTarget{{session: s}}
 	}
 	regions := []cli.ReadyRegion{*known}
 	if v.Flags.Region == "" && len(v.Flags.Endpoints) == 0 && !s.Target.OnHost() {
@@ -102,16 +105,16 @@ func statusRegions(ctx context.Context, s *cli.Session, v *cli.Verb) []statusReg
 			regions = file.Regions
 		}
 	}
-	var all []statusRegion
+	var all []statusTarget
 	for i := range regions {
-		r := statusRegion{id: regions[i].ID, s: s}
+		r := statusTarget{id: regions[i].ID, session: s}
 		for _, n := range regions[i].Nodes {
 			if n.Ops != "" {
-				r.ops = append(r.ops, n.Ops)
+				r.opsURLs = append(r.opsURLs, n.Ops)
 			}
 		}
 		if other, err := v.InRegion(ctx, s, &regions[i]); err == nil {
-			r.s = other
+			r.session = other
 		}
 		all = append(all, r)
 	}
@@ -119,56 +122,58 @@ func statusRegions(ctx context.Context, s *cli.Session, v *cli.Verb) []statusReg
 }
 
 const (
-	// electionTime is how long a region may be without a leader before that
-	// counts: writes are held meanwhile, not refused.
-	electionTime = 4 * time.Second
-	electionLook = 200 * time.Millisecond
+	// maxElectionWait is how long a region may be without a leader before that is reported. During an election writes
+	// are held, not rejected.
+	maxElectionWait      = 4 * time.Second
+	electionPollInterval = 200 * time.Millisecond
 )
 
-// settled asks, again while an election is under way.
-func (r statusRegion) settled(ctx context.Context) regionStatus {
-	end := time.Now().Add(electionTime)
+// fetchSettledStatus fetches the region's status, and retries for up to maxElectionWait during an election.
+func (r statusTarget) fetchSettledStatus(ctx context.Context) regionStatus {
+	deadline := time.Now().Add(maxElectionWait)
 	for {
-		view := r.status(ctx)
-		if !view.electing || !time.Now().Before(end) {
+		view := r.fetchStatus(ctx)
+		if !view.electing || !time.Now().Before(deadline) {
 			return view
 		}
 		select {
-		case <-time.After(electionLook):
+		case <-time.After(electionPollInterval):
 		case <-ctx.Done():
 			return view
 		}
 	}
 }
 
-// status asks the ops listeners, and the API if none of them answers.
-func (r statusRegion) status(ctx context.Context) regionStatus {
-	answers, failed := askOps(ctx, r.ops)
+// fetchStatus queries the region's ops listeners, and falls back to its API if none of them responds.
+func (r statusTarget) fetchStatus(ctx context.Context) regionStatus {
+	statuses, failed := fetchOpsStatuses(ctx, r.opsURLs)
 	switch {
-	case len(answers) > 0:
-		view := opsView(answers...)
-		if len(failed) > view.down() { // else they are those of members that are down
+	case len(statuses) > 0:
+		view := statusFromOps(statuses...)
+		// Report failed listeners only if the members that are down cannot account for them all.
+		if len(failed) > view.countDown() {
 			view.Problems = append(view.Problems, failed...)
 		}
 		return view
-	case r.s != nil:
-		return r.withoutOps(ctx)
+	case r.session != nil:
+		return r.fetchStatusWithoutOps(ctx)
 	}
 	return regionStatus{
-		Source: "ops", State: stateRefused, Reads: readsNone, Writes: writesUnknown, Nodes: []nodeStatus{},
+		Source: "ops", State: stateUnavailable, Reads: readsNone, Writes: writesUnknown, Nodes: []nodeStatus{},
 		Problems: []string{"no node that was asked answers: " + strings.Join(failed, "; ")},
 	}
 }
 
-// withoutOps asks the API. If that is this host's node and it is down, it asks the other members.
-func (r statusRegion) withoutOps(ctx context.Context) regionStatus {
-	view := apiStatus(ctx, r.s, r.id)
-	if !r.s.Target.OnHost() || view.down() < len(view.Nodes) {
+// fetchStatusWithoutOps probes the API. If the target is this host's node and it is down, it queries the other members
+// instead.
+func (r statusTarget) fetchStatusWithoutOps(ctx context.Context) regionStatus {
+	view := statusFromAPI(ctx, r.session, r.id)
+	if !r.session.Target.OnHost() || view.countDown() < len(view.Nodes) {
 		return view
 	}
-	answers, failed := askOtherNodes(ctx, r.s.Target.HostNode())
-	if len(answers) > 0 {
-		return opsView(answers...)
+	statuses, failed := fetchPeerStatuses(ctx, r.session.Target.HostNode())
+	if len(statuses) > 0 {
+		return statusFromOps(statuses...)
 	}
 	view.Problems = append(view.Problems, failed...)
 	return view

@@ -9,8 +9,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// serving is what a voter tells that answers everything. Of an old one only what
-// the first release told is there.
+// serving returns the status of a healthy voter that serves all calls.
 func serving(id, role string, applied uint64) protocol.MemberStatus {
 	s := &protocol.NodeStatus{NodeID: id, Region: "r", ClusterID: "ab", Role: role, Term: 3, Applied: applied, Healthy: true, Refuses: []string{}}
 	if role == "leader" {
@@ -19,12 +18,13 @@ func serving(id, role string, applied uint64) protocol.MemberStatus {
 	return protocol.MemberStatus{ID: id, Address: id + ":1", Voter: true, Status: s}
 }
 
-func old(m protocol.MemberStatus) protocol.MemberStatus {
+// firstRelease removes the fields that nodes of the first release do not report.
+func firstRelease(m protocol.MemberStatus) protocol.MemberStatus {
 	m.Status.Refuses, m.Status.Leading = nil, nil
 	return m
 }
 
-func refusing(id string, reasons ...string) protocol.MemberStatus {
+func notServing(id string, reasons ...string) protocol.MemberStatus {
 	m := serving(id, "follower", 10)
 	m.Status.Refuses = reasons
 	return m
@@ -43,8 +43,8 @@ func diskLow(m protocol.MemberStatus) protocol.MemberStatus {
 	return m
 }
 
-// withoutRoom is a leader that takes no writes because of a node's disk.
-func withoutRoom(m protocol.MemberStatus, node string) protocol.MemberStatus {
+// withoutSpace makes a leader report that it rejects writes because of node's disk.
+func withoutSpace(m protocol.MemberStatus, node string) protocol.MemberStatus {
 	m.Status.Leading.NoRoom = node
 	return m
 }
@@ -58,8 +58,8 @@ func down(id, why string) protocol.MemberStatus {
 	return protocol.MemberStatus{ID: id, Address: id + ":1", Voter: true, Error: why}
 }
 
-// unanswered is a member that got no answer from its leader.
-func unanswered(m protocol.MemberStatus) protocol.MemberStatus {
+// withLeaderError makes a member report that its leader did not respond.
+func withLeaderError(m protocol.MemberStatus) protocol.MemberStatus {
 	s := *m.Status
 	s.LeaderError = "a at a:9411 does not answer"
 	m.Status = &s
@@ -77,7 +77,7 @@ func formingMember(id, phase string) protocol.MemberStatus {
 }
 
 func rebuilding(id string) protocol.MemberStatus {
-	m := refusing(id, protocol.RefusesStarting)
+	m := notServing(id, protocol.RefusesStarting)
 	m.Status.Role, m.Status.Phase = "rebuilding", "waits for the state of another node"
 	return m
 }
@@ -92,60 +92,60 @@ func TestRegionsAreJudgedByWhatCallersGet(t *testing.T) {
 		name                 string
 		members              members
 		state, reads, writes string
-		mayFail              mayFail
+		mayFail              failureTolerance
 		problem              string
 	}{
-		{"whole", members{leader, b, c}, "ok", "all", "taken", mayFail{1, 1}, ""},
-		{"five, whole", members{leader, b, c, d, e}, "ok", "all", "taken", mayFail{2, 2}, ""},
-		{"one node", members{leader}, "ok", "all", "taken", mayFail{0, 0}, ""},
-		{"two nodes", members{leader, b}, "ok", "all", "taken", mayFail{0, 0}, ""},
-		{"four nodes", members{leader, b, c, d}, "ok", "all", "taken", mayFail{1, 1}, ""},
+		{"whole", members{leader, b, c}, "ok", "all", "taken", failureTolerance{1, 1}, ""},
+		{"five, whole", members{leader, b, c, d, e}, "ok", "all", "taken", failureTolerance{2, 2}, ""},
+		{"one node", members{leader}, "ok", "all", "taken", failureTolerance{0, 0}, ""},
+		{"two nodes", members{leader, b}, "ok", "all", "taken", failureTolerance{0, 0}, ""},
+		{"four nodes", members{leader, b, c, d}, "ok", "all", "taken", failureTolerance{1, 1}, ""},
 
-		{"one of three down", members{leader, b, down("c", "connection refused")}, "reduced", "some", "taken", mayFail{0, 0}, "c does not answer (connection refused). Start it"},
-		{"one of five down", members{leader, b, c, d, down("e", "x")}, "reduced", "some", "taken", mayFail{1, 1}, "e does not answer"},
-		{"one of two down", members{serving("a", "candidate", 10), down("b", "x")}, "refused", "some", "refused", mayFail{0, 0}, "no quorum: 1 of 2 voters answers (need 2)"},
-		{"two of three down", members{refusing("a", protocol.RefusesNoLease), down("b", "x"), down("c", "y")}, "refused", "none", "refused", mayFail{0, 0}, "no quorum: 1 of 3 voters answers (need 2): nodes answer reads until"},
-		{"a leader that has not noticed", members{leader, down("b", "x"), down("c", "y")}, "refused", "some", "refused", mayFail{0, 0}, "no quorum: 1 of 3 voters answers"},
+		{"one of three down", members{leader, b, down("c", "connection refused")}, "reduced", "some", "taken", failureTolerance{0, 0}, "c does not answer (connection refused). Start it"},
+		{"one of five down", members{leader, b, c, d, down("e", "x")}, "reduced", "some", "taken", failureTolerance{1, 1}, "e does not answer"},
+		{"one of two down", members{serving("a", "candidate", 10), down("b", "x")}, "refused", "some", "refused", failureTolerance{0, 0}, "no quorum: 1 of 2 voters answers (need 2)"},
+		{"two of three down", members{notServing("a", protocol.RefusesNoLease), down("b", "x"), down("c", "y")}, "refused", "none", "refused", failureTolerance{0, 0}, "no quorum: 1 of 3 voters answers (need 2): nodes answer reads until"},
+		{"a leader that has not noticed", members{leader, down("b", "x"), down("c", "y")}, "refused", "some", "refused", failureTolerance{0, 0}, "no quorum: 1 of 3 voters answers"},
 
-		{"no leader yet", members{serving("a", "candidate", 10), b, c}, "refused", "all", "refused", mayFail{0, 0}, "no leader is elected"},
-		{"no leader any more", members{refusing("a", protocol.RefusesNoLease), refusing("b", protocol.RefusesNoLease), refusing("c", protocol.RefusesNoLease)}, "refused", "none", "refused", mayFail{0, 0}, "no leader is elected"},
-		{"no majority behind the leader", members{unconfirmed(serving("a", "leader", 10)), b, c}, "refused", "all", "refused", mayFail{0, 0}, "a leads, but no majority confirms it"},
+		{"no leader yet", members{serving("a", "candidate", 10), b, c}, "refused", "all", "refused", failureTolerance{0, 0}, "no leader is elected"},
+		{"no leader any more", members{notServing("a", protocol.RefusesNoLease), notServing("b", protocol.RefusesNoLease), notServing("c", protocol.RefusesNoLease)}, "refused", "none", "refused", failureTolerance{0, 0}, "no leader is elected"},
+		{"no majority behind the leader", members{unconfirmed(serving("a", "leader", 10)), b, c}, "refused", "all", "refused", failureTolerance{0, 0}, "a leads, but no majority confirms it"},
 
-		{"a leader that nobody reaches", members{unconfirmed(serving("a", "leader", 10)), unanswered(b), c}, "refused", "all", "refused", mayFail{0, 0}, "a leads, but no majority confirms it (b says: a at a:9411 does not answer): writes"},
+		{"a leader that nobody reaches", members{unconfirmed(serving("a", "leader", 10)), withLeaderError(b), c}, "refused", "all", "refused", failureTolerance{0, 0}, "a leads, but no majority confirms it (b says: a at a:9411 does not answer): writes"},
 
-		{"one sealed", members{leader, b, sealed(serving("c", "follower", 10))}, "reduced", "some", "taken", mayFail{1, 1}, "c is sealed: no root key"},
-		{"two sealed", members{leader, sealed(serving("b", "follower", 10)), sealed(serving("c", "follower", 10))}, "reduced", "some", "taken", mayFail{0, 1}, "b is sealed: no root key"},
-		{"all sealed", members{sealed(serving("a", "leader", 10)), sealed(serving("b", "follower", 10)), sealed(serving("c", "follower", 10))}, "refused", "none", "taken", mayFail{0, 1}, "a is sealed: no root key"},
+		{"one sealed", members{leader, b, sealed(serving("c", "follower", 10))}, "reduced", "some", "taken", failureTolerance{1, 1}, "c is sealed: no root key"},
+		{"two sealed", members{leader, sealed(serving("b", "follower", 10)), sealed(serving("c", "follower", 10))}, "reduced", "some", "taken", failureTolerance{0, 1}, "b is sealed: no root key"},
+		{"all sealed", members{sealed(serving("a", "leader", 10)), sealed(serving("b", "follower", 10)), sealed(serving("c", "follower", 10))}, "refused", "none", "taken", failureTolerance{0, 1}, "a is sealed: no root key"},
 
-		{"disk low on one follower", members{leader, b, diskLow(serving("c", "follower", 10))}, "reduced", "all", "taken", mayFail{1, 0}, "c has a disk that is nearly full: 12 MiB are left"},
-		{"disk low on the leader", members{diskLow(withoutRoom(serving("a", "leader", 10), "a")), b, c}, "refused", "all", "refused", mayFail{1, 0}, "writes are refused: the disk of a, which leads, is nearly full"},
-		{"disk low on a majority", members{withoutRoom(serving("a", "leader", 10), "c"), diskLow(serving("b", "follower", 10)), diskLow(serving("c", "follower", 10))}, "refused", "all", "refused", mayFail{1, 0}, "writes are refused: so many disks are nearly full, that of c among them"},
-		{"disk low on one, another down", members{withoutRoom(serving("a", "leader", 10), "b"), diskLow(serving("b", "follower", 10)), down("c", "x")}, "refused", "some", "refused", mayFail{0, 0}, "writes are refused: so many disks"},
+		{"disk low on one follower", members{leader, b, diskLow(serving("c", "follower", 10))}, "reduced", "all", "taken", failureTolerance{1, 0}, "c has a disk that is nearly full: 12 MiB are left"},
+		{"disk low on the leader", members{diskLow(withoutSpace(serving("a", "leader", 10), "a")), b, c}, "refused", "all", "refused", failureTolerance{1, 0}, "writes are refused: the disk of a, which leads, is nearly full"},
+		{"disk low on a majority", members{withoutSpace(serving("a", "leader", 10), "c"), diskLow(serving("b", "follower", 10)), diskLow(serving("c", "follower", 10))}, "refused", "all", "refused", failureTolerance{1, 0}, "writes are refused: so many disks are nearly full, that of c among them"},
+		{"disk low on one, another down", members{withoutSpace(serving("a", "leader", 10), "b"), diskLow(serving("b", "follower", 10)), down("c", "x")}, "refused", "some", "refused", failureTolerance{0, 0}, "writes are refused: so many disks"},
 
-		{"no lease", members{leader, b, refusing("c", protocol.RefusesNoLease)}, "reduced", "some", "taken", mayFail{0, 0}, "c refuses, because it hears no leader"},
-		{"no lease, and sealed", members{leader, b, refusing("c", protocol.RefusesNoLease, protocol.RefusesSealed)}, "reduced", "some", "taken", mayFail{0, 0}, "c refuses, because it hears no leader"},
-		{"behind", members{leader, b, refusing("c", protocol.RefusesBehind)}, "reduced", "some", "taken", mayFail{0, 0}, "c refuses until it has caught up"},
-		{"rebuilding", members{leader, b, rebuilding("c")}, "reduced", "some", "taken", mayFail{0, 0}, "c is rebuilding its state"},
-		{"one forms", members{leader, b, formingMember("c", "forming: waits for d (connection refused)")}, "reduced", "some", "taken", mayFail{0, 0}, "c is forming: waits for d (connection refused)"},
-		{"no region yet", members{formingMember("a", ""), formingMember("b", ""), down("c", "x")}, "refused", "none", "refused", mayFail{0, 0}, "no leader is elected"},
+		{"no lease", members{leader, b, notServing("c", protocol.RefusesNoLease)}, "reduced", "some", "taken", failureTolerance{0, 0}, "c refuses, because it hears no leader"},
+		{"no lease, and sealed", members{leader, b, notServing("c", protocol.RefusesNoLease, protocol.RefusesSealed)}, "reduced", "some", "taken", failureTolerance{0, 0}, "c refuses, because it hears no leader"},
+		{"behind", members{leader, b, notServing("c", protocol.RefusesBehind)}, "reduced", "some", "taken", failureTolerance{0, 0}, "c refuses until it has caught up"},
+		{"rebuilding", members{leader, b, rebuilding("c")}, "reduced", "some", "taken", failureTolerance{0, 0}, "c is rebuilding its state"},
+		{"one forms", members{leader, b, formingMember("c", "forming: waits for d (connection refused)")}, "reduced", "some", "taken", failureTolerance{0, 0}, "c is forming: waits for d (connection refused)"},
+		{"no region yet", members{formingMember("a", ""), formingMember("b", ""), down("c", "x")}, "refused", "none", "refused", failureTolerance{0, 0}, "no leader is elected"},
 
 		// Nodes of the first release do not say why they refuse, nor whether a leader takes writes.
-		{"old, whole", members{old(serving("a", "leader", 10)), old(serving("b", "follower", 10)), old(serving("c", "follower", 10))}, "ok", "all", "taken", mayFail{1, 1}, ""},
-		{"old leader", members{old(serving("a", "leader", 10)), b, c}, "ok", "all", "taken", mayFail{1, 1}, ""},
-		{"old follower", members{leader, b, old(serving("c", "follower", 10))}, "ok", "all", "taken", mayFail{1, 1}, ""},
-		{"old, one sealed", members{leader, b, old(sealed(serving("c", "follower", 10)))}, "reduced", "some", "taken", mayFail{1, 1}, "c is sealed: no root key"},
-		{"old, two of three down", members{old(serving("a", "candidate", 10)), down("b", "x"), down("c", "y")}, "refused", "none", "refused", mayFail{0, 0}, "no quorum"},
-		{"old leader with a low disk", members{old(diskLow(serving("a", "leader", 10))), b, c}, "refused", "all", "refused", mayFail{1, 0}, "writes are refused: the disk of a, which leads"},
-		{"old leader, one low disk", members{old(serving("a", "leader", 10)), b, diskLow(serving("c", "follower", 10))}, "reduced", "all", "taken", mayFail{1, 0}, "c has a disk that is nearly full"},
-		{"old leader, two low disks", members{old(serving("a", "leader", 10)), diskLow(serving("b", "follower", 10)), diskLow(serving("c", "follower", 10))}, "refused", "all", "refused", mayFail{1, 0}, "writes are refused: so many disks"},
+		{"old, whole", members{firstRelease(serving("a", "leader", 10)), firstRelease(serving("b", "follower", 10)), firstRelease(serving("c", "follower", 10))}, "ok", "all", "taken", failureTolerance{1, 1}, ""},
+		{"old leader", members{firstRelease(serving("a", "leader", 10)), b, c}, "ok", "all", "taken", failureTolerance{1, 1}, ""},
+		{"old follower", members{leader, b, firstRelease(serving("c", "follower", 10))}, "ok", "all", "taken", failureTolerance{1, 1}, ""},
+		{"old, one sealed", members{leader, b, firstRelease(sealed(serving("c", "follower", 10)))}, "reduced", "some", "taken", failureTolerance{1, 1}, "c is sealed: no root key"},
+		{"old, two of three down", members{firstRelease(serving("a", "candidate", 10)), down("b", "x"), down("c", "y")}, "refused", "none", "refused", failureTolerance{0, 0}, "no quorum"},
+		{"old leader with a low disk", members{firstRelease(diskLow(serving("a", "leader", 10))), b, c}, "refused", "all", "refused", failureTolerance{1, 0}, "writes are refused: the disk of a, which leads"},
+		{"old leader, one low disk", members{firstRelease(serving("a", "leader", 10)), b, diskLow(serving("c", "follower", 10))}, "reduced", "all", "taken", failureTolerance{1, 0}, "c has a disk that is nearly full"},
+		{"old leader, two low disks", members{firstRelease(serving("a", "leader", 10)), diskLow(serving("b", "follower", 10)), diskLow(serving("c", "follower", 10))}, "refused", "all", "refused", failureTolerance{1, 0}, "writes are refused: so many disks"},
 	} {
-		view := opsView(&cli.OpsStatus{Status: tc.members[0].Status, Members: tc.members})
+		view := statusFromOps(&cli.OpsStatus{Status: tc.members[0].Status, Members: tc.members})
 		first := ""
 		if len(view.Problems) > 0 {
 			first = view.Problems[0]
 		}
-		if view.State != tc.state || view.Reads != tc.reads || view.Writes != tc.writes || *view.MayFail != tc.mayFail {
-			t.Errorf("%s: %s, reads %s, writes %s, may fail %+v\n%q", tc.name, view.State, view.Reads, view.Writes, *view.MayFail, view.Problems)
+		if view.State != tc.state || view.Reads != tc.reads || view.Writes != tc.writes || *view.FailureTolerance != tc.mayFail {
+			t.Errorf("%s: %s, reads %s, writes %s, may fail %+v\n%q", tc.name, view.State, view.Reads, view.Writes, *view.FailureTolerance, view.Problems)
 		}
 		if !strings.HasPrefix(first, tc.problem) || tc.problem == "" && first != "" {
 			t.Errorf("%s: says %q, want %q", tc.name, first, tc.problem)
@@ -158,14 +158,14 @@ func TestRegionsAreJudgedByWhatCallersGet(t *testing.T) {
 
 func TestStatusShowsWhoLeadsAndWhoLags(t *testing.T) {
 	a, b := serving("a", "leader", 10), serving("b", "follower", 8)
-	view := opsView(&cli.OpsStatus{Status: b.Status, Members: []protocol.MemberStatus{a, b}})
+	view := statusFromOps(&cli.OpsStatus{Status: b.Status, Members: []protocol.MemberStatus{a, b}})
 	if view.Leader != "a" || view.Nodes[0].Role != "leader" || view.Nodes[1].Lag != 2 || view.Nodes[1].Role != "voter" {
 		t.Errorf("%+v", view)
 	}
 	// One that led before the others elected another still thinks that it does.
 	past := serving("b", "leader", 8)
 	past.Status.Term = 2
-	if view := opsView(&cli.OpsStatus{Status: past.Status, Members: []protocol.MemberStatus{past, a}}); view.Leader != "a" {
+	if view := statusFromOps(&cli.OpsStatus{Status: past.Status, Members: []protocol.MemberStatus{past, a}}); view.Leader != "a" {
 		t.Errorf("%s leads, want a", view.Leader)
 	}
 }
@@ -173,7 +173,7 @@ func TestStatusShowsWhoLeadsAndWhoLags(t *testing.T) {
 func TestRegionWithoutQuorumSaysHowLongItHolds(t *testing.T) {
 	a := serving("a", "candidate", 10)
 	a.Status.Lease, a.Status.Hold = 4*time.Second, 3*time.Second
-	view := opsView(&cli.OpsStatus{Status: a.Status, Members: []protocol.MemberStatus{a, down("b", "x")}})
+	view := statusFromOps(&cli.OpsStatus{Status: a.Status, Members: []protocol.MemberStatus{a, down("b", "x")}})
 	if want := "until their leases end, 4s at most, and then refuse; writes are held up to 3s (raft.hold)"; !strings.Contains(view.Problems[0], want) {
 		t.Errorf("says %q, want %q", view.Problems[0], want)
 	}
@@ -183,28 +183,28 @@ func TestRegionWithoutQuorumSaysHowLongItHolds(t *testing.T) {
 // region, and each speaks for itself.
 func TestNodesThatAreAskedAreBelieved(t *testing.T) {
 	a, b, c := serving("a", "leader", 10), serving("b", "follower", 10), serving("c", "follower", 10)
-	cut := refusing("c", protocol.RefusesNoLease)
+	cut := notServing("c", protocol.RefusesNoLease)
 	fromC := &cli.OpsStatus{Status: cut.Status, NotReady: "no lease", Members: []protocol.MemberStatus{down("a", "x"), down("b", "x"), cut}}
 	fromA := &cli.OpsStatus{Status: a.Status, Ready: true, Members: []protocol.MemberStatus{a, b, down("c", "x")}}
-	if view := opsView(fromC); view.State != stateRefused {
+	if view := statusFromOps(fromC); view.State != stateUnavailable {
 		t.Errorf("a node that reaches nobody: %+v", view)
 	}
-	view := opsView(fromC, fromA)
-	if view.State != stateReduced || view.Nodes[2].Refuses != protocol.RefusesNoLease || view.Nodes[2].Error != "" {
+	view := statusFromOps(fromC, fromA)
+	if view.State != stateDegraded || view.Nodes[2].NotServing != protocol.RefusesNoLease || view.Nodes[2].Error != "" {
 		t.Errorf("a node that is cut off, beside one that is not: %+v", view)
 	}
 
 	// A node of an earlier version that was asked has tried whether it is ready.
-	o := old(serving("b", "follower", 10))
+	o := firstRelease(serving("b", "follower", 10))
 	o.Status.Sealed = false
 	fromB := &cli.OpsStatus{Status: o.Status, NotReady: "cluster: no leader could be reached in time", Members: []protocol.MemberStatus{a, o, c}}
-	if view := opsView(fromB); view.Reads != readsSome || !strings.Contains(view.Problems[0], "b is not ready: cluster: no leader") {
+	if view := statusFromOps(fromB); view.Reads != readsSome || !strings.Contains(view.Problems[0], "b is not ready: cluster: no leader") {
 		t.Errorf("an old node that is not ready: %+v", view)
 	}
 
 	other := serving("z", "leader", 10)
 	other.Status.Region = "elsewhere"
-	view = opsView(fromA, &cli.OpsStatus{Status: other.Status, Ready: true, Members: []protocol.MemberStatus{other}})
+	view = statusFromOps(fromA, &cli.OpsStatus{Status: other.Status, Ready: true, Members: []protocol.MemberStatus{other}})
 	if len(view.Nodes) != 3 || !strings.Contains(strings.Join(view.Problems, "\n"), "z of region elsewhere is no member of region r") {
 		t.Errorf("a node of another region: %+v", view)
 	}
@@ -212,8 +212,8 @@ func TestNodesThatAreAskedAreBelieved(t *testing.T) {
 
 func TestRegionThatIsNotFormed(t *testing.T) {
 	m := formingMember("a", "forming: waits for b (connection refused)")
-	view := opsView(&cli.OpsStatus{Status: m.Status})
-	if view.State != stateRefused || view.Nodes[0].Role != "forming" || !strings.Contains(strings.Join(view.Problems, "\n"), "still being formed") || !strings.Contains(strings.Join(view.Problems, "\n"), "a is forming: waits for b") {
+	view := statusFromOps(&cli.OpsStatus{Status: m.Status})
+	if view.State != stateUnavailable || view.Nodes[0].Role != "forming" || !strings.Contains(strings.Join(view.Problems, "\n"), "still being formed") || !strings.Contains(strings.Join(view.Problems, "\n"), "a is forming: waits for b") {
 		t.Errorf("%+v", view)
 	}
 }
@@ -224,7 +224,7 @@ func TestCausesOfSilenceAreShort(t *testing.T) {
 		`rpc error: code = Unavailable desc = connection error: desc = "transport: Error while dialing: dial tcp 10.0.1.12:9411: connect: connection refused"`: "connection refused",
 		"rpc error: code = DeadlineExceeded desc = context deadline exceeded":                                                                                  "no answer in time",
 	} {
-		if got := causeOf(text); got != want {
+		if got := rootCause(text); got != want {
 			t.Errorf("%q is %q, want %q", text, got, want)
 		}
 	}

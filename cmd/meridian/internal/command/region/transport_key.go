@@ -11,7 +11,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// NewCommand is `meridian region`.
+// NewCommand returns `meridian region` with its subcommands.
 func NewCommand() *cobra.Command {
 	v := &cli.Verb{}
 	c := &cobra.Command{
@@ -22,11 +22,17 @@ those alone that it trusts, or that its configuration allows (peers, export.allo
 		Example: "  " + cli.TrustLine,
 	}
 	v.AddTo(c)
-	c.AddCommand(newRegionDescribeCommand(v), newRegionTrustCommand(v), newRegionListCommand(v), newRegionUntrustCommand(v), newRegionTransportKeyCommand(v))
+	c.AddCommand(
+		newRegionDescribeCommand(v),
+		newRegionTrustCommand(v),
+		newRegionListCommand(v),
+		newRegionUntrustCommand(v),
+		newRegionTransportKeyCommand(v),
+	)
 	return c
 }
 
-// transportKeyView is a region's transport key.
+// transportKeyView is the result of `meridian region transport-key`.
 type transportKeyView struct {
 	Version     int    `json:"version"`
 	Fingerprint string `json:"fingerprint"`

@@ -8,12 +8,11 @@ import (
 	"meridian/cluster/api/protocol"
 )
 
-// refusalWords are the reasons for which a node refuses, as the screen's last
-// column has them.
-var refusalWords = map[string]string{
-	refusesDown:                 "no answer",
-	refusesRebuilding:           "rebuilding",
-	refusesNotReady:             "not ready",
+// reasonLabels maps each reason for not serving to its text in the STATE column of the status screen.
+var reasonLabels = map[string]string{
+	reasonDown:                  "no answer",
+	reasonRebuilding:            "rebuilding",
+	reasonNotReady:              "not ready",
 	protocol.RefusesStarting:    "forming",
 	protocol.RefusesNoRegion:    "forming",
 	protocol.RefusesStopping:    "stopping",
@@ -28,38 +27,45 @@ var refusalWords = map[string]string{
 	protocol.RefusesUnreachable: "unreachable",
 }
 
-const noAnswer = "does not answer"
+// unreachableText follows a node's id at the start of the problem that reports the node as down. addDuplicateNodes
+// finds those problems by this prefix.
+const unreachableText = "does not answer"
 
-// troubles says what is wrong with a member, and what to do about it.
-func (m *member) troubles(t *tally) []string {
+// problems returns one message for each thing that is wrong with a member, with advice on what to do.
+func (m *member) problems(summary *memberSummary) []string {
 	var all []string
-	if text := m.trouble(t.led()); text != "" {
+	if text := m.notServingProblem(summary.hasLeader()); text != "" {
 		all = append(all, m.ID+" "+text)
 	}
 	if m.Status != nil && m.Status.Disk.Low {
 		d := m.Status.Disk
-		all = append(all, fmt.Sprintf("%s has a disk that is nearly full: %d MiB are left and disk.min_free is %d MiB. Free space on the volume of %s", m.ID, d.Free>>20, d.LowWater>>20, d.Dir))
+		all = append(all, fmt.Sprintf(
+			"%s has a disk that is nearly full: %d MiB are left and disk.min_free is %d MiB. "+
+				"Free space on the volume of %s",
+			m.ID, d.Free>>20, d.LowWater>>20, d.Dir,
+		))
 	}
 	if m.Status != nil && m.Status.Certificates != nil && m.Status.Certificates.Error != "" {
-		all = append(all, notRenewed(m.ID, m.Status.Certificates.Error))
+		all = append(all, renewalFailureText(m.ID, m.Status.Certificates.Error))
 	}
 	return all
 }
 
-// trouble is why a member refuses. Without a leader all refuse for want of a
-// lease: that is the region's trouble and not one of each.
-func (m *member) trouble(led bool) string {
-	switch m.refusal(led) {
-	case refusesDown:
-		text := noAnswer + " (" + causeOf(m.Error) + "). Start it; if it ends, its log says why; if it runs, check the network to it (listen.cluster)"
-		if led {
-			text += ". " + ifLost(m.ID)
+// notServingProblem explains why a member does not serve, as a sentence without its subject, or returns "". A missing
+// lease is reported only if hasLeader is set: without a leader it is the region's problem, not each member's.
+func (m *member) notServingProblem(hasLeader bool) string {
+	switch m.notServingReason(hasLeader) {
+	case reasonDown:
+		text := unreachableText + " (" + rootCause(m.Error) +
+			"). Start it; if it ends, its log says why; if it runs, check the network to it (listen.cluster)"
+		if hasLeader {
+			text += ". " + replaceNodeHint(m.ID)
 		}
 		return text
-	case refusesRebuilding:
-		return "is rebuilding its state and takes part once it has one (" + phaseOf(m.Status) + ")"
+	case reasonRebuilding:
+		return "is rebuilding its state and takes part once it has one (" + phaseText(m.Status) + ")"
 	case protocol.RefusesStarting, protocol.RefusesNoRegion:
-		return "is " + phaseOf(m.Status)
+		return "is " + phaseText(m.Status)
 	case protocol.RefusesWaiting, protocol.RefusesOldDisk, protocol.RefusesUnreachable:
 		return "may not take part: " + m.Status.Obstacle
 	case protocol.RefusesStopping:
@@ -69,41 +75,49 @@ func (m *member) trouble(led bool) string {
 	case protocol.RefusesRemoved:
 		return "was removed from the region: stop it"
 	case protocol.RefusesNoLease:
-		if led {
-			return "refuses, because it hears no leader and so has no lease" + leaderError(m.Status) + ". Check the network between it and the others (listen.cluster)"
+		if hasLeader {
+			return "refuses, because it hears no leader and so has no lease" + leaderErrorSuffix(m.Status) +
+				". Check the network between it and the others (listen.cluster)"
 		}
 	case protocol.RefusesBehind:
 		return "refuses until it has caught up with the region. If that lasts, look at its disk"
 	case protocol.RefusesSealed:
-		return "is sealed: " + sealReason(m.Status) + ". It refuses cryptography until its root key (seal.path) is the region's"
+		return "is sealed: " + sealReason(m.Status) +
+			". It refuses cryptography until its root key (seal.path) is the region's"
 	case protocol.RefusesAPI:
 		return "refuses calls: " + m.Status.APIError
-	case refusesNotReady:
+	case reasonNotReady:
 		return "is not ready: " + m.notReady
 	}
 	return ""
 }
 
-// withStrays adds the processes that members have turned away, unless a problem names them already.
-func withStrays(problems []string, members []*member) []string {
+// addDuplicateNodes adds a problem for each process that members have rejected for claiming a member's id, unless an
+// existing problem already ends with that text.
+func addDuplicateNodes(problems []string, members []*member) []string {
 	for _, m := range members {
 		if m.Status == nil {
 			continue
 		}
-		for _, stray := range m.Status.Strays {
-			if !stray.Copy { // it runs: nobody has to start it
-				problems = slices.DeleteFunc(problems, func(text string) bool { return strings.HasPrefix(text, stray.ID+" "+noAnswer) })
+		for _, duplicate := range m.Status.Strays {
+			if !duplicate.Copy {
+				// The member is running at another address, so drop the advice to start it.
+				reportsDown := func(text string) bool {
+					return strings.HasPrefix(text, duplicate.ID+" "+unreachableText)
+				}
+				problems = slices.DeleteFunc(problems, reportsDown)
 			}
-			if !slices.ContainsFunc(problems, func(text string) bool { return strings.HasSuffix(text, stray.String()) }) {
-				problems = append(problems, stray.String())
+			reportsDuplicate := func(text string) bool { return strings.HasSuffix(text, duplicate.String()) }
+			if !slices.ContainsFunc(problems, reportsDuplicate) {
+				problems = append(problems, duplicate.String())
 			}
 		}
 	}
 	return problems
 }
 
-// leaderError says who does not answer a member, if it tells.
-func leaderError(s *protocol.NodeStatus) string {
+// leaderErrorSuffix returns ": " and the node's last error in reaching a leader, or "" if it reports none.
+func leaderErrorSuffix(s *protocol.NodeStatus) string {
 	if s == nil || s.LeaderError == "" {
 		return ""
 	}
@@ -117,15 +131,16 @@ func sealReason(s *protocol.NodeStatus) string {
 	return strings.TrimSuffix(s.SealError, ".")
 }
 
-func phaseOf(s *protocol.NodeStatus) string {
+// phaseText returns what a starting node is waiting for, or "forming" if it does not say.
+func phaseText(s *protocol.NodeStatus) string {
 	if s.Phase != "" {
 		return s.Phase
 	}
 	return "forming"
 }
 
-// causeOf is the last part of an error that came through gRPC: its cause.
-func causeOf(text string) string {
+// rootCause shortens the text of a gRPC error to its innermost cause, for display.
+func rootCause(text string) string {
 	if _, cause, ok := strings.Cut(text, "desc = "); ok {
 		text = cause
 	}

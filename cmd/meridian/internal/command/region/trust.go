@@ -17,22 +17,22 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// trustView is what `region trust` did.
+// trustView is the result of `meridian region trust`.
 type trustView struct {
-	Pins          []pin       `json:"pins"`
-	AccessKeyFile cli.KeptKey `json:"access_key_file,omitempty"` // where that of the other region is kept
+	Pins          []trustPin  `json:"pins"`
+	AccessKeyFile cli.KeptKey `json:"access_key_file,omitempty"` // stores the other region's access key
 	DryRun        bool        `json:"dry_run"`
 }
 
-// pin is one region's trust in another.
-type pin struct {
+// trustPin says that Region trusts another region, with the transport key, endpoints and CA in Trusts.
+type trustPin struct {
 	Region  string          `json:"region"`
-	Trusts  cli.Description `json:"trusts"` // without access key
-	session *cli.Session    // with Region
+	Trusts  cli.Description `json:"trusts"` // without the access key
+	session *cli.Session    // calls Region
 }
 
 type trustFlags struct {
-	other        otherFlags
+	other        otherRegionFlags
 	both, dryRun bool
 }
 
@@ -60,57 +60,73 @@ host alone, mode 0600.`,
 	return c
 }
 
+// run makes this region trust the one that source describes, and also the reverse under --both. If it has an access key
+// for the other region, it first verifies the description against that region. Otherwise it takes the description as it
+// is.
 func (f *trustFlags) run(ctx context.Context, s *cli.Session, source string) error {
-	own, err := s.Description(ctx)
+	local, err := s.Description(ctx)
 	if err != nil {
 		return err
 	}
-	told, err := f.other.read(source, own.ID, s.In)
+	claimed, err := f.other.readDescription(source, local.ID, s.In)
 	if err != nil {
 		return err
 	}
-	if told.AccessKeyID == "" {
-		if f.both || told.TransportKey == "" {
-			return cli.UsageError("the other region has to be asked, which takes an access key of it: describe it --with-access-key, or give --other-access-key-id and --other-secret-file")
+	if claimed.AccessKeyID == "" {
+		if f.both || claimed.TransportKey == "" {
+			return cli.UsageError(
+				"the other region has to be asked, which takes an access key of it: describe it --with-access-key, " +
+					"or give --other-access-key-id and --other-secret-file",
+			)
 		}
-		return f.commit(ctx, s, []pin{{own.ID, *told, s}}, told.AccessKey)
+		return f.commit(ctx, s, []trustPin{{local.ID, *claimed, s}}, claimed.AccessKey)
 	}
-	there, err := s.With(s.Target.Described(told, "its description or --other-access-key-id"))
+	remote, err := s.With(s.Target.Described(claimed, "its description or --other-access-key-id"))
 	if err != nil {
 		return err
 	}
-	defer there.Client.Close()
-	other, err := confirmed(ctx, there, told)
+	defer remote.Client.Close()
+	other, err := verifyDescription(ctx, remote, claimed)
 	if err != nil {
 		return err
 	}
-	pins := []pin{{own.ID, *other, s}}
+	pins := []trustPin{{local.ID, *other, s}}
 	if f.both {
-		pins = append(pins, pin{other.ID, *own, there})
+		pins = append(pins, trustPin{other.ID, *local, remote})
 	}
-	return f.commit(ctx, s, pins, told.AccessKey)
+	return f.commit(ctx, s, pins, claimed.AccessKey)
 }
 
-// confirmed is what a region says of itself, if that agrees with what was told of it.
-func confirmed(ctx context.Context, there *cli.Session, told *cli.Description) (*cli.Description, error) {
-	d, err := there.Description(ctx)
+// verifyDescription asks the remote region for its description, and returns it if its id and transport key match those
+// in claimed. A field that is empty in claimed matches any value.
+func verifyDescription(ctx context.Context, remote *cli.Session, claimed *cli.Description) (*cli.Description, error) {
+	d, err := remote.Description(ctx)
 	switch {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
-		return nil, cli.Fail(cli.ExitVerification, fmt.Errorf("no authority that is trusted here vouches for %s: give --other-ca FILE, the ca.crt of that region's hosts", told.Endpoints[0]))
+		return nil, cli.Fail(cli.ExitVerification, fmt.Errorf(
+			"no authority that is trusted here vouches for %s: give --other-ca FILE, the ca.crt of that region's hosts",
+			claimed.Endpoints[0],
+		))
 	case err != nil:
 		return nil, cli.FailAfter(err, "the other region: ")
-	case there.Explain:
-		d.ID, d.TransportKey = cli.Told("RegionId", protocol.ActionGetTransportKey), cli.Told("Fingerprint", protocol.ActionGetTransportKey)
-	case cmp.Or(told.ID, d.ID) != d.ID:
-		return nil, cli.Fail(cli.ExitVerification, fmt.Errorf("the endpoints of %s answer as %s: describe it anew", told.ID, d.ID))
-	case cmp.Or(told.TransportKey, d.TransportKey) != d.TransportKey:
-		return nil, cli.Fail(cli.ExitVerification, fmt.Errorf("%s has another transport key than its description says: describe it anew", d.ID))
+	case remote.Explain:
+		d.ID = cli.Told("RegionId", protocol.ActionGetTransportKey)
+		d.TransportKey = cli.Told("Fingerprint", protocol.ActionGetTransportKey)
+	case cmp.Or(claimed.ID, d.ID) != d.ID:
+		return nil, cli.Fail(cli.ExitVerification, fmt.Errorf(
+			"the endpoints of %s answer as %s: describe it anew", claimed.ID, d.ID,
+		))
+	case cmp.Or(claimed.TransportKey, d.TransportKey) != d.TransportKey:
+		return nil, cli.Fail(cli.ExitVerification, fmt.Errorf(
+			"%s has another transport key than its description says: describe it anew", d.ID,
+		))
 	}
 	return d, nil
 }
 
-// commit sets the pins, none if a region would refuse its own, and keeps the access key.
-func (f *trustFlags) commit(ctx context.Context, s *cli.Session, pins []pin, key cli.AccessKey) error {
+// commit sets the pins, stores the other region's access key on this host if there is one, and prints the result. It
+// first checks all pins with a dry run, so that none is set if a region would reject its pin.
+func (f *trustFlags) commit(ctx context.Context, s *cli.Session, pins []trustPin, key cli.AccessKey) error {
 	view := trustView{Pins: pins, DryRun: f.dryRun}
 	if key.AccessKeyID != "" {
 		view.AccessKeyFile = cli.KeptKeyOf(pins[0].Region, pins[0].Trusts.ID)
@@ -130,30 +146,34 @@ func (f *trustFlags) commit(ctx context.Context, s *cli.Session, pins []pin, key
 	return s.Value(view, view.write)
 }
 
-func setPins(ctx context.Context, pins []pin, dryRun bool) error {
-	done := ""
+// setPins calls TrustRegion for each pin in order. An error mentions the pin that was set before it.
+func setPins(ctx context.Context, pins []trustPin, dryRun bool) error {
+	progress := ""
 	for _, p := range pins {
 		_, err := p.session.CallOwn(ctx, protocol.ActionTrustRegion, map[string]string{
-			"Region": p.Trusts.ID, "Fingerprint": p.Trusts.TransportKey, "Endpoints": strings.Join(p.Trusts.Endpoints, ","),
-			"CA": p.Trusts.CA, "DryRun": strconv.FormatBool(dryRun),
+			"Region":      p.Trusts.ID,
+			"Fingerprint": p.Trusts.TransportKey,
+			"Endpoints":   strings.Join(p.Trusts.Endpoints, ","),
+			"CA":          p.Trusts.CA,
+			"DryRun":      strconv.FormatBool(dryRun),
 		}, nil)
-		if answer, ok := errors.AsType[*client.Error](err); ok && answer.Code == protocol.CodeDryRunOperationError {
+		if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == protocol.CodeDryRunOperationError {
 			continue
 		}
 		if err != nil {
-			return cli.FailAfter(err, "%sregion %s: ", done, p.Region)
+			return cli.FailAfter(err, "%sregion %s: ", progress, p.Region)
 		}
-		done = fmt.Sprintf("%s trusts %s, and the same command does the rest; ", p.Region, p.Trusts.ID)
+		progress = fmt.Sprintf("%s trusts %s, and the same command does the rest; ", p.Region, p.Trusts.ID)
 	}
 	return nil
 }
 
 func (view trustView) write(w io.Writer) {
-	own := cli.Printable(view.Pins[0].Region)
+	local := cli.Printable(view.Pins[0].Region)
 	other := view.Pins[0].Trusts.ID
 	trusts := "trusts"
 	is := "is"
-	last := "move data keys: meridian migrate run INPUT --out FILE --from " + own + " --to " + other
+	last := "move data keys: meridian migrate run INPUT --out FILE --from " + local + " --to " + other
 	if view.DryRun {
 		trusts = "would trust"
 		is = "would be"

@@ -10,7 +10,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// regionsView is the other regions that a region knows.
+// regionsView is the result of `meridian region list`.
 type regionsView struct {
 	Regions []knownRegion `json:"regions"`
 	cli.Answered
@@ -18,14 +18,18 @@ type regionsView struct {
 
 type knownRegion struct {
 	ID            string      `json:"id"`
-	Source        string      `json:"source"` // trust, or peers of the configuration
+	Source        string      `json:"source"` // "trust", or "peers" if from the configuration
 	TransportKey  string      `json:"transport_key,omitempty"`
 	Endpoints     []string    `json:"endpoints,omitempty"`
 	AccessKeyFile cli.KeptKey `json:"access_key_file,omitempty"` // on this host
 }
 
 func newRegionListCommand(v *cli.Verb) *cobra.Command {
-	c := &cobra.Command{Use: "list", Short: "List the regions that this one trusts, or has as peers in its configuration", Args: cli.NoArgs}
+	c := &cobra.Command{
+		Use:   "list",
+		Short: "List the regions that this one trusts, or has as peers in its configuration",
+		Args:  cli.NoArgs,
+	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
 		trust, err := s.Trust(ctx)
 		if err != nil || s.Explain {
@@ -33,7 +37,9 @@ func newRegionListCommand(v *cli.Verb) *cobra.Command {
 		}
 		view := regionsView{[]knownRegion{}, trust.Answered}
 		for _, d := range trust.Trusted {
-			view.Regions = append(view.Regions, knownRegion{d.ID, "trust", d.TransportKey, d.Endpoints, keptKey(trust.Region, d.ID)})
+			view.Regions = append(view.Regions, knownRegion{
+				d.ID, "trust", d.TransportKey, d.Endpoints, storedKeyFile(trust.Region, d.ID),
+			})
 		}
 		for _, id := range trust.Peers {
 			view.Regions = append(view.Regions, knownRegion{ID: id, Source: "peers"})
@@ -41,7 +47,8 @@ func newRegionListCommand(v *cli.Verb) *cobra.Command {
 		if len(view.Regions) == 0 {
 			s.Hint("To trust the region of a HOST: %s", cli.TrustLine)
 		}
-		return cli.Rows(s.Printer, view, view.Regions, []string{"REGION", "BY", "TRANSPORT KEY", "ACCESS KEY", "ENDPOINTS"}, knownRegion.row)
+		header := []string{"REGION", "BY", "TRANSPORT KEY", "ACCESS KEY", "ENDPOINTS"}
+		return cli.Rows(s.Printer, view, view.Regions, header, knownRegion.row)
 	})
 	return c
 }
@@ -54,10 +61,10 @@ func (r knownRegion) row() []string {
 	return []string{r.ID, r.Source, cmp.Or(r.TransportKey, "–"), key, cmp.Or(strings.Join(r.Endpoints, ", "), "–")}
 }
 
-// keptKey is empty if this host keeps none.
-func keptKey(own, other string) cli.KeptKey {
-	if kept := cli.KeptKeyOf(own, other); kept.Exists() {
-		return kept
+// storedKeyFile returns the file in which this host stores the access key of region otherID, or "" if there is none.
+func storedKeyFile(localID, otherID string) cli.KeptKey {
+	if file := cli.KeptKeyOf(localID, otherID); file.Exists() {
+		return file
 	}
 	return ""
 }

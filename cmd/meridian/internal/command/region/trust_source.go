@@ -12,25 +12,28 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// otherFlags say of the other region what its FILE or URL does not.
-type otherFlags struct {
+// otherRegionFlags are the --other-* flags of `region trust`. They supply or override details of the other region that
+// its FILE or URL argument gives.
+type otherRegionFlags struct {
 	region, ca, accessKeyID, secretFile string
 }
 
-func (f *otherFlags) addTo(c *cobra.Command) {
+func (f *otherRegionFlags) addTo(c *cobra.Command) {
 	fl := c.Flags()
 	fl.StringVar(&f.region, "other-region", "", "`ID` of the other region, where FILE has several")
-	fl.StringVar(&f.ca, "other-ca", "", "PEM `FILE` of the authority that vouches for it (default: that of FILE, else the system's)")
+	fl.StringVar(&f.ca, "other-ca", "",
+		"PEM `FILE` of the authority that vouches for it (default: that of FILE, else the system's)")
 	fl.StringVar(&f.accessKeyID, "other-access-key-id", "", "`ID` of an access key of the other region")
 	fl.StringVar(&f.secretFile, "other-secret-file", "", "`FILE` with its secret, - for stdin")
 }
 
-// read is what the command line says of a region that is not own.
-func (f *otherFlags) read(source, own string, in io.Reader) (*cli.Description, error) {
+// readDescription returns the description of the other region from source and the flags. It rejects endpoints without
+// TLS. localID is the id of this region, and in is stdin.
+func (f *otherRegionFlags) readDescription(source, localID string, in io.Reader) (*cli.Description, error) {
 	if (f.accessKeyID == "") != (f.secretFile == "") {
 		return nil, cli.UsageError("--other-access-key-id and --other-secret-file go together")
 	}
-	r, err := f.pick(source, own, in)
+	r, err := f.pickRegion(source, localID, in)
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +52,9 @@ func (f *otherFlags) read(source, own string, in io.Reader) (*cli.Description, e
 	return d, err
 }
 
-func (f *otherFlags) pick(source, own string, in io.Reader) (*cli.ReadyRegion, error) {
+// pickRegion returns the other region from source, which is a URL, a regions file, or "-" for stdin. In a file it
+// ignores the region localID, and needs --other-region if several remain.
+func (f *otherRegionFlags) pickRegion(source, localID string, in io.Reader) (*cli.ReadyRegion, error) {
 	var file *cli.ReadyFile
 	var err error
 	switch {
@@ -62,19 +67,25 @@ func (f *otherFlags) pick(source, own string, in io.Reader) (*cli.ReadyRegion, e
 		file, err = cli.ReadRegionsFile(source)
 	}
 	if err != nil {
-		return nil, cli.UsageError("%w; want what meridian region describe prints in the other region, or its https://HOST:PORT", err)
+		return nil, cli.UsageError(
+			"%w; want what meridian region describe prints in the other region, or its https://HOST:PORT", err,
+		)
 	}
-	file.Regions = slices.DeleteFunc(file.Regions, func(r cli.ReadyRegion) bool { return r.ID == own })
+	file.Regions = slices.DeleteFunc(file.Regions, func(r cli.ReadyRegion) bool { return r.ID == localID })
 	switch {
 	case len(file.Regions) == 0:
-		return nil, cli.UsageError("%s describes %s, which is this region: describe the other one. Two regions need different ids (meridian init --region)", source, own)
+		return nil, cli.UsageError(
+			"%s describes %s, which is this region: describe the other one. "+
+				"Two regions need different ids (meridian init --region)",
+			source, localID,
+		)
 	case len(file.Regions) > 1 && f.region == "":
 		return nil, cli.UsageError("%s has several other regions: choose one with --other-region ID", source)
 	}
 	return cli.PickRegion(file, f.region, source)
 }
 
-func (f *otherFlags) readSecret(in io.Reader) (string, error) {
+func (f *otherRegionFlags) readSecret(in io.Reader) (string, error) {
 	if f.secretFile != "-" {
 		file, err := os.Open(f.secretFile)
 		if err != nil {

@@ -13,11 +13,11 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// untrustView is what `region untrust` did.
+// untrustView is the result of `meridian region untrust`.
 type untrustView struct {
 	Untrusted     string      `json:"untrusted"`
-	AccessKeyFile cli.KeptKey `json:"access_key_file,omitempty"` // that was removed
-	StillAllowed  string      `json:"still_allowed,omitempty"`   // by what data keys may go there nevertheless
+	AccessKeyFile cli.KeptKey `json:"access_key_file,omitempty"` // the file that was removed
+	StillAllowed  string      `json:"still_allowed,omitempty"`   // the setting that still allows exports
 	DryRun        bool        `json:"dry_run"`
 	cli.Answered
 }
@@ -39,13 +39,15 @@ as it is, and so does what the configuration allows (peers, export.allow).`,
 	return c
 }
 
+// untrust removes the trust in region id, deletes its stored access key from this host, and prints the result.
 func untrust(ctx context.Context, s *cli.Session, id string, dryRun bool) error {
 	trust, err := s.Trust(ctx)
 	if err != nil {
 		return err
 	}
-	view := untrustView{id, keptKey(trust.Region, id), stillAllowed(trust, id), dryRun, trust.Answered}
-	if !dryRun { // also if it is not listed: an earlier try that got no answer may not have reached every node
+	view := untrustView{id, storedKeyFile(trust.Region, id), remainingExportRule(trust, id), dryRun, trust.Answered}
+	// Call even if the region is not listed: an earlier attempt that got no response may not have reached every node.
+	if !dryRun {
 		resp, err := s.CallOwn(ctx, protocol.ActionUntrustRegion, map[string]string{"Region": id}, nil)
 		if err != nil {
 			return err
@@ -58,7 +60,9 @@ func untrust(ctx context.Context, s *cli.Session, id string, dryRun bool) error 
 	case unknown && slices.Contains(trust.Peers, id):
 		return cli.Fail(cli.ExitNotFound, fmt.Errorf("%s is not trusted, but %s", id, view.StillAllowed))
 	case unknown:
-		return cli.Fail(cli.ExitNotFound, fmt.Errorf("region %s trusts no region %q. Those there are: meridian region list", trust.Region, id))
+		return cli.Fail(cli.ExitNotFound, fmt.Errorf(
+			"region %s trusts no region %q. Those there are: meridian region list", trust.Region, id,
+		))
 	case view.AccessKeyFile != "" && !dryRun:
 		if err := os.Remove(string(view.AccessKeyFile)); err != nil {
 			return fmt.Errorf("%s is no longer trusted, but its access key is still kept: %w", id, err)
@@ -67,7 +71,9 @@ func untrust(ctx context.Context, s *cli.Session, id string, dryRun bool) error 
 	return s.Value(view, view.write)
 }
 
-func stillAllowed(trust *cli.Trust, id string) string {
+// remainingExportRule describes the configuration setting that still allows data keys to be exported to region id, or
+// returns "" if there is none.
+func remainingExportRule(trust *cli.Trust, id string) string {
 	switch {
 	case trust.ExportToAny:
 		return "export.allow is any: set it to pinned-peers on every node, and reload"

@@ -18,75 +18,81 @@ type statusView struct {
 	Regions []regionStatus `json:"regions"`
 }
 
-// regionStatus is what is known of one region. Source is ops where a node told
-// about all of them, api where only the API was asked: that tells less.
+// regionStatus is the health of one region.
 type regionStatus struct {
-	ID           string         `json:"id"`
-	Source       string         `json:"source"`
-	Healthy      bool           `json:"healthy"` // reads and writes are answered: State is not refused
-	State        string         `json:"state"`   // ok (full strength), reduced, refused
-	Reads        string         `json:"reads"`   // who answers reads and cryptography: all nodes, some, none
-	Writes       string         `json:"writes"`  // taken, refused, unknown
-	Answering    int            `json:"answering"`
-	MayFail      *mayFail       `json:"may_fail,omitempty"` // missing where it is not known
-	Unknown      []string       `json:"unknown,omitempty"`  // what could not be found out from there
-	ClusterID    string         `json:"cluster_id,omitempty"`
-	Voters       int            `json:"voters,omitempty"`
-	Quorum       int            `json:"quorum,omitempty"`
-	Leader       string         `json:"leader,omitempty"`
-	Term         uint64         `json:"term,omitempty"`
-	Unsealed     int            `json:"unsealed"`
-	FeatureLevel uint32         `json:"feature_level,omitempty"`   // that the region has
-	NewestLevel  uint32         `json:"newest_level,omitempty"`    // that the build of any of its nodes knows
-	Backups      *backupsStatus `json:"backups,omitempty"`         // missing where none are scheduled, or that is not known
-	Root         *cli.RootUse   `json:"root_access_key,omitempty"` // missing where it is not known
-	Nodes        []nodeStatus   `json:"nodes"`
-	Peers        []string       `json:"peer_regions,omitempty"`
-	Problems     []string       `json:"problems"` // why it is not at full strength, and what to do; the worst first
+	ID     string `json:"id"`
+	Source string `json:"source"` // "ops" if a node reported on all members; "api" if endpoints were probed
 
-	led      bool // has a leader with a majority
-	electing bool // has none, and may have one in a moment
+	Healthy bool   `json:"healthy"`   // State is not stateUnavailable
+	State   string `json:"state"`     // stateOK, stateDegraded or stateUnavailable
+	Reads   string `json:"reads"`     // which nodes serve reads and cryptographic calls: all, some or none
+	Writes  string `json:"writes"`    // writesAccepted, writesRejected or writesUnknown
+	Serving int    `json:"answering"` // the number of nodes that serve reads and cryptographic calls
+
+	FailureTolerance *failureTolerance `json:"may_fail,omitempty"` // nil if unknown
+	Unknown          []string          `json:"unknown,omitempty"`  // facts that Source cannot provide
+
+	ClusterID    string `json:"cluster_id,omitempty"`
+	Voters       int    `json:"voters,omitempty"`
+	Quorum       int    `json:"quorum,omitempty"`
+	Leader       string `json:"leader,omitempty"`
+	Term         uint64 `json:"term,omitempty"`
+	Unsealed     int    `json:"unsealed"`
+	FeatureLevel uint32 `json:"feature_level,omitempty"` // the region's current level
+	NewestLevel  uint32 `json:"newest_level,omitempty"`  // the highest level that any node's build supports
+
+	Backups  *backupsStatus `json:"backups,omitempty"`         // nil if none are scheduled, or if unknown
+	Root     *cli.RootUse   `json:"root_access_key,omitempty"` // nil if unknown
+	Nodes    []nodeStatus   `json:"nodes"`
+	Peers    []string       `json:"peer_regions,omitempty"`
+	Problems []string       `json:"problems"` // each with advice; the worst first
+
+	hasLeader bool // a quorum follows a leader
+	electing  bool // there is no such leader, but an election may produce one soon
 }
 
-// mayFail is how many more nodes may fail, whichever they are, before all reads,
-// or writes, are refused.
-type mayFail struct {
+// failureTolerance is how many more nodes may fail, whichever they are, before the region stops serving reads or
+// accepting writes.
+type failureTolerance struct {
 	Reads  int `json:"reads"`
 	Writes int `json:"writes"`
 }
 
 // nodeStatus is one node of a regionStatus.
 type nodeStatus struct {
-	ID       string  `json:"id"`
-	Role     string  `json:"role"` // leader, voter, non-voter, forming, down; node where only the API was asked
-	Address  string  `json:"address"`
-	Applied  uint64  `json:"applied,omitempty"` // index
-	Lag      uint64  `json:"lag"`               // commands behind the leader
-	Answered float64 `json:"answered_ms"`
-	Sealed   bool    `json:"sealed"`
-	Refuses  string  `json:"refuses,omitempty"` // why it answers no reads or no cryptography: a reason of meridian_node_refuses, down, rebuilding or not_ready
-	DiskLow  bool    `json:"disk_low"`
-	Build    string  `json:"build,omitempty"` // that it runs; the first release does not tell
-	Error    string  `json:"error,omitempty"`
+	ID string `json:"id"`
+	// Role is leader, voter, non-voter, forming or down. It is "node" if only the API was probed.
+	Role          string  `json:"role"`
+	Address       string  `json:"address"`
+	Applied       uint64  `json:"applied,omitempty"` // the last applied log index
+	Lag           uint64  `json:"lag"`               // behind the most advanced member
+	LatencyMillis float64 `json:"answered_ms"`
+	Sealed        bool    `json:"sealed"`
+	// NotServing is why the node does not serve reads or cryptographic calls: a reason of the metric
+	// meridian_node_refuses, reasonDown, reasonRebuilding or reasonNotReady.
+	NotServing string `json:"refuses,omitempty"`
+	DiskLow    bool   `json:"disk_low"`
+	Build      string `json:"build,omitempty"` // the first release does not report it
+	Error      string `json:"error,omitempty"`
 }
 
 // Values of State, Reads and Writes.
 const (
-	stateOK      = "ok"
-	stateReduced = "reduced"
-	stateRefused = "refused"
+	stateOK          = "ok"
+	stateDegraded    = "reduced"
+	stateUnavailable = "refused"
 
 	readsAll  = "all"
 	readsSome = "some"
 	readsNone = "none"
 
-	writesTaken   = "taken"
-	writesRefused = "refused"
-	writesUnknown = "unknown"
+	writesAccepted = "taken"
+	writesRejected = "refused"
+	writesUnknown  = "unknown"
 )
 
-// show prints the regions; one that refuses reads or writes is an error.
-func (view statusView) show(p *cli.Printer) error {
+// print prints the status of all regions. It returns an error if any region rejects reads or writes.
+func (view statusView) print(p *cli.Printer) error {
 	err := p.Value(view, func(w io.Writer) {
 		for i, r := range view.Regions {
 			if i > 0 {
@@ -99,13 +105,14 @@ func (view statusView) show(p *cli.Printer) error {
 		return err
 	}
 	for _, r := range view.Regions {
-		if r.State == stateRefused {
-			return cli.Fail(cli.ExitUnavailable, errors.New("region "+r.name()+": "+r.problem()))
+		if r.State == stateUnavailable {
+			return cli.Fail(cli.ExitUnavailable, errors.New("region "+r.name()+": "+r.worstProblem()))
 		}
 	}
 	return nil
 }
 
+// milliseconds converts d to milliseconds with two decimal places.
 func milliseconds(d time.Duration) float64 {
 	return float64(d.Round(10*time.Microsecond)) / float64(time.Millisecond)
 }
@@ -117,67 +124,69 @@ func (r *regionStatus) name() string {
 	return r.ID
 }
 
-func (r *regionStatus) problem() string {
+func (r *regionStatus) worstProblem() string {
 	if len(r.Problems) == 0 {
 		return r.State
 	}
 	return r.Problems[0]
 }
 
-// down is how many nodes do not answer.
-func (r *regionStatus) down() int {
+// countDown returns the number of nodes that did not respond.
+func (r *regionStatus) countDown() int {
 	n := 0
 	for i := range r.Nodes {
-		if r.Nodes[i].Refuses == refusesDown {
+		if r.Nodes[i].NotServing == reasonDown {
 			n++
 		}
 	}
 	return n
 }
 
-// service says in a few words what callers get; nothing where nobody answered.
-func (r *regionStatus) service() []string {
+// serviceSummary returns short phrases on the availability of reads and writes and on the failure tolerance. It returns
+// nil if the status lists no nodes.
+func (r *regionStatus) serviceSummary() []string {
 	if len(r.Nodes) == 0 {
 		return nil
 	}
-	words := []string{"reads and crypto ok", "writes ok"}
+	parts := []string{"reads and crypto ok", "writes ok"}
 	switch r.Reads {
 	case readsSome:
-		words[0] += fmt.Sprintf(" on %d of %d nodes", r.Answering, len(r.Nodes))
+		parts[0] += fmt.Sprintf(" on %d of %d nodes", r.Serving, len(r.Nodes))
 	case readsNone:
-		words[0] = "reads or crypto REFUSED"
+		parts[0] = "reads or crypto REFUSED"
 	}
 	switch {
-	case r.Writes == writesRefused:
-		words[1] = "writes REFUSED"
+	case r.Writes == writesRejected:
+		parts[1] = "writes REFUSED"
 	case r.Writes == writesUnknown && r.Reads == readsNone:
-		words[1] = "writes unknown"
+		parts[1] = "writes unknown"
 	case r.Writes == writesUnknown:
-		words[1] = "writes have a leader"
+		parts[1] = "writes have a leader"
 	case r.Unsealed == 0:
-		words[1] = "writes ok but for new keys"
+		parts[1] = "writes ok but for new keys"
 	}
-	if text := r.margin(); text != "" {
-		words = append(words, text)
+	if text := r.toleranceText(); text != "" {
+		parts = append(parts, text)
 	}
-	return words
+	return parts
 }
 
-// margin says how many more nodes may fail, of what is not refused already.
-func (r *regionStatus) margin() string {
-	switch m := r.MayFail; {
-	case m == nil || !r.led || r.Reads == readsNone:
+// toleranceText says how many more nodes may fail before reads or writes stop, for those that still work. It returns ""
+// if that is unknown, or if the region has no leader or serves no reads.
+func (r *regionStatus) toleranceText() string {
+	switch m := r.FailureTolerance; {
+	case m == nil || !r.hasLeader || r.Reads == readsNone:
 		return ""
-	case r.Writes != writesTaken:
-		return moreNodes(m.Reads) + " before reads stop"
+	case r.Writes != writesAccepted:
+		return mayFailText(m.Reads) + " before reads stop"
 	case m.Reads != m.Writes:
-		return moreNodes(m.Writes) + " before writes stop, " + strconv.Itoa(m.Reads) + " before reads do"
+		return mayFailText(m.Writes) + " before writes stop, " + strconv.Itoa(m.Reads) + " before reads do"
 	default:
-		return moreNodes(m.Writes)
+		return mayFailText(m.Writes)
 	}
 }
 
-func moreNodes(n int) string {
+func mayFailText(n int) string {
 	switch n {
 	case 0:
 		return "no more node may fail"
@@ -194,22 +203,26 @@ func votersText(n int) string {
 	return strconv.Itoa(n) + " voters"
 }
 
-// write is the screen.
+// write prints the region's status screen.
 func (r *regionStatus) write(w io.Writer, p *cli.Printer) {
 	head := []string{"region   " + cli.Printable(r.name())}
 	if r.Voters > 0 {
 		head = append(head, votersText(r.Voters))
 	}
-	fmt.Fprintln(w, strings.Join(append(head, r.service()...), "   "))
+	fmt.Fprintln(w, strings.Join(append(head, r.serviceSummary()...), "   "))
 	if r.Source == "ops" && len(r.Nodes) > 0 {
 		fmt.Fprintf(w, "seal     unsealed on %d of %d\n", r.Unsealed, len(r.Nodes))
-		fmt.Fprintf(w, "backup   %s\n", cli.Printable(r.Backups.words()))
+		fmt.Fprintf(w, "backup   %s\n", cli.Printable(r.Backups.summary()))
 	}
 	if r.Root != nil {
-		fmt.Fprintf(w, "root     access key %s\n", cli.Printable(rootWords(r.Root)))
+		fmt.Fprintf(w, "root     access key %s\n", cli.Printable(rootUseText(r.Root)))
 	}
 	if r.FeatureLevel > 0 && r.NewestLevel > r.FeatureLevel {
-		fmt.Fprintf(w, "builds   feature level %d of %d: raised once every node has run such a build for 24 h, or by meridian cluster upgrade\n", r.FeatureLevel, r.NewestLevel)
+		fmt.Fprintf(w,
+			"builds   feature level %d of %d: raised once every node has run such a build for 24 h, "+
+				"or by meridian cluster upgrade\n",
+			r.FeatureLevel, r.NewestLevel,
+		)
 	}
 	if len(r.Unknown) > 0 {
 		fmt.Fprintf(w, "unknown  %s (--ops URL tells)\n", strings.Join(r.Unknown, "; "))
@@ -229,7 +242,8 @@ func (r *regionStatus) write(w io.Writer, p *cli.Printer) {
 	}
 }
 
-func rootWords(use *cli.RootUse) string {
+// rootUseText says when root's access key was last used, and names the nodes that could not be asked.
+func rootUseText(use *cli.RootUse) string {
 	text := "last used " + cli.Moment(use.LastUsed)
 	if use.LastUsed.IsZero() {
 		text = "not used since " + cli.Moment(use.KnownSince)
@@ -246,9 +260,9 @@ func (r *regionStatus) writeNodes(w io.Writer, p *cli.Printer) {
 		n := &r.Nodes[i]
 		lag := "–"
 		applied := "–"
-		answered := "–"
+		latency := "–"
 		if n.Error == "" {
-			answered = strconv.FormatFloat(n.Answered, 'f', 1, 64) + " ms"
+			latency = strconv.FormatFloat(n.LatencyMillis, 'f', 1, 64) + " ms"
 			if n.Applied > 0 {
 				applied = cli.Grouped(n.Applied)
 			}
@@ -256,23 +270,32 @@ func (r *regionStatus) writeNodes(w io.Writer, p *cli.Printer) {
 				lag = cli.Grouped(n.Lag)
 			}
 		}
-		cells = append(cells, []string{cli.Printable(n.ID), n.Role, cli.Printable(n.Address), applied, lag, answered, cli.Printable(cmp.Or(n.Build, "–")), n.state()})
+		cells = append(cells, []string{
+			cli.Printable(n.ID),
+			n.Role,
+			cli.Printable(n.Address),
+			applied,
+			lag,
+			latency,
+			cli.Printable(cmp.Or(n.Build, "–")),
+			n.stateText(),
+		})
 	}
 	p.Table(w, []string{"NODE", "ROLE", "ADDRESS", "APPLIED", "LAG", "ANSWERED IN", "BUILD", "STATE"}, cells)
 }
 
-// state is the last column of the screen.
-func (n *nodeStatus) state() string {
-	var troubles []string
-	if n.Refuses != "" {
-		troubles = append(troubles, refusalWords[n.Refuses])
+// stateText returns the node's entry in the STATE column.
+func (n *nodeStatus) stateText() string {
+	var labels []string
+	if n.NotServing != "" {
+		labels = append(labels, reasonLabels[n.NotServing])
 	}
 	if n.DiskLow {
-		troubles = append(troubles, "disk nearly full")
+		labels = append(labels, "disk nearly full")
 	}
-	troubles = slices.DeleteFunc(troubles, func(text string) bool { return text == "" })
-	if len(troubles) == 0 {
+	labels = slices.DeleteFunc(labels, func(text string) bool { return text == "" })
+	if len(labels) == 0 {
 		return "ok"
 	}
-	return "! " + strings.Join(troubles, ", ")
+	return "! " + strings.Join(labels, ", ")
 }

@@ -15,45 +15,51 @@ import (
 
 // accessKey is an access key as the command line shows it.
 type accessKey struct {
-	ID           string   `json:"access_key_id"`
-	User         string   `json:"user,omitempty"` // absent: the caller
-	Status       string   `json:"status"`         // Active, Inactive
-	Created      string   `json:"created"`
-	Ends         string   `json:"ends,omitempty"`
-	MinSignature string   `json:"min_signature"`
-	ExportedTo   []string `json:"exported_to,omitempty"`
-	ImportedFrom string   `json:"imported_from,omitempty"`
-	LastUsed     string   `json:"last_used,omitempty"`
-	KnownSince   string   `json:"known_since,omitempty"`  // an earlier use may be forgotten
-	SilentNodes  []string `json:"silent_nodes,omitempty"` // they may know of a later one
+	ID               string   `json:"access_key_id"`
+	User             string   `json:"user,omitempty"` // empty means the caller
+	Status           string   `json:"status"`         // Active, Inactive
+	Created          string   `json:"created"`
+	Expires          string   `json:"ends,omitempty"`
+	MinSignature     string   `json:"min_signature"`
+	ExportedTo       []string `json:"exported_to,omitempty"`
+	ImportedFrom     string   `json:"imported_from,omitempty"`
+	LastUsed         string   `json:"last_used,omitempty"`
+	KnownSince       string   `json:"known_since,omitempty"`  // uses before this time may be missing
+	UnreachableNodes []string `json:"silent_nodes,omitempty"` // may know of a later use
 }
 
-// travels is what RAM's answers tell about an access key and other regions.
-type travels struct {
+// ramKeyRegions holds the response fields that name the regions to or from which an access key was copied.
+type ramKeyRegions struct {
 	ExportedTo   struct{ RegionId []string }
 	ImportedFrom string
 }
 
+// params returns the request parameters that identify the access key.
 func (k accessKey) params() map[string]string {
-	return ofUser(k.User, map[string]string{"UserAccessKeyId": k.ID})
+	return userParams(k.User, map[string]string{"UserAccessKeyId": k.ID})
 }
 
-// elsewhere are the other regions that may have it.
-func (k accessKey) elsewhere() []string {
+// otherRegions returns the regions that may hold a copy of the access key: its source and its export destinations.
+func (k accessKey) otherRegions() []string {
 	if k.ImportedFrom == "" || slices.Contains(k.ExportedTo, k.ImportedFrom) {
 		return k.ExportedTo
 	}
 	return append([]string{k.ImportedFrom}, k.ExportedTo...)
 }
 
-// warnElsewhere names the regions in which a verb has to be typed too. It is never quiet: a leaked secret works there.
-func warnElsewhere(s *cli.Session, regions []string, verb string) {
+// warnOtherRegions tells the user to repeat command in each of the regions. It ignores --quiet, because a leaked secret
+// still works there.
+func warnOtherRegions(s *cli.Session, regions []string, command string) {
 	for _, region := range regions {
-		fmt.Fprintln(s.Err, cli.Printable("Region "+region+" may have the same access key, and is not changed by this: meridian "+verb+" --region "+region))
+		fmt.Fprintln(s.Err, cli.Printable(
+			"Region "+region+" may have the same access key, and is not changed by this: meridian "+command+
+				" --region "+region,
+		))
 	}
 }
 
-func (k accessKey) lastUse() string {
+// lastUseText describes when the access key was last used, and names the nodes that could not be asked.
+func (k accessKey) lastUseText() string {
 	text := k.LastUsed
 	switch {
 	case text != "":
@@ -64,77 +70,85 @@ func (k accessKey) lastUse() string {
 	default:
 		text = "never"
 	}
-	if len(k.SilentNodes) > 0 {
-		text += " (no answer from " + strings.Join(k.SilentNodes, ", ") + ")"
+	if len(k.UnreachableNodes) > 0 {
+		text += " (no answer from " + strings.Join(k.UnreachableNodes, ", ") + ")"
 	}
 	return text
 }
 
-// accessKeysOf lists those of a user; without a name, the caller's.
-func accessKeysOf(ctx context.Context, s *cli.Session, user string) ([]accessKey, error) {
+// listAccessKeys returns the access keys of a user, or of the caller if user is empty.
+func listAccessKeys(ctx context.Context, s *cli.Session, user string) ([]accessKey, error) {
 	type item struct {
 		AccessKeyId, Status, CreateDate, ExpireDate, MinSignature string
-		travels
+		ramKeyRegions
 	}
-	var answer struct{ AccessKeys struct{ AccessKey []item } }
-	_, err := s.CallRAM(ctx, protocol.ActionListAccessKeys, ofUser(user, nil), &answer)
+	var body struct{ AccessKeys struct{ AccessKey []item } }
+	_, err := s.CallRAM(ctx, protocol.ActionListAccessKeys, userParams(user, nil), &body)
 	if s.Explain {
 		return []accessKey{{ID: cli.Told("AccessKeyId", protocol.ActionListAccessKeys), User: user}}, err
 	}
-	return each(answer.AccessKeys.AccessKey, func(k item) accessKey {
+	return mapSlice(body.AccessKeys.AccessKey, func(k item) accessKey {
 		return accessKey{
-			ID: k.AccessKeyId, User: user, Status: k.Status, Created: k.CreateDate, Ends: k.ExpireDate, MinSignature: k.MinSignature,
-			ExportedTo: k.ExportedTo.RegionId, ImportedFrom: k.ImportedFrom,
+			ID:           k.AccessKeyId,
+			User:         user,
+			Status:       k.Status,
+			Created:      k.CreateDate,
+			Expires:      k.ExpireDate,
+			MinSignature: k.MinSignature,
+			ExportedTo:   k.ExportedTo.RegionId,
+			ImportedFrom: k.ImportedFrom,
 		}
 	}), err
 }
 
-// workers bounds the calls that are made at once.
-const workers = 8
+// maxConcurrentCalls bounds the goroutines of forEachConcurrently.
+const maxConcurrentCalls = 8
 
-// forEach calls f with each index below n, until one fails.
-func forEach(ctx context.Context, n int, f func(ctx context.Context, i int) error) error {
-	group, working := errgroup.WithContext(ctx)
-	group.SetLimit(workers)
+// forEachConcurrently calls f for each index from 0 to n-1 and returns the first error, which also cancels the context
+// of the other calls.
+func forEachConcurrently(ctx context.Context, n int, f func(ctx context.Context, i int) error) error {
+	group, groupCtx := errgroup.WithContext(ctx)
+	group.SetLimit(maxConcurrentCalls)
 	for i := range n {
-		group.Go(func() error { return f(working, i) })
+		group.Go(func() error { return f(groupCtx, i) })
 	}
 	return group.Wait()
 }
 
-// allAccessKeys lists those that the caller may see: one who may not list users has its own.
-func allAccessKeys(ctx context.Context, s *cli.Session) ([]accessKey, error) {
-	all, err := allUsers(ctx, s)
+// listAllAccessKeys returns every access key that the caller may see. A caller who may not list users gets only its own
+// keys. Users that are deleted meanwhile, or whose keys the caller may not list, are skipped.
+func listAllAccessKeys(ctx context.Context, s *cli.Session) ([]accessKey, error) {
+	all, err := listUsers(ctx, s)
 	switch {
 	case cli.Forbidden(err):
-		return accessKeysOf(ctx, s, "")
+		return listAccessKeys(ctx, s, "")
 	case err != nil:
 		return nil, err
 	case s.Explain:
-		return accessKeysOf(ctx, s, cli.Told("UserName", protocol.ActionListUsers))
+		return listAccessKeys(ctx, s, cli.Told("UserName", protocol.ActionListUsers))
 	}
 	lists := make([][]accessKey, len(all))
-	err = forEach(ctx, len(all), func(ctx context.Context, i int) (err error) {
-		lists[i], err = accessKeysOf(ctx, s, all[i].Name)
+	err = forEachConcurrently(ctx, len(all), func(ctx context.Context, i int) (err error) {
+		lists[i], err = listAccessKeys(ctx, s, all[i].Name)
 		if cli.Forbidden(err) {
 			return nil
 		}
-		return unlessGone(err)
+		return ignoreNotFound(err)
 	})
 	return append([]accessKey{}, slices.Concat(lists...)...), err
 }
 
-// visibleAccessKeys are those of a user, or all without a name.
-func visibleAccessKeys(ctx context.Context, s *cli.Session, user string) ([]accessKey, error) {
+// listVisibleAccessKeys returns the access keys of a user, or all that the caller may see if user is empty.
+func listVisibleAccessKeys(ctx context.Context, s *cli.Session, user string) ([]accessKey, error) {
 	if user == "" {
-		return allAccessKeys(ctx, s)
+		return listAllAccessKeys(ctx, s)
 	}
-	return accessKeysOf(ctx, s, user)
+	return listAccessKeys(ctx, s, user)
 }
 
-// findAccessKey looks among visibleAccessKeys: no action of RAM goes from an id to its user.
+// findAccessKey searches listVisibleAccessKeys for an id, because RAM has no action that maps an id to its user.
 func findAccessKey(ctx context.Context, s *cli.Session, user, id string) (accessKey, error) {
-	all, err := visibleAccessKeys(ctx, s, user)
+	all, err := listVisibleAccessKeys(ctx, s, user)
 	if err != nil {
 		return accessKey{}, err
 	}
@@ -144,26 +158,29 @@ func findAccessKey(ctx context.Context, s *cli.Session, user, id string) (access
 	if i := slices.IndexFunc(all, func(k accessKey) bool { return k.ID == id }); i >= 0 {
 		return all[i], nil
 	}
-	// What was typed is not repeated: it may be the secret.
-	return accessKey{}, cli.Fail(cli.ExitNotFound, fmt.Errorf("that is the id of no access key of %s; those there are: meridian ak list. The root's is in the configuration",
+	// The error does not quote id, because the user may have typed the secret by mistake.
+	return accessKey{}, cli.Fail(cli.ExitNotFound, fmt.Errorf(
+		"that is the id of no access key of %s; "+
+			"those there are: meridian ak list. The root's is in the configuration",
 		cmp.Or(user, "a user whose access keys you may list")))
 }
 
-// addLastUse asks when access keys were used. It stays unknown to a caller who may not ask.
+// addLastUse fills in when each access key was last used. It leaves the fields empty if the caller lacks the permission
+// to ask.
 func addLastUse(ctx context.Context, s *cli.Session, keys []accessKey) error {
-	return forEach(ctx, len(keys), func(ctx context.Context, i int) error {
-		var answer struct {
+	return forEachConcurrently(ctx, len(keys), func(ctx context.Context, i int) error {
+		var body struct {
 			AccessKeyLastUsed struct{ LastUsedDate, KnownSince string }
 			SilentNodes       struct{ NodeId []string }
 		}
 		k := &keys[i]
-		_, err := s.CallRAM(ctx, protocol.ActionGetAccessKeyLastUsed, k.params(), &answer)
+		_, err := s.CallRAM(ctx, protocol.ActionGetAccessKeyLastUsed, k.params(), &body)
 		if cli.Forbidden(err) {
 			return nil
 		}
-		k.LastUsed = answer.AccessKeyLastUsed.LastUsedDate
-		k.KnownSince = answer.AccessKeyLastUsed.KnownSince
-		k.SilentNodes = answer.SilentNodes.NodeId
-		return unlessGone(err)
+		k.LastUsed = body.AccessKeyLastUsed.LastUsedDate
+		k.KnownSince = body.AccessKeyLastUsed.KnownSince
+		k.UnreachableNodes = body.SilentNodes.NodeId
+		return ignoreNotFound(err)
 	})
 }

@@ -14,7 +14,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// NewAccessKeyCommand is `meridian ak`.
+// NewAccessKeyCommand returns `meridian ak` with its subcommands.
 func NewAccessKeyCommand() *cobra.Command {
 	v := &cli.Verb{}
 	c := &cobra.Command{
@@ -25,19 +25,37 @@ second, hand it out, see by "ak list" that the first is used no more, disable it
 	}
 	v.AddTo(c)
 	c.AddCommand(
-		newAccessKeyCreateCommand(v), newAccessKeyListCommand(v), newAccessKeyEnableCommand(v),
-		newWithdrawCommand(v, withdrawal{"disable", "Refuse an access key until it is enabled", protocol.ActionUpdateAccessKey, inactive, "; nothing is lost: meridian ak enable"}),
-		newWithdrawCommand(v, withdrawal{"delete", "Delete an access key", protocol.ActionDeleteAccessKey, "", ", for good"}),
+		newAccessKeyCreateCommand(v),
+		newAccessKeyListCommand(v),
+		newAccessKeyEnableCommand(v),
+		newAccessKeyRevokeCommand(v, accessKeyRevocation{
+			subcommand:    "disable",
+			short:         "Refuse an access key until it is enabled",
+			action:        protocol.ActionUpdateAccessKey,
+			newStatus:     statusInactive,
+			previewSuffix: "; nothing is lost: meridian ak enable",
+		}),
+		newAccessKeyRevokeCommand(v, accessKeyRevocation{
+			subcommand:    "delete",
+			short:         "Delete an access key",
+			action:        protocol.ActionDeleteAccessKey,
+			previewSuffix: ", for good",
+		}),
 	)
 	return c
 }
 
-// onAnyUser makes c a verb whose one argument, a user, may be absent.
-func onAnyUser(v *cli.Verb, c *cobra.Command, do func(ctx context.Context, s *cli.Session, user string) error) *cobra.Command {
-	onOne(v, c, completeUsers(v), do)
+// withOptionalUserArg sets up c to take an optional user name and to run do with it, or with "" if it is omitted.
+func withOptionalUserArg(
+	v *cli.Verb,
+	c *cobra.Command,
+	do func(ctx context.Context, s *cli.Session, user string) error,
+) *cobra.Command {
+	withOneArg(v, c, completeUsers(v), do)
 	named := c.RunE
 	unnamed := v.Run(func(ctx context.Context, s *cli.Session, _ []string) error { return do(ctx, s, "") })
-	c.Args, c.RunE = cobra.MaximumNArgs(1), func(c *cobra.Command, args []string) error {
+	c.Args = cobra.MaximumNArgs(1)
+	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return unnamed(c, args)
 		}
@@ -59,24 +77,26 @@ func newAccessKeyCreateCommand(v *cli.Verb) *cobra.Command {
 	}
 	f.addTo(c)
 	cli.AddDryRun(c, &dryRun)
-	return onAnyUser(v, c, func(ctx context.Context, s *cli.Session, user string) error {
+	return withOptionalUserArg(v, c, func(ctx context.Context, s *cli.Session, user string) error {
 		if _, err := f.params(); err != nil {
 			return err
 		}
-		if stopsShort(s, dryRun) {
-			return f.wouldIssue(ctx, s, user)
+		if skipsWrite(s, dryRun) {
+			return f.dryRunCreate(ctx, s, user)
 		}
 		return f.create(ctx, s, user)
 	})
 }
 
+// create creates an access key and prints its secret. If printing fails, it deletes the key again, because the secret
+// cannot be retrieved later.
 func (f *accessKeyFlags) create(ctx context.Context, s *cli.Session, user string) error {
 	region, err := s.Whereabouts(ctx)
 	if err != nil {
 		return err
 	}
 	k, err := f.issue(ctx, s, user, region)
-	if outcomeUnknown(err) {
+	if isOutcomeUnknown(err) {
 		return cli.FailAfter(err, "if meridian ak list shows a new access key, delete it, for nobody has its secret: ")
 	} else if err != nil {
 		return err
@@ -84,25 +104,34 @@ func (f *accessKeyFlags) create(ctx context.Context, s *cli.Session, user string
 	if err = k.write(s); err == nil || s.Explain {
 		return err
 	}
-	if _, kept := s.CallRAM(context.WithoutCancel(ctx), protocol.ActionDeleteAccessKey, accessKey{ID: k.ID, User: user}.params(), nil); kept != nil {
-		return fmt.Errorf("the secret could not be written (%w), nor the access key be deleted (%v): meridian ak delete %s", err, kept, k.ID)
+	params := accessKey{ID: k.ID, User: user}.params()
+	_, deleteErr := s.CallRAM(context.WithoutCancel(ctx), protocol.ActionDeleteAccessKey, params, nil)
+	if deleteErr != nil {
+		return fmt.Errorf(
+			"the secret could not be written (%w), nor the access key be deleted (%v): meridian ak delete %s",
+			err, deleteErr, k.ID,
+		)
 	}
 	return fmt.Errorf("the secret could not be written, so the access key was deleted again: %w", err)
 }
 
-func (f *accessKeyFlags) wouldIssue(ctx context.Context, s *cli.Session, user string) error {
-	keys, err := accessKeysOf(ctx, s, user)
+// dryRunCreate prints the dry-run result of `ak create`, or fails if the user is at the limit. Permanent and expiring
+// access keys have separate limits.
+func (f *accessKeyFlags) dryRunCreate(ctx context.Context, s *cli.Session, user string) error {
+	keys, err := listAccessKeys(ctx, s, user)
 	if err != nil {
 		return err
 	}
 	limit := protocol.MaxAccessKeys
-	if f.lasts != "" {
+	if f.lifetime != "" {
 		limit = protocol.MaxEndingAccessKeys
 	}
-	if alike := slices.DeleteFunc(keys, func(k accessKey) bool { return (k.Ends == "") != (f.lasts == "") }); len(alike) >= limit {
+	wantsPermanent := f.lifetime == ""
+	sameKind := slices.DeleteFunc(keys, func(k accessKey) bool { return (k.Expires == "") != wantsPermanent })
+	if len(sameKind) >= limit {
 		return fmt.Errorf("the limit of %d access keys a user is reached: meridian ak delete", limit)
 	}
-	return change{Done: "created", User: user}.report(s, "an access key", true)
+	return changeResult{Done: "created", User: user}.report(s, "an access key", true)
 }
 
 // accessKeyList is the result of `meridian ak list`.
@@ -117,8 +146,8 @@ func newAccessKeyListCommand(v *cli.Verb) *cobra.Command {
 		Short: "List access keys, the oldest of a user first, and when each was last used",
 		Long:  `Without a user: all that you may list. Every node is asked; one that does not answer is named.`,
 	}
-	return onAnyUser(v, c, func(ctx context.Context, s *cli.Session, user string) error {
-		keys, err := visibleAccessKeys(ctx, s, user)
+	return withOptionalUserArg(v, c, func(ctx context.Context, s *cli.Session, user string) error {
+		keys, err := listVisibleAccessKeys(ctx, s, user)
 		if err != nil {
 			return err
 		}
@@ -126,17 +155,27 @@ func newAccessKeyListCommand(v *cli.Verb) *cobra.Command {
 			return err
 		}
 		header := []string{"ACCESS KEY", "USER", "STATUS", "CREATED", "ENDS", "ALSO IN", "LAST USED"}
-		return rows(s, accessKeyList{keys, len(keys)}, keys, header, func(k accessKey) []string {
-			return []string{k.ID, cmp.Or(k.User, "(you)"), k.Status, cli.Day(k.Created), cmp.Or(k.Ends, "–"), cmp.Or(strings.Join(k.elsewhere(), ", "), "–"), k.lastUse()}
+		return printRows(s, accessKeyList{keys, len(keys)}, keys, header, func(k accessKey) []string {
+			return []string{
+				k.ID, cmp.Or(k.User, "(you)"), k.Status, cli.Day(k.Created),
+				cmp.Or(k.Expires, "–"), cmp.Or(strings.Join(k.otherRegions(), ", "), "–"), k.lastUseText(),
+			}
 		})
 	})
 }
 
-// onAccessKey makes c a verb about an access key, named by its id.
-func onAccessKey(v *cli.Verb, c *cobra.Command, check func(*cli.Session) error, do func(ctx context.Context, s *cli.Session, k accessKey) error) *cobra.Command {
+// withAccessKeyArg sets up c to take an access key id. The command runs check before it sends any request, then looks
+// up the access key and passes it to do.
+func withAccessKeyArg(
+	v *cli.Verb,
+	c *cobra.Command,
+	check func(*cli.Session) error,
+	do func(ctx context.Context, s *cli.Session, k accessKey) error,
+) *cobra.Command {
 	user := c.Flags().String("user", "", "the `USER` that has it, which spares the search")
-	_ = c.RegisterFlagCompletionFunc("user", completeUsers(v)) // the flag is there
-	return onOne(v, c, names(v, allAccessKeys, func(k accessKey) string { return k.ID }), func(ctx context.Context, s *cli.Session, id string) error {
+	_ = c.RegisterFlagCompletionFunc("user", completeUsers(v)) // fails only for an unknown flag
+	complete := completeNames(v, listAllAccessKeys, func(k accessKey) string { return k.ID })
+	return withOneArg(v, c, complete, func(ctx context.Context, s *cli.Session, id string) error {
 		if err := check(s); err != nil {
 			return err
 		}
@@ -152,56 +191,77 @@ func newAccessKeyEnableCommand(v *cli.Verb) *cobra.Command {
 	var dryRun bool
 	c := &cobra.Command{Use: "enable ID", Short: "Take a disabled access key again"}
 	cli.AddDryRun(c, &dryRun)
-	return onAccessKey(v, c, func(*cli.Session) error { return nil }, func(ctx context.Context, s *cli.Session, k accessKey) error {
+	noCheck := func(*cli.Session) error { return nil }
+	return withAccessKeyArg(v, c, noCheck, func(ctx context.Context, s *cli.Session, k accessKey) error {
 		params := k.params()
-		params["Status"] = active
-		return change{Done: "enabled", User: k.User, AccessKey: k.ID}.carryOut(ctx, s, protocol.ActionUpdateAccessKey, params, "access key "+k.ID, dryRun)
+		params["Status"] = statusActive
+		result := changeResult{Done: "enabled", User: k.User, AccessKey: k.ID}
+		return result.apply(ctx, s, protocol.ActionUpdateAccessKey, params, "access key "+k.ID, dryRun)
 	})
 }
 
-// withdrawal is a verb that takes an access key away, for a time or for good.
-type withdrawal struct{ verb, short, action, status, afterwards string }
-
-func newWithdrawCommand(v *cli.Verb, w withdrawal) *cobra.Command {
-	var f cli.ConfirmFlags
-	c := &cobra.Command{
-		Use:     w.verb + " ID",
-		Short:   w.short,
-		Long:    w.short + `, in this region. Others that it was exported to, or came from, are named.`,
-		Example: "  meridian ak " + w.verb + ` MRDU7QXH2KJ4NPZ3VWBC5TFA --yes --reason "exchanged"`,
-	}
-	f.AddTo(c)
-	return onAccessKey(v, c, f.Check, func(ctx context.Context, s *cli.Session, k accessKey) error { return w.run(ctx, s, k, &f) })
+// accessKeyRevocation describes `ak disable` or `ak delete`.
+type accessKeyRevocation struct {
+	subcommand    string
+	short         string // the one-line help
+	action        string // the API action
+	newStatus     string // the Status parameter; empty if the action has none
+	previewSuffix string // says in the preview whether the change can be undone
 }
 
-func (w withdrawal) run(ctx context.Context, s *cli.Session, k accessKey, f *cli.ConfirmFlags) error {
-	if !f.Yes || f.DryRun { // who does not look does not wait for silent nodes either
+func newAccessKeyRevokeCommand(v *cli.Verb, w accessKeyRevocation) *cobra.Command {
+	var f cli.ConfirmFlags
+	c := &cobra.Command{
+		Use:     w.subcommand + " ID",
+		Short:   w.short,
+		Long:    w.short + `, in this region. Others that it was exported to, or came from, are named.`,
+		Example: "  meridian ak " + w.subcommand + ` MRDU7QXH2KJ4NPZ3VWBC5TFA --yes --reason "exchanged"`,
+	}
+	f.AddTo(c)
+	return withAccessKeyArg(v, c, f.Check, func(ctx context.Context, s *cli.Session, k accessKey) error {
+		return w.run(ctx, s, k, &f)
+	})
+}
+
+// run asks for confirmation, revokes the access key, and warns about other regions that may hold a copy of it.
+func (w accessKeyRevocation) run(ctx context.Context, s *cli.Session, k accessKey, f *cli.ConfirmFlags) error {
+	// The last use is needed only for the preview. Skipping it under --yes avoids waiting for unreachable nodes.
+	if !f.Yes || f.DryRun {
 		keys := []accessKey{k}
 		if err := addLastUse(ctx, s, keys); err != nil {
 			return err
 		}
-		err := f.Ask(s, k.ID, w.verb+" it", func(to io.Writer) {
-			cli.Fields(to, "access key", k.ID, "user", k.User, "status", k.Status, "created", k.Created, "last used", keys[0].lastUse(),
-				"takes effect", takesEffect+w.afterwards)
+		err := f.Ask(s, k.ID, w.subcommand+" it", func(to io.Writer) {
+			cli.Fields(to,
+				"access key", k.ID,
+				"user", k.User,
+				"status", k.Status,
+				"created", k.Created,
+				"last used", keys[0].lastUseText(),
+				"takes effect", takesEffect+w.previewSuffix,
+			)
 		})
 		if err != nil {
 			return err
 		}
 	}
-	did := change{Done: w.verb + "d", User: k.User, AccessKey: k.ID, Reason: f.Reason}
-	if !stopsShort(s, f.DryRun) {
+	result := changeResult{Done: w.subcommand + "d", User: k.User, AccessKey: k.ID, Reason: f.Reason}
+	if !skipsWrite(s, f.DryRun) {
 		params := f.Params(k.params())
-		if w.status != "" {
-			params["Status"] = w.status
+		if w.newStatus != "" {
+			params["Status"] = w.newStatus
 		}
-		var now travels // it may have been exported while the question stood
-		resp, err := s.CallRAM(ctx, w.action, params, &now)
+		// Take the regions from the response, because the key may have been exported while the prompt was open.
+		var regions ramKeyRegions
+		resp, err := s.CallRAM(ctx, w.action, params, &regions)
 		if err != nil {
 			return err
 		}
-		k.ExportedTo, k.ImportedFrom, did.Answered = now.ExportedTo.RegionId, now.ImportedFrom, cli.AnsweredBy(resp)
+		k.ExportedTo = regions.ExportedTo.RegionId
+		k.ImportedFrom = regions.ImportedFrom
+		result.Answered = cli.AnsweredBy(resp)
 	}
-	did.Elsewhere = k.elsewhere()
-	defer warnElsewhere(s, did.Elsewhere, "ak "+w.verb+" "+k.ID)
-	return did.report(s, "access key "+k.ID, f.DryRun)
+	result.OtherRegions = k.otherRegions()
+	defer warnOtherRegions(s, result.OtherRegions, "ak "+w.subcommand+" "+k.ID)
+	return result.report(s, "access key "+k.ID, f.DryRun)
 }

@@ -1,6 +1,13 @@
-// Package user has the verbs that say who may call a region, and do what: `meridian user`, `ak`, `policy` and `explain`.
+// Package user implements the commands that manage who may call a region and with which permissions: `meridian user`,
+// `ak`, `policy` and `explain`.
 //
-// They speak RAM's API, in which every step is a call of its own. A grant is what the flags of `user create` allow; it
-// becomes the user's own policy, which has its name and goes with it. An env file is a new access key with all that a
-// program needs to use it. Only main imports this package.
+// The commands use the API of RAM (Alibaba Cloud's equivalent of IAM), in which every step is a separate call. `user
+// create` (userCreation) therefore rolls back when a step fails, and `user delete` orders its calls so that it can be
+// run again.
+//
+// `user create` turns its flags --key, --allow and --context (grantFlags) into the user's own policy: a custom policy
+// that is named after the user and deleted with it. A new access key (issuedAccessKey) is printed once, as an env file
+// with everything that a program needs to call the region.
+//
+// Under --explain-api, requests are printed instead of sent, so responses are empty and there is no result.
 package user

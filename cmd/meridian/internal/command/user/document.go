@@ -15,16 +15,17 @@ import (
 	"meridian/store/textfile"
 )
 
-// maxPolicyFile leaves room for the blanks of the longest policy, as `policy get` writes it.
+// maxPolicyFile bounds a policy file. It allows for the longest policy, indented as `policy get` prints it.
 const maxPolicyFile = 64 << 10
 
-func addIn(c *cobra.Command) *string {
+func addInFlag(c *cobra.Command) *string {
 	return c.Flags().String("in", "", "`FILE` with the policy (default: stdin)")
 }
 
-// readDocument reads and checks a policy, from a file or stdin. One that is too long loses its blanks.
+// readDocument reads a policy from a file or stdin and validates it. If the text exceeds the API's limit, it is
+// compacted; if it still exceeds the limit, that is an error.
 func readDocument(s *cli.Session, path string) (string, error) {
-	text, err := readFile(s, path)
+	text, err := readPolicyFile(s, path)
 	if err != nil {
 		return "", cli.UsageError("%w", err)
 	}
@@ -40,12 +41,16 @@ func readDocument(s *cli.Session, path string) (string, error) {
 		return "", err
 	}
 	if compact.Len() > protocol.MaxPolicyBytes {
-		return "", cli.UsageError("the policy has %d bytes without its blanks, and %d are the most: make two of it", compact.Len(), protocol.MaxPolicyBytes)
+		return "", cli.UsageError(
+			"the policy has %d bytes without its blanks, and %d are the most: make two of it",
+			compact.Len(), protocol.MaxPolicyBytes,
+		)
 	}
 	return compact.String(), nil
 }
 
-func readFile(s *cli.Session, path string) ([]byte, error) {
+// readPolicyFile reads the file at path, or stdin if path is empty or "-".
+func readPolicyFile(s *cli.Session, path string) ([]byte, error) {
 	if path != "" && path != "-" {
 		return textfile.ReadFileIndented(path, maxPolicyFile)
 	}
@@ -55,8 +60,9 @@ func readFile(s *cli.Session, path string) ([]byte, error) {
 	return textfile.ReadIndented(s.In, "the policy", maxPolicyFile)
 }
 
-// normal is JSON in the one form by which it is compared: an item a line, members in the order of their names.
-func normal(document string) string {
+// canonicalJSON reformats a document for comparison: one value per line, with object fields sorted by name. It returns
+// invalid JSON unchanged.
+func canonicalJSON(document string) string {
 	d := json.NewDecoder(strings.NewReader(document))
 	d.UseNumber()
 	var value any
@@ -73,16 +79,18 @@ func normal(document string) string {
 	return b.String()
 }
 
-// writeDocument writes JSON for people. What would steer a terminal becomes an escape of JSON, so it means the same.
+// writeDocument writes a JSON document with indentation. Terminal control characters become JSON escapes, so the output
+// has the same meaning.
 func writeDocument(w io.Writer, document string) {
 	var pretty bytes.Buffer
-	if json.Indent(&pretty, []byte(document), "", "  ") == nil { // the beginning of a long statement is no JSON
+	if json.Indent(&pretty, []byte(document), "", "  ") == nil { // a truncated statement is not valid JSON
 		document = pretty.String()
 	}
-	writeLines(w, document)
+	writePrintableLines(w, document)
 }
 
-func writeLines(w io.Writer, text string) {
+// writePrintableLines writes text line by line, escaping terminal control characters.
+func writePrintableLines(w io.Writer, text string) {
 	for line := range strings.Lines(text) {
 		fmt.Fprintln(w, cli.Printable(strings.TrimSuffix(line, "\n")))
 	}

@@ -21,43 +21,48 @@ import (
 const envFileHelp = `The secret is shown this once, in a file for a shell (set -a; . ./app.env), for systemd's
 EnvironmentFile and for docker's --env-file, with the region's endpoints and authority.`
 
-// accessKeyFlags say what a new access key is like.
-type accessKeyFlags struct{ lasts, minSignature string }
+// accessKeyFlags hold the options of a new access key: --for and --min-signature.
+type accessKeyFlags struct{ lifetime, minSignature string }
 
 func (f *accessKeyFlags) addTo(c *cobra.Command) {
-	c.Flags().StringVar(&f.lasts, "for", "", "the access key ends after this `TIME`, such as 1h or 30d, and is none of the user's two")
-	c.Flags().StringVar(&f.minSignature, "min-signature", "v1", "weakest `SCHEME` that it may sign by: v1, or v3, which covers host and headers")
+	c.Flags().StringVar(&f.lifetime, "for", "",
+		"the access key ends after this `TIME`, such as 1h or 30d, and is none of the user's two")
+	c.Flags().StringVar(&f.minSignature, "min-signature", "v1",
+		"weakest `SCHEME` that it may sign by: v1, or v3, which covers host and headers")
 	cli.CompleteFlag(c, "min-signature", []string{"v1", "v3"})
 }
 
+// params validates the flags and returns the parameters of CreateAccessKey, without the user name.
 func (f *accessKeyFlags) params() (map[string]string, error) {
 	if f.minSignature != "v1" && f.minSignature != "v3" {
 		return nil, cli.UsageError("--min-signature %q: want v1 or v3", f.minSignature)
 	}
 	params := map[string]string{"MinSignature": f.minSignature}
-	if f.lasts == "" {
+	if f.lifetime == "" {
 		return params, nil
 	}
 	const day = 24 * time.Hour
-	lasts, err := time.ParseDuration(f.lasts)
-	if days, ok := strings.CutSuffix(f.lasts, "d"); ok {
+	lifetime, err := time.ParseDuration(f.lifetime)
+	if days, ok := strings.CutSuffix(f.lifetime, "d"); ok {
 		var n uint64
 		n, err = strconv.ParseUint(days, 10, 16)
-		lasts = time.Duration(n) * day
+		lifetime = time.Duration(n) * day
 	}
-	if err != nil || lasts < time.Second || lasts > protocol.MaxAccessKeyDays*day {
-		return nil, cli.UsageError("--for %q: want a time from 1s to %dd, such as 15m, 1h or 30d", f.lasts, protocol.MaxAccessKeyDays)
+	if err != nil || lifetime < time.Second || lifetime > protocol.MaxAccessKeyDays*day {
+		return nil, cli.UsageError(
+			"--for %q: want a time from 1s to %dd, such as 15m, 1h or 30d", f.lifetime, protocol.MaxAccessKeyDays,
+		)
 	}
-	params["DurationSeconds"] = strconv.FormatInt(int64(lasts/time.Second), 10)
+	params["DurationSeconds"] = strconv.FormatInt(int64(lifetime/time.Second), 10)
 	return params, nil
 }
 
-// issued is the result of `meridian user create` and `ak create`.
-type issued struct {
-	User      string   `json:"user,omitempty"` // absent: the caller
+// issuedAccessKey is a new access key with its secret: the result of `meridian user create` and `ak create`.
+type issuedAccessKey struct {
+	User      string   `json:"user,omitempty"` // empty means the caller
 	ID        string   `json:"access_key_id"`
 	Secret    string   `json:"access_key_secret"`
-	Ends      string   `json:"ends,omitempty"`
+	Expires   string   `json:"ends,omitempty"`
 	Endpoints []string `json:"endpoints"`
 	CA        string   `json:"ca,omitempty"` // PEM
 	cli.Answered
@@ -65,71 +70,103 @@ type issued struct {
 	region cli.ReadyRegion
 }
 
-// issue makes an access key.
-func (f *accessKeyFlags) issue(ctx context.Context, s *cli.Session, user string, region *cli.ReadyRegion) (*issued, error) {
+// issue calls CreateAccessKey for a user, or for the caller if user is empty. region supplies the endpoints and the CA
+// of the result.
+func (f *accessKeyFlags) issue(
+	ctx context.Context,
+	s *cli.Session,
+	user string,
+	region *cli.ReadyRegion,
+) (*issuedAccessKey, error) {
 	params, err := f.params()
 	if err != nil {
 		return nil, err
 	}
-	var answer struct {
+	var body struct {
 		AccessKey struct{ AccessKeyId, AccessKeySecret, ExpireDate string }
 	}
-	resp, err := s.CallRAM(ctx, protocol.ActionCreateAccessKey, ofUser(user, params), &answer)
-	k := answer.AccessKey
-	return &issued{user, k.AccessKeyId, k.AccessKeySecret, k.ExpireDate, region.Endpoints, region.CA, cli.AnsweredBy(resp), *region}, err
+	resp, err := s.CallRAM(ctx, protocol.ActionCreateAccessKey, userParams(user, params), &body)
+	k := body.AccessKey
+	return &issuedAccessKey{
+		User:      user,
+		ID:        k.AccessKeyId,
+		Secret:    k.AccessKeySecret,
+		Expires:   k.ExpireDate,
+		Endpoints: region.Endpoints,
+		CA:        region.CA,
+		Answered:  cli.AnsweredBy(resp),
+		region:    *region,
+	}, err
 }
 
-// write shows the secret. If that fails nobody has it, and the caller takes the access key back.
-func (k *issued) write(s *cli.Session) error {
-	signal.Ignore(syscall.SIGPIPE) // which would end the process before that
-	if err := show(s, k, k.writeEnvFile); err != nil {
+// write prints the access key with its secret. If it fails, the secret is lost and the caller must delete the key.
+func (k *issuedAccessKey) write(s *cli.Session) error {
+	signal.Ignore(syscall.SIGPIPE) // a closed pipe must not kill the process before that cleanup
+	if err := printResult(s, k, k.writeEnvFile); err != nil {
 		return err
 	}
-	if mode, open := openToOthers(s.Out); open {
-		fmt.Fprintf(s.Err, "Warning: others can read the file that has the secret (mode %04o): chmod 600 it, and next time umask 077 first.\n", mode)
+	if mode, readable := isReadableByOthers(s.Out); readable {
+		fmt.Fprintf(s.Err,
+			"Warning: others can read the file that has the secret (mode %04o): chmod 600 it, "+
+				"and next time umask 077 first.\n",
+			mode,
+		)
 	}
-	s.Hint("This is the only time that the secret of %s is shown. To use the file in a shell: set -a; . ./FILE; set +a", k.ID)
+	s.Hint(
+		"This is the only time that the secret of %s is shown. To use the file in a shell: set -a; . ./FILE; set +a",
+		k.ID,
+	)
 	return nil
 }
 
-// plainValue needs no quotes in a shell. Docker would take quotes for a part of the value.
-var plainValue = regexp.MustCompile(`^[\w+=:,./@%\[\]-]*$`)
+// unquotedValuePattern matches values that need no quotes in a shell. Quoting is not an option, because Docker would
+// treat the quotes as part of the value.
+var unquotedValuePattern = regexp.MustCompile(`^[\w+=:,./@%\[\]-]*$`)
 
-func (k *issued) writeEnvFile(w io.Writer) {
+// writeEnvFile writes the access key and the region's endpoints as NAME=VALUE lines. A value that would need quotes is
+// replaced by a comment.
+func (k *issuedAccessKey) writeEnvFile(w io.Writer) {
 	about := "Access key"
 	if k.User != "" {
 		about += " of user " + k.User
 	}
 	about += " in " + k.region.ID
-	if k.Ends != "" {
-		about += ", until " + k.Ends
+	if k.Expires != "" {
+		about += ", until " + k.Expires
 	}
 	fmt.Fprintf(w, "# %s. Keep this file secret.\n", cli.Printable(about))
 	region := k.region
 	region.AccessKeyID = k.ID
 	region.AccessKeySecret = k.Secret
 	for _, pair := range cli.Environ(&region) {
-		if name, value, _ := strings.Cut(pair, "="); plainValue.MatchString(value) {
+		if name, value, _ := strings.Cut(pair, "="); unquotedValuePattern.MatchString(value) {
 			fmt.Fprintln(w, pair)
 		} else {
-			fmt.Fprintf(w, "# Set %s yourself: %s can't be written so that every reader takes it.\n", name, strconv.QuoteToASCII(value))
+			fmt.Fprintf(w,
+				"# Set %s yourself: %s can't be written so that every reader takes it.\n",
+				name, strconv.QuoteToASCII(value),
+			)
 		}
 	}
 	if k.CA != "" {
-		fmt.Fprintln(w, "# SDKs read the authority from a file on their own host, named by SSL_CERT_FILE (Go), REQUESTS_CA_BUNDLE (Python)")
+		fmt.Fprintln(w,
+			"# SDKs read the authority from a file on their own host, named by SSL_CERT_FILE (Go), "+
+				"REQUESTS_CA_BUNDLE (Python)",
+		)
 		fmt.Fprintln(w, "# or NODE_EXTRA_CA_CERTS. To make it there: printenv MERIDIAN_CA | base64 -d > ca.crt")
 	}
 }
 
-// openToOthers says that a stream is a file which more than its owner may read.
-func openToOthers(stream io.Writer) (os.FileMode, bool) {
+// isReadableByOthers reports whether stream is a regular file that its group or others may read, and returns its
+// permission bits.
+func isReadableByOthers(stream io.Writer) (os.FileMode, bool) {
 	file, ok := stream.(*os.File)
 	if !ok {
 		return 0, false
 	}
 	info, err := file.Stat()
 	if err != nil {
-		return 0, false // it took the secret, and there is no more to be known
+		return 0, false // the secret is already written; only the warning is lost
 	}
 	return info.Mode().Perm(), info.Mode().IsRegular() && info.Mode().Perm()&0o044 != 0
 }

@@ -16,30 +16,32 @@ import (
 // explanation is the result of `meridian explain`.
 type explanation struct {
 	Request     string `json:"request"`
-	Code        string `json:"refused_with"`
+	ErrorCode   string `json:"refused_with"`
 	Node        string `json:"node"`
 	Time        string `json:"time"`                  // by that node's clock
-	CallerTime  string `json:"caller_time,omitempty"` // the date of the request
-	ClockAhead  int64  `json:"clock_ahead_seconds"`   // of the caller; below zero: behind
+	CallerTime  string `json:"caller_time,omitempty"` // the request's own timestamp
+	ClockAhead  int64  `json:"clock_ahead_seconds"`   // the caller's clock; negative if behind
 	AccessKeyID string `json:"access_key_id"`
 	Principal   string `json:"principal"`
 	Source      string `json:"source"`
 	Action      string `json:"action"`
 
-	Permission *permission `json:"permission,omitempty"` // if one was missing
+	Permission *missingPermission `json:"permission,omitempty"` // set if a permission was missing
 }
 
-type permission struct {
-	Action     string   `json:"action"`
-	Resource   string   `json:"resource"`
-	Decision   string   `json:"decision"`         // Denied by the statement; NotAllowed by any, and it came nearest; RootOnly
-	Policy     string   `json:"policy,omitempty"` // absent: the key's
-	Number     int      `json:"statement_number"` // from 1; 0: none
+// missingPermission is the permission that a denied request lacked, and the statement that explains the decision.
+type missingPermission struct {
+	Action   string `json:"action"`
+	Resource string `json:"resource"`
+	// Decision is Denied (by Statement), NotAllowed (Statement is the nearest match) or RootOnly.
+	Decision   string   `json:"decision"`
+	Policy     string   `json:"policy,omitempty"` // empty means the key's policy
+	Number     int      `json:"statement_number"` // counts from 1; 0 if there is no statement
 	Statement  string   `json:"statement,omitempty"`
 	Mismatches []string `json:"mismatches,omitempty"`
 }
 
-// NewExplainCommand is `meridian explain`.
+// NewExplainCommand returns `meridian explain`.
 func NewExplainCommand() *cobra.Command {
 	v := &cli.Verb{}
 	c := &cobra.Command{
@@ -53,17 +55,19 @@ their parameters. All nodes of the region are asked.`,
 		Example: `  meridian explain 9c01f3a2-5b7e-4d10-8a66-0e2f4c7b91d3`,
 	}
 	v.AddTo(c)
-	return onOne(v, c, cobra.NoFileCompletions, func(ctx context.Context, s *cli.Session, id string) error {
-		e, err := explain(ctx, s, id)
+	return withOneArg(v, c, cobra.NoFileCompletions, func(ctx context.Context, s *cli.Session, id string) error {
+		e, err := fetchExplanation(ctx, s, id)
 		if err != nil {
 			return err
 		}
-		return show(s, e, e.write)
+		return printResult(s, e, e.write)
 	})
 }
 
-func explain(ctx context.Context, s *cli.Session, id string) (explanation, error) {
-	var a struct {
+// fetchExplanation asks the region why it rejected the request with the given id, and computes the caller's clock skew
+// from the response.
+func fetchExplanation(ctx context.Context, s *cli.Session, id string) (explanation, error) {
+	var body struct {
 		NodeId, Time, CallerTime, AccessKeyId, Principal, Source, Action, RefusedWith string
 		Permission                                                                    *struct {
 			Action, Resource, Decision, PolicyName, Statement string
@@ -71,17 +75,26 @@ func explain(ctx context.Context, s *cli.Session, id string) (explanation, error
 			Mismatches                                        struct{ Mismatch []string }
 		}
 	}
-	_, err := s.CallOwn(ctx, protocol.ActionExplainRefusal, map[string]string{"Request": id}, &a)
+	_, err := s.CallOwn(ctx, protocol.ActionExplainRefusal, map[string]string{"Request": id}, &body)
 	e := explanation{
-		Request: id, Code: a.RefusedWith, Node: a.NodeId, Time: a.Time, CallerTime: a.CallerTime,
-		AccessKeyID: a.AccessKeyId, Principal: a.Principal, Source: a.Source, Action: a.Action,
+		Request: id, ErrorCode: body.RefusedWith, Node: body.NodeId, Time: body.Time, CallerTime: body.CallerTime,
+		AccessKeyID: body.AccessKeyId, Principal: body.Principal, Source: body.Source, Action: body.Action,
 	}
-	arrived, errArrived := time.Parse(time.RFC3339, a.Time)
-	if dated, errDated := time.Parse(time.RFC3339, a.CallerTime); errArrived == nil && errDated == nil {
+	arrived, errArrived := time.Parse(time.RFC3339, body.Time)
+	dated, errDated := time.Parse(time.RFC3339, body.CallerTime)
+	if errArrived == nil && errDated == nil {
 		e.ClockAhead = dated.Unix() - arrived.Unix()
 	}
-	if p := a.Permission; p != nil {
-		e.Permission = &permission{p.Action, p.Resource, p.Decision, p.PolicyName, p.StatementNumber, p.Statement, p.Mismatches.Mismatch}
+	if p := body.Permission; p != nil {
+		e.Permission = &missingPermission{
+			Action:     p.Action,
+			Resource:   p.Resource,
+			Decision:   p.Decision,
+			Policy:     p.PolicyName,
+			Number:     p.StatementNumber,
+			Statement:  p.Statement,
+			Mismatches: p.Mismatches.Mismatch,
+		}
 	}
 	return e, err
 }
@@ -90,44 +103,46 @@ func (e explanation) write(w io.Writer) {
 	pairs := []string{
 		"request", strings.TrimSpace(e.Action + " at " + e.Time + " on " + e.Node),
 		"caller", e.Principal + ", access key " + e.AccessKeyID + ", from " + e.Source,
-		"clock", e.clock(),
-		"refused", e.Code,
+		"clock", e.clockSkewText(),
+		"refused", e.ErrorCode,
 	}
 	p := e.Permission
 	if p == nil {
-		cli.Fields(w, append(pairs, "why", causes[e.Code])...)
+		cli.Fields(w, append(pairs, "why", authenticationCauses[e.ErrorCode])...)
 		return
 	}
-	cli.Fields(w, append(append(pairs, "needs", p.Action+" on "+p.Resource), p.why()...)...)
+	cli.Fields(w, append(append(pairs, "needs", p.Action+" on "+p.Resource), p.reasonFields()...)...)
 	if p.Statement != "" {
 		fmt.Fprintln(w)
 		writeDocument(w, p.Statement)
 	}
 }
 
-// causes are of the codes that are about the caller and not about a policy.
-var causes = map[string]string{
-	protocol.CodeSignatureDoesNotMatch:   "the secret is another one, or the request was changed on its way. The caller was told the text that the node signed",
+// authenticationCauses explains the error codes of failed authentication, in which no policy is involved.
+var authenticationCauses = map[string]string{
+	protocol.CodeSignatureDoesNotMatch: "the secret is another one, or the request was changed on its way. " +
+		"The caller was told the text that the node signed",
 	protocol.CodeInvalidTimeStampExpired: "the caller's clock is off by more than 15 minutes, or the request is an old one",
 	protocol.CodeSignatureNonceUsed:      "the same signed request came before: each attempt has to be signed anew",
 	protocol.CodeForbiddenAccessKey:      "the access key or its user is disabled, or its time is over: meridian ak list",
 }
 
-func (e explanation) clock() string {
-	switch off := time.Duration(e.ClockAhead) * time.Second; {
+// clockSkewText describes how far the caller's clock was from the node's.
+func (e explanation) clockSkewText() string {
+	switch skew := time.Duration(e.ClockAhead) * time.Second; {
 	case e.CallerTime == "":
 		return "the request had no date that could be read"
-	case off.Abs() <= time.Second: // dates are in whole seconds
+	case skew.Abs() <= time.Second: // timestamps have a resolution of one second
 		return "agrees with the node's"
-	case off > 0:
-		return off.String() + " ahead of the node's"
+	case skew > 0:
+		return skew.String() + " ahead of the node's"
 	default:
-		return off.Abs().String() + " behind the node's"
+		return skew.Abs().String() + " behind the node's"
 	}
 }
 
-// why are the lines about the decision.
-func (p *permission) why() []string {
+// reasonFields returns the label and value pairs that explain the authorization decision.
+func (p *missingPermission) reasonFields() []string {
 	statement := fmt.Sprintf("statement %d of policy %s", p.Number, p.Policy)
 	if p.Policy == "" {
 		statement = fmt.Sprintf("statement %d of the key's policy", p.Number)
@@ -140,9 +155,11 @@ func (p *permission) why() []string {
 	case p.Number == 0:
 		return []string{"why", "no statement allows the user anything: meridian policy attach"}
 	}
-	return []string{"why", "no statement allows it", "nearest", statement + ": " + strings.Join(each(p.Mismatches, mismatchText), ", and ")}
+	mismatches := strings.Join(mapSlice(p.Mismatches, mismatchText), ", and ")
+	return []string{"why", "no statement allows it", "nearest", statement + ": " + mismatches}
 }
 
+// mismatchText describes one part of a statement that did not match: its actions, its resources or a condition.
 func mismatchText(mismatch string) string {
 	switch mismatch {
 	case "Action":

@@ -14,107 +14,140 @@ import (
 	"meridian/store/policy"
 )
 
-// word is one that --allow takes, with all that the verb of its name calls, for a symmetric key and for a pair.
-type word struct{ name, means, symmetric, pair string }
+// actionGroup is a keyword of --allow. It stands for all permissions that the command of the same name needs.
+type actionGroup struct {
+	name string
+	help string // shown in --help if the name does not explain itself
 
-// findVersion is what a verb asks about a pair before it uses it.
-const findVersion = " DescribeKey ListKeyVersions"
-
-var words = []word{
-	{"encrypt", "", "Encrypt", "AsymmetricEncrypt Encrypt" + findVersion}, // the verb learns from Encrypt that the key is a pair
-	{"decrypt", "", "Decrypt", "AsymmetricDecrypt" + findVersion},
-	{"datakey", "", "GenerateDataKey GenerateDataKeyWithoutPlaintext", ""},
-	{"reencrypt", "from and to the key", "ReEncryptFrom ReEncryptTo", "ReEncryptFrom" + findVersion},
-	{"sign", "", "", "AsymmetricSign GetPublicKey" + findVersion},
-	{"verify", "", "", "AsymmetricVerify GetPublicKey" + findVersion},
-	{"public-key", "", "", "GetPublicKey" + findVersion},
-	{"describe", "key describe, key versions", "DescribeKey DescribeKeyVersion ListAliasesByKeyId ListKeyVersions", "DescribeKey DescribeKeyVersion ListAliasesByKeyId ListKeyVersions"},
-	{"list", "key list, alias list: ids and aliases of all keys", "ListAliases ListKeys", "ListAliases ListKeys"},
-	{"move-out", "migrate, in the source; its verify needs decrypt too", "DescribeKey ExportDataKey GetTransportKey ListAliasesByKeyId ListTrustedRegions", ""},
-	{"move-in", "migrate, in the destination; likewise", "DescribeKey Encrypt GetTransportKey ListAliasesByKeyId ListTrustedRegions", ""},
+	// The permissions for each kind of key, separated by spaces and without the prefix "kms:". An empty list means
+	// that the group does not apply to that kind.
+	symmetric, asymmetric string
 }
 
-func wordNames() []string { return each(words, func(w word) string { return w.name }) }
+// versionLookupActions are the permissions that a command needs to find an asymmetric key's algorithm and versions.
+const versionLookupActions = " DescribeKey ListKeyVersions"
 
-func wordsHelp() string {
+// actionGroups lists the keywords of --allow. Its entries name permissions, which are not always API actions.
+var actionGroups = []actionGroup{
+	// `meridian encrypt` tries Encrypt first, and learns from the error that a key is asymmetric.
+	{"encrypt", "", "Encrypt", "AsymmetricEncrypt Encrypt" + versionLookupActions},
+	{"decrypt", "", "Decrypt", "AsymmetricDecrypt" + versionLookupActions},
+	{"datakey", "", "GenerateDataKey GenerateDataKeyWithoutPlaintext", ""},
+	{"reencrypt", "from and to the key", "ReEncryptFrom ReEncryptTo", "ReEncryptFrom" + versionLookupActions},
+	{"sign", "", "", "AsymmetricSign GetPublicKey" + versionLookupActions},
+	{"verify", "", "", "AsymmetricVerify GetPublicKey" + versionLookupActions},
+	{"public-key", "", "", "GetPublicKey" + versionLookupActions},
+	{
+		"describe", "key describe, key versions",
+		"DescribeKey DescribeKeyVersion ListAliasesByKeyId ListKeyVersions",
+		"DescribeKey DescribeKeyVersion ListAliasesByKeyId ListKeyVersions",
+	},
+	{"list", "key list, alias list: ids and aliases of all keys", "ListAliases ListKeys", "ListAliases ListKeys"},
+	{
+		"move-out", "migrate, in the source; its verify needs decrypt too",
+		"DescribeKey ExportDataKey GetTransportKey ListAliasesByKeyId ListTrustedRegions", "",
+	},
+	{
+		"move-in", "migrate, in the destination; likewise",
+		"DescribeKey Encrypt GetTransportKey ListAliasesByKeyId ListTrustedRegions", "",
+	},
+}
+
+func actionGroupNames() []string {
+	return mapSlice(actionGroups, func(group actionGroup) string { return group.name })
+}
+
+// allowFlagHelp returns the paragraph of the help text that lists the keywords of --allow.
+func allowFlagHelp() string {
 	var plain, explained string
-	for _, w := range words {
-		if w.means == "" {
-			plain += w.name + ", "
+	for _, group := range actionGroups {
+		if group.help == "" {
+			plain += group.name + ", "
 		} else {
-			explained += fmt.Sprintf("\n  %-10s %s", w.name, w.means)
+			explained += fmt.Sprintf("\n  %-10s %s", group.name, group.help)
 		}
 	}
-	return "--allow takes actions such as kms:CreateKeyVersion, and words for all that a verb needs:\n  " + strings.TrimSuffix(plain, ", ") + explained
+	return "--allow takes actions such as kms:CreateKeyVersion, and words for all that a verb needs:\n  " +
+		strings.TrimSuffix(plain, ", ") + explained
 }
 
-// grant is what the flags of `user create` allow.
-type grant struct{ keys, allow, context []string }
+// grantFlags are the flags of `user create` from which the user's own policy is built.
+type grantFlags struct{ keys, allow, context []string }
 
-func (g *grant) addTo(c *cobra.Command, v *cli.Verb) {
+func (g *grantFlags) addTo(c *cobra.Command, v *cli.Verb) {
 	c.Flags().StringArrayVar(&g.keys, "key", nil, "a `KEY` that the user may use (repeatable)")
 	c.Flags().StringSliceVar(&g.allow, "allow", nil, "`WORDS` for what it may do with them, such as encrypt,decrypt")
-	c.Flags().StringArrayVar(&g.context, "context", nil, "`NAME=VALUE` that the encryption context must have (repeatable)")
-	_ = c.RegisterFlagCompletionFunc("key", v.CompleteKeyFlag) // the flag is there
-	cli.CompleteFlag(c, "allow", wordNames())
+	c.Flags().StringArrayVar(&g.context, "context", nil,
+		"`NAME=VALUE` that the encryption context must have (repeatable)")
+	_ = c.RegisterFlagCompletionFunc("key", v.CompleteKeyFlag) // fails only for an unknown flag
+	cli.CompleteFlag(c, "allow", actionGroupNames())
 }
 
-// need is what the table of actions says about a permission.
-type need struct {
-	onKey, onAlias bool
-	context        bool // requests have one
+// permissionTraits summarizes what the API's action table says about one permission.
+type permissionTraits struct {
+	onKey, onAlias bool // the kinds of resource on which it is checked
+	hasContext     bool // an action that needs it takes an encryption context
 }
 
-// needOf takes a name without kms:.
-func needOf(name string) (n need, known bool) {
+// lookupPermission returns the traits of the permission "kms:"+name, and whether any action needs that permission.
+func lookupPermission(name string) (traits permissionTraits, known bool) {
 	for _, a := range protocol.Actions() {
 		for _, p := range a.Permissions {
 			if p.Action == "kms:"+name {
 				known = true
-				n.onKey = n.onKey || p.Resource == protocol.ResourceKey
-				n.onAlias = n.onAlias || p.Resource == protocol.ResourceAlias
-				n.context = n.context || a.HasContext
+				traits.onKey = traits.onKey || p.Resource == protocol.ResourceKey
+				traits.onAlias = traits.onAlias || p.Resource == protocol.ResourceAlias
+				traits.hasContext = traits.hasContext || a.HasContext
 			}
 		}
 	}
-	return n, known
+	return traits, known
 }
 
-// wordOf reads an item of --allow.
-func wordOf(text string) (word, error) {
-	if i := slices.Index(wordNames(), text); i >= 0 {
-		return words[i], nil
+// parseAllowValue parses one value of --allow: the name of an action group, or a single permission such as kms:Decrypt.
+// It rejects a permission that is also checked on an alias, because the generated policy names no aliases.
+func parseAllowValue(text string) (actionGroup, error) {
+	if i := slices.Index(actionGroupNames(), text); i >= 0 {
+		return actionGroups[i], nil
 	}
 	name, prefixed := strings.CutPrefix(text, "kms:")
-	switch n, known := needOf(name); {
+	switch traits, known := lookupPermission(name); {
 	case !prefixed || !known:
-		return word{}, cli.UsageError("--allow %q: want %s, or an action such as kms:Decrypt", text, strings.Join(wordNames(), ", "))
-	case n.onAlias:
-		return word{}, cli.UsageError("--allow %s: that is judged for an alias too, so it takes a policy of yours: meridian policy put, and --policy", text)
+		return actionGroup{}, cli.UsageError(
+			"--allow %q: want %s, or an action such as kms:Decrypt", text, strings.Join(actionGroupNames(), ", "),
+		)
+	case traits.onAlias:
+		return actionGroup{}, cli.UsageError(
+			"--allow %s: that is judged for an alias too, so it takes a policy of yours: meridian policy put, and --policy",
+			text,
+		)
 	}
-	return word{name: text, symmetric: name, pair: name}, nil
+	return actionGroup{name: text, symmetric: name, asymmetric: name}, nil
 }
 
-// document is the policy that allows what the flags say; empty if they say nothing.
-func (g *grant) document(ctx context.Context, s *cli.Session) (string, error) {
+// buildDocument validates the flags, looks up the keys, and returns the policy document that grants what the flags ask
+// for. It returns "" if none of the flags is set.
+func (g *grantFlags) buildDocument(ctx context.Context, s *cli.Session) (string, error) {
 	switch {
 	case len(g.keys)+len(g.allow)+len(g.context) == 0:
 		return "", nil
 	case len(g.keys) == 0:
-		return "", cli.UsageError("--allow and --context need --key KEY; for all keys there is --policy AliyunKMSCryptoUserAccess")
+		return "", cli.UsageError(
+			"--allow and --context need --key KEY; for all keys there is --policy AliyunKMSCryptoUserAccess",
+		)
 	case len(g.allow) == 0:
-		return "", cli.UsageError("--key needs --allow with some of %s", strings.Join(wordNames(), ", "))
+		return "", cli.UsageError("--key needs --allow with some of %s", strings.Join(actionGroupNames(), ", "))
 	}
 	if err := cli.AddContext(map[string]string{}, "", g.context); err != nil {
 		return "", err
 	}
-	var allowed []word
+	var allowed []actionGroup
 	for _, text := range g.allow {
-		w, err := wordOf(text)
+		group, err := parseAllowValue(text)
 		if err != nil {
 			return "", err
 		}
-		allowed = append(allowed, w)
+		allowed = append(allowed, group)
 	}
 	var keys []cli.Key
 	for _, text := range g.keys {
@@ -127,90 +160,104 @@ func (g *grant) document(ctx context.Context, s *cli.Session) (string, error) {
 	if s.Explain {
 		return cli.Told("PolicyDocument", "the keys' ARNs"), nil
 	}
-	return compose(allowed, keys, g.context)
+	return composePolicy(allowed, keys, g.context)
 }
 
-// statement is one that allows.
-type statement struct {
+// allowStatement is a policy statement with the effect Allow.
+type allowStatement struct {
 	Effect           string
 	Action, Resource []string
 	Condition        map[string]map[string]string `json:",omitempty"`
 }
 
-// compose writes the policy. Only actions whose requests have a context get the condition, which nothing else could meet.
-func compose(allowed []word, keys []cli.Key, context []string) (string, error) {
-	bound := statement{Condition: conditionOf(context)}
-	var symmetric, pairs, region statement
+// composePolicy returns a policy document that allows the action groups on the keys. It has up to four statements: for
+// symmetric keys with and without the context condition, for asymmetric keys, and for permissions that are not tied to
+// a key. Only actions that take an encryption context get the condition, because no other request could satisfy it.
+func composePolicy(allowed []actionGroup, keys []cli.Key, context []string) (string, error) {
+	withContext := allowStatement{Condition: contextCondition(context)}
+	var symmetric, asymmetric, region allowStatement
 	for _, k := range keys {
-		if err := checkFit(k, allowed, context); err != nil {
+		if err := checkKeyMatchesGrant(k, allowed, context); err != nil {
 			return "", err
 		}
 	}
-	for _, w := range allowed {
-		if !slices.ContainsFunc(keys, func(k cli.Key) bool { return w.actionsOn(k) != nil }) {
-			return "", cli.UsageError("--allow %s: none of the keys can do that; meridian key list shows their specs", w.name)
+	for _, group := range allowed {
+		if !slices.ContainsFunc(keys, func(k cli.Key) bool { return group.actionsFor(k) != nil }) {
+			return "", cli.UsageError(
+				"--allow %s: none of the keys can do that; meridian key list shows their specs", group.name,
+			)
 		}
 		for _, k := range keys {
-			for _, name := range w.actionsOn(k) {
-				switch n, _ := needOf(name); {
-				case !n.onKey:
+			for _, name := range group.actionsFor(k) {
+				switch traits, _ := lookupPermission(name); {
+				case !traits.onKey:
 					region.add(name, "*")
-				case isPair(k):
-					pairs.add(name, k.ARN)
-				case n.context && context != nil:
-					bound.add(name, k.ARN)
+				case isAsymmetric(k):
+					asymmetric.add(name, k.ARN)
+				case traits.hasContext && context != nil:
+					withContext.add(name, k.ARN)
 				default:
 					symmetric.add(name, k.ARN)
 				}
 			}
 		}
 	}
-	if context != nil && bound.Action == nil {
+	if context != nil && withContext.Action == nil {
 		return "", cli.UsageError("--context would bind nothing: none of what --allow names has an encryption context")
 	}
-	statements := slices.DeleteFunc([]statement{bound, symmetric, pairs, region}, func(s statement) bool { return s.Action == nil })
-	text, _ := json.Marshal(struct { // texts can't fail
+	statements := []allowStatement{withContext, symmetric, asymmetric, region}
+	statements = slices.DeleteFunc(statements, func(s allowStatement) bool { return s.Action == nil })
+	text, _ := json.Marshal(struct { // cannot fail for strings
 		Version   string
-		Statement []statement
+		Statement []allowStatement
 	}{"1", statements})
 	if len(text) > protocol.MaxPolicyBytes {
-		return "", cli.UsageError("the policy would have %d bytes, and %d are the most: tag the keys, and name the tag in a policy of yours (meridian policy put)", len(text), protocol.MaxPolicyBytes)
+		return "", cli.UsageError(
+			"the policy would have %d bytes, and %d are the most: tag the keys, "+
+				"and name the tag in a policy of yours (meridian policy put)",
+			len(text), protocol.MaxPolicyBytes,
+		)
 	}
 	return string(text), nil
 }
 
-// checkFit refuses a key that would be of no use to the user, or of more than the flags say.
-func checkFit(k cli.Key, allowed []word, context []string) error {
+// checkKeyMatchesGrant rejects a key to which none of the allowed groups applies. It also rejects an asymmetric key
+// together with --context, because the user could then use that key without the condition.
+func checkKeyMatchesGrant(k cli.Key, allowed []actionGroup, context []string) error {
 	switch {
-	case isPair(k) && context != nil:
+	case isAsymmetric(k) && context != nil:
 		return cli.UsageError("key %s is %s, and an asymmetric key takes no --context", k.ID, k.Spec)
-	case !slices.ContainsFunc(allowed, func(w word) bool { return w.actionsOn(k) != nil }):
+	case !slices.ContainsFunc(allowed, func(group actionGroup) bool { return group.actionsFor(k) != nil }):
 		return cli.UsageError("key %s is %s for %s, and can do nothing of what --allow names", k.ID, k.Spec, k.Usage)
 	}
 	return nil
 }
 
-func isPair(k cli.Key) bool { return !cli.AlgorithmOf(k.Spec).Symmetric() }
+func isAsymmetric(k cli.Key) bool { return !cli.AlgorithmOf(k.Spec).Symmetric() }
 
-// actionsOn is nil for a key that can't do what the word says.
-func (w word) actionsOn(k cli.Key) []string {
+// actionsFor returns the group's permissions for k's kind of key, or nil if the group does not apply to k.
+func (group actionGroup) actionsFor(k cli.Key) []string {
 	switch {
-	case isPair(k) && w.pair != "":
-		return strings.Fields(w.pair)
-	case !isPair(k) && w.symmetric != "":
-		return strings.Fields(w.symmetric)
+	case isAsymmetric(k) && group.asymmetric != "":
+		return strings.Fields(group.asymmetric)
+	case !isAsymmetric(k) && group.symmetric != "":
+		return strings.Fields(group.symmetric)
 	}
 	return nil
 }
 
-func (s *statement) add(action, resource string) {
+// add adds a permission and a resource to the statement, keeping both lists sorted and free of duplicates.
+func (s *allowStatement) add(action, resource string) {
 	with := func(list []string, item string) []string {
 		return slices.Compact(slices.Sorted(slices.Values(append(list, item))))
 	}
-	s.Effect, s.Action, s.Resource = "Allow", with(s.Action, "kms:"+action), with(s.Resource, resource)
+	s.Effect = "Allow"
+	s.Action = with(s.Action, "kms:"+action)
+	s.Resource = with(s.Resource, resource)
 }
 
-func conditionOf(context []string) map[string]map[string]string {
+// contextCondition returns the policy condition that requires each NAME=VALUE pair in the encryption context.
+func contextCondition(context []string) map[string]map[string]string {
 	equal := map[string]string{}
 	for _, pair := range context {
 		name, value, _ := strings.Cut(pair, "=")

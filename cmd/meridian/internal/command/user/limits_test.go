@@ -10,9 +10,9 @@ import (
 )
 
 func TestEveryWordNamesKnownActions(t *testing.T) {
-	for _, w := range words {
-		for name := range strings.FieldsSeq(w.symmetric + " " + w.pair) {
-			if n, known := needOf(name); !known || n.onAlias {
+	for _, w := range actionGroups {
+		for name := range strings.FieldsSeq(w.symmetric + " " + w.asymmetric) {
+			if n, known := lookupPermission(name); !known || n.onAlias {
 				t.Errorf("%s: kms:%s is no permission that a grant can give", w.name, name)
 			}
 		}
@@ -49,7 +49,7 @@ func TestLengthOfAPolicy(t *testing.T) {
 
 // Nothing that a region or a path says gets into a shell as anything but a value.
 func TestEnvFileHasOnlyPlainValues(t *testing.T) {
-	k := issued{ID: "id", Secret: "secret", region: cli.ReadyRegion{
+	k := issuedAccessKey{ID: "id", Secret: "secret", region: cli.ReadyRegion{
 		ID: "r\nreboot", Account: "$(reboot)", Endpoints: []string{"https://[::1]:9410"}, CAFile: "/my files/ca.pem",
 	}}
 	var file strings.Builder
@@ -67,15 +67,15 @@ func TestEnvFileHasOnlyPlainValues(t *testing.T) {
 }
 
 func TestOtherRegionsAndSilentNodesAreNamed(t *testing.T) {
-	k := accessKey{ImportedFrom: "a", ExportedTo: []string{"b"}, Created: "2027-01-01T00:00:00Z", KnownSince: "2027-01-02T00:00:00Z", SilentNodes: []string{"n2"}}
+	k := accessKey{ImportedFrom: "a", ExportedTo: []string{"b"}, Created: "2027-01-01T00:00:00Z", KnownSince: "2027-01-02T00:00:00Z", UnreachableNodes: []string{"n2"}}
 	var said strings.Builder
-	warnElsewhere(&cli.Session{Printer: &cli.Printer{Err: &said}}, k.elsewhere(), "ak disable ID")
+	warnOtherRegions(&cli.Session{Printer: &cli.Printer{Err: &said}}, k.otherRegions(), "ak disable ID")
 	for _, region := range []string{"a", "b"} {
 		if !strings.Contains(said.String(), "meridian ak disable ID --region "+region+"\n") {
 			t.Errorf("region %s is not named in %q", region, &said)
 		}
 	}
-	if got, want := k.lastUse(), "not since 2027-01-02T00:00:00Z (no answer from n2)"; got != want {
+	if got, want := k.lastUseText(), "not since 2027-01-02T00:00:00Z (no answer from n2)"; got != want {
 		t.Errorf("last used: %q, want %q", got, want)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// NewPolicyCommand is `meridian policy`.
+// NewPolicyCommand returns `meridian policy` with its subcommands.
 func NewPolicyCommand() *cobra.Command {
 	v := &cli.Verb{}
 	c := &cobra.Command{
@@ -22,40 +22,54 @@ func NewPolicyCommand() *cobra.Command {
 	}
 	v.AddTo(c)
 	c.AddCommand(
-		newPolicyPutCommand(v), newPolicyGetCommand(v), newPolicyDiffCommand(v), newPolicyListCommand(v), newPolicyVersionsCommand(v),
-		newPolicyDeleteCommand(v), newPolicyAttachCommand(v), newPolicyDetachCommand(v), newPolicyCheckCommand(v),
+		newPolicyPutCommand(v),
+		newPolicyGetCommand(v),
+		newPolicyDiffCommand(v),
+		newPolicyListCommand(v),
+		newPolicyVersionsCommand(v),
+		newPolicyDeleteCommand(v),
+		newPolicyAttachCommand(v),
+		newPolicyDetachCommand(v),
+		newPolicyCheckCommand(v),
 	)
 	return c
 }
 
-// The types of policies.
-const custom, system = "Custom", "System"
+// The values of RAM's PolicyType.
+const (
+	policyTypeCustom = "Custom"
+	policyTypeSystem = "System"
+)
 
-// attachment names a policy as RAM wants it.
-type attachment struct {
+// policyRef identifies a policy as RAM does, by name and type.
+type policyRef struct {
 	Name string `json:"policy"`
 	Type string `json:"type"` // Custom, System
 }
 
 // resolvePolicy finds the type of a policy by its name. A custom policy wins over a system policy that a later release
 // added under the same name.
-func resolvePolicy(ctx context.Context, s *cli.Session, name string) (attachment, error) {
+func resolvePolicy(ctx context.Context, s *cli.Session, name string) (policyRef, error) {
 	switch {
 	case access.SystemPolicy(name) == nil:
-		return attachment{name, custom}, nil
+		return policyRef{name, policyTypeCustom}, nil
 	case access.IsReservedPolicyName(name), s.Explain:
-		return attachment{name, system}, nil
+		return policyRef{name, policyTypeSystem}, nil
 	}
-	_, _, err := getPolicy(ctx, s, attachment{name, custom})
+	_, _, err := getPolicy(ctx, s, policyRef{name, policyTypeCustom})
 	if cli.ExitOf(err) == cli.ExitNotFound {
-		return attachment{name, system}, nil
+		return policyRef{name, policyTypeSystem}, nil
 	}
-	return attachment{name, custom}, err
+	return policyRef{name, policyTypeCustom}, err
 }
 
-// onPolicy makes c a subcommand whose only argument is a policy.
-func onPolicy(v *cli.Verb, c *cobra.Command, do func(context.Context, *cli.Session, attachment) error) *cobra.Command {
-	return onOne(v, c, completePolicies(v), func(ctx context.Context, s *cli.Session, name string) error {
+// withPolicyArg sets up c to take one policy name, and to run do with the resolved policy.
+func withPolicyArg(
+	v *cli.Verb,
+	c *cobra.Command,
+	do func(context.Context, *cli.Session, policyRef) error,
+) *cobra.Command {
+	return withOneArg(v, c, completePolicies(v), func(ctx context.Context, s *cli.Session, name string) error {
 		p, err := resolvePolicy(ctx, s, name)
 		if err != nil {
 			return err
@@ -64,38 +78,45 @@ func onPolicy(v *cli.Verb, c *cobra.Command, do func(context.Context, *cli.Sessi
 	})
 }
 
-func (a attachment) params() map[string]string {
+// params returns the request parameters that identify the policy.
+func (a policyRef) params() map[string]string {
 	return map[string]string{"PolicyName": a.Name, "PolicyType": a.Type}
 }
 
-// namedPolicy is a policy as the command line shows it.
-type namedPolicy struct {
-	attachment
+// policySummary is a policy as `meridian policy list` shows it.
+type policySummary struct {
+	policyRef
 	Description string `json:"description"`
-	Version     string `json:"version"` // that counts
+	Version     string `json:"version"` // the default version, which is in effect
 	Updated     string `json:"updated"`
 	Users       int    `json:"users"`
 }
 
-// ramPolicy is Policy of RAM's answers.
+// ramPolicy is the Policy object of RAM's responses.
 type ramPolicy struct {
 	PolicyName, PolicyType, Description, DefaultVersion, UpdateDate string
 	AttachmentCount                                                 int
 }
 
-func (p ramPolicy) view() namedPolicy {
-	return namedPolicy{attachment{p.PolicyName, p.PolicyType}, p.Description, p.DefaultVersion, p.UpdateDate, p.AttachmentCount}
+func (p ramPolicy) view() policySummary {
+	return policySummary{
+		policyRef:   policyRef{p.PolicyName, p.PolicyType},
+		Description: p.Description,
+		Version:     p.DefaultVersion,
+		Updated:     p.UpdateDate,
+		Users:       p.AttachmentCount,
+	}
 }
 
 // policyVersion is the result of `meridian policy get`.
 type policyVersion struct {
 	Version  string `json:"version"`
-	Default  bool   `json:"default"` // it counts
+	Default  bool   `json:"default"` // this version is in effect
 	Created  string `json:"created"`
-	Document string `json:"document"` // JSON, as it was put
+	Document string `json:"document"` // JSON, exactly as it was stored
 }
 
-// ramVersion is PolicyVersion of RAM's answers.
+// ramVersion is the PolicyVersion object of RAM's responses.
 type ramVersion struct {
 	VersionId                  string
 	IsDefaultVersion           bool
@@ -106,41 +127,43 @@ func (v ramVersion) view() policyVersion {
 	return policyVersion{v.VersionId, v.IsDefaultVersion, v.CreateDate, v.PolicyDocument}
 }
 
-// getPolicy returns a policy with the version that counts.
-func getPolicy(ctx context.Context, s *cli.Session, p attachment) (namedPolicy, policyVersion, error) {
-	var answer struct {
+// getPolicy returns a policy and its default version.
+func getPolicy(ctx context.Context, s *cli.Session, p policyRef) (policySummary, policyVersion, error) {
+	var body struct {
 		Policy               ramPolicy
 		DefaultPolicyVersion ramVersion
 	}
-	_, err := s.CallRAM(ctx, protocol.ActionGetPolicy, p.params(), &answer)
-	return answer.Policy.view(), answer.DefaultPolicyVersion.view(), err
+	_, err := s.CallRAM(ctx, protocol.ActionGetPolicy, p.params(), &body)
+	return body.Policy.view(), body.DefaultPolicyVersion.view(), err
 }
 
-// getVersion returns one version; without an id, the one that counts.
-func getVersion(ctx context.Context, s *cli.Session, p attachment, id string) (policyVersion, error) {
+// getPolicyVersion returns the version of a policy with the given id, or the default version if id is empty.
+func getPolicyVersion(ctx context.Context, s *cli.Session, p policyRef, id string) (policyVersion, error) {
 	if id == "" {
 		_, v, err := getPolicy(ctx, s, p)
 		return v, err
 	}
-	var answer struct{ PolicyVersion ramVersion }
+	var body struct{ PolicyVersion ramVersion }
 	params := p.params()
 	params["VersionId"] = id
-	_, err := s.CallRAM(ctx, protocol.ActionGetPolicyVersion, params, &answer)
-	return answer.PolicyVersion.view(), err
+	_, err := s.CallRAM(ctx, protocol.ActionGetPolicyVersion, params, &body)
+	return body.PolicyVersion.view(), err
 }
 
-func allPolicies(ctx context.Context, s *cli.Session) ([]namedPolicy, error) {
-	type answer struct {
+func listPolicies(ctx context.Context, s *cli.Session) ([]policySummary, error) {
+	type response struct {
 		Policies struct{ Policy []ramPolicy }
-		page
+		pagination
 	}
-	all := []namedPolicy{}
-	err := eachPage(ctx, s, protocol.ActionListPolicies, func(a answer) { all = append(all, each(a.Policies.Policy, ramPolicy.view)...) })
+	all := []policySummary{}
+	err := eachPage(ctx, s, protocol.ActionListPolicies, func(a response) {
+		all = append(all, mapSlice(a.Policies.Policy, ramPolicy.view)...)
+	})
 	return all, err
 }
 
 func completePolicies(v *cli.Verb) cobra.CompletionFunc {
-	return names(v, allPolicies, func(p namedPolicy) string { return p.Name })
+	return completeNames(v, listPolicies, func(p policySummary) string { return p.Name })
 }
 
 func newPolicyGetCommand(v *cli.Verb) *cobra.Command {
@@ -153,12 +176,12 @@ func newPolicyGetCommand(v *cli.Verb) *cobra.Command {
 	id := c.Flags().String("version", "", "`VERSION` such as v1 (default: the one that counts)")
 	var lint cli.LintFlags
 	lint.AddTo(c)
-	return onPolicy(v, c, func(ctx context.Context, s *cli.Session, p attachment) error {
-		version, err := getVersion(ctx, s, p, *id)
+	return withPolicyArg(v, c, func(ctx context.Context, s *cli.Session, p policyRef) error {
+		version, err := getPolicyVersion(ctx, s, p, *id)
 		if err != nil {
 			return err
 		}
-		if err := show(s, version, func(w io.Writer) { writeDocument(w, version.Document) }); err != nil {
+		if err := printResult(s, version, func(w io.Writer) { writeDocument(w, version.Document) }); err != nil {
 			return err
 		}
 		return lint.Check(ctx, s, cli.PolicyDocument{Name: p.Name, Text: version.Document})
@@ -167,8 +190,8 @@ func newPolicyGetCommand(v *cli.Verb) *cobra.Command {
 
 // policyList is the result of `meridian policy list`.
 type policyList struct {
-	Policies []namedPolicy `json:"policies"`
-	Total    int           `json:"total"`
+	Policies []policySummary `json:"policies"`
+	Total    int             `json:"total"`
 }
 
 func newPolicyListCommand(v *cli.Verb) *cobra.Command {
@@ -177,11 +200,12 @@ func newPolicyListCommand(v *cli.Verb) *cobra.Command {
 		Short: "List the system policies, and yours",
 		Args:  cli.NoArgs,
 		RunE: v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
-			all, err := allPolicies(ctx, s)
+			all, err := listPolicies(ctx, s)
 			if err != nil {
 				return err
 			}
-			return rows(s, policyList{all, len(all)}, all, []string{"POLICY", "TYPE", "VERSION", "USERS", "UPDATED", "DESCRIPTION"}, func(p namedPolicy) []string {
+			header := []string{"POLICY", "TYPE", "VERSION", "USERS", "UPDATED", "DESCRIPTION"}
+			return printRows(s, policyList{all, len(all)}, all, header, func(p policySummary) []string {
 				return []string{p.Name, p.Type, p.Version, strconv.Itoa(p.Users), cli.Day(p.Updated), p.Description}
 			})
 		}),
@@ -197,15 +221,15 @@ func newPolicyVersionsCommand(v *cli.Verb) *cobra.Command {
 	c := &cobra.Command{Use: "versions POLICY", Short: "List the versions of a policy that are kept, the oldest first"}
 	var lint cli.LintFlags
 	lint.AddTo(c)
-	return onPolicy(v, c, func(ctx context.Context, s *cli.Session, p attachment) error {
-		var answer struct {
+	return withPolicyArg(v, c, func(ctx context.Context, s *cli.Session, p policyRef) error {
+		var body struct {
 			PolicyVersions struct{ PolicyVersion []ramVersion }
 		}
-		if _, err := s.CallRAM(ctx, protocol.ActionListPolicyVersions, p.params(), &answer); err != nil {
+		if _, err := s.CallRAM(ctx, protocol.ActionListPolicyVersions, p.params(), &body); err != nil {
 			return err
 		}
-		all := each(answer.PolicyVersions.PolicyVersion, ramVersion.view)
-		err := rows(s, versionList{all}, all, []string{"VERSION", "CREATED", ""}, func(v policyVersion) []string {
+		all := mapSlice(body.PolicyVersions.PolicyVersion, ramVersion.view)
+		err := printRows(s, versionList{all}, all, []string{"VERSION", "CREATED", ""}, func(v policyVersion) []string {
 			if v.Default {
 				return []string{v.Version, v.Created, "counts"}
 			}
@@ -214,7 +238,7 @@ func newPolicyVersionsCommand(v *cli.Verb) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		documents := each(all, func(v policyVersion) cli.PolicyDocument {
+		documents := mapSlice(all, func(v policyVersion) cli.PolicyDocument {
 			return cli.PolicyDocument{Name: p.Name + " " + v.Version, Text: v.Document}
 		})
 		return lint.Check(ctx, s, documents...)

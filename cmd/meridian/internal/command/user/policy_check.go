@@ -14,23 +14,25 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// checked is the result of `meridian policy check`.
-type checked struct {
+// checkResult is the result of `meridian policy check` for a change.
+type checkResult struct {
 	cli.Rights
-	Keys   []keyToJudge `json:"keys_to_judge,omitempty"`
-	Judged bool         `json:"judged"` // else nothing was changed
+	PendingKeys []pendingKeyPolicy `json:"keys_to_judge,omitempty"`
+	Activated   bool               `json:"judged"` // false if nothing was changed
 }
 
-type keyToJudge struct {
-	KeyID   string   `json:"key_id"`
-	Unknown []string `json:"unknown_users,omitempty"` // who gain nothing
-	digest  string
+// pendingKeyPolicy is a key policy that was stored before the region had users. It grants nothing until it is
+// activated, which the command line (--judge) and the API (JudgeKeyPolicy) call judging.
+type pendingKeyPolicy struct {
+	KeyID        string   `json:"key_id"`
+	UnknownUsers []string `json:"unknown_users,omitempty"` // named by the policy but do not exist
+	digest       string   // of the previewed policy; JudgeKeyPolicy requires it
 }
 
 type checkFlags struct {
 	in                        *string
 	attach, detach, key, user string
-	judge, all                bool
+	activate, all             bool
 	confirm                   cli.ConfirmFlags
 	lint                      cli.LintFlags
 }
@@ -55,15 +57,15 @@ judged. --judge shows what they would give and, once that is confirmed, has them
   meridian policy check --key alias/payments --in key-policy.json
   meridian policy check --judge alias/payments
   meridian policy check --judge --all`,
-		Args: cobra.MaximumNArgs(1), ValidArgsFunction: completing(completePolicies(v)),
+		Args: cobra.MaximumNArgs(1), ValidArgsFunction: completeByPosition(completePolicies(v)),
 	}
 	fl := c.Flags()
-	f.in = addIn(c)
+	f.in = addInFlag(c)
 	fl.StringVar(&f.attach, "attach", "", "`USER` who is to get the policy")
 	fl.StringVar(&f.detach, "detach", "", "`USER` who is to lose it")
 	fl.StringVar(&f.key, "key", "", "`KEY` whose policy the text is to be")
 	fl.StringVar(&f.user, "user", "", "show this `USER` alone")
-	fl.BoolVar(&f.judge, "judge", false, "have the stored policy of the KEY that follows judged")
+	fl.BoolVar(&f.activate, "judge", false, "have the stored policy of the KEY that follows judged")
 	fl.BoolVar(&f.all, "all", false, "with --judge: those of all keys")
 	f.confirm.AddTo(c)
 	f.lint.AddTo(c)
@@ -73,11 +75,14 @@ judged. --judge shows what they would give and, once that is confirmed, has them
 	return c
 }
 
+// run lints all policies of the region if the command line names no change. Otherwise it previews that change and,
+// under --judge, activates the pending key policies. name is the optional argument.
 func (f *checkFlags) run(ctx context.Context, s *cli.Session, name string) error {
-	if name+*f.in+f.attach+f.detach+f.key+f.user == "" && !f.judge && !f.all && !f.confirm.Yes {
+	hasOperand := name+*f.in+f.attach+f.detach+f.key+f.user != ""
+	if !hasOperand && !f.activate && !f.all && !f.confirm.Yes {
 		return lintRegion(ctx, s, &f.lint)
 	}
-	params, err := f.change(ctx, s, name)
+	params, err := f.changeParams(ctx, s, name)
 	if err != nil {
 		return err
 	}
@@ -85,22 +90,37 @@ func (f *checkFlags) run(ctx context.Context, s *cli.Session, name string) error
 	switch {
 	case err != nil:
 		return err
-	case len(result.Keys) > 0 || s.Explain && params["Change"] == "Judge":
-		return result.judge(ctx, s, &f.confirm)
+	case len(result.PendingKeys) > 0 || s.Explain && params["Change"] == "Judge":
+		return result.activateKeyPolicies(ctx, s, &f.confirm)
 	case params["Change"] == "Judge" && result.Truncated:
-		return fmt.Errorf("the next key's policy makes more than %d differences, too many to show: look at it by meridian key policy get, and have it judged by putting it anew", protocol.MaxDifferences)
+		return fmt.Errorf(
+			"the next key's policy makes more than %d differences, too many to show: "+
+				"look at it by meridian key policy get, and have it judged by putting it anew",
+			protocol.MaxDifferences,
+		)
 	case params["Change"] == "Judge":
-		return show(s, result, func(w io.Writer) { fmt.Fprintln(w, "no key policy that names users is left to be judged") })
+		return printResult(s, result, func(w io.Writer) {
+			fmt.Fprintln(w, "no key policy that names users is left to be judged")
+		})
 	}
-	return show(s, result, result.write)
+	return printResult(s, result, result.write)
 }
 
-// change returns the parameters of the one change that flags and argument name.
-func (f *checkFlags) change(ctx context.Context, s *cli.Session, name string) (params map[string]string, err error) {
-	judges := f.judge || f.all
+// changeParams returns the CheckPolicy parameters for the change that the flags and the argument describe, and fails
+// unless they describe exactly one. It also lints a policy that would be stored or attached.
+func (f *checkFlags) changeParams(
+	ctx context.Context,
+	s *cli.Session,
+	name string,
+) (params map[string]string, err error) {
+	activates := f.activate || f.all
 	user := f.attach + f.detach
+	// --judge takes either a key as the argument or --all, and no flag of another change.
+	validActivation := activates && *f.in+user+f.key == "" && f.all == (name == "")
+	hasOneTarget := (f.key == "") != (name == "") // either --key or a POLICY argument
+	attachmentHasExtraFlags := user != "" && *f.in+f.key+f.user != ""
 	switch {
-	case judges && *f.in+user+f.key == "" && f.all == (name == ""):
+	case validActivation:
 		if f.user != "" {
 			return nil, cli.UsageError("--judge shows what every user gains: leave --user out")
 		}
@@ -108,37 +128,44 @@ func (f *checkFlags) change(ctx context.Context, s *cli.Session, name string) (p
 		if !f.all {
 			params["KeyId"], err = s.KeyRef(ctx, name)
 		}
-		return params, cmp.Or(err, showsOnly(s, &f.confirm))
-	case judges, (f.key == "") == (name == ""), user != "" && *f.in+f.key+f.user != "", f.attach != "" && f.detach != "":
-		return nil, cli.UsageError("name one change: POLICY [--in FILE], POLICY --attach USER, POLICY --detach USER, --key KEY [--in FILE], --judge KEY, or --judge --all")
+		return params, cmp.Or(err, dryRunIfUnconfirmable(s, &f.confirm))
+	case activates, !hasOneTarget, attachmentHasExtraFlags, f.attach != "" && f.detach != "":
+		return nil, cli.UsageError(
+			"name one change: POLICY [--in FILE], POLICY --attach USER, POLICY --detach USER, " +
+				"--key KEY [--in FILE], --judge KEY, or --judge --all",
+		)
 	case f.confirm.Yes:
-		return nil, cli.UsageError("--yes is for --judge; other changes are made by policy put, attach, detach and key policy put")
+		return nil, cli.UsageError(
+			"--yes is for --judge; other changes are made by policy put, attach, detach and key policy put",
+		)
 	case f.key != "":
-		return f.keyChange(ctx, s)
+		return f.keyPolicyChangeParams(ctx, s)
 	}
 	p, err := resolvePolicy(ctx, s, name)
 	switch {
 	case err != nil:
 		return nil, err
 	case f.attach != "":
-		return attachmentChange("Attach", p, f.attach), lintStored(ctx, s, &f.lint, p)
+		return checkPolicyParams("Attach", p, f.attach), lintStored(ctx, s, &f.lint, p)
 	case f.detach != "":
-		return attachmentChange("Detach", p, f.detach), nil
+		return checkPolicyParams("Detach", p, f.detach), nil
 	}
-	if err := checkCustom(p); err != nil {
+	if err := checkCustomPolicyName(p); err != nil {
 		return nil, err
 	}
 	document, err := readDocument(s, *f.in)
 	if err != nil {
 		return nil, err
 	}
-	params = attachmentChange("PolicyVersion", p, f.user)
+	params = checkPolicyParams("PolicyVersion", p, f.user)
 	params["PolicyDocument"] = document
 	return params, f.lint.Check(ctx, s, cli.PolicyDocument{Name: name, Text: document})
 }
 
-func (f *checkFlags) keyChange(ctx context.Context, s *cli.Session) (map[string]string, error) {
-	text, err := readFile(s, *f.in)
+// keyPolicyChangeParams reads and lints a new policy for the key of --key, and returns the CheckPolicy parameters that
+// preview it.
+func (f *checkFlags) keyPolicyChangeParams(ctx context.Context, s *cli.Session) (map[string]string, error) {
+	text, err := readPolicyFile(s, *f.in)
 	if err == nil {
 		_, err = catalog.ParseKeyPolicy(string(text))
 	}
@@ -153,60 +180,83 @@ func (f *checkFlags) keyChange(ctx context.Context, s *cli.Session) (map[string]
 	if !s.Explain {
 		document.KeyID, err = s.KeyID(ctx, key)
 	}
-	if err != nil && !cli.Forbidden(err) { // the check needs no permission to describe the key
+	if err != nil && !cli.Forbidden(err) { // CheckPolicy works without permission to describe the key
 		return nil, err
 	}
-	params := ofUser(f.user, map[string]string{"Change": "KeyPolicy", "KeyId": key, "Policy": document.Text})
+	params := userParams(f.user, map[string]string{"Change": "KeyPolicy", "KeyId": key, "Policy": document.Text})
 	return params, f.lint.Check(ctx, s, document)
 }
 
-func checkPolicy(ctx context.Context, s *cli.Session, params map[string]string) (*checked, error) {
+// checkPolicy calls CheckPolicy, which changes nothing, and asks it to include the recent uses of the affected keys.
+func checkPolicy(ctx context.Context, s *cli.Session, params map[string]string) (*checkResult, error) {
 	type ramKey struct {
 		KeyId, Digest string
 		UnknownUsers  struct{ UserName []string }
 	}
-	var answer struct {
+	var body struct {
 		cli.RightsAnswer
 		KeysToJudge struct{ Key []ramKey }
 	}
 	params["WithUses"] = "true"
-	_, err := s.CallOwn(ctx, protocol.ActionCheckPolicy, params, &answer)
-	return &checked{
-		Rights: answer.Rights(),
-		Keys:   each(answer.KeysToJudge.Key, func(k ramKey) keyToJudge { return keyToJudge{k.KeyId, k.UnknownUsers.UserName, k.Digest} }),
+	_, err := s.CallOwn(ctx, protocol.ActionCheckPolicy, params, &body)
+	return &checkResult{
+		Rights: body.Rights(),
+		PendingKeys: mapSlice(body.KeysToJudge.Key, func(k ramKey) pendingKeyPolicy {
+			return pendingKeyPolicy{k.KeyId, k.UnknownUsers.UserName, k.Digest}
+		}),
 	}, err
 }
 
-func (c *checked) judge(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags) error {
-	policies := cli.Counted(uint64(len(c.Keys)), "key policy", "key policies")
+// activateKeyPolicies asks for confirmation and then calls JudgeKeyPolicy for each pending key policy. A dry run only
+// prints the preview.
+func (c *checkResult) activateKeyPolicies(ctx context.Context, s *cli.Session, f *cli.ConfirmFlags) error {
+	policies := cli.Counted(uint64(len(c.PendingKeys)), "key policy", "key policies")
 	if s.Explain {
-		c.Keys = []keyToJudge{{KeyID: cli.Told("KeyId", protocol.ActionCheckPolicy), digest: cli.Told("Digest", protocol.ActionCheckPolicy)}}
+		c.PendingKeys = []pendingKeyPolicy{
+			{
+				KeyID:  cli.Told("KeyId", protocol.ActionCheckPolicy),
+				digest: cli.Told("Digest", protocol.ActionCheckPolicy),
+			},
+		}
 	} else if f.DryRun {
-		return show(s, c, func(w io.Writer) { c.write(w); fmt.Fprintf(w, "%s to be judged: %s\n", policies, notConfirmed) })
+		return printResult(s, c, func(w io.Writer) {
+			c.write(w)
+			fmt.Fprintf(w, "%s to be judged: %s\n", policies, notConfirmedHint)
+		})
 	} else if !f.Yes {
 		if err := f.Ask(s, "judge", "have "+policies+" judged", c.write); err != nil {
 			return err
 		}
 	}
-	for i, k := range c.Keys {
-		if _, err := s.CallOwn(ctx, protocol.ActionJudgeKeyPolicy, f.Params(map[string]string{"KeyId": k.KeyID, "Digest": k.digest}), nil); err != nil {
-			c.write(s.Err) // the next run no longer shows what those before give
+	for i, k := range c.PendingKeys {
+		params := f.Params(map[string]string{"KeyId": k.KeyID, "Digest": k.digest})
+		if _, err := s.CallOwn(ctx, protocol.ActionJudgeKeyPolicy, params, nil); err != nil {
+			c.write(s.Err) // a rerun will not show what the policies activated so far grant
 			return cli.FailAfter(err, "%d of %s judged, and the same command goes on; key %s: ", i, policies, k.KeyID)
 		}
 	}
-	c.Judged = true
-	return show(s, c, func(w io.Writer) { c.write(w); fmt.Fprintln(w, policies, "judged from now on") })
+	c.Activated = true
+	return printResult(s, c, func(w io.Writer) {
+		c.write(w)
+		fmt.Fprintln(w, policies, "judged from now on")
+	})
 }
 
-func (c *checked) write(w io.Writer) {
+func (c *checkResult) write(w io.Writer) {
 	c.Rights.Write(w)
-	for _, k := range c.Keys {
-		if len(k.Unknown) > 0 {
-			fmt.Fprintln(w, cli.Printable("key "+k.KeyID+" names "+strings.Join(k.Unknown, ", ")+": no such user, and one that is made later gains nothing"))
+	for _, k := range c.PendingKeys {
+		if len(k.UnknownUsers) > 0 {
+			fmt.Fprintln(w, cli.Printable(
+				"key "+k.KeyID+" names "+strings.Join(k.UnknownUsers, ", ")+
+					": no such user, and one that is made later gains nothing",
+			))
 		}
 	}
-	if c.Truncated && len(c.Keys) > 0 {
-		fmt.Fprintf(w, "these are the first %d differences or keys: once they are judged, the same command goes on\n", protocol.MaxDifferences)
+	if c.Truncated && len(c.PendingKeys) > 0 {
+		fmt.Fprintf(w,
+			"these are the first %d differences or keys: once they are judged, the same command goes on\n",
+			protocol.MaxDifferences,
+		)
 	} else if c.Truncated {
 		fmt.Fprintf(w, "THERE IS MORE than these %d differences: --user shows those of one\n", protocol.MaxDifferences)
 	}

@@ -13,15 +13,15 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// difference is the result of `meridian policy diff`.
-type difference struct {
+// policyDiff is the result of `meridian policy diff`.
+type policyDiff struct {
 	Policy string `json:"policy"`
-	From   string `json:"from"` // a version; empty: there is no such policy yet
+	From   string `json:"from"` // a version; empty if the policy does not exist yet
 	To     string `json:"to"`   // a version, or the file
 	Same   bool   `json:"same"`
 	Diff   string `json:"diff"` // unified
 
-	after string // the second document
+	after string // the document of To, for the linter
 }
 
 func newPolicyDiffCommand(v *cli.Verb) *cobra.Command {
@@ -33,9 +33,9 @@ func newPolicyDiffCommand(v *cli.Verb) *cobra.Command {
 		Example: `  meridian policy diff payments-app --in policy.json
   meridian policy diff payments-app v1 v2`,
 		Args:              cobra.RangeArgs(1, 3),
-		ValidArgsFunction: completing(completePolicies(v)),
+		ValidArgsFunction: completeByPosition(completePolicies(v)),
 	}
-	in := addIn(c)
+	in := addInFlag(c)
 	var lint cli.LintFlags
 	lint.AddTo(c)
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
@@ -43,11 +43,11 @@ func newPolicyDiffCommand(v *cli.Verb) *cobra.Command {
 			return cli.UsageError("two versions and --in are three texts: give two")
 		}
 		args = append(args, "", "")
-		d, err := compare(ctx, s, args[0], args[1], args[2], *in)
+		d, err := diffPolicy(ctx, s, args[0], args[1], args[2], *in)
 		if err != nil {
 			return err
 		}
-		if err := show(s, d, d.write); err != nil {
+		if err := printResult(s, d, d.write); err != nil {
 			return err
 		}
 		return lint.Check(ctx, s, cli.PolicyDocument{Name: d.Policy, Text: d.after})
@@ -55,33 +55,39 @@ func newPolicyDiffCommand(v *cli.Verb) *cobra.Command {
 	return c
 }
 
-func compare(ctx context.Context, s *cli.Session, name, from, to, in string) (d difference, err error) {
+// diffPolicy compares two texts of the policy name. The old text is version from, or the default version if from is
+// empty. The new text is read from the file in (or stdin) if in is set or from is empty. Otherwise it is version to, or
+// the default version.
+func diffPolicy(ctx context.Context, s *cli.Session, name, from, to, in string) (d policyDiff, err error) {
 	p, err := resolvePolicy(ctx, s, name)
 	if err != nil {
 		return d, err
 	}
-	ofFile := from == "" || in != ""
+	fromFile := from == "" || in != ""
 	after := policyVersion{Version: cmp.Or(in, "stdin")}
-	if ofFile {
+	if fromFile {
 		after.Document, err = readDocument(s, in)
 	} else {
-		after, err = getVersion(ctx, s, p, to)
+		after, err = getPolicyVersion(ctx, s, p, to)
 	}
 	if err != nil {
 		return d, err
 	}
-	before, err := getVersion(ctx, s, p, from)
+	before, err := getPolicyVersion(ctx, s, p, from)
 	if from == "" {
-		err = unlessGone(err) // put would make it
+		err = ignoreNotFound(err) // `policy put` would create the policy
 	}
-	text := diff.Diff(name+" "+cmp.Or(before.Version, "(there is none)"), []byte(normal(before.Document)), after.Version, []byte(normal(after.Document)))
-	_, unified, _ := strings.Cut(string(text), "\n") // the first line says again what the next two say
-	return difference{name, before.Version, after.Version, len(text) == 0, unified, after.Document}, err
+	oldName := name + " " + cmp.Or(before.Version, "(there is none)")
+	oldText := canonicalJSON(before.Document)
+	newText := canonicalJSON(after.Document)
+	text := diff.Diff(oldName, []byte(oldText), after.Version, []byte(newText))
+	_, unified, _ := strings.Cut(string(text), "\n") // the first line only repeats the two names
+	return policyDiff{name, before.Version, after.Version, len(text) == 0, unified, after.Document}, err
 }
 
-func (d difference) write(w io.Writer) {
+func (d policyDiff) write(w io.Writer) {
 	if d.Same {
 		fmt.Fprintln(w, cli.Printable(d.From+" and "+d.To+" are the same"))
 	}
-	writeLines(w, d.Diff)
+	writePrintableLines(w, d.Diff)
 }

@@ -9,11 +9,11 @@ import (
 )
 
 // lintStored lints the default versions of stored policies. System policies have no findings.
-func lintStored(ctx context.Context, s *cli.Session, lint *cli.LintFlags, policies ...attachment) error {
+func lintStored(ctx context.Context, s *cli.Session, lint *cli.LintFlags, policies ...policyRef) error {
 	if s.Explain {
 		return nil
 	}
-	documents, err := customDocuments(ctx, s, policies)
+	documents, err := fetchCustomDocuments(ctx, s, policies)
 	switch {
 	case cli.Forbidden(err) && !lint.Strict:
 		s.Warn("Warning: the policy is not checked, because you lack ram:GetPolicy on it.")
@@ -23,9 +23,15 @@ func lintStored(ctx context.Context, s *cli.Session, lint *cli.LintFlags, polici
 	return lint.Check(ctx, s, documents...)
 }
 
-func customDocuments(ctx context.Context, s *cli.Session, policies []attachment) (all []cli.PolicyDocument, _ error) {
+// fetchCustomDocuments returns the default versions of the custom policies among policies. After an error it also
+// returns the documents that it has fetched so far.
+func fetchCustomDocuments(
+	ctx context.Context,
+	s *cli.Session,
+	policies []policyRef,
+) (all []cli.PolicyDocument, _ error) {
 	for _, p := range policies {
-		if p.Type != custom {
+		if p.Type != policyTypeCustom {
 			continue
 		}
 		_, version, err := getPolicy(ctx, s, p)
@@ -46,27 +52,29 @@ type regionFindings struct {
 
 // lintRegion lints every custom policy and every key's policy.
 func lintRegion(ctx context.Context, s *cli.Session, lint *cli.LintFlags) error {
-	policies, err := allPolicies(ctx, s)
+	policies, err := listPolicies(ctx, s)
 	if err != nil {
 		return err
 	}
-	documents, err := customDocuments(ctx, s, each(policies, func(p namedPolicy) attachment { return p.attachment }))
+	refs := mapSlice(policies, func(p policySummary) policyRef { return p.policyRef })
+	documents, err := fetchCustomDocuments(ctx, s, refs)
 	if err != nil {
 		return err
 	}
-	ofKeys, err := keyPolicies(ctx, s)
+	keyDocuments, err := fetchKeyPolicies(ctx, s)
 	if err != nil {
 		return err
 	}
-	findings, incomplete := s.Lint(ctx, append(documents, ofKeys...))
-	result := regionFindings{len(documents), len(ofKeys), append([]cli.PolicyFinding{}, findings...)}
-	if err := show(s, result, result.write); err != nil {
+	findings, incomplete := s.Lint(ctx, append(documents, keyDocuments...))
+	result := regionFindings{len(documents), len(keyDocuments), append([]cli.PolicyFinding{}, findings...)}
+	if err := printResult(s, result, result.write); err != nil {
 		return err
 	}
 	return lint.Verdict(s, len(findings), incomplete)
 }
 
-func keyPolicies(ctx context.Context, s *cli.Session) (all []cli.PolicyDocument, _ error) {
+// fetchKeyPolicies returns the policy of every key in the region.
+func fetchKeyPolicies(ctx context.Context, s *cli.Session) (all []cli.PolicyDocument, _ error) {
 	var ids []string
 	err := s.EachKey(ctx, func(id, _ string) bool {
 		ids = append(ids, id)

@@ -14,16 +14,20 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-var policyName = regexp.MustCompile(`^[A-Za-z0-9-]{1,128}$`)
+var policyNamePattern = regexp.MustCompile(`^[A-Za-z0-9-]{1,128}$`)
 
-// checkCustom refuses a name that no policy of the region's own can have.
-func checkCustom(p attachment) error {
+// checkCustomPolicyName rejects a malformed policy name and the name of a system policy.
+func checkCustomPolicyName(p policyRef) error {
 	name := p.Name
 	switch {
-	case !policyName.MatchString(name):
+	case !policyNamePattern.MatchString(name):
 		return cli.UsageError("%q is no name for a policy: take 1 to 128 letters, digits and -", name)
-	case p.Type == system:
-		return cli.UsageError("%s is a system policy, which stays as it is. A copy to change: meridian policy get %[1]s | meridian policy put NAME", name)
+	case p.Type == policyTypeSystem:
+		return cli.UsageError(
+			"%s is a system policy, which stays as it is. A copy to change: "+
+				"meridian policy get %[1]s | meridian policy put NAME",
+			name,
+		)
 	}
 	return nil
 }
@@ -41,12 +45,12 @@ If a user would lose something, it shows what and when that was last used, and w
 		Example: `  meridian policy diff payments-app --in policy.json
   meridian policy put payments-app --in policy.json`,
 	}
-	in := addIn(c)
+	in := addInFlag(c)
 	f.AddTo(c)
 	var lint cli.LintFlags
 	lint.AddTo(c)
-	return onPolicy(v, c, func(ctx context.Context, s *cli.Session, p attachment) error {
-		if err := cmp.Or(checkCustom(p), checkReason(s, &f)); err != nil {
+	return withPolicyArg(v, c, func(ctx context.Context, s *cli.Session, p policyRef) error {
+		if err := cmp.Or(checkCustomPolicyName(p), checkReasonIfConfirmed(s, &f)); err != nil {
 			return err
 		}
 		document, err := readDocument(s, *in)
@@ -60,43 +64,48 @@ If a user would lose something, it shows what and when that was last used, and w
 	})
 }
 
+// putPolicy creates a custom policy, or stores document as the new default version of an existing one. It changes
+// nothing if the stored document is equivalent, and asks for confirmation if a user would lose a permission.
 func putPolicy(ctx context.Context, s *cli.Session, name, document string, f *cli.ConfirmFlags) error {
-	did := change{Policy: name, Reason: f.Reason}
+	result := changeResult{Policy: name, Reason: f.Reason}
 	params := f.Params(map[string]string{"PolicyName": name, "PolicyDocument": document})
-	_, stored, err := getPolicy(ctx, s, attachment{name, custom})
+	_, stored, err := getPolicy(ctx, s, policyRef{name, policyTypeCustom})
 	switch {
 	case cli.ExitOf(err) == cli.ExitNotFound:
-		did.Done = "created"
-		did.Version = "v1"
-		return did.carryOut(ctx, s, protocol.ActionCreatePolicy, params, "policy "+name, f.DryRun)
+		result.Done = "created"
+		result.Version = "v1"
+		return result.apply(ctx, s, protocol.ActionCreatePolicy, params, "policy "+name, f.DryRun)
 	case err != nil:
 		return err
-	case normal(stored.Document) == normal(document):
-		did.Done = "unchanged"
-		did.Version = stored.Version
-		return did.report(s, "policy "+name, false)
+	case canonicalJSON(stored.Document) == canonicalJSON(document):
+		result.Done = "unchanged"
+		result.Version = stored.Version
+		return result.report(s, "policy "+name, false)
 	}
 	check := map[string]string{"Change": "PolicyVersion", "PolicyName": name, "PolicyDocument": document}
-	did.Rights, err = confirmLosses(ctx, s, f, check, name, "replace it")
+	result.Rights, err = confirmPermissionLoss(ctx, s, f, check, name, "replace it")
 	if err != nil {
 		return err
 	}
-	did.Done = "replaced"
-	if stopsShort(s, f.DryRun) {
-		return did.report(s, "policy "+name, true)
+	result.Done = "replaced"
+	if skipsWrite(s, f.DryRun) {
+		return result.report(s, "policy "+name, true)
 	}
-	params["SetAsDefault"], params["RotateStrategy"] = "true", "DeleteOldestNonDefaultVersionWhenLimitExceeded"
-	var answer struct{ PolicyVersion ramVersion }
-	resp, err := s.CallRAM(ctx, protocol.ActionCreatePolicyVersion, params, &answer)
+	params["SetAsDefault"] = "true"
+	params["RotateStrategy"] = "DeleteOldestNonDefaultVersionWhenLimitExceeded"
+	var body struct{ PolicyVersion ramVersion }
+	resp, err := s.CallRAM(ctx, protocol.ActionCreatePolicyVersion, params, &body)
 	if err != nil {
 		return err
 	}
-	did.Version, did.Answered = answer.PolicyVersion.VersionId, cli.AnsweredBy(resp)
-	return show(s, did, func(w io.Writer) {
-		fmt.Fprintf(w, "policy %s is replaced: %s counts\n", name, cli.Printable(did.Version))
+	result.Version = body.PolicyVersion.VersionId
+	result.Answered = cli.AnsweredBy(resp)
+	return printResult(s, result, func(w io.Writer) {
+		fmt.Fprintf(w, "policy %s is replaced: %s counts\n", name, cli.Printable(result.Version))
 	})
 }
 
+// deletePolicyParams returns the parameters of DeletePolicy for a policy with all its versions.
 func deletePolicyParams(name string) map[string]string {
 	return map[string]string{"PolicyName": name, "CascadingDelete": "true"}
 }
@@ -105,17 +114,20 @@ func newPolicyDeleteCommand(v *cli.Verb) *cobra.Command {
 	var f cli.ConfirmFlags
 	c := &cobra.Command{Use: "delete POLICY", Short: "Delete a policy that no user has, with all its versions"}
 	f.AddTo(c)
-	return onPolicy(v, c, func(ctx context.Context, s *cli.Session, p attachment) error {
+	return withPolicyArg(v, c, func(ctx context.Context, s *cli.Session, p policyRef) error {
 		name := p.Name
-		if err := cmp.Or(checkCustom(p), f.Check(s)); err != nil {
+		if err := cmp.Or(checkCustomPolicyName(p), f.Check(s)); err != nil {
 			return err
 		}
-		holders, err := holdersOf(ctx, s, name)
+		users, err := listPolicyUsers(ctx, s, name)
 		if err != nil {
 			return err
 		}
-		if len(holders) > 0 {
-			return fmt.Errorf("policy %s is attached to %s; first: meridian policy detach %[1]s %[3]s", name, strings.Join(holders, ", "), holders[0])
+		if len(users) > 0 {
+			return fmt.Errorf(
+				"policy %s is attached to %s; first: meridian policy detach %[1]s %[3]s",
+				name, strings.Join(users, ", "), users[0],
+			)
 		}
 		err = f.Ask(s, name, "delete it", func(w io.Writer) {
 			cli.Fields(w, "policy", name, "users", "none", "deleted", "all its versions, for good")
@@ -123,7 +135,8 @@ func newPolicyDeleteCommand(v *cli.Verb) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		did := change{Done: "deleted", Policy: name, Reason: f.Reason}
-		return did.carryOut(ctx, s, protocol.ActionDeletePolicy, f.Params(deletePolicyParams(name)), "policy "+name, f.DryRun)
+		result := changeResult{Done: "deleted", Policy: name, Reason: f.Reason}
+		params := f.Params(deletePolicyParams(name))
+		return result.apply(ctx, s, protocol.ActionDeletePolicy, params, "policy "+name, f.DryRun)
 	})
 }

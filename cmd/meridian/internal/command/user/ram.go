@@ -9,26 +9,38 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// RAM's words for a user or an access key that is switched on, and off.
-const active, inactive = "Active", "Inactive"
+// The values of Status for a RAM user or access key.
+const (
+	statusActive   = "Active"
+	statusInactive = "Inactive"
+)
 
-// page is what each page of RAM's lists has.
-type page struct {
+// pagination holds the paging fields of RAM's list responses.
+type pagination struct {
 	IsTruncated bool
 	Marker      string
 }
 
-func (p page) next() (marker string, more bool) { return p.Marker, p.IsTruncated && p.Marker != "" }
+// next returns the marker of the next page, and whether there is one.
+func (p pagination) next() (marker string, more bool) {
+	return p.Marker, p.IsTruncated && p.Marker != ""
+}
 
-// eachPage calls an action until its list ends.
-func eachPage[P interface{ next() (string, bool) }](ctx context.Context, s *cli.Session, action string, take func(P)) error {
-	for params := map[string]string{"MaxItems": "1000"}; ; {
-		var answer P
-		if _, err := s.CallRAM(ctx, action, params, &answer); err != nil {
+// eachPage calls a RAM list action repeatedly and passes each response to handle, until the last page.
+func eachPage[P interface{ next() (string, bool) }](
+	ctx context.Context,
+	s *cli.Session,
+	action string,
+	handle func(P),
+) error {
+	params := map[string]string{"MaxItems": "1000"}
+	for {
+		var body P
+		if _, err := s.CallRAM(ctx, action, params, &body); err != nil {
 			return err
 		}
-		take(answer)
-		marker, more := answer.next()
+		handle(body)
+		marker, more := body.next()
 		if !more {
 			return nil
 		}
@@ -36,8 +48,9 @@ func eachPage[P interface{ next() (string, bool) }](ctx context.Context, s *cli.
 	}
 }
 
-// ofUser are the parameters of a call about a user; without a name it is about the caller.
-func ofUser(name string, more map[string]string) map[string]string {
+// userParams returns a copy of more with UserName added. If name is empty, UserName is omitted, which RAM takes to mean
+// the caller.
+func userParams(name string, more map[string]string) map[string]string {
 	params := map[string]string{}
 	if name != "" {
 		params["UserName"] = name
@@ -46,46 +59,56 @@ func ofUser(name string, more map[string]string) map[string]string {
 	return params
 }
 
-// unlessGone takes what is not there for removed.
-func unlessGone(err error) error {
+// ignoreNotFound returns nil for a not-found error, and any other error unchanged.
+func ignoreNotFound(err error) error {
 	if cli.ExitOf(err) == cli.ExitNotFound {
 		return nil
 	}
 	return err
 }
 
-// completing completes each argument of a verb by a function of its own.
-func completing(each ...cobra.CompletionFunc) cobra.CompletionFunc {
+// completeByPosition returns a shell completion that uses completers[i] for a command's i-th argument.
+func completeByPosition(completers ...cobra.CompletionFunc) cobra.CompletionFunc {
 	return func(c *cobra.Command, args []string, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		if len(args) >= len(each) {
+		if len(args) >= len(completers) {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return each[len(args)](c, nil, typed)
+		return completers[len(args)](c, nil, typed)
 	}
 }
 
-// names completes with the names of what list finds.
-func names[T any](v *cli.Verb, list func(context.Context, *cli.Session) ([]T, error), name func(T) string) cobra.CompletionFunc {
+// completeNames returns a shell completion that offers the name of each item that list returns.
+func completeNames[T any](
+	v *cli.Verb,
+	list func(context.Context, *cli.Session) ([]T, error),
+	name func(T) string,
+) cobra.CompletionFunc {
 	return v.Complete(func(ctx context.Context, s *cli.Session) ([]cobra.Completion, error) {
 		all, err := list(ctx, s)
-		return each(all, name), err
+		return mapSlice(all, name), err
 	})
 }
 
-// each is never nil, which JSON would show.
-func each[T, U any](items []T, of func(T) U) []U {
+// mapSlice applies convert to each item. The result is never nil, so that JSON shows [] and not null.
+func mapSlice[T, U any](items []T, convert func(T) U) []U {
 	all := make([]U, len(items))
 	for i, item := range items {
-		all[i] = of(item)
+		all[i] = convert(item)
 	}
 	return all
 }
 
-// onOne makes c a verb with one argument.
-func onOne(v *cli.Verb, c *cobra.Command, complete cobra.CompletionFunc, do func(ctx context.Context, s *cli.Session, name string) error) *cobra.Command {
-	c.Args, c.ValidArgsFunction = cobra.ExactArgs(1), completing(complete)
+// withOneArg sets up c to take exactly one non-empty argument and to run do with it. It returns c.
+func withOneArg(
+	v *cli.Verb,
+	c *cobra.Command,
+	complete cobra.CompletionFunc,
+	do func(ctx context.Context, s *cli.Session, name string) error,
+) *cobra.Command {
+	c.Args = cobra.ExactArgs(1)
+	c.ValidArgsFunction = completeByPosition(complete)
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
-		if args[0] == "" { // which RAM would take for the caller
+		if args[0] == "" { // RAM would take an empty name to mean the caller
 			return cli.UsageError("the argument is empty; see %s --help", c.CommandPath())
 		}
 		return do(ctx, s, args[0])

@@ -8,50 +8,53 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// Results is what each verb prints under --output json, for the schema.
+// Results maps command names to the types that they print under --output json. The JSON schema is generated from it.
 func Results() map[string]any {
 	return map[string]any{
-		"user create, ak create":         issued{},
+		"user create, ak create":         issuedAccessKey{},
 		"user list":                      userList{},
 		"user describe":                  userDetails{},
-		"user export":                    export{},
-		"user import":                    imported{},
-		"policy check":                   checked{},
+		"user export":                    exportFile{},
+		"user import":                    importResult{},
+		"policy check":                   checkResult{},
 		"policy check without arguments": regionFindings{},
 		"ak list":                        accessKeyList{},
 		"policy list":                    policyList{},
 		"policy get":                     policyVersion{},
 		"policy versions":                versionList{},
-		"policy diff":                    difference{},
+		"policy diff":                    policyDiff{},
 		"explain":                        explanation{},
-		"user enable, disable, limit, delete; ak enable, disable, delete; policy put, delete, attach, detach; their --dry-run, and that of user create, user export and ak create": change{},
+		"user enable, disable, limit, delete; ak enable, disable, delete; policy put, delete, attach, detach; " +
+			"their --dry-run, and that of user create, user export and ak create": changeResult{},
 	}
 }
 
-// change is what a verb did to a user, an access key or a policy, or would do.
-type change struct {
-	Done      string      `json:"done"` // enabled, disabled, ... ; would be ... in a dry run
-	User      string      `json:"user,omitempty"`
-	AccessKey string      `json:"access_key_id,omitempty"`
-	Policy    string      `json:"policy,omitempty"`
-	Version   string      `json:"version,omitempty"`
-	Document  string      `json:"document,omitempty"`      // that user create would write
-	Elsewhere []string    `json:"other_regions,omitempty"` // that may have the access keys, and are not changed
-	Reason    string      `json:"reason,omitempty"`
-	Rights    *cli.Rights `json:"rights,omitempty"` // that a preview has found
+// changeResult is the result of a command that changes a user, an access key or a policy, or of its dry run.
+type changeResult struct {
+	Done         string      `json:"done"` // "enabled", "disabled", ...; "would be ..." in a dry run
+	User         string      `json:"user,omitempty"`
+	AccessKey    string      `json:"access_key_id,omitempty"`
+	Policy       string      `json:"policy,omitempty"`
+	Version      string      `json:"version,omitempty"`
+	Document     string      `json:"document,omitempty"`      // the policy that `user create` would store
+	OtherRegions []string    `json:"other_regions,omitempty"` // may hold the same access keys, unchanged
+	Reason       string      `json:"reason,omitempty"`
+	Rights       *cli.Rights `json:"rights,omitempty"` // permissions gained and lost, from a preview
 	cli.Answered
 }
 
-// show is Session.Value at the end of a verb, which under --explain-api has no result.
-func show(s *cli.Session, v any, table func(io.Writer)) error {
+// printResult prints a command's result: v in a structured output format, and otherwise the text that table writes.
+// Under --explain-api there is no result, and it ends the command.
+func printResult(s *cli.Session, v any, table func(io.Writer)) error {
 	if s.Explain {
 		return cli.ErrExplained
 	}
 	return s.Value(v, table)
 }
 
-// rows is the same for cli.Rows. Cells are made printable.
-func rows[T any](s *cli.Session, all any, items []T, header []string, row func(T) []string) error {
+// printRows is like printResult for a list: it prints all as structured output, or a table with one row per item.
+// Terminal control characters in the cells are escaped.
+func printRows[T any](s *cli.Session, all any, items []T, header []string, row func(T) []string) error {
 	if s.Explain {
 		return cli.ErrExplained
 	}
@@ -64,30 +67,39 @@ func rows[T any](s *cli.Session, all any, items []T, header []string, row func(T
 	})
 }
 
-// report tells that what, such as "user app", is c.Done, or would be.
-func (c change) report(s *cli.Session, what string, dryRun bool) error {
-	text := what + " is " + c.Done
+// report prints c. The text form is "SUBJECT is DONE", or "SUBJECT would be DONE" in a dry run, followed by c.Document
+// if there is one.
+func (c changeResult) report(s *cli.Session, subject string, dryRun bool) error {
+	text := subject + " is " + c.Done
 	if dryRun {
 		c.Done = "would be " + c.Done
-		text = what + " " + c.Done + "; nothing was done"
+		text = subject + " " + c.Done + "; nothing was done"
 	}
-	return show(s, c, func(w io.Writer) {
+	return printResult(s, c, func(w io.Writer) {
 		fmt.Fprintln(w, cli.Printable(text))
 		writeDocument(w, c.Document)
 	})
 }
 
-// stopsShort says that a dry run ends before its change. With --explain-api the change is printed.
-func stopsShort(s *cli.Session, dryRun bool) bool { return dryRun && !s.Explain }
+// skipsWrite reports whether a command must stop before its write. A dry run does, except under --explain-api, where
+// the write is only printed.
+func skipsWrite(s *cli.Session, dryRun bool) bool { return dryRun && !s.Explain }
 
-// carryOut makes the one call of a change, unless this is a dry run, and reports it.
-func (c change) carryOut(ctx context.Context, s *cli.Session, action string, params map[string]string, what string, dryRun bool) error {
-	if !stopsShort(s, dryRun) {
+// apply calls a RAM action, unless this is a dry run, and reports c as the result.
+func (c changeResult) apply(
+	ctx context.Context,
+	s *cli.Session,
+	action string,
+	params map[string]string,
+	subject string,
+	dryRun bool,
+) error {
+	if !skipsWrite(s, dryRun) {
 		resp, err := s.CallRAM(ctx, action, params, nil)
 		if err != nil {
 			return err
 		}
 		c.Answered = cli.AnsweredBy(resp)
 	}
-	return c.report(s, what, dryRun)
+	return c.report(s, subject, dryRun)
 }

@@ -14,7 +14,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// NewCommand is `meridian user`.
+// NewCommand returns `meridian user` with its subcommands.
 func NewCommand() *cobra.Command {
 	v := &cli.Verb{}
 	c := &cobra.Command{
@@ -39,17 +39,17 @@ type user struct {
 	DisplayName string `json:"display_name,omitempty"`
 	Comments    string `json:"comments,omitempty"`
 	Created     string `json:"created"`
-	// Calls a second on each node; 0: any number.
+	// Rate limits in calls per second on each node; 0 means unlimited.
 	SymmetricRate  int `json:"symmetric_rate"`
 	AsymmetricRate int `json:"asymmetric_rate"`
 	KeyMakingRate  int `json:"key_making_rate"`
 	WriteRate      int `json:"write_rate"`
 
 	ImportedFrom []string `json:"imported_from,omitempty"` // regions
-	originalID   string
+	originalID   string   // the id in the region where the user was first created
 }
 
-// ramUser is User of RAM's answers.
+// ramUser is the User object of RAM's responses.
 type ramUser struct {
 	UserName, UserId, Status, DisplayName, Comments, CreateDate string
 	SymmetricRate, AsymmetricRate, KeyMakingRate, WriteRate     int
@@ -58,31 +58,41 @@ type ramUser struct {
 
 func (u ramUser) view() user {
 	return user{
-		Name: u.UserName, ID: u.UserId, Status: u.Status, DisplayName: u.DisplayName, Comments: u.Comments, Created: u.CreateDate,
-		SymmetricRate: u.SymmetricRate, AsymmetricRate: u.AsymmetricRate, KeyMakingRate: u.KeyMakingRate, WriteRate: u.WriteRate,
-		originalID:   cmp.Or(u.OriginalUserId, u.UserId),
-		ImportedFrom: strings.FieldsFunc(u.ImportedFrom, func(r rune) bool { return r == ',' }),
+		Name:           u.UserName,
+		ID:             u.UserId,
+		Status:         u.Status,
+		DisplayName:    u.DisplayName,
+		Comments:       u.Comments,
+		Created:        u.CreateDate,
+		SymmetricRate:  u.SymmetricRate,
+		AsymmetricRate: u.AsymmetricRate,
+		KeyMakingRate:  u.KeyMakingRate,
+		WriteRate:      u.WriteRate,
+		originalID:     cmp.Or(u.OriginalUserId, u.UserId),
+		ImportedFrom:   strings.FieldsFunc(u.ImportedFrom, func(r rune) bool { return r == ',' }),
 	}
 }
 
 func getUser(ctx context.Context, s *cli.Session, name string) (user, error) {
-	var answer struct{ User ramUser }
-	_, err := s.CallRAM(ctx, protocol.ActionGetUser, ofUser(name, nil), &answer)
-	return answer.User.view(), err
+	var body struct{ User ramUser }
+	_, err := s.CallRAM(ctx, protocol.ActionGetUser, userParams(name, nil), &body)
+	return body.User.view(), err
 }
 
-func allUsers(ctx context.Context, s *cli.Session) ([]user, error) {
-	type answer struct {
+func listUsers(ctx context.Context, s *cli.Session) ([]user, error) {
+	type response struct {
 		Users struct{ User []ramUser }
-		page
+		pagination
 	}
 	all := []user{}
-	err := eachPage(ctx, s, protocol.ActionListUsers, func(a answer) { all = append(all, each(a.Users.User, ramUser.view)...) })
+	err := eachPage(ctx, s, protocol.ActionListUsers, func(a response) {
+		all = append(all, mapSlice(a.Users.User, ramUser.view)...)
+	})
 	return all, err
 }
 
 func completeUsers(v *cli.Verb) cobra.CompletionFunc {
-	return names(v, allUsers, func(u user) string { return u.Name })
+	return completeNames(v, listUsers, func(u user) string { return u.Name })
 }
 
 // userList is the result of `meridian user list`.
@@ -97,12 +107,13 @@ func newUserListCommand(v *cli.Verb) *cobra.Command {
 		Short: "List the users",
 		Args:  cli.NoArgs,
 		RunE: v.Run(func(ctx context.Context, s *cli.Session, _ []string) error {
-			all, err := allUsers(ctx, s)
+			all, err := listUsers(ctx, s)
 			if err != nil {
 				return err
 			}
-			return rows(s, userList{all, len(all)}, all, []string{"USER", "STATUS", "CREATED", "LIMITS", "COMMENTS"}, func(u user) []string {
-				return []string{u.Name, u.Status, cli.Day(u.Created), u.limits(), u.Comments}
+			header := []string{"USER", "STATUS", "CREATED", "LIMITS", "COMMENTS"}
+			return printRows(s, userList{all, len(all)}, all, header, func(u user) []string {
+				return []string{u.Name, u.Status, cli.Day(u.Created), u.limitsText(), u.Comments}
 			})
 		}),
 	}
@@ -111,50 +122,60 @@ func newUserListCommand(v *cli.Verb) *cobra.Command {
 // userDetails is the result of `meridian user describe`.
 type userDetails struct {
 	user
-	Policies   []attachment `json:"policies"`
-	AccessKeys []accessKey  `json:"access_keys"`
+	Policies   []policyRef `json:"policies"`
+	AccessKeys []accessKey `json:"access_keys"`
 }
 
+// describeUser fetches a user, its policies, and its access keys with their last use.
 func describeUser(ctx context.Context, s *cli.Session, name string) (d userDetails, err error) {
 	d.user, err = getUser(ctx, s, name)
 	if err != nil {
 		return d, err
 	}
-	d.Policies, err = attachments(ctx, s, name)
+	d.Policies, err = listAttachedPolicies(ctx, s, name)
 	if err != nil {
 		return d, err
 	}
-	d.AccessKeys, err = accessKeysOf(ctx, s, name)
+	d.AccessKeys, err = listAccessKeys(ctx, s, name)
 	if err != nil {
 		return d, err
 	}
 	return d, addLastUse(ctx, s, d.AccessKeys)
 }
 
+// write prints the user's details, followed by the label and value pairs in more.
 func (d userDetails) write(w io.Writer, more ...string) {
-	policies := strings.Join(each(d.Policies, func(a attachment) string { return a.Name }), ", ")
+	policies := strings.Join(mapSlice(d.Policies, func(a policyRef) string { return a.Name }), ", ")
 	pairs := []string{
-		"user", d.Name, "id", d.ID, "status", d.Status, "display name", d.DisplayName, "comments", d.Comments, "created", d.Created,
-		"imported from", strings.Join(d.ImportedFrom, ", "), "limits", d.limits(), "policies", cmp.Or(policies, "none"),
+		"user", d.Name,
+		"id", d.ID,
+		"status", d.Status,
+		"display name", d.DisplayName,
+		"comments", d.Comments,
+		"created", d.Created,
+		"imported from", strings.Join(d.ImportedFrom, ", "),
+		"limits", d.limitsText(),
+		"policies", cmp.Or(policies, "none"),
 	}
 	for _, k := range d.AccessKeys {
-		pairs = append(pairs, "access key", fmt.Sprintf("%s  %s, last used: %s", k.ID, k.Status, k.lastUse()))
+		pairs = append(pairs, "access key", fmt.Sprintf("%s  %s, last used: %s", k.ID, k.Status, k.lastUseText()))
 	}
 	cli.Fields(w, append(pairs, more...)...)
 }
 
-// elsewhere are the other regions that may have one of its access keys.
-func (d userDetails) elsewhere() []string {
-	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(each(d.AccessKeys, accessKey.elsewhere)...))))
+// otherRegions returns the sorted regions that may hold a copy of one of the user's access keys.
+func (d userDetails) otherRegions() []string {
+	regions := slices.Concat(mapSlice(d.AccessKeys, accessKey.otherRegions)...)
+	return slices.Compact(slices.Sorted(slices.Values(regions)))
 }
 
 func newUserDescribeCommand(v *cli.Verb) *cobra.Command {
 	c := &cobra.Command{Use: "describe USER", Short: "Show a user with its policies and access keys"}
-	return onOne(v, c, completeUsers(v), func(ctx context.Context, s *cli.Session, name string) error {
+	return withOneArg(v, c, completeUsers(v), func(ctx context.Context, s *cli.Session, name string) error {
 		d, err := describeUser(ctx, s, name)
 		if err != nil {
 			return err
 		}
-		return show(s, d, func(w io.Writer) { d.write(w) })
+		return printResult(s, d, func(w io.Writer) { d.write(w) })
 	})
 }

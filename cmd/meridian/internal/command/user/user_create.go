@@ -14,29 +14,31 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-var userName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
+var userNamePattern = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
 
-// ownPolicyName is the user's name, as far as a policy may have it.
+// ownPolicyName returns the name of a user's own policy: the user's name, with "-" in place of the characters that a
+// policy name cannot have.
 func ownPolicyName(user string) string { return strings.NewReplacer(".", "-", "_", "-").Replace(user) }
 
-// ownPolicyDescription tells a user's own policy from another of that name.
+// ownPolicyDescription returns the description that distinguishes a user's own policy from an unrelated policy with the
+// same name.
 func ownPolicyDescription(user string) string { return "The own policy of user " + user + "." }
 
-// creation is a user that is to be made.
-type creation struct {
+// userCreation holds the flags and the state of one run of `meridian user create`.
+type userCreation struct {
 	name, comments string
-	grant          grant
-	policies       []string // that exist
+	grant          grantFlags
+	policies       []string // names of existing policies to attach
 	accessKey      accessKeyFlags
 	dryRun         bool
 	lint           cli.LintFlags
 
-	document string       // of its own policy; empty: it gets none
-	attached []attachment // policies, with their types
+	document string      // the user's own policy; empty if it gets none
+	attached []policyRef // the resolved form of policies
 }
 
 func newUserCreateCommand(v *cli.Verb) *cobra.Command {
-	var n creation
+	var uc userCreation
 	c := &cobra.Command{
 		Use:   "create USER",
 		Short: "Make a user with its policy and an access key",
@@ -44,89 +46,104 @@ func newUserCreateCommand(v *cli.Verb) *cobra.Command {
 If a step fails, those before it are undone. The policy names the key behind an alias: it
 does not follow when the alias is moved.
 
-` + envFileHelp + "\n\n" + wordsHelp(),
+` + envFileHelp + "\n\n" + allowFlagHelp(),
 		Example: `  umask 077
   meridian user create payments-app --key alias/payments --allow encrypt,decrypt > app.env
   meridian user create refunds --key alias/payments --allow decrypt --context app=refunds > refunds.env
   meridian user create auditor --policy AliyunKMSReadOnlyAccess > auditor.env`,
 	}
-	n.grant.addTo(c, v)
-	n.accessKey.addTo(c)
-	c.Flags().StringSliceVar(&n.policies, "policy", nil, "`NAME` of a policy to attach, also a system policy (repeatable)")
-	_ = c.RegisterFlagCompletionFunc("policy", completePolicies(v)) // the flag is there
-	c.Flags().StringVar(&n.comments, "comments", "", "`TEXT` about the user, such as whom to ask")
-	cli.AddDryRun(c, &n.dryRun)
-	n.lint.AddTo(c)
-	return onOne(v, c, cobra.NoFileCompletions, func(ctx context.Context, s *cli.Session, name string) error {
-		n.name = name
-		return n.run(ctx, s)
+	uc.grant.addTo(c, v)
+	uc.accessKey.addTo(c)
+	c.Flags().StringSliceVar(&uc.policies, "policy", nil,
+		"`NAME` of a policy to attach, also a system policy (repeatable)")
+	_ = c.RegisterFlagCompletionFunc("policy", completePolicies(v)) // fails only for an unknown flag
+	c.Flags().StringVar(&uc.comments, "comments", "", "`TEXT` about the user, such as whom to ask")
+	cli.AddDryRun(c, &uc.dryRun)
+	uc.lint.AddTo(c)
+	return withOneArg(v, c, cobra.NoFileCompletions, func(ctx context.Context, s *cli.Session, name string) error {
+		uc.name = name
+		return uc.run(ctx, s)
 	})
 }
 
-func (n *creation) run(ctx context.Context, s *cli.Session) error {
-	if err := n.check(ctx, s); err != nil {
+// run creates the user with its policies and access key. If a step after CreateUser fails, it deletes the user again.
+func (uc *userCreation) run(ctx context.Context, s *cli.Session) error {
+	if err := uc.prepare(ctx, s); err != nil {
 		return err
 	}
-	if stopsShort(s, n.dryRun) {
-		return change{Done: "created", User: n.name, Policy: n.own(), Document: n.document}.report(s, "user "+n.name, true)
+	if skipsWrite(s, uc.dryRun) {
+		result := changeResult{Done: "created", User: uc.name, Policy: uc.ownPolicyName(), Document: uc.document}
+		return result.report(s, "user "+uc.name, true)
 	}
 	region, err := s.Whereabouts(ctx)
 	if err != nil {
 		return err
 	}
-	if _, err := s.CallRAM(ctx, protocol.ActionCreateUser, ofUser(n.name, map[string]string{"Comments": n.comments}), nil); err != nil {
-		if outcomeUnknown(err) {
-			return cli.FailAfter(err, "user %s may have been made, without access key or policy (then: meridian user delete %s): ", n.name, n.name)
+	params := userParams(uc.name, map[string]string{"Comments": uc.comments})
+	if _, err := s.CallRAM(ctx, protocol.ActionCreateUser, params, nil); err != nil {
+		if isOutcomeUnknown(err) {
+			return cli.FailAfter(err,
+				"user %s may have been made, without access key or policy (then: meridian user delete %s): ",
+				uc.name, uc.name,
+			)
 		}
 		return err
 	}
-	if err := n.equip(ctx, s, region); err != nil && !s.Explain {
-		return n.undo(context.WithoutCancel(ctx), s, err)
+	if err := uc.provision(ctx, s, region); err != nil && !s.Explain {
+		return uc.rollBack(context.WithoutCancel(ctx), s, err)
 	} else if err != nil {
 		return err
 	}
-	if n.document == "" && len(n.policies) == 0 {
-		s.Hint("User %s may do nothing yet: meridian policy attach POLICY %[1]s", n.name)
+	if uc.document == "" && len(uc.policies) == 0 {
+		s.Hint("User %s may do nothing yet: meridian policy attach POLICY %[1]s", uc.name)
 	}
 	return nil
 }
 
-// own is the name of its own policy, if it gets one.
-func (n *creation) own() string {
-	if n.document == "" {
+// ownPolicyName returns the name of the new user's own policy, or "" if it gets none.
+func (uc *userCreation) ownPolicyName() string {
+	if uc.document == "" {
 		return ""
 	}
-	return ownPolicyName(n.name)
+	return ownPolicyName(uc.name)
 }
 
-// check finds all that can be known to fail, and the document.
-func (n *creation) check(ctx context.Context, s *cli.Session) (err error) {
-	if !userName.MatchString(n.name) {
-		return cli.UsageError("%q is no name for a user: take 1 to 64 letters, digits, and . _ -", n.name)
+// prepare checks everything that can be checked before the first write, and sets uc.document and uc.attached.
+func (uc *userCreation) prepare(ctx context.Context, s *cli.Session) (err error) {
+	if !userNamePattern.MatchString(uc.name) {
+		return cli.UsageError("%q is no name for a user: take 1 to 64 letters, digits, and . _ -", uc.name)
 	}
-	if _, err := n.accessKey.params(); err != nil {
+	if _, err := uc.accessKey.params(); err != nil {
 		return err
 	}
-	n.document, err = n.grant.document(ctx, s)
+	uc.document, err = uc.grant.buildDocument(ctx, s)
 	if err != nil {
 		return err
 	}
-	if _, err := getUser(ctx, s, n.name); err == nil && !s.Explain {
-		return fmt.Errorf("user %s exists already; nothing was changed. Another access key: meridian ak create %[1]s. To begin anew: meridian user delete %[1]s", n.name)
-	} else if unlessGone(err) != nil {
+	if _, err := getUser(ctx, s, uc.name); err == nil && !s.Explain {
+		return fmt.Errorf(
+			"user %s exists already; nothing was changed. Another access key: meridian ak create %[1]s. "+
+				"To begin anew: meridian user delete %[1]s",
+			uc.name,
+		)
+	} else if ignoreNotFound(err) != nil {
 		return err
 	}
-	return n.checkPolicies(ctx, s)
+	return uc.checkPolicies(ctx, s)
 }
 
-func (n *creation) checkPolicies(ctx context.Context, s *cli.Session) error {
-	n.policies = slices.Compact(slices.Sorted(slices.Values(n.policies)))
+// checkPolicies checks the number of custom policies, resolves and lints the policies of --policy, and makes sure that
+// the name of the user's own policy is free.
+func (uc *userCreation) checkPolicies(ctx context.Context, s *cli.Session) error {
+	uc.policies = slices.Compact(slices.Sorted(slices.Values(uc.policies)))
 	isSystem := func(name string) bool { return name == "" || access.SystemPolicy(name) != nil }
-	count := len(slices.DeleteFunc(append(slices.Clone(n.policies), n.own()), isSystem))
+	count := len(slices.DeleteFunc(append(slices.Clone(uc.policies), uc.ownPolicyName()), isSystem))
 	if count > protocol.MaxUserPolicies {
-		return cli.UsageError("a user has at most %d policies beside system policies, and these are %d", protocol.MaxUserPolicies, count)
+		return cli.UsageError(
+			"a user has at most %d policies beside system policies, and these are %d", protocol.MaxUserPolicies, count,
+		)
 	}
-	for _, name := range n.policies {
+	for _, name := range uc.policies {
 		p, err := resolvePolicy(ctx, s, name)
 		if err == nil {
 			_, _, err = getPolicy(ctx, s, p)
@@ -134,75 +151,89 @@ func (n *creation) checkPolicies(ctx context.Context, s *cli.Session) error {
 		if err != nil {
 			return err
 		}
-		n.attached = append(n.attached, p)
+		uc.attached = append(uc.attached, p)
 	}
-	if err := lintStored(ctx, s, &n.lint, n.attached...); err != nil {
+	if err := lintStored(ctx, s, &uc.lint, uc.attached...); err != nil {
 		return err
 	}
-	if n.own() == "" {
+	if uc.ownPolicyName() == "" {
 		return nil
 	}
-	own, err := resolvePolicy(ctx, s, n.own())
+	ownPolicy, err := resolvePolicy(ctx, s, uc.ownPolicyName())
 	if err == nil {
-		_, _, err = getPolicy(ctx, s, own)
+		_, _, err = getPolicy(ctx, s, ownPolicy)
 	}
 	if err == nil && !s.Explain {
-		return fmt.Errorf("the user's own policy would be called %s, and there is one of that name; nothing was changed. Take another name, or give --policy %[1]s in place of --key", n.own())
+		return fmt.Errorf(
+			"the user's own policy would be called %s, and there is one of that name; nothing was changed. "+
+				"Take another name, or give --policy %[1]s in place of --key",
+			uc.ownPolicyName(),
+		)
 	}
-	return unlessGone(err)
+	return ignoreNotFound(err)
 }
 
-// equip gives the new user its policies, and last its access key.
-func (n *creation) equip(ctx context.Context, s *cli.Session, region *cli.ReadyRegion) error {
-	policies := n.attached
-	if own := n.own(); own != "" {
-		params := map[string]string{"PolicyName": own, "Description": ownPolicyDescription(n.name), "PolicyDocument": n.document}
+// provision creates the user's own policy, attaches all policies, and finally creates and prints the access key.
+func (uc *userCreation) provision(ctx context.Context, s *cli.Session, region *cli.ReadyRegion) error {
+	policies := uc.attached
+	if ownPolicy := uc.ownPolicyName(); ownPolicy != "" {
+		params := map[string]string{
+			"PolicyName":     ownPolicy,
+			"Description":    ownPolicyDescription(uc.name),
+			"PolicyDocument": uc.document,
+		}
 		if _, err := s.CallRAM(ctx, protocol.ActionCreatePolicy, params, nil); err != nil {
 			return err
 		}
-		policies = append([]attachment{{own, custom}}, policies...)
+		policies = append([]policyRef{{ownPolicy, policyTypeCustom}}, policies...)
 	}
 	for _, p := range policies {
-		if _, err := s.CallRAM(ctx, protocol.ActionAttachPolicyToUser, ofUser(n.name, p.params()), nil); err != nil {
+		params := userParams(uc.name, p.params())
+		if _, err := s.CallRAM(ctx, protocol.ActionAttachPolicyToUser, params, nil); err != nil {
 			return err
 		}
 	}
-	k, err := n.accessKey.issue(ctx, s, n.name, region)
+	k, err := uc.accessKey.issue(ctx, s, uc.name, region)
 	if err != nil {
 		return err
 	}
 	return k.write(s)
 }
 
-// undo deletes the user with what it has by now, which the region knows better than a call without an answer.
-func (n *creation) undo(ctx context.Context, s *cli.Session, cause error) error {
-	if err := n.remove(ctx, s); err != nil {
-		return cli.FailAfter(cause, "user %s is half made and could not be removed (%v); meridian user delete %s does that. It failed at: ", n.name, err, n.name)
+// rollBack deletes the partly created user. The returned error wraps cause and says whether anything is left.
+func (uc *userCreation) rollBack(ctx context.Context, s *cli.Session, cause error) error {
+	if err := uc.deleteCreated(ctx, s); err != nil {
+		return cli.FailAfter(cause,
+			"user %s is half made and could not be removed (%v); meridian user delete %s does that. It failed at: ",
+			uc.name, err, uc.name,
+		)
 	}
-	return cli.FailAfter(cause, "user %s was not made, and nothing of it is left: ", n.name)
+	return cli.FailAfter(cause, "user %s was not made, and nothing of it is left: ", uc.name)
 }
 
-func (n *creation) remove(ctx context.Context, s *cli.Session) error {
-	keys, err := accessKeysOf(ctx, s, n.name)
+// deleteCreated deletes the new user with its access keys, attachments and own policy. It asks the server which of
+// these exist, because a call that got no response may still have taken effect.
+func (uc *userCreation) deleteCreated(ctx context.Context, s *cli.Session) error {
+	keys, err := listAccessKeys(ctx, s, uc.name)
 	if err != nil {
 		return err
 	}
-	policies, err := attachments(ctx, s, n.name)
+	policies, err := listAttachedPolicies(ctx, s, uc.name)
 	if err != nil {
 		return err
 	}
-	var own string
-	if n.own() != "" {
-		own, err = ownPolicy(ctx, s, n.name)
+	var ownPolicy string
+	if uc.ownPolicyName() != "" {
+		ownPolicy, err = findOwnPolicy(ctx, s, uc.name)
 		if err != nil {
 			return err
 		}
 	}
-	_, err = removeUser(ctx, s, n.name, keys, policies, own, new(cli.ConfirmFlags))
+	_, err = removeUser(ctx, s, uc.name, keys, policies, ownPolicy, new(cli.ConfirmFlags))
 	return err
 }
 
-// outcomeUnknown says that a write which failed may have been done.
-func outcomeUnknown(err error) bool {
+// isOutcomeUnknown reports whether a write that failed with err may nevertheless have been applied.
+func isOutcomeUnknown(err error) bool {
 	return cli.ExitOf(err) == cli.ExitUnavailable || cli.ExitOf(err) == cli.ExitInterrupted
 }

@@ -23,7 +23,7 @@ same command goes on. A later user of the name gets nothing that key policies ga
   meridian user delete payments-app --yes --reason "shut down"`,
 	}
 	f.AddTo(c)
-	return onOne(v, c, completeUsers(v), func(ctx context.Context, s *cli.Session, name string) error {
+	return withOneArg(v, c, completeUsers(v), func(ctx context.Context, s *cli.Session, name string) error {
 		if err := f.Check(s); err != nil {
 			return err
 		}
@@ -31,44 +31,59 @@ same command goes on. A later user of the name gets nothing that key policies ga
 		if err != nil {
 			return err
 		}
-		did := change{Done: "deleted", User: name, Elsewhere: d.elsewhere(), Reason: f.Reason}
-		did.Policy, err = ownPolicy(ctx, s, name)
+		result := changeResult{Done: "deleted", User: name, OtherRegions: d.otherRegions(), Reason: f.Reason}
+		result.Policy, err = findOwnPolicy(ctx, s, name)
 		if err != nil {
 			return err
 		}
 		err = f.Ask(s, name, "delete it", func(w io.Writer) {
-			d.write(w, "deleted", "the user and its access keys, for good, "+takesEffect, "policy that goes too", did.Policy)
+			d.write(w,
+				"deleted", "the user and its access keys, for good, "+takesEffect,
+				"policy that goes too", result.Policy,
+			)
 		})
 		if err != nil {
 			return err
 		}
-		if !stopsShort(s, f.DryRun) {
-			did.Answered, err = removeUser(ctx, s, name, d.AccessKeys, d.Policies, did.Policy, &f)
+		if !skipsWrite(s, f.DryRun) {
+			result.Answered, err = removeUser(ctx, s, name, d.AccessKeys, d.Policies, result.Policy, &f)
 			if err != nil {
-				return cli.FailAfter(err, "user %s may have lost access keys or policies, and the same command goes on: ", name)
+				return cli.FailAfter(err,
+					"user %s may have lost access keys or policies, and the same command goes on: ", name,
+				)
 			}
 		}
-		defer warnElsewhere(s, did.Elsewhere, "user delete "+name)
-		return did.report(s, "user "+name, f.DryRun)
+		defer warnOtherRegions(s, result.OtherRegions, "user delete "+name)
+		return result.report(s, "user "+name, f.DryRun)
 	})
 }
 
-// ownPolicy is the name of the policy that was made for a user, if it is there and nobody else has it.
-func ownPolicy(ctx context.Context, s *cli.Session, name string) (string, error) {
-	own := ownPolicyName(name)
-	p, _, err := getPolicy(ctx, s, attachment{own, custom})
+// findOwnPolicy returns the name of the policy that `user create` made for a user. It returns "" if there is no such
+// policy, or if another user has it attached.
+func findOwnPolicy(ctx context.Context, s *cli.Session, name string) (string, error) {
+	ownPolicy := ownPolicyName(name)
+	p, _, err := getPolicy(ctx, s, policyRef{ownPolicy, policyTypeCustom})
 	if err != nil || p.Description != ownPolicyDescription(name) {
-		return "", unlessGone(err)
+		return "", ignoreNotFound(err)
 	}
-	holders, err := holdersOf(ctx, s, own)
-	if err != nil || slices.ContainsFunc(holders, func(other string) bool { return other != name }) {
+	users, err := listPolicyUsers(ctx, s, ownPolicy)
+	if err != nil || slices.ContainsFunc(users, func(other string) bool { return other != name }) {
 		return "", err
 	}
-	return own, nil
+	return ownPolicy, nil
 }
 
-// removeUser deletes the user last: as long as anything is left, there is a user to delete once more.
-func removeUser(ctx context.Context, s *cli.Session, name string, keys []accessKey, policies []attachment, own string, f *cli.ConfirmFlags) (cli.Answered, error) {
+// removeUser deletes the access keys, detaches the policies, deletes ownPolicy unless it is empty, and then deletes the
+// user. The user goes last so that the command can be run again after a failure.
+func removeUser(
+	ctx context.Context,
+	s *cli.Session,
+	name string,
+	keys []accessKey,
+	policies []policyRef,
+	ownPolicy string,
+	f *cli.ConfirmFlags,
+) (cli.Answered, error) {
 	type call struct {
 		action string
 		params map[string]string
@@ -78,16 +93,16 @@ func removeUser(ctx context.Context, s *cli.Session, name string, keys []accessK
 		calls = append(calls, call{protocol.ActionDeleteAccessKey, k.params()})
 	}
 	for _, a := range policies {
-		calls = append(calls, call{protocol.ActionDetachPolicyFromUser, ofUser(name, a.params())})
+		calls = append(calls, call{protocol.ActionDetachPolicyFromUser, userParams(name, a.params())})
 	}
-	if own != "" {
-		calls = append(calls, call{protocol.ActionDeletePolicy, deletePolicyParams(own)})
+	if ownPolicy != "" {
+		calls = append(calls, call{protocol.ActionDeletePolicy, deletePolicyParams(ownPolicy)})
 	}
 	for _, c := range calls {
-		if _, err := s.CallRAM(ctx, c.action, f.Params(c.params), nil); unlessGone(err) != nil {
+		if _, err := s.CallRAM(ctx, c.action, f.Params(c.params), nil); ignoreNotFound(err) != nil {
 			return cli.Answered{}, err
 		}
 	}
-	resp, err := s.CallRAM(ctx, protocol.ActionDeleteUser, f.Params(ofUser(name, nil)), nil)
+	resp, err := s.CallRAM(ctx, protocol.ActionDeleteUser, f.Params(userParams(name, nil)), nil)
 	return cli.AnsweredBy(resp), err
 }

@@ -15,18 +15,19 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// exportFormat names the file that `user export` writes. Another form gets another number, and this one is read for ever.
+// exportFormat identifies the format of an exportFile. A changed format gets a new number, and this one must stay
+// readable.
 const exportFormat = "meridian-users/1"
 
-// export is that file. All in it but the parcels is for finding and opening them.
-type export struct {
-	Format              string   `json:"format"`
-	From                string   `json:"from"`
-	To                  string   `json:"to"`
-	TransportKeyVersion int      `json:"transport_key_version"`
-	Users               []parcel `json:"users"`
-	// SourceUsers are the original ids of all users of the source, so that an import can name those that were deleted there.
-	// Earlier releases do not write them.
+// exportFile is the file that `user export` writes and `user import` reads. Only the bundles in Users are encrypted.
+type exportFile struct {
+	Format              string       `json:"format"`
+	From                string       `json:"from"`
+	To                  string       `json:"to"`
+	TransportKeyVersion int          `json:"transport_key_version"`
+	Users               []userBundle `json:"users"`
+	// SourceUsers are the original ids of all users in the source region, so that an import can name the users that
+	// were deleted there. Earlier releases do not write this field.
 	SourceUsers []string `json:"source_user_ids,omitempty"`
 }
 
@@ -38,9 +39,10 @@ func exportDigest(text []byte) string {
 	return hex.EncodeToString(sum.Sum(nil))
 }
 
-type parcel struct {
-	User   string `json:"user"`
-	Sealed []byte `json:"sealed"`
+// userBundle is one exported user with its policies and access keys, encrypted under the destination's transport key.
+type userBundle struct {
+	User      string `json:"user"`
+	Encrypted []byte `json:"sealed"`
 }
 
 type exportFlags struct {
@@ -72,32 +74,37 @@ them out, and give each user a new one there.`,
 	return c
 }
 
+// run exports the named users, or all users if names is empty, and writes the export file to stdout.
 func (f *exportFlags) run(ctx context.Context, v *cli.Verb, s *cli.Session, names []string) error {
 	if f.to == "" {
 		return cli.UsageError("give --to REGION (meridian region list)")
 	}
-	key, err := transportKeyOf(ctx, v, s, f.to)
+	key, err := fetchTransportKey(ctx, v, s, f.to)
 	if err != nil {
 		return cli.FailAfter(err, "region %s: ", f.to)
 	}
-	names, err = existing(ctx, s, names)
+	names, err = resolveUserNames(ctx, s, names)
 	if err != nil {
 		return err
 	}
-	if stopsShort(s, f.dryRun) {
-		return change{Done: "exported", Elsewhere: []string{f.to}}.report(s, cli.Counted(uint64(len(names)), "user", "users"), true)
+	if skipsWrite(s, f.dryRun) {
+		result := changeResult{Done: "exported", OtherRegions: []string{f.to}}
+		return result.report(s, cli.Counted(uint64(len(names)), "user", "users"), true)
 	}
-	file := export{Format: exportFormat, To: f.to, TransportKeyVersion: key.TransportKeyVersion}
+	file := exportFile{Format: exportFormat, To: f.to, TransportKeyVersion: key.TransportKeyVersion}
 	for _, name := range names {
-		var answer struct{ Parcel []byte }
-		resp, err := s.CallOwn(ctx, protocol.ActionExportUser, ofUser(name, map[string]string{
-			"To": f.to, "TransportKey": key.PublicKey, "TransportKeyVersion": strconv.Itoa(key.TransportKeyVersion), "WithAccessKeys": strconv.FormatBool(!f.withoutKeys),
-		}), &answer)
+		var body struct{ Parcel []byte }
+		resp, err := s.CallOwn(ctx, protocol.ActionExportUser, userParams(name, map[string]string{
+			"To":                  f.to,
+			"TransportKey":        key.PublicKey,
+			"TransportKeyVersion": strconv.Itoa(key.TransportKeyVersion),
+			"WithAccessKeys":      strconv.FormatBool(!f.withoutKeys),
+		}), &body)
 		if err != nil {
 			return cli.FailAfter(err, "user %s: ", name)
 		}
 		file.From = resp.Region
-		file.Users = append(file.Users, parcel{name, answer.Parcel})
+		file.Users = append(file.Users, userBundle{name, body.Parcel})
 	}
 	if s.Explain {
 		return nil
@@ -105,13 +112,14 @@ func (f *exportFlags) run(ctx context.Context, v *cli.Verb, s *cli.Session, name
 	return file.write(ctx, s)
 }
 
-// write ignores --output, because import reads only this form.
-func (file *export) write(ctx context.Context, s *cli.Session) error {
-	all, err := allUsers(ctx, s)
+// write adds SourceUsers, writes the file to stdout, and prints its SHA-256 to stderr. It ignores --output, because
+// import reads only JSON.
+func (file *exportFile) write(ctx context.Context, s *cli.Session) error {
+	all, err := listUsers(ctx, s)
 	if err != nil {
 		return err
 	}
-	file.SourceUsers = each(all, func(u user) string { return u.originalID })
+	file.SourceUsers = mapSlice(all, func(u user) string { return u.originalID })
 	text, err := json.Marshal(file)
 	if err != nil {
 		return err
@@ -124,8 +132,9 @@ func (file *export) write(ctx context.Context, s *cli.Session) error {
 	return nil
 }
 
-// existing are the users that are named, or all. None is exported if one is missing.
-func existing(ctx context.Context, s *cli.Session, names []string) ([]string, error) {
+// resolveUserNames returns names after checking that each user exists, so that a typo stops the export before it
+// starts. If names is empty, it returns the names of all users.
+func resolveUserNames(ctx context.Context, s *cli.Session, names []string) ([]string, error) {
 	for _, name := range names {
 		if _, err := getUser(ctx, s, name); err != nil {
 			return nil, err
@@ -134,11 +143,11 @@ func existing(ctx context.Context, s *cli.Session, names []string) ([]string, er
 	if len(names) > 0 {
 		return names, nil
 	}
-	all, err := allUsers(ctx, s)
+	all, err := listUsers(ctx, s)
 	if err == nil && len(all) == 0 && !s.Explain {
 		err = cli.Fail(cli.ExitNotFound, errors.New("this region has no user: meridian user create"))
 	}
-	return each(all, func(u user) string { return u.Name }), err
+	return mapSlice(all, func(u user) string { return u.Name }), err
 }
 
 type transportKey struct {
@@ -146,16 +155,17 @@ type transportKey struct {
 	PublicKey           string
 }
 
-// transportKeyOf asks the other region. The one that exports holds the answer against its pin.
-func transportKeyOf(ctx context.Context, v *cli.Verb, s *cli.Session, region string) (key transportKey, _ error) {
+// fetchTransportKey asks the destination region for its transport key. The exporting region checks the key against its
+// pinned fingerprint.
+func fetchTransportKey(ctx context.Context, v *cli.Verb, s *cli.Session, region string) (key transportKey, _ error) {
 	if s.Explain {
 		return transportKey{PublicKey: cli.Told("PublicKey", protocol.ActionGetTransportKey)}, nil
 	}
-	there, err := v.Other(ctx, s, region)
+	destination, err := v.Other(ctx, s, region)
 	if err != nil {
 		return key, err
 	}
-	defer there.Client.Close()
-	_, err = there.CallOwn(ctx, protocol.ActionGetTransportKey, nil, &key)
+	defer destination.Client.Close()
+	_, err = destination.CallOwn(ctx, protocol.ActionGetTransportKey, nil, &key)
 	return key, err
 }

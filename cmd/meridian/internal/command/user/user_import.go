@@ -21,28 +21,29 @@ import (
 	"meridian/store/textfile"
 )
 
-// maxExport has room for as many users as a region has, each with all the policies that it may have.
+// maxExport bounds an export file. It fits the maximum number of users, each with the maximum number of policies.
 const maxExport = 128 << 20
 
-// imported is the result of `meridian user import`.
-type imported struct {
+// importResult is the result of `meridian user import`, and also its plan before confirmation.
+type importResult struct {
 	From  string         `json:"from"`
 	To    string         `json:"to"`
 	Users []importedUser `json:"users"`
-	Done  bool           `json:"done"` // else nothing was changed
+	Done  bool           `json:"done"` // false if nothing was changed
 
 	SHA256 string `json:"sha256"` // of the file
-	// DeletedAtSource were imported from the source earlier, and the source no longer has them. They keep working here.
+	// DeletedAtSource names users that were imported earlier and that the source no longer has. They keep working here.
 	DeletedAtSource []string `json:"deleted_at_source,omitempty"`
 }
 
+// importedUser lists what an import changes, or would change, for one user.
 type importedUser struct {
 	User     string   `json:"user"`
 	Exported string   `json:"exported,omitempty"`
 	Changes  []string `json:"changes"`
-	LeftOut  []string `json:"left_out"`
-	Findings []string `json:"findings,omitempty"` // of the linter, in its policies
-	Refused  string   `json:"refused,omitempty"`  // why it can't be imported
+	Skipped  []string `json:"left_out"`
+	Findings []string `json:"findings,omitempty"` // from linting the user's policies
+	Conflict string   `json:"refused,omitempty"`  // why the user cannot be imported
 }
 
 // userImport is one run of `meridian user import`.
@@ -52,7 +53,7 @@ type userImport struct {
 	sha256   string
 	recreate bool
 
-	file   export
+	file   exportFile
 	digest string
 }
 
@@ -76,16 +77,18 @@ The file is encrypted, but not authenticated: check it with --sha256.`,
 	}
 	im.confirm.AddTo(c)
 	im.lint.AddTo(c)
-	c.Flags().StringVar(&im.sha256, "sha256", "", "fail unless the file has this SHA-256, in `HEX`, as user export printed it")
-	c.Flags().BoolVar(&im.recreate, "recreate", false, "also create the users that were deleted in this region, with all policies of the export")
+	c.Flags().StringVar(&im.sha256, "sha256", "",
+		"fail unless the file has this SHA-256, in `HEX`, as user export printed it")
+	c.Flags().BoolVar(&im.recreate, "recreate", false,
+		"also create the users that were deleted in this region, with all policies of the export")
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
-		if err := showsOnly(s, &im.confirm); err != nil {
+		if err := dryRunIfUnconfirmable(s, &im.confirm); err != nil {
 			return err
 		}
 		if c.Flags().Changed("sha256") && !sha256Pattern.MatchString(im.sha256) {
 			return cli.UsageError("--sha256 %q: want the 64 hexadecimal digits that user export printed", im.sha256)
 		}
-		if err := im.read(s, args[0], args[1:]); err != nil {
+		if err := im.readExport(s, args[0], args[1:]); err != nil {
 			return err
 		}
 		return im.run(ctx, s)
@@ -95,16 +98,17 @@ The file is encrypted, but not authenticated: check it with --sha256.`,
 
 var sha256Pattern = regexp.MustCompile(`^[0-9a-fA-F]{64}$`)
 
-// showsOnly makes a dry run of what can't be confirmed: these verbs are also there to be looked at.
-func showsOnly(s *cli.Session, f *cli.ConfirmFlags) error {
+// dryRunIfUnconfirmable turns the command into a dry run if it has neither --yes nor a terminal to ask on, and then
+// validates the confirmation flags. It is for commands whose preview is useful by itself.
+func dryRunIfUnconfirmable(s *cli.Session, f *cli.ConfirmFlags) error {
 	f.DryRun = f.DryRun || !f.Yes && !cli.IsTerminal(s.In)
 	return f.Check(s)
 }
 
-const notConfirmed = "nothing was changed; --yes --reason TEXT does it"
+const notConfirmedHint = "nothing was changed; --yes --reason TEXT does it"
 
-// read reads the export, and keeps the users that are named, or all.
-func (im *userImport) read(s *cli.Session, path string, only []string) error {
+// readExport reads the export file and verifies it against --sha256. If only is not empty, it keeps only those users.
+func (im *userImport) readExport(s *cli.Session, path string, only []string) error {
 	var text []byte
 	var err error
 	if path == "-" {
@@ -119,24 +123,31 @@ func (im *userImport) read(s *cli.Session, path string, only []string) error {
 	im.digest = exportDigest(text)
 	if im.sha256 != "" && !strings.EqualFold(im.sha256, im.digest) {
 		return cli.Fail(cli.ExitVerification,
-			fmt.Errorf("%s has the SHA-256 %s (in UTF-8, with LF), which is not that of --sha256; nothing was changed", path, im.digest))
+			fmt.Errorf(
+				"%s has the SHA-256 %s (in UTF-8, with LF), which is not that of --sha256; nothing was changed",
+				path, im.digest,
+			))
 	}
 	file := &im.file
 	if json.Unmarshal(text, file) != nil || file.Format != exportFormat || len(file.Users) == 0 {
 		return cli.UsageError("%s is not all of what meridian user export writes (%s)", path, exportFormat)
 	}
 	for _, name := range only {
-		if !slices.ContainsFunc(file.Users, func(p parcel) bool { return p.User == name }) {
+		if !slices.ContainsFunc(file.Users, func(p userBundle) bool { return p.User == name }) {
 			return cli.UsageError("%s has no user %q", path, name)
 		}
 	}
-	file.Users = slices.DeleteFunc(file.Users, func(p parcel) bool { return len(only) > 0 && !slices.Contains(only, p.User) })
+	file.Users = slices.DeleteFunc(file.Users, func(p userBundle) bool {
+		return len(only) > 0 && !slices.Contains(only, p.User)
+	})
 	return nil
 }
 
+// run asks the server for the import plan, shows it, and applies it after confirmation. If any user is in conflict with
+// the region, nothing is imported.
 func (im *userImport) run(ctx context.Context, s *cli.Session) error {
 	f := &im.confirm
-	plan, err := im.send(ctx, s, map[string]string{})
+	plan, err := im.sendBundles(ctx, s, map[string]string{})
 	if err != nil {
 		return err
 	}
@@ -144,40 +155,49 @@ func (im *userImport) run(ctx context.Context, s *cli.Session) error {
 	if err != nil {
 		return err
 	}
-	if err := im.warn(s, plan); err != nil {
+	if err := im.printWarnings(s, plan); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(plan.Users, func(u importedUser) bool { return u.Refused != "" }) {
-		return errors.Join(show(s, plan, plan.write),
+	if slices.ContainsFunc(plan.Users, func(u importedUser) bool { return u.Conflict != "" }) {
+		return errors.Join(printResult(s, plan, plan.write),
 			errors.New("nothing was changed: fix what is refused, or name the other users after the file"))
 	}
-	if stopsShort(s, f.DryRun) {
-		return show(s, plan, func(w io.Writer) { plan.write(w); fmt.Fprintln(w, notConfirmed) })
+	if skipsWrite(s, f.DryRun) {
+		return printResult(s, plan, func(w io.Writer) {
+			plan.write(w)
+			fmt.Fprintln(w, notConfirmedHint)
+		})
 	}
 	if !f.Yes {
 		if err := f.Ask(s, plan.To, "import this", plan.write); err != nil {
 			return err
 		}
 	}
-	done, err := im.send(ctx, s, f.Params(map[string]string{"Apply": "true"}))
+	done, err := im.sendBundles(ctx, s, f.Params(map[string]string{"Apply": "true"}))
 	if err != nil {
 		return cli.FailAfter(err, "some of it may be imported, and the same command goes on: ")
 	}
 	done.Done = true
 	done.DeletedAtSource = plan.DeletedAtSource
-	return show(s, done, func(w io.Writer) { done.write(w); fmt.Fprintln(w, "imported into", done.To) })
+	return printResult(s, done, func(w io.Writer) {
+		done.write(w)
+		fmt.Fprintln(w, "imported into", done.To)
+	})
 }
 
-// deletedAtSource returns the users that came from the export's region, which no longer has them.
+// deletedAtSource returns the local users that were imported from the export's source region and no longer exist there.
 func (im *userImport) deletedAtSource(ctx context.Context, s *cli.Session) (names []string, _ error) {
 	if s.Explain {
 		return nil, nil
 	}
 	if im.file.SourceUsers == nil {
-		s.Warn("Warning: an earlier release wrote the file, so it does not show which users were deleted in %s.", im.file.From)
+		s.Warn(
+			"Warning: an earlier release wrote the file, so it does not show which users were deleted in %s.",
+			im.file.From,
+		)
 		return nil, nil
 	}
-	here, err := allUsers(ctx, s)
+	here, err := listUsers(ctx, s)
 	for _, u := range here {
 		if slices.Contains(u.ImportedFrom, im.file.From) && !slices.Contains(im.file.SourceUsers, u.originalID) {
 			names = append(names, u.Name)
@@ -186,8 +206,9 @@ func (im *userImport) deletedAtSource(ctx context.Context, s *cli.Session) (name
 	return names, err
 }
 
-// warn prints everything that should stop an import, before the import changes anything.
-func (im *userImport) warn(s *cli.Session, plan imported) error {
+// printWarnings prints everything that should make the operator reconsider, before the import changes anything. Under
+// --strict, lint findings are an error.
+func (im *userImport) printWarnings(s *cli.Session, plan importResult) error {
 	if s.Explain {
 		return nil
 	}
@@ -208,56 +229,64 @@ func (im *userImport) warn(s *cli.Session, plan imported) error {
 		findings += len(u.Findings)
 	}
 	for _, name := range plan.DeletedAtSource {
-		s.WarnAlways("user %s came from %s, which did not have that user at the time of this export. Unless the export is older "+
-			"than the user: meridian user delete %[1]s --region %[3]s", name, plan.From, plan.To)
+		s.WarnAlways("user %s came from %s, which did not have that user at the time of this export. "+
+			"Unless the export is older than the user: meridian user delete %[1]s --region %[3]s", name, plan.From, plan.To)
 	}
 	return im.lint.Verdict(s, findings, nil)
 }
 
-// send goes on past a user that is in conflict with the region, unless it applies.
-func (im *userImport) send(ctx context.Context, s *cli.Session, params map[string]string) (imported, error) {
+// sendBundles calls ImportUser for each user in the file. Without the parameter Apply the calls only plan, and a user
+// that conflicts with the region is recorded in the result. With Apply, every error stops the import.
+func (im *userImport) sendBundles(ctx context.Context, s *cli.Session, params map[string]string) (importResult, error) {
 	file := &im.file
-	result := imported{From: file.From, To: file.To, SHA256: im.digest}
+	result := importResult{From: file.From, To: file.To, SHA256: im.digest}
 	if im.recreate {
 		params["Recreate"] = "true"
 	}
-	params["From"], params["TransportKeyVersion"] = file.From, strconv.Itoa(file.TransportKeyVersion)
+	params["From"] = file.From
+	params["TransportKeyVersion"] = strconv.Itoa(file.TransportKeyVersion)
 	for _, p := range file.Users {
-		answer := struct {
+		body := struct {
 			UserName, ExportDate string
 			Changes              struct{ Change []string }
 			LeftOut              struct{ Item []string }
 			Findings             struct{ Finding []string }
 		}{UserName: p.User}
-		resp, err := s.SendRows(ctx, protocol.ActionImportUser, params, batch.AppendMessage(nil, p.Sealed), &answer)
+		resp, err := s.SendRows(ctx, protocol.ActionImportUser, params, batch.AppendMessage(nil, p.Encrypted), &body)
 		u := importedUser{
-			User:     answer.UserName,
-			Exported: answer.ExportDate,
-			Changes:  append([]string{}, answer.Changes.Change...),
-			LeftOut:  append([]string{}, answer.LeftOut.Item...),
-			Findings: answer.Findings.Finding,
+			User:     body.UserName,
+			Exported: body.ExportDate,
+			Changes:  append([]string{}, body.Changes.Change...),
+			Skipped:  append([]string{}, body.LeftOut.Item...),
+			Findings: body.Findings.Finding,
 		}
-		switch refused, answered := errors.AsType[*client.Error](err); {
+		apiErr, isAPIError := errors.AsType[*client.Error](err)
+		switch {
 		case resp.Region != "" && resp.Region != file.To:
-			return result, cli.UsageError("the file is for region %q, and this is %s: give --region, or run it on a host of that one", file.To, resp.Region)
-		case answered && params["Apply"] == "" && refused.Status == http.StatusConflict:
-			u.Refused = refused.Message
+			return result, cli.UsageError(
+				"the file is for region %q, and this is %s: give --region, or run it on a host of that one",
+				file.To, resp.Region,
+			)
+		case isAPIError && params["Apply"] == "" && apiErr.Status == http.StatusConflict:
+			u.Conflict = apiErr.Message
 		case err != nil:
 			return result, cli.FailAfter(err, "user %q: ", p.User)
 		case u.User != p.User:
-			return result, cli.Fail(cli.ExitVerification, fmt.Errorf("the file was changed: what it calls user %q is %q", p.User, u.User))
+			return result, cli.Fail(cli.ExitVerification, fmt.Errorf(
+				"the file was changed: what it calls user %q is %q", p.User, u.User,
+			))
 		}
 		result.Users = append(result.Users, u)
 	}
 	return result, nil
 }
 
-func (im imported) write(w io.Writer) {
+func (im importResult) write(w io.Writer) {
 	for _, u := range im.Users {
-		line := func(mark, text string) { fmt.Fprintf(w, "  %-9s %s\n", mark, cli.Printable(text)) }
-		if u.Refused != "" {
+		line := func(label, text string) { fmt.Fprintf(w, "  %-9s %s\n", label, cli.Printable(text)) }
+		if u.Conflict != "" {
 			fmt.Fprintln(w, cli.Printable("user "+u.User))
-			line("REFUSED", u.Refused)
+			line("REFUSED", u.Conflict)
 			continue
 		}
 		fmt.Fprintln(w, cli.Printable("user "+u.User+", as "+im.From+" had it at "+u.Exported))
@@ -267,7 +296,7 @@ func (im imported) write(w io.Writer) {
 		if len(u.Changes) == 0 {
 			line("change", "none")
 		}
-		for _, text := range u.LeftOut {
+		for _, text := range u.Skipped {
 			line("left out", text)
 		}
 	}

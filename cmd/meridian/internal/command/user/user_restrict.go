@@ -13,30 +13,37 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// takesEffect is what a preview says about time.
+// takesEffect is the text with which previews say when a change takes effect.
 const takesEffect = "on every node when this command returns"
 
-// restrict calls RestrictUser; a dry run looks for the user.
-func restrict(ctx context.Context, s *cli.Session, name string, params map[string]string, dryRun bool) (u user, by cli.Answered, err error) {
-	if stopsShort(s, dryRun) {
+// restrictUser calls RestrictUser, which sets a user's status or rate limits, and returns the updated user. A dry run
+// only checks that the user exists.
+func restrictUser(
+	ctx context.Context,
+	s *cli.Session,
+	name string,
+	params map[string]string,
+	dryRun bool,
+) (u user, origin cli.Answered, err error) {
+	if skipsWrite(s, dryRun) {
 		u, err = getUser(ctx, s, name)
-		return u, by, err
+		return u, origin, err
 	}
-	var answer struct{ User ramUser }
-	resp, err := s.CallOwn(ctx, protocol.ActionRestrictUser, ofUser(name, params), &answer)
-	return answer.User.view(), cli.AnsweredBy(resp), err
+	var body struct{ User ramUser }
+	resp, err := s.CallOwn(ctx, protocol.ActionRestrictUser, userParams(name, params), &body)
+	return body.User.view(), cli.AnsweredBy(resp), err
 }
 
 func newUserEnableCommand(v *cli.Verb) *cobra.Command {
 	var dryRun bool
 	c := &cobra.Command{Use: "enable USER", Short: "Let a disabled user call again"}
 	cli.AddDryRun(c, &dryRun)
-	return onOne(v, c, completeUsers(v), func(ctx context.Context, s *cli.Session, name string) error {
-		_, by, err := restrict(ctx, s, name, map[string]string{"Status": active}, dryRun)
+	return withOneArg(v, c, completeUsers(v), func(ctx context.Context, s *cli.Session, name string) error {
+		_, origin, err := restrictUser(ctx, s, name, map[string]string{"Status": statusActive}, dryRun)
 		if err != nil {
 			return err
 		}
-		return change{Done: "enabled", User: name, Answered: by}.report(s, "user "+name, dryRun)
+		return changeResult{Done: "enabled", User: name, Answered: origin}.report(s, "user "+name, dryRun)
 	})
 }
 
@@ -48,7 +55,7 @@ func newUserDisableCommand(v *cli.Verb) *cobra.Command {
 		Example: `  meridian user disable payments-app --yes --reason "host was stolen"`,
 	}
 	f.AddTo(c)
-	return onOne(v, c, completeUsers(v), func(ctx context.Context, s *cli.Session, name string) error {
+	return withOneArg(v, c, completeUsers(v), func(ctx context.Context, s *cli.Session, name string) error {
 		if err := f.Check(s); err != nil {
 			return err
 		}
@@ -62,19 +69,22 @@ func newUserDisableCommand(v *cli.Verb) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		did := change{Done: "disabled", User: name, Elsewhere: d.elsewhere(), Reason: f.Reason}
-		_, did.Answered, err = restrict(ctx, s, name, f.Params(map[string]string{"Status": inactive}), f.DryRun)
+		result := changeResult{Done: "disabled", User: name, OtherRegions: d.otherRegions(), Reason: f.Reason}
+		params := f.Params(map[string]string{"Status": statusInactive})
+		_, result.Answered, err = restrictUser(ctx, s, name, params, f.DryRun)
 		if err != nil {
 			return err
 		}
-		defer warnElsewhere(s, did.Elsewhere, "user disable "+name)
-		return did.report(s, "user "+name, f.DryRun)
+		defer warnOtherRegions(s, result.OtherRegions, "user disable "+name)
+		return result.report(s, "user "+name, f.DryRun)
 	})
 }
 
-// maxRate is the most that RestrictUser takes.
+// maxRate is the highest rate limit that RestrictUser accepts.
 const maxRate = 1_000_000
 
+// rateFlags lists the flags of `user limit`, each with its API parameter and the calls that it limits. limitsText
+// relies on this order.
 var rateFlags = []struct{ flag, param, calls string }{
 	{"symmetric", "SymmetricRate", "Encrypt, Decrypt and the like"},
 	{"asymmetric", "AsymmetricRate", "calls that use a key pair, batches of migrate among them"},
@@ -96,7 +106,7 @@ Retry-After. 0 takes a limit away; one that is not named stays.`,
 	for i, r := range rateFlags {
 		c.Flags().IntVar(&rates[i], r.flag, 0, "at most `N` a second on each node: "+r.calls)
 	}
-	return onOne(v, c, completeUsers(v), func(ctx context.Context, s *cli.Session, name string) error {
+	return withOneArg(v, c, completeUsers(v), func(ctx context.Context, s *cli.Session, name string) error {
 		params := map[string]string{}
 		for i, r := range rateFlags {
 			if rates[i] < 0 || rates[i] > maxRate {
@@ -106,21 +116,28 @@ Retry-After. 0 takes a limit away; one that is not named stays.`,
 			}
 		}
 		if len(params) == 0 {
-			return cli.UsageError("give --symmetric, --asymmetric, --key-making or --writes; the limits as they are: meridian user describe %s", name)
+			return cli.UsageError(
+				"give --symmetric, --asymmetric, --key-making or --writes; the limits as they are: "+
+					"meridian user describe %s",
+				name,
+			)
 		}
-		u, by, err := restrict(ctx, s, name, params, dryRun)
+		u, origin, err := restrictUser(ctx, s, name, params, dryRun)
 		if err != nil {
 			return err
 		}
-		did := change{Done: "limited", User: name, Answered: by}
+		result := changeResult{Done: "limited", User: name, Answered: origin}
 		if dryRun {
-			return did.report(s, "user "+name, dryRun)
+			return result.report(s, "user "+name, dryRun)
 		}
-		return show(s, did, func(w io.Writer) { fmt.Fprintf(w, "limits of user %s: %s\n", name, u.limits()) })
+		return printResult(s, result, func(w io.Writer) {
+			fmt.Fprintf(w, "limits of user %s: %s\n", name, u.limitsText())
+		})
 	})
 }
 
-func (u user) limits() string {
+// limitsText lists the user's rate limits, or returns "none".
+func (u user) limitsText() string {
 	var set []string
 	for i, rate := range []int{u.SymmetricRate, u.AsymmetricRate, u.KeyMakingRate, u.WriteRate} {
 		if rate > 0 {
