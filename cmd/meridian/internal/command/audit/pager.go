@@ -2,7 +2,6 @@ package audit
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -103,63 +102,6 @@ func (g auditGap) String() string {
 // unreachableText names the nodes that did not respond, for use in a sentence.
 func unreachableText(nodes []string) string {
 	return "no answer from " + strings.Join(nodes, ", ") + " (down, or without an audit trail)"
-}
-
-// auditRecord is one line of the audit log. The fields are those of a request record; they serve the table and the JSON
-// schema. JSON output is the original line, with all fields that it has.
-type auditRecord struct {
-	Line          string            `json:"line"`
-	Time          string            `json:"time"`
-	Node          string            `json:"node"`
-	Event         string            `json:"event"`
-	Request       string            `json:"request,omitempty"`
-	Action        string            `json:"action,omitempty"`
-	Who           string            `json:"who,omitempty"`
-	AccessKey     string            `json:"access_key,omitempty"`
-	From          string            `json:"from,omitempty"`
-	Key           string            `json:"key,omitempty"`
-	Version       string            `json:"version,omitempty"`
-	Keys          []batchKeyUse     `json:"keys,omitempty"`
-	Alias         string            `json:"alias,omitempty"`
-	Made          string            `json:"made,omitempty"`
-	SourceContext map[string]string `json:"source_context,omitempty"`
-	Context       map[string]string `json:"context,omitempty"`
-	Params        map[string]string `json:"params,omitempty"`
-	Reason        string            `json:"reason,omitempty"`
-	Command       string            `json:"command,omitempty"`
-	Change        string            `json:"change,omitempty"`
-	Outcome       string            `json:"outcome,omitempty"`
-	Micros        uint64            `json:"micros,omitempty"`
-
-	raw string // the line as the server sent it
-}
-
-// batchKeyUse counts the rows that a batch request processed with one key version.
-type batchKeyUse struct {
-	Key          string `json:"key"`
-	Version      string `json:"version,omitempty"`
-	Rows         uint64 `json:"rows,omitempty"`
-	RejectedRows uint64 `json:"refused,omitempty"`
-}
-
-// MarshalJSON returns the record exactly as the server sent it.
-func (l auditRecord) MarshalJSON() ([]byte, error) { return []byte(l.raw), nil }
-
-// parseLogLine parses the fields that every audit record has, and checks that the line arrived as it was written.
-func parseLogLine(text string) (auditlog.Line, error) {
-	l, err := auditlog.ParseLine([]byte(text + "\n"))
-	if err != nil {
-		return l, fmt.Errorf("the answer can't be read: %w", err)
-	}
-	return l, nil
-}
-
-func parseRecord(text string) (auditRecord, error) {
-	l := auditRecord{raw: text}
-	if err := json.Unmarshal([]byte(text), &l); err != nil {
-		return l, fmt.Errorf("the answer can't be read: %w", err)
-	}
-	return l, nil
 }
 
 // findReportRecords returns the audit records of successful RecordReport calls for the report with the given SHA-256,
