@@ -4,8 +4,8 @@
 // merges the logs of all members. `checkpoint` fetches signed checkpoints for the auditor to keep, and `verify` checks
 // copies of the log files against them without a server.
 //
-// A result is never silently incomplete: the commands report unreachable nodes and gaps in the log on stderr or in the
-// exit code.
+// A result can be incomplete. The commands report unreachable nodes and gaps in the log on stderr, and unreachable
+// nodes and corrupt records also in the exit code, except under `tail --follow`.
 package audit
 
 import "github.com/spf13/cobra"
