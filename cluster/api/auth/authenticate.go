@@ -8,74 +8,83 @@ import (
 	"meridian/cluster/api/wire"
 )
 
-// NonceWindow is how far a request's time may be from the node's clock, either way, and how long after that time its
-// nonce is remembered.
+// NonceWindow is the maximum skew, in either direction, between a request's timestamp and the node's clock. A nonce is
+// remembered for this long after its request's timestamp.
 const NonceWindow = 15 * time.Minute
 
-// Verifier judges what requests claim.
+// Verifier authenticates requests.
 type Verifier struct {
 	root  *access.Identities
 	users *access.Users
 	hosts hostSet
 }
 
-// NewVerifier makes one for a node that has these names and addresses, without ports.
+// NewVerifier returns a Verifier for a node. hosts lists the node's names and addresses, without ports.
 func NewVerifier(root *access.Identities, users *access.Users, hosts []string) (*Verifier, error) {
 	set, err := newHostSet(hosts)
 	return &Verifier{root, users, set}, err
 }
 
-// Caller is who signed a request, when and where.
+// Caller describes who signed a request, and when and from where the request came.
 type Caller struct {
-	Identity *access.Identity // that of a user may be stale: see access.Users.As
+	Identity *access.Identity // a user's identity may be stale; confirm it with access.Users.As
 	Nonce    string
-	Time     time.Time // the request's Timestamp
-	Arrived  time.Time // by the node's clock
-	Source   string    // address and port
-	Secure   bool      // it came over TLS
+	Time     time.Time // the request's timestamp
+	Arrived  time.Time // the node's clock when the request arrived
+	Source   string    // the client's address and port
+	Secure   bool      // the request came over TLS
 }
 
-// Verify demands, in this order, a known access key, a right signature, an active key, a host that is ours, and a time within
-// the window. Nonces.Use comes next. Beside an error, a *wire.Error or one of the region, the caller is only who the request claims to be.
+// Verify authenticates a request. It checks, in this order, that the access key exists, the signature is valid, the
+// access key is active, the Host header names this node, and the timestamp is within NonceWindow. It does not detect
+// replays: call [Nonces.Use] next.
+//
+// The error is a *wire.Error, or an error from reading the region's state. If there is an error, the returned Caller is
+// only who the request claims to be.
 func (v *Verifier) Verify(x *wire.Request, now time.Time) (c Caller, err error) {
-	stamp, untimely := checkTime(x, now)
-	c = Caller{Nonce: x.Claim.Nonce, Time: stamp, Arrived: now, Source: x.HTTP.RemoteAddr, Secure: x.HTTP.TLS != nil}
+	timestamp, timeErr := checkTime(x, now)
+	c = Caller{Nonce: x.Claim.Nonce, Time: timestamp, Arrived: now, Source: x.HTTP.RemoteAddr, Secure: x.HTTP.TLS != nil}
 	c.Identity, err = v.identify(x, now)
 	switch {
 	case err != nil:
 		return c, err
-	case !v.hosts.ours(x.HTTP):
-		return c, wire.Invalid("Host", "this node has no such name; call it by one of its own, or add the name to its configuration")
-	case untimely != nil:
-		return c, untimely
+	case !v.hosts.matches(x.HTTP):
+		return c, wire.Invalid("Host",
+			"this node has no such name; call it by one of its own, or add the name to its configuration")
+	case timeErr != nil:
+		return c, timeErr
 	}
 	return c, nil
 }
 
-// identify knows the root without the state. Anybody else it refuses only under a lease, and waits for none.
+// identify finds the identity of the request's access key and checks the signature.
+//
+// Root access keys come from the configuration, so they need no replicated state. A user's access key is first looked
+// up in the node's possibly stale state. If that check fails, identify repeats the lookup under a read lease, so that
+// stale state never causes a rejection. Without a lease it fails immediately instead of waiting.
 func (v *Verifier) identify(x *wire.Request, now time.Time) (*access.Identity, error) {
 	if id, ok := v.root.Lookup(x.Claim.AccessKeyID); ok {
-		return id, v.signedBy(x, id, now)
+		return id, v.checkSignature(x, id, now)
 	}
-	guess, err := v.users.Guess(x.HTTP.Context(), x.Claim.AccessKeyID)
+	cached, err := v.users.Guess(x.HTTP.Context(), x.Claim.AccessKeyID)
 	if err != nil {
 		return nil, err
 	}
-	refused := v.signedBy(x, guess, now)
-	if refused == nil {
-		return guess, nil
+	authErr := v.checkSignature(x, cached, now)
+	if authErr == nil {
+		return cached, nil
 	}
 	id, err := v.users.Find(x.HTTP.Context(), x.Claim.AccessKeyID)
 	switch {
 	case err != nil:
 		return nil, err
-	case id != guess:
-		refused = v.signedBy(x, id, now)
+	case id != cached:
+		authErr = v.checkSignature(x, id, now)
 	}
-	return id, refused
+	return id, authErr
 }
 
-// Usable refuses an access key that has no identity, is switched off or has ended.
+// CheckUsable returns an error if an access key is unknown (id is nil), inactive or expired.
 func Usable(id *access.Identity, accessKeyID string, now time.Time) error {
 	switch {
 	case id == nil:
@@ -83,63 +92,71 @@ func Usable(id *access.Identity, accessKeyID string, now time.Time) error {
 	case !id.Active:
 		return wire.NewError(protocol.CodeForbiddenAccessKey, id.AccessKeyID)
 	case !id.Ends.IsZero() && !now.Before(id.Ends):
-		return wire.NewError(protocol.CodeForbiddenAccessKey, id.AccessKeyID+", which ended at "+id.Ends.UTC().Format(wire.TimeLayout)+",")
+		return wire.NewError(protocol.CodeForbiddenAccessKey,
+			id.AccessKeyID+", which ended at "+id.Ends.UTC().Format(wire.TimeLayout)+",")
 	}
 	return nil
 }
 
-// checkTime reads the time of a request and compares it with the node's clock.
+// checkTime parses the request's timestamp and checks that it is within NonceWindow of now.
 func checkTime(x *wire.Request, now time.Time) (time.Time, *wire.Error) {
 	name := "Timestamp"
 	if x.V3 {
 		name = "x-acs-date"
 	}
-	stamp, ok := parseTime(x.Claim.Timestamp)
+	timestamp, ok := parseTime(x.Claim.Timestamp)
 	if !ok {
 		return time.Time{}, wire.NewError(protocol.CodeInvalidTimeStampFormat, name)
 	}
-	if off := now.Sub(stamp); off > NonceWindow || off < -NonceWindow {
+	if skew := now.Sub(timestamp); skew > NonceWindow || skew < -NonceWindow {
 		serverTime := now.UTC().Format(wire.TimeLayout)
 		err := wire.NewError(protocol.CodeInvalidTimeStampExpired, name, serverTime)
-		return stamp, err.With(protocol.ErrorDetails{ServerTime: serverTime})
+		return timestamp, err.With(protocol.ErrorDetails{ServerTime: serverTime})
 	}
-	return stamp, nil
+	return timestamp, nil
 }
 
-// parseTime reads exactly YYYY-MM-DDThh:mm:ssZ.
+// parseTime parses a time of exactly the form YYYY-MM-DDThh:mm:ssZ.
 func parseTime(s string) (time.Time, bool) {
 	if len(s) != len(wire.TimeLayout) || s[len(s)-1] != 'Z' {
-		return time.Time{}, false // time.Parse would take fractions of a second
+		return time.Time{}, false // time.Parse would accept fractional seconds
 	}
 	t, err := time.Parse(wire.TimeLayout, s)
 	return t, err == nil
 }
 
-// Use takes the nonce of a request for good, until the request's time is out of the window.
+// Use records the nonce of an authenticated request until the request's timestamp leaves NonceWindow. It returns an
+// error if the request is or may be a replay, if the nonce does not fit within the limits, or after Close. write says
+// whether the action is a write, whose nonce the replicated state also checks.
 func (g *Nonces) Use(c Caller, now time.Time, write bool) *wire.Error {
-	switch g.use(string(c.Identity.Owner), c.Identity.AccessKeyID, c.Nonce, c.Time, now, write) {
+	switch g.record(string(c.Identity.Owner), c.Identity.AccessKeyID, c.Nonce, c.Time, now, write) {
 	case nonceFresh:
 		return nil
 	case nonceUsed:
 		return wire.NewError(protocol.CodeSignatureNonceUsed, c.Nonce)
-	case nonceForgotten:
-		return errForgotten(c.Time, g.Since(now))
-	case nonceKeyFull:
-		return wire.Throttled(string(c.Identity.Owner)+" has too many live nonces on this node", nonceRetry)
+	case nonceBeforeFloor:
+		return errBeforeFloor(c.Time, g.Since(now))
+	case nonceOwnerFull:
+		return wire.Throttled(string(c.Identity.Owner)+" has too many live nonces on this node", nonceRetryAfter)
 	case nonceClosed:
 		return wire.Unavailable("it is shutting down", time.Second)
 	default:
-		return wire.Throttled("this node has little room for nonces left, and "+string(c.Identity.Owner)+" has its share", nonceRetry)
+		return wire.Throttled(
+			"this node has little room for nonces left, and "+string(c.Identity.Owner)+" has its share",
+			nonceRetryAfter)
 	}
 }
 
-// errForgotten refuses a request dated before since. A client whose clock is behind gets there after the difference.
-func errForgotten(stamp, since time.Time) *wire.Error {
-	e := wire.Unavailable("the request is dated "+stamp.UTC().Format(wire.TimeLayout)+", and the node no longer knows which requests it answered before "+
-		since.Format(wire.TimeLayout), max(since.Sub(stamp), time.Second))
-	e.Recommend = "Sign the request again, with the present time and a fresh nonce, and send it to another node or after Retry-After. Check the client's clock."
+// errBeforeFloor returns the error for a request that is dated before the floor, since. Retry-After is the difference,
+// which is how long a client with a slow clock needs to reach the floor.
+func errBeforeFloor(timestamp, since time.Time) *wire.Error {
+	reason := "the request is dated " + timestamp.UTC().Format(wire.TimeLayout) +
+		", and the node no longer knows which requests it answered before " + since.Format(wire.TimeLayout)
+	e := wire.Unavailable(reason, max(since.Sub(timestamp), time.Second))
+	e.Recommend = "Sign the request again, with the present time and a fresh nonce, " +
+		"and send it to another node or after Retry-After. Check the client's clock."
 	return e
 }
 
-// nonceRetry is how long a caller waits before it tries a full nonce guard again: nonces leave by the minute.
-const nonceRetry = time.Minute
+// nonceRetryAfter is the Retry-After for a client that has reached a nonce limit. Capacity frees up over minutes.
+const nonceRetryAfter = time.Minute

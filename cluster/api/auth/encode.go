@@ -2,29 +2,31 @@ package auth
 
 import "hash"
 
-// unreserved marks the bytes that percent-encoding leaves alone: A-Z a-z 0-9 - _ . ~ (RFC 3986 §2.3).
+// unreserved is true for the bytes that percent-encoding leaves unchanged: A-Z a-z 0-9 - _ . ~ (RFC 3986 §2.3).
 var unreserved = func() (t [256]bool) {
 	for c := range t {
-		t[c] = c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '-' || c == '_' || c == '.' || c == '~'
+		alphanumeric := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
+		t[c] = alphanumeric || c == '-' || c == '_' || c == '.' || c == '~'
 	}
 	return t
 }()
 
 const hexUpper = "0123456789ABCDEF"
 
-// signer writes the text to sign into a hash, through a buffer of its own so that the hash sees large pieces.
+// signer streams a request's string to sign into a hash. It buffers the output so that the hash gets large writes.
+// Signers are pooled, and are wiped after use because the string may contain a plaintext.
 type signer struct {
-	hash    hash.Hash
-	digest  hash.Hash // SHA-256, for the canonical request of V3
-	n       int
-	high    int // bytes of buf that were ever used by this request
-	buf     [4096]byte
-	sum     [64]byte // a MAC or hash, and its hex form
-	text    []byte   // nil but where the text itself is wanted, for an answer
-	written int      // length of the text so far
+	hash      hash.Hash // the destination, or nil to collect the output in text
+	digest    hash.Hash // SHA-256, for the canonical request of V3
+	n         int       // number of buffered bytes
+	highWater int       // the greatest n since the last wipe
+	buf       [4096]byte
+	sum       [64]byte // scratch space for a MAC or hash
+	text      []byte   // the collected output, for an error response
+	written   int      // number of bytes flushed since begin
 }
 
-// begin starts a text that goes into h; nil collects the text.
+// begin starts a new string that is written to h. If h is nil, the string is collected in e.text.
 func (e *signer) begin(h hash.Hash) {
 	e.hash = h
 	e.n = 0
@@ -32,9 +34,9 @@ func (e *signer) begin(h hash.Hash) {
 	e.text = nil
 }
 
-// flush hands the buffer on.
+// flush writes the buffered bytes to the destination.
 func (e *signer) flush() {
-	e.high = max(e.high, e.n)
+	e.highWater = max(e.highWater, e.n)
 	e.written = e.written + e.n
 	if e.hash == nil {
 		e.text = append(e.text, e.buf[:e.n]...)
@@ -44,17 +46,17 @@ func (e *signer) flush() {
 	e.n = 0
 }
 
-// wipe clears what the buffer held.
+// wipe zeroes the part of the buffer that was used and resets the signer.
 func (e *signer) wipe() {
-	clear(e.buf[:max(e.high, e.n)])
+	clear(e.buf[:max(e.highWater, e.n)])
 	e.hash = nil
 	e.text = nil
 	e.n = 0
-	e.high = 0
+	e.highWater = 0
 }
 
-// raw writes s as it is.
-func (e *signer) raw(s string) {
+// writeRaw writes s unchanged.
+func (e *signer) writeRaw(s string) {
 	for len(s) > 0 {
 		if e.n == len(e.buf) {
 			e.flush()
@@ -65,15 +67,15 @@ func (e *signer) raw(s string) {
 	}
 }
 
-// once writes E(s): the bytes of s percent-encoded with upper-case digits.
-func (e *signer) once(s string) { e.encode(s, "%") }
+// writeEscaped writes s percent-encoded, with upper-case hex digits.
+func (e *signer) writeEscaped(s string) { e.encode(s, "%") }
 
-// twice writes E(E(s)): the percent signs of the first round are encoded again.
-func (e *signer) twice(s string) { e.encode(s, "%25") }
+// writeEscapedTwice writes s percent-encoded twice, so that each percent sign of the first pass becomes %25.
+func (e *signer) writeEscapedTwice(s string) { e.encode(s, "%25") }
 
-// encode writes s with mark and two hex digits in place of every byte that is not unreserved. Runs of unreserved bytes
-// are copied at once.
-func (e *signer) encode(s, mark string) {
+// encode writes s, replacing each reserved byte with escapePrefix and two hex digits. It copies runs of unreserved
+// bytes in one step.
+func (e *signer) encode(s, escapePrefix string) {
 	const longest = len("%25XX")
 	for i := 0; i < len(s); {
 		start := i
@@ -81,14 +83,15 @@ func (e *signer) encode(s, mark string) {
 			i++
 		}
 		if i > start {
-			e.raw(s[start:i])
+			e.writeRaw(s[start:i])
 		}
 		for i < len(s) && !unreserved[s[i]] {
 			if e.n+longest > len(e.buf) {
 				e.flush()
 			}
-			e.n += copy(e.buf[e.n:], mark)
-			e.buf[e.n], e.buf[e.n+1] = hexUpper[s[i]>>4], hexUpper[s[i]&15]
+			e.n += copy(e.buf[e.n:], escapePrefix)
+			e.buf[e.n] = hexUpper[s[i]>>4]
+			e.buf[e.n+1] = hexUpper[s[i]&15]
 			e.n += 2
 			i++
 		}

@@ -21,9 +21,9 @@ func encoded(s string, twice bool) string {
 	var e signer
 	e.begin(nil)
 	if twice {
-		e.twice(s)
+		e.writeEscapedTwice(s)
 	} else {
-		e.once(s)
+		e.writeEscaped(s)
 	}
 	e.flush()
 	return string(e.text)
@@ -65,7 +65,7 @@ func FuzzEncoding(f *testing.F) {
 		var e signer
 		h := sha256.New()
 		e.begin(h)
-		e.twice(s)
+		e.writeEscapedTwice(s)
 		e.flush()
 		if sum := sha256.Sum256([]byte(twice)); !bytes.Equal(h.Sum(nil), sum[:]) {
 			t.Fatalf("%q: the hash is of another text", s)
@@ -82,9 +82,9 @@ func FuzzEncoding(f *testing.F) {
 func TestSignerIsWiped(t *testing.T) {
 	var e signer
 	e.begin(nil)
-	e.raw("what was flushed")
+	e.writeRaw("what was flushed")
 	e.flush()
-	e.raw("and not")
+	e.writeRaw("and not")
 	if e.wipe(); e.buf != [len(e.buf)]byte{} {
 		t.Errorf("left: %.20q", e.buf)
 	}

@@ -8,10 +8,10 @@ import (
 	"strings"
 )
 
-// hostSet is the names and addresses by which clients may call this node.
+// hostSet holds the canonical names and addresses by which clients may call this node.
 type hostSet map[string]struct{}
 
-// newHostSet reads the configured names: without ports, in any case.
+// newHostSet builds the set from configured names and IP addresses. Names are case-insensitive and must have no port.
 func newHostSet(names []string) (hostSet, error) {
 	set := make(hostSet, len(names))
 	for _, name := range names {
@@ -26,9 +26,9 @@ func newHostSet(names []string) (hostSet, error) {
 	return set, nil
 }
 
-// ours reports whether the Host of a request, its port aside, is a name of this node or the address on which the
+// matches reports whether the request's Host, ignoring the port, is in the set or is the local address on which the
 // request arrived.
-func (set hostSet) ours(r *http.Request) bool {
+func (set hostSet) matches(r *http.Request) bool {
 	host := hostName(r.Host)
 	if _, ok := set[canonicalHost(host)]; ok {
 		return true
@@ -45,7 +45,8 @@ func (set hostSet) ours(r *http.Request) bool {
 	return ok && local.AddrPort().Addr().Unmap().WithZone("") == addr.WithZone("")
 }
 
-// hostName cuts the port off a Host header, and the brackets off an IPv6 address.
+// hostName returns a Host header without its port and without the brackets of an IPv6 address. It returns "" if the
+// brackets are malformed.
 func hostName(host string) string {
 	if strings.HasPrefix(host, "[") {
 		name, rest, ok := strings.Cut(host[1:], "]")
@@ -60,5 +61,5 @@ func hostName(host string) string {
 	return host
 }
 
-// canonicalHost lowers the case of a name and takes the dot of the root off its end.
+// canonicalHost converts a name to lower case and removes a trailing dot.
 func canonicalHost(host string) string { return strings.ToLower(strings.TrimSuffix(host, ".")) }

@@ -16,7 +16,7 @@ func TestHosts(t *testing.T) {
 		"": false, ":80": false, "other.test": false, "example.test": false, "x.kms.example.test": false, "10.0.0.3": false, "[2001:db8::2]": false,
 		"kms.example.test:7101:7101x": true, "[kms.example.test": false, "kms.example.test@evil.test": false,
 	} {
-		if got := set.ours(&http.Request{Host: host}); got != want {
+		if got := set.matches(&http.Request{Host: host}); got != want {
 			t.Errorf("%q: %v, want %v", host, got, want)
 		}
 	}

@@ -15,10 +15,10 @@ import (
 	"time"
 )
 
-// lostNonces opens a file of a node that served before and reports whether it counts as absent.
+// lostNonces opens a nonce file with this content after a restart, and reports whether the file was ignored.
 func lostNonces(t *testing.T, content []byte) bool {
 	t.Helper()
-	settings := nonceSettings(filepath.Join(t.TempDir(), "nonces"), nonceStart)
+	settings := testNonceConfig(filepath.Join(t.TempDir(), "nonces"), nonceStart)
 	settings.First, settings.Process = false, settings.Process+1
 	if err := os.WriteFile(settings.Path, content, 0o600); err != nil {
 		t.Fatal(err)
@@ -33,10 +33,10 @@ func lostNonces(t *testing.T, content []byte) bool {
 	return g.lost
 }
 
-// savedNonces is the file of a guard that took some nonces.
+// savedNonces returns the contents of a valid nonce file with a few nonces.
 func savedNonces(t testing.TB) []byte {
 	t.Helper()
-	settings := nonceSettings(filepath.Join(t.TempDir(), "nonces"), nonceStart)
+	settings := testNonceConfig(filepath.Join(t.TempDir(), "nonces"), nonceStart)
 	g := mustOpenNonces(t, settings)
 	for _, nonce := range []string{"a", "b", "c"} {
 		wantNonce(t, g, nonceFresh, nonce, nonceStart, nonceStart)
@@ -55,7 +55,7 @@ func TestNonceFileDamaged(t *testing.T) {
 		t.Skip("slow and sequential")
 	}
 	whole := savedNonces(t)
-	if want := nonceHeadSize + 3*nonceSlotSize + sha256.Size; len(whole) != want {
+	if want := nonceHeaderSize + 3*nonceSlotSize + sha256.Size; len(whole) != want {
 		t.Errorf("%d bytes, want %d", len(whole), want)
 	}
 	if lostNonces(t, whole) {
@@ -74,10 +74,10 @@ func TestNonceFileDamaged(t *testing.T) {
 	for name, content := range map[string][]byte{
 		"longer":       append(slices.Clone(whole), 0),
 		"earlier":      append([]byte("MDNONCE2"), make([]byte, 64<<10)...), // a table that was mapped
-		"free slot":    withSum(append(slices.Clone(whole[:nonceHeadSize]), make([]byte, nonceSlotSize)...)),
-		"half a slot":  withSum(whole[:nonceHeadSize+nonceSlotSize/2]),
-		"half a head":  withSum(whole[:nonceHeadSize-1]),
-		"other format": withSum(append([]byte("MDNONCE4"), whole[8:nonceHeadSize]...)),
+		"free slot":    withSum(append(slices.Clone(whole[:nonceHeaderSize]), make([]byte, nonceSlotSize)...)),
+		"half a slot":  withSum(whole[:nonceHeaderSize+nonceSlotSize/2]),
+		"half a head":  withSum(whole[:nonceHeaderSize-1]),
+		"other format": withSum(append([]byte("MDNONCE4"), whole[8:nonceHeaderSize]...)),
 	} {
 		if !lostNonces(t, content) {
 			t.Errorf("%s: the file counts", name)
@@ -93,7 +93,7 @@ func withSum(content []byte) []byte {
 // TestNonceFileLeavesNothing finds a file that an earlier process did not finish, which is removed, and a folder in the
 // place of the file, which is not: then the node does not serve.
 func TestNonceFileLeavesNothing(t *testing.T) {
-	settings := nonceSettings(filepath.Join(t.TempDir(), "nonces"), nonceStart)
+	settings := testNonceConfig(filepath.Join(t.TempDir(), "nonces"), nonceStart)
 	if err := os.WriteFile(settings.Path+".new", []byte("half"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -120,7 +120,7 @@ func TestNoncesUnsaved(t *testing.T) {
 		t.Fatal(err)
 	}
 	var log bytes.Buffer
-	settings := nonceSettings(filepath.Join(folder, "nonces"), nonceStart)
+	settings := testNonceConfig(filepath.Join(folder, "nonces"), nonceStart)
 	settings.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	g := mustOpenNonces(t, settings)
 	if err := os.Remove(folder); err != nil {
@@ -138,7 +138,7 @@ func FuzzNonceFile(f *testing.F) {
 	f.Add(whole)
 	f.Add(whole[:len(whole)-sha256.Size])
 	f.Add([]byte(nonceMagic))
-	settings := nonceSettings("", nonceStart)
+	settings := testNonceConfig("", nonceStart)
 	f.Fuzz(func(t *testing.T, content []byte) {
 		if err := newNonces(&settings).decode(content); err != nil && !errors.Is(err, errNonceFile) {
 			t.Fatal(err)
@@ -161,7 +161,7 @@ func FuzzNonceFile(f *testing.F) {
 		}
 		for i := range g.tables {
 			for s := range g.tables[i].live(0) {
-				if !other.tables[i].has(s.hash(), int64(s.end)) {
+				if !other.tables[i].has(s.hash(), int64(s.expiry)) {
 					t.Fatalf("%+v is gone", s)
 				}
 			}
@@ -172,7 +172,7 @@ func FuzzNonceFile(f *testing.F) {
 // TestNoncesForOlder holds what is left for the first release against a file that it was seen to take, and has this build
 // find nothing in it.
 func TestNoncesForOlder(t *testing.T) {
-	text := olderNonces([16]byte{1, 2, 3}, []byte("0b1c2d3e-4f50-6172-8394-a5b6c7d8e9fa"), nonceStart.Unix())
+	text := encodeLegacyFile([16]byte{1, 2, 3}, []byte("0b1c2d3e-4f50-6172-8394-a5b6c7d8e9fa"), nonceStart.Unix())
 	const want = "718ce1f168578c4cd1ad3d288691b73b8e8f2e6972ecf94098ea37cc5e130e38"
 	if sum := sha256.Sum256(text); len(text) != 32<<10 || hex.EncodeToString(sum[:]) != want {
 		t.Errorf("%d bytes with sum %x, want %s", len(text), sum, want)

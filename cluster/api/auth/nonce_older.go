@@ -8,48 +8,52 @@ import (
 	"time"
 )
 
-// olderPath is where the first release keeps its nonces.
-func (g *Nonces) olderPath() string { return filepath.Join(filepath.Dir(g.Path), "nonces") }
+// legacyPath returns the path of the first release's nonce file.
+func (g *Nonces) legacyPath() string { return filepath.Join(filepath.Dir(g.Path), "nonces") }
 
-// saveForOlder leaves what the first release takes for its own file of nonces: no nonce, and that requests dated before floor may have been used. Without it that build refuses use of keys for a second or two after its
-// start, with an error that clients do not repeat. It can go with the last region that may go back to that release.
+// writeLegacyFile writes a nonce file in the first release's format, in case the node is downgraded. The file has no
+// nonces, only a floor: requests dated before it may have been served. Without the file, that release rejects
+// cryptographic requests for a second or two after it starts, with an error that clients do not retry. This code can be
+// removed when no region can be downgraded to that release any more.
 //
-// That file is a memory map: numbers are in the byte order of the host, and a head says which run of its kernel it is of.
-func (g *Nonces) saveForOlder(now time.Time) error {
+// The first release maps the file into memory, so numbers are in the host's byte order and the header has the kernel's
+// boot id.
+func (g *Nonces) writeLegacyFile(now time.Time) error {
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {
-		return err // elsewhere than on Linux that build trusts no file
+		return err // outside Linux, the first release trusts no nonce file
 	}
-	return replaceDurably(g.olderPath(), func(file *os.File) error {
-		_, err := file.Write(olderNonces(g.hashKey, bytes.TrimSpace(boot), now.Unix()+1))
+	return replaceDurably(g.legacyPath(), func(file *os.File) error {
+		_, err := file.Write(encodeLegacyFile(g.hashKey, bytes.TrimSpace(boot), now.Unix()+1))
 		return err
 	})
 }
 
 const (
-	olderNonceSize = 32 << 10
-	olderNonceRows = 512 // each of four numbers; zeros: no table
-	olderBootBytes = 40
+	legacyFileSize   = 32 << 10
+	legacyTableCount = 512 // each table has four numbers, which are zero if it is unused
+	legacyBootIDSize = 40
 )
 
-func olderNonces(hashKey [16]byte, boot []byte, floor int64) []byte {
-	id := make([]byte, olderBootBytes)
+// encodeLegacyFile returns the contents of a legacy nonce file that has a header, its checksum and no tables.
+func encodeLegacyFile(hashKey [16]byte, boot []byte, floor int64) []byte {
+	id := make([]byte, legacyBootIDSize)
 	copy(id, boot)
-	sum := uint64(olderNonceRows)
+	sum := uint64(legacyTableCount)
 	add := func(x uint64) { sum = mix(sum ^ x) }
 	for words := append(hashKey[:], id...); len(words) > 0; words = words[8:] {
 		add(binary.NativeEndian.Uint64(words))
 	}
 	add(uint64(floor))
-	for range 3 * olderNonceRows {
+	for range 3 * legacyTableCount {
 		add(0)
 	}
 	b := append([]byte("MDNONCE2"), hashKey[:]...)
 	b = append(b, id...)
 	b = binary.NativeEndian.AppendUint64(b, uint64(floor))
-	b = binary.NativeEndian.AppendUint64(b, uint64(floor)) // the latest date of a request
+	b = binary.NativeEndian.AppendUint64(b, uint64(floor)) // the latest request timestamp
 	b = binary.NativeEndian.AppendUint64(b, sum)
-	return append(b, make([]byte, olderNonceSize-len(b))...)
+	return append(b, make([]byte, legacyFileSize-len(b))...)
 }
 
 // mix is the finalizer of SplitMix64.

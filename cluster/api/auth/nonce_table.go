@@ -5,64 +5,65 @@ import (
 	"math/bits"
 )
 
-// nonceTable is an open hash table with linear probing. Slots are only ever filled; what is over is left out when the
-// table is full and made anew. That costs its requests a few copied slots each.
+// nonceTable is an open-addressing hash table with linear probing. Slots are never cleared. Expired nonces are dropped
+// when the table fills up and is rebuilt, which costs a few copied slots per request on average.
 type nonceTable struct {
 	slots []nonceSlot
 	used  int
 }
 
-// nonceSlot is 12 bytes: 24 for each live nonce, as half of the slots of a new table are free.
+// nonceSlot stores a nonce in 12 bytes. Half of a rebuilt table's slots are free, so a live nonce costs 24 bytes.
 type nonceSlot struct {
 	high, low uint32 // halves of the nonce's hash
-	end       uint32 // the last second at which the nonce counts, in Unix time; zero: a free slot
+	expiry    uint32 // the last Unix second in which the nonce is live; zero in a free slot
 }
 
-// leastSlots is the size of a table without nonces.
-const leastSlots = 16
+// minSlots is the size of an empty table.
+const minSlots = 16
 
-func newNonceSlot(hash uint64, end int64) nonceSlot {
-	return nonceSlot{high: uint32(hash >> 32), low: uint32(hash), end: uint32(end)}
+func newNonceSlot(hash uint64, expiry int64) nonceSlot {
+	return nonceSlot{high: uint32(hash >> 32), low: uint32(hash), expiry: uint32(expiry)}
 }
 
 func (s nonceSlot) hash() uint64 { return uint64(s.high)<<32 | uint64(s.low) }
 
-// table is which table a nonce belongs to.
-func (s nonceSlot) table() uint32 { return s.high >> (32 - nonceTableBits) }
+// tableIndex returns the index of the table that stores the nonce, which is the top bits of its hash.
+func (s nonceSlot) tableIndex() uint32 { return s.high >> (32 - nonceTableBits) }
 
-// newNonceTable makes a table with room for as many nonces and half as many again.
+// newNonceTable returns a table for the given number of nonces. It can take 50% more before it is full.
 func newNonceTable(nonces int) nonceTable {
-	return nonceTable{slots: make([]nonceSlot, 2*nonces+leastSlots)}
+	return nonceTable{slots: make([]nonceSlot, 2*nonces+minSlots)}
 }
 
-// has reports whether the table holds a nonce that counts now.
+// has reports whether the table holds an unexpired nonce with this hash.
 func (t *nonceTable) has(hash uint64, now int64) bool {
 	if len(t.slots) == 0 {
 		return false
 	}
-	for i := t.home(hash); t.slots[i].end != 0; i = t.after(i) {
-		if t.slots[i].hash() == hash && int64(t.slots[i].end) >= now {
+	for i := t.firstProbe(hash); t.slots[i].expiry != 0; i = t.nextProbe(i) {
+		if t.slots[i].hash() == hash && int64(t.slots[i].expiry) >= now {
 			return true
 		}
 	}
 	return false
 }
 
-// full reports whether the table has to be made anew before it takes another nonce.
-func (t *nonceTable) full() bool { return t.used >= len(t.slots)/4*3 }
+// isFull reports whether the table is three quarters full, and so must be rebuilt before the next add.
+func (t *nonceTable) isFull() bool { return t.used >= len(t.slots)/4*3 }
 
-// add puts a nonce in. The table must not be full.
+// add inserts a nonce. The table must not be full.
 func (t *nonceTable) add(s nonceSlot) {
-	i := t.home(s.hash())
-	for t.slots[i].end != 0 {
-		i = t.after(i)
+	i := t.firstProbe(s.hash())
+	for t.slots[i].expiry != 0 {
+		i = t.nextProbe(i)
 	}
 	t.slots[i] = s
 	t.used++
 }
 
-// renew makes room and leaves out what is over. It reports whether there was any.
-func (t *nonceTable) renew(now int64) (dropped bool) {
+// rebuild replaces the table with one that is sized for its unexpired nonces. It reports whether it dropped any expired
+// ones.
+func (t *nonceTable) rebuild(now int64) (dropped bool) {
 	live := 0
 	for range t.live(now) {
 		live++
@@ -76,24 +77,24 @@ func (t *nonceTable) renew(now int64) (dropped bool) {
 	return dropped
 }
 
-// live yields the nonces that count now.
+// live yields the unexpired nonces.
 func (t *nonceTable) live(now int64) iter.Seq[nonceSlot] {
 	return func(yield func(nonceSlot) bool) {
 		for _, s := range t.slots {
-			if s.end != 0 && int64(s.end) >= now && !yield(s) {
+			if s.expiry != 0 && int64(s.expiry) >= now && !yield(s) {
 				return
 			}
 		}
 	}
 }
 
-// home is where a hash is looked for first. The bits that chose the table are left out.
-func (t *nonceTable) home(hash uint64) int {
+// firstProbe returns the slot at which the search for a hash starts. It ignores the bits that selected the table.
+func (t *nonceTable) firstProbe(hash uint64) int {
 	at, _ := bits.Mul64(hash<<nonceTableBits, uint64(len(t.slots)))
 	return int(at)
 }
 
-func (t *nonceTable) after(i int) int {
+func (t *nonceTable) nextProbe(i int) int {
 	i++
 	if i < len(t.slots) {
 		return i

@@ -17,28 +17,30 @@ import (
 	"meridian/cluster/share"
 )
 
-// Nonces remembers which nonces each access key has used, until the requests that carried them are out of the time
-// window. It never forgets one early: when it is nearly full, who holds most is refused.
+// Nonces is a node's replay cache. It remembers the nonces that each access key has used until their requests'
+// timestamps leave NonceWindow. It never evicts a nonce early: when it is nearly full, it throttles the owners that
+// hold the most. It is safe for concurrent use.
 //
-// A nonce is looked up by a keyed 64-bit hash, whatever the time of its request: two different ones are taken for one
-// with a chance of n/2^64 for n live ones. The hashes are spread over many small tables, so that no request waits for a
-// large one to be made anew.
+// A nonce is stored as a keyed 64-bit hash that does not depend on the request's timestamp. With n live nonces, a new
+// one is mistaken for a replay with probability n/2^64. The hashes are spread over many small tables, so that no
+// request waits for a large table to be rebuilt.
 //
-// What it may have forgotten nevertheless, it refuses by the date of the request: see floor.
+// Nonces can still be lost, through a crash or a clock change. Requests that may be affected are rejected by their
+// timestamp: see floor.
 type Nonces struct {
 	NonceConfig
 	hashKey [16]byte
 
-	// elapsed is how long ago the guard was opened. The clock may have been set since.
+	// elapsed returns the time since OpenNonces, unaffected by changes of the wall clock.
 	elapsed func(now time.Time) time.Duration
 
-	mu      sync.Mutex
-	closed  bool
-	lost    bool  // nonces from before the guard was opened are not known
-	dropped int64 // Unix seconds: nonces of requests dated before are dropped
-	tables  [1 << nonceTableBits]nonceTable
-	all     nonceCount
-	keys    map[string]*nonceCount // Since the start of the process
+	mu            sync.Mutex
+	closed        bool
+	lost          bool  // the previous process's nonces are unknown
+	droppedBefore int64 // nonces of requests dated before this Unix second may have been dropped
+	tables        [1 << nonceTableBits]nonceTable
+	total         nonceCount
+	byOwner       map[string]*nonceCount // counts only the nonces recorded by this process
 }
 
 const (
@@ -46,13 +48,13 @@ const (
 	windowSeconds  = int64(NonceWindow / time.Second)
 )
 
-// NonceConfig says how many nonces a node keeps, and where.
+// NonceConfig says how many nonces a node keeps, and where it saves them.
 type NonceConfig struct {
-	Path          string // where nonces are kept between a clean stop and the next start; empty: nowhere
-	Process       uint64 // counts the processes of the node
-	First         bool   // the node never served before
-	Restored      time.Time
-	PerKey, Total int
+	Path          string    // the file that holds the nonces from a clean shutdown to the next start; optional
+	Process       uint64    // the sequence number of this process among the node's starts
+	First         bool      // the node has never served a request, so a missing file loses nothing
+	Restored      time.Time // when a restore lost the nonces of the region's latest writes, or zero
+	PerKey, Total int       // limits on live nonces, for each owner of access keys and for the node
 	Now           func() time.Time
 	Logger        *slog.Logger
 }
@@ -60,15 +62,16 @@ type NonceConfig struct {
 func newNonces(cfg *NonceConfig) *Nonces {
 	opened := cfg.Now()
 	g := &Nonces{
-		NonceConfig: *cfg, keys: make(map[string]*nonceCount),
-		elapsed: func(now time.Time) time.Duration { return now.Sub(opened) }, // by the monotonic clock
+		NonceConfig: *cfg, byOwner: make(map[string]*nonceCount),
+		elapsed: func(now time.Time) time.Duration { return now.Sub(opened) }, // uses the monotonic clock
 	}
 	_, _ = rand.Read(g.hashKey[:]) // never fails
 	return g
 }
 
-// OpenNonces takes over what a process that stopped cleanly has left. Its file is gone before the first request: nobody
-// can find it once it is out of date.
+// OpenNonces returns a replay cache with the nonces that the previous process saved at a clean shutdown. It removes the
+// file before any request is served, so that no later process can load an outdated one. A missing or corrupt file is
+// not an error: it raises the floor to the start of this process.
 func OpenNonces(cfg NonceConfig) (*Nonces, error) {
 	g := newNonces(&cfg)
 	if cfg.Path == "" {
@@ -79,119 +82,126 @@ func OpenNonces(cfg NonceConfig) (*Nonces, error) {
 		err = g.decode(data)
 	}
 	if err != nil {
-		g = newNonces(&cfg) // without what was read until then
+		g = newNonces(&cfg) // discard a partially loaded state
 		g.lost = !cfg.First
 		if g.lost {
-			cfg.Logger.Warn("the last process left no nonces: reads and crypto requests dated before this start are refused",
+			cfg.Logger.Warn(
+				"the last process left no nonces: reads and crypto requests dated before this start are refused",
 				slog.String("event", "api.nonces_lost"), slog.String("error", err.Error()))
 		}
 	}
-	if err := removeDurably(cfg.Path, g.olderPath()); err != nil {
+	if err := removeDurably(cfg.Path, g.legacyPath()); err != nil {
 		return nil, fmt.Errorf("api: nonces of the last process: %w", err)
 	}
 	return g, nil
 }
 
-// nonceVerdict is what the guard says to a nonce.
-type nonceVerdict uint8
+// nonceResult is the outcome of recording a nonce.
+type nonceResult uint8
 
 const (
-	nonceFresh     nonceVerdict = iota // not seen before, and taken now
-	nonceUsed                          // seen before
-	nonceForgotten                     // dated before the floor: it may have been seen
-	nonceKeyFull                       // the access key has as many as it may
-	nonceFull                          // the node has too few left for one that has so many
-	nonceClosed                        // the node is stopping
+	nonceFresh       nonceResult = iota // not seen before, and now recorded
+	nonceUsed                           // a replay
+	nonceBeforeFloor                    // dated before the floor, so possibly a replay
+	nonceOwnerFull                      // the owner has reached the limit PerKey
+	nonceNodeFull                       // the node is nearly full, and the owner already has its share
+	nonceClosed                         // the node is shutting down
 )
 
-// use judges the nonce of a request dated stamp, and takes it if it is fresh. The floor is not for writes: their nonces
-// are in the state of the region too, which outlives every process.
-func (g *Nonces) use(owner, accessKeyID, nonce string, stamp, now time.Time, write bool) nonceVerdict {
+// record checks a request's nonce and stores it if it is fresh. Writes are exempt from floor, because their nonces are
+// also in the replicated state, which survives restarts. restoreFloor applies to all requests.
+func (g *Nonces) record(owner, accessKeyID, nonce string, timestamp, now time.Time, write bool) nonceResult {
 	hash := g.hash(accessKeyID, nonce)
-	date := stamp.Unix()
-	at := now.Unix()
+	requestSeconds := timestamp.Unix()
+	nowSeconds := now.Unix()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.followClock(at)
+	g.clampFloor(nowSeconds)
 	table := &g.tables[hash>>(64-nonceTableBits)]
 	switch {
 	case g.closed:
 		return nonceClosed
-	case table.has(hash, at):
+	case table.has(hash, nowSeconds):
 		return nonceUsed
-	case !write && date < g.floor(now), date < g.regionFloor(now):
-		return nonceForgotten
+	case !write && requestSeconds < g.floor(now), requestSeconds < g.restoreFloor(now):
+		return nonceBeforeFloor
 	}
-	key := g.key(owner)
-	switch held := key.live(at); {
-	case !share.Admits(g.Total, g.all.live(at), held, 1):
-		return nonceFull
+	ownerCount := g.countFor(owner)
+	switch held := ownerCount.live(nowSeconds); {
+	case !share.Admits(g.Total, g.total.live(nowSeconds), held, 1):
+		return nonceNodeFull
 	case held >= g.PerKey:
-		return nonceKeyFull
+		return nonceOwnerFull
 	}
-	if table.full() && table.renew(at) {
-		g.dropped = max(g.dropped, at-windowSeconds)
+	if table.isFull() && table.rebuild(nowSeconds) {
+		g.droppedBefore = max(g.droppedBefore, nowSeconds-windowSeconds)
 	}
-	end := date + windowSeconds
-	table.add(newNonceSlot(hash, end))
-	key.add(end)
-	if g.all.add(end) {
-		maps.DeleteFunc(g.keys, func(_ string, k *nonceCount) bool { return k.live(at) == 0 })
+	expiry := requestSeconds + windowSeconds
+	table.add(newNonceSlot(hash, expiry))
+	ownerCount.add(expiry)
+	// Once per epoch, drop the counters of owners that have no live nonces.
+	if g.total.add(expiry) {
+		maps.DeleteFunc(g.byOwner, func(_ string, k *nonceCount) bool { return k.live(nowSeconds) == 0 })
 	}
 	return nonceFresh
 }
 
-// floor is the date, in Unix seconds, before which nonces may be forgotten.
+// floor returns the request timestamp, in Unix seconds, before which this process may not know all used nonces.
 //
-// After a stop that was not clean it is the second after the start, for a date has no fractions: by the present clock,
-// which may have been set since. And what was dropped as over must not be good again when the clock goes back.
+// The floor covers nonces that were dropped as expired, which must not become valid again if the clock is set back.
+// After an unclean shutdown, it is also at least the second after this process started, because timestamps have no
+// fractions. That start time is computed from the current clock, which may have been set since.
 func (g *Nonces) floor(now time.Time) int64 {
 	if !g.lost {
-		return g.dropped
+		return g.droppedBefore
 	}
-	return max(g.dropped, now.Add(-g.elapsed(now)).Unix()+1)
+	return max(g.droppedBefore, now.Add(-g.elapsed(now)).Unix()+1)
 }
 
-// regionFloor is the floor of writes too: the second after a restore. That was before this start, whatever its clock said.
-func (g *Nonces) regionFloor(now time.Time) int64 {
+// restoreFloor returns the second after the region was restored, or zero. It applies to writes too. The restore
+// happened before this process started, so a later recorded time came from a wrong clock and is capped.
+func (g *Nonces) restoreFloor(now time.Time) int64 {
 	if g.Restored.IsZero() {
 		return 0
 	}
 	return min(g.Restored.Unix(), now.Add(-g.elapsed(now)).Unix()) + 1
 }
 
-// followClock takes back a floor that is beyond every request which can come now. It is of a clock that was wrong, maybe by a
-// year: then only what can have been taken until now is refused, which is over in a quarter of an hour.
-func (g *Nonces) followClock(now int64) {
-	if limit := now + windowSeconds + 1; g.dropped > limit {
-		g.dropped = limit
-		g.Logger.Error("the clock went far back, and nonces may be lost: reads and crypto requests dated before the floor are refused",
+// clampFloor lowers a floor that is later than any timestamp the node could accept now. Such a floor was set while the
+// clock was wrong, possibly by a year. The new floor rejects only the timestamps that are acceptable at this moment, so
+// service resumes within 15 minutes.
+func (g *Nonces) clampFloor(now int64) {
+	if limit := now + windowSeconds + 1; g.droppedBefore > limit {
+		g.droppedBefore = limit
+		g.Logger.Error("the clock went far back, and nonces may be lost: "+
+			"reads and crypto requests dated before the floor are refused",
 			slog.String("event", "api.nonces_clock"), slog.Time("floor", time.Unix(limit, 0).UTC()))
 	}
 }
 
-// Since returns the date from which on requests are not refused as forgotten.
+// Since returns the earliest request timestamp that is not rejected as a possible replay.
 func (g *Nonces) Since(now time.Time) time.Time {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.followClock(now.Unix())
-	return time.Unix(max(g.floor(now), g.regionFloor(now)), 0).UTC()
+	g.clampFloor(now.Unix())
+	return time.Unix(max(g.floor(now), g.restoreFloor(now)), 0).UTC()
 }
 
-// key returns the counts of an access key.
-func (g *Nonces) key(accessKeyID string) *nonceCount {
-	k, ok := g.keys[accessKeyID]
+// countFor returns the nonce counter of an owner, creating it if necessary.
+func (g *Nonces) countFor(owner string) *nonceCount {
+	k, ok := g.byOwner[owner]
 	if !ok {
 		k = new(nonceCount)
-		g.keys[strings.Clone(accessKeyID)] = k
+		g.byOwner[strings.Clone(owner)] = k
 	}
 	return k
 }
 
-// hash is keyed, so that nobody can choose nonces that crowd one place.
+// hash returns the 64-bit hash of an access key's nonce. It is keyed, so that a client cannot choose nonces that
+// collide in one table.
 func (g *Nonces) hash(accessKeyID, nonce string) uint64 {
-	var room [16 + 1 + 128 + wire.MaxNonceBytes]byte
-	text := append(room[:0], g.hashKey[:]...)
+	var buf [16 + 1 + 128 + wire.MaxNonceBytes]byte
+	text := append(buf[:0], g.hashKey[:]...)
 	text = append(text, byte(len(accessKeyID)))
 	text = append(text, accessKeyID...)
 	text = append(text, nonce...)
@@ -199,29 +209,30 @@ func (g *Nonces) hash(accessKeyID, nonce string) uint64 {
 	return binary.LittleEndian.Uint64(sum[:])
 }
 
-// Live counts the nonces in memory that are not over.
+// Live returns the approximate number of unexpired nonces.
 func (g *Nonces) Live(now time.Time) int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.all.live(now.Unix())
+	return g.total.live(now.Unix())
 }
 
-// Close ends the granting of nonces and writes them down for the next process. Without them that refuses more, and is
-// as safe. With older it may be one of the first release, which gets a file of its own kind beside them.
-func (g *Nonces) Close(now time.Time, older bool) {
+// Close makes Use fail from now on and saves the nonces for the next process. A failure to save is only logged: the
+// next process then rejects more requests, but is equally safe. Set writeLegacy if the next process may be the first
+// release, which needs a file in its own format.
+func (g *Nonces) Close(now time.Time, writeLegacy bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.closed {
 		return
 	}
 	g.closed = true
-	g.followClock(now.Unix())
+	g.clampFloor(now.Unix())
 	if g.Path == "" {
 		return
 	}
 	err := replaceDurably(g.Path, func(file *os.File) error { return g.encode(file, now) })
-	if older {
-		err = errors.Join(err, g.saveForOlder(now))
+	if writeLegacy {
+		err = errors.Join(err, g.writeLegacyFile(now))
 	}
 	if err != nil {
 		g.Logger.Warn("nonces cannot be written: the next start will refuse reads and crypto requests dated before it",

@@ -17,7 +17,7 @@ import (
 
 var nonceStart = time.Date(2026, 11, 24, 8, 0, 0, 0, time.UTC)
 
-func nonceSettings(path string, now time.Time) NonceConfig {
+func testNonceConfig(path string, now time.Time) NonceConfig {
 	return NonceConfig{
 		Path: path, First: true, PerKey: 1 << 20, Total: 1 << 20,
 		Now: func() time.Time { return now }, Logger: slog.New(slog.DiscardHandler),
@@ -33,19 +33,19 @@ func mustOpenNonces(t testing.TB, cfg NonceConfig) *Nonces {
 	return g
 }
 
-// wantNonce uses a nonce of a read.
-func wantNonce(t testing.TB, g *Nonces, want nonceVerdict, nonce string, stamp, now time.Time) {
+// wantNonce records the nonce of a read request and checks the result.
+func wantNonce(t testing.TB, g *Nonces, want nonceResult, nonce string, stamp, now time.Time) {
 	t.Helper()
-	if got := g.use("key", "key", nonce, stamp, now, false); got != want {
+	if got := g.record("key", "key", nonce, stamp, now, false); got != want {
 		t.Errorf("nonce %s dated %v at %v: %d, want %d", nonce, stamp, now, got, want)
 	}
 }
 
-// fillNonces uses so many nonces that every table is made anew.
+// fillNonces records enough nonces to make every table rebuild.
 func fillNonces(t testing.TB, g *Nonces, now time.Time) {
 	t.Helper()
 	for i := range 50 * len(g.tables) {
-		if got := g.use("key", "key", now.String()+strconv.Itoa(i), now, now, true); got != nonceFresh {
+		if got := g.record("key", "key", now.String()+strconv.Itoa(i), now, now, true); got != nonceFresh {
 			t.Fatalf("nonce %d: %d", i, got)
 		}
 	}
@@ -57,7 +57,7 @@ func TestNoncesAgainstModel(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow and sequential")
 	}
-	settings := nonceSettings(filepath.Join(t.TempDir(), "nonces"), nonceStart)
+	settings := testNonceConfig(filepath.Join(t.TempDir(), "nonces"), nonceStart)
 	g := mustOpenNonces(t, settings)
 	random := rand.New(rand.NewPCG(1, 2))
 	ends := make(map[string]time.Time)
@@ -75,7 +75,7 @@ func TestNoncesAgainstModel(t *testing.T) {
 		if end, ok := ends[key+" "+nonce]; ok && !now.Truncate(time.Second).After(end) {
 			want = nonceUsed
 		}
-		got := g.use(key, key, nonce, stamp, now, false)
+		got := g.record(key, key, nonce, stamp, now, false)
 		if got != want {
 			t.Fatalf("step %d, %s %s at %v dated %v: %d, want %d", i, key, nonce, now, stamp, got, want)
 		}
@@ -87,7 +87,7 @@ func TestNoncesAgainstModel(t *testing.T) {
 
 // TestNonceIsKeptByItsTime dates a request 15 minutes ahead: its nonce is still taken half an hour later.
 func TestNonceIsKeptByItsTime(t *testing.T) {
-	g := mustOpenNonces(t, nonceSettings("", nonceStart))
+	g := mustOpenNonces(t, testNonceConfig("", nonceStart))
 	stamp := nonceStart.Add(NonceWindow)
 	wantNonce(t, g, nonceFresh, "a", stamp, nonceStart)
 	for _, after := range []time.Duration{time.Second, 2*NonceWindow - time.Second, 2 * NonceWindow} {
@@ -100,25 +100,25 @@ func TestNonceIsKeptByItsTime(t *testing.T) {
 
 // TestNonceCaps fills the share of a key, then the node's: nothing is evicted, and time makes room.
 func TestNonceCaps(t *testing.T) {
-	settings := nonceSettings("", nonceStart)
+	settings := testNonceConfig("", nonceStart)
 	settings.PerKey, settings.Total = 100, 150
 	g := mustOpenNonces(t, settings)
-	use := func(want nonceVerdict, key string, i int, now time.Time) {
+	use := func(want nonceResult, key string, i int, now time.Time) {
 		t.Helper()
-		if got := g.use(key, key, strconv.Itoa(i), now, now, false); got != want {
+		if got := g.record(key, key, strconv.Itoa(i), now, now, false); got != want {
 			t.Fatalf("%s %d: %d, want %d", key, i, got, want)
 		}
 	}
 	for i := range settings.PerKey {
 		use(nonceFresh, "a", i, nonceStart)
 	}
-	use(nonceKeyFull, "a", settings.PerKey, nonceStart)
+	use(nonceOwnerFull, "a", settings.PerKey, nonceStart)
 	// Up to seven eighths anybody gets one; then each who comes gets half of what is left.
 	for key, gets := range []int{32, 9, 5, 2, 1, 1, 0} {
 		for i := range gets {
 			use(nonceFresh, strconv.Itoa(key), i, nonceStart)
 		}
-		use(nonceFull, strconv.Itoa(key), gets, nonceStart)
+		use(nonceNodeFull, strconv.Itoa(key), gets, nonceStart)
 	}
 	for i := range settings.PerKey {
 		use(nonceUsed, "a", i, nonceStart)
@@ -128,8 +128,8 @@ func TestNonceCaps(t *testing.T) {
 	}
 	later := nonceStart.Add(NonceWindow + epochSeconds*time.Second)
 	use(nonceFresh, "a", settings.PerKey, later)
-	if n := g.Live(later); n != 1 || len(g.keys) != 1 {
-		t.Errorf("%d live of %d keys after the window, want one", n, len(g.keys))
+	if n := g.Live(later); n != 1 || len(g.byOwner) != 1 {
+		t.Errorf("%d live of %d keys after the window, want one", n, len(g.byOwner))
 	}
 }
 
@@ -138,7 +138,7 @@ func TestNonceTables(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow and sequential")
 	}
-	g := mustOpenNonces(t, nonceSettings("", nonceStart))
+	g := mustOpenNonces(t, testNonceConfig("", nonceStart))
 	const n = 300_000
 	for i := range n {
 		wantNonce(t, g, nonceFresh, strconv.Itoa(i), nonceStart, nonceStart)
@@ -167,7 +167,7 @@ func TestNonceTables(t *testing.T) {
 // the start may have been answered before it; those of the next second are good.
 func TestNonceFloor(t *testing.T) {
 	opened := nonceStart.Add(300 * time.Millisecond)
-	settings := nonceSettings(filepath.Join(t.TempDir(), "nonces"), opened)
+	settings := testNonceConfig(filepath.Join(t.TempDir(), "nonces"), opened)
 	g := mustOpenNonces(t, settings) // the first start needs no floor
 	wantNonce(t, g, nonceFresh, "old", nonceStart.Add(-NonceWindow+time.Second), opened)
 
@@ -175,10 +175,10 @@ func TestNonceFloor(t *testing.T) {
 	settings.First, settings.Logger = false, slog.New(slog.NewTextHandler(&log, nil))
 	g = mustOpenNonces(t, settings)
 	next := nonceStart.Add(time.Second)
-	wantNonce(t, g, nonceForgotten, "a", nonceStart, opened)
-	wantNonce(t, g, nonceForgotten, "a", nonceStart, next)
+	wantNonce(t, g, nonceBeforeFloor, "a", nonceStart, opened)
+	wantNonce(t, g, nonceBeforeFloor, "a", nonceStart, next)
 	wantNonce(t, g, nonceFresh, "a", next, next) // refusing it did not take it
-	if got := g.use("key", "key", "write", nonceStart, opened, true); got != nonceFresh {
+	if got := g.record("key", "key", "write", nonceStart, opened, true); got != nonceFresh {
 		t.Errorf("a write, whose nonce is in the state: %d", got)
 	}
 	if !strings.Contains(log.String(), "api.nonces_lost") {
@@ -188,7 +188,7 @@ func TestNonceFloor(t *testing.T) {
 	g.Close(next, false) // the floor outlives a clean stop
 	settings.Process++
 	g = mustOpenNonces(t, settings)
-	wantNonce(t, g, nonceForgotten, "b", nonceStart, next)
+	wantNonce(t, g, nonceBeforeFloor, "b", nonceStart, next)
 	wantNonce(t, g, nonceFresh, "b", next, next)
 }
 
@@ -196,12 +196,12 @@ func TestNonceFloor(t *testing.T) {
 // start by the clock as it is now.
 func TestNonceFloorFollowsClock(t *testing.T) {
 	for _, set := range []time.Duration{-8 * time.Hour, -time.Minute, time.Minute, 8 * time.Hour} {
-		settings := nonceSettings(filepath.Join(t.TempDir(), "nonces"), nonceStart)
+		settings := testNonceConfig(filepath.Join(t.TempDir(), "nonces"), nonceStart)
 		settings.First = false
 		g := mustOpenNonces(t, settings)
 		g.elapsed = func(time.Time) time.Duration { return 10 * time.Second }
 		now := nonceStart.Add(10*time.Second + set)
-		wantNonce(t, g, nonceForgotten, "a", now.Add(-10*time.Second), now)
+		wantNonce(t, g, nonceBeforeFloor, "a", now.Add(-10*time.Second), now)
 		wantNonce(t, g, nonceFresh, "a", now.Add(-9*time.Second), now)
 	}
 }
@@ -211,13 +211,13 @@ func TestNonceClockBack(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow and sequential")
 	}
-	g := mustOpenNonces(t, nonceSettings("", nonceStart))
+	g := mustOpenNonces(t, testNonceConfig("", nonceStart))
 	wantNonce(t, g, nonceFresh, "a", nonceStart, nonceStart)
 	later := nonceStart.Add(NonceWindow + time.Minute)
 	fillNonces(t, g, later)
-	wantNonce(t, g, nonceForgotten, "a", nonceStart, nonceStart.Add(time.Second))
+	wantNonce(t, g, nonceBeforeFloor, "a", nonceStart, nonceStart.Add(time.Second))
 	minute := nonceStart.Add(time.Minute)
-	wantNonce(t, g, nonceForgotten, "b", minute.Add(-time.Second), minute)
+	wantNonce(t, g, nonceBeforeFloor, "b", minute.Add(-time.Second), minute)
 	wantNonce(t, g, nonceFresh, "b", minute, minute)
 }
 
@@ -230,30 +230,30 @@ func TestNonceFloorsAddUp(t *testing.T) {
 	later := nonceStart.Add(NonceWindow + 10*time.Minute) // when nonces of up to ten minutes after the start are dropped
 	old, back := nonceStart.Add(9*time.Minute), nonceStart.Add(10*time.Minute)
 	t.Run("dropped again", func(t *testing.T) {
-		settings := nonceSettings("", nonceStart)
+		settings := testNonceConfig("", nonceStart)
 		settings.Total, settings.PerKey = 200<<nonceTableBits, 200<<nonceTableBits
 		g := mustOpenNonces(t, settings)
 		wantNonce(t, g, nonceFresh, "a", old, old)
 		fillNonces(t, g, later)
 		fillNonces(t, g, back)
-		wantNonce(t, g, nonceForgotten, "a", old, back)
+		wantNonce(t, g, nonceBeforeFloor, "a", old, back)
 	})
 	t.Run("a clean stop", func(t *testing.T) {
-		settings := nonceSettings(filepath.Join(t.TempDir(), "nonces"), nonceStart)
+		settings := testNonceConfig(filepath.Join(t.TempDir(), "nonces"), nonceStart)
 		g := mustOpenNonces(t, settings)
 		wantNonce(t, g, nonceFresh, "a", old, old)
 		g.Close(later, false)
 		settings.Process++
-		wantNonce(t, mustOpenNonces(t, settings), nonceForgotten, "a", old, back)
+		wantNonce(t, mustOpenNonces(t, settings), nonceBeforeFloor, "a", old, back)
 	})
 	t.Run("after a kill", func(t *testing.T) {
-		settings := nonceSettings(filepath.Join(t.TempDir(), "nonces"), nonceStart)
+		settings := testNonceConfig(filepath.Join(t.TempDir(), "nonces"), nonceStart)
 		settings.First = false
 		g := mustOpenNonces(t, settings)
 		g.elapsed = func(time.Time) time.Duration { return later.Sub(nonceStart) }
 		wantNonce(t, g, nonceFresh, "a", old, old)
 		fillNonces(t, g, later)
-		wantNonce(t, g, nonceForgotten, "a", old, back)
+		wantNonce(t, g, nonceBeforeFloor, "a", old, back)
 	})
 }
 
@@ -266,14 +266,14 @@ func TestNonceClockFarAhead(t *testing.T) {
 	year := nonceStart.AddDate(1, 0, 0)
 	soon := nonceStart.Add(time.Second)
 	t.Run("idle", func(t *testing.T) {
-		g := mustOpenNonces(t, nonceSettings("", nonceStart))
+		g := mustOpenNonces(t, testNonceConfig("", nonceStart))
 		wantNonce(t, g, nonceFresh, "a", nonceStart, nonceStart)
 		wantNonce(t, g, nonceFresh, "b", year, year)
 		wantNonce(t, g, nonceUsed, "a", nonceStart, soon)
 		wantNonce(t, g, nonceFresh, "c", soon, soon)
 	})
 	t.Run("busy", func(t *testing.T) {
-		settings := nonceSettings("", nonceStart)
+		settings := testNonceConfig("", nonceStart)
 		settings.PerKey = 50 * 1 << nonceTableBits // as many as the clock's error leaves: they must not fill the node
 		settings.Total = settings.PerKey/7*8 + 1
 		var log bytes.Buffer
@@ -282,8 +282,8 @@ func TestNonceClockFarAhead(t *testing.T) {
 		ahead := nonceStart.Add(NonceWindow) // as far as a request may be
 		wantNonce(t, g, nonceFresh, "a", ahead, nonceStart)
 		fillNonces(t, g, year)
-		wantNonce(t, g, nonceForgotten, "a", ahead, nonceStart)
-		if got := g.use("key", "key", "write", soon, soon, true); got != nonceFresh {
+		wantNonce(t, g, nonceBeforeFloor, "a", ahead, nonceStart)
+		if got := g.record("key", "key", "write", soon, soon, true); got != nonceFresh {
 			t.Errorf("a write: %d", got)
 		}
 		good := ahead.Add(time.Second)
@@ -300,7 +300,7 @@ func TestNonceClockFarAhead(t *testing.T) {
 // TestNoncesConcurrently lets many use the same nonces while the guard is closed: each is granted once, by it or by the
 // next.
 func TestNoncesConcurrently(t *testing.T) {
-	settings := nonceSettings(filepath.Join(t.TempDir(), "nonces"), nonceStart)
+	settings := testNonceConfig(filepath.Join(t.TempDir(), "nonces"), nonceStart)
 	const n = 20_000
 	var granted atomic.Int64
 	use := func(g *Nonces, reached func(i int)) {
@@ -309,7 +309,7 @@ func TestNoncesConcurrently(t *testing.T) {
 			wg.Go(func() {
 				for i := range n {
 					reached(i)
-					if g.use("key", "key", strconv.Itoa(i), nonceStart, nonceStart, false) == nonceFresh {
+					if g.record("key", "key", strconv.Itoa(i), nonceStart, nonceStart, false) == nonceFresh {
 						granted.Add(1)
 					}
 				}
@@ -334,7 +334,7 @@ func TestNoncesConcurrently(t *testing.T) {
 }
 
 func BenchmarkNonce(b *testing.B) {
-	settings := nonceSettings("", nonceStart)
+	settings := testNonceConfig("", nonceStart)
 	settings.PerKey, settings.Total = 20_000_000, 24_000_000
 	g := mustOpenNonces(b, settings)
 	b.ReportAllocs()
@@ -342,7 +342,7 @@ func BenchmarkNonce(b *testing.B) {
 	for i := 0; b.Loop(); i++ {
 		nonce = strconv.AppendInt(nonce[:0], int64(i), 10)
 		now := nonceStart.Add(time.Duration(i) * 50 * time.Microsecond)
-		if got := g.use("key", "key", wire.StringOf(nonce), now, now, false); got != nonceFresh {
+		if got := g.record("key", "key", wire.StringOf(nonce), now, now, false); got != nonceFresh {
 			b.Fatal(got)
 		}
 	}
@@ -354,11 +354,11 @@ func TestWritesFromBeforeARestoreAreRefused(t *testing.T) {
 		"a minute before the start": {-time.Minute, -59 * time.Second},
 		"by a clock that was ahead": {365 * 24 * time.Hour, time.Second},
 	} {
-		settings := nonceSettings("", nonceStart)
+		settings := testNonceConfig("", nonceStart)
 		settings.Restored = nonceStart.Add(test.restored)
 		g, floor, now := mustOpenNonces(t, settings), nonceStart.Add(test.floor), nonceStart.Add(time.Minute)
-		before, at := g.use("key", "key", "a", floor.Add(-time.Second), now, true), g.use("key", "key", "b", floor, now, true)
-		if before != nonceForgotten || at != nonceFresh || !g.Since(now).Equal(floor) {
+		before, at := g.record("key", "key", "a", floor.Add(-time.Second), now, true), g.record("key", "key", "b", floor, now, true)
+		if before != nonceBeforeFloor || at != nonceFresh || !g.Since(now).Equal(floor) {
 			t.Errorf("%s: %d before the floor, %d at it, which is %v", name, before, at, g.Since(now))
 		}
 	}

@@ -13,14 +13,16 @@ import (
 	"meridian/cluster/api/wire"
 )
 
-// MaxToldText bounds the text to sign that a wrong signature is answered with. SDKs compare it as a whole, so a longer one is not cut
-// but left out, with the words before it.
-const MaxToldText = 32 << 10
+// MaxEchoedStringToSign limits the string to sign that a SignatureDoesNotMatch error includes. SDKs compare the whole
+// string, so a longer one is omitted, together with the phrase that introduces it, rather than truncated.
+const MaxEchoedStringToSign = 32 << 10
 
 var signers = sync.Pool{New: func() any { return &signer{digest: sha256.New()} }}
 
-// signedBy demands the signature of an identity that may use it. For none at all it takes the same steps.
-func (v *Verifier) signedBy(x *wire.Request, id *access.Identity, now time.Time) error {
+// checkSignature checks that id signed the request and may use its access key. It also accepts the access key's
+// previous secret, if id still has one. If id is nil, it computes a MAC with a dummy secret, so that an unknown access
+// key takes the same steps as a known one.
+func (v *Verifier) checkSignature(x *wire.Request, id *access.Identity, now time.Time) error {
 	e := signers.Get().(*signer)
 	defer signers.Put(e)
 	defer e.wipe()
@@ -33,33 +35,34 @@ func (v *Verifier) signedBy(x *wire.Request, id *access.Identity, now time.Time)
 	case id == nil:
 	case !signed:
 		return e.errSignature(x)
-	case x.V3 && !bodyFits(x):
-		return e.errBody(x)
+	case x.V3 && !bodyMatchesHash(x):
+		return e.errBodyMismatch(x)
 	case id.Active && id.MinSignature == access.V3 && !x.V3:
-		return wire.NewError(protocol.CodeInvalidSignatureMethod, "of V1 with access key "+id.AccessKeyID, "those of V3")
+		return wire.NewError(protocol.CodeInvalidSignatureMethod,
+			"of V1 with access key "+id.AccessKeyID, "those of V3")
 	}
 	return Usable(id, x.Claim.AccessKeyID, now)
 }
 
-// verify computes the MAC of the request under the secret of id and compares it with the one that was sent.
+// verify reports whether the request's signature equals its MAC under the secret of id.
 func (e *signer) verify(x *wire.Request, id *access.Identity) bool {
 	kind := access.V1SHA256
-	same := sameBase64
+	equal := equalBase64
 	switch {
 	case x.V3:
 		kind = access.V3SHA256
-		same = sameHex
+		equal = equalHex
 	case x.Claim.SHA1:
 		kind = access.V1SHA1
 	}
 	mac := id.MAC(kind)
 	defer mac.Release()
-	e.writeText(x, mac)
-	return same(mac.Sum(e.sum[:0]), x.Claim.Signature)
+	e.writeStringToSign(x, mac)
+	return equal(mac.Sum(e.sum[:0]), x.Claim.Signature)
 }
 
-// writeText writes the text to sign into h, as begin takes it.
-func (e *signer) writeText(x *wire.Request, h hash.Hash) {
+// writeStringToSign writes the request's string to sign to h, or collects it in e.text if h is nil.
+func (e *signer) writeStringToSign(x *wire.Request, h hash.Hash) {
 	if !x.V3 {
 		e.begin(h)
 		e.writeV1(x)
@@ -72,29 +75,35 @@ func (e *signer) writeText(x *wire.Request, h hash.Hash) {
 	e.writeV3()
 }
 
-// errSignature tells the text that verify put into the MAC: it goes to the caller and nowhere else.
+// errSignature returns SignatureDoesNotMatch with the string that verify has just signed. That string may contain a
+// plaintext, so the error must go only to the client.
 func (e *signer) errSignature(x *wire.Request) *wire.Error {
-	if e.written > MaxToldText {
-		return errUntold("The signature does not fit the request. The text to sign is over 32 KiB and is not shown.",
+	if e.written > MaxEchoedStringToSign {
+		return errWithoutStringToSign(
+			"The signature does not fit the request. The text to sign is over 32 KiB and is not shown.",
 			"Check the secret, then try a shorter request to compare the texts.")
 	}
-	e.writeText(x, nil)
+	e.writeStringToSign(x, nil)
 	defer clear(e.text)
-	return wire.NewError(protocol.CodeSignatureDoesNotMatch, wire.StringOf(e.text)) // at the end of the message: clients split it there
+	// The string must be the end of the message, because clients split the message there.
+	return wire.NewError(protocol.CodeSignatureDoesNotMatch, wire.StringOf(e.text))
 }
 
-// errBody says that the body is not the one whose hash was signed. If the header is no hash of a body at all, the text
-// to sign would lead nowhere and is left out.
-func (e *signer) errBody(x *wire.Request) *wire.Error {
+// errBodyMismatch returns the error for a V3 body that does not match its signed hash. If the header is malformed or is
+// the hash of an empty body, the string to sign would not help and is omitted.
+func (e *signer) errBodyMismatch(x *wire.Request) *wire.Error {
 	if hash := x.Claim.BodyHash; len(hash) != len(emptyHash) || strings.EqualFold(hash, emptyHash) {
-		return errUntold("The body does not fit x-acs-content-sha256, which must be the hex SHA-256 of its bytes.", "Hash the body as it is sent.")
+		return errWithoutStringToSign(
+			"The body does not fit x-acs-content-sha256, which must be the hex SHA-256 of its bytes.",
+			"Hash the body as it is sent.")
 	}
 	err := e.errSignature(x)
 	err.Message = "The body does not fit x-acs-content-sha256: it was changed after it was hashed. " + err.Message
 	return err
 }
 
-func errUntold(message, recommend string) *wire.Error {
+// errWithoutStringToSign returns SignatureDoesNotMatch with a custom message instead of the string to sign.
+func errWithoutStringToSign(message, recommend string) *wire.Error {
 	err := wire.NewError(protocol.CodeSignatureDoesNotMatch)
 	err.Message = message
 	err.Recommend = recommend

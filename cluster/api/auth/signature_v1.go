@@ -7,29 +7,30 @@ import (
 	"meridian/cluster/api/wire"
 )
 
-// writeV1 writes the text that V1 signs: METHOD&%2F& and the parameters without Signature, encoded twice.
+// writeV1 writes the string to sign of V1: METHOD&%2F& followed by all parameters except Signature, percent-encoded
+// twice.
 func (e *signer) writeV1(x *wire.Request) {
-	e.raw(x.HTTP.Method)
-	e.raw("&%2F&")
-	between := ""
+	e.writeRaw(x.HTTP.Method)
+	e.writeRaw("&%2F&")
+	separator := ""
 	for i := range x.Params {
 		p := &x.Params[i]
 		if p.Name == "Signature" {
 			continue
 		}
-		e.raw(between)
-		e.twice(p.Name)
-		e.raw("%3D")
-		e.twice(p.Value)
-		between = "%26"
+		e.writeRaw(separator)
+		e.writeEscapedTwice(p.Name)
+		e.writeRaw("%3D")
+		e.writeEscapedTwice(p.Value)
+		separator = "%26"
 	}
 	e.flush()
 }
 
 var strictBase64 = base64.StdEncoding.Strict()
 
-// sameBase64 compares a MAC with its Base64 form on the decoded bytes, in constant time.
-func sameBase64(mac []byte, text string) bool {
+// equalBase64 reports whether text is the Base64 encoding of mac. It compares the decoded bytes in constant time.
+func equalBase64(mac []byte, text string) bool {
 	var given [64]byte
 	if len(text) != base64.StdEncoding.EncodedLen(len(mac)) {
 		return false

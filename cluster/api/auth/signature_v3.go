@@ -13,46 +13,46 @@ import (
 func (e *signer) writeCanonical(x *wire.Request) {
 	r := x.HTTP
 	c := &x.Claim
-	e.raw(r.Method)
-	e.raw("\n/\n")
-	between := ""
+	e.writeRaw(r.Method)
+	e.writeRaw("\n/\n")
+	separator := ""
 	for i := range x.Params {
 		p := &x.Params[i]
 		if p.Form {
 			continue
 		}
-		e.raw(between)
-		e.once(p.Name)
-		e.raw("=")
-		e.once(p.Value)
-		between = "&"
+		e.writeRaw(separator)
+		e.writeEscaped(p.Name)
+		e.writeRaw("=")
+		e.writeEscaped(p.Value)
+		separator = "&"
 	}
-	e.raw("\n")
-	for rest := c.Signed; rest != ""; {
+	e.writeRaw("\n")
+	for rest := c.SignedHeaders; rest != ""; {
 		var name string
 		name, rest, _ = strings.Cut(rest, ";")
-		e.raw(name)
-		e.raw(":")
+		e.writeRaw(name)
+		e.writeRaw(":")
 		if name == "host" {
-			e.raw(strings.Trim(r.Host, " \t"))
+			e.writeRaw(strings.Trim(r.Host, " \t"))
 		} else if key, ok := wire.HeaderKey(name); ok {
-			e.raw(wire.Header(r, key))
+			e.writeRaw(wire.Header(r, key))
 		}
-		e.raw("\n")
+		e.writeRaw("\n")
 	}
-	e.raw("\n")
-	e.raw(c.Signed)
-	e.raw("\n")
-	e.raw(c.BodyHash)
+	e.writeRaw("\n")
+	e.writeRaw(c.SignedHeaders)
+	e.writeRaw("\n")
+	e.writeRaw(c.BodyHash)
 	e.flush()
 }
 
-// writeV3 writes the text that V3 signs, algorithm and hash of the canonical request, once that is written into the
-// digest of the signer.
+// writeV3 writes the string to sign of V3: the algorithm and the hash of the canonical request. The canonical request
+// must already have been written to e.digest.
 func (e *signer) writeV3() {
 	sum := e.digest.Sum(e.sum[:0])
-	e.raw(wire.V3Algorithm)
-	e.raw("\n")
+	e.writeRaw(wire.V3Algorithm)
+	e.writeRaw("\n")
 	if e.n+2*len(sum) > len(e.buf) {
 		e.flush()
 	}
@@ -60,17 +60,18 @@ func (e *signer) writeV3() {
 	e.flush()
 }
 
-// bodyFits reports whether the body is the one whose hash was signed.
-func bodyFits(x *wire.Request) bool {
+// bodyMatchesHash reports whether the body has the SHA-256 that the request signed.
+func bodyMatchesHash(x *wire.Request) bool {
 	sum := sha256.Sum256(x.Body)
-	return sameHex(sum[:], x.Claim.BodyHash)
+	return equalHex(sum[:], x.Claim.BodyHash)
 }
 
-// emptyHash is the SHA-256 of no bytes.
+// emptyHash is the SHA-256 of an empty body, in hex.
 const emptyHash = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
 
-// sameHex compares a MAC or hash with its hex form, in any case, on the decoded bytes and in constant time.
-func sameHex(mac []byte, text string) bool {
+// equalHex reports whether text is the hex encoding of mac, in either case. It compares the decoded bytes in constant
+// time.
+func equalHex(mac []byte, text string) bool {
 	var given [64]byte
 	if len(text) != 2*len(mac) {
 		return false

@@ -14,17 +14,17 @@ import (
 	"meridian/crypto"
 )
 
-// maxBody bounds the form of a request, as in the real service.
-const maxBody = 64 << 10
+// maxBodyBytes limits the request body, as the real service does.
+const maxBodyBytes = 64 << 10
 
-// Handler answers every request that is signed with its access key as Encrypt would.
+// Handler serves every request that is signed with its access key as if it were an Encrypt request.
 type Handler struct {
 	accessKeyID string
 	macKey      []byte
 	cipher      *crypto.XGCM
 }
 
-// New makes a handler for one access key, with a key of its own to seal under.
+// New returns a handler that accepts one access key and encrypts under a new random key.
 func New(accessKeyID string, secret crypto.Secret) (*Handler, error) {
 	key := make([]byte, 32)
 	_, _ = rand.Read(key) // never fails
@@ -35,9 +35,9 @@ func New(accessKeyID string, secret crypto.Secret) (*Handler, error) {
 	return &Handler{accessKeyID: accessKeyID, macKey: append(slices.Clone(secret), '&'), cipher: cipher}, nil
 }
 
-// ServeHTTP parses, verifies, seals and answers.
+// ServeHTTP parses the request, verifies its signature, and responds with the encrypted plaintext.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	r.Body = http.MaxBytesReader(w, r.Body, maxBody)
+	r.Body = http.MaxBytesReader(w, r.Body, maxBodyBytes)
 	if err := r.ParseForm(); err != nil {
 		http.Error(w, "bad request", http.StatusBadRequest)
 		return
@@ -51,13 +51,13 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "InvalidParameter", http.StatusBadRequest)
 		return
 	}
-	sealed := h.cipher.Seal(make([]byte, 0, len(plaintext)+crypto.Overhead), plaintext, nil)
+	ciphertext := h.cipher.Seal(make([]byte, 0, len(plaintext)+crypto.Overhead), plaintext, nil)
 	w.Header().Set("Content-Type", "application/json;charset=utf-8")
-	// A caller that is gone needs no answer.
-	_, _ = w.Write(answer(r.Form.Get("KeyId"), sealed))
+	// A write error means that the client has disconnected.
+	_, _ = w.Write(encodeResponse(r.Form.Get("KeyId"), ciphertext))
 }
 
-// verify computes the V1 signature of a form and compares it.
+// verify reports whether the form has a valid V1 signature by the handler's access key.
 func (h *Handler) verify(method string, form url.Values) bool {
 	if form.Get("AccessKeyId") != h.accessKeyID {
 		return false
@@ -80,17 +80,17 @@ func (h *Handler) verify(method string, form url.Values) bool {
 		if i > 0 {
 			text = append(text, "%26"...)
 		}
-		text = appendTwice(text, name)
+		text = appendEscapedTwice(text, name)
 		text = append(text, "%3D"...)
-		text = appendTwice(text, form[name][0])
+		text = appendEscapedTwice(text, form[name][0])
 	}
 	mac := hmac.New(sha1.New, h.macKey)
 	mac.Write(text)
 	return hmac.Equal(mac.Sum(nil), given)
 }
 
-// appendTwice percent-encodes s twice, copying runs of unreserved bytes at once.
-func appendTwice(b []byte, s string) []byte {
+// appendEscapedTwice appends s percent-encoded twice, as the string to sign of V1 requires.
+func appendEscapedTwice(b []byte, s string) []byte {
 	const digits = "0123456789ABCDEF"
 	start := 0
 	for i := range len(s) {
@@ -105,23 +105,24 @@ func appendTwice(b []byte, s string) []byte {
 	return append(b, s[start:]...)
 }
 
-// unreserved marks A-Z a-z 0-9 - _ . ~.
+// unreserved is true for the bytes that percent-encoding leaves unchanged: A-Z a-z 0-9 - _ . ~.
 var unreserved = func() (t [256]bool) {
 	for c := range t {
-		t[c] = c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '-' || c == '_' || c == '.' || c == '~'
+		alphanumeric := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
+		t[c] = alphanumeric || c == '-' || c == '_' || c == '.' || c == '~'
 	}
 	return t
 }()
 
-// answer writes the members of an Encrypt answer.
-func answer(keyID string, sealed []byte) []byte {
+// encodeResponse returns the JSON body of an Encrypt response, with a random request id.
+func encodeResponse(keyID string, ciphertext []byte) []byte {
 	var id [16]byte
 	_, _ = rand.Read(id[:]) // never fails
-	b := make([]byte, 0, 256+base64.StdEncoding.EncodedLen(len(sealed)))
+	b := make([]byte, 0, 256+base64.StdEncoding.EncodedLen(len(ciphertext)))
 	b = append(b, `{"KeyId":`...)
 	b = strconv.AppendQuote(b, keyID)
 	b = append(b, `,"CiphertextBlob":"`...)
-	b = base64.StdEncoding.AppendEncode(b, sealed)
+	b = base64.StdEncoding.AppendEncode(b, ciphertext)
 	b = append(b, `","RequestId":"`...)
 	b = hex.AppendEncode(b, id[:])
 	return append(b, `"}`...)

@@ -1,7 +1,8 @@
-// Package baseline serves the least that a key service over HTTP can do, so that the cost of everything else can be
-// told as a ratio: it parses a request, verifies one HMAC-SHA1 (signature V1), seals one plaintext with XAES-256-GCM and
-// answers in JSON. There is no memory of nonces, no policy, no look-up of a key, no lease, no audit and no metrics. It
-// is an ordinary net/http handler, written with care but without pools, and must never serve anyone but a benchmark.
+// Package baseline is a minimal key service that benchmarks compare Meridian with. Its [Handler] parses a request,
+// verifies one HMAC-SHA1 (signature V1), encrypts one plaintext with XAES-256-GCM and responds in JSON. It has no
+// replay protection, policies, key lookup, leases, audit log or metrics, so the ratio of the two throughputs shows the
+// cost of those features.
 //
-// It imports crypto alone.
+// The handler is ordinary, careful net/http code without buffer pools. It must never serve anything but a benchmark.
+// The only project package that it imports is crypto.
 package baseline

@@ -9,42 +9,43 @@ import (
 
 // Limits of one call.
 const (
-	// MaxRows is how many rows a call has at the most.
+	// MaxRows is the maximum number of rows in a request.
 	MaxRows = 500
-	// MaxBytes is how long the body of a request is at the most.
+	// MaxBytes is the maximum size of a request body.
 	MaxBytes = 1 << 20
 )
 
-// ContentType is that of these bodies.
+// ContentType is the media type of batch requests and responses.
 const ContentType = "application/vnd.meridian.rows"
 
-// ErrMalformed says that a body is not of the form above.
+// ErrMalformed means that a body does not have the format described in the package documentation.
 var ErrMalformed = errors.New("batch: the body is cut short or malformed")
 
-// Outcomes.
+// Values of the first byte of an outcome.
 const (
-	done    = 0
-	refused = 1
+	outcomeOK       = 0
+	outcomeRejected = 1
 )
 
-// Reader takes a body apart. After an error every read is empty.
+// Reader decodes a batch body. Errors are sticky: after the first one, every read returns a zero value and Err returns
+// ErrMalformed.
 type Reader struct {
 	rest []byte
 	err  error
 }
 
-// NewReader reads b. What it returns points into b.
+// NewReader returns a Reader for b. The slices that the Reader returns share b's memory.
 func NewReader(b []byte) *Reader { return &Reader{rest: b} }
 
-// More reports whether something is left to read.
+// More reports whether unread bytes remain and no error has occurred.
 func (r *Reader) More() bool { return r.err == nil && len(r.rest) > 0 }
 
-// Err is nil, or ErrMalformed.
+// Err returns ErrMalformed if a read has failed, and nil otherwise.
 func (r *Reader) Err() error { return r.err }
 
-// take returns the next n bytes.
-func (r *Reader) take(n int) []byte {
-	if r.err != nil || uint(n) > uint(len(r.rest)) { // where int has 32 bits, n may be below zero
+// next consumes and returns the next n bytes.
+func (r *Reader) next(n int) []byte {
+	if r.err != nil || uint(n) > uint(len(r.rest)) { // n can be negative where int has 32 bits
 		r.err = ErrMalformed
 		r.rest = nil
 		return nil
@@ -54,64 +55,67 @@ func (r *Reader) take(n int) []byte {
 	return b
 }
 
-// Bytes reads bytes behind a u16.
+// Bytes reads a byte string with a 16-bit length prefix.
 func (r *Reader) Bytes() []byte {
-	if n := r.take(2); n != nil {
-		return r.take(int(binary.BigEndian.Uint16(n)))
+	if n := r.next(2); n != nil {
+		return r.next(int(binary.BigEndian.Uint16(n)))
 	}
 	return nil
 }
 
-// Message reads bytes behind a u32.
+// Message reads an HPKE message, which has a 32-bit length prefix.
 func (r *Reader) Message() []byte {
-	if n := r.take(4); n != nil {
-		return r.take(int(binary.BigEndian.Uint32(n)))
+	if n := r.next(4); n != nil {
+		return r.next(int(binary.BigEndian.Uint32(n)))
 	}
 	return nil
 }
 
 // KeyID reads a key id.
 func (r *Reader) KeyID() (id crypto.KeyID) {
-	copy(id[:], r.take(len(id)))
+	copy(id[:], r.next(len(id)))
 	return id
 }
 
-// TagKey reads the key of tags, at the beginning of what a message holds.
-func (r *Reader) TagKey() crypto.Secret { return r.take(crypto.TagKeyBytes) }
+// TagKey reads the key that computes data key tags. It is the first field of a decrypted message.
+func (r *Reader) TagKey() crypto.Secret { return r.next(crypto.TagKeyBytes) }
 
-// Refusal is why a row was refused.
-type Refusal struct{ Code, Message string }
+// RowError is the API error code and message with which one row was rejected.
+type RowError struct{ Code, Message string }
 
-// Outcome reads the beginning of an outcome: its tag, or why the row was refused.
-func (r *Reader) Outcome() (tag []byte, why *Refusal) {
-	kind := r.take(1)
+// Outcome reads the start of a row's outcome. It returns the data key's tag if the row succeeded, and rowErr if the row
+// was rejected. Both are nil if the body is malformed.
+func (r *Reader) Outcome() (tag []byte, rowErr *RowError) {
+	kind := r.next(1)
 	switch {
 	case kind == nil:
 		return nil, nil
-	case kind[0] == done:
-		return r.take(crypto.DataKeyTagBytes), nil
-	case kind[0] == refused:
-		return nil, &Refusal{Code: string(r.Bytes()), Message: string(r.Bytes())}
+	case kind[0] == outcomeOK:
+		return r.next(crypto.DataKeyTagBytes), nil
+	case kind[0] == outcomeRejected:
+		return nil, &RowError{Code: string(r.Bytes()), Message: string(r.Bytes())}
 	}
 	r.err = ErrMalformed
 	r.rest = nil
 	return nil, nil
 }
 
-// AppendBytes appends bytes, at most 65,535, behind a u16.
+// AppendBytes appends b with a 16-bit length prefix. b must not be longer than 65,535 bytes.
 func AppendBytes[T ~[]byte | ~string](dst []byte, b T) []byte {
 	return append(binary.BigEndian.AppendUint16(dst, uint16(len(b))), b...)
 }
 
-// AppendMessage appends bytes behind a u32.
+// AppendMessage appends an HPKE message with a 32-bit length prefix.
 func AppendMessage(dst, message []byte) []byte {
 	return append(binary.BigEndian.AppendUint32(dst, uint32(len(message))), message...)
 }
 
-// AppendDone begins the outcome of a row that was not refused. Its tag follows.
-func AppendDone(dst []byte) []byte { return append(dst, done) }
+// AppendSuccess starts the outcome of a successful row. The caller appends the tag next.
+func AppendDone(dst []byte) []byte { return append(dst, outcomeOK) }
 
-// AppendRefusal appends the outcome of a row that was refused.
+// AppendRowError appends the outcome of a rejected row.
 func AppendRefusal(dst []byte, code, message string) []byte {
-	return AppendBytes(AppendBytes(append(dst, refused), code), message)
+	dst = append(dst, outcomeRejected)
+	dst = AppendBytes(dst, code)
+	return AppendBytes(dst, message)
 }

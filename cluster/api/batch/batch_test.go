@@ -30,7 +30,7 @@ func TestForms(t *testing.T) {
 	if got, why := r.Outcome(); !bytes.Equal(got, tag) || why != nil {
 		t.Errorf("outcome %x, %v", got, why)
 	}
-	if _, why := r.Outcome(); why == nil || *why != (Refusal{"Code", "why"}) {
+	if _, why := r.Outcome(); why == nil || *why != (RowError{"Code", "why"}) {
 		t.Errorf("refusal %v", why)
 	}
 	if r.More() || r.Err() != nil {

@@ -1,23 +1,25 @@
-// Package batch is the form in which data keys travel between the nodes of two regions and who moves them: what the batch
-// actions of Meridian's own API version take and answer in the body of a request.
+// Package batch encodes and decodes the binary bodies of the batch actions, with which a migration client moves data
+// keys from one region to another.
 //
-// Numbers are unsigned, u16 and u32 in big-endian order; bytes(n) is a u16 or u32 of the length and then the bytes. A
-// context is in its canonical form (crypto.Context). A message is what HPKE made, see crypto.TransportPublic; inside it
-// stands
+// Numbers are unsigned and big-endian. "u16 x" and "u32 x" stand for the length of x as a number of that size, followed
+// by the bytes of x. A context is an encryption context in canonical form (crypto.Context). A message is an HPKE
+// ciphertext (see crypto.TransportPublic) of
 //
-//	tag key (32) || for each data key in the order of the rows: u16 bytes
+//	tag key (32) || for each data key in the order of the rows: u16 data key
 //
-// without the data keys where it carries the key of the tags alone. The bodies are
+// A message that only transports the tag key has no data keys. The bodies are
 //
-//	ExportDataKeys  asks      u16 transport key || rows of: u16 blob || u16 context
-//	                answers   u32 message || outcomes of: tag (16)
-//	ImportDataKeys  asks      u32 message || rows of: key id (16) || u16 context
-//	                answers   outcomes of: tag (16) || u16 blob
-//	TagDataKeys     asks      u32 message || rows of: u16 blob || u16 context
-//	                answers   outcomes of: tag (16)
+//	ExportDataKeys  request   u16 transport key || rows of: u16 blob || u16 context
+//	                response  u32 message || outcomes of: tag (16)
+//	ImportDataKeys  request   u32 message || rows of: key id (16) || u16 context
+//	                response  outcomes of: tag (16) || u16 blob
+//	TagDataKeys     request   u32 message || rows of: u16 blob || u16 context
+//	                response  outcomes of: tag (16)
 //
-// An outcome is 0 and what stands above, or 1 and why the row was refused: u16 code || u16 message. There are as many
-// outcomes as rows, in their order; a message holds data keys of the rows that were not refused.
+// An outcome is either the byte 0 followed by the fields above, or the byte 1 followed by the reason why the row was
+// rejected: u16 code || u16 error message. There is one outcome for each row, in the same order. The message in a
+// response contains the data keys of the successful rows only.
 //
-// It may import crypto alone. Regions are upgraded apart, so a body never changes: another form needs another action.
+// Regions are upgraded independently, so these formats never change: a new format needs a new action. The only project
+// package that batch may import is crypto.
 package batch

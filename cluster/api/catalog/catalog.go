@@ -16,8 +16,8 @@ func PolicyCatalog() policy.Catalog { return policyCatalog() }
 
 var policyCatalog = sync.OnceValue(buildPolicyCatalog)
 
-// authorizedOnAllKeys are also checked on the literal resource key/*: for a key that is being created, and for a
-// search by tags.
+// authorizedOnAllKeys lists the permissions that are also checked on the literal resource key/*: for a key that is
+// being created, and for a search by tags.
 var authorizedOnAllKeys = []string{"kms:TagResource", "kms:SetKeyPolicy", "kms:ListTagResources"}
 
 func buildPolicyCatalog() policy.Catalog {
@@ -36,13 +36,13 @@ func buildPolicyCatalog() policy.Catalog {
 	}
 	for _, a := range protocol.Actions() {
 		var needed []string
-		for _, need := range a.Permissions {
-			if need.Resource == protocol.ResourceRegion {
-				c.RootOnly = append(c.RootOnly, need.Action)
+		for _, permission := range a.Permissions {
+			if permission.Resource == protocol.ResourceRegion {
+				c.RootOnly = append(c.RootOnly, permission.Action)
 				continue
 			}
-			needed = append(needed, need.Action)
-			c.Permissions = append(c.Permissions, permissionsOf(&a, need)...)
+			needed = append(needed, permission.Action)
+			c.Permissions = append(c.Permissions, expandPermission(&a, permission)...)
 		}
 		for _, service := range services[a.Version] {
 			if len(a.Permissions) == 0 {
@@ -54,32 +54,33 @@ func buildPolicyCatalog() policy.Catalog {
 	return c
 }
 
-// permissionsOf returns a permission once for each form of resource on which it is checked.
-func permissionsOf(a *protocol.Action, need protocol.Permission) (all []policy.Permission) {
-	forms := []string{string(need.Resource)}
-	if need.Resource == protocol.ResourcePolicy {
+// expandPermission returns one catalog entry for each form of resource on which the permission is checked.
+func expandPermission(a *protocol.Action, permission protocol.Permission) (all []policy.Permission) {
+	forms := []string{string(permission.Resource)}
+	if permission.Resource == protocol.ResourcePolicy {
 		forms = append(forms, "acs:ram:*:system:policy/POLICYNAME")
 	}
-	if slices.Contains(authorizedOnAllKeys, need.Action) {
+	if slices.Contains(authorizedOnAllKeys, permission.Action) {
 		forms = append(forms, string(protocol.ResourceKeys)+"/*")
 	}
 	for _, form := range forms {
-		all = append(all, policy.Permission{Action: need.Action, Resource: form, HasContext: a.HasContext})
+		all = append(all, policy.Permission{Action: permission.Action, Resource: form, HasContext: a.HasContext})
 	}
 	return all
 }
 
 // ParsePolicy parses and validates a policy for users that is about to be stored.
 func ParsePolicy(name, document string) (*policy.Policy, error) {
-	return validated(policy.Parse(name, document))
+	return validateParsed(policy.Parse(name, document))
 }
 
 // ParseKeyPolicy parses and validates a key policy that is about to be stored.
 func ParseKeyPolicy(document string) (*policy.Policy, error) {
-	return validated(policy.ParseKey(document))
+	return validateParsed(policy.ParseKey(document))
 }
 
-func validated(p *policy.Policy, err error) (*policy.Policy, error) {
+// validateParsed takes the results of a policy parser and validates the policy against the catalog.
+func validateParsed(p *policy.Policy, err error) (*policy.Policy, error) {
 	if err != nil {
 		return nil, err
 	}

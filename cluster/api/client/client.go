@@ -23,13 +23,13 @@ import (
 	"meridian/store/bounded"
 )
 
-// Signature is the scheme by which requests are signed.
+// Signature selects the scheme with which requests are signed.
 type Signature uint8
 
 const (
-	// V3 is ACS3-HMAC-SHA256: host, headers and body are signed. The zero value.
+	// V3 is ACS3-HMAC-SHA256, which signs the host, the headers and the body. It is the default.
 	V3 Signature = iota
-	// V1 is the older scheme with HMAC-SHA1. FIPS-only nodes refuse it, and so does New in a FIPS-only process.
+	// V1 is the older scheme with HMAC-SHA1. Nodes in FIPS-only mode reject it, and so does New in a FIPS-only process.
 	V1
 	// V1SHA256 is V1 with HMAC-SHA256.
 	V1SHA256
@@ -38,34 +38,51 @@ const (
 const (
 	// DefaultVersion is the API version of every KMS action.
 	DefaultVersion = protocol.KMSVersion
-	// RAMVersion and STSVersion are those of the actions about users.
+	// RAMVersion and STSVersion are the API versions for managing users and policies, and for caller identity.
 	RAMVersion, STSVersion = protocol.RAMVersion, protocol.STSVersion
-	// MeridianVersion is the API version of the actions that are Meridian's own.
+	// MeridianVersion is the API version of the actions that Meridian adds to Alibaba Cloud's API.
 	MeridianVersion = protocol.MeridianVersion
-	// DefaultTimeout bounds one attempt: a node may hold a write for 8 s while the region elects a leader.
+	// DefaultTimeout limits one attempt. It leaves time for a node to hold a write for 8 s during a leader election.
 	DefaultTimeout = 15 * time.Second
 
-	dialTimeout    = 3 * time.Second
-	maxAnswerBytes = 8 << 20
-	idlePerHost    = 1024
-	minFIPSSecret  = 14 // bytes; crypto/hmac wants 112 bits, or panics
+	dialTimeout         = 3 * time.Second
+	maxResponseBytes    = 8 << 20
+	maxIdleConnsPerHost = 1024
+	minFIPSSecretBytes  = 14 // in FIPS-only mode, crypto/hmac panics on a key of less than 112 bits
 )
 
-// Config says whom to call and as whom.
+// Config names a region's endpoints and the access key that signs requests. Endpoints, AccessKeyID and Secret are
+// required.
 type Config struct {
-	Endpoints   []string      // one region's nodes, https://HOST:PORT or http://HOST:PORT; tried in order from the last good one
-	AccessKeyID string        //
-	Secret      crypto.Secret // of the access key
-	CA          []byte        // PEM certificates to trust besides the system's; optional
-	OnlyCA      bool          // trust CA alone, not the system's
-	Signature   Signature
-	Timeout     time.Duration // of one attempt; default DefaultTimeout
-	HasOthers   bool          // the caller itself turns to other nodes than Endpoints
-	// Linearizable and MinIndex ask Meridian's nodes for more than every answer gives: one that has the leader asked,
-	// and one that is not from before an index of an earlier answer. Zero: not asked for.
+	// Endpoints lists nodes of one region, as https://HOST:PORT or http://HOST:PORT. A call tries them in order,
+	// starting with the endpoint that responded last.
+	Endpoints []string
+	// AccessKeyID and Secret are the access key.
+	AccessKeyID string
+	Secret      crypto.Secret
+	// CA holds PEM certificates to trust in addition to the system's root CAs.
+	CA []byte
+	// OnlyCA makes the client trust the certificates in CA and not the system's.
+	OnlyCA bool
+	// Signature is the signature scheme. The default is V3.
+	Signature Signature
+	// Timeout limits one attempt at one endpoint. The default is DefaultTimeout.
+	Timeout time.Duration
+	// HasOthers tells the client that the caller does its own failover to nodes outside Endpoints. The client then
+	// abandons a slow TLS handshake as early as it does with several endpoints.
+	HasOthers bool
+	// Linearizable makes a node check with the leader before it serves a read.
 	Linearizable bool
-	MinIndex     uint64
-	Now          func() time.Time
+	// MinIndex, unless zero, makes a node serve reads from a state that has at least this Raft index. Use the Index
+	// of an earlier response.
+	MinIndex uint64
+	// Now returns the time with which requests are signed. The default is time.Now.
+	Now func() time.Time
+
+	// Version is the API version that Call, Do and Explain use. The default is DefaultVersion.
+	//
+	// Deprecated: Use [Client.CallVersion] and [Client.ExplainVersion].
+	Version string
 }
 
 // Client calls one region. It is safe for concurrent use.
@@ -73,21 +90,21 @@ type Client struct {
 	cfg       Config
 	endpoints []*url.URL
 	http      *http.Client
-	current   atomic.Uint32 // endpoint that answered last
+	current   atomic.Uint32 // index of the endpoint that responded last
 }
 
-// Response is what an answer says beside its members.
+// Response holds the headers and the raw body of a response.
 type Response struct {
 	RequestID string
-	Region    string        // X-Meridian-Region; empty from other services
-	Node      string        // X-Meridian-Node
-	Index     uint64        // X-Meridian-Index: the state the answer is from; zero if not told
-	Endpoint  string        // that answered
-	Body      []byte        // the whole answer; who asks for a plaintext wipes it
-	Stream    io.ReadCloser // in its place, from Download; the caller closes it
+	Region    string        // from X-Meridian-Region; empty if the service is not Meridian
+	Node      string        // from X-Meridian-Node
+	Index     uint64        // from X-Meridian-Index: the Raft index of the state that was read, or zero
+	Endpoint  string        // the endpoint that responded
+	Body      []byte        // the whole body; the caller should wipe it if it contains a plaintext
+	Stream    io.ReadCloser // set by Download instead of Body; the caller must close it
 }
 
-// New makes a client and reports every mistake in its configuration.
+// New returns a client for the configuration. It makes no connection. Its error lists every mistake in cfg.
 func New(cfg Config) (*Client, error) {
 	var problems []error
 	c := &Client{cfg: cfg}
@@ -99,8 +116,9 @@ func New(cfg Config) (*Client, error) {
 		if err == nil {
 			e = u.Redacted()
 		}
-		if err != nil || (u.Scheme != "http" && u.Scheme != "https") || u.Host == "" || u.RawQuery != "" || u.User != nil || (u.Path != "" && u.Path != "/") {
-			problems = append(problems, fmt.Errorf("client: endpoint %q: want http://HOST:PORT or https://HOST:PORT", e))
+		if err != nil || !isBaseURL(u) {
+			problems = append(problems,
+				fmt.Errorf("client: endpoint %q: want http://HOST:PORT or https://HOST:PORT", e))
 		} else {
 			c.endpoints = append(c.endpoints, u)
 		}
@@ -115,10 +133,13 @@ func New(cfg Config) (*Client, error) {
 		problems = append(problems, fmt.Errorf("client: there is no signature scheme %d", cfg.Signature))
 	}
 	if cfg.Signature == V1 && fips140.Enforced() {
-		problems = append(problems, errors.New("client: signature scheme V1 needs HMAC-SHA1, which the FIPS-only mode of this process forbids: use V3"))
+		problems = append(problems, errors.New(
+			"client: signature scheme V1 needs HMAC-SHA1, which the FIPS-only mode of this process forbids: use V3"))
 	}
-	if len(cfg.Secret) > 0 && len(cfg.Secret) < minFIPSSecret && fips140.Enforced() {
-		problems = append(problems, fmt.Errorf("client: the secret is shorter than the %d bytes that the FIPS-only mode of this process takes for HMAC", minFIPSSecret))
+	if len(cfg.Secret) > 0 && len(cfg.Secret) < minFIPSSecretBytes && fips140.Enforced() {
+		problems = append(problems, fmt.Errorf(
+			"client: the secret is shorter than the %d bytes that the FIPS-only mode of this process takes for HMAC",
+			minFIPSSecretBytes))
 	}
 	tlsConfig, err := cfg.TLS()
 	problems = append(problems, err)
@@ -128,27 +149,38 @@ func New(cfg Config) (*Client, error) {
 	if c.cfg.Timeout <= 0 {
 		c.cfg.Timeout = DefaultTimeout
 	}
+	if c.cfg.Version == "" {
+		c.cfg.Version = DefaultVersion
+	}
 	if c.cfg.Now == nil {
 		c.cfg.Now = time.Now
 	}
 	c.http = &http.Client{
 		Transport: &http.Transport{
 			Proxy:                  http.ProxyFromEnvironment,
-			OnProxyConnectResponse: proxyAnswered,
+			OnProxyConnectResponse: checkProxyResponse,
 			DialContext:            (&net.Dialer{Timeout: dialTimeout}).DialContext,
 			TLSClientConfig:        tlsConfig,
 			TLSHandshakeTimeout:    c.cfg.handshakeTimeout(),
-			MaxIdleConnsPerHost:    idlePerHost,
-			IdleConnTimeout:        45 * time.Second, // below the server's 60 s, so that it is seldom the server who closes
+			MaxIdleConnsPerHost:    maxIdleConnsPerHost,
+			IdleConnTimeout:        45 * time.Second, // below the server's 60 s, so the client closes first
 			DisableCompression:     true,
 		},
-		// Host is signed: a redirect cannot be followed.
+		// The signature covers the host, so a redirect cannot be followed.
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	return c, nil
 }
 
-// handshakeTimeout is longer where there is no other node to turn to: giving up on a busy one only sends it one more handshake.
+// isBaseURL reports whether u is an HTTP or HTTPS URL that has a host and no user, path or query.
+func isBaseURL(u *url.URL) bool {
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	hasPath := u.Path != "" && u.Path != "/"
+	return isHTTP && u.Host != "" && u.User == nil && !hasPath && u.RawQuery == ""
+}
+
+// handshakeTimeout returns the TLS handshake timeout. It is longer if there is no other node to fail over to, because
+// giving up on a busy node would only send that node another handshake.
 func (cfg *Config) handshakeTimeout() time.Duration {
 	if len(cfg.Endpoints) > 1 || cfg.HasOthers {
 		return dialTimeout
@@ -156,89 +188,96 @@ func (cfg *Config) handshakeTimeout() time.Duration {
 	return max(dialTimeout, cfg.Timeout*2/3)
 }
 
-// TLS trusts the servers that the configuration trusts.
+// TLS returns a TLS configuration that trusts the CAs selected by cfg.CA and cfg.OnlyCA.
 func (cfg *Config) TLS() (*tls.Config, error) {
-	trust := &tls.Config{MinVersion: tls.VersionTLS12}
+	tlsConfig := &tls.Config{MinVersion: tls.VersionTLS12}
 	if len(cfg.CA) == 0 && !cfg.OnlyCA {
-		return trust, nil
+		return tlsConfig, nil
 	}
-	trust.RootCAs = x509.NewCertPool()
+	tlsConfig.RootCAs = x509.NewCertPool()
 	if !cfg.OnlyCA {
-		if system, err := x509.SystemCertPool(); err == nil { // a system may have none
-			trust.RootCAs = system
+		if system, err := x509.SystemCertPool(); err == nil { // a system may have no root CAs
+			tlsConfig.RootCAs = system
 		}
 	}
-	if len(cfg.CA) > 0 && !trust.RootCAs.AppendCertsFromPEM(cfg.CA) {
+	if len(cfg.CA) > 0 && !tlsConfig.RootCAs.AppendCertsFromPEM(cfg.CA) {
 		return nil, errors.New("client: the CA holds no PEM certificate")
 	}
-	return trust, nil
+	return tlsConfig, nil
 }
 
-// proxyAnswered names a proxy that does not let a call through: nobody else says who has refused.
-func proxyAnswered(_ context.Context, proxy *url.URL, _ *http.Request, answer *http.Response) error {
-	if answer.StatusCode == http.StatusOK {
+// checkProxyResponse turns a proxy's rejection of CONNECT into an error that names the proxy. The error from net/http
+// would not say that a proxy is involved.
+func checkProxyResponse(_ context.Context, proxy *url.URL, _ *http.Request, resp *http.Response) error {
+	if resp.StatusCode == http.StatusOK {
 		return nil
 	}
-	return fmt.Errorf("the proxy %s (HTTPS_PROXY) refuses: %s; NO_PROXY names hosts that are asked without it", proxy.Redacted(), answer.Status)
+	return fmt.Errorf("the proxy %s (HTTPS_PROXY) refuses: %s; NO_PROXY names hosts that are asked without it",
+		proxy.Redacted(), resp.Status)
 }
 
-// Endpoint is the one that answered last.
+// Endpoint returns the endpoint that responded last, which the next call tries first.
 func (c *Client) Endpoint() string { return c.cfg.Endpoints[c.current.Load()] }
 
 // Close closes idle connections.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// Call calls an action and decodes the members of its answer into out (JSON), if out is not nil. The response has the request
-// id of an error answer, too. An endpoint that cannot be reached, or says that it cannot answer now (503), is passed over for
-// the next one, with a fresh nonce. A connection that breaks before the answer is too, for reads and cryptography; for
-// a write that leaves open whether it was done, and Call returns ErrOutcomeUnknown.
+// Call calls any KMS action by name and, unless out is nil, decodes the JSON response into out. The returned Response
+// has the request id even if the action failed. Prefer a typed method, such as [Client.Encrypt], if the action has one.
 //
-// Errors: *Error for an answer that is one; ErrOutcomeUnknown; otherwise what the last endpoint failed with.
+// Call fails over to the next endpoint, with a fresh nonce, if an endpoint is unreachable or returns 503. Reads and
+// cryptographic actions also fail over if the connection breaks before the response arrives. A write does not, because
+// it may have been applied: its error matches [ErrOutcomeUnknown].
+//
+// Use errors.As to find an [*Error] for an error response, or a [*TransportError] if no response arrived. If every
+// endpoint fails, the result joins the errors of all attempts.
 func (c *Client) Call(ctx context.Context, action string, params map[string]string, out any) (Response, error) {
-	return c.call(ctx, &call{action: action, version: DefaultVersion, params: params}, out)
+	return c.call(ctx, &apiCall{action: action, version: c.cfg.Version, params: params}, out)
 }
 
-// CallOwn is Call for an action that is Meridian's own.
+// CallMeridian is like Call for an action of [MeridianVersion].
 func (c *Client) CallOwn(ctx context.Context, action string, params map[string]string, out any) (Response, error) {
-	return c.call(ctx, &call{action: action, version: MeridianVersion, params: params}, out)
+	return c.call(ctx, &apiCall{action: action, version: MeridianVersion, params: params}, out)
 }
 
-// CallVersion is Call for an action of any API version.
+// CallVersion is like Call for an action of the given API version.
 func (c *Client) CallVersion(ctx context.Context, version, action string, params map[string]string, out any) (Response, error) {
-	return c.call(ctx, &call{action: action, version: version, params: params}, out)
+	return c.call(ctx, &apiCall{action: action, version: version, params: params}, out)
 }
 
-// CallRows calls a batch action of Meridian's own, with rows as package batch of cluster/api describes them; the body of
-// the response is rows, too. It is always signed with V3.
+// CallRows calls a batch action whose request and response bodies are both binary rows, in the format of package batch.
+// The request is always signed with V3, because V1 does not sign the body.
 func (c *Client) CallRows(ctx context.Context, action string, params map[string]string, rows []byte) (Response, error) {
-	return c.call(ctx, &call{action: action, version: MeridianVersion, params: params, rows: rows}, nil)
+	return c.call(ctx, &apiCall{action: action, version: MeridianVersion, params: params, rows: rows}, nil)
 }
 
-// SendRows is CallRows for an action that answers with members.
+// SendRows is like CallRows for an action that responds with JSON, which it decodes into out.
 func (c *Client) SendRows(ctx context.Context, action string, params map[string]string, rows []byte, out any) (Response, error) {
-	return c.call(ctx, &call{action: action, version: MeridianVersion, params: params, rows: rows}, out)
+	return c.call(ctx, &apiCall{action: action, version: MeridianVersion, params: params, rows: rows}, out)
 }
 
-// call is one call of an action.
-type call struct {
+// apiCall describes one call of an action, independently of the endpoint and the attempt.
+type apiCall struct {
 	action, version string
 	params          map[string]string
-	rows            []byte // of a batch action; the parameters travel in the query then
-	stream          bool
+	rows            []byte // the body of a batch action; if set, the parameters go into the query
+	stream          bool   // return the response body as a stream
 }
 
-func (c *Client) call(ctx context.Context, asked *call, out any) (Response, error) {
-	action := asked.action
+// call tries each endpoint at most once, starting with the one that responded last, until an attempt succeeds or fails
+// in a way that rules out failover.
+func (c *Client) call(ctx context.Context, call *apiCall, out any) (Response, error) {
+	action := call.action
 	first := int(c.current.Load())
 	var failures []error
 	var resp Response
 	for i := range c.endpoints {
-		at := (first + i) % len(c.endpoints)
+		index := (first + i) % len(c.endpoints)
 		var err error
-		resp, err = c.attempt(ctx, c.endpoints[at], asked, out)
-		if err == nil || !passOver(ctx, action, err) {
-			if at != first {
-				c.current.Store(uint32(at))
+		resp, err = c.attempt(ctx, c.endpoints[index], call, out)
+		if err == nil || !shouldFailOver(ctx, action, err) {
+			if index != first {
+				c.current.Store(uint32(index))
 			}
 			return resp, err
 		}
@@ -247,26 +286,27 @@ func (c *Client) call(ctx context.Context, asked *call, out any) (Response, erro
 	return resp, errors.Join(failures...)
 }
 
-// passOver reports whether a failed attempt may be repeated at another endpoint.
-func passOver(ctx context.Context, action string, err error) bool {
+// shouldFailOver reports whether a failed attempt may be repeated at another endpoint.
+func shouldFailOver(ctx context.Context, action string, err error) bool {
 	if ctx.Err() != nil {
 		return false
 	}
-	if answer, ok := errors.AsType[*Error](err); ok {
-		return answer.Status == http.StatusServiceUnavailable
+	if apiErr, ok := errors.AsType[*Error](err); ok {
+		return apiErr.Status == http.StatusServiceUnavailable
 	}
-	return notSent(err) || !IsWrite(action) && !errors.Is(err, errAnswer)
+	canRepeat := !IsWrite(action) && !errors.Is(err, errMalformedResponse)
+	return wasNotSent(err) || canRepeat
 }
 
-// notSent reports whether an attempt failed before anybody could act on the request: at the connection or in its
-// handshake.
-func notSent(err error) bool {
+// wasNotSent reports whether an attempt failed while connecting or in the TLS handshake, so that no server can have
+// acted on the request.
+func wasNotSent(err error) bool {
 	return errors.Is(err, errNotConnected) || WrongProtocol(err)
 }
 
-// WrongProtocol reports whether one side of a connection speaks TLS and the other does not.
+// IsTLSMismatch reports whether err shows that one side of a connection speaks TLS and the other does not.
 func WrongProtocol(err error) bool {
-	return errors.As(err, new(tls.RecordHeaderError)) || // net/http has no values for the other two
+	return errors.As(err, new(tls.RecordHeaderError)) || // net/http has no error values for the other two cases
 		strings.Contains(err.Error(), "server gave HTTP response to HTTPS client") ||
 		strings.Contains(err.Error(), `malformed HTTP response "\x15\x03`) // a TLS alert
 }
@@ -275,91 +315,94 @@ func WrongProtocol(err error) bool {
 // action counts as a write.
 func IsWrite(action string) bool { return protocol.IsWrite(action) }
 
-// errAnswer marks answers that arrived and cannot be read.
-var errAnswer = errors.New("the answer cannot be read")
+// errMalformedResponse is wrapped by the error for a response that arrived but cannot be decoded.
+var errMalformedResponse = errors.New("the answer cannot be read")
 
-// attempt sends one request to one endpoint.
-func (c *Client) attempt(ctx context.Context, endpoint *url.URL, asked *call, out any) (Response, error) {
-	if asked.stream {
-		return c.attemptStream(ctx, endpoint, asked)
+// attempt sends one request to one endpoint, under the configured timeout.
+func (c *Client) attempt(ctx context.Context, endpoint *url.URL, call *apiCall, out any) (Response, error) {
+	if call.stream {
+		return c.attemptStream(ctx, endpoint, call)
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
-	return c.exchange(ctx, endpoint, asked, out)
+	return c.roundTrip(ctx, endpoint, call, out)
 }
 
-func (c *Client) exchange(ctx context.Context, endpoint *url.URL, asked *call, out any) (Response, error) {
-	action := asked.action
-	signed := c.sign(endpoint, asked)
+// roundTrip signs and sends one request and reads the response. It wipes its own copies of the parameters, which may
+// include a plaintext.
+func (c *Client) roundTrip(ctx context.Context, endpoint *url.URL, call *apiCall, out any) (Response, error) {
+	action := call.action
+	signed := c.sign(endpoint, call)
 	defer clear(signed.stringToSign)
-	var sent wiper
-	if asked.rows == nil { // rows are the caller's
-		sent.form = signed.body
+	var wiper formWiper
+	if call.rows == nil { // rows belong to the caller, who wipes them
+		wiper.form = signed.body
 	}
-	defer sent.end()
-	req, err := signed.request(ctx)
+	defer wiper.finish()
+	req, err := signed.newHTTPRequest(ctx)
 	if err != nil {
 		return Response{}, err
 	}
 	resp := Response{Endpoint: endpoint.String()}
-	var used connection
-	answer, err := c.http.Do(used.follow(sent.follow(req)))
+	var conn connTracker
+	httpResp, err := c.http.Do(conn.trace(wiper.trace(req)))
 	if err != nil {
-		return resp, transportError(action, endpoint, used.explain(err))
+		return resp, newTransportError(action, endpoint, conn.classify(err))
 	}
-	resp.RequestID = answer.Header.Get("X-Acs-Request-Id")
-	resp.Region = answer.Header.Get("X-Meridian-Region")
-	resp.Node = answer.Header.Get("X-Meridian-Node")
-	resp.Index, _ = strconv.ParseUint(answer.Header.Get("X-Meridian-Index"), 10, 64)
-	if asked.stream && answer.StatusCode == http.StatusOK {
-		resp.Stream = answer.Body
+	resp.RequestID = httpResp.Header.Get("X-Acs-Request-Id")
+	resp.Region = httpResp.Header.Get("X-Meridian-Region")
+	resp.Node = httpResp.Header.Get("X-Meridian-Node")
+	resp.Index, _ = strconv.ParseUint(httpResp.Header.Get("X-Meridian-Index"), 10, 64)
+	if call.stream && httpResp.StatusCode == http.StatusOK {
+		resp.Stream = httpResp.Body
 		return resp, nil
 	}
-	defer answer.Body.Close()
-	resp.Body, err = readAnswer(answer)
+	defer httpResp.Body.Close()
+	resp.Body, err = readResponseBody(httpResp)
 	switch {
 	case errors.Is(err, bounded.ErrTooLong):
-		return resp, fmt.Errorf("%s: %w: it is over 8 MiB", endpoint, errAnswer)
+		return resp, fmt.Errorf("%s: %w: it is over 8 MiB", endpoint, errMalformedResponse)
 	case err != nil:
 		clear(resp.Body)
-		return resp, transportError(action, endpoint, err)
+		return resp, newTransportError(action, endpoint, err)
 	}
-	if asked.rows != nil && out == nil && answer.StatusCode == http.StatusOK {
-		if t := answer.Header.Get("Content-Type"); t != batch.ContentType {
-			return resp, fmt.Errorf("%s: %w: it is of type %q, not rows", endpoint, errAnswer, t)
+	if call.rows != nil && out == nil && httpResp.StatusCode == http.StatusOK {
+		if t := httpResp.Header.Get("Content-Type"); t != batch.ContentType {
+			return resp, fmt.Errorf("%s: %w: it is of type %q, not rows", endpoint, errMalformedResponse, t)
 		}
 		return resp, nil
 	}
-	return resp, decode(&resp, answer, signed, out)
+	return resp, decodeResponse(&resp, httpResp, signed, out)
 }
 
-// readAnswer reads a body, of the length that it was announced with if it was.
-func readAnswer(answer *http.Response) ([]byte, error) {
-	if n := answer.ContentLength; n >= 0 && n <= maxAnswerBytes {
+// readResponseBody reads a body of at most maxResponseBytes. If the length is known, it allocates exactly one buffer,
+// so that no unwiped copy is left behind.
+func readResponseBody(httpResp *http.Response) ([]byte, error) {
+	if n := httpResp.ContentLength; n >= 0 && n <= maxResponseBytes {
 		b := make([]byte, n)
-		_, err := io.ReadFull(answer.Body, b)
+		_, err := io.ReadFull(httpResp.Body, b)
 		return b, err
 	}
-	return bounded.Read(answer.Body, "the answer", maxAnswerBytes)
+	return bounded.Read(httpResp.Body, "the answer", maxResponseBytes)
 }
 
-// decode reads the members of an answer.
-func decode(resp *Response, answer *http.Response, signed *signedRequest, out any) error {
-	if answer.StatusCode != http.StatusOK {
-		return readError(resp, answer, signed)
+// decodeResponse decodes a successful JSON response into out, or returns the *Error of an error response.
+func decodeResponse(resp *Response, httpResp *http.Response, signed *signedRequest, out any) error {
+	if httpResp.StatusCode != http.StatusOK {
+		return parseErrorResponse(resp, httpResp, signed)
 	}
-	var head struct{ RequestId string }
-	if err := json.Unmarshal(resp.Body, &head); err != nil {
-		return fmt.Errorf("%s: %w: %v", resp.Endpoint, errAnswer, err)
+	var envelope struct{ RequestId string }
+	if err := json.Unmarshal(resp.Body, &envelope); err != nil {
+		return fmt.Errorf("%s: %w: %v", resp.Endpoint, errMalformedResponse, err)
 	}
 	if resp.RequestID == "" {
-		resp.RequestID = head.RequestId
+		resp.RequestID = envelope.RequestId
 	}
 	if out == nil {
 		return nil
 	}
 	if err := json.Unmarshal(resp.Body, out); err != nil {
-		return fmt.Errorf("%s: %w: %v", resp.Endpoint, errAnswer, err)
+		return fmt.Errorf("%s: %w: %v", resp.Endpoint, errMalformedResponse, err)
 	}
 	return nil
 }

@@ -37,26 +37,26 @@ func newClient(t *testing.T, change func(*Config), endpoints ...string) *Client 
 	return c
 }
 
-// node is a server that answers with a status, counting requests and keeping their nonces.
-type node struct {
+// fakeNode is a test server that counts its requests and records their nonces.
+type fakeNode struct {
 	*httptest.Server
-	asked  atomic.Int32
-	nonces chan string
+	requests atomic.Int32
+	nonces   chan string
 }
 
-func newNode(t *testing.T, answer http.HandlerFunc) *node {
+func newFakeNode(t *testing.T, handler http.HandlerFunc) *fakeNode {
 	t.Helper()
-	n := &node{nonces: make(chan string, 100)}
+	n := &fakeNode{nonces: make(chan string, 100)}
 	n.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		n.asked.Add(1)
+		n.requests.Add(1)
 		n.nonces <- r.Header.Get("x-acs-signature-nonce")
-		answer(w, r)
+		handler(w, r)
 	}))
 	t.Cleanup(n.Close)
 	return n
 }
 
-func says(status int, body string) http.HandlerFunc {
+func respondWith(status int, body string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("X-Meridian-Region", "r1")
 		w.Header().Set("X-Meridian-Node", "n1")
@@ -66,8 +66,8 @@ func says(status int, body string) http.HandlerFunc {
 	}
 }
 
-// breaks closes the connection once the request is there.
-func breaks(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
+// abortConnection is a handler that closes the connection without responding.
+func abortConnection(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
 
 // deadEndpoint is an address that refuses connections.
 func deadEndpoint(t *testing.T) string {
@@ -81,13 +81,13 @@ func deadEndpoint(t *testing.T) string {
 }
 
 const (
-	fine        = `{"KeyId":"k","RequestId":"11111111-2222-4333-8444-555555555555"}`
-	unavailable = `{"Code":"ServiceUnavailableTemporary","Message":"no leader","RequestId":"r-503"}`
-	notFound    = `{"Code":"Forbidden.KeyNotFound","Message":"There is no key x.","Recommend":"look","HostId":"h","RequestId":"r-404"}`
+	okBody          = `{"KeyId":"k","RequestId":"11111111-2222-4333-8444-555555555555"}`
+	unavailableBody = `{"Code":"ServiceUnavailableTemporary","Message":"no leader","RequestId":"r-503"}`
+	notFoundBody    = `{"Code":"Forbidden.KeyNotFound","Message":"There is no key x.","Recommend":"look","HostId":"h","RequestId":"r-404"}`
 )
 
 func TestCall(t *testing.T) {
-	n := newNode(t, says(200, fine))
+	n := newFakeNode(t, respondWith(200, okBody))
 	c := newClient(t, nil, n.URL)
 	var out struct{ KeyId string }
 	resp, err := c.Call(t.Context(), "Encrypt", map[string]string{"KeyId": "k"}, &out)
@@ -107,30 +107,30 @@ func TestFailover(t *testing.T) {
 		{"dead, crypto", nil, "Encrypt", true},
 		{"dead, read", nil, "ListKeys", true},
 		{"dead, write", nil, "CreateKey", true},
-		{"503, crypto", says(503, unavailable), "Decrypt", true},
-		{"503, write", says(503, unavailable), "CreateKey", true},
-		{"breaks, crypto", breaks, "GenerateDataKey", true},
-		{"breaks, read", breaks, "DescribeKey", true},
-		{"breaks, write", breaks, "CreateKey", false},
-		{"404, read", says(404, notFound), "DescribeKey", false},
-		{"500, read", says(500, `{"Code":"InternalFailure","Message":"x"}`), "DescribeKey", false},
-		{"no JSON, read", says(200, "<html>"), "DescribeKey", false},
+		{"503, crypto", respondWith(503, unavailableBody), "Decrypt", true},
+		{"503, write", respondWith(503, unavailableBody), "CreateKey", true},
+		{"breaks, crypto", abortConnection, "GenerateDataKey", true},
+		{"breaks, read", abortConnection, "DescribeKey", true},
+		{"breaks, write", abortConnection, "CreateKey", false},
+		{"404, read", respondWith(404, notFoundBody), "DescribeKey", false},
+		{"500, read", respondWith(500, `{"Code":"InternalFailure","Message":"x"}`), "DescribeKey", false},
+		{"no JSON, read", respondWith(200, "<html>"), "DescribeKey", false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			second := newNode(t, says(200, fine))
+			second := newFakeNode(t, respondWith(200, okBody))
 			endpoints := []string{deadEndpoint(t), second.URL}
-			var first *node
+			var first *fakeNode
 			if tc.first != nil {
-				first = newNode(t, tc.first)
+				first = newFakeNode(t, tc.first)
 				endpoints[0] = first.URL
 			}
 			c := newClient(t, nil, endpoints...)
 			resp, err := c.Call(t.Context(), tc.action, nil, nil)
-			if asked := second.asked.Load(); (asked == 1) != tc.wantNext || (err == nil) != tc.wantNext {
-				t.Fatalf("second endpoint asked %d times, %v", asked, err)
+			if call := second.requests.Load(); (call == 1) != tc.wantNext || (err == nil) != tc.wantNext {
+				t.Fatalf("second endpoint asked %d times, %v", call, err)
 			}
-			if first != nil && first.asked.Load() != 1 {
-				t.Errorf("first endpoint asked %d times", first.asked.Load())
+			if first != nil && first.requests.Load() != 1 {
+				t.Errorf("first endpoint asked %d times", first.requests.Load())
 			}
 			if !tc.wantNext {
 				if unknown := errors.Is(err, ErrOutcomeUnknown); unknown != (tc.action == "CreateKey") {
@@ -145,7 +145,7 @@ func TestFailover(t *testing.T) {
 				t.Error("both requests had one nonce")
 			}
 			// The next call begins with the endpoint that answered.
-			if _, err := c.Call(t.Context(), tc.action, nil, nil); err != nil || second.asked.Load() != 2 || first != nil && first.asked.Load() != 1 {
+			if _, err := c.Call(t.Context(), tc.action, nil, nil); err != nil || second.requests.Load() != 2 || first != nil && first.requests.Load() != 1 {
 				t.Errorf("second call: %v", err)
 			}
 		})
@@ -153,7 +153,7 @@ func TestFailover(t *testing.T) {
 }
 
 func TestNoEndpointLeft(t *testing.T) {
-	n := newNode(t, says(503, unavailable))
+	n := newFakeNode(t, respondWith(503, unavailableBody))
 	c := newClient(t, nil, deadEndpoint(t), n.URL)
 	_, err := c.Call(t.Context(), "ListKeys", nil, nil)
 	var answer *Error
@@ -163,7 +163,7 @@ func TestNoEndpointLeft(t *testing.T) {
 }
 
 func TestErrorAnswer(t *testing.T) {
-	n := newNode(t, says(404, notFound))
+	n := newFakeNode(t, respondWith(404, notFoundBody))
 	_, err := newClient(t, nil, n.URL).Call(t.Context(), "DescribeKey", nil, nil)
 	var answer *Error
 	if !errors.As(err, &answer) {
@@ -173,14 +173,14 @@ func TestErrorAnswer(t *testing.T) {
 	if *answer != want {
 		t.Errorf("%+v, want %+v", *answer, want)
 	}
-	n = newNode(t, says(502, "bad gateway"))
+	n = newFakeNode(t, respondWith(502, "bad gateway"))
 	if _, err := newClient(t, nil, n.URL).Call(t.Context(), "DescribeKey", nil, nil); !errors.As(err, &answer) || answer.Status != 502 {
 		t.Errorf("%v", err)
 	}
 }
 
 func TestSignatureRefusalCarriesBothTexts(t *testing.T) {
-	n := newNode(t, says(400, `{"Code":"SignatureDoesNotMatch","Message":"Wrong. server string to sign is:POST&secret-plaintext"}`))
+	n := newFakeNode(t, respondWith(400, `{"Code":"SignatureDoesNotMatch","Message":"Wrong. server string to sign is:POST&secret-plaintext"}`))
 	_, err := newClient(t, func(c *Config) { c.Signature = V1 }, n.URL).Call(t.Context(), "Encrypt", map[string]string{"Plaintext": "x"}, nil)
 	var answer *Error
 	if !errors.As(err, &answer) {
@@ -195,19 +195,19 @@ func TestSignatureRefusalCarriesBothTexts(t *testing.T) {
 }
 
 func TestCanceledCallIsNotRepeated(t *testing.T) {
-	second := newNode(t, says(200, fine))
+	second := newFakeNode(t, respondWith(200, okBody))
 	ctx, cancel := context.WithCancel(t.Context())
-	first := newNode(t, func(_ http.ResponseWriter, r *http.Request) {
+	first := newFakeNode(t, func(_ http.ResponseWriter, r *http.Request) {
 		cancel()
 		<-r.Context().Done()
 	})
-	if _, err := newClient(t, nil, first.URL, second.URL).Call(ctx, "ListKeys", nil, nil); !errors.Is(err, context.Canceled) || second.asked.Load() != 0 {
-		t.Errorf("%v, second asked %d times", err, second.asked.Load())
+	if _, err := newClient(t, nil, first.URL, second.URL).Call(ctx, "ListKeys", nil, nil); !errors.Is(err, context.Canceled) || second.requests.Load() != 0 {
+		t.Errorf("%v, second asked %d times", err, second.requests.Load())
 	}
 }
 
 func TestTLS(t *testing.T) {
-	server := httptest.NewTLSServer(says(200, fine))
+	server := httptest.NewTLSServer(respondWith(200, okBody))
 	defer server.Close()
 	if _, err := newClient(t, nil, server.URL).Call(t.Context(), "ListKeys", nil, nil); err == nil {
 		t.Error("an unknown CA was trusted")
@@ -220,7 +220,7 @@ func TestTLS(t *testing.T) {
 
 // TestProxyThatRefuses asks a proxy that lets nobody through: the error says who has refused.
 func TestProxyThatRefuses(t *testing.T) {
-	proxy := httptest.NewServer(says(http.StatusProxyAuthRequired, ""))
+	proxy := httptest.NewServer(respondWith(http.StatusProxyAuthRequired, ""))
 	defer proxy.Close()
 	at, err := url.Parse(proxy.URL)
 	if err != nil {
@@ -269,7 +269,7 @@ func TestFIPSOnly(t *testing.T) {
 		case err != nil:
 			t.Errorf("scheme %d: %v", scheme, err)
 		default:
-			c.sign(c.endpoints[0], &call{action: "ListKeys", version: DefaultVersion})
+			c.sign(c.endpoints[0], &apiCall{action: "ListKeys", version: DefaultVersion})
 			c.Close()
 		}
 	}
@@ -329,15 +329,15 @@ func TestSignaturesAgainstVectors(t *testing.T) {
 			params := decodeVector(t, rawQuery+"&"+v.Body)
 			newHash := hashOf(params["SignatureMethod"])
 			delete(params, "Signature")
-			got := string(textV1(v.Method, params))
+			got := string(stringToSignV1(v.Method, params))
 			if signature := macBase64(newHash, append(slices.Clone(secret), '&'), got); got != v.Server.StringToSign || signature != v.Given {
 				t.Errorf("%s: %q, %s", v.ID, got, signature)
 			}
 			continue
 		}
 		headers, bodyHash := signedOfVector(t, v.Headers)
-		canonical, _ := canonicalV3(v.Method, string(encodeParams(decodeVector(t, rawQuery))), headers, bodyHash)
-		got := textV3(canonical)
+		canonical, _ := canonicalRequestV3(v.Method, string(encodeParams(decodeVector(t, rawQuery))), headers, bodyHash)
+		got := stringToSignV3(canonical)
 		if signature := macHex(secret, got); canonical != v.Server.Canonical || got != v.Server.StringToSign || !strings.EqualFold(signature, v.Given) {
 			t.Errorf("%s: %q, %s", v.ID, canonical, signature)
 		}
@@ -350,9 +350,9 @@ func TestSignaturesAgainstVectors(t *testing.T) {
 // The headers that ask for a fresher answer are sent, and V3 signs them.
 func TestFresherAnswersAreAskedFor(t *testing.T) {
 	headers := make(chan http.Header, 10)
-	n := newNode(t, func(w http.ResponseWriter, r *http.Request) {
+	n := newFakeNode(t, func(w http.ResponseWriter, r *http.Request) {
 		headers <- r.Header
-		says(200, fine)(w, r)
+		respondWith(200, okBody)(w, r)
 	})
 	for _, signature := range []Signature{V3, V1} {
 		c := newClient(t, func(cfg *Config) { cfg.Signature, cfg.Linearizable, cfg.MinIndex = signature, true, 42 }, n.URL)

@@ -11,42 +11,47 @@ import (
 )
 
 var (
-	// errNotConnected marks a request that never left: there was no connection, or its handshake failed.
+	// errNotConnected tags the error of a request that was never sent, because dialing or the handshake failed.
 	errNotConnected = errors.New("no connection")
-	// ErrReset marks a request whose connection was new and was cut off before any answer. A server that stops does so to
-	// connections that it has not accepted; but the request may also have reached one that was killed.
+	// ErrReset matches the error of a request whose new connection was reset before any response arrived. A server that
+	// shuts down resets the connections that it has not accepted yet. However, the request may also have reached a
+	// server that was then killed.
 	ErrReset = errors.New("the new connection was cut off")
 )
 
-// connection is what one request had to travel on.
-type connection struct{ got, reused bool }
+// connTracker records whether a request got a connection, and whether that connection had been used before.
+type connTracker struct{ connected, reused bool }
 
-// follow returns req, watched.
-func (c *connection) follow(req *http.Request) *http.Request {
+// trace returns a copy of req that reports its connections to c.
+func (c *connTracker) trace(req *http.Request) *http.Request {
 	return req.WithContext(httptrace.WithClientTrace(req.Context(), &httptrace.ClientTrace{
-		GetConn: func(string) { c.got = false }, // once more where the transport tries again
-		GotConn: func(info httptrace.GotConnInfo) { c.got, c.reused = true, c.reused || info.Reused },
+		GetConn: func(string) { c.connected = false }, // called again if the transport retries
+		GotConn: func(info httptrace.GotConnInfo) {
+			c.connected = true
+			c.reused = c.reused || info.Reused
+		},
 	}))
 }
 
-// explain marks the error of a request that got no answer, and takes the URL out of it: the query is nobody's business.
-func (c *connection) explain(err error) error {
-	if named, ok := errors.AsType[*url.Error](err); ok {
-		err = named.Err
+// classify tags the error of a request that got no response with errNotConnected or ErrReset, where one applies. It
+// also strips the URL from the error, to keep the query's parameters out of logs.
+func (c *connTracker) classify(err error) error {
+	if urlErr, ok := errors.AsType[*url.Error](err); ok {
+		err = urlErr.Err
 	}
 	switch {
-	case !c.got:
-		return &markedError{errNotConnected, err}
+	case !c.connected:
+		return &taggedError{errNotConnected, err}
 	case !c.reused && (errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, io.EOF)):
 		return fmt.Errorf("%w: %w", ErrReset, err)
 	}
 	return err
 }
 
-// markedError is an error that is a mark as well, of which its text says nothing.
-type markedError struct {
-	mark error
+// taggedError wraps an error so that it also matches a sentinel, without changing its message.
+type taggedError struct {
+	sentinel error
 	error
 }
 
-func (e *markedError) Unwrap() []error { return []error{e.mark, e.error} }
+func (e *taggedError) Unwrap() []error { return []error{e.sentinel, e.error} }

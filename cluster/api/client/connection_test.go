@@ -14,9 +14,9 @@ import (
 	"meridian/crypto"
 )
 
-// resets is a server that cuts each connection off, after the first bytes of a
-// request if it waits for them.
-func resets(t *testing.T, reads bool) string {
+// resettingEndpoint starts a server that resets every connection. If reads is set, the server first waits for the
+// start of a request.
+func resettingEndpoint(t *testing.T, reads bool) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -52,10 +52,10 @@ func TestResetConnections(t *testing.T) {
 		name, first, action string
 		passed              bool
 	}{
-		{"write, before the handshake", "https://" + resets(t, false), "CreateKey", true},
-		{"read, before the handshake", "https://" + resets(t, false), "ListKeys", true},
-		{"write, with a request on it", "http://" + resets(t, true), "CreateKey", false},
-		{"read, with a request on it", "http://" + resets(t, true), "ListKeys", true},
+		{"write, before the handshake", "https://" + resettingEndpoint(t, false), "CreateKey", true},
+		{"read, before the handshake", "https://" + resettingEndpoint(t, false), "ListKeys", true},
+		{"write, with a request on it", "http://" + resettingEndpoint(t, true), "CreateKey", false},
+		{"read, with a request on it", "http://" + resettingEndpoint(t, true), "ListKeys", true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			answered = 0

@@ -1,5 +1,14 @@
-// Package client calls the KMS API: it signs requests, V3 or V1, sends them to the nodes of a region in turn, and reads
-// the answers. It knows nothing of how a region works but what the API says, and so fits any endpoint of that API.
+// Package client is the Go client for Meridian's API. It signs requests, sends them to the nodes of one region with
+// failover, and decodes the responses. It relies only on the public API, so it also works with other services that
+// implement Alibaba Cloud's KMS API.
 //
-// A [Client] makes calls and has for each a [Response] or an [Error]. It may import batch and crypto, never the server.
+// Create a [Client] with [New]. Common actions have typed methods, such as [Client.Encrypt], [Client.Decrypt],
+// [Client.GenerateDataKey] and [Client.CreateKey]. [Client.Call] and [Client.CallVersion] call any action by name.
+// Package protocol has the action names, error codes and limits.
+//
+// An error response is an [*Error]; branch on its Code and Details. If no response arrives, the error is a
+// [*TransportError]. The client never repeats a write that may have been applied: see [ErrOutcomeUnknown].
+//
+// The client wipes the copies of plaintexts that it makes. It cannot wipe the internal buffers of net/http, crypto/tls
+// and encoding/json. The package must never import the server.
 package client

@@ -14,44 +14,48 @@ import (
 	"meridian/cluster/api/protocol"
 )
 
-// ErrOutcomeUnknown says that a write was sent and no answer came: it may or may not have been done.
+// ErrOutcomeUnknown matches the error of a write that was sent but got no response. The write may or may not have been
+// applied, so check before repeating it.
 var ErrOutcomeUnknown = errors.New("no answer came; whether the write was done is unknown")
 
-// Error is an answer that is an error.
+// Error is an error response from the API.
 type Error struct {
-	Code      string                // such as Forbidden.KeyNotFound; go by this
-	Message   string                // for people
-	Recommend string                // what to do about it, or empty
-	Details   protocol.ErrorDetails // facts for programs
+	Code      string                // a protocol.Code constant, or "HTTP" if the response is not from the API
+	Message   string                // for people; programs must not parse it
+	Recommend string                // advice on what to do, or empty
+	Details   protocol.ErrorDetails // structured facts for programs
 	RequestID string
 	HostID    string
-	Status    int    // HTTP status
-	Endpoint  string // that answered
-	// Signed is the text that this client signed. Compare it with ServerText when Code is SignatureDoesNotMatch. It
-	// may hold plaintext: show it to nobody but the caller.
+	Status    int    // the HTTP status code
+	Endpoint  string // the endpoint that responded
+	// Signed is the client's string to sign. It is set only if Code is SignatureDoesNotMatch, for comparison with
+	// ServerText. It may contain a plaintext, so do not log it.
 	Signed string
 }
 
-// Error returns code, message and request id.
+// Error returns the code, the message and the request id. It omits the server's string to sign, which may contain the
+// request's parameters.
 func (e *Error) Error() string {
 	message := e.Message
-	if at := strings.Index(message, serverTextMark); at >= 0 {
-		message = strings.TrimSuffix(strings.TrimSpace(message[:at]), ", then compare:") // parameters are in that text
+	if at := strings.Index(message, stringToSignPrefix); at >= 0 {
+		message = strings.TrimSuffix(strings.TrimSpace(message[:at]), ", then compare:")
 	}
 	return fmt.Sprintf("%s: %s (request %s)", e.Code, message, e.RequestID)
 }
 
-const serverTextMark = "server string to sign is:"
+// stringToSignPrefix precedes the server's string to sign in the message of SignatureDoesNotMatch.
+const stringToSignPrefix = "server string to sign is:"
 
-// ServerText returns the text that the node signed, if the message tells it.
+// ServerText returns the server's string to sign, and whether the message includes it.
 func (e *Error) ServerText() (string, bool) {
-	_, text, ok := strings.Cut(e.Message, serverTextMark)
+	_, text, ok := strings.Cut(e.Message, stringToSignPrefix)
 	return text, ok
 }
 
-// readError reads an error answer. An answer of another kind, from a proxy perhaps, keeps its status only.
-func readError(resp *Response, answer *http.Response, signed *signedRequest) error {
-	status := answer.StatusCode
+// parseErrorResponse returns the *Error for a response whose status is not 200. A body that is not an API error, such
+// as a proxy's error page, gets the code "HTTP".
+func parseErrorResponse(resp *Response, httpResp *http.Response, signed *signedRequest) error {
+	status := httpResp.StatusCode
 	var body struct {
 		Code, Message, Recommend, RequestId, HostId string
 		Details                                     protocol.ErrorDetails
@@ -61,8 +65,14 @@ func readError(resp *Response, answer *http.Response, signed *signedRequest) err
 		if line := firstLine(resp.Body); line != "" {
 			message += ": " + line
 		}
-		return &Error{Code: "HTTP", Message: message, Details: protocol.ErrorDetails{Reason: wrongEndpointReason(answer, resp.Body)},
-			Status: status, RequestID: resp.RequestID, Endpoint: resp.Endpoint}
+		return &Error{
+			Code:      "HTTP",
+			Message:   message,
+			Details:   protocol.ErrorDetails{Reason: wrongEndpointReason(httpResp, resp.Body)},
+			Status:    status,
+			RequestID: resp.RequestID,
+			Endpoint:  resp.Endpoint,
+		}
 	}
 	if body.RequestId != "" {
 		resp.RequestID = body.RequestId
@@ -77,24 +87,28 @@ func readError(resp *Response, answer *http.Response, signed *signedRequest) err
 }
 
 // wrongEndpointReason explains a response that did not come from the API, or returns "".
-func wrongEndpointReason(answer *http.Response, body []byte) protocol.Reason {
+func wrongEndpointReason(httpResp *http.Response, body []byte) protocol.Reason {
 	line := firstLine(body)
 	switch {
-	case answer.Header.Get(protocol.HeaderListener) == protocol.ListenerOps:
+	case httpResp.Header.Get(protocol.HeaderListener) == protocol.ListenerOps:
 		return protocol.ReasonOpsListener
 	// Go's HTTP server and nginx report plain HTTP on a TLS port only in these words.
-	case strings.Contains(line, "HTTP request to an HTTPS server"), strings.Contains(line, "HTTP request was sent to HTTPS port"):
+	case strings.Contains(line, "HTTP request to an HTTPS server"),
+		strings.Contains(line, "HTTP request was sent to HTTPS port"):
 		return protocol.ReasonTLSRequired
 	}
 	return ""
 }
 
-// firstLine is the first line of an answer in plain text, cut to what a message can hold; "" for anything else.
+// firstLine returns the first line of a body if that line is short, printable plain text that is safe to quote in an
+// error message. Otherwise it returns "".
 func firstLine(body []byte) string {
 	line, _, _ := strings.Cut(strings.TrimSpace(string(body)), "\n")
 	line = strings.TrimSpace(line)
-	const limit = 200
-	if len(line) > limit || !utf8.ValidString(line) || strings.ContainsAny(line, "<>{}") || strings.ContainsFunc(line, func(r rune) bool { return !unicode.IsPrint(r) }) {
+	const maxLineBytes = 200
+	isMarkup := strings.ContainsAny(line, "<>{}")
+	hasUnprintable := strings.ContainsFunc(line, func(r rune) bool { return !unicode.IsPrint(r) })
+	if len(line) > maxLineBytes || !utf8.ValidString(line) || isMarkup || hasUnprintable {
 		return ""
 	}
 	return line
@@ -110,10 +124,10 @@ func (e *TransportError) Error() string { return e.Endpoint + ": " + e.Err.Error
 
 func (e *TransportError) Unwrap() error { return e.Err }
 
-// transportError wraps the error of an attempt that got no response. For a write that may have reached the node, the
+// newTransportError wraps the error of an attempt that got no response. For a write that may have reached the node, the
 // result also matches ErrOutcomeUnknown.
-func transportError(action string, endpoint *url.URL, err error) error {
-	if IsWrite(action) && !notSent(err) {
+func newTransportError(action string, endpoint *url.URL, err error) error {
+	if IsWrite(action) && !wasNotSent(err) {
 		err = fmt.Errorf("%w: %w", ErrOutcomeUnknown, err)
 	}
 	return &TransportError{Endpoint: endpoint.String(), Err: err}

@@ -9,14 +9,15 @@ import (
 	"unsafe"
 )
 
-// Plaintext is the parameter or member of that name, as it travels: Base64, or the text that was sealed as one. Unlike a
-// string it can be wiped. What passes through the buffers of net/http and crypto/tls is out of reach.
+// Plaintext is the wire form of the Plaintext parameter or response field, for use with [Client.Call]. It holds Base64,
+// unless the ciphertext was created from text that is not Base64, in which case it holds that text. Unlike a string, it
+// can be wiped. The typed methods convert to and from this form themselves.
 type Plaintext []byte
 
-// PlaintextOf encodes data.
+// PlaintextOf returns the Base64 encoding of data.
 func PlaintextOf(data []byte) Plaintext { return base64.StdEncoding.AppendEncode(nil, data) }
 
-// Decode returns what the Base64 stands for, which the caller wipes.
+// Decode returns the bytes that the Base64 encodes. The caller should wipe them after use.
 func (p Plaintext) Decode() ([]byte, error) {
 	data, err := base64.StdEncoding.AppendDecode(nil, p)
 	if err != nil {
@@ -26,45 +27,46 @@ func (p Plaintext) Decode() ([]byte, error) {
 	return data, nil
 }
 
-// Param is the text for the parameters of a call. It is no copy, and of no use after Wipe.
+// Param returns p as a parameter value. The string shares p's memory, so it must not be used after Wipe.
 func (p Plaintext) Param() string { return unsafe.String(unsafe.SliceData(p), len(p)) }
 
-// Wipe overwrites it with zeros.
+// Wipe overwrites p with zeros.
 func (p Plaintext) Wipe() { clear(p) }
 
-// MarshalText shows it.
+// MarshalText implements encoding.TextMarshaler. It returns p unchanged.
 func (p Plaintext) MarshalText() ([]byte, error) { return p, nil }
 
-// UnmarshalText takes it out of an answer.
+// UnmarshalText implements encoding.TextUnmarshaler. It stores a copy of text.
 func (p *Plaintext) UnmarshalText(text []byte) error {
 	*p = bytes.Clone(text)
 	return nil
 }
 
-// wiper wipes the form of a request once nobody reads it: net/http may still be sending when an answer has come, or the
-// caller has given up.
-type wiper struct {
-	mu            sync.Mutex
-	form          []byte
-	sending, over bool
+// formWiper wipes the form body of a request as soon as the attempt has finished and net/http has stopped reading the
+// body. The transport may still be sending after a response has arrived or the caller has given up.
+type formWiper struct {
+	mu                sync.Mutex
+	form              []byte
+	sending, finished bool
 }
 
-// follow returns req, watched.
-func (w *wiper) follow(req *http.Request) *http.Request {
+// trace returns a copy of req that tells w when the transport starts and stops sending the body.
+func (w *formWiper) trace(req *http.Request) *http.Request {
 	return req.WithContext(httptrace.WithClientTrace(req.Context(), &httptrace.ClientTrace{
-		WroteHeaders: func() { w.set(&w.sending, true) },
-		WroteRequest: func(httptrace.WroteRequestInfo) { w.set(&w.sending, false) },
+		WroteHeaders: func() { w.setFlag(&w.sending, true) },
+		WroteRequest: func(httptrace.WroteRequestInfo) { w.setFlag(&w.sending, false) },
 	}))
 }
 
-// end says that the attempt is over.
-func (w *wiper) end() { w.set(&w.over, true) }
+// finish records that the attempt is over.
+func (w *formWiper) finish() { w.setFlag(&w.finished, true) }
 
-func (w *wiper) set(flag *bool, to bool) {
+// setFlag sets one of w's flags, and wipes the form if it is no longer in use.
+func (w *formWiper) setFlag(flag *bool, to bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	*flag = to
-	if w.over && !w.sending {
+	if w.finished && !w.sending {
 		clear(w.form)
 	}
 }

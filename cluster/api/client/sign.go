@@ -26,27 +26,29 @@ const (
 	timeLayout = "2006-01-02T15:04:05Z"
 )
 
-// signedRequest is a request with its signature. Parameters travel in the body, where no proxy logs them.
+// signedRequest is a request that is ready to send. Except in batch actions, the parameters are in the body, where
+// proxies do not log them.
 type signedRequest struct {
 	endpoint     *url.URL
 	query        string
-	headers      [][2]string // without Host, lower-case names
+	headers      [][2]string // name and value pairs with lower-case names, without Host
 	body         []byte
-	canonical    string // V3 only
+	canonical    string // the canonical request; V3 only
 	stringToSign []byte
 }
 
-// sign signs one attempt at an action, with a nonce of its own.
-func (c *Client) sign(endpoint *url.URL, asked *call) *signedRequest {
+// sign signs one attempt of a call, with a fresh nonce and the current time.
+func (c *Client) sign(endpoint *url.URL, call *apiCall) *signedRequest {
 	nonce := rand.Text()
-	at := c.cfg.Now().UTC().Format(timeLayout)
-	if c.cfg.Signature == V3 || asked.rows != nil {
-		return c.signV3(endpoint, asked, nonce, at)
+	timestamp := c.cfg.Now().UTC().Format(timeLayout)
+	if c.cfg.Signature == V3 || call.rows != nil {
+		return c.signV3(endpoint, call, nonce, timestamp)
 	}
-	return c.signV1(endpoint, asked, nonce, at)
+	return c.signV1(endpoint, call, nonce, timestamp)
 }
 
-func (c *Client) signV1(endpoint *url.URL, asked *call, nonce, at string) *signedRequest {
+// signV1 signs with scheme V1, in which the credentials and the signature are form parameters.
+func (c *Client) signV1(endpoint *url.URL, call *apiCall, nonce, timestamp string) *signedRequest {
 	method := "HMAC-SHA1"
 	newHash := sha1.New
 	if c.cfg.Signature == V1SHA256 {
@@ -54,33 +56,40 @@ func (c *Client) signV1(endpoint *url.URL, asked *call, nonce, at string) *signe
 		newHash = sha256.New
 	}
 	all := map[string]string{
-		"Action": asked.action, "Version": asked.version, "AccessKeyId": c.cfg.AccessKeyID, "Timestamp": at, "Format": "JSON",
-		"SignatureMethod": method, "SignatureVersion": "1.0", "SignatureNonce": nonce,
+		"Action":           call.action,
+		"Version":          call.version,
+		"AccessKeyId":      c.cfg.AccessKeyID,
+		"Timestamp":        timestamp,
+		"Format":           "JSON",
+		"SignatureMethod":  method,
+		"SignatureVersion": "1.0",
+		"SignatureNonce":   nonce,
 	}
-	maps.Copy(all, asked.params)
-	text := textV1(http.MethodPost, all)
+	maps.Copy(all, call.params)
+	text := stringToSignV1(http.MethodPost, all)
 	key := slices.Concat(c.cfg.Secret, []byte("&"))
 	defer clear(key)
 	form := encodeParams(all)
 	defer clear(form)
-	signature := base64.StdEncoding.EncodeToString(mac(newHash, key, text))
+	signature := base64.StdEncoding.EncodeToString(computeHMAC(newHash, key, text))
 	return &signedRequest{
 		endpoint:     endpoint,
-		headers:      append([][2]string{{"content-type", formType}}, c.wanted()...),
+		headers:      append([][2]string{{"content-type", formType}}, c.consistencyHeaders()...),
 		body:         slices.Concat(form, appendEscaped([]byte("&Signature="), signature)),
 		stringToSign: text,
 	}
 }
 
-func (c *Client) signV3(endpoint *url.URL, asked *call, nonce, at string) *signedRequest {
+// signV3 signs with scheme V3, in which the credentials, the body's hash and the signature are headers.
+func (c *Client) signV3(endpoint *url.URL, call *apiCall, nonce, timestamp string) *signedRequest {
 	s := &signedRequest{endpoint: endpoint}
 	contentType := formType
-	if asked.rows != nil {
-		s.query = string(encodeParams(asked.params))
-		s.body = asked.rows
+	if call.rows != nil {
+		s.query = string(encodeParams(call.params))
+		s.body = call.rows
 		contentType = batch.ContentType
 	} else {
-		s.body = encodeParams(asked.params)
+		s.body = encodeParams(call.params)
 	}
 	sum := sha256.Sum256(s.body)
 	bodyHash := hex.EncodeToString(sum[:])
@@ -88,26 +97,26 @@ func (c *Client) signV3(endpoint *url.URL, asked *call, nonce, at string) *signe
 		s.headers = append(s.headers, [2]string{"content-type", contentType})
 	}
 	s.headers = append(s.headers,
-		[2]string{"x-acs-action", asked.action},
+		[2]string{"x-acs-action", call.action},
 		[2]string{"x-acs-content-sha256", bodyHash},
-		[2]string{"x-acs-date", at},
+		[2]string{"x-acs-date", timestamp},
 		[2]string{"x-acs-signature-nonce", nonce},
-		[2]string{"x-acs-version", asked.version},
+		[2]string{"x-acs-version", call.version},
 	)
-	s.headers = append(s.headers, c.wanted()...)
+	s.headers = append(s.headers, c.consistencyHeaders()...)
 	signed := append([][2]string{{"host", endpoint.Host}}, s.headers...)
 	slices.SortFunc(signed, func(a, b [2]string) int { return strings.Compare(a[0], b[0]) })
 	var names string
-	s.canonical, names = canonicalV3(http.MethodPost, s.query, signed, bodyHash)
-	s.stringToSign = []byte(textV3(s.canonical))
-	signature := hex.EncodeToString(mac(sha256.New, c.cfg.Secret, s.stringToSign))
+	s.canonical, names = canonicalRequestV3(http.MethodPost, s.query, signed, bodyHash)
+	s.stringToSign = []byte(stringToSignV3(s.canonical))
+	signature := hex.EncodeToString(computeHMAC(sha256.New, c.cfg.Secret, s.stringToSign))
 	s.headers = append(s.headers, [2]string{"authorization",
 		"ACS3-HMAC-SHA256 Credential=" + c.cfg.AccessKeyID + ",SignedHeaders=" + names + ",Signature=" + signature})
 	return s
 }
 
-// wanted are the headers by which an answer is to be fresher than usual.
-func (c *Client) wanted() (headers [][2]string) {
+// consistencyHeaders returns the request headers for Config.Linearizable and Config.MinIndex.
+func (c *Client) consistencyHeaders() (headers [][2]string) {
 	if c.cfg.Linearizable {
 		headers = append(headers, [2]string{"x-meridian-consistency", "linearizable"})
 	}
@@ -117,15 +126,16 @@ func (c *Client) wanted() (headers [][2]string) {
 	return headers
 }
 
-// textV1 is the text that V1 signs. Parameters are without Signature.
-func textV1(method string, params map[string]string) []byte {
+// stringToSignV1 returns the string to sign of scheme V1. params must not include Signature.
+func stringToSignV1(method string, params map[string]string) []byte {
 	form := encodeParams(params)
 	defer clear(form)
 	return appendEscaped(slices.Grow([]byte(method+"&%2F&"), 3*len(form)), form)
 }
 
-// canonicalV3 is the canonical request of V3, and its list of signed headers. Headers are sorted, with lower-case names.
-func canonicalV3(method, query string, headers [][2]string, bodyHash string) (canonical, signedHeaders string) {
+// canonicalRequestV3 returns the canonical request of scheme V3 and the value of SignedHeaders. The headers must be
+// sorted and have lower-case names.
+func canonicalRequestV3(method, query string, headers [][2]string, bodyHash string) (canonical, signedHeaders string) {
 	var lines strings.Builder
 	names := make([]string, len(headers))
 	for i, h := range headers {
@@ -136,35 +146,38 @@ func canonicalV3(method, query string, headers [][2]string, bodyHash string) (ca
 	return strings.Join([]string{method, "/", query, lines.String(), signedHeaders, bodyHash}, "\n"), signedHeaders
 }
 
-// textV3 is the text that V3 signs.
-func textV3(canonical string) string {
+// stringToSignV3 returns the string to sign of scheme V3.
+func stringToSignV3(canonical string) string {
 	sum := sha256.Sum256([]byte(canonical))
 	return "ACS3-HMAC-SHA256\n" + hex.EncodeToString(sum[:])
 }
 
-func mac(newHash func() hash.Hash, key []byte, text []byte) []byte {
+func computeHMAC(newHash func() hash.Hash, key []byte, text []byte) []byte {
 	h := hmac.New(newHash, key)
 	h.Write(text)
 	return h.Sum(nil)
 }
 
-// encodeParams joins the parameters, sorted by name. Unlike net/url it leaves no copy but the one that it returns.
+// encodeParams returns the parameters as a form, sorted by name. Unlike net/url, it makes no intermediate copies, so
+// wiping the result wipes every copy of a plaintext.
 func encodeParams(params map[string]string) []byte {
-	room := 0
+	capacity := 0
 	for name, value := range params {
-		room += 3*(len(name)+len(value)) + len("&=")
+		capacity += 3*(len(name)+len(value)) + len("&=")
 	}
-	form := make([]byte, 0, room)
+	form := make([]byte, 0, capacity)
 	for i, name := range slices.Sorted(maps.Keys(params)) {
 		if i > 0 {
 			form = append(form, '&')
 		}
-		form = appendEscaped(append(appendEscaped(form, name), '='), params[name])
+		form = appendEscaped(form, name)
+		form = append(form, '=')
+		form = appendEscaped(form, params[name])
 	}
 	return form
 }
 
-// appendEscaped appends a text with all bytes encoded but A-Z a-z 0-9 - _ . ~.
+// appendEscaped appends text, percent-encoding every byte except A-Z a-z 0-9 - _ . ~.
 func appendEscaped[T string | []byte](b []byte, text T) []byte {
 	const digits = "0123456789ABCDEF"
 	for i := range len(text) {
@@ -178,8 +191,9 @@ func appendEscaped[T string | []byte](b []byte, text T) []byte {
 	return b
 }
 
-// request makes the HTTP request. Always POST: the transport would repeat a GET by itself, with the same nonce.
-func (s *signedRequest) request(ctx context.Context) (*http.Request, error) {
+// newHTTPRequest builds the HTTP request. The method is always POST, because the transport would retry a GET on its own
+// with the same nonce.
+func (s *signedRequest) newHTTPRequest(ctx context.Context) (*http.Request, error) {
 	target := *s.endpoint
 	target.Path = "/"
 	target.RawQuery = s.query
@@ -193,29 +207,30 @@ func (s *signedRequest) request(ctx context.Context) (*http.Request, error) {
 	return req, nil
 }
 
-// Explain signs a call as Do would and returns the request as it would go to the first endpoint, with the text that was
-// signed. Nothing is sent. It holds the parameters, plaintext included, but not the secret.
+// Explain signs a request as Call would, but returns it as text instead of sending it. The text shows the HTTP request
+// for the current endpoint and the string to sign. It contains all parameters, including any plaintext, but not the
+// secret.
 func (c *Client) Explain(action string, params map[string]string) (string, error) {
-	return c.explain(&call{action: action, version: DefaultVersion, params: params})
+	return c.explain(&apiCall{action: action, version: c.cfg.Version, params: params})
 }
 
-// ExplainOwn is Explain for an action that is Meridian's own.
-func (c *Client) ExplainOwn(action string, params map[string]string) (string, error) {
-	return c.explain(&call{action: action, version: MeridianVersion, params: params})
+// ExplainMeridian is like Explain for an action of [MeridianVersion].
+func (c *Client) ExplainMeridian(action string, params map[string]string) (string, error) {
+	return c.explain(&apiCall{action: action, version: MeridianVersion, params: params})
 }
 
-// ExplainVersion is Explain for an action of any API version.
+// ExplainVersion is like Explain for an action of the given API version.
 func (c *Client) ExplainVersion(version, action string, params map[string]string) (string, error) {
-	return c.explain(&call{action: action, version: version, params: params})
+	return c.explain(&apiCall{action: action, version: version, params: params})
 }
 
-// ExplainRows is Explain for SendRows. The rows are not shown.
+// ExplainRows is like Explain for a request of SendRows. A placeholder stands for the rows.
 func (c *Client) ExplainRows(action string, params map[string]string) (string, error) {
-	return c.explain(&call{action: action, version: MeridianVersion, params: params, rows: []byte("{rows}")})
+	return c.explain(&apiCall{action: action, version: MeridianVersion, params: params, rows: []byte("{rows}")})
 }
 
-func (c *Client) explain(asked *call) (string, error) {
-	s := c.sign(c.endpoints[c.current.Load()], asked)
+func (c *Client) explain(call *apiCall) (string, error) {
+	s := c.sign(c.endpoints[c.current.Load()], call)
 	var b bytes.Buffer
 	fmt.Fprintf(&b, "POST / HTTP/1.1\nHost: %s\n", s.endpoint.Host)
 	for _, h := range s.headers {

@@ -9,38 +9,41 @@ import (
 	"time"
 )
 
-// Download is CallOwn for an answer of any length. The timeout is for each wait, not for the whole.
+// Download calls an action of [MeridianVersion] and returns its body, which may have any length, in Response.Stream.
+// The timeout applies to the response headers and to each read, not to the whole download.
 func (c *Client) Download(ctx context.Context, action string, params map[string]string) (Response, error) {
-	return c.call(ctx, &call{action: action, version: MeridianVersion, params: params, stream: true}, nil)
+	return c.call(ctx, &apiCall{action: action, version: MeridianVersion, params: params, stream: true}, nil)
 }
 
-func (c *Client) attemptStream(ctx context.Context, endpoint *url.URL, asked *call) (Response, error) {
+// attemptStream is like attempt for a download. On success, the returned stream owns the request's context.
+func (c *Client) attemptStream(ctx context.Context, endpoint *url.URL, call *apiCall) (Response, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	stall := time.AfterFunc(c.cfg.Timeout, func() { cancel(context.DeadlineExceeded) })
-	resp, err := c.exchange(ctx, endpoint, asked, nil)
+	resp, err := c.roundTrip(ctx, endpoint, call, nil)
 	stall.Stop()
 	if err != nil {
 		cancel(nil)
 		return resp, err
 	}
-	resp.Stream = &stream{resp.Stream, resp.Endpoint, stall, c.cfg.Timeout, cancel}
+	resp.Stream = &downloadStream{resp.Stream, resp.Endpoint, stall, c.cfg.Timeout, cancel}
 	return resp, nil
 }
 
-// ErrBrokenOff marks a download that ends before its end.
+// ErrDownloadInterrupted matches the error of a download whose connection broke or stalled before the end.
 var ErrBrokenOff = errors.New("has stopped sending")
 
-type stream struct {
-	body     io.ReadCloser
-	endpoint string
-	stall    *time.Timer
-	timeout  time.Duration
-	cancel   context.CancelCauseFunc
+// downloadStream is a response body that cancels its request if a single read takes longer than the timeout.
+type downloadStream struct {
+	body       io.ReadCloser
+	endpoint   string
+	stallTimer *time.Timer
+	timeout    time.Duration
+	cancel     context.CancelCauseFunc
 }
 
-func (s *stream) Read(b []byte) (int, error) {
-	s.stall.Reset(s.timeout)
-	defer s.stall.Stop()
+func (s *downloadStream) Read(b []byte) (int, error) {
+	s.stallTimer.Reset(s.timeout)
+	defer s.stallTimer.Stop()
 	n, err := s.body.Read(b)
 	if err != nil && err != io.EOF {
 		err = fmt.Errorf("%s %w (%v)", s.endpoint, ErrBrokenOff, err)
@@ -48,7 +51,7 @@ func (s *stream) Read(b []byte) (int, error) {
 	return n, err
 }
 
-func (s *stream) Close() error {
+func (s *downloadStream) Close() error {
 	defer s.cancel(nil)
 	return s.body.Close()
 }

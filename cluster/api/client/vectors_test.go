@@ -60,9 +60,9 @@ func hashOf(method string) func() hash.Hash {
 }
 
 func macBase64(newHash func() hash.Hash, key []byte, text string) string {
-	return base64.StdEncoding.EncodeToString(mac(newHash, key, []byte(text)))
+	return base64.StdEncoding.EncodeToString(computeHMAC(newHash, key, []byte(text)))
 }
 
 func macHex(key []byte, text string) string {
-	return hex.EncodeToString(mac(sha256.New, key, []byte(text)))
+	return hex.EncodeToString(computeHMAC(sha256.New, key, []byte(text)))
 }

@@ -13,96 +13,108 @@ import (
 	"meridian/cluster/share"
 )
 
-// net/http shows a head when it is whole, and TLS hides it until then. So bytes that no request has explained are charged as what
-// takes most: headers of five bytes, each an entry of a map.
+// Request headers use memory before a handler can account for it: net/http reveals them only when they are complete,
+// and TLS hides them until then. Received bytes that no request accounts for yet are therefore charged at the worst
+// case, which is five-byte headers that each become a map entry.
 const (
-	HeaderBytes = 120 // what a header takes besides its text, each time that it is sent
-	headFactor  = HeaderBytes / 5
-	freeBytes   = 512
-	mostBytes   = 64 << 10 // no head is longer
+	HeaderBytes         = 120 // the memory of one header in addition to its text
+	memoryPerHeaderByte = HeaderBytes / 5
+	unchargedBytes      = 512      // a connection may receive this much without a charge
+	maxHeaderBytes      = 64 << 10 // the headers of a request are never longer
 )
 
-// Conn is a connection that is counted. One that has no request under way gives way.
+// Conn is a connection that counts against the limits of a Guard. While it has no request in flight, it can be evicted
+// in favor of another connection. BeginRequest, MarkAuthenticated, RequestRead and Abort do nothing on a nil *Conn.
 type Conn struct {
 	net.Conn
-	guard      *Guard
-	abort      func() // Abort, made once
-	proxied    bool
-	introduced sync.Once // has set from and reader
-	from       net.Addr
-	reader     io.Reader
-	greeting   atomic.Bool  // the first write is still to come, and ends the client's first part of TLS
-	received   atomic.Int64 // bytes that are not explained
-	asked      atomic.Bool  // a request has begun
-	vouched    atomic.Bool
-	turn       atomic.Pointer[chan struct{}] // closed to end it
-	filled     bool                          // the last read left no room, so more has come
-	deadline   deadline                      // of reading
-	alive      context.Context
-	end        context.CancelFunc
+	guard         *Guard
+	abort         func()    // the method value c.Abort, allocated once
+	proxied       bool      // the peer is a proxy, which sends a PROXY header first
+	initOnce      sync.Once // runs initReader, which sets remoteAddr and reader
+	remoteAddr    net.Addr
+	reader        io.Reader
+	inHandshake   atomic.Bool                   // TLS only: the server has not yet replied to the ClientHello
+	unattributed  atomic.Int64                  // received bytes that no request accounts for yet
+	sawRequest    atomic.Bool                   // at least one request has started
+	authenticated atomic.Bool                   // at least one request was authenticated
+	cpuSlot       atomic.Pointer[chan struct{}] // set while the connection holds a CPU slot; close it to release
+	lastReadFull  bool                          // the last read filled its buffer, so more data is probably waiting
+	readDeadline  lockedDeadline
+	ctx           context.Context // canceled when the connection is aborted or closed
+	cancel        context.CancelFunc
 
-	mu                     sync.Mutex
-	owner                  share.Owner
-	signer, payer          share.Owner // of the last signed request; for the next until it is authenticated
-	place, spare, memory   share.Claim
-	charged                int
-	served, active, closed bool
-	multiplexed            bool
+	mu                      sync.Mutex
+	owner                   share.Owner // the client's address
+	signer                  share.Owner // the caller of the last authenticated request
+	payer                   share.Owner // pays for the next request until that is authenticated
+	slot, spareSlot, memory share.Claim // claims on the guard's pools open, spare and memory
+	charged                 int         // the size of the memory claim
+	served                  bool        // the connection holds a regular slot
+	active                  bool        // a request is in flight
+	closed                  bool
+	multiplexed             bool // the connection uses HTTP/2
 }
 
-// enter finds the connection a place, a spare one unless it may be served, or ends it.
-func (c *Conn) enter() bool {
+// admit gives a new connection a regular slot or, failing that, a spare slot in which the client can be told that it
+// has too many connections. If neither is available, admit aborts the connection and returns false.
+func (c *Conn) admit() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	defer c.guard.wakeListener() // a proxy's place is another's now, or free
-	c.owner = share.Address(c.from)
+	defer c.guard.wakeListener() // a proxied connection has now released or reassigned its spare slot
+	c.owner = share.Address(c.remoteAddr)
 	c.payer = c.owner
-	entered := c.takePlace() || !c.closed && c.guard.spare.Hold(&c.spare, c.owner, 1, c.abort)
-	if !entered {
+	admitted := c.acquireSlot() || !c.closed && c.guard.spare.Hold(&c.spareSlot, c.owner, 1, c.abort)
+	if !admitted {
 		c.drop(c.errTooMany())
 	}
-	return entered
+	return admitted
 }
 
-func (c *Conn) takePlace() bool {
-	giveWay := c.abort
-	before := c.served
+// acquireSlot claims or renews the connection's regular slot and reports whether it has one. The claim can be evicted
+// only while no request is in flight. c.mu must be held.
+func (c *Conn) acquireSlot() bool {
+	evict := c.abort
+	wasServed := c.served
 	if c.active {
-		giveWay = nil
+		evict = nil
 	}
-	c.served = !c.closed && c.guard.open.Hold(&c.place, c.owner, 1, giveWay)
-	if c.served && !before {
-		c.guard.spare.Release(&c.spare)
+	c.served = !c.closed && c.guard.open.Hold(&c.slot, c.owner, 1, evict)
+	if c.served && !wasServed {
+		c.guard.spare.Release(&c.spareSlot)
 		c.guard.wakeListener()
 	}
 	return c.served
 }
 
 func (c *Conn) errTooMany() error {
-	return fmt.Errorf("%s has as many connections as it may (connections_per_address is %d, of %d for all)", c.owner, c.guard.open.Each, c.guard.open.Size)
+	return fmt.Errorf("%s has as many connections as it may (connections_per_address is %d, of %d for all)",
+		c.owner, c.guard.open.Each, c.guard.open.Size)
 }
 
+// setActive records whether a request is in flight, and updates the connection's claims accordingly.
 func (c *Conn) setActive(active bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.active = active
 	if active {
-		c.asked.Store(true)
+		c.sawRequest.Store(true)
 	}
-	c.takePlace()
-	c.charge()
+	c.acquireSlot()
+	c.chargeHeaders()
 }
 
-// charge pays for a head that may be on its way. Over HTTP/2 one may come beside other requests.
-func (c *Conn) charge() {
-	bytes := max(0, int(min(c.received.Load(), mostBytes))-freeBytes) * headFactor
-	if bytes == c.charged || c.active && (!c.multiplexed || c.vouched.Load()) {
+// chargeHeaders charges the memory that partially received request headers may use. While a request is in flight, that
+// applies only to unauthenticated HTTP/2 connections, on which more headers can arrive concurrently. c.mu must be held.
+func (c *Conn) chargeHeaders() {
+	bytes := max(0, int(min(c.unattributed.Load(), maxHeaderBytes))-unchargedBytes) * memoryPerHeaderByte
+	if bytes == c.charged || c.active && (!c.multiplexed || c.authenticated.Load()) {
 		return
 	}
-	c.pay(bytes)
+	c.setCharge(bytes)
 }
 
-func (c *Conn) pay(bytes int) {
+// setCharge sets the connection's memory claim, and aborts the connection if the pool rejects it. c.mu must be held.
+func (c *Conn) setCharge(bytes int) {
 	c.charged = bytes
 	if bytes == 0 || c.closed {
 		c.guard.memory.Release(&c.memory)
@@ -111,33 +123,38 @@ func (c *Conn) pay(bytes int) {
 	}
 }
 
+// Read charges for the bytes read so far and then reads more. On an unauthenticated connection, it waits for a CPU slot
+// before it returns data.
 func (c *Conn) Read(b []byte) (int, error) {
-	c.introduced.Do(c.introduce)
+	c.initOnce.Do(c.initReader)
 	c.mu.Lock()
-	c.charge()
+	c.chargeHeaders()
 	c.mu.Unlock()
-	if !c.filled {
-		c.endTurn()
+	if !c.lastReadFull {
+		c.releaseCPU()
 	}
 	n, err := c.reader.Read(b)
-	c.received.Add(int64(n))
-	c.filled = n == len(b)
-	if n > 0 && c.awaitTurn() != nil {
+	c.unattributed.Add(int64(n))
+	c.lastReadFull = n == len(b)
+	if n > 0 && c.acquireCPU() != nil {
 		c.Abort()
 		return 0, net.ErrClosed
 	}
 	return n, err
 }
 
+// Write writes to the connection. The server's first write of a TLS handshake also resets the charge for the
+// ClientHello.
 func (c *Conn) Write(b []byte) (int, error) {
-	if c.greeting.CompareAndSwap(true, false) {
-		c.received.Store(0)
-		c.setActive(false) // idle from now: until here it was the client who waited
+	if c.inHandshake.CompareAndSwap(true, false) {
+		c.unattributed.Store(0)
+		c.setActive(false) // idle time starts now; until here, the client was waiting for the server
 	}
 	return c.Conn.Write(b)
 }
 
-// Begin returns who a request is counted for, and an error if its connection is one too many.
+// BeginRequest is called when a handler receives r. It returns the owner that pays for the request until it is
+// authenticated, and an error if the connection is over the connection limit.
 func (c *Conn) Begin(r *http.Request) (share.Owner, error) {
 	if c == nil {
 		return "", nil
@@ -146,17 +163,19 @@ func (c *Conn) Begin(r *http.Request) (share.Owner, error) {
 	defer c.mu.Unlock()
 	c.multiplexed = r.ProtoMajor > 1
 	if !c.served {
-		return c.owner, c.guard.refuse(c.errTooMany())
+		return c.owner, c.guard.reject(c.errTooMany())
 	}
-	c.charge()
+	c.chargeHeaders()
 	if !c.multiplexed && c.charged > 0 {
-		c.pay(min(c.charged, len(r.Header)*HeaderBytes)) // which net/http may keep beyond the answer
+		// net/http may keep the header map after the response
+		c.setCharge(min(c.charged, len(r.Header)*HeaderBytes))
 	}
 	return c.payer, nil
 }
 
-// Vouch says that a request is authenticated: its caller pays from now on. What comes next is counted apart from
-// strangers and other access keys at the address.
+// MarkAuthenticated records that signer has authenticated a request, and releases the connection's memory charge,
+// because the handler now charges signer. Later requests on the connection are accounted separately from
+// unauthenticated clients and from other signers at the same address.
 func (c *Conn) Vouch(signer share.Owner) {
 	if c == nil {
 		return
@@ -164,16 +183,19 @@ func (c *Conn) Vouch(signer share.Owner) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if signer != c.signer {
-		c.signer, c.payer = signer, signer+" at "+c.owner
-		c.vouched.Store(true)
+		c.signer = signer
+		c.payer = signer + " at " + c.owner
+		c.authenticated.Store(true)
 	}
-	c.endTurn()
+	c.releaseCPU()
 	if c.charged > 0 {
-		c.pay(0)
+		c.setCharge(0)
 	}
 }
 
-// End explains the bytes of a request. One that is signed is also believed about their framing, and about headers that HTTP/2 has packed.
+// RequestRead attributes received bytes to a request, so that they are no longer charged as partial headers. A signed
+// request also gets an allowance for framing. An unsigned HTTP/2 request gets no credit, because header compression can
+// make its size exceed the bytes received.
 func (c *Conn) End(bytes int, signed bool) {
 	if c == nil {
 		return
@@ -185,43 +207,49 @@ func (c *Conn) End(bytes int, signed bool) {
 	} else if c.multiplexed {
 		return
 	}
-	c.received.Add(-min(int64(bytes), c.received.Load()))
+	c.unattributed.Add(-min(int64(bytes), c.unattributed.Load()))
 }
 
+// drop counts the connection as rejected and aborts it.
 func (c *Conn) drop(reason error) {
-	_ = c.guard.refuse(reason) // nobody can be told
+	_ = c.guard.reject(reason) // there is no request to return the error to
 	c.Abort()
 }
 
-// Abort ends the connection at once, with what the kernel holds of it. net/http notices and calls Close. It waits for
-// whoever reads or writes to be scheduled: a pool of files needs that, one of memory cannot afford it.
+// Abort resets the connection immediately and discards the data that the kernel has buffered. net/http then notices and
+// calls Close.
+//
+// Abort blocks until goroutines that are reading or writing have been scheduled. The connection pools need that, so
+// that the file descriptor is really free. The memory pool cannot afford to wait, and calls Abort in a new goroutine.
 func (c *Conn) Abort() {
 	if c == nil {
 		return
 	}
 	if tcp, ok := c.Conn.(*net.TCPConn); ok {
-		_ = tcp.SetLinger(0) // both fail if it has ended already
+		_ = tcp.SetLinger(0) // this and Close fail only if the connection is already closed
 	}
 	_ = c.Conn.Close()
-	c.end()
+	c.cancel()
 }
 
-// CloseWrite lets net/http see an answer off before it closes on what it has not read.
+// CloseWrite shuts down the sending side. net/http uses it to deliver a response before it closes a connection that has
+// unread data.
 func (c *Conn) CloseWrite() error {
-	c.endTurn()
+	c.releaseCPU()
 	if tcp, ok := c.Conn.(*net.TCPConn); ok {
 		return tcp.CloseWrite()
 	}
 	return errors.ErrUnsupported
 }
 
+// Close releases all of the connection's claims and closes it.
 func (c *Conn) Close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true
-	c.end()
-	c.guard.open.Release(&c.place)
-	c.guard.spare.Release(&c.spare)
+	c.cancel()
+	c.guard.open.Release(&c.slot)
+	c.guard.spare.Release(&c.spareSlot)
 	c.guard.wakeListener()
 	c.guard.memory.Release(&c.memory)
 	return c.Conn.Close()

@@ -1,5 +1,10 @@
-// Package conns stands between a listener and net/http. It knows whose each connection is, behind a proxy too, and shares out
-// connections, and the memory that requests take before a handler sees them.
+// Package conns protects an HTTP server from clients that would exhaust its connections, memory or CPU before they
+// authenticate.
+//
+// A [Guard] wraps a net.Listener and attributes each [Conn] to a client address, using the PROXY protocol behind a load
+// balancer. It shares three resources fairly among addresses: connection slots, the memory that requests use before a
+// handler sees them, and CPU time for unauthenticated connections. When a resource runs out, the address that holds the
+// most is evicted first. The http.Server must be set up with [Instrument].
 package conns
 
 import (
@@ -18,48 +23,59 @@ import (
 	"meridian/cluster/share"
 )
 
-// HeadTimeout is the time for a PROXY header, for a handshake and for the head of a request. For as long an idle connection is safe
-// from newer ones of its address.
+// HeaderTimeout is the time allowed for a PROXY header, for a TLS handshake, and for the headers of a request. An idle
+// connection is also protected for this long from eviction by newer connections from the same address.
 const HeadTimeout = 5 * time.Second
 
-// Guard counts the connections of some listeners.
+// Guard enforces shared limits on the connections of one or more listeners.
 type Guard struct {
-	open, spare share.Pool // spare: of those that wait for a PROXY header, or to be told that they are too many
-	spareFreed  chan struct{}
-	memory      *share.Pool
-	strangers   share.Queue // the processors, for connections on which nothing was signed yet
-	log         *slog.Logger
-	complaints  rate.Sometimes
-	refused     atomic.Int64
+	open            share.Pool    // slots of the connections that are served
+	spare           share.Pool    // slots of connections that await a PROXY header or a "too many" error
+	spareFreed      chan struct{} // wakes a listener that is waiting for a spare slot
+	memory          *share.Pool
+	unauthenticated share.Queue // CPU slots for connections without an authenticated request
+	log             *slog.Logger
+	logLimiter      rate.Sometimes
+	rejected        atomic.Int64
 }
 
-// NewGuard makes one that serves so many connections, and keeps up to a quarter more open.
+// NewGuard returns a guard that serves up to total connections, and up to perAddress from one address. It keeps up to a
+// quarter more open in spare slots.
 func NewGuard(total, perAddress int, memory *share.Pool, log *slog.Logger) *Guard {
 	return &Guard{
-		open: share.Pool{Size: total, Each: perAddress, Grace: HeadTimeout}, spare: share.Pool{Size: max(1, total/4), Grace: HeadTimeout},
-		strangers:  share.Queue{Slots: max(1, runtime.GOMAXPROCS(0)/2), Places: 2 * total, Patience: time.Minute},
-		spareFreed: make(chan struct{}, 1), memory: memory, log: log, complaints: rate.Sometimes{Interval: time.Minute},
+		open:            share.Pool{Size: total, Each: perAddress, Grace: HeadTimeout},
+		spare:           share.Pool{Size: max(1, total/4), Grace: HeadTimeout},
+		unauthenticated: share.Queue{Slots: max(1, runtime.GOMAXPROCS(0)/2), Places: 2 * total, Patience: time.Minute},
+		spareFreed:      make(chan struct{}, 1),
+		memory:          memory,
+		log:             log,
+		logLimiter:      rate.Sometimes{Interval: time.Minute},
 	}
 }
 
-// Within returns how many connections a guard may serve that has so many files.
+// MaxForFileLimit returns the largest total for NewGuard that fits into the given number of file descriptors, including
+// the spare slots.
 func Within(files int) int { return files / 5 * 4 }
 
-// Open counts the connections that are served, and Refused all that were not.
-func (g *Guard) Open() int      { return g.open.Used() }
-func (g *Guard) Refused() int64 { return g.refused.Load() }
+// Open returns the number of connections that are being served.
+func (g *Guard) Open() int { return g.open.Used() }
 
-func (g *Guard) refuse(reason error) error {
-	g.refused.Add(1)
-	g.complaints.Do(func() {
+// Rejected returns the number of rejections since the guard was created.
+func (g *Guard) Refused() int64 { return g.rejected.Load() }
+
+// reject counts a rejection, logs at most one rejection a minute, and returns reason.
+func (g *Guard) reject(reason error) error {
+	g.rejected.Add(1)
+	g.logLimiter.Do(func() {
 		g.log.Warn("connections are refused", "event", "api.connections_refused", "error", reason.Error())
 	})
 	return reason
 }
 
-// Listener counts the connections of l. Those from proxies, and no others, begin with the PROXY protocol.
+// Listener wraps l so that its connections count against the guard's limits. Connections from the networks in proxies
+// must start with a PROXY protocol header. Other connections are never checked for one.
 func (g *Guard) Listener(l net.Listener, proxies []netip.Prefix) net.Listener {
-	if err := boundUnsent(l); err != nil {
+	if err := limitUnsentBytes(l); err != nil {
 		g.log.Warn("the kernel keeps answers that nobody reads", "event", "api.socket_options", "error", err.Error())
 	}
 	return &listener{l, g, proxies}
@@ -77,12 +93,17 @@ func (l *listener) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		c := &Conn{Conn: raw, guard: l.guard, from: raw.RemoteAddr(), proxied: isProxy(raw.RemoteAddr(), l.proxies)}
-		c.alive, c.end = context.WithCancel(context.Background())
+		c := &Conn{
+			Conn:       raw,
+			guard:      l.guard,
+			remoteAddr: raw.RemoteAddr(),
+			proxied:    isProxy(raw.RemoteAddr(), l.proxies),
+		}
+		c.ctx, c.cancel = context.WithCancel(context.Background())
 		c.abort = c.Abort
 		if c.proxied {
 			c.awaitSpare()
-		} else if !c.enter() {
+		} else if !c.admit() {
 			continue
 		}
 		return c, nil
@@ -91,24 +112,26 @@ func (l *listener) Accept() (net.Conn, error) {
 
 type contextKey struct{}
 
-// Watch makes s tell the connections of a Listener what goes on in them, and returns it.
+// Instrument installs the hooks through which s tells each Conn whether it is active or idle, and through which
+// FromRequest finds it. It returns s.
 func Watch(s *http.Server) *http.Server {
 	s.ConnContext = func(ctx context.Context, outer net.Conn) context.Context {
-		c := within(outer)
+		c := unwrapConn(outer)
 		if c != nil {
-			c.greeting.Store(outer != c)
+			c.inHandshake.Store(outer != c)
 		}
 		return context.WithValue(ctx, contextKey{}, c)
 	}
 	s.ConnState = func(outer net.Conn, state http.ConnState) {
-		if c := within(outer); c != nil && (state == http.StateActive || state == http.StateIdle) {
+		if c := unwrapConn(outer); c != nil && (state == http.StateActive || state == http.StateIdle) {
 			c.setActive(state == http.StateActive)
 		}
 	}
 	return s
 }
 
-func within(outer net.Conn) *Conn {
+// unwrapConn returns the Conn beneath a plain or TLS connection, or nil if there is none.
+func unwrapConn(outer net.Conn) *Conn {
 	if secured, ok := outer.(*tls.Conn); ok {
 		outer = secured.NetConn()
 	}
@@ -116,7 +139,8 @@ func within(outer net.Conn) *Conn {
 	return c
 }
 
-// Of returns the connection of a request. Without a Listener that is nil, which counts nothing.
+// FromRequest returns the connection on which r arrived. It returns nil, which accounts for nothing, if the server does
+// not use a guard's Listener.
 func Of(r *http.Request) *Conn {
 	c, _ := r.Context().Value(contextKey{}).(*Conn)
 	return c

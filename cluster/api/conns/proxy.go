@@ -16,27 +16,34 @@ import (
 
 func isProxy(from net.Addr, proxies []netip.Prefix) bool {
 	tcp, ok := from.(*net.TCPAddr)
-	return ok && slices.ContainsFunc(proxies, func(p netip.Prefix) bool { return p.Contains(tcp.AddrPort().Addr().Unmap().WithZone("")) })
+	return ok && slices.ContainsFunc(proxies, func(p netip.Prefix) bool {
+		return p.Contains(tcp.AddrPort().Addr().Unmap().WithZone(""))
+	})
 }
 
-// awaitSpare holds up the listener rather than refuse a connection that may be anybody's. Those before it have HeadTimeout.
+// awaitSpare blocks the listener until a spare slot is free for a proxied connection. The client behind the proxy is
+// not known yet, so rejecting the connection could hit any client. The connections ahead of it have HeaderTimeout to
+// send their PROXY headers.
 func (c *Conn) awaitSpare() {
-	for c.owner = share.Address(c.from); !c.guard.spare.Hold(&c.spare, c.owner, 1, nil); {
+	c.owner = share.Address(c.remoteAddr)
+	for !c.guard.spare.Hold(&c.spareSlot, c.owner, 1, nil) {
 		<-c.guard.spareFreed
 	}
 }
 
-// wakeListener wakes one that awaits a spare place. The connection that it takes will wake the next.
+// wakeListener wakes one listener that is waiting for a spare slot. The connection that takes the slot wakes the next.
 func (g *Guard) wakeListener() { wait.Signal(g.spareFreed) }
 
-// RemoteAddr is the caller's address, also behind a proxy. net/http asks for it first, in the connection's own goroutine.
+// RemoteAddr returns the client's address, even behind a proxy. It may block to read the PROXY header, which is safe
+// because net/http first calls it in the connection's own goroutine.
 func (c *Conn) RemoteAddr() net.Addr {
-	c.introduced.Do(c.introduce)
-	return c.from
+	c.initOnce.Do(c.initReader)
+	return c.remoteAddr
 }
 
-// introduce counts a proxy's connection for whom its header names.
-func (c *Conn) introduce() {
+// initReader sets c.reader. For a proxied connection, it first reads the PROXY header and admits the connection under
+// the client address that the header names.
+func (c *Conn) initReader() {
 	c.reader = c.Conn
 	if !c.proxied {
 		return
@@ -44,17 +51,18 @@ func (c *Conn) introduce() {
 	defer time.AfterFunc(HeadTimeout, c.abort).Stop()
 	reader := bufio.NewReaderSize(c.Conn, 256)
 	if _, err := reader.Peek(1); err != nil {
-		return // a balancer that looks whether the port is open
+		return // probably a load balancer's TCP health check
 	}
 	header, err := proxyproto.Read(reader)
 	if err != nil {
 		c.drop(fmt.Errorf("%s is one of the proxies and sent no PROXY header: %w", c.owner, err))
 		return
 	}
-	if from, _, ok := header.TCPAddrs(); ok && header.Command.IsProxy() { // else the proxy speaks for itself
-		c.from = from
+	// Without a client address in the header, the connection is the proxy's own.
+	if from, _, ok := header.TCPAddrs(); ok && header.Command.IsProxy() {
+		c.remoteAddr = from
 	}
-	if c.enter() {
+	if c.admit() {
 		c.reader = reader
 	}
 }

@@ -6,63 +6,68 @@ import (
 	"time"
 )
 
-// longestTurn ends the turn of a connection that has much to say, or that waits for something.
-const longestTurn = 5 * time.Millisecond
+// maxCPUSlice is how long a connection may hold a CPU slot. It limits connections that send a lot or that block.
+const maxCPUSlice = 5 * time.Millisecond
 
-// awaitTurn comes between reading a stranger's bytes and working on them. Go's scheduler would share the processors by
-// connection: behind thousands of handshakes and heads, Raft and everybody else would wait for seconds.
-func (c *Conn) awaitTurn() error {
-	if c.vouched.Load() || c.turn.Load() != nil {
+// acquireCPU waits for a CPU slot after bytes were read from an unauthenticated connection and before they are
+// processed. Slots are shared fairly by address. Go's scheduler alone would share the CPU by connection, so thousands
+// of handshakes would delay Raft and all other clients by seconds.
+func (c *Conn) acquireCPU() error {
+	if c.authenticated.Load() || c.cpuSlot.Load() != nil {
 		return nil
 	}
-	defer c.excuse(time.Now())
-	begun := make(chan error, 2)
-	over := make(chan struct{})
+	defer c.extendDeadline(time.Now())
+	started := make(chan error, 2)
+	release := make(chan struct{})
 	go func() {
-		begun <- c.guard.strangers.Do(c.alive, c.owner, func() {
-			c.turn.Store(&over)
-			begun <- nil
+		started <- c.guard.unauthenticated.Do(c.ctx, c.owner, func() {
+			c.cpuSlot.Store(&release)
+			started <- nil
 			select {
-			case <-over:
-			case <-c.alive.Done():
-			case <-time.After(longestTurn):
-				c.turn.CompareAndSwap(&over, nil)
-				runtime.Gosched() // what it has set going comes before the next
+			case <-release:
+			case <-c.ctx.Done():
+			case <-time.After(maxCPUSlice):
+				c.cpuSlot.CompareAndSwap(&release, nil)
+				runtime.Gosched() // let the goroutines that this connection started run before the next slot
 			}
 		})
 	}()
-	return <-begun
+	return <-started
 }
 
-// excuse keeps a wait for a turn from counting as the caller's slowness: it may have sent a write by now.
-func (c *Conn) excuse(since time.Time) {
-	c.deadline.Lock()
-	defer c.deadline.Unlock()
-	if c.deadline.at.IsZero() {
+// extendDeadline postpones the read deadline by the time spent waiting for a CPU slot. That wait is not the client's
+// fault, and the client may already have sent a write request.
+func (c *Conn) extendDeadline(since time.Time) {
+	c.readDeadline.Lock()
+	defer c.readDeadline.Unlock()
+	if c.readDeadline.at.IsZero() {
 		return
 	}
-	c.deadline.at = c.deadline.at.Add(time.Since(since))
-	_ = c.Conn.SetReadDeadline(c.deadline.at) // both fail if it has ended
-	if !c.asked.Load() {
-		_ = c.Conn.SetWriteDeadline(c.deadline.at) // a handshake has one time for both ways
+	c.readDeadline.at = c.readDeadline.at.Add(time.Since(since))
+	_ = c.Conn.SetReadDeadline(c.readDeadline.at) // setting a deadline fails only if the connection is closed
+	if !c.sawRequest.Load() {
+		_ = c.Conn.SetWriteDeadline(c.readDeadline.at) // a TLS handshake has one deadline for both directions
 	}
 }
 
-// deadline has a lock of its own, for a claim that gives way sets it.
-type deadline struct {
+// lockedDeadline is a deadline with its own lock. It cannot use Conn.mu, because an eviction callback sets the
+// deadline.
+type lockedDeadline struct {
 	sync.Mutex
 	at time.Time
 }
 
+// SetReadDeadline sets the read deadline and remembers it for extendDeadline.
 func (c *Conn) SetReadDeadline(at time.Time) error {
-	c.deadline.Lock()
-	defer c.deadline.Unlock()
-	c.deadline.at = at
+	c.readDeadline.Lock()
+	defer c.readDeadline.Unlock()
+	c.readDeadline.at = at
 	return c.Conn.SetReadDeadline(at)
 }
 
-func (c *Conn) endTurn() {
-	if over := c.turn.Swap(nil); over != nil {
-		close(*over)
+// releaseCPU releases the connection's CPU slot, if it holds one.
+func (c *Conn) releaseCPU() {
+	if release := c.cpuSlot.Swap(nil); release != nil {
+		close(*release)
 	}
 }

@@ -18,13 +18,13 @@ func TestWaitForATurnIsNotHeldAgainstAHandshake(t *testing.T) {
 	for _, asked := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			g := NewGuard(8, 8, &share.Pool{Size: 1 << 20}, slog.New(slog.DiscardHandler))
-			for range g.strangers.Slots {
-				go g.strangers.Do(t.Context(), "others", func() { time.Sleep(3 * HeadTimeout) })
+			for range g.unauthenticated.Slots {
+				go g.unauthenticated.Do(t.Context(), "others", func() { time.Sleep(3 * HeadTimeout) })
 			}
 			synctest.Wait()
 			ours, theirs := net.Pipe()
-			c := &Conn{Conn: ours, guard: g, from: ours.RemoteAddr()}
-			c.alive, c.end = context.WithCancel(t.Context())
+			c := &Conn{Conn: ours, guard: g, remoteAddr: ours.RemoteAddr()}
+			c.ctx, c.cancel = context.WithCancel(t.Context())
 			c.abort = c.Abort
 			defer c.Close()
 			go io.Copy(io.Discard, theirs)

@@ -7,10 +7,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// boundUnsent keeps the kernel from taking megabytes for each connection of l that nobody reads, and from keeping them for long:
-// they count as the service's memory too.
-func boundUnsent(l net.Listener) (failed error) {
-	const bytes, milliseconds = 16 << 10, 60_000
+// limitUnsentBytes limits how much unsent data the kernel buffers for each connection of l, and for how long. Otherwise
+// a client that does not read could pin megabytes, which count as the service's memory.
+func limitUnsentBytes(l net.Listener) (optErr error) {
+	const maxUnsentBytes = 16 << 10
+	const timeoutMillis = 60_000
 	tcp, ok := l.(*net.TCPListener)
 	if !ok {
 		return nil
@@ -20,11 +21,12 @@ func boundUnsent(l net.Listener) (failed error) {
 		return err
 	}
 	err = raw.Control(func(fd uintptr) {
-		failed = errors.Join(unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, bytes),
-			unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, milliseconds))
+		optErr = errors.Join(unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxUnsentBytes),
+			unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, timeoutMillis))
 	})
-	if errors.Is(failed, unix.ENOPROTOOPT) || errors.Is(failed, unix.EOPNOTSUPP) {
-		failed = nil // Multipath TCP, which net.Listen prefers, lacks some. The API's sockets are plain
+	if errors.Is(optErr, unix.ENOPROTOOPT) || errors.Is(optErr, unix.EOPNOTSUPP) {
+		// Multipath TCP, which net.Listen prefers, lacks some of these options. The API's sockets use plain TCP.
+		optErr = nil
 	}
-	return errors.Join(err, failed)
+	return errors.Join(err, optErr)
 }

@@ -4,4 +4,4 @@ package conns
 
 import "net"
 
-func boundUnsent(net.Listener) error { return nil }
+func limitUnsentBytes(net.Listener) error { return nil }

@@ -36,9 +36,15 @@ var kmsActions = []Action{
 		Permissions: []Permission{{"kms:DeleteAlias", ResourceKey}, {"kms:DeleteAlias", ResourceAlias}},
 	},
 	{Name: ActionListAliases, Kind: KindRead, Permissions: []Permission{{"kms:ListAliases", ResourceAliases}}},
-	{Name: ActionListAliasesByKeyId, Kind: KindRead, Permissions: []Permission{{"kms:ListAliasesByKeyId", ResourceKey}}},
+	{
+		Name: ActionListAliasesByKeyId, Kind: KindRead,
+		Permissions: []Permission{{"kms:ListAliasesByKeyId", ResourceKey}},
+	},
 	{Name: ActionCreateKeyVersion, Kind: KindWrite, Permissions: []Permission{{"kms:CreateKeyVersion", ResourceKey}}},
-	{Name: ActionDescribeKeyVersion, Kind: KindRead, Permissions: []Permission{{"kms:DescribeKeyVersion", ResourceKey}}},
+	{
+		Name: ActionDescribeKeyVersion, Kind: KindRead,
+		Permissions: []Permission{{"kms:DescribeKeyVersion", ResourceKey}},
+	},
 	{Name: ActionListKeyVersions, Kind: KindRead, Permissions: []Permission{{"kms:ListKeyVersions", ResourceKey}}},
 	{Name: ActionEncrypt, Kind: KindCrypto, HasContext: true, Permissions: []Permission{{"kms:Encrypt", ResourceKey}}},
 	{Name: ActionDecrypt, Kind: KindCrypto, HasContext: true, Permissions: []Permission{{"kms:Decrypt", ResourceKey}}},
@@ -62,8 +68,14 @@ var kmsActions = []Action{
 		Name: ActionGenerateAndExportDataKey, Kind: KindCrypto, HasContext: true,
 		Permissions: []Permission{{"kms:GenerateAndExportDataKey", ResourceKey}},
 	},
-	{Name: ActionAsymmetricEncrypt, Kind: KindCrypto, Permissions: []Permission{{"kms:AsymmetricEncrypt", ResourceKey}}},
-	{Name: ActionAsymmetricDecrypt, Kind: KindCrypto, Permissions: []Permission{{"kms:AsymmetricDecrypt", ResourceKey}}},
+	{
+		Name: ActionAsymmetricEncrypt, Kind: KindCrypto,
+		Permissions: []Permission{{"kms:AsymmetricEncrypt", ResourceKey}},
+	},
+	{
+		Name: ActionAsymmetricDecrypt, Kind: KindCrypto,
+		Permissions: []Permission{{"kms:AsymmetricDecrypt", ResourceKey}},
+	},
 	{Name: ActionAsymmetricSign, Kind: KindCrypto, Permissions: []Permission{{"kms:AsymmetricSign", ResourceKey}}},
 	{Name: ActionAsymmetricVerify, Kind: KindCrypto, Permissions: []Permission{{"kms:AsymmetricVerify", ResourceKey}}},
 	{Name: ActionGetPublicKey, Kind: KindRead, Permissions: []Permission{{"kms:GetPublicKey", ResourceKey}}},
@@ -87,7 +99,10 @@ var kmsActions = []Action{
 		Permissions: []Permission{{"kms:DescribeAccountKmsStatus", ResourceAll}},
 	},
 	{Name: ActionOpenKmsService, Kind: KindRead, Permissions: []Permission{{"kms:OpenKmsService", ResourceAll}}},
-	{Name: ActionGetRandomPassword, Kind: KindCrypto, Permissions: []Permission{{"kms:GetRandomPassword", ResourceAll}}},
+	{
+		Name: ActionGetRandomPassword, Kind: KindCrypto,
+		Permissions: []Permission{{"kms:GetRandomPassword", ResourceAll}},
+	},
 }
 
 var ramActions = []Action{
@@ -145,7 +160,10 @@ var ramActions = []Action{
 	},
 	{
 		Name: ActionDetachPolicyFromUser, Kind: KindWrite,
-		Permissions: []Permission{{"ram:DetachPolicyFromUser", ResourceUser}, {"ram:DetachPolicyFromUser", ResourcePolicy}},
+		Permissions: []Permission{
+			{"ram:DetachPolicyFromUser", ResourceUser},
+			{"ram:DetachPolicyFromUser", ResourcePolicy},
+		},
 	},
 	{
 		Name: ActionListPoliciesForUser, Kind: KindRead,
@@ -193,7 +211,10 @@ var meridianActions = []Action{
 	},
 	{Name: ActionTrustRegion, Kind: KindWrite, Permissions: []Permission{{"meridian:TrustRegion", ResourceRegion}}},
 	{Name: ActionUntrustRegion, Kind: KindWrite, Permissions: []Permission{{"meridian:UntrustRegion", ResourceRegion}}},
-	{Name: ActionListTrustedRegions, Kind: KindRead, Permissions: []Permission{{"kms:ListTrustedRegions", ResourceAll}}},
+	{
+		Name: ActionListTrustedRegions, Kind: KindRead,
+		Permissions: []Permission{{"kms:ListTrustedRegions", ResourceAll}},
+	},
 	{Name: ActionDescribeCluster, Kind: KindRead, Permissions: []Permission{{"meridian:DescribeCluster", ResourceAll}}},
 	{Name: ActionSaveBackup, Kind: KindRead, Permissions: []Permission{{"meridian:SaveBackup", ResourceAll}}},
 	{

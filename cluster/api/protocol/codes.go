@@ -1,34 +1,47 @@
 package protocol
 
-// Codes of the errors of the KMS API. The words are the public service's; where it has none, ours.
+// This file lists the values of an error response's Code field. They are Alibaba Cloud's codes, except where that
+// service has none for the case. Package wire maps each code to its HTTP status and message.
+
+// Error codes for a request that cannot be parsed or authenticated.
 const (
 	CodeUnsupportedHTTPMethod          = "UnsupportedHTTPMethod"
 	CodeParseRequestParameterException = "ParseRequestParameterException"
 	CodeMissingParameter               = "MissingParameter"
-	CodeIllegalTimestamp               = "IllegalTimestamp"
+	CodeIllegalTimestamp               = "IllegalTimestamp" // the timestamp is missing
 	CodeIncompleteSignature            = "IncompleteSignature"
 	CodeInvalidSignatureMethod         = "InvalidSignatureMethod"
 	CodeInvalidAccessKeyIdNotFound     = "InvalidAccessKeyId.NotFound"
-	CodeForbiddenAccessKey             = "Forbidden.AccessKey"
+	CodeForbiddenAccessKey             = "Forbidden.AccessKey" // the access key is inactive or expired
 	CodeSignatureDoesNotMatch          = "SignatureDoesNotMatch"
 	CodeInvalidTimeStampFormat         = "InvalidTimeStamp.Format"
-	CodeInvalidTimeStampExpired        = "InvalidTimeStamp.Expired"
-	CodeSignatureNonceUsed             = "SignatureNonceUsed"
-	CodeInvalidSecurityToken           = "InvalidSecurityToken"
-	CodeInvalidActionNotFound          = "InvalidAction.NotFound"
-	CodeInvalidVersion                 = "InvalidVersion"
-	CodeInvalidParameterFormat         = "InvalidParameter.Format"
-	CodeInvalidParameter               = "InvalidParameter"
-	CodeInvalidParameterWrongRegion    = "InvalidParameter.WrongRegion"
-	CodeForbiddenNoPermission          = "Forbidden.NoPermission"
-	CodeForbiddenKeyNotFound           = "Forbidden.KeyNotFound"
-	CodeForbiddenAliasNotFound         = "Forbidden.AliasNotFound"
-	CodeForbiddenKeyVersionNotFound    = "Forbidden.KeyVersionNotFound"
-	CodeForbiddenResourceNotFound      = "Forbidden.ResourceNotFound"
-	CodeAliasAlreadyExists             = "AliasAlreadyExists"
-	CodeRejectedDisabled               = "Rejected.Disabled"
-	CodeRejectedPendingDeletion        = "Rejected.PendingDeletion"
-	CodeRejectedPendingImport          = "Rejected.PendingImport"
+	CodeInvalidTimeStampExpired        = "InvalidTimeStamp.Expired" // the clocks differ by more than 15 minutes
+	CodeSignatureNonceUsed             = "SignatureNonceUsed"       // the request is a replay
+	CodeInvalidSecurityToken           = "InvalidSecurityToken"     // STS tokens are not supported
+)
+
+// Error codes for an unknown action, an invalid parameter or a missing permission.
+const (
+	CodeInvalidActionNotFound  = "InvalidAction.NotFound"
+	CodeInvalidVersion         = "InvalidVersion"
+	CodeInvalidParameterFormat = "InvalidParameter.Format" // Format is neither JSON nor XML
+	CodeInvalidParameter       = "InvalidParameter"
+	// another region owns the key or ciphertext
+	CodeInvalidParameterWrongRegion = "InvalidParameter.WrongRegion"
+	CodeForbiddenNoPermission       = "Forbidden.NoPermission"
+)
+
+// Error codes for keys, key versions, aliases, key material and policies.
+const (
+	CodeForbiddenKeyNotFound        = "Forbidden.KeyNotFound"
+	CodeForbiddenAliasNotFound      = "Forbidden.AliasNotFound"
+	CodeForbiddenKeyVersionNotFound = "Forbidden.KeyVersionNotFound"
+	CodeForbiddenResourceNotFound   = "Forbidden.ResourceNotFound"
+	CodeAliasAlreadyExists          = "AliasAlreadyExists"
+	CodeRejectedDisabled            = "Rejected.Disabled"
+	CodeRejectedPendingDeletion     = "Rejected.PendingDeletion"
+	CodeRejectedPendingImport       = "Rejected.PendingImport"
+	// the key's state does not allow the change
 	CodeRejectedStateModifiedFailed    = "Rejected.StateModifiedFailed"
 	CodeRejectedDeletionProtection     = "Rejected.DeletionProtection"
 	CodeRejectedUnsupportedOperation   = "Rejected.UnsupportedOperation"
@@ -36,24 +49,32 @@ const (
 	CodeRejectedLimitExceeded          = "Rejected.LimitExceeded"
 	CodeRejectedResourceExist          = "Rejected.ResourceExist"
 	CodeRejectedResourceInDeleteWindow = "Rejected.ResourceInDeleteWindow"
-	CodeUnsupportedAlias               = "Unsupported.Alias"
+	CodeUnsupportedAlias               = "Unsupported.Alias" // the action needs a key id or key ARN
 	CodeUnsupportedOrigin              = "Unsupported.Origin"
 	CodeUnsupportedProtectionLevel     = "Unsupported.ProtectionLevel"
 	CodeInvalidImportToken             = "InvalidImportToken"
 	CodeExpiredImportToken             = "ExpiredImportToken"
 	CodeInvalidKeyMaterial             = "InvalidKeyMaterial"
 	CodeMalformedPolicyDocument        = "MalformedPolicyDocument"
-	CodeForbiddenOpened                = "Forbidden.Opened"
-	CodeDryRunOperationError           = "DryRunOperationError"
-	CodeValidationError                = "ValidationError"
-	CodeAccessDeniedError              = "AccessDeniedError"
-	CodeRejectedThrottling             = "Rejected.Throttling"
-	CodeServiceUnavailableTemporary    = "ServiceUnavailableTemporary"
-	CodeInternalFailure                = "InternalFailure"
-	CodeForbiddenExportNotAllowed      = "Forbidden.ExportNotAllowed"
+	CodeForbiddenExportNotAllowed      = "Forbidden.ExportNotAllowed" // the public key is not a trusted region's
 )
 
-// Codes of RAM.
+// Error codes for a request with DryRun, which always fails.
+const (
+	CodeDryRunOperationError = "DryRunOperationError" // the call would have succeeded
+	CodeValidationError      = "ValidationError"      // a parameter is invalid
+	CodeAccessDeniedError    = "AccessDeniedError"    // a permission is missing
+)
+
+// Error codes for the state of the service.
+const (
+	CodeForbiddenOpened             = "Forbidden.Opened"            // from OpenKmsService: it is always open
+	CodeRejectedThrottling          = "Rejected.Throttling"         // 429: retry after Retry-After
+	CodeServiceUnavailableTemporary = "ServiceUnavailableTemporary" // 503: retry later or at another node
+	CodeInternalFailure             = "InternalFailure"             // 500: the node's log has the cause
+)
+
+// Error codes of the RAM API, which manages users, access keys and policies.
 const (
 	CodeNoPermission                            = "NoPermission"
 	CodeEntityNotExistUser                      = "EntityNotExist.User"

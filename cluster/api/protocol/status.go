@@ -2,105 +2,110 @@ package protocol
 
 import "time"
 
-// CertificateStatus is what a node found when it last looked at its certificates.
+// CertificateStatus is the result of a node's latest check of its certificates.
 type CertificateStatus struct {
-	Node  CertificateEnd `json:"node"`
-	API   CertificateEnd `json:"api,omitzero"`
-	Error string         `json:"error,omitempty"` // why one was not renewed
+	Node  CertificateEnd `json:"node"`            // the certificate for traffic between nodes
+	API   CertificateEnd `json:"api,omitzero"`    // the certificate of the API listener
+	Error string         `json:"error,omitempty"` // why a certificate was not renewed
 }
 
-// CertificateEnd is when a certificate ends, and who sees to the next.
+// CertificateExpiry says when a certificate expires and who renews it.
 type CertificateEnd struct {
 	End    time.Time `json:"end"`
-	Renews bool      `json:"renews"` // the node does; else the operator
+	Renews bool      `json:"renews"` // true if the node renews it, false if the operator must
 }
 
-// MemberStatus is what a member answered about itself.
+// MemberStatus is the result of asking one member for its status.
 type MemberStatus struct {
 	ID      string        `json:"id"`
 	Address string        `json:"address"`
 	Voter   bool          `json:"voter"`
 	Error   string        `json:"error,omitempty"` // why Status is missing
-	Took    time.Duration `json:"took_ns"`
+	Took    time.Duration `json:"took_ns"`         // how long the query took
 	Status  *NodeStatus   `json:"status,omitempty"`
 }
 
-// Reasons for which a node refuses, as metrics and Status.Refuses name them.
+// Reasons why a node rejects reads and cryptographic requests. They appear in NodeStatus.Refuses and as labels of the
+// metric meridian_node_refuses.
 const (
-	RefusesStarting = "starting" // the state is opened or rebuilt, or the other voters are waited for
-	RefusesStopping = "stopping"
-	RefusesFault    = "fault"     // of storage, or of the state; the process ends
-	RefusesRemoved  = "removed"   // from the region
-	RefusesNoLease  = "no_lease"  // no leader has been heard for as long as a lease lasts
-	RefusesBehind   = "behind"    // the lease is for a newer state than the node has
-	RefusesNoRegion = "no_region" // it has not been made yet
-	RefusesSealed   = "sealed"    // the root key has not opened the keyring
-	RefusesAPI      = "api"       // for a reason of its own: Status.APIError
+	RefusesStarting = "starting"  // the node is opening or rebuilding its state, or waiting for other voters
+	RefusesStopping = "stopping"  // the node is shutting down
+	RefusesFault    = "fault"     // a fatal storage or state error; the process exits
+	RefusesRemoved  = "removed"   // the node was removed from the region
+	RefusesNoLease  = "no_lease"  // the read lease expired without contact with a leader
+	RefusesBehind   = "behind"    // the read lease requires a newer state than the node has applied
+	RefusesNoRegion = "no_region" // the region has not been bootstrapped yet
+	RefusesSealed   = "sealed"    // the keyring has not been unwrapped with the root key
+	RefusesAPI      = "api"       // the API server has a reason of its own; see NodeStatus.APIError
 
-	// It may not take part: Status.Obstacle.
-	RefusesWaiting     = "waiting"
-	RefusesOldDisk     = "old_disk"
-	RefusesUnreachable = "unreachable"
+	// With the following reasons, the node has not been admitted to Raft. NodeStatus.Obstacle has the details.
+	RefusesWaiting     = "waiting"     // the node is waiting for a leader or a quorum to admit it
+	RefusesOldDisk     = "old_disk"    // the data directory was rolled back to an earlier state
+	RefusesUnreachable = "unreachable" // the other members cannot reach the node at its address
 )
 
-// NodeStatus is what a node knows of itself, without asking others.
+// NodeStatus is a node's own view of its state. The node reports it without contacting other members.
 type NodeStatus struct {
-	NodeID        string      `json:"node_id"`
-	Region        string      `json:"region"`
-	ClusterID     string      `json:"cluster_id,omitempty"` // hex
-	DataEpoch     string      `json:"data_epoch,omitempty"` // hex
-	Role          string      `json:"role"`                 // leader, follower, candidate, forming, rebuilding, waiting, stopped
-	Phase         string      `json:"phase,omitempty"`      // while forming: what it waits for
-	LeaderID      string      `json:"leader_id,omitempty"`
-	LeaderAddress string      `json:"leader_address,omitempty"`
-	LeaderError   string      `json:"leader_error,omitempty"` // who did not answer the node's last question to a leader, and why
-	Term          uint64      `json:"term"`
-	Applied       uint64      `json:"applied"`          // index of the last applied command
-	LastLog       uint64      `json:"last_log"`         // index of the last entry of the Raft log
-	LogEnd        LogPosition `json:"log_end,omitzero"` // with its term, also before Raft runs
-	LastContact   string      `json:"last_contact"`     // time since the leader was heard, for people only
-	Peers         []Peer      `json:"peers"`
-	Sealed        bool        `json:"sealed"`
-	SealError     string      `json:"seal_error,omitempty"`
-	APIError      string      `json:"api_error,omitempty"` // why its API refuses calls
-	// Refuses is why the node refuses reads or cryptography, in the words of
-	// meridian_node_refuses: none if it answers them, nil if it does not tell, as
-	// nodes of earlier versions do not.
+	NodeID    string `json:"node_id"`
+	Region    string `json:"region"`
+	ClusterID string `json:"cluster_id,omitempty"` // in hex
+	DataEpoch string `json:"data_epoch,omitempty"` // in hex
+	// Role is leader, follower, candidate, forming, rebuilding, waiting or stopped.
+	Role          string `json:"role"`
+	Phase         string `json:"phase,omitempty"` // the step that a forming node is waiting for
+	LeaderID      string `json:"leader_id,omitempty"`
+	LeaderAddress string `json:"leader_address,omitempty"`
+	// LeaderError says which leader did not respond to the node's last request, and why.
+	LeaderError string      `json:"leader_error,omitempty"`
+	Term        uint64      `json:"term"`
+	Applied     uint64      `json:"applied"`          // index of the last applied command
+	LastLog     uint64      `json:"last_log"`         // index of the last entry of the Raft log
+	LogEnd      LogPosition `json:"log_end,omitzero"` // that entry's term and index; set even before Raft starts
+	LastContact string      `json:"last_contact"`     // time since the last contact with the leader, for display
+	Peers       []Peer      `json:"peers"`
+	Sealed      bool        `json:"sealed"`
+	SealError   string      `json:"seal_error,omitempty"`
+	APIError    string      `json:"api_error,omitempty"` // why the API server rejects calls
+	// Refuses lists the NotReady reasons for which the node rejects reads or cryptographic requests. It is empty if
+	// the node serves them, and nil if the node runs an earlier release that does not report reasons.
 	Refuses  []string        `json:"refuses"`
-	Obstacle string          `json:"obstacle,omitempty"` // why it may not take part, and what to do
-	Strays   []DuplicateNode `json:"strays,omitempty"`   // processes that it has turned away lately
-	Leading  *LeadingStatus  `json:"leading,omitempty"`  // of the leader
+	Obstacle string          `json:"obstacle,omitempty"` // why the node is not admitted to Raft, and what to do
+	Strays   []DuplicateNode `json:"strays,omitempty"`   // duplicate nodes that this node rejected recently
+	Leading  *LeadingStatus  `json:"leading,omitempty"`  // set only on the leader
 	Healthy  bool            `json:"healthy"`
 	Fault    string          `json:"fault,omitempty"` // why the node is not healthy
 	Disk     DiskStatus      `json:"disk"`
-	// How long the node answers without a leader, and how long it then holds a write.
-	Lease    time.Duration `json:"lease_ns"`
-	Hold     time.Duration `json:"hold_ns"`
-	Started  time.Time     `json:"started"`
-	Address  string        `json:"address"`            // advertised
-	Endpoint string        `json:"endpoint,omitempty"` // URL of its API
+	Lease    time.Duration   `json:"lease_ns"` // how long the node serves reads without a leader
+	Hold     time.Duration   `json:"hold_ns"`  // how long the node holds a write while there is no leader
+	Started  time.Time       `json:"started"`
+	Address  string          `json:"address"`            // the cluster address that the node advertises
+	Endpoint string          `json:"endpoint,omitempty"` // the URL of the node's API
 
 	Certificates *CertificateStatus `json:"certificates,omitempty"`
 	Backups      BackupStatus       `json:"backups,omitzero"`
-	// RootKeys is equal on nodes that accept the same access keys for root. It is keyed, so it reveals nothing about them.
+	// RootKeys is a fingerprint that is equal on nodes that accept the same access keys for the root user. It is
+	// keyed, so it reveals nothing about those access keys.
 	RootKeys string `json:"root_keys,omitempty"`
 
-	FeatureLevel uint32        `json:"feature_level,omitempty"` // of the region, as this node has it
-	Build        string        `json:"build,omitempty"`         // that the node runs
-	BuildLevel   uint32        `json:"build_level,omitempty"`   // the highest feature level that it knows
-	BuildAge     time.Duration `json:"build_age_ns,omitempty"`  // for how long only builds have run here that know it
+	FeatureLevel uint32 `json:"feature_level,omitempty"` // the region's feature level in this node's state
+	Build        string `json:"build,omitempty"`         // the version that the node runs
+	BuildLevel   uint32 `json:"build_level,omitempty"`   // the highest feature level that the build supports
+	// BuildAge is how long the node has run only builds that support BuildLevel.
+	BuildAge time.Duration `json:"build_age_ns,omitempty"`
 }
 
-// LeadingStatus is what a leader alone knows: whether it takes writes.
+// LeaderStatus says whether the region accepts writes, which only the leader knows.
 type LeadingStatus struct {
-	Commits bool   `json:"commits"`           // it is ready to lead, and a majority has confirmed it within a lease
-	NoRoom  string `json:"no_room,omitempty"` // the node whose disk is why writes are refused
+	// Commits is true if the leader is ready and a quorum has confirmed it within the last lease duration.
+	Commits bool `json:"commits"`
+	// NoRoom names the node whose lack of free disk space causes writes to be rejected.
+	NoRoom string `json:"no_room,omitempty"`
 }
 
-// DiskStatus is the state of the data folder's volume.
+// DiskStatus describes the volume that holds the data directory.
 type DiskStatus struct {
 	Dir      string `json:"dir"`
 	Free     uint64 `json:"free_bytes"`
 	LowWater uint64 `json:"low_water_bytes"`
-	Low      bool   `json:"low"` // writes are refused
+	Low      bool   `json:"low"` // free space is so low that writes are rejected
 }

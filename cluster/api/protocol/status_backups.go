@@ -2,34 +2,36 @@ package protocol
 
 import "time"
 
-// BackupStatus is what a node says about its scheduled backups. The nodes take turns by it, so that it takes no write, and a folder that
-// fails on one host holds up no other.
+// BackupStatus is a node's report on scheduled backups. The nodes use these reports to decide which of them makes the
+// next backup. Scheduling therefore needs no Raft write, and a failing directory on one host does not block the others.
 type BackupStatus struct {
-	Every  time.Duration `json:"every_ns,omitempty"` // 0: it makes none
-	Newest BackupInfo    `json:"newest,omitzero"`    // of the region, as far as it knows
-	Tried  time.Time     `json:"tried,omitzero"`     // when its last turn began
-	Busy   time.Time     `json:"busy,omitzero"`      // while it works in its folder: when it last got on
+	Every  time.Duration `json:"every_ns,omitempty"` // the interval, or zero if the node makes no backups
+	Newest BackupInfo    `json:"newest,omitzero"`    // the region's newest backup that the node knows of
+	Tried  time.Time     `json:"tried,omitzero"`     // when the node's last attempt started
+	Busy   time.Time     `json:"busy,omitzero"`      // the time of the last progress, while backup work is running
 	Error  string        `json:"error,omitempty"`
 
-	// Unbacked counts the key versions that Newest does not have.
+	// Unbacked counts the key versions that Newest does not contain.
 	Unbacked int `json:"unbacked_versions,omitempty"`
-	// Conflict says that the list in the node's directory is of a second region of this name, or shows a rollback.
+	// Conflict is true if the list in the node's backup directory belongs to a second region of the same name, or
+	// shows that the region was rolled back.
 	Conflict bool `json:"conflict,omitempty"`
 }
 
-// BackupInfo is a backup that was made on schedule, and checked.
+// BackupInfo describes a scheduled backup that was written and verified.
 type BackupInfo struct {
 	Node  string    `json:"node"`
 	File  string    `json:"file"`
 	Index uint64    `json:"index"`
 	Time  time.Time `json:"time"`
 
-	Covers BackupCoverage `json:"covers,omitzero"` // missing if only its file is known, or an earlier release made it
+	// Covers is zero if only the backup's file is known, or if an earlier release made the backup.
+	Covers BackupCoverage `json:"covers,omitzero"`
 }
 
-// BackupCoverage says which key versions a backup is certain to have: all that were created before a timestamp of the
-// state, and some that were created at it.
+// BackupCoverage says which key versions a backup is certain to contain: all that were created before Timestamp, and a
+// number of those that were created exactly at Timestamp.
 type BackupCoverage struct {
 	Timestamp time.Time `json:"stamp"`
-	Versions  int       `json:"versions"` // that were created at Stamp
+	Versions  int       `json:"versions"` // how many of the versions created at Timestamp it contains
 }

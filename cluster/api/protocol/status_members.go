@@ -2,46 +2,49 @@ package protocol
 
 import "fmt"
 
-// Peer is a node of a configuration.
+// Peer is a server in the Raft configuration.
 type Peer struct {
 	ID      string `json:"id"`
 	Address string `json:"address"`
 	Voter   bool   `json:"voter"`
 }
 
-// DuplicateNode is a process that has greeted as a member, but is not the one at the member's address.
+// DuplicateNode is a process that claimed a member's id in the start-up handshake, but is not the process at that
+// member's address.
 type DuplicateNode struct {
 	ID      string `json:"id"`
-	Address string `json:"address"`           // that it has named
-	Known   string `json:"known_address"`     // that the region has
-	Copy    bool   `json:"copy"`              // another process answers there; else none does
-	Foreign bool   `json:"foreign,omitempty"` // it has the data of another region
+	Address string `json:"address"`           // the address that the process announced
+	Known   string `json:"known_address"`     // the address that the region has for the member
+	Copy    bool   `json:"copy"`              // another process responds at Known
+	Foreign bool   `json:"foreign,omitempty"` // the process has the data of another region
 }
 
-// String says what is wrong, and what to do.
+// String describes the problem and its remedy for an operator.
 func (s DuplicateNode) String() string {
 	if s.Copy {
-		return fmt.Sprintf("%s was running when a copy of it was started as %s, which was turned away. Keep one of the two stopped for good", s.ID, s.Address)
+		return fmt.Sprintf("%s was running when a copy of it was started as %s, which was turned away. "+
+			"Keep one of the two stopped for good", s.ID, s.Address)
 	}
 	if s.Foreign {
-		return fmt.Sprintf("%s at %s belongs to another region of the same name, with other data, as after a restore or a recover. Stop the nodes of the one that is not to serve", s.ID, s.Address)
+		return fmt.Sprintf("%s at %s belongs to another region of the same name, with other data, "+
+			"as after a restore or a recover. Stop the nodes of the one that is not to serve", s.ID, s.Address)
 	}
-	return fmt.Sprintf("%s announces %s, but is reached neither there nor at %s, where it was. Check its listen.cluster.advertise, and the firewall before that port",
-		s.ID, s.Address, s.Known)
+	return fmt.Sprintf("%s announces %s, but is reached neither there nor at %s, where it was. "+
+		"Check its listen.cluster.advertise, and the firewall before that port", s.ID, s.Address, s.Known)
 }
 
-// LogPosition names an entry of the log.
+// LogPosition identifies an entry of the Raft log.
 type LogPosition struct {
 	Term  uint64 `json:"term"`
 	Index uint64 `json:"index"`
 }
 
-// Before is the order of logs in an election, by their last entries.
+// Before reports whether a log that ends at p is less up to date than a log that ends at q, by Raft's election rule.
 func (p LogPosition) Before(q LogPosition) bool {
 	return p.Term < q.Term || p.Term == q.Term && p.Index < q.Index
 }
 
-// Contradicts reports whether no log can have both entries: terms never fall along a log.
+// Contradicts reports whether p and q cannot be entries of the same log, given that terms never decrease along a log.
 func (p LogPosition) Contradicts(q LogPosition) bool {
 	return p.Index <= q.Index && p.Term > q.Term || p.Index >= q.Index && p.Term < q.Term
 }

@@ -9,82 +9,83 @@ import (
 	"meridian/cluster/api/protocol"
 )
 
-// TimeLayout is the form of every time in requests and answers, always UTC.
+// TimeLayout is the format of every time in requests and responses. Times are always in UTC.
 const TimeLayout = "2006-01-02T15:04:05Z"
 
-// Answer collects the members of an answer as JSON or XML in a buffer that is wiped after use.
-// Members appear in the order of the calls.
+// Response builds a response body as JSON, XML or batch rows, in a buffer that is wiped after use. Fields appear in the
+// order in which they are written. Call Begin first and Finish last, or call Fail at any time.
 type Answer struct {
-	buf  []byte
-	base int // length of what stands before the first member
-	high int // bytes of buf that were ever used by this request
-	xml  bool
-	rows bool // of a batch action: bytes, no document
-	root string
-	open []string // elements to close in XML, innermost last; in JSON only their number counts
+	buf          []byte
+	prefixLen    int // length of the document's opening, before the first field
+	highWater    int // the greatest length that buf had before a Reset, for Wipe
+	xml          bool
+	rows         bool     // the body is the binary rows of a batch action
+	root         string   // the name of the XML root element
+	openElements []string // names of the unclosed objects and lists, innermost last
 }
 
-// Reset drops everything written so far: a handler that may run twice calls it first.
-func (a *Answer) Reset() {
-	a.high = max(a.high, len(a.buf))
-	a.buf = a.buf[:a.base]
-	a.open = a.open[:0]
+// Reset drops the fields written so far. A handler that may run twice calls it first.
+func (r *Answer) Reset() {
+	r.highWater = max(r.highWater, len(r.buf))
+	r.buf = r.buf[:r.prefixLen]
+	r.openElements = r.openElements[:0]
 }
 
-// Begin starts the answer to a request that has come as far as its action. One without a root element is rows.
-func (a *Answer) Begin(x *Request, xmlRoot string) {
-	if cap(a.buf) < KeptBuffer { // enough for all plaintext: a buffer that is outgrown is left behind as it is
-		a.buf = make([]byte, 0, KeptBuffer)
+// Begin starts the response to x, in the format that x asks for. An empty xmlRoot selects batch rows instead.
+func (r *Answer) Begin(x *Request, xmlRoot string) {
+	// Allocate enough for any plaintext up front, because a buffer that append outgrows is never wiped.
+	if cap(r.buf) < KeptBuffer {
+		r.buf = make([]byte, 0, KeptBuffer)
 	}
-	a.rows = xmlRoot == ""
-	if !a.rows {
-		a.begin(x.Format == XML, xmlRoot)
+	r.rows = xmlRoot == ""
+	if !r.rows {
+		r.beginDocument(x.Format == XML, xmlRoot)
 	}
 }
 
-// begin starts the document: XML with a root element, or JSON.
-func (a *Answer) begin(xml bool, root string) {
-	a.Wipe()
-	a.xml = xml
-	a.root = root
+// beginDocument wipes the buffer and writes the opening of an XML or JSON document.
+func (r *Answer) beginDocument(xml bool, root string) {
+	r.Wipe()
+	r.xml = xml
+	r.root = root
 	if xml {
-		a.buf = append(a.buf, xmlProlog...)
-		a.buf = appendXMLOpen(a.buf, root)
+		r.buf = append(r.buf, xmlProlog...)
+		r.buf = appendXMLOpen(r.buf, root)
 	}
-	a.json("{")
-	a.base = len(a.buf)
+	r.writeJSONToken("{")
+	r.prefixLen = len(r.buf)
 }
 
-// Finish adds the request id and ends the document. Rows have neither.
-func (a *Answer) Finish(requestID string) {
-	if !a.rows {
-		a.Text("RequestId", requestID)
-		a.end()
+// Finish adds the request id and closes the document. It does nothing for batch rows.
+func (r *Answer) Finish(requestID string) {
+	if !r.rows {
+		r.Text("RequestId", requestID)
+		r.endDocument()
 	}
 }
 
-// Fail replaces the answer by an error.
-func (a *Answer) Fail(format Format, e *Error, requestID, host string) {
+// Fail replaces everything written so far with a complete error response.
+func (r *Answer) Fail(format Format, e *Error, requestID, host string) {
 	const maxHost = 253 + len(".:65535")
-	a.begin(format == XML, "Error")
-	a.Text("RequestId", requestID)
-	a.Text("HostId", host[:min(len(host), maxHost)])
-	a.Text("Code", e.Code)
-	a.Text("Message", e.Message)
-	a.Text("Recommend", e.Recommend)
-	if !a.xml {
-		a.Number("HttpStatus", int64(e.Status))
+	r.beginDocument(format == XML, "Error")
+	r.Text("RequestId", requestID)
+	r.Text("HostId", host[:min(len(host), maxHost)])
+	r.Text("Code", e.Code)
+	r.Text("Message", e.Message)
+	r.Text("Recommend", e.Recommend)
+	if !r.xml {
+		r.Number("HttpStatus", int64(e.Status))
 	}
-	a.errorDetails(e.Details)
-	a.end()
+	r.writeErrorDetails(e.Details)
+	r.endDocument()
 }
 
-// errorDetails adds the object Details with the fields that are set, or nothing if none is.
-func (a *Answer) errorDetails(d protocol.ErrorDetails) {
+// writeErrorDetails adds the object Details with the fields that are set, or nothing if none is.
+func (r *Answer) writeErrorDetails(d protocol.ErrorDetails) {
 	if d == (protocol.ErrorDetails{}) {
 		return
 	}
-	a.Object("Details")
+	r.Object("Details")
 	for _, field := range []struct{ name, value string }{
 		{"Reason", string(d.Reason)},
 		{"Parameter", d.Parameter},
@@ -95,191 +96,191 @@ func (a *Answer) errorDetails(d protocol.ErrorDetails) {
 		{"ServerTime", d.ServerTime},
 	} {
 		if field.value != "" {
-			a.Text(field.name, field.value)
+			r.Text(field.name, field.value)
 		}
 	}
-	a.End()
+	r.End()
 }
 
-func (a *Answer) end() {
-	a.json("}")
-	a.endMember(a.root)
+func (r *Answer) endDocument() {
+	r.writeJSONToken("}")
+	r.endField(r.root)
 }
 
-// Bytes is what was written so far.
-func (a *Answer) Bytes() []byte { return a.buf }
+// Bytes returns the body written so far. The slice is valid until the next write or Wipe.
+func (r *Answer) Bytes() []byte { return r.buf }
 
-// SetRows takes back Bytes, with rows appended.
-func (a *Answer) SetRows(b []byte) { a.buf = b }
+// SetRows replaces the body with b, which is the result of appending batch rows to Bytes.
+func (r *Answer) SetRows(b []byte) { r.buf = b }
 
-// Values of Content-Type, which are shared between answers and never modified.
+// Values of the Content-Type header. All responses share them, so they must not be modified.
 var (
 	typeJSON = []string{"application/json;charset=utf-8"}
 	typeXML  = []string{"text/xml;charset=utf-8"}
 	typeRows = []string{batch.ContentType}
 )
 
-// ContentType returns the values of that header.
-func (a *Answer) ContentType() []string {
+// ContentType returns the value of the Content-Type header, in the form that http.Header stores.
+func (r *Answer) ContentType() []string {
 	switch {
-	case a.xml:
+	case r.xml:
 		return typeXML
-	case a.rows:
+	case r.rows:
 		return typeRows
 	}
 	return typeJSON
 }
 
-// Wipe clears everything the buffer held.
-func (a *Answer) Wipe() {
-	a.buf = a.buf[:max(a.high, len(a.buf))]
-	Wipe(&a.buf)
-	*a = Answer{buf: a.buf, open: a.open[:0]}
+// Wipe zeroes every byte that the buffer has held and prepares r for reuse.
+func (r *Answer) Wipe() {
+	r.buf = r.buf[:max(r.highWater, len(r.buf))]
+	Wipe(&r.buf)
+	*r = Answer{buf: r.buf, openElements: r.openElements[:0]}
 }
 
-// Text adds a member with text. Bytes that are not UTF-8 and characters that XML cannot hold become U+FFFD.
-func (a *Answer) Text(name, value string) {
-	a.member(name)
-	a.text(value)
-	a.endMember(name)
+// Text adds a string field. Invalid UTF-8, and in XML any character that XML cannot represent, becomes U+FFFD.
+func (r *Answer) Text(name, value string) {
+	r.beginField(name)
+	r.writeString(value)
+	r.endField(name)
 }
 
-// Base64 adds a member with bytes in padded standard Base64.
-func (a *Answer) Base64(name string, b []byte) {
-	a.member(name)
-	a.json(`"`)
-	a.buf = base64.StdEncoding.AppendEncode(a.buf, b)
-	a.json(`"`)
-	a.endMember(name)
+// Base64 adds a field that holds b in padded standard Base64.
+func (r *Answer) Base64(name string, b []byte) {
+	r.beginField(name)
+	r.writeJSONToken(`"`)
+	r.buf = base64.StdEncoding.AppendEncode(r.buf, b)
+	r.writeJSONToken(`"`)
+	r.endField(name)
 }
 
-// Number adds a member with a count.
-func (a *Answer) Number(name string, n int64) {
-	a.member(name)
-	a.buf = strconv.AppendInt(a.buf, n, 10)
-	a.endMember(name)
+// Number adds an integer field.
+func (r *Answer) Number(name string, n int64) {
+	r.beginField(name)
+	r.buf = strconv.AppendInt(r.buf, n, 10)
+	r.endField(name)
 }
 
-// Bool adds a member that is true or false.
-func (a *Answer) Bool(name string, v bool) {
-	a.member(name)
-	a.buf = strconv.AppendBool(a.buf, v)
-	a.endMember(name)
+// Bool adds a boolean field.
+func (r *Answer) Bool(name string, v bool) {
+	r.beginField(name)
+	r.buf = strconv.AppendBool(r.buf, v)
+	r.endField(name)
 }
 
-// Time adds a member with a time, to the second, in UTC. The zero time is empty text.
-func (a *Answer) Time(name string, t time.Time) {
+// Time adds a field in TimeLayout. The zero time becomes an empty string.
+func (r *Answer) Time(name string, t time.Time) {
 	if t.IsZero() {
-		a.Text(name, "")
+		r.Text(name, "")
 		return
 	}
 	var text [len(TimeLayout)]byte
-	a.Text(name, string(t.UTC().AppendFormat(text[:0], TimeLayout)))
+	r.Text(name, string(t.UTC().AppendFormat(text[:0], TimeLayout)))
 }
 
-// Object opens a member that holds members; End closes it.
-func (a *Answer) Object(name string) {
-	a.member(name)
-	a.json("{")
-	a.open = append(a.open, name)
+// Object opens a nested object. End closes it.
+func (r *Answer) Object(name string) {
+	r.beginField(name)
+	r.writeJSONToken("{")
+	r.openElements = append(r.openElements, name)
 }
 
-// End closes what Object opened.
-func (a *Answer) End() {
-	a.json("}")
-	a.endMember(a.pop())
+// End closes the innermost object.
+func (r *Answer) End() {
+	r.writeJSONToken("}")
+	r.endField(r.pop())
 }
 
-// List opens a list, {"outer":{"inner":[...]}}; in XML the inner element is repeated for each item. Items are written
-// by Item and EndItem (objects) or ItemText; EndList closes.
-func (a *Answer) List(outer, inner string) {
-	a.Object(outer)
-	if !a.xml {
-		a.member(inner)
-		a.json("[")
+// List opens a list. In JSON it has the form {"outer":{"inner":[...]}}, and in XML the inner element is repeated for
+// each item. Write object items with Item and EndItem, and string items with ItemText. EndList closes the list.
+func (r *Answer) List(outer, inner string) {
+	r.Object(outer)
+	if !r.xml {
+		r.beginField(inner)
+		r.writeJSONToken("[")
 	}
-	a.open = append(a.open, inner)
+	r.openElements = append(r.openElements, inner)
 }
 
-// Item opens an item that holds members; EndItem closes it.
-func (a *Answer) Item() {
-	a.item()
-	a.json("{")
+// Item opens an object as the next item of the current list. EndItem closes it.
+func (r *Answer) Item() {
+	r.beginItem()
+	r.writeJSONToken("{")
 }
 
-// EndItem closes what Item opened.
-func (a *Answer) EndItem() {
-	a.json("}")
-	a.endMember(a.open[len(a.open)-1])
+// EndItem closes the current item.
+func (r *Answer) EndItem() {
+	r.writeJSONToken("}")
+	r.endField(r.openElements[len(r.openElements)-1])
 }
 
-// ItemText adds an item that is text.
-func (a *Answer) ItemText(value string) {
-	a.item()
-	a.text(value)
-	a.endMember(a.open[len(a.open)-1])
+// ItemText adds a string as the next item of the current list.
+func (r *Answer) ItemText(value string) {
+	r.beginItem()
+	r.writeString(value)
+	r.endField(r.openElements[len(r.openElements)-1])
 }
 
-// EndList closes what List opened.
-func (a *Answer) EndList() {
-	a.pop()
-	a.json("]")
-	a.End()
+// EndList closes the current list.
+func (r *Answer) EndList() {
+	r.pop()
+	r.writeJSONToken("]")
+	r.End()
 }
 
-// pop takes the innermost open element.
-func (a *Answer) pop() string {
-	name := a.open[len(a.open)-1]
-	a.open = a.open[:len(a.open)-1]
+// pop removes the innermost open element and returns its name.
+func (r *Answer) pop() string {
+	name := r.openElements[len(r.openElements)-1]
+	r.openElements = r.openElements[:len(r.openElements)-1]
 	return name
 }
 
-// member starts a member. Names are ours and need no escaping.
-func (a *Answer) member(name string) {
-	if a.xml {
-		a.buf = appendXMLOpen(a.buf, name)
+// beginField writes a field's name. Names come from the server's code and need no escaping.
+func (r *Answer) beginField(name string) {
+	if r.xml {
+		r.buf = appendXMLOpen(r.buf, name)
 		return
 	}
-	a.separate()
-	a.buf = append(a.buf, '"')
-	a.buf = append(a.buf, name...)
-	a.buf = append(a.buf, '"', ':')
+	r.writeComma()
+	r.buf = append(r.buf, '"')
+	r.buf = append(r.buf, name...)
+	r.buf = append(r.buf, '"', ':')
 }
 
-// endMember ends a member or item, which JSON does not mark.
-func (a *Answer) endMember(name string) {
-	if a.xml {
-		a.buf = appendXMLClose(a.buf, name)
+// endField writes the closing tag of a field or item in XML. JSON needs none.
+func (r *Answer) endField(name string) {
+	if r.xml {
+		r.buf = appendXMLClose(r.buf, name)
 	}
 }
 
-// item starts an item, which has a name in XML only.
-func (a *Answer) item() {
-	if a.xml {
-		a.buf = appendXMLOpen(a.buf, a.open[len(a.open)-1])
+// beginItem writes the opening tag of a list item in XML, or the separating comma in JSON.
+func (r *Answer) beginItem() {
+	if r.xml {
+		r.buf = appendXMLOpen(r.buf, r.openElements[len(r.openElements)-1])
 	} else {
-		a.separate()
+		r.writeComma()
 	}
 }
 
-// separate writes the comma between JSON members or items.
-func (a *Answer) separate() {
-	if last := a.buf[len(a.buf)-1]; last != '{' && last != '[' {
-		a.buf = append(a.buf, ',')
+// writeComma writes a comma, unless the next JSON value is the first in its object or list.
+func (r *Answer) writeComma() {
+	if last := r.buf[len(r.buf)-1]; last != '{' && last != '[' {
+		r.buf = append(r.buf, ',')
 	}
 }
 
-func (a *Answer) text(value string) {
-	if a.xml {
-		a.buf = appendXMLText(a.buf, value)
+func (r *Answer) writeString(value string) {
+	if r.xml {
+		r.buf = appendXMLText(r.buf, value)
 	} else {
-		a.buf = appendJSONText(a.buf, value)
+		r.buf = appendJSONString(r.buf, value)
 	}
 }
 
-// json writes punctuation that XML does without.
-func (a *Answer) json(mark string) {
-	if !a.xml {
-		a.buf = append(a.buf, mark...)
+// writeJSONToken writes JSON punctuation. It does nothing in XML.
+func (r *Answer) writeJSONToken(token string) {
+	if !r.xml {
+		r.buf = append(r.buf, token...)
 	}
 }

@@ -5,8 +5,8 @@ import (
 	"unicode/utf8"
 )
 
-// appendJSONText appends s as a JSON string with its quotes (RFC 8259 §7).
-func appendJSONText(b []byte, s string) []byte {
+// appendJSONString appends s as a quoted JSON string (RFC 8259 §7). Invalid UTF-8 becomes U+FFFD.
+func appendJSONString(b []byte, s string) []byte {
 	b = append(b, '"')
 	start := 0
 	for i := 0; i < len(s); {
@@ -16,8 +16,9 @@ func appendJSONText(b []byte, s string) []byte {
 			continue
 		}
 		r, size := utf8.DecodeRuneInString(s[i:])
-		// U+2028 and U+2029 end lines in old JavaScript.
-		if c >= utf8.RuneSelf && r != 0x2028 && r != 0x2029 && (r != utf8.RuneError || size > 1) {
+		// U+2028 and U+2029 are escaped because old JavaScript treats them as line terminators.
+		validUTF8 := r != utf8.RuneError || size > 1
+		if c >= utf8.RuneSelf && validUTF8 && r != 0x2028 && r != 0x2029 {
 			i += size
 			continue
 		}

@@ -2,7 +2,7 @@ package wire
 
 import "unicode/utf8"
 
-// xmlProlog stands before the root element of every XML answer.
+// xmlProlog precedes the root element of every XML response.
 const xmlProlog = `<?xml version="1.0" encoding="UTF-8"?>` + "\n"
 
 func appendXMLOpen(b []byte, name string) []byte {
@@ -17,8 +17,8 @@ func appendXMLClose(b []byte, name string) []byte {
 	return append(b, '>')
 }
 
-// appendXMLText appends s as character data. A carriage return is escaped, for a parser would turn it into a newline;
-// what XML 1.0 (§2.2) cannot hold becomes U+FFFD.
+// appendXMLText appends s as XML character data. It escapes carriage returns, which a parser would turn into newlines.
+// Characters that XML 1.0 (§2.2) does not allow become U+FFFD.
 func appendXMLText(b []byte, s string) []byte {
 	start := 0
 	for i := 0; i < len(s); {

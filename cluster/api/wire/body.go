@@ -11,16 +11,17 @@ import (
 )
 
 const (
-	// MaxBodyBytes bounds the body of a request that is a form.
+	// MaxBodyBytes limits the size of a form body.
 	MaxBodyBytes = 64 << 10
-	// FormType is the type of such a body.
+	// FormType is the media type of a form body.
 	FormType = "application/x-www-form-urlencoded"
-	// firstBody is the room that a body gets before any of it has come; most requests fit.
-	firstBody = 4 << 10
+	// initialBodyBytes is the size of the first body buffer, which is enough for most requests.
+	initialBodyBytes = 4 << 10
 )
 
-// readBody reads a body, which is a form or, signed with V3, rows of a batch action. An empty body may have any type.
-func (x *Request) readBody(room Room) *Error {
+// readBody reads the request body into x.Body. The body must be a form or, in a V3 request, the rows of a batch action.
+// An empty body may have any content type.
+func (x *Request) readBody(reserve Room) *Error {
 	r := x.HTTP
 	limit := MaxBodyBytes
 	if len(r.Header["Content-Encoding"]) > 0 {
@@ -30,19 +31,20 @@ func (x *Request) readBody(room Room) *Error {
 	if x.Rows {
 		limit = batch.MaxBytes
 	}
-	if err := room(x.Size()); err != nil {
+	if err := reserve(x.Size()); err != nil {
 		return err
 	}
 	fits := func() bool { return r.ContentLength <= int64(limit) && len(x.Body) <= limit }
 	for !x.Whole && fits() {
-		if err := x.growBody(limit, room); err != nil {
+		if err := x.growBody(limit, reserve); err != nil {
 			return err
 		}
 		n, err := r.Body.Read(x.Body[len(x.Body):cap(x.Body)])
 		x.Body = x.Body[:len(x.Body)+n]
 		x.Whole = errors.Is(err, io.EOF)
 		if err != nil && !x.Whole {
-			return cmp.Or(room(x.Size()), Unreadable("the body did not arrive whole")) // it may have lost its room
+			// The read may have failed because the request was evicted to free memory. That error takes precedence.
+			return cmp.Or(reserve(x.Size()), Unreadable("the body did not arrive whole"))
 		}
 	}
 	switch types := r.Header["Content-Type"]; {
@@ -54,18 +56,19 @@ func (x *Request) readBody(room Room) *Error {
 	return nil
 }
 
-// growBody makes room for more of a body. What a caller only declares takes no memory: the buffer doubles as bytes arrive, up to
-// the body and one byte more, for its end to be read. A buffer that is outgrown is wiped.
-func (x *Request) growBody(limit int, room Room) *Error {
-	have := cap(x.Body)
-	if len(x.Body) < have {
+// growBody enlarges the body buffer if it is full, and wipes the old one. The buffer doubles as bytes arrive, so a
+// large Content-Length alone allocates nothing. It grows to the body's length plus one byte, which lets the last read
+// see EOF.
+func (x *Request) growBody(limit int, reserve Room) *Error {
+	capacity := cap(x.Body)
+	if len(x.Body) < capacity {
 		return nil
 	}
 	if declared := x.HTTP.ContentLength; declared >= 0 {
 		limit = int(declared)
 	}
-	size := max(firstBody, min(2*have, limit+1), have+1)
-	if err := room(x.Size() + size - have); err != nil {
+	size := max(initialBodyBytes, min(2*capacity, limit+1), capacity+1)
+	if err := reserve(x.Size() + size - capacity); err != nil {
 		return err
 	}
 	larger := append(make([]byte, 0, size), x.Body...)
@@ -74,7 +77,7 @@ func (x *Request) growBody(limit int, room Room) *Error {
 	return nil
 }
 
-// isForm reports whether a Content-Type is that of a form, in any case and with any parameters.
+// isForm reports whether a Content-Type is FormType, ignoring case and media type parameters.
 func isForm(contentType string) bool {
 	media, _, _ := strings.Cut(contentType, ";")
 	return strings.EqualFold(strings.Trim(media, " \t"), FormType)

@@ -2,10 +2,11 @@ package wire
 
 import "unsafe"
 
-// KeptBuffer is the largest buffer that is kept for the next request: 4 KiB of plaintext fit, however they are written.
+// MaxPooledBuffer is the capacity of the largest buffer that is reused for the next request. A plaintext of 4 KiB fits,
+// even if every byte is percent-encoded.
 const KeptBuffer = 16 << 10
 
-// Wipe clears a buffer up to its length and empties it; one that has grown too large is dropped.
+// Wipe zeroes a buffer up to its length and truncates it. It releases a buffer that is larger than MaxPooledBuffer.
 func Wipe(b *[]byte) {
 	clear(*b)
 	*b = (*b)[:0]
@@ -14,8 +15,8 @@ func Wipe(b *[]byte) {
 	}
 }
 
-// StringOf returns a string that shares b's memory: it is valid as long as b is not changed.
+// UnsafeString returns a string that shares b's memory. The string is valid only until b is modified or wiped.
 func StringOf(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
-// BytesOf returns the bytes of s, which must not be changed.
+// UnsafeBytes returns a slice that shares the memory of s. The caller must not modify it.
 func BytesOf(s string) []byte { return unsafe.Slice(unsafe.StringData(s), len(s)) }

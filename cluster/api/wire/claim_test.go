@@ -23,7 +23,7 @@ func TestParseAuthorization(t *testing.T) {
 		if algorithm != V3Algorithm || (reason == "") != (want == "") || !strings.Contains(reason, want) {
 			t.Errorf("%q: %q %q, want %q", header, algorithm, reason, want)
 		}
-		if want == "" && (c.AccessKeyID != "a" || c.Signed != "b;c" || c.Signature != "d") {
+		if want == "" && (c.AccessKeyID != "a" || c.SignedHeaders != "b;c" || c.Signature != "d") {
 			t.Errorf("%q: %+v", header, c)
 		}
 	}

@@ -11,17 +11,20 @@ const (
 	methodSHA1   = "HMAC-SHA1"
 	methodSHA256 = "HMAC-SHA256"
 
-	// MaxNonceBytes bounds a nonce.
+	// MaxNonceBytes limits the length of a signature nonce.
 	MaxNonceBytes = 128
 )
 
-// readV1 takes the claim out of the parameters of a V1 request and checks that it is whole.
-func (x *Request) readV1() *Error {
+// readClaimV1 fills x.Claim from the parameters of a V1 request and checks that the claim is complete.
+func (x *Request) readClaimV1() *Error {
 	p := x.Params
 	c := &x.Claim
-	c.Action, c.Version = p.Value("Action"), p.Value("Version")
-	c.AccessKeyID, c.Nonce = p.Value("AccessKeyId"), p.Value("SignatureNonce")
-	c.Timestamp, c.Signature = p.Value("Timestamp"), p.Value("Signature")
+	c.Action = p.Value("Action")
+	c.Version = p.Value("Version")
+	c.AccessKeyID = p.Value("AccessKeyId")
+	c.Nonce = p.Value("SignatureNonce")
+	c.Timestamp = p.Value("Timestamp")
+	c.Signature = p.Value("Signature")
 	method := p.Value("SignatureMethod")
 	version := p.Value("SignatureVersion")
 	switch {
@@ -53,10 +56,10 @@ func (x *Request) readV1() *Error {
 	case p.Value("SecurityToken") != "":
 		return NewError(protocol.CodeInvalidSecurityToken)
 	}
-	return checkNonceText("SignatureNonce", c.Nonce)
+	return validateNonce("SignatureNonce", c.Nonce)
 }
 
-// errSignatureMethod refuses a method and names those that are served.
+// errSignatureMethod returns the error for an unsupported signature method. The error lists the supported methods.
 func errSignatureMethod(method string) *Error {
 	served := "ACS3-HMAC-SHA256 (V3), HMAC-SHA256 and HMAC-SHA1 (V1)"
 	if fips140.Enforced() {
@@ -65,8 +68,8 @@ func errSignatureMethod(method string) *Error {
 	return NewError(protocol.CodeInvalidSignatureMethod, Shorten(method), served)
 }
 
-// checkNonceText bounds a nonce, and refuses bytes that are not UTF-8.
-func checkNonceText(name, nonce string) *Error {
+// validateNonce rejects a nonce that is too long or is not UTF-8. name is the parameter or header that carried it.
+func validateNonce(name, nonce string) *Error {
 	if len(nonce) > MaxNonceBytes {
 		return Invalid(name, "it is longer than 128 bytes")
 	}

@@ -8,16 +8,18 @@ import (
 )
 
 const (
-	// V3Algorithm is the one algorithm of V3 that is served.
+	// V3Algorithm is the only supported algorithm of signature scheme V3.
 	V3Algorithm = "ACS3-HMAC-SHA256"
 	v3Prefix    = "ACS3-"
 )
 
-// readV3 takes the claim out of the headers of a V3 request and checks that it is whole.
-func (x *Request) readV3(r *http.Request) *Error {
+// readClaimV3 fills x.Claim from the headers of a V3 request and checks that the claim is complete.
+func (x *Request) readClaimV3(r *http.Request) *Error {
 	c := &x.Claim
-	c.Action, c.Version = Header(r, "X-Acs-Action"), Header(r, "X-Acs-Version")
-	c.Nonce, c.Timestamp = Header(r, "X-Acs-Signature-Nonce"), Header(r, "X-Acs-Date")
+	c.Action = Header(r, "X-Acs-Action")
+	c.Version = Header(r, "X-Acs-Version")
+	c.Nonce = Header(r, "X-Acs-Signature-Nonce")
+	c.Timestamp = Header(r, "X-Acs-Date")
 	c.BodyHash = Header(r, "X-Acs-Content-Sha256")
 	switch {
 	case c.Action == "":
@@ -34,12 +36,13 @@ func (x *Request) readV3(r *http.Request) *Error {
 	}
 	for _, name := range []string{"Signature", "AccessKeyId"} {
 		if _, sent := x.Params.Get(name); sent {
-			return NewError(protocol.CodeIncompleteSignature, "parameter "+name+" belongs to V1, the Authorization header to V3")
+			return NewError(protocol.CodeIncompleteSignature,
+				"parameter "+name+" belongs to V1, the Authorization header to V3")
 		}
 	}
 	algorithm, reason := c.parseAuthorization(r.Header["Authorization"][0])
 	if reason == "" {
-		reason = x.checkSigned(r)
+		reason = x.checkSignedHeaders(r)
 	}
 	switch {
 	case algorithm != V3Algorithm:
@@ -49,10 +52,10 @@ func (x *Request) readV3(r *http.Request) *Error {
 	case Header(r, "X-Acs-Security-Token") != "":
 		return NewError(protocol.CodeInvalidSecurityToken)
 	}
-	return checkNonceText("x-acs-signature-nonce", c.Nonce)
+	return validateNonce("x-acs-signature-nonce", c.Nonce)
 }
 
-// Header returns the first value of a header in canonical form, without blanks at its ends.
+// Header returns the first value of a header, without surrounding spaces and tabs. key must be in canonical form.
 func Header(r *http.Request, key string) string {
 	if values := r.Header[key]; len(values) > 0 {
 		return strings.Trim(values[0], " \t")
@@ -60,8 +63,8 @@ func Header(r *http.Request, key string) string {
 	return ""
 }
 
-// parseAuthorization reads "ALGORITHM Credential=ID,SignedHeaders=a;b,Signature=HEX". It returns the algorithm and,
-// if the rest cannot be read, why.
+// parseAuthorization parses "ALGORITHM Credential=ID,SignedHeaders=a;b,Signature=HEX" into c. It returns the algorithm
+// and, if the rest is malformed, the reason.
 func (c *Claim) parseAuthorization(header string) (algorithm, reason string) {
 	algorithm, rest, _ := strings.Cut(header, " ")
 	for rest != "" {
@@ -73,7 +76,7 @@ func (c *Claim) parseAuthorization(header string) (algorithm, reason string) {
 		case "Credential":
 			field = &c.AccessKeyID
 		case "SignedHeaders":
-			field = &c.Signed
+			field = &c.SignedHeaders
 		case "Signature":
 			field = &c.Signature
 		default:
@@ -87,7 +90,7 @@ func (c *Claim) parseAuthorization(header string) (algorithm, reason string) {
 	switch {
 	case c.AccessKeyID == "":
 		return algorithm, "Authorization has no Credential"
-	case c.Signed == "":
+	case c.SignedHeaders == "":
 		return algorithm, "Authorization has no SignedHeaders"
 	case c.Signature == "":
 		return algorithm, "Authorization has no Signature"
@@ -95,29 +98,30 @@ func (c *Claim) parseAuthorization(header string) (algorithm, reason string) {
 	return algorithm, ""
 }
 
-// checkSigned checks the list of signed headers: lower case, sorted, no repeats, each there exactly once, and nothing
-// left out that must be signed. It returns what is wrong.
-func (x *Request) checkSigned(r *http.Request) string {
+// checkSignedHeaders validates the SignedHeaders list and returns the problem, or "" if there is none. The names must
+// be in lower case, sorted and unique, and the request must have each header exactly once. The list must include host,
+// every x-acs- header, and content-type if there is a body.
+func (x *Request) checkSignedHeaders(r *http.Request) string {
 	if x.Claim.BodyHash == "" {
 		return "header x-acs-content-sha256 is missing"
 	}
-	acs := 0
-	contentType := false
-	host := false
-	last := ""
-	for rest := x.Claim.Signed; rest != ""; {
+	acsHeaders := 0
+	contentTypeSigned := false
+	hostSigned := false
+	previous := ""
+	for rest := x.Claim.SignedHeaders; rest != ""; {
 		var name string
 		name, rest, _ = strings.Cut(rest, ";")
-		if name <= last {
+		if name <= previous {
 			return "SignedHeaders is not sorted, or has a name twice"
 		}
-		last = name
+		previous = name
 		switch name {
 		case "host":
-			host = r.Host != ""
+			hostSigned = r.Host != ""
 			continue
 		case "content-type":
-			contentType = true
+			contentTypeSigned = true
 		}
 		key, ok := HeaderKey(name)
 		if !ok {
@@ -127,31 +131,31 @@ func (x *Request) checkSigned(r *http.Request) string {
 			return "header " + Shorten(name) + " is signed and must be there exactly once"
 		}
 		if strings.HasPrefix(key, "X-Acs-") {
-			acs++
+			acsHeaders++
 		}
 	}
 	switch {
-	case strings.HasSuffix(x.Claim.Signed, ";"):
+	case strings.HasSuffix(x.Claim.SignedHeaders, ";"):
 		return "SignedHeaders ends in a semicolon"
-	case !host:
+	case !hostSigned:
 		return "header host must be signed"
-	case !contentType && len(x.Body) > 0:
+	case !contentTypeSigned && len(x.Body) > 0:
 		return "header content-type must be signed when there is a body"
 	}
-	// Every x-acs- header that was sent is signed if as many are signed as were sent: each of them occurs once.
+	// Each signed header occurs exactly once, so equal counts mean that every x-acs- header is signed.
 	for key := range r.Header {
 		if strings.HasPrefix(key, "X-Acs-") {
-			acs--
+			acsHeaders--
 		}
 	}
-	if acs != 0 {
+	if acsHeaders != 0 {
 		return "every x-acs- header must be signed"
 	}
 	return ""
 }
 
-// HeaderKey turns the lower-case name of a header into its key in http.Header, without allocating for those that
-// clients sign. It refuses names in other case and bytes that no name has.
+// HeaderKey converts a lower-case header name to its key in http.Header. It does not allocate for the headers that
+// clients usually sign. It returns false if the name is empty or has a byte other than a-z, 0-9, "-", "_" and ".".
 func HeaderKey(name string) (string, bool) {
 	switch name {
 	case "x-acs-action":

@@ -1,5 +1,6 @@
-// Package wire turns bytes into a [Request], and a result into the bytes of an [Answer] or an [Error]. It knows no secret and no
-// action, and believes nothing of what a request claims.
+// Package wire parses HTTP requests into a [Request], and encodes a [Response] or an [Error] as JSON or XML. It knows
+// no secrets and no actions. A request's [Claim] is only checked for completeness here; package auth verifies it.
 //
-// Requests carry plaintext, in the query too, and answers carry it out. It lies in buffers that are wiped before they are used again.
+// Requests and responses carry plaintexts, in the query as well as in the body. The package therefore keeps them in its
+// own buffers, which are wiped before reuse, and strings that point into those buffers are valid only until then.
 package wire

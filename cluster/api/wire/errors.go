@@ -9,17 +9,18 @@ import (
 	"meridian/cluster/api/protocol"
 )
 
-// Error is an error as the caller of the API sees it. It never holds plaintext, ciphertext or a secret.
+// Error is an API error as the client receives it. It never contains a plaintext, a ciphertext or a secret, except that
+// SignatureDoesNotMatch echoes the request's own string to sign.
 type Error struct {
-	Code       string                // one of those in error_codes.go
+	Code       string                // a key of errorKinds
 	Status     int                   // HTTP status
-	Message    string                // for people; clients go by Code
-	Recommend  string                // what the caller can do, or empty
-	RetryAfter time.Duration         // sent as Retry-After, in whole seconds, if above zero
+	Message    string                // for people; programs use Code and Details
+	Recommend  string                // advice for the caller, or empty
+	RetryAfter time.Duration         // if positive, sent as Retry-After in whole seconds
 	Details    protocol.ErrorDetails // for programs
 }
 
-// Error returns code and message.
+// Error returns the code and the message.
 func (e *Error) Error() string { return e.Code + ": " + e.Message }
 
 // Is reports whether target is an *Error of the same code, so that errors.Is(err, &Error{Code: CodeX}) works.
@@ -28,8 +29,8 @@ func (e *Error) Is(target error) bool {
 	return ok && t.Code == e.Code
 }
 
-// NewError makes an error of the table. The arguments fill the {places} of its message, in order of appearance.
-// A code that the table does not hold becomes InternalFailure.
+// NewError returns the error for a code in errorKinds. The arguments fill the message's {placeholders} in order. An
+// unknown code becomes InternalFailure.
 func NewError(code string, args ...any) *Error {
 	kind, ok := errorKinds[code]
 	if !ok {
@@ -49,11 +50,11 @@ func (e *Error) With(details protocol.ErrorDetails) *Error {
 	return e
 }
 
-// fillTemplate replaces each {name} by the next argument; a place without an argument loses its braces.
+// fillTemplate replaces each {name} with the next argument. A placeholder without an argument becomes its bare name.
 func fillTemplate(template string, args []any) string {
-	return templatePlace.ReplaceAllStringFunc(template, func(place string) string {
+	return placeholderPattern.ReplaceAllStringFunc(template, func(placeholder string) string {
 		if len(args) == 0 {
-			return place[1 : len(place)-1]
+			return placeholder[1 : len(placeholder)-1]
 		}
 		arg := args[0]
 		args = args[1:]
@@ -61,52 +62,52 @@ func fillTemplate(template string, args []any) string {
 	})
 }
 
-var templatePlace = regexp.MustCompile(`\{[^}]*\}`)
+var placeholderPattern = regexp.MustCompile(`\{[^}]*\}`)
 
-// Missing says that a parameter or header was not given.
+// Missing returns the error for a required parameter or header that is absent.
 func Missing(name string) *Error {
 	return NewError(protocol.CodeMissingParameter, name).With(protocol.ErrorDetails{Parameter: name})
 }
 
-// Invalid says why the value of a parameter is not allowed. The reason is part of a sentence: no capital, no stop.
+// Invalid returns the error for an invalid parameter value. The reason becomes part of a sentence, so it starts in
+// lower case and has no final period.
 func Invalid(name, reason string) *Error {
 	return NewError(protocol.CodeInvalidParameter, name, reason).With(protocol.ErrorDetails{Parameter: name})
 }
 
-
-// Unreadable says why a request cannot be read.
+// Malformed returns the error for a request that cannot be parsed.
 func Unreadable(reason string) *Error {
 	return NewError(protocol.CodeParseRequestParameterException, reason)
 }
 
-// errTooLarge says that a body is over the limit, with status 413.
+// errTooLarge returns the error, with status 413, for a body that exceeds its limit.
 func errTooLarge(reason string) *Error {
 	e := Unreadable(reason)
 	e.Status = http.StatusRequestEntityTooLarge
 	return e
 }
 
-// Unavailable says why this node cannot answer now, and when to ask again.
+// Unavailable returns a 503 error that says why this node cannot serve the request and when to retry.
 func Unavailable(reason string, after time.Duration) *Error {
 	e := NewError(protocol.CodeServiceUnavailableTemporary, reason)
 	e.RetryAfter = after
 	return e
 }
 
-// Throttled names the limit that was reached, and when to ask again.
+// Throttled returns a 429 error that says which limit was reached and when to retry.
 func Throttled(limit string, after time.Duration) *Error {
 	e := NewError(protocol.CodeRejectedThrottling, limit, RetrySeconds(after))
 	e.RetryAfter = after
 	return e
 }
 
-// Internal is the answer to a fault of ours; its cause goes to the log, not to the caller.
+// Internal returns the error for an unexpected server failure. The cause belongs in the log and is not sent.
 func Internal(requestID string) *Error { return NewError(protocol.CodeInternalFailure, requestID) }
 
-// RetrySeconds rounds up to whole seconds, one at the least.
+// RetrySeconds converts d to a value of Retry-After: whole seconds, rounded up, and at least one.
 func RetrySeconds(d time.Duration) int { return max(1, int((d+time.Second-1)/time.Second)) }
 
-// Messages returns the message of each code, with its {places}, for documents.
+// Messages returns the message template of each code, for generating documentation.
 func Messages() map[string]string {
 	all := make(map[string]string, len(errorKinds))
 	for code, kind := range errorKinds {

@@ -7,24 +7,26 @@ import (
 
 // Param is one decoded parameter of a request.
 //
-// While a Crypto action is handled, names and values lie in a buffer that is wiped and used again once the action has
-// returned: copy (strings.Clone) what must live longer. Actions of the other kinds get strings of their own.
+// During a cryptographic action, Name and Value point into a buffer that is wiped and reused after the action returns.
+// Use strings.Clone on a string that must live longer. Other kinds of actions get their own copies.
 type Param struct {
 	Name, Value string
-	Form        bool // came from the body, which V3 signs by its hash only
+	Form        bool // the parameter came from the body, which V3 signs only through its hash
 }
 
-// Params holds the parameters of a request, from query and form together, sorted by name, each name once.
+// Params holds a request's query and form parameters, sorted by name. Names are unique.
 type Params []Param
 
 // Get returns the value of a parameter, and whether it was sent.
 func (p Params) Get(name string) (string, bool) {
-	i, found := slices.BinarySearchFunc(p, name, func(p Param, name string) int { return strings.Compare(p.Name, name) })
+	i, found := slices.BinarySearchFunc(p, name, compareParamName)
 	if !found {
 		return "", false
 	}
 	return p[i].Value, true
 }
+
+func compareParamName(p Param, name string) int { return strings.Compare(p.Name, name) }
 
 // Value returns the value of a parameter, or "" if it was not sent.
 func (p Params) Value(name string) string {
@@ -34,7 +36,7 @@ func (p Params) Value(name string) string {
 
 // Prefix returns the parameters whose names start with prefix, in order.
 func (p Params) Prefix(prefix string) Params {
-	from, _ := slices.BinarySearchFunc(p, prefix, func(p Param, name string) int { return strings.Compare(p.Name, name) })
+	from, _ := slices.BinarySearchFunc(p, prefix, compareParamName)
 	to := from
 	for to < len(p) && strings.HasPrefix(p[to].Name, prefix) {
 		to++

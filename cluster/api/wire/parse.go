@@ -9,12 +9,13 @@ import (
 	"unicode/utf8"
 )
 
-// MaxParams bounds the parameters of a request.
+// MaxParams limits the number of parameters in a request.
 const MaxParams = 256
 
-// decode splits text on & and the first = of each pair, and appends the decoded pairs to the parameters. A semicolon is
-// an ordinary byte; empty pairs are skipped. x.decoded has room for all of it: decoding never makes text longer.
-func (x *Request) decode(text []byte, form bool) *Error {
+// decodeParams decodes a query or form and appends its parameters to x.Params. It splits text at each & and each pair
+// at its first =. A semicolon is an ordinary byte, and empty pairs are skipped. x.decoded must have spare capacity for
+// len(text) bytes, which is enough because decoding never lengthens text.
+func (x *Request) decodeParams(text []byte, form bool) *Error {
 	for len(text) > 0 {
 		var pair []byte
 		if i := bytes.IndexByte(text, '&'); i >= 0 {
@@ -51,14 +52,14 @@ func (x *Request) decode(text []byte, form bool) *Error {
 	return nil
 }
 
-// unescape appends decoded text to x.decoded and returns it: + is a space, % and two hex digits are a byte. It reports
-// false for a bad escape and for bytes that are not UTF-8.
+// unescape percent-decodes s, with + as a space, onto the end of x.decoded. The result shares that buffer's memory. It
+// returns false if s has an invalid escape or does not decode to UTF-8.
 func (x *Request) unescape(s []byte) (string, bool) {
 	start := len(x.decoded)
 	out := x.decoded
 	defer func() { x.decoded = out }()
 	for len(s) > 0 {
-		n := plainRun(s)
+		n := unescapedPrefixLen(s)
 		out = append(out, s[:n]...)
 		s = s[n:]
 		if len(s) == 0 {
@@ -84,15 +85,16 @@ func (x *Request) unescape(s []byte) (string, bool) {
 	return StringOf(text), utf8.Valid(text)
 }
 
-// plainRun returns the length of the run before the first % or +, eight bytes at a time.
-func plainRun(s []byte) int {
+// unescapedPrefixLen returns the number of bytes before the first % or + in s. It scans eight bytes at a time.
+func unescapedPrefixLen(s []byte) int {
 	const ones, highs = 0x0101010101010101, 0x8080808080808080
 	i := 0
 	for ; i+8 <= len(s); i += 8 {
 		w := binary.LittleEndian.Uint64(s[i:])
 		percent := w ^ (ones * '%')
 		plus := w ^ (ones * '+')
-		// A byte of zero borrows into its high bit; the lowest hit is exact.
+		// The XOR turned each matching byte into zero, and subtracting one from a zero byte sets its high bit. The
+		// borrow can cause false hits in higher bytes, but the lowest hit is exact.
 		if hit := ((percent - ones) &^ percent & highs) | ((plus - ones) &^ plus & highs); hit != 0 {
 			return i + bits.TrailingZeros64(hit)/8
 		}
@@ -105,7 +107,7 @@ func plainRun(s []byte) int {
 	return i
 }
 
-// unhex gives the value of a hex digit, 0xff for other bytes.
+// unhex maps a hex digit to its value, and every other byte to 0xff.
 var unhex = func() (t [256]byte) {
 	for i := range t {
 		t[i] = 0xff
@@ -114,12 +116,13 @@ var unhex = func() (t [256]byte) {
 		t['0'+i] = i
 	}
 	for i := range byte(6) {
-		t['a'+i], t['A'+i] = 10+i, 10+i
+		t['a'+i] = 10 + i
+		t['A'+i] = 10 + i
 	}
 	return t
 }()
 
-// sortParams sorts the parameters by name and refuses names that occur twice.
+// sortParams sorts the parameters by name and rejects duplicate names.
 func (x *Request) sortParams() *Error {
 	slices.SortFunc(x.Params, func(a, b Param) int { return strings.Compare(a.Name, b.Name) })
 	for i := 1; i < len(x.Params); i++ {
@@ -130,17 +133,17 @@ func (x *Request) sortParams() *Error {
 	return nil
 }
 
-// maxQuoted bounds how much of a name or value that the caller made up is said back to it.
-const maxQuoted = 64
+// maxEchoedBytes limits how much of a client-supplied name or value an error message repeats.
+const maxEchoedBytes = 64
 
-// Shorten cuts text of the caller's to a length that is safe to repeat in a message.
-func Shorten(name string) string {
-	if len(name) <= maxQuoted {
-		return name
+// Truncate shortens client-supplied text, at a character boundary, to a length that is safe to repeat in a message.
+func Shorten(text string) string {
+	if len(text) <= maxEchoedBytes {
+		return text
 	}
-	cut := maxQuoted
-	for cut > 0 && !utf8.RuneStart(name[cut]) {
+	cut := maxEchoedBytes
+	for cut > 0 && !utf8.RuneStart(text[cut]) {
 		cut--
 	}
-	return name[:cut] + "…"
+	return text[:cut] + "…"
 }

@@ -58,7 +58,7 @@ func TestDecoding(t *testing.T) {
 	}
 }
 
-// naiveDecode is the decoding of parameters said in the plainest way.
+// naiveDecode is a simple reference implementation of parameter decoding.
 func naiveDecode(query string) (map[string]string, bool) {
 	params := make(map[string]string)
 	unescape := func(s string) (string, bool) {
@@ -201,7 +201,7 @@ func TestPlainRun(t *testing.T) {
 				if want < 0 {
 					want = size
 				}
-				if got := plainRun(s); got != want {
+				if got := unescapedPrefixLen(s); got != want {
 					t.Fatalf("%q: %d, want %d", s, got, want)
 				}
 			}

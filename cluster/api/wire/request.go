@@ -10,45 +10,48 @@ import (
 	"meridian/cluster/api/protocol"
 )
 
-// Request is what a request is, decided once by Parse. After Wipe it takes the next one.
+// Request is a parsed API request. Parse fills it in, and Wipe prepares it for reuse.
 type Request struct {
 	HTTP   *http.Request
-	V3     bool // it is signed by V3, else by V1
+	V3     bool // the signature scheme is V3 rather than V1
 	Format Format
 	Claim  Claim
 	Params Params
 	Body   []byte
-	Rows   bool // the body holds rows of a batch action, else a form
+	Rows   bool // the body holds the rows of a batch action rather than a form
 	Whole  bool // the body was read to its end
 
-	decoded []byte // names and values of Params
+	decoded []byte // backing memory of the names and values in Params
 }
 
-// Format is the form that an answer is asked to have.
+// Format is the response format that a request asks for.
 type Format uint8
 
 const (
 	JSON Format = iota
 	XML
-	// UnknownFormat is refused, in JSON, once the caller is known.
+	// UnknownFormat is any other value. The request is rejected, in JSON, after it has been authenticated.
 	UnknownFormat
 )
 
-// Claim is what a request says about its caller and itself, before any of it is believed.
+// Claim holds a request's unverified statements about its caller, its action and its signature.
 type Claim struct {
 	AccessKeyID, Signature, Nonce, Timestamp, Action, Version string
 
-	SHA1     bool   // V1: the HMAC is of SHA-1, not of SHA-256
-	Signed   string // V3: SignedHeaders as sent, lower-case names joined by ;
-	BodyHash string // V3: x-acs-content-sha256
+	SHA1          bool   // V1: the HMAC uses SHA-1 rather than SHA-256
+	SignedHeaders string // V3: lower-case header names joined by semicolons, as sent
+	BodyHash      string // V3: x-acs-content-sha256
 }
 
-// Room is asked before a request's buffers grow to so many bytes.
+// ReserveFunc reserves memory before a request's buffers grow to the given total size. An error rejects the request.
 type Room func(bytes int) *Error
 
-// Parse reads a request, up to a claim that is whole. Format is set also where it fails, as far as it can be told.
-func (x *Request) Parse(r *http.Request, room Room) *Error {
-	x.HTTP, x.V3, x.Whole = r, strings.HasPrefix(Header(r, "Authorization"), v3Prefix), r.ContentLength == 0
+// Parse reads the parameters, the body and the claim of r. It does not verify the signature. It sets x.Format even on
+// failure, where possible, so that the error can be sent in the requested format.
+func (x *Request) Parse(r *http.Request, reserve Room) *Error {
+	x.HTTP = r
+	x.V3 = strings.HasPrefix(Header(r, "Authorization"), v3Prefix)
+	x.Whole = r.ContentLength == 0
 	if r.Method != http.MethodGet && r.Method != http.MethodPost {
 		return NewError(protocol.CodeUnsupportedHTTPMethod, Shorten(r.Method))
 	}
@@ -57,36 +60,38 @@ func (x *Request) Parse(r *http.Request, room Room) *Error {
 		e.Message = "The API is served on path / only."
 		return e
 	}
-	err := x.readParams(room)
+	err := x.readParams(reserve)
 	x.Format = x.readFormat()
 	switch {
 	case err != nil:
 		return err
 	case x.V3:
-		return x.readV3(r)
+		return x.readClaimV3(r)
 	}
-	return x.readV1()
+	return x.readClaimV1()
 }
 
-// readParams decodes query and form into sorted parameters. Where the body is refused, the query may still say in which format.
-func (x *Request) readParams(room Room) *Error {
-	unread := x.readBody(room)
+// readParams decodes the query and the form into sorted parameters. It decodes the query even if the body is rejected,
+// because the query may specify the format of the error.
+func (x *Request) readParams(reserve Room) *Error {
+	bodyErr := x.readBody(reserve)
 	query := x.HTTP.URL.RawQuery
 	form := x.Body
-	if x.Rows || unread != nil {
+	if x.Rows || bodyErr != nil {
 		form = nil
 	}
 	x.decoded = slices.Grow(x.decoded, len(query)+len(form))
-	if err := cmp.Or(unread, x.decode(BytesOf(query), false)); err != nil {
+	if err := cmp.Or(bodyErr, x.decodeParams(BytesOf(query), false)); err != nil {
 		return err
 	}
-	if err := x.decode(form, true); err != nil {
+	if err := x.decodeParams(form, true); err != nil {
 		return err
 	}
 	return x.sortParams()
 }
 
-// readFormat looks through parameters that may not be sorted. V3 is always JSON.
+// readFormat returns the requested response format, which is always JSON for V3. It searches linearly, because the
+// parameters are not sorted if parsing failed.
 func (x *Request) readFormat() Format {
 	at := slices.IndexFunc(x.Params, func(p Param) bool { return p.Name == "Format" })
 	switch {
@@ -98,12 +103,12 @@ func (x *Request) readFormat() Format {
 	return UnknownFormat
 }
 
-// Size is the memory of the request's buffers.
+// Size returns the number of bytes that the request's buffers occupy.
 func (x *Request) Size() int {
 	return cap(x.Body) + cap(x.decoded) + cap(x.Params)*int(unsafe.Sizeof(Param{}))
 }
 
-// Wipe clears all that the request brought, and with that the strings of Params and Claim.
+// Wipe zeroes the request's buffers and resets x. The strings of Params and Claim become invalid.
 func (x *Request) Wipe() {
 	Wipe(&x.decoded)
 	Wipe(&x.Body)

@@ -7,8 +7,8 @@ import (
 	"github.com/google/uuid"
 )
 
-// NewRequestID returns a random UUID, version 4, in lower case. Request ids name requests in logs and are no secret, so
-// they come from the runtime's own ChaCha8 generator, which the system seeds.
+// NewRequestID returns a random version 4 UUID in lower case. Request ids only identify requests in logs and are not
+// secret, so they come from the runtime's ChaCha8 generator, which the operating system seeds.
 func NewRequestID() string {
 	var id uuid.UUID
 	binary.LittleEndian.PutUint64(id[:8], rand.Uint64())

@@ -181,7 +181,7 @@ func (s *Session) SendRows(ctx context.Context, action string, params map[string
 // Download is CallOwn for an answer of any length, which the caller closes. Under --explain-api it ends the verb.
 func (s *Session) Download(ctx context.Context, action string, params map[string]string) (io.ReadCloser, error) {
 	if s.Explain {
-		return nil, cmp.Or(s.print(s.Client.ExplainOwn(action, params)), ErrExplained)
+		return nil, cmp.Or(s.print(s.Client.ExplainMeridian(action, params)), ErrExplained)
 	}
 	resp, err := untilTaken(ctx, func() (client.Response, error) { return s.Client.Download(ctx, action, params) })
 	return resp.Stream, s.CallError(err, resp.Node)
