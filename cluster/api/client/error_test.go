@@ -1,0 +1,109 @@
+package client
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"meridian/cluster/api/protocol"
+)
+
+// detailsFrom returns the details of the error that a call to a server with this handler fails with.
+func detailsFrom(t *testing.T, handler http.HandlerFunc) protocol.ErrorDetails {
+	t.Helper()
+	_, err := newClient(t, nil, newFakeNode(t, handler).URL).Call(t.Context(), "Decrypt", nil, nil)
+	apiErr, ok := errors.AsType[*Error](err)
+	if !ok {
+		t.Fatalf("got error %v, want an *Error", err)
+	}
+	return apiErr.Details
+}
+
+func TestErrorDetails(t *testing.T) {
+	for name, test := range map[string]struct {
+		handler http.HandlerFunc
+		want    protocol.ErrorDetails
+	}{
+		"every field": {
+			respondWith(400, `{"Code":"X","Details":{"Reason":"r","Parameter":"p","KeyId":"k","KeyOrigin":"o",
+				"Region":"r1","OwnerRegion":"r2","ServerTime":"t","FromALaterRelease":1}}`),
+			protocol.ErrorDetails{
+				Reason: "r", Parameter: "p", KeyID: "k", KeyOrigin: "o", Region: "r1", OwnerRegion: "r2", ServerTime: "t",
+			},
+		},
+		"none": {respondWith(404, notFoundBody), protocol.ErrorDetails{}},
+		"details take precedence over the message": {
+			respondWith(400, `{"Code":"X","Message":"it is sealed","Details":{"Parameter":"p"}}`),
+			protocol.ErrorDetails{Parameter: "p"},
+		},
+		"plain HTTP on a TLS port": {
+			respondWith(400, "Client sent an HTTP request to an HTTPS server.\n"),
+			protocol.ErrorDetails{Reason: protocol.ReasonTLSRequired},
+		},
+		"the ops listener": {
+			func(w http.ResponseWriter, r *http.Request) {
+				w.Header().Set(protocol.HeaderListener, protocol.ListenerOps)
+				http.NotFound(w, r)
+			},
+			protocol.ErrorDetails{Reason: protocol.ReasonOpsListener},
+		},
+		"a proxy's error page": {respondWith(502, "<html>Bad Gateway</html>"), protocol.ErrorDetails{}},
+	} {
+		if got := detailsFrom(t, test.handler); got != test.want {
+			t.Errorf("%s: got %+v, want %+v", name, got, test.want)
+		}
+	}
+}
+
+// Released servers send no details, so the client derives them from the wording that those releases have.
+func TestDetailsOfReleasedServers(t *testing.T) {
+	const invalidBlob = "The value of CiphertextBlob is not allowed: "
+	for message, want := range map[string]protocol.ErrorDetails{
+		"CiphertextBlob does not open.": {
+			Reason: protocol.ReasonInvalidCiphertext, Parameter: "CiphertextBlob",
+		},
+		"CiphertextBlob does not decrypt.": {
+			Reason: protocol.ReasonInvalidAsymmetricCiphertext, Parameter: "CiphertextBlob",
+		},
+		invalidBlob + "it is no Base64.":                                    {Parameter: "CiphertextBlob"},
+		"CreateUser is not possible here: this needs feature level 2.":      {Reason: protocol.ReasonFeatureLevelTooLow},
+		"This node cannot answer now: it is sealed.":                        {Reason: protocol.ReasonSealed},
+		"This node cannot answer now: the region has no transport key yet.": {Reason: protocol.ReasonNoTransportKey},
+		"The value of KeyId is not allowed: it is too long.":                {},
+	} {
+		body := fmt.Sprintf(`{"Code":"X","Message":%q}`, message)
+		if got := detailsFrom(t, respondWith(http.StatusBadRequest, body)); got != want {
+			t.Errorf("%q: got %+v, want %+v", message, got, want)
+		}
+	}
+}
+
+func TestTransportError(t *testing.T) {
+	dead := deadEndpoint(t)
+	aborting := newFakeNode(t, abortConnection).URL
+	for _, test := range []struct {
+		name, endpoint, action string
+		outcomeUnknown         bool
+	}{
+		{"a read that is not sent", dead, "DescribeKey", false},
+		{"a write that is not sent", dead, "CreateKey", false},
+		{"a read without a response", aborting, "DescribeKey", false},
+		{"a write without a response", aborting, "CreateKey", true},
+	} {
+		_, err := newClient(t, nil, test.endpoint).Call(t.Context(), test.action, nil, nil)
+		transportErr, ok := errors.AsType[*TransportError](err)
+		if !ok || transportErr.Endpoint != test.endpoint || !strings.HasPrefix(err.Error(), test.endpoint+": ") {
+			t.Errorf("%s: got error %v, want a *TransportError that names %s", test.name, err, test.endpoint)
+		}
+		if got := errors.Is(err, ErrOutcomeUnknown); got != test.outcomeUnknown {
+			t.Errorf("%s: matches ErrOutcomeUnknown: got %t, want %t", test.name, got, test.outcomeUnknown)
+		}
+	}
+
+	c := newClient(t, nil, newFakeNode(t, respondWith(http.StatusNotFound, notFoundBody)).URL)
+	if _, err := c.Call(t.Context(), "DescribeKey", nil, nil); errors.As(err, new(*TransportError)) {
+		t.Errorf("the error response %v is a *TransportError", err)
+	}
+}
