@@ -365,7 +365,7 @@ func TestGetTransportKey(t *testing.T) {
 		t.Errorf("got %+v, want the first transport key of %s", got, regionID)
 	}
 	public := must(crypto.ParseTransportPublic(got.PublicKey))
-	if fingerprint := fmt.Sprint(public.Fingerprint()); fingerprint != got.Fingerprint {
+	if fingerprint := fmt.Sprintf("sha256:%x", public.Fingerprint()); fingerprint != got.Fingerprint {
 		t.Errorf("the public key has the fingerprint %s, but the response says %s", fingerprint, got.Fingerprint)
 	}
 }

@@ -13,16 +13,16 @@ import (
 	"meridian/store/textfile"
 )
 
-// RootKey is a copy of a root key, which the caller closes.
+// RootKey is a root key that was read from a file. The caller must close it.
 type RootKey struct {
 	seal.Provider
-	Text []byte // of its file
+	Text []byte // the contents of the file
 }
 
-// ReadRootKey reads the file of --root-key.
+// ReadRootKey reads the file that --root-key names.
 func ReadRootKey(path string) (k RootKey, err error) {
-	const most = 64 << 10 // it may be the backup, by mistake
-	k.Text, err = textfile.ReadFile(path, most)
+	const maxKeyFileBytes = 64 << 10 // the path may name the backup by mistake
+	k.Text, err = textfile.ReadFile(path, maxKeyFileBytes)
 	if err == nil {
 		k.Provider, err = seal.OpenCopy(path, k.Text)
 	}
@@ -32,14 +32,14 @@ func ReadRootKey(path string) (k RootKey, err error) {
 	return k, nil
 }
 
-// Backup is a file that the command line names, and the root key for it.
+// Backup is an open backup file together with the root key that decrypts it.
 type Backup struct {
 	Name    string
 	File    *os.File
 	RootKey RootKey
 }
 
-// OpenFile opens a backup, or stdin for -.
+// OpenFile opens a backup file, or stdin if path is "-". name is the file's name for messages.
 func OpenFile(path string) (name string, f *os.File, err error) {
 	if path == "-" {
 		return "stdin", os.Stdin, nil
@@ -51,7 +51,8 @@ func OpenFile(path string) (name string, f *os.File, err error) {
 	return path, f, BackupError(path, err)
 }
 
-// OpenBackup opens one with a root key; without a path, with that of this host's node. The caller closes it.
+// OpenBackup opens a backup file and the root key in the file rootKey. If rootKey is empty, it uses the root key of
+// this host's node. The caller must close the result.
 func OpenBackup(ctx context.Context, path, rootKey string) (b *Backup, err error) {
 	b = new(Backup)
 	b.Name, b.File, err = OpenFile(path)
@@ -59,7 +60,7 @@ func OpenBackup(ctx context.Context, path, rootKey string) (b *Backup, err error
 		return nil, err
 	}
 	if rootKey == "" {
-		rootKey, err = b.hostRootKey(ctx)
+		rootKey, err = b.hostRootKeyPath(ctx)
 	}
 	if err == nil {
 		b.RootKey, err = ReadRootKey(rootKey)
@@ -70,7 +71,9 @@ func OpenBackup(ctx context.Context, path, rootKey string) (b *Backup, err error
 	return b, nil
 }
 
-func (b *Backup) hostRootKey(ctx context.Context) (string, error) {
+// hostRootKeyPath returns the path of the root key of this host's node. If the host has no usable node configuration,
+// it reads the backup's header to return an error that says which root key is needed.
+func (b *Backup) hostRootKeyPath(ctx context.Context) (string, error) {
 	if path, err := HostConfig(); err == nil {
 		if l, err := config.Load(config.Options{File: path}); err == nil {
 			return l.Config.Seal.Path, nil
@@ -80,13 +83,18 @@ func (b *Backup) hostRootKey(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", BackupError(b.Name, err)
 	}
-	return "", UsageError("%s is of region %s at %s, and needs --root-key FILE: the one with the id %s", b.Name, r.Region, Moment(r.Time), r.RootKeys())
+	return "", UsageError("%s is of region %s at %s, and needs --root-key FILE: the one with the id %s",
+		b.Name, r.Region, Moment(r.Time), r.RootKeys())
 }
 
-// Close closes file and key, through which nothing was written.
-func (b *Backup) Close() { _, _ = b.File.Close(), b.RootKey.Close() }
+// Close closes the file and the root key. It ignores errors, because nothing was written.
+func (b *Backup) Close() {
+	_ = b.File.Close()
+	_ = b.RootKey.Close()
+}
 
-// Check reads it to its end, with the list of --destroyed if that names one. The caller closes the result.
+// Check reads and verifies the whole backup. destroyed is the optional path from --destroyed. The caller must close the
+// result.
 func (b *Backup) Check(ctx context.Context, destroyed string) (c *backup.Checked, err error) {
 	var list *backup.Lists
 	if destroyed != "" {
@@ -98,7 +106,7 @@ func (b *Backup) Check(ctx context.Context, destroyed string) (c *backup.Checked
 	return c, BackupError(b.Name, err)
 }
 
-// Rewind goes back to its beginning.
+// Rewind seeks to the start of the file. It fails if the backup comes from a pipe.
 func (b *Backup) Rewind() error {
 	if _, err := b.File.Seek(0, io.SeekStart); err != nil {
 		return UsageError("%s can't be read twice: put the backup into a file first", b.Name)
@@ -106,7 +114,8 @@ func (b *Backup) Rewind() error {
 	return nil
 }
 
-// BackupError gives what is wrong with a backup its name and its exit code.
+// BackupError adds the exit code to an error from reading a backup, and the file's name if the backup is corrupt. It
+// returns nil if err is nil.
 func BackupError(name string, err error) error {
 	switch {
 	case errors.As(err, new(backup.Flaw)):

@@ -8,44 +8,54 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// completionTimeout bounds what a shell waits for when it asks for keys.
+// completionTimeout limits how long shell completion waits for the region.
 const completionTimeout = 2 * time.Second
 
-// CompleteKeys asks the region for aliases and key ids, as a verb's only
-// argument. Nothing is offered where that fails: a shell has no place for it.
-func (v *Verb) CompleteKeys(c *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
-	return v.complete(c, args, toComplete, true)
+// CompleteKeys completes a command's only argument with the region's aliases and key ids. If the request fails, it
+// offers nothing, because a shell cannot show an error.
+func (v *Verb) CompleteKeys(
+	c *cobra.Command, args []string, toComplete string,
+) ([]cobra.Completion, cobra.ShellCompDirective) {
+	return v.completeKeys(c, args, toComplete, true)
 }
 
-// OfKey makes c a verb with one argument, a key.
+// RunWithKey sets c up to take a key as its only argument, with completion, and to run do.
 func (v *Verb) OfKey(c *cobra.Command, do func(ctx context.Context, s *Session, key string) error) {
 	c.Args = cobra.ExactArgs(1)
 	c.ValidArgsFunction = v.CompleteKeys
 	c.RunE = v.Run(func(ctx context.Context, s *Session, args []string) error { return do(ctx, s, args[0]) })
 }
 
-// CompleteAliases is CompleteKeys for aliases alone.
-func (v *Verb) CompleteAliases(c *cobra.Command, args []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
-	return v.complete(c, args, toComplete, false)
+// CompleteAliases is like CompleteKeys, but offers only aliases.
+func (v *Verb) CompleteAliases(
+	c *cobra.Command, args []string, toComplete string,
+) ([]cobra.Completion, cobra.ShellCompDirective) {
+	return v.completeKeys(c, args, toComplete, false)
 }
 
-// CompleteKeyFlag is CompleteKeys for a flag.
-func (v *Verb) CompleteKeyFlag(c *cobra.Command, _ []string, toComplete string) ([]cobra.Completion, cobra.ShellCompDirective) {
+// CompleteKeyFlag is like CompleteKeys for the value of a flag.
+func (v *Verb) CompleteKeyFlag(
+	c *cobra.Command, _ []string, toComplete string,
+) ([]cobra.Completion, cobra.ShellCompDirective) {
 	return v.CompleteKeys(c, nil, toComplete)
 }
 
-func (v *Verb) complete(c *cobra.Command, args []string, toComplete string, ids bool) ([]cobra.Completion, cobra.ShellCompDirective) {
+func (v *Verb) completeKeys(
+	c *cobra.Command, args []string, toComplete string, withIDs bool,
+) ([]cobra.Completion, cobra.ShellCompDirective) {
 	if len(args) > 0 {
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
-	return v.ask(c, func(ctx context.Context, s *Session) ([]cobra.Completion, error) {
-		return s.completions(ctx, toComplete, ids)
+	return v.runCompletion(c, func(ctx context.Context, s *Session) ([]cobra.Completion, error) {
+		return s.keyCompletions(ctx, toComplete, withIDs)
 	})
 }
 
-// CompleteOfKey completes a flag with what list knows of the key that the command
-// line names, as its first argument or by --key.
-func (v *Verb) CompleteOfKey(list func(ctx context.Context, s *Session, id string) ([]cobra.Completion, error)) cobra.CompletionFunc {
+// CompleteForKey returns a completion function for a flag whose values depend on a key. list gets the id of the key
+// that --key names or, if the command has no such flag, that its first argument names.
+func (v *Verb) CompleteOfKey(
+	list func(ctx context.Context, s *Session, id string) ([]cobra.Completion, error),
+) cobra.CompletionFunc {
 	return func(c *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		key := ""
 		if f := c.Flags().Lookup("key"); f != nil {
@@ -56,7 +66,7 @@ func (v *Verb) CompleteOfKey(list func(ctx context.Context, s *Session, id strin
 		if key == "" {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return v.ask(c, func(ctx context.Context, s *Session) ([]cobra.Completion, error) {
+		return v.runCompletion(c, func(ctx context.Context, s *Session) ([]cobra.Completion, error) {
 			id, err := s.KeyID(ctx, key)
 			if err != nil {
 				return nil, err
@@ -66,38 +76,42 @@ func (v *Verb) CompleteOfKey(list func(ctx context.Context, s *Session, id strin
 	}
 }
 
-// Complete completes with the names that list finds.
+// Complete returns a completion function that offers the results of list.
 func (v *Verb) Complete(list func(ctx context.Context, s *Session) ([]cobra.Completion, error)) cobra.CompletionFunc {
 	return func(c *cobra.Command, _ []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
-		return v.ask(c, list)
+		return v.runCompletion(c, list)
 	}
 }
 
-// ask asks the region for completions, for as long as a shell waits.
-func (v *Verb) ask(c *cobra.Command, question func(ctx context.Context, s *Session) ([]cobra.Completion, error)) ([]cobra.Completion, cobra.ShellCompDirective) {
+// runCompletion opens a session and runs list under completionTimeout. It offers partial results despite an error.
+func (v *Verb) runCompletion(
+	c *cobra.Command, list func(ctx context.Context, s *Session) ([]cobra.Completion, error),
+) ([]cobra.Completion, cobra.ShellCompDirective) {
 	ctx := c.Context()
 	if ctx == nil {
 		ctx = context.Background()
 	}
 	ctx, cancel := context.WithTimeout(ctx, completionTimeout)
 	defer cancel()
-	s, err := v.open(ctx, c)
+	s, err := v.newSession(ctx, c)
 	if err != nil {
 		return nil, cobra.ShellCompDirectiveError
 	}
 	defer s.Client.Close()
-	s.Explain = false // what is completed may have the flag
-	found, err := question(ctx, s)
+	s.Explain = false // the command line being completed may have --explain-api
+	found, err := list(ctx, s)
 	if err != nil && len(found) == 0 {
 		return nil, cobra.ShellCompDirectiveError
 	}
 	return found, cobra.ShellCompDirectiveNoFileComp
 }
 
-// maxCompletions is what a shell can still show.
+// maxCompletions limits the number of completions to what a shell can reasonably show.
 const maxCompletions = 200
 
-func (s *Session) completions(ctx context.Context, toComplete string, ids bool) ([]cobra.Completion, error) {
+// keyCompletions returns the aliases and, if withIDs is set, the key ids that start with toComplete. It scans at most
+// 20 pages of keys.
+func (s *Session) keyCompletions(ctx context.Context, toComplete string, withIDs bool) ([]cobra.Completion, error) {
 	var found []cobra.Completion
 	err := s.EachAlias(ctx, func(a Alias) bool {
 		if strings.HasPrefix(a.Name, toComplete) {
@@ -105,21 +119,21 @@ func (s *Session) completions(ctx context.Context, toComplete string, ids bool) 
 		}
 		return len(found) < maxCompletions
 	})
-	if err != nil || !ids || strings.HasPrefix(toComplete, "alias/") {
+	if err != nil || !withIDs || strings.HasPrefix(toComplete, "alias/") {
 		return found, err
 	}
-	pages := 0
+	scanned := 0
 	err = s.EachKey(ctx, func(id, _ string) bool {
 		if strings.HasPrefix(id, strings.ToLower(toComplete)) {
 			found = append(found, cobra.Completion(id))
 		}
-		pages++
-		return len(found) < maxCompletions && pages < 20*listPage
+		scanned++
+		return len(found) < maxCompletions && scanned < 20*maxPageSize
 	})
 	return found, err
 }
 
-// CompleteFlag offers values for a flag.
+// CompleteFlag registers a fixed list of completions for a flag, which must already be declared.
 func CompleteFlag(c *cobra.Command, flag string, values []string) {
-	_ = c.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp)) // the flag is there
+	_ = c.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
 }

@@ -10,26 +10,26 @@ import (
 	"meridian/cmd/meridian/internal/devregion"
 )
 
-// clientVariables are the environment variables with the configuration's prefix
-// that are not values of it.
+// clientVariables lists the environment variables that start with MERIDIAN_ but are not server settings.
 var clientVariables = []string{
 	"MERIDIAN_ENDPOINT", "MERIDIAN_CA_FILE", caVariable, DirVariable, DevFileVariable, devregion.ParentPipe,
 }
 
-// ConfigFlags are the flags of every verb that reads a server's configuration.
+// ConfigFlags holds the flags of every command that reads a server's configuration.
 type ConfigFlags struct {
 	File string
 	Set  []string
 }
 
-// AddTo declares the flags on a verb.
+// AddTo declares the flags on a command.
 func (f *ConfigFlags) AddTo(c *cobra.Command) {
 	c.Flags().StringVarP(&f.File, "config", "c", "", "the configuration `FILE`")
-	// An array, not a slice: a value may hold commas.
-	c.Flags().StringArrayVar(&f.Set, "set", nil, "one configuration value, as `PATH=VALUE`, over file and environment; may be repeated")
+	// StringArray rather than StringSlice, because a value may contain commas.
+	c.Flags().StringArrayVar(&f.Set, "set", nil,
+		"one configuration value, as `PATH=VALUE`, over file and environment; may be repeated")
 }
 
-// Load reads the configuration; mistakes in it are the user's, exit code 2.
+// Load reads the configuration from the file, the environment and --set. An invalid configuration is a usage error.
 func (f *ConfigFlags) Load() (*config.Loaded, error) {
 	l, err := config.Load(config.Options{
 		File: f.File, Environ: os.Environ(), Set: f.Set, Ignore: clientVariables,
@@ -40,7 +40,7 @@ func (f *ConfigFlags) Load() (*config.Loaded, error) {
 	return l, err
 }
 
-// TakeFile accepts the file as an argument too.
+// SetFileFromArgs accepts the configuration file as a positional argument instead of --config.
 func (f *ConfigFlags) TakeFile(args []string) error {
 	if len(args) == 0 {
 		return nil

@@ -11,28 +11,28 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// ConfirmFlags stand on every verb that takes something away.
+// ConfirmFlags holds the flags of every destructive command: --yes, --reason and --dry-run.
 type ConfirmFlags struct {
 	Yes    bool
 	Reason string
 	DryRun bool
 
-	unasked bool
+	skipPrompt bool // set by CheckOptional when there is no terminal
 }
 
-// AddTo declares the flags on a verb.
+// AddTo declares the flags on a command.
 func (f *ConfirmFlags) AddTo(c *cobra.Command) {
 	c.Flags().BoolVarP(&f.Yes, "yes", "y", false, "do not ask; needs --reason")
 	c.Flags().StringVar(&f.Reason, "reason", "", "`TEXT` that says why, for the record")
 	AddDryRun(c, &f.DryRun)
 }
 
-// AddDryRun declares --dry-run alone.
+// AddDryRun declares only --dry-run.
 func AddDryRun(c *cobra.Command, to *bool) {
 	c.Flags().BoolVar(to, "dry-run", false, "say what would be done, and do nothing")
 }
 
-// Params adds the reason to the parameters of a request. It is signed, and goes into the audit trail.
+// Params adds --reason to a request's parameters and returns them. The reason is signed and goes into the audit log.
 func (f *ConfirmFlags) Params(p map[string]string) map[string]string {
 	if f.Reason != "" {
 		p["Reason"] = f.Reason
@@ -40,7 +40,8 @@ func (f *ConfirmFlags) Params(p map[string]string) map[string]string {
 	return p
 }
 
-// Check refuses a run that could never be confirmed, before anything is sent.
+// Check returns a usage error if the change could never be confirmed: --yes lacks --reason, or there is neither --yes
+// nor a terminal. Call it before sending any request.
 func (f *ConfirmFlags) Check(s *Session) error {
 	switch {
 	case f.Yes && f.Reason == "":
@@ -51,35 +52,39 @@ func (f *ConfirmFlags) Check(s *Session) error {
 	return nil
 }
 
-// CheckLeniently is Check for a change that scripts may make unconfirmed: it is asked for on a terminal alone.
+// CheckOptional is like Check for a change that scripts may make without confirmation. The user is prompted only if
+// stdin is a terminal.
 func (f *ConfirmFlags) CheckLeniently(s *Session) error {
-	f.unasked = !f.Yes && !IsTerminal(s.In)
-	if f.unasked {
+	f.skipPrompt = !f.Yes && !IsTerminal(s.In)
+	if f.skipPrompt {
 		return nil
 	}
 	return f.Check(s)
 }
 
-func (f *ConfirmFlags) asks() bool { return !f.Yes && !f.DryRun && !f.unasked }
+func (f *ConfirmFlags) shouldPrompt() bool { return !f.Yes && !f.DryRun && !f.skipPrompt }
 
-func (f *ConfirmFlags) shows(s *Session) bool {
-	return f.asks() || !s.Quiet && s.Human() && (f.DryRun || IsTerminal(s.Err))
+// showsPreview reports whether a preview is printed. It always precedes a prompt. Otherwise it needs table output
+// without --quiet, and either a dry run or a terminal on stderr.
+func (f *ConfirmFlags) showsPreview(s *Session) bool {
+	return f.shouldPrompt() || !s.Quiet && s.Human() && (f.DryRun || IsTerminal(s.Err))
 }
 
-// Looks says that a preview is wanted. Who does not look does not wait for silent nodes either.
-func (f *ConfirmFlags) Looks(s *Session) bool { return f.shows(s) || f.DryRun || s.Explain }
+// NeedsPreview reports whether the data for a preview should be fetched. Skipping it also avoids waiting for
+// unreachable nodes.
+func (f *ConfirmFlags) Looks(s *Session) bool { return f.showsPreview(s) || f.DryRun || s.Explain }
 
-// Confirm wants name typed, unless --yes or --dry-run is given. It shows the key that
-// is about to be changed, who uses it, and lines: before that question, and otherwise where somebody
-// reads it. doing is such as "disable it". k gets what was found.
-func (f *ConfirmFlags) Confirm(ctx context.Context, s *Session, k *Key, name, doing string, lines ...string) error {
+// Confirm previews a change to a key and makes the user type name, unless --yes or --dry-run is given. The preview
+// shows the key, its usage, and lines, which are label and value pairs. action completes the prompt, as in "disable
+// it". Confirm stores the aliases and usage that it fetches in k.
+func (f *ConfirmFlags) Confirm(ctx context.Context, s *Session, k *Key, name, action string, lines ...string) error {
 	if err := f.LookAt(ctx, s, k); err != nil {
 		return err
 	}
-	return f.Ask(s, name, doing, func(w io.Writer) { k.Preview(w, name, lines...) })
+	return f.Ask(s, name, action, func(w io.Writer) { k.Preview(w, name, lines...) })
 }
 
-// LookAt gives a key its aliases and its use, if a preview is wanted.
+// LoadPreview fetches a key's aliases and usage into k, if a preview is needed.
 func (f *ConfirmFlags) LookAt(ctx context.Context, s *Session, k *Key) (err error) {
 	if !f.Looks(s) {
 		return nil
@@ -91,23 +96,23 @@ func (f *ConfirmFlags) LookAt(ctx context.Context, s *Session, k *Key) (err erro
 	return err
 }
 
-// Ask is Confirm for what is no key; preview shows it.
-func (f *ConfirmFlags) Ask(s *Session, name, doing string, preview func(io.Writer)) error {
+// Prompt is like Confirm for a change to something other than a key. preview writes the preview.
+func (f *ConfirmFlags) Ask(s *Session, name, action string, preview func(io.Writer)) error {
 	if s.Explain {
 		return nil
 	}
-	if f.shows(s) {
+	if f.showsPreview(s) {
 		preview(s.Err)
 	}
-	if !f.asks() {
+	if !f.shouldPrompt() {
 		return nil
 	}
-	return s.WantTyped(name, doing)
+	return s.WantTyped(name, action)
 }
 
-// WantTyped asks for a name to be typed.
-func (s *Session) WantTyped(name, doing string) error {
-	fmt.Fprintf(s.Err, "\nType %s to %s: ", name, doing)
+// ConfirmByTyping prompts the user to type name, and returns an error if the input differs.
+func (s *Session) WantTyped(name, action string) error {
+	fmt.Fprintf(s.Err, "\nType %s to %s: ", name, action)
 	line, err := ReadLine(s.In)
 	if err != nil {
 		return err
@@ -118,9 +123,9 @@ func (s *Session) WantTyped(name, doing string) error {
 	return nil
 }
 
-// ReadLine reads the answer to a question, without blanks around it.
+// ReadLine reads one line of user input, without surrounding white space.
 func ReadLine(in io.Reader) (string, error) {
-	lines := bufio.NewScanner(in) // which bounds a line
+	lines := bufio.NewScanner(in) // limits the length of the line
 	lines.Scan()
 	return strings.TrimSpace(lines.Text()), lines.Err()
 }

@@ -8,7 +8,7 @@ import (
 	"meridian/crypto"
 )
 
-// AddContext adds NAME=VALUE pairs to params as the API wants them.
+// AddContext validates an encryption context given as NAME=VALUE pairs, and stores it as JSON in params[name].
 func AddContext(params map[string]string, name string, pairs []string) error {
 	if len(pairs) == 0 {
 		return nil
@@ -22,7 +22,7 @@ func AddContext(params map[string]string, name string, pairs []string) error {
 		if !utf8.ValidString(pair) {
 			return UsageError("context %q: not UTF-8", pair)
 		}
-		if _, twice := context[key]; twice {
+		if _, duplicate := context[key]; duplicate {
 			return UsageError("context: %q is given twice", key)
 		}
 		context[key] = value

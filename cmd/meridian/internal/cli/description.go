@@ -6,30 +6,32 @@ import (
 	"slices"
 	"strings"
 
+	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 	"meridian/crypto"
 )
 
-// Description is what one region has to know of another. Its names are those of a regions file.
+// RegionDescriptor holds what one region needs in order to trust and call another. Its field names match those of a
+// regions file.
 type Description struct {
 	ID           string   `json:"id"`
 	Endpoints    []string `json:"endpoints"`
 	TransportKey string   `json:"transport_key"` // sha256:HEX
-	CA           string   `json:"ca,omitempty"`  // PEM; empty: the system's authorities
+	CA           string   `json:"ca,omitempty"`  // PEM; if empty, the system's CAs apply
 	AccessKey
 }
 
-// Description is as much of one as a file has.
+// Descriptor returns the region's descriptor, as far as the file has the information.
 func (r *ReadyRegion) Description() (*Description, error) {
 	var t Target
-	t.take(r, "")
-	ca, err := t.authority()
+	t.useRegion(r, "")
+	ca, err := t.caPEM()
 	return &Description{r.ID, t.Endpoints, r.TransportKey, ca, AccessKey{r.AccessKeyID, r.AccessKeySecret}}, err
 }
 
-// Description asks the region for its own, which has no access key.
+// RegionDescriptor asks the session's region for its descriptor. The result has only TLS endpoints and no access key.
 func (s *Session) Description(ctx context.Context) (*Description, error) {
-	var key struct{ RegionId, Fingerprint string }
+	var key client.GetTransportKeyResponse
 	if _, err := s.CallOwn(ctx, protocol.ActionGetTransportKey, nil, &key); err != nil {
 		return nil, err
 	}
@@ -37,27 +39,34 @@ func (s *Session) Description(ctx context.Context) (*Description, error) {
 	if err != nil {
 		return nil, err
 	}
-	ca, err := s.Target.authority()
-	return &Description{ID: key.RegionId, Endpoints: slices.DeleteFunc(endpoints, WithoutTLS), TransportKey: key.Fingerprint, CA: ca}, err
+	ca, err := s.Target.caPEM()
+	return &Description{
+		ID:           key.RegionID,
+		Endpoints:    slices.DeleteFunc(endpoints, WithoutTLS),
+		TransportKey: key.Fingerprint,
+		CA:           ca,
+	}, err
 }
 
-// WithoutTLS says that nobody vouches for an endpoint.
+// LacksTLS reports whether an endpoint is not an https URL, so that its server cannot be authenticated.
 func WithoutTLS(endpoint string) bool { return !strings.HasPrefix(endpoint, "https://") }
 
-// authority is the certificates that vouch for the target; those of a file that was named go before the host's.
-func (t Target) authority() (string, error) {
+// caPEM returns the CA certificates that are trusted for the target. An explicit CA file takes precedence over the
+// host's CA. The receiver is a copy, so the caller's target is not modified.
+func (t Target) caPEM() (string, error) {
 	if err := t.readCA(); err != nil {
 		return "", err
 	}
-	found := certificates(t.CA)
+	found := pemCertificates(t.CA)
 	if len(found) == 0 && (t.caFile != "" || len(t.CA) > 0) {
 		return "", UsageError("the CA holds no PEM certificate")
 	}
 	return string(bytes.Join(found, nil)), nil
 }
 
-// currentEndpoints are those of the region's nodes, behind the one that answered, which may be a balancer. The other
-// known ones are gone, unless a node is silent.
+// currentEndpoints returns the endpoint that responded last, which may be a load balancer, followed by the TLS
+// endpoints of the region's members. It drops the target's other endpoints as obsolete, unless some member's endpoint
+// is unknown.
 func (s *Session) currentEndpoints(ctx context.Context) ([]string, error) {
 	members, err := s.Members(ctx)
 	if err != nil {
@@ -75,10 +84,12 @@ func (s *Session) currentEndpoints(ctx context.Context) ([]string, error) {
 	return endpoints, nil
 }
 
-// Described is another region, called in the manner of this one.
+// ForRegion returns a target for the region that d describes, with the same client settings as t.
 func (t *Target) Described(d *Description, keySource string) *Target {
 	other := &Target{Config: t.Config, KeySource: keySource, home: t}
-	other.Endpoints, other.CA, other.OnlyCA = d.Endpoints, []byte(d.CA), d.CA != ""
+	other.Endpoints = d.Endpoints
+	other.CA = []byte(d.CA)
+	other.OnlyCA = d.CA != ""
 	other.AccessKeyID = d.AccessKeyID
 	other.Secret = crypto.Secret(d.AccessKeySecret)
 	other.MinIndex = 0

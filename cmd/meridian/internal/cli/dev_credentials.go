@@ -12,31 +12,36 @@ import (
 	"meridian/cluster/api/protocol"
 )
 
-// preferNamedKey replaces the root access key of a dev instance by the one that the environment or a profile names, if
-// the instance knows that one. People try policies out that way. An access key for another service is common in an
-// environment too, so then the command signs as root and says so.
-func (f *ClientFlags) preferNamedKey(ctx context.Context, t *Target, in io.Reader) {
-	if t.File == nil || !t.File.isDev || t.KeySource == fromFlags || t.AccessKeyID != t.Known.AccessKeyID || !f.namesKey() {
+// preferExplicitKey replaces a dev instance's root access key with the access key from the environment or a profile, if
+// the instance knows that key. This lets people try out policies. The environment often holds an access key for another
+// service instead, in which case the command signs as root and prints a warning.
+func (f *ClientFlags) preferExplicitKey(ctx context.Context, t *Target, in io.Reader) {
+	isDev := t.File != nil && t.File.isDev
+	usesDevRootKey := isDev && t.KeySource != keySourceFlags && t.AccessKeyID == t.Known.AccessKeyID
+	if !usesDevRootKey || !f.hasExplicitKey() {
 		return
 	}
-	named := *t
-	named.AccessKeyID = ""
-	err := f.findKey(&named, in)
-	if err == nil && slices.ContainsFunc(t.File.Regions, func(r ReadyRegion) bool { return r.AccessKeyID == named.AccessKeyID }) {
-		return // as meridian dev env sets it
+	explicit := *t
+	explicit.AccessKeyID = ""
+	err := f.findAccessKey(&explicit, in)
+	hasSameRootKey := func(r ReadyRegion) bool { return r.AccessKeyID == explicit.AccessKeyID }
+	if err == nil && slices.ContainsFunc(t.File.Regions, hasSameRootKey) {
+		return // "meridian dev env" put one of the instance's root keys into the environment
 	}
 	if err == nil {
-		err = named.checkKnown(ctx)
+		err = explicit.checkAccessKeyKnown(ctx)
 	}
 	if err != nil {
-		fmt.Fprintln(os.Stderr, Printable(fmt.Sprintf("Warning: signing as root of the dev region %s: %v", t.Known.ID, err)))
+		warning := fmt.Sprintf("Warning: signing as root of the dev region %s: %v", t.Known.ID, err)
+		fmt.Fprintln(os.Stderr, Printable(warning))
 		return
 	}
-	*t = named
+	*t = explicit
 }
 
-// checkKnown fails if the region does not have the target's access key. The command's own call reports other problems.
-func (t *Target) checkKnown(ctx context.Context) error {
+// checkAccessKeyKnown fails if the region does not have the target's access key. It ignores other errors of the call,
+// because the command's own request will report them.
+func (t *Target) checkAccessKeyKnown(ctx context.Context) error {
 	s, err := new(Session).With(t)
 	if err != nil {
 		return err

@@ -14,24 +14,26 @@ import (
 )
 
 const (
-	// DirVariable names the folder of this host's node to every verb.
+	// DirVariable is the environment variable that names the directory of this host's node.
 	DirVariable = "MERIDIAN_DIR"
-	// SystemDir is that folder for root and for the systemd unit.
+	// SystemDir is the default node directory for root and for the systemd unit.
 	SystemDir = "/etc/meridian"
 )
 
-// NodeDirs are the folders in which this host's node may have its files; init and join take the first.
+// NodeDirs returns the directories in which to look for this host's node. The commands init and join use the first.
 func NodeDirs() []string {
 	if dir := firstEnv(DirVariable); dir != "" {
 		return []string{dir}
 	}
-	if own, err := os.UserConfigDir(); err == nil && os.Geteuid() != 0 {
-		return []string{filepath.Join(own, "meridian"), SystemDir}
+	if userDir, err := os.UserConfigDir(); err == nil && os.Geteuid() != 0 {
+		return []string{filepath.Join(userDir, "meridian"), SystemDir}
 	}
 	return []string{SystemDir}
 }
 
-// ConfigIn returns the configuration of the node in a folder: NODE.yaml, or else the one under another name. Error: fs.ErrNotExist.
+// FindConfig returns the path of the node configuration in dir. It prefers a file named NODE.yaml after its node id,
+// and otherwise accepts any YAML file that has a node id. The error matches fs.ErrNotExist if there is none. Several
+// candidates are a usage error.
 func ConfigIn(dir string) (string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -48,7 +50,8 @@ func ConfigIn(dir string) (string, error) {
 			return "", err
 		}
 		var file struct{ Node struct{ ID string } }
-		if yaml.Unmarshal(text, &file) != nil || file.Node.ID != "" { // whoever reads a broken one says what is wrong with it
+		// A file that does not parse counts as a candidate, so that loading it reports the syntax error.
+		if yaml.Unmarshal(text, &file) != nil || file.Node.ID != "" {
 			found = append(found, path)
 		}
 		if e.Name() == file.Node.ID+".yaml" {

@@ -1,10 +1,10 @@
-// Package cli is what the verbs of the command line share.
+// Package cli holds the code that the commands of the meridian binary share.
 //
-// A Verb has the flags of those that call the API, and runs them in a Session: with a
-// Target to call, a Printer for the result, and stdin for questions. A Key is what such a
-// verb finds, shows and changes. Fail and UsageError make errors that know their exit
-// code. A ReadyFile describes running regions.
+// An [APICommand] declares the flags of a command that calls the API. It resolves a [Target], which is the endpoints
+// and credentials, and runs the command in a [Session]. The session sends requests, turns API errors into messages with
+// exit codes, and implements --explain-api. [ConfirmFlags] previews and confirms destructive changes. [Key] and similar
+// types are the forms in which API responses are printed. A [ReadyFile] describes running regions.
 //
-// It knows no verb and imports no package that has one; what only one of them needs is
-// theirs.
+// The subpackages hold exit codes (clierr), printing (output), process setup (process) and access to backup files
+// (backupfile). None of these packages imports a command, and code that only one command needs belongs to that command.
 package cli

@@ -22,9 +22,9 @@ import (
 	"meridian/store/textfile"
 )
 
-// ClientFlags say which endpoint to call and as whom. What is not given comes
-// from the environment, then the official CLI's profile; without any endpoint
-// it is this host's node or the running dev instance, with its access key.
+// ClientFlags holds the flags that select the endpoints and the access key. Missing values come from the environment
+// and then from the profile of Alibaba Cloud's CLI. Without any endpoint, the target is this host's node or the running
+// dev instance, with its root access key.
 type ClientFlags struct {
 	Endpoints   []string
 	Region      string
@@ -40,40 +40,45 @@ type ClientFlags struct {
 	minIndex    uint64
 }
 
-// addTo declares the flags on a verb and those below it.
+// addTo declares the flags on a command and its subcommands.
 func (f *ClientFlags) addTo(c *cobra.Command) {
 	p := c.PersistentFlags()
 	p.StringSliceVar(&f.Endpoints, "endpoint", nil, "`URL` of a node, or several of one region (MERIDIAN_ENDPOINT)")
-	p.StringVar(&f.Region, "region", "", "`ID` of the region: one that this host's trusts, or one of --regions or the dev instance")
+	p.StringVar(&f.Region, "region", "",
+		"`ID` of the region: one that this host's trusts, or one of --regions or the dev instance")
 	p.StringVar(&f.RegionsFile, "regions", "", "`FILE` that describes regions (YAML or JSON), such as a ready file")
 	p.StringVar(&f.accessKeyID, "access-key-id", "", "`ID` of the access key (ALIBABA_CLOUD_ACCESS_KEY_ID)")
-	p.StringVar(&f.secretFile, "access-key-secret-file", "", "`FILE` with its secret, - for stdin (ALIBABA_CLOUD_ACCESS_KEY_SECRET)")
-	p.StringVar(&f.ca, "ca", "", "PEM `FILE` of an authority to trust besides the system's (MERIDIAN_CA_FILE, or as Base64 in MERIDIAN_CA)")
+	p.StringVar(&f.secretFile, "access-key-secret-file", "",
+		"`FILE` with its secret, - for stdin (ALIBABA_CLOUD_ACCESS_KEY_SECRET)")
+	p.StringVar(&f.ca, "ca", "",
+		"PEM `FILE` of an authority to trust besides the system's (MERIDIAN_CA_FILE, or as Base64 in MERIDIAN_CA)")
 	p.StringVar(&f.profileFile, "config", "", "the official CLI's profile `FILE` (default ~/.aliyun/config.json)")
-	p.StringVar(&f.profile, "profile", "", "`NAME` of the profile in it (ALIBABA_CLOUD_PROFILE; default: its current one)")
+	p.StringVar(&f.profile, "profile", "",
+		"`NAME` of the profile in it (ALIBABA_CLOUD_PROFILE; default: its current one)")
 	p.StringVar(&f.Signature, "signature", "v3", "`SCHEME` by which requests are signed: v3, v1 or v1-sha256")
-	p.StringVar(&f.consistency, "consistency", "default", "`LEVEL` of reads: default (nothing from before an acknowledged write) or linearizable")
+	p.StringVar(&f.consistency, "consistency", "default",
+		"`LEVEL` of reads: default (nothing from before an acknowledged write) or linearizable")
 	p.Uint64Var(&f.minIndex, "min-index", 0, "`INDEX` of an earlier answer, which reads must not be behind")
 	p.DurationVar(&f.Timeout, "timeout", client.DefaultTimeout, "limit of one attempt at one node")
 	CompleteFlag(c, "signature", []string{"v3", "v1", "v1-sha256"})
 	CompleteFlag(c, "consistency", []string{"default", "linearizable"})
 }
 
-// Target is whom to call and as whom, and where that was found.
+// Target is the client configuration for one region, together with where its parts came from.
 type Target struct {
 	client.Config
-	KeySource string       // where the access key came from, for error texts
-	Known     *ReadyRegion // the region as a ready file describes it, nil when only its endpoints are known
-	File      *ReadyFile   // that Known is from; nil for this host's node
+	KeySource string       // where the access key came from, for error messages
+	Known     *ReadyRegion // the region's description, or nil if only its endpoints are known
+	File      *ReadyFile   // the file that Known came from; nil for this host's node
 
-	caFile string  // of CA, PEM; empty: none
-	caText []byte  // of caVariable, trusted beside it
-	host   *host   // nil unless it is the target
-	home   *Target // through which it was found, if it was
+	caFile string    // the PEM file that CA is read from, if any
+	caText []byte    // the PEM from caVariable, which is trusted in addition to caFile
+	host   *hostNode // set if the target is this host's node
+	home   *Target   // the trusting region through which this one was found, if any
 }
 
-// target is what the flags alone say of it.
-func (f *ClientFlags) target() (*Target, error) {
+// baseTarget validates the flags for signature, consistency and timeout, and returns a target with only those settings.
+func (f *ClientFlags) baseTarget() (*Target, error) {
 	t := &Target{Config: client.Config{Timeout: f.Timeout, MinIndex: f.minIndex}, caFile: f.ca}
 	var ok bool
 	t.Signature, ok = f.Scheme()
@@ -93,18 +98,18 @@ func (f *ClientFlags) target() (*Target, error) {
 	return t, nil
 }
 
-// locate finds where the target is, and not yet as whom to call it.
+// locate returns the target with its endpoints. The caller still has to find its credentials.
 func (f *ClientFlags) locate() (*Target, error) {
-	t, err := f.target()
+	t, err := f.baseTarget()
 	if err != nil {
 		return nil, err
 	}
 	return t, f.findEndpoint(t)
 }
 
-// resolve finds the target. The secret may be read from in, or asked for on a
-// terminal.
-func (v *Verb) resolve(ctx context.Context, in io.Reader) (*Target, error) {
+// resolveTarget finds the endpoints and credentials for a command. It may read the secret from in, with a prompt if
+// that is a terminal.
+func (v *Verb) resolveTarget(ctx context.Context, in io.Reader) (*Target, error) {
 	f := &v.Flags
 	t, err := f.locate()
 	if err != nil {
@@ -118,43 +123,45 @@ func (v *Verb) resolve(ctx context.Context, in io.Reader) (*Target, error) {
 	}
 	err = f.findCredentials(t, in)
 	if errors.Is(err, ErrNoAccessKey) {
-		return nil, UsageError("%w: set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET, or give --access-key-id and --access-key-secret-file, or --profile", err)
+		return nil, UsageError("%w: set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET, "+
+			"or give --access-key-id and --access-key-secret-file, or --profile", err)
 	}
 	if err == nil && !v.Explain {
-		f.preferNamedKey(ctx, t, in)
+		f.preferExplicitKey(ctx, t, in)
 	}
 	return t, err
 }
 
-// findCredentials finds whom to trust and as whom to call. This host's node gives what nothing else does.
+// findCredentials sets the target's CA and access key. This host's node supplies those that no other source does.
 func (f *ClientFlags) findCredentials(t *Target, in io.Reader) error {
 	if err := t.readCA(); err != nil {
 		return err
 	}
-	if t.OnHost() && !f.namesKey() {
-		return t.signAs(t.host)
+	if t.OnHost() && !f.hasExplicitKey() {
+		return t.useHostCredentials(t.host)
 	}
-	err := f.findKey(t, in)
+	err := f.findAccessKey(t, in)
 	switch {
 	case t.Known != nil:
 	case errors.Is(err, ErrNoAccessKey):
-		return t.borrowKey()
+		return t.fallBackToHostKey()
 	case len(t.CA) == 0:
-		t.borrowCA()
+		t.fallBackToHostCA()
 	}
 	return err
 }
 
-// namesKey says that flags or environment ask for an access key. A profile that merely exists is for elsewhere.
-func (f *ClientFlags) namesKey() bool {
-	return f.flagsNameKey() || cmp.Or(firstEnv(idVariables...), firstEnv(profileVariables...)) != ""
+// hasExplicitKey reports whether the flags or the environment select an access key. A profile file that merely exists
+// does not count, because it is probably meant for another service.
+func (f *ClientFlags) hasExplicitKey() bool {
+	return f.hasKeyFlags() || cmp.Or(firstEnv(idVariables...), firstEnv(profileVariables...)) != ""
 }
 
-func (f *ClientFlags) flagsNameKey() bool {
+func (f *ClientFlags) hasKeyFlags() bool {
 	return cmp.Or(f.accessKeyID, f.secretFile, f.profile, f.profileFile) != ""
 }
 
-// Scheme is how requests are to be signed; false for a word that is no scheme.
+// Scheme returns the signature scheme that --signature selects, and false if the value is invalid.
 func (f *ClientFlags) Scheme() (s client.Signature, ok bool) {
 	switch strings.ToLower(f.Signature) {
 	case "v3", "":
@@ -167,9 +174,8 @@ func (f *ClientFlags) Scheme() (s client.Signature, ok bool) {
 	return client.V3, false
 }
 
-// findEndpoint takes the flag, a regions file, the environment, or what runs
-// on this host. Where the flag or the environment names endpoints of the dev
-// instance, that is known too, with its CA.
+// findEndpoint sets the target's endpoints from --endpoint, --regions, the environment, or the node or dev instance on
+// this host. If explicit endpoints belong to the dev instance, the target also gets that region's description and CA.
 func (f *ClientFlags) findEndpoint(t *Target) error {
 	switch {
 	case len(f.Endpoints) > 0 && f.RegionsFile != "":
@@ -179,7 +185,7 @@ func (f *ClientFlags) findEndpoint(t *Target) error {
 		if err != nil {
 			return UsageError("--regions: %w", err)
 		}
-		return t.use(file, f.Region, f.RegionsFile)
+		return t.useRegionOfFile(file, f.Region, f.RegionsFile)
 	case len(f.Endpoints) > 0:
 		t.Endpoints = f.Endpoints
 	case firstEnv("MERIDIAN_ENDPOINT") != "":
@@ -199,23 +205,32 @@ func (f *ClientFlags) findEndpoint(t *Target) error {
 			e = "https://" + e
 		}
 		u, err := url.Parse(e)
-		if err != nil || u.Hostname() == "" || u.Scheme != "https" && u.Scheme != "http" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.User != nil {
-			return UsageError("endpoint %q: want https://HOST:PORT or http://HOST:PORT, and nothing behind", redacted(u, typed))
+		if err != nil || !isEndpointURL(u) {
+			return UsageError("endpoint %q: want https://HOST:PORT or http://HOST:PORT, and nothing behind",
+				redactEndpoint(u, typed))
 		}
 		t.Endpoints[i] = strings.TrimSuffix(e, "/")
 	}
 	dev, err := ReadDevFile()
-	if err == nil { // another's broken dev file is of no interest here
-		t.recognize(dev)
+	if err == nil { // with explicit endpoints, an unreadable dev file does not matter
+		t.matchRegion(dev)
 	}
 	switch {
 	case f.Region == "" || t.Known != nil && t.Known.ID == f.Region:
 		return nil
-	case t.Known != nil && len(f.Endpoints) == 0: // as "meridian dev env" names the first
-		t.caFile = f.ca // each region has its own
-		return t.use(dev, f.Region, "the dev instance")
+	case t.Known != nil && len(f.Endpoints) == 0: // "meridian dev env" exports the first region's endpoints
+		t.caFile = f.ca // each region has its own CA
+		return t.useRegionOfFile(dev, f.Region, "the dev instance")
 	}
-	return UsageError("--region chooses among the regions of --regions, of the dev instance, or that this host's node trusts; an endpoint names one by itself")
+	return UsageError("--region chooses among the regions of --regions, of the dev instance, " +
+		"or that this host's node trusts; an endpoint names one by itself")
+}
+
+// isEndpointURL reports whether u is an HTTP or HTTPS URL that has a host and no user, path or query.
+func isEndpointURL(u *url.URL) bool {
+	isHTTP := u.Scheme == "https" || u.Scheme == "http"
+	hasPath := strings.Trim(u.Path, "/") != ""
+	return isHTTP && u.Hostname() != "" && u.User == nil && !hasPath && u.RawQuery == ""
 }
 
 // useLocal makes this host's node or the dev instance the target.
@@ -225,21 +240,21 @@ func (f *ClientFlags) useLocal(t *Target) error {
 	case err != nil:
 		return err
 	case h == nil:
-		return t.use(dev, f.Region, "the dev instance")
+		return t.useRegionOfFile(dev, f.Region, "the dev instance")
 	}
 	t.useHost(h)
 	return nil
 }
 
-// redacted is an endpoint as it was typed, without a password in it.
-func redacted(u *url.URL, typed string) string {
+// redactEndpoint returns an endpoint as the user typed it, with any password masked.
+func redactEndpoint(u *url.URL, typed string) string {
 	if u != nil && u.User != nil {
 		return u.Redacted()
 	}
 	return typed
 }
 
-// InRegion is the same session with another region of a file.
+// InRegion returns a copy of s that calls r, which is a region from a ready file or regions file.
 func (v *Verb) InRegion(ctx context.Context, s *Session, r *ReadyRegion) (*Session, error) {
 	t := *s.Target
 	if t.OnHost() && r.ID == t.Known.ID {
@@ -247,24 +262,25 @@ func (v *Verb) InRegion(ctx context.Context, s *Session, r *ReadyRegion) (*Sessi
 	}
 	t.CA = nil
 	t.caFile = v.Flags.ca
-	t.take(r, "the file of regions")
+	t.useRegion(r, "the file of regions")
 	if err := t.readCA(); err != nil {
 		return nil, err
 	}
 	if !v.Explain {
-		v.Flags.preferNamedKey(ctx, &t, s.In)
+		v.Flags.preferExplicitKey(ctx, &t, s.In)
 	}
 	return s.With(&t)
 }
 
-// readCA reads the authority to trust.
+// readCA sets t.CA from the target's CA file, if it has one, plus the certificates from caVariable.
 func (t *Target) readCA() error {
 	if t.caFile == "" {
 		return nil
 	}
 	pem, err := textfile.ReadFile(t.caFile, bounded.Settings)
 	if errors.Is(err, fs.ErrNotExist) && t.caFile == firstEnv("MERIDIAN_CA_FILE") {
-		return UsageError(`MERIDIAN_CA_FILE names a file that is gone: %s. If "meridian dev env" set it, dev was started anew since: eval it again`, t.caFile)
+		return UsageError(`MERIDIAN_CA_FILE names a file that is gone: %s. `+
+			`If "meridian dev env" set it, dev was started anew since: eval it again`, t.caFile)
 	}
 	if err != nil {
 		return UsageError("CA: %w", err)
@@ -276,17 +292,18 @@ func (t *Target) readCA() error {
 	return nil
 }
 
-// use makes a region of a file the target.
-func (t *Target) use(file *ReadyFile, id, source string) error {
+// useRegionOfFile makes the file's region with this id the target. source names the file in messages.
+func (t *Target) useRegionOfFile(file *ReadyFile, id, source string) error {
 	r, err := PickRegion(file, id, source)
 	if err == nil {
 		t.File = file
-		t.take(r, source)
+		t.useRegion(r, source)
 	}
 	return err
 }
 
-func (t *Target) take(r *ReadyRegion, source string) {
+// useRegion takes the endpoints, the CA and any access key of r. It prefers the TLS endpoints.
+func (t *Target) useRegion(r *ReadyRegion, source string) {
 	t.Known = r
 	t.CA = []byte(r.CA)
 	t.Endpoints = r.Endpoints
@@ -301,7 +318,8 @@ func (t *Target) take(r *ReadyRegion, source string) {
 	}
 }
 
-// PickRegion finds a region of a file by its id; "" is the first.
+// PickRegion returns the file's region with this id, or its first region if id is empty. source names the file in the
+// error.
 func PickRegion(file *ReadyFile, id, source string) (*ReadyRegion, error) {
 	var ids []string
 	for i := range file.Regions {
@@ -314,12 +332,13 @@ func PickRegion(file *ReadyFile, id, source string) (*ReadyRegion, error) {
 	return nil, Fail(ExitNotFound, fmt.Errorf("%s has no region %q; it has %s", source, id, strings.Join(ids, ", ")))
 }
 
-// recognize finds the region of a file that the endpoints belong to.
-func (t *Target) recognize(file *ReadyFile) {
+// matchRegion looks for a region of the file that has all of the target's endpoints, and adopts its description and CA
+// file.
+func (t *Target) matchRegion(file *ReadyFile) {
 	for i := range file.Regions {
 		r := &file.Regions[i]
-		ours := func(e string) bool { return slices.Contains(r.Endpoints, e) || slices.Contains(r.HTTPEndpoints, e) }
-		if !slices.ContainsFunc(t.Endpoints, func(e string) bool { return !ours(e) }) {
+		inRegion := func(e string) bool { return slices.Contains(r.Endpoints, e) || slices.Contains(r.HTTPEndpoints, e) }
+		if !slices.ContainsFunc(t.Endpoints, func(e string) bool { return !inRegion(e) }) {
 			t.File = file
 			t.Known = r
 			t.caFile = cmp.Or(t.caFile, r.CAFile)
@@ -328,30 +347,33 @@ func (t *Target) recognize(file *ReadyFile) {
 	}
 }
 
-// ErrNoAccessKey says that no access key was found. Where one may be given the
-// command knows.
+// ErrNoAccessKey means that no access key was found. The caller adds advice on how to provide one.
 var ErrNoAccessKey = errors.New("no access key")
 
-// idVariables hold the id of an access key, the first that is set.
+// idVariables lists the environment variables for an access key id, in order of precedence.
 var idVariables = []string{"ALIBABA_CLOUD_ACCESS_KEY_ID", "ALIBABACLOUD_ACCESS_KEY_ID", "ALICLOUD_ACCESS_KEY_ID"}
 
-// secretVariables hold the secret of an access key, the first that is set.
-var secretVariables = []string{"ALIBABA_CLOUD_ACCESS_KEY_SECRET", "ALIBABACLOUD_ACCESS_KEY_SECRET", "ALICLOUD_ACCESS_KEY_SECRET"}
+// secretVariables lists the environment variables for an access key secret, in order of precedence.
+var secretVariables = []string{
+	"ALIBABA_CLOUD_ACCESS_KEY_SECRET", "ALIBABACLOUD_ACCESS_KEY_SECRET", "ALICLOUD_ACCESS_KEY_SECRET",
+}
 
-// NamesSecret says whether a variable of the environment is one for the secret of an access key.
+// IsSecretVariable reports whether name is an environment variable for an access key secret.
 func NamesSecret(name string) bool { return slices.Contains(secretVariables, name) }
 
-const fromFlags = "the flags"
+// keySourceFlags is the Target.KeySource of an access key that the flags name.
+const keySourceFlags = "the flags"
 
-// findKey takes the access key from the flags; or keeps what the region's file
-// said; or takes it from the environment, or from the profile.
-func (f *ClientFlags) findKey(t *Target, in io.Reader) error {
+// findAccessKey sets the target's access key from the first source that has one: the flags, the key that the target
+// already has from a regions file, the environment, the profile, or the dev instance. It returns ErrNoAccessKey if none
+// does.
+func (f *ClientFlags) findAccessKey(t *Target, in io.Reader) error {
 	envID := firstEnv(idVariables...)
 	envSecret := firstEnv(secretVariables...)
 	switch {
 	case f.accessKeyID != "" || f.secretFile != "":
 		t.AccessKeyID = cmp.Or(f.accessKeyID, envID)
-		t.KeySource = fromFlags
+		t.KeySource = keySourceFlags
 		if t.AccessKeyID == "" {
 			return UsageError("--access-key-secret-file needs --access-key-id")
 		}
@@ -388,11 +410,11 @@ func (f *ClientFlags) findKey(t *Target, in io.Reader) error {
 	return ErrNoAccessKey
 }
 
-// maxSecret bounds a secret, in bytes.
-const maxSecret = 4096
+// maxSecretBytes limits the length of a secret that is read from a file.
+const maxSecretBytes = 4096
 
-// readSecret reads the secret of an access key that a flag named: a file,
-// stdin, the environment's for the same key, or the terminal.
+// readSecret returns the secret of an access key that the flags name. It reads --access-key-secret-file, or uses the
+// environment's secret if the environment has the same access key id, or prompts on the terminal.
 func (f *ClientFlags) readSecret(sameAsEnv bool, envSecret string, in io.Reader) (crypto.Secret, error) {
 	switch {
 	case f.secretFile == "-":
@@ -416,12 +438,13 @@ func (f *ClientFlags) readSecret(sameAsEnv bool, envSecret string, in io.Reader)
 		}
 		return secret, err
 	}
-	return nil, UsageError("no secret for access key %s: give --access-key-secret-file FILE (- for stdin) or ALIBABA_CLOUD_ACCESS_KEY_SECRET with the same ALIBABA_CLOUD_ACCESS_KEY_ID", f.accessKeyID)
+	return nil, UsageError("no secret for access key %s: give --access-key-secret-file FILE (- for stdin) "+
+		"or ALIBABA_CLOUD_ACCESS_KEY_SECRET with the same ALIBABA_CLOUD_ACCESS_KEY_ID", f.accessKeyID)
 }
 
-// ReadSecretFrom reads the one line of a secret; name is for errors.
+// ReadSecretFrom reads a secret that is a single non-empty line. name identifies r in errors.
 func ReadSecretFrom(r io.Reader, name string) (crypto.Secret, error) {
-	secret, err := textfile.ReadSecret(r, name, maxSecret)
+	secret, err := textfile.ReadSecret(r, name, maxSecretBytes)
 	switch {
 	case errors.Is(err, bounded.ErrTooLong):
 		return nil, UsageError("%w: want one line with the secret", err)
@@ -431,7 +454,8 @@ func ReadSecretFrom(r io.Reader, name string) (crypto.Secret, error) {
 	return secret, err
 }
 
-// firstEnv is the first variable that is set, without a line end behind it, as files and `echo` leave one.
+// firstEnv returns the value of the first of these environment variables that is not empty. It strips trailing line
+// breaks, which files and echo tend to add.
 func firstEnv(names ...string) string {
 	for _, name := range names {
 		if v := strings.TrimRight(os.Getenv(name), "\r\n"); v != "" {

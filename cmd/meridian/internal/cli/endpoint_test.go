@@ -27,7 +27,7 @@ func writeProfiles(t *testing.T, home string) {
 	}
 }
 
-// writeDev announces a dev instance with two regions.
+// writeDev writes the dev file of an instance with two regions.
 func writeDev(t *testing.T, home string) {
 	t.Helper()
 	ca := filepath.Join(home, "ca.pem")
@@ -111,7 +111,7 @@ func TestWhomToCall(t *testing.T) {
 			home := clitest.Isolate(t)
 			f := newClientFlags()
 			tc.setUp(t, home, f)
-			got, err := (&Verb{Flags: *f}).resolve(t.Context(), strings.NewReader("stdinsecret\r\n"))
+			got, err := (&Verb{Flags: *f}).resolveTarget(t.Context(), strings.NewReader("stdinsecret\r\n"))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -138,7 +138,7 @@ func TestRegionOfAnEndpoint(t *testing.T) {
 	writeDev(t, home)
 	f := newClientFlags()
 	f.Endpoints, f.Region = []string{"https://elsewhere:1"}, "two"
-	if _, err := (&Verb{Flags: *f}).resolve(t.Context(), strings.NewReader("")); ExitOf(err) != ExitUsage || !strings.Contains(err.Error(), "--region chooses among") {
+	if _, err := (&Verb{Flags: *f}).resolveTarget(t.Context(), strings.NewReader("")); ExitOf(err) != ExitUsage || !strings.Contains(err.Error(), "--region chooses among") {
 		t.Errorf("%v", err)
 	}
 }

@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	// caVariable holds an authority as Base64 of PEM: one line, which needs no file beside it.
+	// caVariable holds a CA's PEM in Base64. That is a single line, so an environment file needs no separate CA file.
 	caVariable = "MERIDIAN_CA"
-	// maxCAVariable keeps that line within what docker's --env-file reads, 64 KiB.
-	maxCAVariable = 32 << 10
+	// maxCAVariableBytes keeps that line below the 64 KiB that Docker's --env-file accepts.
+	maxCAVariableBytes = 32 << 10
 )
 
-// Environ is the environment by which clients reach a region: ours, the official command line and SDKs, Terraform,
-// the seal of OpenBao and Vault, and programs in Go, C and Node.js.
+// Environ returns the environment variables with which clients reach a region: meridian, Alibaba Cloud's CLI and SDKs,
+// Terraform, the auto-unseal of OpenBao and Vault, and programs in Go, C and Node.js.
 func Environ(r *ReadyRegion) []string {
 	endpoint := strings.TrimPrefix(strings.TrimPrefix(r.Endpoints[0], "https://"), "http://")
 	environ := []string{
@@ -31,7 +31,7 @@ func Environ(r *ReadyRegion) []string {
 		"ALIBABA_CLOUD_IGNORE_PROFILE=TRUE",
 		"ALIBABA_CLOUD_REGION=" + r.ID,
 		"ALIBABA_CLOUD_ACCOUNT_ID=" + r.Account,
-		"ALIBABA_CLOUD_ACCOUNT_TYPE=Domestic", // else Terraform asks the public cloud
+		"ALIBABA_CLOUD_ACCOUNT_TYPE=Domestic", // otherwise Terraform queries the public cloud
 		"ALICLOUD_REGION=" + r.ID,
 		"ALICLOUD_DOMAIN=" + endpoint,
 		"ALICLOUD_ACCESS_KEY=" + r.AccessKeyID,
@@ -39,7 +39,7 @@ func Environ(r *ReadyRegion) []string {
 		"MERIDIAN_ENDPOINT=" + strings.Join(r.Endpoints, ","),
 	}
 	switch {
-	case r.CA != "" && len(r.CA) <= maxCAVariable:
+	case r.CA != "" && len(r.CA) <= maxCAVariableBytes:
 		environ = append(environ, caVariable+"="+base64.StdEncoding.EncodeToString([]byte(r.CA)))
 	case r.CAFile != "":
 		environ = append(environ, "MERIDIAN_CA_FILE="+r.CAFile)
@@ -55,28 +55,28 @@ func Environ(r *ReadyRegion) []string {
 	return environ
 }
 
-// readCAVariable trusts the authority that Environ has put into the environment.
+// readCAVariable trusts the CA in caVariable, if that is set.
 func (t *Target) readCAVariable() (err error) {
 	text := firstEnv(caVariable)
 	if text == "" {
 		return nil
 	}
 	t.caText, err = base64.StdEncoding.DecodeString(text)
-	if err != nil || len(certificates(t.caText)) == 0 {
+	if err != nil || len(pemCertificates(t.caText)) == 0 {
 		return UsageError("%s: want the Base64 of a PEM certificate; a file is named by MERIDIAN_CA_FILE", caVariable)
 	}
 	t.CA = t.caText
 	return nil
 }
 
-// Account asks for the ids of account and region, which takes no permission.
+// Account returns the account id and the region id. The request needs no permission.
 func (s *Session) Account(ctx context.Context) (account, region string, err error) {
 	var caller struct{ AccountId string }
 	resp, err := s.callVersion(ctx, client.STSVersion, protocol.ActionGetCallerIdentity, nil, &caller)
 	return caller.AccountId, resp.Region, err
 }
 
-// Whereabouts is the region as another host would call it, without an access key.
+// ConnectionInfo returns what another host needs in order to call the session's region, except for an access key.
 func (s *Session) Whereabouts(ctx context.Context) (*ReadyRegion, error) {
 	account, region, err := s.Account(ctx)
 	if err != nil {
@@ -84,14 +84,14 @@ func (s *Session) Whereabouts(ctx context.Context) (*ReadyRegion, error) {
 	}
 	t := s.Target
 	r := &ReadyRegion{ID: region, Account: account, Endpoints: t.Endpoints}
-	if t.OnHost() { // which is one node of several
+	if t.OnHost() { // the target names only one of the region's nodes
 		if all, err := s.currentEndpoints(ctx); err == nil {
 			r.Endpoints = all
 		} else if !Forbidden(err) {
 			return nil, err
 		}
 	}
-	r.CA, err = t.authority()
+	r.CA, err = t.caPEM()
 	if err == nil && t.caFile != "" {
 		r.CAFile, err = filepath.Abs(t.caFile)
 	}

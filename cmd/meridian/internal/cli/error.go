@@ -9,27 +9,26 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Exit codes of every verb.
+// Exit codes, which are the same for every command.
 const (
 	ExitDone         = 0
 	ExitFailed       = 1
 	ExitUsage        = 2
 	ExitNotFound     = 3
 	ExitDenied       = 4
-	ExitUnavailable  = 5 // no node answers, or the node is sealed or has no leader
+	ExitUnavailable  = 5 // no node responds, or the node is sealed or has no leader
 	ExitVerification = 6
 	ExitFailedRows   = 7
-	ExitInterrupted  = 130 // safe to resume
+	ExitInterrupted  = 130 // the command is safe to resume
 )
 
-// exitError is an error that knows the exit code of the process.
+// exitError is an error with an exit code for the process.
 type exitError struct {
 	code int
 	err  error
 }
 
-// Error is empty for an exitError without an error inside: somebody else (a
-// child process) has said everything already.
+// Error returns "" if no error is wrapped, which means that the failure was already reported, as by a child process.
 func (e *exitError) Error() string {
 	if e.err == nil {
 		return ""
@@ -39,17 +38,15 @@ func (e *exitError) Error() string {
 
 func (e *exitError) Unwrap() error { return e.err }
 
-// Fail is an error that ends the process with an exit code. Without an error
-// inside nothing is said about it.
+// Fail returns an error that makes the process exit with code. If err is nil, no message is printed.
 func Fail(code int, err error) error { return &exitError{code, err} }
 
-// UsageError is a mistake in the command line: exit code 2.
+// UsageError returns an error for a mistake in the command line, with exit code ExitUsage.
 func UsageError(format string, args ...any) error {
 	return Fail(ExitUsage, fmt.Errorf(format, args...))
 }
 
-// ReportError prints one line for err on w, unless there is nothing to say, and
-// returns the exit code of the process.
+// ReportError prints err on w as one line, unless its message is empty, and returns the exit code for the process.
 func ReportError(w io.Writer, err error) int {
 	if err == nil {
 		return ExitDone
@@ -60,19 +57,18 @@ func ReportError(w io.Writer, err error) int {
 	return ExitOf(err)
 }
 
-// MarkUsageErrors makes every mistake that cobra finds in a command line below
-// root a usage error.
+// MarkUsageErrors makes every invalid flag, argument or subcommand in root's command tree a usage error.
 func MarkUsageErrors(root *cobra.Command) {
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		if words := c.Flags().Args(); len(words) > 0 && isGroup(c) {
-			return UnknownCommand(c, words[0]) // the flag is that verb's
+			return UnknownCommand(c, words[0]) // the flag probably belongs to the misspelled subcommand
 		}
 		return UsageError("%w; see %s --help", err, c.CommandPath())
 	})
-	markArgs(root)
+	wrapArgValidators(root)
 }
 
-// groupAnnotation marks verbs that do nothing themselves.
+// groupAnnotation marks a command that only groups subcommands.
 const groupAnnotation = "meridian-group"
 
 func isGroup(c *cobra.Command) bool {
@@ -80,14 +76,16 @@ func isGroup(c *cobra.Command) bool {
 	return group
 }
 
-func markArgs(c *cobra.Command) {
+// wrapArgValidators wraps the argument validators of c and its descendants, so that they also check flag values and
+// return usage errors. It also installs the suggestions for misspelled subcommands.
+func wrapArgValidators(c *cobra.Command) {
 	check := c.Args
 	if check == nil {
 		check = cobra.ArbitraryArgs
 	}
-	c.SuggestFor = otherWords[c.Name()]
+	c.SuggestFor = commandSynonyms[c.Name()]
 	if c.HasSubCommands() && c.Run == nil && c.RunE == nil {
-		// Without this cobra prints help and succeeds on a misspelt verb.
+		// Without this, cobra prints the help and succeeds when a subcommand is misspelled.
 		c.Annotations = map[string]string{groupAnnotation: ""}
 		check = nil
 		c.Args = cobra.ArbitraryArgs
@@ -104,18 +102,21 @@ func markArgs(c *cobra.Command) {
 			if err == nil {
 				return checkFlagValues(c)
 			}
-			if errors.As(err, new(*exitError)) {
+			if HasExitCode(err) {
 				return err
 			}
 			return UsageError("%w; see %s --help", err, c.CommandPath())
 		}
 	}
 	for _, sub := range c.Commands() {
-		markArgs(sub)
+		wrapArgValidators(sub)
 	}
 }
 
-// ExitOf is the exit code that an error carries.
+// HasExitCode reports whether err, or an error that it wraps, has an exit code.
+func HasExitCode(err error) bool { return errors.As(err, new(*exitError)) }
+
+// ExitCode returns the exit code of err, or ExitFailed if it has none.
 func ExitOf(err error) int {
 	if exit, ok := errors.AsType[*exitError](err); ok {
 		return exit.code
@@ -123,7 +124,8 @@ func ExitOf(err error) int {
 	return ExitFailed
 }
 
-// FailAfter says what was done before an error.
+// Wrap prefixes err with a formatted message, such as what was already done, and keeps its exit code. The format must
+// end with its own separator.
 func FailAfter(err error, format string, args ...any) error {
 	return Fail(ExitOf(err), fmt.Errorf(format+"%w", append(args, err)...))
 }

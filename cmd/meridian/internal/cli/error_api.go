@@ -15,82 +15,93 @@ import (
 	"meridian/cluster/api/protocol"
 )
 
-// CallError turns what a call failed with into one line for people (what
-// happened, why, what to do, request id) and an exit code. Errors that did not
-// come from a call pass through.
+// CallError converts the error of an API call into an error with an exit code and a one-line message that says what
+// failed, why, and what to do. node names the node that responded, and keySource says where the access key came from.
+// Other errors, and errors that already have an exit code, are returned unchanged.
 func CallError(err error, node, keySource string, now time.Time) error {
-	if err == nil || errors.As(err, new(*exitError)) {
+	if err == nil || HasExitCode(err) {
 		return err
 	}
-	if refused, ok := errors.AsType[*client.Error](err); ok {
+	if apiErr, ok := errors.AsType[*client.Error](err); ok {
 		if node == "" {
 			node = "the node"
 		}
-		text := refusalText(refused, node, keySource, now)
+		text := apiErrorText(apiErr, node, keySource, now)
 		switch {
-		case refused.RequestID == "":
-		case lacksPermission(refused), refused.Code == protocol.CodeForbiddenAccessKey:
-			text += ". Whoever may read policies sees why: meridian explain " + refused.RequestID
+		case apiErr.RequestID == "":
+		case lacksPermission(apiErr), apiErr.Code == protocol.CodeForbiddenAccessKey:
+			text += ". Whoever may read policies sees why: meridian explain " + apiErr.RequestID
 		default:
-			text += " (request " + refused.RequestID + ")"
+			text += " (request " + apiErr.RequestID + ")"
 		}
-		return Fail(refusalExit(refused), &refusal{text, refused})
+		return Fail(apiErrorExitCode(apiErr), &explainedError{text, apiErr})
 	}
 	if text, ok := wrongPortText(err); ok {
-		return Fail(ExitFailed, &refusal{text, err})
+		return Fail(ExitFailed, &explainedError{text, err})
 	}
 	switch {
 	case errors.Is(err, context.Canceled):
 		return Fail(ExitInterrupted, errors.New("interrupted"))
 	case errors.Is(err, client.ErrOutcomeUnknown):
-		return Fail(ExitUnavailable, fmt.Errorf("no answer came, so whether this was done is unknown: look before you repeat it (%w)", err))
+		return Fail(ExitUnavailable, fmt.Errorf(
+			"no answer came, so whether this was done is unknown: look before you repeat it (%w)", err))
 	}
-	if transport(err) {
-		return Fail(ExitUnavailable, fmt.Errorf("no node answers: %w. Check --endpoint and that the servers run%s", err, PortHint(err)))
+	if isNetworkError(err) {
+		return Fail(ExitUnavailable, fmt.Errorf(
+			"no node answers: %w. Check --endpoint and that the servers run%s", err, PortHint(err)))
 	}
 	return err
 }
 
-// refusal is what a call failed with, in words for people.
-type refusal struct {
+// explainedError replaces the message of an error with one for people, and still unwraps to the original.
+type explainedError struct {
 	text  string
 	cause error
 }
 
-func (r *refusal) Error() string { return r.text }
+func (r *explainedError) Error() string { return r.text }
 
-func (r *refusal) Unwrap() error { return r.cause }
+func (r *explainedError) Unwrap() error { return r.cause }
 
-// refusalExit is the exit code for an answer that is an error.
-func refusalExit(e *client.Error) int {
+// apiErrorExitCode returns the exit code for an error response.
+func apiErrorExitCode(e *client.Error) int {
 	switch code := e.Code; {
-	case code == protocol.CodeInvalidParameter && blobRefused(e), code == protocol.CodeInvalidKeyMaterial:
+	case code == protocol.CodeInvalidParameter && isCiphertextRejected(e), code == protocol.CodeInvalidKeyMaterial:
 		return ExitVerification
 	case code == protocol.CodeInvalidActionNotFound, code == "HTTP" && e.Status < http.StatusInternalServerError:
 		return ExitFailed
-	case strings.HasPrefix(code, "InvalidAccessKeyId"), strings.HasPrefix(code, "InvalidTimeStamp"), code == "SignatureDoesNotMatch",
-		code == protocol.CodeSignatureNonceUsed, code == protocol.CodeIncompleteSignature, code == protocol.CodeInvalidSecurityToken, code == protocol.CodeInvalidSignatureMethod:
+	case strings.HasPrefix(code, "InvalidAccessKeyId"),
+		strings.HasPrefix(code, "InvalidTimeStamp"),
+		code == "SignatureDoesNotMatch",
+		code == protocol.CodeSignatureNonceUsed,
+		code == protocol.CodeIncompleteSignature,
+		code == protocol.CodeInvalidSecurityToken,
+		code == protocol.CodeInvalidSignatureMethod:
 		return ExitDenied
-	case code == protocol.CodeMissingParameter, code == protocol.CodeInvalidParameter, code == protocol.CodeValidationError, code == protocol.CodeUnsupportedAlias,
+	case code == protocol.CodeMissingParameter,
+		code == protocol.CodeInvalidParameter,
+		code == protocol.CodeValidationError,
+		code == protocol.CodeUnsupportedAlias,
 		code == protocol.CodeMalformedPolicyDocument:
 		return ExitUsage
 	case e.Status == http.StatusNotFound:
 		return ExitNotFound
 	case e.Status == http.StatusForbidden, e.Status == http.StatusUnauthorized:
 		return ExitDenied
-	case e.Status == http.StatusServiceUnavailable, e.Status == http.StatusTooManyRequests, e.Status == http.StatusBadGateway, e.Status == http.StatusGatewayTimeout:
+	case e.Status == http.StatusServiceUnavailable, e.Status == http.StatusTooManyRequests,
+		e.Status == http.StatusBadGateway, e.Status == http.StatusGatewayTimeout:
 		return ExitUnavailable
 	}
 	return ExitFailed
 }
 
-// Forbidden says that a call lacked a permission.
+// IsPermissionDenied reports whether a call failed because the caller lacks a permission.
 func Forbidden(err error) bool {
-	refused, ok := errors.AsType[*client.Error](err)
-	return ok && lacksPermission(refused)
+	apiErr, ok := errors.AsType[*client.Error](err)
+	return ok && lacksPermission(apiErr)
 }
 
-// ReasonOf returns the reason in the details of an API error, or "" if there is none.
+// ErrorReason returns the reason in the details of an API error, or "" if there is none.
 func ReasonOf(err error) protocol.Reason {
 	if e, ok := errors.AsType[*client.Error](err); ok {
 		return e.Details.Reason
@@ -104,35 +115,38 @@ func isUnknownAction(err error) bool {
 	return ok && (e.Code == protocol.CodeInvalidActionNotFound || e.Code == protocol.CodeInvalidVersion)
 }
 
-// lacksPermission knows the codes of KMS, of its dry runs, and of RAM.
+// lacksPermission reports whether e has the code for a missing permission in KMS, in a KMS dry run, or in RAM.
 func lacksPermission(e *client.Error) bool {
-	return e.Code == protocol.CodeForbiddenNoPermission || e.Code == protocol.CodeAccessDeniedError || e.Code == protocol.CodeNoPermission
+	return e.Code == protocol.CodeForbiddenNoPermission ||
+		e.Code == protocol.CodeAccessDeniedError ||
+		e.Code == protocol.CodeNoPermission
 }
 
-// blobRefused reports whether the server rejected the ciphertext of a request.
-func blobRefused(e *client.Error) bool { return e.Details.Parameter == "CiphertextBlob" }
+// isCiphertextRejected reports whether the server rejected the ciphertext of a request.
+func isCiphertextRejected(e *client.Error) bool { return e.Details.Parameter == "CiphertextBlob" }
 
-// PairRefused reports whether an asymmetric key could not decrypt the ciphertext of a request.
+// IsAsymmetricDecryptFailure reports whether an asymmetric key could not decrypt the ciphertext of a request.
 func PairRefused(e *client.Error) bool {
 	return e.Details.Reason == protocol.ReasonInvalidAsymmetricCiphertext
 }
 
-// refusalText is what happened, why and what to do, without the request id.
-func refusalText(e *client.Error, node, keySource string, now time.Time) string {
+// apiErrorText returns the message for an error response, with advice where there is any, and without the request id.
+func apiErrorText(e *client.Error, node, keySource string, now time.Time) string {
 	if lacksPermission(e) {
 		return "Denied: " + PlainMessage(e)
 	}
 	switch e.Code {
 	case protocol.CodeSignatureDoesNotMatch:
-		return signatureText(e, node, keySource)
+		return signatureMismatchText(e, node, keySource)
 	case protocol.CodeInvalidTimeStampExpired:
-		if text, ok := clockText(e.Details.ServerTime, node, now); ok {
+		if text, ok := clockSkewText(e.Details.ServerTime, node, now); ok {
 			return text
 		}
 	case protocol.CodeInvalidAccessKeyIdNotFound:
-		return fmt.Sprintf("%s does not know the access key%s. Check the key and the endpoint %s", strings.Replace(node, "the node", "The node", 1), fromSource(keySource), e.Endpoint)
+		return fmt.Sprintf("%s does not know the access key%s. Check the key and the endpoint %s",
+			strings.Replace(node, "the node", "The node", 1), keySourceSuffix(keySource), e.Endpoint)
 	case protocol.CodeForbiddenAccessKey:
-		return fmt.Sprintf("The access key%s is not active", fromSource(keySource))
+		return fmt.Sprintf("The access key%s is not active", keySourceSuffix(keySource))
 	case protocol.CodeEntityNotExistUser:
 		return PlainMessage(e) + ". Those there are: meridian user list"
 	case protocol.CodeEntityNotExistPolicy:
@@ -143,21 +157,23 @@ func refusalText(e *client.Error, node, keySource string, now time.Time) string 
 		if PairRefused(e) || e.Details.Reason == protocol.ReasonInvalidCiphertext {
 			return PlainMessage(e)
 		}
-		if blobRefused(e) {
-			return "CiphertextBlob does not open: it is damaged, its encryption context is another, or it is not one of ours"
+		if isCiphertextRejected(e) {
+			return "CiphertextBlob does not open: it is damaged, its encryption context is another, " +
+				"or it is not one of ours"
 		}
 	case protocol.CodeInvalidParameterWrongRegion:
-		return PlainMessage(e) + movingText(e)
+		return PlainMessage(e) + migrationHint(e)
 	case protocol.CodeServiceUnavailableTemporary:
-		return PlainMessage(e) + ". Another node may answer, or this one in a moment; meridian status says what is wrong"
+		return PlainMessage(e) +
+			". Another node may answer, or this one in a moment; meridian status says what is wrong"
 	case protocol.CodeInvalidActionNotFound:
 		return PlainMessage(e) + ". The endpoint " + e.Endpoint + " may be another version"
 	}
-	if text, ok := keyText(e); ok {
+	if text, ok := keyErrorText(e); ok {
 		return text
 	}
 	if e.Code == "HTTP" {
-		return PlainMessage(e) + ". " + noAPIHint(e)
+		return PlainMessage(e) + ". " + notAPIHint(e)
 	}
 	text := PlainMessage(e)
 	if e.Recommend != "" {
@@ -166,38 +182,41 @@ func refusalText(e *client.Error, node, keySource string, now time.Time) string 
 	return text + " [" + e.Code + "]"
 }
 
-// PlainMessage is the message on one line, without its stop.
+// PlainMessage returns the error's message on one line and without its final period.
 func PlainMessage(e *client.Error) string {
 	return strings.TrimSuffix(strings.Join(strings.Fields(e.Message), " "), ".")
 }
 
-// clockText says by how much this machine's clock is off from a node's.
-func clockText(serverTime, node string, now time.Time) (string, bool) {
+// clockSkewText says how far the local clock is from a node's. It returns false if serverTime cannot be parsed.
+func clockSkewText(serverTime, node string, now time.Time) (string, bool) {
 	at, err := time.Parse(time.RFC3339, serverTime)
 	if err != nil {
 		return "", false
 	}
 	offset := now.Sub(at)
-	way := "ahead of"
+	direction := "ahead of"
 	if offset < 0 {
 		offset = -offset
-		way = "behind"
+		direction = "behind"
 	}
-	return fmt.Sprintf("Your clock is %d min %s %s (limit 15). Nothing is wrong with the key pair", int(offset.Round(time.Minute)/time.Minute), way, node), true
+	minutes := int(offset.Round(time.Minute) / time.Minute)
+	return fmt.Sprintf("Your clock is %d min %s %s (limit 15). Nothing is wrong with the key pair",
+		minutes, direction, node), true
 }
 
-// fromSource says where an access key came from, if that is known.
-func fromSource(keySource string) string {
+// keySourceSuffix returns " (from SOURCE)" for an access key, or "" if its source is not known.
+func keySourceSuffix(keySource string) string {
 	if keySource == "" {
 		return ""
 	}
 	return " (from " + keySource + ")"
 }
 
-// transport says that an error is one of the connection.
-func transport(err error) bool {
-	var timeout net.Error
-	return errors.As(err, new(*net.OpError)) || errors.As(err, new(*net.DNSError)) || errors.As(err, &timeout) && timeout.Timeout() ||
+// isNetworkError reports whether err is a failure to connect, a timeout or a broken connection.
+func isNetworkError(err error) bool {
+	var netErr net.Error
+	isTimeout := errors.As(err, &netErr) && netErr.Timeout()
+	return errors.As(err, new(*net.OpError)) || errors.As(err, new(*net.DNSError)) || isTimeout ||
 		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, context.DeadlineExceeded) ||
 		errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }

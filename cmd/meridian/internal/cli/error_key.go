@@ -7,9 +7,9 @@ import (
 	"meridian/cluster/api/protocol"
 )
 
-// keyText is what happened and what to do where a key, its state, material or
-// alias is why a call was refused.
-func keyText(e *client.Error) (string, bool) {
+// keyErrorText returns the message, usually with a command to run next, for an error about a key's state, material or
+// alias. It returns false for other error codes.
+func keyErrorText(e *client.Error) (string, bool) {
 	text := PlainMessage(e)
 	id := cmp.Or(e.Details.KeyID, "KEY")
 	switch e.Code {
@@ -30,11 +30,13 @@ func keyText(e *client.Error) (string, bool) {
 	case protocol.CodeForbiddenKeyVersionNotFound:
 		text += ". Those there are: meridian key versions " + id
 	case protocol.CodeForbiddenExportNotAllowed:
-		text += ". meridian region trust pins the transport key of a region, anew after a rotation; other public keys need peers or export.allow of the configuration"
+		text += ". meridian region trust pins the transport key of a region, anew after a rotation; " +
+			"other public keys need peers or export.allow of the configuration"
 	case protocol.CodeUnsupportedOrigin:
-		text += originText(e.Details.KeyOrigin)
+		text += originHint(e.Details.KeyOrigin)
 	case protocol.CodeInvalidImportToken, protocol.CodeExpiredImportToken:
-		text += ". A token is good for one import within 24 hours; another one: meridian key import KEY --parameters-only DIR"
+		text += ". A token is good for one import within 24 hours; " +
+			"another one: meridian key import KEY --parameters-only DIR"
 	case protocol.CodeRejectedUnsupportedOperation, protocol.CodeUnsupportedOperation:
 		if e.Details.Reason == protocol.ReasonFeatureLevelTooLow {
 			text += ". Once all its nodes run this build: meridian cluster upgrade"
@@ -42,27 +44,30 @@ func keyText(e *client.Error) (string, bool) {
 		if e.Details.Reason == protocol.ReasonVersionTooRecent {
 			text += "; limits.version_interval of the region says how young"
 		}
-	case protocol.CodeInvalidKeyMaterial, protocol.CodeMalformedPolicyDocument, protocol.CodeRejectedStateModifiedFailed:
+	case protocol.CodeInvalidKeyMaterial, protocol.CodeMalformedPolicyDocument,
+		protocol.CodeRejectedStateModifiedFailed:
+		// The server's message is enough.
 	default:
 		return "", false
 	}
 	return text, true
 }
 
-// movingText is what to do about all ciphertexts like one that another region
-// sealed, behind what the region says about one; nothing about names of keys.
-func movingText(e *client.Error) string {
-	if !blobRefused(e) {
+// migrationHint suggests a migration if a ciphertext belongs to another region. It returns "" if the wrong-region error
+// is about a key's name instead.
+func migrationHint(e *client.Error) string {
+	if !isCiphertextRejected(e) {
 		return ""
 	}
-	return "; or all that are stored: meridian migrate plan INPUT --from " + e.Details.OwnerRegion + " --to " + e.Details.Region
+	return "; or all that are stored: meridian migrate plan INPUT --from " + e.Details.OwnerRegion +
+		" --to " + e.Details.Region
 }
 
-// originText is what to do about a key whose material comes from elsewhere than
-// a call wants.
-func originText(origin string) string {
+// originHint returns advice for an action that does not support keys of this origin.
+func originHint(origin string) string {
 	if origin == OriginExternal {
-		return ". Its material is what was imported: make another key, and move the alias to it by meridian alias retarget"
+		return ". Its material is what was imported: make another key, " +
+			"and move the alias to it by meridian alias retarget"
 	}
 	return ". Material is imported into keys made by meridian key create --origin external"
 }

@@ -7,29 +7,30 @@ import (
 	"meridian/cluster/api/client"
 )
 
-// excerptBytes is how much of a signed text is shown around a difference: it
-// may hold plaintext, and the line should stay one.
+// excerptBytes is how much of a string to sign is shown around a difference. It is small because the string may contain
+// a plaintext, and the message should fit on one line.
 const excerptBytes = 16
 
-// signatureText compares the text that was signed here with the one that the
-// node signed, and names the first byte that differs, counted from 1.
-func signatureText(e *client.Error, node, keySource string) string {
-	theirs, ok := e.ServerText()
+// signatureMismatchText explains SignatureDoesNotMatch by comparing the client's string to sign with the server's. If
+// they are equal, the secret is wrong. Otherwise it shows the first byte that differs, counting from 1.
+func signatureMismatchText(e *client.Error, node, keySource string) string {
+	serverText, ok := e.ServerText()
 	if !ok || e.Signed == "" {
-		return fmt.Sprintf("Signature refused. Check the secret of the access key%s", fromSource(keySource))
+		return fmt.Sprintf("Signature refused. Check the secret of the access key%s", keySourceSuffix(keySource))
 	}
-	theirs = strings.TrimRight(theirs, "\r\n")
-	if theirs == e.Signed {
-		return fmt.Sprintf("Signature refused: you and %s signed the same text, so the secret is another one. Check the secret of the access key%s", node, fromSource(keySource))
+	serverText = strings.TrimRight(serverText, "\r\n")
+	if serverText == e.Signed {
+		return fmt.Sprintf("Signature refused: you and %s signed the same text, so the secret is another one. "+
+			"Check the secret of the access key%s", node, keySourceSuffix(keySource))
 	}
-	at := firstDifference(e.Signed, theirs)
+	at := firstDifference(e.Signed, serverText)
 	text := fmt.Sprintf("Signature refused: your text differs from the node's at byte %d (you: %q, node: %q). %s",
-		at+1, excerpt(e.Signed, at), excerpt(theirs, at), differenceAdvice(e.Signed, theirs, at))
+		at+1, excerpt(e.Signed, at), excerpt(serverText, at), differenceAdvice(e.Signed, serverText, at))
 	return strings.TrimSuffix(text, ".")
 }
 
-// firstDifference is the index of the first byte in which a and b differ: the
-// shorter one's length if one starts with the other.
+// firstDifference returns the index of the first byte in which a and b differ, or the shorter length if one is a prefix
+// of the other.
 func firstDifference(a, b string) int {
 	n := min(len(a), len(b))
 	for i := range n {
@@ -40,7 +41,7 @@ func firstDifference(a, b string) int {
 	return n
 }
 
-// excerpt shows text around index at.
+// excerpt returns the part of text around index at, with an ellipsis on each side that was cut.
 func excerpt(text string, at int) string {
 	from := max(0, at-excerptBytes/2)
 	to := min(len(text), at+excerptBytes/2)
@@ -54,27 +55,27 @@ func excerpt(text string, at int) string {
 	return shown
 }
 
-// differenceAdvice guesses what changed the text on its way.
-func differenceAdvice(own, theirs string, at int) string {
+// differenceAdvice suggests the likely cause of a difference at index at between the two strings to sign.
+func differenceAdvice(clientText, serverText string, at int) string {
 	switch {
-	case inTimestamp(own, at) || inTimestamp(theirs, at):
+	case inTimestamp(clientText, at) || inTimestamp(serverText, at):
 		return "Use UTC with Z."
-	case strings.HasPrefix(own, "ACS3-HMAC-SHA256\n"):
+	case strings.HasPrefix(clientText, "ACS3-HMAC-SHA256\n"):
 		return "A proxy may have changed Host, a signed header or the body: ask the node directly."
 	}
 	return "A proxy may have changed the request: ask the node directly."
 }
 
-// inTimestamp says that index at of a V1 text lies in the value of Timestamp.
+// inTimestamp reports whether index at of a V1 string to sign is within the value of Timestamp.
 func inTimestamp(text string, at int) bool {
-	const mark = "Timestamp%3D"
-	i := strings.Index(text, mark)
-	if i < 0 || at < i+len(mark) {
+	const prefix = "Timestamp%3D"
+	i := strings.Index(text, prefix)
+	if i < 0 || at < i+len(prefix) {
 		return false
 	}
-	value := text[i+len(mark):]
+	value := text[i+len(prefix):]
 	if end := strings.Index(value, "%26"); end >= 0 {
 		value = value[:end]
 	}
-	return at <= i+len(mark)+len(value)
+	return at <= i+len(prefix)+len(value)
 }

@@ -9,10 +9,9 @@ import (
 	"meridian/crypto"
 )
 
-// Sizes of what names a key on the command line.
 const (
-	minPrefix = 4   // of an id, in characters
-	listPage  = 100 // the API's largest page
+	minIDPrefixLen = 4   // the shortest prefix that may abbreviate a key id
+	maxPageSize    = 100 // the largest PageSize that the API accepts
 )
 
 func isUUID(s string) bool {
@@ -20,25 +19,25 @@ func isUUID(s string) bool {
 	return ok && len(s) == 36
 }
 
-// IsAliasRef says that a reference names an alias, by name or ARN.
+// IsAliasRef reports whether a key reference is an alias name or an alias ARN.
 func IsAliasRef(ref string) bool {
 	return strings.HasPrefix(ref, "alias/") || strings.HasPrefix(ref, "acs:kms:") && strings.Contains(ref, ":alias/")
 }
 
-// isPrefix says that a reference can be the beginning of a key id.
-func isPrefix(ref string) bool {
-	return len(ref) >= minPrefix && len(ref) < 36 && strings.Trim(strings.ToLower(ref), "0123456789abcdef-") == ""
+// isIDPrefix reports whether a key reference could be an abbreviated key id.
+func isIDPrefix(ref string) bool {
+	return len(ref) >= minIDPrefixLen && len(ref) < 36 && strings.Trim(strings.ToLower(ref), "0123456789abcdef-") == ""
 }
 
-// KeyRef turns what was typed for a key into what the API takes: alias, id or
-// ARN as they are, the unique beginning of an id into the id, on a terminal.
+// KeyRef converts a key argument to a reference that the API accepts. It returns an alias, id or ARN unchanged. On a
+// terminal, it also expands a unique prefix of a key id.
 func (s *Session) KeyRef(ctx context.Context, ref string) (string, error) {
 	switch {
 	case IsAliasRef(ref), strings.HasPrefix(ref, "acs:kms:"), isUUID(ref):
 		return ref, nil
-	case isPrefix(ref) && s.interactive():
-		return s.byPrefix(ctx, ref)
-	case isPrefix(ref):
+	case isIDPrefix(ref) && s.isInteractive():
+		return s.findByIDPrefix(ctx, ref)
+	case isIDPrefix(ref):
 		return "", UsageError("%q is no whole key id; a unique beginning is enough only on a terminal", ref)
 	}
 	text := fmt.Sprintf("%q names no key: want alias/NAME, a key id or an ARN", ref)
@@ -48,7 +47,7 @@ func (s *Session) KeyRef(ctx context.Context, ref string) (string, error) {
 	return "", UsageError("%s", text)
 }
 
-// KeyID is KeyRef for the actions that take no alias: the id behind it.
+// KeyID is like KeyRef for actions that do not accept aliases: it resolves an alias to its key's id.
 func (s *Session) KeyID(ctx context.Context, ref string) (string, error) {
 	ref, err := s.KeyRef(ctx, ref)
 	if err != nil || !IsAliasRef(ref) {
@@ -58,11 +57,12 @@ func (s *Session) KeyID(ctx context.Context, ref string) (string, error) {
 	return k.ID, err
 }
 
-// Describe asks for one key.
+// Describe fetches a key's metadata. Under --explain-api, the result has only an ID, which is a placeholder if ref is
+// an alias.
 func (s *Session) Describe(ctx context.Context, ref string) (Key, error) {
-	var answer struct{ KeyMetadata KeyMetadata }
-	resp, err := s.Send(ctx, protocol.ActionDescribeKey, map[string]string{"KeyId": ref}, &answer)
-	k := answer.KeyMetadata.View(resp)
+	var body struct{ KeyMetadata KeyMetadata }
+	resp, err := s.Send(ctx, protocol.ActionDescribeKey, map[string]string{"KeyId": ref}, &body)
+	k := body.KeyMetadata.View(resp)
 	if s.Explain {
 		k.ID = ref
 		if IsAliasRef(ref) {
@@ -72,7 +72,7 @@ func (s *Session) Describe(ctx context.Context, ref string) (Key, error) {
 	return k, err
 }
 
-// Find describes the key that was typed; ref is KeyRef of it.
+// Find resolves a key argument with KeyRef, and returns the reference and the key's metadata.
 func (s *Session) Find(ctx context.Context, text string) (ref string, k Key, err error) {
 	ref, err = s.KeyRef(ctx, text)
 	if err == nil {
@@ -81,8 +81,8 @@ func (s *Session) Find(ctx context.Context, text string) (ref string, k Key, err
 	return ref, k, err
 }
 
-// byPrefix finds the one key whose id begins so.
-func (s *Session) byPrefix(ctx context.Context, prefix string) (string, error) {
+// findByIDPrefix returns the only key id that starts with prefix. No match or several matches are an error.
+func (s *Session) findByIDPrefix(ctx context.Context, prefix string) (string, error) {
 	prefix = strings.ToLower(prefix)
 	var found []string
 	err := s.EachKey(ctx, func(id, _ string) bool {
@@ -97,7 +97,8 @@ func (s *Session) byPrefix(ctx context.Context, prefix string) (string, error) {
 	case s.Explain:
 		return Told("KeyId", prefix+"…"), nil
 	case len(found) == 0:
-		return "", Fail(ExitNotFound, fmt.Errorf("no key id begins with %s; those there are: meridian key list", prefix))
+		return "", Fail(ExitNotFound,
+			fmt.Errorf("no key id begins with %s; those there are: meridian key list", prefix))
 	case len(found) > 1:
 		return "", UsageError("%s is the beginning of several key ids: %s", prefix, strings.Join(found, ", "))
 	}

@@ -7,18 +7,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Harden keeps the process's memory from leaving it as a core dump or through a
-// debugger of the same user. The hard limit stays: a program of the user's that
-// this one starts may switch core dumps on again for itself.
+// Harden disables core dumps and, on Linux, debugging by other processes of the same user, so that secrets in memory do
+// not leak. It keeps the hard core limit, so that a child process can enable core dumps for itself.
 func Harden() error {
 	var limit unix.Rlimit
 	err := unix.Getrlimit(unix.RLIMIT_CORE, &limit)
 	return errors.Join(os.NewSyscallError("getrlimit", err), harden(unix.Rlimit{Max: limit.Max}))
 }
 
-// HardenForGood is Harden without that way back.
+// HardenPermanently is like Harden, but also sets the hard core limit to zero.
 func HardenForGood() error { return harden(unix.Rlimit{}) }
 
 func harden(core unix.Rlimit) error {
-	return errors.Join(os.NewSyscallError("setrlimit", unix.Setrlimit(unix.RLIMIT_CORE, &core)), undumpable())
+	return errors.Join(os.NewSyscallError("setrlimit", unix.Setrlimit(unix.RLIMIT_CORE, &core)), setNotDumpable())
 }

@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// undumpable also holds where core dumps go to a program, for which no limit counts.
-func undumpable() error {
+// setNotDumpable blocks ptrace and core dumps, including dumps that are piped to a program, which ignore RLIMIT_CORE.
+func setNotDumpable() error {
 	return os.NewSyscallError("prctl", unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0))
 }

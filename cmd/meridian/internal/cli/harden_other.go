@@ -2,5 +2,5 @@
 
 package cli
 
-// undumpable is known on Linux only.
-func undumpable() error { return nil }
+// setNotDumpable does nothing outside Linux.
+func setNotDumpable() error { return nil }

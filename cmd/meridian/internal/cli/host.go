@@ -16,7 +16,8 @@ import (
 	"meridian/store/textfile"
 )
 
-// HostConfig returns the configuration of this host's node, the first in NodeDirs. Error: fs.ErrNotExist.
+// HostConfig returns the path of the configuration of this host's node, from the first of NodeDirs that has one. The
+// error matches fs.ErrNotExist if there is none.
 func HostConfig() (path string, err error) {
 	for _, dir := range NodeDirs() {
 		path, err = ConfigIn(dir)
@@ -27,15 +28,15 @@ func HostConfig() (path string, err error) {
 	return path, err
 }
 
-// host is this host's node, as a client needs it.
-type host struct {
+// hostNode holds what a client needs in order to call this host's node.
+type hostNode struct {
 	config.Config
-	path string // of the configuration
-	ca   []byte // PEM; empty without TLS
+	path string // the configuration file
+	ca   []byte // the API listener's CA in PEM, or empty without TLS
 }
 
-// findHost reads this host's node; nil if it has none.
-func findHost() (*host, error) {
+// loadHostNode loads the configuration and CA of this host's node. It returns nil if the host has no node.
+func loadHostNode() (*hostNode, error) {
 	path, err := HostConfig()
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -47,17 +48,17 @@ func findHost() (*host, error) {
 	if err != nil {
 		return nil, hostError(err)
 	}
-	h := &host{Config: loaded.Config, path: path}
-	h.ca, err = authorityOf(h.Listen.API)
+	h := &hostNode{Config: loaded.Config, path: path}
+	h.ca, err = listenerCA(h.Listen.API)
 	if err != nil {
 		return nil, hostError(err)
 	}
 	return h, nil
 }
 
-// authorityOf is what vouches for a listener. Where no authority is named that is its certificate, without the
-// chain: a public authority in there would vouch for strangers.
-func authorityOf(api config.APIListener) ([]byte, error) {
+// listenerCA returns the PEM to trust for an API listener. If the listener has no configured CA, that is its leaf
+// certificate without the chain, because trusting a public CA from the chain would also trust unrelated servers.
+func listenerCA(api config.APIListener) ([]byte, error) {
 	if api.Address == "" {
 		return nil, nil
 	}
@@ -66,7 +67,7 @@ func authorityOf(api config.APIListener) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	found := certificates(text)
+	found := pemCertificates(text)
 	switch {
 	case len(found) == 0:
 		return nil, fmt.Errorf("%s holds no PEM certificate", path)
@@ -76,8 +77,8 @@ func authorityOf(api config.APIListener) ([]byte, error) {
 	return text, nil
 }
 
-// certificates are those of a PEM file, each in PEM, without a key that may lie among them.
-func certificates(text []byte) (all [][]byte) {
+// pemCertificates returns each certificate in text as PEM. It skips other blocks, such as a private key.
+func pemCertificates(text []byte) (all [][]byte) {
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type == "CERTIFICATE" {
 			all = append(all, pem.EncodeToMemory(block))
@@ -86,22 +87,25 @@ func certificates(text []byte) (all [][]byte) {
 	return all
 }
 
+// hostError explains a failure to read the files of this host's node.
 func hostError(err error) error {
-	if closed, ok := errors.AsType[*fs.PathError](err); ok && errors.Is(err, fs.ErrPermission) {
-		return Fail(ExitDenied, fmt.Errorf("you may not read %s, of this host's node: run this with sudo, or give --endpoint, --ca and an access key (--access-key-id)", closed.Path))
+	if pathErr, ok := errors.AsType[*fs.PathError](err); ok && errors.Is(err, fs.ErrPermission) {
+		return Fail(ExitDenied, fmt.Errorf("you may not read %s, of this host's node: run this with sudo, "+
+			"or give --endpoint, --ca and an access key (--access-key-id)", pathErr.Path))
 	}
 	return UsageError("this host's node: %w", err)
 }
 
-// findLocal finds what is called when no endpoint is named: the node in MERIDIAN_DIR, the dev instance, or the node in
-// a default folder. It returns one of the two.
-func findLocal() (*host, *ReadyFile, error) {
+// findLocal finds the default target when no endpoint is given. It tries the node in MERIDIAN_DIR, then the dev
+// instance, then a node in a default directory. On success, exactly one of the results is not nil.
+func findLocal() (*hostNode, *ReadyFile, error) {
 	dir := firstEnv(DirVariable)
 	if dir != "" {
 		if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
-			return nil, nil, UsageError("%s names %s, which is not there: name the --dir of meridian init or join", DirVariable, dir)
+			return nil, nil, UsageError("%s names %s, which is not there: name the --dir of meridian init or join",
+				DirVariable, dir)
 		}
-		if h, err := findHost(); h != nil || err != nil {
+		if h, err := loadHostNode(); h != nil || err != nil {
 			return h, nil, err
 		}
 	}
@@ -111,32 +115,37 @@ func findLocal() (*host, *ReadyFile, error) {
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, nil, fmt.Errorf("the dev instance's file: %w", err)
 	}
-	if h, err := findHost(); h != nil || err != nil {
+	if h, err := loadHostNode(); h != nil || err != nil {
 		return h, nil, err
 	}
-	return nil, nil, UsageError("%w: give --endpoint or MERIDIAN_ENDPOINT, or start one here: meridian dev. There is no node in %s", ErrNoEndpoint, strings.Join(NodeDirs(), " or "))
+	return nil, nil, UsageError(
+		"%w: give --endpoint or MERIDIAN_ENDPOINT, or start one here: meridian dev. There is no node in %s",
+		ErrNoEndpoint, strings.Join(NodeDirs(), " or "))
 }
 
-// ErrNoEndpoint says that nothing names a region to call.
+// ErrNoEndpoint means that no endpoint was given and none was found on this host.
 var ErrNoEndpoint = errors.New("no endpoint")
 
 // useHost makes this host's node the target.
-func (t *Target) useHost(h *host) {
-	t.host, t.Endpoints, t.CA = h, []string{h.Endpoint()}, h.ca
+func (t *Target) useHost(h *hostNode) {
+	t.host = h
+	t.Endpoints = []string{h.Endpoint()}
+	t.CA = h.ca
 	t.Known = &ReadyRegion{
 		ID: h.Region.ID, Account: h.Region.Account, Endpoints: t.Endpoints,
 		Nodes: []ReadyNode{{ID: h.Node.ID, Endpoint: h.Endpoint(), Ops: h.OpsURL(), Data: h.Node.Data}},
 	}
 }
 
-// OnHost says that the target is this host's node, found by its folder.
+// IsHostNode reports whether the target is this host's node and was found through its directory.
 func (t *Target) OnHost() bool { return t.host != nil }
 
-// HostNode returns the configuration of this host's node. The target must be OnHost.
+// HostNode returns the configuration of this host's node. IsHostNode must be true.
 func (t *Target) HostNode() *config.Config { return &t.host.Config }
 
-// signAs takes the host's access key, and with it trusts nobody but whom the host's authority vouches for.
-func (t *Target) signAs(h *host) error {
+// useHostCredentials signs with the root access key of this host's node. It then trusts only that node's CA, so that
+// requests signed as root reach no other server.
+func (t *Target) useHostCredentials(h *hostNode) error {
 	secret, err := h.Access.Root.Secret.Read(os.LookupEnv)
 	if err != nil {
 		return hostError(err)
@@ -149,25 +158,26 @@ func (t *Target) signAs(h *host) error {
 	return nil
 }
 
-// borrowKey signs as this host for endpoints that were named without an access key, unless they are plainly not of
-// its region. Error: ErrNoAccessKey.
-func (t *Target) borrowKey() error {
+// fallBackToHostKey uses the credentials of this host's node for endpoints that were given without an access key. It
+// returns ErrNoAccessKey if the host has no node, or if the endpoints lack TLS or have a different CA.
+func (t *Target) fallBackToHostKey() error {
 	if slices.ContainsFunc(t.Endpoints, WithoutTLS) {
 		return ErrNoAccessKey
 	}
-	h, err := findHost()
+	h, err := loadHostNode()
 	if err != nil {
 		return err
 	}
 	if h == nil || len(t.CA) > 0 && !bytes.Equal(t.CA, h.ca) {
 		return ErrNoAccessKey
 	}
-	return t.signAs(h)
+	return t.useHostCredentials(h)
 }
 
-// borrowCA trusts this host's authority for endpoints that were named without one.
-func (t *Target) borrowCA() {
-	if h, err := findHost(); err == nil && h != nil { // who brings endpoint and key needs no right to the folder
+// fallBackToHostCA trusts the CA of this host's node for endpoints that were given without a CA. It ignores errors,
+// because a user with an endpoint and an access key needs no permission to read the node's directory.
+func (t *Target) fallBackToHostCA() {
+	if h, err := loadHostNode(); err == nil && h != nil {
 		t.CA = h.ca
 	}
 }

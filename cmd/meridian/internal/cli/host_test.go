@@ -13,7 +13,7 @@ import (
 	"meridian/cmd/meridian/internal/cli/clitest"
 )
 
-// writeHost puts a node's files into MERIDIAN_DIR and returns what vouches for it.
+// writeHost puts a node's files into MERIDIAN_DIR and returns its CA.
 func writeHost(t *testing.T) *x509.CertPool {
 	server := httptest.NewTLSServer(nil)
 	server.Close()
@@ -73,7 +73,7 @@ func TestWhomAHostCalls(t *testing.T) {
 			if tc.setUp != nil {
 				tc.setUp(t, home, &v.Flags)
 			}
-			target, err := v.resolve(t.Context(), nil)
+			target, err := v.resolveTarget(t.Context(), nil)
 			if err != nil {
 				if !strings.Contains(err.Error(), tc.want) {
 					t.Errorf("%v; want %s", err, tc.want)

@@ -8,38 +8,39 @@ import (
 	"syscall"
 )
 
-// Interruptible is ctx until Ctrl-C or SIGTERM, which end it. A second one does
-// not wait for the verb: it ends the process. stop gives the signals back.
+// Interruptible returns a context that the first Ctrl-C or SIGTERM cancels. A second signal kills the process without
+// waiting for the command. stop restores the default signal handling.
 func Interruptible(ctx context.Context) (_ context.Context, stop context.CancelFunc) {
 	ctx, stop = signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
 	return ctx, stop
 }
 
-// InterruptibleTwice is interruptible for a verb that has something to do before a second signal ends the process. A verb
-// that ends meanwhile, because of that, waits in stop: the process ends by the signal, with no word about it.
-func InterruptibleTwice(ctx context.Context, last func()) (_ context.Context, stop context.CancelFunc) {
-	ctx, giveBack := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+// InterruptibleTwice is like Interruptible, but runs beforeExit before the second signal kills the process. If
+// beforeExit causes the command to return, stop blocks, so that the process still dies from the signal and prints no
+// error.
+func InterruptibleTwice(ctx context.Context, beforeExit func()) (_ context.Context, stop context.CancelFunc) {
+	ctx, stopNotify := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	var dying atomic.Bool
 	context.AfterFunc(ctx, func() {
-		defer giveBack()
-		if context.Cause(ctx) == context.Canceled { // the verb has ended, by no signal
+		defer stopNotify()
+		if context.Cause(ctx) == context.Canceled { // the command finished without a signal
 			return
 		}
-		again := make(chan os.Signal, 1)
-		signal.Notify(again, os.Interrupt, syscall.SIGTERM)
+		signals := make(chan os.Signal, 1)
+		signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 		go func() {
-			second := (<-again).(syscall.Signal)
+			second := (<-signals).(syscall.Signal)
 			dying.Store(true)
-			last()
+			beforeExit()
 			signal.Reset(os.Interrupt, syscall.SIGTERM)
-			_ = syscall.Kill(os.Getpid(), second) // this process may
+			_ = syscall.Kill(os.Getpid(), second) // a process may always signal itself
 		}()
 	})
 	return ctx, func() {
-		giveBack()
+		stopNotify()
 		if dying.Load() {
-			select {} // for the signal, which comes in a moment
+			select {} // wait for the signal to kill the process
 		}
 	}
 }

@@ -14,16 +14,18 @@ import (
 	"meridian/cmd/meridian/internal/config"
 )
 
-// AccessKey is one as files have it.
+// AccessKey is an access key in the form in which files store it.
 type AccessKey struct {
 	AccessKeyID     string `json:"access_key_id,omitempty"`
 	AccessKeySecret string `json:"access_key_secret,omitempty"`
 }
 
-// KeptKey is the path of the file with the access key of a trusted region, which never goes into the state.
+// AccessKeyFile is the path of the local file that holds the access key for a trusted region. Such access keys are
+// never stored in the replicated state.
 type KeptKey string
 
-// KeptKeyOf is beside this host's node, or in the user's folder where there is none that they may read.
+// AccessKeyFileFor returns the file for the access key with which region home calls region other. The file is next to
+// the configuration of this host's node, or in the first of NodeDirs if no configuration is readable.
 func KeptKeyOf(home, other string) KeptKey {
 	dir := NodeDirs()[0]
 	if path, err := HostConfig(); err == nil {
@@ -32,7 +34,7 @@ func KeptKeyOf(home, other string) KeptKey {
 	return KeptKey(filepath.Join(dir, url.PathEscape(home+"_to_"+other)+".access-key"))
 }
 
-// Write keeps an access key, mode 0600.
+// Write stores an access key atomically, with mode 0600.
 func (k KeptKey) Write(key AccessKey) error {
 	text, err := json.Marshal(key)
 	if err != nil {
@@ -44,7 +46,7 @@ func (k KeptKey) Write(key AccessKey) error {
 	return renameio.WriteFile(string(k), append(text, '\n'), 0o600, renameio.WithStaticPermissions(0o600))
 }
 
-// Exists says that there is a key, or may be.
+// Exists reports whether the file exists. It also returns true if that cannot be determined.
 func (k KeptKey) Exists() bool {
 	_, err := os.Lstat(string(k))
 	return !errors.Is(err, fs.ErrNotExist)

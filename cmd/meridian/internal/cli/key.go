@@ -11,15 +11,10 @@ import (
 	"meridian/crypto"
 )
 
-// KeyMetadata is KeyMetadata of the API's answers.
-type KeyMetadata struct {
-	KeyId, Arn, KeyState, KeySpec, KeyUsage, Origin, ProtectionLevel        string
-	Description, Creator, CreationDate, DeleteDate, PrimaryKeyVersion       string
-	AutomaticRotation, RotationInterval, LastRotationDate, NextRotationDate string
-	DeletionProtection, DeletionProtectionDescription, MaterialExpireTime   string
-}
+// KeyMetadata is the API's description of a key, with a method that converts it for printing.
+type KeyMetadata client.KeyMetadata
 
-// Key is a key as the command line shows it.
+// Key is a key in the form in which commands print it.
 type Key struct {
 	ID                 string   `json:"key_id"`
 	ARN                string   `json:"arn"`
@@ -31,47 +26,64 @@ type Key struct {
 	Description        string   `json:"description"`
 	Creator            string   `json:"creator"`
 	Created            string   `json:"created"`
-	Deleted            string   `json:"delete_at,omitempty"`
+	DeleteAt           string   `json:"delete_at,omitempty"`
 	PrimaryVersion     string   `json:"primary_version,omitempty"`
 	Rotation           string   `json:"automatic_rotation,omitempty"`
 	RotationInterval   string   `json:"rotation_interval,omitempty"`
 	LastRotation       string   `json:"last_rotation,omitempty"`
 	NextRotation       string   `json:"next_rotation,omitempty"`
 	DeletionProtection string   `json:"deletion_protection,omitempty"`
-	ProtectedBecause   string   `json:"deletion_protection_description,omitempty"`
+	ProtectionReason   string   `json:"deletion_protection_description,omitempty"`
 	MaterialExpires    string   `json:"material_expires,omitempty"`
 	Aliases            []string `json:"aliases"`
-	Use                *KeyUse  `json:"use,omitempty"` // of key describe
+	Use                *KeyUse  `json:"use,omitempty"` // set only by key describe and by previews
 	Answered
 }
 
-// View is the key of an answer.
+// View converts the metadata to a Key that also identifies the response r.
 func (m KeyMetadata) View(r client.Response) Key {
 	return Key{
-		ID: m.KeyId, ARN: m.Arn, State: m.KeyState, Spec: m.KeySpec, Usage: m.KeyUsage, Origin: m.Origin,
-		ProtectionLevel: m.ProtectionLevel, Description: m.Description, Creator: m.Creator, Created: m.CreationDate,
-		Deleted: m.DeleteDate, PrimaryVersion: m.PrimaryKeyVersion, Rotation: m.AutomaticRotation,
-		RotationInterval: m.RotationInterval, LastRotation: m.LastRotationDate, NextRotation: m.NextRotationDate,
-		DeletionProtection: m.DeletionProtection, ProtectedBecause: m.DeletionProtectionDescription, MaterialExpires: m.MaterialExpireTime, Aliases: []string{}, Answered: AnsweredBy(r),
+		ID:                 m.KeyID,
+		ARN:                m.ARN,
+		State:              m.KeyState,
+		Spec:               m.KeySpec,
+		Usage:              m.KeyUsage,
+		Origin:             m.Origin,
+		ProtectionLevel:    m.ProtectionLevel,
+		Description:        m.Description,
+		Creator:            m.Creator,
+		Created:            m.CreationDate,
+		DeleteAt:           m.DeleteDate,
+		PrimaryVersion:     m.PrimaryKeyVersion,
+		Rotation:           m.AutomaticRotation,
+		RotationInterval:   m.RotationInterval,
+		LastRotation:       m.LastRotationDate,
+		NextRotation:       m.NextRotationDate,
+		DeletionProtection: m.DeletionProtection,
+		ProtectionReason:   m.DeletionProtectionDescription,
+		MaterialExpires:    m.MaterialExpireTime,
+		Aliases:            []string{},
+		Answered:           AnsweredBy(r),
 	}
 }
 
-// Write shows all of a key.
+// Write prints all fields of the key for people.
 func (k Key) Write(w io.Writer) {
 	rotation := k.Rotation
 	if k.RotationInterval != "" {
-		rotation += " every " + wholeDays(k.RotationInterval)
+		rotation += " every " + formatInterval(k.RotationInterval)
 	}
 	var used, gaps string
 	if k.Use != nil {
-		used, gaps = k.Use.When(k.Use.LastUse), k.Use.Gaps()
+		used = k.Use.FormatLastUse(k.Use.LastUse)
+		gaps = k.Use.Gaps()
 	}
 	Fields(w,
 		"key", k.ID,
 		"arn", k.ARN,
 		"aliases", strings.Join(k.Aliases, ", "),
 		"state", k.State,
-		"to be deleted", k.Deleted,
+		"to be deleted", k.DeleteAt,
 		"spec", k.Spec+"  "+k.Usage,
 		"origin", k.Origin+"  "+k.ProtectionLevel,
 		"material expires", k.MaterialExpires,
@@ -81,24 +93,24 @@ func (k Key) Write(w io.Writer) {
 		"rotation", rotation,
 		"last rotation", k.LastRotation,
 		"next rotation", k.NextRotation,
-		"deletion", k.protection(),
+		"deletion", k.protectionText(),
 		"last used", used,
 		"not counted", gaps,
 	)
 }
 
-func (k Key) protection() string {
+func (k Key) protectionText() string {
 	switch {
 	case k.DeletionProtection != "Enabled":
 		return ""
-	case k.ProtectedBecause != "":
-		return "protected: " + k.ProtectedBecause
+	case k.ProtectionReason != "":
+		return "protected: " + k.ProtectionReason
 	}
 	return "protected"
 }
 
-// wholeDays is a time in seconds, as the API tells it, in days if they are whole.
-func wholeDays(interval string) string {
+// formatInterval converts an interval such as "604800s" to "7d". It returns any other value than whole days unchanged.
+func formatInterval(interval string) string {
 	const day = 24 * 60 * 60
 	seconds, err := strconv.ParseInt(strings.TrimSuffix(interval, "s"), 10, 64)
 	if err != nil || seconds%day != 0 {
@@ -107,53 +119,55 @@ func wholeDays(interval string) string {
 	return strconv.FormatInt(seconds/day, 10) + "d"
 }
 
-// short is the id as long as people need it.
-func (k Key) short() string {
+// shortID abbreviates the key id to eight characters.
+func (k Key) shortID() string {
 	if len(k.ID) < 8 {
 		return k.ID
 	}
 	return k.ID[:8] + "…"
 }
 
-// Preview shows what a verb is about to change.
+// Preview prints a summary of a key that a command is about to change. ref is the name that the user typed, and lines
+// are additional label and value pairs.
 func (k Key) Preview(w io.Writer, ref string, lines ...string) {
-	fmt.Fprintf(w, "%s  (key %s, %s)\n\n", ref, k.short(), k.State)
+	fmt.Fprintf(w, "%s  (key %s, %s)\n\n", ref, k.shortID(), k.State)
 	aliases := "none"
 	if len(k.Aliases) > 0 {
 		aliases = strings.Join(k.Aliases, ", ")
 	}
 	pairs := []string{"  aliases", aliases, "  description", k.Description, "  created", k.Created}
 	if k.Use != nil {
-		pairs = append(pairs, k.Use.preview()...)
+		pairs = append(pairs, k.Use.previewFields()...)
 	}
 	Fields(w, append(pairs, lines...)...)
 }
 
-// Bounds of the days between `key delete` and the end of a key (API page
-// ScheduleKeyDeletion).
+// The range and the default of the waiting period of ScheduleKeyDeletion, in days.
 const (
 	MinDeletionDays     = 7
 	MaxDeletionDays     = 366
 	DefaultDeletionDays = 30
 )
 
-// RefuseStates is what a dry run says about a key in one of these states.
-func RefuseStates(k Key, verb string, states ...string) error {
+// RejectStates returns an error if the key is in one of the states that rule out action. It lets a dry run fail as the
+// real request would.
+func RefuseStates(k Key, action string, states ...string) error {
 	if slices.Contains(states, k.State) {
-		return Fail(ExitFailed, fmt.Errorf("key %s is %s; %s is not possible then", k.ID, k.State, verb))
+		return Fail(ExitFailed, fmt.Errorf("key %s is %s; %s is not possible then", k.ID, k.State, action))
 	}
 	return nil
 }
 
-// Unprotected refuses a key that cannot be deleted.
+// CheckUnprotected returns an error if the key has deletion protection.
 func Unprotected(k Key) error {
 	if k.DeletionProtection == "Enabled" {
-		return Fail(ExitFailed, fmt.Errorf("key %s is protected from being deleted; take that away first: meridian key protect %s --off", k.ID, k.ID))
+		return Fail(ExitFailed, fmt.Errorf(
+			"key %s is protected from being deleted; take that away first: meridian key protect %s --off", k.ID, k.ID))
 	}
 	return nil
 }
 
-// KeySpecs are the key specs of the API, and what their versions are.
+// KeySpecs lists the API's key specs with their algorithms.
 var KeySpecs = []struct {
 	Name      string
 	Algorithm crypto.Algorithm
@@ -167,8 +181,7 @@ var KeySpecs = []struct {
 	{"EC_SM2", crypto.AlgorithmSM2},
 }
 
-// AlgorithmOf is what the versions of keys of a spec are; 0 for one that is not
-// known here.
+// SpecAlgorithm returns the algorithm of a key spec, or 0 if the spec is unknown.
 func AlgorithmOf(spec string) crypto.Algorithm {
 	for _, s := range KeySpecs {
 		if s.Name == spec {

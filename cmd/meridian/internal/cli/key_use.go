@@ -13,49 +13,52 @@ import (
 )
 
 const (
-	// UseDays is for how long a region knows who has used a key.
-	UseDays = 30
-	// PreviewTimeout bounds what is only asked to be shown.
+	// UsageDays is how long a region remembers who has used a key.
+	UsageDays = 30
+	// PreviewTimeout limits a request whose result is only shown in a preview.
 	PreviewTimeout = 15 * time.Second
-	// shownAtMost is how many callers, versions and policies a preview names; --output json has all.
-	shownAtMost = 8
+	// maxPreviewItems limits the callers, versions and policies in a preview. --output json has all of them.
+	maxPreviewItems = 8
 )
 
-// Counting says how far counts of uses can be relied on.
-type Counting struct {
-	KnownSince  string   `json:"known_since,omitempty"`  // uses from before may be missing
-	SilentNodes []string `json:"silent_nodes,omitempty"` // whose uses are missing
-	Truncated   bool     `json:"uses_truncated,omitempty"`
+// UsageCoverage says which uses may be missing from usage counts.
+type UsageCoverage struct {
+	KnownSince       string   `json:"known_since,omitempty"`  // earlier uses may be missing
+	UnreachableNodes []string `json:"silent_nodes,omitempty"` // uses on these nodes are missing
+	Truncated        bool     `json:"uses_truncated,omitempty"`
 }
 
-// CountingAnswer is that as answers have it.
-type CountingAnswer struct {
+// UsageCoverageResponse holds the fields of an API response that correspond to UsageCoverage.
+type UsageCoverageResponse struct {
 	KnownSince    string
 	SilentNodes   struct{ NodeId []string }
 	UsesTruncated bool
 }
 
-// View leaves out a gap that is not later than an API time, before which nothing is of interest.
-func (a CountingAnswer) View(from string) Counting {
+// View converts the fields to a UsageCoverage. It ignores a gap that ended before from, an RFC 3339 time before which
+// uses do not matter.
+func (a UsageCoverageResponse) View(from string) UsageCoverage {
 	if a.KnownSince < from {
 		a.KnownSince = ""
 	}
-	return Counting{a.KnownSince, a.SilentNodes.NodeId, a.UsesTruncated}
+	return UsageCoverage{a.KnownSince, a.SilentNodes.NodeId, a.UsesTruncated}
 }
 
-// FirstCountedDay is when the days begin of which the callers are known, as an API time.
-func FirstCountedDay() string { return time.Now().UTC().AddDate(0, 0, -UseDays).Format(time.RFC3339) }
-
-// Whole says that no use of those days is missing.
-func (c Counting) Whole() bool {
-	return len(c.SilentNodes) == 0 && !c.Truncated && c.KnownSince < FirstCountedDay()
+// UsageWindowStart returns the time UsageDays ago, in RFC 3339.
+func UsageWindowStart() string {
+	return time.Now().UTC().AddDate(0, 0, -UsageDays).Format(time.RFC3339)
 }
 
-// Gaps says what is missing; empty if nothing is.
-func (c Counting) Gaps() string {
+// IsComplete reports whether all uses of the last UsageDays days were counted.
+func (c UsageCoverage) IsComplete() bool {
+	return len(c.UnreachableNodes) == 0 && !c.Truncated && c.KnownSince < UsageWindowStart()
+}
+
+// Gaps describes the uses that may be missing, or returns "" if there are none.
+func (c UsageCoverage) Gaps() string {
 	var gaps []string
-	if len(c.SilentNodes) > 0 {
-		gaps = append(gaps, "uses on "+strings.Join(c.SilentNodes, ", ")+": no answer, or an older build")
+	if len(c.UnreachableNodes) > 0 {
+		gaps = append(gaps, "uses on "+strings.Join(c.UnreachableNodes, ", ")+": no answer, or an older build")
 	}
 	if c.KnownSince != "" {
 		gaps = append(gaps, "some uses before "+c.KnownSince+": a node was killed, has left or did not count yet")
@@ -66,43 +69,44 @@ func (c Counting) Gaps() string {
 	return strings.Join(gaps, "; ")
 }
 
-// LastUse is that of a key, or of a version.
+// LastUse says when a key or key version was last used.
 type LastUse struct {
 	LastUsed string `json:"last_used,omitempty"`
-	Never    bool   `json:"never_used"` // and all nodes have counted all the time
+	Never    bool   `json:"never_used"` // certain: all nodes have counted the whole time
 }
 
-// KeyUse is what a region knows of the use of a key.
+// KeyUsage says who uses a key and which policies refer to it.
 type KeyUse struct {
-	Unknown string `json:"unknown,omitempty"` // why there is nothing else
+	Unknown string `json:"unknown,omitempty"` // why the usage could not be fetched; the other fields are then empty
 	LastUse
-	Calls          int64        `json:"calls"` // in 30 days
-	Callers        []Caller     `json:"callers,omitempty"`
-	Versions       []VersionUse `json:"versions,omitempty"`
-	KeyPolicyUsers []string     `json:"key_policy_users,omitempty"`
-	Policies       []string     `json:"policies,omitempty"`            // that name the key or an alias of it
-	Patterns       []string     `json:"policies_by_pattern,omitempty"` // that only cover it
-	Withheld       []string     `json:"withheld,omitempty"`            // permissions for want of which something is left out
-	Counting
+	Calls          int64          `json:"calls"` // in the last UsageDays days
+	Callers        []Caller       `json:"callers,omitempty"`
+	Versions       []VersionUsage `json:"versions,omitempty"`
+	KeyPolicyUsers []string       `json:"key_policy_users,omitempty"`
+	Policies       []string       `json:"policies,omitempty"`            // policies that name the key or its alias
+	Patterns       []string       `json:"policies_by_pattern,omitempty"` // policies that match it by a wildcard
+	Withheld       []string       `json:"withheld,omitempty"`            // missing permissions that hid some data
+	UsageCoverage
 }
 
-// Caller is who has used a key.
+// Caller is a principal that has used a key.
 type Caller struct {
 	Principal    string `json:"principal"`
 	Calls        int64  `json:"calls"`
 	LastUsedDate string `json:"last_used"`
 }
 
-// VersionUse is the last use of a version.
-type VersionUse struct {
+// VersionUsage says when a key version was last used.
+type VersionUsage struct {
 	ID     string `json:"key_version_id"`
 	Number int    `json:"version"` // 1 is the oldest
 	LastUse
 }
 
-// UseOf asks all nodes. What keeps it from that is in Unknown, and no error unless ctx has ended.
+// KeyUsage fetches a key's usage, which the region collects from all of its nodes. A failed request is reported in the
+// result's Unknown field. The error is non-nil only if ctx is done.
 func (s *Session) UseOf(ctx context.Context, k Key, withPolicies bool) (*KeyUse, error) {
-	var a struct {
+	var resp struct {
 		LastUsedDate string
 		NeverUsed    bool
 		Calls        int64
@@ -128,27 +132,31 @@ func (s *Session) UseOf(ctx context.Context, k Key, withPolicies bool) (*KeyUse,
 			}
 		}
 		Withheld struct{ Permission []string }
-		CountingAnswer
+		UsageCoverageResponse
 	}
-	soon, cancel := context.WithTimeout(ctx, PreviewTimeout)
+	previewCtx, cancel := context.WithTimeout(ctx, PreviewTimeout)
 	defer cancel()
-	if _, err := s.CallOwn(soon, protocol.ActionDescribeKeyUse, map[string]string{"KeyId": k.ID, "WithPolicies": strconv.FormatBool(withPolicies)}, &a); err != nil {
-		return &KeyUse{Unknown: WhyNotShown(err)}, ctx.Err()
+	params := map[string]string{"KeyId": k.ID, "WithPolicies": strconv.FormatBool(withPolicies)}
+	if _, err := s.CallOwn(previewCtx, protocol.ActionDescribeKeyUse, params, &resp); err != nil {
+		return &KeyUse{Unknown: PreviewErrorText(err)}, ctx.Err()
 	}
 	u := &KeyUse{
-		LastUse: LastUse{a.LastUsedDate, a.NeverUsed}, Calls: a.Calls, KeyPolicyUsers: a.KeyPolicyUsers.UserName, Withheld: a.Withheld.Permission,
-		Counting: a.View(k.Created),
+		LastUse:        LastUse{resp.LastUsedDate, resp.NeverUsed},
+		Calls:          resp.Calls,
+		KeyPolicyUsers: resp.KeyPolicyUsers.UserName,
+		Withheld:       resp.Withheld.Permission,
+		UsageCoverage:  resp.View(k.Created),
 	}
-	if u.Never { // a gap in the second in which the key was made was before it
+	if u.Never { // a gap in the second of the key's creation must have preceded the creation
 		u.KnownSince = ""
 	}
-	for _, c := range a.Callers.Caller {
+	for _, c := range resp.Callers.Caller {
 		u.Callers = append(u.Callers, Caller(c))
 	}
-	for _, v := range a.KeyVersions.KeyVersion {
-		u.Versions = append(u.Versions, VersionUse{v.KeyVersionId, v.Number, LastUse{v.LastUsedDate, v.NeverUsed}})
+	for _, v := range resp.KeyVersions.KeyVersion {
+		u.Versions = append(u.Versions, VersionUsage{v.KeyVersionId, v.Number, LastUse{v.LastUsedDate, v.NeverUsed}})
 	}
-	for _, p := range a.Policies.Policy {
+	for _, p := range resp.Policies.Policy {
 		if p.ByPattern {
 			u.Patterns = append(u.Patterns, p.PolicyName)
 		} else {
@@ -158,21 +166,21 @@ func (s *Session) UseOf(ctx context.Context, k Key, withPolicies bool) (*KeyUse,
 	return u, nil
 }
 
-// WhyNotShown is the error of a call that was only made for a preview.
-func WhyNotShown(err error) string {
+// PreviewErrorText describes the failure of a request that was made only for a preview.
+func PreviewErrorText(err error) string {
 	if isUnknownAction(err) {
 		return "the node that answered can't tell: it has an older build, or is no Meridian"
 	}
 	return err.Error()
 }
 
-// When is a last use in words.
-func (u *KeyUse) When(last LastUse) string {
+// FormatLastUse describes a last use for people, distinguishing "never" from "not known".
+func (u *KeyUse) FormatLastUse(last LastUse) string {
 	switch {
 	case u.Unknown != "":
 		return "not known: " + u.Unknown
 	case last.LastUsed != "":
-		return Ago(last.LastUsed)
+		return formatAgo(last.LastUsed)
 	case last.Never:
 		return "never"
 	case u.KnownSince != "":
@@ -181,20 +189,21 @@ func (u *KeyUse) When(last LastUse) string {
 	return "no use known"
 }
 
-// OfVersion is the last use of a version in words, with what is missing.
+// FormatVersionUse describes the last use of a key version, and names the nodes that did not respond.
 func (u *KeyUse) OfVersion(id string) string {
-	at := slices.IndexFunc(u.Versions, func(v VersionUse) bool { return v.ID == id })
+	at := slices.IndexFunc(u.Versions, func(v VersionUsage) bool { return v.ID == id })
 	switch {
 	case at < 0:
 		return "not known: " + cmp.Or(u.Unknown, "the region does not tell it of this version")
-	case len(u.SilentNodes) > 0:
-		return u.When(u.Versions[at].LastUse) + "; no answer from " + strings.Join(u.SilentNodes, ", ")
+	case len(u.UnreachableNodes) > 0:
+		return u.FormatLastUse(u.Versions[at].LastUse) + "; no answer from " + strings.Join(u.UnreachableNodes, ", ")
 	}
-	return u.When(u.Versions[at].LastUse)
+	return u.FormatLastUse(u.Versions[at].LastUse)
 }
 
-// Ago is an API time with how long ago that is.
-func Ago(at string) string {
+// formatAgo converts an RFC 3339 time to a relative one, such as "5 min ago". It returns an invalid or future time
+// unchanged.
+func formatAgo(at string) string {
 	t, err := time.Parse(time.RFC3339, at)
 	switch d := time.Since(t); {
 	case err != nil, d < 0:
@@ -210,48 +219,57 @@ func Ago(at string) string {
 	}
 }
 
-// Calls is how often something was used, and when last.
-func Calls(n int64, last string) string {
-	return Counted(uint64(n), "call", "calls") + ", the last " + Ago(last)
+// formatCalls describes a number of calls and the time of the last one.
+func formatCalls(n int64, last string) string {
+	return Counted(uint64(n), "call", "calls") + ", the last " + formatAgo(last)
 }
 
-// preview is pairs for Fields.
-func (u *KeyUse) preview() []string {
-	pairs := []string{"  last used", u.When(u.LastUse)}
+// previewFields returns the usage as label and value pairs for a preview.
+func (u *KeyUse) previewFields() []string {
+	pairs := []string{"  last used", u.FormatLastUse(u.LastUse)}
 	if u.Unknown != "" {
 		return pairs
 	}
 	if len(u.Versions) > 1 {
-		pairs = append(pairs, below("  versions", u.Versions, func(v VersionUse) string { return fmt.Sprintf("%d: %s", v.Number, u.When(v.LastUse)) })...)
+		pairs = append(pairs, listFields("  versions", u.Versions, func(v VersionUsage) string {
+			return fmt.Sprintf("%d: %s", v.Number, u.FormatLastUse(v.LastUse))
+		})...)
 	}
-	label := fmt.Sprintf("  callers %d d", UseDays)
+	label := fmt.Sprintf("  callers %d d", UsageDays)
 	switch {
 	case len(u.Callers) > 0:
-		pairs = append(pairs, below(label, u.Callers, func(c Caller) string {
-			return c.Principal[strings.LastIndexAny(c.Principal, ":/")+1:] + ": " + Calls(c.Calls, c.LastUsedDate)
+		pairs = append(pairs, listFields(label, u.Callers, func(c Caller) string {
+			return c.Principal[strings.LastIndexAny(c.Principal, ":/")+1:] + ": " + formatCalls(c.Calls, c.LastUsedDate)
 		})...)
 	case u.Calls > 0:
 		pairs = append(pairs, label, Counted(uint64(u.Calls), "call", "calls"))
-	case u.Whole():
+	case u.IsComplete():
 		pairs = append(pairs, label, "none")
 	default:
 		pairs = append(pairs, label, "none known")
 	}
-	policies := few(u.Policies)
-	withheld := few(u.Withheld)
-	if policies == "" && !slices.Contains(u.Withheld, "ram:ListPolicies") && !slices.Contains(u.Withheld, "ram:GetPolicy") {
+	policies := joinLimited(u.Policies)
+	withheld := joinLimited(u.Withheld)
+	policiesHidden := slices.Contains(u.Withheld, "ram:ListPolicies") || slices.Contains(u.Withheld, "ram:GetPolicy")
+	if policies == "" && !policiesHidden {
 		policies = "none names it"
 	}
 	if withheld != "" {
 		withheld = "what takes " + withheld
 	}
-	return append(pairs, "  not counted", u.Gaps(), "  policies", policies, "  by a pattern", few(u.Patterns), "  its policy names", few(u.KeyPolicyUsers), "  not shown", withheld)
+	return append(pairs,
+		"  not counted", u.Gaps(),
+		"  policies", policies,
+		"  by a pattern", joinLimited(u.Patterns),
+		"  its policy names", joinLimited(u.KeyPolicyUsers),
+		"  not shown", withheld,
+	)
 }
 
-// below is pairs for Fields that have the first few items below each other.
-func below[T any](label string, items []T, line func(T) string) (pairs []string) {
+// listFields returns label and value pairs that show up to maxPreviewItems items, one per line, under a single label.
+func listFields[T any](label string, items []T, line func(T) string) (pairs []string) {
 	for i, item := range items {
-		if i == shownAtMost {
+		if i == maxPreviewItems {
 			return append(pairs, "", fmt.Sprintf("and %d more: --dry-run --output json", len(items)-i))
 		}
 		pairs = append(pairs, label, line(item))
@@ -260,9 +278,10 @@ func below[T any](label string, items []T, line func(T) string) (pairs []string)
 	return pairs
 }
 
-func few(names []string) string {
-	if more := len(names) - shownAtMost; more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:shownAtMost], ", "), more)
+// joinLimited joins up to maxPreviewItems names with commas, and says how many more there are.
+func joinLimited(names []string) string {
+	if more := len(names) - maxPreviewItems; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:maxPreviewItems], ", "), more)
 	}
 	return strings.Join(names, ", ")
 }

@@ -11,12 +11,12 @@ import (
 	"meridian/crypto"
 )
 
-// answering is a session with a node that has one answer.
-func answering(t *testing.T, status int, answer string) *Session {
+// sessionResponding returns a session whose server gives the same response to every request.
+func sessionResponding(t *testing.T, status int, body string) *Session {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(status)
-		if _, err := io.WriteString(w, answer); err != nil {
+		if _, err := io.WriteString(w, body); err != nil {
 			t.Error(err)
 		}
 	}))
@@ -44,14 +44,14 @@ func TestAPreviewSaysNoMoreThanIsKnown(t *testing.T) {
 		{200, `{"KnownSince":"9999-01-01T00:00:00Z"}`, "callers 30 d none known not counted some uses before 9999"},
 		{200, `{"SilentNodes":{"NodeId":["hz-2"]}}`, "last used no use known callers 30 d none known not counted uses on hz-2"},
 		{200, `{"Calls":2,"Withheld":{"Permission":["ram:ListPolicies"]}}`, "callers 30 d 2 calls not shown what takes ram:ListPolicies"},
-		{200, callers(shownAtMost), `a\u001b: 1 200 calls, the last root: 0 calls, the last policies`},
-		{200, callers(shownAtMost + 1), "the last and 1 more"},
+		{200, callers(maxPreviewItems), `a\u001b: 1 200 calls, the last root: 0 calls, the last policies`},
+		{200, callers(maxPreviewItems + 1), "the last and 1 more"},
 		{404, `{"Code":"InvalidAction.NotFound","Message":"No."}`, "last used not known: the node that answered can't tell"},
 		{403, `{"Code":"Forbidden.NoPermission","Message":"You may not."}`, "last used not known: "},
 	} {
 		k := Key{ID: "id", Created: "2020-01-01T00:00:00Z"}
 		var err error
-		if k.Use, err = answering(t, tt.status, tt.answer).UseOf(t.Context(), k, true); err != nil {
+		if k.Use, err = sessionResponding(t, tt.status, tt.answer).UseOf(t.Context(), k, true); err != nil {
 			t.Fatal(err)
 		}
 		var shown strings.Builder

@@ -15,7 +15,7 @@ import (
 
 // PolicyDocument is the text of a policy for users, or of a key's policy.
 type PolicyDocument struct {
-	Name  string // of a policy for users; empty for a key's policy
+	Name  string // the name of a policy for users; empty for a key policy
 	KeyID string // empty for a key that is not created yet
 	Text  string
 }
@@ -54,7 +54,8 @@ func (f *LintFlags) Check(ctx context.Context, s *Session, documents ...PolicyDo
 	return f.Verdict(s, len(findings), incomplete)
 }
 
-// Verdict applies --strict to the result of [Session.Lint].
+// ApplyStrict applies --strict to the results of [Session.Lint]. With --strict, findings and an incomplete check are
+// errors. Without it, an incomplete check is a warning.
 func (f *LintFlags) Verdict(s *Session, findings int, incomplete error) error {
 	const notChecked = "the regions, accounts, keys and users that the policy names could not all be checked"
 	switch {
@@ -64,7 +65,7 @@ func (f *LintFlags) Verdict(s *Session, findings int, incomplete error) error {
 	case f.Strict && incomplete != nil:
 		return FailAfter(incomplete, "--strict: %s: ", notChecked)
 	case incomplete != nil:
-		s.Warn("Warning: %s: %s", notChecked, WhyNotShown(incomplete))
+		s.Warn("Warning: %s: %s", notChecked, PreviewErrorText(incomplete))
 	}
 	return nil
 }

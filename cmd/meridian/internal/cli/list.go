@@ -8,19 +8,20 @@ import (
 	"meridian/cluster/api/protocol"
 )
 
-// Alias is an alias as the command line shows it.
+// Alias is an alias in the form in which commands print it.
 type Alias struct {
 	Name  string `json:"alias"`
 	ARN   string `json:"arn"`
 	KeyID string `json:"key_id"`
 }
 
-// EachAlias lists the region's aliases by name until f returns false.
+// EachAlias calls f for each of the region's aliases, in order of name, until f returns false.
 func (s *Session) EachAlias(ctx context.Context, f func(Alias) bool) error {
 	return s.EachAliasOf(ctx, protocol.ActionListAliases, nil, f)
 }
 
-// AliasesOf is the names of a key, to be shown: a caller who may not list them is told so, and gets none.
+// KeyAliases returns the names of a key's aliases, for display. If the caller may not list them, it prints a warning
+// and returns none.
 func (s *Session) AliasesOf(ctx context.Context, id string) ([]string, error) {
 	names := []string{}
 	err := s.EachAliasOf(ctx, protocol.ActionListAliasesByKeyId, map[string]string{"KeyId": id}, func(a Alias) bool {
@@ -34,43 +35,43 @@ func (s *Session) AliasesOf(ctx context.Context, id string) ([]string, error) {
 	return names, err
 }
 
-// EachAliasOf is EachAlias for another action that lists aliases.
+// EachAliasFrom is like EachAlias for any action that returns pages of aliases.
 func (s *Session) EachAliasOf(ctx context.Context, action string, params map[string]string, f func(Alias) bool) error {
 	for page := 1; ; page++ {
-		all := pageParams(page, listPage)
+		all := pageParams(page, maxPageSize)
 		maps.Copy(all, params)
-		var answer struct {
+		var body struct {
 			Aliases struct {
 				Alias []struct{ AliasName, AliasArn, KeyId string }
 			}
 			TotalCount int
 		}
-		if _, err := s.Send(ctx, action, all, &answer); err != nil {
+		if _, err := s.Send(ctx, action, all, &body); err != nil {
 			return err
 		}
-		for _, a := range answer.Aliases.Alias {
+		for _, a := range body.Aliases.Alias {
 			if !f(Alias{a.AliasName, a.AliasArn, a.KeyId}) {
 				return nil
 			}
 		}
-		if len(answer.Aliases.Alias) == 0 || page*listPage >= answer.TotalCount {
+		if len(body.Aliases.Alias) == 0 || page*maxPageSize >= body.TotalCount {
 			return nil
 		}
 	}
 }
 
-// KeyVersion is a key version as the command line shows it.
+// KeyVersion is a key version in the form in which commands print it.
 type KeyVersion struct {
 	ID      string `json:"key_version_id"`
 	Created string `json:"created"`
-	Primary bool   `json:"primary,omitempty"` // seals what is encrypted now; of symmetric keys
+	Primary bool   `json:"primary,omitempty"` // the version of a symmetric key that encrypts new data
 }
 
 // Versions lists the versions of a key, newest first.
 func (s *Session) Versions(ctx context.Context, key string) ([]KeyVersion, error) {
 	found := []KeyVersion{}
 	for page := 1; ; page++ {
-		got, total, err := s.VersionPage(ctx, key, page, listPage)
+		got, total, err := s.VersionPage(ctx, key, page, maxPageSize)
 		if err != nil {
 			return nil, err
 		}
@@ -81,9 +82,9 @@ func (s *Session) Versions(ctx context.Context, key string) ([]KeyVersion, error
 	}
 }
 
-// VersionPage is one page of Versions, and how many there are in all.
+// VersionPage returns one page of a key's versions and the total number of versions.
 func (s *Session) VersionPage(ctx context.Context, key string, page, size int) ([]KeyVersion, int, error) {
-	var answer struct {
+	var body struct {
 		KeyVersions struct {
 			KeyVersion []struct{ KeyVersionId, CreationDate string }
 		}
@@ -91,56 +92,56 @@ func (s *Session) VersionPage(ctx context.Context, key string, page, size int) (
 	}
 	params := pageParams(page, size)
 	params["KeyId"] = key
-	_, err := s.Send(ctx, protocol.ActionListKeyVersions, params, &answer)
+	_, err := s.Send(ctx, protocol.ActionListKeyVersions, params, &body)
 	var found []KeyVersion
-	for _, v := range answer.KeyVersions.KeyVersion {
+	for _, v := range body.KeyVersions.KeyVersion {
 		found = append(found, KeyVersion{ID: v.KeyVersionId, Created: v.CreationDate})
 	}
-	return found, answer.TotalCount, err
+	return found, body.TotalCount, err
 }
 
-// EachKey lists all keys in the order of the API until f returns false.
+// EachKey calls f for each key, in the API's order, until f returns false.
 func (s *Session) EachKey(ctx context.Context, f func(id, arn string) bool) error {
 	for page := 1; ; page++ {
-		var answer struct {
+		var body struct {
 			Keys struct {
 				Key []struct{ KeyId, KeyArn string }
 			}
 			TotalCount int
 		}
-		_, err := s.Send(ctx, protocol.ActionListKeys, pageParams(page, listPage), &answer)
+		_, err := s.Send(ctx, protocol.ActionListKeys, pageParams(page, maxPageSize), &body)
 		if err != nil {
 			return err
 		}
-		for _, k := range answer.Keys.Key {
+		for _, k := range body.Keys.Key {
 			if !f(k.KeyId, k.KeyArn) {
 				return nil
 			}
 		}
-		if len(answer.Keys.Key) == 0 || page*listPage >= answer.TotalCount {
+		if len(body.Keys.Key) == 0 || page*maxPageSize >= body.TotalCount {
 			return nil
 		}
 	}
 }
 
-// DescribeKeys describes all keys, in that order, by one call for each page.
+// DescribeKeys returns the metadata of all keys, in the API's order, with one request per page.
 func (s *Session) DescribeKeys(ctx context.Context) ([]Key, error) {
 	keys := []Key{}
 	for page := 1; ; page++ {
-		var answer struct {
+		var body struct {
 			Keys struct {
 				Key []struct{ KeyMetadata KeyMetadata }
 			}
 			TotalCount int
 		}
-		resp, err := s.CallOwn(ctx, protocol.ActionDescribeKeys, pageParams(page, listPage), &answer)
+		resp, err := s.CallOwn(ctx, protocol.ActionDescribeKeys, pageParams(page, maxPageSize), &body)
 		if err != nil {
 			return nil, err
 		}
-		for _, k := range answer.Keys.Key {
+		for _, k := range body.Keys.Key {
 			keys = append(keys, k.KeyMetadata.View(resp))
 		}
-		if len(answer.Keys.Key) == 0 || page*listPage >= answer.TotalCount {
+		if len(body.Keys.Key) == 0 || page*maxPageSize >= body.TotalCount {
 			return keys, nil
 		}
 	}

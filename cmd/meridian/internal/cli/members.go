@@ -4,32 +4,34 @@ import (
 	"context"
 	"slices"
 
+	"meridian/cluster/api/client"
 	"meridian/cluster/api/protocol"
 )
 
-// Member is a node as DescribeCluster tells of it.
+// Member is a member of a region in the form in which commands print it. See client.ClusterNode for the
+// meaning of the fields.
 type Member struct {
 	ID                 string `json:"id"`
 	Role               string `json:"role"` // leader, voter, non-voter
 	Address            string `json:"address"`
 	Endpoint           string `json:"endpoint,omitempty"`
 	Answers            bool   `json:"answers"`
-	Trouble            string `json:"trouble,omitempty"` // why the region can't count on it
-	Pending            string `json:"pending,omitempty"` // the change that it waits for
+	Trouble            string `json:"trouble,omitempty"` // why the region cannot rely on the member
+	Pending            string `json:"pending,omitempty"` // the membership change that the member is waiting for
 	CertificateEnd     string `json:"certificate_end,omitempty"`
 	APICertificateEnd  string `json:"api_certificate_end,omitempty"`
 	CertificateError   string `json:"certificate_error,omitempty"`
 	RenewsCertificates bool   `json:"renews_certificates"`
 }
 
-// Members are the nodes of a region.
+// Members lists the current members of a region and the ids of removed ones.
 type Members struct {
 	Nodes   []Member `json:"nodes"`
 	Removed []string `json:"removed"`
 	Answered
 }
 
-// Find returns a member, the zero one for another node.
+// Find returns the member with this id, or the zero Member if there is none.
 func (m *Members) Find(id string) Member {
 	if i := slices.IndexFunc(m.Nodes, func(n Member) bool { return n.ID == id }); i >= 0 {
 		return m.Nodes[i]
@@ -37,29 +39,30 @@ func (m *Members) Find(id string) Member {
 	return Member{}
 }
 
-// Members asks for the nodes of the region.
+// Members fetches the members of the session's region.
 func (s *Session) Members(ctx context.Context) (*Members, error) {
-	var answer struct {
-		Nodes struct {
-			Node []struct {
-				ID                                                                    string `json:"NodeId"`
-				Role, Address, Endpoint                                               string
-				Answers                                                               bool
-				Trouble, Pending, CertificateEnd, APICertificateEnd, CertificateError string
-				RenewsCertificates                                                    bool
-			}
-		}
-		RemovedNodes struct{ NodeId []string }
-	}
-	resp, err := s.CallOwn(ctx, protocol.ActionDescribeCluster, nil, &answer)
-	all := &Members{Removed: answer.RemovedNodes.NodeId, Answered: AnsweredBy(resp)}
-	for _, n := range answer.Nodes.Node {
-		all.Nodes = append(all.Nodes, Member(n))
+	var cluster client.DescribeClusterResponse
+	resp, err := s.CallOwn(ctx, protocol.ActionDescribeCluster, nil, &cluster)
+	all := &Members{Removed: cluster.RemovedNodes, Answered: AnsweredBy(resp)}
+	for _, n := range cluster.Nodes {
+		all.Nodes = append(all.Nodes, Member{
+			ID:                 n.ID,
+			Role:               n.Role,
+			Address:            n.Address,
+			Endpoint:           n.Endpoint,
+			Answers:            n.Reachable,
+			Trouble:            n.Problem,
+			Pending:            n.PendingChange,
+			CertificateEnd:     n.CertificateExpiry,
+			APICertificateEnd:  n.APICertificateExpiry,
+			CertificateError:   n.CertificateError,
+			RenewsCertificates: n.RenewsCertificates,
+		})
 	}
 	return all, err
 }
 
-// At is the same session with other nodes of its region.
+// WithEndpoints returns a copy of s that calls other endpoints of the same region.
 func (s *Session) At(endpoints ...string) (*Session, error) {
 	t := *s.Target
 	t.Endpoints = endpoints

@@ -7,10 +7,9 @@ import (
 	"meridian/cmd/meridian/internal/config"
 )
 
-// TuneMemory sets the collector's two knobs, unless the environment does. The
-// live heap of a server, and of a mover, is small, so at Go's default the
-// collector would run all the time; the limit takes the danger out of a high
-// setting.
+// TuneMemory sets the garbage collector's GOGC and memory limit, unless the environment sets them. A server or
+// migration client has a small live heap, so with Go's default GOGC the collector would run constantly. The memory
+// limit, by default three quarters of the available memory, makes a high GOGC safe.
 func TuneMemory(m config.Memory) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(m.GOGC)

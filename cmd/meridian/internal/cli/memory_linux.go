@@ -11,8 +11,8 @@ import (
 	"meridian/store/bounded"
 )
 
-// machineMemory is what the process may use, in bytes: its cgroup's limit, else
-// the machine's memory. 0: unknown.
+// machineMemory returns the memory available to the process in bytes: its cgroup's limit, or else the machine's RAM. It
+// returns 0 if that is unknown.
 func machineMemory() int64 {
 	if text, err := ReadCgroup("memory.max"); err == nil {
 		var limit int64
@@ -27,8 +27,7 @@ func machineMemory() int64 {
 	return int64(info.Totalram) * int64(info.Unit)
 }
 
-// ReadCgroup reads a value of this process's cgroup (version 2), without the
-// line end.
+// ReadCgroup returns the trimmed contents of a file in this process's cgroup (version 2), such as memory.max.
 func ReadCgroup(name string) (string, error) {
 	self, err := bounded.ReadFile("/proc/self/cgroup", bounded.Settings)
 	if err != nil {

@@ -2,5 +2,5 @@
 
 package cli
 
-// machineMemory is known on Linux only.
+// machineMemory returns 0, which means unknown, outside Linux.
 func machineMemory() int64 { return 0 }

@@ -6,29 +6,31 @@ import (
 	"meridian/cluster/api/protocol"
 )
 
-// OpsElsewhere tells a client that has the wrong port.
-const OpsElsewhere = "This is the health listener of a Meridian node (listen.ops): /healthz, /readyz, /status, /metrics. The API is on listen.api."
+// OpsNotFoundText is the ops listener's response to an unknown path. It helps a client that has the wrong port.
+const OpsElsewhere = "This is the health listener of a Meridian node (listen.ops): " +
+	"/healthz, /readyz, /status, /metrics. The API is on listen.api."
 
-// OpsStatus is the answer of /status.
+// OpsStatus is the response of /status on a node's ops listener.
 type OpsStatus struct {
-	Version  string                  `json:"version"`
-	Ready    bool                    `json:"ready"`
-	NotReady string                  `json:"not_ready,omitempty"` // why
-	Status   *protocol.NodeStatus    `json:"status,omitempty"`    // until the node is open: who it is and what it waits for
-	Members  []protocol.MemberStatus `json:"members"`             // what each member answers about itself
-	Error    string                  `json:"error,omitempty"`     // why members are missing
-	Root     *RootUse                `json:"root_access_key,omitempty"`
+	Version  string `json:"version"`
+	Ready    bool   `json:"ready"`
+	NotReady string `json:"not_ready,omitempty"` // the reason, if Ready is false
+	// Status is the node's own status. While the node is starting, it only identifies the node and its phase.
+	Status  *protocol.NodeStatus    `json:"status,omitempty"`
+	Members []protocol.MemberStatus `json:"members"`         // each member's own status
+	Error   string                  `json:"error,omitempty"` // why members are missing
+	Root    *RootUse                `json:"root_access_key,omitempty"`
 }
 
-// RootUse is what the members of a region remember of the root's access key.
+// RootKeyUsage says when the root user's access key was last used, as far as the region's members remember.
 type RootUse struct {
 	LastUsed    time.Time `json:"last_used,omitzero"`
-	KnownSince  time.Time `json:"known_since,omitzero"`   // an earlier use may be forgotten
-	SilentNodes []string  `json:"silent_nodes,omitempty"` // they may know of a later one
+	KnownSince  time.Time `json:"known_since,omitzero"`   // earlier uses may be forgotten
+	SilentNodes []string  `json:"silent_nodes,omitempty"` // these nodes may know of a later use
 }
 
-// WithoutQuorum is what a region without a majority does, in the times that a
-// node tells; zero where it tells none.
+// NoQuorumText describes how a region behaves without a quorum. lease and hold come from a node's status, and are zero
+// if they are not known.
 func WithoutQuorum(lease, hold time.Duration) string {
 	reads := ""
 	writes := "held"
@@ -38,5 +40,6 @@ func WithoutQuorum(lease, hold time.Duration) string {
 	if hold > 0 {
 		writes += " up to " + hold.String()
 	}
-	return "nodes answer reads until their leases end" + reads + " and then refuse; writes are " + writes + " (raft.hold) and then refused"
+	return "nodes answer reads until their leases end" + reads + " and then refuse; " +
+		"writes are " + writes + " (raft.hold) and then refused"
 }

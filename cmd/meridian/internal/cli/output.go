@@ -16,23 +16,25 @@ import (
 	"golang.org/x/term"
 )
 
-// OutputFlags say how results look.
+// PrinterFlags holds the flags that control how results are printed.
 type OutputFlags struct {
 	Format     string
 	Quiet      bool
 	NoProgress bool
 }
 
-// AddTo declares the flags on a verb and those below it.
+// AddTo declares the flags on a command and its subcommands.
 func (f *OutputFlags) AddTo(c *cobra.Command) {
 	p := c.PersistentFlags()
 	p.StringVarP(&f.Format, "output", "o", "table", "`FORMAT` of the result: table, json, yaml or jsonl")
 	p.BoolVarP(&f.Quiet, "quiet", "q", false, "only the result, without hints; tables shrink to what names a thing")
 	p.BoolVar(&f.NoProgress, "no-progress", false, "no progress bar")
-	CompleteFlag(c, "output", []string{"table", "json", "yaml", "jsonl"})
+	formats := cobra.FixedCompletions([]string{"table", "json", "yaml", "jsonl"}, cobra.ShellCompDirectiveNoFileComp)
+	_ = c.RegisterFlagCompletionFunc("output", formats) // cannot fail: the flag was just declared
 }
 
-// Check refuses a format that there is not.
+// Check returns a usage error for an unknown format. People often mistake --output for a file, so the error says how to
+// write to one.
 func (f *OutputFlags) Check(c *cobra.Command) error {
 	switch f.Format {
 	case "table", "json", "yaml", "jsonl":
@@ -41,7 +43,7 @@ func (f *OutputFlags) Check(c *cobra.Command) error {
 	text := fmt.Sprintf("--output %q: want table, json, yaml or jsonl", f.Format)
 	file := "FILE"
 	if strings.ContainsAny(f.Format, "./-") {
-		file = f.Format // looks like one
+		file = f.Format // the value looks like a file name
 	}
 	if c.Flags().Lookup("out") != nil {
 		return UsageError("%s. It is the format; a file to write to is --out %s", text, file)
@@ -49,40 +51,39 @@ func (f *OutputFlags) Check(c *cobra.Command) error {
 	return UsageError("%s. It is the format; the result goes to a file by > %s", text, file)
 }
 
-// Printer writes results to stdout, and hints, which may be missing, to stderr.
+// Printer writes results to stdout, and hints and warnings to stderr.
 type Printer struct {
 	OutputFlags
 	Out, Err io.Writer
 }
 
-// Printer writes the results of a verb as its flags say.
+// Printer returns a printer for the output streams of c.
 func (f OutputFlags) Printer(c *cobra.Command) *Printer {
 	return &Printer{OutputFlags: f, Out: c.OutOrStdout(), Err: c.ErrOrStderr()}
 }
 
-// IsTerminal says that a stream is one.
+// IsTerminal reports whether a reader or writer is a terminal.
 func IsTerminal(stream any) bool {
 	f, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// decorated says that a stream may carry colours: a terminal that wants them
-// (no-color.org).
-func decorated(stream any) bool {
+// supportsColor reports whether a stream is a terminal on which color is not disabled (see no-color.org).
+func supportsColor(stream any) bool {
 	return IsTerminal(stream) && os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
 }
 
-// Human says that results are for people.
+// IsHuman reports whether the format is the table format for people.
 func (p *Printer) Human() bool { return p.Format == "table" }
 
-// Hint writes a line for people beside the result.
+// Hint writes a line of advice to stderr, but only on a terminal and without --quiet.
 func (p *Printer) Hint(format string, args ...any) {
 	if !p.Quiet && IsTerminal(p.Err) {
 		fmt.Fprintf(p.Err, format+"\n", args...)
 	}
 }
 
-// Warn is Hint for what should reach a log too.
+// Warn writes a line to stderr unless --quiet is set. Unlike Hint, it also writes to a log file or pipe.
 func (p *Printer) Warn(format string, args ...any) {
 	if !p.Quiet {
 		fmt.Fprintln(p.Err, Printable(fmt.Sprintf(format, args...)))
@@ -94,7 +95,8 @@ func (p *Printer) WarnAlways(format string, args ...any) {
 	fmt.Fprintln(p.Err, Printable("Warning: "+fmt.Sprintf(format, args...)))
 }
 
-// Value writes one result: v for programs, what table writes for people.
+// Value prints one result. It encodes v for json, jsonl and yaml, and calls table for the table format. It wipes its
+// buffer afterwards, because a result may contain a plaintext.
 func (p *Printer) Value(v any, table func(w io.Writer)) error {
 	var b bytes.Buffer
 	switch p.Format {
@@ -103,13 +105,13 @@ func (p *Printer) Value(v any, table func(w io.Writer)) error {
 		if err != nil {
 			return err
 		}
-		moveLine(&b, text)
+		appendLineAndWipe(&b, text)
 	case "jsonl":
 		text, err := json.Marshal(v)
 		if err != nil {
 			return err
 		}
-		moveLine(&b, text)
+		appendLineAndWipe(&b, text)
 	case "yaml":
 		if err := writeYAML(&b, v); err != nil {
 			return err
@@ -122,17 +124,16 @@ func (p *Printer) Value(v any, table func(w io.Writer)) error {
 	return err
 }
 
-// moveLine makes a line of a text, and leaves no other copy: it may hold a plaintext.
-func moveLine(b *bytes.Buffer, text []byte) {
+// appendLineAndWipe appends text and a newline to b, then wipes text, which may contain a plaintext.
+func appendLineAndWipe(b *bytes.Buffer, text []byte) {
 	b.Grow(len(text) + 1)
 	b.Write(text)
 	b.WriteByte('\n')
 	clear(text)
 }
 
-// Rows writes a list: one object with everything for json and yaml, one line an
-// item for jsonl, a table with a header for people, of which --quiet leaves the
-// first column.
+// Rows prints a list. For json and yaml, it prints the single object all. For jsonl, it prints each item on a line. For
+// the table format, it prints header and the row of each item.
 func Rows[T any](p *Printer, all any, items []T, header []string, row func(T) []string) error {
 	if p.Format != "jsonl" {
 		return p.Value(all, func(w io.Writer) {
@@ -151,7 +152,7 @@ func Rows[T any](p *Printer, all any, items []T, header []string, row func(T) []
 	return nil
 }
 
-// Table writes aligned columns.
+// Table writes a header and rows in aligned columns. With --quiet, it writes only the first cell of each row.
 func (p *Printer) Table(w io.Writer, header []string, cells [][]string) {
 	if p.Quiet {
 		for _, row := range cells {
@@ -159,15 +160,15 @@ func (p *Printer) Table(w io.Writer, header []string, cells [][]string) {
 		}
 		return
 	}
-	for i, line := range aligned(append([][]string{header}, cells...)) {
-		if i == 0 && decorated(p.Out) {
+	for i, line := range alignColumns(append([][]string{header}, cells...)) {
+		if i == 0 && supportsColor(p.Out) {
 			line = "\x1b[1m" + line + "\x1b[0m"
 		}
 		fmt.Fprintln(w, line)
 	}
 }
 
-// Fields writes names and values under each other; empty values are left out.
+// Fields writes label and value pairs in two aligned columns, and omits pairs whose value is empty.
 func Fields(w io.Writer, pairs ...string) {
 	var rows [][]string
 	for i := 0; i+1 < len(pairs); i += 2 {
@@ -175,34 +176,34 @@ func Fields(w io.Writer, pairs ...string) {
 			rows = append(rows, []string{pairs[i], Printable(pairs[i+1])})
 		}
 	}
-	for _, line := range aligned(rows) {
+	for _, line := range alignColumns(rows) {
 		fmt.Fprintln(w, line)
 	}
 }
 
-// aligned are the lines of rows whose columns stand below each other.
-func aligned(rows [][]string) (lines []string) {
+// alignColumns formats rows as lines with aligned columns.
+func alignColumns(rows [][]string) (lines []string) {
 	var b bytes.Buffer
 	t := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 	for _, row := range rows {
 		fmt.Fprintln(t, strings.Join(row, "\t"))
 	}
-	_ = t.Flush() // into memory
+	_ = t.Flush() // writing to a bytes.Buffer cannot fail
 	for line := range strings.Lines(b.String()) {
 		lines = append(lines, strings.TrimRight(line, " \n"))
 	}
 	return lines
 }
 
-// Printable is text of others, safe on one line of a terminal: tabs and line ends are blanks, and what else steers a
-// terminal, or turns the direction of the text round, is shown as an escape.
+// Printable makes untrusted text safe to print on one line of a terminal. Tabs and line breaks become spaces. Other
+// control characters, including those that change the text direction, become \u escapes.
 func Printable(text string) string {
 	var b strings.Builder
 	for _, r := range text {
 		switch {
 		case r == '\t' || r == '\n' || r == '\r':
 			b.WriteByte(' ')
-		case steers(r):
+		case isControl(r):
 			fmt.Fprintf(&b, `\u%04x`, r)
 		default:
 			b.WriteRune(r)
@@ -211,12 +212,12 @@ func Printable(text string) string {
 	return b.String()
 }
 
-// steers says that a character does more to a line than to be on it.
-func steers(r rune) bool {
+// isControl reports whether r is a control character, a bidirectional control, or a line or paragraph separator.
+func isControl(r rune) bool {
 	return unicode.In(r, unicode.Cc, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
 }
 
-// writeYAML writes v as YAML with the names and the order of its JSON.
+// writeYAML writes v as YAML, with the field names and field order of its JSON encoding.
 func writeYAML(w io.Writer, v any) error {
 	text, err := json.Marshal(v)
 	if err != nil {
@@ -227,7 +228,7 @@ func writeYAML(w io.Writer, v any) error {
 	if err := yaml.Unmarshal(text, &node); err != nil {
 		return err
 	}
-	plainStyle(&node)
+	clearYAMLStyle(&node)
 	e := yaml.NewEncoder(w)
 	e.SetIndent(2)
 	if err := e.Encode(&node); err != nil {
@@ -236,15 +237,16 @@ func writeYAML(w io.Writer, v any) error {
 	return e.Close()
 }
 
-// plainStyle takes JSON's brackets and quotes off.
-func plainStyle(n *yaml.Node) {
+// clearYAMLStyle switches nodes that were parsed from JSON to block style without quotes. Empty lists and objects keep
+// their brackets.
+func clearYAMLStyle(n *yaml.Node) {
 	if n.Kind != yaml.ScalarNode && len(n.Content) > 0 || n.Kind == yaml.ScalarNode {
 		n.Style = 0
 	}
 	for _, c := range n.Content {
-		plainStyle(c)
+		clearYAMLStyle(c)
 	}
 }
 
-// BarRefresh is how often a progress bar is drawn.
+// ProgressRefreshInterval is how often a progress bar is redrawn.
 const BarRefresh = 200 * time.Millisecond

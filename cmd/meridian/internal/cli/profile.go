@@ -13,8 +13,7 @@ import (
 	"meridian/store/textfile"
 )
 
-// cliProfile is the part of a profile of the official CLI that is used here
-// (aliyun-cli, config/profile.go).
+// cliProfile holds the fields that Meridian uses from a profile of Alibaba Cloud's CLI (aliyun-cli, config/profile.go).
 type cliProfile struct {
 	Name            string `json:"name"`
 	Mode            string `json:"mode"`
@@ -22,26 +21,26 @@ type cliProfile struct {
 	AccessKeySecret string `json:"access_key_secret"`
 }
 
-// profileVariables name a profile, the first that is set.
+// profileVariables lists the environment variables that name a profile, in order of precedence.
 var profileVariables = []string{"ALIBABA_CLOUD_PROFILE", "ALIBABACLOUD_PROFILE"}
 
-// readProfile reads the profile that the flags or the environment choose. It is
-// nil where nothing asked for one and there is none.
+// readProfile returns the profile that the flags or the environment select, or the file's current profile. Unless a
+// flag asks for a profile, it returns nil if the file is missing or ALIBABA_CLOUD_IGNORE_PROFILE is true.
 func (f *ClientFlags) readProfile() (*cliProfile, error) {
-	asked := f.profile != "" || f.profileFile != ""
-	if !asked && strings.EqualFold(os.Getenv("ALIBABA_CLOUD_IGNORE_PROFILE"), "true") {
+	explicit := f.profile != "" || f.profileFile != ""
+	if !explicit && strings.EqualFold(os.Getenv("ALIBABA_CLOUD_IGNORE_PROFILE"), "true") {
 		return nil, nil
 	}
 	path := f.profileFile
 	if path == "" {
 		home, err := os.UserHomeDir()
 		if err != nil {
-			return nil, nil // nowhere to look
+			return nil, nil // no home directory, so no default file
 		}
 		path = filepath.Join(home, ".aliyun", "config.json")
 	}
 	text, err := textfile.ReadFileIndented(path, bounded.Settings)
-	if errors.Is(err, fs.ErrNotExist) && !asked {
+	if errors.Is(err, fs.ErrNotExist) && !explicit {
 		return nil, nil
 	}
 	if err != nil {
@@ -54,7 +53,7 @@ func (f *ClientFlags) readProfile() (*cliProfile, error) {
 	return parseProfiles(text, path, name)
 }
 
-// parseProfiles picks a profile by name, "" being the file's current one.
+// parseProfiles returns the named profile of a profile file, or its current profile if name is empty.
 func parseProfiles(text []byte, path, name string) (*cliProfile, error) {
 	var file struct {
 		Current  string       `json:"current"`
@@ -83,7 +82,7 @@ func parseProfiles(text []byte, path, name string) (*cliProfile, error) {
 	return nil, UsageError("%s: there is no profile %q; it has %s", path, name, strings.Join(names, ", "))
 }
 
-// jsonProblem is a JSON error without the text around it, which may be secret.
+// jsonProblem describes a JSON error without quoting the input, which may contain a secret.
 func jsonProblem(err error) string {
 	var syntax *json.SyntaxError
 	var kind *json.UnmarshalTypeError

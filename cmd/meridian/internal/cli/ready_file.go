@@ -17,39 +17,38 @@ import (
 	"meridian/store/textfile"
 )
 
-// ReadyFile describes running regions: where they listen, what to trust and
-// with which access key to sign. `meridian dev` writes one for scripts
-// (--ready-file) and one into the user's runtime folder, where the client
-// verbs find it.
+// ReadyFile describes running regions: their endpoints, CAs and access keys. "meridian dev" writes one for scripts
+// (--ready-file), and one to the user's runtime directory, where client commands find it. The latter is called the dev
+// file.
 type ReadyFile struct {
-	PID     int           `json:"pid,omitempty"` // of the meridian dev that keeps the regions; 0: not known
+	PID     int           `json:"pid,omitempty"` // the "meridian dev" process that runs the regions, or 0 if unknown
 	Regions []ReadyRegion `json:"regions"`
 
-	isDev bool // it is the running dev instance's announcement
+	isDev bool // this is the dev file of the running dev instance
 }
 
-// Alive says whether the meridian dev that wrote the file still runs, as far as
-// that is known.
+// Alive reports whether the process that wrote the file is still running. It returns true if the file has no PID.
 func (f *ReadyFile) Alive() bool {
 	return f.PID == 0 || syscall.Kill(f.PID, 0) != syscall.ESRCH
 }
 
-// errDevDied is what a file that outlived its dev instance means.
-var errDevDied = Fail(ExitUnavailable, errors.New("the dev instance has died without taking its announcement back; start it again with: meridian dev"))
+// errDevDied means that the dev file exists but its process does not.
+var errDevDied = Fail(ExitUnavailable, errors.New(
+	"the dev instance has died without taking its announcement back; start it again with: meridian dev"))
 
-// ReadyRegion is one region of a ReadyFile. Endpoints and HTTPEndpoints are in
-// the order of Nodes. A regions file has the same names, in YAML.
+// ReadyRegion is one region of a ReadyFile. Endpoints (https://host:port) and HTTPEndpoints (http://host:port) are in
+// the order of Nodes. A regions file has the same fields, in YAML.
 type ReadyRegion struct {
 	ID              string      `json:"id"`
 	Account         string      `json:"account"`
-	Endpoints       []string    `json:"endpoints"`                            // https://host:port
-	HTTPEndpoints   []string    `json:"http_endpoints" yaml:"http_endpoints"` // http://host:port, empty when the plain listener is off
-	CAFile          string      `json:"ca_file" yaml:"ca_file"`               // absolute path, PEM
+	Endpoints       []string    `json:"endpoints"`
+	HTTPEndpoints   []string    `json:"http_endpoints" yaml:"http_endpoints"` // empty without a plain listener
+	CAFile          string      `json:"ca_file" yaml:"ca_file"`               // absolute path of a PEM file
 	AccessKeyID     string      `json:"access_key_id" yaml:"access_key_id"`
 	AccessKeySecret string      `json:"access_key_secret" yaml:"access_key_secret"`
 	Nodes           []ReadyNode `json:"nodes"`
 
-	// Of a Description.
+	// These fields are present if the entry is a RegionDescriptor.
 	CA           string `json:"ca,omitempty"`
 	TransportKey string `json:"transport_key,omitempty" yaml:"transport_key"`
 }
@@ -60,15 +59,14 @@ type ReadyNode struct {
 	Endpoint string `json:"endpoint"` // https://host:port
 	Ops      string `json:"ops"`      // http://host:port of health and metrics
 	PID      int    `json:"pid"`
-	Data     string `json:"data"` // absolute path of the data folder
+	Data     string `json:"data"` // absolute path of the data directory
 }
 
-// DevFileVariable names the file of a dev instance that is not the announced
-// one: of a second, or of one that runs a command.
+// DevFileVariable is the environment variable that overrides the path of the dev file. It selects a second dev
+// instance, or one that runs a command.
 const DevFileVariable = "MERIDIAN_DEV_FILE"
 
-// devFile is where the dev instance that this process talks to announces
-// itself.
+// devFile returns the path of the dev file that this process uses.
 func devFile() string {
 	if path := os.Getenv(DevFileVariable); path != "" {
 		return path
@@ -76,9 +74,8 @@ func devFile() string {
 	return SharedDevFile()
 }
 
-// SharedDevFile is where the running dev instance of this user announces
-// itself: $XDG_RUNTIME_DIR/meridian/dev.json, else meridian-<uid>/dev.json in
-// the folder for temporary files.
+// SharedDevFile returns the default path of this user's dev file: $XDG_RUNTIME_DIR/meridian/dev.json, or else
+// meridian-<uid>/dev.json in the temporary directory.
 func SharedDevFile() string {
 	if dir := os.Getenv("XDG_RUNTIME_DIR"); filepath.IsAbs(dir) {
 		return filepath.Join(dir, "meridian", "dev.json")
@@ -86,9 +83,9 @@ func SharedDevFile() string {
 	return filepath.Join(os.TempDir(), "meridian-"+strconv.Itoa(os.Getuid()), "dev.json")
 }
 
-// ReadDevFile reads the announcement of the running dev instance. The error is
-// fs.ErrNotExist when there is none. A file or folder that belongs to somebody
-// else is refused: it could send requests, signed, to a stranger.
+// ReadDevFile reads the dev file of the running dev instance. The error matches fs.ErrNotExist if there is none. A file
+// or directory that another user could have written is rejected, because it could direct signed requests to an
+// attacker.
 func ReadDevFile() (*ReadyFile, error) {
 	f, err := ReadPrivateFile(devFile())
 	if err != nil {
@@ -101,7 +98,7 @@ func ReadDevFile() (*ReadyFile, error) {
 	return f, nil
 }
 
-// ReadPrivateFile reads a ready file that only this user can have written.
+// ReadPrivateFile reads a ready file after checking that only this user can have written it.
 func ReadPrivateFile(path string) (*ReadyFile, error) {
 	for _, p := range []string{filepath.Dir(path), path} {
 		if err := checkPrivate(p); err != nil {
@@ -122,8 +119,7 @@ func ReadPrivateFile(path string) (*ReadyFile, error) {
 	return &f, nil
 }
 
-// Write puts the file at path, atomically, mode 0600: a reader sees the whole
-// of it or none.
+// Write writes the file atomically, with mode 0600.
 func (f *ReadyFile) Write(path string) error {
 	text, err := json.MarshalIndent(f, "", "  ")
 	if err != nil {
@@ -132,7 +128,7 @@ func (f *ReadyFile) Write(path string) error {
 	return renameio.WriteFile(path, append(text, '\n'), 0o600, renameio.WithStaticPermissions(0o600))
 }
 
-// WriteDevFile announces a dev instance at path to client verbs.
+// WriteDevFile writes f as a dev file. It creates the directory if necessary, and fails unless that is private.
 func (f *ReadyFile) WriteDevFile(path string) error {
 	dir := filepath.Dir(path)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -144,8 +140,8 @@ func (f *ReadyFile) WriteDevFile(path string) error {
 	return f.Write(path)
 }
 
-// checkPrivate says whether path is this user's own, no link, and closed to
-// everybody else.
+// checkPrivate returns an error unless path belongs to this user, is not a symbolic link, and gives no permissions to
+// anyone else.
 func checkPrivate(path string) error {
 	info, err := os.Lstat(path)
 	if err != nil {
@@ -163,8 +159,8 @@ func checkPrivate(path string) error {
 	return nil
 }
 
-// RemoveDevFile takes the announcement at path back, if it is still the one
-// given: a dev instance started later may have put its own there.
+// RemoveDevFile removes the dev file at path if it still describes f's instance. A dev instance that started later may
+// have replaced it.
 func (f *ReadyFile) RemoveDevFile(path string) error {
 	current, err := ReadPrivateFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -179,7 +175,7 @@ func (f *ReadyFile) RemoveDevFile(path string) error {
 	return os.Remove(path)
 }
 
-// SameProcesses says whether both files describe the same data folders.
+// SameProcesses reports whether both files describe the same regions with the same data directories.
 func (f *ReadyFile) SameProcesses(other *ReadyFile) bool {
 	return slices.EqualFunc(f.Regions, other.Regions, func(r, o ReadyRegion) bool {
 		return r.ID == o.ID && slices.EqualFunc(r.Nodes, o.Nodes, func(n, m ReadyNode) bool { return n.Data == m.Data })

@@ -13,8 +13,8 @@ import (
 	"meridian/store/textfile"
 )
 
-// ReadRegionsFile reads the file of --regions, YAML or JSON, such as a ready file.
-// Relative paths in it count from its folder. Every mistake is reported.
+// ReadRegionsFile reads the file that --regions names. It is YAML or JSON, and a ready file is valid. Relative paths in
+// it are relative to its directory. The error covers every invalid region.
 func ReadRegionsFile(path string) (*ReadyFile, error) {
 	file, err := os.Open(path)
 	if err != nil {
@@ -24,7 +24,7 @@ func ReadRegionsFile(path string) (*ReadyFile, error) {
 	return ReadRegions(file, path)
 }
 
-// ReadRegions reads such a file from a stream.
+// ReadRegions is like ReadRegionsFile for a stream. path is used in errors and for relative paths.
 func ReadRegions(in io.Reader, path string) (*ReadyFile, error) {
 	text, err := textfile.ReadIndented(in, path, bounded.Settings)
 	if err != nil {
@@ -40,16 +40,16 @@ func ReadRegions(in io.Reader, path string) (*ReadyFile, error) {
 	var problems []error
 	for i := range file.Regions {
 		r := &file.Regions[i]
-		if err := r.complete(filepath.Dir(path)); err != nil {
+		if err := r.validateAndResolve(filepath.Dir(path)); err != nil {
 			problems = append(problems, fmt.Errorf("%s: region %d (%s): %w", path, i+1, r.ID, err))
 		}
 	}
 	return &ReadyFile{Regions: file.Regions}, errors.Join(problems...)
 }
 
-// complete checks a region of the file in dir and reads what it names: the secret is
-// inline, as a ready file has it, or file://PATH or env://NAME.
-func (r *ReadyRegion) complete(dir string) (err error) {
+// validateAndResolve checks a region from a file in dir, resolves the path of its CA file, and reads its secret if that
+// is a reference.
+func (r *ReadyRegion) validateAndResolve(dir string) (err error) {
 	switch {
 	case r.ID == "":
 		return errors.New("id is missing")
@@ -61,12 +61,12 @@ func (r *ReadyRegion) complete(dir string) (err error) {
 	if r.CAFile != "" && !filepath.IsAbs(r.CAFile) {
 		r.CAFile = filepath.Join(dir, r.CAFile)
 	}
-	r.AccessKeySecret, err = namedSecret(r.AccessKeySecret, dir)
+	r.AccessKeySecret, err = resolveSecretRef(r.AccessKeySecret, dir)
 	return err
 }
 
-// namedSecret reads file://PATH or env://NAME; anything else is the secret.
-func namedSecret(text, dir string) (string, error) {
+// resolveSecretRef returns the secret that file://PATH or env://NAME refers to. Any other text is itself the secret.
+func resolveSecretRef(text, dir string) (string, error) {
 	if name, ok := strings.CutPrefix(text, "env://"); ok {
 		value := firstEnv(name)
 		if value == "" {

@@ -6,28 +6,28 @@ import (
 	"sync"
 )
 
-// Release is the version that the source stands for.
+// Release is the version number of this source tree.
 const Release = "0.1.0"
 
-// Build is the source that this binary was built from, as far as Go recorded
-// it: 'go build' does in a checkout, 'go run' with -buildvcs=true alone.
+// Build identifies the source from which this binary was built. "go build" records the commit in a checkout, but "go
+// run" does so only with -buildvcs=true.
 type Build struct {
-	Version  string `json:"version"` // the release, and what sets this build apart
+	Version  string `json:"version"` // Release, plus the commit and ".modified" where they apply
 	Commit   string `json:"commit,omitempty"`
-	Date     string `json:"commit_date,omitempty"` // of the commit, RFC 3339
-	Modified bool   `json:"modified"`              // the source was not that of the commit
+	Date     string `json:"commit_date,omitempty"` // the commit's time, in RFC 3339
+	Modified bool   `json:"modified"`              // the working tree had uncommitted changes
 }
 
-// ThisBuild is the build that runs.
+// ThisBuild returns the Build of the running binary.
 var ThisBuild = sync.OnceValue(func() Build {
 	var settings []debug.BuildSetting
 	if info, ok := debug.ReadBuildInfo(); ok {
 		settings = info.Settings
 	}
-	return buildOf(settings)
+	return buildFromSettings(settings)
 })
 
-func buildOf(settings []debug.BuildSetting) Build {
+func buildFromSettings(settings []debug.BuildSetting) Build {
 	b := Build{Version: Release}
 	for _, s := range settings {
 		switch s.Key {
@@ -48,10 +48,14 @@ func buildOf(settings []debug.BuildSetting) Build {
 	return b
 }
 
-// Version names the build in one word.
+// Version returns the version string of the running binary.
 func Version() string { return ThisBuild().Version }
 
 // LogValue implements slog.LogValuer.
 func (b Build) LogValue() slog.Value {
-	return slog.GroupValue(slog.String("commit", b.Commit), slog.String("commit_date", b.Date), slog.Bool("modified", b.Modified))
+	return slog.GroupValue(
+		slog.String("commit", b.Commit),
+		slog.String("commit_date", b.Date),
+		slog.Bool("modified", b.Modified),
+	)
 }

@@ -21,7 +21,7 @@ func TestBuildOf(t *testing.T) {
 		{"a changed one", recorded("true"), Build{Release + "+67e647fa4ea9.modified", commit, date, true}},
 		{"unknown", nil, Build{Version: Release}},
 	} {
-		if got := buildOf(tt.settings); got != tt.want {
+		if got := buildFromSettings(tt.settings); got != tt.want {
 			t.Errorf("%s: %+v, want %+v", tt.name, got, tt.want)
 		}
 	}

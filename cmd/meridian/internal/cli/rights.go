@@ -12,29 +12,29 @@ import (
 	"meridian/store/policy"
 )
 
-// Rights is who gains and loses what by a change of policies.
+// PermissionDiff lists the permissions that users gain and lose through a change of policies.
 type Rights struct {
-	Unknown     string         `json:"unknown,omitempty"` // why a preview has nothing else
-	Differences []RightsChange `json:"differences"`
-	Truncated   bool           `json:"truncated"` // there is more
-	Counting
+	Unknown     string             `json:"unknown,omitempty"` // why the diff could not be computed
+	Differences []PermissionChange `json:"differences"`
+	Truncated   bool               `json:"truncated"` // there are more differences than are listed
+	UsageCoverage
 }
 
-// RightsChange is what changes for one user and some actions.
-type RightsChange struct {
+// PermissionChange describes how one user's permission for some actions changes.
+type PermissionChange struct {
 	User      string    `json:"user"`
 	Effect    string    `json:"effect"` // gains, loses, changes
 	Actions   []string  `json:"actions"`
-	Resources []string  `json:"resources"` // the first few; keys by an alias, if they have one
+	Resources []string  `json:"resources"` // the first few; a key appears by its alias if it has one
 	Count     int       `json:"resource_count"`
-	Before    string    `json:"before"` // always, never, or conditions in words
+	Before    string    `json:"before"` // "always", "never", or a description of conditions
 	After     string    `json:"after"`
-	UsedCount int       `json:"used_key_count,omitempty"` // of the resources, by this user in 30 days
-	Used      []UsedKey `json:"used_keys,omitempty"`      // the latest few
-	keys      int
+	UsedCount int       `json:"used_key_count,omitempty"` // how many of the keys the user used in UsageDays days
+	Used      []UsedKey `json:"used_keys,omitempty"`      // the most recently used of those keys
+	keyCount  int       // how many of the resources are keys
 }
 
-// UsedKey is how a user has used a key, for whatever action.
+// UsedKey counts a user's calls with a key, over all actions.
 type UsedKey struct {
 	KeyId        string `json:"key_id"`
 	AliasName    string `json:"alias,omitempty"`
@@ -42,7 +42,7 @@ type UsedKey struct {
 	LastUsedDate string `json:"last_used"`
 }
 
-// RightsAnswer is that of CheckPolicy.
+// CheckPolicyResponse is the response body of CheckPolicy.
 type RightsAnswer struct {
 	Differences struct {
 		Difference []struct {
@@ -62,16 +62,27 @@ type RightsAnswer struct {
 		}
 	}
 	IsTruncated bool
-	CountingAnswer
+	UsageCoverageResponse
 }
 
-// Rights is the answer as the command line shows it.
+// Diff converts the response to the form in which commands print it.
 func (a *RightsAnswer) Rights() Rights {
-	r := Rights{Differences: []RightsChange{}, Truncated: a.IsTruncated, Counting: a.View(FirstCountedDay())}
+	r := Rights{
+		Differences:   []PermissionChange{},
+		Truncated:     a.IsTruncated,
+		UsageCoverage: a.View(UsageWindowStart()),
+	}
 	for _, d := range a.Differences.Difference {
-		c := RightsChange{
-			User: d.UserName, Effect: "changes", Actions: d.Actions.Action, Resources: []string{}, Count: d.ResourceCount, Before: d.Before, After: d.After,
-			UsedCount: d.UsedKeyCount, keys: d.KeyCount,
+		c := PermissionChange{
+			User:      d.UserName,
+			Effect:    "changes",
+			Actions:   d.Actions.Action,
+			Resources: []string{},
+			Count:     d.ResourceCount,
+			Before:    d.Before,
+			After:     d.After,
+			UsedCount: d.UsedKeyCount,
+			keyCount:  d.KeyCount,
 		}
 		switch {
 		case d.Before == policy.Never || d.After == policy.Always:
@@ -90,53 +101,60 @@ func (a *RightsAnswer) Rights() Rights {
 	return r
 }
 
-// RightsAfter asks the region who gains and loses what by a change. If the region cannot tell, the reason is in
-// Rights.Unknown. That is an error where the check is the only guard: in a dry run, and in a script that has not
-// confirmed the change. A caller without the permission to check continues, as does one whose service has no check.
+// CheckPermissionDiff asks the region how a change would affect users' permissions. change holds the parameters of
+// CheckPolicy, and is modified.
+//
+// If the request fails, the reason is normally in the result's Unknown field. The failure is an error where this check
+// is the only safeguard: in a dry run, and in a script that has not confirmed the change. Even then, a caller that may
+// not call CheckPolicy continues, as does a caller whose service lacks that action.
 func (f *ConfirmFlags) RightsAfter(ctx context.Context, s *Session, change map[string]string) (*Rights, error) {
-	soon, cancel := context.WithTimeout(ctx, PreviewTimeout)
+	previewCtx, cancel := context.WithTimeout(ctx, PreviewTimeout)
 	defer cancel()
-	var answer RightsAnswer
+	var body RightsAnswer
 	change["WithUses"] = "true"
-	_, err := s.CallOwn(soon, protocol.ActionCheckPolicy, change, &answer)
+	_, err := s.CallOwn(previewCtx, protocol.ActionCheckPolicy, change, &body)
 	if err == nil {
-		return new(answer.Rights()), nil
+		return new(body.Rights()), nil
 	}
-	onlyGuard := f.DryRun || !f.Yes && !f.unasked && !IsTerminal(s.In)
+	onlyGuard := f.DryRun || !f.Yes && !f.skipPrompt && !IsTerminal(s.In)
 	if onlyGuard && !Forbidden(err) && !isUnknownAction(err) {
 		return nil, FailAfter(err, "nothing was changed, because the check of who loses a permission failed "+
 			"(--yes --reason TEXT makes the change without it): ")
 	}
-	return &Rights{Unknown: WhyNotShown(err), Differences: []RightsChange{}}, ctx.Err()
+	return &Rights{Unknown: PreviewErrorText(err), Differences: []PermissionChange{}}, ctx.Err()
 }
 
-// TakeAway says that somebody is seen to be allowed less, or otherwise. It may be in what was cut off.
+// MayReduceAccess reports whether some user loses a permission or keeps it under different conditions. It also returns
+// true for a truncated diff, because such a change may be in the missing part.
 func (r *Rights) TakeAway() bool {
-	return r.Truncated || slices.ContainsFunc(r.Differences, func(d RightsChange) bool { return d.Effect != "gains" })
+	isNotGain := func(d PermissionChange) bool { return d.Effect != "gains" }
+	return r.Truncated || slices.ContainsFunc(r.Differences, isNotGain)
 }
 
-// Preview is Write for a question, which has to fit on a screen: what is taken from those who use it comes first.
+// Preview is like Write, but limited to what fits above a prompt. It lists first the losses and changes that affect
+// keys in use, and gains last.
 func (r *Rights) Preview(w io.Writer) {
 	if r.Unknown != "" {
 		fmt.Fprintln(w, Printable("who gains and loses what is not known: "+r.Unknown))
 		return
 	}
-	weight := func(d RightsChange) int {
+	weight := func(d PermissionChange) int {
 		if d.Effect == "gains" {
 			return 0
 		}
 		return 1 + min(d.UsedCount, 1)
 	}
 	first := *r
-	first.Differences = slices.SortedStableFunc(slices.Values(r.Differences), func(a, b RightsChange) int { return weight(b) - weight(a) })
-	first.Differences = first.Differences[:min(len(r.Differences), shownAtMost)]
+	byWeight := func(a, b PermissionChange) int { return weight(b) - weight(a) }
+	first.Differences = slices.SortedStableFunc(slices.Values(r.Differences), byWeight)
+	first.Differences = first.Differences[:min(len(r.Differences), maxPreviewItems)]
 	first.Write(w)
-	if r.Truncated || len(r.Differences) > shownAtMost {
+	if r.Truncated || len(r.Differences) > maxPreviewItems {
 		fmt.Fprintln(w, "THERE IS MORE: meridian policy check shows it")
 	}
 }
 
-// Write shows all differences.
+// Write prints all differences for people.
 func (r *Rights) Write(w io.Writer) {
 	counted := false
 	for _, d := range r.Differences {
@@ -145,8 +163,8 @@ func (r *Rights) Write(w io.Writer) {
 			on += fmt.Sprintf(" and %d more", more)
 		}
 		pairs := []string{"  on", on, "  before", d.Before, "  after", d.After}
-		if d.Effect != "gains" && d.keys > 0 {
-			pairs = append(pairs, r.used(d)...)
+		if d.Effect != "gains" && d.keyCount > 0 {
+			pairs = append(pairs, r.usageFields(d)...)
 			counted = true
 		}
 		fmt.Fprintln(w, Printable(d.User+" "+d.Effect+" "+strings.Join(d.Actions, ", ")))
@@ -160,15 +178,18 @@ func (r *Rights) Write(w io.Writer) {
 	}
 }
 
-func (r *Rights) used(d RightsChange) []string {
+// usageFields returns label and value pairs that say which of the affected keys the user has used.
+func (r *Rights) usageFields(d PermissionChange) []string {
 	const label = "  used"
 	switch {
-	case len(d.Used) == 0 && r.Whole():
-		return []string{label, fmt.Sprintf("not by %s in %d days", d.User, UseDays)}
+	case len(d.Used) == 0 && r.IsComplete():
+		return []string{label, fmt.Sprintf("not by %s in %d days", d.User, UsageDays)}
 	case len(d.Used) == 0:
 		return []string{label, "no use by " + d.User + " is known"}
 	}
-	pairs := below(label, d.Used, func(k UsedKey) string { return cmp.Or(k.AliasName, k.KeyId) + ": " + Calls(k.Calls, k.LastUsedDate) })
+	pairs := listFields(label, d.Used, func(k UsedKey) string {
+		return cmp.Or(k.AliasName, k.KeyId) + ": " + formatCalls(k.Calls, k.LastUsedDate)
+	})
 	if more := d.UsedCount - len(d.Used); more > 0 {
 		pairs = append(pairs, "", fmt.Sprintf("and %d more", more))
 	}

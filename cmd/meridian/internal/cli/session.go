@@ -13,44 +13,46 @@ import (
 	"meridian/cluster/api/client"
 )
 
-// Verb is what the verbs that call the API share: flags, and how they run.
+// APICommand holds the flags that all commands that call the API share, and runs those commands in a Session.
 type Verb struct {
 	Flags   ClientFlags
 	Output  OutputFlags
-	Explain bool
+	Explain bool // --explain-api
 }
 
-// AddTo declares the shared flags on a verb and those below it.
+// AddTo declares the shared flags on a command and its subcommands.
 func (v *Verb) AddTo(c *cobra.Command) {
 	v.Flags.addTo(c)
 	v.Output.AddTo(c)
-	c.PersistentFlags().BoolVar(&v.Explain, "explain-api", false, "print the signed requests that would be sent, and send nothing")
+	c.PersistentFlags().BoolVar(&v.Explain, "explain-api", false,
+		"print the signed requests that would be sent, and send nothing")
 }
 
-// Session is one run of a client verb.
+// Session is the state of one run of a command that calls the API. Its request methods retry while the region throttles
+// them, and convert errors with CallError. Under --explain-api, they print each request instead of sending it.
 type Session struct {
 	*Printer
-	In      io.Reader
-	Client  *client.Client
-	Target  *Target
-	Explain bool
-	shown   *int // requests that --explain-api has printed
+	In              io.Reader
+	Client          *client.Client
+	Target          *Target
+	Explain         bool // --explain-api
+	printedRequests *int // how many requests --explain-api has printed; shared by copies
 }
 
-// ErrExplained ends a verb whose requests were printed instead of sent.
+// ErrExplained ends a command whose requests were printed instead of sent. Run treats it as success.
 var ErrExplained = errors.New("explained")
 
-// Told stands in printed requests for what an answer before would have told:
-// nothing is sent, and so there is none.
-func Told(member, by string) string { return "{" + member + " of " + by + "}" }
+// Placeholder returns the text that --explain-api prints in place of a value from an earlier response, such as "{KeyId
+// of CreateKey}". Nothing is sent, so the real value does not exist.
+func Told(field, source string) string { return "{" + field + " of " + source + "}" }
 
-// Run wraps a verb: it resolves the target, ends calls on Ctrl-C, and turns
-// errors of calls into texts for people.
+// Run adapts do to cobra's RunE. It opens a session and cancels the context on Ctrl-C. An error after an interrupt gets
+// the exit code ExitInterrupted.
 func (v *Verb) Run(do func(ctx context.Context, s *Session, args []string) error) func(*cobra.Command, []string) error {
 	return func(c *cobra.Command, args []string) error {
 		ctx, stop := Interruptible(c.Context())
 		defer stop()
-		s, err := v.open(ctx, c)
+		s, err := v.newSession(ctx, c)
 		if err != nil {
 			return err
 		}
@@ -68,12 +70,12 @@ func (v *Verb) Run(do func(ctx context.Context, s *Session, args []string) error
 	}
 }
 
-// open makes the session of a run.
-func (v *Verb) open(ctx context.Context, c *cobra.Command) (*Session, error) {
+// newSession validates the flags, resolves the target and creates its client. The caller must close the client.
+func (v *Verb) newSession(ctx context.Context, c *cobra.Command) (*Session, error) {
 	if err := v.Output.Check(c); err != nil {
 		return nil, err
 	}
-	t, err := v.resolve(ctx, c.InOrStdin())
+	t, err := v.resolveTarget(ctx, c.InOrStdin())
 	if err != nil {
 		return nil, err
 	}
@@ -81,10 +83,17 @@ func (v *Verb) open(ctx context.Context, c *cobra.Command) (*Session, error) {
 	if err != nil {
 		return nil, UsageError("%w", err)
 	}
-	return &Session{Printer: v.Output.Printer(c), In: c.InOrStdin(), Client: cl, Target: t, Explain: v.Explain, shown: new(int)}, nil
+	return &Session{
+		Printer:         v.Output.Printer(c),
+		In:              c.InOrStdin(),
+		Client:          cl,
+		Target:          t,
+		Explain:         v.Explain,
+		printedRequests: new(int),
+	}, nil
 }
 
-// Call sends the last request of a verb. Under --explain-api that ends the verb.
+// Call is like Send for a command's last request. Under --explain-api, it returns ErrExplained to end the command.
 func (s *Session) Call(ctx context.Context, action string, params map[string]string, out any) (client.Response, error) {
 	resp, err := s.Send(ctx, action, params, out)
 	if err == nil && s.Explain {
@@ -93,36 +102,38 @@ func (s *Session) Call(ctx context.Context, action string, params map[string]str
 	return resp, err
 }
 
-// Send sends a request. Under --explain-api it is printed instead, and out stays
-// as it is.
+// Send calls a KMS action and decodes the response into out. Under --explain-api, it prints the request, leaves out
+// unchanged and returns no error.
 func (s *Session) Send(ctx context.Context, action string, params map[string]string, out any) (client.Response, error) {
 	if s.Explain {
-		return client.Response{}, s.print(s.Client.Explain(action, params))
+		return client.Response{}, s.printRequest(s.Client.Explain(action, params))
 	}
-	resp, err := untilTaken(ctx, func() (client.Response, error) { return s.Client.Call(ctx, action, params, out) })
-	clear(resp.Body) // it may hold a plaintext
+	resp, err := retryThrottled(ctx, func() (client.Response, error) {
+		return s.Client.Call(ctx, action, params, out)
+	})
+	clear(resp.Body) // it may contain a plaintext
 	return resp, s.CallError(err, resp.Node)
 }
 
-// print prints a request as it would be sent, below those before it.
-func (s *Session) print(text string, err error) error {
+// printRequest prints the result of one of the client's Explain methods, with a blank line between requests.
+func (s *Session) printRequest(text string, err error) error {
 	if err != nil {
 		return err
 	}
-	if *s.shown > 0 {
+	if *s.printedRequests > 0 {
 		text = "\n" + text
 	}
-	*s.shown++
+	*s.printedRequests++
 	_, err = io.WriteString(s.Out, text)
 	return err
 }
 
-// CallError turns what a call failed with into a line for people.
+// CallError applies the function CallError with the session's access key source and the current time.
 func (s *Session) CallError(err error, node string) error {
 	return CallError(err, node, s.Target.KeySource, time.Now())
 }
 
-// With is the same session with another target.
+// WithTarget returns a copy of s with a new client for t.
 func (s *Session) With(t *Target) (*Session, error) {
 	cl, err := client.New(t.Config)
 	if err != nil {
@@ -134,10 +145,10 @@ func (s *Session) With(t *Target) (*Session, error) {
 	return &other, nil
 }
 
-// interactive says that somebody sits at a terminal.
-func (s *Session) interactive() bool { return IsTerminal(s.In) || IsTerminal(s.Out) }
+// isInteractive reports whether stdin or stdout is a terminal.
+func (s *Session) isInteractive() bool { return IsTerminal(s.In) || IsTerminal(s.Out) }
 
-// Answered is what every result tells of the answer it is from.
+// ResponseInfo identifies the response that a printed result came from. Results embed it.
 type Answered struct {
 	RequestID string `json:"request_id"`
 	Region    string `json:"region,omitempty"`
@@ -145,44 +156,57 @@ type Answered struct {
 	Index     uint64 `json:"index,omitempty"` // for --min-index
 }
 
-// AnsweredBy is what a response tells of itself.
+// NewResponseInfo returns the ResponseInfo of r.
 func AnsweredBy(r client.Response) Answered {
 	return Answered{RequestID: r.RequestID, Region: r.Region, Node: r.Node, Index: r.Index}
 }
 
-// CallOwn calls an action of Meridian's own.
-func (s *Session) CallOwn(ctx context.Context, action string, params map[string]string, out any) (client.Response, error) {
+// CallMeridian is like Send for an action of Meridian's own API version.
+func (s *Session) CallOwn(
+	ctx context.Context, action string, params map[string]string, out any,
+) (client.Response, error) {
 	return s.callVersion(ctx, client.MeridianVersion, action, params, out)
 }
 
-// CallRAM is CallOwn for an action of RAM.
-func (s *Session) CallRAM(ctx context.Context, action string, params map[string]string, out any) (client.Response, error) {
+// CallRAM is like Send for an action of the RAM API.
+func (s *Session) CallRAM(
+	ctx context.Context, action string, params map[string]string, out any,
+) (client.Response, error) {
 	return s.callVersion(ctx, client.RAMVersion, action, params, out)
 }
 
-func (s *Session) callVersion(ctx context.Context, version, action string, params map[string]string, out any) (client.Response, error) {
+func (s *Session) callVersion(
+	ctx context.Context, version, action string, params map[string]string, out any,
+) (client.Response, error) {
 	if s.Explain {
-		return client.Response{}, s.print(s.Client.ExplainVersion(version, action, params))
+		return client.Response{}, s.printRequest(s.Client.ExplainVersion(version, action, params))
 	}
-	resp, err := untilTaken(ctx, func() (client.Response, error) { return s.Client.CallVersion(ctx, version, action, params, out) })
-	clear(resp.Body) // it may hold the secret of an access key
+	resp, err := retryThrottled(ctx, func() (client.Response, error) {
+		return s.Client.CallVersion(ctx, version, action, params, out)
+	})
+	clear(resp.Body) // it may contain an access key secret
 	return resp, s.CallError(err, resp.Node)
 }
 
-// SendRows is CallOwn for an action that takes rows.
-func (s *Session) SendRows(ctx context.Context, action string, params map[string]string, rows []byte, out any) (client.Response, error) {
+// SendRows is like CallMeridian for an action whose request body is batch rows.
+func (s *Session) SendRows(
+	ctx context.Context, action string, params map[string]string, rows []byte, out any,
+) (client.Response, error) {
 	if s.Explain {
-		return client.Response{}, s.print(s.Client.ExplainRows(action, params))
+		return client.Response{}, s.printRequest(s.Client.ExplainRows(action, params))
 	}
-	resp, err := untilTaken(ctx, func() (client.Response, error) { return s.Client.SendRows(ctx, action, params, rows, out) })
+	resp, err := retryThrottled(ctx, func() (client.Response, error) {
+		return s.Client.SendRows(ctx, action, params, rows, out)
+	})
 	return resp, s.CallError(err, resp.Node)
 }
 
-// Download is CallOwn for an answer of any length, which the caller closes. Under --explain-api it ends the verb.
+// Download is like CallMeridian, but returns the response body as a stream, which the caller must close. Under
+// --explain-api, it returns ErrExplained.
 func (s *Session) Download(ctx context.Context, action string, params map[string]string) (io.ReadCloser, error) {
 	if s.Explain {
-		return nil, cmp.Or(s.print(s.Client.ExplainMeridian(action, params)), ErrExplained)
+		return nil, cmp.Or(s.printRequest(s.Client.ExplainMeridian(action, params)), ErrExplained)
 	}
-	resp, err := untilTaken(ctx, func() (client.Response, error) { return s.Client.Download(ctx, action, params) })
+	resp, err := retryThrottled(ctx, func() (client.Response, error) { return s.Client.Download(ctx, action, params) })
 	return resp.Stream, s.CallError(err, resp.Node)
 }

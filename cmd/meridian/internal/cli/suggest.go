@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// otherWords are what people type for a verb that has another name here.
-var otherWords = map[string][]string{
+// commandSynonyms maps a command's name to the words that people are likely to type instead.
+var commandSynonyms = map[string][]string{
 	"create":        {"add", "make", "new"},
 	"delete":        {"remove", "rm", "destroy"},
 	"describe":      {"show", "get", "info"},
@@ -24,10 +24,10 @@ var otherWords = map[string][]string{
 	"update":        {"edit", "change", "description"},
 }
 
-// suggestionDistance is how many letters a verb may be away from what was typed.
+// suggestionDistance is the maximum edit distance between a typed word and a suggested command.
 const suggestionDistance = 2
 
-// UnknownCommand is the usage error for a word that is no verb of c.
+// UnknownCommand returns the usage error, with suggestions, for a word that is not a subcommand of c.
 func UnknownCommand(c *cobra.Command, word string) error {
 	text := fmt.Sprintf("unknown command %q for %q", word, c.CommandPath())
 	if likely := Suggestions(c, word); len(likely) > 0 {
@@ -36,8 +36,8 @@ func UnknownCommand(c *cobra.Command, word string) error {
 	return UsageError("%s; see %s --help", text, c.CommandPath())
 }
 
-// Suggestions are the verbs of c that a word may mean; without any, those of
-// the whole tree that are called so.
+// Suggestions returns the paths of the subcommands of c that resemble word. If there are none, it returns the commands
+// anywhere in the tree that have exactly that name.
 func Suggestions(c *cobra.Command, word string) []string {
 	c.SuggestionsMinimumDistance = suggestionDistance
 	var likely []string
@@ -45,23 +45,23 @@ func Suggestions(c *cobra.Command, word string) []string {
 		likely = append(likely, c.CommandPath()+" "+name)
 	}
 	if len(likely) == 0 {
-		likely = verbsCalled(c.Root(), word)
+		likely = findCommandsNamed(c.Root(), word)
 	}
 	return likely
 }
 
-func verbsCalled(c *cobra.Command, word string) (found []string) {
+func findCommandsNamed(c *cobra.Command, word string) (found []string) {
 	for _, sub := range c.Commands() {
 		if strings.EqualFold(sub.Name(), word) && sub.IsAvailableCommand() {
 			found = append(found, sub.CommandPath())
 		}
-		found = append(found, verbsCalled(sub, word)...)
+		found = append(found, findCommandsNamed(sub, word)...)
 	}
 	return found
 }
 
-// NoArgs refuses arguments. Cobra's own calls them unknown commands, on verbs
-// that have none.
+// NoArgs rejects positional arguments. It replaces cobra.NoArgs, which reports an unknown command even if c has no
+// subcommands.
 func NoArgs(c *cobra.Command, args []string) error {
 	switch {
 	case len(args) == 0:

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// ShellQuote makes text one word for a POSIX shell.
+// ShellQuote quotes text, if necessary, so that a POSIX shell reads it as one word.
 func ShellQuote(text string) string {
 	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-+=:,./@%"
 	if text != "" && strings.Trim(text, plain) == "" {
@@ -15,10 +15,10 @@ func ShellQuote(text string) string {
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
-// Day is the date of an API time.
+// FormatDate returns the date part of an RFC 3339 time.
 func Day(t string) string { return t[:min(len(time.DateOnly), len(t))] }
 
-// Grouped writes a number in groups of three digits.
+// FormatNumber formats n with a space between groups of three digits.
 func Grouped(n uint64) string {
 	text := strconv.FormatUint(n, 10)
 	for i := len(text) - 3; i > 0; i -= 3 {
@@ -27,13 +27,13 @@ func Grouped(n uint64) string {
 	return text
 }
 
-// Moment is a time as messages name it.
+// FormatTime formats a time for messages, such as "2026-01-02 15:04:05 UTC".
 func Moment(t time.Time) string { return t.UTC().Format(time.DateTime) + " UTC" }
 
-// Counted is a number and what it counts, such as "1,024 keys".
-func Counted(n uint64, one, many string) string {
+// FormatCount formats a number with the singular or plural of its noun, such as "1 key" or "1 024 keys".
+func Counted(n uint64, singular, plural string) string {
 	if n == 1 {
-		return "1 " + one
+		return "1 " + singular
 	}
-	return Grouped(n) + " " + many
+	return Grouped(n) + " " + plural
 }

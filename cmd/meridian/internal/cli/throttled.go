@@ -11,17 +11,18 @@ import (
 	"meridian/cluster/api/client"
 )
 
-// throttledTries is how often a call is made that a busy node puts off, a second after each refusal, as nodes ask for.
-const throttledTries = 10
+// maxThrottledAttempts limits the attempts of a throttled call. They are one second apart, as nodes normally request.
+const maxThrottledAttempts = 10
 
-// untilTaken makes a call again while the region says to come later: it has done nothing of it then, be it a write or not.
-func untilTaken(ctx context.Context, call func() (client.Response, error)) (client.Response, error) {
+// retryThrottled repeats a call while it fails with status 429. That is safe even for a write, because a throttled
+// request has no effect.
+func retryThrottled(ctx context.Context, call func() (client.Response, error)) (client.Response, error) {
 	return backoff.Retry(ctx, func() (client.Response, error) {
 		resp, err := call()
-		var answer *client.Error
-		if err != nil && (!errors.As(err, &answer) || answer.Status != http.StatusTooManyRequests) {
+		var apiErr *client.Error
+		if err != nil && (!errors.As(err, &apiErr) || apiErr.Status != http.StatusTooManyRequests) {
 			err = backoff.Permanent(err)
 		}
 		return resp, err
-	}, backoff.WithBackOff(backoff.NewConstantBackOff(time.Second)), backoff.WithMaxTries(throttledTries))
+	}, backoff.WithBackOff(backoff.NewConstantBackOff(time.Second)), backoff.WithMaxTries(maxThrottledAttempts))
 }

@@ -18,11 +18,11 @@ func TestThrottledCallsWait(t *testing.T) {
 		took    time.Duration
 	}{
 		{[]error{nil}, 1, 0}, {[]error{refused}, 1, 0}, {[]error{busy, busy, nil}, 3, 2 * time.Second}, {[]error{busy, refused}, 2, time.Second},
-		{[]error{busy}, throttledTries, (throttledTries - 1) * time.Second},
+		{[]error{busy}, maxThrottledAttempts, (maxThrottledAttempts - 1) * time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began, calls := time.Now(), 0
-			resp, err := untilTaken(t.Context(), func() (client.Response, error) {
+			resp, err := retryThrottled(t.Context(), func() (client.Response, error) {
 				calls++
 				return client.Response{Node: "n"}, c.answers[min(calls, len(c.answers))-1]
 			})

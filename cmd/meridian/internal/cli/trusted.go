@@ -13,15 +13,15 @@ import (
 	"meridian/cluster/api/protocol"
 )
 
-// Trust says where a region lets data keys go.
+// Trust lists the destinations to which a region allows data keys to be exported.
 type Trust struct {
 	Trusted     []Description `json:"trusted"`
-	Peers       []string      `json:"peers"`         // of the configuration of the node that answered
-	ExportToAny bool          `json:"export_to_any"` // likewise
+	Peers       []string      `json:"peers"`         // from the configuration of the node that responded
+	ExportToAny bool          `json:"export_to_any"` // from the same configuration
 	Answered
 }
 
-// Find returns a trusted region, nil for another.
+// Find returns the trusted region with this id, or nil.
 func (t *Trust) Find(id string) *Description {
 	if i := slices.IndexFunc(t.Trusted, func(d Description) bool { return d.ID == id }); i >= 0 {
 		return &t.Trusted[i]
@@ -29,31 +29,38 @@ func (t *Trust) Find(id string) *Description {
 	return nil
 }
 
-// Trust asks the region whom it trusts.
+// Trust fetches the regions that the session's region trusts.
 func (s *Session) Trust(ctx context.Context) (*Trust, error) {
-	var answer struct {
+	var body struct {
 		Regions struct {
 			Region []struct{ RegionId, Fingerprint, Endpoints, CA string }
 		}
 		Peers       struct{ RegionId []string }
 		ExportToAny bool
 	}
-	resp, err := s.CallOwn(ctx, protocol.ActionListTrustedRegions, nil, &answer)
-	trust := &Trust{[]Description{}, answer.Peers.RegionId, answer.ExportToAny, AnsweredBy(resp)}
-	for _, r := range answer.Regions.Region {
-		trust.Trusted = append(trust.Trusted, Description{ID: r.RegionId, Endpoints: strings.Split(r.Endpoints, ","), TransportKey: r.Fingerprint, CA: r.CA})
+	resp, err := s.CallOwn(ctx, protocol.ActionListTrustedRegions, nil, &body)
+	trust := &Trust{[]Description{}, body.Peers.RegionId, body.ExportToAny, AnsweredBy(resp)}
+	for _, r := range body.Regions.Region {
+		trust.Trusted = append(trust.Trusted, Description{
+			ID:           r.RegionId,
+			Endpoints:    strings.Split(r.Endpoints, ","),
+			TransportKey: r.Fingerprint,
+			CA:           r.CA,
+		})
 	}
 	return trust, err
 }
 
-// TrustLine is what makes two regions know each other.
+// TrustCommand is the shell command that makes two regions trust each other.
 const TrustLine = "ssh HOST meridian region describe --with-access-key | meridian region trust - --both"
 
-// reach finds regions through the one that is called by default: it is one of them ("" stands for it), or trusts them.
-func (f *ClientFlags) reach(ctx context.Context, home Target, in io.Reader, ids ...string) ([]*Target, error) {
-	// The environment has room for one access key. Where another region has no other, it is not this host's.
-	if home.OnHost() && home.KeySource != fromFlags && slices.ContainsFunc(ids, home.lacksKeyOf) {
-		if err := home.signAs(home.host); err != nil {
+// resolveRegions returns a target for each id. An id must be empty or that of the home region, which selects home
+// itself, or that of a region that home trusts.
+func (f *ClientFlags) resolveRegions(ctx context.Context, home Target, in io.Reader, ids ...string) ([]*Target, error) {
+	// The environment holds only one access key. If another region has no access key file, the environment's key must
+	// be meant for that region, so use the host's own key for the home region.
+	if home.OnHost() && home.KeySource != keySourceFlags && slices.ContainsFunc(ids, home.lacksKeyFileFor) {
+		if err := home.useHostCredentials(home.host); err != nil {
 			return nil, err
 		}
 	}
@@ -70,48 +77,55 @@ func (f *ClientFlags) reach(ctx context.Context, home Target, in io.Reader, ids 
 	for i, id := range ids {
 		if id == "" || id == trust.Region {
 			targets[i] = &home
-		} else if targets[i], err = f.trusted(&home, trust, id, in); err != nil {
+			continue
+		}
+		if targets[i], err = f.trustedTarget(&home, trust, id, in); err != nil {
 			return nil, err
 		}
 	}
 	return targets, nil
 }
 
-func (t *Target) lacksKeyOf(id string) bool {
+// lacksKeyFileFor reports whether id is another region than t's, and has no access key file on this host.
+func (t *Target) lacksKeyFileFor(id string) bool {
 	return id != "" && id != t.Known.ID && !KeptKeyOf(t.Known.ID, id).Exists()
 }
 
-// trusted is a region as another has pinned it. Its access key is that of the flags, the kept one, or that of
-// environment or profile.
-func (f *ClientFlags) trusted(home *Target, trust *Trust, id string, in io.Reader) (*Target, error) {
+// trustedTarget returns the target for a region that home trusts, with the endpoints and CA that home has pinned. The
+// access key comes from the flags, the region's access key file, the environment or a profile, in that order.
+func (f *ClientFlags) trustedTarget(home *Target, trust *Trust, id string, in io.Reader) (*Target, error) {
 	pinned := trust.Find(id)
 	if pinned == nil {
-		return nil, Fail(ExitNotFound, fmt.Errorf("region %s trusts no region %q (meridian region list). With a HOST of that one: %s", trust.Region, id, TrustLine))
+		return nil, Fail(ExitNotFound, fmt.Errorf(
+			"region %s trusts no region %q (meridian region list). With a HOST of that one: %s",
+			trust.Region, id, TrustLine))
 	}
 	d := *pinned
-	kept := KeptKeyOf(trust.Region, id)
+	keyFile := KeptKeyOf(trust.Region, id)
 	var err error
-	if !f.flagsNameKey() {
-		d.AccessKey, err = kept.read()
+	if !f.hasKeyFlags() {
+		d.AccessKey, err = keyFile.read()
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, UsageError("the access key of region %s: %w", id, err)
 		}
 	}
-	t := home.Described(&d, string(kept))
-	if err = f.findKey(t, in); errors.Is(err, ErrNoAccessKey) {
-		return nil, UsageError("%w for region %s on this host: set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET to one of its, or have one kept here: %s", err, id, TrustLine)
+	t := home.Described(&d, string(keyFile))
+	if err = f.findAccessKey(t, in); errors.Is(err, ErrNoAccessKey) {
+		return nil, UsageError("%w for region %s on this host: set ALIBABA_CLOUD_ACCESS_KEY_ID and "+
+			"ALIBABA_CLOUD_ACCESS_KEY_SECRET to one of its, or have one kept here: %s", err, id, TrustLine)
 	}
 	return t, err
 }
 
-// resolveTrusted finds the region of --region through this host's. The flags are about the one that is called.
+// resolveTrusted returns the target for a --region that this host's region trusts. The flags apply to that target, not
+// to the lookup in the host's region.
 func (f *ClientFlags) resolveTrusted(ctx context.Context, local *Target, in io.Reader) (*Target, error) {
 	home := *local
 	home.MinIndex = 0
 	if err := new(ClientFlags).findCredentials(&home, in); err != nil {
 		return nil, err
 	}
-	targets, err := f.reach(ctx, home, in, f.Region)
+	targets, err := f.resolveRegions(ctx, home, in, f.Region)
 	if err != nil {
 		return nil, err
 	}
@@ -119,17 +133,20 @@ func (f *ClientFlags) resolveTrusted(ctx context.Context, local *Target, in io.R
 	return targets[0], nil
 }
 
-var errExplainTrusted = UsageError("--explain-api sends nothing, so it can't ask where another region is: give --endpoint or --regions")
+var errExplainTrusted = UsageError(
+	"--explain-api sends nothing, so it can't ask where another region is: give --endpoint or --regions")
 
-// Reach finds regions through the one that is called by default: it is one of them ("" stands for it), or trusts them.
+// ResolveRegions returns a target for each id. Each must name the home region or a region that it trusts; "" stands for
+// the home region. The home region is the one through which the session's target was found, or else that target itself.
 func (s *Session) Reach(ctx context.Context, ids ...string) ([]*Target, error) {
 	if s.Explain {
 		return nil, errExplainTrusted
 	}
-	return new(ClientFlags).reach(ctx, *cmp.Or(s.Target.home, s.Target), s.In, ids...)
+	return new(ClientFlags).resolveRegions(ctx, *cmp.Or(s.Target.home, s.Target), s.In, ids...)
 }
 
-// Other is a session with another region: one of the same file, or else as Reach finds it.
+// OtherRegion returns a copy of s that calls the region with this id. It looks in the file that the session's target
+// came from or, without such a file, uses ResolveRegions.
 func (v *Verb) Other(ctx context.Context, s *Session, id string) (*Session, error) {
 	if file := s.Target.File; file != nil {
 		r, err := PickRegion(file, id, "the file of regions")
@@ -145,22 +162,24 @@ func (v *Verb) Other(ctx context.Context, s *Session, id string) (*Session, erro
 	return s.With(targets[0])
 }
 
-// Targets finds the regions of a run that calls more than one: in --regions or the dev instance, or else as Reach
-// does, with the nodes that they have now.
+// Targets returns the targets for a command that calls several regions. It takes them from --regions or the dev
+// instance. Otherwise it finds them among the default region and the regions that it trusts, and asks each for its
+// current endpoints.
 func (f *ClientFlags) Targets(ctx context.Context, in io.Reader, ids ...string) ([]*Target, error) {
 	home, err := f.locate()
 	if err != nil {
 		return nil, err
 	}
 	if home.File != nil {
-		return f.targetsIn(ctx, home.File, in, ids)
+		return f.targetsFromFile(ctx, home.File, in, ids)
 	}
 	if err := f.findCredentials(home, in); errors.Is(err, ErrNoAccessKey) {
-		return nil, UsageError("%w for MERIDIAN_ENDPOINT: set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET", err)
+		return nil, UsageError(
+			"%w for MERIDIAN_ENDPOINT: set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET", err)
 	} else if err != nil {
 		return nil, err
 	}
-	targets, err := f.reach(ctx, *home, in, ids...)
+	targets, err := f.resolveRegions(ctx, *home, in, ids...)
 	if err != nil {
 		return nil, err
 	}
@@ -169,7 +188,7 @@ func (f *ClientFlags) Targets(ctx context.Context, in io.Reader, ids ...string) 
 		if err != nil {
 			return nil, err
 		}
-		// A region that can't tell is called where it is known; the run waits for it, or says what is wrong.
+		// If the request fails, keep the known endpoints. The command will wait for the region or report the problem.
 		if current, err := s.currentEndpoints(ctx); err == nil {
 			t.Endpoints = current
 		}
@@ -178,22 +197,27 @@ func (f *ClientFlags) Targets(ctx context.Context, in io.Reader, ids ...string) 
 	return targets, nil
 }
 
-// targetsIn are regions of a file. Where it has no access key for one, the environment or the profile does.
-func (f *ClientFlags) targetsIn(ctx context.Context, file *ReadyFile, in io.Reader, ids []string) (targets []*Target, err error) {
+// targetsFromFile returns the targets for regions of a file. If the file has no access key for a region, the key comes
+// from the environment or a profile.
+func (f *ClientFlags) targetsFromFile(
+	ctx context.Context, file *ReadyFile, in io.Reader, ids []string,
+) (targets []*Target, err error) {
 	for _, id := range ids {
-		t, err := f.target()
+		t, err := f.baseTarget()
 		if err != nil {
 			return nil, err
 		}
-		if err := t.use(file, id, "the file of regions"); err != nil {
+		if err := t.useRegionOfFile(file, id, "the file of regions"); err != nil {
 			return nil, err
 		}
 		if err := f.findCredentials(t, in); errors.Is(err, ErrNoAccessKey) {
-			return nil, UsageError("%w for region %s: give it access_key_id and access_key_secret in the file of regions, or set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET, or make a profile of the official command line", err, id)
+			return nil, UsageError("%w for region %s: give it access_key_id and access_key_secret "+
+				"in the file of regions, or set ALIBABA_CLOUD_ACCESS_KEY_ID and ALIBABA_CLOUD_ACCESS_KEY_SECRET, "+
+				"or make a profile of the official command line", err, id)
 		} else if err != nil {
 			return nil, err
 		}
-		f.preferNamedKey(ctx, t, in)
+		f.preferExplicitKey(ctx, t, in)
 		targets = append(targets, t)
 	}
 	return targets, nil

@@ -1,3 +1,3 @@
-// Package clitest is what tests of the command line share: a user of their own, and
-// patience. It imports nothing of the project, so that every package of verbs can use it.
+// Package clitest has helpers for tests of the command line: an isolated user environment, and polling with a timeout.
+// It imports no other package of the project, so the tests of every command can use it.
 package clitest
