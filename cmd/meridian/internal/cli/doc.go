@@ -5,6 +5,6 @@
 // exit codes, and implements --explain-api. [ConfirmFlags] previews and confirms destructive changes. [Key] and similar
 // types are the forms in which API responses are printed. A [ReadyFile] describes running regions.
 //
-// The subpackages hold exit codes (clierr), printing (output), process setup (process) and access to backup files
+// The subpackages hold exit codes (clierr), printing (cliout), process setup (process) and access to backup files
 // (backupfile). None of these packages imports a command, and code that only one command needs belongs to that command.
 package cli

@@ -1,50 +1,12 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
 )
-
-// Exit codes, which are the same for every command.
-const (
-	ExitDone         = 0
-	ExitFailed       = 1
-	ExitUsage        = 2
-	ExitNotFound     = 3
-	ExitDenied       = 4
-	ExitUnavailable  = 5 // no node responds, or the node is sealed or has no leader
-	ExitVerification = 6
-	ExitFailedRows   = 7
-	ExitInterrupted  = 130 // the command is safe to resume
-)
-
-// exitError is an error with an exit code for the process.
-type exitError struct {
-	code int
-	err  error
-}
-
-// Error returns "" if no error is wrapped, which means that the failure was already reported, as by a child process.
-func (e *exitError) Error() string {
-	if e.err == nil {
-		return ""
-	}
-	return e.err.Error()
-}
-
-func (e *exitError) Unwrap() error { return e.err }
-
-// Fail returns an error that makes the process exit with code. If err is nil, no message is printed.
-func Fail(code int, err error) error { return &exitError{code, err} }
-
-// UsageError returns an error for a mistake in the command line, with exit code ExitUsage.
-func UsageError(format string, args ...any) error {
-	return Fail(ExitUsage, fmt.Errorf(format, args...))
-}
 
 // ReportError prints err on w as one line, unless its message is empty, and returns the exit code for the process.
 func ReportError(w io.Writer, err error) int {
@@ -111,21 +73,4 @@ func wrapArgValidators(c *cobra.Command) {
 	for _, sub := range c.Commands() {
 		wrapArgValidators(sub)
 	}
-}
-
-// HasExitCode reports whether err, or an error that it wraps, has an exit code.
-func HasExitCode(err error) bool { return errors.As(err, new(*exitError)) }
-
-// ExitCode returns the exit code of err, or ExitFailed if it has none.
-func ExitOf(err error) int {
-	if exit, ok := errors.AsType[*exitError](err); ok {
-		return exit.code
-	}
-	return ExitFailed
-}
-
-// Wrap prefixes err with a formatted message, such as what was already done, and keeps its exit code. The format must
-// end with its own separator.
-func FailAfter(err error, format string, args ...any) error {
-	return Fail(ExitOf(err), fmt.Errorf(format+"%w", append(args, err)...))
 }

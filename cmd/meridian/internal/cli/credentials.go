@@ -1,0 +1,152 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+
+	"golang.org/x/term"
+
+	"meridian/crypto"
+	"meridian/store/bounded"
+	"meridian/store/textfile"
+)
+
+// findCredentials sets the target's CA and access key. This host's node supplies those that no other source does.
+func (f *ClientFlags) findCredentials(t *Target, in io.Reader) error {
+	if err := t.readCA(); err != nil {
+		return err
+	}
+	if t.OnHost() && !f.hasExplicitKey() {
+		return t.useHostCredentials(t.host)
+	}
+	err := f.findAccessKey(t, in)
+	switch {
+	case t.Known != nil:
+	case errors.Is(err, ErrNoAccessKey):
+		return t.fallBackToHostKey()
+	case len(t.CA) == 0:
+		t.fallBackToHostCA()
+	}
+	return err
+}
+
+// hasExplicitKey reports whether the flags or the environment select an access key. A profile file that merely exists
+// does not count, because it is probably meant for another service.
+func (f *ClientFlags) hasExplicitKey() bool {
+	return f.hasKeyFlags() || cmp.Or(firstEnv(idVariables...), firstEnv(profileVariables...)) != ""
+}
+
+func (f *ClientFlags) hasKeyFlags() bool {
+	return cmp.Or(f.accessKeyID, f.secretFile, f.profile, f.profileFile) != ""
+}
+
+// ErrNoAccessKey means that no access key was found. The caller adds advice on how to provide one.
+var ErrNoAccessKey = errors.New("no access key")
+
+// idVariables lists the environment variables for an access key id, in order of precedence.
+var idVariables = []string{"ALIBABA_CLOUD_ACCESS_KEY_ID", "ALIBABACLOUD_ACCESS_KEY_ID", "ALICLOUD_ACCESS_KEY_ID"}
+
+// secretVariables lists the environment variables for an access key secret, in order of precedence.
+var secretVariables = []string{
+	"ALIBABA_CLOUD_ACCESS_KEY_SECRET", "ALIBABACLOUD_ACCESS_KEY_SECRET", "ALICLOUD_ACCESS_KEY_SECRET",
+}
+
+// IsSecretVariable reports whether name is an environment variable for an access key secret.
+func NamesSecret(name string) bool { return slices.Contains(secretVariables, name) }
+
+// keySourceFlags is the Target.KeySource of an access key that the flags name.
+const keySourceFlags = "the flags"
+
+// findAccessKey sets the target's access key from the first source that has one: the flags, the key that the target
+// already has from a regions file, the environment, the profile, or the dev instance. It returns ErrNoAccessKey if none
+// does.
+func (f *ClientFlags) findAccessKey(t *Target, in io.Reader) error {
+	envID := firstEnv(idVariables...)
+	envSecret := firstEnv(secretVariables...)
+	switch {
+	case f.accessKeyID != "" || f.secretFile != "":
+		t.AccessKeyID = cmp.Or(f.accessKeyID, envID)
+		t.KeySource = keySourceFlags
+		if t.AccessKeyID == "" {
+			return UsageError("--access-key-secret-file needs --access-key-id")
+		}
+		secret, err := f.readSecret(t.AccessKeyID == envID, envSecret, in)
+		t.Secret = secret
+		return err
+	case t.AccessKeyID != "":
+		return nil
+	case f.profile == "" && envID != "":
+		if envSecret == "" {
+			return UsageError("ALIBABA_CLOUD_ACCESS_KEY_ID is set, but ALIBABA_CLOUD_ACCESS_KEY_SECRET is not")
+		}
+		t.AccessKeyID = envID
+		t.Secret = crypto.Secret(envSecret)
+		t.KeySource = "the environment"
+		return nil
+	}
+	p, err := f.readProfile()
+	if err != nil {
+		return err
+	}
+	if p != nil {
+		t.AccessKeyID = p.AccessKeyID
+		t.Secret = crypto.Secret(p.AccessKeySecret)
+		t.KeySource = "profile " + p.Name
+		return nil
+	}
+	if t.Known != nil && t.Known.AccessKeyID != "" {
+		t.AccessKeyID = t.Known.AccessKeyID
+		t.Secret = crypto.Secret(t.Known.AccessKeySecret)
+		t.KeySource = "the dev instance"
+		return nil
+	}
+	return ErrNoAccessKey
+}
+
+// maxSecretBytes limits the length of a secret that is read from a file.
+const maxSecretBytes = 4096
+
+// readSecret returns the secret of an access key that the flags name. It reads --access-key-secret-file, or uses the
+// environment's secret if the environment has the same access key id, or prompts on the terminal.
+func (f *ClientFlags) readSecret(sameAsEnv bool, envSecret string, in io.Reader) (crypto.Secret, error) {
+	switch {
+	case f.secretFile == "-":
+		return ReadSecretFrom(in, "stdin")
+	case f.secretFile != "":
+		file, err := os.Open(f.secretFile)
+		if err != nil {
+			return nil, UsageError("--access-key-secret-file: %w", err)
+		}
+		defer file.Close()
+		return ReadSecretFrom(file, f.secretFile)
+	case sameAsEnv && envSecret != "":
+		return crypto.Secret(envSecret), nil
+	}
+	if tty, ok := in.(*os.File); ok && term.IsTerminal(int(tty.Fd())) {
+		fmt.Fprintf(os.Stderr, "Secret of access key %s: ", f.accessKeyID)
+		secret, err := term.ReadPassword(int(tty.Fd()))
+		fmt.Fprintln(os.Stderr)
+		if err == nil && len(secret) == 0 {
+			err = UsageError("no secret was entered")
+		}
+		return secret, err
+	}
+	return nil, UsageError("no secret for access key %s: give --access-key-secret-file FILE (- for stdin) "+
+		"or ALIBABA_CLOUD_ACCESS_KEY_SECRET with the same ALIBABA_CLOUD_ACCESS_KEY_ID", f.accessKeyID)
+}
+
+// ReadSecretFrom reads a secret that is a single non-empty line. name identifies r in errors.
+func ReadSecretFrom(r io.Reader, name string) (crypto.Secret, error) {
+	secret, err := textfile.ReadSecret(r, name, maxSecretBytes)
+	switch {
+	case errors.Is(err, bounded.ErrTooLong):
+		return nil, UsageError("%w: want one line with the secret", err)
+	case err == nil && len(secret) == 0:
+		return nil, UsageError("%s: want one line with the secret", name)
+	}
+	return secret, err
+}
