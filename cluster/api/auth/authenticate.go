@@ -43,7 +43,13 @@ type Caller struct {
 // only who the request claims to be.
 func (v *Verifier) Verify(x *wire.Request, now time.Time) (c Caller, err error) {
 	timestamp, timeErr := checkTime(x, now)
-	c = Caller{Nonce: x.Claim.Nonce, Time: timestamp, Arrived: now, Source: x.HTTP.RemoteAddr, Secure: x.HTTP.TLS != nil}
+	c = Caller{
+		Nonce:   x.Claim.Nonce,
+		Time:    timestamp,
+		Arrived: now,
+		Source:  x.HTTP.RemoteAddr,
+		Secure:  x.HTTP.TLS != nil,
+	}
 	c.Identity, err = v.identify(x, now)
 	switch {
 	case err != nil:

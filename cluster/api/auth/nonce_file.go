@@ -70,7 +70,8 @@ func (g *Nonces) encode(w io.Writer, now time.Time) error {
 // decode loads a nonce file into g, which must be empty. After an error, g must be discarded.
 func (g *Nonces) decode(data []byte) error {
 	end := len(data) - sha256.Size
-	if end < nonceHeaderSize || (end-nonceHeaderSize)%nonceSlotSize != 0 || string(data[:len(nonceMagic)]) != nonceMagic {
+	validLength := end >= nonceHeaderSize && (end-nonceHeaderSize)%nonceSlotSize == 0
+	if !validLength || string(data[:len(nonceMagic)]) != nonceMagic {
 		return errNonceFile
 	}
 	if sum := sha256.Sum256(data[:end]); !bytes.Equal(sum[:], data[end:]) {

@@ -11,7 +11,7 @@ import (
 	"meridian/store/policy"
 )
 
-// PolicyCatalog describes the action tables to the policy linter. The caller adds what it knows of its region.
+// PolicyCatalog describes the action tables to the policy linter. The caller adds the facts of its region.
 func PolicyCatalog() policy.Catalog { return policyCatalog() }
 
 var policyCatalog = sync.OnceValue(buildPolicyCatalog)

@@ -241,7 +241,9 @@ func (c *Client) CallOwn(ctx context.Context, action string, params map[string]s
 }
 
 // CallVersion is like Call for an action of the given API version.
-func (c *Client) CallVersion(ctx context.Context, version, action string, params map[string]string, out any) (Response, error) {
+func (c *Client) CallVersion(
+	ctx context.Context, version, action string, params map[string]string, out any,
+) (Response, error) {
 	return c.call(ctx, &apiCall{action: action, version: version, params: params}, out)
 }
 
@@ -252,7 +254,9 @@ func (c *Client) CallRows(ctx context.Context, action string, params map[string]
 }
 
 // SendRows is like CallRows for an action that responds with JSON, which it decodes into out.
-func (c *Client) SendRows(ctx context.Context, action string, params map[string]string, rows []byte, out any) (Response, error) {
+func (c *Client) SendRows(
+	ctx context.Context, action string, params map[string]string, rows []byte, out any,
+) (Response, error) {
 	return c.call(ctx, &apiCall{action: action, version: MeridianVersion, params: params, rows: rows}, out)
 }
 

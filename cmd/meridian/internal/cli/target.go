@@ -307,7 +307,9 @@ func PickRegion(file *ReadyFile, id, source string) (*ReadyRegion, error) {
 func (t *Target) matchRegion(file *ReadyFile) {
 	for i := range file.Regions {
 		r := &file.Regions[i]
-		inRegion := func(e string) bool { return slices.Contains(r.Endpoints, e) || slices.Contains(r.HTTPEndpoints, e) }
+		inRegion := func(e string) bool {
+			return slices.Contains(r.Endpoints, e) || slices.Contains(r.HTTPEndpoints, e)
+		}
 		if !slices.ContainsFunc(t.Endpoints, func(e string) bool { return !inRegion(e) }) {
 			t.File = file
 			t.Known = r

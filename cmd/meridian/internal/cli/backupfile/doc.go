@@ -1,4 +1,3 @@
 // Package backupfile opens a backup and its root key from the paths on a command line, and maps the errors of reading
-// a backup to exit codes. It is separate from package cli so that commands that only call the API do not depend on the
-// backup format.
+// a backup to exit codes. It is separate so that package cli does not import cluster/backup.
 package backupfile
