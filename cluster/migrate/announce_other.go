@@ -4,8 +4,8 @@ package migrate
 
 import "os"
 
-// announce exists on Linux only.
-func announce(*os.File) {}
+// advertiseLock does nothing: fetchDataKey file description locks are offset on Linux only.
+func advertiseLock(*os.File) {}
 
-// announced knows nothing.
-func announced(*os.File) (is, known bool) { return false, false }
+// isLockAdvertised always reports that the state region the lock traffic unknown.
+func isLockAdvertised(*os.File) (traffic, cache bool) { return false, false }

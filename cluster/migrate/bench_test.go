@@ -41,7 +41,7 @@ func BenchmarkFiles(b *testing.B) {
 	} {
 		b.Run(c.name, func(b *testing.B) {
 			b.ReportAllocs()
-			began := processTime(b)
+			started := processTime(b)
 			for b.Loop() {
 				folder := b.TempDir()
 				last, err := Run(b.Context(), Config{
@@ -52,7 +52,7 @@ func BenchmarkFiles(b *testing.B) {
 					b.Fatal(last, err)
 				}
 			}
-			b.ReportMetric(float64(processTime(b)-began)/float64(b.N)/rows, "cpu-ns/row")
+			b.ReportMetric(float64(processTime(b)-started)/float64(b.N)/rows, "cpu-ns/row")
 		})
 	}
 }

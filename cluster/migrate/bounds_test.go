@@ -30,11 +30,11 @@ func TestTooHighARate(t *testing.T) {
 		err          error
 		seen         int64
 	}{
-		{RateRows - 1, RateRows - 1, 0.001, nil, RateRows - 1},
-		{RateRows, RateRows, 1, nil, RateRows},
-		{2 * RateRows, 6, 0.01, ErrTooManyFailures, RateRows},
-		{2 * RateRows, 5, 0.01, nil, 2 * RateRows},
-		{2 * RateRows, RateRows, 0, nil, 2 * RateRows},
+		{MinRowsForRate - 1, MinRowsForRate - 1, 0.001, nil, MinRowsForRate - 1},
+		{MinRowsForRate, MinRowsForRate, 1, nil, MinRowsForRate},
+		{2 * MinRowsForRate, 6, 0.01, ErrTooManyFailures, MinRowsForRate},
+		{2 * MinRowsForRate, 5, 0.01, nil, 2 * MinRowsForRate},
+		{2 * MinRowsForRate, MinRowsForRate, 0, nil, 2 * MinRowsForRate},
 	} {
 		cfg := testConfig(t, t.TempDir(), input(c.rows, c.broken), &migratetest.Mirror{Size: 1})
 		cfg.MaxFailureRate, cfg.Every = c.rate, time.Hour
@@ -46,24 +46,24 @@ func TestTooHighARate(t *testing.T) {
 
 // What a failure repeats of a row is bounded, and still text.
 func TestFailuresAreShort(t *testing.T) {
-	for _, size := range []int{maxFailureID, maxFailureID + 1, maxFailureID + 2} {
-		f := failureOf(&rowfile.Row{ID: "x" + strings.Repeat("ä", size/2)}, rowfile.FaultOf(rowfile.FaultSyntax, "%s", strings.Repeat("y", 5000)))
-		if !utf8.ValidString(f.ID) || len(f.ID) > maxFailureID+len("…") || len(f.Reason) > maxFailureReason+len("…") || !strings.HasSuffix(f.Reason, "y…") {
+	for _, size := range []int{maxFailureIDBytes, maxFailureIDBytes + 1, maxFailureIDBytes + 2} {
+		f := NewFailure(&rowfile.Row{ID: "x" + strings.Repeat("ä", size/2)}, rowfile.FaultOf(rowfile.FaultSyntax, "%s", strings.Repeat("y", 5000)))
+		if !utf8.ValidString(f.ID) || len(f.ID) > maxFailureIDBytes+len("…") || len(f.Reason) > maxFailureReasonBytes+len("…") || !strings.HasSuffix(f.Reason, "y…") {
 			t.Errorf("%d bytes: %d, %d", size, len(f.ID), len(f.Reason))
 		}
 	}
-	if f := failureOf(&rowfile.Row{ID: strings.Repeat("x", maxFailureID)}, rowfile.FaultOf(rowfile.FaultSyntax, "y")); len(f.ID) != maxFailureID || f.Reason != "y" {
+	if f := NewFailure(&rowfile.Row{ID: strings.Repeat("x", maxFailureIDBytes)}, rowfile.FaultOf(rowfile.FaultSyntax, "y")); len(f.ID) != maxFailureIDBytes || f.Reason != "y" {
 		t.Errorf("%+v", f)
 	}
 }
 
 // A journal of very many checkpoints is read into few, of which the last is the last.
 func TestHistoryIsBounded(t *testing.T) {
-	var kept thinned
-	for i := range int64(5 * maxKept) {
+	var kept checkpointSample
+	for i := range int64(5 * maxCheckpoints) {
 		kept.add(Checkpoint{Rows: i + 1})
 		h := History{Checkpoints: kept.list}
-		if len(h.Checkpoints) > maxKept || len(h.Checkpoints) < min(int(i)+1, maxKept/2) || h.Last().Rows != i+1 {
+		if len(h.Checkpoints) > maxCheckpoints || len(h.Checkpoints) < min(int(i)+1, maxCheckpoints/2) || h.Last().Rows != i+1 {
 			t.Fatalf("%d checkpoints, the last at row %d of %d", len(h.Checkpoints), h.Last().Rows, i+1)
 		}
 		if i%1000 != 0 {
@@ -174,19 +174,19 @@ func TestMemoryIsConstant(t *testing.T) {
 }
 
 // checkListed reads a journal: its history is bounded, and every failure is in it.
-func checkListed(t *testing.T, journal string, failed int64) {
+func checkListed(t *testing.T, journalPath string, failed int64) {
 	t.Helper()
 	seen := int64(0)
-	_, history, err := EachFailure(journal, func(Failure) error { seen++; return nil })
+	_, history, err := EachFailure(journalPath, func(Failure) error { seen++; return nil })
 	if err != nil || seen != failed || int64(len(history.Failures)) != min(failed, MaxListed) {
 		t.Errorf("%d failures listed, %d in all, want %d; %v", len(history.Failures), seen, failed, err)
 	}
-	text, err := os.ReadFile(journal)
+	text, err := os.ReadFile(journalPath)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for line := range bytes.Lines(text) {
-		if n := bytes.Count(line, []byte(`"row":`)); n > maxPending+500 {
+		if n := bytes.Count(line, []byte(`"row":`)); n > MaxPendingFailures+500 {
 			t.Errorf("a checkpoint names %d rows", n)
 		}
 	}
@@ -194,7 +194,7 @@ func checkListed(t *testing.T, journal string, failed int64) {
 
 // weighed is a way and a medium that weigh what is between them.
 type weighed struct {
-	Way
+	Method
 	Medium
 	mu        sync.Mutex
 	now, most int64 // bytes
@@ -202,7 +202,7 @@ type weighed struct {
 
 func (w *weighed) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
 	w.weigh(rows, 1)
-	return w.Way.Move(ctx, rows)
+	return w.Method.Move(ctx, rows)
 }
 
 func (w *weighed) Write(ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error {

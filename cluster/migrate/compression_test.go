@@ -24,7 +24,7 @@ func packed(t testing.TB, c rowfile.Compression, text []byte, sizes ...int) []by
 	t.Helper()
 	var out bytes.Buffer
 	for i := 0; i <= len(sizes); i++ {
-		p, err := newPacker(c)
+		p, err := newCompressor(c)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -144,7 +144,7 @@ func TestUnpackBoundsTheWindow(t *testing.T) {
 }
 
 // packedConfig is a run from packed input to packed output.
-func packedConfig(t *testing.T, folder string, input []byte, c rowfile.Compression, way Way) Config {
+func packedConfig(t *testing.T, folder string, input []byte, c rowfile.Compression, way Method) Config {
 	t.Helper()
 	cfg := testConfig(t, folder, nil, way)
 	files := NewFiles(rowfile.Unpack(bytes.NewReader(input), "-"), filepath.Join(folder, "out"), jsonLines)

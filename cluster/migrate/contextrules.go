@@ -9,8 +9,8 @@ import (
 	"meridian/crypto"
 )
 
-// ContextRules say how the encryption context of a row becomes the one that its new blob is sealed in. Each sets or
-// removes one name; all other names are carried.
+// ContextRules derive the encryption context of a row's new blob from the row's current context. Each rule sets or
+// removes one name. All other names are copied.
 type ContextRules []contextRule
 
 type contextRule struct {
@@ -18,8 +18,8 @@ type contextRule struct {
 	remove      bool
 }
 
-// ParseContextRules reads rules of the form NAME=VALUE, which sets a name, or NAME, which removes it. Each name is in one
-// rule at the most.
+// ParseContextRules parses rules of the form NAME=VALUE, which sets a name, or NAME, which removes it. A name may
+// appear in only one rule.
 func ParseContextRules(texts []string) (ContextRules, error) {
 	var rules ContextRules
 	for _, text := range texts {
@@ -37,7 +37,7 @@ func ParseContextRules(texts []string) (ContextRules, error) {
 	return rules, nil
 }
 
-// Map returns the context that takes the place of another. Errors are [*crypto.ContextError].
+// Map returns the result of applying the rules to a context. Its errors are of type [*crypto.ContextError].
 func (rules ContextRules) Map(from crypto.Context) (crypto.Context, error) {
 	pairs := slices.DeleteFunc(from.Pairs(), func(p crypto.Pair) bool {
 		return slices.ContainsFunc(rules, func(r contextRule) bool { return r.name == p.Name })

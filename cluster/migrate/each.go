@@ -7,89 +7,93 @@ import (
 	"meridian/crypto"
 )
 
-// Two ways move rows one by one: the source opens a blob, in a form that the destination takes, and that seals it.
+// The standard and plaintext methods transfer rows one at a time: the source exports the data key in a form that the
+// destination accepts, and the destination wraps it under the target key.
 
-// opened is what the source makes of a blob.
-type opened struct {
-	exported     string        // Base64, under the transport key of the destination
-	plaintext    crypto.Secret // as the source answers it: in clear
-	key, version string        // that the blob is under, as the source says; another service may not
+// exportedKey is the source region's response for one blob.
+type exportedKey struct {
+	exported     string        // standard method: Base64, encrypted under the destination's transport key
+	plaintext    crypto.Secret // plaintext method: the decrypted data key
+	key, version string        // of the old blob according to the source; another service may omit them
 }
 
-// sealed is what the destination makes of that.
-type sealed struct {
+// wrappedKey is the destination region's response for one data key.
+type wrappedKey struct {
 	blob         []byte
-	key, version string // as opened has them
+	key, version string // of the new blob according to the destination; another service may omit them
 }
 
-// mover is a way that moves rows one by one.
-type mover interface {
-	open(ctx context.Context, row *rowfile.Row) (opened, *rowfile.RowError, error)
-	seal(ctx context.Context, row *rowfile.Row, target string, o opened) (sealed, *rowfile.RowError, error)
+// rowTransferer is a transfer method that makes one call to each region per row. Both methods return a RowError if only
+// this row failed, and an error if the run must stop.
+type rowTransferer interface {
+	exportKey(ctx context.Context, row *rowfile.Row) (exportedKey, *rowfile.RowError, error)
+	wrapKey(ctx context.Context, row *rowfile.Row, target string, o exportedKey) (wrappedKey, *rowfile.RowError, error)
 }
 
-// moveEach moves rows one by one.
-func moveEach(ctx context.Context, rows []*rowfile.Row, routes *routes, m mover) ([]rowfile.Outcome, error) {
+// moveEach transfers the rows one after another and returns an outcome for each.
+func moveEach(ctx context.Context, rows []*rowfile.Row, router *router, m rowTransferer) ([]rowfile.Outcome, error) {
 	outcomes := make([]rowfile.Outcome, len(rows))
 	for i, row := range rows {
-		o, refused, err := moveOne(ctx, row, routes, m)
+		o, rowErr, err := moveOne(ctx, row, router, m)
 		if err != nil {
 			return nil, err
 		}
-		if refused != nil {
+		if rowErr != nil {
 			o.Status = rowfile.Failed
-			o.Fault = refused
+			o.Fault = rowErr
 		}
 		outcomes[i] = o
 	}
 	return outcomes, nil
 }
 
-func moveOne(ctx context.Context, row *rowfile.Row, routes *routes, m mover) (o rowfile.Outcome, refused *rowfile.RowError, err error) {
-	ctx, cancel := context.WithTimeout(ctx, attemptTime)
+// moveOne finds a row's route, has the source export its data key, and has the destination wrap it.
+func moveOne(ctx context.Context, row *rowfile.Row, router *router, m rowTransferer) (o rowfile.Outcome, rowErr *rowfile.RowError, err error) {
+	ctx, cancel := context.WithTimeout(ctx, rowTimeout)
 	defer cancel()
-	way, refused, err := routes.of(ctx, row)
-	o.From = way.source
+	rt, rowErr, err := router.route(ctx, row)
+	o.From = rt.source
 	switch {
-	case refused != nil || err != nil:
-		return o, refused, err
-	case way.kept:
+	case rowErr != nil || err != nil:
+		return o, rowErr, err
+	case rt.kept:
 		o.Status = rowfile.Kept
 		return o, nil, nil
 	}
-	was, refused, err := m.open(ctx, row)
-	defer was.plaintext.Wipe()
-	if refused != nil || err != nil {
-		return o, refused, err
+	exported, rowErr, err := m.exportKey(ctx, row)
+	defer exported.plaintext.Wipe()
+	if rowErr != nil || err != nil {
+		return o, rowErr, err
 	}
-	if at := claimed(routes.from.ID, was.key, was.version); way.unread && (at.key != "" || way.target == "") {
-		way, refused, err = routes.find(ctx, row, at)
-		o.From = way.source
-		if refused != nil || err != nil {
-			return o, refused, err
+	// The source's response may reveal which key a foreign blob is under, so the route is resolved again.
+	if ref := reportedKeyRef(router.from.ID, exported.key, exported.version); rt.foreign && (ref.key != "" || rt.target == "") {
+		rt, rowErr, err = router.routeFromKey(ctx, row, ref)
+		o.From = rt.source
+		if rowErr != nil || err != nil {
+			return o, rowErr, err
 		}
 	}
-	is, refused, err := m.seal(ctx, row, way.target, was)
-	if err == nil && refused == nil {
-		refused = routes.checkSealed(is.blob, way)
+	wrapped, rowErr, err := m.wrapKey(ctx, row, rt.target, exported)
+	if err == nil && rowErr == nil {
+		rowErr = router.checkNewBlob(wrapped.blob, rt)
 	}
-	if err == nil && refused == nil {
+	if err == nil && rowErr == nil {
 		o.Status = rowfile.Moved
-		o.Blob = is.blob
-		if !routes.to.own {
-			o.To = claimed(routes.to.ID, is.key, is.version).name()
+		o.Blob = wrapped.blob
+		if !router.to.isMeridian {
+			o.To = reportedKeyRef(router.to.ID, wrapped.key, wrapped.version).name()
 		}
 	}
-	return o, refused, err
+	return o, rowErr, err
 }
 
-// maxClaimed is the most bytes that an id may have which another service answers: they are kept.
-const maxClaimed = 128
+// maxReportedIDBytes limits the key and version ids that another service reports, because they are stored.
+const maxReportedIDBytes = 128
 
-// claimed is what a service says that a blob is under. An id that is too long to be one is none.
-func claimed(region, key, version string) under {
-	if len(key) > maxClaimed || len(version) > maxClaimed {
-		return under{region: region}
+// reportedKeyRef returns the key version that a service reported for a blob. It drops both ids if either is too long.
+func reportedKeyRef(region, key, version string) keyRef {
+	if len(key) > maxReportedIDBytes || len(version) > maxReportedIDBytes {
+		return keyRef{region: region}
 	}
-	return under{region, key, version}
+	return keyRef{region, key, version}
 }

@@ -6,39 +6,42 @@ import (
 	wire "meridian/cluster/api/batch"
 )
 
-// Estimate is about what a run of the planned rows would take, with calls under way at once as a run has if nobody says.
+// Estimate is the approximate cost of moving the planned rows at the default parallelism.
 type Estimate struct {
-	Calls int64         `json:"calls"` // to both regions together
-	Took  time.Duration `json:"-"`
-	// Seconds is Took for others to read.
+	Calls    int64         `json:"calls"` // to both regions together
+	Duration time.Duration `json:"-"`
+	// Seconds is Duration for JSON output.
 	Seconds float64 `json:"seconds"`
 }
 
 const (
-	// rsaTime is what a private operation of RSA-2048 takes a node, of which it does one at a time or a few.
+	// rsaTime is the time that a node needs for one RSA-2048 private key operation. A node runs few of them
+	// concurrently.
 	rsaTime = 3500 * time.Microsecond
-	// nativeRowTime and nativeMoverTime are what a row takes a node, and the mover, who reads and writes one after the other.
-	nativeRowTime   = 4 * time.Microsecond
-	nativeMoverTime = 10 * time.Microsecond
+	// nativeRowTime is the time that a node spends on a row with the native method. nativeClientTime is the time that
+	// the migration client spends on it; the client reads and writes rows sequentially.
+	nativeRowTime    = 4 * time.Microsecond
+	nativeClientTime = 10 * time.Microsecond
 )
 
-// estimate is the larger of what the calls' way and the work takes. trip is that of a call to each region.
-func estimate(rows, batch int64, trip, rowTime time.Duration, nodes int, mover time.Duration) Estimate {
+// estimate returns the network time plus the nodes' processing time, or the client's own processing time if that is
+// longer. trip is the duration of one call to each region.
+func estimate(rows, batch int64, trip, rowTime time.Duration, nodes int, clientTime time.Duration) Estimate {
 	calls := (rows + batch - 1) / batch
 	waiting := trip * time.Duration(calls) / DefaultParallel
 	working := rowTime * time.Duration(rows) / time.Duration(max(nodes, 1))
-	took := max(waiting+working, mover*time.Duration(rows))
-	return Estimate{Calls: 2 * calls, Took: took, Seconds: took.Seconds()}
+	took := max(waiting+working, clientTime*time.Duration(rows))
+	return Estimate{Calls: 2 * calls, Duration: took, Seconds: took.Seconds()}
 }
 
-// asking adds what it takes to find out about the keys of rows: so many calls, each of half a trip.
-func (e Estimate) asking(calls int64, trip time.Duration) Estimate {
+// withLookups adds the calls that look up the rows' keys. Each goes to one region and so takes half of trip.
+func (e Estimate) withLookups(calls int64, trip time.Duration) Estimate {
 	if e.Calls == 0 {
 		return e
 	}
 	e.Calls += calls
-	e.Took += trip * time.Duration(calls) / (2 * DefaultParallel)
-	e.Seconds = e.Took.Seconds()
+	e.Duration += trip * time.Duration(calls) / (2 * DefaultParallel)
+	e.Seconds = e.Duration.Seconds()
 	return e
 }
 
@@ -51,5 +54,5 @@ func (p *Plaintext) estimate(rows int64, trip time.Duration) Estimate {
 }
 
 func (n *Native) estimate(rows int64, trip time.Duration) Estimate {
-	return estimate(rows, wire.MaxRows, trip, nativeRowTime, len(n.to.clients), nativeMoverTime)
+	return estimate(rows, wire.MaxRows, trip, nativeRowTime, len(n.to.clients), nativeClientTime)
 }

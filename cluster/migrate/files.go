@@ -14,39 +14,40 @@ import (
 	"meridian/store/durable"
 )
 
-// Files is the medium of a run that reads one file and writes another.
+// Files is a [RowStore] that reads one file and writes another.
 type Files struct {
-	// Compression of the output; the one that its name says if nothing else is said.
+	// Compression is the output's compression. By default it follows from the output's file name.
 	Compression rowfile.Compression
 
 	source io.Reader
-	path   string    // of the output
-	stream io.Writer // instead of a file
+	path   string    // of the output file
+	stream io.Writer // the output, if it is not a file
 	open   func(input io.Reader) (rowfile.Format, error)
 
 	input  *rowfile.Feed
 	format rowfile.Format
-	file   *os.File // the output, if it is one
+	file   *os.File // the output file; nil for a stream
 	sink   *sink
-	text   []byte // of a row, used again
+	text   []byte // reused buffer for one encoded row
 }
 
-// NewFiles reads rows of a format from input and writes them to the file at output. At the first start of a run the file
-// must not be there, or be empty. Input that is packed goes through [Unpack] first.
+// NewFiles returns a store that reads rows of the given format from input and writes them to the file at output. On the
+// first start of a run that file must be missing or empty. The caller decompresses the input first.
 func NewFiles(input io.Reader, output string, format func(input io.Reader) (rowfile.Format, error)) *Files {
 	c, _ := rowfile.CompressionOf(output)
 	return &Files{Compression: c, source: input, path: output, open: format}
 }
 
-// NewStream reads rows of a format from input and writes them to what cannot be cut back, such as standard output. So a
-// run with it has no journal, and begins at the beginning.
+// NewStream is like [NewFiles] for an output that cannot be truncated, such as standard output. A run with such a store
+// has no journal and cannot be resumed.
 func NewStream(input io.Reader, output io.Writer, format func(input io.Reader) (rowfile.Format, error)) *Files {
 	return &Files{Compression: rowfile.Plain, source: input, stream: output, open: format}
 }
 
-// Begin finds the places in both files. Nothing is written before the input is known to be what it was.
+// Begin positions both files after the last checkpoint. It writes nothing until it has verified that the input is
+// unchanged.
 func (f *Files) Begin(ctx context.Context, h History) (err error) {
-	packer, err := newPacker(f.Compression)
+	comp, err := newCompressor(f.Compression)
 	if err != nil {
 		return err
 	}
@@ -60,20 +61,21 @@ func (f *Files) Begin(ctx context.Context, h History) (err error) {
 		}
 		output = f.file
 	}
-	f.sink = &sink{file: f.file, buffer: bufio.NewWriterSize(output, 256<<10), packer: packer, size: h.Last().Output}
+	f.sink = &sink{file: f.file, buffer: bufio.NewWriterSize(output, 256<<10), compressor: comp, size: h.Last().Output}
 	head, ok := f.format.(rowfile.Headed)
 	switch {
 	case !ok:
 		return nil
 	case len(h.Checkpoints) > 0:
-		return f.goOnBelow(head)
+		return f.matchOutputHeader(head)
 	}
 	_, err = f.sink.Write(head.Header())
 	return err
 }
 
-// goOnBelow has rows written like those that stand below the header of the output, which an older build may have written.
-func (f *Files) goOnBelow(head rowfile.Headed) error {
+// matchOutputHeader makes the format write new rows in the layout of the output's existing header, which an older
+// release may have written.
+func (f *Files) matchOutputHeader(head rowfile.Headed) error {
 	for _, change := range []func(){func() {}, head.Older} {
 		change()
 		want := head.Header()
@@ -95,11 +97,12 @@ func (f *Files) openInput() (err error) {
 	return nil
 }
 
-// ErrOutputChanged says that the output of a run is not what it left.
+// ErrOutputChanged means that the output was modified or removed after the run wrote it.
 var ErrOutputChanged = errors.New("the output is not as the run left it")
 
-// Unchanged looks at the output of a run that is done, and reads its input.
-func (f *Files) Unchanged(ctx context.Context, h History) error {
+// CheckUnchanged verifies, for a finished run, that the output still has its size and the input still has the same
+// rows.
+func (f *Files) CheckUnchanged(ctx context.Context, h History) error {
 	switch info, err := os.Stat(f.path); {
 	case errors.Is(err, os.ErrNotExist):
 		return fmt.Errorf("%w: %s is gone; --restart begins again", ErrOutputChanged, f.path)
@@ -123,14 +126,14 @@ func (f *Files) Unchanged(ctx context.Context, h History) error {
 	return nil
 }
 
-// openOutput makes the output, or cuts that of an earlier start back to the last checkpoint. An empty one without a journal is
-// of a run that was killed before it had one.
+// openOutput creates the output, or truncates that of an earlier start to the last checkpoint. An empty output without
+// a journal is accepted: it belongs to a run that was killed before it created the journal.
 func (f *Files) openOutput(ctx context.Context, h History) (err error) {
 	flags := os.O_RDWR
 	if !h.Begun {
 		flags |= os.O_CREATE
 	}
-	f.file, err = openLocked(f.path, flags)
+	f.file, err = OpenLocked(f.path, flags)
 	switch {
 	case h.Begun && errors.Is(err, os.ErrNotExist):
 		return fmt.Errorf("%w: %s is gone; --restart begins again", ErrOutputChanged, f.path)
@@ -169,12 +172,12 @@ func (f *Files) Next(ctx context.Context) (*rowfile.Row, error) {
 	return f.format.Next()
 }
 
-// Mark is how many bytes of the input the rows took, and their digest.
-func (f *Files) Mark() Mark {
-	return Mark{Input: f.format.Offset(), Digest: f.input.Sum()}
+// Position returns the number of input bytes consumed and their digest.
+func (f *Files) Position() Position {
+	return Position{Input: f.format.Offset(), Digest: f.input.Sum()}
 }
 
-// Write puts rows into the buffer.
+// Write encodes the rows into the output buffer.
 func (f *Files) Write(_ context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
 	for i, row := range rows {
 		f.text = f.format.AppendRow(f.text[:0], row, &outcomes[i])
@@ -185,10 +188,11 @@ func (f *Files) Write(_ context.Context, rows []*rowfile.Row, outcomes []rowfile
 	return nil
 }
 
-// Sync writes the buffer and syncs the output.
+// Sync flushes the buffer, syncs the output, and returns its size.
 func (f *Files) Sync() (int64, error) { return f.sink.sync() }
 
-// Close closes the output, and the format if it can be. The input is its opener's, and so is a stream.
+// Close closes the output file, and the format if that is an [io.Closer]. The caller owns the input and an output
+// stream.
 func (f *Files) Close() (err error) {
 	if format, ok := f.format.(io.Closer); ok {
 		err = format.Close()

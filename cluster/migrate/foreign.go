@@ -7,12 +7,12 @@ import (
 	"meridian/crypto"
 )
 
-// Ciphertexts of another service have no header that could be read, so what they are under is known when they are opened:
-// the service says it then. Alibaba Cloud's begin with the id of their key as text, as far as the examples in its
-// documentation go. Nothing promises that, so it is a hint: it counts where the region that it speaks of knows that key.
+// A foreign ciphertext, one created by another service, has no Meridian header, so its key is known only when that
+// service decrypts it. In the examples of Alibaba Cloud's documentation a ciphertext begins with its key id as text.
+// That is not guaranteed, so the prefix is a hint, trusted only if the region concerned has such a key.
 
-// hintedKey is the key id that a blob begins with, if it does.
-func hintedKey(blob []byte) (id string, ok bool) {
+// ForeignKeyHint returns the key id with which a foreign ciphertext begins, if there is one.
+func ForeignKeyHint(blob []byte) (id string, ok bool) {
 	const n = len("08c33a6f-4e0a-4a1b-a3fa-7ddfa1d4f8a1")
 	if len(blob) <= n {
 		return "", false
@@ -22,45 +22,46 @@ func hintedKey(blob []byte) (id string, ok bool) {
 	return id, ok
 }
 
-// foreign is of for a blob without a header. Where both sides are Meridian it is none.
-func (r *routes) foreign(ctx context.Context, row *rowfile.Row) (route, *rowfile.RowError, error) {
-	refused := rowfile.FaultOf(rowfile.FaultNoBlob, "it is no ciphertext blob of Meridian")
+// routeForeign picks the route for a ciphertext without a Meridian header. Between two Meridian regions such a row is
+// rejected.
+func (r *router) routeForeign(ctx context.Context, row *rowfile.Row) (route, *rowfile.RowError, error) {
+	rowErr := rowfile.FaultOf(rowfile.FaultNoBlob, "it is no ciphertext blob of Meridian")
 	if crypto.IsBase64OfBlob(row.Blob) {
 		return route{}, rowfile.FaultOf(rowfile.FaultNoBlob, "it is a ciphertext that is Base64-encoded twice: decode it once"), nil
 	}
-	if r.headersOnly || r.from.own && r.to.own {
-		return route{}, refused, nil
+	if r.headersOnly || r.from.isMeridian && r.to.isMeridian {
+		return route{}, rowErr, nil
 	}
-	hint, hinted := hintedKey(row.Blob)
-	if hinted && !r.to.own {
-		key, unknown, err := r.target(ctx, hint)
+	hint, hinted := ForeignKeyHint(row.Blob)
+	if hinted && !r.to.isMeridian {
+		key, unknown, err := r.resolveTarget(ctx, hint)
 		if err != nil {
 			return route{}, nil, err
 		}
 		if unknown == nil && key == hint {
-			return r.find(ctx, row, under{region: r.to.ID, key: hint})
+			return r.routeFromKey(ctx, row, keyRef{region: r.to.ID, key: hint})
 		}
 	}
-	if r.from.own {
-		return route{}, refused, nil
+	if r.from.isMeridian {
+		return route{}, rowErr, nil
 	}
-	at := under{region: r.from.ID}
+	ref := keyRef{region: r.from.ID}
 	if hinted {
-		_, unknown, err := r.hints.ask(hint, func() (struct{}, error) {
-			_, err := r.from.describe(ctx, hint)
+		_, unknown, err := r.hints.lookup(hint, func() (struct{}, error) {
+			_, err := r.from.describeKey(ctx, hint)
 			return struct{}{}, err
 		})
 		if err != nil {
 			return route{}, nil, err
 		}
 		if unknown == nil {
-			at.key = hint
+			ref.key = hint
 		}
 	}
-	if at.key == "" && row.To == "" {
-		return route{unread: true}, nil, nil
+	if ref.key == "" && row.To == "" {
+		return route{foreign: true}, nil, nil
 	}
-	way, refused, err := r.find(ctx, row, at)
-	way.unread = true
-	return way, refused, err
+	rt, rowErr, err := r.routeFromKey(ctx, row, ref)
+	rt.foreign = true
+	return rt, rowErr, err
 }

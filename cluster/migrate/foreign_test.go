@@ -36,15 +36,15 @@ func aliases(t *testing.T) Mapping {
 }
 
 // foreignWays are the ways that another service can be a side of.
-var foreignWays = map[string]func(t *testing.T, from, to *Region) Way{
-	"standard": func(t *testing.T, from, to *Region) Way {
+var foreignWays = map[string]func(t *testing.T, from, to *Region) Method{
+	"standard": func(t *testing.T, from, to *Region) Method {
 		transport, err := FindTransport(t.Context(), to, "alias/transport")
 		if err != nil {
 			t.Fatal(err)
 		}
 		return NewStandard(from, to, transport, aliases(t))
 	},
-	"plaintext": func(t *testing.T, from, to *Region) Way { return NewPlaintext(from, to, aliases(t)) },
+	"plaintext": func(t *testing.T, from, to *Region) Method { return NewPlaintext(from, to, aliases(t)) },
 }
 
 // movedRow is a row of an output.
@@ -55,7 +55,7 @@ type movedRow struct {
 }
 
 // moveAll moves rows, and returns what came of each, and the history.
-func moveAll(t *testing.T, way Way, lines ...string) ([]movedRow, History) {
+func moveAll(t *testing.T, way Method, lines ...string) ([]movedRow, History) {
 	t.Helper()
 	folder := t.TempDir()
 	cfg := testConfig(t, folder, []byte(strings.Join(lines, "\n")+"\n"), way)
@@ -204,7 +204,7 @@ func TestToAnotherService(t *testing.T) {
 				t.Fatalf("%s: %+v", name, rows)
 			}
 			target := "cn-b/" + to.key.String() + "/" + to.version.String()
-			if len(history.Failures) != 1 || history.Failures[0].Code != rowfile.FaultNoBlob || history.groups.counts[group{"cn-a/" + from.key.String() + "/" + from.version.String(), target}].Moved != 2 {
+			if len(history.Failures) != 1 || history.Failures[0].Code != rowfile.FaultNoBlob || history.groups.counts[groupKey{"cn-a/" + from.key.String() + "/" + from.version.String(), target}].Moved != 2 {
 				t.Errorf("%s: %+v, %+v", name, history.Failures, history.groups.list())
 			}
 			calls := from.calls["ExportDataKey"] + from.calls["Decrypt"]
@@ -247,7 +247,7 @@ func TestPlanOfUnknownKeys(t *testing.T) {
 	from.foreign = "\xffopaque"
 	way := foreignWays["standard"](t, from.identified(t), to.identified(t)).(*Standard)
 	good := from.row(t, "x", "")
-	for _, bad := range []int{maxStrangers, maxStrangers + 1} {
+	for _, bad := range []int{maxUnknownKeyFailures, maxUnknownKeyFailures + 1} {
 		from.calls["ExportDataKey"] = 0
 		lines := append(slices.Repeat([]string{`{"ciphertext":"AAAA"}`}, bad), good, good)
 		rows, err := jsonLines(strings.NewReader(strings.Join(lines, "\n")))
@@ -255,14 +255,14 @@ func TestPlanOfUnknownKeys(t *testing.T) {
 			t.Fatal(err)
 		}
 		plan, err := way.Plan(t.Context(), rows, nil)
-		if err != nil || len(plan.Groups) != 1 || len(plan.Failures) != maxStrangers || plan.Failures[0].Code != "InvalidParameter" {
+		if err != nil || len(plan.Groups) != 1 || len(plan.Failures) != maxUnknownKeyFailures || plan.Failures[0].Code != "InvalidParameter" {
 			t.Fatalf("%d bad rows: %+v, %v", bad, plan, err)
 		}
 		group, failing := plan.Groups[0], int64(bad)
-		if bad > maxStrangers { // the last row that was asked about speaks for all others
+		if bad > maxUnknownKeyFailures { // the last row that was asked about speaks for all others
 			failing = int64(len(lines))
 		}
-		if plan.Failing != failing || (group.Problem == "") != (bad == maxStrangers) || from.calls["ExportDataKey"] != maxStrangers+1 {
+		if plan.Failing != failing || (group.Problem == "") != (bad == maxUnknownKeyFailures) || from.calls["ExportDataKey"] != maxUnknownKeyFailures+1 {
 			t.Errorf("%d bad rows: %+v, %d calls", bad, plan, from.calls["ExportDataKey"])
 		}
 	}
@@ -270,13 +270,13 @@ func TestPlanOfUnknownKeys(t *testing.T) {
 
 // What another service says that a ciphertext is under is kept, and so an id that is too long to be one is none.
 func TestClaimedIDs(t *testing.T) {
-	for extra, want := range []string{"cn-a/" + strings.Repeat("k", maxClaimed) + "/" + strings.Repeat("v", maxClaimed), ""} {
-		key, version := strings.Repeat("k", maxClaimed), strings.Repeat("v", maxClaimed)
-		if got := claimed("cn-a", key+strings.Repeat("k", extra), version).name(); got != want {
-			t.Errorf("a key id of %d bytes: %.40q", maxClaimed+extra, got)
+	for extra, want := range []string{"cn-a/" + strings.Repeat("k", maxReportedIDBytes) + "/" + strings.Repeat("v", maxReportedIDBytes), ""} {
+		key, version := strings.Repeat("k", maxReportedIDBytes), strings.Repeat("v", maxReportedIDBytes)
+		if got := reportedKeyRef("cn-a", key+strings.Repeat("k", extra), version).name(); got != want {
+			t.Errorf("a key id of %d bytes: %.40q", maxReportedIDBytes+extra, got)
 		}
-		if got := claimed("cn-a", key, version+strings.Repeat("v", extra)).name(); got != want {
-			t.Errorf("a version id of %d bytes: %.40q", maxClaimed+extra, got)
+		if got := reportedKeyRef("cn-a", key, version+strings.Repeat("v", extra)).name(); got != want {
+			t.Errorf("a version id of %d bytes: %.40q", maxReportedIDBytes+extra, got)
 		}
 	}
 }

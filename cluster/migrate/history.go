@@ -4,21 +4,21 @@ import (
 	"time"
 )
 
-// History is what a journal tells of the run so far.
+// History is the state of a run as recorded in its journal.
 type History struct {
 	Begun       bool             // the run has a journal
-	Checkpoints []Checkpoint     // in order; a finished run ends with one that is Done. Of very many, some in between are missing
-	Failures    []Failure        // of rows that the last checkpoint covers, the first MaxListed
-	Codes       map[string]int64 // how many of all failures have a code
+	Checkpoints []Checkpoint     // in order, thinned out if there are very many; a finished run's last is Done
+	Failures    []Failure        // the first MaxListed failures that the last checkpoint covers
+	Codes       map[string]int64 // number of failures by error code
 	Starts      []Start          // in order
-	Opened      Openings         // of data keys, by verifications
-	Groups      []GroupCount     // of all rows that the last checkpoint covers, in order
+	Exposures   Exposures        // verifications that had data keys in plaintext
+	Groups      []GroupCount     // sorted; counts all rows that the last checkpoint covers
 
-	groups tally
-	names  groupNames
+	groups GroupCounter
+	names  groupIndex
 }
 
-// Last is how far the run has come; the zero value at its beginning.
+// Last returns the latest checkpoint, or the zero value if there is none.
 func (h History) Last() Checkpoint {
 	if len(h.Checkpoints) == 0 {
 		return Checkpoint{}
@@ -26,8 +26,8 @@ func (h History) Last() Checkpoint {
 	return h.Checkpoints[len(h.Checkpoints)-1]
 }
 
-// lastTime is the time of the last checkpoint; zero: there was none.
-func (h History) lastTime() (last time.Time) {
+// lastCheckpointTime returns the time of the latest checkpoint, or the zero time if there is none.
+func (h History) lastCheckpointTime() (last time.Time) {
 	for _, s := range h.Starts {
 		if !s.Last.IsZero() {
 			last = s.Last
@@ -36,7 +36,7 @@ func (h History) lastTime() (last time.Time) {
 	return last
 }
 
-// Traffic is what the regions were asked over all starts, in the order of the first.
+// Traffic returns the calls to each region, summed over all starts. Regions are in order of first appearance.
 func (h History) Traffic() (sum []Traffic) {
 	for _, start := range h.Starts {
 	next:
@@ -53,20 +53,20 @@ func (h History) Traffic() (sum []Traffic) {
 	return sum
 }
 
-// add takes in what came with a checkpoint.
-func (h *History) add(since Since) {
-	h.Failures = append(h.Failures, since.Failures[:min(len(since.Failures), MaxListed-len(h.Failures))]...)
-	for _, f := range since.Failures {
+// add merges the delta of a checkpoint into the history.
+func (h *History) add(delta Delta) {
+	h.Failures = append(h.Failures, delta.Failures[:min(len(delta.Failures), MaxListed-len(h.Failures))]...)
+	for _, f := range delta.Failures {
 		if h.Codes == nil {
 			h.Codes = map[string]int64{}
 		}
 		h.Codes[f.Code]++
 	}
-	for _, g := range since.Groups {
-		h.groups.add(group{g.Source, g.Target}, g.Counts)
+	for _, g := range delta.Groups {
+		h.groups.add(groupKey{g.Source, g.Target}, g.Counts)
 	}
 	if n := len(h.Starts); n > 0 {
-		h.Starts[n-1].Last = since.At
-		h.Starts[n-1].Traffic = since.Traffic
+		h.Starts[n-1].Last = delta.At
+		h.Starts[n-1].Traffic = delta.Traffic
 	}
 }

@@ -38,7 +38,7 @@ func TestHistoryOfAKilledRun(t *testing.T) {
 		}
 		from.mu.Unlock()
 		cfg := testConfig(t, folder, []byte(input), way)
-		cfg.Regions, cfg.Tool = []*Region{way.from, way.to}, fmt.Sprint("v", starts)
+		cfg.Regions, cfg.Tool = []TrafficSource{way.from, way.to}, fmt.Sprint("v", starts)
 		if last, err := Run(t.Context(), cfg); err == nil {
 			if last.Rows != 44 {
 				t.Fatalf("%+v", last)
@@ -55,7 +55,7 @@ func TestHistoryOfAKilledRun(t *testing.T) {
 	var sum Counts
 	found := map[string]Counts{}
 	for _, g := range h.Groups {
-		sum.add(g.Counts)
+		sum.Add(g.Counts)
 		found[g.Source+" "+g.Target] = g.Counts
 	}
 	if sum != h.Last().Counts || len(h.Groups) != 4 {
@@ -85,16 +85,16 @@ func TestHistoryOfAKilledRun(t *testing.T) {
 // Groups are told apart up to a limit, and failures named up to one; more are only counted.
 func TestGroupsOfAHistoryAreBounded(t *testing.T) {
 	var h History
-	for i := range maxGroups + 5 {
-		h.add(Since{Groups: []GroupCount{{Source: fmt.Sprint(i), Counts: Counts{Moved: 1}}}})
+	for i := range MaxGroups + 5 {
+		h.add(Delta{Groups: []GroupCount{{Source: fmt.Sprint(i), Counts: Counts{Moved: 1}}}})
 	}
-	h.add(Since{Groups: []GroupCount{{Source: "7", Counts: Counts{Moved: 1}}}})
-	if n := len(h.groups.counts); n != maxGroups+1 || h.groups.counts[group{source: otherGroups}].Moved != 5 || h.groups.counts[group{source: "7"}].Moved != 2 {
-		t.Errorf("%d groups, others %+v", n, h.groups.counts[group{source: otherGroups}])
+	h.add(Delta{Groups: []GroupCount{{Source: "7", Counts: Counts{Moved: 1}}}})
+	if n := len(h.groups.counts); n != MaxGroups+1 || h.groups.counts[groupKey{source: otherGroups}].Moved != 5 || h.groups.counts[groupKey{source: "7"}].Moved != 2 {
+		t.Errorf("%d groups, others %+v", n, h.groups.counts[groupKey{source: otherGroups}])
 	}
 	half := make([]Failure, MaxListed/2)
 	for i, want := range []int{MaxListed / 2, MaxListed, MaxListed, MaxListed} {
-		h.add(Since{Failures: half})
+		h.add(Delta{Failures: half})
 		if len(h.Failures) != want || h.Codes[""] != int64((i+1)*len(half)) {
 			t.Errorf("%d failures of %v", len(h.Failures), h.Codes)
 		}
@@ -136,13 +136,13 @@ func FuzzJournalLines(f *testing.F) {
 	f.Add(`{"header":{"version":2}}` + "\n" + `{"checkpoint":{"rows":1},"groups":[{"source":"a/b/c","moved":1}]}` + "\n" + `{"checkpoint":{"rows":2},"counted":[{"n":0,"moved":1}]}`)
 	f.Add(`{"header":{"version":1}}` + "\n" + `{"opened":{"at":"2026-01-01T00:00:00Z"}}` + "\n" + `{"opened":{"at":"2026-01-01T00:00:00Z"},"start":{"parallel":4}}`)
 	f.Fuzz(func(t *testing.T, text string) {
-		var journal strings.Builder
+		var journalPath strings.Builder
 		for line := range strings.Lines(text) {
 			line = strings.TrimSuffix(line, "\n")
-			fmt.Fprintf(&journal, "%08x %s\n", crc32.Checksum([]byte(line), castagnoli), line)
+			fmt.Fprintf(&journalPath, "%08x %s\n", crc32.Checksum([]byte(line), castagnoli), line)
 		}
 		path := filepath.Join(t.TempDir(), "journal")
-		if err := os.WriteFile(path, []byte(journal.String()), 0o600); err != nil {
+		if err := os.WriteFile(path, []byte(journalPath.String()), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		header, h, err := ReadJournal(path)
@@ -153,7 +153,7 @@ func FuzzJournalLines(f *testing.F) {
 		for _, n := range h.Codes {
 			failures += n
 		}
-		if header.Version < 1 || header.Version > journalVersion || int64(len(h.Failures)) > failures || len(h.Groups) > maxGroups+1 || len(h.Traffic()) > 0 && len(h.Starts) == 0 {
+		if header.Version < 1 || header.Version > journalVersion || int64(len(h.Failures)) > failures || len(h.Groups) > MaxGroups+1 || len(h.Traffic()) > 0 && len(h.Starts) == 0 {
 			t.Errorf("%+v of %q", h, text)
 		}
 	})

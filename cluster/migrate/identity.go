@@ -10,44 +10,45 @@ import (
 	"meridian/crypto"
 )
 
-// ErrAnotherRegion says that the endpoints of a region are those of another one.
+// ErrAnotherRegion means that the endpoints configured for a region belong to a different region.
 var ErrAnotherRegion = errors.New("the endpoints are those of another region")
 
-// Identify finds out whether the region is one of Meridian, and that it is the one that it is taken for; another service
-// does not say. It is called before the first row, once. Errors: [ErrAnotherRegion], [*NoAnswerError], and what
-// keeps a connection from coming about.
+// Identify detects whether the region runs Meridian and, if so, checks that it has the configured id. Another service
+// does not report its id. Call Identify once, before the first row. It returns [ErrAnotherRegion], a
+// [*NoResponseError], or a connection error.
 func (r *Region) Identify(ctx context.Context) error {
-	_, err := readTransport(ctx, r)
-	var answer *client.Error
+	_, err := fetchTransportKey(ctx, r)
+	var apiErr *client.Error
 	switch {
-	case err == nil, errors.As(err, &answer) && answer.Status == http.StatusForbidden: // it knows the action
-		r.own = true
+	// the region knows the action
+	case err == nil, errors.As(err, &apiErr) && apiErr.Status == http.StatusForbidden:
+		r.isMeridian = true
 		return nil
-	case errors.Is(err, ErrNotMeridian), errors.As(err, &answer):
+	case errors.Is(err, ErrNotMeridian), errors.As(err, &apiErr):
 		return nil
 	}
 	return err
 }
 
-// maxSealed bounds a blob that another service answers, in bytes; Meridian's are shorter.
-const maxSealed = 16 << 10
+// maxNewBlobBytes limits the size of a blob that another service returns. Meridian's blobs are shorter.
+const maxNewBlobBytes = 16 << 10
 
-// checkSealed refuses what is no blob of the key that was asked for. What another service answers has no form that could
-// be looked at.
-func (r *routes) checkSealed(blob []byte, way route) *rowfile.RowError {
-	if len(blob) > maxSealed {
-		return rowfile.FaultOf(FaultDiffers, "what %s answered is no blob, but %d bytes: it was not written", r.to.ID, len(blob))
+// checkNewBlob rejects a blob returned by the destination that is too long or is not under the target key. A foreign
+// blob is opaque, so only its length is checked.
+func (r *router) checkNewBlob(blob []byte, rt route) *rowfile.RowError {
+	if len(blob) > maxNewBlobBytes {
+		return rowfile.FaultOf(CodeDiffers, "what %s answered is no blob, but %d bytes: it was not written", r.to.ID, len(blob))
 	}
-	if !r.to.own {
+	if !r.to.isMeridian {
 		return nil
 	}
-	return r.to.checkMade(blob, way.id)
+	return r.to.checkBlobKey(blob, rt.id)
 }
 
-// checkMade refuses what is no blob of Meridian under a key of the region.
-func (r *Region) checkMade(blob []byte, key crypto.KeyID) *rowfile.RowError {
-	if made, err := crypto.ParseBlob(blob); err != nil || made.Region != r.ID || made.KeyID != key {
-		return rowfile.FaultOf(FaultDiffers, "what %s answered is no blob of the key that was asked for: it was not written", r.ID)
+// checkBlobKey rejects anything but a Meridian blob under the given key of this region.
+func (r *Region) checkBlobKey(blob []byte, key crypto.KeyID) *rowfile.RowError {
+	if parsed, err := crypto.ParseBlob(blob); err != nil || parsed.Region != r.ID || parsed.KeyID != key {
+		return rowfile.FaultOf(CodeDiffers, "what %s answered is no blob of the key that was asked for: it was not written", r.ID)
 	}
 	return nil
 }

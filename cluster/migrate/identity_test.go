@@ -27,8 +27,8 @@ func TestIdentify(t *testing.T) {
 			c := newNativeCloud(t, "cn-a", 1)
 			test.change(c)
 			r := c.region(t)
-			if err := r.Identify(t.Context()); !errors.Is(err, test.err) || r.own != test.own {
-				t.Errorf("own %v, %v", r.own, err)
+			if err := r.Identify(t.Context()); !errors.Is(err, test.err) || r.isMeridian != test.own {
+				t.Errorf("own %v, %v", r.isMeridian, err)
 			}
 		})
 	}
@@ -47,7 +47,7 @@ func TestIdentify(t *testing.T) {
 }
 
 // What a region of Meridian answers as the new blob has to be one of its own, under the key that was asked for; a blob of
-// another service has no form that could be looked at, but no blob is longer than maxSealed.
+// another service has no form that could be looked at, but no blob is longer than maxNewBlobBytes.
 func TestSealedBlobsAreChecked(t *testing.T) {
 	t.Parallel()
 	other := newCloud(t, "cn-b", 1) // of the same name, with another key
@@ -71,16 +71,16 @@ func TestSealedBlobsAreChecked(t *testing.T) {
 		"of another key":               {blobOf(other), true, false},
 		"of another region":            {blobOf(elsewhere), true, false},
 		"of another service":           {bytesOf(100), false, true},
-		"of another service, long":     {bytesOf(maxSealed), false, true},
-		"of another service, too long": {bytesOf(maxSealed + 1), false, false},
+		"of another service, long":     {bytesOf(maxNewBlobBytes), false, true},
+		"of another service, too long": {bytesOf(maxNewBlobBytes + 1), false, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
 			to.changeSealed = test.change
 			folder := t.TempDir()
 			way := newTestWay(t, from, to)
-			way.to.own = test.own
-			way.routes.to.own = test.own
+			way.to.isMeridian = test.own
+			way.router.to.isMeridian = test.own
 			input := from.row(t, "data key", "") + "\n"
 			last, err := Run(t.Context(), testConfig(t, folder, []byte(input), way))
 			if err != nil {
@@ -98,7 +98,7 @@ func TestSealedBlobsAreChecked(t *testing.T) {
 				if last.Counts != (Counts{Moved: 1}) {
 					t.Errorf("%+v, %+v", last.Counts, history.Failures)
 				}
-			case last.Counts != (Counts{Failed: 1}) || history.Failures[0].Code != FaultDiffers || !strings.HasPrefix(string(output), strings.TrimSuffix(input, "}\n")):
+			case last.Counts != (Counts{Failed: 1}) || history.Failures[0].Code != CodeDiffers || !strings.HasPrefix(string(output), strings.TrimSuffix(input, "}\n")):
 				t.Errorf("%+v, %+v, output %.200s", last.Counts, history.Failures, output)
 			}
 		})
@@ -147,11 +147,11 @@ func TestTransportKeysWithoutEnd(t *testing.T) {
 func TestLongNamesAreForgotten(t *testing.T) {
 	from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
 	way := newTestWay(t, from, to)
-	row := strings.Replace(from.row(t, "x", ""), "{", `{"to":"`+strings.Repeat("k", maxKeyName+1)+`",`, 1)
+	row := strings.Replace(from.row(t, "x", ""), "{", `{"to":"`+strings.Repeat("k", maxKeyNameBytes+1)+`",`, 1)
 	if _, err := Run(t.Context(), testConfig(t, t.TempDir(), []byte(row+"\n"), way)); err != nil {
 		t.Fatal(err)
 	}
-	if n := way.routes.known.count(); n != 0 {
+	if n := way.router.cache.count(); n != 0 {
 		t.Errorf("%d routes are known", n)
 	}
 }
@@ -160,16 +160,16 @@ func TestLongNamesAreForgotten(t *testing.T) {
 func TestRequestIDs(t *testing.T) {
 	var c trafficCounter
 	for _, id := range []string{"", strings.Repeat("x", 65), "a b", "a%2B", "\x1b[2J", "é"} {
-		if c.answered(id); c.is.First != "" || c.is.Last != "" {
-			t.Errorf("%q is kept: %+v", id, c.is)
+		if c.countResponse(id); c.traffic.First != "" || c.traffic.Last != "" {
+			t.Errorf("%q is kept: %+v", id, c.traffic)
 		}
 	}
 	for _, id := range []string{strings.Repeat("x", 64), "7021B6EC-4BE7-4D3C-8A68-1D5A2B0A9D5B"} {
-		if c.answered(id); c.is.Last != id {
-			t.Errorf("%q is not kept: %+v", id, c.is)
+		if c.countResponse(id); c.traffic.Last != id {
+			t.Errorf("%q is not kept: %+v", id, c.traffic)
 		}
 	}
-	if c.is.Calls != 8 {
-		t.Errorf("%d calls", c.is.Calls)
+	if c.traffic.Calls != 8 {
+		t.Errorf("%d calls", c.traffic.Calls)
 	}
 }

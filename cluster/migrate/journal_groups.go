@@ -1,12 +1,12 @@
 package migrate
 
-// groupNames are the groups that a journal has named so far, each with its number: that of its first mention, from 0.
-type groupNames struct {
-	named   []group
-	numbers map[group]int
+// groupIndex numbers the groups that a journal has mentioned, from 0 in order of first mention.
+type groupIndex struct {
+	named   []groupKey
+	numbers map[groupKey]int
 }
 
-// numberedCounts is what came of the rows of a group that a journal has named before.
+// numberedCounts holds the counts of a group that an earlier journal line has named.
 type numberedCounts struct {
 	Number  int   `json:"n"`
 	Moved   int64 `json:"moved,omitempty"`
@@ -15,9 +15,9 @@ type numberedCounts struct {
 	Skipped int64 `json:"skipped,omitempty"`
 }
 
-func (n *groupNames) add(g group) {
+func (n *groupIndex) add(g groupKey) {
 	if n.numbers == nil {
-		n.numbers = map[group]int{}
+		n.numbers = map[groupKey]int{}
 	}
 	if _, named := n.numbers[g]; !named {
 		n.numbers[g] = len(n.named)
@@ -25,11 +25,11 @@ func (n *groupNames) add(g group) {
 	}
 }
 
-// number puts the groups of a line that an earlier one has named behind their numbers.
-func (n *groupNames) number(e *entry) {
+// compact replaces the names of known groups in an entry with their numbers, and numbers the new groups.
+func (n *groupIndex) compact(e *entry) {
 	var fresh []GroupCount
 	for _, c := range e.Groups {
-		g := group{c.Source, c.Target}
+		g := groupKey{c.Source, c.Target}
 		if number, named := n.numbers[g]; named {
 			e.Counted = append(e.Counted, numberedCounts{number, c.Moved, c.Kept, c.Failed, c.Skipped})
 			continue
@@ -40,10 +40,10 @@ func (n *groupNames) number(e *entry) {
 	e.Groups = fresh
 }
 
-// resolve puts the names of groups back into a line, and reports whether all are known.
-func (n *groupNames) resolve(e *entry) bool {
+// expand reverses compact. It returns false if the entry uses a number that no earlier line has defined.
+func (n *groupIndex) expand(e *entry) bool {
 	for _, c := range e.Groups {
-		n.add(group{c.Source, c.Target})
+		n.add(groupKey{c.Source, c.Target})
 	}
 	for _, c := range e.Counted {
 		if c.Number < 0 || c.Number >= len(n.named) {

@@ -22,7 +22,7 @@ func TestGroupsAreNamedOnce(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "journal")
 		header := testHeader
 		header.Version = version
-		line, err := entry{Header: &header}.line()
+		line, err := entry{Header: &header}.encode()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -35,7 +35,7 @@ func TestGroupsAreNamedOnce(t *testing.T) {
 				t.Fatal(err)
 			}
 			for _, rows := range []int64{n, n + 1} {
-				if err := j.Checkpoint(Checkpoint{Rows: rows}, Since{Groups: groupsOf(rows)}); err != nil {
+				if err := j.Checkpoint(Checkpoint{Rows: rows}, Delta{Groups: groupsOf(rows)}); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -68,7 +68,7 @@ func TestCountsOfNoGroup(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := j.Checkpoint(Checkpoint{Rows: 1}, Since{Groups: groupsOf(1)}); err != nil {
+		if err := j.Checkpoint(Checkpoint{Rows: 1}, Delta{Groups: groupsOf(1)}); err != nil {
 			t.Fatal(err)
 		}
 		if err := errors.Join(j.append(entry{Checkpoint: &Checkpoint{Rows: 2}, Counted: []numberedCounts{{Number: number, Moved: 1}}}), j.Close()); err != nil {

@@ -24,9 +24,9 @@ func writeJournal(t *testing.T) (path string, history History, ends []int64) {
 	history.Begun = true
 	ends = append(ends, j.size)
 	for i := int64(1); i <= 3; i++ {
-		c := Checkpoint{Rows: 10 * i, Mark: Mark{Input: 100 * i, Digest: "00"}, Output: 120 * i, Counts: Counts{Moved: 9 * i, Failed: i}, Done: i == 3}
+		c := Checkpoint{Rows: 10 * i, Position: Position{Input: 100 * i, Digest: "00"}, Output: 120 * i, Counts: Counts{Moved: 9 * i, Failed: i}, Done: i == 3}
 		failure := Failure{Row: 10*i - 1, Line: 10 * i, ID: "x", Code: rowfile.FaultSyntax, Reason: "it is\nnot valid JSON"}
-		if err := j.Checkpoint(c, Since{Failures: []Failure{failure}}); err != nil {
+		if err := j.Checkpoint(c, Delta{Failures: []Failure{failure}}); err != nil {
 			t.Fatal(err)
 		}
 		history.Checkpoints = append(history.Checkpoints, c)
@@ -70,7 +70,7 @@ func TestJournalIsCutAnywhere(t *testing.T) {
 			t.Fatalf("cut at byte %d: %+v, want %d checkpoints", n, history, checkpoints)
 		}
 		if checkpoints < 3 {
-			if err := j.Checkpoint(Checkpoint{Rows: 30, Mark: Mark{Input: 300}, Output: 360, Done: true}, Since{}); err != nil {
+			if err := j.Checkpoint(Checkpoint{Rows: 30, Position: Position{Input: 300}, Output: 360, Done: true}, Delta{}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -164,13 +164,13 @@ func TestJournalIsOneProcesss(t *testing.T) {
 
 // Checkpoints never go back, and none follows the end.
 func TestJournalRefusesToGoBack(t *testing.T) {
-	for _, c := range []Checkpoint{{Rows: 29, Mark: Mark{Input: 300}, Output: 360}, {Rows: 30, Mark: Mark{Input: 299}, Output: 360}, {Rows: 30, Mark: Mark{Input: 300}, Output: 359}, {Rows: 31, Mark: Mark{Input: 310}, Output: 370}} {
+	for _, c := range []Checkpoint{{Rows: 29, Position: Position{Input: 300}, Output: 360}, {Rows: 30, Position: Position{Input: 299}, Output: 360}, {Rows: 30, Position: Position{Input: 300}, Output: 359}, {Rows: 31, Position: Position{Input: 310}, Output: 370}} {
 		path, _, _ := writeJournal(t)
 		j, _, err := OpenJournal(path, testHeader)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := errors.Join(j.Checkpoint(c, Since{}), j.Close()); err != nil {
+		if err := errors.Join(j.Checkpoint(c, Delta{}), j.Close()); err != nil {
 			t.Fatal(err)
 		}
 		if _, _, err := ReadJournal(path); !errors.Is(err, ErrJournalDamaged) {

@@ -23,13 +23,13 @@ func TestPlanNamesEveryBadRow(t *testing.T) {
 	}
 	way := newTestWay(t, from, to)
 	ofGroup := from.row(t, "counted with its key", "")
-	for _, bad := range []int{MaxPlanned, MaxPlanned + 1} {
+	for _, bad := range []int{MaxReported, MaxReported + 1} {
 		plan := func(each func(Failure) error) (*Plan, error) {
 			return way.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(ofGroup+"\n"+strings.Repeat("broken\n", bad)), rowfile.DefaultColumns), each)
 		}
 		p, err := plan(nil)
-		if err != nil || len(p.Failures) != MaxPlanned || p.Cut != int64(bad-MaxPlanned) || p.Failing != int64(bad+1) {
-			t.Errorf("%d bad rows: %d listed, %d cut, %d in all, %v", bad, len(p.Failures), p.Cut, p.Failing, err)
+		if err != nil || len(p.Failures) != MaxReported || p.Omitted != int64(bad-MaxReported) || p.Failing != int64(bad+1) {
+			t.Errorf("%d bad rows: %d listed, %d cut, %d in all, %v", bad, len(p.Failures), p.Omitted, p.Failing, err)
 		}
 		named := int64(0)
 		p, err = plan(func(f Failure) error {
@@ -38,8 +38,8 @@ func TestPlanNamesEveryBadRow(t *testing.T) {
 			}
 			return nil
 		})
-		if err != nil || named != int64(bad) || p.Failing != int64(bad+1) || len(p.Failures) != 0 || p.Cut != 0 {
-			t.Errorf("%d bad rows: %d named, %d listed, %d cut, %v", bad, named, len(p.Failures), p.Cut, err)
+		if err != nil || named != int64(bad) || p.Failing != int64(bad+1) || len(p.Failures) != 0 || p.Omitted != 0 {
+			t.Errorf("%d bad rows: %d named, %d listed, %d cut, %v", bad, named, len(p.Failures), p.Omitted, err)
 		}
 	}
 	lost, named := errors.New("disk"), 0 // what was read before an error is named all the same
@@ -55,28 +55,28 @@ func TestPlanNamesEveryBadRow(t *testing.T) {
 
 // Lists of a verification and of a rollback say how many rows they lack.
 func TestListsSayWhatTheyLack(t *testing.T) {
-	var v verification
+	var v verifyCollector
 	b := rollback{left: map[string]leftRow{}}
 	b.Left = 1 // a damaged line, named before
-	b.Failures = []Failure{{Code: FaultUndo}}
+	b.Failures = []Failure{{Code: CodeCorrupt}}
 	check := func(rows int) {
 		t.Helper()
-		want := int64(max(rows-MaxPlanned, 0))
-		if len(v.result.Failures) != min(rows, MaxPlanned) || v.result.Cut != want || v.result.Checked != int64(rows) {
-			t.Errorf("a verification lists %d of %d rows, and %d more", len(v.result.Failures), rows, v.result.Cut)
+		want := int64(max(rows-MaxReported, 0))
+		if len(v.result.Failures) != min(rows, MaxReported) || v.result.Omitted != want || v.result.Checked != int64(rows) {
+			t.Errorf("a verification lists %d of %d rows, and %d more", len(v.result.Failures), rows, v.result.Omitted)
 		}
 		found := b
 		found.finish()
-		if len(found.Failures) != min(rows, MaxPlanned) || found.Cut != want || found.Left != int64(rows) {
-			t.Errorf("a rollback lists %d of %d rows, and %d more", len(found.Failures), rows, found.Cut)
+		if len(found.Failures) != min(rows, MaxReported) || found.Omitted != want || found.Left != int64(rows) {
+			t.Errorf("a rollback lists %d of %d rows, and %d more", len(found.Failures), rows, found.Omitted)
 		}
 	}
-	for i := range MaxPlanned + 2 {
-		v.compared(&rowfile.Row{}, errDiffers())
+	for i := range MaxReported + 2 {
+		v.record(&rowfile.Row{}, errDiffers())
 		if i > 0 {
-			b.left[fmt.Sprint(i)] = leftRow{int64(i), FoundOther}
+			b.left[fmt.Sprint(i)] = leftRow{int64(i), StateOther}
 		}
-		if rows := i + 1; rows >= MaxPlanned {
+		if rows := i + 1; rows >= MaxReported {
 			check(rows)
 		}
 	}

@@ -9,16 +9,17 @@ import (
 )
 
 var (
-	// ErrInUse says that another process goes on with the same run.
+	// ErrInUse means that another process is working on the same run.
 	ErrInUse = errors.New("another process is at this run")
-	// ErrOutputInUse says that another run writes the same output.
+	// ErrOutputInUse means that another run is writing the same output file.
 	ErrOutputInUse = errors.New("another run writes it: give each run an output of its own")
-	// ErrFolderInUse says that another run, or a rollback, changes files of the same folder.
-	ErrFolderInUse = errors.New("another run or rollback is at this folder: start again when it has ended")
+	// ErrDirInUse means that another run or a rollback is changing files in the same directory.
+	ErrDirInUse = errors.New("another run or rollback is at this folder: start again when it has ended")
 )
 
-// openLocked opens a file of a run for this process, as long as it is open.
-func openLocked(path string, flags int) (*os.File, error) {
+// OpenLocked opens a file and holds an exclusive lock on it until it is closed. It returns [ErrInUse] instead of
+// waiting.
+func OpenLocked(path string, flags int) (*os.File, error) {
 	file, err := os.OpenFile(path, flags, 0o600)
 	if err != nil {
 		return nil, err
@@ -29,7 +30,8 @@ func openLocked(path string, flags int) (*os.File, error) {
 	return file, nil
 }
 
-// lockNamed locks a file. Another process may just have given it another name: it is not the run's any more then.
+// lockNamed locks a file and checks that its path still refers to it. Another process may have renamed the file between
+// the open and the lock, and then it no longer belongs to this run.
 func lockNamed(file *os.File) error {
 	if err := flock(file, unix.LOCK_EX); err != nil {
 		return err
@@ -52,10 +54,10 @@ func flock(file *os.File, how int) error {
 	return err
 }
 
-// LockFolder keeps a folder for this process, as long as the file is open. Those who share it, for they change different
-// files, keep it together from all others.
-func LockFolder(root *os.Root, shared bool) (*os.File, error) {
-	folder, err := root.Open(".")
+// LockDir locks a directory until the returned file is closed. Processes that change disjoint sets of files take a
+// shared lock, which excludes only processes that want an exclusive lock.
+func LockDir(root *os.Root, shared bool) (*os.File, error) {
+	dir, err := root.Open(".")
 	if err != nil {
 		return nil, err
 	}
@@ -63,11 +65,11 @@ func LockFolder(root *os.Root, shared bool) (*os.File, error) {
 	if shared {
 		how = unix.LOCK_SH
 	}
-	if err = flock(folder, how); errors.Is(err, ErrInUse) {
-		err = fmt.Errorf("%s: %w", root.Name(), ErrFolderInUse)
+	if err = flock(dir, how); errors.Is(err, ErrInUse) {
+		err = fmt.Errorf("%s: %w", root.Name(), ErrDirInUse)
 	}
 	if err != nil {
-		return nil, errors.Join(err, folder.Close())
+		return nil, errors.Join(err, dir.Close())
 	}
-	return folder, nil
+	return dir, nil
 }

@@ -6,18 +6,18 @@ import (
 	"strings"
 )
 
-// Mapping says under which key of the destination the blobs of a key of the source are sealed. Rules are tried in order.
-type Mapping struct{ rules []rule }
+// Mapping assigns a destination key to each source key. Its rules are tried in order.
+type Mapping struct{ rules []mappingRule }
 
-// rule sends keys with a name that matches from to the key named to. Each has at most one star.
-type rule struct {
+// mappingRule maps the keys whose name matches from to the key named to. Each pattern has at most one star.
+type mappingRule struct {
 	from, to string
-	region   string // that from is of, if it was an ARN
+	region   string // the region in from, if from was given as an ARN
 }
 
-// ParseMapping reads rules of the form FROM => TO. FROM is an alias, a key id or an ARN of the source, TO one of the
-// destination; a star in FROM stands for any text, and one in TO for what it stood for. Without rules every alias goes to
-// the one of the same name.
+// ParseMapping parses rules of the form FROM => TO. FROM is an alias, key id or ARN in the source, and TO is the same
+// in the destination. A star in FROM matches any text, and a star in TO is replaced by that text. Without rules, every
+// alias maps to the alias of the same name.
 func ParseMapping(rules []string) (Mapping, error) {
 	if len(rules) == 0 {
 		rules = []string{"alias/* => alias/*"}
@@ -25,7 +25,7 @@ func ParseMapping(rules []string) (Mapping, error) {
 	var m Mapping
 	for _, text := range rules {
 		from, to, ok := strings.Cut(text, "=>")
-		r := rule{from: strings.TrimSpace(from), to: strings.TrimSpace(to)}
+		r := mappingRule{from: strings.TrimSpace(from), to: strings.TrimSpace(to)}
 		switch {
 		case !ok || r.from == "" || r.to == "":
 			return m, fmt.Errorf("mapping %q: write FROM => TO", text)
@@ -35,7 +35,7 @@ func ParseMapping(rules []string) (Mapping, error) {
 			return m, fmt.Errorf("mapping %q: the star in %q stands for nothing", text, r.to)
 		}
 		if strings.HasPrefix(r.from, arnPrefix) {
-			r.region, r.from, ok = nameInARN(r.from)
+			r.region, r.from, ok = parseARN(r.from)
 			if !ok {
 				return m, fmt.Errorf("mapping %q: the ARN of a key is acs:kms:REGION:ACCOUNT:key/ID or acs:kms:REGION:ACCOUNT:alias/NAME", text)
 			}
@@ -45,11 +45,12 @@ func ParseMapping(rules []string) (Mapping, error) {
 	return m, nil
 }
 
-// arnPrefix is what every ARN of a key or alias begins with.
+// arnPrefix starts the ARN of every key and alias.
 const arnPrefix = "acs:kms:"
 
-// nameInARN returns the region and the id or alias of acs:kms:REGION:ACCOUNT:key/ID and acs:kms:REGION:ACCOUNT:alias/NAME.
-func nameInARN(arn string) (region, name string, ok bool) {
+// parseARN returns the region and the key id or alias of acs:kms:REGION:ACCOUNT:key/ID or
+// acs:kms:REGION:ACCOUNT:alias/NAME.
+func parseARN(arn string) (region, name string, ok bool) {
 	parts := strings.SplitN(strings.TrimPrefix(arn, arnPrefix), ":", 3)
 	if len(parts) < 3 || parts[0] == "" {
 		return "", "", false
@@ -62,7 +63,8 @@ func nameInARN(arn string) (region, name string, ok bool) {
 	return region, name, strings.HasPrefix(name, "alias/")
 }
 
-// CheckSource refuses a mapping of keys that no row can be of, because their ARNs are of another region than the source.
+// CheckSource returns an error if a rule names a key by an ARN of a region other than the source. No row could match
+// such a rule.
 func (m Mapping) CheckSource(region string) error {
 	for _, r := range m.rules {
 		if r.region != "" && r.region != region {
@@ -72,17 +74,17 @@ func (m Mapping) CheckSource(region string) error {
 	return nil
 }
 
-// byAlias says whether a rule may match an alias: else a key's id is all that has to be known of it.
-func (m Mapping) byAlias() bool {
+// usesAliases reports whether any rule can match an alias. If none can, the aliases of source keys need not be listed.
+func (m Mapping) usesAliases() bool {
 	const alias = "alias/"
-	return slices.ContainsFunc(m.rules, func(r rule) bool {
+	return slices.ContainsFunc(m.rules, func(r mappingRule) bool {
 		before, _, star := strings.Cut(r.from, "*")
 		return strings.HasPrefix(before, alias) || star && strings.HasPrefix(alias, before)
 	})
 }
 
-// Target returns the name of the destination's key for a key of the source that has these names: its id and aliases. Of
-// several aliases that one rule matches the first in order counts.
+// Target returns the name of the destination key for a source key with the given names (its id and aliases). If a rule
+// matches several names, the alphabetically first is used.
 func (m Mapping) Target(names []string) (string, bool) {
 	names = slices.Sorted(slices.Values(names))
 	for _, r := range m.rules {
@@ -95,8 +97,8 @@ func (m Mapping) Target(names []string) (string, bool) {
 	return "", false
 }
 
-// match returns what the star stands for.
-func (r rule) match(name string) (rest string, ok bool) {
+// match reports whether name matches the rule, and returns the text matched by the star.
+func (r mappingRule) match(name string) (rest string, ok bool) {
 	before, after, star := strings.Cut(r.from, "*")
 	if !star {
 		return "", name == r.from

@@ -62,8 +62,8 @@ func TestMappingByAlias(t *testing.T) {
 		"08c33a6f-4e0a-4a1b-a3fa-7ddfa1d4f8a1": false, "08c3*": false, "acs:kms:cn-a:1:key/08c33a6f-4e0a-4a1b-a3fa-7ddfa1d4f8a1": false, "alp*": false,
 	} {
 		m, err := ParseMapping([]string{"08c33a6f-4e0a-4a1b-a3fa-7ddfa1d4f8a2 => alias/x", from + " => alias/y"})
-		if err != nil || m.byAlias() != want {
-			t.Errorf("%s: %v, %v", from, m.byAlias(), err)
+		if err != nil || m.usesAliases() != want {
+			t.Errorf("%s: %v, %v", from, m.usesAliases(), err)
 		}
 	}
 }

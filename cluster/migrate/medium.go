@@ -9,53 +9,56 @@ import (
 	"meridian/cluster/migrate/rowfile"
 )
 
-// Medium is where the rows of a run are and where they go back to: a file beside a file, a folder, a table. A medium
-// serves one run: [Run] begins it and closes it.
+// RowStore is the source of a run's rows and the sink for their new blobs: a pair of files, a directory, a database
+// table. A RowStore serves a single run. [Run] calls Begin and Close.
 type Medium interface {
-	// Begin makes ready to read and write behind the last checkpoint of h, or at the beginning if h has none. It finds out
-	// whether the input is still what it was ([ErrInputChanged]).
+	// Begin prepares to read and write after the last checkpoint of h, or from the start if h has none. It returns
+	// [journal.ErrInputChanged] if the input differs from the one that earlier starts read.
 	Begin(ctx context.Context, h History) error
-	// Next returns the next row, [io.EOF] after the last. Only one goroutine reads.
+	// Next returns the next row, or [io.EOF] after the last. Only one goroutine reads.
 	Next(ctx context.Context) (*rowfile.Row, error)
-	// Mark says how far Next has come, to be kept in the checkpoint that covers these rows. The goroutine that reads asks.
-	Mark() Mark
-	// Write takes rows with their outcomes, in the order of Next unless the run is to have none, from another goroutine than Next. It may turn an outcome
-	// into Failed, as where another writer changed the row meanwhile.
+	// Position returns how far Next has read, for the checkpoint that covers these rows. The reading goroutine calls
+	// it.
+	Position() Position
+	// Write stores rows with their outcomes, in input order unless the run is unordered. It runs on a different
+	// goroutine than Next. It may change an outcome to Failed, for example if another writer has modified the row.
 	Write(ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error
-	// Sync makes durable what was written before, and says how many bytes the output has (0 where there is none).
+	// Sync makes all earlier writes durable and returns the size of the output in bytes, or 0 if there is no output
+	// file.
 	Sync() (output int64, err error)
-	// Close gives back what the medium holds, also of one that was never begun. What was not made durable is lost.
+	// Close releases the store's resources, even if Begin was never called. Writes that were not synced are lost.
 	Close() error
 }
 
-// contextKeeper is a medium that writes the encryption context of a row beside its new blob. With any other one a context
-// that is not the row's own would be lost, and the blob with it.
+// contextKeeper is a RowStore that writes each row's encryption context next to its new blob. Only such a store allows
+// a run to change contexts: any other would lose the new context, and the blob could not be decrypted.
 type contextKeeper interface{ KeepsContexts() }
 
-// KeepsContexts says that each row has a place for its context.
+// KeepsContexts marks Files as a store that writes each row's encryption context.
 func (f *Files) KeepsContexts() {}
 
-// gatherer is a medium for which many rows at once are little more work than one: Write gets the rows of several calls,
-// until they are so many.
-type gatherer interface{ Gathers() int }
+// writeBatcher is a RowStore that writes many rows almost as cheaply as one. The run merges finished batches until they
+// have WriteBatchSize rows, and passes them to a single Write.
+type writeBatcher interface{ WriteBatchSize() int }
 
-// keptInput is a medium whose input stays as it is and can be compared once more with what a run saw that is done. It is
-// called instead of Begin. Error: [ErrInputChanged].
-type keptInput interface {
-	Unchanged(ctx context.Context, h History) error
+// unchangedChecker is a RowStore that does not modify its input, so that it can compare the input with the journal of a
+// finished run. CheckUnchanged is called instead of Begin and may return [journal.ErrInputChanged].
+type unchangedChecker interface {
+	CheckUnchanged(ctx context.Context, h History) error
 }
 
-// ErrNoContexts says that a run was to give rows other contexts where these cannot be written.
+// ErrNoContexts means that a run has context rules but its RowStore cannot write encryption contexts.
 var ErrNoContexts = errors.New("rows cannot be sealed in other encryption contexts here: there is no place to write them")
 
-// Mark is a place in the input. It is part of a [Checkpoint].
-type Mark struct {
-	Input  int64  `json:"in"`                  // bytes that the rows took; 0 where there are none
-	Digest string `json:"in_sha256,omitempty"` // of these bytes, hex
-	Key    string `json:"key,omitempty"`       // of the last row, where rows are found by key (tables), or the last name (folders)
+// Position is a position in the input. It is part of a [Checkpoint].
+type Position struct {
+	Input  int64  `json:"in"`                  // bytes consumed; 0 if the input is not a byte stream
+	Digest string `json:"in_sha256,omitempty"` // hex SHA-256 of these bytes
+	Key    string `json:"key,omitempty"`       // the last row's key (table) or file name (directory)
 }
 
-// SkipRows reads the rows that earlier starts have moved, and compares them with what these saw.
+// SkipRows reads past the rows that earlier starts have processed, and checks at each checkpoint that the input is
+// unchanged.
 func SkipRows(ctx context.Context, m Medium, h History) error {
 	begin := Checkpoint{}
 	rows := int64(0)
@@ -68,7 +71,7 @@ func SkipRows(ctx context.Context, m Medium, h History) error {
 			}
 			rows++
 		}
-		if m.Mark() != c.Mark {
+		if m.Position() != c.Position {
 			return fmt.Errorf("%w: rows %d to %d are not what was moved; --restart begins again", ErrInputChanged, begin.Rows+1, c.Rows)
 		}
 		begin = c

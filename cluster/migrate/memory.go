@@ -8,76 +8,76 @@ import (
 	"meridian/cluster/migrate/rowfile"
 )
 
-// maxRemembered bounds how many answers are kept of one kind: as many keys as a run may have and still ask once for each.
-const maxRemembered = 200_000
+// maxCacheEntries limits the size of each cache. A run with up to this many keys looks up each key only once.
+const maxCacheEntries = 200_000
 
-// remembered is a bounded map: for one more than it takes, any of the others is forgotten.
-type remembered[K comparable, V any] struct {
+// boundedCache is a concurrency-safe map that evicts an arbitrary entry when it is full.
+type boundedCache[K comparable, V any] struct {
 	mu     sync.Mutex
 	values map[K]V
 }
 
-func (r *remembered[K, V]) recall(about K) (V, bool) {
+func (r *boundedCache[K, V]) get(key K) (V, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	v, ok := r.values[about]
+	v, ok := r.values[key]
 	return v, ok
 }
 
-func (r *remembered[K, V]) remember(about K, v V) {
+func (r *boundedCache[K, V]) put(key K, v V) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.values == nil {
 		r.values = map[K]V{}
 	}
 	for other := range r.values {
-		if len(r.values) < maxRemembered {
+		if len(r.values) < maxCacheEntries {
 			break
 		}
 		delete(r.values, other)
 	}
-	r.values[about] = v
+	r.values[key] = v
 }
 
-func (r *remembered[K, V]) count() int64 {
+func (r *boundedCache[K, V]) count() int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return int64(len(r.values))
 }
 
-// memory keeps what a region answered to questions of one kind. However many rows need an answer at once, it is asked for
-// once.
-type memory[T any] struct {
-	asking singleflight.Group
-	remembered[string, answerOf[T]]
+// lookupCache caches a region's responses to one kind of lookup. Concurrent lookups of the same key share one call.
+type lookupCache[T any] struct {
+	calls singleflight.Group
+	boundedCache[string, lookupResult[T]]
 }
 
-// answerOf is what came of a question, for all who ask again.
-type answerOf[T any] struct {
-	value T
-	fault *rowfile.RowError
+// lookupResult is a cached value, or the error of all rows that need the value.
+type lookupResult[T any] struct {
+	value  T
+	rowErr *rowfile.RowError
 }
 
-// ask answers from memory, or asks. A refusal is remembered like any answer; an error, which ends the run, is not.
-func (m *memory[T]) ask(about string, question func() (T, error)) (T, *rowfile.RowError, error) {
-	if a, ok := m.recall(about); ok {
-		return a.value, a.fault, nil
+// lookup returns the cached result for key, or calls fetch. An error that fails only the row is cached like a value. An
+// error that stops the run is not cached.
+func (m *lookupCache[T]) lookup(key string, fetch func() (T, error)) (T, *rowfile.RowError, error) {
+	if a, ok := m.get(key); ok {
+		return a.value, a.rowErr, nil
 	}
-	var a answerOf[T]
-	answered, err, _ := m.asking.Do(about, func() (any, error) {
-		if a, ok := m.recall(about); ok { // meanwhile
+	var a lookupResult[T]
+	shared, err, _ := m.calls.Do(key, func() (any, error) {
+		if a, ok := m.get(key); ok { // another caller has just stored it
 			return a, nil
 		}
-		value, err := question()
-		refused, err := refusal(err)
-		a := answerOf[T]{value, refused}
+		value, err := fetch()
+		rowErr, err := splitRowError(err)
+		a := lookupResult[T]{value, rowErr}
 		if err == nil {
-			m.remember(about, a)
+			m.put(key, a)
 		}
 		return a, err
 	})
 	if err == nil {
-		a = answered.(answerOf[T])
+		a = shared.(lookupResult[T])
 	}
-	return a.value, a.fault, err
+	return a.value, a.rowErr, err
 }

@@ -26,10 +26,10 @@ func TestMemory(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var m memory[string]
+				var m lookupCache[string]
 				var asked atomic.Int64
 				ask := func() {
-					value, refused, err := m.ask("about", func() (string, error) {
+					value, rowErr, err := m.lookup("about", func() (string, error) {
 						asked.Add(1)
 						time.Sleep(time.Second)
 						return "value", test.err
@@ -37,8 +37,8 @@ func TestMemory(t *testing.T) {
 					switch {
 					case errors.Is(err, down) != (test.err == down):
 						t.Errorf("error %v", err)
-					case (refused != nil) != test.refuse:
-						t.Errorf("refused %v", refused)
+					case (rowErr != nil) != test.refuse:
+						t.Errorf("refused %v", rowErr)
 					case test.err == nil && value != "value":
 						t.Errorf("value %q", value)
 					}
@@ -63,16 +63,16 @@ func TestMemory(t *testing.T) {
 // A memory is bounded, and forgets one answer for one more: what a run has asked for costs no second call.
 func TestMemoryForgetsSingly(t *testing.T) {
 	const more = 10
-	var m memory[int]
-	for i := range maxRemembered + more {
-		if _, _, err := m.ask(strconv.Itoa(i), func() (int, error) { return i, nil }); err != nil {
+	var m lookupCache[int]
+	for i := range maxCacheEntries + more {
+		if _, _, err := m.lookup(strconv.Itoa(i), func() (int, error) { return i, nil }); err != nil {
 			t.Fatal(err)
 		}
-		if want := int64(min(i+1, maxRemembered)); m.count() != want {
+		if want := int64(min(i+1, maxCacheEntries)); m.count() != want {
 			t.Fatalf("%d are kept of %d", m.count(), i+1)
 		}
 	}
-	if a, ok := m.recall(strconv.Itoa(maxRemembered + more - 1)); !ok || a.value != maxRemembered+more-1 {
+	if a, ok := m.get(strconv.Itoa(maxCacheEntries + more - 1)); !ok || a.value != maxCacheEntries+more-1 {
 		t.Errorf("the last is %v, %v", a, ok)
 	}
 }

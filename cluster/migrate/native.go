@@ -14,54 +14,57 @@ import (
 	"meridian/crypto"
 )
 
-// WayNative is the name of the way of [Native] in a journal.
+// MethodNative is the name of the [Native] method in a journal.
 const WayNative = "native"
 
-// Native moves rows between two regions of Meridian, many in a call: the source seals the data keys to the transport key
-// of the destination, which seals them anew. Whoever moves them sees neither. Both regions answer a keyed tag of each data
-// key, the destination one of what its new blob opens to: a row counts as moved only if they are the same.
+// Native transfers rows in batches between two Meridian regions. The source encrypts the data keys to the destination's
+// transport key, and the destination wraps them under the target keys, so the migration client never sees a data key.
+// Both regions return a keyed tag of each data key; the destination computes its tag by decrypting the new blob. A row
+// counts as moved only if the tags match.
 type Native struct {
-	*routes
+	*router
 	transport atomic.Pointer[nativeTransport]
 }
 
-// nativeTransport is the public half of the destination's transport key.
+// nativeTransport is a version of the destination's public transport key.
 type nativeTransport struct {
 	version uint32
 	public  *crypto.TransportPublic
 }
 
-// ErrNotMeridian says that a region does not have the actions that the native way needs.
+// ErrNotMeridian means that a region lacks the actions that the native method needs.
 var ErrNotMeridian = errors.New("it has no native way: it is another service, or an older version of Meridian")
 
-// NewNative makes the way between two regions. Errors: [ErrNotMeridian] with the region's name, [ErrAnotherRegion], and
-// [*NoAnswerError].
+// NewNative returns the native method between two regions. Its errors include [ErrNotMeridian] with the region's name,
+// [ErrAnotherRegion] and [*NoResponseError].
 func NewNative(ctx context.Context, from, to *Region, mapping Mapping) (*Native, error) {
-	n := &Native{routes: newRoutes(from, to, mapping)}
+	n := &Native{router: newRouter(from, to, mapping)}
 	n.headersOnly = true
-	if _, err := readTransport(ctx, from); errors.Is(err, ErrNotMeridian) || errors.Is(err, ErrAnotherRegion) || errors.As(err, new(*NoAnswerError)) {
+	// Any other error from the source shows that it knows the action, which is all that matters here.
+	_, err := fetchTransportKey(ctx, from)
+	if errors.Is(err, ErrNotMeridian) || errors.Is(err, ErrAnotherRegion) || errors.As(err, new(*NoResponseError)) {
 		return nil, err
-	} // whatever else it says, it knows the action
-	transport, err := readTransport(ctx, to)
+	}
+	transport, err := fetchTransportKey(ctx, to)
 	n.transport.Store(&transport)
 	return n, err
 }
 
-// readTransport asks a region for its transport key.
-func readTransport(ctx context.Context, r *Region) (nativeTransport, error) {
+// fetchTransportKey calls GetTransportKey and checks that the region has the configured id.
+func fetchTransportKey(ctx context.Context, r *Region) (nativeTransport, error) {
 	var k struct {
 		TransportKeyVersion uint32
 		PublicKey           []byte
 		RegionId            string
 	}
-	err := r.CallOwn(ctx, "GetTransportKey", nil, &k)
-	if answer, ok := errors.AsType[*client.Error](err); ok && (answer.Code == "InvalidVersion" || answer.Code == "InvalidAction.NotFound") {
+	err := r.CallExtension(ctx, "GetTransportKey", nil, &k)
+	if apiErr, ok := errors.AsType[*client.Error](err); ok && (apiErr.Code == "InvalidVersion" || apiErr.Code == "InvalidAction.NotFound") {
 		return nativeTransport{}, fmt.Errorf("%s: %w", r.ID, ErrNotMeridian)
 	}
 	if err != nil {
 		return nativeTransport{}, err
 	}
-	if k.RegionId != "" && k.RegionId != r.ID { // older versions of Meridian do not say
+	if k.RegionId != "" && k.RegionId != r.ID { // older releases omit RegionId
 		return nativeTransport{}, fmt.Errorf("%w: those of %s answer as %s; change the file of regions", ErrAnotherRegion, r.ID, k.RegionId)
 	}
 	public, err := crypto.ParseTransportPublic(k.PublicKey)
@@ -71,25 +74,25 @@ func readTransport(ctx context.Context, r *Region) (nativeTransport, error) {
 	return nativeTransport{k.TransportKeyVersion, public}, nil
 }
 
-// renewed reports whether the transport key is another one by now than was used.
-func (n *Native) renewed(ctx context.Context, used nativeTransport) (bool, error) {
-	now, err := readTransport(ctx, n.to)
+// refreshTransportKey fetches the destination's transport key again and reports whether it differs from used.
+func (n *Native) refreshTransportKey(ctx context.Context, used nativeTransport) (bool, error) {
+	current, err := fetchTransportKey(ctx, n.to)
 	if err != nil {
 		return false, err
 	}
-	n.transport.Store(&now)
-	// A region that was restored may have given the same number to another key.
-	return now.version != used.version || now.public.Fingerprint() != used.public.Fingerprint(), nil
+	n.transport.Store(&current)
+	// A restored region may have given the same version number to a different key.
+	return current.version != used.version || current.public.Fingerprint() != used.public.Fingerprint(), nil
 }
 
-// Batch is as many rows as a call takes.
+// BatchSize returns the maximum number of rows in one call.
 func (n *Native) Batch() int { return wire.MaxRows }
 
-// Move moves rows.
+// Move transfers the rows in as few calls as their size allows, and returns an outcome for each.
 func (n *Native) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
-	ctx, cancel := context.WithTimeout(ctx, attemptTime)
+	ctx, cancel := context.WithTimeout(ctx, rowTimeout)
 	defer cancel()
-	ways, err := n.routes.ofAll(ctx, rows)
+	routed, err := n.router.routeAll(ctx, rows)
 	if err != nil {
 		return nil, err
 	}
@@ -97,14 +100,14 @@ func (n *Native) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outco
 	c := n.newChunk(len(rows))
 	for i, row := range rows {
 		o := &outcomes[i]
-		way := &ways[i].value
-		o.From = way.source
+		rt := &routed[i].value
+		o.From = rt.source
 		switch {
-		case ways[i].fault != nil:
+		case routed[i].rowErr != nil:
 			o.Status = rowfile.Failed
-			o.Fault = ways[i].fault
+			o.Fault = routed[i].rowErr
 			continue
-		case way.kept:
+		case rt.kept:
 			o.Status = rowfile.Kept
 			continue
 		}
@@ -114,133 +117,136 @@ func (n *Native) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outco
 			}
 			c = n.newChunk(len(rows) - i)
 		}
-		c.add(row, way.id, o)
+		c.add(row, rt.id, o)
 	}
 	return outcomes, c.move(ctx)
 }
 
-// chunk is the rows of one call to each region.
+// chunk holds the rows of one export call and the matching import call.
 type chunk struct {
-	way     *Native
-	rows    []*rowfile.Row
-	targets []crypto.KeyID
-	results []*rowfile.Outcome
-	asking  int // about the bytes of the longer of both requests
-	sealing int // bytes that the rows take in the request to the destination
+	method       *Native
+	rows         []*rowfile.Row
+	targets      []crypto.KeyID
+	results      []*rowfile.Outcome
+	requestBytes int // upper estimate of the rows' size in the larger request
+	importBytes  int // size of the rows in the import request
 }
 
-// newChunk makes a chunk of at most so many rows.
+// newChunk returns an empty chunk with capacity for the given number of rows, up to the limit of a call.
 func (n *Native) newChunk(rows int) *chunk {
 	rows = min(rows, wire.MaxRows)
-	return &chunk{way: n, rows: make([]*rowfile.Row, 0, rows), targets: make([]crypto.KeyID, 0, rows), results: make([]*rowfile.Outcome, 0, rows)}
+	return &chunk{method: n, rows: make([]*rowfile.Row, 0, rows), targets: make([]crypto.KeyID, 0, rows), results: make([]*rowfile.Outcome, 0, rows)}
 }
 
-// chunkRoom is what a request has for rows.
-const chunkRoom = wire.MaxBytes - crypto.TransportPublicBytes - crypto.TransportOverhead - crypto.TagKeyBytes - 16
+// maxChunkBytes is the space for rows in a request.
+const maxChunkBytes = wire.MaxBytes - crypto.TransportPublicBytes - crypto.TransportOverhead - crypto.TagKeyBytes - 16
 
-// rowBytes is about what a row takes in either request, at the most.
+// rowBytes returns an upper estimate of a row's size in either request.
 func rowBytes(row *rowfile.Row) int {
-	sealing := row.Sealing()
-	return len(row.Blob) + max(len(row.Context.Canonical()), len(sealing.Canonical())) + 32
+	targetContext := row.Sealing()
+	return len(row.Blob) + max(len(row.Context.Canonical()), len(targetContext.Canonical())) + 32
 }
 
-// fits says whether there is room for a row. The first always fits: no blob and context are that large.
+// fits reports whether the row can be added. The first row always fits, because no blob and context fill a request.
 func (c *chunk) fits(row *rowfile.Row) bool {
-	return len(c.rows) == 0 || len(c.rows) < wire.MaxRows && c.asking+rowBytes(row) <= chunkRoom
+	return len(c.rows) == 0 || len(c.rows) < wire.MaxRows && c.requestBytes+rowBytes(row) <= maxChunkBytes
 }
 
 func (c *chunk) add(row *rowfile.Row, target crypto.KeyID, o *rowfile.Outcome) {
 	c.rows = append(c.rows, row)
 	c.targets = append(c.targets, target)
 	c.results = append(c.results, o)
-	sealing := row.Sealing()
-	c.asking, c.sealing = c.asking+rowBytes(row), c.sealing+len(target)+2+len(sealing.Canonical())
+	targetContext := row.Sealing()
+	c.requestBytes += rowBytes(row)
+	c.importBytes += len(target) + 2 + len(targetContext.Canonical())
 }
 
-// move moves the rows.
+// move transfers the chunk's rows and fills in their outcomes.
 func (c *chunk) move(ctx context.Context) error {
 	if len(c.rows) == 0 {
 		return nil
 	}
-	return c.way.underTransport(ctx, func(t nativeTransport) error { return c.moveUnder(ctx, t) })
+	return c.method.withTransportKey(ctx, func(t nativeTransport) error { return c.moveWithKey(ctx, t) })
 }
 
-// maxRenewals is how often a call is made again under a renewed transport key: one that is another at each asking is none.
+// maxRenewals limits the retries after a change of the transport key, in case the key differs on every fetch.
 const maxRenewals = 5
 
-// underTransport does what needs the transport key, again if that was renewed meanwhile.
-func (n *Native) underTransport(ctx context.Context, do func(nativeTransport) error) error {
+// withTransportKey calls do with the cached transport key. If do fails with status 400 and the destination has rotated
+// the key, it retries with the new key.
+func (n *Native) withTransportKey(ctx context.Context, do func(nativeTransport) error) error {
 	for renewals := 0; ; renewals++ {
 		used := *n.transport.Load()
 		err := do(used)
-		answer, ok := errors.AsType[*client.Error](err)
-		if !ok || answer.Status != http.StatusBadRequest || renewals == maxRenewals {
+		apiErr, ok := errors.AsType[*client.Error](err)
+		if !ok || apiErr.Status != http.StatusBadRequest || renewals == maxRenewals {
 			return err
 		}
-		if renewed, again := n.renewed(ctx, used); again != nil || !renewed {
-			return errors.Join(err, again)
+		if renewed, fetchErr := n.refreshTransportKey(ctx, used); fetchErr != nil || !renewed {
+			return errors.Join(err, fetchErr)
 		}
 	}
 }
 
-// moveUnder moves the rows under a transport key.
-func (c *chunk) moveUnder(ctx context.Context, transport nativeTransport) error {
-	message, tags, err := c.way.export(ctx, transport, c.rows, c.results, carriesDataKeys)
+// moveWithKey exports the chunk's data keys under the transport key, imports them in the destination, and compares the
+// tags.
+func (c *chunk) moveWithKey(ctx context.Context, transport nativeTransport) error {
+	message, tags, err := c.method.export(ctx, transport, c.rows, c.results, carriesDataKeys)
 	if err != nil {
 		return err
 	}
-	body := wire.AppendMessage(make([]byte, 0, 4+len(message)+c.sealing), message)
-	asked := make([]int, 0, len(c.rows))
+	body := wire.AppendMessage(make([]byte, 0, 4+len(message)+c.importBytes), message)
+	sent := make([]int, 0, len(c.rows))
 	for i, row := range c.rows {
 		if tags[i] == nil {
 			continue
 		}
-		asked = append(asked, i)
-		sealing := row.Sealing()
-		body = wire.AppendBytes(append(body, c.targets[i][:]...), sealing.Canonical())
+		sent = append(sent, i)
+		targetContext := row.Sealing()
+		body = wire.AppendBytes(append(body, c.targets[i][:]...), targetContext.Canonical())
 	}
-	if len(asked) == 0 {
+	if len(sent) == 0 {
 		return nil
 	}
-	answer, err := c.way.to.CallRows(ctx, "ImportDataKeys", transport.params("From", c.way.from.ID), body)
+	resp, err := c.method.to.CallRows(ctx, "ImportDataKeys", transport.params("From", c.method.from.ID), body)
 	if err != nil {
 		return err
 	}
-	r := wire.NewReader(answer)
-	for _, i := range asked {
-		tag, why := r.Outcome()
+	r := wire.NewReader(resp)
+	for _, i := range sent {
+		tag, rejection := r.Outcome()
 		o := c.results[i]
 		switch {
 		case r.Err() != nil:
-		case why != nil:
+		case rejection != nil:
 			o.Status = rowfile.Failed
-			o.Fault = &rowfile.RowError{Code: why.Code, Reason: why.Message}
+			o.Fault = &rowfile.RowError{Code: rejection.Code, Reason: rejection.Message}
 		case string(tag) != string(tags[i]):
 			r.Bytes()
-			o.Status, o.Fault = rowfile.Failed, rowfile.FaultOf(FaultDiffers, "the new blob holds another data key: it was not written")
+			o.Status, o.Fault = rowfile.Failed, rowfile.FaultOf(CodeDiffers, "the new blob holds another data key: it was not written")
 		default:
 			o.Status, o.Blob = rowfile.Moved, r.Bytes()
-			if refused := c.way.to.checkMade(o.Blob, c.targets[i]); refused != nil {
-				*o = rowfile.Outcome{From: o.From, Status: rowfile.Failed, Fault: refused}
+			if rowErr := c.method.to.checkBlobKey(o.Blob, c.targets[i]); rowErr != nil {
+				*o = rowfile.Outcome{From: o.From, Status: rowfile.Failed, Fault: rowErr}
 			}
 		}
 	}
-	return wholeAnswer(r, c.way.to, "ImportDataKeys")
+	return checkFullyRead(r, c.method.to, "ImportDataKeys")
 }
 
-// Words of the parameter Carries of ExportDataKeys.
+// Values of the Carries parameter of ExportDataKeys.
 const (
 	carriesDataKeys = "data-keys"
 	carriesTags     = "tags"
 )
 
-// params are the parameters of a batch action. The side is From or To, with the other region.
+// params returns the parameters of a batch action. side is "From" or "To", and region is the other region's id.
 func (t nativeTransport) params(side, region string) map[string]string {
 	return map[string]string{side: region, "TransportKeyVersion": strconv.FormatUint(uint64(t.version), 10)}
 }
 
-// export has the source seal the data keys of rows, or the key of their tags alone. It returns the tag of each row that was
-// not refused; the others have their outcome.
+// export has the source encrypt the rows' data keys, or only the tag key, to the transport key. It returns the
+// encrypted message and a tag for each row. A rejected row has a nil tag, and its failure is stored in results.
 func (n *Native) export(ctx context.Context, transport nativeTransport, rows []*rowfile.Row, results []*rowfile.Outcome, carries string) (message []byte, tags [][]byte, err error) {
 	size := 2 + crypto.TransportPublicBytes
 	for _, row := range rows {
@@ -252,63 +258,63 @@ func (n *Native) export(ctx context.Context, transport nativeTransport, rows []*
 	}
 	params := transport.params("To", n.to.ID)
 	params["Carries"] = carries
-	answer, err := n.from.CallRows(ctx, "ExportDataKeys", params, body)
+	resp, err := n.from.CallRows(ctx, "ExportDataKeys", params, body)
 	if err != nil {
 		return nil, nil, err
 	}
-	r := wire.NewReader(answer)
+	r := wire.NewReader(resp)
 	message = r.Message()
 	tags = make([][]byte, len(rows))
 	for i := range rows {
-		tag, why := r.Outcome()
+		tag, rejection := r.Outcome()
 		tags[i] = tag
-		if why != nil {
+		if rejection != nil {
 			results[i].Status = rowfile.Failed
-			results[i].Fault = &rowfile.RowError{Code: why.Code, Reason: why.Message}
+			results[i].Fault = &rowfile.RowError{Code: rejection.Code, Reason: rejection.Message}
 		}
 	}
-	return message, tags, wholeAnswer(r, n.from, "ExportDataKeys")
+	return message, tags, checkFullyRead(r, n.from, "ExportDataKeys")
 }
 
-// wholeAnswer refuses an answer that is not of the form that was asked for.
-func wholeAnswer(r *wire.Reader, of *Region, action string) error {
+// checkFullyRead returns an error if a batch response was malformed or has trailing data.
+func checkFullyRead(r *wire.Reader, region *Region, action string) error {
 	if r.Err() != nil || r.More() {
-		return fmt.Errorf("%s: the answer of %s is not of its form", of.ID, action)
+		return fmt.Errorf("%s: the answer of %s is not of its form", region.ID, action)
 	}
 	return nil
 }
 
-// Plan sorts every row by where it is from and where it would go, and has both regions try what each group needs.
+// Plan is like [Standard.Plan] for the native method.
 func (n *Native) Plan(ctx context.Context, rows rowfile.Format, each func(Failure) error) (*Plan, error) {
-	return planRows(ctx, n, n.routes, rows, each)
+	return planRows(ctx, n, n.router, rows, each)
 }
 
-// tryFrom is a dry run of the source's part.
-func (n *Native) tryFrom(ctx context.Context, row *rowfile.Row, _ route) error {
+// dryRunSource checks by a dry run that the source would export the row's data key.
+func (n *Native) dryRunSource(ctx context.Context, row *rowfile.Row, _ route) error {
 	transport := *n.transport.Load()
 	body := wire.AppendBytes(nil, transport.public.Bytes())
 	body = wire.AppendBytes(wire.AppendBytes(body, row.Blob), row.Context.Canonical())
 	params := transport.params("To", n.to.ID)
 	params["DryRun"] = "true"
 	_, err := n.from.CallRows(ctx, "ExportDataKeys", params, body)
-	return dryRun(err)
+	return dryRunResult(err)
 }
 
-// tryTo is a dry run of the destination's part, with a data key of its own.
-func (n *Native) tryTo(ctx context.Context, row *rowfile.Row, way route) error {
+// dryRunDestination checks by a dry run, with a random data key, that the destination would import the row.
+func (n *Native) dryRunDestination(ctx context.Context, row *rowfile.Row, rt route) error {
 	transport := *n.transport.Load()
 	sample := crypto.NewTagKey()
 	inside := wire.AppendBytes(crypto.NewTagKey(), sample)
-	journey := crypto.Journey{From: n.from.ID, To: n.to.ID, Version: transport.version, Purpose: crypto.CarriesDataKeys}
-	message, err := transport.public.Seal(journey, inside)
+	transfer := crypto.Journey{From: n.from.ID, To: n.to.ID, Version: transport.version, Purpose: crypto.CarriesDataKeys}
+	message, err := transport.public.Seal(transfer, inside)
 	if err != nil {
 		return err
 	}
-	sealing := row.Sealing()
-	body := append(wire.AppendMessage(nil, message), way.id[:]...)
-	body = wire.AppendBytes(body, sealing.Canonical())
+	targetContext := row.Sealing()
+	body := append(wire.AppendMessage(nil, message), rt.id[:]...)
+	body = wire.AppendBytes(body, targetContext.Canonical())
 	params := transport.params("From", n.from.ID)
 	params["DryRun"] = "true"
 	_, err = n.to.CallRows(ctx, "ImportDataKeys", params, body)
-	return dryRun(err)
+	return dryRunResult(err)
 }

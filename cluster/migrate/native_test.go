@@ -73,8 +73,8 @@ func (n *nativeCloud) serve(w http.ResponseWriter, r *http.Request, action strin
 	n.largest = max(n.largest, len(body))
 	answer, status, code := n.answer(action, r.URL.Query(), body)
 	if n.refuse != nil {
-		if refused, why := n.refuse(action); refused != 0 {
-			status, code = refused, why
+		if rowErr, why := n.refuse(action); rowErr != 0 {
+			status, code = rowErr, why
 		}
 	}
 	if code == "" && r.URL.Query().Get("DryRun") == "true" {
@@ -291,7 +291,7 @@ func TestNativeWay(t *testing.T) {
 	}
 	lines := strings.SplitAfter(string(output), "\n")
 	lines[700] = nativeRows(t, to, 701, func(int) string { return "another" })[700] + "\n"
-	if v := verify(strings.Join(lines, "")); v.Equal != 1198 || len(v.Failures) != 1 || v.Failures[0].Code != FaultDiffers || v.Failures[0].ID != "700" {
+	if v := verify(strings.Join(lines, "")); v.Equal != 1198 || len(v.Failures) != 1 || v.Failures[0].Code != CodeDiffers || v.Failures[0].ID != "700" {
 		t.Errorf("one differs: %+v", v)
 	}
 	// What cannot be read any more is not passed over, and what no request can carry spoils no other row.
@@ -302,7 +302,7 @@ func TestNativeWay(t *testing.T) {
 	for _, f := range v.Failures {
 		codes[f.ID] = f.Code
 	}
-	if v.Moved != 1199 || v.Checked != 1199 || v.Equal != 1196 || !maps.Equal(codes, map[string]string{"300": rowfile.FaultNoBlob, "400": rowfile.FaultNoBlob, "700": FaultDiffers}) {
+	if v.Moved != 1199 || v.Checked != 1199 || v.Equal != 1196 || !maps.Equal(codes, map[string]string{"300": rowfile.FaultNoBlob, "400": rowfile.FaultNoBlob, "700": CodeDiffers}) {
 		t.Errorf("rows that are no blobs any more: moved %d, compared %d, equal %d, %v", v.Moved, v.Checked, v.Equal, codes)
 	}
 }
@@ -341,7 +341,7 @@ func TestNativeWayLooksAtBlobs(t *testing.T) {
 			t.Fatalf("%s: %+v, %v", name, last, err)
 		}
 		_, history, err := ReadJournal(filepath.Join(folder, "journal"))
-		if err != nil || len(history.Failures) != 1 || history.Failures[0].Code != FaultDiffers || history.Failures[0].ID != "1" {
+		if err != nil || len(history.Failures) != 1 || history.Failures[0].Code != CodeDiffers || history.Failures[0].ID != "1" {
 			t.Errorf("%s: %+v, %v", name, history.Failures, err)
 		}
 	}
@@ -360,7 +360,7 @@ func TestNativeWayComparesTags(t *testing.T) {
 		t.Fatalf("%+v, %v", last, err)
 	}
 	_, history, err := ReadJournal(filepath.Join(folder, "journal"))
-	if err != nil || len(history.Failures) != 1 || history.Failures[0].Code != FaultDiffers || history.Failures[0].ID != "1" {
+	if err != nil || len(history.Failures) != 1 || history.Failures[0].Code != CodeDiffers || history.Failures[0].ID != "1" {
 		t.Errorf("%+v, %v", history.Failures, err)
 	}
 }

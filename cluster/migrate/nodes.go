@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// Times for which a node is left alone that could not answer, doubled each time that it is tried again in vain.
+// Bounds of the cooldown of a node that failed to respond. The cooldown doubles after each further failure.
 const (
-	firstRest = 500 * time.Millisecond
-	mostRest  = 30 * time.Second
+	minCooldown = 500 * time.Millisecond
+	maxCooldown = 30 * time.Second
 )
 
-// nodeList says which node of a region is asked next: all in turn, but those that could not answer are left alone for a
-// while. It is safe for concurrent use.
+// nodeList picks a region's nodes round robin, skipping those that are cooling down after a failure. It is safe for
+// concurrent use.
 type nodeList struct {
 	mu    sync.Mutex
 	next  int
@@ -20,51 +20,53 @@ type nodeList struct {
 }
 
 type nodeState struct {
-	rests time.Time     // until when it is left alone
-	rest  time.Duration // that it gets if it fails again
+	retryAt  time.Time     // when the node may be tried again
+	cooldown time.Duration // the current cooldown; 0 if the node is healthy
 }
 
 func newNodeList(nodes int) *nodeList { return &nodeList{nodes: make([]nodeState, nodes)} }
 
-// pick chooses the next node, but none of those that were tried. A node whose rest is over is tried by one caller alone
-// until that has come back. If all that are left rest, it is the one that rests the shortest.
+// pick returns the index of the next node that is not marked in tried. When a node's cooldown has expired, one caller
+// gets to probe it while the others keep skipping it. If all remaining nodes are cooling down, pick returns the node
+// whose cooldown ends first.
 func (l *nodeList) pick(now time.Time, tried []bool) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	best := -1
 	for i := range l.nodes {
-		at := (l.next + i) % len(l.nodes)
-		n := &l.nodes[at]
+		index := (l.next + i) % len(l.nodes)
+		n := &l.nodes[index]
 		switch {
-		case tried[at]:
-		case !n.rests.After(now):
-			l.next = at + 1
-			if n.rest > 0 {
-				n.rests = now.Add(n.rest)
+		case tried[index]:
+		case !n.retryAt.After(now):
+			l.next = index + 1
+			if n.cooldown > 0 {
+				n.retryAt = now.Add(n.cooldown)
 			}
-			return at
-		case best < 0 || n.rests.Before(l.nodes[best].rests):
-			best = at
+			return index
+		case best < 0 || n.retryAt.Before(l.nodes[best].retryAt):
+			best = index
 		}
 	}
 	return best
 }
 
-// answered notes that a node is there.
-func (l *nodeList) answered(at int) {
+// markHealthy clears a node's cooldown.
+func (l *nodeList) markHealthy(index int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.nodes[at] = nodeState{}
+	l.nodes[index] = nodeState{}
 }
 
-// failed notes that a node could not answer. What failed while it was resting already says nothing new.
-func (l *nodeList) failed(at int, began, now time.Time) {
+// markFailed starts or doubles a node's cooldown. It ignores a call that started before the current cooldown did,
+// because that failure is already accounted for.
+func (l *nodeList) markFailed(index int, started, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	n := &l.nodes[at]
-	if n.rest > 0 && began.Before(n.rests.Add(-n.rest)) {
+	n := &l.nodes[index]
+	if n.cooldown > 0 && started.Before(n.retryAt.Add(-n.cooldown)) {
 		return
 	}
-	n.rest = min(max(2*n.rest, firstRest), mostRest)
-	n.rests = now.Add(n.rest)
+	n.cooldown = min(max(2*n.cooldown, minCooldown), maxCooldown)
+	n.retryAt = now.Add(n.cooldown)
 }

@@ -34,12 +34,12 @@ func TestNodesRest(t *testing.T) {
 	if c := counts(picks(30)); c != [3]int{10, 10, 10} {
 		t.Errorf("nodes are asked %v times", c)
 	}
-	l.failed(1, now, now)
+	l.markFailed(1, now, now)
 	if c := counts(picks(30)); c[1] != 0 {
 		t.Errorf("a node that failed is asked %d times", c[1])
 	}
-	l.failed(1, now.Add(-time.Second), now) // one that was under way when the rest began
-	rest := firstRest
+	l.markFailed(1, now.Add(-time.Second), now) // one that was under way when the rest began
+	rest := minCooldown
 	for range 10 {
 		now = now.Add(rest - time.Nanosecond)
 		if c := counts(picks(10)); c[1] != 0 {
@@ -49,20 +49,20 @@ func TestNodesRest(t *testing.T) {
 		if c := counts(picks(10)); c[1] != 1 {
 			t.Fatalf("it is asked %d times after its rest of %v", c[1], rest)
 		}
-		l.failed(1, now, now)
-		rest = min(2*rest, mostRest)
+		l.markFailed(1, now, now)
+		rest = min(2*rest, maxCooldown)
 	}
-	if rest != mostRest {
-		t.Errorf("it rests for %v, want %v", rest, mostRest)
+	if rest != maxCooldown {
+		t.Errorf("it rests for %v, want %v", rest, maxCooldown)
 	}
 	now = now.Add(rest)
 	picks(3)
-	l.answered(1)
+	l.markHealthy(1)
 	if c := counts(picks(30)); c != [3]int{10, 10, 10} {
 		t.Errorf("after it answered nodes are asked %v times", c)
 	}
 	for at, after := range []time.Duration{3, 1, 2} {
-		l.failed(at, now.Add(after), now.Add(after))
+		l.markFailed(at, now.Add(after), now.Add(after))
 	}
 	tried := make([]bool, 3)
 	for _, want := range []int{1, 2, 0} {
@@ -113,15 +113,15 @@ func TestDeadNodeCostsLittle(t *testing.T) {
 	for what, endpoint := range map[string]string{"gone": "http://" + gone.Addr().String(), "hangs": hangs.URL} {
 		asked.Store(0)
 		r := testRegion(t, 200*time.Millisecond, endpoint, c.servers[0].URL, c.servers[1].URL)
-		began := time.Now()
+		started := time.Now()
 		for range 400 {
 			if err := r.Call(t.Context(), "DescribeKey", map[string]string{"KeyId": "alias/pay"}, nil); err != nil {
 				t.Fatalf("%s: %v", what, err)
 			}
 		}
-		most := 2 + int64(time.Since(began)/firstRest) // HTTP may try a connection twice
+		most := 2 + int64(time.Since(started)/minCooldown) // HTTP may try a connection twice
 		if n := asked.Load(); n == 0 || n > 2*most {
-			t.Errorf("%s: the node was asked %d times in %v", what, n, time.Since(began))
+			t.Errorf("%s: the node was asked %d times in %v", what, n, time.Since(started))
 		}
 		if got := r.Traffic(); got.Calls != 400 || got.Unreached == 0 || got.Throttled != 0 || got.First != "r" {
 			t.Errorf("%s: %+v", what, got)
@@ -190,8 +190,8 @@ func TestNoTimeToComeLater(t *testing.T) {
 		defer cancel()
 		c.refuse = func(string, int, map[string]string) (int, string) { cancel(); return answer.status, answer.code }
 		err := testRegion(t, time.Minute, c.servers[0].URL).Call(ctx, "DescribeKey", nil, nil)
-		if refused, rest := refusal(err); refused != nil || !errors.Is(rest, context.Canceled) {
-			t.Errorf("%v: %v, %v", answer, refused, rest)
+		if rowErr, rest := splitRowError(err); rowErr != nil || !errors.Is(rest, context.Canceled) {
+			t.Errorf("%v: %v, %v", answer, rowErr, rest)
 		}
 	}
 }

@@ -6,39 +6,39 @@ import (
 	"time"
 )
 
-// Opened notes in a journal that a verification is about to have data keys of the run in clear in its memory.
-type Opened struct {
+// Exposure is a journal entry that records that a verification is about to hold the run's data keys in plaintext.
+type Exposure struct {
 	At time.Time `json:"at"`
 }
 
-// Openings are those that a journal notes.
-type Openings struct {
+// Exposures summarizes the [Exposure] entries of a journal.
+type Exposures struct {
 	Times int64     `json:"times"`
 	Last  time.Time `json:"last"`
 }
 
-func (o *Openings) add(one Opened) {
+func (o *Exposures) add(one Exposure) {
 	o.Times++
 	if one.At.After(o.Last) {
 		o.Last = one.At
 	}
 }
 
-// NoteOpened notes in the journal of a run that is not at work that its data keys are opened now, and syncs it. Errors:
-// [ErrInUse], [ErrJournalDamaged], and what the disk says.
-func NoteOpened(path string) (err error) {
-	file, err := openLocked(path, os.O_RDWR)
+// RecordExposure appends an [Exposure] to the journal of a run that is not in progress, and syncs it. It returns
+// [runfile.ErrInUse], [ErrCorrupt] or an I/O error.
+func RecordExposure(path string) (err error) {
+	file, err := OpenLocked(path, os.O_RDWR)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
-	_, _, whole, err := readJournal(file, nil)
+	_, _, validBytes, err := readJournal(file, nil)
 	if err == nil {
-		err = file.Truncate(whole)
+		err = file.Truncate(validBytes)
 	}
 	if err != nil {
 		return err
 	}
-	j := Journal{file: file, size: whole}
-	return j.append(entry{Opened: &Opened{At: now()}})
+	j := Journal{file: file, size: validBytes}
+	return j.append(entry{Exposure: &Exposure{At: Now()}})
 }

@@ -26,25 +26,25 @@ func TestNoteOpened(t *testing.T) {
 	if _, err := Run(t.Context(), cfg); !errors.Is(err, killed) {
 		t.Fatal(err)
 	}
-	journal, err := os.OpenFile(cfg.Journal, os.O_WRONLY|os.O_APPEND, 0)
+	journalPath, err := os.OpenFile(cfg.Journal, os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := journal.WriteString(`0000 {"checkp`); err != nil {
+	if _, err := journalPath.WriteString(`0000 {"checkp`); err != nil {
 		t.Fatal(err)
 	}
-	if err := journal.Close(); err != nil {
+	if err := journalPath.Close(); err != nil {
 		t.Fatal(err)
 	}
 	note := func(times int64) (h History) {
 		t.Helper()
-		before := now()
-		if err := NoteOpened(cfg.Journal); err != nil {
+		before := Now()
+		if err := RecordExposure(cfg.Journal); err != nil {
 			t.Fatal(err)
 		}
 		_, h, err := ReadJournal(cfg.Journal)
-		if err != nil || h.Opened.Times != times || h.Opened.Last.Before(before) {
-			t.Fatalf("%+v, %v; want %d", h.Opened, err, times)
+		if err != nil || h.Exposures.Times != times || h.Exposures.Last.Before(before) {
+			t.Fatalf("%+v, %v; want %d", h.Exposures, err, times)
 		}
 		return h
 	}
@@ -64,7 +64,7 @@ func TestNoteOpened(t *testing.T) {
 		t.Fatal(err)
 	}
 	report, err := NewReport(t.Context(), cfg.Journal, header, h, 10)
-	if err != nil || !report.Plaintext || report.Opened != h.Opened || !report.Done {
+	if err != nil || !report.Plaintext || report.Exposures != h.Exposures || !report.Done {
 		t.Errorf("%+v, %v", report, err)
 	}
 	var page strings.Builder
@@ -78,13 +78,13 @@ func TestNoteOpened(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := NoteOpened(cfg.Journal); !errors.Is(err, ErrInUse) {
+	if err := RecordExposure(cfg.Journal); !errors.Is(err, ErrInUse) {
 		t.Errorf("while the run is at work: %v", err)
 	}
 	if err := at.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := NoteOpened(filepath.Join(folder, "none")); !errors.Is(err, os.ErrNotExist) {
+	if err := RecordExposure(filepath.Join(folder, "none")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("without a journal: %v", err)
 	}
 }

@@ -7,60 +7,61 @@ import (
 	"time"
 )
 
-// maxAhead is how many rows may be written before one that comes earlier in the input, in a run that need not keep its order,
-// but for those of the last batch. It bounds what [PairNumbered] has to hold, and how many failures a checkpoint can have.
+// maxAhead is the number of rows that an unordered run may write ahead of an earlier row, plus one batch. It bounds the
+// memory of [PairNumbered] and the number of failures in a checkpoint.
 const maxAhead = 10_000
 
-// order says which batch is written next: the first that is open or, where the order is free, any that is done. A checkpoint
-// says how many rows from the beginning are written: there is none as long as a batch is written and an earlier one is not.
-type order struct {
-	queue <-chan *batch // in the order of the input
-	woken chan struct{} // a batch may be done
-	ahead int64         // how many rows may be written before an earlier one; 0: they keep their order
+// sequencer decides which batch is written next: the oldest pending batch, or in an unordered run any finished batch. A
+// checkpoint covers a prefix of the input, so none can be taken while a written batch follows an unwritten batch.
+type sequencer struct {
+	queue <-chan *batch // in input order
+	woken chan struct{} // signals that a batch may have finished
+	ahead int64         // rows that may overtake an earlier row; 0 keeps input order
 
-	open    []*batch // taken and not written, in the order of the input
-	taken   *batch   // the last that was
-	rows    int64    // in all that were taken
-	written int64    // the last place of which a batch is written
-	last    bool     // the input ends with that
-	pausing bool     // for a checkpoint: only what comes before what is written is written
-	closed  bool     // nothing is left in the queue
-	stop    int64    // batches from this place on are not written
+	pending     []*batch // dequeued but not yet written, in input order
+	newest      *batch   // the batch dequeued last
+	rows        int64    // total rows dequeued
+	written     int64    // the highest sequence number written
+	last        bool     // that batch ends the input
+	pausing     bool     // a checkpoint is due: only batches that fill gaps are written
+	queueClosed bool     // the queue is closed and empty
+	stopAt      int64    // batches from this sequence number on are not written
 }
 
-func newOrder(queue <-chan *batch, unordered bool) *order {
-	o := &order{queue: queue, woken: make(chan struct{}, 1), stop: math.MaxInt64}
+func newSequencer(queue <-chan *batch, unordered bool) *sequencer {
+	o := &sequencer{queue: queue, woken: make(chan struct{}, 1), stopAt: math.MaxInt64}
 	if unordered {
 		o.ahead = maxAhead
 	}
 	return o
 }
 
-// wake says that a batch is done.
-func (o *order) wake() {
+// wake signals that a batch has finished.
+func (o *sequencer) wake() {
 	select {
 	case o.woken <- struct{}{}:
-	default: // it was said already
+	default: // a signal is already pending
 	}
 }
 
-// next returns the next batch to be written; nil when there is none before more is taken, or when due has passed.
-func (o *order) next(due <-chan time.Time) *batch {
+// next waits for the next batch to write. It returns nil when due fires, or when no batch is pending and none may be
+// dequeued.
+func (o *sequencer) next(due <-chan time.Time) *batch {
 	for {
-		if b := o.takeDone(); b != nil {
+		if b := o.popFinished(); b != nil {
 			return b
 		}
-		takes := o.takes()
-		if !takes && !o.waits() {
+		dequeuing := o.canDequeue()
+		if !dequeuing && !o.hasPending() {
 			return nil
 		}
 		queue := o.queue
-		if !takes || !o.room() {
+		if !dequeuing || !o.hasCapacity() {
 			queue = nil
 		}
 		select {
 		case b, more := <-queue:
-			o.take(b, more)
+			o.accept(b, more)
 		case <-o.woken:
 		case <-due:
 			return nil
@@ -68,50 +69,50 @@ func (o *order) next(due <-chan time.Time) *batch {
 	}
 }
 
-// join lets batches join b that are written together with it, without waiting for any: until it has so many rows.
-func (o *order) join(b *batch, rows int) {
+// mergeFinished merges other finished batches into b until it has the given number of rows. It never waits.
+func (o *sequencer) mergeFinished(b *batch, rows int) {
 	for len(b.rows) < rows {
-		if other := o.takeDone(); other != nil {
+		if other := o.popFinished(); other != nil {
 			if other.err != nil {
-				o.giveBack(other)
+				o.putBack(other)
 				return
 			}
-			b.join(other)
+			b.merge(other)
 			continue
 		}
-		if !o.takes() || !o.room() {
+		if !o.canDequeue() || !o.hasCapacity() {
 			return
 		}
 		select {
 		case next, more := <-o.queue:
-			o.take(next, more)
+			o.accept(next, more)
 		default:
 			return
 		}
 	}
 }
 
-// take takes what the queue gave.
-func (o *order) take(b *batch, more bool) {
+// accept records the result of a receive from the queue.
+func (o *sequencer) accept(b *batch, more bool) {
 	if !more {
-		o.closed = true
+		o.queueClosed = true
 		return
 	}
-	b.before = o.rows
+	b.rowsBefore = o.rows
 	o.rows += int64(len(b.rows))
-	o.open = append(o.open, b)
-	o.taken = b
+	o.pending = append(o.pending, b)
+	o.newest = b
 }
 
-// takeDone takes the first batch that is done out of those that are open.
-func (o *order) takeDone() *batch {
-	for i, b := range o.open {
-		if b.place >= o.stop || o.pausing && b.place > o.written {
+// popFinished removes and returns the first pending batch that has finished and may be written, or nil.
+func (o *sequencer) popFinished() *batch {
+	for i, b := range o.pending {
+		if b.seq >= o.stopAt || o.pausing && b.seq > o.written {
 			break
 		}
 		select {
 		case <-b.done:
-			o.open = slices.Delete(o.open, i, i+1)
+			o.pending = slices.Delete(o.pending, i, i+1)
 			return b
 		default:
 		}
@@ -119,42 +120,48 @@ func (o *order) takeDone() *batch {
 	return nil
 }
 
-// giveBack takes takeDone back.
-func (o *order) giveBack(b *batch) {
-	at, _ := slices.BinarySearchFunc(o.open, b.place, func(b *batch, place int64) int { return cmp.Compare(b.place, place) })
-	o.open = slices.Insert(o.open, at, b)
+// putBack reverses popFinished.
+func (o *sequencer) putBack(b *batch) {
+	at, _ := slices.BinarySearchFunc(o.pending, b.seq, func(b *batch, seq int64) int { return cmp.Compare(b.seq, seq) })
+	o.pending = slices.Insert(o.pending, at, b)
 }
 
-// takes says that batches are taken from the queue.
-func (o *order) takes() bool { return !o.closed && !o.pausing && o.stop == math.MaxInt64 }
+// canDequeue reports whether the sequencer still takes batches from the queue.
+func (o *sequencer) canDequeue() bool {
+	return !o.queueClosed && !o.pausing && o.stopAt == math.MaxInt64
+}
 
-// room says that one more may be open.
-func (o *order) room() bool { return len(o.open) == 0 || o.rows-o.open[0].before < o.ahead }
+// hasCapacity reports whether another pending batch would stay within the limit on rows written ahead.
+func (o *sequencer) hasCapacity() bool {
+	return len(o.pending) == 0 || o.rows-o.pending[0].rowsBefore < o.ahead
+}
 
-// waits says that a batch is open that will be written.
-func (o *order) waits() bool { return len(o.open) > 0 && o.open[0].place < o.stop }
+// hasPending reports whether a pending batch remains to be written.
+func (o *sequencer) hasPending() bool { return len(o.pending) > 0 && o.pending[0].seq < o.stopAt }
 
-// whole says that everything is written that comes before what is written.
-func (o *order) whole() bool {
-	first := o.stop
-	if len(o.open) > 0 {
-		first = min(first, o.open[0].place)
+// isContiguous reports whether the written batches form a prefix of the input without gaps.
+func (o *sequencer) isContiguous() bool {
+	first := o.stopAt
+	if len(o.pending) > 0 {
+		first = min(first, o.pending[0].seq)
 	}
 	return o.written < first
 }
 
-// endBefore has nothing more taken, and of what is open only that written which comes before a batch.
-func (o *order) endBefore(b *batch) { o.stop = min(o.stop, b.place) }
+// stopBefore stops dequeuing and restricts writing to the pending batches that precede b.
+func (o *sequencer) stopBefore(b *batch) { o.stopAt = min(o.stopAt, b.seq) }
 
-// end has nothing more written than what is open.
-func (o *order) end() { o.stop = min(o.stop, o.taken.place+1) }
+// stopAfterPending stops dequeuing. The pending batches are still written.
+func (o *sequencer) stopAfterPending() { o.stopAt = min(o.stopAt, o.newest.seq+1) }
 
-// ended says that nothing is left to be written.
-func (o *order) ended() bool { return !o.waits() && (o.closed || o.stop < math.MaxInt64) }
+// isFinished reports whether no batch remains to be written.
+func (o *sequencer) isFinished() bool {
+	return !o.hasPending() && (o.queueClosed || o.stopAt < math.MaxInt64)
+}
 
-// drop waits for all that will not be written.
-func (o *order) drop() {
-	for _, b := range o.open {
+// drain waits for the batches that will not be written to finish.
+func (o *sequencer) drain() {
+	for _, b := range o.pending {
 		<-b.done
 	}
 	for b := range o.queue {

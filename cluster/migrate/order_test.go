@@ -23,7 +23,7 @@ import (
 var numbered = func() rowfile.Columns { c := rowfile.DefaultColumns; c.Numbered = true; return c }()
 
 // unorderedConfig is a run whose rows need not keep their order.
-func unorderedConfig(t *testing.T, folder string, input []byte, way Way) Config {
+func unorderedConfig(t *testing.T, folder string, input []byte, way Method) Config {
 	t.Helper()
 	cfg := testConfig(t, folder, input, way)
 	cfg.Unordered = true
@@ -56,7 +56,7 @@ func sorted(t *testing.T, output []byte) (text string, inOrder bool) {
 
 // pairUp is a way whose calls wait for one another two by two, and of whose pairs the first to come is the last to end.
 type pairUp struct {
-	Way
+	Method
 	waiting chan chan struct{}
 }
 
@@ -69,7 +69,7 @@ func (p *pairUp) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outco
 		defer close(other)
 	case <-time.After(time.Millisecond): // none is: the order has no meaning here
 	}
-	return p.Way.Move(ctx, rows)
+	return p.Method.Move(ctx, rows)
 }
 
 // A run whose rows need not keep their order writes every row once, however often it is killed and whatever of its files
@@ -108,7 +108,7 @@ func TestUnorderedRun(t *testing.T) {
 
 // held is a way that holds the batch with the first row back until release is closed, and then answers err.
 type held struct {
-	Way
+	Method
 	release chan struct{}
 	err     error
 }
@@ -120,7 +120,7 @@ func (h *held) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome
 			return nil, h.err
 		}
 	}
-	return h.Way.Move(ctx, rows)
+	return h.Method.Move(ctx, rows)
 }
 
 // As long as an earlier row is not written there is no checkpoint; where it cannot be moved, those behind it do not count.
@@ -130,7 +130,7 @@ func TestUnorderedRunCountsFromTheBeginning(t *testing.T) {
 	for name, want := range map[string]error{"moved late": nil, "not moved": lost} {
 		t.Run(name, func(t *testing.T) {
 			folder := t.TempDir()
-			way := &held{Way: &migratetest.Mirror{Size: 10}, release: make(chan struct{}), err: want}
+			way := &held{Method: &migratetest.Mirror{Size: 10}, release: make(chan struct{}), err: want}
 			cfg := unorderedConfig(t, folder, input, way)
 			written := int64(0)
 			cfg.Medium = &watched{Medium: cfg.Medium, wrote: func(rows []*rowfile.Row) {
@@ -214,7 +214,7 @@ func TestOrderBoundsHowFarRowsGetApart(t *testing.T) {
 	const size = 500
 	queue := make(chan *batch, 1000)
 	for i := range int64(cap(queue)) {
-		b := &batch{place: i + 1, rows: make([]*rowfile.Row, size), done: make(chan struct{})}
+		b := &batch{seq: i + 1, rows: make([]*rowfile.Row, size), done: make(chan struct{})}
 		if i > 0 {
 			close(b.done)
 		}
@@ -222,9 +222,9 @@ func TestOrderBoundsHowFarRowsGetApart(t *testing.T) {
 	}
 	due := make(chan time.Time)
 	close(due)
-	o := newOrder(queue, true)
+	o := newSequencer(queue, true)
 	written := 0
-	for b := o.next(nil); b != nil && len(o.open) > 0 && o.room(); b = o.next(nil) {
+	for b := o.next(nil); b != nil && len(o.pending) > 0 && o.hasCapacity(); b = o.next(nil) {
 		written++
 	}
 	if got := o.rows; got != maxAhead || written != maxAhead/size-2 {
@@ -232,21 +232,21 @@ func TestOrderBoundsHowFarRowsGetApart(t *testing.T) {
 	}
 	for range 3 {
 		if b := o.next(due); b != nil && o.rows > maxAhead {
-			t.Fatalf("batch %d was taken", b.place)
+			t.Fatalf("batch %d was taken", b.seq)
 		}
 	}
-	close(o.open[0].done)
-	if b := o.next(nil); b == nil || b.place != 1 {
+	close(o.pending[0].done)
+	if b := o.next(nil); b == nil || b.seq != 1 {
 		t.Errorf("%+v; want the first", b)
 	}
-	ordered := newOrder(queue, false)
+	ordered := newSequencer(queue, false)
 	first := <-queue
 	first.done = make(chan struct{})
 	requeued := make(chan *batch, 2)
 	requeued <- first
 	requeued <- <-queue
 	ordered.queue = requeued
-	for ordered.taken == nil {
+	for ordered.newest == nil {
 		ordered.next(due)
 	}
 	for range 20 {
@@ -262,7 +262,7 @@ func TestOrderJoinsBatches(t *testing.T) {
 		queue := make(chan *batch, 20)
 		batches := make([]*batch, 10)
 		for i := range batches {
-			b := &batch{place: int64(i + 1), rows: make([]*rowfile.Row, 2), outcomes: make([]rowfile.Outcome, 2), others: 1, mark: Mark{Input: int64(i + 1)}, done: make(chan struct{})}
+			b := &batch{seq: int64(i + 1), rows: make([]*rowfile.Row, 2), outcomes: make([]rowfile.Outcome, 2), others: 1, position: Position{Input: int64(i + 1)}, done: make(chan struct{})}
 			b.last = i == 9
 			if i != 4 {
 				close(b.done)
@@ -272,29 +272,29 @@ func TestOrderJoinsBatches(t *testing.T) {
 		}
 		close(queue)
 		batches[7].err = io.ErrUnexpectedEOF
-		o := newOrder(queue, unordered)
+		o := newSequencer(queue, unordered)
 		b := o.next(nil)
-		if o.join(b, 5); len(b.rows) != 6 || b.others != 3 || b.place != 3 || b.mark.Input != 3 {
+		if o.mergeFinished(b, 5); len(b.rows) != 6 || b.others != 3 || b.seq != 3 || b.position.Input != 3 {
 			t.Errorf("unordered %t: the first are %+v", unordered, b)
 		}
 		b = o.next(nil)
-		o.join(b, 100)
+		o.mergeFinished(b, 100)
 		want := int64(4) // the next is not done
 		if unordered {
 			want = 7
 		}
-		if b.place != want || b.last || len(b.outcomes) != int(want-3)*2-map[bool]int{true: 2}[unordered] {
-			t.Errorf("unordered %t: up to %d, %d outcomes", unordered, b.place, len(b.outcomes))
+		if b.seq != want || b.last || len(b.outcomes) != int(want-3)*2-map[bool]int{true: 2}[unordered] {
+			t.Errorf("unordered %t: up to %d, %d outcomes", unordered, b.seq, len(b.outcomes))
 		}
 		close(batches[4].done)
-		if b = o.next(nil); b.place != 5 {
-			t.Errorf("unordered %t: %d; want the one that was waited for", unordered, b.place)
+		if b = o.next(nil); b.seq != 5 {
+			t.Errorf("unordered %t: %d; want the one that was waited for", unordered, b.seq)
 		}
-		if o.join(b, 100); !unordered && b.place != 7 {
-			t.Errorf("in order: up to %d", b.place)
+		if o.mergeFinished(b, 100); !unordered && b.seq != 7 {
+			t.Errorf("in order: up to %d", b.seq)
 		}
-		if b = o.next(nil); b.place != 8 || b.err == nil {
-			t.Errorf("unordered %t: %d, %v; want the error", unordered, b.place, b.err)
+		if b = o.next(nil); b.seq != 8 || b.err == nil {
+			t.Errorf("unordered %t: %d, %v; want the error", unordered, b.seq, b.err)
 		}
 	}
 }
@@ -302,7 +302,7 @@ func TestOrderJoinsBatches(t *testing.T) {
 // gathering is a medium that wants many rows at once.
 type gathering struct{ Medium }
 
-func (gathering) Gathers() int { return 50 }
+func (gathering) WriteBatchSize() int { return 50 }
 
 // A run over such a medium ends as any other, however often it is killed.
 func TestGatheringRun(t *testing.T) {
@@ -351,7 +351,7 @@ func TestRunEndsWhileTheInputWaits(t *testing.T) {
 // was written here, and the first rows were not.
 func TestUnorderedStreamCountsWhatItWrote(t *testing.T) {
 	var out bytes.Buffer
-	way := &held{Way: &migratetest.Mirror{Size: 10}, release: make(chan struct{}), err: errors.New("no node answers")}
+	way := &held{Method: &migratetest.Mirror{Size: 10}, release: make(chan struct{}), err: errors.New("no node answers")}
 	cfg := Config{Header: testHeader, Way: way, Unordered: true}
 	written := 0
 	cfg.Medium = &watched{Medium: NewStream(bytes.NewReader(testInput(100)), &out, jsonLines), wrote: func(rows []*rowfile.Row) {
@@ -370,32 +370,32 @@ func TestOrderPauses(t *testing.T) {
 	queue := make(chan *batch, 10)
 	batches := make([]*batch, 6)
 	for i := range batches {
-		batches[i] = &batch{place: int64(i + 1), rows: make([]*rowfile.Row, 1), done: make(chan struct{})}
+		batches[i] = &batch{seq: int64(i + 1), rows: make([]*rowfile.Row, 1), done: make(chan struct{})}
 		queue <- batches[i]
 	}
-	o := newOrder(queue, true)
+	o := newSequencer(queue, true)
 	for _, i := range []int{2, 3} { // the first two are not done
 		close(batches[i].done)
 		b := o.next(nil)
-		o.written = max(o.written, b.place)
+		o.written = max(o.written, b.seq)
 	}
-	o.pausing = !o.whole()
+	o.pausing = !o.isContiguous()
 	close(batches[4].done)
 	close(batches[1].done)
-	if b := o.next(nil); b != batches[1] || o.whole() {
-		t.Errorf("batch %d, whole %t; want the second", b.place, o.whole())
+	if b := o.next(nil); b != batches[1] || o.isContiguous() {
+		t.Errorf("batch %d, whole %t; want the second", b.seq, o.isContiguous())
 	}
 	due := make(chan time.Time)
 	close(due)
 	if b := o.next(due); b != nil {
-		t.Errorf("batch %d was written though a checkpoint is due", b.place)
+		t.Errorf("batch %d was written though a checkpoint is due", b.seq)
 	}
 	close(batches[0].done)
-	if b := o.next(nil); b != batches[0] || !o.whole() {
-		t.Errorf("batch %d, whole %t; want the first, and then a checkpoint", b.place, o.whole())
+	if b := o.next(nil); b != batches[0] || !o.isContiguous() {
+		t.Errorf("batch %d, whole %t; want the first, and then a checkpoint", b.seq, o.isContiguous())
 	}
 	o.pausing = false
 	if b := o.next(nil); b != batches[4] {
-		t.Errorf("batch %d; want the fifth", b.place)
+		t.Errorf("batch %d; want the fifth", b.seq)
 	}
 }

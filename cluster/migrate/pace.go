@@ -6,56 +6,56 @@ import (
 	"time"
 )
 
-// pace says how many batches may be moved at once. Each time that a region says to come later it is halved, once a second
-// at the most, so that what was under way before does not count against it again; while none does it grows, by a
-// sixteenth of the most each second, up to the most.
-type pace struct {
-	most    int
-	regions []*Region
-	freed   chan struct{} // holds one token where a slot may have become free
+// adaptiveLimiter limits the number of batches in flight. The limit is halved when a region throttles a call. While no
+// region throttles, it grows by a sixteenth of the maximum. It changes at most once a second, so that calls already in
+// flight do not lower it twice.
+type adaptiveLimiter struct {
+	maxLimit int
+	regions  []TrafficSource
+	freed    chan struct{} // signals that a slot may have become free
 
-	mu      sync.Mutex
-	limit   int
-	running int
-	told    int64     // times that the regions have said to come later
-	changed time.Time // the limit
+	mu            sync.Mutex
+	limit         int
+	running       int
+	lastThrottled int64     // the regions' throttle count at the last change
+	changed       time.Time // when the limit last changed
 }
 
-// paceTime is how long a change of the pace is left to show what it does.
-const paceTime = time.Second
+// adaptInterval is the minimum time between two changes of the limit.
+const adaptInterval = time.Second
 
-func newPace(most int, regions []*Region) *pace {
-	p := &pace{most: most, regions: regions, freed: make(chan struct{}, 1), limit: most}
-	p.told = p.throttled()
+func newAdaptiveLimiter(maxLimit int, regions []TrafficSource) *adaptiveLimiter {
+	p := &adaptiveLimiter{maxLimit: maxLimit, regions: regions, freed: make(chan struct{}, 1), limit: maxLimit}
+	p.lastThrottled = p.countThrottled()
 	return p
 }
 
-// throttled is how often the regions have said to come later.
-func (p *pace) throttled() (times int64) {
+// countThrottled returns how many calls the regions have throttled in total.
+func (p *adaptiveLimiter) countThrottled() (times int64) {
 	for _, r := range p.regions {
 		times += r.Traffic().Throttled
 	}
 	return times
 }
 
-// take waits for a slot until ctx ends.
-func (p *pace) take(ctx context.Context) error {
-	again := time.NewTicker(paceTime)
-	defer again.Stop()
+// acquire waits for a slot, or until ctx is done.
+func (p *adaptiveLimiter) acquire(ctx context.Context) error {
+	ticker := time.NewTicker(adaptInterval)
+	defer ticker.Stop()
 	for {
-		if p.tryTake() {
+		if p.tryAcquire() {
 			return nil
 		}
 		select {
 		case <-p.freed:
-		case <-again.C: // the limit may have grown meanwhile
+		case <-ticker.C: // the limit may have grown meanwhile
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
 }
 
-func (p *pace) tryTake() bool {
+func (p *adaptiveLimiter) tryAcquire() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.adapt(time.Now())
@@ -66,8 +66,8 @@ func (p *pace) tryTake() bool {
 	return true
 }
 
-// give gives a slot back.
-func (p *pace) give() {
+// release frees a slot.
+func (p *adaptiveLimiter) release() {
 	p.mu.Lock()
 	p.running--
 	p.mu.Unlock()
@@ -77,20 +77,20 @@ func (p *pace) give() {
 	}
 }
 
-// adapt changes the limit if that is due.
-func (p *pace) adapt(now time.Time) {
-	if now.Sub(p.changed) < paceTime {
+// adapt halves or raises the limit, unless it changed within the last adaptInterval.
+func (p *adaptiveLimiter) adapt(now time.Time) {
+	if now.Sub(p.changed) < adaptInterval {
 		return
 	}
-	told := p.throttled()
+	throttled := p.countThrottled()
 	switch {
-	case told > p.told:
+	case throttled > p.lastThrottled:
 		p.limit = max(p.limit/2, 1)
-	case p.limit < p.most:
-		p.limit = min(p.limit+max(p.most/16, 1), p.most)
+	case p.limit < p.maxLimit:
+		p.limit = min(p.limit+max(p.maxLimit/16, 1), p.maxLimit)
 	default:
-		return // nothing to wait for: the first word of a region counts at once
+		return // no change, so the next throttled call takes effect immediately
 	}
-	p.told = told
+	p.lastThrottled = throttled
 	p.changed = now
 }

@@ -15,28 +15,28 @@ import (
 func TestPace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &Region{}
-		p := newPace(32, []*Region{r})
+		p := newAdaptiveLimiter(32, []TrafficSource{r})
 		step := func(throttle bool) int {
-			time.Sleep(paceTime)
+			time.Sleep(adaptInterval)
 			if throttle {
-				r.traffic.throttled()
-				r.traffic.throttled()
+				r.traffic.countThrottled()
+				r.traffic.countThrottled()
 			}
-			if !p.tryTake() {
+			if !p.tryAcquire() {
 				t.Fatal("no slot is free")
 			}
-			p.give()
+			p.release()
 			return p.limit
 		}
 		for i, want := range []int{16, 8, 4, 2, 1, 1} {
 			if got := step(true); got != want {
 				t.Errorf("throttled for the %d. time it is %d, want %d", i+1, got, want)
 			}
-			r.traffic.throttled()
-			if !p.tryTake() || p.limit != want {
+			r.traffic.countThrottled()
+			if !p.tryAcquire() || p.limit != want {
 				t.Errorf("throttled again in the same second it is %d, want %d", p.limit, want)
 			}
-			p.give()
+			p.release()
 		}
 		for i, want := range []int{1, 3, 5, 7} { // the first second still counts what was told in it
 			if got := step(false); got != want {
@@ -56,37 +56,37 @@ func TestPace(t *testing.T) {
 func TestPaceWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &Region{}
-		p := newPace(2, []*Region{r})
+		p := newAdaptiveLimiter(2, []TrafficSource{r})
 		for range 2 {
-			if err := p.take(t.Context()); err != nil {
+			if err := p.acquire(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
-		if err := p.take(ctx); !errors.Is(err, context.DeadlineExceeded) {
+		if err := p.acquire(ctx); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("a third one: %v", err)
 		}
 		taken := make(chan error, 1)
-		go func() { taken <- p.take(t.Context()) }()
+		go func() { taken <- p.acquire(t.Context()) }()
 		synctest.Wait()
-		p.give()
+		p.release()
 		if err := <-taken; err != nil {
 			t.Error(err)
 		}
-		time.Sleep(paceTime)
-		r.traffic.throttled()
-		p.give()
-		go func() { taken <- p.take(t.Context()) }()
+		time.Sleep(adaptInterval)
+		r.traffic.countThrottled()
+		p.release()
+		go func() { taken <- p.acquire(t.Context()) }()
 		synctest.Wait()
 		select {
 		case <-taken:
 			t.Error("a second one while it is one at once")
 		default:
 		}
-		began := time.Now()
-		if err := <-taken; err != nil || time.Since(began) > 2*paceTime {
-			t.Errorf("it waited %v for the pace to grow, %v", time.Since(began), err)
+		started := time.Now()
+		if err := <-taken; err != nil || time.Since(started) > 2*adaptInterval {
+			t.Errorf("it waited %v for the pace to grow, %v", time.Since(started), err)
 		}
 	})
 }
@@ -98,17 +98,17 @@ func TestThrottledRunSlowsDown(t *testing.T) {
 		running := make(chan struct{}, 16)
 		most, late := 0, 0
 		lock := make(chan struct{}, 1)
-		began := time.Now()
+		started := time.Now()
 		way := &migratetest.Mirror{Size: 1, Before: func(int64) error {
 			running <- struct{}{}
 			lock <- struct{}{}
-			if n := len(running); time.Since(began) > 6*paceTime {
+			if n := len(running); time.Since(started) > 6*adaptInterval {
 				late = max(late, n)
 			} else {
 				most = max(most, n)
 			}
-			if time.Since(began) > 0 {
-				r.traffic.throttled()
+			if time.Since(started) > 0 {
+				r.traffic.countThrottled()
 			}
 			<-lock
 			time.Sleep(50 * time.Millisecond)
@@ -116,7 +116,7 @@ func TestThrottledRunSlowsDown(t *testing.T) {
 			return nil
 		}}
 		cfg := testConfig(t, t.TempDir(), testInput(600), way)
-		cfg.Parallel, cfg.Regions, cfg.Every = 16, []*Region{r}, time.Second
+		cfg.Parallel, cfg.Regions, cfg.Every = 16, []TrafficSource{r}, time.Second
 		if last, err := Run(t.Context(), cfg); err != nil || !last.Done {
 			t.Fatalf("%+v, %v", last, err)
 		}
@@ -130,7 +130,7 @@ func TestThrottledRunSlowsDown(t *testing.T) {
 func TestCheckpointWhileABatchTakesLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var seen []time.Duration
-		began := time.Now()
+		started := time.Now()
 		way := &migratetest.Mirror{Size: 1, Before: func(call int64) error {
 			if call == 6 {
 				time.Sleep(time.Hour)
@@ -139,7 +139,7 @@ func TestCheckpointWhileABatchTakesLong(t *testing.T) {
 		}}
 		cfg := testConfig(t, t.TempDir(), bytes.Repeat([]byte(`{"ciphertext":"QUFB"}`+"\n"), 6), way)
 		cfg.Parallel, cfg.Every = 1, time.Second
-		cfg.Progress = func(c Checkpoint) { seen = append(seen, time.Since(began)) }
+		cfg.Progress = func(c Checkpoint) { seen = append(seen, time.Since(started)) }
 		if last, err := Run(t.Context(), cfg); err != nil || last.Rows != 6 {
 			t.Fatalf("%+v, %v", last, err)
 		}

@@ -10,22 +10,22 @@ import (
 	"meridian/cluster/migrate/rowfile"
 )
 
-// Pairs reads rows as they were and as they are after a move, side by side.
+// Pairs iterates over rows as they were before a migration and as they are after it.
 type Pairs interface {
-	// Next returns a pair, [io.EOF] after the last. Errors: [ErrRows], and those of both sides.
+	// Next returns the next pair, or [io.EOF] after the last. Other errors are [ErrRowMismatch] and read errors.
 	Next(ctx context.Context) (before, after *rowfile.Row, err error)
 }
 
-// ErrRows says that an output does not have the rows of its input.
-var ErrRows = errors.New("input and output have different rows")
+// ErrRowMismatch means that an output does not have the same rows as its input.
+var ErrRowMismatch = errors.New("input and output have different rows")
 
-// formatPairs are the rows of two files.
+// formatPairs pairs the rows of two files by position.
 type formatPairs struct {
 	before, after rowfile.Format
 	rows          int64
 }
 
-// PairFormats reads an input and its output side by side. Rows are held against each other by their ids.
+// PairFormats reads an input and its output in step, and checks that the paired rows have the same id.
 func PairFormats(before, after rowfile.Format) Pairs {
 	return &formatPairs{before: before, after: after}
 }
@@ -37,16 +37,16 @@ func (p *formatPairs) Next(context.Context) (before, after *rowfile.Row, err err
 	case err == io.EOF && afterErr == io.EOF:
 		return nil, nil, io.EOF
 	case err == io.EOF || afterErr == io.EOF:
-		return nil, nil, fmt.Errorf("%w: one of them ends after %d rows", ErrRows, p.rows)
+		return nil, nil, fmt.Errorf("%w: one of them ends after %d rows", ErrRowMismatch, p.rows)
 	case err != nil || afterErr != nil:
 		return nil, nil, errors.Join(err, afterErr)
 	case !before.WellFormed():
 		if !bytes.Equal(before.Text(), after.Text()) {
-			return nil, nil, fmt.Errorf("%w: row %d, which cannot be read, is another one in the output", ErrRows, before.Number)
+			return nil, nil, fmt.Errorf("%w: row %d, which cannot be read, is another one in the output", ErrRowMismatch, before.Number)
 		}
-		after = before // what is added to a header may make a good row of it
+		after = before // the output's extra columns may make a malformed row parse
 	case before.ID != after.ID:
-		return nil, nil, fmt.Errorf("%w: row %d is another one in the output", ErrRows, before.Number)
+		return nil, nil, fmt.Errorf("%w: row %d is another one in the output", ErrRowMismatch, before.Number)
 	}
 	p.rows++
 	return before, after, nil

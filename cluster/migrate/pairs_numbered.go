@@ -10,32 +10,33 @@ import (
 	"meridian/crypto"
 )
 
-// numberedPairs are the rows of two files, of which the second has them in another order and says where each was.
+// numberedPairs pairs the rows of two files. The second file is in a different order and records each row's number in
+// the first.
 type numberedPairs struct {
-	before, after heldRows
-	// broken counts the texts of rows that nobody can read, which have no number in the output: how often the input has each
-	// more often than the output, so far. One whose count comes to nothing is forgotten.
-	broken map[string]int64
+	before, after pairSide
+	// malformed matches up malformed rows, which have no number in the output. It maps the digest of a row's text to
+	// its count in the input minus its count in the output. An entry is deleted when it reaches zero.
+	malformed map[string]int64
 }
 
-// heldRows are rows of one side that the other has not come to yet.
-type heldRows struct {
+// pairSide is one of the two files, with the rows whose partners have not been read yet.
+type pairSide struct {
 	format rowfile.Format
-	rows   map[int64]*rowfile.Row // by their numbers in the input
+	rows   map[int64]*rowfile.Row // by row number in the input
 	read   int64
 	ended  bool
 }
 
-// maxHeld bounds how many rows of a side are held. A run does not let them get that far apart.
-const maxHeld = 2 * maxAhead
+// maxUnpaired limits the rows that wait for a partner. A run never reorders rows that far.
+const maxUnpaired = 2 * maxAhead
 
-// PairNumbered reads an input and the output of a run with [Config.Unordered], both with [Columns.Numbered]. A row of the
-// input that nobody can read has no number in the output, and is paired with itself.
+// PairNumbered pairs an input with the output of a run that used [Config.Unordered]. Both formats must be opened with
+// [rowfile.Columns.Numbered]. A malformed input row has no number in the output and is paired with itself.
 func PairNumbered(before, after rowfile.Format) Pairs {
 	return &numberedPairs{
-		before: heldRows{format: before, rows: map[int64]*rowfile.Row{}},
-		after:  heldRows{format: after, rows: map[int64]*rowfile.Row{}},
-		broken: map[string]int64{},
+		before:    pairSide{format: before, rows: map[int64]*rowfile.Row{}},
+		after:     pairSide{format: after, rows: map[int64]*rowfile.Row{}},
+		malformed: map[string]int64{},
 	}
 }
 
@@ -53,9 +54,10 @@ func (p *numberedPairs) Next(context.Context) (before, after *rowfile.Row, err e
 		case row == nil:
 			continue
 		case side == &p.before && !row.WellFormed():
-			return row, row, p.countBroken(row, 1)
-		case side == &p.after && (row.InputRow == 0 || len(p.broken) > 0 && p.broken[digest(row)] > 0): // what is added to a header may make a good row of it
-			if err := p.countBroken(row, -1); err != nil {
+			return row, row, p.countMalformed(row, 1)
+		case side == &p.after && (row.InputRow == 0 || len(p.malformed) > 0 && p.malformed[textDigest(row)] > 0):
+			// The digest is checked because the output's extra columns may make a malformed row parse.
+			if err := p.countMalformed(row, -1); err != nil {
 				return nil, nil, err
 			}
 			continue
@@ -80,42 +82,43 @@ func (p *numberedPairs) Next(context.Context) (before, after *rowfile.Row, err e
 			after = row
 		}
 		if before.ID != after.ID {
-			return nil, nil, fmt.Errorf("%w: row %d is another one in the output", ErrRows, number)
+			return nil, nil, fmt.Errorf("%w: row %d is another one in the output", ErrRowMismatch, number)
 		}
 		return before, after, nil
 	}
-	return nil, nil, p.end()
+	return nil, nil, p.checkEnd()
 }
 
-// next reads a row; nil at the end.
-func (h *heldRows) next() (*rowfile.Row, error) {
+// next reads a row. It returns nil at the end of the file.
+func (h *pairSide) next() (*rowfile.Row, error) {
 	row, err := h.format.Next()
 	if err == io.EOF {
 		h.ended = true
 		return nil, nil
 	}
 	h.read++
-	if err == nil && len(row.Blob) > crypto.MaxBlobBytes { // it is none, but may be a long one
+	// not a valid blob; keep only a digest to bound memory
+	if err == nil && len(row.Blob) > crypto.MaxBlobBytes {
 		sum := sha256.Sum256(row.Blob)
 		row.Blob = sum[:]
 	}
 	return row, err
 }
 
-// hold keeps a row until the other side comes to it.
-func (h *heldRows) hold(number int64, row *rowfile.Row) error {
+// hold stores a row until its partner is read.
+func (h *pairSide) hold(number int64, row *rowfile.Row) error {
 	if h.rows[number] != nil {
-		return fmt.Errorf("%w: row %d is in the output twice", ErrRows, number)
+		return fmt.Errorf("%w: row %d is in the output twice", ErrRowMismatch, number)
 	}
-	h.rows[number] = row.Alone() // many wait, and a pair needs no more than what was read of them
-	if len(h.rows) > maxHeld {
-		return fmt.Errorf("%w: they are further apart than a run lets them get, from row %d on", ErrRows, h.first())
+	h.rows[number] = row.Alone() // drop the parts that pairing does not need
+	if len(h.rows) > maxUnpaired {
+		return fmt.Errorf("%w: they are further apart than a run lets them get, from row %d on", ErrRowMismatch, h.firstUnpaired())
 	}
 	return nil
 }
 
-// first is the first number that is held; 0 if none is.
-func (h *heldRows) first() int64 {
+// firstUnpaired returns the lowest number of a stored row, or 0 if there is none.
+func (h *pairSide) firstUnpaired() int64 {
 	first := int64(0)
 	for number := range h.rows {
 		if first == 0 || number < first {
@@ -125,34 +128,34 @@ func (h *heldRows) first() int64 {
 	return first
 }
 
-// end says whether the files have ended with the same rows.
-func (p *numberedPairs) end() error {
-	switch before, after := p.before.first(), p.after.first(); {
+// checkEnd returns [io.EOF] if every row has found its partner, and [ErrRowMismatch] otherwise.
+func (p *numberedPairs) checkEnd() error {
+	switch before, after := p.before.firstUnpaired(), p.after.firstUnpaired(); {
 	case before > 0:
-		return fmt.Errorf("%w: row %d is not in the output", ErrRows, before)
+		return fmt.Errorf("%w: row %d is not in the output", ErrRowMismatch, before)
 	case after > 0:
-		return fmt.Errorf("%w: the output has a row %d that the input has not, or has it twice", ErrRows, after)
-	case len(p.broken) > 0:
-		return fmt.Errorf("%w: %d rows that cannot be read are in one of them only", ErrRows, len(p.broken))
+		return fmt.Errorf("%w: the output has a row %d that the input has not, or has it twice", ErrRowMismatch, after)
+	case len(p.malformed) > 0:
+		return fmt.Errorf("%w: %d rows that cannot be read are in one of them only", ErrRowMismatch, len(p.malformed))
 	}
 	return io.EOF
 }
 
-// countBroken counts a row that nobody can read.
-func (p *numberedPairs) countBroken(row *rowfile.Row, side int64) error {
-	key := digest(row)
-	p.broken[key] += side
-	if p.broken[key] == 0 {
-		delete(p.broken, key)
+// countMalformed counts a malformed row. side is 1 for the input and -1 for the output.
+func (p *numberedPairs) countMalformed(row *rowfile.Row, side int64) error {
+	key := textDigest(row)
+	p.malformed[key] += side
+	if p.malformed[key] == 0 {
+		delete(p.malformed, key)
 	}
-	if len(p.broken) > maxHeld {
-		return fmt.Errorf("%w: %d rows that cannot be read are in one of them only so far", ErrRows, maxHeld)
+	if len(p.malformed) > maxUnpaired {
+		return fmt.Errorf("%w: %d rows that cannot be read are in one of them only so far", ErrRowMismatch, maxUnpaired)
 	}
 	return nil
 }
 
-// digest stands for the text of a row.
-func digest(row *rowfile.Row) string {
+// textDigest returns the SHA-256 of a row's text, as a map key.
+func textDigest(row *rowfile.Row) string {
 	sum := sha256.Sum256(row.Text())
 	return string(sum[:])
 }

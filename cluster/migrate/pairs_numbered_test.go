@@ -46,7 +46,7 @@ func TestPairNumbered(t *testing.T) {
 				}
 				continue
 			}
-			if c.fault == "" && err != nil || c.fault != "" && (!errors.Is(err, ErrRows) || !strings.Contains(err.Error(), c.fault)) {
+			if c.fault == "" && err != nil || c.fault != "" && (!errors.Is(err, ErrRowMismatch) || !strings.Contains(err.Error(), c.fault)) {
 				t.Errorf("%s: %v", name, err)
 			}
 			break
@@ -57,14 +57,14 @@ func TestPairNumbered(t *testing.T) {
 // What is held is bounded.
 func TestPairNumberedHoldsSoManyRows(t *testing.T) {
 	var input, output strings.Builder
-	for i := 1; i <= maxHeld+2; i++ {
+	for i := 1; i <= maxUnpaired+2; i++ {
 		fmt.Fprintf(&input, `{"ciphertext":"AAAA"}`+"\n")
 	}
-	for i := 2; i <= maxHeld+3; i++ {
-		fmt.Fprintf(&output, `{"ciphertext":"AAAA","input_row":%d}`+"\n", i+maxHeld+2)
+	for i := 2; i <= maxUnpaired+3; i++ {
+		fmt.Fprintf(&output, `{"ciphertext":"AAAA","input_row":%d}`+"\n", i+maxUnpaired+2)
 	}
 	pairs := PairNumbered(rowfile.NewJSONLines(strings.NewReader(input.String()), numbered), rowfile.NewJSONLines(strings.NewReader(output.String()), numbered))
-	if _, _, err := pairs.Next(t.Context()); !errors.Is(err, ErrRows) || !strings.Contains(err.Error(), "from row 1 on") {
+	if _, _, err := pairs.Next(t.Context()); !errors.Is(err, ErrRowMismatch) || !strings.Contains(err.Error(), "from row 1 on") {
 		t.Error(err)
 	}
 }

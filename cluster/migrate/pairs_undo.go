@@ -7,34 +7,37 @@ import (
 	"meridian/cluster/migrate/rowfile"
 )
 
-// UndoPairs reads what a run has changed in place: blobs as they were, of its undo file, and as they are.
+// Pairs iterates over the rows that a run has changed in place. It takes the old blobs from the undo log and compares
+// them with the rows' current state.
 type UndoPairs struct {
-	changes *UndoReader
-	look    func(context.Context, []Change) ([]Replaced, error)
-	read    []Change   // and not returned yet
-	found   []Replaced // at the first of these
-	err     error      // behind them
-	changed map[string]bool
-	back    int64
+	changes    *UndoReader
+	lookup     func(context.Context, []Change) ([]CurrentRow, error)
+	read       []Change     // read from the log but not yet returned
+	found      []CurrentRow // current state of the first len(found) of these changes
+	err        error        // returned once found is exhausted
+	changed    map[string]bool
+	notApplied int64
 }
 
-// Replaced is what is now where a run made a change. Where that is what the run put there, it has the row before and after.
-type Replaced struct {
-	Found         Found
+// CurrentRow is the current state of a row that a run has changed. Before and After are set only if State is
+// [StateAfter].
+type CurrentRow struct {
+	State         RowState
 	Before, After *rowfile.Row
 }
 
-// PairUndo begins to read an undo file. look says what is where changes were made, in their order, up to an error.
-func PairUndo(undo UndoFile, look func(context.Context, []Change) ([]Replaced, error)) (*UndoPairs, error) {
-	changes, err := ReadUndo(undo)
+// OpenPairs opens an undo log for verification. lookup returns the current state of the changed rows in order. If it
+// fails, it returns the states that it found before the error.
+func PairUndo(file UndoFile, lookup func(context.Context, []Change) ([]CurrentRow, error)) (*UndoPairs, error) {
+	changes, err := ReadUndo(file)
 	if err != nil {
 		return nil, err
 	}
-	return &UndoPairs{changes: changes, look: look, changed: map[string]bool{}}, nil
+	return &UndoPairs{changes: changes, lookup: lookup, changed: map[string]bool{}}, nil
 }
 
-// Next returns the next row as it was and as it is; [io.EOF] after the last. Rows that others have changed or deleted since
-// are left out and counted, and so are changes that were never made or were taken back.
+// Next returns the next row before and after its change, or [io.EOF] after the last. It skips and counts rows that
+// another writer has since changed or deleted, and changes that were never applied or were rolled back.
 func (p *UndoPairs) Next(ctx context.Context) (before, after *rowfile.Row, err error) {
 	for {
 		for len(p.found) > 0 {
@@ -42,14 +45,14 @@ func (p *UndoPairs) Next(ctx context.Context) (before, after *rowfile.Row, err e
 			r := p.found[0]
 			p.read = p.read[1:]
 			p.found = p.found[1:]
-			switch r.Found {
-			case FoundAfter:
+			switch r.State {
+			case StateAfter:
 				delete(p.changed, key)
 				return r.Before, r.After, nil
-			case FoundBefore:
+			case StateBefore:
 				delete(p.changed, key)
-				p.back++
-			default: // unless a later change of this key explains what is there
+				p.notApplied++
+			default: // a later change of the same key may still match
 				p.changed[key] = true
 			}
 		}
@@ -60,10 +63,10 @@ func (p *UndoPairs) Next(ctx context.Context) (before, after *rowfile.Row, err e
 	}
 }
 
-// fill reads the next changes.
+// fill reads the next batch of changes and looks up their rows.
 func (p *UndoPairs) fill(ctx context.Context) {
 	p.read = nil
-	for p.err == nil && len(p.read) < restoreBatch {
+	for p.err == nil && len(p.read) < restoreBatchSize {
 		var c Change
 		c, p.err = p.changes.Next()
 		if p.err == nil {
@@ -71,15 +74,15 @@ func (p *UndoPairs) fill(ctx context.Context) {
 		}
 	}
 	var err error
-	p.found, err = p.look(ctx, p.read)
+	p.found, err = p.lookup(ctx, p.read)
 	p.err = cmp.Or(err, p.err)
 }
 
-// Changed is how many rows others have changed or deleted since the run moved them.
+// Changed returns the number of rows that another writer has changed or deleted since the run moved them.
 func (p *UndoPairs) Changed() int64 { return int64(len(p.changed)) }
 
-// NotMade is how many changes were never made, or were taken back.
-func (p *UndoPairs) NotMade() int64 { return p.back }
+// NotApplied returns the number of changes that were never applied or were rolled back.
+func (p *UndoPairs) NotApplied() int64 { return p.notApplied }
 
-// Close closes the undo file.
+// Close closes the undo log.
 func (p *UndoPairs) Close() error { return p.changes.Close() }

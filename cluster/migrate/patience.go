@@ -9,28 +9,27 @@ import (
 	"time"
 )
 
-// Times for which a region is waited for.
+// Timeouts for a region that does not respond.
 const (
-	// StartPatience is for what is asked before any row is, and for a region that has not answered since the start. Nothing
-	// is under way that would have to be finished, and its address may be wrong; but it gets the time of an election of its
-	// leader, several times over.
-	StartPatience = 30 * time.Second
-	// attemptTime is for one that has: it bounds what a row waits for both of its calls, long outages included. The run ends
-	// then and goes on later.
-	attemptTime = 10 * time.Minute
-	// FirstWord is after how long somebody is told that it does not answer.
-	FirstWord = 5 * time.Second
-	// NextWord is how long after that somebody is told again, if it has answered meanwhile.
-	NextWord = time.Minute
+	// DefaultStartTimeout applies to calls before the first row and to a region that has never responded. It is short
+	// because no work is in flight and the address may be wrong, yet long enough for several leader elections.
+	DefaultStartTimeout = 30 * time.Second
+	// rowTimeout applies once a region has responded. It bounds both calls of a row together, including long outages.
+	// When it expires the run stops and can be resumed later.
+	rowTimeout = 10 * time.Minute
+	// FirstWarningDelay is how long a region may be unresponsive before the user is warned.
+	FirstWarningDelay = 5 * time.Second
+	// WarningInterval is the minimum time until the next warning, which also requires a response in between.
+	WarningInterval = time.Minute
 )
 
-// patience is how long a region is waited for that has answered, and how long until the first word about it.
-type patience struct{ row, word time.Duration }
+// timeouts holds a region's rowTimeout and FirstWarningDelay, so that tests can shorten them.
+type timeouts struct{ row, warning time.Duration }
 
-// errGaveUp ends what waits for a region.
-var errGaveUp = errors.New("the region was waited for in vain")
+// errTimedOut is the cancellation cause of a call that has waited too long.
+var errTimedOut = errors.New("the region was waited for in vain")
 
-// RegionError is an error of a call, with the region that was called.
+// RegionError wraps the error of a call with the id of the region that was called.
 type RegionError struct {
 	Region string
 	Err    error
@@ -40,15 +39,16 @@ func (e *RegionError) Error() string { return e.Region + ": " + e.Err.Error() }
 
 func (e *RegionError) Unwrap() error { return e.Err }
 
-// NoAnswerError says that a region was waited for in vain. It is about no request, whatever the last error says.
-type NoAnswerError struct {
+// NoResponseError means that a region did not respond in time. It never indicates a fault in the request, whatever the
+// last error says.
+type NoResponseError struct {
 	Region    string
-	Endpoints []string // that were asked
+	Endpoints []string // the endpoints that were tried
 	Waited    time.Duration
-	Last      error // nil if no attempt has ended
+	Last      error // the last attempt's error; nil if no attempt has finished
 }
 
-func (e *NoAnswerError) Error() string {
+func (e *NoResponseError) Error() string {
 	text := fmt.Sprintf("region %s did not answer for %s; asked were %s", e.Region, e.Waited.Round(time.Second), strings.Join(e.Endpoints, ", "))
 	if e.Last != nil {
 		text += "; the last error: " + e.Last.Error()
@@ -56,115 +56,116 @@ func (e *NoAnswerError) Error() string {
 	return text
 }
 
-// silence knows whether a region answers.
-type silence struct {
-	mu       sync.Mutex
-	answered time.Time // the last time; zero: never
-	told     time.Time // that somebody was told of it, the last time
-	last     error     // of the attempts since it answered
+// liveness tracks whether a region responds and when the user was last warned that it does not.
+type liveness struct {
+	mu           sync.Mutex
+	lastResponse time.Time // zero if the region has never responded
+	lastWarning  time.Time // zero if the user has never been warned
+	lastErr      error     // of the latest attempt since the last response
 }
 
-// heard notes an answer.
-func (s *silence) heard() {
+// recordResponse notes that the region has responded.
+func (s *liveness) recordResponse() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.answered = time.Now()
-	s.last = nil
+	s.lastResponse = time.Now()
+	s.lastErr = nil
 }
 
-// failed notes an attempt without one.
-func (s *silence) failed(err error) {
+// recordFailure notes an attempt that got no usable response.
+func (s *liveness) recordFailure(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.last = err
+	s.lastErr = err
 }
 
-// ever says whether there was an answer, and lastly what the attempts since the last one ended with.
-func (s *silence) ever() (answered bool, last error) {
+// status reports whether the region has ever responded, and the latest error since its last response.
+func (s *liveness) status() (responded bool, last error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !s.answered.IsZero(), s.last
+	return !s.lastResponse.IsZero(), s.lastErr
 }
 
-// tell says whether somebody is to be told now, and else after how long that is to be seen again; 0: not at all.
-func (s *silence) tell(now time.Time, word time.Duration) (tell bool, again time.Duration) {
+// shouldWarn reports whether to warn the user now, and if so records the warning. Otherwise it returns the time after
+// which to check again, or 0 for never.
+func (s *liveness) shouldWarn(now time.Time, delay time.Duration) (warn bool, again time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case !s.told.IsZero() && (!s.answered.After(s.told) || now.Sub(s.told) < NextWord):
+	case !s.lastWarning.IsZero() && (!s.lastResponse.After(s.lastWarning) || now.Sub(s.lastWarning) < WarningInterval):
 		return false, 0
-	case now.Sub(s.answered) < word: // others are answered
-		return false, word - now.Sub(s.answered)
+	case now.Sub(s.lastResponse) < delay: // other calls are getting responses
+		return false, delay - now.Sub(s.lastResponse)
 	}
-	s.told = now
+	s.lastWarning = now
 	return true, 0
 }
 
-// inWait is a call that waits for an answer.
-type inWait struct {
-	of     *Region
-	began  time.Time
-	giveUp context.CancelCauseFunc
+// callWatchdog holds the timers that warn about a slow call and eventually cancel it.
+type callWatchdog struct {
+	region  *Region
+	started time.Time
+	cancel  context.CancelCauseFunc
 
-	mu     sync.Mutex
-	timers []*time.Timer
-	ended  bool
+	mu      sync.Mutex
+	timers  []*time.Timer
+	stopped bool
 }
 
-// wait begins to wait for a region: the context ends when that takes too long.
-func (r *Region) wait(ctx context.Context) (context.Context, *inWait) {
-	ctx, giveUp := context.WithCancelCause(ctx)
-	w := &inWait{of: r, began: time.Now(), giveUp: giveUp}
-	w.after(r.patience.word, w.tell)
-	w.after(r.patience.row, func() { giveUp(errGaveUp) })
-	w.after(r.StartPatience, func() {
-		if answered, _ := r.silence.ever(); !answered {
-			giveUp(errGaveUp)
+// startWatchdog starts the timers for a call. The returned context is canceled when the call has waited too long.
+func (r *Region) startWatchdog(ctx context.Context) (context.Context, *callWatchdog) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	w := &callWatchdog{region: r, started: time.Now(), cancel: cancel}
+	w.after(r.timeouts.warning, w.warn)
+	w.after(r.timeouts.row, func() { cancel(errTimedOut) })
+	w.after(r.StartTimeout, func() {
+		if responded, _ := r.liveness.status(); !responded {
+			cancel(errTimedOut)
 		}
 	})
 	return ctx, w
 }
 
-// after does something later, unless the waiting has ended.
-func (w *inWait) after(pause time.Duration, do func()) {
+// after schedules a function, unless the watchdog has been stopped.
+func (w *callWatchdog) after(pause time.Duration, do func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.ended {
+	if !w.stopped {
 		w.timers = append(w.timers, time.AfterFunc(pause, do))
 	}
 }
 
-// tell tells somebody that the region does not answer.
-func (w *inWait) tell() {
-	tell, again := w.of.silence.tell(time.Now(), w.of.patience.word)
+// warn calls the region's OnUnresponsive callback if a warning is due, or schedules another check.
+func (w *callWatchdog) warn() {
+	warn, again := w.region.liveness.shouldWarn(time.Now(), w.region.timeouts.warning)
 	switch {
-	case tell && w.of.Silent != nil:
-		w.of.Silent(w.inVain())
+	case warn && w.region.OnUnresponsive != nil:
+		w.region.OnUnresponsive(w.noResponseError())
 	case again > 0:
-		w.after(again, w.tell)
+		w.after(again, w.warn)
 	}
 }
 
-// inVain is what is wrong after so long.
-func (w *inWait) inVain() *NoAnswerError {
-	_, last := w.of.silence.ever()
-	return &NoAnswerError{Region: w.of.ID, Endpoints: w.of.endpoints, Waited: time.Since(w.began), Last: last}
+// noResponseError describes the wait so far.
+func (w *callWatchdog) noResponseError() *NoResponseError {
+	_, last := w.region.liveness.status()
+	return &NoResponseError{Region: w.region.ID, Endpoints: w.region.endpoints, Waited: time.Since(w.started), Last: last}
 }
 
-// end ends the waiting, and says what came of it.
-func (w *inWait) end(err error) error {
+// stop cancels the timers and converts the call's error to a [*NoResponseError] or [*RegionError].
+func (w *callWatchdog) stop(err error) error {
 	w.mu.Lock()
-	w.ended = true
+	w.stopped = true
 	for _, timer := range w.timers {
 		timer.Stop()
 	}
 	w.mu.Unlock()
-	w.giveUp(nil)
+	w.cancel(nil)
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, errGaveUp), errors.Is(err, context.DeadlineExceeded): // that of the row; an attempt's is no end
-		return w.inVain()
+	case errors.Is(err, errTimedOut), errors.Is(err, context.DeadlineExceeded): // the row's deadline
+		return w.noResponseError()
 	}
-	return &RegionError{w.of.ID, err}
+	return &RegionError{w.region.ID, err}
 }

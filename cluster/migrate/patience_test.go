@@ -27,15 +27,15 @@ func deadAddress(t *testing.T) string {
 func TestRegionThatNeverAnswers(t *testing.T) {
 	addresses := []string{deadAddress(t), deadAddress(t)}
 	r := testRegion(t, time.Second, addresses...)
-	r.StartPatience, r.patience = 300*time.Millisecond, patience{row: time.Hour, word: time.Millisecond}
-	told := make(chan *NoAnswerError, 100)
-	r.Silent = func(e *NoAnswerError) { told <- e }
+	r.StartTimeout, r.timeouts = 300*time.Millisecond, timeouts{row: time.Hour, warning: time.Millisecond}
+	told := make(chan *NoResponseError, 100)
+	r.OnUnresponsive = func(e *NoResponseError) { told <- e }
 	var calls sync.WaitGroup
 	for range 8 {
 		calls.Go(func() {
 			err := r.Call(t.Context(), "DescribeKey", nil, nil)
-			var silent *NoAnswerError
-			if !errors.As(err, &silent) || silent.Waited < r.StartPatience || !strings.Contains(err.Error(), "region cn-a did not answer") ||
+			var silent *NoResponseError
+			if !errors.As(err, &silent) || silent.Waited < r.StartTimeout || !strings.Contains(err.Error(), "region cn-a did not answer") ||
 				!strings.Contains(err.Error(), strings.Join(addresses, ", ")) || silent.Last != nil && !strings.Contains(err.Error(), "connection refused") {
 				t.Errorf("%v", err)
 			}
@@ -54,20 +54,20 @@ func TestRegionThatNeverAnswers(t *testing.T) {
 func TestRegionThatAnswersNoMore(t *testing.T) {
 	c := newCloud(t, "cn-a", 1)
 	r := testRegion(t, time.Second, c.servers[0].URL)
-	r.StartPatience, r.patience = time.Hour, patience{row: time.Hour, word: time.Hour} // however slow this machine is
+	r.StartTimeout, r.timeouts = time.Hour, timeouts{row: time.Hour, warning: time.Hour} // however slow this machine is
 	if err := r.Call(t.Context(), "DescribeKey", map[string]string{"KeyId": "alias/pay"}, nil); err != nil {
 		t.Fatal(err)
 	}
 	c.servers[0].Close()
-	r.StartPatience, r.patience.row = time.Nanosecond, 200*time.Millisecond
-	var silent *NoAnswerError
-	if err := r.Call(t.Context(), "DescribeKey", nil, nil); !errors.As(err, &silent) || silent.Waited < r.patience.row {
+	r.StartTimeout, r.timeouts.row = time.Nanosecond, 200*time.Millisecond
+	var silent *NoResponseError
+	if err := r.Call(t.Context(), "DescribeKey", nil, nil); !errors.As(err, &silent) || silent.Waited < r.timeouts.row {
 		t.Errorf("%v", err)
 	}
-	r.patience.row = time.Hour
+	r.timeouts.row = time.Hour
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond) // of a row that waited for the other region before
 	defer cancel()
-	r.silence.failed(errors.New("an error of before"))
+	r.liveness.recordFailure(errors.New("an error of before"))
 	if err := r.Call(ctx, "DescribeKey", nil, nil); !errors.As(err, &silent) || silent.Last == nil {
 		t.Errorf("the row's time is over: %v", err)
 	}
@@ -78,10 +78,10 @@ func TestRegionThatSaysLater(t *testing.T) {
 	c := newCloud(t, "cn-a", 1)
 	c.refuse = func(string, int, map[string]string) (int, string) { return 400, "Throttling.User" }
 	r := testRegion(t, time.Minute, c.servers[0].URL)
-	r.StartPatience = 300 * time.Millisecond
+	r.StartTimeout = 300 * time.Millisecond
 	err := r.Call(t.Context(), "DescribeKey", nil, nil)
-	if refused, rest := refusal(err); refused != nil || !errors.As(rest, new(*NoAnswerError)) {
-		t.Errorf("%v, %v", refused, rest)
+	if rowErr, rest := splitRowError(err); rowErr != nil || !errors.As(rest, new(*NoResponseError)) {
+		t.Errorf("%v, %v", rowErr, rest)
 	}
 }
 
@@ -89,20 +89,20 @@ func TestRegionThatSaysLater(t *testing.T) {
 func TestSilence(t *testing.T) {
 	const word = 5 * time.Second
 	begin := time.Now()
-	s := &silence{}
+	s := &liveness{}
 	tells := func(after time.Duration, want bool, again time.Duration) {
 		t.Helper()
-		if tell, at := s.tell(begin.Add(after), word); tell != want || at != again {
+		if tell, at := s.shouldWarn(begin.Add(after), word); tell != want || at != again {
 			t.Errorf("after %v: %v, and again after %v", after, tell, at)
 		}
 	}
 	tells(word, true, 0)
 	tells(word, false, 0)
-	s.answered = begin.Add(10 * time.Second)
+	s.lastResponse = begin.Add(10 * time.Second)
 	tells(12*time.Second, false, 0) // it is too early for another word
 	tells(70*time.Second, true, 0)
 	tells(200*time.Second, false, 0)
-	s.answered = begin.Add(298 * time.Second)
+	s.lastResponse = begin.Add(298 * time.Second)
 	tells(300*time.Second, false, 3*time.Second)
 	tells(303*time.Second, true, 0)
 }
@@ -111,9 +111,9 @@ func TestSilence(t *testing.T) {
 func TestNativeWayWithoutASource(t *testing.T) {
 	to := newNativeCloud(t, "cn-b", 1)
 	from := testRegion(t, time.Second, deadAddress(t))
-	from.StartPatience = 100 * time.Millisecond
+	from.StartTimeout = 100 * time.Millisecond
 	_, err := NewNative(t.Context(), from, to.region(t), Mapping{})
-	var silent *NoAnswerError
+	var silent *NoResponseError
 	if !errors.As(err, &silent) || silent.Region != "cn-a" || len(to.native.calls) != 0 {
 		t.Errorf("%v, %v", err, to.native.calls)
 	}

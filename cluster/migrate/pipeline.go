@@ -8,46 +8,46 @@ import (
 	"meridian/cluster/migrate/rowfile"
 )
 
-// batch is a piece of the input on its way.
+// batch is a run of consecutive input rows that are transferred together.
 type batch struct {
-	place    int64 // 1 for the first, and so on
-	before   int64 // how many rows of this shard were taken before it
-	rows     []*rowfile.Row
-	bytes    int64 // that the rows hold, about
-	others   int64 // rows between them that are of other shards
-	outcomes []rowfile.Outcome
-	mark     Mark  // its end
-	last     bool  // the input ends with it
-	err      error // of the input, or of the way
-	done     chan struct{}
+	seq        int64 // sequence number, from 1
+	rowsBefore int64 // rows of this shard in earlier batches
+	rows       []*rowfile.Row
+	bytes      int64 // approximate memory held by the rows
+	others     int64 // rows of other shards that were passed over
+	outcomes   []rowfile.Outcome
+	position   Position // input position after the batch
+	last       bool     // the input ends with this batch
+	err        error    // from reading or transferring
+	done       chan struct{}
 }
 
-// join takes the rows of another one in, to be written with those of b.
-func (b *batch) join(other *batch) {
+// merge adds the rows of other to b, so that both are written together.
+func (b *batch) merge(other *batch) {
 	b.rows = append(b.rows, other.rows...)
 	b.outcomes = append(b.outcomes, other.outcomes...)
 	b.others = b.others + other.others
 	b.bytes = b.bytes + other.bytes
-	if other.place > b.place {
-		b.place = other.place
-		b.mark = other.mark
+	if other.seq > b.seq {
+		b.seq = other.seq
+		b.position = other.position
 		b.last = other.last
 	}
 }
 
-// move reads, moves and writes until the input or ctx ends.
-func (r *run) move(ctx context.Context) error {
+// move reads, transfers and writes rows until the input ends or ctx is done.
+func (r *runner) move(ctx context.Context) error {
 	reading, endReading := context.WithCancel(ctx)
-	moving, endMoving := context.WithCancel(context.WithoutCancel(ctx)) // what is under way when ctx ends is finished
-	queue := make(chan *batch, 2*r.cfg.Parallel)                        // in the order of the input; also the bound of what is under way
-	o := newOrder(queue, r.cfg.Unordered)
+	moving, endMoving := context.WithCancel(context.WithoutCancel(ctx)) // batches in flight outlive ctx
+	queue := make(chan *batch, 2*r.cfg.Parallel)                        // in input order; also bounds the batches in flight
+	o := newSequencer(queue, r.cfg.Unordered)
 	finished := make(chan struct{})
 	go func() {
 		defer close(finished)
 		r.fill(ctx, reading, moving, queue, o.wake)
 	}()
 	stop := func() {
-		endReading() // nothing is waited for that will not be written
+		endReading() // do not wait for rows that will not be written
 		if r.cfg.Stop != nil {
 			r.cfg.Stop()
 		}
@@ -55,29 +55,30 @@ func (r *run) move(ctx context.Context) error {
 	err := r.write(ctx, o, stop)
 	stop()
 	endMoving()
-	o.drop()
+	o.drain()
 	<-finished
 	return err
 }
 
-// fill fills the queue until the input, reading or moving ends, and has as many batches moved at once as may be. reading
-// ends with ctx, but a moment later: an input that waits for ctx itself may be the first to tell. done is called whenever a
-// batch is done.
-func (r *run) fill(ctx, reading, moving context.Context, queue chan<- *batch, done func()) {
+// fill reads batches, starts a goroutine to transfer each within the memory and concurrency limits, and sends them to
+// the queue. It returns when the input ends or when reading or moving is canceled. It also checks ctx, the parent of
+// reading, because an input that watches ctx may fail before reading is canceled. done is called whenever a batch
+// finishes.
+func (r *runner) fill(ctx, reading, moving context.Context, queue chan<- *batch, done func()) {
 	defer close(queue)
-	pace := newPace(r.cfg.Parallel, r.cfg.Regions)
-	for place := int64(1); ; place++ {
+	limiter := newAdaptiveLimiter(r.cfg.Parallel, r.cfg.Regions)
+	for seq := int64(1); ; seq++ {
 		b := r.readBatch(reading)
-		b.place = place
+		b.seq = seq
 		if b.err != nil && (ctx.Err() != nil || reading.Err() != nil) {
 			return
 		}
-		ended := b.last || b.err != nil // from here on the batch is its mover's until done is closed
-		if r.room.Acquire(reading, b.bytes) != nil || pace.take(reading) != nil {
+		ended := b.last || b.err != nil // read now: the goroutine owns b until b.done is closed
+		if r.inFlight.Acquire(reading, b.bytes) != nil || limiter.acquire(reading) != nil {
 			return
 		}
 		go func() {
-			defer pace.give()
+			defer limiter.release()
 			defer done()
 			defer close(b.done)
 			if b.err == nil {
@@ -97,25 +98,27 @@ func (r *run) fill(ctx, reading, moving context.Context, queue chan<- *batch, do
 }
 
 const (
-	// roomBytes bounds what all rows under way hold together, about, and so the memory that a run takes.
-	roomBytes = 64 << 20
-	// maxBatchBytes is what the rows of one batch hold, but for the last.
+	// maxInFlightBytes approximately limits the memory held by all rows in flight.
+	maxInFlightBytes = 64 << 20
+	// maxBatchBytes limits the memory held by the rows of one batch, not counting its last row.
 	maxBatchBytes = 4 << 20
 )
 
-// maxPassed bounds the rows of other shards that a batch passes over, so that there are checkpoints meanwhile.
-const maxPassed = 50_000
+// maxPassedRows limits the rows of other shards that one batch passes over, so that checkpoints are still written
+// regularly.
+const maxPassedRows = 50_000
 
-// readBatch reads the rows of one call. An error, and the end, come behind the rows before them.
-func (r *run) readBatch(ctx context.Context) *batch {
+// readBatch reads the rows for one call of the transfer method. A read error is reported in a batch of its own, after
+// the rows that precede it.
+func (r *runner) readBatch(ctx context.Context) *batch {
 	b := &batch{done: make(chan struct{})}
-	if r.cfg.Gate != nil {
-		b.err = r.cfg.Gate(ctx)
+	if r.cfg.BeforeBatch != nil {
+		b.err = r.cfg.BeforeBatch(ctx)
 		if b.err != nil {
 			return b
 		}
 	}
-	for r.readErr == nil && len(b.rows) < max(r.cfg.Way.Batch(), 1) && b.bytes < maxBatchBytes && b.others < maxPassed {
+	for r.readErr == nil && len(b.rows) < max(r.cfg.Way.Batch(), 1) && b.bytes < maxBatchBytes && b.others < maxPassedRows {
 		row, err := r.cfg.Medium.Next(ctx)
 		if err != nil {
 			r.readErr = err
@@ -130,11 +133,11 @@ func (r *run) readBatch(ctx context.Context) *batch {
 			b.others++
 		}
 	}
-	b.bytes = min(b.bytes, roomBytes)
+	b.bytes = min(b.bytes, maxInFlightBytes)
 	b.last = r.readErr == io.EOF
 	switch {
 	case b.last || len(b.rows) > 0 || b.others > 0:
-		b.mark = r.cfg.Medium.Mark()
+		b.position = r.cfg.Medium.Position()
 	case r.read > 0:
 		b.err = fmt.Errorf("reading the input after row %d: %w", r.read, r.readErr)
 	default:
@@ -143,27 +146,28 @@ func (r *run) readBatch(ctx context.Context) *batch {
 	return b
 }
 
-// MoveBatch has those rows moved that can be read and are not skipped; those that cannot be read fail.
-func MoveBatch(ctx context.Context, way Way, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
+// MoveBatch transfers the valid rows and returns an outcome for every row. Invalid rows fail, and rows marked Skip are
+// skipped.
+func MoveBatch(ctx context.Context, method Method, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
 	outcomes := make([]rowfile.Outcome, len(rows))
 	readable := make([]*rowfile.Row, 0, len(rows))
-	places := make([]int, 0, len(rows))
+	indexes := make([]int, 0, len(rows))
 	for i, row := range rows {
 		switch {
 		case row.Fault != nil:
 			outcomes[i] = rowfile.Outcome{Status: rowfile.Failed, Fault: row.Fault}
 			continue
 		case row.Skip:
-			outcomes[i] = rowfile.Outcome{Status: rowfile.Skipped, From: sourceOf(row.Blob)}
+			outcomes[i] = rowfile.Outcome{Status: rowfile.Skipped, From: KeyVersionName(row.Blob)}
 			continue
 		}
 		readable = append(readable, row)
-		places = append(places, i)
+		indexes = append(indexes, i)
 	}
 	if len(readable) == 0 {
 		return outcomes, nil
 	}
-	moved, err := way.Move(ctx, readable)
+	moved, err := method.Move(ctx, readable)
 	if err != nil {
 		return nil, err
 	}
@@ -171,7 +175,7 @@ func MoveBatch(ctx context.Context, way Way, rows []*rowfile.Row) ([]rowfile.Out
 		return nil, fmt.Errorf("%d outcomes of %d rows", len(moved), len(readable))
 	}
 	for i, o := range moved {
-		outcomes[places[i]] = o
+		outcomes[indexes[i]] = o
 	}
 	return outcomes, nil
 }

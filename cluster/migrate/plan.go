@@ -21,67 +21,67 @@ import (
 	"meridian/crypto"
 )
 
-// Plan is what a run would do. Making one changes nothing in either region, and opens nothing: rights are tried by dry
-// runs, with the first row of each group.
+// Plan predicts the result of a run. Planning changes nothing in either region and decrypts nothing: permissions are
+// checked by dry runs with the first row of each group.
 type Plan struct {
 	Rows    int64   `json:"rows"`
-	Kept    int64   `json:"kept"` // they are where they are to go
+	Kept    int64   `json:"kept"` // already under the target key
 	Skipped int64   `json:"skipped"`
-	Groups  []Group `json:"groups"` // at most maxGroups
-	// Others is how many rows are of further groups. They are counted together, and no rights are tried for them.
+	Groups  []Group `json:"groups"` // at most journal.MaxGroups
+	// Others is the number of rows in groups beyond that limit. Their permissions are not checked.
 	Others   int64     `json:"others,omitempty"`
-	Failures []Failure `json:"failures"` // rows that would fail, as far as that shows without opening them; at most MaxPlanned
-	// Cut is how many more such rows there are.
-	Cut      int64    `json:"failures_cut,omitempty"`
-	Failing  int64    `json:"failing"`  // how many rows would fail, those of groups with a problem included
-	Estimate Estimate `json:"estimate"` // of moving the rest
+	Failures []Failure `json:"failures"` // predicted failures; at most journal.MaxReported
+	// Omitted is the number of predicted failures beyond that limit.
+	Omitted  int64    `json:"failures_cut,omitempty"`
+	Failing  int64    `json:"failing"`  // all rows that would fail, including groups with a Problem
+	Estimate Estimate `json:"estimate"` // for moving the remaining rows
 
-	way       planner
-	routes    *routes
-	groups    map[string]*Group
-	trip      time.Duration       // the longest that a try took both regions
-	strangers int                 // rows of unknown keys that would fail
-	each      func(Failure) error // is given the rows that would fail, in the place of Failures; nil: nobody
+	method             planner
+	routes             *router
+	groups             map[string]*Group
+	trip               time.Duration       // the longest pair of dry runs
+	unknownKeyFailures int                 // rows of unknown keys that would fail
+	each               func(Failure) error // if set, receives the failures instead of Failures
 }
 
-// MaxPlanned bounds the rows that a plan lists.
-const MaxPlanned = 10_000
+// MaxReported limits the failures that a plan, a verification or a rollback lists.
+const MaxReported = 10_000
 
-// Group is the rows that were sealed under one version of a key and go to one key. Of blobs of another service the version
-// is empty, and the keys are if only opening tells them.
+// Group is the set of rows that are under one source key version and go to one target key. For foreign blobs the
+// version is empty, and so are the keys if only decryption reveals them.
 type Group struct {
 	Source  string   `json:"source"` // key id
 	Names   []string `json:"names"`  // its aliases
 	Version string   `json:"version"`
 	State   string   `json:"state"`  // of the source key
 	Target  string   `json:"target"` // key id in the destination
-	To      string   `json:"to"`     // as the row or the mapping names it
+	To      string   `json:"to"`     // the target as named by the row or the mapping
 	Rows    int64    `json:"rows"`
-	Problem string   `json:"problem,omitempty"` // why none of them would be moved; empty: they would be
+	Problem string   `json:"problem,omitempty"` // why all of the rows would fail; empty if they would be moved
 
-	refused *rowfile.RowError // Problem
-	trip    time.Duration     // that the tries took both regions
+	rowErr *rowfile.RowError // Problem as an error
+	trip   time.Duration     // duration of both dry runs
 }
 
-// planner is a way as far as a plan needs it. Each try tells what a dry run of one side's part says.
+// planner is the part of a transfer method that planning needs.
 type planner interface {
-	tryFrom(ctx context.Context, row *rowfile.Row, way route) error
-	tryTo(ctx context.Context, row *rowfile.Row, way route) error
+	dryRunSource(ctx context.Context, row *rowfile.Row, way route) error
+	dryRunDestination(ctx context.Context, row *rowfile.Row, way route) error
 	estimate(rows int64, trip time.Duration) Estimate
 }
 
-// Plan sorts every row by where it is from and where it would go, and has both regions try what each group needs. each, if
-// not nil, is called with every row that would fail, as it is found, and the plan lists none then. An error of each ends it.
+// Plan groups the rows by source and target key, and checks each group with a dry run in both regions. If each is not
+// nil, it receives every row that would fail, and the plan lists none. An error from each stops the planning.
 func (s *Standard) Plan(ctx context.Context, rows rowfile.Format, each func(Failure) error) (*Plan, error) {
-	return planRows(ctx, s, s.routes, rows, each)
+	return planRows(ctx, s, s.router, rows, each)
 }
 
-// planRows makes the plan of a way.
-func planRows(ctx context.Context, way planner, routes *routes, rows rowfile.Format, each func(Failure) error) (*Plan, error) {
-	p := &Plan{way: way, routes: routes, groups: map[string]*Group{}, each: each}
+// planRows implements Plan for all transfer methods.
+func planRows(ctx context.Context, method planner, router *router, rows rowfile.Format, each func(Failure) error) (*Plan, error) {
+	p := &Plan{method: method, routes: router, groups: map[string]*Group{}, each: each}
 	for more := true; more; {
-		some, err := nextRows(rows)
-		if err := p.addAll(ctx, some); err != nil {
+		next, err := readPlanBatch(rows)
+		if err := p.addAll(ctx, next); err != nil {
 			return nil, err
 		}
 		more = err == nil
@@ -98,175 +98,179 @@ func planRows(ctx context.Context, way planner, routes *routes, rows rowfile.For
 		p.trip = max(p.trip, g.trip)
 		p.Groups = append(p.Groups, *g)
 	}
-	p.Estimate = way.estimate(p.Rows-p.Kept-p.Skipped-p.Failing, p.trip).asking(routes.questions(), p.trip) // a run tries others as well
+	// The estimate includes the rows in Others, because a run attempts them too.
+	toMove := p.Rows - p.Kept - p.Skipped - p.Failing
+	p.Estimate = method.estimate(toMove, p.trip).withLookups(router.lookupCount(), p.trip)
 	return p, nil
 }
 
-// nextRows reads rows that are looked at together, with an error if there are no more behind them.
-func nextRows(from rowfile.Format) (rows []*rowfile.Row, err error) {
-	for held := int64(0); len(rows) < plannedAtOnce && held < maxBatchBytes; {
+// readPlanBatch reads the next batch of rows. It returns them together with the error that ended the batch, if any.
+func readPlanBatch(from rowfile.Format) (rows []*rowfile.Row, err error) {
+	for held := int64(0); len(rows) < planBatchRows && held < maxBatchBytes; {
 		row, err := from.Next()
 		if err != nil {
 			return rows, err
 		}
-		rows, held = append(rows, row), held+row.Held()
+		rows = append(rows, row)
+		held += row.Held()
 	}
 	return rows, nil
 }
 
-// plannedAtOnce is how many rows a plan looks at together.
-const plannedAtOnce = 500
+// planBatchRows is the number of rows that are planned together.
+const planBatchRows = 500
 
-// addAll puts rows where they belong. Where the regions have to be asked, they are asked for many at once.
+// addAll adds a batch of rows to the plan. The lookups and dry runs that they need run concurrently.
 func (p *Plan) addAll(ctx context.Context, rows []*rowfile.Row) error {
 	readable := slices.DeleteFunc(slices.Clone(rows), func(row *rowfile.Row) bool { return row.Fault != nil || row.Skip })
-	ways, err := p.routes.ofAll(ctx, readable)
+	routed, err := p.routes.routeAll(ctx, readable)
 	if err != nil {
 		return err
 	}
-	if s, ok := p.way.(*Standard); ok { // the others carry all, or the destination says what it takes
+	if s, ok := p.method.(*Standard); ok { // only the standard method has a size limit of its own
 		for i, row := range readable {
-			if ways[i].fault == nil && !ways[i].value.kept {
-				ways[i].fault = s.tooLarge(row)
+			if routed[i].rowErr == nil && !routed[i].value.kept {
+				routed[i].rowErr = s.checkSize(row)
 			}
 		}
 	}
-	if err := p.newGroups(ctx, readable, ways); err != nil {
+	if err := p.createGroups(ctx, readable, routed); err != nil {
 		return err
 	}
 	for _, row := range rows {
-		var way answerOf[route]
+		var rt lookupResult[route]
 		if len(readable) > 0 && row == readable[0] {
-			way = ways[0]
+			rt = routed[0]
 			readable = readable[1:]
-			ways = ways[1:]
+			routed = routed[1:]
 		}
-		if err := p.add(ctx, row, way); err != nil {
+		if err := p.add(ctx, row, rt); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// newGroups makes the groups that rows need and that are not there yet, but for rows of unknown keys: what is said of one
-// of these need not be so of the next.
-func (p *Plan) newGroups(ctx context.Context, rows []*rowfile.Row, ways []answerOf[route]) error {
-	asking, ctx := errgroup.WithContext(ctx)
-	asking.SetLimit(DefaultParallel)
+// createGroups creates and checks the groups that the rows need and the plan lacks. It leaves out rows of unknown keys,
+// because one such row's result says nothing about the next.
+func (p *Plan) createGroups(ctx context.Context, rows []*rowfile.Row, routed []lookupResult[route]) error {
+	lookups, ctx := errgroup.WithContext(ctx)
+	lookups.SetLimit(DefaultParallel)
 	for i, row := range rows {
-		way := ways[i].value
-		if ways[i].fault != nil || way.kept || way.source == "" || p.groups[way.group()] != nil || len(p.groups) == maxGroups {
+		rt := routed[i].value
+		groupable := routed[i].rowErr == nil && !rt.kept && rt.source != ""
+		if !groupable || p.groups[rt.groupKey()] != nil || len(p.groups) == MaxGroups {
 			continue
 		}
 		g := &Group{}
-		p.groups[way.group()] = g
-		asking.Go(func() error { return p.fill(ctx, g, row, way) })
+		p.groups[rt.groupKey()] = g
+		lookups.Go(func() error { return p.checkGroup(ctx, g, row, rt) })
 	}
-	return asking.Wait()
+	return lookups.Wait()
 }
 
-// group tells the rows apart that a plan counts together.
-func (r *route) group() string { return r.source + " " + r.target }
+// groupKey identifies the plan group of the rows that take this route.
+func (r *route) groupKey() string { return r.source + " " + r.target }
 
-// add puts a row where it belongs.
-func (p *Plan) add(ctx context.Context, row *rowfile.Row, found answerOf[route]) error {
+// add counts a row as failing, skipped, kept, or part of its group.
+func (p *Plan) add(ctx context.Context, row *rowfile.Row, found lookupResult[route]) error {
 	p.Rows++
 	if row.Fault != nil {
-		return p.fails(row, row.Fault)
+		return p.addFailure(row, row.Fault)
 	}
 	if row.Skip {
 		p.Skipped++
 		return nil
 	}
-	way := found.value
+	rt := found.value
 	switch {
-	case found.fault != nil:
-		return p.fails(row, found.fault)
-	case way.kept:
+	case found.rowErr != nil:
+		return p.addFailure(row, found.rowErr)
+	case rt.kept:
 		p.Kept++
 		return nil
 	}
-	g := p.groups[way.group()]
+	g := p.groups[rt.groupKey()]
 	switch {
-	case g == nil && len(p.groups) == maxGroups:
+	case g == nil && len(p.groups) == MaxGroups:
 		p.Others++
 		return nil
 	case g == nil:
 		g = &Group{}
-		if err := p.fill(ctx, g, row, way); err != nil {
+		if err := p.checkGroup(ctx, g, row, rt); err != nil {
 			return err
 		}
-		if p.strangers < maxStrangers && g.Problem != "" {
-			p.strangers++
-			return p.fails(row, g.refused)
+		if p.unknownKeyFailures < maxUnknownKeyFailures && g.Problem != "" {
+			p.unknownKeyFailures++
+			return p.addFailure(row, g.rowErr)
 		}
-		p.groups[way.group()] = g
+		p.groups[rt.groupKey()] = g
 	}
 	g.Rows++
 	return nil
 }
 
-// maxStrangers bounds the rows of unknown keys that the source is asked about one by one.
-const maxStrangers = 100
+// maxUnknownKeyFailures limits how many failing rows of unknown keys get a dry run each. Later rows share a group.
+const maxUnknownKeyFailures = 100
 
-// fails counts a row that would not be moved, and names it.
-func (p *Plan) fails(row *rowfile.Row, why *rowfile.RowError) error {
+// addFailure counts and reports a row that would fail.
+func (p *Plan) addFailure(row *rowfile.Row, rowErr *rowfile.RowError) error {
 	p.Failing++
 	switch {
 	case p.each != nil:
-		return p.each(failureOf(row, why))
-	case len(p.Failures) < MaxPlanned:
-		p.Failures = append(p.Failures, failureOf(row, why))
+		return p.each(NewFailure(row, rowErr))
+	case len(p.Failures) < MaxReported:
+		p.Failures = append(p.Failures, NewFailure(row, rowErr))
 	default:
-		p.Cut++
+		p.Omitted++
 	}
 	return nil
 }
 
-// fill describes the keys of a group and tries, with its first row, whether both regions would do their part.
-func (p *Plan) fill(ctx context.Context, g *Group, row *rowfile.Row, way route) error {
-	_, source, _ := strings.Cut(way.source, "/")
+// checkGroup describes a group's source key and does a dry run in both regions with the group's first row.
+func (p *Plan) checkGroup(ctx context.Context, g *Group, row *rowfile.Row, rt route) error {
+	_, source, _ := strings.Cut(rt.source, "/")
 	g.Source, g.Version, _ = strings.Cut(source, "/")
-	g.Target = way.target
-	g.To = way.name
+	g.Target = rt.target
+	g.To = rt.name
 	if g.Source != "" {
 		k, err := p.routes.from.Key(ctx, g.Source)
 		if err != nil {
-			return g.refuse(err)
+			return g.reject(err)
 		}
 		g.State = k.State
 		g.Names = k.Names[1:]
 	}
-	began := time.Now()
-	if err := p.way.tryFrom(ctx, row, way); err != nil {
-		return g.refuse(err)
+	started := time.Now()
+	if err := p.method.dryRunSource(ctx, row, rt); err != nil {
+		return g.reject(err)
 	}
-	if way.target != "" {
-		if err := p.way.tryTo(ctx, row, way); err != nil {
-			return g.refuse(err)
+	if rt.target != "" {
+		if err := p.method.dryRunDestination(ctx, row, rt); err != nil {
+			return g.reject(err)
 		}
 	}
-	g.trip = time.Since(began)
+	g.trip = time.Since(started)
 	return nil
 }
 
-// refuse notes why no row of a group would be moved, or returns the error that ends the plan.
-func (g *Group) refuse(err error) error {
-	refused, err := refusal(err)
-	if refused != nil {
-		g.Problem = refused.Error()
-		g.refused = refused
+// reject records a row error as the problem of the whole group. Any other error is returned and stops the planning.
+func (g *Group) reject(err error) error {
+	rowErr, err := splitRowError(err)
+	if rowErr != nil {
+		g.Problem = rowErr.Error()
+		g.rowErr = rowErr
 	}
 	return err
 }
 
-// tryFrom is a dry run of the source's part.
-func (s *Standard) tryFrom(ctx context.Context, row *rowfile.Row, _ route) error {
-	return s.from.try(ctx, "ExportDataKey", exporting(row, s.transport.public))
+// dryRunSource checks by a dry run that the source would export the row's data key.
+func (s *Standard) dryRunSource(ctx context.Context, row *rowfile.Row, _ route) error {
+	return s.from.dryRun(ctx, "ExportDataKey", exportParams(row, s.transport.public))
 }
 
-// tryTo is a dry run of the destination's part, with a data key of its own.
-func (s *Standard) tryTo(ctx context.Context, row *rowfile.Row, way route) error {
+// dryRunDestination checks by a dry run, with a random data key, that the destination would re-encrypt the row.
+func (s *Standard) dryRunDestination(ctx context.Context, row *rowfile.Row, rt route) error {
 	public, ok := s.transport.parsed.(*rsa.PublicKey)
 	if !ok {
 		return errors.New("the transport key is no RSA key")
@@ -277,18 +281,18 @@ func (s *Standard) tryTo(ctx context.Context, row *rowfile.Row, way route) error
 	if err != nil {
 		return err
 	}
-	return s.to.try(ctx, "ReEncrypt", s.taking(base64.StdEncoding.EncodeToString(exported), row, way.target))
+	return s.to.dryRun(ctx, "ReEncrypt", s.reEncryptParams(base64.StdEncoding.EncodeToString(exported), row, rt.target))
 }
 
-// try has a region judge a call by a dry run.
-func (r *Region) try(ctx context.Context, action string, params map[string]string) error {
+// dryRunResult calls an action with DryRun set, and returns nil if the real call would succeed.
+func (r *Region) dryRun(ctx context.Context, action string, params map[string]string) error {
 	params["DryRun"] = "true"
-	return dryRun(r.Call(ctx, action, params, nil))
+	return dryRunResult(r.Call(ctx, action, params, nil))
 }
 
-// dryRun turns the answer of a dry run that would have succeeded into none.
-func dryRun(err error) error {
-	if answer, ok := errors.AsType[*client.Error](err); ok && answer.Code == "DryRunOperationError" {
+// dryRunResult converts DryRunOperationError, which means that the call would have succeeded, to nil.
+func dryRunResult(err error) error {
+	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == "DryRunOperationError" {
 		return nil
 	}
 	if err == nil {
@@ -297,11 +301,11 @@ func dryRun(err error) error {
 	return err
 }
 
-// tooLarge refuses a data key that the way cannot carry.
-func (s *Standard) tooLarge(row *rowfile.Row) *rowfile.RowError {
+// checkSize rejects a row whose data key is too long for the standard method.
+func (s *Standard) checkSize(row *rowfile.Row) *rowfile.RowError {
 	blob, err := crypto.ParseBlob(row.Blob)
-	if err != nil || blob.PlaintextBytes() <= maxExported {
+	if err != nil || blob.PlaintextBytes() <= maxExportedBytes {
 		return nil
 	}
-	return rowfile.FaultOf(rowfile.FaultTooLarge, "its content has %d bytes, and the standard way carries %d", blob.PlaintextBytes(), maxExported)
+	return rowfile.FaultOf(rowfile.FaultTooLarge, "its content has %d bytes, and the standard way carries %d", blob.PlaintextBytes(), maxExportedBytes)
 }

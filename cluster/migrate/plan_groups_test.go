@@ -101,12 +101,12 @@ func TestPlanBoundsItsGroups(t *testing.T) {
 		}
 		fmt.Fprintf(&input, `{"ciphertext":"%s","to":"alias/pay"}`+"\n", base64.StdEncoding.EncodeToString(blob))
 	}
-	for key := range uint32(maxGroups) {
+	for key := range uint32(MaxGroups) {
 		row(key)
 	}
 	for others := range int64(2) { // at the bound, and one beyond it
 		if others > 0 {
-			row(uint32(maxGroups + others))
+			row(uint32(MaxGroups + others))
 			row(7) // of a group that is known
 		}
 		from.calls = map[string]int{}
@@ -114,13 +114,13 @@ func TestPlanBoundsItsGroups(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if p.Rows != maxGroups+2*others || len(p.Groups) != maxGroups || p.Others != others || p.Failing != maxGroups+others {
+		if p.Rows != MaxGroups+2*others || len(p.Groups) != MaxGroups || p.Others != others || p.Failing != MaxGroups+others {
 			t.Errorf("%d rows, %d groups, %d others, %d would fail; want %d others", p.Rows, len(p.Groups), p.Others, p.Failing, others)
 		}
 		if p.Groups[7].Rows != 1+others || p.Groups[8].Rows != 1 {
 			t.Errorf("a known group has %d rows, and another %d", p.Groups[7].Rows, p.Groups[8].Rows)
 		}
-		if asked := from.calls["DescribeKey"]; asked != maxGroups {
+		if asked := from.calls["DescribeKey"]; asked != MaxGroups {
 			t.Errorf("%d keys of the source were asked for", asked)
 		}
 		if p.Estimate.Calls != 3*others { // which key alias/pay is
@@ -142,7 +142,7 @@ func TestPlanEstimatesWhatIsMoved(t *testing.T) {
 	rules := Rules{Region: "cn-a", Skip: map[string]bool{legacy.key.String(): true}}
 	plan := func(rows ...string) *Plan {
 		t.Helper()
-		p, err := way.Plan(t.Context(), Ruled{rowfile.NewJSONLines(strings.NewReader(strings.Join(rows, "\n")), rowfile.DefaultColumns), rules}, nil)
+		p, err := way.Plan(t.Context(), RuledFormat{rowfile.NewJSONLines(strings.NewReader(strings.Join(rows, "\n")), rowfile.DefaultColumns), rules}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

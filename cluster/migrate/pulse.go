@@ -6,47 +6,49 @@ import (
 	"time"
 )
 
-// Pulse is whether a run is at work, as far as this system can tell.
-type Pulse struct {
-	// UnderWay says that a run has the journal now; missing where nobody knows.
-	UnderWay *bool `json:"under_way,omitempty"`
-	// CheckpointAge is how many seconds ago that run's last checkpoint was; missing if there is no such run, or no checkpoint.
+// RunStatus says whether a process is working on a run, as far as the operating system can tell.
+type RunStatus struct {
+	// InProgress is true if a process has the journal open for a run, and nil if that is unknown.
+	InProgress *bool `json:"under_way,omitempty"`
+	// CheckpointAge is the age of the last checkpoint in seconds. It is nil if no run is in progress or there is no
+	// checkpoint.
 	CheckpointAge *int64 `json:"checkpoint_age_seconds,omitempty"`
 }
 
-// Observe reads a journal as [EachFailure] does, and says whether a run is at work. A run that starts meanwhile is not
-// disturbed.
-func Observe(path string, each func(Failure) error) (header Header, history History, pulse Pulse, err error) {
-	pulse.UnderWay = underWay(path) // first: a run that ends before the journal is read is done there
+// Observe reads a journal like [EachFailure] and also reports whether the run is in progress. It takes no lock, so it
+// cannot disturb a run that is starting.
+func Observe(path string, each func(Failure) error) (header Header, history History, status RunStatus, err error) {
+	status.InProgress = isInProgress(path) // first, so that a run that finishes meanwhile is seen as done
 	header, history, err = EachFailure(path, each)
-	if is := pulse.UnderWay; err == nil && is != nil && *is {
-		if last := history.lastTime(); !last.IsZero() {
-			pulse.CheckpointAge = new(max(int64(time.Since(last)/time.Second), 0)) // the mover's clock may be ahead
+	if running := status.InProgress; err == nil && running != nil && *running {
+		if last := history.lastCheckpointTime(); !last.IsZero() {
+			// the writer's clock may be ahead
+			status.CheckpointAge = new(max(int64(time.Since(last)/time.Second), 0))
 		}
 	}
-	return header, history, pulse, err
+	return header, history, status, err
 }
 
-// underWay says whether a run has a journal; nil: nobody knows.
-func underWay(path string) *bool {
+// isInProgress reports whether a run has the journal open. It returns nil if that is unknown.
+func isInProgress(path string) *bool {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil
 	}
 	defer file.Close()
-	is, known := announced(file)
+	locked, known := isLockAdvertised(file)
 	if !known {
 		return nil
 	}
-	return &is
+	return &locked
 }
 
-// unfinished says in words how a run stands that is not done.
-func (p Pulse) unfinished() string {
+// DescribeUnfinished describes the state of a run that is not done, for the user.
+func (p RunStatus) DescribeUnfinished() string {
 	switch {
-	case p.UnderWay == nil:
+	case p.InProgress == nil:
 		return "not done: the same command goes on"
-	case !*p.UnderWay:
+	case !*p.InProgress:
 		return "ended before it was done: the same command goes on"
 	case p.CheckpointAge == nil:
 		return "a run is at work on it now, and has no checkpoint yet"

@@ -8,7 +8,7 @@ import (
 )
 
 // stateOf is what is said of a run by its journal.
-func stateOf(t *testing.T, path string) (string, Pulse) {
+func stateOf(t *testing.T, path string) (string, RunStatus) {
 	t.Helper()
 	_, history, pulse, err := Observe(path, nil)
 	if err != nil {
@@ -24,23 +24,23 @@ func TestPulse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	check := func(when string, underWay bool, want string) Pulse {
+	check := func(when string, underWay bool, want string) RunStatus {
 		t.Helper()
 		state, pulse := stateOf(t, path)
-		if state != want || pulse.UnderWay == nil || *pulse.UnderWay != underWay {
+		if state != want || pulse.InProgress == nil || *pulse.InProgress != underWay {
 			t.Errorf("%s: %q, %+v; want %q", when, state, pulse, want)
 		}
 		return pulse
 	}
 	checkpoint := func(done bool, ago time.Duration) {
 		t.Helper()
-		if err := j.Checkpoint(Checkpoint{Rows: 1, Done: done}, Since{At: now().Add(-ago)}); err != nil {
+		if err := j.Checkpoint(Checkpoint{Rows: 1, Done: done}, Delta{At: Now().Add(-ago)}); err != nil {
 			t.Fatal(err)
 		}
 	}
 	start := func() {
 		t.Helper()
-		if err := j.Start(Start{At: now()}); err != nil {
+		if err := j.Start(Start{At: Now()}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -68,7 +68,7 @@ func TestPulse(t *testing.T) {
 		t.Fatal(err)
 	}
 	check("done", false, "done")
-	if state := State(false, Pulse{}, Back{}); state != "not done: the same command goes on" {
+	if state := State(false, RunStatus{}, Back{}); state != "not done: the same command goes on" {
 		t.Errorf("where nobody knows: %q", state)
 	}
 }
@@ -86,7 +86,7 @@ func TestPulseDisturbsNoRun(t *testing.T) {
 					return
 				default:
 				}
-				if underWay(path) == nil {
+				if isInProgress(path) == nil {
 					t.Error("nobody knows")
 					return
 				}

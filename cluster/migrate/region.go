@@ -16,36 +16,38 @@ import (
 	"meridian/crypto"
 )
 
-// Region is one side of a migration: the nodes of a region, asked in turn, so that work that any node can do is spread
-// over all of them. It is safe for concurrent use.
+// Region is the client for the source or destination of a migration. It spreads calls round robin over the region's
+// nodes, and retries them while the region is unavailable or throttling. It is safe for concurrent use.
 type Region struct {
 	ID string
-	// Silent, if not nil, is called when the region has not answered for some seconds and is asked on: once, and again at
-	// another time if it has answered meanwhile. It is set before the first call, and called from any goroutine.
-	Silent func(*NoAnswerError)
-	// StartPatience is how long the region is waited for as long as it has not answered at all. It is set before the first
-	// call; [NewRegion] makes it half a minute.
-	StartPatience time.Duration
+	// OnUnresponsive, if not nil, is called when the region has not responded for some seconds and is still being
+	// retried. It is called again only after a response in between. Set it before the first call; it may run on any
+	// goroutine.
+	OnUnresponsive func(*NoResponseError)
+	// StartTimeout is how long to wait for a region that has never responded. Set it before the first call. The default
+	// is [DefaultStartTimeout].
+	StartTimeout time.Duration
 
-	own       bool // it is known to be one of Meridian
-	endpoints []string
-	clients   []*client.Client // of one node each
-	nodes     *nodeList
-	traffic   trafficCounter
-	silence   silence
-	patience  patience
+	isMeridian bool // set by Identify
+	endpoints  []string
+	clients    []*client.Client // one per node
+	nodes      *nodeList
+	traffic    trafficCounter
+	liveness   liveness
+	timeouts   timeouts
 }
 
-// NewRegion makes the side out of a client's configuration.
+// NewRegion returns a Region with a separate client for each endpoint in cfg.
 func NewRegion(id string, cfg client.Config) (*Region, error) {
 	r := &Region{
-		ID: id, endpoints: cfg.Endpoints, nodes: newNodeList(len(cfg.Endpoints)), traffic: trafficCounter{is: Traffic{Region: id}},
-		StartPatience: StartPatience, patience: patience{row: attemptTime, word: FirstWord},
+		ID: id, endpoints: cfg.Endpoints, nodes: newNodeList(len(cfg.Endpoints)), traffic: trafficCounter{traffic: Traffic{Region: id}},
+		StartTimeout: DefaultStartTimeout, timeouts: timeouts{row: rowTimeout, warning: FirstWarningDelay},
 	}
 	for _, endpoint := range cfg.Endpoints {
-		own := cfg
-		own.Endpoints, own.HasOthers = []string{endpoint}, len(cfg.Endpoints) > 1
-		c, err := client.New(own)
+		nodeCfg := cfg
+		nodeCfg.Endpoints = []string{endpoint}
+		nodeCfg.HasOthers = len(cfg.Endpoints) > 1
+		c, err := client.New(nodeCfg)
 		if err != nil {
 			return nil, err
 		}
@@ -64,142 +66,145 @@ func (r *Region) Close() {
 	}
 }
 
-// Traffic is what the region was asked so far.
+// Traffic returns the counts of the calls made so far.
 func (r *Region) Traffic() Traffic { return r.traffic.read() }
 
-// Pauses between two attempts, while a region cannot answer or does not want to.
+// Bounds of the exponential backoff between retries.
 const (
-	firstPause = 50 * time.Millisecond
-	mostPause  = 10 * time.Second
+	minBackoff = 50 * time.Millisecond
+	maxBackoff = 10 * time.Second
 )
 
-// Call calls an action that changes nothing, again and again while the region is not to be reached or says to come
-// later, until ctx ends, or for half a minute if it has not answered since the start, and for ten minutes if it has
-// ([*NoAnswerError]). An *client.Error that it returns, in a [*RegionError], is about the request. Answers may hold a
-// plaintext: their text is wiped once out is filled.
+// Call calls an action that is safe to repeat, and retries while the region is unreachable or throttling. It gives up
+// when ctx is done, or with a [*NoResponseError] after StartTimeout if the region has never responded and after ten
+// minutes otherwise. If the region rejects the request, Call returns a [*client.Error] inside a [*RegionError]. The
+// response body may contain a plaintext, so it is wiped after decoding.
 func (r *Region) Call(ctx context.Context, action string, params map[string]string, out any) error {
-	return r.untilAnswered(ctx, func(c *client.Client) (client.Response, error) {
+	return r.retry(ctx, func(c *client.Client) (client.Response, error) {
 		resp, err := c.Call(ctx, action, params, out)
 		clear(resp.Body)
 		return resp, err
 	})
 }
 
-// CallOwn is Call for an action that is Meridian's own.
-func (r *Region) CallOwn(ctx context.Context, action string, params map[string]string, out any) error {
-	return r.untilAnswered(ctx, func(c *client.Client) (client.Response, error) { return c.CallOwn(ctx, action, params, out) })
+// CallExtension is like Call for an action that only Meridian has.
+func (r *Region) CallExtension(ctx context.Context, action string, params map[string]string, out any) error {
+	return r.retry(ctx, func(c *client.Client) (client.Response, error) { return c.CallOwn(ctx, action, params, out) })
 }
 
-// CallRows is Call for a batch action, with rows for its body; it returns those of the answer.
-func (r *Region) CallRows(ctx context.Context, action string, params map[string]string, rows []byte) (answer []byte, err error) {
-	err = r.untilAnswered(ctx, func(c *client.Client) (client.Response, error) {
+// CallRows is like Call for a batch action. It sends rows as the request body and returns the response body.
+func (r *Region) CallRows(ctx context.Context, action string, params map[string]string, rows []byte) (body []byte, err error) {
+	err = r.retry(ctx, func(c *client.Client) (client.Response, error) {
 		resp, err := c.CallRows(ctx, action, params, rows)
-		answer = resp.Body
+		body = resp.Body
 		return resp, err
 	})
-	return answer, err
+	return body, err
 }
 
-// untilAnswered asks again and again while the region is not to be reached or says to come later.
-func (r *Region) untilAnswered(ctx context.Context, call func(*client.Client) (client.Response, error)) error {
-	ctx, waiting := r.wait(ctx)
+// retry repeats call with backoff while the region is unreachable or throttling.
+func (r *Region) retry(ctx context.Context, call func(*client.Client) (client.Response, error)) error {
+	ctx, watchdog := r.startWatchdog(ctx)
 	pauses := backoff.NewExponentialBackOff()
-	pauses.InitialInterval = firstPause
-	pauses.MaxInterval = mostPause
+	pauses.InitialInterval = minBackoff
+	pauses.MaxInterval = maxBackoff
 	_, err := backoff.Retry(ctx, func() (struct{}, error) {
-		return struct{}{}, r.ask(ctx, call)
+		return struct{}{}, r.tryNodes(ctx, call)
 	}, backoff.WithBackOff(pauses), backoff.WithMaxElapsedTime(0))
-	return waiting.end(err)
+	return watchdog.stop(err)
 }
 
-// ask asks one node after the other until one answers. The error is permanent unless it helps to ask again later.
-func (r *Region) ask(ctx context.Context, call func(*client.Client) (client.Response, error)) error {
+// tryNodes calls one node after another until one responds. The error is marked permanent unless a later retry may
+// help.
+func (r *Region) tryNodes(ctx context.Context, call func(*client.Client) (client.Response, error)) error {
 	tried := make([]bool, len(r.clients))
 	var failures []error
-	refuses := false
-	hope := false
+	sawUnavailable := false
+	retryable := false
 	for range r.clients {
-		began := time.Now()
-		at := r.nodes.pick(began, tried)
-		tried[at] = true
-		resp, err := call(r.clients[at])
-		why := judge(err)
-		if why != unreached {
-			r.traffic.answered(resp.RequestID)
+		started := time.Now()
+		node := r.nodes.pick(started, tried)
+		tried[node] = true
+		resp, err := call(r.clients[node])
+		result := classifyAttempt(err)
+		if result != attemptUnreachable {
+			r.traffic.countResponse(resp.RequestID)
 		}
-		if why != fine && why != final && ctx.Err() != nil { // not a word about the request: nobody is to take it for one
+		// The last error is formatted with %v, so that the caller cannot mistake it for a rejection of the request.
+		if result != attemptOK && result != attemptRejected && ctx.Err() != nil {
 			return backoff.Permanent(fmt.Errorf("%w; the last answer was: %v", context.Cause(ctx), err))
 		}
-		if why != fine && why != final {
-			r.silence.failed(err)
+		if result != attemptOK && result != attemptRejected {
+			r.liveness.recordFailure(err)
 		}
-		switch why {
-		case fine, final:
-			r.nodes.answered(at)
-			r.silence.heard()
+		switch result {
+		case attemptOK, attemptRejected:
+			r.nodes.markHealthy(node)
+			r.liveness.recordResponse()
 			return backoff.Permanent(err)
-		case throttled:
-			r.nodes.answered(at)
-			r.traffic.throttled()
+		case attemptThrottled:
+			r.nodes.markHealthy(node)
+			r.traffic.countThrottled()
 			return err
-		case unavailable, unreached:
-			r.nodes.failed(at, began, time.Now())
-			refuses = refuses || why == unavailable
-			if why == unreached {
-				r.traffic.unreached()
+		case attemptUnavailable, attemptUnreachable:
+			r.nodes.markFailed(node, started, time.Now())
+			sawUnavailable = sawUnavailable || result == attemptUnavailable
+			if result == attemptUnreachable {
+				r.traffic.countUnreachable()
 			}
-			hope = hope || !hopeless(err)
-		case broken:
-			hope = true
+			retryable = retryable || !isMisconfigured(err)
+		case attemptServerError:
+			retryable = true
 		}
 		failures = append(failures, err)
 	}
-	if refuses {
-		r.traffic.throttled() // it is the region as a whole that cannot answer now
+	if sawUnavailable {
+		r.traffic.countThrottled() // no node could serve the call, which counts as throttling
 	}
 	err := errors.Join(failures...)
-	if !hope {
+	if !retryable {
 		err = backoff.Permanent(err)
 	}
 	return err
 }
 
-// verdict is what an attempt means for the next one.
-type verdict int
+// attemptResult classifies an attempt, to decide whether and where to retry.
+type attemptResult int
 
 const (
-	fine        verdict = iota
-	final               // no other attempt would be answered differently
-	throttled           // the region says to come later
-	unavailable         // this node cannot answer now
-	unreached           // no answer came from this node
-	broken              // the request failed at this node
+	attemptOK          attemptResult = iota
+	attemptRejected                  // any retry would get the same error
+	attemptThrottled                 // the region asks the client to slow down
+	attemptUnavailable               // the node returned 503
+	attemptUnreachable               // the node did not respond
+	attemptServerError               // the node returned another 5xx status
 )
 
-// judge says what came of an attempt.
-func judge(err error) verdict {
-	var answer *client.Error
+// classifyAttempt maps the error of an attempt to its class.
+func classifyAttempt(err error) attemptResult {
+	var apiErr *client.Error
 	switch {
 	case err == nil:
-		return fine
-	case !errors.As(err, &answer):
-		return unreached
-	case answer.Status == http.StatusTooManyRequests, strings.HasPrefix(answer.Code, "Rejected.Throttling"), strings.HasPrefix(answer.Code, "Throttling"):
-		return throttled
-	case answer.Status == http.StatusServiceUnavailable:
-		return unavailable
-	case answer.Status >= http.StatusInternalServerError:
-		return broken
+		return attemptOK
+	case !errors.As(err, &apiErr):
+		return attemptUnreachable
+	case apiErr.Status == http.StatusTooManyRequests, strings.HasPrefix(apiErr.Code, "Rejected.Throttling"), strings.HasPrefix(apiErr.Code, "Throttling"):
+		return attemptThrottled
+	case apiErr.Status == http.StatusServiceUnavailable:
+		return attemptUnavailable
+	case apiErr.Status >= http.StatusInternalServerError:
+		return attemptServerError
 	}
-	return final
+	return attemptRejected
 }
 
-// hopeless reports whether a node that was not reached will not be later either.
-func hopeless(err error) bool {
+// isMisconfigured reports whether a connection failed for a reason that retrying cannot fix: the wrong protocol or an
+// untrusted certificate.
+func isMisconfigured(err error) bool {
 	return client.WrongProtocol(err) || errors.As(err, new(*tls.CertificateVerificationError))
 }
 
-// Key is a key of a region as a migration needs to know it.
+// Key holds the attributes of a key that a migration needs.
 type Key struct {
 	ID    string
 	State string
@@ -208,19 +213,19 @@ type Key struct {
 	Names []string // id and aliases
 }
 
-// Key tells about the key that an id, ARN or alias names, with all its aliases.
+// Key looks up the key with the given id, ARN or alias, and lists its aliases.
 func (r *Region) Key(ctx context.Context, name string) (Key, error) {
-	k, err := r.describe(ctx, name)
+	k, err := r.describeKey(ctx, name)
 	if err != nil {
 		return Key{}, err
 	}
-	aliases, err := r.aliases(ctx, k.ID)
+	aliases, err := r.listAliases(ctx, k.ID)
 	k.Names = append(k.Names, aliases...)
 	return k, err
 }
 
-// describe is Key without aliases.
-func (r *Region) describe(ctx context.Context, name string) (Key, error) {
+// describeKey is like Key but does not list the aliases.
+func (r *Region) describeKey(ctx context.Context, name string) (Key, error) {
 	var described struct {
 		KeyMetadata struct {
 			KeyId, KeyState, KeySpec, KeyUsage string
@@ -231,8 +236,8 @@ func (r *Region) describe(ctx context.Context, name string) (Key, error) {
 	return Key{ID: m.KeyId, State: m.KeyState, Spec: m.KeySpec, Usage: m.KeyUsage, Names: []string{m.KeyId}}, err
 }
 
-// aliases are those of the key with an id.
-func (r *Region) aliases(ctx context.Context, id string) (names []string, err error) {
+// listAliases returns all aliases of the key with the given id.
+func (r *Region) listAliases(ctx context.Context, id string) (names []string, err error) {
 	for page := 1; page <= maxAliasPages; page++ {
 		var listed struct {
 			Aliases struct {
@@ -254,10 +259,10 @@ func (r *Region) aliases(ctx context.Context, id string) (names []string, err er
 	return nil, fmt.Errorf("%s: the list of the aliases of key %s does not end", r.ID, id)
 }
 
-// maxAliasPages bounds how many pages of aliases of one key are asked for, 100 each.
+// maxAliasPages limits the pages of 100 aliases that are fetched for one key.
 const maxAliasPages = 2000
 
-// contextParam writes an encryption context as the API takes it; empty for none.
+// contextParam encodes an encryption context as an API parameter. An empty context gives an empty string.
 func contextParam(c crypto.Context) string {
 	if c.Empty() {
 		return ""

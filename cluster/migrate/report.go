@@ -16,114 +16,116 @@ import (
 	"time"
 )
 
-// Report is what a run did, as its journal tells it, for whoever keeps records. It is not signed: it says no more than
-// the journal and the output that it was made of.
+// Report is the record of a run, built from its journal and output. It is not signed, so it proves no more than those
+// files do.
 type Report struct {
-	Tool    string            `json:"tool"` // version of the program that made the report
+	Tool    string            `json:"tool"` // version of the program that created the report
 	Journal string            `json:"journal"`
-	Way     string            `json:"way"`
+	Method  string            `json:"way"`
 	From    string            `json:"from"`
 	To      string            `json:"to"`
 	Options map[string]string `json:"options"`
-	// Plaintext says whether data keys were in clear outside of both regions: in the memory of the mover, or of a
-	// verification (Opened).
-	Plaintext bool     `json:"plaintext_outside"`
-	Opened    Openings `json:"opened,omitzero"`
-	Done      bool     `json:"done"`
-	Pulse
-	// Old blobs were put back since, all or some of them.
+	// Plaintext is true if data keys were in plaintext outside both regions: in the memory of the migration client, or
+	// of a verification (see Exposures).
+	Plaintext bool      `json:"plaintext_outside"`
+	Exposures Exposures `json:"opened,omitzero"`
+	Done      bool      `json:"done"`
+	RunStatus
+	// Status says whether some or all of the old blobs have since been restored.
 	Back
 	Rows    int64     `json:"rows"`
 	Counts  Counts    `json:"counts"`
-	Began   time.Time `json:"began,omitzero"` // the first start
+	Started time.Time `json:"began,omitzero"` // the first start
 	Ended   time.Time `json:"ended,omitzero"` // the last checkpoint
 	Starts  []Start   `json:"starts"`
 	Traffic []Traffic `json:"traffic"` // over all starts
 
-	Sources []KeyCount   `json:"sources"` // rows by the version of a key that they were sealed under
-	Targets []KeyCount   `json:"targets"` // rows that were moved, by the one that they are sealed under now
-	Groups  []GroupCount `json:"groups"`  // both together
+	Sources []KeyCount   `json:"sources"` // rows by their old key version
+	Targets []KeyCount   `json:"targets"` // moved rows by their new key version
+	Groups  []GroupCount `json:"groups"`  // rows by both
 
-	Codes    []CodeCount `json:"failed_by_code"`       // the most first
-	Failures []Failure   `json:"failed"`               // the first of them
-	Cut      int64       `json:"failed_cut,omitempty"` // how many more there are
+	Codes    []CodeCount `json:"failed_by_code"`       // most frequent first
+	Failures []Failure   `json:"failed"`               // the first failures
+	Omitted  int64       `json:"failed_cut,omitempty"` // failures that are not listed
 
-	Input Digested `json:"input"` // what was read of it
-	// InPlace says that rows were replaced where they are. Output is the undo file then.
-	InPlace bool     `json:"in_place,omitempty"`
-	Output  Digested `json:"output"` // as it is now
+	Input FileDigest `json:"input"` // the part that was read
+	// InPlace is true if the rows were replaced in place. Output then describes the undo log.
+	InPlace bool       `json:"in_place,omitempty"`
+	Output  FileDigest `json:"output"` // as it is now
 }
 
-// KeyCount is what came of rows of one version of a key.
+// KeyCount counts the outcomes of the rows under one key version.
 type KeyCount struct {
-	Region  string `json:"region,omitempty"` // empty, as the rest is: the rows had no blob
+	Region  string `json:"region,omitempty"` // empty, like Key and Version, for rows without a blob
 	Key     string `json:"key,omitempty"`
 	Version string `json:"version,omitempty"`
 	Counts
 }
 
-// CodeCount is how many rows failed for a reason.
+// CodeCount is the number of rows that failed with one error code.
 type CodeCount struct {
 	Code string `json:"code"`
 	Rows int64  `json:"rows"`
 }
 
-// Digested is a file.
-type Digested struct {
+// FileDigest identifies a file by name, size and SHA-256.
+type FileDigest struct {
 	Name   string `json:"name"`
 	Bytes  int64  `json:"bytes"`
 	Digest string `json:"sha256,omitempty"`
-	// Problem says why there is no digest, or what is different from what the journal knows.
+	// Problem says why there is no digest, or how the file differs from the journal's record.
 	Problem string `json:"problem,omitempty"`
 }
 
-// NewReport makes the report of a run. It names so many failures at the most, and reads the output for its digest.
-func NewReport(ctx context.Context, journal string, header Header, h History, failures int) (Report, error) {
+// New builds the report of a run, listing at most maxFailures failures. It reads the whole output to compute its
+// digest.
+func NewReport(ctx context.Context, journalPath string, header Header, h History, maxFailures int) (Report, error) {
 	last := h.Last()
 	r := Report{
-		Journal: journal, Way: header.Way, From: header.From, To: header.To, Options: header.Options,
-		Plaintext: header.Way == WayPlaintext || h.Opened.Times > 0, Opened: h.Opened,
+		Journal: journalPath, Method: header.Way, From: header.From, To: header.To, Options: header.Options,
+		Plaintext: header.Way == WayPlaintext || h.Exposures.Times > 0, Exposures: h.Exposures,
 		Done: last.Done, Rows: last.Rows, Counts: last.Counts, Starts: h.Starts, Traffic: h.Traffic(), Groups: h.Groups,
 		Sources:  keyCounts(h.Groups, func(g GroupCount) string { return g.Source }),
 		Targets:  keyCounts(slices.DeleteFunc(slices.Clone(h.Groups), func(g GroupCount) bool { return g.Target == "" }), func(g GroupCount) string { return g.Target }),
-		Failures: h.Failures[:min(len(h.Failures), failures)],
-		Input:    Digested{Name: header.Input, Bytes: last.Input, Digest: last.Digest},
+		Failures: h.Failures[:min(len(h.Failures), maxFailures)],
+		Input:    FileDigest{Name: header.Input, Bytes: last.Input, Digest: last.Digest},
 	}
-	r.Cut = r.Counts.Failed - int64(len(r.Failures))
+	r.Omitted = r.Counts.Failed - int64(len(r.Failures))
 	for code, rows := range h.Codes {
 		r.Codes = append(r.Codes, CodeCount{code, rows})
 	}
 	slices.SortFunc(r.Codes, func(a, b CodeCount) int { return cmp.Or(cmp.Compare(b.Rows, a.Rows), cmp.Compare(a.Code, b.Code)) })
 	for _, s := range h.Starts {
-		if r.Began.IsZero() || s.At.Before(r.Began) {
-			r.Began = s.At
+		if r.Started.IsZero() || s.At.Before(r.Started) {
+			r.Started = s.At
 		}
 		if s.Last.After(r.Ended) {
 			r.Ended = s.Last
 		}
 	}
 	var err error
-	r.Back, err = RolledBack(journal, header, h)
+	r.Back, err = RolledBack(journalPath, header, h)
 	if err != nil {
 		return r, err
 	}
 	output := header.Output
-	if output == "" { // rows were replaced where they are; what they were is beside the journal
-		r.InPlace, output = true, UndoPath(journal)
+	if output == "" { // an in-place run, whose only output is the undo log
+		r.InPlace = true
+		output = UndoPath(journalPath)
 	}
 	r.Output, err = digestOutput(ctx, output, last)
 	if r.Begun && r.Output.Bytes > last.Output {
-		r.Output.Problem = "" // each rollback has added a line
+		r.Output.Problem = "" // each rollback appends to the undo log
 	}
 	return r, err
 }
 
-// State says in words how a run stands.
-func State(done bool, pulse Pulse, back Back) string {
+// State describes the state of a run for the user.
+func State(done bool, status RunStatus, back Back) string {
 	state := "done"
 	switch {
 	case !done && !back.Begun:
-		return pulse.unfinished()
+		return status.DescribeUnfinished()
 	case !done:
 		state = "not done"
 	}
@@ -133,18 +135,18 @@ func State(done bool, pulse Pulse, back Back) string {
 	case !back.Ended:
 		return state + ", and being taken back by a rollback that has not ended: start it again"
 	case back.Left > 0:
-		return fmt.Sprintf("%s, and taken back by a rollback, but for %s rows", state, count(back.Left))
+		return fmt.Sprintf("%s, and taken back by a rollback, but for %s rows", state, formatCount(back.Left))
 	}
 	return state + ", and taken back by a rollback"
 }
 
-// keyCounts adds groups up by one of their keys.
-func keyCounts(groups []GroupCount, of func(GroupCount) string) []KeyCount {
+// keyCounts sums the groups by the key version that keyOf selects.
+func keyCounts(groups []GroupCount, keyOf func(GroupCount) string) []KeyCount {
 	sums := map[string]Counts{}
 	for _, g := range groups {
-		c := sums[of(g)]
-		c.add(g.Counts)
-		sums[of(g)] = c
+		c := sums[keyOf(g)]
+		c.Add(g.Counts)
+		sums[keyOf(g)] = c
 	}
 	list := make([]KeyCount, 0, len(sums))
 	for _, name := range slices.Sorted(maps.Keys(sums)) {
@@ -156,9 +158,9 @@ func keyCounts(groups []GroupCount, of func(GroupCount) string) []KeyCount {
 	return list
 }
 
-// digestOutput reads the output, if it is a file that the journal knows of.
-func digestOutput(ctx context.Context, path string, last Checkpoint) (Digested, error) {
-	d := Digested{Name: path, Bytes: last.Output}
+// digestOutput hashes the output file, if the run has written one, and compares its size with the last checkpoint.
+func digestOutput(ctx context.Context, path string, last Checkpoint) (FileDigest, error) {
+	d := FileDigest{Name: path, Bytes: last.Output}
 	if last.Output == 0 {
 		return d, nil
 	}
@@ -177,7 +179,7 @@ func digestOutput(ctx context.Context, path string, last Checkpoint) (Digested, 
 	}
 	defer file.Close()
 	hash := sha256.New()
-	d.Bytes, err = io.Copy(hash, untilDone{ctx, file})
+	d.Bytes, err = io.Copy(hash, contextReader{ctx, file})
 	if err != nil {
 		return d, err
 	}
@@ -191,13 +193,13 @@ func digestOutput(ctx context.Context, path string, last Checkpoint) (Digested, 
 	return d, nil
 }
 
-// untilDone is a reader that ends with its context.
-type untilDone struct {
+// contextReader is a reader that fails once its context is done.
+type contextReader struct {
 	ctx context.Context
 	io.Reader
 }
 
-func (r untilDone) Read(p []byte) (int, error) {
+func (r contextReader) Read(p []byte) (int, error) {
 	if err := r.ctx.Err(); err != nil {
 		return 0, err
 	}

@@ -22,7 +22,7 @@ func TestReport(t *testing.T) {
 	folder := t.TempDir()
 	way := newTestWay(t, from, to)
 	cfg := testConfig(t, folder, []byte(strings.Join(rows, "\n")+"\n"), way)
-	cfg.Regions, cfg.Tool = []*Region{way.from, way.to}, "1.2.3"
+	cfg.Regions, cfg.Tool = []TrafficSource{way.from, way.to}, "1.2.3"
 	output := filepath.Join(folder, "out")
 	cfg.Header.Way, cfg.Header.From, cfg.Header.To, cfg.Header.Output = WayStandard, "cn-a", "cn-b", output
 	if _, err := Run(t.Context(), cfg); err != nil {
@@ -40,7 +40,7 @@ func TestReport(t *testing.T) {
 		return r
 	}
 	r := report()
-	if !r.Done || r.Plaintext || r.Rows != 6 || r.Counts != (Counts{Moved: 3, Failed: 3}) || r.Began.IsZero() || r.Ended.Before(r.Began) || len(r.Starts) != 1 {
+	if !r.Done || r.Plaintext || r.Rows != 6 || r.Counts != (Counts{Moved: 3, Failed: 3}) || r.Started.IsZero() || r.Ended.Before(r.Started) || len(r.Starts) != 1 {
 		t.Errorf("%+v", r)
 	}
 	if len(r.Sources) != 2 || r.Sources[0].Failed != 3 || r.Sources[1].Key != from.key.String() || r.Sources[1].Version != from.version.String() || r.Sources[1].Moved != 3 {

@@ -12,12 +12,12 @@ import (
 	"unicode"
 )
 
-// Markdown writes the report as a page.
+// Markdown writes the report as a Markdown document.
 func (r Report) Markdown(w io.Writer) error {
-	p := page{}
-	p.line("# Data keys moved from %s to %s", cell(r.From), cell(r.To))
+	p := markdownDoc{}
+	p.line("# Data keys moved from %s to %s", escapeCell(r.From), escapeCell(r.To))
 	p.line("")
-	p.table([]string{"", ""}, r.facts())
+	p.table([]string{"", ""}, r.summaryRows())
 	p.section("Rows by the key that they were sealed under")
 	p.keys(r.Sources, true)
 	p.section("Rows that were moved, by the key that they are sealed under now")
@@ -33,26 +33,26 @@ func (r Report) Markdown(w io.Writer) error {
 		var rows [][]string
 		for _, name := range slices.Sorted(maps.Keys(r.Options)) {
 			if r.Options[name] == "" {
-				continue // as if nobody had said anything
+				continue // an empty option is the same as an unset one
 			}
 			rows = append(rows, []string{name, r.Options[name]})
 		}
 		p.table([]string{"option", "value"}, rows)
 	}
 	p.line("")
-	p.line("Made by meridian %s from the journal %s. It is not signed: it says what the journal says.", cell(r.Tool), cell(r.Journal))
+	p.line("Made by meridian %s from the journal %s. It is not signed: it says what the journal says.", escapeCell(r.Tool), escapeCell(r.Journal))
 	_, err := io.WriteString(w, p.text.String())
 	return err
 }
 
-// facts are what the first table says.
-func (r Report) facts() [][]string {
+// summaryRows returns the rows of the report's first table.
+func (r Report) summaryRows() [][]string {
 	outside := "no: in this run data keys left a region only encrypted for the other one"
-	if r.Way == WayPlaintext {
+	if r.Method == WayPlaintext {
 		outside = "yes: data keys were in clear in the memory of the mover"
 	}
-	if r.Opened.Times > 0 {
-		outside += fmt.Sprintf("; yes in verify --open, which had them in clear in its memory: begun %s times, last at %s", count(r.Opened.Times), clock(r.Opened.Last))
+	if r.Exposures.Times > 0 {
+		outside += fmt.Sprintf("; yes in verify --open, which had them in clear in its memory: begun %s times, last at %s", formatCount(r.Exposures.Times), formatTime(r.Exposures.Last))
 	}
 	output := "output"
 	if r.InPlace {
@@ -63,17 +63,17 @@ func (r Report) facts() [][]string {
 		ended = "last checkpoint"
 	}
 	return [][]string{
-		{"state", State(r.Done, r.Pulse, r.Back)}, {"way", r.Way}, {"plaintext outside", outside},
-		{"rows", count(r.Rows)}, {"moved", count(r.Counts.Moved)}, {"kept", count(r.Counts.Kept)}, {"skipped", count(r.Counts.Skipped)}, {"failed", count(r.Counts.Failed)},
-		{"began", clock(r.Began)}, {ended, clock(r.Ended)}, {"input", r.Input.fact()}, {output, r.Output.fact()},
+		{"state", State(r.Done, r.RunStatus, r.Back)}, {"way", r.Method}, {"plaintext outside", outside},
+		{"rows", formatCount(r.Rows)}, {"moved", formatCount(r.Counts.Moved)}, {"kept", formatCount(r.Counts.Kept)}, {"skipped", formatCount(r.Counts.Skipped)}, {"failed", formatCount(r.Counts.Failed)},
+		{"began", formatTime(r.Started)}, {ended, formatTime(r.Ended)}, {"input", r.Input.summary()}, {output, r.Output.summary()},
 	}
 }
 
-// fact tells of a file.
-func (d Digested) fact() string {
+// summary describes the file in one line.
+func (d FileDigest) summary() string {
 	parts := []string{d.Name}
 	if d.Bytes > 0 {
-		parts = append(parts, count(d.Bytes)+" bytes")
+		parts = append(parts, formatCount(d.Bytes)+" bytes")
 	}
 	if d.Digest != "" {
 		parts = append(parts, "SHA-256 "+d.Digest)
@@ -84,27 +84,27 @@ func (d Digested) fact() string {
 	return strings.Join(parts, ", ")
 }
 
-// page is Markdown in the making.
-type page struct{ text strings.Builder }
+// markdownDoc builds a Markdown document.
+type markdownDoc struct{ text strings.Builder }
 
-func (p *page) line(format string, args ...any) { fmt.Fprintf(&p.text, format+"\n", args...) }
+func (p *markdownDoc) line(format string, args ...any) { fmt.Fprintf(&p.text, format+"\n", args...) }
 
-func (p *page) section(title string) { p.line("\n## %s\n", title) }
+func (p *markdownDoc) section(title string) { p.line("\n## %s\n", title) }
 
-func (p *page) table(header []string, rows [][]string) {
+func (p *markdownDoc) table(header []string, rows [][]string) {
 	p.line("| %s |", strings.Join(header, " | "))
 	p.line("|%s", strings.Repeat(" --- |", len(header)))
 	for _, row := range rows {
 		cells := make([]string, len(row))
 		for i := range row {
-			cells[i] = cell(row[i])
+			cells[i] = escapeCell(row[i])
 		}
 		p.line("| %s |", strings.Join(cells, " | "))
 	}
 }
 
-// keys writes counts by key; outcomes says whether by outcome too.
-func (p *page) keys(list []KeyCount, outcomes bool) {
+// keys writes a table of counts by key version. With outcomes it adds columns for kept, skipped and failed rows.
+func (p *markdownDoc) keys(list []KeyCount, outcomes bool) {
 	if len(list) == 0 {
 		p.line("None.")
 		return
@@ -115,40 +115,40 @@ func (p *page) keys(list []KeyCount, outcomes bool) {
 	}
 	var rows [][]string
 	for _, k := range list {
-		row := []string{cmp.Or(k.Region, "no ciphertext"), k.Key, k.Version, count(k.Moved)}
+		row := []string{cmp.Or(k.Region, "no ciphertext"), k.Key, k.Version, formatCount(k.Moved)}
 		if outcomes {
-			row = append(row, count(k.Kept), count(k.Skipped), count(k.Failed))
+			row = append(row, formatCount(k.Kept), formatCount(k.Skipped), formatCount(k.Failed))
 		}
 		rows = append(rows, row)
 	}
 	p.table(header, rows)
 }
 
-func (p *page) failures(r Report) {
+func (p *markdownDoc) failures(r Report) {
 	if len(r.Codes) == 0 {
 		p.line("None.")
 		return
 	}
 	var rows [][]string
 	for _, c := range r.Codes {
-		rows = append(rows, []string{c.Code, count(c.Rows)})
+		rows = append(rows, []string{c.Code, formatCount(c.Rows)})
 	}
 	p.table([]string{"code", "rows"}, rows)
 	p.line("")
 	rows = nil
 	for _, f := range r.Failures {
-		rows = append(rows, []string{count(f.Row), count(f.Line), f.ID, f.Code, f.Reason})
+		rows = append(rows, []string{formatCount(f.Row), formatCount(f.Line), f.ID, f.Code, f.Reason})
 	}
 	p.table([]string{"row", "line", "id", "code", "reason"}, rows)
-	if r.Cut > 0 {
-		p.line("\nAnd %s more, which `meridian migrate status --list-failed` names.", count(r.Cut))
+	if r.Omitted > 0 {
+		p.line("\nAnd %s more, which `meridian migrate status --list-failed` names.", formatCount(r.Omitted))
 	}
 }
 
-func (p *page) starts(list []Start) {
+func (p *markdownDoc) starts(list []Start) {
 	var rows [][]string
 	for i, s := range list {
-		row := []string{strconv.Itoa(i + 1), clock(s.At), clock(s.Last), s.Tool, strconv.Itoa(s.Parallel)}
+		row := []string{strconv.Itoa(i + 1), formatTime(s.At), formatTime(s.Last), s.Tool, strconv.Itoa(s.Parallel)}
 		var ids []string
 		for _, t := range s.Traffic {
 			if t.First != "" {
@@ -160,16 +160,17 @@ func (p *page) starts(list []Start) {
 	p.table([]string{"start", "at", "last checkpoint", "meridian", "at once", "request ids, first to last"}, rows)
 }
 
-func (p *page) traffic(list []Traffic) {
+func (p *markdownDoc) traffic(list []Traffic) {
 	var rows [][]string
 	for _, t := range list {
-		rows = append(rows, []string{t.Region, count(t.Calls), count(t.Throttled), count(t.Unreached)})
+		rows = append(rows, []string{t.Region, formatCount(t.Calls), formatCount(t.Throttled), formatCount(t.Unreached)})
 	}
 	p.table([]string{"region", "calls", "told to come later", "nodes not reached"}, rows)
 }
 
-// cell is text of others as a cell of a table shows it: what Markdown or HTML would take for their own is escaped.
-func cell(text string) string {
+// escapeCell makes untrusted text safe for a table cell. It escapes Markdown and HTML syntax and replaces unprintable
+// characters with spaces.
+func escapeCell(text string) string {
 	var escaped strings.Builder
 	for _, r := range text {
 		if strings.ContainsRune("\\|`*_~[]<>&$", r) {
@@ -183,8 +184,8 @@ func cell(text string) string {
 	return escaped.String()
 }
 
-// count is a number with its digits in groups; nothing for none.
-func count(n int64) string {
+// formatCount formats a number with a space between groups of three digits.
+func formatCount(n int64) string {
 	text := strconv.FormatInt(n, 10)
 	for i := len(text) - 3; i > 0; i -= 3 {
 		text = text[:i] + " " + text[i:]
@@ -192,8 +193,8 @@ func count(n int64) string {
 	return text
 }
 
-// clock is a moment in UTC; nothing for none.
-func clock(t time.Time) string {
+// formatTime formats a time in UTC. The zero time gives an empty string.
+func formatTime(t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}

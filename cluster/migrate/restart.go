@@ -10,49 +10,50 @@ import (
 	"meridian/store/durable"
 )
 
-// SetAside gives the files of a run that was begun other names, for one that begins again: NAME becomes NAME.N, with the
-// lowest N that none of them has yet. Files are the journal, what is beside it, and the output if it is one. It returns
-// the new names, none if there was nothing. Errors: [ErrInUse], [ErrFolderInUse], and what the disk says.
-func SetAside(journal, output string) (names []string, err error) {
-	journal = filepath.Clean(journal)
-	if output != "" { // NAME/ of a folder is NAME
+// ArchiveRun renames the files of an earlier run so that a new run can start from the beginning. The journal, its undo
+// log and the output, if any, change from NAME to NAME.N, with the lowest N that is free for all of them. It returns
+// the new names of the files that existed. Its errors are [runfile.ErrInUse], [runfile.ErrDirInUse] and I/O errors.
+func ArchiveRun(journalPath, output string) (names []string, err error) {
+	journalPath = filepath.Clean(journalPath)
+	if output != "" { // strip a directory's trailing slash
 		output = filepath.Clean(output)
 	}
-	unlock, err := lockIfThere(journal)
+	unlock, err := lockIfExists(journalPath)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, unlock()) }()
-	release, err := lockIfFolder(output)
+	release, err := lockIfDir(output)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, release()) }()
 	for n := 1; ; n++ {
-		aside := fmt.Sprintf("%s.%d", journal, n)
-		moves := [][2]string{{journal, aside}, {UndoPath(journal), UndoPath(aside)}}
+		archived := fmt.Sprintf("%s.%d", journalPath, n)
+		moves := [][2]string{{journalPath, archived}, {UndoPath(journalPath), UndoPath(archived)}}
 		if output != "" {
 			moves = append(moves, [2]string{output, fmt.Sprintf("%s.%d", output, n)})
 		}
-		newNames := map[string]bool{} // none of which is to be there
+		newNames := map[string]bool{} // none of them may exist
 		for _, m := range moves {
 			newNames[m[1]] = false
 		}
-		free, err := areThere(newNames)
-		if !free && err == nil { // unless a restart was killed when the undo file had its new name and the journal, which is the last, had not
-			free, err = areThere(map[string]bool{journal: true, aside: false, UndoPath(journal): false, UndoPath(aside): true})
+		free, err := existenceMatches(newNames)
+		if !free && err == nil {
+			// Reuse this number if an earlier restart was killed after renaming the undo log but not yet the journal.
+			free, err = existenceMatches(map[string]bool{journalPath: true, archived: false, UndoPath(journalPath): false, UndoPath(archived): true})
 		}
 		if err != nil {
 			return nil, err
 		}
 		if free {
-			return rename(moves)
+			return renameAll(moves)
 		}
 	}
 }
 
-// areThere says that of some files those are there that should be, and no other.
-func areThere(should map[string]bool) (bool, error) {
+// existenceMatches reports whether exactly those files exist whose value in the map is true.
+func existenceMatches(should map[string]bool) (bool, error) {
 	for name, want := range should {
 		_, err := os.Lstat(name)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -65,26 +66,26 @@ func areThere(should map[string]bool) (bool, error) {
 	return true, nil
 }
 
-// lockIfFolder keeps an output for this process if it is a folder: a run with another journal may write there.
-func lockIfFolder(output string) (unlock func() error, err error) {
+// lockIfDir locks the output if it is a directory, because a run with a different journal may be writing there.
+func lockIfDir(output string) (unlock func() error, err error) {
 	unlock = func() error { return nil }
-	if info, err := os.Stat(output); err != nil || !info.IsDir() { // whatever is wrong, renaming it says so
+	if info, err := os.Stat(output); err != nil || !info.IsDir() { // the rename will report any error
 		return unlock, nil
 	}
 	root, err := os.OpenRoot(output)
 	if err != nil {
 		return nil, err
 	}
-	folder, err := LockFolder(root, false)
+	dir, err := LockDir(root, false)
 	if err = errors.Join(err, root.Close()); err != nil {
 		return nil, err
 	}
-	return folder.Close, nil
+	return dir.Close, nil
 }
 
-// lockIfThere keeps a journal for this process.
-func lockIfThere(journal string) (unlock func() error, err error) {
-	file, err := openLocked(journal, os.O_RDWR)
+// lockIfExists locks the journal if there is one.
+func lockIfExists(journalPath string) (unlock func() error, err error) {
+	file, err := OpenLocked(journalPath, os.O_RDWR)
 	if errors.Is(err, fs.ErrNotExist) {
 		return func() error { return nil }, nil
 	}
@@ -94,8 +95,9 @@ func lockIfThere(journal string) (unlock func() error, err error) {
 	return file.Close, nil
 }
 
-// rename gives the files that are there their new names, the journal last: while it has its name the others can be found.
-func rename(moves [][2]string) (names []string, err error) {
+// renameAll renames the files that exist, in reverse order. The journal comes last because the other files can be found
+// as long as it has its name.
+func renameAll(moves [][2]string) (names []string, err error) {
 	for i := len(moves) - 1; i >= 0; i-- {
 		from := moves[i][0]
 		to := moves[i][1]

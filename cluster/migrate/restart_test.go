@@ -18,7 +18,7 @@ func TestSetAside(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if names, err := SetAside(at("journal"), at("out")); err != nil || len(names) != 0 {
+	if names, err := ArchiveRun(at("journal"), at("out")); err != nil || len(names) != 0 {
 		t.Errorf("of nothing: %v, %v", names, err)
 	}
 	write("out.1") // of somebody else
@@ -26,7 +26,7 @@ func TestSetAside(t *testing.T) {
 		for _, name := range []string{"journal", "journal.undo", "out"} {
 			write(name)
 		}
-		names, err := SetAside(at("journal"), at("out"))
+		names, err := ArchiveRun(at("journal"), at("out"))
 		if err != nil || !slices.Equal(names, []string{at("out." + n), at("journal." + n + ".undo"), at("journal." + n)}) {
 			t.Fatalf("%v, %v", names, err)
 		}
@@ -39,20 +39,20 @@ func TestSetAside(t *testing.T) {
 	if err := os.Mkdir(at("moved"), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if names, err := SetAside(at("journal"), at("moved")+"//"); err != nil || !slices.Equal(names, []string{at("moved.1")}) {
+	if names, err := ArchiveRun(at("journal"), at("moved")+"//"); err != nil || !slices.Equal(names, []string{at("moved.1")}) {
 		t.Errorf("of a folder that is named with slashes: %v, %v", names, err)
 	}
 	for _, name := range []string{"journal", "journal.1.undo"} { // killed before the journal had its new name
 		write(name)
 	}
-	if names, err := SetAside(at("journal"), ""); err != nil || !slices.Equal(names, []string{at("journal.1")}) {
+	if names, err := ArchiveRun(at("journal"), ""); err != nil || !slices.Equal(names, []string{at("journal.1")}) {
 		t.Errorf("where the undo file was moved and no more: %v, %v", names, err)
 	}
 	j, err := CreateJournal(at("journal"), testHeader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := SetAside(at("journal"), at("out")); !errors.Is(err, ErrInUse) {
+	if _, err := ArchiveRun(at("journal"), at("out")); !errors.Is(err, ErrInUse) {
 		t.Errorf("of a run that goes on: %v", err)
 	}
 	if err := j.Close(); err != nil {

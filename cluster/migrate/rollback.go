@@ -11,56 +11,59 @@ import (
 	"meridian/cluster/migrate/rowfile"
 )
 
-// Faults of rows that stay where they are.
+// Error codes of rows that a rollback does not restore.
 const (
-	// FaultRefused: it could not be put back, and may be later.
-	FaultRefused = "Refused"
-	// FaultUndo: the undo file is damaged where the row's change was.
-	FaultUndo = "UndoDamaged"
+	// CodeRejected means that the row could not be restored now. A later rollback may succeed.
+	CodeRejected = "Refused"
+	// CodeCorrupt means that the row's line in the undo log is corrupt.
+	CodeCorrupt = "UndoDamaged"
 )
 
-// Found is what was where a change is to be taken back.
-type Found string
+// RowState is the state in which a rollback or verification finds a row that a run has changed.
+type RowState string
 
 const (
-	FoundAfter  Found = "after"  // what the change put there; it was taken back
-	FoundBefore Found = "before" // what was there before the change
-	FoundOther  Found = "other"  // something else, which stays
-	FoundNone   Found = "none"   // nothing: the row is gone
-	// FoundRefused: what the change put there, and it cannot be taken back now; or it cannot even be looked at.
-	FoundRefused Found = "refused"
+	StateAfter   RowState = "after"  // the row has the new blob, so a rollback restores it
+	StateBefore  RowState = "before" // the row has the old blob
+	StateOther   RowState = "other"  // the row has some other value, which is left alone
+	StateMissing RowState = "none"   // the row has been deleted
+	// StateRejected means that the row has the new blob but cannot be restored now, or that it cannot be read.
+	StateRejected RowState = "refused"
 )
 
-// Restorer puts back what changes have replaced.
+// Restorer writes old blobs back to a table or directory.
 type Restorer interface {
-	// Restore puts Before back wherever After still is, all of them or those it can, durably, and says what it found at
-	// each. No key is there twice. With dry it only looks.
-	Restore(ctx context.Context, changes []Change, dry bool) ([]Found, error)
+	// Restore durably writes Before to every row that still has After, as far as it can, and returns the state in which
+	// it found each row. The changes have distinct keys. In a dry run it only reads.
+	Restore(ctx context.Context, changes []Change, dry bool) ([]RowState, error)
 }
 
-// reserver is a place that no run and no other rollback may change meanwhile.
+// reserver is a Restorer that must be locked against concurrent runs and rollbacks.
 type reserver interface{ Reserve() error }
 
-// Rollback is what came of taking a run back. Changes is the sum of the four behind it.
+// Result counts the outcomes of a rollback. Changes is the sum of the next four fields.
 type Rollback struct {
-	Changes  int64 `json:"changes"`   // in the undo file, damaged lines included
-	Restored int64 `json:"restored"`  // rows that are as before the run again
-	AsBefore int64 `json:"as_before"` // changes that were not made, or taken back earlier
-	Repeated int64 `json:"repeated"`  // changes of rows that another change of theirs accounts for: a run that was killed noted them twice
-	Left     int64 `json:"left"`      // rows that others have changed, and damaged lines
-	// Failures name them, [MaxPlanned] at the most.
+	Changes  int64 `json:"changes"`   // in the undo log, including corrupt lines
+	Restored int64 `json:"restored"`  // rows that have their old blob again
+	AsBefore int64 `json:"as_before"` // changes never applied, or rolled back earlier
+	Repeated int64 `json:"repeated"`  // duplicates, which a killed and resumed run logs
+	Left     int64 `json:"left"`      // rows changed by another writer, and corrupt lines
+	// Failures lists the rows counted in Left, up to [journal.MaxReported].
 	Failures []Failure `json:"failures,omitempty"`
-	Cut      int64     `json:"failures_cut,omitempty"` // how many more there are
+	Omitted  int64     `json:"failures_cut,omitempty"` // failures that are not listed
 }
 
-// restoreBatch is how many changes are taken back at a time.
-const restoreBatch = 500
+// restoreBatchSize is the number of changes passed to one Restore call.
+const restoreBatchSize = 500
 
-// RollBack puts back what a run has replaced, as its undo file says, whether the run is done or not. The run cannot go on
-// afterwards. It may be ended at any moment and started again. With dry nothing is changed. Memory grows with the rows that
-// others have changed, and with nothing else. Errors: [ErrInUse] while the run goes on, [ErrFolderInUse] while another one
-// goes on over the same folder, [ErrUndoDamaged] if the file has no header, [ErrOtherRun], the restorer's, the disk's.
-// Progress, if not nil, is called now and then.
+// RollBack restores the old blobs recorded in a run's undo log, whether or not the run has finished. The run cannot be
+// resumed afterwards. A rollback may be interrupted at any point and started again. A dry run changes nothing. Memory
+// use grows only with the number of rows that other writers have changed. If progress is not nil, it is called after
+// each batch.
+//
+// RollBack returns [runfile.ErrInUse] while the run is in progress, [runfile.ErrDirInUse] while another run works on
+// the same directory, [ErrCorrupt] if the log has no header, [journal.ErrOtherRun], the restorer's errors, and I/O
+// errors.
 func RollBack(ctx context.Context, file UndoFile, to Restorer, dry bool, progress func(Rollback)) (*Rollback, error) {
 	r, err := ReadUndo(file)
 	if err != nil {
@@ -70,37 +73,38 @@ func RollBack(ctx context.Context, file UndoFile, to Restorer, dry bool, progres
 	b := &rollback{to: to, dry: dry, left: map[string]leftRow{}, progress: progress}
 	end := func() error { return nil }
 	if !dry {
-		if place, ok := to.(reserver); ok { // first: a rollback that is refused here was none
-			if err := place.Reserve(); err != nil {
+		if res, ok := to.(reserver); ok { // first, so that a rejected rollback leaves no marker in the log
+			if err := res.Reserve(); err != nil {
 				return nil, err
 			}
 		}
-		noted, err := beginRollback(file)
+		log, err := beginRollback(file)
 		if err != nil {
 			return nil, err
 		}
-		defer noted.Close()
-		end = func() error { return noted.EndRollBack(b.Left) }
+		defer log.Close()
+		end = func() error { return log.MarkRollbackEnded(b.Left) }
 	}
-	if err := b.all(ctx, r); err != nil {
+	if err := b.restoreAll(ctx, r); err != nil {
 		return &b.Rollback, err
 	}
 	b.finish()
 	return &b.Rollback, end()
 }
 
-// beginRollback keeps the run from going on, now and later.
+// beginRollback locks the undo log and appends the marker that prevents the run from ever being resumed.
 func beginRollback(file UndoFile) (*Undo, error) {
-	u, err := lockUndo(file)
+	u, err := openForRollback(file)
 	if err != nil {
 		return nil, err
 	}
-	if err := u.RollBack(); err != nil {
+	if err := u.MarkRollbackStarted(); err != nil {
 		return nil, errors.Join(err, u.Close())
 	}
 	return u, nil
 }
 
+// rollback is the state of a rollback in progress.
 type rollback struct {
 	Rollback
 	to       Restorer
@@ -108,45 +112,46 @@ type rollback struct {
 	progress func(Rollback)
 	batch    []Change
 	keys     map[string]bool    // of the batch
-	left     map[string]leftRow // by key: where no change so far explains what is there
+	left     map[string]leftRow // by key: rows that match none of their changes so far
 }
 
 type leftRow struct {
 	number int64
-	found  Found
+	found  RowState
 }
 
-// failure says why a row was left.
+// failure explains why the row was not restored.
 func (l leftRow) failure(key string) Failure {
 	f := Failure{Row: l.number, ID: key, Code: rowfile.FaultChanged, Reason: "another writer has changed it since; it stays as it is"}
 	switch l.found {
-	case FoundNone:
+	case StateMissing:
 		f.Reason = "another writer has deleted it since"
-	case FoundRefused:
-		f.Code = FaultRefused
+	case StateRejected:
+		f.Code = CodeRejected
 		f.Reason = "it is locked, may not be read or written, or what was there before is refused; it can be tried again"
 	}
 	return f
 }
 
-func (b *rollback) all(ctx context.Context, r *UndoReader) error {
+// restoreAll reads the whole log and restores it in batches. A batch ends early if a key would appear in it twice.
+func (b *rollback) restoreAll(ctx context.Context, r *UndoReader) error {
 	for {
 		c, err := r.Next()
 		switch {
 		case err == io.EOF:
-			return b.restore(ctx)
+			return b.restoreBatch(ctx)
 		case errors.Is(err, ErrUndoDamaged):
 			b.Changes = b.Changes + 1
 			b.Left = b.Left + 1
-			if len(b.Failures) < MaxPlanned {
-				b.Failures = append(b.Failures, Failure{Code: FaultUndo, Reason: err.Error()})
+			if len(b.Failures) < MaxReported {
+				b.Failures = append(b.Failures, Failure{Code: CodeCorrupt, Reason: err.Error()})
 			}
 			continue
 		case err != nil:
 			return err
 		}
-		if b.keys[c.Key] || len(b.batch) == restoreBatch {
-			if err := b.restore(ctx); err != nil {
+		if b.keys[c.Key] || len(b.batch) == restoreBatchSize {
+			if err := b.restoreBatch(ctx); err != nil {
 				return err
 			}
 		}
@@ -158,8 +163,8 @@ func (b *rollback) all(ctx context.Context, r *UndoReader) error {
 	}
 }
 
-// restore takes the changes of a batch back.
-func (b *rollback) restore(ctx context.Context) error {
+// restoreBatchSize restores the collected changes and counts the results.
+func (b *rollback) restoreBatch(ctx context.Context) error {
 	if len(b.batch) == 0 {
 		return nil
 	}
@@ -173,13 +178,13 @@ func (b *rollback) restore(ctx context.Context) error {
 			b.Repeated++
 		}
 		switch found[i] {
-		case FoundAfter:
+		case StateAfter:
 			b.Restored++
 			delete(b.left, c.Key)
-		case FoundBefore:
+		case StateBefore:
 			b.AsBefore++
 			delete(b.left, c.Key)
-		default: // unless a later change of this key explains what is there
+		default: // a later change of the same key may still match
 			b.left[c.Key] = leftRow{c.Row, found[i]}
 		}
 	}
@@ -191,17 +196,17 @@ func (b *rollback) restore(ctx context.Context) error {
 	return nil
 }
 
-// finish names the rows that others have changed.
+// finish counts and lists the rows that were not restored.
 func (b *rollback) finish() {
 	b.Left += int64(len(b.left))
 	byRow := func(k, l string) int {
 		return cmp.Or(cmp.Compare(b.left[k].number, b.left[l].number), cmp.Compare(k, l))
 	}
 	for _, key := range slices.SortedFunc(maps.Keys(b.left), byRow) {
-		if len(b.Failures) == MaxPlanned {
+		if len(b.Failures) == MaxReported {
 			break
 		}
 		b.Failures = append(b.Failures, b.left[key].failure(key))
 	}
-	b.Cut = b.Left - int64(len(b.Failures))
+	b.Omitted = b.Left - int64(len(b.Failures))
 }

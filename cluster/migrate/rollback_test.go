@@ -27,8 +27,8 @@ type shelf struct {
 
 var errShelf = errors.New("the shelf broke")
 
-func (s *shelf) Restore(_ context.Context, changes []Change, dry bool) ([]Found, error) {
-	found := make([]Found, len(changes))
+func (s *shelf) Restore(_ context.Context, changes []Change, dry bool) ([]RowState, error) {
+	found := make([]RowState, len(changes))
 	keys := map[string]bool{}
 	for i, c := range changes {
 		if s.seen++; s.most > 0 && s.seen > s.most {
@@ -40,18 +40,18 @@ func (s *shelf) Restore(_ context.Context, changes []Change, dry bool) ([]Found,
 		keys[c.Key] = true
 		switch blob, there := s.blobs[c.Key]; {
 		case !there:
-			found[i] = FoundNone
+			found[i] = StateMissing
 		case blob == string(c.After) && slices.Contains(s.refused, c.Key):
-			found[i] = FoundRefused
+			found[i] = StateRejected
 		case blob == string(c.After):
-			found[i] = FoundAfter
+			found[i] = StateAfter
 			if !dry {
 				s.blobs[c.Key] = string(c.Before)
 			}
 		case blob == string(c.Before):
-			found[i] = FoundBefore
+			found[i] = StateBefore
 		default:
-			found[i] = FoundOther
+			found[i] = StateOther
 		}
 	}
 	return found, nil
@@ -136,7 +136,7 @@ func sameRollback(t *testing.T, got *Rollback, err error, want Rollback) {
 	if got.Changes != got.Restored+got.AsBefore+got.Repeated+got.Left {
 		t.Errorf("the counts of %+v do not add up", *got)
 	}
-	reasons := map[string]string{"other": rowfile.FaultChanged, "gone": rowfile.FaultChanged, "stuck": FaultRefused}
+	reasons := map[string]string{"other": rowfile.FaultChanged, "gone": rowfile.FaultChanged, "stuck": CodeRejected}
 	for _, f := range got.Failures {
 		if reasons[f.ID] != f.Code || f.Row < 1 {
 			t.Errorf("%+v", f)
@@ -171,20 +171,20 @@ func TestRollBackGoesOn(t *testing.T) {
 // A rollback says when it has begun, and when it has ended with what.
 func TestRollBackSaysHowItStands(t *testing.T) {
 	path := writeChanges(t, [3]string{"k1", "a", "A"}, [3]string{"k2", "b", "B"})
-	journal, run := filepath.Join(filepath.Dir(path), "journal"), Header{Input: "table"}
-	if err := os.Rename(path, UndoPath(journal)); err != nil {
+	journalPath, run := filepath.Join(filepath.Dir(path), "journal"), Header{Input: "table"}
+	if err := os.Rename(path, UndoPath(journalPath)); err != nil {
 		t.Fatal(err)
 	}
 	check := func(when, want string) {
 		t.Helper()
-		back, err := RolledBack(journal, run, History{})
-		if got := State(true, Pulse{}, back); err != nil || got != want {
+		back, err := RolledBack(journalPath, run, History{})
+		if got := State(true, RunStatus{}, back); err != nil || got != want {
 			t.Errorf("%s: %s, %v", when, got, err)
 		}
 	}
 	check("before it", "done")
 	s := &shelf{blobs: map[string]string{"k1": "A", "k2": "X"}, most: 1}
-	undo := UndoFile{Path: UndoPath(journal), Input: "table"}
+	undo := UndoFile{Path: UndoPath(journalPath), Input: "table"}
 	if _, err := RollBack(t.Context(), undo, s, false, nil); !errors.Is(err, errShelf) {
 		t.Fatal(err)
 	}
@@ -206,7 +206,7 @@ func TestRollBackSaysHowItStands(t *testing.T) {
 	}
 	undo.Covered = info.Size() + 1 // somebody has cut it
 	for range 2 {
-		if got, err := RollBack(t.Context(), undo, s, false, nil); err != nil || got.Left != 1 || got.Failures[0].Code != FaultUndo {
+		if got, err := RollBack(t.Context(), undo, s, false, nil); err != nil || got.Left != 1 || got.Failures[0].Code != CodeCorrupt {
 			t.Errorf("%+v, %v", got, err)
 		}
 		check("an undo file that was cut", "done, and taken back by a rollback, but for 1 rows")
@@ -229,7 +229,7 @@ func TestRollBackOfACutFile(t *testing.T) {
 		undo := UndoFile{Path: path, Input: "table", Covered: int64(len(whole))}
 		for range 2 {
 			got, err := RollBack(t.Context(), undo, s, false, nil)
-			if err != nil || got.Left == 0 || got.Failures[0].Code != FaultUndo || s.blobs["k2"] != "B" {
+			if err != nil || got.Left == 0 || got.Failures[0].Code != CodeCorrupt || s.blobs["k2"] != "B" {
 				t.Fatalf("cut at byte %d: %+v, %v", n, got, err)
 			}
 			if _, err := OpenUndo(path, "table", 0); !errors.Is(err, ErrRolledBack) && !errors.Is(err, ErrUndoDamaged) {
@@ -252,7 +252,7 @@ func TestRollBackPastDamage(t *testing.T) {
 	}
 	s := &shelf{blobs: map[string]string{"k1": "A", "k2": "B", "k3": "C", "k9": "B"}}
 	got, err := RollBack(t.Context(), UndoFile{Path: path, Input: "table"}, s, false, nil)
-	if err != nil || got.Restored != 2 || got.Left != 1 || len(got.Failures) != 1 || got.Failures[0].Code != FaultUndo {
+	if err != nil || got.Restored != 2 || got.Left != 1 || len(got.Failures) != 1 || got.Failures[0].Code != CodeCorrupt {
 		t.Errorf("%+v, %v", got, err)
 	}
 	if want := map[string]string{"k1": "a", "k2": "B", "k3": "c", "k9": "B"}; !maps.Equal(s.blobs, want) {

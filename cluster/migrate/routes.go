@@ -12,130 +12,137 @@ import (
 	"meridian/crypto"
 )
 
-// routes finds out under which key a row is to be sealed. What it has asked for once it remembers: a run has few keys.
-type routes struct {
+// router decides under which destination key each row is wrapped. It caches its lookups, since a run has few keys.
+type router struct {
 	from, to *Region
 	mapping  Mapping
-	// headersOnly: blobs without a header of Meridian are none.
+	// headersOnly rejects blobs that have no Meridian header.
 	headersOnly bool
-	// texts: what was sealed as a text is carried too. No region exports it: only Decrypt gives it back.
-	texts bool
+	// allowsText accepts blobs that hold a text rather than a data key. No region exports those; only Decrypt returns
+	// them.
+	allowsText bool
 
-	known   remembered[routeOf, answerOf[route]]
-	sources memory[string]   // key id -> the name that the mapping gives its blobs; empty: none
-	targets memory[string]   // name -> id of the destination's key
-	hints   memory[struct{}] // key ids that blobs of another service begin with
+	cache   boundedCache[routeKey, lookupResult[route]]
+	sources lookupCache[string]   // source key id -> target name from the mapping; empty if no rule matches
+	targets lookupCache[string]   // target name -> destination key id
+	hints   lookupCache[struct{}] // key ids found at the start of foreign blobs
 }
 
-func newRoutes(from, to *Region, mapping Mapping) *routes {
-	return &routes{from: from, to: to, mapping: mapping}
+func newRouter(from, to *Region, mapping Mapping) *router {
+	return &router{from: from, to: to, mapping: mapping}
 }
 
-// questions is about how many calls it took to find the routes so far.
-func (r *routes) questions() int64 { return r.sources.count() + r.targets.count() + r.hints.count() }
+// lookupCount returns the approximate number of calls made to find the routes so far.
+func (r *router) lookupCount() int64 { return r.sources.count() + r.targets.count() + r.hints.count() }
 
-// routeOf is what decides about a row's route.
-type routeOf struct {
+// routeKey holds the parts of a row that determine its route.
+type routeKey struct {
 	header string // of its blob
 	to     string
 }
 
-// route is where a row goes.
+// route names the source and target key of a row.
 type route struct {
-	source string       // REGION/KEYID/VERSION of its blob, or as much of that as is known
-	target string       // id of the key in the destination
-	name   string       // of the target, as the row or the mapping has it
-	id     crypto.KeyID // of the target
-	kept   bool         // it is sealed under the target already
-	// unread: the blob is another service's. Only who opens it knows what it is under, and target may be missing until then.
-	unread bool
+	source string       // REGION/KEYID/VERSION of the blob, as far as known
+	target string       // key id in the destination
+	name   string       // the target as named by the row or the mapping
+	id     crypto.KeyID // target, parsed
+	kept   bool         // the blob is already under the target key
+	// foreign is set for a blob of another service. Only decryption reveals its key, and target may be empty until
+	// then.
+	foreign bool
 }
 
-// of returns the route of a row, or why it has none. An error is of a region that cannot be asked.
-func (r *routes) of(ctx context.Context, row *rowfile.Row) (route, *rowfile.RowError, error) {
-	a, known := r.recall(row)
+// route returns a row's route, or a RowError if it has none. An error means that a region could not be queried.
+func (r *router) route(ctx context.Context, row *rowfile.Row) (route, *rowfile.RowError, error) {
+	a, known := r.cachedRoute(row)
 	if !known {
 		var err error
-		a, err = r.byHeader(ctx, row)
+		a, err = r.resolve(ctx, row)
 		if err != nil {
 			return a.value, nil, err
 		}
 	}
-	return a.value, refusedFor(row, a), nil
+	return a.value, routeError(row, a), nil
 }
 
-// ofAll is of for many rows that can be read. Where a region has to be asked, it is asked for many at once.
-func (r *routes) ofAll(ctx context.Context, rows []*rowfile.Row) ([]answerOf[route], error) {
-	found := make([]answerOf[route], len(rows))
-	asking, ctx := errgroup.WithContext(ctx)
-	asking.SetLimit(DefaultParallel)
+// routeAll returns the routes of many valid rows. Lookups that miss the cache run concurrently.
+func (r *router) routeAll(ctx context.Context, rows []*rowfile.Row) ([]lookupResult[route], error) {
+	found := make([]lookupResult[route], len(rows))
+	lookups, ctx := errgroup.WithContext(ctx)
+	lookups.SetLimit(DefaultParallel)
 	for i, row := range rows {
-		if a, known := r.recall(row); known {
-			found[i] = answerOf[route]{a.value, refusedFor(row, a)}
+		if a, known := r.cachedRoute(row); known {
+			found[i] = lookupResult[route]{a.value, routeError(row, a)}
 			continue
 		}
-		asking.Go(func() (err error) {
-			found[i].value, found[i].fault, err = r.of(ctx, row)
+		lookups.Go(func() (err error) {
+			found[i].value, found[i].rowErr, err = r.route(ctx, row)
 			return err
 		})
 	}
-	return found, asking.Wait()
+	return found, lookups.Wait()
 }
 
-// refusedFor is what is wrong with a row whose route is known.
-func refusedFor(row *rowfile.Row, a answerOf[route]) *rowfile.RowError {
-	if a.fault == nil && a.value.kept && row.NewContext() {
+// routeError returns the error of a row with the given routing result. A row that is already under the target key fails
+// if it needs a different encryption context.
+func routeError(row *rowfile.Row, a lookupResult[route]) *rowfile.RowError {
+	if a.rowErr == nil && a.value.kept && row.NewContext() {
 		return rowfile.FaultOf(rowfile.FaultContext, "it is sealed under the destination's key already, and in another context than it is to have")
 	}
-	return a.fault
+	return a.rowErr
 }
 
-// recall finds the route of earlier rows whose blobs had this one's header.
-func (r *routes) recall(row *rowfile.Row) (a answerOf[route], known bool) {
+// cachedRoute returns the route of an earlier row with the same blob header and target.
+func (r *router) cachedRoute(row *rowfile.Row) (a lookupResult[route], known bool) {
 	header, err := crypto.BlobHeader(row.Blob)
 	if err != nil {
 		return a, false
 	}
-	r.known.mu.Lock()
-	defer r.known.mu.Unlock()
-	a, known = r.known.values[routeOf{string(header), row.To}] // here it costs no copy of the header
+	r.cache.mu.Lock()
+	defer r.cache.mu.Unlock()
+	a, known = r.cache.values[routeKey{string(header), row.To}] // a direct map lookup does not copy the header
 	return a, known
 }
 
-// byHeader finds the route of all rows whose blobs have this one's header.
-func (r *routes) byHeader(ctx context.Context, row *rowfile.Row) (a answerOf[route], err error) {
+// resolve computes a row's route and, for a Meridian blob, caches it under the blob's header.
+func (r *router) resolve(ctx context.Context, row *rowfile.Row) (a lookupResult[route], err error) {
 	blob, err := crypto.ParseBlob(row.Blob)
 	if err != nil {
-		a.value, a.fault, err = r.foreign(ctx, row)
+		a.value, a.rowErr, err = r.routeForeign(ctx, row)
 		return a, err
 	}
-	a.value, a.fault, err = r.find(ctx, row, underOf(blob.Header))
+	a.value, a.rowErr, err = r.routeFromKey(ctx, row, keyRefOf(blob.Header))
 	if err != nil {
 		return a, err
 	}
-	if a.fault == nil && blob.Text && !r.texts && !a.value.kept {
-		a.fault = rowfile.FaultOf(rowfile.FaultText, "it holds a text, and no data key; a run of its own with --allow-plaintext moves it")
+	if a.rowErr == nil && blob.Text && !r.allowsText && !a.value.kept {
+		a.rowErr = rowfile.FaultOf(rowfile.FaultText, "it holds a text, and no data key; a run of its own with --allow-plaintext moves it")
 	}
-	if header, err := crypto.BlobHeader(row.Blob); err == nil && len(row.To) <= maxKeptName {
-		r.known.remember(routeOf{string(header), row.To}, a)
+	if header, err := crypto.BlobHeader(row.Blob); err == nil && len(row.To) <= maxCachedNameBytes {
+		r.cache.put(routeKey{string(header), row.To}, a)
 	}
 	return a, nil
 }
 
 const (
-	// maxKeyName is the most bytes that an id, ARN or alias may have.
-	maxKeyName = 1024
-	// maxKeptName is the most of one that is remembered: rows may name what they like, each another.
-	maxKeptName = 256
+	// maxKeyNameBytes is the maximum length of a key id, ARN or alias.
+	maxKeyNameBytes = 1024
+	// maxCachedNameBytes is the length of the longest name that is cached. It bounds memory if every row names a
+	// different key.
+	maxCachedNameBytes = 256
 )
 
-// under is what a blob is sealed under. Of another service's blob the version may be missing, or all but the region.
-type under struct{ region, key, version string }
+// keyRef identifies the key version that a blob is under. For a foreign blob the version, or both key and version, may
+// be empty.
+type keyRef struct{ region, key, version string }
 
-func underOf(h crypto.Header) under { return under{h.Region, h.KeyID.String(), h.VersionID.String()} }
+func keyRefOf(h crypto.Header) keyRef {
+	return keyRef{h.Region, h.KeyID.String(), h.VersionID.String()}
+}
 
-// name is REGION/KEYID/VERSION without what is missing; empty without a key.
-func (u under) name() string {
+// name returns REGION/KEYID/VERSION, REGION/KEYID if the version is unknown, or "" if the key is unknown.
+func (u keyRef) name() string {
 	switch {
 	case u.key == "":
 		return ""
@@ -145,51 +152,52 @@ func (u under) name() string {
 	return u.region + "/" + u.key + "/" + u.version
 }
 
-// find is of for a row whose blob is under a key that is known, as far as it is.
-func (r *routes) find(ctx context.Context, row *rowfile.Row, at under) (route, *rowfile.RowError, error) {
-	found := route{source: at.name()}
-	if at.region != r.from.ID && at.region != r.to.ID {
-		return found, rowfile.FaultOf(rowfile.FaultRegion, "it was sealed in region %s", at.region), nil
+// routeFromKey returns the route of a row whose blob is under the given, possibly incomplete, key reference.
+func (r *router) routeFromKey(ctx context.Context, row *rowfile.Row, ref keyRef) (route, *rowfile.RowError, error) {
+	found := route{source: ref.name()}
+	if ref.region != r.from.ID && ref.region != r.to.ID {
+		return found, rowfile.FaultOf(rowfile.FaultRegion, "it was sealed in region %s", ref.region), nil
 	}
 	name := row.To
 	if name == "" {
-		var refused *rowfile.RowError
+		var rowErr *rowfile.RowError
 		var err error
-		name, refused, err = r.mapped(ctx, at)
-		if refused != nil || err != nil {
-			return found, refused, err
+		name, rowErr, err = r.mappedName(ctx, ref)
+		if rowErr != nil || err != nil {
+			return found, rowErr, err
 		}
 	}
-	if len(name) > maxKeyName {
-		return found, rowfile.FaultOf(rowfile.FaultNoTarget, "what is named for it to be sealed under is no key: no name of one has more than %d bytes", maxKeyName), nil
+	if len(name) > maxKeyNameBytes {
+		return found, rowfile.FaultOf(rowfile.FaultNoTarget, "what is named for it to be sealed under is no key: no name of one has more than %d bytes", maxKeyNameBytes), nil
 	}
-	target, refused, err := r.target(ctx, name)
-	if refused != nil || err != nil {
-		return found, refused, err
+	target, rowErr, err := r.resolveTarget(ctx, name)
+	if rowErr != nil || err != nil {
+		return found, rowErr, err
 	}
 	found.target = target
 	found.name = name
-	found.id, _ = crypto.ParseKeyID(target) // of another service it may have another form
-	// Under an older version as well: a rotation meanwhile makes nothing of what was moved a failure.
-	found.kept = at.region == r.to.ID && at.key == target
-	if at.region == r.to.ID && !found.kept {
-		return found, rowfile.FaultOf(rowfile.FaultRegion, "it was sealed in region %s, where it is to go, under another key", at.region), nil
+	found.id, _ = crypto.ParseKeyID(target) // another service's ids may not parse
+	// The version is ignored, so that a rotation of the target key does not turn moved rows into failures.
+	found.kept = ref.region == r.to.ID && ref.key == target
+	if ref.region == r.to.ID && !found.kept {
+		return found, rowfile.FaultOf(rowfile.FaultRegion, "it was sealed in region %s, where it is to go, under another key", ref.region), nil
 	}
 	return found, nil, nil
 }
 
-// mapped returns the name that the mapping gives a key of the source. A blob of the destination names its key itself.
-func (r *routes) mapped(ctx context.Context, at under) (string, *rowfile.RowError, error) {
-	if at.region == r.to.ID {
-		return at.key, nil, nil
+// mappedName returns the target name that the mapping assigns to a source key. A blob from the destination region maps
+// to its own key.
+func (r *router) mappedName(ctx context.Context, ref keyRef) (string, *rowfile.RowError, error) {
+	if ref.region == r.to.ID {
+		return ref.key, nil, nil
 	}
-	if at.key == "" {
-		return "", rowfile.FaultOf(rowfile.FaultNoTarget, "the row names no key to seal it under, and %s does not say which key it is under", at.region), nil
+	if ref.key == "" {
+		return "", rowfile.FaultOf(rowfile.FaultNoTarget, "the row names no key to seal it under, and %s does not say which key it is under", ref.region), nil
 	}
-	name, refused, err := r.sources.ask(at.key, func() (name string, err error) {
-		names := []string{at.key}
-		if r.mapping.byAlias() {
-			aliases, err := r.from.aliases(ctx, at.key)
+	name, rowErr, err := r.sources.lookup(ref.key, func() (name string, err error) {
+		names := []string{ref.key}
+		if r.mapping.usesAliases() {
+			aliases, err := r.from.listAliases(ctx, ref.key)
 			if err != nil {
 				return "", err
 			}
@@ -198,42 +206,42 @@ func (r *routes) mapped(ctx context.Context, at under) (string, *rowfile.RowErro
 		name, _ = r.mapping.Target(names)
 		return name, nil
 	})
-	if name == "" && refused == nil && err == nil {
-		refused = rowfile.FaultOf(rowfile.FaultNoTarget, "the row names no key to seal it under, and no mapping fits key %s", at.key)
+	if name == "" && rowErr == nil && err == nil {
+		rowErr = rowfile.FaultOf(rowfile.FaultNoTarget, "the row names no key to seal it under, and no mapping fits key %s", ref.key)
 	}
-	return name, refused, err
+	return name, rowErr, err
 }
 
-// target finds the id of the key that a name means in the destination.
-func (r *routes) target(ctx context.Context, name string) (string, *rowfile.RowError, error) {
+// resolveTarget returns the id of the destination key with the given name.
+func (r *router) resolveTarget(ctx context.Context, name string) (string, *rowfile.RowError, error) {
 	find := func() (string, error) {
-		k, err := r.to.describe(ctx, name)
+		k, err := r.to.describeKey(ctx, name)
 		return k.ID, err
 	}
-	if len(name) > maxKeptName {
+	if len(name) > maxCachedNameBytes {
 		id, err := find()
-		refused, err := refusal(err)
-		return id, refused, err
+		rowErr, err := splitRowError(err)
+		return id, rowErr, err
 	}
-	return r.targets.ask(name, find)
+	return r.targets.lookup(name, find)
 }
 
-// refusal tells the answer of a region about a row apart from an error that ends the run: one about who is asking, which
-// every row would get.
-func refusal(err error) (*rowfile.RowError, error) {
-	var answer *client.Error
-	if !errors.As(err, &answer) {
+// splitRowError separates an API error that concerns one row from an error that must stop the run. Errors about the
+// caller or the region's configuration stop the run, because every row would get them.
+func splitRowError(err error) (*rowfile.RowError, error) {
+	var apiErr *client.Error
+	if !errors.As(err, &apiErr) {
 		return nil, err
 	}
-	switch answer.Status {
+	switch apiErr.Status {
 	case http.StatusBadRequest, http.StatusNotFound, http.StatusConflict, http.StatusForbidden:
 	default:
 		return nil, err
 	}
-	switch answer.Code {
+	switch apiErr.Code {
 	case "Forbidden.ExportNotAllowed", "InvalidAccessKeyId.NotFound", "Forbidden.AccessKey", "SignatureDoesNotMatch", "InvalidTimeStamp.Expired",
 		"InvalidAction.NotFound", "InvalidVersion":
 		return nil, err
 	}
-	return &rowfile.RowError{Code: answer.Code, Reason: answer.Message}, nil
+	return &rowfile.RowError{Code: apiErr.Code, Reason: apiErr.Message}, nil
 }

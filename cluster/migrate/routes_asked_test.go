@@ -32,8 +32,8 @@ func TestSourceIsAskedForAliasesAlone(t *testing.T) {
 			t.Fatal(err)
 		}
 		clear(from.calls)
-		ways, err := newRoutes(from.region(t), to.region(t), mapping).ofAll(t.Context(), rowsOf(t, from.row(t, "1", ""), from.row(t, "2", "")))
-		if err != nil || len(ways) != 2 || ways[1].fault != nil || ways[1].value.target != to.key.String() {
+		ways, err := newRouter(from.region(t), to.region(t), mapping).routeAll(t.Context(), rowsOf(t, from.row(t, "1", ""), from.row(t, "2", "")))
+		if err != nil || len(ways) != 2 || ways[1].rowErr != nil || ways[1].value.target != to.key.String() {
 			t.Fatalf("%s: %+v, %v", rule, ways, err)
 		}
 		if from.calls["ListAliasesByKeyId"] != asked || len(from.calls) != asked {
@@ -65,7 +65,7 @@ func TestKeysAreAskedForAtOnce(t *testing.T) {
 	for i := range DefaultParallel {
 		lines = append(lines, strings.Replace(from.row(t, "x", ""), "{", fmt.Sprintf(`{"to":"alias/%d",`, i), 1))
 	}
-	if _, err := newRoutes(from.region(t), to.region(t), Mapping{}).ofAll(t.Context(), rowsOf(t, lines...)); err != nil {
+	if _, err := newRouter(from.region(t), to.region(t), Mapping{}).routeAll(t.Context(), rowsOf(t, lines...)); err != nil {
 		t.Error(err)
 	}
 }

@@ -25,10 +25,10 @@ func (c *cloud) rowUnder(t *testing.T, key crypto.KeyID, version crypto.VersionI
 // may have been rotated since they were moved. All others are refused, for no way can carry them, and no region is asked to.
 func TestBlobsOfTheDestination(t *testing.T) {
 	t.Parallel()
-	for name, newWay := range map[string]func(t *testing.T, from, to *cloud) Way{
-		"standard":  func(t *testing.T, from, to *cloud) Way { return newTestWay(t, from, to) },
-		"native":    func(t *testing.T, from, to *cloud) Way { return newNativeWay(t, from, to) },
-		"plaintext": func(t *testing.T, from, to *cloud) Way { return newPlaintextWay(t, from, to) },
+	for name, newWay := range map[string]func(t *testing.T, from, to *cloud) Method{
+		"standard":  func(t *testing.T, from, to *cloud) Method { return newTestWay(t, from, to) },
+		"native":    func(t *testing.T, from, to *cloud) Method { return newNativeWay(t, from, to) },
+		"plaintext": func(t *testing.T, from, to *cloud) Method { return newPlaintextWay(t, from, to) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			from, to := newNativeCloud(t, "cn-a", 1), newNativeCloud(t, "cn-b", 1)

@@ -8,20 +8,20 @@ import (
 	"meridian/crypto"
 )
 
-// Rules say what is done with rows besides moving them. The zero value changes nothing.
+// Rules select rows to skip and change encryption contexts. The zero value changes nothing.
 type Rules struct {
-	Region   string          // that rows come from
-	Skip     map[string]bool // ids of its keys whose rows are left as they are
-	Contexts ContextRules    // for rows that name no context of their own to go into
+	Region   string          // the source region
+	Skip     map[string]bool // ids of source keys whose rows are left unchanged
+	Contexts ContextRules    // for rows that do not name a target context themselves
 }
 
-// Apply notes in a row what the rules make of it: Skip, Target, or a Fault if its new context is none.
+// Apply applies the rules to a row. It sets Skip or Target, or rejects the row if its new context would be invalid.
 func (r Rules) Apply(row *rowfile.Row) {
 	if row.Fault != nil {
 		return
 	}
 	if len(r.Skip) > 0 {
-		if r.Skip[keyIn(r.Region, row.Blob)] {
+		if r.Skip[blobKeyID(r.Region, row.Blob)] {
 			row.Skip = true
 			return
 		}
@@ -31,18 +31,19 @@ func (r Rules) Apply(row *rowfile.Row) {
 	}
 	target, err := r.Contexts.Map(row.Context)
 	if err != nil {
-		refused, _ := errors.AsType[*crypto.ContextError](err) // there is no other
-		row.Refuse(rowfile.FaultContext, "the one that it is to go into: %s", refused.Reason)
+		rowErr, _ := errors.AsType[*crypto.ContextError](err) // Map returns no other type
+		row.Refuse(rowfile.FaultContext, "the one that it is to go into: %s", rowErr.Reason)
 		return
 	}
 	row.Target = &target
 }
 
-// keyIn is the key of a region that a blob is under, as it says itself; empty if it does not, or is another region's.
-func keyIn(region string, blob []byte) string {
+// blobKeyID returns the key id that a blob claims to be under. It is empty if the blob names no key or belongs to
+// another region.
+func blobKeyID(region string, blob []byte) string {
 	b, err := crypto.ParseBlob(blob)
 	if err != nil {
-		key, _ := hintedKey(blob)
+		key, _ := ForeignKeyHint(blob)
 		return key
 	}
 	if b.Region != region {
@@ -51,23 +52,23 @@ func keyIn(region string, blob []byte) string {
 	return b.KeyID.String()
 }
 
-// sourceOf is REGION/KEYID/VERSION of a blob; empty if it is none.
-func sourceOf(text []byte) string {
+// KeyVersionName returns REGION/KEYID/VERSION of a Meridian blob, or "" for any other input.
+func KeyVersionName(text []byte) string {
 	blob, err := crypto.ParseBlob(text)
 	if err != nil {
 		return ""
 	}
-	return underOf(blob.Header).name()
+	return blob.Region + "/" + blob.KeyID.String() + "/" + blob.VersionID.String()
 }
 
-// Ruled is a format whose rows went through rules.
-type Ruled struct {
+// RuledFormat applies Rules to every row that it reads from Format.
+type RuledFormat struct {
 	rowfile.Format
 	Rules Rules
 }
 
-// Next returns the next row as the rules leave it.
-func (r Ruled) Next() (*rowfile.Row, error) {
+// Next returns the next row with the rules applied.
+func (r RuledFormat) Next() (*rowfile.Row, error) {
 	row, err := r.Format.Next()
 	if err == nil {
 		r.Rules.Apply(row)
@@ -75,7 +76,8 @@ func (r Ruled) Next() (*rowfile.Row, error) {
 	return row, err
 }
 
-// KeyIDs finds the ids of keys. An id stands for itself, so that a key may be named that is gone.
+// KeyIDs resolves key names to a set of ids. An id is not looked up, so the caller can name a key that has been
+// deleted.
 func (r *Region) KeyIDs(ctx context.Context, names []string) (map[string]bool, error) {
 	ids := map[string]bool{}
 	for _, name := range names {

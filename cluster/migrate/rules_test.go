@@ -135,7 +135,7 @@ func TestKeptRowsInOtherContexts(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, way := range map[string]interface {
-		Way
+		Method
 		Plan(ctx context.Context, rows rowfile.Format, each func(Failure) error) (*Plan, error)
 	}{"native": newNativeWay(t, from, to), "standard": newTestWay(t, from, to), "plaintext": newPlaintextWay(t, from, to)} {
 		cfg := testConfig(t, t.TempDir(), []byte(input), way)
@@ -148,7 +148,7 @@ func TestKeptRowsInOtherContexts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		plan, err := way.Plan(t.Context(), Ruled{Format: rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), Rules: rules}, nil)
+		plan, err := way.Plan(t.Context(), RuledFormat{Format: rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), Rules: rules}, nil)
 		if err != nil || plan.Kept != 2 || plan.Failing != 2 {
 			t.Errorf("%s: %+v, %v", name, plan, err)
 		}
@@ -177,7 +177,7 @@ func TestNewContextsOfCSV(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		row, err := Ruled{c, Rules{Contexts: rules}}.Next()
+		row, err := RuledFormat{c, Rules{Contexts: rules}}.Next()
 		if err != nil || row.Fault != nil {
 			t.Fatal(row, err)
 		}
@@ -201,7 +201,7 @@ func TestSkippedKeys(t *testing.T) {
 		t.Fatal(skip, err)
 	}
 	cfg.Rules = Rules{Region: "cn-a", Skip: skip}
-	plan, err := way.Plan(t.Context(), Ruled{rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), cfg.Rules}, nil)
+	plan, err := way.Plan(t.Context(), RuledFormat{rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), cfg.Rules}, nil)
 	if err != nil || plan.Skipped != 1 || plan.Failing != 1 || len(plan.Groups) != 1 {
 		t.Errorf("the plan: %+v, %v", plan, err)
 	}

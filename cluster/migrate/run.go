@@ -11,68 +11,78 @@ import (
 	"meridian/cluster/migrate/rowfile"
 )
 
-// Way moves rows. It is safe for concurrent use.
-type Way interface {
-	// Batch is how many rows are best moved at a time.
+// Method transfers the data keys of rows from one region to another. It is safe for concurrent use.
+type Method interface {
+	// BatchSize returns the preferred number of rows for one call of Move.
 	Batch() int
-	// Move moves rows, none of which has a Fault, and returns what came of each. Regions that cannot be reached are its
-	// to wait for; an error ends the run, with nothing of these rows written.
+	// Move transfers valid rows and returns an outcome for each. It is responsible for waiting for unreachable regions.
+	// An error stops the run, and none of these rows are written.
 	Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error)
 }
 
-// Config says what a run does.
+// TrafficSource reports the calls made to a region. A run records them in its journal, and slows down when the region
+// throttles.
+type TrafficSource interface {
+	Traffic() Traffic
+}
+
+// Config describes a run.
 type Config struct {
 	Header  Header
-	Journal string // path; empty: the run keeps none, begins at the beginning and cannot go on
-	Medium  Medium // new; Run closes it
-	Way     Way
-	Tool    string // version of the program, for the journal
+	Journal string // path; if empty, the run keeps no journal and cannot be resumed
+	Medium  Medium // not yet begun; Run closes it
+	Way     Method
+	Tool    string // version of the program, recorded in the journal
 	// Rules are applied to each row before it is moved.
 	Rules Rules
-	// Shard is the part of the rows that is moved; the others are read and passed over.
+	// Shard selects the rows to move. The other rows are read and passed over.
 	Shard Shard
-	// Parallel is how many batches are moved at once, at the most; default [DefaultParallel]. There are fewer while one of the regions
-	// says to come later.
+	// Parallel is the maximum number of batches in flight; the default is [DefaultParallel]. The run lowers the limit
+	// while a region is throttling.
 	Parallel int
-	Regions  []*Region // that the way uses
-	// Unordered has batches written as they are done. [Columns.Numbered] says where each row was.
+	Regions  []TrafficSource // the regions that Method calls
+	// Unordered writes batches as they finish. [rowfile.Columns.Numbered] records each row's position in the input.
 	Unordered bool
-	// Gate, if not nil, is called before each batch is read, and holds the run until it returns. An error ends the run.
-	Gate func(ctx context.Context) error
-	// Stop, if not nil, is called when no more rows are needed, perhaps again: a read of the input that is under way may end.
+	// BeforeBatch, if not nil, is called before each batch is read and may block to pause the run. An error stops the
+	// run.
+	BeforeBatch func(ctx context.Context) error
+	// Stop, if not nil, is called one or more times when no more rows are needed, so that it can interrupt a blocked
+	// read.
 	Stop func()
-	// Every is the longest time between checkpoints; default 1 s.
+	// CheckpointInterval is the longest time between checkpoints. The default is one second.
 	Every time.Duration
-	// MaxFailures ends the run when more rows have failed; 0: no bound.
+	// MaxFailures stops the run when more rows than this have failed. Zero means no limit.
 	MaxFailures int64
-	// MaxFailureRate ends the run when more than this part of the rows so far has failed, from 0 to 1, but not before
-	// RateRows rows; 0: no bound.
+	// MaxFailureRate stops the run when more than this fraction of the rows so far has failed. It applies after
+	// [MinRowsForRate] rows. Zero means no limit.
 	MaxFailureRate float64
 	// Progress, if not nil, is called with each checkpoint, from one goroutine.
 	Progress func(Checkpoint)
-	// Failed, if not nil, is called with the rows that failed, before the checkpoint that covers them, from one goroutine.
+	// Failed, if not nil, receives the failed rows before the checkpoint that covers them. It is called from one
+	// goroutine.
 	Failed func([]Failure)
-	// WasDone, if not nil, is called when an earlier start has done all of it, and there is nothing to do.
-	WasDone func(History)
+	// AlreadyDone, if not nil, is called if an earlier start has already finished the run.
+	AlreadyDone func(History)
 }
 
-// DefaultParallel is how many calls are under way at once if nobody says.
+// DefaultParallel is the default number of concurrent calls.
 const DefaultParallel = 16
 
-// RateRows is how many rows it takes before a rate of failures counts.
-const RateRows = 500
+// MinRowsForRate is the number of rows after which [Config.MaxFailureRate] applies.
+const MinRowsForRate = 500
 
 var (
-	// ErrTooManyFailures says that more rows failed than the run may have.
+	// ErrTooManyFailures means that a run exceeded MaxFailures or MaxFailureRate.
 	ErrTooManyFailures = errors.New("too many rows failed")
-	// ErrStopped says that a run was asked to stop before its end; it goes on when it is started again.
+	// ErrStopped means that a run was interrupted. Starting it again resumes it.
 	ErrStopped = errors.New("stopped before the end; the same command goes on")
 )
 
-// Run moves every row of the medium, or goes on where an earlier run of the same kind ended. It returns the last
-// checkpoint, with an error if the run is not done. When ctx ends it finishes the batches under way first. Errors:
-// [ErrStopped], [ErrTooManyFailures], [ErrNoContexts], [ErrInputChanged], [ErrOtherRun], [ErrRolledBack],
-// [ErrJournalDamaged], the way's, the medium's, the disk's.
+// Run moves every row of cfg.Store, resuming from the journal if there is one. It returns the last checkpoint, and an
+// error unless the run is done. When ctx is canceled, Run first finishes the batches in flight.
+//
+// Run returns [ErrStopped], [ErrTooManyFailures], [ErrNoContexts], [journal.ErrInputChanged], [journal.ErrOtherRun],
+// [journal.ErrCorrupt], [undo.ErrRolledBack], or an error of the method, the store or the disk.
 func Run(ctx context.Context, cfg Config) (last Checkpoint, err error) {
 	defer func() { err = errors.Join(err, cfg.Medium.Close()) }()
 	if _, keeps := cfg.Medium.(contextKeeper); !keeps && len(cfg.Rules.Contexts) > 0 {
@@ -84,7 +94,7 @@ func Run(ctx context.Context, cfg Config) (last Checkpoint, err error) {
 	if cfg.Every <= 0 {
 		cfg.Every = time.Second
 	}
-	r := &run{cfg: cfg, room: semaphore.NewWeighted(roomBytes)}
+	r := &runner{cfg: cfg, inFlight: semaphore.NewWeighted(maxInFlightBytes)}
 	if err := r.open(ctx); err != nil || r.last.Done {
 		return r.last, err
 	}
@@ -95,23 +105,23 @@ func Run(ctx context.Context, cfg Config) (last Checkpoint, err error) {
 	return r.last, err
 }
 
-// run is one run of the engine.
-type run struct {
-	cfg     Config
-	journal *Journal // nil: none is kept
-	last    Checkpoint
-	room    *semaphore.Weighted // bytes of the rows under way
+// runner holds the state of one call of Run.
+type runner struct {
+	cfg      Config
+	journal  *Journal // nil if the run keeps none
+	last     Checkpoint
+	inFlight *semaphore.Weighted // bytes held by the rows in flight
 
-	read    int64 // number of the last row that this start has read
-	readErr error // why there are no more: io.EOF, or what is wrong
+	read    int64 // number of the last row that this process has read
+	readErr error // why reading stopped: io.EOF or a read error
 
-	at       Checkpoint // what was written to the medium, but for the size of its output
-	failures []Failure  // since the last checkpoint
-	tally    tally      // likewise
+	written  Checkpoint   // covers all rows written so far; Output is updated only by a sync
+	failures []Failure    // since the last checkpoint
+	groups   GroupCounter // since the last checkpoint
 }
 
-// open makes medium and journal ready, or finds those of an earlier start.
-func (r *run) open(ctx context.Context) (err error) {
+// open prepares the store and the journal for a new run, or resumes those of an earlier start.
+func (r *runner) open(ctx context.Context) (err error) {
 	if r.cfg.Journal == "" {
 		return r.cfg.Medium.Begin(ctx, History{})
 	}
@@ -125,38 +135,38 @@ func (r *run) open(ctx context.Context) (err error) {
 	}
 	r.last = history.Last()
 	if r.last.Done {
-		return errors.Join(r.stillDone(ctx, history), r.journal.Close())
+		return errors.Join(r.checkStillDone(ctx, history), r.journal.Close())
 	}
 	if err := r.cfg.Medium.Begin(ctx, history); err != nil {
 		return errors.Join(err, r.journal.Close())
 	}
-	r.at = r.last
-	return r.start()
+	r.written = r.last
+	return r.recordStart()
 }
 
-// stillDone refuses a run that was done and then taken back, for its rows are not moved, or whose input is another by now.
-func (r *run) stillDone(ctx context.Context, h History) error {
-	back, err := RolledBack(r.cfg.Journal, r.cfg.Header, h)
-	if back.Begun {
+// checkStillDone returns an error if a finished run has since been rolled back or its input has changed.
+func (r *runner) checkStillDone(ctx context.Context, h History) error {
+	rollbackStatus, err := RolledBack(r.cfg.Journal, r.cfg.Header, h)
+	if rollbackStatus.Begun {
 		r.last.Done = false
 		err = errors.Join(ErrRolledBack, err)
 	}
 	if err != nil {
 		return err
 	}
-	if m, ok := r.cfg.Medium.(keptInput); ok {
-		if err := m.Unchanged(ctx, h); err != nil {
+	if m, ok := r.cfg.Medium.(unchangedChecker); ok {
+		if err := m.CheckUnchanged(ctx, h); err != nil {
 			return err
 		}
 	}
-	if r.cfg.WasDone != nil {
-		r.cfg.WasDone(h)
+	if r.cfg.AlreadyDone != nil {
+		r.cfg.AlreadyDone(h)
 	}
 	return nil
 }
 
-// create begins a run. The medium comes first, so that a journal always has its output.
-func (r *run) create(ctx context.Context) (err error) {
+// create starts a new run. The store is begun first, so that a journal never exists without its output.
+func (r *runner) create(ctx context.Context) (err error) {
 	if err := r.cfg.Medium.Begin(ctx, History{}); err != nil {
 		return err
 	}
@@ -164,16 +174,16 @@ func (r *run) create(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	return r.start()
+	return r.recordStart()
 }
 
-// start notes that this process goes on with the run.
-func (r *run) start() error {
-	if err := r.journal.Start(Start{At: now(), Tool: r.cfg.Tool, Parallel: r.cfg.Parallel}); err != nil {
+// recordStart appends a Start entry for this process to the journal.
+func (r *runner) recordStart() error {
+	if err := r.journal.Start(Start{At: Now(), Tool: r.cfg.Tool, Parallel: r.cfg.Parallel}); err != nil {
 		return errors.Join(err, r.journal.Close())
 	}
 	return nil
 }
 
-// now is the time as journals have it.
-func now() time.Time { return time.Now().UTC().Truncate(time.Millisecond) }
+// Now returns the current time as journals store it: in UTC, truncated to milliseconds.
+func Now() time.Time { return time.Now().UTC().Truncate(time.Millisecond) }

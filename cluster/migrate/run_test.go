@@ -45,7 +45,7 @@ func jsonLines(input io.Reader) (rowfile.Format, error) {
 }
 
 // testConfig is a run from input to a file named out in a folder.
-func testConfig(t *testing.T, folder string, input []byte, way Way) Config {
+func testConfig(t *testing.T, folder string, input []byte, way Method) Config {
 	t.Helper()
 	return Config{
 		Parallel: 4, Header: testHeader, Journal: filepath.Join(folder, "journal"), Way: way, Every: time.Nanosecond,
@@ -141,12 +141,12 @@ func killedRuns(t *testing.T, random *rand.Rand, folder string, kills int, calls
 func tear(t *testing.T, random *rand.Rand, folder string) {
 	t.Helper()
 	path := filepath.Join(folder, "journal")
-	journal, err := os.ReadFile(path)
+	journalPath, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	header := bytes.IndexByte(journal, '\n') + 1
-	if err := os.Truncate(path, int64(header+random.IntN(len(journal)-header+1))); err != nil {
+	header := bytes.IndexByte(journalPath, '\n') + 1
+	if err := os.Truncate(path, int64(header+random.IntN(len(journalPath)-header+1))); err != nil {
 		t.Fatal(err)
 	}
 	out, err := os.OpenFile(filepath.Join(folder, "out"), os.O_WRONLY|os.O_APPEND, 0)
@@ -182,7 +182,7 @@ func TestStoppedRunGoesOn(t *testing.T) {
 		t.Fatalf("%+v, %v", last, err)
 	}
 	calls, told := way.Calls.Load(), 0
-	cfg.WasDone = func(h History) { told += len(h.Starts) }
+	cfg.AlreadyDone = func(h History) { told += len(h.Starts) }
 	for name, now := range map[string][]byte{
 		"the same": input, "other": bytes.Replace(input, []byte(`"id":`), []byte(`"ID":`), 1), "cut": testInput(299), "longer": testInput(301), "none": nil,
 	} {
@@ -262,7 +262,7 @@ func TestKilledRunOfCSV(t *testing.T) {
 	for i := range 100 {
 		fmt.Fprintf(&input, "%d,%s,\"a, b\nc\"\r\n", i, base64.StdEncoding.EncodeToString(fmt.Append(nil, "blob ", i)))
 	}
-	config := func(folder string, input []byte, way Way) Config {
+	config := func(folder string, input []byte, way Method) Config {
 		cfg := testConfig(t, folder, nil, way)
 		cfg.Medium = NewFiles(bytes.NewReader(input), filepath.Join(folder, "out"), func(input io.Reader) (rowfile.Format, error) {
 			return rowfile.NewCSV(input, ',', rowfile.DefaultColumns)
@@ -383,17 +383,17 @@ func TestStoppedRunThatWaits(t *testing.T) {
 // Two runs with one output are kept apart, also before anything is in it.
 func TestOutputIsOneRuns(t *testing.T) {
 	folder := t.TempDir()
-	began, release := make(chan struct{}), make(chan struct{})
+	started, release := make(chan struct{}), make(chan struct{})
 	first := testConfig(t, folder, testInput(20), &migratetest.Mirror{Size: 10, Before: func(call int64) error {
 		if call == 1 {
-			close(began)
+			close(started)
 		}
 		<-release
 		return nil
 	}})
 	done := make(chan error, 1)
 	go func() { _, err := Run(t.Context(), first); done <- err }()
-	<-began
+	<-started
 	second := testConfig(t, folder, testInput(20), &migratetest.Mirror{Size: 10})
 	second.Journal += "2"
 	if last, err := Run(t.Context(), second); !errors.Is(err, ErrOutputInUse) {

@@ -9,7 +9,7 @@ import (
 	"meridian/cluster/migrate/rowfile"
 )
 
-// MaxShards bounds into how many parts an input is divided.
+// MaxShards is the maximum number of shards of an input.
 const MaxShards = 4096
 
 // Shard is the part of an input that one of several runs moves. The zero value is all of it.
@@ -17,9 +17,14 @@ const MaxShards = 4096
 // A row belongs to the shard that the hash of its id says, or its number where it has no id. So rows with one id meet in
 // one shard, and a duplicate is found there; and every row, broken or not, belongs to exactly one. Each run reads the whole
 // input: reading takes a small part of the time that moving does.
-type Shard struct{ Index, Count int } // Index from 1 to Count
+// Shard selects the part of an input that one of several runs moves. The zero value selects every row.
+//
+// A row is assigned by the hash of its id, or by its number if it has no id. So every row, even a malformed one,
+// belongs to exactly one shard, and duplicate ids land in the same shard, where they are detected. Each run reads the
+// whole input, which is cheap compared with moving it.
+type Shard struct{ Index, Count int }
 
-// ParseShard reads I/N, of 1/1 to 4096/4096.
+// ParseShard parses I/N, from 1/1 to 4096/4096.
 func ParseShard(text string) (Shard, error) {
 	index, count, _ := strings.Cut(text, "/")
 	i, err := strconv.Atoi(index)
@@ -30,15 +35,15 @@ func ParseShard(text string) (Shard, error) {
 	return Shard{i, n}, nil
 }
 
-// Has says that a row is of this shard.
+// Has reports whether a row belongs to this shard.
 func (s Shard) Has(row *rowfile.Row) bool {
 	if s.Count <= 1 {
 		return true
 	}
-	return place(row)%uint64(s.Count) == uint64(s.Index-1)
+	return shardHash(row)%uint64(s.Count) == uint64(s.Index-1)
 }
 
-// Rows passes on the rows of a shard alone.
+// Rows returns a format that yields only the rows of this shard.
 func (s Shard) Rows(all rowfile.Format) rowfile.Format { return &shardRows{all, s} }
 
 type shardRows struct {
@@ -54,14 +59,14 @@ func (s *shardRows) Next() (*rowfile.Row, error) {
 	}
 }
 
-// place spreads rows evenly. It is the same on every machine and in every version: the shards of one input need not be
-// moved by the same one.
-func place(row *rowfile.Row) uint64 {
+// shardHash spreads rows evenly over shards. It must be the same on every machine and in every release, because
+// different programs may move the shards of one input.
+func shardHash(row *rowfile.Row) uint64 {
 	if row.ID == "" {
 		return uint64(row.Number)
 	}
 	h := fnv.New64a()
 	_, _ = h.Write([]byte(row.ID)) // it never fails
 	n := h.Sum64()
-	return n ^ n>>32 // the low bits alone are not spread well
+	return n ^ n>>32 // the low bits alone are poorly distributed
 }

@@ -65,7 +65,7 @@ func TestShards(t *testing.T) {
 				}
 			}
 			own[len(own)-1] += "\n"
-			if c := last.Counts; last.Rows != rows+5 || c.own() != int64(len(own)) || c.own()+c.Others != last.Rows || len(own) < rows/count/2 {
+			if c := last.Counts; last.Rows != rows+5 || c.InShard() != int64(len(own)) || c.InShard()+c.Others != last.Rows || len(own) < rows/count/2 {
 				t.Errorf("shard %d/%d: %+v, %d rows", i, count, last, len(own))
 			}
 			lines = append(lines, own...)
@@ -97,7 +97,7 @@ func TestShardsStayWhatTheyAre(t *testing.T) {
 		if i%2 == 0 {
 			row.ID = ""
 		}
-		got = append(got, fmt.Sprint(place(row)%1000))
+		got = append(got, fmt.Sprint(shardHash(row)%1000))
 	}
 	if text := strings.Join(got, " "); text != "1 15 3 201 5 491 7 789" {
 		t.Errorf("the places are %s", text)

@@ -12,52 +12,52 @@ import (
 	"meridian/cluster/migrate/rowfile"
 )
 
-// sink is the end of a file that rows are appended to, packed or not. What was packed between two syncs is one gzip member
-// or zstd frame: a file that is cut back to where a sync ended is whole, and so is what is appended there.
+// sink appends rows to the output, compressing them if required. The rows between two syncs form one gzip member or
+// zstd frame, so the file stays valid when it is truncated to a sync point and appended to.
 type sink struct {
-	file   *os.File // to be synced; nil if the output cannot be
-	buffer *bufio.Writer
-	packer packer // nil if nothing is packed
-	begun  bool   // the packer has a member open
-	size   int64  // of the output, with what is in the buffer
+	file       *os.File // nil if the output cannot be synced
+	buffer     *bufio.Writer
+	compressor compressor // nil for uncompressed output
+	inFrame    bool       // the compressor has an open frame
+	size       int64      // of the output, including buffered bytes
 }
 
-// packer is a writer that packs: Close ends a member, Reset begins one.
-type packer interface {
+// compressor is a gzip or zstd writer. Reset starts a frame and Close ends it.
+type compressor interface {
 	io.WriteCloser
 	Reset(w io.Writer)
 }
 
-// packWindow bounds the memory that packing and unpacking the output takes.
-const packWindow = 1 << 20
+// zstdWindowBytes bounds the memory needed to compress and decompress the output.
+const zstdWindowBytes = 1 << 20
 
-// newPacker makes what packs so; nil for what packs nothing.
-func newPacker(c rowfile.Compression) (packer, error) {
+// newCompressor returns the compressor for c, or nil for uncompressed output.
+func newCompressor(c rowfile.Compression) (compressor, error) {
 	switch c {
 	case rowfile.Plain:
 		return nil, nil
 	case rowfile.Gzip:
 		return gzip.NewWriter(nil), nil
 	case rowfile.Zstd:
-		return zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(packWindow), zstd.WithEncoderCRC(true), zstd.WithZeroFrames(true))
+		return zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(zstdWindowBytes), zstd.WithEncoderCRC(true), zstd.WithZeroFrames(true))
 	}
 	return nil, fmt.Errorf("compression %q: want %s, %s or %s", c, rowfile.Gzip, rowfile.Zstd, rowfile.Plain)
 }
 
-// Write puts rows into the buffer.
+// Write adds encoded rows to the output buffer.
 func (s *sink) Write(text []byte) (int, error) {
-	if s.packer == nil {
+	if s.compressor == nil {
 		return s.append(text)
 	}
-	s.begin()
-	return s.packer.Write(text)
+	s.beginFrame()
+	return s.compressor.Write(text)
 }
 
-// begin begins a member if none is open.
-func (s *sink) begin() {
-	if !s.begun {
-		s.packer.Reset(appender{s})
-		s.begun = true
+// beginFrame starts a compressed frame unless one is open.
+func (s *sink) beginFrame() {
+	if !s.inFrame {
+		s.compressor.Reset(appender{s})
+		s.inFrame = true
 	}
 }
 
@@ -67,20 +67,20 @@ func (s *sink) append(text []byte) (int, error) {
 	return n, err
 }
 
-// appender takes what was packed.
+// appender receives the compressor's output.
 type appender struct{ sink *sink }
 
 func (a appender) Write(text []byte) (int, error) { return a.sink.append(text) }
 
-// sync ends the member and makes everything durable, where the output can be made so. An output without rows has one empty
-// member, for a file of no bytes is none that could be unpacked.
+// sync ends the current frame, flushes the buffer, and syncs the output if it is a file. A compressed output without
+// rows gets one empty frame, because an empty file cannot be decompressed.
 func (s *sink) sync() (int64, error) {
-	if s.packer != nil && s.size == 0 {
-		s.begin()
+	if s.compressor != nil && s.size == 0 {
+		s.beginFrame()
 	}
-	if s.begun {
-		s.begun = false
-		if err := s.packer.Close(); err != nil {
+	if s.inFrame {
+		s.inFrame = false
+		if err := s.compressor.Close(); err != nil {
 			return s.size, err
 		}
 	}

@@ -12,23 +12,23 @@ import (
 	"meridian/cluster/migrate/rowfile"
 )
 
-// exportScheme is how data keys travel between two regions of any kind.
-const exportScheme = "RSAES_OAEP_SHA_256"
+// exportAlgorithm encrypts the data keys that the standard method transfers.
+const exportAlgorithm = "RSAES_OAEP_SHA_256"
 
-// Transport is the key pair of the destination under whose public half data keys leave the source.
+// Transport is the destination's RSA key under whose public half the source exports data keys.
 type Transport struct {
 	Key, Version string // ids
 	public       string // SubjectPublicKeyInfo in DER, Base64
-	parsed       any    // public
+	parsed       any    // the same public key, parsed
 }
 
-// ErrNoTransportKey says that no data key can travel under a key.
+// ErrNoTransportKey means that a key has the wrong spec or usage for a transport key.
 var ErrNoTransportKey = errors.New("a transport key is RSA_2048 for ENCRYPT/DECRYPT")
 
-// FindTransport finds the transport key that a name means in the destination: an RSA_2048 key for ENCRYPT/DECRYPT. It uses
-// the newest version.
+// FindTransport fetches the newest public key of the named destination key, which must be an RSA_2048 key for
+// ENCRYPT/DECRYPT.
 func FindTransport(ctx context.Context, to *Region, name string) (Transport, error) {
-	k, err := to.describe(ctx, name)
+	k, err := to.describeKey(ctx, name)
 	if err != nil {
 		return Transport{}, err
 	}
@@ -63,69 +63,69 @@ func FindTransport(ctx context.Context, to *Region, name string) (Transport, err
 	return t, nil
 }
 
-// WayStandard is the name of the way of [Standard] in a journal.
+// MethodStandard is the name of the [Standard] method in a journal.
 const WayStandard = "standard"
 
-// Standard moves rows with nothing but the public API: the source exports each data key under the transport key of the
-// destination, which takes it from there. Whoever moves it sees RSA ciphertext alone. Two calls a row; a data key has at
-// most 190 bytes.
+// Standard transfers rows using only the public KMS API. The source exports each data key under the destination's
+// transport key (ExportDataKey), and the destination wraps it under the target key (ReEncrypt). The migration client
+// sees only RSA ciphertext. Each row takes two calls, and a data key may have at most 190 bytes.
 type Standard struct {
-	*routes
+	*router
 	transport Transport
 }
 
-// NewStandard makes the way between two regions.
+// NewStandard returns the standard method between two regions.
 func NewStandard(from, to *Region, transport Transport, mapping Mapping) *Standard {
-	return &Standard{newRoutes(from, to, mapping), transport}
+	return &Standard{newRouter(from, to, mapping), transport}
 }
 
-// Batch is one: rows are moved one by one, many at once.
+// BatchSize returns 1: each row needs its own calls.
 func (s *Standard) Batch() int { return 1 }
 
-// Move moves rows.
+// Move transfers the rows and returns an outcome for each.
 func (s *Standard) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
-	return moveEach(ctx, rows, s.routes, s)
+	return moveEach(ctx, rows, s.router, s)
 }
 
-// open has the source export the data key of a row.
-func (s *Standard) open(ctx context.Context, row *rowfile.Row) (opened, *rowfile.RowError, error) {
+// exportKey has the source export a row's data key under the transport key.
+func (s *Standard) exportKey(ctx context.Context, row *rowfile.Row) (exportedKey, *rowfile.RowError, error) {
 	var exported struct{ ExportedDataKey, KeyId, KeyVersionId string }
-	err := s.from.Call(ctx, "ExportDataKey", exporting(row, s.transport.public), &exported)
-	if refused, err := refusal(err); refused != nil || err != nil {
-		return opened{}, cmp.Or(s.tooLarge(row), refused), err
+	err := s.from.Call(ctx, "ExportDataKey", exportParams(row, s.transport.public), &exported)
+	if rowErr, err := splitRowError(err); rowErr != nil || err != nil {
+		return exportedKey{}, cmp.Or(s.checkSize(row), rowErr), err
 	}
-	return opened{exported: exported.ExportedDataKey, key: exported.KeyId, version: exported.KeyVersionId}, nil, nil
+	return exportedKey{exported: exported.ExportedDataKey, key: exported.KeyId, version: exported.KeyVersionId}, nil, nil
 }
 
-// exporting is what a region is asked for a row's data key under a public key.
-func exporting(row *rowfile.Row, public string) map[string]string {
+// exportParams returns the parameters of the ExportDataKey call that exports a row's data key under a public key.
+func exportParams(row *rowfile.Row, public string) map[string]string {
 	return map[string]string{
 		"CiphertextBlob": base64.StdEncoding.EncodeToString(row.Blob), "EncryptionContext": contextParam(row.Context),
-		"PublicKeyBlob": public, "WrappingAlgorithm": exportScheme, "WrappingKeySpec": "RSA_2048",
+		"PublicKeyBlob": public, "WrappingAlgorithm": exportAlgorithm, "WrappingKeySpec": "RSA_2048",
 	}
 }
 
-// seal has the destination take what was exported.
-func (s *Standard) seal(ctx context.Context, row *rowfile.Row, target string, o opened) (sealed, *rowfile.RowError, error) {
-	var taken struct{ CiphertextBlob, KeyId, KeyVersionId string }
-	err := s.to.Call(ctx, "ReEncrypt", s.taking(o.exported, row, target), &taken)
-	if refused, err := refusal(err); refused != nil || err != nil {
-		return sealed{}, refused, err
+// wrapKey has the destination re-encrypt an exported data key under the target key.
+func (s *Standard) wrapKey(ctx context.Context, row *rowfile.Row, target string, o exportedKey) (wrappedKey, *rowfile.RowError, error) {
+	var resp struct{ CiphertextBlob, KeyId, KeyVersionId string }
+	err := s.to.Call(ctx, "ReEncrypt", s.reEncryptParams(o.exported, row, target), &resp)
+	if rowErr, err := splitRowError(err); rowErr != nil || err != nil {
+		return wrappedKey{}, rowErr, err
 	}
-	blob, err := base64.StdEncoding.DecodeString(taken.CiphertextBlob)
+	blob, err := base64.StdEncoding.DecodeString(resp.CiphertextBlob)
 	if err != nil || len(blob) == 0 {
-		return sealed{}, nil, errors.New("ReEncrypt answered with no ciphertext")
+		return wrappedKey{}, nil, errors.New("ReEncrypt answered with no ciphertext")
 	}
-	return sealed{blob: blob, key: taken.KeyId, version: taken.KeyVersionId}, nil, nil
+	return wrappedKey{blob: blob, key: resp.KeyId, version: resp.KeyVersionId}, nil, nil
 }
 
-// taking is what the destination is asked for what was exported.
-func (s *Standard) taking(exported string, row *rowfile.Row, target string) map[string]string {
+// reEncryptParams returns the parameters of the ReEncrypt call for an exported data key.
+func (s *Standard) reEncryptParams(exported string, row *rowfile.Row, target string) map[string]string {
 	return map[string]string{
 		"CiphertextBlob": exported, "SourceKeyId": s.transport.Key, "SourceKeyVersionId": s.transport.Version,
-		"SourceEncryptionAlgorithm": exportScheme, "DestinationKeyId": target, "DestinationEncryptionContext": contextParam(row.Sealing()),
+		"SourceEncryptionAlgorithm": exportAlgorithm, "DestinationKeyId": target, "DestinationEncryptionContext": contextParam(row.Sealing()),
 	}
 }
 
-// maxExported is the longest data key that RSA_2048 with OAEP and SHA-256 carries, in bytes.
-const maxExported = 190
+// maxExportedBytes is the longest data key that RSA-2048 with OAEP and SHA-256 can encrypt.
+const maxExportedBytes = 190

@@ -35,7 +35,7 @@ func TestMappedKeyName(t *testing.T) {
 		t.Fatal(err)
 	}
 	for extra, want := range []string{"Forbidden.KeyNotFound", rowfile.FaultNoTarget} {
-		mapping, err := ParseMapping([]string{"* => " + strings.Repeat("k", maxKeyName+extra)})
+		mapping, err := ParseMapping([]string{"* => " + strings.Repeat("k", maxKeyNameBytes+extra)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -45,7 +45,7 @@ func TestMappedKeyName(t *testing.T) {
 		}
 		_, history, err := ReadJournal(cfg.Journal)
 		if err != nil || len(history.Failures) != 1 || history.Failures[0].Code != want {
-			t.Errorf("%d bytes: %+v, %v; want %s", maxKeyName+extra, history.Failures, err, want)
+			t.Errorf("%d bytes: %+v, %v; want %s", maxKeyNameBytes+extra, history.Failures, err, want)
 		}
 	}
 }
@@ -60,7 +60,7 @@ func TestStandardWay(t *testing.T) {
 		from.row(t, "data key 1", ""), from.row(t, "data key 2", `{"app":"pay"}`), to.row(t, "moved before", ""), other.row(t, "x", ""), stranger.row(t, "x", ""),
 		strings.Replace(from.row(t, "wrong context", `{"a":"b"}`), `"b"`, `"c"`, 1), from.row(t, strings.Repeat("x", 190), ""), from.row(t, strings.Repeat("x", 191), ""),
 		strings.Replace(from.row(t, "data key 3", ""), "{", `{"to":"alias/none",`, 1), `{"ciphertext":"AAAA"}`,
-		strings.Replace(from.row(t, "x", ""), "{", `{"to":"`+strings.Repeat("k", maxKeyName)+`",`, 1), strings.Replace(from.row(t, "x", ""), "{", `{"to":"`+strings.Repeat("k", maxKeyName+1)+`",`, 1),
+		strings.Replace(from.row(t, "x", ""), "{", `{"to":"`+strings.Repeat("k", maxKeyNameBytes)+`",`, 1), strings.Replace(from.row(t, "x", ""), "{", `{"to":"`+strings.Repeat("k", maxKeyNameBytes+1)+`",`, 1),
 	}, "\n") + "\n"
 	folder := t.TempDir()
 	cfg := testConfig(t, folder, []byte(input), newTestWay(t, from, to))
@@ -235,11 +235,11 @@ func TestVerify(t *testing.T) {
 	other := strings.Replace(to.row(t, "another data key", ""), "{", `{"id":7,`, 1)
 	lines[7] = other + "\n"
 	v, err = verify(strings.Join(lines, ""), 1)
-	if err != nil || v.Equal != 19 || len(v.Failures) != 1 || v.Failures[0].Code != FaultDiffers || v.Failures[0].ID != "7" {
+	if err != nil || v.Equal != 19 || len(v.Failures) != 1 || v.Failures[0].Code != CodeDiffers || v.Failures[0].ID != "7" {
 		t.Errorf("one differs: %+v, %v", v, err)
 	}
 	for what, bad := range map[string]string{"a row less": strings.Join(lines[1:], ""), "cut": strings.Join(lines[:5], ""), "exchanged": lines[1] + lines[0] + strings.Join(lines[2:], "")} {
-		if _, err := verify(bad, 1); !errors.Is(err, ErrRows) {
+		if _, err := verify(bad, 1); !errors.Is(err, ErrRowMismatch) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}

@@ -10,24 +10,24 @@ import (
 	"strconv"
 )
 
-// Lines that say themselves whether they are whole: CRC-32C of the text, 8 hex digits || space || text || newline.
+// A checksummed line is: CRC-32C of the text as 8 hex digits || space || text || newline.
 
 const sumDigits = 8
 
 var (
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-	errLongLine = errors.New("a line is too long")
+	ErrLongLine = errors.New("a line is too long")
 )
 
-// appendSummed appends a text, which has no newline, as a line.
-func appendSummed(dst, text []byte) []byte {
+// AppendLine appends text, which must not contain a newline, to dst as a checksummed line.
+func AppendLine(dst, text []byte) []byte {
 	dst = fmt.Appendf(dst, "%08x ", crc32.Checksum(text, castagnoli))
 	return append(append(dst, text...), '\n')
 }
 
-// cutSum returns the text of a line, its end included, if it fits its sum.
-func cutSum(line []byte) (text []byte, ok bool) {
+// VerifyLine returns the text of a checksummed line if the line ends in a newline and its checksum matches.
+func VerifyLine(line []byte) (text []byte, ok bool) {
 	line, ended := bytes.CutSuffix(line, []byte("\n"))
 	if !ended || len(line) < sumDigits+2 || line[sumDigits] != ' ' {
 		return nil, false
@@ -37,9 +37,9 @@ func cutSum(line []byte) (text []byte, ok bool) {
 	return text, err == nil && uint32(sum) == crc32.Checksum(text, castagnoli)
 }
 
-// readLine reads up to the end of a line or of the file; of a line that is longer than most it returns errLongLine and
-// the bytes so far.
-func readLine(lines *bufio.Reader, most int) ([]byte, error) {
+// ReadLine reads through the next newline or to the end of the file. If the line exceeds maxBytes, it returns the bytes
+// read so far and [ErrLongLine].
+func ReadLine(lines *bufio.Reader, maxBytes int) ([]byte, error) {
 	var line []byte
 	for {
 		part, err := lines.ReadSlice('\n')
@@ -49,8 +49,8 @@ func readLine(lines *bufio.Reader, most int) ([]byte, error) {
 			return line, nil
 		case !errors.Is(err, bufio.ErrBufferFull):
 			return nil, err
-		case len(line) > most:
-			return line, errLongLine
+		case len(line) > maxBytes:
+			return line, ErrLongLine
 		}
 	}
 }

@@ -10,68 +10,69 @@ import (
 	"meridian/crypto"
 )
 
-// Start is one start of a run.
+// Start records that a process started or resumed a run.
 type Start struct {
 	At       time.Time `json:"at"`
 	Tool     string    `json:"tool,omitempty"` // version of the program
 	Parallel int       `json:"parallel"`
-	// Traffic is what the regions were asked from then on; it comes with the checkpoints.
+	// Traffic counts this process's calls to the regions. It is filled in from the checkpoints.
 	Traffic []Traffic `json:"traffic,omitempty"`
-	// Last is the time of the last checkpoint of this start; zero: there was none.
+	// Last is the time of this process's last checkpoint, or zero if it wrote none.
 	Last time.Time `json:"last,omitzero"`
 }
 
-// Since is what a checkpoint tells of the time since the one before.
-type Since struct {
+// Delta holds the details of the rows processed since the previous checkpoint.
+type Delta struct {
 	At       time.Time    `json:"at,omitzero"` // of the checkpoint
 	Failures []Failure    `json:"failed,omitempty"`
 	Groups   []GroupCount `json:"groups,omitempty"`
-	Traffic  []Traffic    `json:"traffic,omitempty"` // since the start, not the checkpoint
+	Traffic  []Traffic    `json:"traffic,omitempty"` // cumulative since the process started
 }
 
-// GroupCount is what came of the rows that were sealed under one version of a key, and of those of them that went to one
-// version of another.
+// GroupCount counts the outcomes of the rows with one source key version and one target key version.
 type GroupCount struct {
-	Source string `json:"source"`           // REGION/KEYID/VERSION; empty: the rows had no blob
-	Target string `json:"target,omitempty"` // the same of their new blobs; empty: they have none
+	Source string `json:"source"`           // REGION/KEYID/VERSION; empty for rows without a blob
+	Target string `json:"target,omitempty"` // likewise for the new blobs; empty if there are none
 	Counts
 }
 
-// maxGroups bounds the groups that a run tells apart, and a plan; rows of others are counted together, by a run under otherGroups.
+// MaxGroups limits the groups that a run or a plan distinguishes. A run counts the rows of further groups under
+// otherGroups.
 const (
-	maxGroups   = 10_000
+	MaxGroups   = 10_000
 	otherGroups = "others"
 )
 
-// group names what a GroupCount counts.
-type group struct{ source, target string }
+// groupKey identifies a GroupCount.
+type groupKey struct{ source, target string }
 
-// tally counts rows by their group.
-type tally struct {
-	counts map[group]*Counts
-	known  map[group]bool    // also those that were counted and taken
-	names  map[string]string // header of a blob -> its REGION/KEYID/VERSION
+// GroupCounter counts rows by source and target key version. The zero value is ready to use.
+type GroupCounter struct {
+	counts map[groupKey]*Counts
+	known  map[groupKey]bool // every group seen, including those before the last Flush
+	names  map[string]string // blob header -> REGION/KEYID/VERSION
 }
 
-// add counts more rows of a group.
-func (t *tally) add(g group, rows Counts) {
+// add adds to the counts of a group.
+func (t *GroupCounter) add(g groupKey, rows Counts) {
 	c := t.counts[g]
 	if c == nil {
-		c = t.begin(g)
+		c = t.counterFor(g)
 	}
-	c.add(rows)
+	c.Add(rows)
 }
 
-// begin returns where a group is counted that was not since the last take.
-func (t *tally) begin(g group) *Counts {
+// counterFor returns the counter for a group that has none since the last Flush. Beyond MaxGroups that is the shared
+// overflow counter.
+func (t *GroupCounter) counterFor(g groupKey) *Counts {
 	if t.counts == nil {
-		t.counts = map[group]*Counts{}
+		t.counts = map[groupKey]*Counts{}
 	}
 	if t.known == nil {
-		t.known = map[group]bool{}
+		t.known = map[groupKey]bool{}
 	}
-	if !t.known[g] && len(t.known) >= maxGroups {
-		g = group{source: otherGroups}
+	if !t.known[g] && len(t.known) >= MaxGroups {
+		g = groupKey{source: otherGroups}
 	} else {
 		t.known[g] = true
 	}
@@ -81,31 +82,31 @@ func (t *tally) begin(g group) *Counts {
 	return t.counts[g]
 }
 
-// row counts one row.
-func (t *tally) row(row *rowfile.Row, o *rowfile.Outcome) {
-	g := group{source: o.From}
+// CountRow counts the outcome of one row.
+func (t *GroupCounter) CountRow(row *rowfile.Row, o *rowfile.Outcome) {
+	g := groupKey{source: o.From}
 	if g.source == "" {
-		g.source = t.name(row.Blob)
+		g.source = t.versionName(row.Blob)
 	}
 	if o.Status == rowfile.Moved {
 		g.target = o.To
 		if g.target == "" {
-			g.target = t.name(o.Blob)
+			g.target = t.versionName(o.Blob)
 		}
 	}
-	t.add(g, countOf(o.Status))
+	t.add(g, CountOf(o.Status))
 }
 
-// name is REGION/KEYID/VERSION of a blob; empty if it is none.
-func (t *tally) name(blob []byte) string {
+// versionName is a cached [KeyVersionName].
+func (t *GroupCounter) versionName(blob []byte) string {
 	header, err := crypto.BlobHeader(blob)
 	if err != nil {
 		return ""
 	}
 	name, ok := t.names[string(header)]
 	if !ok {
-		name = sourceOf(blob)
-		if t.names == nil || len(t.names) >= maxGroups { // rows may have any header that they like
+		name = KeyVersionName(blob)
+		if t.names == nil || len(t.names) >= MaxGroups { // untrusted rows may all have different headers
 			t.names = map[string]string{}
 		}
 		t.names[string(header)] = name
@@ -113,8 +114,8 @@ func (t *tally) name(blob []byte) string {
 	return name
 }
 
-// add adds counts of other rows.
-func (c *Counts) add(rows Counts) {
+// Add adds other counts to c.
+func (c *Counts) Add(rows Counts) {
 	c.Moved += rows.Moved
 	c.Kept += rows.Kept
 	c.Failed += rows.Failed
@@ -122,8 +123,8 @@ func (c *Counts) add(rows Counts) {
 	c.Others += rows.Others
 }
 
-// countOf is one row with a status.
-func countOf(s rowfile.Status) (c Counts) {
+// CountOf returns the counts for a single row with the given status.
+func CountOf(s rowfile.Status) (c Counts) {
 	switch s {
 	case rowfile.Moved:
 		c.Moved = 1
@@ -137,16 +138,16 @@ func countOf(s rowfile.Status) (c Counts) {
 	return c
 }
 
-// take returns what was counted, in order, and begins again.
-func (t *tally) take() []GroupCount {
+// Flush returns the sorted counts and resets them.
+func (t *GroupCounter) Flush() []GroupCount {
 	list := t.list()
 	t.counts = nil
 	return list
 }
 
-// list is what was counted, in order.
-func (t *tally) list() []GroupCount {
-	groups := slices.SortedFunc(maps.Keys(t.counts), func(a, b group) int {
+// list returns the counts, sorted by source and target.
+func (t *GroupCounter) list() []GroupCount {
+	groups := slices.SortedFunc(maps.Keys(t.counts), func(a, b groupKey) int {
 		return cmp.Or(cmp.Compare(a.source, b.source), cmp.Compare(a.target, b.target))
 	})
 	list := make([]GroupCount, 0, len(groups))

@@ -22,26 +22,26 @@ func TestTallyByHeader(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return blob, underOf(h).name()
+		return blob, keyRefOf(h).name()
 	}
 	const beyond = 5
-	var counted tally
-	blobs, names := make([][]byte, maxGroups+beyond), make([]string, maxGroups+beyond)
+	var counted GroupCounter
+	blobs, names := make([][]byte, MaxGroups+beyond), make([]string, MaxGroups+beyond)
 	for i := range blobs {
 		blobs[i], names[i] = sealed(i)
-		counted.row(&rowfile.Row{Blob: blobs[i]}, &rowfile.Outcome{Status: rowfile.Failed})
-		if len(counted.names) > maxGroups {
+		counted.CountRow(&rowfile.Row{Blob: blobs[i]}, &rowfile.Outcome{Status: rowfile.Failed})
+		if len(counted.names) > MaxGroups {
 			t.Fatalf("%d names are kept", len(counted.names))
 		}
 	}
-	counted.row(&rowfile.Row{}, &rowfile.Outcome{Status: rowfile.Failed}) // no blob, and one too many
-	groups := counted.take()
-	if len(groups) != maxGroups+1 {
+	counted.CountRow(&rowfile.Row{}, &rowfile.Outcome{Status: rowfile.Failed}) // no blob, and one too many
+	groups := counted.Flush()
+	if len(groups) != MaxGroups+1 {
 		t.Fatalf("%d groups", len(groups))
 	}
 	for i, g := range groups {
 		want := GroupCount{Source: otherGroups, Counts: Counts{Failed: beyond + 1}}
-		if i < maxGroups {
+		if i < MaxGroups {
 			want = GroupCount{Source: names[i], Counts: Counts{Failed: 1}}
 		}
 		if g != want {
@@ -51,16 +51,16 @@ func TestTallyByHeader(t *testing.T) {
 
 	// Known groups are told apart also after what was counted has been taken; new ones are not.
 	for range 2 {
-		counted.row(&rowfile.Row{Blob: blobs[1]}, &rowfile.Outcome{Status: rowfile.Skipped})
-		counted.row(&rowfile.Row{Blob: blobs[1]}, &rowfile.Outcome{Status: rowfile.Moved, Blob: blobs[2], From: "as said"})
+		counted.CountRow(&rowfile.Row{Blob: blobs[1]}, &rowfile.Outcome{Status: rowfile.Skipped})
+		counted.CountRow(&rowfile.Row{Blob: blobs[1]}, &rowfile.Outcome{Status: rowfile.Moved, Blob: blobs[2], From: "as said"})
 	}
 	want := []GroupCount{{Source: names[1], Counts: Counts{Skipped: 2}}, {Source: otherGroups, Counts: Counts{Moved: 2}}}
-	if got := counted.take(); len(got) != 2 || got[0] != want[0] || got[1] != want[1] {
+	if got := counted.Flush(); len(got) != 2 || got[0] != want[0] || got[1] != want[1] {
 		t.Errorf("%+v, want %+v", got, want)
 	}
-	var fresh tally
-	fresh.row(&rowfile.Row{Blob: blobs[1]}, &rowfile.Outcome{Status: rowfile.Moved, Blob: blobs[2], From: "as said"})
-	if got := fresh.take(); len(got) != 1 || got[0] != (GroupCount{Source: "as said", Target: names[2], Counts: Counts{Moved: 1}}) {
+	var fresh GroupCounter
+	fresh.CountRow(&rowfile.Row{Blob: blobs[1]}, &rowfile.Outcome{Status: rowfile.Moved, Blob: blobs[2], From: "as said"})
+	if got := fresh.Flush(); len(got) != 1 || got[0] != (GroupCount{Source: "as said", Target: names[2], Counts: Counts{Moved: 1}}) {
 		t.Errorf("%+v", got)
 	}
 }

@@ -6,17 +6,18 @@ import (
 	"sync"
 )
 
-// Traffic is what a region was asked since a start.
+// Traffic counts the calls that one process has made to a region.
 type Traffic struct {
-	Region    string `json:"region"`
-	Calls     int64  `json:"calls"`               // that were answered, in whatever way
-	Throttled int64  `json:"throttled,omitempty"` // times that the region said to come later, or could not answer as a whole (503)
-	Unreached int64  `json:"unreached,omitempty"` // times that a node gave no answer
-	First     string `json:"first,omitempty"`     // request id of the first answer
+	Region string `json:"region"`
+	Calls  int64  `json:"calls"` // responses of any kind
+	// throttled calls, and calls that found the region unavailable (503)
+	Throttled int64  `json:"throttled,omitempty"`
+	Unreached int64  `json:"unreached,omitempty"` // attempts that got no response
+	First     string `json:"first,omitempty"`     // request id of the first response
 	Last      string `json:"last,omitempty"`
 }
 
-// add adds what the region was asked later.
+// add adds the traffic of a later process.
 func (t *Traffic) add(later Traffic) {
 	t.Calls += later.Calls
 	t.Throttled += later.Throttled
@@ -25,46 +26,46 @@ func (t *Traffic) add(later Traffic) {
 	t.Last = cmp.Or(later.Last, t.Last)
 }
 
-// requestIDForm is what request ids look like, as a rule UUIDs. What does not goes into no journal.
-var requestIDForm = regexp.MustCompile(`^[0-9A-Za-z-]{1,64}$`)
+// requestIDPattern matches plausible request ids, which are usually UUIDs. Any other id is kept out of the journal.
+var requestIDPattern = regexp.MustCompile(`^[0-9A-Za-z-]{1,64}$`)
 
-// trafficCounter counts for many callers.
+// trafficCounter is a concurrency-safe Traffic.
 type trafficCounter struct {
-	mu sync.Mutex
-	is Traffic
+	mu      sync.Mutex
+	traffic Traffic
 }
 
-// answered counts an answer.
-func (c *trafficCounter) answered(requestID string) {
-	if !requestIDForm.MatchString(requestID) {
+// countResponse counts a response and records its request id.
+func (c *trafficCounter) countResponse(requestID string) {
+	if !requestIDPattern.MatchString(requestID) {
 		requestID = ""
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.is.Calls++
+	c.traffic.Calls++
 	if requestID == "" {
 		return
 	}
-	if c.is.First == "" {
-		c.is.First = requestID
+	if c.traffic.First == "" {
+		c.traffic.First = requestID
 	}
-	c.is.Last = requestID
+	c.traffic.Last = requestID
 }
 
-func (c *trafficCounter) throttled() {
+func (c *trafficCounter) countThrottled() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.is.Throttled++
+	c.traffic.Throttled++
 }
 
-func (c *trafficCounter) unreached() {
+func (c *trafficCounter) countUnreachable() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.is.Unreached++
+	c.traffic.Unreached++
 }
 
 func (c *trafficCounter) read() Traffic {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.is
+	return c.traffic
 }

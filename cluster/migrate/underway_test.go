@@ -44,8 +44,8 @@ func TestRowsUnderWayHoldSoManyBytes(t *testing.T) {
 		input = append(input, bytes.NewReader(line))
 	}
 	synctest.Test(t, func(t *testing.T) {
-		first := &held{Way: &migratetest.Mirror{Size: 50}, release: make(chan struct{})}
-		w := &weighed{Way: first, Medium: NewStream(io.MultiReader(input...), io.Discard, jsonLines)}
+		first := &held{Method: &migratetest.Mirror{Size: 50}, release: make(chan struct{})}
+		w := &weighed{Method: first, Medium: NewStream(io.MultiReader(input...), io.Discard, jsonLines)}
 		standstill(t, rows, first, Config{Way: w, Medium: w, Parallel: rows}, func() {
 			w.mu.Lock()
 			defer w.mu.Unlock()
@@ -61,7 +61,7 @@ func TestRowsUnderWayHoldSoManyBytes(t *testing.T) {
 
 // counting is a way and a medium that count the rows that are read and those that are given to the way.
 type counting struct {
-	Way
+	Method
 	Medium
 	read, moved atomic.Int64
 }
@@ -76,7 +76,7 @@ func (c *counting) Next(ctx context.Context) (*rowfile.Row, error) {
 
 func (c *counting) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
 	c.moved.Add(int64(len(rows)))
-	return c.Way.Move(ctx, rows)
+	return c.Method.Move(ctx, rows)
 }
 
 // Behind a batch that is late, so many wait to be written as two rounds of calls bring, and no more are read.
@@ -85,8 +85,8 @@ func TestBatchesUnderWayAreBounded(t *testing.T) {
 	for _, parallel := range []int64{3, 8} {
 		synctest.Test(t, func(t *testing.T) {
 			input := strings.Repeat(`{"ciphertext":"QUFBQQ=="}`+"\n", rows)
-			first := &held{Way: &migratetest.Mirror{Size: 1}, release: make(chan struct{})}
-			c := &counting{Way: first, Medium: NewStream(strings.NewReader(input), io.Discard, jsonLines)}
+			first := &held{Method: &migratetest.Mirror{Size: 1}, release: make(chan struct{})}
+			c := &counting{Method: first, Medium: NewStream(strings.NewReader(input), io.Discard, jsonLines)}
 			standstill(t, rows, first, Config{Way: c, Medium: c, Parallel: int(parallel)}, func() {
 				want := 2*parallel + 2 // the late one, and one that waits for a place behind the others
 				if read, moved := c.read.Load(), c.moved.Load(); read != want || moved != want {

@@ -17,77 +17,76 @@ import (
 	"meridian/store/durable"
 )
 
-// Undo is what a run keeps of the blobs that it replaces where they are, in a table or a folder, so that they can be put
-// back: they go on opening as long as their keys do. It is a file of lines beside the journal:
+// Log records the blobs that a run replaces in place, in a table or a directory, so that a rollback can restore them.
+// The old blobs can be decrypted for as long as their keys exist. The log is an append-only file next to the journal:
 //
-//	CRC-32C of what follows, 8 hex digits || space || a JSON object || newline
+//	CRC-32C of the JSON, 8 hex digits || space || a JSON object || newline
 //
-// The first is the [UndoHeader]. Each [Change] after it is on disk before the new blob is anywhere else. So a change that
-// is in the file may never have been made, as where the run was killed in between or another writer was faster, and a key
-// may be there twice; but nothing was changed that is not in the file. Lines are only ever added.
+// The first line is the [Header]. Each [Change] is synced before its new blob is written anywhere else, so every applied
+// change is in the log. The reverse does not hold: a logged change may never have been applied, because the run was
+// killed or another writer came first, and a key may appear twice.
 //
-// Lines are synced in groups, and each says how many bytes were synced before its group. A line that does not fit its sum
-// was being written when the run or the machine ended if the journal does not know of it, no later line says that it was
-// synced, and nothing whole is behind it, or it has a hole of zeros, as a power loss leaves them in a group that was never
-// synced. Else it is damage.
+// Lines are synced in groups, and each line states how many bytes were synced before its group. A line with a bad
+// checksum is a torn write if the journal does not cover it, no later line states that it was synced, and either no
+// valid line follows it or it has a hole of zeros, as a power loss leaves in an unsynced group. Otherwise it is corrupt.
 type Undo struct {
 	file    *os.File
 	pending []byte // not written yet
 	synced  int64  // bytes of the file
 }
 
-// UndoHeader says which run the changes are of.
+// Header identifies the run that an undo log belongs to.
 type UndoHeader struct {
 	Version int    `json:"version"` // of the format: 1
 	Input   string `json:"input"`   // as the journal's header names it
 }
 
-// Change is one blob that took the place of another.
+// Change records that a row's blob was replaced.
 type Change struct {
-	Row    int64  `json:"row"` // its number in the run
-	Key    string `json:"key"` // where it is: a table's key, the name of a file. UTF-8
+	Row    int64  `json:"row"` // row number in the run
+	Key    string `json:"key"` // the table row's key or the file's name; must be UTF-8
 	Before []byte `json:"before"`
 	After  []byte `json:"after"`
-	// Text says that both are the text of a column, which is not the standard Base64 of a blob.
+	// Text is true if Before and After are the literal text of a column that was not a blob in standard Base64.
 	Text bool `json:"text,omitempty"`
 }
 
-// undoLine is one line: a header, a change, or the note that changes are being taken back.
-type undoLine struct {
-	Synced int64       `json:"synced"` // bytes of the file, before the group of this line
+// logLine is one line of the log: a header, a change, or a rollback marker.
+type logLine struct {
+	Synced int64       `json:"synced"` // bytes of the file that were synced before this line's group
 	Undo   *UndoHeader `json:"undo,omitempty"`
 	*Change
-	Back bool `json:"rolled_back,omitempty"`
-	// Left ends that: so many rows are not as before.
+	RolledBack bool `json:"rolled_back,omitempty"`
+	// Left is set in the marker that ends a rollback. It is the number of rows that were not restored.
 	Left *int64 `json:"left,omitempty"`
 }
 
 const (
-	undoVersion = 1
-	// maxUndoLine bounds a line, in bytes.
-	maxUndoLine = 1 << 20
+	formatVersion = 1
+	// maxLineBytes limits the length of a line.
+	maxLineBytes = 1 << 20
 )
 
 var (
-	// ErrUndoDamaged says that a file of changes holds what no run has written.
+	// ErrCorrupt means that an undo log has content that no run wrote.
 	ErrUndoDamaged = errors.New("the undo file is damaged")
-	// ErrRolledBack says that changes of a run were taken back, so that it cannot go on.
+	// ErrRolledBack means that a run cannot be resumed because a rollback has started.
 	ErrRolledBack = errors.New("this run was rolled back; a new one, with another journal or --restart, moves the rows again")
 )
 
-// UndoFile is the undo file of a run, with what the run's journal knows of it.
+// File locates a run's undo log and holds the journal's facts about it.
 type UndoFile struct {
 	Path    string
 	Input   string // as the journal's header names it
 	Covered int64  // bytes that the last checkpoint covers
 }
 
-// UndoFileOf is the undo file of the run that a journal is of.
-func UndoFileOf(journal string, run Header, h History) UndoFile {
-	return UndoFile{UndoPath(journal), run.Input, h.Last().Output}
+// FileOf returns the undo log that belongs to a journal.
+func UndoFileOf(journalPath string, run Header, h History) UndoFile {
+	return UndoFile{UndoPath(journalPath), run.Input, h.Last().Output}
 }
 
-// check refuses the file of another run.
+// check returns an error if the header belongs to a different run.
 func (f UndoFile) check(h UndoHeader) error {
 	if h.Input == f.Input {
 		return nil
@@ -95,26 +94,26 @@ func (f UndoFile) check(h UndoHeader) error {
 	return fmt.Errorf("%w: %s is of a run over %q, not %q", ErrOtherRun, f.Path, h.Input, f.Input)
 }
 
-// UndoPath is where a run keeps its changes: beside its journal.
-func UndoPath(journal string) string { return journal + ".undo" }
+// Path returns the path of the undo log for a journal.
+func UndoPath(journalPath string) string { return journalPath + ".undo" }
 
-// CreateUndo begins a file of changes. It must not be there, or be one without any change: of a run that was killed
-// before it had a journal. Errors: [os.ErrExist], [ErrInUse], and what the disk says.
+// Create starts an undo log. The file must not exist, unless it holds no change yet because its run was killed before
+// creating a journal. Create returns [os.ErrExist], [runfile.ErrInUse] or an I/O error.
 func CreateUndo(path, input string) (*Undo, error) {
-	file, err := openLocked(path, os.O_RDWR|os.O_CREATE)
+	file, err := OpenLocked(path, os.O_RDWR|os.O_CREATE)
 	if err != nil {
 		return nil, err
 	}
 	u := &Undo{file: file}
-	if err := u.begin(path, input); err != nil {
+	if err := u.writeHeader(path, input); err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
 	return u, nil
 }
 
-// begin writes the header. A part of one is of a run that was killed meanwhile.
-func (u *Undo) begin(path, input string) error {
-	if err := u.append(undoLine{Undo: &UndoHeader{Version: undoVersion, Input: input}}); err != nil {
+// writeHeader writes the first line. It accepts an existing prefix of that line, left by a run that was killed.
+func (u *Undo) writeHeader(path, input string) error {
+	if err := u.append(logLine{Undo: &UndoHeader{Version: formatVersion, Input: input}}); err != nil {
 		return err
 	}
 	found, err := io.ReadAll(io.LimitReader(u.file, int64(len(u.pending))+1))
@@ -127,76 +126,76 @@ func (u *Undo) begin(path, input string) error {
 	return errors.Join(u.Sync(), durable.SyncDir(filepath.Dir(path)))
 }
 
-// OpenUndo goes on with a file of changes, of which the journal's last checkpoint covers so many bytes. Errors: [ErrInUse],
-// [ErrUndoDamaged], [ErrOtherRun], [ErrRolledBack], and what the disk says.
+// Open reopens an undo log to resume a run. covered is the size of the log at the journal's last checkpoint. Open
+// returns [runfile.ErrInUse], [ErrCorrupt], [journal.ErrOtherRun], [ErrRolledBack] or an I/O error.
 func OpenUndo(path, input string, covered int64) (*Undo, error) {
-	file, err := openLocked(path, os.O_RDWR)
+	file, err := OpenLocked(path, os.O_RDWR)
 	if err != nil {
 		return nil, fmt.Errorf("the changes of the run so far: %w", err)
 	}
 	u := &Undo{file: file}
-	if err := u.find(path, input, covered); err != nil {
+	if err := u.resume(path, input, covered); err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
 	return u, nil
 }
 
-// find checks the header, looks where the last whole line ends, and cuts off what follows it.
-func (u *Undo) find(path, input string, covered int64) error {
+// resume checks the header and truncates the log after its last complete line.
+func (u *Undo) resume(path, input string, covered int64) error {
 	r := newUndoReader(u.file)
-	header, err := r.header()
+	header, err := r.readHeader()
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	if err := (UndoFile{Path: path, Input: input}).check(header); err != nil {
 		return err
 	}
-	if covered > r.used { // what is covered was synced once; reading all of it again would only take time
+	if covered > r.offset { // the covered part was synced, so it need not be read again
 		if err := r.seek(covered); err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
 	}
-	damaged, err := u.cut(r)
-	switch err := errors.Join(err, damaged); {
+	corrupt, err := u.truncateTornTail(r)
+	switch err := errors.Join(err, corrupt); {
 	case err != nil:
 		return fmt.Errorf("%s: %w", path, err)
-	case r.back.Begun:
+	case r.status.Begun:
 		return ErrRolledBack
 	}
 	return nil
 }
 
-// cut reads to the end and cuts off what was not synced. It tells of damaged lines, and goes on behind them.
-func (u *Undo) cut(r *UndoReader) (damaged, err error) {
+// truncateTornTail reads to the end of the log and truncates a torn write. It keeps corrupt lines and returns the first
+// such error separately.
+func (u *Undo) truncateTornTail(r *UndoReader) (corrupt, err error) {
 	for err != io.EOF {
 		_, err = r.Next()
 		switch {
 		case errors.Is(err, ErrUndoDamaged):
-			damaged = cmp.Or(damaged, err)
+			corrupt = cmp.Or(corrupt, err)
 		case err != nil && err != io.EOF:
-			return damaged, err
+			return corrupt, err
 		}
 	}
-	u.synced = r.used
-	return damaged, u.file.Truncate(u.synced)
+	u.synced = r.offset
+	return corrupt, u.file.Truncate(u.synced)
 }
 
-// lockUndo opens a file of changes to note at its end that they are being taken back; damaged lines do not keep it from
-// that, and stay.
-func lockUndo(f UndoFile) (*Undo, error) {
-	file, err := openLocked(f.Path, os.O_RDWR)
+// openForRollback opens an undo log to append a rollback marker. Corrupt lines are tolerated and kept.
+func openForRollback(f UndoFile) (*Undo, error) {
+	file, err := OpenLocked(f.Path, os.O_RDWR)
 	if err != nil {
 		return nil, err
 	}
 	u := &Undo{file: file}
 	r := newUndoReader(file)
 	r.covered = f.Covered
-	_, err = r.header()
+	_, err = r.readHeader()
 	if err == nil {
-		_, err = u.cut(r)
+		_, err = u.truncateTornTail(r)
 	}
 	if err == nil {
-		err = u.endLine()
+		err = u.terminateLastLine()
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", f.Path, err), file.Close())
@@ -204,10 +203,10 @@ func lockUndo(f UndoFile) (*Undo, error) {
 	return u, nil
 }
 
-// endLine keeps a line of which only the beginning is left from taking in what is appended.
-func (u *Undo) endLine() error {
+// terminateLastLine adds a newline after a truncated last line, so that the next line is not joined to it.
+func (u *Undo) terminateLastLine() error {
 	last := make([]byte, 1)
-	if _, err := u.file.ReadAt(last, u.synced-1); err != nil { // there is a header
+	if _, err := u.file.ReadAt(last, u.synced-1); err != nil { // the header makes the file non-empty
 		return err
 	}
 	if last[0] != '\n' {
@@ -216,30 +215,32 @@ func (u *Undo) endLine() error {
 	return nil
 }
 
-// Append takes changes, to be written by the next Sync.
+// Append buffers changes until the next Sync.
 func (u *Undo) Append(changes ...Change) error {
 	for i := range changes {
-		if err := u.append(undoLine{Change: &changes[i]}); err != nil {
+		if err := u.append(logLine{Change: &changes[i]}); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// RollBack notes that changes are being taken back from now on, and syncs it.
-func (u *Undo) RollBack() error { return u.note(undoLine{Back: true}) }
+// MarkRollbackStarted durably records that a rollback has started.
+func (u *Undo) MarkRollbackStarted() error { return u.appendAndSync(logLine{RolledBack: true}) }
 
-// EndRollBack notes that all changes were looked at, and that so many rows are not as before.
-func (u *Undo) EndRollBack(left int64) error { return u.note(undoLine{Back: true, Left: &left}) }
+// MarkRollbackEnded durably records that a rollback has processed all changes, and how many rows it did not restore.
+func (u *Undo) MarkRollbackEnded(left int64) error {
+	return u.appendAndSync(logLine{RolledBack: true, Left: &left})
+}
 
-func (u *Undo) note(l undoLine) error {
+func (u *Undo) appendAndSync(l logLine) error {
 	if err := u.append(l); err != nil {
 		return err
 	}
 	return u.Sync()
 }
 
-func (u *Undo) append(l undoLine) error {
+func (u *Undo) append(l logLine) error {
 	if l.Change != nil && !utf8.ValidString(l.Change.Key) {
 		return fmt.Errorf("the key of row %d is not UTF-8", l.Change.Row)
 	}
@@ -249,15 +250,15 @@ func (u *Undo) append(l undoLine) error {
 		return err
 	}
 	from := len(u.pending)
-	u.pending = appendSummed(u.pending, text)
-	if n := len(u.pending) - from; n > maxUndoLine {
+	u.pending = AppendLine(u.pending, text)
+	if n := len(u.pending) - from; n > maxLineBytes {
 		u.pending = u.pending[:from]
-		return fmt.Errorf("a change of %d bytes, more than %d", n, maxUndoLine)
+		return fmt.Errorf("a change of %d bytes, more than %d", n, maxLineBytes)
 	}
 	return nil
 }
 
-// Sync makes durable what was appended. After an error the file is not to be used any more.
+// Sync writes and syncs the buffered lines. After an error the log must not be used again.
 func (u *Undo) Sync() error {
 	if len(u.pending) == 0 {
 		return nil
@@ -273,35 +274,36 @@ func (u *Undo) Sync() error {
 	return nil
 }
 
-// Size is how many bytes of the file are synced.
+// Size returns the number of bytes that are synced.
 func (u *Undo) Size() int64 { return u.synced }
 
-// Close closes the file. What was not synced is not in it.
+// Close closes the file and discards lines that were not synced.
 func (u *Undo) Close() error { return u.file.Close() }
 
-// Back says whether changes of a run were taken back.
+// Status says whether a run has been rolled back.
 type Back struct {
 	Begun bool  `json:"rolled_back"`
-	Ended bool  `json:"rollback_ended,omitempty"` // the last rollback has looked at all changes
-	Left  int64 `json:"rollback_left,omitempty"`  // rows that are not as before then
+	Ended bool  `json:"rollback_ended,omitempty"` // the last rollback processed all changes
+	Left  int64 `json:"rollback_left,omitempty"`  // rows that it did not restore
 }
 
-// RolledBack says whether changes of a run were taken back, all or some of them. A run that changes nothing in its input has
-// no undo file, and never was.
-func RolledBack(journal string, run Header, h History) (Back, error) {
-	file := UndoFileOf(journal, run, h)
-	file.Covered = 0 // what is damaged is not asked for
+// ReadStatus reports whether some or all changes of a run were rolled back. A run that does not modify its input has no
+// undo log and is never rolled back.
+func RolledBack(journalPath string, run Header, h History) (Back, error) {
+	file := UndoFileOf(journalPath, run, h)
+	file.Covered = 0 // corruption is of no interest here
 	r, err := ReadUndo(file)
 	switch {
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, ErrUndoDamaged), errors.Is(err, ErrOtherRun): // without a header nothing can be taken back
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, ErrUndoDamaged), errors.Is(err, ErrOtherRun):
+		// No rollback is possible without a log that has this run's header.
 		return Back{}, nil
 	case err != nil:
 		return Back{}, err
 	}
 	defer r.Close()
 	info, err := r.file.Stat()
-	if covered := h.Last().Output; err == nil && covered > r.used && covered <= info.Size() {
-		err = r.seek(covered) // a rollback is behind all changes
+	if covered := h.Last().Output; err == nil && covered > r.offset && covered <= info.Size() {
+		err = r.seek(covered) // rollback markers follow all changes
 	}
 	for err == nil || errors.Is(err, ErrUndoDamaged) {
 		_, err = r.Next()
@@ -309,21 +311,22 @@ func RolledBack(journal string, run Header, h History) (Back, error) {
 	if err == io.EOF {
 		err = nil
 	}
-	return r.back, err
+	return r.status, err
 }
 
-// UndoReader reads the changes of a run, in the order in which they were made. Another process may be writing them.
+// Reader reads the changes of a run in the order in which they were made. Another process may still be appending.
 type UndoReader struct {
-	file  *os.File
-	lines *bufio.Reader
-	used  int64 // bytes that were read
-	back  Back  // as the file notes so far
-	notes int64 // bytes of lines that no run has written
-	// covered is how many bytes the journal knows of: no line before that is torn. 0 once their end was told of.
+	file        *os.File
+	lines       *bufio.Reader
+	offset      int64 // bytes that were read
+	status      Back  // according to the markers read so far
+	markerBytes int64 // total size of those markers
+	// covered is the size of the log according to the journal. A bad line before that offset is corrupt, not torn. It
+	// is reset to 0 once a premature end of the file has been reported.
 	covered int64
 }
 
-// ReadUndo begins to read a file of changes. Errors: [ErrUndoDamaged], [ErrOtherRun], and what the disk says.
+// OpenReader opens an undo log for reading. It returns [ErrCorrupt], [journal.ErrOtherRun] or an I/O error.
 func ReadUndo(f UndoFile) (*UndoReader, error) {
 	file, err := os.Open(f.Path)
 	if err != nil {
@@ -331,7 +334,7 @@ func ReadUndo(f UndoFile) (*UndoReader, error) {
 	}
 	r := newUndoReader(file)
 	r.covered = f.Covered
-	header, err := r.header()
+	header, err := r.readHeader()
 	if err != nil {
 		err = fmt.Errorf("%s: %w", f.Path, err)
 	} else {
@@ -347,7 +350,7 @@ func newUndoReader(file *os.File) *UndoReader {
 	return &UndoReader{file: file, lines: bufio.NewReaderSize(file, 64<<10)}
 }
 
-// seek goes on at a byte where a line begins.
+// seek continues reading at an offset, which must be the start of a line.
 func (r *UndoReader) seek(at int64) error {
 	info, err := r.file.Stat()
 	if err == nil && info.Size() < at {
@@ -357,85 +360,86 @@ func (r *UndoReader) seek(at int64) error {
 		_, err = r.file.Seek(at, io.SeekStart)
 	}
 	r.lines.Reset(r.file)
-	r.used = at
+	r.offset = at
 	return err
 }
 
-// header reads the first line.
-func (r *UndoReader) header() (UndoHeader, error) {
-	l, err := r.line()
+// readHeader reads and checks the first line.
+func (r *UndoReader) readHeader() (UndoHeader, error) {
+	l, err := r.readLine()
 	switch {
 	case err == io.EOF || err == nil && l.Undo == nil:
 		return UndoHeader{}, fmt.Errorf("%w: it has no header", ErrUndoDamaged)
 	case err != nil:
 		return UndoHeader{}, err
-	case l.Undo.Version != undoVersion:
-		return *l.Undo, fmt.Errorf("it has format %d, and this version of Meridian reads format %d", l.Undo.Version, undoVersion)
+	case l.Undo.Version != formatVersion:
+		return *l.Undo, fmt.Errorf("it has format %d, and this version of Meridian reads format %d", l.Undo.Version, formatVersion)
 	}
 	return *l.Undo, nil
 }
 
-// Next returns the next change; [io.EOF] after the last. After [ErrUndoDamaged], which is about one line, it goes on with
-// the line behind it.
+// Next returns the next change, or [io.EOF] after the last. [ErrCorrupt] concerns a single line, and the next call
+// continues after that line.
 func (r *UndoReader) Next() (Change, error) {
 	for {
-		at := r.used
-		l, err := r.line()
+		at := r.offset
+		l, err := r.readLine()
 		switch {
 		case err != nil:
 			return Change{}, err
-		case l.Change != nil && l.Undo == nil && !l.Back && l.Left == nil:
+		case l.Change != nil && l.Undo == nil && !l.RolledBack && l.Left == nil:
 			return *l.Change, nil
-		case l.Change == nil && l.Undo == nil && l.Back && l.Left == nil:
-			r.back = Back{Begun: true}
-		case l.Change == nil && l.Undo == nil && l.Back:
-			r.back = Back{Begun: true, Ended: true, Left: *l.Left}
+		case l.Change == nil && l.Undo == nil && l.RolledBack && l.Left == nil:
+			r.status = Back{Begun: true}
+		case l.Change == nil && l.Undo == nil && l.RolledBack:
+			r.status = Back{Begun: true, Ended: true, Left: *l.Left}
 		default:
 			return Change{}, fmt.Errorf("%w: the line at byte %d does not belong there", ErrUndoDamaged, at)
 		}
 	}
 }
 
-// line reads one whole line.
-func (r *UndoReader) line() (undoLine, error) {
-	at := r.used
-	l, n, err := readUndoLine(r.lines)
+// ReadLine reads the next line. It returns [io.EOF] for a torn write at the end of the log, and [ErrCorrupt] for any
+// other bad line or if the log is shorter than the journal says.
+func (r *UndoReader) readLine() (logLine, error) {
+	at := r.offset
+	l, n, err := parseLine(r.lines)
 	switch {
-	case err == io.EOF && at-r.notes < r.covered:
+	case err == io.EOF && at-r.markerBytes < r.covered:
 		err = fmt.Errorf("%w: it ends at byte %d, and the journal knows of %d bytes", ErrUndoDamaged, at, r.covered)
 		r.covered = 0
 		return l, err
 	case !errors.Is(err, ErrUndoDamaged):
-		r.used += n
-		if l.Back {
-			r.notes += n
+		r.offset += n
+		if l.RolledBack {
+			r.markerBytes += n
 		}
 		return l, err
 	}
-	damaged := at < r.covered
-	if !damaged {
-		damaged, err = r.wholeBehind(at, at+n, errors.Is(err, errHole))
+	corrupt := at < r.covered
+	if !corrupt {
+		corrupt, err = r.isProvenCorrupt(at, at+n, errors.Is(err, errHole))
 		if err != nil {
 			return l, err
 		}
 	}
-	if !damaged {
+	if !corrupt {
 		return l, io.EOF
 	}
-	r.used += n
-	if _, err := r.lines.Peek(1); err == io.EOF { // and what is missing behind it
+	r.offset += n
+	if _, err := r.lines.Peek(1); err == io.EOF { // do not report the missing tail separately
 		r.covered = 0
 	}
 	return l, fmt.Errorf("%w: the line at byte %d does not fit its sum", ErrUndoDamaged, at)
 }
 
-// readUndoLine reads a line, and says how many bytes it took.
-func readUndoLine(lines *bufio.Reader) (l undoLine, n int64, err error) {
-	line, err := readLine(lines, maxUndoLine)
+// parseLine reads and decodes a line, and returns its length in bytes.
+func parseLine(lines *bufio.Reader) (l logLine, n int64, err error) {
+	line, err := ReadLine(lines, maxLineBytes)
 	n = int64(len(line))
-	hole := bytes.IndexByte(line, 0) >= 0 // JSON has none
-	for errors.Is(err, errLongLine) {     // none of ours; only its end matters
-		line, err = readLine(lines, maxUndoLine)
+	hole := bytes.IndexByte(line, 0) >= 0 // JSON contains no zero bytes
+	for errors.Is(err, ErrLongLine) {     // not a line that a run wrote; skip to its end
+		line, err = ReadLine(lines, maxLineBytes)
 		n += int64(len(line))
 		line = nil
 	}
@@ -445,7 +449,7 @@ func readUndoLine(lines *bufio.Reader) (l undoLine, n int64, err error) {
 	if n == 0 {
 		return l, 0, io.EOF
 	}
-	if text, ok := cutSum(line); !ok || json.Unmarshal(text, &l) != nil {
+	if text, ok := VerifyLine(line); !ok || json.Unmarshal(text, &l) != nil {
 		if hole {
 			return l, n, errHole
 		}
@@ -454,15 +458,16 @@ func readUndoLine(lines *bufio.Reader) (l undoLine, n int64, err error) {
 	return l, n, nil
 }
 
-// errHole is [ErrUndoDamaged] for a line with a hole of zeros.
+// errHole is [ErrCorrupt] for a line that contains zero bytes.
 var errHole = fmt.Errorf("%w: a hole", ErrUndoDamaged)
 
-// wholeBehind says whether there is a whole line from a byte on, and behind a hole one that tells that an earlier byte was
-// synced.
-func (r *UndoReader) wholeBehind(at, from int64, hole bool) (bool, error) {
+// isProvenCorrupt reports whether the lines from offset from on show that the bad line at offset at is not a torn
+// write. Any valid line shows that, unless the bad line has a hole: then a later line must state that the bad line had
+// been synced.
+func (r *UndoReader) isProvenCorrupt(at, from int64, hole bool) (bool, error) {
 	lines := bufio.NewReaderSize(io.NewSectionReader(r.file, from, math.MaxInt64-from), 64<<10)
 	for {
-		l, _, err := readUndoLine(lines)
+		l, _, err := parseLine(lines)
 		switch {
 		case err == nil && (!hole || l.Synced > at):
 			return true, nil

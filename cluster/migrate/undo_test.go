@@ -152,7 +152,7 @@ func TestUndoDamage(t *testing.T) {
 			t.Fatalf("byte %d: %v", at, err)
 		}
 	}
-	long := slices.Concat(whole[:ends[1]], bytes.Repeat([]byte("x"), 3*maxUndoLine), []byte("\n"), whole[ends[1]:])
+	long := slices.Concat(whole[:ends[1]], bytes.Repeat([]byte("x"), 3*maxLineBytes), []byte("\n"), whole[ends[1]:])
 	if err := os.WriteFile(path, long, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -268,7 +268,7 @@ func TestUndoOfAnotherRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(u.RollBack(), u.Close()); err != nil {
+	if err := errors.Join(u.MarkRollbackStarted(), u.Close()); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := OpenUndo(path, "table", ends[1]); !errors.Is(err, ErrRolledBack) {
@@ -345,13 +345,13 @@ func TestUndoLimits(t *testing.T) {
 	if err := u.Append(Change{Key: "\xff"}); err == nil {
 		t.Error("a key that is not UTF-8")
 	}
-	if err := u.Append(Change{Key: strings.Repeat("k", maxUndoLine)}); err == nil {
+	if err := u.Append(Change{Key: strings.Repeat("k", maxLineBytes)}); err == nil {
 		t.Error("a line that is too long")
 	}
 	if err := u.Sync(); err != nil || u.Size() != ends[0] {
 		t.Errorf("%d bytes, %v", u.Size(), err)
 	}
-	fits := Change{Key: "k", Before: make([]byte, 3*maxUndoLine/4-200)}
+	fits := Change{Key: "k", Before: make([]byte, 3*maxLineBytes/4-200)}
 	if err := errors.Join(u.Append(fits), u.Sync(), u.Close()); err != nil {
 		t.Error(err)
 	}

@@ -10,28 +10,28 @@ import (
 	"meridian/cluster/migrate/rowfile"
 )
 
-// DefaultIDs is how many ids a run compares if nobody says: they take about 90 MiB.
-const DefaultIDs = 8_000_000
+// DefaultMaxIDs is the default number of ids that are remembered to detect duplicates. They take about 90 MiB.
+const DefaultMaxIDs = 8_000_000
 
-// Unique is a format whose rows fail with [FaultDuplicate] when an earlier row has the same id. Rows without an id are
-// passed on.
+// Unique is a format that rejects a row with [rowfile.CodeDuplicate] if an earlier row has the same id. Rows without an
+// id are not checked.
 //
-// It remembers a keyed hash of each id, at most 12 bytes an id and four mebibytes, of the first so many ids; those after them
-// are compared with these alone, and Forgotten counts them. A hash has 63 bits: two different ids have the same one in one
-// of 200,000 runs over ten million rows. Such a row fails, and is not lost.
+// Unique stores a keyed hash of the first maxIDs ids, using at most 12 bytes per id plus 4 MiB. Later ids are compared
+// only with those, and are counted in Untracked. A hash has 63 bits, so about one in 200,000 runs over ten million rows
+// has a collision. The affected row fails; it is not lost.
 type Unique struct {
 	rowfile.Format
-	shard Shard
-	most  int64
-	seed  maphash.Seed
-	seen  hashSet
-	// Forgotten is how many ids were not remembered.
-	Forgotten int64
+	shard  Shard
+	maxIDs int64
+	seed   maphash.Seed
+	seen   hashSet
+	// Untracked is the number of ids that were not stored because the limit was reached.
+	Untracked int64
 }
 
-// NewUnique looks for duplicates in the rows of a shard, and remembers so many ids. Close gives the memory back.
-func NewUnique(rows rowfile.Format, shard Shard, most int64) *Unique {
-	return &Unique{Format: rows, shard: shard, most: most, seed: maphash.MakeSeed()}
+// NewUnique returns a format that detects duplicate ids among the rows of a shard. Close frees its memory.
+func NewUnique(rows rowfile.Format, shard Shard, maxIDs int64) *Unique {
+	return &Unique{Format: rows, shard: shard, maxIDs: maxIDs, seed: maphash.MakeSeed()}
 }
 
 // Next returns the next row.
@@ -40,18 +40,18 @@ func (u *Unique) Next() (*rowfile.Row, error) {
 	if err != nil || row.ID == "" || !u.shard.Has(row) {
 		return row, err
 	}
-	switch there, err := u.seen.add(maphash.String(u.seed, row.ID), u.seen.size < u.most); {
+	switch result, err := u.seen.add(maphash.String(u.seed, row.ID), u.seen.size < u.maxIDs); {
 	case err != nil:
 		return nil, err
-	case there == idThere:
+	case result == idDuplicate:
 		row.Refuse(rowfile.FaultDuplicate, "an earlier row has the same id")
-	case there == idForgotten:
-		u.Forgotten++
+	case result == idUntracked:
+		u.Untracked++
 	}
 	return row, nil
 }
 
-// Header is what the output begins with.
+// Header returns the output header of the underlying format, if it has one.
 func (u *Unique) Header() []byte {
 	if h, ok := u.Format.(rowfile.Headed); ok {
 		return h.Header()
@@ -59,72 +59,72 @@ func (u *Unique) Header() []byte {
 	return nil
 }
 
-// Older is that of the rows.
+// UseLegacyLayout forwards to the underlying format, if that has a header.
 func (u *Unique) Older() {
 	if h, ok := u.Format.(rowfile.Headed); ok {
 		h.Older()
 	}
 }
 
-// Close forgets all ids.
+// Close frees the stored hashes.
 func (u *Unique) Close() error { return u.seen.close() }
 
-// hashSet is a set of 64-bit hashes in memory of its own, so that the collector neither copies nor counts it. It is
-// divided into parts that grow one by one: while one grows there is little beside it.
+// hashSet is a set of 64-bit hashes in mmapped memory, which the garbage collector does not count. It is split into
+// parts that grow separately, so growing needs little extra memory.
 type hashSet struct {
 	parts [256]hashPart
 	size  int64
 }
 
-// hashPart is a table with open addressing. Zero is an empty place.
+// hashPart is a hash table with open addressing. Zero marks an empty slot.
 type hashPart struct {
-	memory []byte
-	places []uint64
+	mapped []byte
+	slots  []uint64
 	used   int
 }
 
-// firstPlaces is how many a part begins with: four pages.
-const firstPlaces = 2048
+// initialSlots is the initial size of a part: four memory pages.
+const initialSlots = 2048
 
-// What a set says of a hash.
+// Results of hashSet.add.
 const (
 	idNew = iota
-	idThere
-	idForgotten
+	idDuplicate
+	idUntracked
 )
 
-// add says whether a hash was there, and remembers it if it may.
+// add looks up a hash, and inserts it if it is new and remember is true.
 func (s *hashSet) add(hash uint64, remember bool) (int, error) {
 	part := &s.parts[hash>>56]
-	key := hash | 1 // never zero; of the hash 63 bits count
-	at, there := part.find(key)
+	key := hash | 1 // never zero, at the cost of one bit
+	at, found := part.find(key)
 	switch {
-	case there:
-		return idThere, nil
+	case found:
+		return idDuplicate, nil
 	case !remember:
-		return idForgotten, nil
+		return idUntracked, nil
 	}
-	if part.used >= len(part.places)*17/20 {
+	if part.used >= len(part.slots)*17/20 {
 		if err := part.grow(); err != nil {
 			return 0, err
 		}
 		at, _ = part.find(key)
 	}
-	part.places[at] = key
+	part.slots[at] = key
 	part.used++
 	s.size++
 	return idNew, nil
 }
 
-// find returns the place of a key, or the one where it belongs.
-func (p *hashPart) find(key uint64) (at int, there bool) {
-	n := len(p.places)
+// find returns the slot that holds key, or else the empty slot where it belongs.
+func (p *hashPart) find(key uint64) (at int, found bool) {
+	n := len(p.slots)
 	if n == 0 {
 		return 0, false
 	}
-	first, _ := bits.Mul64(key<<8, uint64(n)) // the part took the upper byte
-	for at = int(first); p.places[at] != 0; {
-		if p.places[at] == key {
+	first, _ := bits.Mul64(key<<8, uint64(n)) // the top byte has selected the part
+	for at = int(first); p.slots[at] != 0; {
+		if p.slots[at] == key {
 			return at, true
 		}
 		at++
@@ -135,29 +135,29 @@ func (p *hashPart) find(key uint64) (at int, there bool) {
 	return at, false
 }
 
-// grow makes a quarter more places.
+// grow enlarges the table by a quarter.
 func (p *hashPart) grow() error {
-	n := max(firstPlaces, len(p.places)/4*5)
-	memory, err := unix.Mmap(-1, 0, n*8, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
+	n := max(initialSlots, len(p.slots)/4*5)
+	mapped, err := unix.Mmap(-1, 0, n*8, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
 	if err != nil {
 		return err
 	}
 	old := *p
-	*p = hashPart{memory: memory, places: unsafe.Slice((*uint64)(unsafe.Pointer(&memory[0])), n), used: old.used}
-	for _, key := range old.places {
+	*p = hashPart{mapped: mapped, slots: unsafe.Slice((*uint64)(unsafe.Pointer(&mapped[0])), n), used: old.used}
+	for _, key := range old.slots {
 		if key != 0 {
 			at, _ := p.find(key)
-			p.places[at] = key
+			p.slots[at] = key
 		}
 	}
 	return old.release()
 }
 
 func (p *hashPart) release() error {
-	if p.memory == nil {
+	if p.mapped == nil {
 		return nil
 	}
-	return unix.Munmap(p.memory)
+	return unix.Munmap(p.mapped)
 }
 
 func (s *hashSet) close() error {

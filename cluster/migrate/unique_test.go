@@ -97,8 +97,8 @@ func TestIDsBeyondTheLimit(t *testing.T) {
 		}
 		faults = append(faults, row.Fault != nil)
 	}
-	if fmt.Sprint(faults) != "[false false false true true false]" || u.Forgotten != 2 {
-		t.Errorf("%v, %d forgotten", faults, u.Forgotten)
+	if fmt.Sprint(faults) != "[false false false true true false]" || u.Untracked != 2 {
+		t.Errorf("%v, %d forgotten", faults, u.Untracked)
 	}
 	if err := u.Close(); err != nil {
 		t.Error(err)
@@ -119,16 +119,16 @@ func TestHashSet(t *testing.T) {
 	}
 	size := 0
 	for i := range s.parts {
-		size += len(s.parts[i].memory)
+		size += len(s.parts[i].mapped)
 	}
 	if s.size != n || size > 12*n+4<<20 {
 		t.Errorf("%d hashes take %d bytes", s.size, size)
 	}
 	for i, h := range hashes {
-		if got, err := s.add(h, false); err != nil || got != idThere {
+		if got, err := s.add(h, false); err != nil || got != idDuplicate {
 			t.Fatalf("hash %d: %d, %v", i, got, err)
 		}
-		if got, err := s.add(random.Uint64(), false); err != nil || got != idForgotten {
+		if got, err := s.add(random.Uint64(), false); err != nil || got != idUntracked {
 			t.Fatalf("another hash: %d, %v", got, err)
 		}
 	}

@@ -8,34 +8,36 @@ import (
 	"meridian/cluster/migrate/rowfile"
 )
 
-// Verification is what came of comparing data keys before and after a move.
+// Verification is the result of comparing data keys before and after a migration.
 type Verification struct {
 	Rows     int64     `json:"rows"`
-	Moved    int64     `json:"moved"`              // rows with another blob than before
-	Checked  int64     `json:"checked"`            // of these, whose data keys were compared
-	Equal    int64     `json:"equal"`              // of these, that are the same data key
-	Failures []Failure `json:"failures,omitempty"` // the first of those that are not known to be equal; at most MaxPlanned
-	// Cut is how many more there are.
-	Cut int64 `json:"failures_cut,omitempty"`
+	Moved    int64     `json:"moved"`              // rows whose blob has changed
+	Checked  int64     `json:"checked"`            // moved rows that were compared
+	Equal    int64     `json:"equal"`              // checked rows with the same data key
+	Failures []Failure `json:"failures,omitempty"` // the other checked rows, up to journal.MaxReported
+	// Omitted is the number of failures that are not listed.
+	Omitted int64 `json:"failures_cut,omitempty"`
 }
 
-// FaultDiffers says that a new blob holds another data key.
-const FaultDiffers = "Differs"
+// CodeDiffers is the error code of a row whose new blob holds a different data key.
+const CodeDiffers = "Differs"
 
 // Verifier compares data keys before and after a move.
 type Verifier interface {
-	// Verify compares those of each row that was moved and that choose chooses, workers calls at once.
+	// Verify compares the data keys of each moved row for which choose returns true, with up to workers concurrent
+	// calls.
 	Verify(ctx context.Context, pairs Pairs, choose func() bool, workers int) (*Verification, error)
 }
 
-// verification collects what many workers find.
-type verification struct {
+// verifyCollector collects the results of concurrent workers.
+type verifyCollector struct {
 	mu     sync.Mutex
 	result Verification
 }
 
-// read goes through the pairs and hands those on that are to be compared. It returns an error of hand as well.
-func (v *verification) read(ctx context.Context, pairs Pairs, choose func() bool, hand func(before, after *rowfile.Row) error) error {
+// forEachMoved counts all pairs, and calls compare for each moved row that choose selects. An error from compare stops
+// it.
+func (v *verifyCollector) forEachMoved(ctx context.Context, pairs Pairs, choose func() bool, compare func(before, after *rowfile.Row) error) error {
 	for {
 		before, after, err := pairs.Next(ctx)
 		if err == io.EOF {
@@ -54,34 +56,34 @@ func (v *verification) read(ctx context.Context, pairs Pairs, choose func() bool
 		switch {
 		case !differs:
 			continue
-		case after.Fault != nil: // a row that could be read and cannot any more is no row that was moved
-			v.compared(before, after.Fault)
+		case after.Fault != nil: // a row that has become unreadable always fails
+			v.record(before, after.Fault)
 			continue
 		case !choose():
 			continue
 		}
-		if err := hand(before.Alone(), after.Alone()); err != nil {
+		if err := compare(before.Alone(), after.Alone()); err != nil {
 			return err
 		}
 	}
 }
 
-// compared counts a row that was looked at; refused says why it is not known to be equal.
-func (v *verification) compared(before *rowfile.Row, refused *rowfile.RowError) {
+// record counts a checked row. rowErr is nil if its data keys are equal.
+func (v *verifyCollector) record(before *rowfile.Row, rowErr *rowfile.RowError) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.result.Checked++
 	switch {
-	case refused == nil:
+	case rowErr == nil:
 		v.result.Equal++
-	case len(v.result.Failures) < MaxPlanned:
-		v.result.Failures = append(v.result.Failures, Failure{Row: before.Number, Line: before.Line, ID: before.ID, Code: refused.Code, Reason: refused.Reason})
+	case len(v.result.Failures) < MaxReported:
+		v.result.Failures = append(v.result.Failures, Failure{Row: before.Number, Line: before.Line, ID: before.ID, Code: rowErr.Code, Reason: rowErr.Reason})
 	default:
-		v.result.Cut++
+		v.result.Omitted++
 	}
 }
 
-// errDiffers is what is wrong with a row whose data key is another one than before.
+// errDiffers returns the error of a row whose data key has changed.
 func errDiffers() *rowfile.RowError {
-	return rowfile.FaultOf(FaultDiffers, "the new blob holds another data key")
+	return rowfile.FaultOf(CodeDiffers, "the new blob holds another data key")
 }

@@ -44,8 +44,8 @@ func TestRowsToCompareAreSmall(t *testing.T) {
 	}
 	pairs, before := PairFormats(side(from), side(to)), heap()
 	var waiting []*rowfile.Row
-	var v verification
-	err := v.read(t.Context(), pairs, func() bool { return true }, func(before, after *rowfile.Row) error {
+	var v verifyCollector
+	err := v.forEachMoved(t.Context(), pairs, func() bool { return true }, func(before, after *rowfile.Row) error {
 		waiting = append(waiting, before, after)
 		return nil
 	})

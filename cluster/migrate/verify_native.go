@@ -11,9 +11,10 @@ import (
 	"meridian/crypto"
 )
 
-// Verify has both regions tag the data keys under a key that only they have. No data key leaves either of them.
+// Verify has both regions compute tags of the data keys under a key that only they know, and compares the tags. No data
+// key leaves either region.
 func (n *Native) Verify(ctx context.Context, pairs Pairs, choose func() bool, workers int) (*Verification, error) {
-	v := &nativeVerifier{way: n}
+	v := &nativeVerifier{method: n}
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(max(workers, 1))
 	var next pairChunk
@@ -22,9 +23,9 @@ func (n *Native) Verify(ctx context.Context, pairs Pairs, choose func() bool, wo
 		next = pairChunk{}
 		group.Go(func() error { return v.compareChunk(ctx, chunk) })
 	}
-	readErr := v.read(ctx, pairs, choose, func(before, after *rowfile.Row) error {
+	readErr := v.forEachMoved(ctx, pairs, choose, func(before, after *rowfile.Row) error {
 		if !isBlob(before) || !isBlob(after) {
-			v.compared(before, rowfile.FaultOf(rowfile.FaultNoBlob, "before or after the move it is no ciphertext blob of Meridian"))
+			v.record(before, rowfile.FaultOf(rowfile.FaultNoBlob, "before or after the move it is no ciphertext blob of Meridian"))
 			return nil
 		}
 		if !next.fits(before, after) {
@@ -42,25 +43,25 @@ func (n *Native) Verify(ctx context.Context, pairs Pairs, choose func() bool, wo
 	return &v.result, nil
 }
 
-// isBlob reports whether a row holds what can be a blob; what is longer has no place in a request.
+// isBlob reports whether a row holds a well-formed Meridian blob. Anything else might be too long for a request.
 func isBlob(row *rowfile.Row) bool {
 	_, err := crypto.ParseBlob(row.Blob)
 	return err == nil
 }
 
 type nativeVerifier struct {
-	verification
-	way *Native
+	verifyCollector
+	method *Native
 }
 
-// pairChunk is the pairs of one call to each region.
+// pairChunk holds the pairs that are verified with one call to each region.
 type pairChunk struct {
 	before, after []*rowfile.Row
-	bytes         int // of the longer request
+	bytes         int // upper estimate for the larger request
 }
 
 func (c *pairChunk) fits(before, after *rowfile.Row) bool {
-	return len(c.before) == 0 || len(c.before) < wire.MaxRows && c.bytes+max(rowBytes(before), rowBytes(after)) <= chunkRoom
+	return len(c.before) == 0 || len(c.before) < wire.MaxRows && c.bytes+max(rowBytes(before), rowBytes(after)) <= maxChunkBytes
 }
 
 func (c *pairChunk) add(before, after *rowfile.Row) {
@@ -69,23 +70,23 @@ func (c *pairChunk) add(before, after *rowfile.Row) {
 	c.bytes += max(rowBytes(before), rowBytes(after))
 }
 
-// compareChunk has both regions tag their data keys, and compares the tags.
+// compareChunk compares the tags of a chunk's data keys and records the results.
 func (v *nativeVerifier) compareChunk(ctx context.Context, c pairChunk) error {
 	var found []*rowfile.RowError
-	err := v.way.underTransport(ctx, func(t nativeTransport) (err error) {
-		found, err = v.way.compareTags(ctx, t, c)
+	err := v.method.withTransportKey(ctx, func(t nativeTransport) (err error) {
+		found, err = v.method.compareTags(ctx, t, c)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	for i, why := range found {
-		v.compared(c.before[i], why)
+	for i, rowErr := range found {
+		v.record(c.before[i], rowErr)
 	}
 	return nil
 }
 
-// compareTags returns what is wrong with each pair of a chunk, nil where its tags are the same.
+// compareTags returns an error for each pair of a chunk, or nil where the tags match.
 func (n *Native) compareTags(ctx context.Context, transport nativeTransport, c pairChunk) ([]*rowfile.RowError, error) {
 	outcomes := make([]rowfile.Outcome, len(c.before))
 	results := make([]*rowfile.Outcome, len(c.before))
@@ -97,32 +98,32 @@ func (n *Native) compareTags(ctx context.Context, transport nativeTransport, c p
 		return nil, err
 	}
 	found := make([]*rowfile.RowError, len(c.before))
-	var asked []int
+	var sent []int
 	body := wire.AppendMessage(nil, message)
 	for i, tag := range tags {
 		if tag == nil {
 			found[i] = outcomes[i].Fault
 			continue
 		}
-		asked = append(asked, i)
+		sent = append(sent, i)
 		body = wire.AppendBytes(wire.AppendBytes(body, c.after[i].Blob), c.after[i].Context.Canonical())
 	}
-	if len(asked) == 0 {
+	if len(sent) == 0 {
 		return found, nil
 	}
-	answer, err := n.to.CallRows(ctx, "TagDataKeys", transport.params("From", n.from.ID), body)
+	resp, err := n.to.CallRows(ctx, "TagDataKeys", transport.params("From", n.from.ID), body)
 	if err != nil {
 		return nil, err
 	}
-	r := wire.NewReader(answer)
-	for _, i := range asked {
-		tag, why := r.Outcome()
+	r := wire.NewReader(resp)
+	for _, i := range sent {
+		tag, rejection := r.Outcome()
 		switch {
-		case why != nil:
-			found[i] = &rowfile.RowError{Code: why.Code, Reason: why.Message}
+		case rejection != nil:
+			found[i] = &rowfile.RowError{Code: rejection.Code, Reason: rejection.Message}
 		case string(tag) != string(tags[i]):
 			found[i] = errDiffers()
 		}
 	}
-	return found, wholeAnswer(r, n.to, "TagDataKeys")
+	return found, checkFullyRead(r, n.to, "TagDataKeys")
 }

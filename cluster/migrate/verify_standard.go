@@ -17,8 +17,8 @@ import (
 	"meridian/crypto"
 )
 
-// Verify has both regions export data keys under a key pair that lives as long as this call: so both have to allow exports
-// to any key. The data keys are compared in memory of this process, one pair at a time and workers at once, and wiped.
+// Verify has both regions export the data keys under an ephemeral RSA key, so both must allow exports to any public
+// key. Each worker decrypts one pair at a time in this process's memory, compares it and wipes it.
 func (s *Standard) Verify(ctx context.Context, pairs Pairs, choose func() bool, workers int) (*Verification, error) {
 	pair, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
@@ -28,10 +28,10 @@ func (s *Standard) Verify(ctx context.Context, pairs Pairs, choose func() bool, 
 	if err != nil {
 		return nil, err
 	}
-	v := &standardVerifier{way: s, pair: pair, public: base64.StdEncoding.EncodeToString(der)}
+	v := &standardVerifier{method: s, pair: pair, public: base64.StdEncoding.EncodeToString(der)}
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(max(workers, 1))
-	readErr := v.read(ctx, pairs, choose, func(before, after *rowfile.Row) error {
+	readErr := v.forEachMoved(ctx, pairs, choose, func(before, after *rowfile.Row) error {
 		group.Go(func() error { return v.compare(ctx, before, after) })
 		return ctx.Err()
 	})
@@ -42,37 +42,37 @@ func (s *Standard) Verify(ctx context.Context, pairs Pairs, choose func() bool, 
 }
 
 type standardVerifier struct {
-	verification
-	way    *Standard
+	verifyCollector
+	method *Standard
 	pair   *rsa.PrivateKey
 	public string
 }
 
-// compare has both regions export their data key, and compares.
+// compare fetches the data keys of a row's old and new blob and records whether they are equal.
 func (v *standardVerifier) compare(ctx context.Context, before, after *rowfile.Row) error {
-	was, refused, err := v.open(ctx, v.way.from, before)
-	defer was.Wipe()
-	var is crypto.Secret
-	if refused == nil && err == nil {
-		is, refused, err = v.open(ctx, v.way.to, after)
+	oldKey, rowErr, err := v.fetchDataKey(ctx, v.method.from, before)
+	defer oldKey.Wipe()
+	var newKey crypto.Secret
+	if rowErr == nil && err == nil {
+		newKey, rowErr, err = v.fetchDataKey(ctx, v.method.to, after)
 	}
-	defer is.Wipe()
+	defer newKey.Wipe()
 	if err != nil {
 		return err
 	}
-	if refused == nil && subtle.ConstantTimeCompare(was, is) != 1 {
-		refused = errDiffers()
+	if rowErr == nil && subtle.ConstantTimeCompare(oldKey, newKey) != 1 {
+		rowErr = errDiffers()
 	}
-	v.compared(before, refused)
+	v.record(before, rowErr)
 	return nil
 }
 
-// open has a region export a data key to this process.
-func (v *standardVerifier) open(ctx context.Context, r *Region, row *rowfile.Row) (crypto.Secret, *rowfile.RowError, error) {
+// fetchDataKey has a region export a row's data key under the ephemeral key, and decrypts it.
+func (v *standardVerifier) fetchDataKey(ctx context.Context, r *Region, row *rowfile.Row) (crypto.Secret, *rowfile.RowError, error) {
 	var exported struct{ ExportedDataKey string }
-	err := r.Call(ctx, "ExportDataKey", exporting(row, v.public), &exported)
-	if refused, err := refusal(err); refused != nil || err != nil {
-		return nil, refused, err
+	err := r.Call(ctx, "ExportDataKey", exportParams(row, v.public), &exported)
+	if rowErr, err := splitRowError(err); rowErr != nil || err != nil {
+		return nil, rowErr, err
 	}
 	ciphertext, err := base64.StdEncoding.DecodeString(exported.ExportedDataKey)
 	if err != nil {

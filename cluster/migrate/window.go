@@ -8,16 +8,17 @@ import (
 )
 
 // Window is the hours of each day, in local time, in which a run may work. It may pass midnight.
-type Window struct{ from, to int } // minutes since midnight; from is in it, to is not
+// Window is the daily period, in local time, during which a run may work. It may span midnight.
+type Window struct{ from, to int }
 
 // ParseWindow reads a window of the form HH:MM-HH:MM.
 func ParseWindow(text string) (w Window, err error) {
 	from, to, ok := strings.Cut(text, "-")
 	if ok {
-		w.from, ok = minutes(from)
+		w.from, ok = parseMinutes(from)
 	}
 	if ok {
-		w.to, ok = minutes(to)
+		w.to, ok = parseMinutes(to)
 	}
 	switch {
 	case !ok:
@@ -28,8 +29,8 @@ func ParseWindow(text string) (w Window, err error) {
 	return w, nil
 }
 
-// minutes reads HH:MM.
-func minutes(text string) (int, bool) {
+// parseMinutes parses HH:MM as minutes since midnight.
+func parseMinutes(text string) (int, bool) {
 	if len(text) != len("15:04") {
 		return 0, false
 	}
@@ -37,8 +38,8 @@ func minutes(text string) (int, bool) {
 	return t.Hour()*60 + t.Minute(), err == nil
 }
 
-// Open says whether a moment lies in the window.
-func (w Window) Open(t time.Time) bool {
+// Contains reports whether t is inside the window.
+func (w Window) Contains(t time.Time) bool {
 	at := t.Hour()*60 + t.Minute()
 	if w.from < w.to {
 		return w.from <= at && at < w.to
@@ -46,10 +47,10 @@ func (w Window) Open(t time.Time) bool {
 	return w.from <= at || at < w.to
 }
 
-// Opens is the first moment from t on that lies in the window, by the clock on the wall: where a day skips the hour, it is
-// the one after it.
-func (w Window) Opens(t time.Time) time.Time {
-	if w.Open(t) {
+// NextOpen returns the first time at or after t that is inside the window, by the wall clock. If a daylight saving
+// change skips the opening hour, the window opens in the following hour.
+func (w Window) NextOpen(t time.Time) time.Time {
+	if w.Contains(t) {
 		return t
 	}
 	at := time.Date(t.Year(), t.Month(), t.Day(), 0, w.from, 0, 0, t.Location())
@@ -59,25 +60,25 @@ func (w Window) Opens(t time.Time) time.Time {
 	return at
 }
 
-// longestNap bounds how long a wait goes without looking at the clock again, which may have been set meanwhile.
-const longestNap = time.Minute
+// maxSleep limits the time between two readings of the clock, which may be adjusted during a wait.
+const maxSleep = time.Minute
 
-// Wait returns in the window, or with the error of ctx. waits is called once if there is something to wait for.
-func (w Window) Wait(ctx context.Context, waits func(until time.Time)) error {
-	for told := false; ; told = true {
+// Wait blocks until the window is open or ctx is done. If it has to wait, it first calls onWait once.
+func (w Window) Wait(ctx context.Context, onWait func(until time.Time)) error {
+	for notified := false; ; notified = true {
 		now := time.Now()
-		opens := w.Opens(now)
+		opens := w.NextOpen(now)
 		if !opens.After(now) {
 			return ctx.Err()
 		}
-		if !told {
-			waits(opens)
+		if !notified {
+			onWait(opens)
 		}
-		nap := time.NewTimer(min(opens.Sub(now), longestNap))
+		timer := time.NewTimer(min(opens.Sub(now), maxSleep))
 		select {
-		case <-nap.C:
+		case <-timer.C:
 		case <-ctx.Done():
-			nap.Stop()
+			timer.Stop()
 			return ctx.Err()
 		}
 	}

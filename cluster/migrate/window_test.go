@@ -35,11 +35,11 @@ func TestWindow(t *testing.T) {
 		{"00:00-00:01", "00:00:59", "00:00:59"}, {"23:59-00:00", "23:59:59", "23:59:59"},
 	} {
 		w := mustWindow(t, c.window)
-		if got := w.Opens(day(c.at)); !got.Equal(day(c.opens)) || w.Open(day(c.at)) != (c.at == c.opens) {
+		if got := w.NextOpen(day(c.at)); !got.Equal(day(c.opens)) || w.Contains(day(c.at)) != (c.at == c.opens) {
 			t.Errorf("%s opens at %v from %s on, want %s", c.window, got, c.at, c.opens)
 		}
 	}
-	if got := mustWindow(t, "08:30-17:00").Opens(day("17:00:00")); !got.Equal(day("08:30:00").AddDate(0, 0, 1)) {
+	if got := mustWindow(t, "08:30-17:00").NextOpen(day("17:00:00")); !got.Equal(day("08:30:00").AddDate(0, 0, 1)) {
 		t.Errorf("it opens again at %v", got)
 	}
 	for _, bad := range []string{"", "22:00", "22:00-", "22-06", "24:00-06:00", "22:60-06:00", "22:00-22:00", "2:00-06:00", "22:00-06:00-07:00", "-1:00-06:00"} {
@@ -57,8 +57,8 @@ func TestWindowOnADayWithoutItsHour(t *testing.T) {
 	}
 	w := mustWindow(t, "02:30-05:00")
 	before := time.Date(2026, 3, 29, 1, 59, 0, 0, berlin)
-	opens := w.Opens(before)
-	if wait := opens.Sub(before); wait < 0 || wait > time.Hour || !w.Open(opens) {
+	opens := w.NextOpen(before)
+	if wait := opens.Sub(before); wait < 0 || wait > time.Hour || !w.Contains(opens) {
 		t.Errorf("it opens at %v, %v later", opens, opens.Sub(before))
 	}
 }
@@ -76,17 +76,17 @@ func TestRunInAWindow(t *testing.T) {
 		waits := 0
 		var outside []time.Time
 		way := &migratetest.Mirror{Size: 1, Before: func(int64) error {
-			if !w.Open(time.Now()) {
+			if !w.Contains(time.Now()) {
 				outside = append(outside, time.Now())
 			}
 			time.Sleep(time.Minute)
 			return nil
 		}}
 		sleepUntil(0)
-		began := time.Now()
+		started := time.Now()
 		cfg := testConfig(t, t.TempDir(), testInput(600), way)
 		cfg.Parallel, cfg.Every = 1, time.Second
-		cfg.Gate = func(ctx context.Context) error {
+		cfg.BeforeBatch = func(ctx context.Context) error {
 			return w.Wait(ctx, func(until time.Time) {
 				waits++
 				if until.Hour() != 22 {
@@ -100,11 +100,11 @@ func TestRunInAWindow(t *testing.T) {
 		if err != nil || !last.Done || last.Rows != 600 {
 			t.Fatalf("%+v, %v", last, err)
 		}
-		if took := time.Since(began); waits != 1 || took < 24*time.Hour || took > 26*time.Hour {
+		if took := time.Since(started); waits != 1 || took < 24*time.Hour || took > 26*time.Hour {
 			t.Errorf("it waited %d times and took %v", waits, took)
 		}
 		for _, at := range outside {
-			if at.Sub(began) > 6*time.Hour+2*time.Minute { // what was under way is finished
+			if at.Sub(started) > 6*time.Hour+2*time.Minute { // what was under way is finished
 				t.Errorf("a batch began at %v", at)
 			}
 		}
@@ -121,13 +121,13 @@ func TestWaitingRunStops(t *testing.T) {
 		w := mustWindow(t, "22:00-06:00")
 		ctx, cancel := context.WithCancel(t.Context())
 		cfg := testConfig(t, t.TempDir(), testInput(10), &migratetest.Mirror{Size: 1})
-		cfg.Gate = func(ctx context.Context) error {
+		cfg.BeforeBatch = func(ctx context.Context) error {
 			return w.Wait(ctx, func(time.Time) { time.AfterFunc(time.Hour, cancel) })
 		}
-		began := time.Now()
+		started := time.Now()
 		last, err := Run(ctx, cfg)
-		if !errors.Is(err, ErrStopped) || last.Rows != 0 || time.Since(began) != time.Hour {
-			t.Errorf("%+v, %v after %v", last, err, time.Since(began))
+		if !errors.Is(err, ErrStopped) || last.Rows != 0 || time.Since(started) != time.Hour {
+			t.Errorf("%+v, %v after %v", last, err, time.Since(started))
 		}
 	})
 }

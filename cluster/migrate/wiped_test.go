@@ -126,7 +126,7 @@ func TestComparedDataKeysAreWiped(t *testing.T) {
 	memory := leftover.After(t, func() {
 		pairs := PairFormats(rowfile.NewJSONLines(strings.NewReader(rows[0]), rowfile.DefaultColumns), rowfile.NewJSONLines(strings.NewReader(rows[1]), rowfile.DefaultColumns))
 		v, err := way.Verify(t.Context(), pairs, func() bool { return true }, 1)
-		if err != nil || v.Checked != 1 || v.Equal != 0 || len(v.Failures) != 1 || v.Failures[0].Code != FaultDiffers {
+		if err != nil || v.Checked != 1 || v.Equal != 0 || len(v.Failures) != 1 || v.Failures[0].Code != CodeDiffers {
 			t.Fatalf("%+v, %v", v, err)
 		}
 	})
@@ -182,7 +182,7 @@ func TestSignedTextIsLeftOut(t *testing.T) {
 	const text = "c2VjcmV0"
 	kept := &client.Error{Code: "SignatureDoesNotMatch", Message: "they differ", Recommend: "look", RequestID: "r", HostID: "h", Status: 400, Endpoint: "e", Signed: "POST&%2F&Plaintext%3D" + text}
 	want := client.Error{Code: kept.Code, Status: kept.Status, Endpoint: kept.Endpoint, Message: answer.Message}
-	if err := withoutText(fmt.Errorf("calling: %w", kept), text); !errors.As(err, &answer) || *answer != want {
+	if err := redactError(fmt.Errorf("calling: %w", kept), text); !errors.As(err, &answer) || *answer != want {
 		t.Errorf("%+v, want %+v", answer, want)
 	}
 	if kept.Signed == "" {

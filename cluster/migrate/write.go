@@ -9,36 +9,36 @@ import (
 	"meridian/cluster/migrate/rowfile"
 )
 
-// write writes batches as order says, and makes what was written durable now and then, and at the end. It calls stop once it
-// knows that it ends before the input does.
-func (r *run) write(ctx context.Context, o *order, stop func()) error {
+// write writes finished batches in the order that the sequencer allows, and takes a checkpoint periodically and at the
+// end. It calls stop as soon as it knows that the run will end before the input does.
+func (r *runner) write(ctx context.Context, o *sequencer, stop func()) error {
 	next := time.Now().Add(r.cfg.Every)
-	var end error // why it does
-	for !o.ended() {
+	var end error // why the run ends early
+	for !o.isFinished() {
 		b := r.nextBatch(o, next)
 		switch {
 		case b == nil:
 		case b.err != nil:
-			end = b.err // of several that of the earliest row
-			o.endBefore(b)
+			end = b.err // the error of the earliest batch wins
+			o.stopBefore(b)
 			stop()
 		default:
-			if m, ok := r.cfg.Medium.(gatherer); ok {
-				o.join(b, m.Gathers())
+			if m, ok := r.cfg.Medium.(writeBatcher); ok {
+				o.mergeFinished(b, m.WriteBatchSize())
 			}
 			if err := r.writeBatch(ctx, o, b); err != nil {
 				return err
 			}
-			if r.tooMany() && end == nil {
-				end = fmt.Errorf("%w: %d of %d", ErrTooManyFailures, r.at.Counts.Failed, r.at.Counts.own())
-				o.end()
+			if r.hasTooManyFailures() && end == nil {
+				end = fmt.Errorf("%w: %d of %d", ErrTooManyFailures, r.written.Counts.Failed, r.written.Counts.InShard())
+				o.stopAfterPending()
 				stop()
 			}
 		}
-		if len(r.failures) < maxPending && time.Now().Before(next) {
+		if len(r.failures) < MaxPendingFailures && time.Now().Before(next) {
 			continue
 		}
-		o.pausing = !r.counts(o)
+		o.pausing = !r.canCheckpoint(o)
 		if o.pausing {
 			continue
 		}
@@ -47,7 +47,7 @@ func (r *run) write(ctx context.Context, o *order, stop func()) error {
 		}
 		next = time.Now().Add(r.cfg.Every)
 	}
-	if r.counts(o) { // else an earlier row was not moved, and those behind it are moved once more
+	if r.canCheckpoint(o) { // otherwise there is a gap, and the rows after it are moved again on resume
 		if err := r.checkpoint(o); err != nil {
 			return errors.Join(end, err)
 		}
@@ -61,12 +61,13 @@ func (r *run) write(ctx context.Context, o *order, stop func()) error {
 	return end
 }
 
-// counts says that a checkpoint can count what was written. Without a journal nobody goes on behind it.
-func (r *run) counts(o *order) bool { return r.journal == nil || o.whole() }
+// canCheckpoint reports whether a checkpoint may cover the written rows. Gaps matter only if there is a journal to
+// resume from.
+func (r *runner) canCheckpoint(o *sequencer) bool { return r.journal == nil || o.isContiguous() }
 
-// nextBatch returns the next batch that is done, nil after the last or when what was written is to become durable.
-func (r *run) nextBatch(o *order, next time.Time) *batch {
-	if r.at == r.last || o.pausing {
+// nextBatch returns the next finished batch. It returns nil after the last batch or when a checkpoint is due.
+func (r *runner) nextBatch(o *sequencer, next time.Time) *batch {
+	if r.written == r.last || o.pausing {
 		return o.next(nil)
 	}
 	timer := time.NewTimer(time.Until(next))
@@ -74,46 +75,46 @@ func (r *run) nextBatch(o *order, next time.Time) *batch {
 	return o.next(timer.C)
 }
 
-// tooMany says that more rows have failed than may.
-func (r *run) tooMany() bool {
-	failed := r.at.Counts.Failed
-	own := r.at.Counts.own()
+// hasTooManyFailures reports whether MaxFailures or MaxFailureRate is exceeded.
+func (r *runner) hasTooManyFailures() bool {
+	failed := r.written.Counts.Failed
+	total := r.written.Counts.InShard()
 	return r.cfg.MaxFailures > 0 && failed > r.cfg.MaxFailures ||
-		r.cfg.MaxFailureRate > 0 && own >= RateRows && float64(failed) > r.cfg.MaxFailureRate*float64(own)
+		r.cfg.MaxFailureRate > 0 && total >= MinRowsForRate && float64(failed) > r.cfg.MaxFailureRate*float64(total)
 }
 
-// writeBatch gives the rows of a batch to the medium, and counts what came of them. They are written also when ctx has
-// ended: it only asks for no more.
-func (r *run) writeBatch(ctx context.Context, o *order, b *batch) error {
+// writeBatch writes a batch to the store and counts its outcomes. It writes even if ctx is canceled, because
+// cancellation only stops new rows from being read.
+func (r *runner) writeBatch(ctx context.Context, o *sequencer, b *batch) error {
 	if err := r.cfg.Medium.Write(context.WithoutCancel(ctx), b.rows, b.outcomes); err != nil {
 		return err
 	}
-	r.room.Release(b.bytes)
+	r.inFlight.Release(b.bytes)
 	for i, row := range b.rows {
 		outcome := &b.outcomes[i]
-		r.at.Counts.add(countOf(outcome.Status))
-		r.tally.row(row, outcome)
+		r.written.Counts.Add(CountOf(outcome.Status))
+		r.groups.CountRow(row, outcome)
 		if outcome.Status == rowfile.Failed {
-			r.failures = append(r.failures, failureOf(row, outcome.Fault))
+			r.failures = append(r.failures, NewFailure(row, outcome.Fault))
 		}
 	}
-	r.at.Counts.Others += b.others
-	r.at.Rows += int64(len(b.rows)) + b.others
-	if b.place > o.written {
-		o.written = b.place
-		r.at.Mark = b.mark
+	r.written.Counts.Others += b.others
+	r.written.Rows += int64(len(b.rows)) + b.others
+	if b.seq > o.written {
+		o.written = b.seq
+		r.written.Position = b.position
 		o.last = b.last
 	}
 	return nil
 }
 
-// checkpoint makes what was written durable, the medium first.
-func (r *run) checkpoint(o *order) (err error) {
-	r.at.Done = o.last && o.whole()
-	if r.at == r.last {
+// checkpoint syncs the store and then records the progress in the journal.
+func (r *runner) checkpoint(o *sequencer) (err error) {
+	r.written.Done = o.last && o.isContiguous()
+	if r.written == r.last {
 		return nil
 	}
-	r.at.Output, err = r.cfg.Medium.Sync()
+	r.written.Output, err = r.cfg.Medium.Sync()
 	if err != nil {
 		return err
 	}
@@ -121,11 +122,11 @@ func (r *run) checkpoint(o *order) (err error) {
 		r.cfg.Failed(r.failures)
 	}
 	if r.journal != nil {
-		if err := r.journal.Checkpoint(r.at, r.since()); err != nil {
+		if err := r.journal.Checkpoint(r.written, r.takeDelta()); err != nil {
 			return err
 		}
 	}
-	r.last = r.at
+	r.last = r.written
 	r.failures = r.failures[:0]
 	if r.cfg.Progress != nil {
 		r.cfg.Progress(r.last)
@@ -133,11 +134,11 @@ func (r *run) checkpoint(o *order) (err error) {
 	return nil
 }
 
-// since is what a checkpoint tells of the time since the one before.
-func (r *run) since() Since {
-	since := Since{At: now(), Failures: r.failures, Groups: r.tally.take()}
+// takeDelta returns the details for the next checkpoint and resets the group counts.
+func (r *runner) takeDelta() Delta {
+	delta := Delta{At: Now(), Failures: r.failures, Groups: r.groups.Flush()}
 	for _, region := range r.cfg.Regions {
-		since.Traffic = append(since.Traffic, region.Traffic())
+		delta.Traffic = append(delta.Traffic, region.Traffic())
 	}
-	return since
+	return delta
 }

@@ -59,7 +59,7 @@ func New(command string, env []string, columns rowfile.Columns, stderr io.Writer
 	if _, file := stderr.(*os.File); !file {
 		stderr = &inTurn{to: stderr} // two programs write, each through a goroutine of its own
 	}
-	return &Exec{helpers: helpers{command: command, env: env, stderr: stderr}, columns: columns, grace: helperGrace, word: migrate.FirstWord}
+	return &Exec{helpers: helpers{command: command, env: env, stderr: stderr}, columns: columns, grace: helperGrace, word: migrate.FirstWarningDelay}
 }
 
 // Begin starts both programs, and reads what earlier starts have moved.
@@ -159,9 +159,9 @@ func (e *Exec) Next(ctx context.Context) (*rowfile.Row, error) {
 	return row, nil
 }
 
-// Mark is a digest of the ids so far: the blobs may have been replaced since they were read.
-func (e *Exec) Mark() migrate.Mark {
-	return migrate.Mark{Digest: hex.EncodeToString(e.ids.Sum(nil)), Key: e.last}
+// Position is a digest of the ids so far: the blobs may have been replaced since they were read.
+func (e *Exec) Position() migrate.Position {
+	return migrate.Position{Digest: hex.EncodeToString(e.ids.Sum(nil)), Key: e.last}
 }
 
 // Write gives the rows that were moved to the program, and waits until it has answered for each.

@@ -61,10 +61,10 @@ func (w *answerWatch) late() {
 	}
 	now := time.Now()
 	waited := now.Sub(w.since)
-	again := max(w.word-waited, w.told.Add(migrate.NextWord).Sub(now))
+	again := max(w.word-waited, w.told.Add(migrate.WarningInterval).Sub(now))
 	if again <= 0 {
 		w.told = now
-		again = migrate.NextWord
+		again = migrate.WarningInterval
 		w.tell(Silent{w.program, w.row, waited})
 	}
 	w.timer.Reset(again)

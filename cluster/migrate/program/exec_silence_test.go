@@ -47,7 +47,7 @@ func TestAnswerWatch(t *testing.T) {
 	if len(told) != 0 {
 		t.Errorf("told %+v again", <-told)
 	}
-	w.told = time.Now().Add(-migrate.NextWord)
+	w.told = time.Now().Add(-migrate.WarningInterval)
 	w.waitFor(3)
 	if p := <-told; p.Row != 3 {
 		t.Errorf("told %+v", p)

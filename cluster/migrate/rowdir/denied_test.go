@@ -138,7 +138,7 @@ func TestFolderRollbackWithoutPermission(t *testing.T) {
 		t.Fatalf("%+v, %v", r, err)
 	}
 	for _, f := range r.Failures {
-		if f.Code != migrate.FaultRefused || !strings.Contains(f.Reason, "may not be read or written") {
+		if f.Code != migrate.CodeRejected || !strings.Contains(f.Reason, "may not be read or written") {
 			t.Errorf("%+v", f)
 		}
 	}

@@ -30,7 +30,7 @@ var testHeader = migrate.Header{Way: "marker", From: "a", To: "b", Input: "in"}
 func encoded(blob string) string { return base64.StdEncoding.EncodeToString([]byte(blob)) }
 
 // folderConfig is a run over a folder named keys.
-func folderConfig(t *testing.T, base string, way migrate.Way) (migrate.Config, *Folder) {
+func folderConfig(t *testing.T, base string, way migrate.Method) (migrate.Config, *Folder) {
 	t.Helper()
 	journal := filepath.Join(base, "journal")
 	f := New(Config{Dir: filepath.Join(base, "keys"), Glob: "*.dek", Journal: journal, Input: testHeader.Input})
@@ -39,11 +39,11 @@ func folderConfig(t *testing.T, base string, way migrate.Way) (migrate.Config, *
 
 // watcher is a way that is looked at.
 type watcher struct {
-	migrate.Way
+	migrate.Method
 	watch func(rows []*rowfile.Row)
 }
 
 func (w *watcher) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
 	w.watch(rows)
-	return w.Way.Move(ctx, rows)
+	return w.Method.Move(ctx, rows)
 }

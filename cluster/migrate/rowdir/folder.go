@@ -140,7 +140,7 @@ func (f *Folder) keep() (err error) {
 	if f.out != nil {
 		root = f.out
 	}
-	f.lock, err = migrate.LockFolder(root, f.cfg.Shared)
+	f.lock, err = migrate.LockDir(root, f.cfg.Shared)
 	return err
 }
 
@@ -321,8 +321,8 @@ func readSmall(root *os.Root, at string, info fs.FileInfo, most int) ([]byte, *r
 	return content, nil
 }
 
-// Mark is the last file.
-func (f *Folder) Mark() migrate.Mark { return migrate.Mark{Input: f.bytes, Key: f.last} }
+// Position is the last file.
+func (f *Folder) Position() migrate.Position { return migrate.Position{Input: f.bytes, Key: f.last} }
 
 // Sync makes the names of files durable; what is in them is already.
 func (f *Folder) Sync() (int64, error) {

@@ -70,7 +70,7 @@ func TestFolderOfOneRun(t *testing.T) {
 	}
 	refused := func(what string, err error) {
 		t.Helper()
-		if !errors.Is(err, migrate.ErrFolderInUse) {
+		if !errors.Is(err, migrate.ErrDirInUse) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
@@ -125,7 +125,7 @@ func TestFolderOfOneRun(t *testing.T) {
 	written := startWaiting(t, config("out", out, migrate.Shard{}))
 	_, err = migrate.Run(t.Context(), config("other", out, migrate.Shard{}))
 	refused("another run into the output", err)
-	_, err = migrate.SetAside(filepath.Join(base, "other"), out)
+	_, err = migrate.ArchiveRun(filepath.Join(base, "other"), out)
 	refused("another that begins again", err)
 	written.end(t)
 }

@@ -42,13 +42,13 @@ func (p *twoFolders) Next(ctx context.Context) (before, after *rowfile.Row, err 
 	case err == io.EOF && afterErr == io.EOF:
 		return nil, nil, io.EOF
 	case err == io.EOF:
-		return nil, nil, fmt.Errorf("%w: only the output has %q", migrate.ErrRows, after.ID)
+		return nil, nil, fmt.Errorf("%w: only the output has %q", migrate.ErrRowMismatch, after.ID)
 	case afterErr == io.EOF:
-		return nil, nil, fmt.Errorf("%w: only the input has %q", migrate.ErrRows, before.ID)
+		return nil, nil, fmt.Errorf("%w: only the input has %q", migrate.ErrRowMismatch, before.ID)
 	case before.ID != after.ID:
-		return nil, nil, fmt.Errorf("%w: where the input has %q the output has %q", migrate.ErrRows, before.ID, after.ID)
+		return nil, nil, fmt.Errorf("%w: where the input has %q the output has %q", migrate.ErrRowMismatch, before.ID, after.ID)
 	case before.Fault == nil && after.Fault != nil: // the other way round the run left it as it was, as a file whose context is a link
-		return nil, nil, fmt.Errorf("%w: of %q only the input can be read: %s", migrate.ErrRows, before.ID, after.Fault.Reason)
+		return nil, nil, fmt.Errorf("%w: of %q only the input can be read: %s", migrate.ErrRowMismatch, before.ID, after.Fault.Reason)
 	}
 	return before, after, nil
 }
@@ -60,7 +60,7 @@ func (f *Folder) Pairs(undo migrate.UndoFile) (*migrate.UndoPairs, error) {
 }
 
 // replaced says what is where changes were made.
-func (f *Folder) replaced(ctx context.Context, changes []migrate.Change) (found []migrate.Replaced, err error) {
+func (f *Folder) replaced(ctx context.Context, changes []migrate.Change) (found []migrate.CurrentRow, err error) {
 	for _, c := range changes {
 		if err := ctx.Err(); err != nil {
 			return found, err
@@ -69,14 +69,14 @@ func (f *Folder) replaced(ctx context.Context, changes []migrate.Change) (found 
 		if err != nil {
 			return found, err
 		}
-		r := migrate.Replaced{Found: migrate.FoundOther}
+		r := migrate.CurrentRow{State: migrate.StateOther}
 		switch {
 		case now != nil && bytes.Equal(now, c.Before):
-			r.Found = migrate.FoundBefore
+			r.State = migrate.StateBefore
 		case now != nil && bytes.Equal(now, c.After):
 			r.Before, r.After = f.pair(c)
 			if r.Before != nil {
-				r.Found = migrate.FoundAfter
+				r.State = migrate.StateAfter
 			}
 		}
 		found = append(found, r)

@@ -63,7 +63,7 @@ func undoPairs(t *testing.T, base string, f *Folder) (found comparer, changed, n
 		t.Fatal(err)
 	}
 	found, err = readPairs(t.Context(), t, pairs)
-	return found, pairs.Changed(), pairs.NotMade(), errors.Join(err, pairs.Close())
+	return found, pairs.Changed(), pairs.NotApplied(), errors.Join(err, pairs.Close())
 }
 
 // What a run in place has changed is compared with what is there now; what others have changed is left out, and counted.
@@ -189,7 +189,7 @@ func TestPairsOfTwoFolders(t *testing.T) {
 	} {
 		was, readErr := os.ReadFile(filepath.Join(base, bad.name))
 		migratetest.WriteFiles(t, base, map[string]string{bad.name: bad.content})
-		if _, err := read(); !errors.Is(err, migrate.ErrRows) || !strings.Contains(err.Error(), bad.says) {
+		if _, err := read(); !errors.Is(err, migrate.ErrRowMismatch) || !strings.Contains(err.Error(), bad.says) {
 			t.Errorf("%s: %v", bad.what, err)
 		}
 		if readErr == nil {
@@ -210,7 +210,7 @@ func TestPairsOfTwoFolders(t *testing.T) {
 		if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts.Others == 0 {
 			t.Fatalf("%+v, %v", last, err)
 		}
-		if _, err := read(); !errors.Is(err, migrate.ErrRows) {
+		if _, err := read(); !errors.Is(err, migrate.ErrRowMismatch) {
 			t.Errorf("half %d beside the whole: %v", i, err)
 		}
 		shard = cfg.Shard

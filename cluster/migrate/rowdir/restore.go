@@ -18,11 +18,11 @@ func (f *Folder) Reserve() error {
 }
 
 // Restore puts Before back where After still is.
-func (f *Folder) Restore(ctx context.Context, changes []migrate.Change, dry bool) ([]migrate.Found, error) {
+func (f *Folder) Restore(ctx context.Context, changes []migrate.Change, dry bool) ([]migrate.RowState, error) {
 	if err := f.Open(); err != nil {
 		return nil, err
 	}
-	found := make([]migrate.Found, len(changes))
+	found := make([]migrate.RowState, len(changes))
 	err := eachFile(len(changes), func(i int) (err error) {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -38,13 +38,13 @@ func (f *Folder) Restore(ctx context.Context, changes []migrate.Change, dry bool
 }
 
 // restore puts one file back.
-func (f *Folder) restore(c migrate.Change, dry bool) (migrate.Found, error) {
+func (f *Folder) restore(c migrate.Change, dry bool) (migrate.RowState, error) {
 	info, err := f.root.Lstat(c.Key)
 	if errors.Is(err, fs.ErrNotExist) {
-		return migrate.FoundNone, nil
+		return migrate.StateMissing, nil
 	}
 	if err != nil && denied(err) {
-		return migrate.FoundRefused, nil
+		return migrate.StateRejected, nil
 	}
 	if err != nil {
 		return "", err
@@ -52,27 +52,27 @@ func (f *Folder) restore(c migrate.Change, dry bool) (migrate.Found, error) {
 	content, refused := readSmall(f.root, c.Key, info, maxReplaced)
 	switch {
 	case refused != nil && refused.Code == FaultFile && info.Mode().IsRegular(): // nobody has changed what it is
-		return migrate.FoundRefused, nil
+		return migrate.StateRejected, nil
 	case refused != nil:
-		return migrate.FoundOther, nil
+		return migrate.StateOther, nil
 	case bytes.Equal(content, c.Before):
 		if !dry { // a rollback that was killed may have put it there, and its name not be on disk
 			f.changed(c.Key)
 		}
-		return migrate.FoundBefore, nil
+		return migrate.StateBefore, nil
 	case !bytes.Equal(content, c.After):
-		return migrate.FoundOther, nil
+		return migrate.StateOther, nil
 	case dry:
-		return migrate.FoundAfter, nil
+		return migrate.StateAfter, nil
 	}
 	refused, err = f.replace(migrate.Change{Row: c.Row, Key: c.Key, Before: c.After, After: c.Before}, info)
 	switch {
 	case err != nil:
 		return "", err
 	case refused != nil && refused.Code == FaultFile:
-		return migrate.FoundRefused, nil
+		return migrate.StateRejected, nil
 	case refused != nil:
-		return migrate.FoundOther, nil
+		return migrate.StateOther, nil
 	}
-	return migrate.FoundAfter, nil
+	return migrate.StateAfter, nil
 }

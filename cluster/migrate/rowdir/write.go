@@ -18,8 +18,8 @@ import (
 	"meridian/cluster/migrate/rowfile"
 )
 
-// Gathers is how many files have their old content made safe at once before they are replaced.
-func (f *Folder) Gathers() int { return 100 }
+// WriteBatchSize is how many files have their old content made safe at once before they are replaced.
+func (f *Folder) WriteBatchSize() int { return 100 }
 
 // Write replaces files, or writes them into the other folder.
 func (f *Folder) Write(_ context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error {

@@ -178,7 +178,7 @@ func swapEach(t *testing.T, table *Table, keys []string) {
 			t.Fatal(err)
 		}
 		for i, r := range results {
-			if r.made != step.made || r.found != migrate.FoundAfter || r.refused != nil {
+			if r.made != step.made || r.found != migrate.StateAfter || r.refused != nil {
 				t.Errorf("round %d, key %q: %+v", round, keys[i], r)
 			}
 		}

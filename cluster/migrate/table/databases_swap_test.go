@@ -29,7 +29,7 @@ func TestBlobsAreComparedExactly(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i, want := range []migrate.Found{migrate.FoundOther, migrate.FoundAfter, migrate.FoundOther, migrate.FoundNone} {
+		for i, want := range []migrate.RowState{migrate.StateOther, migrate.StateAfter, migrate.StateOther, migrate.StateMissing} {
 			if r := results[i]; r.found != want || r.made != (i == 1) || r.refused != nil {
 				t.Errorf("%s, row %s: %+v, want %s", name, changes[i].Key, r, want)
 			}
@@ -195,7 +195,7 @@ func TestTriggersThatIgnore(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i, want := range []migrate.Found{migrate.FoundAfter, migrate.FoundBefore, migrate.FoundAfter} {
+		for i, want := range []migrate.RowState{migrate.StateAfter, migrate.StateBefore, migrate.StateAfter} {
 			if r := results[i]; r.found != want || r.made != (i != 1) || r.refused != nil {
 				t.Errorf("%s, row %d: %+v, want %s", name, i+1, r, want)
 			}
@@ -265,7 +265,7 @@ func TestPaddedColumns(t *testing.T) {
 			t.Errorf("%s: %+v, %v", mode, row, err)
 		}
 		results, err := table.swapAll(t.Context(), []change{{migrate.Change{Key: "1", Before: []byte("abc"), After: []byte("abc")}, "alias/x"}}, true)
-		if err != nil || results[0].found != migrate.FoundAfter {
+		if err != nil || results[0].found != migrate.StateAfter {
 			t.Errorf("%s: %+v, %v", mode, results, err)
 		}
 	}

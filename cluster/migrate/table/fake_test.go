@@ -162,7 +162,7 @@ func (f *fake) table(t testing.TB) *Table {
 }
 
 // run moves it.
-func (f *fake) run(t testing.TB, journal string, way migrate.Way) (migrate.Checkpoint, error) {
+func (f *fake) run(t testing.TB, journal string, way migrate.Method) (migrate.Checkpoint, error) {
 	t.Helper()
 	table := f.table(t)
 	medium := table.Medium(way, migrate.Rules{}, table.Name(), migrate.UndoPath(journal))

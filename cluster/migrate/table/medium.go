@@ -11,7 +11,7 @@ import (
 // Medium is the medium of a run over a table.
 type Medium struct {
 	*Table
-	way   migrate.Way
+	way   migrate.Method
 	rules migrate.Rules
 	input string
 	path  string // of the undo file
@@ -21,7 +21,7 @@ type Medium struct {
 
 // Medium makes a run's medium. A row that another writer changes meanwhile is moved once more in this way and by these
 // rules, those of the run; they change no context. Input is what the journal's header calls the table.
-func (t *Table) Medium(way migrate.Way, rules migrate.Rules, input, undo string) *Medium {
+func (t *Table) Medium(way migrate.Method, rules migrate.Rules, input, undo string) *Medium {
 	return &Medium{Table: t, way: way, rules: rules, input: input, path: undo, most: gathered}
 }
 
@@ -53,11 +53,11 @@ func (m *Medium) Begin(ctx context.Context, h migrate.History) (err error) {
 // small part of it, few enough that no row is locked for long.
 const gathered = 500
 
-// Gathers is how many rows are best written at once.
-func (m *Medium) Gathers() int { return m.most }
+// WriteBatchSize is how many rows are best written at once.
+func (m *Medium) WriteBatchSize() int { return m.most }
 
-// Mark is the key of the last row.
-func (m *Medium) Mark() migrate.Mark { return migrate.Mark{Key: m.last} }
+// Position is the key of the last row.
+func (m *Medium) Position() migrate.Position { return migrate.Position{Key: m.last} }
 
 // Sync says how large the undo file is. What was written is durable: the database has committed it.
 func (m *Medium) Sync() (int64, error) { return m.undo.Size(), nil }

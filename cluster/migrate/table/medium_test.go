@@ -314,7 +314,7 @@ func TestWritesThatAreIgnored(t *testing.T) {
 	}
 	f.ignored = map[string]bool{"01": true}
 	back, err := migrate.RollBack(t.Context(), migrate.UndoFile{Path: migrate.UndoPath(journal), Input: f.table(t).Name()}, f.table(t), false, nil)
-	if err != nil || back.Restored != 1 || back.Left != 1 || back.Failures[0].Code != migrate.FaultRefused {
+	if err != nil || back.Restored != 1 || back.Left != 1 || back.Failures[0].Code != migrate.CodeRejected {
 		t.Errorf("%+v, %v", back, err)
 	}
 }
@@ -467,7 +467,7 @@ func TestPairs(t *testing.T) {
 		}
 		got = append(got, fmt.Sprintf("%s %s %s %d", before.ID, before.Blob, after.Blob, after.Number))
 	}
-	if want := []string{"01 a moved:a 1", "03 C moved:C 3"}; !slices.Equal(got, want) || pairs.Changed() != 2 || pairs.NotMade() != 1 {
-		t.Errorf("%q, changed %d, not made %d; want %q", got, pairs.Changed(), pairs.NotMade(), want)
+	if want := []string{"01 a moved:a 1", "03 C moved:C 3"}; !slices.Equal(got, want) || pairs.Changed() != 2 || pairs.NotApplied() != 1 {
+		t.Errorf("%q, changed %d, not made %d; want %q", got, pairs.Changed(), pairs.NotApplied(), want)
 	}
 }

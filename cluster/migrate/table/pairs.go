@@ -12,15 +12,15 @@ func (t *Table) Pairs(undo migrate.UndoFile) (*migrate.UndoPairs, error) {
 }
 
 // replaced says what is where changes were made.
-func (t *Table) replaced(ctx context.Context, changes []migrate.Change) ([]migrate.Replaced, error) {
+func (t *Table) replaced(ctx context.Context, changes []migrate.Change) ([]migrate.CurrentRow, error) {
 	records, err := t.lookUp(ctx, keysOf(changes))
 	if err != nil {
 		return nil, err
 	}
-	found := make([]migrate.Replaced, len(changes))
+	found := make([]migrate.CurrentRow, len(changes))
 	for i, c := range changes {
-		found[i].Found = t.compare(c, records[i])
-		if found[i].Found == migrate.FoundAfter {
+		found[i].State = t.compare(c, records[i])
+		if found[i].State == migrate.StateAfter {
 			after := t.row(*records[i], c.Row)
 			before := *after
 			before.Blob = c.Before

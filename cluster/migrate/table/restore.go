@@ -7,17 +7,17 @@ import (
 )
 
 // Restore puts Before back where After still is.
-func (t *Table) Restore(ctx context.Context, changes []migrate.Change, dry bool) ([]migrate.Found, error) {
+func (t *Table) Restore(ctx context.Context, changes []migrate.Change, dry bool) ([]migrate.RowState, error) {
 	records, err := t.lookUp(ctx, keysOf(changes))
 	if err != nil {
 		return nil, err
 	}
-	found := make([]migrate.Found, len(changes))
+	found := make([]migrate.RowState, len(changes))
 	var back []change
 	var places []int
 	for i, c := range changes {
 		found[i] = t.compare(c, records[i])
-		if found[i] == migrate.FoundAfter {
+		if found[i] == migrate.StateAfter {
 			back = append(back, change{Change: migrate.Change{Row: c.Row, Key: c.Key, Before: c.After, After: c.Before, Text: c.Text}})
 			places = append(places, i)
 		}
@@ -31,10 +31,10 @@ func (t *Table) Restore(ctx context.Context, changes []migrate.Change, dry bool)
 	}
 	for i, r := range results {
 		switch {
-		case r.refused != nil || r.found == migrate.FoundBefore: // with or without a word
-			found[places[i]] = migrate.FoundRefused
-		case r.found != migrate.FoundAfter: // somebody was faster
-			found[places[i]] = migrate.FoundOther
+		case r.refused != nil || r.found == migrate.StateBefore: // with or without a word
+			found[places[i]] = migrate.StateRejected
+		case r.found != migrate.StateAfter: // somebody was faster
+			found[places[i]] = migrate.StateOther
 		}
 	}
 	return found, nil

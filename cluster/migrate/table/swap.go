@@ -15,7 +15,7 @@ var errAltered = errors.New("a trigger or rule of the table changes what is writ
 // swapped is what came of a change.
 type swapped struct {
 	made    bool              // by this call
-	found   migrate.Found     // what is there: After also where an earlier attempt had put it there
+	found   migrate.RowState  // what is there: After also where an earlier attempt had put it there
 	outside bool              // the row does not meet the condition, any more
 	refused *rowfile.RowError // by the database, for good; found says nothing then
 }
@@ -82,7 +82,7 @@ func (t *Table) swapOnce(ctx context.Context, changes []change, guarded bool) ([
 	var left []string
 	var places []int
 	for i, c := range changes {
-		results[i] = (swapped{made: made[i], found: migrate.FoundAfter})
+		results[i] = (swapped{made: made[i], found: migrate.StateAfter})
 		if !made[i] {
 			left = append(left, c.Key)
 			places = append(places, i)
@@ -114,15 +114,15 @@ func (t *Table) lookUp(ctx context.Context, keys []string) ([]*record, error) {
 }
 
 // compare says what is where a change was to be made.
-func (t *Table) compare(c migrate.Change, r *record) migrate.Found {
+func (t *Table) compare(c migrate.Change, r *record) migrate.RowState {
 	if r == nil {
-		return migrate.FoundNone
+		return migrate.StateMissing
 	}
 	switch string(r.blob) {
 	case t.layout.columnOf(c, c.After):
-		return migrate.FoundAfter
+		return migrate.StateAfter
 	case t.layout.columnOf(c, c.Before):
-		return migrate.FoundBefore
+		return migrate.StateBefore
 	}
-	return migrate.FoundOther
+	return migrate.StateOther
 }

@@ -32,7 +32,7 @@ func (m *Medium) Write(ctx context.Context, rows []*rowfile.Row, outcomes []rowf
 	}
 	for _, l := range left {
 		why := rowfile.FaultOf(rowfile.FaultChanged, "another writer changed the row twice meanwhile; what it wrote stays")
-		if l.found == migrate.FoundBefore {
+		if l.found == migrate.StateBefore {
 			why = rowfile.FaultOf(FaultDatabase, "the database did not take the write and gave no error, as where a trigger or rule passes over it; the old ciphertext is still there")
 		}
 		moved[l.place] = failed(moved[l.place], why)
@@ -56,7 +56,7 @@ func leftOut(o rowfile.Outcome) rowfile.Outcome {
 // leftRow is a row that was not written, though no error says why.
 type leftRow struct {
 	place int
-	found migrate.Found
+	found migrate.RowState
 }
 
 // replace writes what was moved, its old blobs into the undo file first. It returns the rows that do not hold the new blob,
@@ -97,9 +97,9 @@ func (m *Medium) replace(ctx context.Context, rows []*rowfile.Row, outcomes []ro
 		switch {
 		case r.refused != nil:
 			outcomes[places[i]] = failed(outcomes[places[i]], r.refused)
-		case r.found == migrate.FoundNone:
+		case r.found == migrate.StateMissing:
 			outcomes[places[i]] = failed(outcomes[places[i]], rowfile.FaultOf(rowfile.FaultChanged, "another writer deleted the row meanwhile"))
-		case r.found == migrate.FoundAfter:
+		case r.found == migrate.StateAfter:
 		case r.outside:
 			outcomes[places[i]] = leftOut(outcomes[places[i]])
 		default:

@@ -112,7 +112,7 @@ func runDemoRows(ctx context.Context, way *migrate.Native, input, output string,
 	defer file.Close()
 	last, err := migrate.Run(ctx, migrate.Config{
 		Header:  migrate.Header{Way: migrate.WayNative, From: from.ID, To: to.ID, Input: input, Output: output},
-		Journal: output + ".journal", Medium: migrate.NewFiles(file, output, demoFormat), Way: way, Tool: cli.Version(), Regions: []*migrate.Region{from, to},
+		Journal: output + ".journal", Medium: migrate.NewFiles(file, output, demoFormat), Way: way, Tool: cli.Version(), Regions: []migrate.TrafficSource{from, to},
 	})
 	if err == nil && (last.Rows != demoRows || last.Counts.Moved != demoRows) {
 		err = fmt.Errorf("of %d data keys %d were moved", last.Rows, last.Counts.Moved)

@@ -71,7 +71,7 @@ func startMigrateBar(p *cli.Printer, input *rowInput, cfg *migrate.Config) *migr
 }
 
 // progressLine says how far a run is, and how fast.
-func progressLine(input *rowInput, c migrate.Checkpoint, regions []*migrate.Region, rate *migrateRate) string {
+func progressLine(input *rowInput, c migrate.Checkpoint, regions []migrate.TrafficSource, rate *migrateRate) string {
 	parts := []string{"rows " + cli.Grouped(uint64(c.Rows))}
 	if input.size > 0 {
 		parts = append(parts, fmt.Sprintf("%d %% of the input", 100*input.read.Load()/input.size))
@@ -84,7 +84,7 @@ func progressLine(input *rowInput, c migrate.Checkpoint, regions []*migrate.Regi
 }
 
 // throttledBy is how often regions have said to come later, since this start.
-func throttledBy(regions []*migrate.Region) (times int64) {
+func throttledBy(regions []migrate.TrafficSource) (times int64) {
 	for _, r := range regions {
 		times += r.Traffic().Throttled
 	}

@@ -51,7 +51,7 @@ nothing: how many data keys still hang on a version shows before it is given up.
 			}
 		})
 		if err == nil && census.Unreadable > 0 {
-			err = cli.Fail(cli.ExitFailedRows, fmt.Errorf("%d of %d rows cannot be read, so nobody knows what they are sealed under; %s", census.Unreadable, census.Rows, census.Fault))
+			err = cli.Fail(cli.ExitFailedRows, fmt.Errorf("%d of %d rows cannot be read, so nobody knows what they are sealed under; %s", census.Unreadable, census.Rows, census.FirstError))
 		}
 		return err
 	}

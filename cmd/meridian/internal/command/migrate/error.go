@@ -15,7 +15,7 @@ import (
 
 // callError is cli.CallError for what a call to one of the sides failed with.
 func (f *migrateFlags) callError(err error) error {
-	var silent *migrate.NoAnswerError
+	var silent *migrate.NoResponseError
 	var called *migrate.RegionError
 	switch {
 	case errors.As(err, &silent):
@@ -31,11 +31,11 @@ func (f *migrateFlags) callError(err error) error {
 }
 
 // tellOf says on standard error that a region does not answer.
-func tellOf(p *cli.Printer) func(*migrate.NoAnswerError) {
+func tellOf(p *cli.Printer) func(*migrate.NoResponseError) {
 	if p.Quiet {
 		return nil
 	}
-	return func(silent *migrate.NoAnswerError) {
+	return func(silent *migrate.NoResponseError) {
 		why := ""
 		if silent.Last != nil {
 			why = ": " + silent.Last.Error()
@@ -48,7 +48,7 @@ func tellOf(p *cli.Printer) func(*migrate.NoAnswerError) {
 func refusesRun(err error) bool {
 	return rowfile.IsRefusal(err) || slices.ContainsFunc([]error{
 		migrate.ErrOtherRun, migrate.ErrInputChanged, os.ErrExist, migrate.ErrNoContexts, migrate.ErrRolledBack,
-		migrate.ErrInUse, migrate.ErrOutputInUse, migrate.ErrFolderInUse, rowdir.ErrInside,
+		migrate.ErrInUse, migrate.ErrOutputInUse, migrate.ErrDirInUse, rowdir.ErrInside,
 		migrate.ErrOutputChanged,
 	}, func(refusal error) bool { return errors.Is(err, refusal) })
 }

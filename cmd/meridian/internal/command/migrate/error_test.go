@@ -59,7 +59,7 @@ func TestMigrateErrorsNameTheRegion(t *testing.T) {
 	if err := f.callError(&migrate.RegionError{Region: "cn-a", Err: context.Canceled}); cli.ExitOf(err) != cli.ExitInterrupted {
 		t.Errorf("%v", err)
 	}
-	silent := &migrate.NoAnswerError{Region: "cn-a", Endpoints: []string{"https://h"}, Waited: 30 * time.Second}
+	silent := &migrate.NoResponseError{Region: "cn-a", Endpoints: []string{"https://h"}, Waited: 30 * time.Second}
 	if err := f.callError(silent); cli.ExitOf(err) != cli.ExitUnavailable || strings.Contains(err.Error(), "last error") {
 		t.Errorf("%v", err)
 	}
@@ -73,8 +73,8 @@ func TestMigrateErrorsNameTheRegion(t *testing.T) {
 func TestTellOfSilence(t *testing.T) {
 	var said bytes.Buffer
 	tell := tellOf(&cli.Printer{Err: &said})
-	tell(&migrate.NoAnswerError{Region: "cn-a", Last: errors.New("https://h:1: refused\x1b")})
-	tell(&migrate.NoAnswerError{Region: "cn-b"})
+	tell(&migrate.NoResponseError{Region: "cn-a", Last: errors.New("https://h:1: refused\x1b")})
+	tell(&migrate.NoResponseError{Region: "cn-b"})
 	if want := "region cn-a does not answer, and is asked on: https://h:1: refused\\u001b\nregion cn-b does not answer, and is asked on\n"; said.String() != want {
 		t.Errorf("%q", said.String())
 	}
@@ -104,7 +104,7 @@ func TestMigrateWithoutAnAnswerAtTheStart(t *testing.T) {
 // A run at which another process is was not begun by this command, so it says nothing of rows, and is a usage error.
 func TestRunInUse(t *testing.T) {
 	f := &runFlags{resultFlags: resultFlags{out: "out"}}
-	for _, in := range []error{migrate.ErrInUse, migrate.ErrOutputInUse, migrate.ErrFolderInUse} {
+	for _, in := range []error{migrate.ErrInUse, migrate.ErrOutputInUse, migrate.ErrDirInUse} {
 		err := f.report(f.output.Printer(&cobra.Command{}), migrate.WayNative, migrate.Checkpoint{Rows: 5}, fmt.Errorf("out.journal: %w", in))
 		if cli.ExitOf(err) != cli.ExitUsage || err.Error() != "out.journal: "+in.Error() {
 			t.Errorf("%v, exit code %d", err, cli.ExitOf(err))

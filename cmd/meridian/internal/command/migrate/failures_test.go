@@ -27,7 +27,7 @@ func journalOf(t *testing.T, failed int) string {
 		list[i] = migrate.Failure{Row: int64(i + 1), Line: int64(i + 2), ID: fmt.Sprint("id", i), Code: "Code", Reason: "a reason"}
 	}
 	last := migrate.Checkpoint{Rows: int64(failed), Counts: migrate.Counts{Failed: int64(failed)}, Done: true}
-	if err := errors.Join(j.Checkpoint(last, migrate.Since{Failures: list}), j.Close()); err != nil {
+	if err := errors.Join(j.Checkpoint(last, migrate.Delta{Failures: list}), j.Close()); err != nil {
 		t.Fatal(err)
 	}
 	return path

@@ -28,9 +28,9 @@ func readJournal(path string) (migrate.Header, migrate.History, error) {
 }
 
 // observeJournal is readJournal, says whether the run is going on, and calls each, if it is not nil, with every failed row.
-func observeJournal(path string, each func(migrate.Failure) error) (migrate.Header, migrate.History, migrate.Pulse, error) {
+func observeJournal(path string, each func(migrate.Failure) error) (migrate.Header, migrate.History, migrate.RunStatus, error) {
 	if path == "" {
-		return migrate.Header{}, migrate.History{}, migrate.Pulse{}, cli.UsageError("--journal FILE says which run")
+		return migrate.Header{}, migrate.History{}, migrate.RunStatus{}, cli.UsageError("--journal FILE says which run")
 	}
 	header, history, pulse, err := migrate.Observe(path, each)
 	return header, history, pulse, journalError(path, err)

@@ -23,7 +23,7 @@ func (f *metricsFlag) addTo(c *cobra.Command) {
 type metricsFile struct {
 	path     string
 	printer  *cli.Printer
-	regions  []*migrate.Region
+	regions  []migrate.TrafficSource
 	registry *prometheus.Registry
 	failed   bool // a failure was told
 

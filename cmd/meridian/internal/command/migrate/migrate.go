@@ -89,7 +89,7 @@ func (f *migrateFlags) side(id string, t *cli.Target) (*migrate.Region, error) {
 		return nil, cli.UsageError("%w", err)
 	}
 	if f.patience > 0 {
-		r.StartPatience = f.patience
+		r.StartTimeout = f.patience
 	}
 	return r, nil
 }

@@ -81,7 +81,7 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 	if u, ok := rows.(*migrate.Unique); ok {
 		defer u.Close()
 	}
-	plan, err := way.Plan(ctx, migrate.Ruled{Format: rows, Rules: way.rules}, failures.each())
+	plan, err := way.Plan(ctx, migrate.RuledFormat{Format: rows, Rules: way.rules}, failures.each())
 	if err := failures.end(); err != nil {
 		return err
 	}
@@ -166,9 +166,9 @@ func (v planView) table(w io.Writer) {
 	if len(cells) > 0 {
 		p.Table(w, []string{"SOURCE KEY", "VERSION", "ROWS", "STATE", "DESTINATION", "CHECK"}, cells)
 	}
-	writeFailures(w, v.Failures, v.Cut, "--list-bad names them")
+	writeFailures(w, v.Failures, v.Omitted, "--list-bad names them")
 	if v.Estimate.Calls > 0 {
-		fmt.Fprintf(w, "about %s calls and %s\n", cli.Grouped(uint64(v.Estimate.Calls)), max(v.Estimate.Took.Round(time.Second), time.Second))
+		fmt.Fprintf(w, "about %s calls and %s\n", cli.Grouped(uint64(v.Estimate.Calls)), max(v.Estimate.Duration.Round(time.Second), time.Second))
 	}
 	fmt.Fprintln(w, "Nothing was written.")
 }

@@ -104,7 +104,7 @@ func TestChanceOfASample(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(j.Start(migrate.Start{}), j.Checkpoint(migrate.Checkpoint{Rows: 50, Counts: migrate.Counts{Moved: 40, Kept: 10}}, migrate.Since{}), j.Close()); err != nil {
+	if err := errors.Join(j.Start(migrate.Start{}), j.Checkpoint(migrate.Checkpoint{Rows: 50, Counts: migrate.Counts{Moved: 40, Kept: 10}}, migrate.Delta{}), j.Close()); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {

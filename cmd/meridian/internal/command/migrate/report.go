@@ -64,7 +64,7 @@ kms:RecordReport. Without it no region is asked.`,
 			return err
 		}
 		report.Tool = cli.Version()
-		report.Pulse = pulse
+		report.RunStatus = pulse
 		p := output.Printer(c)
 		text, err := reportText(*p, report)
 		if err == nil {

@@ -121,7 +121,7 @@ func rollbackProgress(p *cli.Printer) func(migrate.Rollback) {
 // rollbackError says how far a rollback came that is not done.
 func rollbackError(r *migrate.Rollback, err error) error {
 	switch {
-	case errors.Is(err, migrate.ErrFolderInUse), errors.Is(err, migrate.ErrInUse):
+	case errors.Is(err, migrate.ErrDirInUse), errors.Is(err, migrate.ErrInUse):
 		return cli.UsageError("%w", err)
 	case r == nil, errors.Is(err, migrate.ErrOtherRun):
 		return err
@@ -152,7 +152,7 @@ func (v rollbackView) table(w io.Writer) {
 		fmt.Fprintf(w, "noted twice %s, ", cli.Grouped(uint64(v.Repeated)))
 	}
 	fmt.Fprintf(w, "left as they are %s\n", cli.Grouped(uint64(v.Left)))
-	writeFailures(w, v.Failures, v.Cut, jsonNames(v.Failures, v.Cut))
+	writeFailures(w, v.Failures, v.Omitted, jsonNames(v.Failures, v.Omitted))
 	if v.DryRun {
 		fmt.Fprintln(w, "Nothing was written.")
 	}

@@ -50,7 +50,7 @@ func TestWhatARollbackPutsBack(t *testing.T) {
 
 // Who comes to a folder that another run has is told so as one who has mistaken a command line.
 func TestFolderInUse(t *testing.T) {
-	inUse := fmt.Errorf("keys: %w", migrate.ErrFolderInUse)
+	inUse := fmt.Errorf("keys: %w", migrate.ErrDirInUse)
 	p := &cli.Printer{Out: io.Discard, Err: io.Discard}
 	for what, err := range map[string]error{
 		"a run":                   (&runFlags{}).report(p, migrate.WayNative, migrate.Checkpoint{}, inUse),

@@ -91,7 +91,7 @@ const formatOption = "format"
 
 // addIDsTo declares the flag of verbs that look for duplicates.
 func (f *rowFlags) addIDsTo(c *cobra.Command) {
-	c.Flags().Int64Var(&f.ids, "compare-ids", migrate.DefaultIDs, "`NUMBER` of ids that are remembered to find rows with the id of an earlier one, 12 bytes of memory each; 0: duplicates are not looked for")
+	c.Flags().Int64Var(&f.ids, "compare-ids", migrate.DefaultMaxIDs, "`NUMBER` of ids that are remembered to find rows with the id of an earlier one, 12 bytes of memory each; 0: duplicates are not looked for")
 }
 
 // unique finds duplicates in rows.
@@ -104,8 +104,8 @@ func (f *rowFlags) unique(rows rowfile.Format, shard migrate.Shard) rowfile.Form
 
 // forgotten says how many ids could not be compared with all others.
 func forgotten(p *cli.Printer, rows rowfile.Format) {
-	if u, ok := rows.(*migrate.Unique); ok && u.Forgotten > 0 && !p.Quiet {
-		fmt.Fprintf(p.Err, "%s ids were not compared with each other: --compare-ids bounds how many are\n", cli.Grouped(uint64(u.Forgotten)))
+	if u, ok := rows.(*migrate.Unique); ok && u.Untracked > 0 && !p.Quiet {
+		fmt.Fprintf(p.Err, "%s ids were not compared with each other: --compare-ids bounds how many are\n", cli.Grouped(uint64(u.Untracked)))
 	}
 }
 

@@ -143,7 +143,7 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 	}
 	cfg := migrate.Config{
 		Header: f.header(path, way), Journal: f.journalPath(), Way: way, Tool: cli.Version(), Parallel: f.parallel,
-		Rules: way.rules, Regions: []*migrate.Region{way.from, way.to}, Gate: f.times.gate(p), Unordered: f.unordered, Stop: input.stop,
+		Rules: way.rules, Regions: []migrate.TrafficSource{way.from, way.to}, BeforeBatch: f.times.gate(p), Unordered: f.unordered, Stop: input.stop,
 	}
 	cfg.MaxFailures, cfg.MaxFailureRate, err = parseMaxFailures(f.most)
 	if err != nil {
@@ -182,7 +182,7 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 			}
 		}
 	}
-	cfg.WasDone = func(h migrate.History) {
+	cfg.AlreadyDone = func(h migrate.History) {
 		if !p.Quiet && len(h.Starts) > 0 {
 			began := h.Starts[len(h.Starts)-1].At.Local().Format("2006-01-02 15:04:05")
 			fmt.Fprintf(p.Err, "there is nothing to do: the run that was started at %s has done all of it; --restart begins again\n", began)
@@ -272,7 +272,7 @@ func (f *runFlags) setAside(p *cli.Printer) error {
 	if !f.restart {
 		return nil
 	}
-	names, err := migrate.SetAside(f.journalPath(), f.out)
+	names, err := migrate.ArchiveRun(f.journalPath(), f.out)
 	if refusesRun(err) {
 		return cli.UsageError("--restart: %w", err)
 	}

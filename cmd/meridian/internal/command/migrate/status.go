@@ -45,7 +45,7 @@ func writeStatus(p *cli.Printer, journal string, failures *failureStream) error 
 		return err
 	}
 	v := viewOf(journal, header, history.Last(), history)
-	v.Pulse = pulse
+	v.RunStatus = pulse
 	if failures != nil {
 		v.Failures = nil
 		v.Cut = 0

@@ -286,13 +286,13 @@ func (f *tableFlags) ofRun(ctx context.Context, header migrate.Header) (*table.T
 func (f *verifyFlags) changedSince(p *cli.Printer, pairs migrate.Pairs) int64 {
 	changes, ok := pairs.(interface {
 		Changed() int64
-		NotMade() int64
+		NotApplied() int64
 	})
 	if !ok {
 		return 0
 	}
 	changed := changes.Changed()
-	notMade := changes.NotMade()
+	notMade := changes.NotApplied()
 	if changed > 0 && !p.Quiet {
 		fmt.Fprintf(p.Err, "%s rows were changed or deleted by others since, and not compared\n", cli.Grouped(uint64(changed)))
 	}

@@ -112,7 +112,7 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 	v, err := verifier.Verify(ctx, pairs, func() bool { return rand.Float64() < chance }, f.parallel)
 	err = tableError(err)
 	switch {
-	case errors.Is(err, migrate.ErrRows):
+	case errors.Is(err, migrate.ErrRowMismatch):
 		return cli.Fail(cli.ExitVerification, err)
 	case err != nil && ctx.Err() != nil:
 		return cli.Fail(cli.ExitInterrupted, errors.New("interrupted"))
@@ -168,7 +168,7 @@ func (f *verifyFlags) asRun(c *cobra.Command, args []string, p *cli.Printer) err
 
 // noteOpened notes in the run's journal that its data keys will be in clear in this process.
 func (f *verifyFlags) noteOpened(p *cli.Printer) error {
-	err := migrate.NoteOpened(f.journalPath())
+	err := migrate.RecordExposure(f.journalPath())
 	why := ""
 	switch {
 	case err == nil:
@@ -258,7 +258,7 @@ func (f *verifyFlags) chance(sample int64, all bool) (float64, error) {
 func (f *verifyFlags) verified(p *cli.Printer, v *migrate.Verification, leftOut int64) error {
 	err := p.Value(*v, func(w io.Writer) {
 		fmt.Fprintf(w, "rows %s: moved %s, compared %s, equal %s\n", cli.Grouped(uint64(v.Rows)), cli.Grouped(uint64(v.Moved)), cli.Grouped(uint64(v.Checked)), cli.Grouped(uint64(v.Equal)))
-		writeFailures(w, v.Failures, v.Cut, jsonNames(v.Failures, v.Cut))
+		writeFailures(w, v.Failures, v.Omitted, jsonNames(v.Failures, v.Omitted))
 	})
 	if err == nil && v.Equal != v.Checked {
 		err = cli.Fail(cli.ExitVerification, fmt.Errorf("%d of %d data keys are not known to be what they were", v.Checked-v.Equal, v.Checked))

@@ -26,7 +26,7 @@ type migrateView struct {
 	// Checkpoint is the time of the last one; what was written before it is safe.
 	Checkpoint string `json:"checkpoint,omitempty"`
 	Others     int64  `json:"others,omitempty"` // rows of other shards
-	migrate.Pulse
+	migrate.RunStatus
 	// Old ciphertexts were put back since, all or some of them.
 	migrate.Back
 	// Failures name the rows that were not moved, the first 10,000.
@@ -70,6 +70,6 @@ func (v migrateView) table(w io.Writer) {
 	if v.Way == migrate.WayPlaintext {
 		fmt.Fprint(w, ", in the plaintext way")
 	}
-	fmt.Fprintf(w, "; %s\n", migrate.State(v.Done, v.Pulse, v.Back))
+	fmt.Fprintf(w, "; %s\n", migrate.State(v.Done, v.RunStatus, v.Back))
 	writeFailures(w, v.Failures, v.Cut, fmt.Sprintf("meridian migrate status %s --list-failed", cli.ShellQuote(v.Journal)))
 }

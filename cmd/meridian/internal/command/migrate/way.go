@@ -19,7 +19,7 @@ import (
 
 // mover is a way to move data keys.
 type mover interface {
-	migrate.Way
+	migrate.Method
 	Plan(ctx context.Context, rows rowfile.Format, each func(migrate.Failure) error) (*migrate.Plan, error)
 }
 
@@ -109,9 +109,9 @@ func (f *wayFlags) open(ctx context.Context, c *cobra.Command, p *cli.Printer) (
 		return nil, err
 	}
 	tell := tellOf(p)
-	from.Silent, to.Silent = tell, tell
+	from.OnUnresponsive, to.OnUnresponsive = tell, tell
 	w := &openedWay{name: f.chosen(), from: from, to: to, options: map[string]string{"mapping": strings.Join(f.mapping, "; ")}}
-	starting, started := context.WithTimeout(ctx, cmp.Or(f.sides.patience, migrate.StartPatience))
+	starting, started := context.WithTimeout(ctx, cmp.Or(f.sides.patience, migrate.DefaultStartTimeout))
 	defer started()
 	err = f.identify(starting, w)
 	if err == nil {
