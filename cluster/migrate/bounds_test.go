@@ -47,12 +47,12 @@ func TestTooHighARate(t *testing.T) {
 // What a failure repeats of a row is bounded, and still text.
 func TestFailuresAreShort(t *testing.T) {
 	for _, size := range []int{maxFailureIDBytes, maxFailureIDBytes + 1, maxFailureIDBytes + 2} {
-		f := NewFailure(&rowfile.Row{ID: "x" + strings.Repeat("ä", size/2)}, rowfile.FaultOf(rowfile.FaultSyntax, "%s", strings.Repeat("y", 5000)))
+		f := NewFailure(&rowfile.Row{ID: "x" + strings.Repeat("ä", size/2)}, rowfile.RowErrorf(rowfile.FaultSyntax, "%s", strings.Repeat("y", 5000)))
 		if !utf8.ValidString(f.ID) || len(f.ID) > maxFailureIDBytes+len("…") || len(f.Reason) > maxFailureReasonBytes+len("…") || !strings.HasSuffix(f.Reason, "y…") {
 			t.Errorf("%d bytes: %d, %d", size, len(f.ID), len(f.Reason))
 		}
 	}
-	if f := NewFailure(&rowfile.Row{ID: strings.Repeat("x", maxFailureIDBytes)}, rowfile.FaultOf(rowfile.FaultSyntax, "y")); len(f.ID) != maxFailureIDBytes || f.Reason != "y" {
+	if f := NewFailure(&rowfile.Row{ID: strings.Repeat("x", maxFailureIDBytes)}, rowfile.RowErrorf(rowfile.FaultSyntax, "y")); len(f.ID) != maxFailureIDBytes || f.Reason != "y" {
 		t.Errorf("%+v", f)
 	}
 }

@@ -51,7 +51,7 @@ func (c *Census) Add(rows rowfile.Format) error {
 		c.count(row)
 		if row.Absent {
 			absent = absent + 1
-			reason = row.Fault.Reason
+			reason = row.Err.Reason
 		}
 	}
 	if absent > 0 && absent == c.Rows-before { // a file without any ciphertext must use another field name
@@ -67,10 +67,10 @@ func (c *Census) count(row *rowfile.Row) {
 		return
 	}
 	c.Rows++
-	if row.Fault != nil && row.Blob == nil && !row.Empty {
+	if row.Err != nil && row.Blob == nil && !row.Empty {
 		c.Unreadable++
 		if c.Unreadable == 1 {
-			c.FirstError = fmt.Sprintf("row %d: %s", row.Number, row.Fault.Reason)
+			c.FirstError = fmt.Sprintf("row %d: %s", row.Number, row.Err.Reason)
 		}
 	}
 	blob, err := crypto.ParseBlob(row.Blob)

@@ -68,7 +68,7 @@ func TestUnpack(t *testing.T) {
 	for c, end := range map[rowfile.Compression]string{rowfile.Gzip: ".gz", rowfile.Zstd: ".zst"} {
 		for _, name := range []string{"keys.jsonl" + end, "keys.jsonl", "-"} {
 			data := packed(t, c, text, 100, 0, 5000)
-			if got, err := io.ReadAll(rowfile.Unpack(iotest.OneByteReader(bytes.NewReader(data)), name)); err != nil || !bytes.Equal(got, text) {
+			if got, err := io.ReadAll(rowfile.Decompress(iotest.OneByteReader(bytes.NewReader(data)), name)); err != nil || !bytes.Equal(got, text) {
 				t.Errorf("%s as %s: %d bytes of %d, %v", c, name, len(got), len(text), err)
 			}
 		}
@@ -77,7 +77,7 @@ func TestUnpack(t *testing.T) {
 		}
 	}
 	for _, plain := range []string{"", "x", "{}\n", "\x1f"} {
-		if got, err := io.ReadAll(rowfile.Unpack(strings.NewReader(plain), "keys.jsonl")); err != nil || string(got) != plain {
+		if got, err := io.ReadAll(rowfile.Decompress(strings.NewReader(plain), "keys.jsonl")); err != nil || string(got) != plain {
 			t.Errorf("%q: %q, %v", plain, got, err)
 		}
 	}
@@ -94,15 +94,15 @@ func TestUnpackRefusesDamage(t *testing.T) {
 	for c, end := range map[rowfile.Compression]string{rowfile.Gzip: ".gz", rowfile.Zstd: ".zst"} {
 		data := packed(t, c, text)
 		for n := range len(data) {
-			if _, err := io.ReadAll(rowfile.Unpack(bytes.NewReader(data[:n]), "keys"+end)); !errors.Is(err, rowfile.ErrInputDamaged) || !strings.Contains(err.Error(), fmt.Sprint("cut off at byte ", n)) {
+			if _, err := io.ReadAll(rowfile.Decompress(bytes.NewReader(data[:n]), "keys"+end)); !errors.Is(err, rowfile.ErrInputCorrupt) || !strings.Contains(err.Error(), fmt.Sprint("cut off at byte ", n)) {
 				t.Fatalf("%s cut at byte %d: %v", c, n, err)
 			}
 		}
 		for at := range len(data) {
 			bad := bytes.Clone(data)
 			bad[at] ^= 0x10
-			got, err := io.ReadAll(rowfile.Unpack(bytes.NewReader(bad), "keys"+end))
-			if err != nil && !errors.Is(err, rowfile.ErrInputDamaged) {
+			got, err := io.ReadAll(rowfile.Decompress(bytes.NewReader(bad), "keys"+end))
+			if err != nil && !errors.Is(err, rowfile.ErrInputCorrupt) {
 				t.Fatalf("%s changed at byte %d: %v", c, at, err)
 			}
 			if err == nil && !bytes.Equal(got, text) { // some bytes, such as the time in a gzip header, mean nothing
@@ -110,12 +110,12 @@ func TestUnpackRefusesDamage(t *testing.T) {
 			}
 		}
 		for what, bad := range map[string][]byte{"other bytes": []byte("{}\n"), "garbage behind it": append(bytes.Clone(data), "{}\n"...)} {
-			if _, err := io.ReadAll(rowfile.Unpack(bytes.NewReader(bad), "keys"+end)); !errors.Is(err, rowfile.ErrInputDamaged) || !strings.Contains(err.Error(), " byte ") {
+			if _, err := io.ReadAll(rowfile.Decompress(bytes.NewReader(bad), "keys"+end)); !errors.Is(err, rowfile.ErrInputCorrupt) || !strings.Contains(err.Error(), " byte ") {
 				t.Errorf("%s, %s: %v", c, what, err)
 			}
 		}
 		broken := errors.New("broken disk")
-		if _, err := io.ReadAll(rowfile.Unpack(io.MultiReader(bytes.NewReader(data[:100]), iotest.ErrReader(broken)), "keys"+end)); !errors.Is(err, broken) || errors.Is(err, rowfile.ErrInputDamaged) {
+		if _, err := io.ReadAll(rowfile.Decompress(io.MultiReader(bytes.NewReader(data[:100]), iotest.ErrReader(broken)), "keys"+end)); !errors.Is(err, broken) || errors.Is(err, rowfile.ErrInputCorrupt) {
 			t.Errorf("%s on a broken disk: %v", c, err)
 		}
 	}
@@ -128,7 +128,7 @@ func windowed(exponent byte) []byte {
 
 // A frame may ask for the window that is allowed, and not for one step more.
 func TestUnpackBoundsTheWindow(t *testing.T) {
-	if got, err := io.ReadAll(rowfile.Unpack(bytes.NewReader(windowed(25)), "-")); err != nil || string(got) != "abc" {
+	if got, err := io.ReadAll(rowfile.Decompress(bytes.NewReader(windowed(25)), "-")); err != nil || string(got) != "abc" {
 		t.Errorf("32 MiB: %q, %v", got, err)
 	}
 	next := windowed(25)
@@ -137,7 +137,7 @@ func TestUnpackBoundsTheWindow(t *testing.T) {
 		"36 MiB": next, "64 MiB": windowed(26), "1 TiB": windowed(40),
 		"one segment of 1 TiB": append([]byte{0x28, 0xb5, 0x2f, 0xfd, 0xe0, 0, 0, 0, 0, 0, 1, 0, 0}, 0x19, 0, 0, 'a', 'b', 'c'),
 	} {
-		if _, err := io.ReadAll(rowfile.Unpack(bytes.NewReader(frame), "-")); !errors.Is(err, rowfile.ErrInputDamaged) || !strings.Contains(err.Error(), "more than 32 MiB") {
+		if _, err := io.ReadAll(rowfile.Decompress(bytes.NewReader(frame), "-")); !errors.Is(err, rowfile.ErrInputCorrupt) || !strings.Contains(err.Error(), "more than 32 MiB") {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
@@ -147,7 +147,7 @@ func TestUnpackBoundsTheWindow(t *testing.T) {
 func packedConfig(t *testing.T, folder string, input []byte, c rowfile.Compression, way Method) Config {
 	t.Helper()
 	cfg := testConfig(t, folder, nil, way)
-	files := NewFiles(rowfile.Unpack(bytes.NewReader(input), "-"), filepath.Join(folder, "out"), jsonLines)
+	files := NewFiles(rowfile.Decompress(bytes.NewReader(input), "-"), filepath.Join(folder, "out"), jsonLines)
 	files.Compression = c
 	cfg.Medium = files
 	return cfg
@@ -207,7 +207,7 @@ func TestRunOfDamagedInput(t *testing.T) {
 		cut := len(packed(t, c, input[:half])) + 5
 		folder := t.TempDir()
 		last, err := Run(t.Context(), packedConfig(t, folder, data[:cut], c, &migratetest.Mirror{Size: 7}))
-		if !errors.Is(err, rowfile.ErrInputDamaged) || !strings.Contains(err.Error(), "after row 200: ") || !strings.Contains(err.Error(), fmt.Sprint("cut off at byte ", cut)) || last.Rows != 200 {
+		if !errors.Is(err, rowfile.ErrInputCorrupt) || !strings.Contains(err.Error(), "after row 200: ") || !strings.Contains(err.Error(), fmt.Sprint("cut off at byte ", cut)) || last.Rows != 200 {
 			t.Errorf("%s: %+v, %v", c, last, err)
 		}
 		if last, err := Run(t.Context(), packedConfig(t, folder, data, c, &migratetest.Mirror{Size: 7})); err != nil || last.Rows != 300 {
@@ -240,8 +240,8 @@ func FuzzUnpack(f *testing.F) {
 	f.Add(windowed(26))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		for _, name := range []string{"-", "x.gz", "x.zst"} {
-			n, err := io.Copy(io.Discard, io.LimitReader(rowfile.Unpack(bytes.NewReader(data), name), 16<<20))
-			if err != nil && !errors.Is(err, rowfile.ErrInputDamaged) {
+			n, err := io.Copy(io.Discard, io.LimitReader(rowfile.Decompress(bytes.NewReader(data), name), 16<<20))
+			if err != nil && !errors.Is(err, rowfile.ErrInputCorrupt) {
 				t.Errorf("%s: %d bytes, %v", name, n, err)
 			}
 		}

@@ -40,7 +40,7 @@ func moveEach(ctx context.Context, rows []*rowfile.Row, router *router, m rowTra
 		}
 		if rowErr != nil {
 			o.Status = rowfile.Failed
-			o.Fault = rowErr
+			o.Err = rowErr
 		}
 		outcomes[i] = o
 	}

@@ -62,7 +62,7 @@ func (f *Files) Begin(ctx context.Context, h History) (err error) {
 		output = f.file
 	}
 	f.sink = &sink{file: f.file, buffer: bufio.NewWriterSize(output, 256<<10), compressor: comp, size: h.Last().Output}
-	head, ok := f.format.(rowfile.Headed)
+	head, ok := f.format.(rowfile.HeaderFormat)
 	switch {
 	case !ok:
 		return nil
@@ -75,13 +75,13 @@ func (f *Files) Begin(ctx context.Context, h History) (err error) {
 
 // matchOutputHeader makes the format write new rows in the layout of the output's existing header, which an older
 // release may have written.
-func (f *Files) matchOutputHeader(head rowfile.Headed) error {
-	for _, change := range []func(){func() {}, head.Older} {
+func (f *Files) matchOutputHeader(head rowfile.HeaderFormat) error {
+	for _, change := range []func(){func() {}, head.UseLegacyLayout} {
 		change()
 		want := head.Header()
 		have := make([]byte, len(want))
 		written := io.NewSectionReader(f.file, 0, f.sink.size)
-		if _, err := io.ReadFull(rowfile.Unpack(written, f.path), have); err == nil && bytes.Equal(have, want) {
+		if _, err := io.ReadFull(rowfile.Decompress(written, f.path), have); err == nil && bytes.Equal(have, want) {
 			return nil
 		}
 	}

@@ -102,7 +102,7 @@ func TestFromAnotherService(t *testing.T) {
 			{name: "with its key in front", hinted: true, moved: [4]bool{true, true, true, true}, source: "key version", plannedSources: true},
 			{name: "opaque", moved: [4]bool{true, true, true, true}, source: "key version"},
 			{name: "with its key in front, and silent", hinted: true, mute: true, moved: [4]bool{true, true, true, true}, source: "key", plannedSources: true},
-			{name: "opaque, and silent", mute: true, moved: [4]bool{false, true, false, true}, whyNot: rowfile.FaultNoTarget},
+			{name: "opaque, and silent", mute: true, moved: [4]bool{false, true, false, true}, whyNot: rowfile.CodeNoTarget},
 		} {
 			t.Run(name+" "+from.name, func(t *testing.T) {
 				source, to := newCloud(t, "cn-a", 1), newNativeCloud(t, "cn-b", 1)

@@ -136,13 +136,13 @@ func FuzzJournalLines(f *testing.F) {
 	f.Add(`{"header":{"version":2}}` + "\n" + `{"checkpoint":{"rows":1},"groups":[{"source":"a/b/c","moved":1}]}` + "\n" + `{"checkpoint":{"rows":2},"counted":[{"n":0,"moved":1}]}`)
 	f.Add(`{"header":{"version":1}}` + "\n" + `{"opened":{"at":"2026-01-01T00:00:00Z"}}` + "\n" + `{"opened":{"at":"2026-01-01T00:00:00Z"},"start":{"parallel":4}}`)
 	f.Fuzz(func(t *testing.T, text string) {
-		var journalPath strings.Builder
+		var lines strings.Builder
 		for line := range strings.Lines(text) {
 			line = strings.TrimSuffix(line, "\n")
-			fmt.Fprintf(&journalPath, "%08x %s\n", crc32.Checksum([]byte(line), castagnoli), line)
+			fmt.Fprintf(&lines, "%08x %s\n", crc32.Checksum([]byte(line), crc32.MakeTable(crc32.Castagnoli)), line)
 		}
 		path := filepath.Join(t.TempDir(), "journal")
-		if err := os.WriteFile(path, []byte(journalPath.String()), 0o600); err != nil {
+		if err := os.WriteFile(path, []byte(lines.String()), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		header, h, err := ReadJournal(path)

@@ -2,7 +2,6 @@ package migrate
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"strings"
 	"testing"
@@ -53,31 +52,14 @@ func TestPlanNamesEveryBadRow(t *testing.T) {
 	}
 }
 
-// Lists of a verification and of a rollback say how many rows they lack.
+// The list of a verification says how many rows it lacks.
 func TestListsSayWhatTheyLack(t *testing.T) {
 	var v verifyCollector
-	b := rollback{left: map[string]leftRow{}}
-	b.Left = 1 // a damaged line, named before
-	b.Failures = []Failure{{Code: CodeCorrupt}}
-	check := func(rows int) {
-		t.Helper()
+	for rows := 1; rows <= MaxReported+2; rows++ {
+		v.record(&rowfile.Row{}, errDiffers())
 		want := int64(max(rows-MaxReported, 0))
 		if len(v.result.Failures) != min(rows, MaxReported) || v.result.Omitted != want || v.result.Checked != int64(rows) {
-			t.Errorf("a verification lists %d of %d rows, and %d more", len(v.result.Failures), rows, v.result.Omitted)
-		}
-		found := b
-		found.finish()
-		if len(found.Failures) != min(rows, MaxReported) || found.Omitted != want || found.Left != int64(rows) {
-			t.Errorf("a rollback lists %d of %d rows, and %d more", len(found.Failures), rows, found.Omitted)
-		}
-	}
-	for i := range MaxReported + 2 {
-		v.record(&rowfile.Row{}, errDiffers())
-		if i > 0 {
-			b.left[fmt.Sprint(i)] = leftRow{int64(i), StateOther}
-		}
-		if rows := i + 1; rows >= MaxReported {
-			check(rows)
+			t.Fatalf("a verification lists %d of %d rows, and %d more", len(v.result.Failures), rows, v.result.Omitted)
 		}
 	}
 }

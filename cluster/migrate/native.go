@@ -105,7 +105,7 @@ func (n *Native) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outco
 		switch {
 		case routed[i].rowErr != nil:
 			o.Status = rowfile.Failed
-			o.Fault = routed[i].rowErr
+			o.Err = routed[i].rowErr
 			continue
 		case rt.kept:
 			o.Status = rowfile.Kept
@@ -143,7 +143,7 @@ const maxChunkBytes = wire.MaxBytes - crypto.TransportPublicBytes - crypto.Trans
 
 // rowBytes returns an upper estimate of a row's size in either request.
 func rowBytes(row *rowfile.Row) int {
-	targetContext := row.Sealing()
+	targetContext := row.TargetContext()
 	return len(row.Blob) + max(len(row.Context.Canonical()), len(targetContext.Canonical())) + 32
 }
 
@@ -156,7 +156,7 @@ func (c *chunk) add(row *rowfile.Row, target crypto.KeyID, o *rowfile.Outcome) {
 	c.rows = append(c.rows, row)
 	c.targets = append(c.targets, target)
 	c.results = append(c.results, o)
-	targetContext := row.Sealing()
+	targetContext := row.TargetContext()
 	c.requestBytes += rowBytes(row)
 	c.importBytes += len(target) + 2 + len(targetContext.Canonical())
 }
@@ -202,7 +202,7 @@ func (c *chunk) moveWithKey(ctx context.Context, transport nativeTransport) erro
 			continue
 		}
 		sent = append(sent, i)
-		targetContext := row.Sealing()
+		targetContext := row.TargetContext()
 		body = wire.AppendBytes(append(body, c.targets[i][:]...), targetContext.Canonical())
 	}
 	if len(sent) == 0 {
@@ -220,14 +220,14 @@ func (c *chunk) moveWithKey(ctx context.Context, transport nativeTransport) erro
 		case r.Err() != nil:
 		case rejection != nil:
 			o.Status = rowfile.Failed
-			o.Fault = &rowfile.RowError{Code: rejection.Code, Reason: rejection.Message}
+			o.Err = &rowfile.RowError{Code: rejection.Code, Reason: rejection.Message}
 		case string(tag) != string(tags[i]):
 			r.Bytes()
-			o.Status, o.Fault = rowfile.Failed, rowfile.FaultOf(CodeDiffers, "the new blob holds another data key: it was not written")
+			o.Status, o.Err = rowfile.Failed, rowfile.RowErrorf(CodeDiffers, "the new blob holds another data key: it was not written")
 		default:
 			o.Status, o.Blob = rowfile.Moved, r.Bytes()
 			if rowErr := c.method.to.checkBlobKey(o.Blob, c.targets[i]); rowErr != nil {
-				*o = rowfile.Outcome{From: o.From, Status: rowfile.Failed, Fault: rowErr}
+				*o = rowfile.Outcome{From: o.From, Status: rowfile.Failed, Err: rowErr}
 			}
 		}
 	}
@@ -270,7 +270,7 @@ func (n *Native) export(ctx context.Context, transport nativeTransport, rows []*
 		tags[i] = tag
 		if rejection != nil {
 			results[i].Status = rowfile.Failed
-			results[i].Fault = &rowfile.RowError{Code: rejection.Code, Reason: rejection.Message}
+			results[i].Err = &rowfile.RowError{Code: rejection.Code, Reason: rejection.Message}
 		}
 	}
 	return message, tags, checkFullyRead(r, n.from, "ExportDataKeys")
@@ -310,7 +310,7 @@ func (n *Native) dryRunDestination(ctx context.Context, row *rowfile.Row, rt rou
 	if err != nil {
 		return err
 	}
-	targetContext := row.Sealing()
+	targetContext := row.TargetContext()
 	body := append(wire.AppendMessage(nil, message), rt.id[:]...)
 	body = wire.AppendBytes(body, targetContext.Canonical())
 	params := transport.params("From", n.from.ID)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,13 +15,13 @@ import (
 // The number of batches at once is halved when a region says to come later, once a second, and grows back slowly.
 func TestPace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &Region{}
+		r := &fakeTraffic{}
 		p := newAdaptiveLimiter(32, []TrafficSource{r})
 		step := func(throttle bool) int {
 			time.Sleep(adaptInterval)
 			if throttle {
-				r.traffic.countThrottled()
-				r.traffic.countThrottled()
+				r.throttled.Add(1)
+				r.throttled.Add(1)
 			}
 			if !p.tryAcquire() {
 				t.Fatal("no slot is free")
@@ -32,7 +33,7 @@ func TestPace(t *testing.T) {
 			if got := step(true); got != want {
 				t.Errorf("throttled for the %d. time it is %d, want %d", i+1, got, want)
 			}
-			r.traffic.countThrottled()
+			r.throttled.Add(1)
 			if !p.tryAcquire() || p.limit != want {
 				t.Errorf("throttled again in the same second it is %d, want %d", p.limit, want)
 			}
@@ -55,7 +56,7 @@ func TestPace(t *testing.T) {
 // A slot is waited for, until one is free or ctx ends.
 func TestPaceWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &Region{}
+		r := &fakeTraffic{}
 		p := newAdaptiveLimiter(2, []TrafficSource{r})
 		for range 2 {
 			if err := p.acquire(t.Context()); err != nil {
@@ -75,7 +76,7 @@ func TestPaceWaits(t *testing.T) {
 			t.Error(err)
 		}
 		time.Sleep(adaptInterval)
-		r.traffic.countThrottled()
+		r.throttled.Add(1)
 		p.release()
 		go func() { taken <- p.acquire(t.Context()) }()
 		synctest.Wait()
@@ -94,7 +95,7 @@ func TestPaceWaits(t *testing.T) {
 // A run that is throttled goes on with fewer batches at once.
 func TestThrottledRunSlowsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &Region{}
+		r := &fakeTraffic{}
 		running := make(chan struct{}, 16)
 		most, late := 0, 0
 		lock := make(chan struct{}, 1)
@@ -108,7 +109,7 @@ func TestThrottledRunSlowsDown(t *testing.T) {
 				most = max(most, n)
 			}
 			if time.Since(started) > 0 {
-				r.traffic.countThrottled()
+				r.throttled.Add(1)
 			}
 			<-lock
 			time.Sleep(50 * time.Millisecond)
@@ -148,3 +149,8 @@ func TestCheckpointWhileABatchTakesLong(t *testing.T) {
 		}
 	})
 }
+
+// fakeTraffic is a TrafficSource whose throttle count the test sets.
+type fakeTraffic struct{ throttled atomic.Int64 }
+
+func (f *fakeTraffic) Traffic() Traffic { return Traffic{Throttled: f.throttled.Load()} }

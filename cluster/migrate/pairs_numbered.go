@@ -110,7 +110,7 @@ func (h *pairSide) hold(number int64, row *rowfile.Row) error {
 	if h.rows[number] != nil {
 		return fmt.Errorf("%w: row %d is in the output twice", ErrRowMismatch, number)
 	}
-	h.rows[number] = row.Alone() // drop the parts that pairing does not need
+	h.rows[number] = row.Detach() // drop the parts that pairing does not need
 	if len(h.rows) > maxUnpaired {
 		return fmt.Errorf("%w: they are further apart than a run lets them get, from row %d on", ErrRowMismatch, h.firstUnpaired())
 	}

@@ -128,7 +128,7 @@ func (r *runner) readBatch(ctx context.Context) *batch {
 		if r.cfg.Shard.Has(row) {
 			r.cfg.Rules.Apply(row)
 			b.rows = append(b.rows, row)
-			b.bytes += row.Held()
+			b.bytes += row.MemoryBytes()
 		} else {
 			b.others++
 		}
@@ -154,8 +154,8 @@ func MoveBatch(ctx context.Context, method Method, rows []*rowfile.Row) ([]rowfi
 	indexes := make([]int, 0, len(rows))
 	for i, row := range rows {
 		switch {
-		case row.Fault != nil:
-			outcomes[i] = rowfile.Outcome{Status: rowfile.Failed, Fault: row.Fault}
+		case row.Err != nil:
+			outcomes[i] = rowfile.Outcome{Status: rowfile.Failed, Err: row.Err}
 			continue
 		case row.Skip:
 			outcomes[i] = rowfile.Outcome{Status: rowfile.Skipped, From: KeyVersionName(row.Blob)}

@@ -57,7 +57,7 @@ func decryptParams(row *rowfile.Row) map[string]string {
 
 // encryptParams returns the parameters of the Encrypt call for a row.
 func encryptParams(row *rowfile.Row, target string, plaintext string) map[string]string {
-	return map[string]string{"KeyId": target, "Plaintext": plaintext, "EncryptionContext": contextParam(row.Sealing())}
+	return map[string]string{"KeyId": target, "Plaintext": plaintext, "EncryptionContext": contextParam(row.TargetContext())}
 }
 
 // wrapKey has the destination encrypt a data key. Its errors never contain the data key.

@@ -97,7 +97,7 @@ func TestTexts(t *testing.T) {
 		t.Fatalf("the plan of another way: %+v, %v", standard, err)
 	}
 	for i, f := range standard.Failures {
-		if f.Row != int64(i+1) || f.Code != rowfile.FaultText || !strings.Contains(f.Reason, "--allow-plaintext") {
+		if f.Row != int64(i+1) || f.Code != rowfile.CodeText || !strings.Contains(f.Reason, "--allow-plaintext") {
 			t.Errorf("%+v", f)
 		}
 	}

@@ -112,7 +112,7 @@ func readPlanBatch(from rowfile.Format) (rows []*rowfile.Row, err error) {
 			return rows, err
 		}
 		rows = append(rows, row)
-		held += row.Held()
+		held += row.MemoryBytes()
 	}
 	return rows, nil
 }
@@ -122,7 +122,7 @@ const planBatchRows = 500
 
 // addAll adds a batch of rows to the plan. The lookups and dry runs that they need run concurrently.
 func (p *Plan) addAll(ctx context.Context, rows []*rowfile.Row) error {
-	readable := slices.DeleteFunc(slices.Clone(rows), func(row *rowfile.Row) bool { return row.Fault != nil || row.Skip })
+	readable := slices.DeleteFunc(slices.Clone(rows), func(row *rowfile.Row) bool { return row.Err != nil || row.Skip })
 	routed, err := p.routes.routeAll(ctx, readable)
 	if err != nil {
 		return err
@@ -175,8 +175,8 @@ func (r *route) groupKey() string { return r.source + " " + r.target }
 // add counts a row as failing, skipped, kept, or part of its group.
 func (p *Plan) add(ctx context.Context, row *rowfile.Row, found lookupResult[route]) error {
 	p.Rows++
-	if row.Fault != nil {
-		return p.addFailure(row, row.Fault)
+	if row.Err != nil {
+		return p.addFailure(row, row.Err)
 	}
 	if row.Skip {
 		p.Skipped++
@@ -307,5 +307,5 @@ func (s *Standard) checkSize(row *rowfile.Row) *rowfile.RowError {
 	if err != nil || blob.PlaintextBytes() <= maxExportedBytes {
 		return nil
 	}
-	return rowfile.FaultOf(rowfile.FaultTooLarge, "its content has %d bytes, and the standard way carries %d", blob.PlaintextBytes(), maxExportedBytes)
+	return rowfile.RowErrorf(rowfile.FaultTooLarge, "its content has %d bytes, and the standard way carries %d", blob.PlaintextBytes(), maxExportedBytes)
 }

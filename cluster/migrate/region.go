@@ -267,5 +267,5 @@ func contextParam(c crypto.Context) string {
 	if c.Empty() {
 		return ""
 	}
-	return rowfile.ContextText(c)
+	return rowfile.ContextJSON(c)
 }

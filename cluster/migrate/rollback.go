@@ -122,7 +122,7 @@ type leftRow struct {
 
 // failure explains why the row was not restored.
 func (l leftRow) failure(key string) Failure {
-	f := Failure{Row: l.number, ID: key, Code: rowfile.FaultChanged, Reason: "another writer has changed it since; it stays as it is"}
+	f := Failure{Row: l.number, ID: key, Code: rowfile.CodeChanged, Reason: "another writer has changed it since; it stays as it is"}
 	switch l.found {
 	case StateMissing:
 		f.Reason = "another writer has deleted it since"

@@ -136,7 +136,7 @@ func sameRollback(t *testing.T, got *Rollback, err error, want Rollback) {
 	if got.Changes != got.Restored+got.AsBefore+got.Repeated+got.Left {
 		t.Errorf("the counts of %+v do not add up", *got)
 	}
-	reasons := map[string]string{"other": rowfile.FaultChanged, "gone": rowfile.FaultChanged, "stuck": CodeRejected}
+	reasons := map[string]string{"other": rowfile.CodeChanged, "gone": rowfile.CodeChanged, "stuck": CodeRejected}
 	for _, f := range got.Failures {
 		if reasons[f.ID] != f.Code || f.Row < 1 {
 			t.Errorf("%+v", f)
@@ -184,29 +184,29 @@ func TestRollBackSaysHowItStands(t *testing.T) {
 	}
 	check("before it", "done")
 	s := &shelf{blobs: map[string]string{"k1": "A", "k2": "X"}, most: 1}
-	undo := UndoFile{Path: UndoPath(journalPath), Input: "table"}
-	if _, err := RollBack(t.Context(), undo, s, false, nil); !errors.Is(err, errShelf) {
+	undoLog := UndoFile{Path: UndoPath(journalPath), Input: "table"}
+	if _, err := RollBack(t.Context(), undoLog, s, false, nil); !errors.Is(err, errShelf) {
 		t.Fatal(err)
 	}
 	check("ended half-way", "done, and being taken back by a rollback that has not ended: start it again")
 	s.most = 0
 	for _, want := range []string{"done, and taken back by a rollback, but for 1 rows", "done, and taken back by a rollback"} {
-		if _, err := RollBack(t.Context(), undo, s, true, nil); err != nil {
+		if _, err := RollBack(t.Context(), undoLog, s, true, nil); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := RollBack(t.Context(), undo, s, false, nil); err != nil {
+		if _, err := RollBack(t.Context(), undoLog, s, false, nil); err != nil {
 			t.Fatal(err)
 		}
 		check("ended", want)
 		s.blobs["k2"] = "B"
 	}
-	info, err := os.Stat(undo.Path)
+	info, err := os.Stat(undoLog.Path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	undo.Covered = info.Size() + 1 // somebody has cut it
+	undoLog.Covered = info.Size() + 1 // somebody has cut it
 	for range 2 {
-		if got, err := RollBack(t.Context(), undo, s, false, nil); err != nil || got.Left != 1 || got.Failures[0].Code != CodeCorrupt {
+		if got, err := RollBack(t.Context(), undoLog, s, false, nil); err != nil || got.Left != 1 || got.Failures[0].Code != CodeCorrupt {
 			t.Errorf("%+v, %v", got, err)
 		}
 		check("an undo file that was cut", "done, and taken back by a rollback, but for 1 rows")
@@ -226,9 +226,9 @@ func TestRollBackOfACutFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := &shelf{blobs: map[string]string{"k1": "A", "k2": "B"}}
-		undo := UndoFile{Path: path, Input: "table", Covered: int64(len(whole))}
+		undoLog := UndoFile{Path: path, Input: "table", Covered: int64(len(whole))}
 		for range 2 {
-			got, err := RollBack(t.Context(), undo, s, false, nil)
+			got, err := RollBack(t.Context(), undoLog, s, false, nil)
 			if err != nil || got.Left == 0 || got.Failures[0].Code != CodeCorrupt || s.blobs["k2"] != "B" {
 				t.Fatalf("cut at byte %d: %+v, %v", n, got, err)
 			}
@@ -270,5 +270,25 @@ func TestRollBackPastDamage(t *testing.T) {
 	}
 	if lines != 4 { // one of them damaged, and the end
 		t.Errorf("%d lines", lines)
+	}
+}
+
+// The list of a rollback says how many rows it lacks.
+func TestRollBackListSaysWhatItLacks(t *testing.T) {
+	b := rollback{left: map[string]leftRow{}}
+	b.Left = 1 // a corrupt line, listed before
+	b.Failures = []Failure{{Code: CodeCorrupt}}
+	for i := 1; i < MaxReported+2; i++ {
+		b.left[fmt.Sprint(i)] = leftRow{int64(i), StateOther}
+		rows := i + 1
+		if rows < MaxReported {
+			continue
+		}
+		want := int64(max(rows-MaxReported, 0))
+		found := b
+		found.finish()
+		if len(found.Failures) != min(rows, MaxReported) || found.Omitted != want || found.Left != int64(rows) {
+			t.Errorf("a rollback lists %d of %d rows, and %d more", len(found.Failures), rows, found.Omitted)
+		}
 	}
 }

@@ -15,7 +15,7 @@ func rowsOf(t *testing.T, lines ...string) (rows []*rowfile.Row) {
 	input := rowfile.NewJSONLines(strings.NewReader(strings.Join(lines, "\n")), rowfile.DefaultColumns)
 	for range lines {
 		row, err := input.Next()
-		if err != nil || row.Fault != nil {
+		if err != nil || row.Err != nil {
 			t.Fatalf("%+v, %v", row, err)
 		}
 		rows = append(rows, row)

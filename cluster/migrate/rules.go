@@ -17,7 +17,7 @@ type Rules struct {
 
 // Apply applies the rules to a row. It sets Skip or Target, or rejects the row if its new context would be invalid.
 func (r Rules) Apply(row *rowfile.Row) {
-	if row.Fault != nil {
+	if row.Err != nil {
 		return
 	}
 	if len(r.Skip) > 0 {
@@ -32,7 +32,7 @@ func (r Rules) Apply(row *rowfile.Row) {
 	target, err := r.Contexts.Map(row.Context)
 	if err != nil {
 		rowErr, _ := errors.AsType[*crypto.ContextError](err) // Map returns no other type
-		row.Refuse(rowfile.FaultContext, "the one that it is to go into: %s", rowErr.Reason)
+		row.Reject(rowfile.FaultContext, "the one that it is to go into: %s", rowErr.Reason)
 		return
 	}
 	row.Target = &target

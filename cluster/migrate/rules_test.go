@@ -61,8 +61,8 @@ func TestMappedContextIsLimited(t *testing.T) {
 		}
 		row := &rowfile.Row{Context: mustContext(t, `{"b":"x"}`)}
 		Rules{Contexts: rules}.Apply(row)
-		if (row.Fault != nil) != fails || fails && row.Fault.Code != rowfile.FaultContext {
-			t.Errorf("%d bytes too long: %v", extra, row.Fault)
+		if (row.Err != nil) != fails || fails && row.Err.Code != rowfile.FaultContext {
+			t.Errorf("%d bytes too long: %v", extra, row.Err)
 		}
 	}
 }
@@ -178,7 +178,7 @@ func TestNewContextsOfCSV(t *testing.T) {
 			t.Fatal(err)
 		}
 		row, err := RuledFormat{c, Rules{Contexts: rules}}.Next()
-		if err != nil || row.Fault != nil {
+		if err != nil || row.Err != nil {
 			t.Fatal(row, err)
 		}
 		got := string(c.AppendRow(c.Header(), row, &rowfile.Outcome{Status: rowfile.Moved, Blob: []byte("BBB"), From: "a/k/v"}))

@@ -123,7 +123,7 @@ func (s *Standard) wrapKey(ctx context.Context, row *rowfile.Row, target string,
 func (s *Standard) reEncryptParams(exported string, row *rowfile.Row, target string) map[string]string {
 	return map[string]string{
 		"CiphertextBlob": exported, "SourceKeyId": s.transport.Key, "SourceKeyVersionId": s.transport.Version,
-		"SourceEncryptionAlgorithm": exportAlgorithm, "DestinationKeyId": target, "DestinationEncryptionContext": contextParam(row.Sealing()),
+		"SourceEncryptionAlgorithm": exportAlgorithm, "DestinationKeyId": target, "DestinationEncryptionContext": contextParam(row.TargetContext()),
 	}
 }
 

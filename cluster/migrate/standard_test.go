@@ -34,7 +34,7 @@ func TestMappedKeyName(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for extra, want := range []string{"Forbidden.KeyNotFound", rowfile.FaultNoTarget} {
+	for extra, want := range []string{"Forbidden.KeyNotFound", rowfile.CodeNoTarget} {
 		mapping, err := ParseMapping([]string{"* => " + strings.Repeat("k", maxKeyNameBytes+extra)})
 		if err != nil {
 			t.Fatal(err)
@@ -76,7 +76,7 @@ func TestStandardWay(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, want := range []string{rowfile.FaultRegion, "Forbidden.KeyNotFound", "InvalidParameter", rowfile.FaultTooLarge, "Forbidden.KeyNotFound", "InvalidParameter", "Forbidden.KeyNotFound", rowfile.FaultNoTarget} {
+	for i, want := range []string{rowfile.FaultRegion, "Forbidden.KeyNotFound", "InvalidParameter", rowfile.FaultTooLarge, "Forbidden.KeyNotFound", "InvalidParameter", "Forbidden.KeyNotFound", rowfile.CodeNoTarget} {
 		if f := history.Failures[i]; f.Code != want || f.Reason == "" {
 			t.Errorf("failure %d: %+v, want %s", i, f, want)
 		}

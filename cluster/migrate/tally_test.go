@@ -22,7 +22,7 @@ func TestTallyByHeader(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return blob, keyRefOf(h).name()
+		return blob, h.Region + "/" + h.KeyID.String() + "/" + h.VersionID.String()
 	}
 	const beyond = 5
 	var counted GroupCounter

@@ -44,7 +44,7 @@ func (u *Unique) Next() (*rowfile.Row, error) {
 	case err != nil:
 		return nil, err
 	case result == idDuplicate:
-		row.Refuse(rowfile.FaultDuplicate, "an earlier row has the same id")
+		row.Reject(rowfile.FaultDuplicate, "an earlier row has the same id")
 	case result == idUntracked:
 		u.Untracked++
 	}
@@ -53,16 +53,16 @@ func (u *Unique) Next() (*rowfile.Row, error) {
 
 // Header returns the output header of the underlying format, if it has one.
 func (u *Unique) Header() []byte {
-	if h, ok := u.Format.(rowfile.Headed); ok {
+	if h, ok := u.Format.(rowfile.HeaderFormat); ok {
 		return h.Header()
 	}
 	return nil
 }
 
 // UseLegacyLayout forwards to the underlying format, if that has a header.
-func (u *Unique) Older() {
-	if h, ok := u.Format.(rowfile.Headed); ok {
-		h.Older()
+func (u *Unique) UseLegacyLayout() {
+	if h, ok := u.Format.(rowfile.HeaderFormat); ok {
+		h.UseLegacyLayout()
 	}
 }
 

@@ -95,7 +95,7 @@ func TestIDsBeyondTheLimit(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		faults = append(faults, row.Fault != nil)
+		faults = append(faults, row.Err != nil)
 	}
 	if fmt.Sprint(faults) != "[false false false true true false]" || u.Untracked != 2 {
 		t.Errorf("%v, %d forgotten", faults, u.Untracked)

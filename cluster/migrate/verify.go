@@ -46,7 +46,7 @@ func (v *verifyCollector) forEachMoved(ctx context.Context, pairs Pairs, choose 
 		if err != nil {
 			return err
 		}
-		differs := before.Fault == nil && (after.Fault != nil || string(before.Blob) != string(after.Blob))
+		differs := before.Err == nil && (after.Err != nil || string(before.Blob) != string(after.Blob))
 		v.mu.Lock()
 		v.result.Rows++
 		if differs {
@@ -56,13 +56,13 @@ func (v *verifyCollector) forEachMoved(ctx context.Context, pairs Pairs, choose 
 		switch {
 		case !differs:
 			continue
-		case after.Fault != nil: // a row that has become unreadable always fails
-			v.record(before, after.Fault)
+		case after.Err != nil: // a row that has become unreadable always fails
+			v.record(before, after.Err)
 			continue
 		case !choose():
 			continue
 		}
-		if err := compare(before.Alone(), after.Alone()); err != nil {
+		if err := compare(before.Detach(), after.Detach()); err != nil {
 			return err
 		}
 	}
@@ -85,5 +85,5 @@ func (v *verifyCollector) record(before *rowfile.Row, rowErr *rowfile.RowError) 
 
 // errDiffers returns the error of a row whose data key has changed.
 func errDiffers() *rowfile.RowError {
-	return rowfile.FaultOf(CodeDiffers, "the new blob holds another data key")
+	return rowfile.RowErrorf(CodeDiffers, "the new blob holds another data key")
 }

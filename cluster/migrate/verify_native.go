@@ -25,7 +25,7 @@ func (n *Native) Verify(ctx context.Context, pairs Pairs, choose func() bool, wo
 	}
 	readErr := v.forEachMoved(ctx, pairs, choose, func(before, after *rowfile.Row) error {
 		if !isBlob(before) || !isBlob(after) {
-			v.record(before, rowfile.FaultOf(rowfile.FaultNoBlob, "before or after the move it is no ciphertext blob of Meridian"))
+			v.record(before, rowfile.RowErrorf(rowfile.FaultNoBlob, "before or after the move it is no ciphertext blob of Meridian"))
 			return nil
 		}
 		if !next.fits(before, after) {
@@ -102,7 +102,7 @@ func (n *Native) compareTags(ctx context.Context, transport nativeTransport, c p
 	body := wire.AppendMessage(nil, message)
 	for i, tag := range tags {
 		if tag == nil {
-			found[i] = outcomes[i].Fault
+			found[i] = outcomes[i].Err
 			continue
 		}
 		sent = append(sent, i)

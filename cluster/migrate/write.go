@@ -95,7 +95,7 @@ func (r *runner) writeBatch(ctx context.Context, o *sequencer, b *batch) error {
 		r.written.Counts.Add(CountOf(outcome.Status))
 		r.groups.CountRow(row, outcome)
 		if outcome.Status == rowfile.Failed {
-			r.failures = append(r.failures, NewFailure(row, outcome.Fault))
+			r.failures = append(r.failures, NewFailure(row, outcome.Err))
 		}
 	}
 	r.written.Counts.Others += b.others

@@ -35,7 +35,7 @@ func (m *Mirror) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outco
 	for i, row := range rows {
 		switch row.Blob[0] {
 		case 'x':
-			outcomes[i] = rowfile.Outcome{Status: rowfile.Failed, Fault: rowfile.FaultOf("Rejected.Disabled", "key is Disabled")}
+			outcomes[i] = rowfile.Outcome{Status: rowfile.Failed, Err: rowfile.RowErrorf("Rejected.Disabled", "key is Disabled")}
 		case 'k':
 			outcomes[i] = rowfile.Outcome{Status: rowfile.Kept, From: "b/k/v"}
 		default:

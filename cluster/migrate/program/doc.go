@@ -1,3 +1,3 @@
-// Package program moves the data keys of rows that only a program of the user's can read and write: [Exec] is the medium of a run
-// over them. It starts the program, talks with it by JSON lines, and believes of each row what the program answers.
+// Package program migrates rows that only a user-supplied program can read and write. [Exec] is the row store for such
+// a run. It starts the program, exchanges JSON lines with it, and trusts the program's acknowledgement of each row.
 package program

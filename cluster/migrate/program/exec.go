@@ -18,51 +18,54 @@ import (
 	"meridian/cluster/migrate/rowfile"
 )
 
-// Faults of rows of a helper.
+// Error codes of rows that come from a program.
 const (
-	FaultNoID       = "NoID"       // it has no id that a helper can acknowledge, or one that is too long for that
-	FaultNotWritten = "NotWritten" // the helper says that it did not write the row
+	CodeNoID       = "NoID"       // the row's id is missing or cannot be acknowledged on a line
+	CodeNotWritten = "NotWritten" // the program reports that it did not write the row
 )
 
-// Exec is the medium of a program of the user's, for rows that nothing else here can read or write. It is started twice:
+// Exec is a [migrate.RowStore] backed by a user-supplied program, which is started twice:
 //
-//	PROGRAM read     prints rows on its standard output, as JSON lines, in the same order each time
-//	PROGRAM write    gets the rows that were moved on its standard input, in that order, with their new blobs
+//	PROGRAM read     prints rows to standard output as JSON lines, in the same order every time
+//	PROGRAM write    receives the moved rows with their new blobs on standard input, in that order
 //
-// Each row needs an id. write answers each row by a line on its standard output, in the same order: the id, once the row is
-// safe with it, or the id, a tab and a reason if it did not write the row, which has failed then. It answers before it
-// waits for more rows. A run goes on behind the rows of its last checkpoint, found again by their ids; of the rows behind
-// it some may come to write once more, or are read with the blob that write has put there, and are kept.
+// Every row needs an id. The writer acknowledges each row, in order, with a line on its standard output: the id once
+// the row is durable, or the id, a tab and a reason if it did not write the row, which then fails. It must acknowledge
+// the rows that it has before it waits for more.
+//
+// A resumed run finds its last checkpoint by the ids. A row after the checkpoint may be sent to the writer again, or it
+// may be read with its new blob and count as kept.
 type Exec struct {
-	// Look, if not nil, gets the rows of the program and returns those that are moved, as [NewUnique] does.
-	Look func(rowfile.Format) rowfile.Format
-	// Silent, if not nil, is told now and then of a write that does not answer. It is waited for all the same, without end.
-	Silent func(Silent)
+	// WrapRows, if not nil, wraps the format of the program's rows, for example with [migrate.NewUnique].
+	WrapRows func(rowfile.Format) rowfile.Format
+	// OnStall, if not nil, is called periodically while the writer does not acknowledge a row. The run waits
+	// indefinitely.
+	OnStall func(Stall)
 
-	columns rowfile.Columns
-	grace   time.Duration // that write has once it is to end
-	word    time.Duration // after how long somebody is told that it does not answer
+	columns    rowfile.Columns
+	grace      time.Duration // time that the writer gets to exit
+	stallDelay time.Duration // time until the first call of OnStall
 
-	helpers helpers
-	read    *helper
-	rows    rowfile.Format
-	ids     hash.Hash // of all that were read
-	last    string    // of these
-	write   *helper
-	patient func() bool // ends the patience with write
-	watch   *answerWatch
+	launcher   launcher
+	reader     *process
+	rows       rowfile.Format
+	ids        hash.Hash // of the ids read so far
+	last       string    // the last id read
+	writer     *process
+	cancelStop func() bool // cancels the stop that the end of the run's context would trigger
+	watch      *stallWatch
 }
 
-// New makes the medium of a command line of the shell. env is all that its environment has, nil that of this process.
-// What the programs say on standard error goes to stderr.
+// New returns a store for a shell command line. env is the program's entire environment; nil inherits this process's.
+// The program's standard error goes to stderr.
 func New(command string, env []string, columns rowfile.Columns, stderr io.Writer) *Exec {
 	if _, file := stderr.(*os.File); !file {
-		stderr = &inTurn{to: stderr} // two programs write, each through a goroutine of its own
+		stderr = &syncWriter{to: stderr} // each process writes through its own goroutine
 	}
-	return &Exec{helpers: helpers{command: command, env: env, stderr: stderr}, columns: columns, grace: helperGrace, word: migrate.FirstWarningDelay}
+	return &Exec{launcher: launcher{command: command, env: env, stderr: stderr}, columns: columns, grace: exitGrace, stallDelay: migrate.FirstWarningDelay}
 }
 
-// Begin starts both programs, and reads what earlier starts have moved.
+// Begin starts the reader, skips the rows that earlier starts have processed, and starts the writer.
 func (e *Exec) Begin(ctx context.Context, h migrate.History) (err error) {
 	if err := e.startRead(); err != nil {
 		return err
@@ -70,47 +73,48 @@ func (e *Exec) Begin(ctx context.Context, h migrate.History) (err error) {
 	if err := migrate.SkipRows(ctx, e, h); err != nil {
 		return err
 	}
-	e.write, err = e.helpers.start("write", true)
+	e.writer, err = e.launcher.start("write", true)
 	if err != nil {
 		return err
 	}
-	e.patient = e.write.stopAfter(ctx, e.grace)
-	e.watch = &answerWatch{program: e.write.name, tell: e.Silent, word: e.word}
+	e.cancelStop = e.writer.stopAfter(ctx, e.grace)
+	e.watch = &stallWatch{program: e.writer.name, report: e.OnStall, delay: e.stallDelay}
 	return nil
 }
 
 func (e *Exec) startRead() (err error) {
-	e.read, err = e.helpers.start("read", false)
+	e.reader, err = e.launcher.start("read", false)
 	if err != nil {
 		return err
 	}
-	e.rows = namedRows{rowfile.NewJSONLines(e.read.stdout, e.columns)}
+	e.rows = idCheckedRows{rowfile.NewJSONLines(e.reader.stdout, e.columns)}
 	e.ids = sha256.New()
-	if e.Look != nil {
-		e.rows = e.Look(e.rows)
+	if e.WrapRows != nil {
+		e.rows = e.WrapRows(e.rows)
 	}
 	return nil
 }
 
-// Kill kills both programs and all that they have started. It is for a process that ends at once; no other is started.
-func (e *Exec) Kill() { e.helpers.kill() }
+// Kill kills both processes and their descendants, and prevents new ones from starting. Use it when this process is
+// about to exit.
+func (e *Exec) Kill() { e.launcher.kill() }
 
-// namedRows are rows whose ids a helper can acknowledge; the others fail.
-type namedRows struct{ rowfile.Format }
+// idCheckedRows rejects the rows whose id a program could not acknowledge.
+type idCheckedRows struct{ rowfile.Format }
 
-// maxHelperID bounds an id, in bytes: what write answers has to be a line.
-const maxHelperID = 1024
+// maxIDBytes limits an id, so that its acknowledgement fits on a line.
+const maxIDBytes = 1024
 
-func (r namedRows) Next() (*rowfile.Row, error) {
+func (r idCheckedRows) Next() (*rowfile.Row, error) {
 	row, err := r.Format.Next()
 	if err != nil {
 		return nil, err
 	}
 	switch {
 	case row.ID == "" || strings.ContainsFunc(row.ID, unicode.IsControl):
-		row.Refuse(FaultNoID, "it has no id that could be acknowledged on a line")
-	case len(row.ID) > maxHelperID:
-		row.Refuse(FaultNoID, "its id has %d bytes, and one that can be acknowledged %d at most", len(row.ID), maxHelperID)
+		row.Reject(CodeNoID, "it has no id that could be acknowledged on a line")
+	case len(row.ID) > maxIDBytes:
+		row.Reject(CodeNoID, "its id has %d bytes, and one that can be acknowledged %d at most", len(row.ID), maxIDBytes)
 	default:
 		return row, nil
 	}
@@ -118,7 +122,7 @@ func (r namedRows) Next() (*rowfile.Row, error) {
 	return row, nil
 }
 
-// Rows starts the program only to read, as for a plan.
+// Rows starts only the reader, for example to make a plan.
 func (e *Exec) Rows(ctx context.Context) (rowfile.Format, error) {
 	if err := e.startRead(); err != nil {
 		return nil, err
@@ -126,7 +130,7 @@ func (e *Exec) Rows(ctx context.Context) (rowfile.Format, error) {
 	return execRows{e.rows, ctx, e}, nil
 }
 
-// execRows are the rows of a program as a format.
+// execRows adapts the reader's rows to [rowfile.Format].
 type execRows struct {
 	rowfile.Format
 	ctx  context.Context
@@ -135,19 +139,19 @@ type execRows struct {
 
 func (r execRows) Next() (*rowfile.Row, error) { return r.exec.Next(r.ctx) }
 
-// Next returns the next row. It is the last one only if the program has ended well.
+// Next returns the next row. It returns [io.EOF] only if the reader has exited successfully.
 func (e *Exec) Next(ctx context.Context) (*rowfile.Row, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	giveUp := e.read.stopAfter(ctx, 0)
-	defer giveUp()
+	cancelStop := e.reader.stopAfter(ctx, 0)
+	defer cancelStop()
 	row, err := e.rows.Next()
 	switch {
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
 	case err == io.EOF:
-		if err := e.read.wait(); err != nil {
+		if err := e.reader.wait(); err != nil {
 			return nil, err
 		}
 		return nil, io.EOF
@@ -155,16 +159,16 @@ func (e *Exec) Next(ctx context.Context) (*rowfile.Row, error) {
 		return nil, err
 	}
 	e.last = row.ID
-	_, _ = io.WriteString(e.ids, row.ID+"\n") // a hash takes all
+	_, _ = io.WriteString(e.ids, row.ID+"\n") // a hash never fails
 	return row, nil
 }
 
-// Position is a digest of the ids so far: the blobs may have been replaced since they were read.
+// Position returns a digest of the ids read so far. The blobs are left out because the writer may have replaced them.
 func (e *Exec) Position() migrate.Position {
 	return migrate.Position{Digest: hex.EncodeToString(e.ids.Sum(nil)), Key: e.last}
 }
 
-// Write gives the rows that were moved to the program, and waits until it has answered for each.
+// Write sends the moved rows to the writer and waits until it has acknowledged each.
 func (e *Exec) Write(_ context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
 	var text []byte
 	for i, row := range rows {
@@ -172,78 +176,81 @@ func (e *Exec) Write(_ context.Context, rows []*rowfile.Row, outcomes []rowfile.
 			text = e.rows.AppendRow(text, row, &outcomes[i])
 		}
 	}
-	// The program may answer, or end, before it has read: what is sent needs neither e nor the outcomes.
-	input := e.write.stdin
+	// The writer may respond or exit before it has read everything, so the sending goroutine uses neither e nor
+	// outcomes.
+	input := e.writer.stdin
 	sent := make(chan error, 1)
 	go func() {
 		_, err := input.Write(text)
 		sent <- err
 	}()
 	defer e.watch.stop()
-	err := e.answers(rows, outcomes)
+	err := e.readAcks(rows, outcomes)
 	if err != nil {
-		return e.writeFailed(err, sent)
+		return e.abortWriter(err, sent)
 	}
 	return <-sent
 }
 
-// maxReason bounds what a failure repeats of a helper's reason, in bytes.
-const maxReason = 1000
+// maxReasonBytes limits how much of a program's message is repeated in a failure.
+const maxReasonBytes = 1000
 
-// answers reads what the program answers for each row.
-func (e *Exec) answers(rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
+// readAcks reads the acknowledgement of each moved row, and marks the rows that the writer rejected as failed.
+func (e *Exec) readAcks(rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
 	for i, row := range rows {
 		if outcomes[i].Status != rowfile.Moved {
 			continue
 		}
 		e.watch.waitFor(row.Number)
-		line, err := e.write.stdout.ReadSlice('\n')
+		line, err := e.writer.stdout.ReadSlice('\n')
 		switch {
-		case (err == io.EOF || errors.Is(err, os.ErrClosed)) && e.write.wasAsked(): // whoever stopped the run waits no longer
-			return fmt.Errorf("%w: %s had not answered for row %d", migrate.ErrStopped, e.write.name, row.Number)
+		case (err == io.EOF || errors.Is(err, os.ErrClosed)) && e.writer.wasStopped(): // the run was stopped
+			return fmt.Errorf("%w: %s had not answered for row %d", migrate.ErrStopped, e.writer.name, row.Number)
 		case err == io.EOF:
-			return fmt.Errorf("%s ended before it answered for row %d", e.write.name, row.Number)
+			return fmt.Errorf("%s ended before it answered for row %d", e.writer.name, row.Number)
 		case errors.Is(err, bufio.ErrBufferFull):
-			return fmt.Errorf("%s answered for row %d with a line that is too long", e.write.name, row.Number)
+			return fmt.Errorf("%s answered for row %d with a line that is too long", e.writer.name, row.Number)
 		case err != nil:
-			return fmt.Errorf("%s: %w", e.write.name, err)
+			return fmt.Errorf("%s: %w", e.writer.name, err)
 		}
-		id, reason, refused := strings.Cut(string(rowfile.TrimEnd(line)), "\t")
+		id, reason, rejected := strings.Cut(string(rowfile.TrimLineEnding(line)), "\t")
 		if id != row.ID {
-			return fmt.Errorf("%s answered for %q where row %d is %q", e.write.name, id[:min(len(id), maxReason)], row.Number, row.ID)
+			return fmt.Errorf("%s answered for %q where row %d is %q", e.writer.name, id[:min(len(id), maxReasonBytes)], row.Number, row.ID)
 		}
-		if refused {
-			reason = strings.ToValidUTF8(reason[:min(len(reason), maxReason)], "")
-			outcomes[i] = rowfile.Outcome{Status: rowfile.Failed, From: outcomes[i].From, Fault: &rowfile.RowError{Code: FaultNotWritten, Reason: reason}}
+		if rejected {
+			reason = strings.ToValidUTF8(reason[:min(len(reason), maxReasonBytes)], "")
+			outcomes[i] = rowfile.Outcome{Status: rowfile.Failed, From: outcomes[i].From, Err: &rowfile.RowError{Code: CodeNotWritten, Reason: reason}}
 		}
 	}
 	return nil
 }
 
-// writeFailed ends the program that did not do its part, and what waits for it, and tells what became of it.
-func (e *Exec) writeFailed(err error, sent <-chan error) error {
-	failed := e.write
-	e.write = nil
-	e.patient()
-	late := time.AfterFunc(time.Second, failed.stop) // one that has ended already says with what
+// abortWriter stops a writer that has violated the protocol, waits for the sending goroutine, and adds the writer's
+// exit status to err.
+func (e *Exec) abortWriter(err error, sent <-chan error) error {
+	failed := e.writer
+	e.writer = nil
+	e.cancelStop()
+	// the delay preserves the status of a writer that is already exiting
+	late := time.AfterFunc(time.Second, failed.stop)
 	defer late.Stop()
 	closeErr := failed.stdin.Close()
-	<-sent // of no more use
+	<-sent // the result no longer matters
 	return errors.Join(failed.drain(), err, closeErr)
 }
 
-// Sync has nothing to do: what was answered for is safe.
+// Sync does nothing, because acknowledged rows are already durable.
 func (e *Exec) Sync() (int64, error) { return 0, nil }
 
-// Close ends both programs. What write ends with counts: it may have found out late that it failed.
+// Close stops both processes. It returns the writer's exit error, since the writer may detect a failure late.
 func (e *Exec) Close() (err error) {
-	if e.write != nil {
-		e.patient()
-		err = e.write.finish(e.grace)
+	if e.writer != nil {
+		e.cancelStop()
+		err = e.writer.finish(e.grace)
 	}
-	if e.read != nil {
-		e.read.stop()
-		_ = e.read.wait() // it was asked to end, or has been told
+	if e.reader != nil {
+		e.reader.stop()
+		_ = e.reader.wait() // it was just stopped, or Next has reported its status
 	}
 	if rows, ok := e.rows.(io.Closer); ok {
 		err = errors.Join(err, rows.Close())
@@ -251,5 +258,5 @@ func (e *Exec) Close() (err error) {
 	return err
 }
 
-// KeepsContexts says that programs are given the context.
+// KeepsContexts marks Exec as a store that passes each row's encryption context to the writer.
 func (e *Exec) KeepsContexts() {}

@@ -7,30 +7,29 @@ import (
 	"meridian/cluster/migrate"
 )
 
-// Silent says that a program has not answered for a row for some time, and is waited for.
-type Silent struct {
-	Program string // its command line and what it was started with
+// Stall describes a program that has not acknowledged a row for some time.
+type Stall struct {
+	Program string // the command line and its argument
 	Row     int64
 	Waited  time.Duration
 }
 
-// answerWatch tells of a program that does not answer, while one is waited for: after some seconds, and once a minute at
-// the most.
-type answerWatch struct {
+// stallWatch reports a program that is slow to acknowledge a row: first after delay, then at most once a minute.
+type stallWatch struct {
 	program string
-	tell    func(Silent) // nil: nobody
-	word    time.Duration
+	report  func(Stall) // may be nil
+	delay   time.Duration
 
-	mu    sync.Mutex
-	timer *time.Timer // nil while nothing is waited for
-	row   int64
-	since time.Time
-	told  time.Time
+	mu         sync.Mutex
+	timer      *time.Timer // nil while no acknowledgement is awaited
+	row        int64
+	since      time.Time
+	lastReport time.Time
 }
 
-// waitFor begins to wait for the answer for a row, in the place of the one before.
-func (w *answerWatch) waitFor(row int64) {
-	if w.tell == nil {
+// waitFor starts timing the acknowledgement of a row, replacing the previous row.
+func (w *stallWatch) waitFor(row int64) {
+	if w.report == nil {
 		return
 	}
 	w.mu.Lock()
@@ -38,12 +37,12 @@ func (w *answerWatch) waitFor(row int64) {
 	w.row = row
 	w.since = time.Now()
 	if w.timer == nil {
-		w.timer = time.AfterFunc(w.word, w.late)
+		w.timer = time.AfterFunc(w.delay, w.check)
 	}
 }
 
-// stop waits for none any more.
-func (w *answerWatch) stop() {
+// stop stops timing.
+func (w *stallWatch) stop() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.timer != nil {
@@ -52,20 +51,20 @@ func (w *answerWatch) stop() {
 	}
 }
 
-// late looks whether somebody is to be told now, and when that is to be seen again.
-func (w *answerWatch) late() {
+// check runs when the timer fires. It reports a stall if one is due, and rearms the timer.
+func (w *stallWatch) check() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.timer == nil { // it was too late to stop it
+	if w.timer == nil { // the timer fired just as it was stopped
 		return
 	}
 	now := time.Now()
 	waited := now.Sub(w.since)
-	again := max(w.word-waited, w.told.Add(migrate.WarningInterval).Sub(now))
+	again := max(w.delay-waited, w.lastReport.Add(migrate.WarningInterval).Sub(now))
 	if again <= 0 {
-		w.told = now
+		w.lastReport = now
 		again = migrate.WarningInterval
-		w.tell(Silent{w.program, w.row, waited})
+		w.report(Stall{w.program, w.row, waited})
 	}
 	w.timer.Reset(again)
 }

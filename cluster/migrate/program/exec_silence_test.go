@@ -16,9 +16,9 @@ func TestExecSilent(t *testing.T) {
 	s.put("bad", `[ "$id" != 000 ] || while [ ! -e go ]; do sleep 0.01; done`)
 	cfg := s.config(nil)
 	e := cfg.Medium.(*Exec)
-	var told []Silent
-	e.word = 50 * time.Millisecond
-	e.Silent = func(p Silent) {
+	var told []Stall
+	e.stallDelay = 50 * time.Millisecond
+	e.OnStall = func(p Stall) {
 		told = append(told, p)
 		s.put("go", "")
 	}
@@ -26,7 +26,7 @@ func TestExecSilent(t *testing.T) {
 	if err != nil || last.Counts.Moved != rows {
 		t.Errorf("%+v, %v", last, err)
 	}
-	if len(told) != 1 || told[0].Row != 1 || !strings.Contains(told[0].Program, filepath.Join(s.folder, "program")) || !strings.HasSuffix(told[0].Program, " write") || told[0].Waited < e.word {
+	if len(told) != 1 || told[0].Row != 1 || !strings.Contains(told[0].Program, filepath.Join(s.folder, "program")) || !strings.HasSuffix(told[0].Program, " write") || told[0].Waited < e.stallDelay {
 		t.Errorf("told %+v", told)
 	}
 	s.check(rows)
@@ -34,20 +34,20 @@ func TestExecSilent(t *testing.T) {
 
 // A program that answers in time is not told of, one that does not is told of once a minute at the most.
 func TestAnswerWatch(t *testing.T) {
-	told := make(chan Silent, 10)
-	w := &answerWatch{program: "p", word: time.Millisecond, tell: func(p Silent) { told <- p }}
+	told := make(chan Stall, 10)
+	w := &stallWatch{program: "p", delay: time.Millisecond, report: func(p Stall) { told <- p }}
 	w.waitFor(1)
 	if p := <-told; p.Row != 1 {
 		t.Errorf("told %+v", p)
 	}
 	w.waitFor(2)
-	w.late() // as the timer does
+	w.check() // as the timer does
 	w.stop()
-	w.late()
+	w.check()
 	if len(told) != 0 {
 		t.Errorf("told %+v again", <-told)
 	}
-	w.told = time.Now().Add(-migrate.WarningInterval)
+	w.lastReport = time.Now().Add(-migrate.WarningInterval)
 	w.waitFor(3)
 	if p := <-told; p.Row != 3 {
 		t.Errorf("told %+v", p)

@@ -184,7 +184,7 @@ func TestExecFailures(t *testing.T) {
 			last, err := migrate.Run(t.Context(), s.config(nil))
 			if c.err == "" {
 				_, h, readErr := migrate.ReadJournal(filepath.Join(s.folder, "journal"))
-				if err != nil || readErr != nil || last.Counts != (migrate.Counts{Moved: 11, Failed: 1}) || h.Failures[0] != (migrate.Failure{Row: 6, Line: 6, ID: "005", Code: FaultNotWritten, Reason: "somebody changed it"}) {
+				if err != nil || readErr != nil || last.Counts != (migrate.Counts{Moved: 11, Failed: 1}) || h.Failures[0] != (migrate.Failure{Row: 6, Line: 6, ID: "005", Code: CodeNotWritten, Reason: "somebody changed it"}) {
 					t.Errorf("%+v, %v, %+v, %v", last, err, h.Failures, readErr)
 				}
 				return
@@ -319,7 +319,7 @@ func TestExecDuplicates(t *testing.T) {
 			return nil
 		})
 		cfg.Parallel = 1
-		cfg.Medium.(*Exec).Look = func(rows rowfile.Format) rowfile.Format { return migrate.NewUnique(rows, migrate.Shard{}, 100) }
+		cfg.Medium.(*Exec).WrapRows = func(rows rowfile.Format) rowfile.Format { return migrate.NewUnique(rows, migrate.Shard{}, 100) }
 		last, err := migrate.Run(t.Context(), cfg)
 		if starts == 0 {
 			if !errors.Is(err, stop) || last.Rows != 3 {
@@ -343,15 +343,15 @@ func TestExecDuplicates(t *testing.T) {
 // An id that is too long for the answer fails alone.
 func TestExecLongIDs(t *testing.T) {
 	var text string
-	for _, id := range []string{strings.Repeat("x", maxHelperID), strings.Repeat("é", maxHelperID/2) + "x", strings.Repeat("x", 100_000), "short"} {
+	for _, id := range []string{strings.Repeat("x", maxIDBytes), strings.Repeat("é", maxIDBytes/2) + "x", strings.Repeat("x", 100_000), "short"} {
 		text += fmt.Sprintf(`{"id":"%s","ciphertext":"YmxvYg=="}`+"\n", id)
 	}
-	rows := migrate.NewUnique(namedRows{rowfile.NewJSONLines(strings.NewReader(text), rowfile.DefaultColumns)}, migrate.Shard{}, 100)
+	rows := migrate.NewUnique(idCheckedRows{rowfile.NewJSONLines(strings.NewReader(text), rowfile.DefaultColumns)}, migrate.Shard{}, 100)
 	defer rows.Close()
 	for i, fails := range []bool{false, true, true, false} {
 		row, err := rows.Next()
-		if err != nil || fails != (row.ID == "") || fails != (row.Fault != nil && row.Fault.Code == FaultNoID) {
-			t.Errorf("row %d: %v, %v", i, row.Fault, err)
+		if err != nil || fails != (row.ID == "") || fails != (row.Err != nil && row.Err.Code == CodeNoID) {
+			t.Errorf("row %d: %v, %v", i, row.Err, err)
 		}
 	}
 }
@@ -379,7 +379,7 @@ func TestExecKill(t *testing.T) {
 		t.Error("the run ended well")
 	}
 	s.check(0)
-	if _, err := e.helpers.start("read", false); !errors.Is(err, migrate.ErrStopped) {
+	if _, err := e.launcher.start("read", false); !errors.Is(err, migrate.ErrStopped) {
 		t.Errorf("one more: %v", err)
 	}
 }
@@ -415,7 +415,7 @@ func TestExecIDs(t *testing.T) {
 		t.Errorf("%+v, %v", last, err)
 	}
 	_, h, err := migrate.ReadJournal(filepath.Join(s.folder, "journal"))
-	if err != nil || h.Codes[FaultNoID] != 2 || h.Codes[rowfile.FaultSyntax] != 1 {
+	if err != nil || h.Codes[CodeNoID] != 2 || h.Codes[rowfile.FaultSyntax] != 1 {
 		t.Errorf("%v, %v", h.Codes, err)
 	}
 	if _, err := migrate.Run(t.Context(), migrate.Config{Header: testHeader, Journal: filepath.Join(s.folder, "other"), Way: &migratetest.Mirror{Size: 1}, Medium: New("/none", nil, rowfile.DefaultColumns, &s.said)}); err == nil || !strings.Contains(err.Error(), "exit status 127") {

@@ -14,54 +14,54 @@ import (
 	"meridian/cluster/migrate"
 )
 
-// Times that a helper is given to end by itself, and then after it was asked to.
+// exitGrace is the time that a process gets to exit by itself, and killDelay the time between SIGTERM and SIGKILL.
 const (
-	helperGrace = 10 * time.Second
-	helperEnd   = 5 * time.Second
+	exitGrace = 10 * time.Second
+	killDelay = 5 * time.Second
 )
 
-// helper is a program of the user's that this process has started, in a process group of its own: Ctrl-C on a terminal is
-// for the run, which ends its helpers when it has no more to do with them.
-type helper struct {
-	name   string // for errors
+// process is a running instance of the user's program. It has its own process group, so that Ctrl-C in a terminal
+// reaches only the run, which stops its processes when it no longer needs them.
+type process struct {
+	name   string // for error messages
 	cmd    *exec.Cmd
 	stdin  io.WriteCloser
 	stdout *bufio.Reader
-	output io.Closer    // what stdout reads
-	wait   func() error // until it has ended; says how, if that was not with exit code 0
+	output io.Closer    // the pipe under stdout
+	wait   func() error // waits for the exit, once; returns an error for a nonzero status
 
-	mu    sync.Mutex
-	ended bool
-	asked bool // it was asked to end, so that how it ends says nothing
+	mu      sync.Mutex
+	exited  bool
+	stopped bool // SIGTERM was sent, so the exit status means nothing
 }
 
-// helpers start a command line of the shell, and are those that this process has started and may have to kill.
-type helpers struct {
+// launcher starts processes of one shell command line and tracks them, so that all can be killed.
+type launcher struct {
 	command string
-	env     []string // nil: that of this process
+	env     []string // nil inherits this process's environment
 	stderr  io.Writer
 
 	mu     sync.Mutex
-	all    []*helper
+	all    []*process
 	killed bool
 }
 
-// start starts the command line with one more argument, unless all are killed.
-func (s *helpers) start(verb string, input bool) (*helper, error) {
+// start starts the command line with one extra argument. It fails once kill has been called.
+func (s *launcher) start(arg string, input bool) (*process, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.killed {
 		return nil, migrate.ErrStopped
 	}
-	h, err := s.startLocked(verb, input)
+	h, err := s.startLocked(arg, input)
 	if err == nil {
 		s.all = append(s.all, h)
 	}
 	return h, err
 }
 
-// kill kills all, now and later.
-func (s *helpers) kill() {
+// kill kills all processes and prevents new ones from starting.
+func (s *launcher) kill() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.killed = true
@@ -70,13 +70,13 @@ func (s *helpers) kill() {
 	}
 }
 
-func (s *helpers) startLocked(verb string, input bool) (*helper, error) {
-	h := &helper{name: fmt.Sprintf("%q %s", s.command, verb)}
-	h.cmd = exec.Command("/bin/sh", "-c", s.command+` "$@"`, "sh", verb)
+func (s *launcher) startLocked(arg string, input bool) (*process, error) {
+	h := &process{name: fmt.Sprintf("%q %s", s.command, arg)}
+	h.cmd = exec.Command("/bin/sh", "-c", s.command+` "$@"`, "sh", arg)
 	h.cmd.Env = s.env
 	h.cmd.Stderr = s.stderr
 	h.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	h.cmd.WaitDelay = helperEnd
+	h.cmd.WaitDelay = killDelay
 	h.wait = sync.OnceValue(h.waitOnce)
 	var err error
 	if input {
@@ -89,90 +89,92 @@ func (s *helpers) startLocked(verb string, input bool) (*helper, error) {
 	if err != nil {
 		return nil, err
 	}
-	h.stdout, h.output = bufio.NewReaderSize(stdout, 64<<10), stdout
+	h.stdout = bufio.NewReaderSize(stdout, 64<<10)
+	h.output = stdout
 	if err := h.cmd.Start(); err != nil {
 		return nil, fmt.Errorf("%s: %w", h.name, err)
 	}
 	return h, nil
 }
 
-// waitOnce waits. The program's output was read to its end, or nobody wants it any more.
-func (h *helper) waitOnce() error {
+// waitOnce waits for the process to exit. Its output must have been read to the end or no longer be needed.
+func (h *process) waitOnce() error {
 	err := h.cmd.Wait()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.ended = true
-	if err == nil || h.asked || errors.Is(err, exec.ErrWaitDelay) { // it has ended well, and what it has left behind holds its standard error
+	h.exited = true
+	// ErrWaitDelay means that the process succeeded but left a descendant that holds its standard error open.
+	if err == nil || h.stopped || errors.Is(err, exec.ErrWaitDelay) {
 		return nil
 	}
 	return fmt.Errorf("%s: %w", h.name, err)
 }
 
-// stop asks the program to end, and all that it has started, and kills later what did not.
-func (h *helper) stop() {
+// stop sends SIGTERM to the process group, and SIGKILL after killDelay.
+func (h *process) stop() {
 	h.mu.Lock()
 	if h.signalLocked(syscall.SIGTERM) {
-		h.asked = true
+		h.stopped = true
 	}
 	h.mu.Unlock()
-	time.AfterFunc(helperEnd, func() {
+	time.AfterFunc(killDelay, func() {
 		h.signal(syscall.SIGKILL)
 		_ = h.output.Close() // a process that has left the group may hold the other end
 	})
 }
 
-// drain reads what else the program has to say, which nobody wants, and waits for it.
-func (h *helper) drain() error {
-	go func() { _, _ = io.Copy(io.Discard, h.stdout) }() // until the program has ended: wait closes its output then
+// drain discards the remaining output and waits for the process to exit.
+func (h *process) drain() error {
+	go func() { _, _ = io.Copy(io.Discard, h.stdout) }() // ends when wait closes the pipe
 	return h.wait()
 }
 
-// wasAsked says that the program was asked to end.
-func (h *helper) wasAsked() bool {
+// wasStopped reports whether stop has signaled the process.
+func (h *process) wasStopped() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.asked
+	return h.stopped
 }
 
-// signal sends a signal to the program and all that it has started, unless it has ended.
-func (h *helper) signal(s syscall.Signal) {
+// signal sends a signal to the process group, unless the process has exited.
+func (h *process) signal(s syscall.Signal) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.signalLocked(s)
 }
 
-// signalLocked is signal for who holds mu. It reports whether there was anybody.
-func (h *helper) signalLocked(s syscall.Signal) bool {
-	return !h.ended && syscall.Kill(-h.cmd.Process.Pid, s) == nil
+// signalLocked is like signal for a caller that holds mu. It reports whether the signal was delivered.
+func (h *process) signalLocked(s syscall.Signal) bool {
+	return !h.exited && syscall.Kill(-h.cmd.Process.Pid, s) == nil
 }
 
-// finish closes the program's input and lets it end by itself, for a time.
-func (h *helper) finish(grace time.Duration) error {
+// finish closes the process's standard input and waits for it to exit. It stops the process after grace.
+func (h *process) finish(grace time.Duration) error {
 	err := h.stdin.Close()
 	late := time.AfterFunc(grace, h.stop)
 	defer late.Stop()
 	waitErr := h.drain()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.asked && waitErr == nil {
+	if h.stopped && waitErr == nil {
 		return fmt.Errorf("%s did not end after its input had", h.name)
 	}
 	return errors.Join(err, waitErr)
 }
 
-// stopAfter stops the program some time after ctx has ended, so that nobody waits for one that hangs. The function that
-// it returns gives that up.
-func (h *helper) stopAfter(ctx context.Context, grace time.Duration) (giveUp func() bool) {
+// stopAfter stops the process when grace has passed after ctx is done, so that a hung program cannot block the run. The
+// returned function cancels this if ctx is not yet done.
+func (h *process) stopAfter(ctx context.Context, grace time.Duration) (cancelStop func() bool) {
 	return context.AfterFunc(ctx, func() { time.AfterFunc(grace, h.stop) })
 }
 
-// inTurn has writers write one after the other.
-type inTurn struct {
+// syncWriter serializes writes to a writer.
+type syncWriter struct {
 	mu sync.Mutex
 	to io.Writer
 }
 
-func (w *inTurn) Write(p []byte) (int, error) {
+func (w *syncWriter) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.to.Write(p)

@@ -1,7 +1,8 @@
 package rowdir
 
-// maxFile bounds a file that holds one blob, in bytes: a blob has 6.4 KiB at most, in Base64 a third more, and twice that in UTF-16.
-const maxFile = 24 << 10
+// maxFileBytes limits a file that holds one blob. A blob has at most 6.4 KiB, a third more in Base64, and twice that in
+// UTF-16.
+const maxFileBytes = 24 << 10
 
-// maxReplaced bounds a file that a run has written: another region's blob may be longer.
-const maxReplaced = 2 * maxFile
+// maxReplacedBytes limits a file that a run has written, since the destination's blob may be longer.
+const maxReplacedBytes = 2 * maxFileBytes

@@ -62,8 +62,8 @@ func TestFolderWithoutPermission(t *testing.T) {
 		return
 	}
 	files := map[string]string{"a.dek": encoded("blob a"), "z.dek": encoded("blob z"), "secret.dek": encoded("s"), "kept/c.dek": encoded("kept"), "s/y.dek": encoded("blob y")}
-	for _, folder := range []string{"closed", "hidden", "listed", "s/hidden"} {
-		files[folder+"/1.dek"], files[folder+"/2.dek"] = encoded("1"), encoded("2")
+	for _, dir := range []string{"closed", "hidden", "listed", "s/hidden"} {
+		files[dir+"/1.dek"], files[dir+"/2.dek"] = encoded("1"), encoded("2")
 	}
 	killed := errors.New("killed")
 	for limit := range int64(7) {
@@ -93,7 +93,7 @@ func TestFolderWithoutPermission(t *testing.T) {
 		var got []string
 		for _, f := range history.Failures {
 			got = append(got, f.ID)
-			if f.Code != FaultFile || !strings.Contains(f.Reason, "permission denied") {
+			if f.Code != CodeFile || !strings.Contains(f.Reason, "permission denied") {
 				t.Errorf("limit %d: %+v", limit, f)
 			}
 		}
@@ -159,12 +159,12 @@ func TestFolderEndsWithTheDisk(t *testing.T) {
 	dir := filepath.Join(base, "keys")
 	migratetest.WriteFiles(t, dir, map[string]string{"a.dek": encoded("a"), "b.dek": encoded("b")})
 	cfg, f := folderConfig(t, base, &marker{migratetest.Mirror{Size: 1}})
-	migratetest.WriteFiles(t, filepath.Join(dir, f.newName("b.dek")), map[string]string{"in the way": ""})
+	migratetest.WriteFiles(t, filepath.Join(dir, f.tempName("b.dek")), map[string]string{"in the way": ""})
 	if last, err := migrate.Run(t.Context(), cfg); !errors.Is(err, syscall.ENOTEMPTY) || last.Done {
 		t.Errorf("%+v, %v", last, err)
 	}
 	for err, want := range map[error]bool{syscall.EACCES: true, syscall.EPERM: true, syscall.EROFS: true, syscall.ENOSPC: false, syscall.EIO: false, os.ErrNotExist: false} {
-		if got := denied(fmt.Errorf("x: %w", err)); got != want {
+		if got := isDenied(fmt.Errorf("x: %w", err)); got != want {
 			t.Errorf("%v: %v", err, got)
 		}
 	}

@@ -1,5 +1,5 @@
-// Package rowdir moves data keys that lie in files of a folder, one in each: a [Folder] is the medium of a run over them, of its
-// rollback, and of who compares them afterwards.
+// Package rowdir migrates data keys that are stored one per file in a directory tree. A [Dir] serves as the row store of
+// a run, as the restorer of a rollback, and as the source of pairs for a verification.
 //
-// Nothing outside the folder is read or written, and a file is replaced only while it still holds what was read.
+// Nothing outside the directory is read or written, and a file is replaced only if it still has the content that was read.
 package rowdir

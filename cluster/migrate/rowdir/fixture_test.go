@@ -32,9 +32,9 @@ func encoded(blob string) string { return base64.StdEncoding.EncodeToString([]by
 // folderConfig is a run over a folder named keys.
 func folderConfig(t *testing.T, base string, way migrate.Method) (migrate.Config, *Folder) {
 	t.Helper()
-	journal := filepath.Join(base, "journal")
-	f := New(Config{Dir: filepath.Join(base, "keys"), Glob: "*.dek", Journal: journal, Input: testHeader.Input})
-	return migrate.Config{Parallel: 4, Header: testHeader, Journal: journal, Medium: f, Way: way, Every: time.Nanosecond}, f
+	journalPath := filepath.Join(base, "journal")
+	f := New(Config{Dir: filepath.Join(base, "keys"), Glob: "*.dek", Journal: journalPath, Input: testHeader.Input})
+	return migrate.Config{Parallel: 4, Header: testHeader, Journal: journalPath, Medium: f, Way: way, Every: time.Nanosecond}, f
 }
 
 // watcher is a way that is looked at.

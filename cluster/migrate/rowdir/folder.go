@@ -22,75 +22,76 @@ import (
 	"meridian/store/durable"
 )
 
-// Config says which files hold a blob each, and where they go.
+// Config selects the files to migrate and says where their new versions go.
 type Config struct {
-	Dir string // files are looked for in it and below it
-	// Glob is a pattern of [path.Match] for names, or for paths below Dir if it has a slash.
+	Dir string // searched recursively
+	// Glob is a [path.Match] pattern for file names, or for paths relative to Dir if it contains a slash.
 	Glob string
-	Out  string // a folder of its own for files as they are after the move; empty: they are replaced where they are
-	// Journal is the path of the run's journal, beside which a run in place keeps what it replaces. Input is what the
-	// journal's header calls the folder.
+	Out  string // a separate directory for the new files; empty replaces them in place
+	// Journal is the path of the run's journal, next to which an in-place run keeps its undo log. Input is the
+	// directory's name in the journal's header.
 	Journal, Input string
-	Shared         bool           // the run is of a shard: those of others may write to the same folder meanwhile
-	Context        crypto.Context // of files that have no file NAME.context beside them, with a JSON object
-	To             string         // the key that they are to be sealed under; empty: the mapping says
+	Shared         bool           // runs of other shards may write to the same directory concurrently
+	Context        crypto.Context // for files without a NAME.context file next to them
+	To             string         // name of the target key; if empty, the mapping decides
 }
 
-// FaultFile says that a file cannot be replaced as what it is.
-const FaultFile = "File"
+// CodeFile is the error code of a file that cannot be read or replaced because of its type, name, size or permissions.
+const CodeFile = "File"
 
-// Folder is the medium of a run over files that hold one blob each: as it is, or in Base64, and they keep that form.
+// Dir is a [migrate.RowStore] for files that each hold one blob, raw or in Base64. A new blob keeps the file's encoding.
 //
-// Nothing outside the folder is read or written. Symbolic links are not followed, not to folders either; a link, and
-// whatever else is no regular file, is a row that fails if the pattern matches it. A file gets its new blob by one rename
-// of a file that is on disk, with mode, owner, group and time of change as they were; one whose owner cannot be kept stays
-// as it is. One that does not hold any more what was read stays as well: only a writer in the moment between that look and
-// the rename is not seen. Other hard links keep the old blob, and extended attributes are not carried over. The folder that
-// is written to is locked: no other run and no rollback of this machine gets to it meanwhile.
+// Nothing outside the directory is read or written. Symbolic links are never followed. A link or any other irregular
+// file that matches the pattern is a failed row.
+//
+// A file is replaced by renaming a synced temporary file with the same mode, owner, group and modification time. The
+// file is left unchanged if its owner cannot be preserved, or if its content has changed since it was read. Only a write
+// between that comparison and the rename goes unnoticed. Other hard links keep the old blob, and extended attributes
+// are not copied. The directory that is written to is locked against other runs and rollbacks on this machine.
 type Folder struct {
-	cfg  Config
-	run  string // what tells its files from those of other runs
-	root *os.Root
-	out  *os.Root      // nil in place
-	lock *os.File      // of the folder that is written to
-	undo *migrate.Undo // nil if not in place
-	walk *folderWalk
-	most int // bytes of a file that is read
+	cfg      Config
+	runID    string // distinguishes this run's temporary files from those of other runs
+	root     *os.Root
+	out      *os.Root      // nil for an in-place run
+	lock     *os.File      // on the directory that is written to
+	undo     *migrate.Undo // nil unless the run is in place
+	walk     *walker
+	maxBytes int // the largest file that is read
 
 	number int64
 	bytes  int64
-	last   string // path that Next has come to
+	last   string // the last path that Next returned
 	blobs  blobtext.Column
 
 	mu    sync.Mutex
-	dirty map[string]bool // folders with names that are not synced, below root or out
+	dirty map[string]bool // directories to sync, relative to root or out
 }
 
-// folderFile is what a row needs to be written again.
-type folderFile struct {
-	info    fs.FileInfo
-	content []byte // nil if it is not to be read
-	form    *blobtext.Form
-	among   *blobtext.Column // the other files
-	context *folderContext   // nil: there is no file of it
+// blobFile is the Source of a row: the data needed to write its file again.
+type blobFile struct {
+	info     fs.FileInfo
+	content  []byte // nil if the file could not be read
+	form     *blobtext.Form
+	siblings *blobtext.Column // the encodings seen in the other files
+	context  *contextFile     // nil if there is no context file
 }
 
-// folderContext is the file NAME.context beside a file.
-type folderContext struct {
+// contextFile is the file NAME.context next to a blob's file.
+type contextFile struct {
 	info    fs.FileInfo
 	content []byte
 }
 
-// New makes the medium; it looks at nothing yet.
+// New returns a Dir without accessing the directory.
 func New(cfg Config) *Folder {
 	run, err := filepath.Abs(cfg.Journal)
-	if err != nil { // nobody knows where this is
+	if err != nil { // the working directory is unknown
 		run = cfg.Journal
 	}
-	return &Folder{cfg: cfg, run: run, most: maxFile, dirty: map[string]bool{}}
+	return &Folder{cfg: cfg, runID: run, maxBytes: maxFileBytes, dirty: map[string]bool{}}
 }
 
-// Open opens the folder to read its rows, without a run, unless it is open.
+// Open opens the directory for reading without a run. It does nothing if the directory is already open.
 func (f *Folder) Open() (err error) {
 	if f.root != nil {
 		return nil
@@ -102,11 +103,11 @@ func (f *Folder) Open() (err error) {
 	if err != nil {
 		return err
 	}
-	f.walk = newFolderWalk(f.root, f.cfg.Glob, "")
+	f.walk = newWalker(f.root, f.cfg.Glob, "")
 	return nil
 }
 
-// Begin goes on behind the last file of the last checkpoint.
+// Begin continues the walk after the last checkpoint's file, and opens the output directory or the undo log.
 func (f *Folder) Begin(_ context.Context, h migrate.History) error {
 	if err := f.Open(); err != nil {
 		return err
@@ -115,11 +116,11 @@ func (f *Folder) Begin(_ context.Context, h migrate.History) error {
 	f.number = last.Rows
 	f.bytes = last.Input
 	f.last = last.Key
-	f.walk = newFolderWalk(f.root, f.cfg.Glob, f.last)
+	f.walk = newWalker(f.root, f.cfg.Glob, f.last)
 	if f.cfg.Out != "" {
 		return f.openOut(h)
 	}
-	err := f.keep()
+	err := f.lockOutput()
 	if err != nil {
 		return err
 	}
@@ -131,8 +132,8 @@ func (f *Folder) Begin(_ context.Context, h migrate.History) error {
 	return err
 }
 
-// keep keeps others away from the folder that is written to, until it is closed.
-func (f *Folder) keep() (err error) {
+// lockOutput locks the directory that is written to, until Close.
+func (f *Folder) lockOutput() (err error) {
 	if f.lock != nil {
 		return nil
 	}
@@ -144,9 +145,9 @@ func (f *Folder) keep() (err error) {
 	return err
 }
 
-// openOut makes the folder of the output, or finds that of an earlier start.
+// openOut creates the output directory, or opens that of an earlier start. A new run requires it to be empty.
 func (f *Folder) openOut(h migrate.History) (err error) {
-	if err := apart(f.cfg.Dir, f.cfg.Out); err != nil {
+	if err := checkOutside(f.cfg.Dir, f.cfg.Out); err != nil {
 		return err
 	}
 	if !h.Begun {
@@ -161,28 +162,28 @@ func (f *Folder) openOut(h migrate.History) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := f.keep(); err != nil || h.Begun {
+	if err := f.lockOutput(); err != nil || h.Begun {
 		return err
 	}
-	folder, err := f.out.Open(".")
+	dir, err := f.out.Open(".")
 	if err != nil {
 		return err
 	}
-	names, err := folder.Readdirnames(1)
+	names, err := dir.Readdirnames(1)
 	switch {
 	case len(names) > 0:
 		err = fmt.Errorf("%s: %w and is not empty, and there is no journal of a run that wrote it", f.cfg.Out, os.ErrExist)
 	case err == io.EOF:
 		err = nil
 	}
-	return errors.Join(err, folder.Close())
+	return errors.Join(err, dir.Close())
 }
 
-// ErrInside says that the output would be found among the input.
+// ErrInside means that the output directory is inside the input directory.
 var ErrInside = errors.New("the output needs a folder elsewhere")
 
-// apart refuses an output that would be found among the input.
-func apart(dir, out string) error {
+// checkOutside returns [ErrInside] if out is dir or is below it, after resolving symbolic links.
+func checkOutside(dir, out string) error {
 	resolved := func(path string) (string, error) {
 		path, err := filepath.EvalSymlinks(path)
 		if err != nil {
@@ -199,8 +200,8 @@ func apart(dir, out string) error {
 		return err
 	}
 	to := filepath.Join(parent, filepath.Base(filepath.Clean(out)))
-	if whole, err := filepath.EvalSymlinks(to); err == nil {
-		to = whole
+	if target, err := filepath.EvalSymlinks(to); err == nil {
+		to = target
 	}
 	if rel, err := filepath.Rel(in, to); err == nil && rel != ".." && !strings.HasPrefix(rel, "../") {
 		return fmt.Errorf("%w: %s is in %s", ErrInside, out, dir)
@@ -208,134 +209,138 @@ func apart(dir, out string) error {
 	return nil
 }
 
-// Next returns the next file, or a folder that cannot be read.
+// Next returns the row for the next file. An unreadable subdirectory is returned as an invalid row.
 func (f *Folder) Next(ctx context.Context) (*rowfile.Row, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	at, info, err := f.walk.next()
-	var unread *rowfile.RowError
-	if err != nil && !errors.As(err, &unread) {
+	var dirErr *rowfile.RowError
+	if err != nil && !errors.As(err, &dirErr) {
 		return nil, err
 	}
 	f.number++
 	f.last = at
-	file := &folderFile{info: info, among: &f.blobs}
-	row := &rowfile.Row{Number: f.number, ID: at, Context: f.cfg.Context, To: f.cfg.To, Carried: file}
+	file := &blobFile{info: info, siblings: &f.blobs}
+	row := &rowfile.Row{Number: f.number, ID: at, Context: f.cfg.Context, To: f.cfg.To, Source: file}
 	if !utf8.ValidString(at) {
-		row.Refuse(FaultFile, "its name is not UTF-8")
+		row.Reject(CodeFile, "its name is not UTF-8")
 		return row, nil
 	}
-	if unread != nil {
-		row.Fault = unread
+	if dirErr != nil {
+		row.Err = dirErr
 		return row, nil
 	}
-	row.Fault = f.read(row, file)
-	if row.Fault == nil {
+	row.Err = f.read(row, file)
+	if row.Err == nil {
 		f.bytes += int64(len(file.content))
 	}
 	return row, nil
 }
 
-// Rows are the files as a format, for who only reads them. The folder has to be open.
-func (f *Folder) Rows(ctx context.Context) rowfile.Format { return folderRows{f, ctx} }
+// Rows returns the files as a [rowfile.Format] for callers that only read. The directory must be open.
+func (f *Folder) Rows(ctx context.Context) rowfile.Format { return dirRows{f, ctx} }
 
-type folderRows struct {
-	folder *Folder
-	ctx    context.Context
+type dirRows struct {
+	dir *Folder
+	ctx context.Context
 }
 
-func (r folderRows) Next() (*rowfile.Row, error) { return r.folder.Next(r.ctx) }
+func (r dirRows) Next() (*rowfile.Row, error) { return r.dir.Next(r.ctx) }
 
-func (r folderRows) Offset() int64 { return r.folder.bytes }
+func (r dirRows) Offset() int64 { return r.dir.bytes }
 
-// AppendRow appends what a file holds after the move.
-func (r folderRows) AppendRow(dst []byte, row *rowfile.Row, o *rowfile.Outcome) []byte {
-	return append(dst, row.Carried.(*folderFile).after(o)...)
+// AppendRow appends the file's content after the migration to dst.
+func (r dirRows) AppendRow(dst []byte, row *rowfile.Row, o *rowfile.Outcome) []byte {
+	return append(dst, row.Source.(*blobFile).newContent(o)...)
 }
 
-// after is what a file holds after the move.
-func (f *folderFile) after(o *rowfile.Outcome) []byte {
+// newContent returns the file's content after the migration.
+func (f *blobFile) newContent(o *rowfile.Outcome) []byte {
 	if o.Status == rowfile.Moved {
-		return f.among.Form(f.form).Append(nil, o.Blob)
+		return f.siblings.Form(f.form).Append(nil, o.Blob)
 	}
 	return f.content
 }
 
-// read reads a file and the context beside it.
-func (f *Folder) read(row *rowfile.Row, file *folderFile) (refused *rowfile.RowError) {
-	file.content, refused = readSmall(f.root, row.ID, file.info, f.most)
-	if refused != nil {
-		return refused
+// read reads a file's blob and encryption context into the row.
+func (f *Folder) read(row *rowfile.Row, file *blobFile) (rowErr *rowfile.RowError) {
+	file.content, rowErr = readSmall(f.root, row.ID, file.info, f.maxBytes)
+	if rowErr != nil {
+		return rowErr
 	}
 	var err error
 	row.Blob, file.form, err = blobtext.ParseFile(file.content)
 	if err != nil {
-		return rowfile.FaultOf(rowfile.FaultNoBlob, "%v", err)
+		return rowfile.RowErrorf(rowfile.FaultNoBlob, "%v", err)
 	}
 	f.blobs.Learn(file.content, file.form)
 	return f.readContext(row, file)
 }
 
-// readContext reads the context beside a file, if there is one.
-func (f *Folder) readContext(row *rowfile.Row, file *folderFile) (refused *rowfile.RowError) {
-	info, err := f.root.Lstat(row.ID + contextEnd)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENAMETOOLONG) { // such a name no file has
+// readContext reads the row's context file, if there is one.
+func (f *Folder) readContext(row *rowfile.Row, file *blobFile) (rowErr *rowfile.RowError) {
+	info, err := f.root.Lstat(row.ID + contextSuffix)
+	// no file can have so long a name
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENAMETOOLONG) {
 		return nil
 	}
 	if err != nil {
-		return rowfile.FaultOf(rowfile.FaultContext, "%v", err)
+		return rowfile.RowErrorf(rowfile.FaultContext, "%v", err)
 	}
-	content, refused := readSmall(f.root, row.ID+contextEnd, info, 4*crypto.MaxContextBytes)
-	if refused != nil {
-		return rowfile.FaultOf(rowfile.FaultContext, "the file of its context: %s", refused.Reason)
+	content, rowErr := readSmall(f.root, row.ID+contextSuffix, info, 4*crypto.MaxContextBytes)
+	if rowErr != nil {
+		return rowfile.RowErrorf(rowfile.FaultContext, "the file of its context: %s", rowErr.Reason)
 	}
-	file.context = &folderContext{info, content}
+	file.context = &contextFile{info, content}
 	row.ReadContextFile(content)
-	return row.Fault
+	return row.Err
 }
 
-// readSmall reads a regular file, the one that info is of.
-func readSmall(root *os.Root, at string, info fs.FileInfo, most int) ([]byte, *rowfile.RowError) {
+// readSmall reads a regular file of at most maxBytes. It fails if the path no longer refers to the file that info
+// describes.
+func readSmall(root *os.Root, at string, info fs.FileInfo, maxBytes int) ([]byte, *rowfile.RowError) {
 	switch {
 	case info.Mode()&fs.ModeSymlink != 0:
-		return nil, rowfile.FaultOf(FaultFile, "it is a symbolic link, which is not followed")
+		return nil, rowfile.RowErrorf(CodeFile, "it is a symbolic link, which is not followed")
 	case !info.Mode().IsRegular():
-		return nil, rowfile.FaultOf(FaultFile, "it is no regular file")
+		return nil, rowfile.RowErrorf(CodeFile, "it is no regular file")
 	}
-	file, err := root.OpenFile(at, os.O_RDONLY|syscall.O_NONBLOCK, 0) // it may be a FIFO by now, for whose writer nobody waits
+	// O_NONBLOCK keeps the open from hanging if the file has just been replaced by a FIFO.
+	file, err := root.OpenFile(at, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
-		return nil, rowfile.FaultOf(FaultFile, "%v", err)
+		return nil, rowfile.RowErrorf(CodeFile, "%v", err)
 	}
 	defer file.Close()
 	if opened, err := file.Stat(); err != nil || !opened.Mode().IsRegular() || !os.SameFile(info, opened) {
-		return nil, rowfile.FaultOf(rowfile.FaultChanged, "another writer replaced it meanwhile")
+		return nil, rowfile.RowErrorf(rowfile.CodeChanged, "another writer replaced it meanwhile")
 	}
-	content, err := bounded.Read(file, "it", most)
+	content, err := bounded.Read(file, "it", maxBytes)
 	switch {
 	case errors.Is(err, bounded.ErrTooLong):
-		return nil, rowfile.FaultOf(rowfile.FaultNoBlob, "%v", err)
+		return nil, rowfile.RowErrorf(rowfile.FaultNoBlob, "%v", err)
 	case err != nil:
-		return nil, rowfile.FaultOf(FaultFile, "%v", err)
+		return nil, rowfile.RowErrorf(CodeFile, "%v", err)
 	}
 	return content, nil
 }
 
-// Position is the last file.
+// Position returns the path of the last file and the number of bytes read.
 func (f *Folder) Position() migrate.Position { return migrate.Position{Input: f.bytes, Key: f.last} }
 
-// Sync makes the names of files durable; what is in them is already.
+// Sync syncs the directories in which files were renamed; the files' contents are already durable. It returns the size
+// of the undo log.
 func (f *Folder) Sync() (int64, error) {
 	root := f.root
 	if f.out != nil {
 		root = f.out
 	}
 	for at := range f.dirty {
-		folder, err := root.Open(at)
+		dir, err := root.Open(at)
 		if err != nil {
 			return 0, err
 		}
-		if err := errors.Join(folder.Sync(), folder.Close()); err != nil {
+		if err := errors.Join(dir.Sync(), dir.Close()); err != nil {
 			return 0, err
 		}
 	}
@@ -346,7 +351,7 @@ func (f *Folder) Sync() (int64, error) {
 	return f.undo.Size(), nil
 }
 
-// Close closes what is open.
+// Close closes the directories and the undo log, and releases the lock.
 func (f *Folder) Close() error {
 	var errs []error
 	if f.root != nil {

@@ -24,7 +24,7 @@ func TestFolderInPlace(t *testing.T) {
 	dir := filepath.Join(base, "keys")
 	migratetest.WriteFiles(t, dir, map[string]string{
 		"a.dek": encoded("blob a") + "\n", "raw.dek": "blob \x00 raw", "sub/b.dek": encoded("blob b"), "sub/deep/c.dek": encoded("kept c"), "x.dek": encoded("x fails"),
-		"other": "not meant", "empty.dek": "\n", "long.dek": strings.Repeat("A", maxFile+1), "most.dek": strings.Repeat("\x00", maxFile), "bad.dek": "AAA=AAA",
+		"other": "not meant", "empty.dek": "\n", "long.dek": strings.Repeat("A", maxFileBytes+1), "most.dek": strings.Repeat("\x00", maxFileBytes), "bad.dek": "AAA=AAA",
 		"a.dek.context": `{"app":"pay"}`, "badctx.dek": encoded("blob"), "badctx.dek.context": "[]", ".meridian-0123": "a start that was killed",
 	})
 	migratetest.WriteFiles(t, base, map[string]string{"outside.dek": encoded("blob out")})
@@ -85,7 +85,7 @@ func checkFolder(t *testing.T, base string, before map[string]string) {
 	t.Helper()
 	after := migratetest.ReadFiles(t, base)
 	for name, is := range map[string]string{
-		"keys/a.dek": encoded("kblob a") + "\n", "keys/raw.dek": "kblob \x00 raw", "keys/sub/b.dek": encoded("kblob b"), "keys/most.dek": "k" + strings.Repeat("\x00", maxFile),
+		"keys/a.dek": encoded("kblob a") + "\n", "keys/raw.dek": "kblob \x00 raw", "keys/sub/b.dek": encoded("kblob b"), "keys/most.dek": "k" + strings.Repeat("\x00", maxFileBytes),
 	} {
 		if after[name] != is {
 			t.Errorf("%s is %.60q, want %.60q", name, after[name], is)
@@ -102,11 +102,11 @@ func checkFolder(t *testing.T, base string, before map[string]string) {
 // checkFolderRollback has everything put back, but for a file that somebody has changed since.
 func checkFolderRollback(t *testing.T, base string, before map[string]string) {
 	t.Helper()
-	journal := filepath.Join(base, "journal")
+	journalPath := filepath.Join(base, "journal")
 	migratetest.WriteFiles(t, filepath.Join(base, "keys"), map[string]string{"raw.dek": "of another writer"})
 	for i, want := range []migrate.Rollback{{Restored: 3, Left: 1}, {Restored: 3, Left: 1}, {AsBefore: 3, Left: 1}} {
 		_, f := folderConfig(t, base, nil)
-		r, err := migrate.RollBack(t.Context(), migrate.UndoFile{Path: migrate.UndoPath(journal), Input: testHeader.Input}, f, i == 0, nil)
+		r, err := migrate.RollBack(t.Context(), migrate.UndoFile{Path: migrate.UndoPath(journalPath), Input: testHeader.Input}, f, i == 0, nil)
 		if err := errors.Join(err, f.Close()); err != nil {
 			t.Fatal(err)
 		}

@@ -90,12 +90,12 @@ func checkUndo(t *testing.T, path string, files map[string]string) {
 // cutJournal takes some of the last bytes away, as a kill may.
 func cutJournal(t *testing.T, random *rand.Rand, path string) {
 	t.Helper()
-	journal, err := os.ReadFile(path)
+	journalPath, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	header := bytes.IndexByte(journal, '\n') + 1
-	if err := os.Truncate(path, int64(header+random.IntN(len(journal)-header+1))); err != nil {
+	header := bytes.IndexByte(journalPath, '\n') + 1
+	if err := os.Truncate(path, int64(header+random.IntN(len(journalPath)-header+1))); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -103,12 +103,12 @@ func cutJournal(t *testing.T, random *rand.Rand, path string) {
 // tearUndo leaves a part of what was being appended. Nothing was changed yet that stands there.
 func tearUndo(t *testing.T, random *rand.Rand, path string) {
 	t.Helper()
-	undo, err := os.ReadFile(path)
+	undoLog, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	last := undo[bytes.LastIndexByte(undo[:len(undo)-1], '\n')+1:]
-	if err := os.WriteFile(path, append(undo, last[:random.IntN(len(last))]...), 0o600); err != nil {
+	last := undoLog[bytes.LastIndexByte(undoLog[:len(undoLog)-1], '\n')+1:]
+	if err := os.WriteFile(path, append(undoLog, last[:random.IntN(len(last))]...), 0o600); err != nil {
 		t.Fatal(err)
 	}
 }

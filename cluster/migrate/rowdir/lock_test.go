@@ -57,18 +57,18 @@ func TestFolderOfOneRun(t *testing.T) {
 		files[fmt.Sprint(i, ".dek")] = encoded(fmt.Sprint("blob ", i))
 	}
 	migratetest.WriteFiles(t, dir, files)
-	config := func(journal, out string, shard migrate.Shard) migrate.Config {
+	config := func(journalPath, out string, shard migrate.Shard) migrate.Config {
 		cfg, _ := folderConfig(t, base, &marker{migratetest.Mirror{Size: 3}})
-		cfg.Journal, cfg.Shard = filepath.Join(base, journal), shard
+		cfg.Journal, cfg.Shard = filepath.Join(base, journalPath), shard
 		cfg.Medium = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input, Shared: shard.Count > 1})
 		return cfg
 	}
-	rollBack := func(journal string, shared bool) (*migrate.Rollback, error) {
-		f := New(Config{Dir: dir, Glob: "*.dek", Journal: journal, Shared: shared})
-		r, err := migrate.RollBack(t.Context(), migrate.UndoFile{Path: migrate.UndoPath(filepath.Join(base, journal)), Input: testHeader.Input}, f, false, nil)
+	rollBack := func(journalPath string, shared bool) (*migrate.Rollback, error) {
+		f := New(Config{Dir: dir, Glob: "*.dek", Journal: journalPath, Shared: shared})
+		r, err := migrate.RollBack(t.Context(), migrate.UndoFile{Path: migrate.UndoPath(filepath.Join(base, journalPath)), Input: testHeader.Input}, f, false, nil)
 		return r, errors.Join(err, f.Close())
 	}
-	refused := func(what string, err error) {
+	rowErr := func(what string, err error) {
 		t.Helper()
 		if !errors.Is(err, migrate.ErrDirInUse) {
 			t.Errorf("%s: %v", what, err)
@@ -84,15 +84,15 @@ func TestFolderOfOneRun(t *testing.T) {
 
 	whole := startWaiting(t, config("whole", "", migrate.Shard{}))
 	_, err := migrate.Run(t.Context(), config("other", "", migrate.Shard{}))
-	refused("another run", err)
+	rowErr("another run", err)
 	_, err = migrate.Run(t.Context(), config("other", "", migrate.Shard{Index: 1, Count: 2}))
-	refused("a shard beside the whole", err)
+	rowErr("a shard beside the whole", err)
 	into := config("other", "", migrate.Shard{})
 	into.Medium = New(Config{Dir: t.TempDir(), Glob: "*.dek", Out: dir, Journal: into.Journal})
 	_, err = migrate.Run(t.Context(), into)
-	refused("a run into it", err)
+	rowErr("a run into it", err)
 	_, err = rollBack("first", false)
-	refused("a rollback", err)
+	rowErr("a rollback", err)
 	whole.end(t)
 	if got := migratetest.ReadFiles(t, base); got["other"] != "" || got["other.undo"] != "" || got["keys/7.dek"] != encoded("kblob 7") {
 		t.Errorf("%q", got)
@@ -106,9 +106,9 @@ func TestFolderOfOneRun(t *testing.T) {
 		t.Errorf("the other half: %v", err)
 	}
 	_, err = migrate.Run(t.Context(), config("other", "", migrate.Shard{}))
-	refused("the whole beside a shard", err)
+	rowErr("the whole beside a shard", err)
 	_, err = rollBack("whole", false)
-	refused("its rollback", err)
+	rowErr("its rollback", err)
 	if r, err := rollBack("half2", true); err != nil || r.Restored == 0 || r.Left > 0 {
 		t.Errorf("the rollback of the other half: %+v, %v", r, err)
 	}
@@ -124,20 +124,20 @@ func TestFolderOfOneRun(t *testing.T) {
 
 	written := startWaiting(t, config("out", out, migrate.Shard{}))
 	_, err = migrate.Run(t.Context(), config("other", out, migrate.Shard{}))
-	refused("another run into the output", err)
+	rowErr("another run into the output", err)
 	_, err = migrate.ArchiveRun(filepath.Join(base, "other"), out)
-	refused("another that begins again", err)
+	rowErr("another that begins again", err)
 	written.end(t)
 }
 
 // Where a FIFO takes the place of a file nobody waits for who writes to it.
 func TestFifoInTheFoldersPlace(t *testing.T) {
-	folder := t.TempDir()
-	name := filepath.Join(folder, "f")
+	dir := t.TempDir()
+	name := filepath.Join(dir, "f")
 	if err := os.WriteFile(name, []byte("x"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	root, err := os.OpenRoot(folder)
+	root, err := os.OpenRoot(dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -151,13 +151,13 @@ func TestFifoInTheFoldersPlace(t *testing.T) {
 	}
 	done := make(chan *rowfile.RowError, 1)
 	go func() {
-		_, refused := readSmall(root, "f", info, 100)
-		done <- refused
+		_, rowErr := readSmall(root, "f", info, 100)
+		done <- rowErr
 	}()
 	select {
-	case refused := <-done:
-		if refused == nil || refused.Code != rowfile.FaultChanged {
-			t.Errorf("refused %v", refused)
+	case rowErr := <-done:
+		if rowErr == nil || rowErr.Code != rowfile.CodeChanged {
+			t.Errorf("refused %v", rowErr)
 		}
 	case <-time.After(20 * time.Second):
 		t.Error("it is waited for")

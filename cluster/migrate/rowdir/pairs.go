@@ -13,26 +13,26 @@ import (
 	"meridian/crypto/blobtext"
 )
 
-// Pair reads the files of a folder and those that a run over a shard of it has written into another one side by
-// side. Both are open. A file that the run did not write, because it is no regular one or too long, is there without another.
+// Pair pairs the files of a shard of a directory with those that a run wrote to another directory. Both must be open. A
+// file that the run did not write, because it is irregular or too long, is paired with itself.
 func Pair(before, after *Folder, shard migrate.Shard) migrate.Pairs {
-	after.most = maxReplaced
-	return &twoFolders{before, after, shard}
+	after.maxBytes = maxReplacedBytes
+	return &dirPairs{before, after, shard}
 }
 
-type twoFolders struct {
+type dirPairs struct {
 	before, after *Folder
 	shard         migrate.Shard
 }
 
-func (p *twoFolders) Next(ctx context.Context) (before, after *rowfile.Row, err error) {
+func (p *dirPairs) Next(ctx context.Context) (before, after *rowfile.Row, err error) {
 	for before, err = p.before.Next(ctx); err == nil && !p.shard.Has(before); {
 		before, err = p.before.Next(ctx)
 	}
 	if err != nil && err != io.EOF {
 		return nil, nil, err
 	}
-	if err == nil && before.Carried.(*folderFile).content == nil {
+	if err == nil && before.Source.(*blobFile).content == nil {
 		return before, before, nil
 	}
 	after, afterErr := p.after.Next(ctx)
@@ -47,33 +47,33 @@ func (p *twoFolders) Next(ctx context.Context) (before, after *rowfile.Row, err 
 		return nil, nil, fmt.Errorf("%w: only the input has %q", migrate.ErrRowMismatch, before.ID)
 	case before.ID != after.ID:
 		return nil, nil, fmt.Errorf("%w: where the input has %q the output has %q", migrate.ErrRowMismatch, before.ID, after.ID)
-	case before.Fault == nil && after.Fault != nil: // the other way round the run left it as it was, as a file whose context is a link
-		return nil, nil, fmt.Errorf("%w: of %q only the input can be read: %s", migrate.ErrRowMismatch, before.ID, after.Fault.Reason)
+	case before.Err == nil && after.Err != nil: // the reverse is possible, as when a context file is a link
+		return nil, nil, fmt.Errorf("%w: of %q only the input can be read: %s", migrate.ErrRowMismatch, before.ID, after.Err.Reason)
 	}
 	return before, after, nil
 }
 
-// Pairs begins to read what a run in place has changed. The folder has to be open, and the undo file of a run over it. A file
-// that cannot be read is an error; one whose context cannot be read any more counts as changed.
-func (f *Folder) Pairs(undo migrate.UndoFile) (*migrate.UndoPairs, error) {
-	return migrate.PairUndo(undo, f.replaced)
+// Pairs returns the files that an in-place run has changed, according to its undo log. The directory must be open. An
+// unreadable file is an error. A file whose context has become unreadable counts as changed.
+func (f *Folder) Pairs(undoLog migrate.UndoFile) (*migrate.UndoPairs, error) {
+	return migrate.PairUndo(undoLog, f.currentRows)
 }
 
-// replaced says what is where changes were made.
-func (f *Folder) replaced(ctx context.Context, changes []migrate.Change) (found []migrate.CurrentRow, err error) {
+// currentRows returns the current state of the changed files.
+func (f *Folder) currentRows(ctx context.Context, changes []migrate.Change) (found []migrate.CurrentRow, err error) {
 	for _, c := range changes {
 		if err := ctx.Err(); err != nil {
 			return found, err
 		}
-		now, err := f.now(c.Key)
+		content, err := f.currentContent(c.Key)
 		if err != nil {
 			return found, err
 		}
 		r := migrate.CurrentRow{State: migrate.StateOther}
 		switch {
-		case now != nil && bytes.Equal(now, c.Before):
+		case content != nil && bytes.Equal(content, c.Before):
 			r.State = migrate.StateBefore
-		case now != nil && bytes.Equal(now, c.After):
+		case content != nil && bytes.Equal(content, c.After):
 			r.Before, r.After = f.pair(c)
 			if r.Before != nil {
 				r.State = migrate.StateAfter
@@ -84,8 +84,8 @@ func (f *Folder) replaced(ctx context.Context, changes []migrate.Change) (found 
 	return found, nil
 }
 
-// now is what a file holds, nil if there is none that a run could have written.
-func (f *Folder) now(at string) ([]byte, error) {
+// currentContent returns a file's content, or nil if the path is not a file that a run could have written.
+func (f *Folder) currentContent(at string) ([]byte, error) {
 	info, err := f.root.Lstat(at)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -93,26 +93,26 @@ func (f *Folder) now(at string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	content, refused := readSmall(f.root, at, info, maxReplaced)
-	if refused != nil && refused.Code == FaultFile && info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%s: %s", at, refused.Reason)
+	content, rowErr := readSmall(f.root, at, info, maxReplacedBytes)
+	if rowErr != nil && rowErr.Code == CodeFile && info.Mode().IsRegular() {
+		return nil, fmt.Errorf("%s: %s", at, rowErr.Reason)
 	}
 	return content, nil
 }
 
-// pair makes rows of a change; nil if its blobs or the context beside the file cannot be read.
+// pair returns the rows before and after a change, or nil if a blob or the context file cannot be read.
 func (f *Folder) pair(c migrate.Change) (before, after *rowfile.Row) {
 	row := rowfile.Row{Number: c.Row, ID: c.Key, Context: f.cfg.Context}
-	if f.readContext(&row, &folderFile{}) != nil {
+	if f.readContext(&row, &blobFile{}) != nil {
 		return nil, nil
 	}
-	was := row
-	is := row
+	oldRow := row
+	newRow := row
 	var err, errAfter error
-	was.Blob, _, err = blobtext.ParseFile(c.Before)
-	is.Blob, _, errAfter = blobtext.ParseFile(c.After)
+	oldRow.Blob, _, err = blobtext.ParseFile(c.Before)
+	newRow.Blob, _, errAfter = blobtext.ParseFile(c.After)
 	if err != nil || errAfter != nil {
 		return nil, nil
 	}
-	return &was, &is
+	return &oldRow, &newRow
 }

@@ -90,7 +90,7 @@ func TestPairsOfAFolderInPlace(t *testing.T) {
 	if err != nil || len(found) != 0 || changed != 3 || notMade != 1 {
 		t.Errorf("%v, %d changed, %d not made, %v", found, changed, notMade, err)
 	}
-	if err := errors.Join(os.Remove(at("raw.dek")), os.WriteFile(at("raw.dek"), make([]byte, maxReplaced+1), 0o600), os.Remove(at("a.dek")), os.Remove(at("sub/c.dek.context"))); err != nil {
+	if err := errors.Join(os.Remove(at("raw.dek")), os.WriteFile(at("raw.dek"), make([]byte, maxReplacedBytes+1), 0o600), os.Remove(at("a.dek")), os.Remove(at("sub/c.dek.context"))); err != nil {
 		t.Fatal(err)
 	}
 	found, changed, notMade, err = undoPairs(t, base, f)
@@ -104,7 +104,7 @@ func TestPairsOfAFolderAfterAKill(t *testing.T) {
 	base := t.TempDir()
 	f := runPairs(t, base)
 	path := filepath.Join(base, "undo")
-	undo, err := migrate.CreateUndo(path, "table")
+	undoLog, err := migrate.CreateUndo(path, "table")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,11 +113,11 @@ func TestPairsOfAFolderAfterAKill(t *testing.T) {
 		{"a.dek", encoded("blob a") + "\n", encoded("kblob a") + "\n"}, {"../journal", "x", "y"},
 	} {
 		change := migrate.Change{Row: int64(i + 1), Key: c[0], Before: []byte(c[1]), After: []byte(c[2])}
-		if err := errors.Join(undo.Append(change), undo.Sync()); err != nil {
+		if err := errors.Join(undoLog.Append(change), undoLog.Sync()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := undo.Close(); err != nil {
+	if err := undoLog.Close(); err != nil {
 		t.Fatal(err)
 	}
 	pairs, err := f.Pairs(migrate.UndoFile{Path: path, Input: "table"})
@@ -154,8 +154,8 @@ func TestPairsOfAFolderAfterAKill(t *testing.T) {
 func TestPairsOfTwoFolders(t *testing.T) {
 	base := t.TempDir()
 	dir, out := filepath.Join(base, "keys"), filepath.Join(base, "moved")
-	most := strings.Repeat("\x00", maxFile-1)
-	migratetest.WriteFiles(t, dir, map[string]string{"a.dek": encoded("blob a"), "bad.dek": "AAA=AAA", "most.dek": most, "long.dek": strings.Repeat("\x00", maxFile+1), "s/b.dek": encoded("x fails"), "s.dek": encoded("blob s"), "s.dek.context": `{"a":"b"}`})
+	most := strings.Repeat("\x00", maxFileBytes-1)
+	migratetest.WriteFiles(t, dir, map[string]string{"a.dek": encoded("blob a"), "bad.dek": "AAA=AAA", "most.dek": most, "long.dek": strings.Repeat("\x00", maxFileBytes+1), "s/b.dek": encoded("x fails"), "s.dek": encoded("blob s"), "s.dek.context": `{"a":"b"}`})
 	migratetest.WriteFiles(t, dir, map[string]string{"ctx.dek": encoded("blob ctx")}) // whose context is a link, which is not there behind the run
 	if err := errors.Join(os.Symlink("a.dek", filepath.Join(dir, "link.dek")), os.Symlink("s.dek.context", filepath.Join(dir, "ctx.dek.context"))); err != nil {
 		t.Fatal(err)

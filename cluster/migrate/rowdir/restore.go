@@ -9,15 +9,15 @@ import (
 	"meridian/cluster/migrate"
 )
 
-// Reserve keeps others away from the folder until it is closed.
+// Reserve locks the directory against runs and other rollbacks until Close.
 func (f *Folder) Reserve() error {
 	if err := f.Open(); err != nil {
 		return err
 	}
-	return f.keep()
+	return f.lockOutput()
 }
 
-// Restore puts Before back where After still is.
+// Restore implements [undo.Restorer].
 func (f *Folder) Restore(ctx context.Context, changes []migrate.Change, dry bool) ([]migrate.RowState, error) {
 	if err := f.Open(); err != nil {
 		return nil, err
@@ -37,27 +37,28 @@ func (f *Folder) Restore(ctx context.Context, changes []migrate.Change, dry bool
 	return found, err
 }
 
-// restore puts one file back.
+// restore restores one file and returns the state in which it found it.
 func (f *Folder) restore(c migrate.Change, dry bool) (migrate.RowState, error) {
 	info, err := f.root.Lstat(c.Key)
 	if errors.Is(err, fs.ErrNotExist) {
 		return migrate.StateMissing, nil
 	}
-	if err != nil && denied(err) {
+	if err != nil && isDenied(err) {
 		return migrate.StateRejected, nil
 	}
 	if err != nil {
 		return "", err
 	}
-	content, refused := readSmall(f.root, c.Key, info, maxReplaced)
+	content, rowErr := readSmall(f.root, c.Key, info, maxReplacedBytes)
 	switch {
-	case refused != nil && refused.Code == FaultFile && info.Mode().IsRegular(): // nobody has changed what it is
+	// a regular file that cannot be read
+	case rowErr != nil && rowErr.Code == CodeFile && info.Mode().IsRegular():
 		return migrate.StateRejected, nil
-	case refused != nil:
+	case rowErr != nil:
 		return migrate.StateOther, nil
 	case bytes.Equal(content, c.Before):
-		if !dry { // a rollback that was killed may have put it there, and its name not be on disk
-			f.changed(c.Key)
+		if !dry { // a killed rollback may have renamed it without syncing the directory
+			f.markDirty(c.Key)
 		}
 		return migrate.StateBefore, nil
 	case !bytes.Equal(content, c.After):
@@ -65,13 +66,13 @@ func (f *Folder) restore(c migrate.Change, dry bool) (migrate.RowState, error) {
 	case dry:
 		return migrate.StateAfter, nil
 	}
-	refused, err = f.replace(migrate.Change{Row: c.Row, Key: c.Key, Before: c.After, After: c.Before}, info)
+	rowErr, err = f.replace(migrate.Change{Row: c.Row, Key: c.Key, Before: c.After, After: c.Before}, info)
 	switch {
 	case err != nil:
 		return "", err
-	case refused != nil && refused.Code == FaultFile:
+	case rowErr != nil && rowErr.Code == CodeFile:
 		return migrate.StateRejected, nil
-	case refused != nil:
+	case rowErr != nil:
 		return migrate.StateOther, nil
 	}
 	return migrate.StateAfter, nil

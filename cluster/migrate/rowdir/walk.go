@@ -13,53 +13,53 @@ import (
 	"meridian/cluster/migrate/rowfile"
 )
 
-// folderWalk goes through the files below a folder by their paths, each part in the order of its bytes. It holds a bounded
-// number of names: of a folder that has more it reads the list again for the next ones. A file that comes in behind the
-// place that was reached is found, and one before it is not.
-type folderWalk struct {
-	root  *os.Root
-	glob  string // of names, or with a slash of paths below the root
-	names int    // that are held of each folder
-	stack []folderLevel
+// walker visits the files below a directory in path order, comparing each path element bytewise. It holds a bounded
+// number of names per directory, and lists a larger directory again to get the next ones. A file created during the
+// walk is never found if it sorts before the current position.
+type walker struct {
+	root     *os.Root
+	glob     string // matches names, or relative paths if it contains a slash
+	maxNames int    // the maximum held per directory
+	stack    []walkLevel
 }
 
-// folderLevel is one folder on the way.
-type folderLevel struct {
-	path  string   // below the root
-	names []string // in order, to be looked at
-	more  bool     // there are others behind them
-	last  string   // that was looked at
-	read  bool     // the names were read at least once
+// walkLevel is the state of one directory on the path to the current file.
+type walkLevel struct {
+	path  string   // relative to the root
+	names []string // sorted names still to visit
+	more  bool     // the directory has further names after these
+	last  string   // the name visited last
+	read  bool     // the directory has been listed at least once
 }
 
 const (
-	// heldNames is how many names of a folder are held.
-	heldNames = 16_384
-	// newPrefix begins the names of files that are being written.
-	newPrefix = ".meridian-"
-	// contextEnd ends the name of the file that has another one's encryption context.
-	contextEnd = ".context"
+	// defaultMaxNames is the number of names held per directory.
+	defaultMaxNames = 16_384
+	// tempPrefix starts the names of temporary files.
+	tempPrefix = ".meridian-"
+	// contextSuffix ends the name of a file that holds another file's encryption context.
+	contextSuffix = ".context"
 )
 
-// newFolderWalk begins behind a path.
-func newFolderWalk(root *os.Root, glob, after string) *folderWalk {
-	w := &folderWalk{root: root, glob: glob, names: heldNames, stack: []folderLevel{{path: "."}}}
+// newWalker returns a walker that starts after the given path, or at the beginning if that is empty.
+func newWalker(root *os.Root, glob, after string) *walker {
+	w := &walker{root: root, glob: glob, maxNames: defaultMaxNames, stack: []walkLevel{{path: "."}}}
 	if after == "" {
 		return w
 	}
 	parts := strings.Split(after, "/")
 	for i, part := range parts {
 		w.stack[i].last = part
-		if i+1 < len(parts) { // inside of this one there may be more
-			w.stack = append(w.stack, folderLevel{path: path.Join(parts[:i+1]...)})
+		if i+1 < len(parts) { // resume inside this subdirectory
+			w.stack = append(w.stack, walkLevel{path: path.Join(parts[:i+1]...)})
 		}
 	}
 	return w
 }
 
-// next returns the next file that the pattern matches, whatever it is; [io.EOF] after the last. With a [*RowError] it returns
-// a folder that this user may not read, and goes on behind it.
-func (w *folderWalk) next() (string, fs.FileInfo, error) {
+// next returns the next non-directory that matches the pattern, or [io.EOF] after the last. For a subdirectory that the
+// user may not read, it returns the path with a [*rowfile.RowError], and the next call continues after it.
+func (w *walker) next() (string, fs.FileInfo, error) {
 	for len(w.stack) > 0 {
 		level := &w.stack[len(w.stack)-1]
 		if len(level.names) == 0 {
@@ -68,7 +68,7 @@ func (w *folderWalk) next() (string, fs.FileInfo, error) {
 				continue
 			}
 			if err := w.load(level); err != nil {
-				return w.leave(err)
+				return w.skipDenied(err)
 			}
 			continue
 		}
@@ -78,11 +78,11 @@ func (w *folderWalk) next() (string, fs.FileInfo, error) {
 		at := path.Join(level.path, name)
 		info, err := w.root.Lstat(at)
 		switch {
-		case errors.Is(err, fs.ErrNotExist): // somebody took it away
+		case errors.Is(err, fs.ErrNotExist): // deleted since the listing
 		case err != nil:
-			return w.leave(err)
+			return w.skipDenied(err)
 		case info.IsDir():
-			w.stack = append(w.stack, folderLevel{path: at})
+			w.stack = append(w.stack, walkLevel{path: at})
 		case w.matches(at):
 			return at, info, nil
 		}
@@ -90,40 +90,40 @@ func (w *folderWalk) next() (string, fs.FileInfo, error) {
 	return "", nil, io.EOF
 }
 
-// leave leaves the folder that it is in if what is wrong is that this user may not read it, or may see no more than names.
-// Without the first folder there is nothing to go on with.
-func (w *folderWalk) leave(err error) (string, fs.FileInfo, error) {
+// skipDenied abandons the current directory if err is a permission error, and reports it as a row error. Any other
+// error, and any error in the root, stops the walk.
+func (w *walker) skipDenied(err error) (string, fs.FileInfo, error) {
 	last := len(w.stack) - 1
-	if last == 0 || !denied(err) {
+	if last == 0 || !isDenied(err) {
 		return "", nil, err
 	}
 	at := w.stack[last].path
 	w.stack = w.stack[:last]
-	return at, nil, rowfile.FaultOf(FaultFile, "the folder cannot be read: %v", err)
+	return at, nil, rowfile.RowErrorf(CodeFile, "the folder cannot be read: %v", err)
 }
 
-// denied says that it is not the disk that is broken: this user may not do that.
-func denied(err error) bool {
+// isDenied reports whether err is due to permissions or a read-only file system, rather than an I/O failure.
+func isDenied(err error) bool {
 	return errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS)
 }
 
-// matches says that a file is meant.
-func (w *folderWalk) matches(at string) bool {
+// matches reports whether a path matches the pattern. Temporary files and context files never match.
+func (w *walker) matches(at string) bool {
 	name := path.Base(at)
-	if strings.HasPrefix(name, newPrefix) || strings.HasSuffix(name, contextEnd) {
+	if strings.HasPrefix(name, tempPrefix) || strings.HasSuffix(name, contextSuffix) {
 		return false
 	}
 	if strings.Contains(w.glob, "/") {
 		name = at
 	}
-	ok, _ := path.Match(w.glob, name) // the pattern was looked at before
+	ok, _ := path.Match(w.glob, name) // Open has validated the pattern
 	return ok
 }
 
-// load reads the next names of a folder.
-func (w *folderWalk) load(level *folderLevel) error {
-	folder, err := w.root.Open(level.path)
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) { // it was one
+// load reads the next batch of names of a directory.
+func (w *walker) load(level *walkLevel) error {
+	dir, err := w.root.Open(level.path)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) { // no longer a directory
 		level.read = true
 		level.more = false
 		return nil
@@ -131,35 +131,36 @@ func (w *folderWalk) load(level *folderLevel) error {
 	if err != nil {
 		return err
 	}
-	level.names, level.more, err = smallestNames(folder, level.last, w.names)
+	level.names, level.more, err = smallestNames(dir, level.last, w.maxNames)
 	level.read = true
-	return errors.Join(err, folder.Close())
+	return errors.Join(err, dir.Close())
 }
 
-// smallestNames returns the first so many names of a folder behind one, in order, and whether there are more.
-func smallestNames(folder *os.File, after string, most int) (names []string, more bool, err error) {
-	keep := func() {
+// smallestNames returns, in order, up to limit of the smallest names in dir that sort after the given name. It also
+// reports whether there are more.
+func smallestNames(dir *os.File, after string, limit int) (names []string, more bool, err error) {
+	trim := func() {
 		slices.Sort(names)
-		if len(names) > most {
-			names = slices.Delete(names, most, len(names))
+		if len(names) > limit {
+			names = slices.Delete(names, limit, len(names))
 			more = true
 		}
 	}
 	for {
-		some, err := folder.Readdirnames(1024)
-		for _, name := range some {
+		batch, err := dir.Readdirnames(1024)
+		for _, name := range batch {
 			switch {
 			case name <= after && after != "":
-			case more && name > names[most-1]: // the list is sorted up to there since it was cut
+			case more && name > names[limit-1]: // names[:limit] has been sorted since the last trim
 			default:
 				names = append(names, name)
 			}
 		}
-		if len(names) >= 2*most {
-			keep()
+		if len(names) >= 2*limit {
+			trim()
 		}
 		if err == io.EOF {
-			keep()
+			trim()
 			return names, more, nil
 		}
 		if err != nil {

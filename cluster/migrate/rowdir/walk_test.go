@@ -32,8 +32,8 @@ func TestFolderWalk(t *testing.T) {
 	}
 	defer root.Close()
 	walk := func(held int, after string) (names []string) {
-		w := newFolderWalk(root, "*.dek", after)
-		w.names = held
+		w := newWalker(root, "*.dek", after)
+		w.maxNames = held
 		for {
 			at, _, err := w.next()
 			if err == io.EOF {

@@ -18,26 +18,27 @@ import (
 	"meridian/cluster/migrate/rowfile"
 )
 
-// WriteBatchSize is how many files have their old content made safe at once before they are replaced.
+// WriteBatchSize returns the number of files whose old content is synced to the undo log together.
 func (f *Folder) WriteBatchSize() int { return 100 }
 
-// Write replaces files, or writes them into the other folder.
+// Write replaces the files of the moved rows, after syncing their old content to the undo log. With an output directory
+// it writes all files there instead.
 func (f *Folder) Write(_ context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
 	if f.out != nil {
 		return f.writeOut(rows, outcomes)
 	}
 	var changes []migrate.Change
-	var places []int
+	var indexes []int
 	for i, row := range rows {
 		if o := &outcomes[i]; o.Status == rowfile.Moved {
-			file := row.Carried.(*folderFile)
-			after := file.after(o)
-			if len(after) > maxReplaced { // nobody could look at it again
-				*o = rowfile.Outcome{Status: rowfile.Failed, From: o.From, Fault: rowfile.FaultOf(FaultFile, "it would have %d bytes, and %d are the most", len(after), maxReplaced)}
+			file := row.Source.(*blobFile)
+			after := file.newContent(o)
+			if len(after) > maxReplacedBytes { // a rollback or verification could not read it
+				*o = rowfile.Outcome{Status: rowfile.Failed, From: o.From, Err: rowfile.RowErrorf(CodeFile, "it would have %d bytes, and %d are the most", len(after), maxReplacedBytes)}
 				continue
 			}
 			changes = append(changes, migrate.Change{Row: row.Number, Key: row.ID, Before: file.content, After: after})
-			places = append(places, i)
+			indexes = append(indexes, i)
 		}
 	}
 	if err := f.undo.Append(changes...); err != nil {
@@ -47,172 +48,175 @@ func (f *Folder) Write(_ context.Context, rows []*rowfile.Row, outcomes []rowfil
 		return err
 	}
 	return eachFile(len(changes), func(i int) error {
-		o := &outcomes[places[i]]
-		refused, err := f.replace(changes[i], rows[places[i]].Carried.(*folderFile).info)
-		if refused != nil {
-			*o = rowfile.Outcome{Status: rowfile.Failed, From: o.From, Fault: refused}
+		o := &outcomes[indexes[i]]
+		rowErr, err := f.replace(changes[i], rows[indexes[i]].Source.(*blobFile).info)
+		if rowErr != nil {
+			*o = rowfile.Outcome{Status: rowfile.Failed, From: o.From, Err: rowErr}
 		}
 		return err
 	})
 }
 
-// filesAtOnce is how many files are written at a time: a disk makes many safe in little more time than one.
-const filesAtOnce = 16
+// parallelWrites is the number of files written concurrently. A disk syncs many files almost as fast as one.
+const parallelWrites = 16
 
-// eachFile does something for each of so many files.
+// eachFile calls do concurrently for each index below files.
 func eachFile(files int, do func(i int) error) error {
 	var group errgroup.Group
-	group.SetLimit(filesAtOnce)
+	group.SetLimit(parallelWrites)
 	for i := range files {
 		group.Go(func() error { return do(i) })
 	}
 	return group.Wait()
 }
 
-// changed notes that a name has to be synced.
-func (f *Folder) changed(name string) {
+// markDirty records that the directory containing name must be synced.
+func (f *Folder) markDirty(name string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.dirty[path.Dir(name)] = true
 }
 
-// replace makes After of a file that is still Before. info says what else it is.
+// replace gives a file the content c.After if it still has c.Before. info supplies its mode, owner and time. A
+// permission error fails only this row.
 func (f *Folder) replace(c migrate.Change, info fs.FileInfo) (*rowfile.RowError, error) {
-	refused, err := f.tryReplace(c, info)
-	if err != nil && denied(err) {
-		return rowfile.FaultOf(FaultFile, "it cannot be replaced: %v", err), nil
+	rowErr, err := f.tryReplace(c, info)
+	if err != nil && isDenied(err) {
+		return rowfile.RowErrorf(CodeFile, "it cannot be replaced: %v", err), nil
 	}
-	return refused, err
+	return rowErr, err
 }
 
+// tryReplace writes a temporary file, checks that the original is unchanged, and renames the temporary file over it.
 func (f *Folder) tryReplace(c migrate.Change, info fs.FileInfo) (*rowfile.RowError, error) {
-	made, refused, err := f.writeBeside(f.root, c.Key, c.After, info, true)
-	if refused != nil || err != nil {
-		return refused, err
+	temp, rowErr, err := f.writeTemp(f.root, c.Key, c.After, info, true)
+	if rowErr != nil || err != nil {
+		return rowErr, err
 	}
-	now, err := f.root.Lstat(c.Key)
+	current, err := f.root.Lstat(c.Key)
 	if errors.Is(err, fs.ErrNotExist) {
-		return rowfile.FaultOf(rowfile.FaultChanged, "another writer deleted it meanwhile"), f.root.Remove(made)
+		return rowfile.RowErrorf(rowfile.CodeChanged, "another writer deleted it meanwhile"), f.root.Remove(temp)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if content, refused := readSmall(f.root, c.Key, now, maxReplaced); refused != nil || !bytes.Equal(content, c.Before) {
-		return rowfile.FaultOf(rowfile.FaultChanged, "another writer changed it meanwhile; that stays"), f.root.Remove(made)
+	content, rowErr := readSmall(f.root, c.Key, current, maxReplacedBytes)
+	if rowErr != nil || !bytes.Equal(content, c.Before) {
+		return rowfile.RowErrorf(rowfile.CodeChanged, "another writer changed it meanwhile; that stays"), f.root.Remove(temp)
 	}
-	if err := f.root.Rename(made, c.Key); err != nil {
-		return nil, errors.Join(err, f.root.Remove(made))
+	if err := f.root.Rename(temp, c.Key); err != nil {
+		return nil, errors.Join(err, f.root.Remove(temp))
 	}
-	f.changed(c.Key)
+	f.markDirty(c.Key)
 	return nil, nil
 }
 
-// writeOut writes the files of all rows, as they are after the move, with the files of their contexts. What is no regular
-// file, or too long, is not there.
+// writeOut writes the files of all rows, moved or not, and their context files to the output directory. Irregular and
+// oversized files are left out.
 func (f *Folder) writeOut(rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
 	for _, row := range rows {
-		if row.Carried.(*folderFile).content == nil {
+		if row.Source.(*blobFile).content == nil {
 			continue
 		}
-		if err := f.makeFolder(path.Dir(row.ID)); err != nil {
+		if err := f.makeDir(path.Dir(row.ID)); err != nil {
 			return err
 		}
 	}
 	return eachFile(len(rows), func(i int) error {
 		at := rows[i].ID
-		file := rows[i].Carried.(*folderFile)
+		file := rows[i].Source.(*blobFile)
 		if file.content == nil {
 			return nil
 		}
-		if err := f.put(at, file.after(&outcomes[i]), file.info); err != nil || file.context == nil {
+		if err := f.put(at, file.newContent(&outcomes[i]), file.info); err != nil || file.context == nil {
 			return err
 		}
-		return f.put(at+contextEnd, file.context.content, file.context.info)
+		return f.put(at+contextSuffix, file.context.content, file.context.info)
 	})
 }
 
-// put writes a file of the output.
+// put atomically writes a file in the output directory, with the attributes of like.
 func (f *Folder) put(at string, content []byte, like fs.FileInfo) error {
-	made, _, err := f.writeBeside(f.out, at, content, like, false)
+	temp, _, err := f.writeTemp(f.out, at, content, like, false)
 	if err != nil {
 		return err
 	}
-	f.changed(at)
-	return f.out.Rename(made, at)
+	f.markDirty(at)
+	return f.out.Rename(temp, at)
 }
 
-// makeFolder makes a folder of the output and those above it, with the modes and owners that they have in the input.
-func (f *Folder) makeFolder(at string) error {
+// makeDir creates a directory and its parents in the output, with the modes and owners that they have in the input.
+func (f *Folder) makeDir(at string) error {
 	if at == "." || f.dirty[at] {
 		return nil
 	}
-	if err := f.makeFolder(path.Dir(at)); err != nil {
+	if err := f.makeDir(path.Dir(at)); err != nil {
 		return err
 	}
 	if err := f.out.Mkdir(at, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	f.changed(at)
+	f.markDirty(at)
 	info, err := f.root.Lstat(at)
-	if err != nil { // it is gone by now
+	if err != nil { // deleted from the input meanwhile
 		return nil
 	}
-	if is, ok := info.Sys().(*syscall.Stat_t); ok {
-		_ = f.out.Lchown(at, int(is.Uid), int(is.Gid)) // who may not give it away keeps it, as with files
+	if stat, ok := info.Sys().(*syscall.Stat_t); ok {
+		_ = f.out.Lchown(at, int(stat.Uid), int(stat.Gid)) // best effort, as for files
 	}
-	return f.out.Chmod(at, info.Mode()&keptModes|0o700) // no umask, but the run has to get in
+	return f.out.Chmod(at, info.Mode()&preservedModes|0o700) // ignore the umask, but keep the run's access
 }
 
-// writeBeside writes a file that is to take a name, on disk with mode, owner and time of change of another, and returns
-// the name that it has until then. An owner that cannot be given is refused where it has to be kept.
-func (f *Folder) writeBeside(root *os.Root, name string, content []byte, like fs.FileInfo, keepOwner bool) (made string, refused *rowfile.RowError, err error) {
-	made = f.newName(name)
-	if err := root.Remove(made); err != nil && !errors.Is(err, fs.ErrNotExist) {
+// writeTemp writes and syncs a temporary file next to name, with the mode, owner and modification time of like, and
+// returns its path. If keepOwner is true and the owner cannot be set, the row fails.
+func (f *Folder) writeTemp(root *os.Root, name string, content []byte, like fs.FileInfo, keepOwner bool) (temp string, rowErr *rowfile.RowError, err error) {
+	temp = f.tempName(name)
+	if err := root.Remove(temp); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", nil, err
 	}
-	file, err := root.OpenFile(made, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	file, err := root.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return "", nil, err
 	}
 	_, err = file.Write(content)
 	if err == nil {
-		refused, err = beLike(file, like, keepOwner)
+		rowErr, err = copyAttributes(file, like, keepOwner)
 	}
-	if err == nil && refused == nil {
-		err = root.Chtimes(made, time.Time{}, like.ModTime())
+	if err == nil && rowErr == nil {
+		err = root.Chtimes(temp, time.Time{}, like.ModTime())
 	}
-	if err == nil && refused == nil {
+	if err == nil && rowErr == nil {
 		err = file.Sync()
 	}
-	if err = errors.Join(err, file.Close()); err != nil || refused != nil {
-		return "", refused, errors.Join(err, root.Remove(made))
+	if err = errors.Join(err, file.Close()); err != nil || rowErr != nil {
+		return "", rowErr, errors.Join(err, root.Remove(temp))
 	}
-	return made, nil, nil
+	return temp, nil, nil
 }
 
-// newName is the name of a file until it takes another one. It is the same at each start of a run, so that a kill leaves no
-// heap of them, and another run over the folder has another.
-func (f *Folder) newName(name string) string {
-	sum := sha256.Sum256([]byte(f.run + "\x00" + path.Base(name)))
-	return path.Join(path.Dir(name), newPrefix+hex.EncodeToString(sum[:8]))
+// tempName returns the temporary name for a file. It is the same on every start of a run, so that kills do not
+// accumulate temporary files, and it differs between runs.
+func (f *Folder) tempName(name string) string {
+	sum := sha256.Sum256([]byte(f.runID + "\x00" + path.Base(name)))
+	return path.Join(path.Dir(name), tempPrefix+hex.EncodeToString(sum[:8]))
 }
 
-// beLike gives a file owner, group and mode of another.
-func beLike(file *os.File, like fs.FileInfo, keepOwner bool) (*rowfile.RowError, error) {
+// copyAttributes gives a file the owner, group and mode of like.
+func copyAttributes(file *os.File, like fs.FileInfo, keepOwner bool) (*rowfile.RowError, error) {
 	info, err := file.Stat()
 	if err != nil {
 		return nil, err
 	}
-	is, isOK := info.Sys().(*syscall.Stat_t)
+	stat, statOK := info.Sys().(*syscall.Stat_t)
 	want, wantOK := like.Sys().(*syscall.Stat_t)
-	if isOK && wantOK && (is.Uid != want.Uid || is.Gid != want.Gid) {
+	if statOK && wantOK && (stat.Uid != want.Uid || stat.Gid != want.Gid) {
 		err := file.Chown(int(want.Uid), int(want.Gid))
 		if err != nil && keepOwner {
-			return rowfile.FaultOf(FaultFile, "its owner and group cannot be kept: %v", err), nil
+			return rowfile.RowErrorf(CodeFile, "its owner and group cannot be kept: %v", err), nil
 		}
 	}
-	return nil, file.Chmod(like.Mode() & keptModes)
+	return nil, file.Chmod(like.Mode() & preservedModes)
 }
 
-// keptModes is what is kept of a mode.
-const keptModes = fs.ModePerm | fs.ModeSetuid | fs.ModeSetgid | fs.ModeSticky
+// preservedModes are the mode bits that are copied.
+const preservedModes = fs.ModePerm | fs.ModeSetuid | fs.ModeSetgid | fs.ModeSticky

@@ -36,7 +36,7 @@ func TestFolderWithAnotherWriter(t *testing.T) {
 	}
 	_, history, err := migrate.ReadJournal(cfg.Journal)
 	for _, f := range history.Failures {
-		if f.Code != rowfile.FaultChanged {
+		if f.Code != rowfile.CodeChanged {
 			t.Errorf("%+v", f)
 		}
 	}
@@ -84,9 +84,9 @@ func TestFolderToAnother(t *testing.T) {
 func TestNewNameOfARun(t *testing.T) {
 	base := t.TempDir()
 	t.Chdir(base)
-	name := func(journal, of string) string { return New(Config{Journal: journal}).newName(of) }
+	name := func(journalPath, of string) string { return New(Config{Journal: journalPath}).tempName(of) }
 	first := name(filepath.Join(base, "a"), "s/x.dek")
-	if !strings.HasPrefix(first, "s/"+newPrefix) || name("./a", "s/x.dek") != first {
+	if !strings.HasPrefix(first, "s/"+tempPrefix) || name("./a", "s/x.dek") != first {
 		t.Errorf("%s, and %s at another start", first, name("./a", "s/x.dek"))
 	}
 	for _, other := range []string{name("b", "s/x.dek"), name("a", "s/y.dek")} {

@@ -4,43 +4,47 @@ import (
 	"slices"
 )
 
-// Columns are the names of the members or columns of a row that mean something here. All others are carried through.
+// Columns names the CSV columns or JSON fields that a migration interprets. All others are copied to the output
+// unchanged.
 type Columns struct {
 	ID, Blob, Context, To string
-	ContextTo             string // context that the new blob is to be sealed in
-	// NewContexts says that rows may get contexts that the input has no column for: the output has one then.
+	ContextTo             string // the encryption context for the new blob
+	// NewContexts adds a context column to the output if the input has none, because rules may give rows a context.
 	NewContexts bool
-	// Numbered says that the output has the number of each row in the input, as input_row, for it has them in another order.
+	// Numbered adds an input_row column with each row's number in the input, for an output in a different order.
 	Numbered bool
-	// Said are those of the names that have to be there, for somebody has typed them.
-	Said []string
+	// Required lists the names that must be present in the input, because the user has specified them.
+	Required []string
 }
 
-// namedRole is a name and what it means.
+// namedRole is a column name with its role.
 type namedRole struct {
 	name string
 	role columnRole
 }
 
-// named are the names that have a meaning because somebody gave them one.
-func (c *Columns) named() []namedRole {
+// namedRoles returns the configured column names that are not empty, with their roles.
+func (c *Columns) namedRoles() []namedRole {
 	all := []namedRole{{c.Blob, roleBlob}, {c.ID, roleID}, {c.Context, roleContext}, {c.ContextTo, roleContextTo}, {c.To, roleTo}}
 	return slices.DeleteFunc(all, func(n namedRole) bool { return n.name == "" })
 }
 
-// DefaultColumns are the names that are meant if nobody says.
+// DefaultColumns holds the default column names.
 var DefaultColumns = Columns{ID: "id", Blob: "ciphertext", Context: "context", To: "to", ContextTo: "context_to"}
 
-// The columns that the output has besides those of the input. Where the input has them from an earlier run they are replaced.
+// Columns that the output has in addition to those of the input. If an earlier run has added them, their values are
+// replaced.
 const (
 	ColumnFrom     = "from"
 	ColumnStatus   = "status"
-	ColumnInputRow = "input_row" // where rows are numbered
+	ColumnInputRow = "input_row" // only with Columns.Numbered
 
-	secondFrom, secondStatus = "migrate_from", "migrate_status" // where the first names are the application's
+	// The fallback names are used if the application has its own columns named from or status.
+	fallbackFrom   = "migrate_from"
+	fallbackStatus = "migrate_status"
 )
 
-// columnRole says what the values of a column are.
+// columnRole is the meaning of a column's values.
 type columnRole int
 
 const (
@@ -53,12 +57,12 @@ const (
 	roleFrom
 	roleStatus
 	roleNumber
-	roleSecondFrom // of the second names of from and status
-	roleSecondStatus
-	roles = iota // how many there are
+	roleFallbackFrom // columns with the fallback names
+	roleFallbackStatus
+	numRoles = iota // the number of roles
 )
 
-// role is what the column of a name means. A name that somebody has given a meaning has no other.
+// role returns the role of the column with exactly this name. A configured name takes precedence over the fixed names.
 func (c *Columns) role(name string) columnRole {
 	switch name {
 	case c.Blob:
@@ -79,10 +83,10 @@ func (c *Columns) role(name string) columnRole {
 		if c.Numbered {
 			return roleNumber
 		}
-	case secondFrom:
-		return roleSecondFrom
-	case secondStatus:
-		return roleSecondStatus
+	case fallbackFrom:
+		return roleFallbackFrom
+	case fallbackStatus:
+		return roleFallbackStatus
 	}
 	return roleNone
 }

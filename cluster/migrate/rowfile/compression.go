@@ -13,7 +13,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// Compression is how the bytes of a file are packed.
+// Compression is the compression format of a file.
 type Compression string
 
 const (
@@ -22,13 +22,13 @@ const (
 	Zstd  Compression = "zstd" // RFC 8878
 )
 
-// MaxWindow bounds the memory that a zstd frame may ask of its reader, in bytes: the frames of zstd -1 to -19 need 8 MiB.
+// MaxWindow limits the memory that a zstd frame may require for decoding, in bytes. zstd levels 1 to 19 need 8 MiB.
 const MaxWindow = 32 << 20
 
-// ErrInputDamaged says that compressed input is not whole. Rows before the damage are moved.
-var ErrInputDamaged = errors.New("the compressed input is damaged")
+// ErrInputCorrupt means that compressed input is corrupt or truncated. The rows before that point are still moved.
+var ErrInputCorrupt = errors.New("the compressed input is damaged")
 
-// CompressionOf is how a file is packed that has this name, and the name without the ending that says so.
+// CompressionOf returns the compression that a file name's extension indicates, and the name without that extension.
 func CompressionOf(path string) (c Compression, inner string) {
 	switch end := filepath.Ext(path); strings.ToLower(end) {
 	case ".gz":
@@ -39,30 +39,30 @@ func CompressionOf(path string) (c Compression, inner string) {
 	return Plain, path
 }
 
-// magic is how packed bytes begin: no row and no header does.
+// magic holds the first bytes of each compression format. No row or header starts with them.
 var magic = map[Compression][]byte{Gzip: {0x1f, 0x8b}, Zstd: {0x28, 0xb5, 0x2f, 0xfd}}
 
-// Unpack reads what is packed in r, which is looked at with the first Read. The input is packed as its name says; one with
-// another name, such as that of standard input, as its first bytes say. Of members or frames that follow one another all
-// are read. Errors are [ErrInputDamaged] with the place, and r's own.
-func Unpack(r io.Reader, name string) io.Reader {
+// Decompress returns a reader of r's decompressed content as UTF-8. The compression follows from the extension of name,
+// or else from the first bytes, which are examined on the first Read. Concatenated gzip members or zstd frames are all
+// read. Reading returns [ErrInputCorrupt] with the offset, [ErrNoText], or an error of r.
+func Decompress(r io.Reader, name string) io.Reader {
 	named, _ := CompressionOf(name)
-	u := &unpacker{compression: named}
+	u := &decompressor{compression: named}
 	u.raw.input = r
 	u.buffer = bufio.NewReaderSize(&u.raw, 64<<10)
 	return u
 }
 
-// unpacker reads one input.
-type unpacker struct {
+// decompressor is the reader that Decompress returns.
+type decompressor struct {
 	compression Compression
 	raw         countingReader
 	buffer      *bufio.Reader
-	unpacked    io.Reader // nil until the first Read
-	err         error     // that was returned
+	decoded     io.Reader // nil until the first Read
+	err         error     // sticky
 }
 
-// countingReader counts what is read, and remembers what went wrong that was not the end.
+// countingReader counts the bytes read and remembers the last error other than io.EOF.
 type countingReader struct {
 	input io.Reader
 	read  int64
@@ -78,15 +78,15 @@ func (c *countingReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (u *unpacker) Read(p []byte) (n int, err error) {
+func (u *decompressor) Read(p []byte) (n int, err error) {
 	if u.err != nil {
 		return 0, u.err
 	}
-	if u.unpacked == nil {
+	if u.decoded == nil {
 		err = u.open()
 	}
 	if err == nil {
-		n, err = u.unpacked.Read(p)
+		n, err = u.decoded.Read(p)
 	}
 	if err != nil && err != io.EOF {
 		err = u.explain(err)
@@ -95,38 +95,38 @@ func (u *unpacker) Read(p []byte) (n int, err error) {
 	return n, err
 }
 
-// open finds out how the input is packed. An empty file holds no rows, but it is no packed file either.
-func (u *unpacker) open() (err error) {
-	begin, err := u.buffer.Peek(4)
+// open detects the compression and sets up the decoder. An empty file is valid only if it is uncompressed.
+func (u *decompressor) open() (err error) {
+	prefix, err := u.buffer.Peek(4)
 	if err != nil && err != io.EOF {
 		return err
 	}
 	if u.compression == Plain {
-		for c, bytesOf := range magic {
-			if bytes.HasPrefix(begin, bytesOf) {
+		for c, signature := range magic {
+			if bytes.HasPrefix(prefix, signature) {
 				u.compression = c
 			}
 		}
 	}
-	var unpacked io.Reader = u.buffer
+	var decoded io.Reader = u.buffer
 	err = nil
 	switch {
 	case u.compression == Plain:
-	case len(begin) == 0:
+	case len(prefix) == 0:
 		return io.ErrUnexpectedEOF
 	case u.compression == Gzip:
-		unpacked, err = gzip.NewReader(u.buffer)
+		decoded, err = gzip.NewReader(u.buffer)
 	default:
-		unpacked, err = zstd.NewReader(u.buffer, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(MaxWindow), zstd.WithDecoderMaxMemory(MaxWindow))
+		decoded, err = zstd.NewReader(u.buffer, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(MaxWindow), zstd.WithDecoderMaxMemory(MaxWindow))
 	}
 	if err == nil {
-		u.unpacked, err = utf8Of(unpacked)
+		u.decoded, err = decodeToUTF8(decoded)
 	}
 	return err
 }
 
-// explain says what is wrong with the input, and where.
-func (u *unpacker) explain(err error) error {
+// explain turns a decoder's error into [ErrInputCorrupt] with the offset. Errors of the underlying reader pass through.
+func (u *decompressor) explain(err error) error {
 	switch {
 	case u.raw.err != nil:
 		return u.raw.err
@@ -136,9 +136,9 @@ func (u *unpacker) explain(err error) error {
 	at := u.raw.read - int64(u.buffer.Buffered())
 	switch {
 	case errors.Is(err, zstd.ErrWindowSizeExceeded), errors.Is(err, zstd.ErrDecoderSizeExceeded):
-		return fmt.Errorf("%w: a zstd frame near byte %d asks for a window of more than %d MiB; unpack it first (zstd -d --long=31), or pack it with less", ErrInputDamaged, at, MaxWindow>>20)
+		return fmt.Errorf("%w: a zstd frame near byte %d asks for a window of more than %d MiB; unpack it first (zstd -d --long=31), or pack it with less", ErrInputCorrupt, at, MaxWindow>>20)
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return fmt.Errorf("%w: the %s data is cut off at byte %d, or something else follows its end", ErrInputDamaged, u.compression, at)
+		return fmt.Errorf("%w: the %s data is cut off at byte %d, or something else follows its end", ErrInputCorrupt, u.compression, at)
 	}
-	return fmt.Errorf("%w: near byte %d of the %s data: %w", ErrInputDamaged, at, u.compression, err)
+	return fmt.Errorf("%w: near byte %d of the %s data: %w", ErrInputCorrupt, at, u.compression, err)
 }

@@ -11,44 +11,44 @@ import (
 	"meridian/crypto/blobtext"
 )
 
-// CSV reads rows of comma- or tab-separated values (RFC 4180) below a header that names the columns. Quoting, line ends
-// and all other columns come out as they went in. Between tabs a quote is a quote as long as it does not begin the value:
-// databases write JSON to such files as it is.
+// CSV reads comma- or tab-separated values (RFC 4180) with a header that names the columns. The output preserves
+// quoting, line endings and all other columns. In TSV a quote is an ordinary character unless it starts a value,
+// because databases write JSON to such files unescaped.
 type CSV struct {
 	columns   Columns
 	separator byte
 	input     *Feed
 	header    []string
-	end       []byte // of the header, and of a last line that has none
+	end       []byte // the header's line ending, also used for a last line without one
 	number    int64
 	line      int64
 
-	above   []byte       // what stands above the header
-	roles   []columnRole // what each column means
-	replace []int        // the columns of the input that the output has with other values
-	added   []namedRole  // the columns that the output has and the input has not
+	above   []byte       // the lines above the header
+	roles   []columnRole // by column
+	replace []int        // indexes of the columns whose values the output replaces
+	added   []namedRole  // columns that the output appends
 
-	ahead    *record // the first, if it was read already
+	ahead    *record // the first record, if it was read to interpret the header
 	aheadErr error
-	guessed  bool // from and status are taken for ours, and no row has proved it yet
+	guessed  bool // from and status seem to be an earlier run's, but no row has confirmed it
 
 	blobs  blobtext.Column
 	text   arena
-	rows   []record // to be handed out
+	rows   []record // preallocated
 	fields []field
 }
 
 // tab separates the values of TSV.
 const tab = '\t'
 
-// ErrHeader says that a file has no header that names a column of ciphertexts.
+// ErrHeader means that a file lacks a header with the required columns.
 var ErrHeader = errors.New("the columns are not found")
 
-// NewCSV reads rows from r: the header at once, and lines above it. separator stands between the values; 0: the header tells.
+// NewCSV reads the header, and any lines above it, from r. If separator is 0, it is detected from the header.
 func NewCSV(r io.Reader, separator byte, columns Columns) (*CSV, error) {
 	c := &CSV{columns: columns, separator: separator, input: feedOf(r), end: []byte("\n")}
 	if string(c.input.peek(len(byteOrderMark))) == byteOrderMark {
-		c.input.pass(len(byteOrderMark))
+		c.input.skip(len(byteOrderMark))
 	}
 	if err := c.input.checkText(); err != nil {
 		return nil, err
@@ -60,22 +60,22 @@ func NewCSV(r io.Reader, separator byte, columns Columns) (*CSV, error) {
 		return nil, fmt.Errorf("%w: the file is empty", ErrHeader)
 	case err != nil:
 		return nil, err
-	case head.fault != nil:
-		return nil, fmt.Errorf("%w: %s", ErrHeader, head.fault.Reason)
+	case head.err != nil:
+		return nil, fmt.Errorf("%w: %s", ErrHeader, head.err.Reason)
 	}
 	c.line = int64(bytes.Count(c.above, []byte("\n"))) + head.lines
 	c.end = head.ending
 	for _, f := range head.fields {
 		c.header = append(c.header, string(head.bytes(f)))
 	}
-	return c, c.understand()
+	return c, c.assignRoles()
 }
 
-// Offset is how many bytes the header and the rows that were read took.
+// Offset returns the number of bytes consumed by the header and the rows returned so far.
 func (c *CSV) Offset() int64 { return c.input.offset() }
 
-// Next returns the next row; [io.EOF] after the last. Empty lines are passed over, and rows without any
-// value are skipped: they have numbers, as the first release gave them.
+// Next returns the next row, or [io.EOF] after the last. It ignores empty lines. A row whose values are all blank is
+// returned with Skip set, so that rows keep the numbers that the first release gave them.
 func (c *CSV) Next() (*Row, error) {
 	for {
 		rec, err := c.nextRecord()
@@ -84,39 +84,39 @@ func (c *CSV) Next() (*Row, error) {
 		}
 		at := c.line + 1
 		c.line += rec.lines
-		if rec.fault == nil && len(rec.text) == 0 {
+		if rec.err == nil && len(rec.text) == 0 {
 			continue
 		}
 		c.number++
-		rec.row = Row{Number: c.number, Line: at, size: len(rec.text), Carried: rec, Fault: rec.fault}
+		rec.row = Row{Number: c.number, Line: at, size: len(rec.text), Source: rec, Err: rec.err}
 		row := &rec.row
-		rec.whole = len(rec.fields) == len(c.header)
-		row.Skip = row.Fault == nil && len(bytes.Trim(rec.text, " "+string(c.separator))) == 0
-		if row.Skip { // it was emptied
+		rec.complete = len(rec.fields) == len(c.header)
+		row.Skip = row.Err == nil && len(bytes.Trim(rec.text, " "+string(c.separator))) == 0
+		if row.Skip { // all values are blank
 			return row, nil
 		}
-		if row.Fault == nil && !rec.whole {
-			row.Fault = FaultOf(FaultSyntax, "it has %d values, and the header %d", len(rec.fields), len(c.header))
+		if row.Err == nil && !rec.complete {
+			row.Err = RowErrorf(FaultSyntax, "it has %d values, and the header %d", len(rec.fields), len(c.header))
 		}
-		if c.guessed && row.Fault == nil {
+		if c.guessed && row.Err == nil {
 			if err := c.checkGuess(rec); err != nil {
 				return nil, err
 			}
 		}
-		if row.Fault == nil {
+		if row.Err == nil {
 			c.parse(row, rec)
 		}
-		if row.Fault != nil && rec.whole && c.isEmptied(rec) {
+		if row.Err != nil && rec.complete && c.isBlank(rec) {
 			row.Skip = true
 			row.Empty = false
-			row.Fault = nil
+			row.Err = nil
 		}
 		return row, nil
 	}
 }
 
-// isEmptied says that a row has no values but those that an earlier run has written.
-func (c *CSV) isEmptied(rec *record) bool {
+// isBlank reports whether a record has no values except in the columns that an earlier run added.
+func (c *CSV) isBlank(rec *record) bool {
 	for i, f := range rec.fields {
 		switch c.roles[i] {
 		case roleFrom, roleStatus, roleNumber:
@@ -129,7 +129,7 @@ func (c *CSV) isEmptied(rec *record) bool {
 	return true
 }
 
-// parse reads the columns that mean something.
+// parse fills in the row from the columns that have a role.
 func (c *CSV) parse(row *Row, rec *record) {
 	for i, role := range c.roles {
 		if role == roleNone {
@@ -142,9 +142,9 @@ func (c *CSV) parse(row *Row, rec *record) {
 			row.To = string(value)
 		case roleBlob:
 			if len(value) == 0 {
-				row.noBlob(c.columns.Blob)
+				row.rejectMissingBlob(c.columns.Blob)
 			} else {
-				row.setBlobIn(&c.text, &c.blobs, value)
+				row.decodeBlob(&c.text, &c.blobs, value)
 			}
 		case roleContext:
 			row.ReadContext(value)
@@ -158,30 +158,31 @@ func (c *CSV) parse(row *Row, rec *record) {
 	}
 }
 
-// AppendRow appends a row with its outcome. One that could not be read stays as it is.
+// AppendRow appends the row with its outcome to dst. A malformed row is copied unchanged.
 func (c *CSV) AppendRow(dst []byte, row *Row, o *Outcome) []byte {
-	rec := row.Carried.(*record)
-	if !rec.whole {
+	rec := row.Source.(*record)
+	if !rec.complete {
 		return append(append(dst, rec.text...), rec.ending...)
 	}
 	at := 0
 	for _, i := range c.replace {
 		f := rec.fields[i]
 		dst = append(dst, rec.text[at:f.from]...)
-		dst = c.appendNew(dst, c.roles[i], row, o, rec.text[f.from:f.to])
+		dst = c.appendOutputValue(dst, c.roles[i], row, o, rec.text[f.from:f.to])
 		at = f.to
 	}
 	dst = append(dst, rec.text[at:]...)
 	for _, n := range c.added {
 		dst = append(dst, c.separator)
-		dst = c.appendNew(dst, n.role, row, o, nil)
+		dst = c.appendOutputValue(dst, n.role, row, o, nil)
 	}
 	return append(dst, rec.ending...)
 }
 
-// appendNew appends the value that a column has in the output.
-func (c *CSV) appendNew(dst []byte, role columnRole, row *Row, o *Outcome, stood []byte) []byte {
-	quoted := len(stood) > 0 && stood[0] == '"'
+// appendOutputValue appends the output's value for a column. original is the column's text in the input, with any
+// quotes.
+func (c *CSV) appendOutputValue(dst []byte, role columnRole, row *Row, o *Outcome, original []byte) []byte {
+	quoted := len(original) > 0 && original[0] == '"'
 	switch {
 	case role == roleFrom:
 		return c.appendValue(dst, o.From, quoted)
@@ -189,10 +190,10 @@ func (c *CSV) appendNew(dst []byte, role columnRole, row *Row, o *Outcome, stood
 		return c.appendValue(dst, string(o.Status), quoted)
 	case role == roleNumber:
 		return c.appendValue(dst, strconv.FormatInt(row.Number, 10), quoted)
-	case o.Status != Moved, role == roleContext && !row.NewContext():
-		return append(dst, stood...)
+	case o.Status != Moved, role == roleContext && !row.ChangesContext():
+		return append(dst, original...)
 	case role == roleContext:
-		return c.appendValue(dst, ContextText(row.Sealing()), quoted)
+		return c.appendValue(dst, ContextJSON(row.TargetContext()), quoted)
 	}
 	form := c.blobs.Form(row.form)
 	switch {
@@ -203,11 +204,11 @@ func (c *CSV) appendNew(dst []byte, role columnRole, row *Row, o *Outcome, stood
 		dst = form.Append(dst, o.Blob)
 		return append(dst, '"')
 	}
-	return form.Append(dst, o.Blob) // nothing in it needs quotes
+	return form.Append(dst, o.Blob) // standard Base64 needs no quotes
 }
 
-// Header is what the output begins with: what stood above the header, and that, with the columns from and status besides those
-// of the input, the context where rows may get one, and input_row where they are numbered.
+// Header returns the start of the output: the lines above the header, and the header with the added columns. Those are
+// from and status, the context if rows may get one, and input_row if rows are numbered.
 func (c *CSV) Header() []byte {
 	names := slices.Clone(c.header)
 	for _, n := range c.added {
@@ -223,7 +224,7 @@ func (c *CSV) Header() []byte {
 	return append(head, c.end...)
 }
 
-// appendValue appends a value, in quotes if it is to be or needs them.
+// appendValue appends a value. It adds quotes if quoted is true or the value needs them.
 func (c *CSV) appendValue(dst []byte, value string, quoted bool) []byte {
 	if !quoted && !c.needsQuotes(value) {
 		return append(dst, value...)
@@ -238,7 +239,7 @@ func (c *CSV) appendValue(dst []byte, value string, quoted bool) []byte {
 	return append(dst, '"')
 }
 
-// needsQuotes says that a value would be read as another one without quotes around it, or, of CSV, as none.
+// needsQuotes reports whether a value would be misread without quotes.
 func (c *CSV) needsQuotes(value string) bool {
 	for i := range len(value) {
 		switch value[i] {

@@ -9,29 +9,31 @@ import (
 	"meridian/crypto"
 )
 
-// separators stand between values, the likeliest first. Spreadsheets write semicolons where a comma is in their numbers.
+// separators lists the candidate separators, most likely first. Spreadsheets use semicolons in locales with a decimal
+// comma.
 var separators = []byte{',', ';', tab, '|'}
 
-// headerLines is how far down a header is looked for: people write titles above it.
-const headerLines = 10
+// maxHeaderLines is the number of lines that are searched for the header, since people put titles above it.
+const maxHeaderLines = 10
 
-// findHeader finds out what separates the values, unless that is known, and passes over what stands above the header.
+// findHeader finds the first line that names the ciphertext column, detects the separator if necessary, and skips the
+// lines above.
 func (c *CSV) findHeader() {
-	at := 0
-	fields := 0 // where the line begins that is looked at; of the first one
+	at := 0     // start of the current line
+	fields := 0 // the most fields that any separator finds in the first line
 	separator := separators[0]
-	for n := 1; n <= headerLines; n++ {
+	for n := 1; n <= maxHeaderLines; n++ {
 		text := c.input.peekLines(n)
 		line, _, more := bytes.Cut(text[at:], []byte("\n"))
 		for _, s := range separators {
 			if c.separator != 0 && s != c.separator {
 				continue
 			}
-			names := namesIn(line, s)
+			names := splitHeader(line, s)
 			if matchName(names, c.columns.Blob) >= 0 {
 				c.separator = s
 				c.above = bytes.Clone(text[:at])
-				c.input.pass(at)
+				c.input.skip(at)
 				return
 			}
 			if n == 1 && len(names) > fields {
@@ -44,13 +46,13 @@ func (c *CSV) findHeader() {
 		}
 		at += len(line) + 1
 	}
-	if c.separator == 0 { // there is no header: the error names the columns of the first line
+	if c.separator == 0 { // no header found; split the first line for the error message
 		c.separator = separator
 	}
 }
 
-// namesIn takes a line apart as a header.
-func namesIn(line []byte, separator byte) (names []string) {
+// splitHeader splits a line into column names.
+func splitHeader(line []byte, separator byte) (names []string) {
 	r := record{text: bytes.TrimSuffix(line, []byte("\r"))}
 	s := splitter{separator: separator}
 	s.scan(r.text)
@@ -60,51 +62,52 @@ func namesIn(line []byte, separator byte) (names []string) {
 	return names
 }
 
-// Places of a name that is not among others.
+// Results of matchName other than an index.
 const (
-	nowhere = -1 - iota
-	severalTimes
+	nameMissing = -1 - iota
+	nameAmbiguous
 )
 
-// matchName is the place of a name, or of the only one that is like it but for letter case and blanks around it.
+// matchName returns the index of name in names. If there is no exact match, it ignores letter case and surrounding
+// spaces.
 func matchName(names []string, name string) int {
 	exact := func(n string) bool { return n == name }
 	alike := func(n string) bool { return strings.EqualFold(strings.TrimSpace(n), name) }
 	for _, same := range []func(string) bool{exact, alike} {
 		if first := slices.IndexFunc(names, same); first >= 0 {
 			if slices.ContainsFunc(names[first+1:], same) {
-				return severalTimes
+				return nameAmbiguous
 			}
 			return first
 		}
 	}
-	return nowhere
+	return nameMissing
 }
 
-// understand says what the columns of the header are.
-func (c *CSV) understand() error {
+// assignRoles gives each column of the header its role, and decides which columns the output adds.
+func (c *CSV) assignRoles() error {
 	c.roles = make([]columnRole, len(c.header))
-	for _, n := range c.columns.named() {
+	for _, n := range c.columns.namedRoles() {
 		switch at := matchName(c.header, n.name); {
 		case at >= 0 && c.roles[at] == roleNone:
 			c.roles[at] = n.role
-		case at == severalTimes:
+		case at == nameAmbiguous:
 			return fmt.Errorf("%w: %q is there twice; rename the one that is not meant", ErrHeader, n.name)
-		case at == nowhere && (n.role == roleBlob || slices.Contains(c.columns.Said, n.name)):
+		case at == nameMissing && (n.role == roleBlob || slices.Contains(c.columns.Required, n.name)):
 			return fmt.Errorf("%w: there is no %q; there are %s", ErrHeader, n.name, strings.Join(c.header, ", "))
 		}
 	}
-	own := ownNames[0]
-	if !c.areOurs(own) {
-		own = ownNames[1]
+	names := outcomeNames[0]
+	if !c.canUseNames(names) {
+		names = outcomeNames[1]
 	}
-	c.addOwn(own)
+	c.placeOutputColumns(names)
 	return nil
 }
 
-// Older understands the header as the first release did, which replaced the columns from and status whosever they were, and knew
-// names by their exact spelling. A run that it has begun goes on like that.
-func (c *CSV) Older() {
+// UseLegacyLayout interprets the header as the first release did: names must match exactly, and the columns from and
+// status are replaced even if they are the application's. A run that the first release started is resumed this way.
+func (c *CSV) UseLegacyLayout() {
 	c.replace = nil
 	c.added = nil
 	c.guessed = false
@@ -114,16 +117,17 @@ func (c *CSV) Older() {
 			c.roles[i] = roleNone
 		}
 	}
-	c.addOwn(ownNames[0])
+	c.placeOutputColumns(outcomeNames[0])
 }
 
-// addOwn gives the columns that say what became of a row their places: where they are, else behind the others.
-func (c *CSV) addOwn(own [2]string) {
+// placeOutputColumns assigns the columns that a run writes to existing columns of the same name, or appends them. names
+// are those of the from and status columns.
+func (c *CSV) placeOutputColumns(names [2]string) {
 	var always []namedRole
 	if !slices.Contains(c.roles, roleContext) && (c.columns.NewContexts || slices.Contains(c.roles, roleContextTo)) {
 		always = append(always, namedRole{c.columns.Context, roleContext})
 	}
-	always = append(always, namedRole{own[0], roleFrom}, namedRole{own[1], roleStatus})
+	always = append(always, namedRole{names[0], roleFrom}, namedRole{names[1], roleStatus})
 	if c.columns.Numbered {
 		always = append(always, namedRole{ColumnInputRow, roleNumber})
 	}
@@ -142,15 +146,15 @@ func (c *CSV) addOwn(own [2]string) {
 	}
 }
 
-// ownNames are the names of the columns that say from which key a row came and what became of it. The second two are for files
-// whose columns of the first names are the application's.
-var ownNames = [][2]string{{ColumnFrom, ColumnStatus}, {secondFrom, secondStatus}}
+// outcomeNames holds the names of the columns for a row's source key and status. The second pair is used if the
+// application has its own columns with the first names.
+var outcomeNames = [][2]string{{ColumnFrom, ColumnStatus}, {fallbackFrom, fallbackStatus}}
 
-// areOurs says that the columns of the outcome may have these names: nobody has them, a flag has given them a meaning, or an
-// earlier run has written them, as the first row tells.
-func (c *CSV) areOurs(own [2]string) bool {
-	from := slices.Index(c.header, own[0])
-	status := slices.Index(c.header, own[1])
+// canUseNames reports whether the outcome columns may have the given names. They may if the header has neither name, if
+// a flag has given one of them a role, or if the first row shows that an earlier run wrote these columns.
+func (c *CSV) canUseNames(names [2]string) bool {
+	from := slices.Index(c.header, names[0])
+	status := slices.Index(c.header, names[1])
 	for _, at := range []int{from, status} {
 		if at >= 0 && c.roles[at] != roleNone {
 			return true
@@ -161,15 +165,17 @@ func (c *CSV) areOurs(own [2]string) bool {
 	}
 	c.ahead, c.aheadErr = c.readRecord(len(c.header))
 	if c.aheadErr != nil {
-		return true // there is no row that could lose something
+		return true // no row has values that could be lost
 	}
 	fields := c.ahead.fields
-	c.guessed = len(fields) == len(c.header) && isOutcome(string(c.ahead.bytes(fields[from])), string(c.ahead.bytes(fields[status])))
+	c.guessed = len(fields) == len(c.header) &&
+		isOutcome(string(c.ahead.bytes(fields[from])), string(c.ahead.bytes(fields[status])))
 	return c.guessed
 }
 
-// checkGuess refuses a row whose values would be lost because the rows before it looked like ours: an application may write
-// "failed" too. The first source key settles it.
+// checkGuess returns an error if a row shows that the from and status columns are the application's after all, so that
+// replacing them would lose data. An application may write "failed" too. The first row with a source key confirms the
+// guess.
 func (c *CSV) checkGuess(rec *record) error {
 	value := func(name string) string { return string(rec.bytes(rec.fields[slices.Index(c.header, name)])) }
 	from := value(ColumnFrom)
@@ -182,7 +188,7 @@ func (c *CSV) checkGuess(rec *record) error {
 	return nil
 }
 
-// nextRecord is the next record, which may have been read to understand the header.
+// nextRecord returns the record that was read ahead, if any, or reads the next.
 func (c *CSV) nextRecord() (*record, error) {
 	if rec, err := c.ahead, c.aheadErr; rec != nil || err != nil {
 		c.ahead = nil
@@ -192,7 +198,7 @@ func (c *CSV) nextRecord() (*record, error) {
 	return c.readRecord(len(c.header))
 }
 
-// isOutcome says that two values are what a run writes: a source, and what became of the row.
+// isOutcome reports whether two values look like the source key and status that a run writes.
 func isOutcome(from, status string) bool {
 	switch Status(status) {
 	case Moved, Kept, Skipped, Failed:

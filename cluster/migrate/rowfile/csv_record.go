@@ -7,21 +7,21 @@ import (
 	"slices"
 )
 
-// record is one line, or several where a value in quotes holds line ends.
+// record is one CSV record: a line, or several lines if a quoted value contains line breaks.
 type record struct {
-	row    Row
-	text   []byte // without its end
-	ending []byte
-	fields []field // nil if there is a fault
-	whole  bool    // it has a value for each column
-	lines  int64
-	fault  *RowError
+	row      Row
+	text     []byte // without the line ending
+	ending   []byte
+	fields   []field // nil if err is set
+	complete bool    // the record has a value for each column
+	lines    int64
+	err      *RowError
 }
 
-// field is one value of a record, as it stands there.
+// field is the position of a value in a record, including its quotes.
 type field struct{ from, to int }
 
-// bytes is a field without its quotes.
+// bytes returns the unquoted value of a field.
 func (r *record) bytes(f field) []byte {
 	text := r.text[f.from:f.to]
 	if len(text) < 2 || text[0] != '"' {
@@ -34,23 +34,23 @@ func (r *record) bytes(f field) []byte {
 	return bytes.ReplaceAll(text, []byte(`""`), []byte(`"`))
 }
 
-// Reasons why a record cannot be read.
+// Reasons why a record is malformed.
 const (
-	strayQuote = "a quote stands in the middle of a value"
-	openQuote  = "a quote is opened and not closed"
+	reasonMisplacedQuote = "a quote stands in the middle of a value"
+	reasonOpenQuote      = "a quote is opened and not closed"
 )
 
-// readRecord reads up to the end of a record of so many values, or of any number if that is 0. Where several lines make no
-// good record the first of them is one that cannot be read, and the next begins behind it: a quote too many costs no row
-// but its own.
+// readRecord reads the next record, which should have the given number of values; 0 accepts any number. If several
+// lines do not form a valid record, the first line alone is returned as malformed and reading continues with the
+// second. So an unbalanced quote affects only its own row.
 func (c *CSV) readRecord(values int) (*record, error) {
-	s := splitter{separator: c.separator, fields: c.room()}
-	first := 0 // how long the first line is
+	s := splitter{separator: c.separator, fields: c.spareFields()}
+	first := 0 // length of the first line
 	for lines := int64(1); ; lines++ {
 		text, err := c.input.line()
 		switch {
 		case err == errTooLong && lines > 1:
-			return c.brokenLine(first, values), nil
+			return c.rewindToFirstLine(first, values), nil
 		case err == errTooLong:
 			return nil, fmt.Errorf("line %d: %w", c.line+1, err)
 		case err != nil && err != io.EOF:
@@ -60,74 +60,75 @@ func (c *CSV) readRecord(values int) (*record, error) {
 		}
 		open := s.scan(text)
 		switch {
-		case open && err == nil && len(text) <= maxLine:
+		case open && err == nil && len(text) <= maxLineBytes:
 			if lines == 1 {
 				first = len(text)
 			}
 		case lines == 1:
-			if c.separator == tab && (open || s.stray || values > 0 && len(s.fields) != values) {
-				return c.withMarks(text, values, open, &s), nil
+			if c.separator == tab && (open || s.misplacedQuote || values > 0 && len(s.fields) != values) {
+				return c.retryWithLoneQuotes(text, values, open, &s), nil
 			}
-			return c.finish(&s, text, open), nil
-		case open, s.stray, len(text) > maxLine, values > 0 && len(s.fields) != values, c.separator == tab && s.holdsTab(text):
-			return c.brokenLine(first, values), nil
+			return c.newRecord(&s, text, open), nil
+		case open, s.misplacedQuote, len(text) > maxLineBytes, values > 0 && len(s.fields) != values,
+			c.separator == tab && s.hasMultilineTab(text):
+			return c.rewindToFirstLine(first, values), nil
 		default:
-			r := c.finish(&s, text, open)
+			r := c.newRecord(&s, text, open)
 			r.lines = lines
 			return r, nil
 		}
 	}
 }
 
-// room is where the fields of the next record go.
-func (c *CSV) room() []field {
+// spareFields returns preallocated space for the fields of the next record.
+func (c *CSV) spareFields() []field {
 	if cap(c.fields)-len(c.fields) < len(c.header) {
 		c.fields = make([]field, 0, max(1024, len(c.header)))
 	}
 	return c.fields[len(c.fields):len(c.fields)]
 }
 
-// brokenLine goes back to the end of the first line of what is no record.
-func (c *CSV) brokenLine(first, values int) *record {
-	c.input.backTo(first)
-	text, _ := c.input.row() // it is shorter than what was read
+// rewindToFirstLine gives up on a multi-line record and returns its first line as a record.
+func (c *CSV) rewindToFirstLine(first, values int) *record {
+	c.input.rewindTo(first)
+	text, _ := c.input.row() // cannot fail: it is shorter than what was read
 	if c.separator == tab {
-		return c.withMarks(text, values, true, &splitter{})
+		return c.retryWithLoneQuotes(text, values, true, &splitter{})
 	}
-	return c.finish(&splitter{}, text, true)
+	return c.newRecord(&splitter{}, text, true)
 }
 
-// withMarks reads a line between whose tabs a quote may stand alone: a ditto mark, which opens nothing. If that makes no record
-// of so many values either, it is what s has found.
-func (c *CSV) withMarks(text []byte, values int, open bool, s *splitter) *record {
-	marked := splitter{separator: tab, marks: true, fields: c.room()}
-	if marked.scan(text) || marked.stray || values > 0 && len(marked.fields) != values {
-		return c.finish(s, text, open)
+// retryWithLoneQuotes splits a TSV line again, treating a value that is a single quote as a ditto mark. If that does
+// not give the right number of values either, it returns the record as s has split it.
+func (c *CSV) retryWithLoneQuotes(text []byte, values int, open bool, s *splitter) *record {
+	retry := splitter{separator: tab, loneQuotes: true, fields: c.spareFields()}
+	if retry.scan(text) || retry.misplacedQuote || values > 0 && len(retry.fields) != values {
+		return c.newRecord(s, text, open)
 	}
-	return c.finish(&marked, text, false)
+	return c.newRecord(&retry, text, false)
 }
 
-// finish makes a record of one line of what was read.
-func (c *CSV) finish(s *splitter, text []byte, open bool) *record {
+// newRecord copies text into a new record and marks the input as consumed. open says that a quote was left unclosed.
+func (c *CSV) newRecord(s *splitter, text []byte, open bool) *record {
 	if len(c.rows) == 0 {
-		c.rows = make([]record, rowsAtOnce)
+		c.rows = make([]record, rowsPerAlloc)
 	}
 	r := &c.rows[0]
 	c.rows = c.rows[1:]
-	text = c.text.keep(text)
-	*r = record{text: TrimEnd(text), lines: 1}
+	text = c.text.clone(text)
+	*r = record{text: TrimLineEnding(text), lines: 1}
 	r.ending = text[len(r.text):]
 	if len(r.ending) == 0 {
 		r.ending = c.end
 	}
-	c.input.settle()
+	c.input.commit()
 	switch {
-	case len(text) > maxLine:
-		r.fault = FaultOf(FaultSyntax, "it is longer than %d bytes", maxLine)
+	case len(text) > maxLineBytes:
+		r.err = RowErrorf(FaultSyntax, "it is longer than %d bytes", maxLineBytes)
 	case open:
-		r.fault = FaultOf(FaultSyntax, openQuote)
-	case s.stray:
-		r.fault = FaultOf(FaultSyntax, strayQuote)
+		r.err = RowErrorf(FaultSyntax, reasonOpenQuote)
+	case s.misplacedQuote:
+		r.err = RowErrorf(FaultSyntax, reasonMisplacedQuote)
 	default:
 		r.fields = s.fields[:len(s.fields):len(s.fields)]
 		if end := len(c.fields) + len(s.fields); end <= cap(c.fields) {
@@ -137,29 +138,30 @@ func (c *CSV) finish(s *splitter, text []byte, open bool) *record {
 	return r
 }
 
-// splitter finds the values of a record.
+// splitter finds the boundaries of the values in a record.
 type splitter struct {
-	separator byte
-	fields    []field
-	at        int        // what was read
-	from      int        // where the value begins that is read
-	state     splitState // within it
-	stray     bool       // a quote stands where none may be
-	marks     bool       // a value of one quote is that quote
+	separator      byte
+	fields         []field
+	at             int        // bytes scanned so far
+	from           int        // start of the current value
+	state          splitState // within the current value
+	misplacedQuote bool       // a quote was found where none is allowed
+	loneQuotes     bool       // a value that is a single quote is taken literally
 }
 
 type splitState int
 
 const (
-	atStart  splitState = iota // of a value
-	plain                      // in one without quotes
-	inQuotes                   // in one that began with a quote
-	atQuote                    // behind a quote in it: its end, or the first of two
+	atStart  splitState = iota // at the start of a value
+	plain                      // in an unquoted value
+	inQuotes                   // in a quoted value
+	atQuote                    // after a quote in a quoted value: its end, or half of an escaped quote
 )
 
-// scan reads the next line of a record, of which text is all so far, and says whether a value in quotes goes on behind it.
+// scan processes the next line of a record. text is the whole record so far. It reports whether a quoted value
+// continues on the following line.
 func (s *splitter) scan(text []byte) (open bool) {
-	to := len(TrimEnd(text))
+	to := len(TrimLineEnding(text))
 	if s.state == atStart && bytes.IndexByte(text[s.at:to], '"') < 0 {
 		s.scanPlain(text[:to])
 		return false
@@ -172,29 +174,30 @@ func (s *splitter) scan(text []byte) (open bool) {
 			}
 			i += n
 		}
-		if s.marks && s.state == atStart && text[i] == '"' && (i+1 == to || text[i+1] == s.separator) {
+		if s.loneQuotes && s.state == atStart && text[i] == '"' && (i+1 == to || text[i+1] == s.separator) {
 			s.state = plain
 			continue
 		}
 		s.step(i, text[i])
 	}
 	s.at = len(text)
-	if s.state == inQuotes && !s.stray {
+	if s.state == inQuotes && !s.misplacedQuote {
 		return true
 	}
 	s.add(to)
 	return false
 }
 
-// holdsTab says that a value of several lines has a tab in it: then a quote too many has opened it, and it is rows.
-func (s *splitter) holdsTab(text []byte) bool {
+// hasMultilineTab reports whether a multi-line value contains a tab. Such a value is really several rows, joined by an
+// unbalanced quote.
+func (s *splitter) hasMultilineTab(text []byte) bool {
 	return slices.ContainsFunc(s.fields, func(f field) bool {
 		value := text[f.from:min(f.to, len(text))]
 		return bytes.IndexByte(value, '\n') >= 0 && bytes.IndexByte(value, tab) >= 0
 	})
 }
 
-// scanPlain reads a line without quotes.
+// scanPlain splits a line that has no quotes.
 func (s *splitter) scanPlain(text []byte) {
 	for {
 		n := bytes.IndexByte(text[s.from:], s.separator)
@@ -206,7 +209,7 @@ func (s *splitter) scanPlain(text []byte) {
 	s.add(len(text))
 }
 
-// step reads one byte.
+// step advances the state machine by the byte b at index i.
 func (s *splitter) step(i int, b byte) {
 	switch {
 	case s.state == inQuotes:
@@ -216,18 +219,18 @@ func (s *splitter) step(i int, b byte) {
 	case b == s.separator:
 		s.add(i)
 	case b == '"' && s.state == plain:
-		s.stray = s.stray || s.separator != tab
+		s.misplacedQuote = s.misplacedQuote || s.separator != tab
 	case b == '"':
-		s.state = inQuotes // it begins, or goes on behind two
+		s.state = inQuotes // an opening quote, or the second half of an escaped quote
 	case s.state == atQuote:
-		s.stray = true
+		s.misplacedQuote = true
 		s.state = plain
 	default:
 		s.state = plain
 	}
 }
 
-// add ends a value.
+// add ends the current value at index to.
 func (s *splitter) add(to int) {
 	s.fields = append(s.fields, field{s.from, to})
 	s.from = to + 1

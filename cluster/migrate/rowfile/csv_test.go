@@ -47,7 +47,7 @@ func TestCSVIsCarriedThrough(t *testing.T) {
 	if len(rows) != 3 || rows[0].Line != 2 || rows[1].Line != 5 || rows[2].Line != 6 || rows[2].Number != 3 {
 		t.Fatalf("%+v", rows)
 	}
-	if r := rows[0]; r.Fault != nil || r.ID != "1" || len(r.Blob) != 3 || r.To != "alias/pay" || len(r.Context.Pairs()) != 1 {
+	if r := rows[0]; r.Err != nil || r.ID != "1" || len(r.Blob) != 3 || r.To != "alias/pay" || len(r.Context.Pairs()) != 1 {
 		t.Errorf("%+v", r)
 	}
 	if h := string(c.Header()); h != "id,status,ciphertext,context,to,x,migrate_from,migrate_status\r\n" {
@@ -69,14 +69,14 @@ func TestFaultsOfCSVRows(t *testing.T) {
 	const good = "9,AAAA\n"
 	for text, code := range map[string]string{
 		"1\n": FaultSyntax, "1,AAAA,x\n": FaultSyntax, "1,A\"A\"AA\n": FaultSyntax, "\"1\"x,AAAA\n": FaultSyntax, "1,\n": FaultNoBlob, "1,AAA=A\n": FaultNoBlob,
-		"1," + strings.Repeat("A", maxLine) + "\n": FaultSyntax,
+		"1," + strings.Repeat("A", maxLineBytes) + "\n": FaultSyntax,
 	} {
 		c, rows := csvRows(t, "id,ciphertext\n"+text+good)
-		if len(rows) != 2 || rows[0].Fault == nil || rows[0].Fault.Code != code || rows[1].Fault != nil || rows[1].ID != "9" {
+		if len(rows) != 2 || rows[0].Err == nil || rows[0].Err.Code != code || rows[1].Err != nil || rows[1].ID != "9" {
 			t.Errorf("%.40q: %+v, want %s", text, rows, code)
 			continue
 		}
-		if got := string(c.AppendRow(nil, rows[0], &Outcome{Status: Failed, Fault: rows[0].Fault})); code == FaultSyntax && got != text {
+		if got := string(c.AppendRow(nil, rows[0], &Outcome{Status: Failed, Err: rows[0].Err})); code == FaultSyntax && got != text {
 			t.Errorf("%.40q comes out as %q", text, got)
 		}
 	}
@@ -89,12 +89,12 @@ func TestFaultsOfCSVRows(t *testing.T) {
 
 // A value of very many lines is read in a time that grows with its size alone, and carried through.
 func TestCSVOfManyLines(t *testing.T) {
-	value := "\"" + strings.Repeat("\n", maxLine-100) + "\""
+	value := "\"" + strings.Repeat("\n", maxLineBytes-100) + "\""
 	c, rows := csvRows(t, "id,ciphertext,x\n1,AAAA,"+value+"\n2,AAAA,\n")
-	if len(rows) != 2 || rows[0].Fault != nil || rows[1].Line != maxLine-100+3 {
+	if len(rows) != 2 || rows[0].Err != nil || rows[1].Line != maxLineBytes-100+3 {
 		t.Fatalf("%d rows", len(rows))
 	}
-	if got := string(c.AppendRow(nil, rows[0], &Outcome{Status: Failed, Fault: FaultOf(FaultRegion, "x")})); got != "1,AAAA,"+value+",,failed\n" {
+	if got := string(c.AppendRow(nil, rows[0], &Outcome{Status: Failed, Err: RowErrorf(FaultRegion, "x")})); got != "1,AAAA,"+value+",,failed\n" {
 		t.Errorf("%d bytes", len(got))
 	}
 }
@@ -102,18 +102,18 @@ func TestCSVOfManyLines(t *testing.T) {
 // A quote too many costs the row in which it stands and no other, wherever it stands, and comes out as it went in.
 func TestCSVQuotesTooMany(t *testing.T) {
 	const head, good = "id,ciphertext,note\n", "8,AAAA,\"a \"\"b\"\", c\n\nd\"\n9,AAAA,\n"
-	long := strings.Repeat("7,AAAA,x\n", maxLine/8)
+	long := strings.Repeat("7,AAAA,x\n", maxLineBytes/8)
 	for text, want := range map[string]struct {
 		bad, goods int
 		reason     string
 	}{
-		"1,AAAA,5\" disk\n":                   {1, 0, strayQuote},
-		"1,AAAA,\"disk\n":                     {1, 0, openQuote},
-		"1,AAAA,\"disk\n2,AAAA,\"\"\n":        {1, 1, openQuote},
-		"1,AAAA,\"disk\" x\n":                 {1, 0, strayQuote},
-		"1,\"\n2,AAAA,x\n3,AAAA,\"\n":         {2, 1, openQuote}, // what is between the quotes is no value with lines, for there are too few
-		"\"1,AAAA,x\n" + long:                 {1, maxLine / 8, openQuote},
-		"1,AAAA,\"x\n" + long + "2,AAAA,\"\n": {2, maxLine / 8, openQuote},
+		"1,AAAA,5\" disk\n":                   {1, 0, reasonMisplacedQuote},
+		"1,AAAA,\"disk\n":                     {1, 0, reasonOpenQuote},
+		"1,AAAA,\"disk\n2,AAAA,\"\"\n":        {1, 1, reasonOpenQuote},
+		"1,AAAA,\"disk\" x\n":                 {1, 0, reasonMisplacedQuote},
+		"1,\"\n2,AAAA,x\n3,AAAA,\"\n":         {2, 1, reasonOpenQuote}, // what is between the quotes is no value with lines, for there are too few
+		"\"1,AAAA,x\n" + long:                 {1, maxLineBytes / 8, reasonOpenQuote},
+		"1,AAAA,\"x\n" + long + "2,AAAA,\"\n": {2, maxLineBytes / 8, reasonOpenQuote},
 	} {
 		c, rows := csvRows(t, head+text+good)
 		var out strings.Builder
@@ -122,11 +122,11 @@ func TestCSVQuotesTooMany(t *testing.T) {
 			if row.Line != line {
 				t.Fatalf("%.40q: a row is in line %d, want %d", text, row.Line, line)
 			}
-			line += row.Carried.(*record).lines
-			if row.Fault == nil {
+			line += row.Source.(*record).lines
+			if row.Err == nil {
 				goods++
-			} else if bad++; row.Fault.Reason != want.reason {
-				t.Errorf("%.40q: line %d: %v", text, row.Line, row.Fault)
+			} else if bad++; row.Err.Reason != want.reason {
+				t.Errorf("%.40q: line %d: %v", text, row.Line, row.Err)
 			}
 			out.WriteString(strings.ReplaceAll(string(c.AppendRow(nil, row, &Outcome{Status: Kept})), ",,kept\n", "\n"))
 		}
@@ -140,7 +140,7 @@ func TestCSVQuotesTooMany(t *testing.T) {
 	if _, err := NewCSV(strings.NewReader("id,\"ciphertext\n1,AAAA\n"), ',', DefaultColumns); !errors.Is(err, ErrHeader) {
 		t.Error(err)
 	}
-	c, err := NewCSV(strings.NewReader(head+"1,AAAA,\n"+strings.Repeat("A", maxCarried+1)), ',', DefaultColumns)
+	c, err := NewCSV(strings.NewReader(head+"1,AAAA,\n"+strings.Repeat("A", maxRowBytes+1)), ',', DefaultColumns)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -212,7 +212,7 @@ func comesOutAsItWas(t *testing.T, text string, separator byte) {
 		if err != nil {
 			return
 		}
-		rec := row.Carried.(*record)
+		rec := row.Source.(*record)
 		if len(rec.fields) != len(c.header) {
 			continue
 		}
@@ -230,7 +230,7 @@ func comesOutAsItWas(t *testing.T, text string, separator byte) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if after, err := moved.Next(); err != nil || row.Fault == nil && !after.Context.Equal(row.Sealing()) {
+		if after, err := moved.Next(); err != nil || row.Err == nil && !after.Context.Equal(row.TargetContext()) {
 			t.Errorf("%q comes out as %q, in another context: %v", text, out, err)
 		}
 	}

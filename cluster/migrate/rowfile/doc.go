@@ -1,9 +1,9 @@
-// Package rowfile reads rows that hold a ciphertext and writes them again: JSON lines, CSV and TSV, packed or not, as people and
-// programs save them.
+// Package rowfile reads and writes rows that hold a ciphertext, as JSON lines, CSV or TSV, optionally compressed. It
+// accepts the variants that spreadsheets, editors and database exports produce.
 //
-// A [Format] returns one [Row] after the other and appends each with its [Outcome]. What it does not understand it carries
-// through byte for byte, and what it cannot read is a row with a fault: no row of a file is ever left out. Places that hold rows
-// in another way, folders and tables, make rows of theirs.
+// A [Format] returns one [Row] at a time and encodes each row again with its [Outcome]. Fields that it does not
+// interpret are copied byte for byte, and a malformed row is returned with a [RowError], so no row is ever dropped.
+// Directories and database tables use the same Row type.
 //
-// It knows no region and no run, and may import crypto alone.
+// The package knows nothing about regions or runs, and imports only crypto and its subpackages.
 package rowfile

@@ -10,31 +10,31 @@ import (
 	"io"
 )
 
-// feedBytes is how much is read at a time.
+// feedBytes is the initial size of the read buffer.
 const feedBytes = 128 << 10
 
-// maxCarried bounds a row that is carried through though it is too long to be read, in bytes. No memory would be enough for
-// rows without a bound, and no row is lost silently: a longer one ends the run.
-const maxCarried = 16 << 20
+// maxRowBytes limits a row that is too long to parse but is still copied to the output. Memory must be bounded and no
+// row may be lost silently, so a longer row stops the run.
+const maxRowBytes = 16 << 20
 
-// errTooLong says that a row is longer than that.
-var errTooLong = fmt.Errorf("it has a row of more than %d bytes", maxCarried)
+// errTooLong means that a row exceeds maxRowBytes.
+var errTooLong = fmt.Errorf("it has a row of more than %d bytes", maxRowBytes)
 
-// Feed reads an input line by line, and hashes it as far as its rows are whole: formats read ahead of the rows that they
-// return, and the end of an input that breaks off belongs to none. What is not a whole row yet can be read once more.
+// Feed is a line reader that distinguishes committed bytes, which belong to complete rows, from bytes that a format has
+// only read ahead. Its offset and hash cover the committed bytes only. Uncommitted bytes can be read again.
 type Feed struct {
-	input   io.Reader
-	err     error // of the input, behind what is in the buffer
-	buffer  []byte
-	settled int   // where the rows end that are whole
-	at      int   // what is not used yet
-	end     int   // of what was read
-	base    int64 // of the buffer's first byte, in the input
-	hash    hash.Hash
-	hashed  int // how far the hash is
+	input     io.Reader
+	err       error // from input; returned once the buffer is exhausted
+	buffer    []byte
+	committed int   // end of the complete rows in buffer
+	at        int   // read position in buffer
+	end       int   // end of the valid data in buffer
+	base      int64 // input offset of buffer[0]
+	hash      hash.Hash
+	hashed    int // end of the hashed bytes in buffer
 }
 
-// feedOf makes a feed of an input that is none yet.
+// feedOf returns input itself if it is a Feed, or else wraps it in a new Feed.
 func feedOf(input io.Reader) *Feed {
 	if f, ok := input.(*Feed); ok {
 		return f
@@ -42,22 +42,23 @@ func feedOf(input io.Reader) *Feed {
 	return &Feed{input: input, buffer: make([]byte, feedBytes)}
 }
 
-// HashedFeed is a feed that can tell sums.
+// HashedFeed returns a Feed that supports [Feed.Sum].
 func HashedFeed(input io.Reader) *Feed {
 	f := feedOf(input)
 	f.hash = sha256.New()
 	return f
 }
 
-// line uses the text up to the end of a line, with it, and returns what was used of the row so far. It is good until the
-// next call. The last line comes with [io.EOF] if it has no end, and so does nothing. Errors: errTooLong, the input's.
+// line consumes the next line, including its line ending, and returns all uncommitted bytes consumed so far. The slice
+// is valid until the next call. At the end of the input it returns the remaining bytes, if any, with [io.EOF]. Other
+// errors are errTooLong and read errors.
 func (f *Feed) line() (row []byte, err error) {
 	for searched := f.at; ; {
 		if i := bytes.IndexByte(f.buffer[searched:f.end], '\n'); i >= 0 {
 			f.at = searched + i + 1
 			return f.row()
 		}
-		searched = f.end - f.settled // what is settled goes
+		searched = f.end - f.committed // fill drops the committed bytes
 		switch {
 		case f.err == io.EOF:
 			f.at = f.end
@@ -68,22 +69,22 @@ func (f *Feed) line() (row []byte, err error) {
 			return row, err
 		case f.err != nil:
 			return nil, f.err
-		case searched > maxCarried:
+		case searched > maxRowBytes:
 			return nil, errTooLong
 		}
 		f.fill()
 	}
 }
 
-// row is what was used of the row so far.
+// row returns the uncommitted bytes that have been consumed.
 func (f *Feed) row() ([]byte, error) {
-	if f.at-f.settled > maxCarried {
+	if f.at-f.committed > maxRowBytes {
 		return nil, errTooLong
 	}
-	return f.buffer[f.settled:f.at], nil
+	return f.buffer[f.committed:f.at], nil
 }
 
-// peek returns the first bytes of what is not used yet, as many as there are if they are fewer.
+// peek returns the next n bytes, or fewer at the end of the input, without consuming them.
 func (f *Feed) peek(n int) []byte {
 	for f.end-f.at < n && f.err == nil {
 		f.fill()
@@ -91,29 +92,31 @@ func (f *Feed) peek(n int) []byte {
 	return f.buffer[f.at:min(f.at+n, f.end)]
 }
 
-// peekLines returns what is not used yet up to the end of the n-th line at least, or of the input. It waits for no more.
+// peekLines returns the buffered, unconsumed bytes. It first reads until they contain n lines or maxLineBytes, or the
+// input ends.
 func (f *Feed) peekLines(n int) []byte {
-	for bytes.Count(f.buffer[f.at:f.end], []byte("\n")) < n && f.err == nil && f.end-f.at < maxLine {
+	for bytes.Count(f.buffer[f.at:f.end], []byte("\n")) < n && f.err == nil && f.end-f.at < maxLineBytes {
 		f.fill()
 	}
 	return f.buffer[f.at:f.end]
 }
 
-// peekText is peekLines from the first line on that is not blank: a first read may bring nothing else than blank ones.
+// peekText is like peekLines for the first line that is not blank, and omits the leading blanks.
 func (f *Feed) peekText() []byte {
 	for {
 		text := bytes.TrimLeft(f.buffer[f.at:f.end], byteOrderMark+" \t\r\n")
-		if bytes.IndexByte(text, '\n') >= 0 || f.err != nil || f.end-f.at >= maxLine {
+		if bytes.IndexByte(text, '\n') >= 0 || f.err != nil || f.end-f.at >= maxLineBytes {
 			return text
 		}
 		f.fill()
 	}
 }
 
-// ErrLineEnds says that lines end in a way in which no program of today writes them.
+// ErrLineEnds means that the input uses a bare carriage return as its line ending.
 var ErrLineEnds = errors.New("its lines end with a carriage return alone, as on old Macs; make others of them: tr '\\r' '\\n'")
 
-// checkText looks at the first line, so that what is no text in lines is refused before anything is written.
+// checkText examines the first line, so that input that is not line-oriented text is rejected before anything is
+// written.
 func (f *Feed) checkText() error {
 	first := f.peekLines(1)
 	if errors.Is(f.err, ErrNoText) {
@@ -125,22 +128,22 @@ func (f *Feed) checkText() error {
 	return nil
 }
 
-// pass passes over the next n bytes, which are no part of a row.
-func (f *Feed) pass(n int) {
+// skip consumes and commits n bytes that belong to no row.
+func (f *Feed) skip(n int) {
 	f.at += n
-	f.settle()
+	f.commit()
 }
 
-// backTo makes the first n bytes of the row all that was used of it.
-func (f *Feed) backTo(n int) { f.at = f.settled + n }
+// rewindTo moves the read position back to n bytes after the start of the current row.
+func (f *Feed) rewindTo(n int) { f.at = f.committed + n }
 
-// settle says that what was used so far are whole rows.
-func (f *Feed) settle() { f.settled = f.at }
+// commit marks all consumed bytes as belonging to complete rows.
+func (f *Feed) commit() { f.committed = f.at }
 
-// offset is how many bytes of the input the whole rows took.
-func (f *Feed) offset() int64 { return f.base + int64(f.settled) }
+// offset returns the number of committed bytes of the input.
+func (f *Feed) offset() int64 { return f.base + int64(f.committed) }
 
-// Read is for what reads the input in another way than by lines. All that was read counts as whole rows.
+// Read implements [io.Reader] for formats that do not read by lines. Every byte that it returns is committed.
 func (f *Feed) Read(p []byte) (int, error) {
 	if f.at == f.end && f.err == nil {
 		f.fill()
@@ -150,18 +153,18 @@ func (f *Feed) Read(p []byte) (int, error) {
 	}
 	n := copy(p, f.buffer[f.at:f.end])
 	f.at += n
-	f.settle()
+	f.commit()
 	return n, nil
 }
 
-// fill reads more behind what is not a whole row yet, in a bigger buffer if that has no end.
+// fill drops the committed bytes from the buffer and reads more input. It doubles the buffer if little space is left.
 func (f *Feed) fill() {
-	f.hashTo(f.settled)
-	f.base += int64(f.settled)
-	rest := f.buffer[f.settled:f.end]
-	f.at = f.at - f.settled
+	f.hashTo(f.committed)
+	f.base += int64(f.committed)
+	rest := f.buffer[f.committed:f.end]
+	f.at = f.at - f.committed
 	f.end = len(rest)
-	f.settled = 0
+	f.committed = 0
 	f.hashed = 0
 	if len(f.buffer)-len(rest) < feedBytes/2 {
 		f.buffer = make([]byte, 2*len(f.buffer))
@@ -172,7 +175,7 @@ func (f *Feed) fill() {
 	f.err = err
 }
 
-// hashTo hashes up to a place in the buffer.
+// hashTo adds the buffer's bytes before index to to the hash.
 func (f *Feed) hashTo(to int) {
 	if f.hash != nil {
 		f.hash.Write(f.buffer[f.hashed:to])
@@ -180,19 +183,19 @@ func (f *Feed) hashTo(to int) {
 	f.hashed = to
 }
 
-// Sum returns the SHA-256 of the whole rows, hex.
+// Sum returns the hex SHA-256 of the committed bytes.
 func (f *Feed) Sum() string {
-	f.hashTo(f.settled)
+	f.hashTo(f.committed)
 	return hex.EncodeToString(f.hash.Sum(nil))
 }
 
-// byteOrderMark is what some programs write before UTF-8. It is no part of the rows, and does not come out.
+// byteOrderMark is the UTF-8 BOM. It is not part of any row and is not copied to the output.
 const byteOrderMark = "\xef\xbb\xbf"
 
-// arena hands out pieces of bigger ones, for what is needed about as long.
+// arena allocates small byte slices from large blocks, for data with similar lifetimes.
 type arena struct{ free []byte }
 
-func (a *arena) take(n int) []byte {
+func (a *arena) alloc(n int) []byte {
 	if n > len(a.free) {
 		a.free = make([]byte, max(n, 64<<10))
 	}
@@ -201,9 +204,9 @@ func (a *arena) take(n int) []byte {
 	return piece
 }
 
-// keep returns a copy of a text.
-func (a *arena) keep(text []byte) []byte {
-	kept := a.take(len(text))
+// clone returns a copy of text in the arena.
+func (a *arena) clone(text []byte) []byte {
+	kept := a.alloc(len(text))
 	copy(kept, text)
 	return kept
 }

@@ -54,7 +54,7 @@ func TestFeed(t *testing.T) {
 			switch random.IntN(6) {
 			case 0: // the row goes on
 			case 1:
-				f.backTo(first)
+				f.rewindTo(first)
 				if row, err := f.row(); err != nil || len(row) != first {
 					t.Fatalf("seed %d: back to %d of %d bytes, %v", seed, len(row), first, err)
 				}
@@ -62,7 +62,7 @@ func TestFeed(t *testing.T) {
 			default:
 				row, _ := f.row()
 				whole, first = whole+len(row), 0
-				f.settle()
+				f.commit()
 			}
 			if random.IntN(4) == 0 {
 				checkSum(t, f, text[:whole])
@@ -90,14 +90,14 @@ func TestFeedEnds(t *testing.T) {
 		if got, err := f.line(); string(got) != want.text || err != want.err {
 			t.Errorf("%q, %v; want %q, %v", got, err, want.text, want.err)
 		}
-		f.settle()
+		f.commit()
 	}
 	checkSum(t, f, []byte("a\nb"))
 }
 
 // A row may be carried through that is this long, and no longer.
 func TestFeedBoundsRows(t *testing.T) {
-	for size, want := range map[int]error{maxCarried - 1: nil, maxCarried: errTooLong} {
+	for size, want := range map[int]error{maxRowBytes - 1: nil, maxRowBytes: errTooLong} {
 		f := feedOf(io.MultiReader(bytes.NewReader(bytes.Repeat([]byte{'x'}, size)), strings.NewReader("\nnext\n")))
 		row, err := f.line()
 		if err != want || err == nil && len(row) != size+1 {
@@ -110,14 +110,14 @@ func TestFeedBoundsRows(t *testing.T) {
 			t.Errorf("%d bytes at the end: %d bytes, %v", size+1, len(row), err)
 		}
 		// Of a row of several lines the first can still be read.
-		f = feedOf(io.MultiReader(strings.NewReader("first\n"), bytes.NewReader(bytes.Repeat([]byte{'x'}, maxCarried))))
+		f = feedOf(io.MultiReader(strings.NewReader("first\n"), bytes.NewReader(bytes.Repeat([]byte{'x'}, maxRowBytes))))
 		if _, err := f.line(); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := f.line(); err != errTooLong {
 			t.Errorf("the second line: %v", err)
 		}
-		f.backTo(6)
+		f.rewindTo(6)
 		if row, err := f.row(); err != nil || string(row) != "first\n" {
 			t.Errorf("%q, %v", row, err)
 		}

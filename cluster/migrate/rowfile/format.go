@@ -1,18 +1,19 @@
 package rowfile
 
-// Format reads rows and writes them again.
+// Format decodes the rows of a file and encodes them again with their outcomes.
 type Format interface {
-	// Next returns the next row, io.EOF after the last.
+	// Next returns the next row, or io.EOF after the last.
 	Next() (*Row, error)
-	// Offset is how many bytes the rows that Next has returned took.
+	// Offset returns the number of input bytes consumed by the rows that Next has returned.
 	Offset() int64
-	// AppendRow appends a row as it is after the move.
+	// AppendRow appends the row as it is after the migration to dst.
 	AppendRow(dst []byte, row *Row, o *Outcome) []byte
 }
 
-// Headed is a format whose files begin with something that is no row.
-type Headed interface {
+// HeaderFormat is implemented by a Format whose files start with a header.
+type HeaderFormat interface {
+	// Header returns the bytes that precede the first row of the output.
 	Header() []byte
-	// Older has the format write rows, and the header, as the first release did.
-	Older()
+	// UseLegacyLayout makes the format write the header and rows as the first release did.
+	UseLegacyLayout()
 }

@@ -12,7 +12,7 @@ const anOutcome = "a/11111111-2222-4333-8444-555555555555/v" // as from has it
 // TestHeadersAsPeopleWriteThem reads the same row below headers of many kinds, and finds everything else in its output.
 func TestHeadersAsPeopleWriteThem(t *testing.T) {
 	said := DefaultColumns
-	said.To, said.Said = "target", []string{"target"}
+	said.To, said.Required = "target", []string{"target"}
 	for name, tt := range map[string]struct {
 		input, header string
 		columns       Columns
@@ -46,7 +46,7 @@ func TestHeadersAsPeopleWriteThem(t *testing.T) {
 		for err == nil && row.Skip {
 			row, err = c.Next()
 		}
-		if err != nil || row.Fault != nil || row.ID != "1" || row.To != "k" || len(row.Blob) != 3 || row.Line != int64(strings.Count(tt.input, "\n")) {
+		if err != nil || row.Err != nil || row.ID != "1" || row.To != "k" || len(row.Blob) != 3 || row.Line != int64(strings.Count(tt.input, "\n")) {
 			t.Errorf("%s: %+v, %v", name, row, err)
 			continue
 		}
@@ -57,7 +57,7 @@ func TestHeadersAsPeopleWriteThem(t *testing.T) {
 			t.Errorf("%s: %v, and %d bytes of %d read", name, err, c.Offset(), len(tt.input))
 		}
 	}
-	said.To, said.Said = "targetkey", []string{"targetkey"}
+	said.To, said.Required = "targetkey", []string{"targetkey"}
 	for input, want := range map[string]string{
 		"id,ciphertext,target_key\n":  "targetkey",
 		"id,ciphertext,CIPHERTEXT2\n": "id, ciphertext, CIPHERTEXT2",
@@ -77,7 +77,7 @@ func TestOlderHeader(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.Older()
+	c.UseLegacyLayout()
 	row, err := c.Next()
 	if err != nil || row.To != "" {
 		t.Fatalf("%+v, %v", row, err)
@@ -124,7 +124,7 @@ func TestNamesOfMembers(t *testing.T) {
 		`{"id":"1","ciphertext":"AAAA","to":"k","context":{"a":"b"},"status":"revoked","migrate_status":"kept"}`: `{"id":"1","ciphertext":"AQID","to":"k","context":{"a":"b"},"status":"revoked","migrate_status":"moved","migrate_from":"s"}`,
 	} {
 		j, row := read(text)
-		if row.Fault != nil || row.ID != "1" || row.To != "k" || len(row.Context.Pairs()) != 1 {
+		if row.Err != nil || row.ID != "1" || row.To != "k" || len(row.Context.Pairs()) != 1 {
 			t.Errorf("%s: %+v", text, row)
 			continue
 		}
@@ -132,15 +132,15 @@ func TestNamesOfMembers(t *testing.T) {
 			t.Errorf("%s comes out as %s", text, got)
 		}
 	}
-	if _, row := read(`{"ciphertext":"AAAA","TO":"k","To":"x"}`); row.Fault == nil {
+	if _, row := read(`{"ciphertext":"AAAA","TO":"k","To":"x"}`); row.Err == nil {
 		t.Error("two names that are alike are taken for one")
 	}
-	if _, row := read(`{"ciphertext":"AAAA","context":""}`); row.Fault != nil || !row.Context.Empty() {
+	if _, row := read(`{"ciphertext":"AAAA","context":""}`); row.Err != nil || !row.Context.Empty() {
 		t.Errorf("an empty text as the context: %+v", row)
 	}
 	said := DefaultColumns
-	said.To, said.Said = "targetkey", []string{"targetkey"}
-	if _, err := NewRows(strings.NewReader(`{"ciphertext":"AAAA","target_key":"k"}`+"\n"), said); !errors.Is(err, ErrHeader) || !strings.Contains(err.Error(), "target_key") {
+	said.To, said.Required = "targetkey", []string{"targetkey"}
+	if _, err := DetectFormat(strings.NewReader(`{"ciphertext":"AAAA","target_key":"k"}`+"\n"), said); !errors.Is(err, ErrHeader) || !strings.Contains(err.Error(), "target_key") {
 		t.Errorf("a flag that names no member: %v", err)
 	}
 }
@@ -150,7 +150,7 @@ func TestJSONThatIsNotLines(t *testing.T) {
 	for text, want := range map[string]string{
 		"[{\"ciphertext\":\"AAAA\"}]": "jq -c '.[]'", "\n [\n  {}\n]": "jq -c '.[]'", "{\r\n  \"ciphertext\": \"AAAA\"\r\n}": "jq -c .",
 	} {
-		if _, err := NewRows(strings.NewReader(text), DefaultColumns); !errors.Is(err, ErrNotLines) || !strings.Contains(err.Error(), want) {
+		if _, err := DetectFormat(strings.NewReader(text), DefaultColumns); !errors.Is(err, ErrNotLines) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", text, err, want)
 		}
 	}
@@ -166,14 +166,14 @@ func TestOtherKindsOfFiles(t *testing.T) {
 			pair[at] = b
 			input = append(input, pair[:]...)
 		}
-		got, err := io.ReadAll(Unpack(strings.NewReader(string(input)), "keys.csv"))
+		got, err := io.ReadAll(Decompress(strings.NewReader(string(input)), "keys.csv"))
 		if err != nil || string(got) != text {
 			t.Errorf("UTF-16 %x: %q, %v", order, got, err)
 		}
 	}
-	for begin, want := range map[string]string{"PK\x03\x04 and more": "Excel", "\xd0\xcf\x11\xe0\xa1": "Excel"} {
-		if _, err := io.ReadAll(Unpack(strings.NewReader(begin), "keys.xlsx")); !errors.Is(err, ErrNoText) || !strings.Contains(err.Error(), want) {
-			t.Errorf("%x: %v", begin, err)
+	for prefix, want := range map[string]string{"PK\x03\x04 and more": "Excel", "\xd0\xcf\x11\xe0\xa1": "Excel"} {
+		if _, err := io.ReadAll(Decompress(strings.NewReader(prefix), "keys.xlsx")); !errors.Is(err, ErrNoText) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%x: %v", prefix, err)
 		}
 	}
 }
@@ -185,14 +185,14 @@ func TestRowsWithoutValues(t *testing.T) {
 		"id,ciphertext\n1,AAAA\n,\n\n   \n2,AAAA\n":                             "1,AQID,s,moved\n,,,skipped\n   \n2,AQID,s,moved\n",
 		`{"ciphertext":"AAAA"}` + "\n\n  \t\n" + `{"ciphertext":"AAAA"}` + "\n": `{"ciphertext":"AQID","from":"s","status":"moved"}` + "\n  \t\n" + `{"ciphertext":"AQID","from":"s","status":"moved"}` + "\n",
 	} {
-		rows, err := NewRows(strings.NewReader(input), DefaultColumns)
+		rows, err := DetectFormat(strings.NewReader(input), DefaultColumns)
 		if err != nil {
 			t.Fatal(err)
 		}
 		var out []byte
 		last := int64(0)
 		for row, err := rows.Next(); err != io.EOF; row, err = rows.Next() {
-			if err != nil || row.Fault != nil {
+			if err != nil || row.Err != nil {
 				t.Fatalf("%+v, %v", row, err)
 			}
 			o := &Outcome{Status: Moved, Blob: []byte{1, 2, 3}, From: "s"}
@@ -210,12 +210,12 @@ func TestRowsWithoutValues(t *testing.T) {
 // Lines that end with a carriage return alone are one line for all that reads them today: nothing is moved without a word.
 func TestReturnsAlone(t *testing.T) {
 	for _, input := range []string{"id,ciphertext\r1,AAAA\r", "id,ciphertext\r1,AAAA", `{"ciphertext":"AAAA"}` + "\r" + `{"ciphertext":"AAAA"}` + "\r"} {
-		if _, err := NewRows(strings.NewReader(input), DefaultColumns); !errors.Is(err, ErrLineEnds) {
+		if _, err := DetectFormat(strings.NewReader(input), DefaultColumns); !errors.Is(err, ErrLineEnds) {
 			t.Errorf("%q: %v", input, err)
 		}
 	}
 	for _, input := range []string{"id,ciphertext\r", "id,ciphertext\r\n1,AAAA", `{"ciphertext":"AAAA"}` + "\r"} { // a part of a line end is one
-		if _, err := NewRows(strings.NewReader(input), DefaultColumns); err != nil {
+		if _, err := DetectFormat(strings.NewReader(input), DefaultColumns); err != nil {
 			t.Errorf("%q: %v", input, err)
 		}
 	}

@@ -15,70 +15,71 @@ import (
 	"meridian/crypto/blobtext"
 )
 
-// maxLine bounds a row of JSONL, in bytes: far more than a blob and a context can have.
-const maxLine = 1 << 20
+// maxLineBytes limits a row that is parsed. It is far more than a blob and a context need.
+const maxLineBytes = 1 << 20
 
-// jsonRow is a row of JSONL, with what it needs to be written again.
+// jsonRow is a Row with the positions needed to rewrite its line.
 type jsonRow struct {
 	row           Row
 	line          []byte
 	ending        []byte
-	parsed        bool    // it is an object that has members
-	blob, context span    // the values of these members, if they are there
-	from, status  [2]span // by the names that they may have
-	second        bool    // the first names are the application's
+	parsed        bool    // the line is a non-empty JSON object
+	blob, context span    // the values of these fields, if present
+	from, status  [2]span // by the two pairs of outcomeNames
+	useFallback   bool    // the application uses the first pair of names
 	number        span
-	quoted        bool // the context is a text that holds JSON, as databases write it
-	end           int  // where the closing brace stands
+	quoted        bool // the context is JSON inside a string, as databases export it
+	end           int  // index of the closing brace
 }
 
-// span is a part of a line; the zero value is none.
+// span is a range of bytes in a line. The zero value means absent.
 type span struct{ from, to int }
 
-// JSONLines reads rows that are a JSON object a line.
+// JSONLines reads rows that are JSON objects, one per line.
 type JSONLines struct {
 	columns Columns
 	input   *Feed
 	number  int64
 	line    int64
 
-	object object
-	alike  map[string]columnRole // by the name of a member
-	blobs  blobtext.Column
-	text   arena
-	rows   []jsonRow // to be handed out
+	object       object
+	inexactRoles map[string]columnRole // cache for inexactRole
+	blobs        blobtext.Column
+	text         arena
+	rows         []jsonRow // preallocated
 }
 
-// NewJSONLines reads rows from r.
+// NewJSONLines returns a format that reads rows from r.
 func NewJSONLines(r io.Reader, columns Columns) *JSONLines {
-	return &JSONLines{columns: columns, input: feedOf(r), alike: map[string]columnRole{}}
+	return &JSONLines{columns: columns, input: feedOf(r), inexactRoles: map[string]columnRole{}}
 }
 
-// Offset is how many bytes the rows that were read took.
+// Offset returns the number of bytes consumed by the rows returned so far.
 func (j *JSONLines) Offset() int64 { return j.input.offset() }
 
-// rowsAtOnce is how many rows are made together.
-const rowsAtOnce = 32
+// rowsPerAlloc is the number of rows that are allocated together.
+const rowsPerAlloc = 32
 
-// newRow is the next row: a line whose text has so many bytes.
-func (j *JSONLines) newRow(line []byte, text int) *jsonRow {
+// newRow allocates the next row. textLen is the length of line without its line ending.
+func (j *JSONLines) newRow(line []byte, textLen int) *jsonRow {
 	if len(j.rows) == 0 {
-		j.rows = make([]jsonRow, rowsAtOnce)
+		j.rows = make([]jsonRow, rowsPerAlloc)
 	}
 	r := &j.rows[0]
 	j.rows = j.rows[1:]
 	j.number++
-	r.line, r.ending = line[:text], line[text:]
-	if len(r.ending) == 0 { // as the last line may have it
+	r.line = line[:textLen]
+	r.ending = line[textLen:]
+	if len(r.ending) == 0 { // the last line may lack an ending
 		r.ending = []byte("\n")
 	}
-	r.row = Row{Number: j.number, Line: j.line, size: len(line), Carried: r}
+	r.row = Row{Number: j.number, Line: j.line, size: len(line), Source: r}
 	return r
 }
 
-// Next returns the next row; [io.EOF] after the last. Empty lines are passed over, and one of
-// blanks is a row that is skipped, for rows keep the numbers that the first release gave them. A row that cannot be read is a row with
-// a Fault, and its line is carried through as it is.
+// Next returns the next row, or [io.EOF] after the last. It ignores empty lines. A line of only spaces is returned with
+// Skip set, so that rows keep the numbers that the first release gave them. A malformed line is returned as a row with
+// Err set.
 func (j *JSONLines) Next() (*Row, error) {
 	for {
 		line, err := j.input.line()
@@ -92,19 +93,19 @@ func (j *JSONLines) Next() (*Row, error) {
 		if j.line == 1 {
 			line = bytes.TrimPrefix(line, []byte(byteOrderMark))
 		}
-		text := TrimEnd(line)
+		text := TrimLineEnding(line)
 		if len(text) == 0 {
-			j.input.settle()
+			j.input.commit()
 			continue
 		}
-		r := j.newRow(j.text.keep(line), len(text))
-		j.input.settle()
+		r := j.newRow(j.text.clone(line), len(text))
+		j.input.commit()
 		r.row.Skip = len(bytes.TrimSpace(text)) == 0
 		if r.row.Skip {
 			return &r.row, nil
 		}
-		if len(text) > maxLine {
-			r.row.Fault = FaultOf(FaultSyntax, "it is longer than %d bytes", maxLine)
+		if len(text) > maxLineBytes {
+			r.row.Err = RowErrorf(FaultSyntax, "it is longer than %d bytes", maxLineBytes)
 		} else {
 			j.parse(r)
 		}
@@ -112,8 +113,8 @@ func (j *JSONLines) Next() (*Row, error) {
 	}
 }
 
-// TrimEnd takes the end of a line off, of either kind.
-func TrimEnd(text []byte) []byte {
+// TrimLineEnding removes a trailing LF or CRLF.
+func TrimLineEnding(text []byte) []byte {
 	n := len(text)
 	if n > 0 && text[n-1] == '\n' {
 		n--
@@ -124,81 +125,84 @@ func TrimEnd(text []byte) []byte {
 	return text[:n]
 }
 
-// parse reads the members of a row that mean something.
+// parse fills in the row from the JSON fields that have a role.
 func (j *JSONLines) parse(r *jsonRow) {
 	if reason := j.object.split(r.line); reason != "" {
-		r.row.Fault = FaultOf(FaultSyntax, "%s", reason)
+		r.row.Err = RowErrorf(FaultSyntax, "%s", reason)
 		return
 	}
-	r.parsed = len(j.object.members) > 0
+	r.parsed = len(j.object.fields) > 0
 	r.end = j.object.end
-	j.parseMembers(r)
-	r.second = (r.from[0] != span{} || r.status[0] != span{}) && !r.isOutcome()
+	j.parseFields(r)
+	r.useFallback = (r.from[0] != span{} || r.status[0] != span{}) && !r.isOutcome()
 	if r.blob == (span{}) {
-		r.row.noBlob(j.columns.Blob)
+		r.row.rejectMissingBlob(j.columns.Blob)
 		r.row.Absent = r.row.Empty
 	}
 }
 
-// isOutcome says that from and status are what a run has written.
+// isOutcome reports whether the row's from and status fields were written by a run.
 func (r *jsonRow) isOutcome() bool {
 	text := func(at span) string { return strings.Trim(string(r.line[at.from:at.to]), `"`) }
 	return r.from[0] != span{} && r.status[0] != span{} && isOutcome(text(r.from[0]), text(r.status[0]))
 }
 
-// parseMembers reads those whose names mean something: exactly, or, where no other does, but for letter case and blanks.
-func (j *JSONLines) parseMembers(r *jsonRow) {
-	var exact, alike [roles]bool
-	for _, m := range j.object.members {
+// parseFields interprets the fields whose names have a role. A name that differs only in letter case or surrounding
+// spaces is used if no field has the exact name.
+func (j *JSONLines) parseFields(r *jsonRow) {
+	var exact, inexact [numRoles]bool
+	for _, m := range j.object.fields {
 		if role := j.columns.role(string(m.name)); role != roleNone {
 			exact[role] = true
-			j.parseMember(r, m, role)
+			j.parseField(r, m, role)
 		} else {
-			alike[j.alikeRole(m.name)] = true
+			inexact[j.inexactRole(m.name)] = true
 		}
 	}
-	alike[roleNone] = false
-	if alike == ([roles]bool{}) {
+	inexact[roleNone] = false
+	if inexact == ([numRoles]bool{}) {
 		return
 	}
-	for _, m := range j.object.members {
-		role := j.alikeRole(m.name)
+	for _, m := range j.object.fields {
+		role := j.inexactRole(m.name)
 		switch {
-		case role == roleNone || exact[role]: // the application's, beside ours
-		case !alike[role]:
-			r.row.Refuse(FaultSyntax, "%q is there twice, but for letter case", m.name)
+		case role == roleNone || exact[role]: // the application's own field
+		case !inexact[role]:
+			r.row.Reject(FaultSyntax, "%q is there twice, but for letter case", m.name)
 		default:
-			alike[role] = false
-			j.parseMember(r, m, role)
+			inexact[role] = false
+			j.parseField(r, m, role)
 		}
 	}
 }
 
-// alikeRole is what a name means that has no meaning as it is, but for letter case and blanks around it.
-func (j *JSONLines) alikeRole(name []byte) columnRole {
-	role, known := j.alike[string(name)]
+// inexactRole returns the role of a name that matches a configured name only if letter case and surrounding spaces are
+// ignored.
+func (j *JSONLines) inexactRole(name []byte) columnRole {
+	role, known := j.inexactRoles[string(name)]
 	if !known {
 		if j.columns.role(string(name)) == roleNone {
-			for _, n := range j.columns.named() {
+			for _, n := range j.columns.namedRoles() {
 				if strings.EqualFold(strings.TrimSpace(string(name)), n.name) {
 					role = n.role
 				}
 			}
 		}
-		if len(j.alike) < maxNames {
-			j.alike[string(name)] = role
+		if len(j.inexactRoles) < maxCachedNames {
+			j.inexactRoles[string(name)] = role
 		}
 	}
 	return role
 }
 
-// maxNames bounds how many names of members are remembered.
-const maxNames = 1000
+// maxCachedNames limits the size of the cache of inexactRole.
+const maxCachedNames = 1000
 
-// ErrNotLines says that JSON is not one object a line.
+// ErrNotLines means that the input is JSON but not one object per line.
 var ErrNotLines = errors.New("rows are one JSON object a line")
 
-// Check looks at the first rows: whether each is an object in one line, and has the members that somebody has named.
+// Check examines the first rows without consuming them. It returns an error if the input is not JSON lines, or if none
+// of these rows has a required field.
 func (j *JSONLines) Check() error {
 	if err := j.input.checkText(); err != nil {
 		return err
@@ -211,36 +215,36 @@ func (j *JSONLines) Check() error {
 	case string(first) == "{":
 		return fmt.Errorf("%w, and these have several: jq -c . makes one of them", ErrNotLines)
 	}
-	var seen memberNames
+	var seen fieldNames
 	for line := range bytes.Lines(j.input.peekText()) {
 		seen.add(line)
 	}
-	for _, name := range j.columns.Said {
+	for _, name := range j.columns.Required {
 		if len(seen.names) > 0 && !seen.has(name) {
-			return fmt.Errorf("%w a %q; there are %s", ErrNoMember, name, strings.Join(slices.Sorted(maps.Keys(seen.names)), ", "))
+			return fmt.Errorf("%w a %q; there are %s", ErrNoField, name, strings.Join(slices.Sorted(maps.Keys(seen.names)), ", "))
 		}
 	}
 	return nil
 }
 
-// parseMember reads one of them.
-func (j *JSONLines) parseMember(r *jsonRow, m member, role columnRole) {
+// parseField interprets one field according to its role.
+func (j *JSONLines) parseField(r *jsonRow, m jsonField, role columnRole) {
 	row := &r.row
 	at := span{m.from, m.to}
 	switch role {
 	case roleBlob:
 		r.blob = at
 		if text, ok := m.text(); len(text) > 0 {
-			row.setBlobIn(&j.text, &j.blobs, text)
+			row.decodeBlob(&j.text, &j.blobs, text)
 		} else if ok || string(m.value) == "null" {
-			row.noBlob(j.columns.Blob)
+			row.rejectMissingBlob(j.columns.Blob)
 		} else {
-			row.Refuse(FaultNoBlob, "%q is not a text", j.columns.Blob)
+			row.Reject(FaultNoBlob, "%q is not a text", j.columns.Blob)
 		}
 	case roleID:
 		if text, ok := m.text(); ok {
 			row.ID = string(text)
-		} else if string(m.value) != "null" { // else it has none
+		} else if string(m.value) != "null" { // null means that the row has no id
 			row.ID = string(m.value)
 		}
 	case roleContext:
@@ -253,15 +257,15 @@ func (j *JSONLines) parseMember(r *jsonRow, m member, role columnRole) {
 		if text, ok := m.text(); ok {
 			row.To = string(text)
 		} else if string(m.value) != "null" {
-			row.Refuse(FaultSyntax, "%q is not a text", j.columns.To)
+			row.Reject(FaultSyntax, "%q is not a text", j.columns.To)
 		}
 	case roleFrom:
 		r.from[0] = at
 	case roleStatus:
 		r.status[0] = at
-	case roleSecondFrom:
+	case roleFallbackFrom:
 		r.from[1] = at
-	case roleSecondStatus:
+	case roleFallbackStatus:
 		r.status[1] = at
 	case roleNumber:
 		r.number = at
@@ -269,11 +273,11 @@ func (j *JSONLines) parseMember(r *jsonRow, m member, role columnRole) {
 	}
 }
 
-// setBlobIn decodes a blob of a column into a piece of room.
-func (r *Row) setBlobIn(room *arena, column *blobtext.Column, text []byte) {
-	blob, form, err := blobtext.Parse(text, room.take(blobtext.Room(len(text))))
+// decodeBlob decodes the text of a blob into the arena, and lets column learn its encoding.
+func (r *Row) decodeBlob(buf *arena, column *blobtext.Column, text []byte) {
+	blob, form, err := blobtext.Parse(text, buf.alloc(blobtext.Room(len(text))))
 	if err != nil {
-		r.Refuse(FaultNoBlob, "%v", err)
+		r.Reject(FaultNoBlob, "%v", err)
 		return
 	}
 	r.Blob = blob
@@ -281,7 +285,7 @@ func (r *Row) setBlobIn(room *arena, column *blobtext.Column, text []byte) {
 	column.Learn(text, form)
 }
 
-// setTarget reads the context that the new blob is to be sealed in; null leaves that to others.
+// setTarget parses the encryption context for the new blob. An empty or null value leaves Target unset.
 func (r *Row) setTarget(text []byte) {
 	if len(text) == 0 || string(text) == "null" {
 		return
@@ -291,130 +295,130 @@ func (r *Row) setTarget(text []byte) {
 	}
 }
 
-// context is the JSON of an encryption context, which may stand in a text.
-func (m member) context() []byte {
+// context returns the field's value as the JSON of an encryption context, unquoting it if it is a string.
+func (m jsonField) context() []byte {
 	if text, ok := m.text(); ok {
 		return text
 	}
 	return m.value
 }
 
-// parseContext reads an encryption context; null and empty are none.
+// parseContext parses an encryption context, or rejects the row. An empty or null value is the empty context.
 func (r *Row) parseContext(text []byte) (crypto.Context, bool) {
 	if len(text) == 0 || string(text) == "null" {
 		return crypto.Context{}, true
 	}
 	context, err := crypto.ParseContext(text)
 	if err != nil {
-		refused, _ := errors.AsType[*crypto.ContextError](err) // there is no other
-		r.Refuse(FaultContext, "%s", refused.Reason)
+		ctxErr, _ := errors.AsType[*crypto.ContextError](err) // ParseContext returns no other type
+		r.Reject(FaultContext, "%s", ctxErr.Reason)
 		return crypto.Context{}, false
 	}
 	return context, true
 }
 
-// AppendRow appends a row with its outcome: the line as it was, with the new blob and its context in the place of the old
-// ones, and the members from and status, which are replaced if they are there. A line that could not be read stays as it is.
+// AppendRow appends the row's original line to dst, with the new blob and context in place of the old ones, and with
+// the fields from and status added or replaced. A malformed line is copied unchanged.
 func (j *JSONLines) AppendRow(dst []byte, row *Row, o *Outcome) []byte {
-	r := row.Carried.(*jsonRow)
+	r := row.Source.(*jsonRow)
 	if !r.parsed {
 		return append(append(dst, r.line...), r.ending...)
 	}
 	which := 0
-	if r.second {
+	if r.useFallback {
 		which = 1
 	}
 	from := r.from[which]
 	status := r.status[which]
-	places := [...]span{memberFrom: from, memberStatus: status, memberBlob: {}, memberContext: {}, memberNumber: r.number}
+	spans := [...]span{fieldFrom: from, fieldStatus: status, fieldBlob: {}, fieldContext: {}, fieldNumber: r.number}
 	newContext := false
 	if o.Status == Moved {
-		places[memberBlob] = r.blob
-		newContext = row.NewContext()
+		spans[fieldBlob] = r.blob
+		newContext = row.ChangesContext()
 		if newContext {
-			places[memberContext] = r.context
+			spans[fieldContext] = r.context
 		}
 	}
 	at := 0
-	for next := r.nextPlace(&places); next >= 0; next = r.nextPlace(&places) {
-		dst = append(dst, r.line[at:places[next].from]...)
-		dst = j.appendMember(dst, next, row, o)
-		at = places[next].to
-		places[next] = span{}
+	for next := r.firstSpan(&spans); next >= 0; next = r.firstSpan(&spans) {
+		dst = append(dst, r.line[at:spans[next].from]...)
+		dst = j.appendFieldValue(dst, next, row, o)
+		at = spans[next].to
+		spans[next] = span{}
 	}
 	dst = append(dst, r.line[at:r.end]...)
 	if newContext && r.context == (span{}) {
-		dst = append(appendJSONText(append(dst, ','), j.columns.Context), ':')
-		dst = j.appendMember(dst, memberContext, row, o)
+		dst = append(appendJSONString(append(dst, ','), j.columns.Context), ':')
+		dst = j.appendFieldValue(dst, fieldContext, row, o)
 	}
 	if from == (span{}) && j.columns.role(ColumnFrom) == roleFrom {
-		dst = append(append(append(dst, `,"`...), ownNames[which][0]...), `":`...)
-		dst = j.appendMember(dst, memberFrom, row, o)
+		dst = append(append(append(dst, `,"`...), outcomeNames[which][0]...), `":`...)
+		dst = j.appendFieldValue(dst, fieldFrom, row, o)
 	}
 	if status == (span{}) && j.columns.role(ColumnStatus) == roleStatus {
-		dst = append(append(append(dst, `,"`...), ownNames[which][1]...), `":`...)
-		dst = j.appendMember(dst, memberStatus, row, o)
+		dst = append(append(append(dst, `,"`...), outcomeNames[which][1]...), `":`...)
+		dst = j.appendFieldValue(dst, fieldStatus, row, o)
 	}
 	if r.number == (span{}) && j.columns.role(ColumnInputRow) == roleNumber {
 		dst = append(dst, `,"input_row":`...)
-		dst = j.appendMember(dst, memberNumber, row, o)
+		dst = j.appendFieldValue(dst, fieldNumber, row, o)
 	}
 	dst = append(dst, r.line[r.end:]...)
 	return append(dst, r.ending...)
 }
 
-// nextPlace is which of the places comes first in the line; -1 if none is left.
-func (r *jsonRow) nextPlace(places *[memberKinds]span) int {
+// firstSpan returns the index of the span that comes first in the line, or -1 if all are absent.
+func (r *jsonRow) firstSpan(spans *[numOutputFields]span) int {
 	next := -1
-	for i, p := range places {
-		if p != (span{}) && (next < 0 || p.from < places[next].from) {
+	for i, p := range spans {
+		if p != (span{}) && (next < 0 || p.from < spans[next].from) {
 			next = i
 		}
 	}
 	return next
 }
 
-// The members of a row that an outcome decides about.
+// The fields that AppendRow may write.
 const (
-	memberFrom = iota
-	memberStatus
-	memberBlob
-	memberContext
-	memberNumber
-	memberKinds
+	fieldFrom = iota
+	fieldStatus
+	fieldBlob
+	fieldContext
+	fieldNumber
+	numOutputFields
 )
 
-// appendMember appends the value of one of them.
-func (j *JSONLines) appendMember(dst []byte, which int, row *Row, o *Outcome) []byte {
+// appendFieldValue appends the output's value for one of these fields.
+func (j *JSONLines) appendFieldValue(dst []byte, which int, row *Row, o *Outcome) []byte {
 	switch which {
-	case memberFrom:
-		return appendJSONText(dst, o.From)
-	case memberStatus:
-		return appendJSONText(dst, string(o.Status))
-	case memberNumber:
+	case fieldFrom:
+		return appendJSONString(dst, o.From)
+	case fieldStatus:
+		return appendJSONString(dst, string(o.Status))
+	case fieldNumber:
 		return strconv.AppendInt(dst, row.Number, 10)
-	case memberContext:
-		text := ContextText(row.Sealing())
-		if row.Carried.(*jsonRow).quoted {
-			return appendJSONText(dst, text)
+	case fieldContext:
+		text := ContextJSON(row.TargetContext())
+		if row.Source.(*jsonRow).quoted {
+			return appendJSONString(dst, text)
 		}
 		return append(dst, text...)
 	}
 	form := j.blobs.Form(row.form)
 	if form != nil {
-		return appendJSONText(dst, string(form.Append(nil, o.Blob)))
+		return appendJSONString(dst, string(form.Append(nil, o.Blob)))
 	}
 	dst = append(dst, '"')
-	dst = form.Append(dst, o.Blob) // nothing in it needs an escape
+	dst = form.Append(dst, o.Blob) // standard Base64 needs no escaping
 	return append(dst, '"')
 }
 
-// appendJSONText appends a text in quotes.
-func appendJSONText(dst []byte, text string) []byte {
+// appendJSONString appends text as a JSON string.
+func appendJSONString(dst []byte, text string) []byte {
 	for i := range len(text) {
 		if b := text[i]; b < ' ' || b > '~' || b == '"' || b == '\\' || b == '<' || b == '>' || b == '&' {
 			b, err := json.Marshal(text)
-			if err != nil { // of a text there is none
+			if err != nil { // cannot happen for a string
 				return append(dst, `""`...)
 			}
 			return append(dst, b...)
@@ -425,9 +429,9 @@ func appendJSONText(dst []byte, text string) []byte {
 	return append(dst, '"')
 }
 
-// ContextText is a context as rows have it: a JSON object, without escapes that it could do without, for its length is
-// limited.
-func ContextText(c crypto.Context) string {
+// ContextJSON encodes an encryption context as a JSON object. It does not escape HTML characters, because the length of
+// a context is limited.
+func ContextJSON(c crypto.Context) string {
 	object := map[string]string{}
 	for _, p := range c.Pairs() {
 		object[p.Name] = p.Value
@@ -435,6 +439,6 @@ func ContextText(c crypto.Context) string {
 	var text strings.Builder
 	e := json.NewEncoder(&text)
 	e.SetEscapeHTML(false)
-	_ = e.Encode(object) // of texts, into memory: it never fails
+	_ = e.Encode(object) // cannot fail for strings written to memory
 	return strings.TrimSuffix(text.String(), "\n")
 }

@@ -8,34 +8,36 @@ import (
 	"strings"
 )
 
-// ErrNoMember is the [ErrHeader] of JSON lines, of whose rows the first were looked at. They can be read all the same.
-var ErrNoMember = fmt.Errorf("%w: none of the first rows has", ErrHeader)
+// ErrNoField is the [ErrHeader] of JSON lines. Only the first rows were examined, so the caller may still read the
+// input.
+var ErrNoField = fmt.Errorf("%w: none of the first rows has", ErrHeader)
 
-// memberNames are those of some rows, without regard to letter case and blanks around them.
-type memberNames struct {
+// fieldNames collects the field names of some rows, ignoring letter case and surrounding spaces.
+type fieldNames struct {
 	object object
 	names  map[string]bool
 }
 
-func (n *memberNames) add(line []byte) {
-	if n.object.split(TrimEnd(bytes.TrimPrefix(line, []byte(byteOrderMark)))) != "" {
+func (n *fieldNames) add(line []byte) {
+	if n.object.split(TrimLineEnding(bytes.TrimPrefix(line, []byte(byteOrderMark)))) != "" {
 		return
 	}
 	if n.names == nil {
 		n.names = map[string]bool{}
 	}
-	for _, m := range n.object.members {
+	for _, m := range n.object.fields {
 		n.names[strings.ToLower(strings.TrimSpace(string(m.name)))] = true
 	}
 }
 
-func (n *memberNames) has(name string) bool { return n.names[strings.ToLower(strings.TrimSpace(name))] }
+func (n *fieldNames) has(name string) bool { return n.names[strings.ToLower(strings.TrimSpace(name))] }
 
-// HasMembers reads JSON lines until it has seen each of the names: a member that few rows need may first come far down.
-func HasMembers(r io.Reader, names []string) bool {
+// HasFields reports whether each of the names appears in some row of the JSON lines in r. It may read all of r, since a
+// field that few rows need can first appear late.
+func HasFields(r io.Reader, names []string) bool {
 	input := feedOf(r)
 	missing := slices.Clone(names)
-	var seen memberNames
+	var seen fieldNames
 	for {
 		line, err := input.line()
 		seen.add(line)
@@ -43,7 +45,7 @@ func HasMembers(r io.Reader, names []string) bool {
 		if len(missing) == 0 || err != nil {
 			return len(missing) == 0
 		}
-		clear(seen.names) // memory does not grow with the input
-		input.settle()
+		clear(seen.names) // keep memory bounded
+		input.commit()
 	}
 }

@@ -35,7 +35,7 @@ func TestJSONRowsAreCarriedThrough(t *testing.T) {
 	if len(rows) != 2 || rows[0].Line != 1 || rows[1].Line != 3 || rows[1].Number != 2 {
 		t.Fatalf("%+v", rows)
 	}
-	if r := rows[0]; r.ID != "42" || len(r.Blob) != 3 || r.To != "alias/pay" || len(r.Context.Pairs()) != 1 || r.Fault != nil {
+	if r := rows[0]; r.ID != "42" || len(r.Blob) != 3 || r.To != "alias/pay" || len(r.Context.Pairs()) != 1 || r.Err != nil {
 		t.Errorf("%+v", r)
 	}
 	moved := &Outcome{Status: Moved, Blob: []byte{1, 2, 3}, From: "a/k/v"}
@@ -47,7 +47,7 @@ func TestJSONRowsAreCarriedThrough(t *testing.T) {
 			t.Errorf("row %d: %s, want %s", i+1, got, want)
 		}
 	}
-	failed := &Outcome{Status: Failed, Fault: FaultOf(FaultRegion, "x")}
+	failed := &Outcome{Status: Failed, Err: RowErrorf(FaultRegion, "x")}
 	if got := string(j.AppendRow(nil, rows[1], failed)); got != ` {"status":"old", "n":1.50,"ciphertext" : "AAAA","migrate_from":"","migrate_status":"failed"}`+"\n" {
 		t.Errorf("failed: %s", got)
 	}
@@ -55,7 +55,7 @@ func TestJSONRowsAreCarriedThrough(t *testing.T) {
 
 // A row that cannot be read has a fault with its number and line, and does not stop the others.
 func TestFaultsOfJSONRows(t *testing.T) {
-	long := `{"ciphertext":"` + strings.Repeat("A", maxLine) + `"}`
+	long := `{"ciphertext":"` + strings.Repeat("A", maxLineBytes) + `"}`
 	for text, code := range map[string]string{
 		`{"ciphertext":"AAAA"`: FaultSyntax, `[]`: FaultSyntax, `{"id":1,"id":2,"ciphertext":"AAAA"}`: FaultSyntax, `{}`: FaultNoBlob,
 		`{"ciphertext":1}`: FaultNoBlob, `{"ciphertext":null}`: FaultNoBlob, `{"ciphertext":"AA=A"}`: FaultNoBlob, `{"ciphertext":"AAA=="}`: FaultNoBlob,
@@ -63,13 +63,13 @@ func TestFaultsOfJSONRows(t *testing.T) {
 		`{"ciphertext":"AAAA","to":7}`: FaultSyntax, long: FaultSyntax, "\xff": FaultSyntax,
 	} {
 		j, rows := readAll(t, text+"\n"+`{"ciphertext":"AAAA","context":null}`)
-		if len(rows) != 2 || rows[0].Fault == nil || rows[0].Fault.Code != code || rows[1].Fault != nil || rows[1].Line != 2 {
-			t.Errorf("%.60s: %+v, want %s", text, rows[0].Fault, code)
+		if len(rows) != 2 || rows[0].Err == nil || rows[0].Err.Code != code || rows[1].Err != nil || rows[1].Line != 2 {
+			t.Errorf("%.60s: %+v, want %s", text, rows[0].Err, code)
 			continue
 		}
-		reason := rows[0].Fault
-		if reason.Code == FaultSyntax && !rows[0].Carried.(*jsonRow).parsed {
-			if got := string(j.AppendRow(nil, rows[0], &Outcome{Status: Failed, Fault: reason})); got != text+"\n" {
+		reason := rows[0].Err
+		if reason.Code == FaultSyntax && !rows[0].Source.(*jsonRow).parsed {
+			if got := string(j.AppendRow(nil, rows[0], &Outcome{Status: Failed, Err: reason})); got != text+"\n" {
 				t.Errorf("%.60s comes out as %.60s", text, got)
 			}
 		}
@@ -79,8 +79,8 @@ func TestFaultsOfJSONRows(t *testing.T) {
 // A byte order mark is no part of the first row, a row whose id is null has none, and a line that nobody can read comes out
 // whole however it ends. One that no memory is bounded for ends the input, after the rows before it.
 func TestJSONLinesOfOtherPrograms(t *testing.T) {
-	long := `{"ciphertext":"` + strings.Repeat("A", 3*maxLine) + `"}`
-	j := NewJSONLines(strings.NewReader(byteOrderMark+`{"id":null,"ciphertext":"AAAA"}`+"\r\n"+long+"\r\n"+`{"id":0,"ciphertext":"AAAA"}`+"\n"+strings.Repeat("A", maxCarried+1)), DefaultColumns)
+	long := `{"ciphertext":"` + strings.Repeat("A", 3*maxLineBytes) + `"}`
+	j := NewJSONLines(strings.NewReader(byteOrderMark+`{"id":null,"ciphertext":"AAAA"}`+"\r\n"+long+"\r\n"+`{"id":0,"ciphertext":"AAAA"}`+"\n"+strings.Repeat("A", maxRowBytes+1)), DefaultColumns)
 	var out strings.Builder
 	for number := int64(1); ; number++ {
 		row, err := j.Next()
@@ -90,8 +90,8 @@ func TestJSONLinesOfOtherPrograms(t *testing.T) {
 			}
 			break
 		}
-		if id := map[int64]string{3: "0"}[number]; row.ID != id || (row.Fault != nil) != (number == 2) {
-			t.Errorf("row %d: id %q, %v", number, row.ID, row.Fault)
+		if id := map[int64]string{3: "0"}[number]; row.ID != id || (row.Err != nil) != (number == 2) {
+			t.Errorf("row %d: id %q, %v", number, row.ID, row.Err)
 		}
 		out.Write(j.AppendRow(nil, row, &Outcome{Status: Kept}))
 	}
@@ -115,8 +115,8 @@ func TestJSONMembersOfOtherNames(t *testing.T) {
 		fmt.Fprintf(&many, `"%d":0,`, i)
 	}
 	_, rows := readAll(t, "{"+many.String()+`"ciphertext":"AAAA"}`+"\n{"+many.String()+`"ciphertext":"AAAA","7":1}`)
-	if len(rows) != 2 || rows[0].Fault != nil || rows[1].Fault == nil || rows[1].Fault.Reason != twice {
-		t.Errorf("%d rows, %v, %v", len(rows), rows[0].Fault, rows[1].Fault)
+	if len(rows) != 2 || rows[0].Err != nil || rows[1].Err == nil || rows[1].Err.Reason != duplicateField {
+		t.Errorf("%d rows, %v, %v", len(rows), rows[0].Err, rows[1].Err)
 	}
 }
 
@@ -131,7 +131,7 @@ func FuzzJSONLines(f *testing.F) {
 				return
 			}
 			line := j.AppendRow(nil, row, &Outcome{Status: Moved, Blob: []byte("x"), From: `"/`})
-			if !row.Carried.(*jsonRow).parsed {
+			if !row.Source.(*jsonRow).parsed {
 				continue
 			}
 			var out map[string]any
@@ -139,7 +139,7 @@ func FuzzJSONLines(f *testing.F) {
 				t.Errorf("%q comes out as %q: %v", text, line, err)
 			}
 			again, err := NewJSONLines(strings.NewReader(string(line)), DefaultColumns).Next()
-			if err != nil || row.Fault == nil && !again.Context.Equal(row.Sealing()) {
+			if err != nil || row.Err == nil && !again.Context.Equal(row.TargetContext()) {
 				t.Errorf("%q comes out as %q, in another context: %v", text, line, err)
 			}
 		}

@@ -6,75 +6,75 @@ import (
 	"encoding/json"
 )
 
-// member is one member of a JSON object, as it stands in the text.
-type member struct {
+// jsonField is one field of a JSON object, with its position in the line.
+type jsonField struct {
 	name  []byte // decoded
-	value []byte // the text of the value, without blanks around it
-	plain bool   // the value is a text, as it stands between its quotes
-	from  int    // where the value begins and ends in the line
+	value []byte // raw JSON, without surrounding whitespace
+	plain bool   // the value is an ASCII string without escapes
+	from  int    // start and end of the value in the line
 	to    int
 }
 
-// object is the members of a JSON object.
+// object holds the top-level fields of a JSON object.
 type object struct {
-	members []member
-	end     int // where its closing brace stands
+	fields []jsonField
+	end    int // index of the closing brace
 }
 
 const (
-	notJSON   = "it is not valid JSON"
-	notObject = "it is not a JSON object"
-	twice     = "it has a member twice"
+	notJSON        = "it is not valid JSON"
+	notObject      = "it is not a JSON object"
+	duplicateField = "it has a member twice"
 )
 
-// split takes the text of a JSON object apart without changing any of it, in one pass. It reports a reason if the text is
-// not one whole object, or has a name twice: which of both counts would be anybody's guess. What is in the object is good
-// until the next call.
+// split finds the fields of a JSON object in one pass, without modifying the line. It returns a reason if the line is
+// not exactly one object, or if it has a duplicate name, which would be ambiguous. The fields are valid until the next
+// call.
 func (o *object) split(line []byte) (reason string) {
-	o.members = o.members[:0]
+	o.fields = o.fields[:0]
 	s := jsonScanner{text: line}
-	s.blanks()
-	if !s.next('{') {
+	s.skipSpace()
+	if !s.accept('{') {
 		if json.Valid(line) {
 			return notObject
 		}
 		return notJSON
 	}
-	for s.blanks(); !s.next('}'); s.blanks() {
-		if len(o.members) > 0 {
-			if !s.next(',') {
+	for s.skipSpace(); !s.accept('}'); s.skipSpace() {
+		if len(o.fields) > 0 {
+			if !s.accept(',') {
 				return notJSON
 			}
-			s.blanks()
+			s.skipSpace()
 		}
-		m, ok := s.member()
+		m, ok := s.field()
 		if !ok {
 			return notJSON
 		}
-		o.members = append(o.members, m)
+		o.fields = append(o.fields, m)
 	}
 	o.end = s.at - 1
-	s.blanks()
+	s.skipSpace()
 	if s.at != len(line) {
 		return notJSON
 	}
-	if o.repeats() {
-		return twice
+	if o.hasDuplicateName() {
+		return duplicateField
 	}
 	return ""
 }
 
-// repeats says that a name is there twice.
-func (o *object) repeats() bool {
-	if len(o.members) > 32 {
-		seen := make(map[string]bool, len(o.members))
-		for _, m := range o.members {
+// hasDuplicateName reports whether two fields have the same name.
+func (o *object) hasDuplicateName() bool {
+	if len(o.fields) > 32 {
+		seen := make(map[string]bool, len(o.fields))
+		for _, m := range o.fields {
 			seen[string(m.name)] = true
 		}
-		return len(seen) < len(o.members)
+		return len(seen) < len(o.fields)
 	}
-	for i, m := range o.members {
-		for _, other := range o.members[:i] {
+	for i, m := range o.fields {
+		for _, other := range o.fields[:i] {
 			if bytes.Equal(m.name, other.name) {
 				return true
 			}
@@ -83,18 +83,18 @@ func (o *object) repeats() bool {
 	return false
 }
 
-// jsonScanner goes through the text of a JSON object. It finds where names and values end; of those that are more than plain
-// text encoding/json says whether they are good.
+// jsonScanner finds where the names and values of a JSON object end. It leaves the validation of anything but plain
+// strings to encoding/json.
 type jsonScanner struct {
 	text []byte
 	at   int
 }
 
-// maxDepth is how deep encoding/json lets values be in one another.
+// maxDepth is the nesting limit of encoding/json.
 const maxDepth = 10_000
 
-// blanks passes over white space.
-func (s *jsonScanner) blanks() {
+// skipSpace consumes whitespace.
+func (s *jsonScanner) skipSpace() {
 	for s.at < len(s.text) {
 		switch s.text[s.at] {
 		case ' ', '\t', '\r', '\n':
@@ -105,8 +105,8 @@ func (s *jsonScanner) blanks() {
 	}
 }
 
-// next passes over one byte, if it is this one.
-func (s *jsonScanner) next(b byte) bool {
+// accept consumes the next byte if it is b.
+func (s *jsonScanner) accept(b byte) bool {
 	if s.at < len(s.text) && s.text[s.at] == b {
 		s.at++
 		return true
@@ -114,8 +114,8 @@ func (s *jsonScanner) next(b byte) bool {
 	return false
 }
 
-// member passes over a name, the colon and a value.
-func (s *jsonScanner) member() (m member, ok bool) {
+// field consumes a name, a colon and a value.
+func (s *jsonScanner) field() (m jsonField, ok bool) {
 	from := s.at
 	plain, ok := s.string()
 	if !ok {
@@ -129,11 +129,11 @@ func (s *jsonScanner) member() (m member, ok bool) {
 		}
 		m.name = []byte(name)
 	}
-	s.blanks()
-	if !s.next(':') {
+	s.skipSpace()
+	if !s.accept(':') {
 		return m, false
 	}
-	s.blanks()
+	s.skipSpace()
 	m.from = s.at
 	if s.at < len(s.text) && s.text[s.at] == '"' {
 		m.plain, ok = s.string()
@@ -148,7 +148,7 @@ func (s *jsonScanner) member() (m member, ok bool) {
 	return m, m.plain || json.Valid(m.value)
 }
 
-// value passes over a value that is no text, up to what ends it in an object.
+// value consumes a value other than a string, up to the delimiter that follows it.
 func (s *jsonScanner) value() bool {
 	for depth := 1; s.at < len(s.text); s.at++ {
 		switch s.text[s.at] {
@@ -176,13 +176,13 @@ func (s *jsonScanner) value() bool {
 	return false
 }
 
-// string passes over a text in quotes. It is plain if what is between the quotes is the text: ASCII without escapes.
+// string consumes a quoted string. plain is true if it is ASCII without escapes, and so needs no decoding.
 func (s *jsonScanner) string() (plain, ok bool) {
-	if !s.next('"') {
+	if !s.accept('"') {
 		return false, false
 	}
 	plain = true
-	for i := s.at + plainWords(s.text[s.at:]); i < len(s.text); i++ {
+	for i := s.at + plainPrefixLen(s.text[s.at:]); i < len(s.text); i++ {
 		switch b := s.text[i]; {
 		case b == '"':
 			s.at = i + 1
@@ -199,15 +199,15 @@ func (s *jsonScanner) string() (plain, ok bool) {
 	return false, false
 }
 
-// plainWords is how many bytes a text begins with that mean themselves within quotes: a multiple of eight, for it looks at
-// eight at once.
-func plainWords(text []byte) (n int) {
+// plainPrefixLen returns the length of a prefix of text that is ASCII without quotes, backslashes or control
+// characters. It tests eight bytes at a time, so the result is a multiple of eight.
+func plainPrefixLen(text []byte) (n int) {
 	const each, high = 0x0101010101010101, 0x8080808080808080
 	for ; len(text)-n >= 8; n += 8 {
 		w := binary.LittleEndian.Uint64(text[n:])
 		quote := w ^ ('"' * each)
 		backslash := w ^ ('\\' * each)
-		// The high bit of each is set if one of the bytes is below a blank, a quote or a backslash, or is not ASCII.
+		// A high bit is set if any byte is below a space, is a quote or a backslash, or is not ASCII.
 		if ((w-' '*each)|(quote-each)|(backslash-each)|w)&high != 0 {
 			return n
 		}
@@ -215,8 +215,8 @@ func plainWords(text []byte) (n int) {
 	return n
 }
 
-// text is the value as a text, if it is one.
-func (m member) text() (text []byte, ok bool) {
+// text returns the decoded value if it is a string.
+func (m jsonField) text() (text []byte, ok bool) {
 	if m.plain {
 		return m.value[1 : len(m.value)-1], true
 	}

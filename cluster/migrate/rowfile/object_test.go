@@ -14,7 +14,7 @@ func FuzzSplitObject(f *testing.F) {
 	f.Fuzz(func(t *testing.T, line []byte) {
 		var o object
 		reason := o.split(line)
-		members := o.members
+		members := o.fields
 		if valid := json.Valid(line); valid != (reason != notJSON) {
 			t.Fatalf("%q: %q, and encoding/json says %v", line, reason, valid)
 		}
@@ -60,7 +60,7 @@ func TestEveryByteOfAText(t *testing.T) {
 				} else if !valid {
 					continue
 				}
-				m, ascii := o.members[0], b < 0x80 && other < 0x80 && b != '\\'
+				m, ascii := o.fields[0], b < 0x80 && other < 0x80 && b != '\\'
 				if got := m.to - m.from; m.plain != ascii && b != '"' || got != 22 && b != '"' {
 					t.Fatalf("%q: plain %v, %d bytes", text, m.plain, got)
 				}

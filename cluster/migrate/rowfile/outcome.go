@@ -1,25 +1,25 @@
 package rowfile
 
-// Status is what came of a row.
+// Status is the result of migrating a row.
 type Status string
 
 const (
-	// Moved: the row has a new blob.
+	// Moved means that the row has a new blob.
 	Moved Status = "moved"
-	// Kept: by its header the row was sealed under the destination's key already. It was not opened, and is as it was.
+	// Kept means that the blob's header already names the target key. The row was not decrypted and is unchanged.
 	Kept Status = "kept"
-	// Skipped: the row is of a key whose rows are not to be moved, or one of a table that does not meet its condition any
-	// more, and is as it was.
+	// Skipped means that the row's key is excluded, or that a table row no longer meets the condition. The row is
+	// unchanged.
 	Skipped Status = "skipped"
-	// Failed: the row could not be moved, and is as it was.
+	// Failed means that the row could not be moved and is unchanged.
 	Failed Status = "failed"
 )
 
-// Outcome is what came of a row.
+// Outcome is the status of a row with its details.
 type Outcome struct {
 	Status Status
-	Blob   []byte    // the new one, of Moved
-	From   string    // REGION/KEYID/VERSION of the blob that was there; empty if it was none
-	To     string    // the same of the new one if only the region that made it can tell; empty: its header says it
-	Fault  *RowError // of Failed
+	Blob   []byte    // the new blob, if Moved
+	From   string    // REGION/KEYID/VERSION of the old blob; empty if it was not a blob
+	To     string    // likewise for a new foreign blob; empty if the blob's header says it
+	Err    *RowError // set if Failed
 }

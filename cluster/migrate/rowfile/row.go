@@ -9,97 +9,98 @@ import (
 	"meridian/crypto/blobtext"
 )
 
-// Row is one data key of the input.
+// Row is one encrypted data key of the input.
 type Row struct {
-	Number  int64          // of the row, from 1; headers do not count
-	Line    int64          // of the input where it begins, from 1; 0 where there are no lines
-	ID      string         // what names it, or empty
-	Blob    []byte         // its ciphertext blob, decoded
-	Context crypto.Context // that it was sealed in
-	// Target is the context that the new blob is to be sealed in; nil: that of the old one.
+	Number  int64          // from 1, not counting the header
+	Line    int64          // first line in the input, from 1; 0 if the input has no lines
+	ID      string         // may be empty
+	Blob    []byte         // the decoded ciphertext blob
+	Context crypto.Context // the blob's encryption context
+	// Target is the encryption context for the new blob. If it is nil, Context is used.
 	Target *crypto.Context
-	To     string    // the key that it is to be sealed under, or empty
-	Skip   bool      // it is left as it is
-	Fault  *RowError // if the row cannot be read; it is not moved then
-	// InputRow is what an output says that the number of this row was; 0 if it says nothing.
+	To     string    // name of the target key, or empty
+	Skip   bool      // the row is to be left unchanged
+	Err    *RowError // set if the row is invalid; it is then not moved
+	// InputRow is the value of the input_row column when reading an output, or 0.
 	InputRow int64
 
-	Empty   bool           // there is no ciphertext, which is something else than one that cannot be read
-	Absent  bool           // of an empty one: not even the member is there
-	form    *blobtext.Form // how its text holds the blob; the new one is written alike
-	size    int            // bytes that the row holds, about
-	Carried any            // what its format needs to write it again
+	Empty  bool           // the ciphertext is missing, rather than malformed
+	Absent bool           // Empty, and the JSON field does not even exist
+	form   *blobtext.Form // the blob's encoding, which the new blob reuses
+	size   int            // approximate size of the row's text
+	Source any            // private data that the format needs to write the row
 }
 
-// Held is what a row takes in memory, about.
-func (r *Row) Held() int64 { return int64(r.size + len(r.Blob) + 512) }
+// MemoryBytes returns the approximate memory that the row holds.
+func (r *Row) MemoryBytes() int64 { return int64(r.size + len(r.Blob) + 512) }
 
-// Sealing is the context that the new blob is sealed in.
-func (r *Row) Sealing() crypto.Context {
+// TargetContext returns the encryption context for the new blob.
+func (r *Row) TargetContext() crypto.Context {
 	if r.Target != nil {
 		return *r.Target
 	}
 	return r.Context
 }
 
-// Alone is a copy that keeps nothing else of the file in memory: rows are read into pieces that hold many.
-func (r *Row) Alone() *Row {
+// Detach returns a copy of the row without its Source. Rows share large buffers, and the copy keeps none of them alive.
+func (r *Row) Detach() *Row {
 	row := *r
 	row.Blob = bytes.Clone(r.Blob)
-	row.Carried = nil
+	row.Source = nil
 	return &row
 }
 
-// NewContext says whether a row that was moved has another context than before.
-func (r *Row) NewContext() bool { return !r.Sealing().Equal(r.Context) }
+// ChangesContext reports whether the new blob gets a different encryption context than the old one.
+func (r *Row) ChangesContext() bool { return !r.TargetContext().Equal(r.Context) }
 
-// setInputRow reads the number that a row had before the move.
+// setInputRow parses the value of the input_row column.
 func (r *Row) setInputRow(text []byte) {
 	if n, err := strconv.ParseInt(string(text), 10, 64); err == nil && n > 0 {
 		r.InputRow = n
 	}
 }
 
-// RowError says why a row was not moved. It repeats nothing of a blob or a context.
+// RowError says why a row was not moved. It never contains any part of a blob or an encryption context.
 type RowError struct {
-	Code   string // of the API where a region refused it, else one of the Fault constants
-	Reason string // for people
+	Code   string // the API's error code if a region rejected the row, else a Code constant
+	Reason string // a message for the user
 }
 
-// Faults that no region has to be asked for.
+// Error codes for problems that are detected without calling a region.
 const (
-	FaultSyntax    = "Syntax"      // the row is not of its format
-	FaultNoBlob    = "NotABlob"    // what should be a ciphertext blob is none
-	FaultContext   = "Context"     // the encryption context cannot be read
+	FaultSyntax    = "Syntax"      // the row is malformed
+	FaultNoBlob    = "NotABlob"    // the ciphertext is missing or not a blob
+	FaultContext   = "Context"     // the encryption context is invalid
 	FaultDuplicate = "DuplicateID" // an earlier row has the same id
-	FaultRegion    = "OtherRegion" // the blob is of neither region
-	FaultNoTarget  = "NoTarget"    // neither the row nor the mapping names a key to seal it under
-	FaultChanged   = "Changed"     // another writer was there meanwhile, and what it wrote stays
-	FaultTooLarge  = "TooLarge"    // the way cannot carry a plaintext of this size
-	FaultText      = "Text"        // the blob holds a text, which the way cannot carry
+	FaultRegion    = "OtherRegion" // the blob belongs to neither region
+	CodeNoTarget   = "NoTarget"    // neither the row nor the mapping names a target key
+	CodeChanged    = "Changed"     // another writer changed the row, and its value is kept
+	FaultTooLarge  = "TooLarge"    // the plaintext is too long for the transfer method
+	CodeText       = "Text"        // the blob holds a text, which the method cannot transfer
 )
 
 func (e *RowError) Error() string { return e.Code + ": " + e.Reason }
 
-// FaultOf makes a RowError.
-func FaultOf(code, format string, args ...any) *RowError {
+// RowErrorf returns a RowError with a formatted reason.
+func RowErrorf(code, format string, args ...any) *RowError {
 	return &RowError{Code: code, Reason: fmt.Sprintf(format, args...)}
 }
 
-// WellFormed says that the row was read well enough for the output to say what came of it; else it is carried through as it is.
+// WellFormed reports whether the row was parsed well enough for the output to record its outcome. Other rows are copied
+// unchanged.
 func (r *Row) WellFormed() bool {
-	switch r := r.Carried.(type) {
+	switch r := r.Source.(type) {
 	case *jsonRow:
 		return r.parsed
 	case *record:
-		return r.whole
+		return r.complete
 	}
 	return false
 }
 
-// Text is the row as it stood in its file.
+// Text returns the row as it appeared in its file, without the line ending.
 func (r *Row) Text() []byte {
-	switch r := r.Carried.(type) {
+	switch r := r.Source.(type) {
 	case *jsonRow:
 		return r.line
 	case *record:

@@ -7,38 +7,40 @@ import (
 	"meridian/crypto/blobtext"
 )
 
-// For media whose rows are not lines of text. What cannot be read becomes the row's Fault; the first one stays.
+// These methods fill in a row that does not come from a line of text, such as a table row or a file. An invalid value
+// sets the row's Err, and the first error wins.
 
-// ReadBlob takes the text of a blob of a column into room of its own: such rows do not come and go together.
+// ReadBlob decodes a blob from the text of a table column. It allocates separately for each row, because such rows have
+// different lifetimes.
 func (r *Row) ReadBlob(column *blobtext.Column, text []byte) {
-	r.setBlobIn(&arena{make([]byte, blobtext.Room(len(text)))}, column, text)
-	r.Carried = columnText(text)
+	r.decodeBlob(&arena{make([]byte, blobtext.Room(len(text)))}, column, text)
+	r.Source = columnText(text)
 }
 
-// columnText is a blob as a column holds it.
+// columnText is the original text of a blob in a table column.
 type columnText []byte
 
-// InColumn returns the row's blob and one that takes its place, as the column of [Row.ReadBlob] holds them: isText says that
-// this is a text of its own, and not the standard Base64 of each.
-func (r *Row) InColumn(column *blobtext.Column, blob []byte) (before, after []byte, isText bool) {
+// ColumnValues returns the old and the new value for the column that [Row.ReadBlob] has read. If isText is true, both
+// are the column's literal text. Otherwise they are raw blobs, which the column stores as standard Base64 or as bytes.
+func (r *Row) ColumnValues(column *blobtext.Column, blob []byte) (before, after []byte, isText bool) {
 	if form := column.Form(r.form); form != nil {
-		return r.Carried.(columnText), form.Append(nil, blob), true
+		return r.Source.(columnText), form.Append(nil, blob), true
 	}
 	return r.Blob, blob, false
 }
 
-// ReadContext takes the text of an encryption context, a JSON object of texts; null and empty are none.
+// ReadContext parses an encryption context, a JSON object of strings. An empty or null value is the empty context.
 func (r *Row) ReadContext(text []byte) { r.Context, _ = r.parseContext(text) }
 
-// ReadContextFile takes a file that holds nothing else, as editors and shells write one: in any encoding that rows may have, and
-// with a line end.
+// ReadContextFile parses a file that holds only an encryption context. It accepts UTF-16, a byte order mark and
+// surrounding whitespace, as editors and shells write them.
 func (r *Row) ReadContextFile(content []byte) {
-	text, err := utf8Of(bytes.NewReader(content))
+	text, err := decodeToUTF8(bytes.NewReader(content))
 	if err == nil {
 		content, err = io.ReadAll(text)
 	}
 	if err != nil {
-		r.Refuse(FaultContext, "%v", err)
+		r.Reject(FaultContext, "%v", err)
 		return
 	}
 	content = bytes.TrimSpace(bytes.TrimPrefix(content, []byte(byteOrderMark)))
@@ -48,15 +50,15 @@ func (r *Row) ReadContextFile(content []byte) {
 	r.ReadContext(content)
 }
 
-// noBlob notes that the row has no ciphertext where one belongs.
-func (r *Row) noBlob(column string) {
-	r.Empty = r.Fault == nil
-	r.Refuse(FaultNoBlob, "it has no %q", column)
+// rejectMissingBlob rejects a row that has no ciphertext in the given column.
+func (r *Row) rejectMissingBlob(column string) {
+	r.Empty = r.Err == nil
+	r.Reject(FaultNoBlob, "it has no %q", column)
 }
 
-// Refuse notes what is wrong with a row.
-func (r *Row) Refuse(code, format string, args ...any) {
-	if r.Fault == nil {
-		r.Fault = FaultOf(code, format, args...)
+// Reject sets the row's Err, unless it is already set.
+func (r *Row) Reject(code, format string, args ...any) {
+	if r.Err == nil {
+		r.Err = RowErrorf(code, format, args...)
 	}
 }

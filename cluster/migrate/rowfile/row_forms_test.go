@@ -39,16 +39,16 @@ func TestRowsKeepTheFormOfTheirBlob(t *testing.T) {
 			"semicolons": "id;ciphertext\n1;\"" + write(old) + "\"\n",
 			"TSV":        "id\tciphertext\n1\t\"" + write(old) + "\"\n",
 		} {
-			rows, err := NewRows(strings.NewReader(input), DefaultColumns)
+			rows, err := DetectFormat(strings.NewReader(input), DefaultColumns)
 			if err != nil {
 				t.Fatalf("%s, %s: %v", form, format, err)
 			}
 			row, err := rows.Next()
-			if err != nil || row.Fault != nil || string(row.Blob) != string(old) {
+			if err != nil || row.Err != nil || string(row.Blob) != string(old) {
 				t.Fatalf("%s, %s: %+v, %v", form, format, row, err)
 			}
 			var out []byte
-			if head, ok := rows.(Headed); ok {
+			if head, ok := rows.(HeaderFormat); ok {
 				out = head.Header()
 			}
 			out = rows.AppendRow(out, row, &Outcome{Status: Moved, Blob: moved, From: "a/b/c"})
@@ -59,7 +59,7 @@ func TestRowsKeepTheFormOfTheirBlob(t *testing.T) {
 			if quoted := `"` + write(moved) + `"`; !strings.Contains(string(out), string(want)) && !strings.Contains(string(out), quoted) {
 				t.Errorf("%s, %s: the new one comes out as %q", form, format, out)
 			}
-			again, err := NewRows(strings.NewReader(string(out)), DefaultColumns)
+			again, err := DetectFormat(strings.NewReader(string(out)), DefaultColumns)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -77,8 +77,8 @@ func TestRowsKeepTheFormOfTheirBlob(t *testing.T) {
 func TestDamagedBlobsOfRows(t *testing.T) {
 	for _, text := range []string{"AAB=", "AB==", "AP==", "AA\r\n\r\nAA", "\n\n\n\n", "A", "AAA==", "AA=", "AA=A", "AA==AAAA", "====", "AA AA", `\x1`} {
 		var row Row
-		if row.ReadBlob(new(blobtext.Column), []byte(text)); row.Fault == nil || row.Fault.Code != FaultNoBlob || row.Blob != nil {
-			t.Errorf("%q is taken for %q, %v", text, row.Blob, row.Fault)
+		if row.ReadBlob(new(blobtext.Column), []byte(text)); row.Err == nil || row.Err.Code != FaultNoBlob || row.Blob != nil {
+			t.Errorf("%q is taken for %q, %v", text, row.Blob, row.Err)
 		}
 	}
 }

@@ -27,7 +27,7 @@ func FuzzRows(f *testing.F) {
 		}
 		for _, row := range in {
 			// What is no whole row comes out as it is, and may be read otherwise beside what was added to the others.
-			if rec, ok := row.Carried.(*record); row.Fault != nil || row.Skip && !(ok && rec.whole) {
+			if rec, ok := row.Source.(*record); row.Err != nil || row.Skip && !(ok && rec.complete) {
 				return
 			}
 		}
@@ -52,11 +52,11 @@ func packed(text []byte) bool {
 // There are none if the input is refused, or breaks off.
 func allRows(t *testing.T, text []byte) (rows []*Row, out []byte, offset int64) {
 	t.Helper()
-	format, err := NewRows(Unpack(bytes.NewReader(text), ""), DefaultColumns)
+	format, err := DetectFormat(Decompress(bytes.NewReader(text), ""), DefaultColumns)
 	if err != nil {
 		return nil, nil, 0
 	}
-	if headed, ok := format.(Headed); ok {
+	if headed, ok := format.(HeaderFormat); ok {
 		out = headed.Header()
 	}
 	for {

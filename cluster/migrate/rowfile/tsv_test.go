@@ -34,7 +34,7 @@ func TestTSVIsCarriedThrough(t *testing.T) {
 		{"3", "3\tAAAA\t\t\\N\tk\tkept\r\n", "3\tAQID\t{\"x\":\"a\\t\\\"b\"}\t\\N\tk\tmoved\r\n"},
 	} {
 		row := rows[i]
-		if pairs := row.Context.Pairs(); row.Fault != nil || row.ID != want.id || len(row.Blob) != 3 || i < 2 && (len(pairs) != 1 || pairs[0].Value != "pay") {
+		if pairs := row.Context.Pairs(); row.Err != nil || row.ID != want.id || len(row.Blob) != 3 || i < 2 && (len(pairs) != 1 || pairs[0].Value != "pay") {
 			t.Errorf("row %d: %+v", i+1, row)
 			continue
 		}
@@ -68,27 +68,27 @@ func TestQuotesOfNewTSVValues(t *testing.T) {
 // where quotes stand within the values behind it.
 func TestTSVQuotesTooMany(t *testing.T) {
 	const head, good = "id\tciphertext\tcontext\tnote\n", "8\tAAAA\t{\"a\":\"b\"}\t5\" disk\n9\tAAAA\t{\"a\":\"b\"}\t\"x\ny\"\n"
-	long := strings.Repeat("7\tAAAA\t{\"a\":\"b\"}\tx\n", maxLine/16)
+	long := strings.Repeat("7\tAAAA\t{\"a\":\"b\"}\tx\n", maxLineBytes/16)
 	for text, want := range map[string]struct {
 		bad, goods int
 		reason     string
 	}{
-		"1\tAAAA\t\t\"disk\n":                            {1, 0, openQuote},
-		"1\tAAAA\t\t\"5\" disk\n":                        {1, 0, strayQuote},
-		"1\tAAAA\t\t\"5\" \"disk\"\n":                    {1, 0, strayQuote},
-		"1\tAAAA\t\"{\"a\":\"b\"}\tx\n":                  {1, 0, strayQuote},
-		"1\tAAAA\t\t\"\n" + long:                         {0, maxLine/16 + 1, ""}, // a ditto mark
-		"\"1\tAAAA\t\tx\n" + long:                        {1, maxLine / 16, openQuote},
+		"1\tAAAA\t\t\"disk\n":                            {1, 0, reasonOpenQuote},
+		"1\tAAAA\t\t\"5\" disk\n":                        {1, 0, reasonMisplacedQuote},
+		"1\tAAAA\t\t\"5\" \"disk\"\n":                    {1, 0, reasonMisplacedQuote},
+		"1\tAAAA\t\"{\"a\":\"b\"}\tx\n":                  {1, 0, reasonMisplacedQuote},
+		"1\tAAAA\t\t\"\n" + long:                         {0, maxLineBytes/16 + 1, ""}, // a ditto mark
+		"\"1\tAAAA\t\tx\n" + long:                        {1, maxLineBytes / 16, reasonOpenQuote},
 		"1\tAAAA\t\t\"\n2\tAAAA\t\t\"\n3\tAAAA\t\t5\"\n": {0, 3, ""}, // nor are these a value of several lines
 	} {
 		c, rows := tsvRows(t, head+text+good, DefaultColumns)
 		var out strings.Builder
 		bad, goods := 0, 0
 		for _, row := range rows {
-			if row.Fault == nil {
+			if row.Err == nil {
 				goods++
-			} else if bad++; row.Fault.Reason != want.reason {
-				t.Errorf("%.40q: line %d: %v, want %s", text, row.Line, row.Fault, want.reason)
+			} else if bad++; row.Err.Reason != want.reason {
+				t.Errorf("%.40q: line %d: %v, want %s", text, row.Line, row.Err, want.reason)
 			}
 			out.WriteString(strings.ReplaceAll(string(c.AppendRow(nil, row, &Outcome{Status: Kept})), "\t\tkept\n", "\n"))
 		}

@@ -6,52 +6,53 @@ import (
 	"meridian/cluster/migrate"
 )
 
-// database is one table of one database: what its SQL does, and nothing of what a run means. Keys are text in a form that
-// the database reads again: integers in decimal, UUIDs, text as it is, bytes in hex.
+// database is the SQL access to one table. It knows nothing about runs. Keys are strings that the database can parse
+// again: integers in decimal, UUIDs, text as is, and bytes in hex.
 type database interface {
-	// page returns the rows behind a key in the order of keys, the first ones if there is none: so many, fewer if there are no
-	// more, none if there are none, or as many as maxPage allows; it was cut then.
+	// page returns up to the given number of rows, in key order, starting after a key or at the beginning if after is
+	// nil. cut is true if maxPageBytes ended the page early.
 	page(ctx context.Context, after *string, rows int) (page []record, cut bool, err error)
-	// find returns the row of each key, nil where there is none. The database compares: where it takes A for a, that is one key.
+	// find returns the row for each key, or nil if there is none. The database's collation decides which keys are
+	// equal.
 	find(ctx context.Context, keys []string) ([]*record, error)
-	// swap puts the blob After where Before is, in one transaction, and says of each change whether it was made. No key is
-	// there twice. A guarded one wants the row to meet the condition as well, and to name the same destination. After an
-	// error none was made, or all that could be: nobody knows. [errAltered]: none was.
+	// swap replaces Before with After in one transaction, and reports which changes were applied. The changes have
+	// distinct keys. If guarded is true, a row must also still meet the condition and name the same target key. After
+	// an error it is unknown whether the transaction committed, except that [errAltered] means that it did not.
 	swap(ctx context.Context, changes []change, guarded bool) ([]bool, error)
-	// tryWrite finds out whether the server and the user's rights allow swap, and writes nothing.
-	tryWrite(ctx context.Context) error
-	// judge says what an error means.
-	judge(err error) trouble
+	// checkWritable checks that the server and the user's privileges allow swap, without writing anything.
+	checkWritable(ctx context.Context) error
+	// classify returns the class of an error.
+	classify(err error) errorClass
 	close() error
 }
 
-// change is what is to be written into a row.
+// change is an update of one row.
 type change struct {
 	migrate.Change
-	to string // the destination that the row named when it was read
+	to string // the target key that the row named when it was read
 }
 
-// record is a row as the database has it.
+// record is a row as read from the database.
 type record struct {
-	key     string
-	size    int64  // of the blob's column, in bytes; -1: it is NULL
-	blob    []byte // empty if it is larger than maxColumn; text in Base64 if the column is text
-	context text
-	to      text
-	meets   bool // the condition
-	place   int  // of the key that it was found by
+	key      string
+	size     int64  // of the blob column in bytes; -1 for NULL
+	blob     []byte // the column's raw content; empty if larger than maxColumnBytes
+	context  textValue
+	to       textValue
+	meets    bool // the row meets the condition
+	keyIndex int  // index of the key by which find found it
 }
 
-// text is what a column of text holds.
-type text struct {
-	size  int64   // in bytes; -1: it is NULL
-	value *string // nil as well if it is larger than maxColumn
+// textValue is the content of a text column.
+type textValue struct {
+	size  int64   // in bytes; -1 for NULL
+	value *string // nil for NULL, or if larger than maxColumnBytes
 }
 
-// bytes is how many bytes of a row were read.
+// bytes returns the number of bytes read for the row.
 func (r *record) bytes() int {
 	n := len(r.key) + len(r.blob)
-	for _, t := range []text{r.context, r.to} {
+	for _, t := range []textValue{r.context, r.to} {
 		if t.value != nil {
 			n += len(*t.value)
 		}
@@ -59,45 +60,47 @@ func (r *record) bytes() int {
 	return n
 }
 
-// maxPage bounds the bytes of a page. A row may have more: then it is a page by itself.
-const maxPage = 4 << 20
+// maxPageBytes limits the size of a page. A larger row forms a page by itself.
+const maxPageBytes = 4 << 20
 
-// maxColumn bounds what is read of a column, in bytes: more than any blob or context has.
-const maxColumn = 64 << 10
+// maxColumnBytes limits how much of a column is read. It is more than any blob or context needs.
+const maxColumnBytes = 64 << 10
 
-// trouble is what an error of a database means.
-type trouble int
+// errorClass classifies a database error, to decide whether to retry, fail a row, or stop the run.
+type errorClass int
 
 const (
-	troubleOther   trouble = iota // the run ends
-	troubleLost                   // the connection, or the server for a while
-	troubleBusy                   // other writers: deadlock, serialization, a lock that was waited for in vain
-	troubleCut                    // the server ended the statement: its time limit, or somebody who asked it to
-	troubleRow                    // with the values of a row
-	troubleDenied                 // rights, or who asks; triggers say so too
-	troubleUnknown                // of the statement: with a row, as triggers have codes of their own, or with all of them
+	classFatal      errorClass = iota // stops the run
+	classConnection                   // the connection or the server is temporarily unavailable
+	classConflict                     // deadlock, serialization failure or lock timeout
+	classCanceled                     // the statement timed out or was canceled on the server
+	classRow                          // caused by the values of a row
+	classDenied                       // authentication or privileges; triggers may raise it too
+	classUnknown                      // may concern one row, as a trigger's own codes do, or all rows
 )
 
-// passes says that the same may do later.
-func (t trouble) passes() bool { return t == troubleLost || t == troubleBusy || t == troubleCut }
+// isTransient reports whether a retry may succeed.
+func (t errorClass) isTransient() bool {
+	return t == classConnection || t == classConflict || t == classCanceled
+}
 
-// kind is what a column holds, as far as it matters.
-type kind int
+// columnKind is the type of a column, as far as it matters here.
+type columnKind int
 
 const (
-	kindInteger  kind = iota
-	kindUnsigned      // MySQL's
+	kindInteger  columnKind = iota
+	kindUnsigned            // MySQL only
 	kindUUID
 	kindText
 	kindBytes
 )
 
-// layout is what was found out about a table.
+// layout holds the results of inspecting a table.
 type layout struct {
-	name     string // quoted, with its schema
-	keyKind  kind
-	order    string // what decides about the order of keys: kind, and collation of a text
-	blobKind kind   // kindText: in Base64; kindBytes: as it is
-	most     int64  // characters or bytes that fit the blob's column; 0: enough
-	rows     int64  // about so many; -1: nobody knows
+	name       string // quoted, with its schema
+	keyKind    columnKind
+	order      string     // describes the key order: the type, and the collation for text
+	blobKind   columnKind // kindText for encoded blobs, kindBytes for raw blobs
+	maxBlobLen int64      // capacity of the blob column in characters or bytes; 0 if unlimited
+	rows       int64      // estimated row count; -1 if unknown
 }

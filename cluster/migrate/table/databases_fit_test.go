@@ -68,7 +68,7 @@ func (s *server) isUnfit(t *testing.T, spec Spec, fault string) {
 	if err == nil {
 		t.Error(table.Close())
 	}
-	if !errors.Is(err, ErrUnfit) && !errors.Is(err, ErrNoTable) || !strings.Contains(err.Error(), fault) {
+	if !errors.Is(err, ErrUnsupported) && !errors.Is(err, ErrNoTable) || !strings.Contains(err.Error(), fault) {
 		t.Errorf("%v, want %q", err, fault)
 	}
 }
@@ -165,11 +165,11 @@ func TestRightsAreTried(t *testing.T) {
 			reader := s.asUser(t, "mover", "GRANT SELECT ON rights TO "+to)
 			table := reader.open(t, Spec{Table: "rights", Key: "id", Blob: "b"})
 			var answer *Error
-			if err := table.TryWrite(t.Context()); !errors.As(err, &answer) || !answer.Denied {
+			if err := table.CheckWritable(t.Context()); !errors.As(err, &answer) || !answer.Denied {
 				t.Errorf("a reader may write: %v", err)
 			}
 			s.exec(t, "GRANT UPDATE (b) ON rights TO "+to)
-			if err := table.TryWrite(t.Context()); err != nil {
+			if err := table.CheckWritable(t.Context()); err != nil {
 				t.Errorf("a writer of the column may not: %v", err)
 			}
 			stranger := s.asUser(t, "stranger", "SELECT 1")
@@ -191,11 +191,11 @@ func TestReadOnlyByDefault(t *testing.T) {
 	mover := s.asUser(t, "mover", "GRANT SELECT, UPDATE ON rights TO mover")
 	s.exec(t, "ALTER ROLE mover SET default_transaction_read_only = on")
 	spec := Spec{Table: "rights", Key: "id", Blob: "b"}
-	if err := mover.open(t, spec).TryWrite(t.Context()); !errors.Is(err, ErrUnfit) || !strings.Contains(err.Error(), "default_transaction_read_only") || strings.Contains(err.Error(), "replica") {
+	if err := mover.open(t, spec).CheckWritable(t.Context()); !errors.Is(err, ErrUnsupported) || !strings.Contains(err.Error(), "default_transaction_read_only") || strings.Contains(err.Error(), "replica") {
 		t.Errorf("%v", err)
 	}
 	mover.url += "&default_transaction_read_only=off"
-	if err := mover.open(t, spec).TryWrite(t.Context()); err != nil {
+	if err := mover.open(t, spec).CheckWritable(t.Context()); err != nil {
 		t.Errorf("as the error says: %v", err)
 	}
 }

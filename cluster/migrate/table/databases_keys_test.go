@@ -78,7 +78,7 @@ func TestKeyTypes(t *testing.T) {
 					if err == io.EOF {
 						break
 					}
-					if err != nil || row.Fault != nil {
+					if err != nil || row.Err != nil {
 						t.Fatalf("page of %d: %v, %v", page, err, row)
 					}
 					keys, blobs = append(keys, row.ID), append(blobs, string(row.Blob))
@@ -125,16 +125,16 @@ func TestKeyInOtherLetters(t *testing.T) {
 			s := all[name]
 			s.create(t, "letters", "id "+key+" PRIMARY KEY, b text")
 			s.exec(t, "INSERT INTO letters VALUES ('one', 'YWJj'), ('two', 'YWJj')")
-			journal := journalPath(t)
+			journalFile := journalPath(t)
 			table := s.open(t, Spec{Table: "letters", Key: "id", Blob: "b"})
 			last, err := migrate.Run(t.Context(), migrate.Config{
-				Header: migrate.Header{Way: "marker", Input: table.Name()}, Journal: journal, Way: marker{}, Medium: s.open(t, table.spec).Medium(marker{}, migrate.Rules{}, table.Name(), migrate.UndoPath(journal)),
+				Header: migrate.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: marker{}, Medium: s.open(t, table.spec).NewStore(marker{}, migrate.Rules{}, table.Name(), migrate.UndoPath(journalFile)),
 			})
 			if err != nil || last.Counts.Moved != 2 {
 				t.Fatalf("%+v, %v", last, err)
 			}
 			s.exec(t, "UPDATE letters SET id = 'TWO' WHERE id = 'two'")
-			pairs, err := table.Pairs(migrate.UndoFile{Path: migrate.UndoPath(journal), Input: table.Name()})
+			pairs, err := table.Pairs(migrate.UndoFile{Path: migrate.UndoPath(journalFile), Input: table.Name()})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -144,7 +144,7 @@ func TestKeyInOtherLetters(t *testing.T) {
 					t.Errorf("a pair: %v", err)
 				}
 			}
-			back, err := migrate.RollBack(t.Context(), migrate.UndoFile{Path: migrate.UndoPath(journal), Input: table.Name()}, table, false, nil)
+			back, err := migrate.RollBack(t.Context(), migrate.UndoFile{Path: migrate.UndoPath(journalFile), Input: table.Name()}, table, false, nil)
 			if err != nil || back.Restored != 2 || back.Left != 0 {
 				t.Errorf("%+v, %v", back, err)
 			}
@@ -178,7 +178,7 @@ func swapEach(t *testing.T, table *Table, keys []string) {
 			t.Fatal(err)
 		}
 		for i, r := range results {
-			if r.made != step.made || r.found != migrate.StateAfter || r.refused != nil {
+			if r.applied != step.made || r.found != migrate.StateAfter || r.rowErr != nil {
 				t.Errorf("round %d, key %q: %+v", round, keys[i], r)
 			}
 		}

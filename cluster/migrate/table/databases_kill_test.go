@@ -159,10 +159,10 @@ func (w *writers) write(ctx context.Context, n, seq int) error {
 			changed[id] = value
 			continue
 		}
-		if err := tx.Rollback(); err != nil && w.judge(err) != troubleBusy {
+		if err := tx.Rollback(); err != nil && w.judge(err) != classConflict {
 			return err
 		}
-		if w.judge(err) != troubleBusy {
+		if w.judge(err) != classConflict {
 			return err
 		}
 		w.mu.Lock()
@@ -211,11 +211,11 @@ func (w *writers) change(ctx context.Context, tx *sql.Tx, id, seq int, changed m
 	return value, err
 }
 
-func (w *writers) judge(err error) trouble {
+func (w *writers) judge(err error) errorClass {
 	if w.name == "postgres" {
-		return (&postgres{}).judge(err)
+		return (&postgres{}).classify(err)
 	}
-	return (&mySQL{}).judge(err)
+	return (&mySQL{}).classify(err)
 }
 
 // stop ends the writers and returns what every row has to hold.

@@ -54,7 +54,7 @@ func TestLockedTable(t *testing.T) {
 			table := s.open(t, spec)
 			unlock := s.lock(t, spec.Table)
 			var answer *Error
-			if _, err := Open(t.Context(), source, spec); !errors.As(err, &answer) || !answer.Away || !strings.Contains(err.Error(), "opening table "+spec.Table+": another transaction holds it") {
+			if _, err := Open(t.Context(), source, spec); !errors.As(err, &answer) || !answer.Transient || !strings.Contains(err.Error(), "opening table "+spec.Table+": another transaction holds it") {
 				t.Errorf("opened: %v", err)
 			}
 			ctx, cancel := context.WithCancel(t.Context())
@@ -62,10 +62,10 @@ func TestLockedTable(t *testing.T) {
 			if _, err := Open(ctx, source, spec); !errors.Is(err, context.Canceled) {
 				t.Errorf("opened and ended: %v", err)
 			}
-			if _, _, err := table.db.page(t.Context(), nil, 1); table.db.judge(err) != troubleBusy {
+			if _, _, err := table.db.page(t.Context(), nil, 1); table.db.classify(err) != classConflict {
 				t.Errorf("read: %v", err)
 			}
-			if _, err := table.db.swap(t.Context(), threeChanges(), true); table.db.judge(err) != troubleBusy {
+			if _, err := table.db.swap(t.Context(), threeChanges(), true); table.db.classify(err) != classConflict {
 				t.Errorf("written: %v", err)
 			}
 			unlock()
@@ -85,9 +85,9 @@ func (s *server) endLocked(t *testing.T, spec Spec) {
 		cancel()
 		return nil
 	}}
-	table, journal := s.open(t, spec), journalPath(t)
+	table, journalFile := s.open(t, spec), journalPath(t)
 	last, err := migrate.Run(ctx, migrate.Config{
-		Header: migrate.Header{Way: "marker", Input: table.Name()}, Journal: journal, Way: way, Medium: table.Medium(way, migrate.Rules{}, table.Name(), migrate.UndoPath(journal)),
+		Header: migrate.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: way, Medium: table.NewStore(way, migrate.Rules{}, table.Name(), migrate.UndoPath(journalFile)),
 	})
 	unlock()
 	if !errors.Is(err, context.Canceled) || last.Rows != 0 {

@@ -31,18 +31,18 @@ func TestKeyOrder(t *testing.T) {
 		t.Run(c.server+" "+c.alter, func(t *testing.T) {
 			s := all[c.server]
 			s.create(t, "ordered", "id "+c.key+" NOT NULL PRIMARY KEY, b text")
-			journal := journalPath(t)
+			journalFile := journalPath(t)
 			header := func() migrate.Header {
 				table := s.open(t, Spec{Table: "ordered", Key: "id", Blob: "b"})
 				return migrate.Header{Input: table.Name(), Options: map[string]string{"order of keys": table.KeyOrder()}}
 			}
-			j, err := migrate.CreateJournal(journal, header())
+			j, err := migrate.CreateJournal(journalFile, header())
 			if err != nil || j.Close() != nil {
 				t.Fatal(err)
 			}
 			s.exec(t, c.alter)
 			changed := header()
-			if j, _, err = migrate.OpenJournal(journal, changed); err == nil {
+			if j, _, err = migrate.OpenJournal(journalFile, changed); err == nil {
 				err = j.Close()
 			}
 			if c.same && err != nil || !c.same && !errors.Is(err, migrate.ErrOtherRun) {

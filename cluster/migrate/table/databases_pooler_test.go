@@ -24,16 +24,16 @@ func TestThroughPooler(t *testing.T) {
 	moved := make([]migrate.Counts, movers)
 	var wait sync.WaitGroup
 	for i := range movers {
-		journal := journalPath(t)
+		journalFile := journalPath(t)
 		table := pooled.open(t, Spec{Table: "pooled", Key: "id", Blob: "b", Page: 100})
-		if err := table.TryWrite(t.Context()); err != nil {
+		if err := table.CheckWritable(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		wait.Go(func() {
 			way := few{batch: 50}
 			last, err := migrate.Run(t.Context(), migrate.Config{
-				Header: migrate.Header{Way: "marker", Input: table.Name()}, Journal: journal, Way: way,
-				Medium: table.Medium(way, migrate.Rules{}, table.Name(), migrate.UndoPath(journal)), Shard: migrate.Shard{Index: i + 1, Count: movers},
+				Header: migrate.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: way,
+				Medium: table.NewStore(way, migrate.Rules{}, table.Name(), migrate.UndoPath(journalFile)), Shard: migrate.Shard{Index: i + 1, Count: movers},
 			})
 			if err != nil {
 				t.Error(err)

@@ -30,7 +30,7 @@ func TestBlobsAreComparedExactly(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i, want := range []migrate.RowState{migrate.StateOther, migrate.StateAfter, migrate.StateOther, migrate.StateMissing} {
-			if r := results[i]; r.found != want || r.made != (i == 1) || r.refused != nil {
+			if r := results[i]; r.found != want || r.applied != (i == 1) || r.rowErr != nil {
 				t.Errorf("%s, row %s: %+v, want %s", name, changes[i].Key, r, want)
 			}
 		}
@@ -45,7 +45,7 @@ func TestGuardedWrites(t *testing.T) {
 			s.create(t, "guarded", "k int PRIMARY KEY, v text, n int, o varchar(40)")
 			s.exec(t, "INSERT INTO guarded VALUES (1, 'YWJj', 1, 'x'), (2, 'YWJj', 0, 'x'), (3, 'YWJj', NULL, 'x'), (4, 'YWJj', 1, 'X'), (5, 'YWJj', 1, NULL)")
 			table := s.open(t, Spec{Table: "guarded", Key: "k", Blob: "v", To: "o", Where: "n > 0 AND o IS NULL OR n > 0 AND o <> 'why? -- ' -- or not"})
-			if err := table.TryWrite(t.Context()); err != nil {
+			if err := table.CheckWritable(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			var changes []change
@@ -57,7 +57,7 @@ func TestGuardedWrites(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if got := fmt.Sprint(changed[0].made, " ", changed[0].found, " ", changed[0].outside); got != want || changed[0].refused != nil {
+				if got := fmt.Sprint(changed[0].applied, " ", changed[0].found, " ", changed[0].outside); got != want || changed[0].rowErr != nil {
 					t.Errorf("row %d: %s, want %s", i+1, got, want)
 				}
 			}
@@ -66,7 +66,7 @@ func TestGuardedWrites(t *testing.T) {
 				t.Fatal(err)
 			}
 			for i, c := range changed {
-				if c.made != (i > 0 && i < 4) {
+				if c.applied != (i > 0 && i < 4) {
 					t.Errorf("row %d, without the condition: %+v", i+1, c)
 				}
 			}
@@ -90,15 +90,15 @@ func TestRowsThatCannotBeWritten(t *testing.T) {
 			if _, err := tx.ExecContext(t.Context(), "UPDATE held_"+name+" SET b = 'aGVsZA==' WHERE id = 3"); err != nil {
 				t.Fatal(err)
 			}
-			journal := journalPath(t)
+			journalFile := journalPath(t)
 			table := servers(t)[name].open(t, Spec{Table: "held_" + name, Key: "id", Blob: "b"})
 			last, err := migrate.Run(t.Context(), migrate.Config{
-				Header: migrate.Header{Way: "marker", Input: table.Name()}, Journal: journal, Way: marker{}, Medium: table.Medium(marker{}, migrate.Rules{}, table.Name(), migrate.UndoPath(journal)),
+				Header: migrate.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: marker{}, Medium: table.NewStore(marker{}, migrate.Rules{}, table.Name(), migrate.UndoPath(journalFile)),
 			})
 			if err != nil || last.Counts != (migrate.Counts{Moved: 2, Failed: 3}) {
 				t.Errorf("%+v, %v", last, err)
 			}
-			got := strings.Join(failures(t, journal), ", ")
+			got := strings.Join(failures(t, journalFile), ", ")
 			if got != "2 2 RefusedByServer, 3 3 Locked, 4 4 ColumnTooShort" {
 				t.Errorf("failures %s", got)
 			}
@@ -135,7 +135,7 @@ func TestTriggersThatRaise(t *testing.T) {
 					t.Fatal(err)
 				}
 				for i, r := range results {
-					if (r.refused != nil) != (i == 1) || r.made == (i == 1) {
+					if (r.rowErr != nil) != (i == 1) || r.applied == (i == 1) {
 						t.Errorf("row %d: %+v", i+1, r)
 					}
 				}
@@ -172,7 +172,7 @@ func TestTriggersThatAlter(t *testing.T) {
 					t.Fatal(err)
 				}
 				for i, r := range results {
-					if (r.refused != nil) != (i == 1) || r.made == (i == 1) || r.refused != nil && r.refused.Code != FaultDatabase {
+					if (r.rowErr != nil) != (i == 1) || r.applied == (i == 1) || r.rowErr != nil && r.rowErr.Code != CodeDatabase {
 						t.Errorf("row %d: %+v", i+1, r)
 					}
 				}
@@ -196,7 +196,7 @@ func TestTriggersThatIgnore(t *testing.T) {
 			t.Fatal(err)
 		}
 		for i, want := range []migrate.RowState{migrate.StateAfter, migrate.StateBefore, migrate.StateAfter} {
-			if r := results[i]; r.found != want || r.made != (i != 1) || r.refused != nil {
+			if r := results[i]; r.found != want || r.applied != (i != 1) || r.rowErr != nil {
 				t.Errorf("%s, row %d: %+v, want %s", name, i+1, r, want)
 			}
 		}
@@ -222,7 +222,7 @@ func TestWritesThatEnd(t *testing.T) {
 			mover := s.asUser(t, "mover", "GRANT SELECT, UPDATE ON ending TO "+to)
 			table := mover.open(t, Spec{Table: "ending", Key: "id", Blob: "b"})
 			s.exec(t, "REVOKE UPDATE ON ending FROM "+to)
-			if results, err := table.swapAll(t.Context(), threeChanges(), true); err == nil || table.db.judge(err) != troubleDenied {
+			if results, err := table.swapAll(t.Context(), threeChanges(), true); err == nil || table.db.classify(err) != classDenied {
 				t.Errorf("no right to write: %+v, %v", results, err)
 			}
 			s.exec(t, "GRANT UPDATE ON ending TO "+to)
@@ -296,8 +296,8 @@ func TestColumns(t *testing.T) {
 					t.Fatal(err)
 				}
 				fault := ""
-				if row.Fault != nil {
-					fault = row.Fault.Code
+				if row.Err != nil {
+					fault = row.Err.Code
 				}
 				got = append(got, strings.Join([]string{context, row.ID, string(row.Blob), row.To, fault}, " "))
 				if pairs := row.Context.Pairs(); row.ID == "1" && (len(pairs) != 1 || pairs[0].Value != "b") {
@@ -321,9 +321,9 @@ func TestLargeColumns(t *testing.T) {
 			s.create(t, "large", "id int PRIMARY KEY, b "+long+", c "+long+", o "+long)
 			s.exec(t, "INSERT INTO large VALUES (1, 'YWJj', concat('{\"a\":\"', repeat('日', 30000), '\"}'), NULL), (2, 'YWJj', NULL, repeat('日', 30000)), (3, 'YWJj', '{\"a\":\"日\"}', '日')")
 			table := s.open(t, Spec{Table: "large", Key: "id", Blob: "b", Context: "c", To: "o"})
-			for i, want := range []string{rowfile.FaultContext, rowfile.FaultNoTarget, ""} {
+			for i, want := range []string{rowfile.FaultContext, rowfile.CodeNoTarget, ""} {
 				row, err := table.Next(t.Context())
-				if err != nil || (row.Fault == nil) != (want == "") || row.Fault != nil && row.Fault.Code != want {
+				if err != nil || (row.Err == nil) != (want == "") || row.Err != nil && row.Err.Code != want {
 					t.Errorf("row %d: %+v, %v, want %q", i+1, row, err, want)
 				}
 			}
@@ -336,7 +336,7 @@ func TestLargeColumns(t *testing.T) {
 			}
 			table = s.open(t, table.spec)
 			for id := range 160 {
-				if row, err := table.Next(t.Context()); err != nil || row.ID != fmt.Sprint(id) || row.Fault != nil {
+				if row, err := table.Next(t.Context()); err != nil || row.ID != fmt.Sprint(id) || row.Err != nil {
 					t.Fatalf("row %d: %+v, %v", id, row, err)
 				}
 				if len(table.page) > 104 {

@@ -1,12 +1,12 @@
-// Package table moves the data keys of a table of PostgreSQL, MySQL or MariaDB, where they are.
+// Package table migrates the data keys in a PostgreSQL, MySQL or MariaDB table in place.
 //
-// Rows are read a page at a time in the order of a unique key, each page a statement of its own, and a new blob is written
-// only where the old one still is, compared byte by byte: where another writer was faster, what it wrote stays, and is moved
-// in turn. Nothing is locked but the rows of a batch while it is written. Old blobs go to the undo file first
-// ([migrate.Undo]).
+// A [Table] reads rows in pages, in the order of a unique key, with one statement per page. Its [Store] writes each new
+// blob by compare-and-swap: only if the row still holds exactly the old blob. If another writer came first, its value is
+// kept and then migrated. Only the rows of the batch being written are locked. The old blobs are synced to the undo log
+// ([undo.Log]) first.
 //
-// A row that is inserted behind the place that a run has reached is not seen by it. A second run finds it, and keeps what
-// the first has moved.
+// A run does not see a row that is inserted before its current position. A second run finds such rows, and leaves the
+// rows of the first run unchanged.
 //
-// It is the only place that knows SQL, and may import migrate and the drivers.
+// This is the only package that uses SQL or imports the database drivers.
 package table

@@ -23,7 +23,7 @@ type fake struct {
 	before func(call int, changes []change) error
 	// after is called behind each swap that was made; what it returns is the answer.
 	after  func(call int) error
-	barred error // what tryWrite says
+	barred error // what checkWritable says
 	layout layout
 	probed func()
 	calls  int
@@ -47,7 +47,7 @@ func (f *fake) page(_ context.Context, after *string, rows int) (page []record, 
 	size := 0
 	for _, key := range f.keys() {
 		if r := f.rows[key]; (after == nil || key > *after) && len(page) < rows {
-			if size += r.bytes(); size > maxPage && len(page) > 0 {
+			if size += r.bytes(); size > maxPageBytes && len(page) > 0 {
 				return page, true, nil
 			}
 			page = append(page, r)
@@ -87,14 +87,14 @@ func (f *fake) swap(_ context.Context, changes []change, guarded bool) ([]bool, 
 			return nil, err
 		}
 	}
-	made := make([]bool, len(changes))
+	applied := make([]bool, len(changes))
 	for i, c := range changes {
 		r, there := f.rows[c.Key]
-		if there && !f.ignored[c.Key] && string(r.blob) == f.layout.columnOf(c.Change, c.Before) && (!guarded || !f.outside[c.Key] && valueOf(r.to.value) == c.to) {
-			r.blob = []byte(f.layout.columnOf(c.Change, c.After))
+		if there && !f.ignored[c.Key] && string(r.blob) == f.layout.columnValue(c.Change, c.Before) && (!guarded || !f.outside[c.Key] && valueOf(r.to.value) == c.to) {
+			r.blob = []byte(f.layout.columnValue(c.Change, c.After))
 			r.size = int64(len(r.blob))
 			f.rows[c.Key] = r
-			made[i] = true
+			applied[i] = true
 		}
 	}
 	if f.after != nil {
@@ -102,7 +102,7 @@ func (f *fake) swap(_ context.Context, changes []change, guarded bool) ([]bool, 
 			return nil, err
 		}
 	}
-	return made, nil
+	return applied, nil
 }
 
 // valueOf is a text, empty for NULL.
@@ -117,27 +117,27 @@ func (f *fake) put(key, blob string) {
 	f.rows[key] = record{key: key, size: int64(len(blob)), blob: []byte(blob)}
 }
 
-func (f *fake) tryWrite(context.Context) error {
+func (f *fake) checkWritable(context.Context) error {
 	if f.probed != nil {
 		f.probed()
 	}
 	return f.barred
 }
 
-func (f *fake) judge(err error) trouble {
+func (f *fake) classify(err error) errorClass {
 	switch {
 	case errors.Is(err, errBusy):
-		return troubleBusy
+		return classConflict
 	case errors.Is(err, errCut):
-		return troubleCut
+		return classCanceled
 	case errors.Is(err, errLost):
-		return troubleLost
+		return classConnection
 	case errors.Is(err, errRow):
-		return troubleRow
+		return classRow
 	case errors.Is(err, errCode):
-		return troubleUnknown
+		return classUnknown
 	}
-	return troubleOther
+	return classFatal
 }
 
 func (f *fake) close() error { return nil }
@@ -162,13 +162,13 @@ func (f *fake) table(t testing.TB) *Table {
 }
 
 // run moves it.
-func (f *fake) run(t testing.TB, journal string, way migrate.Method) (migrate.Checkpoint, error) {
+func (f *fake) run(t testing.TB, journalFile string, way migrate.Method) (migrate.Checkpoint, error) {
 	t.Helper()
 	table := f.table(t)
-	medium := table.Medium(way, migrate.Rules{}, table.Name(), migrate.UndoPath(journal))
-	medium.most = way.Batch() // so that a test knows what is written when
+	medium := table.NewStore(way, migrate.Rules{}, table.Name(), migrate.UndoPath(journalFile))
+	medium.batchRows = way.Batch() // so that a test knows what is written when
 	return migrate.Run(t.Context(), migrate.Config{
-		Header: migrate.Header{Way: "marker", Input: table.Name()}, Journal: journal, Way: way, Every: 1, Parallel: 1,
+		Header: migrate.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: way, Every: 1, Parallel: 1,
 		Medium: medium,
 	})
 }

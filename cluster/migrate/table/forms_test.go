@@ -25,24 +25,24 @@ func TestFormsOfColumns(t *testing.T) {
 	old := forms(blob)
 	f := newFake(old...)
 	f.layout.blobKind = kindText
-	journal := journalPath(t)
-	last, err := f.run(t, journal, few{batch: 3})
+	journalFile := journalPath(t)
+	last, err := f.run(t, journalFile, few{batch: 3})
 	if err != nil || last.Counts != (migrate.Counts{Moved: int64(len(old))}) {
-		t.Fatalf("%+v, %v: %q", last, err, failures(t, journal))
+		t.Fatalf("%+v, %v: %q", last, err, failures(t, journalFile))
 	}
 	f.is(t, forms("moved:"+blob)...)
-	header, history, err := migrate.ReadJournal(journal)
+	header, history, err := migrate.ReadJournal(journalFile)
 	if err != nil {
 		t.Fatal(err)
 	}
-	undo := migrate.UndoFileOf(journal, header, history)
-	pairs, err := f.table(t).Pairs(undo)
+	undoLog := migrate.UndoFileOf(journalFile, header, history)
+	pairs, err := f.table(t).Pairs(undoLog)
 	if err != nil {
 		t.Fatal(err)
 	}
 	rows := 0
 	for before, after, err := pairs.Next(t.Context()); err != io.EOF; before, after, err = pairs.Next(t.Context()) {
-		if err != nil || string(before.Blob) != blob || string(after.Blob) != "moved:"+blob || before.Fault != nil {
+		if err != nil || string(before.Blob) != blob || string(after.Blob) != "moved:"+blob || before.Err != nil {
 			t.Fatalf("a pair of %q and %q, %v", before.Blob, after.Blob, err)
 		}
 		rows++
@@ -50,7 +50,7 @@ func TestFormsOfColumns(t *testing.T) {
 	if err := pairs.Close(); err != nil || rows != len(old) {
 		t.Errorf("%d pairs, %v", rows, err)
 	}
-	back, err := migrate.RollBack(t.Context(), undo, f.table(t), false, nil)
+	back, err := migrate.RollBack(t.Context(), undoLog, f.table(t), false, nil)
 	if err != nil || back.Restored != int64(len(old)) {
 		t.Errorf("%+v, %v", back, err)
 	}
@@ -60,23 +60,23 @@ func TestFormsOfColumns(t *testing.T) {
 // A row that was moved and whose context nobody can read any more is no pair that agrees: it has a fault now and had none.
 func TestPairsWithABrokenContext(t *testing.T) {
 	f := newFake("a")
-	journal := journalPath(t)
-	if _, err := f.run(t, journal, few{batch: 1}); err != nil {
+	journalFile := journalPath(t)
+	if _, err := f.run(t, journalFile, few{batch: 1}); err != nil {
 		t.Fatal(err)
 	}
 	r := f.rows["01"]
 	r.context = textOf("no JSON")
 	f.rows["01"] = r
-	header, history, err := migrate.ReadJournal(journal)
+	header, history, err := migrate.ReadJournal(journalFile)
 	if err != nil {
 		t.Fatal(err)
 	}
-	pairs, err := f.table(t).Pairs(migrate.UndoFileOf(journal, header, history))
+	pairs, err := f.table(t).Pairs(migrate.UndoFileOf(journalFile, header, history))
 	if err != nil {
 		t.Fatal(err)
 	}
 	before, after, err := pairs.Next(t.Context())
-	if err != nil || before.Fault != nil || string(before.Blob) != "a" || after.Fault == nil {
+	if err != nil || before.Err != nil || string(before.Blob) != "a" || after.Err == nil {
 		t.Errorf("%+v and %+v, %v", before, after, err)
 	}
 	if err := pairs.Close(); err != nil {

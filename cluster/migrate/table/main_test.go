@@ -72,7 +72,7 @@ func runMover(text []byte) error {
 	}
 	last, err := migrate.Run(ctx, migrate.Config{
 		Header: migrate.Header{Way: "marker", Input: t.Name()}, Journal: spec.Journal, Way: marker{},
-		Medium: t.Medium(marker{}, migrate.Rules{}, t.Name(), migrate.UndoPath(spec.Journal)), Every: 100 * time.Millisecond,
+		Medium: t.NewStore(marker{}, migrate.Rules{}, t.Name(), migrate.UndoPath(spec.Journal)), Every: 100 * time.Millisecond,
 	})
 	memory, memoryErr := peakMemory()
 	return errors.Join(err, memoryErr, json.NewEncoder(os.Stdout).Encode(moverResult{last, memory}))
@@ -92,7 +92,7 @@ func (marker) Move(_ context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, e
 		case bytes.HasPrefix(row.Blob, []byte(mark)):
 			outcomes[i] = rowfile.Outcome{Status: rowfile.Kept}
 		case bytes.HasPrefix(row.Blob, []byte("bad")):
-			outcomes[i] = rowfile.Outcome{Status: rowfile.Failed, Fault: rowfile.FaultOf("Bad", "it is bad")}
+			outcomes[i] = rowfile.Outcome{Status: rowfile.Failed, Err: rowfile.RowErrorf("Bad", "it is bad")}
 		default:
 			outcomes[i] = rowfile.Outcome{Status: rowfile.Moved, Blob: append([]byte(mark), row.Blob...)}
 		}

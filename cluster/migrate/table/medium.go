@@ -8,30 +8,31 @@ import (
 	"meridian/cluster/migrate"
 )
 
-// Medium is the medium of a run over a table.
-type Medium struct {
+// Store is the [migrate.RowStore] of a run over a table.
+type Store struct {
 	*Table
-	way   migrate.Method
-	rules migrate.Rules
-	input string
-	path  string // of the undo file
-	most  int    // rows that are gathered for a transaction
-	undo  *migrate.Undo
+	method    migrate.Method
+	rules     migrate.Rules
+	input     string
+	path      string // of the undo log
+	batchRows int    // rows per transaction
+	undo      *migrate.Undo
 }
 
-// Medium makes a run's medium. A row that another writer changes meanwhile is moved once more in this way and by these
-// rules, those of the run; they change no context. Input is what the journal's header calls the table.
-func (t *Table) Medium(way migrate.Method, rules migrate.Rules, input, undo string) *Medium {
-	return &Medium{Table: t, way: way, rules: rules, input: input, path: undo, most: gathered}
+// NewStore returns the row store for a run. method and rules must be those of the run: they are used to move a row
+// again after another writer has changed it. The rules must not change contexts. input is the table's name in the
+// journal's header.
+func (t *Table) NewStore(method migrate.Method, rules migrate.Rules, input, undoPath string) *Store {
+	return &Store{Table: t, method: method, rules: rules, input: input, path: undoPath, batchRows: defaultWriteBatch}
 }
 
-// Begin goes on behind the last key of the last checkpoint.
-func (m *Medium) Begin(ctx context.Context, h migrate.History) (err error) {
+// Begin checks that the table is writable, opens the undo log, and continues after the last checkpoint's key.
+func (m *Store) Begin(ctx context.Context, h migrate.History) (err error) {
 	if len(m.rules.Contexts) > 0 {
-		return fmt.Errorf("%w: encryption contexts would change, and the column that the application reads them from would not", ErrUnfit)
+		return fmt.Errorf("%w: encryption contexts would change, and the column that the application reads them from would not", ErrUnsupported)
 	}
 	m.run = ctx
-	if err := m.TryWrite(ctx); err != nil {
+	if err := m.CheckWritable(ctx); err != nil {
 		return err
 	}
 	if !h.Begun {
@@ -44,26 +45,28 @@ func (m *Medium) Begin(ctx context.Context, h migrate.History) (err error) {
 		return err
 	}
 	if last.Rows > 0 {
-		m.number, m.last, m.after = last.Rows, last.Key, &last.Key
+		m.number = last.Rows
+		m.last = last.Key
+		m.after = &last.Key
 	}
 	return nil
 }
 
-// gathered is how many rows are written in one transaction where they are not moved together: enough that its end is a
-// small part of it, few enough that no row is locked for long.
-const gathered = 500
+// defaultWriteBatch is the number of rows per transaction: enough to amortize the commit, and few enough that no row
+// stays locked for long.
+const defaultWriteBatch = 500
 
-// WriteBatchSize is how many rows are best written at once.
-func (m *Medium) WriteBatchSize() int { return m.most }
+// WriteBatchSize returns the preferred number of rows for one Write.
+func (m *Store) WriteBatchSize() int { return m.batchRows }
 
-// Position is the key of the last row.
-func (m *Medium) Position() migrate.Position { return migrate.Position{Key: m.last} }
+// Position returns the key of the last row read.
+func (m *Store) Position() migrate.Position { return migrate.Position{Key: m.last} }
 
-// Sync says how large the undo file is. What was written is durable: the database has committed it.
-func (m *Medium) Sync() (int64, error) { return m.undo.Size(), nil }
+// Sync returns the size of the undo log. Written rows are already durable, because the database has committed them.
+func (m *Store) Sync() (int64, error) { return m.undo.Size(), nil }
 
-// Close ends the connections.
-func (m *Medium) Close() error {
+// Close closes the connections and the undo log.
+func (m *Store) Close() error {
 	err := m.Table.Close()
 	if m.undo != nil {
 		err = errors.Join(err, m.undo.Close())

@@ -37,12 +37,12 @@ func (f few) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, 
 func journalPath(t testing.TB) string { return filepath.Join(t.TempDir(), "journal") }
 
 // textOf is what a column holds.
-func textOf(s string) text { return text{int64(len(s)), &s} }
+func textOf(s string) textValue { return textValue{int64(len(s)), &s} }
 
 // failures are those of a run, as text.
-func failures(t *testing.T, journal string) []string {
+func failures(t *testing.T, journalFile string) []string {
 	t.Helper()
-	_, history, err := migrate.ReadJournal(journal)
+	_, history, err := migrate.ReadJournal(journalFile)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,23 +57,23 @@ func failures(t *testing.T, journal string) []string {
 func TestMove(t *testing.T) {
 	f := newFake("a", "moved:b", "bad c", "d", "e")
 	f.rows["06"] = record{key: "06", size: -1}
-	f.rows["07"] = record{key: "07", size: maxColumn + 1}
-	long := strings.Repeat("x", maxColumn+1)
+	f.rows["07"] = record{key: "07", size: maxColumnBytes + 1}
+	long := strings.Repeat("x", maxColumnBytes+1)
 	f.rows["08"] = record{key: "08", size: 1, blob: []byte("h"), context: textOf(long)}
 	context := `{"a":1}`
 	f.rows["09"] = record{key: "09", size: 1, blob: []byte("i"), context: textOf(context)}
-	journal := journalPath(t)
-	last, err := f.run(t, journal, few{batch: 2})
+	journalFile := journalPath(t)
+	last, err := f.run(t, journalFile, few{batch: 2})
 	if err != nil || !last.Done || last.Counts != (migrate.Counts{Moved: 3, Kept: 1, Failed: 5}) || last.Key != "09" {
 		t.Fatalf("%+v, %v", last, err)
 	}
 	f.is(t, "moved:a", "moved:b", "bad c", "moved:d", "moved:e", "", "", "h", "i")
 	want := []string{"3 03 Bad", "6 06 NotABlob", "7 07 NotABlob", "8 08 Context", "9 09 Context"}
-	if got := failures(t, journal); !slices.Equal(got, want) {
+	if got := failures(t, journalFile); !slices.Equal(got, want) {
 		t.Errorf("failures %q, want %q", got, want)
 	}
 	calls := f.calls
-	if again, err := f.run(t, journal, few{batch: 2}); err != nil || again != last || f.calls != calls {
+	if again, err := f.run(t, journalFile, few{batch: 2}); err != nil || again != last || f.calls != calls {
 		t.Errorf("once more: %+v, %v", again, err)
 	}
 }
@@ -109,11 +109,11 @@ func TestResume(t *testing.T) {
 						return nil
 					}
 				}
-				journal := journalPath(t)
-				if last, err := f.run(t, journal, way); !errors.Is(err, broken) {
+				journalFile := journalPath(t)
+				if last, err := f.run(t, journalFile, way); !errors.Is(err, broken) {
 					t.Fatalf("%+v, %v", last, err)
 				}
-				last, err := f.run(t, journal, few{batch: 2})
+				last, err := f.run(t, journalFile, few{batch: 2})
 				if err != nil || !last.Done || last.Rows != 7 || last.Counts.Failed > 0 {
 					t.Fatalf("%+v, %v", last, err)
 				}
@@ -126,31 +126,31 @@ func TestResume(t *testing.T) {
 					}
 				}
 				f.is(t, "moved:a", "moved:b", "moved:c", "moved:d", "moved:e", "moved:f", "moved:g")
-				rollBack(t, f, journal, migrate.Rollback{Restored: 7}, "a", "b", "c", "d", "e", "f", "g")
+				rollBack(t, f, journalFile, migrate.Rollback{Restored: 7}, "a", "b", "c", "d", "e", "f", "g")
 			})
 		}
 	}
 }
 
 // rollBack takes a run back and compares; counts of changes are not looked at.
-func rollBack(t *testing.T, f *fake, journal string, want migrate.Rollback, blobs ...string) {
+func rollBack(t *testing.T, f *fake, journalFile string, want migrate.Rollback, blobs ...string) {
 	t.Helper()
 	table := f.table(t)
 	calls := f.calls
-	dry, err := migrate.RollBack(t.Context(), migrate.UndoFile{Path: migrate.UndoPath(journal), Input: table.Name()}, table, true, nil)
+	dry, err := migrate.RollBack(t.Context(), migrate.UndoFile{Path: migrate.UndoPath(journalFile), Input: table.Name()}, table, true, nil)
 	if err != nil || dry.Restored < want.Restored || dry.Left != want.Left || f.calls != calls { // a marker, unlike a real way, may write the same change twice
 		t.Errorf("dry: %+v, %v, want %+v", dry, err, want)
 	}
-	back, err := migrate.RollBack(t.Context(), migrate.UndoFile{Path: migrate.UndoPath(journal), Input: table.Name()}, table, false, nil)
+	back, err := migrate.RollBack(t.Context(), migrate.UndoFile{Path: migrate.UndoPath(journalFile), Input: table.Name()}, table, false, nil)
 	if err != nil || back.Restored != want.Restored || back.Left != want.Left || int(back.Left) != len(back.Failures) {
 		t.Errorf("%+v, %v, want %+v", back, err, want)
 	}
 	f.is(t, blobs...)
-	if again, err := migrate.RollBack(t.Context(), migrate.UndoFile{Path: migrate.UndoPath(journal), Input: table.Name()}, table, false, nil); err != nil || again.Restored != 0 || again.Left != want.Left {
+	if again, err := migrate.RollBack(t.Context(), migrate.UndoFile{Path: migrate.UndoPath(journalFile), Input: table.Name()}, table, false, nil); err != nil || again.Restored != 0 || again.Left != want.Left {
 		t.Errorf("again: %+v, %v", again, err)
 	}
 	f.is(t, blobs...)
-	if last, err := f.run(t, journal, few{batch: 2}); last.Done || !errors.Is(err, migrate.ErrRolledBack) {
+	if last, err := f.run(t, journalFile, few{batch: 2}); last.Done || !errors.Is(err, migrate.ErrRolledBack) {
 		t.Errorf("the run goes on, or is done: %+v, %v", last, err)
 	}
 }
@@ -171,14 +171,14 @@ func TestOtherWriters(t *testing.T) {
 		}
 		return nil
 	}
-	journal := journalPath(t)
-	last, err := f.run(t, journal, few{batch: 10})
+	journalFile := journalPath(t)
+	last, err := f.run(t, journalFile, few{batch: 10})
 	if err != nil || last.Counts != (migrate.Counts{Moved: 2, Kept: 1, Failed: 3}) {
 		t.Fatalf("%+v, %v", last, err)
 	}
 	f.is(t, "moved:A", "moved:C", "bad D", "E2", "moved:f")
 	want := []string{"2 02 Changed", "4 04 Bad", "5 05 Changed"}
-	if got := failures(t, journal); !slices.Equal(got, want) {
+	if got := failures(t, journalFile); !slices.Equal(got, want) {
 		t.Errorf("failures %q, want %q", got, want)
 	}
 	f.before = nil
@@ -190,7 +190,7 @@ func TestOtherWriters(t *testing.T) {
 	f.is(t, "moved:A", "moved:C", "bad D", "moved:E2", "moved:f2")
 	rollBack(t, f, second, migrate.Rollback{Restored: 2}, "moved:A", "moved:C", "bad D", "E2", "f2")
 	// 02 is gone, and 03, 04 and 05 were never changed by the first run but by others; so was 06.
-	rollBack(t, f, journal, migrate.Rollback{Restored: 1, Left: 5}, "A", "moved:C", "bad D", "E2", "f2")
+	rollBack(t, f, journalFile, migrate.Rollback{Restored: 1, Left: 5}, "A", "moved:C", "bad D", "E2", "f2")
 }
 
 // A row that does not meet the condition any more stays as it is, and one that names another destination meanwhile goes
@@ -217,8 +217,8 @@ func TestConditionMeanwhile(t *testing.T) {
 		}
 		return nil
 	}}
-	journal := journalPath(t)
-	last, err := f.run(t, journal, way)
+	journalFile := journalPath(t)
+	last, err := f.run(t, journalFile, way)
 	if err != nil || last.Counts != (migrate.Counts{Moved: 2, Skipped: 2}) {
 		t.Fatalf("%+v, %v", last, err)
 	}
@@ -228,7 +228,7 @@ func TestConditionMeanwhile(t *testing.T) {
 	}
 	f.before = nil
 	f.outside["04"] = true
-	rollBack(t, f, journal, migrate.Rollback{Restored: 2}, "a", "b", "C", "d")
+	rollBack(t, f, journalFile, migrate.Rollback{Restored: 2}, "a", "b", "C", "d")
 }
 
 // A commit whose answer was lost counts as what it did.
@@ -254,14 +254,14 @@ func TestServerAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake("a", "b", "c")
 		f.before = func(int, []change) error { return errLost }
-		journal := journalPath(t)
-		last, err := f.run(t, journal, few{batch: 2})
+		journalFile := journalPath(t)
+		last, err := f.run(t, journalFile, few{batch: 2})
 		var answer *Error
-		if !errors.As(err, &answer) || !answer.Away || last.Done {
+		if !errors.As(err, &answer) || !answer.Transient || last.Done {
 			t.Fatalf("%+v, %v", last, err)
 		}
 		f.before = nil
-		if last, err = f.run(t, journal, few{batch: 2}); err != nil || last.Counts != (migrate.Counts{Moved: 3}) {
+		if last, err = f.run(t, journalFile, few{batch: 2}); err != nil || last.Counts != (migrate.Counts{Moved: 3}) {
 			t.Errorf("%+v, %v", last, err)
 		}
 	})
@@ -284,18 +284,18 @@ func TestRowsThatFailAlone(t *testing.T) {
 			}
 			return nil
 		}
-		journal := journalPath(t)
-		last, err := f.run(t, journal, few{batch: 10})
+		journalFile := journalPath(t)
+		last, err := f.run(t, journalFile, few{batch: 10})
 		if err != nil || last.Counts != (migrate.Counts{Moved: 2, Failed: 3}) {
 			t.Fatalf("%+v, %v", last, err)
 		}
 		f.is(t, "moved:a", "b", "c", "moved:d", "e")
-		if got, want := failures(t, journal), []string{"2 02 RefusedByServer", "3 03 Locked", "5 05 RefusedByServer"}; !slices.Equal(got, want) {
+		if got, want := failures(t, journalFile), []string{"2 02 RefusedByServer", "3 03 Locked", "5 05 RefusedByServer"}; !slices.Equal(got, want) {
 			t.Errorf("failures %q, want %q", got, want)
 		}
 		f.before = nil
 		f.put("01", "A") // by another writer, after the run
-		rollBack(t, f, journal, migrate.Rollback{Restored: 1, Left: 1}, "A", "b", "c", "d", "e")
+		rollBack(t, f, journalFile, migrate.Rollback{Restored: 1, Left: 1}, "A", "b", "c", "d", "e")
 	})
 }
 
@@ -303,17 +303,17 @@ func TestRowsThatFailAlone(t *testing.T) {
 func TestWritesThatAreIgnored(t *testing.T) {
 	f := newFake("a", "b", "c")
 	f.ignored = map[string]bool{"02": true}
-	journal := journalPath(t)
-	last, err := f.run(t, journal, few{batch: 10})
+	journalFile := journalPath(t)
+	last, err := f.run(t, journalFile, few{batch: 10})
 	if err != nil || last.Counts != (migrate.Counts{Moved: 2, Failed: 1}) {
 		t.Fatalf("%+v, %v", last, err)
 	}
-	_, history, err := migrate.ReadJournal(journal)
-	if err != nil || len(history.Failures) != 1 || history.Failures[0].Code != FaultDatabase || !strings.Contains(history.Failures[0].Reason, "the old ciphertext is still there") {
+	_, history, err := migrate.ReadJournal(journalFile)
+	if err != nil || len(history.Failures) != 1 || history.Failures[0].Code != CodeDatabase || !strings.Contains(history.Failures[0].Reason, "the old ciphertext is still there") {
 		t.Errorf("%+v, %v", history.Failures, err)
 	}
 	f.ignored = map[string]bool{"01": true}
-	back, err := migrate.RollBack(t.Context(), migrate.UndoFile{Path: migrate.UndoPath(journal), Input: f.table(t).Name()}, f.table(t), false, nil)
+	back, err := migrate.RollBack(t.Context(), migrate.UndoFile{Path: migrate.UndoPath(journalFile), Input: f.table(t).Name()}, f.table(t), false, nil)
 	if err != nil || back.Restored != 1 || back.Left != 1 || back.Failures[0].Code != migrate.CodeRejected {
 		t.Errorf("%+v, %v", back, err)
 	}
@@ -340,7 +340,7 @@ func TestTableIsLocked(t *testing.T) {
 			}
 			last, err := f.run(t, journalPath(t), few{batch: 10})
 			var answer *Error
-			if probes > 0 && (!errors.As(err, &answer) || !answer.Away) || probes == 0 && (err != nil || last.Counts != (migrate.Counts{Moved: 4})) {
+			if probes > 0 && (!errors.As(err, &answer) || !answer.Transient) || probes == 0 && (err != nil || last.Counts != (migrate.Counts{Moved: 4})) {
 				t.Errorf("%d more: %+v, %v", probes, last, err)
 			}
 		})
@@ -358,12 +358,12 @@ func TestUnknownErrors(t *testing.T) {
 		}
 		return nil
 	}
-	journal := journalPath(t)
-	last, err := f.run(t, journal, few{batch: 10})
+	journalFile := journalPath(t)
+	last, err := f.run(t, journalFile, few{batch: 10})
 	if err != nil || last.Counts != (migrate.Counts{Moved: 3, Failed: 1}) {
 		t.Fatalf("%+v, %v", last, err)
 	}
-	if got, want := failures(t, journal), []string{"2 02 RefusedByServer"}; !slices.Equal(got, want) {
+	if got, want := failures(t, journalFile), []string{"2 02 RefusedByServer"}; !slices.Equal(got, want) {
 		t.Errorf("failures %q, want %q", got, want)
 	}
 	f.is(t, "moved:a", "b", "moved:c", "moved:d")
@@ -376,14 +376,14 @@ func TestUnknownErrors(t *testing.T) {
 // A blob that has no room in its column is not cut off: up to its limit, and not one past it.
 func TestColumnTooShort(t *testing.T) {
 	for _, test := range []struct {
-		kind kind
+		kind columnKind
 		most int64
 		fits bool
 	}{{kindBytes, 9, true}, {kindBytes, 8, false}, {kindText, 12, true}, {kindText, 11, false}, {kindText, 0, true}} {
 		table := newFake().table(t)
-		table.layout.blobKind, table.layout.most = test.kind, test.most
-		if refused := table.fits(migrate.Change{After: []byte("123456789")}); (refused == nil) != test.fits || refused != nil && refused.Code != FaultTooLong {
-			t.Errorf("%+v: %v", test, refused)
+		table.layout.blobKind, table.layout.maxBlobLen = test.kind, test.most
+		if rowErr := table.checkFits(migrate.Change{After: []byte("123456789")}); (rowErr == nil) != test.fits || rowErr != nil && rowErr.Code != CodeTooLong {
+			t.Errorf("%+v: %v", test, rowErr)
 		}
 	}
 }
@@ -413,7 +413,7 @@ func TestLargeRows(t *testing.T) {
 	f.size = 16
 	for i, key := range f.keys() {
 		if i < 20 {
-			f.put(key, strings.Repeat("x", maxPage/4))
+			f.put(key, strings.Repeat("x", maxPageBytes/4))
 		}
 	}
 	table := f.table(t)
@@ -440,18 +440,18 @@ func TestPairs(t *testing.T) {
 		}
 		return nil
 	}
-	journal := journalPath(t)
-	if last, err := f.run(t, journal, few{batch: 10}); err != nil {
+	journalFile := journalPath(t)
+	if last, err := f.run(t, journalFile, few{batch: 10}); err != nil {
 		t.Fatal(last, err)
 	}
 	f.put("04", "D")
 	f.put("05", "e")
 	delete(f.rows, "06")
 	table := f.table(t)
-	if _, err := table.Pairs(migrate.UndoFile{Path: migrate.UndoPath(journal), Input: "another"}); !errors.Is(err, migrate.ErrOtherRun) {
+	if _, err := table.Pairs(migrate.UndoFile{Path: migrate.UndoPath(journalFile), Input: "another"}); !errors.Is(err, migrate.ErrOtherRun) {
 		t.Errorf("of another table: %v", err)
 	}
-	pairs, err := table.Pairs(migrate.UndoFile{Path: migrate.UndoPath(journal), Input: table.Name()})
+	pairs, err := table.Pairs(migrate.UndoFile{Path: migrate.UndoPath(journalFile), Input: table.Name()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,22 +13,22 @@ import (
 	"github.com/go-sql-driver/mysql"
 )
 
-// mySQL is a table in MySQL or MariaDB.
+// mySQL implements database for MySQL and MariaDB.
 type mySQL struct {
-	db     *sql.DB
-	many   *sql.DB // takes several statements at once
-	layout layout
-	// The SQL. Between both parts of byKey is a place; change and guarded are one statement.
-	first, next, change, guarded string
-	byKey                        [2]string
-	blobs                        string // ends before the list of keys
-	guards                       bool   // guarded takes the destination as well
+	db              *sql.DB
+	multi           *sql.DB // allows multiple statements per query
+	layout          layout
+	first, next     string    // select the first page, and the page after a key
+	change, guarded string    // update one row, without and with the guard
+	byKey           [2]string // select one row; the key's index goes between the two parts
+	blobs           string    // select the blobs for a list of keys, which must be appended
+	guards          bool      // guarded has a parameter for the target key
 }
 
 const mySQLQuote = '`'
 
-// prepare writes the SQL of a table. Keys are compared and ordered by the column's own collation, which is the one of its
-// unique index: no two keys are one in it.
+// prepare builds the SQL statements. Keys are compared and ordered by the column's own collation, which is that of its
+// unique index, so no two keys compare equal.
 func (m *mySQL) prepare(spec Spec) {
 	quoted := func(name string) string { return "t." + quoteName(name, mySQLQuote) }
 	key := quoted(spec.Key)
@@ -40,14 +40,15 @@ func (m *mySQL) prepare(spec Spec) {
 	}
 	exact := blob
 	if m.layout.blobKind == kindText {
-		exact = "CAST(CONVERT(" + blob + " USING utf8mb4) AS BINARY)" // the column's collation may take one letter for another
+		// Compare bytes, because the column's collation may treat different letters as equal.
+		exact = "CAST(CONVERT(" + blob + " USING utf8mb4) AS BINARY)"
 	}
-	list, where := spec.selected(keyText, mySQLQuote, "")
+	list, where := spec.selectList(keyText, mySQLQuote, "")
 	m.first = fmt.Sprintf("SELECT %sTRUE, 0 FROM %s AS t WHERE %s ORDER BY %s", list, table, where, key)
 	m.next = fmt.Sprintf("SELECT %sTRUE, 0 FROM %s AS t WHERE %s > ? AND %s ORDER BY %s", list, table, key, where, key)
 	m.byKey[0] = fmt.Sprintf("SELECT %sCASE WHEN %s THEN TRUE ELSE FALSE END, ", list, where)
 	m.byKey[1] = fmt.Sprintf(" FROM %s AS t WHERE %s = ?;", table, key)
-	m.blobs = fmt.Sprintf("SELECT CASE WHEN OCTET_LENGTH(%s) <= %d THEN %s END FROM %s AS t WHERE %s IN ", blob, maxColumn, blob, table, key)
+	m.blobs = fmt.Sprintf("SELECT CASE WHEN OCTET_LENGTH(%s) <= %d THEN %s END FROM %s AS t WHERE %s IN ", blob, maxColumnBytes, blob, table, key)
 	m.change = fmt.Sprintf("UPDATE %s AS t SET %s = ? WHERE %s = ? AND %s = ?", table, blob, key, exact)
 	m.guarded = m.change + " AND " + where
 	if spec.To != "" {
@@ -58,7 +59,7 @@ func (m *mySQL) prepare(spec Spec) {
 	m.guarded = m.guarded + ";"
 }
 
-// keyValue is a key as a parameter of its column's type, so that its index is used.
+// keyValue converts a key to a parameter of the column's type, so that the index is used.
 func (m *mySQL) keyValue(key string) (any, error) {
 	switch m.layout.keyKind {
 	case kindInteger:
@@ -83,7 +84,7 @@ func (m *mySQL) page(ctx context.Context, after *string, rows int) (page []recor
 	return queryPage(ctx, m.db, m.next+limit(rows), key)
 }
 
-// find sends one statement a key, many at a time: only so it tells which key each row was found by.
+// find sends one statement per key, many in one query, because that is the only way to tell which key matched each row.
 func (m *mySQL) find(ctx context.Context, keys []string) ([]*record, error) {
 	found := make([]*record, len(keys))
 	for next := 0; next < len(keys); {
@@ -91,7 +92,7 @@ func (m *mySQL) find(ctx context.Context, keys []string) ([]*record, error) {
 		var args []any
 		for size := 0; next < len(keys); next++ {
 			size += len(m.byKey[0]) + len(m.byKey[1]) + 2*len(keys[next]) + 64
-			if size > maxStatements && len(args) > 0 {
+			if size > maxQueryBytes && len(args) > 0 {
 				break
 			}
 			key, err := m.keyValue(keys[next])
@@ -101,64 +102,66 @@ func (m *mySQL) find(ctx context.Context, keys []string) ([]*record, error) {
 			text.WriteString(m.byKey[0] + strconv.Itoa(next) + m.byKey[1])
 			args = append(args, key)
 		}
-		records, err := queryRecords(ctx, m.many, text.String(), args...)
+		records, err := queryRecords(ctx, m.multi, text.String(), args...)
 		if err != nil {
 			return nil, err
 		}
 		for i := range records {
-			found[records[i].place] = &records[i]
+			found[records[i].keyIndex] = &records[i]
 		}
 	}
 	return found, nil
 }
 
-// maxStatements bounds what is sent to the server at once, in bytes: less than the smallest max_allowed_packet in use.
-const maxStatements = 1 << 20
+// maxQueryBytes limits a multi-statement query. It is below the smallest max_allowed_packet in common use.
+const maxQueryBytes = 1 << 20
 
-// swap sends one statement a row, many at a time: each finds its row by the unique key, and so locks that row and no other.
+// swap sends one UPDATE per row, many in one query. Each finds its row by the unique key, and so locks no other row.
 func (m *mySQL) swap(ctx context.Context, changes []change, guarded bool) ([]bool, error) {
-	conn, err := m.many.Conn(ctx)
+	conn, err := m.multi.Conn(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close()
-	made, err := m.transaction(ctx, conn, changes, guarded)
+	applied, err := m.transaction(ctx, conn, changes, guarded)
 	if err == nil {
-		return made, nil
+		return applied, nil
 	}
-	if _, undone := conn.ExecContext(ctx, "ROLLBACK"); undone != nil {
-		drop := func(any) error { return driver.ErrBadConn } // nobody uses this connection again; the server undoes what was begun
+	if _, rollbackErr := conn.ExecContext(ctx, "ROLLBACK"); rollbackErr != nil {
+		// Discard the connection. The server then rolls the transaction back.
+		drop := func(any) error { return driver.ErrBadConn }
 		_ = conn.Raw(drop)
 	}
 	return nil, err
 }
 
+// transaction applies and verifies the changes and commits them. After an error the caller must roll back.
 func (m *mySQL) transaction(ctx context.Context, conn *sql.Conn, changes []change, guarded bool) ([]bool, error) {
 	if _, err := conn.ExecContext(ctx, "START TRANSACTION"); err != nil {
 		return nil, err
 	}
-	made := make([]bool, 0, len(changes))
-	for len(made) < len(changes) {
-		some, err := m.send(ctx, conn, changes[len(made):], guarded)
+	applied := make([]bool, 0, len(changes))
+	for len(applied) < len(changes) {
+		some, err := m.send(ctx, conn, changes[len(applied):], guarded)
 		if err != nil {
 			return nil, err
 		}
-		if err := m.check(ctx, conn, changes[len(made):], some); err != nil {
+		if err := m.verifyStored(ctx, conn, changes[len(applied):], some); err != nil {
 			return nil, err
 		}
-		made = append(made, some...)
+		applied = append(applied, some...)
 	}
 	_, err := conn.ExecContext(ctx, "COMMIT")
-	return made, err
+	return applied, err
 }
 
-// check fails unless the first changes are stored as they were made. One statement reads them all, and need not say which is
-// which: no two ciphertexts are one.
-func (m *mySQL) check(ctx context.Context, conn *sql.Conn, changes []change, made []bool) error {
+// verifyStored returns [errAltered] unless the applied changes are stored as written. One statement reads all of their
+// blobs. It need not match blobs to keys, because no two ciphertexts are equal.
+func (m *mySQL) verifyStored(ctx context.Context, conn *sql.Conn, changes []change, applied []bool) error {
 	want := map[string]int{}
 	var keys []any
-	for i, is := range made {
-		if !is {
+	for i, ok := range applied {
+		if !ok {
 			continue
 		}
 		key, err := m.keyValue(changes[i].Key)
@@ -166,7 +169,7 @@ func (m *mySQL) check(ctx context.Context, conn *sql.Conn, changes []change, mad
 			return err
 		}
 		keys = append(keys, key)
-		want[m.layout.columnOf(changes[i].Change, changes[i].After)]++
+		want[m.layout.columnValue(changes[i].Change, changes[i].After)]++
 	}
 	if len(keys) == 0 {
 		return nil
@@ -180,15 +183,15 @@ func (m *mySQL) check(ctx context.Context, conn *sql.Conn, changes []change, mad
 		}
 		return err
 	}, m.blobs+"(?"+strings.Repeat(", ?", len(keys)-1)+")", keys...)
-	if err == nil && len(want) > 0 { // of what is missing, or there instead
+	if err == nil && len(want) > 0 { // some blob is missing or unexpected
 		return errAltered
 	}
 	return err
 }
 
-// send makes the first changes, as many as are sent at once.
-func (m *mySQL) send(ctx context.Context, conn *sql.Conn, changes []change, guarded bool) (made []bool, err error) {
-	statements, n, args, err := m.statements(changes, guarded)
+// send executes as many of the changes as fit in one query, and reports which of them were applied.
+func (m *mySQL) send(ctx context.Context, conn *sql.Conn, changes []change, guarded bool) (applied []bool, err error) {
+	statements, n, args, err := m.buildUpdates(changes, guarded)
 	if err != nil {
 		return nil, err
 	}
@@ -197,24 +200,24 @@ func (m *mySQL) send(ctx context.Context, conn *sql.Conn, changes []change, guar
 		if !ok {
 			return errors.New("the driver takes no several statements")
 		}
-		answer, err := exec.ExecContext(ctx, statements, args)
+		result, err := exec.ExecContext(ctx, statements, args)
 		if err != nil {
 			return err
 		}
-		each, ok := answer.(mysql.Result)
+		each, ok := result.(mysql.Result)
 		if !ok || len(each.AllRowsAffected()) != n {
 			return errors.New("the driver does not tell what each statement did")
 		}
 		for _, rows := range each.AllRowsAffected() {
-			made = append(made, rows == 1)
+			applied = append(applied, rows == 1)
 		}
 		return nil
 	})
-	return made, err
+	return applied, err
 }
 
-// statements writes the first changes, at least one, as many as are sent at once, and says how many.
-func (m *mySQL) statements(changes []change, guarded bool) (text string, n int, args []driver.NamedValue, err error) {
+// buildUpdates returns a query for the first n changes: as many as fit in maxQueryBytes, but at least one.
+func (m *mySQL) buildUpdates(changes []change, guarded bool) (text string, n int, args []driver.NamedValue, err error) {
 	statement := m.change
 	if guarded {
 		statement = m.guarded
@@ -222,7 +225,7 @@ func (m *mySQL) statements(changes []change, guarded bool) (text string, n int, 
 	size := 0
 	for _, c := range changes {
 		size += len(statement) + 2*len(c.Key) + 2*len(c.Before) + 2*len(c.After) + 2*len(c.to) + 64
-		if size > maxStatements && n > 0 { // of bytes any may be escaped
+		if size > maxQueryBytes && n > 0 { // size assumes that every byte is escaped
 			break
 		}
 		key, err := m.keyValue(c.Key)
@@ -231,7 +234,8 @@ func (m *mySQL) statements(changes []change, guarded bool) (text string, n int, 
 		}
 		var before, after any = c.Before, c.After
 		if m.layout.blobKind == kindText {
-			before, after = m.layout.columnOf(c.Change, c.Before), m.layout.columnOf(c.Change, c.After)
+			before = m.layout.columnValue(c.Change, c.Before)
+			after = m.layout.columnValue(c.Change, c.After)
 		}
 		values := []any{after, key, before}
 		if guarded && m.guards {
@@ -245,30 +249,30 @@ func (m *mySQL) statements(changes []change, guarded bool) (text string, n int, 
 	return strings.Repeat(statement, n), n, args, nil
 }
 
-// judge goes by the number of the error.
-func (m *mySQL) judge(err error) trouble {
-	var answer *mysql.MySQLError
-	if !errors.As(err, &answer) {
+// classify classifies an error by its MySQL error number.
+func (m *mySQL) classify(err error) errorClass {
+	var serverErr *mysql.MySQLError
+	if !errors.As(err, &serverErr) {
 		if errors.Is(err, mysql.ErrInvalidConn) {
-			return troubleLost
+			return classConnection
 		}
-		return lostOrOther(err)
+		return classifyConnError(err)
 	}
-	switch answer.Number {
+	switch serverErr.Number {
 	case 1205, 1213, 1020: // lock wait timeout, deadlock, record has changed since last read
-		return troubleBusy
+		return classConflict
 	case 1317, 1969, 3024: // interrupted, time limits of MariaDB and MySQL
-		return troubleCut
+		return classCanceled
 	case 1040, 1047, 1053, 1077, 1079, 1080, 1152, 1158, 1159, 1160, 1161, 1203, 1927: // too many connections, not in its cluster, shutdown, aborted, network, killed
-		return troubleLost
+		return classConnection
 	case 1044, 1045, 1142, 1143, 1227, 1370, 1698: // access denied: database, user, table, column, privilege, routine, user
-		return troubleDenied
+		return classDenied
 	case 1048, 1062, 1264, 1265, 1366, 1406, 1452, 1644, 3819, 4025: // NULL, duplicate, out of range, truncated, wrong value, too long, foreign key, signal, check
-		return troubleRow
+		return classRow
 	case 3, 1021, 1024, 1026, 1030, 1037, 1038, 1041, 1114, 1180, 1197, 1290, 1598, 1792, 1836: // disk, files, memory, table full, commit, log, read-only
-		return troubleOther
+		return classFatal
 	}
-	return troubleUnknown
+	return classUnknown
 }
 
-func (m *mySQL) close() error { return errors.Join(m.db.Close(), m.many.Close()) }
+func (m *mySQL) close() error { return errors.Join(m.db.Close(), m.multi.Close()) }

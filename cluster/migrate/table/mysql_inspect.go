@@ -8,11 +8,11 @@ import (
 	"strings"
 )
 
-// openMySQLTable connects, and finds out whether the table can be moved.
+// openMySQLTable connects and checks that the table can be migrated.
 func openMySQLTable(ctx context.Context, source *Source, spec Spec) (*mySQL, error) {
 	schema, name, err := parseTable(spec.Table, mySQLQuote)
 	if err != nil {
-		return nil, fmt.Errorf("%w: table: %w", ErrUnfit, err)
+		return nil, fmt.Errorf("%w: table: %w", ErrUnsupported, err)
 	}
 	if schema == "" {
 		schema = source.mysql.DBName
@@ -22,36 +22,36 @@ func openMySQLTable(ctx context.Context, source *Source, spec Spec) (*mySQL, err
 	if err != nil {
 		return nil, err
 	}
-	m.many, err = source.openMySQL(true)
+	m.multi, err = source.openMySQL(true)
 	if err != nil {
 		return nil, errors.Join(err, m.db.Close())
 	}
-	i := &mySQLInspection{db: m.db, spec: spec, layout: &m.layout}
+	i := &mySQLInspector{db: m.db, spec: spec, layout: &m.layout}
 	if err := inspect(ctx, i, spec, mySQLTypes, &m.layout, schema, name); err != nil {
 		return nil, errors.Join(err, m.close())
 	}
 	m.prepare(spec)
-	if err := tryRead(ctx, m, spec, m.layout.name, m.first); err != nil {
+	if err := checkReadable(ctx, m, spec, m.layout.name, m.first); err != nil {
 		return nil, errors.Join(err, m.close())
 	}
 	return m, nil
 }
 
-// mySQLInspection finds out about one table.
-type mySQLInspection struct {
+// mySQLInspector implements inspector for MySQL and MariaDB.
+type mySQLInspector struct {
 	db           *sql.DB
 	spec         Spec
 	layout       *layout
-	schema, name string // as the server has them
+	schema, name string // as the server spells them
 }
 
-// mySQLTypes are those of columns that can be moved.
+// mySQLTypes lists the supported column types.
 var mySQLTypes = columnTypes{
 	texts: "char varchar tinytext text mediumtext longtext", bytes: "varbinary tinyblob blob mediumblob longblob", json: "json",
 	blobs: "char, varchar or a text (Base64), or varbinary or a blob",
 }
 
-func (i *mySQLInspection) findTable(ctx context.Context, schema, name string) error {
+func (i *mySQLInspector) findTable(ctx context.Context, schema, name string) error {
 	var kind, engine string
 	err := i.db.QueryRowContext(ctx, `
 SELECT table_schema, table_name, table_type, COALESCE(engine, ''), COALESCE(table_rows, -1) FROM information_schema.tables
@@ -65,7 +65,7 @@ WHERE table_schema = ? AND table_name = ? ORDER BY CAST(table_schema AS BINARY) 
 	}
 	i.layout.name = quoteName(i.schema, mySQLQuote) + "." + quoteName(i.name, mySQLQuote)
 	if kind != "BASE TABLE" && kind != "SYSTEM VERSIONED" {
-		return fmt.Errorf("%w: %s is no table: a view has no unique key to go by", ErrUnfit, i.layout.name)
+		return fmt.Errorf("%w: %s is no table: a view has no unique key to go by", ErrUnsupported, i.layout.name)
 	}
 	var transactions string
 	err = i.db.QueryRowContext(ctx, "SELECT COALESCE(transactions, 'NO') FROM information_schema.engines WHERE engine = ?", engine).Scan(&transactions)
@@ -73,17 +73,17 @@ WHERE table_schema = ? AND table_name = ? ORDER BY CAST(table_schema AS BINARY) 
 		return err
 	}
 	if transactions != "YES" {
-		return fmt.Errorf("%w: the engine of %s is %s, which has no transactions and locks whole tables; it can be moved in InnoDB", ErrUnfit, i.layout.name, engine)
+		return fmt.Errorf("%w: the engine of %s is %s, which has no transactions and locks whole tables; it can be moved in InnoDB", ErrUnsupported, i.layout.name, engine)
 	}
 	return nil
 }
 
-func (i *mySQLInspection) columns(ctx context.Context) (map[string]column, error) {
+func (i *mySQLInspector) columns(ctx context.Context) (map[string]column, error) {
 	columns := map[string]column{}
 	return columns, eachRow(ctx, i.db, func(rows *sql.Rows) error {
 		var name string
 		var c column
-		err := rows.Scan(&name, &c.kind, &c.whole, &c.nullable, &c.collation, &c.most, &c.generated)
+		err := rows.Scan(&name, &c.kind, &c.fullType, &c.nullable, &c.collation, &c.maxLen, &c.generated)
 		c.kind = strings.ToLower(c.kind)
 		columns[name] = c
 		return err
@@ -92,17 +92,17 @@ SELECT column_name, data_type, column_type, is_nullable = 'YES', COALESCE(collat
 	COALESCE(generation_expression, '') <> '' FROM information_schema.columns WHERE table_schema = ? AND table_name = ?`, i.schema, i.name)
 }
 
-func (i *mySQLInspection) checkKey(ctx context.Context, key column) error {
+func (i *mySQLInspector) checkKey(ctx context.Context, key column) error {
 	switch key.kind {
 	case "tinyint", "smallint", "mediumint", "int", "bigint":
 		i.layout.order = "integer"
 		i.layout.keyKind = kindInteger
-		if strings.Contains(key.whole, "unsigned") {
+		if strings.Contains(key.fullType, "unsigned") {
 			i.layout.keyKind = kindUnsigned
 		}
 	case "uuid":
 		i.layout.keyKind = kindUUID
-		i.layout.order = key.whole // MariaDB has had two orders of them
+		i.layout.order = key.fullType // MariaDB has changed the order of UUIDs
 	case "char", "varchar":
 		i.layout.keyKind = kindText
 		i.layout.order = "text in collation " + key.collation
@@ -110,10 +110,10 @@ func (i *mySQLInspection) checkKey(ctx context.Context, key column) error {
 		i.layout.keyKind = kindBytes
 		i.layout.order = "bytes"
 	default:
-		return fmt.Errorf("%w: the key column %q is of type %s; want an integer, uuid, char, varchar, binary or varbinary", ErrUnfit, i.spec.Key, key.kind)
+		return fmt.Errorf("%w: the key column %q is of type %s; want an integer, uuid, char, varchar, binary or varbinary", ErrUnsupported, i.spec.Key, key.kind)
 	}
 	if key.generated {
-		return keyGenerated(i.spec.Key)
+		return keyGeneratedError(i.spec.Key)
 	}
 	indexes, err := i.uniqueIndexes(ctx)
 	if err != nil {
@@ -128,17 +128,17 @@ func (i *mySQLInspection) checkKey(ctx context.Context, key column) error {
 			primary = strings.Join(x.columns, ", ")
 		}
 	}
-	return keyNotUnique(i.spec.Key, primary)
+	return keyNotUniqueError(i.spec.Key, primary)
 }
 
 // mySQLIndex is a unique index.
 type mySQLIndex struct {
 	name    string
 	columns []string
-	partial bool // over the beginning of a column, or in no order
+	partial bool // covers only a column prefix, or is not a B-tree
 }
 
-func (i *mySQLInspection) uniqueIndexes(ctx context.Context) (found []mySQLIndex, err error) {
+func (i *mySQLInspector) uniqueIndexes(ctx context.Context) (found []mySQLIndex, err error) {
 	err = eachRow(ctx, i.db, func(rows *sql.Rows) error {
 		var index, column string
 		var partial bool
@@ -156,15 +156,18 @@ WHERE table_schema = ? AND table_name = ? AND non_unique = 0 ORDER BY index_name
 	return found, err
 }
 
-func (m *mySQL) tryWrite(ctx context.Context) error {
+func (m *mySQL) checkWritable(ctx context.Context) error {
 	var readOnly string
 	if err := m.db.QueryRowContext(ctx, "SELECT @@global.read_only").Scan(&readOnly); err != nil {
 		return err
 	}
 	if isReadOnly(readOnly) {
-		return fmt.Errorf("%w: this server takes no writes (read_only), as a replica does", ErrUnfit)
+		return fmt.Errorf("%w: this server takes no writes (read_only), as a replica does", ErrUnsupported)
 	}
-	key, err := m.keyValue(map[kind]string{kindInteger: "0", kindUnsigned: "0", kindUUID: "00000000-0000-0000-0000-000000000000"}[m.layout.keyKind])
+	placeholders := map[columnKind]string{
+		kindInteger: "0", kindUnsigned: "0", kindUUID: "00000000-0000-0000-0000-000000000000",
+	}
+	key, err := m.keyValue(placeholders[m.layout.keyKind])
 	if err == nil {
 		values := []any{[]byte{}, key, []byte{}}
 		if m.guards {
@@ -178,7 +181,7 @@ func (m *mySQL) tryWrite(ctx context.Context) error {
 	return nil
 }
 
-// isReadOnly reads the variable read_only: a number, and since MariaDB 12 a word, one of several for servers without writes.
+// isReadOnly interprets the read_only variable. It is a number, or since MariaDB 12 one of several words.
 func isReadOnly(value string) bool { return value != "0" && value != "OFF" }
 
 func (m *mySQL) explain(ctx context.Context, query string, args ...any) error {

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// parseTable reads the name of a table, with or without its schema. Each part is taken as it stands, and one with a dot or
-// a blank inside may stand in the quotes of the dialect, doubled where they are part of it.
+// parseTable parses a table name with an optional schema. Letter case is preserved. A part may be enclosed in the
+// dialect's quotes, for example to include a dot; a quote inside it is doubled.
 func parseTable(text string, quote byte) (schema, name string, err error) {
 	first, rest, err := cutName(text, quote)
 	if err != nil || rest == "" {
@@ -20,7 +20,7 @@ func parseTable(text string, quote byte) (schema, name string, err error) {
 	return first, second, err
 }
 
-// cutName takes a name off the front; the rest is empty or begins with a dot.
+// cutName removes one name from the front of text. rest is empty or starts with a dot.
 func cutName(text string, quote byte) (name, rest string, err error) {
 	if text == "" || text[0] != quote {
 		end := strings.IndexByte(text, '.')
@@ -48,7 +48,7 @@ func cutName(text string, quote byte) (name, rest string, err error) {
 	return "", "", fmt.Errorf("%s: the closing quote is missing", text)
 }
 
-// checkName refuses what no database takes as a name.
+// checkName rejects names that no database accepts.
 func checkName(name string) error {
 	if name == "" {
 		return errors.New("a name is empty")
@@ -59,7 +59,7 @@ func checkName(name string) error {
 	return nil
 }
 
-// quoteName writes a name into SQL so that it is one, whatever it holds.
+// quoteName quotes an arbitrary name as an SQL identifier.
 func quoteName(name string, quote byte) string {
 	q := string(quote)
 	return q + strings.ReplaceAll(name, q, q+q) + q

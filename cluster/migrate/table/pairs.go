@@ -6,13 +6,14 @@ import (
 	"meridian/cluster/migrate"
 )
 
-// Pairs begins to read what a run has changed. The undo file has to be of a run over the table.
-func (t *Table) Pairs(undo migrate.UndoFile) (*migrate.UndoPairs, error) {
-	return migrate.PairUndo(undo, t.replaced)
+// Pairs returns the rows that a run has changed, according to its undo log. The log must belong to a run over this
+// table.
+func (t *Table) Pairs(undoLog migrate.UndoFile) (*migrate.UndoPairs, error) {
+	return migrate.PairUndo(undoLog, t.currentRows)
 }
 
-// replaced says what is where changes were made.
-func (t *Table) replaced(ctx context.Context, changes []migrate.Change) ([]migrate.CurrentRow, error) {
+// currentRows returns the current state of the changed rows.
+func (t *Table) currentRows(ctx context.Context, changes []migrate.Change) ([]migrate.CurrentRow, error) {
 	records, err := t.lookUp(ctx, keysOf(changes))
 	if err != nil {
 		return nil, err
@@ -24,7 +25,7 @@ func (t *Table) replaced(ctx context.Context, changes []migrate.Change) ([]migra
 			after := t.row(*records[i], c.Row)
 			before := *after
 			before.Blob = c.Before
-			before.Fault = nil // the run could read it
+			before.Err = nil // the old value was valid when the run read it
 			if c.Text {
 				before.ReadBlob(&t.blobs, c.Before)
 			}

@@ -8,40 +8,40 @@ import (
 	"strings"
 )
 
-// openPostgresTable connects, and finds out whether the table can be moved.
+// openPostgresTable connects and checks that the table can be migrated.
 func openPostgresTable(ctx context.Context, source *Source, spec Spec) (*postgres, error) {
 	schema, name, err := parseTable(spec.Table, postgresQuote)
 	if err != nil {
-		return nil, fmt.Errorf("%w: table: %w", ErrUnfit, err)
+		return nil, fmt.Errorf("%w: table: %w", ErrUnsupported, err)
 	}
 	p := &postgres{db: source.openPostgres()}
-	i := &postgresInspection{db: p.db, spec: spec, layout: &p.layout}
+	i := &postgresInspector{db: p.db, spec: spec, layout: &p.layout}
 	if err := inspect(ctx, i, spec, postgresTypes, &p.layout, schema, name); err != nil {
 		return nil, errors.Join(err, p.db.Close())
 	}
 	p.prepare(spec, i.keyType, i.collation)
-	if err := tryRead(ctx, p, spec, p.layout.name, p.first); err != nil {
+	if err := checkReadable(ctx, p, spec, p.layout.name, p.first); err != nil {
 		return nil, errors.Join(err, p.db.Close())
 	}
 	return p, nil
 }
 
-// postgresInspection finds out about one table.
-type postgresInspection struct {
+// postgresInspector implements inspector for PostgreSQL.
+type postgresInspector struct {
 	db     *sql.DB
 	spec   Spec
 	layout *layout
 
 	table     uint32 // oid
-	keyType   string // of SQL
+	keyType   string // the key's SQL type
 	collation string // of the unique index, quoted
-	ordering  uint32 // oid of the collation; 0: none
+	ordering  uint32 // oid of the collation; 0 if there is none
 }
 
-// postgresTypes are those of columns that can be moved.
+// postgresTypes lists the supported column types.
 var postgresTypes = columnTypes{texts: "text varchar", bytes: "bytea", json: "json jsonb", blobs: "text or varchar (Base64) or bytea"}
 
-func (i *postgresInspection) findTable(ctx context.Context, schema, name string) error {
+func (i *postgresInspector) findTable(ctx context.Context, schema, name string) error {
 	quoted := quoteName(name, postgresQuote)
 	if schema != "" {
 		quoted = quoteName(schema, postgresQuote) + "." + quoted
@@ -63,22 +63,22 @@ FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace WHERE c.oid 
 	case err != nil:
 		return err
 	case kind != "r" && kind != "p":
-		return fmt.Errorf("%w: %s is no table: views, foreign tables and the like have no unique key to go by", ErrUnfit, found)
+		return fmt.Errorf("%w: %s is no table: views, foreign tables and the like have no unique key to go by", ErrUnsupported, found)
 	case children:
-		return fmt.Errorf("%w: %s has tables that inherit from it, over which no key is unique; move each by itself", ErrUnfit, found)
+		return fmt.Errorf("%w: %s has tables that inherit from it, over which no key is unique; move each by itself", ErrUnsupported, found)
 	case hidden:
-		return fmt.Errorf("%w: row-level security hides rows of %s from this user; use one that may see all (BYPASSRLS)", ErrUnfit, found)
+		return fmt.Errorf("%w: row-level security hides rows of %s from this user; use one that may see all (BYPASSRLS)", ErrUnsupported, found)
 	}
 	i.layout.name = found
 	return nil
 }
 
-func (i *postgresInspection) columns(ctx context.Context) (map[string]column, error) {
+func (i *postgresInspector) columns(ctx context.Context) (map[string]column, error) {
 	columns := map[string]column{}
 	return columns, eachRow(ctx, i.db, func(rows *sql.Rows) error {
 		var name string
 		var c column
-		err := rows.Scan(&name, &c.number, &c.kind, &c.nullable, &c.most, &c.generated)
+		err := rows.Scan(&name, &c.number, &c.kind, &c.nullable, &c.maxLen, &c.generated)
 		columns[name] = c
 		return err
 	}, `
@@ -88,16 +88,16 @@ FROM pg_attribute AS a JOIN pg_type AS t ON t.oid = a.atttypid JOIN pg_namespace
 WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped`, i.table)
 }
 
-func (i *postgresInspection) checkKey(ctx context.Context, key column) error {
-	kinds := map[string]kind{"int2": kindInteger, "int4": kindInteger, "int8": kindInteger, "uuid": kindUUID, "text": kindText, "varchar": kindText,
+func (i *postgresInspector) checkKey(ctx context.Context, key column) error {
+	kinds := map[string]columnKind{"int2": kindInteger, "int4": kindInteger, "int8": kindInteger, "uuid": kindUUID, "text": kindText, "varchar": kindText,
 		"bpchar": kindText, "bytea": kindBytes}
 	var ok bool
 	i.layout.keyKind, ok = kinds[key.kind]
 	if !ok {
-		return fmt.Errorf("%w: the key column %q is of type %s; want an integer, uuid, text, varchar, char or bytea", ErrUnfit, i.spec.Key, key.kind)
+		return fmt.Errorf("%w: the key column %q is of type %s; want an integer, uuid, text, varchar, char or bytea", ErrUnsupported, i.spec.Key, key.kind)
 	}
 	if key.generated {
-		return keyGenerated(i.spec.Key)
+		return keyGeneratedError(i.spec.Key)
 	}
 	i.keyType = key.kind
 	err := i.db.QueryRowContext(ctx, `
@@ -108,16 +108,17 @@ WHERE x.indrelid = $1 AND x.indisunique AND x.indisvalid AND x.indimmediate AND 
 ORDER BY x.indisprimary DESC, x.indexrelid LIMIT 1`, i.table, key.number).Scan(&i.collation, &i.ordering)
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
-		return i.notUnique(ctx)
+		return i.notUniqueError(ctx)
 	case err != nil:
 		return err
 	}
-	return i.findOrder(ctx, key.kind)
+	return i.describeOrder(ctx, key.kind)
 }
 
-// findOrder says what the order of the keys depends on. That of a text is decided by its collation and, behind the name, by
-// the version of the library that compares; of the default collation the database says which it is.
-func (i *postgresInspection) findOrder(ctx context.Context, kind string) error {
+// describeOrder sets layout.order to a description of everything that the key order depends on. For text that includes
+// the collation's definition and the version of the library that implements it. The default collation is resolved
+// through the database's settings.
+func (i *postgresInspector) describeOrder(ctx context.Context, kind string) error {
 	i.layout.order = map[string]string{"int2": "integer", "int4": "integer", "int8": "integer", "varchar": "text"}[kind]
 	if i.layout.order == "" {
 		i.layout.order = kind
@@ -148,8 +149,8 @@ FROM pg_collation AS c CROSS JOIN pg_database AS d CROSS JOIN to_jsonb(c) AS cc 
 	return err
 }
 
-// notUnique says what is wrong with a key.
-func (i *postgresInspection) notUnique(ctx context.Context) error {
+// notUniqueError looks up the primary key and returns the error for a key column that is not unique.
+func (i *postgresInspector) notUniqueError(ctx context.Context) error {
 	var primary string
 	err := i.db.QueryRowContext(ctx, `
 SELECT string_agg(quote_ident(a.attname), ', ' ORDER BY array_position(x.indkey::int2[], a.attnum)) FROM pg_index AS x
@@ -158,21 +159,21 @@ JOIN pg_attribute AS a ON a.attrelid = x.indrelid AND a.attnum = ANY (x.indkey) 
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return err
 	}
-	return keyNotUnique(i.spec.Key, primary)
+	return keyNotUniqueError(i.spec.Key, primary)
 }
 
-// tryWrite has the database judge whether this user may write.
-func (p *postgres) tryWrite(ctx context.Context) error {
+// checkWritable checks that the server accepts writes, and uses EXPLAIN to check that the user may update the table.
+func (p *postgres) checkWritable(ctx context.Context) error {
 	var readOnly, replica bool
 	if err := p.db.QueryRowContext(ctx, "SELECT current_setting('transaction_read_only')::boolean, pg_is_in_recovery()").Scan(&readOnly, &replica); err != nil {
 		return err
 	}
 	switch {
 	case replica:
-		return fmt.Errorf("%w: this server is a replica, and takes no writes", ErrUnfit)
+		return fmt.Errorf("%w: this server is a replica, and takes no writes", ErrUnsupported)
 	case readOnly:
 		return fmt.Errorf("%w: transactions are read-only here: default_transaction_read_only is on for this user, the database or the server. "+
-			"Where that may be lifted, the URL does so for the move: ?default_transaction_read_only=off", ErrUnfit)
+			"Where that may be lifted, the URL does so for the move: ?default_transaction_read_only=off", ErrUnsupported)
 	}
 	before, after := p.layout.values(nil)
 	if err := p.explain(ctx, p.guarded, []string{}, before, after, []string{}); err != nil {

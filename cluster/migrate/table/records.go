@@ -12,12 +12,12 @@ import (
 	"unicode/utf8"
 )
 
-// querier is a database, a connection to it, or a transaction.
+// querier is a pool, a connection or a transaction.
 type querier interface {
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 }
 
-// eachRow runs queries, and has each row of their answers scanned.
+// eachRow runs a query and calls scan for each row of every result set.
 func eachRow(ctx context.Context, in querier, scan func(*sql.Rows) error, query string, args ...any) error {
 	rows, err := in.QueryContext(ctx, query, args...)
 	if err != nil {
@@ -33,7 +33,7 @@ func eachRow(ctx context.Context, in querier, scan func(*sql.Rows) error, query 
 	return errors.Join(rows.Err(), rows.Close())
 }
 
-// queryRecords runs queries for records.
+// queryRecords runs a query and scans all of its rows as records.
 func queryRecords(ctx context.Context, in querier, query string, args ...any) (found []record, err error) {
 	err = eachRow(ctx, in, func(rows *sql.Rows) error {
 		r, err := scanRecord(rows)
@@ -43,7 +43,7 @@ func queryRecords(ctx context.Context, in querier, query string, args ...any) (f
 	return found, err
 }
 
-// queryPage runs a query for a page.
+// queryPage is like queryRecords but stops at maxPageBytes, and reports whether it did.
 func queryPage(ctx context.Context, in querier, query string, args ...any) (page []record, cut bool, err error) {
 	rows, err := in.QueryContext(ctx, query, args...)
 	if err != nil {
@@ -55,7 +55,7 @@ func queryPage(ctx context.Context, in querier, query string, args ...any) (page
 			return nil, false, errors.Join(err, rows.Close())
 		}
 		size += r.bytes()
-		if size > maxPage && len(page) > 0 {
+		if size > maxPageBytes && len(page) > 0 {
 			cut = true
 			break
 		}
@@ -64,36 +64,37 @@ func queryPage(ctx context.Context, in querier, query string, args ...any) (page
 	return page, cut, errors.Join(rows.Err(), rows.Close())
 }
 
-// scanRecord reads a row of key, size and blob, sizes and texts of context and to, whether it meets the condition, and place.
+// scanRecord scans these columns: the key; the size and value of the blob, the context and the target key; whether the
+// row meets the condition; and the index of its key.
 func scanRecord(rows *sql.Rows) (r record, err error) {
-	err = rows.Scan(&r.key, &r.size, &r.blob, &r.context.size, &r.context.value, &r.to.size, &r.to.value, &r.meets, &r.place)
+	err = rows.Scan(&r.key, &r.size, &r.blob, &r.context.size, &r.context.value, &r.to.size, &r.to.value, &r.meets, &r.keyIndex)
 	if err == nil && !utf8.ValidString(r.key) {
 		err = fmt.Errorf("the key %q is not UTF-8: a journal cannot hold it", r.key)
 	}
 	return r, err
 }
 
-// byPlace puts records where their keys were, of so many.
-func byPlace(records []record, keys int) []*record {
+// byKeyIndex returns a slice with one element per requested key, which is nil for a key without a record.
+func byKeyIndex(records []record, keys int) []*record {
 	found := make([]*record, keys)
 	for i := range records {
-		found[records[i].place] = &records[i]
+		found[records[i].keyIndex] = &records[i]
 	}
 	return found
 }
 
-// encode is a blob as columns of text have it.
+// encode returns a blob in standard Base64, as a text column stores it.
 func encode(blob []byte) string { return base64.StdEncoding.EncodeToString(blob) }
 
-// lostOrOther judges an error that is none of the server's.
-func lostOrOther(err error) trouble {
+// classifyConnError classifies an error that did not come from the server.
+func classifyConnError(err error) errorClass {
 	var broken net.Error
 	switch {
 	case errors.Is(err, context.Canceled):
-		return troubleOther
+		return classFatal
 	case errors.Is(err, driver.ErrBadConn), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, net.ErrClosed),
 		errors.Is(err, context.DeadlineExceeded), errors.As(err, &broken):
-		return troubleLost
+		return classConnection
 	}
-	return troubleOther
+	return classFatal
 }

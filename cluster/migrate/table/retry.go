@@ -8,30 +8,34 @@ import (
 )
 
 const (
-	// lostTime is how long a server that cannot be reached is waited for, and a table that is locked as a whole; openTime is
-	// the same as long as nothing was done.
-	lostTime, openTime = 2 * time.Minute, 10 * time.Second
-	// How often what other writers make fail is tried: a batch, after which each of its rows is tried alone, so that one that
-	// is locked all the time holds up no other; a row; and reading.
-	batchTries, rowTries, lookTries = 2, 4, 10
-	// statementTime bounds one statement that finds its rows by key.
-	statementTime = time.Minute
+	// outageTimeout is how long to wait for an unreachable server or a locked table.
+	outageTimeout = 2 * time.Minute
+	// openTimeout replaces outageTimeout before any work has been done.
+	openTimeout = 10 * time.Second
+	// batchTries is the number of attempts for a batch that conflicts with other writers. After that its rows are
+	// tried one by one, so that a permanently locked row does not hold up the others.
+	batchTries = 2
+	// rowTries is the number of attempts for a single row.
+	rowTries = 4
+	// readTries is the number of attempts for a read.
+	readTries = 10
+	// statementTimeout limits a statement that finds its rows by key.
+	statementTimeout = time.Minute
 )
 
-// patience bounds how long the database is waited for.
-type patience struct {
-	tries int // while others make it fail; 0: any number
-	time  time.Duration
-	// until, if not nil, ends the waiting, but nothing that is under way.
+// retryPolicy limits the retries of a database operation.
+type retryPolicy struct {
+	tries   int // attempts that may end in a conflict or cancellation; 0 for no limit
+	timeout time.Duration
+	// until, if not nil, stops the retries when it is done. It does not cancel an attempt in progress.
 	until context.Context
 }
 
-// tries is patience that lasts as long as the run does.
-func (t *Table) tries(n int) patience { return patience{n, lostTime, t.run} }
+// policyWithTries returns a policy of n tries that also ends when the run is stopped.
+func (t *Table) policyWithTries(n int) retryPolicy { return retryPolicy{n, outageTimeout, t.run} }
 
-// again does what the database may do a little later, and gives up after a while. What is done has to be of a kind that may
-// be done twice.
-func again[T any](ctx context.Context, db database, p patience, do func() (T, error)) (T, error) {
+// retry calls do with backoff until it succeeds, fails permanently, or exhausts the policy. do must be idempotent.
+func retry[T any](ctx context.Context, db database, p retryPolicy, do func() (T, error)) (T, error) {
 	if p.until == nil {
 		p.until = ctx
 	}
@@ -44,15 +48,15 @@ func again[T any](ctx context.Context, db database, p patience, do func() (T, er
 		if err == nil {
 			return v, nil
 		}
-		switch db.judge(err) {
-		case troubleLost:
+		switch db.classify(err) {
+		case classConnection:
 			return v, err
-		case troubleBusy, troubleCut:
+		case classConflict, classCanceled:
 			busy++
 			if p.tries == 0 || busy < p.tries {
 				return v, err
 			}
 		}
 		return v, backoff.Permanent(err)
-	}, backoff.WithBackOff(pauses), backoff.WithMaxElapsedTime(p.time))
+	}, backoff.WithBackOff(pauses), backoff.WithMaxElapsedTime(p.timeout))
 }

@@ -13,22 +13,22 @@ import (
 )
 
 func TestJudge(t *testing.T) {
-	for code, want := range map[string]trouble{
-		"40001": troubleBusy, "40P01": troubleBusy, "55P03": troubleBusy, "57014": troubleCut,
-		"57P01": troubleLost, "57P03": troubleLost, "57P05": troubleLost, "25P03": troubleLost, "08006": troubleLost, "53300": troubleLost,
-		"42501": troubleDenied, "28P01": troubleDenied, "23514": troubleRow, "P0001": troubleRow,
-		"LH001": troubleUnknown, "42703": troubleUnknown, "XX000": troubleUnknown,
-		"53100": troubleOther, "25006": troubleOther, "58030": troubleOther,
+	for code, want := range map[string]errorClass{
+		"40001": classConflict, "40P01": classConflict, "55P03": classConflict, "57014": classCanceled,
+		"57P01": classConnection, "57P03": classConnection, "57P05": classConnection, "25P03": classConnection, "08006": classConnection, "53300": classConnection,
+		"42501": classDenied, "28P01": classDenied, "23514": classRow, "P0001": classRow,
+		"LH001": classUnknown, "42703": classUnknown, "XX000": classUnknown,
+		"53100": classFatal, "25006": classFatal, "58030": classFatal,
 	} {
-		if got := (*postgres)(nil).judge(fmt.Errorf("writing: %w", &pgconn.PgError{Code: code})); got != want {
+		if got := (*postgres)(nil).classify(fmt.Errorf("writing: %w", &pgconn.PgError{Code: code})); got != want {
 			t.Errorf("%s: %d, want %d", code, got, want)
 		}
 	}
-	for number, want := range map[uint16]trouble{
-		1205: troubleBusy, 1213: troubleBusy, 1317: troubleCut, 1969: troubleCut, 3024: troubleCut, 1053: troubleLost, 1047: troubleLost, 1927: troubleLost,
-		1142: troubleDenied, 1644: troubleRow, 4025: troubleRow, 31001: troubleUnknown, 1054: troubleUnknown, 1021: troubleOther, 1290: troubleOther,
+	for number, want := range map[uint16]errorClass{
+		1205: classConflict, 1213: classConflict, 1317: classCanceled, 1969: classCanceled, 3024: classCanceled, 1053: classConnection, 1047: classConnection, 1927: classConnection,
+		1142: classDenied, 1644: classRow, 4025: classRow, 31001: classUnknown, 1054: classUnknown, 1021: classFatal, 1290: classFatal,
 	} {
-		if got := (*mySQL)(nil).judge(fmt.Errorf("writing: %w", &mysql.MySQLError{Number: number})); got != want {
+		if got := (*mySQL)(nil).classify(fmt.Errorf("writing: %w", &mysql.MySQLError{Number: number})); got != want {
 			t.Errorf("%d: %d, want %d", number, got, want)
 		}
 	}
@@ -46,13 +46,13 @@ func TestOpenedAgain(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began, left := time.Now(), test.times
-			_, err := opened(t.Context(), Spec{Table: "t"}, func() (*postgres, error) {
+			_, err := openWithRetry(t.Context(), Spec{Table: "t"}, func() (*postgres, error) {
 				if left--; left >= 0 {
 					return nil, test.err
 				}
 				return &postgres{}, nil
 			})
-			if (err == nil) != test.opens || err != nil && !errors.Is(err, test.err) || time.Since(began) > openTime {
+			if (err == nil) != test.opens || err != nil && !errors.Is(err, test.err) || time.Since(began) > openTimeout {
 				t.Errorf("%v, %d times: %v after %s", test.err, test.times, err, time.Since(began))
 			}
 		})

@@ -47,13 +47,13 @@ func TestSkippedKeyMeanwhile(t *testing.T) {
 		}
 		return nil
 	}}
-	journal := journalPath(t)
+	journalFile := journalPath(t)
 	rules := migrate.Rules{Region: "cn-a", Skip: map[string]bool{skipped.String(): true}}
 	table := f.table(t)
-	medium := table.Medium(way, rules, table.Name(), migrate.UndoPath(journal))
-	medium.most = way.Batch()
+	medium := table.NewStore(way, rules, table.Name(), migrate.UndoPath(journalFile))
+	medium.batchRows = way.Batch()
 	last, err := migrate.Run(t.Context(), migrate.Config{
-		Header: migrate.Header{Way: "marker", Input: table.Name()}, Journal: journal, Way: way, Every: 1, Parallel: 1, Medium: medium, Rules: rules,
+		Header: migrate.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: way, Every: 1, Parallel: 1, Medium: medium, Rules: rules,
 	})
 	if err != nil || last.Counts != (migrate.Counts{Moved: 3, Skipped: 2}) {
 		t.Errorf("%+v, %v", last, err)
@@ -63,5 +63,5 @@ func TestSkippedKeyMeanwhile(t *testing.T) {
 		t.Errorf("moved %s, want %s", strings.Join(moved, " "), strings.Join(want, " "))
 	}
 	f.before = nil
-	rollBack(t, f, journal, migrate.Rollback{Restored: 3, Left: 1}, old, mine, elsewhere, "d", old)
+	rollBack(t, f, journalFile, migrate.Rollback{Restored: 3, Left: 1}, old, mine, elsewhere, "d", old)
 }

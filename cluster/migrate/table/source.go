@@ -23,24 +23,24 @@ import (
 	"meridian/store/textfile"
 )
 
-// Source is a database to connect to. It may hold a password, and shows none.
+// Source is the connection configuration of a database. It may hold a password, but never prints it.
 type Source struct {
 	postgres *pgx.ConnConfig
 	mysql    *mysql.Config
 }
 
-// dialTime bounds how long MySQL is dialled unless the URL says so. PostgreSQL has connect_timeout.
-const dialTime = 10 * time.Second
+// dialTimeout is the default connection timeout for MySQL. PostgreSQL has connect_timeout.
+const dialTimeout = 10 * time.Second
 
-// ParseSource reads a URL: postgres://USER:PASSWORD@HOST:PORT/DATABASE?PARAMETERS, or the same with mysql:// or mariadb://.
-// Parameters are those of the drivers, jackc/pgx and go-sql-driver/mysql. Besides these MySQL has socket=PATH and
-// ssl-ca=FILE. To another host it connects by TLS, and checks whose certificate that is, unless a parameter says otherwise.
-// Errors repeat nothing of the URL that may be secret.
+// ParseSource parses postgres://USER:PASSWORD@HOST:PORT/DATABASE?PARAMETERS, or the same with mysql:// or mariadb://.
+// The parameters are those of the drivers, jackc/pgx and go-sql-driver/mysql, plus socket=PATH and ssl-ca=FILE for
+// MySQL. A connection to another host uses TLS and verifies the certificate, unless a parameter says otherwise. Errors
+// never repeat a part of the URL that might be secret.
 func ParseSource(text string) (*Source, error) {
 	switch {
 	case !IsURL(text):
 		return nil, errors.New("want a URL that begins with postgres://, mysql:// or mariadb://")
-	case spilled(text[strings.Index(text, "://")+len("://"):]):
+	case hasUnescapedPassword(text[strings.Index(text, "://")+len("://"):]):
 		return nil, errors.New("the URL has an @ or # where none belongs; what is special in a name or password is written %XX: @ %40, / %2F, ? %3F, # %23")
 	case strings.HasPrefix(text, "postgres"):
 		return parsePostgres(text)
@@ -48,15 +48,15 @@ func ParseSource(text string) (*Source, error) {
 	return parseMySQL(text)
 }
 
-// IsURL says whether a text begins as the URL of a database does.
+// IsURL reports whether text starts with the scheme of a supported database.
 func IsURL(text string) bool {
 	scheme, _, ok := strings.Cut(text, "://")
 	return ok && slices.Contains([]string{"postgres", "postgresql", "mysql", "mariadb"}, scheme)
 }
 
-// spilled says that a URL, behind its scheme, seems to have a password that was not escaped: then the end of it would be
-// taken for the name of a server or a database, and shown as such.
-func spilled(rest string) bool {
+// hasUnescapedPassword reports whether the part of a URL after its scheme seems to contain a password with unescaped
+// special characters. The rest of such a password would be parsed as a host or database name, and then printed.
+func hasUnescapedPassword(rest string) bool {
 	before, query, _ := strings.Cut(rest, "?")
 	host, path, _ := strings.Cut(before, "/")
 	for part := range strings.SplitSeq(query, "&") {
@@ -67,7 +67,7 @@ func spilled(rest string) bool {
 	return strings.Count(host, "@") > 1 || strings.Contains(path, "@") || strings.Contains(rest, "#")
 }
 
-// HasPassword says whether a URL carries a password, or cannot be read and so may carry one.
+// HasPassword reports whether a URL contains a password, or cannot be parsed and so might contain one.
 func HasPassword(text string) bool {
 	u, err := url.Parse(text)
 	if err != nil {
@@ -86,14 +86,15 @@ func HasPassword(text string) bool {
 
 func parsePostgres(text string) (*Source, error) {
 	cfg, err := pgx.ParseConfig(text)
-	if err == nil && prefersTLS(cfg) && !strings.Contains(text, "sslmode=") && os.Getenv("PGSSLMODE") == "" {
+	if err == nil && mayFallBackToPlaintext(cfg) && !strings.Contains(text, "sslmode=") && os.Getenv("PGSSLMODE") == "" {
 		cfg, err = pgx.ParseConfig(withParameter(text, "sslmode=verify-full"))
 	}
 	if err != nil {
 		return nil, errors.New("this is no URL of PostgreSQL, or it names a file that cannot be read; what is special in a password is written %XX")
 	}
 	if !strings.Contains(text, "default_query_exec_mode=") {
-		// A pooler gives each transaction another connection: a statement that was prepared is not there, or is there already.
+		// A connection pooler may use a different connection for each transaction, so named prepared statements cannot
+		// be used.
 		cfg.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
 	}
 	if cfg.RuntimeParams["application_name"] == "" {
@@ -105,13 +106,13 @@ func parsePostgres(text string) (*Source, error) {
 	return &Source{postgres: cfg}, nil
 }
 
-// prefersTLS says that another host may answer in clear text: libpq's default, sslmode=prefer, asks for TLS, believes any
-// certificate, and does without where the server, or somebody in between, has none.
-func prefersTLS(cfg *pgx.ConnConfig) bool {
-	if cfg.TLSConfig == nil && !onThisHost(cfg.Host) {
+// mayFallBackToPlaintext reports whether the configuration tries TLS but would fall back to an unencrypted connection
+// to another host. That is libpq's default, sslmode=prefer, which also accepts any certificate.
+func mayFallBackToPlaintext(cfg *pgx.ConnConfig) bool {
+	if cfg.TLSConfig == nil && !isLocalHost(cfg.Host) {
 		return false
 	}
-	return slices.ContainsFunc(cfg.Fallbacks, func(f *pgconn.FallbackConfig) bool { return f.TLSConfig == nil && !onThisHost(f.Host) })
+	return slices.ContainsFunc(cfg.Fallbacks, func(f *pgconn.FallbackConfig) bool { return f.TLSConfig == nil && !isLocalHost(f.Host) })
 }
 
 func withParameter(text, parameter string) string {
@@ -121,13 +122,13 @@ func withParameter(text, parameter string) string {
 	return text + "?" + parameter
 }
 
-// onThisHost says that what goes to a host leaves this machine for no network.
-func onThisHost(host string) bool {
+// isLocalHost reports whether a connection to host stays on this machine.
+func isLocalHost(host string) bool {
 	return host == "" || host == "localhost" || strings.HasPrefix(host, "/") || net.ParseIP(host).IsLoopback()
 }
 
-// setEncoding has the server take our SQL as what it is, UTF-8. It would take it as text in the encoding of the database: a
-// condition with umlauts would meet other rows.
+// setEncoding tells the server that our SQL is UTF-8. Otherwise the server would assume the database's encoding, and a
+// condition with non-ASCII characters would match the wrong rows.
 func setEncoding(params map[string]string) error {
 	const name = "client_encoding"
 	switch strings.ToUpper(strings.ReplaceAll(params[name], "-", "")) {
@@ -138,7 +139,7 @@ func setEncoding(params map[string]string) error {
 	return errors.New("parameters of the URL: client_encoding can be UTF8 alone; the encoding of the database may be any")
 }
 
-// applicationName is what the administrator of the database sees.
+// applicationName identifies our connections to the database administrator.
 const applicationName = "meridian migrate"
 
 func parseMySQL(text string) (*Source, error) {
@@ -151,7 +152,7 @@ func parseMySQL(text string) (*Source, error) {
 	ca := query.Get("ssl-ca")
 	query.Del("socket")
 	query.Del("ssl-ca")
-	if ca == "" && socket == "" && !query.Has("tls") && !onThisHost(u.Hostname()) {
+	if ca == "" && socket == "" && !query.Has("tls") && !isLocalHost(u.Hostname()) {
 		query.Set("tls", "true")
 	}
 	address := u.Host
@@ -173,19 +174,19 @@ func parseMySQL(text string) (*Source, error) {
 		cfg.Addr = socket
 	}
 	if ca != "" {
-		cfg.TLS, err = trusting(ca, u.Hostname())
+		cfg.TLS, err = tlsConfigWithCA(ca, u.Hostname())
 		if err != nil {
 			return nil, err
 		}
 	}
 	if cfg.Timeout == 0 {
-		cfg.Timeout = dialTime
+		cfg.Timeout = dialTimeout
 	}
 	return &Source{mysql: cfg}, prepareMySQL(cfg)
 }
 
-// trusting is TLS that believes the authorities of a file alone.
-func trusting(file, host string) (*tls.Config, error) {
+// tlsConfigWithCA returns a TLS configuration that trusts only the CAs in a file.
+func tlsConfigWithCA(file, host string) (*tls.Config, error) {
 	text, err := textfile.ReadFile(file, bounded.Settings)
 	if err != nil {
 		return nil, fmt.Errorf("ssl-ca: %w", err)
@@ -197,13 +198,13 @@ func trusting(file, host string) (*tls.Config, error) {
 	return &tls.Config{RootCAs: pool, ServerName: host, MinVersion: tls.VersionTLS12}, nil
 }
 
-// lockWait is how long a statement waits for a row or a table that others have locked, in seconds.
-const lockWait = 2
+// lockTimeoutSeconds is how long a statement waits for a locked row or table.
+const lockTimeoutSeconds = 2
 
-// prepareMySQL sets what our SQL relies on.
+// prepareMySQL sets the driver options and session variables that our SQL relies on.
 func prepareMySQL(cfg *mysql.Config) error {
-	cfg.Logger = &mysql.NopLogger{} // what goes wrong comes back as an error
-	cfg.InterpolateParams = true    // in one round trip; the driver escapes, which is safe in this character set
+	cfg.Logger = &mysql.NopLogger{} // failures are returned as errors
+	cfg.InterpolateParams = true    // saves a round trip; escaping is safe in utf8mb4
 	cfg.ClientFoundRows = false
 	cfg.MultiStatements = false
 	cfg.ColumnsWithAlias = false
@@ -211,22 +212,26 @@ func prepareMySQL(cfg *mysql.Config) error {
 		cfg.Params = map[string]string{}
 	}
 	ours := map[string]string{
-		"autocommit": "1", "completion_type": "0", // what is read is what is there now, and locks end with the transaction
-		"innodb_lock_wait_timeout": fmt.Sprint(lockWait), "lock_wait_timeout": fmt.Sprint(lockWait), // of a row, and of the table
+		// Reads see current data, and locks end with the transaction.
+		"autocommit":      "1",
+		"completion_type": "0",
+		// The timeouts for a row lock and for a table lock.
+		"innodb_lock_wait_timeout": fmt.Sprint(lockTimeoutSeconds),
+		"lock_wait_timeout":        fmt.Sprint(lockTimeoutSeconds),
 	}
-	for name := range cfg.Params { // the server takes them in any letters, and so twice
-		if _, there := ours[strings.ToLower(name)]; there {
+	for name := range cfg.Params { // variable names are case-insensitive, so remove duplicates
+		if _, ok := ours[strings.ToLower(name)]; ok {
 			delete(cfg.Params, name)
 		}
 	}
 	maps.Copy(cfg.Params, ours)
-	takePadding(cfg.Params)
+	disableCharPadding(cfg.Params)
 	return cfg.Apply(mysql.Charset("utf8mb4", "utf8mb4_bin"))
 }
 
-// takePadding leaves a mode out of those of the server, or of the URL, in which char columns are read with blanks behind
-// what they hold.
-func takePadding(params map[string]string) {
+// disableCharPadding removes PAD_CHAR_TO_FULL_LENGTH from the server's or the URL's sql_mode. In that mode char columns
+// are read with trailing spaces.
+func disableCharPadding(params map[string]string) {
 	modes := "@@sql_mode"
 	for name, value := range params {
 		if strings.EqualFold(name, "sql_mode") {
@@ -237,7 +242,7 @@ func takePadding(params map[string]string) {
 	params["sql_mode"] = "TRIM(BOTH ',' FROM REPLACE(CONCAT(',', " + modes + ", ','), ',PAD_CHAR_TO_FULL_LENGTH,', ','))"
 }
 
-// String names the database without user, password and parameters.
+// String returns the database's URL without user, password and parameters.
 func (s *Source) String() string {
 	if s.postgres != nil {
 		return fmt.Sprintf("postgres://%s/%s", net.JoinHostPort(s.postgres.Host, fmt.Sprint(s.postgres.Port)), s.postgres.Database)
@@ -245,16 +250,16 @@ func (s *Source) String() string {
 	return fmt.Sprintf("mysql://%s/%s", s.mysql.Addr, s.mysql.DBName)
 }
 
-// GoString keeps %#v from showing what String hides.
+// GoString keeps %#v from printing the password.
 func (s *Source) GoString() string { return s.String() }
 
-// openPostgres makes a pool of connections, which connects when it is used.
+// openPostgres returns a connection pool that connects lazily.
 func (s *Source) openPostgres() *sql.DB { return stdlib.OpenDB(*s.postgres) }
 
-// openMySQL is the same; only one that says so sends several statements at once.
-func (s *Source) openMySQL(many bool) (*sql.DB, error) {
+// openMySQL returns a connection pool that connects lazily. multiStatements allows several statements per query.
+func (s *Source) openMySQL(multiStatements bool) (*sql.DB, error) {
 	cfg := s.mysql.Clone()
-	cfg.MultiStatements = many
+	cfg.MultiStatements = multiStatements
 	connector, err := mysql.NewConnector(cfg)
 	if err != nil {
 		return nil, err

@@ -6,25 +6,28 @@ import (
 	"strings"
 )
 
-// Spec says where in a database the data keys are. Names are taken as they stand: they are quoted, never folded.
+// Spec says where in a database the data keys are stored. Names are always quoted, so their letter case is preserved.
 type Spec struct {
-	Table   string // with or without its schema; a part in the quotes of the dialect may hold dots
-	Key     string // column that names a row: unique and never null
-	Blob    string // column with the ciphertext blob: text in Base64, or binary
-	Context string // column with the encryption context as a JSON object; empty: there is none
-	To      string // column that names the destination's key; empty: there is none
-	// Where is SQL of whoever runs this: a condition that rows have to meet. Empty: all rows.
+	Table   string // optionally with a schema; a quoted part may contain dots
+	Key     string // the unique, non-null column that identifies a row
+	Blob    string // the ciphertext column: Base64 text or binary
+	Context string // optional column with the encryption context as a JSON object
+	To      string // optional column that names the target key
+	// Where is an SQL condition supplied by the operator. If it is empty, all rows are selected.
 	Where string
-	// Page is how many rows are read at a time; default 1000.
+	// Page is the number of rows read at a time. The default is 1000.
 	Page int
 }
 
 const defaultPage = 1000
 
-// Check reports every mistake that shows without a database.
+// Check reports all mistakes that can be found without a database.
 func (s Spec) Check() error {
 	var errs []error
-	for _, n := range []struct{ what, name string }{{"table", s.Table}, {"key column", s.Key}, {"column of the ciphertext", s.Blob}} {
+	required := []struct{ what, name string }{
+		{"table", s.Table}, {"key column", s.Key}, {"column of the ciphertext", s.Blob},
+	}
+	for _, n := range required {
 		if err := checkName(n.name); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", n.what, err))
 		}
@@ -42,11 +45,11 @@ func (s Spec) Check() error {
 	return errors.Join(errs...)
 }
 
-// selected is the SQL of what is read of a row, but for whether it meets the condition and its place, and that of the
-// condition. asText turns a column into text.
-func (s Spec) selected(key string, quote byte, asText string) (list, where string) {
+// selectList returns the select list for scanRecord without its last two columns, and the condition. asText is the
+// dialect's suffix for a cast to text.
+func (s Spec) selectList(key string, quote byte, asText string) (list, where string) {
 	bounded := func(column string) string {
-		return fmt.Sprintf("COALESCE(OCTET_LENGTH(%s), -1), CASE WHEN OCTET_LENGTH(%s) <= %d THEN %s END, ", column, column, maxColumn, column)
+		return fmt.Sprintf("COALESCE(OCTET_LENGTH(%s), -1), CASE WHEN OCTET_LENGTH(%s) <= %d THEN %s END, ", column, column, maxColumnBytes, column)
 	}
 	list = key + ", " + bounded("t."+quoteName(s.Blob, quote))
 	for _, name := range []string{s.Context, s.To} {
@@ -59,5 +62,5 @@ func (s Spec) selected(key string, quote byte, asText string) (list, where strin
 	if s.Where == "" {
 		return list, "TRUE"
 	}
-	return list, "(\n" + s.Where + "\n)" // on lines of its own: it may end with a comment
+	return list, "(\n" + s.Where + "\n)" // on its own lines, because it may end in a comment
 }

@@ -8,35 +8,35 @@ import (
 	"meridian/cluster/migrate/rowfile"
 )
 
-// errAltered says that a row did not hold what was written into it, in the same transaction. A trigger may have made
-// something else of it, which no rollback would know.
+// errAltered means that a row, read back in the same transaction, did not hold the value just written. A trigger may
+// have changed it to a value that a rollback would not recognize.
 var errAltered = errors.New("a trigger or rule of the table changes what is written, or the key; it was undone")
 
-// swapped is what came of a change.
-type swapped struct {
-	made    bool              // by this call
-	found   migrate.RowState  // what is there: After also where an earlier attempt had put it there
-	outside bool              // the row does not meet the condition, any more
-	refused *rowfile.RowError // by the database, for good; found says nothing then
+// swapResult is the result of one change.
+type swapResult struct {
+	applied bool              // this call applied the change
+	found   migrate.RowState  // StateAfter also if an earlier attempt applied it
+	outside bool              // the row no longer meets the condition
+	rowErr  *rowfile.RowError // the database rejected the change; found is then meaningless
 }
 
-// swapAll makes changes, all at once if the database takes them so, else each by itself: what is wrong with one row stops
-// no other. Where it is the whole table that cannot be written, it waits, or says so: an error says that nobody knows which
-// were made.
-func (t *Table) swapAll(ctx context.Context, changes []change, guarded bool) ([]swapped, error) {
+// swapAll applies the changes in one transaction if it can, and otherwise one by one, so that a bad row does not stop
+// the others. If the whole table is unwritable, it waits or returns an error. After an error it is unknown which
+// changes were applied.
+func (t *Table) swapAll(ctx context.Context, changes []change, guarded bool) ([]swapResult, error) {
 	results, err := t.swapOnce(ctx, changes, guarded)
 	if err == nil {
 		return results, nil
 	}
-	judged := t.db.judge(err)
+	class := t.db.classify(err)
 	if errors.Is(err, errAltered) {
-		judged = troubleRow
+		class = classRow
 	}
-	if judged == troubleOther || judged == troubleLost {
+	if class == classFatal || class == classConnection {
 		return nil, err
 	}
-	if judged != troubleRow { // is it the row, or the whole table?
-		waited, err := t.probe(ctx, t.tries(0))
+	if class != classRow { // find out whether the row or the whole table is the problem
+		waited, err := t.waitWritable(ctx, t.policyWithTries(0))
 		if err != nil {
 			return nil, err
 		}
@@ -45,12 +45,12 @@ func (t *Table) swapAll(ctx context.Context, changes []change, guarded bool) ([]
 		}
 	}
 	switch {
-	case len(changes) == 1 && judged == troubleBusy:
-		return []swapped{{refused: rowfile.FaultOf(FaultLocked, "another transaction held the row all the time")}}, nil
-	case len(changes) == 1 && judged == troubleCut:
-		return []swapped{{refused: rowfile.FaultOf(FaultDatabase, "the server ended the statement each time: %v", err)}}, nil
+	case len(changes) == 1 && class == classConflict:
+		return []swapResult{{rowErr: rowfile.RowErrorf(CodeLocked, "another transaction held the row all the time")}}, nil
+	case len(changes) == 1 && class == classCanceled:
+		return []swapResult{{rowErr: rowfile.RowErrorf(CodeDatabase, "the server ended the statement each time: %v", err)}}, nil
 	case len(changes) == 1:
-		return []swapped{{refused: rowfile.FaultOf(FaultDatabase, "%v", err)}}, nil
+		return []swapResult{{rowErr: rowfile.RowErrorf(CodeDatabase, "%v", err)}}, nil
 	}
 	results = results[:0]
 	for i := range changes {
@@ -63,29 +63,29 @@ func (t *Table) swapAll(ctx context.Context, changes []change, guarded bool) ([]
 	return results, nil
 }
 
-// swapOnce makes changes in one transaction, again while the database is busy or away. Where a change was not made it looks
-// what is there.
-func (t *Table) swapOnce(ctx context.Context, changes []change, guarded bool) ([]swapped, error) {
+// swapOnce applies the changes in one transaction, retrying transient errors. It then looks up the state of the rows
+// that were not updated.
+func (t *Table) swapOnce(ctx context.Context, changes []change, guarded bool) ([]swapResult, error) {
 	tries := batchTries
 	if len(changes) == 1 {
 		tries = rowTries
 	}
-	made, err := again(ctx, t.db, t.tries(tries), func() ([]bool, error) {
-		ctx, cancel := context.WithTimeout(ctx, statementTime)
+	applied, err := retry(ctx, t.db, t.policyWithTries(tries), func() ([]bool, error) {
+		ctx, cancel := context.WithTimeout(ctx, statementTimeout)
 		defer cancel()
 		return t.db.swap(ctx, changes, guarded)
 	})
 	if err != nil {
 		return nil, err
 	}
-	results := make([]swapped, len(changes))
+	results := make([]swapResult, len(changes))
 	var left []string
-	var places []int
+	var indexes []int
 	for i, c := range changes {
-		results[i] = (swapped{made: made[i], found: migrate.StateAfter})
-		if !made[i] {
+		results[i] = (swapResult{applied: applied[i], found: migrate.StateAfter})
+		if !applied[i] {
 			left = append(left, c.Key)
-			places = append(places, i)
+			indexes = append(indexes, i)
 		}
 	}
 	if len(left) == 0 {
@@ -96,32 +96,32 @@ func (t *Table) swapOnce(ctx context.Context, changes []change, guarded bool) ([
 		return nil, err
 	}
 	for i, r := range records {
-		result := &results[places[i]]
-		result.found = t.compare(changes[places[i]].Change, r)
+		result := &results[indexes[i]]
+		result.found = t.compare(changes[indexes[i]].Change, r)
 		result.outside = r != nil && !r.meets
 	}
 	return results, nil
 }
 
-// lookUp reads the row of each key, nil where there is none.
+// lookUp returns the row for each key, or nil if there is none. It retries transient errors.
 func (t *Table) lookUp(ctx context.Context, keys []string) ([]*record, error) {
-	records, err := again(ctx, t.db, t.tries(lookTries), func() ([]*record, error) {
-		ctx, cancel := context.WithTimeout(ctx, statementTime)
+	records, err := retry(ctx, t.db, t.policyWithTries(readTries), func() ([]*record, error) {
+		ctx, cancel := context.WithTimeout(ctx, statementTimeout)
 		defer cancel()
 		return t.db.find(ctx, keys)
 	})
-	return records, failure(t.db, "reading rows of the table", err)
+	return records, wrapError(t.db, "reading rows of the table", err)
 }
 
-// compare says what is where a change was to be made.
+// compare returns the state of a record relative to a change.
 func (t *Table) compare(c migrate.Change, r *record) migrate.RowState {
 	if r == nil {
 		return migrate.StateMissing
 	}
 	switch string(r.blob) {
-	case t.layout.columnOf(c, c.After):
+	case t.layout.columnValue(c, c.After):
 		return migrate.StateAfter
-	case t.layout.columnOf(c, c.Before):
+	case t.layout.columnValue(c, c.Before):
 		return migrate.StateBefore
 	}
 	return migrate.StateOther

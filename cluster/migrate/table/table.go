@@ -11,35 +11,35 @@ import (
 	"meridian/crypto/blobtext"
 )
 
-// Table is a table whose rows hold data keys.
+// Table reads the rows of a database table that holds data keys. Use [Table.NewStore] to also write them.
 type Table struct {
 	source *Source
 	spec   Spec
 	db     database
 	layout layout
 	blobs  blobtext.Column
-	run    context.Context // of a medium: nothing is waited for when it has ended; nil: there is none
+	run    context.Context // the run's context, which ends retries; nil outside a run
 
-	page   []record // read and not returned yet
-	rows   int      // that the next page is to have
-	after  *string  // the last key that was read
-	last   string   // the last key that was returned
-	number int64    // of the row that was returned last
-	ended  bool
+	page     []record // read but not yet returned
+	pageRows int      // size of the next page
+	after    *string  // the last key read
+	last     string   // the last key returned
+	number   int64    // of the last row returned
+	ended    bool
 }
 
-// Open connects and finds out whether the table can be moved. Errors: [ErrUnfit] and [ErrNoTable] with what is wrong, and
-// an [*Error] with what the server or the network says.
+// Open connects and checks that the table can be migrated. It returns [ErrUnsupported] or [ErrNoTable] with the reason,
+// or an [*Error] from the server or the network.
 func Open(ctx context.Context, source *Source, spec Spec) (*Table, error) {
 	if err := spec.Check(); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrUnfit, err)
+		return nil, fmt.Errorf("%w: %w", ErrUnsupported, err)
 	}
 	if spec.Page == 0 {
 		spec.Page = defaultPage
 	}
 	t := &Table{source: source, spec: spec}
 	if source.postgres != nil {
-		p, err := opened(ctx, spec, func() (*postgres, error) { return openPostgresTable(ctx, source, spec) })
+		p, err := openWithRetry(ctx, spec, func() (*postgres, error) { return openPostgresTable(ctx, source, spec) })
 		if err != nil {
 			return nil, err
 		}
@@ -47,7 +47,7 @@ func Open(ctx context.Context, source *Source, spec Spec) (*Table, error) {
 		t.layout = p.layout
 		return t, nil
 	}
-	m, err := opened(ctx, spec, func() (*mySQL, error) { return openMySQLTable(ctx, source, spec) })
+	m, err := openWithRetry(ctx, spec, func() (*mySQL, error) { return openMySQLTable(ctx, source, spec) })
 	if err != nil {
 		return nil, err
 	}
@@ -56,40 +56,40 @@ func Open(ctx context.Context, source *Source, spec Spec) (*Table, error) {
 	return t, nil
 }
 
-// opened opens a table, again while the server is away or the table locked, for a short while.
-func opened[D database](ctx context.Context, spec Spec, open func() (D, error)) (D, error) {
-	var db D // of nil: it is only to judge
-	d, err := again(ctx, db, patience{time: openTime}, open)
-	return d, failure(db, "opening table "+spec.Table, err)
+// openWithRetry calls open, and retries for a short time while the server is unavailable or the table is locked.
+func openWithRetry[D database](ctx context.Context, spec Spec, open func() (D, error)) (D, error) {
+	var db D // a nil value suffices to classify errors
+	d, err := retry(ctx, db, retryPolicy{timeout: openTimeout}, open)
+	return d, wrapError(db, "opening table "+spec.Table, err)
 }
 
-// Name names database and table, without user and password.
+// Name returns the names of the database and the table, without user and password.
 func (t *Table) Name() string { return t.source.String() + " " + t.layout.name }
 
-// KeyOrder says what decides about the order of the keys. A run goes on behind a key, so a run in another order is another run:
-// it would pass over rows.
+// KeyOrder describes the order of the keys. A run resumes after a key, so resuming in a different order would miss rows
+// and must be rejected.
 func (t *Table) KeyOrder() string { return t.layout.order }
 
-// Rows is about how many rows the table has; -1 if the database does not know.
+// Rows returns the estimated number of rows, or -1 if the database has no estimate.
 func (t *Table) Rows() int64 { return t.layout.rows }
 
-// TryWrite finds out whether server and rights allow to write, and writes nothing.
-func (t *Table) TryWrite(ctx context.Context) error {
-	_, err := t.probe(ctx, patience{time: openTime})
-	return failure(t.db, "trying to write the table", err)
+// CheckWritable checks that the server and the user's privileges allow updates, without writing anything.
+func (t *Table) CheckWritable(ctx context.Context) error {
+	_, err := t.waitWritable(ctx, retryPolicy{timeout: openTimeout})
+	return wrapError(t.db, "trying to write the table", err)
 }
 
-// probe waits until the table can be written, and says whether it had to.
-func (t *Table) probe(ctx context.Context, p patience) (waited bool, err error) {
+// waitWritable waits until the table can be written, and reports whether it had to wait.
+func (t *Table) waitWritable(ctx context.Context, p retryPolicy) (waited bool, err error) {
 	tries := 0
-	_, err = again(ctx, t.db, p, func() (struct{}, error) {
+	_, err = retry(ctx, t.db, p, func() (struct{}, error) {
 		tries++
-		return struct{}{}, t.db.tryWrite(ctx)
+		return struct{}{}, t.db.checkWritable(ctx)
 	})
 	return tries > 1, err
 }
 
-// Close ends the connections; of no table it does nothing.
+// Close closes the connections. It does nothing on a nil Table.
 func (t *Table) Close() error {
 	if t == nil {
 		return nil
@@ -97,7 +97,7 @@ func (t *Table) Close() error {
 	return t.db.close()
 }
 
-// Next returns the next row in the order of keys; [io.EOF] after the last.
+// Next returns the next row in key order, or [io.EOF] after the last.
 func (t *Table) Next(ctx context.Context) (*rowfile.Row, error) {
 	if len(t.page) == 0 && !t.ended {
 		if err := t.readPage(ctx); err != nil {
@@ -114,32 +114,34 @@ func (t *Table) Next(ctx context.Context) (*rowfile.Row, error) {
 	return t.row(r, t.number), nil
 }
 
-// readPage reads the rows behind the last one.
+// readPage reads the page after the last key.
 func (t *Table) readPage(ctx context.Context) error {
-	if t.rows == 0 {
-		t.rows = t.spec.Page
+	if t.pageRows == 0 {
+		t.pageRows = t.spec.Page
 	}
 	cut := false
-	page, err := again(ctx, t.db, t.tries(lookTries), func() (page []record, err error) {
-		page, cut, err = t.db.page(ctx, t.after, t.rows)
+	page, err := retry(ctx, t.db, t.policyWithTries(readTries), func() (page []record, err error) {
+		page, cut, err = t.db.page(ctx, t.after, t.pageRows)
 		return page, err
 	})
 	if err != nil {
-		return failure(t.db, "reading the table", err)
+		return wrapError(t.db, "reading the table", err)
 	}
 	if len(page) > 0 && t.after != nil && page[0].key == *t.after {
 		return errors.New("the database returned a row again: is the condition one that AND can follow?")
 	}
-	t.page, t.ended = page, !cut && len(page) < t.rows
+	t.page = page
+	t.ended = !cut && len(page) < t.pageRows
 	if len(page) > 0 {
 		t.after = &page[len(page)-1].key
 	}
-	t.rows = t.nextRows(page, cut)
+	t.pageRows = t.nextPageRows(page, cut)
 	return nil
 }
 
-// nextRows says how many rows to ask for after a page: as many as fit, for the server sends what it was asked for.
-func (t *Table) nextRows(page []record, cut bool) int {
+// nextPageRows returns how many rows to request next. It aims at a page that fits maxPageBytes, because the server
+// sends every requested row.
+func (t *Table) nextPageRows(page []record, cut bool) int {
 	if cut {
 		return len(page)
 	}
@@ -147,52 +149,52 @@ func (t *Table) nextRows(page []record, cut bool) int {
 	for i := range page {
 		size += page[i].bytes()
 	}
-	if size > maxPage/2 {
-		return t.rows
+	if size > maxPageBytes/2 {
+		return t.pageRows
 	}
-	return min(2*t.rows, t.spec.Page)
+	return min(2*t.pageRows, t.spec.Page)
 }
 
-// row makes a row of what the database has.
+// row converts a record to a row.
 func (t *Table) row(r record, number int64) *rowfile.Row {
 	row := &rowfile.Row{Number: number, ID: r.key}
 	switch {
 	case r.size < 0:
-		row.Refuse(rowfile.FaultNoBlob, "the column is NULL; a condition leaves such rows out")
-	case r.size > maxColumn:
-		row.Refuse(rowfile.FaultNoBlob, "the column has %d bytes; no blob has more than %d", r.size, maxColumn)
+		row.Reject(rowfile.FaultNoBlob, "the column is NULL; a condition leaves such rows out")
+	case r.size > maxColumnBytes:
+		row.Reject(rowfile.FaultNoBlob, "the column has %d bytes; no blob has more than %d", r.size, maxColumnBytes)
 	case t.layout.blobKind == kindText:
 		row.ReadBlob(&t.blobs, r.blob)
 	default:
 		row.Blob = r.blob
 	}
 	switch {
-	case r.context.size > maxColumn:
-		row.Refuse(rowfile.FaultContext, "it has more than %d bytes", maxColumn)
+	case r.context.size > maxColumnBytes:
+		row.Reject(rowfile.FaultContext, "it has more than %d bytes", maxColumnBytes)
 	case r.context.size > 0:
 		row.ReadContext([]byte(*r.context.value))
 	}
 	switch {
-	case r.to.size > maxColumn:
-		row.Refuse(rowfile.FaultNoTarget, "the name of the key to seal it under has more than %d bytes", maxColumn)
+	case r.to.size > maxColumnBytes:
+		row.Reject(rowfile.CodeNoTarget, "the name of the key to seal it under has more than %d bytes", maxColumnBytes)
 	case r.to.size > 0:
 		row.To = *r.to.value
 	}
 	return row
 }
 
-// fits says whether a new blob has room in its column.
-func (t *Table) fits(c migrate.Change) *rowfile.RowError {
-	size := int64(len(t.layout.columnOf(c, c.After)))
-	if t.layout.most == 0 || size <= t.layout.most {
+// checkFits rejects a change whose new blob is too long for the column.
+func (t *Table) checkFits(c migrate.Change) *rowfile.RowError {
+	size := int64(len(t.layout.columnValue(c, c.After)))
+	if t.layout.maxBlobLen == 0 || size <= t.layout.maxBlobLen {
 		return nil
 	}
-	return rowfile.FaultOf(FaultTooLong, "the new blob takes %d, and column %q holds %d", size, t.spec.Blob, t.layout.most)
+	return rowfile.RowErrorf(CodeTooLong, "the new blob takes %d, and column %q holds %d", size, t.spec.Blob, t.layout.maxBlobLen)
 }
 
-// Faults of rows in tables, besides those of migrate.
+// Error codes that only table rows can have.
 const (
-	FaultTooLong  = "ColumnTooShort"  // the new blob has no room
-	FaultLocked   = "Locked"          // another transaction holds the row all the time
-	FaultDatabase = "RefusedByServer" // the database does not take the new blob: a constraint, a trigger
+	CodeTooLong  = "ColumnTooShort"  // the new blob does not fit the column
+	CodeLocked   = "Locked"          // another transaction kept the row locked
+	CodeDatabase = "RefusedByServer" // the database rejected the new blob, as by a constraint or trigger
 )

@@ -15,45 +15,47 @@ import (
 )
 
 var (
-	// ErrUnfit says that a table cannot be moved as it is, and why.
-	ErrUnfit = errors.New("this table cannot be moved")
-	// ErrNoTable says that a table or column is not there, or not for this user.
+	// ErrUnsupported means that a table cannot be migrated as it is. The wrapping error gives the reason.
+	ErrUnsupported = errors.New("this table cannot be moved")
+	// ErrNoTable means that a table or column does not exist or is not visible to the user.
 	ErrNoTable = errors.New("not found")
 )
 
-// Error is what a database has answered, or that it did not.
+// Error is an error from a database or from the connection to it.
 type Error struct {
-	Doing  string
-	Away   bool // it cannot be reached, or does not serve now, or others hold the table all the time
-	Denied bool // it does not let this user
-	err    error
+	Op        string // the operation that failed
+	Transient bool   // the server is unreachable or busy, or the table stays locked
+	Denied    bool   // the user lacks access
+	err       error
 }
 
-func (e *Error) Error() string { return e.Doing + ": " + e.err.Error() }
+func (e *Error) Error() string { return e.Op + ": " + e.err.Error() }
 func (e *Error) Unwrap() error { return e.err }
 
-// failure tells what was done when a database failed. What is an error of ours, or says that ctx ended, stays as it is.
-func failure(db database, doing string, err error) error {
+// wrapError wraps a database error in an [*Error] for the given operation. It returns this package's own errors and
+// context cancellation unchanged.
+func wrapError(db database, op string, err error) error {
 	var known *Error
-	if err == nil || errors.Is(err, context.Canceled) || errors.Is(err, ErrUnfit) || errors.Is(err, ErrNoTable) || errors.As(err, &known) {
+	isOurs := errors.Is(err, ErrUnsupported) || errors.Is(err, ErrNoTable) || errors.As(err, &known)
+	if err == nil || errors.Is(err, context.Canceled) || isOurs {
 		return err
 	}
-	judged := db.judge(err)
-	switch judged {
-	case troubleCut:
+	class := db.classify(err)
+	switch class {
+	case classCanceled:
 		err = fmt.Errorf("the server ended the statement each time, for a time limit of its own or because somebody asked it to: %w", err)
-	case troubleBusy:
+	case classConflict:
 		err = fmt.Errorf("another transaction holds it all the time, as LOCK TABLE and ALTER TABLE do; try again when that has ended: %w", err)
-	case troubleOther:
-		err = advised(err)
+	case classFatal:
+		err = withURLHint(err)
 	}
-	return &Error{Doing: doing, Away: judged.passes(), Denied: judged == troubleDenied, err: err}
+	return &Error{Op: op, Transient: class.isTransient(), Denied: class == classDenied, err: err}
 }
 
-// advised adds to an error what the URL of the database has to say, where that would help.
-func advised(err error) error {
+// withURLHint adds advice on the URL's parameters to an error that they could fix.
+func withURLHint(err error) error {
 	var unknown *tls.CertificateVerificationError
-	var answer *pgconn.PgError
+	var pgErr *pgconn.PgError
 	switch {
 	case errors.As(err, new(x509.HostnameError)):
 		return fmt.Errorf("%w. The URL has to name the server as its certificate does; sslmode=verify-ca for PostgreSQL, or tls=skip-verify for MySQL, takes it under any name", err)
@@ -61,35 +63,35 @@ func advised(err error) error {
 		return fmt.Errorf("%w. Name the authority of its certificate in the URL: sslrootcert=FILE for PostgreSQL, ssl-ca=FILE for MySQL", err)
 	case errors.Is(err, mysql.ErrNoTLS), strings.Contains(err.Error(), "server refused TLS connection"):
 		return fmt.Errorf("%w. Where data keys may go to it in clear text, the URL says so: sslmode=disable for PostgreSQL, tls=false for MySQL", err)
-	case errors.As(err, &answer) && preparedElsewhere(answer):
+	case errors.As(err, &pgErr) && isPreparedElsewhere(pgErr):
 		return fmt.Errorf("%w. Behind a pooler no statement stays prepared: leave default_query_exec_mode out of the URL", err)
 	}
 	return err
 }
 
-// preparedElsewhere says that a statement was prepared on another connection than the one that a pooler has given.
-func preparedElsewhere(answer *pgconn.PgError) bool {
-	return answer.Code == "42P05" || answer.Code == "26000"
+// isPreparedElsewhere reports whether an error arose because a pooler switched connections under a prepared statement.
+func isPreparedElsewhere(pgErr *pgconn.PgError) bool {
+	return pgErr.Code == "42P05" || pgErr.Code == "26000"
 }
 
-// keyNotUnique says what is wrong with a key of which no index says that it is unique.
-func keyNotUnique(key, primary string) error {
+// keyNotUniqueError returns the error for a key column without a unique index. primary lists the primary key's columns.
+func keyNotUniqueError(key, primary string) error {
 	switch {
 	case strings.Contains(primary, ", "):
 		return fmt.Errorf("%w: column %q is not unique by itself. The primary key has several columns (%s), which is not supported: name a column with a unique index of its own",
-			ErrUnfit, key, primary)
+			ErrUnsupported, key, primary)
 	case primary != "":
-		return fmt.Errorf("%w: no unique index says that column %q names a row; the primary key is %s", ErrUnfit, key, primary)
+		return fmt.Errorf("%w: no unique index says that column %q names a row; the primary key is %s", ErrUnsupported, key, primary)
 	}
-	return fmt.Errorf("%w: no unique index over column %q alone, whole and always valid, says that it names a row", ErrUnfit, key)
+	return fmt.Errorf("%w: no unique index over column %q alone, whole and always valid, says that it names a row", ErrUnsupported, key)
 }
 
-// keyGenerated says what is wrong with a key that the database computes.
-func keyGenerated(key string) error {
-	return fmt.Errorf("%w: the key column %q is generated from other columns, and may change when a row is written; name another unique column", ErrUnfit, key)
+// keyGeneratedError returns the error for a generated key column.
+func keyGeneratedError(key string) error {
+	return fmt.Errorf("%w: the key column %q is generated from other columns, and may change when a row is written; name another unique column", ErrUnsupported, key)
 }
 
-// noColumn says which columns there are.
-func noColumn(name string, columns map[string]column) error {
+// noColumnError returns the error for a missing column, with a list of the existing columns.
+func noColumnError(name string, columns map[string]column) error {
 	return fmt.Errorf("%w: there is no column %q; there are %s", ErrNoTable, name, strings.Join(slices.Sorted(maps.Keys(columns)), ", "))
 }

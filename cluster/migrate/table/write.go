@@ -7,83 +7,84 @@ import (
 	"meridian/cluster/migrate/rowfile"
 )
 
-// Write puts the new blobs where the old ones still are. A row that another writer has changed since it was read is read
-// again, moved and written once more; one that is changed then as well, or deleted, fails. One that does not meet the
-// condition any more is left as it is.
-func (m *Medium) Write(ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
-	left, err := m.replace(ctx, rows, outcomes)
-	if err != nil || len(left) == 0 {
+// Write replaces the old blobs with the new ones by compare-and-swap. A row that another writer has changed since it
+// was read is read, moved and written once more. It fails if it has changed again or was deleted. A row that no longer
+// meets the condition is skipped.
+func (m *Store) Write(ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
+	unwritten, err := m.replace(ctx, rows, outcomes)
+	if err != nil || len(unwritten) == 0 {
 		return err
 	}
-	again, places, err := m.reread(ctx, rows, outcomes, left)
-	if err != nil || len(again) == 0 {
+	fresh, indexes, err := m.reread(ctx, rows, outcomes, unwritten)
+	if err != nil || len(fresh) == 0 {
 		return err
 	}
-	for _, row := range again {
+	for _, row := range fresh {
 		m.rules.Apply(row)
 	}
-	moved, err := migrate.MoveBatch(ctx, m.way, again)
+	moved, err := migrate.MoveBatch(ctx, m.method, fresh)
 	if err != nil {
 		return err
 	}
-	left, err = m.replace(ctx, again, moved)
+	unwritten, err = m.replace(ctx, fresh, moved)
 	if err != nil {
 		return err
 	}
-	for _, l := range left {
-		why := rowfile.FaultOf(rowfile.FaultChanged, "another writer changed the row twice meanwhile; what it wrote stays")
+	for _, l := range unwritten {
+		rowErr := rowfile.RowErrorf(rowfile.CodeChanged, "another writer changed the row twice meanwhile; what it wrote stays")
 		if l.found == migrate.StateBefore {
-			why = rowfile.FaultOf(FaultDatabase, "the database did not take the write and gave no error, as where a trigger or rule passes over it; the old ciphertext is still there")
+			rowErr = rowfile.RowErrorf(CodeDatabase, "the database did not take the write and gave no error, as where a trigger or rule passes over it; the old ciphertext is still there")
 		}
-		moved[l.place] = failed(moved[l.place], why)
+		moved[l.index] = failed(moved[l.index], rowErr)
 	}
-	for i, place := range places {
-		outcomes[place] = moved[i]
+	for i, index := range indexes {
+		outcomes[index] = moved[i]
 	}
 	return nil
 }
 
-// failed is an outcome that is none any more.
-func failed(o rowfile.Outcome, why *rowfile.RowError) rowfile.Outcome {
-	return rowfile.Outcome{Status: rowfile.Failed, From: o.From, Fault: why}
+// failed converts an outcome to a failure.
+func failed(o rowfile.Outcome, rowErr *rowfile.RowError) rowfile.Outcome {
+	return rowfile.Outcome{Status: rowfile.Failed, From: o.From, Err: rowErr}
 }
 
-// leftOut is the outcome of a row that stays because it does not meet the condition any more.
-func leftOut(o rowfile.Outcome) rowfile.Outcome {
+// skipped converts an outcome to that of a row that no longer meets the condition.
+func skipped(o rowfile.Outcome) rowfile.Outcome {
 	return rowfile.Outcome{Status: rowfile.Skipped, From: o.From}
 }
 
-// leftRow is a row that was not written, though no error says why.
-type leftRow struct {
-	place int
+// unwrittenRow is a row whose update matched nothing but caused no error.
+type unwrittenRow struct {
+	index int
 	found migrate.RowState
 }
 
-// replace writes what was moved, its old blobs into the undo file first. It returns the rows that do not hold the new blob,
-// and turns what the database refuses into failures.
-func (m *Medium) replace(ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) (left []leftRow, err error) {
+// replace syncs the old blobs of the moved rows to the undo log and then writes the new blobs. It updates the outcomes
+// of rows that were rejected, deleted or no longer meet the condition, and returns the other rows that do not hold
+// their new blob.
+func (m *Store) replace(ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) (unwritten []unwrittenRow, err error) {
 	var changes []change
-	var undo []migrate.Change
-	var places []int
+	var undoChanges []migrate.Change
+	var indexes []int
 	for i, row := range rows {
 		o := &outcomes[i]
 		if o.Status != rowfile.Moved {
 			continue
 		}
-		before, after, isText := row.InColumn(&m.blobs, o.Blob)
+		before, after, isText := row.ColumnValues(&m.blobs, o.Blob)
 		c := change{migrate.Change{Row: row.Number, Key: row.ID, Before: before, After: after, Text: isText}, row.To}
-		if refused := m.fits(c.Change); refused != nil {
-			*o = failed(*o, refused)
+		if rowErr := m.checkFits(c.Change); rowErr != nil {
+			*o = failed(*o, rowErr)
 			continue
 		}
 		changes = append(changes, c)
-		undo = append(undo, c.Change)
-		places = append(places, i)
+		undoChanges = append(undoChanges, c.Change)
+		indexes = append(indexes, i)
 	}
 	if len(changes) == 0 {
 		return nil, nil
 	}
-	if err := m.undo.Append(undo...); err != nil {
+	if err := m.undo.Append(undoChanges...); err != nil {
 		return nil, err
 	}
 	if err := m.undo.Sync(); err != nil {
@@ -91,49 +92,50 @@ func (m *Medium) replace(ctx context.Context, rows []*rowfile.Row, outcomes []ro
 	}
 	results, err := m.swapAll(ctx, changes, true)
 	if err != nil {
-		return nil, failure(m.db, "writing the table", err)
+		return nil, wrapError(m.db, "writing the table", err)
 	}
 	for i, r := range results {
 		switch {
-		case r.refused != nil:
-			outcomes[places[i]] = failed(outcomes[places[i]], r.refused)
+		case r.rowErr != nil:
+			outcomes[indexes[i]] = failed(outcomes[indexes[i]], r.rowErr)
 		case r.found == migrate.StateMissing:
-			outcomes[places[i]] = failed(outcomes[places[i]], rowfile.FaultOf(rowfile.FaultChanged, "another writer deleted the row meanwhile"))
+			outcomes[indexes[i]] = failed(outcomes[indexes[i]], rowfile.RowErrorf(rowfile.CodeChanged, "another writer deleted the row meanwhile"))
 		case r.found == migrate.StateAfter:
 		case r.outside:
-			outcomes[places[i]] = leftOut(outcomes[places[i]])
+			outcomes[indexes[i]] = skipped(outcomes[indexes[i]])
 		default:
-			left = append(left, leftRow{places[i], r.found})
+			unwritten = append(unwritten, unwrittenRow{indexes[i], r.found})
 		}
 	}
-	return left, nil
+	return unwritten, nil
 }
 
-// reread reads rows that were left, and returns those that are still there with their places.
-func (m *Medium) reread(ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome, left []leftRow) (fresh []*rowfile.Row, places []int, err error) {
-	keys := make([]string, len(left))
-	for i, l := range left {
-		keys[i] = rows[l.place].ID
+// reread reads unwritten rows again. It returns those that still exist and meet the condition, with their indexes in
+// rows.
+func (m *Store) reread(ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome, unwritten []unwrittenRow) (fresh []*rowfile.Row, indexes []int, err error) {
+	keys := make([]string, len(unwritten))
+	for i, l := range unwritten {
+		keys[i] = rows[l.index].ID
 	}
 	records, err := m.lookUp(ctx, keys)
 	if err != nil {
 		return nil, nil, err
 	}
-	for i, l := range left {
+	for i, l := range unwritten {
 		r := records[i]
-		place := l.place
+		index := l.index
 		if r == nil {
-			outcomes[place] = failed(outcomes[place], rowfile.FaultOf(rowfile.FaultChanged, "another writer deleted the row meanwhile"))
+			outcomes[index] = failed(outcomes[index], rowfile.RowErrorf(rowfile.CodeChanged, "another writer deleted the row meanwhile"))
 			continue
 		}
 		if !r.meets {
-			outcomes[place] = leftOut(outcomes[place])
+			outcomes[index] = skipped(outcomes[index])
 			continue
 		}
-		row := m.row(*r, rows[place].Number)
-		row.ID = keys[i] // one row has one name in a run, whatever became of the letters
+		row := m.row(*r, rows[index].Number)
+		row.ID = keys[i] // keep the spelling by which the run knows the row
 		fresh = append(fresh, row)
-		places = append(places, place)
+		indexes = append(indexes, index)
 	}
-	return fresh, places, nil
+	return fresh, indexes, nil
 }

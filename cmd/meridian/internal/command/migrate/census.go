@@ -86,7 +86,7 @@ func countPlaces(c *cobra.Command, census *migrate.Census, files *rowFlags, fold
 	}
 	for _, path := range args {
 		switch err := files.count(c, census, path); {
-		case rowfile.IsRefusal(err): // as for some rows that cannot be read, so for all
+		case rowfile.IsFormatError(err): // as for some rows that cannot be read, so for all
 			return cli.Fail(cli.ExitFailedRows, err)
 		case err != nil:
 			return err

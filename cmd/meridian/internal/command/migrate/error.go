@@ -46,7 +46,7 @@ func tellOf(p *cli.Printer) func(*migrate.NoResponseError) {
 
 // refusesRun says that a run was refused for what it was asked to do, before it did anything.
 func refusesRun(err error) bool {
-	return rowfile.IsRefusal(err) || slices.ContainsFunc([]error{
+	return rowfile.IsFormatError(err) || slices.ContainsFunc([]error{
 		migrate.ErrOtherRun, migrate.ErrInputChanged, os.ErrExist, migrate.ErrNoContexts, migrate.ErrRolledBack,
 		migrate.ErrInUse, migrate.ErrOutputInUse, migrate.ErrDirInUse, rowdir.ErrInside,
 		migrate.ErrOutputChanged,

@@ -43,11 +43,11 @@ func (f *execFlag) medium(c *cobra.Command, p *cli.Printer, columns rowfile.Colu
 }
 
 // tellOfProgram says on standard error that a program does not answer.
-func tellOfProgram(p *cli.Printer) func(program.Silent) {
+func tellOfProgram(p *cli.Printer) func(program.Stall) {
 	if p.Quiet {
 		return nil
 	}
-	return func(s program.Silent) {
+	return func(s program.Stall) {
 		fmt.Fprintln(p.Err, cli.Printable(fmt.Sprintf("%s has not answered for row %d for %s, and is waited for", s.Program, s.Row, s.Waited.Round(time.Second))))
 	}
 }

@@ -50,12 +50,12 @@ func migrateSays(t *testing.T, args ...string) string {
 func TestEveryFailedRowIsNamed(t *testing.T) {
 	for _, beyond := range []int{0, 1} {
 		failed := migrate.MaxListed + beyond
-		journal := journalOf(t, failed)
+		journalPath := journalOf(t, failed)
 		cut := ""
 		if beyond > 0 {
 			cut = fmt.Sprint(beyond)
 		}
-		for list, args := range map[string][]string{"failures": {"status", journal}, "failed": {"report", journal, "--failures", fmt.Sprint(migrate.MaxListed)}} {
+		for list, args := range map[string][]string{"failures": {"status", journalPath}, "failed": {"report", journalPath, "--failures", fmt.Sprint(migrate.MaxListed)}} {
 			var v map[string]json.RawMessage
 			if err := json.Unmarshal([]byte(migrateSays(t, append(args, "--output", "json")...)), &v); err != nil {
 				t.Fatal(err)
@@ -64,13 +64,13 @@ func TestEveryFailedRowIsNamed(t *testing.T) {
 				t.Errorf("%d failed: %s_cut is %q, want %q", failed, list, got, cut)
 			}
 		}
-		short := migrateSays(t, "status", journal)
-		advice := fmt.Sprintf("and %s more: meridian migrate status '%s' --list-failed\n", cli.Grouped(uint64(failed-shownFailures)), journal)
+		short := migrateSays(t, "status", journalPath)
+		advice := fmt.Sprintf("and %s more: meridian migrate status '%s' --list-failed\n", cli.Grouped(uint64(failed-shownFailures)), journalPath)
 		if !strings.HasSuffix(short, "line 21 id19 Code: a reason\n"+advice) {
 			t.Errorf("%d failed:\n%s\nwant at its end\n%s", failed, short, advice)
 		}
 
-		lines := strings.Split(strings.TrimSuffix(migrateSays(t, "status", journal, "--list-failed"), "\n"), "\n")
+		lines := strings.Split(strings.TrimSuffix(migrateSays(t, "status", journalPath, "--list-failed"), "\n"), "\n")
 		if len(lines) != failed+1 || !strings.HasPrefix(lines[failed], "rows ") {
 			t.Fatalf("%d lines, the last %q", len(lines), lines[len(lines)-1])
 		}
@@ -80,7 +80,7 @@ func TestEveryFailedRowIsNamed(t *testing.T) {
 			}
 		}
 
-		objects := json.NewDecoder(strings.NewReader(migrateSays(t, "status", journal, "--list-failed", "--output", "jsonl")))
+		objects := json.NewDecoder(strings.NewReader(migrateSays(t, "status", journalPath, "--list-failed", "--output", "jsonl")))
 		for i := range failed {
 			var f migrate.Failure
 			if err := objects.Decode(&f); err != nil || f != (migrate.Failure{Row: int64(i + 1), Line: int64(i + 2), ID: fmt.Sprint("id", i), Code: "Code", Reason: "a reason"}) {

@@ -80,8 +80,8 @@ func (f *folderFlags) checkDir() error {
 }
 
 // config is the folder of a run.
-func (f *folderFlags) config(out, journal string) (rowdir.Config, error) {
-	cfg := rowdir.Config{Dir: f.dir, Glob: f.glob, Out: out, Journal: journal, Input: f.dir, To: f.key}
+func (f *folderFlags) config(out, journalPath string) (rowdir.Config, error) {
+	cfg := rowdir.Config{Dir: f.dir, Glob: f.glob, Out: out, Journal: journalPath, Input: f.dir, To: f.key}
 	params := map[string]string{}
 	if err := cli.AddContext(params, "context", f.context); err != nil {
 		return cfg, err

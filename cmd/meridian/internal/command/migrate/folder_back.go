@@ -15,9 +15,9 @@ import (
 func ofFolder(h migrate.Header) bool { return h.Options[globOption] != "" }
 
 // folderOfRun opens the folder that a run has changed in place.
-func folderOfRun(h migrate.Header, journal string) (*rowdir.Folder, error) {
+func folderOfRun(h migrate.Header, journalPath string) (*rowdir.Folder, error) {
 	shard, _ := migrate.ParseShard(h.Options[shardOption]) // none is all of it
-	files, err := openFolder(rowdir.Config{Dir: h.Input, Glob: h.Options[globOption], Journal: journal, Shared: shard.Count > 1})
+	files, err := openFolder(rowdir.Config{Dir: h.Input, Glob: h.Options[globOption], Journal: journalPath, Shared: shard.Count > 1})
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, cli.Fail(cli.ExitNotFound, fmt.Errorf("%w: the journal names the folder as it was given to the run, so start this where that was started", err))
 	}
@@ -34,20 +34,20 @@ func (f *verifyFlags) folderPairs() (migrate.Pairs, func(), error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	var undo migrate.UndoFile
+	var undoFile migrate.UndoFile
 	if f.out == "" {
-		undo, err = f.sameFolder()
+		undoFile, err = f.sameFolder()
 		if err != nil {
 			return nil, nil, err
 		}
-		cfg.Input = undo.Input
+		cfg.Input = undoFile.Input
 	}
 	before, err := openFolder(cfg)
 	if err != nil {
 		return nil, nil, cli.UsageError("--dir: %w", err)
 	}
 	if f.out == "" {
-		pairs, err := before.Pairs(undo)
+		pairs, err := before.Pairs(undoFile)
 		if err != nil {
 			return nil, nil, errors.Join(err, before.Close())
 		}
@@ -62,23 +62,23 @@ func (f *verifyFlags) folderPairs() (migrate.Pairs, func(), error) {
 }
 
 // sameFolder wants a command line that names the folder of the journal as the run did, and returns what the run has changed.
-func (f *verifyFlags) sameFolder() (undo migrate.UndoFile, err error) {
+func (f *verifyFlags) sameFolder() (undoFile migrate.UndoFile, err error) {
 	h, history, err := readJournal(f.journal)
 	if err != nil {
-		return undo, err
+		return undoFile, err
 	}
 	options := f.folder.options()
 	switch {
 	case !ofFolder(h):
-		return undo, cli.UsageError("%s is the journal of a run over %q, and not over a folder", f.journal, h.Input)
+		return undoFile, cli.UsageError("%s is the journal of a run over %q, and not over a folder", f.journal, h.Input)
 	case h.Output != "":
-		return undo, cli.UsageError("the run wrote another folder: say --out %s", h.Output)
+		return undoFile, cli.UsageError("the run wrote another folder: say --out %s", h.Output)
 	case filepath.Clean(h.Input) != filepath.Clean(f.folder.dir):
-		return undo, cli.UsageError("the journal is of %q, and --dir is %q", h.Input, f.folder.dir)
+		return undoFile, cli.UsageError("the journal is of %q, and --dir is %q", h.Input, f.folder.dir)
 	case h.Options[globOption] != options[globOption]:
-		return undo, cli.UsageError("the run had --glob %q", h.Options[globOption])
+		return undoFile, cli.UsageError("the run had --glob %q", h.Options[globOption])
 	case h.Options[contextOption] != options[contextOption]:
-		return undo, cli.UsageError("the run had another --context")
+		return undoFile, cli.UsageError("the run had another --context")
 	}
 	f.movedBefore = history.Last().Counts.Moved
 	return migrate.UndoFileOf(f.journal, h, history), nil

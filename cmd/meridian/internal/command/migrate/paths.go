@@ -66,8 +66,8 @@ func (f *runFlags) checkPaths(input string) error {
 	}
 	written := []namedFile{{"--journal", f.journalPath()}, {"--metrics-textfile", f.metrics.path}}
 	files := append([]namedFile{{"INPUT", input}, {"--out", f.out}}, written...)
-	if journal := f.journalPath(); journal != "" {
-		files = append(files, namedFile{"the undo file of --journal", migrate.UndoPath(journal)})
+	if journalPath := f.journalPath(); journalPath != "" {
+		files = append(files, namedFile{"the undo file of --journal", migrate.UndoPath(journalPath)})
 	}
 	if err := differ(files); err != nil {
 		return err

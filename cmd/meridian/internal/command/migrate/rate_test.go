@@ -95,12 +95,12 @@ func TestChanceOfASample(t *testing.T) {
 	if sampleOf(migrate.WayStandard, 0) != 1000 || sampleOf(migrate.WayStandard, 7) != 7 || sampleOf(migrate.WayNative, 0) != 0 {
 		t.Error("the sample is another one")
 	}
-	journal := filepath.Join(t.TempDir(), "journal")
-	f := &verifyFlags{resultFlags: resultFlags{journal: journal}}
+	journalPath := filepath.Join(t.TempDir(), "journal")
+	f := &verifyFlags{resultFlags: resultFlags{journal: journalPath}}
 	if _, err := f.chance(10, false); err == nil {
 		t.Error("without a journal")
 	}
-	j, err := migrate.CreateJournal(journal, migrate.Header{})
+	j, err := migrate.CreateJournal(journalPath, migrate.Header{})
 	if err != nil {
 		t.Fatal(err)
 	}

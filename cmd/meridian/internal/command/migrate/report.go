@@ -56,17 +56,17 @@ kms:RecordReport. Without it no region is asked.`,
 		if err := differ([]namedFile{{"JOURNAL", args[0]}, {"its undo file", migrate.UndoPath(args[0])}, {"the input", header.Input}, {"the output", header.Output}, {"--out", out}}); err != nil {
 			return err
 		}
-		report, err := migrate.NewReport(ctx, args[0], header, history, failures)
+		runReport, err := migrate.NewReport(ctx, args[0], header, history, failures)
 		switch {
 		case err != nil && ctx.Err() != nil:
 			return cli.Fail(cli.ExitInterrupted, errors.New("interrupted"))
 		case err != nil:
 			return err
 		}
-		report.Tool = cli.Version()
-		report.RunStatus = pulse
+		runReport.Tool = cli.Version()
+		runReport.RunStatus = pulse
 		p := output.Printer(c)
-		text, err := reportText(*p, report)
+		text, err := reportText(*p, runReport)
 		if err == nil {
 			err = writeReport(p.Out, out, text)
 		}
@@ -83,10 +83,10 @@ kms:RecordReport. Without it no region is asked.`,
 }
 
 // reportText is a report in the format of a printer.
-func reportText(p cli.Printer, report migrate.Report) ([]byte, error) {
+func reportText(p cli.Printer, runReport migrate.Report) ([]byte, error) {
 	var text bytes.Buffer
 	p.Out = &text
-	err := p.Value(report, func(w io.Writer) { _ = report.Markdown(w) }) // into memory
+	err := p.Value(runReport, func(w io.Writer) { _ = runReport.Markdown(w) }) // into memory
 	return text.Bytes(), err
 }
 

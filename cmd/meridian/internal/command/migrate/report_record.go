@@ -37,8 +37,8 @@ func (f *recordFlags) check() error {
 }
 
 // record comes when the report is written: no trail is to vouch for one that nobody has.
-func (f *recordFlags) record(ctx context.Context, c *cobra.Command, p *cli.Printer, header migrate.Header, report []byte) error {
-	sum := sha256.Sum256(report)
+func (f *recordFlags) record(ctx context.Context, c *cobra.Command, p *cli.Printer, header migrate.Header, runReport []byte) error {
+	sum := sha256.Sum256(runReport)
 	region := cmp.Or(f.region, header.To)
 	digest := hex.EncodeToString(sum[:])
 	resp, err := f.send(ctx, c, region, digest)

@@ -166,7 +166,7 @@ func (f *retireFlags) count(c *cobra.Command, r *retirement) error {
 	for _, path := range f.census {
 		var census migrate.Census
 		switch err := f.rows.count(c, &census, path); {
-		case rowfile.IsRefusal(err):
+		case rowfile.IsFormatError(err):
 			return cli.UsageError("%w", err)
 		case err != nil:
 			return err

@@ -128,7 +128,7 @@ func (f *rowFlags) formatOf(path string) string {
 
 // rows reads the rows of a file, which may be packed.
 func (f *rowFlags) rows(path string, r io.Reader) (rowfile.Format, error) {
-	return f.parse(path, rowfile.Unpack(r, path))
+	return f.parse(path, rowfile.Decompress(r, path))
 }
 
 // parse reads rows in the format that a file of this name has.
@@ -136,12 +136,12 @@ func (f *rowFlags) parse(path string, r io.Reader) (rowfile.Format, error) {
 	columns := f.columns
 	for name, column := range f.columnFlags() {
 		if f.command.Flags().Changed(name) {
-			columns.Said = append(columns.Said, *column)
+			columns.Required = append(columns.Required, *column)
 		}
 	}
-	slices.Sort(columns.Said)
+	slices.Sort(columns.Required)
 	rows, err := newRows(f.formatOf(path), r, columns)
-	if errors.Is(err, rowfile.ErrNoMember) && hasMembers(path, columns.Said) {
+	if errors.Is(err, rowfile.ErrNoField) && hasMembers(path, columns.Required) {
 		return rows, nil
 	}
 	return rows, err
@@ -157,14 +157,14 @@ func hasMembers(path string, names []string) bool {
 		return false
 	}
 	defer file.Close()
-	return rowfile.HasMembers(rowfile.Unpack(file, path), names)
+	return rowfile.HasFields(rowfile.Decompress(file, path), names)
 }
 
 // newRows reads rows of a format; empty: of that which they turn out to have.
 func newRows(format string, r io.Reader, columns rowfile.Columns) (rowfile.Format, error) {
 	switch format {
 	case "":
-		return rowfile.NewRows(r, columns)
+		return rowfile.DetectFormat(r, columns)
 	case "jsonl":
 		rows := rowfile.NewJSONLines(r, columns)
 		return rows, rows.Check()

@@ -156,7 +156,7 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 	switch {
 	case rows != nil:
 		cfg.Header = f.tableHeader(rows.Name(), rows.KeyOrder(), way)
-		cfg.Medium = rows.Medium(way, way.rules, rows.Name(), migrate.UndoPath(f.journal))
+		cfg.Medium = rows.NewStore(way, way.rules, rows.Name(), migrate.UndoPath(f.journal))
 	case f.program.given():
 		cfg.Medium, err = f.execMedium(c, p, cfg.Shard)
 		if err != nil {
@@ -230,9 +230,9 @@ func (f *runFlags) medium(c *cobra.Command, path string, input io.Reader, shard 
 		f.read = f.unique(rows, shard)
 		return f.read, nil
 	}
-	files := migrate.NewFiles(rowfile.Unpack(input, path), f.out, format)
+	files := migrate.NewFiles(rowfile.Decompress(input, path), f.out, format)
 	if f.toStdout() {
-		files = migrate.NewStream(rowfile.Unpack(input, path), c.OutOrStdout(), format)
+		files = migrate.NewStream(rowfile.Decompress(input, path), c.OutOrStdout(), format)
 	}
 	if f.compression != "" {
 		files.Compression = rowfile.Compression(f.compression)
@@ -246,8 +246,8 @@ func (f *runFlags) execMedium(c *cobra.Command, p *cli.Printer, shard migrate.Sh
 	if err != nil {
 		return nil, err
 	}
-	e.Silent = tellOfProgram(p)
-	e.Look = func(rows rowfile.Format) rowfile.Format {
+	e.OnStall = tellOfProgram(p)
+	e.WrapRows = func(rows rowfile.Format) rowfile.Format {
 		f.read = f.unique(rows, shard)
 		return f.read
 	}

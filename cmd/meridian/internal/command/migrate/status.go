@@ -36,21 +36,21 @@ func newMigrateStatusCommand() *cobra.Command {
 }
 
 // writeStatus tells how far a run is, behind all failed rows if they are to be named one by one.
-func writeStatus(p *cli.Printer, journal string, failures *failureStream) error {
-	header, history, pulse, err := observeJournal(journal, failures.each())
+func writeStatus(p *cli.Printer, journalPath string, failures *failureStream) error {
+	header, history, pulse, err := observeJournal(journalPath, failures.each())
 	if err := failures.end(); err != nil {
 		return err
 	}
 	if err != nil {
 		return err
 	}
-	v := viewOf(journal, header, history.Last(), history)
+	v := viewOf(journalPath, header, history.Last(), history)
 	v.RunStatus = pulse
 	if failures != nil {
 		v.Failures = nil
 		v.Cut = 0
 	}
-	v.Back, err = migrate.RolledBack(journal, header, history)
+	v.Back, err = migrate.RolledBack(journalPath, header, history)
 	if err != nil {
 		return err
 	}

@@ -140,13 +140,13 @@ func tableError(err error) error {
 	switch {
 	case errors.Is(err, context.Canceled):
 		return cli.Fail(cli.ExitInterrupted, fmt.Errorf("stopped: %w", err))
-	case errors.Is(err, table.ErrUnfit), errors.Is(err, migrate.ErrRolledBack):
+	case errors.Is(err, table.ErrUnsupported), errors.Is(err, migrate.ErrRolledBack):
 		return cli.Fail(cli.ExitUsage, err)
 	case errors.Is(err, table.ErrNoTable):
 		return cli.Fail(cli.ExitNotFound, err)
 	case errors.As(err, &answer) && answer.Denied:
 		return cli.Fail(cli.ExitDenied, err)
-	case errors.As(err, &answer) && answer.Away:
+	case errors.As(err, &answer) && answer.Transient:
 		return cli.Fail(cli.ExitUnavailable, err)
 	case errors.As(err, &answer):
 		return cli.Fail(cli.ExitFailed, err)
@@ -213,7 +213,7 @@ func (f *tableFlags) read(ctx context.Context) (rows rowfile.Format, end func() 
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := t.TryWrite(ctx); err != nil {
+	if err := t.CheckWritable(ctx); err != nil {
 		return nil, nil, errors.Join(tableError(err), t.Close())
 	}
 	return tableRows{ctx, t}, t.Close, nil

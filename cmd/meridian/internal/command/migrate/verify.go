@@ -219,7 +219,7 @@ func (f *verifyFlags) pairs(ctx context.Context, c *cobra.Command, args []string
 	if f.compression != "" { // its name does not say
 		packed = ""
 	}
-	moved, err := f.parse(args[0], rowfile.Unpack(after, packed))
+	moved, err := f.parse(args[0], rowfile.Decompress(after, packed))
 	if err != nil {
 		end()
 		return nil, nil, unreadable(ctx, "output", err)

@@ -35,9 +35,9 @@ type migrateView struct {
 }
 
 // viewOf tells of a run by its journal.
-func viewOf(journal string, header migrate.Header, last migrate.Checkpoint, history migrate.History) migrateView {
+func viewOf(journalPath string, header migrate.Header, last migrate.Checkpoint, history migrate.History) migrateView {
 	v := migrateView{
-		Journal: journal, Output: header.Output, Way: header.Way, Done: last.Done, Rows: last.Rows,
+		Journal: journalPath, Output: header.Output, Way: header.Way, Done: last.Done, Rows: last.Rows,
 		Moved: last.Counts.Moved, Kept: last.Counts.Kept, Skipped: last.Counts.Skipped, Failed: last.Counts.Failed, Others: last.Counts.Others, Failures: history.Failures,
 		Starts: len(history.Starts),
 	}
