@@ -204,8 +204,9 @@ func TestToAnotherService(t *testing.T) {
 				t.Fatalf("%s: %+v", name, rows)
 			}
 			target := "cn-b/" + to.key.String() + "/" + to.version.String()
-			if len(history.Failures) != 1 || history.Failures[0].Code != rowfile.FaultNoBlob || history.groups.counts[groupKey{"cn-a/" + from.key.String() + "/" + from.version.String(), target}].Moved != 2 {
-				t.Errorf("%s: %+v, %+v", name, history.Failures, history.groups.list())
+			group := GroupCount{Source: "cn-a/" + from.key.String() + "/" + from.version.String(), Target: target, Counts: Counts{Moved: 2}}
+			if len(history.Failures) != 1 || history.Failures[0].Code != rowfile.FaultNoBlob || !slices.Contains(history.Groups, group) {
+				t.Errorf("%s: %+v, %+v", name, history.Failures, history.Groups)
 			}
 			calls := from.calls["ExportDataKey"] + from.calls["Decrypt"]
 			again, _ := moveAll(t, way, `{"ciphertext":"`+base64.StdEncoding.EncodeToString(rows[0].Ciphertext)+`"}`, named(`{"ciphertext":"`+base64.StdEncoding.EncodeToString(rows[1].Ciphertext)+`"}`, "alias/pay"))

@@ -63,12 +63,12 @@ func TestNoteOpened(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	report, err := NewReport(t.Context(), cfg.Journal, header, h, 10)
-	if err != nil || !report.Plaintext || report.Exposures != h.Exposures || !report.Done {
-		t.Errorf("%+v, %v", report, err)
+	rep, err := NewReport(t.Context(), cfg.Journal, header, h, 10)
+	if err != nil || !rep.Plaintext || rep.Exposures != h.Exposures || !rep.Done {
+		t.Errorf("%+v, %v", rep, err)
 	}
 	var page strings.Builder
-	if err := report.Markdown(&page); err != nil || !strings.Contains(page.String(), "| plaintext outside | no: in this run data keys left a region only encrypted for the other one; yes in verify --open, which had them in clear in its memory: begun 2 times, last at 20") {
+	if err := rep.Markdown(&page); err != nil || !strings.Contains(page.String(), "| plaintext outside | no: in this run data keys left a region only encrypted for the other one; yes in verify --open, which had them in clear in its memory: begun 2 times, last at 20") {
 		t.Errorf("%v\n%s", err, page.String())
 	}
 	if last, err := Run(t.Context(), testConfig(t, folder, input, &migratetest.Mirror{Size: 7})); err != nil || !last.Done {

@@ -28,7 +28,7 @@ func TestReport(t *testing.T) {
 	if _, err := Run(t.Context(), cfg); err != nil {
 		t.Fatal(err)
 	}
-	report := func() Report {
+	build := func() Report {
 		header, h, err := ReadJournal(cfg.Journal)
 		if err != nil {
 			t.Fatal(err)
@@ -39,7 +39,7 @@ func TestReport(t *testing.T) {
 		}
 		return r
 	}
-	r := report()
+	r := build()
 	if !r.Done || r.Plaintext || r.Rows != 6 || r.Counts != (Counts{Moved: 3, Failed: 3}) || r.Started.IsZero() || r.Ended.Before(r.Started) || len(r.Starts) != 1 {
 		t.Errorf("%+v", r)
 	}
@@ -81,13 +81,13 @@ func TestReport(t *testing.T) {
 	if err := os.Truncate(output, r.Output.Bytes-1); err != nil {
 		t.Fatal(err)
 	}
-	if again := report(); !strings.Contains(again.Output.Problem, "it was changed") || again.Output.Digest == r.Output.Digest {
+	if again := build(); !strings.Contains(again.Output.Problem, "it was changed") || again.Output.Digest == r.Output.Digest {
 		t.Errorf("a cut output: %+v", again.Output)
 	}
 	if err := os.Remove(output); err != nil {
 		t.Fatal(err)
 	}
-	if again := report(); again.Output.Problem != "it is not there" {
+	if again := build(); again.Output.Problem != "it is not there" {
 		t.Errorf("no output: %+v", again.Output)
 	}
 }
@@ -114,6 +114,20 @@ func TestFormsOfTextsInAReport(t *testing.T) {
 		var page strings.Builder
 		if err := r.Markdown(&page); err != nil || strings.Count(page.String(), want) != 4 {
 			t.Errorf("%q: %v\n%s", text, err, &page)
+		}
+	}
+}
+
+// The state of a run says how far a rollback has come.
+func TestStateOfARollback(t *testing.T) {
+	for want, back := range map[string]Back{
+		"done": {},
+		"done, and being taken back by a rollback that has not ended: start it again": {Begun: true},
+		"done, and taken back by a rollback, but for 1 rows":                          {Begun: true, Ended: true, Left: 1},
+		"done, and taken back by a rollback":                                          {Begun: true, Ended: true},
+	} {
+		if got := State(true, RunStatus{}, back); got != want {
+			t.Errorf("%+v: %q, want %q", back, got, want)
 		}
 	}
 }

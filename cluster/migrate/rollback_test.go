@@ -175,22 +175,22 @@ func TestRollBackSaysHowItStands(t *testing.T) {
 	if err := os.Rename(path, UndoPath(journalPath)); err != nil {
 		t.Fatal(err)
 	}
-	check := func(when, want string) {
+	check := func(when string, want Back) {
 		t.Helper()
 		back, err := RolledBack(journalPath, run, History{})
-		if got := State(true, RunStatus{}, back); err != nil || got != want {
-			t.Errorf("%s: %s, %v", when, got, err)
+		if err != nil || back != want {
+			t.Errorf("%s: %+v, %v", when, back, err)
 		}
 	}
-	check("before it", "done")
+	check("before it", Back{})
 	s := &shelf{blobs: map[string]string{"k1": "A", "k2": "X"}, most: 1}
 	undoLog := UndoFile{Path: UndoPath(journalPath), Input: "table"}
 	if _, err := RollBack(t.Context(), undoLog, s, false, nil); !errors.Is(err, errShelf) {
 		t.Fatal(err)
 	}
-	check("ended half-way", "done, and being taken back by a rollback that has not ended: start it again")
+	check("ended half-way", Back{Begun: true})
 	s.most = 0
-	for _, want := range []string{"done, and taken back by a rollback, but for 1 rows", "done, and taken back by a rollback"} {
+	for _, want := range []Back{{Begun: true, Ended: true, Left: 1}, {Begun: true, Ended: true}} {
 		if _, err := RollBack(t.Context(), undoLog, s, true, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -209,7 +209,7 @@ func TestRollBackSaysHowItStands(t *testing.T) {
 		if got, err := RollBack(t.Context(), undoLog, s, false, nil); err != nil || got.Left != 1 || got.Failures[0].Code != CodeCorrupt {
 			t.Errorf("%+v, %v", got, err)
 		}
-		check("an undo file that was cut", "done, and taken back by a rollback, but for 1 rows")
+		check("an undo file that was cut", Back{Begun: true, Ended: true, Left: 1})
 	}
 }
 
