@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"meridian/cluster/migrate/migratetest"
 	"meridian/cluster/migrate/rowfile"
-
-	"golang.org/x/sys/unix"
 )
 
 // BenchmarkFiles is what reading, parsing and writing a row costs the mover beside its way: JSON lines of about 300 bytes

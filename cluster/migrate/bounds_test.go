@@ -13,8 +13,8 @@ import (
 	"sync"
 	"testing"
 	"time"
-	"unicode/utf8"
 
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/migratetest"
 	"meridian/cluster/migrate/rowfile"
 )
@@ -40,39 +40,6 @@ func TestTooHighARate(t *testing.T) {
 		cfg.MaxFailureRate, cfg.Every = c.rate, time.Hour
 		if last, err := Run(t.Context(), cfg); !errors.Is(err, c.err) || last.Rows != c.seen {
 			t.Errorf("%d of %d, at most %g: %+v, %v", c.broken, c.rows, c.rate, last, err)
-		}
-	}
-}
-
-// What a failure repeats of a row is bounded, and still text.
-func TestFailuresAreShort(t *testing.T) {
-	for _, size := range []int{maxFailureIDBytes, maxFailureIDBytes + 1, maxFailureIDBytes + 2} {
-		f := NewFailure(&rowfile.Row{ID: "x" + strings.Repeat("ä", size/2)}, rowfile.RowErrorf(rowfile.FaultSyntax, "%s", strings.Repeat("y", 5000)))
-		if !utf8.ValidString(f.ID) || len(f.ID) > maxFailureIDBytes+len("…") || len(f.Reason) > maxFailureReasonBytes+len("…") || !strings.HasSuffix(f.Reason, "y…") {
-			t.Errorf("%d bytes: %d, %d", size, len(f.ID), len(f.Reason))
-		}
-	}
-	if f := NewFailure(&rowfile.Row{ID: strings.Repeat("x", maxFailureIDBytes)}, rowfile.RowErrorf(rowfile.FaultSyntax, "y")); len(f.ID) != maxFailureIDBytes || f.Reason != "y" {
-		t.Errorf("%+v", f)
-	}
-}
-
-// A journal of very many checkpoints is read into few, of which the last is the last.
-func TestHistoryIsBounded(t *testing.T) {
-	var kept checkpointSample
-	for i := range int64(5 * maxCheckpoints) {
-		kept.add(Checkpoint{Rows: i + 1})
-		h := History{Checkpoints: kept.list}
-		if len(h.Checkpoints) > maxCheckpoints || len(h.Checkpoints) < min(int(i)+1, maxCheckpoints/2) || h.Last().Rows != i+1 {
-			t.Fatalf("%d checkpoints, the last at row %d of %d", len(h.Checkpoints), h.Last().Rows, i+1)
-		}
-		if i%1000 != 0 {
-			continue
-		}
-		for at, c := range h.Checkpoints[:len(h.Checkpoints)-1] {
-			if c.Rows != int64(at+1)*kept.stride {
-				t.Fatalf("checkpoint %d is at row %d, in steps of %d", at, c.Rows, kept.stride)
-			}
 		}
 	}
 }
@@ -177,8 +144,8 @@ func TestMemoryIsConstant(t *testing.T) {
 func checkListed(t *testing.T, journalPath string, failed int64) {
 	t.Helper()
 	seen := int64(0)
-	_, history, err := EachFailure(journalPath, func(Failure) error { seen++; return nil })
-	if err != nil || seen != failed || int64(len(history.Failures)) != min(failed, MaxListed) {
+	_, history, err := journal.EachFailure(journalPath, func(journal.Failure) error { seen++; return nil })
+	if err != nil || seen != failed || int64(len(history.Failures)) != min(failed, journal.MaxListed) {
 		t.Errorf("%d failures listed, %d in all, want %d; %v", len(history.Failures), seen, failed, err)
 	}
 	text, err := os.ReadFile(journalPath)
@@ -186,7 +153,7 @@ func checkListed(t *testing.T, journalPath string, failed int64) {
 		t.Fatal(err)
 	}
 	for line := range bytes.Lines(text) {
-		if n := bytes.Count(line, []byte(`"row":`)); n > MaxPendingFailures+500 {
+		if n := bytes.Count(line, []byte(`"row":`)); n > journal.MaxPendingFailures+500 {
 			t.Errorf("a checkpoint names %d rows", n)
 		}
 	}

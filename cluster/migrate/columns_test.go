@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/migratetest"
 	"meridian/cluster/migrate/rowfile"
 )
@@ -24,7 +25,7 @@ type drawnTable struct {
 	header []string
 	rows   [][]string
 	blobs  int // the column of ciphertexts
-	want   Counts
+	want   journal.Counts
 }
 
 func drawTable(random *rand.Rand, separator string) *drawnTable {

@@ -12,11 +12,11 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"meridian/cluster/migrate/migratetest"
-	"meridian/cluster/migrate/rowfile"
-
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
+
+	"meridian/cluster/migrate/migratetest"
+	"meridian/cluster/migrate/rowfile"
 )
 
 // packed packs a text in one piece for each of the sizes, and what is left.

@@ -10,7 +10,9 @@ import (
 	"os"
 	"path/filepath"
 
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/runfile"
 	"meridian/store/durable"
 )
 
@@ -46,7 +48,7 @@ func NewStream(input io.Reader, output io.Writer, format func(input io.Reader) (
 
 // Begin positions both files after the last checkpoint. It writes nothing until it has verified that the input is
 // unchanged.
-func (f *Files) Begin(ctx context.Context, h History) (err error) {
+func (f *Files) Begin(ctx context.Context, h journal.History) (err error) {
 	comp, err := newCompressor(f.Compression)
 	if err != nil {
 		return err
@@ -102,7 +104,7 @@ var ErrOutputChanged = errors.New("the output is not as the run left it")
 
 // CheckUnchanged verifies, for a finished run, that the output still has its size and the input still has the same
 // rows.
-func (f *Files) CheckUnchanged(ctx context.Context, h History) error {
+func (f *Files) CheckUnchanged(ctx context.Context, h journal.History) error {
 	switch info, err := os.Stat(f.path); {
 	case errors.Is(err, os.ErrNotExist):
 		return fmt.Errorf("%w: %s is gone; --restart begins again", ErrOutputChanged, f.path)
@@ -119,7 +121,7 @@ func (f *Files) CheckUnchanged(ctx context.Context, h History) error {
 	}
 	switch _, err := f.Next(ctx); {
 	case err == nil:
-		return fmt.Errorf("%w: it has more rows than the %d that were moved; another output takes all, or --restart begins again", ErrInputChanged, h.Last().Rows)
+		return fmt.Errorf("%w: it has more rows than the %d that were moved; another output takes all, or --restart begins again", journal.ErrInputChanged, h.Last().Rows)
 	case err != io.EOF:
 		return fmt.Errorf("reading the input after row %d: %w", h.Last().Rows, err)
 	}
@@ -128,17 +130,17 @@ func (f *Files) CheckUnchanged(ctx context.Context, h History) error {
 
 // openOutput creates the output, or truncates that of an earlier start to the last checkpoint. An empty output without
 // a journal is accepted: it belongs to a run that was killed before it created the journal.
-func (f *Files) openOutput(ctx context.Context, h History) (err error) {
+func (f *Files) openOutput(ctx context.Context, h journal.History) (err error) {
 	flags := os.O_RDWR
 	if !h.Begun {
 		flags |= os.O_CREATE
 	}
-	f.file, err = OpenLocked(f.path, flags)
+	f.file, err = runfile.OpenLocked(f.path, flags)
 	switch {
 	case h.Begun && errors.Is(err, os.ErrNotExist):
 		return fmt.Errorf("%w: %s is gone; --restart begins again", ErrOutputChanged, f.path)
-	case errors.Is(err, ErrInUse):
-		return fmt.Errorf("%s: %w", f.path, ErrOutputInUse)
+	case errors.Is(err, runfile.ErrInUse):
+		return fmt.Errorf("%s: %w", f.path, runfile.ErrOutputInUse)
 	case err != nil:
 		return err
 	}
@@ -173,8 +175,8 @@ func (f *Files) Next(ctx context.Context) (*rowfile.Row, error) {
 }
 
 // Position returns the number of input bytes consumed and their digest.
-func (f *Files) Position() Position {
-	return Position{Input: f.format.Offset(), Digest: f.input.Sum()}
+func (f *Files) Position() journal.Position {
+	return journal.Position{Input: f.format.Offset(), Digest: f.input.Sum()}
 }
 
 // Write encodes the rows into the output buffer.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowfile"
 )
 
@@ -16,9 +17,9 @@ type batch struct {
 	bytes      int64 // approximate memory held by the rows
 	others     int64 // rows of other shards that were passed over
 	outcomes   []rowfile.Outcome
-	position   Position // input position after the batch
-	last       bool     // the input ends with this batch
-	err        error    // from reading or transferring
+	position   journal.Position // input position after the batch
+	last       bool             // the input ends with this batch
+	err        error            // from reading or transferring
 	done       chan struct{}
 }
 
@@ -101,7 +102,7 @@ const (
 	// maxInFlightBytes approximately limits the memory held by all rows in flight.
 	maxInFlightBytes = 64 << 20
 	// maxBatchBytes limits the memory held by the rows of one batch, not counting its last row.
-	maxBatchBytes = 4 << 20
+	MaxBatchBytes = 4 << 20
 )
 
 // maxPassedRows limits the rows of other shards that one batch passes over, so that checkpoints are still written
@@ -118,7 +119,7 @@ func (r *runner) readBatch(ctx context.Context) *batch {
 			return b
 		}
 	}
-	for r.readErr == nil && len(b.rows) < max(r.cfg.Way.Batch(), 1) && b.bytes < maxBatchBytes && b.others < maxPassedRows {
+	for r.readErr == nil && len(b.rows) < max(r.cfg.Way.Batch(), 1) && b.bytes < MaxBatchBytes && b.others < maxPassedRows {
 		row, err := r.cfg.Medium.Next(ctx)
 		if err != nil {
 			r.readErr = err
@@ -158,7 +159,7 @@ func MoveBatch(ctx context.Context, method Method, rows []*rowfile.Row) ([]rowfi
 			outcomes[i] = rowfile.Outcome{Status: rowfile.Failed, Err: row.Err}
 			continue
 		case row.Skip:
-			outcomes[i] = rowfile.Outcome{Status: rowfile.Skipped, From: KeyVersionName(row.Blob)}
+			outcomes[i] = rowfile.Outcome{Status: rowfile.Skipped, From: journal.KeyVersionName(row.Blob)}
 			continue
 		}
 		readable = append(readable, row)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/migratetest"
 )
 
@@ -71,7 +72,7 @@ func TestRefusedStartLeavesTheOutput(t *testing.T) {
 		cfg := tornRun(t, folder, input, 140)
 		before := migratetest.ReadFiles(t, folder)
 		cfg.Medium = testConfig(t, folder, bytes.Join(now, nil), nil).Medium
-		if _, err := Run(t.Context(), cfg); !errors.Is(err, ErrInputChanged) {
+		if _, err := Run(t.Context(), cfg); !errors.Is(err, journal.ErrInputChanged) {
 			t.Errorf("%s: %v", what, err)
 		}
 		after := migratetest.ReadFiles(t, folder)

@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"context"
 	"errors"
 
 	"meridian/cluster/migrate/rowfile"
@@ -52,15 +51,6 @@ func blobKeyID(region string, blob []byte) string {
 	return b.KeyID.String()
 }
 
-// KeyVersionName returns REGION/KEYID/VERSION of a Meridian blob, or "" for any other input.
-func KeyVersionName(text []byte) string {
-	blob, err := crypto.ParseBlob(text)
-	if err != nil {
-		return ""
-	}
-	return blob.Region + "/" + blob.KeyID.String() + "/" + blob.VersionID.String()
-}
-
 // RuledFormat applies Rules to every row that it reads from Format.
 type RuledFormat struct {
 	rowfile.Format
@@ -76,20 +66,13 @@ func (r RuledFormat) Next() (*rowfile.Row, error) {
 	return row, err
 }
 
-// KeyIDs resolves key names to a set of ids. An id is not looked up, so the caller can name a key that has been
-// deleted.
-func (r *Region) KeyIDs(ctx context.Context, names []string) (map[string]bool, error) {
-	ids := map[string]bool{}
-	for _, name := range names {
-		if id, ok := crypto.ParseKeyID(name); ok {
-			ids[id.String()] = true
-			continue
-		}
-		k, err := r.Key(ctx, name)
-		if err != nil {
-			return nil, err
-		}
-		ids[k.ID] = true
+// ForeignKeyHint returns the key id with which a foreign ciphertext begins, if there is one.
+func ForeignKeyHint(blob []byte) (id string, ok bool) {
+	const n = len("08c33a6f-4e0a-4a1b-a3fa-7ddfa1d4f8a1")
+	if len(blob) <= n {
+		return "", false
 	}
-	return ids, nil
+	id = string(blob[:n])
+	_, ok = crypto.ParseKeyID(id)
+	return id, ok
 }

@@ -1,12 +1,8 @@
 package migrate
 
 import (
-	"bytes"
-	"context"
-	"encoding/json"
 	"errors"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -67,99 +63,6 @@ func TestMappedContextIsLimited(t *testing.T) {
 	}
 }
 
-// Contexts are carried, named by the row or made by a rule; the output names the context in which the new blob opens.
-func TestRowsGetNewContexts(t *testing.T) {
-	from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
-	input := strings.Join([]string{
-		from.row(t, "data key 0", `{"app":"pay","row":"0"}`),
-		strings.Replace(from.row(t, "data key 1", `{"app":"pay"}`), "{", `{"context_to":{"own":"<1>"},`, 1),
-		strings.Replace(from.row(t, "data key 2", `{"app":"pay"}`), "{", `{"context_to":{},`, 1),
-		strings.Replace(from.row(t, "data key 3", ``), `,"context":null`, ``, 1),
-		strings.Replace(from.row(t, "data key 4", `{"a":"b"}`), "{", `{"context_to":null,`, 1),
-		strings.Replace(from.row(t, "data key 5", ``), "{", `{"context_to":7,`, 1),
-		to.row(t, "moved before", `{"app":"old"}`),
-		to.row(t, "moved before", `{"moved":"yes"}`),
-	}, "\n") + "\n"
-	cfg := testConfig(t, t.TempDir(), []byte(input), newTestWay(t, from, to))
-	var err error
-	if cfg.Rules.Contexts, err = ParseContextRules([]string{"app", "moved=yes"}); err != nil {
-		t.Fatal(err)
-	}
-	last, err := Run(t.Context(), cfg)
-	if err != nil || last.Counts != (Counts{Moved: 5, Kept: 1, Failed: 2}) {
-		t.Fatalf("%+v, %v", last, err)
-	}
-	output, err := os.ReadFile(filepath.Join(filepath.Dir(cfg.Journal), "out"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	wants := []string{`{"moved":"yes","row":"0"}`, `{"own":"<1>"}`, `{}`, `{"moved":"yes"}`, `{"a":"b","moved":"yes"}`, `null`, `{"app":"old"}`, `{"moved":"yes"}`}
-	for i, line := range bytes.Split(bytes.TrimSpace(output), []byte("\n")) {
-		var row struct {
-			Ciphertext []byte
-			Context    json.RawMessage
-			Status     rowfile.Status
-		}
-		if err := json.Unmarshal(line, &row); err != nil {
-			t.Fatalf("%s: %v", line, err)
-		}
-		if string(row.Context) != wants[i] {
-			t.Errorf("row %d has context %s, want %s", i, row.Context, wants[i])
-		}
-		if row.Status != rowfile.Moved {
-			continue
-		}
-		blob, err := crypto.ParseBlob(row.Ciphertext)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got, err := blob.Open(nil, to.xaes, mustContext(t, string(row.Context))); err != nil || string(got) != "data key "+string(rune('0'+i)) {
-			t.Errorf("row %d opens in it as %q, %v", i, got, err)
-		}
-	}
-}
-
-// A row that is sealed under the destination's key already, but in another context than it is to have, is not kept as if it
-// were done, whichever way it would go.
-func TestKeptRowsInOtherContexts(t *testing.T) {
-	from, to := newNativeCloud(t, "cn-a", 1), newNativeCloud(t, "cn-b", 1)
-	input := strings.Join([]string{
-		to.row(t, "as it is to be", `{"app":"pay"}`),
-		strings.Replace(to.row(t, "by the row", `{"app":"pay"}`), "{", `{"context_to":{"app":"other"},`, 1),
-		strings.Replace(to.row(t, "the same", `{"app":"old"}`), "{", `{"context_to":{"app":"old"},`, 1),
-		to.row(t, "by the rule", `{"app":"old"}`),
-	}, "\n") + "\n"
-	rules := Rules{Region: "cn-a"}
-	var err error
-	if rules.Contexts, err = ParseContextRules([]string{"app=pay"}); err != nil {
-		t.Fatal(err)
-	}
-	for name, way := range map[string]interface {
-		Method
-		Plan(ctx context.Context, rows rowfile.Format, each func(Failure) error) (*Plan, error)
-	}{"native": newNativeWay(t, from, to), "standard": newTestWay(t, from, to), "plaintext": newPlaintextWay(t, from, to)} {
-		cfg := testConfig(t, t.TempDir(), []byte(input), way)
-		cfg.Rules = rules
-		last, err := Run(t.Context(), cfg)
-		if err != nil || last.Counts != (Counts{Kept: 2, Failed: 2}) {
-			t.Errorf("%s: %+v, %v", name, last, err)
-		}
-		_, history, err := ReadJournal(cfg.Journal)
-		if err != nil {
-			t.Fatal(err)
-		}
-		plan, err := way.Plan(t.Context(), RuledFormat{Format: rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), Rules: rules}, nil)
-		if err != nil || plan.Kept != 2 || plan.Failing != 2 {
-			t.Errorf("%s: %+v, %v", name, plan, err)
-		}
-		for _, failures := range [][]Failure{history.Failures, plan.Failures} {
-			if len(failures) != 2 || failures[0].Row != 2 || failures[1].Row != 4 || failures[0].Code != rowfile.FaultContext || !strings.Contains(failures[1].Reason, "sealed under the destination's key already") {
-				t.Errorf("%s: %+v", name, failures)
-			}
-		}
-	}
-}
-
 // CSV gets a column for the new context where the input has none.
 func TestNewContextsOfCSV(t *testing.T) {
 	columns := rowfile.DefaultColumns
@@ -185,44 +88,6 @@ func TestNewContextsOfCSV(t *testing.T) {
 		if got != want {
 			t.Errorf("%q becomes\n%q, want\n%q", input, got, want)
 		}
-	}
-}
-
-// Rows of a key that is to be skipped stay as they are, and no region is asked about them.
-func TestSkippedKeys(t *testing.T) {
-	from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
-	legacy := newCloud(t, "cn-a", 1) // a key of the same region that is gone
-	old := legacy.row(t, "old", `{"a":"b"}`)
-	input := from.row(t, "data key", "") + "\n" + old + "\n" + "broken\n"
-	way := newTestWay(t, from, to)
-	cfg := testConfig(t, t.TempDir(), []byte(input), way)
-	skip, err := way.from.KeyIDs(t.Context(), []string{strings.ToUpper(legacy.key.String())})
-	if err != nil || len(skip) != 1 {
-		t.Fatal(skip, err)
-	}
-	cfg.Rules = Rules{Region: "cn-a", Skip: skip}
-	plan, err := way.Plan(t.Context(), RuledFormat{rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), cfg.Rules}, nil)
-	if err != nil || plan.Skipped != 1 || plan.Failing != 1 || len(plan.Groups) != 1 {
-		t.Errorf("the plan: %+v, %v", plan, err)
-	}
-	last, err := Run(t.Context(), cfg)
-	if err != nil || last.Counts != (Counts{Moved: 1, Skipped: 1, Failed: 1}) {
-		t.Fatalf("%+v, %v", last, err)
-	}
-	output, err := os.ReadFile(filepath.Join(filepath.Dir(cfg.Journal), "out"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	want := strings.TrimSuffix(old, "}") + `,"from":"cn-a/` + legacy.key.String() + "/" + legacy.version.String() + `","status":"skipped"}`
-	if lines := strings.Split(string(output), "\n"); lines[1] != want {
-		t.Errorf("it is %s, want %s", lines[1], want)
-	}
-	ids, err := way.from.KeyIDs(t.Context(), []string{"alias/pay"})
-	if err != nil || !ids[from.key.String()] || len(ids) != 1 {
-		t.Errorf("an alias is %v, %v", ids, err)
-	}
-	if _, err := way.from.KeyIDs(t.Context(), []string{"alias/none"}); err == nil {
-		t.Error("an alias that is not there is taken")
 	}
 }
 

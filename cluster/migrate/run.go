@@ -8,7 +8,9 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/undo"
 )
 
 // Method transfers the data keys of rows from one region to another. It is safe for concurrent use.
@@ -23,12 +25,12 @@ type Method interface {
 // TrafficSource reports the calls made to a region. A run records them in its journal, and slows down when the region
 // throttles.
 type TrafficSource interface {
-	Traffic() Traffic
+	Traffic() journal.Traffic
 }
 
 // Config describes a run.
 type Config struct {
-	Header  Header
+	Header  journal.Header
 	Journal string // path; if empty, the run keeps no journal and cannot be resumed
 	Medium  Medium // not yet begun; Run closes it
 	Way     Method
@@ -57,12 +59,12 @@ type Config struct {
 	// [MinRowsForRate] rows. Zero means no limit.
 	MaxFailureRate float64
 	// Progress, if not nil, is called with each checkpoint, from one goroutine.
-	Progress func(Checkpoint)
+	Progress func(journal.Checkpoint)
 	// Failed, if not nil, receives the failed rows before the checkpoint that covers them. It is called from one
 	// goroutine.
-	Failed func([]Failure)
+	Failed func([]journal.Failure)
 	// AlreadyDone, if not nil, is called if an earlier start has already finished the run.
-	AlreadyDone func(History)
+	AlreadyDone func(journal.History)
 }
 
 // DefaultParallel is the default number of concurrent calls.
@@ -83,10 +85,10 @@ var (
 //
 // Run returns [ErrStopped], [ErrTooManyFailures], [ErrNoContexts], [journal.ErrInputChanged], [journal.ErrOtherRun],
 // [journal.ErrCorrupt], [undo.ErrRolledBack], or an error of the method, the store or the disk.
-func Run(ctx context.Context, cfg Config) (last Checkpoint, err error) {
+func Run(ctx context.Context, cfg Config) (last journal.Checkpoint, err error) {
 	defer func() { err = errors.Join(err, cfg.Medium.Close()) }()
 	if _, keeps := cfg.Medium.(contextKeeper); !keeps && len(cfg.Rules.Contexts) > 0 {
-		return Checkpoint{}, ErrNoContexts
+		return journal.Checkpoint{}, ErrNoContexts
 	}
 	if cfg.Parallel <= 0 {
 		cfg.Parallel = DefaultParallel
@@ -108,25 +110,25 @@ func Run(ctx context.Context, cfg Config) (last Checkpoint, err error) {
 // runner holds the state of one call of Run.
 type runner struct {
 	cfg      Config
-	journal  *Journal // nil if the run keeps none
-	last     Checkpoint
+	journal  *journal.Journal // nil if the run keeps none
+	last     journal.Checkpoint
 	inFlight *semaphore.Weighted // bytes held by the rows in flight
 
 	read    int64 // number of the last row that this process has read
 	readErr error // why reading stopped: io.EOF or a read error
 
-	written  Checkpoint   // covers all rows written so far; Output is updated only by a sync
-	failures []Failure    // since the last checkpoint
-	groups   GroupCounter // since the last checkpoint
+	written  journal.Checkpoint   // covers all rows written so far; Output is updated only by a sync
+	failures []journal.Failure    // since the last checkpoint
+	groups   journal.GroupCounter // since the last checkpoint
 }
 
 // open prepares the store and the journal for a new run, or resumes those of an earlier start.
 func (r *runner) open(ctx context.Context) (err error) {
 	if r.cfg.Journal == "" {
-		return r.cfg.Medium.Begin(ctx, History{})
+		return r.cfg.Medium.Begin(ctx, journal.History{})
 	}
-	var history History
-	r.journal, history, err = OpenJournal(r.cfg.Journal, r.cfg.Header)
+	var history journal.History
+	r.journal, history, err = journal.OpenJournal(r.cfg.Journal, r.cfg.Header)
 	if errors.Is(err, os.ErrNotExist) {
 		return r.create(ctx)
 	}
@@ -145,11 +147,11 @@ func (r *runner) open(ctx context.Context) (err error) {
 }
 
 // checkStillDone returns an error if a finished run has since been rolled back or its input has changed.
-func (r *runner) checkStillDone(ctx context.Context, h History) error {
-	rollbackStatus, err := RolledBack(r.cfg.Journal, r.cfg.Header, h)
+func (r *runner) checkStillDone(ctx context.Context, h journal.History) error {
+	rollbackStatus, err := undo.RolledBack(r.cfg.Journal, r.cfg.Header, h)
 	if rollbackStatus.Begun {
 		r.last.Done = false
-		err = errors.Join(ErrRolledBack, err)
+		err = errors.Join(undo.ErrRolledBack, err)
 	}
 	if err != nil {
 		return err
@@ -167,10 +169,10 @@ func (r *runner) checkStillDone(ctx context.Context, h History) error {
 
 // create starts a new run. The store is begun first, so that a journal never exists without its output.
 func (r *runner) create(ctx context.Context) (err error) {
-	if err := r.cfg.Medium.Begin(ctx, History{}); err != nil {
+	if err := r.cfg.Medium.Begin(ctx, journal.History{}); err != nil {
 		return err
 	}
-	r.journal, err = CreateJournal(r.cfg.Journal, r.cfg.Header)
+	r.journal, err = journal.CreateJournal(r.cfg.Journal, r.cfg.Header)
 	if err != nil {
 		return err
 	}
@@ -179,11 +181,8 @@ func (r *runner) create(ctx context.Context) (err error) {
 
 // recordStart appends a Start entry for this process to the journal.
 func (r *runner) recordStart() error {
-	if err := r.journal.Start(Start{At: Now(), Tool: r.cfg.Tool, Parallel: r.cfg.Parallel}); err != nil {
+	if err := r.journal.Start(journal.Start{At: journal.Now(), Tool: r.cfg.Tool, Parallel: r.cfg.Parallel}); err != nil {
 		return errors.Join(err, r.journal.Close())
 	}
 	return nil
 }
-
-// Now returns the current time as journals store it: in UTC, truncated to milliseconds.
-func Now() time.Time { return time.Now().UTC().Truncate(time.Millisecond) }

@@ -15,8 +15,10 @@ import (
 	"testing"
 	"time"
 
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/migratetest"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/runfile"
 )
 
 // testInput is rows of every kind.
@@ -54,7 +56,7 @@ func testConfig(t *testing.T, folder string, input []byte, way Method) Config {
 }
 
 // undisturbed returns what a run writes that nothing happens to.
-func undisturbed(t *testing.T, input []byte) (output []byte, last Checkpoint) {
+func undisturbed(t *testing.T, input []byte) (output []byte, last journal.Checkpoint) {
 	t.Helper()
 	folder := t.TempDir()
 	last, err := Run(t.Context(), testConfig(t, folder, input, &migratetest.Mirror{Size: 7}))
@@ -182,13 +184,13 @@ func TestStoppedRunGoesOn(t *testing.T) {
 		t.Fatalf("%+v, %v", last, err)
 	}
 	calls, told := way.Calls.Load(), 0
-	cfg.AlreadyDone = func(h History) { told += len(h.Starts) }
+	cfg.AlreadyDone = func(h journal.History) { told += len(h.Starts) }
 	for name, now := range map[string][]byte{
 		"the same": input, "other": bytes.Replace(input, []byte(`"id":`), []byte(`"ID":`), 1), "cut": testInput(299), "longer": testInput(301), "none": nil,
 	} {
 		cfg.Medium = testConfig(t, folder, now, way).Medium
 		again, err := Run(t.Context(), cfg)
-		if name == "the same" && err != nil || name != "the same" && !errors.Is(err, ErrInputChanged) || again != last || way.Calls.Load() != calls {
+		if name == "the same" && err != nil || name != "the same" && !errors.Is(err, journal.ErrInputChanged) || again != last || way.Calls.Load() != calls {
 			t.Errorf("run again, input %s: %+v, %v", name, again, err)
 		}
 	}
@@ -229,10 +231,10 @@ func TestRunRefusesWhatChanged(t *testing.T) {
 		err  error
 		text string
 	}{
-		"a changed row":   {reads(changed), ErrInputChanged, "rows 51 to 60"},
-		"a row less":      {reads(slices.Delete(slices.Clone(lines), 20, 21)), ErrInputChanged, "rows 21 to 30"},
-		"a short input":   {reads(lines[:100]), ErrInputChanged, "it has 100 rows, and 140 were moved"},
-		"another run":     {func(c *Config, _ string) { c.Header.To = "c" }, ErrOtherRun, "destination region"},
+		"a changed row":   {reads(changed), journal.ErrInputChanged, "rows 51 to 60"},
+		"a row less":      {reads(slices.Delete(slices.Clone(lines), 20, 21)), journal.ErrInputChanged, "rows 21 to 30"},
+		"a short input":   {reads(lines[:100]), journal.ErrInputChanged, "it has 100 rows, and 140 were moved"},
+		"another run":     {func(c *Config, _ string) { c.Header.To = "c" }, journal.ErrOtherRun, "destination region"},
 		"a short output":  {func(_ *Config, folder string) { _ = os.Truncate(filepath.Join(folder, "out"), 10) }, ErrOutputChanged, "the journal knows of"},
 		"without journal": {func(c *Config, _ string) { _ = os.Remove(c.Journal) }, os.ErrExist, ""},
 	} {
@@ -333,7 +335,7 @@ func TestRunToAStream(t *testing.T) {
 	failed := int64(0)
 	cfg := testConfig(t, folder, nil, &migratetest.Mirror{Size: 7})
 	cfg.Journal, cfg.Medium = "", NewStream(bytes.NewReader(input), &out, jsonLines)
-	cfg.Failed = func(failures []Failure) {
+	cfg.Failed = func(failures []journal.Failure) {
 		for _, f := range failures {
 			if failed++; f.Row == 0 || f.Line == 0 || f.Code == "" || f.Reason == "" {
 				t.Errorf("%+v", f)
@@ -396,7 +398,7 @@ func TestOutputIsOneRuns(t *testing.T) {
 	<-started
 	second := testConfig(t, folder, testInput(20), &migratetest.Mirror{Size: 10})
 	second.Journal += "2"
-	if last, err := Run(t.Context(), second); !errors.Is(err, ErrOutputInUse) {
+	if last, err := Run(t.Context(), second); !errors.Is(err, runfile.ErrOutputInUse) {
 		t.Errorf("%+v, %v", last, err)
 	}
 	close(release)
@@ -404,3 +406,5 @@ func TestOutputIsOneRuns(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+var testHeader = journal.Header{Way: "native", From: "a", To: "b", Input: "in", Output: "out", Options: map[string]string{"map": "* => *"}}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/migratetest"
 	"meridian/cluster/migrate/rowfile"
 )
@@ -41,7 +42,7 @@ func TestShards(t *testing.T) {
 		for i := 1; i <= count; i++ {
 			folder := t.TempDir()
 			calls, killed := int64(5), errors.New("killed")
-			var last Checkpoint
+			var last journal.Checkpoint
 			for err := killed; err != nil; calls *= 2 {
 				cfg := testConfig(t, folder, input, &migratetest.Mirror{Size: 11, Before: func(call int64) error {
 					if call == calls {

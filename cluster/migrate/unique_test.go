@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/migratetest"
 	"meridian/cluster/migrate/rowfile"
 )
@@ -59,7 +60,7 @@ func TestDuplicatesAreFound(t *testing.T) {
 			cfg.Medium = NewFiles(bytes.NewReader(input.Bytes()), filepath.Join(folder, "out"), uniqueLines(1000))
 			last, err := Run(t.Context(), cfg)
 			if err == nil {
-				_, history, err := ReadJournal(cfg.Journal)
+				_, history, err := journal.ReadJournal(cfg.Journal)
 				if err != nil || last.Counts.Failed != want || int64(len(history.Failures)) != want || last.Rows != 400 {
 					t.Fatalf("seed %d: %+v, want %d failed; %v", seed, last, want, err)
 				}
@@ -148,7 +149,7 @@ func TestUniqueCSV(t *testing.T) {
 		}
 		return NewUnique(rows, Shard{}, 10), nil
 	})
-	if last, err := Run(t.Context(), cfg); err != nil || last.Counts != (Counts{Moved: 1, Failed: 1}) {
+	if last, err := Run(t.Context(), cfg); err != nil || last.Counts != (journal.Counts{Moved: 1, Failed: 1}) {
 		t.Errorf("%+v, %v", last, err)
 	}
 	if got, err := os.ReadFile(filepath.Join(folder, "out")); err != nil || !strings.HasPrefix(string(got), "id,ciphertext,from,status\n1,QUFB,a/k/v,moved\n1,QUFB,,failed\n") {

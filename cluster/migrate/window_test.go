@@ -8,6 +8,7 @@ import (
 	"time"
 	_ "time/tzdata" // also where the machine knows no time zones
 
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/migratetest"
 )
 
@@ -94,8 +95,8 @@ func TestRunInAWindow(t *testing.T) {
 				}
 			})
 		}
-		var checkpoints []Checkpoint
-		cfg.Progress = func(c Checkpoint) { checkpoints = append(checkpoints, c) }
+		var checkpoints []journal.Checkpoint
+		cfg.Progress = func(c journal.Checkpoint) { checkpoints = append(checkpoints, c) }
 		last, err := Run(t.Context(), cfg)
 		if err != nil || !last.Done || last.Rows != 600 {
 			t.Fatalf("%+v, %v", last, err)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowfile"
 )
 
@@ -35,7 +36,7 @@ func (r *runner) write(ctx context.Context, o *sequencer, stop func()) error {
 				stop()
 			}
 		}
-		if len(r.failures) < MaxPendingFailures && time.Now().Before(next) {
+		if len(r.failures) < journal.MaxPendingFailures && time.Now().Before(next) {
 			continue
 		}
 		o.pausing = !r.canCheckpoint(o)
@@ -92,10 +93,10 @@ func (r *runner) writeBatch(ctx context.Context, o *sequencer, b *batch) error {
 	r.inFlight.Release(b.bytes)
 	for i, row := range b.rows {
 		outcome := &b.outcomes[i]
-		r.written.Counts.Add(CountOf(outcome.Status))
+		r.written.Counts.Add(journal.CountOf(outcome.Status))
 		r.groups.CountRow(row, outcome)
 		if outcome.Status == rowfile.Failed {
-			r.failures = append(r.failures, NewFailure(row, outcome.Err))
+			r.failures = append(r.failures, journal.NewFailure(row, outcome.Err))
 		}
 	}
 	r.written.Counts.Others += b.others
@@ -135,8 +136,8 @@ func (r *runner) checkpoint(o *sequencer) (err error) {
 }
 
 // takeDelta returns the details for the next checkpoint and resets the group counts.
-func (r *runner) takeDelta() Delta {
-	delta := Delta{At: Now(), Failures: r.failures, Groups: r.groups.Flush()}
+func (r *runner) takeDelta() journal.Delta {
+	delta := journal.Delta{At: journal.Now(), Failures: r.failures, Groups: r.groups.Flush()}
 	for _, region := range r.cfg.Regions {
 		delta.Traffic = append(delta.Traffic, region.Traffic())
 	}

@@ -15,6 +15,8 @@ import (
 	"unicode"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/remote"
 	"meridian/cluster/migrate/rowfile"
 )
 
@@ -62,11 +64,11 @@ func New(command string, env []string, columns rowfile.Columns, stderr io.Writer
 	if _, file := stderr.(*os.File); !file {
 		stderr = &syncWriter{to: stderr} // each process writes through its own goroutine
 	}
-	return &Exec{launcher: launcher{command: command, env: env, stderr: stderr}, columns: columns, grace: exitGrace, stallDelay: migrate.FirstWarningDelay}
+	return &Exec{launcher: launcher{command: command, env: env, stderr: stderr}, columns: columns, grace: exitGrace, stallDelay: remote.FirstWarningDelay}
 }
 
 // Begin starts the reader, skips the rows that earlier starts have processed, and starts the writer.
-func (e *Exec) Begin(ctx context.Context, h migrate.History) (err error) {
+func (e *Exec) Begin(ctx context.Context, h journal.History) (err error) {
 	if err := e.startRead(); err != nil {
 		return err
 	}
@@ -164,8 +166,8 @@ func (e *Exec) Next(ctx context.Context) (*rowfile.Row, error) {
 }
 
 // Position returns a digest of the ids read so far. The blobs are left out because the writer may have replaced them.
-func (e *Exec) Position() migrate.Position {
-	return migrate.Position{Digest: hex.EncodeToString(e.ids.Sum(nil)), Key: e.last}
+func (e *Exec) Position() journal.Position {
+	return journal.Position{Digest: hex.EncodeToString(e.ids.Sum(nil)), Key: e.last}
 }
 
 // Write sends the moved rows to the writer and waits until it has acknowledged each.

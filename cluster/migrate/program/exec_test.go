@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/migratetest"
 	"meridian/cluster/migrate/rowfile"
 )
@@ -39,7 +40,7 @@ write)
 esac
 `
 
-var testHeader = migrate.Header{Way: "mirror", From: "a", To: "b", Input: "in"}
+var testHeader = journal.Header{Way: "mirror", From: "a", To: "b", Input: "in"}
 
 // store is a program with its rows.
 type store struct {
@@ -183,8 +184,8 @@ func TestExecFailures(t *testing.T) {
 			}
 			last, err := migrate.Run(t.Context(), s.config(nil))
 			if c.err == "" {
-				_, h, readErr := migrate.ReadJournal(filepath.Join(s.folder, "journal"))
-				if err != nil || readErr != nil || last.Counts != (migrate.Counts{Moved: 11, Failed: 1}) || h.Failures[0] != (migrate.Failure{Row: 6, Line: 6, ID: "005", Code: CodeNotWritten, Reason: "somebody changed it"}) {
+				_, h, readErr := journal.ReadJournal(filepath.Join(s.folder, "journal"))
+				if err != nil || readErr != nil || last.Counts != (journal.Counts{Moved: 11, Failed: 1}) || h.Failures[0] != (journal.Failure{Row: 6, Line: 6, ID: "005", Code: CodeNotWritten, Reason: "somebody changed it"}) {
 					t.Errorf("%+v, %v, %+v, %v", last, err, h.Failures, readErr)
 				}
 				return
@@ -327,8 +328,8 @@ func TestExecDuplicates(t *testing.T) {
 			}
 			continue
 		}
-		_, h, readErr := migrate.ReadJournal(cfg.Journal)
-		if err != nil || readErr != nil || last.Counts != (migrate.Counts{Moved: rows, Failed: 2}) || len(h.Failures) != 2 || h.Failures[0].Code != rowfile.FaultDuplicate || h.Failures[1].ID != "004" {
+		_, h, readErr := journal.ReadJournal(cfg.Journal)
+		if err != nil || readErr != nil || last.Counts != (journal.Counts{Moved: rows, Failed: 2}) || len(h.Failures) != 2 || h.Failures[0].Code != rowfile.FaultDuplicate || h.Failures[1].ID != "004" {
 			t.Fatalf("%+v, %v, %+v, %v", last, err, h.Failures, readErr)
 		}
 		break
@@ -407,14 +408,14 @@ func TestExecIDs(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.put("store/000.json", strings.Replace(string(before), `"000"`, `"00x"`, 1))
-	if _, err := migrate.Run(t.Context(), s.config(nil)); !errors.Is(err, migrate.ErrInputChanged) {
+	if _, err := migrate.Run(t.Context(), s.config(nil)); !errors.Is(err, journal.ErrInputChanged) {
 		t.Errorf("another row: %v", err)
 	}
 	s.put("store/000.json", string(before))
 	if last, err = migrate.Run(t.Context(), s.config(nil)); err != nil || last.Counts.Failed != 3 || last.Counts.Moved+last.Counts.Kept != 3 {
 		t.Errorf("%+v, %v", last, err)
 	}
-	_, h, err := migrate.ReadJournal(filepath.Join(s.folder, "journal"))
+	_, h, err := journal.ReadJournal(filepath.Join(s.folder, "journal"))
 	if err != nil || h.Codes[CodeNoID] != 2 || h.Codes[rowfile.FaultSyntax] != 1 {
 		t.Errorf("%v, %v", h.Codes, err)
 	}

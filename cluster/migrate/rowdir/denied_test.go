@@ -12,7 +12,9 @@ import (
 	"testing"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/migratetest"
+	"meridian/cluster/migrate/undo"
 )
 
 // asUser says that modes of files bind this process. As root, whom they do not bind, it has the test run by another user,
@@ -71,7 +73,7 @@ func TestFolderWithoutPermission(t *testing.T) {
 		dir := filepath.Join(base, "keys")
 		migratetest.WriteFiles(t, dir, files)
 		open := shut(t, dir, map[string]os.FileMode{"closed": 0o500, "hidden": 0, "listed": 0o400, "s/hidden": 0, "secret.dek": 0, "kept": 0o500})
-		var last migrate.Checkpoint
+		var last journal.Checkpoint
 		var err error
 		for starts := 0; starts == 0 || errors.Is(err, killed); starts++ {
 			cfg, _ := folderConfig(t, base, &marker{migratetest.Mirror{Size: 1, Before: func(call int64) error {
@@ -83,10 +85,10 @@ func TestFolderWithoutPermission(t *testing.T) {
 			cfg.Parallel = 1
 			last, err = migrate.Run(t.Context(), cfg)
 		}
-		if err != nil || last.Counts != (migrate.Counts{Moved: 3, Kept: 1, Failed: 6}) {
+		if err != nil || last.Counts != (journal.Counts{Moved: 3, Kept: 1, Failed: 6}) {
 			t.Fatalf("limit %d: %+v, %v", limit, last, err)
 		}
-		_, history, err := migrate.ReadJournal(filepath.Join(base, "journal"))
+		_, history, err := journal.ReadJournal(filepath.Join(base, "journal"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -127,9 +129,9 @@ func TestFolderRollbackWithoutPermission(t *testing.T) {
 	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts.Moved != 5 {
 		t.Fatalf("%+v, %v", last, err)
 	}
-	rollBack := func() (*migrate.Rollback, error) {
+	rollBack := func() (*undo.Rollback, error) {
 		_, f := folderConfig(t, base, nil)
-		r, err := migrate.RollBack(t.Context(), migrate.UndoFile{Path: migrate.UndoPath(cfg.Journal), Input: testHeader.Input}, f, false, nil)
+		r, err := undo.RollBack(t.Context(), undo.UndoFile{Path: undo.UndoPath(cfg.Journal), Input: testHeader.Input}, f, false, nil)
 		return r, errors.Join(err, f.Close())
 	}
 	open := shut(t, dir, map[string]os.FileMode{"closed": 0o500, "hidden": 0, "secret.dek": 0})
@@ -138,7 +140,7 @@ func TestFolderRollbackWithoutPermission(t *testing.T) {
 		t.Fatalf("%+v, %v", r, err)
 	}
 	for _, f := range r.Failures {
-		if f.Code != migrate.CodeRejected || !strings.Contains(f.Reason, "may not be read or written") {
+		if f.Code != undo.CodeRejected || !strings.Contains(f.Reason, "may not be read or written") {
 			t.Errorf("%+v", f)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/migratetest"
 	"meridian/cluster/migrate/rowfile"
 )
@@ -25,7 +26,7 @@ func (m *marker) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outco
 	return outcomes, err
 }
 
-var testHeader = migrate.Header{Way: "marker", From: "a", To: "b", Input: "in"}
+var testHeader = journal.Header{Way: "marker", From: "a", To: "b", Input: "in"}
 
 func encoded(blob string) string { return base64.StdEncoding.EncodeToString([]byte(blob)) }
 

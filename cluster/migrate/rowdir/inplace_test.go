@@ -13,8 +13,11 @@ import (
 	"testing"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/migratetest"
+	"meridian/cluster/migrate/report"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/undo"
 )
 
 // Files are replaced where they are, in their form, and are what they were but for the blob; what is no file of a blob is
@@ -52,7 +55,7 @@ func TestFolderInPlace(t *testing.T) {
 	}})
 	cfg.Parallel = 1
 	last, err := migrate.Run(t.Context(), cfg)
-	if err != nil || last.Counts != (migrate.Counts{Moved: 4, Kept: 1, Failed: 8}) {
+	if err != nil || last.Counts != (journal.Counts{Moved: 4, Kept: 1, Failed: 8}) {
 		t.Fatalf("%+v, %v", last, err)
 	}
 	if contexts["a.dek"] != 1 || contexts["raw.dek"] != 0 {
@@ -66,7 +69,7 @@ func TestFolderInPlace(t *testing.T) {
 	if s := info.Sys().(*syscall.Stat_t); owned && (s.Uid != 12345 || s.Gid != 23456) {
 		t.Errorf("owner %d, group %d", s.Uid, s.Gid)
 	}
-	_, history, err := migrate.ReadJournal(cfg.Journal)
+	_, history, err := journal.ReadJournal(cfg.Journal)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,9 +107,9 @@ func checkFolderRollback(t *testing.T, base string, before map[string]string) {
 	t.Helper()
 	journalPath := filepath.Join(base, "journal")
 	migratetest.WriteFiles(t, filepath.Join(base, "keys"), map[string]string{"raw.dek": "of another writer"})
-	for i, want := range []migrate.Rollback{{Restored: 3, Left: 1}, {Restored: 3, Left: 1}, {AsBefore: 3, Left: 1}} {
+	for i, want := range []undo.Rollback{{Restored: 3, Left: 1}, {Restored: 3, Left: 1}, {AsBefore: 3, Left: 1}} {
 		_, f := folderConfig(t, base, nil)
-		r, err := migrate.RollBack(t.Context(), migrate.UndoFile{Path: migrate.UndoPath(journalPath), Input: testHeader.Input}, f, i == 0, nil)
+		r, err := undo.RollBack(t.Context(), undo.UndoFile{Path: undo.UndoPath(journalPath), Input: testHeader.Input}, f, i == 0, nil)
 		if err := errors.Join(err, f.Close()); err != nil {
 			t.Fatal(err)
 		}
@@ -115,7 +118,7 @@ func checkFolderRollback(t *testing.T, base string, before map[string]string) {
 		}
 	}
 	cfg, _ := folderConfig(t, base, &marker{})
-	if last, err := migrate.Run(t.Context(), cfg); !errors.Is(err, migrate.ErrRolledBack) || last.Done { // it was done before
+	if last, err := migrate.Run(t.Context(), cfg); !errors.Is(err, undo.ErrRolledBack) || last.Done { // it was done before
 		t.Errorf("%+v, %v", last, err)
 	}
 	after := migratetest.ReadFiles(t, base)
@@ -140,11 +143,11 @@ func TestReportOfARollback(t *testing.T) {
 	}
 	check := func(back bool, state string) {
 		t.Helper()
-		header, h, err := migrate.ReadJournal(cfg.Journal)
+		header, h, err := journal.ReadJournal(cfg.Journal)
 		if err != nil {
 			t.Fatal(err)
 		}
-		r, err := migrate.NewReport(t.Context(), cfg.Journal, header, h, 10)
+		r, err := report.NewReport(t.Context(), cfg.Journal, header, h, 10)
 		if err != nil || r.Begun != back || r.Output.Problem != "" || r.Output.Digest == "" {
 			t.Errorf("%+v, %v", r, err)
 		}
@@ -158,7 +161,7 @@ func TestReportOfARollback(t *testing.T) {
 	}
 	check(false, "done")
 	_, f := folderConfig(t, base, nil)
-	if _, err := migrate.RollBack(t.Context(), migrate.UndoFile{Path: migrate.UndoPath(cfg.Journal), Input: cfg.Header.Input}, f, false, nil); err != nil {
+	if _, err := undo.RollBack(t.Context(), undo.UndoFile{Path: undo.UndoPath(cfg.Journal), Input: cfg.Header.Input}, f, false, nil); err != nil {
 		t.Fatal(err)
 	}
 	if err := f.Close(); err != nil {

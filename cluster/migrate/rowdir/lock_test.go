@@ -12,6 +12,8 @@ import (
 	"meridian/cluster/migrate"
 	"meridian/cluster/migrate/migratetest"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/runfile"
+	"meridian/cluster/migrate/undo"
 )
 
 // waiting is a run over a folder that holds still at its first batch until it is let go.
@@ -63,14 +65,14 @@ func TestFolderOfOneRun(t *testing.T) {
 		cfg.Medium = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input, Shared: shard.Count > 1})
 		return cfg
 	}
-	rollBack := func(journalPath string, shared bool) (*migrate.Rollback, error) {
+	rollBack := func(journalPath string, shared bool) (*undo.Rollback, error) {
 		f := New(Config{Dir: dir, Glob: "*.dek", Journal: journalPath, Shared: shared})
-		r, err := migrate.RollBack(t.Context(), migrate.UndoFile{Path: migrate.UndoPath(filepath.Join(base, journalPath)), Input: testHeader.Input}, f, false, nil)
+		r, err := undo.RollBack(t.Context(), undo.UndoFile{Path: undo.UndoPath(filepath.Join(base, journalPath)), Input: testHeader.Input}, f, false, nil)
 		return r, errors.Join(err, f.Close())
 	}
 	rowErr := func(what string, err error) {
 		t.Helper()
-		if !errors.Is(err, migrate.ErrDirInUse) {
+		if !errors.Is(err, runfile.ErrDirInUse) {
 			t.Errorf("%s: %v", what, err)
 		}
 	}

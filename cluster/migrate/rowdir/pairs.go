@@ -10,6 +10,7 @@ import (
 
 	"meridian/cluster/migrate"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/undo"
 	"meridian/crypto/blobtext"
 )
 
@@ -55,12 +56,12 @@ func (p *dirPairs) Next(ctx context.Context) (before, after *rowfile.Row, err er
 
 // Pairs returns the files that an in-place run has changed, according to its undo log. The directory must be open. An
 // unreadable file is an error. A file whose context has become unreadable counts as changed.
-func (f *Folder) Pairs(undoLog migrate.UndoFile) (*migrate.UndoPairs, error) {
-	return migrate.PairUndo(undoLog, f.currentRows)
+func (f *Folder) Pairs(undoLog undo.UndoFile) (*undo.UndoPairs, error) {
+	return undo.PairUndo(undoLog, f.currentRows)
 }
 
 // currentRows returns the current state of the changed files.
-func (f *Folder) currentRows(ctx context.Context, changes []migrate.Change) (found []migrate.CurrentRow, err error) {
+func (f *Folder) currentRows(ctx context.Context, changes []undo.Change) (found []undo.CurrentRow, err error) {
 	for _, c := range changes {
 		if err := ctx.Err(); err != nil {
 			return found, err
@@ -69,14 +70,14 @@ func (f *Folder) currentRows(ctx context.Context, changes []migrate.Change) (fou
 		if err != nil {
 			return found, err
 		}
-		r := migrate.CurrentRow{State: migrate.StateOther}
+		r := undo.CurrentRow{State: undo.StateOther}
 		switch {
 		case content != nil && bytes.Equal(content, c.Before):
-			r.State = migrate.StateBefore
+			r.State = undo.StateBefore
 		case content != nil && bytes.Equal(content, c.After):
 			r.Before, r.After = f.pair(c)
 			if r.Before != nil {
-				r.State = migrate.StateAfter
+				r.State = undo.StateAfter
 			}
 		}
 		found = append(found, r)
@@ -101,7 +102,7 @@ func (f *Folder) currentContent(at string) ([]byte, error) {
 }
 
 // pair returns the rows before and after a change, or nil if a blob or the context file cannot be read.
-func (f *Folder) pair(c migrate.Change) (before, after *rowfile.Row) {
+func (f *Folder) pair(c undo.Change) (before, after *rowfile.Row) {
 	row := rowfile.Row{Number: c.Row, ID: c.Key, Context: f.cfg.Context}
 	if f.readContext(&row, &blobFile{}) != nil {
 		return nil, nil

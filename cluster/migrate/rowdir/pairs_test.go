@@ -11,7 +11,9 @@ import (
 	"testing"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/migratetest"
+	"meridian/cluster/migrate/undo"
 	"meridian/crypto"
 )
 
@@ -44,7 +46,7 @@ func runPairs(t *testing.T, base string) *Folder {
 		"kept.dek": encoded("k"), "x.dek": encoded("x fails"),
 	})
 	cfg, _ := folderConfig(t, base, &marker{migratetest.Mirror{Size: 2}})
-	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts != (migrate.Counts{Moved: 4, Kept: 1, Failed: 1}) {
+	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts != (journal.Counts{Moved: 4, Kept: 1, Failed: 1}) {
 		t.Fatalf("%+v, %v", last, err)
 	}
 	_, f := folderConfig(t, base, nil)
@@ -58,7 +60,7 @@ func runPairs(t *testing.T, base string) *Folder {
 // undoPairs reads what a run in place has changed, and how many files were left out.
 func undoPairs(t *testing.T, base string, f *Folder) (found comparer, changed, notMade int64, err error) {
 	t.Helper()
-	pairs, err := f.Pairs(migrate.UndoFile{Path: migrate.UndoPath(filepath.Join(base, "journal")), Input: testHeader.Input})
+	pairs, err := f.Pairs(undo.UndoFile{Path: undo.UndoPath(filepath.Join(base, "journal")), Input: testHeader.Input})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +106,7 @@ func TestPairsOfAFolderAfterAKill(t *testing.T) {
 	base := t.TempDir()
 	f := runPairs(t, base)
 	path := filepath.Join(base, "undo")
-	undoLog, err := migrate.CreateUndo(path, "table")
+	undoLog, err := undo.CreateUndo(path, "table")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -112,7 +114,7 @@ func TestPairsOfAFolderAfterAKill(t *testing.T) {
 		{"a.dek", encoded("blob a") + "\n", encoded("1") + "\n"}, {"b.dek", encoded("blob b"), encoded("kblob b")},
 		{"a.dek", encoded("blob a") + "\n", encoded("kblob a") + "\n"}, {"../journal", "x", "y"},
 	} {
-		change := migrate.Change{Row: int64(i + 1), Key: c[0], Before: []byte(c[1]), After: []byte(c[2])}
+		change := undo.Change{Row: int64(i + 1), Key: c[0], Before: []byte(c[1]), After: []byte(c[2])}
 		if err := errors.Join(undoLog.Append(change), undoLog.Sync()); err != nil {
 			t.Fatal(err)
 		}
@@ -120,7 +122,7 @@ func TestPairsOfAFolderAfterAKill(t *testing.T) {
 	if err := undoLog.Close(); err != nil {
 		t.Fatal(err)
 	}
-	pairs, err := f.Pairs(migrate.UndoFile{Path: path, Input: "table"})
+	pairs, err := f.Pairs(undo.UndoFile{Path: path, Input: "table"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -130,15 +132,15 @@ func TestPairsOfAFolderAfterAKill(t *testing.T) {
 	if err := pairs.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := f.Pairs(migrate.UndoFile{Path: path, Input: "another"}); !errors.Is(err, migrate.ErrOtherRun) {
+	if _, err := f.Pairs(undo.UndoFile{Path: path, Input: "another"}); !errors.Is(err, journal.ErrOtherRun) {
 		t.Errorf("another run: %v", err)
 	}
-	if _, err := f.Pairs(migrate.UndoFile{Path: path + ".none", Input: "table"}); !errors.Is(err, os.ErrNotExist) {
+	if _, err := f.Pairs(undo.UndoFile{Path: path + ".none", Input: "table"}); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("no undo file: %v", err)
 	}
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	pairs, err = f.Pairs(migrate.UndoFile{Path: path, Input: "table"})
+	pairs, err = f.Pairs(undo.UndoFile{Path: path, Input: "table"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -162,7 +164,7 @@ func TestPairsOfTwoFolders(t *testing.T) {
 	}
 	cfg, _ := folderConfig(t, base, &marker{migratetest.Mirror{Size: 2}})
 	cfg.Medium = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input})
-	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts != (migrate.Counts{Moved: 3, Failed: 5}) {
+	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts != (journal.Counts{Moved: 3, Failed: 5}) {
 		t.Fatalf("%+v, %v", last, err)
 	}
 	var shard migrate.Shard

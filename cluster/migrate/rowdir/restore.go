@@ -6,7 +6,7 @@ import (
 	"errors"
 	"io/fs"
 
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/undo"
 )
 
 // Reserve locks the directory against runs and other rollbacks until Close.
@@ -18,11 +18,11 @@ func (f *Folder) Reserve() error {
 }
 
 // Restore implements [undo.Restorer].
-func (f *Folder) Restore(ctx context.Context, changes []migrate.Change, dry bool) ([]migrate.RowState, error) {
+func (f *Folder) Restore(ctx context.Context, changes []undo.Change, dry bool) ([]undo.RowState, error) {
 	if err := f.Open(); err != nil {
 		return nil, err
 	}
-	found := make([]migrate.RowState, len(changes))
+	found := make([]undo.RowState, len(changes))
 	err := eachFile(len(changes), func(i int) (err error) {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -38,13 +38,13 @@ func (f *Folder) Restore(ctx context.Context, changes []migrate.Change, dry bool
 }
 
 // restore restores one file and returns the state in which it found it.
-func (f *Folder) restore(c migrate.Change, dry bool) (migrate.RowState, error) {
+func (f *Folder) restore(c undo.Change, dry bool) (undo.RowState, error) {
 	info, err := f.root.Lstat(c.Key)
 	if errors.Is(err, fs.ErrNotExist) {
-		return migrate.StateMissing, nil
+		return undo.StateMissing, nil
 	}
 	if err != nil && isDenied(err) {
-		return migrate.StateRejected, nil
+		return undo.StateRejected, nil
 	}
 	if err != nil {
 		return "", err
@@ -53,27 +53,27 @@ func (f *Folder) restore(c migrate.Change, dry bool) (migrate.RowState, error) {
 	switch {
 	// a regular file that cannot be read
 	case rowErr != nil && rowErr.Code == CodeFile && info.Mode().IsRegular():
-		return migrate.StateRejected, nil
+		return undo.StateRejected, nil
 	case rowErr != nil:
-		return migrate.StateOther, nil
+		return undo.StateOther, nil
 	case bytes.Equal(content, c.Before):
 		if !dry { // a killed rollback may have renamed it without syncing the directory
 			f.markDirty(c.Key)
 		}
-		return migrate.StateBefore, nil
+		return undo.StateBefore, nil
 	case !bytes.Equal(content, c.After):
-		return migrate.StateOther, nil
+		return undo.StateOther, nil
 	case dry:
-		return migrate.StateAfter, nil
+		return undo.StateAfter, nil
 	}
-	rowErr, err = f.replace(migrate.Change{Row: c.Row, Key: c.Key, Before: c.After, After: c.Before}, info)
+	rowErr, err = f.replace(undo.Change{Row: c.Row, Key: c.Key, Before: c.After, After: c.Before}, info)
 	switch {
 	case err != nil:
 		return "", err
 	case rowErr != nil && rowErr.Code == CodeFile:
-		return migrate.StateRejected, nil
+		return undo.StateRejected, nil
 	case rowErr != nil:
-		return migrate.StateOther, nil
+		return undo.StateOther, nil
 	}
-	return migrate.StateAfter, nil
+	return undo.StateAfter, nil
 }

@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"meridian/cluster/migrate"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/undo"
 )
 
 // WriteBatchSize returns the number of files whose old content is synced to the undo log together.
@@ -27,7 +27,7 @@ func (f *Folder) Write(_ context.Context, rows []*rowfile.Row, outcomes []rowfil
 	if f.out != nil {
 		return f.writeOut(rows, outcomes)
 	}
-	var changes []migrate.Change
+	var changes []undo.Change
 	var indexes []int
 	for i, row := range rows {
 		if o := &outcomes[i]; o.Status == rowfile.Moved {
@@ -37,7 +37,7 @@ func (f *Folder) Write(_ context.Context, rows []*rowfile.Row, outcomes []rowfil
 				*o = rowfile.Outcome{Status: rowfile.Failed, From: o.From, Err: rowfile.RowErrorf(CodeFile, "it would have %d bytes, and %d are the most", len(after), maxReplacedBytes)}
 				continue
 			}
-			changes = append(changes, migrate.Change{Row: row.Number, Key: row.ID, Before: file.content, After: after})
+			changes = append(changes, undo.Change{Row: row.Number, Key: row.ID, Before: file.content, After: after})
 			indexes = append(indexes, i)
 		}
 	}
@@ -79,7 +79,7 @@ func (f *Folder) markDirty(name string) {
 
 // replace gives a file the content c.After if it still has c.Before. info supplies its mode, owner and time. A
 // permission error fails only this row.
-func (f *Folder) replace(c migrate.Change, info fs.FileInfo) (*rowfile.RowError, error) {
+func (f *Folder) replace(c undo.Change, info fs.FileInfo) (*rowfile.RowError, error) {
 	rowErr, err := f.tryReplace(c, info)
 	if err != nil && isDenied(err) {
 		return rowfile.RowErrorf(CodeFile, "it cannot be replaced: %v", err), nil
@@ -88,7 +88,7 @@ func (f *Folder) replace(c migrate.Change, info fs.FileInfo) (*rowfile.RowError,
 }
 
 // tryReplace writes a temporary file, checks that the original is unchanged, and renames the temporary file over it.
-func (f *Folder) tryReplace(c migrate.Change, info fs.FileInfo) (*rowfile.RowError, error) {
+func (f *Folder) tryReplace(c undo.Change, info fs.FileInfo) (*rowfile.RowError, error) {
 	temp, rowErr, err := f.writeTemp(f.root, c.Key, c.After, info, true)
 	if rowErr != nil || err != nil {
 		return rowErr, err

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/migratetest"
 	"meridian/cluster/migrate/rowfile"
 )
@@ -28,13 +29,13 @@ func TestFolderWithAnotherWriter(t *testing.T) {
 		}
 	}})
 	last, err := migrate.Run(t.Context(), cfg)
-	if err != nil || last.Counts != (migrate.Counts{Moved: 1, Failed: 3}) {
+	if err != nil || last.Counts != (journal.Counts{Moved: 1, Failed: 3}) {
 		t.Fatalf("%+v, %v", last, err)
 	}
 	if got := migratetest.ReadFiles(t, dir); len(got) != 2 || got["a.dek"] != encoded("blob new") || got["d.dek"] != encoded("kblob d") {
 		t.Errorf("%q", got)
 	}
-	_, history, err := migrate.ReadJournal(cfg.Journal)
+	_, history, err := journal.ReadJournal(cfg.Journal)
 	for _, f := range history.Failures {
 		if f.Code != rowfile.CodeChanged {
 			t.Errorf("%+v", f)
@@ -61,7 +62,7 @@ func TestFolderToAnother(t *testing.T) {
 		}}})
 		cfg.Parallel = 1
 		cfg.Medium = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input})
-		if last, err := migrate.Run(t.Context(), cfg); err != nil && !errors.Is(err, killed) || start == 3 && last.Counts != (migrate.Counts{Moved: 2, Failed: 2}) {
+		if last, err := migrate.Run(t.Context(), cfg); err != nil && !errors.Is(err, killed) || start == 3 && last.Counts != (journal.Counts{Moved: 2, Failed: 2}) {
 			t.Fatalf("%+v, %v", last, err)
 		}
 	}
@@ -117,7 +118,7 @@ func TestFolderToAnotherKeepsModes(t *testing.T) {
 	modes["s/t"] |= 0o700                                                // else nobody could write there
 	cfg, _ := folderConfig(t, base, &marker{migratetest.Mirror{Size: 1}})
 	cfg.Medium = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input})
-	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts != (migrate.Counts{Moved: 1}) {
+	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts != (journal.Counts{Moved: 1}) {
 		t.Fatalf("%+v, %v", last, err)
 	}
 	for name, mode := range modes {

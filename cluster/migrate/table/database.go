@@ -3,7 +3,7 @@ package table
 import (
 	"context"
 
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/undo"
 )
 
 // database is the SQL access to one table. It knows nothing about runs. Keys are strings that the database can parse
@@ -28,7 +28,7 @@ type database interface {
 
 // change is an update of one row.
 type change struct {
-	migrate.Change
+	undo.Change
 	to string // the target key that the row named when it was read
 }
 

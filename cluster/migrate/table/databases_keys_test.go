@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/undo"
 )
 
 // keyCase is a type of key, with values of it as SQL and as they come out, in the order of the database.
@@ -128,13 +130,13 @@ func TestKeyInOtherLetters(t *testing.T) {
 			journalFile := journalPath(t)
 			table := s.open(t, Spec{Table: "letters", Key: "id", Blob: "b"})
 			last, err := migrate.Run(t.Context(), migrate.Config{
-				Header: migrate.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: marker{}, Medium: s.open(t, table.spec).NewStore(marker{}, migrate.Rules{}, table.Name(), migrate.UndoPath(journalFile)),
+				Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: marker{}, Medium: s.open(t, table.spec).NewStore(marker{}, migrate.Rules{}, table.Name(), undo.UndoPath(journalFile)),
 			})
 			if err != nil || last.Counts.Moved != 2 {
 				t.Fatalf("%+v, %v", last, err)
 			}
 			s.exec(t, "UPDATE letters SET id = 'TWO' WHERE id = 'two'")
-			pairs, err := table.Pairs(migrate.UndoFile{Path: migrate.UndoPath(journalFile), Input: table.Name()})
+			pairs, err := table.Pairs(undo.UndoFile{Path: undo.UndoPath(journalFile), Input: table.Name()})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -144,7 +146,7 @@ func TestKeyInOtherLetters(t *testing.T) {
 					t.Errorf("a pair: %v", err)
 				}
 			}
-			back, err := migrate.RollBack(t.Context(), migrate.UndoFile{Path: migrate.UndoPath(journalFile), Input: table.Name()}, table, false, nil)
+			back, err := undo.RollBack(t.Context(), undo.UndoFile{Path: undo.UndoPath(journalFile), Input: table.Name()}, table, false, nil)
 			if err != nil || back.Restored != 2 || back.Left != 0 {
 				t.Errorf("%+v, %v", back, err)
 			}
@@ -166,8 +168,8 @@ func swapEach(t *testing.T, table *Table, keys []string) {
 		}
 		row := table.row(*records[i], 1)
 		after := fmt.Appendf(nil, "\x00'after\\ %d", i)
-		changes = append(changes, change{Change: migrate.Change{Key: key, Before: row.Blob, After: after}})
-		back = append(back, change{Change: migrate.Change{Key: key, Before: after, After: row.Blob}})
+		changes = append(changes, change{Change: undo.Change{Key: key, Before: row.Blob, After: after}})
+		back = append(back, change{Change: undo.Change{Key: key, Before: after, After: row.Blob}})
 	}
 	for round, step := range []struct {
 		changes []change
@@ -178,7 +180,7 @@ func swapEach(t *testing.T, table *Table, keys []string) {
 			t.Fatal(err)
 		}
 		for i, r := range results {
-			if r.applied != step.made || r.found != migrate.StateAfter || r.rowErr != nil {
+			if r.applied != step.made || r.found != undo.StateAfter || r.rowErr != nil {
 				t.Errorf("round %d, key %q: %+v", round, keys[i], r)
 			}
 		}

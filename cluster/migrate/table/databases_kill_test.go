@@ -20,7 +20,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 )
 
 const killedRows = 100_000
@@ -45,7 +45,7 @@ func testKilledMover(t *testing.T, name string, s *server) {
 	writers := startWriters(t, name, s)
 	spec := moverSpec{URL: s.url, Journal: filepath.Join(t.TempDir(), "journal"), Spec: Spec{Table: "data_keys", Key: "id", Blob: "wrapped_key"}}
 	kills := 0
-	var first migrate.Checkpoint
+	var first journal.Checkpoint
 	for kills < 12 {
 		last, killed, _ := startMover(t, spec, time.Duration(100+rand.IntN(900))*time.Millisecond)
 		if !killed {
@@ -75,7 +75,7 @@ func testKilledMover(t *testing.T, name string, s *server) {
 }
 
 // startMover runs a mover; after a time, if not 0, it is killed.
-func startMover(t *testing.T, spec moverSpec, after time.Duration) (last migrate.Checkpoint, killed bool, memory int64) {
+func startMover(t *testing.T, spec moverSpec, after time.Duration) (last journal.Checkpoint, killed bool, memory int64) {
 	t.Helper()
 	text, err := json.Marshal(spec)
 	if err != nil {

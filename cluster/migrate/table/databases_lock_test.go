@@ -9,7 +9,9 @@ import (
 	"testing"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/undo"
 )
 
 // lock holds a whole table until the returned function is called.
@@ -87,7 +89,7 @@ func (s *server) endLocked(t *testing.T, spec Spec) {
 	}}
 	table, journalFile := s.open(t, spec), journalPath(t)
 	last, err := migrate.Run(ctx, migrate.Config{
-		Header: migrate.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: way, Medium: table.NewStore(way, migrate.Rules{}, table.Name(), migrate.UndoPath(journalFile)),
+		Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: way, Medium: table.NewStore(way, migrate.Rules{}, table.Name(), undo.UndoPath(journalFile)),
 	})
 	unlock()
 	if !errors.Is(err, context.Canceled) || last.Rows != 0 {

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 )
 
 // A run over keys in another order is another run, and what changes about the key without changing the order is none.
@@ -32,20 +32,20 @@ func TestKeyOrder(t *testing.T) {
 			s := all[c.server]
 			s.create(t, "ordered", "id "+c.key+" NOT NULL PRIMARY KEY, b text")
 			journalFile := journalPath(t)
-			header := func() migrate.Header {
+			header := func() journal.Header {
 				table := s.open(t, Spec{Table: "ordered", Key: "id", Blob: "b"})
-				return migrate.Header{Input: table.Name(), Options: map[string]string{"order of keys": table.KeyOrder()}}
+				return journal.Header{Input: table.Name(), Options: map[string]string{"order of keys": table.KeyOrder()}}
 			}
-			j, err := migrate.CreateJournal(journalFile, header())
+			j, err := journal.CreateJournal(journalFile, header())
 			if err != nil || j.Close() != nil {
 				t.Fatal(err)
 			}
 			s.exec(t, c.alter)
 			changed := header()
-			if j, _, err = migrate.OpenJournal(journalFile, changed); err == nil {
+			if j, _, err = journal.OpenJournal(journalFile, changed); err == nil {
 				err = j.Close()
 			}
-			if c.same && err != nil || !c.same && !errors.Is(err, migrate.ErrOtherRun) {
+			if c.same && err != nil || !c.same && !errors.Is(err, journal.ErrOtherRun) {
 				t.Errorf("%v", err)
 			}
 			t.Logf("%s, %v", changed.Options["order of keys"], err)

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/undo"
 )
 
 // Behind a pooler that gives each transaction another connection a table is moved as without one, by several movers at once.
@@ -21,7 +23,7 @@ func TestThroughPooler(t *testing.T) {
 	s.texts(t, "pooled", rows)
 	pooled := *s
 	pooled.url = url
-	moved := make([]migrate.Counts, movers)
+	moved := make([]journal.Counts, movers)
 	var wait sync.WaitGroup
 	for i := range movers {
 		journalFile := journalPath(t)
@@ -32,8 +34,8 @@ func TestThroughPooler(t *testing.T) {
 		wait.Go(func() {
 			way := few{batch: 50}
 			last, err := migrate.Run(t.Context(), migrate.Config{
-				Header: migrate.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: way,
-				Medium: table.NewStore(way, migrate.Rules{}, table.Name(), migrate.UndoPath(journalFile)), Shard: migrate.Shard{Index: i + 1, Count: movers},
+				Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: way,
+				Medium: table.NewStore(way, migrate.Rules{}, table.Name(), undo.UndoPath(journalFile)), Shard: migrate.Shard{Index: i + 1, Count: movers},
 			})
 			if err != nil {
 				t.Error(err)

@@ -9,7 +9,9 @@ import (
 	"testing"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/undo"
 )
 
 // Blobs are compared byte by byte, whatever the collation of their column takes for the same.
@@ -23,13 +25,13 @@ func TestBlobsAreComparedExactly(t *testing.T) {
 		table := s.open(t, Spec{Table: "exact", Key: "id", Blob: "b"})
 		var changes []change
 		for _, key := range []string{"1", "2", "3", "4"} {
-			changes = append(changes, change{Change: migrate.Change{Key: key, Before: []byte("abc"), After: []byte("new")}})
+			changes = append(changes, change{Change: undo.Change{Key: key, Before: []byte("abc"), After: []byte("new")}})
 		}
 		results, err := table.swapAll(t.Context(), changes, true)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i, want := range []migrate.RowState{migrate.StateOther, migrate.StateAfter, migrate.StateOther, migrate.StateMissing} {
+		for i, want := range []undo.RowState{undo.StateOther, undo.StateAfter, undo.StateOther, undo.StateMissing} {
 			if r := results[i]; r.found != want || r.applied != (i == 1) || r.rowErr != nil {
 				t.Errorf("%s, row %s: %+v, want %s", name, changes[i].Key, r, want)
 			}
@@ -50,7 +52,7 @@ func TestGuardedWrites(t *testing.T) {
 			}
 			var changes []change
 			for i, to := range []string{"x", "x", "x", "x", ""} {
-				changes = append(changes, change{migrate.Change{Key: fmt.Sprint(i + 1), Before: []byte("abc"), After: []byte("new")}, to})
+				changes = append(changes, change{undo.Change{Key: fmt.Sprint(i + 1), Before: []byte("abc"), After: []byte("new")}, to})
 			}
 			for i, want := range []string{"true after false", "false before true", "false before true", "false before false", "true after false"} {
 				changed, err := table.swapAll(t.Context(), changes[i:i+1], true)
@@ -93,9 +95,9 @@ func TestRowsThatCannotBeWritten(t *testing.T) {
 			journalFile := journalPath(t)
 			table := servers(t)[name].open(t, Spec{Table: "held_" + name, Key: "id", Blob: "b"})
 			last, err := migrate.Run(t.Context(), migrate.Config{
-				Header: migrate.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: marker{}, Medium: table.NewStore(marker{}, migrate.Rules{}, table.Name(), migrate.UndoPath(journalFile)),
+				Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: marker{}, Medium: table.NewStore(marker{}, migrate.Rules{}, table.Name(), undo.UndoPath(journalFile)),
 			})
-			if err != nil || last.Counts != (migrate.Counts{Moved: 2, Failed: 3}) {
+			if err != nil || last.Counts != (journal.Counts{Moved: 2, Failed: 3}) {
 				t.Errorf("%+v, %v", last, err)
 			}
 			got := strings.Join(failures(t, journalFile), ", ")
@@ -195,7 +197,7 @@ func TestTriggersThatIgnore(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i, want := range []migrate.RowState{migrate.StateAfter, migrate.StateBefore, migrate.StateAfter} {
+		for i, want := range []undo.RowState{undo.StateAfter, undo.StateBefore, undo.StateAfter} {
 			if r := results[i]; r.found != want || r.applied != (i != 1) || r.rowErr != nil {
 				t.Errorf("%s, row %d: %+v, want %s", name, i+1, r, want)
 			}
@@ -207,7 +209,7 @@ func TestTriggersThatIgnore(t *testing.T) {
 func threeChanges() []change {
 	var changes []change
 	for _, key := range []string{"1", "2", "3"} {
-		changes = append(changes, change{Change: migrate.Change{Key: key, Before: []byte("abc"), After: []byte("new")}})
+		changes = append(changes, change{Change: undo.Change{Key: key, Before: []byte("abc"), After: []byte("new")}})
 	}
 	return changes
 }
@@ -264,8 +266,8 @@ func TestPaddedColumns(t *testing.T) {
 		if row, err := table.Next(t.Context()); err != nil || row.ID != "1" || string(row.Blob) != "abc" || row.To != "alias/x" {
 			t.Errorf("%s: %+v, %v", mode, row, err)
 		}
-		results, err := table.swapAll(t.Context(), []change{{migrate.Change{Key: "1", Before: []byte("abc"), After: []byte("abc")}, "alias/x"}}, true)
-		if err != nil || results[0].found != migrate.StateAfter {
+		results, err := table.swapAll(t.Context(), []change{{undo.Change{Key: "1", Before: []byte("abc"), After: []byte("abc")}, "alias/x"}}, true)
+		if err != nil || results[0].found != undo.StateAfter {
 			t.Errorf("%s: %+v, %v", mode, results, err)
 		}
 	}

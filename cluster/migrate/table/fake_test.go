@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/undo"
 )
 
 // fake is a database in memory, with integer keys of two digits.
@@ -162,13 +164,13 @@ func (f *fake) table(t testing.TB) *Table {
 }
 
 // run moves it.
-func (f *fake) run(t testing.TB, journalFile string, way migrate.Method) (migrate.Checkpoint, error) {
+func (f *fake) run(t testing.TB, journalFile string, way migrate.Method) (journal.Checkpoint, error) {
 	t.Helper()
 	table := f.table(t)
-	medium := table.NewStore(way, migrate.Rules{}, table.Name(), migrate.UndoPath(journalFile))
+	medium := table.NewStore(way, migrate.Rules{}, table.Name(), undo.UndoPath(journalFile))
 	medium.batchRows = way.Batch() // so that a test knows what is written when
 	return migrate.Run(t.Context(), migrate.Config{
-		Header: migrate.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: way, Every: 1, Parallel: 1,
+		Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: way, Every: 1, Parallel: 1,
 		Medium: medium,
 	})
 }

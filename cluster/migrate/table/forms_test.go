@@ -8,7 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/undo"
 )
 
 // A column of text may hold blobs in any form that files may: new ones are written in the same, compared as they stand, and
@@ -27,15 +28,15 @@ func TestFormsOfColumns(t *testing.T) {
 	f.layout.blobKind = kindText
 	journalFile := journalPath(t)
 	last, err := f.run(t, journalFile, few{batch: 3})
-	if err != nil || last.Counts != (migrate.Counts{Moved: int64(len(old))}) {
+	if err != nil || last.Counts != (journal.Counts{Moved: int64(len(old))}) {
 		t.Fatalf("%+v, %v: %q", last, err, failures(t, journalFile))
 	}
 	f.is(t, forms("moved:"+blob)...)
-	header, history, err := migrate.ReadJournal(journalFile)
+	header, history, err := journal.ReadJournal(journalFile)
 	if err != nil {
 		t.Fatal(err)
 	}
-	undoLog := migrate.UndoFileOf(journalFile, header, history)
+	undoLog := undo.UndoFileOf(journalFile, header, history)
 	pairs, err := f.table(t).Pairs(undoLog)
 	if err != nil {
 		t.Fatal(err)
@@ -50,7 +51,7 @@ func TestFormsOfColumns(t *testing.T) {
 	if err := pairs.Close(); err != nil || rows != len(old) {
 		t.Errorf("%d pairs, %v", rows, err)
 	}
-	back, err := migrate.RollBack(t.Context(), undoLog, f.table(t), false, nil)
+	back, err := undo.RollBack(t.Context(), undoLog, f.table(t), false, nil)
 	if err != nil || back.Restored != int64(len(old)) {
 		t.Errorf("%+v, %v", back, err)
 	}
@@ -67,11 +68,11 @@ func TestPairsWithABrokenContext(t *testing.T) {
 	r := f.rows["01"]
 	r.context = textOf("no JSON")
 	f.rows["01"] = r
-	header, history, err := migrate.ReadJournal(journalFile)
+	header, history, err := journal.ReadJournal(journalFile)
 	if err != nil {
 		t.Fatal(err)
 	}
-	pairs, err := f.table(t).Pairs(migrate.UndoFileOf(journalFile, header, history))
+	pairs, err := f.table(t).Pairs(undo.UndoFileOf(journalFile, header, history))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,9 @@ import (
 	"go.uber.org/goleak"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/undo"
 )
 
 // moverEnv has this test binary be a mover, which a test can kill: a moverSpec in JSON.
@@ -28,7 +30,7 @@ type moverSpec struct {
 
 // moverResult is what it prints.
 type moverResult struct {
-	Last   migrate.Checkpoint
+	Last   journal.Checkpoint
 	Memory int64 // the most that the process ever had, in bytes
 }
 
@@ -71,8 +73,8 @@ func runMover(text []byte) error {
 		return err
 	}
 	last, err := migrate.Run(ctx, migrate.Config{
-		Header: migrate.Header{Way: "marker", Input: t.Name()}, Journal: spec.Journal, Way: marker{},
-		Medium: t.NewStore(marker{}, migrate.Rules{}, t.Name(), migrate.UndoPath(spec.Journal)), Every: 100 * time.Millisecond,
+		Header: journal.Header{Way: "marker", Input: t.Name()}, Journal: spec.Journal, Way: marker{},
+		Medium: t.NewStore(marker{}, migrate.Rules{}, t.Name(), undo.UndoPath(spec.Journal)), Every: 100 * time.Millisecond,
 	})
 	memory, memoryErr := peakMemory()
 	return errors.Join(err, memoryErr, json.NewEncoder(os.Stdout).Encode(moverResult{last, memory}))

@@ -3,25 +3,25 @@ package table
 import (
 	"context"
 
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/undo"
 )
 
 // Pairs returns the rows that a run has changed, according to its undo log. The log must belong to a run over this
 // table.
-func (t *Table) Pairs(undoLog migrate.UndoFile) (*migrate.UndoPairs, error) {
-	return migrate.PairUndo(undoLog, t.currentRows)
+func (t *Table) Pairs(undoLog undo.UndoFile) (*undo.UndoPairs, error) {
+	return undo.PairUndo(undoLog, t.currentRows)
 }
 
 // currentRows returns the current state of the changed rows.
-func (t *Table) currentRows(ctx context.Context, changes []migrate.Change) ([]migrate.CurrentRow, error) {
+func (t *Table) currentRows(ctx context.Context, changes []undo.Change) ([]undo.CurrentRow, error) {
 	records, err := t.lookUp(ctx, keysOf(changes))
 	if err != nil {
 		return nil, err
 	}
-	found := make([]migrate.CurrentRow, len(changes))
+	found := make([]undo.CurrentRow, len(changes))
 	for i, c := range changes {
 		found[i].State = t.compare(c, records[i])
-		if found[i].State == migrate.StateAfter {
+		if found[i].State == undo.StateAfter {
 			after := t.row(*records[i], c.Row)
 			before := *after
 			before.Blob = c.Before
@@ -36,7 +36,7 @@ func (t *Table) currentRows(ctx context.Context, changes []migrate.Change) ([]mi
 	return found, nil
 }
 
-func keysOf(changes []migrate.Change) []string {
+func keysOf(changes []undo.Change) []string {
 	keys := make([]string, len(changes))
 	for i, c := range changes {
 		keys[i] = c.Key

@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/undo"
 )
 
 // postgres implements database for PostgreSQL.
@@ -186,7 +186,7 @@ func (p *postgres) verifyStored(ctx context.Context, tx *sql.Tx, changes []chang
 }
 
 // columnValue returns the old or new blob of a change as the column stores it.
-func (l *layout) columnValue(c migrate.Change, blob []byte) string {
+func (l *layout) columnValue(c undo.Change, blob []byte) string {
 	if l.blobKind == kindText && !c.Text {
 		return encode(blob)
 	}

@@ -3,22 +3,22 @@ package table
 import (
 	"context"
 
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/undo"
 )
 
 // Restore implements [undo.Restorer].
-func (t *Table) Restore(ctx context.Context, changes []migrate.Change, dry bool) ([]migrate.RowState, error) {
+func (t *Table) Restore(ctx context.Context, changes []undo.Change, dry bool) ([]undo.RowState, error) {
 	records, err := t.lookUp(ctx, keysOf(changes))
 	if err != nil {
 		return nil, err
 	}
-	found := make([]migrate.RowState, len(changes))
+	found := make([]undo.RowState, len(changes))
 	var back []change
 	var indexes []int
 	for i, c := range changes {
 		found[i] = t.compare(c, records[i])
-		if found[i] == migrate.StateAfter {
-			back = append(back, change{Change: migrate.Change{Row: c.Row, Key: c.Key, Before: c.After, After: c.Before, Text: c.Text}})
+		if found[i] == undo.StateAfter {
+			back = append(back, change{Change: undo.Change{Row: c.Row, Key: c.Key, Before: c.After, After: c.Before, Text: c.Text}})
 			indexes = append(indexes, i)
 		}
 	}
@@ -32,10 +32,10 @@ func (t *Table) Restore(ctx context.Context, changes []migrate.Change, dry bool)
 	for i, r := range results {
 		switch {
 		// the database rejected or silently ignored the write
-		case r.rowErr != nil || r.found == migrate.StateBefore:
-			found[indexes[i]] = migrate.StateRejected
-		case r.found != migrate.StateAfter: // another writer came first
-			found[indexes[i]] = migrate.StateOther
+		case r.rowErr != nil || r.found == undo.StateBefore:
+			found[indexes[i]] = undo.StateRejected
+		case r.found != undo.StateAfter: // another writer came first
+			found[indexes[i]] = undo.StateOther
 		}
 	}
 	return found, nil

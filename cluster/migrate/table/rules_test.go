@@ -6,7 +6,9 @@ import (
 	"testing"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/undo"
 	"meridian/crypto"
 )
 
@@ -50,12 +52,12 @@ func TestSkippedKeyMeanwhile(t *testing.T) {
 	journalFile := journalPath(t)
 	rules := migrate.Rules{Region: "cn-a", Skip: map[string]bool{skipped.String(): true}}
 	table := f.table(t)
-	medium := table.NewStore(way, rules, table.Name(), migrate.UndoPath(journalFile))
+	medium := table.NewStore(way, rules, table.Name(), undo.UndoPath(journalFile))
 	medium.batchRows = way.Batch()
 	last, err := migrate.Run(t.Context(), migrate.Config{
-		Header: migrate.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: way, Every: 1, Parallel: 1, Medium: medium, Rules: rules,
+		Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: way, Every: 1, Parallel: 1, Medium: medium, Rules: rules,
 	})
-	if err != nil || last.Counts != (migrate.Counts{Moved: 3, Skipped: 2}) {
+	if err != nil || last.Counts != (journal.Counts{Moved: 3, Skipped: 2}) {
 		t.Errorf("%+v, %v", last, err)
 	}
 	f.is(t, old, "moved:"+mine, "moved:"+elsewhere, "moved:d", old)
@@ -63,5 +65,5 @@ func TestSkippedKeyMeanwhile(t *testing.T) {
 		t.Errorf("moved %s, want %s", strings.Join(moved, " "), strings.Join(want, " "))
 	}
 	f.before = nil
-	rollBack(t, f, journalFile, migrate.Rollback{Restored: 3, Left: 1}, old, mine, elsewhere, "d", old)
+	rollBack(t, f, journalFile, undo.Rollback{Restored: 3, Left: 1}, old, mine, elsewhere, "d", old)
 }

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"meridian/cluster/migrate"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/undo"
 )
 
 // errAltered means that a row, read back in the same transaction, did not hold the value just written. A trigger may
@@ -15,7 +15,7 @@ var errAltered = errors.New("a trigger or rule of the table changes what is writ
 // swapResult is the result of one change.
 type swapResult struct {
 	applied bool              // this call applied the change
-	found   migrate.RowState  // StateAfter also if an earlier attempt applied it
+	found   undo.RowState     // StateAfter also if an earlier attempt applied it
 	outside bool              // the row no longer meets the condition
 	rowErr  *rowfile.RowError // the database rejected the change; found is then meaningless
 }
@@ -82,7 +82,7 @@ func (t *Table) swapOnce(ctx context.Context, changes []change, guarded bool) ([
 	var left []string
 	var indexes []int
 	for i, c := range changes {
-		results[i] = (swapResult{applied: applied[i], found: migrate.StateAfter})
+		results[i] = (swapResult{applied: applied[i], found: undo.StateAfter})
 		if !applied[i] {
 			left = append(left, c.Key)
 			indexes = append(indexes, i)
@@ -114,15 +114,15 @@ func (t *Table) lookUp(ctx context.Context, keys []string) ([]*record, error) {
 }
 
 // compare returns the state of a record relative to a change.
-func (t *Table) compare(c migrate.Change, r *record) migrate.RowState {
+func (t *Table) compare(c undo.Change, r *record) undo.RowState {
 	if r == nil {
-		return migrate.StateMissing
+		return undo.StateMissing
 	}
 	switch string(r.blob) {
 	case t.layout.columnValue(c, c.After):
-		return migrate.StateAfter
+		return undo.StateAfter
 	case t.layout.columnValue(c, c.Before):
-		return migrate.StateBefore
+		return undo.StateBefore
 	}
-	return migrate.StateOther
+	return undo.StateOther
 }

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"io"
 
-	"meridian/cluster/migrate"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/undo"
 	"meridian/crypto/blobtext"
 )
 
@@ -184,7 +184,7 @@ func (t *Table) row(r record, number int64) *rowfile.Row {
 }
 
 // checkFits rejects a change whose new blob is too long for the column.
-func (t *Table) checkFits(c migrate.Change) *rowfile.RowError {
+func (t *Table) checkFits(c undo.Change) *rowfile.RowError {
 	size := int64(len(t.layout.columnValue(c, c.After)))
 	if t.layout.maxBlobLen == 0 || size <= t.layout.maxBlobLen {
 		return nil

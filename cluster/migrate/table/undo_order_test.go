@@ -8,18 +8,20 @@ import (
 	"testing"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/undo"
 )
 
 // keptChanges are those that an undo file has, by their keys; of two of one row the last.
-func keptChanges(t *testing.T, file migrate.UndoFile) map[string]migrate.Change {
+func keptChanges(t *testing.T, file undo.UndoFile) map[string]undo.Change {
 	t.Helper()
-	r, err := migrate.ReadUndo(file)
+	r, err := undo.ReadUndo(file)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer r.Close()
-	kept := map[string]migrate.Change{}
+	kept := map[string]undo.Change{}
 	for {
 		switch c, err := r.Next(); {
 		case err == io.EOF:
@@ -39,7 +41,7 @@ func TestRowsAreKeptBeforeTheyAreReplaced(t *testing.T) {
 	name := f.table(t).Name()
 	seen := map[string]int{}
 	f.before = func(call int, changes []change) error {
-		kept := keptChanges(t, migrate.UndoFile{Path: migrate.UndoPath(journalFile), Input: name})
+		kept := keptChanges(t, undo.UndoFile{Path: undo.UndoPath(journalFile), Input: name})
 		for _, c := range changes {
 			if k := kept[c.Key]; !bytes.Equal(k.Before, c.Before) || !bytes.Equal(k.After, c.After) {
 				t.Errorf("call %d: %q becomes %q, and what is kept is %+v", call, c.Before, c.After, k)
@@ -66,7 +68,7 @@ func TestNoRowIsReplacedThatIsNotKept(t *testing.T) {
 	journalFile := journalPath(t)
 	table := f.table(t)
 	way := few{batch: 2}
-	medium := table.NewStore(way, migrate.Rules{}, table.Name(), migrate.UndoPath(journalFile))
+	medium := table.NewStore(way, migrate.Rules{}, table.Name(), undo.UndoPath(journalFile))
 	way.before = func(rows []*rowfile.Row) error {
 		if rows[0].Number == 1 {
 			return medium.undo.Close() // from here on the disk takes no more of it
@@ -74,7 +76,7 @@ func TestNoRowIsReplacedThatIsNotKept(t *testing.T) {
 		return nil
 	}
 	last, err := migrate.Run(t.Context(), migrate.Config{
-		Header: migrate.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: way, Every: 1, Parallel: 1, Medium: medium,
+		Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: way, Every: 1, Parallel: 1, Medium: medium,
 	})
 	if !errors.Is(err, os.ErrClosed) || last.Rows != 0 || f.calls != 0 {
 		t.Errorf("%+v, %d calls, %v", last, f.calls, err)

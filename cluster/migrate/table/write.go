@@ -5,6 +5,7 @@ import (
 
 	"meridian/cluster/migrate"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/undo"
 )
 
 // Write replaces the old blobs with the new ones by compare-and-swap. A row that another writer has changed since it
@@ -32,7 +33,7 @@ func (m *Store) Write(ctx context.Context, rows []*rowfile.Row, outcomes []rowfi
 	}
 	for _, l := range unwritten {
 		rowErr := rowfile.RowErrorf(rowfile.CodeChanged, "another writer changed the row twice meanwhile; what it wrote stays")
-		if l.found == migrate.StateBefore {
+		if l.found == undo.StateBefore {
 			rowErr = rowfile.RowErrorf(CodeDatabase, "the database did not take the write and gave no error, as where a trigger or rule passes over it; the old ciphertext is still there")
 		}
 		moved[l.index] = failed(moved[l.index], rowErr)
@@ -56,7 +57,7 @@ func skipped(o rowfile.Outcome) rowfile.Outcome {
 // unwrittenRow is a row whose update matched nothing but caused no error.
 type unwrittenRow struct {
 	index int
-	found migrate.RowState
+	found undo.RowState
 }
 
 // replace syncs the old blobs of the moved rows to the undo log and then writes the new blobs. It updates the outcomes
@@ -64,7 +65,7 @@ type unwrittenRow struct {
 // their new blob.
 func (m *Store) replace(ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) (unwritten []unwrittenRow, err error) {
 	var changes []change
-	var undoChanges []migrate.Change
+	var undoChanges []undo.Change
 	var indexes []int
 	for i, row := range rows {
 		o := &outcomes[i]
@@ -72,7 +73,7 @@ func (m *Store) replace(ctx context.Context, rows []*rowfile.Row, outcomes []row
 			continue
 		}
 		before, after, isText := row.ColumnValues(&m.blobs, o.Blob)
-		c := change{migrate.Change{Row: row.Number, Key: row.ID, Before: before, After: after, Text: isText}, row.To}
+		c := change{undo.Change{Row: row.Number, Key: row.ID, Before: before, After: after, Text: isText}, row.To}
 		if rowErr := m.checkFits(c.Change); rowErr != nil {
 			*o = failed(*o, rowErr)
 			continue
@@ -98,9 +99,9 @@ func (m *Store) replace(ctx context.Context, rows []*rowfile.Row, outcomes []row
 		switch {
 		case r.rowErr != nil:
 			outcomes[indexes[i]] = failed(outcomes[indexes[i]], r.rowErr)
-		case r.found == migrate.StateMissing:
+		case r.found == undo.StateMissing:
 			outcomes[indexes[i]] = failed(outcomes[indexes[i]], rowfile.RowErrorf(rowfile.CodeChanged, "another writer deleted the row meanwhile"))
-		case r.found == migrate.StateAfter:
+		case r.found == undo.StateAfter:
 		case r.outside:
 			outcomes[indexes[i]] = skipped(outcomes[indexes[i]])
 		default:

@@ -17,7 +17,8 @@ import (
 	"unicode/utf16"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/remote"
+	"meridian/cluster/migrate/report"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/cli/clitest"
 	"meridian/cmd/meridian/tests/harness"
@@ -191,7 +192,7 @@ func (u user) moves(place, out string, want outcome, reason string) {
 	u.Helper()
 	want.Rows = want.Moved + want.Skipped + want.Failed
 	u.counts(place, want, reason)
-	plan := asks[migrate.Plan](u, "migrate plan $BOTH "+place, want.exit(), reason)
+	plan := asks[remote.Plan](u, "migrate plan $BOTH "+place, want.exit(), reason)
 	planned := outcome{Rows: plan.Rows, Kept: plan.Kept, Skipped: plan.Skipped, Failed: plan.Failing}
 	for _, g := range plan.Groups {
 		planned.Moved += g.Rows
@@ -210,8 +211,8 @@ func (u user) verifies(places string, moved int64) {
 // counts wants the census to find every ciphertext, and retire to refuse for them.
 func (u user) counts(place string, want outcome, reason string) {
 	u.Helper()
-	census := asks[migrate.Census](u, "key census "+place, want.exit(), reason)
-	counted := slices.ContainsFunc(census.Counts, func(n migrate.Count) bool { return n.Key == u.from.keys[demoKey] && n.Blobs == want.Moved })
+	census := asks[report.Census](u, "key census "+place, want.exit(), reason)
+	counted := slices.ContainsFunc(census.Counts, func(n report.Count) bool { return n.Key == u.from.keys[demoKey] && n.Blobs == want.Moved })
 	if census.Rows != want.Moved+want.Failed || census.Unreadable != want.Failed || counted != (want.Moved > 0) {
 		u.Errorf("census %+v, want %+v", census, want)
 	}

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/tests/harness"
@@ -88,7 +88,7 @@ func TestEveryBadRow(t *testing.T) {
 		{id: "long", text: `{"note":"` + strings.Repeat("x", 1<<20) + `"}`, code: rowfile.FaultSyntax, says: "1048576"},
 	}
 	for _, format := range []string{"jsonl", "csv"} {
-		for _, way := range []string{migrate.WayNative, migrate.WayStandard} {
+		for _, way := range []string{journal.WayNative, journal.WayStandard} {
 			t.Run(format+" "+way, func(t *testing.T) {
 				var input []string
 				add := func(r badRow) {
@@ -113,7 +113,7 @@ func TestEveryBadRow(t *testing.T) {
 				moved := 2
 				for _, r := range bad {
 					add(r)
-					if r.id == "large" && way == migrate.WayNative {
+					if r.id == "large" && way == journal.WayNative {
 						moved++ // any size that a blob can have
 						continue
 					}
@@ -126,12 +126,12 @@ func TestEveryBadRow(t *testing.T) {
 					t.Fatal(err)
 				}
 				args := []string{in, "--regions", d.readyFile, "--from", ready.Regions[0].ID, "--to", ready.Regions[1].ID, "--way", way, "--output", "json", "--quiet"}
-				if way == migrate.WayStandard {
+				if way == journal.WayStandard {
 					args = append(args, "--transport-key", transport)
 				}
 				var plan, run struct {
 					Failing, Moved, Failed int
-					Failures               []migrate.Failure
+					Failures               []journal.Failure
 				}
 				failing(t, &plan, append([]string{"migrate", "plan"}, args...))
 				failing(t, &run, append([]string{"migrate", "run", "--out", out}, args...))

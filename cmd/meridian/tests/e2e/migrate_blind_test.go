@@ -22,7 +22,7 @@ import (
 	"testing"
 	"time"
 
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/devregion"
 	"meridian/cmd/meridian/tests/harness"
@@ -180,9 +180,9 @@ func TestBlindWays(t *testing.T) {
 		rows int
 		args []string
 	}{
-		{migrate.WayNative, 60_000, nil},
-		{migrate.WayStandard, 300, []string{"--transport-key", transport.KeyMetadata.KeyId}},
-		{migrate.WayPlaintext, 300, []string{"--allow-plaintext"}},
+		{journal.WayNative, 60_000, nil},
+		{journal.WayStandard, 300, []string{"--transport-key", transport.KeyMetadata.KeyId}},
+		{journal.WayPlaintext, 300, []string{"--allow-plaintext"}},
 	} {
 		t.Run(way.name, func(t *testing.T) {
 			folder := t.TempDir()
@@ -245,7 +245,7 @@ func TestBlindWays(t *testing.T) {
 					t.Errorf("the audit trail of %s has no request, or holds the data key (%s)", region.ID, strings.Join(forms, ", "))
 				}
 			}
-			if way.name == migrate.WayPlaintext {
+			if way.name == journal.WayPlaintext {
 				if needle.findIn(passed) == nil {
 					t.Error("the data key is not even found where it passes in clear")
 				}

@@ -17,8 +17,10 @@ import (
 	"time"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowdir"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/undo"
 )
 
 // movingIn has this test binary move what is in a folder, below strace.
@@ -146,7 +148,7 @@ func (b backwards) Move(_ context.Context, rows []*rowfile.Row) ([]rowfile.Outco
 // run is one start of a run, with a checkpoint as often as one can be.
 func (m mover) run(medium migrate.Medium, fails int64) error {
 	last, err := migrate.Run(context.Background(), migrate.Config{
-		Header:  migrate.Header{Way: "native", From: "a", To: "b", Input: "in", Output: "out"},
+		Header:  journal.Header{Way: "native", From: "a", To: "b", Input: "in", Output: "out"},
 		Journal: m.at("run", "journal"), Medium: medium, Way: backwards{fails}, Every: time.Nanosecond,
 	})
 	if fails > 0 && errors.Is(err, errBackwards) && last.Rows > 0 {
@@ -187,7 +189,7 @@ func (m mover) filesAndBack() error {
 		return err
 	}
 	f := m.folder("")
-	r, err := migrate.RollBack(context.Background(), migrate.UndoFile{Path: migrate.UndoPath(m.at("run", "journal")), Input: "in"}, f, false, nil)
+	r, err := undo.RollBack(context.Background(), undo.UndoFile{Path: undo.UndoPath(m.at("run", "journal")), Input: "in"}, f, false, nil)
 	if err == nil && r.Restored != movedInTest {
 		err = fmt.Errorf("%+v", r)
 	}

@@ -12,6 +12,8 @@ import (
 
 	"meridian/cluster/api/client"
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/remote"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/devregion"
@@ -41,11 +43,11 @@ func (d *demo) moveMany(ctx context.Context, first, second *devregion.Region) er
 		return err
 	}
 	defer to.Close()
-	mapping, err := migrate.ParseMapping(nil)
+	mapping, err := remote.ParseMapping(nil)
 	if err != nil {
 		return err
 	}
-	way, err := migrate.NewNative(ctx, from, to, mapping)
+	way, err := remote.NewNative(ctx, from, to, mapping)
 	if err != nil {
 		return err
 	}
@@ -87,7 +89,7 @@ func (d *demo) makeRows(ctx context.Context, r *devregion.Region, path string) (
 }
 
 // demoSide is a region as a migration sees it.
-func demoSide(r *devregion.Region) (*migrate.Region, error) {
+func demoSide(r *devregion.Region) (*remote.Region, error) {
 	ca, err := bounded.ReadFile(r.CAFile, bounded.Settings)
 	if err != nil {
 		return nil, err
@@ -96,7 +98,7 @@ func demoSide(r *devregion.Region) (*migrate.Region, error) {
 	for _, n := range r.Nodes {
 		cfg.Endpoints = append(cfg.Endpoints, n.Endpoint())
 	}
-	return migrate.NewRegion(r.ID, cfg)
+	return remote.NewRegion(r.ID, cfg)
 }
 
 // demoFormat reads the demo's rows.
@@ -104,14 +106,14 @@ func demoFormat(r io.Reader) (rowfile.Format, error) {
 	return rowfile.NewJSONLines(r, rowfile.DefaultColumns), nil
 }
 
-func runDemoRows(ctx context.Context, way *migrate.Native, input, output string, from, to *migrate.Region) error {
+func runDemoRows(ctx context.Context, way *remote.Native, input, output string, from, to *remote.Region) error {
 	file, err := os.Open(input)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
 	last, err := migrate.Run(ctx, migrate.Config{
-		Header:  migrate.Header{Way: migrate.WayNative, From: from.ID, To: to.ID, Input: input, Output: output},
+		Header:  journal.Header{Way: journal.WayNative, From: from.ID, To: to.ID, Input: input, Output: output},
 		Journal: output + ".journal", Medium: migrate.NewFiles(file, output, demoFormat), Way: way, Tool: cli.Version(), Regions: []migrate.TrafficSource{from, to},
 	})
 	if err == nil && (last.Rows != demoRows || last.Counts.Moved != demoRows) {
@@ -120,7 +122,7 @@ func runDemoRows(ctx context.Context, way *migrate.Native, input, output string,
 	return err
 }
 
-func verifyDemoRows(ctx context.Context, way *migrate.Native, input, output string) error {
+func verifyDemoRows(ctx context.Context, way *remote.Native, input, output string) error {
 	var rows [2]rowfile.Format
 	for i, path := range []string{input, output} {
 		file, err := os.Open(path)

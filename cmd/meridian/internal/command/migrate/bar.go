@@ -12,6 +12,7 @@ import (
 	"github.com/vbauerster/mpb/v8/decor"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -35,7 +36,7 @@ func startMigrateBar(p *cli.Printer, input *rowInput, cfg *migrate.Config) *migr
 	}
 	if !cli.IsTerminal(p.Err) {
 		next := time.Now().Add(plainProgress)
-		cfg.Progress = func(c migrate.Checkpoint) {
+		cfg.Progress = func(c journal.Checkpoint) {
 			rate.add(time.Now(), c, input.at(c.Rows))
 			if time.Now().Before(next) {
 				return
@@ -59,7 +60,7 @@ func startMigrateBar(p *cli.Printer, input *rowInput, cfg *migrate.Config) *migr
 	} else {
 		b.bar = b.progress.AddBar(input.size, options...)
 	}
-	cfg.Progress = func(c migrate.Checkpoint) {
+	cfg.Progress = func(c journal.Checkpoint) {
 		rate.add(time.Now(), c, input.at(c.Rows))
 		text := "  " + strings.TrimPrefix(progressLine(input, c, cfg.Regions, &rate), "rows ")
 		state.Store(&text)
@@ -71,7 +72,7 @@ func startMigrateBar(p *cli.Printer, input *rowInput, cfg *migrate.Config) *migr
 }
 
 // progressLine says how far a run is, and how fast.
-func progressLine(input *rowInput, c migrate.Checkpoint, regions []migrate.TrafficSource, rate *migrateRate) string {
+func progressLine(input *rowInput, c journal.Checkpoint, regions []migrate.TrafficSource, rate *migrateRate) string {
 	parts := []string{"rows " + cli.Grouped(uint64(c.Rows))}
 	if input.size > 0 {
 		parts = append(parts, fmt.Sprintf("%d %% of the input", 100*input.read.Load()/input.size))

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/report"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli"
 )
@@ -35,7 +35,7 @@ nothing: how many data keys still hang on a version shows before it is given up.
 		if err := errors.Join(f.check(), table.check(c)); err != nil {
 			return err
 		}
-		var census migrate.Census
+		var census report.Census
 		if err := countPlaces(c, &census, f, folder, table, args); err != nil {
 			return err
 		}
@@ -62,7 +62,7 @@ nothing: how many data keys still hang on a version shows before it is given up.
 }
 
 // countPlaces counts in the one kind of places that the command line names.
-func countPlaces(c *cobra.Command, census *migrate.Census, files *rowFlags, folder *folderFlags, table *tableFlags, args []string) error {
+func countPlaces(c *cobra.Command, census *report.Census, files *rowFlags, folder *folderFlags, table *tableFlags, args []string) error {
 	switch {
 	case table.given() && len(args) > 0:
 		return cli.UsageError("%s: the ciphertexts are in files or in the table of --db, not in both", args[0])
@@ -96,7 +96,7 @@ func countPlaces(c *cobra.Command, census *migrate.Census, files *rowFlags, fold
 }
 
 // count adds the rows of a file.
-func (f *rowFlags) count(c *cobra.Command, census *migrate.Census, path string) error {
+func (f *rowFlags) count(c *cobra.Command, census *report.Census, path string) error {
 	file, err := openInput(c.Context(), c, path)
 	if err != nil {
 		return err

@@ -8,15 +8,19 @@ import (
 	"time"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/remote"
 	"meridian/cluster/migrate/rowdir"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/runfile"
+	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli"
 )
 
 // callError is cli.CallError for what a call to one of the sides failed with.
 func (f *migrateFlags) callError(err error) error {
-	var silent *migrate.NoResponseError
-	var called *migrate.RegionError
+	var silent *remote.NoResponseError
+	var called *remote.RegionError
 	switch {
 	case errors.As(err, &silent):
 		hint := ""
@@ -31,11 +35,11 @@ func (f *migrateFlags) callError(err error) error {
 }
 
 // tellOf says on standard error that a region does not answer.
-func tellOf(p *cli.Printer) func(*migrate.NoResponseError) {
+func tellOf(p *cli.Printer) func(*remote.NoResponseError) {
 	if p.Quiet {
 		return nil
 	}
-	return func(silent *migrate.NoResponseError) {
+	return func(silent *remote.NoResponseError) {
 		why := ""
 		if silent.Last != nil {
 			why = ": " + silent.Last.Error()
@@ -47,8 +51,8 @@ func tellOf(p *cli.Printer) func(*migrate.NoResponseError) {
 // refusesRun says that a run was refused for what it was asked to do, before it did anything.
 func refusesRun(err error) bool {
 	return rowfile.IsFormatError(err) || slices.ContainsFunc([]error{
-		migrate.ErrOtherRun, migrate.ErrInputChanged, os.ErrExist, migrate.ErrNoContexts, migrate.ErrRolledBack,
-		migrate.ErrInUse, migrate.ErrOutputInUse, migrate.ErrDirInUse, rowdir.ErrInside,
+		journal.ErrOtherRun, journal.ErrInputChanged, os.ErrExist, migrate.ErrNoContexts, undo.ErrRolledBack,
+		runfile.ErrInUse, runfile.ErrOutputInUse, runfile.ErrDirInUse, rowdir.ErrInside,
 		migrate.ErrOutputChanged,
 	}, func(refusal error) bool { return errors.Is(err, refusal) })
 }

@@ -18,7 +18,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/remote"
+	"meridian/cluster/migrate/runfile"
+	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -52,14 +55,14 @@ func TestMigrateWithoutARegion(t *testing.T) {
 func TestMigrateErrorsNameTheRegion(t *testing.T) {
 	f := &migrateFlags{keySources: map[string]string{"cn-a": "the file of regions", "cn-b": "profile b"}}
 	refused := &client.Error{Code: "InvalidAccessKeyId.NotFound", Status: 404, Endpoint: "https://h:1"}
-	err := f.callError(fmt.Errorf("reading: %w", &migrate.RegionError{Region: "cn-b", Err: refused}))
+	err := f.callError(fmt.Errorf("reading: %w", &remote.RegionError{Region: "cn-b", Err: refused}))
 	if want := "cn-b does not know the access key (from profile b). Check the key and the endpoint https://h:1"; err.Error() != want || cli.ExitOf(err) != cli.ExitDenied {
 		t.Errorf("%v, want %s", err, want)
 	}
-	if err := f.callError(&migrate.RegionError{Region: "cn-a", Err: context.Canceled}); cli.ExitOf(err) != cli.ExitInterrupted {
+	if err := f.callError(&remote.RegionError{Region: "cn-a", Err: context.Canceled}); cli.ExitOf(err) != cli.ExitInterrupted {
 		t.Errorf("%v", err)
 	}
-	silent := &migrate.NoResponseError{Region: "cn-a", Endpoints: []string{"https://h"}, Waited: 30 * time.Second}
+	silent := &remote.NoResponseError{Region: "cn-a", Endpoints: []string{"https://h"}, Waited: 30 * time.Second}
 	if err := f.callError(silent); cli.ExitOf(err) != cli.ExitUnavailable || strings.Contains(err.Error(), "last error") {
 		t.Errorf("%v", err)
 	}
@@ -73,8 +76,8 @@ func TestMigrateErrorsNameTheRegion(t *testing.T) {
 func TestTellOfSilence(t *testing.T) {
 	var said bytes.Buffer
 	tell := tellOf(&cli.Printer{Err: &said})
-	tell(&migrate.NoResponseError{Region: "cn-a", Last: errors.New("https://h:1: refused\x1b")})
-	tell(&migrate.NoResponseError{Region: "cn-b"})
+	tell(&remote.NoResponseError{Region: "cn-a", Last: errors.New("https://h:1: refused\x1b")})
+	tell(&remote.NoResponseError{Region: "cn-b"})
 	if want := "region cn-a does not answer, and is asked on: https://h:1: refused\\u001b\nregion cn-b does not answer, and is asked on\n"; said.String() != want {
 		t.Errorf("%q", said.String())
 	}
@@ -104,13 +107,13 @@ func TestMigrateWithoutAnAnswerAtTheStart(t *testing.T) {
 // A run at which another process is was not begun by this command, so it says nothing of rows, and is a usage error.
 func TestRunInUse(t *testing.T) {
 	f := &runFlags{resultFlags: resultFlags{out: "out"}}
-	for _, in := range []error{migrate.ErrInUse, migrate.ErrOutputInUse, migrate.ErrDirInUse} {
-		err := f.report(f.output.Printer(&cobra.Command{}), migrate.WayNative, migrate.Checkpoint{Rows: 5}, fmt.Errorf("out.journal: %w", in))
+	for _, in := range []error{runfile.ErrInUse, runfile.ErrOutputInUse, runfile.ErrDirInUse} {
+		err := f.report(f.output.Printer(&cobra.Command{}), journal.WayNative, journal.Checkpoint{Rows: 5}, fmt.Errorf("out.journal: %w", in))
 		if cli.ExitOf(err) != cli.ExitUsage || err.Error() != "out.journal: "+in.Error() {
 			t.Errorf("%v, exit code %d", err, cli.ExitOf(err))
 		}
 	}
-	if err := rollbackError(&migrate.Rollback{}, migrate.ErrInUse); cli.ExitOf(err) != cli.ExitUsage {
+	if err := rollbackError(&undo.Rollback{}, runfile.ErrInUse); cli.ExitOf(err) != cli.ExitUsage {
 		t.Errorf("rollback: %v, exit code %d", err, cli.ExitOf(err))
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -17,7 +17,7 @@ import (
 const shownFailures = 20
 
 // writeFailures writes the first failures of a list, of which so many more were cut off, and what names the rest.
-func writeFailures(w io.Writer, list []migrate.Failure, cut int64, rest string) {
+func writeFailures(w io.Writer, list []journal.Failure, cut int64, rest string) {
 	shown := list[:min(len(list), shownFailures)]
 	for _, failure := range shown {
 		fmt.Fprintln(w, failureLine(failure))
@@ -28,7 +28,7 @@ func writeFailures(w io.Writer, list []migrate.Failure, cut int64, rest string) 
 }
 
 // jsonNames says what JSON has of a list of which so many were cut off.
-func jsonNames(list []migrate.Failure, cut int64) string {
+func jsonNames(list []journal.Failure, cut int64) string {
 	if cut > 0 {
 		return fmt.Sprintf("--output json names the first %s", cli.Grouped(uint64(len(list))))
 	}
@@ -36,7 +36,7 @@ func jsonNames(list []migrate.Failure, cut int64) string {
 }
 
 // failureLine names a row and says why it was not moved.
-func failureLine(f migrate.Failure) string {
+func failureLine(f journal.Failure) string {
 	place := fmt.Sprintf("line %d", f.Line)
 	if f.Line == 0 { // where there are no lines
 		place = fmt.Sprintf("row %d", f.Row)
@@ -64,7 +64,7 @@ func streamFailures(p *cli.Printer, flag string, wanted bool) (*failureStream, e
 }
 
 // each is what every failure is given to; nil for nil.
-func (s *failureStream) each() func(migrate.Failure) error {
+func (s *failureStream) each() func(journal.Failure) error {
 	if s == nil {
 		return nil
 	}
@@ -72,7 +72,7 @@ func (s *failureStream) each() func(migrate.Failure) error {
 }
 
 // add writes one.
-func (s *failureStream) add(f migrate.Failure) error {
+func (s *failureStream) add(f journal.Failure) error {
 	if s.json {
 		s.err = json.NewEncoder(s.out).Encode(f)
 	} else {

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -18,16 +18,16 @@ import (
 func journalOf(t *testing.T, failed int) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "a run.journal")
-	j, err := migrate.CreateJournal(path, migrate.Header{Way: migrate.WayNative, Input: "in", Output: "out"})
+	j, err := journal.CreateJournal(path, journal.Header{Way: journal.WayNative, Input: "in", Output: "out"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	list := make([]migrate.Failure, failed)
+	list := make([]journal.Failure, failed)
 	for i := range list {
-		list[i] = migrate.Failure{Row: int64(i + 1), Line: int64(i + 2), ID: fmt.Sprint("id", i), Code: "Code", Reason: "a reason"}
+		list[i] = journal.Failure{Row: int64(i + 1), Line: int64(i + 2), ID: fmt.Sprint("id", i), Code: "Code", Reason: "a reason"}
 	}
-	last := migrate.Checkpoint{Rows: int64(failed), Counts: migrate.Counts{Failed: int64(failed)}, Done: true}
-	if err := errors.Join(j.Checkpoint(last, migrate.Delta{Failures: list}), j.Close()); err != nil {
+	last := journal.Checkpoint{Rows: int64(failed), Counts: journal.Counts{Failed: int64(failed)}, Done: true}
+	if err := errors.Join(j.Checkpoint(last, journal.Delta{Failures: list}), j.Close()); err != nil {
 		t.Fatal(err)
 	}
 	return path
@@ -49,13 +49,13 @@ func migrateSays(t *testing.T, args ...string) string {
 // Every failed row of a run can be named, and what names fewer says so and tells how.
 func TestEveryFailedRowIsNamed(t *testing.T) {
 	for _, beyond := range []int{0, 1} {
-		failed := migrate.MaxListed + beyond
+		failed := journal.MaxListed + beyond
 		journalPath := journalOf(t, failed)
 		cut := ""
 		if beyond > 0 {
 			cut = fmt.Sprint(beyond)
 		}
-		for list, args := range map[string][]string{"failures": {"status", journalPath}, "failed": {"report", journalPath, "--failures", fmt.Sprint(migrate.MaxListed)}} {
+		for list, args := range map[string][]string{"failures": {"status", journalPath}, "failed": {"report", journalPath, "--failures", fmt.Sprint(journal.MaxListed)}} {
 			var v map[string]json.RawMessage
 			if err := json.Unmarshal([]byte(migrateSays(t, append(args, "--output", "json")...)), &v); err != nil {
 				t.Fatal(err)
@@ -82,8 +82,8 @@ func TestEveryFailedRowIsNamed(t *testing.T) {
 
 		objects := json.NewDecoder(strings.NewReader(migrateSays(t, "status", journalPath, "--list-failed", "--output", "jsonl")))
 		for i := range failed {
-			var f migrate.Failure
-			if err := objects.Decode(&f); err != nil || f != (migrate.Failure{Row: int64(i + 1), Line: int64(i + 2), ID: fmt.Sprint("id", i), Code: "Code", Reason: "a reason"}) {
+			var f journal.Failure
+			if err := objects.Decode(&f); err != nil || f != (journal.Failure{Row: int64(i + 1), Line: int64(i + 2), ID: fmt.Sprint("id", i), Code: "Code", Reason: "a reason"}) {
 				t.Fatalf("object %d is %+v, %v", i, f, err)
 			}
 		}

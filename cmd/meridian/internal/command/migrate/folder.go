@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/report"
 	"meridian/cluster/migrate/rowdir"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/crypto"
@@ -112,7 +112,7 @@ func openFolder(cfg rowdir.Config) (*rowdir.Folder, error) {
 }
 
 // count adds the files to a census.
-func (f *folderFlags) count(c *cobra.Command, census *migrate.Census) error {
+func (f *folderFlags) count(c *cobra.Command, census *report.Census) error {
 	ctx, stop := cli.Interruptible(c.Context())
 	defer stop()
 	files, err := openFolder(rowdir.Config{Dir: f.dir, Glob: f.glob})

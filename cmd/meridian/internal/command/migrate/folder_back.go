@@ -7,15 +7,17 @@ import (
 	"path/filepath"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowdir"
+	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli"
 )
 
 // ofFolder says that the rows of a run are files of a folder.
-func ofFolder(h migrate.Header) bool { return h.Options[globOption] != "" }
+func ofFolder(h journal.Header) bool { return h.Options[globOption] != "" }
 
 // folderOfRun opens the folder that a run has changed in place.
-func folderOfRun(h migrate.Header, journalPath string) (*rowdir.Folder, error) {
+func folderOfRun(h journal.Header, journalPath string) (*rowdir.Folder, error) {
 	shard, _ := migrate.ParseShard(h.Options[shardOption]) // none is all of it
 	files, err := openFolder(rowdir.Config{Dir: h.Input, Glob: h.Options[globOption], Journal: journalPath, Shared: shard.Count > 1})
 	if errors.Is(err, fs.ErrNotExist) {
@@ -34,7 +36,7 @@ func (f *verifyFlags) folderPairs() (migrate.Pairs, func(), error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	var undoFile migrate.UndoFile
+	var undoFile undo.UndoFile
 	if f.out == "" {
 		undoFile, err = f.sameFolder()
 		if err != nil {
@@ -62,7 +64,7 @@ func (f *verifyFlags) folderPairs() (migrate.Pairs, func(), error) {
 }
 
 // sameFolder wants a command line that names the folder of the journal as the run did, and returns what the run has changed.
-func (f *verifyFlags) sameFolder() (undoFile migrate.UndoFile, err error) {
+func (f *verifyFlags) sameFolder() (undoFile undo.UndoFile, err error) {
 	h, history, err := readJournal(f.journal)
 	if err != nil {
 		return undoFile, err
@@ -81,5 +83,5 @@ func (f *verifyFlags) sameFolder() (undoFile migrate.UndoFile, err error) {
 		return undoFile, cli.UsageError("the run had another --context")
 	}
 	f.movedBefore = history.Last().Counts.Moved
-	return migrate.UndoFileOf(f.journal, h, history), nil
+	return undo.UndoFileOf(f.journal, h, history), nil
 }

@@ -4,7 +4,8 @@ import (
 	"errors"
 	"io/fs"
 
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -14,7 +15,7 @@ func (f *runFlags) checkJournal() error {
 	case f.journal != "":
 		return nil
 	case f.table.given():
-		return cli.UsageError("--journal FILE keeps how far the run is, and %s the old ciphertexts", migrate.UndoPath("FILE"))
+		return cli.UsageError("--journal FILE keeps how far the run is, and %s the old ciphertexts", undo.UndoPath("FILE"))
 	case f.program.given():
 		return cli.UsageError("--exec needs --journal FILE: there is no output beside which it could be")
 	}
@@ -22,17 +23,17 @@ func (f *runFlags) checkJournal() error {
 }
 
 // readJournal reads the journal of a run that may be going on.
-func readJournal(path string) (migrate.Header, migrate.History, error) {
+func readJournal(path string) (journal.Header, journal.History, error) {
 	header, history, _, err := observeJournal(path, nil)
 	return header, history, err
 }
 
 // observeJournal is readJournal, says whether the run is going on, and calls each, if it is not nil, with every failed row.
-func observeJournal(path string, each func(migrate.Failure) error) (migrate.Header, migrate.History, migrate.RunStatus, error) {
+func observeJournal(path string, each func(journal.Failure) error) (journal.Header, journal.History, journal.RunStatus, error) {
 	if path == "" {
-		return migrate.Header{}, migrate.History{}, migrate.RunStatus{}, cli.UsageError("--journal FILE says which run")
+		return journal.Header{}, journal.History{}, journal.RunStatus{}, cli.UsageError("--journal FILE says which run")
 	}
-	header, history, pulse, err := migrate.Observe(path, each)
+	header, history, pulse, err := journal.Observe(path, each)
 	return header, history, pulse, journalError(path, err)
 }
 

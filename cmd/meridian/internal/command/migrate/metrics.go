@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli"
 )
@@ -58,7 +59,7 @@ func (f *metricsFlag) start(p *cli.Printer, cfg *migrate.Config) (*metricsFile, 
 		return nil, cli.UsageError("--metrics-textfile: %w", err)
 	}
 	next := cfg.Progress
-	cfg.Progress = func(c migrate.Checkpoint) {
+	cfg.Progress = func(c journal.Checkpoint) {
 		if next != nil {
 			next(c)
 		}
@@ -69,14 +70,14 @@ func (f *metricsFlag) start(p *cli.Printer, cfg *migrate.Config) (*metricsFile, 
 }
 
 // end writes the metrics of the end, also of a run that was done before.
-func (m *metricsFile) end(last migrate.Checkpoint) {
+func (m *metricsFile) end(last journal.Checkpoint) {
 	if m != nil {
 		m.update(last)
 	}
 }
 
 // update writes the metrics of a checkpoint.
-func (m *metricsFile) update(c migrate.Checkpoint) {
+func (m *metricsFile) update(c journal.Checkpoint) {
 	for outcome, rows := range map[rowfile.Status]int64{
 		rowfile.Moved: c.Counts.Moved, rowfile.Kept: c.Counts.Kept, rowfile.Skipped: c.Counts.Skipped, rowfile.Failed: c.Counts.Failed,
 	} {

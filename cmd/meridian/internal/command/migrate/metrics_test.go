@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -21,12 +22,12 @@ func TestMetricsFileIsLost(t *testing.T) {
 	f := metricsFlag{path: path}
 	var said bytes.Buffer
 	before := 0
-	cfg := migrate.Config{Progress: func(migrate.Checkpoint) { before++ }}
+	cfg := migrate.Config{Progress: func(journal.Checkpoint) { before++ }}
 	m, err := f.start(&cli.Printer{Err: &said}, &cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg.Progress(migrate.Checkpoint{Counts: migrate.Counts{Moved: 7, Failed: 1}, Output: 99})
+	cfg.Progress(journal.Checkpoint{Counts: journal.Counts{Moved: 7, Failed: 1}, Output: 99})
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -40,9 +41,9 @@ func TestMetricsFileIsLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 3 {
-		cfg.Progress(migrate.Checkpoint{})
+		cfg.Progress(journal.Checkpoint{})
 	}
-	m.end(migrate.Checkpoint{Done: true})
+	m.end(journal.Checkpoint{Done: true})
 	if before != 4 || strings.Count(said.String(), "warning: metrics: ") != 1 {
 		t.Errorf("%d checkpoints were told of, and it said %q", before, said.String())
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/remote"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/crypto"
 )
@@ -52,7 +52,7 @@ func (f *migrateFlags) addTo(c *cobra.Command) {
 }
 
 // open makes the two sides.
-func (f *migrateFlags) open(ctx context.Context, c *cobra.Command) (from, to *migrate.Region, err error) {
+func (f *migrateFlags) open(ctx context.Context, c *cobra.Command) (from, to *remote.Region, err error) {
 	switch {
 	case f.from == "" || f.to == "":
 		return nil, nil, cli.UsageError("name both regions: --from ID --to ID")
@@ -79,12 +79,12 @@ func (f *migrateFlags) open(ctx context.Context, c *cobra.Command) (from, to *mi
 }
 
 // side makes one of them.
-func (f *migrateFlags) side(id string, t *cli.Target) (*migrate.Region, error) {
+func (f *migrateFlags) side(id string, t *cli.Target) (*remote.Region, error) {
 	if f.keySources == nil {
 		f.keySources = map[string]string{}
 	}
 	f.keySources[id], f.secrets = t.KeySource, append(f.secrets, t.Secret)
-	r, err := migrate.NewRegion(id, t.Config)
+	r, err := remote.NewRegion(id, t.Config)
 	if err != nil {
 		return nil, cli.UsageError("%w", err)
 	}

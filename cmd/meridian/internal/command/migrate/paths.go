@@ -13,9 +13,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"meridian/cluster/migrate"
 	"meridian/cluster/migrate/rowdir"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -67,7 +67,7 @@ func (f *runFlags) checkPaths(input string) error {
 	written := []namedFile{{"--journal", f.journalPath()}, {"--metrics-textfile", f.metrics.path}}
 	files := append([]namedFile{{"INPUT", input}, {"--out", f.out}}, written...)
 	if journalPath := f.journalPath(); journalPath != "" {
-		files = append(files, namedFile{"the undo file of --journal", migrate.UndoPath(journalPath)})
+		files = append(files, namedFile{"the undo file of --journal", undo.UndoPath(journalPath)})
 	}
 	if err := differ(files); err != nil {
 		return err

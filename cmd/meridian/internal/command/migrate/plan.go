@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/remote"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli"
 )
@@ -20,7 +21,7 @@ import (
 type planView struct {
 	Input string `json:"input"`
 	Way   string `json:"way"`
-	migrate.Plan
+	remote.Plan
 }
 
 // planFlags are the flags of `meridian migrate plan`.

@@ -4,13 +4,14 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/remote"
 )
 
 // Rows of which a plan has tried nothing are not among those to move, and are told as what they are.
 func TestPlanTableTellsOthers(t *testing.T) {
-	v := planView{Way: migrate.WayNative, Plan: migrate.Plan{
-		Rows: 60_000, Kept: 1, Failing: 9_999, Others: 50_000, Groups: []migrate.Group{{Source: "a", Rows: 9_999, Problem: "gone"}},
+	v := planView{Way: journal.WayNative, Plan: remote.Plan{
+		Rows: 60_000, Kept: 1, Failing: 9_999, Others: 50_000, Groups: []remote.Group{{Source: "a", Rows: 9_999, Problem: "gone"}},
 	}}
 	var text strings.Builder
 	v.table(&text)
@@ -34,7 +35,7 @@ func TestPlanTableNamesSomeAliases(t *testing.T) {
 	names := strings.Fields(strings.Repeat("alias/a ", 10_001))
 	for n, want := range map[int]string{1: "alias/a ", 5: strings.Repeat("alias/a ", 5), 6: strings.Repeat("alias/a ", 5) + "and 1 more", 10_001: strings.Repeat("alias/a ", 5) + "and 9 996 more"} {
 		var text strings.Builder
-		planView{Plan: migrate.Plan{Groups: []migrate.Group{{Source: "a", Names: names[:n]}}}}.table(&text)
+		planView{Plan: remote.Plan{Groups: []remote.Group{{Source: "a", Names: names[:n]}}}}.table(&text)
 		if !strings.Contains(text.String(), "\n"+want) || strings.Count(text.String(), "alias/a") != min(n, 5) {
 			t.Errorf("%d aliases:\n%s", n, text.String())
 		}

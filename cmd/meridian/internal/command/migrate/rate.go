@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -24,7 +24,7 @@ type ratePoint struct {
 }
 
 // add notes a checkpoint, and where in the input it is.
-func (r *migrateRate) add(at time.Time, c migrate.Checkpoint, input int64) {
+func (r *migrateRate) add(at time.Time, c journal.Checkpoint, input int64) {
 	r.points = append(r.points, ratePoint{at, c.Rows, input})
 	for len(r.points) > 2 && at.Sub(r.points[1].at) >= rateSpan {
 		r.points = r.points[1:]

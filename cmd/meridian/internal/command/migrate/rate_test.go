@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -18,7 +19,7 @@ func TestMigrateRate(t *testing.T) {
 	var r migrateRate
 	began := time.Now()
 	point := func(second int, rows, input int64) {
-		r.add(began.Add(time.Duration(second)*time.Second), migrate.Checkpoint{Rows: rows}, input)
+		r.add(began.Add(time.Duration(second)*time.Second), journal.Checkpoint{Rows: rows}, input)
 	}
 	point(0, 1_000_000, 50_000) // it goes on here
 	if text := r.text(100_000); text != "" {
@@ -56,7 +57,7 @@ func TestPlainProgress(t *testing.T) {
 		for range 25 { // seconds
 			time.Sleep(time.Second)
 			input.read.Add(10)
-			cfg.Progress(migrate.Checkpoint{Rows: input.read.Load() * 2, Counts: migrate.Counts{Failed: 3}})
+			cfg.Progress(journal.Checkpoint{Rows: input.read.Load() * 2, Counts: journal.Counts{Failed: 3}})
 		}
 		bar.stop()
 		lines := strings.Split(strings.TrimSpace(said.String()), "\n")
@@ -81,18 +82,18 @@ func TestProgressOfATable(t *testing.T) {
 		t.Errorf("at %d", input.read.Load())
 	}
 	input.at(50)
-	if line := progressLine(input, migrate.Checkpoint{Rows: 50}, nil, &migrateRate{}); !strings.HasPrefix(line, "rows 50, 25 % of the input") {
+	if line := progressLine(input, journal.Checkpoint{Rows: 50}, nil, &migrateRate{}); !strings.HasPrefix(line, "rows 50, 25 % of the input") {
 		t.Error(line)
 	}
 	input.countRows(-1) // the database does not know
-	if line := progressLine(input, migrate.Checkpoint{Rows: 50}, nil, &migrateRate{}); strings.Contains(line, "%") {
+	if line := progressLine(input, journal.Checkpoint{Rows: 50}, nil, &migrateRate{}); strings.Contains(line, "%") {
 		t.Error(line)
 	}
 }
 
 // How many rows a sample has follows from how many were moved.
 func TestChanceOfASample(t *testing.T) {
-	if sampleOf(migrate.WayStandard, 0) != 1000 || sampleOf(migrate.WayStandard, 7) != 7 || sampleOf(migrate.WayNative, 0) != 0 {
+	if sampleOf(journal.WayStandard, 0) != 1000 || sampleOf(journal.WayStandard, 7) != 7 || sampleOf(journal.WayNative, 0) != 0 {
 		t.Error("the sample is another one")
 	}
 	journalPath := filepath.Join(t.TempDir(), "journal")
@@ -100,11 +101,11 @@ func TestChanceOfASample(t *testing.T) {
 	if _, err := f.chance(10, false); err == nil {
 		t.Error("without a journal")
 	}
-	j, err := migrate.CreateJournal(journalPath, migrate.Header{})
+	j, err := journal.CreateJournal(journalPath, journal.Header{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(j.Start(migrate.Start{}), j.Checkpoint(migrate.Checkpoint{Rows: 50, Counts: migrate.Counts{Moved: 40, Kept: 10}}, migrate.Delta{}), j.Close()); err != nil {
+	if err := errors.Join(j.Start(journal.Start{}), j.Checkpoint(journal.Checkpoint{Rows: 50, Counts: journal.Counts{Moved: 40, Kept: 10}}, journal.Delta{}), j.Close()); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {

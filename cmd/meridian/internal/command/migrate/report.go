@@ -9,7 +9,9 @@ import (
 	"github.com/google/renameio/v2"
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/report"
+	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -38,8 +40,8 @@ kms:RecordReport. Without it no region is asked.`,
 		if err := output.Check(c); err != nil {
 			return err
 		}
-		if failures < 0 || failures > migrate.MaxListed {
-			return cli.UsageError("--failures is 0 to %d; meridian migrate status %s --list-failed names all", migrate.MaxListed, cli.ShellQuote(args[0]))
+		if failures < 0 || failures > journal.MaxListed {
+			return cli.UsageError("--failures is 0 to %d; meridian migrate status %s --list-failed names all", journal.MaxListed, cli.ShellQuote(args[0]))
 		}
 		if err := record.check(); err != nil {
 			return err
@@ -53,10 +55,10 @@ kms:RecordReport. Without it no region is asked.`,
 		if err != nil {
 			return err
 		}
-		if err := differ([]namedFile{{"JOURNAL", args[0]}, {"its undo file", migrate.UndoPath(args[0])}, {"the input", header.Input}, {"the output", header.Output}, {"--out", out}}); err != nil {
+		if err := differ([]namedFile{{"JOURNAL", args[0]}, {"its undo file", undo.UndoPath(args[0])}, {"the input", header.Input}, {"the output", header.Output}, {"--out", out}}); err != nil {
 			return err
 		}
-		runReport, err := migrate.NewReport(ctx, args[0], header, history, failures)
+		runReport, err := report.NewReport(ctx, args[0], header, history, failures)
 		switch {
 		case err != nil && ctx.Err() != nil:
 			return cli.Fail(cli.ExitInterrupted, errors.New("interrupted"))
@@ -83,7 +85,7 @@ kms:RecordReport. Without it no region is asked.`,
 }
 
 // reportText is a report in the format of a printer.
-func reportText(p cli.Printer, runReport migrate.Report) ([]byte, error) {
+func reportText(p cli.Printer, runReport report.Report) ([]byte, error) {
 	var text bytes.Buffer
 	p.Out = &text
 	err := p.Value(runReport, func(w io.Writer) { _ = runReport.Markdown(w) }) // into memory

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/api/client"
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -37,7 +37,7 @@ func (f *recordFlags) check() error {
 }
 
 // record comes when the report is written: no trail is to vouch for one that nobody has.
-func (f *recordFlags) record(ctx context.Context, c *cobra.Command, p *cli.Printer, header migrate.Header, runReport []byte) error {
+func (f *recordFlags) record(ctx context.Context, c *cobra.Command, p *cli.Printer, header journal.Header, runReport []byte) error {
 	sum := sha256.Sum256(runReport)
 	region := cmp.Or(f.region, header.To)
 	digest := hex.EncodeToString(sum[:])

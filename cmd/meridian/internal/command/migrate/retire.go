@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/report"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli"
 )
@@ -164,7 +164,7 @@ func (f *retireFlags) checkFolder(c *cobra.Command) error {
 func (f *retireFlags) count(c *cobra.Command, r *retirement) error {
 	var found []string
 	for _, path := range f.census {
-		var census migrate.Census
+		var census report.Census
 		switch err := f.rows.count(c, &census, path); {
 		case rowfile.IsFormatError(err):
 			return cli.UsageError("%w", err)
@@ -174,7 +174,7 @@ func (f *retireFlags) count(c *cobra.Command, r *retirement) error {
 		found = append(found, r.add(&census, path)...)
 	}
 	if f.folder.given() {
-		var census migrate.Census
+		var census report.Census
 		if err := f.folder.count(c, &census); err != nil {
 			return err
 		}
@@ -184,7 +184,7 @@ func (f *retireFlags) count(c *cobra.Command, r *retirement) error {
 		found = append(found, r.add(&census, place)...)
 	}
 	if f.table.given() {
-		var census migrate.Census
+		var census report.Census
 		if err := f.table.count(c, &census); err != nil {
 			return err
 		}
@@ -211,7 +211,7 @@ func (f *retireFlags) count(c *cobra.Command, r *retirement) error {
 }
 
 // add takes what one place holds, and says what of that the version seals.
-func (r *retirement) add(census *migrate.Census, place string) (found []string) {
+func (r *retirement) add(census *report.Census, place string) (found []string) {
 	r.Rows += census.Rows
 	r.Unreadable += census.NotBlobs
 	if census.Rows == 0 {

@@ -9,7 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/runfile"
+	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -17,7 +19,7 @@ import (
 type rollbackView struct {
 	Journal string `json:"journal"`
 	DryRun  bool   `json:"dry_run"`
-	migrate.Rollback
+	undo.Rollback
 }
 
 func newMigrateRollbackCommand() *cobra.Command {
@@ -74,7 +76,7 @@ func (f *rollbackFlags) run(c *cobra.Command) error {
 	}
 	defer end()
 	p := f.output.Printer(c)
-	r, err := migrate.RollBack(ctx, migrate.UndoFileOf(f.journal, header, history), to, f.dryRun, rollbackProgress(p))
+	r, err := undo.RollBack(ctx, undo.UndoFileOf(f.journal, header, history), to, f.dryRun, rollbackProgress(p))
 	if err != nil {
 		return rollbackError(r, tableError(err))
 	}
@@ -82,7 +84,7 @@ func (f *rollbackFlags) run(c *cobra.Command) error {
 }
 
 // restorer opens what the run has changed.
-func (f *rollbackFlags) restorer(ctx context.Context, h migrate.Header) (to migrate.Restorer, end func() error, err error) {
+func (f *rollbackFlags) restorer(ctx context.Context, h journal.Header) (to undo.Restorer, end func() error, err error) {
 	switch {
 	case ofTable(h) && !f.table.given():
 		return nil, nil, cli.UsageError("--db URL says where the table is")
@@ -105,12 +107,12 @@ func (f *rollbackFlags) restorer(ctx context.Context, h migrate.Header) (to migr
 }
 
 // rollbackProgress writes a line now and then.
-func rollbackProgress(p *cli.Printer) func(migrate.Rollback) {
+func rollbackProgress(p *cli.Printer) func(undo.Rollback) {
 	if p.Quiet || p.NoProgress {
 		return nil
 	}
 	next := time.Now().Add(plainProgress)
-	return func(r migrate.Rollback) {
+	return func(r undo.Rollback) {
 		if time.Now().After(next) {
 			next = time.Now().Add(plainProgress)
 			fmt.Fprintf(p.Err, "changes %d, put back %d\n", r.Changes, r.Restored)
@@ -119,11 +121,11 @@ func rollbackProgress(p *cli.Printer) func(migrate.Rollback) {
 }
 
 // rollbackError says how far a rollback came that is not done.
-func rollbackError(r *migrate.Rollback, err error) error {
+func rollbackError(r *undo.Rollback, err error) error {
 	switch {
-	case errors.Is(err, migrate.ErrDirInUse), errors.Is(err, migrate.ErrInUse):
+	case errors.Is(err, runfile.ErrDirInUse), errors.Is(err, runfile.ErrInUse):
 		return cli.UsageError("%w", err)
-	case r == nil, errors.Is(err, migrate.ErrOtherRun):
+	case r == nil, errors.Is(err, journal.ErrOtherRun):
 		return err
 	case errors.Is(err, context.Canceled):
 		err = cli.Fail(cli.ExitInterrupted, errors.New("stopped; the same command goes on"))
@@ -131,7 +133,7 @@ func rollbackError(r *migrate.Rollback, err error) error {
 	return cli.FailAfter(err, "after %s rows were put back: ", cli.Grouped(uint64(r.Restored)))
 }
 
-func (f *rollbackFlags) report(p *cli.Printer, r *migrate.Rollback) error {
+func (f *rollbackFlags) report(p *cli.Printer, r *undo.Rollback) error {
 	v := rollbackView{Journal: f.journal, DryRun: f.dryRun, Rollback: *r}
 	if err := p.Value(v, func(w io.Writer) { v.table(w) }); err != nil {
 		return err

@@ -9,8 +9,9 @@ import (
 	"syscall"
 	"testing"
 
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowdir"
+	"meridian/cluster/migrate/runfile"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -21,13 +22,13 @@ func TestWhatARollbackPutsBack(t *testing.T) {
 	table["table"] = "data_keys"
 	for _, c := range []struct {
 		what   string
-		header migrate.Header
+		header journal.Header
 		says   string
 	}{
-		{"a file", migrate.Header{Input: "keys.jsonl", Output: "moved.jsonl"}, "this run wrote moved.jsonl and changed nothing in its input keys.jsonl"},
-		{"a folder to another", migrate.Header{Input: "keys", Output: "moved", Options: inFolder}, "this run wrote moved and changed nothing in its input keys"},
-		{"a program", migrate.Header{Input: "exec ./keys"}, "this run gave its rows to a program (exec ./keys)"},
-		{"a table without its database", migrate.Header{Input: "data_keys", Options: table}, "--db URL says where the table is"},
+		{"a file", journal.Header{Input: "keys.jsonl", Output: "moved.jsonl"}, "this run wrote moved.jsonl and changed nothing in its input keys.jsonl"},
+		{"a folder to another", journal.Header{Input: "keys", Output: "moved", Options: inFolder}, "this run wrote moved and changed nothing in its input keys"},
+		{"a program", journal.Header{Input: "exec ./keys"}, "this run gave its rows to a program (exec ./keys)"},
+		{"a table without its database", journal.Header{Input: "data_keys", Options: table}, "--db URL says where the table is"},
 	} {
 		f := &rollbackFlags{}
 		_, _, err := f.restorer(t.Context(), c.header)
@@ -36,24 +37,24 @@ func TestWhatARollbackPutsBack(t *testing.T) {
 		}
 	}
 	f := &rollbackFlags{}
-	to, end, err := f.restorer(t.Context(), migrate.Header{Input: t.TempDir(), Options: inFolder})
+	to, end, err := f.restorer(t.Context(), journal.Header{Input: t.TempDir(), Options: inFolder})
 	if _, ok := to.(*rowdir.Folder); !ok || err != nil {
 		t.Fatalf("a folder in place: %T, %v", to, err)
 	}
 	if err := end(); err != nil {
 		t.Error(err)
 	}
-	if _, _, err := f.restorer(t.Context(), migrate.Header{Input: t.TempDir() + "/none", Options: inFolder}); cli.ExitOf(err) != cli.ExitNotFound {
+	if _, _, err := f.restorer(t.Context(), journal.Header{Input: t.TempDir() + "/none", Options: inFolder}); cli.ExitOf(err) != cli.ExitNotFound {
 		t.Errorf("a folder that is gone: %v", err)
 	}
 }
 
 // Who comes to a folder that another run has is told so as one who has mistaken a command line.
 func TestFolderInUse(t *testing.T) {
-	inUse := fmt.Errorf("keys: %w", migrate.ErrDirInUse)
+	inUse := fmt.Errorf("keys: %w", runfile.ErrDirInUse)
 	p := &cli.Printer{Out: io.Discard, Err: io.Discard}
 	for what, err := range map[string]error{
-		"a run":                   (&runFlags{}).report(p, migrate.WayNative, migrate.Checkpoint{}, inUse),
+		"a run":                   (&runFlags{}).report(p, journal.WayNative, journal.Checkpoint{}, inUse),
 		"a rollback":              rollbackError(nil, inUse),
 		"a run that begins again": restartInUse(t, p),
 	} {

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli"
 )
@@ -72,7 +73,7 @@ func (f *rowFlags) options(input string) map[string]string {
 }
 
 // asRun takes from a journal's header what no flag has said.
-func (f *rowFlags) asRun(c *cobra.Command, input string, h migrate.Header) {
+func (f *rowFlags) asRun(c *cobra.Command, input string, h journal.Header) {
 	had := h.Options[formatOption]
 	// Where the content told the format, the journal says jsonl whatever it was.
 	unknown := had == "jsonl" && f.formatOf(h.Input) == ""

@@ -14,8 +14,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/rowdir"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli"
 	"meridian/cmd/meridian/internal/config"
 )
@@ -156,7 +158,7 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 	switch {
 	case rows != nil:
 		cfg.Header = f.tableHeader(rows.Name(), rows.KeyOrder(), way)
-		cfg.Medium = rows.NewStore(way, way.rules, rows.Name(), migrate.UndoPath(f.journal))
+		cfg.Medium = rows.NewStore(way, way.rules, rows.Name(), undo.UndoPath(f.journal))
 	case f.program.given():
 		cfg.Medium, err = f.execMedium(c, p, cfg.Shard)
 		if err != nil {
@@ -176,13 +178,13 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 	f.ways.warnOfPlaintext(p)
 	if f.toStdout() {
 		p.Out = p.Err
-		cfg.Failed = func(failures []migrate.Failure) {
+		cfg.Failed = func(failures []journal.Failure) {
 			for _, failure := range failures {
 				fmt.Fprintln(p.Err, failureLine(failure))
 			}
 		}
 	}
-	cfg.AlreadyDone = func(h migrate.History) {
+	cfg.AlreadyDone = func(h journal.History) {
 		if !p.Quiet && len(h.Starts) > 0 {
 			began := h.Starts[len(h.Starts)-1].At.Local().Format("2006-01-02 15:04:05")
 			fmt.Fprintf(p.Err, "there is nothing to do: the run that was started at %s has done all of it; --restart begins again\n", began)
@@ -299,7 +301,7 @@ func (f *runFlags) folderMedium(shard migrate.Shard) (migrate.Medium, error) {
 }
 
 // header is what makes this run the one that it is.
-func (f *runFlags) header(input string, way *openedWay) migrate.Header {
+func (f *runFlags) header(input string, way *openedWay) journal.Header {
 	options := maps.Clone(way.options)
 	maps.Copy(options, f.rowFlags.options(input))
 	options["compression"], options[shardOption], options["compared ids"] = f.compression, f.shard, strconv.FormatInt(f.ids, 10)
@@ -309,11 +311,11 @@ func (f *runFlags) header(input string, way *openedWay) migrate.Header {
 	if f.unordered {
 		options["unordered"] = "yes"
 	}
-	return migrate.Header{Way: way.name, From: f.ways.sides.from, To: f.ways.sides.to, Input: input, Output: f.out, Options: options}
+	return journal.Header{Way: way.name, From: f.ways.sides.from, To: f.ways.sides.to, Input: input, Output: f.out, Options: options}
 }
 
 // report says what came of the run, and how it goes on.
-func (f *runFlags) report(p *cli.Printer, way string, last migrate.Checkpoint, runErr error) error {
+func (f *runFlags) report(p *cli.Printer, way string, last journal.Checkpoint, runErr error) error {
 	if runErr != nil {
 		err := f.ways.sides.callError(runErr)
 		goesOn := "the same command goes on"
@@ -327,9 +329,9 @@ func (f *runFlags) report(p *cli.Printer, way string, last migrate.Checkpoint, r
 			return cli.UsageError("%w", runErr)
 		case errors.Is(runErr, migrate.ErrTooManyFailures):
 			err = cli.Fail(cli.ExitFailedRows, runErr)
-		case errors.Is(runErr, migrate.ErrJournalDamaged):
+		case errors.Is(runErr, journal.ErrJournalDamaged):
 			err = fmt.Errorf("%s: %w; --restart begins again, and deletes nothing", f.journalPath(), runErr)
-		case errors.Is(runErr, migrate.ErrUndoDamaged):
+		case errors.Is(runErr, undo.ErrUndoDamaged):
 			err = fmt.Errorf("%w; meridian migrate rollback puts back what it still has, and --restart begins again", runErr)
 		}
 		switch {
@@ -344,11 +346,11 @@ func (f *runFlags) report(p *cli.Printer, way string, last migrate.Checkpoint, r
 		}
 		return cli.FailAfter(err, "after %s rows, which are safe; the same command goes on: ", cli.Grouped(uint64(last.Rows)))
 	}
-	header := migrate.Header{Output: f.out, Way: way}
-	var history migrate.History
+	header := journal.Header{Output: f.out, Way: way}
+	var history journal.History
 	if !f.toStdout() {
 		var err error
-		header, history, err = migrate.ReadJournal(f.journalPath())
+		header, history, err = journal.ReadJournal(f.journalPath())
 		if err != nil {
 			return err
 		}
@@ -368,9 +370,9 @@ func (f *runFlags) report(p *cli.Printer, way string, last migrate.Checkpoint, r
 
 // safe says that what the last checkpoint covers is there. Nobody knows where the journal is damaged, or somebody has
 // changed the output.
-func (f *runFlags) safe(last migrate.Checkpoint, runErr error) bool {
+func (f *runFlags) safe(last journal.Checkpoint, runErr error) bool {
 	switch {
-	case errors.Is(runErr, migrate.ErrJournalDamaged), errors.Is(runErr, migrate.ErrUndoDamaged):
+	case errors.Is(runErr, journal.ErrJournalDamaged), errors.Is(runErr, undo.ErrUndoDamaged):
 		return false
 	case f.out == "": // rows are replaced where they are
 		return true

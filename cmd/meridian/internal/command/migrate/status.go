@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -50,7 +50,7 @@ func writeStatus(p *cli.Printer, journalPath string, failures *failureStream) er
 		v.Failures = nil
 		v.Cut = 0
 	}
-	v.Back, err = migrate.RolledBack(journalPath, header, history)
+	v.Back, err = undo.RolledBack(journalPath, header, history)
 	if err != nil {
 		return err
 	}

@@ -11,8 +11,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/report"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cluster/migrate/table"
+	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -140,7 +143,7 @@ func tableError(err error) error {
 	switch {
 	case errors.Is(err, context.Canceled):
 		return cli.Fail(cli.ExitInterrupted, fmt.Errorf("stopped: %w", err))
-	case errors.Is(err, table.ErrUnsupported), errors.Is(err, migrate.ErrRolledBack):
+	case errors.Is(err, table.ErrUnsupported), errors.Is(err, undo.ErrRolledBack):
 		return cli.Fail(cli.ExitUsage, err)
 	case errors.Is(err, table.ErrNoTable):
 		return cli.Fail(cli.ExitNotFound, err)
@@ -155,11 +158,11 @@ func tableError(err error) error {
 }
 
 // tableHeader is what makes a run over a table the one that it is.
-func (f *runFlags) tableHeader(name, order string, way *openedWay) migrate.Header {
+func (f *runFlags) tableHeader(name, order string, way *openedWay) journal.Header {
 	options := maps.Clone(way.options)
 	maps.Copy(options, f.table.options())
 	options["order of keys"], options[shardOption] = order, f.shard
-	return migrate.Header{Way: way.name, From: f.ways.sides.from, To: f.ways.sides.to, Input: name, Options: options}
+	return journal.Header{Way: way.name, From: f.ways.sides.from, To: f.ways.sides.to, Input: name, Options: options}
 }
 
 // options are what a journal's header says of the table.
@@ -185,11 +188,11 @@ func (f *tableFlags) named() []tableFlag {
 }
 
 // ofTable says that the rows of a run are those of a table.
-func ofTable(h migrate.Header) bool { return h.Options["table"] != "" }
+func ofTable(h journal.Header) bool { return h.Options["table"] != "" }
 
 // fromHeader takes the table from the journal of a run, and refuses flags that name another one. Which rows the run was to
 // have moved, its undo file says better than a condition.
-func (f *tableFlags) fromHeader(h migrate.Header) error {
+func (f *tableFlags) fromHeader(h journal.Header) error {
 	if !ofTable(h) {
 		return cli.UsageError("--db: the run was over %q, and not over a table", h.Input)
 	}
@@ -220,7 +223,7 @@ func (f *tableFlags) read(ctx context.Context) (rows rowfile.Format, end func() 
 }
 
 // count adds the rows of the table to a census.
-func (f *tableFlags) count(c *cobra.Command, census *migrate.Census) error {
+func (f *tableFlags) count(c *cobra.Command, census *report.Census) error {
 	ctx, stop := cli.Interruptible(c.Context())
 	defer stop()
 	t, err := f.open(ctx)
@@ -259,7 +262,7 @@ func (f *verifyFlags) tablePairs(ctx context.Context) (migrate.Pairs, func(), er
 	if err != nil {
 		return nil, nil, err
 	}
-	pairs, err := t.Pairs(migrate.UndoFileOf(f.journal, header, history))
+	pairs, err := t.Pairs(undo.UndoFileOf(f.journal, header, history))
 	if err != nil {
 		return nil, nil, errors.Join(err, t.Close())
 	}
@@ -267,7 +270,7 @@ func (f *verifyFlags) tablePairs(ctx context.Context) (migrate.Pairs, func(), er
 }
 
 // ofRun opens the table of a run, as its journal names it.
-func (f *tableFlags) ofRun(ctx context.Context, header migrate.Header) (*table.Table, error) {
+func (f *tableFlags) ofRun(ctx context.Context, header journal.Header) (*table.Table, error) {
 	if err := f.fromHeader(header); err != nil {
 		return nil, err
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/table"
 	"meridian/cmd/meridian/internal/cli"
 )
@@ -31,7 +31,7 @@ func TestTableHeader(t *testing.T) {
 // Whoever names another table to verify than the journal has is told, and gets no answer about the journal's.
 func TestTableOfAJournal(t *testing.T) {
 	ran := tableFlags{spec: table.Spec{Table: "keys", Key: "id", Blob: "wrapped", Where: "id > 1"}}
-	h := migrate.Header{Input: "keys of db", Options: ran.options()}
+	h := journal.Header{Input: "keys of db", Options: ran.options()}
 	want := table.Spec{Table: "keys", Key: "id", Blob: "wrapped"} // what was moved decides, and no condition
 	for _, given := range []table.Spec{{}, ran.spec, {Blob: "wrapped"}} {
 		f := tableFlags{spec: given}

@@ -11,7 +11,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/remote"
 	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/runfile"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -85,11 +88,11 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 		return err
 	}
 	defer way.Close()
-	verifier, ok := way.mover.(migrate.Verifier)
+	verifier, ok := way.mover.(remote.Verifier)
 	switch {
 	case !ok:
 		return cli.UsageError("--way %s: want native or standard", way.name)
-	case way.name == migrate.WayStandard && !f.open:
+	case way.name == journal.WayStandard && !f.open:
 		return cli.UsageError("the standard way brings data keys in clear into the memory of this process: say --open if they may")
 	}
 	chance, err := f.chance(sampleOf(way.name, f.sample), f.all)
@@ -104,7 +107,7 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 		return err
 	}
 	defer end()
-	if way.name == migrate.WayStandard {
+	if way.name == journal.WayStandard {
 		if err := f.noteOpened(f.output.Printer(c)); err != nil {
 			return err
 		}
@@ -143,7 +146,7 @@ func (f *verifyFlags) asRun(c *cobra.Command, args []string, p *cli.Printer) err
 	if f.table.given() || f.folder.given() {
 		return nil
 	}
-	header, history, err := migrate.ReadJournal(f.journalPath())
+	header, history, err := journal.ReadJournal(f.journalPath())
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && f.journal == "":
 		return nil // the output may have come from another machine
@@ -168,14 +171,14 @@ func (f *verifyFlags) asRun(c *cobra.Command, args []string, p *cli.Printer) err
 
 // noteOpened notes in the run's journal that its data keys will be in clear in this process.
 func (f *verifyFlags) noteOpened(p *cli.Printer) error {
-	err := migrate.RecordExposure(f.journalPath())
+	err := journal.RecordExposure(f.journalPath())
 	why := ""
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, fs.ErrNotExist) && f.journal == "":
 		why = "there is no journal beside the output"
-	case errors.Is(err, migrate.ErrInUse):
+	case errors.Is(err, runfile.ErrInUse):
 		why = "the run is at work on its journal"
 	case errors.Is(err, fs.ErrPermission):
 		why = "the journal may not be written"
@@ -236,7 +239,7 @@ const standardSample = 1000
 
 // sampleOf is how many rows are compared, 0 for all of them: fewer if nobody says where data keys come into this process.
 func sampleOf(way string, sample int64) int64 {
-	if way == migrate.WayStandard && sample == 0 {
+	if way == journal.WayStandard && sample == 0 {
 		return standardSample
 	}
 	return sample
@@ -247,7 +250,7 @@ func (f *verifyFlags) chance(sample int64, all bool) (float64, error) {
 	if all || sample == 0 {
 		return 1, nil
 	}
-	_, history, err := migrate.ReadJournal(f.journalPath())
+	_, history, err := journal.ReadJournal(f.journalPath())
 	if err != nil {
 		return 0, fmt.Errorf("the journal says how many rows there are to choose from: %w; --all needs none", err)
 	}
@@ -255,7 +258,7 @@ func (f *verifyFlags) chance(sample int64, all bool) (float64, error) {
 }
 
 // verified tells what came of it. Of the rows that were moved, so many are left out, because they were changed since.
-func (f *verifyFlags) verified(p *cli.Printer, v *migrate.Verification, leftOut int64) error {
+func (f *verifyFlags) verified(p *cli.Printer, v *remote.Verification, leftOut int64) error {
 	err := p.Value(*v, func(w io.Writer) {
 		fmt.Fprintf(w, "rows %s: moved %s, compared %s, equal %s\n", cli.Grouped(uint64(v.Rows)), cli.Grouped(uint64(v.Moved)), cli.Grouped(uint64(v.Checked)), cli.Grouped(uint64(v.Equal)))
 		writeFailures(w, v.Failures, v.Omitted, jsonNames(v.Failures, v.Omitted))

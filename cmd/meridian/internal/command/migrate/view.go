@@ -5,7 +5,9 @@ import (
 	"io"
 	"time"
 
-	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/report"
+	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli"
 )
 
@@ -26,16 +28,16 @@ type migrateView struct {
 	// Checkpoint is the time of the last one; what was written before it is safe.
 	Checkpoint string `json:"checkpoint,omitempty"`
 	Others     int64  `json:"others,omitempty"` // rows of other shards
-	migrate.RunStatus
+	journal.RunStatus
 	// Old ciphertexts were put back since, all or some of them.
-	migrate.Back
+	undo.Back
 	// Failures name the rows that were not moved, the first 10,000.
-	Failures []migrate.Failure `json:"failures,omitempty"`
+	Failures []journal.Failure `json:"failures,omitempty"`
 	Cut      int64             `json:"failures_cut,omitempty"` // how many more there are
 }
 
 // viewOf tells of a run by its journal.
-func viewOf(journalPath string, header migrate.Header, last migrate.Checkpoint, history migrate.History) migrateView {
+func viewOf(journalPath string, header journal.Header, last journal.Checkpoint, history journal.History) migrateView {
 	v := migrateView{
 		Journal: journalPath, Output: header.Output, Way: header.Way, Done: last.Done, Rows: last.Rows,
 		Moved: last.Counts.Moved, Kept: last.Counts.Kept, Skipped: last.Counts.Skipped, Failed: last.Counts.Failed, Others: last.Counts.Others, Failures: history.Failures,
@@ -67,9 +69,9 @@ func (v migrateView) table(w io.Writer) {
 	if v.Others > 0 {
 		fmt.Fprintf(w, ", of other shards %s", cli.Grouped(uint64(v.Others)))
 	}
-	if v.Way == migrate.WayPlaintext {
+	if v.Way == journal.WayPlaintext {
 		fmt.Fprint(w, ", in the plaintext way")
 	}
-	fmt.Fprintf(w, "; %s\n", migrate.State(v.Done, v.RunStatus, v.Back))
+	fmt.Fprintf(w, "; %s\n", report.State(v.Done, v.RunStatus, v.Back))
 	writeFailures(w, v.Failures, v.Cut, fmt.Sprintf("meridian migrate status %s --list-failed", cli.ShellQuote(v.Journal)))
 }

@@ -13,6 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/migrate"
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/remote"
 	"meridian/cluster/migrate/rowfile"
 	"meridian/cmd/meridian/internal/cli"
 )
@@ -20,14 +22,14 @@ import (
 // mover is a way to move data keys.
 type mover interface {
 	migrate.Method
-	Plan(ctx context.Context, rows rowfile.Format, each func(migrate.Failure) error) (*migrate.Plan, error)
+	Plan(ctx context.Context, rows rowfile.Format, each func(journal.Failure) error) (*remote.Plan, error)
 }
 
 // openedWay is a way between two regions, and what is done with rows besides.
 type openedWay struct {
 	mover
 	name     string // as journals have it
-	from, to *migrate.Region
+	from, to *remote.Region
 	rules    migrate.Rules
 	options  map[string]string // what decides about the output
 }
@@ -59,7 +61,7 @@ func (f *wayFlags) addTo(c *cobra.Command) {
 }
 
 // wayNames are the ways that there are.
-var wayNames = []string{migrate.WayNative, migrate.WayStandard, migrate.WayPlaintext}
+var wayNames = []string{journal.WayNative, journal.WayStandard, journal.WayPlaintext}
 
 // chosen is the way that the command line asks for; empty: whichever the regions have.
 func (f *wayFlags) chosen() string {
@@ -67,9 +69,9 @@ func (f *wayFlags) chosen() string {
 	case f.name != "":
 		return f.name
 	case f.allowPlaintext:
-		return migrate.WayPlaintext
+		return journal.WayPlaintext
 	case f.transport != "":
-		return migrate.WayStandard
+		return journal.WayStandard
 	}
 	return ""
 }
@@ -79,13 +81,13 @@ func (f *wayFlags) check(moves bool) error {
 	switch way := f.chosen(); {
 	case way != "" && !slices.Contains(wayNames, way):
 		return cli.UsageError("--way %q: want native, standard or plaintext", way)
-	case way == migrate.WayPlaintext && !f.allowPlaintext && moves:
+	case way == journal.WayPlaintext && !f.allowPlaintext && moves:
 		return cli.UsageError("--way plaintext brings data keys in clear into the memory of this process: say --allow-plaintext if they may")
-	case way != migrate.WayPlaintext && f.allowPlaintext:
+	case way != journal.WayPlaintext && f.allowPlaintext:
 		return cli.UsageError("--allow-plaintext is for --way plaintext; the %s way never has a data key in clear", way)
-	case way != migrate.WayStandard && f.transport != "":
+	case way != journal.WayStandard && f.transport != "":
 		return cli.UsageError("--transport-key is for the standard way, not for --way %s", way)
-	case way == migrate.WayStandard && f.transport == "":
+	case way == journal.WayStandard && f.transport == "":
 		return cli.UsageError("--transport-key KEY names the RSA_2048 key of the destination under which data keys travel; meridian key create --spec RSA_2048 --usage encrypt makes one")
 	}
 	return nil
@@ -93,7 +95,7 @@ func (f *wayFlags) check(moves bool) error {
 
 // open opens both regions and makes the way between them.
 func (f *wayFlags) open(ctx context.Context, c *cobra.Command, p *cli.Printer) (*openedWay, error) {
-	mapping, err := migrate.ParseMapping(f.mapping)
+	mapping, err := remote.ParseMapping(f.mapping)
 	if err == nil && f.sides.from != "" {
 		err = mapping.CheckSource(f.sides.from)
 	}
@@ -111,7 +113,7 @@ func (f *wayFlags) open(ctx context.Context, c *cobra.Command, p *cli.Printer) (
 	tell := tellOf(p)
 	from.OnUnresponsive, to.OnUnresponsive = tell, tell
 	w := &openedWay{name: f.chosen(), from: from, to: to, options: map[string]string{"mapping": strings.Join(f.mapping, "; ")}}
-	starting, started := context.WithTimeout(ctx, cmp.Or(f.sides.patience, migrate.DefaultStartTimeout))
+	starting, started := context.WithTimeout(ctx, cmp.Or(f.sides.patience, remote.DefaultStartTimeout))
 	defer started()
 	err = f.identify(starting, w)
 	if err == nil {
@@ -154,9 +156,9 @@ func hiddenValues(texts []string) string {
 
 // identify finds out which sides are Meridian, and that none is another region than it is taken for.
 func (f *wayFlags) identify(ctx context.Context, w *openedWay) error {
-	for _, r := range []*migrate.Region{w.from, w.to} {
+	for _, r := range []*remote.Region{w.from, w.to} {
 		switch err := r.Identify(ctx); {
-		case errors.Is(err, migrate.ErrAnotherRegion):
+		case errors.Is(err, remote.ErrAnotherRegion):
 			return cli.UsageError("%w", err)
 		case err != nil:
 			return f.sides.callError(err)
@@ -166,43 +168,43 @@ func (f *wayFlags) identify(ctx context.Context, w *openedWay) error {
 }
 
 // connect makes the way itself.
-func (f *wayFlags) connect(ctx context.Context, w *openedWay, mapping migrate.Mapping) error {
-	if w.name == migrate.WayPlaintext {
-		w.mover = migrate.NewPlaintext(w.from, w.to, mapping)
+func (f *wayFlags) connect(ctx context.Context, w *openedWay, mapping remote.Mapping) error {
+	if w.name == journal.WayPlaintext {
+		w.mover = remote.NewPlaintext(w.from, w.to, mapping)
 		return nil
 	}
-	if w.name != migrate.WayStandard {
+	if w.name != journal.WayStandard {
 		return f.connectNative(ctx, w, mapping)
 	}
-	transport, err := migrate.FindTransport(ctx, w.to, f.transport)
-	if errors.Is(err, migrate.ErrNoTransportKey) {
+	transport, err := remote.FindTransport(ctx, w.to, f.transport)
+	if errors.Is(err, remote.ErrNoTransportKey) {
 		return cli.UsageError("--transport-key: %w", err)
 	}
 	if err != nil {
 		return cli.FailAfter(f.sides.callError(err), "transport key: ")
 	}
-	w.mover = migrate.NewStandard(w.from, w.to, transport, mapping)
+	w.mover = remote.NewStandard(w.from, w.to, transport, mapping)
 	w.options["transport key"] = transport.Key
 	return nil
 }
 
 // connectNative makes the native way. Where it was not asked for and cannot be, the standard way has to be, and needs more.
-func (f *wayFlags) connectNative(ctx context.Context, w *openedWay, mapping migrate.Mapping) error {
-	native, err := migrate.NewNative(ctx, w.from, w.to, mapping)
+func (f *wayFlags) connectNative(ctx context.Context, w *openedWay, mapping remote.Mapping) error {
+	native, err := remote.NewNative(ctx, w.from, w.to, mapping)
 	switch {
-	case errors.Is(err, migrate.ErrNotMeridian) && w.name == "":
+	case errors.Is(err, remote.ErrNotMeridian) && w.name == "":
 		return cli.UsageError("%w; the standard way needs --transport-key KEY, an RSA_2048 key of %s", err, w.to.ID)
 	case err != nil:
 		return cli.FailAfter(f.sides.callError(err), "transport key: ")
 	}
 	w.mover = native
-	w.name = migrate.WayNative
+	w.name = journal.WayNative
 	return nil
 }
 
 // warnOfPlaintext says once what somebody has allowed.
 func (f *wayFlags) warnOfPlaintext(p *cli.Printer) {
-	if f.chosen() == migrate.WayPlaintext {
+	if f.chosen() == journal.WayPlaintext {
 		fmt.Fprintln(p.Err, "warning: data keys are in clear in the memory of this process while they are moved; the journal and the report say so")
 	}
 }

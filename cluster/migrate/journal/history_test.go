@@ -1,0 +1,89 @@
+package journal
+
+import (
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+)
+
+// Groups are told apart up to a limit, and failures named up to one; more are only counted.
+func TestGroupsOfAHistoryAreBounded(t *testing.T) {
+	var h History
+	for i := range MaxGroups + 5 {
+		h.add(Delta{Groups: []GroupCount{{Source: fmt.Sprint(i), Counts: Counts{Moved: 1}}}})
+	}
+	h.add(Delta{Groups: []GroupCount{{Source: "7", Counts: Counts{Moved: 1}}}})
+	if n := len(h.groups.counts); n != MaxGroups+1 || h.groups.counts[groupKey{source: otherGroups}].Moved != 5 || h.groups.counts[groupKey{source: "7"}].Moved != 2 {
+		t.Errorf("%d groups, others %+v", n, h.groups.counts[groupKey{source: otherGroups}])
+	}
+	half := make([]Failure, MaxListed/2)
+	for i, want := range []int{MaxListed / 2, MaxListed, MaxListed, MaxListed} {
+		h.add(Delta{Failures: half})
+		if len(h.Failures) != want || h.Codes[""] != int64((i+1)*len(half)) {
+			t.Errorf("%d failures of %v", len(h.Failures), h.Codes)
+		}
+	}
+}
+
+// Lines that are of two kinds at once, or a start behind the end, are damage.
+func TestJournalLinesOutOfPlace(t *testing.T) {
+	path, _, _ := writeJournal(t)
+	j, _, err := OpenJournal(path, testHeader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(j.Start(Start{At: time.Unix(1, 0)}), j.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := ReadJournal(path); !errors.Is(err, ErrJournalDamaged) {
+		t.Errorf("a start behind the end: %v", err)
+	}
+	for _, e := range []entry{{Start: &Start{}, Checkpoint: &Checkpoint{}}, {Header: &Header{Version: 1}}, {}} {
+		path := filepath.Join(t.TempDir(), "journal")
+		j, err := CreateJournal(path, testHeader)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(j.append(e), j.Close()); err != nil {
+			t.Fatal(err)
+		}
+		if _, _, err := ReadJournal(path); !errors.Is(err, ErrJournalDamaged) {
+			t.Errorf("%+v: %v", e, err)
+		}
+	}
+}
+
+// Whatever the lines of a journal say, with sums that fit, reading it ends, and its parts fit together.
+func FuzzJournalLines(f *testing.F) {
+	f.Add(`{"header":{"version":1}}` + "\n" + `{"start":{"at":"2026-01-01T00:00:00Z","parallel":4}}` + "\n" +
+		`{"checkpoint":{"rows":1,"in":2,"out":3,"counts":{"moved":1}},"groups":[{"source":"a/b/c","moved":1}],"traffic":[{"region":"a","calls":1}],"failed":[{"row":1,"code":"x"}]}`)
+	f.Add(`{"header":{"version":2}}` + "\n" + `{"checkpoint":{"rows":1},"groups":[{"source":"a/b/c","moved":1}]}` + "\n" + `{"checkpoint":{"rows":2},"counted":[{"n":0,"moved":1}]}`)
+	f.Add(`{"header":{"version":1}}` + "\n" + `{"opened":{"at":"2026-01-01T00:00:00Z"}}` + "\n" + `{"opened":{"at":"2026-01-01T00:00:00Z"},"start":{"parallel":4}}`)
+	f.Fuzz(func(t *testing.T, text string) {
+		var lines strings.Builder
+		for line := range strings.Lines(text) {
+			line = strings.TrimSuffix(line, "\n")
+			fmt.Fprintf(&lines, "%08x %s\n", crc32.Checksum([]byte(line), crc32.MakeTable(crc32.Castagnoli)), line)
+		}
+		path := filepath.Join(t.TempDir(), "journal")
+		if err := os.WriteFile(path, []byte(lines.String()), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		header, h, err := ReadJournal(path)
+		if err != nil {
+			return
+		}
+		failures := int64(0)
+		for _, n := range h.Codes {
+			failures += n
+		}
+		if header.Version < 1 || header.Version > journalVersion || int64(len(h.Failures)) > failures || len(h.Groups) > MaxGroups+1 || len(h.Traffic()) > 0 && len(h.Starts) == 0 {
+			t.Errorf("%+v of %q", h, text)
+		}
+	})
+}

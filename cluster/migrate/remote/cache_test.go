@@ -1,0 +1,78 @@
+package remote
+
+import (
+	"errors"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"meridian/cluster/api/client"
+)
+
+// Many who ask at once ask the region once; an answer and a refusal are kept, an error is not.
+func TestMemory(t *testing.T) {
+	down := errors.New("down")
+	for name, test := range map[string]struct {
+		err    error
+		again  int64 // questions when somebody asks later
+		refuse bool
+	}{
+		"answer":  {nil, 1, false},
+		"refusal": {&client.Error{Status: 404, Code: "Forbidden.KeyNotFound"}, 1, true},
+		"error":   {down, 2, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var m lookupCache[string]
+				var asked atomic.Int64
+				ask := func() {
+					value, rowErr, err := m.lookup("about", func() (string, error) {
+						asked.Add(1)
+						time.Sleep(time.Second)
+						return "value", test.err
+					})
+					switch {
+					case errors.Is(err, down) != (test.err == down):
+						t.Errorf("error %v", err)
+					case (rowErr != nil) != test.refuse:
+						t.Errorf("refused %v", rowErr)
+					case test.err == nil && value != "value":
+						t.Errorf("value %q", value)
+					}
+				}
+				var all sync.WaitGroup
+				for range 50 {
+					all.Go(ask)
+				}
+				all.Wait()
+				if n := asked.Load(); n != 1 {
+					t.Errorf("asked %d times at once", n)
+				}
+				ask()
+				if n := asked.Load(); n != test.again {
+					t.Errorf("asked %d times", n)
+				}
+			})
+		})
+	}
+}
+
+// A memory is bounded, and forgets one answer for one more: what a run has asked for costs no second call.
+func TestMemoryForgetsSingly(t *testing.T) {
+	const more = 10
+	var m lookupCache[int]
+	for i := range maxCacheEntries + more {
+		if _, _, err := m.lookup(strconv.Itoa(i), func() (int, error) { return i, nil }); err != nil {
+			t.Fatal(err)
+		}
+		if want := int64(min(i+1, maxCacheEntries)); m.count() != want {
+			t.Fatalf("%d are kept of %d", m.count(), i+1)
+		}
+	}
+	if a, ok := m.get(strconv.Itoa(maxCacheEntries + more - 1)); !ok || a.value != maxCacheEntries+more-1 {
+		t.Errorf("the last is %v, %v", a, ok)
+	}
+}

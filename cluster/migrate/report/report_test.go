@@ -1,0 +1,50 @@
+package report
+
+import (
+	"strings"
+	"testing"
+
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/rowfile"
+	"meridian/cluster/migrate/undo"
+)
+
+// A report of the plaintext way says that plaintext was outside, and one of a run without any checkpoint is one.
+func TestReportOfPlaintext(t *testing.T) {
+	r, err := NewReport(t.Context(), "j", journal.Header{Way: journal.WayPlaintext}, journal.History{}, 10)
+	if err != nil || !r.Plaintext || r.Done {
+		t.Errorf("%+v, %v", r, err)
+	}
+	var page strings.Builder
+	if err := r.Markdown(&page); err != nil || !strings.Contains(page.String(), "| plaintext outside | yes: ") {
+		t.Errorf("%s, %v", page.String(), err)
+	}
+}
+
+// What users have written stays text, wherever the page shows it.
+func TestFormsOfTextsInAReport(t *testing.T) {
+	for text, want := range map[string]string{
+		"<b>x</b>": `\<b\>x\</b\>`, "[a](b)": `\[a\](b)`, "a|b": `a\|b`, "&amp;": `\&amp;`, "`a`_b_": "\\`a\\`\\_b\\_", "a\n# b": "a # b",
+	} {
+		r := Report{Codes: []CodeCount{{rowfile.FaultSyntax, 1}}, Failures: []journal.Failure{{ID: text, Reason: text}}}
+		r.Input.Name, r.Output.Name = text, text
+		var page strings.Builder
+		if err := r.Markdown(&page); err != nil || strings.Count(page.String(), want) != 4 {
+			t.Errorf("%q: %v\n%s", text, err, &page)
+		}
+	}
+}
+
+// The state of a run says how far a rollback has come.
+func TestStateOfARollback(t *testing.T) {
+	for want, back := range map[string]undo.Back{
+		"done": {},
+		"done, and being taken back by a rollback that has not ended: start it again": {Begun: true},
+		"done, and taken back by a rollback, but for 1 rows":                          {Begun: true, Ended: true, Left: 1},
+		"done, and taken back by a rollback":                                          {Begun: true, Ended: true},
+	} {
+		if got := State(true, journal.RunStatus{}, back); got != want {
+			t.Errorf("%+v: %q, want %q", back, got, want)
+		}
+	}
+}

@@ -1,0 +1,485 @@
+package undo
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+	"unicode/utf8"
+
+	"meridian/cluster/migrate/journal"
+	"meridian/cluster/migrate/runfile"
+	"meridian/store/durable"
+)
+
+// Log records the blobs that a run replaces in place, in a table or a directory, so that a rollback can restore them.
+// The old blobs can be decrypted for as long as their keys exist. The log is an append-only file next to the journal:
+//
+//	CRC-32C of the JSON, 8 hex digits || space || a JSON object || newline
+//
+// The first line is the [Header]. Each [Change] is synced before its new blob is written anywhere else, so every applied
+// change is in the log. The reverse does not hold: a logged change may never have been applied, because the run was
+// killed or another writer came first, and a key may appear twice.
+//
+// Lines are synced in groups, and each line states how many bytes were synced before its group. A line with a bad
+// checksum is a torn write if the journal does not cover it, no later line states that it was synced, and either no
+// valid line follows it or it has a hole of zeros, as a power loss leaves in an unsynced group. Otherwise it is corrupt.
+type Undo struct {
+	file    *os.File
+	pending []byte // not written yet
+	synced  int64  // bytes of the file
+}
+
+// Header identifies the run that an undo log belongs to.
+type UndoHeader struct {
+	Version int    `json:"version"` // of the format: 1
+	Input   string `json:"input"`   // as the journal's header names it
+}
+
+// Change records that a row's blob was replaced.
+type Change struct {
+	Row    int64  `json:"row"` // row number in the run
+	Key    string `json:"key"` // the table row's key or the file's name; must be UTF-8
+	Before []byte `json:"before"`
+	After  []byte `json:"after"`
+	// Text is true if Before and After are the literal text of a column that was not a blob in standard Base64.
+	Text bool `json:"text,omitempty"`
+}
+
+// logLine is one line of the log: a header, a change, or a rollback marker.
+type logLine struct {
+	Synced int64       `json:"synced"` // bytes of the file that were synced before this line's group
+	Undo   *UndoHeader `json:"undo,omitempty"`
+	*Change
+	RolledBack bool `json:"rolled_back,omitempty"`
+	// Left is set in the marker that ends a rollback. It is the number of rows that were not restored.
+	Left *int64 `json:"left,omitempty"`
+}
+
+const (
+	formatVersion = 1
+	// maxLineBytes limits the length of a line.
+	maxLineBytes = 1 << 20
+)
+
+var (
+	// ErrCorrupt means that an undo log has content that no run wrote.
+	ErrUndoDamaged = errors.New("the undo file is damaged")
+	// ErrRolledBack means that a run cannot be resumed because a rollback has started.
+	ErrRolledBack = errors.New("this run was rolled back; a new one, with another journal or --restart, moves the rows again")
+)
+
+// File locates a run's undo log and holds the journal's facts about it.
+type UndoFile struct {
+	Path    string
+	Input   string // as the journal's header names it
+	Covered int64  // bytes that the last checkpoint covers
+}
+
+// FileOf returns the undo log that belongs to a journal.
+func UndoFileOf(journalPath string, run journal.Header, h journal.History) UndoFile {
+	return UndoFile{UndoPath(journalPath), run.Input, h.Last().Output}
+}
+
+// check returns an error if the header belongs to a different run.
+func (f UndoFile) check(h UndoHeader) error {
+	if h.Input == f.Input {
+		return nil
+	}
+	return fmt.Errorf("%w: %s is of a run over %q, not %q", journal.ErrOtherRun, f.Path, h.Input, f.Input)
+}
+
+// Path returns the path of the undo log for a journal.
+func UndoPath(journalPath string) string { return journalPath + ".undo" }
+
+// Create starts an undo log. The file must not exist, unless it holds no change yet because its run was killed before
+// creating a journal. Create returns [os.ErrExist], [runfile.ErrInUse] or an I/O error.
+func CreateUndo(path, input string) (*Undo, error) {
+	file, err := runfile.OpenLocked(path, os.O_RDWR|os.O_CREATE)
+	if err != nil {
+		return nil, err
+	}
+	u := &Undo{file: file}
+	if err := u.writeHeader(path, input); err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return u, nil
+}
+
+// writeHeader writes the first line. It accepts an existing prefix of that line, left by a run that was killed.
+func (u *Undo) writeHeader(path, input string) error {
+	if err := u.append(logLine{Undo: &UndoHeader{Version: formatVersion, Input: input}}); err != nil {
+		return err
+	}
+	found, err := io.ReadAll(io.LimitReader(u.file, int64(len(u.pending))+1))
+	if err != nil {
+		return err
+	}
+	if !bytes.HasPrefix(u.pending, found) {
+		return fmt.Errorf("%s: %w, and there is no journal of a run that wrote it; it may have the only old ciphertexts: give another --journal, or move it away", path, os.ErrExist)
+	}
+	return errors.Join(u.Sync(), durable.SyncDir(filepath.Dir(path)))
+}
+
+// Open reopens an undo log to resume a run. covered is the size of the log at the journal's last checkpoint. Open
+// returns [runfile.ErrInUse], [ErrCorrupt], [journal.ErrOtherRun], [ErrRolledBack] or an I/O error.
+func OpenUndo(path, input string, covered int64) (*Undo, error) {
+	file, err := runfile.OpenLocked(path, os.O_RDWR)
+	if err != nil {
+		return nil, fmt.Errorf("the changes of the run so far: %w", err)
+	}
+	u := &Undo{file: file}
+	if err := u.resume(path, input, covered); err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return u, nil
+}
+
+// resume checks the header and truncates the log after its last complete line.
+func (u *Undo) resume(path, input string, covered int64) error {
+	r := newUndoReader(u.file)
+	header, err := r.readHeader()
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	if err := (UndoFile{Path: path, Input: input}).check(header); err != nil {
+		return err
+	}
+	if covered > r.offset { // the covered part was synced, so it need not be read again
+		if err := r.seek(covered); err != nil {
+			return fmt.Errorf("%s: %w", path, err)
+		}
+	}
+	corrupt, err := u.truncateTornTail(r)
+	switch err := errors.Join(err, corrupt); {
+	case err != nil:
+		return fmt.Errorf("%s: %w", path, err)
+	case r.status.Begun:
+		return ErrRolledBack
+	}
+	return nil
+}
+
+// truncateTornTail reads to the end of the log and truncates a torn write. It keeps corrupt lines and returns the first
+// such error separately.
+func (u *Undo) truncateTornTail(r *UndoReader) (corrupt, err error) {
+	for err != io.EOF {
+		_, err = r.Next()
+		switch {
+		case errors.Is(err, ErrUndoDamaged):
+			corrupt = cmp.Or(corrupt, err)
+		case err != nil && err != io.EOF:
+			return corrupt, err
+		}
+	}
+	u.synced = r.offset
+	return corrupt, u.file.Truncate(u.synced)
+}
+
+// openForRollback opens an undo log to append a rollback marker. Corrupt lines are tolerated and kept.
+func openForRollback(f UndoFile) (*Undo, error) {
+	file, err := runfile.OpenLocked(f.Path, os.O_RDWR)
+	if err != nil {
+		return nil, err
+	}
+	u := &Undo{file: file}
+	r := newUndoReader(file)
+	r.covered = f.Covered
+	_, err = r.readHeader()
+	if err == nil {
+		_, err = u.truncateTornTail(r)
+	}
+	if err == nil {
+		err = u.terminateLastLine()
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("%s: %w", f.Path, err), file.Close())
+	}
+	return u, nil
+}
+
+// terminateLastLine adds a newline after a truncated last line, so that the next line is not joined to it.
+func (u *Undo) terminateLastLine() error {
+	last := make([]byte, 1)
+	if _, err := u.file.ReadAt(last, u.synced-1); err != nil { // the header makes the file non-empty
+		return err
+	}
+	if last[0] != '\n' {
+		u.pending = append(u.pending, '\n')
+	}
+	return nil
+}
+
+// Append buffers changes until the next Sync.
+func (u *Undo) Append(changes ...Change) error {
+	for i := range changes {
+		if err := u.append(logLine{Change: &changes[i]}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// MarkRollbackStarted durably records that a rollback has started.
+func (u *Undo) MarkRollbackStarted() error { return u.appendAndSync(logLine{RolledBack: true}) }
+
+// MarkRollbackEnded durably records that a rollback has processed all changes, and how many rows it did not restore.
+func (u *Undo) MarkRollbackEnded(left int64) error {
+	return u.appendAndSync(logLine{RolledBack: true, Left: &left})
+}
+
+func (u *Undo) appendAndSync(l logLine) error {
+	if err := u.append(l); err != nil {
+		return err
+	}
+	return u.Sync()
+}
+
+func (u *Undo) append(l logLine) error {
+	if l.Change != nil && !utf8.ValidString(l.Change.Key) {
+		return fmt.Errorf("the key of row %d is not UTF-8", l.Change.Row)
+	}
+	l.Synced = u.synced
+	text, err := json.Marshal(l)
+	if err != nil {
+		return err
+	}
+	from := len(u.pending)
+	u.pending = runfile.AppendLine(u.pending, text)
+	if n := len(u.pending) - from; n > maxLineBytes {
+		u.pending = u.pending[:from]
+		return fmt.Errorf("a change of %d bytes, more than %d", n, maxLineBytes)
+	}
+	return nil
+}
+
+// Sync writes and syncs the buffered lines. After an error the log must not be used again.
+func (u *Undo) Sync() error {
+	if len(u.pending) == 0 {
+		return nil
+	}
+	if _, err := u.file.WriteAt(u.pending, u.synced); err != nil {
+		return err
+	}
+	if err := u.file.Sync(); err != nil {
+		return err
+	}
+	u.synced += int64(len(u.pending))
+	u.pending = u.pending[:0]
+	return nil
+}
+
+// Size returns the number of bytes that are synced.
+func (u *Undo) Size() int64 { return u.synced }
+
+// Close closes the file and discards lines that were not synced.
+func (u *Undo) Close() error { return u.file.Close() }
+
+// Status says whether a run has been rolled back.
+type Back struct {
+	Begun bool  `json:"rolled_back"`
+	Ended bool  `json:"rollback_ended,omitempty"` // the last rollback processed all changes
+	Left  int64 `json:"rollback_left,omitempty"`  // rows that it did not restore
+}
+
+// ReadStatus reports whether some or all changes of a run were rolled back. A run that does not modify its input has no
+// undo log and is never rolled back.
+func RolledBack(journalPath string, run journal.Header, h journal.History) (Back, error) {
+	file := UndoFileOf(journalPath, run, h)
+	file.Covered = 0 // corruption is of no interest here
+	r, err := ReadUndo(file)
+	switch {
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, ErrUndoDamaged), errors.Is(err, journal.ErrOtherRun):
+		// No rollback is possible without a log that has this run's header.
+		return Back{}, nil
+	case err != nil:
+		return Back{}, err
+	}
+	defer r.Close()
+	info, err := r.file.Stat()
+	if covered := h.Last().Output; err == nil && covered > r.offset && covered <= info.Size() {
+		err = r.seek(covered) // rollback markers follow all changes
+	}
+	for err == nil || errors.Is(err, ErrUndoDamaged) {
+		_, err = r.Next()
+	}
+	if err == io.EOF {
+		err = nil
+	}
+	return r.status, err
+}
+
+// Reader reads the changes of a run in the order in which they were made. Another process may still be appending.
+type UndoReader struct {
+	file        *os.File
+	lines       *bufio.Reader
+	offset      int64 // bytes that were read
+	status      Back  // according to the markers read so far
+	markerBytes int64 // total size of those markers
+	// covered is the size of the log according to the journal. A bad line before that offset is corrupt, not torn. It
+	// is reset to 0 once a premature end of the file has been reported.
+	covered int64
+}
+
+// OpenReader opens an undo log for reading. It returns [ErrCorrupt], [journal.ErrOtherRun] or an I/O error.
+func ReadUndo(f UndoFile) (*UndoReader, error) {
+	file, err := os.Open(f.Path)
+	if err != nil {
+		return nil, err
+	}
+	r := newUndoReader(file)
+	r.covered = f.Covered
+	header, err := r.readHeader()
+	if err != nil {
+		err = fmt.Errorf("%s: %w", f.Path, err)
+	} else {
+		err = f.check(header)
+	}
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return r, nil
+}
+
+func newUndoReader(file *os.File) *UndoReader {
+	return &UndoReader{file: file, lines: bufio.NewReaderSize(file, 64<<10)}
+}
+
+// seek continues reading at an offset, which must be the start of a line.
+func (r *UndoReader) seek(at int64) error {
+	info, err := r.file.Stat()
+	if err == nil && info.Size() < at {
+		err = fmt.Errorf("it has %d bytes, and the journal knows of %d: it was changed", info.Size(), at)
+	}
+	if err == nil {
+		_, err = r.file.Seek(at, io.SeekStart)
+	}
+	r.lines.Reset(r.file)
+	r.offset = at
+	return err
+}
+
+// readHeader reads and checks the first line.
+func (r *UndoReader) readHeader() (UndoHeader, error) {
+	l, err := r.readLine()
+	switch {
+	case err == io.EOF || err == nil && l.Undo == nil:
+		return UndoHeader{}, fmt.Errorf("%w: it has no header", ErrUndoDamaged)
+	case err != nil:
+		return UndoHeader{}, err
+	case l.Undo.Version != formatVersion:
+		return *l.Undo, fmt.Errorf("it has format %d, and this version of Meridian reads format %d", l.Undo.Version, formatVersion)
+	}
+	return *l.Undo, nil
+}
+
+// Next returns the next change, or [io.EOF] after the last. [ErrCorrupt] concerns a single line, and the next call
+// continues after that line.
+func (r *UndoReader) Next() (Change, error) {
+	for {
+		at := r.offset
+		l, err := r.readLine()
+		switch {
+		case err != nil:
+			return Change{}, err
+		case l.Change != nil && l.Undo == nil && !l.RolledBack && l.Left == nil:
+			return *l.Change, nil
+		case l.Change == nil && l.Undo == nil && l.RolledBack && l.Left == nil:
+			r.status = Back{Begun: true}
+		case l.Change == nil && l.Undo == nil && l.RolledBack:
+			r.status = Back{Begun: true, Ended: true, Left: *l.Left}
+		default:
+			return Change{}, fmt.Errorf("%w: the line at byte %d does not belong there", ErrUndoDamaged, at)
+		}
+	}
+}
+
+// ReadLine reads the next line. It returns [io.EOF] for a torn write at the end of the log, and [ErrCorrupt] for any
+// other bad line or if the log is shorter than the journal says.
+func (r *UndoReader) readLine() (logLine, error) {
+	at := r.offset
+	l, n, err := parseLine(r.lines)
+	switch {
+	case err == io.EOF && at-r.markerBytes < r.covered:
+		err = fmt.Errorf("%w: it ends at byte %d, and the journal knows of %d bytes", ErrUndoDamaged, at, r.covered)
+		r.covered = 0
+		return l, err
+	case !errors.Is(err, ErrUndoDamaged):
+		r.offset += n
+		if l.RolledBack {
+			r.markerBytes += n
+		}
+		return l, err
+	}
+	corrupt := at < r.covered
+	if !corrupt {
+		corrupt, err = r.isProvenCorrupt(at, at+n, errors.Is(err, errHole))
+		if err != nil {
+			return l, err
+		}
+	}
+	if !corrupt {
+		return l, io.EOF
+	}
+	r.offset += n
+	if _, err := r.lines.Peek(1); err == io.EOF { // do not report the missing tail separately
+		r.covered = 0
+	}
+	return l, fmt.Errorf("%w: the line at byte %d does not fit its sum", ErrUndoDamaged, at)
+}
+
+// parseLine reads and decodes a line, and returns its length in bytes.
+func parseLine(lines *bufio.Reader) (l logLine, n int64, err error) {
+	line, err := runfile.ReadLine(lines, maxLineBytes)
+	n = int64(len(line))
+	hole := bytes.IndexByte(line, 0) >= 0     // JSON contains no zero bytes
+	for errors.Is(err, runfile.ErrLongLine) { // not a line that a run wrote; skip to its end
+		line, err = runfile.ReadLine(lines, maxLineBytes)
+		n += int64(len(line))
+		line = nil
+	}
+	if err != nil {
+		return l, n, err
+	}
+	if n == 0 {
+		return l, 0, io.EOF
+	}
+	if text, ok := runfile.VerifyLine(line); !ok || json.Unmarshal(text, &l) != nil {
+		if hole {
+			return l, n, errHole
+		}
+		return l, n, ErrUndoDamaged
+	}
+	return l, n, nil
+}
+
+// errHole is [ErrCorrupt] for a line that contains zero bytes.
+var errHole = fmt.Errorf("%w: a hole", ErrUndoDamaged)
+
+// isProvenCorrupt reports whether the lines from offset from on show that the bad line at offset at is not a torn
+// write. Any valid line shows that, unless the bad line has a hole: then a later line must state that the bad line had
+// been synced.
+func (r *UndoReader) isProvenCorrupt(at, from int64, hole bool) (bool, error) {
+	lines := bufio.NewReaderSize(io.NewSectionReader(r.file, from, math.MaxInt64-from), 64<<10)
+	for {
+		l, _, err := parseLine(lines)
+		switch {
+		case err == nil && (!hole || l.Synced > at):
+			return true, nil
+		case err == io.EOF:
+			return false, nil
+		case err != nil && !errors.Is(err, ErrUndoDamaged):
+			return false, err
+		}
+	}
+}
+
+// Close closes the file.
+func (r *UndoReader) Close() error { return r.file.Close() }
