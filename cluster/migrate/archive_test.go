@@ -51,7 +51,7 @@ func TestSetAside(t *testing.T) {
 	if names, err := ArchiveRun(at("journal"), ""); err != nil || !slices.Equal(names, []string{at("journal.1")}) {
 		t.Errorf("where the undo file was moved and no more: %v, %v", names, err)
 	}
-	j, err := journal.CreateJournal(at("journal"), testHeader)
+	j, err := journal.Create(at("journal"), testHeader)
 	if err != nil {
 		t.Fatal(err)
 	}

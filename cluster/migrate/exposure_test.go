@@ -45,7 +45,7 @@ func TestNoteOpened(t *testing.T) {
 		if err := journal.RecordExposure(cfg.Journal); err != nil {
 			t.Fatal(err)
 		}
-		_, h, err := journal.ReadJournal(cfg.Journal)
+		_, h, err := journal.Read(cfg.Journal)
 		if err != nil || h.Exposures.Times != times || h.Exposures.Last.Before(before) {
 			t.Fatalf("%+v, %v; want %d", h.Exposures, err, times)
 		}
@@ -62,11 +62,11 @@ func TestNoteOpened(t *testing.T) {
 		t.Errorf("the output is another one, %v", err)
 	}
 	h := note(2)
-	header, _, err := journal.ReadJournal(cfg.Journal)
+	header, _, err := journal.Read(cfg.Journal)
 	if err != nil {
 		t.Fatal(err)
 	}
-	rep, err := report.NewReport(t.Context(), cfg.Journal, header, h, 10)
+	rep, err := report.New(t.Context(), cfg.Journal, header, h, 10)
 	if err != nil || !rep.Plaintext || rep.Exposures != h.Exposures || !rep.Done {
 		t.Errorf("%+v, %v", rep, err)
 	}
@@ -77,7 +77,7 @@ func TestNoteOpened(t *testing.T) {
 	if last, err := Run(t.Context(), testConfig(t, folder, input, &migratetest.Mirror{Size: 7})); err != nil || !last.Done {
 		t.Errorf("a run that is done: %+v, %v", last, err)
 	}
-	at, _, err := journal.OpenJournal(cfg.Journal, header)
+	at, _, err := journal.Open(cfg.Journal, header)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -128,7 +128,7 @@ func (r *runner) open(ctx context.Context) (err error) {
 		return r.cfg.Medium.Begin(ctx, journal.History{})
 	}
 	var history journal.History
-	r.journal, history, err = journal.OpenJournal(r.cfg.Journal, r.cfg.Header)
+	r.journal, history, err = journal.Open(r.cfg.Journal, r.cfg.Header)
 	if errors.Is(err, os.ErrNotExist) {
 		return r.create(ctx)
 	}
@@ -148,7 +148,7 @@ func (r *runner) open(ctx context.Context) (err error) {
 
 // checkStillDone returns an error if a finished run has since been rolled back or its input has changed.
 func (r *runner) checkStillDone(ctx context.Context, h journal.History) error {
-	rollbackStatus, err := undo.RolledBack(r.cfg.Journal, r.cfg.Header, h)
+	rollbackStatus, err := undo.ReadStatus(r.cfg.Journal, r.cfg.Header, h)
 	if rollbackStatus.Begun {
 		r.last.Done = false
 		err = errors.Join(undo.ErrRolledBack, err)
@@ -172,7 +172,7 @@ func (r *runner) create(ctx context.Context) (err error) {
 	if err := r.cfg.Medium.Begin(ctx, journal.History{}); err != nil {
 		return err
 	}
-	r.journal, err = journal.CreateJournal(r.cfg.Journal, r.cfg.Header)
+	r.journal, err = journal.Create(r.cfg.Journal, r.cfg.Header)
 	if err != nil {
 		return err
 	}

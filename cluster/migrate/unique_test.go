@@ -60,7 +60,7 @@ func TestDuplicatesAreFound(t *testing.T) {
 			cfg.Medium = NewFiles(bytes.NewReader(input.Bytes()), filepath.Join(folder, "out"), uniqueLines(1000))
 			last, err := Run(t.Context(), cfg)
 			if err == nil {
-				_, history, err := journal.ReadJournal(cfg.Journal)
+				_, history, err := journal.Read(cfg.Journal)
 				if err != nil || last.Counts.Failed != want || int64(len(history.Failures)) != want || last.Rows != 400 {
 					t.Fatalf("seed %d: %+v, want %d failed; %v", seed, last, want, err)
 				}

@@ -19,10 +19,10 @@ type Exposures struct {
 	Last  time.Time `json:"last"`
 }
 
-func (o *Exposures) add(one Exposure) {
+func (o *Exposures) add(e Exposure) {
 	o.Times++
-	if one.At.After(o.Last) {
-		o.Last = one.At
+	if e.At.After(o.Last) {
+		o.Last = e.At
 	}
 }
 
@@ -34,7 +34,7 @@ func RecordExposure(path string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
-	_, _, validBytes, err := readJournal(file, nil)
+	_, _, validBytes, err := parse(file, nil)
 	if err == nil {
 		err = file.Truncate(validBytes)
 	}

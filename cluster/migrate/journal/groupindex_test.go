@@ -30,7 +30,7 @@ func TestGroupsAreNamedOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		for n := int64(1); n <= 6; n += 2 {
-			j, _, err := OpenJournal(path, testHeader)
+			j, _, err := Open(path, testHeader)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -54,7 +54,7 @@ func TestGroupsAreNamedOnce(t *testing.T) {
 		for n := int64(1); n <= 6; n++ {
 			want = append(want, groupsOf(n)[1])
 		}
-		if found, history, err := ReadJournal(path); err != nil || found.Version != version || !reflect.DeepEqual(history.Groups, want) {
+		if found, history, err := Read(path); err != nil || found.Version != version || !reflect.DeepEqual(history.Groups, want) {
 			t.Errorf("format %d tells %+v, %v", version, history.Groups, err)
 		}
 	}
@@ -64,7 +64,7 @@ func TestGroupsAreNamedOnce(t *testing.T) {
 func TestCountsOfNoGroup(t *testing.T) {
 	for _, number := range []int{-1, 2} {
 		path := filepath.Join(t.TempDir(), "journal")
-		j, err := CreateJournal(path, testHeader)
+		j, err := Create(path, testHeader)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -74,7 +74,7 @@ func TestCountsOfNoGroup(t *testing.T) {
 		if err := errors.Join(j.append(entry{Checkpoint: &Checkpoint{Rows: 2}, Counted: []numberedCounts{{Number: number, Moved: 1}}}), j.Close()); err != nil {
 			t.Fatal(err)
 		}
-		if _, _, err := ReadJournal(path); !errors.Is(err, ErrJournalDamaged) {
+		if _, _, err := Read(path); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("group %d: %v", number, err)
 		}
 	}

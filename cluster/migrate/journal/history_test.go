@@ -33,26 +33,26 @@ func TestGroupsOfAHistoryAreBounded(t *testing.T) {
 // Lines that are of two kinds at once, or a start behind the end, are damage.
 func TestJournalLinesOutOfPlace(t *testing.T) {
 	path, _, _ := writeJournal(t)
-	j, _, err := OpenJournal(path, testHeader)
+	j, _, err := Open(path, testHeader)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := errors.Join(j.Start(Start{At: time.Unix(1, 0)}), j.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := ReadJournal(path); !errors.Is(err, ErrJournalDamaged) {
+	if _, _, err := Read(path); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("a start behind the end: %v", err)
 	}
 	for _, e := range []entry{{Start: &Start{}, Checkpoint: &Checkpoint{}}, {Header: &Header{Version: 1}}, {}} {
 		path := filepath.Join(t.TempDir(), "journal")
-		j, err := CreateJournal(path, testHeader)
+		j, err := Create(path, testHeader)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if err := errors.Join(j.append(e), j.Close()); err != nil {
 			t.Fatal(err)
 		}
-		if _, _, err := ReadJournal(path); !errors.Is(err, ErrJournalDamaged) {
+		if _, _, err := Read(path); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%+v: %v", e, err)
 		}
 	}
@@ -74,7 +74,7 @@ func FuzzJournalLines(f *testing.F) {
 		if err := os.WriteFile(path, []byte(lines.String()), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		header, h, err := ReadJournal(path)
+		header, h, err := Read(path)
 		if err != nil {
 			return
 		}
@@ -82,7 +82,7 @@ func FuzzJournalLines(f *testing.F) {
 		for _, n := range h.Codes {
 			failures += n
 		}
-		if header.Version < 1 || header.Version > journalVersion || int64(len(h.Failures)) > failures || len(h.Groups) > MaxGroups+1 || len(h.Traffic()) > 0 && len(h.Starts) == 0 {
+		if header.Version < 1 || header.Version > formatVersion || int64(len(h.Failures)) > failures || len(h.Groups) > MaxGroups+1 || len(h.Traffic()) > 0 && len(h.Starts) == 0 {
 			t.Errorf("%+v of %q", h, text)
 		}
 	})

@@ -132,14 +132,14 @@ func (e *entry) countParts() (n int) {
 }
 
 const (
-	journalVersion = 2
+	formatVersion = 2
 	// maxEntryBytes limits the length of a line.
 	maxEntryBytes = 64 << 20
 )
 
 var (
 	// ErrCorrupt means that a journal has content that no run wrote.
-	ErrJournalDamaged = errors.New("the journal is damaged")
+	ErrCorrupt = errors.New("the journal is damaged")
 	// ErrOtherRun means that a journal or undo log belongs to a different run.
 	ErrOtherRun = errors.New("the journal belongs to another run")
 	// ErrInputChanged means that the input differs from the input that the journal recorded.
@@ -170,8 +170,8 @@ func (t *checkpointSample) add(c Checkpoint) {
 }
 
 // Create atomically creates a journal with its header, and locks it. The file must not exist.
-func CreateJournal(path string, header Header) (*Journal, error) {
-	header.Version = journalVersion
+func Create(path string, header Header) (*Journal, error) {
+	header.Version = formatVersion
 	line, err := entry{Header: &header}.encode()
 	if err != nil {
 		return nil, err
@@ -192,13 +192,13 @@ func CreateJournal(path string, header Header) (*Journal, error) {
 
 // Open locks and reads an existing journal, checks that it has the given header, and truncates a torn last line. It
 // returns [runfile.ErrInUse], [ErrCorrupt], [ErrOtherRun] with the differences, or an I/O error.
-func OpenJournal(path string, header Header) (*Journal, History, error) {
+func Open(path string, header Header) (*Journal, History, error) {
 	file, err := runfile.OpenLocked(path, os.O_RDWR)
 	if err != nil {
 		return nil, History{}, err
 	}
 	advertiseLock(file)
-	found, history, validBytes, err := readJournal(file, nil)
+	found, history, validBytes, err := parse(file, nil)
 	if err == nil {
 		err = checkSameRun(found, header)
 	}
@@ -212,7 +212,7 @@ func OpenJournal(path string, header Header) (*Journal, History, error) {
 }
 
 // Read reads a journal without locking it. Another process may be writing it.
-func ReadJournal(path string) (Header, History, error) {
+func Read(path string) (Header, History, error) {
 	return EachFailure(path, nil)
 }
 
@@ -223,18 +223,18 @@ func EachFailure(path string, each func(Failure) error) (Header, History, error)
 	if err != nil {
 		return Header{}, History{}, err
 	}
-	header, history, _, err := readJournal(file, each)
+	header, history, _, err := parse(file, each)
 	return header, history, errors.Join(err, file.Close())
 }
 
 // parse reads all complete lines and returns their total size in bytes. If each is not nil, it receives every failure.
-func readJournal(r io.Reader, each func(Failure) error) (header Header, history History, validBytes int64, err error) {
+func parse(r io.Reader, each func(Failure) error) (header Header, history History, validBytes int64, err error) {
 	lines := bufio.NewReader(r)
 	var kept checkpointSample
 	for first := true; ; first = false {
 		line, err := runfile.ReadLine(lines, maxEntryBytes)
 		if errors.Is(err, runfile.ErrLongLine) {
-			err = fmt.Errorf("%w: it has a line of more than %d bytes", ErrJournalDamaged, maxEntryBytes)
+			err = fmt.Errorf("%w: it has a line of more than %d bytes", ErrCorrupt, maxEntryBytes)
 		}
 		if err != nil {
 			return header, history, validBytes, err
@@ -246,18 +246,18 @@ func readJournal(r io.Reader, each func(Failure) error) (header Header, history 
 				return header, history, validBytes, nil // end of file, or a torn last line
 			}
 			if first {
-				return header, history, validBytes, fmt.Errorf("%w, or the file is none: its first line does not fit its sum", ErrJournalDamaged)
+				return header, history, validBytes, fmt.Errorf("%w, or the file is none: its first line does not fit its sum", ErrCorrupt)
 			}
-			return header, history, validBytes, fmt.Errorf("%w: the line at byte %d does not fit its sum", ErrJournalDamaged, validBytes)
+			return header, history, validBytes, fmt.Errorf("%w: the line at byte %d does not fit its sum", ErrCorrupt, validBytes)
 		}
 		switch last := history.Last(); {
 		case first != (e.Header != nil) || e.countParts() != 1:
-			return header, history, validBytes, fmt.Errorf("%w: the line at byte %d does not belong there", ErrJournalDamaged, validBytes)
+			return header, history, validBytes, fmt.Errorf("%w: the line at byte %d does not belong there", ErrCorrupt, validBytes)
 		case first:
 			history.Begun = true
 			header = *e.Header
-			if header.Version < 1 || header.Version > journalVersion {
-				return header, history, validBytes, fmt.Errorf("the journal has format %d, and this version of Meridian reads 1 to %d", header.Version, journalVersion)
+			if header.Version < 1 || header.Version > formatVersion {
+				return header, history, validBytes, fmt.Errorf("the journal has format %d, and this version of Meridian reads 1 to %d", header.Version, formatVersion)
 			}
 		case e.Exposure != nil:
 			history.Exposures.add(*e.Exposure)
@@ -265,9 +265,9 @@ func readJournal(r io.Reader, each func(Failure) error) (header Header, history 
 			history.Starts = append(history.Starts, *e.Start)
 		case e.Start != nil || last.Done ||
 			e.Checkpoint.Rows < last.Rows || e.Checkpoint.Input < last.Input || e.Checkpoint.Output < last.Output:
-			return header, history, validBytes, fmt.Errorf("%w: the line at byte %d goes back", ErrJournalDamaged, validBytes)
+			return header, history, validBytes, fmt.Errorf("%w: the line at byte %d goes back", ErrCorrupt, validBytes)
 		case header.Version > 1 && !history.names.expand(&e):
-			return header, history, validBytes, fmt.Errorf("%w: the line at byte %d counts a group that none has named", ErrJournalDamaged, validBytes)
+			return header, history, validBytes, fmt.Errorf("%w: the line at byte %d counts a group that none has named", ErrCorrupt, validBytes)
 		default:
 			kept.add(*e.Checkpoint)
 			history.Checkpoints = kept.list

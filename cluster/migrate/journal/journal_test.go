@@ -19,7 +19,7 @@ var testHeader = Header{Way: "native", From: "a", To: "b", Input: "in", Output: 
 func writeJournal(t *testing.T) (path string, history History, ends []int64) {
 	t.Helper()
 	path = filepath.Join(t.TempDir(), "journal")
-	j, err := CreateJournal(path, testHeader)
+	j, err := Create(path, testHeader)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,9 +52,9 @@ func TestJournalIsCutAnywhere(t *testing.T) {
 		if err := os.WriteFile(path, data[:n], 0o600); err != nil {
 			t.Fatal(err)
 		}
-		j, history, err := OpenJournal(path, testHeader)
+		j, history, err := Open(path, testHeader)
 		if n < ends[0] {
-			if !errors.Is(err, ErrJournalDamaged) {
+			if !errors.Is(err, ErrCorrupt) {
 				t.Errorf("cut at byte %d, in its header: %v", n, err)
 			}
 			continue
@@ -79,7 +79,7 @@ func TestJournalIsCutAnywhere(t *testing.T) {
 		if err := j.Close(); err != nil {
 			t.Fatal(err)
 		}
-		_, again, err := ReadJournal(path)
+		_, again, err := Read(path)
 		if err != nil || !again.Last().Done || len(again.Failures) != checkpoints || !reflect.DeepEqual(again.Checkpoints[:checkpoints], whole.Checkpoints[:checkpoints]) {
 			t.Fatalf("cut at byte %d and gone on: %+v, %v", n, again, err)
 		}
@@ -100,12 +100,12 @@ func TestDamagedJournal(t *testing.T) {
 		if err := os.WriteFile(path, bad, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		_, history, err := ReadJournal(path)
+		_, history, err := Read(path)
 		switch {
 		case at >= last && (err != nil || len(history.Checkpoints) != 2):
 			t.Errorf("byte %d, in the last line: %+v, %v", at, history, err)
 		case at == last-1: // the end of the line before: both are one last line then
-		case at < last && !errors.Is(err, ErrJournalDamaged):
+		case at < last && !errors.Is(err, ErrCorrupt):
 			t.Errorf("byte %d: %v", at, err)
 		}
 	}
@@ -125,16 +125,16 @@ func TestJournalOfAnotherRun(t *testing.T) {
 	} {
 		header := testHeader
 		edit(&header)
-		if _, _, err := OpenJournal(path, header); !errors.Is(err, ErrOtherRun) || !strings.Contains(err.Error(), change+" was ") {
+		if _, _, err := Open(path, header); !errors.Is(err, ErrOtherRun) || !strings.Contains(err.Error(), change+" was ") {
 			t.Errorf("%s: %v", change, err)
 		}
 	}
 	header := testHeader
 	header.Options = nil
-	if _, _, err := OpenJournal(path, header); !errors.Is(err, ErrOtherRun) {
+	if _, _, err := Open(path, header); !errors.Is(err, ErrOtherRun) {
 		t.Errorf("without its mapping: %v", err)
 	}
-	if _, err := CreateJournal(path, testHeader); !errors.Is(err, os.ErrExist) {
+	if _, err := Create(path, testHeader); !errors.Is(err, os.ErrExist) {
 		t.Errorf("made over one that is there: %v", err)
 	}
 }
@@ -142,20 +142,20 @@ func TestJournalOfAnotherRun(t *testing.T) {
 // Two processes cannot go on with one run; somebody may look at it meanwhile.
 func TestJournalIsOneProcesss(t *testing.T) {
 	path, _, _ := writeJournal(t)
-	j, _, err := OpenJournal(path, testHeader)
+	j, _, err := Open(path, testHeader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := OpenJournal(path, testHeader); !errors.Is(err, runfile.ErrInUse) {
+	if _, _, err := Open(path, testHeader); !errors.Is(err, runfile.ErrInUse) {
 		t.Errorf("opened twice: %v", err)
 	}
-	if _, history, err := ReadJournal(path); err != nil || !history.Last().Done {
+	if _, history, err := Read(path); err != nil || !history.Last().Done {
 		t.Errorf("read meanwhile: %v", err)
 	}
 	if err := j.Close(); err != nil {
 		t.Fatal(err)
 	}
-	again, _, err := OpenJournal(path, testHeader)
+	again, _, err := Open(path, testHeader)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -168,14 +168,14 @@ func TestJournalIsOneProcesss(t *testing.T) {
 func TestJournalRefusesToGoBack(t *testing.T) {
 	for _, c := range []Checkpoint{{Rows: 29, Position: Position{Input: 300}, Output: 360}, {Rows: 30, Position: Position{Input: 299}, Output: 360}, {Rows: 30, Position: Position{Input: 300}, Output: 359}, {Rows: 31, Position: Position{Input: 310}, Output: 370}} {
 		path, _, _ := writeJournal(t)
-		j, _, err := OpenJournal(path, testHeader)
+		j, _, err := Open(path, testHeader)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if err := errors.Join(j.Checkpoint(c, Delta{}), j.Close()); err != nil {
 			t.Fatal(err)
 		}
-		if _, _, err := ReadJournal(path); !errors.Is(err, ErrJournalDamaged) {
+		if _, _, err := Read(path); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}
@@ -189,7 +189,7 @@ func FuzzReadJournal(f *testing.F) {
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, history, err := ReadJournal(path); err == nil {
+		if _, history, err := Read(path); err == nil {
 			rows := int64(0)
 			for _, c := range history.Checkpoints {
 				if c.Rows < rows {

@@ -26,7 +26,7 @@ func TestPulseDisturbsNoRun(t *testing.T) {
 		})
 	}
 	for i := range 2000 {
-		j, _, err := OpenJournal(path, testHeader)
+		j, _, err := Open(path, testHeader)
 		if err != nil {
 			t.Errorf("start %d: %v", i, err)
 			break

@@ -184,7 +184,7 @@ func TestExecFailures(t *testing.T) {
 			}
 			last, err := migrate.Run(t.Context(), s.config(nil))
 			if c.err == "" {
-				_, h, readErr := journal.ReadJournal(filepath.Join(s.folder, "journal"))
+				_, h, readErr := journal.Read(filepath.Join(s.folder, "journal"))
 				if err != nil || readErr != nil || last.Counts != (journal.Counts{Moved: 11, Failed: 1}) || h.Failures[0] != (journal.Failure{Row: 6, Line: 6, ID: "005", Code: CodeNotWritten, Reason: "somebody changed it"}) {
 					t.Errorf("%+v, %v, %+v, %v", last, err, h.Failures, readErr)
 				}
@@ -328,7 +328,7 @@ func TestExecDuplicates(t *testing.T) {
 			}
 			continue
 		}
-		_, h, readErr := journal.ReadJournal(cfg.Journal)
+		_, h, readErr := journal.Read(cfg.Journal)
 		if err != nil || readErr != nil || last.Counts != (journal.Counts{Moved: rows, Failed: 2}) || len(h.Failures) != 2 || h.Failures[0].Code != rowfile.FaultDuplicate || h.Failures[1].ID != "004" {
 			t.Fatalf("%+v, %v, %+v, %v", last, err, h.Failures, readErr)
 		}
@@ -415,7 +415,7 @@ func TestExecIDs(t *testing.T) {
 	if last, err = migrate.Run(t.Context(), s.config(nil)); err != nil || last.Counts.Failed != 3 || last.Counts.Moved+last.Counts.Kept != 3 {
 		t.Errorf("%+v, %v", last, err)
 	}
-	_, h, err := journal.ReadJournal(filepath.Join(s.folder, "journal"))
+	_, h, err := journal.Read(filepath.Join(s.folder, "journal"))
 	if err != nil || h.Codes[CodeNoID] != 2 || h.Codes[rowfile.FaultSyntax] != 1 {
 		t.Errorf("%v, %v", h.Codes, err)
 	}

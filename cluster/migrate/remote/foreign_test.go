@@ -68,7 +68,7 @@ func moveAll(t *testing.T, way migrate.Method, lines ...string) ([]movedRow, jou
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, history, err := journal.ReadJournal(cfg.Journal)
+	_, history, err := journal.Read(cfg.Journal)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -92,7 +92,7 @@ func TestSealedBlobsAreChecked(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			_, history, err := journal.ReadJournal(filepath.Join(folder, "journal"))
+			_, history, err := journal.Read(filepath.Join(folder, "journal"))
 			switch {
 			case err != nil:
 				t.Fatal(err)

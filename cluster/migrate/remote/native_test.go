@@ -342,7 +342,7 @@ func TestNativeWayLooksAtBlobs(t *testing.T) {
 		if err != nil || last.Counts.Moved != 2 || last.Counts.Failed != 1 {
 			t.Fatalf("%s: %+v, %v", name, last, err)
 		}
-		_, history, err := journal.ReadJournal(filepath.Join(folder, "journal"))
+		_, history, err := journal.Read(filepath.Join(folder, "journal"))
 		if err != nil || len(history.Failures) != 1 || history.Failures[0].Code != CodeDiffers || history.Failures[0].ID != "1" {
 			t.Errorf("%s: %+v, %v", name, history.Failures, err)
 		}
@@ -361,7 +361,7 @@ func TestNativeWayComparesTags(t *testing.T) {
 	if err != nil || last.Counts.Moved != 2 || last.Counts.Failed != 1 {
 		t.Fatalf("%+v, %v", last, err)
 	}
-	_, history, err := journal.ReadJournal(filepath.Join(folder, "journal"))
+	_, history, err := journal.Read(filepath.Join(folder, "journal"))
 	if err != nil || len(history.Failures) != 1 || history.Failures[0].Code != CodeDiffers || history.Failures[0].ID != "1" {
 		t.Errorf("%+v, %v", history.Failures, err)
 	}

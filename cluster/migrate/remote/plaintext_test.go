@@ -44,7 +44,7 @@ func TestPlaintextWay(t *testing.T) {
 	if err != nil || last.Counts != (journal.Counts{Moved: 3, Kept: 1, Failed: 3}) {
 		t.Fatalf("%+v, %v", last, err)
 	}
-	_, history, err := journal.ReadJournal(filepath.Join(folder, "journal"))
+	_, history, err := journal.Read(filepath.Join(folder, "journal"))
 	if err != nil {
 		t.Fatal(err)
 	}

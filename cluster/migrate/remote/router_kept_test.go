@@ -48,7 +48,7 @@ func TestBlobsOfTheDestination(t *testing.T) {
 			if err != nil || last.Counts != (journal.Counts{Kept: 4, Failed: 2}) {
 				t.Fatalf("%+v, %v", last, err)
 			}
-			_, history, err := journal.ReadJournal(cfg.Journal)
+			_, history, err := journal.Read(cfg.Journal)
 			if err != nil || len(history.Failures) != 2 {
 				t.Fatalf("%+v, %v", history.Failures, err)
 			}

@@ -96,7 +96,7 @@ func TestKeptRowsInOtherContexts(t *testing.T) {
 		if err != nil || last.Counts != (journal.Counts{Kept: 2, Failed: 2}) {
 			t.Errorf("%s: %+v, %v", name, last, err)
 		}
-		_, history, err := journal.ReadJournal(cfg.Journal)
+		_, history, err := journal.Read(cfg.Journal)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -197,7 +197,7 @@ func TestHistoryOfAKilledRun(t *testing.T) {
 			break
 		}
 	}
-	_, h, err := journal.ReadJournal(filepath.Join(folder, "journal"))
+	_, h, err := journal.Read(filepath.Join(folder, "journal"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -251,11 +251,11 @@ func TestReport(t *testing.T) {
 		t.Fatal(err)
 	}
 	build := func() report.Report {
-		header, h, err := journal.ReadJournal(cfg.Journal)
+		header, h, err := journal.Read(cfg.Journal)
 		if err != nil {
 			t.Fatal(err)
 		}
-		r, err := report.NewReport(t.Context(), cfg.Journal, header, h, 2)
+		r, err := report.New(t.Context(), cfg.Journal, header, h, 2)
 		if err != nil {
 			t.Fatal(err)
 		}

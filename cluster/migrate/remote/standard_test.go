@@ -45,7 +45,7 @@ func TestMappedKeyName(t *testing.T) {
 		if _, err := migrate.Run(t.Context(), cfg); err != nil {
 			t.Fatal(err)
 		}
-		_, history, err := journal.ReadJournal(cfg.Journal)
+		_, history, err := journal.Read(cfg.Journal)
 		if err != nil || len(history.Failures) != 1 || history.Failures[0].Code != want {
 			t.Errorf("%d bytes: %+v, %v; want %s", maxKeyNameBytes+extra, history.Failures, err, want)
 		}
@@ -74,7 +74,7 @@ func TestStandardWay(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, history, err := journal.ReadJournal(cfg.Journal)
+	_, history, err := journal.Read(cfg.Journal)
 	if err != nil {
 		t.Fatal(err)
 	}

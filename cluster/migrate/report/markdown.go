@@ -65,7 +65,7 @@ func (r Report) summaryRows() [][]string {
 		ended = "last checkpoint"
 	}
 	return [][]string{
-		{"state", State(r.Done, r.RunStatus, r.Back)}, {"way", r.Method}, {"plaintext outside", outside},
+		{"state", State(r.Done, r.RunStatus, r.Status)}, {"way", r.Method}, {"plaintext outside", outside},
 		{"rows", formatCount(r.Rows)}, {"moved", formatCount(r.Counts.Moved)}, {"kept", formatCount(r.Counts.Kept)}, {"skipped", formatCount(r.Counts.Skipped)}, {"failed", formatCount(r.Counts.Failed)},
 		{"began", formatTime(r.Started)}, {ended, formatTime(r.Ended)}, {"input", r.Input.summary()}, {output, r.Output.summary()},
 	}

@@ -35,7 +35,7 @@ type Report struct {
 	Done      bool              `json:"done"`
 	journal.RunStatus
 	// Status says whether some or all of the old blobs have since been restored.
-	undo.Back
+	undo.Status
 	Rows    int64             `json:"rows"`
 	Counts  journal.Counts    `json:"counts"`
 	Started time.Time         `json:"began,omitzero"` // the first start
@@ -82,7 +82,7 @@ type FileDigest struct {
 
 // New builds the report of a run, listing at most maxFailures failures. It reads the whole output to compute its
 // digest.
-func NewReport(ctx context.Context, journalPath string, header journal.Header, h journal.History, maxFailures int) (Report, error) {
+func New(ctx context.Context, journalPath string, header journal.Header, h journal.History, maxFailures int) (Report, error) {
 	last := h.Last()
 	r := Report{
 		Journal: journalPath, Method: header.Way, From: header.From, To: header.To, Options: header.Options,
@@ -107,7 +107,7 @@ func NewReport(ctx context.Context, journalPath string, header journal.Header, h
 		}
 	}
 	var err error
-	r.Back, err = undo.RolledBack(journalPath, header, h)
+	r.Status, err = undo.ReadStatus(journalPath, header, h)
 	if err != nil {
 		return r, err
 	}
@@ -124,7 +124,7 @@ func NewReport(ctx context.Context, journalPath string, header journal.Header, h
 }
 
 // State describes the state of a run for the user.
-func State(done bool, status journal.RunStatus, back undo.Back) string {
+func State(done bool, status journal.RunStatus, back undo.Status) string {
 	state := "done"
 	switch {
 	case !done && !back.Begun:

@@ -11,7 +11,7 @@ import (
 
 // A report of the plaintext way says that plaintext was outside, and one of a run without any checkpoint is one.
 func TestReportOfPlaintext(t *testing.T) {
-	r, err := NewReport(t.Context(), "j", journal.Header{Way: journal.WayPlaintext}, journal.History{}, 10)
+	r, err := New(t.Context(), "j", journal.Header{Way: journal.WayPlaintext}, journal.History{}, 10)
 	if err != nil || !r.Plaintext || r.Done {
 		t.Errorf("%+v, %v", r, err)
 	}
@@ -37,7 +37,7 @@ func TestFormsOfTextsInAReport(t *testing.T) {
 
 // The state of a run says how far a rollback has come.
 func TestStateOfARollback(t *testing.T) {
-	for want, back := range map[string]undo.Back{
+	for want, back := range map[string]undo.Status{
 		"done": {},
 		"done, and being taken back by a rollback that has not ended: start it again": {Begun: true},
 		"done, and taken back by a rollback, but for 1 rows":                          {Begun: true, Ended: true, Left: 1},

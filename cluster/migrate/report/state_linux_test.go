@@ -16,13 +16,13 @@ func stateOf(t *testing.T, path string) (string, journal.RunStatus) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return State(history.Last().Done, pulse, undo.Back{}), pulse
+	return State(history.Last().Done, pulse, undo.Status{}), pulse
 }
 
 // Who looks at a journal sees whether a run has it now, and how old its last checkpoint is.
 func TestPulse(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "journal")
-	j, err := journal.CreateJournal(path, testHeader)
+	j, err := journal.Create(path, testHeader)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -60,7 +60,7 @@ func TestPulse(t *testing.T) {
 	if age := check("ended", false, "ended before it was done: the same command goes on").CheckpointAge; age != nil {
 		t.Errorf("an age of %d seconds", *age)
 	}
-	if j, _, err = journal.OpenJournal(path, testHeader); err != nil {
+	if j, _, err = journal.Open(path, testHeader); err != nil {
 		t.Fatal(err)
 	}
 	start()
@@ -70,7 +70,7 @@ func TestPulse(t *testing.T) {
 		t.Fatal(err)
 	}
 	check("done", false, "done")
-	if state := State(false, journal.RunStatus{}, undo.Back{}); state != "not done: the same command goes on" {
+	if state := State(false, journal.RunStatus{}, undo.Status{}); state != "not done: the same command goes on" {
 		t.Errorf("where nobody knows: %q", state)
 	}
 }

@@ -88,7 +88,7 @@ func TestFolderWithoutPermission(t *testing.T) {
 		if err != nil || last.Counts != (journal.Counts{Moved: 3, Kept: 1, Failed: 6}) {
 			t.Fatalf("limit %d: %+v, %v", limit, last, err)
 		}
-		_, history, err := journal.ReadJournal(filepath.Join(base, "journal"))
+		_, history, err := journal.Read(filepath.Join(base, "journal"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -129,7 +129,7 @@ func TestFolderRollbackWithoutPermission(t *testing.T) {
 	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts.Moved != 5 {
 		t.Fatalf("%+v, %v", last, err)
 	}
-	rollBack := func() (*undo.Rollback, error) {
+	rollBack := func() (*undo.Result, error) {
 		_, f := folderConfig(t, base, nil)
 		r, err := undo.RollBack(t.Context(), undo.UndoFile{Path: undo.UndoPath(cfg.Journal), Input: testHeader.Input}, f, false, nil)
 		return r, errors.Join(err, f.Close())

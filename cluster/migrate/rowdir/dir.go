@@ -54,9 +54,9 @@ type Folder struct {
 	cfg      Config
 	runID    string // distinguishes this run's temporary files from those of other runs
 	root     *os.Root
-	out      *os.Root   // nil for an in-place run
-	lock     *os.File   // on the directory that is written to
-	undo     *undo.Undo // nil unless the run is in place
+	out      *os.Root  // nil for an in-place run
+	lock     *os.File  // on the directory that is written to
+	undo     *undo.Log // nil unless the run is in place
 	walk     *walker
 	maxBytes int // the largest file that is read
 
@@ -127,9 +127,9 @@ func (f *Folder) Begin(_ context.Context, h journal.History) error {
 		return err
 	}
 	if h.Begun {
-		f.undo, err = undo.OpenUndo(undo.UndoPath(f.cfg.Journal), f.cfg.Input, last.Output)
+		f.undo, err = undo.Open(undo.UndoPath(f.cfg.Journal), f.cfg.Input, last.Output)
 	} else {
-		f.undo, err = undo.CreateUndo(undo.UndoPath(f.cfg.Journal), f.cfg.Input)
+		f.undo, err = undo.Create(undo.UndoPath(f.cfg.Journal), f.cfg.Input)
 	}
 	return err
 }

@@ -69,7 +69,7 @@ func TestFolderInPlace(t *testing.T) {
 	if s := info.Sys().(*syscall.Stat_t); owned && (s.Uid != 12345 || s.Gid != 23456) {
 		t.Errorf("owner %d, group %d", s.Uid, s.Gid)
 	}
-	_, history, err := journal.ReadJournal(cfg.Journal)
+	_, history, err := journal.Read(cfg.Journal)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,7 +107,7 @@ func checkFolderRollback(t *testing.T, base string, before map[string]string) {
 	t.Helper()
 	journalPath := filepath.Join(base, "journal")
 	migratetest.WriteFiles(t, filepath.Join(base, "keys"), map[string]string{"raw.dek": "of another writer"})
-	for i, want := range []undo.Rollback{{Restored: 3, Left: 1}, {Restored: 3, Left: 1}, {AsBefore: 3, Left: 1}} {
+	for i, want := range []undo.Result{{Restored: 3, Left: 1}, {Restored: 3, Left: 1}, {AsBefore: 3, Left: 1}} {
 		_, f := folderConfig(t, base, nil)
 		r, err := undo.RollBack(t.Context(), undo.UndoFile{Path: undo.UndoPath(journalPath), Input: testHeader.Input}, f, i == 0, nil)
 		if err := errors.Join(err, f.Close()); err != nil {
@@ -143,11 +143,11 @@ func TestReportOfARollback(t *testing.T) {
 	}
 	check := func(back bool, state string) {
 		t.Helper()
-		header, h, err := journal.ReadJournal(cfg.Journal)
+		header, h, err := journal.Read(cfg.Journal)
 		if err != nil {
 			t.Fatal(err)
 		}
-		r, err := report.NewReport(t.Context(), cfg.Journal, header, h, 10)
+		r, err := report.New(t.Context(), cfg.Journal, header, h, 10)
 		if err != nil || r.Begun != back || r.Output.Problem != "" || r.Output.Digest == "" {
 			t.Errorf("%+v, %v", r, err)
 		}

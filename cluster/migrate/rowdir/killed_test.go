@@ -71,7 +71,7 @@ func TestKilledRunOverAFolder(t *testing.T) {
 // checkUndo looks for the content that every file had before in an undo file.
 func checkUndo(t *testing.T, path string, files map[string]string) {
 	t.Helper()
-	r, err := undo.ReadUndo(undo.UndoFile{Path: path, Input: testHeader.Input})
+	r, err := undo.OpenReader(undo.UndoFile{Path: path, Input: testHeader.Input})
 	if err != nil {
 		t.Fatal(err)
 	}

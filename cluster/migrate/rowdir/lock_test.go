@@ -65,7 +65,7 @@ func TestFolderOfOneRun(t *testing.T) {
 		cfg.Medium = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input, Shared: shard.Count > 1})
 		return cfg
 	}
-	rollBack := func(journalPath string, shared bool) (*undo.Rollback, error) {
+	rollBack := func(journalPath string, shared bool) (*undo.Result, error) {
 		f := New(Config{Dir: dir, Glob: "*.dek", Journal: journalPath, Shared: shared})
 		r, err := undo.RollBack(t.Context(), undo.UndoFile{Path: undo.UndoPath(filepath.Join(base, journalPath)), Input: testHeader.Input}, f, false, nil)
 		return r, errors.Join(err, f.Close())

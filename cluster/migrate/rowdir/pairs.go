@@ -56,8 +56,8 @@ func (p *dirPairs) Next(ctx context.Context) (before, after *rowfile.Row, err er
 
 // Pairs returns the files that an in-place run has changed, according to its undo log. The directory must be open. An
 // unreadable file is an error. A file whose context has become unreadable counts as changed.
-func (f *Folder) Pairs(undoLog undo.UndoFile) (*undo.UndoPairs, error) {
-	return undo.PairUndo(undoLog, f.currentRows)
+func (f *Folder) Pairs(undoLog undo.UndoFile) (*undo.Pairs, error) {
+	return undo.OpenPairs(undoLog, f.currentRows)
 }
 
 // currentRows returns the current state of the changed files.

@@ -106,7 +106,7 @@ func TestPairsOfAFolderAfterAKill(t *testing.T) {
 	base := t.TempDir()
 	f := runPairs(t, base)
 	path := filepath.Join(base, "undo")
-	undoLog, err := undo.CreateUndo(path, "table")
+	undoLog, err := undo.Create(path, "table")
 	if err != nil {
 		t.Fatal(err)
 	}

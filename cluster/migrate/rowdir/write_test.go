@@ -35,7 +35,7 @@ func TestFolderWithAnotherWriter(t *testing.T) {
 	if got := migratetest.ReadFiles(t, dir); len(got) != 2 || got["a.dek"] != encoded("blob new") || got["d.dek"] != encoded("kblob d") {
 		t.Errorf("%q", got)
 	}
-	_, history, err := journal.ReadJournal(cfg.Journal)
+	_, history, err := journal.Read(cfg.Journal)
 	for _, f := range history.Failures {
 		if f.Code != rowfile.CodeChanged {
 			t.Errorf("%+v", f)

@@ -36,13 +36,13 @@ func TestKeyOrder(t *testing.T) {
 				table := s.open(t, Spec{Table: "ordered", Key: "id", Blob: "b"})
 				return journal.Header{Input: table.Name(), Options: map[string]string{"order of keys": table.KeyOrder()}}
 			}
-			j, err := journal.CreateJournal(journalFile, header())
+			j, err := journal.Create(journalFile, header())
 			if err != nil || j.Close() != nil {
 				t.Fatal(err)
 			}
 			s.exec(t, c.alter)
 			changed := header()
-			if j, _, err = journal.OpenJournal(journalFile, changed); err == nil {
+			if j, _, err = journal.Open(journalFile, changed); err == nil {
 				err = j.Close()
 			}
 			if c.same && err != nil || !c.same && !errors.Is(err, journal.ErrOtherRun) {

@@ -32,11 +32,11 @@ func TestFormsOfColumns(t *testing.T) {
 		t.Fatalf("%+v, %v: %q", last, err, failures(t, journalFile))
 	}
 	f.is(t, forms("moved:"+blob)...)
-	header, history, err := journal.ReadJournal(journalFile)
+	header, history, err := journal.Read(journalFile)
 	if err != nil {
 		t.Fatal(err)
 	}
-	undoLog := undo.UndoFileOf(journalFile, header, history)
+	undoLog := undo.FileOf(journalFile, header, history)
 	pairs, err := f.table(t).Pairs(undoLog)
 	if err != nil {
 		t.Fatal(err)
@@ -68,11 +68,11 @@ func TestPairsWithABrokenContext(t *testing.T) {
 	r := f.rows["01"]
 	r.context = textOf("no JSON")
 	f.rows["01"] = r
-	header, history, err := journal.ReadJournal(journalFile)
+	header, history, err := journal.Read(journalFile)
 	if err != nil {
 		t.Fatal(err)
 	}
-	pairs, err := f.table(t).Pairs(undo.UndoFileOf(journalFile, header, history))
+	pairs, err := f.table(t).Pairs(undo.FileOf(journalFile, header, history))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,8 +8,8 @@ import (
 
 // Pairs returns the rows that a run has changed, according to its undo log. The log must belong to a run over this
 // table.
-func (t *Table) Pairs(undoLog undo.UndoFile) (*undo.UndoPairs, error) {
-	return undo.PairUndo(undoLog, t.currentRows)
+func (t *Table) Pairs(undoLog undo.UndoFile) (*undo.Pairs, error) {
+	return undo.OpenPairs(undoLog, t.currentRows)
 }
 
 // currentRows returns the current state of the changed rows.

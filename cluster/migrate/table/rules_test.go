@@ -65,5 +65,5 @@ func TestSkippedKeyMeanwhile(t *testing.T) {
 		t.Errorf("moved %s, want %s", strings.Join(moved, " "), strings.Join(want, " "))
 	}
 	f.before = nil
-	rollBack(t, f, journalFile, undo.Rollback{Restored: 3, Left: 1}, old, mine, elsewhere, "d", old)
+	rollBack(t, f, journalFile, undo.Result{Restored: 3, Left: 1}, old, mine, elsewhere, "d", old)
 }

@@ -18,7 +18,7 @@ type Store struct {
 	input     string
 	path      string // of the undo log
 	batchRows int    // rows per transaction
-	undo      *undo.Undo
+	undo      *undo.Log
 }
 
 // NewStore returns the row store for a run. method and rules must be those of the run: they are used to move a row
@@ -38,11 +38,11 @@ func (m *Store) Begin(ctx context.Context, h journal.History) (err error) {
 		return err
 	}
 	if !h.Begun {
-		m.undo, err = undo.CreateUndo(m.path, m.input)
+		m.undo, err = undo.Create(m.path, m.input)
 		return err
 	}
 	last := h.Last()
-	m.undo, err = undo.OpenUndo(m.path, m.input, last.Output)
+	m.undo, err = undo.Open(m.path, m.input, last.Output)
 	if err != nil {
 		return err
 	}

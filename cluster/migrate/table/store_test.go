@@ -43,7 +43,7 @@ func textOf(s string) textValue { return textValue{int64(len(s)), &s} }
 // failures are those of a run, as text.
 func failures(t *testing.T, journalFile string) []string {
 	t.Helper()
-	_, history, err := journal.ReadJournal(journalFile)
+	_, history, err := journal.Read(journalFile)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -127,14 +127,14 @@ func TestResume(t *testing.T) {
 					}
 				}
 				f.is(t, "moved:a", "moved:b", "moved:c", "moved:d", "moved:e", "moved:f", "moved:g")
-				rollBack(t, f, journalFile, undo.Rollback{Restored: 7}, "a", "b", "c", "d", "e", "f", "g")
+				rollBack(t, f, journalFile, undo.Result{Restored: 7}, "a", "b", "c", "d", "e", "f", "g")
 			})
 		}
 	}
 }
 
 // rollBack takes a run back and compares; counts of changes are not looked at.
-func rollBack(t *testing.T, f *fake, journalFile string, want undo.Rollback, blobs ...string) {
+func rollBack(t *testing.T, f *fake, journalFile string, want undo.Result, blobs ...string) {
 	t.Helper()
 	table := f.table(t)
 	calls := f.calls
@@ -189,9 +189,9 @@ func TestOtherWriters(t *testing.T) {
 		t.Errorf("a second run: %+v, %v", last, err)
 	}
 	f.is(t, "moved:A", "moved:C", "bad D", "moved:E2", "moved:f2")
-	rollBack(t, f, second, undo.Rollback{Restored: 2}, "moved:A", "moved:C", "bad D", "E2", "f2")
+	rollBack(t, f, second, undo.Result{Restored: 2}, "moved:A", "moved:C", "bad D", "E2", "f2")
 	// 02 is gone, and 03, 04 and 05 were never changed by the first run but by others; so was 06.
-	rollBack(t, f, journalFile, undo.Rollback{Restored: 1, Left: 5}, "A", "moved:C", "bad D", "E2", "f2")
+	rollBack(t, f, journalFile, undo.Result{Restored: 1, Left: 5}, "A", "moved:C", "bad D", "E2", "f2")
 }
 
 // A row that does not meet the condition any more stays as it is, and one that names another destination meanwhile goes
@@ -229,7 +229,7 @@ func TestConditionMeanwhile(t *testing.T) {
 	}
 	f.before = nil
 	f.outside["04"] = true
-	rollBack(t, f, journalFile, undo.Rollback{Restored: 2}, "a", "b", "C", "d")
+	rollBack(t, f, journalFile, undo.Result{Restored: 2}, "a", "b", "C", "d")
 }
 
 // A commit whose answer was lost counts as what it did.
@@ -296,7 +296,7 @@ func TestRowsThatFailAlone(t *testing.T) {
 		}
 		f.before = nil
 		f.put("01", "A") // by another writer, after the run
-		rollBack(t, f, journalFile, undo.Rollback{Restored: 1, Left: 1}, "A", "b", "c", "d", "e")
+		rollBack(t, f, journalFile, undo.Result{Restored: 1, Left: 1}, "A", "b", "c", "d", "e")
 	})
 }
 
@@ -309,7 +309,7 @@ func TestWritesThatAreIgnored(t *testing.T) {
 	if err != nil || last.Counts != (journal.Counts{Moved: 2, Failed: 1}) {
 		t.Fatalf("%+v, %v", last, err)
 	}
-	_, history, err := journal.ReadJournal(journalFile)
+	_, history, err := journal.Read(journalFile)
 	if err != nil || len(history.Failures) != 1 || history.Failures[0].Code != CodeDatabase || !strings.Contains(history.Failures[0].Reason, "the old ciphertext is still there") {
 		t.Errorf("%+v, %v", history.Failures, err)
 	}

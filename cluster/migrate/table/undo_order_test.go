@@ -16,7 +16,7 @@ import (
 // keptChanges are those that an undo file has, by their keys; of two of one row the last.
 func keptChanges(t *testing.T, file undo.UndoFile) map[string]undo.Change {
 	t.Helper()
-	r, err := undo.ReadUndo(file)
+	r, err := undo.OpenReader(file)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -31,14 +31,14 @@ import (
 // Lines are synced in groups, and each line states how many bytes were synced before its group. A line with a bad
 // checksum is a torn write if the journal does not cover it, no later line states that it was synced, and either no
 // valid line follows it or it has a hole of zeros, as a power loss leaves in an unsynced group. Otherwise it is corrupt.
-type Undo struct {
+type Log struct {
 	file    *os.File
 	pending []byte // not written yet
 	synced  int64  // bytes of the file
 }
 
 // Header identifies the run that an undo log belongs to.
-type UndoHeader struct {
+type Header struct {
 	Version int    `json:"version"` // of the format: 1
 	Input   string `json:"input"`   // as the journal's header names it
 }
@@ -55,8 +55,8 @@ type Change struct {
 
 // logLine is one line of the log: a header, a change, or a rollback marker.
 type logLine struct {
-	Synced int64       `json:"synced"` // bytes of the file that were synced before this line's group
-	Undo   *UndoHeader `json:"undo,omitempty"`
+	Synced int64   `json:"synced"` // bytes of the file that were synced before this line's group
+	Undo   *Header `json:"undo,omitempty"`
 	*Change
 	RolledBack bool `json:"rolled_back,omitempty"`
 	// Left is set in the marker that ends a rollback. It is the number of rows that were not restored.
@@ -71,7 +71,7 @@ const (
 
 var (
 	// ErrCorrupt means that an undo log has content that no run wrote.
-	ErrUndoDamaged = errors.New("the undo file is damaged")
+	ErrCorrupt = errors.New("the undo file is damaged")
 	// ErrRolledBack means that a run cannot be resumed because a rollback has started.
 	ErrRolledBack = errors.New("this run was rolled back; a new one, with another journal or --restart, moves the rows again")
 )
@@ -84,12 +84,12 @@ type UndoFile struct {
 }
 
 // FileOf returns the undo log that belongs to a journal.
-func UndoFileOf(journalPath string, run journal.Header, h journal.History) UndoFile {
+func FileOf(journalPath string, run journal.Header, h journal.History) UndoFile {
 	return UndoFile{UndoPath(journalPath), run.Input, h.Last().Output}
 }
 
 // check returns an error if the header belongs to a different run.
-func (f UndoFile) check(h UndoHeader) error {
+func (f UndoFile) check(h Header) error {
 	if h.Input == f.Input {
 		return nil
 	}
@@ -101,12 +101,12 @@ func UndoPath(journalPath string) string { return journalPath + ".undo" }
 
 // Create starts an undo log. The file must not exist, unless it holds no change yet because its run was killed before
 // creating a journal. Create returns [os.ErrExist], [runfile.ErrInUse] or an I/O error.
-func CreateUndo(path, input string) (*Undo, error) {
+func Create(path, input string) (*Log, error) {
 	file, err := runfile.OpenLocked(path, os.O_RDWR|os.O_CREATE)
 	if err != nil {
 		return nil, err
 	}
-	u := &Undo{file: file}
+	u := &Log{file: file}
 	if err := u.writeHeader(path, input); err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
@@ -114,8 +114,8 @@ func CreateUndo(path, input string) (*Undo, error) {
 }
 
 // writeHeader writes the first line. It accepts an existing prefix of that line, left by a run that was killed.
-func (u *Undo) writeHeader(path, input string) error {
-	if err := u.append(logLine{Undo: &UndoHeader{Version: formatVersion, Input: input}}); err != nil {
+func (u *Log) writeHeader(path, input string) error {
+	if err := u.append(logLine{Undo: &Header{Version: formatVersion, Input: input}}); err != nil {
 		return err
 	}
 	found, err := io.ReadAll(io.LimitReader(u.file, int64(len(u.pending))+1))
@@ -130,12 +130,12 @@ func (u *Undo) writeHeader(path, input string) error {
 
 // Open reopens an undo log to resume a run. covered is the size of the log at the journal's last checkpoint. Open
 // returns [runfile.ErrInUse], [ErrCorrupt], [journal.ErrOtherRun], [ErrRolledBack] or an I/O error.
-func OpenUndo(path, input string, covered int64) (*Undo, error) {
+func Open(path, input string, covered int64) (*Log, error) {
 	file, err := runfile.OpenLocked(path, os.O_RDWR)
 	if err != nil {
 		return nil, fmt.Errorf("the changes of the run so far: %w", err)
 	}
-	u := &Undo{file: file}
+	u := &Log{file: file}
 	if err := u.resume(path, input, covered); err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
@@ -143,8 +143,8 @@ func OpenUndo(path, input string, covered int64) (*Undo, error) {
 }
 
 // resume checks the header and truncates the log after its last complete line.
-func (u *Undo) resume(path, input string, covered int64) error {
-	r := newUndoReader(u.file)
+func (u *Log) resume(path, input string, covered int64) error {
+	r := newReader(u.file)
 	header, err := r.readHeader()
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
@@ -169,11 +169,11 @@ func (u *Undo) resume(path, input string, covered int64) error {
 
 // truncateTornTail reads to the end of the log and truncates a torn write. It keeps corrupt lines and returns the first
 // such error separately.
-func (u *Undo) truncateTornTail(r *UndoReader) (corrupt, err error) {
+func (u *Log) truncateTornTail(r *Reader) (corrupt, err error) {
 	for err != io.EOF {
 		_, err = r.Next()
 		switch {
-		case errors.Is(err, ErrUndoDamaged):
+		case errors.Is(err, ErrCorrupt):
 			corrupt = cmp.Or(corrupt, err)
 		case err != nil && err != io.EOF:
 			return corrupt, err
@@ -184,13 +184,13 @@ func (u *Undo) truncateTornTail(r *UndoReader) (corrupt, err error) {
 }
 
 // openForRollback opens an undo log to append a rollback marker. Corrupt lines are tolerated and kept.
-func openForRollback(f UndoFile) (*Undo, error) {
+func openForRollback(f UndoFile) (*Log, error) {
 	file, err := runfile.OpenLocked(f.Path, os.O_RDWR)
 	if err != nil {
 		return nil, err
 	}
-	u := &Undo{file: file}
-	r := newUndoReader(file)
+	u := &Log{file: file}
+	r := newReader(file)
 	r.covered = f.Covered
 	_, err = r.readHeader()
 	if err == nil {
@@ -206,7 +206,7 @@ func openForRollback(f UndoFile) (*Undo, error) {
 }
 
 // terminateLastLine adds a newline after a truncated last line, so that the next line is not joined to it.
-func (u *Undo) terminateLastLine() error {
+func (u *Log) terminateLastLine() error {
 	last := make([]byte, 1)
 	if _, err := u.file.ReadAt(last, u.synced-1); err != nil { // the header makes the file non-empty
 		return err
@@ -218,7 +218,7 @@ func (u *Undo) terminateLastLine() error {
 }
 
 // Append buffers changes until the next Sync.
-func (u *Undo) Append(changes ...Change) error {
+func (u *Log) Append(changes ...Change) error {
 	for i := range changes {
 		if err := u.append(logLine{Change: &changes[i]}); err != nil {
 			return err
@@ -228,21 +228,21 @@ func (u *Undo) Append(changes ...Change) error {
 }
 
 // MarkRollbackStarted durably records that a rollback has started.
-func (u *Undo) MarkRollbackStarted() error { return u.appendAndSync(logLine{RolledBack: true}) }
+func (u *Log) MarkRollbackStarted() error { return u.appendAndSync(logLine{RolledBack: true}) }
 
 // MarkRollbackEnded durably records that a rollback has processed all changes, and how many rows it did not restore.
-func (u *Undo) MarkRollbackEnded(left int64) error {
+func (u *Log) MarkRollbackEnded(left int64) error {
 	return u.appendAndSync(logLine{RolledBack: true, Left: &left})
 }
 
-func (u *Undo) appendAndSync(l logLine) error {
+func (u *Log) appendAndSync(l logLine) error {
 	if err := u.append(l); err != nil {
 		return err
 	}
 	return u.Sync()
 }
 
-func (u *Undo) append(l logLine) error {
+func (u *Log) append(l logLine) error {
 	if l.Change != nil && !utf8.ValidString(l.Change.Key) {
 		return fmt.Errorf("the key of row %d is not UTF-8", l.Change.Row)
 	}
@@ -261,7 +261,7 @@ func (u *Undo) append(l logLine) error {
 }
 
 // Sync writes and syncs the buffered lines. After an error the log must not be used again.
-func (u *Undo) Sync() error {
+func (u *Log) Sync() error {
 	if len(u.pending) == 0 {
 		return nil
 	}
@@ -277,13 +277,13 @@ func (u *Undo) Sync() error {
 }
 
 // Size returns the number of bytes that are synced.
-func (u *Undo) Size() int64 { return u.synced }
+func (u *Log) Size() int64 { return u.synced }
 
 // Close closes the file and discards lines that were not synced.
-func (u *Undo) Close() error { return u.file.Close() }
+func (u *Log) Close() error { return u.file.Close() }
 
 // Status says whether a run has been rolled back.
-type Back struct {
+type Status struct {
 	Begun bool  `json:"rolled_back"`
 	Ended bool  `json:"rollback_ended,omitempty"` // the last rollback processed all changes
 	Left  int64 `json:"rollback_left,omitempty"`  // rows that it did not restore
@@ -291,23 +291,23 @@ type Back struct {
 
 // ReadStatus reports whether some or all changes of a run were rolled back. A run that does not modify its input has no
 // undo log and is never rolled back.
-func RolledBack(journalPath string, run journal.Header, h journal.History) (Back, error) {
-	file := UndoFileOf(journalPath, run, h)
+func ReadStatus(journalPath string, run journal.Header, h journal.History) (Status, error) {
+	file := FileOf(journalPath, run, h)
 	file.Covered = 0 // corruption is of no interest here
-	r, err := ReadUndo(file)
+	r, err := OpenReader(file)
 	switch {
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, ErrUndoDamaged), errors.Is(err, journal.ErrOtherRun):
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, ErrCorrupt), errors.Is(err, journal.ErrOtherRun):
 		// No rollback is possible without a log that has this run's header.
-		return Back{}, nil
+		return Status{}, nil
 	case err != nil:
-		return Back{}, err
+		return Status{}, err
 	}
 	defer r.Close()
 	info, err := r.file.Stat()
 	if covered := h.Last().Output; err == nil && covered > r.offset && covered <= info.Size() {
 		err = r.seek(covered) // rollback markers follow all changes
 	}
-	for err == nil || errors.Is(err, ErrUndoDamaged) {
+	for err == nil || errors.Is(err, ErrCorrupt) {
 		_, err = r.Next()
 	}
 	if err == io.EOF {
@@ -317,24 +317,24 @@ func RolledBack(journalPath string, run journal.Header, h journal.History) (Back
 }
 
 // Reader reads the changes of a run in the order in which they were made. Another process may still be appending.
-type UndoReader struct {
+type Reader struct {
 	file        *os.File
 	lines       *bufio.Reader
-	offset      int64 // bytes that were read
-	status      Back  // according to the markers read so far
-	markerBytes int64 // total size of those markers
+	offset      int64  // bytes that were read
+	status      Status // according to the markers read so far
+	markerBytes int64  // total size of those markers
 	// covered is the size of the log according to the journal. A bad line before that offset is corrupt, not torn. It
 	// is reset to 0 once a premature end of the file has been reported.
 	covered int64
 }
 
 // OpenReader opens an undo log for reading. It returns [ErrCorrupt], [journal.ErrOtherRun] or an I/O error.
-func ReadUndo(f UndoFile) (*UndoReader, error) {
+func OpenReader(f UndoFile) (*Reader, error) {
 	file, err := os.Open(f.Path)
 	if err != nil {
 		return nil, err
 	}
-	r := newUndoReader(file)
+	r := newReader(file)
 	r.covered = f.Covered
 	header, err := r.readHeader()
 	if err != nil {
@@ -348,12 +348,12 @@ func ReadUndo(f UndoFile) (*UndoReader, error) {
 	return r, nil
 }
 
-func newUndoReader(file *os.File) *UndoReader {
-	return &UndoReader{file: file, lines: bufio.NewReaderSize(file, 64<<10)}
+func newReader(file *os.File) *Reader {
+	return &Reader{file: file, lines: bufio.NewReaderSize(file, 64<<10)}
 }
 
 // seek continues reading at an offset, which must be the start of a line.
-func (r *UndoReader) seek(at int64) error {
+func (r *Reader) seek(at int64) error {
 	info, err := r.file.Stat()
 	if err == nil && info.Size() < at {
 		err = fmt.Errorf("it has %d bytes, and the journal knows of %d: it was changed", info.Size(), at)
@@ -367,13 +367,13 @@ func (r *UndoReader) seek(at int64) error {
 }
 
 // readHeader reads and checks the first line.
-func (r *UndoReader) readHeader() (UndoHeader, error) {
+func (r *Reader) readHeader() (Header, error) {
 	l, err := r.readLine()
 	switch {
 	case err == io.EOF || err == nil && l.Undo == nil:
-		return UndoHeader{}, fmt.Errorf("%w: it has no header", ErrUndoDamaged)
+		return Header{}, fmt.Errorf("%w: it has no header", ErrCorrupt)
 	case err != nil:
-		return UndoHeader{}, err
+		return Header{}, err
 	case l.Undo.Version != formatVersion:
 		return *l.Undo, fmt.Errorf("it has format %d, and this version of Meridian reads format %d", l.Undo.Version, formatVersion)
 	}
@@ -382,7 +382,7 @@ func (r *UndoReader) readHeader() (UndoHeader, error) {
 
 // Next returns the next change, or [io.EOF] after the last. [ErrCorrupt] concerns a single line, and the next call
 // continues after that line.
-func (r *UndoReader) Next() (Change, error) {
+func (r *Reader) Next() (Change, error) {
 	for {
 		at := r.offset
 		l, err := r.readLine()
@@ -392,26 +392,26 @@ func (r *UndoReader) Next() (Change, error) {
 		case l.Change != nil && l.Undo == nil && !l.RolledBack && l.Left == nil:
 			return *l.Change, nil
 		case l.Change == nil && l.Undo == nil && l.RolledBack && l.Left == nil:
-			r.status = Back{Begun: true}
+			r.status = Status{Begun: true}
 		case l.Change == nil && l.Undo == nil && l.RolledBack:
-			r.status = Back{Begun: true, Ended: true, Left: *l.Left}
+			r.status = Status{Begun: true, Ended: true, Left: *l.Left}
 		default:
-			return Change{}, fmt.Errorf("%w: the line at byte %d does not belong there", ErrUndoDamaged, at)
+			return Change{}, fmt.Errorf("%w: the line at byte %d does not belong there", ErrCorrupt, at)
 		}
 	}
 }
 
 // ReadLine reads the next line. It returns [io.EOF] for a torn write at the end of the log, and [ErrCorrupt] for any
 // other bad line or if the log is shorter than the journal says.
-func (r *UndoReader) readLine() (logLine, error) {
+func (r *Reader) readLine() (logLine, error) {
 	at := r.offset
 	l, n, err := parseLine(r.lines)
 	switch {
 	case err == io.EOF && at-r.markerBytes < r.covered:
-		err = fmt.Errorf("%w: it ends at byte %d, and the journal knows of %d bytes", ErrUndoDamaged, at, r.covered)
+		err = fmt.Errorf("%w: it ends at byte %d, and the journal knows of %d bytes", ErrCorrupt, at, r.covered)
 		r.covered = 0
 		return l, err
-	case !errors.Is(err, ErrUndoDamaged):
+	case !errors.Is(err, ErrCorrupt):
 		r.offset += n
 		if l.RolledBack {
 			r.markerBytes += n
@@ -432,7 +432,7 @@ func (r *UndoReader) readLine() (logLine, error) {
 	if _, err := r.lines.Peek(1); err == io.EOF { // do not report the missing tail separately
 		r.covered = 0
 	}
-	return l, fmt.Errorf("%w: the line at byte %d does not fit its sum", ErrUndoDamaged, at)
+	return l, fmt.Errorf("%w: the line at byte %d does not fit its sum", ErrCorrupt, at)
 }
 
 // parseLine reads and decodes a line, and returns its length in bytes.
@@ -455,18 +455,18 @@ func parseLine(lines *bufio.Reader) (l logLine, n int64, err error) {
 		if hole {
 			return l, n, errHole
 		}
-		return l, n, ErrUndoDamaged
+		return l, n, ErrCorrupt
 	}
 	return l, n, nil
 }
 
 // errHole is [ErrCorrupt] for a line that contains zero bytes.
-var errHole = fmt.Errorf("%w: a hole", ErrUndoDamaged)
+var errHole = fmt.Errorf("%w: a hole", ErrCorrupt)
 
 // isProvenCorrupt reports whether the lines from offset from on show that the bad line at offset at is not a torn
 // write. Any valid line shows that, unless the bad line has a hole: then a later line must state that the bad line had
 // been synced.
-func (r *UndoReader) isProvenCorrupt(at, from int64, hole bool) (bool, error) {
+func (r *Reader) isProvenCorrupt(at, from int64, hole bool) (bool, error) {
 	lines := bufio.NewReaderSize(io.NewSectionReader(r.file, from, math.MaxInt64-from), 64<<10)
 	for {
 		l, _, err := parseLine(lines)
@@ -475,11 +475,11 @@ func (r *UndoReader) isProvenCorrupt(at, from int64, hole bool) (bool, error) {
 			return true, nil
 		case err == io.EOF:
 			return false, nil
-		case err != nil && !errors.Is(err, ErrUndoDamaged):
+		case err != nil && !errors.Is(err, ErrCorrupt):
 			return false, err
 		}
 	}
 }
 
 // Close closes the file.
-func (r *UndoReader) Close() error { return r.file.Close() }
+func (r *Reader) Close() error { return r.file.Close() }

@@ -23,7 +23,7 @@ func testChange(i int) Change {
 func writeUndo(t testing.TB, groups int) (path string, ends []int64) {
 	t.Helper()
 	path = UndoPath(filepath.Join(t.TempDir(), "journal"))
-	u, err := CreateUndo(path, "table")
+	u, err := Create(path, "table")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +43,7 @@ func writeUndo(t testing.TB, groups int) (path string, ends []int64) {
 // readUndo reads all changes, and counts damaged lines.
 func readUndo(t testing.TB, path string) (changes []Change, damaged int) {
 	t.Helper()
-	r, err := ReadUndo(UndoFile{Path: path, Input: "table"})
+	r, err := OpenReader(UndoFile{Path: path, Input: "table"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func readUndo(t testing.TB, path string) (changes []Change, damaged int) {
 		switch c, err := r.Next(); {
 		case err == io.EOF:
 			return changes, damaged
-		case errors.Is(err, ErrUndoDamaged):
+		case errors.Is(err, ErrCorrupt):
 			damaged++
 		case err != nil:
 			t.Fatal(err)
@@ -88,7 +88,7 @@ func TestUndoIsCutAnywhere(t *testing.T) {
 		if len(before) < 2 || damaged > 0 || n == ends[2] && len(before) != 4 {
 			t.Fatalf("cut at byte %d: %d changes, %d damaged", n, len(before), damaged)
 		}
-		u, err := OpenUndo(path, "table", ends[1])
+		u, err := Open(path, "table", ends[1])
 		if err != nil {
 			t.Fatalf("cut at byte %d: %v", n, err)
 		}
@@ -104,7 +104,7 @@ func TestUndoIsCutAnywhere(t *testing.T) {
 	if err := os.WriteFile(path, whole[:ends[1]-1], 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := OpenUndo(path, "table", ends[1]); err == nil || !strings.Contains(err.Error(), "it was changed") {
+	if _, err := Open(path, "table", ends[1]); err == nil || !strings.Contains(err.Error(), "it was changed") {
 		t.Errorf("shorter than the journal knows: %v", err)
 	}
 }
@@ -125,7 +125,7 @@ func TestUndoGroupThatWasNotSynced(t *testing.T) {
 	if damaged > 0 {
 		t.Error("it is told as damage")
 	}
-	u, err := OpenUndo(path, "table", ends[1])
+	u, err := Open(path, "table", ends[1])
 	if err != nil || u.Size() != ends[1] {
 		t.Fatalf("%+v, %v", u, err)
 	}
@@ -151,7 +151,7 @@ func TestUndoDamage(t *testing.T) {
 		if damaged < 1 || len(changes) < 4 {
 			t.Fatalf("byte %d: %d changes, %d damaged", at, len(changes), damaged)
 		}
-		if _, err := OpenUndo(path, "table", ends[1]); !errors.Is(err, ErrUndoDamaged) {
+		if _, err := Open(path, "table", ends[1]); !errors.Is(err, ErrCorrupt) {
 			t.Fatalf("byte %d: %v", at, err)
 		}
 	}
@@ -179,7 +179,7 @@ func TestUndoDamageAtTheEnd(t *testing.T) {
 		if err := os.WriteFile(path, text, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		r, err := ReadUndo(UndoFile{Path: path, Input: "table", Covered: covered})
+		r, err := OpenReader(UndoFile{Path: path, Input: "table", Covered: covered})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -188,7 +188,7 @@ func TestUndoDamageAtTheEnd(t *testing.T) {
 			switch _, err = r.Next(); {
 			case err == nil:
 				changes++
-			case errors.Is(err, ErrUndoDamaged):
+			case errors.Is(err, ErrCorrupt):
 				damaged++
 			}
 		}
@@ -207,7 +207,7 @@ func TestUndoDamageAtTheEnd(t *testing.T) {
 		if _, damaged := read(broken, ends[1]); (damaged > 0) != (at < second-1) {
 			t.Fatalf("byte %d, of which the journal does not know: %d damaged", at, damaged)
 		}
-		if _, err := OpenUndo(path, "table", ends[1]); errors.Is(err, ErrUndoDamaged) != (at < second-1) {
+		if _, err := Open(path, "table", ends[1]); errors.Is(err, ErrCorrupt) != (at < second-1) {
 			t.Fatalf("byte %d: going on: %v", at, err)
 		}
 		if changes, damaged := read(whole[:at], ends[2]); changes > 3 || damaged != 1 {
@@ -222,11 +222,11 @@ func TestUndoDamageAtTheEnd(t *testing.T) {
 // What is there and is not the beginning of a run's changes is not touched.
 func TestUndoOverwritesNothing(t *testing.T) {
 	path, _ := writeUndo(t, 0)
-	u, err := CreateUndo(path, "table") // of a run that was killed before it had a journal
+	u, err := Create(path, "table") // of a run that was killed before it had a journal
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := CreateUndo(path, "table"); !errors.Is(err, runfile.ErrInUse) {
+	if _, err := Create(path, "table"); !errors.Is(err, runfile.ErrInUse) {
 		t.Errorf("by two at once: %v", err)
 	}
 	if err := u.Close(); err != nil {
@@ -235,7 +235,7 @@ func TestUndoOverwritesNothing(t *testing.T) {
 	if err := os.Truncate(path, 20); err != nil { // killed while it wrote the header
 		t.Fatal(err)
 	}
-	if u, err = CreateUndo(path, "table"); err != nil {
+	if u, err = Create(path, "table"); err != nil {
 		t.Fatal(err)
 	}
 	if err := u.Close(); err != nil {
@@ -252,7 +252,7 @@ func TestUndoOverwritesNothing(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := CreateUndo(path, "table"); !errors.Is(err, os.ErrExist) {
+		if _, err := Create(path, "table"); !errors.Is(err, os.ErrExist) {
 			t.Errorf("%s: %v", path, err)
 		}
 		if after, err := os.ReadFile(path); err != nil || !bytes.Equal(before, after) {
@@ -264,17 +264,17 @@ func TestUndoOverwritesNothing(t *testing.T) {
 // Another run's changes, and those of a run that was rolled back, are not gone on with.
 func TestUndoOfAnotherRun(t *testing.T) {
 	path, ends := writeUndo(t, 1)
-	if _, err := OpenUndo(path, "another", ends[1]); !errors.Is(err, journal.ErrOtherRun) {
+	if _, err := Open(path, "another", ends[1]); !errors.Is(err, journal.ErrOtherRun) {
 		t.Errorf("another table: %v", err)
 	}
-	u, err := OpenUndo(path, "table", 0)
+	u, err := Open(path, "table", 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := errors.Join(u.MarkRollbackStarted(), u.Close()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := OpenUndo(path, "table", ends[1]); !errors.Is(err, ErrRolledBack) {
+	if _, err := Open(path, "table", ends[1]); !errors.Is(err, ErrRolledBack) {
 		t.Errorf("rolled back: %v", err)
 	}
 	changes, damaged := readUndo(t, path)
@@ -289,7 +289,7 @@ func TestRolledBack(t *testing.T) {
 	run := journal.Header{Input: "table"}
 	is := func(path string, run journal.Header, covered int64) bool {
 		t.Helper()
-		back, err := RolledBack(strings.TrimSuffix(path, ".undo"), run, journal.History{Checkpoints: []journal.Checkpoint{{Output: covered, Done: true}}})
+		back, err := ReadStatus(strings.TrimSuffix(path, ".undo"), run, journal.History{Checkpoints: []journal.Checkpoint{{Output: covered, Done: true}}})
 		if err != nil {
 			t.Error(err)
 		}
@@ -341,7 +341,7 @@ func TestRolledBack(t *testing.T) {
 // Keys that JSON cannot hold and lines that are too long are refused, and leave the file as it was.
 func TestUndoLimits(t *testing.T) {
 	path, ends := writeUndo(t, 0)
-	u, err := OpenUndo(path, "table", 0)
+	u, err := Open(path, "table", 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -377,7 +377,7 @@ func FuzzReadUndo(f *testing.F) {
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		r, err := ReadUndo(UndoFile{Path: path, Input: "table"})
+		r, err := OpenReader(UndoFile{Path: path, Input: "table"})
 		if err != nil {
 			return
 		}
@@ -387,13 +387,13 @@ func FuzzReadUndo(f *testing.F) {
 			switch _, err = r.Next(); {
 			case err == nil:
 				read++
-			case errors.Is(err, ErrUndoDamaged):
+			case errors.Is(err, ErrCorrupt):
 				damaged++
 			case err != io.EOF:
 				t.Fatal(err)
 			}
 		}
-		u, err := OpenUndo(path, "table", 0)
+		u, err := Open(path, "table", 0)
 		if (err == nil || errors.Is(err, ErrRolledBack)) != (damaged == 0) {
 			t.Fatalf("%d damaged lines, and it opens with %v", damaged, err)
 		}
@@ -403,7 +403,7 @@ func FuzzReadUndo(f *testing.F) {
 		if err := errors.Join(u.Append(testChange(0)), u.Sync(), u.Close()); err != nil {
 			t.Fatal(err)
 		}
-		again, err := ReadUndo(UndoFile{Path: path, Input: "table"})
+		again, err := OpenReader(UndoFile{Path: path, Input: "table"})
 		if err != nil {
 			t.Fatal(err)
 		}

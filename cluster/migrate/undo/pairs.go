@@ -9,8 +9,8 @@ import (
 
 // Pairs iterates over the rows that a run has changed in place. It takes the old blobs from the undo log and compares
 // them with the rows' current state.
-type UndoPairs struct {
-	changes    *UndoReader
+type Pairs struct {
+	changes    *Reader
 	lookup     func(context.Context, []Change) ([]CurrentRow, error)
 	read       []Change     // read from the log but not yet returned
 	found      []CurrentRow // current state of the first len(found) of these changes
@@ -28,17 +28,17 @@ type CurrentRow struct {
 
 // OpenPairs opens an undo log for verification. lookup returns the current state of the changed rows in order. If it
 // fails, it returns the states that it found before the error.
-func PairUndo(file UndoFile, lookup func(context.Context, []Change) ([]CurrentRow, error)) (*UndoPairs, error) {
-	changes, err := ReadUndo(file)
+func OpenPairs(file UndoFile, lookup func(context.Context, []Change) ([]CurrentRow, error)) (*Pairs, error) {
+	changes, err := OpenReader(file)
 	if err != nil {
 		return nil, err
 	}
-	return &UndoPairs{changes: changes, lookup: lookup, changed: map[string]bool{}}, nil
+	return &Pairs{changes: changes, lookup: lookup, changed: map[string]bool{}}, nil
 }
 
 // Next returns the next row before and after its change, or [io.EOF] after the last. It skips and counts rows that
 // another writer has since changed or deleted, and changes that were never applied or were rolled back.
-func (p *UndoPairs) Next(ctx context.Context) (before, after *rowfile.Row, err error) {
+func (p *Pairs) Next(ctx context.Context) (before, after *rowfile.Row, err error) {
 	for {
 		for len(p.found) > 0 {
 			key := p.read[0].Key
@@ -64,7 +64,7 @@ func (p *UndoPairs) Next(ctx context.Context) (before, after *rowfile.Row, err e
 }
 
 // fill reads the next batch of changes and looks up their rows.
-func (p *UndoPairs) fill(ctx context.Context) {
+func (p *Pairs) fill(ctx context.Context) {
 	p.read = nil
 	for p.err == nil && len(p.read) < restoreBatchSize {
 		var c Change
@@ -79,10 +79,10 @@ func (p *UndoPairs) fill(ctx context.Context) {
 }
 
 // Changed returns the number of rows that another writer has changed or deleted since the run moved them.
-func (p *UndoPairs) Changed() int64 { return int64(len(p.changed)) }
+func (p *Pairs) Changed() int64 { return int64(len(p.changed)) }
 
 // NotApplied returns the number of changes that were never applied or were rolled back.
-func (p *UndoPairs) NotApplied() int64 { return p.notApplied }
+func (p *Pairs) NotApplied() int64 { return p.notApplied }
 
 // Close closes the undo log.
-func (p *UndoPairs) Close() error { return p.changes.Close() }
+func (p *Pairs) Close() error { return p.changes.Close() }

@@ -43,7 +43,7 @@ type Restorer interface {
 type reserver interface{ Reserve() error }
 
 // Result counts the outcomes of a rollback. Changes is the sum of the next four fields.
-type Rollback struct {
+type Result struct {
 	Changes  int64 `json:"changes"`   // in the undo log, including corrupt lines
 	Restored int64 `json:"restored"`  // rows that have their old blob again
 	AsBefore int64 `json:"as_before"` // changes never applied, or rolled back earlier
@@ -65,8 +65,8 @@ const restoreBatchSize = 500
 // RollBack returns [runfile.ErrInUse] while the run is in progress, [runfile.ErrDirInUse] while another run works on
 // the same directory, [ErrCorrupt] if the log has no header, [journal.ErrOtherRun], the restorer's errors, and I/O
 // errors.
-func RollBack(ctx context.Context, file UndoFile, to Restorer, dry bool, progress func(Rollback)) (*Rollback, error) {
-	r, err := ReadUndo(file)
+func RollBack(ctx context.Context, file UndoFile, to Restorer, dry bool, progress func(Result)) (*Result, error) {
+	r, err := OpenReader(file)
 	if err != nil {
 		return nil, err
 	}
@@ -87,14 +87,14 @@ func RollBack(ctx context.Context, file UndoFile, to Restorer, dry bool, progres
 		end = func() error { return log.MarkRollbackEnded(b.Left) }
 	}
 	if err := b.restoreAll(ctx, r); err != nil {
-		return &b.Rollback, err
+		return &b.Result, err
 	}
 	b.finish()
-	return &b.Rollback, end()
+	return &b.Result, end()
 }
 
 // beginRollback locks the undo log and appends the marker that prevents the run from ever being resumed.
-func beginRollback(file UndoFile) (*Undo, error) {
+func beginRollback(file UndoFile) (*Log, error) {
 	u, err := openForRollback(file)
 	if err != nil {
 		return nil, err
@@ -107,10 +107,10 @@ func beginRollback(file UndoFile) (*Undo, error) {
 
 // rollback is the state of a rollback in progress.
 type rollback struct {
-	Rollback
+	Result
 	to       Restorer
 	dry      bool
-	progress func(Rollback)
+	progress func(Result)
 	batch    []Change
 	keys     map[string]bool    // of the batch
 	left     map[string]leftRow // by key: rows that match none of their changes so far
@@ -135,13 +135,13 @@ func (l leftRow) failure(key string) journal.Failure {
 }
 
 // restoreAll reads the whole log and restores it in batches. A batch ends early if a key would appear in it twice.
-func (b *rollback) restoreAll(ctx context.Context, r *UndoReader) error {
+func (b *rollback) restoreAll(ctx context.Context, r *Reader) error {
 	for {
 		c, err := r.Next()
 		switch {
 		case err == io.EOF:
 			return b.restoreBatch(ctx)
-		case errors.Is(err, ErrUndoDamaged):
+		case errors.Is(err, ErrCorrupt):
 			b.Changes = b.Changes + 1
 			b.Left = b.Left + 1
 			if len(b.Failures) < journal.MaxReported {
@@ -192,7 +192,7 @@ func (b *rollback) restoreBatch(ctx context.Context) error {
 	b.batch = b.batch[:0]
 	clear(b.keys)
 	if b.progress != nil {
-		b.progress(b.Rollback)
+		b.progress(b.Result)
 	}
 	return nil
 }

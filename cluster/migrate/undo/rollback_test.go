@@ -63,7 +63,7 @@ func (s *shelf) Restore(_ context.Context, changes []Change, dry bool) ([]RowSta
 func writeChanges(t *testing.T, changes ...[3]string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "undo")
-	u, err := CreateUndo(path, "table")
+	u, err := Create(path, "table")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -93,13 +93,13 @@ func TestRollBack(t *testing.T) {
 	s := &shelf{refused: []string{"stuck"}, blobs: map[string]string{
 		"moved": "A", "never": "b", "twice": "C2", "chain": "E", "other": "X", "stuck": "H", "stranger": "S"}}
 	before := maps.Clone(s.blobs)
-	want := Rollback{Changes: 10, Restored: 3, AsBefore: 1, Repeated: 3, Left: 3}
+	want := Result{Changes: 10, Restored: 3, AsBefore: 1, Repeated: 3, Left: 3}
 	dry, err := RollBack(t.Context(), UndoFile{Path: path, Input: "table"}, s, true, nil)
 	sameRollback(t, dry, err, want)
 	if !maps.Equal(s.blobs, before) {
 		t.Errorf("looking changed something: %v", s.blobs)
 	}
-	u, err := OpenUndo(path, "table", 0) // the run could go on
+	u, err := Open(path, "table", 0) // the run could go on
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -110,7 +110,7 @@ func TestRollBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	calls := 0
-	got, err := RollBack(t.Context(), UndoFile{Path: path, Input: "table"}, s, false, func(Rollback) { calls++ })
+	got, err := RollBack(t.Context(), UndoFile{Path: path, Input: "table"}, s, false, func(Result) { calls++ })
 	sameRollback(t, got, err, want)
 	after := map[string]string{"moved": "a", "never": "b", "twice": "c", "chain": "e", "other": "X", "stuck": "H", "stranger": "S"}
 	if !maps.Equal(s.blobs, after) || calls == 0 {
@@ -118,8 +118,8 @@ func TestRollBack(t *testing.T) {
 	}
 	s.refused = nil
 	got, err = RollBack(t.Context(), UndoFile{Path: path, Input: "table"}, s, false, nil)
-	sameRollback(t, got, err, Rollback{Changes: 10, Restored: 1, AsBefore: 5, Repeated: 2, Left: 2})
-	if _, err := OpenUndo(path, "table", 0); !errors.Is(err, ErrRolledBack) {
+	sameRollback(t, got, err, Result{Changes: 10, Restored: 1, AsBefore: 5, Repeated: 2, Left: 2})
+	if _, err := Open(path, "table", 0); !errors.Is(err, ErrRolledBack) {
 		t.Errorf("the run goes on: %v", err)
 	}
 	if _, err := RollBack(t.Context(), UndoFile{Path: path, Input: "another"}, s, false, nil); !errors.Is(err, journal.ErrOtherRun) {
@@ -127,7 +127,7 @@ func TestRollBack(t *testing.T) {
 	}
 }
 
-func sameRollback(t *testing.T, got *Rollback, err error, want Rollback) {
+func sameRollback(t *testing.T, got *Result, err error, want Result) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -162,7 +162,7 @@ func TestRollBackGoesOn(t *testing.T) {
 	}
 	s.most = 0
 	got, err := RollBack(t.Context(), UndoFile{Path: path, Input: "table"}, s, false, nil)
-	sameRollback(t, got, err, Rollback{Changes: 1200, Restored: 500, AsBefore: 700})
+	sameRollback(t, got, err, Result{Changes: 1200, Restored: 500, AsBefore: 700})
 	for key, blob := range s.blobs {
 		if blob != "a"+key {
 			t.Fatalf("%s is %s", key, blob)
@@ -177,22 +177,22 @@ func TestRollBackSaysHowItStands(t *testing.T) {
 	if err := os.Rename(path, UndoPath(journalPath)); err != nil {
 		t.Fatal(err)
 	}
-	check := func(when string, want Back) {
+	check := func(when string, want Status) {
 		t.Helper()
-		back, err := RolledBack(journalPath, run, journal.History{})
+		back, err := ReadStatus(journalPath, run, journal.History{})
 		if err != nil || back != want {
 			t.Errorf("%s: %+v, %v", when, back, err)
 		}
 	}
-	check("before it", Back{})
+	check("before it", Status{})
 	s := &shelf{blobs: map[string]string{"k1": "A", "k2": "X"}, most: 1}
 	undoLog := UndoFile{Path: UndoPath(journalPath), Input: "table"}
 	if _, err := RollBack(t.Context(), undoLog, s, false, nil); !errors.Is(err, errShelf) {
 		t.Fatal(err)
 	}
-	check("ended half-way", Back{Begun: true})
+	check("ended half-way", Status{Begun: true})
 	s.most = 0
-	for _, want := range []Back{{Begun: true, Ended: true, Left: 1}, {Begun: true, Ended: true}} {
+	for _, want := range []Status{{Begun: true, Ended: true, Left: 1}, {Begun: true, Ended: true}} {
 		if _, err := RollBack(t.Context(), undoLog, s, true, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -211,7 +211,7 @@ func TestRollBackSaysHowItStands(t *testing.T) {
 		if got, err := RollBack(t.Context(), undoLog, s, false, nil); err != nil || got.Left != 1 || got.Failures[0].Code != CodeCorrupt {
 			t.Errorf("%+v, %v", got, err)
 		}
-		check("an undo file that was cut", Back{Begun: true, Ended: true, Left: 1})
+		check("an undo file that was cut", Status{Begun: true, Ended: true, Left: 1})
 	}
 }
 
@@ -234,7 +234,7 @@ func TestRollBackOfACutFile(t *testing.T) {
 			if err != nil || got.Left == 0 || got.Failures[0].Code != CodeCorrupt || s.blobs["k2"] != "B" {
 				t.Fatalf("cut at byte %d: %+v, %v", n, got, err)
 			}
-			if _, err := OpenUndo(path, "table", 0); !errors.Is(err, ErrRolledBack) && !errors.Is(err, ErrUndoDamaged) {
+			if _, err := Open(path, "table", 0); !errors.Is(err, ErrRolledBack) && !errors.Is(err, ErrCorrupt) {
 				t.Fatalf("cut at byte %d: the run goes on: %v", n, err)
 			}
 		}
@@ -260,7 +260,7 @@ func TestRollBackPastDamage(t *testing.T) {
 	if want := map[string]string{"k1": "a", "k2": "B", "k3": "c", "k9": "B"}; !maps.Equal(s.blobs, want) {
 		t.Errorf("%v, want %v", s.blobs, want)
 	}
-	r, err := ReadUndo(UndoFile{Path: path, Input: "table"})
+	r, err := OpenReader(UndoFile{Path: path, Input: "table"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"meridian/cmd/meridian/internal/devregion"
 )
 
-// writeBanner tells what runs and what to type next.
+// writeBanner prints the running regions and the commands to try next.
 func writeBanner(w io.Writer, l *devregion.Layout, keys []demoKey, kept bool, took time.Duration) {
 	data := "is in a temporary folder and gone at exit"
 	if kept {
@@ -47,7 +47,7 @@ ready in %.2f s
 `, first.HTTP, took.Seconds())
 }
 
-// shortID shows both ends of an id.
+// shortID abbreviates an id to its first and last four characters.
 func shortID(id string) string {
 	plain := strings.ReplaceAll(id, "-", "")
 	if len(plain) < 12 {

@@ -42,30 +42,30 @@ exit code is 0 only if all are right. Nothing is left behind.`,
 	}
 }
 
-// runDemo starts the regions, plays the story and puts everything away.
+// runDemo starts two regions, runs the demo's steps, and cleans up.
 func runDemo(ctx context.Context, out io.Writer) (err error) {
 	dir, err := os.MkdirTemp("", "meridian-demo-")
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	six, err := prepare(devregion.Options{Dir: dir, Regions: 2, Nodes: 3})
+	cluster, err := prepareServers(devregion.Options{Dir: dir, Regions: 2, Nodes: 3})
 	if err != nil {
 		return err
 	}
-	defer six.stop(os.Stderr)
-	d := &demo{servers: six, out: out}
+	defer cluster.stop(os.Stderr)
+	d := &demo{servers: cluster, out: out}
 	fmt.Fprintf(out, "meridian %s demo: two regions of three servers each, every server a process of its own on 127.0.0.1.\n\n", cli.Version())
-	began := time.Now()
-	started, cancel := context.WithTimeout(ctx, readyLimit)
+	stepStart := time.Now()
+	startCtx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
-	if err := d.start(started); err != nil {
+	if err := d.start(startCtx); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "     %-58s %35.1f s\n", "six servers are started, each can decrypt", time.Since(began).Seconds())
-	if err := d.story(ctx); err != nil {
+	fmt.Fprintf(out, "     %-58s %35.1f s\n", "six servers are started, each can decrypt", time.Since(stepStart).Seconds())
+	if err := d.runSteps(ctx); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "\nAll %d steps are right, in %.1f s.\n", d.steps, time.Since(began).Seconds())
+	fmt.Fprintf(out, "\nAll %d steps are right, in %.1f s.\n", d.steps, time.Since(stepStart).Seconds())
 	return nil
 }

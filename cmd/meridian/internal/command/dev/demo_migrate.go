@@ -21,24 +21,25 @@ import (
 	"meridian/store/bounded"
 )
 
-// demoRows is how many data keys the demo moves in bulk.
+// demoRows is the number of data keys that the demo moves in bulk.
 const demoRows = 1000
 
-// moveMany makes many data keys in one region, moves them to the other as `meridian migrate` does, and compares them there.
-func (d *demo) moveMany(ctx context.Context, first, second *devregion.Region) error {
+// migrateRows generates data keys in the first region, moves them to the second as `meridian migrate` does, and
+// verifies them.
+func (d *demo) migrateRows(ctx context.Context, first, second *devregion.Region) error {
 	input := filepath.Join(d.layout.Dir, "keys.jsonl")
 	output := filepath.Join(d.layout.Dir, "moved.jsonl")
-	began := time.Now()
-	if err := d.makeRows(ctx, first, input); err != nil {
+	stepStart := time.Now()
+	if err := d.generateRows(ctx, first, input); err != nil {
 		return err
 	}
-	d.line(fmt.Sprintf("%d data keys are made, and kept in a file", demoRows), first.ID, "", "", time.Since(began))
-	from, err := demoSide(first)
+	d.printStep(fmt.Sprintf("%d data keys are made, and kept in a file", demoRows), first.ID, "", "", time.Since(stepStart))
+	from, err := newRemoteRegion(first)
 	if err != nil {
 		return err
 	}
 	defer from.Close()
-	to, err := demoSide(second)
+	to, err := newRemoteRegion(second)
 	if err != nil {
 		return err
 	}
@@ -47,25 +48,25 @@ func (d *demo) moveMany(ctx context.Context, first, second *devregion.Region) er
 	if err != nil {
 		return err
 	}
-	way, err := remote.NewNative(ctx, from, to, mapping)
+	method, err := remote.NewNative(ctx, from, to, mapping)
 	if err != nil {
 		return err
 	}
-	began = time.Now()
-	if err := runDemoRows(ctx, way, input, output, from, to); err != nil {
+	stepStart = time.Now()
+	if err := runDemoRows(ctx, method, input, output, from, to); err != nil {
 		return err
 	}
-	d.line(fmt.Sprintf("all %d move, unseen by who moves them", demoRows), second.ID, "", to.Traffic().Last, time.Since(began))
-	began = time.Now()
-	if err := verifyDemoRows(ctx, way, input, output); err != nil {
+	d.printStep(fmt.Sprintf("all %d move, unseen by who moves them", demoRows), second.ID, "", to.Traffic().Last, time.Since(stepStart))
+	stepStart = time.Now()
+	if err := verifyDemoRows(ctx, method, input, output); err != nil {
 		return err
 	}
-	d.line("both regions' tags say that each is the same", second.ID, "", to.Traffic().Last, time.Since(began))
+	d.printStep("both regions' tags say that each is the same", second.ID, "", to.Traffic().Last, time.Since(stepStart))
 	return nil
 }
 
-// makeRows writes a file of data keys of a region.
-func (d *demo) makeRows(ctx context.Context, r *devregion.Region, path string) (err error) {
+// generateRows writes a JSON lines file of new data keys from a region.
+func (d *demo) generateRows(ctx context.Context, r *devregion.Region, path string) (err error) {
 	c, err := r.Client(r.Nodes...)
 	if err != nil {
 		return err
@@ -78,18 +79,18 @@ func (d *demo) makeRows(ctx context.Context, r *devregion.Region, path string) (
 	defer func() { err = errors.Join(err, file.Close()) }()
 	rows := bufio.NewWriter(file)
 	for i := range demoRows {
-		var made struct{ CiphertextBlob string }
-		_, err := c.Call(ctx, "GenerateDataKeyWithoutPlaintext", map[string]string{"KeyId": demoStoryAlias, "EncryptionContext": demoStoryContext}, &made)
+		var generated struct{ CiphertextBlob string }
+		_, err := c.Call(ctx, "GenerateDataKeyWithoutPlaintext", map[string]string{"KeyId": demoAlias, "EncryptionContext": demoContext}, &generated)
 		if err != nil {
 			return err
 		}
-		fmt.Fprintf(rows, `{"id":"%d","ciphertext":"%s","context":%s}`+"\n", i, made.CiphertextBlob, demoStoryContext)
+		fmt.Fprintf(rows, `{"id":"%d","ciphertext":"%s","context":%s}`+"\n", i, generated.CiphertextBlob, demoContext)
 	}
 	return rows.Flush()
 }
 
-// demoSide is a region as a migration sees it.
-func demoSide(r *devregion.Region) (*remote.Region, error) {
+// newRemoteRegion returns the migration client for a dev region.
+func newRemoteRegion(r *devregion.Region) (*remote.Region, error) {
 	ca, err := bounded.ReadFile(r.CAFile, bounded.Settings)
 	if err != nil {
 		return nil, err
@@ -101,12 +102,12 @@ func demoSide(r *devregion.Region) (*remote.Region, error) {
 	return remote.NewRegion(r.ID, cfg)
 }
 
-// demoFormat reads the demo's rows.
+// demoFormat parses the demo's rows.
 func demoFormat(r io.Reader) (rowfile.Format, error) {
 	return rowfile.NewJSONLines(r, rowfile.DefaultColumns), nil
 }
 
-func runDemoRows(ctx context.Context, way *remote.Native, input, output string, from, to *remote.Region) error {
+func runDemoRows(ctx context.Context, method *remote.Native, input, output string, from, to *remote.Region) error {
 	file, err := os.Open(input)
 	if err != nil {
 		return err
@@ -114,7 +115,7 @@ func runDemoRows(ctx context.Context, way *remote.Native, input, output string, 
 	defer file.Close()
 	last, err := migrate.Run(ctx, migrate.Config{
 		Header:  journal.Header{Way: journal.WayNative, From: from.ID, To: to.ID, Input: input, Output: output},
-		Journal: output + ".journal", Medium: migrate.NewFiles(file, output, demoFormat), Way: way, Tool: cli.Version(), Regions: []migrate.TrafficSource{from, to},
+		Journal: output + ".journal", Medium: migrate.NewFiles(file, output, demoFormat), Way: method, Tool: cli.Version(), Regions: []migrate.TrafficSource{from, to},
 	})
 	if err == nil && (last.Rows != demoRows || last.Counts.Moved != demoRows) {
 		err = fmt.Errorf("of %d data keys %d were moved", last.Rows, last.Counts.Moved)
@@ -122,7 +123,7 @@ func runDemoRows(ctx context.Context, way *remote.Native, input, output string, 
 	return err
 }
 
-func verifyDemoRows(ctx context.Context, way *remote.Native, input, output string) error {
+func verifyDemoRows(ctx context.Context, method *remote.Native, input, output string) error {
 	var rows [2]rowfile.Format
 	for i, path := range []string{input, output} {
 		file, err := os.Open(path)
@@ -135,7 +136,7 @@ func verifyDemoRows(ctx context.Context, way *remote.Native, input, output strin
 			return err
 		}
 	}
-	v, err := way.Verify(ctx, migrate.PairFormats(rows[0], rows[1]), func() bool { return true }, 2)
+	v, err := method.Verify(ctx, migrate.PairFormats(rows[0], rows[1]), func() bool { return true }, 2)
 	if err == nil && v.Equal != demoRows {
 		err = fmt.Errorf("of %d data keys %d are known to be the same", v.Rows, v.Equal)
 	}

@@ -16,7 +16,7 @@ import (
 	"meridian/crypto"
 )
 
-// demo is one run of the story: what was made so far, and what of it is true.
+// demo is one run of `meridian demo`.
 type demo struct {
 	*servers
 	out   io.Writer
@@ -24,38 +24,38 @@ type demo struct {
 }
 
 const (
-	demoStoryAlias   = "alias/payments"
-	demoStoryContext = `{"app":"payments","table":"cards"}`
-	demoStoryData    = "The cargo is 40 crates of tea; it sails on Thursday."
+	demoAlias   = "alias/payments"
+	demoContext = `{"app":"payments","table":"cards"}`
+	demoData    = "The cargo is 40 crates of tea; it sails on Thursday."
 )
 
-// story plays and checks every step. The first error ends it.
-func (d *demo) story(ctx context.Context) error {
+// runSteps performs and checks every step, and stops at the first error.
+func (d *demo) runSteps(ctx context.Context) error {
 	first := d.layout.Regions[0]
 	second := d.layout.Regions[1]
 	for _, r := range d.layout.Regions {
-		if err := d.makeKey(ctx, r); err != nil {
+		if err := d.createKey(ctx, r); err != nil {
 			return err
 		}
 	}
 
-	// A data key of the first region, and data encrypted with it.
-	var made struct{ Plaintext, CiphertextBlob string }
-	err := d.call(ctx, first, first.Nodes[1], "a data key is made under "+demoStoryAlias, "GenerateDataKey",
-		map[string]string{"KeyId": demoStoryAlias, "KeySpec": "AES_256", "EncryptionContext": demoStoryContext}, &made)
+	// Generate a data key in the first region and encrypt data with it.
+	var generated struct{ Plaintext, CiphertextBlob string }
+	err := d.call(ctx, first, first.Nodes[1], "a data key is made under "+demoAlias, "GenerateDataKey",
+		map[string]string{"KeyId": demoAlias, "KeySpec": "AES_256", "EncryptionContext": demoContext}, &generated)
 	if err != nil {
 		return err
 	}
-	dataKey, err := base64.StdEncoding.DecodeString(made.Plaintext)
+	dataKey, err := base64.StdEncoding.DecodeString(generated.Plaintext)
 	if err != nil {
 		return err
 	}
 	defer crypto.Secret(dataKey).Wipe()
-	var sealed []byte
-	err = d.local(fmt.Sprintf("%d bytes are encrypted with it, here", len(demoStoryData)), func() error {
+	var ciphertext []byte
+	err = d.local(fmt.Sprintf("%d bytes are encrypted with it, here", len(demoData)), func() error {
 		aead, err := applicationAEAD(dataKey)
 		if err == nil {
-			sealed = aead.Seal(nil, nil, []byte(demoStoryData), nil)
+			ciphertext = aead.Seal(nil, nil, []byte(demoData), nil)
 		}
 		return err
 	})
@@ -63,27 +63,27 @@ func (d *demo) story(ctx context.Context) error {
 		return err
 	}
 
-	// Its plaintext goes to the second region.
-	var opened struct{ Plaintext string }
+	// Move the data key to the second region by decrypting and encrypting it.
+	var decrypted struct{ Plaintext string }
 	err = d.call(ctx, first, first.Nodes[2], "the data key is decrypted on another node", "Decrypt",
-		map[string]string{"CiphertextBlob": made.CiphertextBlob, "EncryptionContext": demoStoryContext}, &opened)
+		map[string]string{"CiphertextBlob": generated.CiphertextBlob, "EncryptionContext": demoContext}, &decrypted)
 	if err != nil {
 		return err
 	}
-	if opened.Plaintext != made.Plaintext {
+	if decrypted.Plaintext != generated.Plaintext {
 		return errors.New("decrypting gave another data key")
 	}
 	var moved struct{ CiphertextBlob string }
-	err = d.call(ctx, second, second.Nodes[0], "it is encrypted again under "+demoStoryAlias+" there", "Encrypt",
-		map[string]string{"KeyId": demoStoryAlias, "Plaintext": opened.Plaintext, "EncryptionContext": demoStoryContext}, &moved)
+	err = d.call(ctx, second, second.Nodes[0], "it is encrypted again under "+demoAlias+" there", "Encrypt",
+		map[string]string{"KeyId": demoAlias, "Plaintext": decrypted.Plaintext, "EncryptionContext": demoContext}, &moved)
 	if err != nil {
 		return err
 	}
-	if err := d.refuseForeign(ctx, second, made.CiphertextBlob, first.ID); err != nil {
+	if err := d.expectWrongRegion(ctx, second, generated.CiphertextBlob, first.ID); err != nil {
 		return err
 	}
 
-	// The second region loses its leader.
+	// Kill the second region's leader, and check that the data can still be decrypted.
 	leader, err := second.Leader(ctx)
 	if err != nil {
 		return err
@@ -95,14 +95,14 @@ func (d *demo) story(ctx context.Context) error {
 	if other == leader {
 		other = second.Nodes[1]
 	}
-	var back struct{ Plaintext string }
+	var recovered struct{ Plaintext string }
 	err = d.call(ctx, second, other, "the data key is decrypted on a node that is left", "Decrypt",
-		map[string]string{"CiphertextBlob": moved.CiphertextBlob, "EncryptionContext": demoStoryContext}, &back)
+		map[string]string{"CiphertextBlob": moved.CiphertextBlob, "EncryptionContext": demoContext}, &recovered)
 	if err != nil {
 		return err
 	}
 	err = d.local("the data is decrypted with it, here, and is the same", func() error {
-		key, err := base64.StdEncoding.DecodeString(back.Plaintext)
+		key, err := base64.StdEncoding.DecodeString(recovered.Plaintext)
 		if err != nil {
 			return err
 		}
@@ -111,11 +111,11 @@ func (d *demo) story(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		data, err := aead.Open(nil, nil, sealed, nil)
+		data, err := aead.Open(nil, nil, ciphertext, nil)
 		if err != nil {
 			return err
 		}
-		if string(data) != demoStoryData {
+		if string(data) != demoData {
 			return errors.New("the data that came back is not what was encrypted")
 		}
 		return nil
@@ -123,86 +123,84 @@ func (d *demo) story(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return d.moveMany(ctx, first, second)
+	return d.migrateRows(ctx, first, second)
 }
 
-// makeKey makes a key in a region and gives it the story's alias, on two nodes.
-func (d *demo) makeKey(ctx context.Context, r *devregion.Region) error {
+// createKey creates a key on one node of a region, and its alias on another.
+func (d *demo) createKey(ctx context.Context, r *devregion.Region) error {
 	var key struct{ KeyMetadata struct{ KeyId string } }
 	if err := d.call(ctx, r, r.Nodes[0], "a key is made", "CreateKey", nil, &key); err != nil {
 		return err
 	}
-	return d.call(ctx, r, r.Nodes[1], "it is called "+demoStoryAlias, "CreateAlias",
-		map[string]string{"KeyId": key.KeyMetadata.KeyId, "AliasName": demoStoryAlias}, nil)
+	return d.call(ctx, r, r.Nodes[1], "it is called "+demoAlias, "CreateAlias",
+		map[string]string{"KeyId": key.KeyMetadata.KeyId, "AliasName": demoAlias}, nil)
 }
 
-// refuseForeign shows that a region does not open another's blob and says whose
-// it is.
-func (d *demo) refuseForeign(ctx context.Context, r *devregion.Region, blob, owner string) error {
+// expectWrongRegion checks that a region rejects another region's blob and names that region in the error.
+func (d *demo) expectWrongRegion(ctx context.Context, r *devregion.Region, blob, owner string) error {
 	c, err := r.Client(r.Nodes[1])
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	began := time.Now()
-	resp, err := c.Call(ctx, "Decrypt", map[string]string{"CiphertextBlob": blob, "EncryptionContext": demoStoryContext}, nil)
-	took := time.Since(began)
-	var refused *client.Error
-	if !errors.As(err, &refused) {
+	stepStart := time.Now()
+	resp, err := c.Call(ctx, "Decrypt", map[string]string{"CiphertextBlob": blob, "EncryptionContext": demoContext}, nil)
+	took := time.Since(stepStart)
+	var apiErr *client.Error
+	if !errors.As(err, &apiErr) {
 		return fmt.Errorf("%s was to refuse a blob of %s, and answered: %w", r.ID, owner, err)
 	}
-	if refused.Code != "InvalidParameter.WrongRegion" || !strings.Contains(refused.Message, owner) {
-		return fmt.Errorf("%s refuses a blob of %s without naming it: %w", r.ID, owner, refused)
+	if apiErr.Code != "InvalidParameter.WrongRegion" || !strings.Contains(apiErr.Message, owner) {
+		return fmt.Errorf("%s refuses a blob of %s without naming it: %w", r.ID, owner, apiErr)
 	}
-	d.line("the first blob is refused there: it is of "+owner, r.ID, resp.Node, resp.RequestID, took)
+	d.printStep("the first blob is refused there: it is of "+owner, r.ID, resp.Node, resp.RequestID, took)
 	return nil
 }
 
-// kill ends a server with SIGKILL.
+// kill kills a server with SIGKILL and prints the step.
 func (d *demo) kill(r *devregion.Region, n *devregion.Node) error {
 	p := d.running[n]
 	if !p.Running() {
 		return fmt.Errorf("node %s had ended by itself (%s)%s", n.ID, p.Ending(), n.LogTail())
 	}
-	began := time.Now()
+	stepStart := time.Now()
 	p.Kill()
-	d.line(fmt.Sprintf("its leader is killed: kill -9 %d", p.PID()), r.ID, n.ID, "", time.Since(began))
+	d.printStep(fmt.Sprintf("its leader is killed: kill -9 %d", p.PID()), r.ID, n.ID, "", time.Since(stepStart))
 	return nil
 }
 
-// call calls one node and prints the step.
+// call calls an action on one node, checks that this node served it, and prints the step.
 func (d *demo) call(ctx context.Context, r *devregion.Region, n *devregion.Node, step, action string, params map[string]string, out any) error {
 	c, err := r.Client(n)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	began := time.Now()
+	stepStart := time.Now()
 	resp, err := c.Call(ctx, action, params, out)
-	took := time.Since(began)
+	took := time.Since(stepStart)
 	if err != nil {
 		return fmt.Errorf("%s on %s: %w", action, n.ID, err)
 	}
 	if resp.Region != r.ID || resp.Node != n.ID || resp.RequestID == "" {
 		return fmt.Errorf("%s on %s was answered by node %q of region %q, request %q", action, n.ID, resp.Node, resp.Region, resp.RequestID)
 	}
-	d.line(step, resp.Region, resp.Node, resp.RequestID, took)
+	d.printStep(step, resp.Region, resp.Node, resp.RequestID, took)
 	return nil
 }
 
-// local does a step in this process and prints it.
+// local runs a step in this process and prints it.
 func (d *demo) local(step string, do func() error) error {
-	began := time.Now()
+	stepStart := time.Now()
 	if err := do(); err != nil {
 		return fmt.Errorf("%s: %w", step, err)
 	}
-	d.line(step, "", "", "", time.Since(began))
+	d.printStep(step, "", "", "", time.Since(stepStart))
 	return nil
 }
 
-// line prints one step. An empty region, node or request id is one that the
-// step has not.
-func (d *demo) line(step, region, node, requestID string, took time.Duration) {
+// printStep prints one step. An empty region, node or request id is shown as a dash.
+func (d *demo) printStep(step, region, node, requestID string, took time.Duration) {
 	d.steps++
 	for _, s := range []*string{&region, &node, &requestID} {
 		if *s == "" {
@@ -212,7 +210,7 @@ func (d *demo) line(step, region, node, requestID string, took time.Duration) {
 	fmt.Fprintf(d.out, " %2d  %-52s %-10s  %-13s %-36s %9.1f ms\n", d.steps, step, region, node, requestID, float64(took.Microseconds())/1000)
 }
 
-// applicationAEAD encrypts as an application would: AES-GCM under its data key.
+// applicationAEAD returns the cipher that an application would use: AES-GCM under its data key.
 func applicationAEAD(key []byte) (cipher.AEAD, error) {
 	block, err := aes.NewCipher(key)
 	if err != nil {

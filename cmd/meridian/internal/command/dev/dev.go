@@ -13,11 +13,11 @@ import (
 type devOptions struct {
 	regions, nodes int
 	port           int
-	persist        string        // folder to keep; empty: a temporary one
+	persist        string        // directory to keep; empty for a temporary one
 	readyFile      string        // empty: none
 	set            []string      // PATH=VALUE for every node
-	restart        time.Duration // a dead node comes back after this; 0: never
-	command        []string      // run this and end with it
+	restart        time.Duration // delay before a dead node is restarted; 0 for never
+	command        []string      // program to run; dev exits when it does
 }
 
 // NewCommand is `meridian dev`.
@@ -73,7 +73,7 @@ Never for production: the access key is public.`,
 	return c
 }
 
-// check refuses what cannot work before anything is started.
+// check validates the flags before anything is started.
 func (o *devOptions) check() error {
 	if o.nodes < 1 || o.nodes > 9 {
 		return cli.UsageError("--nodes is %d; take 1 to 9", o.nodes)

@@ -1,8 +1,6 @@
-// Package dev runs regions for development on this machine: `meridian dev`, which keeps them
-// and announces them to every other verb, and `meridian demo`, a story that is played on
-// them and checked.
+// Package dev runs regions on this machine for development. `meridian dev` keeps them running and announces them to the
+// other commands. `meridian demo` runs a scripted scenario on them and checks each step.
 //
-// Servers are processes of this same program, which package devregion lays out, starts and
-// stops. So nothing here knows what a server does inside, and only main imports this
-// package.
+// The servers are processes of this same program, which package devregion configures, starts and stops. This package
+// therefore knows nothing about a server's internals. Only package main imports it.
 package dev

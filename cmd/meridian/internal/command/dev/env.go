@@ -14,8 +14,8 @@ import (
 	"meridian/cmd/meridian/internal/devregion"
 )
 
-// commandEnviron is cli.Environ for a program that ends before the region does.
-// Python's requests would refuse all work in a shell that outlived the file.
+// commandEnviron returns the client environment plus REQUESTS_CA_BUNDLE, for a program that exits before the region
+// does. A shell does not get that variable, because Python's requests fails on every call once the file is gone.
 func commandEnviron(r *cli.ReadyRegion) []string {
 	return append(cli.Environ(r), "REQUESTS_CA_BUNDLE="+devregion.TrustFile(r.CAFile))
 }
@@ -43,7 +43,7 @@ func newDevEnvCommand() *cobra.Command {
 	return c
 }
 
-// runningDevRegion finds a region of the running dev instance; "" is the first.
+// runningDevRegion returns a region of the running dev instance, or its first region if id is empty.
 func runningDevRegion(id string) (*cli.ReadyRegion, error) {
 	f, err := cli.ReadDevFile()
 	if errors.Is(err, fs.ErrNotExist) {
@@ -55,8 +55,7 @@ func runningDevRegion(id string) (*cli.ReadyRegion, error) {
 	return cli.PickRegion(f, id, "the dev instance")
 }
 
-// exitCode is a program's exit code as a shell gives it: 128 and the signal's
-// number for one that a signal ended.
+// exitCode returns a program's exit code as a shell reports it: 128 plus the signal number if a signal killed it.
 func exitCode(exit *exec.ExitError) int {
 	if status, ok := exit.Sys().(syscall.WaitStatus); ok && status.Signaled() {
 		return 128 + int(status.Signal())

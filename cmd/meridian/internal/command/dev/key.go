@@ -8,11 +8,10 @@ import (
 	"meridian/cmd/meridian/internal/devregion"
 )
 
-// demoKey is the key behind devregion.DemoAlias in one region.
+// demoKey is the key that the demo alias names in one region.
 type demoKey struct{ id, spec string }
 
-// ensureDemoKey makes the key and its alias, unless the region has them from an
-// earlier run.
+// ensureDemoKey creates the demo key and its alias, unless the region has them from an earlier run.
 func ensureDemoKey(ctx context.Context, r *devregion.Region) (demoKey, error) {
 	c, err := r.Client(r.Nodes...)
 	if err != nil {
@@ -23,7 +22,7 @@ func ensureDemoKey(ctx context.Context, r *devregion.Region) (demoKey, error) {
 		KeyMetadata struct{ KeyId, KeySpec string }
 	}
 	_, err = c.Call(ctx, "DescribeKey", map[string]string{"KeyId": devregion.DemoAlias}, &key)
-	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Code == "Forbidden.AliasNotFound" {
+	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == "Forbidden.AliasNotFound" {
 		if _, err := c.Call(ctx, "CreateKey", map[string]string{"Description": "made by meridian dev"}, &key); err != nil {
 			return demoKey{}, err
 		}

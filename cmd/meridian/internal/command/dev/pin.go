@@ -18,15 +18,16 @@ import (
 	"meridian/crypto"
 )
 
-// transportKey is a region's transport key as GetTransportKey answers it.
+// transportKey is the response of GetTransportKey.
 type transportKey struct {
 	TransportKeyVersion int
 	PublicKey           []byte
 	Fingerprint         string
 }
 
-// pinTransportKeys has every region pin the transport keys of the others, so that data keys can move between them
-// whatever export.allow says, and waits until every node does.
+// pinTransportKeys makes every region pin the transport keys of the others, so that data keys can move between them
+// regardless of export.allow. It waits until every node has reloaded its configuration. It does nothing if --set
+// configures peers.
 func (d *devRun) pinTransportKeys(ctx context.Context) error {
 	ownPeers := slices.ContainsFunc(d.o.set, func(s string) bool { return strings.HasPrefix(s, "peers") })
 	if len(d.layout.Regions) < 2 || ownPeers {
@@ -38,7 +39,8 @@ func (d *devRun) pinTransportKeys(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("region %s: transport key: %w", r.ID, err)
 		}
-		keys[r], r.TransportKey = k, k.Fingerprint
+		keys[r] = k
+		r.TransportKey = k.Fingerprint
 	}
 	if err := d.layout.Pin(); err != nil {
 		return err
@@ -56,32 +58,32 @@ func (d *devRun) pinTransportKeys(ctx context.Context) error {
 	return nil
 }
 
-// readTransportKey waits for a region that is making its first one.
+// readTransportKey fetches a region's transport key, waiting while the region generates its first.
 func readTransportKey(ctx context.Context, r *devregion.Region) (k transportKey, err error) {
 	c, err := r.Client(r.Nodes...)
 	if err != nil {
 		return k, err
 	}
 	defer c.Close()
-	err = untilServed(ctx, func() error {
+	err = retryUntilOK(ctx, func() error {
 		_, err := c.CallOwn(ctx, "GetTransportKey", nil, &k)
 		return err
 	})
 	return k, err
 }
 
-// awaitPins waits until a node would export a data key to each other region.
+// awaitPins waits until a node passes a dry run of an export to each other region.
 func awaitPins(ctx context.Context, r *devregion.Region, n *devregion.Node, keys map[*devregion.Region]transportKey) error {
 	c, err := r.Client(n)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	var sealed struct{ CiphertextBlob string }
-	if _, err := c.Call(ctx, "Encrypt", map[string]string{"KeyId": devregion.DemoAlias, "Plaintext": "AA=="}, &sealed); err != nil {
+	var encrypted struct{ CiphertextBlob string }
+	if _, err := c.Call(ctx, "Encrypt", map[string]string{"KeyId": devregion.DemoAlias, "Plaintext": "AA=="}, &encrypted); err != nil {
 		return err
 	}
-	blob, err := base64.StdEncoding.DecodeString(sealed.CiphertextBlob)
+	blob, err := base64.StdEncoding.DecodeString(encrypted.CiphertextBlob)
 	if err != nil {
 		return err
 	}
@@ -91,9 +93,9 @@ func awaitPins(ctx context.Context, r *devregion.Region, n *devregion.Node, keys
 		}
 		body := batch.AppendBytes(batch.AppendBytes(batch.AppendBytes(nil, key.PublicKey), blob), crypto.Context{}.Canonical())
 		params := map[string]string{"To": other.ID, "TransportKeyVersion": fmt.Sprint(key.TransportKeyVersion), "DryRun": "true"}
-		if err := untilServed(ctx, func() error {
+		if err := retryUntilOK(ctx, func() error {
 			_, err := c.CallRows(ctx, "ExportDataKeys", params, body)
-			if answer, ok := errors.AsType[*client.Error](err); ok && answer.Code == "DryRunOperationError" {
+			if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == "DryRunOperationError" {
 				return nil
 			}
 			return err
@@ -104,11 +106,12 @@ func awaitPins(ctx context.Context, r *devregion.Region, n *devregion.Node, keys
 	return nil
 }
 
-// untilServed asks again while a region is not ready, or has not read its configuration yet.
-func untilServed(ctx context.Context, ask func() error) error {
+// retryUntilOK retries call until it succeeds or ctx is done. A region may not be ready yet, or may not have reloaded
+// its configuration.
+func retryUntilOK(ctx context.Context, call func() error) error {
 	pauses := backoff.NewExponentialBackOff()
 	pauses.InitialInterval = 10 * time.Millisecond
 	pauses.MaxInterval = 200 * time.Millisecond
-	_, err := backoff.Retry(ctx, func() (struct{}, error) { return struct{}{}, ask() }, backoff.WithBackOff(pauses), backoff.WithMaxElapsedTime(0))
+	_, err := backoff.Retry(ctx, func() (struct{}, error) { return struct{}{}, call() }, backoff.WithBackOff(pauses), backoff.WithMaxElapsedTime(0))
 	return err
 }

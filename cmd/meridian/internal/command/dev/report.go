@@ -8,22 +8,21 @@ import (
 	"meridian/cmd/meridian/internal/devregion"
 )
 
-// report names a server that died and says why, as far as that is known, and
-// what that means for its region.
-func (d *devRun) report(p *devregion.Process) {
+// reportDeath prints that a server has died, the reason as far as it is known, and the effect on its region.
+func (d *devRun) reportDeath(p *devregion.Process) {
 	tail := ""
 	if !strings.HasPrefix(p.Ending(), "signal:") {
 		tail = p.Node.LogTail()
 	}
-	text := d.afterDeath(p.Node.Region, func(n *devregion.Node) bool {
+	text := d.describeRemaining(p.Node.Region, func(n *devregion.Node) bool {
 		process := d.running[n]
 		return process != nil && process.Running()
 	})
 	fmt.Fprintf(d.err, "meridian: node %s died (%s); %s%s\n", p.Node.ID, p.Ending(), text, tail)
 }
 
-// afterDeath says how a region goes on after one of its servers died.
-func (d *devRun) afterDeath(region string, runs func(*devregion.Node) bool) string {
+// describeRemaining describes the state of a region after one of its servers has died.
+func (d *devRun) describeRemaining(region string, runs func(*devregion.Node) bool) string {
 	left := 0
 	leftHere := 0
 	voters := 0
@@ -38,19 +37,19 @@ func (d *devRun) afterDeath(region string, runs func(*devregion.Node) bool) stri
 			}
 		}
 	}
-	back := "meridian dev --restart 2s brings servers back by itself"
+	restartHint := "meridian dev --restart 2s brings servers back by itself"
 	if d.o.restart > 0 {
-		back = fmt.Sprintf("it is started again in %s", d.o.restart)
+		restartHint = fmt.Sprintf("it is started again in %s", d.o.restart)
 	}
 	quorum := voters/2 + 1
 	switch {
 	case left == 0:
-		return "no server is left; the data stays until Ctrl-C; " + back
+		return "no server is left; the data stays until Ctrl-C; " + restartHint
 	case leftHere == 0:
-		return fmt.Sprintf("region %s has no server left; the other regions go on; %s", region, back)
+		return fmt.Sprintf("region %s has no server left; the other regions go on; %s", region, restartHint)
 	case leftHere < quorum:
 		return fmt.Sprintf("region %s has lost its quorum (%d of %d servers run, %d are needed): %s; %s",
-			region, leftHere, voters, quorum, cli.WithoutQuorum(0, 0), back)
+			region, leftHere, voters, quorum, cli.WithoutQuorum(0, 0), restartHint)
 	case left == 1:
 		return "the other one goes on"
 	}

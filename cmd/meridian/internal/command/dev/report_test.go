@@ -27,7 +27,7 @@ func TestDevSaysWhatADeathMeans(t *testing.T) {
 		{"a1 a2 a3 b1 b2 b3", 0, []string{"no server is left; the data stays until Ctrl-C"}},
 	} {
 		d := &devRun{servers: &servers{layout: two}, o: devOptions{restart: tt.restart}}
-		got := d.afterDeath("a", func(n *devregion.Node) bool { return !strings.Contains(tt.dead, n.ID) })
+		got := d.describeRemaining("a", func(n *devregion.Node) bool { return !strings.Contains(tt.dead, n.ID) })
 		for _, want := range tt.want {
 			if !strings.Contains(got, want) {
 				t.Errorf("dead %s: %q lacks %q", tt.dead, got, want)

@@ -16,23 +16,23 @@ import (
 	"meridian/cmd/meridian/internal/devregion"
 )
 
-// defaultDevPort starts the row of ports of `meridian dev`.
+// defaultDevPort is the first of the consecutive ports that `meridian dev` uses.
 const defaultDevPort = 9410
 
-// devRun is one run of `meridian dev`. Its loop owns everything in it.
+// devRun is one run of `meridian dev`. Only the goroutine that runs loop accesses its fields.
 type devRun struct {
 	*servers
 	o        devOptions
 	out, err io.Writer
 	started  time.Time
-	written  *cli.ReadyFile // as announced; nil before
-	devFile  string         // where; empty before
+	written  *cli.ReadyFile // the last announcement; nil before the first
+	devFile  string         // where it was written
 }
 
 func runDev(ctx context.Context, o devOptions, out, errOut io.Writer) (err error) {
 	d := &devRun{o: o, out: out, err: errOut, started: time.Now()}
 	if o.readyFile != "" {
-		// One of an earlier run would send a waiting script to dead servers.
+		// A ready file from an earlier run would direct a waiting script to dead servers.
 		if err := os.Remove(o.readyFile); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return err
 		}
@@ -55,11 +55,11 @@ func runDev(ctx context.Context, o devOptions, out, errOut io.Writer) (err error
 		}
 		return err
 	}
-	defer d.withdraw()
+	defer d.unannounce()
 	return d.loop(ctx)
 }
 
-// prepare lays out the folder and checks what --set changes.
+// prepare sets up the directory and validates each node's configuration with the --set values.
 func (d *devRun) prepare(dir string) error {
 	port := d.o.port
 	_, keptErr := os.Stat(filepath.Join(dir, "layout.json"))
@@ -71,7 +71,7 @@ func (d *devRun) prepare(dir string) error {
 		args = append(args, "--set", s)
 	}
 	var err error
-	d.servers, err = prepare(devregion.Options{Dir: dir, Regions: d.o.regions, Nodes: d.o.nodes, Port: port}, args...)
+	d.servers, err = prepareServers(devregion.Options{Dir: dir, Regions: d.o.regions, Nodes: d.o.nodes, Port: port}, args...)
 	if err != nil {
 		return err
 	}
@@ -84,10 +84,10 @@ func (d *devRun) prepare(dir string) error {
 	return nil
 }
 
-// serve starts every server, waits until all can decrypt, makes the demo key
-// and announces the regions.
+// serve starts every server, waits until all can decrypt, creates the demo keys, pins the transport keys and announces
+// the regions.
 func (d *devRun) serve(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, readyLimit)
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	if err := d.start(ctx); err != nil {
 		return err
@@ -112,7 +112,7 @@ func (d *devRun) serve(ctx context.Context) error {
 	return nil
 }
 
-// announce writes the ready files, again after a process changed.
+// announce writes the dev file and the ready file. It is called again whenever a server is restarted.
 func (d *devRun) announce() error {
 	f := &cli.ReadyFile{PID: os.Getpid()}
 	for _, r := range d.layout.Regions {
@@ -136,27 +136,28 @@ func (d *devRun) announce() error {
 	if err := f.WriteDevFile(d.devFile); err != nil || d.o.readyFile == "" {
 		return err
 	}
-	return f.Write(d.o.readyFile) // last: who waits for it may use a verb at once
+	return f.Write(d.o.readyFile) // last, because a waiting script may run a command immediately
 }
 
-// chooseDevFile is where the client verbs of this user look by themselves, or a
-// file beside the data when that place is another running instance's, or when
-// only a command is to find this one.
+// chooseDevFile returns the path that this user's client commands search by default. It returns a path in the data
+// directory instead if another running instance owns the default, or if only the child command should find this
+// instance.
 func (d *devRun) chooseDevFile() string {
-	own := filepath.Join(d.layout.Dir, "dev.json")
+	private := filepath.Join(d.layout.Dir, "dev.json")
 	if len(d.o.command) > 0 {
-		return own
+		return private
 	}
 	shared := cli.SharedDevFile()
-	if other, err := cli.ReadPrivateFile(shared); err != nil || !other.Alive() || other.PID == 0 || d.written.SameProcesses(other) {
+	other, err := cli.ReadPrivateFile(shared)
+	if err != nil || !other.Alive() || other.PID == 0 || d.written.SameProcesses(other) {
 		return shared
 	}
-	fmt.Fprintf(d.err, "Another dev instance runs and stays the one that meridian's verbs find. For this one:\n  export %s=%s\n", cli.DevFileVariable, cli.ShellQuote(own))
-	return own
+	fmt.Fprintf(d.err, "Another dev instance runs and stays the one that meridian's verbs find. For this one:\n  export %s=%s\n", cli.DevFileVariable, cli.ShellQuote(private))
+	return private
 }
 
-// withdraw takes back what the client verbs of this user would find.
-func (d *devRun) withdraw() {
+// unannounce removes the dev file, so that client commands no longer find this instance.
+func (d *devRun) unannounce() {
 	if d.devFile == "" {
 		return
 	}
@@ -165,8 +166,8 @@ func (d *devRun) withdraw() {
 	}
 }
 
-// loop waits for the end: a signal, or that of the command. Servers that die
-// are named, and started again if that is asked for.
+// loop runs until ctx is done or the child command exits. It reports servers that die, and restarts them if --restart
+// is set.
 func (d *devRun) loop(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var watchers sync.WaitGroup
@@ -190,11 +191,11 @@ func (d *devRun) loop(ctx context.Context) error {
 	for _, p := range d.running {
 		watch(p)
 	}
-	returns := make(chan *devregion.Node)
+	restarts := make(chan *devregion.Node)
 	commandEnded := make(chan error, 1)
 	if len(d.o.command) > 0 {
 		environ := append(commandEnviron(&d.written.Regions[0]), cli.DevFileVariable+"="+d.devFile)
-		watchers.Go(func() { commandEnded <- runWith(ctx, d.o.command, environ) })
+		watchers.Go(func() { commandEnded <- runCommand(ctx, d.o.command, environ) })
 	}
 	for {
 		select {
@@ -206,15 +207,15 @@ func (d *devRun) loop(ctx context.Context) error {
 		case err := <-commandEnded:
 			return err
 		case p := <-deaths:
-			d.report(p)
+			d.reportDeath(p)
 			if d.o.restart > 0 {
-				watchers.Go(func() { sendAfter(ctx, d.o.restart, returns, p.Node) })
+				watchers.Go(func() { sendAfter(ctx, d.o.restart, restarts, p.Node) })
 			}
-		case n := <-returns:
+		case n := <-restarts:
 			p, err := d.launcher.Start(n)
 			if err != nil {
 				fmt.Fprintln(d.err, "meridian: "+err.Error())
-				watchers.Go(func() { sendAfter(ctx, d.o.restart, returns, n) })
+				watchers.Go(func() { sendAfter(ctx, d.o.restart, restarts, n) })
 				continue
 			}
 			d.running[n] = p
@@ -227,6 +228,7 @@ func (d *devRun) loop(ctx context.Context) error {
 	}
 }
 
+// sendAfter sends n on a channel after a delay, unless ctx is done first.
 func sendAfter(ctx context.Context, wait time.Duration, to chan<- *devregion.Node, n *devregion.Node) {
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
@@ -241,10 +243,9 @@ func sendAfter(ctx context.Context, wait time.Duration, to chan<- *devregion.Nod
 	}
 }
 
-// runWith runs a program with further environment variables, on this process's
-// input and output, and answers its exit code as an error. When ctx ends, the
-// program gets SIGTERM, and SIGKILL a second later.
-func runWith(ctx context.Context, command, environ []string) error {
+// runCommand runs a program with extra environment variables and this process's standard streams, and returns its exit
+// code as an error. When ctx is done the program gets SIGTERM, and SIGKILL a second later.
+func runCommand(ctx context.Context, command, environ []string) error {
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.Stdin = os.Stdin
 	cmd.Stdout = os.Stdout

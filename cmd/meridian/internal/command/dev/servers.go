@@ -13,21 +13,21 @@ import (
 )
 
 const (
-	// readyLimit is how long servers may take until they can decrypt.
-	readyLimit = 60 * time.Second
-	// stopLimit is how long they may take to stop before they are killed.
-	stopLimit = 6 * time.Second
+	// readyTimeout is how long the servers may take until they can decrypt.
+	readyTimeout = 60 * time.Second
+	// stopTimeout is how long they may take to stop before they are killed.
+	stopTimeout = 6 * time.Second
 )
 
-// servers are the processes of a layout.
+// servers holds the server processes of a layout.
 type servers struct {
 	layout   *devregion.Layout
 	launcher *devregion.Launcher
 	running  map[*devregion.Node]*devregion.Process
 }
 
-// prepare lays out a folder for servers that get further arguments.
-func prepare(o devregion.Options, args ...string) (*servers, error) {
+// prepareServers sets up the directory for a set of servers. args are extra arguments for every server.
+func prepareServers(o devregion.Options, args ...string) (*servers, error) {
 	layout, err := devregion.Prepare(o)
 	if err != nil {
 		return nil, err
@@ -53,10 +53,10 @@ func (s *servers) start(ctx context.Context) error {
 	return devregion.WaitReady(ctx, all)
 }
 
-// stop ends all servers, and tells w of those that had to be killed.
+// stop stops all servers and reports on w those that had to be killed.
 func (s *servers) stop(w io.Writer) {
-	for _, n := range devregion.StopAll(slices.Collect(maps.Values(s.running)), stopLimit) {
-		fmt.Fprintf(w, "meridian: node %s did not stop in %s and was killed\n", n.ID, stopLimit)
+	for _, n := range devregion.StopAll(slices.Collect(maps.Values(s.running)), stopTimeout) {
+		fmt.Fprintf(w, "meridian: node %s did not stop in %s and was killed\n", n.ID, stopTimeout)
 	}
 	s.launcher.Close()
 	s.layout.Close()

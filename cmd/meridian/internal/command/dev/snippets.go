@@ -46,8 +46,8 @@ func writeSnippets(w io.Writer, r *cli.ReadyRegion) error {
 //go:embed snippets/*.txt
 var snippetFiles embed.FS
 
-// snippetProgram is one of the programs of docs/clients.md, indented. They read their
-// environment, so one text does for every instance.
+// snippetProgram returns one of the programs of docs/clients.md, indented. The programs read their settings from the
+// environment, so the same text works for every instance.
 func snippetProgram(name string) (string, error) {
 	text, err := snippetFiles.ReadFile("snippets/" + name + ".txt")
 	if err != nil {

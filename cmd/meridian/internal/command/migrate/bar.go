@@ -16,40 +16,40 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// migrateBar shows on a terminal how far a run is, by the bytes of its input. A nil one shows nothing.
-type migrateBar struct {
+// progressBar shows a run's progress on a terminal. A nil progressBar shows nothing.
+type progressBar struct {
 	progress *mpb.Progress
 	bar      *mpb.Bar
 	p        *cli.Printer
-	below    io.Writer // standard error, where the bar is drawn
+	stderr   io.Writer // the original standard error, restored by stop
 }
 
-// plainProgress is how often a line tells of the progress where there is no terminal.
-const plainProgress = 10 * time.Second
+// progressInterval is the time between progress lines when there is no terminal.
+const progressInterval = 10 * time.Second
 
-// startMigrateBar has a run's checkpoints move a bar, or a mark that turns where nobody knows the size of the input. Where
-// nobody sees bars they write a line now and then.
-func startMigrateBar(p *cli.Printer, input *rowInput, cfg *migrate.Config) *migrateBar {
-	var rate migrateRate
+// startProgressBar sets cfg.Progress to update a bar, or a spinner if the size of the input is unknown. Without a
+// terminal it prints a progress line periodically instead, and returns nil.
+func startProgressBar(p *cli.Printer, input *rowInput, cfg *migrate.Config) *progressBar {
+	var rate rateTracker
 	if p.Quiet || p.NoProgress {
 		return nil
 	}
 	if !cli.IsTerminal(p.Err) {
-		next := time.Now().Add(plainProgress)
+		next := time.Now().Add(progressInterval)
 		cfg.Progress = func(c journal.Checkpoint) {
-			rate.add(time.Now(), c, input.at(c.Rows))
+			rate.add(time.Now(), c, input.progress(c.Rows))
 			if time.Now().Before(next) {
 				return
 			}
-			next = time.Now().Add(plainProgress)
+			next = time.Now().Add(progressInterval)
 			fmt.Fprintln(p.Err, progressLine(input, c, cfg.Regions, &rate))
 		}
 		return nil
 	}
 	var state atomic.Pointer[string]
 	state.Store(new(string))
-	b := &migrateBar{progress: mpb.New(mpb.WithOutput(os.Stderr), mpb.WithWidth(40), mpb.WithRefreshRate(cli.BarRefresh)), p: p, below: p.Err}
-	p.Err = b.progress // what is said meanwhile goes above the bar
+	b := &progressBar{progress: mpb.New(mpb.WithOutput(os.Stderr), mpb.WithWidth(40), mpb.WithRefreshRate(cli.BarRefresh)), p: p, stderr: p.Err}
+	p.Err = b.progress // other messages appear above the bar
 	options := []mpb.BarOption{
 		mpb.BarRemoveOnComplete(),
 		mpb.PrependDecorators(decor.Name("rows ")),
@@ -61,7 +61,7 @@ func startMigrateBar(p *cli.Printer, input *rowInput, cfg *migrate.Config) *migr
 		b.bar = b.progress.AddBar(input.size, options...)
 	}
 	cfg.Progress = func(c journal.Checkpoint) {
-		rate.add(time.Now(), c, input.at(c.Rows))
+		rate.add(time.Now(), c, input.progress(c.Rows))
 		text := "  " + strings.TrimPrefix(progressLine(input, c, cfg.Regions, &rate), "rows ")
 		state.Store(&text)
 		if input.size > 0 {
@@ -71,8 +71,8 @@ func startMigrateBar(p *cli.Printer, input *rowInput, cfg *migrate.Config) *migr
 	return b
 }
 
-// progressLine says how far a run is, and how fast.
-func progressLine(input *rowInput, c journal.Checkpoint, regions []migrate.TrafficSource, rate *migrateRate) string {
+// progressLine describes a run's progress and rate in one line.
+func progressLine(input *rowInput, c journal.Checkpoint, regions []migrate.TrafficSource, rate *rateTracker) string {
 	parts := []string{"rows " + cli.Grouped(uint64(c.Rows))}
 	if input.size > 0 {
 		parts = append(parts, fmt.Sprintf("%d %% of the input", 100*input.read.Load()/input.size))
@@ -80,24 +80,24 @@ func progressLine(input *rowInput, c journal.Checkpoint, regions []migrate.Traff
 	if text := rate.text(input.size); text != "" {
 		parts = append(parts, text)
 	}
-	parts = append(parts, "failed "+cli.Grouped(uint64(c.Counts.Failed)), "throttled "+cli.Grouped(uint64(throttledBy(regions))))
+	parts = append(parts, "failed "+cli.Grouped(uint64(c.Counts.Failed)), "throttled "+cli.Grouped(uint64(countThrottled(regions))))
 	return strings.Join(parts, ", ")
 }
 
-// throttledBy is how often regions have said to come later, since this start.
-func throttledBy(regions []migrate.TrafficSource) (times int64) {
+// countThrottled returns how many calls the regions have throttled since this process started.
+func countThrottled(regions []migrate.TrafficSource) (times int64) {
 	for _, r := range regions {
 		times += r.Traffic().Throttled
 	}
 	return times
 }
 
-// stop takes the bar away.
-func (b *migrateBar) stop() {
+// stop removes the bar and restores the printer's standard error.
+func (b *progressBar) stop() {
 	if b == nil {
 		return
 	}
 	b.bar.Abort(true)
 	b.progress.Wait()
-	b.p.Err = b.below
+	b.p.Err = b.stderr
 }

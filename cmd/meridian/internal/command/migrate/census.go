@@ -16,7 +16,7 @@ import (
 func NewCensusCommand(v *cli.Verb) *cobra.Command {
 	f := &rowFlags{columns: rowfile.DefaultColumns}
 	table := &tableFlags{}
-	folder := &folderFlags{}
+	dir := &dirFlags{}
 	c := &cobra.Command{
 		Use:   "census FILE...",
 		Short: "Count the ciphertexts of files, a folder or a table by key and version",
@@ -36,7 +36,7 @@ nothing: how many data keys still hang on a version shows before it is given up.
 			return err
 		}
 		var census report.Census
-		if err := countPlaces(c, &census, f, folder, table, args); err != nil {
+		if err := countAll(c, &census, f, dir, table, args); err != nil {
 			return err
 		}
 		p := v.Output.Printer(c)
@@ -56,29 +56,30 @@ nothing: how many data keys still hang on a version shows before it is given up.
 		return err
 	}
 	f.addTo(c)
-	folder.addDirTo(c)
+	dir.addDirTo(c)
 	table.addTo(c)
 	return c
 }
 
-// countPlaces counts in the one kind of places that the command line names.
-func countPlaces(c *cobra.Command, census *report.Census, files *rowFlags, folder *folderFlags, table *tableFlags, args []string) error {
+// countAll adds the rows of the files, the directory or the table to the census. The command line may name only one of
+// these kinds.
+func countAll(c *cobra.Command, census *report.Census, files *rowFlags, dir *dirFlags, table *tableFlags, args []string) error {
 	switch {
 	case table.given() && len(args) > 0:
 		return cli.UsageError("%s: the ciphertexts are in files or in the table of --db, not in both", args[0])
-	case table.given() && folder.given():
+	case table.given() && dir.given():
 		return cli.UsageError("the ciphertexts are in the folder of --dir or in the table of --db, not in both")
 	case table.given():
 		return table.count(c, census)
-	case folder.given() && len(args) > 0:
+	case dir.given() && len(args) > 0:
 		return cli.UsageError("%s: the ciphertexts are in files of rows or in the folder of --dir, not in both", args[0])
-	case folder.given():
-		if err := folder.check(c); err != nil {
+	case dir.given():
+		if err := dir.check(c); err != nil {
 			return err
 		}
-		return folder.count(c, census)
+		return dir.count(c, census)
 	}
-	if err := withoutDir(c); err != nil {
+	if err := checkNoDirFlags(c); err != nil {
 		return err
 	}
 	if len(args) == 0 {
@@ -86,7 +87,7 @@ func countPlaces(c *cobra.Command, census *report.Census, files *rowFlags, folde
 	}
 	for _, path := range args {
 		switch err := files.count(c, census, path); {
-		case rowfile.IsFormatError(err): // as for some rows that cannot be read, so for all
+		case rowfile.IsFormatError(err): // same exit code as when only some rows are unreadable
 			return cli.Fail(cli.ExitFailedRows, err)
 		case err != nil:
 			return err
@@ -95,7 +96,7 @@ func countPlaces(c *cobra.Command, census *report.Census, files *rowFlags, folde
 	return nil
 }
 
-// count adds the rows of a file.
+// count adds the rows of a file to the census.
 func (f *rowFlags) count(c *cobra.Command, census *report.Census, path string) error {
 	file, err := openInput(c.Context(), c, path)
 	if err != nil {

@@ -17,42 +17,42 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// callError is cli.CallError for what a call to one of the sides failed with.
-func (f *migrateFlags) callError(err error) error {
-	var silent *remote.NoResponseError
-	var called *remote.RegionError
+// callError gives the error of a call to either region its exit code and a hint for the user.
+func (f *regionFlags) callError(err error) error {
+	var noResponse *remote.NoResponseError
+	var regionErr *remote.RegionError
 	switch {
-	case errors.As(err, &silent):
+	case errors.As(err, &noResponse):
 		hint := ""
-		if silent.Last != nil {
-			hint = cli.PortHint(silent.Last)
+		if noResponse.Last != nil {
+			hint = cli.PortHint(noResponse.Last)
 		}
-		return cli.Fail(cli.ExitUnavailable, fmt.Errorf("%w. Check the addresses (meridian region list, or the file of regions) and that the servers run%s", silent, hint))
-	case errors.As(err, &called):
-		return cli.CallError(err, called.Region, f.keySources[called.Region], time.Now())
+		return cli.Fail(cli.ExitUnavailable, fmt.Errorf("%w. Check the addresses (meridian region list, or the file of regions) and that the servers run%s", noResponse, hint))
+	case errors.As(err, &regionErr):
+		return cli.CallError(err, regionErr.Region, f.keySources[regionErr.Region], time.Now())
 	}
 	return cli.CallError(err, "", "", time.Now())
 }
 
-// tellOf says on standard error that a region does not answer.
-func tellOf(p *cli.Printer) func(*remote.NoResponseError) {
+// warnUnresponsive returns a callback that reports an unresponsive region on standard error, or nil with --quiet.
+func warnUnresponsive(p *cli.Printer) func(*remote.NoResponseError) {
 	if p.Quiet {
 		return nil
 	}
-	return func(silent *remote.NoResponseError) {
-		why := ""
-		if silent.Last != nil {
-			why = ": " + silent.Last.Error()
+	return func(noResponse *remote.NoResponseError) {
+		reason := ""
+		if noResponse.Last != nil {
+			reason = ": " + noResponse.Last.Error()
 		}
-		fmt.Fprintln(p.Err, cli.Printable(fmt.Sprintf("region %s does not answer, and is asked on%s", silent.Region, why)))
+		fmt.Fprintln(p.Err, cli.Printable(fmt.Sprintf("region %s does not answer, and is asked on%s", noResponse.Region, reason)))
 	}
 }
 
-// refusesRun says that a run was refused for what it was asked to do, before it did anything.
-func refusesRun(err error) bool {
+// isUsageError reports whether a run was rejected because of its arguments or files, before it did any work.
+func isUsageError(err error) bool {
 	return rowfile.IsFormatError(err) || slices.ContainsFunc([]error{
 		journal.ErrOtherRun, journal.ErrInputChanged, os.ErrExist, migrate.ErrNoContexts, undo.ErrRolledBack,
 		runfile.ErrInUse, runfile.ErrOutputInUse, runfile.ErrDirInUse, rowdir.ErrInside,
 		migrate.ErrOutputChanged,
-	}, func(refusal error) bool { return errors.Is(err, refusal) })
+	}, func(target error) bool { return errors.Is(err, target) })
 }

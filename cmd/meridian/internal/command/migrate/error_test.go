@@ -37,7 +37,7 @@ func TestMigrateWithoutARegion(t *testing.T) {
 	}
 	file := writeRegions(t, address)
 	for _, way := range []string{"native", "standard", "skip-key"} {
-		f := wayFlags{sides: migrateFlags{regionsFile: file, from: "cn-a", to: "cn-b", signature: "v3", timeout: time.Second, patience: 100 * time.Millisecond}}
+		f := methodFlags{regions: regionFlags{regionsFile: file, from: "cn-a", to: "cn-b", signature: "v3", timeout: time.Second, startTimeout: 100 * time.Millisecond}}
 		switch way {
 		case "standard":
 			f.transport = "alias/transport"
@@ -53,7 +53,7 @@ func TestMigrateWithoutARegion(t *testing.T) {
 
 // An error of a call says which region it is of, and where its access key came from.
 func TestMigrateErrorsNameTheRegion(t *testing.T) {
-	f := &migrateFlags{keySources: map[string]string{"cn-a": "the file of regions", "cn-b": "profile b"}}
+	f := &regionFlags{keySources: map[string]string{"cn-a": "the file of regions", "cn-b": "profile b"}}
 	refused := &client.Error{Code: "InvalidAccessKeyId.NotFound", Status: 404, Endpoint: "https://h:1"}
 	err := f.callError(fmt.Errorf("reading: %w", &remote.RegionError{Region: "cn-b", Err: refused}))
 	if want := "cn-b does not know the access key (from profile b). Check the key and the endpoint https://h:1"; err.Error() != want || cli.ExitOf(err) != cli.ExitDenied {
@@ -62,12 +62,12 @@ func TestMigrateErrorsNameTheRegion(t *testing.T) {
 	if err := f.callError(&remote.RegionError{Region: "cn-a", Err: context.Canceled}); cli.ExitOf(err) != cli.ExitInterrupted {
 		t.Errorf("%v", err)
 	}
-	silent := &remote.NoResponseError{Region: "cn-a", Endpoints: []string{"https://h"}, Waited: 30 * time.Second}
-	if err := f.callError(silent); cli.ExitOf(err) != cli.ExitUnavailable || strings.Contains(err.Error(), "last error") {
+	noResponse := &remote.NoResponseError{Region: "cn-a", Endpoints: []string{"https://h"}, Waited: 30 * time.Second}
+	if err := f.callError(noResponse); cli.ExitOf(err) != cli.ExitUnavailable || strings.Contains(err.Error(), "last error") {
 		t.Errorf("%v", err)
 	}
-	silent.Last = errors.New("https://h: connection refused")
-	if err := f.callError(silent); !strings.Contains(err.Error(), "; the last error: https://h: connection refused. Check") || !strings.Contains(err.Error(), "it names no port") {
+	noResponse.Last = errors.New("https://h: connection refused")
+	if err := f.callError(noResponse); !strings.Contains(err.Error(), "; the last error: https://h: connection refused. Check") || !strings.Contains(err.Error(), "it names no port") {
 		t.Errorf("%v", err)
 	}
 }
@@ -75,13 +75,13 @@ func TestMigrateErrorsNameTheRegion(t *testing.T) {
 // Who waits for a region is told, unless nothing is to be told.
 func TestTellOfSilence(t *testing.T) {
 	var said bytes.Buffer
-	tell := tellOf(&cli.Printer{Err: &said})
+	tell := warnUnresponsive(&cli.Printer{Err: &said})
 	tell(&remote.NoResponseError{Region: "cn-a", Last: errors.New("https://h:1: refused\x1b")})
 	tell(&remote.NoResponseError{Region: "cn-b"})
 	if want := "region cn-a does not answer, and is asked on: https://h:1: refused\\u001b\nregion cn-b does not answer, and is asked on\n"; said.String() != want {
 		t.Errorf("%q", said.String())
 	}
-	if tellOf(&cli.Printer{Err: &said, OutputFlags: cli.OutputFlags{Quiet: true}}) != nil {
+	if warnUnresponsive(&cli.Printer{Err: &said, OutputFlags: cli.OutputFlags{Quiet: true}}) != nil {
 		t.Error("it is told where nothing is to be")
 	}
 }
@@ -96,8 +96,8 @@ func TestMigrateWithoutAnAnswerAtTheStart(t *testing.T) {
 		_, _ = w.Write([]byte(`{"KeyMetadata":{"KeyId":"k"}}`)) // whoever reads it finds out if it is cut off
 	}))
 	defer node.Close()
-	f := wayFlags{transport: "alias/transport", sides: migrateFlags{
-		regionsFile: writeRegions(t, node.URL), from: "cn-a", to: "cn-b", signature: "v3", timeout: time.Minute, patience: 500 * time.Millisecond,
+	f := methodFlags{transport: "alias/transport", regions: regionFlags{
+		regionsFile: writeRegions(t, node.URL), from: "cn-a", to: "cn-b", signature: "v3", timeout: time.Minute, startTimeout: 500 * time.Millisecond,
 	}}
 	if _, err := f.open(t.Context(), &cobra.Command{}, &cli.Printer{Err: io.Discard}); err == nil || cli.ExitOf(err) != cli.ExitUnavailable {
 		t.Errorf("%v", err)
@@ -113,7 +113,7 @@ func TestRunInUse(t *testing.T) {
 			t.Errorf("%v, exit code %d", err, cli.ExitOf(err))
 		}
 	}
-	if err := rollbackError(&undo.Rollback{}, runfile.ErrInUse); cli.ExitOf(err) != cli.ExitUsage {
+	if err := rollbackError(&undo.Result{}, runfile.ErrInUse); cli.ExitOf(err) != cli.ExitUsage {
 		t.Errorf("rollback: %v, exit code %d", err, cli.ExitOf(err))
 	}
 }

@@ -15,20 +15,20 @@ import (
 	"meridian/crypto"
 )
 
-// execFlag names the program of the user's that reads and writes the rows, in the place of files.
-type execFlag struct {
+// execFlags name a user-supplied program that reads and writes the rows instead of files.
+type execFlags struct {
 	command string
-	pass    []string // names of variables, if only these are passed
+	pass    []string // if not nil, the only variables passed besides alwaysPassed
 	started atomic.Pointer[program.Exec]
 }
 
-func (f *execFlag) addTo(c *cobra.Command) {
+func (f *execFlags) addTo(c *cobra.Command) {
 	c.Flags().StringVar(&f.command, "exec", "", "`PROGRAM` that reads and writes the rows, in the place of INPUT and --out: a command line of the shell, started with read and with write")
 	c.Flags().StringSliceVar(&f.pass, "exec-env", nil, "`NAMES` of variables that the program gets besides PATH, HOME and LANG (default: all but those that hold the secret of an access key, or the URL of a database with its password)")
 }
 
-// medium is where the program has its rows.
-func (f *execFlag) medium(c *cobra.Command, p *cli.Printer, columns rowfile.Columns, secrets []crypto.Secret) (*program.Exec, error) {
+// newStore returns the row store for the program. It warns about environment variables that are withheld.
+func (f *execFlags) newStore(c *cobra.Command, p *cli.Printer, columns rowfile.Columns, secrets []crypto.Secret) (*program.Exec, error) {
 	env, withheld, err := f.environment(os.Environ(), secrets)
 	if err != nil {
 		return nil, err
@@ -42,8 +42,8 @@ func (f *execFlag) medium(c *cobra.Command, p *cli.Printer, columns rowfile.Colu
 	return e, nil
 }
 
-// tellOfProgram says on standard error that a program does not answer.
-func tellOfProgram(p *cli.Printer) func(program.Stall) {
+// warnStalled returns a callback that reports a stalled program on standard error, or nil with --quiet.
+func warnStalled(p *cli.Printer) func(program.Stall) {
 	if p.Quiet {
 		return nil
 	}
@@ -52,22 +52,23 @@ func tellOfProgram(p *cli.Printer) func(program.Stall) {
 	}
 }
 
-// kill ends what was started, for a process that ends without waiting for it.
-func (f *execFlag) kill() {
+// kill kills the program, if one was started. It is called when this process exits without waiting.
+func (f *execFlags) kill() {
 	if e := f.started.Load(); e != nil {
 		e.Kill()
 	}
 }
 
-// given says that the rows are a program's.
-func (f *execFlag) given() bool { return f.command != "" }
+// given reports whether --exec is set.
+func (f *execFlags) given() bool { return f.command != "" }
 
-// check refuses what does not go with a program: where its rows would go, and in which form.
-func (f *execFlag) check(forms ...string) error {
+// check rejects --exec-env without --exec, and --exec with a flag about the output. fileFlags holds the values of those
+// flags.
+func (f *execFlags) check(fileFlags ...string) error {
 	if !f.given() && f.pass != nil {
 		return cli.UsageError("--exec-env: say which program with --exec")
 	}
-	if f.given() && strings.Join(forms, "") != "" {
+	if f.given() && strings.Join(fileFlags, "") != "" {
 		return cli.UsageError("--exec: the program gets the rows, as JSON lines; leave out --out, --compression and --format")
 	}
 	return nil

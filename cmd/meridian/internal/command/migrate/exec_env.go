@@ -10,18 +10,18 @@ import (
 	"meridian/crypto"
 )
 
-// alwaysPassed are the variables without which few programs work.
+// alwaysPassed lists the environment variables that almost every program needs.
 var alwaysPassed = []string{"PATH", "HOME", "LANG"}
 
-// environment is what the program gets of the variables of this process: those that were named, or all but the ones that
-// hold a secret, whose names are returned as well. A program that moves rows needs none of Meridian's.
-func (f *execFlag) environment(all []string, secrets []crypto.Secret) (env, withheld []string, err error) {
+// environment returns the program's environment: the variables named by --exec-env, or else all variables that hold no
+// secret. It also returns the names of the secrets that it withheld. The program never needs Meridian's credentials.
+func (f *execFlags) environment(all []string, secrets []crypto.Secret) (env, withheld []string, err error) {
 	for _, name := range f.pass {
 		if _, set := os.LookupEnv(name); !set {
 			return nil, nil, cli.UsageError("--exec-env: the environment has no %s", name)
 		}
 	}
-	env = []string{} // none is not those of this process
+	env = []string{} // not nil, which would inherit the whole environment
 	for _, variable := range all {
 		name, value, _ := strings.Cut(variable, "=")
 		switch {
@@ -35,8 +35,8 @@ func (f *execFlag) environment(all []string, secrets []crypto.Secret) (env, with
 	return env, withheld, nil
 }
 
-// holdsSecret says whether a variable has the secret of an access key, by its name or because this command uses it, or the
-// URL of a database with its password, as --db takes it.
+// holdsSecret reports whether a variable holds an access key's secret, judging by its name or by a value that this
+// command uses, or holds a database URL with a password.
 func holdsSecret(name, value string, secrets []crypto.Secret) bool {
 	value = strings.TrimRight(value, "\r\n")
 	if cli.NamesSecret(name) || slices.ContainsFunc(secrets, func(s crypto.Secret) bool { return value == string(s) && value != "" }) {

@@ -26,7 +26,7 @@ func TestProgramsGetNoSecrets(t *testing.T) {
 		{[]string{}, "PATH HOME LANG", ""},
 		{[]string{"DB", "ROWS"}, "PATH HOME LANG ROWS DB", ""},
 	} {
-		f := execFlag{pass: c.pass}
+		f := execFlags{pass: c.pass}
 		env, withheld, err := f.environment(all, []crypto.Secret{nil, crypto.Secret("s3cret")})
 		if err != nil {
 			t.Fatal(err)
@@ -43,11 +43,11 @@ func TestProgramsGetNoSecrets(t *testing.T) {
 			t.Errorf("--exec-env %q passes %s and not %s; want %s and not %s", c.pass, got, withheld, c.want, c.withheld)
 		}
 	}
-	f := execFlag{} // nil would be all of this process
+	f := execFlags{} // nil would be all of this process
 	if env, _, err := f.environment([]string{"ALIBABA_CLOUD_ACCESS_KEY_SECRET=s3cret"}, nil); err != nil || env == nil || len(env) != 0 {
 		t.Errorf("where only a secret is there the program gets %#v, %v", env, err)
 	}
-	f = execFlag{pass: []string{"NOT_THERE"}}
+	f = execFlags{pass: []string{"NOT_THERE"}}
 	if _, _, err := f.environment(all, nil); err == nil || !strings.Contains(err.Error(), "NOT_THERE") {
 		t.Errorf("a variable that is not there: %v", err)
 	}

@@ -13,46 +13,48 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// shownFailures is how many failures a table shows.
-const shownFailures = 20
+// maxShownFailures is the number of failures that table output lists.
+const maxShownFailures = 20
 
-// writeFailures writes the first failures of a list, of which so many more were cut off, and what names the rest.
-func writeFailures(w io.Writer, list []journal.Failure, cut int64, rest string) {
-	shown := list[:min(len(list), shownFailures)]
+// writeFailures prints the first failures of a list. If there are more, including the omitted ones that the list lacks,
+// it prints their number and a hint on how to see them.
+func writeFailures(w io.Writer, list []journal.Failure, omitted int64, hint string) {
+	shown := list[:min(len(list), maxShownFailures)]
 	for _, failure := range shown {
 		fmt.Fprintln(w, failureLine(failure))
 	}
-	if more := int64(len(list)-len(shown)) + cut; more > 0 {
-		fmt.Fprintf(w, "and %s more: %s\n", cli.Grouped(uint64(more)), rest)
+	if more := int64(len(list)-len(shown)) + omitted; more > 0 {
+		fmt.Fprintf(w, "and %s more: %s\n", cli.Grouped(uint64(more)), hint)
 	}
 }
 
-// jsonNames says what JSON has of a list of which so many were cut off.
-func jsonNames(list []journal.Failure, cut int64) string {
-	if cut > 0 {
+// jsonHint returns the hint that JSON output lists more failures.
+func jsonHint(list []journal.Failure, omitted int64) string {
+	if omitted > 0 {
 		return fmt.Sprintf("--output json names the first %s", cli.Grouped(uint64(len(list))))
 	}
 	return "--output json names them"
 }
 
-// failureLine names a row and says why it was not moved.
+// failureLine describes a failed row in one line.
 func failureLine(f journal.Failure) string {
-	place := fmt.Sprintf("line %d", f.Line)
-	if f.Line == 0 { // where there are no lines
-		place = fmt.Sprintf("row %d", f.Row)
+	position := fmt.Sprintf("line %d", f.Line)
+	if f.Line == 0 { // a table or directory has no lines
+		position = fmt.Sprintf("row %d", f.Row)
 	}
-	parts := []string{place, f.ID, f.Code + ":", f.Reason}
+	parts := []string{position, f.ID, f.Code + ":", f.Reason}
 	return cli.Printable(strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), " "))
 }
 
-// failureStream writes failures as they come, however many there are: none is kept. Nil writes none.
+// failureStream prints failures as they are found, without holding them in memory. A nil stream prints nothing.
 type failureStream struct {
 	out  *bufio.Writer
 	json bool
 	err  error
 }
 
-// streamFailures makes a stream to where results go, if the flag of this name wants one.
+// streamFailures returns a stream to standard output if wanted is true, and otherwise nil. flag is the name of the
+// flag, for the error message.
 func streamFailures(p *cli.Printer, flag string, wanted bool) (*failureStream, error) {
 	switch {
 	case !wanted:
@@ -63,15 +65,15 @@ func streamFailures(p *cli.Printer, flag string, wanted bool) (*failureStream, e
 	return &failureStream{out: bufio.NewWriter(p.Out), json: p.Format == "jsonl"}, nil
 }
 
-// each is what every failure is given to; nil for nil.
-func (s *failureStream) each() func(journal.Failure) error {
+// callback returns the function that prints a failure, or nil for a nil stream.
+func (s *failureStream) callback() func(journal.Failure) error {
 	if s == nil {
 		return nil
 	}
 	return s.add
 }
 
-// add writes one.
+// add prints one failure.
 func (s *failureStream) add(f journal.Failure) error {
 	if s.json {
 		s.err = json.NewEncoder(s.out).Encode(f)
@@ -81,8 +83,8 @@ func (s *failureStream) add(f journal.Failure) error {
 	return s.err
 }
 
-// end writes what is left, and returns the first error of the stream.
-func (s *failureStream) end() error {
+// flush writes any buffered output and returns the stream's first error.
+func (s *failureStream) flush() error {
 	if s == nil {
 		return nil
 	}

@@ -18,7 +18,7 @@ import (
 func journalOf(t *testing.T, failed int) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "a run.journal")
-	j, err := journal.CreateJournal(path, journal.Header{Way: journal.WayNative, Input: "in", Output: "out"})
+	j, err := journal.Create(path, journal.Header{Way: journal.WayNative, Input: "in", Output: "out"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,7 +65,7 @@ func TestEveryFailedRowIsNamed(t *testing.T) {
 			}
 		}
 		short := migrateSays(t, "status", journalPath)
-		advice := fmt.Sprintf("and %s more: meridian migrate status '%s' --list-failed\n", cli.Grouped(uint64(failed-shownFailures)), journalPath)
+		advice := fmt.Sprintf("and %s more: meridian migrate status '%s' --list-failed\n", cli.Grouped(uint64(failed-maxShownFailures)), journalPath)
 		if !strings.HasSuffix(short, "line 21 id19 Code: a reason\n"+advice) {
 			t.Errorf("%d failed:\n%s\nwant at its end\n%s", failed, short, advice)
 		}
@@ -87,8 +87,8 @@ func TestEveryFailedRowIsNamed(t *testing.T) {
 				t.Fatalf("object %d is %+v, %v", i, f, err)
 			}
 		}
-		var v migrateView
-		if err := objects.Decode(&v); err != nil || v.Failed != int64(failed) || len(v.Failures) != 0 || v.Cut != 0 || objects.More() {
+		var v runView
+		if err := objects.Decode(&v); err != nil || v.Failed != int64(failed) || len(v.Failures) != 0 || v.Omitted != 0 || objects.More() {
 			t.Errorf("behind them is %+v, %v", v, err)
 		}
 	}

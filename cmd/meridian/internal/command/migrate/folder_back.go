@@ -13,38 +13,40 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// ofFolder says that the rows of a run are files of a folder.
-func ofFolder(h journal.Header) bool { return h.Options[globOption] != "" }
+// IsDirRun reports whether a header belongs to a run over a directory.
+func IsDirRun(h journal.Header) bool { return h.Options[OptionGlob] != "" }
 
-// folderOfRun opens the folder that a run has changed in place.
-func folderOfRun(h journal.Header, journalPath string) (*rowdir.Folder, error) {
-	shard, _ := migrate.ParseShard(h.Options[shardOption]) // none is all of it
-	files, err := openFolder(rowdir.Config{Dir: h.Input, Glob: h.Options[globOption], Journal: journalPath, Shared: shard.Count > 1})
+// openDirOfRun opens the directory that a run has changed in place.
+func openDirOfRun(h journal.Header, journalPath string) (*rowdir.Folder, error) {
+	// no shard option gives the zero Shard, which is all rows
+	shard, _ := migrate.ParseShard(h.Options[OptionShard])
+	files, err := openDir(rowdir.Config{Dir: h.Input, Glob: h.Options[OptionGlob], Journal: journalPath, Shared: shard.Count > 1})
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, cli.Fail(cli.ExitNotFound, fmt.Errorf("%w: the journal names the folder as it was given to the run, so start this where that was started", err))
 	}
 	return files, err
 }
 
-// folderPairs are the files before and after the run: those of both folders, or what a run in place has replaced.
-func (f *verifyFlags) folderPairs() (migrate.Pairs, func(), error) {
-	cfg, err := f.folder.config("", "")
+// dirPairs returns the files before and after the run, and a function that closes them. It compares two directories, or
+// uses the undo log of an in-place run.
+func (f *verifyFlags) dirPairs() (migrate.Pairs, func(), error) {
+	cfg, err := f.dir.config("", "")
 	if err != nil {
 		return nil, nil, err
 	}
-	shard, err := f.part()
+	shard, err := f.parseShard()
 	if err != nil {
 		return nil, nil, err
 	}
 	var undoFile undo.UndoFile
 	if f.out == "" {
-		undoFile, err = f.sameFolder()
+		undoFile, err = f.checkSameDir()
 		if err != nil {
 			return nil, nil, err
 		}
 		cfg.Input = undoFile.Input
 	}
-	before, err := openFolder(cfg)
+	before, err := openDir(cfg)
 	if err != nil {
 		return nil, nil, cli.UsageError("--dir: %w", err)
 	}
@@ -53,35 +55,36 @@ func (f *verifyFlags) folderPairs() (migrate.Pairs, func(), error) {
 		if err != nil {
 			return nil, nil, errors.Join(err, before.Close())
 		}
-		return pairs, func() { _, _ = pairs.Close(), before.Close() }, nil // they were only read
+		return pairs, func() { _, _ = pairs.Close(), before.Close() }, nil // opened read-only
 	}
 	cfg.Dir = f.out
-	moved, err := openFolder(cfg)
+	moved, err := openDir(cfg)
 	if err != nil {
 		return nil, nil, errors.Join(cli.UsageError("--out: %w", err), before.Close())
 	}
-	return rowdir.Pair(before, moved, shard), func() { _, _ = before.Close(), moved.Close() }, nil // they were only read
+	// opened read-only
+	return rowdir.Pair(before, moved, shard), func() { _, _ = before.Close(), moved.Close() }, nil
 }
 
-// sameFolder wants a command line that names the folder of the journal as the run did, and returns what the run has changed.
-func (f *verifyFlags) sameFolder() (undoFile undo.UndoFile, err error) {
+// checkSameDir checks that the flags describe the same in-place run as the journal, and returns that run's undo log.
+func (f *verifyFlags) checkSameDir() (undoFile undo.UndoFile, err error) {
 	h, history, err := readJournal(f.journal)
 	if err != nil {
 		return undoFile, err
 	}
-	options := f.folder.options()
+	options := f.dir.options()
 	switch {
-	case !ofFolder(h):
+	case !IsDirRun(h):
 		return undoFile, cli.UsageError("%s is the journal of a run over %q, and not over a folder", f.journal, h.Input)
 	case h.Output != "":
 		return undoFile, cli.UsageError("the run wrote another folder: say --out %s", h.Output)
-	case filepath.Clean(h.Input) != filepath.Clean(f.folder.dir):
-		return undoFile, cli.UsageError("the journal is of %q, and --dir is %q", h.Input, f.folder.dir)
-	case h.Options[globOption] != options[globOption]:
-		return undoFile, cli.UsageError("the run had --glob %q", h.Options[globOption])
-	case h.Options[contextOption] != options[contextOption]:
+	case filepath.Clean(h.Input) != filepath.Clean(f.dir.dir):
+		return undoFile, cli.UsageError("the journal is of %q, and --dir is %q", h.Input, f.dir.dir)
+	case h.Options[OptionGlob] != options[OptionGlob]:
+		return undoFile, cli.UsageError("the run had --glob %q", h.Options[OptionGlob])
+	case h.Options[OptionContext] != options[OptionContext]:
 		return undoFile, cli.UsageError("the run had another --context")
 	}
 	f.movedBefore = history.Last().Counts.Moved
-	return undo.UndoFileOf(f.journal, h, history), nil
+	return undo.FileOf(f.journal, h, history), nil
 }

@@ -13,45 +13,47 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// stdStream is the name of standard input and output.
+// stdStream is the file name that means standard input or output.
 const stdStream = "-"
 
-// rowInput is a file of rows, or standard input.
+// rowInput is an input file or standard input. It counts what is read, for the progress display.
 type rowInput struct {
-	ctx    context.Context // ends the next read: what is packed well may unpack to empty lines for minutes
-	source io.Reader
-	file   *os.File // nil for standard input
-	size   int64    // bytes; 0 where nobody knows
-	stop   func()   // ends a read under way, where it may wait for long
-	read   atomic.Int64
-	ofRows bool // size and read are rows
+	ctx        context.Context // checked on every read: compressed input can yield empty lines for minutes
+	source     io.Reader
+	file       *os.File // nil for standard input
+	size       int64    // in bytes; 0 if unknown
+	stop       func()   // interrupts a blocked read; nil for a regular file
+	read       atomic.Int64
+	countsRows bool // size and read count rows, not bytes
 }
 
-// countRows is for a table, which has about so many rows and no bytes.
-func (in *rowInput) countRows(rows int64) { in.ofRows, in.size = true, max(rows, 0) }
+// countRows makes progress count rows, out of an estimated total. It is used for tables.
+func (in *rowInput) countRows(rows int64) {
+	in.countsRows = true
+	in.size = max(rows, 0)
+}
 
-// at says how far a run is.
-func (in *rowInput) at(rows int64) int64 {
-	if in.ofRows {
+// progress returns how much of size has been read when a run has processed the given number of rows.
+func (in *rowInput) progress(rows int64) int64 {
+	if in.countsRows {
 		in.read.Store(min(rows, in.size))
 	}
 	return in.read.Load()
 }
 
-// openInput opens what INPUT names. What is no regular file can be waited for as long as ctx goes on.
+// openInput opens the INPUT argument. Waiting for a pipe or terminal ends when ctx is done.
 func openInput(ctx context.Context, c *cobra.Command, path string) (*rowInput, error) {
 	if path == stdStream {
 		in := &rowInput{}
-		in.readPatiently(ctx, c.InOrStdin())
+		in.setInterruptible(ctx, c.InOrStdin())
 		return in, nil
 	}
 	in, err := openRowFile(ctx, path)
-	return in, unreadable(ctx, "input", err)
+	return in, openError(ctx, "input", err)
 }
 
-// unreadable is the error about a file of rows that cannot be read from its beginning on, unless somebody waited for it no
-// more.
-func unreadable(ctx context.Context, what string, err error) error {
+// openError converts the failure to start reading a file to a usage error, or to an interruption if ctx is done.
+func openError(ctx context.Context, what string, err error) error {
 	switch {
 	case err == nil:
 		return nil
@@ -63,7 +65,7 @@ func unreadable(ctx context.Context, what string, err error) error {
 
 // openRowFile opens a file of rows.
 func openRowFile(ctx context.Context, path string) (*rowInput, error) {
-	file, err := openPatiently(ctx, path)
+	file, err := openInterruptible(ctx, path)
 	if err != nil {
 		return nil, err
 	}
@@ -76,20 +78,20 @@ func openRowFile(ctx context.Context, path string) (*rowInput, error) {
 	case err == nil && info.Mode().IsRegular():
 		in.size = info.Size() // for the bar
 	default:
-		in.readPatiently(ctx, file)
+		in.setInterruptible(ctx, file)
 	}
 	return in, nil
 }
 
-// readPatiently reads what can be waited for.
-func (in *rowInput) readPatiently(ctx context.Context, r io.Reader) {
+// setInterruptible makes in read from r, which may block, in a way that stop or ctx can interrupt.
+func (in *rowInput) setInterruptible(ctx context.Context, r io.Reader) {
 	ctx, in.stop = context.WithCancel(ctx)
-	in.source = newPatientReader(ctx, r)
+	in.source = newInterruptibleReader(ctx, r)
 }
 
-// openPatiently opens a file, until ctx ends: a FIFO is not open before somebody writes to it. That open is left behind, for
-// there is no way to end it.
-func openPatiently(ctx context.Context, path string) (*os.File, error) {
+// openInterruptible opens a file but gives up when ctx is done, since opening a FIFO blocks until it has a writer. The
+// open cannot be canceled, so its goroutine is then abandoned.
+func openInterruptible(ctx context.Context, path string) (*os.File, error) {
 	type result struct {
 		file *os.File
 		err  error
@@ -100,7 +102,7 @@ func openPatiently(ctx context.Context, path string) (*os.File, error) {
 		select {
 		case opened <- result{file, err}:
 		case <-ctx.Done():
-			_ = file.Close() // nobody has it
+			_ = file.Close() // the caller has given up
 		}
 	}()
 	select {
@@ -111,7 +113,7 @@ func openPatiently(ctx context.Context, path string) (*os.File, error) {
 	}
 }
 
-// Read reads, and counts for the bar.
+// Read reads from the input and counts the bytes.
 func (in *rowInput) Read(p []byte) (int, error) {
 	if in.ctx != nil && in.ctx.Err() != nil {
 		return 0, in.ctx.Err()
@@ -121,7 +123,7 @@ func (in *rowInput) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Close closes a file.
+// Close interrupts any blocked read and closes the file, if there is one.
 func (in *rowInput) Close() error {
 	if in.stop != nil {
 		in.stop()
@@ -132,9 +134,9 @@ func (in *rowInput) Close() error {
 	return in.file.Close()
 }
 
-// newPatientReader reads what may have nothing to say for a long time, until ctx ends. A read under way then is left behind:
-// there is no way to end it, and the process ends soon.
-func newPatientReader(ctx context.Context, r io.Reader) io.Reader {
+// newInterruptibleReader returns a reader of r that fails when ctx is done. A blocked read of r cannot be canceled, so
+// its goroutine is abandoned; the process is about to exit.
+func newInterruptibleReader(ctx context.Context, r io.Reader) io.Reader {
 	from, to := io.Pipe()
 	context.AfterFunc(ctx, func() { _ = to.CloseWithError(ctx.Err()) }) // never fails
 	go func() {

@@ -20,12 +20,12 @@ import (
 // What is read patiently is what there is, up to its end or its error.
 func TestPatientReader(t *testing.T) {
 	text := bytes.Repeat([]byte("rows\n"), 50_000)
-	got, err := io.ReadAll(newPatientReader(t.Context(), iotest.HalfReader(bytes.NewReader(text))))
+	got, err := io.ReadAll(newInterruptibleReader(t.Context(), iotest.HalfReader(bytes.NewReader(text))))
 	if err != nil || !bytes.Equal(got, text) {
 		t.Errorf("%d bytes of %d, %v", len(got), len(text), err)
 	}
 	broken := errors.New("broken")
-	got, err = io.ReadAll(newPatientReader(t.Context(), io.MultiReader(bytes.NewReader(text), iotest.ErrReader(broken))))
+	got, err = io.ReadAll(newInterruptibleReader(t.Context(), io.MultiReader(bytes.NewReader(text), iotest.ErrReader(broken))))
 	if !errors.Is(err, broken) || !bytes.Equal(got, text) {
 		t.Errorf("%d bytes of %d, %v", len(got), len(text), err)
 	}
@@ -92,9 +92,9 @@ func TestInputOfAFIFO(t *testing.T) {
 // A patient reader that waits for what never comes stops waiting when it is asked to.
 func TestPatientReaderIsInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	silent, end := io.Pipe()
+	noResponse, end := io.Pipe()
 	defer end.Close()
-	p := newPatientReader(ctx, silent)
+	p := newInterruptibleReader(ctx, noResponse)
 	go func() {
 		_, _ = end.Write([]byte("x")) // it is read below
 		cancel()

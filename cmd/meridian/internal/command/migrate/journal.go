@@ -9,7 +9,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// checkJournal wants a journal named where a run writes no file that it could be beside.
+// checkJournal requires --journal for a table or a program, which has no output file to derive the journal's name from.
 func (f *runFlags) checkJournal() error {
 	switch {
 	case f.journal != "":
@@ -22,29 +22,30 @@ func (f *runFlags) checkJournal() error {
 	return nil
 }
 
-// readJournal reads the journal of a run that may be going on.
+// readJournal reads the journal of a run that may be in progress. Its errors carry exit codes.
 func readJournal(path string) (journal.Header, journal.History, error) {
 	header, history, _, err := observeJournal(path, nil)
 	return header, history, err
 }
 
-// observeJournal is readJournal, says whether the run is going on, and calls each, if it is not nil, with every failed row.
+// observeJournal is like readJournal but also reports whether the run is in progress, and calls each, if not nil, for
+// every failed row.
 func observeJournal(path string, each func(journal.Failure) error) (journal.Header, journal.History, journal.RunStatus, error) {
 	if path == "" {
 		return journal.Header{}, journal.History{}, journal.RunStatus{}, cli.UsageError("--journal FILE says which run")
 	}
-	header, history, pulse, err := journal.Observe(path, each)
-	return header, history, pulse, journalError(path, err)
+	header, history, status, err := journal.Observe(path, each)
+	return header, history, status, journalError(path, err)
 }
 
-// journalError says which journal cannot be read.
+// journalError gives an error from reading a journal its exit code and the file's name.
 func journalError(path string, err error) error {
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, fs.ErrNotExist):
 		return cli.Fail(cli.ExitNotFound, err)
-	case errors.As(err, new(*fs.PathError)): // it may not be read, or is a folder
+	case errors.As(err, new(*fs.PathError)): // permission denied, or a directory
 		return cli.UsageError("%w", err)
 	}
 	return cli.FailAfter(err, "%s: ", path)

@@ -13,27 +13,27 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// metricsFlag names the file that a run keeps its metrics in.
+// metricsFlag names the Prometheus textfile for a run's metrics.
 type metricsFlag struct{ path string }
 
 func (f *metricsFlag) addTo(c *cobra.Command) {
 	c.Flags().StringVar(&f.path, "metrics-textfile", "", "`FILE` that metrics of the run are written to with each checkpoint, for the textfile collector of Prometheus' node exporter (NAME.prom)")
 }
 
-// metricsFile writes the metrics of a run. A nil one writes none.
+// metricsFile writes the metrics of a run. A nil metricsFile writes nothing.
 type metricsFile struct {
 	path     string
 	printer  *cli.Printer
 	regions  []migrate.TrafficSource
 	registry *prometheus.Registry
-	failed   bool // a failure was told
+	failed   bool // a write error has been reported
 
-	rows, waits                *prometheus.GaugeVec
-	input, output, done, since prometheus.Gauge
+	rows, waits                         *prometheus.GaugeVec
+	input, output, done, lastCheckpoint prometheus.Gauge
 }
 
-// start writes the first metrics, and has each checkpoint write more. A file that cannot be written is told before the
-// run begins; later it does not stop the run.
+// start writes the initial metrics and hooks into cfg.Progress to rewrite them at each checkpoint. A write error is
+// fatal now, but only a warning once the run has started.
 func (f *metricsFlag) start(p *cli.Printer, cfg *migrate.Config) (*metricsFile, error) {
 	if f.path == "" {
 		return nil, nil
@@ -54,7 +54,7 @@ func (f *metricsFlag) start(p *cli.Printer, cfg *migrate.Config) (*metricsFile, 
 	m.input = gauge("input_bytes", "Bytes of the input that these rows took.")
 	m.output = gauge("output_bytes", "Bytes of the output that are on disk.")
 	m.done = gauge("done", "1 when the whole input was moved.")
-	m.since = gauge("last_checkpoint_timestamp_seconds", "Time of the last checkpoint; 0 before the first of this start.")
+	m.lastCheckpoint = gauge("last_checkpoint_timestamp_seconds", "Time of the last checkpoint; 0 before the first of this start.")
 	if err := m.write(); err != nil {
 		return nil, cli.UsageError("--metrics-textfile: %w", err)
 	}
@@ -63,14 +63,14 @@ func (f *metricsFlag) start(p *cli.Printer, cfg *migrate.Config) (*metricsFile, 
 		if next != nil {
 			next(c)
 		}
-		m.since.SetToCurrentTime()
+		m.lastCheckpoint.SetToCurrentTime()
 		m.update(c)
 	}
 	return m, nil
 }
 
-// end writes the metrics of the end, also of a run that was done before.
-func (m *metricsFile) end(last journal.Checkpoint) {
+// finish writes the final metrics, which also covers a run that was already done.
+func (m *metricsFile) finish(last journal.Checkpoint) {
 	if m != nil {
 		m.update(last)
 	}

@@ -14,11 +14,11 @@ import (
 
 // Metrics that cannot be written any more are told once, and do not stop the run.
 func TestMetricsFileIsLost(t *testing.T) {
-	folder := filepath.Join(t.TempDir(), "metrics")
-	if err := os.Mkdir(folder, 0o700); err != nil {
+	dir := filepath.Join(t.TempDir(), "metrics")
+	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	path := filepath.Join(folder, "run.prom")
+	path := filepath.Join(dir, "run.prom")
 	f := metricsFlag{path: path}
 	var said bytes.Buffer
 	before := 0
@@ -37,13 +37,13 @@ func TestMetricsFileIsLost(t *testing.T) {
 			t.Errorf("%q is missing in\n%s", want, text)
 		}
 	}
-	if err := os.RemoveAll(folder); err != nil {
+	if err := os.RemoveAll(dir); err != nil {
 		t.Fatal(err)
 	}
 	for range 3 {
 		cfg.Progress(journal.Checkpoint{})
 	}
-	m.end(journal.Checkpoint{Done: true})
+	m.finish(journal.Checkpoint{Done: true})
 	if before != 4 || strings.Count(said.String(), "warning: metrics: ") != 1 {
 		t.Errorf("%d checkpoints were told of, and it said %q", before, said.String())
 	}

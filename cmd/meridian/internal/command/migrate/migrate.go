@@ -26,23 +26,23 @@ transport key of the destination.
 A run keeps a journal beside its output. One that was killed, at any moment, goes on
 when the same command is started again: no row is lost, and none is there twice.`,
 	}
-	c.AddCommand(newMigratePlanCommand(), newMigrateRunCommand(), newMigrateStatusCommand(), newMigrateVerifyCommand(), newMigrateRollbackCommand(), newMigrateReportCommand())
+	c.AddCommand(newPlanCommand(), newRunCommand(), newStatusCommand(), newVerifyCommand(), newRollbackCommand(), newReportCommand())
 	return c
 }
 
-// migrateFlags name both sides.
-type migrateFlags struct {
+// regionFlags name the source and destination region and say how to reach them.
+type regionFlags struct {
 	regionsFile string
 	from, to    string
 	signature   string
 	timeout     time.Duration
 
-	keySources map[string]string // region -> where its access key came from, for errors
-	secrets    []crypto.Secret   // of both access keys, which nobody else is to get
-	patience   time.Duration     // with a region that does not answer at the start; 0: as usual
+	keySources   map[string]string // region id -> origin of its access key, for error messages
+	secrets      []crypto.Secret   // of both access keys, to withhold them from a program
+	startTimeout time.Duration     // overrides remote.DefaultStartTimeout if positive
 }
 
-func (f *migrateFlags) addTo(c *cobra.Command) {
+func (f *regionFlags) addTo(c *cobra.Command) {
 	fl := c.Flags()
 	fl.StringVar(&f.regionsFile, "regions", "", "`FILE` that describes both regions (YAML or JSON), such as a ready file (default: this host's region and those that it trusts, or the dev instance)")
 	fl.StringVar(&f.from, "from", "", "`ID` of the region that the ciphertexts are from")
@@ -51,8 +51,8 @@ func (f *migrateFlags) addTo(c *cobra.Command) {
 	fl.DurationVar(&f.timeout, "timeout", client.DefaultTimeout, "limit of one attempt at one node")
 }
 
-// open makes the two sides.
-func (f *migrateFlags) open(ctx context.Context, c *cobra.Command) (from, to *remote.Region, err error) {
+// open returns the clients for both regions.
+func (f *regionFlags) open(ctx context.Context, c *cobra.Command) (from, to *remote.Region, err error) {
 	switch {
 	case f.from == "" || f.to == "":
 		return nil, nil, cli.UsageError("name both regions: --from ID --to ID")
@@ -67,29 +67,30 @@ func (f *migrateFlags) open(ctx context.Context, c *cobra.Command) (from, to *re
 	if err != nil {
 		return nil, nil, err
 	}
-	from, err = f.side(f.from, targets[0])
+	from, err = f.newRegion(f.from, targets[0])
 	if err != nil {
 		return nil, nil, err
 	}
-	to, err = f.side(f.to, targets[1])
+	to, err = f.newRegion(f.to, targets[1])
 	if err != nil {
 		from.Close()
 	}
 	return from, to, err
 }
 
-// side makes one of them.
-func (f *migrateFlags) side(id string, t *cli.Target) (*remote.Region, error) {
+// newRegion returns the client for one region and remembers its credentials.
+func (f *regionFlags) newRegion(id string, t *cli.Target) (*remote.Region, error) {
 	if f.keySources == nil {
 		f.keySources = map[string]string{}
 	}
-	f.keySources[id], f.secrets = t.KeySource, append(f.secrets, t.Secret)
+	f.keySources[id] = t.KeySource
+	f.secrets = append(f.secrets, t.Secret)
 	r, err := remote.NewRegion(id, t.Config)
 	if err != nil {
 		return nil, cli.UsageError("%w", err)
 	}
-	if f.patience > 0 {
-		r.StartTimeout = f.patience
+	if f.startTimeout > 0 {
+		r.StartTimeout = f.startTimeout
 	}
 	return r, nil
 }

@@ -11,7 +11,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// resultFlags name what a run leaves, and in which order, for itself and for who verifies it.
+// resultFlags describe a run's output and journal. The run and verify commands share them.
 type resultFlags struct {
 	out         string
 	journal     string
@@ -20,11 +20,11 @@ type resultFlags struct {
 	unordered   bool
 }
 
-// toStdout says that the rows go to standard output. What is written there cannot be taken back: the run keeps no journal.
+// toStdout reports whether the rows go to standard output. That cannot be truncated, so such a run has no journal.
 func (f *resultFlags) toStdout() bool { return f.out == stdStream }
 
-// part is the shard of this run.
-func (f *resultFlags) part() (migrate.Shard, error) {
+// parseShard returns the shard that --shard selects, or the zero Shard for all rows.
+func (f *resultFlags) parseShard() (migrate.Shard, error) {
 	if f.shard == "" {
 		return migrate.Shard{}, nil
 	}
@@ -35,7 +35,7 @@ func (f *resultFlags) part() (migrate.Shard, error) {
 	return s, nil
 }
 
-// journalPath is empty where there is none.
+// journalPath returns the path of the journal, or "" if the run has none.
 func (f *resultFlags) journalPath() string {
 	switch {
 	case f.toStdout():
@@ -46,30 +46,30 @@ func (f *resultFlags) journalPath() string {
 	return f.out + ".journal"
 }
 
-// check refuses what does not go with where the rows are.
-func (f *resultFlags) check(rows *placeFlags) error {
-	return errors.Join(f.checkFolder(&rows.folder), f.checkOrder(rows))
+// check rejects output flags that do not fit the source of the rows.
+func (f *resultFlags) check(rows *sourceFlags) error {
+	return errors.Join(f.checkDir(&rows.dir), f.checkOrder(rows))
 }
 
-// findJournal says where a run over a folder keeps its journal if nobody does: beside the folder that it writes.
-func (f *resultFlags) findJournal(folder *folderFlags) error {
+// setDefaultDirJournal places the journal next to the directory that the run writes, unless --journal is set.
+func (f *resultFlags) setDefaultDirJournal(dir *dirFlags) error {
 	if f.journal != "" {
 		return nil
 	}
-	whole, err := filepath.Abs(cmp.Or(f.out, folder.dir))
+	abs, err := filepath.Abs(cmp.Or(f.out, dir.dir))
 	if err != nil {
 		return err
 	}
-	if filepath.Dir(whole) == whole {
-		return cli.UsageError("--journal FILE keeps how far the run is; beside %s there is no place for it", whole)
+	if filepath.Dir(abs) == abs {
+		return cli.UsageError("--journal FILE keeps how far the run is; beside %s there is no place for it", abs)
 	}
-	f.journal = whole + ".journal"
+	f.journal = abs + ".journal"
 	return nil
 }
 
-// checkFolder refuses what does not go with a folder.
-func (f *resultFlags) checkFolder(folder *folderFlags) error {
-	if !folder.given() {
+// checkDir validates and completes the output flags for a run over a directory.
+func (f *resultFlags) checkDir(dir *dirFlags) error {
+	if !dir.given() {
 		return nil
 	}
 	if f.toStdout() {
@@ -78,17 +78,18 @@ func (f *resultFlags) checkFolder(folder *folderFlags) error {
 	if f.out != "" {
 		f.out = filepath.Clean(f.out)
 	}
-	return f.findJournal(folder)
+	return f.setDefaultDirJournal(dir)
 }
 
-// checkOrder refuses what does not go with rows in another order.
-func (f *resultFlags) checkOrder(rows *placeFlags) error {
+// checkOrder validates --unordered and turns on the numbering of rows that it needs.
+func (f *resultFlags) checkOrder(rows *sourceFlags) error {
+	columns := []string{rows.columns.ID, rows.columns.Blob, rows.columns.Context, rows.columns.ContextTo, rows.columns.To}
 	switch {
 	case !f.unordered:
 		return nil
 	case !rows.inFile():
 		return cli.UsageError("--unordered is for files of rows: those of --dir, --db and --exec stay where they are")
-	case slices.Contains([]string{rows.columns.ID, rows.columns.Blob, rows.columns.Context, rows.columns.ContextTo, rows.columns.To}, rowfile.ColumnInputRow):
+	case slices.Contains(columns, rowfile.ColumnInputRow):
 		return cli.UsageError("--unordered writes the number of a row as %s: no --col-* can have that name", rowfile.ColumnInputRow)
 	}
 	rows.columns.Numbered = true

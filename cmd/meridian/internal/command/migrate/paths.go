@@ -19,11 +19,11 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// namedFile is a file of a command line, and what it is for.
+// namedFile is a path from the command line with the flag or argument that it belongs to.
 type namedFile struct{ use, path string }
 
-// differ refuses two uses of one file: what is written for the one would be gone for the other.
-func differ(files []namedFile) error {
+// checkDistinct returns an error if two of the paths are the same file, because one use would overwrite the other.
+func checkDistinct(files []namedFile) error {
 	for i, a := range files {
 		for _, b := range files[:i] {
 			if sameFile(a.path, b.path) {
@@ -34,7 +34,8 @@ func differ(files []namedFile) error {
 	return nil
 }
 
-// sameFile says that two names are of one file, there or not. Of names that cannot be looked at it says no.
+// sameFile reports whether two paths refer to the same file, whether or not it exists. It returns false if it cannot
+// tell.
 func sameFile(a, b string) bool {
 	if a == "" || b == "" || a == stdStream || b == stdStream {
 		return false
@@ -44,22 +45,22 @@ func sameFile(a, b string) bool {
 	if aErr == nil && bErr == nil {
 		return os.SameFile(aInfo, bInfo)
 	}
-	a, aErr = resolved(a)
-	b, bErr = resolved(b)
+	a, aErr = resolvePath(a)
+	b, bErr = resolvePath(b)
 	return aErr == nil && bErr == nil && a == b
 }
 
-// resolved is the absolute name of a file that need not be there, without links above it.
-func resolved(path string) (string, error) {
+// resolvePath returns the absolute path of a file that need not exist, with symbolic links in its directory resolved.
+func resolvePath(path string) (string, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {
 		return "", err
 	}
-	folder, err := filepath.EvalSymlinks(filepath.Dir(path))
-	return filepath.Join(folder, filepath.Base(path)), err
+	dir, err := filepath.EvalSymlinks(filepath.Dir(path))
+	return filepath.Join(dir, filepath.Base(path)), err
 }
 
-// checkPaths refuses a run that would write one of its files over another.
+// checkPaths checks that a run's files are distinct and writable.
 func (f *runFlags) checkPaths(input string) error {
 	if f.program.given() || f.table.given() {
 		input = ""
@@ -69,23 +70,23 @@ func (f *runFlags) checkPaths(input string) error {
 	if journalPath := f.journalPath(); journalPath != "" {
 		files = append(files, namedFile{"the undo file of --journal", undo.UndoPath(journalPath)})
 	}
-	if err := differ(files); err != nil {
+	if err := checkDistinct(files); err != nil {
 		return err
 	}
-	if f.folder.given() {
-		return cmp.Or(writable(written), f.checkFolders(written))
+	if f.dir.given() {
+		return cmp.Or(checkWritable(written), f.checkDirs(written))
 	}
-	return cmp.Or(f.checkOut(input), writable(append([]namedFile{{"--out", f.out}}, written...)))
+	return cmp.Or(f.checkOut(input), checkWritable(append([]namedFile{{"--out", f.out}}, written...)))
 }
 
-// checkFolders refuses an output among the files of --dir, and files of the run among data keys.
-func (f *runFlags) checkFolders(written []namedFile) error {
-	if f.out != "" && insideOf(f.out, f.folder.dir) {
-		return cli.UsageError("--out: %w: %s is in %s", rowdir.ErrInside, f.out, f.folder.dir)
+// checkDirs rejects an output inside --dir, and a journal or metrics file inside either directory of data keys.
+func (f *runFlags) checkDirs(written []namedFile) error {
+	if f.out != "" && isInside(f.out, f.dir.dir) {
+		return cli.UsageError("--out: %w: %s is in %s", rowdir.ErrInside, f.out, f.dir.dir)
 	}
-	for _, dir := range []string{f.folder.dir, f.out} {
+	for _, dir := range []string{f.dir.dir, f.out} {
 		for _, file := range written {
-			if file.path != "" && dir != "" && insideOf(file.path, dir) {
+			if file.path != "" && dir != "" && isInside(file.path, dir) {
 				return cli.UsageError("%s: %s is in %s, whose files are data keys", file.use, file.path, dir)
 			}
 		}
@@ -93,14 +94,14 @@ func (f *runFlags) checkFolders(written []namedFile) error {
 	if f.out == "" {
 		return nil
 	}
-	if err := mayWrite(filepath.Clean(f.out)); err != nil {
+	if err := checkWriteAccess(filepath.Clean(f.out)); err != nil {
 		return cli.UsageError("--out: %w", err)
 	}
 	return nil
 }
 
-// writable refuses names of files that cannot be written, or made.
-func writable(files []namedFile) error {
+// checkWritable returns an error if one of the files is a directory or cannot be written or created.
+func checkWritable(files []namedFile) error {
 	for _, f := range files {
 		if f.path == "" || f.path == stdStream {
 			continue
@@ -108,26 +109,26 @@ func writable(files []namedFile) error {
 		if info, err := os.Stat(f.path); err == nil && info.IsDir() {
 			return cli.UsageError("%s: %s is a folder; give the name of a file", f.use, f.path)
 		}
-		if err := mayWrite(filepath.Clean(f.path)); err != nil {
+		if err := checkWriteAccess(filepath.Clean(f.path)); err != nil {
 			return cli.UsageError("%s: %w", f.use, err)
 		}
 	}
 	return nil
 }
 
-// mayWrite looks at a file that is there, or at the folder in which it would be made.
-func mayWrite(path string) error {
+// checkWriteAccess checks write access to a file, or to its directory if the file does not exist.
+func checkWriteAccess(path string) error {
 	if _, err := os.Stat(path); err == nil {
 		return accessError(path, unix.Access(path, unix.W_OK))
 	}
-	folder := filepath.Dir(path)
-	switch info, err := os.Stat(folder); {
+	dir := filepath.Dir(path)
+	switch info, err := os.Stat(dir); {
 	case err != nil:
 		return err
 	case !info.IsDir():
-		return fmt.Errorf("%s is no folder", folder)
+		return fmt.Errorf("%s is no folder", dir)
 	}
-	return accessError(folder, unix.Access(folder, unix.W_OK|unix.X_OK))
+	return accessError(dir, unix.Access(dir, unix.W_OK|unix.X_OK))
 }
 
 func accessError(path string, err error) error {
@@ -137,13 +138,14 @@ func accessError(path string, err error) error {
 	return &fs.PathError{Op: "write", Path: path, Err: err}
 }
 
-// checkOut refuses an output that could not be cut back to a checkpoint, or whose name promises another format.
+// checkOut rejects an output that is not a regular file, since it could not be truncated to a checkpoint, or whose
+// extension names a different format than the input's.
 func (f *runFlags) checkOut(input string) error {
 	if f.out == "" || f.toStdout() {
 		return nil
 	}
 	switch info, err := os.Stat(f.out); {
-	case errors.Is(err, fs.ErrNotExist): // as it should be
+	case errors.Is(err, fs.ErrNotExist): // expected for a new run
 	case err != nil:
 		return cli.UsageError("--out: %w", err)
 	case info.IsDir():
@@ -152,25 +154,28 @@ func (f *runFlags) checkOut(input string) error {
 		return cli.UsageError("--out: %s is no regular file; --out - writes to standard output", f.out)
 	}
 	_, inner := rowfile.CompressionOf(f.out)
-	is := f.formatOf(input)
-	if end := strings.ToLower(strings.TrimPrefix(filepath.Ext(inner), ".")); is != "" && end != is && slices.Contains([]string{"jsonl", "csv", "tsv"}, end) {
-		return cli.UsageError("--out: %s would hold %s, as the input does: the format stays; give it another name", f.out, is)
+	format := f.formatOf(input)
+	ext := strings.ToLower(strings.TrimPrefix(filepath.Ext(inner), "."))
+	if format != "" && ext != format && slices.Contains([]string{"jsonl", "csv", "tsv"}, ext) {
+		return cli.UsageError("--out: %s would hold %s, as the input does: the format stays; give it another name", f.out, format)
 	}
 	return nil
 }
 
-// insideOf says that a file is in a folder or below it.
-func insideOf(path, dir string) bool {
-	path, err := resolved(path)
-	dir, dirErr := resolved(dir)
+// isInside reports whether path is dir or is below it.
+func isInside(path, dir string) bool {
+	path, err := resolvePath(path)
+	dir, dirErr := resolvePath(dir)
 	rel, relErr := filepath.Rel(dir, path)
 	return err == nil && dirErr == nil && relErr == nil && rel != ".." && !strings.HasPrefix(rel, "../")
 }
 
-// checkMetricsFile refuses to replace a file that holds something else than the metrics of a run.
+// checkMetricsFile returns an error if path exists and holds anything but a run's metrics, so that it is not
+// overwritten.
 func checkMetricsFile(path string) error {
 	text, err := readStart(path)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && (len(text) == 0 || bytes.Contains(text, []byte("meridian_migrate_"))) {
+	replaceable := len(text) == 0 || bytes.Contains(text, []byte("meridian_migrate_"))
+	if errors.Is(err, fs.ErrNotExist) || err == nil && replaceable {
 		return nil
 	}
 	if err == nil {
@@ -179,7 +184,7 @@ func checkMetricsFile(path string) error {
 	return cli.UsageError("--metrics-textfile: %w", err)
 }
 
-// readStart reads the beginning of a file, which has to be a regular one.
+// readStart returns up to the first 4 KiB of a regular file.
 func readStart(path string) ([]byte, error) {
 	info, err := os.Stat(path)
 	if err != nil {

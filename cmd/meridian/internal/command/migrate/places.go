@@ -9,47 +9,48 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// placeFlags say where the rows are: in a file or standard input, in a folder, in a table, or with a program.
-type placeFlags struct {
+// sourceFlags say where the rows come from: a file or standard input, a directory, a table, or a program.
+type sourceFlags struct {
 	rowFlags
-	program execFlag
-	folder  folderFlags
+	program execFlags
+	dir     dirFlags
 	table   tableFlags
 }
 
-func newPlaceFlags() placeFlags {
-	return placeFlags{rowFlags: rowFlags{columns: rowfile.DefaultColumns}}
+func newSourceFlags() sourceFlags {
+	return sourceFlags{rowFlags: rowFlags{columns: rowfile.DefaultColumns}}
 }
 
-// addTo declares the flags that all verbs have that read rows; a verb adds those of folders and programs as it uses them.
-func (f *placeFlags) addTo(c *cobra.Command) {
+// addTo declares the flags common to all commands that read rows. Each command adds the directory and program flags
+// that it supports.
+func (f *sourceFlags) addTo(c *cobra.Command) {
 	f.rowFlags.addTo(c)
 	f.table.addTo(c)
 }
 
-// check refuses what cannot be said of rows, wherever they are.
-func (f *placeFlags) check(c *cobra.Command) error {
+// check validates the flags for files, tables and programs.
+func (f *sourceFlags) check(c *cobra.Command) error {
 	return errors.Join(f.rowFlags.check(), f.table.check(c), f.program.check(f.format))
 }
 
-// inFile says that the rows are in a file, or standard input.
-func (f *placeFlags) inFile() bool {
-	return !f.program.given() && !f.folder.given() && !f.table.given()
+// inFile reports whether the rows come from a file or standard input.
+func (f *sourceFlags) inFile() bool {
+	return !f.program.given() && !f.dir.given() && !f.table.given()
 }
 
-// args wants an INPUT, or what stands in its place.
-func (f *placeFlags) args(c *cobra.Command, args []string) error {
+// args checks that the command line names exactly one source of rows.
+func (f *sourceFlags) args(c *cobra.Command, args []string) error {
 	switch {
 	case f.table.given():
 		return f.table.args(c, args)
-	case f.folder.given() && f.program.given():
+	case f.dir.given() && f.program.given():
 		return cli.UsageError("rows come from --dir or from --exec, not from both")
-	case f.folder.given() && len(args) > 0:
+	case f.dir.given() && len(args) > 0:
 		return cli.UsageError("%q: the rows are the files of --dir, so there is no INPUT", args[0])
-	case f.folder.given():
-		return f.folder.check(c)
+	case f.dir.given():
+		return f.dir.check(c)
 	}
-	if err := withoutDir(c); err != nil {
+	if err := checkNoDirFlags(c); err != nil {
 		return err
 	}
 	switch {
@@ -61,11 +62,11 @@ func (f *placeFlags) args(c *cobra.Command, args []string) error {
 	return nil
 }
 
-// input is what the command line names as the input.
-func (f *placeFlags) input(args []string) string {
+// input returns the name of the input for the journal's header. It is empty for a table.
+func (f *sourceFlags) input(args []string) string {
 	switch {
-	case f.folder.given():
-		return f.folder.dir
+	case f.dir.given():
+		return f.dir.dir
 	case f.program.given():
 		return "exec " + f.program.command
 	case len(args) == 0: // rows of a table

@@ -17,23 +17,23 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// planView is what a run would do.
+// planView is the output of `meridian migrate plan`.
 type planView struct {
-	Input string `json:"input"`
-	Way   string `json:"way"`
+	Input  string `json:"input"`
+	Method string `json:"way"`
 	remote.Plan
 }
 
 // planFlags are the flags of `meridian migrate plan`.
 type planFlags struct {
-	ways wayFlags
-	placeFlags
+	method methodFlags
+	sourceFlags
 	output  cli.OutputFlags
 	listBad bool
 }
 
-func newMigratePlanCommand() *cobra.Command {
-	f := &planFlags{placeFlags: newPlaceFlags()}
+func newPlanCommand() *cobra.Command {
+	f := &planFlags{sourceFlags: newSourceFlags()}
 	c := &cobra.Command{
 		Use:   "plan INPUT --from ID --to ID [--transport-key KEY]",
 		Short: "Tell what a run would do, and try the rights that it needs",
@@ -47,18 +47,18 @@ It ends with exit code 7 when rows would fail.`,
 		Args: f.args,
 		RunE: f.run,
 	}
-	f.ways.addTo(c)
+	f.method.addTo(c)
 	f.output.AddTo(c)
-	f.placeFlags.addTo(c)
+	f.sourceFlags.addTo(c)
 	f.program.addTo(c)
-	f.folder.addTo(c)
+	f.dir.addTo(c)
 	f.addIDsTo(c)
 	c.Flags().BoolVar(&f.listBad, "list-bad", false, "name every bad row as it is found, not the first ones only; with --output jsonl one object a line, and the plan as the last; rows of a key that cannot be used are counted with the key")
 	return c
 }
 
 func (f *planFlags) run(c *cobra.Command, args []string) error {
-	if err := errors.Join(f.check(c), f.ways.check(false), f.output.Check(c)); err != nil {
+	if err := errors.Join(f.check(c), f.method.check(false), f.output.Check(c)); err != nil {
 		return err
 	}
 	p := f.output.Printer(c)
@@ -68,11 +68,11 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 	}
 	ctx, stop := cli.InterruptibleTwice(c.Context(), f.program.kill)
 	defer stop()
-	way, err := f.ways.open(ctx, c, p)
+	transfer, err := f.method.open(ctx, c, p)
 	if err != nil {
 		return err
 	}
-	defer way.Close()
+	defer transfer.Close()
 	rows, end, err := f.openRows(ctx, c, args)
 	if err != nil {
 		return err
@@ -82,18 +82,18 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 	if u, ok := rows.(*migrate.Unique); ok {
 		defer u.Close()
 	}
-	plan, err := way.Plan(ctx, migrate.RuledFormat{Format: rows, Rules: way.rules}, failures.each())
-	if err := failures.end(); err != nil {
+	plan, err := transfer.Plan(ctx, migrate.RuledFormat{Format: rows, Rules: transfer.rules}, failures.callback())
+	if err := failures.flush(); err != nil {
 		return err
 	}
-	forgotten(p, rows)
+	warnUntrackedIDs(p, rows)
 	if err != nil {
 		if ctx.Err() != nil {
 			return cli.Fail(cli.ExitInterrupted, errors.New("interrupted; nothing was done"))
 		}
-		return f.ways.sides.callError(err)
+		return f.method.regions.callError(err)
 	}
-	v := planView{Input: cmp.Or(f.input(args), f.table.spec.Table), Way: way.name, Plan: *plan}
+	v := planView{Input: cmp.Or(f.input(args), f.table.spec.Table), Method: transfer.name, Plan: *plan}
 	if err := p.Value(v, func(w io.Writer) { v.table(w) }); err != nil {
 		return err
 	}
@@ -103,21 +103,21 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 	return nil
 }
 
-// openRows reads the rows for a plan. end is called once they were read.
+// openRows opens the rows to plan. The caller must call end after reading them.
 func (f *planFlags) openRows(ctx context.Context, c *cobra.Command, args []string) (rows rowfile.Format, end func() error, err error) {
 	if f.table.given() {
-		return f.table.read(ctx)
+		return f.table.openForPlan(ctx)
 	}
 	if f.program.given() {
-		e, err := f.program.medium(c, f.output.Printer(c), f.columns, f.ways.sides.secrets)
+		e, err := f.program.newStore(c, f.output.Printer(c), f.columns, f.method.regions.secrets)
 		if err != nil {
 			return nil, nil, err
 		}
 		rows, err := e.Rows(ctx)
 		return rows, e.Close, err
 	}
-	if f.folder.given() {
-		return f.openFolder(ctx)
+	if f.dir.given() {
+		return f.openDir(ctx)
 	}
 	input, err := openInput(ctx, c, args[0])
 	if err != nil {
@@ -125,23 +125,23 @@ func (f *planFlags) openRows(ctx context.Context, c *cobra.Command, args []strin
 	}
 	rows, err = f.rows(args[0], input)
 	if err != nil {
-		_ = input.Close() // it was only read
-		return nil, nil, unreadable(ctx, "input", err)
+		_ = input.Close() // opened read-only
+		return nil, nil, openError(ctx, "input", err)
 	}
 	return rows, input.Close, nil
 }
 
-// openFolder reads the files of a folder for a plan.
-func (f *planFlags) openFolder(ctx context.Context) (rows rowfile.Format, end func() error, err error) {
-	cfg, err := f.folder.config("", "")
+// openDir is openRows for a directory.
+func (f *planFlags) openDir(ctx context.Context) (rows rowfile.Format, end func() error, err error) {
+	cfg, err := f.dir.config("", "")
 	if err != nil {
 		return nil, nil, err
 	}
-	folder, err := openFolder(cfg)
+	dir, err := openDir(cfg)
 	if err != nil {
 		return nil, nil, cli.UsageError("--dir: %w", err)
 	}
-	return folder.Rows(ctx), folder.Close, nil
+	return dir.Rows(ctx), dir.Close, nil
 }
 
 func (v planView) table(w io.Writer) {
@@ -154,11 +154,11 @@ func (v planView) table(w io.Writer) {
 		notTried = fmt.Sprintf(", not tried %s", cli.Grouped(uint64(v.Others)))
 	}
 	fmt.Fprintf(w, "rows %s: to move %s, kept %s, %swould fail %s%s; the %s way\n", cli.Grouped(uint64(v.Rows)),
-		cli.Grouped(uint64(v.Rows-v.Kept-v.Skipped-v.Failing-v.Others)), cli.Grouped(uint64(v.Kept)), skipped, cli.Grouped(uint64(v.Failing)), notTried, v.Way)
+		cli.Grouped(uint64(v.Rows-v.Kept-v.Skipped-v.Failing-v.Others)), cli.Grouped(uint64(v.Kept)), skipped, cli.Grouped(uint64(v.Failing)), notTried, v.Method)
 	p := &cli.Printer{Out: w}
 	var cells [][]string
 	for _, g := range v.Groups {
-		cells = append(cells, []string{cmp.Or(someOf(g.Names), g.Source), g.Version, cli.Grouped(uint64(g.Rows)), g.State, g.To, cmp.Or(cli.Printable(g.Problem), "ok")})
+		cells = append(cells, []string{cmp.Or(summarizeNames(g.Names), g.Source), g.Version, cli.Grouped(uint64(g.Rows)), g.State, g.To, cmp.Or(cli.Printable(g.Problem), "ok")})
 	}
 	if v.Others > 0 {
 		reason := fmt.Sprintf("not tried: %s groups are told apart, and these rows are of others", cli.Grouped(uint64(len(v.Groups))))
@@ -174,11 +174,11 @@ func (v planView) table(w io.Writer) {
 	fmt.Fprintln(w, "Nothing was written.")
 }
 
-// someOf names the first aliases of a key, and says how many more it has.
-func someOf(names []string) string {
-	const most = 5
-	if len(names) <= most {
+// summarizeNames lists the first aliases of a key and counts the rest.
+func summarizeNames(names []string) string {
+	const maxNames = 5
+	if len(names) <= maxNames {
 		return strings.Join(names, " ")
 	}
-	return fmt.Sprintf("%s and %s more", strings.Join(names[:most], " "), cli.Grouped(uint64(len(names)-most)))
+	return fmt.Sprintf("%s and %s more", strings.Join(names[:maxNames], " "), cli.Grouped(uint64(len(names)-maxNames)))
 }

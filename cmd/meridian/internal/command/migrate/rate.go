@@ -8,31 +8,32 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// rateSpan is how far back the rate of a run looks: a run that goes on, or is throttled, soon shows what it does now.
-const rateSpan = 20 * time.Second
+// rateWindow is the period over which the rate is averaged. It is short so that the rate soon reflects a resume or
+// throttling.
+const rateWindow = 20 * time.Second
 
-// migrateRate is how fast a run has come forward of late.
-type migrateRate struct {
-	points []ratePoint // the oldest first
+// rateTracker computes a run's recent rate from its checkpoints.
+type rateTracker struct {
+	points []ratePoint // oldest first
 }
 
-// ratePoint is where a run was at a checkpoint.
+// ratePoint is a run's progress at one checkpoint.
 type ratePoint struct {
 	at    time.Time
 	rows  int64
-	input int64 // bytes
+	input int64 // in the unit of the input's size
 }
 
-// add notes a checkpoint, and where in the input it is.
-func (r *migrateRate) add(at time.Time, c journal.Checkpoint, input int64) {
+// add records a checkpoint and drops points that have left the window.
+func (r *rateTracker) add(at time.Time, c journal.Checkpoint, input int64) {
 	r.points = append(r.points, ratePoint{at, c.Rows, input})
-	for len(r.points) > 2 && at.Sub(r.points[1].at) >= rateSpan {
+	for len(r.points) > 2 && at.Sub(r.points[1].at) >= rateWindow {
 		r.points = r.points[1:]
 	}
 }
 
-// text is the rate, and the time left where the size of the input is known; empty at the beginning.
-func (r *migrateRate) text(size int64) string {
+// text formats the rate, and the remaining time if size is known. It is empty until there are two checkpoints.
+func (r *rateTracker) text(size int64) string {
 	if len(r.points) < 2 || !r.points[len(r.points)-1].at.After(r.points[0].at) {
 		return ""
 	}

@@ -16,10 +16,10 @@ import (
 
 // The rate is that of the last seconds: what a run that goes on only compares, and what it did long ago, does not count.
 func TestMigrateRate(t *testing.T) {
-	var r migrateRate
-	began := time.Now()
+	var r rateTracker
+	started := time.Now()
 	point := func(second int, rows, input int64) {
-		r.add(began.Add(time.Duration(second)*time.Second), journal.Checkpoint{Rows: rows}, input)
+		r.add(started.Add(time.Duration(second)*time.Second), journal.Checkpoint{Rows: rows}, input)
 	}
 	point(0, 1_000_000, 50_000) // it goes on here
 	if text := r.text(100_000); text != "" {
@@ -53,7 +53,7 @@ func TestPlainProgress(t *testing.T) {
 		var said bytes.Buffer
 		cfg := &migrate.Config{}
 		input := &rowInput{size: 1000}
-		bar := startMigrateBar(&cli.Printer{Err: &said}, input, cfg)
+		bar := startProgressBar(&cli.Printer{Err: &said}, input, cfg)
 		for range 25 { // seconds
 			time.Sleep(time.Second)
 			input.read.Add(10)
@@ -68,7 +68,7 @@ func TestPlainProgress(t *testing.T) {
 	var said bytes.Buffer
 	cfg := &migrate.Config{}
 	for _, p := range []*cli.Printer{{OutputFlags: cli.OutputFlags{Quiet: true}, Err: &said}, {OutputFlags: cli.OutputFlags{NoProgress: true}, Err: &said}} {
-		if startMigrateBar(p, &rowInput{}, cfg); cfg.Progress != nil {
+		if startProgressBar(p, &rowInput{}, cfg); cfg.Progress != nil {
 			t.Error("somebody is told who does not want to be")
 		}
 	}
@@ -78,30 +78,30 @@ func TestPlainProgress(t *testing.T) {
 func TestProgressOfATable(t *testing.T) {
 	input := &rowInput{}
 	input.countRows(200)
-	if input.at(50) != 50 || input.at(300) != 200 {
+	if input.progress(50) != 50 || input.progress(300) != 200 {
 		t.Errorf("at %d", input.read.Load())
 	}
-	input.at(50)
-	if line := progressLine(input, journal.Checkpoint{Rows: 50}, nil, &migrateRate{}); !strings.HasPrefix(line, "rows 50, 25 % of the input") {
+	input.progress(50)
+	if line := progressLine(input, journal.Checkpoint{Rows: 50}, nil, &rateTracker{}); !strings.HasPrefix(line, "rows 50, 25 % of the input") {
 		t.Error(line)
 	}
 	input.countRows(-1) // the database does not know
-	if line := progressLine(input, journal.Checkpoint{Rows: 50}, nil, &migrateRate{}); strings.Contains(line, "%") {
+	if line := progressLine(input, journal.Checkpoint{Rows: 50}, nil, &rateTracker{}); strings.Contains(line, "%") {
 		t.Error(line)
 	}
 }
 
 // How many rows a sample has follows from how many were moved.
 func TestChanceOfASample(t *testing.T) {
-	if sampleOf(journal.WayStandard, 0) != 1000 || sampleOf(journal.WayStandard, 7) != 7 || sampleOf(journal.WayNative, 0) != 0 {
+	if sampleSize(journal.WayStandard, 0) != 1000 || sampleSize(journal.WayStandard, 7) != 7 || sampleSize(journal.WayNative, 0) != 0 {
 		t.Error("the sample is another one")
 	}
 	journalPath := filepath.Join(t.TempDir(), "journal")
 	f := &verifyFlags{resultFlags: resultFlags{journal: journalPath}}
-	if _, err := f.chance(10, false); err == nil {
+	if _, err := f.sampleRate(10, false); err == nil {
 		t.Error("without a journal")
 	}
-	j, err := journal.CreateJournal(journalPath, journal.Header{})
+	j, err := journal.Create(journalPath, journal.Header{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +113,7 @@ func TestChanceOfASample(t *testing.T) {
 		all    bool
 		want   float64
 	}{{10, false, 0.25}, {10, true, 1}, {0, false, 1}, {41, false, 1}} {
-		if got, err := f.chance(c.sample, c.all); err != nil || got != c.want {
+		if got, err := f.sampleRate(c.sample, c.all); err != nil || got != c.want {
 			t.Errorf("%+v: %v, %v", c, got, err)
 		}
 	}

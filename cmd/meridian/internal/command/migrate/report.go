@@ -6,16 +6,16 @@ import (
 	"io"
 	"os"
 
-	"github.com/google/renameio/v2"
 	"github.com/spf13/cobra"
 
 	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/report"
 	"meridian/cluster/migrate/undo"
 	"meridian/cmd/meridian/internal/cli"
+	"meridian/store/durable"
 )
 
-func newMigrateReportCommand() *cobra.Command {
+func newReportCommand() *cobra.Command {
 	var output cli.OutputFlags
 	var out string
 	var record recordFlags
@@ -46,19 +46,19 @@ kms:RecordReport. Without it no region is asked.`,
 		if err := record.check(); err != nil {
 			return err
 		}
-		if err := writable([]namedFile{{"--out", out}}); err != nil {
+		if err := checkWritable([]namedFile{{"--out", out}}); err != nil {
 			return err
 		}
 		ctx, stop := cli.Interruptible(c.Context())
 		defer stop()
-		header, history, pulse, err := observeJournal(args[0], nil)
+		header, history, status, err := observeJournal(args[0], nil)
 		if err != nil {
 			return err
 		}
-		if err := differ([]namedFile{{"JOURNAL", args[0]}, {"its undo file", undo.UndoPath(args[0])}, {"the input", header.Input}, {"the output", header.Output}, {"--out", out}}); err != nil {
+		if err := checkDistinct([]namedFile{{"JOURNAL", args[0]}, {"its undo file", undo.UndoPath(args[0])}, {"the input", header.Input}, {"the output", header.Output}, {"--out", out}}); err != nil {
 			return err
 		}
-		runReport, err := report.NewReport(ctx, args[0], header, history, failures)
+		runReport, err := report.New(ctx, args[0], header, history, failures)
 		switch {
 		case err != nil && ctx.Err() != nil:
 			return cli.Fail(cli.ExitInterrupted, errors.New("interrupted"))
@@ -66,7 +66,7 @@ kms:RecordReport. Without it no region is asked.`,
 			return err
 		}
 		runReport.Tool = cli.Version()
-		runReport.RunStatus = pulse
+		runReport.RunStatus = status
 		p := output.Printer(c)
 		text, err := reportText(*p, runReport)
 		if err == nil {
@@ -84,22 +84,23 @@ kms:RecordReport. Without it no region is asked.`,
 	return c
 }
 
-// reportText is a report in the format of a printer.
+// reportText renders a report in the printer's output format.
 func reportText(p cli.Printer, runReport report.Report) ([]byte, error) {
 	var text bytes.Buffer
 	p.Out = &text
-	err := p.Value(runReport, func(w io.Writer) { _ = runReport.Markdown(w) }) // into memory
+	err := p.Value(runReport, func(w io.Writer) { _ = runReport.Markdown(w) }) // writing to memory cannot fail
 	return text.Bytes(), err
 }
 
-// writeReport writes a report to a file, whole or not at all, or to standard output.
+// writeReport writes a report atomically to a file, or to standard output.
 func writeReport(stdout io.Writer, path string, text []byte) error {
 	if path == "" || path == stdStream {
 		_, err := stdout.Write(text)
 		return err
 	}
-	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // a pipe or a device is written to, not replaced
+	// a pipe or device must not be replaced
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return os.WriteFile(path, text, 0o600)
 	}
-	return renameio.WriteFile(path, text, 0o600)
+	return durable.WriteFile(path, text, 0o600)
 }

@@ -16,7 +16,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// recordFlags say into whose audit trail the digest of a report goes.
+// recordFlags select the region in whose audit log a report's digest is recorded.
 type recordFlags struct {
 	wanted              bool
 	region, regionsFile string
@@ -36,13 +36,15 @@ func (f *recordFlags) check() error {
 	return nil
 }
 
-// record comes when the report is written: no trail is to vouch for one that nobody has.
+// record sends the report's SHA-256 to the region. It is called after the report has been written, so that the audit
+// log never vouches for a report that does not exist.
 func (f *recordFlags) record(ctx context.Context, c *cobra.Command, p *cli.Printer, header journal.Header, runReport []byte) error {
 	sum := sha256.Sum256(runReport)
 	region := cmp.Or(f.region, header.To)
 	digest := hex.EncodeToString(sum[:])
 	resp, err := f.send(ctx, c, region, digest)
-	if refused, ok := errors.AsType[*client.Error](err); ok && (strings.HasPrefix(refused.Code, "InvalidAction") || refused.Code == "InvalidVersion") {
+	apiErr, ok := errors.AsType[*client.Error](err)
+	if ok && (strings.HasPrefix(apiErr.Code, "InvalidAction") || apiErr.Code == "InvalidVersion") {
 		err = fmt.Errorf("it is another service, or an older build, without an audit trail; --region %s names another", cli.ShellQuote(header.From))
 	}
 	if err != nil {
@@ -52,6 +54,7 @@ func (f *recordFlags) record(ctx context.Context, c *cobra.Command, p *cli.Print
 	return nil
 }
 
+// send calls RecordReport in the region.
 func (f *recordFlags) send(ctx context.Context, c *cobra.Command, region, digest string) (resp client.Response, err error) {
 	flags := cli.ClientFlags{RegionsFile: f.regionsFile, Timeout: client.DefaultTimeout}
 	targets, err := flags.Targets(ctx, c.InOrStdin(), region)

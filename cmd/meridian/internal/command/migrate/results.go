@@ -5,13 +5,13 @@ import (
 	"meridian/cluster/migrate/report"
 )
 
-// Results is what each verb prints under --output json, for the schema.
+// Results returns the type that each command prints with --output json, for generating the schema.
 func Results() map[string]any {
 	return map[string]any{
 		"key census":                  report.Census{},
 		"key retire":                  retirement{},
 		"migrate plan":                planView{},
-		"migrate run, migrate status": migrateView{},
+		"migrate run, migrate status": runView{},
 		"migrate verify":              remote.Verification{},
 		"migrate report":              report.Report{},
 		"migrate rollback":            rollbackView{},

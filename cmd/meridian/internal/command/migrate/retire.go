@@ -16,34 +16,34 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// retirement says that nothing known needs a version of a key any more.
+// retirement is the output of `meridian key retire`: a statement that no known ciphertext needs a key version.
 type retirement struct {
 	Key         string   `json:"key_id"`
 	Version     string   `json:"key_version_id"`
 	Number      int      `json:"version"` // 1 is the oldest
 	Created     string   `json:"created"`
-	Census      []string `json:"census"` // files and folders that were read
+	Census      []string `json:"census"` // the files, directory and table that were read
 	Rows        int64    `json:"rows"`   // in them
 	Unreadable  int64    `json:"unreadable"`
-	Ciphertexts int64    `json:"ciphertexts"` // of them that the version seals: none
+	Ciphertexts int64    `json:"ciphertexts"` // rows under the version; always 0 on success
 	At          string   `json:"checked"`
-	// Destroyed says that the key, of which this is the only version, waits to be deleted. A region destroys no single
-	// version of a key.
+	// Destroyed is true if this was the key's only version and the key is now scheduled for deletion. A region cannot
+	// destroy a single version.
 	Destroyed bool        `json:"key_deleted"`
 	DeleteAt  string      `json:"delete_at,omitempty"`
 	Reason    string      `json:"reason,omitempty"`
 	DryRun    bool        `json:"dry_run,omitempty"`
 	Use       *cli.KeyUse `json:"use,omitempty"` // of the key
 	cli.Answered
-	places bool     // one of them is a folder or a table
-	empty  []string // of them, without a row
+	hasNonFiles bool     // Census includes a directory or a table
+	empty       []string // entries of Census that had no rows
 }
 
 // retireFlags are the flags of `meridian key retire`.
 type retireFlags struct {
 	cli.ConfirmFlags
 	rows       rowFlags
-	folder     folderFlags
+	dir        dirFlags
 	table      tableFlags
 	version    string
 	census     []string
@@ -74,12 +74,12 @@ It knows no more than that: give it every place in which ciphertexts are kept. -
 		ValidArgsFunction: v.CompleteKeys,
 	}
 	c.RunE = v.Run(func(ctx context.Context, s *cli.Session, args []string) error {
-		f.census = append(f.census, args[1:]...) // the shell spells *.jsonl out
+		f.census = append(f.census, args[1:]...) // the shell expands --census *.jsonl into further arguments
 		return retire(ctx, s, c, f, args[0])
 	})
 	f.ConfirmFlags.AddTo(c)
 	f.rows.addTo(c)
-	f.folder.addDirTo(c)
+	f.dir.addDirTo(c)
 	f.table.addTo(c)
 	fl := c.Flags()
 	fl.StringVar(&f.version, "version", "", "`VERSION` to retire: its id, or its number from the oldest, 1")
@@ -89,19 +89,20 @@ It knows no more than that: give it every place in which ciphertexts are kept. -
 	return c
 }
 
-// retire checks a version against the census, and says or does what can be done.
+// retire checks by a census that nothing needs a key version. It then prints the statement, or schedules the key's
+// deletion if that is its only version.
 func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlags, ref string) error {
 	switch {
 	case f.version == "":
 		return cli.UsageError("--version says which version to retire: its id, or its number from the oldest, 1")
-	case len(f.census) == 0 && !f.folder.given() && !f.table.given():
+	case len(f.census) == 0 && !f.dir.given() && !f.table.given():
 		return cli.UsageError("--census FILE names the files in which ciphertexts are kept, --dir a folder of them, and --db a table")
 	case f.days < cli.MinDeletionDays || f.days > cli.MaxDeletionDays:
 		return cli.UsageError("--pending-days is %d; take %d to %d", f.days, cli.MinDeletionDays, cli.MaxDeletionDays)
 	case f.Yes && f.Reason == "":
 		return cli.UsageError("--yes needs --reason TEXT")
 	}
-	if err := errors.Join(f.rows.check(), f.checkFolder(c), f.table.check(c)); err != nil {
+	if err := errors.Join(f.rows.check(), f.checkDir(c), f.table.check(c)); err != nil {
 		return err
 	}
 	ref, k, err := s.Find(ctx, ref)
@@ -115,7 +116,7 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 	if s.Explain {
 		return deleteRetired(ctx, s, f, ref, k, &retirement{})
 	}
-	r, err := f.find(k, versions)
+	r, err := f.findVersion(k, versions)
 	if err != nil {
 		return err
 	}
@@ -134,8 +135,8 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 	return deleteRetired(ctx, s, f, ref, k, r)
 }
 
-// find finds the version, and refuses one that is needed whatever the census says.
-func (f *retireFlags) find(k cli.Key, versions []cli.KeyVersion) (*retirement, error) {
+// findVersion resolves --version. It rejects an asymmetric key, and the primary version of a key that has others.
+func (f *retireFlags) findVersion(k cli.Key, versions []cli.KeyVersion) (*retirement, error) {
 	if a := cli.AlgorithmOf(k.Spec); a == 0 || !a.Symmetric() {
 		return nil, cli.Fail(cli.ExitFailed, fmt.Errorf("key %s is of spec %s: what is encrypted under its pairs does not name them, so no census can count it", k.ID, k.Spec))
 	}
@@ -152,15 +153,16 @@ func (f *retireFlags) find(k cli.Key, versions []cli.KeyVersion) (*retirement, e
 	return nil, cli.Fail(cli.ExitNotFound, fmt.Errorf("key %s has no version %s; it has %d: meridian key versions %s", k.ID, f.version, len(versions), k.ID))
 }
 
-// checkFolder refuses a folder that is not there.
-func (f *retireFlags) checkFolder(c *cobra.Command) error {
-	if !f.folder.given() {
-		return withoutDir(c)
+// checkDir validates the directory flags.
+func (f *retireFlags) checkDir(c *cobra.Command) error {
+	if !f.dir.given() {
+		return checkNoDirFlags(c)
 	}
-	return f.folder.checkDir()
+	return f.dir.checkDir()
 }
 
-// count reads the files and the folder, and refuses while they still name the version.
+// count runs the census over all sources. It returns an error if a row is under the version, a source is empty, or a
+// row is unreadable without --allow-unreadable.
 func (f *retireFlags) count(c *cobra.Command, r *retirement) error {
 	var found []string
 	for _, path := range f.census {
@@ -173,32 +175,32 @@ func (f *retireFlags) count(c *cobra.Command, r *retirement) error {
 		}
 		found = append(found, r.add(&census, path)...)
 	}
-	if f.folder.given() {
+	if f.dir.given() {
 		var census report.Census
-		if err := f.folder.count(c, &census); err != nil {
+		if err := f.dir.count(c, &census); err != nil {
 			return err
 		}
-		place := fmt.Sprintf("%s (%s)", f.folder.dir, f.folder.glob)
-		r.Census = append(r.Census, place)
-		r.places = true
-		found = append(found, r.add(&census, place)...)
+		source := fmt.Sprintf("%s (%s)", f.dir.dir, f.dir.glob)
+		r.Census = append(r.Census, source)
+		r.hasNonFiles = true
+		found = append(found, r.add(&census, source)...)
 	}
 	if f.table.given() {
 		var census report.Census
 		if err := f.table.count(c, &census); err != nil {
 			return err
 		}
-		place := "table " + f.table.spec.Table
-		r.Census = append(r.Census, place)
-		r.places = true
-		found = append(found, r.add(&census, place)...)
+		source := "table " + f.table.spec.Table
+		r.Census = append(r.Census, source)
+		r.hasNonFiles = true
+		found = append(found, r.add(&census, source)...)
 	}
 	switch {
 	case r.Ciphertexts > 0:
 		return cli.Fail(cli.ExitVerification, fmt.Errorf("version %d of key %s still seals %s of %s rows (%s); seal them again under another first (meridian migrate, meridian reencrypt)",
 			r.Number, r.Key, cli.Grouped(uint64(r.Ciphertexts)), cli.Grouped(uint64(r.Rows)), strings.Join(found, ", ")))
 
-	case len(r.empty) > 0: // a pattern that fits no file looks like this
+	case len(r.empty) > 0: // for example, a pattern that matches no file
 		return cli.Fail(cli.ExitVerification, fmt.Errorf("%s: no rows are in it, so it does not tell whether version %d of key %s is needed; leave it out if that is right, and name a place that has ciphertexts",
 			strings.Join(r.empty, ", "), r.Number, r.Key))
 
@@ -210,23 +212,23 @@ func (f *retireFlags) count(c *cobra.Command, r *retirement) error {
 	return nil
 }
 
-// add takes what one place holds, and says what of that the version seals.
-func (r *retirement) add(census *report.Census, place string) (found []string) {
+// add adds the census of one source, and describes the rows in it that are under the version.
+func (r *retirement) add(census *report.Census, source string) (found []string) {
 	r.Rows += census.Rows
 	r.Unreadable += census.NotBlobs
 	if census.Rows == 0 {
-		r.empty = append(r.empty, place)
+		r.empty = append(r.empty, source)
 	}
 	for _, n := range census.Counts {
 		if n.Key == r.Key && n.Version == r.Version {
 			r.Ciphertexts += n.Blobs
-			found = append(found, fmt.Sprintf("%s in %s", cli.Grouped(uint64(n.Blobs)), place))
+			found = append(found, fmt.Sprintf("%s in %s", cli.Grouped(uint64(n.Blobs)), source))
 		}
 	}
 	return found
 }
 
-// deleteRetired has the key deleted of which the version is the only one.
+// deleteRetired asks for confirmation and schedules the deletion of a key whose only version is being retired.
 func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref string, k cli.Key, r *retirement) error {
 	if !s.Explain {
 		if err := errors.Join(cli.RefuseStates(k, "retiring its only version", "PendingDeletion"), cli.Unprotected(k), f.Check(s)); err != nil {
@@ -235,25 +237,28 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 	}
 	at := time.Now().UTC().AddDate(0, 0, f.days).Format("2006-01-02T15:04:05Z")
 	if err := f.Confirm(ctx, s, &k, ref, "delete it", "  version", fmt.Sprintf("%d is its only one: retiring it deletes the key", r.Number),
-		"  census", r.read(), "  destroyed", cli.Day(at)+"; until then: meridian key undelete"); err != nil {
+		"  census", r.censusSummary(), "  destroyed", cli.Day(at)+"; until then: meridian key undelete"); err != nil {
 		return err
 	}
 	if f.DryRun && !s.Explain {
 		return s.Value(r, r.statement)
 	}
-	if err := stillOnlyVersion(ctx, s, k.ID, r); err != nil {
+	if err := checkStillOnlyVersion(ctx, s, k.ID, r); err != nil {
 		return err
 	}
 	resp, err := s.Call(ctx, "ScheduleKeyDeletion", f.Params(map[string]string{"KeyId": k.ID, "PendingWindowInDays": strconv.Itoa(f.days)}), nil)
 	if err != nil {
 		return err
 	}
-	r.Destroyed, r.DeleteAt, r.Reason, r.Answered = true, at, f.Reason, cli.AnsweredBy(resp)
+	r.Destroyed = true
+	r.DeleteAt = at
+	r.Reason = f.Reason
+	r.Answered = cli.AnsweredBy(resp)
 	return s.Value(r, r.statement)
 }
 
-// stillOnlyVersion refuses a key that has got another version since the census began: nobody has looked for that one.
-func stillOnlyVersion(ctx context.Context, s *cli.Session, key string, r *retirement) error {
+// checkStillOnlyVersion returns an error if the key was rotated during the census, which did not count the new version.
+func checkStillOnlyVersion(ctx context.Context, s *cli.Session, key string, r *retirement) error {
 	if s.Explain {
 		return nil
 	}
@@ -264,27 +269,27 @@ func stillOnlyVersion(ctx context.Context, s *cli.Session, key string, r *retire
 	return err
 }
 
-// read tells what the census has read.
-func (r *retirement) read() string {
-	places := "files"
-	if r.places {
-		places = "places"
+// censusSummary describes the census in one line.
+func (r *retirement) censusSummary() string {
+	noun := "files"
+	if r.hasNonFiles {
+		noun = "places"
 	}
-	text := fmt.Sprintf("%d %s, %s rows: none is sealed under it", len(r.Census), places, cli.Grouped(uint64(r.Rows)))
+	text := fmt.Sprintf("%d %s, %s rows: none is sealed under it", len(r.Census), noun, cli.Grouped(uint64(r.Rows)))
 	if r.Unreadable > 0 {
 		text += fmt.Sprintf("; %s rows hold no ciphertext of Meridian", cli.Grouped(uint64(r.Unreadable)))
 	}
 	return text
 }
 
-// statement is the retirement for people.
+// statement prints the retirement as text.
 func (r *retirement) statement(w io.Writer) {
 	is := "is"
 	if r.DryRun {
 		is = "would be"
 	}
 	fmt.Fprintf(w, "Version %d of key %s %s retired.\n\n", r.Number, r.Key, is)
-	cli.Fields(w, "  version", r.Version, "  created", r.Created, "  checked", r.At, "  census", r.read(), "  files", strings.Join(r.Census, ", "), "  last use", r.Use.OfVersion(r.Version))
+	cli.Fields(w, "  version", r.Version, "  created", r.Created, "  checked", r.At, "  census", r.censusSummary(), "  files", strings.Join(r.Census, ", "), "  last use", r.Use.OfVersion(r.Version))
 	switch {
 	case r.Destroyed:
 		fmt.Fprintf(w, "\nIt was the only version: the key is unusable now and destroyed on %s. Until then: meridian key undelete %s\n", cli.Day(r.DeleteAt), r.Key)

@@ -15,14 +15,14 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// rollbackView is what came of putting old ciphertexts back.
+// rollbackView is the output of `meridian migrate rollback`.
 type rollbackView struct {
 	Journal string `json:"journal"`
 	DryRun  bool   `json:"dry_run"`
-	undo.Rollback
+	undo.Result
 }
 
-func newMigrateRollbackCommand() *cobra.Command {
+func newRollbackCommand() *cobra.Command {
 	f := &rollbackFlags{}
 	c := &cobra.Command{
 		Use:   "rollback --journal FILE [--db URL]",
@@ -70,58 +70,58 @@ func (f *rollbackFlags) run(c *cobra.Command) error {
 	}
 	ctx, stop := cli.Interruptible(c.Context())
 	defer stop()
-	to, end, err := f.restorer(ctx, header)
+	to, end, err := f.openRestorer(ctx, header)
 	if err != nil {
 		return err
 	}
 	defer end()
 	p := f.output.Printer(c)
-	r, err := undo.RollBack(ctx, undo.UndoFileOf(f.journal, header, history), to, f.dryRun, rollbackProgress(p))
+	r, err := undo.RollBack(ctx, undo.FileOf(f.journal, header, history), to, f.dryRun, rollbackProgress(p))
 	if err != nil {
 		return rollbackError(r, tableError(err))
 	}
 	return f.report(p, r)
 }
 
-// restorer opens what the run has changed.
-func (f *rollbackFlags) restorer(ctx context.Context, h journal.Header) (to undo.Restorer, end func() error, err error) {
+// openRestorer opens the table or directory that the run has changed. The caller must call end.
+func (f *rollbackFlags) openRestorer(ctx context.Context, h journal.Header) (to undo.Restorer, end func() error, err error) {
 	switch {
-	case ofTable(h) && !f.table.given():
+	case IsTableRun(h) && !f.table.given():
 		return nil, nil, cli.UsageError("--db URL says where the table is")
-	case ofTable(h) || f.table.given():
-		t, err := f.table.ofRun(ctx, h)
+	case IsTableRun(h) || f.table.given():
+		t, err := f.table.openFromHeader(ctx, h)
 		if err != nil {
 			return nil, nil, err
 		}
 		return t, t.Close, nil
 	case h.Output != "":
 		return nil, nil, cli.UsageError("this run wrote %s and changed nothing in its input %s: there is nothing to put back", h.Output, h.Input)
-	case !ofFolder(h):
+	case !IsDirRun(h):
 		return nil, nil, cli.UsageError("this run gave its rows to a program (%s): what that has replaced it alone can put back", h.Input)
 	}
-	folder, err := folderOfRun(h, f.journal)
+	dir, err := openDirOfRun(h, f.journal)
 	if err != nil {
 		return nil, nil, err
 	}
-	return folder, folder.Close, nil
+	return dir, dir.Close, nil
 }
 
-// rollbackProgress writes a line now and then.
-func rollbackProgress(p *cli.Printer) func(undo.Rollback) {
+// rollbackProgress returns a callback that prints a progress line periodically, or nil if progress is turned off.
+func rollbackProgress(p *cli.Printer) func(undo.Result) {
 	if p.Quiet || p.NoProgress {
 		return nil
 	}
-	next := time.Now().Add(plainProgress)
-	return func(r undo.Rollback) {
+	next := time.Now().Add(progressInterval)
+	return func(r undo.Result) {
 		if time.Now().After(next) {
-			next = time.Now().Add(plainProgress)
+			next = time.Now().Add(progressInterval)
 			fmt.Fprintf(p.Err, "changes %d, put back %d\n", r.Changes, r.Restored)
 		}
 	}
 }
 
-// rollbackError says how far a rollback came that is not done.
-func rollbackError(r *undo.Rollback, err error) error {
+// rollbackError gives the error of an unfinished rollback its exit code, and says how many rows were restored.
+func rollbackError(r *undo.Result, err error) error {
 	switch {
 	case errors.Is(err, runfile.ErrDirInUse), errors.Is(err, runfile.ErrInUse):
 		return cli.UsageError("%w", err)
@@ -133,8 +133,8 @@ func rollbackError(r *undo.Rollback, err error) error {
 	return cli.FailAfter(err, "after %s rows were put back: ", cli.Grouped(uint64(r.Restored)))
 }
 
-func (f *rollbackFlags) report(p *cli.Printer, r *undo.Rollback) error {
-	v := rollbackView{Journal: f.journal, DryRun: f.dryRun, Rollback: *r}
+func (f *rollbackFlags) report(p *cli.Printer, r *undo.Result) error {
+	v := rollbackView{Journal: f.journal, DryRun: f.dryRun, Result: *r}
 	if err := p.Value(v, func(w io.Writer) { v.table(w) }); err != nil {
 		return err
 	}
@@ -154,7 +154,7 @@ func (v rollbackView) table(w io.Writer) {
 		fmt.Fprintf(w, "noted twice %s, ", cli.Grouped(uint64(v.Repeated)))
 	}
 	fmt.Fprintf(w, "left as they are %s\n", cli.Grouped(uint64(v.Left)))
-	writeFailures(w, v.Failures, v.Omitted, jsonNames(v.Failures, v.Omitted))
+	writeFailures(w, v.Failures, v.Omitted, jsonHint(v.Failures, v.Omitted))
 	if v.DryRun {
 		fmt.Fprintln(w, "Nothing was written.")
 	}

@@ -17,7 +17,7 @@ import (
 
 // The journal says where a run has changed something, and a run that changed nothing in its input is named as that.
 func TestWhatARollbackPutsBack(t *testing.T) {
-	inFolder := (&folderFlags{glob: "*.dek"}).options()
+	inFolder := (&dirFlags{glob: "*.dek"}).options()
 	table := (&tableFlags{}).options()
 	table["table"] = "data_keys"
 	for _, c := range []struct {
@@ -31,20 +31,20 @@ func TestWhatARollbackPutsBack(t *testing.T) {
 		{"a table without its database", journal.Header{Input: "data_keys", Options: table}, "--db URL says where the table is"},
 	} {
 		f := &rollbackFlags{}
-		_, _, err := f.restorer(t.Context(), c.header)
+		_, _, err := f.openRestorer(t.Context(), c.header)
 		if cli.ExitOf(err) != cli.ExitUsage || !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v", c.what, err)
 		}
 	}
 	f := &rollbackFlags{}
-	to, end, err := f.restorer(t.Context(), journal.Header{Input: t.TempDir(), Options: inFolder})
+	to, end, err := f.openRestorer(t.Context(), journal.Header{Input: t.TempDir(), Options: inFolder})
 	if _, ok := to.(*rowdir.Folder); !ok || err != nil {
 		t.Fatalf("a folder in place: %T, %v", to, err)
 	}
 	if err := end(); err != nil {
 		t.Error(err)
 	}
-	if _, _, err := f.restorer(t.Context(), journal.Header{Input: t.TempDir() + "/none", Options: inFolder}); cli.ExitOf(err) != cli.ExitNotFound {
+	if _, _, err := f.openRestorer(t.Context(), journal.Header{Input: t.TempDir() + "/none", Options: inFolder}); cli.ExitOf(err) != cli.ExitNotFound {
 		t.Errorf("a folder that is gone: %v", err)
 	}
 }
@@ -68,14 +68,14 @@ func TestFolderInUse(t *testing.T) {
 func restartInUse(t *testing.T, p *cli.Printer) error {
 	t.Helper()
 	out := t.TempDir()
-	folder, err := os.Open(out)
+	dir, err := os.Open(out)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer folder.Close()
-	if err := syscall.Flock(int(folder.Fd()), syscall.LOCK_EX); err != nil {
+	defer dir.Close()
+	if err := syscall.Flock(int(dir.Fd()), syscall.LOCK_EX); err != nil {
 		t.Fatal(err)
 	}
 	f := &runFlags{resultFlags: resultFlags{out: out, journal: filepath.Join(t.TempDir(), "journal")}, restart: true}
-	return f.setAside(p)
+	return f.archiveIfRestart(p)
 }

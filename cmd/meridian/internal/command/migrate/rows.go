@@ -7,9 +7,7 @@ import (
 	"io"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -19,7 +17,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// rowFlags say how files of rows are read.
+// rowFlags say how files of rows are parsed.
 type rowFlags struct {
 	format  string
 	columns rowfile.Columns
@@ -38,7 +36,7 @@ func (f *rowFlags) addTo(c *cobra.Command) {
 	fl.StringVar(&f.columns.To, "col-to", f.columns.To, "`NAME` of the one that names the key of the destination")
 }
 
-// columnFlags are the flags that name columns, and the names.
+// columnFlags maps the name of each --col flag to its value.
 func (f *rowFlags) columnFlags() map[string]*string {
 	return map[string]*string{
 		"col-ciphertext": &f.columns.Blob, "col-id": &f.columns.ID, "col-context": &f.columns.Context, "col-context-to": &f.columns.ContextTo,
@@ -46,56 +44,57 @@ func (f *rowFlags) columnFlags() map[string]*string {
 	}
 }
 
-// check refuses one name for two columns, for the one would be read, or written, as the other; and a number that is none.
+// check rejects a negative --compare-ids, and two --col flags with the same value, because one column would be read or
+// overwritten as the other.
 func (f *rowFlags) check() error {
 	if f.ids < 0 {
 		return cli.UsageError("--compare-ids is 0 or more")
 	}
-	of := map[string]string{}
+	flagOf := map[string]string{}
 	flags := f.columnFlags()
 	for _, name := range slices.Sorted(maps.Keys(flags)) {
 		column := *flags[name]
-		if other := of[column]; other != "" && column != "" {
+		if other := flagOf[column]; other != "" && column != "" {
 			return cli.UsageError("--%s and --%s are one column, %q: give them different names", other, name, column)
 		}
-		of[column] = name
+		flagOf[column] = name
 	}
 	return nil
 }
 
-// options are what a journal's header says of how the rows of a file are read.
+// options returns the journal header's options for the format and the column names.
 func (f *rowFlags) options(input string) map[string]string {
-	options := map[string]string{formatOption: cmp.Or(f.formatOf(input), "jsonl")}
+	options := map[string]string{OptionFormat: cmp.Or(f.formatOf(input), "jsonl")}
 	for name, column := range f.columnFlags() {
 		options[name] = *column
 	}
 	return options
 }
 
-// asRun takes from a journal's header what no flag has said.
-func (f *rowFlags) asRun(c *cobra.Command, input string, h journal.Header) {
-	had := h.Options[formatOption]
-	// Where the content told the format, the journal says jsonl whatever it was.
-	unknown := had == "jsonl" && f.formatOf(h.Input) == ""
-	if f.format == "" && !unknown && had != cmp.Or(f.formatOf(input), "jsonl") {
-		f.format = had
+// applyHeader takes the format and the column names from a journal's header, unless flags set them.
+func (f *rowFlags) applyHeader(c *cobra.Command, input string, h journal.Header) {
+	recorded := h.Options[OptionFormat]
+	// If the format was detected from the content, the journal says jsonl regardless.
+	unknown := recorded == "jsonl" && f.formatOf(h.Input) == ""
+	if f.format == "" && !unknown && recorded != cmp.Or(f.formatOf(input), "jsonl") {
+		f.format = recorded
 	}
 	for name, column := range f.columnFlags() {
-		if had, ok := h.Options[name]; ok && !c.Flags().Changed(name) {
-			*column = had
+		if recorded, ok := h.Options[name]; ok && !c.Flags().Changed(name) {
+			*column = recorded
 		}
 	}
 }
 
-// formatOption is the option of a journal's header that tells of the format.
-const formatOption = "format"
+// OptionFormat is the name of the header option for the input's format.
+const OptionFormat = "format"
 
-// addIDsTo declares the flag of verbs that look for duplicates.
+// addIDsTo declares --compare-ids, for commands that detect duplicates.
 func (f *rowFlags) addIDsTo(c *cobra.Command) {
 	c.Flags().Int64Var(&f.ids, "compare-ids", migrate.DefaultMaxIDs, "`NUMBER` of ids that are remembered to find rows with the id of an earlier one, 12 bytes of memory each; 0: duplicates are not looked for")
 }
 
-// unique finds duplicates in rows.
+// unique adds duplicate detection to rows, unless --compare-ids is 0.
 func (f *rowFlags) unique(rows rowfile.Format, shard migrate.Shard) rowfile.Format {
 	if f.ids == 0 {
 		return rows
@@ -103,36 +102,28 @@ func (f *rowFlags) unique(rows rowfile.Format, shard migrate.Shard) rowfile.Form
 	return migrate.NewUnique(rows, shard, f.ids)
 }
 
-// forgotten says how many ids could not be compared with all others.
-func forgotten(p *cli.Printer, rows rowfile.Format) {
+// warnUntrackedIDs warns if duplicate detection reached its limit.
+func warnUntrackedIDs(p *cli.Printer, rows rowfile.Format) {
 	if u, ok := rows.(*migrate.Unique); ok && u.Untracked > 0 && !p.Quiet {
 		fmt.Fprintf(p.Err, "%s ids were not compared with each other: --compare-ids bounds how many are\n", cli.Grouped(uint64(u.Untracked)))
 	}
 }
 
-// formatOf is the format of a file of rows, packed or not; empty if neither a flag nor its name tells.
+// formatOf returns the format given by --format or by the file's extension, or "" if neither tells.
 func (f *rowFlags) formatOf(path string) string {
 	if f.format != "" {
 		return f.format
 	}
-	_, inner := rowfile.CompressionOf(path)
-	switch end := strings.ToLower(strings.TrimPrefix(filepath.Ext(inner), ".")); end {
-	case "csv", "tsv", "jsonl":
-		return end
-	case "tab":
-		return "tsv"
-	case "json", "ndjson":
-		return "jsonl"
-	}
-	return ""
+	return rowfile.FormatNameOf(path)
 }
 
-// rows reads the rows of a file, which may be packed.
+// rows decompresses and parses a file of rows.
 func (f *rowFlags) rows(path string, r io.Reader) (rowfile.Format, error) {
 	return f.parse(path, rowfile.Decompress(r, path))
 }
 
-// parse reads rows in the format that a file of this name has.
+// parse returns the format for the decompressed content of the named file. A required JSON field that the first rows
+// lack is accepted if a later row has it.
 func (f *rowFlags) parse(path string, r io.Reader) (rowfile.Format, error) {
 	columns := f.columns
 	for name, column := range f.columnFlags() {
@@ -141,15 +132,15 @@ func (f *rowFlags) parse(path string, r io.Reader) (rowfile.Format, error) {
 		}
 	}
 	slices.Sort(columns.Required)
-	rows, err := newRows(f.formatOf(path), r, columns)
-	if errors.Is(err, rowfile.ErrNoField) && hasMembers(path, columns.Required) {
+	rows, err := newFormat(f.formatOf(path), r, columns)
+	if errors.Is(err, rowfile.ErrNoField) && fileHasFields(path, columns.Required) {
 		return rows, nil
 	}
 	return rows, err
 }
 
-// hasMembers looks through all of a file, if it is one that can be read twice.
-func hasMembers(path string, names []string) bool {
+// fileHasFields searches a whole file for the named JSON fields. It returns false if the file cannot be read twice.
+func fileHasFields(path string, names []string) bool {
 	if info, err := os.Stat(path); path == stdStream || err != nil || !info.Mode().IsRegular() {
 		return false
 	}
@@ -161,8 +152,8 @@ func hasMembers(path string, names []string) bool {
 	return rowfile.HasFields(rowfile.Decompress(file, path), names)
 }
 
-// newRows reads rows of a format; empty: of that which they turn out to have.
-func newRows(format string, r io.Reader, columns rowfile.Columns) (rowfile.Format, error) {
+// newFormat returns the named format for r, or detects the format if the name is empty.
+func newFormat(format string, r io.Reader, columns rowfile.Columns) (rowfile.Format, error) {
 	switch format {
 	case "":
 		return rowfile.DetectFormat(r, columns)

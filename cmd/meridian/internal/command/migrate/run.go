@@ -24,21 +24,21 @@ import (
 
 // runFlags are the flags of `meridian migrate run`.
 type runFlags struct {
-	ways wayFlags
-	placeFlags
+	method methodFlags
+	sourceFlags
 	resultFlags
-	output   cli.OutputFlags
-	times    window
-	metrics  metricsFlag
-	parallel int
-	most     string
-	restart  bool
+	output      cli.OutputFlags
+	window      windowFlag
+	metrics     metricsFlag
+	parallel    int
+	maxFailures string
+	restart     bool
 
-	read rowfile.Format // what the run reads
+	read rowfile.Format // the format that the run reads from
 }
 
-func newMigrateRunCommand() *cobra.Command {
-	f := &runFlags{placeFlags: newPlaceFlags()}
+func newRunCommand() *cobra.Command {
+	f := &runFlags{sourceFlags: newSourceFlags()}
 	c := &cobra.Command{
 		Use:   "run INPUT --out FILE --from ID --to ID",
 		Short: "Move the data keys of a file",
@@ -89,35 +89,35 @@ ends with exit code 7 when rows have failed.`,
 		Args: f.args,
 		RunE: func(c *cobra.Command, args []string) error { return f.run(c, f.input(args)) },
 	}
-	f.ways.addTo(c)
+	f.method.addTo(c)
 	f.output.AddTo(c)
-	f.placeFlags.addTo(c)
+	f.sourceFlags.addTo(c)
 	fl := c.Flags()
 	fl.StringVar(&f.out, "out", "", "`FILE` to write, or the folder for the files of --dir; it must not be there at the first start; - is standard output")
 	fl.StringVar(&f.compression, "compression", "", "`KIND` of the output: gzip, zstd or none (default: by the end of its name, .gz or .zst)")
 	fl.StringVar(&f.journal, "journal", "", "`FILE` that the run keeps its journal in (default: that of --out, or of --dir, with .journal)")
 	fl.IntVar(&f.parallel, "parallel", migrate.DefaultParallel, "`NUMBER` of calls that are under way at once")
-	fl.StringVar(&f.most, "max-failures", "0", "`NUMBER` of failed rows after which the run ends, or a part of the rows so far (0.1%); 0: it goes on")
+	fl.StringVar(&f.maxFailures, "max-failures", "0", "`NUMBER` of failed rows after which the run ends, or a part of the rows so far (0.1%); 0: it goes on")
 	fl.StringVar(&f.shard, "shard", "", "`I/N`: move only the I-th of N parts of the rows, and leave the others to other runs")
 	fl.BoolVar(&f.restart, "restart", false, "begin again: the journal and the output so far get other names (.1, .2 ...)")
 	fl.BoolVar(&f.unordered, "unordered", false, "write rows as they are moved, with their number in INPUT as input_row; no row waits for an earlier one")
 	f.addIDsTo(c)
 	f.program.addTo(c)
-	f.folder.addTo(c)
-	f.times.addTo(c)
+	f.dir.addTo(c)
+	f.window.addTo(c)
 	f.metrics.addTo(c)
 	return c
 }
 
-// memoryOfMover has a run collect less often than Go would while its rows are small, and as often while what is under way is
-// large; the ids that are compared are beside it.
-func memoryOfMover() config.Memory { return config.Memory{GOGC: 200, Limit: 128 << 20} }
+// runMemory returns the GC settings for a run. They collect less often than Go's default while rows are small, and as
+// often when many bytes are in flight. The set of ids for duplicate detection is outside the heap.
+func runMemory() config.Memory { return config.Memory{GOGC: 200, Limit: 128 << 20} }
 
 func (f *runFlags) run(c *cobra.Command, path string) error {
 	if err := errors.Join(f.check(c), f.checkPaths(path)); err != nil {
 		return err
 	}
-	cli.TuneMemory(memoryOfMover())
+	cli.TuneMemory(runMemory())
 	ctx, stop := cli.InterruptibleTwice(c.Context(), f.program.kill)
 	defer stop()
 	rows, err := f.table.openIfGiven(ctx)
@@ -126,12 +126,12 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 	}
 	defer rows.Close()
 	p := f.output.Printer(c)
-	way, err := f.ways.open(ctx, c, p)
+	transfer, err := f.method.open(ctx, c, p)
 	if err != nil {
 		return err
 	}
-	defer way.Close()
-	f.columns.NewContexts = len(way.rules.Contexts) > 0
+	defer transfer.Close()
+	f.columns.NewContexts = len(transfer.rules.Contexts) > 0
 	input := &rowInput{}
 	if f.inFile() {
 		input, err = openInput(ctx, c, path)
@@ -144,38 +144,38 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 		input.countRows(rows.Rows())
 	}
 	cfg := migrate.Config{
-		Header: f.header(path, way), Journal: f.journalPath(), Way: way, Tool: cli.Version(), Parallel: f.parallel,
-		Rules: way.rules, Regions: []migrate.TrafficSource{way.from, way.to}, BeforeBatch: f.times.gate(p), Unordered: f.unordered, Stop: input.stop,
+		Header: f.header(path, transfer), Journal: f.journalPath(), Way: transfer, Tool: cli.Version(), Parallel: f.parallel,
+		Rules: transfer.rules, Regions: []migrate.TrafficSource{transfer.from, transfer.to}, BeforeBatch: f.window.waitFunc(p), Unordered: f.unordered, Stop: input.stop,
 	}
-	cfg.MaxFailures, cfg.MaxFailureRate, err = parseMaxFailures(f.most)
+	cfg.MaxFailures, cfg.MaxFailureRate, err = parseMaxFailures(f.maxFailures)
 	if err != nil {
 		return err
 	}
-	cfg.Shard, err = f.part()
+	cfg.Shard, err = f.parseShard()
 	if err != nil {
 		return err
 	}
 	switch {
 	case rows != nil:
-		cfg.Header = f.tableHeader(rows.Name(), rows.KeyOrder(), way)
-		cfg.Medium = rows.NewStore(way, way.rules, rows.Name(), undo.UndoPath(f.journal))
+		cfg.Header = f.tableHeader(rows.Name(), rows.KeyOrder(), transfer)
+		cfg.Medium = rows.NewStore(transfer, transfer.rules, rows.Name(), undo.UndoPath(f.journal))
 	case f.program.given():
-		cfg.Medium, err = f.execMedium(c, p, cfg.Shard)
+		cfg.Medium, err = f.newExecStore(c, p, cfg.Shard)
 		if err != nil {
 			return err
 		}
-	case f.folder.given():
-		cfg.Medium, err = f.folderMedium(cfg.Shard)
+	case f.dir.given():
+		cfg.Medium, err = f.newDirStore(cfg.Shard)
 		if err != nil {
 			return err
 		}
 	default:
-		cfg.Medium = f.medium(c, path, input, cfg.Shard)
+		cfg.Medium = f.newFileStore(c, path, input, cfg.Shard)
 	}
-	if err := f.setAside(p); err != nil {
+	if err := f.archiveIfRestart(p); err != nil {
 		return err
 	}
-	f.ways.warnOfPlaintext(p)
+	f.method.warnOfPlaintext(p)
 	if f.toStdout() {
 		p.Out = p.Err
 		cfg.Failed = func(failures []journal.Failure) {
@@ -186,11 +186,11 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 	}
 	cfg.AlreadyDone = func(h journal.History) {
 		if !p.Quiet && len(h.Starts) > 0 {
-			began := h.Starts[len(h.Starts)-1].At.Local().Format("2006-01-02 15:04:05")
-			fmt.Fprintf(p.Err, "there is nothing to do: the run that was started at %s has done all of it; --restart begins again\n", began)
+			started := h.Starts[len(h.Starts)-1].At.Local().Format("2006-01-02 15:04:05")
+			fmt.Fprintf(p.Err, "there is nothing to do: the run that was started at %s has done all of it; --restart begins again\n", started)
 		}
 	}
-	bar := startMigrateBar(p, input, &cfg)
+	bar := startProgressBar(p, input, &cfg)
 	metrics, err := f.metrics.start(p, &cfg)
 	if err != nil {
 		bar.stop()
@@ -198,12 +198,12 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 	}
 	last, err := migrate.Run(ctx, cfg)
 	bar.stop()
-	metrics.end(last)
-	forgotten(p, f.read)
-	return f.report(p, way.name, last, tableError(err))
+	metrics.finish(last)
+	warnUntrackedIDs(p, f.read)
+	return f.report(p, transfer.name, last, tableError(err))
 }
 
-// check refuses a command line that does not fit together.
+// check rejects an inconsistent command line.
 func (f *runFlags) check(c *cobra.Command) error {
 	switch {
 	case f.out == "" && f.inFile():
@@ -219,11 +219,11 @@ func (f *runFlags) check(c *cobra.Command) error {
 	case f.toStdout() && f.output.Format != "table":
 		return cli.UsageError("--output %s: standard output is the rows', as --out - says", f.output.Format)
 	}
-	return errors.Join(f.placeFlags.check(c), f.program.check(f.out, f.compression), f.checkJournal(), f.resultFlags.check(&f.placeFlags), f.ways.check(true), f.times.parse(), f.output.Check(c))
+	return errors.Join(f.sourceFlags.check(c), f.program.check(f.out, f.compression), f.checkJournal(), f.resultFlags.check(&f.sourceFlags), f.method.check(true), f.window.parse(), f.output.Check(c))
 }
 
-// medium is where the rows are and where they go.
-func (f *runFlags) medium(c *cobra.Command, path string, input io.Reader, shard migrate.Shard) *migrate.Files {
+// newFileStore returns the row store for an input file and an output file or stream.
+func (f *runFlags) newFileStore(c *cobra.Command, path string, input io.Reader, shard migrate.Shard) *migrate.Files {
 	format := func(r io.Reader) (rowfile.Format, error) {
 		rows, err := f.parse(path, r)
 		if err != nil {
@@ -242,13 +242,13 @@ func (f *runFlags) medium(c *cobra.Command, path string, input io.Reader, shard 
 	return files
 }
 
-// execMedium is where a program has the rows.
-func (f *runFlags) execMedium(c *cobra.Command, p *cli.Printer, shard migrate.Shard) (migrate.Medium, error) {
-	e, err := f.program.medium(c, p, f.columns, f.ways.sides.secrets)
+// newExecStore returns the row store for --exec.
+func (f *runFlags) newExecStore(c *cobra.Command, p *cli.Printer, shard migrate.Shard) (migrate.Medium, error) {
+	e, err := f.program.newStore(c, p, f.columns, f.method.regions.secrets)
 	if err != nil {
 		return nil, err
 	}
-	e.OnStall = tellOfProgram(p)
+	e.OnStall = warnStalled(p)
 	e.WrapRows = func(rows rowfile.Format) rowfile.Format {
 		f.read = f.unique(rows, shard)
 		return f.read
@@ -256,26 +256,29 @@ func (f *runFlags) execMedium(c *cobra.Command, p *cli.Printer, shard migrate.Sh
 	return e, nil
 }
 
-// parseMaxFailures reads a number of rows, or a part of them in percent.
+// parseMaxFailures parses --max-failures, which is a number of rows or a percentage.
 func parseMaxFailures(text string) (rows int64, rate float64, err error) {
 	if percent, ok := strings.CutSuffix(text, "%"); ok {
 		rate, err = strconv.ParseFloat(percent, 64)
-		if err == nil && rate > 0 && rate <= 100 { // NaN is neither
+		if err == nil && rate > 0 && rate <= 100 { // also rejects NaN
 			return 0, rate / 100, nil
 		}
-	} else if rows, err = strconv.ParseInt(text, 10, 64); err == nil && rows >= 0 {
-		return rows, 0, nil
+	} else {
+		rows, err = strconv.ParseInt(text, 10, 64)
+		if err == nil && rows >= 0 {
+			return rows, 0, nil
+		}
 	}
 	return 0, 0, cli.UsageError("--max-failures %q: want a number of rows such as 100, or a part of them such as 0.1%%; 0 is no bound", text)
 }
 
-// setAside makes room for a run that begins again.
-func (f *runFlags) setAside(p *cli.Printer) error {
+// archiveIfRestart renames the files of the earlier run if --restart is set.
+func (f *runFlags) archiveIfRestart(p *cli.Printer) error {
 	if !f.restart {
 		return nil
 	}
 	names, err := migrate.ArchiveRun(f.journalPath(), f.out)
-	if refusesRun(err) {
+	if isUsageError(err) {
 		return cli.UsageError("--restart: %w", err)
 	}
 	if err != nil {
@@ -287,12 +290,12 @@ func (f *runFlags) setAside(p *cli.Printer) error {
 	return nil
 }
 
-// shardOption is the option of a journal's header that tells of a shard.
-const shardOption = "shard"
+// OptionShard is the name of the header option for the run's shard.
+const OptionShard = "shard"
 
-// folderMedium is the folder of a run.
-func (f *runFlags) folderMedium(shard migrate.Shard) (migrate.Medium, error) {
-	cfg, err := f.folder.config(f.out, f.journal)
+// newDirStore returns the row store for --dir.
+func (f *runFlags) newDirStore(shard migrate.Shard) (migrate.Medium, error) {
+	cfg, err := f.dir.config(f.out, f.journal)
 	if err != nil {
 		return nil, err
 	}
@@ -300,44 +303,46 @@ func (f *runFlags) folderMedium(shard migrate.Shard) (migrate.Medium, error) {
 	return rowdir.New(cfg), nil
 }
 
-// header is what makes this run the one that it is.
-func (f *runFlags) header(input string, way *openedWay) journal.Header {
-	options := maps.Clone(way.options)
+// header returns the journal header that identifies a run over files, a directory or a program.
+func (f *runFlags) header(input string, t *transfer) journal.Header {
+	options := maps.Clone(t.options)
 	maps.Copy(options, f.rowFlags.options(input))
-	options["compression"], options[shardOption], options["compared ids"] = f.compression, f.shard, strconv.FormatInt(f.ids, 10)
-	if f.folder.given() {
-		maps.Copy(options, f.folder.options())
+	options["compression"] = f.compression
+	options[OptionShard] = f.shard
+	options["compared ids"] = strconv.FormatInt(f.ids, 10)
+	if f.dir.given() {
+		maps.Copy(options, f.dir.options())
 	}
 	if f.unordered {
 		options["unordered"] = "yes"
 	}
-	return journal.Header{Way: way.name, From: f.ways.sides.from, To: f.ways.sides.to, Input: input, Output: f.out, Options: options}
+	return journal.Header{Way: t.name, From: f.method.regions.from, To: f.method.regions.to, Input: input, Output: f.out, Options: options}
 }
 
-// report says what came of the run, and how it goes on.
-func (f *runFlags) report(p *cli.Printer, way string, last journal.Checkpoint, runErr error) error {
+// report prints the result of a run, or turns its error into one that says how far the run got and how to continue.
+func (f *runFlags) report(p *cli.Printer, method string, last journal.Checkpoint, runErr error) error {
 	if runErr != nil {
-		err := f.ways.sides.callError(runErr)
-		goesOn := "the same command goes on"
+		err := f.method.regions.callError(runErr)
+		advice := "the same command goes on"
 		if f.toStdout() {
-			goesOn = "the output is not whole"
+			advice = "the output is not whole"
 		}
 		switch {
 		case errors.Is(runErr, migrate.ErrStopped), errors.Is(runErr, context.Canceled):
-			return cli.Fail(cli.ExitInterrupted, fmt.Errorf("stopped after %s rows%s; %s", cli.Grouped(uint64(last.Rows)), f.orMore(), goesOn))
-		case refusesRun(runErr):
+			return cli.Fail(cli.ExitInterrupted, fmt.Errorf("stopped after %s rows%s; %s", cli.Grouped(uint64(last.Rows)), f.orMore(), advice))
+		case isUsageError(runErr):
 			return cli.UsageError("%w", runErr)
 		case errors.Is(runErr, migrate.ErrTooManyFailures):
 			err = cli.Fail(cli.ExitFailedRows, runErr)
-		case errors.Is(runErr, journal.ErrJournalDamaged):
+		case errors.Is(runErr, journal.ErrCorrupt):
 			err = fmt.Errorf("%s: %w; --restart begins again, and deletes nothing", f.journalPath(), runErr)
-		case errors.Is(runErr, undo.ErrUndoDamaged):
+		case errors.Is(runErr, undo.ErrCorrupt):
 			err = fmt.Errorf("%w; meridian migrate rollback puts back what it still has, and --restart begins again", runErr)
 		}
 		switch {
 		case f.toStdout():
 			return cli.FailAfter(err, "after %s rows: ", cli.Grouped(uint64(last.Rows)))
-		case !f.safe(last, runErr):
+		case !f.isResumable(last, runErr):
 			return err
 		case last.Rows == 0 && f.out != "":
 			return err
@@ -346,16 +351,16 @@ func (f *runFlags) report(p *cli.Printer, way string, last journal.Checkpoint, r
 		}
 		return cli.FailAfter(err, "after %s rows, which are safe; the same command goes on: ", cli.Grouped(uint64(last.Rows)))
 	}
-	header := journal.Header{Output: f.out, Way: way}
+	header := journal.Header{Output: f.out, Way: method}
 	var history journal.History
 	if !f.toStdout() {
 		var err error
-		header, history, err = journal.ReadJournal(f.journalPath())
+		header, history, err = journal.Read(f.journalPath())
 		if err != nil {
 			return err
 		}
 	}
-	v := viewOf(f.journalPath(), header, last, history)
+	v := newRunView(f.journalPath(), header, last, history)
 	if err := p.Value(v, func(w io.Writer) { v.table(w) }); err != nil {
 		return err
 	}
@@ -368,20 +373,20 @@ func (f *runFlags) report(p *cli.Printer, way string, last journal.Checkpoint, r
 	return nil
 }
 
-// safe says that what the last checkpoint covers is there. Nobody knows where the journal is damaged, or somebody has
-// changed the output.
-func (f *runFlags) safe(last journal.Checkpoint, runErr error) bool {
+// isResumable reports whether the rows that the last checkpoint covers are intact. They may not be if the journal or
+// undo log is corrupt, or the output has been changed.
+func (f *runFlags) isResumable(last journal.Checkpoint, runErr error) bool {
 	switch {
-	case errors.Is(runErr, journal.ErrJournalDamaged), errors.Is(runErr, undo.ErrUndoDamaged):
+	case errors.Is(runErr, journal.ErrCorrupt), errors.Is(runErr, undo.ErrCorrupt):
 		return false
-	case f.out == "": // rows are replaced where they are
+	case f.out == "": // an in-place run
 		return true
 	}
 	output, err := os.Stat(f.out)
 	return err == nil && (output.IsDir() || output.Size() >= last.Output)
 }
 
-// orMore says that rows may be written which no checkpoint covers yet, where others see them.
+// orMore returns a caveat for in-place runs, which may have written rows beyond the last checkpoint.
 func (f *runFlags) orMore() string {
 	if f.out == "" {
 		return " that the journal has, and maybe more"

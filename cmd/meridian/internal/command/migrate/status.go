@@ -9,7 +9,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-func newMigrateStatusCommand() *cobra.Command {
+func newStatusCommand() *cobra.Command {
 	var output cli.OutputFlags
 	listFailed := false
 	c := &cobra.Command{
@@ -35,22 +35,22 @@ func newMigrateStatusCommand() *cobra.Command {
 	return c
 }
 
-// writeStatus tells how far a run is, behind all failed rows if they are to be named one by one.
+// writeStatus prints the status of a run. If failures is not nil, it first streams every failed row.
 func writeStatus(p *cli.Printer, journalPath string, failures *failureStream) error {
-	header, history, pulse, err := observeJournal(journalPath, failures.each())
-	if err := failures.end(); err != nil {
+	header, history, status, err := observeJournal(journalPath, failures.callback())
+	if err := failures.flush(); err != nil {
 		return err
 	}
 	if err != nil {
 		return err
 	}
-	v := viewOf(journalPath, header, history.Last(), history)
-	v.RunStatus = pulse
+	v := newRunView(journalPath, header, history.Last(), history)
+	v.RunStatus = status
 	if failures != nil {
 		v.Failures = nil
-		v.Cut = 0
+		v.Omitted = 0
 	}
-	v.Back, err = undo.RolledBack(journalPath, header, history)
+	v.Status, err = undo.ReadStatus(journalPath, header, history)
 	if err != nil {
 		return err
 	}

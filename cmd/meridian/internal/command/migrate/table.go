@@ -19,7 +19,7 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// tableFlags say which table of which database holds data keys.
+// tableFlags select a database table that holds data keys.
 type tableFlags struct {
 	db   string
 	spec table.Spec
@@ -38,12 +38,12 @@ func (f *tableFlags) addTo(c *cobra.Command) {
 	fl.StringVar(&f.spec.Where, "where", "", "`SQL` condition that rows have to meet; it is yours, and goes to the database as it is")
 }
 
-// given says that the rows are in a table.
+// given reports whether --db is set.
 func (f *tableFlags) given() bool { return f.db != "" }
 
-// check refuses a command line that does not fit together, or does not say which columns.
+// check rejects conflicting flags, and requires the table and its columns to be named.
 func (f *tableFlags) check(c *cobra.Command) error {
-	if err := f.checkPlace(c); err != nil || !f.given() {
+	if err := f.checkConflicts(c); err != nil || !f.given() {
 		return err
 	}
 	for _, n := range []struct{ name, value, is string }{
@@ -59,8 +59,8 @@ func (f *tableFlags) check(c *cobra.Command) error {
 	return nil
 }
 
-// checkPlace refuses flags about a table without one, and flags about rows in another place with one.
-func (f *tableFlags) checkPlace(c *cobra.Command) error {
+// checkConflicts rejects table flags without --db, and flags for other sources with --db.
+func (f *tableFlags) checkConflicts(c *cobra.Command) error {
 	if !f.given() {
 		for _, n := range f.named() {
 			if c.Flags().Changed(n.flag) {
@@ -80,7 +80,7 @@ func (f *tableFlags) checkPlace(c *cobra.Command) error {
 	return nil
 }
 
-// args refuses a second place where rows would come from.
+// args rejects a second source of rows besides the table.
 func (f *tableFlags) args(c *cobra.Command, args []string) error {
 	if len(args) > 0 {
 		return cli.UsageError("%s: rows come from INPUT or from the table of --db, not from both", args[0])
@@ -88,10 +88,10 @@ func (f *tableFlags) args(c *cobra.Command, args []string) error {
 	if c.Flags().Changed("dir") {
 		return cli.UsageError("rows come from --dir or from the table of --db, not from both")
 	}
-	return withoutDir(c)
+	return checkNoDirFlags(c)
 }
 
-// open connects to the database and looks at the table.
+// open connects to the database and inspects the table.
 func (f *tableFlags) open(ctx context.Context) (*table.Table, error) {
 	text, err := databaseURL(f.db)
 	if err != nil {
@@ -105,7 +105,7 @@ func (f *tableFlags) open(ctx context.Context) (*table.Table, error) {
 	return t, tableError(err)
 }
 
-// openIfGiven is open where there is a table; nil otherwise.
+// openIfGiven is like open but returns nil if --db is not set.
 func (f *tableFlags) openIfGiven(ctx context.Context) (*table.Table, error) {
 	if !f.given() {
 		return nil, nil
@@ -113,7 +113,8 @@ func (f *tableFlags) openIfGiven(ctx context.Context) (*table.Table, error) {
 	return f.open(ctx)
 }
 
-// databaseURL reads what --db names. A password in the command line would be there for everybody on this machine to see.
+// databaseURL resolves the value of --db. It rejects a literal URL with a password, because every user of the machine
+// can read a command line.
 func databaseURL(text string) (string, error) {
 	if name, ok := strings.CutPrefix(text, "env://"); ok {
 		value := strings.TrimRight(os.Getenv(name), "\r\n")
@@ -137,9 +138,9 @@ func databaseURL(text string) (string, error) {
 	return text, nil
 }
 
-// tableError gives errors of a table their exit codes.
+// tableError gives the errors of a table their exit codes.
 func tableError(err error) error {
-	var answer *table.Error
+	var dbErr *table.Error
 	switch {
 	case errors.Is(err, context.Canceled):
 		return cli.Fail(cli.ExitInterrupted, fmt.Errorf("stopped: %w", err))
@@ -147,25 +148,26 @@ func tableError(err error) error {
 		return cli.Fail(cli.ExitUsage, err)
 	case errors.Is(err, table.ErrNoTable):
 		return cli.Fail(cli.ExitNotFound, err)
-	case errors.As(err, &answer) && answer.Denied:
+	case errors.As(err, &dbErr) && dbErr.Denied:
 		return cli.Fail(cli.ExitDenied, err)
-	case errors.As(err, &answer) && answer.Transient:
+	case errors.As(err, &dbErr) && dbErr.Transient:
 		return cli.Fail(cli.ExitUnavailable, err)
-	case errors.As(err, &answer):
+	case errors.As(err, &dbErr):
 		return cli.Fail(cli.ExitFailed, err)
 	}
 	return err
 }
 
-// tableHeader is what makes a run over a table the one that it is.
-func (f *runFlags) tableHeader(name, order string, way *openedWay) journal.Header {
-	options := maps.Clone(way.options)
+// tableHeader returns the journal header that identifies a run over a table.
+func (f *runFlags) tableHeader(name, order string, t *transfer) journal.Header {
+	options := maps.Clone(t.options)
 	maps.Copy(options, f.table.options())
-	options["order of keys"], options[shardOption] = order, f.shard
-	return journal.Header{Way: way.name, From: f.ways.sides.from, To: f.ways.sides.to, Input: name, Options: options}
+	options["order of keys"] = order
+	options[OptionShard] = f.shard
+	return journal.Header{Way: t.name, From: f.method.regions.from, To: f.method.regions.to, Input: name, Options: options}
 }
 
-// options are what a journal's header says of the table.
+// options returns the journal header's options for the table.
 func (f *tableFlags) options() map[string]string {
 	options := map[string]string{}
 	for _, n := range f.named() {
@@ -174,7 +176,7 @@ func (f *tableFlags) options() map[string]string {
 	return options
 }
 
-// tableFlag is a flag that names something of a table, and the option of a journal's header that keeps it.
+// tableFlag links a table flag to the header option that records it.
 type tableFlag struct {
 	flag, option string
 	value        *string
@@ -187,22 +189,22 @@ func (f *tableFlags) named() []tableFlag {
 	}
 }
 
-// ofTable says that the rows of a run are those of a table.
-func ofTable(h journal.Header) bool { return h.Options["table"] != "" }
+// IsTableRun reports whether a header belongs to a run over a table.
+func IsTableRun(h journal.Header) bool { return h.Options["table"] != "" }
 
-// fromHeader takes the table from the journal of a run, and refuses flags that name another one. Which rows the run was to
-// have moved, its undo file says better than a condition.
-func (f *tableFlags) fromHeader(h journal.Header) error {
-	if !ofTable(h) {
+// applyHeader takes the table and its columns from a journal's header, and rejects flags that contradict it. It drops
+// the condition, because the undo log already says which rows the run changed.
+func (f *tableFlags) applyHeader(h journal.Header) error {
+	if !IsTableRun(h) {
 		return cli.UsageError("--db: the run was over %q, and not over a table", h.Input)
 	}
 	for _, n := range f.named() {
-		switch had := h.Options[n.option]; {
-		case *n.value == "" || *n.value == had:
-		case had == "":
+		switch recorded := h.Options[n.option]; {
+		case *n.value == "" || *n.value == recorded:
+		case recorded == "":
 			return cli.UsageError("--%s: the run had none; leave it out, the journal says all of the table", n.flag)
 		default:
-			return cli.UsageError("--%s: the run had --%s %q; leave it out, the journal says all of the table", n.flag, n.flag, had)
+			return cli.UsageError("--%s: the run had --%s %q; leave it out, the journal says all of the table", n.flag, n.flag, recorded)
 		}
 		*n.value = h.Options[n.option]
 	}
@@ -210,8 +212,8 @@ func (f *tableFlags) fromHeader(h journal.Header) error {
 	return nil
 }
 
-// read opens the table for who only reads, once it may be written as well.
-func (f *tableFlags) read(ctx context.Context) (rows rowfile.Format, end func() error, err error) {
+// openForPlan opens the table for reading, and checks that a run could write it. The caller must call end.
+func (f *tableFlags) openForPlan(ctx context.Context) (rows rowfile.Format, end func() error, err error) {
 	t, err := f.open(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -222,7 +224,7 @@ func (f *tableFlags) read(ctx context.Context) (rows rowfile.Format, end func() 
 	return tableRows{ctx, t}, t.Close, nil
 }
 
-// count adds the rows of the table to a census.
+// count adds the table's rows to the census.
 func (f *tableFlags) count(c *cobra.Command, census *report.Census) error {
 	ctx, stop := cli.Interruptible(c.Context())
 	defer stop()
@@ -233,7 +235,7 @@ func (f *tableFlags) count(c *cobra.Command, census *report.Census) error {
 	return errors.Join(census.Add(tableRows{ctx, t}), t.Close())
 }
 
-// tableRows are the rows of a table that are only read.
+// tableRows adapts a table to a read-only [rowfile.Format] whose errors carry exit codes.
 type tableRows struct {
 	ctx   context.Context
 	table *table.Table
@@ -245,33 +247,33 @@ func (r tableRows) Next() (*rowfile.Row, error) {
 	return row, tableError(err)
 }
 
-// Offset is nothing: rows of a table have no bytes to count.
+// Offset returns 0, because a table is not a byte stream.
 func (r tableRows) Offset() int64 { return 0 }
 
-// AppendRow appends nothing: rows stay where they are.
+// AppendRow appends nothing, because a table has no output file.
 func (r tableRows) AppendRow(dst []byte, _ *rowfile.Row, _ *rowfile.Outcome) []byte { return dst }
 
-// tablePairs are the rows that a run has moved, as its journal and its undo file tell.
+// tablePairs returns the rows that a run has changed according to its undo log, and a function that closes them.
 func (f *verifyFlags) tablePairs(ctx context.Context) (migrate.Pairs, func(), error) {
 	header, history, err := readJournal(f.journal)
 	if err != nil {
 		return nil, nil, err
 	}
 	f.movedBefore = history.Last().Counts.Moved
-	t, err := f.table.ofRun(ctx, header)
+	t, err := f.table.openFromHeader(ctx, header)
 	if err != nil {
 		return nil, nil, err
 	}
-	pairs, err := t.Pairs(undo.UndoFileOf(f.journal, header, history))
+	pairs, err := t.Pairs(undo.FileOf(f.journal, header, history))
 	if err != nil {
 		return nil, nil, errors.Join(err, t.Close())
 	}
-	return pairs, func() { _, _ = pairs.Close(), t.Close() }, nil // they were only read
+	return pairs, func() { _, _ = pairs.Close(), t.Close() }, nil // only used for reading
 }
 
-// ofRun opens the table of a run, as its journal names it.
-func (f *tableFlags) ofRun(ctx context.Context, header journal.Header) (*table.Table, error) {
-	if err := f.fromHeader(header); err != nil {
+// openFromHeader opens the table that a journal's header names, and checks that --db leads to the same table.
+func (f *tableFlags) openFromHeader(ctx context.Context, header journal.Header) (*table.Table, error) {
+	if err := f.applyHeader(header); err != nil {
 		return nil, err
 	}
 	t, err := f.open(ctx)
@@ -284,9 +286,9 @@ func (f *tableFlags) ofRun(ctx context.Context, header journal.Header) (*table.T
 	return t, nil
 }
 
-// changedSince tells of rows that could not be compared, because others have changed them or the run's change is not there,
-// and returns how many that are.
-func (f *verifyFlags) changedSince(p *cli.Printer, pairs migrate.Pairs) int64 {
+// reportUncompared prints and returns the number of rows of an in-place run that could not be compared, because another
+// writer changed them or the run's change is not there.
+func (f *verifyFlags) reportUncompared(p *cli.Printer, pairs migrate.Pairs) int64 {
 	changes, ok := pairs.(interface {
 		Changed() int64
 		NotApplied() int64
@@ -295,12 +297,12 @@ func (f *verifyFlags) changedSince(p *cli.Printer, pairs migrate.Pairs) int64 {
 		return 0
 	}
 	changed := changes.Changed()
-	notMade := changes.NotApplied()
+	notApplied := changes.NotApplied()
 	if changed > 0 && !p.Quiet {
 		fmt.Fprintf(p.Err, "%s rows were changed or deleted by others since, and not compared\n", cli.Grouped(uint64(changed)))
 	}
-	if notMade > 0 && !p.Quiet {
-		fmt.Fprintf(p.Err, "%s changes were not made, or were taken back\n", cli.Grouped(uint64(notMade)))
+	if notApplied > 0 && !p.Quiet {
+		fmt.Fprintf(p.Err, "%s changes were not made, or were taken back\n", cli.Grouped(uint64(notApplied)))
 	}
-	return changed + notMade
+	return changed + notApplied
 }

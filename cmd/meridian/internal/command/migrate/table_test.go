@@ -22,8 +22,8 @@ func TestTableInterrupted(t *testing.T) {
 func TestTableHeader(t *testing.T) {
 	f := &runFlags{}
 	f.table.spec.Table = "keys"
-	h := f.tableHeader("postgres://host/db keys", "text in collation C", &openedWay{name: "native", options: map[string]string{"map": "* => *"}})
-	if h.Options["order of keys"] != "text in collation C" || h.Options["map"] != "* => *" || !ofTable(h) {
+	h := f.tableHeader("postgres://host/db keys", "text in collation C", &transfer{name: "native", options: map[string]string{"map": "* => *"}})
+	if h.Options["order of keys"] != "text in collation C" || h.Options["map"] != "* => *" || !IsTableRun(h) {
 		t.Errorf("%+v", h)
 	}
 }
@@ -35,7 +35,7 @@ func TestTableOfAJournal(t *testing.T) {
 	want := table.Spec{Table: "keys", Key: "id", Blob: "wrapped"} // what was moved decides, and no condition
 	for _, given := range []table.Spec{{}, ran.spec, {Blob: "wrapped"}} {
 		f := tableFlags{spec: given}
-		if err := f.fromHeader(h); err != nil || f.spec != want {
+		if err := f.applyHeader(h); err != nil || f.spec != want {
 			t.Errorf("%+v: %+v, %v", given, f.spec, err)
 		}
 	}
@@ -48,7 +48,7 @@ func TestTableOfAJournal(t *testing.T) {
 		`--where: the run had --where "id > 1"`:    {Where: "id > 2"},
 	} {
 		f := tableFlags{db: "env://DB", spec: given}
-		_, err := f.ofRun(t.Context(), h)
+		_, err := f.openFromHeader(t.Context(), h)
 		if cli.ExitOf(err) != cli.ExitUsage || !strings.Contains(err.Error(), says) {
 			t.Errorf("%+v: %v, want %s", given, err, says)
 		}

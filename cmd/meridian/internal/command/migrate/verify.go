@@ -20,8 +20,8 @@ import (
 
 // verifyFlags are the flags of `meridian migrate verify`.
 type verifyFlags struct {
-	ways wayFlags
-	placeFlags
+	method methodFlags
+	sourceFlags
 	resultFlags
 	output   cli.OutputFlags
 	parallel int
@@ -29,11 +29,11 @@ type verifyFlags struct {
 	all      bool
 	open     bool
 
-	movedBefore int64 // rows that the run has moved, as its journal says; 0: it says nothing
+	movedBefore int64 // rows moved according to the journal; 0 if there is none
 }
 
-func newMigrateVerifyCommand() *cobra.Command {
-	f := &verifyFlags{placeFlags: newPlaceFlags()}
+func newVerifyCommand() *cobra.Command {
+	f := &verifyFlags{sourceFlags: newSourceFlags()}
 	c := &cobra.Command{
 		Use:   "verify INPUT --out FILE --from ID --to ID",
 		Short: "Compare data keys before and after a move",
@@ -61,10 +61,10 @@ It ends with exit code 6 when a data key is another one than before.`,
 		Args: f.args,
 		RunE: f.run,
 	}
-	f.ways.addTo(c)
+	f.method.addTo(c)
 	f.output.AddTo(c)
-	f.placeFlags.addTo(c)
-	f.folder.addContextTo(c)
+	f.sourceFlags.addTo(c)
+	f.dir.addContextTo(c)
 	fl := c.Flags()
 	fl.StringVar(&f.out, "out", "", "`FILE` that the run has written, or the folder")
 	fl.StringVar(&f.journal, "journal", "", "`FILE` of the run's journal (default: that of --out, or of --dir, with .journal)")
@@ -83,23 +83,23 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 	}
 	ctx, stop := cli.Interruptible(c.Context())
 	defer stop()
-	way, err := f.ways.open(ctx, c, f.output.Printer(c))
+	transfer, err := f.method.open(ctx, c, f.output.Printer(c))
 	if err != nil {
 		return err
 	}
-	defer way.Close()
-	verifier, ok := way.mover.(remote.Verifier)
+	defer transfer.Close()
+	verifier, ok := transfer.plannableMethod.(remote.Verifier)
 	switch {
 	case !ok:
-		return cli.UsageError("--way %s: want native or standard", way.name)
-	case way.name == journal.WayStandard && !f.open:
+		return cli.UsageError("--way %s: want native or standard", transfer.name)
+	case transfer.name == journal.WayStandard && !f.open:
 		return cli.UsageError("the standard way brings data keys in clear into the memory of this process: say --open if they may")
 	}
-	chance, err := f.chance(sampleOf(way.name, f.sample), f.all)
+	rate, err := f.sampleRate(sampleSize(transfer.name, f.sample), f.all)
 	if err != nil {
 		return err
 	}
-	if err := f.asRun(c, args, f.output.Printer(c)); err != nil {
+	if err := f.applyJournal(c, args, f.output.Printer(c)); err != nil {
 		return err
 	}
 	pairs, end, err := f.pairs(ctx, c, args)
@@ -107,12 +107,12 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 		return err
 	}
 	defer end()
-	if way.name == journal.WayStandard {
-		if err := f.noteOpened(f.output.Printer(c)); err != nil {
+	if transfer.name == journal.WayStandard {
+		if err := f.recordExposure(f.output.Printer(c)); err != nil {
 			return err
 		}
 	}
-	v, err := verifier.Verify(ctx, pairs, func() bool { return rand.Float64() < chance }, f.parallel)
+	v, err := verifier.Verify(ctx, pairs, func() bool { return rand.Float64() < rate }, f.parallel)
 	err = tableError(err)
 	switch {
 	case errors.Is(err, migrate.ErrRowMismatch):
@@ -120,33 +120,34 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 	case err != nil && ctx.Err() != nil:
 		return cli.Fail(cli.ExitInterrupted, errors.New("interrupted"))
 	case err != nil:
-		return f.ways.sides.callError(err)
+		return f.method.regions.callError(err)
 	}
 	p := f.output.Printer(c)
-	return f.verified(p, v, f.changedSince(p, pairs))
+	return f.report(p, v, f.reportUncompared(p, pairs))
 }
 
-// check refuses a command line that does not fit together.
+// check rejects an inconsistent command line.
 func (f *verifyFlags) check(c *cobra.Command) error {
 	switch {
-	case f.out == "" && !f.table.given() && !f.folder.given():
+	case f.out == "" && !f.table.given() && !f.dir.given():
 		return cli.UsageError("--out FILE is what the run has written")
 	case f.toStdout():
 		return cli.UsageError("--out: give the file in which the output of the run was kept; standard input is INPUT - alone")
-	case f.shard != "" && (f.table.given() || f.folder.given() && f.out == ""):
+	case f.shard != "" && (f.table.given() || f.dir.given() && f.out == ""):
 		return cli.UsageError("--shard: what a run has replaced, in one shard or in all, is in the undo file of its journal; leave it out")
 	case f.sample < 0:
 		return cli.UsageError("--sample is 0 or more")
 	}
-	return errors.Join(f.rowFlags.check(), f.table.checkPlace(c), f.ways.check(false), f.resultFlags.check(&f.placeFlags), f.output.Check(c))
+	return errors.Join(f.rowFlags.check(), f.table.checkConflicts(c), f.method.check(false), f.resultFlags.check(&f.sourceFlags), f.output.Check(c))
 }
 
-// asRun finds in the journal what the run had, where it is beside the output, and says if the run is not done.
-func (f *verifyFlags) asRun(c *cobra.Command, args []string, p *cli.Printer) error {
-	if f.table.given() || f.folder.given() {
+// applyJournal takes the settings of a run over files from its journal, if there is one, and warns if the run is not
+// done.
+func (f *verifyFlags) applyJournal(c *cobra.Command, args []string, p *cli.Printer) error {
+	if f.table.given() || f.dir.given() {
 		return nil
 	}
-	header, history, err := journal.ReadJournal(f.journalPath())
+	header, history, err := journal.Read(f.journalPath())
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && f.journal == "":
 		return nil // the output may have come from another machine
@@ -155,9 +156,9 @@ func (f *verifyFlags) asRun(c *cobra.Command, args []string, p *cli.Printer) err
 	}
 	f.movedBefore = history.Last().Counts.Moved
 	if f.shard == "" {
-		f.shard = header.Options[shardOption]
+		f.shard = header.Options[OptionShard]
 	}
-	f.rowFlags.asRun(c, args[0], header)
+	f.rowFlags.applyHeader(c, args[0], header)
 	f.compression = header.Options["compression"]
 	if header.Options["unordered"] != "" {
 		f.unordered = true
@@ -169,37 +170,38 @@ func (f *verifyFlags) asRun(c *cobra.Command, args []string, p *cli.Printer) err
 	return nil
 }
 
-// noteOpened notes in the run's journal that its data keys will be in clear in this process.
-func (f *verifyFlags) noteOpened(p *cli.Printer) error {
+// recordExposure records in the journal that this process will have the run's data keys in plaintext. It only warns if
+// the journal is missing, locked or read-only.
+func (f *verifyFlags) recordExposure(p *cli.Printer) error {
 	err := journal.RecordExposure(f.journalPath())
-	why := ""
+	reason := ""
 	switch {
 	case err == nil:
 		return nil
 	case errors.Is(err, fs.ErrNotExist) && f.journal == "":
-		why = "there is no journal beside the output"
+		reason = "there is no journal beside the output"
 	case errors.Is(err, runfile.ErrInUse):
-		why = "the run is at work on its journal"
+		reason = "the run is at work on its journal"
 	case errors.Is(err, fs.ErrPermission):
-		why = "the journal may not be written"
+		reason = "the journal may not be written"
 	default:
 		return journalError(f.journalPath(), err)
 	}
 	if !p.Quiet {
-		fmt.Fprintf(p.Err, "%s: the report will not say that data keys were in clear here\n", why)
+		fmt.Fprintf(p.Err, "%s: the report will not say that data keys were in clear here\n", reason)
 	}
 	return nil
 }
 
-// pairs are the rows before and after the run.
+// pairs returns the rows before and after the run, and a function that closes them.
 func (f *verifyFlags) pairs(ctx context.Context, c *cobra.Command, args []string) (migrate.Pairs, func(), error) {
 	switch {
 	case f.table.given():
 		return f.tablePairs(ctx)
-	case f.folder.given():
-		return f.folderPairs()
+	case f.dir.given():
+		return f.dirPairs()
 	}
-	shard, err := f.part()
+	shard, err := f.parseShard()
 	if err != nil {
 		return nil, nil, err
 	}
@@ -209,23 +211,23 @@ func (f *verifyFlags) pairs(ctx context.Context, c *cobra.Command, args []string
 	}
 	after, err := openRowFile(ctx, f.out)
 	if err != nil {
-		_ = before.Close() // it was only read
-		return nil, nil, unreadable(ctx, "output", err)
+		_ = before.Close() // opened read-only
+		return nil, nil, openError(ctx, "output", err)
 	}
-	end := func() { _, _ = before.Close(), after.Close() } // they were only read
+	end := func() { _, _ = before.Close(), after.Close() } // opened read-only
 	old, err := f.rows(args[0], before)
 	if err != nil {
 		end()
-		return nil, nil, unreadable(ctx, "input", err)
+		return nil, nil, openError(ctx, "input", err)
 	}
-	packed := f.out
-	if f.compression != "" { // its name does not say
-		packed = ""
+	outputName := f.out
+	if f.compression != "" { // --compression overrode the extension, so detect it from the content
+		outputName = ""
 	}
-	moved, err := f.parse(args[0], rowfile.Decompress(after, packed))
+	moved, err := f.parse(args[0], rowfile.Decompress(after, outputName))
 	if err != nil {
 		end()
-		return nil, nil, unreadable(ctx, "output", err)
+		return nil, nil, openError(ctx, "output", err)
 	}
 	old = shard.Rows(old)
 	if f.unordered {
@@ -234,39 +236,41 @@ func (f *verifyFlags) pairs(ctx context.Context, c *cobra.Command, args []string
 	return migrate.PairFormats(old, moved), end, nil
 }
 
-// standardSample is how many rows the standard way compares if nobody says.
-const standardSample = 1000
+// defaultStandardSample is the default number of rows that the standard method compares.
+const defaultStandardSample = 1000
 
-// sampleOf is how many rows are compared, 0 for all of them: fewer if nobody says where data keys come into this process.
-func sampleOf(way string, sample int64) int64 {
-	if way == journal.WayStandard && sample == 0 {
-		return standardSample
+// sampleSize returns the number of rows to compare, or 0 for all. The standard method samples by default, because it
+// brings data keys into this process.
+func sampleSize(method string, sample int64) int64 {
+	if method == journal.WayStandard && sample == 0 {
+		return defaultStandardSample
 	}
 	return sample
 }
 
-// chance is that of a row to be looked at.
-func (f *verifyFlags) chance(sample int64, all bool) (float64, error) {
+// sampleRate returns the probability with which each moved row is compared.
+func (f *verifyFlags) sampleRate(sample int64, all bool) (float64, error) {
 	if all || sample == 0 {
 		return 1, nil
 	}
-	_, history, err := journal.ReadJournal(f.journalPath())
+	_, history, err := journal.Read(f.journalPath())
 	if err != nil {
 		return 0, fmt.Errorf("the journal says how many rows there are to choose from: %w; --all needs none", err)
 	}
 	return min(float64(sample)/float64(max(history.Last().Counts.Moved, 1)), 1), nil
 }
 
-// verified tells what came of it. Of the rows that were moved, so many are left out, because they were changed since.
-func (f *verifyFlags) verified(p *cli.Printer, v *remote.Verification, leftOut int64) error {
+// report prints the result of a verification. It fails if data keys differ, or if fewer moved rows were found than the
+// journal records. uncompared counts moved rows that were changed since.
+func (f *verifyFlags) report(p *cli.Printer, v *remote.Verification, uncompared int64) error {
 	err := p.Value(*v, func(w io.Writer) {
 		fmt.Fprintf(w, "rows %s: moved %s, compared %s, equal %s\n", cli.Grouped(uint64(v.Rows)), cli.Grouped(uint64(v.Moved)), cli.Grouped(uint64(v.Checked)), cli.Grouped(uint64(v.Equal)))
-		writeFailures(w, v.Failures, v.Omitted, jsonNames(v.Failures, v.Omitted))
+		writeFailures(w, v.Failures, v.Omitted, jsonHint(v.Failures, v.Omitted))
 	})
 	if err == nil && v.Equal != v.Checked {
 		err = cli.Fail(cli.ExitVerification, fmt.Errorf("%d of %d data keys are not known to be what they were", v.Checked-v.Equal, v.Checked))
 	}
-	if found := v.Moved + leftOut; err == nil && found < f.movedBefore {
+	if found := v.Moved + uncompared; err == nil && found < f.movedBefore {
 		err = cli.Fail(cli.ExitVerification, fmt.Errorf("the journal says that %s rows were moved, and only %s of them are found: this is not what the run left",
 			cli.Grouped(uint64(f.movedBefore)), cli.Grouped(uint64(found))))
 

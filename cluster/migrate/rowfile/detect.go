@@ -3,6 +3,8 @@ package rowfile
 import (
 	"errors"
 	"io"
+	"path/filepath"
+	"strings"
 )
 
 // DetectFormat returns a JSON lines or CSV format for r, depending on its first non-blank character.
@@ -20,4 +22,19 @@ func DetectFormat(r io.Reader, columns Columns) (Format, error) {
 func IsFormatError(err error) bool {
 	return errors.Is(err, ErrHeader) || errors.Is(err, ErrNoText) ||
 		errors.Is(err, ErrNotLines) || errors.Is(err, ErrLineEnds)
+}
+
+// FormatNameOf returns "csv", "tsv" or "jsonl" according to a file's extension, ignoring that of any compression. It
+// returns "" for an unknown extension.
+func FormatNameOf(path string) string {
+	_, inner := CompressionOf(path)
+	switch ext := strings.ToLower(strings.TrimPrefix(filepath.Ext(inner), ".")); ext {
+	case "csv", "tsv", "jsonl":
+		return ext
+	case "tab":
+		return "tsv"
+	case "json", "ndjson":
+		return "jsonl"
+	}
+	return ""
 }
