@@ -86,9 +86,9 @@ func (f *rollbackFlags) run(c *cobra.Command) error {
 // openRestorer opens the table or directory that the run has changed. The caller must call end.
 func (f *rollbackFlags) openRestorer(ctx context.Context, h journal.Header) (to undo.Restorer, end func() error, err error) {
 	switch {
-	case IsTableRun(h) && !f.table.given():
+	case journal.IsTableRun(h) && !f.table.given():
 		return nil, nil, cli.UsageError("--db URL says where the table is")
-	case IsTableRun(h) || f.table.given():
+	case journal.IsTableRun(h) || f.table.given():
 		t, err := f.table.openFromHeader(ctx, h)
 		if err != nil {
 			return nil, nil, err
@@ -96,7 +96,7 @@ func (f *rollbackFlags) openRestorer(ctx context.Context, h journal.Header) (to 
 		return t, t.Close, nil
 	case h.Output != "":
 		return nil, nil, cli.UsageError("this run wrote %s and changed nothing in its input %s: there is nothing to put back", h.Output, h.Input)
-	case !IsDirRun(h):
+	case !journal.IsDirRun(h):
 		return nil, nil, cli.UsageError("this run gave its rows to a program (%s): what that has replaced it alone can put back", h.Input)
 	}
 	dir, err := openDirOfRun(h, f.journal)

@@ -64,7 +64,7 @@ func (f *rowFlags) check() error {
 
 // options returns the journal header's options for the format and the column names.
 func (f *rowFlags) options(input string) map[string]string {
-	options := map[string]string{OptionFormat: cmp.Or(f.formatOf(input), "jsonl")}
+	options := map[string]string{journal.OptionFormat: cmp.Or(f.formatOf(input), "jsonl")}
 	for name, column := range f.columnFlags() {
 		options[name] = *column
 	}
@@ -73,7 +73,7 @@ func (f *rowFlags) options(input string) map[string]string {
 
 // applyHeader takes the format and the column names from a journal's header, unless flags set them.
 func (f *rowFlags) applyHeader(c *cobra.Command, input string, h journal.Header) {
-	recorded := h.Options[OptionFormat]
+	recorded := h.Options[journal.OptionFormat]
 	// If the format was detected from the content, the journal says jsonl regardless.
 	unknown := recorded == "jsonl" && f.formatOf(h.Input) == ""
 	if f.format == "" && !unknown && recorded != cmp.Or(f.formatOf(input), "jsonl") {
@@ -85,9 +85,6 @@ func (f *rowFlags) applyHeader(c *cobra.Command, input string, h journal.Header)
 		}
 	}
 }
-
-// OptionFormat is the name of the header option for the input's format.
-const OptionFormat = "format"
 
 // addIDsTo declares --compare-ids, for commands that detect duplicates.
 func (f *rowFlags) addIDsTo(c *cobra.Command) {

@@ -290,9 +290,6 @@ func (f *runFlags) archiveIfRestart(p *cli.Printer) error {
 	return nil
 }
 
-// OptionShard is the name of the header option for the run's shard.
-const OptionShard = "shard"
-
 // newDirStore returns the row store for --dir.
 func (f *runFlags) newDirStore(shard migrate.Shard) (migrate.Medium, error) {
 	cfg, err := f.dir.config(f.out, f.journal)
@@ -308,7 +305,7 @@ func (f *runFlags) header(input string, t *transfer) journal.Header {
 	options := maps.Clone(t.options)
 	maps.Copy(options, f.rowFlags.options(input))
 	options["compression"] = f.compression
-	options[OptionShard] = f.shard
+	options[journal.OptionShard] = f.shard
 	options["compared ids"] = strconv.FormatInt(f.ids, 10)
 	if f.dir.given() {
 		maps.Copy(options, f.dir.options())

@@ -163,7 +163,7 @@ func (f *runFlags) tableHeader(name, order string, t *transfer) journal.Header {
 	options := maps.Clone(t.options)
 	maps.Copy(options, f.table.options())
 	options["order of keys"] = order
-	options[OptionShard] = f.shard
+	options[journal.OptionShard] = f.shard
 	return journal.Header{Way: t.name, From: f.method.regions.from, To: f.method.regions.to, Input: name, Options: options}
 }
 
@@ -189,13 +189,10 @@ func (f *tableFlags) named() []tableFlag {
 	}
 }
 
-// IsTableRun reports whether a header belongs to a run over a table.
-func IsTableRun(h journal.Header) bool { return h.Options["table"] != "" }
-
 // applyHeader takes the table and its columns from a journal's header, and rejects flags that contradict it. It drops
 // the condition, because the undo log already says which rows the run changed.
 func (f *tableFlags) applyHeader(h journal.Header) error {
-	if !IsTableRun(h) {
+	if !journal.IsTableRun(h) {
 		return cli.UsageError("--db: the run was over %q, and not over a table", h.Input)
 	}
 	for _, n := range f.named() {

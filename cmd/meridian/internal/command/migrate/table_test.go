@@ -23,7 +23,7 @@ func TestTableHeader(t *testing.T) {
 	f := &runFlags{}
 	f.table.spec.Table = "keys"
 	h := f.tableHeader("postgres://host/db keys", "text in collation C", &transfer{name: "native", options: map[string]string{"map": "* => *"}})
-	if h.Options["order of keys"] != "text in collation C" || h.Options["map"] != "* => *" || !IsTableRun(h) {
+	if h.Options["order of keys"] != "text in collation C" || h.Options["map"] != "* => *" || !journal.IsTableRun(h) {
 		t.Errorf("%+v", h)
 	}
 }

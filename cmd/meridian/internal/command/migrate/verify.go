@@ -156,7 +156,7 @@ func (f *verifyFlags) applyJournal(c *cobra.Command, args []string, p *cli.Print
 	}
 	f.movedBefore = history.Last().Counts.Moved
 	if f.shard == "" {
-		f.shard = header.Options[OptionShard]
+		f.shard = header.Options[journal.OptionShard]
 	}
 	f.rowFlags.applyHeader(c, args[0], header)
 	f.compression = header.Options["compression"]

@@ -13,14 +13,11 @@ import (
 	"meridian/cmd/meridian/internal/cli"
 )
 
-// IsDirRun reports whether a header belongs to a run over a directory.
-func IsDirRun(h journal.Header) bool { return h.Options[OptionGlob] != "" }
-
 // openDirOfRun opens the directory that a run has changed in place.
 func openDirOfRun(h journal.Header, journalPath string) (*rowdir.Folder, error) {
 	// no shard option gives the zero Shard, which is all rows
-	shard, _ := migrate.ParseShard(h.Options[OptionShard])
-	files, err := openDir(rowdir.Config{Dir: h.Input, Glob: h.Options[OptionGlob], Journal: journalPath, Shared: shard.Count > 1})
+	shard, _ := migrate.ParseShard(h.Options[journal.OptionShard])
+	files, err := openDir(rowdir.Config{Dir: h.Input, Glob: h.Options[journal.OptionGlob], Journal: journalPath, Shared: shard.Count > 1})
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, cli.Fail(cli.ExitNotFound, fmt.Errorf("%w: the journal names the folder as it was given to the run, so start this where that was started", err))
 	}
@@ -74,15 +71,15 @@ func (f *verifyFlags) checkSameDir() (undoFile undo.UndoFile, err error) {
 	}
 	options := f.dir.options()
 	switch {
-	case !IsDirRun(h):
+	case !journal.IsDirRun(h):
 		return undoFile, cli.UsageError("%s is the journal of a run over %q, and not over a folder", f.journal, h.Input)
 	case h.Output != "":
 		return undoFile, cli.UsageError("the run wrote another folder: say --out %s", h.Output)
 	case filepath.Clean(h.Input) != filepath.Clean(f.dir.dir):
 		return undoFile, cli.UsageError("the journal is of %q, and --dir is %q", h.Input, f.dir.dir)
-	case h.Options[OptionGlob] != options[OptionGlob]:
-		return undoFile, cli.UsageError("the run had --glob %q", h.Options[OptionGlob])
-	case h.Options[OptionContext] != options[OptionContext]:
+	case h.Options[journal.OptionGlob] != options[journal.OptionGlob]:
+		return undoFile, cli.UsageError("the run had --glob %q", h.Options[journal.OptionGlob])
+	case h.Options[journal.OptionContext] != options[journal.OptionContext]:
 		return undoFile, cli.UsageError("the run had another --context")
 	}
 	f.movedBefore = history.Last().Counts.Moved

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"meridian/cluster/migrate/journal"
 	"meridian/cluster/migrate/report"
 	"meridian/cluster/migrate/rowdir"
 	"meridian/cmd/meridian/internal/cli"
@@ -94,15 +95,9 @@ func (f *dirFlags) config(out, journalPath string) (rowdir.Config, error) {
 	return cfg, nil
 }
 
-// Names of the header options that describe a run over a directory.
-const (
-	OptionGlob    = "glob"
-	OptionContext = "context"
-)
-
 // options returns the journal header's options for the directory.
 func (f *dirFlags) options() map[string]string {
-	return map[string]string{OptionGlob: f.glob, OptionContext: RedactValues(f.context), "key": f.key}
+	return map[string]string{journal.OptionGlob: f.glob, journal.OptionContext: journal.RedactValues(f.context), "key": f.key}
 }
 
 // openDir opens a directory for use without a run.

@@ -3,8 +3,6 @@ package migrate
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"slices"
@@ -134,28 +132,12 @@ func (f *methodFlags) open(ctx context.Context, c *cobra.Command, p *cli.Printer
 	}
 	w.rules = migrate.Rules{Region: from.ID, Skip: skip, Contexts: contexts}
 	if len(contexts) > 0 {
-		w.options["contexts"] = RedactValues(f.contexts)
+		w.options["contexts"] = journal.RedactValues(f.contexts)
 	}
 	if len(f.skip) > 0 {
 		w.options["skipped keys"] = strings.Join(f.skip, "; ")
 	}
 	return w, nil
-}
-
-// RedactValues encodes NAME=VALUE pairs, or bare names, as a header option. It replaces each value with a hash, because
-// an encryption context may be confidential and a journal only needs to detect a change.
-func RedactValues(texts []string) string {
-	hidden := make([]string, len(texts))
-	for i, text := range texts {
-		name, _, has := strings.Cut(text, "=")
-		hidden[i] = name
-		if has {
-			sum := sha256.Sum256([]byte(text))
-			hidden[i] += "=sha256:" + hex.EncodeToString(sum[:8])
-		}
-	}
-	slices.Sort(hidden) // the order is irrelevant
-	return strings.Join(hidden, "; ")
 }
 
 // identify detects which regions run Meridian, and checks that they have the ids that the user gave.
