@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// Past is when the files of WriteFiles were changed.
+// Past is the modification time that WriteFiles sets.
 var Past = time.Date(2020, 1, 2, 3, 4, 5, 678, time.UTC)
 
-// WriteFiles makes files with a mode and a time of their own.
+// WriteFiles creates files below dir with a distinctive mode and modification time.
 func WriteFiles(t testing.TB, dir string, files map[string]string) {
 	t.Helper()
 	for name, content := range files {
@@ -29,7 +29,7 @@ func WriteFiles(t testing.TB, dir string, files map[string]string) {
 	}
 }
 
-// ReadFiles is every regular file of a folder.
+// ReadFiles returns the content of every regular file below dir, by relative path.
 func ReadFiles(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	files := map[string]string{}

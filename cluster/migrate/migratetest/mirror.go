@@ -1,4 +1,5 @@
-// Package migratetest has what tests of moves share. It may import rowfile and nothing else of migrate, whose own tests use it.
+// Package migratetest holds fakes and helpers for the tests of migrations. The engine's own tests use it, so rowfile is the
+// only migration package that it may import.
 package migratetest
 
 import (
@@ -9,19 +10,20 @@ import (
 	"meridian/cluster/migrate/rowfile"
 )
 
-// Mirror is a way that turns the bytes of a blob round. Blobs that begin with 'x' fail, those with 'k' are kept.
+// Mirror is a fake transfer method that reverses the bytes of a blob. A blob that starts with 'x' fails, and a blob
+// that starts with 'k' is kept.
 type Mirror struct {
 	Size int // of a batch
-	// Before is called before each batch; an error ends the run.
+	// Before is called before each batch; an error stops the run.
 	Before func(call int64) error
 
 	Calls atomic.Int64 // of Before
 }
 
-// Batch is how many rows are moved at a time.
+// BatchSize returns Size.
 func (m *Mirror) Batch() int { return m.Size }
 
-// Move moves rows.
+// Move returns an outcome for each row.
 func (m *Mirror) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
 	if m.Before != nil {
 		if err := m.Before(m.Calls.Add(1)); err != nil {

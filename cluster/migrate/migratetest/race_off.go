@@ -2,8 +2,8 @@
 
 package migratetest
 
-// RaceEnabled tells whether the race detector is on.
+// RaceEnabled reports whether the race detector is on.
 const RaceEnabled = false
 
-// Seeds is how many seeds of n are tried.
+// Seeds returns how many of n random seeds a test should try.
 func Seeds(n int) int { return n }

@@ -2,8 +2,8 @@
 
 package migratetest
 
-// RaceEnabled tells whether the race detector is on.
+// RaceEnabled reports whether the race detector is on.
 const RaceEnabled = true
 
-// Seeds is how many seeds of n are tried: with the race detector a third, for it takes several times as long.
+// Seeds returns how many of n random seeds a test should try: a third, because the race detector is slow.
 func Seeds(n int) int { return max(n/3, 1) }
