@@ -43,7 +43,9 @@ func ArchiveRun(journalPath, output string) (names []string, err error) {
 		free, err := existenceMatches(newNames)
 		if !free && err == nil {
 			// Reuse this number if an earlier restart was killed after renaming the undo log but not yet the journal.
-			free, err = existenceMatches(map[string]bool{journalPath: true, archived: false, undo.UndoPath(journalPath): false, undo.UndoPath(archived): true})
+			free, err = existenceMatches(map[string]bool{
+				journalPath: true, archived: false, undo.UndoPath(journalPath): false, undo.UndoPath(archived): true,
+			})
 		}
 		if err != nil {
 			return nil, err

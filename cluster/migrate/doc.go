@@ -1,13 +1,13 @@
 // Package migrate is the engine that moves wrapped data keys from one region to another in bulk.
 //
-// [Run] reads rows from a [RowStore], has a [Method] transfer their data keys in concurrent batches, writes the outcomes
-// back to the store, and records checkpoints in a journal. [Files] is the store for an input and an output file. [Rules],
-// [Shard], [Unique] and [Window] select and adjust the rows. [Pairs] presents rows before and after a run for
-// verification.
+// [Run] reads rows from a [RowStore], has a [Method] transfer their data keys in concurrent batches, writes the
+// outcomes back to the store, and records checkpoints in a journal. [Files] is the store for an input and an output
+// file. [Rules], [Shard], [Unique] and [Window] select and adjust the rows. [Pairs] presents rows before and after a
+// run for verification.
 //
 // The engine keeps these invariants:
-//   - The output is synced before the checkpoint that covers it, and a checkpoint covers a prefix of the input. A run that
-//     is killed at any moment therefore resumes without losing or duplicating a row.
+//   - The output is synced before the checkpoint that covers it, and a checkpoint covers a prefix of the input. A run
+//     that is killed at any moment therefore resumes without losing or duplicating a row.
 //   - A row that fails is left as it was.
 //   - The memory held by the rows in flight is bounded, whatever the size of the input.
 //

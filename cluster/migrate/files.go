@@ -87,7 +87,9 @@ func (f *Files) matchOutputHeader(head rowfile.HeaderFormat) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("%w: %s does not begin with the header of the run; --restart begins again", ErrOutputChanged, f.path)
+	return fmt.Errorf(
+		"%w: %s does not begin with the header of the run; --restart begins again", ErrOutputChanged, f.path,
+	)
 }
 
 func (f *Files) openInput() (err error) {
@@ -111,7 +113,10 @@ func (f *Files) CheckUnchanged(ctx context.Context, h journal.History) error {
 	case err != nil:
 		return err
 	case info.Size() != h.Last().Output:
-		return fmt.Errorf("%w: %s has %d bytes, and the run has written %d; --restart begins again", ErrOutputChanged, f.path, info.Size(), h.Last().Output)
+		return fmt.Errorf(
+			"%w: %s has %d bytes, and the run has written %d; --restart begins again", ErrOutputChanged, f.path,
+			info.Size(), h.Last().Output,
+		)
 	}
 	if err := f.openInput(); err != nil {
 		return err
@@ -121,7 +126,10 @@ func (f *Files) CheckUnchanged(ctx context.Context, h journal.History) error {
 	}
 	switch _, err := f.Next(ctx); {
 	case err == nil:
-		return fmt.Errorf("%w: it has more rows than the %d that were moved; another output takes all, or --restart begins again", journal.ErrInputChanged, h.Last().Rows)
+		return fmt.Errorf(
+			"%w: it has more rows than the %d that were moved; another output takes all, or --restart begins again",
+			journal.ErrInputChanged, h.Last().Rows,
+		)
 	case err != io.EOF:
 		return fmt.Errorf("reading the input after row %d: %w", h.Last().Rows, err)
 	}
@@ -150,11 +158,17 @@ func (f *Files) openOutput(ctx context.Context, h journal.History) (err error) {
 	case err != nil:
 		return err
 	case !h.Begun && info.Size() > 0:
-		return fmt.Errorf("%s: %w, and there is no journal of a run that wrote it: give another name, or delete it", f.path, os.ErrExist)
+		return fmt.Errorf(
+			"%s: %w, and there is no journal of a run that wrote it: give another name, or delete it", f.path,
+			os.ErrExist,
+		)
 	case !h.Begun:
 		return durable.SyncDir(filepath.Dir(f.path))
 	case info.Size() < last:
-		return fmt.Errorf("%w: %s has %d bytes, and the journal knows of %d; --restart begins again", ErrOutputChanged, f.path, info.Size(), last)
+		return fmt.Errorf(
+			"%w: %s has %d bytes, and the journal knows of %d; --restart begins again", ErrOutputChanged, f.path,
+			info.Size(), last,
+		)
 	}
 	if err := SkipRows(ctx, f, h); err != nil {
 		return err

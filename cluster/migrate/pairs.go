@@ -42,7 +42,9 @@ func (p *formatPairs) Next(context.Context) (before, after *rowfile.Row, err err
 		return nil, nil, errors.Join(err, afterErr)
 	case !before.WellFormed():
 		if !bytes.Equal(before.Text(), after.Text()) {
-			return nil, nil, fmt.Errorf("%w: row %d, which cannot be read, is another one in the output", ErrRowMismatch, before.Number)
+			return nil, nil, fmt.Errorf(
+				"%w: row %d, which cannot be read, is another one in the output", ErrRowMismatch, before.Number,
+			)
 		}
 		after = before // the output's extra columns may make a malformed row parse
 	case before.ID != after.ID:

@@ -112,7 +112,9 @@ func (h *pairSide) hold(number int64, row *rowfile.Row) error {
 	}
 	h.rows[number] = row.Detach() // drop the parts that pairing does not need
 	if len(h.rows) > maxUnpaired {
-		return fmt.Errorf("%w: they are further apart than a run lets them get, from row %d on", ErrRowMismatch, h.firstUnpaired())
+		return fmt.Errorf(
+			"%w: they are further apart than a run lets them get, from row %d on", ErrRowMismatch, h.firstUnpaired(),
+		)
 	}
 	return nil
 }

@@ -40,7 +40,8 @@ func (b *batch) merge(other *batch) {
 func (r *runner) move(ctx context.Context) error {
 	reading, endReading := context.WithCancel(ctx)
 	moving, endMoving := context.WithCancel(context.WithoutCancel(ctx)) // batches in flight outlive ctx
-	queue := make(chan *batch, 2*r.cfg.Parallel)                        // in input order; also bounds the batches in flight
+	// The queue is in input order. Its capacity also bounds the batches in flight.
+	queue := make(chan *batch, 2*r.cfg.Parallel)
 	o := newSequencer(queue, r.cfg.Unordered)
 	finished := make(chan struct{})
 	go func() {
@@ -101,7 +102,7 @@ func (r *runner) fill(ctx, reading, moving context.Context, queue chan<- *batch,
 const (
 	// maxInFlightBytes approximately limits the memory held by all rows in flight.
 	maxInFlightBytes = 64 << 20
-	// maxBatchBytes limits the memory held by the rows of one batch, not counting its last row.
+	// MaxBatchBytes limits the memory held by the rows of one batch, not counting its last row.
 	MaxBatchBytes = 4 << 20
 )
 
@@ -119,7 +120,8 @@ func (r *runner) readBatch(ctx context.Context) *batch {
 			return b
 		}
 	}
-	for r.readErr == nil && len(b.rows) < max(r.cfg.Way.Batch(), 1) && b.bytes < MaxBatchBytes && b.others < maxPassedRows {
+	for r.readErr == nil && len(b.rows) < max(r.cfg.Way.Batch(), 1) &&
+		b.bytes < MaxBatchBytes && b.others < maxPassedRows {
 		row, err := r.cfg.Medium.Next(ctx)
 		if err != nil {
 			r.readErr = err

@@ -181,7 +181,9 @@ func (r *runner) create(ctx context.Context) (err error) {
 
 // recordStart appends a Start entry for this process to the journal.
 func (r *runner) recordStart() error {
-	if err := r.journal.Start(journal.Start{At: journal.Now(), Tool: r.cfg.Tool, Parallel: r.cfg.Parallel}); err != nil {
+	if err := r.journal.Start(journal.Start{
+		At: journal.Now(), Tool: r.cfg.Tool, Parallel: r.cfg.Parallel,
+	}); err != nil {
 		return errors.Join(err, r.journal.Close())
 	}
 	return nil

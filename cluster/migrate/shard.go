@@ -12,17 +12,12 @@ import (
 // MaxShards is the maximum number of shards of an input.
 const MaxShards = 4096
 
-// Shard is the part of an input that one of several runs moves. The zero value is all of it.
-//
-// A row belongs to the shard that the hash of its id says, or its number where it has no id. So rows with one id meet in
-// one shard, and a duplicate is found there; and every row, broken or not, belongs to exactly one. Each run reads the whole
-// input: reading takes a small part of the time that moving does.
 // Shard selects the part of an input that one of several runs moves. The zero value selects every row.
 //
 // A row is assigned by the hash of its id, or by its number if it has no id. So every row, even a malformed one,
 // belongs to exactly one shard, and duplicate ids land in the same shard, where they are detected. Each run reads the
 // whole input, which is cheap compared with moving it.
-type Shard struct{ Index, Count int }
+type Shard struct{ Index, Count int } // Index runs from 1 to Count
 
 // ParseShard parses I/N, from 1/1 to 4096/4096.
 func ParseShard(text string) (Shard, error) {

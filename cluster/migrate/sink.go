@@ -39,7 +39,10 @@ func newCompressor(c rowfile.Compression) (compressor, error) {
 	case rowfile.Gzip:
 		return gzip.NewWriter(nil), nil
 	case rowfile.Zstd:
-		return zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(zstdWindowBytes), zstd.WithEncoderCRC(true), zstd.WithZeroFrames(true))
+		return zstd.NewWriter(
+			nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(zstdWindowBytes), zstd.WithEncoderCRC(true),
+			zstd.WithZeroFrames(true),
+		)
 	}
 	return nil, fmt.Errorf("compression %q: want %s, %s or %s", c, rowfile.Gzip, rowfile.Zstd, rowfile.Plain)
 }

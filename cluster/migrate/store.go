@@ -49,7 +49,9 @@ type unchangedChecker interface {
 }
 
 // ErrNoContexts means that a run has context rules but its RowStore cannot write encryption contexts.
-var ErrNoContexts = errors.New("rows cannot be sealed in other encryption contexts here: there is no place to write them")
+var ErrNoContexts = errors.New(
+	"rows cannot be sealed in other encryption contexts here: there is no place to write them",
+)
 
 // SkipRows reads past the rows that earlier starts have processed, and checks at each checkpoint that the input is
 // unchanged.
@@ -66,7 +68,10 @@ func SkipRows(ctx context.Context, m Medium, h journal.History) error {
 			rows++
 		}
 		if m.Position() != c.Position {
-			return fmt.Errorf("%w: rows %d to %d are not what was moved; --restart begins again", journal.ErrInputChanged, begin.Rows+1, c.Rows)
+			return fmt.Errorf(
+				"%w: rows %d to %d are not what was moved; --restart begins again", journal.ErrInputChanged,
+				begin.Rows+1, c.Rows,
+			)
 		}
 		begin = c
 	}

@@ -7,9 +7,8 @@ import (
 	"time"
 )
 
-// Window is the hours of each day, in local time, in which a run may work. It may pass midnight.
 // Window is the daily period, in local time, during which a run may work. It may span midnight.
-type Window struct{ from, to int }
+type Window struct{ from, to int } // minutes since midnight; from is inclusive, to exclusive
 
 // ParseWindow reads a window of the form HH:MM-HH:MM.
 func ParseWindow(text string) (w Window, err error) {

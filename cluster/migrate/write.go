@@ -31,7 +31,9 @@ func (r *runner) write(ctx context.Context, o *sequencer, stop func()) error {
 				return err
 			}
 			if r.hasTooManyFailures() && end == nil {
-				end = fmt.Errorf("%w: %d of %d", ErrTooManyFailures, r.written.Counts.Failed, r.written.Counts.InShard())
+				end = fmt.Errorf(
+					"%w: %d of %d", ErrTooManyFailures, r.written.Counts.Failed, r.written.Counts.InShard(),
+				)
 				o.stopAfterPending()
 				stop()
 			}

@@ -50,7 +50,9 @@ func (n *groupIndex) expand(e *entry) bool {
 			return false
 		}
 		g := n.named[c.Number]
-		e.Groups = append(e.Groups, GroupCount{g.source, g.target, Counts{Moved: c.Moved, Kept: c.Kept, Failed: c.Failed, Skipped: c.Skipped}})
+		e.Groups = append(e.Groups, GroupCount{g.source, g.target, Counts{
+			Moved: c.Moved, Kept: c.Kept, Failed: c.Failed, Skipped: c.Skipped,
+		}})
 	}
 	return true
 }

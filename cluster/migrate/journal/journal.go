@@ -40,6 +40,13 @@ type Journal struct {
 	names   groupIndex
 }
 
+// Names of the transfer methods, as a [Header] records them. Package remote implements the methods.
+const (
+	WayNative    = "native"
+	WayStandard  = "standard"
+	WayPlaintext = "plaintext"
+)
+
 // Header identifies a run. A journal can be resumed only with an equal header.
 type Header struct {
 	Version int    `json:"version"` // of the journal's format: 1 or 2
@@ -48,7 +55,7 @@ type Header struct {
 	To      string `json:"to"`
 	Input   string `json:"input"` // as the user named it
 	Output  string `json:"output"`
-	// other settings that affect the output: mapping, columns, shard
+	// Options holds the other settings that affect the output, such as the mapping, the columns and the shard.
 	Options map[string]string `json:"options,omitempty"`
 }
 
@@ -97,7 +104,10 @@ const (
 
 // NewFailure describes a failed row, truncating long strings.
 func NewFailure(row *rowfile.Row, rowErr *rowfile.RowError) Failure {
-	return Failure{Row: row.Number, Line: row.Line, ID: truncate(row.ID, maxFailureIDBytes), Code: truncate(rowErr.Code, maxFailureIDBytes), Reason: truncate(rowErr.Reason, maxFailureReasonBytes)}
+	return Failure{
+		Row: row.Number, Line: row.Line, ID: truncate(row.ID, maxFailureIDBytes),
+		Code: truncate(rowErr.Code, maxFailureIDBytes), Reason: truncate(rowErr.Reason, maxFailureReasonBytes),
+	}
 }
 
 // truncate cuts text to at most maxBytes at a character boundary, and appends an ellipsis if it was longer.
@@ -246,18 +256,27 @@ func parse(r io.Reader, each func(Failure) error) (header Header, history Histor
 				return header, history, validBytes, nil // end of file, or a torn last line
 			}
 			if first {
-				return header, history, validBytes, fmt.Errorf("%w, or the file is none: its first line does not fit its sum", ErrCorrupt)
+				return header, history, validBytes, fmt.Errorf(
+					"%w, or the file is none: its first line does not fit its sum", ErrCorrupt,
+				)
 			}
-			return header, history, validBytes, fmt.Errorf("%w: the line at byte %d does not fit its sum", ErrCorrupt, validBytes)
+			return header, history, validBytes, fmt.Errorf(
+				"%w: the line at byte %d does not fit its sum", ErrCorrupt, validBytes,
+			)
 		}
 		switch last := history.Last(); {
 		case first != (e.Header != nil) || e.countParts() != 1:
-			return header, history, validBytes, fmt.Errorf("%w: the line at byte %d does not belong there", ErrCorrupt, validBytes)
+			return header, history, validBytes, fmt.Errorf(
+				"%w: the line at byte %d does not belong there", ErrCorrupt, validBytes,
+			)
 		case first:
 			history.Begun = true
 			header = *e.Header
 			if header.Version < 1 || header.Version > formatVersion {
-				return header, history, validBytes, fmt.Errorf("the journal has format %d, and this version of Meridian reads 1 to %d", header.Version, formatVersion)
+				return header, history, validBytes, fmt.Errorf(
+					"the journal has format %d, and this version of Meridian reads 1 to %d", header.Version,
+					formatVersion,
+				)
 			}
 		case e.Exposure != nil:
 			history.Exposures.add(*e.Exposure)
@@ -267,7 +286,9 @@ func parse(r io.Reader, each func(Failure) error) (header Header, history Histor
 			e.Checkpoint.Rows < last.Rows || e.Checkpoint.Input < last.Input || e.Checkpoint.Output < last.Output:
 			return header, history, validBytes, fmt.Errorf("%w: the line at byte %d goes back", ErrCorrupt, validBytes)
 		case header.Version > 1 && !history.names.expand(&e):
-			return header, history, validBytes, fmt.Errorf("%w: the line at byte %d counts a group that none has named", ErrCorrupt, validBytes)
+			return header, history, validBytes, fmt.Errorf(
+				"%w: the line at byte %d counts a group that none has named", ErrCorrupt, validBytes,
+			)
 		default:
 			kept.add(*e.Checkpoint)
 			history.Checkpoints = kept.list
@@ -294,7 +315,8 @@ func checkSameRun(found, want Header) error {
 		return fmt.Errorf("%s was %q and is %q now", setting, recorded, current)
 	}
 	errs := []error{
-		differs("way", found.Way, want.Way), differs("source region", found.From, want.From), differs("destination region", found.To, want.To),
+		differs("way", found.Way, want.Way), differs("source region", found.From, want.From),
+		differs("destination region", found.To, want.To),
 		differs("input", found.Input, want.Input), differs("output", found.Output, want.Output),
 	}
 	for name, current := range want.Options {
@@ -365,14 +387,5 @@ type Position struct {
 // Now returns the current time as journals store it: in UTC, truncated to milliseconds.
 func Now() time.Time { return time.Now().UTC().Truncate(time.Millisecond) }
 
-// MethodNative is the name of the [Native] method in a journal.
-const WayNative = "native"
-
-// MethodPlaintext is the name of the [Plaintext] method in a journal.
-const WayPlaintext = "plaintext"
-
 // MaxReported limits the failures that a plan, a verification or a rollback lists.
 const MaxReported = 10_000
-
-// MethodStandard is the name of the [Standard] method in a journal.
-const WayStandard = "standard"

@@ -53,5 +53,7 @@ func (p RunStatus) DescribeUnfinished() string {
 	case p.CheckpointAge == nil:
 		return "a run is at work on it now, and has no checkpoint yet"
 	}
-	return fmt.Sprintf("a run is at work on it now, and its last checkpoint was %s ago", time.Duration(*p.CheckpointAge)*time.Second)
+	return fmt.Sprintf(
+		"a run is at work on it now, and its last checkpoint was %s ago", time.Duration(*p.CheckpointAge)*time.Second,
+	)
 }

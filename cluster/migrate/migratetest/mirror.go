@@ -1,5 +1,5 @@
-// Package migratetest holds fakes and helpers for the tests of migrations. The engine's own tests use it, so rowfile is the
-// only migration package that it may import.
+// Package migratetest holds fakes and helpers for the tests of migrations. The engine's own tests use it, so rowfile is
+// the only migration package that it may import.
 package migratetest
 
 import (
@@ -37,7 +37,9 @@ func (m *Mirror) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outco
 	for i, row := range rows {
 		switch row.Blob[0] {
 		case 'x':
-			outcomes[i] = rowfile.Outcome{Status: rowfile.Failed, Err: rowfile.RowErrorf("Rejected.Disabled", "key is Disabled")}
+			outcomes[i] = rowfile.Outcome{
+				Status: rowfile.Failed, Err: rowfile.RowErrorf("Rejected.Disabled", "key is Disabled"),
+			}
 		case 'k':
 			outcomes[i] = rowfile.Outcome{Status: rowfile.Kept, From: "b/k/v"}
 		default:

@@ -64,7 +64,10 @@ func New(command string, env []string, columns rowfile.Columns, stderr io.Writer
 	if _, file := stderr.(*os.File); !file {
 		stderr = &syncWriter{to: stderr} // each process writes through its own goroutine
 	}
-	return &Exec{launcher: launcher{command: command, env: env, stderr: stderr}, columns: columns, grace: exitGrace, stallDelay: remote.FirstWarningDelay}
+	return &Exec{
+		launcher: launcher{command: command, env: env, stderr: stderr}, columns: columns, grace: exitGrace,
+		stallDelay: remote.FirstWarningDelay,
+	}
 }
 
 // Begin starts the reader, skips the rows that earlier starts have processed, and starts the writer.
@@ -116,7 +119,9 @@ func (r idCheckedRows) Next() (*rowfile.Row, error) {
 	case row.ID == "" || strings.ContainsFunc(row.ID, unicode.IsControl):
 		row.Reject(CodeNoID, "it has no id that could be acknowledged on a line")
 	case len(row.ID) > maxIDBytes:
-		row.Reject(CodeNoID, "its id has %d bytes, and one that can be acknowledged %d at most", len(row.ID), maxIDBytes)
+		row.Reject(
+			CodeNoID, "its id has %d bytes, and one that can be acknowledged %d at most", len(row.ID), maxIDBytes,
+		)
 	default:
 		return row, nil
 	}
@@ -217,11 +222,17 @@ func (e *Exec) readAcks(rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
 		}
 		id, reason, rejected := strings.Cut(string(rowfile.TrimLineEnding(line)), "\t")
 		if id != row.ID {
-			return fmt.Errorf("%s answered for %q where row %d is %q", e.writer.name, id[:min(len(id), maxReasonBytes)], row.Number, row.ID)
+			return fmt.Errorf(
+				"%s answered for %q where row %d is %q", e.writer.name, id[:min(len(id), maxReasonBytes)], row.Number,
+				row.ID,
+			)
 		}
 		if rejected {
 			reason = strings.ToValidUTF8(reason[:min(len(reason), maxReasonBytes)], "")
-			outcomes[i] = rowfile.Outcome{Status: rowfile.Failed, From: outcomes[i].From, Err: &rowfile.RowError{Code: CodeNotWritten, Reason: reason}}
+			outcomes[i] = rowfile.Outcome{
+				Status: rowfile.Failed, From: outcomes[i].From,
+				Err: &rowfile.RowError{Code: CodeNotWritten, Reason: reason},
+			}
 		}
 	}
 	return nil

@@ -47,125 +47,125 @@ type launcher struct {
 }
 
 // start starts the command line with one extra argument. It fails once kill has been called.
-func (s *launcher) start(arg string, input bool) (*process, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.killed {
+func (l *launcher) start(arg string, input bool) (*process, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.killed {
 		return nil, migrate.ErrStopped
 	}
-	h, err := s.startLocked(arg, input)
+	p, err := l.startLocked(arg, input)
 	if err == nil {
-		s.all = append(s.all, h)
+		l.all = append(l.all, p)
 	}
-	return h, err
+	return p, err
 }
 
 // kill kills all processes and prevents new ones from starting.
-func (s *launcher) kill() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.killed = true
-	for _, h := range s.all {
-		h.signal(syscall.SIGKILL)
+func (l *launcher) kill() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.killed = true
+	for _, p := range l.all {
+		p.signal(syscall.SIGKILL)
 	}
 }
 
-func (s *launcher) startLocked(arg string, input bool) (*process, error) {
-	h := &process{name: fmt.Sprintf("%q %s", s.command, arg)}
-	h.cmd = exec.Command("/bin/sh", "-c", s.command+` "$@"`, "sh", arg)
-	h.cmd.Env = s.env
-	h.cmd.Stderr = s.stderr
-	h.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	h.cmd.WaitDelay = killDelay
-	h.wait = sync.OnceValue(h.waitOnce)
+func (l *launcher) startLocked(arg string, input bool) (*process, error) {
+	p := &process{name: fmt.Sprintf("%q %s", l.command, arg)}
+	p.cmd = exec.Command("/bin/sh", "-c", l.command+` "$@"`, "sh", arg)
+	p.cmd.Env = l.env
+	p.cmd.Stderr = l.stderr
+	p.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	p.cmd.WaitDelay = killDelay
+	p.wait = sync.OnceValue(p.waitOnce)
 	var err error
 	if input {
-		h.stdin, err = h.cmd.StdinPipe()
+		p.stdin, err = p.cmd.StdinPipe()
 		if err != nil {
 			return nil, err
 		}
 	}
-	stdout, err := h.cmd.StdoutPipe()
+	stdout, err := p.cmd.StdoutPipe()
 	if err != nil {
 		return nil, err
 	}
-	h.stdout = bufio.NewReaderSize(stdout, 64<<10)
-	h.output = stdout
-	if err := h.cmd.Start(); err != nil {
-		return nil, fmt.Errorf("%s: %w", h.name, err)
+	p.stdout = bufio.NewReaderSize(stdout, 64<<10)
+	p.output = stdout
+	if err := p.cmd.Start(); err != nil {
+		return nil, fmt.Errorf("%s: %w", p.name, err)
 	}
-	return h, nil
+	return p, nil
 }
 
 // waitOnce waits for the process to exit. Its output must have been read to the end or no longer be needed.
-func (h *process) waitOnce() error {
-	err := h.cmd.Wait()
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.exited = true
+func (p *process) waitOnce() error {
+	err := p.cmd.Wait()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.exited = true
 	// ErrWaitDelay means that the process succeeded but left a descendant that holds its standard error open.
-	if err == nil || h.stopped || errors.Is(err, exec.ErrWaitDelay) {
+	if err == nil || p.stopped || errors.Is(err, exec.ErrWaitDelay) {
 		return nil
 	}
-	return fmt.Errorf("%s: %w", h.name, err)
+	return fmt.Errorf("%s: %w", p.name, err)
 }
 
 // stop sends SIGTERM to the process group, and SIGKILL after killDelay.
-func (h *process) stop() {
-	h.mu.Lock()
-	if h.signalLocked(syscall.SIGTERM) {
-		h.stopped = true
+func (p *process) stop() {
+	p.mu.Lock()
+	if p.signalLocked(syscall.SIGTERM) {
+		p.stopped = true
 	}
-	h.mu.Unlock()
+	p.mu.Unlock()
 	time.AfterFunc(killDelay, func() {
-		h.signal(syscall.SIGKILL)
-		_ = h.output.Close() // a process that has left the group may hold the other end
+		p.signal(syscall.SIGKILL)
+		_ = p.output.Close() // a process that has left the group may hold the other end
 	})
 }
 
 // drain discards the remaining output and waits for the process to exit.
-func (h *process) drain() error {
-	go func() { _, _ = io.Copy(io.Discard, h.stdout) }() // ends when wait closes the pipe
-	return h.wait()
+func (p *process) drain() error {
+	go func() { _, _ = io.Copy(io.Discard, p.stdout) }() // ends when wait closes the pipe
+	return p.wait()
 }
 
 // wasStopped reports whether stop has signaled the process.
-func (h *process) wasStopped() bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.stopped
+func (p *process) wasStopped() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.stopped
 }
 
 // signal sends a signal to the process group, unless the process has exited.
-func (h *process) signal(s syscall.Signal) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.signalLocked(s)
+func (p *process) signal(l syscall.Signal) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.signalLocked(l)
 }
 
 // signalLocked is like signal for a caller that holds mu. It reports whether the signal was delivered.
-func (h *process) signalLocked(s syscall.Signal) bool {
-	return !h.exited && syscall.Kill(-h.cmd.Process.Pid, s) == nil
+func (p *process) signalLocked(l syscall.Signal) bool {
+	return !p.exited && syscall.Kill(-p.cmd.Process.Pid, l) == nil
 }
 
 // finish closes the process's standard input and waits for it to exit. It stops the process after grace.
-func (h *process) finish(grace time.Duration) error {
-	err := h.stdin.Close()
-	late := time.AfterFunc(grace, h.stop)
+func (p *process) finish(grace time.Duration) error {
+	err := p.stdin.Close()
+	late := time.AfterFunc(grace, p.stop)
 	defer late.Stop()
-	waitErr := h.drain()
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.stopped && waitErr == nil {
-		return fmt.Errorf("%s did not end after its input had", h.name)
+	waitErr := p.drain()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.stopped && waitErr == nil {
+		return fmt.Errorf("%s did not end after its input had", p.name)
 	}
 	return errors.Join(err, waitErr)
 }
 
 // stopAfter stops the process when grace has passed after ctx is done, so that a hung program cannot block the run. The
 // returned function cancels this if ctx is not yet done.
-func (h *process) stopAfter(ctx context.Context, grace time.Duration) (cancelStop func() bool) {
-	return context.AfterFunc(ctx, func() { time.AfterFunc(grace, h.stop) })
+func (p *process) stopAfter(ctx context.Context, grace time.Duration) (cancelStop func() bool) {
+	return context.AfterFunc(ctx, func() { time.AfterFunc(grace, p.stop) })
 }
 
 // syncWriter serializes writes to a writer.

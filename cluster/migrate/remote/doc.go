@@ -7,8 +7,8 @@
 //   - [Standard] uses only the public KMS API and an RSA transport key, so either side may be another service.
 //   - [Plaintext] decrypts in the source and encrypts in the destination.
 //
-// Each method picks a row's target key from the row itself or from a [Mapping], and can predict a run as a [Plan]. Native
-// and Standard also implement [Verifier]. A data key is in this process's memory only with Plaintext and during
+// Each method picks a row's target key from the row itself or from a [Mapping], and can predict a run as a [Plan].
+// Native and Standard also implement [Verifier]. A data key is in this process's memory only with Plaintext and during
 // [Standard.Verify].
 //
 // Errors are of two kinds throughout. A [*rowfile.RowError] fails one row and the run continues. Any other error stops

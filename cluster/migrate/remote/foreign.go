@@ -17,7 +17,9 @@ import (
 func (r *router) routeForeign(ctx context.Context, row *rowfile.Row) (route, *rowfile.RowError, error) {
 	rowErr := rowfile.RowErrorf(rowfile.FaultNoBlob, "it is no ciphertext blob of Meridian")
 	if crypto.IsBase64OfBlob(row.Blob) {
-		return route{}, rowfile.RowErrorf(rowfile.FaultNoBlob, "it is a ciphertext that is Base64-encoded twice: decode it once"), nil
+		return route{}, rowfile.RowErrorf(
+			rowfile.FaultNoBlob, "it is a ciphertext that is Base64-encoded twice: decode it once",
+		), nil
 	}
 	if r.headersOnly || r.from.isMeridian && r.to.isMeridian {
 		return route{}, rowErr, nil

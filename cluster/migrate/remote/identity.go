@@ -37,7 +37,9 @@ const maxNewBlobBytes = 16 << 10
 // blob is opaque, so only its length is checked.
 func (r *router) checkNewBlob(blob []byte, rt route) *rowfile.RowError {
 	if len(blob) > maxNewBlobBytes {
-		return rowfile.RowErrorf(CodeDiffers, "what %s answered is no blob, but %d bytes: it was not written", r.to.ID, len(blob))
+		return rowfile.RowErrorf(
+			CodeDiffers, "what %s answered is no blob, but %d bytes: it was not written", r.to.ID, len(blob),
+		)
 	}
 	if !r.to.isMeridian {
 		return nil
@@ -48,7 +50,9 @@ func (r *router) checkNewBlob(blob []byte, rt route) *rowfile.RowError {
 // checkBlobKey rejects anything but a Meridian blob under the given key of this region.
 func (r *Region) checkBlobKey(blob []byte, key crypto.KeyID) *rowfile.RowError {
 	if parsed, err := crypto.ParseBlob(blob); err != nil || parsed.Region != r.ID || parsed.KeyID != key {
-		return rowfile.RowErrorf(CodeDiffers, "what %s answered is no blob of the key that was asked for: it was not written", r.ID)
+		return rowfile.RowErrorf(
+			CodeDiffers, "what %s answered is no blob of the key that was asked for: it was not written", r.ID,
+		)
 	}
 	return nil
 }

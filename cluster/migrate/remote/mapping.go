@@ -37,7 +37,10 @@ func ParseMapping(rules []string) (Mapping, error) {
 		if strings.HasPrefix(r.from, arnPrefix) {
 			r.region, r.from, ok = parseARN(r.from)
 			if !ok {
-				return m, fmt.Errorf("mapping %q: the ARN of a key is acs:kms:REGION:ACCOUNT:key/ID or acs:kms:REGION:ACCOUNT:alias/NAME", text)
+				return m, fmt.Errorf(
+					"mapping %q: the ARN of a key is acs:kms:REGION:ACCOUNT:key/ID or acs:kms:REGION:ACCOUNT:alias/NAME",
+					text,
+				)
 			}
 		}
 		m.rules = append(m.rules, r)

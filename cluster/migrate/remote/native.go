@@ -56,14 +56,17 @@ func fetchTransportKey(ctx context.Context, r *Region) (nativeTransport, error) 
 		RegionId            string
 	}
 	err := r.CallExtension(ctx, "GetTransportKey", nil, &k)
-	if apiErr, ok := errors.AsType[*client.Error](err); ok && (apiErr.Code == "InvalidVersion" || apiErr.Code == "InvalidAction.NotFound") {
+	apiErr, ok := errors.AsType[*client.Error](err)
+	if ok && (apiErr.Code == "InvalidVersion" || apiErr.Code == "InvalidAction.NotFound") {
 		return nativeTransport{}, fmt.Errorf("%s: %w", r.ID, ErrNotMeridian)
 	}
 	if err != nil {
 		return nativeTransport{}, err
 	}
 	if k.RegionId != "" && k.RegionId != r.ID { // older releases omit RegionId
-		return nativeTransport{}, fmt.Errorf("%w: those of %s answer as %s; change the file of regions", ErrAnotherRegion, r.ID, k.RegionId)
+		return nativeTransport{}, fmt.Errorf(
+			"%w: those of %s answer as %s; change the file of regions", ErrAnotherRegion, r.ID, k.RegionId,
+		)
 	}
 	public, err := crypto.ParseTransportPublic(k.PublicKey)
 	if err != nil {
@@ -133,7 +136,10 @@ type chunk struct {
 // newChunk returns an empty chunk with capacity for the given number of rows, up to the limit of a call.
 func (n *Native) newChunk(rows int) *chunk {
 	rows = min(rows, wire.MaxRows)
-	return &chunk{method: n, rows: make([]*rowfile.Row, 0, rows), targets: make([]crypto.KeyID, 0, rows), results: make([]*rowfile.Outcome, 0, rows)}
+	return &chunk{
+		method: n, rows: make([]*rowfile.Row, 0, rows), targets: make([]crypto.KeyID, 0, rows),
+		results: make([]*rowfile.Outcome, 0, rows),
+	}
 }
 
 // maxChunkBytes is the space for rows in a request.
@@ -220,10 +226,12 @@ func (c *chunk) moveWithKey(ctx context.Context, transport nativeTransport) erro
 			o.Status = rowfile.Failed
 			o.Err = &rowfile.RowError{Code: rejection.Code, Reason: rejection.Message}
 		case string(tag) != string(tags[i]):
-			r.Bytes()
-			o.Status, o.Err = rowfile.Failed, rowfile.RowErrorf(CodeDiffers, "the new blob holds another data key: it was not written")
+			r.Bytes() // skip the blob
+			o.Status = rowfile.Failed
+			o.Err = rowfile.RowErrorf(CodeDiffers, "the new blob holds another data key: it was not written")
 		default:
-			o.Status, o.Blob = rowfile.Moved, r.Bytes()
+			o.Status = rowfile.Moved
+			o.Blob = r.Bytes()
 			if rowErr := c.method.to.checkBlobKey(o.Blob, c.targets[i]); rowErr != nil {
 				*o = rowfile.Outcome{From: o.From, Status: rowfile.Failed, Err: rowErr}
 			}
@@ -245,7 +253,9 @@ func (t nativeTransport) params(side, region string) map[string]string {
 
 // export has the source encrypt the rows' data keys, or only the tag key, to the transport key. It returns the
 // encrypted message and a tag for each row. A rejected row has a nil tag, and its failure is stored in results.
-func (n *Native) export(ctx context.Context, transport nativeTransport, rows []*rowfile.Row, results []*rowfile.Outcome, carries string) (message []byte, tags [][]byte, err error) {
+func (n *Native) export(
+	ctx context.Context, transport nativeTransport, rows []*rowfile.Row, results []*rowfile.Outcome, carries string,
+) (message []byte, tags [][]byte, err error) {
 	size := 2 + crypto.TransportPublicBytes
 	for _, row := range rows {
 		size += rowBytes(row)
@@ -303,7 +313,9 @@ func (n *Native) dryRunDestination(ctx context.Context, row *rowfile.Row, rt rou
 	transport := *n.transport.Load()
 	sample := crypto.NewTagKey()
 	inside := wire.AppendBytes(crypto.NewTagKey(), sample)
-	transfer := crypto.Journey{From: n.from.ID, To: n.to.ID, Version: transport.version, Purpose: crypto.CarriesDataKeys}
+	transfer := crypto.Journey{
+		From: n.from.ID, To: n.to.ID, Version: transport.version, Purpose: crypto.CarriesDataKeys,
+	}
 	message, err := transport.public.Seal(transfer, inside)
 	if err != nil {
 		return err

@@ -48,7 +48,9 @@ func moveEach(ctx context.Context, rows []*rowfile.Row, router *router, m rowTra
 }
 
 // moveOne finds a row's route, has the source export its data key, and has the destination wrap it.
-func moveOne(ctx context.Context, row *rowfile.Row, router *router, m rowTransferer) (o rowfile.Outcome, rowErr *rowfile.RowError, err error) {
+func moveOne(
+	ctx context.Context, row *rowfile.Row, router *router, m rowTransferer,
+) (o rowfile.Outcome, rowErr *rowfile.RowError, err error) {
 	ctx, cancel := context.WithTimeout(ctx, rowTimeout)
 	defer cancel()
 	rt, rowErr, err := router.route(ctx, row)
@@ -66,7 +68,8 @@ func moveOne(ctx context.Context, row *rowfile.Row, router *router, m rowTransfe
 		return o, rowErr, err
 	}
 	// The source's response may reveal which key a foreign blob is under, so the route is resolved again.
-	if ref := reportedKeyRef(router.from.ID, exported.key, exported.version); rt.foreign && (ref.key != "" || rt.target == "") {
+	ref := reportedKeyRef(router.from.ID, exported.key, exported.version)
+	if rt.foreign && (ref.key != "" || rt.target == "") {
 		rt, rowErr, err = router.routeFromKey(ctx, row, ref)
 		o.From = rt.source
 		if rowErr != nil || err != nil {

@@ -45,21 +45,29 @@ func (p *Plaintext) exportKey(ctx context.Context, row *rowfile.Row) (exportedKe
 	if err == nil && rowErr == nil && len(decrypted.Plaintext) == 0 {
 		err = fmt.Errorf("%s: Decrypt answered with no plaintext", p.from.ID)
 	}
-	return exportedKey{plaintext: crypto.Secret(decrypted.Plaintext), key: decrypted.KeyId, version: decrypted.KeyVersionId}, rowErr, err
+	return exportedKey{
+		plaintext: crypto.Secret(decrypted.Plaintext), key: decrypted.KeyId, version: decrypted.KeyVersionId,
+	}, rowErr, err
 }
 
 // decryptParams returns the parameters of the Decrypt call for a row.
 func decryptParams(row *rowfile.Row) map[string]string {
-	return map[string]string{"CiphertextBlob": base64.StdEncoding.EncodeToString(row.Blob), "EncryptionContext": contextParam(row.Context)}
+	return map[string]string{
+		"CiphertextBlob": base64.StdEncoding.EncodeToString(row.Blob), "EncryptionContext": contextParam(row.Context),
+	}
 }
 
 // encryptParams returns the parameters of the Encrypt call for a row.
 func encryptParams(row *rowfile.Row, target string, plaintext string) map[string]string {
-	return map[string]string{"KeyId": target, "Plaintext": plaintext, "EncryptionContext": contextParam(row.TargetContext())}
+	return map[string]string{
+		"KeyId": target, "Plaintext": plaintext, "EncryptionContext": contextParam(row.TargetContext()),
+	}
 }
 
 // wrapKey has the destination encrypt a data key. Its errors never contain the data key.
-func (p *Plaintext) wrapKey(ctx context.Context, row *rowfile.Row, target string, o exportedKey) (wrappedKey, *rowfile.RowError, error) {
+func (p *Plaintext) wrapKey(
+	ctx context.Context, row *rowfile.Row, target string, o exportedKey,
+) (wrappedKey, *rowfile.RowError, error) {
 	var resp struct {
 		CiphertextBlob      []byte
 		KeyId, KeyVersionId string
@@ -117,5 +125,7 @@ func (p *Plaintext) dryRunSource(ctx context.Context, row *rowfile.Row, _ route)
 
 // dryRunDestination checks by a dry run, with an all-zero data key, that the destination would encrypt the row.
 func (p *Plaintext) dryRunDestination(ctx context.Context, row *rowfile.Row, rt route) error {
-	return p.to.dryRun(ctx, "Encrypt", encryptParams(row, rt.target, base64.StdEncoding.EncodeToString(make([]byte, 32))))
+	return p.to.dryRun(ctx, "Encrypt", encryptParams(
+		row, rt.target, base64.StdEncoding.EncodeToString(make([]byte, 32)),
+	))
 }

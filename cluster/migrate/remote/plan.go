@@ -76,7 +76,9 @@ func (s *Standard) Plan(ctx context.Context, rows rowfile.Format, each func(jour
 }
 
 // planRows implements Plan for all transfer methods.
-func planRows(ctx context.Context, method planner, router *router, rows rowfile.Format, each func(journal.Failure) error) (*Plan, error) {
+func planRows(
+	ctx context.Context, method planner, router *router, rows rowfile.Format, each func(journal.Failure) error,
+) (*Plan, error) {
 	p := &Plan{method: method, routes: router, groups: map[string]*Group{}, each: each}
 	for more := true; more; {
 		next, err := readPlanBatch(rows)
@@ -283,7 +285,7 @@ func (s *Standard) dryRunDestination(ctx context.Context, row *rowfile.Row, rt r
 	return s.to.dryRun(ctx, "ReEncrypt", s.reEncryptParams(base64.StdEncoding.EncodeToString(exported), row, rt.target))
 }
 
-// dryRunResult calls an action with DryRun set, and returns nil if the real call would succeed.
+// dryRun calls an action with DryRun set, and returns nil if the real call would succeed.
 func (r *Region) dryRun(ctx context.Context, action string, params map[string]string) error {
 	params["DryRun"] = "true"
 	return dryRunResult(r.Call(ctx, action, params, nil))
@@ -306,5 +308,8 @@ func (s *Standard) checkSize(row *rowfile.Row) *rowfile.RowError {
 	if err != nil || blob.PlaintextBytes() <= maxExportedBytes {
 		return nil
 	}
-	return rowfile.RowErrorf(rowfile.FaultTooLarge, "its content has %d bytes, and the standard way carries %d", blob.PlaintextBytes(), maxExportedBytes)
+	return rowfile.RowErrorf(
+		rowfile.FaultTooLarge, "its content has %d bytes, and the standard way carries %d", blob.PlaintextBytes(),
+		maxExportedBytes,
+	)
 }

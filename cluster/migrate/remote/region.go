@@ -41,7 +41,8 @@ type Region struct {
 // NewRegion returns a Region with a separate client for each endpoint in cfg.
 func NewRegion(id string, cfg client.Config) (*Region, error) {
 	r := &Region{
-		ID: id, endpoints: cfg.Endpoints, nodes: newNodeList(len(cfg.Endpoints)), traffic: trafficCounter{traffic: journal.Traffic{Region: id}},
+		ID: id, endpoints: cfg.Endpoints, nodes: newNodeList(len(cfg.Endpoints)),
+		traffic:      trafficCounter{traffic: journal.Traffic{Region: id}},
 		StartTimeout: DefaultStartTimeout, timeouts: timeouts{row: rowTimeout, warning: FirstWarningDelay},
 	}
 	for _, endpoint := range cfg.Endpoints {
@@ -94,7 +95,9 @@ func (r *Region) CallExtension(ctx context.Context, action string, params map[st
 }
 
 // CallRows is like Call for a batch action. It sends rows as the request body and returns the response body.
-func (r *Region) CallRows(ctx context.Context, action string, params map[string]string, rows []byte) (body []byte, err error) {
+func (r *Region) CallRows(
+	ctx context.Context, action string, params map[string]string, rows []byte,
+) (body []byte, err error) {
 	err = r.retry(ctx, func(c *client.Client) (client.Response, error) {
 		resp, err := c.CallRows(ctx, action, params, rows)
 		body = resp.Body
@@ -189,7 +192,9 @@ func classifyAttempt(err error) attemptResult {
 		return attemptOK
 	case !errors.As(err, &apiErr):
 		return attemptUnreachable
-	case apiErr.Status == http.StatusTooManyRequests, strings.HasPrefix(apiErr.Code, "Rejected.Throttling"), strings.HasPrefix(apiErr.Code, "Throttling"):
+	case apiErr.Status == http.StatusTooManyRequests,
+		strings.HasPrefix(apiErr.Code, "Rejected.Throttling"),
+		strings.HasPrefix(apiErr.Code, "Throttling"):
 		return attemptThrottled
 	case apiErr.Status == http.StatusServiceUnavailable:
 		return attemptUnavailable

@@ -89,7 +89,10 @@ func (r *router) routeAll(ctx context.Context, rows []*rowfile.Row) ([]lookupRes
 // if it needs a different encryption context.
 func routeError(row *rowfile.Row, a lookupResult[route]) *rowfile.RowError {
 	if a.rowErr == nil && a.value.kept && row.ChangesContext() {
-		return rowfile.RowErrorf(rowfile.FaultContext, "it is sealed under the destination's key already, and in another context than it is to have")
+		return rowfile.RowErrorf(
+			rowfile.FaultContext,
+			"it is sealed under the destination's key already, and in another context than it is to have",
+		)
 	}
 	return a.rowErr
 }
@@ -118,7 +121,9 @@ func (r *router) resolve(ctx context.Context, row *rowfile.Row) (a lookupResult[
 		return a, err
 	}
 	if a.rowErr == nil && blob.Text && !r.allowsText && !a.value.kept {
-		a.rowErr = rowfile.RowErrorf(rowfile.CodeText, "it holds a text, and no data key; a run of its own with --allow-plaintext moves it")
+		a.rowErr = rowfile.RowErrorf(
+			rowfile.CodeText, "it holds a text, and no data key; a run of its own with --allow-plaintext moves it",
+		)
 	}
 	if header, err := crypto.BlobHeader(row.Blob); err == nil && len(row.To) <= maxCachedNameBytes {
 		r.cache.put(routeKey{string(header), row.To}, a)
@@ -169,7 +174,10 @@ func (r *router) routeFromKey(ctx context.Context, row *rowfile.Row, ref keyRef)
 		}
 	}
 	if len(name) > maxKeyNameBytes {
-		return found, rowfile.RowErrorf(rowfile.CodeNoTarget, "what is named for it to be sealed under is no key: no name of one has more than %d bytes", maxKeyNameBytes), nil
+		return found, rowfile.RowErrorf(
+			rowfile.CodeNoTarget,
+			"what is named for it to be sealed under is no key: no name of one has more than %d bytes", maxKeyNameBytes,
+		), nil
 	}
 	target, rowErr, err := r.resolveTarget(ctx, name)
 	if rowErr != nil || err != nil {
@@ -181,7 +189,9 @@ func (r *router) routeFromKey(ctx context.Context, row *rowfile.Row, ref keyRef)
 	// The version is ignored, so that a rotation of the target key does not turn moved rows into failures.
 	found.kept = ref.region == r.to.ID && ref.key == target
 	if ref.region == r.to.ID && !found.kept {
-		return found, rowfile.RowErrorf(rowfile.FaultRegion, "it was sealed in region %s, where it is to go, under another key", ref.region), nil
+		return found, rowfile.RowErrorf(
+			rowfile.FaultRegion, "it was sealed in region %s, where it is to go, under another key", ref.region,
+		), nil
 	}
 	return found, nil, nil
 }
@@ -193,7 +203,10 @@ func (r *router) mappedName(ctx context.Context, ref keyRef) (string, *rowfile.R
 		return ref.key, nil, nil
 	}
 	if ref.key == "" {
-		return "", rowfile.RowErrorf(rowfile.CodeNoTarget, "the row names no key to seal it under, and %s does not say which key it is under", ref.region), nil
+		return "", rowfile.RowErrorf(
+			rowfile.CodeNoTarget, "the row names no key to seal it under, and %s does not say which key it is under",
+			ref.region,
+		), nil
 	}
 	name, rowErr, err := r.sources.lookup(ref.key, func() (name string, err error) {
 		names := []string{ref.key}
@@ -208,7 +221,9 @@ func (r *router) mappedName(ctx context.Context, ref keyRef) (string, *rowfile.R
 		return name, nil
 	})
 	if name == "" && rowErr == nil && err == nil {
-		rowErr = rowfile.RowErrorf(rowfile.CodeNoTarget, "the row names no key to seal it under, and no mapping fits key %s", ref.key)
+		rowErr = rowfile.RowErrorf(
+			rowfile.CodeNoTarget, "the row names no key to seal it under, and no mapping fits key %s", ref.key,
+		)
 	}
 	return name, rowErr, err
 }
@@ -240,8 +255,8 @@ func splitRowError(err error) (*rowfile.RowError, error) {
 		return nil, err
 	}
 	switch apiErr.Code {
-	case "Forbidden.ExportNotAllowed", "InvalidAccessKeyId.NotFound", "Forbidden.AccessKey", "SignatureDoesNotMatch", "InvalidTimeStamp.Expired",
-		"InvalidAction.NotFound", "InvalidVersion":
+	case "Forbidden.ExportNotAllowed", "InvalidAccessKeyId.NotFound", "Forbidden.AccessKey",
+		"SignatureDoesNotMatch", "InvalidTimeStamp.Expired", "InvalidAction.NotFound", "InvalidVersion":
 		return nil, err
 	}
 	return &rowfile.RowError{Code: apiErr.Code, Reason: apiErr.Message}, nil

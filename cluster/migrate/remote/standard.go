@@ -48,7 +48,9 @@ func FindTransport(ctx context.Context, to *Region, name string) (Transport, err
 	}
 	t := Transport{Key: k.ID, Version: listed.KeyVersions.KeyVersion[0].KeyVersionId}
 	var found struct{ PublicKey string }
-	if err := to.Call(ctx, "GetPublicKey", map[string]string{"KeyId": t.Key, "KeyVersionId": t.Version}, &found); err != nil {
+	if err := to.Call(
+		ctx, "GetPublicKey", map[string]string{"KeyId": t.Key, "KeyVersionId": t.Version}, &found,
+	); err != nil {
 		return Transport{}, err
 	}
 	block, _ := pem.Decode([]byte(found.PublicKey))
@@ -91,7 +93,9 @@ func (s *Standard) exportKey(ctx context.Context, row *rowfile.Row) (exportedKey
 	if rowErr, err := splitRowError(err); rowErr != nil || err != nil {
 		return exportedKey{}, cmp.Or(s.checkSize(row), rowErr), err
 	}
-	return exportedKey{exported: exported.ExportedDataKey, key: exported.KeyId, version: exported.KeyVersionId}, nil, nil
+	return exportedKey{
+		exported: exported.ExportedDataKey, key: exported.KeyId, version: exported.KeyVersionId,
+	}, nil, nil
 }
 
 // exportParams returns the parameters of the ExportDataKey call that exports a row's data key under a public key.
@@ -103,7 +107,9 @@ func exportParams(row *rowfile.Row, public string) map[string]string {
 }
 
 // wrapKey has the destination re-encrypt an exported data key under the target key.
-func (s *Standard) wrapKey(ctx context.Context, row *rowfile.Row, target string, o exportedKey) (wrappedKey, *rowfile.RowError, error) {
+func (s *Standard) wrapKey(
+	ctx context.Context, row *rowfile.Row, target string, o exportedKey,
+) (wrappedKey, *rowfile.RowError, error) {
 	var resp struct{ CiphertextBlob, KeyId, KeyVersionId string }
 	err := s.to.Call(ctx, "ReEncrypt", s.reEncryptParams(o.exported, row, target), &resp)
 	if rowErr, err := splitRowError(err); rowErr != nil || err != nil {
@@ -120,7 +126,8 @@ func (s *Standard) wrapKey(ctx context.Context, row *rowfile.Row, target string,
 func (s *Standard) reEncryptParams(exported string, row *rowfile.Row, target string) map[string]string {
 	return map[string]string{
 		"CiphertextBlob": exported, "SourceKeyId": s.transport.Key, "SourceKeyVersionId": s.transport.Version,
-		"SourceEncryptionAlgorithm": exportAlgorithm, "DestinationKeyId": target, "DestinationEncryptionContext": contextParam(row.TargetContext()),
+		"SourceEncryptionAlgorithm": exportAlgorithm, "DestinationKeyId": target,
+		"DestinationEncryptionContext": contextParam(row.TargetContext()),
 	}
 }
 

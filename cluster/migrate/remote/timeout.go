@@ -49,7 +49,10 @@ type NoResponseError struct {
 }
 
 func (e *NoResponseError) Error() string {
-	text := fmt.Sprintf("region %s did not answer for %s; asked were %s", e.Region, e.Waited.Round(time.Second), strings.Join(e.Endpoints, ", "))
+	text := fmt.Sprintf(
+		"region %s did not answer for %s; asked were %s", e.Region, e.Waited.Round(time.Second),
+		strings.Join(e.Endpoints, ", "),
+	)
 	if e.Last != nil {
 		text += "; the last error: " + e.Last.Error()
 	}
@@ -149,7 +152,9 @@ func (w *callWatchdog) warn() {
 // noResponseError describes the wait so far.
 func (w *callWatchdog) noResponseError() *NoResponseError {
 	_, last := w.region.liveness.status()
-	return &NoResponseError{Region: w.region.ID, Endpoints: w.region.endpoints, Waited: time.Since(w.started), Last: last}
+	return &NoResponseError{
+		Region: w.region.ID, Endpoints: w.region.endpoints, Waited: time.Since(w.started), Last: last,
+	}
 }
 
 // stop cancels the timers and converts the call's error to a [*NoResponseError] or [*RegionError].

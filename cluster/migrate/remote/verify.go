@@ -39,7 +39,9 @@ type verifyCollector struct {
 
 // forEachMoved counts all pairs, and calls compare for each moved row that choose selects. An error from compare stops
 // it.
-func (v *verifyCollector) forEachMoved(ctx context.Context, pairs migrate.Pairs, choose func() bool, compare func(before, after *rowfile.Row) error) error {
+func (v *verifyCollector) forEachMoved(
+	ctx context.Context, pairs migrate.Pairs, choose func() bool, compare func(before, after *rowfile.Row) error,
+) error {
 	for {
 		before, after, err := pairs.Next(ctx)
 		if err == io.EOF {
@@ -79,7 +81,9 @@ func (v *verifyCollector) record(before *rowfile.Row, rowErr *rowfile.RowError) 
 	case rowErr == nil:
 		v.result.Equal++
 	case len(v.result.Failures) < journal.MaxReported:
-		v.result.Failures = append(v.result.Failures, journal.Failure{Row: before.Number, Line: before.Line, ID: before.ID, Code: rowErr.Code, Reason: rowErr.Reason})
+		v.result.Failures = append(v.result.Failures, journal.Failure{
+			Row: before.Number, Line: before.Line, ID: before.ID, Code: rowErr.Code, Reason: rowErr.Reason,
+		})
 	default:
 		v.result.Omitted++
 	}

@@ -14,7 +14,9 @@ import (
 
 // Verify has both regions compute tags of the data keys under a key that only they know, and compares the tags. No data
 // key leaves either region.
-func (n *Native) Verify(ctx context.Context, pairs migrate.Pairs, choose func() bool, workers int) (*Verification, error) {
+func (n *Native) Verify(
+	ctx context.Context, pairs migrate.Pairs, choose func() bool, workers int,
+) (*Verification, error) {
 	v := &nativeVerifier{method: n}
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(max(workers, 1))
@@ -26,7 +28,9 @@ func (n *Native) Verify(ctx context.Context, pairs migrate.Pairs, choose func() 
 	}
 	readErr := v.forEachMoved(ctx, pairs, choose, func(before, after *rowfile.Row) error {
 		if !isBlob(before) || !isBlob(after) {
-			v.record(before, rowfile.RowErrorf(rowfile.FaultNoBlob, "before or after the move it is no ciphertext blob of Meridian"))
+			v.record(before, rowfile.RowErrorf(
+				rowfile.FaultNoBlob, "before or after the move it is no ciphertext blob of Meridian",
+			))
 			return nil
 		}
 		if !next.fits(before, after) {
@@ -62,7 +66,9 @@ type pairChunk struct {
 }
 
 func (c *pairChunk) fits(before, after *rowfile.Row) bool {
-	return len(c.before) == 0 || len(c.before) < wire.MaxRows && c.bytes+max(rowBytes(before), rowBytes(after)) <= maxChunkBytes
+	return len(c.before) == 0 || len(c.before) < wire.MaxRows && c.bytes+max(
+		rowBytes(before), rowBytes(after),
+	) <= maxChunkBytes
 }
 
 func (c *pairChunk) add(before, after *rowfile.Row) {

@@ -20,7 +20,9 @@ import (
 
 // Verify has both regions export the data keys under an ephemeral RSA key, so both must allow exports to any public
 // key. Each worker decrypts one pair at a time in this process's memory, compares it and wipes it.
-func (s *Standard) Verify(ctx context.Context, pairs migrate.Pairs, choose func() bool, workers int) (*Verification, error) {
+func (s *Standard) Verify(
+	ctx context.Context, pairs migrate.Pairs, choose func() bool, workers int,
+) (*Verification, error) {
 	pair, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		return nil, err
@@ -69,7 +71,9 @@ func (v *standardVerifier) compare(ctx context.Context, before, after *rowfile.R
 }
 
 // fetchDataKey has a region export a row's data key under the ephemeral key, and decrypts it.
-func (v *standardVerifier) fetchDataKey(ctx context.Context, r *Region, row *rowfile.Row) (crypto.Secret, *rowfile.RowError, error) {
+func (v *standardVerifier) fetchDataKey(
+	ctx context.Context, r *Region, row *rowfile.Row,
+) (crypto.Secret, *rowfile.RowError, error) {
 	var exported struct{ ExportedDataKey string }
 	err := r.Call(ctx, "ExportDataKey", exportParams(row, v.public), &exported)
 	if rowErr, err := splitRowError(err); rowErr != nil || err != nil {

@@ -42,7 +42,10 @@ func (r Report) Markdown(w io.Writer) error {
 		p.table([]string{"option", "value"}, rows)
 	}
 	p.line("")
-	p.line("Made by meridian %s from the journal %s. It is not signed: it says what the journal says.", escapeCell(r.Tool), escapeCell(r.Journal))
+	p.line(
+		"Made by meridian %s from the journal %s. It is not signed: it says what the journal says.", escapeCell(r.Tool),
+		escapeCell(r.Journal),
+	)
 	_, err := io.WriteString(w, p.text.String())
 	return err
 }
@@ -54,7 +57,10 @@ func (r Report) summaryRows() [][]string {
 		outside = "yes: data keys were in clear in the memory of the mover"
 	}
 	if r.Exposures.Times > 0 {
-		outside += fmt.Sprintf("; yes in verify --open, which had them in clear in its memory: begun %s times, last at %s", formatCount(r.Exposures.Times), formatTime(r.Exposures.Last))
+		outside += fmt.Sprintf(
+			"; yes in verify --open, which had them in clear in its memory: begun %s times, last at %s",
+			formatCount(r.Exposures.Times), formatTime(r.Exposures.Last),
+		)
 	}
 	output := "output"
 	if r.InPlace {
@@ -66,8 +72,10 @@ func (r Report) summaryRows() [][]string {
 	}
 	return [][]string{
 		{"state", State(r.Done, r.RunStatus, r.Status)}, {"way", r.Method}, {"plaintext outside", outside},
-		{"rows", formatCount(r.Rows)}, {"moved", formatCount(r.Counts.Moved)}, {"kept", formatCount(r.Counts.Kept)}, {"skipped", formatCount(r.Counts.Skipped)}, {"failed", formatCount(r.Counts.Failed)},
-		{"began", formatTime(r.Started)}, {ended, formatTime(r.Ended)}, {"input", r.Input.summary()}, {output, r.Output.summary()},
+		{"rows", formatCount(r.Rows)}, {"moved", formatCount(r.Counts.Moved)}, {"kept", formatCount(r.Counts.Kept)},
+		{"skipped", formatCount(r.Counts.Skipped)}, {"failed", formatCount(r.Counts.Failed)},
+		{"began", formatTime(r.Started)}, {ended, formatTime(r.Ended)}, {"input", r.Input.summary()},
+		{output, r.Output.summary()},
 	}
 }
 
@@ -165,7 +173,9 @@ func (p *markdownDoc) starts(list []journal.Start) {
 func (p *markdownDoc) traffic(list []journal.Traffic) {
 	var rows [][]string
 	for _, t := range list {
-		rows = append(rows, []string{t.Region, formatCount(t.Calls), formatCount(t.Throttled), formatCount(t.Unreached)})
+		rows = append(rows, []string{
+			t.Region, formatCount(t.Calls), formatCount(t.Throttled), formatCount(t.Unreached),
+		})
 	}
 	p.table([]string{"region", "calls", "told to come later", "nodes not reached"}, rows)
 }

@@ -82,14 +82,19 @@ type FileDigest struct {
 
 // New builds the report of a run, listing at most maxFailures failures. It reads the whole output to compute its
 // digest.
-func New(ctx context.Context, journalPath string, header journal.Header, h journal.History, maxFailures int) (Report, error) {
+func New(
+	ctx context.Context, journalPath string, header journal.Header, h journal.History, maxFailures int,
+) (Report, error) {
 	last := h.Last()
 	r := Report{
 		Journal: journalPath, Method: header.Way, From: header.From, To: header.To, Options: header.Options,
 		Plaintext: header.Way == journal.WayPlaintext || h.Exposures.Times > 0, Exposures: h.Exposures,
 		Done: last.Done, Rows: last.Rows, Counts: last.Counts, Starts: h.Starts, Traffic: h.Traffic(), Groups: h.Groups,
-		Sources:  keyCounts(h.Groups, func(g journal.GroupCount) string { return g.Source }),
-		Targets:  keyCounts(slices.DeleteFunc(slices.Clone(h.Groups), func(g journal.GroupCount) bool { return g.Target == "" }), func(g journal.GroupCount) string { return g.Target }),
+		Sources: keyCounts(h.Groups, func(g journal.GroupCount) string { return g.Source }),
+		Targets: keyCounts(
+			slices.DeleteFunc(slices.Clone(h.Groups), func(g journal.GroupCount) bool { return g.Target == "" }),
+			func(g journal.GroupCount) string { return g.Target },
+		),
 		Failures: h.Failures[:min(len(h.Failures), maxFailures)],
 		Input:    FileDigest{Name: header.Input, Bytes: last.Input, Digest: last.Digest},
 	}
@@ -97,7 +102,9 @@ func New(ctx context.Context, journalPath string, header journal.Header, h journ
 	for code, rows := range h.Codes {
 		r.Codes = append(r.Codes, CodeCount{code, rows})
 	}
-	slices.SortFunc(r.Codes, func(a, b CodeCount) int { return cmp.Or(cmp.Compare(b.Rows, a.Rows), cmp.Compare(a.Code, b.Code)) })
+	slices.SortFunc(
+		r.Codes, func(a, b CodeCount) int { return cmp.Or(cmp.Compare(b.Rows, a.Rows), cmp.Compare(a.Code, b.Code)) },
+	)
 	for _, s := range h.Starts {
 		if r.Started.IsZero() || s.At.Before(r.Started) {
 			r.Started = s.At

@@ -41,15 +41,17 @@ type Config struct {
 // CodeFile is the error code of a file that cannot be read or replaced because of its type, name, size or permissions.
 const CodeFile = "File"
 
-// Dir is a [migrate.RowStore] for files that each hold one blob, raw or in Base64. A new blob keeps the file's encoding.
+// Dir is a [migrate.RowStore] for files that each hold one blob, raw or in Base64. A new blob keeps the file's
+// encoding.
 //
 // Nothing outside the directory is read or written. Symbolic links are never followed. A link or any other irregular
 // file that matches the pattern is a failed row.
 //
 // A file is replaced by renaming a synced temporary file with the same mode, owner, group and modification time. The
-// file is left unchanged if its owner cannot be preserved, or if its content has changed since it was read. Only a write
-// between that comparison and the rename goes unnoticed. Other hard links keep the old blob, and extended attributes
-// are not copied. The directory that is written to is locked against other runs and rollbacks on this machine.
+// file is left unchanged if its owner cannot be preserved, or if its content has changed since it was read. Only a
+// write between that comparison and the rename goes unnoticed. Other hard links keep the old blob, and extended
+// attributes are not copied. The directory that is written to is locked against other runs and rollbacks on this
+// machine.
 type Folder struct {
 	cfg      Config
 	runID    string // distinguishes this run's temporary files from those of other runs
@@ -174,7 +176,9 @@ func (f *Folder) openOut(h journal.History) (err error) {
 	names, err := dir.Readdirnames(1)
 	switch {
 	case len(names) > 0:
-		err = fmt.Errorf("%s: %w and is not empty, and there is no journal of a run that wrote it", f.cfg.Out, os.ErrExist)
+		err = fmt.Errorf(
+			"%s: %w and is not empty, and there is no journal of a run that wrote it", f.cfg.Out, os.ErrExist,
+		)
 	case err == io.EOF:
 		err = nil
 	}

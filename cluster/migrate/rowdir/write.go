@@ -34,7 +34,12 @@ func (f *Folder) Write(_ context.Context, rows []*rowfile.Row, outcomes []rowfil
 			file := row.Source.(*blobFile)
 			after := file.newContent(o)
 			if len(after) > maxReplacedBytes { // a rollback or verification could not read it
-				*o = rowfile.Outcome{Status: rowfile.Failed, From: o.From, Err: rowfile.RowErrorf(CodeFile, "it would have %d bytes, and %d are the most", len(after), maxReplacedBytes)}
+				*o = rowfile.Outcome{
+					Status: rowfile.Failed, From: o.From,
+					Err: rowfile.RowErrorf(
+						CodeFile, "it would have %d bytes, and %d are the most", len(after), maxReplacedBytes,
+					),
+				}
 				continue
 			}
 			changes = append(changes, undo.Change{Row: row.Number, Key: row.ID, Before: file.content, After: after})
@@ -102,7 +107,9 @@ func (f *Folder) tryReplace(c undo.Change, info fs.FileInfo) (*rowfile.RowError,
 	}
 	content, rowErr := readSmall(f.root, c.Key, current, maxReplacedBytes)
 	if rowErr != nil || !bytes.Equal(content, c.Before) {
-		return rowfile.RowErrorf(rowfile.CodeChanged, "another writer changed it meanwhile; that stays"), f.root.Remove(temp)
+		return rowfile.RowErrorf(
+			rowfile.CodeChanged, "another writer changed it meanwhile; that stays",
+		), f.root.Remove(temp)
 	}
 	if err := f.root.Rename(temp, c.Key); err != nil {
 		return nil, errors.Join(err, f.root.Remove(temp))
@@ -169,7 +176,9 @@ func (f *Folder) makeDir(at string) error {
 
 // writeTemp writes and syncs a temporary file next to name, with the mode, owner and modification time of like, and
 // returns its path. If keepOwner is true and the owner cannot be set, the row fails.
-func (f *Folder) writeTemp(root *os.Root, name string, content []byte, like fs.FileInfo, keepOwner bool) (temp string, rowErr *rowfile.RowError, err error) {
+func (f *Folder) writeTemp(
+	root *os.Root, name string, content []byte, like fs.FileInfo, keepOwner bool,
+) (temp string, rowErr *rowfile.RowError, err error) {
 	temp = f.tempName(name)
 	if err := root.Remove(temp); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", nil, err

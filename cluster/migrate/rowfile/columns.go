@@ -25,7 +25,9 @@ type namedRole struct {
 
 // namedRoles returns the configured column names that are not empty, with their roles.
 func (c *Columns) namedRoles() []namedRole {
-	all := []namedRole{{c.Blob, roleBlob}, {c.ID, roleID}, {c.Context, roleContext}, {c.ContextTo, roleContextTo}, {c.To, roleTo}}
+	all := []namedRole{
+		{c.Blob, roleBlob}, {c.ID, roleID}, {c.Context, roleContext}, {c.ContextTo, roleContextTo}, {c.To, roleTo},
+	}
 	return slices.DeleteFunc(all, func(n namedRole) bool { return n.name == "" })
 }
 

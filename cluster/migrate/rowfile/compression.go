@@ -117,7 +117,10 @@ func (u *decompressor) open() (err error) {
 	case u.compression == Gzip:
 		decoded, err = gzip.NewReader(u.buffer)
 	default:
-		decoded, err = zstd.NewReader(u.buffer, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(MaxWindow), zstd.WithDecoderMaxMemory(MaxWindow))
+		decoded, err = zstd.NewReader(
+			u.buffer, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true),
+			zstd.WithDecoderMaxWindow(MaxWindow), zstd.WithDecoderMaxMemory(MaxWindow),
+		)
 	}
 	if err == nil {
 		u.decoded, err = decodeToUTF8(decoded)
@@ -136,9 +139,16 @@ func (u *decompressor) explain(err error) error {
 	at := u.raw.read - int64(u.buffer.Buffered())
 	switch {
 	case errors.Is(err, zstd.ErrWindowSizeExceeded), errors.Is(err, zstd.ErrDecoderSizeExceeded):
-		return fmt.Errorf("%w: a zstd frame near byte %d asks for a window of more than %d MiB; unpack it first (zstd -d --long=31), or pack it with less", ErrInputCorrupt, at, MaxWindow>>20)
+		return fmt.Errorf(
+			"%w: a zstd frame near byte %d asks for a window of more than %d MiB; "+
+				"unpack it first (zstd -d --long=31), or pack it with less",
+			ErrInputCorrupt, at, MaxWindow>>20,
+		)
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
-		return fmt.Errorf("%w: the %s data is cut off at byte %d, or something else follows its end", ErrInputCorrupt, u.compression, at)
+		return fmt.Errorf(
+			"%w: the %s data is cut off at byte %d, or something else follows its end", ErrInputCorrupt, u.compression,
+			at,
+		)
 	}
 	return fmt.Errorf("%w: near byte %d of the %s data: %w", ErrInputCorrupt, at, u.compression, err)
 }

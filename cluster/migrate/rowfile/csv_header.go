@@ -181,8 +181,11 @@ func (c *CSV) checkGuess(rec *record) error {
 	from := value(ColumnFrom)
 	status := value(ColumnStatus)
 	if from+status != "" && !isOutcome(from, status) {
-		return fmt.Errorf("line %d: the columns %q and %q are the application's, but above they look like those of an earlier run and would be replaced; rename one of them",
-			rec.row.Line, ColumnFrom, ColumnStatus)
+		return fmt.Errorf(
+			"line %d: the columns %q and %q are the application's, "+
+				"but above they look like those of an earlier run and would be replaced; rename one of them",
+			rec.row.Line, ColumnFrom, ColumnStatus,
+		)
 	}
 	c.guessed = from == ""
 	return nil

@@ -113,7 +113,9 @@ func (f *Feed) peekText() []byte {
 }
 
 // ErrLineEnds means that the input uses a bare carriage return as its line ending.
-var ErrLineEnds = errors.New("its lines end with a carriage return alone, as on old Macs; make others of them: tr '\\r' '\\n'")
+var ErrLineEnds = errors.New(
+	"its lines end with a carriage return alone, as on old Macs; make others of them: tr '\\r' '\\n'",
+)
 
 // checkText examines the first line, so that input that is not line-oriented text is rejected before anything is
 // written.

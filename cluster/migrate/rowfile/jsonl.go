@@ -221,7 +221,9 @@ func (j *JSONLines) Check() error {
 	}
 	for _, name := range j.columns.Required {
 		if len(seen.names) > 0 && !seen.has(name) {
-			return fmt.Errorf("%w a %q; there are %s", ErrNoField, name, strings.Join(slices.Sorted(maps.Keys(seen.names)), ", "))
+			return fmt.Errorf(
+				"%w a %q; there are %s", ErrNoField, name, strings.Join(slices.Sorted(maps.Keys(seen.names)), ", "),
+			)
 		}
 	}
 	return nil

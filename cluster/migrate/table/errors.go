@@ -43,9 +43,16 @@ func wrapError(db database, op string, err error) error {
 	class := db.classify(err)
 	switch class {
 	case classCanceled:
-		err = fmt.Errorf("the server ended the statement each time, for a time limit of its own or because somebody asked it to: %w", err)
+		err = fmt.Errorf(
+			"the server ended the statement each time, for a time limit of its own or because somebody asked it to: %w",
+			err,
+		)
 	case classConflict:
-		err = fmt.Errorf("another transaction holds it all the time, as LOCK TABLE and ALTER TABLE do; try again when that has ended: %w", err)
+		err = fmt.Errorf(
+			"another transaction holds it all the time, as LOCK TABLE and ALTER TABLE do; "+
+				"try again when that has ended: %w",
+			err,
+		)
 	case classFatal:
 		err = withURLHint(err)
 	}
@@ -58,13 +65,26 @@ func withURLHint(err error) error {
 	var pgErr *pgconn.PgError
 	switch {
 	case errors.As(err, new(x509.HostnameError)):
-		return fmt.Errorf("%w. The URL has to name the server as its certificate does; sslmode=verify-ca for PostgreSQL, or tls=skip-verify for MySQL, takes it under any name", err)
+		return fmt.Errorf(
+			"%w. The URL has to name the server as its certificate does; sslmode=verify-ca for PostgreSQL, "+
+				"or tls=skip-verify for MySQL, takes it under any name",
+			err,
+		)
 	case errors.As(err, &unknown):
-		return fmt.Errorf("%w. Name the authority of its certificate in the URL: sslrootcert=FILE for PostgreSQL, ssl-ca=FILE for MySQL", err)
+		return fmt.Errorf(
+			"%w. Name the authority of its certificate in the URL: sslrootcert=FILE for PostgreSQL, ssl-ca=FILE for MySQL",
+			err,
+		)
 	case errors.Is(err, mysql.ErrNoTLS), strings.Contains(err.Error(), "server refused TLS connection"):
-		return fmt.Errorf("%w. Where data keys may go to it in clear text, the URL says so: sslmode=disable for PostgreSQL, tls=false for MySQL", err)
+		return fmt.Errorf(
+			"%w. Where data keys may go to it in clear text, the URL says so: sslmode=disable for PostgreSQL, "+
+				"tls=false for MySQL",
+			err,
+		)
 	case errors.As(err, &pgErr) && isPreparedElsewhere(pgErr):
-		return fmt.Errorf("%w. Behind a pooler no statement stays prepared: leave default_query_exec_mode out of the URL", err)
+		return fmt.Errorf(
+			"%w. Behind a pooler no statement stays prepared: leave default_query_exec_mode out of the URL", err,
+		)
 	}
 	return err
 }
@@ -78,20 +98,35 @@ func isPreparedElsewhere(pgErr *pgconn.PgError) bool {
 func keyNotUniqueError(key, primary string) error {
 	switch {
 	case strings.Contains(primary, ", "):
-		return fmt.Errorf("%w: column %q is not unique by itself. The primary key has several columns (%s), which is not supported: name a column with a unique index of its own",
-			ErrUnsupported, key, primary)
+		return fmt.Errorf(
+			"%w: column %q is not unique by itself. The primary key has several columns (%s), "+
+				"which is not supported: name a column with a unique index of its own",
+			ErrUnsupported, key, primary,
+		)
 	case primary != "":
-		return fmt.Errorf("%w: no unique index says that column %q names a row; the primary key is %s", ErrUnsupported, key, primary)
+		return fmt.Errorf(
+			"%w: no unique index says that column %q names a row; the primary key is %s", ErrUnsupported, key, primary,
+		)
 	}
-	return fmt.Errorf("%w: no unique index over column %q alone, whole and always valid, says that it names a row", ErrUnsupported, key)
+	return fmt.Errorf(
+		"%w: no unique index over column %q alone, whole and always valid, says that it names a row", ErrUnsupported,
+		key,
+	)
 }
 
 // keyGeneratedError returns the error for a generated key column.
 func keyGeneratedError(key string) error {
-	return fmt.Errorf("%w: the key column %q is generated from other columns, and may change when a row is written; name another unique column", ErrUnsupported, key)
+	return fmt.Errorf(
+		"%w: the key column %q is generated from other columns, and may change when a row is written; "+
+			"name another unique column",
+		ErrUnsupported, key,
+	)
 }
 
 // noColumnError returns the error for a missing column, with a list of the existing columns.
 func noColumnError(name string, columns map[string]column) error {
-	return fmt.Errorf("%w: there is no column %q; there are %s", ErrNoTable, name, strings.Join(slices.Sorted(maps.Keys(columns)), ", "))
+	return fmt.Errorf(
+		"%w: there is no column %q; there are %s", ErrNoTable, name,
+		strings.Join(slices.Sorted(maps.Keys(columns)), ", "),
+	)
 }

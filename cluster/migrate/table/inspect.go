@@ -53,7 +53,10 @@ func inspect(ctx context.Context, i inspector, spec Spec, types columnTypes, l *
 	blob, ok := columns[spec.Blob]
 	switch {
 	case key.nullable:
-		return fmt.Errorf("%w: the key column %q may be NULL, and such rows would never be found; declare it NOT NULL", ErrUnsupported, spec.Key)
+		return fmt.Errorf(
+			"%w: the key column %q may be NULL, and such rows would never be found; declare it NOT NULL",
+			ErrUnsupported, spec.Key,
+		)
 	case !ok:
 		return noColumnError(spec.Blob, columns)
 	case blob.generated:
@@ -66,7 +69,10 @@ func inspect(ctx context.Context, i inspector, spec Spec, types columnTypes, l *
 		return fmt.Errorf("%w: column %q is of type %s; want %s", ErrUnsupported, spec.Blob, blob.kind, types.blobs)
 	}
 	l.maxBlobLen = blob.maxLen
-	return cmp.Or(checkTextColumn(spec.Context, types.json+" "+types.texts, columns), checkTextColumn(spec.To, types.texts, columns))
+	return cmp.Or(
+		checkTextColumn(spec.Context, types.json+" "+types.texts, columns),
+		checkTextColumn(spec.To, types.texts, columns),
+	)
 }
 
 // checkTextColumn returns an error if an optional column is configured but is missing or has none of the given types.
@@ -78,7 +84,9 @@ func checkTextColumn(name, types string, columns map[string]column) error {
 	case !ok:
 		return noColumnError(name, columns)
 	default:
-		return fmt.Errorf("%w: column %q is of type %s; want %s", ErrUnsupported, name, c.kind, strings.Join(want, ", "))
+		return fmt.Errorf(
+			"%w: column %q is of type %s; want %s", ErrUnsupported, name, c.kind, strings.Join(want, ", "),
+		)
 	}
 }
 

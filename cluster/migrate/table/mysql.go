@@ -48,7 +48,10 @@ func (m *mySQL) prepare(spec Spec) {
 	m.next = fmt.Sprintf("SELECT %sTRUE, 0 FROM %s AS t WHERE %s > ? AND %s ORDER BY %s", list, table, key, where, key)
 	m.byKey[0] = fmt.Sprintf("SELECT %sCASE WHEN %s THEN TRUE ELSE FALSE END, ", list, where)
 	m.byKey[1] = fmt.Sprintf(" FROM %s AS t WHERE %s = ?;", table, key)
-	m.blobs = fmt.Sprintf("SELECT CASE WHEN OCTET_LENGTH(%s) <= %d THEN %s END FROM %s AS t WHERE %s IN ", blob, maxColumnBytes, blob, table, key)
+	m.blobs = fmt.Sprintf(
+		"SELECT CASE WHEN OCTET_LENGTH(%s) <= %d THEN %s END FROM %s AS t WHERE %s IN ", blob, maxColumnBytes, blob,
+		table, key,
+	)
 	m.change = fmt.Sprintf("UPDATE %s AS t SET %s = ? WHERE %s = ? AND %s = ?", table, blob, key, exact)
 	m.guarded = m.change + " AND " + where
 	if spec.To != "" {
@@ -263,13 +266,17 @@ func (m *mySQL) classify(err error) errorClass {
 		return classConflict
 	case 1317, 1969, 3024: // interrupted, time limits of MariaDB and MySQL
 		return classCanceled
-	case 1040, 1047, 1053, 1077, 1079, 1080, 1152, 1158, 1159, 1160, 1161, 1203, 1927: // too many connections, not in its cluster, shutdown, aborted, network, killed
+	case 1040, 1047, 1053, 1077, 1079, 1080, 1152, 1158, 1159, 1160, 1161, 1203, 1927:
+		// too many connections, not in its cluster, shutdown, aborted, network, killed
 		return classConnection
-	case 1044, 1045, 1142, 1143, 1227, 1370, 1698: // access denied: database, user, table, column, privilege, routine, user
+	case 1044, 1045, 1142, 1143, 1227, 1370, 1698:
+		// access denied: database, user, table, column, privilege, routine, user
 		return classDenied
-	case 1048, 1062, 1264, 1265, 1366, 1406, 1452, 1644, 3819, 4025: // NULL, duplicate, out of range, truncated, wrong value, too long, foreign key, signal, check
+	case 1048, 1062, 1264, 1265, 1366, 1406, 1452, 1644, 3819, 4025:
+		// NULL, duplicate, out of range, truncated, wrong value, too long, foreign key, signal, check
 		return classRow
-	case 3, 1021, 1024, 1026, 1030, 1037, 1038, 1041, 1114, 1180, 1197, 1290, 1598, 1792, 1836: // disk, files, memory, table full, commit, log, read-only
+	case 3, 1021, 1024, 1026, 1030, 1037, 1038, 1041, 1114, 1180, 1197, 1290, 1598, 1792, 1836:
+		// disk, files, memory, table full, commit, log, read-only
 		return classFatal
 	}
 	return classUnknown

@@ -47,7 +47,8 @@ type mySQLInspector struct {
 
 // mySQLTypes lists the supported column types.
 var mySQLTypes = columnTypes{
-	texts: "char varchar tinytext text mediumtext longtext", bytes: "varbinary tinyblob blob mediumblob longblob", json: "json",
+	texts: "char varchar tinytext text mediumtext longtext", bytes: "varbinary tinyblob blob mediumblob longblob",
+	json:  "json",
 	blobs: "char, varchar or a text (Base64), or varbinary or a blob",
 }
 
@@ -59,7 +60,10 @@ WHERE table_schema = ? AND table_name = ? ORDER BY CAST(table_schema AS BINARY) 
 		schema, name, schema, name).Scan(&i.schema, &i.name, &kind, &engine, &i.layout.rows)
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
-		return fmt.Errorf("%w: there is no table %s.%s, or this user has no right to it", ErrNoTable, quoteName(schema, mySQLQuote), quoteName(name, mySQLQuote))
+		return fmt.Errorf(
+			"%w: there is no table %s.%s, or this user has no right to it", ErrNoTable, quoteName(schema, mySQLQuote),
+			quoteName(name, mySQLQuote),
+		)
 	case err != nil:
 		return err
 	}
@@ -68,12 +72,17 @@ WHERE table_schema = ? AND table_name = ? ORDER BY CAST(table_schema AS BINARY) 
 		return fmt.Errorf("%w: %s is no table: a view has no unique key to go by", ErrUnsupported, i.layout.name)
 	}
 	var transactions string
-	err = i.db.QueryRowContext(ctx, "SELECT COALESCE(transactions, 'NO') FROM information_schema.engines WHERE engine = ?", engine).Scan(&transactions)
+	err = i.db.QueryRowContext(
+		ctx, "SELECT COALESCE(transactions, 'NO') FROM information_schema.engines WHERE engine = ?", engine,
+	).Scan(&transactions)
 	if err != nil && !errors.Is(err, sql.ErrNoRows) {
 		return err
 	}
 	if transactions != "YES" {
-		return fmt.Errorf("%w: the engine of %s is %s, which has no transactions and locks whole tables; it can be moved in InnoDB", ErrUnsupported, i.layout.name, engine)
+		return fmt.Errorf(
+			"%w: the engine of %s is %s, which has no transactions and locks whole tables; it can be moved in InnoDB",
+			ErrUnsupported, i.layout.name, engine,
+		)
 	}
 	return nil
 }
@@ -110,7 +119,10 @@ func (i *mySQLInspector) checkKey(ctx context.Context, key column) error {
 		i.layout.keyKind = kindBytes
 		i.layout.order = "bytes"
 	default:
-		return fmt.Errorf("%w: the key column %q is of type %s; want an integer, uuid, char, varchar, binary or varbinary", ErrUnsupported, i.spec.Key, key.kind)
+		return fmt.Errorf(
+			"%w: the key column %q is of type %s; want an integer, uuid, char, varchar, binary or varbinary",
+			ErrUnsupported, i.spec.Key, key.kind,
+		)
 	}
 	if key.generated {
 		return keyGeneratedError(i.spec.Key)

@@ -64,10 +64,14 @@ func (p *postgres) prepare(spec Spec, keyType, collation string) {
 		to    = `"meridian to"` // target key
 	)
 	matches := ordered + " = " + p.layout.keyKind.castKey(k, keyType)
-	p.byKeys = fmt.Sprintf(`SELECT %scoalesce(%s, false), "meridian place" - 1 FROM unnest($1::text[]) WITH ORDINALITY AS "meridian v"(%s, "meridian place") JOIN %s AS t ON %s`,
-		list, where, k, table, matches)
-	p.change = fmt.Sprintf("UPDATE %s AS t SET %s = %s FROM unnest($1::text[], $2::%s, $3::%s, $4::text[]) AS %s WHERE %s AND %s = %s",
-		table, quoteName(spec.Blob, postgresQuote), n, array, array, given, matches, exact, o)
+	p.byKeys = fmt.Sprintf(
+		`SELECT %scoalesce(%s, false), "meridian place" - 1 FROM unnest($1::text[]) WITH ORDINALITY AS "meridian v"(%s, "meridian place") JOIN %s AS t ON %s`,
+		list, where, k, table, matches,
+	)
+	p.change = fmt.Sprintf(
+		"UPDATE %s AS t SET %s = %s FROM unnest($1::text[], $2::%s, $3::%s, $4::text[]) AS %s WHERE %s AND %s = %s",
+		table, quoteName(spec.Blob, postgresQuote), n, array, array, given, matches, exact, o,
+	)
 	p.guarded = p.change + " AND " + where
 	if spec.To != "" {
 		p.guarded += fmt.Sprintf(` AND coalesce(%s::text, '') COLLATE "C" = %s`, quoted(spec.To), to)
@@ -199,7 +203,8 @@ func (l *layout) values(changes []change) (before, after any) {
 		b := make([][]byte, len(changes))
 		a := make([][]byte, len(changes))
 		for i, c := range changes {
-			b[i], a[i] = c.Before, c.After
+			b[i] = c.Before
+			a[i] = c.After
 		}
 		return b, a
 	}
@@ -223,7 +228,8 @@ func (p *postgres) classify(err error) errorClass {
 		return classConflict
 	case "57014": // query canceled
 		return classCanceled
-	case "57P01", "57P02", "57P03", "57P05", "25P03", "53300": // shut down, crashed, starting, idle too long, too many connections
+	case "57P01", "57P02", "57P03", "57P05", "25P03", "53300":
+		// shut down, crashed, starting, idle too long, too many connections
 		return classConnection
 	case "42501": // insufficient privilege
 		return classDenied

@@ -39,7 +39,9 @@ type postgresInspector struct {
 }
 
 // postgresTypes lists the supported column types.
-var postgresTypes = columnTypes{texts: "text varchar", bytes: "bytea", json: "json jsonb", blobs: "text or varchar (Base64) or bytea"}
+var postgresTypes = columnTypes{
+	texts: "text varchar", bytes: "bytea", json: "json jsonb", blobs: "text or varchar (Base64) or bytea",
+}
 
 func (i *postgresInspector) findTable(ctx context.Context, schema, name string) error {
 	quoted := quoteName(name, postgresQuote)
@@ -63,11 +65,19 @@ FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace WHERE c.oid 
 	case err != nil:
 		return err
 	case kind != "r" && kind != "p":
-		return fmt.Errorf("%w: %s is no table: views, foreign tables and the like have no unique key to go by", ErrUnsupported, found)
+		return fmt.Errorf(
+			"%w: %s is no table: views, foreign tables and the like have no unique key to go by", ErrUnsupported, found,
+		)
 	case children:
-		return fmt.Errorf("%w: %s has tables that inherit from it, over which no key is unique; move each by itself", ErrUnsupported, found)
+		return fmt.Errorf(
+			"%w: %s has tables that inherit from it, over which no key is unique; move each by itself", ErrUnsupported,
+			found,
+		)
 	case hidden:
-		return fmt.Errorf("%w: row-level security hides rows of %s from this user; use one that may see all (BYPASSRLS)", ErrUnsupported, found)
+		return fmt.Errorf(
+			"%w: row-level security hides rows of %s from this user; use one that may see all (BYPASSRLS)",
+			ErrUnsupported, found,
+		)
 	}
 	i.layout.name = found
 	return nil
@@ -89,12 +99,17 @@ WHERE a.attrelid = $1 AND a.attnum > 0 AND NOT a.attisdropped`, i.table)
 }
 
 func (i *postgresInspector) checkKey(ctx context.Context, key column) error {
-	kinds := map[string]columnKind{"int2": kindInteger, "int4": kindInteger, "int8": kindInteger, "uuid": kindUUID, "text": kindText, "varchar": kindText,
-		"bpchar": kindText, "bytea": kindBytes}
+	kinds := map[string]columnKind{
+		"int2": kindInteger, "int4": kindInteger, "int8": kindInteger, "uuid": kindUUID,
+		"text": kindText, "varchar": kindText, "bpchar": kindText, "bytea": kindBytes,
+	}
 	var ok bool
 	i.layout.keyKind, ok = kinds[key.kind]
 	if !ok {
-		return fmt.Errorf("%w: the key column %q is of type %s; want an integer, uuid, text, varchar, char or bytea", ErrUnsupported, i.spec.Key, key.kind)
+		return fmt.Errorf(
+			"%w: the key column %q is of type %s; want an integer, uuid, text, varchar, char or bytea", ErrUnsupported,
+			i.spec.Key, key.kind,
+		)
 	}
 	if key.generated {
 		return keyGeneratedError(i.spec.Key)
@@ -127,7 +142,9 @@ func (i *postgresInspector) describeOrder(ctx context.Context, kind string) erro
 		return nil
 	}
 	var version int
-	if err := i.db.QueryRowContext(ctx, "SELECT current_setting('server_version_num')::int").Scan(&version); err != nil {
+	if err := i.db.QueryRowContext(
+		ctx, "SELECT current_setting('server_version_num')::int",
+	).Scan(&version); err != nil {
 		return err
 	}
 	ofDefault := "(SELECT pg_collation_actual_version(l.oid) FROM pg_collation AS l WHERE l.collprovider = 'c' AND l.collcollate = d.datcollate LIMIT 1)"
@@ -165,7 +182,9 @@ JOIN pg_attribute AS a ON a.attrelid = x.indrelid AND a.attnum = ANY (x.indkey) 
 // checkWritable checks that the server accepts writes, and uses EXPLAIN to check that the user may update the table.
 func (p *postgres) checkWritable(ctx context.Context) error {
 	var readOnly, replica bool
-	if err := p.db.QueryRowContext(ctx, "SELECT current_setting('transaction_read_only')::boolean, pg_is_in_recovery()").Scan(&readOnly, &replica); err != nil {
+	if err := p.db.QueryRowContext(
+		ctx, "SELECT current_setting('transaction_read_only')::boolean, pg_is_in_recovery()",
+	).Scan(&readOnly, &replica); err != nil {
 		return err
 	}
 	switch {

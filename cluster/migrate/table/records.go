@@ -67,7 +67,9 @@ func queryPage(ctx context.Context, in querier, query string, args ...any) (page
 // scanRecord scans these columns: the key; the size and value of the blob, the context and the target key; whether the
 // row meets the condition; and the index of its key.
 func scanRecord(rows *sql.Rows) (r record, err error) {
-	err = rows.Scan(&r.key, &r.size, &r.blob, &r.context.size, &r.context.value, &r.to.size, &r.to.value, &r.meets, &r.keyIndex)
+	err = rows.Scan(
+		&r.key, &r.size, &r.blob, &r.context.size, &r.context.value, &r.to.size, &r.to.value, &r.meets, &r.keyIndex,
+	)
 	if err == nil && !utf8.ValidString(r.key) {
 		err = fmt.Errorf("the key %q is not UTF-8: a journal cannot hold it", r.key)
 	}
@@ -92,8 +94,8 @@ func classifyConnError(err error) errorClass {
 	switch {
 	case errors.Is(err, context.Canceled):
 		return classFatal
-	case errors.Is(err, driver.ErrBadConn), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, net.ErrClosed),
-		errors.Is(err, context.DeadlineExceeded), errors.As(err, &broken):
+	case errors.Is(err, driver.ErrBadConn), errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF),
+		errors.Is(err, net.ErrClosed), errors.Is(err, context.DeadlineExceeded), errors.As(err, &broken):
 		return classConnection
 	}
 	return classFatal

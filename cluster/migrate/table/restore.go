@@ -18,7 +18,9 @@ func (t *Table) Restore(ctx context.Context, changes []undo.Change, dry bool) ([
 	for i, c := range changes {
 		found[i] = t.compare(c, records[i])
 		if found[i] == undo.StateAfter {
-			back = append(back, change{Change: undo.Change{Row: c.Row, Key: c.Key, Before: c.After, After: c.Before, Text: c.Text}})
+			back = append(back, change{Change: undo.Change{
+				Row: c.Row, Key: c.Key, Before: c.After, After: c.Before, Text: c.Text,
+			}})
 			indexes = append(indexes, i)
 		}
 	}

@@ -41,7 +41,10 @@ func ParseSource(text string) (*Source, error) {
 	case !IsURL(text):
 		return nil, errors.New("want a URL that begins with postgres://, mysql:// or mariadb://")
 	case hasUnescapedPassword(text[strings.Index(text, "://")+len("://"):]):
-		return nil, errors.New("the URL has an @ or # where none belongs; what is special in a name or password is written %XX: @ %40, / %2F, ? %3F, # %23")
+		return nil, errors.New(
+			"the URL has an @ or # where none belongs; what is special in a name or password is written %XX: @ %40, " +
+				"/ %2F, ? %3F, # %23",
+		)
 	case strings.HasPrefix(text, "postgres"):
 		return parsePostgres(text)
 	}
@@ -90,7 +93,10 @@ func parsePostgres(text string) (*Source, error) {
 		cfg, err = pgx.ParseConfig(withParameter(text, "sslmode=verify-full"))
 	}
 	if err != nil {
-		return nil, errors.New("this is no URL of PostgreSQL, or it names a file that cannot be read; what is special in a password is written %XX")
+		return nil, errors.New(
+			"this is no URL of PostgreSQL, or it names a file that cannot be read; " +
+				"what is special in a password is written %XX",
+		)
 	}
 	if !strings.Contains(text, "default_query_exec_mode=") {
 		// A connection pooler may use a different connection for each transaction, so named prepared statements cannot
@@ -112,7 +118,9 @@ func mayFallBackToPlaintext(cfg *pgx.ConnConfig) bool {
 	if cfg.TLSConfig == nil && !isLocalHost(cfg.Host) {
 		return false
 	}
-	return slices.ContainsFunc(cfg.Fallbacks, func(f *pgconn.FallbackConfig) bool { return f.TLSConfig == nil && !isLocalHost(f.Host) })
+	return slices.ContainsFunc(
+		cfg.Fallbacks, func(f *pgconn.FallbackConfig) bool { return f.TLSConfig == nil && !isLocalHost(f.Host) },
+	)
 }
 
 func withParameter(text, parameter string) string {
@@ -136,7 +144,9 @@ func setEncoding(params map[string]string) error {
 		params[name] = "UTF8"
 		return nil
 	}
-	return errors.New("parameters of the URL: client_encoding can be UTF8 alone; the encoding of the database may be any")
+	return errors.New(
+		"parameters of the URL: client_encoding can be UTF8 alone; the encoding of the database may be any",
+	)
 }
 
 // applicationName identifies our connections to the database administrator.
@@ -245,7 +255,9 @@ func disableCharPadding(params map[string]string) {
 // String returns the database's URL without user, password and parameters.
 func (s *Source) String() string {
 	if s.postgres != nil {
-		return fmt.Sprintf("postgres://%s/%s", net.JoinHostPort(s.postgres.Host, fmt.Sprint(s.postgres.Port)), s.postgres.Database)
+		return fmt.Sprintf(
+			"postgres://%s/%s", net.JoinHostPort(s.postgres.Host, fmt.Sprint(s.postgres.Port)), s.postgres.Database,
+		)
 	}
 	return fmt.Sprintf("mysql://%s/%s", s.mysql.Addr, s.mysql.DBName)
 }

@@ -49,7 +49,10 @@ func (s Spec) Check() error {
 // dialect's suffix for a cast to text.
 func (s Spec) selectList(key string, quote byte, asText string) (list, where string) {
 	bounded := func(column string) string {
-		return fmt.Sprintf("COALESCE(OCTET_LENGTH(%s), -1), CASE WHEN OCTET_LENGTH(%s) <= %d THEN %s END, ", column, column, maxColumnBytes, column)
+		return fmt.Sprintf(
+			"COALESCE(OCTET_LENGTH(%s), -1), CASE WHEN OCTET_LENGTH(%s) <= %d THEN %s END, ", column, column,
+			maxColumnBytes, column,
+		)
 	}
 	list = key + ", " + bounded("t."+quoteName(s.Blob, quote))
 	for _, name := range []string{s.Context, s.To} {

@@ -29,27 +29,30 @@ func (t *Table) NewStore(method migrate.Method, rules migrate.Rules, input, undo
 }
 
 // Begin checks that the table is writable, opens the undo log, and continues after the last checkpoint's key.
-func (m *Store) Begin(ctx context.Context, h journal.History) (err error) {
-	if len(m.rules.Contexts) > 0 {
-		return fmt.Errorf("%w: encryption contexts would change, and the column that the application reads them from would not", ErrUnsupported)
+func (s *Store) Begin(ctx context.Context, h journal.History) (err error) {
+	if len(s.rules.Contexts) > 0 {
+		return fmt.Errorf(
+			"%w: encryption contexts would change, and the column that the application reads them from would not",
+			ErrUnsupported,
+		)
 	}
-	m.run = ctx
-	if err := m.CheckWritable(ctx); err != nil {
+	s.run = ctx
+	if err := s.CheckWritable(ctx); err != nil {
 		return err
 	}
 	if !h.Begun {
-		m.undo, err = undo.Create(m.path, m.input)
+		s.undo, err = undo.Create(s.path, s.input)
 		return err
 	}
 	last := h.Last()
-	m.undo, err = undo.Open(m.path, m.input, last.Output)
+	s.undo, err = undo.Open(s.path, s.input, last.Output)
 	if err != nil {
 		return err
 	}
 	if last.Rows > 0 {
-		m.number = last.Rows
-		m.last = last.Key
-		m.after = &last.Key
+		s.number = last.Rows
+		s.last = last.Key
+		s.after = &last.Key
 	}
 	return nil
 }
@@ -59,19 +62,19 @@ func (m *Store) Begin(ctx context.Context, h journal.History) (err error) {
 const defaultWriteBatch = 500
 
 // WriteBatchSize returns the preferred number of rows for one Write.
-func (m *Store) WriteBatchSize() int { return m.batchRows }
+func (s *Store) WriteBatchSize() int { return s.batchRows }
 
 // Position returns the key of the last row read.
-func (m *Store) Position() journal.Position { return journal.Position{Key: m.last} }
+func (s *Store) Position() journal.Position { return journal.Position{Key: s.last} }
 
 // Sync returns the size of the undo log. Written rows are already durable, because the database has committed them.
-func (m *Store) Sync() (int64, error) { return m.undo.Size(), nil }
+func (s *Store) Sync() (int64, error) { return s.undo.Size(), nil }
 
 // Close closes the connections and the undo log.
-func (m *Store) Close() error {
-	err := m.Table.Close()
-	if m.undo != nil {
-		err = errors.Join(err, m.undo.Close())
+func (s *Store) Close() error {
+	err := s.Table.Close()
+	if s.undo != nil {
+		err = errors.Join(err, s.undo.Close())
 	}
 	return err
 }

@@ -46,9 +46,13 @@ func (t *Table) swapAll(ctx context.Context, changes []change, guarded bool) ([]
 	}
 	switch {
 	case len(changes) == 1 && class == classConflict:
-		return []swapResult{{rowErr: rowfile.RowErrorf(CodeLocked, "another transaction held the row all the time")}}, nil
+		return []swapResult{{
+			rowErr: rowfile.RowErrorf(CodeLocked, "another transaction held the row all the time"),
+		}}, nil
 	case len(changes) == 1 && class == classCanceled:
-		return []swapResult{{rowErr: rowfile.RowErrorf(CodeDatabase, "the server ended the statement each time: %v", err)}}, nil
+		return []swapResult{{rowErr: rowfile.RowErrorf(
+			CodeDatabase, "the server ended the statement each time: %v", err,
+		)}}, nil
 	case len(changes) == 1:
 		return []swapResult{{rowErr: rowfile.RowErrorf(CodeDatabase, "%v", err)}}, nil
 	}

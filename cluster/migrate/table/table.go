@@ -189,7 +189,9 @@ func (t *Table) checkFits(c undo.Change) *rowfile.RowError {
 	if t.layout.maxBlobLen == 0 || size <= t.layout.maxBlobLen {
 		return nil
 	}
-	return rowfile.RowErrorf(CodeTooLong, "the new blob takes %d, and column %q holds %d", size, t.spec.Blob, t.layout.maxBlobLen)
+	return rowfile.RowErrorf(
+		CodeTooLong, "the new blob takes %d, and column %q holds %d", size, t.spec.Blob, t.layout.maxBlobLen,
+	)
 }
 
 // Error codes that only table rows can have.

@@ -11,30 +11,36 @@ import (
 // Write replaces the old blobs with the new ones by compare-and-swap. A row that another writer has changed since it
 // was read is read, moved and written once more. It fails if it has changed again or was deleted. A row that no longer
 // meets the condition is skipped.
-func (m *Store) Write(ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
-	unwritten, err := m.replace(ctx, rows, outcomes)
+func (s *Store) Write(ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
+	unwritten, err := s.replace(ctx, rows, outcomes)
 	if err != nil || len(unwritten) == 0 {
 		return err
 	}
-	fresh, indexes, err := m.reread(ctx, rows, outcomes, unwritten)
+	fresh, indexes, err := s.reread(ctx, rows, outcomes, unwritten)
 	if err != nil || len(fresh) == 0 {
 		return err
 	}
 	for _, row := range fresh {
-		m.rules.Apply(row)
+		s.rules.Apply(row)
 	}
-	moved, err := migrate.MoveBatch(ctx, m.method, fresh)
+	moved, err := migrate.MoveBatch(ctx, s.method, fresh)
 	if err != nil {
 		return err
 	}
-	unwritten, err = m.replace(ctx, fresh, moved)
+	unwritten, err = s.replace(ctx, fresh, moved)
 	if err != nil {
 		return err
 	}
 	for _, l := range unwritten {
-		rowErr := rowfile.RowErrorf(rowfile.CodeChanged, "another writer changed the row twice meanwhile; what it wrote stays")
+		rowErr := rowfile.RowErrorf(
+			rowfile.CodeChanged, "another writer changed the row twice meanwhile; what it wrote stays",
+		)
 		if l.found == undo.StateBefore {
-			rowErr = rowfile.RowErrorf(CodeDatabase, "the database did not take the write and gave no error, as where a trigger or rule passes over it; the old ciphertext is still there")
+			rowErr = rowfile.RowErrorf(
+				CodeDatabase,
+				"the database did not take the write and gave no error, as where a trigger or rule passes over it; "+
+					"the old ciphertext is still there",
+			)
 		}
 		moved[l.index] = failed(moved[l.index], rowErr)
 	}
@@ -63,7 +69,9 @@ type unwrittenRow struct {
 // replace syncs the old blobs of the moved rows to the undo log and then writes the new blobs. It updates the outcomes
 // of rows that were rejected, deleted or no longer meet the condition, and returns the other rows that do not hold
 // their new blob.
-func (m *Store) replace(ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) (unwritten []unwrittenRow, err error) {
+func (s *Store) replace(
+	ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome,
+) (unwritten []unwrittenRow, err error) {
 	var changes []change
 	var undoChanges []undo.Change
 	var indexes []int
@@ -72,9 +80,9 @@ func (m *Store) replace(ctx context.Context, rows []*rowfile.Row, outcomes []row
 		if o.Status != rowfile.Moved {
 			continue
 		}
-		before, after, isText := row.ColumnValues(&m.blobs, o.Blob)
+		before, after, isText := row.ColumnValues(&s.blobs, o.Blob)
 		c := change{undo.Change{Row: row.Number, Key: row.ID, Before: before, After: after, Text: isText}, row.To}
-		if rowErr := m.checkFits(c.Change); rowErr != nil {
+		if rowErr := s.checkFits(c.Change); rowErr != nil {
 			*o = failed(*o, rowErr)
 			continue
 		}
@@ -85,22 +93,24 @@ func (m *Store) replace(ctx context.Context, rows []*rowfile.Row, outcomes []row
 	if len(changes) == 0 {
 		return nil, nil
 	}
-	if err := m.undo.Append(undoChanges...); err != nil {
+	if err := s.undo.Append(undoChanges...); err != nil {
 		return nil, err
 	}
-	if err := m.undo.Sync(); err != nil {
+	if err := s.undo.Sync(); err != nil {
 		return nil, err
 	}
-	results, err := m.swapAll(ctx, changes, true)
+	results, err := s.swapAll(ctx, changes, true)
 	if err != nil {
-		return nil, wrapError(m.db, "writing the table", err)
+		return nil, wrapError(s.db, "writing the table", err)
 	}
 	for i, r := range results {
 		switch {
 		case r.rowErr != nil:
 			outcomes[indexes[i]] = failed(outcomes[indexes[i]], r.rowErr)
 		case r.found == undo.StateMissing:
-			outcomes[indexes[i]] = failed(outcomes[indexes[i]], rowfile.RowErrorf(rowfile.CodeChanged, "another writer deleted the row meanwhile"))
+			outcomes[indexes[i]] = failed(outcomes[indexes[i]], rowfile.RowErrorf(
+				rowfile.CodeChanged, "another writer deleted the row meanwhile",
+			))
 		case r.found == undo.StateAfter:
 		case r.outside:
 			outcomes[indexes[i]] = skipped(outcomes[indexes[i]])
@@ -113,12 +123,14 @@ func (m *Store) replace(ctx context.Context, rows []*rowfile.Row, outcomes []row
 
 // reread reads unwritten rows again. It returns those that still exist and meet the condition, with their indexes in
 // rows.
-func (m *Store) reread(ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome, unwritten []unwrittenRow) (fresh []*rowfile.Row, indexes []int, err error) {
+func (s *Store) reread(
+	ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome, unwritten []unwrittenRow,
+) (fresh []*rowfile.Row, indexes []int, err error) {
 	keys := make([]string, len(unwritten))
 	for i, l := range unwritten {
 		keys[i] = rows[l.index].ID
 	}
-	records, err := m.lookUp(ctx, keys)
+	records, err := s.lookUp(ctx, keys)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -126,14 +138,16 @@ func (m *Store) reread(ctx context.Context, rows []*rowfile.Row, outcomes []rowf
 		r := records[i]
 		index := l.index
 		if r == nil {
-			outcomes[index] = failed(outcomes[index], rowfile.RowErrorf(rowfile.CodeChanged, "another writer deleted the row meanwhile"))
+			outcomes[index] = failed(outcomes[index], rowfile.RowErrorf(
+				rowfile.CodeChanged, "another writer deleted the row meanwhile",
+			))
 			continue
 		}
 		if !r.meets {
 			outcomes[index] = skipped(outcomes[index])
 			continue
 		}
-		row := m.row(*r, rows[index].Number)
+		row := s.row(*r, rows[index].Number)
 		row.ID = keys[i] // keep the spelling by which the run knows the row
 		fresh = append(fresh, row)
 		indexes = append(indexes, index)

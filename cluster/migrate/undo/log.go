@@ -24,17 +24,18 @@ import (
 //
 //	CRC-32C of the JSON, 8 hex digits || space || a JSON object || newline
 //
-// The first line is the [Header]. Each [Change] is synced before its new blob is written anywhere else, so every applied
-// change is in the log. The reverse does not hold: a logged change may never have been applied, because the run was
-// killed or another writer came first, and a key may appear twice.
+// The first line is the [Header]. Each [Change] is synced before its new blob is written anywhere else, so every
+// applied change is in the log. The reverse does not hold: a logged change may never have been applied, because the run
+// was killed or another writer came first, and a key may appear twice.
 //
 // Lines are synced in groups, and each line states how many bytes were synced before its group. A line with a bad
 // checksum is a torn write if the journal does not cover it, no later line states that it was synced, and either no
-// valid line follows it or it has a hole of zeros, as a power loss leaves in an unsynced group. Otherwise it is corrupt.
+// valid line follows it or it has a hole of zeros, as a power loss leaves in an unsynced group. Otherwise it is
+// corrupt.
 type Log struct {
 	file    *os.File
 	pending []byte // not written yet
-	synced  int64  // bytes of the file
+	synced  int64  // size of the synced part of the file
 }
 
 // Header identifies the run that an undo log belongs to.
@@ -73,7 +74,9 @@ var (
 	// ErrCorrupt means that an undo log has content that no run wrote.
 	ErrCorrupt = errors.New("the undo file is damaged")
 	// ErrRolledBack means that a run cannot be resumed because a rollback has started.
-	ErrRolledBack = errors.New("this run was rolled back; a new one, with another journal or --restart, moves the rows again")
+	ErrRolledBack = errors.New(
+		"this run was rolled back; a new one, with another journal or --restart, moves the rows again",
+	)
 )
 
 // File locates a run's undo log and holds the journal's facts about it.
@@ -123,7 +126,11 @@ func (u *Log) writeHeader(path, input string) error {
 		return err
 	}
 	if !bytes.HasPrefix(u.pending, found) {
-		return fmt.Errorf("%s: %w, and there is no journal of a run that wrote it; it may have the only old ciphertexts: give another --journal, or move it away", path, os.ErrExist)
+		return fmt.Errorf(
+			"%s: %w, and there is no journal of a run that wrote it; it may have the only old ciphertexts: "+
+				"give another --journal, or move it away",
+			path, os.ErrExist,
+		)
 	}
 	return errors.Join(u.Sync(), durable.SyncDir(filepath.Dir(path)))
 }
@@ -375,7 +382,9 @@ func (r *Reader) readHeader() (Header, error) {
 	case err != nil:
 		return Header{}, err
 	case l.Undo.Version != formatVersion:
-		return *l.Undo, fmt.Errorf("it has format %d, and this version of Meridian reads format %d", l.Undo.Version, formatVersion)
+		return *l.Undo, fmt.Errorf(
+			"it has format %d, and this version of Meridian reads format %d", l.Undo.Version, formatVersion,
+		)
 	}
 	return *l.Undo, nil
 }
@@ -401,7 +410,7 @@ func (r *Reader) Next() (Change, error) {
 	}
 }
 
-// ReadLine reads the next line. It returns [io.EOF] for a torn write at the end of the log, and [ErrCorrupt] for any
+// readLine reads the next line. It returns [io.EOF] for a torn write at the end of the log, and [ErrCorrupt] for any
 // other bad line or if the log is shorter than the journal says.
 func (r *Reader) readLine() (logLine, error) {
 	at := r.offset

@@ -123,7 +123,10 @@ type leftRow struct {
 
 // failure explains why the row was not restored.
 func (l leftRow) failure(key string) journal.Failure {
-	f := journal.Failure{Row: l.number, ID: key, Code: rowfile.CodeChanged, Reason: "another writer has changed it since; it stays as it is"}
+	f := journal.Failure{
+		Row: l.number, ID: key, Code: rowfile.CodeChanged,
+		Reason: "another writer has changed it since; it stays as it is",
+	}
 	switch l.found {
 	case StateMissing:
 		f.Reason = "another writer has deleted it since"
@@ -164,7 +167,7 @@ func (b *rollback) restoreAll(ctx context.Context, r *Reader) error {
 	}
 }
 
-// restoreBatchSize restores the collected changes and counts the results.
+// restoreBatch restores the collected changes and counts the results.
 func (b *rollback) restoreBatch(ctx context.Context) error {
 	if len(b.batch) == 0 {
 		return nil

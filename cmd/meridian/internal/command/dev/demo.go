@@ -55,14 +55,19 @@ func runDemo(ctx context.Context, out io.Writer) (err error) {
 	}
 	defer cluster.stop(os.Stderr)
 	d := &demo{servers: cluster, out: out}
-	fmt.Fprintf(out, "meridian %s demo: two regions of three servers each, every server a process of its own on 127.0.0.1.\n\n", cli.Version())
+	fmt.Fprintf(
+		out, "meridian %s demo: two regions of three servers each, every server a process of its own on 127.0.0.1.\n\n",
+		cli.Version(),
+	)
 	stepStart := time.Now()
 	startCtx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	if err := d.start(startCtx); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "     %-58s %35.1f s\n", "six servers are started, each can decrypt", time.Since(stepStart).Seconds())
+	fmt.Fprintf(
+		out, "     %-58s %35.1f s\n", "six servers are started, each can decrypt", time.Since(stepStart).Seconds(),
+	)
 	if err := d.runSteps(ctx); err != nil {
 		return err
 	}

@@ -33,7 +33,9 @@ func (d *demo) migrateRows(ctx context.Context, first, second *devregion.Region)
 	if err := d.generateRows(ctx, first, input); err != nil {
 		return err
 	}
-	d.printStep(fmt.Sprintf("%d data keys are made, and kept in a file", demoRows), first.ID, "", "", time.Since(stepStart))
+	d.printStep(
+		fmt.Sprintf("%d data keys are made, and kept in a file", demoRows), first.ID, "", "", time.Since(stepStart),
+	)
 	from, err := newRemoteRegion(first)
 	if err != nil {
 		return err
@@ -56,7 +58,10 @@ func (d *demo) migrateRows(ctx context.Context, first, second *devregion.Region)
 	if err := runDemoRows(ctx, method, input, output, from, to); err != nil {
 		return err
 	}
-	d.printStep(fmt.Sprintf("all %d move, unseen by who moves them", demoRows), second.ID, "", to.Traffic().Last, time.Since(stepStart))
+	d.printStep(
+		fmt.Sprintf("all %d move, unseen by who moves them", demoRows), second.ID, "", to.Traffic().Last,
+		time.Since(stepStart),
+	)
 	stepStart = time.Now()
 	if err := verifyDemoRows(ctx, method, input, output); err != nil {
 		return err
@@ -80,7 +85,10 @@ func (d *demo) generateRows(ctx context.Context, r *devregion.Region, path strin
 	rows := bufio.NewWriter(file)
 	for i := range demoRows {
 		var generated struct{ CiphertextBlob string }
-		_, err := c.Call(ctx, "GenerateDataKeyWithoutPlaintext", map[string]string{"KeyId": demoAlias, "EncryptionContext": demoContext}, &generated)
+		_, err := c.Call(
+			ctx, "GenerateDataKeyWithoutPlaintext",
+			map[string]string{"KeyId": demoAlias, "EncryptionContext": demoContext}, &generated,
+		)
 		if err != nil {
 			return err
 		}
@@ -115,7 +123,8 @@ func runDemoRows(ctx context.Context, method *remote.Native, input, output strin
 	defer file.Close()
 	last, err := migrate.Run(ctx, migrate.Config{
 		Header:  journal.Header{Way: journal.WayNative, From: from.ID, To: to.ID, Input: input, Output: output},
-		Journal: output + ".journal", Medium: migrate.NewFiles(file, output, demoFormat), Way: method, Tool: cli.Version(), Regions: []migrate.TrafficSource{from, to},
+		Journal: output + ".journal", Medium: migrate.NewFiles(file, output, demoFormat), Way: method,
+		Tool: cli.Version(), Regions: []migrate.TrafficSource{from, to},
 	})
 	if err == nil && (last.Rows != demoRows || last.Counts.Moved != demoRows) {
 		err = fmt.Errorf("of %d data keys %d were moved", last.Rows, last.Counts.Moved)

@@ -75,7 +75,9 @@ func (d *demo) runSteps(ctx context.Context) error {
 	}
 	var moved struct{ CiphertextBlob string }
 	err = d.call(ctx, second, second.Nodes[0], "it is encrypted again under "+demoAlias+" there", "Encrypt",
-		map[string]string{"KeyId": demoAlias, "Plaintext": decrypted.Plaintext, "EncryptionContext": demoContext}, &moved)
+		map[string]string{
+			"KeyId": demoAlias, "Plaintext": decrypted.Plaintext, "EncryptionContext": demoContext,
+		}, &moved)
 	if err != nil {
 		return err
 	}
@@ -144,7 +146,9 @@ func (d *demo) expectWrongRegion(ctx context.Context, r *devregion.Region, blob,
 	}
 	defer c.Close()
 	stepStart := time.Now()
-	resp, err := c.Call(ctx, "Decrypt", map[string]string{"CiphertextBlob": blob, "EncryptionContext": demoContext}, nil)
+	resp, err := c.Call(
+		ctx, "Decrypt", map[string]string{"CiphertextBlob": blob, "EncryptionContext": demoContext}, nil,
+	)
 	took := time.Since(stepStart)
 	var apiErr *client.Error
 	if !errors.As(err, &apiErr) {
@@ -170,7 +174,9 @@ func (d *demo) kill(r *devregion.Region, n *devregion.Node) error {
 }
 
 // call calls an action on one node, checks that this node served it, and prints the step.
-func (d *demo) call(ctx context.Context, r *devregion.Region, n *devregion.Node, step, action string, params map[string]string, out any) error {
+func (d *demo) call(
+	ctx context.Context, r *devregion.Region, n *devregion.Node, step, action string, params map[string]string, out any,
+) error {
 	c, err := r.Client(n)
 	if err != nil {
 		return err
@@ -183,7 +189,10 @@ func (d *demo) call(ctx context.Context, r *devregion.Region, n *devregion.Node,
 		return fmt.Errorf("%s on %s: %w", action, n.ID, err)
 	}
 	if resp.Region != r.ID || resp.Node != n.ID || resp.RequestID == "" {
-		return fmt.Errorf("%s on %s was answered by node %q of region %q, request %q", action, n.ID, resp.Node, resp.Region, resp.RequestID)
+		return fmt.Errorf(
+			"%s on %s was answered by node %q of region %q, request %q", action, n.ID, resp.Node, resp.Region,
+			resp.RequestID,
+		)
 	}
 	d.printStep(step, resp.Region, resp.Node, resp.RequestID, took)
 	return nil
@@ -207,7 +216,10 @@ func (d *demo) printStep(step, region, node, requestID string, took time.Duratio
 			*s = "–"
 		}
 	}
-	fmt.Fprintf(d.out, " %2d  %-52s %-10s  %-13s %-36s %9.1f ms\n", d.steps, step, region, node, requestID, float64(took.Microseconds())/1000)
+	fmt.Fprintf(
+		d.out, " %2d  %-52s %-10s  %-13s %-36s %9.1f ms\n", d.steps, step, region, node, requestID,
+		float64(took.Microseconds())/1000,
+	)
 }
 
 // applicationAEAD returns the cipher that an application would use: AES-GCM under its data key.

@@ -44,7 +44,9 @@ Never for production: the access key is public.`,
 				if len(cli.Suggestions(c, args[0])) > 0 {
 					return cli.UnknownCommand(c, args[0])
 				}
-				return fmt.Errorf("unknown command %q for %q; a program to run stands behind --", args[0], c.CommandPath())
+				return fmt.Errorf(
+					"unknown command %q for %q; a program to run stands behind --", args[0], c.CommandPath(),
+				)
 			}
 			return nil
 		},
@@ -64,9 +66,15 @@ Never for production: the access key is public.`,
 	f := c.Flags()
 	f.IntVar(&o.nodes, "nodes", 1, "servers in each region")
 	f.IntVar(&o.regions, "regions", 1, "regions")
-	f.IntVar(&o.port, "port", 0, "first of a row of ports, four for each server (default 9410; free ones with --ready-file or a command)")
+	f.IntVar(
+		&o.port, "port", 0,
+		"first of a row of ports, four for each server (default 9410; free ones with --ready-file or a command)",
+	)
 	f.StringVar(&o.persist, "persist", "", "keep the data in this `DIR`, and go on with what is there")
-	f.StringVar(&o.readyFile, "ready-file", "", "write `FILE` (JSON: endpoints, CA, access key, processes) once every server can decrypt")
+	f.StringVar(
+		&o.readyFile, "ready-file", "",
+		"write `FILE` (JSON: endpoints, CA, access key, processes) once every server can decrypt",
+	)
 	f.StringArrayVar(&o.set, "set", nil, "one configuration value of every server, as `PATH=VALUE`; may be repeated")
 	f.DurationVar(&o.restart, "restart", 0, "start a server that died again after this time (default: it stays dead)")
 	c.AddCommand(newDevEnvCommand(), newDevSnippetsCommand())

@@ -47,7 +47,9 @@ func newDevEnvCommand() *cobra.Command {
 func runningDevRegion(id string) (*cli.ReadyRegion, error) {
 	f, err := cli.ReadDevFile()
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, cli.Fail(cli.ExitUnavailable, errors.New("no dev instance is running; start one with: meridian dev"))
+		return nil, cli.Fail(
+			cli.ExitUnavailable, errors.New("no dev instance is running; start one with: meridian dev"),
+		)
 	}
 	if err != nil {
 		return nil, err

@@ -23,10 +23,15 @@ func ensureDemoKey(ctx context.Context, r *devregion.Region) (demoKey, error) {
 	}
 	_, err = c.Call(ctx, "DescribeKey", map[string]string{"KeyId": devregion.DemoAlias}, &key)
 	if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == "Forbidden.AliasNotFound" {
-		if _, err := c.Call(ctx, "CreateKey", map[string]string{"Description": "made by meridian dev"}, &key); err != nil {
+		if _, err := c.Call(
+			ctx, "CreateKey", map[string]string{"Description": "made by meridian dev"}, &key,
+		); err != nil {
 			return demoKey{}, err
 		}
-		_, err = c.Call(ctx, "CreateAlias", map[string]string{"KeyId": key.KeyMetadata.KeyId, "AliasName": devregion.DemoAlias}, nil)
+		_, err = c.Call(
+			ctx, "CreateAlias", map[string]string{"KeyId": key.KeyMetadata.KeyId, "AliasName": devregion.DemoAlias},
+			nil,
+		)
 	}
 	return demoKey{key.KeyMetadata.KeyId, key.KeyMetadata.KeySpec}, err
 }

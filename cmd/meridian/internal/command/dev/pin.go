@@ -73,14 +73,18 @@ func readTransportKey(ctx context.Context, r *devregion.Region) (k transportKey,
 }
 
 // awaitPins waits until a node passes a dry run of an export to each other region.
-func awaitPins(ctx context.Context, r *devregion.Region, n *devregion.Node, keys map[*devregion.Region]transportKey) error {
+func awaitPins(
+	ctx context.Context, r *devregion.Region, n *devregion.Node, keys map[*devregion.Region]transportKey,
+) error {
 	c, err := r.Client(n)
 	if err != nil {
 		return err
 	}
 	defer c.Close()
 	var encrypted struct{ CiphertextBlob string }
-	if _, err := c.Call(ctx, "Encrypt", map[string]string{"KeyId": devregion.DemoAlias, "Plaintext": "AA=="}, &encrypted); err != nil {
+	if _, err := c.Call(
+		ctx, "Encrypt", map[string]string{"KeyId": devregion.DemoAlias, "Plaintext": "AA=="}, &encrypted,
+	); err != nil {
 		return err
 	}
 	blob, err := base64.StdEncoding.DecodeString(encrypted.CiphertextBlob)
@@ -91,8 +95,12 @@ func awaitPins(ctx context.Context, r *devregion.Region, n *devregion.Node, keys
 		if other == r {
 			continue
 		}
-		body := batch.AppendBytes(batch.AppendBytes(batch.AppendBytes(nil, key.PublicKey), blob), crypto.Context{}.Canonical())
-		params := map[string]string{"To": other.ID, "TransportKeyVersion": fmt.Sprint(key.TransportKeyVersion), "DryRun": "true"}
+		body := batch.AppendBytes(
+			batch.AppendBytes(batch.AppendBytes(nil, key.PublicKey), blob), crypto.Context{}.Canonical(),
+		)
+		params := map[string]string{
+			"To": other.ID, "TransportKeyVersion": fmt.Sprint(key.TransportKeyVersion), "DryRun": "true",
+		}
 		if err := retryUntilOK(ctx, func() error {
 			_, err := c.CallRows(ctx, "ExportDataKeys", params, body)
 			if apiErr, ok := errors.AsType[*client.Error](err); ok && apiErr.Code == "DryRunOperationError" {
@@ -112,6 +120,9 @@ func retryUntilOK(ctx context.Context, call func() error) error {
 	pauses := backoff.NewExponentialBackOff()
 	pauses.InitialInterval = 10 * time.Millisecond
 	pauses.MaxInterval = 200 * time.Millisecond
-	_, err := backoff.Retry(ctx, func() (struct{}, error) { return struct{}{}, call() }, backoff.WithBackOff(pauses), backoff.WithMaxElapsedTime(0))
+	_, err := backoff.Retry(
+		ctx, func() (struct{}, error) { return struct{}{}, call() }, backoff.WithBackOff(pauses),
+		backoff.WithMaxElapsedTime(0),
+	)
 	return err
 }

@@ -71,7 +71,9 @@ func (d *devRun) prepare(dir string) error {
 		args = append(args, "--set", s)
 	}
 	var err error
-	d.servers, err = prepareServers(devregion.Options{Dir: dir, Regions: d.o.regions, Nodes: d.o.nodes, Port: port}, args...)
+	d.servers, err = prepareServers(
+		devregion.Options{Dir: dir, Regions: d.o.regions, Nodes: d.o.nodes, Port: port}, args...,
+	)
 	if err != nil {
 		return err
 	}
@@ -152,7 +154,11 @@ func (d *devRun) chooseDevFile() string {
 	if err != nil || !other.Alive() || other.PID == 0 || d.written.SameProcesses(other) {
 		return shared
 	}
-	fmt.Fprintf(d.err, "Another dev instance runs and stays the one that meridian's verbs find. For this one:\n  export %s=%s\n", cli.DevFileVariable, cli.ShellQuote(private))
+	fmt.Fprintf(
+		d.err,
+		"Another dev instance runs and stays the one that meridian's verbs find. For this one:\n  export %s=%s\n",
+		cli.DevFileVariable, cli.ShellQuote(private),
+	)
 	return private
 }
 

@@ -36,7 +36,9 @@ func prepareServers(o devregion.Options, args ...string) (*servers, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &servers{layout, &devregion.Launcher{Binary: self, Args: args}, map[*devregion.Node]*devregion.Process{}}, nil
+	return &servers{
+		layout, &devregion.Launcher{Binary: self, Args: args}, map[*devregion.Node]*devregion.Process{},
+	}, nil
 }
 
 // start starts all servers and waits until each can decrypt.

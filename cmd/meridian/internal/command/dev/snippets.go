@@ -35,12 +35,15 @@ func writeSnippets(w io.Writer, r *cli.ReadyRegion) error {
 	first := r.Endpoints[0]
 	values := map[string]string{
 		"ID": r.AccessKeyID, "Secret": r.AccessKeySecret, "Region": r.ID, "Account": r.Account, "CA": r.CAFile,
-		"HTTPS": strings.TrimPrefix(first, "https://"), "HTTP": strings.TrimPrefix(first, "https://"), "Alias": devregion.DemoAlias,
+		"HTTPS": strings.TrimPrefix(first, "https://"), "HTTP": strings.TrimPrefix(first, "https://"),
+		"Alias": devregion.DemoAlias,
 	}
 	if len(r.HTTPEndpoints) > 0 {
 		values["HTTP"] = strings.TrimPrefix(r.HTTPEndpoints[0], "http://")
 	}
-	return template.Must(template.New("snippets").Funcs(template.FuncMap{"program": snippetProgram}).Parse(snippets)).Execute(w, values)
+	return template.Must(
+		template.New("snippets").Funcs(template.FuncMap{"program": snippetProgram}).Parse(snippets),
+	).Execute(w, values)
 }
 
 //go:embed snippets/*.txt

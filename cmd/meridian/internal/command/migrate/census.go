@@ -47,11 +47,17 @@ nothing: how many data keys still hang on a version shows before it is given up.
 			}
 			p.Table(w, []string{"KEY", "VERSION", "REGION", "CIPHERTEXTS"}, cells)
 			if census.NotBlobs > 0 {
-				fmt.Fprintf(w, "%s of %s rows hold no ciphertext of Meridian\n", cli.Grouped(uint64(census.NotBlobs)), cli.Grouped(uint64(census.Rows)))
+				fmt.Fprintf(
+					w, "%s of %s rows hold no ciphertext of Meridian\n", cli.Grouped(uint64(census.NotBlobs)),
+					cli.Grouped(uint64(census.Rows)),
+				)
 			}
 		})
 		if err == nil && census.Unreadable > 0 {
-			err = cli.Fail(cli.ExitFailedRows, fmt.Errorf("%d of %d rows cannot be read, so nobody knows what they are sealed under; %s", census.Unreadable, census.Rows, census.FirstError))
+			err = cli.Fail(cli.ExitFailedRows, fmt.Errorf(
+				"%d of %d rows cannot be read, so nobody knows what they are sealed under; %s", census.Unreadable,
+				census.Rows, census.FirstError,
+			))
 		}
 		return err
 	}
@@ -63,7 +69,9 @@ nothing: how many data keys still hang on a version shows before it is given up.
 
 // countAll adds the rows of the files, the directory or the table to the census. The command line may name only one of
 // these kinds.
-func countAll(c *cobra.Command, census *report.Census, files *rowFlags, dir *dirFlags, table *tableFlags, args []string) error {
+func countAll(
+	c *cobra.Command, census *report.Census, files *rowFlags, dir *dirFlags, table *tableFlags, args []string,
+) error {
 	switch {
 	case table.given() && len(args) > 0:
 		return cli.UsageError("%s: the ciphertexts are in files or in the table of --db, not in both", args[0])
@@ -72,7 +80,9 @@ func countAll(c *cobra.Command, census *report.Census, files *rowFlags, dir *dir
 	case table.given():
 		return table.count(c, census)
 	case dir.given() && len(args) > 0:
-		return cli.UsageError("%s: the ciphertexts are in files of rows or in the folder of --dir, not in both", args[0])
+		return cli.UsageError(
+			"%s: the ciphertexts are in files of rows or in the folder of --dir, not in both", args[0],
+		)
 	case dir.given():
 		if err := dir.check(c); err != nil {
 			return err

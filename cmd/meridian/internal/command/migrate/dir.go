@@ -24,13 +24,18 @@ type dirFlags struct {
 
 func (f *dirFlags) addTo(c *cobra.Command) {
 	f.addContextTo(c)
-	c.Flags().StringVar(&f.key, "to-key", "", "`KEY` of the destination for all files of --dir (default: as --map says)")
+	c.Flags().StringVar(
+		&f.key, "to-key", "", "`KEY` of the destination for all files of --dir (default: as --map says)",
+	)
 }
 
 // addContextTo declares the flags for commands that decrypt the files but need no target key.
 func (f *dirFlags) addContextTo(c *cobra.Command) {
 	f.addDirTo(c)
-	c.Flags().StringArrayVar(&f.context, "context", nil, "`NAME=VALUE` of the encryption context of files of --dir that have no FILE.context beside them")
+	c.Flags().StringArrayVar(
+		&f.context, "context", nil,
+		"`NAME=VALUE` of the encryption context of files of --dir that have no FILE.context beside them",
+	)
 }
 
 // addDirTo declares the flags that select the files.
@@ -55,9 +60,15 @@ func checkNoDirFlags(c *cobra.Command) error {
 
 // check rejects the flags that do not apply to a directory, and then calls checkDir.
 func (f *dirFlags) check(c *cobra.Command) error {
-	for _, name := range []string{"format", "compression", "compare-ids", "col-ciphertext", "col-id", "col-context", "col-to", "col-context-to", "map-context"} {
+	fileFlags := []string{
+		"format", "compression", "compare-ids", "col-ciphertext", "col-id", "col-context", "col-to", "col-context-to",
+		"map-context",
+	}
+	for _, name := range fileFlags {
 		if flag := c.Flags().Lookup(name); flag != nil && flag.Changed {
-			return cli.UsageError("--%s is for files of rows; those of --dir hold one ciphertext each, and keep their contexts", name)
+			return cli.UsageError(
+				"--%s is for files of rows; those of --dir hold one ciphertext each, and keep their contexts", name,
+			)
 		}
 	}
 	return f.checkDir()
@@ -97,7 +108,9 @@ func (f *dirFlags) config(out, journalPath string) (rowdir.Config, error) {
 
 // options returns the journal header's options for the directory.
 func (f *dirFlags) options() map[string]string {
-	return map[string]string{journal.OptionGlob: f.glob, journal.OptionContext: journal.RedactValues(f.context), "key": f.key}
+	return map[string]string{
+		journal.OptionGlob: f.glob, journal.OptionContext: journal.RedactValues(f.context), "key": f.key,
+	}
 }
 
 // openDir opens a directory for use without a run.

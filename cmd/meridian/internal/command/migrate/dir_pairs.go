@@ -17,9 +17,13 @@ import (
 func openDirOfRun(h journal.Header, journalPath string) (*rowdir.Folder, error) {
 	// no shard option gives the zero Shard, which is all rows
 	shard, _ := migrate.ParseShard(h.Options[journal.OptionShard])
-	files, err := openDir(rowdir.Config{Dir: h.Input, Glob: h.Options[journal.OptionGlob], Journal: journalPath, Shared: shard.Count > 1})
+	files, err := openDir(rowdir.Config{
+		Dir: h.Input, Glob: h.Options[journal.OptionGlob], Journal: journalPath, Shared: shard.Count > 1,
+	})
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, cli.Fail(cli.ExitNotFound, fmt.Errorf("%w: the journal names the folder as it was given to the run, so start this where that was started", err))
+		return nil, cli.Fail(cli.ExitNotFound, fmt.Errorf(
+			"%w: the journal names the folder as it was given to the run, so start this where that was started", err,
+		))
 	}
 	return files, err
 }

@@ -27,7 +27,10 @@ func (f *regionFlags) callError(err error) error {
 		if noResponse.Last != nil {
 			hint = cli.PortHint(noResponse.Last)
 		}
-		return cli.Fail(cli.ExitUnavailable, fmt.Errorf("%w. Check the addresses (meridian region list, or the file of regions) and that the servers run%s", noResponse, hint))
+		return cli.Fail(cli.ExitUnavailable, fmt.Errorf(
+			"%w. Check the addresses (meridian region list, or the file of regions) and that the servers run%s",
+			noResponse, hint,
+		))
 	case errors.As(err, &regionErr):
 		return cli.CallError(err, regionErr.Region, f.keySources[regionErr.Region], time.Now())
 	}
@@ -44,7 +47,9 @@ func warnUnresponsive(p *cli.Printer) func(*remote.NoResponseError) {
 		if noResponse.Last != nil {
 			reason = ": " + noResponse.Last.Error()
 		}
-		fmt.Fprintln(p.Err, cli.Printable(fmt.Sprintf("region %s does not answer, and is asked on%s", noResponse.Region, reason)))
+		fmt.Fprintln(p.Err, cli.Printable(fmt.Sprintf(
+			"region %s does not answer, and is asked on%s", noResponse.Region, reason,
+		)))
 	}
 }
 

@@ -23,19 +23,33 @@ type execFlags struct {
 }
 
 func (f *execFlags) addTo(c *cobra.Command) {
-	c.Flags().StringVar(&f.command, "exec", "", "`PROGRAM` that reads and writes the rows, in the place of INPUT and --out: a command line of the shell, started with read and with write")
-	c.Flags().StringSliceVar(&f.pass, "exec-env", nil, "`NAMES` of variables that the program gets besides PATH, HOME and LANG (default: all but those that hold the secret of an access key, or the URL of a database with its password)")
+	c.Flags().StringVar(
+		&f.command, "exec", "",
+		"`PROGRAM` that reads and writes the rows, in the place of INPUT and --out: a command line of the shell, "+
+			"started with read and with write",
+	)
+	c.Flags().StringSliceVar(
+		&f.pass, "exec-env", nil,
+		"`NAMES` of variables that the program gets besides PATH, HOME and LANG (default: "+
+			"all but those that hold the secret of an access key, or the URL of a database with its password)",
+	)
 }
 
 // newStore returns the row store for the program. It warns about environment variables that are withheld.
-func (f *execFlags) newStore(c *cobra.Command, p *cli.Printer, columns rowfile.Columns, secrets []crypto.Secret) (*program.Exec, error) {
+func (f *execFlags) newStore(
+	c *cobra.Command, p *cli.Printer, columns rowfile.Columns, secrets []crypto.Secret,
+) (*program.Exec, error) {
 	env, withheld, err := f.environment(os.Environ(), secrets)
 	if err != nil {
 		return nil, err
 	}
 	if len(withheld) > 0 && !p.Quiet {
 		names := strings.Join(withheld, ",")
-		fmt.Fprintln(p.Err, cli.Printable(fmt.Sprintf("the program does not get %s, which holds a secret; --exec-env NAME,... names the variables that it gets instead", names)))
+		fmt.Fprintln(p.Err, cli.Printable(fmt.Sprintf(
+			"the program does not get %s, which holds a secret; --exec-env NAME,... "+
+				"names the variables that it gets instead",
+			names,
+		)))
 	}
 	e := program.New(f.command, env, columns, c.ErrOrStderr())
 	f.started.Store(e)
@@ -48,7 +62,9 @@ func warnStalled(p *cli.Printer) func(program.Stall) {
 		return nil
 	}
 	return func(s program.Stall) {
-		fmt.Fprintln(p.Err, cli.Printable(fmt.Sprintf("%s has not answered for row %d for %s, and is waited for", s.Program, s.Row, s.Waited.Round(time.Second))))
+		fmt.Fprintln(p.Err, cli.Printable(fmt.Sprintf(
+			"%s has not answered for row %d for %s, and is waited for", s.Program, s.Row, s.Waited.Round(time.Second),
+		)))
 	}
 }
 
@@ -69,7 +85,9 @@ func (f *execFlags) check(fileFlags ...string) error {
 		return cli.UsageError("--exec-env: say which program with --exec")
 	}
 	if f.given() && strings.Join(fileFlags, "") != "" {
-		return cli.UsageError("--exec: the program gets the rows, as JSON lines; leave out --out, --compression and --format")
+		return cli.UsageError(
+			"--exec: the program gets the rows, as JSON lines; leave out --out, --compression and --format",
+		)
 	}
 	return nil
 }

@@ -35,11 +35,12 @@ func (f *execFlags) environment(all []string, secrets []crypto.Secret) (env, wit
 	return env, withheld, nil
 }
 
-// holdsSecret reports whether a variable holds an access key's secret, judging by its name or by a value that this
+// holdsSecret reports whether a variable holds an access key's secret, going by its name or by a value that this
 // command uses, or holds a database URL with a password.
 func holdsSecret(name, value string, secrets []crypto.Secret) bool {
 	value = strings.TrimRight(value, "\r\n")
-	if cli.NamesSecret(name) || slices.ContainsFunc(secrets, func(s crypto.Secret) bool { return value == string(s) && value != "" }) {
+	equalsValue := func(s crypto.Secret) bool { return value == string(s) && value != "" }
+	if cli.NamesSecret(name) || slices.ContainsFunc(secrets, equalsValue) {
 		return true
 	}
 	return table.IsURL(value) && table.HasPassword(value)

@@ -60,7 +60,11 @@ func streamFailures(p *cli.Printer, flag string, wanted bool) (*failureStream, e
 	case !wanted:
 		return nil, nil
 	case p.Format == "json", p.Format == "yaml":
-		return nil, cli.UsageError("--%s names rows one by one, and --output %s is one object: want table, or jsonl, which has a line for each of them before that of the result", flag, p.Format)
+		return nil, cli.UsageError(
+			"--%s names rows one by one, and --output %s is one object: want table, or jsonl, "+
+				"which has a line for each of them before that of the result",
+			flag, p.Format,
+		)
 	}
 	return &failureStream{out: bufio.NewWriter(p.Out), json: p.Format == "jsonl"}, nil
 }

@@ -15,7 +15,9 @@ func (f *runFlags) checkJournal() error {
 	case f.journal != "":
 		return nil
 	case f.table.given():
-		return cli.UsageError("--journal FILE keeps how far the run is, and %s the old ciphertexts", undo.UndoPath("FILE"))
+		return cli.UsageError(
+			"--journal FILE keeps how far the run is, and %s the old ciphertexts", undo.UndoPath("FILE"),
+		)
 	case f.program.given():
 		return cli.UsageError("--exec needs --journal FILE: there is no output beside which it could be")
 	}
@@ -30,7 +32,9 @@ func readJournal(path string) (journal.Header, journal.History, error) {
 
 // observeJournal is like readJournal but also reports whether the run is in progress, and calls each, if not nil, for
 // every failed row.
-func observeJournal(path string, each func(journal.Failure) error) (journal.Header, journal.History, journal.RunStatus, error) {
+func observeJournal(
+	path string, each func(journal.Failure) error,
+) (journal.Header, journal.History, journal.RunStatus, error) {
 	if path == "" {
 		return journal.Header{}, journal.History{}, journal.RunStatus{}, cli.UsageError("--journal FILE says which run")
 	}

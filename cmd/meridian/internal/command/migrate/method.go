@@ -52,11 +52,27 @@ type methodFlags struct {
 func (f *methodFlags) addTo(c *cobra.Command) {
 	f.regions.addTo(c)
 	fl := c.Flags()
-	fl.StringVar(&f.transport, "transport-key", "", "`KEY` of the destination under which data keys travel in the standard way")
-	fl.StringArrayVar(&f.mapping, "map", nil, "`RULE` FROM => TO, which key takes the place of which, by alias, id or ARN; a star matches any text (default: alias/* => alias/*)")
-	fl.StringVar(&f.name, "way", "", "`WAY` that data keys travel: native, standard or plaintext (default: native where both regions are Meridian and no --transport-key is given, else standard)")
-	fl.BoolVar(&f.allowPlaintext, "allow-plaintext", false, "let data keys be in clear in the memory of this process, one at a time")
-	fl.StringArrayVar(&f.contexts, "map-context", nil, "`RULE` NAME=VALUE that sets a name in the encryption context of every new ciphertext, or NAME that removes it")
+	fl.StringVar(
+		&f.transport, "transport-key", "", "`KEY` of the destination under which data keys travel in the standard way",
+	)
+	fl.StringArrayVar(
+		&f.mapping, "map", nil,
+		"`RULE` FROM => TO, which key takes the place of which, by alias, id or ARN; "+
+			"a star matches any text (default: alias/* => alias/*)",
+	)
+	fl.StringVar(
+		&f.name, "way", "",
+		"`WAY` that data keys travel: native, standard or plaintext (default: "+
+			"native where both regions are Meridian and no --transport-key is given, else standard)",
+	)
+	fl.BoolVar(
+		&f.allowPlaintext, "allow-plaintext", false,
+		"let data keys be in clear in the memory of this process, one at a time",
+	)
+	fl.StringArrayVar(
+		&f.contexts, "map-context", nil,
+		"`RULE` NAME=VALUE that sets a name in the encryption context of every new ciphertext, or NAME that removes it",
+	)
 	fl.StringArrayVar(&f.skip, "skip-key", nil, "`KEY` of the source whose rows stay as they are")
 	cli.CompleteFlag(c, "way", methodNames)
 }
@@ -83,13 +99,20 @@ func (f *methodFlags) check(moves bool) error {
 	case method != "" && !slices.Contains(methodNames, method):
 		return cli.UsageError("--way %q: want native, standard or plaintext", method)
 	case method == journal.WayPlaintext && !f.allowPlaintext && moves:
-		return cli.UsageError("--way plaintext brings data keys in clear into the memory of this process: say --allow-plaintext if they may")
+		return cli.UsageError(
+			"--way plaintext brings data keys in clear into the memory of this process: say --allow-plaintext if they may",
+		)
 	case method != journal.WayPlaintext && f.allowPlaintext:
-		return cli.UsageError("--allow-plaintext is for --way plaintext; the %s way never has a data key in clear", method)
+		return cli.UsageError(
+			"--allow-plaintext is for --way plaintext; the %s way never has a data key in clear", method,
+		)
 	case method != journal.WayStandard && f.transport != "":
 		return cli.UsageError("--transport-key is for the standard way, not for --way %s", method)
 	case method == journal.WayStandard && f.transport == "":
-		return cli.UsageError("--transport-key KEY names the RSA_2048 key of the destination under which data keys travel; meridian key create --spec RSA_2048 --usage encrypt makes one")
+		return cli.UsageError(
+			"--transport-key KEY names the RSA_2048 key of the destination under which data keys travel; " +
+				"meridian key create --spec RSA_2048 --usage encrypt makes one",
+		)
 	}
 	return nil
 }
@@ -114,7 +137,9 @@ func (f *methodFlags) open(ctx context.Context, c *cobra.Command, p *cli.Printer
 	warn := warnUnresponsive(p)
 	from.OnUnresponsive = warn
 	to.OnUnresponsive = warn
-	w := &transfer{name: f.chosen(), from: from, to: to, options: map[string]string{"mapping": strings.Join(f.mapping, "; ")}}
+	w := &transfer{
+		name: f.chosen(), from: from, to: to, options: map[string]string{"mapping": strings.Join(f.mapping, "; ")},
+	}
 	startCtx, cancel := context.WithTimeout(ctx, cmp.Or(f.regions.startTimeout, remote.DefaultStartTimeout))
 	defer cancel()
 	err = f.identify(startCtx, w)
@@ -192,6 +217,10 @@ func (f *methodFlags) connectNative(ctx context.Context, w *transfer, mapping re
 // warnOfPlaintext prints a warning if the plaintext method is in use.
 func (f *methodFlags) warnOfPlaintext(p *cli.Printer) {
 	if f.chosen() == journal.WayPlaintext {
-		fmt.Fprintln(p.Err, "warning: data keys are in clear in the memory of this process while they are moved; the journal and the report say so")
+		fmt.Fprintln(
+			p.Err,
+			"warning: data keys are in clear in the memory of this process while they are moved; "+
+				"the journal and the report say so",
+		)
 	}
 }

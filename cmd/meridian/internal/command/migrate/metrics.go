@@ -17,7 +17,11 @@ import (
 type metricsFlag struct{ path string }
 
 func (f *metricsFlag) addTo(c *cobra.Command) {
-	c.Flags().StringVar(&f.path, "metrics-textfile", "", "`FILE` that metrics of the run are written to with each checkpoint, for the textfile collector of Prometheus' node exporter (NAME.prom)")
+	c.Flags().StringVar(
+		&f.path, "metrics-textfile", "",
+		"`FILE` that metrics of the run are written to with each checkpoint, "+
+			"for the textfile collector of Prometheus' node exporter (NAME.prom)",
+	)
 }
 
 // metricsFile writes the metrics of a run. A nil metricsFile writes nothing.
@@ -50,11 +54,18 @@ func (f *metricsFlag) start(p *cli.Printer, cfg *migrate.Config) (*metricsFile, 
 		return registered.NewGaugeVec(prometheus.GaugeOpts{Name: "meridian_migrate_" + name, Help: help}, labels)
 	}
 	m.rows = vector("rows", "Rows of the run that a checkpoint covers, over all starts, by outcome.", "outcome")
-	m.waits = vector("waits", "Times since this start that a region said to come later or could not answer (throttled), or that a node gave no answer (unreached).", "region", "reason")
+	m.waits = vector(
+		"waits",
+		"Times since this start that a region said to come later or could not answer (throttled), "+
+			"or that a node gave no answer (unreached).",
+		"region", "reason",
+	)
 	m.input = gauge("input_bytes", "Bytes of the input that these rows took.")
 	m.output = gauge("output_bytes", "Bytes of the output that are on disk.")
 	m.done = gauge("done", "1 when the whole input was moved.")
-	m.lastCheckpoint = gauge("last_checkpoint_timestamp_seconds", "Time of the last checkpoint; 0 before the first of this start.")
+	m.lastCheckpoint = gauge(
+		"last_checkpoint_timestamp_seconds", "Time of the last checkpoint; 0 before the first of this start.",
+	)
 	if err := m.write(); err != nil {
 		return nil, cli.UsageError("--metrics-textfile: %w", err)
 	}
@@ -79,7 +90,8 @@ func (m *metricsFile) finish(last journal.Checkpoint) {
 // update writes the metrics of a checkpoint.
 func (m *metricsFile) update(c journal.Checkpoint) {
 	for outcome, rows := range map[rowfile.Status]int64{
-		rowfile.Moved: c.Counts.Moved, rowfile.Kept: c.Counts.Kept, rowfile.Skipped: c.Counts.Skipped, rowfile.Failed: c.Counts.Failed,
+		rowfile.Moved: c.Counts.Moved, rowfile.Kept: c.Counts.Kept, rowfile.Skipped: c.Counts.Skipped,
+		rowfile.Failed: c.Counts.Failed,
 	} {
 		m.rows.WithLabelValues(string(outcome)).Set(float64(rows))
 	}

@@ -26,7 +26,10 @@ transport key of the destination.
 A run keeps a journal beside its output. One that was killed, at any moment, goes on
 when the same command is started again: no row is lost, and none is there twice.`,
 	}
-	c.AddCommand(newPlanCommand(), newRunCommand(), newStatusCommand(), newVerifyCommand(), newRollbackCommand(), newReportCommand())
+	c.AddCommand(
+		newPlanCommand(), newRunCommand(), newStatusCommand(), newVerifyCommand(), newRollbackCommand(),
+		newReportCommand(),
+	)
 	return c
 }
 
@@ -44,7 +47,11 @@ type regionFlags struct {
 
 func (f *regionFlags) addTo(c *cobra.Command) {
 	fl := c.Flags()
-	fl.StringVar(&f.regionsFile, "regions", "", "`FILE` that describes both regions (YAML or JSON), such as a ready file (default: this host's region and those that it trusts, or the dev instance)")
+	fl.StringVar(
+		&f.regionsFile, "regions", "",
+		"`FILE` that describes both regions (YAML or JSON), such as a ready file (default: "+
+			"this host's region and those that it trusts, or the dev instance)",
+	)
 	fl.StringVar(&f.from, "from", "", "`ID` of the region that the ciphertexts are from")
 	fl.StringVar(&f.to, "to", "", "`ID` of the region that they go to")
 	fl.StringVar(&f.signature, "signature", "v3", "`SCHEME` by which requests are signed: v3, v1 or v1-sha256")
@@ -62,7 +69,10 @@ func (f *regionFlags) open(ctx context.Context, c *cobra.Command) (from, to *rem
 	flags := cli.ClientFlags{RegionsFile: f.regionsFile, Signature: f.signature, Timeout: f.timeout}
 	targets, err := flags.Targets(ctx, c.InOrStdin(), f.from, f.to)
 	if errors.Is(err, cli.ErrNoEndpoint) {
-		return nil, nil, cli.UsageError("run this on a host of a region that trusts the other (meridian region trust), or give --regions FILE that describes both, or start a dev instance that runs them")
+		return nil, nil, cli.UsageError(
+			"run this on a host of a region that trusts the other (meridian region trust), " +
+				"or give --regions FILE that describes both, or start a dev instance that runs them",
+		)
 	}
 	if err != nil {
 		return nil, nil, err

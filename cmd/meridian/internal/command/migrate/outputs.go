@@ -73,7 +73,9 @@ func (f *resultFlags) checkDir(dir *dirFlags) error {
 		return nil
 	}
 	if f.toStdout() {
-		return cli.UsageError("--out -: the files of --dir go to a folder, or without --out they are replaced where they are")
+		return cli.UsageError(
+			"--out -: the files of --dir go to a folder, or without --out they are replaced where they are",
+		)
 	}
 	if f.out != "" {
 		f.out = filepath.Clean(f.out)
@@ -83,14 +85,18 @@ func (f *resultFlags) checkDir(dir *dirFlags) error {
 
 // checkOrder validates --unordered and turns on the numbering of rows that it needs.
 func (f *resultFlags) checkOrder(rows *sourceFlags) error {
-	columns := []string{rows.columns.ID, rows.columns.Blob, rows.columns.Context, rows.columns.ContextTo, rows.columns.To}
+	columns := []string{
+		rows.columns.ID, rows.columns.Blob, rows.columns.Context, rows.columns.ContextTo, rows.columns.To,
+	}
 	switch {
 	case !f.unordered:
 		return nil
 	case !rows.inFile():
 		return cli.UsageError("--unordered is for files of rows: those of --dir, --db and --exec stay where they are")
 	case slices.Contains(columns, rowfile.ColumnInputRow):
-		return cli.UsageError("--unordered writes the number of a row as %s: no --col-* can have that name", rowfile.ColumnInputRow)
+		return cli.UsageError(
+			"--unordered writes the number of a row as %s: no --col-* can have that name", rowfile.ColumnInputRow,
+		)
 	}
 	rows.columns.Numbered = true
 	return nil

@@ -157,7 +157,9 @@ func (f *runFlags) checkOut(input string) error {
 	format := f.formatOf(input)
 	ext := strings.ToLower(strings.TrimPrefix(filepath.Ext(inner), "."))
 	if format != "" && ext != format && slices.Contains([]string{"jsonl", "csv", "tsv"}, ext) {
-		return cli.UsageError("--out: %s would hold %s, as the input does: the format stays; give it another name", f.out, format)
+		return cli.UsageError(
+			"--out: %s would hold %s, as the input does: the format stays; give it another name", f.out, format,
+		)
 	}
 	return nil
 }
@@ -179,7 +181,9 @@ func checkMetricsFile(path string) error {
 		return nil
 	}
 	if err == nil {
-		err = fmt.Errorf("%s holds something else than metrics of a run, and would be replaced: give another name", path)
+		err = fmt.Errorf(
+			"%s holds something else than metrics of a run, and would be replaced: give another name", path,
+		)
 	}
 	return cli.UsageError("--metrics-textfile: %w", err)
 }

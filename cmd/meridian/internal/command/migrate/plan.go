@@ -53,7 +53,11 @@ It ends with exit code 7 when rows would fail.`,
 	f.program.addTo(c)
 	f.dir.addTo(c)
 	f.addIDsTo(c)
-	c.Flags().BoolVar(&f.listBad, "list-bad", false, "name every bad row as it is found, not the first ones only; with --output jsonl one object a line, and the plan as the last; rows of a key that cannot be used are counted with the key")
+	c.Flags().BoolVar(
+		&f.listBad, "list-bad", false,
+		"name every bad row as it is found, not the first ones only; with --output jsonl one object a line, "+
+			"and the plan as the last; rows of a key that cannot be used are counted with the key",
+	)
 	return c
 }
 
@@ -104,7 +108,9 @@ func (f *planFlags) run(c *cobra.Command, args []string) error {
 }
 
 // openRows opens the rows to plan. The caller must call end after reading them.
-func (f *planFlags) openRows(ctx context.Context, c *cobra.Command, args []string) (rows rowfile.Format, end func() error, err error) {
+func (f *planFlags) openRows(
+	ctx context.Context, c *cobra.Command, args []string,
+) (rows rowfile.Format, end func() error, err error) {
 	if f.table.given() {
 		return f.table.openForPlan(ctx)
 	}
@@ -158,10 +164,15 @@ func (v planView) table(w io.Writer) {
 	p := &cli.Printer{Out: w}
 	var cells [][]string
 	for _, g := range v.Groups {
-		cells = append(cells, []string{cmp.Or(summarizeNames(g.Names), g.Source), g.Version, cli.Grouped(uint64(g.Rows)), g.State, g.To, cmp.Or(cli.Printable(g.Problem), "ok")})
+		cells = append(cells, []string{
+			cmp.Or(summarizeNames(g.Names), g.Source), g.Version, cli.Grouped(uint64(g.Rows)), g.State, g.To,
+			cmp.Or(cli.Printable(g.Problem), "ok"),
+		})
 	}
 	if v.Others > 0 {
-		reason := fmt.Sprintf("not tried: %s groups are told apart, and these rows are of others", cli.Grouped(uint64(len(v.Groups))))
+		reason := fmt.Sprintf(
+			"not tried: %s groups are told apart, and these rows are of others", cli.Grouped(uint64(len(v.Groups))),
+		)
 		cells = append(cells, []string{"others", "", cli.Grouped(uint64(v.Others)), "", "", reason})
 	}
 	if len(cells) > 0 {
@@ -169,7 +180,10 @@ func (v planView) table(w io.Writer) {
 	}
 	writeFailures(w, v.Failures, v.Omitted, "--list-bad names them")
 	if v.Estimate.Calls > 0 {
-		fmt.Fprintf(w, "about %s calls and %s\n", cli.Grouped(uint64(v.Estimate.Calls)), max(v.Estimate.Duration.Round(time.Second), time.Second))
+		fmt.Fprintf(
+			w, "about %s calls and %s\n", cli.Grouped(uint64(v.Estimate.Calls)),
+			max(v.Estimate.Duration.Round(time.Second), time.Second),
+		)
 	}
 	fmt.Fprintln(w, "Nothing was written.")
 }

@@ -48,7 +48,10 @@ func startProgressBar(p *cli.Printer, input *rowInput, cfg *migrate.Config) *pro
 	}
 	var state atomic.Pointer[string]
 	state.Store(new(string))
-	b := &progressBar{progress: mpb.New(mpb.WithOutput(os.Stderr), mpb.WithWidth(40), mpb.WithRefreshRate(cli.BarRefresh)), p: p, stderr: p.Err}
+	b := &progressBar{
+		progress: mpb.New(mpb.WithOutput(os.Stderr), mpb.WithWidth(40), mpb.WithRefreshRate(cli.BarRefresh)), p: p,
+		stderr: p.Err,
+	}
 	p.Err = b.progress // other messages appear above the bar
 	options := []mpb.BarOption{
 		mpb.BarRemoveOnComplete(),
@@ -80,7 +83,10 @@ func progressLine(input *rowInput, c journal.Checkpoint, regions []migrate.Traff
 	if text := rate.text(input.size); text != "" {
 		parts = append(parts, text)
 	}
-	parts = append(parts, "failed "+cli.Grouped(uint64(c.Counts.Failed)), "throttled "+cli.Grouped(uint64(countThrottled(regions))))
+	parts = append(
+		parts, "failed "+cli.Grouped(uint64(c.Counts.Failed)),
+		"throttled "+cli.Grouped(uint64(countThrottled(regions))),
+	)
 	return strings.Join(parts, ", ")
 }
 

@@ -41,7 +41,10 @@ kms:RecordReport. Without it no region is asked.`,
 			return err
 		}
 		if failures < 0 || failures > journal.MaxListed {
-			return cli.UsageError("--failures is 0 to %d; meridian migrate status %s --list-failed names all", journal.MaxListed, cli.ShellQuote(args[0]))
+			return cli.UsageError(
+				"--failures is 0 to %d; meridian migrate status %s --list-failed names all", journal.MaxListed,
+				cli.ShellQuote(args[0]),
+			)
 		}
 		if err := record.check(); err != nil {
 			return err
@@ -55,7 +58,11 @@ kms:RecordReport. Without it no region is asked.`,
 		if err != nil {
 			return err
 		}
-		if err := checkDistinct([]namedFile{{"JOURNAL", args[0]}, {"its undo file", undo.UndoPath(args[0])}, {"the input", header.Input}, {"the output", header.Output}, {"--out", out}}); err != nil {
+		files := []namedFile{
+			{"JOURNAL", args[0]}, {"its undo file", undo.UndoPath(args[0])}, {"the input", header.Input},
+			{"the output", header.Output}, {"--out", out},
+		}
+		if err := checkDistinct(files); err != nil {
 			return err
 		}
 		runReport, err := report.New(ctx, args[0], header, history, failures)
@@ -80,7 +87,10 @@ kms:RecordReport. Without it no region is asked.`,
 	output.AddTo(c)
 	record.addTo(c)
 	c.Flags().StringVar(&out, "out", "", "`FILE` to write the report to (default: standard output)")
-	c.Flags().IntVar(&failures, "failures", failures, "`NUMBER` of failed rows that are named; all are counted, and meridian migrate status --list-failed names all")
+	c.Flags().IntVar(
+		&failures, "failures", failures,
+		"`NUMBER` of failed rows that are named; all are counted, and meridian migrate status --list-failed names all",
+	)
 	return c
 }
 

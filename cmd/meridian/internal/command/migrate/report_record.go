@@ -26,7 +26,10 @@ func (f *recordFlags) addTo(c *cobra.Command) {
 	fl := c.Flags()
 	fl.BoolVar(&f.wanted, "record", false, "put the report's SHA-256 into the audit trail of a region")
 	fl.StringVar(&f.region, "region", "", "`ID` of that region (default: the destination of the run)")
-	fl.StringVar(&f.regionsFile, "regions", "", "`FILE` that describes it (default: this host's region and those that it trusts, or the dev instance)")
+	fl.StringVar(
+		&f.regionsFile, "regions", "",
+		"`FILE` that describes it (default: this host's region and those that it trusts, or the dev instance)",
+	)
 }
 
 func (f *recordFlags) check() error {
@@ -38,14 +41,19 @@ func (f *recordFlags) check() error {
 
 // record sends the report's SHA-256 to the region. It is called after the report has been written, so that the audit
 // log never vouches for a report that does not exist.
-func (f *recordFlags) record(ctx context.Context, c *cobra.Command, p *cli.Printer, header journal.Header, runReport []byte) error {
+func (f *recordFlags) record(
+	ctx context.Context, c *cobra.Command, p *cli.Printer, header journal.Header, runReport []byte,
+) error {
 	sum := sha256.Sum256(runReport)
 	region := cmp.Or(f.region, header.To)
 	digest := hex.EncodeToString(sum[:])
 	resp, err := f.send(ctx, c, region, digest)
 	apiErr, ok := errors.AsType[*client.Error](err)
 	if ok && (strings.HasPrefix(apiErr.Code, "InvalidAction") || apiErr.Code == "InvalidVersion") {
-		err = fmt.Errorf("it is another service, or an older build, without an audit trail; --region %s names another", cli.ShellQuote(header.From))
+		err = fmt.Errorf(
+			"it is another service, or an older build, without an audit trail; --region %s names another",
+			cli.ShellQuote(header.From),
+		)
 	}
 	if err != nil {
 		return cli.FailAfter(err, "the report is written, but not recorded in %s: ", region)
@@ -55,11 +63,15 @@ func (f *recordFlags) record(ctx context.Context, c *cobra.Command, p *cli.Print
 }
 
 // send calls RecordReport in the region.
-func (f *recordFlags) send(ctx context.Context, c *cobra.Command, region, digest string) (resp client.Response, err error) {
+func (f *recordFlags) send(
+	ctx context.Context, c *cobra.Command, region, digest string,
+) (resp client.Response, err error) {
 	flags := cli.ClientFlags{RegionsFile: f.regionsFile, Timeout: client.DefaultTimeout}
 	targets, err := flags.Targets(ctx, c.InOrStdin(), region)
 	if errors.Is(err, cli.ErrNoEndpoint) {
-		return resp, cli.UsageError("run this on a host of that region or of one that trusts it, or give --regions FILE that describes it")
+		return resp, cli.UsageError(
+			"run this on a host of that region or of one that trusts it, or give --regions FILE that describes it",
+		)
 	} else if err != nil {
 		return resp, err
 	}

@@ -85,7 +85,10 @@ It knows no more than that: give it every place in which ciphertexts are kept. -
 	fl.StringVar(&f.version, "version", "", "`VERSION` to retire: its id, or its number from the oldest, 1")
 	fl.StringArrayVar(&f.census, "census", nil, "`FILE` of rows with ciphertexts, as for key census; more may follow")
 	fl.BoolVar(&f.unreadable, "allow-unreadable", false, "do not refuse for rows that hold no ciphertext of Meridian")
-	fl.IntVar(&f.days, "pending-days", f.days, "days after which the key is destroyed, where this is its only version; 7 to 366")
+	fl.IntVar(
+		&f.days, "pending-days", f.days,
+		"days after which the key is destroyed, where this is its only version; 7 to 366",
+	)
 	return c
 }
 
@@ -96,7 +99,9 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 	case f.version == "":
 		return cli.UsageError("--version says which version to retire: its id, or its number from the oldest, 1")
 	case len(f.census) == 0 && !f.dir.given() && !f.table.given():
-		return cli.UsageError("--census FILE names the files in which ciphertexts are kept, --dir a folder of them, and --db a table")
+		return cli.UsageError(
+			"--census FILE names the files in which ciphertexts are kept, --dir a folder of them, and --db a table",
+		)
 	case f.days < cli.MinDeletionDays || f.days > cli.MaxDeletionDays:
 		return cli.UsageError("--pending-days is %d; take %d to %d", f.days, cli.MinDeletionDays, cli.MaxDeletionDays)
 	case f.Yes && f.Reason == "":
@@ -138,7 +143,10 @@ func retire(ctx context.Context, s *cli.Session, c *cobra.Command, f *retireFlag
 // findVersion resolves --version. It rejects an asymmetric key, and the primary version of a key that has others.
 func (f *retireFlags) findVersion(k cli.Key, versions []cli.KeyVersion) (*retirement, error) {
 	if a := cli.AlgorithmOf(k.Spec); a == 0 || !a.Symmetric() {
-		return nil, cli.Fail(cli.ExitFailed, fmt.Errorf("key %s is of spec %s: what is encrypted under its pairs does not name them, so no census can count it", k.ID, k.Spec))
+		return nil, cli.Fail(cli.ExitFailed, fmt.Errorf(
+			"key %s is of spec %s: what is encrypted under its pairs does not name them, so no census can count it",
+			k.ID, k.Spec,
+		))
 	}
 	for i, v := range versions {
 		number := len(versions) - i
@@ -146,11 +154,19 @@ func (f *retireFlags) findVersion(k cli.Key, versions []cli.KeyVersion) (*retire
 			continue
 		}
 		if len(versions) > 1 && v.ID == k.PrimaryVersion {
-			return nil, cli.Fail(cli.ExitFailed, fmt.Errorf("version %d of key %s seals what is encrypted now; rotate the key first: meridian key rotate %s", number, k.ID, k.ID))
+			return nil, cli.Fail(cli.ExitFailed, fmt.Errorf(
+				"version %d of key %s seals what is encrypted now; rotate the key first: meridian key rotate %s",
+				number, k.ID, k.ID,
+			))
 		}
-		return &retirement{Key: k.ID, Version: v.ID, Number: number, Created: v.Created, Census: f.census, At: time.Now().UTC().Format(time.RFC3339)}, nil
+		return &retirement{
+			Key: k.ID, Version: v.ID, Number: number, Created: v.Created, Census: f.census,
+			At: time.Now().UTC().Format(time.RFC3339),
+		}, nil
 	}
-	return nil, cli.Fail(cli.ExitNotFound, fmt.Errorf("key %s has no version %s; it has %d: meridian key versions %s", k.ID, f.version, len(versions), k.ID))
+	return nil, cli.Fail(cli.ExitNotFound, fmt.Errorf(
+		"key %s has no version %s; it has %d: meridian key versions %s", k.ID, f.version, len(versions), k.ID,
+	))
 }
 
 // checkDir validates the directory flags.
@@ -197,16 +213,25 @@ func (f *retireFlags) count(c *cobra.Command, r *retirement) error {
 	}
 	switch {
 	case r.Ciphertexts > 0:
-		return cli.Fail(cli.ExitVerification, fmt.Errorf("version %d of key %s still seals %s of %s rows (%s); seal them again under another first (meridian migrate, meridian reencrypt)",
-			r.Number, r.Key, cli.Grouped(uint64(r.Ciphertexts)), cli.Grouped(uint64(r.Rows)), strings.Join(found, ", ")))
+		return cli.Fail(cli.ExitVerification, fmt.Errorf(
+			"version %d of key %s still seals %s of %s rows (%s); seal them again under another first (meridian "+
+				"migrate, meridian reencrypt)",
+			r.Number, r.Key, cli.Grouped(uint64(r.Ciphertexts)), cli.Grouped(uint64(r.Rows)), strings.Join(found, ", "),
+		))
 
 	case len(r.empty) > 0: // for example, a pattern that matches no file
-		return cli.Fail(cli.ExitVerification, fmt.Errorf("%s: no rows are in it, so it does not tell whether version %d of key %s is needed; leave it out if that is right, and name a place that has ciphertexts",
-			strings.Join(r.empty, ", "), r.Number, r.Key))
+		return cli.Fail(cli.ExitVerification, fmt.Errorf(
+			"%s: no rows are in it, so it does not tell whether version %d of key %s is needed; "+
+				"leave it out if that is right, and name a place that has ciphertexts",
+			strings.Join(r.empty, ", "), r.Number, r.Key,
+		))
 
 	case r.Unreadable > 0 && !f.unreadable:
-		return cli.Fail(cli.ExitVerification, fmt.Errorf("%s of %s rows hold no ciphertext that can be read, so nobody knows whether they need version %d of key %s; --allow-unreadable if they are no ciphertexts",
-			cli.Grouped(uint64(r.Unreadable)), cli.Grouped(uint64(r.Rows)), r.Number, r.Key))
+		return cli.Fail(cli.ExitVerification, fmt.Errorf(
+			"%s of %s rows hold no ciphertext that can be read, so nobody knows whether they need version %d of key "+
+				"%s; --allow-unreadable if they are no ciphertexts",
+			cli.Grouped(uint64(r.Unreadable)), cli.Grouped(uint64(r.Rows)), r.Number, r.Key,
+		))
 
 	}
 	return nil
@@ -231,7 +256,9 @@ func (r *retirement) add(census *report.Census, source string) (found []string) 
 // deleteRetired asks for confirmation and schedules the deletion of a key whose only version is being retired.
 func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref string, k cli.Key, r *retirement) error {
 	if !s.Explain {
-		if err := errors.Join(cli.RefuseStates(k, "retiring its only version", "PendingDeletion"), cli.Unprotected(k), f.Check(s)); err != nil {
+		if err := errors.Join(
+			cli.RefuseStates(k, "retiring its only version", "PendingDeletion"), cli.Unprotected(k), f.Check(s),
+		); err != nil {
 			return err
 		}
 	}
@@ -246,7 +273,10 @@ func deleteRetired(ctx context.Context, s *cli.Session, f *retireFlags, ref stri
 	if err := checkStillOnlyVersion(ctx, s, k.ID, r); err != nil {
 		return err
 	}
-	resp, err := s.Call(ctx, "ScheduleKeyDeletion", f.Params(map[string]string{"KeyId": k.ID, "PendingWindowInDays": strconv.Itoa(f.days)}), nil)
+	resp, err := s.Call(
+		ctx, "ScheduleKeyDeletion",
+		f.Params(map[string]string{"KeyId": k.ID, "PendingWindowInDays": strconv.Itoa(f.days)}), nil,
+	)
 	if err != nil {
 		return err
 	}
@@ -264,7 +294,9 @@ func checkStillOnlyVersion(ctx context.Context, s *cli.Session, key string, r *r
 	}
 	versions, err := s.Versions(ctx, key)
 	if err == nil && (len(versions) != 1 || versions[0].ID != r.Version) {
-		err = cli.Fail(cli.ExitVerification, fmt.Errorf("key %s has another version since the census began, which it did not look for: start again", key))
+		err = cli.Fail(cli.ExitVerification, fmt.Errorf(
+			"key %s has another version since the census began, which it did not look for: start again", key,
+		))
 	}
 	return err
 }
@@ -289,13 +321,26 @@ func (r *retirement) statement(w io.Writer) {
 		is = "would be"
 	}
 	fmt.Fprintf(w, "Version %d of key %s %s retired.\n\n", r.Number, r.Key, is)
-	cli.Fields(w, "  version", r.Version, "  created", r.Created, "  checked", r.At, "  census", r.censusSummary(), "  files", strings.Join(r.Census, ", "), "  last use", r.Use.OfVersion(r.Version))
+	cli.Fields(
+		w, "  version", r.Version, "  created", r.Created, "  checked", r.At, "  census", r.censusSummary(), "  files",
+		strings.Join(r.Census, ", "), "  last use", r.Use.OfVersion(r.Version),
+	)
 	switch {
 	case r.Destroyed:
-		fmt.Fprintf(w, "\nIt was the only version: the key is unusable now and destroyed on %s. Until then: meridian key undelete %s\n", cli.Day(r.DeleteAt), r.Key)
+		fmt.Fprintf(
+			w,
+			"\nIt was the only version: the key is unusable now and destroyed on %s. Until then: "+
+				"meridian key undelete %s\n",
+			cli.Day(r.DeleteAt), r.Key,
+		)
 	case r.DryRun:
 		fmt.Fprint(w, "\nNothing was done.\n")
 	default:
-		fmt.Fprintf(w, "\nNothing was changed: a region cannot destroy one version of a key and keep the others.\nIt can still open what these files did not show, until the key is deleted: meridian key delete %s\n", r.Key)
+		fmt.Fprintf(
+			w,
+			"\nNothing was changed: a region cannot destroy one version of a key and keep the others.\nIt can still "+
+				"open what these files did not show, until the key is deleted: meridian key delete %s\n",
+			r.Key,
+		)
 	}
 }

@@ -84,7 +84,9 @@ func (f *rollbackFlags) run(c *cobra.Command) error {
 }
 
 // openRestorer opens the table or directory that the run has changed. The caller must call end.
-func (f *rollbackFlags) openRestorer(ctx context.Context, h journal.Header) (to undo.Restorer, end func() error, err error) {
+func (f *rollbackFlags) openRestorer(
+	ctx context.Context, h journal.Header,
+) (to undo.Restorer, end func() error, err error) {
 	switch {
 	case journal.IsTableRun(h) && !f.table.given():
 		return nil, nil, cli.UsageError("--db URL says where the table is")
@@ -95,9 +97,13 @@ func (f *rollbackFlags) openRestorer(ctx context.Context, h journal.Header) (to 
 		}
 		return t, t.Close, nil
 	case h.Output != "":
-		return nil, nil, cli.UsageError("this run wrote %s and changed nothing in its input %s: there is nothing to put back", h.Output, h.Input)
+		return nil, nil, cli.UsageError(
+			"this run wrote %s and changed nothing in its input %s: there is nothing to put back", h.Output, h.Input,
+		)
 	case !journal.IsDirRun(h):
-		return nil, nil, cli.UsageError("this run gave its rows to a program (%s): what that has replaced it alone can put back", h.Input)
+		return nil, nil, cli.UsageError(
+			"this run gave its rows to a program (%s): what that has replaced it alone can put back", h.Input,
+		)
 	}
 	dir, err := openDirOfRun(h, f.journal)
 	if err != nil {
@@ -149,7 +155,10 @@ func (v rollbackView) table(w io.Writer) {
 	if v.DryRun {
 		done = "would be put back"
 	}
-	fmt.Fprintf(w, "changes %s: %s %s, as before already %s, ", cli.Grouped(uint64(v.Changes)), done, cli.Grouped(uint64(v.Restored)), cli.Grouped(uint64(v.AsBefore)))
+	fmt.Fprintf(
+		w, "changes %s: %s %s, as before already %s, ", cli.Grouped(uint64(v.Changes)), done,
+		cli.Grouped(uint64(v.Restored)), cli.Grouped(uint64(v.AsBefore)),
+	)
 	if v.Repeated > 0 {
 		fmt.Fprintf(w, "noted twice %s, ", cli.Grouped(uint64(v.Repeated)))
 	}

@@ -28,19 +28,28 @@ type rowFlags struct {
 func (f *rowFlags) addTo(c *cobra.Command) {
 	fl := c.Flags()
 	f.command = c
-	fl.StringVar(&f.format, "format", "", "`FORMAT` of the rows: jsonl, csv or tsv (default: by the end of the file's name, else by what it holds)")
-	fl.StringVar(&f.columns.Blob, "col-ciphertext", f.columns.Blob, "`NAME` of the member or column with the ciphertext")
+	fl.StringVar(
+		&f.format, "format", "",
+		"`FORMAT` of the rows: jsonl, csv or tsv (default: by the end of the file's name, else by what it holds)",
+	)
+	fl.StringVar(
+		&f.columns.Blob, "col-ciphertext", f.columns.Blob, "`NAME` of the member or column with the ciphertext",
+	)
 	fl.StringVar(&f.columns.ID, "col-id", f.columns.ID, "`NAME` of the one that names the row")
 	fl.StringVar(&f.columns.Context, "col-context", f.columns.Context, "`NAME` of the one with the encryption context")
-	fl.StringVar(&f.columns.ContextTo, "col-context-to", f.columns.ContextTo, "`NAME` of the one with the encryption context that the new ciphertext is to have")
+	fl.StringVar(
+		&f.columns.ContextTo, "col-context-to", f.columns.ContextTo,
+		"`NAME` of the one with the encryption context that the new ciphertext is to have",
+	)
 	fl.StringVar(&f.columns.To, "col-to", f.columns.To, "`NAME` of the one that names the key of the destination")
 }
 
 // columnFlags maps the name of each --col flag to its value.
 func (f *rowFlags) columnFlags() map[string]*string {
 	return map[string]*string{
-		"col-ciphertext": &f.columns.Blob, "col-id": &f.columns.ID, "col-context": &f.columns.Context, "col-context-to": &f.columns.ContextTo,
-		"col-to": &f.columns.To,
+		"col-ciphertext": &f.columns.Blob, "col-id": &f.columns.ID, "col-context": &f.columns.Context,
+		"col-context-to": &f.columns.ContextTo,
+		"col-to":         &f.columns.To,
 	}
 }
 
@@ -88,7 +97,11 @@ func (f *rowFlags) applyHeader(c *cobra.Command, input string, h journal.Header)
 
 // addIDsTo declares --compare-ids, for commands that detect duplicates.
 func (f *rowFlags) addIDsTo(c *cobra.Command) {
-	c.Flags().Int64Var(&f.ids, "compare-ids", migrate.DefaultMaxIDs, "`NUMBER` of ids that are remembered to find rows with the id of an earlier one, 12 bytes of memory each; 0: duplicates are not looked for")
+	c.Flags().Int64Var(
+		&f.ids, "compare-ids", migrate.DefaultMaxIDs,
+		"`NUMBER` of ids that are remembered to find rows with the id of an earlier one, 12 bytes of memory each; 0: "+
+			"duplicates are not looked for",
+	)
 }
 
 // unique adds duplicate detection to rows, unless --compare-ids is 0.
@@ -102,7 +115,10 @@ func (f *rowFlags) unique(rows rowfile.Format, shard migrate.Shard) rowfile.Form
 // warnUntrackedIDs warns if duplicate detection reached its limit.
 func warnUntrackedIDs(p *cli.Printer, rows rowfile.Format) {
 	if u, ok := rows.(*migrate.Unique); ok && u.Untracked > 0 && !p.Quiet {
-		fmt.Fprintf(p.Err, "%s ids were not compared with each other: --compare-ids bounds how many are\n", cli.Grouped(uint64(u.Untracked)))
+		fmt.Fprintf(
+			p.Err, "%s ids were not compared with each other: --compare-ids bounds how many are\n",
+			cli.Grouped(uint64(u.Untracked)),
+		)
 	}
 }
 

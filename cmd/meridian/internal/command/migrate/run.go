@@ -93,14 +93,34 @@ ends with exit code 7 when rows have failed.`,
 	f.output.AddTo(c)
 	f.sourceFlags.addTo(c)
 	fl := c.Flags()
-	fl.StringVar(&f.out, "out", "", "`FILE` to write, or the folder for the files of --dir; it must not be there at the first start; - is standard output")
-	fl.StringVar(&f.compression, "compression", "", "`KIND` of the output: gzip, zstd or none (default: by the end of its name, .gz or .zst)")
-	fl.StringVar(&f.journal, "journal", "", "`FILE` that the run keeps its journal in (default: that of --out, or of --dir, with .journal)")
+	fl.StringVar(
+		&f.out, "out", "",
+		"`FILE` to write, or the folder for the files of --dir; it must not be there at the first start; "+
+			"- is standard output",
+	)
+	fl.StringVar(
+		&f.compression, "compression", "",
+		"`KIND` of the output: gzip, zstd or none (default: by the end of its name, .gz or .zst)",
+	)
+	fl.StringVar(
+		&f.journal, "journal", "",
+		"`FILE` that the run keeps its journal in (default: that of --out, or of --dir, with .journal)",
+	)
 	fl.IntVar(&f.parallel, "parallel", migrate.DefaultParallel, "`NUMBER` of calls that are under way at once")
-	fl.StringVar(&f.maxFailures, "max-failures", "0", "`NUMBER` of failed rows after which the run ends, or a part of the rows so far (0.1%); 0: it goes on")
-	fl.StringVar(&f.shard, "shard", "", "`I/N`: move only the I-th of N parts of the rows, and leave the others to other runs")
-	fl.BoolVar(&f.restart, "restart", false, "begin again: the journal and the output so far get other names (.1, .2 ...)")
-	fl.BoolVar(&f.unordered, "unordered", false, "write rows as they are moved, with their number in INPUT as input_row; no row waits for an earlier one")
+	fl.StringVar(
+		&f.maxFailures, "max-failures", "0",
+		"`NUMBER` of failed rows after which the run ends, or a part of the rows so far (0.1%); 0: it goes on",
+	)
+	fl.StringVar(
+		&f.shard, "shard", "", "`I/N`: move only the I-th of N parts of the rows, and leave the others to other runs",
+	)
+	fl.BoolVar(
+		&f.restart, "restart", false, "begin again: the journal and the output so far get other names (.1, .2 ...)",
+	)
+	fl.BoolVar(
+		&f.unordered, "unordered", false,
+		"write rows as they are moved, with their number in INPUT as input_row; no row waits for an earlier one",
+	)
 	f.addIDsTo(c)
 	f.program.addTo(c)
 	f.dir.addTo(c)
@@ -144,8 +164,10 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 		input.countRows(rows.Rows())
 	}
 	cfg := migrate.Config{
-		Header: f.header(path, transfer), Journal: f.journalPath(), Way: transfer, Tool: cli.Version(), Parallel: f.parallel,
-		Rules: transfer.rules, Regions: []migrate.TrafficSource{transfer.from, transfer.to}, BeforeBatch: f.window.waitFunc(p), Unordered: f.unordered, Stop: input.stop,
+		Header: f.header(path, transfer), Journal: f.journalPath(), Way: transfer, Tool: cli.Version(),
+		Parallel: f.parallel,
+		Rules:    transfer.rules, Regions: []migrate.TrafficSource{transfer.from, transfer.to},
+		BeforeBatch: f.window.waitFunc(p), Unordered: f.unordered, Stop: input.stop,
 	}
 	cfg.MaxFailures, cfg.MaxFailureRate, err = parseMaxFailures(f.maxFailures)
 	if err != nil {
@@ -187,7 +209,11 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 	cfg.AlreadyDone = func(h journal.History) {
 		if !p.Quiet && len(h.Starts) > 0 {
 			started := h.Starts[len(h.Starts)-1].At.Local().Format("2006-01-02 15:04:05")
-			fmt.Fprintf(p.Err, "there is nothing to do: the run that was started at %s has done all of it; --restart begins again\n", started)
+			fmt.Fprintf(
+				p.Err,
+				"there is nothing to do: the run that was started at %s has done all of it; --restart begins again\n",
+				started,
+			)
 		}
 	}
 	bar := startProgressBar(p, input, &cfg)
@@ -205,6 +231,7 @@ func (f *runFlags) run(c *cobra.Command, path string) error {
 
 // check rejects an inconsistent command line.
 func (f *runFlags) check(c *cobra.Command) error {
+	compressions := []rowfile.Compression{"", rowfile.Gzip, rowfile.Zstd, rowfile.Plain}
 	switch {
 	case f.out == "" && f.inFile():
 		return cli.UsageError("--out FILE says where the rows go")
@@ -212,14 +239,20 @@ func (f *runFlags) check(c *cobra.Command) error {
 		return cli.UsageError("--parallel is 1 to 1024")
 	case f.restart && f.toStdout():
 		return cli.UsageError("--restart: a run to standard output begins anew in any case")
-	case !slices.Contains([]rowfile.Compression{"", rowfile.Gzip, rowfile.Zstd, rowfile.Plain}, rowfile.Compression(f.compression)):
+	case !slices.Contains(compressions, rowfile.Compression(f.compression)):
 		return cli.UsageError("--compression %q: want gzip, zstd or none", f.compression)
 	case f.toStdout() && f.journal != "":
-		return cli.UsageError("--journal: rows that went to standard output cannot be taken back, so such a run has no journal; it begins anew")
+		return cli.UsageError(
+			"--journal: rows that went to standard output cannot be taken back, so such a run has no journal; " +
+				"it begins anew",
+		)
 	case f.toStdout() && f.output.Format != "table":
 		return cli.UsageError("--output %s: standard output is the rows', as --out - says", f.output.Format)
 	}
-	return errors.Join(f.sourceFlags.check(c), f.program.check(f.out, f.compression), f.checkJournal(), f.resultFlags.check(&f.sourceFlags), f.method.check(true), f.window.parse(), f.output.Check(c))
+	return errors.Join(
+		f.sourceFlags.check(c), f.program.check(f.out, f.compression), f.checkJournal(),
+		f.resultFlags.check(&f.sourceFlags), f.method.check(true), f.window.parse(), f.output.Check(c),
+	)
 }
 
 // newFileStore returns the row store for an input file and an output file or stream.
@@ -269,7 +302,9 @@ func parseMaxFailures(text string) (rows int64, rate float64, err error) {
 			return rows, 0, nil
 		}
 	}
-	return 0, 0, cli.UsageError("--max-failures %q: want a number of rows such as 100, or a part of them such as 0.1%%; 0 is no bound", text)
+	return 0, 0, cli.UsageError(
+		"--max-failures %q: want a number of rows such as 100, or a part of them such as 0.1%%; 0 is no bound", text,
+	)
 }
 
 // archiveIfRestart renames the files of the earlier run if --restart is set.
@@ -313,7 +348,10 @@ func (f *runFlags) header(input string, t *transfer) journal.Header {
 	if f.unordered {
 		options["unordered"] = "yes"
 	}
-	return journal.Header{Way: t.name, From: f.method.regions.from, To: f.method.regions.to, Input: input, Output: f.out, Options: options}
+	return journal.Header{
+		Way: t.name, From: f.method.regions.from, To: f.method.regions.to, Input: input, Output: f.out,
+		Options: options,
+	}
 }
 
 // report prints the result of a run, or turns its error into one that says how far the run got and how to continue.
@@ -326,7 +364,9 @@ func (f *runFlags) report(p *cli.Printer, method string, last journal.Checkpoint
 		}
 		switch {
 		case errors.Is(runErr, migrate.ErrStopped), errors.Is(runErr, context.Canceled):
-			return cli.Fail(cli.ExitInterrupted, fmt.Errorf("stopped after %s rows%s; %s", cli.Grouped(uint64(last.Rows)), f.orMore(), advice))
+			return cli.Fail(cli.ExitInterrupted, fmt.Errorf(
+				"stopped after %s rows%s; %s", cli.Grouped(uint64(last.Rows)), f.orMore(), advice,
+			))
 		case isUsageError(runErr):
 			return cli.UsageError("%w", runErr)
 		case errors.Is(runErr, migrate.ErrTooManyFailures):
@@ -334,7 +374,9 @@ func (f *runFlags) report(p *cli.Printer, method string, last journal.Checkpoint
 		case errors.Is(runErr, journal.ErrCorrupt):
 			err = fmt.Errorf("%s: %w; --restart begins again, and deletes nothing", f.journalPath(), runErr)
 		case errors.Is(runErr, undo.ErrCorrupt):
-			err = fmt.Errorf("%w; meridian migrate rollback puts back what it still has, and --restart begins again", runErr)
+			err = fmt.Errorf(
+				"%w; meridian migrate rollback puts back what it still has, and --restart begins again", runErr,
+			)
 		}
 		switch {
 		case f.toStdout():
@@ -344,9 +386,13 @@ func (f *runFlags) report(p *cli.Printer, method string, last journal.Checkpoint
 		case last.Rows == 0 && f.out != "":
 			return err
 		case f.out == "":
-			return cli.FailAfter(err, "after %s rows%s; the same command goes on: ", cli.Grouped(uint64(last.Rows)), f.orMore())
+			return cli.FailAfter(
+				err, "after %s rows%s; the same command goes on: ", cli.Grouped(uint64(last.Rows)), f.orMore(),
+			)
 		}
-		return cli.FailAfter(err, "after %s rows, which are safe; the same command goes on: ", cli.Grouped(uint64(last.Rows)))
+		return cli.FailAfter(
+			err, "after %s rows, which are safe; the same command goes on: ", cli.Grouped(uint64(last.Rows)),
+		)
 	}
 	header := journal.Header{Output: f.out, Way: method}
 	var history journal.History

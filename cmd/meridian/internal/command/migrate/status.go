@@ -31,7 +31,11 @@ func newStatusCommand() *cobra.Command {
 		},
 	}
 	output.AddTo(c)
-	c.Flags().BoolVar(&listFailed, "list-failed", false, "name every failed row with its reason, not the first ones only; with --output jsonl one object a line, and the status as the last")
+	c.Flags().BoolVar(
+		&listFailed, "list-failed", false,
+		"name every failed row with its reason, not the first ones only; with --output jsonl one object a line, "+
+			"and the status as the last",
+	)
 	return c
 }
 

@@ -35,7 +35,10 @@ func (f *tableFlags) addTo(c *cobra.Command) {
 	fl.StringVar(&f.spec.Blob, "column", "", "`COLUMN` with the ciphertext: text in Base64, or binary")
 	fl.StringVar(&f.spec.Context, "context-column", "", "`COLUMN` with the encryption context as a JSON object")
 	fl.StringVar(&f.spec.To, "to-column", "", "`COLUMN` that names the key of the destination")
-	fl.StringVar(&f.spec.Where, "where", "", "`SQL` condition that rows have to meet; it is yours, and goes to the database as it is")
+	fl.StringVar(
+		&f.spec.Where, "where", "",
+		"`SQL` condition that rows have to meet; it is yours, and goes to the database as it is",
+	)
 }
 
 // given reports whether --db is set.
@@ -47,7 +50,8 @@ func (f *tableFlags) check(c *cobra.Command) error {
 		return err
 	}
 	for _, n := range []struct{ name, value, is string }{
-		{"table", f.spec.Table, "names the table"}, {"key", f.spec.Key, "names the column that names a row"}, {"column", f.spec.Blob, "names the column with the ciphertext"},
+		{"table", f.spec.Table, "names the table"}, {"key", f.spec.Key, "names the column that names a row"},
+		{"column", f.spec.Blob, "names the column with the ciphertext"},
 	} {
 		if n.value == "" {
 			return cli.UsageError("--%s %s", n.name, n.is)
@@ -69,13 +73,20 @@ func (f *tableFlags) checkConflicts(c *cobra.Command) error {
 		}
 		return nil
 	}
-	for _, name := range []string{"out", "exec", "format", "compression", "compare-ids", "col-ciphertext", "col-id", "col-context", "col-to", "col-context-to"} {
+	otherFlags := []string{
+		"out", "exec", "format", "compression", "compare-ids", "col-ciphertext", "col-id", "col-context", "col-to",
+		"col-context-to",
+	}
+	for _, name := range otherFlags {
 		if c.Flags().Changed(name) {
 			return cli.UsageError("--%s does not go with --db: the rows are in its table", name)
 		}
 	}
 	if c.Flags().Changed("map-context") {
-		return cli.UsageError("--map-context does not go with --db: the application reads contexts from the table, where they stay as they are")
+		return cli.UsageError(
+			"--map-context does not go with --db: the application reads contexts from the table, " +
+				"where they stay as they are",
+		)
 	}
 	return nil
 }
@@ -133,7 +144,10 @@ func databaseURL(text string) (string, error) {
 		return string(value), err
 	}
 	if table.HasPassword(text) {
-		return "", cli.UsageError("--db: a command line is no place for a password, everybody on this machine can read it. Put the URL into a file or a variable: --db file://PATH or --db env://NAME")
+		return "", cli.UsageError(
+			"--db: a command line is no place for a password, everybody on this machine can read it. " +
+				"Put the URL into a file or a variable: --db file://PATH or --db env://NAME",
+		)
 	}
 	return text, nil
 }
@@ -164,7 +178,9 @@ func (f *runFlags) tableHeader(name, order string, t *transfer) journal.Header {
 	maps.Copy(options, f.table.options())
 	options["order of keys"] = order
 	options[journal.OptionShard] = f.shard
-	return journal.Header{Way: t.name, From: f.method.regions.from, To: f.method.regions.to, Input: name, Options: options}
+	return journal.Header{
+		Way: t.name, From: f.method.regions.from, To: f.method.regions.to, Input: name, Options: options,
+	}
 }
 
 // options returns the journal header's options for the table.
@@ -184,8 +200,10 @@ type tableFlag struct {
 
 func (f *tableFlags) named() []tableFlag {
 	return []tableFlag{
-		{"table", "table", &f.spec.Table}, {"key", "key column", &f.spec.Key}, {"column", "ciphertext column", &f.spec.Blob},
-		{"context-column", "context column", &f.spec.Context}, {"to-column", "to column", &f.spec.To}, {"where", "where", &f.spec.Where},
+		{"table", "table", &f.spec.Table}, {"key", "key column", &f.spec.Key},
+		{"column", "ciphertext column", &f.spec.Blob},
+		{"context-column", "context column", &f.spec.Context}, {"to-column", "to column", &f.spec.To},
+		{"where", "where", &f.spec.Where},
 	}
 }
 
@@ -201,7 +219,9 @@ func (f *tableFlags) applyHeader(h journal.Header) error {
 		case recorded == "":
 			return cli.UsageError("--%s: the run had none; leave it out, the journal says all of the table", n.flag)
 		default:
-			return cli.UsageError("--%s: the run had --%s %q; leave it out, the journal says all of the table", n.flag, n.flag, recorded)
+			return cli.UsageError(
+				"--%s: the run had --%s %q; leave it out, the journal says all of the table", n.flag, n.flag, recorded,
+			)
 		}
 		*n.value = h.Options[n.option]
 	}
@@ -278,7 +298,9 @@ func (f *tableFlags) openFromHeader(ctx context.Context, header journal.Header) 
 		return nil, err
 	}
 	if t.Name() != header.Input {
-		return nil, errors.Join(cli.UsageError("the journal is of %q, and --db has %q", header.Input, t.Name()), t.Close())
+		return nil, errors.Join(
+			cli.UsageError("the journal is of %q, and --db has %q", header.Input, t.Name()), t.Close(),
+		)
 	}
 	return t, nil
 }
@@ -296,7 +318,9 @@ func (f *verifyFlags) reportUncompared(p *cli.Printer, pairs migrate.Pairs) int6
 	changed := changes.Changed()
 	notApplied := changes.NotApplied()
 	if changed > 0 && !p.Quiet {
-		fmt.Fprintf(p.Err, "%s rows were changed or deleted by others since, and not compared\n", cli.Grouped(uint64(changed)))
+		fmt.Fprintf(
+			p.Err, "%s rows were changed or deleted by others since, and not compared\n", cli.Grouped(uint64(changed)),
+		)
 	}
 	if notApplied > 0 && !p.Quiet {
 		fmt.Fprintf(p.Err, "%s changes were not made, or were taken back\n", cli.Grouped(uint64(notApplied)))

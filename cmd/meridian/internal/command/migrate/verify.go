@@ -67,11 +67,22 @@ It ends with exit code 6 when a data key is another one than before.`,
 	f.dir.addContextTo(c)
 	fl := c.Flags()
 	fl.StringVar(&f.out, "out", "", "`FILE` that the run has written, or the folder")
-	fl.StringVar(&f.journal, "journal", "", "`FILE` of the run's journal (default: that of --out, or of --dir, with .journal)")
-	fl.StringVar(&f.shard, "shard", "", "`I/N`: the run had it, and FILE has the rows of one part of INPUT (default: as the run's journal says)")
-	fl.BoolVar(&f.unordered, "unordered", false, "the run had it: find the rows by their input_row (default: as the run's journal says)")
+	fl.StringVar(
+		&f.journal, "journal", "", "`FILE` of the run's journal (default: that of --out, or of --dir, with .journal)",
+	)
+	fl.StringVar(
+		&f.shard, "shard", "",
+		"`I/N`: the run had it, and FILE has the rows of one part of INPUT (default: as the run's journal says)",
+	)
+	fl.BoolVar(
+		&f.unordered, "unordered", false,
+		"the run had it: find the rows by their input_row (default: as the run's journal says)",
+	)
 	fl.IntVar(&f.parallel, "parallel", migrate.DefaultParallel, "`NUMBER` of calls that are under way at once")
-	fl.Int64Var(&f.sample, "sample", 0, "about how many rows are compared, chosen by chance; `NUMBER` (default: all, 1000 in the standard way)")
+	fl.Int64Var(
+		&f.sample, "sample", 0,
+		"about how many rows are compared, chosen by chance; `NUMBER` (default: all, 1000 in the standard way)",
+	)
 	fl.BoolVar(&f.all, "all", false, "compare every row that was moved")
 	fl.BoolVar(&f.open, "open", false, "let data keys be in clear in the memory of this process")
 	return c
@@ -93,7 +104,9 @@ func (f *verifyFlags) run(c *cobra.Command, args []string) error {
 	case !ok:
 		return cli.UsageError("--way %s: want native or standard", transfer.name)
 	case transfer.name == journal.WayStandard && !f.open:
-		return cli.UsageError("the standard way brings data keys in clear into the memory of this process: say --open if they may")
+		return cli.UsageError(
+			"the standard way brings data keys in clear into the memory of this process: say --open if they may",
+		)
 	}
 	rate, err := f.sampleRate(sampleSize(transfer.name, f.sample), f.all)
 	if err != nil {
@@ -132,13 +145,20 @@ func (f *verifyFlags) check(c *cobra.Command) error {
 	case f.out == "" && !f.table.given() && !f.dir.given():
 		return cli.UsageError("--out FILE is what the run has written")
 	case f.toStdout():
-		return cli.UsageError("--out: give the file in which the output of the run was kept; standard input is INPUT - alone")
+		return cli.UsageError(
+			"--out: give the file in which the output of the run was kept; standard input is INPUT - alone",
+		)
 	case f.shard != "" && (f.table.given() || f.dir.given() && f.out == ""):
-		return cli.UsageError("--shard: what a run has replaced, in one shard or in all, is in the undo file of its journal; leave it out")
+		return cli.UsageError(
+			"--shard: what a run has replaced, in one shard or in all, is in the undo file of its journal; leave it out",
+		)
 	case f.sample < 0:
 		return cli.UsageError("--sample is 0 or more")
 	}
-	return errors.Join(f.rowFlags.check(), f.table.checkConflicts(c), f.method.check(false), f.resultFlags.check(&f.sourceFlags), f.output.Check(c))
+	return errors.Join(
+		f.rowFlags.check(), f.table.checkConflicts(c), f.method.check(false), f.resultFlags.check(&f.sourceFlags),
+		f.output.Check(c),
+	)
 }
 
 // applyJournal takes the settings of a run over files from its journal, if there is one, and warns if the run is not
@@ -264,15 +284,22 @@ func (f *verifyFlags) sampleRate(sample int64, all bool) (float64, error) {
 // journal records. uncompared counts moved rows that were changed since.
 func (f *verifyFlags) report(p *cli.Printer, v *remote.Verification, uncompared int64) error {
 	err := p.Value(*v, func(w io.Writer) {
-		fmt.Fprintf(w, "rows %s: moved %s, compared %s, equal %s\n", cli.Grouped(uint64(v.Rows)), cli.Grouped(uint64(v.Moved)), cli.Grouped(uint64(v.Checked)), cli.Grouped(uint64(v.Equal)))
+		fmt.Fprintf(
+			w, "rows %s: moved %s, compared %s, equal %s\n", cli.Grouped(uint64(v.Rows)), cli.Grouped(uint64(v.Moved)),
+			cli.Grouped(uint64(v.Checked)), cli.Grouped(uint64(v.Equal)),
+		)
 		writeFailures(w, v.Failures, v.Omitted, jsonHint(v.Failures, v.Omitted))
 	})
 	if err == nil && v.Equal != v.Checked {
-		err = cli.Fail(cli.ExitVerification, fmt.Errorf("%d of %d data keys are not known to be what they were", v.Checked-v.Equal, v.Checked))
+		err = cli.Fail(cli.ExitVerification, fmt.Errorf(
+			"%d of %d data keys are not known to be what they were", v.Checked-v.Equal, v.Checked,
+		))
 	}
 	if found := v.Moved + uncompared; err == nil && found < f.movedBefore {
-		err = cli.Fail(cli.ExitVerification, fmt.Errorf("the journal says that %s rows were moved, and only %s of them are found: this is not what the run left",
-			cli.Grouped(uint64(f.movedBefore)), cli.Grouped(uint64(found))))
+		err = cli.Fail(cli.ExitVerification, fmt.Errorf(
+			"the journal says that %s rows were moved, and only %s of them are found: this is not what the run left",
+			cli.Grouped(uint64(f.movedBefore)), cli.Grouped(uint64(found)),
+		))
 
 	}
 	return err

@@ -40,7 +40,8 @@ type runView struct {
 func newRunView(journalPath string, header journal.Header, last journal.Checkpoint, history journal.History) runView {
 	v := runView{
 		Journal: journalPath, Output: header.Output, Method: header.Way, Done: last.Done, Rows: last.Rows,
-		Moved: last.Counts.Moved, Kept: last.Counts.Kept, Skipped: last.Counts.Skipped, Failed: last.Counts.Failed, Others: last.Counts.Others, Failures: history.Failures,
+		Moved: last.Counts.Moved, Kept: last.Counts.Kept, Skipped: last.Counts.Skipped, Failed: last.Counts.Failed,
+		Others: last.Counts.Others, Failures: history.Failures,
 		Starts: len(history.Starts),
 	}
 	if history.Begun {
@@ -58,7 +59,10 @@ func newRunView(journalPath string, header journal.Header, last journal.Checkpoi
 }
 
 func (v runView) table(w io.Writer) {
-	fmt.Fprintf(w, "rows %s: moved %s, kept %s, ", cli.Grouped(uint64(v.Rows)), cli.Grouped(uint64(v.Moved)), cli.Grouped(uint64(v.Kept)))
+	fmt.Fprintf(
+		w, "rows %s: moved %s, kept %s, ", cli.Grouped(uint64(v.Rows)), cli.Grouped(uint64(v.Moved)),
+		cli.Grouped(uint64(v.Kept)),
+	)
 	if v.Skipped > 0 {
 		fmt.Fprintf(w, "skipped %s, ", cli.Grouped(uint64(v.Skipped)))
 	}
@@ -73,5 +77,7 @@ func (v runView) table(w io.Writer) {
 		fmt.Fprint(w, ", in the plaintext way")
 	}
 	fmt.Fprintf(w, "; %s\n", report.State(v.Done, v.RunStatus, v.Status))
-	writeFailures(w, v.Failures, v.Omitted, fmt.Sprintf("meridian migrate status %s --list-failed", cli.ShellQuote(v.Journal)))
+	writeFailures(w, v.Failures, v.Omitted, fmt.Sprintf(
+		"meridian migrate status %s --list-failed", cli.ShellQuote(v.Journal),
+	))
 }

@@ -18,7 +18,10 @@ type windowFlag struct {
 }
 
 func (w *windowFlag) addTo(c *cobra.Command) {
-	c.Flags().StringVar(&w.text, "window", "", "`HOURS` of each day in which the run works, local time, such as 22:00-06:00; outside it waits")
+	c.Flags().StringVar(
+		&w.text, "window", "",
+		"`HOURS` of each day in which the run works, local time, such as 22:00-06:00; outside it waits",
+	)
 }
 
 // parse parses the flag's value, if it is set.
@@ -42,7 +45,10 @@ func (w *windowFlag) waitFunc(p *cli.Printer) func(context.Context) error {
 	return func(ctx context.Context) error {
 		return w.window.Wait(ctx, func(until time.Time) {
 			if !p.Quiet {
-				fmt.Fprintf(p.Err, "outside of --window %s: waiting until %s; Ctrl-C ends the run, which can go on later\n", w.text, until.Format("2006-01-02 15:04"))
+				fmt.Fprintf(
+					p.Err, "outside of --window %s: waiting until %s; Ctrl-C ends the run, which can go on later\n",
+					w.text, until.Format("2006-01-02 15:04"),
+				)
 			}
 		})
 	}
