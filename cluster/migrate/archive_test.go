@@ -13,8 +13,8 @@ import (
 
 // What was begun is set aside whole, under the same number, and nothing is written over.
 func TestSetAside(t *testing.T) {
-	folder := t.TempDir()
-	at := func(name string) string { return filepath.Join(folder, name) }
+	dir := t.TempDir()
+	at := func(name string) string { return filepath.Join(dir, name) }
 	write := func(name string) {
 		t.Helper()
 		if err := os.WriteFile(at(name), []byte(name), 0o600); err != nil {

@@ -43,10 +43,10 @@ func BenchmarkFiles(b *testing.B) {
 			b.ReportAllocs()
 			started := processTime(b)
 			for b.Loop() {
-				folder := b.TempDir()
+				dir := b.TempDir()
 				last, err := Run(b.Context(), Config{
-					Header: testHeader, Journal: filepath.Join(folder, "journal"), Way: keeper{},
-					Medium: NewFiles(bytes.NewReader(c.input), filepath.Join(folder, "out"), c.format),
+					Header: testHeader, Journal: filepath.Join(dir, "journal"), Way: keepAllMethod{},
+					Medium: NewFiles(bytes.NewReader(c.input), filepath.Join(dir, "out"), c.format),
 				})
 				if err != nil || last.Rows != rows {
 					b.Fatal(last, err)
@@ -75,7 +75,7 @@ func BenchmarkSlowBatches(b *testing.B) {
 	for _, unordered := range []bool{false, true} {
 		b.Run(fmt.Sprintf("unordered=%t", unordered), func(b *testing.B) {
 			for b.Loop() {
-				way := &migratetest.Mirror{Size: size, Before: func(call int64) error {
+				method := &migratetest.Mirror{Size: size, Before: func(call int64) error {
 					wait := time.Millisecond
 					if call%16 == 0 {
 						wait *= 30
@@ -84,7 +84,7 @@ func BenchmarkSlowBatches(b *testing.B) {
 					return nil
 				}}
 				last, err := Run(b.Context(), Config{
-					Header: testHeader, Way: way, Parallel: 4, Unordered: unordered,
+					Header: testHeader, Way: method, Parallel: 4, Unordered: unordered,
 					Medium: NewStream(bytes.NewReader(input), io.Discard, jsonLines),
 				})
 				if err != nil || last.Rows != batches*size {

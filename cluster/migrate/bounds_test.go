@@ -70,12 +70,12 @@ func (r *rowsReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// keeper moves nothing, in big batches.
-type keeper struct{}
+// keepAllMethod is a transfer method that reports every row as kept, in large batches.
+type keepAllMethod struct{}
 
-func (keeper) Batch() int { return 500 }
+func (keepAllMethod) Batch() int { return 500 }
 
-func (keeper) Move(_ context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
+func (keepAllMethod) Move(_ context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
 	outcomes := make([]rowfile.Outcome, len(rows))
 	for i, row := range rows {
 		outcomes[i] = rowfile.Outcome{Status: rowfile.Moved, From: "cn-a/k/v", Blob: row.Blob}
@@ -105,7 +105,7 @@ func TestMemoryIsConstant(t *testing.T) {
 		"packed output": {good, rowfile.Zstd},
 	} {
 		t.Run(what, func(t *testing.T) {
-			folder := t.TempDir()
+			dir := t.TempDir()
 			var first, most uint64
 			input := &rowsReader{rows: rows, line: c.line, every: func() {
 				runtime.GC()
@@ -116,9 +116,9 @@ func TestMemoryIsConstant(t *testing.T) {
 				}
 				most = max(most, m.HeapAlloc)
 			}}
-			cfg := testConfig(t, folder, nil, keeper{})
+			cfg := testConfig(t, dir, nil, keepAllMethod{})
 			unique := (*Unique)(nil)
-			files := NewFiles(input, filepath.Join(folder, "out"), func(input io.Reader) (rowfile.Format, error) {
+			files := NewFiles(input, filepath.Join(dir, "out"), func(input io.Reader) (rowfile.Format, error) {
 				unique = NewUnique(rowfile.NewJSONLines(input, rowfile.DefaultColumns), Shard{}, rows)
 				return unique, nil
 			})
@@ -159,25 +159,25 @@ func checkListed(t *testing.T, journalPath string, failed int64) {
 	}
 }
 
-// weighed is a way and a medium that weigh what is between them.
-type weighed struct {
+// inFlightMeter is both a transfer method and a row store. It measures the memory of the rows between the two.
+type inFlightMeter struct {
 	Method
 	Medium
 	mu        sync.Mutex
 	now, most int64 // bytes
 }
 
-func (w *weighed) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
+func (w *inFlightMeter) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
 	w.weigh(rows, 1)
 	return w.Method.Move(ctx, rows)
 }
 
-func (w *weighed) Write(ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
+func (w *inFlightMeter) Write(ctx context.Context, rows []*rowfile.Row, outcomes []rowfile.Outcome) error {
 	w.weigh(rows, -1)
 	return w.Medium.Write(ctx, rows, outcomes)
 }
 
-func (w *weighed) weigh(rows []*rowfile.Row, side int64) {
+func (w *inFlightMeter) weigh(rows []*rowfile.Row, side int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, row := range rows {

@@ -121,7 +121,7 @@ func TestColumnsOfUsersComeOutAsTheyWentIn(t *testing.T) {
 		random := rand.New(rand.NewPCG(seed, 17))
 		separator := []string{",", ";", "\t", "json"}[seed%4]
 		d := drawTable(random, separator)
-		folder := t.TempDir()
+		dir := t.TempDir()
 		input := d.jsonRows(t)
 		open := jsonLines
 		if separator != "json" {
@@ -130,14 +130,14 @@ func TestColumnsOfUsersComeOutAsTheyWentIn(t *testing.T) {
 				return rowfile.NewCSV(input, separator[0], rowfile.DefaultColumns)
 			}
 		}
-		cfg := testConfig(t, folder, nil, &migratetest.Mirror{Size: 1 + random.IntN(9)})
+		cfg := testConfig(t, dir, nil, &migratetest.Mirror{Size: 1 + random.IntN(9)})
 		cfg.Every = time.Hour // no checkpoints but the last
-		cfg.Medium = NewFiles(bytes.NewReader(input), filepath.Join(folder, "out"), open)
+		cfg.Medium = NewFiles(bytes.NewReader(input), filepath.Join(dir, "out"), open)
 		last, err := Run(t.Context(), cfg)
 		if err != nil || last.Rows != int64(len(d.rows)) || last.Counts != d.want {
 			t.Fatalf("seed %d: %+v, want %+v, %v\n%s", seed, last, d.want, err, input)
 		}
-		output, err := os.ReadFile(filepath.Join(folder, "out"))
+		output, err := os.ReadFile(filepath.Join(dir, "out"))
 		if err != nil {
 			t.Fatal(err)
 		}

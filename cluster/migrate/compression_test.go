@@ -144,10 +144,10 @@ func TestUnpackBoundsTheWindow(t *testing.T) {
 }
 
 // packedConfig is a run from packed input to packed output.
-func packedConfig(t *testing.T, folder string, input []byte, c rowfile.Compression, way Method) Config {
+func packedConfig(t *testing.T, dir string, input []byte, c rowfile.Compression, method Method) Config {
 	t.Helper()
-	cfg := testConfig(t, folder, nil, way)
-	files := NewFiles(rowfile.Decompress(bytes.NewReader(input), "-"), filepath.Join(folder, "out"), jsonLines)
+	cfg := testConfig(t, dir, nil, method)
+	files := NewFiles(rowfile.Decompress(bytes.NewReader(input), "-"), filepath.Join(dir, "out"), jsonLines)
 	files.Compression = c
 	cfg.Medium = files
 	return cfg
@@ -157,22 +157,22 @@ func packedConfig(t *testing.T, folder string, input []byte, c rowfile.Compressi
 func TestKilledRunOfPackedFiles(t *testing.T) {
 	t.Parallel()
 	input := testInput(300)
-	want, _ := undisturbed(t, input)
+	want, _ := referenceRun(t, input)
 	for _, c := range []rowfile.Compression{rowfile.Gzip, rowfile.Zstd} {
 		data := packed(t, c, input, 1000, 1, 9000)
 		for seed := range uint64(migratetest.Seeds(12)) {
 			random := rand.New(rand.NewPCG(seed, 3))
-			folder := t.TempDir()
+			dir := t.TempDir()
 			for starts := 0; ; starts++ {
 				killed, limit := errors.New("killed"), 1+random.Int64N(25)
-				cfg := packedConfig(t, folder, data, c, &migratetest.Mirror{Size: 1 + random.IntN(9), Before: func(call int64) error {
+				cfg := packedConfig(t, dir, data, c, &migratetest.Mirror{Size: 1 + random.IntN(9), Before: func(call int64) error {
 					if call >= limit && starts < 8 {
 						return killed
 					}
 					return nil
 				}})
 				last, err := Run(t.Context(), cfg)
-				got, readErr := os.ReadFile(filepath.Join(folder, "out"))
+				got, readErr := os.ReadFile(filepath.Join(dir, "out"))
 				if readErr != nil || int64(len(got)) < last.Output {
 					t.Fatalf("seed %d: %d bytes, %v", seed, len(got), readErr)
 				}
@@ -191,7 +191,7 @@ func TestKilledRunOfPackedFiles(t *testing.T) {
 				if !errors.Is(err, killed) {
 					t.Fatal(err)
 				}
-				tear(t, random, folder)
+				tearFiles(t, random, dir)
 			}
 		}
 	}
@@ -200,20 +200,20 @@ func TestKilledRunOfPackedFiles(t *testing.T) {
 // What is before damaged input is moved and safe; with the whole input the run goes on.
 func TestRunOfDamagedInput(t *testing.T) {
 	input := testInput(300)
-	want, _ := undisturbed(t, input)
+	want, _ := referenceRun(t, input)
 	for _, c := range []rowfile.Compression{rowfile.Gzip, rowfile.Zstd} {
 		half := bytes.Index(input, []byte("{\"id\":200,"))
 		data := packed(t, c, input, half)
 		cut := len(packed(t, c, input[:half])) + 5
-		folder := t.TempDir()
-		last, err := Run(t.Context(), packedConfig(t, folder, data[:cut], c, &migratetest.Mirror{Size: 7}))
+		dir := t.TempDir()
+		last, err := Run(t.Context(), packedConfig(t, dir, data[:cut], c, &migratetest.Mirror{Size: 7}))
 		if !errors.Is(err, rowfile.ErrInputCorrupt) || !strings.Contains(err.Error(), "after row 200: ") || !strings.Contains(err.Error(), fmt.Sprint("cut off at byte ", cut)) || last.Rows != 200 {
 			t.Errorf("%s: %+v, %v", c, last, err)
 		}
-		if last, err := Run(t.Context(), packedConfig(t, folder, data, c, &migratetest.Mirror{Size: 7})); err != nil || last.Rows != 300 {
+		if last, err := Run(t.Context(), packedConfig(t, dir, data, c, &migratetest.Mirror{Size: 7})); err != nil || last.Rows != 300 {
 			t.Errorf("%s: %+v, %v", c, last, err)
 		}
-		if got, err := os.ReadFile(filepath.Join(folder, "out")); err != nil || !bytes.Equal(unpacked(t, c, got), want) {
+		if got, err := os.ReadFile(filepath.Join(dir, "out")); err != nil || !bytes.Equal(unpacked(t, c, got), want) {
 			t.Errorf("%s: the output differs, %v", c, err)
 		}
 	}
@@ -222,11 +222,11 @@ func TestRunOfDamagedInput(t *testing.T) {
 // The output of no rows is a packed file too.
 func TestPackedOutputOfNoRows(t *testing.T) {
 	for _, c := range []rowfile.Compression{rowfile.Gzip, rowfile.Zstd} {
-		folder := t.TempDir()
-		if last, err := Run(t.Context(), packedConfig(t, folder, nil, c, &migratetest.Mirror{})); err != nil || !last.Done {
+		dir := t.TempDir()
+		if last, err := Run(t.Context(), packedConfig(t, dir, nil, c, &migratetest.Mirror{})); err != nil || !last.Done {
 			t.Fatalf("%+v, %v", last, err)
 		}
-		got, err := os.ReadFile(filepath.Join(folder, "out"))
+		got, err := os.ReadFile(filepath.Join(dir, "out"))
 		if err != nil || len(got) == 0 || len(unpacked(t, c, got)) != 0 {
 			t.Errorf("%s: %x, %v", c, got, err)
 		}

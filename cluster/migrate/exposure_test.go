@@ -18,9 +18,9 @@ import (
 // after its end; behind a line that is torn, and not while the run is at work.
 func TestNoteOpened(t *testing.T) {
 	input := testInput(100)
-	want, _ := undisturbed(t, input)
-	folder, killed := t.TempDir(), errors.New("killed")
-	cfg := testConfig(t, folder, input, &migratetest.Mirror{Size: 7, Before: func(call int64) error {
+	want, _ := referenceRun(t, input)
+	dir, killed := t.TempDir(), errors.New("killed")
+	cfg := testConfig(t, dir, input, &migratetest.Mirror{Size: 7, Before: func(call int64) error {
 		if call == 6 {
 			return killed
 		}
@@ -54,11 +54,11 @@ func TestNoteOpened(t *testing.T) {
 	if h := note(1); h.Last().Done || h.Last().Rows == 0 {
 		t.Errorf("the last checkpoint is %+v", h.Last())
 	}
-	cfg = testConfig(t, folder, input, &migratetest.Mirror{Size: 7})
+	cfg = testConfig(t, dir, input, &migratetest.Mirror{Size: 7})
 	if last, err := Run(t.Context(), cfg); err != nil || !last.Done || last.Rows != 100 {
 		t.Fatalf("%+v, %v", last, err)
 	}
-	if got, err := os.ReadFile(filepath.Join(folder, "out")); err != nil || !bytes.Equal(got, want) {
+	if got, err := os.ReadFile(filepath.Join(dir, "out")); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("the output is another one, %v", err)
 	}
 	h := note(2)
@@ -74,7 +74,7 @@ func TestNoteOpened(t *testing.T) {
 	if err := rep.Markdown(&page); err != nil || !strings.Contains(page.String(), "| plaintext outside | no: in this run data keys left a region only encrypted for the other one; yes in verify --open, which had them in clear in its memory: begun 2 times, last at 20") {
 		t.Errorf("%v\n%s", err, page.String())
 	}
-	if last, err := Run(t.Context(), testConfig(t, folder, input, &migratetest.Mirror{Size: 7})); err != nil || !last.Done {
+	if last, err := Run(t.Context(), testConfig(t, dir, input, &migratetest.Mirror{Size: 7})); err != nil || !last.Done {
 		t.Errorf("a run that is done: %+v, %v", last, err)
 	}
 	at, _, err := journal.Open(cfg.Journal, header)
@@ -87,7 +87,7 @@ func TestNoteOpened(t *testing.T) {
 	if err := at.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if err := journal.RecordExposure(filepath.Join(folder, "none")); !errors.Is(err, os.ErrNotExist) {
+	if err := journal.RecordExposure(filepath.Join(dir, "none")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("without a journal: %v", err)
 	}
 }

@@ -16,7 +16,7 @@ import (
 
 // standstill starts a run whose first batch is held back, and calls look once all behind it has come as far as it can. Then
 // it lets the first go, and fails unless every row is moved.
-func standstill(t *testing.T, rows int64, first *held, cfg Config, look func()) {
+func standstill(t *testing.T, rows int64, first *blockingMethod, cfg Config, look func()) {
 	t.Helper()
 	cfg.Header, cfg.Every = testHeader, time.Hour
 	ended := make(chan struct{})
@@ -44,8 +44,8 @@ func TestRowsUnderWayHoldSoManyBytes(t *testing.T) {
 		input = append(input, bytes.NewReader(line))
 	}
 	synctest.Test(t, func(t *testing.T) {
-		first := &held{Method: &migratetest.Mirror{Size: 50}, release: make(chan struct{})}
-		w := &weighed{Method: first, Medium: NewStream(io.MultiReader(input...), io.Discard, jsonLines)}
+		first := &blockingMethod{Method: &migratetest.Mirror{Size: 50}, release: make(chan struct{})}
+		w := &inFlightMeter{Method: first, Medium: NewStream(io.MultiReader(input...), io.Discard, jsonLines)}
 		standstill(t, rows, first, Config{Way: w, Medium: w, Parallel: rows}, func() {
 			w.mu.Lock()
 			defer w.mu.Unlock()
@@ -85,7 +85,7 @@ func TestBatchesUnderWayAreBounded(t *testing.T) {
 	for _, parallel := range []int64{3, 8} {
 		synctest.Test(t, func(t *testing.T) {
 			input := strings.Repeat(`{"ciphertext":"QUFBQQ=="}`+"\n", rows)
-			first := &held{Method: &migratetest.Mirror{Size: 1}, release: make(chan struct{})}
+			first := &blockingMethod{Method: &migratetest.Mirror{Size: 1}, release: make(chan struct{})}
 			c := &counting{Method: first, Medium: NewStream(strings.NewReader(input), io.Discard, jsonLines)}
 			standstill(t, rows, first, Config{Way: c, Medium: c, Parallel: int(parallel)}, func() {
 				want := 2*parallel + 2 // the late one, and one that waits for a place behind the others

@@ -101,7 +101,7 @@ func TestThrottledRunSlowsDown(t *testing.T) {
 		most, late := 0, 0
 		lock := make(chan struct{}, 1)
 		started := time.Now()
-		way := &migratetest.Mirror{Size: 1, Before: func(int64) error {
+		method := &migratetest.Mirror{Size: 1, Before: func(int64) error {
 			running <- struct{}{}
 			lock <- struct{}{}
 			if n := len(running); time.Since(started) > 6*adaptInterval {
@@ -117,7 +117,7 @@ func TestThrottledRunSlowsDown(t *testing.T) {
 			<-running
 			return nil
 		}}
-		cfg := testConfig(t, t.TempDir(), testInput(600), way)
+		cfg := testConfig(t, t.TempDir(), testInput(600), method)
 		cfg.Parallel, cfg.Regions, cfg.Every = 16, []TrafficSource{r}, time.Second
 		if last, err := Run(t.Context(), cfg); err != nil || !last.Done {
 			t.Fatalf("%+v, %v", last, err)
@@ -133,13 +133,13 @@ func TestCheckpointWhileABatchTakesLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var seen []time.Duration
 		started := time.Now()
-		way := &migratetest.Mirror{Size: 1, Before: func(call int64) error {
+		method := &migratetest.Mirror{Size: 1, Before: func(call int64) error {
 			if call == 6 {
 				time.Sleep(time.Hour)
 			}
 			return nil
 		}}
-		cfg := testConfig(t, t.TempDir(), bytes.Repeat([]byte(`{"ciphertext":"QUFB"}`+"\n"), 6), way)
+		cfg := testConfig(t, t.TempDir(), bytes.Repeat([]byte(`{"ciphertext":"QUFB"}`+"\n"), 6), method)
 		cfg.Parallel, cfg.Every = 1, time.Second
 		cfg.Progress = func(c journal.Checkpoint) { seen = append(seen, time.Since(started)) }
 		if last, err := Run(t.Context(), cfg); err != nil || last.Rows != 6 {

@@ -15,10 +15,10 @@ import (
 
 // tornRun is a run over rows that ended behind so many of them, and whose output got far more than it had synced: more than
 // the other rows will take. It returns the configuration of the next start.
-func tornRun(t *testing.T, folder string, input []byte, rows int64) Config {
+func tornRun(t *testing.T, dir string, input []byte, rows int64) Config {
 	t.Helper()
 	killed := errors.New("killed")
-	cfg := testConfig(t, folder, input, &migratetest.Mirror{Size: 10, Before: func(call int64) error {
+	cfg := testConfig(t, dir, input, &migratetest.Mirror{Size: 10, Before: func(call int64) error {
 		if call > rows/10 {
 			return killed
 		}
@@ -29,7 +29,7 @@ func tornRun(t *testing.T, folder string, input []byte, rows int64) Config {
 	if !errors.Is(err, killed) || last.Rows != rows {
 		t.Fatalf("%+v, %v", last, err)
 	}
-	out, err := os.OpenFile(filepath.Join(folder, "out"), os.O_WRONLY|os.O_APPEND, 0)
+	out, err := os.OpenFile(filepath.Join(dir, "out"), os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -37,20 +37,20 @@ func tornRun(t *testing.T, folder string, input []byte, rows int64) Config {
 	if err := errors.Join(err, out.Close()); err != nil {
 		t.Fatal(err)
 	}
-	return testConfig(t, folder, input, &migratetest.Mirror{Size: 10})
+	return testConfig(t, dir, input, &migratetest.Mirror{Size: 10})
 }
 
 // Of an output that is longer than all rows will make it nothing stays behind them.
 func TestTornOutputIsCutBack(t *testing.T) {
 	input := testInput(300)
-	want, _ := undisturbed(t, input)
+	want, _ := referenceRun(t, input)
 	for _, rows := range []int64{10, 290} {
-		folder := t.TempDir()
-		cfg := tornRun(t, folder, input, rows)
+		dir := t.TempDir()
+		cfg := tornRun(t, dir, input, rows)
 		if last, err := Run(t.Context(), cfg); err != nil || last.Output != int64(len(want)) {
 			t.Fatalf("torn behind row %d: %+v, %v", rows, last, err)
 		}
-		if got, err := os.ReadFile(filepath.Join(folder, "out")); err != nil || !bytes.Equal(got, want) {
+		if got, err := os.ReadFile(filepath.Join(dir, "out")); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("torn behind row %d: the output has %d bytes, not %d, %v", rows, len(got), len(want), err)
 		}
 	}
@@ -68,14 +68,14 @@ func TestRefusedStartLeavesTheOutput(t *testing.T) {
 		"a short input": lines[:100],
 		"no input":      nil,
 	} {
-		folder := t.TempDir()
-		cfg := tornRun(t, folder, input, 140)
-		before := migratetest.ReadFiles(t, folder)
-		cfg.Medium = testConfig(t, folder, bytes.Join(now, nil), nil).Medium
+		dir := t.TempDir()
+		cfg := tornRun(t, dir, input, 140)
+		before := migratetest.ReadFiles(t, dir)
+		cfg.Medium = testConfig(t, dir, bytes.Join(now, nil), nil).Medium
 		if _, err := Run(t.Context(), cfg); !errors.Is(err, journal.ErrInputChanged) {
 			t.Errorf("%s: %v", what, err)
 		}
-		after := migratetest.ReadFiles(t, folder)
+		after := migratetest.ReadFiles(t, dir)
 		for _, name := range []string{"out", "journal"} {
 			if after[name] != before[name] {
 				t.Errorf("%s: %s has %d bytes, not %d", what, name, len(after[name]), len(before[name]))

@@ -93,8 +93,8 @@ func TestNewContextsOfCSV(t *testing.T) {
 
 // Where no context can be written, none is changed: the blobs would open for nobody.
 func TestNewContextsNeedAPlace(t *testing.T) {
-	way := &migratetest.Mirror{Size: 1}
-	cfg := testConfig(t, t.TempDir(), testInput(10), way)
+	method := &migratetest.Mirror{Size: 1}
+	cfg := testConfig(t, t.TempDir(), testInput(10), method)
 	var err error
 	if cfg.Rules.Contexts, err = ParseContextRules([]string{"a=b"}); err != nil {
 		t.Fatal(err)

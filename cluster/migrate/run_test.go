@@ -21,7 +21,7 @@ import (
 	"meridian/cluster/migrate/runfile"
 )
 
-// testInput is rows of every kind.
+// testInput returns an input with rows of every kind.
 func testInput(rows int) []byte {
 	var b bytes.Buffer
 	for i := range rows {
@@ -46,24 +46,24 @@ func jsonLines(input io.Reader) (rowfile.Format, error) {
 	return rowfile.NewJSONLines(input, rowfile.DefaultColumns), nil
 }
 
-// testConfig is a run from input to a file named out in a folder.
-func testConfig(t *testing.T, folder string, input []byte, way Method) Config {
+// testConfig configures a run from input to a file named out in dir.
+func testConfig(t *testing.T, dir string, input []byte, method Method) Config {
 	t.Helper()
 	return Config{
-		Parallel: 4, Header: testHeader, Journal: filepath.Join(folder, "journal"), Way: way, Every: time.Nanosecond,
-		Medium: NewFiles(bytes.NewReader(input), filepath.Join(folder, "out"), jsonLines),
+		Parallel: 4, Header: testHeader, Journal: filepath.Join(dir, "journal"), Way: method, Every: time.Nanosecond,
+		Medium: NewFiles(bytes.NewReader(input), filepath.Join(dir, "out"), jsonLines),
 	}
 }
 
-// undisturbed returns what a run writes that nothing happens to.
-func undisturbed(t *testing.T, input []byte) (output []byte, last journal.Checkpoint) {
+// referenceRun returns the output and last checkpoint of a run that is never interrupted.
+func referenceRun(t *testing.T, input []byte) (output []byte, last journal.Checkpoint) {
 	t.Helper()
-	folder := t.TempDir()
-	last, err := Run(t.Context(), testConfig(t, folder, input, &migratetest.Mirror{Size: 7}))
+	dir := t.TempDir()
+	last, err := Run(t.Context(), testConfig(t, dir, input, &migratetest.Mirror{Size: 7}))
 	if err != nil || !last.Done {
 		t.Fatalf("%+v, %v", last, err)
 	}
-	output, err = os.ReadFile(filepath.Join(folder, "out"))
+	output, err = os.ReadFile(filepath.Join(dir, "out"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -73,7 +73,7 @@ func undisturbed(t *testing.T, input []byte) (output []byte, last journal.Checkp
 // Every row comes out once and in its place, and is counted by what came of it.
 func TestRun(t *testing.T) {
 	input := testInput(1000)
-	output, last := undisturbed(t, input)
+	output, last := referenceRun(t, input)
 	if last.Rows != 1000 || last.Counts.Moved+last.Counts.Kept+last.Counts.Failed != 1000 || last.Counts.Kept == 0 || last.Input != int64(len(input)) {
 		t.Errorf("%+v", last)
 	}
@@ -96,26 +96,26 @@ func TestRun(t *testing.T) {
 func TestKilledRunGoesOn(t *testing.T) {
 	t.Parallel()
 	input := testInput(400)
-	want, _ := undisturbed(t, input)
+	want, _ := referenceRun(t, input)
 	for seed := range uint64(migratetest.Seeds(30)) {
 		random := rand.New(rand.NewPCG(seed, 1))
-		folder := t.TempDir()
-		killedRuns(t, random, folder, 12, 25, func(way *migratetest.Mirror) Config {
-			way.Size = 1 + random.IntN(9)
-			cfg := testConfig(t, folder, input, way)
+		dir := t.TempDir()
+		runWithKills(t, random, dir, 12, 25, func(method *migratetest.Mirror) Config {
+			method.Size = 1 + random.IntN(9)
+			cfg := testConfig(t, dir, input, method)
 			cfg.Parallel = 1 + random.IntN(4)
 			return cfg
 		})
-		got, err := os.ReadFile(filepath.Join(folder, "out"))
+		got, err := os.ReadFile(filepath.Join(dir, "out"))
 		if err != nil || !bytes.Equal(got, want) {
 			t.Fatalf("seed %d: the output differs from that of an undisturbed run (%d bytes, not %d), %v", seed, len(got), len(want), err)
 		}
 	}
 }
 
-// killedRuns starts a run over 400 rows until it is done. Up to so many starts are killed, each at one of its first calls,
-// and leave the files of the folder as that may.
-func killedRuns(t *testing.T, random *rand.Rand, folder string, kills int, calls int64, config func(way *migratetest.Mirror) Config) {
+// runWithKills restarts a run over 400 rows until it is done. Up to kills starts are killed at one of their first
+// calls, and leave the files in dir as a kill might.
+func runWithKills(t *testing.T, random *rand.Rand, dir string, kills int, calls int64, config func(method *migratetest.Mirror) Config) {
 	t.Helper()
 	for starts := 0; ; starts++ {
 		killed := errors.New("killed")
@@ -128,21 +128,22 @@ func killedRuns(t *testing.T, random *rand.Rand, folder string, kills int, calls
 		}}))
 		if err == nil {
 			if !last.Done || last.Rows != 400 {
-				t.Fatalf("%s: %+v", folder, last)
+				t.Fatalf("%s: %+v", dir, last)
 			}
 			return
 		}
 		if !errors.Is(err, killed) {
-			t.Fatalf("%s, start %d: %v", folder, starts, err)
+			t.Fatalf("%s, start %d: %v", dir, starts, err)
 		}
-		tear(t, random, folder)
+		tearFiles(t, random, dir)
 	}
 }
 
-// tear leaves the files as a kill may: the journal may lack the end of what was being appended, the output may have more.
-func tear(t *testing.T, random *rand.Rand, folder string) {
+// tearFiles leaves the files as a kill might: the journal's last line may be torn, and the output may extend past the
+// checkpoint.
+func tearFiles(t *testing.T, random *rand.Rand, dir string) {
 	t.Helper()
-	path := filepath.Join(folder, "journal")
+	path := filepath.Join(dir, "journal")
 	journalPath, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -151,7 +152,7 @@ func tear(t *testing.T, random *rand.Rand, folder string) {
 	if err := os.Truncate(path, int64(header+random.IntN(len(journalPath)-header+1))); err != nil {
 		t.Fatal(err)
 	}
-	out, err := os.OpenFile(filepath.Join(folder, "out"), os.O_WRONLY|os.O_APPEND, 0)
+	out, err := os.OpenFile(filepath.Join(dir, "out"), os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -165,39 +166,39 @@ func tear(t *testing.T, random *rand.Rand, folder string) {
 // and says so if its input is another by now.
 func TestStoppedRunGoesOn(t *testing.T) {
 	input := testInput(300)
-	want, _ := undisturbed(t, input)
-	folder := t.TempDir()
+	want, _ := referenceRun(t, input)
+	dir := t.TempDir()
 	ctx, cancel := context.WithCancel(t.Context())
-	way := &migratetest.Mirror{Size: 5, Before: func(call int64) error {
+	method := &migratetest.Mirror{Size: 5, Before: func(call int64) error {
 		if call == 10 {
 			cancel()
 		}
 		return nil
 	}}
-	cfg := testConfig(t, folder, input, way)
+	cfg := testConfig(t, dir, input, method)
 	last, err := Run(ctx, cfg)
 	if !errors.Is(err, ErrStopped) || last.Done || last.Rows == 0 {
 		t.Fatalf("%+v, %v", last, err)
 	}
-	cfg.Medium = testConfig(t, folder, input, way).Medium
+	cfg.Medium = testConfig(t, dir, input, method).Medium
 	if last, err = Run(t.Context(), cfg); err != nil || !last.Done {
 		t.Fatalf("%+v, %v", last, err)
 	}
-	calls, told := way.Calls.Load(), 0
+	calls, told := method.Calls.Load(), 0
 	cfg.AlreadyDone = func(h journal.History) { told += len(h.Starts) }
 	for name, now := range map[string][]byte{
 		"the same": input, "other": bytes.Replace(input, []byte(`"id":`), []byte(`"ID":`), 1), "cut": testInput(299), "longer": testInput(301), "none": nil,
 	} {
-		cfg.Medium = testConfig(t, folder, now, way).Medium
+		cfg.Medium = testConfig(t, dir, now, method).Medium
 		again, err := Run(t.Context(), cfg)
-		if name == "the same" && err != nil || name != "the same" && !errors.Is(err, journal.ErrInputChanged) || again != last || way.Calls.Load() != calls {
+		if name == "the same" && err != nil || name != "the same" && !errors.Is(err, journal.ErrInputChanged) || again != last || method.Calls.Load() != calls {
 			t.Errorf("run again, input %s: %+v, %v", name, again, err)
 		}
 	}
 	if told != 2 { // starts, of one run that was done
 		t.Errorf("told of runs with %d starts that were done", told)
 	}
-	if got, err := os.ReadFile(filepath.Join(folder, "out")); err != nil || !bytes.Equal(got, want) {
+	if got, err := os.ReadFile(filepath.Join(dir, "out")); err != nil || !bytes.Equal(got, want) {
 		t.Errorf("the output differs, %v", err)
 	}
 }
@@ -205,9 +206,9 @@ func TestStoppedRunGoesOn(t *testing.T) {
 // An input, a run or an output that is not what it was is refused, and nothing is changed.
 func TestRunRefusesWhatChanged(t *testing.T) {
 	input := testInput(300)
-	begin := func(folder string) Config {
+	begin := func(dir string) Config {
 		broken := errors.New("broken")
-		cfg := testConfig(t, folder, input, &migratetest.Mirror{Size: 10, Before: func(call int64) error {
+		cfg := testConfig(t, dir, input, &migratetest.Mirror{Size: 10, Before: func(call int64) error {
 			if call == 15 {
 				return broken
 			}
@@ -224,10 +225,10 @@ func TestRunRefusesWhatChanged(t *testing.T) {
 	changed := slices.Clone(lines)
 	changed[55] = []byte(`{"id":55,"ciphertext":"QUFB"}` + "\n")
 	reads := func(lines [][]byte) func(*Config, string) {
-		return func(c *Config, folder string) { c.Medium = testConfig(t, folder, bytes.Join(lines, nil), nil).Medium }
+		return func(c *Config, dir string) { c.Medium = testConfig(t, dir, bytes.Join(lines, nil), nil).Medium }
 	}
 	for what, c := range map[string]struct {
-		edit func(c *Config, folder string)
+		edit func(c *Config, dir string)
 		err  error
 		text string
 	}{
@@ -235,14 +236,14 @@ func TestRunRefusesWhatChanged(t *testing.T) {
 		"a row less":      {reads(slices.Delete(slices.Clone(lines), 20, 21)), journal.ErrInputChanged, "rows 21 to 30"},
 		"a short input":   {reads(lines[:100]), journal.ErrInputChanged, "it has 100 rows, and 140 were moved"},
 		"another run":     {func(c *Config, _ string) { c.Header.To = "c" }, journal.ErrOtherRun, "destination region"},
-		"a short output":  {func(_ *Config, folder string) { _ = os.Truncate(filepath.Join(folder, "out"), 10) }, ErrOutputChanged, "the journal knows of"},
+		"a short output":  {func(_ *Config, dir string) { _ = os.Truncate(filepath.Join(dir, "out"), 10) }, ErrOutputChanged, "the journal knows of"},
 		"without journal": {func(c *Config, _ string) { _ = os.Remove(c.Journal) }, os.ErrExist, ""},
 	} {
-		folder := t.TempDir()
-		cfg := begin(folder)
-		cfg.Medium = testConfig(t, folder, input, nil).Medium
-		c.edit(&cfg, folder)
-		before, err := os.ReadFile(filepath.Join(folder, "out"))
+		dir := t.TempDir()
+		cfg := begin(dir)
+		cfg.Medium = testConfig(t, dir, input, nil).Medium
+		c.edit(&cfg, dir)
+		before, err := os.ReadFile(filepath.Join(dir, "out"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -250,7 +251,7 @@ func TestRunRefusesWhatChanged(t *testing.T) {
 		if err == nil || c.err != nil && !errors.Is(err, c.err) || !strings.Contains(err.Error(), c.text) {
 			t.Errorf("%s: %v", what, err)
 		}
-		if after, err := os.ReadFile(filepath.Join(folder, "out")); err != nil || !bytes.HasPrefix(before, after) {
+		if after, err := os.ReadFile(filepath.Join(dir, "out")); err != nil || !bytes.HasPrefix(before, after) {
 			t.Errorf("%s: the output was changed, %v", what, err)
 		}
 	}
@@ -264,9 +265,9 @@ func TestKilledRunOfCSV(t *testing.T) {
 	for i := range 100 {
 		fmt.Fprintf(&input, "%d,%s,\"a, b\nc\"\r\n", i, base64.StdEncoding.EncodeToString(fmt.Append(nil, "blob ", i)))
 	}
-	config := func(folder string, input []byte, way Method) Config {
-		cfg := testConfig(t, folder, nil, way)
-		cfg.Medium = NewFiles(bytes.NewReader(input), filepath.Join(folder, "out"), func(input io.Reader) (rowfile.Format, error) {
+	config := func(dir string, input []byte, method Method) Config {
+		cfg := testConfig(t, dir, nil, method)
+		cfg.Medium = NewFiles(bytes.NewReader(input), filepath.Join(dir, "out"), func(input io.Reader) (rowfile.Format, error) {
 			return rowfile.NewCSV(input, ',', rowfile.DefaultColumns)
 		})
 		return cfg
@@ -282,10 +283,10 @@ func TestKilledRunOfCSV(t *testing.T) {
 	}
 	for seed := range uint64(migratetest.Seeds(20)) {
 		random := rand.New(rand.NewPCG(seed, 2))
-		folder := t.TempDir()
+		dir := t.TempDir()
 		for starts := 0; ; starts++ {
 			killed, limit := errors.New("killed"), 1+random.Int64N(10)
-			cfg := config(folder, input.Bytes(), &migratetest.Mirror{Size: 1 + random.IntN(5), Before: func(call int64) error {
+			cfg := config(dir, input.Bytes(), &migratetest.Mirror{Size: 1 + random.IntN(5), Before: func(call int64) error {
 				if call >= limit && starts < 8 {
 					return killed
 				}
@@ -298,18 +299,18 @@ func TestKilledRunOfCSV(t *testing.T) {
 			if !errors.Is(err, killed) {
 				t.Fatal(err)
 			}
-			tear(t, random, folder)
+			tearFiles(t, random, dir)
 		}
-		if got, err := os.ReadFile(filepath.Join(folder, "out")); err != nil || !bytes.Equal(got, want) {
+		if got, err := os.ReadFile(filepath.Join(dir, "out")); err != nil || !bytes.Equal(got, want) {
 			t.Fatalf("seed %d: %d bytes, not %d, %v", seed, len(got), len(want), err)
 		}
 	}
-	folder := t.TempDir()
-	cfg := config(folder, []byte("id,blob\n"), &migratetest.Mirror{Size: 1})
+	dir := t.TempDir()
+	cfg := config(dir, []byte("id,blob\n"), &migratetest.Mirror{Size: 1})
 	if _, err := Run(t.Context(), cfg); !errors.Is(err, rowfile.ErrHeader) {
 		t.Errorf("without a column of ciphertexts: %v", err)
 	}
-	if _, err := os.Stat(filepath.Join(folder, "out")); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(filepath.Join(dir, "out")); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a run that was refused made its output: %v", err)
 	}
 }
@@ -329,11 +330,11 @@ func TestTooManyFailures(t *testing.T) {
 // A run to what cannot be cut back keeps no journal; the rows that failed are told as they are written.
 func TestRunToAStream(t *testing.T) {
 	input := testInput(300)
-	want, last := undisturbed(t, input)
-	folder := t.TempDir()
+	want, last := referenceRun(t, input)
+	dir := t.TempDir()
 	var out bytes.Buffer
 	failed := int64(0)
-	cfg := testConfig(t, folder, nil, &migratetest.Mirror{Size: 7})
+	cfg := testConfig(t, dir, nil, &migratetest.Mirror{Size: 7})
 	cfg.Journal, cfg.Medium = "", NewStream(bytes.NewReader(input), &out, jsonLines)
 	cfg.Failed = func(failures []journal.Failure) {
 		for _, f := range failures {
@@ -346,7 +347,7 @@ func TestRunToAStream(t *testing.T) {
 	if err != nil || got != last || !bytes.Equal(out.Bytes(), want) || failed != last.Counts.Failed {
 		t.Errorf("%+v, %d failed, %v; want %+v", got, failed, err, last)
 	}
-	if files, err := os.ReadDir(folder); err != nil || len(files) != 0 {
+	if files, err := os.ReadDir(dir); err != nil || len(files) != 0 {
 		t.Errorf("it left %v, %v", files, err)
 	}
 }
@@ -369,14 +370,14 @@ func (e *endless) Read(p []byte) (int, error) {
 // A run that waits for its input can be stopped; what it had read before is written.
 func TestStoppedRunThatWaits(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	folder := t.TempDir()
-	cfg := testConfig(t, folder, nil, &migratetest.Mirror{Size: 50, Before: func(call int64) error {
+	dir := t.TempDir()
+	cfg := testConfig(t, dir, nil, &migratetest.Mirror{Size: 50, Before: func(call int64) error {
 		if call == 2 {
 			cancel()
 		}
 		return nil
 	}})
-	cfg.Medium = NewFiles(&endless{bytes.NewReader(testInput(120)), ctx.Done()}, filepath.Join(folder, "out"), jsonLines)
+	cfg.Medium = NewFiles(&endless{bytes.NewReader(testInput(120)), ctx.Done()}, filepath.Join(dir, "out"), jsonLines)
 	if last, err := Run(ctx, cfg); !errors.Is(err, ErrStopped) || last.Rows < 100 {
 		t.Errorf("%+v, %v", last, err)
 	}
@@ -384,9 +385,9 @@ func TestStoppedRunThatWaits(t *testing.T) {
 
 // Two runs with one output are kept apart, also before anything is in it.
 func TestOutputIsOneRuns(t *testing.T) {
-	folder := t.TempDir()
+	dir := t.TempDir()
 	started, release := make(chan struct{}), make(chan struct{})
-	first := testConfig(t, folder, testInput(20), &migratetest.Mirror{Size: 10, Before: func(call int64) error {
+	first := testConfig(t, dir, testInput(20), &migratetest.Mirror{Size: 10, Before: func(call int64) error {
 		if call == 1 {
 			close(started)
 		}
@@ -396,7 +397,7 @@ func TestOutputIsOneRuns(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { _, err := Run(t.Context(), first); done <- err }()
 	<-started
-	second := testConfig(t, folder, testInput(20), &migratetest.Mirror{Size: 10})
+	second := testConfig(t, dir, testInput(20), &migratetest.Mirror{Size: 10})
 	second.Journal += "2"
 	if last, err := Run(t.Context(), second); !errors.Is(err, runfile.ErrOutputInUse) {
 		t.Errorf("%+v, %v", last, err)

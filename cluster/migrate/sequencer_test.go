@@ -24,11 +24,11 @@ import (
 var numbered = func() rowfile.Columns { c := rowfile.DefaultColumns; c.Numbered = true; return c }()
 
 // unorderedConfig is a run whose rows need not keep their order.
-func unorderedConfig(t *testing.T, folder string, input []byte, way Method) Config {
+func unorderedConfig(t *testing.T, dir string, input []byte, method Method) Config {
 	t.Helper()
-	cfg := testConfig(t, folder, input, way)
+	cfg := testConfig(t, dir, input, method)
 	cfg.Unordered = true
-	cfg.Medium = NewFiles(bytes.NewReader(input), filepath.Join(folder, "out"), func(r io.Reader) (rowfile.Format, error) { return rowfile.NewJSONLines(r, numbered), nil })
+	cfg.Medium = NewFiles(bytes.NewReader(input), filepath.Join(dir, "out"), func(r io.Reader) (rowfile.Format, error) { return rowfile.NewJSONLines(r, numbered), nil })
 	return cfg
 }
 
@@ -78,21 +78,21 @@ func (p *pairUp) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outco
 func TestUnorderedRun(t *testing.T) {
 	t.Parallel()
 	input := testInput(400)
-	ordered, _ := undisturbed(t, input)
+	ordered, _ := referenceRun(t, input)
 	broken := "broken\n" // such rows have no number, and sorted has them last
 	want := strings.ReplaceAll(string(ordered), broken, "") + strings.Repeat(broken, strings.Count(string(ordered), broken))
 	out := false // of order, once at least
 	for seed := range uint64(migratetest.Seeds(40)) {
 		random := rand.New(rand.NewPCG(seed, 2))
-		folder := t.TempDir()
-		killedRuns(t, random, folder, 12, 25, func(way *migratetest.Mirror) Config {
-			way.Size = 1 + random.IntN(9)
-			cfg := unorderedConfig(t, folder, input, &pairUp{way, make(chan chan struct{})})
+		dir := t.TempDir()
+		runWithKills(t, random, dir, 12, 25, func(method *migratetest.Mirror) Config {
+			method.Size = 1 + random.IntN(9)
+			cfg := unorderedConfig(t, dir, input, &pairUp{method, make(chan chan struct{})})
 			cfg.Parallel = 2 + random.IntN(4)
 			cfg.Every = time.Duration(random.IntN(3)) * 100 * time.Microsecond
 			return cfg
 		})
-		output, err := os.ReadFile(filepath.Join(folder, "out"))
+		output, err := os.ReadFile(filepath.Join(dir, "out"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -107,14 +107,15 @@ func TestUnorderedRun(t *testing.T) {
 	}
 }
 
-// held is a way that holds the batch with the first row back until release is closed, and then answers err.
-type held struct {
+// blockingMethod is a transfer method that blocks the batch with the first row until release is closed, and then
+// returns err.
+type blockingMethod struct {
 	Method
 	release chan struct{}
 	err     error
 }
 
-func (h *held) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
+func (h *blockingMethod) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
 	if rows[0].Number == 1 {
 		<-h.release
 		if h.err != nil {
@@ -130,13 +131,13 @@ func TestUnorderedRunCountsFromTheBeginning(t *testing.T) {
 	lost := errors.New("no node answers")
 	for name, want := range map[string]error{"moved late": nil, "not moved": lost} {
 		t.Run(name, func(t *testing.T) {
-			folder := t.TempDir()
-			way := &held{Method: &migratetest.Mirror{Size: 10}, release: make(chan struct{}), err: want}
-			cfg := unorderedConfig(t, folder, input, way)
+			dir := t.TempDir()
+			method := &blockingMethod{Method: &migratetest.Mirror{Size: 10}, release: make(chan struct{}), err: want}
+			cfg := unorderedConfig(t, dir, input, method)
 			written := int64(0)
 			cfg.Medium = &watched{Medium: cfg.Medium, wrote: func(rows []*rowfile.Row) {
 				if written == 0 && rows[0].Number > 1 {
-					close(way.release) // the others did not wait for the first
+					close(method.release) // the others did not wait for the first
 				}
 				written += int64(len(rows))
 			}}
@@ -153,10 +154,10 @@ func TestUnorderedRunCountsFromTheBeginning(t *testing.T) {
 			if last.Rows != 0 || written == 0 {
 				t.Errorf("%d rows count, %d were written, and the first was not moved", last.Rows, written)
 			}
-			if last, err = Run(t.Context(), unorderedConfig(t, folder, input, &migratetest.Mirror{Size: 10})); err != nil || !last.Done || last.Rows != 100 {
+			if last, err = Run(t.Context(), unorderedConfig(t, dir, input, &migratetest.Mirror{Size: 10})); err != nil || !last.Done || last.Rows != 100 {
 				t.Fatalf("%+v, %v", last, err)
 			}
-			output, err := os.ReadFile(filepath.Join(folder, "out"))
+			output, err := os.ReadFile(filepath.Join(dir, "out"))
 			if n := bytes.Count(output, []byte("\n")); err != nil || n != 100 {
 				t.Errorf("%d rows, %v", n, err)
 			}
@@ -191,8 +192,8 @@ func TestUnorderedRunEndsEarly(t *testing.T) {
 			}
 		},
 	} {
-		folder := t.TempDir()
-		cfg := unorderedConfig(t, folder, input, &migratetest.Mirror{Size: 5})
+		dir := t.TempDir()
+		cfg := unorderedConfig(t, dir, input, &migratetest.Mirror{Size: 5})
 		ctx, cancel := context.WithCancel(t.Context())
 		edit(&cfg, cancel)
 		last, err := Run(ctx, cfg)
@@ -200,10 +201,10 @@ func TestUnorderedRunEndsEarly(t *testing.T) {
 		if !errors.Is(err, ErrTooManyFailures) && !errors.Is(err, ErrStopped) || last.Done || last.Rows == 0 {
 			t.Fatalf("%s: %+v, %v", name, last, err)
 		}
-		if last, err = Run(t.Context(), unorderedConfig(t, folder, input, &migratetest.Mirror{Size: 5})); err != nil || !last.Done || last.Rows != 300 {
+		if last, err = Run(t.Context(), unorderedConfig(t, dir, input, &migratetest.Mirror{Size: 5})); err != nil || !last.Done || last.Rows != 300 {
 			t.Fatalf("%s: %+v, %v", name, last, err)
 		}
-		output, err := os.ReadFile(filepath.Join(folder, "out"))
+		output, err := os.ReadFile(filepath.Join(dir, "out"))
 		if n := bytes.Count(output, []byte("\n")); err != nil || n != 300 {
 			t.Errorf("%s: %d rows, %v", name, n, err)
 		}
@@ -309,17 +310,17 @@ func (gathering) WriteBatchSize() int { return 50 }
 func TestGatheringRun(t *testing.T) {
 	t.Parallel()
 	input := testInput(400)
-	want, _ := undisturbed(t, input)
+	want, _ := referenceRun(t, input)
 	for seed := range uint64(migratetest.Seeds(20)) {
 		random := rand.New(rand.NewPCG(seed, 3))
-		folder := t.TempDir()
-		killedRuns(t, random, folder, 6, 150, func(way *migratetest.Mirror) Config {
-			way.Size = 1
-			cfg := testConfig(t, folder, input, way)
+		dir := t.TempDir()
+		runWithKills(t, random, dir, 6, 150, func(method *migratetest.Mirror) Config {
+			method.Size = 1
+			cfg := testConfig(t, dir, input, method)
 			cfg.Medium = gathering{cfg.Medium}
 			return cfg
 		})
-		if got, err := os.ReadFile(filepath.Join(folder, "out")); err != nil || !bytes.Equal(got, want) {
+		if got, err := os.ReadFile(filepath.Join(dir, "out")); err != nil || !bytes.Equal(got, want) {
 			t.Fatalf("seed %d: the output differs from that of an undisturbed run, %v", seed, err)
 		}
 	}
@@ -352,16 +353,16 @@ func TestRunEndsWhileTheInputWaits(t *testing.T) {
 // was written here, and the first rows were not.
 func TestUnorderedStreamCountsWhatItWrote(t *testing.T) {
 	var out bytes.Buffer
-	way := &held{Method: &migratetest.Mirror{Size: 10}, release: make(chan struct{}), err: errors.New("no node answers")}
-	cfg := Config{Header: testHeader, Way: way, Unordered: true}
+	method := &blockingMethod{Method: &migratetest.Mirror{Size: 10}, release: make(chan struct{}), err: errors.New("no node answers")}
+	cfg := Config{Header: testHeader, Way: method, Unordered: true}
 	written := 0
 	cfg.Medium = &watched{Medium: NewStream(bytes.NewReader(testInput(100)), &out, jsonLines), wrote: func(rows []*rowfile.Row) {
 		if written += len(rows); written == 90 {
-			close(way.release)
+			close(method.release)
 		}
 	}}
 	last, err := Run(t.Context(), cfg)
-	if !errors.Is(err, way.err) || last.Done || last.Rows != 90 || bytes.Count(out.Bytes(), []byte("\n")) != 90 {
+	if !errors.Is(err, method.err) || last.Done || last.Rows != 90 || bytes.Count(out.Bytes(), []byte("\n")) != 90 {
 		t.Errorf("%+v, %d written, %v", last, written, err)
 	}
 }

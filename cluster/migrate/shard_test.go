@@ -35,16 +35,16 @@ func TestShards(t *testing.T) {
 	t.Parallel()
 	const rows = 1500
 	input := append(testInput(rows), bytes.Repeat([]byte("{\"id\":7,\"ciphertext\":\"QUFB\"}\n"), 5)...)
-	want, _ := undisturbed(t, input)
+	want, _ := referenceRun(t, input)
 	for _, count := range []int{1, 2, 3, 7} {
 		var lines []string
 		sevens := map[int]int{}
 		for i := 1; i <= count; i++ {
-			folder := t.TempDir()
+			dir := t.TempDir()
 			calls, killed := int64(5), errors.New("killed")
 			var last journal.Checkpoint
 			for err := killed; err != nil; calls *= 2 {
-				cfg := testConfig(t, folder, input, &migratetest.Mirror{Size: 11, Before: func(call int64) error {
+				cfg := testConfig(t, dir, input, &migratetest.Mirror{Size: 11, Before: func(call int64) error {
 					if call == calls {
 						return killed
 					}
@@ -55,7 +55,7 @@ func TestShards(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			got, err := os.ReadFile(filepath.Join(folder, "out"))
+			got, err := os.ReadFile(filepath.Join(dir, "out"))
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -48,16 +48,16 @@ func TestDuplicatesAreFound(t *testing.T) {
 	}
 	for seed := range uint64(10) {
 		random := rand.New(rand.NewPCG(seed, 4))
-		folder := t.TempDir()
+		dir := t.TempDir()
 		for starts := 0; ; starts++ {
 			killed, limit := errors.New("killed"), 1+random.Int64N(25)
-			cfg := testConfig(t, folder, nil, &migratetest.Mirror{Size: 1 + random.IntN(9), Before: func(call int64) error {
+			cfg := testConfig(t, dir, nil, &migratetest.Mirror{Size: 1 + random.IntN(9), Before: func(call int64) error {
 				if call >= limit && starts < 8 {
 					return killed
 				}
 				return nil
 			}})
-			cfg.Medium = NewFiles(bytes.NewReader(input.Bytes()), filepath.Join(folder, "out"), uniqueLines(1000))
+			cfg.Medium = NewFiles(bytes.NewReader(input.Bytes()), filepath.Join(dir, "out"), uniqueLines(1000))
 			last, err := Run(t.Context(), cfg)
 			if err == nil {
 				_, history, err := journal.Read(cfg.Journal)
@@ -74,7 +74,7 @@ func TestDuplicatesAreFound(t *testing.T) {
 			if !errors.Is(err, killed) {
 				t.Fatal(err)
 			}
-			tear(t, random, folder)
+			tearFiles(t, random, dir)
 		}
 	}
 }
@@ -140,9 +140,9 @@ func TestHashSet(t *testing.T) {
 
 // CSV keeps its header.
 func TestUniqueCSV(t *testing.T) {
-	folder := t.TempDir()
-	cfg := testConfig(t, folder, nil, &migratetest.Mirror{Size: 7})
-	cfg.Medium = NewFiles(strings.NewReader("id,ciphertext\n1,QUFB\n1,QUFB\n"), filepath.Join(folder, "out"), func(input io.Reader) (rowfile.Format, error) {
+	dir := t.TempDir()
+	cfg := testConfig(t, dir, nil, &migratetest.Mirror{Size: 7})
+	cfg.Medium = NewFiles(strings.NewReader("id,ciphertext\n1,QUFB\n1,QUFB\n"), filepath.Join(dir, "out"), func(input io.Reader) (rowfile.Format, error) {
 		rows, err := rowfile.NewCSV(input, ',', rowfile.DefaultColumns)
 		if err != nil {
 			return nil, err
@@ -152,7 +152,7 @@ func TestUniqueCSV(t *testing.T) {
 	if last, err := Run(t.Context(), cfg); err != nil || last.Counts != (journal.Counts{Moved: 1, Failed: 1}) {
 		t.Errorf("%+v, %v", last, err)
 	}
-	if got, err := os.ReadFile(filepath.Join(folder, "out")); err != nil || !strings.HasPrefix(string(got), "id,ciphertext,from,status\n1,QUFB,a/k/v,moved\n1,QUFB,,failed\n") {
+	if got, err := os.ReadFile(filepath.Join(dir, "out")); err != nil || !strings.HasPrefix(string(got), "id,ciphertext,from,status\n1,QUFB,a/k/v,moved\n1,QUFB,,failed\n") {
 		t.Errorf("%s, %v", got, err)
 	}
 }

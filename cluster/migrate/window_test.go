@@ -76,7 +76,7 @@ func TestRunInAWindow(t *testing.T) {
 		w := mustWindow(t, "22:00-06:00")
 		waits := 0
 		var outside []time.Time
-		way := &migratetest.Mirror{Size: 1, Before: func(int64) error {
+		method := &migratetest.Mirror{Size: 1, Before: func(int64) error {
 			if !w.Contains(time.Now()) {
 				outside = append(outside, time.Now())
 			}
@@ -85,7 +85,7 @@ func TestRunInAWindow(t *testing.T) {
 		}}
 		sleepUntil(0)
 		started := time.Now()
-		cfg := testConfig(t, t.TempDir(), testInput(600), way)
+		cfg := testConfig(t, t.TempDir(), testInput(600), method)
 		cfg.Parallel, cfg.Every = 1, time.Second
 		cfg.BeforeBatch = func(ctx context.Context) error {
 			return w.Wait(ctx, func(until time.Time) {

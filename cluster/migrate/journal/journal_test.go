@@ -15,7 +15,8 @@ import (
 
 var testHeader = Header{Way: "native", From: "a", To: "b", Input: "in", Output: "out", Options: map[string]string{"map": "* => *"}}
 
-// writeJournal writes a journal of three checkpoints and returns its path, what it tells, and where each of its lines ends.
+// writeJournal writes a journal with three checkpoints. It returns the path, the history, and the end offset of each
+// line.
 func writeJournal(t *testing.T) (path string, history History, ends []int64) {
 	t.Helper()
 	path = filepath.Join(t.TempDir(), "journal")

@@ -71,7 +71,7 @@ func (s *store) put(name, text string) {
 	}
 }
 
-// config is a run over the store. The way turns blobs round, and keeps those that were.
+// config configures a run over the store. Its method reverses blobs, and keeps those that are already reversed.
 func (s *store) config(before func(int64) error) migrate.Config {
 	e := New(filepath.Join(s.folder, "program"), nil, rowfile.DefaultColumns, &s.said)
 	e.grace = time.Second
@@ -91,7 +91,7 @@ func (w *turnOnce) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Out
 	return outcomes, err
 }
 
-// check wants every row of the store to be turned round.
+// check fails the test unless every row of the store is reversed.
 func (s *store) check(rows int) {
 	s.t.Helper()
 	for i := range rows {

@@ -18,7 +18,7 @@ import (
 )
 
 // identified is a region of which is known what it is.
-func (c *cloud) identified(t *testing.T) *Region {
+func (c *fakeRegion) identified(t *testing.T) *Region {
 	t.Helper()
 	r := c.region(t)
 	if err := r.Identify(t.Context()); err != nil {
@@ -37,8 +37,8 @@ func aliases(t *testing.T) Mapping {
 	return m
 }
 
-// foreignWays are the ways that another service can be a side of.
-var foreignWays = map[string]func(t *testing.T, from, to *Region) migrate.Method{
+// foreignMethods are the ways that another service can be a side of.
+var foreignMethods = map[string]func(t *testing.T, from, to *Region) migrate.Method{
 	"standard": func(t *testing.T, from, to *Region) migrate.Method {
 		transport, err := FindTransport(t.Context(), to, "alias/transport")
 		if err != nil {
@@ -57,10 +57,10 @@ type movedRow struct {
 }
 
 // moveAll moves rows, and returns what came of each, and the history.
-func moveAll(t *testing.T, way migrate.Method, lines ...string) ([]movedRow, journal.History) {
+func moveAll(t *testing.T, method migrate.Method, lines ...string) ([]movedRow, journal.History) {
 	t.Helper()
 	folder := t.TempDir()
-	cfg := testConfig(t, folder, []byte(strings.Join(lines, "\n")+"\n"), way)
+	cfg := testConfig(t, folder, []byte(strings.Join(lines, "\n")+"\n"), method)
 	if _, err := migrate.Run(t.Context(), cfg); err != nil {
 		t.Fatal(err)
 	}
@@ -92,7 +92,7 @@ func named(row, to string) string { return strings.Replace(row, "{", `{"to":"`+t
 // that the service says they are under.
 func TestFromAnotherService(t *testing.T) {
 	t.Parallel()
-	for name, newWay := range foreignWays {
+	for name, newWay := range foreignMethods {
 		for _, from := range []struct {
 			name           string
 			hinted, mute   bool
@@ -107,12 +107,12 @@ func TestFromAnotherService(t *testing.T) {
 			{name: "opaque, and silent", mute: true, moved: [4]bool{false, true, false, true}, whyNot: rowfile.CodeNoTarget},
 		} {
 			t.Run(name+" "+from.name, func(t *testing.T) {
-				source, to := newCloud(t, "cn-a", 1), newNativeCloud(t, "cn-b", 1)
+				source, to := newFakeRegion(t, "cn-a", 1), newFakeNativeRegion(t, "cn-b", 1)
 				source.mute, source.foreign = from.mute, "\xffopaque"
 				if from.hinted {
 					source.foreign = source.key.String()
 				}
-				stranger := newCloud(t, "cn-a", 1)
+				stranger := newFakeRegion(t, "cn-a", 1)
 				stranger.foreign = stranger.key.String()
 				lines := []string{
 					source.row(t, "one", ""), named(source.row(t, "two", `{"app":"pay"}`), "alias/pay"),
@@ -124,13 +124,13 @@ func TestFromAnotherService(t *testing.T) {
 					named(source.row(t, "x", `{"a":"b"}`), "alias/pay"), // in another context
 				}
 				lines[8] = strings.Replace(lines[8], `"b"`, `"c"`, 1)
-				way := newWay(t, source.identified(t), to.identified(t))
+				method := newWay(t, source.identified(t), to.identified(t))
 
 				jsonRows, err := jsonLines(strings.NewReader(strings.Join(lines, "\n") + "\n"))
 				if err != nil {
 					t.Fatal(err)
 				}
-				plan, err := way.(interface {
+				plan, err := method.(interface {
 					Plan(context.Context, rowfile.Format, func(journal.Failure) error) (*Plan, error)
 				}).Plan(t.Context(), jsonRows, nil)
 				if err != nil || plan.Rows != 9 || plan.Kept != 1 {
@@ -149,7 +149,7 @@ func TestFromAnotherService(t *testing.T) {
 					t.Errorf("the plan made %d calls for %d groups", n, len(plan.Groups))
 				}
 
-				rows, history := moveAll(t, way, lines...)
+				rows, history := moveAll(t, method, lines...)
 				sources := map[string]string{"": "", "key": "cn-a/" + source.key.String(), "key version": "cn-a/" + source.key.String() + "/" + source.version.String()}
 				for i, want := range []string{"one", "two", "three", "four"} {
 					if !from.moved[i] {
@@ -194,14 +194,14 @@ func TestFromAnotherService(t *testing.T) {
 // To another service: what it seals has a form of its own, and is known again if it begins with the key.
 func TestToAnotherService(t *testing.T) {
 	t.Parallel()
-	for name, newWay := range foreignWays {
+	for name, newWay := range foreignMethods {
 		for _, hinted := range []bool{true, false} {
-			from, to := newNativeCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
+			from, to := newFakeNativeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
 			if to.foreign = "\xffopaque"; hinted {
 				to.foreign = to.key.String()
 			}
-			way := newWay(t, from.identified(t), to.identified(t))
-			rows, history := moveAll(t, way, from.row(t, "one", ""), from.row(t, "two", ""), `{"ciphertext":"AAAA"}`)
+			method := newWay(t, from.identified(t), to.identified(t))
+			rows, history := moveAll(t, method, from.row(t, "one", ""), from.row(t, "two", ""), `{"ciphertext":"AAAA"}`)
 			if rows[0].Status != rowfile.Moved || rows[1].Status != rowfile.Moved || !bytes.HasPrefix(rows[0].Ciphertext, []byte(to.foreign)) {
 				t.Fatalf("%s: %+v", name, rows)
 			}
@@ -211,7 +211,7 @@ func TestToAnotherService(t *testing.T) {
 				t.Errorf("%s: %+v, %+v", name, history.Failures, history.Groups)
 			}
 			calls := from.calls["ExportDataKey"] + from.calls["Decrypt"]
-			again, _ := moveAll(t, way, `{"ciphertext":"`+base64.StdEncoding.EncodeToString(rows[0].Ciphertext)+`"}`, named(`{"ciphertext":"`+base64.StdEncoding.EncodeToString(rows[1].Ciphertext)+`"}`, "alias/pay"))
+			again, _ := moveAll(t, method, `{"ciphertext":"`+base64.StdEncoding.EncodeToString(rows[0].Ciphertext)+`"}`, named(`{"ciphertext":"`+base64.StdEncoding.EncodeToString(rows[1].Ciphertext)+`"}`, "alias/pay"))
 			want := map[bool]rowfile.Status{true: rowfile.Kept, false: rowfile.Failed}[hinted]
 			if again[0].Status != want || again[1].Status != want {
 				t.Errorf("%s, hinted %v: once more %+v", name, hinted, again)
@@ -225,7 +225,7 @@ func TestToAnotherService(t *testing.T) {
 
 // The rows of a key of another service are left out by the id that their ciphertexts begin with.
 func TestSkipKeyOfAnotherService(t *testing.T) {
-	from := newCloud(t, "cn-a", 1)
+	from := newFakeRegion(t, "cn-a", 1)
 	from.foreign = from.key.String()
 	for skip, want := range map[string]bool{from.key.String(): true, crypto.NewKeyID().String(): false} {
 		blob, err := from.seal([]byte("x"), crypto.Context{})
@@ -246,9 +246,9 @@ func TestSkipKeyOfAnotherService(t *testing.T) {
 // A row that another service cannot open says nothing of the next one whose key is as unknown: the plan asks about so many
 // one by one, and no more.
 func TestPlanOfUnknownKeys(t *testing.T) {
-	from, to := newCloud(t, "cn-a", 1), newNativeCloud(t, "cn-b", 1)
+	from, to := newFakeRegion(t, "cn-a", 1), newFakeNativeRegion(t, "cn-b", 1)
 	from.foreign = "\xffopaque"
-	way := foreignWays["standard"](t, from.identified(t), to.identified(t)).(*Standard)
+	method := foreignMethods["standard"](t, from.identified(t), to.identified(t)).(*Standard)
 	good := from.row(t, "x", "")
 	for _, bad := range []int{maxUnknownKeyFailures, maxUnknownKeyFailures + 1} {
 		from.calls["ExportDataKey"] = 0
@@ -257,7 +257,7 @@ func TestPlanOfUnknownKeys(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		plan, err := way.Plan(t.Context(), rows, nil)
+		plan, err := method.Plan(t.Context(), rows, nil)
 		if err != nil || len(plan.Groups) != 1 || len(plan.Failures) != maxUnknownKeyFailures || plan.Failures[0].Code != "InvalidParameter" {
 			t.Fatalf("%d bad rows: %+v, %v", bad, plan, err)
 		}
@@ -286,10 +286,10 @@ func TestClaimedIDs(t *testing.T) {
 
 // The native way has no other services, and knows that before it was found out what its sides are.
 func TestNoOtherServiceInTheNativeWay(t *testing.T) {
-	from, to := newNativeCloud(t, "cn-a", 1), newNativeCloud(t, "cn-b", 1)
-	stranger := newCloud(t, "cn-a", 1)
+	from, to := newFakeNativeRegion(t, "cn-a", 1), newFakeNativeRegion(t, "cn-b", 1)
+	stranger := newFakeRegion(t, "cn-a", 1)
 	stranger.foreign = stranger.key.String()
-	rows, history := moveAll(t, newNativeWay(t, from, to), from.row(t, "one", ""), named(`{"ciphertext":"AAAA"}`, "alias/pay"), named(stranger.row(t, "x", ""), "alias/pay"))
+	rows, history := moveAll(t, newTestNative(t, from, to), from.row(t, "one", ""), named(`{"ciphertext":"AAAA"}`, "alias/pay"), named(stranger.row(t, "x", ""), "alias/pay"))
 	if rows[0].Status != rowfile.Moved || len(history.Failures) != 2 || history.Failures[0].Code != rowfile.FaultNoBlob || history.Failures[1].Code != rowfile.FaultNoBlob {
 		t.Errorf("%+v, %+v", rows, history.Failures)
 	}

@@ -16,17 +16,19 @@ import (
 func TestIdentify(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
-		change func(*cloud)
+		change func(*fakeRegion)
 		own    bool
 		err    error
 	}{
-		"Meridian":        {func(*cloud) {}, true, nil},
-		"no right to ask": {func(c *cloud) { c.native.refuse = func(string) (int, string) { return 403, "Forbidden.NoPermission" } }, true, nil},
-		"another service": {func(c *cloud) { c.native = nil }, false, nil},
-		"another region":  {func(c *cloud) { c.native.calledSelf = "cn-other" }, false, ErrAnotherRegion},
+		"Meridian": {func(*fakeRegion) {}, true, nil},
+		"no right to ask": {func(c *fakeRegion) {
+			c.native.refuse = func(string) (int, string) { return 403, "Forbidden.NoPermission" }
+		}, true, nil},
+		"another service": {func(c *fakeRegion) { c.native = nil }, false, nil},
+		"another region":  {func(c *fakeRegion) { c.native.calledSelf = "cn-other" }, false, ErrAnotherRegion},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newNativeCloud(t, "cn-a", 1)
+			c := newFakeNativeRegion(t, "cn-a", 1)
 			test.change(c)
 			r := c.region(t)
 			if err := r.Identify(t.Context()); !errors.Is(err, test.err) || r.isMeridian != test.own {
@@ -34,12 +36,12 @@ func TestIdentify(t *testing.T) {
 			}
 		})
 	}
-	from, to := newNativeCloud(t, "cn-a", 1), newNativeCloud(t, "cn-b", 1)
+	from, to := newFakeNativeRegion(t, "cn-a", 1), newFakeNativeRegion(t, "cn-b", 1)
 	mapping, err := ParseMapping(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, c := range []*cloud{from, to} {
+	for _, c := range []*fakeRegion{from, to} {
 		c.native.calledSelf = "cn-other"
 		if _, err := NewNative(t.Context(), from.region(t), to.region(t), mapping); !errors.Is(err, ErrAnotherRegion) {
 			t.Errorf("%s is another region: %v", c.id, err)
@@ -52,9 +54,9 @@ func TestIdentify(t *testing.T) {
 // another service has no form that could be looked at, but no blob is longer than maxNewBlobBytes.
 func TestSealedBlobsAreChecked(t *testing.T) {
 	t.Parallel()
-	other := newCloud(t, "cn-b", 1) // of the same name, with another key
-	elsewhere := newCloud(t, "cn-c", 1)
-	blobOf := func(c *cloud) func([]byte) []byte {
+	other := newFakeRegion(t, "cn-b", 1) // of the same name, with another key
+	elsewhere := newFakeRegion(t, "cn-c", 1)
+	blobOf := func(c *fakeRegion) func([]byte) []byte {
 		return func([]byte) []byte {
 			blob, err := c.seal([]byte("x"), crypto.Context{})
 			if err != nil {
@@ -77,14 +79,14 @@ func TestSealedBlobsAreChecked(t *testing.T) {
 		"of another service, too long": {bytesOf(maxNewBlobBytes + 1), false, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
+			from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
 			to.changeSealed = test.change
 			folder := t.TempDir()
-			way := newTestWay(t, from, to)
-			way.to.isMeridian = test.own
-			way.router.to.isMeridian = test.own
+			method := newTestStandard(t, from, to)
+			method.to.isMeridian = test.own
+			method.router.to.isMeridian = test.own
 			input := from.row(t, "data key", "") + "\n"
-			last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(input), way))
+			last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(input), method))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -110,7 +112,7 @@ func TestSealedBlobsAreChecked(t *testing.T) {
 // A list of aliases that does not end is an error, not a wait without end.
 func TestAliasesWithoutEnd(t *testing.T) {
 	t.Parallel()
-	c := newCloud(t, "cn-a", 1)
+	c := newFakeRegion(t, "cn-a", 1)
 	c.endless = true
 	if _, err := c.region(t).Key(t.Context(), "alias/pay"); err == nil || !strings.Contains(err.Error(), "does not end") || c.calls["ListAliasesByKeyId"] != maxAliasPages {
 		t.Errorf("%v after %d pages", err, c.calls["ListAliasesByKeyId"])
@@ -120,12 +122,12 @@ func TestAliasesWithoutEnd(t *testing.T) {
 // A transport key that is another one at each asking does not have a call made again without end.
 func TestTransportKeysWithoutEnd(t *testing.T) {
 	t.Parallel()
-	from, to := newNativeCloud(t, "cn-a", 1), newNativeCloud(t, "cn-b", 1)
+	from, to := newFakeNativeRegion(t, "cn-a", 1), newFakeNativeRegion(t, "cn-b", 1)
 	mapping, err := ParseMapping(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	way, err := NewNative(t.Context(), from.region(t), to.region(t), mapping)
+	method, err := NewNative(t.Context(), from.region(t), to.region(t), mapping)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -139,7 +141,7 @@ func TestTransportKeysWithoutEnd(t *testing.T) {
 		to.native.keys[to.native.most] = to.native.keys[to.native.most-1]
 		return 400, "InvalidParameter"
 	}
-	_, err = migrate.Run(t.Context(), testConfig(t, t.TempDir(), []byte(from.row(t, "x", "")+"\n"), way))
+	_, err = migrate.Run(t.Context(), testConfig(t, t.TempDir(), []byte(from.row(t, "x", "")+"\n"), method))
 	if err == nil || from.native.calls["ExportDataKeys"] != maxRenewals+1 {
 		t.Errorf("%v after %d calls", err, from.native.calls["ExportDataKeys"])
 	}
@@ -147,13 +149,13 @@ func TestTransportKeysWithoutEnd(t *testing.T) {
 
 // What rows name that can be no key is not remembered, and takes no memory.
 func TestLongNamesAreForgotten(t *testing.T) {
-	from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
-	way := newTestWay(t, from, to)
+	from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
+	method := newTestStandard(t, from, to)
 	row := strings.Replace(from.row(t, "x", ""), "{", `{"to":"`+strings.Repeat("k", maxKeyNameBytes+1)+`",`, 1)
-	if _, err := migrate.Run(t.Context(), testConfig(t, t.TempDir(), []byte(row+"\n"), way)); err != nil {
+	if _, err := migrate.Run(t.Context(), testConfig(t, t.TempDir(), []byte(row+"\n"), method)); err != nil {
 		t.Fatal(err)
 	}
-	if n := way.router.cache.count(); n != 0 {
+	if n := method.router.cache.count(); n != 0 {
 		t.Errorf("%d routes are known", n)
 	}
 }

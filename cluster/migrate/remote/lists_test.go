@@ -14,18 +14,18 @@ import (
 // A plan lists the first rows that would fail and says how many more there are, or gives all of them to who asks, and keeps
 // none then.
 func TestPlanNamesEveryBadRow(t *testing.T) {
-	from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
+	from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
 	from.refuse = func(action string, _ int, _ map[string]string) (int, string) {
 		if action == "ExportDataKey" {
 			return 403, "AccessDeniedError"
 		}
 		return 0, ""
 	}
-	way := newTestWay(t, from, to)
+	method := newTestStandard(t, from, to)
 	ofGroup := from.row(t, "counted with its key", "")
 	for _, bad := range []int{journal.MaxReported, journal.MaxReported + 1} {
 		plan := func(each func(journal.Failure) error) (*Plan, error) {
-			return way.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(ofGroup+"\n"+strings.Repeat("broken\n", bad)), rowfile.DefaultColumns), each)
+			return method.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(ofGroup+"\n"+strings.Repeat("broken\n", bad)), rowfile.DefaultColumns), each)
 		}
 		p, err := plan(nil)
 		if err != nil || len(p.Failures) != journal.MaxReported || p.Omitted != int64(bad-journal.MaxReported) || p.Failing != int64(bad+1) {
@@ -44,11 +44,11 @@ func TestPlanNamesEveryBadRow(t *testing.T) {
 	}
 	lost, named := errors.New("disk"), 0 // what was read before an error is named all the same
 	broken := rowfile.NewJSONLines(io.MultiReader(strings.NewReader("broken\n"), iotest.ErrReader(lost)), rowfile.DefaultColumns)
-	if _, err := way.Plan(t.Context(), broken, func(journal.Failure) error { named++; return nil }); !errors.Is(err, lost) || named != 1 {
+	if _, err := method.Plan(t.Context(), broken, func(journal.Failure) error { named++; return nil }); !errors.Is(err, lost) || named != 1 {
 		t.Errorf("of an input that breaks off %d bad rows are named, %v", named, err)
 	}
 	full := errors.New("full")
-	if _, err := way.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader("broken\n"), rowfile.DefaultColumns), func(journal.Failure) error { return full }); !errors.Is(err, full) {
+	if _, err := method.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader("broken\n"), rowfile.DefaultColumns), func(journal.Failure) error { return full }); !errors.Is(err, full) {
 		t.Errorf("where a row cannot be named: %v", err)
 	}
 }

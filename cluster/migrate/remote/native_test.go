@@ -26,9 +26,9 @@ import (
 	"meridian/crypto"
 )
 
-// nativeCloud is what a cloud needs to serve the batch actions as package batch describes them.
-type nativeCloud struct {
-	of   *cloud
+// fakeNative is what a cloud needs to serve the batch actions as package batch describes them.
+type fakeNative struct {
+	of   *fakeRegion
 	mu   sync.Mutex
 	keys map[uint32]*crypto.TransportKey // by version; guarded by mu
 	most uint32                          // the newest version
@@ -42,16 +42,16 @@ type nativeCloud struct {
 	calledSelf  string // region that it calls itself; the cloud's if empty
 }
 
-func newNativeCloud(t *testing.T, id string, nodes int) *cloud {
+func newFakeNativeRegion(t *testing.T, id string, nodes int) *fakeRegion {
 	t.Helper()
-	c := newCloud(t, id, nodes)
-	c.native = &nativeCloud{of: c, keys: map[uint32]*crypto.TransportKey{}, calls: map[string]int{}}
+	c := newFakeRegion(t, id, nodes)
+	c.native = &fakeNative{of: c, keys: map[uint32]*crypto.TransportKey{}, calls: map[string]int{}}
 	c.native.rotate(t)
 	return c
 }
 
 // rotate makes a new transport key, and forgets the others.
-func (n *nativeCloud) rotate(t *testing.T) {
+func (n *fakeNative) rotate(t *testing.T) {
 	t.Helper()
 	k, err := crypto.GenerateTransportKey()
 	if err != nil {
@@ -63,7 +63,7 @@ func (n *nativeCloud) rotate(t *testing.T) {
 	n.keys = map[uint32]*crypto.TransportKey{n.most: k}
 }
 
-func (n *nativeCloud) serve(w http.ResponseWriter, r *http.Request, action string) {
+func (n *fakeNative) serve(w http.ResponseWriter, r *http.Request, action string) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
@@ -93,7 +93,7 @@ func (n *nativeCloud) serve(w http.ResponseWriter, r *http.Request, action strin
 	_, _ = w.Write(answer)
 }
 
-func (n *nativeCloud) answer(action string, query url.Values, body []byte) (answer []byte, status int, code string) {
+func (n *fakeNative) answer(action string, query url.Values, body []byte) (answer []byte, status int, code string) {
 	r := wire.NewReader(body)
 	version, _ := strconv.Atoi(query.Get("TransportKeyVersion"))
 	journey := crypto.Journey{From: query.Get("From"), To: n.of.id, Version: uint32(version), Purpose: crypto.CarriesDataKeys}
@@ -121,7 +121,7 @@ func (n *nativeCloud) answer(action string, query url.Values, body []byte) (answ
 	return nil, 404, "InvalidAction.NotFound"
 }
 
-func (n *nativeCloud) open(r *wire.Reader, journey crypto.Journey) (inside crypto.Secret, status int, code string) {
+func (n *fakeNative) open(r *wire.Reader, journey crypto.Journey) (inside crypto.Secret, status int, code string) {
 	message := r.Message()
 	k := n.keys[journey.Version]
 	if k == nil {
@@ -135,7 +135,7 @@ func (n *nativeCloud) open(r *wire.Reader, journey crypto.Journey) (inside crypt
 }
 
 // outcome opens a blob and appends its outcome; found gets what it holds.
-func (n *nativeCloud) outcome(answer []byte, tags *crypto.DataKeyTags, place int, raw, canonical []byte, found func([]byte)) []byte {
+func (n *fakeNative) outcome(answer []byte, tags *crypto.DataKeyTags, place int, raw, canonical []byte, found func([]byte)) []byte {
 	blob, err := crypto.ParseBlob(raw)
 	sealing, contextErr := crypto.ParseCanonicalContext(canonical)
 	var dataKey []byte
@@ -151,7 +151,7 @@ func (n *nativeCloud) outcome(answer []byte, tags *crypto.DataKeyTags, place int
 	return tags.Append(wire.AppendDone(answer), place, dataKey)
 }
 
-func (n *nativeCloud) export(r *wire.Reader, query url.Values) (answer []byte, status int, code string) {
+func (n *fakeNative) export(r *wire.Reader, query url.Values) (answer []byte, status int, code string) {
 	public, err := crypto.ParseTransportPublic(r.Bytes())
 	if err != nil {
 		return nil, 400, "ParseRequestParameterException"
@@ -183,7 +183,7 @@ func (n *nativeCloud) export(r *wire.Reader, query url.Values) (answer []byte, s
 	return append(wire.AppendMessage(nil, message), outcomes...), 200, ""
 }
 
-func (n *nativeCloud) importRows(r *wire.Reader, journey crypto.Journey) (answer []byte, status int, code string) {
+func (n *fakeNative) importRows(r *wire.Reader, journey crypto.Journey) (answer []byte, status int, code string) {
 	inside, status, code := n.open(r, journey)
 	if code != "" {
 		return nil, status, code
@@ -217,7 +217,7 @@ func (n *nativeCloud) importRows(r *wire.Reader, journey crypto.Journey) (answer
 }
 
 // opened is what a row's blob holds.
-func (c *cloud) opened(t *testing.T, row *rowfile.Row) string {
+func (c *fakeRegion) opened(t *testing.T, row *rowfile.Row) string {
 	t.Helper()
 	plaintext, _, ok := c.open(map[string]string{"CiphertextBlob": base64.StdEncoding.EncodeToString(row.Blob)})
 	if !ok {
@@ -226,21 +226,21 @@ func (c *cloud) opened(t *testing.T, row *rowfile.Row) string {
 	return string(plaintext)
 }
 
-func newNativeWay(t *testing.T, from, to *cloud) *Native {
+func newTestNative(t *testing.T, from, to *fakeRegion) *Native {
 	t.Helper()
 	mapping, err := ParseMapping(nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	way, err := NewNative(t.Context(), from.region(t), to.region(t), mapping)
+	method, err := NewNative(t.Context(), from.region(t), to.region(t), mapping)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return way
+	return method
 }
 
 // nativeRows are rows with ids.
-func nativeRows(t *testing.T, from *cloud, n int, dataKey func(i int) string) (rows []string) {
+func nativeRows(t *testing.T, from *fakeRegion, n int, dataKey func(i int) string) (rows []string) {
 	t.Helper()
 	for i := range n {
 		rows = append(rows, strings.Replace(from.row(t, dataKey(i), ""), "{", fmt.Sprintf(`{"id":%d,`, i), 1))
@@ -249,14 +249,14 @@ func nativeRows(t *testing.T, from *cloud, n int, dataKey func(i int) string) (r
 }
 
 func TestNativeWay(t *testing.T) {
-	from, to := newNativeCloud(t, "cn-a", 2), newNativeCloud(t, "cn-b", 2)
-	way := newNativeWay(t, from, to)
+	from, to := newFakeNativeRegion(t, "cn-a", 2), newFakeNativeRegion(t, "cn-b", 2)
+	method := newTestNative(t, from, to)
 	rows := nativeRows(t, from, 1201, func(i int) string { return fmt.Sprint("data key ", i) })
 	rows[7] = "broken"
 	rows[9] = `{"id":9,"ciphertext":"AAAA"}`
 	input := strings.Join(rows, "\n") + "\n"
 	folder := t.TempDir()
-	last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(input), way))
+	last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(input), method))
 	if err != nil || last.Counts.Moved != 1199 || last.Counts.Failed != 2 {
 		t.Fatalf("%+v, %v", last, err)
 	}
@@ -282,7 +282,7 @@ func TestNativeWay(t *testing.T) {
 	}
 	verify := func(output string) *Verification {
 		pairs := migrate.PairFormats(rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), rowfile.NewJSONLines(strings.NewReader(output), rowfile.DefaultColumns))
-		v, err := way.Verify(t.Context(), pairs, func() bool { return true }, 3)
+		v, err := method.Verify(t.Context(), pairs, func() bool { return true }, 3)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -312,11 +312,11 @@ func TestNativeWay(t *testing.T) {
 // Rows that are too large for one call go in several.
 func TestNativeWaySplitsLargeRows(t *testing.T) {
 	t.Parallel()
-	from, to := newNativeCloud(t, "cn-a", 1), newNativeCloud(t, "cn-b", 1)
-	way := newNativeWay(t, from, to)
+	from, to := newFakeNativeRegion(t, "cn-a", 1), newFakeNativeRegion(t, "cn-b", 1)
+	method := newTestNative(t, from, to)
 	large := strings.Repeat("k", 6144)
 	input := strings.Join(nativeRows(t, from, wire.MaxRows, func(int) string { return large }), "\n") + "\n"
-	last, err := migrate.Run(t.Context(), testConfig(t, t.TempDir(), []byte(input), way))
+	last, err := migrate.Run(t.Context(), testConfig(t, t.TempDir(), []byte(input), method))
 	if err != nil || last.Counts.Moved != wire.MaxRows {
 		t.Fatalf("%+v, %v", last, err)
 	}
@@ -333,12 +333,12 @@ func TestNativeWayLooksAtBlobs(t *testing.T) {
 		"another key": func(blob []byte) []byte { blob[len(blob)-len("data key 1")-crypto.Overhead-32] ^= 1; return blob },
 		"region":      func(blob []byte) []byte { blob[4] = 'x'; return blob },
 	} {
-		from, to := newNativeCloud(t, "cn-a", 1), newNativeCloud(t, "cn-b", 1)
+		from, to := newFakeNativeRegion(t, "cn-a", 1), newFakeNativeRegion(t, "cn-b", 1)
 		to.native.changeBlobs = change
-		way := newNativeWay(t, from, to)
+		method := newTestNative(t, from, to)
 		rows := nativeRows(t, from, 3, func(i int) string { return fmt.Sprint("data key ", i) })
 		folder := t.TempDir()
-		last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(strings.Join(rows, "\n")+"\n"), way))
+		last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(strings.Join(rows, "\n")+"\n"), method))
 		if err != nil || last.Counts.Moved != 2 || last.Counts.Failed != 1 {
 			t.Fatalf("%s: %+v, %v", name, last, err)
 		}
@@ -352,12 +352,12 @@ func TestNativeWayLooksAtBlobs(t *testing.T) {
 // A row whose tag is not what the source said is not written.
 func TestNativeWayComparesTags(t *testing.T) {
 	t.Parallel()
-	from, to := newNativeCloud(t, "cn-a", 1), newNativeCloud(t, "cn-b", 1)
+	from, to := newFakeNativeRegion(t, "cn-a", 1), newFakeNativeRegion(t, "cn-b", 1)
 	to.native.wrongTags = true
-	way := newNativeWay(t, from, to)
+	method := newTestNative(t, from, to)
 	rows := nativeRows(t, from, 3, func(i int) string { return fmt.Sprint("data key ", i) })
 	folder := t.TempDir()
-	last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(strings.Join(rows, "\n")+"\n"), way))
+	last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(strings.Join(rows, "\n")+"\n"), method))
 	if err != nil || last.Counts.Moved != 2 || last.Counts.Failed != 1 {
 		t.Fatalf("%+v, %v", last, err)
 	}
@@ -369,8 +369,8 @@ func TestNativeWayComparesTags(t *testing.T) {
 
 // A transport key that is rotated away while rows are on their way, or compared, is asked for again.
 func TestNativeWayAfterRotation(t *testing.T) {
-	from, to := newNativeCloud(t, "cn-a", 1), newNativeCloud(t, "cn-b", 1)
-	way := newNativeWay(t, from, to)
+	from, to := newFakeNativeRegion(t, "cn-a", 1), newFakeNativeRegion(t, "cn-b", 1)
+	method := newTestNative(t, from, to)
 	for name, change := range map[string]func(){
 		"a newer version":             func() { to.native.rotate(t) },
 		"another key of that version": func() { to.native.most--; to.native.rotate(t) }, // the region was restored
@@ -378,7 +378,7 @@ func TestNativeWayAfterRotation(t *testing.T) {
 		change()
 		rows := nativeRows(t, from, 3, func(i int) string { return fmt.Sprint("data key ", i) })
 		input, folder := strings.Join(rows, "\n")+"\n", t.TempDir()
-		last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(input), way))
+		last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(input), method))
 		if err != nil || last.Counts.Moved != 3 {
 			t.Fatalf("%s: %+v, %v", name, last, err)
 		}
@@ -388,7 +388,7 @@ func TestNativeWayAfterRotation(t *testing.T) {
 		}
 		change()
 		pairs := migrate.PairFormats(rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), rowfile.NewJSONLines(bytes.NewReader(output), rowfile.DefaultColumns))
-		v, err := way.Verify(t.Context(), pairs, func() bool { return true }, 3)
+		v, err := method.Verify(t.Context(), pairs, func() bool { return true }, 3)
 		if err != nil || v.Checked != 3 || v.Equal != 3 {
 			t.Errorf("%s: %+v, %v", name, v, err)
 		}
@@ -396,11 +396,11 @@ func TestNativeWayAfterRotation(t *testing.T) {
 }
 
 func TestNativeWayRefused(t *testing.T) {
-	from, to := newNativeCloud(t, "cn-a", 1), newNativeCloud(t, "cn-b", 1)
-	way := newNativeWay(t, from, to)
+	from, to := newFakeNativeRegion(t, "cn-a", 1), newFakeNativeRegion(t, "cn-b", 1)
+	method := newTestNative(t, from, to)
 	row := nativeRows(t, from, 1, func(int) string { return "data key" })[0] + "\n"
 	for _, try := range []struct {
-		at     *nativeCloud
+		at     *fakeNative
 		action string
 		status int
 		code   string
@@ -415,7 +415,7 @@ func TestNativeWayRefused(t *testing.T) {
 			}
 			return 0, ""
 		}
-		_, err := migrate.Run(t.Context(), testConfig(t, t.TempDir(), []byte(row), way))
+		_, err := migrate.Run(t.Context(), testConfig(t, t.TempDir(), []byte(row), method))
 		if err == nil || !strings.Contains(err.Error(), try.code) {
 			t.Errorf("%s of %s: %v", try.code, try.action, err)
 		}
@@ -428,8 +428,8 @@ func TestNativeWayNeedsMeridian(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	native, other := newNativeCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
-	for _, sides := range [][2]*cloud{{native, other}, {other, native}} {
+	native, other := newFakeNativeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
+	for _, sides := range [][2]*fakeRegion{{native, other}, {other, native}} {
 		if _, err := NewNative(t.Context(), sides[0].region(t), sides[1].region(t), mapping); !errors.Is(err, ErrNotMeridian) || !strings.Contains(err.Error(), "cn-b") {
 			t.Errorf("%s to %s: %v", sides[0].id, sides[1].id, err)
 		}
@@ -437,10 +437,10 @@ func TestNativeWayNeedsMeridian(t *testing.T) {
 }
 
 func TestNativePlan(t *testing.T) {
-	from, to := newNativeCloud(t, "cn-a", 1), newNativeCloud(t, "cn-b", 1)
-	way := newNativeWay(t, from, to)
+	from, to := newFakeNativeRegion(t, "cn-a", 1), newFakeNativeRegion(t, "cn-b", 1)
+	method := newTestNative(t, from, to)
 	rows := nativeRows(t, from, 4, func(int) string { return strings.Repeat("k", 4096) })
-	plan, err := way.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(strings.Join(rows, "\n")+"\nbroken\n"), rowfile.DefaultColumns), nil)
+	plan, err := method.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(strings.Join(rows, "\n")+"\nbroken\n"), rowfile.DefaultColumns), nil)
 	if err != nil || plan.Rows != 5 || plan.Failing != 1 || len(plan.Groups) != 1 || plan.Groups[0].Rows != 4 || plan.Groups[0].Problem != "" {
 		t.Fatalf("%+v, %v", plan, err)
 	}
@@ -450,7 +450,7 @@ func TestNativePlan(t *testing.T) {
 		}
 		return 0, ""
 	}
-	plan, err = way.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(strings.Join(rows, "\n")), rowfile.DefaultColumns), nil)
+	plan, err = method.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(strings.Join(rows, "\n")), rowfile.DefaultColumns), nil)
 	if err != nil || plan.Failing != 4 || !strings.Contains(plan.Groups[0].Problem, "Forbidden.NoPermission") {
 		t.Errorf("%+v, %v", plan, err)
 	}

@@ -74,7 +74,7 @@ func TestNodesRest(t *testing.T) {
 	}
 }
 
-// testRegion makes a side of nodes at these addresses.
+// testRegion returns a Region with nodes at the given addresses.
 func testRegion(t *testing.T, timeout time.Duration, endpoints ...string) *Region {
 	t.Helper()
 	r, err := NewRegion("cn-a", client.Config{Endpoints: endpoints, AccessKeyID: "id", Secret: crypto.Secret(strings.Repeat("s", 32)), Timeout: timeout})
@@ -87,7 +87,7 @@ func testRegion(t *testing.T, timeout time.Duration, endpoints ...string) *Regio
 
 // A node that is gone or hangs costs little: it is asked now and then, and every call is answered by the others.
 func TestDeadNodeCostsLittle(t *testing.T) {
-	c := newCloud(t, "cn-a", 2)
+	c := newFakeRegion(t, "cn-a", 2)
 	var asked atomic.Int64
 	gone, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -131,7 +131,7 @@ func TestDeadNodeCostsLittle(t *testing.T) {
 
 // A region of which no node can answer is waited for; one that can never be reached as it was named is not.
 func TestHopelessRegion(t *testing.T) {
-	c := newCloud(t, "cn-a", 2)
+	c := newFakeRegion(t, "cn-a", 2)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	c.refuse = func(_ string, call int, _ map[string]string) (int, string) {
@@ -161,7 +161,7 @@ func TestThrottling(t *testing.T) {
 		status int
 		code   string
 	}{{429, "Rejected.Throttling"}, {429, "Anything"}, {400, "Throttling.User"}, {503, "ServiceUnavailableTemporary"}, {503, "Rejected.Throttling"}} {
-		c := newCloud(t, "cn-a", 1)
+		c := newFakeRegion(t, "cn-a", 1)
 		c.refuse = func(_ string, call int, _ map[string]string) (int, string) {
 			if call == 1 {
 				return answer.status, answer.code
@@ -185,7 +185,7 @@ func TestNoTimeToComeLater(t *testing.T) {
 		status int
 		code   string
 	}{{400, "Throttling.User"}, {429, "Rejected.Throttling"}, {503, "ServiceUnavailableTemporary"}, {500, "InternalFailure"}} {
-		c := newCloud(t, "cn-a", 1)
+		c := newFakeRegion(t, "cn-a", 1)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		c.refuse = func(string, int, map[string]string) (int, string) { cancel(); return answer.status, answer.code }

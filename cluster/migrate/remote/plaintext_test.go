@@ -16,7 +16,7 @@ import (
 	"meridian/crypto"
 )
 
-func newPlaintextWay(t *testing.T, from, to *cloud) *Plaintext {
+func newTestPlaintext(t *testing.T, from, to *fakeRegion) *Plaintext {
 	t.Helper()
 	mapping, err := ParseMapping(nil)
 	if err != nil {
@@ -28,19 +28,19 @@ func newPlaintextWay(t *testing.T, from, to *cloud) *Plaintext {
 // Data keys of any size that the destination takes go there with their contexts; bad rows say what they are.
 func TestPlaintextWay(t *testing.T) {
 	t.Parallel()
-	from, to := newCloud(t, "cn-a", 2), newCloud(t, "cn-b", 2)
+	from, to := newFakeRegion(t, "cn-a", 2), newFakeRegion(t, "cn-b", 2)
 	long := strings.Repeat("x", maxPlaintext)
 	input := strings.Join([]string{
 		from.row(t, "data key 1", `{"app":"pay"}`), from.row(t, long, ""), from.row(t, long+"x", ""), to.row(t, "moved before", ""),
-		newCloud(t, "cn-c", 1).row(t, "x", ""), strings.Replace(from.row(t, "wrong context", `{"a":"b"}`), `"b"`, `"c"`, 1), from.row(t, "\x00\xff", ""),
+		newFakeRegion(t, "cn-c", 1).row(t, "x", ""), strings.Replace(from.row(t, "wrong context", `{"a":"b"}`), `"b"`, `"c"`, 1), from.row(t, "\x00\xff", ""),
 	}, "\n") + "\n"
 	folder := t.TempDir()
-	way := newPlaintextWay(t, from, to)
-	plan, err := way.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), nil)
+	method := newTestPlaintext(t, from, to)
+	plan, err := method.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), nil)
 	if err != nil || plan.Failing != 1 || plan.Kept != 1 || len(plan.Groups) != 1 || plan.Groups[0].Problem != "" || from.calls["Decrypt"] != 1 || to.calls["Encrypt"] != 1 {
 		t.Errorf("the plan: %+v, %v", plan, err)
 	}
-	last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(input), way))
+	last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(input), method))
 	if err != nil || last.Counts != (journal.Counts{Moved: 3, Kept: 1, Failed: 3}) {
 		t.Fatalf("%+v, %v", last, err)
 	}
@@ -83,7 +83,7 @@ func TestPlaintextWay(t *testing.T) {
 // What was sealed as a text is a text in the destination as well, to the byte, also one that some take for Base64. The other
 // ways do not carry it, which a plan says of each.
 func TestTexts(t *testing.T) {
-	from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
+	from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
 	texts := []string{"unseal key 1", "YWJj\nYWJj", "YWJj\n", "käse \"&\" <brot>\t", "YWJ", "a-_b"}
 	var input strings.Builder
 	for _, text := range texts {
@@ -94,7 +94,7 @@ func TestTexts(t *testing.T) {
 		fmt.Fprintf(&input, `{"ciphertext":"%s"}`+"\n", base64.StdEncoding.EncodeToString(blob))
 	}
 	input.WriteString(from.row(t, "data key", "") + "\n")
-	standard, err := newTestWay(t, from, to).Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(input.String()), rowfile.DefaultColumns), nil)
+	standard, err := newTestStandard(t, from, to).Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(input.String()), rowfile.DefaultColumns), nil)
 	if err != nil || standard.Failing != int64(len(texts)) || len(standard.Groups) != 1 || standard.Groups[0].Problem != "" {
 		t.Fatalf("the plan of another way: %+v, %v", standard, err)
 	}
@@ -103,11 +103,11 @@ func TestTexts(t *testing.T) {
 			t.Errorf("%+v", f)
 		}
 	}
-	way, folder := newPlaintextWay(t, from, to), t.TempDir()
-	if plan, err := way.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(input.String()), rowfile.DefaultColumns), nil); err != nil || plan.Failing != 0 {
+	method, folder := newTestPlaintext(t, from, to), t.TempDir()
+	if plan, err := method.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(input.String()), rowfile.DefaultColumns), nil); err != nil || plan.Failing != 0 {
 		t.Errorf("the plan: %+v, %v", plan, err)
 	}
-	last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(input.String()), way))
+	last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(input.String()), method))
 	if err != nil || last.Counts.Moved != int64(len(texts)+1) {
 		t.Fatalf("%+v, %v", last, err)
 	}
@@ -145,7 +145,7 @@ func TestPlaintextIsNotRepeated(t *testing.T) {
 		code   string
 		ends   bool
 	}{{400, "InvalidParameter", false}, {403, "AccessDeniedError", false}, {403, "SignatureDoesNotMatch", true}, {418, "Other", true}, {400, "Bad." + encoded, false}} {
-		from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
+		from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
 		to.echoes = asSent
 		to.refuse = func(action string, _ int, _ map[string]string) (int, string) {
 			if action == "Encrypt" {
@@ -154,7 +154,7 @@ func TestPlaintextIsNotRepeated(t *testing.T) {
 			return 0, ""
 		}
 		folder := t.TempDir()
-		last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(from.row(t, secret, "")+"\n"), newPlaintextWay(t, from, to)))
+		last, err := migrate.Run(t.Context(), testConfig(t, folder, []byte(from.row(t, secret, "")+"\n"), newTestPlaintext(t, from, to)))
 		if (err != nil) != answer.ends || !answer.ends && last.Counts.Failed != 1 {
 			t.Errorf("%v: %+v, %v", answer, last, err)
 		}
@@ -175,14 +175,14 @@ func TestPlaintextIsNotRepeated(t *testing.T) {
 			t.Errorf("%v: the code is %v in %s", answer, !known, said)
 		}
 	}
-	from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
+	from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
 	from.refuse = func(action string, _ int, _ map[string]string) (int, string) {
 		if action == "Decrypt" {
 			return 200, "x" // an answer without a plaintext
 		}
 		return 0, ""
 	}
-	if _, err := migrate.Run(t.Context(), testConfig(t, t.TempDir(), []byte(from.row(t, secret, "")+"\n"), newPlaintextWay(t, from, to))); err == nil || !strings.Contains(err.Error(), "no plaintext") {
+	if _, err := migrate.Run(t.Context(), testConfig(t, t.TempDir(), []byte(from.row(t, secret, "")+"\n"), newTestPlaintext(t, from, to))); err == nil || !strings.Contains(err.Error(), "no plaintext") {
 		t.Errorf("an answer without a plaintext: %v", err)
 	}
 }

@@ -64,8 +64,8 @@ type Group struct {
 
 // planner is the part of a transfer method that planning needs.
 type planner interface {
-	dryRunSource(ctx context.Context, row *rowfile.Row, way route) error
-	dryRunDestination(ctx context.Context, row *rowfile.Row, way route) error
+	dryRunSource(ctx context.Context, row *rowfile.Row, method route) error
+	dryRunDestination(ctx context.Context, row *rowfile.Row, method route) error
 	estimate(rows int64, trip time.Duration) Estimate
 }
 

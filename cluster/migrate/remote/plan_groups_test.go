@@ -17,7 +17,7 @@ import (
 )
 
 // secondKey gives the cloud another key, which does what its first one does.
-func (c *cloud) secondKey(t *testing.T, alias string) crypto.KeyID {
+func (c *fakeRegion) secondKey(t *testing.T, alias string) crypto.KeyID {
 	t.Helper()
 	second := crypto.NewKeyID()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -44,7 +44,7 @@ func (c *cloud) secondKey(t *testing.T, alias string) crypto.KeyID {
 
 // A group of a plan is of one version of a key and goes to one key, and each is tried by itself.
 func TestPlanGroups(t *testing.T) {
-	from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
+	from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
 	second := to.secondKey(t, "alias/second")
 	old, primary := from.version.String(), ""
 	var rows []string
@@ -63,8 +63,8 @@ func TestPlanGroups(t *testing.T) {
 	primary = from.version.String()
 	add(3, "")
 	add(4, "alias/second")
-	way := newTestWay(t, from, to)
-	p, err := way.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(strings.Join(rows, "\n")), rowfile.DefaultColumns), nil)
+	method := newTestStandard(t, from, to)
+	p, err := method.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(strings.Join(rows, "\n")), rowfile.DefaultColumns), nil)
 	if err != nil || p.Rows != 10 || p.Failing != 0 {
 		t.Fatalf("%+v, %v", p, err)
 	}
@@ -92,7 +92,7 @@ func TestPlanBoundsItsGroups(t *testing.T) {
 	if testing.Short() {
 		t.Skip("slow and sequential")
 	}
-	from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
+	from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
 	var input strings.Builder
 	row := func(key uint32) {
 		h := crypto.Header{Algorithm: crypto.AlgorithmXAES256GCM, Region: from.id}
@@ -112,7 +112,7 @@ func TestPlanBoundsItsGroups(t *testing.T) {
 			row(7) // of a group that is known
 		}
 		from.calls = map[string]int{}
-		p, err := newTestWay(t, from, to).Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(input.String()), rowfile.DefaultColumns), nil)
+		p, err := newTestStandard(t, from, to).Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(input.String()), rowfile.DefaultColumns), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -133,18 +133,18 @@ func TestPlanBoundsItsGroups(t *testing.T) {
 
 // A plan estimates the rows that would be moved, and no others.
 func TestPlanEstimatesWhatIsMoved(t *testing.T) {
-	from, to, legacy := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1), newCloud(t, "cn-a", 1)
-	way := newTestWay(t, from, to)
+	from, to, legacy := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1), newFakeRegion(t, "cn-a", 1)
+	method := newTestStandard(t, from, to)
 	moved := []string{from.row(t, "data key 1", ""), from.row(t, "data key 2", ""), from.row(t, "data key 3", "")}
 	rest := []string{
 		to.row(t, "kept", ""), to.row(t, "kept", ""), // 2
 		legacy.row(t, "skipped", ""), legacy.row(t, "skipped", ""), legacy.row(t, "skipped", ""), legacy.row(t, "skipped", ""), // 4
-		"broken", newCloud(t, "cn-c", 1).row(t, "of another region", ""), // 2
+		"broken", newFakeRegion(t, "cn-c", 1).row(t, "of another region", ""), // 2
 	}
 	rules := migrate.Rules{Region: "cn-a", Skip: map[string]bool{legacy.key.String(): true}}
 	plan := func(rows ...string) *Plan {
 		t.Helper()
-		p, err := way.Plan(t.Context(), migrate.RuledFormat{rowfile.NewJSONLines(strings.NewReader(strings.Join(rows, "\n")), rowfile.DefaultColumns), rules}, nil)
+		p, err := method.Plan(t.Context(), migrate.RuledFormat{rowfile.NewJSONLines(strings.NewReader(strings.Join(rows, "\n")), rowfile.DefaultColumns), rules}, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

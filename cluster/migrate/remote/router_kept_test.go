@@ -13,7 +13,7 @@ import (
 )
 
 // rowUnder is a row of the cloud with a blob under another key or version of it, as they were before a rotation.
-func (c *cloud) rowUnder(t *testing.T, key crypto.KeyID, version crypto.VersionID, plaintext string) string {
+func (c *fakeRegion) rowUnder(t *testing.T, key crypto.KeyID, version crypto.VersionID, plaintext string) string {
 	t.Helper()
 	header := crypto.Header{Algorithm: crypto.AlgorithmXAES256GCM, Region: c.id, KeyID: key, VersionID: version}
 	blob, err := crypto.SealBlob(nil, c.xaes, header, crypto.Context{}, []byte(plaintext))
@@ -27,13 +27,13 @@ func (c *cloud) rowUnder(t *testing.T, key crypto.KeyID, version crypto.VersionI
 // may have been rotated since they were moved. All others are refused, for no way can carry them, and no region is asked to.
 func TestBlobsOfTheDestination(t *testing.T) {
 	t.Parallel()
-	for name, newWay := range map[string]func(t *testing.T, from, to *cloud) migrate.Method{
-		"standard":  func(t *testing.T, from, to *cloud) migrate.Method { return newTestWay(t, from, to) },
-		"native":    func(t *testing.T, from, to *cloud) migrate.Method { return newNativeWay(t, from, to) },
-		"plaintext": func(t *testing.T, from, to *cloud) migrate.Method { return newPlaintextWay(t, from, to) },
+	for name, newWay := range map[string]func(t *testing.T, from, to *fakeRegion) migrate.Method{
+		"standard":  func(t *testing.T, from, to *fakeRegion) migrate.Method { return newTestStandard(t, from, to) },
+		"native":    func(t *testing.T, from, to *fakeRegion) migrate.Method { return newTestNative(t, from, to) },
+		"plaintext": func(t *testing.T, from, to *fakeRegion) migrate.Method { return newTestPlaintext(t, from, to) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			from, to := newNativeCloud(t, "cn-a", 1), newNativeCloud(t, "cn-b", 1)
+			from, to := newFakeNativeRegion(t, "cn-a", 1), newFakeNativeRegion(t, "cn-b", 1)
 			named := func(row string) string { return strings.Replace(row, "{", `{"to":"alias/pay",`, 1) }
 			rows := []string{
 				to.row(t, "kept", ""),

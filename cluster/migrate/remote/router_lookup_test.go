@@ -26,7 +26,7 @@ func rowsOf(t *testing.T, lines ...string) (rows []*rowfile.Row) {
 
 // A mapping that names a key by its id needs nothing else of it: the source is not asked.
 func TestSourceIsAskedForAliasesAlone(t *testing.T) {
-	from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
+	from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
 	for rule, asked := range map[string]int{from.key.String() + " => alias/pay": 0, "alias/* => alias/*": 1} {
 		mapping, err := ParseMapping([]string{rule})
 		if err != nil {
@@ -45,7 +45,7 @@ func TestSourceIsAskedForAliasesAlone(t *testing.T) {
 
 // A region is asked for many keys at once: none of these calls is answered before all have come.
 func TestKeysAreAskedForAtOnce(t *testing.T) {
-	from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
+	from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
 	came, all := make(chan struct{}, migrate.DefaultParallel), make(chan struct{})
 	go func() {
 		for range migrate.DefaultParallel {

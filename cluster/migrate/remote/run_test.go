@@ -21,7 +21,7 @@ import (
 
 // Contexts are carried, named by the row or made by a rule; the output names the context in which the new blob opens.
 func TestRowsGetNewContexts(t *testing.T) {
-	from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
+	from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
 	input := strings.Join([]string{
 		from.row(t, "data key 0", `{"app":"pay","row":"0"}`),
 		strings.Replace(from.row(t, "data key 1", `{"app":"pay"}`), "{", `{"context_to":{"own":"<1>"},`, 1),
@@ -32,7 +32,7 @@ func TestRowsGetNewContexts(t *testing.T) {
 		to.row(t, "moved before", `{"app":"old"}`),
 		to.row(t, "moved before", `{"moved":"yes"}`),
 	}, "\n") + "\n"
-	cfg := testConfig(t, t.TempDir(), []byte(input), newTestWay(t, from, to))
+	cfg := testConfig(t, t.TempDir(), []byte(input), newTestStandard(t, from, to))
 	var err error
 	if cfg.Rules.Contexts, err = migrate.ParseContextRules([]string{"app", "moved=yes"}); err != nil {
 		t.Fatal(err)
@@ -74,7 +74,7 @@ func TestRowsGetNewContexts(t *testing.T) {
 // A row that is sealed under the destination's key already, but in another context than it is to have, is not kept as if it
 // were done, whichever way it would go.
 func TestKeptRowsInOtherContexts(t *testing.T) {
-	from, to := newNativeCloud(t, "cn-a", 1), newNativeCloud(t, "cn-b", 1)
+	from, to := newFakeNativeRegion(t, "cn-a", 1), newFakeNativeRegion(t, "cn-b", 1)
 	input := strings.Join([]string{
 		to.row(t, "as it is to be", `{"app":"pay"}`),
 		strings.Replace(to.row(t, "by the row", `{"app":"pay"}`), "{", `{"context_to":{"app":"other"},`, 1),
@@ -86,11 +86,11 @@ func TestKeptRowsInOtherContexts(t *testing.T) {
 	if rules.Contexts, err = migrate.ParseContextRules([]string{"app=pay"}); err != nil {
 		t.Fatal(err)
 	}
-	for name, way := range map[string]interface {
+	for name, method := range map[string]interface {
 		migrate.Method
 		Plan(ctx context.Context, rows rowfile.Format, each func(journal.Failure) error) (*Plan, error)
-	}{"native": newNativeWay(t, from, to), "standard": newTestWay(t, from, to), "plaintext": newPlaintextWay(t, from, to)} {
-		cfg := testConfig(t, t.TempDir(), []byte(input), way)
+	}{"native": newTestNative(t, from, to), "standard": newTestStandard(t, from, to), "plaintext": newTestPlaintext(t, from, to)} {
+		cfg := testConfig(t, t.TempDir(), []byte(input), method)
 		cfg.Rules = rules
 		last, err := migrate.Run(t.Context(), cfg)
 		if err != nil || last.Counts != (journal.Counts{Kept: 2, Failed: 2}) {
@@ -100,7 +100,7 @@ func TestKeptRowsInOtherContexts(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		plan, err := way.Plan(t.Context(), migrate.RuledFormat{Format: rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), Rules: rules}, nil)
+		plan, err := method.Plan(t.Context(), migrate.RuledFormat{Format: rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), Rules: rules}, nil)
 		if err != nil || plan.Kept != 2 || plan.Failing != 2 {
 			t.Errorf("%s: %+v, %v", name, plan, err)
 		}
@@ -114,18 +114,18 @@ func TestKeptRowsInOtherContexts(t *testing.T) {
 
 // Rows of a key that is to be skipped stay as they are, and no region is asked about them.
 func TestSkippedKeys(t *testing.T) {
-	from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
-	legacy := newCloud(t, "cn-a", 1) // a key of the same region that is gone
+	from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
+	legacy := newFakeRegion(t, "cn-a", 1) // a key of the same region that is gone
 	old := legacy.row(t, "old", `{"a":"b"}`)
 	input := from.row(t, "data key", "") + "\n" + old + "\n" + "broken\n"
-	way := newTestWay(t, from, to)
-	cfg := testConfig(t, t.TempDir(), []byte(input), way)
-	skip, err := way.from.KeyIDs(t.Context(), []string{strings.ToUpper(legacy.key.String())})
+	method := newTestStandard(t, from, to)
+	cfg := testConfig(t, t.TempDir(), []byte(input), method)
+	skip, err := method.from.KeyIDs(t.Context(), []string{strings.ToUpper(legacy.key.String())})
 	if err != nil || len(skip) != 1 {
 		t.Fatal(skip, err)
 	}
 	cfg.Rules = migrate.Rules{Region: "cn-a", Skip: skip}
-	plan, err := way.Plan(t.Context(), migrate.RuledFormat{rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), cfg.Rules}, nil)
+	plan, err := method.Plan(t.Context(), migrate.RuledFormat{rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), cfg.Rules}, nil)
 	if err != nil || plan.Skipped != 1 || plan.Failing != 1 || len(plan.Groups) != 1 {
 		t.Errorf("the plan: %+v, %v", plan, err)
 	}
@@ -141,18 +141,18 @@ func TestSkippedKeys(t *testing.T) {
 	if lines := strings.Split(string(output), "\n"); lines[1] != want {
 		t.Errorf("it is %s, want %s", lines[1], want)
 	}
-	ids, err := way.from.KeyIDs(t.Context(), []string{"alias/pay"})
+	ids, err := method.from.KeyIDs(t.Context(), []string{"alias/pay"})
 	if err != nil || !ids[from.key.String()] || len(ids) != 1 {
 		t.Errorf("an alias is %v, %v", ids, err)
 	}
-	if _, err := way.from.KeyIDs(t.Context(), []string{"alias/none"}); err == nil {
+	if _, err := method.from.KeyIDs(t.Context(), []string{"alias/none"}); err == nil {
 		t.Error("an alias that is not there is taken")
 	}
 }
 
 // A census counts each version of each key in each region, over several files, and what is no blob apart.
 func TestCensus(t *testing.T) {
-	a, b := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
+	a, b := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
 	var c report.Census
 	for _, text := range []string{
 		a.row(t, "1", "") + "\n" + b.row(t, "2", "") + "\n" + a.row(t, "3", `{"a":"b"}`) + "\nbroken\n", a.row(t, "4", "") + "\n" + `{"ciphertext":"AAAA"}`,
@@ -168,15 +168,15 @@ func TestCensus(t *testing.T) {
 
 // A journal tells over all starts what came of the rows of each key, each start, and what the regions were asked.
 func TestHistoryOfAKilledRun(t *testing.T) {
-	from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
+	from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
 	var rows []string
 	for i := range 40 {
 		rows = append(rows, from.row(t, fmt.Sprint("data key ", i), ""))
 	}
-	rows = append(rows, "broken", to.row(t, "moved before", ""), newCloud(t, "cn-c", 1).row(t, "x", ""), "broken too")
+	rows = append(rows, "broken", to.row(t, "moved before", ""), newFakeRegion(t, "cn-c", 1).row(t, "x", ""), "broken too")
 	input := strings.Join(rows, "\n") + "\n"
 	folder := t.TempDir()
-	way := newTestWay(t, from, to)
+	method := newTestStandard(t, from, to)
 	starts, random := 0, rand.New(rand.NewPCG(1, 1))
 	for ; ; starts++ {
 		refuses := starts < 5
@@ -188,8 +188,8 @@ func TestHistoryOfAKilledRun(t *testing.T) {
 			return 0, ""
 		}
 		from.mu.Unlock()
-		cfg := testConfig(t, folder, []byte(input), way)
-		cfg.Regions, cfg.Tool = []migrate.TrafficSource{way.from, way.to}, fmt.Sprint("v", starts)
+		cfg := testConfig(t, folder, []byte(input), method)
+		cfg.Regions, cfg.Tool = []migrate.TrafficSource{method.from, method.to}, fmt.Sprint("v", starts)
 		if last, err := migrate.Run(t.Context(), cfg); err == nil {
 			if last.Rows != 44 {
 				t.Fatalf("%+v", last)
@@ -235,16 +235,16 @@ func TestHistoryOfAKilledRun(t *testing.T) {
 
 // A report tells what came of the rows of each key, and how the output stands to the run that wrote it.
 func TestReport(t *testing.T) {
-	from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
+	from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
 	var rows []string
 	for i := range 3 {
 		rows = append(rows, from.row(t, fmt.Sprint("data key ", i), ""))
 	}
 	rows = append(rows, `{"id":"a|b\u001b*","ciphertext":"AAAA"}`, "broken", "broken")
 	folder := t.TempDir()
-	way := newTestWay(t, from, to)
-	cfg := testConfig(t, folder, []byte(strings.Join(rows, "\n")+"\n"), way)
-	cfg.Regions, cfg.Tool = []migrate.TrafficSource{way.from, way.to}, "1.2.3"
+	method := newTestStandard(t, from, to)
+	cfg := testConfig(t, folder, []byte(strings.Join(rows, "\n")+"\n"), method)
+	cfg.Regions, cfg.Tool = []migrate.TrafficSource{method.from, method.to}, "1.2.3"
 	output := filepath.Join(folder, "out")
 	cfg.Header.Way, cfg.Header.From, cfg.Header.To, cfg.Header.Output = journal.WayStandard, "cn-a", "cn-b", output
 	if _, err := migrate.Run(t.Context(), cfg); err != nil {

@@ -16,7 +16,7 @@ import (
 	"meridian/crypto"
 )
 
-func newTestWay(t *testing.T, from, to *cloud) *Standard {
+func newTestStandard(t *testing.T, from, to *fakeRegion) *Standard {
 	t.Helper()
 	transport, err := FindTransport(t.Context(), to.region(t), "alias/transport")
 	if err != nil {
@@ -31,7 +31,7 @@ func newTestWay(t *testing.T, from, to *cloud) *Standard {
 
 // A mapping may name what can be no key: at the most bytes of a name the region is asked, one past it nobody is.
 func TestMappedKeyName(t *testing.T) {
-	from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
+	from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
 	transport, err := FindTransport(t.Context(), to.region(t), "alias/transport")
 	if err != nil {
 		t.Fatal(err)
@@ -55,9 +55,9 @@ func TestMappedKeyName(t *testing.T) {
 // Rows go from one region to the other with their contexts; what was moved is kept, and each bad row says what it is.
 func TestStandardWay(t *testing.T) {
 	t.Parallel()
-	from, to := newCloud(t, "cn-a", 3), newCloud(t, "cn-b", 3)
-	other := newCloud(t, "cn-c", 1)
-	stranger := newCloud(t, "cn-a", 1) // of the same region, with a key that it does not have
+	from, to := newFakeRegion(t, "cn-a", 3), newFakeRegion(t, "cn-b", 3)
+	other := newFakeRegion(t, "cn-c", 1)
+	stranger := newFakeRegion(t, "cn-a", 1) // of the same region, with a key that it does not have
 	input := strings.Join([]string{
 		from.row(t, "data key 1", ""), from.row(t, "data key 2", `{"app":"pay"}`), to.row(t, "moved before", ""), other.row(t, "x", ""), stranger.row(t, "x", ""),
 		strings.Replace(from.row(t, "wrong context", `{"a":"b"}`), `"b"`, `"c"`, 1), from.row(t, strings.Repeat("x", 190), ""), from.row(t, strings.Repeat("x", 191), ""),
@@ -65,7 +65,7 @@ func TestStandardWay(t *testing.T) {
 		strings.Replace(from.row(t, "x", ""), "{", `{"to":"`+strings.Repeat("k", maxKeyNameBytes)+`",`, 1), strings.Replace(from.row(t, "x", ""), "{", `{"to":"`+strings.Repeat("k", maxKeyNameBytes+1)+`",`, 1),
 	}, "\n") + "\n"
 	folder := t.TempDir()
-	cfg := testConfig(t, folder, []byte(input), newTestWay(t, from, to))
+	cfg := testConfig(t, folder, []byte(input), newTestStandard(t, from, to))
 	last, err := migrate.Run(t.Context(), cfg)
 	if err != nil || last.Counts != (journal.Counts{Moved: 3, Kept: 1, Failed: 8}) {
 		t.Fatalf("%+v, %v", last, err)
@@ -123,8 +123,8 @@ func TestStandardWay(t *testing.T) {
 
 // Throttling, outages and nodes that are gone are waited out; a refusal of the caller ends the run, with nothing lost.
 func TestRegionsAreWaitedFor(t *testing.T) {
-	from, to := newCloud(t, "cn-a", 2), newCloud(t, "cn-b", 3)
-	way := newTestWay(t, from, to)
+	from, to := newFakeRegion(t, "cn-a", 2), newFakeRegion(t, "cn-b", 3)
+	method := newTestStandard(t, from, to)
 	from.refuse = func(action string, call int, _ map[string]string) (int, string) {
 		switch {
 		case action == "ExportDataKey" && call == 1:
@@ -141,12 +141,12 @@ func TestRegionsAreWaitedFor(t *testing.T) {
 	}
 	input := strings.Join(rows, "\n") + "\n"
 	folder := t.TempDir()
-	cfg := testConfig(t, folder, []byte(input), way)
+	cfg := testConfig(t, folder, []byte(input), method)
 	cfg.Parallel = 3
 	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts.Moved != 20 {
 		t.Fatalf("%+v, %v", last, err)
 	}
-	if way.from.Traffic().Throttled == 0 {
+	if method.from.Traffic().Throttled == 0 {
 		t.Error("nothing was waited for")
 	}
 	from.refuse = func(action string, call int, _ map[string]string) (int, string) {
@@ -155,7 +155,7 @@ func TestRegionsAreWaitedFor(t *testing.T) {
 		}
 		return 0, ""
 	}
-	cfg = testConfig(t, t.TempDir(), []byte(strings.Repeat(input, 3)), way)
+	cfg = testConfig(t, t.TempDir(), []byte(strings.Repeat(input, 3)), method)
 	last, err := migrate.Run(t.Context(), cfg)
 	if err == nil || !strings.Contains(err.Error(), "Forbidden.ExportNotAllowed") || last.Done || last.Counts.Failed != 0 {
 		t.Errorf("%+v, %v", last, err)
@@ -164,13 +164,13 @@ func TestRegionsAreWaitedFor(t *testing.T) {
 
 // A plan says what a run would do, and neither opens nor writes anything.
 func TestPlan(t *testing.T) {
-	from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
-	way := newTestWay(t, from, to)
+	from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
+	method := newTestStandard(t, from, to)
 	input := strings.Join([]string{
-		from.row(t, "data key 1", ""), from.row(t, "data key 2", `{"app":"pay"}`), to.row(t, "moved before", ""), newCloud(t, "cn-c", 1).row(t, "x", ""),
+		from.row(t, "data key 1", ""), from.row(t, "data key 2", `{"app":"pay"}`), to.row(t, "moved before", ""), newFakeRegion(t, "cn-c", 1).row(t, "x", ""),
 		from.row(t, strings.Repeat("x", 191), ""), "broken",
 	}, "\n")
-	p, err := way.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), nil)
+	p, err := method.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -185,7 +185,7 @@ func TestPlan(t *testing.T) {
 			t.Errorf("failure %d: %+v, want %s", i, p.Failures[i], want)
 		}
 	}
-	for _, side := range []*cloud{from, to} {
+	for _, side := range []*fakeRegion{from, to} {
 		side.refuse = func(action string, _ int, form map[string]string) (int, string) {
 			if action == "ExportDataKey" || action == "ReEncrypt" {
 				if form["DryRun"] != "true" {
@@ -195,7 +195,7 @@ func TestPlan(t *testing.T) {
 			}
 			return 0, ""
 		}
-		p, err := way.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), nil)
+		p, err := method.Plan(t.Context(), rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), nil)
 		side.refuse = nil
 		if err != nil || p.Failing != 5 || !strings.Contains(p.Groups[0].Problem, "AccessDeniedError") {
 			t.Errorf("%s refuses: %+v, %v", side.id, p, err)
@@ -206,15 +206,15 @@ func TestPlan(t *testing.T) {
 // A verification finds the one row whose blob holds another data key, and rows that are not the same.
 func TestVerify(t *testing.T) {
 	t.Parallel()
-	from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
-	way := newTestWay(t, from, to)
+	from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
+	method := newTestStandard(t, from, to)
 	var rows []string
 	for i := range 20 {
 		rows = append(rows, strings.Replace(from.row(t, fmt.Sprint("data key ", i), ""), "{", fmt.Sprintf(`{"id":%d,`, i), 1))
 	}
 	input := strings.Join(append(rows, "broken"), "\n") + "\n"
 	folder := t.TempDir()
-	cfg := testConfig(t, folder, []byte(input), way)
+	cfg := testConfig(t, folder, []byte(input), method)
 	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts.Moved != 20 {
 		t.Fatalf("%+v, %v", last, err)
 	}
@@ -224,7 +224,7 @@ func TestVerify(t *testing.T) {
 	}
 	verify := func(output string, chance float64) (*Verification, error) {
 		pairs := migrate.PairFormats(rowfile.NewJSONLines(strings.NewReader(input), rowfile.DefaultColumns), rowfile.NewJSONLines(strings.NewReader(output), rowfile.DefaultColumns))
-		return way.Verify(t.Context(), pairs, func() bool { return chance == 1 }, 4)
+		return method.Verify(t.Context(), pairs, func() bool { return chance == 1 }, 4)
 	}
 	v, err := verify(string(output), 1)
 	if err != nil || v.Rows != 21 || v.Moved != 20 || v.Checked != 20 || v.Equal != 20 || len(v.Failures) != 0 {

@@ -52,7 +52,7 @@ func TestRegionThatNeverAnswers(t *testing.T) {
 
 // A region that has answered is waited for longer, and no longer than a row is.
 func TestRegionThatAnswersNoMore(t *testing.T) {
-	c := newCloud(t, "cn-a", 1)
+	c := newFakeRegion(t, "cn-a", 1)
 	r := testRegion(t, time.Second, c.servers[0].URL)
 	r.StartTimeout, r.timeouts = time.Hour, timeouts{row: time.Hour, warning: time.Hour} // however slow this machine is
 	if err := r.Call(t.Context(), "DescribeKey", map[string]string{"KeyId": "alias/pay"}, nil); err != nil {
@@ -75,7 +75,7 @@ func TestRegionThatAnswersNoMore(t *testing.T) {
 
 // An answer that says to come later, again and again, is no answer about the request in the end either.
 func TestRegionThatSaysLater(t *testing.T) {
-	c := newCloud(t, "cn-a", 1)
+	c := newFakeRegion(t, "cn-a", 1)
 	c.refuse = func(string, int, map[string]string) (int, string) { return 400, "Throttling.User" }
 	r := testRegion(t, time.Minute, c.servers[0].URL)
 	r.StartTimeout = 300 * time.Millisecond
@@ -109,7 +109,7 @@ func TestSilence(t *testing.T) {
 
 // Whether the source answers is found out before anything else is done.
 func TestNativeWayWithoutASource(t *testing.T) {
-	to := newNativeCloud(t, "cn-b", 1)
+	to := newFakeNativeRegion(t, "cn-b", 1)
 	from := testRegion(t, time.Second, deadAddress(t))
 	from.StartTimeout = 100 * time.Millisecond
 	_, err := NewNative(t.Context(), from, to.region(t), Mapping{})

@@ -32,8 +32,8 @@ func (r *longRows) Read(p []byte) (int, error) {
 // What waits to be compared is as large as its data key, and not as its row.
 func TestRowsToCompareAreSmall(t *testing.T) {
 	const rows = 100
-	from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
-	side := func(c *cloud) rowfile.Format {
+	from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
+	side := func(c *fakeRegion) rowfile.Format {
 		row := strings.Replace(c.row(t, "data key", `{"app":"pay"}`), "{", `{"more":"`+strings.Repeat("x", 1<<20-4096)+`",`, 1) + "\n"
 		return rowfile.NewJSONLines(&longRows{row: row, rows: rows}, rowfile.DefaultColumns)
 	}

@@ -22,9 +22,9 @@ import (
 	"meridian/cluster/migrate/rowfile"
 )
 
-// blind has one action of a cloud answered by the test, which holds no data key as it is: those of a cloud lie around in
-// its memory.
-func (c *cloud) blind(t *testing.T, action string, answer func(form map[string]string) (json any)) {
+// blind lets the test serve one action itself, without ever holding a data key. The fake region would leave copies of
+// data keys in memory.
+func (c *fakeRegion) blind(t *testing.T, action string, answer func(form map[string]string) (json any)) {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("x-acs-action") != action {
@@ -57,7 +57,7 @@ func base64Of(s leftover.Secret) string {
 func TestPlaintextIsWiped(t *testing.T) {
 	for name, status := range map[string]int{"moved": 0, "refused": http.StatusForbidden} {
 		t.Run(name, func(t *testing.T) {
-			from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
+			from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
 			dataKey := leftover.New(48)
 			row, sealed := from.row(t, "another", ""), to.row(t, "another", "")
 			from.blind(t, "Decrypt", func(map[string]string) any { return map[string]string{"Plaintext": base64Of(dataKey)} })
@@ -79,9 +79,9 @@ func TestPlaintextIsWiped(t *testing.T) {
 				}
 				return 0, ""
 			}
-			way := newPlaintextWay(t, from, to)
+			method := newTestPlaintext(t, from, to)
 			memory := leftover.After(t, func() {
-				last, err := migrate.Run(t.Context(), testConfig(t, t.TempDir(), []byte(row+"\n"), way))
+				last, err := migrate.Run(t.Context(), testConfig(t, t.TempDir(), []byte(row+"\n"), method))
 				want := journal.Counts{Moved: 1}
 				if status != 0 {
 					want = journal.Counts{Failed: 1}
@@ -102,10 +102,10 @@ func TestPlaintextIsWiped(t *testing.T) {
 
 // Data keys that were compared in this process are not left in its memory.
 func TestComparedDataKeysAreWiped(t *testing.T) {
-	from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
+	from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
 	before, after := leftover.New(48), leftover.New(48)
 	rows := [2]string{from.row(t, "another", "") + "\n", to.row(t, "another", "") + "\n"}
-	for c, dataKey := range map[*cloud]leftover.Secret{from: before, to: after} {
+	for c, dataKey := range map[*fakeRegion]leftover.Secret{from: before, to: after} {
 		c.blind(t, "ExportDataKey", func(form map[string]string) any {
 			der, err := base64.StdEncoding.DecodeString(form["PublicKeyBlob"])
 			if err != nil {
@@ -124,10 +124,10 @@ func TestComparedDataKeysAreWiped(t *testing.T) {
 			return map[string][]byte{"ExportedDataKey": exported}
 		})
 	}
-	way := newTestWay(t, from, to)
+	method := newTestStandard(t, from, to)
 	memory := leftover.After(t, func() {
 		pairs := migrate.PairFormats(rowfile.NewJSONLines(strings.NewReader(rows[0]), rowfile.DefaultColumns), rowfile.NewJSONLines(strings.NewReader(rows[1]), rowfile.DefaultColumns))
-		v, err := way.Verify(t.Context(), pairs, func() bool { return true }, 1)
+		v, err := method.Verify(t.Context(), pairs, func() bool { return true }, 1)
 		if err != nil || v.Checked != 1 || v.Equal != 0 || len(v.Failures) != 1 || v.Failures[0].Code != CodeDiffers {
 			t.Fatalf("%+v, %v", v, err)
 		}
@@ -152,7 +152,7 @@ func (k *heldText) UnmarshalJSON(text []byte) error {
 
 // The text of an answer, which may hold a plaintext, is wiped as soon as it is read.
 func TestAnswersAreWiped(t *testing.T) {
-	c := newCloud(t, "cn-a", 1)
+	c := newFakeRegion(t, "cn-a", 1)
 	var k heldText
 	if err := c.region(t).Call(t.Context(), "DescribeKey", map[string]string{"KeyId": "alias/pay"}, &k); err != nil {
 		t.Fatal(err)
@@ -165,14 +165,14 @@ func TestAnswersAreWiped(t *testing.T) {
 // An error of the destination carries nothing of the text that was signed, which may hold the plaintext, but status and
 // code.
 func TestSignedTextIsLeftOut(t *testing.T) {
-	from, to := newCloud(t, "cn-a", 1), newCloud(t, "cn-b", 1)
+	from, to := newFakeRegion(t, "cn-a", 1), newFakeRegion(t, "cn-b", 1)
 	to.refuse = func(action string, _ int, _ map[string]string) (int, string) {
 		if action == "Encrypt" {
 			return http.StatusForbidden, "SignatureDoesNotMatch"
 		}
 		return 0, ""
 	}
-	_, err := migrate.Run(t.Context(), testConfig(t, t.TempDir(), []byte(from.row(t, "data key", "")+"\n"), newPlaintextWay(t, from, to)))
+	_, err := migrate.Run(t.Context(), testConfig(t, t.TempDir(), []byte(from.row(t, "data key", "")+"\n"), newTestPlaintext(t, from, to)))
 	var answer *client.Error
 	if !errors.As(err, &answer) || answer.Code != "SignatureDoesNotMatch" || answer.Status != http.StatusForbidden || !strings.Contains(answer.Message, "not shown") {
 		t.Fatalf("%v", err)

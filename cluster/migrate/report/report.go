@@ -131,21 +131,21 @@ func New(
 }
 
 // State describes the state of a run for the user.
-func State(done bool, status journal.RunStatus, back undo.Status) string {
+func State(done bool, status journal.RunStatus, rollback undo.Status) string {
 	state := "done"
 	switch {
-	case !done && !back.Begun:
+	case !done && !rollback.Begun:
 		return status.DescribeUnfinished()
 	case !done:
 		state = "not done"
 	}
 	switch {
-	case !back.Begun:
+	case !rollback.Begun:
 		return state
-	case !back.Ended:
+	case !rollback.Ended:
 		return state + ", and being taken back by a rollback that has not ended: start it again"
-	case back.Left > 0:
-		return fmt.Sprintf("%s, and taken back by a rollback, but for %s rows", state, formatCount(back.Left))
+	case rollback.Left > 0:
+		return fmt.Sprintf("%s, and taken back by a rollback, but for %s rows", state, formatCount(rollback.Left))
 	}
 	return state + ", and taken back by a rollback"
 }

@@ -37,14 +37,14 @@ func TestFormsOfTextsInAReport(t *testing.T) {
 
 // The state of a run says how far a rollback has come.
 func TestStateOfARollback(t *testing.T) {
-	for want, back := range map[string]undo.Status{
+	for want, rollback := range map[string]undo.Status{
 		"done": {},
 		"done, and being taken back by a rollback that has not ended: start it again": {Begun: true},
 		"done, and taken back by a rollback, but for 1 rows":                          {Begun: true, Ended: true, Left: 1},
 		"done, and taken back by a rollback":                                          {Begun: true, Ended: true},
 	} {
-		if got := State(true, journal.RunStatus{}, back); got != want {
-			t.Errorf("%+v: %q, want %q", back, got, want)
+		if got := State(true, journal.RunStatus{}, rollback); got != want {
+			t.Errorf("%+v: %q, want %q", rollback, got, want)
 		}
 	}
 }

@@ -12,11 +12,11 @@ import (
 // stateOf is what is said of a run by its journal.
 func stateOf(t *testing.T, path string) (string, journal.RunStatus) {
 	t.Helper()
-	_, history, pulse, err := journal.Observe(path, nil)
+	_, history, status, err := journal.Observe(path, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return State(history.Last().Done, pulse, undo.Status{}), pulse
+	return State(history.Last().Done, status, undo.Status{}), status
 }
 
 // Who looks at a journal sees whether a run has it now, and how old its last checkpoint is.
@@ -28,11 +28,11 @@ func TestPulse(t *testing.T) {
 	}
 	check := func(when string, underWay bool, want string) journal.RunStatus {
 		t.Helper()
-		state, pulse := stateOf(t, path)
-		if state != want || pulse.InProgress == nil || *pulse.InProgress != underWay {
-			t.Errorf("%s: %q, %+v; want %q", when, state, pulse, want)
+		state, status := stateOf(t, path)
+		if state != want || status.InProgress == nil || *status.InProgress != underWay {
+			t.Errorf("%s: %q, %+v; want %q", when, state, status, want)
 		}
-		return pulse
+		return status
 	}
 	checkpoint := func(done bool, ago time.Duration) {
 		t.Helper()

@@ -76,7 +76,7 @@ func TestFolderWithoutPermission(t *testing.T) {
 		var last journal.Checkpoint
 		var err error
 		for starts := 0; starts == 0 || errors.Is(err, killed); starts++ {
-			cfg, _ := folderConfig(t, base, &marker{migratetest.Mirror{Size: 1, Before: func(call int64) error {
+			cfg, _ := dirConfig(t, base, &markingMethod{migratetest.Mirror{Size: 1, Before: func(call int64) error {
 				if starts < 3 && limit > 0 && call >= limit {
 					return killed
 				}
@@ -125,12 +125,12 @@ func TestFolderRollbackWithoutPermission(t *testing.T) {
 	dir := filepath.Join(base, "keys")
 	files := map[string]string{"a.dek": encoded("a"), "closed/b.dek": encoded("b"), "hidden/c.dek": encoded("c"), "secret.dek": encoded("s"), "z.dek": encoded("z")}
 	migratetest.WriteFiles(t, dir, files)
-	cfg, _ := folderConfig(t, base, &marker{migratetest.Mirror{Size: 2}})
+	cfg, _ := dirConfig(t, base, &markingMethod{migratetest.Mirror{Size: 2}})
 	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts.Moved != 5 {
 		t.Fatalf("%+v, %v", last, err)
 	}
 	rollBack := func() (*undo.Result, error) {
-		_, f := folderConfig(t, base, nil)
+		_, f := dirConfig(t, base, nil)
 		r, err := undo.RollBack(t.Context(), undo.UndoFile{Path: undo.UndoPath(cfg.Journal), Input: testHeader.Input}, f, false, nil)
 		return r, errors.Join(err, f.Close())
 	}
@@ -160,7 +160,7 @@ func TestFolderEndsWithTheDisk(t *testing.T) {
 	base := t.TempDir()
 	dir := filepath.Join(base, "keys")
 	migratetest.WriteFiles(t, dir, map[string]string{"a.dek": encoded("a"), "b.dek": encoded("b")})
-	cfg, f := folderConfig(t, base, &marker{migratetest.Mirror{Size: 1}})
+	cfg, f := dirConfig(t, base, &markingMethod{migratetest.Mirror{Size: 1}})
 	migratetest.WriteFiles(t, filepath.Join(dir, f.tempName("b.dek")), map[string]string{"in the way": ""})
 	if last, err := migrate.Run(t.Context(), cfg); !errors.Is(err, syscall.ENOTEMPTY) || last.Done {
 		t.Errorf("%+v, %v", last, err)

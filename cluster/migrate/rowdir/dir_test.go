@@ -25,7 +25,7 @@ func TestFolderRefuses(t *testing.T) {
 		{Dir: dir, Glob: "*.dek", Out: filepath.Join(base, "full")}, {Dir: dir, Glob: "[", Out: filepath.Join(base, "new")}, {Dir: dir, Out: filepath.Join(base, "new")},
 		{Dir: filepath.Join(base, "none"), Glob: "*"},
 	} {
-		cfg, _ := folderConfig(t, base, &marker{})
+		cfg, _ := dirConfig(t, base, &markingMethod{})
 		c.Journal = cfg.Journal
 		cfg.Medium = New(c)
 		if _, err := migrate.Run(t.Context(), cfg); err == nil {
@@ -62,7 +62,7 @@ func TestFolderWithALongName(t *testing.T) {
 	base := t.TempDir()
 	name := strings.Repeat("n", 251) + ".dek"
 	migratetest.WriteFiles(t, filepath.Join(base, "keys"), map[string]string{name: encoded("blob a")})
-	cfg, _ := folderConfig(t, base, &marker{migratetest.Mirror{Size: 2}})
+	cfg, _ := dirConfig(t, base, &markingMethod{migratetest.Mirror{Size: 2}})
 	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts != (journal.Counts{Moved: 1}) {
 		t.Fatalf("%+v, %v", last, err)
 	}

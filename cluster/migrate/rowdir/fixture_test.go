@@ -13,10 +13,11 @@ import (
 	"meridian/cluster/migrate/rowfile"
 )
 
-// marker is a way whose new blobs begin with 'k': such a one was moved before, and is kept. Blobs that begin with 'x' fail.
-type marker struct{ migratetest.Mirror }
+// markingMethod is a transfer method whose new blobs start with 'k'. It keeps such blobs, and fails those that start
+// with 'x'.
+type markingMethod struct{ migratetest.Mirror }
 
-func (m *marker) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
+func (m *markingMethod) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
 	outcomes, err := m.Mirror.Move(ctx, rows)
 	for i := range outcomes {
 		if outcomes[i].Status == rowfile.Moved {
@@ -30,21 +31,21 @@ var testHeader = journal.Header{Way: "marker", From: "a", To: "b", Input: "in"}
 
 func encoded(blob string) string { return base64.StdEncoding.EncodeToString([]byte(blob)) }
 
-// folderConfig is a run over a folder named keys.
-func folderConfig(t *testing.T, base string, way migrate.Method) (migrate.Config, *Folder) {
+// dirConfig configures a run over a directory named keys.
+func dirConfig(t *testing.T, base string, method migrate.Method) (migrate.Config, *Folder) {
 	t.Helper()
 	journalPath := filepath.Join(base, "journal")
 	f := New(Config{Dir: filepath.Join(base, "keys"), Glob: "*.dek", Journal: journalPath, Input: testHeader.Input})
-	return migrate.Config{Parallel: 4, Header: testHeader, Journal: journalPath, Medium: f, Way: way, Every: time.Nanosecond}, f
+	return migrate.Config{Parallel: 4, Header: testHeader, Journal: journalPath, Medium: f, Way: method, Every: time.Nanosecond}, f
 }
 
-// watcher is a way that is looked at.
-type watcher struct {
+// watchedMethod is a transfer method that the test can observe.
+type watchedMethod struct {
 	migrate.Method
 	watch func(rows []*rowfile.Row)
 }
 
-func (w *watcher) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
+func (w *watchedMethod) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
 	w.watch(rows)
 	return w.Method.Move(ctx, rows)
 }

@@ -47,8 +47,8 @@ func TestFolderInPlace(t *testing.T) {
 	}
 	before := migratetest.ReadFiles(t, base)
 	contexts := map[string]int{}
-	way := &marker{migratetest.Mirror{Size: 3}}
-	cfg, _ := folderConfig(t, base, &watcher{way, func(rows []*rowfile.Row) {
+	method := &markingMethod{migratetest.Mirror{Size: 3}}
+	cfg, _ := dirConfig(t, base, &watchedMethod{method, func(rows []*rowfile.Row) {
 		for _, row := range rows {
 			contexts[row.ID] = len(row.Context.Pairs())
 		}
@@ -108,7 +108,7 @@ func checkFolderRollback(t *testing.T, base string, before map[string]string) {
 	journalPath := filepath.Join(base, "journal")
 	migratetest.WriteFiles(t, filepath.Join(base, "keys"), map[string]string{"raw.dek": "of another writer"})
 	for i, want := range []undo.Result{{Restored: 3, Left: 1}, {Restored: 3, Left: 1}, {AsBefore: 3, Left: 1}} {
-		_, f := folderConfig(t, base, nil)
+		_, f := dirConfig(t, base, nil)
 		r, err := undo.RollBack(t.Context(), undo.UndoFile{Path: undo.UndoPath(journalPath), Input: testHeader.Input}, f, i == 0, nil)
 		if err := errors.Join(err, f.Close()); err != nil {
 			t.Fatal(err)
@@ -117,7 +117,7 @@ func checkFolderRollback(t *testing.T, base string, before map[string]string) {
 			t.Errorf("rollback %d: %+v, want %+v", i, r, want)
 		}
 	}
-	cfg, _ := folderConfig(t, base, &marker{})
+	cfg, _ := dirConfig(t, base, &markingMethod{})
 	if last, err := migrate.Run(t.Context(), cfg); !errors.Is(err, undo.ErrRolledBack) || last.Done { // it was done before
 		t.Errorf("%+v, %v", last, err)
 	}
@@ -136,7 +136,7 @@ func checkFolderRollback(t *testing.T, base string, before map[string]string) {
 func TestReportOfARollback(t *testing.T) {
 	base := t.TempDir()
 	migratetest.WriteFiles(t, filepath.Join(base, "keys"), map[string]string{"a.dek": encoded("blob a")})
-	cfg, _ := folderConfig(t, base, &marker{})
+	cfg, _ := dirConfig(t, base, &markingMethod{})
 	cfg.Header.Output = ""
 	if _, err := migrate.Run(t.Context(), cfg); err != nil {
 		t.Fatal(err)
@@ -160,7 +160,7 @@ func TestReportOfARollback(t *testing.T) {
 		}
 	}
 	check(false, "done")
-	_, f := folderConfig(t, base, nil)
+	_, f := dirConfig(t, base, nil)
 	if _, err := undo.RollBack(t.Context(), undo.UndoFile{Path: undo.UndoPath(cfg.Journal), Input: cfg.Header.Input}, f, false, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -179,9 +179,9 @@ func TestNoFileIsReplacedBeforeItIsKept(t *testing.T) {
 		files[fmt.Sprint(i, ".dek")] = encoded(fmt.Sprint("blob ", i))
 	}
 	migratetest.WriteFiles(t, dir, files)
-	way := &marker{migratetest.Mirror{Size: 2}}
-	cfg, f := folderConfig(t, base, way)
-	way.Before = func(call int64) error {
+	method := &markingMethod{migratetest.Mirror{Size: 2}}
+	cfg, f := dirConfig(t, base, method)
+	method.Before = func(call int64) error {
 		if call == 1 {
 			return f.undo.Close() // from here on the disk takes no more of it
 		}

@@ -29,7 +29,7 @@ func TestKilledRunOverAFolder(t *testing.T) {
 		killed := errors.New("killed")
 		for starts := 0; ; starts++ {
 			limit := 1 + random.Int64N(8)
-			cfg, _ := folderConfig(t, base, &marker{migratetest.Mirror{Size: 1 + random.IntN(6), Before: func(call int64) error {
+			cfg, _ := dirConfig(t, base, &markingMethod{migratetest.Mirror{Size: 1 + random.IntN(6), Before: func(call int64) error {
 				if call >= limit && starts < 12 {
 					return killed
 				}
@@ -55,7 +55,7 @@ func TestKilledRunOverAFolder(t *testing.T) {
 			}
 		}
 		checkUndo(t, undo.UndoPath(filepath.Join(base, "journal")), files)
-		_, f := folderConfig(t, base, nil)
+		_, f := dirConfig(t, base, nil)
 		r, err := undo.RollBack(t.Context(), undo.UndoFile{Path: undo.UndoPath(filepath.Join(base, "journal")), Input: testHeader.Input}, f, false, nil)
 		if err := errors.Join(err, f.Close()); err != nil || r.Restored != 60 || r.Left != 0 {
 			t.Fatalf("seed %d: %+v, %v", seed, r, err)

@@ -26,7 +26,7 @@ func startWaiting(t *testing.T, cfg migrate.Config) waiting {
 	t.Helper()
 	w := waiting{make(chan struct{}), make(chan error, 1)}
 	begun := make(chan struct{}, 100)
-	cfg.Way = &watcher{cfg.Way, func([]*rowfile.Row) {
+	cfg.Way = &watchedMethod{cfg.Way, func([]*rowfile.Row) {
 		begun <- struct{}{}
 		<-w.letGo
 	}}
@@ -60,7 +60,7 @@ func TestFolderOfOneRun(t *testing.T) {
 	}
 	migratetest.WriteFiles(t, dir, files)
 	config := func(journalPath, out string, shard migrate.Shard) migrate.Config {
-		cfg, _ := folderConfig(t, base, &marker{migratetest.Mirror{Size: 3}})
+		cfg, _ := dirConfig(t, base, &markingMethod{migratetest.Mirror{Size: 3}})
 		cfg.Journal, cfg.Shard = filepath.Join(base, journalPath), shard
 		cfg.Medium = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input, Shared: shard.Count > 1})
 		return cfg

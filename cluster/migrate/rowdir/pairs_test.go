@@ -45,11 +45,11 @@ func runPairs(t *testing.T, base string) *Folder {
 		"a.dek": encoded("blob a") + "\n", "b.dek": encoded("blob b"), "raw.dek": "blob \x00 raw", "sub/c.dek": encoded("blob c"), "sub/c.dek.context": `{"a":"b"}`,
 		"kept.dek": encoded("k"), "x.dek": encoded("x fails"),
 	})
-	cfg, _ := folderConfig(t, base, &marker{migratetest.Mirror{Size: 2}})
+	cfg, _ := dirConfig(t, base, &markingMethod{migratetest.Mirror{Size: 2}})
 	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts != (journal.Counts{Moved: 4, Kept: 1, Failed: 1}) {
 		t.Fatalf("%+v, %v", last, err)
 	}
-	_, f := folderConfig(t, base, nil)
+	_, f := dirConfig(t, base, nil)
 	if err := f.Open(); err != nil {
 		t.Fatal(err)
 	}
@@ -162,7 +162,7 @@ func TestPairsOfTwoFolders(t *testing.T) {
 	if err := errors.Join(os.Symlink("a.dek", filepath.Join(dir, "link.dek")), os.Symlink("s.dek.context", filepath.Join(dir, "ctx.dek.context"))); err != nil {
 		t.Fatal(err)
 	}
-	cfg, _ := folderConfig(t, base, &marker{migratetest.Mirror{Size: 2}})
+	cfg, _ := dirConfig(t, base, &markingMethod{migratetest.Mirror{Size: 2}})
 	cfg.Medium = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input})
 	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts != (journal.Counts{Moved: 3, Failed: 5}) {
 		t.Fatalf("%+v, %v", last, err)

@@ -21,7 +21,7 @@ func TestFolderWithAnotherWriter(t *testing.T) {
 	base := t.TempDir()
 	dir := filepath.Join(base, "keys")
 	migratetest.WriteFiles(t, dir, map[string]string{"a.dek": encoded("blob a"), "b.dek": encoded("blob b"), "c.dek": encoded("blob c"), "d.dek": encoded("blob d")})
-	cfg, _ := folderConfig(t, base, &watcher{&marker{migratetest.Mirror{Size: 10}}, func([]*rowfile.Row) {
+	cfg, _ := dirConfig(t, base, &watchedMethod{&markingMethod{migratetest.Mirror{Size: 10}}, func([]*rowfile.Row) {
 		migratetest.WriteFiles(t, dir, map[string]string{"a.dek": encoded("blob new")})
 		err := errors.Join(os.Remove(filepath.Join(dir, "b.dek")), os.Remove(filepath.Join(dir, "c.dek")), os.Symlink("d.dek", filepath.Join(dir, "c.dek")))
 		if err != nil {
@@ -54,7 +54,7 @@ func TestFolderToAnother(t *testing.T) {
 	migratetest.WriteFiles(t, dir, files)
 	killed := errors.New("killed")
 	for start := range 4 {
-		cfg, _ := folderConfig(t, base, &marker{migratetest.Mirror{Size: 1, Before: func(call int64) error {
+		cfg, _ := dirConfig(t, base, &markingMethod{migratetest.Mirror{Size: 1, Before: func(call int64) error {
 			if call == 2 && start < 3 {
 				return killed
 			}
@@ -116,7 +116,7 @@ func TestFolderToAnotherKeepsModes(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = os.Chmod(filepath.Join(dir, "s/t"), 0o700) }) // so that it can be deleted
 	modes["s/t"] |= 0o700                                                // else nobody could write there
-	cfg, _ := folderConfig(t, base, &marker{migratetest.Mirror{Size: 1}})
+	cfg, _ := dirConfig(t, base, &markingMethod{migratetest.Mirror{Size: 1}})
 	cfg.Medium = New(Config{Dir: dir, Glob: "*.dek", Out: out, Journal: cfg.Journal, Input: testHeader.Input})
 	if last, err := migrate.Run(t.Context(), cfg); err != nil || last.Counts != (journal.Counts{Moved: 1}) {
 		t.Fatalf("%+v, %v", last, err)

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// readAll reads every row of a text.
+// readAll parses text as JSON lines and returns all rows.
 func readAll(t *testing.T, text string) (j *JSONLines, rows []*Row) {
 	t.Helper()
 	j = NewJSONLines(strings.NewReader(text), DefaultColumns)

@@ -136,7 +136,7 @@ func TestUnfitInMySQL(t *testing.T) {
 	s.isUnfit(t, Spec{Table: "fit_view", Key: "id", Blob: "b"}, "is no table")
 }
 
-// asUser is the server for a new user who may do one thing.
+// asUser returns the same server for a new user with a single grant.
 func (s *server) asUser(t *testing.T, user, grant string) *server {
 	t.Helper()
 	other := *s

@@ -130,7 +130,7 @@ func TestKeyInOtherLetters(t *testing.T) {
 			journalFile := journalPath(t)
 			table := s.open(t, Spec{Table: "letters", Key: "id", Blob: "b"})
 			last, err := migrate.Run(t.Context(), migrate.Config{
-				Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: marker{}, Medium: s.open(t, table.spec).NewStore(marker{}, migrate.Rules{}, table.Name(), undo.UndoPath(journalFile)),
+				Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: markingMethod{}, Medium: s.open(t, table.spec).NewStore(markingMethod{}, migrate.Rules{}, table.Name(), undo.UndoPath(journalFile)),
 			})
 			if err != nil || last.Counts.Moved != 2 {
 				t.Fatalf("%+v, %v", last, err)

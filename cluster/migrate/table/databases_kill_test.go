@@ -43,7 +43,7 @@ func testKilledMover(t *testing.T, name string, s *server) {
 		s.exec(t, fmt.Sprintf("INSERT INTO data_keys SELECT seq, REPLACE(TO_BASE64(CONCAT('v:', seq, ':0:', REPEAT('x', 100))), '\\n', '') FROM seq_1_to_%d", killedRows))
 	}
 	writers := startWriters(t, name, s)
-	spec := moverSpec{URL: s.url, Journal: filepath.Join(t.TempDir(), "journal"), Spec: Spec{Table: "data_keys", Key: "id", Blob: "wrapped_key"}}
+	spec := childRunSpec{URL: s.url, Journal: filepath.Join(t.TempDir(), "journal"), Spec: Spec{Table: "data_keys", Key: "id", Blob: "wrapped_key"}}
 	kills := 0
 	var first journal.Checkpoint
 	for kills < 12 {
@@ -75,7 +75,7 @@ func testKilledMover(t *testing.T, name string, s *server) {
 }
 
 // startMover runs a mover; after a time, if not 0, it is killed.
-func startMover(t *testing.T, spec moverSpec, after time.Duration) (last journal.Checkpoint, killed bool, memory int64) {
+func startMover(t *testing.T, spec childRunSpec, after time.Duration) (last journal.Checkpoint, killed bool, memory int64) {
 	t.Helper()
 	text, err := json.Marshal(spec)
 	if err != nil {

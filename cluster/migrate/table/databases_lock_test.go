@@ -82,14 +82,14 @@ func (s *server) endLocked(t *testing.T, spec Spec) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var unlock func()
-	way := few{batch: 10, before: func([]*rowfile.Row) error {
+	method := smallBatches{batch: 10, before: func([]*rowfile.Row) error {
 		unlock = s.lock(t, spec.Table)
 		cancel()
 		return nil
 	}}
 	table, journalFile := s.open(t, spec), journalPath(t)
 	last, err := migrate.Run(ctx, migrate.Config{
-		Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: way, Medium: table.NewStore(way, migrate.Rules{}, table.Name(), undo.UndoPath(journalFile)),
+		Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: method, Medium: table.NewStore(method, migrate.Rules{}, table.Name(), undo.UndoPath(journalFile)),
 	})
 	unlock()
 	if !errors.Is(err, context.Canceled) || last.Rows != 0 {

@@ -32,10 +32,10 @@ func TestThroughPooler(t *testing.T) {
 			t.Fatal(err)
 		}
 		wait.Go(func() {
-			way := few{batch: 50}
+			method := smallBatches{batch: 50}
 			last, err := migrate.Run(t.Context(), migrate.Config{
-				Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: way,
-				Medium: table.NewStore(way, migrate.Rules{}, table.Name(), undo.UndoPath(journalFile)), Shard: migrate.Shard{Index: i + 1, Count: movers},
+				Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: method,
+				Medium: table.NewStore(method, migrate.Rules{}, table.Name(), undo.UndoPath(journalFile)), Shard: migrate.Shard{Index: i + 1, Count: movers},
 			})
 			if err != nil {
 				t.Error(err)

@@ -95,7 +95,7 @@ func TestRowsThatCannotBeWritten(t *testing.T) {
 			journalFile := journalPath(t)
 			table := servers(t)[name].open(t, Spec{Table: "held_" + name, Key: "id", Blob: "b"})
 			last, err := migrate.Run(t.Context(), migrate.Config{
-				Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: marker{}, Medium: table.NewStore(marker{}, migrate.Rules{}, table.Name(), undo.UndoPath(journalFile)),
+				Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: markingMethod{}, Medium: table.NewStore(markingMethod{}, migrate.Rules{}, table.Name(), undo.UndoPath(journalFile)),
 			})
 			if err != nil || last.Counts != (journal.Counts{Moved: 2, Failed: 3}) {
 				t.Errorf("%+v, %v", last, err)

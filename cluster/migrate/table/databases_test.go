@@ -10,14 +10,14 @@ import (
 	"testing"
 )
 
-// server is a database of .ci/databases.
+// server is a database server started by .ci/databases.
 type server struct {
 	url   string
 	quote byte
 	db    *sql.DB
 }
 
-// servers are both; without them the test fails: the tag asks for them.
+// servers returns both database servers. It fails the test if they are missing, because the build tag requires them.
 func servers(t testing.TB) map[string]*server {
 	t.Helper()
 	found := map[string]*server{}
@@ -48,7 +48,7 @@ func servers(t testing.TB) map[string]*server {
 	return found
 }
 
-// in is the server with another database of it, made with options.
+// in returns the same server with another database, created with the given options.
 func (s *server) in(t testing.TB, name, options string) *server {
 	t.Helper()
 	s.exec(t, "CREATE DATABASE "+name+" "+options)
@@ -75,7 +75,7 @@ func (s *server) exec(t testing.TB, query string, args ...any) {
 	}
 }
 
-// create makes a table that ends with the test.
+// create creates a table that is dropped when the test ends.
 func (s *server) create(t testing.TB, name, columns string) {
 	t.Helper()
 	quoted := quoteName(name, s.quote)
@@ -84,7 +84,7 @@ func (s *server) create(t testing.TB, name, columns string) {
 	t.Cleanup(func() { s.exec(t, "DROP TABLE "+quoted) })
 }
 
-// trigger has statements run for each row of a table that is updated.
+// trigger creates a trigger that runs body for each updated row.
 func (s *server) trigger(t testing.TB, table, when, body string) {
 	t.Helper()
 	if s.quote == mySQLQuote {
@@ -95,7 +95,7 @@ func (s *server) trigger(t testing.TB, table, when, body string) {
 	s.exec(t, "CREATE TRIGGER "+table+"_"+when+" "+when+" UPDATE ON "+table+" FOR EACH ROW EXECUTE FUNCTION "+table+"_"+when+"()")
 }
 
-// open opens a table that has to be fit.
+// open opens a table and fails the test if it is unsupported.
 func (s *server) open(t testing.TB, spec Spec) *Table {
 	t.Helper()
 	source, err := ParseSource(s.url)

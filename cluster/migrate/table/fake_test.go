@@ -144,7 +144,7 @@ func (f *fake) classify(err error) errorClass {
 
 func (f *fake) close() error { return nil }
 
-// newFake makes rows with keys 01, 02 and so on.
+// newFake returns a fake database whose rows have the keys 01, 02 and so on.
 func newFake(blobs ...string) *fake {
 	f := &fake{rows: map[string]record{}, outside: map[string]bool{}, size: 3, layout: layout{name: `"t"`, blobKind: kindBytes}}
 	for i, blob := range blobs {
@@ -153,7 +153,7 @@ func newFake(blobs ...string) *fake {
 	return f
 }
 
-// table makes a table of it, as a new process would.
+// table returns a new Table over the fake, as a new process would have.
 func (f *fake) table(t testing.TB) *Table {
 	t.Helper()
 	source, err := ParseSource("postgres://host/db")
@@ -163,20 +163,20 @@ func (f *fake) table(t testing.TB) *Table {
 	return &Table{source: source, spec: Spec{Page: f.size, Blob: "wrapped"}, db: f, layout: f.layout}
 }
 
-// run moves it.
-func (f *fake) run(t testing.TB, journalFile string, way migrate.Method) (journal.Checkpoint, error) {
+// run migrates the fake's rows.
+func (f *fake) run(t testing.TB, journalFile string, method migrate.Method) (journal.Checkpoint, error) {
 	t.Helper()
 	table := f.table(t)
-	medium := table.NewStore(way, migrate.Rules{}, table.Name(), undo.UndoPath(journalFile))
-	medium.batchRows = way.Batch() // so that a test knows what is written when
+	medium := table.NewStore(method, migrate.Rules{}, table.Name(), undo.UndoPath(journalFile))
+	medium.batchRows = method.Batch() // so that a test knows what is written when
 	return migrate.Run(t.Context(), migrate.Config{
-		Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: way, Every: 1, Parallel: 1,
+		Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: method, Every: 1, Parallel: 1,
 		Medium: medium,
 	})
 }
 
-// is fails unless the rows hold these blobs.
-func (f *fake) is(t testing.TB, want ...string) {
+// wantBlobs fails the test unless the rows hold these blobs.
+func (f *fake) wantBlobs(t testing.TB, want ...string) {
 	t.Helper()
 	var got []string
 	for _, key := range f.keys() {

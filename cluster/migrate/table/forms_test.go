@@ -27,11 +27,11 @@ func TestFormsOfColumns(t *testing.T) {
 	f := newFake(old...)
 	f.layout.blobKind = kindText
 	journalFile := journalPath(t)
-	last, err := f.run(t, journalFile, few{batch: 3})
+	last, err := f.run(t, journalFile, smallBatches{batch: 3})
 	if err != nil || last.Counts != (journal.Counts{Moved: int64(len(old))}) {
 		t.Fatalf("%+v, %v: %q", last, err, failures(t, journalFile))
 	}
-	f.is(t, forms("moved:"+blob)...)
+	f.wantBlobs(t, forms("moved:"+blob)...)
 	header, history, err := journal.Read(journalFile)
 	if err != nil {
 		t.Fatal(err)
@@ -55,14 +55,14 @@ func TestFormsOfColumns(t *testing.T) {
 	if err != nil || back.Restored != int64(len(old)) {
 		t.Errorf("%+v, %v", back, err)
 	}
-	f.is(t, slices.Clone(old)...)
+	f.wantBlobs(t, slices.Clone(old)...)
 }
 
 // A row that was moved and whose context nobody can read any more is no pair that agrees: it has a fault now and had none.
 func TestPairsWithABrokenContext(t *testing.T) {
 	f := newFake("a")
 	journalFile := journalPath(t)
-	if _, err := f.run(t, journalFile, few{batch: 1}); err != nil {
+	if _, err := f.run(t, journalFile, smallBatches{batch: 1}); err != nil {
 		t.Fatal(err)
 	}
 	r := f.rows["01"]

@@ -19,11 +19,11 @@ import (
 	"meridian/cluster/migrate/undo"
 )
 
-// moverEnv has this test binary be a mover, which a test can kill: a moverSpec in JSON.
+// moverEnv has this test binary be a mover, which a test can kill: a childRunSpec in JSON.
 const moverEnv = "TEST_TABLE_MOVER"
 
-// moverSpec says what it moves.
-type moverSpec struct {
+// childRunSpec describes the run that a child process performs.
+type childRunSpec struct {
 	URL, Journal string
 	Spec         Spec
 }
@@ -59,7 +59,7 @@ func TestMain(m *testing.M) {
 
 // runMover moves a table with a marker way, and prints the last checkpoint.
 func runMover(text []byte) error {
-	var spec moverSpec
+	var spec childRunSpec
 	if err := json.Unmarshal(text, &spec); err != nil {
 		return err
 	}
@@ -73,21 +73,21 @@ func runMover(text []byte) error {
 		return err
 	}
 	last, err := migrate.Run(ctx, migrate.Config{
-		Header: journal.Header{Way: "marker", Input: t.Name()}, Journal: spec.Journal, Way: marker{},
-		Medium: t.NewStore(marker{}, migrate.Rules{}, t.Name(), undo.UndoPath(spec.Journal)), Every: 100 * time.Millisecond,
+		Header: journal.Header{Way: "marker", Input: t.Name()}, Journal: spec.Journal, Way: markingMethod{},
+		Medium: t.NewStore(markingMethod{}, migrate.Rules{}, t.Name(), undo.UndoPath(spec.Journal)), Every: 100 * time.Millisecond,
 	})
 	memory, memoryErr := peakMemory()
 	return errors.Join(err, memoryErr, json.NewEncoder(os.Stdout).Encode(moverResult{last, memory}))
 }
 
-// marker is a way that marks what it has moved. It keeps what has a mark.
-type marker struct{}
+// markingMethod is a transfer method that marks the blobs that it moves, and keeps blobs that are already marked.
+type markingMethod struct{}
 
 const mark = "moved:"
 
-func (marker) Batch() int { return 200 }
+func (markingMethod) Batch() int { return 200 }
 
-func (marker) Move(_ context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
+func (markingMethod) Move(_ context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
 	outcomes := make([]rowfile.Outcome, len(rows))
 	for i, row := range rows {
 		switch {

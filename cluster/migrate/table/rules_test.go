@@ -43,7 +43,7 @@ func TestSkippedKeyMeanwhile(t *testing.T) {
 		return nil
 	}
 	var moved []string
-	way := few{batch: 10, before: func(rows []*rowfile.Row) error {
+	method := smallBatches{batch: 10, before: func(rows []*rowfile.Row) error {
 		for _, row := range rows {
 			moved = append(moved, row.ID)
 		}
@@ -52,15 +52,15 @@ func TestSkippedKeyMeanwhile(t *testing.T) {
 	journalFile := journalPath(t)
 	rules := migrate.Rules{Region: "cn-a", Skip: map[string]bool{skipped.String(): true}}
 	table := f.table(t)
-	medium := table.NewStore(way, rules, table.Name(), undo.UndoPath(journalFile))
-	medium.batchRows = way.Batch()
+	medium := table.NewStore(method, rules, table.Name(), undo.UndoPath(journalFile))
+	medium.batchRows = method.Batch()
 	last, err := migrate.Run(t.Context(), migrate.Config{
-		Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: way, Every: 1, Parallel: 1, Medium: medium, Rules: rules,
+		Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: method, Every: 1, Parallel: 1, Medium: medium, Rules: rules,
 	})
 	if err != nil || last.Counts != (journal.Counts{Moved: 3, Skipped: 2}) {
 		t.Errorf("%+v, %v", last, err)
 	}
-	f.is(t, old, "moved:"+mine, "moved:"+elsewhere, "moved:d", old)
+	f.wantBlobs(t, old, "moved:"+mine, "moved:"+elsewhere, "moved:d", old)
 	if want := []string{"01", "02", "03", "04", "02", "03"}; !slices.Equal(moved, want) {
 		t.Errorf("moved %s, want %s", strings.Join(moved, " "), strings.Join(want, " "))
 	}

@@ -16,31 +16,31 @@ import (
 	"meridian/cluster/migrate/undo"
 )
 
-// few is a marker that takes so many rows at a time.
-type few struct {
-	marker
+// smallBatches is a markingMethod with a given batch size.
+type smallBatches struct {
+	markingMethod
 	batch int
 	// before is called before each batch; an error ends the run.
 	before func(rows []*rowfile.Row) error
 }
 
-func (f few) Batch() int { return f.batch }
+func (f smallBatches) Batch() int { return f.batch }
 
-func (f few) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
+func (f smallBatches) Move(ctx context.Context, rows []*rowfile.Row) ([]rowfile.Outcome, error) {
 	if f.before != nil {
 		if err := f.before(rows); err != nil {
 			return nil, err
 		}
 	}
-	return f.marker.Move(ctx, rows)
+	return f.markingMethod.Move(ctx, rows)
 }
 
 func journalPath(t testing.TB) string { return filepath.Join(t.TempDir(), "journal") }
 
-// textOf is what a column holds.
+// textOf returns s as the value of a text column.
 func textOf(s string) textValue { return textValue{int64(len(s)), &s} }
 
-// failures are those of a run, as text.
+// failures returns the failures of a run as strings.
 func failures(t *testing.T, journalFile string) []string {
 	t.Helper()
 	_, history, err := journal.Read(journalFile)
@@ -64,17 +64,17 @@ func TestMove(t *testing.T) {
 	context := `{"a":1}`
 	f.rows["09"] = record{key: "09", size: 1, blob: []byte("i"), context: textOf(context)}
 	journalFile := journalPath(t)
-	last, err := f.run(t, journalFile, few{batch: 2})
+	last, err := f.run(t, journalFile, smallBatches{batch: 2})
 	if err != nil || !last.Done || last.Counts != (journal.Counts{Moved: 3, Kept: 1, Failed: 5}) || last.Key != "09" {
 		t.Fatalf("%+v, %v", last, err)
 	}
-	f.is(t, "moved:a", "moved:b", "bad c", "moved:d", "moved:e", "", "", "h", "i")
+	f.wantBlobs(t, "moved:a", "moved:b", "bad c", "moved:d", "moved:e", "", "", "h", "i")
 	want := []string{"3 03 Bad", "6 06 NotABlob", "7 07 NotABlob", "8 08 Context", "9 09 Context"}
 	if got := failures(t, journalFile); !slices.Equal(got, want) {
 		t.Errorf("failures %q, want %q", got, want)
 	}
 	calls := f.calls
-	if again, err := f.run(t, journalFile, few{batch: 2}); err != nil || again != last || f.calls != calls {
+	if again, err := f.run(t, journalFile, smallBatches{batch: 2}); err != nil || again != last || f.calls != calls {
 		t.Errorf("once more: %+v, %v", again, err)
 	}
 }
@@ -86,10 +86,10 @@ func TestResume(t *testing.T) {
 		for _, place := range []string{"before the move", "before the swap", "behind the swap"} {
 			t.Run(fmt.Sprintf("%s %d", place, stop), func(t *testing.T) {
 				f := newFake("a", "b", "c", "d", "e", "f", "g")
-				way, moves := few{batch: 2}, 0
+				method, moves := smallBatches{batch: 2}, 0
 				switch place {
 				case "before the move":
-					way.before = func([]*rowfile.Row) error {
+					method.before = func([]*rowfile.Row) error {
 						if moves++; moves == stop {
 							return broken
 						}
@@ -111,10 +111,10 @@ func TestResume(t *testing.T) {
 					}
 				}
 				journalFile := journalPath(t)
-				if last, err := f.run(t, journalFile, way); !errors.Is(err, broken) {
+				if last, err := f.run(t, journalFile, method); !errors.Is(err, broken) {
 					t.Fatalf("%+v, %v", last, err)
 				}
-				last, err := f.run(t, journalFile, few{batch: 2})
+				last, err := f.run(t, journalFile, smallBatches{batch: 2})
 				if err != nil || !last.Done || last.Rows != 7 || last.Counts.Failed > 0 {
 					t.Fatalf("%+v, %v", last, err)
 				}
@@ -126,14 +126,14 @@ func TestResume(t *testing.T) {
 						t.Errorf("%+v, want %d kept", last.Counts, kept)
 					}
 				}
-				f.is(t, "moved:a", "moved:b", "moved:c", "moved:d", "moved:e", "moved:f", "moved:g")
+				f.wantBlobs(t, "moved:a", "moved:b", "moved:c", "moved:d", "moved:e", "moved:f", "moved:g")
 				rollBack(t, f, journalFile, undo.Result{Restored: 7}, "a", "b", "c", "d", "e", "f", "g")
 			})
 		}
 	}
 }
 
-// rollBack takes a run back and compares; counts of changes are not looked at.
+// rollBack rolls a run back and checks the result and the blobs. It ignores the number of changes.
 func rollBack(t *testing.T, f *fake, journalFile string, want undo.Result, blobs ...string) {
 	t.Helper()
 	table := f.table(t)
@@ -146,12 +146,12 @@ func rollBack(t *testing.T, f *fake, journalFile string, want undo.Result, blobs
 	if err != nil || back.Restored != want.Restored || back.Left != want.Left || int(back.Left) != len(back.Failures) {
 		t.Errorf("%+v, %v, want %+v", back, err, want)
 	}
-	f.is(t, blobs...)
+	f.wantBlobs(t, blobs...)
 	if again, err := undo.RollBack(t.Context(), undo.UndoFile{Path: undo.UndoPath(journalFile), Input: table.Name()}, table, false, nil); err != nil || again.Restored != 0 || again.Left != want.Left {
 		t.Errorf("again: %+v, %v", again, err)
 	}
-	f.is(t, blobs...)
-	if last, err := f.run(t, journalFile, few{batch: 2}); last.Done || !errors.Is(err, undo.ErrRolledBack) {
+	f.wantBlobs(t, blobs...)
+	if last, err := f.run(t, journalFile, smallBatches{batch: 2}); last.Done || !errors.Is(err, undo.ErrRolledBack) {
 		t.Errorf("the run goes on, or is done: %+v, %v", last, err)
 	}
 }
@@ -173,11 +173,11 @@ func TestOtherWriters(t *testing.T) {
 		return nil
 	}
 	journalFile := journalPath(t)
-	last, err := f.run(t, journalFile, few{batch: 10})
+	last, err := f.run(t, journalFile, smallBatches{batch: 10})
 	if err != nil || last.Counts != (journal.Counts{Moved: 2, Kept: 1, Failed: 3}) {
 		t.Fatalf("%+v, %v", last, err)
 	}
-	f.is(t, "moved:A", "moved:C", "bad D", "E2", "moved:f")
+	f.wantBlobs(t, "moved:A", "moved:C", "bad D", "E2", "moved:f")
 	want := []string{"2 02 Changed", "4 04 Bad", "5 05 Changed"}
 	if got := failures(t, journalFile); !slices.Equal(got, want) {
 		t.Errorf("failures %q, want %q", got, want)
@@ -185,10 +185,10 @@ func TestOtherWriters(t *testing.T) {
 	f.before = nil
 	f.put("06", "f2") // after the run
 	second := journalPath(t)
-	if last, err = f.run(t, second, few{batch: 10}); err != nil || last.Counts != (journal.Counts{Moved: 2, Kept: 2, Failed: 1}) {
+	if last, err = f.run(t, second, smallBatches{batch: 10}); err != nil || last.Counts != (journal.Counts{Moved: 2, Kept: 2, Failed: 1}) {
 		t.Errorf("a second run: %+v, %v", last, err)
 	}
-	f.is(t, "moved:A", "moved:C", "bad D", "moved:E2", "moved:f2")
+	f.wantBlobs(t, "moved:A", "moved:C", "bad D", "moved:E2", "moved:f2")
 	rollBack(t, f, second, undo.Result{Restored: 2}, "moved:A", "moved:C", "bad D", "E2", "f2")
 	// 02 is gone, and 03, 04 and 05 were never changed by the first run but by others; so was 06.
 	rollBack(t, f, journalFile, undo.Result{Restored: 1, Left: 5}, "A", "moved:C", "bad D", "E2", "f2")
@@ -212,18 +212,18 @@ func TestConditionMeanwhile(t *testing.T) {
 		return nil
 	}
 	var went []string
-	way := few{batch: 10, before: func(rows []*rowfile.Row) error {
+	method := smallBatches{batch: 10, before: func(rows []*rowfile.Row) error {
 		for _, row := range rows {
 			went = append(went, row.ID+" "+row.To)
 		}
 		return nil
 	}}
 	journalFile := journalPath(t)
-	last, err := f.run(t, journalFile, way)
+	last, err := f.run(t, journalFile, method)
 	if err != nil || last.Counts != (journal.Counts{Moved: 2, Skipped: 2}) {
 		t.Fatalf("%+v, %v", last, err)
 	}
-	f.is(t, "a", "moved:b", "C", "moved:d")
+	f.wantBlobs(t, "a", "moved:b", "C", "moved:d")
 	if want := []string{"01 ", "02 ", "03 ", "04 ", "02 alias/new", "03 "}; !slices.Equal(went, want) {
 		t.Errorf("moved %q, want %q", went, want)
 	}
@@ -242,11 +242,11 @@ func TestLostAnswer(t *testing.T) {
 			}
 			return nil
 		}
-		last, err := f.run(t, journalPath(t), few{batch: 10})
+		last, err := f.run(t, journalPath(t), smallBatches{batch: 10})
 		if err != nil || last.Counts != (journal.Counts{Moved: 3}) {
 			t.Errorf("%+v, %v", last, err)
 		}
-		f.is(t, "moved:a", "moved:b", "moved:c")
+		f.wantBlobs(t, "moved:a", "moved:b", "moved:c")
 	})
 }
 
@@ -256,13 +256,13 @@ func TestServerAway(t *testing.T) {
 		f := newFake("a", "b", "c")
 		f.before = func(int, []change) error { return errLost }
 		journalFile := journalPath(t)
-		last, err := f.run(t, journalFile, few{batch: 2})
+		last, err := f.run(t, journalFile, smallBatches{batch: 2})
 		var answer *Error
 		if !errors.As(err, &answer) || !answer.Transient || last.Done {
 			t.Fatalf("%+v, %v", last, err)
 		}
 		f.before = nil
-		if last, err = f.run(t, journalFile, few{batch: 2}); err != nil || last.Counts != (journal.Counts{Moved: 3}) {
+		if last, err = f.run(t, journalFile, smallBatches{batch: 2}); err != nil || last.Counts != (journal.Counts{Moved: 3}) {
 			t.Errorf("%+v, %v", last, err)
 		}
 	})
@@ -286,11 +286,11 @@ func TestRowsThatFailAlone(t *testing.T) {
 			return nil
 		}
 		journalFile := journalPath(t)
-		last, err := f.run(t, journalFile, few{batch: 10})
+		last, err := f.run(t, journalFile, smallBatches{batch: 10})
 		if err != nil || last.Counts != (journal.Counts{Moved: 2, Failed: 3}) {
 			t.Fatalf("%+v, %v", last, err)
 		}
-		f.is(t, "moved:a", "b", "c", "moved:d", "e")
+		f.wantBlobs(t, "moved:a", "b", "c", "moved:d", "e")
 		if got, want := failures(t, journalFile), []string{"2 02 RefusedByServer", "3 03 Locked", "5 05 RefusedByServer"}; !slices.Equal(got, want) {
 			t.Errorf("failures %q, want %q", got, want)
 		}
@@ -305,7 +305,7 @@ func TestWritesThatAreIgnored(t *testing.T) {
 	f := newFake("a", "b", "c")
 	f.ignored = map[string]bool{"02": true}
 	journalFile := journalPath(t)
-	last, err := f.run(t, journalFile, few{batch: 10})
+	last, err := f.run(t, journalFile, smallBatches{batch: 10})
 	if err != nil || last.Counts != (journal.Counts{Moved: 2, Failed: 1}) {
 		t.Fatalf("%+v, %v", last, err)
 	}
@@ -339,7 +339,7 @@ func TestTableIsLocked(t *testing.T) {
 					f.barred = nil
 				}
 			}
-			last, err := f.run(t, journalPath(t), few{batch: 10})
+			last, err := f.run(t, journalPath(t), smallBatches{batch: 10})
 			var answer *Error
 			if probes > 0 && (!errors.As(err, &answer) || !answer.Transient) || probes == 0 && (err != nil || last.Counts != (journal.Counts{Moved: 4})) {
 				t.Errorf("%d more: %+v, %v", probes, last, err)
@@ -360,16 +360,16 @@ func TestUnknownErrors(t *testing.T) {
 		return nil
 	}
 	journalFile := journalPath(t)
-	last, err := f.run(t, journalFile, few{batch: 10})
+	last, err := f.run(t, journalFile, smallBatches{batch: 10})
 	if err != nil || last.Counts != (journal.Counts{Moved: 3, Failed: 1}) {
 		t.Fatalf("%+v, %v", last, err)
 	}
 	if got, want := failures(t, journalFile), []string{"2 02 RefusedByServer"}; !slices.Equal(got, want) {
 		t.Errorf("failures %q, want %q", got, want)
 	}
-	f.is(t, "moved:a", "b", "moved:c", "moved:d")
+	f.wantBlobs(t, "moved:a", "b", "moved:c", "moved:d")
 	f.barred = errors.New("the column is gone")
-	if last, err = f.run(t, journalPath(t), few{batch: 10}); !errors.Is(err, f.barred) || last.Done {
+	if last, err = f.run(t, journalPath(t), smallBatches{batch: 10}); !errors.Is(err, f.barred) || last.Done {
 		t.Errorf("%+v, %v", last, err)
 	}
 }
@@ -442,7 +442,7 @@ func TestPairs(t *testing.T) {
 		return nil
 	}
 	journalFile := journalPath(t)
-	if last, err := f.run(t, journalFile, few{batch: 10}); err != nil {
+	if last, err := f.run(t, journalFile, smallBatches{batch: 10}); err != nil {
 		t.Fatal(last, err)
 	}
 	f.put("04", "D")

@@ -53,10 +53,10 @@ func TestRowsAreKeptBeforeTheyAreReplaced(t *testing.T) {
 		}
 		return nil
 	}
-	if last, err := f.run(t, journalFile, few{batch: 2}); err != nil || last.Counts.Moved != 5 {
+	if last, err := f.run(t, journalFile, smallBatches{batch: 2}); err != nil || last.Counts.Moved != 5 {
 		t.Fatalf("%+v, %v", last, err)
 	}
-	f.is(t, "moved:a", "moved:of another", "moved:c", "moved:d", "moved:e")
+	f.wantBlobs(t, "moved:a", "moved:of another", "moved:c", "moved:d", "moved:e")
 	if len(seen) != 5 || seen["02"] != 2 {
 		t.Errorf("replaced: %v", seen)
 	}
@@ -67,19 +67,19 @@ func TestNoRowIsReplacedThatIsNotKept(t *testing.T) {
 	f := newFake("a", "b", "c")
 	journalFile := journalPath(t)
 	table := f.table(t)
-	way := few{batch: 2}
-	medium := table.NewStore(way, migrate.Rules{}, table.Name(), undo.UndoPath(journalFile))
-	way.before = func(rows []*rowfile.Row) error {
+	method := smallBatches{batch: 2}
+	medium := table.NewStore(method, migrate.Rules{}, table.Name(), undo.UndoPath(journalFile))
+	method.before = func(rows []*rowfile.Row) error {
 		if rows[0].Number == 1 {
 			return medium.undo.Close() // from here on the disk takes no more of it
 		}
 		return nil
 	}
 	last, err := migrate.Run(t.Context(), migrate.Config{
-		Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: way, Every: 1, Parallel: 1, Medium: medium,
+		Header: journal.Header{Way: "marker", Input: table.Name()}, Journal: journalFile, Way: method, Every: 1, Parallel: 1, Medium: medium,
 	})
 	if !errors.Is(err, os.ErrClosed) || last.Rows != 0 || f.calls != 0 {
 		t.Errorf("%+v, %d calls, %v", last, f.calls, err)
 	}
-	f.is(t, "a", "b", "c")
+	f.wantBlobs(t, "a", "b", "c")
 }

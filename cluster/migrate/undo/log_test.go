@@ -41,7 +41,7 @@ func writeUndo(t testing.TB, groups int) (path string, ends []int64) {
 }
 
 // readUndo reads all changes, and counts damaged lines.
-func readUndo(t testing.TB, path string) (changes []Change, damaged int) {
+func readUndo(t testing.TB, path string) (changes []Change, corrupt int) {
 	t.Helper()
 	r, err := OpenReader(UndoFile{Path: path, Input: "table"})
 	if err != nil {
@@ -51,9 +51,9 @@ func readUndo(t testing.TB, path string) (changes []Change, damaged int) {
 	for {
 		switch c, err := r.Next(); {
 		case err == io.EOF:
-			return changes, damaged
+			return changes, corrupt
 		case errors.Is(err, ErrCorrupt):
-			damaged++
+			corrupt++
 		case err != nil:
 			t.Fatal(err)
 		default:
@@ -84,9 +84,9 @@ func TestUndoIsCutAnywhere(t *testing.T) {
 		if err := os.WriteFile(path, whole[:n], 0o600); err != nil {
 			t.Fatal(err)
 		}
-		before, damaged := readUndo(t, path)
-		if len(before) < 2 || damaged > 0 || n == ends[2] && len(before) != 4 {
-			t.Fatalf("cut at byte %d: %d changes, %d damaged", n, len(before), damaged)
+		before, corrupt := readUndo(t, path)
+		if len(before) < 2 || corrupt > 0 || n == ends[2] && len(before) != 4 {
+			t.Fatalf("cut at byte %d: %d changes, %d damaged", n, len(before), corrupt)
 		}
 		u, err := Open(path, "table", ends[1])
 		if err != nil {
@@ -95,8 +95,8 @@ func TestUndoIsCutAnywhere(t *testing.T) {
 		if err := errors.Join(u.Append(testChange(9)), u.Sync(), u.Close()); err != nil {
 			t.Fatal(err)
 		}
-		after, damaged := readUndo(t, path)
-		if damaged > 0 {
+		after, corrupt := readUndo(t, path)
+		if corrupt > 0 {
 			t.Fatalf("cut at byte %d: damaged when it went on", n)
 		}
 		sameChanges(t, after, append([]int{0, 1, 2, 3}[:len(before)], 9)...)
@@ -120,9 +120,9 @@ func TestUndoGroupThatWasNotSynced(t *testing.T) {
 	if err := os.WriteFile(path, whole, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	changes, damaged := readUndo(t, path)
+	changes, corrupt := readUndo(t, path)
 	sameChanges(t, changes, 0, 1)
-	if damaged > 0 {
+	if corrupt > 0 {
 		t.Error("it is told as damage")
 	}
 	u, err := Open(path, "table", ends[1])
@@ -147,9 +147,9 @@ func TestUndoDamage(t *testing.T) {
 		if err := os.WriteFile(path, broken, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		changes, damaged := readUndo(t, path)
-		if damaged < 1 || len(changes) < 4 {
-			t.Fatalf("byte %d: %d changes, %d damaged", at, len(changes), damaged)
+		changes, corrupt := readUndo(t, path)
+		if corrupt < 1 || len(changes) < 4 {
+			t.Fatalf("byte %d: %d changes, %d damaged", at, len(changes), corrupt)
 		}
 		if _, err := Open(path, "table", ends[1]); !errors.Is(err, ErrCorrupt) {
 			t.Fatalf("byte %d: %v", at, err)
@@ -159,10 +159,10 @@ func TestUndoDamage(t *testing.T) {
 	if err := os.WriteFile(path, long, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	changes, damaged := readUndo(t, path)
+	changes, corrupt := readUndo(t, path)
 	sameChanges(t, changes, 0, 1, 2, 3, 4, 5)
-	if damaged != 1 {
-		t.Errorf("%d damaged lines, want 1", damaged)
+	if corrupt != 1 {
+		t.Errorf("%d damaged lines, want 1", corrupt)
 	}
 }
 
@@ -174,7 +174,7 @@ func TestUndoDamageAtTheEnd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	read := func(text []byte, covered int64) (changes, damaged int) {
+	read := func(text []byte, covered int64) (changes, corrupt int) {
 		t.Helper()
 		if err := os.WriteFile(path, text, 0o600); err != nil {
 			t.Fatal(err)
@@ -189,33 +189,33 @@ func TestUndoDamageAtTheEnd(t *testing.T) {
 			case err == nil:
 				changes++
 			case errors.Is(err, ErrCorrupt):
-				damaged++
+				corrupt++
 			}
 		}
-		return changes, damaged
+		return changes, corrupt
 	}
-	if changes, damaged := read(whole, ends[2]); changes != 4 || damaged != 0 {
-		t.Fatalf("%d changes, %d damaged", changes, damaged)
+	if changes, corrupt := read(whole, ends[2]); changes != 4 || corrupt != 0 {
+		t.Fatalf("%d changes, %d damaged", changes, corrupt)
 	}
 	second := ends[1] + int64(bytes.IndexByte(whole[ends[1]:], '\n')) + 1 // the last line, which is one with that before if the end of that is lost
 	for at := ends[1]; at < ends[2]; at++ {
 		broken := bytes.Clone(whole)
 		broken[at] ^= 1
-		if _, damaged := read(broken, ends[2]); damaged == 0 {
+		if _, corrupt := read(broken, ends[2]); corrupt == 0 {
 			t.Fatalf("byte %d: nothing is told", at)
 		}
-		if _, damaged := read(broken, ends[1]); (damaged > 0) != (at < second-1) {
-			t.Fatalf("byte %d, of which the journal does not know: %d damaged", at, damaged)
+		if _, corrupt := read(broken, ends[1]); (corrupt > 0) != (at < second-1) {
+			t.Fatalf("byte %d, of which the journal does not know: %d damaged", at, corrupt)
 		}
 		if _, err := Open(path, "table", ends[1]); errors.Is(err, ErrCorrupt) != (at < second-1) {
 			t.Fatalf("byte %d: going on: %v", at, err)
 		}
-		if changes, damaged := read(whole[:at], ends[2]); changes > 3 || damaged != 1 {
-			t.Fatalf("cut at byte %d: %d changes, %d damaged", at, changes, damaged)
+		if changes, corrupt := read(whole[:at], ends[2]); changes > 3 || corrupt != 1 {
+			t.Fatalf("cut at byte %d: %d changes, %d damaged", at, changes, corrupt)
 		}
 	}
-	if changes, damaged := read(slices.Concat(whole[:ends[1]], whole[second:]), ends[2]); changes != 3 || damaged != 1 {
-		t.Errorf("without a line: %d changes, %d damaged", changes, damaged)
+	if changes, corrupt := read(slices.Concat(whole[:ends[1]], whole[second:]), ends[2]); changes != 3 || corrupt != 1 {
+		t.Errorf("without a line: %d changes, %d damaged", changes, corrupt)
 	}
 }
 
@@ -277,10 +277,10 @@ func TestUndoOfAnotherRun(t *testing.T) {
 	if _, err := Open(path, "table", ends[1]); !errors.Is(err, ErrRolledBack) {
 		t.Errorf("rolled back: %v", err)
 	}
-	changes, damaged := readUndo(t, path)
+	changes, corrupt := readUndo(t, path)
 	sameChanges(t, changes, 0, 1)
-	if damaged > 0 {
-		t.Errorf("%d damaged lines", damaged)
+	if corrupt > 0 {
+		t.Errorf("%d damaged lines", corrupt)
 	}
 }
 
@@ -358,8 +358,8 @@ func TestUndoLimits(t *testing.T) {
 	if err := errors.Join(u.Append(fits), u.Sync(), u.Close()); err != nil {
 		t.Error(err)
 	}
-	if changes, damaged := readUndo(t, path); len(changes) != 1 || len(changes[0].Before) != len(fits.Before) || damaged > 0 {
-		t.Errorf("%d changes, %d damaged", len(changes), damaged)
+	if changes, corrupt := readUndo(t, path); len(changes) != 1 || len(changes[0].Before) != len(fits.Before) || corrupt > 0 {
+		t.Errorf("%d changes, %d damaged", len(changes), corrupt)
 	}
 }
 
@@ -382,20 +382,20 @@ func FuzzReadUndo(f *testing.F) {
 			return
 		}
 		defer r.Close()
-		read, damaged := 0, 0
+		read, corrupt := 0, 0
 		for err != io.EOF {
 			switch _, err = r.Next(); {
 			case err == nil:
 				read++
 			case errors.Is(err, ErrCorrupt):
-				damaged++
+				corrupt++
 			case err != io.EOF:
 				t.Fatal(err)
 			}
 		}
 		u, err := Open(path, "table", 0)
-		if (err == nil || errors.Is(err, ErrRolledBack)) != (damaged == 0) {
-			t.Fatalf("%d damaged lines, and it opens with %v", damaged, err)
+		if (err == nil || errors.Is(err, ErrRolledBack)) != (corrupt == 0) {
+			t.Fatalf("%d damaged lines, and it opens with %v", corrupt, err)
 		}
 		if err != nil {
 			return

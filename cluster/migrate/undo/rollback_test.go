@@ -17,8 +17,8 @@ import (
 	"meridian/cluster/migrate/runfile"
 )
 
-// shelf is a place of blobs by key.
-type shelf struct {
+// fakeRestorer is a place of blobs by key.
+type fakeRestorer struct {
 	blobs map[string]string
 	// refused are keys that it does not take back.
 	refused []string
@@ -27,14 +27,14 @@ type shelf struct {
 	seen int
 }
 
-var errShelf = errors.New("the shelf broke")
+var errRestorerBroke = errors.New("the shelf broke")
 
-func (s *shelf) Restore(_ context.Context, changes []Change, dry bool) ([]RowState, error) {
+func (s *fakeRestorer) Restore(_ context.Context, changes []Change, dry bool) ([]RowState, error) {
 	found := make([]RowState, len(changes))
 	keys := map[string]bool{}
 	for i, c := range changes {
 		if s.seen++; s.most > 0 && s.seen > s.most {
-			return nil, errShelf
+			return nil, errRestorerBroke
 		}
 		if keys[c.Key] {
 			return nil, fmt.Errorf("key %s is there twice", c.Key)
@@ -90,7 +90,7 @@ func TestRollBack(t *testing.T) {
 		[3]string{"twice", "c", "C1"}, [3]string{"twice", "c", "C2"}, // killed before the first was made
 		[3]string{"chain", "d", "D"}, [3]string{"chain", "e", "E"}, // another writer put e there in between
 		[3]string{"other", "f", "F"}, [3]string{"other", "f", "F2"}, [3]string{"gone", "g", "G"}, [3]string{"stuck", "h", "H"})
-	s := &shelf{refused: []string{"stuck"}, blobs: map[string]string{
+	s := &fakeRestorer{refused: []string{"stuck"}, blobs: map[string]string{
 		"moved": "A", "never": "b", "twice": "C2", "chain": "E", "other": "X", "stuck": "H", "stranger": "S"}}
 	before := maps.Clone(s.blobs)
 	want := Result{Changes: 10, Restored: 3, AsBefore: 1, Repeated: 3, Left: 3}
@@ -156,8 +156,8 @@ func TestRollBackGoesOn(t *testing.T) {
 		blobs[key] = "b" + key
 	}
 	path := writeChanges(t, changes...)
-	s := &shelf{blobs: blobs, most: 700}
-	if got, err := RollBack(t.Context(), UndoFile{Path: path, Input: "table"}, s, false, nil); !errors.Is(err, errShelf) || got.Restored != 500 {
+	s := &fakeRestorer{blobs: blobs, most: 700}
+	if got, err := RollBack(t.Context(), UndoFile{Path: path, Input: "table"}, s, false, nil); !errors.Is(err, errRestorerBroke) || got.Restored != 500 {
 		t.Fatalf("%+v, %v", got, err)
 	}
 	s.most = 0
@@ -185,9 +185,9 @@ func TestRollBackSaysHowItStands(t *testing.T) {
 		}
 	}
 	check("before it", Status{})
-	s := &shelf{blobs: map[string]string{"k1": "A", "k2": "X"}, most: 1}
+	s := &fakeRestorer{blobs: map[string]string{"k1": "A", "k2": "X"}, most: 1}
 	undoLog := UndoFile{Path: UndoPath(journalPath), Input: "table"}
-	if _, err := RollBack(t.Context(), undoLog, s, false, nil); !errors.Is(err, errShelf) {
+	if _, err := RollBack(t.Context(), undoLog, s, false, nil); !errors.Is(err, errRestorerBroke) {
 		t.Fatal(err)
 	}
 	check("ended half-way", Status{Begun: true})
@@ -227,7 +227,7 @@ func TestRollBackOfACutFile(t *testing.T) {
 		if err := os.WriteFile(path, whole[:n], 0o600); err != nil {
 			t.Fatal(err)
 		}
-		s := &shelf{blobs: map[string]string{"k1": "A", "k2": "B"}}
+		s := &fakeRestorer{blobs: map[string]string{"k1": "A", "k2": "B"}}
 		undoLog := UndoFile{Path: path, Input: "table", Covered: int64(len(whole))}
 		for range 2 {
 			got, err := RollBack(t.Context(), undoLog, s, false, nil)
@@ -252,7 +252,7 @@ func TestRollBackPastDamage(t *testing.T) {
 	if err := os.WriteFile(path, text, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := &shelf{blobs: map[string]string{"k1": "A", "k2": "B", "k3": "C", "k9": "B"}}
+	s := &fakeRestorer{blobs: map[string]string{"k1": "A", "k2": "B", "k3": "C", "k9": "B"}}
 	got, err := RollBack(t.Context(), UndoFile{Path: path, Input: "table"}, s, false, nil)
 	if err != nil || got.Restored != 2 || got.Left != 1 || len(got.Failures) != 1 || got.Failures[0].Code != CodeCorrupt {
 		t.Errorf("%+v, %v", got, err)

@@ -21,8 +21,8 @@ import (
 	"meridian/crypto"
 )
 
-// cloud is a region that answers as much of the API as the standard way uses, with real cryptography.
-type cloud struct {
+// fakeRegion serves the part of the KMS API that the standard method uses, with real cryptography.
+type fakeRegion struct {
 	id      string
 	key     crypto.KeyID
 	version crypto.VersionID
@@ -39,14 +39,14 @@ type cloud struct {
 	changeSealed func([]byte) []byte
 	endless      bool // lists of aliases do not end
 	// native serves Meridian's own actions; nil: another service.
-	native *nativeCloud
+	native *fakeNative
 	// foreign stands before its blobs, which have a header that nobody else can read then.
 	foreign string
 	mute    bool // answers do not name the key that a blob is under
 }
 
-// named adds the key that a blob is under to an answer.
-func (c *cloud) named(answer map[string]any) map[string]any {
+// named adds the blob's key to a response.
+func (c *fakeRegion) named(answer map[string]any) map[string]any {
 	if !c.mute {
 		answer["KeyId"], answer["KeyVersionId"] = c.key.String(), c.version.String()
 	}
@@ -54,7 +54,7 @@ func (c *cloud) named(answer map[string]any) map[string]any {
 }
 
 // echo is what a refusal repeats.
-func (c *cloud) echo(form map[string]string) string {
+func (c *fakeRegion) echo(form map[string]string) string {
 	if c.echoes == nil {
 		return ""
 	}
@@ -63,9 +63,9 @@ func (c *cloud) echo(form map[string]string) string {
 
 const transportID = "aaaaaaaa-bbbb-4ccc-8ddd-eeeeeeeeeeee"
 
-func newCloud(t *testing.T, id string, nodes int) *cloud {
+func newFakeRegion(t *testing.T, id string, nodes int) *fakeRegion {
 	t.Helper()
-	c := &cloud{id: id, key: crypto.NewKeyID(), version: crypto.NewVersionID(), calls: map[string]int{}}
+	c := &fakeRegion{id: id, key: crypto.NewKeyID(), version: crypto.NewVersionID(), calls: map[string]int{}}
 	var err error
 	if c.xaes, err = crypto.NewXAES(crypto.NewMaterial(crypto.AlgorithmXAES256GCM)); err != nil {
 		t.Fatal(err)
@@ -81,7 +81,7 @@ func newCloud(t *testing.T, id string, nodes int) *cloud {
 	return c
 }
 
-func (c *cloud) region(t *testing.T) *Region {
+func (c *fakeRegion) region(t *testing.T) *Region {
 	t.Helper()
 	var endpoints []string
 	for _, s := range c.servers {
@@ -95,7 +95,7 @@ func (c *cloud) region(t *testing.T) *Region {
 	return r
 }
 
-func (c *cloud) serve(w http.ResponseWriter, r *http.Request) {
+func (c *fakeRegion) serve(w http.ResponseWriter, r *http.Request) {
 	if err := r.ParseForm(); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
@@ -131,7 +131,7 @@ func (c *cloud) serve(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(answer)
 }
 
-func (c *cloud) answer(action string, form map[string]string) (answer any, status int, code string) {
+func (c *fakeRegion) answer(action string, form map[string]string) (answer any, status int, code string) {
 	switch action {
 	case "DescribeKey":
 		switch form["KeyId"] {
@@ -178,8 +178,8 @@ func (c *cloud) answer(action string, form map[string]string) (answer any, statu
 	return nil, 404, "InvalidAction.NotFound"
 }
 
-// open opens a blob of the region.
-func (c *cloud) open(form map[string]string) (plaintext []byte, isText, ok bool) {
+// open decrypts a blob of this region.
+func (c *fakeRegion) open(form map[string]string) (plaintext []byte, isText, ok bool) {
 	raw, _ := base64.StdEncoding.DecodeString(form["CiphertextBlob"])
 	raw, own := bytes.CutPrefix(raw, []byte(c.foreign))
 	blob, err := crypto.ParseBlob(raw)
@@ -197,7 +197,7 @@ func (c *cloud) open(form map[string]string) (plaintext []byte, isText, ok bool)
 // maxPlaintext is what the region encrypts at the most.
 const maxPlaintext = 4096
 
-func (c *cloud) encrypt(form map[string]string) (any, int, string) {
+func (c *fakeRegion) encrypt(form map[string]string) (any, int, string) {
 	plaintext, err := base64.StdEncoding.Strict().DecodeString(form["Plaintext"])
 	isText := err != nil || strings.ContainsAny(form["Plaintext"], "\r\n")
 	if isText {
@@ -214,7 +214,7 @@ func (c *cloud) encrypt(form map[string]string) (any, int, string) {
 	return c.named(map[string]any{"CiphertextBlob": blob}), 200, ""
 }
 
-func (c *cloud) export(form map[string]string) (any, int, string) {
+func (c *fakeRegion) export(form map[string]string) (any, int, string) {
 	plaintext, isText, ok := c.open(form)
 	if !ok || isText {
 		return nil, 400, "InvalidParameter"
@@ -231,7 +231,7 @@ func (c *cloud) export(form map[string]string) (any, int, string) {
 	return c.named(map[string]any{"ExportedDataKey": exported}), 200, ""
 }
 
-func (c *cloud) reEncrypt(form map[string]string) (any, int, string) {
+func (c *fakeRegion) reEncrypt(form map[string]string) (any, int, string) {
 	raw, _ := base64.StdEncoding.DecodeString(form["CiphertextBlob"])
 	plaintext, err := rsa.DecryptOAEP(sha256.New(), nil, c.pair, raw, nil)
 	context, contextErr := crypto.ParseContext([]byte(form["DestinationEncryptionContext"]))
@@ -248,17 +248,17 @@ func (c *cloud) reEncrypt(form map[string]string) (any, int, string) {
 	return c.named(map[string]any{"CiphertextBlob": blob}), 200, ""
 }
 
-func (c *cloud) seal(plaintext []byte, context crypto.Context) ([]byte, error) {
+func (c *fakeRegion) seal(plaintext []byte, context crypto.Context) ([]byte, error) {
 	return c.sealAs(plaintext, context, false)
 }
 
-func (c *cloud) sealAs(plaintext []byte, context crypto.Context, isText bool) ([]byte, error) {
+func (c *fakeRegion) sealAs(plaintext []byte, context crypto.Context, isText bool) ([]byte, error) {
 	header := crypto.Header{Algorithm: crypto.AlgorithmXAES256GCM, Region: c.id, KeyID: c.key, VersionID: c.version, Text: isText}
 	return crypto.SealBlob([]byte(c.foreign), c.xaes, header, context, plaintext)
 }
 
-// row is a row with a blob of the region.
-func (c *cloud) row(t *testing.T, plaintext, context string) string {
+// row returns a JSON line with a blob of this region.
+func (c *fakeRegion) row(t *testing.T, plaintext, context string) string {
 	t.Helper()
 	parsed, err := crypto.ParseContext([]byte(context))
 	if err != nil {
