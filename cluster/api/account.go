@@ -12,97 +12,120 @@ import (
 )
 
 const (
-	requestBytes  = 16 << 10    // what any request takes: its goroutine, and what net/http keeps of it
-	streamBytes   = 32 << 10    // and a stranger's over HTTP/2, which come and go by the hundred
-	refusalMemory = 16 << 20    // for telling requests that there is no room for them
-	slowRequest   = time.Second // after which a request that waits for its caller gives way
+	requestBytes    = 16 << 10    // the base cost of a request: its goroutine and net/http's state
+	streamBytes     = 32 << 10    // the extra cost of an unauthenticated HTTP/2 stream; these come by the hundred
+	rejectionMemory = 16 << 20    // reserved for responses to requests that were rejected for lack of memory
+	evictionGrace   = time.Second // after this time, a request that waits for its client may be evicted
 )
 
-// account is the memory that one request holds: for its address until it is authenticated, then for its user or access key. While the
-// request waits for its caller, that gives way.
-type account struct {
-	server                *Server
-	arriving              wire.Room // these three are made once, not for each request
-	stopReading, hangUp   func()
-	claim, claimOfRefusal share.Claim
-	interrupted           atomic.Bool // by stopReading
+// memoryAccount tracks the memory that one request holds. The memory is charged to the client's address until the
+// request is authenticated, and then to its user or access key. While the request waits for the client to send or read,
+// it can be evicted to free the memory.
+type memoryAccount struct {
+	server *Server
 
-	w                http.ResponseWriter
-	conn             *conns.Conn
-	owner            share.Owner
-	text, head, kept int // bytes of the head as it came and in memory, and of buffers from earlier requests
-	signed, surplus  bool
-	refusal          *wire.Error
+	// These callbacks are allocated once and not for each request.
+	reserveBody           wire.Room // reserves memory for the body as it arrives
+	stopReading, hangUp   func()    // evict the request while it is read, or while its response is written
+	claim, rejectionClaim share.Claim
+	interrupted           atomic.Bool // stopReading was called
+
+	w               http.ResponseWriter
+	conn            *conns.Conn
+	owner           share.Owner
+	headerWireBytes int // size of the request line and headers as received
+	headerMemory    int // their size in memory, plus the request's base cost
+	keptBytes       int // size of the buffers kept from earlier requests
+	authenticated   bool
+	overConnLimit   bool        // the connection rejected the request, and is closed after the response
+	rejection       *wire.Error // set once the request has been rejected
 }
 
-func (a *account) init(s *Server) {
-	a.server, a.hangUp = s, func() { go a.conn.Abort() }
-	a.arriving = func(bytes int) *wire.Error { return a.hold(a.kept+2*bytes, a.stopReading) } // with what they outgrew
+func (a *memoryAccount) init(s *Server) {
+	a.server = s
+	a.hangUp = func() { go a.conn.Abort() }
+	a.reserveBody = func(bytes int) *wire.Error {
+		return a.reserve(a.keptBytes+2*bytes, a.stopReading) // doubled to cover the buffers that the body outgrew
+	}
 	a.stopReading = func() {
-		if line, ok := a.w.(responseControl); ok {
+		if control, ok := a.w.(responseControl); ok {
 			a.interrupted.Store(true)
-			_ = line.SetReadDeadline(time.Unix(1, 0)) // fails if the caller is gone
+			_ = control.SetReadDeadline(time.Unix(1, 0)) // fails only if the client is gone
 		}
 	}
 }
 
-func (a *account) open(w http.ResponseWriter, r *http.Request, kept int) {
-	a.w, a.conn, a.kept, a.signed, a.refusal = w, conns.Of(r), kept, false, nil
+// begin starts the accounting for a request. kept is the size of the buffers that it inherits.
+func (a *memoryAccount) begin(w http.ResponseWriter, r *http.Request, kept int) {
+	a.w = w
+	a.conn = conns.Of(r)
+	a.keptBytes = kept
+	a.authenticated = false
+	a.rejection = nil
 	a.interrupted.Store(false)
-	a.text = len(r.Method) + len(r.RequestURI) + len(r.Host)
-	a.head = requestBytes + r.ProtoMajor/2*streamBytes + len(r.URL.Path) + len(r.Trailer)*conns.HeaderBytes
+	a.headerWireBytes = len(r.Method) + len(r.RequestURI) + len(r.Host)
+	a.headerMemory = requestBytes + r.ProtoMajor/2*streamBytes + len(r.URL.Path) + len(r.Trailer)*conns.HeaderBytes
 	for name, values := range r.Header {
 		for _, v := range values {
-			a.text = a.text + len(name) + len(v) + len(":\n")
-			a.head = a.head + conns.HeaderBytes
+			a.headerWireBytes += len(name) + len(v) + len(":\n")
+			a.headerMemory += conns.HeaderBytes
 		}
 	}
-	a.head += a.text
+	a.headerMemory += a.headerWireBytes
 	var err error
 	a.owner, err = a.conn.Begin(r)
 	if wire.Header(r, "Content-Type") == batch.ContentType {
-		a.owner += " with batches" // a mover pushes out no neighbour
+		a.owner += " with batches" // so that a migration does not evict other clients at its address
 	}
-	a.surplus = err != nil
-	if a.surplus {
-		a.refusal = wire.Throttled(err.Error(), time.Second)
+	a.overConnLimit = err != nil
+	if a.overConnLimit {
+		a.rejection = wire.Throttled(err.Error(), time.Second)
 	}
 }
 
-func (a *account) hold(bytes int, giveWay func()) *wire.Error {
-	if s := a.server; a.refusal == nil && !s.memory.Hold(&a.claim, a.owner, a.head+bytes, giveWay) {
-		a.refusal = wire.Throttled("those of "+string(a.owner)+" hold their share of this node's memory (limits.request_memory)", time.Second)
-		s.crowded.Do(func() {
+// reserve sets the request's reservation to bytes plus its headers, or returns a throttling error. evict, if not nil,
+// is called if the memory is needed for another request.
+func (a *memoryAccount) reserve(bytes int, evict func()) *wire.Error {
+	s := a.server
+	if a.rejection == nil && !s.memory.Hold(&a.claim, a.owner, a.headerMemory+bytes, evict) {
+		a.rejection = wire.Throttled("those of "+string(a.owner)+" hold their share of this node's memory (limits.request_memory)", time.Second)
+		s.memoryWarning.Do(func() {
 			s.cfg.Logger.Warn("requests are refused: their caller holds its share of limits.request_memory", "event", "api.memory_refused", "caller", a.owner)
 		})
 	}
-	return a.refusal
+	return a.rejection
 }
 
-// working charges the caller, also for a copy of what it has sent and for the answer.
-func (a *account) working(caller share.Owner, x *wire.Request) *wire.Error {
+// chargeCaller moves the charge to the authenticated caller, and adds memory for a copy of the request and for the
+// response.
+func (a *memoryAccount) chargeCaller(caller share.Owner, x *wire.Request) *wire.Error {
 	a.owner = caller
-	a.signed = true
-	a.head = a.head - x.HTTP.ProtoMajor/2*streamBytes
+	a.authenticated = true
+	a.headerMemory -= x.HTTP.ProtoMajor / 2 * streamBytes
 	a.conn.Vouch(caller)
-	return a.hold(max(a.kept, wire.KeptBuffer)+x.Size()+a.text+len(x.Body), nil)
+	return a.reserve(max(a.keptBytes, wire.KeptBuffer)+x.Size()+a.headerWireBytes+len(x.Body), nil)
 }
 
-func (a *account) arrived(body int) { a.conn.End(a.text+body, a.signed) }
+// reportRequestSize tells the connection how many bytes the request had, and whether it was authenticated.
+func (a *memoryAccount) reportRequestSize(body int) {
+	a.conn.End(a.headerWireBytes+body, a.authenticated)
+}
 
-func (a *account) leaving(bytes int) bool { return a.hold(bytes, a.hangUp) == nil }
+// reserveResponse reserves memory for writing the response, and reports whether that succeeded.
+func (a *memoryAccount) reserveResponse(bytes int) bool { return a.reserve(bytes, a.hangUp) == nil }
 
-// refusing is leaving for an answer that found no room. Who does not read even these loses the connection.
-func (a *account) refusing(bytes int) {
-	if !a.server.refusals.Hold(&a.claimOfRefusal, a.owner, a.head+bytes, a.hangUp) {
+// reserveRejection reserves memory for a response that reserveResponse had none for, from a separate pool. If that pool
+// is exhausted too, the connection is closed.
+func (a *memoryAccount) reserveRejection(bytes int) {
+	if !a.server.rejections.Hold(&a.rejectionClaim, a.owner, a.headerMemory+bytes, a.hangUp) {
 		a.conn.Abort()
 	}
 }
 
-func (a *account) close() {
+func (a *memoryAccount) release() {
 	a.server.memory.Release(&a.claim)
-	if a.refusal != nil {
-		a.server.refusals.Release(&a.claimOfRefusal)
+	if a.rejection != nil {
+		a.server.rejections.Release(&a.rejectionClaim)
 	}
 	a.w = nil
 	a.conn = nil

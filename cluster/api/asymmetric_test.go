@@ -267,8 +267,8 @@ func TestRefusalsTakeNoSlot(t *testing.T) {
 	h.newUser(t).fails(t, protocol.CodeForbiddenNoPermission, "AsymmetricSign", p)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	r := h.request(way{method: "POST"}, "AsymmetricSign", p).WithContext(ctx)
-	if got := h.send(t, h.server, way{method: "POST"}, r); got.code != protocol.CodeServiceUnavailableTemporary {
+	r := h.request(requestStyle{method: "POST"}, "AsymmetricSign", p).WithContext(ctx)
+	if got := h.send(t, h.server, requestStyle{method: "POST"}, r); got.code != protocol.CodeServiceUnavailableTemporary {
 		t.Errorf("who may sign waits for a slot: %s", got.raw)
 	}
 	release()
@@ -279,7 +279,7 @@ func TestRefusalsTakeNoSlot(t *testing.T) {
 func TestStateIsJudgedAfterTheWork(t *testing.T) {
 	h := newHarness(t, Limits{})
 	for _, action := range []string{"AsymmetricSign", "AsymmetricEncrypt", "AsymmetricDecrypt", "GetPublicKey"} {
-		p := scenes[action](t, h)
+		p := fixtures[action](t, h)
 		h.between = func() { h.between = nil; h.ok(t, "DisableKey", params{"KeyId": p["KeyId"]}) }
 		h.fails(t, protocol.CodeRejectedDisabled, action, p)
 	}

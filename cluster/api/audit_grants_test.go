@@ -14,7 +14,7 @@ import (
 )
 
 func TestAuditRecordsSayWhatWasGranted(t *testing.T) {
-	j := newJourney(t)
+	j := newUserTransfer(t)
 	h := j.here
 	key, u := h.newKey(t), h.newUser(t, allow("kms:Decrypt", "*"))
 	ofKey := document(allow("kms:Decrypt", "*", whom("user/"+u.user)))
@@ -34,7 +34,7 @@ func TestAuditRecordsSayWhatWasGranted(t *testing.T) {
 		{h, "SetDefaultPolicyVersion", u.named("VersionId", "v2"), params{"PolicySHA256": digest(ofUsers)}},
 		{j.there, "ImportUser", j.export(t, u), params{"UserName": u.user, "Policies": u.user, "AccessKeys": u.accessKey}},
 	} {
-		lines := linesOf(t, c.h.server, c.h.ok(t, c.action, c.p))
+		lines := auditRecordsOf(t, c.h.server, c.h.ok(t, c.action, c.p))
 		last := lines[len(lines)-1]
 		for name, want := range c.want {
 			if last.Params[name] != want || strings.Contains(last.Raw, `"red"`) {
@@ -54,7 +54,7 @@ func TestRecordOfARejectedCallIsSmall(t *testing.T) {
 	longName := `{"` + strings.Repeat("n", 7000) + `":"v"}`
 	for _, context := range []string{longName, "{" + strings.Join(pairs, ",") + "}"} {
 		r := nobody.fails(t, forbidden, "Encrypt", sealing(key, "EncryptionContext", context, "Reason", strings.Repeat("r", 2000)))
-		if line := linesOf(t, h.server, r)[0].Raw; len(line) > 1500 {
+		if line := auditRecordsOf(t, h.server, r)[0].Raw; len(line) > 1500 {
 			t.Errorf("the record has %d bytes", len(line))
 		}
 	}
@@ -86,7 +86,7 @@ func TestWritesOnANearlyFullDisk(t *testing.T) {
 		return true, &cluster.DiskFullError{Leader: "hz-1", Node: "hz-1"}
 	}
 	r := u.fails(t, protocol.CodeServiceUnavailableTemporary, "UpdateKeyDescription", params{"KeyId": key, "Description": "x"})
-	if lines := linesOf(t, h.server, r); len(lines) != 1 || lines[0].File != auditlog.Uses {
+	if lines := auditRecordsOf(t, h.server, r); len(lines) != 1 || lines[0].File != auditlog.Uses {
 		t.Errorf("a rejected write takes space among the changes: %+v", lines)
 	}
 	disable := params{"KeyId": key}

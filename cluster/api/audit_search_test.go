@@ -88,7 +88,7 @@ func TestAuditActionsRefuse(t *testing.T) {
 	for _, digest := range []string{strings.Repeat("a", 63), strings.Repeat("a", 65), strings.Repeat("A", 64), "a" + strings.Repeat("x", 62) + "a"} {
 		h.fails(t, "InvalidParameter", "RecordReport", params{"Digest": digest})
 	}
-	u, without := h.newUser(t, allow("kms:*", "*")), h.elsewhere(t, func(c *Config) { c.Audit = nil })
+	u, without := h.newUser(t, allow("kms:*", "*")), h.onNewNode(t, func(c *Config) { c.Audit = nil })
 	for _, action := range []string{"SearchAuditTrail", "GetAuditCheckpoints"} {
 		u.fails(t, forbidden, action, nil)
 		without.fails(t, "UnsupportedOperation", action, nil)

@@ -27,19 +27,19 @@ const (
 	faceSecret = "faceSecret000000000000001"
 )
 
-var faceNow = time.Date(2026, 11, 24, 8, 0, 0, 0, time.UTC)
+var bareServerNow = time.Date(2026, 11, 24, 8, 0, 0, 0, time.UTC)
 
-// faceParams are the parameters of a whole V1 request.
-func faceParams(changes ...string) params {
+// bareServerParams are the parameters of a whole V1 request.
+func bareServerParams(changes ...string) params {
 	p := params{
 		"Action": "ListKeys", "Version": protocol.KMSVersion, "AccessKeyId": faceKey, "SignatureMethod": "HMAC-SHA1", "SignatureVersion": "1.0",
-		"SignatureNonce": newNonce(), "Timestamp": faceNow.Format(wire.TimeLayout),
+		"SignatureNonce": newNonce(), "Timestamp": bareServerNow.Format(wire.TimeLayout),
 	}
 	return with(p, changes...)
 }
 
-// signFace signs a GET with V1.
-func signFace(p params, secret string) *http.Request {
+// signForBareServer signs a GET with V1.
+func signForBareServer(p params, secret string) *http.Request {
 	mac := hmac.New(sha1.New, []byte(secret+"&"))
 	mac.Write([]byte("GET&%2F&" + escape(query(p))))
 	r := httptest.NewRequest(http.MethodGet, "/?"+query(with(p, "Signature", base64.StdEncoding.EncodeToString(mac.Sum(nil)))), nil)
@@ -48,7 +48,7 @@ func signFace(p params, secret string) *http.Request {
 }
 
 func TestAuthenticationRules(t *testing.T) {
-	s := newFace(t, faceNow, []string{faceHost},
+	s := newBareServer(t, bareServerNow, []string{faceHost},
 		access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)},
 		access.Key{ID: "inactive", Secret: crypto.Secret(faceSecret), Inactive: true},
 		access.Key{ID: "onlyV3", Secret: crypto.Secret(faceSecret), MinSignature: access.V3})
@@ -81,7 +81,7 @@ func TestAuthenticationRules(t *testing.T) {
 		{"empty Action", []string{"Action", ""}, faceSecret, protocol.CodeMissingParameter, "Action"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			w, e := serve(t, s, signFace(faceParams(tc.changes...), tc.secret))
+			w, e := serve(t, s, signForBareServer(bareServerParams(tc.changes...), tc.secret))
 			if e.Code != tc.code || !strings.Contains(e.Message, tc.says) {
 				t.Errorf("%d %+v, want %s with %q", w.Code, e, tc.code, tc.says)
 			}
@@ -91,11 +91,11 @@ func TestAuthenticationRules(t *testing.T) {
 
 // TestFormatOfRefusals asks for XML: every refusal comes in it, whenever the parameter could be read.
 func TestFormatOfRefusals(t *testing.T) {
-	s := newFace(t, faceNow, []string{faceHost}, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
+	s := newBareServer(t, bareServerNow, []string{faceHost}, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
 	for _, format := range []string{"xml", "XML"} {
 		for name, r := range map[string]*http.Request{
-			protocol.CodeSignatureDoesNotMatch:          signFace(faceParams("Format", format), "x"),
-			protocol.CodeInvalidActionNotFound:          signFace(faceParams("Format", format, "Action", "None"), faceSecret),
+			protocol.CodeSignatureDoesNotMatch:          signForBareServer(bareServerParams("Format", format), "x"),
+			protocol.CodeInvalidActionNotFound:          signForBareServer(bareServerParams("Format", format, "Action", "None"), faceSecret),
 			protocol.CodeParseRequestParameterException: httptest.NewRequest(http.MethodGet, "/?Format="+format+"&a=%", nil),
 		} {
 			w, e := serve(t, s, r)
@@ -104,7 +104,7 @@ func TestFormatOfRefusals(t *testing.T) {
 			}
 		}
 	}
-	w, e := serve(t, s, signFace(faceParams("Format", "YAML"), faceSecret))
+	w, e := serve(t, s, signForBareServer(bareServerParams("Format", "YAML"), faceSecret))
 	if e.Code != protocol.CodeInvalidParameterFormat || w.Header().Get("Content-Type") != "application/json;charset=utf-8" {
 		t.Errorf("%s", w.Body)
 	}
@@ -112,11 +112,11 @@ func TestFormatOfRefusals(t *testing.T) {
 
 // TestOwnAddressIsAHost calls a server by the address that it listens on, which is not configured.
 func TestOwnAddressIsAHost(t *testing.T) {
-	s := newFace(t, faceNow, nil, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
+	s := newBareServer(t, bareServerNow, nil, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
 	server := httptest.NewServer(s)
 	defer server.Close()
 	for host, status := range map[string]int{server.Listener.Addr().String(): http.StatusServiceUnavailable, "127.0.0.2:80": http.StatusBadRequest, "localhost": http.StatusBadRequest} {
-		signed := signFace(faceParams(), faceSecret)
+		signed := signForBareServer(bareServerParams(), faceSecret)
 		r, err := http.NewRequest(http.MethodGet, server.URL+signed.URL.String(), nil)
 		if err != nil {
 			t.Fatal(err)
@@ -135,11 +135,11 @@ func TestOwnAddressIsAHost(t *testing.T) {
 
 // TestReplayIsRefusedEverywhere sends one request twice to two nodes: each takes it once.
 func TestReplayIsRefusedEverywhere(t *testing.T) {
-	p := faceParams()
+	p := bareServerParams()
 	for range 2 {
-		s := newFace(t, faceNow, []string{faceHost}, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
+		s := newBareServer(t, bareServerNow, []string{faceHost}, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
 		for _, want := range []string{protocol.CodeServiceUnavailableTemporary, protocol.CodeSignatureNonceUsed} {
-			if _, e := serve(t, s, signFace(p, faceSecret)); e.Code != want {
+			if _, e := serve(t, s, signForBareServer(p, faceSecret)); e.Code != want {
 				t.Errorf("%+v, want %s", e, want)
 			}
 		}
@@ -148,14 +148,14 @@ func TestReplayIsRefusedEverywhere(t *testing.T) {
 
 // TestRefusedRequestKeepsItsNonce fails before step 7; the nonce is still fresh then.
 func TestRefusedRequestKeepsItsNonce(t *testing.T) {
-	s := newFace(t, faceNow, []string{faceHost}, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
-	p := faceParams()
-	for _, r := range []*http.Request{signFace(p, "wrong"), signFace(with(p, "Timestamp", "2026-11-24T09:00:00Z"), faceSecret)} {
+	s := newBareServer(t, bareServerNow, []string{faceHost}, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
+	p := bareServerParams()
+	for _, r := range []*http.Request{signForBareServer(p, "wrong"), signForBareServer(with(p, "Timestamp", "2026-11-24T09:00:00Z"), faceSecret)} {
 		if _, e := serve(t, s, r); e.Code != protocol.CodeSignatureDoesNotMatch && e.Code != protocol.CodeInvalidTimeStampExpired {
 			t.Errorf("%+v", e)
 		}
 	}
-	if _, e := serve(t, s, signFace(p, faceSecret)); e.Code != protocol.CodeServiceUnavailableTemporary {
+	if _, e := serve(t, s, signForBareServer(p, faceSecret)); e.Code != protocol.CodeServiceUnavailableTemporary {
 		t.Errorf("%+v", e)
 	}
 }
@@ -171,7 +171,7 @@ func TestFIPSOnly(t *testing.T) {
 		return
 	}
 	for _, v := range readVectors(t) {
-		s := newFace(t, v.Now, []string{"kms.example.test"}, access.Key{ID: v.KeyID, Secret: crypto.Secret(v.KeySecret)})
+		s := newBareServer(t, v.Now, []string{"kms.example.test"}, access.Key{ID: v.KeyID, Secret: crypto.Secret(v.KeySecret)})
 		if v.After != "" || v.Verdict != "accept" {
 			continue
 		}
@@ -193,12 +193,12 @@ func FuzzAuthorization(f *testing.F) {
 	f.Add("ACS3-HMAC-SHA256 Credential=a,SignedHeaders=;;host;;,Signature=zz", "")
 	f.Add("ACS3-", "x")
 	f.Add("ACS3-HMAC-SHA256 Credential=faceAccessKey,SignedHeaders=host;x-acs-action;x-acs-content-sha256;x-acs-date;x-acs-signature-nonce;x-acs-version,Signature="+strings.Repeat("0", 64), "ListKeys")
-	s := newFace(f, faceNow, []string{faceHost}, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
+	s := newBareServer(f, bareServerNow, []string{faceHost}, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
 	f.Fuzz(func(t *testing.T, authorization, action string) {
 		r := httptest.NewRequest(http.MethodPost, "/", nil)
 		r.Host = faceHost
 		r.Header = http.Header{
-			"Authorization": {authorization}, "X-Acs-Action": {action}, "X-Acs-Version": {protocol.KMSVersion}, "X-Acs-Date": {faceNow.Format(wire.TimeLayout)},
+			"Authorization": {authorization}, "X-Acs-Action": {action}, "X-Acs-Version": {protocol.KMSVersion}, "X-Acs-Date": {bareServerNow.Format(wire.TimeLayout)},
 			"X-Acs-Signature-Nonce": {"n"}, "X-Acs-Content-Sha256": {hexSHA256("")},
 		}
 		w, e := serve(t, s, r)
@@ -209,12 +209,12 @@ func FuzzAuthorization(f *testing.F) {
 }
 
 func TestTextToSignIsToldWholeOrNotAtAll(t *testing.T) {
-	s := newFace(t, faceNow, nil, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
+	s := newBareServer(t, bareServerNow, nil, access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
 	text := func(p params) string { return "GET&%2F&" + escape(query(p)) }
 	for size, whole := range map[int]bool{32 << 10: true, 32<<10 + 1: false} {
-		p := faceParams("Filling", "")
+		p := bareServerParams("Filling", "")
 		p["Filling"] = strings.Repeat("x", size-len(text(p)))
-		r := signFace(p, "wrong")
+		r := signForBareServer(p, "wrong")
 		r.Host = strings.Repeat("h", 10_000)
 		w, e := serve(t, s, r)
 		_, told, found := strings.Cut(e.Message, "server string to sign is:")
@@ -234,7 +234,7 @@ func TestWhereARequestCanBeRepeated(t *testing.T) {
 		{false, true, access.V1, ""}, {false, false, access.V1, ""}, {false, true, access.V3, protocol.CodeInvalidSignatureMethod},
 		{true, true, access.V3, ""}, {true, false, access.V1, protocol.CodeSignatureDoesNotMatch},
 	} {
-		here, there, w := newHarness(t, Limits{}), newHarness(t, Limits{}), way{method: http.MethodPost, v3: test.v3}
+		here, there, w := newHarness(t, Limits{}), newHarness(t, Limits{}), requestStyle{method: http.MethodPost, v3: test.v3}
 		r := here.request(w, "CreateKey", params{"RegionId": "cn-any"})
 		asItWas, again := cloneRequest(t, r), cloneRequest(t, r)
 		if got := here.send(t, here.server, w, r); got.code != "" {

@@ -50,7 +50,7 @@ func TestTwoBackupsAtATime(t *testing.T) {
 		return string(text), err
 	}
 	var callers sync.WaitGroup
-	for range actions.BackupsAtOnce {
+	for range actions.MaxConcurrentBackups {
 		callers.Go(func() {
 			if _, err := save(stalled.URL); err == nil {
 				t.Error("a backup that was broken off ends like a whole one")

@@ -163,8 +163,8 @@ func (b *batches) export(tb testing.TB, body []byte, changes ...string) (message
 	return message, outcomes(tb, r, false)
 }
 
-// refusal is the code of an error.
-func refusal(err error) string {
+// errorCode is the code of an error.
+func errorCode(err error) string {
 	var e *client.Error
 	if errors.As(err, &e) {
 		return e.Code
@@ -241,7 +241,7 @@ func TestImportRefusesRows(t *testing.T) {
 		if all := outcomes(t, batch.NewReader(answer), true); len(all) != 2 || all[0].code != code || all[1].code != "" {
 			t.Errorf("%s: %+v; want %s for the first alone", key, all, code)
 		}
-		if _, err := b.rows(t, "ImportDataKeys", importBody(t, message, sealedFor{key, ``}, sealedFor{to, ``}), "DryRun", "true"); refusal(err) != code {
+		if _, err := b.rows(t, "ImportDataKeys", importBody(t, message, sealedFor{key, ``}, sealedFor{to, ``}), "DryRun", "true"); errorCode(err) != code {
 			t.Errorf("dry run of %s: %v; want %s", key, err, code)
 		}
 	}
@@ -308,13 +308,13 @@ func TestBatchMessagesAreBound(t *testing.T) {
 		"no source":              {"ImportDataKeys", importBody(t, message, target), []string{"From", "-"}, protocol.CodeMissingParameter},
 		"no transport key":       {"ExportDataKeys", sealedBody(t, row), nil, protocol.CodeParseRequestParameterException},
 	} {
-		if _, err := b.rows(t, try.action, try.body, try.changes...); refusal(err) != try.code {
+		if _, err := b.rows(t, try.action, try.body, try.changes...); errorCode(err) != try.code {
 			t.Errorf("%s: %v; want %s", name, err, try.code)
 		}
 	}
 	whole := b.exportBody(t, row)
 	for n := len(whole) - 60; n < len(whole); n++ {
-		if _, err := b.rows(t, "ExportDataKeys", whole[:n]); refusal(err) != protocol.CodeParseRequestParameterException {
+		if _, err := b.rows(t, "ExportDataKeys", whole[:n]); errorCode(err) != protocol.CodeParseRequestParameterException {
 			t.Fatalf("cut after %d of %d bytes: %v", n, len(whole), err)
 		}
 	}
@@ -352,7 +352,7 @@ func TestBatchAfterRotationOfTheTransportKey(t *testing.T) {
 		if rotations > 0 {
 			b.rotateTransport(t)
 		}
-		if _, err := b.rows(t, "ImportDataKeys", importBody(t, message, sealedFor{key, ``})); refusal(err) != want {
+		if _, err := b.rows(t, "ImportDataKeys", importBody(t, message, sealedFor{key, ``})); errorCode(err) != want {
 			t.Errorf("after %d rotations: %v; want %s", rotations, err, want)
 		}
 	}
@@ -368,7 +368,7 @@ func TestBatchLimits(t *testing.T) {
 	if _, all := b.export(t, b.exportBody(t, many[:batch.MaxRows]...)); len(all) != batch.MaxRows {
 		t.Errorf("%d outcomes of %d rows", len(all), batch.MaxRows)
 	}
-	if _, err := b.rows(t, "ExportDataKeys", b.exportBody(t, many...)); refusal(err) != protocol.CodeParseRequestParameterException {
+	if _, err := b.rows(t, "ExportDataKeys", b.exportBody(t, many...)); errorCode(err) != protocol.CodeParseRequestParameterException {
 		t.Errorf("a row too many: %v", err)
 	}
 	// What is no blob is refused row by row; the body is read all the same.
@@ -389,16 +389,16 @@ func TestBatchLimits(t *testing.T) {
 
 func TestBatchesNeedRows(t *testing.T) {
 	b := newBatches(t)
-	if _, err := b.client.CallOwn(t.Context(), "ExportDataKeys", params{"To": "x", "TransportKeyVersion": "1"}, nil); refusal(err) != protocol.CodeParseRequestParameterException {
+	if _, err := b.client.CallOwn(t.Context(), "ExportDataKeys", params{"To": "x", "TransportKeyVersion": "1"}, nil); errorCode(err) != protocol.CodeParseRequestParameterException {
 		t.Errorf("a form: %v", err)
 	}
-	if _, err := b.rows(t, "GetTransportKey", []byte("rows")); refusal(err) != protocol.CodeParseRequestParameterException {
+	if _, err := b.rows(t, "GetTransportKey", []byte("rows")); errorCode(err) != protocol.CodeParseRequestParameterException {
 		t.Errorf("rows for an action without: %v", err)
 	}
-	if _, err := b.client.CallOwn(t.Context(), "Encrypt", nil, nil); refusal(err) != protocol.CodeInvalidActionNotFound {
+	if _, err := b.client.CallOwn(t.Context(), "Encrypt", nil, nil); errorCode(err) != protocol.CodeInvalidActionNotFound {
 		t.Errorf("an action of the other version: %v", err)
 	}
-	if _, err := b.client.Call(t.Context(), "ExportDataKeys", nil, nil); refusal(err) != protocol.CodeInvalidActionNotFound {
+	if _, err := b.client.Call(t.Context(), "ExportDataKeys", nil, nil); errorCode(err) != protocol.CodeInvalidActionNotFound {
 		t.Errorf("the other way: %v", err)
 	}
 }
@@ -420,7 +420,7 @@ func TestBatchesLeaveForPinnedPeersOnly(t *testing.T) {
 		}
 		for dry, code := range want {
 			for _, carries := range []string{"data-keys", "tags"} {
-				if _, err := b.rows(t, "ExportDataKeys", body, "DryRun", dry, "Carries", carries); refusal(err) != code {
+				if _, err := b.rows(t, "ExportDataKeys", body, "DryRun", dry, "Carries", carries); errorCode(err) != code {
 					t.Errorf("pinned %v, dry run %s, %s: %v; want %s", pinned, dry, carries, err, code)
 				}
 			}
@@ -449,7 +449,7 @@ func TestBatchesAreAuthorizedByRow(t *testing.T) {
 		}
 	}
 	for _, action := range []string{"GetTransportKey", "RotateTransportKey"} {
-		if _, err := b.client.CallOwn(t.Context(), action, nil, nil); refusal(err) != protocol.CodeForbiddenNoPermission {
+		if _, err := b.client.CallOwn(t.Context(), action, nil, nil); errorCode(err) != protocol.CodeForbiddenNoPermission {
 			t.Errorf("%s: %v", action, err)
 		}
 	}
@@ -461,7 +461,7 @@ func TestBatchOfASealedNode(t *testing.T) {
 	body := b.exportBody(t, sealed{b.encrypt(t, b.newKey(t), "x"), ``})
 	b.sealed = true
 	defer func() { b.sealed = false }()
-	if _, err := b.rows(t, "ExportDataKeys", body); refusal(err) != protocol.CodeServiceUnavailableTemporary {
+	if _, err := b.rows(t, "ExportDataKeys", body); errorCode(err) != protocol.CodeServiceUnavailableTemporary {
 		t.Errorf("%v; want %s", err, protocol.CodeServiceUnavailableTemporary)
 	}
 }
@@ -469,11 +469,11 @@ func TestBatchOfASealedNode(t *testing.T) {
 func TestRegionWithoutTransportKey(t *testing.T) {
 	b := &batches{harness: newHarness(t, Limits{})}
 	b.serve(t)
-	if _, err := b.client.CallOwn(t.Context(), "GetTransportKey", nil, nil); refusal(err) != protocol.CodeServiceUnavailableTemporary {
+	if _, err := b.client.CallOwn(t.Context(), "GetTransportKey", nil, nil); errorCode(err) != protocol.CodeServiceUnavailableTemporary {
 		t.Errorf("%v; want %s", err, protocol.CodeServiceUnavailableTemporary)
 	}
 	b.proposed = func() *storepb.Result { return &storepb.Result{Code: storepb.Code_PRIMARY_CHANGED} }
-	if _, err := b.client.CallOwn(t.Context(), "RotateTransportKey", nil, nil); refusal(err) != protocol.CodeRejectedThrottling {
+	if _, err := b.client.CallOwn(t.Context(), "RotateTransportKey", nil, nil); errorCode(err) != protocol.CodeRejectedThrottling {
 		t.Errorf("a rotation that came second: %v; want %s", err, protocol.CodeRejectedThrottling)
 	}
 }

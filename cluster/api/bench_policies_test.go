@@ -41,7 +41,7 @@ func TestPoliciesAddNoStepAndNoAllocation(t *testing.T) {
 	useNonces(t, root)
 	for action, p := range calls {
 		cost := func(h *harness) (float64, []string) {
-			return leastAllocations(h, action, p), h.stepsOf(func() { h.ok(t, action, p) })
+			return minAllocations(h, action, p), h.stepsOf(func() { h.ok(t, action, p) })
 		}
 		ofRoot, rootSteps := cost(root)
 		ofUser, userSteps := cost(user)
@@ -61,11 +61,11 @@ func useNonces(t *testing.T, h *harness) {
 	}
 }
 
-// leastAllocations is the least of some calls: a pool may have been emptied.
-func leastAllocations(h *harness, action string, p params) float64 {
+// minAllocations is the least of some calls: a pool may have been emptied.
+func minAllocations(h *harness, action string, p params) float64 {
 	w, allocations := &discardWriter{header: make(http.Header)}, math.Inf(1)
 	for range 20 {
-		requests := []*http.Request{h.request(ways[0], action, p), h.request(ways[0], action, p)}
+		requests := []*http.Request{h.request(requestStyles[0], action, p), h.request(requestStyles[0], action, p)}
 		allocations = min(allocations, testing.AllocsPerRun(1, func() {
 			w.reset()
 			h.server.ServeHTTP(w, requests[0])
@@ -120,7 +120,7 @@ func serverTime(b *testing.B, line io.ReadWriter, h *harness, action string, p p
 	const calls = 50
 	var heads []byte
 	for range calls {
-		heads = append(heads, headOf(h.request(ways[0], action, p))...)
+		heads = append(heads, headOf(h.request(requestStyles[0], action, p))...)
 	}
 	answers := bufio.NewReader(line)
 	runtime.LockOSThread()

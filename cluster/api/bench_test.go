@@ -58,7 +58,7 @@ func benchmarkHandler(b *testing.B, handler http.Handler, next func() *http.Requ
 
 // benchmarkAction times an action on a real store, V1 and V3.
 func benchmarkAction(b *testing.B, action string, make func(h *harness, key string) params) {
-	for _, w := range []way{{method: http.MethodGet}, {method: http.MethodPost, v3: true}} {
+	for _, w := range []requestStyle{{method: http.MethodGet}, {method: http.MethodPost, v3: true}} {
 		b.Run(strings.ReplaceAll(w.String(), " ", "_"), func(b *testing.B) {
 			h := newHarness(b, Limits{})
 			h.server.nonces.PerKey, h.server.nonces.Total = DefaultNoncesPerKey, DefaultNoncesPerKey
@@ -131,7 +131,7 @@ func BenchmarkCeiling(b *testing.B) {
 				b.Fatal(err)
 			}
 			p := params{"KeyId": h.newKey(b), "Plaintext": benchmarkPlaintext(size.bytes)}
-			benchmarkHandler(b, handler, func() *http.Request { return h.request(way{method: http.MethodGet}, "Encrypt", p) })
+			benchmarkHandler(b, handler, func() *http.Request { return h.request(requestStyle{method: http.MethodGet}, "Encrypt", p) })
 		})
 	}
 }

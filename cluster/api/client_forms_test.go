@@ -29,11 +29,11 @@ func TestPlaintextThatIsText(t *testing.T) {
 	h.raise(t)
 	other := h.newKey(t)
 	for _, text := range texts {
-		for _, w := range ways {
-			sealed := h.callBy(t, w, "Encrypt", params{"KeyId": key, "Plaintext": text})
+		for _, w := range requestStyles {
+			sealed := h.callWithStyle(t, w, "Encrypt", params{"KeyId": key, "Plaintext": text})
 			again := h.ok(t, "ReEncrypt", params{"CiphertextBlob": sealed.text("CiphertextBlob"), "DestinationKeyId": other})
 			for _, blob := range []string{sealed.text("CiphertextBlob"), again.text("CiphertextBlob")} {
-				if got := h.callBy(t, w, "Decrypt", params{"CiphertextBlob": blob}).text("Plaintext"); got != text && !(w.xml && strings.Contains(text, "\r")) {
+				if got := h.callWithStyle(t, w, "Decrypt", params{"CiphertextBlob": blob}).text("Plaintext"); got != text && !(w.xml && strings.Contains(text, "\r")) {
 					t.Errorf("%v: %.40q comes back as %.40q", w, text, got)
 				}
 			}

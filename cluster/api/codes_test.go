@@ -26,8 +26,8 @@ var commonCodes = []string{
 // unreached are the codes that the documents list and that no call can be answered with yet, with the reason.
 var unreached = map[string]string{}
 
-// answeredCodes collects which codes each action was answered with in the tests of this package.
-var answeredCodes = struct {
+// returnedCodes collects which codes each action was answered with in the tests of this package.
+var returnedCodes = struct {
 	sync.Mutex
 	of map[string]map[string]bool
 }{of: map[string]map[string]bool{}}
@@ -35,12 +35,12 @@ var answeredCodes = struct {
 // checkCode notes the code of an answer, and complains about one that the action's entry does not list.
 func checkCode(tb testing.TB, action, code string) {
 	tb.Helper()
-	answeredCodes.Lock()
-	defer answeredCodes.Unlock()
-	if answeredCodes.of[action] == nil {
-		answeredCodes.of[action] = map[string]bool{}
+	returnedCodes.Lock()
+	defer returnedCodes.Unlock()
+	if returnedCodes.of[action] == nil {
+		returnedCodes.of[action] = map[string]bool{}
 	}
-	answeredCodes.of[action][code] = true
+	returnedCodes.of[action][code] = true
 	a := entry(action)
 	if code == "" || a == nil || slices.Contains(a.Errors, code) || slices.Contains(commonCodes, code) {
 		return
@@ -84,7 +84,7 @@ func unseenCodes() (faults []string) {
 		}
 		for _, code := range a.Errors {
 			place := a.Name + " " + code
-			seen := answeredCodes.of[a.Name][code]
+			seen := returnedCodes.of[a.Name][code]
 			switch {
 			case !seen && unreached[place] == "":
 				faults = append(faults, place+" is listed, and no test sees it")

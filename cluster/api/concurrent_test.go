@@ -21,14 +21,14 @@ func TestConcurrentRequests(t *testing.T) {
 			for round := range rounds {
 				plaintext := strings.Repeat(fmt.Sprintf("%d-%d ", caller, round), 1+caller*40)
 				name := fmt.Sprintf(`{"caller":"%d"}`, caller)
-				w := ways[(caller+round)%len(ways)]
-				sealed := h.callBy(t, w, "Encrypt", params{"KeyId": key, "Plaintext": b64(plaintext), "EncryptionContext": name})
-				opened := h.callBy(t, w, "Decrypt", params{"CiphertextBlob": sealed.text("CiphertextBlob"), "EncryptionContext.caller": fmt.Sprint(caller)})
+				w := requestStyles[(caller+round)%len(requestStyles)]
+				sealed := h.callWithStyle(t, w, "Encrypt", params{"KeyId": key, "Plaintext": b64(plaintext), "EncryptionContext": name})
+				opened := h.callWithStyle(t, w, "Decrypt", params{"CiphertextBlob": sealed.text("CiphertextBlob"), "EncryptionContext.caller": fmt.Sprint(caller)})
 				if opened.text("Plaintext") != b64(plaintext) {
 					t.Errorf("caller %d opened %.200s", caller, opened.raw)
 				}
-				moved := h.callBy(t, w, "ReEncrypt", params{"CiphertextBlob": sealed.text("CiphertextBlob"), "DestinationKeyId": key, "SourceEncryptionContext": name})
-				opened = h.callBy(t, w, "Decrypt", params{"CiphertextBlob": moved.text("CiphertextBlob")})
+				moved := h.callWithStyle(t, w, "ReEncrypt", params{"CiphertextBlob": sealed.text("CiphertextBlob"), "DestinationKeyId": key, "SourceEncryptionContext": name})
+				opened = h.callWithStyle(t, w, "Decrypt", params{"CiphertextBlob": moved.text("CiphertextBlob")})
 				if opened.text("Plaintext") != b64(plaintext) {
 					t.Errorf("caller %d opened %.200s after ReEncrypt", caller, opened.raw)
 				}

@@ -20,18 +20,19 @@ import (
 type Limits struct {
 	Keys                  int // keys in the region
 	Aliases               int // aliases in the region
-	Plaintext             int // bytes that Encrypt takes, at most MaxPlaintext
+	Plaintext             int // bytes that Encrypt accepts, at most protocol.MaxPlaintext
 	KeyVersions           int // key versions in the region
 	NoncesPerKey          int // live nonces of one access key on this node
 	Nonces                int // live nonces on this node
 	ConnectionsPerAddress int // open connections of one client address
-	Connections           int // open connections of all
-	RequestMemory         int // bytes that requests and answers under way hold
-	// VersionInterval is the least time between two versions of a key that are asked for; negative: none.
+	Connections           int // open connections in total
+	RequestMemory         int // bytes held by requests and responses in flight
+	// VersionInterval is the minimum time between two versions of a key that CreateKeyVersion adds. A negative value
+	// means no minimum.
 	VersionInterval time.Duration
 }
 
-// Limits that are not configured.
+// Defaults for Limits.
 const (
 	DefaultNoncesPerKey          = 20_000_000
 	DefaultConnections           = 10_000
@@ -52,41 +53,42 @@ func (l *Limits) setDefaults() {
 	l.VersionInterval = cmp.Or(l.VersionInterval, protocol.DefaultVersionInterval)
 }
 
-// Config says what a Server serves and to whom.
+// Config configures a Server.
 type Config struct {
 	Backend    actions.Backend
 	RegionID   string             // such as cn-hangzhou
 	Account    string             // digits
 	NodeID     string             // sent as X-Meridian-Node
-	Peers      actions.Peers      // at the start, see Server.SetPeers
-	Identities *access.Identities // of the root
+	Peers      actions.Peers      // the initial peers; see Server.SetPeers
+	Identities *access.Identities // the root user's access keys
 	Limits     Limits
-	Audit      *audit.Recorder // nil: no trail is written
-	// Hosts are the names and addresses by which clients may call this node, without ports; an IPv6 address may
-	// stand in brackets. The address on which a connection arrived always counts.
+	Audit      *audit.Recorder // nil disables the audit log
+	// Hosts lists the names and addresses, without ports, that clients may use for this node. An IPv6 address may be in
+	// brackets. The local address of a connection is always accepted.
 	Hosts []string
-	// NonceFile is where Close writes used nonces, with mode 0600, and New takes them from. Empty: a request captured
-	// within the last half hour can be repeated after a restart.
+	// NonceFile is where Close saves the used nonces, with mode 0600, and where New loads them. If it is empty, a
+	// request captured within the last half hour can be replayed after a restart.
 	NonceFile string
-	// LastUsedFile keeps when access keys were last used. Empty: that is forgotten at a stop.
+	// LastUsedFile stores when each access key was last used. If it is empty, that is lost at shutdown.
 	LastUsedFile string
-	// UsageFile keeps who has used which key. Empty: likewise.
+	// UsageFile stores which callers have used which keys. If it is empty, that is lost at shutdown.
 	UsageFile string
-	// Process counts the processes of the node: a NonceFile is for the next one alone.
+	// Process counts the starts of the node. A NonceFile is valid only for the process after the one that wrote it.
 	Process uint64
-	// FirstStart says that the node has never served before. Otherwise, without a NonceFile, reads and cryptography are
-	// refused to requests that are dated before New.
+	// FirstStart is set if the node has never served before. Otherwise, if there is no saved NonceFile, reads and
+	// crypto requests that are dated before New are rejected.
 	FirstStart bool
-	// Restored is when the region lost the nonces of its last writes: all requests dated before are refused. Zero: never.
+	// Restored is when the region lost the nonces of its latest writes, or zero if it never did. All requests dated
+	// earlier are rejected.
 	Restored time.Time
 	Now      func() time.Time      // default time.Now
 	Logger   *slog.Logger          // default: discard
 	Metrics  prometheus.Registerer // default: none
 
-	generateKey func(crypto.Algorithm) (*crypto.PrivateKey, error) // tests have a quicker one
+	generateKey func(crypto.Algorithm) (*crypto.PrivateKey, error) // tests substitute a faster function
 }
 
-// check sets defaults and reports every mistake at once.
+// check fills in defaults and reports all configuration errors together.
 func (cfg *Config) check() error {
 	var problems []error
 	need := func(ok bool, format string, args ...any) {

@@ -32,7 +32,7 @@ func TestConsistencyHeadersAreChecked(t *testing.T) {
 		{actions.HeaderMinIndex, "1.5", false},
 		{actions.HeaderMinIndex, "18446744073709551616", false},
 	} {
-		for _, w := range []way{{method: http.MethodGet}, {method: http.MethodPost, v3: true}} {
+		for _, w := range []requestStyle{{method: http.MethodGet}, {method: http.MethodPost, v3: true}} {
 			request := h.request(w, "DescribeKey", params{"KeyId": key})
 			request.Header.Set(test.name, test.value)
 			r := h.send(t, h.server, w, request)
@@ -41,9 +41,9 @@ func TestConsistencyHeadersAreChecked(t *testing.T) {
 			}
 		}
 	}
-	request := h.request(way{method: http.MethodGet}, "DescribeKey", params{"KeyId": key})
+	request := h.request(requestStyle{method: http.MethodGet}, "DescribeKey", params{"KeyId": key})
 	request.Header[actions.HeaderMinIndex] = []string{"1", "2"}
-	if r := h.send(t, h.server, way{}, request); r.code != protocol.CodeInvalidParameter {
+	if r := h.send(t, h.server, requestStyle{}, request); r.code != protocol.CodeInvalidParameter {
 		t.Errorf("two values: %s", r.raw)
 	}
 }
@@ -52,14 +52,14 @@ func TestConsistencyHeadersAreChecked(t *testing.T) {
 func TestEveryAnswerNamesItsIndex(t *testing.T) {
 	h := newHarness(t, Limits{})
 	key := h.newKey(t)
-	good := h.request(way{method: http.MethodGet}, "DescribeKey", params{"KeyId": key})
-	unknown := h.request(way{method: http.MethodGet}, "DescribeKey", params{"KeyId": "00000000-0000-4000-8000-000000000000"})
-	forged := h.request(way{method: http.MethodGet}, "DescribeKey", params{"KeyId": key})
+	good := h.request(requestStyle{method: http.MethodGet}, "DescribeKey", params{"KeyId": key})
+	unknown := h.request(requestStyle{method: http.MethodGet}, "DescribeKey", params{"KeyId": "00000000-0000-4000-8000-000000000000"})
+	forged := h.request(requestStyle{method: http.MethodGet}, "DescribeKey", params{"KeyId": key})
 	forged.URL.RawQuery += "&More=1"
 	unsigned := newRequest(http.MethodGet, "Action=DescribeKey")
-	write := h.request(way{method: http.MethodGet}, "DisableKey", params{"KeyId": key})
+	write := h.request(requestStyle{method: http.MethodGet}, "DisableKey", params{"KeyId": key})
 	for name, request := range map[string]*http.Request{"good": good, "unknown key": unknown, "forged": forged, "unsigned": unsigned, "write": write} {
-		r := h.send(t, h.server, way{}, request)
+		r := h.send(t, h.server, requestStyle{}, request)
 		index, err := strconv.ParseUint(r.header.Get("X-Meridian-Index"), 10, 64)
 		if err != nil || index == 0 || index > h.Applied() || r.header.Get("X-Meridian-Region") == "" || r.header.Get("X-Meridian-Node") == "" {
 			t.Errorf("%s: %v", name, r.header)
@@ -119,7 +119,7 @@ func realRegion(t *testing.T, nodes int) (*harness, *clustertest.Cluster, []*Ser
 func TestConsistencyOnThreeNodes(t *testing.T) {
 	clustertest.Simulate(t, func(t *testing.T) {
 		h, region, servers := realRegion(t, 3)
-		w := way{method: http.MethodPost, v3: true}
+		w := requestStyle{method: http.MethodPost, v3: true}
 		ask := func(at int, action string, p params, header ...string) reply {
 			t.Helper()
 			request := h.request(w, action, p)

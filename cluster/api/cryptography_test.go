@@ -22,10 +22,10 @@ func TestEncryptDecrypt(t *testing.T) {
 	h := newHarness(t, Limits{})
 	key := h.newKey(t)
 	for _, size := range []int{1, 15, 16, 17, 32, 190, 1000, 4095, 4096} {
-		for _, w := range ways {
+		for _, w := range requestStyles {
 			plaintext := bytes.Repeat([]byte{byte(size), 0xff}, size)[:size]
-			sealed := h.callBy(t, w, "Encrypt", params{"KeyId": key, "Plaintext": base64.StdEncoding.EncodeToString(plaintext)})
-			opened := h.callBy(t, w, "Decrypt", params{"CiphertextBlob": sealed.text("CiphertextBlob")})
+			sealed := h.callWithStyle(t, w, "Encrypt", params{"KeyId": key, "Plaintext": base64.StdEncoding.EncodeToString(plaintext)})
+			opened := h.callWithStyle(t, w, "Decrypt", params{"CiphertextBlob": sealed.text("CiphertextBlob")})
 			if !bytes.Equal(unb64(t, opened.text("Plaintext")), plaintext) {
 				t.Fatalf("%v, %d bytes: opened %s", w, size, opened.raw)
 			}
@@ -48,7 +48,7 @@ func TestPlaintextLimit(t *testing.T) {
 	h.fails(t, protocol.CodeInvalidParameter, "Encrypt", params{"KeyId": key, "Plaintext": base64.StdEncoding.EncodeToString(make([]byte, protocol.MaxPlaintext+1))})
 
 	narrow, _ := h.newServer(t, Limits{Plaintext: 16})
-	post := way{method: http.MethodPost}
+	post := requestStyle{method: http.MethodPost}
 	if r := h.send(t, narrow, post, h.request(post, "Decrypt", params{"CiphertextBlob": blob})); r.text("Plaintext") != most {
 		t.Errorf("opening is limited: %.200s", r.raw)
 	}
@@ -356,7 +356,7 @@ func TestBlobOfAnotherRegion(t *testing.T) {
 func TestKeysOfAnotherSpec(t *testing.T) {
 	h := newHarness(t, Limits{})
 	id := h.sharedKey(t, "RSA_2048", "")
-	export := with(scenes["GenerateAndExportDataKey"](t, h), "KeyId", id)
+	export := with(fixtures["GenerateAndExportDataKey"](t, h), "KeyId", id)
 	if r := h.fails(t, protocol.CodeUnsupportedOperation, "ExportDataKey", with(export, "CiphertextBlob", blobNaming(t, id), "EncryptionContext", "-")); !strings.Contains(r.message(), "RSA_2048") {
 		t.Error(r.message())
 	}
@@ -396,12 +396,12 @@ func TestWorkIsDoneTwice(t *testing.T) {
 		if a.Kind == protocol.KindWrite {
 			continue
 		}
-		for _, w := range ways {
-			p := scenes[a.Name](t, h)
+		for _, w := range requestStyles {
+			p := fixtures[a.Name](t, h)
 			h.again = func() {}
-			r := h.callBy(t, w, a.Name, p)
+			r := h.callWithStyle(t, w, a.Name, p)
 			h.again = nil
-			if r.code != alwaysRefused[a.Name] || strings.Count(r.raw, "RequestId") > 2 || strings.Count(r.raw, `"RequestId"`) > 1 {
+			if r.code != alwaysRejected[a.Name] || strings.Count(r.raw, "RequestId") > 2 || strings.Count(r.raw, `"RequestId"`) > 1 {
 				t.Errorf("%s %v: %s", a.Name, w, r.raw)
 			}
 			if blob := r.text("CiphertextBlob"); blob != "" && a.Name == "GenerateDataKey" {
@@ -412,7 +412,7 @@ func TestWorkIsDoneTwice(t *testing.T) {
 			}
 		}
 	}
-	p := scenes["Decrypt"](t, h)
+	p := fixtures["Decrypt"](t, h)
 	blob, err := parseTestBlob(unb64(t, p["CiphertextBlob"]))
 	if err != nil {
 		t.Fatal(err)

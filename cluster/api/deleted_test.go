@@ -13,7 +13,7 @@ import (
 func TestDeletedKeysAreOnlyTheRootsToSee(t *testing.T) {
 	b := newBatches(t)
 	b.levels = cluster.Levels{Region: 1, Common: store.GuardLevel}
-	b.own(t, noRefusal, "RaiseFeatureLevel", nil)
+	b.own(t, noRejection, "RaiseFeatureLevel", nil)
 	before := b.ok(t, "ListKeys", nil).number("TotalCount")
 	var keys []string
 	for range 101 {
@@ -53,7 +53,7 @@ func TestDeletedKeysAreOnlyTheRootsToSee(t *testing.T) {
 	for _, action := range []string{"ListDeletedKeys", "UndeleteKey", "RevokeNode"} {
 		user.own(t, protocol.CodeForbiddenNoPermission, action, with(one, "NodeId", "n1"))
 	}
-	b.own(t, noRefusal, "UndeleteKey", one)
+	b.own(t, noRejection, "UndeleteKey", one)
 	b.own(t, protocol.CodeForbiddenKeyNotFound, "UndeleteKey", one)
 	b.fails(t, protocol.CodeRejectedDisabled, "Decrypt", blob)
 	page("", 100, false)

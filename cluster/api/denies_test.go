@@ -96,13 +96,13 @@ func TestNewPoliciesNeedTheirFeatureLevel(t *testing.T) {
 }
 
 func TestImportRestoresNoRemovedRight(t *testing.T) {
-	for name, remove := range map[string]func(j *journey, u *harness, first params){
-		"an older export after a newer one": func(j *journey, u *harness, first params) {
+	for name, remove := range map[string]func(j *userTransfer, u *harness, first params){
+		"an older export after a newer one": func(j *userTransfer, u *harness, first params) {
 			u.may(t, deny("kms:*", "*"))
 			j.carry(t, u)
 			says(t, j.there.fails(t, protocol.CodeEntityAlreadyExistsUser, "ImportUser", first), "newer export")
 		},
-		"an older export that recreates the user": func(j *journey, u *harness, first params) {
+		"an older export that recreates the user": func(j *userTransfer, u *harness, first params) {
 			j.carry(t, u)
 			for _, action := range []string{"DetachPolicyFromUser", "DeleteAccessKey", "DeleteUser"} {
 				j.there.ok(t, action, u.named())
@@ -110,11 +110,11 @@ func TestImportRestoresNoRemovedRight(t *testing.T) {
 			says(t, j.there.fails(t, protocol.CodeEntityAlreadyExistsUser, "ImportUser", with(first, "Recreate", "true")), "newer export")
 			says(t, j.there.ok(t, "ImportUser", with(j.export(t, u), "Recreate", "true")), "the user is made")
 		},
-		"a policy that was detached here": func(j *journey, u *harness, _ params) {
+		"a policy that was detached here": func(j *userTransfer, u *harness, _ params) {
 			j.there.ok(t, "DetachPolicyFromUser", u.named())
 			j.carry(t, u, "stays detached")
 		},
-		"a user that was deleted here": func(j *journey, u *harness, _ params) {
+		"a user that was deleted here": func(j *userTransfer, u *harness, _ params) {
 			for _, action := range []string{"DetachPolicyFromUser", "DeleteAccessKey", "DeleteUser"} {
 				j.there.ok(t, action, u.named())
 			}
@@ -122,7 +122,7 @@ func TestImportRestoresNoRemovedRight(t *testing.T) {
 			j.there.fails(t, protocol.CodeEntityNotExistUser, "GetUser", u.named())
 		},
 	} {
-		j := newJourney(t)
+		j := newUserTransfer(t)
 		u, key := j.here.newUser(t, allow("kms:Encrypt", "*")), j.there.newKey(t)
 		first := j.export(t, u)
 		j.there.ok(t, "ImportUser", first)
@@ -135,7 +135,7 @@ func TestImportRestoresNoRemovedRight(t *testing.T) {
 }
 
 func TestImportKeepsADenyWhenAnAliasMoves(t *testing.T) {
-	j := newJourney(t)
+	j := newUserTransfer(t)
 	here, there := j.here.keyCalled(t, "alias/pay"), j.there.keyCalled(t, "alias/pay")
 	u := j.here.newUser(t, allow("kms:Encrypt", "*"), deny("kms:Encrypt", kmsARN+"key/"+here))
 	j.carry(t, u)

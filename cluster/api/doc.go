@@ -1,8 +1,15 @@
-// Package api answers the KMS API of 2016-01-20 over HTTP: requests are signed forms, answers are JSON or XML.
+// Package api serves the Alibaba Cloud KMS API (version 2016-01-20), parts of RAM and STS, and Meridian's own actions
+// over HTTP. Requests are signed forms; responses are JSON or XML.
 //
-// A [Server] leads each request through four packages, and counts the memory that it holds on the way:
+// A [Server] passes each request through these packages:
 //
-//	conns: whose connection -> wire: what it says -> auth: who signed it -> actions: the work -> wire: the answer
+//  1. conns attributes the connection to a client and limits connections.
+//  2. wire parses the request.
+//  3. auth verifies the signature and rejects replays.
+//  4. actions authorizes the request and runs its handler, which is in a package below actions.
+//  5. wire encodes the response.
 //
-// Requests carry plaintext, in the query too: no query is ever logged, and no panic logs its arguments.
+// The server charges each request's memory to its sender, and completes the request's audit record before it responds.
+// Requests carry plaintext, even in the query string, so neither a query nor the arguments in a panic's stack are ever
+// logged.
 package api

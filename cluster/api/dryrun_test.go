@@ -60,19 +60,19 @@ func TestEveryDryRun(t *testing.T) {
 		if !a.DryRun {
 			continue
 		}
-		for _, w := range ways {
-			p := with(scenes[a.Name](t, h), "DryRun", "true")
-			r := h.callBy(t, w, a.Name, p)
+		for _, w := range requestStyles {
+			p := with(fixtures[a.Name](t, h), "DryRun", "true")
+			r := h.callWithStyle(t, w, a.Name, p)
 			if r.code != protocol.CodeDryRunOperationError {
 				t.Errorf("%s %v: %s", a.Name, w, r.raw)
 			}
-			for _, m := range a.Answers {
+			for _, m := range a.ResponseFields {
 				if r.body[m.Path] != nil {
 					t.Errorf("%s %v answers %s: %s", a.Name, w, m.Path, r.raw)
 				}
 			}
 		}
-		p := with(scenes[a.Name](t, h), "DryRun", "true")
+		p := with(fixtures[a.Name](t, h), "DryRun", "true")
 		for _, spec := range a.Params {
 			if spec.Required {
 				if r := h.fails(t, protocol.CodeValidationError, a.Name, with(p, spec.Name, "-")); !strings.Contains(r.message(), spec.Name) {
@@ -89,7 +89,7 @@ func TestEveryDryRun(t *testing.T) {
 // A dry run uses up its nonce.
 func TestDryRunUsesNonce(t *testing.T) {
 	h := newHarness(t, Limits{})
-	w := way{method: "GET"}
+	w := requestStyle{method: "GET"}
 	r := h.request(w, "GenerateDataKey", params{"KeyId": h.newKey(t), "DryRun": "true"})
 	if got := h.send(t, h.server, w, r.Clone(t.Context())); got.code != protocol.CodeDryRunOperationError {
 		t.Fatal(got.raw)

@@ -13,45 +13,46 @@ import (
 	"meridian/cluster/api/wire"
 )
 
-// exchange is one request and its answer. Once it is wiped it serves the next.
+// exchange holds one request and its response. Exchanges are wiped and reused through a pool.
 type exchange struct {
-	server  *Server
-	request wire.Request
-	call    *actions.Call
-	answer  wire.Answer
-	account account
+	server   *Server
+	request  wire.Request
+	call     *actions.Call
+	response wire.Answer
+	account  memoryAccount
 }
 
 func newExchange(s *Server) *exchange {
 	x := &exchange{server: s}
-	x.call = s.service.NewCall(&x.answer)
+	x.call = s.service.NewCall(&x.response)
 	x.account.init(s)
 	return x
 }
 
-// ServeHTTP answers one request. It writes nothing but the answer: errors are answers too.
+// ServeHTTP serves one request. Every failure is sent as an API error response.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	began := time.Now()
+	start := time.Now()
 	s.metrics.inFlight.Inc()
 	x := s.exchanges.Get().(*exchange)
-	x.account.open(w, r, x.call.Size()+cap(x.answer.Bytes()))
+	x.account.begin(w, r, x.call.Size()+cap(x.response.Bytes()))
 	defer func() {
-		x.answer.Wipe()
+		x.response.Wipe()
 		x.call.Record.Reset()
-		x.account.close()
+		x.account.release()
 		s.exchanges.Put(x)
 		s.metrics.inFlight.Dec()
 	}()
-	out := x.conclude(r, began, x.run(r))
-	s.metrics.observe(out.action, out.code, time.Since(began))
+	out := x.finish(r, start, x.run(r))
+	s.metrics.observe(out.action, out.code, time.Since(start))
 	if out.stream != nil {
-		s.send(w, out.requestID, out.stream)
+		s.streamBackup(w, out.requestID, out.stream)
 		return
 	}
 	x.write(w, r, &out)
 }
 
-// run takes a request through the steps of the protocol. It leaves the finished answer, or returns the error to answer with.
+// run parses, authenticates and handles a request. It leaves the finished response in x.response, or returns the error
+// to respond with.
 func (x *exchange) run(r *http.Request) (failure *wire.Error) {
 	s := x.server
 	c := x.call
@@ -63,7 +64,7 @@ func (x *exchange) run(r *http.Request) (failure *wire.Error) {
 			failure = c.Recovered(p)
 		}
 	}()
-	failure = cmp.Or(x.account.refusal, x.request.Parse(r, x.account.arriving))
+	failure = cmp.Or(x.account.rejection, x.request.Parse(r, x.account.reserveBody))
 	if failure != nil {
 		return failure
 	}
@@ -74,27 +75,30 @@ func (x *exchange) run(r *http.Request) (failure *wire.Error) {
 		c.RecordCaller(&x.request, false)
 		return c.Failure(err)
 	}
-	c.Action, _ = actions.Lookup(x.request.Claim.Version, x.request.Claim.Action) // one that is unknown is told later
-	failure = s.nonces.Use(c.Caller, now, x.writes())
+	// Call.Run reports an unknown action.
+	c.Action, _ = actions.Lookup(x.request.Claim.Version, x.request.Claim.Action)
+	failure = s.nonces.Use(c.Caller, now, x.isWrite())
 	c.RecordCaller(&x.request, failure == nil || failure.Code != protocol.CodeSignatureNonceUsed)
 	if failure != nil {
 		return failure
 	}
-	// Only now: anybody can repeat a request.
-	s.seen.Used(c.Identity.AccessKeyID, now)
-	failure = x.account.working(c.Owner(), &x.request)
+	// Count the use only after the nonce check, because an attacker can replay a signed request.
+	s.activity.Used(c.Identity.AccessKeyID, now)
+	failure = x.account.chargeCaller(c.Owner(), &x.request)
 	if failure != nil {
 		return failure
 	}
 	return c.Run(&x.request)
 }
 
-func (x *exchange) writes() bool {
+func (x *exchange) isWrite() bool {
 	return x.call.Action != nil && x.call.Action.Kind == protocol.KindWrite
 }
 
-// remember keeps the refusal of a known access key, or of a row of its batch. Floods that are throttled would only push others out.
-func (x *exchange) remember(failure *wire.Error) {
+// rememberRejection keeps a rejected request of a known access key, or the first denied row of its batch, for
+// ExplainRefusal. It skips dry runs that would have succeeded, server errors, and throttled requests, a flood of which
+// would evict the useful entries.
+func (x *exchange) rememberRejection(failure *wire.Error) {
 	c := x.call
 	code := protocol.CodeForbiddenNoPermission
 	switch {
@@ -113,65 +117,68 @@ func (x *exchange) remember(failure *wire.Error) {
 	if a, _ := actions.Lookup(x.request.Claim.Version, x.request.Claim.Action); a != nil {
 		r.Action = a.Name
 	}
-	x.server.seen.Refused(r)
+	x.server.activity.Refused(r)
 }
 
-// result is what is left of a request while its answer is written.
-type result struct {
+// requestResult holds the data of a request that is still needed while its response is written.
+type requestResult struct {
 	requestID, code string
 	action          *actions.Action
 	status          int
 	retryAfter      time.Duration
 	index           uint64
 	stream          io.ReadCloser
-	unread          bool // some of the body
+	unread          bool // part of the request body was not read
 }
 
-// conclude gives back all but the answer, for which it finds room, and returns when the request has its line in the audit trail.
-func (x *exchange) conclude(r *http.Request, began time.Time, failure *wire.Error) result {
+// finish wipes the request, reserves memory for the response and completes the audit record. If the record cannot be
+// written, it replaces the response with an error.
+func (x *exchange) finish(r *http.Request, start time.Time, failure *wire.Error) requestResult {
 	c := x.call
 	format := x.request.Format
-	writes := x.writes()
-	out := result{requestID: c.RequestID, code: codeOK, action: c.Action, status: http.StatusOK, index: c.Index, stream: c.Stream, unread: !x.request.Whole}
+	isWrite := x.isWrite()
+	out := requestResult{requestID: c.RequestID, code: codeOK, action: c.Action, status: http.StatusOK, index: c.Index, stream: c.Stream, unread: !x.request.Whole}
 	fail := func(e *wire.Error) {
 		out.code = e.Code
 		out.status = e.Status
 		out.retryAfter = e.RetryAfter
-		x.answer.Fail(format, e, out.requestID, r.Host)
+		x.response.Fail(format, e, out.requestID, r.Host)
 	}
 	if failure != nil {
 		fail(failure)
 	}
-	x.remember(failure)
+	x.rememberRejection(failure)
 	c.Record.Minor = c.IsMinor(failure)
 	x.server.cfg.Audit.Describe(c.Record)
-	x.account.arrived(len(x.request.Body))
+	x.account.reportRequestSize(len(x.request.Body))
 	x.request.Wipe()
 	c.Wipe()
-	size := func() int { return x.request.Size() + c.Size() + cap(x.answer.Bytes()) }
-	if out.stream == nil && !x.account.leaving(size()) {
-		if !writes { // a write may be done, and 429 would say that it is not
-			fail(x.account.refusal)
+	size := func() int { return x.request.Size() + c.Size() + cap(x.response.Bytes()) }
+	if out.stream == nil && !x.account.reserveResponse(size()) {
+		if !isWrite { // a write may have been applied, and 429 would claim that it was not
+			fail(x.account.rejection)
 		}
-		x.account.refusing(size())
+		x.account.reserveRejection(size())
 	}
-	if x.server.cfg.Audit.Conclude(c.Record, out.code, time.Since(began)) != nil { // the trail has logged why
+	// the recorder has logged the cause
+	if x.server.cfg.Audit.Conclude(c.Record, out.code, time.Since(start)) != nil {
 		if out.stream != nil {
-			_ = out.stream.Close() // nothing of it is wanted
+			_ = out.stream.Close() // the stream is discarded
 			out.stream = nil
 		}
 		if c.Record.Begun() {
 			fail(actions.ErrOutcomeUnknown(out.requestID))
 		} else {
-			fail(actions.ErrUnrecorded())
+			fail(actions.ErrAuditUnavailable())
 		}
 	}
 	x.countUses(&out)
 	return out
 }
 
-// countUses counts the versions that a crypto call has used, and of a batch the rows that were done.
-func (x *exchange) countUses(out *result) {
+// countUses updates the usage statistics of the key versions that a successful crypto call used. Each successful row of
+// a batch counts as a call.
+func (x *exchange) countUses(out *requestResult) {
 	if out.code != codeOK || out.action.Kind != protocol.KindCrypto {
 		return
 	}
@@ -196,48 +203,53 @@ var (
 // maxDigits is the length of the largest number in a header.
 const maxDigits = 20
 
-// write sends headers and the finished document, and returns when they have left.
-func (x *exchange) write(w http.ResponseWriter, r *http.Request, out *result) {
+// write sends the headers and the finished response.
+func (x *exchange) write(w http.ResponseWriter, r *http.Request, out *requestResult) {
 	s := x.server
 	h := w.Header()
-	body := x.answer.Bytes()
-	h["Content-Type"], h["Cache-Control"] = x.answer.ContentType(), noStore
-	h["X-Meridian-Region"], h["X-Meridian-Node"] = s.region, s.node
+	body := x.response.Bytes()
+	h["Content-Type"] = x.response.ContentType()
+	h["Cache-Control"] = noStore
+	h["X-Meridian-Region"] = s.region
+	h["X-Meridian-Node"] = s.node
 	if out.index == 0 {
-		out.index = s.cfg.Backend.Applied() // nothing was read, or not yet
+		out.index = s.cfg.Backend.Applied() // the request did not read the state
 	}
-	// All other values share one string and one array.
+	// To save allocations, the remaining values share one string and one slice.
 	var text [2 * maxDigits]byte
 	index := strconv.AppendUint(text[:0], out.index, 10)
 	numbers := string(strconv.AppendInt(index, int64(len(body)), 10))
 	values := []string{out.requestID, numbers[:len(index)], numbers[len(index):]}
-	h["X-Acs-Request-Id"], h["Content-Length"] = values[0:1:1], values[2:3:3]
+	h["X-Acs-Request-Id"] = values[0:1:1]
+	h["Content-Length"] = values[2:3:3]
 	if out.index > 0 {
 		h["X-Meridian-Index"] = values[1:2:2]
 	}
 	if out.retryAfter > 0 {
 		h["Retry-After"] = []string{strconv.Itoa(wire.RetrySeconds(out.retryAfter))}
 	}
-	if x.account.surplus || r.ProtoMajor == 1 && (out.unread || x.account.interrupted.Load()) {
+	if x.account.overConnLimit || r.ProtoMajor == 1 && (out.unread || x.account.interrupted.Load()) {
 		h["Connection"] = closeConn
 	}
-	// Errors from here on say that the caller is gone, and have no one to go to.
-	if line, ok := w.(responseControl); ok {
+	// Errors from here on mean that the client is gone, so they are ignored.
+	if control, ok := w.(responseControl); ok {
 		now := time.Now()
-		_ = line.SetWriteDeadline(now.Add(answerTimeout + time.Duration(len(body))*time.Second/slowestAnswer))
-		if out.unread { // net/http reads on, so that no reset overtakes the answer
-			_ = line.SetReadDeadline(now.Add(slowRequest))
+		_ = control.SetWriteDeadline(now.Add(responseTimeout + time.Duration(len(body))*time.Second/minResponseRate))
+		if out.unread { // net/http drains the body, so that a TCP reset does not overtake the response
+			_ = control.SetReadDeadline(now.Add(evictionGrace))
 			defer r.Body.Close()
 		}
-		if r.ProtoMajor > 1 || out.unread || x.account.head > 2*requestBytes { // else Write leaves no more than the connection's own buffer holds
-			defer line.Flush()
+		// Flush while the memory is still reserved. In the other cases, Write leaves no more behind than the
+		// connection's own buffer holds.
+		if r.ProtoMajor > 1 || out.unread || x.account.headerMemory > 2*requestBytes {
+			defer control.Flush()
 		}
 	}
 	w.WriteHeader(out.status)
 	_, _ = w.Write(body)
 }
 
-// responseControl is what the writers of net/http can do.
+// responseControl is implemented by net/http's response writers.
 type responseControl interface {
 	http.Flusher
 	SetReadDeadline(time.Time) error

@@ -27,10 +27,10 @@ func (r reply) has(t *testing.T, want params) {
 
 func TestExplainRefusal(t *testing.T) {
 	h := newHarness(t, Limits{})
-	p := with(aliasScene(true, false)(t, h), "Plaintext", "AA==")
+	p := with(aliasFixture(true, false)(t, h), "Plaintext", "AA==")
 	key, nearest, denying := p["KeyId"], allow("kms:Encrypt", "*", forApp("pay")), deny("kms:Encrypt", "*", whom("*"))
 	p["KeyId"] = p["AliasName"]
-	u := h.newUser(t, allow("kms:Decrypt", kmsARN+"key/"+absentKey), nearest).elsewhere(t)
+	u := h.newUser(t, allow("kms:Decrypt", kmsARN+"key/"+absentKey), nearest).onNewNode(t)
 
 	refusal := u.fails(t, forbidden, "Encrypt", p)
 	if !strings.HasSuffix(refusal.text("Recommend"), "meridian explain "+refusal.text("RequestId")) || strings.Contains(refusal.raw, "pay") {
@@ -49,7 +49,7 @@ func TestExplainRefusal(t *testing.T) {
 	byKey := u.fails(t, protocol.CodeAccessDeniedError, "Encrypt", with(p, "EncryptionContext", pay, "DryRun", "true"))
 	h.explain(t, byKey).has(t, params{"Permission.Decision": "Denied", "Permission.PolicyName": "", "Permission.Statement": denying})
 	h.explain(t, u.fails(t, forbidden, "ListDeletedKeys", nil)).has(t, params{"Permission.Decision": "RootOnly"})
-	h.explain(t, u.try(t, "ExportDataKeys", moreScenes["ExportDataKeys"](t, h))).has(t, params{"RefusedWith": forbidden, "Permission.Action": "kms:ExportDataKey"})
+	h.explain(t, u.try(t, "ExportDataKeys", moreFixtures["ExportDataKeys"](t, h))).has(t, params{"RefusedWith": forbidden, "Permission.Action": "kms:ExportDataKey"})
 
 	// A statement is for who may read its policy; the refused user has no right to an explanation.
 	u.fails(t, forbidden, "ExplainRefusal", params{"Request": refusal.text("RequestId")})
@@ -66,7 +66,7 @@ func TestLittleIsKeptOfARefusal(t *testing.T) {
 	u, key := h.newUser(t), h.newKey(t)
 	h.setKeyPolicy(t, key, allow("kms:*", "*", whom("user/"+u.user), when("StringEquals", "kms:tag/"+strings.Repeat("x", 30_000), "x")))
 	r := u.fails(t, forbidden, "DescribeKey", params{"KeyId": key})
-	if kept, err := h.server.seen.Answer(t.Context(), []byte(`{"RequestID":"`+r.text("RequestId")+`"}`)); err != nil || len(kept) > 4<<10 {
+	if kept, err := h.server.activity.Answer(t.Context(), []byte(`{"RequestID":"`+r.text("RequestId")+`"}`)); err != nil || len(kept) > 4<<10 {
 		t.Errorf("%d bytes, %v", len(kept), err)
 	}
 }
@@ -79,16 +79,16 @@ func TestWhichRefusalsAreKept(t *testing.T) {
 	wrong.secret = testSecret
 	unknown.accessKey, _ = access.NewAccessKey()
 	p := params{"KeyId": h.newKey(t), "Plaintext": canary, "EncryptionContext": `{"app":"` + canary + `"}`}
-	late := u.request(ways[0], "Encrypt", p)
+	late := u.request(requestStyles[0], "Encrypt", p)
 	dated := h.clock.now()
 	h.clock.advance(time.Hour)
-	expired := u.send(t, u.server, ways[0], late)
+	expired := u.send(t, u.server, requestStyles[0], late)
 	h.explain(t, expired).has(t, params{"CallerTime": dated.Format(wire.TimeLayout), "Time": h.clock.now().Format(wire.TimeLayout)})
 	for _, r := range []reply{
 		expired, u.fails(t, forbidden, "Encrypt", p), u.fails(t, forbidden, "Encrypt", with(p, "KeyId", canary)),
 		wrong.fails(t, protocol.CodeSignatureDoesNotMatch, "Encrypt", p), u.fails(t, protocol.CodeInvalidActionNotFound, canary, p),
 	} {
-		kept, err := h.server.seen.Answer(t.Context(), []byte(`{"RequestID":"`+r.text("RequestId")+`"}`))
+		kept, err := h.server.activity.Answer(t.Context(), []byte(`{"RequestID":"`+r.text("RequestId")+`"}`))
 		if h.explain(t, r).has(t, params{"RefusedWith": r.code}); err != nil || strings.Contains(string(kept), canary) {
 			t.Errorf("a parameter is kept: %s, %v", kept, err)
 		}
@@ -106,7 +106,7 @@ func TestLastUse(t *testing.T) {
 	h := newHarness(t, Limits{})
 	path := filepath.Join(t.TempDir(), "last-used")
 	keeping := func(c *Config) { c.LastUsedFile = path }
-	u := h.newUser(t).elsewhere(t, keeping)
+	u := h.newUser(t).onNewNode(t, keeping)
 	made := h.clock.now().Format(wire.TimeLayout)
 	want := func(at string) {
 		t.Helper()
@@ -115,23 +115,23 @@ func TestLastUse(t *testing.T) {
 	want("")
 	h.clock.advance(time.Minute)
 	used := h.clock.now().Format(wire.TimeLayout)
-	request := u.request(ways[0], "ListKeys", nil)
-	u.send(t, u.server, ways[0], cloneRequest(t, request)) // refused, but signed
+	request := u.request(requestStyles[0], "ListKeys", nil)
+	u.send(t, u.server, requestStyles[0], cloneRequest(t, request)) // refused, but signed
 	want(used)
 
 	// Anybody can repeat a request, or claim an access key.
 	h.clock.advance(time.Minute)
-	u.send(t, u.server, ways[0], request).has(t, params{"Code": protocol.CodeSignatureNonceUsed})
+	u.send(t, u.server, requestStyles[0], request).has(t, params{"Code": protocol.CodeSignatureNonceUsed})
 	u.secret = testSecret
 	u.fails(t, protocol.CodeSignatureDoesNotMatch, "ListKeys", nil)
 	want(used)
-	if here, there := h.server.seen.LastUsed(testAccessKey), u.server.seen.LastUsed(testAccessKey); !here.Equal(h.clock.now()) || !there.IsZero() {
+	if here, there := h.server.activity.LastUsed(testAccessKey), u.server.activity.LastUsed(testAccessKey); !here.Equal(h.clock.now()) || !there.IsZero() {
 		t.Errorf("the root was last used at %v, and at %v on a node that it never asked", here, there)
 	}
 
 	u.server.Close()
 	h.memories[access.Topic] = h.memories[access.Topic][:1]
 	want("")
-	u.elsewhere(t, keeping)
+	u.onNewNode(t, keeping)
 	want(used)
 }

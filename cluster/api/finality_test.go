@@ -47,7 +47,7 @@ func TestNoActionRestsOnAStaleIdentity(t *testing.T) {
 	gone, back, later := h.newUser(t, allow("*", "*")), h.newUser(t), h.newUser(t)
 	requests := map[string]params{}
 	for _, a := range allActions() {
-		requests[a.Name] = sceneOf(t, h, &a)
+		requests[a.Name] = fixtureOf(t, h, &a)
 	}
 	h.ok(t, "RestrictUser", back.named("Status", "Inactive"))
 	h.fallBehind(t)
@@ -73,8 +73,8 @@ func TestOnlyTheLastViewCounts(t *testing.T) {
 	}
 }
 
-// overtaken has change come between the judging and the applying of the user's next command, and counts those that f makes.
-func (h *harness) overtaken(change, f func()) (commands int) {
+// withConflict has change come between the judging and the applying of the user's next command, and counts those that f makes.
+func (h *harness) withConflict(change, f func()) (commands int) {
 	h.proposing = func(c *storepb.Command) {
 		if c.GetGrounds().GetAccessKeyId() == h.accessKey {
 			if commands++; commands == 1 {
@@ -116,7 +116,7 @@ func TestWhatOvertakesAWrite(t *testing.T) {
 	} {
 		u, key = h.newUser(t, allow("kms:*", "*", when("StringNotEquals", "kms:tag/team", "red"))), h.newKey(t)
 		var r reply
-		commands := u.overtaken(tt.change, func() { r = u.call(t, "DisableKey", params{"KeyId": key}) })
+		commands := u.withConflict(tt.change, func() { r = u.call(t, "DisableKey", params{"KeyId": key}) })
 		if state := h.key(t, key).State.String(); r.code != tt.code || commands != tt.commands || (state == "Disabled") != (tt.code == "") {
 			t.Errorf("%s: %s after %d commands, and the key is %s", name, r.raw, commands, state)
 		}
@@ -128,21 +128,21 @@ func TestEveryWriteIsJudgedAgain(t *testing.T) {
 	h := newHarness(t, Limits{})
 	u := h.newUser(t, allow("*", "*"))
 	// A node makes one change to users after the other, so those that overtake come from another.
-	managed, second := u.elsewhere(t), u.elsewhere(t)
+	managed, second := u.onNewNode(t), u.onNewNode(t)
 	eachAction(t, func(t *testing.T, a *actions.Action) {
 		if a.Kind != protocol.KindWrite || forRootAlone(a) {
 			return
 		}
-		request := u.request(ways[1], a.Name, sceneOf(t, h, a))
+		request := u.request(requestStyles[1], a.Name, fixtureOf(t, h, a))
 		again := cloneRequest(t, request)
 		var r reply
-		u.overtaken(func() { managed.may(t, deny("*", "*")) }, func() { r = u.send(t, u.server, ways[1], request) })
+		u.withConflict(func() { managed.may(t, deny("*", "*")) }, func() { r = u.send(t, u.server, requestStyles[1], request) })
 		if r.code != deniedCode(a) {
 			t.Errorf("after its right was taken: %s", r.raw)
 		}
 		renew := func() { managed.may(t, allow("*", "*")) }
 		renew()
-		if commands := u.overtaken(renew, func() { r = u.send(t, second.server, ways[1], again) }); r.code != "" || commands != 2 {
+		if commands := u.withConflict(renew, func() { r = u.send(t, second.server, requestStyles[1], again) }); r.code != "" || commands != 2 {
 			t.Errorf("after its right was renewed: %s, by %d commands", r.raw, commands)
 		}
 	})
@@ -167,8 +167,8 @@ func TestAliasThatMovesIsJudgedAgain(t *testing.T) {
 	theirs := h.newKey(t)
 	u := h.newUser(t, allow("kms:*", "*"), deny("kms:*", kmsARN+"key/"+theirs))
 	for _, action := range []string{"UpdateAlias", "DeleteAlias"} {
-		p := aliasScene(true, true)(t, h)
-		u.overtaken(func() { h.ok(t, "UpdateAlias", with(p, "KeyId", theirs)) }, func() { u.fails(t, forbidden, action, p) })
+		p := aliasFixture(true, true)(t, h)
+		u.withConflict(func() { h.ok(t, "UpdateAlias", with(p, "KeyId", theirs)) }, func() { u.fails(t, forbidden, action, p) })
 	}
 }
 
@@ -189,7 +189,7 @@ func TestUsersOnThreeNodes(t *testing.T) {
 		u := h.newUser(t, allow("meridian:DescribeCluster meridian:SaveBackup", "*"))
 		answers := func(code string, s *Server, action string) {
 			t.Helper()
-			if r := u.send(t, s, ways[0], u.request(ways[0], action, nil)); r.code != code {
+			if r := u.send(t, s, requestStyles[0], u.request(requestStyles[0], action, nil)); r.code != code {
 				t.Errorf("%s: %.200q, want code %q", action, r.raw, code)
 			}
 		}

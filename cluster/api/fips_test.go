@@ -41,8 +41,8 @@ func TestInFIPSMode(t *testing.T) {
 	h := newHarness(t, Limits{})
 	for i := range actions.KMS() {
 		a := &actions.KMS()[i]
-		for _, w := range ways {
-			if r := h.callBy(t, w, a.Name, scenes[a.Name](t, h)); r.code != alwaysRefused[a.Name] {
+		for _, w := range requestStyles {
+			if r := h.callWithStyle(t, w, a.Name, fixtures[a.Name](t, h)); r.code != alwaysRejected[a.Name] {
 				t.Errorf("%s %v: %s", a.Name, w, r.raw)
 			}
 		}
@@ -62,7 +62,7 @@ func TestInFIPSOnlyMode(t *testing.T) {
 	h := newHarness(t, Limits{})
 	call := func(action string, p params) reply {
 		t.Helper()
-		r := h.callBy(t, way{method: http.MethodPost, v3: true}, action, p)
+		r := h.callWithStyle(t, requestStyle{method: http.MethodPost, v3: true}, action, p)
 		if r.code == protocol.CodeInternalFailure {
 			t.Errorf("%s: %s", action, r.raw)
 		}
@@ -163,7 +163,7 @@ func (h *harness) batchesInFIPSOnlyMode(t *testing.T, call func(string, params) 
 		if message, err = public.Seal(journey, make([]byte, n)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := b.rows(t, "ImportDataKeys", importBody(t, message, sealedFor{key, ``})); refusal(err) != protocol.CodeParseRequestParameterException {
+		if _, err := b.rows(t, "ImportDataKeys", importBody(t, message, sealedFor{key, ``})); errorCode(err) != protocol.CodeParseRequestParameterException {
 			t.Errorf("a message of %d bytes: %v", n, err)
 		}
 	}

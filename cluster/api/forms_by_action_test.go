@@ -16,17 +16,17 @@ import (
 	"meridian/cluster/api/protocol"
 )
 
-// formScene has a ciphertext of "hello" in a context, and for each action that reads a context a call that succeeds.
-type formScene struct {
+// formFixture has a ciphertext of "hello" in a context, and for each action that reads a context a call that succeeds.
+type formFixture struct {
 	*harness
 	calls map[string]params
 }
 
-func newFormScene(t *testing.T, h *harness, key, context string) formScene {
+func newFormFixture(t *testing.T, h *harness, key, context string) formFixture {
 	blob := h.encrypt(t, key, "hello", "EncryptionContext", context)
 	opening, sealing := params{"CiphertextBlob": blob, "EncryptionContext": context}, params{"KeyId": key, "EncryptionContext": context}
 	export := []string{"PublicKeyBlob", testPublicKey(t), "WrappingAlgorithm", "RSAES_OAEP_SHA_256", "WrappingKeySpec", "RSA_2048"}
-	return formScene{h, map[string]params{
+	return formFixture{h, map[string]params{
 		"Encrypt":                         with(sealing, "Plaintext", b64("hello")),
 		"GenerateDataKey":                 sealing,
 		"GenerateDataKeyWithoutPlaintext": sealing,
@@ -37,8 +37,8 @@ func newFormScene(t *testing.T, h *harness, key, context string) formScene {
 	}}
 }
 
-// answers makes a call, and wants one plaintext in all that the answer holds: in clear, exported, and sealed in the context.
-func (s formScene) answers(t *testing.T, action string, p params, context string) {
+// responses makes a call, and wants one plaintext in all that the answer holds: in clear, exported, and sealed in the context.
+func (s formFixture) responses(t *testing.T, action string, p params, context string) {
 	t.Helper()
 	r := s.ok(t, action, p)
 	var held []string
@@ -96,13 +96,13 @@ func TestFormsOfContextsByAction(t *testing.T) {
 		"a key twice":    {"1.Key=a 1.Value=b 2.Key=a 2.Value=c", `{"1.Key":"a","1.Value":"b","2.Key":"a","2.Value":"c"}`},
 		"a name beside":  {"1.Key=a 1.Value=b c=d", `{"1.Key":"a","1.Value":"b","c":"d"}`},
 	} {
-		s := newFormScene(t, h, key, form.means)
+		s := newFormFixture(t, h, key, form.means)
 		for _, entry := range actions.KMS() {
 			action := entry.Name
 			for _, spec := range entry.Params {
 				if strings.HasSuffix(spec.Name, "EncryptionContext") {
 					t.Run(name+"/"+action+"/"+spec.Name, func(t *testing.T) {
-						s.answers(t, action, spelledOut(s.calls[action], spec.Name, form.parts), form.means)
+						s.responses(t, action, spelledOut(s.calls[action], spec.Name, form.parts), form.means)
 					})
 				}
 			}
@@ -117,10 +117,10 @@ var openingActions = map[string]string{"Decrypt": "EncryptionContext", "ExportDa
 func TestOlderPairsByAction(t *testing.T) {
 	const bound = `{"1.Key":"app","1.Value":"pay"}`
 	h := newHarness(t, Limits{})
-	s := newFormScene(t, h, h.newKey(t), bound)
+	s := newFormFixture(t, h, h.newKey(t), bound)
 	h.raise(t)
 	for action, name := range openingActions {
-		s.answers(t, action, spelledOut(s.calls[action], name, "1.Key=app 1.Value=pay"), bound)
+		s.responses(t, action, spelledOut(s.calls[action], name, "1.Key=app 1.Value=pay"), bound)
 		h.fails(t, protocol.CodeInvalidParameter, action, spelledOut(s.calls[action], name, "1.Key=app 1.Value=shop"))
 	}
 }
@@ -128,7 +128,7 @@ func TestOlderPairsByAction(t *testing.T) {
 // Of a ciphertext in another form every action says what it wants, and none that it is damaged.
 func TestFormsOfCiphertextsByAction(t *testing.T) {
 	h := newHarness(t, Limits{})
-	s := newFormScene(t, h, h.newKey(t), "{}")
+	s := newFormFixture(t, h, h.newKey(t), "{}")
 	blob := unb64(t, s.calls["Decrypt"]["CiphertextBlob"])
 	for len(blob)%3 != 1 || !strings.Contains(b64(string(blob)), "/") { // else padding and alphabet would not show
 		blob = append(blob, 0xff)
@@ -149,7 +149,7 @@ func TestFormsOfCiphertextsByAction(t *testing.T) {
 // openssl writes ciphertexts of SM2 in ASN.1, the API as C1C3C2: both open wherever one does.
 func TestFormsOfSM2ByAction(t *testing.T) {
 	h := newHarness(t, Limits{})
-	s, p := formScene{harness: h}, h.pair(t, "EC_SM2", usageEncrypt, "SM2PKE")
+	s, p := formFixture{harness: h}, h.pair(t, "EC_SM2", usageEncrypt, "SM2PKE")
 	plain := h.ok(t, "AsymmetricEncrypt", with(p, "Plaintext", b64("hello"))).text("CiphertextBlob")
 	der, err := sm2.PlainCiphertext2ASN1(unb64(t, plain), sm2.C1C3C2)
 	if err != nil {
@@ -157,8 +157,8 @@ func TestFormsOfSM2ByAction(t *testing.T) {
 	}
 	move := params{"SourceKeyId": p["KeyId"], "SourceKeyVersionId": p["KeyVersionId"], "SourceEncryptionAlgorithm": "SM2PKE", "DestinationKeyId": h.newKey(t)}
 	for _, form := range []string{plain, b64(string(der))} {
-		s.answers(t, "AsymmetricDecrypt", with(p, "CiphertextBlob", form), "{}")
-		s.answers(t, "ReEncrypt", with(move, "CiphertextBlob", form), "{}")
+		s.responses(t, "AsymmetricDecrypt", with(p, "CiphertextBlob", form), "{}")
+		s.responses(t, "ReEncrypt", with(move, "CiphertextBlob", form), "{}")
 	}
 }
 

@@ -35,19 +35,19 @@ const (
 	testHost      = "kms.test"
 )
 
-// harness is a server on a real store, and a client that signs by its own reading of the protocol.
+// harness is a server on a real store, with a client that implements request signing independently.
 type harness struct {
 	*testRegion
 	server   *Server
 	identity *access.Identity
 	clock    *testClock
-	peers    actions.Peers // of servers that are started from now on
+	peers    actions.Peers // for servers that are started from now on
 	shared   map[string]string
-	// Who signs: the root, unless they are set.
+	// The credentials that sign requests. If they are empty, the root user signs.
 	user, accessKey, secret string
 }
 
-// testClock is a clock that stands until it is moved.
+// testClock is a clock that moves only when advance is called.
 type testClock struct{ at atomic.Int64 }
 
 func (c *testClock) now() time.Time          { return time.Unix(0, c.at.Load()).UTC() }
@@ -93,22 +93,22 @@ func (h *harness) newServer(tb testing.TB, limits Limits, changes ...func(*Confi
 	return s, identity
 }
 
-// elsewhere is the harness as it asks a new node.
-func (h *harness) elsewhere(tb testing.TB, changes ...func(*Config)) *harness {
+// onNewNode returns a copy of the harness that sends its requests to a new node.
+func (h *harness) onNewNode(tb testing.TB, changes ...func(*Config)) *harness {
 	tb.Helper()
 	other := *h
 	other.server, other.identity = h.newServer(tb, Limits{}, changes...)
 	return &other
 }
 
-// way says how a request travels and how its answer comes back.
-type way struct {
+// requestStyle selects a request's HTTP method, signature version and response format.
+type requestStyle struct {
 	method string
 	v3     bool
 	xml    bool
 }
 
-func (w way) String() string {
+func (w requestStyle) String() string {
 	text := w.method + " V1 JSON"
 	if w.v3 {
 		text = w.method + " V3"
@@ -118,8 +118,8 @@ func (w way) String() string {
 	return text
 }
 
-// ways are all the ways to send a request.
-var ways = []way{
+// requestStyles lists all supported request styles.
+var requestStyles = []requestStyle{
 	{method: http.MethodGet}, {method: http.MethodPost}, {method: http.MethodGet, xml: true}, {method: http.MethodPost, xml: true},
 	{method: http.MethodGet, v3: true}, {method: http.MethodPost, v3: true},
 }
@@ -142,7 +142,7 @@ func with(p params, changes ...string) params {
 	return p
 }
 
-// reply is an answer, its members in one form whether it came as JSON or as XML.
+// reply is a response. Its fields have the same form whether it was JSON or XML.
 type reply struct {
 	status int
 	code   string // empty if it is no error
@@ -163,13 +163,13 @@ func (r reply) text(path string) string {
 
 func (r reply) message() string { return r.text("Message") }
 
-// number reads a count of a JSON answer.
+// number returns a numeric field of a JSON response.
 func (r reply) number(name string) int {
 	n, _ := r.body[name].(float64)
 	return int(n)
 }
 
-// list reads one text of each item of a list of a JSON answer.
+// list returns one string field of each item of a list.
 func (r reply) list(outer, inner, member string) []string {
 	object, _ := r.body[outer].(map[string]any)
 	items, _ := object[inner].([]any)
@@ -181,13 +181,13 @@ func (r reply) list(outer, inner, member string) []string {
 	return texts
 }
 
-// call sends an action the usual way: POST, V1, JSON.
+// call sends an action as POST with a V1 signature, and asks for JSON.
 func (h *harness) call(tb testing.TB, action string, p params) reply {
 	tb.Helper()
-	return h.callBy(tb, way{method: http.MethodPost}, action, p)
+	return h.callWithStyle(tb, requestStyle{method: http.MethodPost}, action, p)
 }
 
-func (h *harness) callBy(tb testing.TB, w way, action string, p params) reply {
+func (h *harness) callWithStyle(tb testing.TB, w requestStyle, action string, p params) reply {
 	tb.Helper()
 	r := h.send(tb, h.server, w, h.request(w, action, p))
 	// On a busy machine a key pair may take longer than a caller waits.
@@ -208,7 +208,7 @@ func (h *harness) ok(tb testing.TB, action string, p params) reply {
 	return r
 }
 
-// fails sends an action that must be refused with a code, and returns the answer.
+// fails sends an action that must fail with code, and returns the response.
 func (h *harness) fails(tb testing.TB, code, action string, p params) reply {
 	tb.Helper()
 	r := h.call(tb, action, p)
@@ -218,15 +218,15 @@ func (h *harness) fails(tb testing.TB, code, action string, p params) reply {
 	return r
 }
 
-// send lets a server answer and reads the answer.
-func (h *harness) send(tb testing.TB, s *Server, w way, request *http.Request) reply {
+// send passes a request to a server and parses the response.
+func (h *harness) send(tb testing.TB, s *Server, w requestStyle, request *http.Request) reply {
 	tb.Helper()
 	recorder := httptest.NewRecorder()
 	s.ServeHTTP(recorder, request)
 	r := reply{status: recorder.Code, raw: recorder.Body.String(), header: recorder.Header()}
 	var err error
 	switch {
-	case r.header.Get("Content-Type") == batch.ContentType, r.header.Get("Content-Type") == actions.BackupType:
+	case r.header.Get("Content-Type") == batch.ContentType, r.header.Get("Content-Type") == actions.BackupContentType:
 	case w.xml:
 		r.body, err = readXML(r.raw)
 	default:
@@ -239,7 +239,7 @@ func (h *harness) send(tb testing.TB, s *Server, w way, request *http.Request) r
 	if (r.code == "") != (r.status == http.StatusOK) {
 		tb.Fatalf("status %d with code %q", r.status, r.code)
 	}
-	checkLines(tb, s, r)
+	checkAuditRecords(tb, s, r)
 	return r
 }
 
@@ -253,7 +253,7 @@ func newNonce() string {
 const rowsParam = "(rows)"
 
 // request makes a signed request.
-func (h *harness) request(w way, action string, p params) *http.Request {
+func (h *harness) request(w requestStyle, action string, p params) *http.Request {
 	if rows, ok := p[rowsParam]; ok {
 		r := httptest.NewRequest(http.MethodPost, "http://"+testHost+"/?"+query(with(p, rowsParam, "-")), strings.NewReader(rows))
 		r.Header.Set("Content-Type", batch.ContentType)
@@ -267,10 +267,10 @@ func (h *harness) request(w way, action string, p params) *http.Request {
 
 // requestWithNonce makes a GET request with a nonce of the test's choice.
 func (h *harness) requestWithNonce(nonce, action string, p params) *http.Request {
-	return h.requestV1(way{method: http.MethodGet}, nonce, action, p)
+	return h.requestV1(requestStyle{method: http.MethodGet}, nonce, action, p)
 }
 
-func (h *harness) requestV1(w way, nonce, action string, p params) *http.Request {
+func (h *harness) requestV1(w requestStyle, nonce, action string, p params) *http.Request {
 	all := with(p, "Action", nameOf(action), "Version", versionOf(action), "AccessKeyId", cmp.Or(h.accessKey, testAccessKey), "SignatureMethod", "HMAC-SHA1",
 		"SignatureVersion", "1.0", "SignatureNonce", nonce, "Timestamp", h.clock.now().Format(wire.TimeLayout))
 	if w.xml {
@@ -292,7 +292,7 @@ func newRequest(method, encoded string) *http.Request {
 	return r
 }
 
-func (h *harness) requestV3(w way, action string, p params) *http.Request {
+func (h *harness) requestV3(w requestStyle, action string, p params) *http.Request {
 	body := ""
 	if w.method == http.MethodPost {
 		body = query(p)
@@ -351,7 +351,8 @@ func query(p params) string {
 
 func escape(text string) string { return strings.ReplaceAll(url.QueryEscape(text), "+", "%20") }
 
-// readXML reads an answer as the map that the same answer in JSON gives, but for lists, which it finds by their names.
+// readXML parses an XML response into the map that the same response in JSON gives. It recognizes lists by their names in
+// xmlLists.
 func readXML(text string) (map[string]any, error) {
 	d := xml.NewDecoder(strings.NewReader(text))
 	for {
@@ -376,7 +377,7 @@ func readXML(text string) (map[string]any, error) {
 	}
 }
 
-// xmlLists are the lists of the answers, outer name to inner.
+// xmlLists maps the outer name of each list in a response to its inner name.
 var xmlLists = map[string]string{
 	"Keys": "Key", "Aliases": "Alias", "Regions": "Region", "KeyVersions": "KeyVersion", "Tags": "Tag", "TagResources": "TagResource",
 	"Users": "User", "AccessKeys": "AccessKey", "Policies": "Policy", "PolicyVersions": "PolicyVersion", "Groups": "Group", "Roles": "Role",
@@ -431,7 +432,7 @@ func (h *harness) newKey(tb testing.TB) string {
 	return h.ok(tb, "CreateKey", nil).text("KeyMetadata.KeyId")
 }
 
-// keyIn makes a key that is in a state.
+// keyIn creates a key in the given state.
 func (h *harness) keyIn(tb testing.TB, state string) string {
 	tb.Helper()
 	if state == "PendingImport" {
@@ -472,7 +473,7 @@ func (h *harness) newestVersion(tb testing.TB, key string) string {
 	return versions[0]
 }
 
-// encrypt seals a text and returns the blob in Base64.
+// encrypt encrypts plaintext and returns the blob in Base64.
 func (h *harness) encrypt(tb testing.TB, key, plaintext string, more ...string) string {
 	tb.Helper()
 	return h.ok(tb, "Encrypt", with(params{"KeyId": key, "Plaintext": b64(plaintext)}, more...)).text("CiphertextBlob")
@@ -489,7 +490,7 @@ func unb64(tb testing.TB, text string) []byte {
 	return b
 }
 
-// makesNoPair fails if a key pair is made from now on, which would be wrapped.
+// makesNoPair fails the test if a key pair is generated from now on, which it detects by counting wraps.
 func (h *harness) makesNoPair(t *testing.T) {
 	before := h.wraps.Load()
 	t.Cleanup(func() {

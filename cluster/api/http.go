@@ -11,36 +11,38 @@ import (
 )
 
 const (
-	// MaxHeaderBytes bounds the head of a request: a request line of 9 KiB is normal, for plaintext travels in the query.
+	// MaxHeaderBytes bounds the request line and headers. A request line of 9 KiB is normal, because clients send
+	// plaintext in the query.
 	MaxHeaderBytes = 64 << 10
-	// An answer has answerTimeout to leave, and a second for each slowestAnswer bytes.
-	answerTimeout = 10 * time.Second
-	slowestAnswer = 32 << 10
+	// Writing a response may take responseTimeout, plus one second for every minResponseRate bytes.
+	responseTimeout = 10 * time.Second
+	minResponseRate = 32 << 10
 )
 
-// HTTPServer returns an http.Server that serves s within the limits of the protocol. Serve it on a Listener of s, with TLS or
-// without; Shutdown is the caller's.
+// HTTPServer returns an http.Server for s with the API's timeouts and size limits. The caller serves it on a listener
+// from [Server.Listener], with or without TLS, and shuts it down.
 func (s *Server) HTTPServer() *http.Server {
 	return conns.Watch(&http.Server{
 		Handler:           s,
 		ReadHeaderTimeout: conns.HeadTimeout,
 		ReadTimeout:       15 * time.Second,
-		WriteTimeout:      45 * time.Second, // from the end of the head until the answer sets its own
+		WriteTimeout:      45 * time.Second, // from the end of the headers until the response sets its own deadline
 		IdleTimeout:       60 * time.Second,
-		// net/http allows 4 KiB beyond this for its own reading ahead.
+		// net/http accepts 4 KiB more than this setting, for read-ahead.
 		MaxHeaderBytes: MaxHeaderBytes - 4096,
 		HTTP2: &http.HTTP2Config{
-			MaxConcurrentStreams:          100,      // the fewest that RFC 9113 recommends
-			MaxReadFrameSize:              16 << 10, // a frame takes its memory as soon as it is announced
-			MaxReceiveBufferPerConnection: 128 << 10, MaxReceiveBufferPerStream: 64 << 10, WriteByteTimeout: answerTimeout,
+			MaxConcurrentStreams:          100,      // the minimum that RFC 9113 recommends
+			MaxReadFrameSize:              16 << 10, // a frame's memory is allocated as soon as it is announced
+			MaxReceiveBufferPerConnection: 128 << 10, MaxReceiveBufferPerStream: 64 << 10, WriteByteTimeout: responseTimeout,
 		},
-		// "OPTIONS *" is answered like any other method that is not served.
+		// "OPTIONS *" gets the same error as any other unsupported method.
 		DisableGeneralOptionsHandler: true,
 		ErrorLog:                     slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelDebug),
 	})
 }
 
-// Listener counts the connections of l among those of s. Those from proxies, and no others, begin with the PROXY protocol.
+// Listener wraps l so that its connections count against the server's limits. Connections from the networks in proxies,
+// and no others, must begin with a PROXY protocol header.
 func (s *Server) Listener(l net.Listener, proxies []netip.Prefix) net.Listener {
 	return s.guard.Listener(l, proxies)
 }

@@ -67,7 +67,7 @@ func ask(t *testing.T, c net.Conn, request string) (int, error) {
 
 // TestHeaderLimit sends heads of 64 KiB and somewhat more: a long query is normal, a longer head is not read.
 func TestHeaderLimit(t *testing.T) {
-	addr := listen(t, newFace(t, faceNow, []string{faceHost}))
+	addr := listen(t, newBareServer(t, bareServerNow, []string{faceHost}))
 	for size, want := range map[int]int{9 << 10: http.StatusBadRequest, MaxHeaderBytes: http.StatusBadRequest, MaxHeaderBytes + 1: http.StatusRequestHeaderFieldsTooLarge} {
 		head := "GET /?a=%s HTTP/1.1\r\nHost: x\r\n\r\n"
 		status, err := ask(t, dial(t, addr), fmt.Sprintf(head, strings.Repeat("x", size-len(head)+2)))
@@ -78,7 +78,7 @@ func TestHeaderLimit(t *testing.T) {
 }
 
 func TestHTTPServerLimits(t *testing.T) {
-	server := newFace(t, faceNow, nil).HTTPServer()
+	server := newBareServer(t, bareServerNow, nil).HTTPServer()
 	if server.ReadHeaderTimeout != 5*time.Second || server.ReadTimeout != 15*time.Second || server.IdleTimeout != time.Minute || server.HTTP2.MaxConcurrentStreams != 100 {
 		t.Errorf("%+v", server)
 	}
@@ -95,7 +95,7 @@ func TestHTTP2(t *testing.T) {
 		if v.Verdict != "accept" || v.Method != http.MethodPost {
 			continue
 		}
-		node.Store(newFace(t, v.Now, []string{"kms.example.test"}, access.Key{ID: v.KeyID, Secret: crypto.Secret(v.KeySecret)}))
+		node.Store(newBareServer(t, v.Now, []string{"kms.example.test"}, access.Key{ID: v.KeyID, Secret: crypto.Secret(v.KeySecret)}))
 		r, err := http.NewRequest(v.Method, server.URL+v.Target, strings.NewReader(v.Body))
 		if err != nil {
 			t.Fatal(err)
@@ -122,7 +122,7 @@ func TestHTTP2(t *testing.T) {
 // TestWrongRequestsGetTheProtocolsErrors sends what a browser or a probe would, over a socket: it is answered in the
 // protocol's own form, not with a page of net/http, and never with a redirect, which a signed request cannot follow.
 func TestWrongRequestsGetTheProtocolsErrors(t *testing.T) {
-	addr := listen(t, newFace(t, faceNow, []string{faceHost}))
+	addr := listen(t, newBareServer(t, bareServerNow, []string{faceHost}))
 	for request, want := range map[string]string{
 		"GET /console":     protocol.CodeInvalidActionNotFound,
 		"GET //":           protocol.CodeInvalidActionNotFound,
@@ -151,7 +151,7 @@ func TestWrongRequestsGetTheProtocolsErrors(t *testing.T) {
 
 // TestOptionsOfTheServer asks for the server as a whole: that is a method that is not served.
 func TestOptionsOfTheServer(t *testing.T) {
-	addr := listen(t, newFace(t, faceNow, []string{faceHost}))
+	addr := listen(t, newBareServer(t, bareServerNow, []string{faceHost}))
 	if status, err := ask(t, dial(t, addr), "OPTIONS * HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil || status != http.StatusForbidden {
 		t.Errorf("%d, %v", status, err)
 	}

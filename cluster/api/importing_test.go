@@ -235,8 +235,8 @@ func TestOneQuestionForAToken(t *testing.T) {
 		if i%2 == 0 {
 			p = with(p, "EncryptedKeyMaterial", b64(string(flipped(unb64(t, p["EncryptedKeyMaterial"])))))
 		}
-		r := h.request(way{method: "POST"}, "ImportKeyMaterial", p)
-		wg.Go(func() { codes <- h.send(t, h.server, way{method: "POST"}, r).code })
+		r := h.request(requestStyle{method: "POST"}, "ImportKeyMaterial", p)
+		wg.Go(func() { codes <- h.send(t, h.server, requestStyle{method: "POST"}, r).code })
 	}
 	wg.Wait()
 	close(codes)
@@ -268,7 +268,7 @@ func TestNoQuestionWithoutUsingTheToken(t *testing.T) {
 	h.proposeErr = nil
 	// The nonce of a write of another node: it decides what comes of the import, and comes after the token.
 	other, _ := h.newServer(t, Limits{})
-	w := way{method: "GET"}
+	w := requestStyle{method: "GET"}
 	write := h.request(w, "UpdateKeyDescription", params{"KeyId": key, "Description": "x"})
 	nonce := write.URL.Query().Get("SignatureNonce")
 	if r := h.send(t, other, w, write); r.code != "" {

@@ -34,7 +34,7 @@ func TestWhatCountsAsUse(t *testing.T) {
 	h := newHarness(t, Limits{})
 	h.clock.advance(time.Minute)
 	key, unused := h.newKey(t), h.newKey(t)
-	u := h.newUser(t, allow("kms:Encrypt kms:Decrypt", "*")).elsewhere(t, firstStart)
+	u := h.newUser(t, allow("kms:Encrypt kms:Decrypt", "*")).onNewNode(t, firstStart)
 	blob := u.encrypt(t, key, "AA==")
 	first := h.clock.now().Format(wire.TimeLayout)
 
@@ -57,7 +57,7 @@ func TestWhatCountsAsUse(t *testing.T) {
 	h.ok(t, "DescribeKeyUse", params{"KeyId": unused}).lists(t, "KeyVersions", "KeyVersion", "NeverUsed", "true")
 
 	h.clock.advance(time.Minute)
-	h.elsewhere(t) // which has served before, and not counted
+	h.onNewNode(t) // which has served before, and not counted
 	r = h.ok(t, "DescribeKeyUse", params{"KeyId": unused})
 	r.has(t, params{"KnownSince": h.clock.now().Format(wire.TimeLayout)})
 	r.lists(t, "KeyVersions", "KeyVersion", "NeverUsed", "false")
@@ -71,7 +71,7 @@ func TestRowsCountAsUses(t *testing.T) {
 	x.call.Record.Batch, x.call.Record.Who = true, "somebody"
 	x.call.Record.Keys = []audit.Use{{Key: id, Version: crypto.VersionID{1}, Rows: 499, Refused: 1}, {Key: id, Version: crypto.VersionID{2}, Refused: 3}}
 	export, _ := actions.Lookup(protocol.MeridianVersion, "ExportDataKeys")
-	x.countUses(&result{code: codeOK, action: export})
+	x.countUses(&requestResult{code: codeOK, action: export})
 	h.ok(t, "DescribeKeyUse", params{"KeyId": key}).lists(t, "Callers", "Caller", "Calls", "499")
 }
 

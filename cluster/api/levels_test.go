@@ -24,14 +24,14 @@ func TestRaiseFeatureLevel(t *testing.T) {
 
 	b.levelsErr = cluster.ErrUnavailable
 	for _, action := range []string{"DescribeFeatureLevel", "RaiseFeatureLevel"} {
-		if err := call(action); refusal(err) != protocol.CodeServiceUnavailableTemporary {
+		if err := call(action); errorCode(err) != protocol.CodeServiceUnavailableTemporary {
 			t.Errorf("%s without a majority: %v", action, err)
 		}
 	}
 	b.levelsErr = nil
 
 	b.levels = cluster.Levels{Region: 1, Common: 1, Highest: 2}
-	if err := call("RaiseFeatureLevel"); refusal(err) != protocol.CodeUnsupportedOperation || !strings.Contains(err.Error(), "older builds run on") {
+	if err := call("RaiseFeatureLevel"); errorCode(err) != protocol.CodeUnsupportedOperation || !strings.Contains(err.Error(), "older builds run on") {
 		t.Errorf("with an older node: %v", err)
 	}
 	b.levels = cluster.Levels{Region: 1, Common: 2, Highest: 2, Silent: []string{"n3"}}
@@ -49,7 +49,7 @@ func TestRaiseFeatureLevel(t *testing.T) {
 
 	b = b.as(t, b.newUser(t))
 	for _, action := range []string{"DescribeFeatureLevel", "RaiseFeatureLevel"} {
-		if err := call(action); refusal(err) != protocol.CodeForbiddenNoPermission {
+		if err := call(action); errorCode(err) != protocol.CodeForbiddenNoPermission {
 			t.Errorf("%s without the right: %v", action, err)
 		}
 	}

@@ -20,9 +20,9 @@ import (
 	"meridian/store/storepb"
 )
 
-func (h *harness) lastLine(tb testing.TB, r reply) line {
+func (h *harness) lastAuditRecord(tb testing.TB, r reply) auditRecord {
 	tb.Helper()
-	lines := linesOf(tb, h.server, r)
+	lines := auditRecordsOf(tb, h.server, r)
 	if len(lines) == 0 {
 		tb.Fatalf("no line of %s", r.raw)
 	}
@@ -37,11 +37,11 @@ func TestEveryActionLeavesItsLines(t *testing.T) {
 	needNodes := []string{"DescribeCluster", "SaveBackup"} // as do the changes of members; the fault suite looks for their lines
 	for _, a := range allActions() {
 		t.Run(a.Name, func(t *testing.T) {
-			p := with(sceneOf(t, h, &a), "Reason", "ticket 7")
-			if l := h.lastLine(t, stranger.call(t, a.Name, p)); l.Action != nameOf(a.Name) || l.Who+l.Reason+l.Key != "" || l.AccessKey != testAccessKey {
+			p := with(fixtureOf(t, h, &a), "Reason", "ticket 7")
+			if l := h.lastAuditRecord(t, stranger.call(t, a.Name, p)); l.Action != nameOf(a.Name) || l.Who+l.Reason+l.Key != "" || l.AccessKey != testAccessKey {
 				t.Errorf("a stranger: %s", l.Raw)
 			}
-			if l := h.lastLine(t, nobody.call(t, a.Name, p)); l.Action != nameOf(a.Name) || !strings.HasSuffix(l.Who, nobody.user) || l.File != auditlog.Uses {
+			if l := h.lastAuditRecord(t, nobody.call(t, a.Name, p)); l.Action != nameOf(a.Name) || !strings.HasSuffix(l.Who, nobody.user) || l.File != auditlog.Uses {
 				t.Errorf("without permission: %s", l.Raw)
 			}
 			if slices.Contains(needNodes, a.Name) || forRootAlone(&a) && a.DryRun {
@@ -51,7 +51,7 @@ func TestEveryActionLeavesItsLines(t *testing.T) {
 			h.proposing = func(*storepb.Command) { commands++ }
 			r := h.call(t, a.Name, p)
 			h.proposing = nil
-			lines := linesOf(t, h.server, r)
+			lines := auditRecordsOf(t, h.server, r)
 			if len(lines) != commands+1 {
 				t.Fatalf("%d lines for %d commands", len(lines), commands)
 			}
@@ -67,7 +67,7 @@ func TestEveryActionLeavesItsLines(t *testing.T) {
 }
 
 // checkSubject demands the key of an action that is judged on one, with its version if it is used, and whom a write is about.
-func checkSubject(t *testing.T, a *actions.Action, p params, r reply, l line) {
+func checkSubject(t *testing.T, a *actions.Action, p params, r reply, l auditRecord) {
 	t.Helper()
 	if r.code != "" {
 		return
@@ -93,14 +93,14 @@ func TestABegunLineIsThereBeforeItsCommand(t *testing.T) {
 	h := newHarness(t, Limits{})
 	key := h.newKey(t)
 	h.proposing = func(c *storepb.Command) {
-		lines := linesOf(t, h.server, reply{header: http.Header{"X-Acs-Request-Id": {c.Origin.RequestId}}})
+		lines := auditRecordsOf(t, h.server, reply{header: http.Header{"X-Acs-Request-Id": {c.Origin.RequestId}}})
 		if len(lines) != 1 || lines[0].Command != crypto.KeyID(c.Id).String() || lines[0].Change != "DisableKey" || lines[0].Key != key {
 			t.Errorf("%+v", lines)
 		}
 	}
 	h.ok(t, "DisableKey", params{"KeyId": key})
 	h.proposeErr = cluster.ErrOutcomeUnknown
-	if l := h.lastLine(t, h.call(t, "DisableKey", params{"KeyId": key})); l.Outcome != audit.OutcomeUnknown {
+	if l := h.lastAuditRecord(t, h.call(t, "DisableKey", params{"KeyId": key})); l.Outcome != audit.OutcomeUnknown {
 		t.Error(l.Raw)
 	}
 }
@@ -123,23 +123,23 @@ func TestALineHasKeysAliasAndDigests(t *testing.T) {
 	want := map[string]string{"customer": h.digest(t, "customer", "42"), odd: h.digest(t, odd, "")}
 	context := `{"customer":"42","\"\n\u001b<é":""}`
 	sealed := h.ok(t, "Encrypt", params{"KeyId": "alias/pay", "Plaintext": "eA==", "EncryptionContext": context})
-	if l := h.lastLine(t, sealed); l.Key != key || l.Version != sealed.text("KeyVersionId") || l.Alias != "alias/pay" || !reflect.DeepEqual(l.Context, want) {
+	if l := h.lastAuditRecord(t, sealed); l.Key != key || l.Version != sealed.text("KeyVersionId") || l.Alias != "alias/pay" || !reflect.DeepEqual(l.Context, want) {
 		t.Error(l.Raw)
 	}
 	blob := params{"CiphertextBlob": sealed.text("CiphertextBlob")}
-	if l := h.lastLine(t, h.fails(t, protocol.CodeInvalidParameter, "Decrypt", with(blob, "EncryptionContext.customer", "42"))); l.Key != key || l.Context["customer"] != want["customer"] {
+	if l := h.lastAuditRecord(t, h.fails(t, protocol.CodeInvalidParameter, "Decrypt", with(blob, "EncryptionContext.customer", "42"))); l.Key != key || l.Context["customer"] != want["customer"] {
 		t.Error(l.Raw)
 	}
 	moved := h.ok(t, "ReEncrypt", with(blob, "SourceEncryptionContext", context, "DestinationKeyId", other, "DestinationEncryptionContext", `{"customer":"43"}`))
-	keys := []lineKey{{Key: key, Version: sealed.text("KeyVersionId")}, {Key: other, Version: moved.text("KeyVersionId")}}
-	if l := h.lastLine(t, moved); !slices.Equal(l.Keys, keys) || !reflect.DeepEqual(l.SourceContext, want) || l.Context["customer"] != h.digest(t, "customer", "43") {
+	keys := []auditRecordKey{{Key: key, Version: sealed.text("KeyVersionId")}, {Key: other, Version: moved.text("KeyVersionId")}}
+	if l := h.lastAuditRecord(t, moved); !slices.Equal(l.Keys, keys) || !reflect.DeepEqual(l.SourceContext, want) || l.Context["customer"] != h.digest(t, "customer", "43") {
 		t.Error(l.Raw)
 	}
-	if l := h.lastLine(t, h.ok(t, "UpdateAlias", params{"AliasName": "alias/pay", "KeyId": other})); !slices.Equal(l.Keys, []lineKey{{Key: other}, {Key: key}}) {
+	if l := h.lastAuditRecord(t, h.ok(t, "UpdateAlias", params{"AliasName": "alias/pay", "KeyId": other})); !slices.Equal(l.Keys, []auditRecordKey{{Key: other}, {Key: key}}) {
 		t.Errorf("not both keys: %s", l.Raw)
 	}
 	made := h.ok(t, "CreateAccessKey", params{"UserName": h.newUser(t).user})
-	if l := h.lastLine(t, made); l.Made != made.text("AccessKey.AccessKeyId") {
+	if l := h.lastAuditRecord(t, made); l.Made != made.text("AccessKey.AccessKeyId") {
 		t.Error(l.Raw)
 	}
 }
@@ -148,7 +148,7 @@ func TestAReasonIsCutAtItsLimit(t *testing.T) {
 	h := newHarness(t, Limits{})
 	most := strings.Repeat("x", audit.MaxReasonBytes)
 	for reason, want := range map[string]string{most: most, most + "y": most + "…", most[1:] + "é": most[1:] + "…", "a\n\"}\x1b": "a\n\"}\x1b"} {
-		if l := h.lastLine(t, h.call(t, "ListKeys", params{"Reason": reason})); l.Reason != want {
+		if l := h.lastAuditRecord(t, h.call(t, "ListKeys", params{"Reason": reason})); l.Reason != want {
 			t.Errorf("%.20q: %s", reason, l.Raw)
 		}
 	}
@@ -156,7 +156,7 @@ func TestAReasonIsCutAtItsLimit(t *testing.T) {
 
 func TestABatchHasOneLineWithItsRows(t *testing.T) {
 	h := newHarness(t, Limits{})
-	p := rowScene("data-keys", nil)(t, h)
+	p := rowFixture("data-keys", nil)(t, h)
 	key, disabled := p["KeyId"], h.newKey(t)
 	old, first, off := sealed{h.encrypt(t, key, "x"), ``}, h.newestVersion(t, key), sealed{h.encrypt(t, disabled, "x"), ``}
 	second := h.ok(t, "CreateKeyVersion", params{"KeyId": key}).text("KeyVersion.KeyVersionId")
@@ -164,8 +164,8 @@ func TestABatchHasOneLineWithItsRows(t *testing.T) {
 	public := batch.NewReader([]byte(p[rowsParam])).Bytes()
 	p[rowsParam] = string(append(batch.AppendBytes(nil, public), sealedBody(t, old, off, sealed{h.encrypt(t, key, "x"), ``}, old, sealed{old.blob, `{"a":"b"}`})...))
 	h.again = func() {} // which must not count twice
-	l := h.lastLine(t, h.ok(t, "ExportDataKeys", p))
-	for _, want := range []lineKey{{key, first, 2, 1}, {key, second, 1, 0}, {disabled, "", 0, 1}} {
+	l := h.lastAuditRecord(t, h.ok(t, "ExportDataKeys", p))
+	for _, want := range []auditRecordKey{{key, first, 2, 1}, {key, second, 1, 0}, {disabled, "", 0, 1}} {
 		if len(l.Keys) != 3 || !slices.Contains(l.Keys, want) || l.Context != nil || l.Params["To"] != testRegionID {
 			t.Errorf("no %v in %s", want, l.Raw)
 		}
@@ -174,8 +174,8 @@ func TestABatchHasOneLineWithItsRows(t *testing.T) {
 
 func TestARepeatedRequestIsAStrangers(t *testing.T) {
 	h := newHarness(t, Limits{})
-	h.send(t, h.server, ways[0], h.requestWithNonce("once-only-0123456789", "ListKeys", nil))
-	if l := h.lastLine(t, h.send(t, h.server, ways[0], h.requestWithNonce("once-only-0123456789", "ListKeys", nil))); l.Outcome != protocol.CodeSignatureNonceUsed || l.Who != "" {
+	h.send(t, h.server, requestStyles[0], h.requestWithNonce("once-only-0123456789", "ListKeys", nil))
+	if l := h.lastAuditRecord(t, h.send(t, h.server, requestStyles[0], h.requestWithNonce("once-only-0123456789", "ListKeys", nil))); l.Outcome != protocol.CodeSignatureNonceUsed || l.Who != "" {
 		t.Error(l.Raw)
 	}
 }
@@ -201,11 +201,11 @@ func TestLinesAllocateNothing(t *testing.T) {
 		t.Skip("pools forget")
 	}
 	h, _, calls := usualCalls(t)
-	without := h.elsewhere(t, func(c *Config) { c.Audit = nil })
+	without := h.onNewNode(t, func(c *Config) { c.Audit = nil })
 	useNonces(t, h)
 	useNonces(t, without)
 	for action, p := range calls {
-		if on, off := leastAllocations(h, action, p), leastAllocations(without, action, p); on > off {
+		if on, off := minAllocations(h, action, p), minAllocations(without, action, p); on > off {
 			t.Errorf("%s: %v allocations, without a trail %v", action, on, off)
 		}
 	}

@@ -15,7 +15,7 @@ func TestListKeys(t *testing.T) {
 	if r := h.ok(t, "ListKeys", nil); !strings.Contains(r.raw, `"Keys":{"Key":[]}`) || r.number("TotalCount") != 0 {
 		t.Errorf("no keys: %s", r.raw)
 	}
-	if r := h.callBy(t, way{method: "GET", xml: true}, "ListKeys", nil); !strings.Contains(r.raw, "<Keys></Keys>") {
+	if r := h.callWithStyle(t, requestStyle{method: "GET", xml: true}, "ListKeys", nil); !strings.Contains(r.raw, "<Keys></Keys>") {
 		t.Errorf("no keys: %s", r.raw)
 	}
 	var all []string

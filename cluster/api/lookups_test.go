@@ -19,7 +19,7 @@ func TestNamesThatAreNotThere(t *testing.T) {
 			name := a.Name + " " + spec.Name
 			ask := func(value, code string) {
 				t.Helper()
-				p := with(scenes[a.Name](t, h), spec.Name, value)
+				p := with(fixtures[a.Name](t, h), spec.Name, value)
 				if a.Name == "SetDeletionProtection" { // the ARN would contradict
 					p = with(p, "ProtectedResourceArn", "-", spec.Name, value)
 				}
@@ -46,9 +46,9 @@ func TestNamesThatAreNotThere(t *testing.T) {
 	}
 	// A blob may name a key that is gone.
 	for _, action := range []string{"Decrypt", "ReEncrypt", "ExportDataKey"} {
-		p := with(scenes[action](t, h), "CiphertextBlob", blobNaming(t, gone), "SourceKeyId", "-", "EncryptionContext", "-")
+		p := with(fixtures[action](t, h), "CiphertextBlob", blobNaming(t, gone), "SourceKeyId", "-", "EncryptionContext", "-")
 		h.fails(t, protocol.CodeForbiddenKeyNotFound, action, p)
 	}
-	p := with(scenes["ExportDataKey"](t, h), "CiphertextBlob", blobOf(t, "cn-shanghai-self", gone))
+	p := with(fixtures["ExportDataKey"](t, h), "CiphertextBlob", blobOf(t, "cn-shanghai-self", gone))
 	h.fails(t, protocol.CodeInvalidParameterWrongRegion, "ExportDataKey", p)
 }

@@ -12,13 +12,15 @@ import (
 )
 
 const (
-	// codeOK is the label of answers that are no errors.
+	// codeOK is the code label of successful responses.
 	codeOK = "OK"
-	// actionUnknown is the label of requests that name no action of ours, or were refused before theirs was looked at.
+	// actionUnknown is the action label of requests that name an unknown action, or were rejected before the action was
+	// looked up.
 	actionUnknown = "unknown"
 )
 
-// metrics counts requests. Labels come from the tables of actions and errors, never from requests.
+// metrics holds the API's Prometheus metrics. Label values come from the tables of actions and error codes, never from
+// requests.
 type metrics struct {
 	requests *prometheus.CounterVec
 	duration *prometheus.HistogramVec
@@ -29,7 +31,7 @@ type metrics struct {
 	actions sync.Map // *Action to *actionMetrics
 }
 
-// actionMetrics holds the series of one action that every request touches.
+// actionMetrics caches the series of one action, to avoid label lookups for each request.
 type actionMetrics struct {
 	name     string
 	ok       prometheus.Counter
@@ -53,7 +55,8 @@ func newMetrics(s *Server) (*metrics, error) {
 		}),
 	}
 	m.unknown = m.newAction(actionUnknown)
-	m.requests.WithLabelValues(actionUnknown, protocol.CodeRejectedThrottling) // from zero, for an alert
+	// export the series at zero, for alerting
+	m.requests.WithLabelValues(actionUnknown, protocol.CodeRejectedThrottling)
 	registry := s.cfg.Metrics
 	if registry == nil {
 		return m, nil
@@ -80,7 +83,7 @@ func (m *metrics) newAction(name string) *actionMetrics {
 	return &actionMetrics{name: name, ok: m.requests.WithLabelValues(name, codeOK), duration: m.duration.WithLabelValues(name)}
 }
 
-// observe counts one request; the action is nil if none was found.
+// observe records one request. a is nil if the action is unknown.
 func (m *metrics) observe(a *actions.Action, code string, took time.Duration) {
 	am := m.unknown
 	if a != nil {

@@ -17,7 +17,7 @@ import (
 func TestRequestsFromBeforeTheStart(t *testing.T) {
 	h := newHarness(t, Limits{})
 	key := h.newKey(t)
-	w := way{method: http.MethodPost, v3: true}
+	w := requestStyle{method: http.MethodPost, v3: true}
 	const behind = 4 * time.Second
 	early := map[string]*http.Request{}
 	for _, action := range []string{"Encrypt", "DescribeKey", "DisableKey"} {
@@ -51,7 +51,7 @@ func TestRequestsFromBeforeTheStart(t *testing.T) {
 			t.Errorf("%s: the answer does not say what to do: %s", action, r.raw)
 		}
 	}
-	if counted := countedRefusals(t, registry); counted != "DescribeKey Encrypt" {
+	if counted := countedRejections(t, registry); counted != "DescribeKey Encrypt" {
 		t.Errorf("refusals are counted for %q", counted)
 	}
 
@@ -90,8 +90,8 @@ func TestTooManyNonces(t *testing.T) {
 	}
 }
 
-// countedRefusals names the actions for which a 503 is counted.
-func countedRefusals(t *testing.T, registry *prometheus.Registry) string {
+// countedRejections names the actions for which a 503 is counted.
+func countedRejections(t *testing.T, registry *prometheus.Registry) string {
 	t.Helper()
 	families, err := registry.Gather()
 	if err != nil {

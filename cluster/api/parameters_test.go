@@ -31,7 +31,7 @@ func walkParameter(t *testing.T, h *harness, a *actions.Action, spec actions.Par
 		return
 	}
 	prepare := func(value string) params {
-		p := with(scenes[a.Name](t, h), spec.Name, value)
+		p := with(fixtures[a.Name](t, h), spec.Name, value)
 		if spec.Unless != "" {
 			delete(p, spec.Unless)
 		}
@@ -50,7 +50,7 @@ func walkParameter(t *testing.T, h *harness, a *actions.Action, spec actions.Par
 	expect(t, h, a, spec, "absent", prepare("-"), missing)
 	expect(t, h, a, spec, "empty", prepare(""), empty)
 	for _, value := range badValues(spec) {
-		expect(t, h, a, spec, "value "+wire.Shorten(value), prepare(value), refusalOf(a, spec))
+		expect(t, h, a, spec, "value "+wire.Shorten(value), prepare(value), errorCodeFor(a, spec))
 	}
 	for _, value := range goodValues(spec) {
 		if a.Name == "GenerateAndExportDataKey" && spec.Name == "NumberOfBytes" {
@@ -60,9 +60,9 @@ func walkParameter(t *testing.T, h *harness, a *actions.Action, spec actions.Par
 	}
 }
 
-func refusalOf(a *actions.Action, spec actions.ParamSpec) string {
+func errorCodeFor(a *actions.Action, spec actions.ParamSpec) string {
 	switch {
-	case spec.Refused != "":
+	case spec.UnsupportedReason != "":
 		return protocol.CodeUnsupportedOperation
 	case a.Name == "SetKeyPolicy" && spec.Name == "Policy":
 		return protocol.CodeMalformedPolicyDocument
@@ -72,7 +72,7 @@ func refusalOf(a *actions.Action, spec actions.ParamSpec) string {
 
 // walkList sends a numbered list absent, with an empty entry, with a gap, not numbered, at its limit and one past it.
 func walkList(t *testing.T, h *harness, a *actions.Action, spec actions.ParamSpec) {
-	whole := scenes[a.Name](t, h)
+	whole := fixtures[a.Name](t, h)
 	p := maps.Clone(whole)
 	maps.DeleteFunc(p, func(name, _ string) bool { return strings.HasPrefix(name, spec.Name+".") })
 	missing := ""
@@ -113,7 +113,7 @@ func expect(t *testing.T, h *harness, a *actions.Action, spec actions.ParamSpec,
 	t.Helper()
 	r := h.call(t, a.Name, p)
 	if code == "" {
-		code = alwaysRefused[a.Name]
+		code = alwaysRejected[a.Name]
 	}
 	if r.code != code {
 		t.Errorf("%s: answered %.300q, want code %q", what, r.raw, code)
@@ -132,9 +132,9 @@ func expect(t *testing.T, h *harness, a *actions.Action, spec actions.ParamSpec,
 // badValues are values just past what a parameter may be.
 func badValues(spec actions.ParamSpec) []string {
 	switch {
-	case spec.Refused != "":
+	case spec.UnsupportedReason != "":
 		return []string{"{}"}
-	case spec.Unserved != "":
+	case spec.InvalidReason != "":
 		return []string{"kst-1"}
 	case len(spec.Enum) > 0:
 		return []string{"none of them", strings.ToLower(spec.Enum[0]) + "x", spec.Enum[0] + " "}
@@ -191,7 +191,7 @@ func highest(spec actions.ParamSpec) int64 {
 // goodValues are values just within what a parameter may be.
 func goodValues(spec actions.ParamSpec) []string {
 	switch {
-	case len(spec.Enum) > 0 || spec.Refused != "" || spec.Unserved != "":
+	case len(spec.Enum) > 0 || spec.UnsupportedReason != "" || spec.InvalidReason != "":
 		return nil
 	}
 	switch spec.Type {

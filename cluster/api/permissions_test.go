@@ -55,8 +55,8 @@ func deniedCode(a *actions.Action) string {
 	return forbidden
 }
 
-// refused wants a request to be denied, and no more to be asked of the region than reads, which it returns.
-func (h *harness) refused(t *testing.T, a *actions.Action, p params) (r reply, steps []string) {
+// expectDenied wants a request to be denied, and no more to be asked of the region than reads, which it returns.
+func (h *harness) expectDenied(t *testing.T, a *actions.Action, p params) (r reply, steps []string) {
 	t.Helper()
 	h.ok(t, "GetCallerIdentity", nil) // has the node find the identity
 	steps = h.stepsOf(func() { r = h.try(t, a.Name, p) })
@@ -108,7 +108,7 @@ func namings(t *testing.T, h *harness, a *actions.Action, p params) (all []namin
 		blob := b64(otherKeyIn(string(unb64(t, p["CiphertextBlob"])), key))
 		all = append(all, naming{p, with(p, "CiphertextBlob", blob), kmsARN + "key/" + key, kmsARN + "key/" + absentKey})
 	}
-	if key := p["KeyId"]; a.Rows && key != "" {
+	if key := p["KeyId"]; a.TakesRows && key != "" {
 		all = append(all, naming{p, with(p, rowsParam, otherKeyIn(p[rowsParam], key)), kmsARN + "key/" + key, kmsARN + "key/" + absentKey})
 	}
 	return all
@@ -133,8 +133,8 @@ func TestEveryActionIsRefusedWithoutPermission(t *testing.T) {
 	h := newHarness(t, Limits{})
 	nobody, almost := h.newUser(t), h.newUser(t)
 	eachAction(t, func(t *testing.T, a *actions.Action) {
-		p := sceneOf(t, h, a)
-		if r, _ := nobody.refused(t, a, p); !strings.HasPrefix(r.message(), principal+"user/"+nobody.user+" may not do ") {
+		p := fixtureOf(t, h, a)
+		if r, _ := nobody.expectDenied(t, a, p); !strings.HasPrefix(r.message(), principal+"user/"+nobody.user+" may not do ") {
 			t.Error(r.raw)
 		}
 		if forRootAlone(a) {
@@ -152,8 +152,8 @@ func TestEveryActionIsRefusedWithoutPermission(t *testing.T) {
 			}
 			almost.may(t, allow("*", "*"), deny("*", denied))
 			for _, u := range []*harness{nobody, almost} {
-				there, stepsThere := u.refused(t, a, n.there)
-				absent, stepsAbsent := u.refused(t, a, n.absent)
+				there, stepsThere := u.expectDenied(t, a, n.there)
+				absent, stepsAbsent := u.expectDenied(t, a, n.absent)
 				shown, shownAbsent := n.resource, n.absentNamed
 				if strings.Contains(shown, ":alias/") && strings.Contains(there.message(), " behind ") {
 					shown = "the key behind " + strings.TrimPrefix(shown, kmsARN)
@@ -207,10 +207,10 @@ func TestEveryActionNeedsExactlyItsPermissions(t *testing.T) {
 	h := newHarness(t, Limits{})
 	u := h.newUser(t)
 	eachAction(t, func(t *testing.T, a *actions.Action) {
-		p := sceneOf(t, h, a)
+		p := fixtureOf(t, h, a)
 		if forRootAlone(a) {
 			u.may(t, allow("* meridian:* "+a.Permissions[0].Action, "*"))
-			if r, _ := u.refused(t, a, p); !strings.Contains(r.message(), "for the root alone") {
+			if r, _ := u.expectDenied(t, a, p); !strings.Contains(r.message(), "for the root alone") {
 				t.Error(r.raw)
 			}
 			return
@@ -222,12 +222,12 @@ func TestEveryActionNeedsExactlyItsPermissions(t *testing.T) {
 		for _, g := range grantsFor(t, h, a, p) {
 			exactly = append(exactly, allow(g.action, g.resource))
 			u.may(t, strings.Replace(allow(g.action, "*"), `"Action"`, `"NotAction"`, 1), strings.Replace(allow(g.action, g.resource), `"Resource"`, `"NotResource"`, 1))
-			if r, _ := u.refused(t, a, p); !strings.Contains(r.message(), " "+g.action+" ") {
+			if r, _ := u.expectDenied(t, a, p); !strings.Contains(r.message(), " "+g.action+" ") {
 				t.Errorf("without %v: %s", g, r.raw)
 			}
 		}
 		if u.may(t, exactly...); !slices.Contains(needNodes, a.Name) {
-			if r := u.try(t, a.Name, p); r.code != alwaysRefused[a.Name] {
+			if r := u.try(t, a.Name, p); r.code != alwaysRejected[a.Name] {
 				t.Errorf("with %s: %s", exactly, r.raw)
 			}
 		}
@@ -285,13 +285,13 @@ func TestTermsOfANewKeyNeedPermissions(t *testing.T) {
 	own := document(allow("kms:*", "*", whom("user/"+u.user)))
 	u.may(t, allow("kms:CreateKey", "*"))
 	u.ok(t, "CreateKey", params{"Tags": "[]"})
-	u.refused(t, create, blue)
-	u.refused(t, create, params{"Policy": own})
-	u.refused(t, create, params{"Policy": document(deny("kms:*", "*", whom("user/absent")))}) // which would tell who is a user
+	u.expectDenied(t, create, blue)
+	u.expectDenied(t, create, params{"Policy": own})
+	u.expectDenied(t, create, params{"Policy": document(deny("kms:*", "*", whom("user/absent")))}) // which would tell who is a user
 
 	u.may(t, allow("kms:CreateKey", "*"), allow("kms:TagResource kms:SetKeyPolicy", kmsARN+"key/*", when("StringEquals", "kms:tag/team", "blue")))
-	u.refused(t, create, params{"Tags": `[{"TagKey":"team","TagValue":"red"}]`})
-	u.refused(t, create, params{"Policy": own})
+	u.expectDenied(t, create, params{"Tags": `[{"TagKey":"team","TagValue":"red"}]`})
+	u.expectDenied(t, create, params{"Policy": own})
 	u.encrypt(t, u.ok(t, "CreateKey", with(blue, "Policy", own)).text("KeyMetadata.KeyId"), "x")
 }
 

@@ -12,7 +12,7 @@ import (
 	"meridian/store/storepb"
 )
 
-type checkAnswer struct {
+type checkResponse struct {
 	Differences struct {
 		Difference []struct {
 			UserName, Before, After string
@@ -33,7 +33,7 @@ type checkAnswer struct {
 }
 
 // check wants these differences, each as: user actions resources: before > after.
-func (h *harness) check(t *testing.T, p params, want ...string) (a checkAnswer) {
+func (h *harness) check(t *testing.T, p params, want ...string) (a checkResponse) {
 	t.Helper()
 	before := h.Applied()
 	if err := json.Unmarshal([]byte(h.ok(t, "CheckPolicy", p).raw), &a); err != nil || h.Applied() != before {
@@ -123,7 +123,7 @@ func TestStoredKeyPoliciesAreJudgedOnceTheyWereShown(t *testing.T) {
 	h.setKeyPolicy(t, plain, allow("kms:*", "*", whom("root")))
 	h.ok(t, "ScheduleKeyDeletion", params{"KeyId": key, "PendingWindowInDays": "7"}) // which SetKeyPolicy would refuse
 	all, describe := params{"Change": "Judge"}, params{"KeyId": key}
-	judge := func(a checkAnswer) params {
+	judge := func(a checkResponse) params {
 		if k := a.KeysToJudge.Key; len(k) != 1 || k[0].KeyId != key || !slices.Contains(k[0].UnknownUsers.UserName, "gone") {
 			t.Fatalf("%+v", k)
 		}

@@ -31,27 +31,27 @@ func TestShapeOfRAM(t *testing.T) {
 	h := newHarness(t, Limits{})
 	h.allowUsers(t)
 	eachRAMAction(t, func(t *testing.T, a *actions.Action) {
-		for _, w := range []way{{method: "POST", v3: true}, {method: "GET", xml: true}} {
-			r := h.callBy(t, w, a.Name, sceneOf(t, h, a))
-			if r.code != alwaysRefused[a.Name] || r.code == "" && w.xml && !strings.HasSuffix(r.raw, "</"+nameOf(a.Name)+"Response>") {
+		for _, w := range []requestStyle{{method: "POST", v3: true}, {method: "GET", xml: true}} {
+			r := h.callWithStyle(t, w, a.Name, fixtureOf(t, h, a))
+			if r.code != alwaysRejected[a.Name] || r.code == "" && w.xml && !strings.HasSuffix(r.raw, "</"+nameOf(a.Name)+"Response>") {
 				t.Fatal(r.raw)
 			} else if r.code != "" {
 				continue
 			}
 			listed := []string{"RequestId"}
-			for _, m := range a.Answers {
+			for _, m := range a.ResponseFields {
 				listed = append(listed, m.Path)
-				values := membersAt(r.body, strings.Split(m.Path, "."))
+				values := fieldsAt(r.body, strings.Split(m.Path, "."))
 				if len(values) == 0 && !strings.HasSuffix(m.Path, "[]") && m.Path != "Marker" {
 					t.Errorf("no %s in %s", m.Path, r.raw)
 				}
 				for _, v := range values {
 					if v != "" || !strings.Contains(m.Note, "empty") {
-						checkMember(t, m.Path, m.Type, v, w.xml)
+						checkField(t, m.Path, m.Type, v, w.xml)
 					}
 				}
 			}
-			for _, path := range membersOf("", r.body) {
+			for _, path := range fieldsOf("", r.body) {
 				if !slices.Contains(listed, path) {
 					t.Errorf("undocumented member %s in %s", path, r.raw)
 				}
@@ -85,7 +85,7 @@ func TestCodesOfRAMParameters(t *testing.T) {
 		protocol.CodeInvalidParameterPolicyDocumentLength:    {"PolicyDocument", documentOf(6145)},
 	}
 	eachRAMAction(t, func(t *testing.T, a *actions.Action) {
-		p := sceneOf(t, h, a)
+		p := fixtureOf(t, h, a)
 		before := h.Applied()
 		for _, code := range a.Errors {
 			if causes[code] != nil {
@@ -115,7 +115,7 @@ func documentOf(bytes int) string {
 
 func TestUsersAndPoliciesGoInOrder(t *testing.T) {
 	h := newHarness(t, Limits{})
-	p := userScene()(t, h)
+	p := userFixture()(t, h)
 	taken := h.newUser(t).user
 	h.fails(t, protocol.CodeEntityAlreadyExistsUser, "CreateUser", p)
 	h.fails(t, protocol.CodeEntityAlreadyExistsUser, "UpdateUser", with(p, "NewUserName", taken))
@@ -248,7 +248,7 @@ func TestAccessKeysThatEnd(t *testing.T) {
 func TestAccessKeyForV3Only(t *testing.T) {
 	u := newHarness(t, Limits{}).newUser(t).newAccessKey(t, "MinSignature", "v3")
 	u.fails(t, protocol.CodeInvalidSignatureMethod, "GetCallerIdentity", nil)
-	if r := u.callBy(t, way{method: "POST", v3: true}, "GetCallerIdentity", nil); r.text("Arn") != principal+"user/"+u.user || r.text("IdentityType") != "RAMUser" {
+	if r := u.callWithStyle(t, requestStyle{method: "POST", v3: true}, "GetCallerIdentity", nil); r.text("Arn") != principal+"user/"+u.user || r.text("IdentityType") != "RAMUser" {
 		t.Error(r.raw)
 	}
 }
@@ -264,17 +264,17 @@ func TestUsersManageThemselvesAlone(t *testing.T) {
 	}
 	u.fails(t, protocol.CodeEntityNotExistUserAccessKey, "DeleteAccessKey", params{"UserAccessKeyId": other.accessKey})
 	for _, name := range []string{other.user, "absent"} {
-		if r, _ := u.refused(t, entry("UpdateUser"), u.named("NewUserName", name)); !strings.HasSuffix(r.message(), ramARN+"user/"+name+".") {
+		if r, _ := u.expectDenied(t, entry("UpdateUser"), u.named("NewUserName", name)); !strings.HasSuffix(r.message(), ramARN+"user/"+name+".") {
 			t.Error(r.raw)
 		}
 	}
 	// The action has no PolicyType, and would change the custom policy.
-	u.refused(t, entry("CreatePolicyVersion"), u.named("PolicyType", "System", "PolicyDocument", documentOf(100), "SetAsDefault", "true"))
+	u.expectDenied(t, entry("CreatePolicyVersion"), u.named("PolicyType", "System", "PolicyDocument", documentOf(100), "SetAsDefault", "true"))
 }
 
 func TestSecretIsShownOnce(t *testing.T) {
 	var kept bytes.Buffer // all that the node logs, proposes, remembers and answers later
-	h := newHarness(t, Limits{}).elsewhere(t, func(c *Config) {
+	h := newHarness(t, Limits{}).onNewNode(t, func(c *Config) {
 		c.Logger = slog.New(slog.NewTextHandler(&kept, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	})
 	h.proposing = func(c *storepb.Command) {
@@ -311,7 +311,7 @@ func TestUsersNeedTheirFeatureLevel(t *testing.T) {
 		"CreateUser": protocol.CodeUnsupportedOperation, "CreatePolicy": protocol.CodeUnsupportedOperation,
 		"SetKeyPolicy": protocol.CodeMalformedPolicyDocument, "CreateKey": protocol.CodeInvalidParameter,
 	} {
-		p := with(newPolicyScene(t, h), "UserName", "a", "KeyId", key, "Policy", document(deny("kms:*", "*", whom("*"))))
+		p := with(newPolicyFixture(t, h), "UserName", "a", "KeyId", key, "Policy", document(deny("kms:*", "*", whom("*"))))
 		if action == "SetKeyPolicy" {
 			delete(p, "PolicyName")
 		}

@@ -30,7 +30,7 @@ func TestRates(t *testing.T) {
 	calls := map[string]string{"SymmetricRate": "Encrypt", "AsymmetricRate": "AsymmetricSign", "KeyMakingRate": "CreateKey"}
 	requests := map[string]params{}
 	for _, action := range calls {
-		requests[action] = scenes[action](t, h)
+		requests[action] = fixtures[action](t, h)
 	}
 	for rate, action := range calls {
 		p := requests[action]

@@ -60,7 +60,7 @@ type testRegion struct {
 	fixed    *storepb.Result                    // that every write comes to
 	checking func()                             // runs in SelfCheck
 	memories map[cluster.Topic][]cluster.Memory // of its servers
-	trails   []*trailNode
+	trails   []*auditNode
 	wraps    atomic.Int32
 
 	steps     *[]string              // if set, gets what is asked of the region

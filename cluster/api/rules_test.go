@@ -88,9 +88,9 @@ func TestConditionsOnTheCall(t *testing.T) {
 	u, p := h.newUser(t), params{"KeyId": h.newKey(t), "Plaintext": "AA=="}
 	want := func(status int, change func(*http.Request)) {
 		t.Helper()
-		request := u.request(ways[0], "Encrypt", p)
+		request := u.request(requestStyles[0], "Encrypt", p)
 		change(request)
-		if r := u.send(t, u.server, ways[0], request); r.status != status {
+		if r := u.send(t, u.server, requestStyles[0], request); r.status != status {
 			t.Errorf("%s, want status %d", r.raw, status)
 		}
 	}
@@ -100,7 +100,7 @@ func TestConditionsOnTheCall(t *testing.T) {
 	want(403, func(r *http.Request) { r.Header.Set("X-Forwarded-For", "10.1.2.3") })
 	proxy := listen(t, u.server, loopback)
 	for header, wanted := range map[string]int{"TCP4 10.1.2.3 192.0.2.9 1 9410": 200, "TCP4 192.0.2.1 10.1.2.3 1 9410": 403, "UNKNOWN": 403} {
-		if status, err := ask(t, dial(t, proxy), "PROXY "+header+"\r\n"+headOf(u.request(ways[0], "Encrypt", p))); status != wanted {
+		if status, err := ask(t, dial(t, proxy), "PROXY "+header+"\r\n"+headOf(u.request(requestStyles[0], "Encrypt", p))); status != wanted {
 			t.Errorf("PROXY %s: %d, %v", header, status, err)
 		}
 	}
@@ -161,7 +161,7 @@ func TestConditionsOnTheContext(t *testing.T) {
 
 	// An action without a context has none: neither one that is sent along, nor that of the call before.
 	for _, action := range []string{"DescribeKey", "DisableKey", "ListKeys", "AsymmetricSign", "GetRandomPassword"} {
-		p := with(scenes[action](t, h), "EncryptionContext", pay)
+		p := with(fixtures[action](t, h), "EncryptionContext", pay)
 		u.encrypts(t, true, key, "EncryptionContext", pay)
 		u.fails(t, forbidden, action, p)
 	}
@@ -222,7 +222,7 @@ func TestEachRowIsJudgedForItsContext(t *testing.T) {
 	}
 	answered := func(action string, body []byte) []outcome {
 		answer, err := b.rows(t, action, body, "EncryptionContext", pay)
-		if _, dry := b.rows(t, action, body, "DryRun", "true"); err != nil || refusal(dry) != protocol.CodeAccessDeniedError {
+		if _, dry := b.rows(t, action, body, "DryRun", "true"); err != nil || errorCode(dry) != protocol.CodeAccessDeniedError {
 			t.Fatalf("%s: %v; as a dry run: %v", action, err, dry)
 		}
 		return outcomes(t, batch.NewReader(answer), action == "ImportDataKeys")
@@ -263,6 +263,6 @@ func TestListsLeaveOut(t *testing.T) {
 
 func TestSeveralKeysAreTaggedAllOrNone(t *testing.T) {
 	h := newHarness(t, Limits{})
-	p := tagScene(t, h)
-	h.newUser(t, allow("kms:*", kmsARN+"key/"+p["ResourceId.1"])).refused(t, entry("TagResources"), with(p, "ResourceId.2", h.newKey(t)))
+	p := tagFixture(t, h)
+	h.newUser(t, allow("kms:*", kmsARN+"key/"+p["ResourceId.1"])).expectDenied(t, entry("TagResources"), with(p, "ResourceId.2", h.newKey(t)))
 }

@@ -9,8 +9,8 @@ import (
 	"meridian/cluster/api/protocol"
 )
 
-// userScene is a user with an access key and a policy of two versions, the second of which counts.
-func userScene(more ...string) scene {
+// userFixture is a user with an access key and a policy of two versions, the second of which counts.
+func userFixture(more ...string) fixture {
 	return func(tb testing.TB, h *harness) params {
 		u := h.newUser(tb, allow("kms:ListKeys", "*"))
 		u.may(tb, allow("kms:ListAliases", "*"))
@@ -19,7 +19,7 @@ func userScene(more ...string) scene {
 }
 
 // after is a scene in which an action has been done.
-func after(s scene, action string) scene {
+func after(s fixture, action string) fixture {
 	return func(tb testing.TB, h *harness) params {
 		p := s(tb, h)
 		h.ok(tb, action, p)
@@ -27,19 +27,19 @@ func after(s scene, action string) scene {
 	}
 }
 
-func emptyScene(testing.TB, *harness) params { return nil }
+func emptyFixture(testing.TB, *harness) params { return nil }
 
-func newUserScene(testing.TB, *harness) params {
+func newUserFixture(testing.TB, *harness) params {
 	return params{"UserName": freshName(), "DisplayName": "Pay <&> 支付", "MobilePhone": "86-1", "Email": "a@b", "Comments": "none"}
 }
 
-func newPolicyScene(testing.TB, *harness) params {
+func newPolicyFixture(testing.TB, *harness) params {
 	return params{"PolicyName": freshName(), "PolicyType": "Custom", "Description": "any", "PolicyDocument": document(allow("kms:*", "*"))}
 }
 
-// rowScene is a batch of one row, whose key KeyId names for the tests alone. Its body is made of a blob, and of a message if
+// rowFixture is a batch of one row, whose key KeyId names for the tests alone. Its body is made of a blob, and of a message if
 // that carries anything.
-func rowScene(carries string, body func(tb testing.TB, message []byte, key string, row sealed) []byte) scene {
+func rowFixture(carries string, body func(tb testing.TB, message []byte, key string, row sealed) []byte) fixture {
 	return func(tb testing.TB, h *harness) params {
 		if h.call(tb, "GetTransportKey", nil).code != "" {
 			h.ok(tb, "RotateTransportKey", nil)
@@ -54,64 +54,64 @@ func rowScene(carries string, body func(tb testing.TB, message []byte, key strin
 	}
 }
 
-// moreScenes are of RAM, STS and Meridian's own actions. One that is for the root alone needs none.
-var moreScenes = map[string]scene{
-	"CreateUser":              newUserScene,
-	"GetUser":                 userScene(),
-	"UpdateUser":              userScene("NewComments", "other"),
-	"ListUsers":               userScene(),
-	"DeleteUser":              after(newUserScene, "CreateUser"),
-	"ListGroupsForUser":       userScene(),
-	"DeleteLoginProfile":      userScene(),
-	"UnbindMFADevice":         userScene(),
-	"CreateAccessKey":         userScene(),
-	"ListAccessKeys":          userScene(),
-	"UpdateAccessKey":         userScene("Status", "Inactive"),
-	"DeleteAccessKey":         userScene(),
-	"GetAccessKeyLastUsed":    userScene(),
-	"CreatePolicy":            newPolicyScene,
-	"GetPolicy":               userScene(),
-	"ListPolicies":            userScene(),
-	"DeletePolicy":            after(newPolicyScene, "CreatePolicy"),
-	"CreatePolicyVersion":     after(newPolicyScene, "CreatePolicy"),
-	"GetPolicyVersion":        userScene("VersionId", "v1"),
-	"ListPolicyVersions":      userScene(),
-	"SetDefaultPolicyVersion": userScene("VersionId", "v1"),
-	"DeletePolicyVersion":     userScene("VersionId", "v1"),
-	"AttachPolicyToUser":      after(userScene(), "DetachPolicyFromUser"),
-	"DetachPolicyFromUser":    userScene(),
-	"ListPoliciesForUser":     userScene(),
-	"ListEntitiesForPolicy":   userScene(),
-	"UpdatePolicyDescription": userScene("NewDescription", "other"),
-	"GetCallerIdentity":       emptyScene,
+// moreFixtures are of RAM, STS and Meridian's own actions. One that is for the root alone needs none.
+var moreFixtures = map[string]fixture{
+	"CreateUser":              newUserFixture,
+	"GetUser":                 userFixture(),
+	"UpdateUser":              userFixture("NewComments", "other"),
+	"ListUsers":               userFixture(),
+	"DeleteUser":              after(newUserFixture, "CreateUser"),
+	"ListGroupsForUser":       userFixture(),
+	"DeleteLoginProfile":      userFixture(),
+	"UnbindMFADevice":         userFixture(),
+	"CreateAccessKey":         userFixture(),
+	"ListAccessKeys":          userFixture(),
+	"UpdateAccessKey":         userFixture("Status", "Inactive"),
+	"DeleteAccessKey":         userFixture(),
+	"GetAccessKeyLastUsed":    userFixture(),
+	"CreatePolicy":            newPolicyFixture,
+	"GetPolicy":               userFixture(),
+	"ListPolicies":            userFixture(),
+	"DeletePolicy":            after(newPolicyFixture, "CreatePolicy"),
+	"CreatePolicyVersion":     after(newPolicyFixture, "CreatePolicy"),
+	"GetPolicyVersion":        userFixture("VersionId", "v1"),
+	"ListPolicyVersions":      userFixture(),
+	"SetDefaultPolicyVersion": userFixture("VersionId", "v1"),
+	"DeletePolicyVersion":     userFixture("VersionId", "v1"),
+	"AttachPolicyToUser":      after(userFixture(), "DetachPolicyFromUser"),
+	"DetachPolicyFromUser":    userFixture(),
+	"ListPoliciesForUser":     userFixture(),
+	"ListEntitiesForPolicy":   userFixture(),
+	"UpdatePolicyDescription": userFixture("NewDescription", "other"),
+	"GetCallerIdentity":       emptyFixture,
 
-	"ListTagResources@" + protocol.RAMVersion: emptyScene,
+	"ListTagResources@" + protocol.RAMVersion: emptyFixture,
 
-	"CheckPolicy":    userScene("Change", "Detach"),
-	"RestrictUser":   userScene("Status", "Inactive"),
-	"DescribeKeyUse": keyScene("Enabled", "WithPolicies", "true"),
+	"CheckPolicy":    userFixture("Change", "Detach"),
+	"RestrictUser":   userFixture("Status", "Inactive"),
+	"DescribeKeyUse": keyFixture("Enabled", "WithPolicies", "true"),
 	"ExplainRefusal": func(tb testing.TB, h *harness) params {
 		return params{"Request": h.newUser(tb).fails(tb, forbidden, "ListKeys", nil).text("RequestId")}
 	},
 	"GetTransportKey": func(tb testing.TB, h *harness) params {
-		return with(rowScene("", nil)(tb, h), rowsParam, "-", "KeyId", "-")
+		return with(rowFixture("", nil)(tb, h), rowsParam, "-", "KeyId", "-")
 	},
-	"ExportDataKeys": rowScene("data-keys", nil),
-	"ImportDataKeys": rowScene("data-keys", func(tb testing.TB, message []byte, key string, _ sealed) []byte {
+	"ExportDataKeys": rowFixture("data-keys", nil),
+	"ImportDataKeys": rowFixture("data-keys", func(tb testing.TB, message []byte, key string, _ sealed) []byte {
 		return importBody(tb, message, sealedFor{key, ``})
 	}),
-	"TagDataKeys": rowScene("tags", func(tb testing.TB, message []byte, _ string, row sealed) []byte {
+	"TagDataKeys": rowFixture("tags", func(tb testing.TB, message []byte, _ string, row sealed) []byte {
 		return append(batch.AppendMessage(nil, message), sealedBody(tb, row)...)
 	}),
 	"SearchAuditTrail": func(testing.TB, *harness) params { // without a key: the permission is on the whole trail
 		return params{"Who": "root", "Since": "2026-01-01T00:00:00Z"}
 	},
 	"RecordReport":         func(testing.TB, *harness) params { return params{"Digest": strings.Repeat("0f", 32)} },
-	"GetAuditCheckpoints":  emptyScene,
-	"DescribeKeys":         emptyScene,
-	"DescribeFeatureLevel": emptyScene,
-	"ListTrustedRegions":   emptyScene,
-	"DescribeCluster":      emptyScene,
+	"GetAuditCheckpoints":  emptyFixture,
+	"DescribeKeys":         emptyFixture,
+	"DescribeFeatureLevel": emptyFixture,
+	"ListTrustedRegions":   emptyFixture,
+	"DescribeCluster":      emptyFixture,
 	"SaveBackup":           func(testing.TB, *harness) params { return params{"AllowStale": "true"} },
 }
 
@@ -119,10 +119,10 @@ func forRootAlone(a *actions.Action) bool {
 	return len(a.Permissions) > 0 && a.Permissions[0].Resource == protocol.ResourceRegion
 }
 
-// sceneOf is that of any action. For one of the root's it may be no more than parameters that pass the table.
-func sceneOf(tb testing.TB, h *harness, a *actions.Action) params {
+// fixtureOf is that of any action. For one of the root's it may be no more than parameters that pass the table.
+func fixtureOf(tb testing.TB, h *harness, a *actions.Action) params {
 	tb.Helper()
-	for _, all := range []map[string]scene{scenes, moreScenes} {
+	for _, all := range []map[string]fixture{fixtures, moreFixtures} {
 		if s := all[a.Name]; s != nil {
 			return s(tb, h.root())
 		}
@@ -138,7 +138,7 @@ func sceneOf(tb testing.TB, h *harness, a *actions.Action) params {
 			p[spec.Name] = "1111" // a text, a number and Base64
 		}
 	}
-	if a.Rows {
+	if a.TakesRows {
 		p[rowsParam] = "rows"
 	}
 	return p

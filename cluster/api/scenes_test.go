@@ -8,23 +8,23 @@ import (
 	"meridian/cluster/api/protocol"
 )
 
-// scene prepares what an action needs and returns parameters with which it succeeds, all optional ones included. Each
+// fixture prepares what an action needs and returns parameters with which it succeeds, all optional ones included. Each
 // call prepares anew: a write succeeds once.
-type scene func(tb testing.TB, h *harness) params
+type fixture func(tb testing.TB, h *harness) params
 
-var sceneCount int
+var fixtureCount int
 
 // freshAlias is an alias that no test used before.
 func freshAlias() string {
-	sceneCount++
-	return fmt.Sprintf("alias/conformance-%d", sceneCount)
+	fixtureCount++
+	return fmt.Sprintf("alias/conformance-%d", fixtureCount)
 }
 
-func keyScene(state string, more ...string) scene {
+func keyFixture(state string, more ...string) fixture {
 	return func(tb testing.TB, h *harness) params { return with(params{"KeyId": h.keyIn(tb, state)}, more...) }
 }
 
-func aliasScene(exists, moved bool) scene {
+func aliasFixture(exists, moved bool) fixture {
 	return func(tb testing.TB, h *harness) params {
 		p := params{"AliasName": freshAlias(), "KeyId": h.newKey(tb)}
 		if exists {
@@ -37,8 +37,8 @@ func aliasScene(exists, moved bool) scene {
 	}
 }
 
-// scenes has one entry for each action of KMS; moreScenes has the others.
-var scenes = map[string]scene{
+// fixtures has one entry for each action of KMS; moreFixtures has the others.
+var fixtures = map[string]fixture{
 	"CreateKey": func(testing.TB, *harness) params {
 		return params{
 			"Description": "orders", "KeySpec": "Aliyun_AES_256", "KeyUsage": "ENCRYPT/DECRYPT", "Origin": "Aliyun_KMS",
@@ -47,29 +47,29 @@ var scenes = map[string]scene{
 			"Policy": testPolicy,
 		}
 	},
-	"DescribeKey":          keyScene("Enabled"),
+	"DescribeKey":          keyFixture("Enabled"),
 	"ListKeys":             func(testing.TB, *harness) params { return params{"PageNumber": "1", "PageSize": "10", "Filters": `[]`} },
-	"EnableKey":            keyScene("Disabled"),
-	"DisableKey":           keyScene("Enabled"),
-	"ScheduleKeyDeletion":  keyScene("Enabled", "PendingWindowInDays", "7"),
-	"CancelKeyDeletion":    keyScene("PendingDeletion"),
-	"UpdateKeyDescription": keyScene("Enabled", "Description", "orders"),
-	"CreateAlias":          aliasScene(false, false),
-	"UpdateAlias":          aliasScene(true, true),
+	"EnableKey":            keyFixture("Disabled"),
+	"DisableKey":           keyFixture("Enabled"),
+	"ScheduleKeyDeletion":  keyFixture("Enabled", "PendingWindowInDays", "7"),
+	"CancelKeyDeletion":    keyFixture("PendingDeletion"),
+	"UpdateKeyDescription": keyFixture("Enabled", "Description", "orders"),
+	"CreateAlias":          aliasFixture(false, false),
+	"UpdateAlias":          aliasFixture(true, true),
 	"DeleteAlias": func(tb testing.TB, h *harness) params {
-		return with(aliasScene(true, false)(tb, h), "KeyId", "-")
+		return with(aliasFixture(true, false)(tb, h), "KeyId", "-")
 	},
 	"ListAliases": func(testing.TB, *harness) params { return params{"PageNumber": "1", "PageSize": "10"} },
 	"ListAliasesByKeyId": func(tb testing.TB, h *harness) params {
-		p := aliasScene(true, false)(tb, h)
+		p := aliasFixture(true, false)(tb, h)
 		return params{"KeyId": p["KeyId"], "PageNumber": "1", "PageSize": "10"}
 	},
-	"Encrypt": keyScene("Enabled", "Plaintext", "aGVsbG8=", "EncryptionContext", `{"a":"b"}`, "DryRun", "false"),
+	"Encrypt": keyFixture("Enabled", "Plaintext", "aGVsbG8=", "EncryptionContext", `{"a":"b"}`, "DryRun", "false"),
 	"Decrypt": func(tb testing.TB, h *harness) params {
 		return params{"CiphertextBlob": h.encrypt(tb, h.newKey(tb), "hello"), "EncryptionContext": "{}", "DryRun": "false"}
 	},
-	"GenerateDataKey": keyScene("Enabled", "KeySpec", "AES_128", "NumberOfBytes", "24", "EncryptionContext", `{"a":"b"}`, "DryRun", "false"),
-	"GenerateDataKeyWithoutPlaintext": keyScene("Enabled", "KeySpec", "AES_128", "NumberOfBytes", "24", "EncryptionContext", `{"a":"b"}`,
+	"GenerateDataKey": keyFixture("Enabled", "KeySpec", "AES_128", "NumberOfBytes", "24", "EncryptionContext", `{"a":"b"}`, "DryRun", "false"),
+	"GenerateDataKeyWithoutPlaintext": keyFixture("Enabled", "KeySpec", "AES_128", "NumberOfBytes", "24", "EncryptionContext", `{"a":"b"}`,
 		"DryRun", "false"),
 	"ReEncrypt": func(tb testing.TB, h *harness) params {
 		key := h.newKey(tb)
@@ -86,13 +86,13 @@ var scenes = map[string]scene{
 			"EnableDeletionProtection": "true", "DeletionProtectionDescription": "keep",
 		}
 	},
-	"UpdateRotationPolicy": keyScene("Enabled", "EnableAutomaticRotation", "true", "RotationInterval", "30d"),
-	"CreateKeyVersion":     keyScene("Enabled"),
+	"UpdateRotationPolicy": keyFixture("Enabled", "EnableAutomaticRotation", "true", "RotationInterval", "30d"),
+	"CreateKeyVersion":     keyFixture("Enabled"),
 	"DescribeKeyVersion": func(tb testing.TB, h *harness) params {
 		key := h.newKey(tb)
 		return params{"KeyId": key, "KeyVersionId": h.newestVersion(tb, key)}
 	},
-	"ListKeyVersions": keyScene("Enabled", "PageNumber", "1", "PageSize", "10"),
+	"ListKeyVersions": keyFixture("Enabled", "PageNumber", "1", "PageSize", "10"),
 	"ExportDataKey": func(tb testing.TB, h *harness) params {
 		return params{
 			"CiphertextBlob": h.encrypt(tb, h.newKey(tb), "hello"), "EncryptionContext": "{}", "DryRun": "false",
@@ -105,45 +105,45 @@ var scenes = map[string]scene{
 			"PublicKeyBlob": testPublicKey(tb), "WrappingAlgorithm": "RSAES_OAEP_SHA_256", "WrappingKeySpec": "RSA_2048",
 		}
 	},
-	"AsymmetricEncrypt": pairScene("EC_SM2", usageEncrypt, "SM2PKE", func(testing.TB, *harness, params) params {
+	"AsymmetricEncrypt": pairFixture("EC_SM2", usageEncrypt, "SM2PKE", func(testing.TB, *harness, params) params {
 		return params{"Plaintext": "aGVsbG8="}
 	}),
-	"AsymmetricDecrypt": pairScene("EC_SM2", usageEncrypt, "SM2PKE", func(tb testing.TB, h *harness, p params) params {
+	"AsymmetricDecrypt": pairFixture("EC_SM2", usageEncrypt, "SM2PKE", func(tb testing.TB, h *harness, p params) params {
 		return params{"CiphertextBlob": h.ok(tb, "AsymmetricEncrypt", with(p, "Plaintext", "aGVsbG8=")).text("CiphertextBlob")}
 	}),
-	"AsymmetricSign": pairScene("EC_P256", usageSign, "ECDSA_SHA_256", func(testing.TB, *harness, params) params {
+	"AsymmetricSign": pairFixture("EC_P256", usageSign, "ECDSA_SHA_256", func(testing.TB, *harness, params) params {
 		return params{"Digest": testDigest}
 	}),
-	"AsymmetricVerify": pairScene("EC_P256", usageSign, "ECDSA_SHA_256", func(tb testing.TB, h *harness, p params) params {
+	"AsymmetricVerify": pairFixture("EC_P256", usageSign, "ECDSA_SHA_256", func(tb testing.TB, h *harness, p params) params {
 		return params{"Digest": testDigest, "Value": h.ok(tb, "AsymmetricSign", with(p, "Digest", testDigest)).text("Value")}
 	}),
 	"GetPublicKey": func(tb testing.TB, h *harness) params {
 		key := h.newKeyOf(tb, "EC_P256", "")
 		return params{"KeyId": key, "KeyVersionId": h.newestVersion(tb, key), "DryRun": "false"}
 	},
-	"GetParametersForImport": keyScene("PendingImport", "WrappingAlgorithm", "RSAES_OAEP_SHA_256", "WrappingKeySpec", "RSA_2048"),
+	"GetParametersForImport": keyFixture("PendingImport", "WrappingAlgorithm", "RSAES_OAEP_SHA_256", "WrappingKeySpec", "RSA_2048"),
 	"ImportKeyMaterial": func(tb testing.TB, h *harness) params {
 		return h.importParams(tb, h.keyIn(tb, "PendingImport"), "RSAES_OAEP_SHA_256", testMaterial, "KeyMaterialExpireUnix", "4102444800")
 	},
 	"DeleteKeyMaterial": func(tb testing.TB, h *harness) params { return params{"KeyId": h.importedKey(tb)} },
-	"TagResource":       keyScene("Enabled", "Tags", `[{"TagKey":"team","TagValue":"orders"}]`),
-	"UntagResource":     keyScene("Enabled", "TagKeys", `["team"]`),
+	"TagResource":       keyFixture("Enabled", "Tags", `[{"TagKey":"team","TagValue":"orders"}]`),
+	"UntagResource":     keyFixture("Enabled", "TagKeys", `["team"]`),
 	"ListResourceTags": func(tb testing.TB, h *harness) params {
 		key := h.newKey(tb)
 		h.ok(tb, "TagResource", params{"KeyId": key, "Tags": `[{"TagKey":"team","TagValue":"orders"}]`})
 		return params{"KeyId": key}
 	},
-	"TagResources": tagScene,
+	"TagResources": tagFixture,
 	"UntagResources": func(tb testing.TB, h *harness) params {
 		return params{"RegionId": testRegionID, "ResourceType": "key", "ResourceId.1": h.newKey(tb), "TagKey.1": "team", "All": "true"}
 	},
 	"ListTagResources": func(tb testing.TB, h *harness) params {
-		p := tagScene(tb, h)
+		p := tagFixture(tb, h)
 		h.ok(tb, "TagResources", p)
 		return p
 	},
-	"GetKeyPolicy":             keyScene("Enabled", "PolicyName", "default"),
-	"SetKeyPolicy":             keyScene("Enabled", "PolicyName", "default", "Policy", testPolicy),
+	"GetKeyPolicy":             keyFixture("Enabled", "PolicyName", "default"),
+	"SetKeyPolicy":             keyFixture("Enabled", "PolicyName", "default", "Policy", testPolicy),
 	"DescribeAccountKmsStatus": func(testing.TB, *harness) params { return nil },
 	"OpenKmsService":           func(testing.TB, *harness) params { return nil },
 	"GetRandomPassword": func(testing.TB, *harness) params {
@@ -154,8 +154,8 @@ var scenes = map[string]scene{
 	},
 }
 
-// alwaysRefused are the actions that have no answer but an error.
-var alwaysRefused = map[string]string{
+// alwaysRejected are the actions that have no answer but an error.
+var alwaysRejected = map[string]string{
 	"OpenKmsService": protocol.CodeForbiddenOpened, "DeleteLoginProfile": protocol.CodeEntityNotExistUserLoginProfile, "UnbindMFADevice": protocol.CodeEntityNotExistUserMFADevice,
 }
 
@@ -166,12 +166,12 @@ const (
 	testMaterial = "0123456789abcdef0123456789abcdef"
 )
 
-func tagScene(tb testing.TB, h *harness) params {
+func tagFixture(tb testing.TB, h *harness) params {
 	return params{"RegionId": testRegionID, "ResourceType": "key", "ResourceId.1": h.newKey(tb), "Tag.1.Key": "team", "Tag.1.Value": "orders"}
 }
 
-// pairScene is a key pair of its own with the parameters that every asymmetric action has, and those that it adds.
-func pairScene(spec, usage, algorithm string, more func(testing.TB, *harness, params) params) scene {
+// pairFixture is a key pair of its own with the parameters that every asymmetric action has, and those that it adds.
+func pairFixture(spec, usage, algorithm string, more func(testing.TB, *harness, params) params) fixture {
 	return func(tb testing.TB, h *harness) params {
 		key := h.newKeyOf(tb, spec, usage)
 		p := params{"KeyId": key, "KeyVersionId": h.newestVersion(tb, key), "Algorithm": algorithm}

@@ -18,32 +18,32 @@ import (
 
 // Server serves the API of one node of a region.
 type Server struct {
-	cfg        Config
-	guard      *conns.Guard
-	verifier   *auth.Verifier
-	nonces     *auth.Nonces
-	seen       *access.Memory
-	stopSaving func() // what was seen
-	uses       *usage.Counter
-	service    *actions.Service
-	metrics    *metrics
-	exchanges  sync.Pool
-	memory     share.Pool // of requests, from the first byte until the answer has left
-	refusals   share.Pool // the same, of those for which there is no room in memory
-	crowded    rate.Sometimes
-	region     []string // header values that never change
-	node       []string
+	cfg           Config
+	guard         *conns.Guard
+	verifier      *auth.Verifier
+	nonces        *auth.Nonces
+	activity      *access.Memory // when access keys were last used, and recent rejections
+	stopSaving    func()         // stops saving activity to LastUsedFile
+	uses          *usage.Counter
+	service       *actions.Service
+	metrics       *metrics
+	exchanges     sync.Pool
+	memory        share.Pool     // for requests, from their first byte until the response is sent
+	rejections    share.Pool     // for responses to requests that did not fit into memory
+	memoryWarning rate.Sometimes // limits the warnings about exhausted request memory
+	region        []string       // header values that never change
+	node          []string
 }
 
-// New makes a server out of a configuration that is complete. Close ends it.
+// New validates cfg and returns a Server. The caller must call Close.
 func New(cfg Config) (_ *Server, err error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
 	}
 	l := cfg.Limits
 	s := &Server{
-		cfg: cfg, region: []string{cfg.RegionID}, node: []string{cfg.NodeID}, crowded: rate.Sometimes{Interval: time.Minute},
-		memory: share.Pool{Size: l.RequestMemory, Grace: slowRequest}, refusals: share.Pool{Size: refusalMemory, Grace: slowRequest},
+		cfg: cfg, region: []string{cfg.RegionID}, node: []string{cfg.NodeID}, memoryWarning: rate.Sometimes{Interval: time.Minute},
+		memory: share.Pool{Size: l.RequestMemory, Grace: evictionGrace}, rejections: share.Pool{Size: rejectionMemory, Grace: evictionGrace},
 	}
 	s.guard = conns.NewGuard(l.Connections, l.ConnectionsPerAddress, &s.memory, cfg.Logger)
 	users := access.NewUsers(cfg.Backend)
@@ -68,25 +68,26 @@ func New(cfg Config) (_ *Server, err error) {
 		GenerateKey: cfg.generateKey, Panicked: s.metrics.panics.Inc,
 		Limits: actions.Limits{Keys: l.Keys, Aliases: l.Aliases, KeyVersions: l.KeyVersions, Plaintext: l.Plaintext, VersionInterval: l.VersionInterval},
 	}, cfg.Peers)
-	s.seen, s.stopSaving = access.NewMemory(cfg.Now()), func() {}
+	s.activity = access.NewMemory(cfg.Now())
+	s.stopSaving = func() {}
 	if cfg.LastUsedFile != "" {
-		s.stopSaving = s.seen.Keep(cfg.LastUsedFile, cfg.Backend, cfg.Logger)
+		s.stopSaving = s.activity.Keep(cfg.LastUsedFile, cfg.Backend, cfg.Logger)
 	}
-	cfg.Backend.SetMemory(access.Topic, s.seen.Answer)
+	cfg.Backend.SetMemory(access.Topic, s.activity.Answer)
 	s.uses = usage.Open(usage.Config{Path: cfg.UsageFile, Process: cfg.Process, First: cfg.FirstStart, State: cfg.Backend, Now: cfg.Now, Logger: cfg.Logger})
 	cfg.Backend.SetMemory(usage.Topic, s.uses.Answer)
 	s.exchanges.New = func() any { return newExchange(s) }
 	return s, nil
 }
 
-// SetPeers changes what is known of the other regions, as [actions.Service.SetPeers] does.
+// SetPeers replaces the configured peer regions; see [actions.Service.SetPeers].
 func (s *Server) SetPeers(peers actions.Peers) { s.service.SetPeers(peers) }
 
-// Drain makes ready for the end of a server whose node stops, as [actions.Service.Drain] does.
+// Drain prepares the server for shutdown; see [actions.Service.Drain].
 func (s *Server) Drain() { s.service.Drain() }
 
-// Ready says why the server refuses a request that is dated now, or nil. What it refuses as dated before its start is
-// over within a second.
+// Ready returns the reason why the server would reject a request that is dated now, or nil. If the reason is that the
+// server has just started, it ends within a second.
 func (s *Server) Ready() error {
 	now := s.cfg.Now()
 	if since := s.nonces.Since(now); now.Before(since) {
@@ -95,12 +96,12 @@ func (s *Server) Ready() error {
 	return s.cfg.Audit.Err()
 }
 
-// Close ends the making of keys and writes the nonces down for the next start. A request that is still under way is
-// refused if it has not got as far as its nonce.
+// Close stops generating key pairs, and saves the nonces for the next start. A request in flight is rejected unless its
+// nonce has already been checked.
 func (s *Server) Close() { s.close(s.cfg.Now(), false) }
 
-// CloseForOlder is Close where the next start may be one of the first release, which reads another file of nonces.
-// It ends with the present second, so that nobody signs a request for the next start that it refuses.
+// CloseForOlder is like Close, but also allows a downgrade to the first release, which reads another nonce file. It
+// waits until the current second ends, so that the next process does not reject a request signed after this call.
 func (s *Server) CloseForOlder() {
 	now := s.cfg.Now()
 	s.close(now, true)

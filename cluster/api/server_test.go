@@ -31,8 +31,8 @@ func (r faultyRegion) ReadWith(context.Context, cluster.ReadOptions, func(*store
 	return r.read()
 }
 
-// newFaultyFace makes a server whose reads fail, with its log and its metrics.
-func newFaultyFace(t *testing.T, read func() error) (*Server, *bytes.Buffer, *prometheus.Registry) {
+// newFaultyServer makes a server whose reads fail, with its log and its metrics.
+func newFaultyServer(t *testing.T, read func() error) (*Server, *bytes.Buffer, *prometheus.Registry) {
 	t.Helper()
 	ids, err := access.NewRoot("1", access.Key{ID: faceKey, Secret: crypto.Secret(faceSecret)})
 	if err != nil {
@@ -41,7 +41,7 @@ func newFaultyFace(t *testing.T, read func() error) (*Server, *bytes.Buffer, *pr
 	log, registry := new(bytes.Buffer), prometheus.NewRegistry()
 	s, err := New(Config{
 		Backend: faultyRegion{read: read}, RegionID: "cn-test-1", Account: "1", NodeID: "n1", Identities: ids, Hosts: []string{faceHost},
-		Now: func() time.Time { return faceNow }, Logger: slog.New(slog.NewTextHandler(log, nil)), Metrics: registry,
+		Now: func() time.Time { return bareServerNow }, Logger: slog.New(slog.NewTextHandler(log, nil)), Metrics: registry,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -61,8 +61,8 @@ func TestPanicBecomesInternalFailure(t *testing.T) {
 		"runtime": {func() error { var none []int; return errors.New(string(rune(none[len(canary)]))) }, "index out of range"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, log, _ := newFaultyFace(t, tc.panics)
-			w, e := serve(t, s, signFace(faceParams("Plain", canary), faceSecret))
+			s, log, _ := newFaultyServer(t, tc.panics)
+			w, e := serve(t, s, signForBareServer(bareServerParams("Plain", canary), faceSecret))
 			if w.Code != http.StatusInternalServerError || e.Code != protocol.CodeInternalFailure || !strings.Contains(e.Message, e.RequestId) {
 				t.Errorf("%d %+v", w.Code, e)
 			}
@@ -75,7 +75,7 @@ func TestPanicBecomesInternalFailure(t *testing.T) {
 				t.Errorf("the log holds what was in the request: %s", log)
 			}
 			// The server goes on.
-			if _, e := serve(t, s, signFace(faceParams("Action", "None"), faceSecret)); e.Code != protocol.CodeInvalidActionNotFound {
+			if _, e := serve(t, s, signForBareServer(bareServerParams("Action", "None"), faceSecret)); e.Code != protocol.CodeInvalidActionNotFound {
 				t.Errorf("%+v", e)
 			}
 		})
@@ -83,8 +83,8 @@ func TestPanicBecomesInternalFailure(t *testing.T) {
 }
 
 func TestFaultIsLoggedAndNotTold(t *testing.T) {
-	s, log, _ := newFaultyFace(t, func() error { return errors.New("bucket of keys is torn") })
-	w, e := serve(t, s, signFace(faceParams(), faceSecret))
+	s, log, _ := newFaultyServer(t, func() error { return errors.New("bucket of keys is torn") })
+	w, e := serve(t, s, signForBareServer(bareServerParams(), faceSecret))
 	if w.Code != http.StatusInternalServerError || e.Code != protocol.CodeInternalFailure || strings.Contains(w.Body.String(), "torn") {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
@@ -94,11 +94,11 @@ func TestFaultIsLoggedAndNotTold(t *testing.T) {
 }
 
 func TestAnswerHeaders(t *testing.T) {
-	s, _, _ := newFaultyFace(t, func() error { return cluster.ErrUnavailable })
+	s, _, _ := newFaultyServer(t, func() error { return cluster.ErrUnavailable })
 	id := regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`)
 	seen := make(map[string]bool)
 	for range 100 {
-		w, e := serve(t, s, signFace(faceParams(), faceSecret))
+		w, e := serve(t, s, signForBareServer(bareServerParams(), faceSecret))
 		h := w.Header()
 		if !id.MatchString(e.RequestId) || seen[e.RequestId] || h.Get("x-acs-request-id") != e.RequestId {
 			t.Fatalf("request id %q, header %q", e.RequestId, h.Get("x-acs-request-id"))
@@ -114,7 +114,7 @@ func TestAnswerHeaders(t *testing.T) {
 }
 
 func TestMethodsAndPaths(t *testing.T) {
-	s, _, _ := newFaultyFace(t, func() error { return cluster.ErrUnavailable })
+	s, _, _ := newFaultyServer(t, func() error { return cluster.ErrUnavailable })
 	for _, method := range []string{"PUT", "HEAD", "DELETE", "OPTIONS", "get"} {
 		r := httptest.NewRequest(method, "/", nil)
 		if w, e := serve(t, s, r); w.Code != http.StatusForbidden || e.Code != protocol.CodeUnsupportedHTTPMethod {
@@ -130,11 +130,11 @@ func TestMethodsAndPaths(t *testing.T) {
 
 // TestMetricLabels sends names that the caller made up: none becomes a label.
 func TestMetricLabels(t *testing.T) {
-	s, _, registry := newFaultyFace(t, func() error { return cluster.ErrUnavailable })
+	s, _, registry := newFaultyServer(t, func() error { return cluster.ErrUnavailable })
 	const canary = "MadeUpByTheCaller"
 	for _, r := range []*http.Request{
-		signFace(faceParams("Action", canary), faceSecret), signFace(faceParams("Version", canary), faceSecret), signFace(faceParams("AccessKeyId", canary), faceSecret),
-		signFace(faceParams(), faceSecret), signFace(faceParams(), "x"), httptest.NewRequest(canary, "/", nil),
+		signForBareServer(bareServerParams("Action", canary), faceSecret), signForBareServer(bareServerParams("Version", canary), faceSecret), signForBareServer(bareServerParams("AccessKeyId", canary), faceSecret),
+		signForBareServer(bareServerParams(), faceSecret), signForBareServer(bareServerParams(), "x"), httptest.NewRequest(canary, "/", nil),
 	} {
 		serve(t, s, r)
 	}
@@ -220,7 +220,7 @@ func TestAllocations(t *testing.T) {
 		"Decrypt":         {"CiphertextBlob": h.encrypt(t, key, strings.Repeat("x", 4096))},
 		"GenerateDataKey": {"KeyId": key},
 	} {
-		for _, form := range []way{{method: http.MethodGet}, {method: http.MethodPost, v3: true}, {method: http.MethodPost, xml: true}} {
+		for _, form := range []requestStyle{{method: http.MethodGet}, {method: http.MethodPost, v3: true}, {method: http.MethodPost, xml: true}} {
 			const runs = 200
 			requests := make([]*http.Request, 0, runs+1)
 			for range runs + 1 {

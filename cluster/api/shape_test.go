@@ -10,10 +10,10 @@ import (
 func TestShape(t *testing.T) {
 	h := newHarness(t, Limits{})
 	for _, doc := range readDocuments(t).Actions {
-		for _, w := range ways {
+		for _, w := range requestStyles {
 			t.Run(doc.Name+" "+w.String(), func(t *testing.T) {
-				r := h.callBy(t, w, doc.Name, scenes[doc.Name](t, h))
-				if r.code != alwaysRefused[doc.Name] {
+				r := h.callWithStyle(t, w, doc.Name, fixtures[doc.Name](t, h))
+				if r.code != alwaysRejected[doc.Name] {
 					t.Fatalf("refused: %s", r.raw)
 				}
 				if r.code != "" {
@@ -31,9 +31,9 @@ func checkShape(t *testing.T, doc documentedAction, r reply, xml bool) {
 	documented := map[string]string{}
 	for _, member := range doc.Response {
 		documented[member.Path] = member.Type
-		values := membersAt(r.body, strings.Split(member.Path, "."))
+		values := fieldsAt(r.body, strings.Split(member.Path, "."))
 		for _, v := range values {
-			checkMember(t, member.Path, member.Type, v, xml)
+			checkField(t, member.Path, member.Type, v, xml)
 		}
 		optional := strings.HasPrefix(member.Note, "only") || strings.Contains(member.Note, "; only with") || strings.HasPrefix(member.Note, "never") ||
 			strings.HasPrefix(member.Note, "absent")
@@ -42,14 +42,14 @@ func checkShape(t *testing.T, doc documentedAction, r reply, xml bool) {
 			t.Errorf("no %s in %s", member.Path, r.raw)
 		}
 	}
-	for _, path := range membersOf("", r.body) {
+	for _, path := range fieldsOf("", r.body) {
 		if documented[path] == "" {
 			t.Errorf("undocumented member %s in %s", path, r.raw)
 		}
 	}
 }
 
-func checkMember(t *testing.T, path, kind string, v any, xml bool) {
+func checkField(t *testing.T, path, kind string, v any, xml bool) {
 	t.Helper()
 	text, isText := v.(string)
 	_, isNumber := v.(float64)
@@ -74,8 +74,8 @@ func checkMember(t *testing.T, path, kind string, v any, xml bool) {
 	}
 }
 
-// membersAt finds the values at a path such as Keys.Key[].KeyId.
-func membersAt(v any, path []string) (found []any) {
+// fieldsAt finds the values at a path such as Keys.Key[].KeyId.
+func fieldsAt(v any, path []string) (found []any) {
 	if len(path) == 0 {
 		return []any{v}
 	}
@@ -86,25 +86,25 @@ func membersAt(v any, path []string) (found []any) {
 		return nil
 	}
 	if !isList {
-		return membersAt(member, path[1:])
+		return fieldsAt(member, path[1:])
 	}
 	items, _ := member.([]any)
 	for _, item := range items {
-		found = append(found, membersAt(item, path[1:])...)
+		found = append(found, fieldsAt(item, path[1:])...)
 	}
 	return found
 }
 
-// membersOf lists the paths of an answer's members.
-func membersOf(prefix string, v any) (paths []string) {
+// fieldsOf lists the paths of an answer's members.
+func fieldsOf(prefix string, v any) (paths []string) {
 	switch v := v.(type) {
 	case map[string]any:
 		for name, member := range v {
-			paths = append(paths, membersOf(strings.TrimPrefix(prefix+"."+name, "."), member)...)
+			paths = append(paths, fieldsOf(strings.TrimPrefix(prefix+"."+name, "."), member)...)
 		}
 	case []any:
 		for _, item := range v {
-			paths = append(paths, membersOf(prefix+"[]", item)...)
+			paths = append(paths, fieldsOf(prefix+"[]", item)...)
 		}
 	default:
 		paths = append(paths, prefix)

@@ -23,8 +23,8 @@ import (
 	"meridian/cluster/share"
 )
 
-// crowd is a server whose callers have any address, for they come through a proxy.
-type crowd struct {
+// loadedServer is a server whose callers have any address, for they come through a proxy.
+type loadedServer struct {
 	*Server
 	t        *testing.T
 	addr     string
@@ -35,16 +35,16 @@ var loopback = netip.MustParsePrefix("127.0.0.0/8")
 
 const otherKey = "otherAccessKey"
 
-func newCrowd(t *testing.T, limits Limits, backend actions.Backend, proxies netip.Prefix) *crowd {
+func newLoadedServer(t *testing.T, limits Limits, backend actions.Backend, proxies netip.Prefix) *loadedServer {
 	t.Helper()
 	ids, err := access.NewRoot("1", access.Key{ID: faceKey, Secret: []byte(faceSecret)}, access.Key{ID: otherKey, Secret: []byte(faceSecret)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := &crowd{t: t, warnings: make(chan string, 100)}
+	c := &loadedServer{t: t, warnings: make(chan string, 100)}
 	c.Server, err = New(Config{
 		Backend: backend, RegionID: "r", Account: "1", NodeID: "n", Identities: ids, Hosts: []string{faceHost}, Limits: limits,
-		Now: func() time.Time { return faceNow }, Logger: slog.New(slog.NewTextHandler(c, nil)),
+		Now: func() time.Time { return bareServerNow }, Logger: slog.New(slog.NewTextHandler(c, nil)),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -57,12 +57,12 @@ func newCrowd(t *testing.T, limits Limits, backend actions.Backend, proxies neti
 	return c
 }
 
-func (c *crowd) Write(line []byte) (int, error) {
+func (c *loadedServer) Write(line []byte) (int, error) {
 	c.warnings <- string(line)
 	return len(line), nil
 }
 
-func (c *crowd) await(what string, reached func() bool) {
+func (c *loadedServer) await(what string, reached func() bool) {
 	c.t.Helper()
 	for end := time.Now().Add(time.Minute); !reached(); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
@@ -71,7 +71,7 @@ func (c *crowd) await(what string, reached func() bool) {
 	}
 }
 
-func (c *crowd) from(address string) net.Conn {
+func (c *loadedServer) from(address string) net.Conn {
 	c.t.Helper()
 	conn, at := dial(c.t, c.addr), &net.TCPAddr{IP: net.ParseIP(address), Port: 1}
 	if _, err := proxyproto.HeaderProxyFromAddrs(2, at, at).WriteTo(conn); err != nil {
@@ -80,7 +80,7 @@ func (c *crowd) from(address string) net.Conn {
 	return conn
 }
 
-func (c *crowd) say(conn net.Conn, text string) net.Conn {
+func (c *loadedServer) say(conn net.Conn, text string) net.Conn {
 	c.t.Helper()
 	if _, err := io.WriteString(conn, text); err != nil {
 		c.t.Fatal(err)
@@ -89,7 +89,7 @@ func (c *crowd) say(conn net.Conn, text string) net.Conn {
 }
 
 // hears reads an answer of that status, and returns its body.
-func (c *crowd) hears(conn net.Conn, status int) string {
+func (c *loadedServer) hears(conn net.Conn, status int) string {
 	c.t.Helper()
 	answer, err := http.ReadResponse(bufio.NewReader(conn), nil)
 	if err != nil {
@@ -104,10 +104,10 @@ func (c *crowd) hears(conn net.Conn, status int) string {
 
 // signedHead is a request that needs nothing of a region.
 func signedHead(secret string, changes ...string) string {
-	return "GET " + signFace(with(faceParams("Action", "GetRandomPassword"), changes...), secret).RequestURI + " HTTP/1.1\r\nHost: " + faceHost + "\r\n\r\n"
+	return "GET " + signForBareServer(with(bareServerParams("Action", "GetRandomPassword"), changes...), secret).RequestURI + " HTTP/1.1\r\nHost: " + faceHost + "\r\n\r\n"
 }
 
-func (c *crowd) served(conn net.Conn) net.Conn {
+func (c *loadedServer) served(conn net.Conn) net.Conn {
 	c.t.Helper()
 	c.hears(c.say(conn, signedHead(faceSecret)), http.StatusOK)
 	return conn
@@ -116,7 +116,7 @@ func (c *crowd) served(conn net.Conn) net.Conn {
 const unfinishedBody = "POST / HTTP/1.1\r\nHost: x\r\nContent-Type: " + wire.FormType + "\r\nContent-Length: 9\r\n\r\na"
 
 func TestOneConnectionTooManyIsAnswered(t *testing.T) {
-	c := newCrowd(t, Limits{ConnectionsPerAddress: 2}, noRegion{}, loopback)
+	c := newLoadedServer(t, Limits{ConnectionsPerAddress: 2}, noRegion{}, loopback)
 	first, second := c.served(c.from("2001:db8::1")), c.served(c.from("2001:db8::2"))
 	for format, want := range map[string]string{"JSON": `"Code":"Rejected.Throttling"`, "XML": "<Code>Rejected.Throttling<"} {
 		body := c.hears(c.say(c.from("2001:db8::3"), signedHead(faceSecret, "Format", format)), http.StatusTooManyRequests)
@@ -135,7 +135,7 @@ func TestOneConnectionTooManyIsAnswered(t *testing.T) {
 }
 
 func TestOneAddressLeavesConnectionsToOthers(t *testing.T) {
-	c := newCrowd(t, Limits{Connections: 16}, noRegion{}, loopback)
+	c := newLoadedServer(t, Limits{Connections: 16}, noRegion{}, loopback)
 	for range 14 {
 		c.served(c.from("192.0.2.1"))
 	}
@@ -146,7 +146,7 @@ func TestOneAddressLeavesConnectionsToOthers(t *testing.T) {
 
 func TestOnlyProxiesSpeakForOthers(t *testing.T) {
 	const named = "PROXY TCP4 192.0.2.1 192.0.2.9 1 9410\r\n"
-	c := newCrowd(t, Limits{ConnectionsPerAddress: 1}, noRegion{}, loopback)
+	c := newLoadedServer(t, Limits{ConnectionsPerAddress: 1}, noRegion{}, loopback)
 	for _, header := range []string{"", "PROXY TCP4 192.0.2.1\r\n", "PROXY " + strings.Repeat("x", 200)} {
 		if status, err := ask(t, dial(t, c.addr), header+signedHead(faceSecret)); err == nil {
 			t.Errorf("after %q: %d", header, status)
@@ -159,7 +159,7 @@ func TestOnlyProxiesSpeakForOthers(t *testing.T) {
 	c.hears(c.say(c.from("192.0.2.1"), signedHead(faceSecret)), http.StatusTooManyRequests)
 	c.served(c.say(dial(t, c.addr), "PROXY UNKNOWN\r\n"))
 
-	c = newCrowd(t, Limits{}, noRegion{}, netip.MustParsePrefix("10.0.0.0/8"))
+	c = newLoadedServer(t, Limits{}, noRegion{}, netip.MustParsePrefix("10.0.0.0/8"))
 	c.served(dial(t, c.addr))
 	if status, err := ask(t, dial(t, c.addr), named+signedHead(faceSecret)); err == nil && status != http.StatusBadRequest {
 		t.Errorf("from one that is no proxy: %d", status)
@@ -168,7 +168,7 @@ func TestOnlyProxiesSpeakForOthers(t *testing.T) {
 
 // Of four connections one may wait for its header. The others are anybody's, and so wait for that place.
 func TestProxyWaitsForAPlace(t *testing.T) {
-	c := newCrowd(t, Limits{Connections: 4}, noRegion{}, loopback)
+	c := newLoadedServer(t, Limits{Connections: 4}, noRegion{}, loopback)
 	silent, slow, last := dial(t, c.addr), dial(t, c.addr), c.from("192.0.2.1")
 	silent.Close()
 	c.served(c.say(slow, "PROXY UNKNOWN\r\n"))
@@ -176,7 +176,7 @@ func TestProxyWaitsForAPlace(t *testing.T) {
 }
 
 func TestSlowBodiesGiveWay(t *testing.T) {
-	c := newCrowd(t, Limits{RequestMemory: 1 << 20}, noRegion{}, loopback)
+	c := newLoadedServer(t, Limits{RequestMemory: 1 << 20}, noRegion{}, loopback)
 	var slow []net.Conn
 	for before := 0; before < 800<<10; before = c.memory.Used() {
 		slow = append(slow, c.say(c.from("192.0.2.1"), unfinishedBody))
@@ -194,14 +194,14 @@ func TestSlowBodiesGiveWay(t *testing.T) {
 
 func TestHeadersAreChargedWhatTheyCost(t *testing.T) {
 	const headers = 10_000
-	c := newCrowd(t, Limits{}, noRegion{}, loopback)
+	c := newLoadedServer(t, Limits{}, noRegion{}, loopback)
 	c.say(c.from("192.0.2.1"), "GET / HTTP/1.1\r\n"+strings.Repeat("a:b\r\n", headers))
 	c.await("the charge of an unfinished head", func() bool { return c.memory.Used() > 100*headers })
 
-	var s *crowd
+	var s *loadedServer
 	charged := 0
-	s = newCrowd(t, Limits{}, faultyRegion{read: func() error { charged = s.memory.Used(); return cluster.ErrUnavailable }}, loopback)
-	r := signFace(faceParams(), faceSecret)
+	s = newLoadedServer(t, Limits{}, faultyRegion{read: func() error { charged = s.memory.Used(); return cluster.ErrUnavailable }}, loopback)
+	r := signForBareServer(bareServerParams(), faceSecret)
 	r.Header["A"] = make([]string, headers)
 	if serve(t, s.Server, r); charged < 100*headers {
 		t.Errorf("a request is charged %d bytes", charged)
@@ -210,7 +210,7 @@ func TestHeadersAreChargedWhatTheyCost(t *testing.T) {
 
 // What a connection was charged for one request is not carried over to the next.
 func TestOldConnectionsCostNothing(t *testing.T) {
-	c := newCrowd(t, Limits{}, noRegion{}, loopback)
+	c := newLoadedServer(t, Limits{}, noRegion{}, loopback)
 	conn := c.from("192.0.2.1")
 	for i := range 200 {
 		c.hears(c.say(conn, signedHead(faceSecret, "Filling", strings.Repeat("x", 40*i))), http.StatusOK)
@@ -220,9 +220,9 @@ func TestOldConnectionsCostNothing(t *testing.T) {
 }
 
 func TestAnswerIsChargedUntilItHasLeft(t *testing.T) {
-	c := newCrowd(t, Limits{}, noRegion{}, loopback)
+	c := newLoadedServer(t, Limits{}, noRegion{}, loopback)
 	const sent, told = 6000, 5 * 6000
-	form := signFace(faceParams("Filling", strings.Repeat("!", sent)), "wrong").URL.RawQuery + strings.Repeat("&", 40_000)
+	form := signForBareServer(bareServerParams("Filling", strings.Repeat("!", sent)), "wrong").URL.RawQuery + strings.Repeat("&", 40_000)
 	w := stalledWriter{httptest.NewRecorder(), make(chan struct{}), make(chan struct{})}
 	defer close(w.gone)
 	go c.ServeHTTP(w, newRequest(http.MethodPost, form))
@@ -233,20 +233,20 @@ func TestAnswerIsChargedUntilItHasLeft(t *testing.T) {
 }
 
 func TestOneAccessKeyLeavesMemoryToOthers(t *testing.T) {
-	held, free, refused := make(chan struct{}), make(chan struct{}), make(chan errorAnswer, 100)
-	c := newCrowd(t, Limits{RequestMemory: 1 << 20}, faultyRegion{read: func() error { held <- struct{}{}; <-free; return cluster.ErrUnavailable }}, loopback)
+	held, free, refused := make(chan struct{}), make(chan struct{}), make(chan errorResponse, 100)
+	c := newLoadedServer(t, Limits{RequestMemory: 1 << 20}, faultyRegion{read: func() error { held <- struct{}{}; <-free; return cluster.ErrUnavailable }}, loopback)
 	var flood sync.WaitGroup
 	defer flood.Wait()
 	defer close(free)
 	for {
-		flood.Go(func() { _, e := serve(t, c.Server, signFace(faceParams(), faceSecret)); refused <- e })
+		flood.Go(func() { _, e := serve(t, c.Server, signForBareServer(bareServerParams(), faceSecret)); refused <- e })
 		select {
 		case <-held:
 		case e := <-refused:
 			if e.Code != protocol.CodeRejectedThrottling || !strings.Contains(e.Message, faceKey) {
 				t.Errorf("%+v", e)
 			}
-			if _, e := serve(t, c.Server, signFace(faceParams("AccessKeyId", otherKey, "Action", "GetRandomPassword"), faceSecret)); e.Code != "" {
+			if _, e := serve(t, c.Server, signForBareServer(bareServerParams("AccessKeyId", otherKey, "Action", "GetRandomPassword"), faceSecret)); e.Code != "" {
 				t.Errorf("another key from the same address: %+v", e)
 			}
 			return

@@ -21,7 +21,7 @@ func TestStates(t *testing.T) {
 		for _, listed := range row["actions"].([]any) {
 			name := listed.(string)
 			name, _, _ = strings.Cut(name, " (")
-			if scenes[name] == nil {
+			if fixtures[name] == nil {
 				continue
 			}
 			seen[name] = true
@@ -39,7 +39,7 @@ func TestStates(t *testing.T) {
 }
 
 func checkStateRule(t *testing.T, h *harness, action, state, code string) {
-	p := scenes[action](t, h)
+	p := fixtures[action](t, h)
 	key := ""
 	opens := action == "Decrypt" || action == "ReEncrypt" || action == "ExportDataKey"
 	switch {

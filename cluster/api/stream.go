@@ -10,18 +10,20 @@ import (
 	"meridian/cluster/api/actions"
 )
 
-const (
-	// sendStall takes the place of the limit on a whole answer.
-	sendStall = time.Minute
-)
+// streamWriteTimeout bounds each write of a streamed response. It replaces the timeout for the whole response.
+const streamWriteTimeout = time.Minute
 
-// send answers with a backup. One that fails on the way does not end as an answer does, so that no client takes it for whole.
-func (s *Server) send(w http.ResponseWriter, requestID string, backup io.ReadCloser) {
+// streamBackup streams a backup as the response. If that fails midway, it aborts the response, so that the client
+// cannot mistake a partial backup for a complete one.
+func (s *Server) streamBackup(w http.ResponseWriter, requestID string, backup io.ReadCloser) {
 	defer backup.Close()
 	h := w.Header()
-	h["Content-Type"], h["Cache-Control"], h["X-Acs-Request-Id"] = []string{actions.BackupType}, noStore, []string{requestID}
-	h["X-Meridian-Region"], h["X-Meridian-Node"] = s.region, s.node
-	sent, err := io.Copy(patientWriter{w}, backup)
+	h["Content-Type"] = []string{actions.BackupContentType}
+	h["Cache-Control"] = noStore
+	h["X-Acs-Request-Id"] = []string{requestID}
+	h["X-Meridian-Region"] = s.region
+	h["X-Meridian-Node"] = s.node
+	sent, err := io.Copy(deadlineWriter{w}, backup)
 	if err != nil {
 		s.cfg.Logger.Warn("a backup was broken off", slog.String("event", "api.backup_failed"), slog.String("request_id", requestID), slog.String("error", err.Error()))
 		panic(http.ErrAbortHandler)
@@ -29,10 +31,12 @@ func (s *Server) send(w http.ResponseWriter, requestID string, backup io.ReadClo
 	s.cfg.Logger.Info("a backup was sent", slog.String("event", "api.backup_sent"), slog.String("request_id", requestID), slog.Int64("bytes", sent))
 }
 
-type patientWriter struct{ to http.ResponseWriter }
+// deadlineWriter extends the write deadline before each write.
+type deadlineWriter struct{ to http.ResponseWriter }
 
-func (p patientWriter) Write(b []byte) (int, error) {
-	if err := http.NewResponseController(p.to).SetWriteDeadline(time.Now().Add(sendStall)); err != nil && !errors.Is(err, http.ErrNotSupported) {
+func (p deadlineWriter) Write(b []byte) (int, error) {
+	err := http.NewResponseController(p.to).SetWriteDeadline(time.Now().Add(streamWriteTimeout))
+	if err != nil && !errors.Is(err, http.ErrNotSupported) {
 		return 0, err
 	}
 	return p.to.Write(b)

@@ -25,19 +25,19 @@ import (
 
 // Every server of a harness writes a trail, and every answer that a test reads is looked for in it.
 
-// trailNode is the node of one server, as its recorder sees it.
-type trailNode struct {
+// auditNode is the node of one server, as its recorder sees it.
+type auditNode struct {
 	region   *testRegion
 	id, dir  string
 	memories sync.Map
 
 	mu    sync.Mutex
 	read  map[string]int64 // bytes of each file
-	lines map[string][]line
+	lines map[string][]auditRecord
 }
 
-// line is one of the trail, with the file that has it.
-type line struct {
+// auditRecord is one of the trail, with the file that has it.
+type auditRecord struct {
 	File                               auditlog.Kind
 	Event, Request, Action, Outcome    string
 	Who, From, Key, Version, Alias     string
@@ -45,20 +45,20 @@ type line struct {
 	AccessKey                          string            `json:"access_key"`
 	SourceContext                      map[string]string `json:"source_context"`
 	Context, Params                    map[string]string
-	Keys                               []lineKey
+	Keys                               []auditRecordKey
 }
 
-type lineKey struct {
+type auditRecordKey struct {
 	Key, Version  string
 	Rows, Refused int
 }
 
-// trailNodes has that of each recorder.
-var trailNodes sync.Map
+// auditNodes has that of each recorder.
+var auditNodes sync.Map
 
 func (r *testRegion) newRecorder(tb testing.TB) *audit.Recorder {
 	tb.Helper()
-	n := &trailNode{region: r, dir: tb.TempDir(), read: map[string]int64{}, lines: map[string][]line{}}
+	n := &auditNode{region: r, dir: tb.TempDir(), read: map[string]int64{}, lines: map[string][]auditRecord{}}
 	r.mu.Lock()
 	n.id, r.trails = "hz-"+strconv.Itoa(len(r.trails)+1), append(r.trails, n)
 	r.mu.Unlock()
@@ -66,9 +66,9 @@ func (r *testRegion) newRecorder(tb testing.TB) *audit.Recorder {
 	if err := recorder.Start(n); err != nil {
 		tb.Fatal(err)
 	}
-	trailNodes.Store(recorder, n)
+	auditNodes.Store(recorder, n)
 	tb.Cleanup(func() {
-		trailNodes.Delete(recorder)
+		auditNodes.Delete(recorder)
 		if err := recorder.Abort(); err != nil {
 			tb.Error(err)
 		}
@@ -76,28 +76,28 @@ func (r *testRegion) newRecorder(tb testing.TB) *audit.Recorder {
 	return recorder
 }
 
-func (n *trailNode) Incarnation() []byte                         { return []byte("disk") }
-func (n *trailNode) SetMemory(t cluster.Topic, m cluster.Memory) { n.memories.Store(t, m) }
-func (n *trailNode) Watched(_ string, call func() error) error   { return call() }
+func (n *auditNode) Incarnation() []byte                         { return []byte("disk") }
+func (n *auditNode) SetMemory(t cluster.Topic, m cluster.Memory) { n.memories.Store(t, m) }
+func (n *auditNode) Watched(_ string, call func() error) error   { return call() }
 
-func (n *trailNode) Derive(p crypto.Purpose) (crypto.Secret, error) {
+func (n *auditNode) Derive(p crypto.Purpose) (crypto.Secret, error) {
 	return n.region.keyring.Derive(p)
 }
 
-func (n *trailNode) members() []*trailNode {
+func (n *auditNode) members() []*auditNode {
 	n.region.mu.Lock()
 	defer n.region.mu.Unlock()
 	return n.region.trails
 }
 
-func (n *trailNode) MemberIDs() (ids []string) {
+func (n *auditNode) MemberIDs() (ids []string) {
 	for _, m := range n.members() {
 		ids = append(ids, m.id)
 	}
 	return ids
 }
 
-func (n *trailNode) RecallAt(ctx context.Context, id string, topic cluster.Topic, question []byte) ([]byte, error) {
+func (n *auditNode) RecallAt(ctx context.Context, id string, topic cluster.Topic, question []byte) ([]byte, error) {
 	for _, m := range n.members() {
 		if memory, ok := m.memories.Load(topic); ok && m.id == id {
 			return memory.(cluster.Memory)(ctx, question)
@@ -106,16 +106,16 @@ func (n *trailNode) RecallAt(ctx context.Context, id string, topic cluster.Topic
 	return nil, errors.New("no answer")
 }
 
-func (n *trailNode) ReadWith(_ context.Context, _ cluster.ReadOptions, f func(*store.View) error) error {
+func (n *auditNode) ReadWith(_ context.Context, _ cluster.ReadOptions, f func(*store.View) error) error {
 	_, err := store.FromView(n.region.store, func(v *store.View) (any, error) { return nil, f(v) })
 	return err
 }
 
-// linesOf returns those of a request that a server has answered.
-func linesOf(tb testing.TB, s *Server, r reply) []line {
+// auditRecordsOf returns those of a request that a server has answered.
+func auditRecordsOf(tb testing.TB, s *Server, r reply) []auditRecord {
 	tb.Helper()
-	found, _ := trailNodes.Load(s.cfg.Audit)
-	n := found.(*trailNode)
+	found, _ := auditNodes.Load(s.cfg.Audit)
+	n := found.(*auditNode)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	chains, err := auditlog.Chains(n.dir)
@@ -132,7 +132,7 @@ func linesOf(tb testing.TB, s *Server, r reply) []line {
 }
 
 // readOn takes the lines of a file that are new.
-func (n *trailNode) readOn(f auditlog.File, kind auditlog.Kind) (err error) {
+func (n *auditNode) readOn(f auditlog.File, kind auditlog.Kind) (err error) {
 	name := string(kind) + strconv.FormatUint(f.First, 10)
 	var text []byte
 	switch file, notPlain := os.Open(f.Path); {
@@ -150,7 +150,7 @@ func (n *trailNode) readOn(f auditlog.File, kind auditlog.Kind) (err error) {
 		text, n.read[name] = text[n.read[name]:], -1
 	}
 	for raw := range bytes.Lines(text) {
-		l := line{File: kind, Raw: string(raw)}
+		l := auditRecord{File: kind, Raw: string(raw)}
 		parsed, errLine := auditlog.ParseLine(raw)
 		if err = errors.Join(err, errLine, parsed.Body.Decode(&l)); l.Request != "" {
 			n.lines[l.Request] = append(n.lines[l.Request], l)
@@ -159,18 +159,18 @@ func (n *trailNode) readOn(f auditlog.File, kind auditlog.Kind) (err error) {
 	return err
 }
 
-// checkLines demands one line of a request, or those of its commands and one behind them, with the outcome that it was told.
-func checkLines(tb testing.TB, s *Server, r reply) {
+// checkAuditRecords demands one line of a request, or those of its commands and one behind them, with the outcome that it was told.
+func checkAuditRecords(tb testing.TB, s *Server, r reply) {
 	tb.Helper()
-	if _, ours := trailNodes.Load(s.cfg.Audit); !ours || s.cfg.Audit.Err() != nil {
+	if _, ours := auditNodes.Load(s.cfg.Audit); !ours || s.cfg.Audit.Err() != nil {
 		return
 	}
-	lines := linesOf(tb, s, r)
+	lines := auditRecordsOf(tb, s, r)
 	if len(lines) == 0 {
 		tb.Errorf("the trail has no line of %.200s", r.raw)
 		return
 	}
-	want, last := line{Event: audit.EventRequest, File: auditlog.Uses, Outcome: r.code}, lines[len(lines)-1]
+	want, last := auditRecord{Event: audit.EventRequest, File: auditlog.Uses, Outcome: r.code}, lines[len(lines)-1]
 	for _, l := range lines[:len(lines)-1] {
 		if want.Event, want.File = audit.EventEnded, auditlog.Changes; l.Event != audit.EventBegun || l.File != auditlog.Changes || l.Command == "" {
 			tb.Errorf("before the last line of a request stands %s", l.Raw)

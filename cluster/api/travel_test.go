@@ -23,14 +23,14 @@ const (
 	farARN                = "acs:kms:" + farRegion + ":" + farAccount + ":"
 )
 
-// journey is two regions of different accounts, of which the first has pinned the second.
-type journey struct {
+// userTransfer is two regions of different accounts, of which the first has pinned the second.
+type userTransfer struct {
 	here, there *harness
 	key         params // that ExportUser takes
 }
 
-func newJourney(t testing.TB) *journey {
-	j := &journey{here: newHarness(t, Limits{}), there: newHarnessOf(t, Limits{}, farRegion, farAccount)}
+func newUserTransfer(t testing.TB) *userTransfer {
+	j := &userTransfer{here: newHarness(t, Limits{}), there: newHarnessOf(t, Limits{}, farRegion, farAccount)}
 	j.key = j.here.pin(t, j.there)
 	return j
 }
@@ -45,18 +45,18 @@ func (h *harness) pin(t testing.TB, other *harness) params {
 }
 
 // export returns the parameters of ImportUser.
-func (j *journey) export(t testing.TB, u *harness, more ...string) params {
+func (j *userTransfer) export(t testing.TB, u *harness, more ...string) params {
 	t.Helper()
 	j.here.clock.advance(time.Millisecond)
-	return j.parcel(unb64(t, j.here.ok(t, "ExportUser", with(with(j.key, "UserName", u.user), more...)).text("Parcel")))
+	return j.bundle(unb64(t, j.here.ok(t, "ExportUser", with(with(j.key, "UserName", u.user), more...)).text("Parcel")))
 }
 
-func (j *journey) parcel(message []byte) params {
+func (j *userTransfer) bundle(message []byte) params {
 	return params{"From": j.here.id, "TransportKeyVersion": j.key["TransportKeyVersion"], "Apply": "true", rowsParam: string(batch.AppendMessage(nil, message))}
 }
 
 // carry exports and imports a user, and wants these words in the answer.
-func (j *journey) carry(t *testing.T, u *harness, words ...string) {
+func (j *userTransfer) carry(t *testing.T, u *harness, words ...string) {
 	t.Helper()
 	says(t, j.there.ok(t, "ImportUser", j.export(t, u)), words...)
 }
@@ -71,7 +71,7 @@ func says(t *testing.T, r reply, words ...string) {
 }
 
 // abroad is the other region as the user signs.
-func (j *journey) abroad(u *harness) *harness {
+func (j *userTransfer) abroad(u *harness) *harness {
 	far := j.there.root()
 	far.user, far.accessKey, far.secret = u.user, u.accessKey, u.secret
 	return far
@@ -92,7 +92,7 @@ func sealing(key string, more ...string) params {
 const noChanges = `"Changes":{"Change":[]}`
 
 func TestUserTravelsWithTheAliasesOfItsKeys(t *testing.T) {
-	j := newJourney(t)
+	j := newUserTransfer(t)
 	pay, farPay, farOther := j.here.keyCalled(t, "alias/pay", "alias/old"), j.there.keyCalled(t, "alias/pay"), j.there.newKey(t)
 	u := j.here.newUser(t, allow("kms:Encrypt", kmsARN+"key/"+pay, when("StringEquals", "kms:EncryptionContext:app", "<pay>")))
 	parcel, far := j.export(t, u), j.abroad(u)
@@ -127,7 +127,7 @@ func TestUserTravelsWithTheAliasesOfItsKeys(t *testing.T) {
 }
 
 func TestWhatCannotBeMappedIsListed(t *testing.T) {
-	j := newJourney(t)
+	j := newUserTransfer(t)
 	bare, lone, split := j.here.newKey(t), j.here.keyCalled(t, "alias/lone"), j.here.keyCalled(t, "alias/a", "alias/b")
 	farA := j.there.keyCalled(t, "alias/a")
 	j.there.keyCalled(t, "alias/b")
@@ -184,7 +184,7 @@ func TestImportRevivesNothing(t *testing.T) {
 		"disabled": {"UpdateAccessKey"}, "deleted": {"DeleteAccessKey"}, "user disabled": {"RestrictUser"}, "user deleted": {"DeleteAccessKey", "DeleteUser"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			j := newJourney(t)
+			j := newUserTransfer(t)
 			u := j.here.newUser(t)
 			first := j.export(t, u)
 			j.there.ok(t, "ImportUser", first)
@@ -203,7 +203,7 @@ func TestImportRevivesNothing(t *testing.T) {
 }
 
 func TestWithdrawalsTravel(t *testing.T) {
-	j := newJourney(t)
+	j := newUserTransfer(t)
 	u := j.here.newUser(t)
 	early := j.export(t, u)
 	j.here.clock.advance(time.Second)
@@ -226,7 +226,7 @@ func TestWithdrawalsTravel(t *testing.T) {
 	j.carry(t, u, "the user is disabled")
 
 	// The way back revives nothing either.
-	back := &journey{here: j.there, there: j.here, key: j.there.pin(t, j.here)}
+	back := &userTransfer{here: j.there, there: j.here, key: j.there.pin(t, j.here)}
 	j.there.clock.at.Store(j.here.clock.at.Load())
 	j.here.ok(t, "DeleteAccessKey", third.named())
 	j.there.ok(t, "DeleteAccessKey", u.named())
@@ -234,19 +234,19 @@ func TestWithdrawalsTravel(t *testing.T) {
 }
 
 func TestAccessKeyOfAThirdRegionIsNamed(t *testing.T) {
-	j := newJourney(t)
+	j := newUserTransfer(t)
 	u := j.here.newUser(t)
 	j.carry(t, u)
 	third := newHarnessOf(t, Limits{}, "eu-1", testAccount)
-	onward := &journey{here: j.there, there: third, key: j.there.pin(t, third)}
+	onward := &userTransfer{here: j.there, there: third, key: j.there.pin(t, third)}
 	onward.carry(t, u)
 	j.here.ok(t, "DeleteAccessKey", u.named())
-	direct := &journey{here: j.here, there: third, key: j.here.pin(t, third)}
+	direct := &userTransfer{here: j.here, there: third, key: j.here.pin(t, third)}
 	direct.carry(t, u, "came from "+farRegion+" and goes on working")
 }
 
 func TestUserTravelsWithoutAccessKeys(t *testing.T) {
-	j := newJourney(t)
+	j := newUserTransfer(t)
 	u := j.here.newUser(t, allow("kms:ListKeys", "*"))
 	j.there.ok(t, "ImportUser", j.export(t, u, "WithAccessKeys", "false"))
 	j.abroad(u).fails(t, protocol.CodeInvalidAccessKeyIdNotFound, "ListKeys", nil)
@@ -255,7 +255,7 @@ func TestUserTravelsWithoutAccessKeys(t *testing.T) {
 }
 
 func TestImportTakesOverNothing(t *testing.T) {
-	j := newJourney(t)
+	j := newUserTransfer(t)
 	u := j.here.newUser(t, allow("kms:ListKeys", "*"))
 	j.there.userNamed(t, u.user).may(t, allow("kms:*", "*"))
 	j.there.fails(t, protocol.CodeEntityAlreadyExistsUser, "ImportUser", j.export(t, u))
@@ -276,7 +276,7 @@ func TestImportTakesOverNothing(t *testing.T) {
 }
 
 func TestUsersLeaveForTheRegionsOwnPinOnly(t *testing.T) {
-	j := newJourney(t) // whose export.allow is any
+	j := newUserTransfer(t) // whose export.allow is any
 	u := j.here.newUser(t)
 	p := with(j.key, "UserName", u.user)
 	j.here.fails(t, protocol.CodeForbiddenExportNotAllowed, "ExportUser", with(p, "To", "eu-1"))
@@ -289,7 +289,7 @@ func TestUsersLeaveForTheRegionsOwnPinOnly(t *testing.T) {
 	j.carry(t, u)
 }
 
-func (j *journey) public(t testing.TB) *crypto.TransportPublic {
+func (j *userTransfer) public(t testing.TB) *crypto.TransportPublic {
 	b, _ := base64.StdEncoding.DecodeString(j.key["TransportKey"])
 	public, err := crypto.ParseTransportPublic(b)
 	if err != nil {
@@ -299,15 +299,15 @@ func (j *journey) public(t testing.TB) *crypto.TransportPublic {
 }
 
 // forge seals anything, as whoever knows the public key can.
-func (j *journey) forge(t testing.TB, purpose crypto.JourneyPurpose, plaintext []byte) params {
+func (j *userTransfer) forge(t testing.TB, purpose crypto.JourneyPurpose, plaintext []byte) params {
 	message, err := j.public(t).Seal(crypto.Journey{From: testRegionID, To: farRegion, Version: 1, Purpose: purpose}, plaintext)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return j.parcel(message)
+	return j.bundle(message)
 }
 
-func wholeParcel(t testing.TB, change func(*storepb.Parcel)) []byte {
+func validBundle(t testing.TB, change func(*storepb.Parcel)) []byte {
 	id, secret := access.NewAccessKey()
 	p := &storepb.Parcel{
 		Account: testAccount, WithAccessKeys: true, Secrets: map[string][]byte{id: secret},
@@ -323,9 +323,9 @@ func wholeParcel(t testing.TB, change func(*storepb.Parcel)) []byte {
 }
 
 func TestParcelsAreBoundAndChecked(t *testing.T) {
-	j := newJourney(t)
+	j := newUserTransfer(t)
 	const unreadable = protocol.CodeParseRequestParameterException
-	whole := wholeParcel(t, func(*storepb.Parcel) {})
+	whole := validBundle(t, func(*storepb.Parcel) {})
 	good := j.forge(t, crypto.CarriesUser, whole)
 	j.there.fails(t, unreadable, "ImportUser", j.forge(t, crypto.CarriesDataKeys, whole))
 	j.there.fails(t, unreadable, "ImportDataKeys", good) // which would give the secrets to whoever may decrypt
@@ -356,14 +356,14 @@ func TestParcelsAreBoundAndChecked(t *testing.T) {
 		{protocol.CodeMalformedPolicyDocument, padded(protocol.MaxPolicyBytes + 1)},
 		{protocol.CodeUnsupportedOperation, func(p *storepb.Parcel) { p.User.AccessKeys[0].ProtoReflect().SetUnknown([]byte{0xf8, 0x07, 1}) }},
 	} {
-		j.there.fails(t, test.code, "ImportUser", j.forge(t, crypto.CarriesUser, wholeParcel(t, test.change)))
+		j.there.fails(t, test.code, "ImportUser", j.forge(t, crypto.CarriesUser, validBundle(t, test.change)))
 		j.there.fails(t, protocol.CodeEntityNotExistPolicy, "GetPolicy", params{"PolicyName": "p", "PolicyType": "Custom"})
 	}
-	j.there.ok(t, "ImportUser", j.forge(t, crypto.CarriesUser, wholeParcel(t, padded(protocol.MaxPolicyBytes))))
+	j.there.ok(t, "ImportUser", j.forge(t, crypto.CarriesUser, validBundle(t, padded(protocol.MaxPolicyBytes))))
 }
 
 func TestFullestUserTravels(t *testing.T) {
-	j := newJourney(t)
+	j := newUserTransfer(t)
 	u := j.here.newUser(t)
 	for i := range protocol.MaxUserPolicies {
 		text := document(allow("kms:*", "*%s"))
@@ -383,7 +383,7 @@ func TestFullestUserTravels(t *testing.T) {
 
 // The access key is disabled between the plan of an import and its command.
 func TestOvertakenImportIsPlannedAnew(t *testing.T) {
-	j := newJourney(t)
+	j := newUserTransfer(t)
 	u := j.here.newUser(t)
 	j.carry(t, u)
 	second := u.newAccessKey(t)
@@ -398,12 +398,12 @@ func TestOvertakenImportIsPlannedAnew(t *testing.T) {
 }
 
 func FuzzParcel(f *testing.F) {
-	f.Add(wholeParcel(f, func(*storepb.Parcel) {}))
-	f.Add(wholeParcel(f, func(p *storepb.Parcel) {
+	f.Add(validBundle(f, func(*storepb.Parcel) {}))
+	f.Add(validBundle(f, func(p *storepb.Parcel) {
 		p.Policies[0].Versions[0].Document = document(deny("kms:*", kmsARN+"key/"+absentKey))
 		p.Aliases, p.KeyPolicies = map[string]*storepb.Aliases{absentKey: {Names: []string{"alias/a"}}}, []string{absentKey}
 	}))
-	j := newJourney(f)
+	j := newUserTransfer(f)
 	f.Fuzz(func(t *testing.T, plaintext []byte) {
 		if r := j.there.call(t, "ImportUser", with(j.forge(t, crypto.CarriesUser, plaintext), "Apply", "-")); r.status >= 500 {
 			t.Error(r.raw)

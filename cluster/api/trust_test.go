@@ -20,16 +20,16 @@ func newTrusting(t *testing.T) (*batches, params) {
 	p := params{"Region": "other", "Fingerprint": fmt.Sprintf("sha256:%x", sha256.Sum256(b.public)), "Endpoints": "https://a:1,https://b"}
 	b.own(t, protocol.CodeUnsupportedOperation, "TrustRegion", with(p, "DryRun", "true"))
 	b.levels = cluster.Levels{Region: 1, Common: store.TrustLevel}
-	b.own(t, noRefusal, "RaiseFeatureLevel", nil)
+	b.own(t, noRejection, "RaiseFeatureLevel", nil)
 	return b, p
 }
 
-const noRefusal = "<nil>"
+const noRejection = "<nil>"
 
 // own calls an action of Meridian's own and wants a code.
 func (b *batches) own(t *testing.T, code, action string, p params) {
 	t.Helper()
-	if _, err := b.client.CallOwn(t.Context(), action, p, nil); refusal(err) != code {
+	if _, err := b.client.CallOwn(t.Context(), action, p, nil); errorCode(err) != code {
 		t.Errorf("%s %.80v: %v; want %s", action, p, err, code)
 	}
 }
@@ -39,7 +39,7 @@ func TestTrustDecidesAboutExports(t *testing.T) {
 	body := b.exportBody(t, sealed{b.encrypt(t, b.newKey(t), "x"), ``})
 	want := func(code, others string) {
 		t.Helper()
-		if _, err := b.rows(t, "ExportDataKeys", body); refusal(err) != code {
+		if _, err := b.rows(t, "ExportDataKeys", body); errorCode(err) != code {
 			t.Errorf("export: %v; want %s", err, code)
 		}
 		if got := b.ok(t, "DescribeRegions", nil).list("Regions", "Region", "RegionId"); strings.Join(got[1:], " ") != others {
@@ -48,16 +48,16 @@ func TestTrustDecidesAboutExports(t *testing.T) {
 	}
 	b.own(t, protocol.CodeDryRunOperationError, "TrustRegion", with(p, "DryRun", "true"))
 	want(protocol.CodeForbiddenExportNotAllowed, "configured")
-	b.own(t, noRefusal, "TrustRegion", p)
-	want(noRefusal, "configured other")
+	b.own(t, noRejection, "TrustRegion", p)
+	want(noRejection, "configured other")
 	b.readErr = cluster.ErrUnavailable
 	want(protocol.CodeServiceUnavailableTemporary, "configured")
 	b.readErr = nil
-	b.own(t, noRefusal, "UntrustRegion", p)
+	b.own(t, noRejection, "UntrustRegion", p)
 	want(protocol.CodeForbiddenExportNotAllowed, "configured")
-	b.own(t, noRefusal, "TrustRegion", with(p, "Region", "configured"))
-	want(noRefusal, "configured")
-	b.own(t, noRefusal, "TrustRegion", with(p, "Region", "configured", "Fingerprint", "sha256:"+strings.Repeat("0", 64)))
+	b.own(t, noRejection, "TrustRegion", with(p, "Region", "configured"))
+	want(noRejection, "configured")
+	b.own(t, noRejection, "TrustRegion", with(p, "Region", "configured", "Fingerprint", "sha256:"+strings.Repeat("0", 64)))
 	want(protocol.CodeForbiddenExportNotAllowed, "configured")
 
 	b = b.as(t, b.newUser(t))
@@ -89,11 +89,11 @@ func TestTrustAtItsLimits(t *testing.T) {
 			b.own(t, protocol.CodeInvalidParameter, "TrustRegion", with(p, name, value))
 		}
 	}
-	b.own(t, noRefusal, "TrustRegion", p)
+	b.own(t, noRejection, "TrustRegion", p)
 	for i := range maxTrustedRegions - 1 {
-		b.own(t, noRefusal, "TrustRegion", with(p, "Region", fmt.Sprint("r", i)))
+		b.own(t, noRejection, "TrustRegion", with(p, "Region", fmt.Sprint("r", i)))
 	}
-	for dry, again := range map[string]string{"true": protocol.CodeDryRunOperationError, "false": noRefusal} {
+	for dry, again := range map[string]string{"true": protocol.CodeDryRunOperationError, "false": noRejection} {
 		b.own(t, protocol.CodeRejectedLimitExceeded, "TrustRegion", with(p, "Region", "one-more", "DryRun", dry))
 		b.own(t, again, "TrustRegion", with(p, "DryRun", dry))
 	}

@@ -128,8 +128,8 @@ func (noRegion) SameMaterial(crypto.Binding, []byte, []byte) (bool, error) {
 	return false, cluster.ErrUnavailable
 }
 
-// newFace makes a server that nobody stands behind.
-func newFace(t testing.TB, now time.Time, hosts []string, keys ...access.Key) *Server {
+// newBareServer makes a server that nobody stands behind.
+func newBareServer(t testing.TB, now time.Time, hosts []string, keys ...access.Key) *Server {
 	t.Helper()
 	ids, err := access.NewRoot("100000000000001", keys...)
 	if err != nil {
@@ -146,14 +146,14 @@ func newFace(t testing.TB, now time.Time, hosts []string, keys ...access.Key) *S
 	return s
 }
 
-// errorAnswer is an error as its caller reads it.
-type errorAnswer struct{ RequestId, HostId, Code, Message, Recommend string }
+// errorResponse is an error as its caller reads it.
+type errorResponse struct{ RequestId, HostId, Code, Message, Recommend string }
 
-func serve(t testing.TB, s *Server, r *http.Request) (*httptest.ResponseRecorder, errorAnswer) {
+func serve(t testing.TB, s *Server, r *http.Request) (*httptest.ResponseRecorder, errorResponse) {
 	t.Helper()
 	w := httptest.NewRecorder()
 	s.ServeHTTP(w, r)
-	var e errorAnswer
+	var e errorResponse
 	if strings.HasPrefix(w.Header().Get("Content-Type"), "application/json") {
 		if err := json.Unmarshal(w.Body.Bytes(), &e); err != nil {
 			t.Fatalf("answer %q: %v", w.Body, err)
@@ -180,7 +180,7 @@ func TestSignatureVectors(t *testing.T) {
 	}
 	for _, v := range vectors {
 		t.Run(v.ID, func(t *testing.T) {
-			s := newFace(t, v.Now, []string{"kms.example.test"}, access.Key{ID: v.KeyID, Secret: crypto.Secret(v.KeySecret)})
+			s := newBareServer(t, v.Now, []string{"kms.example.test"}, access.Key{ID: v.KeyID, Secret: crypto.Secret(v.KeySecret)})
 			if v.After != "" {
 				if _, e := serve(t, s, byID[v.After].request(t)); authenticationCodes[e.Code] {
 					t.Fatalf("%s before it: %+v", v.After, e)
@@ -252,7 +252,7 @@ func TestSignatureTexts(t *testing.T) {
 // signedText returns the string to sign that a server with another secret tells. That of V3 has the hash of the canonical request.
 func signedText(t testing.TB, keyID string, r *http.Request) string {
 	t.Helper()
-	w, e := serve(t, newFace(t, faceNow, nil, access.Key{ID: keyID, Secret: crypto.Secret("a secret that nobody signs with")}), r)
+	w, e := serve(t, newBareServer(t, bareServerNow, nil, access.Key{ID: keyID, Secret: crypto.Secret("a secret that nobody signs with")}), r)
 	if e.Message == "" {
 		if err := xml.Unmarshal(w.Body.Bytes(), &e); err != nil {
 			t.Fatal(err)

@@ -87,7 +87,7 @@ func checkWireSample(t *testing.T, key access.Key, sample wireSample) {
 	if err != nil {
 		t.Fatalf("time %q", x.Claim.Timestamp)
 	}
-	s := newFace(t, stamp.Add(time.Second), []string{"127.0.0.1"}, key)
+	s := newBareServer(t, stamp.Add(time.Second), []string{"127.0.0.1"}, key)
 	_, e := serve(t, s, rawRequest(t, q.Method, q.Target, q.Headers, q.Body))
 	if sample.Signature.Valid == authenticationCodes[e.Code] && !(e.Code == protocol.CodeMissingParameter && !commonParameter(e.Message)) {
 		t.Errorf("answer %+v, recorded as valid: %v", e, sample.Signature.Valid)

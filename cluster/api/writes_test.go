@@ -26,7 +26,7 @@ func (h *harness) destroy(tb testing.TB, key string) {
 func TestWriteIsGoodOnce(t *testing.T) {
 	h := newHarness(t, Limits{})
 	other, _ := h.newServer(t, Limits{})
-	for _, w := range ways {
+	for _, w := range requestStyles {
 		request := h.request(w, "CreateKey", nil)
 		again := cloneRequest(t, request)
 		first := h.send(t, h.server, w, request)
@@ -38,8 +38,8 @@ func TestWriteIsGoodOnce(t *testing.T) {
 			t.Errorf("%v: another node answers %s", w, second.raw)
 		}
 	}
-	if n := h.ok(t, "ListKeys", nil).number("TotalCount"); n != len(ways) {
-		t.Errorf("%d keys after %d writes", n, len(ways))
+	if n := h.ok(t, "ListKeys", nil).number("TotalCount"); n != len(requestStyles) {
+		t.Errorf("%d keys after %d writes", n, len(requestStyles))
 	}
 }
 
@@ -50,15 +50,15 @@ func TestWriteIsGoodOnceWhenTheLeaderIsAhead(t *testing.T) {
 		other, _ := h.newServer(t, Limits{})
 		key := h.newKey(t)
 		h.testRegion.stamp = h.clock.now().Add(ahead)
-		request := h.request(ways[0], "EnableKey", params{"KeyId": key})
+		request := h.request(requestStyles[0], "EnableKey", params{"KeyId": key})
 		again := cloneRequest(t, request)
-		if r := h.send(t, h.server, ways[0], request); r.code != "" {
+		if r := h.send(t, h.server, requestStyles[0], request); r.code != "" {
 			t.Fatalf("%v ahead: %s", ahead, r.raw)
 		}
 		h.clock.advance(auth.NonceWindow) // the last moment at which a node takes it
 		h.testRegion.stamp = h.clock.now().Add(ahead)
 		h.ok(t, "DisableKey", params{"KeyId": key})
-		if r := h.send(t, other, ways[0], again); r.code != protocol.CodeSignatureNonceUsed {
+		if r := h.send(t, other, requestStyles[0], again); r.code != protocol.CodeSignatureNonceUsed {
 			t.Errorf("%v ahead: another node answers %s", ahead, r.raw)
 		}
 		if state := h.ok(t, "DescribeKey", params{"KeyId": key}).text("KeyMetadata.KeyState"); state != "Disabled" {
@@ -107,7 +107,7 @@ func TestPermissionComesBeforeExistence(t *testing.T) {
 	h := newHarness(t, Limits{})
 	key, gone := h.keyIn(t, "Disabled"), "11111111-2222-4333-8444-555555555555"
 	h.ok(t, "CreateAlias", params{"AliasName": "alias/there", "KeyId": key})
-	blob := scenes["Decrypt"](t, h)["CiphertextBlob"]
+	blob := fixtures["Decrypt"](t, h)["CiphertextBlob"]
 	h = h.newUser(t)
 	arn := "acs:kms:cn-hangzhou:1234567890123456:"
 	for _, tt := range []struct {

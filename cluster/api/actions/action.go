@@ -7,48 +7,50 @@ import (
 	"meridian/store"
 )
 
-// Action is one entry of the action table. It drives routing, the checks of the parameters, permission,
-// the refusals by key state, metrics and documents; Handle does the rest. Entries are never modified.
+// Action is an entry of the action table. The entry drives routing, parameter validation, authorization, the check of
+// the key's state, metrics and docs/api.md; Handle does the rest. An entry is never modified once it is in a [Table].
 type Action struct {
-	Name    string
-	Summary string
-	Params  []ParamSpec
-	Answers []Member // beside RequestId, which every answer has
-	// Rows says that the action takes rows in the body, see package batch. A crypto action answers rows too.
-	Rows bool
-	// DryRun says that the action can be asked for everything but its work; Params has the parameter then.
+	// Version and Name identify the action's declaration in package protocol.
+	Version        string
+	Name           string
+	Summary        string // for docs/api.md
+	Params         []ParamSpec
+	ResponseFields []ResponseField // in addition to RequestId, which every response has
+	// TakesRows is set if the request body holds rows (see package batch). A crypto action then responds with rows too.
+	TakesRows bool
+	// DryRun is set if the action supports dry runs. Params must then include DryRunParam.
 	DryRun bool
-	// Lasting says that the audit trail keeps it with the changes, although it is no write.
-	Lasting bool
-	// States are the codes with which a key in a given state is refused.
+	// AuditAsChange makes the audit log keep the action's records among the changes, although it is not a write.
+	AuditAsChange bool
+	// States lists the key states in which the action is rejected.
 	States StateRule
-	// Errors are the codes of this action's own, beside those that every action has.
+	// Errors lists the error codes that are specific to this action.
 	Errors []string
-	// Handle finds the key, judges permission and state, does the work and appends the answer. It returns
-	// nil, an *wire.Error, or an error of the region that apiError turns into one.
+	// Handle finds the key, checks the permission on it and its state, does the work and writes the response fields. It
+	// returns nil, a *wire.Error, or a backend error that ToAPIError can translate.
 	Handle func(ctx context.Context, c *Call) error
 
-	// These come from the action's entry in package protocol.
+	// NewTable copies these fields from the declaration in package protocol.
 	Kind        protocol.Kind
 	Permissions []protocol.Permission
 
-	// These follow from the above, and from the table that it is in.
-	Version, xmlRoot string
-	onKeysOnly       bool
-	recorded         []string
+	// NewTable derives these fields from the others.
+	xmlRoot               string   // root element of an XML response; empty if the response holds rows
+	hasOnlyKeyPermissions bool     // all permissions are on keys, so the handler checks all of them
+	auditedParams         []string // parameters whose values go into the audit record
 }
 
-// Member is a member of an answer. Dots in Path are nested objects, [] a list, as the API's documents write it; Type is
-// that of the JSON: a string, a timestamp or base64 is text.
-type Member struct{ Path, Type, Note string }
+// ResponseField documents a field of a response. In Path, a dot separates nested objects and [] marks a list. Type is
+// the JSON type; "timestamp" and "base64" are strings in that format.
+type ResponseField struct{ Path, Type, Note string }
 
-// StateRule gives, for each state of a key, the error code with which the action is refused; empty: it works.
+// StateRule gives, for each key state, the error code with which an action is rejected. An empty code allows the state.
 type StateRule struct {
 	Disabled, PendingDeletion, PendingImport, Enabled string
 }
 
-// refusal returns the code with which a key in state s is refused, empty if it is not.
-func (r StateRule) refusal(s store.KeyState) string {
+// errorCode returns the error code for a key in state s, or "" if the state is allowed.
+func (r StateRule) errorCode(s store.KeyState) string {
 	switch s {
 	case store.Enabled:
 		return r.Enabled
@@ -76,10 +78,10 @@ const (
 	TypeBoolean
 	// TypeBase64 is the standard alphabet with padding and without line breaks; Min and Max count decoded bytes.
 	TypeBase64
-	// TypeBlob is a ciphertext blob in Base64; Max counts decoded bytes. The handler reads and measures it, so that
-	// everything that is wrong with one has one text.
+	// TypeBlob is a ciphertext blob in Base64; Max counts decoded bytes. The handler decodes it and checks its length,
+	// so that every invalid blob gets the same message.
 	TypeBlob
-	// TypeJSON is JSON text; Max counts its bytes. The handler reads it.
+	// TypeJSON is JSON text; Max counts its bytes. The handler parses it.
 	TypeJSON
 	// TypeContext is an encryption context: a JSON object of at most Max bytes, or flattened NAME.key=value parameters.
 	TypeContext
@@ -91,27 +93,27 @@ const (
 	TypeAliasName
 	// TypeVersionID is the id of a key version, a UUID in lower case.
 	TypeVersionID
-	// TypeList is NAME.1, NAME.2 and so on, Max of them at the most. The handler reads them.
+	// TypeList is NAME.1, NAME.2 and so on, with at most Max entries. The handler parses them.
 	TypeList
-	// TypeStructList is NAME.1.FIELD, NAME.2.FIELD and so on, Max of them at the most. The handler reads them.
+	// TypeStructList is NAME.1.FIELD, NAME.2.FIELD and so on, with at most Max entries. The handler parses them.
 	TypeStructList
 )
 
-// ParamSpec says what one parameter of an action may be.
+// ParamSpec describes the valid values of one parameter of an action.
 type ParamSpec struct {
-	Name       string
-	Type       ParamType
-	Required   bool
-	AllowEmpty bool     // a required parameter may be there with an empty value
-	Alias      bool     // TypeKeyID: an alias is accepted
-	Default    string   // what an absent value means
-	Enum       []string // the only values allowed, if there are any
-	Min, Max   int64    // in the unit of Type; Max 0: no upper bound here
-	Marks      string   // TypeString: if there are any, it holds only these, and letters and digits of ASCII
-	OrText     bool     // TypeBase64: what is none is a text that stands for itself
-	Refused    string   // any value is refused with UnsupportedOperation, for this reason
-	Unserved   string   // any value is refused with InvalidParameter, for this reason
-	OnlyIf     string   // required and looked at only if this boolean parameter is true
-	Unless     string   // ignored if this parameter has a value
-	Note       string   // for the documents
+	Name              string
+	Type              ParamType
+	Required          bool
+	AllowEmpty        bool     // a required parameter may be sent with an empty value
+	Alias             bool     // TypeKeyID: an alias is accepted
+	Default           string   // the value if the parameter is absent or empty
+	Enum              []string // if not empty, the only values allowed
+	Min, Max          int64    // in the unit of Type; a Max of 0 sets no upper bound
+	Punctuation       string   // TypeString: if set, only these and ASCII letters and digits are allowed
+	AllowText         bool     // TypeBase64: a value that is not Base64 is taken literally
+	UnsupportedReason string   // if set, any value fails with UnsupportedOperation and this reason
+	InvalidReason     string   // if set, any value fails with InvalidParameter and this reason
+	OnlyIf            string   // the parameter is ignored unless this boolean parameter is true
+	Unless            string   // the parameter is ignored if this other parameter has a value
+	Note              string   // for docs/api.md
 }

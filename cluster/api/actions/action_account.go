@@ -8,7 +8,7 @@ import (
 )
 
 func handleDescribeAccountKmsStatus(_ context.Context, c *Call) error {
-	c.Answer.Text("AccountStatus", wordEnabled)
+	c.Response.Text("AccountStatus", statusEnabled)
 	return nil
 }
 

@@ -17,8 +17,8 @@ func handleAsymmetricEncrypt(ctx context.Context, c *Call) error {
 		if err := checkScheme(paramAlgorithm, scheme, p.pair.Algorithm().EncryptionSchemes()); err != nil {
 			return err
 		}
-		if most := p.pair.Algorithm().MaxPlaintext(scheme); len(plaintext) > most {
-			return wire.Invalid("Plaintext", "with this key and algorithm it may hold "+decimal(int64(most))+" bytes")
+		if limit := p.pair.Algorithm().MaxPlaintext(scheme); len(plaintext) > limit {
+			return wire.Invalid("Plaintext", "with this key and algorithm it may hold "+decimal(int64(limit))+" bytes")
 		}
 		return nil
 	}
@@ -27,7 +27,7 @@ func handleAsymmetricEncrypt(ctx context.Context, c *Call) error {
 		ciphertext, err = p.pair.Public().Encrypt(scheme, plaintext)
 		return err
 	}
-	return c.withPair(ctx, usageEncrypt, check, encrypt, func(p *pairCall) { p.Answer.Base64(paramBlob, ciphertext) })
+	return c.runWithPair(ctx, usageEncrypt, check, encrypt, func(p *pairCall) { p.Response.Base64(paramBlob, ciphertext) })
 }
 
 func handleAsymmetricDecrypt(ctx context.Context, c *Call) error {
@@ -43,5 +43,5 @@ func handleAsymmetricDecrypt(ctx context.Context, c *Call) error {
 		plaintext, err = p.decrypt(scheme, ciphertext)
 		return err
 	}
-	return c.withPair(ctx, usageEncrypt, check, decrypt, func(p *pairCall) { p.Answer.Base64("Plaintext", plaintext) })
+	return c.runWithPair(ctx, usageEncrypt, check, decrypt, func(p *pairCall) { p.Response.Base64("Plaintext", plaintext) })
 }

@@ -16,7 +16,7 @@ func handleAsymmetricSign(ctx context.Context, c *Call) error {
 		signature, err = p.pair.Sign(p.signatureScheme(), digest)
 		return err
 	}
-	return c.withPair(ctx, usageSign, checkSignatureScheme, sign, func(p *pairCall) { p.Answer.Base64("Value", signature) })
+	return c.runWithPair(ctx, usageSign, checkSignatureScheme, sign, func(p *pairCall) { p.Response.Base64("Value", signature) })
 }
 
 func handleAsymmetricVerify(ctx context.Context, c *Call) error {
@@ -28,12 +28,12 @@ func handleAsymmetricVerify(ctx context.Context, c *Call) error {
 	if err != nil {
 		return err
 	}
-	right := false
+	valid := false
 	verify := func(p *pairCall) (err error) {
-		right, err = p.pair.Public().Verify(p.signatureScheme(), digest, signature)
+		valid, err = p.pair.Public().Verify(p.signatureScheme(), digest, signature)
 		return err
 	}
-	return c.withPair(ctx, usageSign, checkSignatureScheme, verify, func(p *pairCall) { p.Answer.Bool("Value", right) })
+	return c.runWithPair(ctx, usageSign, checkSignatureScheme, verify, func(p *pairCall) { p.Response.Bool("Value", valid) })
 }
 
 func (p *pairCall) signatureScheme() crypto.SignatureScheme {

@@ -20,8 +20,8 @@ import (
 	"meridian/store/storepb"
 )
 
-// trail is the node's recorder, if it has one.
-func (c *Call) trail() (*audit.Recorder, error) {
+// auditRecorder returns the node's audit recorder, or an API error if the node keeps no audit log.
+func (c *Call) auditRecorder() (*audit.Recorder, error) {
 	if c.service.cfg.Audit == nil {
 		return nil, wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name, "this node keeps no audit trail; ask one that does")
 	}
@@ -29,65 +29,67 @@ func (c *Call) trail() (*audit.Recorder, error) {
 }
 
 func handleSearchAuditTrail(ctx context.Context, c *Call) error {
-	r, err := c.trail()
+	r, err := c.auditRecorder()
 	if err != nil {
 		return err
 	}
-	q := audit.Query{Node: c.value("NodeId"), Kind: auditlog.Kind(c.value("File")), BestEffort: isTrue(c.value("BestEffort"))}
-	if err := c.searchBounds(&q); err != nil {
+	q := audit.Query{Node: c.param("NodeId"), Kind: auditlog.Kind(c.param("File")), BestEffort: isTrue(c.param("BestEffort"))}
+	if err := c.parseSearchBounds(&q); err != nil {
 		return err
 	}
-	if err := c.searchFilter(r, &q.Filter); err != nil {
+	if err := c.parseSearchFilter(r, &q.Filter); err != nil {
 		return err
 	}
-	key, err := c.searchedKey(ctx, &q.Filter)
+	key, err := c.filterByKey(ctx, &q.Filter)
 	if err != nil {
 		return err
 	}
-	return c.inTurn(ctx, c.service.searches, c.Owner(), func() error {
+	return c.runQueued(ctx, c.service.searches, c.Owner(), func() error {
 		page, err := r.Search(ctx, q)
 		if errors.Is(err, audit.ErrNoMember) {
 			return wire.NewError(protocol.CodeForbiddenResourceNotFound, "member", quoted(q.Node))
 		} else if err == nil {
-			c.answerLines(page, key)
-			c.answerCaveats(ctx, q.After.Since)
+			c.writeSearchPage(page, key)
+			c.writeSearchWarnings(ctx, q.After.Since)
 		}
 		return err
 	})
 }
 
-func (c *Call) searchBounds(q *audit.Query) (err error) {
-	q.After, err = audit.ParseCursor(c.value("Cursor"))
+// parseSearchBounds sets where the search starts and ends. Cursor takes precedence over Since, and Since over Last.
+func (c *Call) parseSearchBounds(q *audit.Query) (err error) {
+	q.After, err = audit.ParseCursor(c.param("Cursor"))
 	if err != nil {
 		return wire.Invalid("Cursor", "it must be as an answer has given it")
 	}
 	switch {
-	case c.value("Cursor") != "":
-	case c.value("Since") == "":
-		q.Last = uint64(c.integer("Last"))
+	case c.param("Cursor") != "":
+	case c.param("Since") == "":
+		q.Last = uint64(c.intParam("Last"))
 	default:
-		q.After.Since, err = c.moment("Since")
+		q.After.Since, err = c.timeParam("Since")
 		if err != nil {
 			return err
 		}
 	}
-	q.Filter.Until, err = c.moment("Until")
+	q.Filter.Until, err = c.timeParam("Until")
 	return err
 }
 
-// moment reads a time; zero if there is none.
-func (c *Call) moment(param string) (time.Time, error) {
-	t, err := time.Parse(time.RFC3339, c.value(param))
+// timeParam parses an RFC 3339 parameter. It returns the zero time if the parameter is absent.
+func (c *Call) timeParam(param string) (time.Time, error) {
+	t, err := time.Parse(time.RFC3339, c.param(param))
 	t = t.UTC()
-	if c.value(param) != "" && (err != nil || t.Year() < 1970 || t.Year() > 9999) {
+	if c.param(param) != "" && (err != nil || t.Year() < 1970 || t.Year() > 9999) {
 		return t, wire.Invalid(param, "it must be a time from 1970 on, such as 2026-12-25T08:00:00Z")
 	}
 	return t, nil
 }
 
-// searchFilter has digests in place of the values of a context, which go no further.
-func (c *Call) searchFilter(r *audit.Recorder, f *audit.Filter) error {
-	names, err := AuditActions(c.value("ActionName"))
+// parseSearchFilter adds the request's conditions to f. The values of an encryption context are replaced by digests, so
+// they are not sent to other nodes.
+func (c *Call) parseSearchFilter(r *audit.Recorder, f *audit.Filter) error {
+	names, err := AuditActions(c.param("ActionName"))
 	if err != nil {
 		return wire.Invalid("ActionName", err.Error())
 	}
@@ -95,31 +97,31 @@ func (c *Call) searchFilter(r *audit.Recorder, f *audit.Filter) error {
 		names[i] = audit.Member("action", name)
 	}
 	f.Want(names...)
-	f.Outcome, err = AuditOutcome(c.value("Outcome"))
+	f.Outcome, err = AuditOutcome(c.param("Outcome"))
 	if err != nil {
 		return wire.Invalid("Outcome", err.Error())
 	}
-	request := strings.ToLower(strings.TrimSpace(c.value("Request")))
+	request := strings.ToLower(strings.TrimSpace(c.param("Request")))
 	if request != "" && (len(request) != len(uuid.Nil.String()) || uuid.Validate(request) != nil) {
 		return wire.Invalid("Request", "it must be one whole request id")
 	}
-	f.Requests = isTrue(c.value("OnlyRequests"))
+	f.Requests = isTrue(c.param("OnlyRequests"))
 	f.Want(audit.Member("request", request))
-	f.Want(audit.Member("Digest", strings.ToLower(c.value("ReportDigest"))))
-	f.Want(whoMembers(c.service.cfg.Account, splitList(c.value("Who")))...)
-	given, err := c.encryptionContext(contextOfBlob)
-	if err != nil || given.Empty() {
+	f.Want(audit.Member("Digest", strings.ToLower(c.param("ReportDigest"))))
+	f.Want(callerFields(c.service.cfg.Account, splitList(c.param("Who")))...)
+	parsed, err := c.parseEncryptionContext(contextOfBlob)
+	if err != nil || parsed.Empty() {
 		return err
 	}
-	if r.WantContext(f, meant(given.Context)) != nil {
+	if r.WantContext(f, contextForPolicy(parsed.Context)) != nil {
 		return wire.Unavailable("it is sealed", time.Second).With(protocol.ErrorDetails{Reason: protocol.ReasonSealed})
 	}
 	return nil
 }
 
-// answerCaveats adds what the state knows about reasons for an empty result. A search also has to work without a
-// quorum, and then goes without them.
-func (c *Call) answerCaveats(ctx context.Context, since time.Time) {
+// writeSearchWarnings writes possible reasons for an empty result: callers that do not exist, and a restore of the
+// region after since. A search must also work without a quorum, and then omits these reasons.
+func (c *Call) writeSearchWarnings(ctx context.Context, since time.Time) {
 	var unknown []string
 	var restored time.Time
 	_ = c.service.cfg.Backend.ReadWith(ctx, cluster.ReadOptions{AtOnce: true}, func(v *store.View) error {
@@ -127,14 +129,15 @@ func (c *Call) answerCaveats(ctx context.Context, since time.Time) {
 		if region.Restored.After(since) {
 			restored = region.Restored
 		}
-		unknown = slices.DeleteFunc(splitList(c.value("Who")), func(who string) bool { return c.mayBeCaller(v, who) })
+		unknown = slices.DeleteFunc(splitList(c.param("Who")), func(who string) bool { return c.mayBeCaller(v, who) })
 		return nil
 	})
-	c.answerTexts("UnknownCallers", "Who", unknown)
-	c.Answer.Time("RestoreDate", restored)
+	c.writeStrings("UnknownCallers", "Who", unknown)
+	c.Response.Time("RestoreDate", restored)
 }
 
-// mayBeCaller reports whether a name, ARN or access key id belongs to a caller that the region has now.
+// mayBeCaller reports whether a name, ARN or access key ID belongs to a current caller of the region. It returns true
+// if the lookup fails.
 func (c *Call) mayBeCaller(v *store.View, who string) bool {
 	account := c.service.cfg.Account
 	if slices.Contains([]string{"root", cluster.Principal, policy.RootARN(account), c.Identity.AccessKeyID}, who) {
@@ -146,14 +149,15 @@ func (c *Call) mayBeCaller(v *store.View, who string) bool {
 	return user != nil || owner != nil || cmp.Or(errUser, errOwner) != nil
 }
 
-// searchedKey wants the lines with a key's id. A Decrypt has no alias, and an alias may have named another key.
-func (c *Call) searchedKey(ctx context.Context, f *audit.Filter) (id string, err error) {
-	name := c.keyName(paramKeyID)
+// filterByKey restricts f to the key that KeyId names, and returns that key's ID. For an alias, f matches both the
+// alias and its current key, because Decrypt records no alias and the alias may have named another key earlier.
+func (c *Call) filterByKey(ctx context.Context, f *audit.Filter) (id string, err error) {
+	name := c.keyRefParam(paramKeyID)
 	switch {
 	case name.text == "":
-	case name.kind == nameID:
+	case name.kind == refID:
 		id = name.id.String()
-	case name.kind == nameAlias && isAliasName(name.alias):
+	case name.kind == refAlias && isAliasName(name.alias):
 		err = c.read(ctx, func(v *store.View) error {
 			key, err := v.Alias(name.alias)
 			id = key.String()
@@ -163,7 +167,7 @@ func (c *Call) searchedKey(ctx context.Context, f *audit.Filter) (id string, err
 			}
 			return err
 		})
-	case name.kind == nameElsewhere:
+	case name.kind == refOtherRegion:
 		err = c.errWrongRegion(paramKeyID, name.region)
 	default:
 		err = wire.Invalid(paramKeyID, "it must be a key id, an alias, or the ARN of one in this account")
@@ -172,15 +176,15 @@ func (c *Call) searchedKey(ctx context.Context, f *audit.Filter) (id string, err
 	return id, err
 }
 
-func (c *Call) answerLines(p *audit.Page, key string) {
-	a := c.Answer
-	c.answerTexts("Lines", "Line", p.Lines)
+func (c *Call) writeSearchPage(p *audit.Page, key string) {
+	a := c.Response
+	c.writeStrings("Lines", "Line", p.Lines)
 	a.Bool("More", p.More)
 	a.Text("Cursor", p.Start.String())
 	a.Text("NextCursor", p.Next.String())
 	a.Text(paramKeyID, key)
-	c.answerNodes("SilentNodes", p.Silent)
-	c.answerTexts("SampledCallers", "Who", p.Sampled)
+	c.writeNodeIDs("SilentNodes", p.Silent)
+	c.writeStrings("SampledCallers", "Who", p.Sampled)
 	a.List("Gaps", "Gap")
 	for _, g := range p.Gaps {
 		a.Item()
@@ -195,30 +199,31 @@ func (c *Call) answerLines(p *audit.Page, key string) {
 }
 
 func handleGetAuditCheckpoints(ctx context.Context, c *Call) error {
-	r, err := c.trail()
+	r, err := c.auditRecorder()
 	if err != nil {
 		return err
 	}
-	return c.inTurn(ctx, c.service.searches, c.Owner(), func() error {
-		all, silent := r.Checkpoints(ctx)
-		c.Answer.List("Checkpoints", "Checkpoint")
+	return c.runQueued(ctx, c.service.searches, c.Owner(), func() error {
+		all, unreachable := r.Checkpoints(ctx)
+		c.Response.List("Checkpoints", "Checkpoint")
 		for _, one := range all {
-			c.Answer.ItemText(one.Note)
+			c.Response.ItemText(one.Note)
 		}
-		c.Answer.EndList()
-		c.answerNodes("SilentNodes", silent)
+		c.Response.EndList()
+		c.writeNodeIDs("SilentNodes", unreachable)
 		return nil
 	})
 }
 
-// handleRecordReport has nothing to do but to be a write: its lines have the digest.
+// handleRecordReport proposes a command that changes nothing. Its purpose is to be a write, whose audit records contain
+// the digest.
 func handleRecordReport(ctx context.Context, c *Call) error {
-	if digest := c.value("Digest"); len(digest) != digestChars || strings.Trim(digest, "0123456789abcdef") != "" {
+	if digest := c.param("Digest"); len(digest) != digestChars || strings.Trim(digest, "0123456789abcdef") != "" {
 		return wire.Invalid("Digest", "it must be "+decimal(digestChars)+" hex digits in lower case")
 	}
-	if _, err := c.trail(); err != nil {
+	if _, err := c.auditRecorder(); err != nil {
 		return err
 	}
-	_, err := c.propose(ctx, &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}, subject{})
+	_, err := c.propose(ctx, &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}, writeSubject{})
 	return err
 }

@@ -9,33 +9,34 @@ import (
 	"meridian/cluster/share"
 )
 
-// BackupsAtOnce bounds the backups that a node sends.
-const BackupsAtOnce = 2
+// MaxConcurrentBackups is how many backups a node sends concurrently.
+const MaxConcurrentBackups = 2
 
-// BackupType is the Content-Type of a backup.
-const BackupType = "application/octet-stream"
+// BackupContentType is the Content-Type of a backup.
+const BackupContentType = "application/octet-stream"
 
 func handleSaveBackup(ctx context.Context, c *Call) (err error) {
-	b := &sentBackup{all: &c.service.backups}
-	if !b.all.Hold(&b.place, c.Owner(), 1, nil) {
+	b := &backupStream{slots: &c.service.backups}
+	if !b.slots.Hold(&b.slot, c.Owner(), 1, nil) {
 		return wire.Throttled("this node is sending as many backups as it may", time.Second)
 	}
-	b.ReadCloser, err = c.service.cfg.Backend.Backups().Open(ctx, isTrue(c.value("AllowStale")))
+	b.ReadCloser, err = c.service.cfg.Backend.Backups().Open(ctx, isTrue(c.param("AllowStale")))
 	if err != nil {
-		b.all.Release(&b.place)
+		b.slots.Release(&b.slot)
 		return err
 	}
 	c.Stream = b
 	return nil
 }
 
-type sentBackup struct {
+// backupStream is a backup that is being sent. It holds one of the node's backup slots until it is closed.
+type backupStream struct {
 	io.ReadCloser
-	all   *share.Pool
-	place share.Claim
+	slots *share.Pool
+	slot  share.Claim
 }
 
-func (b *sentBackup) Close() error {
-	defer b.all.Release(&b.place)
+func (b *backupStream) Close() error {
+	defer b.slots.Release(&b.slot)
 	return b.ReadCloser.Close()
 }

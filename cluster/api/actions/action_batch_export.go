@@ -9,59 +9,61 @@ import (
 	"meridian/crypto"
 )
 
+// handleExportDataKeys decrypts the blob of each row and responds with one message for the destination region, followed
+// by each row's outcome. The message holds a new tag key and, unless only tags are requested, the data keys.
 func handleExportDataKeys(ctx context.Context, c *Call) error {
 	public, err := c.readTransportPublic()
 	if err != nil {
 		return err
 	}
-	journey := crypto.Journey{
+	transfer := crypto.Journey{
 		From: c.service.cfg.RegionID, To: c.Params.Value(paramTo), Version: c.transportVersion(), Purpose: crypto.CarriesDataKeys,
 	}
-	if c.value(paramCarries) == carriesTags {
-		journey.Purpose = crypto.CarriesTagKey
+	if c.param(paramCarries) == carriesTags {
+		transfer.Purpose = crypto.CarriesTagKey
 	}
 	tagKey := crypto.NewTagKey()
 	defer tagKey.Wipe()
-	var inside []byte
-	return c.onRows(ctx, func(b *batchCall) error {
-		if err := b.allowExportTo(b.view, public.Fingerprint()); err != nil {
+	var buffer []byte
+	return c.runBatch(ctx, func(b *batchCall) error {
+		if err := b.checkExportAllowedTo(b.view, public.Fingerprint()); err != nil {
 			return err
 		}
-		if inside == nil {
-			// Everything that is inside the message, and no longer: growing would leave data keys behind.
-			inside = b.Scratch(crypto.TagKeyBytes + len(b.Body))
+		if buffer == nil {
+			// Reserve the message's maximum size up front. Growing the buffer would leave unwiped copies of data keys.
+			buffer = b.Scratch(crypto.TagKeyBytes + len(b.Body))
 		}
 		b.tags = crypto.NewDataKeyTags(tagKey)
-		plaintext := append(inside, tagKey...)
+		plaintext := append(buffer, tagKey...)
 		outcomes := []byte(nil)
-		place := 0 // of a data key among those of the message
+		index := 0 // index of the next data key in the message
 		r := batch.NewReader(b.Body)
-		r.Bytes() // the transport key
-		carried := journey.Purpose == crypto.CarriesDataKeys
-		err := b.openRows(r, carried, func(_ int, dataKey []byte, refused *wire.Error) {
-			if refused != nil {
-				outcomes = batch.AppendRefusal(outcomes, refused.Code, refused.Message)
+		r.Bytes() // skip the transport key
+		exportsKeys := transfer.Purpose == crypto.CarriesDataKeys
+		err := b.decryptRows(r, exportsKeys, func(_ int, dataKey []byte, rejection *wire.Error) {
+			if rejection != nil {
+				outcomes = batch.AppendRefusal(outcomes, rejection.Code, rejection.Message)
 				return
 			}
-			outcomes = b.tags.Append(batch.AppendDone(outcomes), place, dataKey)
-			place++
-			if carried {
+			outcomes = b.tags.Append(batch.AppendDone(outcomes), index, dataKey)
+			index++
+			if exportsKeys {
 				plaintext = append(binary.BigEndian.AppendUint16(plaintext, uint16(len(dataKey))), dataKey...)
 			}
 		})
 		if err != nil {
 			return err
 		}
-		message, err := public.Seal(journey, plaintext)
+		message, err := public.Seal(transfer, plaintext)
 		if err != nil {
 			return err
 		}
-		b.Answer.SetRows(append(batch.AppendMessage(b.Answer.Bytes(), message), outcomes...))
+		b.Response.SetRows(append(batch.AppendMessage(b.Response.Bytes(), message), outcomes...))
 		return nil
 	})
 }
 
-// readTransportPublic reads the public half that stands before the rows.
+// readTransportPublic parses the destination's public transport key, which precedes the rows in the body.
 func (c *Call) readTransportPublic() (*crypto.TransportPublic, error) {
 	r := batch.NewReader(c.Body)
 	b := r.Bytes()

@@ -11,99 +11,102 @@ import (
 )
 
 func handleImportDataKeys(ctx context.Context, c *Call) error {
-	return c.onRows(ctx, func(b *batchCall) error {
+	return c.runBatch(ctx, func(b *batchCall) error {
 		r := batch.NewReader(b.Body)
-		inside, err := b.openMessage(b.view, r, crypto.CarriesDataKeys)
+		plaintext, err := b.decryptMessage(b.view, r, crypto.CarriesDataKeys)
 		if err != nil {
 			return err
 		}
-		defer inside.Wipe()
-		carried := batch.NewReader(inside)
-		tagKey := carried.TagKey()
-		if carried.Err() != nil {
+		defer plaintext.Wipe()
+		dataKeys := batch.NewReader(plaintext)
+		tagKey := dataKeys.TagKey()
+		if dataKeys.Err() != nil {
 			return wire.Unreadable("the message does not begin with a key of tags")
 		}
 		b.tags = crypto.NewDataKeyTags(tagKey)
-		return b.importRows(r, carried)
+		return b.importRows(r, dataKeys)
 	})
 }
 
-// importRows seals each data key of a message as its row says.
-func (b *batchCall) importRows(r, carried *batch.Reader) error {
-	for place := 0; r.More(); {
-		at := place
-		if err := countRow(&place); err != nil {
+// importRows pairs each row of r with the next data key of the message, and encrypts the data key under the row's key
+// and encryption context.
+func (b *batchCall) importRows(r, dataKeys *batch.Reader) error {
+	for index := 0; r.More(); {
+		at := index
+		if err := countRow(&index); err != nil {
 			return err
 		}
 		id := r.KeyID()
 		canonical := r.Bytes()
-		dataKey := carried.Bytes()
+		dataKey := dataKeys.Bytes()
 		switch {
 		case r.Err() != nil:
 			return errMalformedRows()
-		case carried.Err() != nil:
+		case dataKeys.Err() != nil:
 			return wire.Unreadable("the body has more rows than the message has data keys")
 		}
-		refused, err := b.importRow(at, id, canonical, dataKey)
-		if refused != nil {
-			b.tally.count(id, crypto.VersionID{}, refused)
+		rejection, err := b.importRow(at, id, canonical, dataKey)
+		if rejection != nil {
+			b.counts.count(id, crypto.VersionID{}, rejection)
 		}
 		switch {
 		case err != nil:
 			return err
-		case refused != nil && b.dryRun():
-			return refused
-		case refused != nil:
-			b.Answer.SetRows(batch.AppendRefusal(b.Answer.Bytes(), refused.Code, refused.Message))
+		case rejection != nil && b.isDryRun():
+			return rejection
+		case rejection != nil:
+			b.Response.SetRows(batch.AppendRefusal(b.Response.Bytes(), rejection.Code, rejection.Message))
 		}
 	}
-	if carried.More() || carried.Err() != nil {
+	if dataKeys.More() || dataKeys.Err() != nil {
 		return wire.Unreadable("the message has more data keys than the body has rows")
 	}
 	return b.finish(r)
 }
 
-// importRow seals one data key, opens what it sealed and answers the tag of that.
-func (b *batchCall) importRow(place int, id crypto.KeyID, canonical, dataKey []byte) (*wire.Error, error) {
-	sealing, err := crypto.ParseCanonicalContext(canonical)
-	if refused := contextRefusal("EncryptionContext", err); refused != nil {
-		return refused, nil
+// importRow encrypts one data key, decrypts the new blob again, and writes the blob with the tag of the decrypted
+// value. The first result rejects this row; the second fails the whole call.
+func (b *batchCall) importRow(index int, id crypto.KeyID, canonical, dataKey []byte) (*wire.Error, error) {
+	encContext, err := crypto.ParseCanonicalContext(canonical)
+	if rejection := contextParamError("EncryptionContext", err); rejection != nil {
+		return rejection, nil
 	}
-	found, err := b.sealing(id, sealing)
+	found, err := b.encryptionCipher(id, encContext)
 	switch {
 	case err != nil || found.err != nil:
 		return found.err, err
 	case len(dataKey) == 0 || len(dataKey) > protocol.MaxPlaintext:
 		return wire.Invalid("data key", "it must hold 1 to "+decimal(protocol.MaxPlaintext)+" bytes"), nil
-	case b.dryRun():
+	case b.isDryRun():
 		return nil, nil
 	}
 	region := b.service.cfg.RegionID
 	header := crypto.Header{Algorithm: found.cipher.Algorithm(), Region: region, KeyID: id, VersionID: found.key.PrimaryVersion}
-	out := batch.AppendDone(b.Answer.Bytes())
+	out := batch.AppendDone(b.Response.Bytes())
 	tagAt := len(out)
 	out = append(out, make([]byte, crypto.DataKeyTagBytes)...)
 	out = binary.BigEndian.AppendUint16(out, uint16(crypto.BlobBytes(region, len(dataKey))))
 	blobAt := len(out)
-	out, err = crypto.SealBlob(out, found.cipher, header, sealing, dataKey)
+	out, err = crypto.SealBlob(out, found.cipher, header, encContext, dataKey)
 	if err != nil {
 		return nil, err
 	}
-	again, err := b.reopen(out[blobAt:], found.cipher, sealing)
+	again, err := b.decryptNewBlob(out[blobAt:], found.cipher, encContext)
 	if err != nil {
 		return nil, err
 	}
-	b.tally.count(id, header.VersionID, nil)
-	b.tags.Append(out[:tagAt], place, again)
-	b.Answer.SetRows(out)
+	b.counts.count(id, header.VersionID, nil)
+	b.tags.Append(out[:tagAt], index, again)
+	b.Response.SetRows(out)
 	return nil, nil
 }
 
-// reopen opens a blob that was just sealed: what the tag is made of is what the blob holds, not what it was made of.
-func (b *batchCall) reopen(raw []byte, x crypto.Cipher, sealing crypto.Context) ([]byte, error) {
+// decryptNewBlob decrypts a blob that was just created. The tag is computed from the result, so that it proves what the
+// blob holds even if encryption went wrong.
+func (b *batchCall) decryptNewBlob(raw []byte, x crypto.Cipher, encContext crypto.Context) ([]byte, error) {
 	blob, err := crypto.ParseBlob(raw)
 	if err != nil {
 		return nil, err
 	}
-	return blob.Open(b.room[:0], x, sealing)
+	return blob.Open(b.buffer[:0], x, encContext)
 }

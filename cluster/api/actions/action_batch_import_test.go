@@ -39,15 +39,15 @@ func TestImportTagsWhatItSealed(t *testing.T) {
 	key, w := &store.Key{ID: id, PrimaryVersion: crypto.NewVersionID()}, newTestService(t).testCall("Encrypt", "root").crypto
 	w.Identity.Root = true // needs no view
 	b := &batchCall{
-		cryptoCall: w, tally: rowTally{}, room: make([]byte, 0, protocol.MaxPlaintext), tags: crypto.NewDataKeyTags(tagKey),
-		ciphers: map[versionName]readyRow{{key: id}: {key: key, cipher: &faulty{Cipher: x, dataKey: dataKey}}},
+		cryptoCall: w, counts: rowCounts{}, buffer: make([]byte, 0, protocol.MaxPlaintext), tags: crypto.NewDataKeyTags(tagKey),
+		ciphers: map[versionCacheKey]cachedCipher{{key: id}: {key: key, cipher: &faulty{Cipher: x, dataKey: dataKey}}},
 	}
 	const place = 3
 	var none crypto.Context
-	if refused, err := b.importRow(place, id, none.Canonical(), dataKey); refused != nil || err != nil {
-		t.Fatal(refused, err)
+	if rejection, err := b.importRow(place, id, none.Canonical(), dataKey); rejection != nil || err != nil {
+		t.Fatal(rejection, err)
 	}
-	r := batch.NewReader(b.Answer.Bytes())
+	r := batch.NewReader(b.Response.Bytes())
 	tag, why := r.Outcome()
 	raw := r.Bytes()
 	blob, err := crypto.ParseBlob(raw)

@@ -8,24 +8,26 @@ import (
 	"meridian/crypto"
 )
 
+// handleTagDataKeys decrypts the blob of each row and responds with the data key's tag under the tag key that the other
+// region sent. Equal tags prove that both regions hold the same data key.
 func handleTagDataKeys(ctx context.Context, c *Call) error {
-	return c.onRows(ctx, func(b *batchCall) error {
+	return c.runBatch(ctx, func(b *batchCall) error {
 		r := batch.NewReader(b.Body)
-		inside, err := b.openMessage(b.view, r, crypto.CarriesTagKey)
+		plaintext, err := b.decryptMessage(b.view, r, crypto.CarriesTagKey)
 		if err != nil {
 			return err
 		}
-		defer inside.Wipe()
-		if len(inside) != crypto.TagKeyBytes {
+		defer plaintext.Wipe()
+		if len(plaintext) != crypto.TagKeyBytes {
 			return wire.Unreadable("the message does not hold the key of tags alone")
 		}
-		b.tags = crypto.NewDataKeyTags(inside)
-		return b.openRows(r, false, func(row int, dataKey []byte, refused *wire.Error) {
-			if refused != nil {
-				b.Answer.SetRows(batch.AppendRefusal(b.Answer.Bytes(), refused.Code, refused.Message))
+		b.tags = crypto.NewDataKeyTags(plaintext)
+		return b.decryptRows(r, false, func(row int, dataKey []byte, rejection *wire.Error) {
+			if rejection != nil {
+				b.Response.SetRows(batch.AppendRefusal(b.Response.Bytes(), rejection.Code, rejection.Message))
 				return
 			}
-			b.Answer.SetRows(b.tags.Append(batch.AppendDone(b.Answer.Bytes()), row, dataKey))
+			b.Response.SetRows(b.tags.Append(batch.AppendDone(b.Response.Bytes()), row, dataKey))
 		})
 	})
 }

@@ -20,24 +20,24 @@ func handleDescribeCluster(ctx context.Context, c *Call) error {
 	if err != nil {
 		return err
 	}
-	c.Answer.List("Nodes", "Node")
+	c.Response.List("Nodes", "Node")
 	for i, m := range s.Members {
-		c.Answer.Item()
-		c.answerMember(s, m, cmp.Or(s.Statuses[i].Status, new(protocol.NodeStatus)))
-		c.Answer.EndItem()
+		c.Response.Item()
+		c.writeMember(s, m, cmp.Or(s.Statuses[i].Status, new(protocol.NodeStatus)))
+		c.Response.EndItem()
 	}
-	c.Answer.EndList()
+	c.Response.EndList()
 	var removed []string
-	for _, seat := range s.Seats {
-		if seat.Role == roster.Removed {
-			removed = append(removed, seat.Id)
+	for _, member := range s.Seats {
+		if member.Role == roster.Removed {
+			removed = append(removed, member.Id)
 		}
 	}
-	c.answerNodes("RemovedNodes", removed)
+	c.writeNodeIDs("RemovedNodes", removed)
 	return nil
 }
 
-func (c *Call) answerMember(s *cluster.Survey, m roster.Node, status *protocol.NodeStatus) {
+func (c *Call) writeMember(s *cluster.Survey, m roster.Node, status *protocol.NodeStatus) {
 	role := "non-voter"
 	if m.ID == s.Leader {
 		role = "leader"
@@ -45,66 +45,69 @@ func (c *Call) answerMember(s *cluster.Survey, m roster.Node, status *protocol.N
 		role = "voter"
 	}
 	certs := cmp.Or(status.Certificates, new(protocol.CertificateStatus))
-	c.answerCertificates(m.ID, certs.Node.End, certs.API.End, certs.Error)
-	c.Answer.Bool("RenewsCertificates", certs.Node.Renews && (certs.API.Renews || certs.API.End.IsZero()))
-	c.Answer.Text("Role", role)
-	c.Answer.Text("Address", m.Address)
-	c.Answer.Text("Endpoint", status.Endpoint)
-	c.Answer.Bool("Answers", !m.Silent)
-	c.Answer.Text("Trouble", m.Unfit)
-	c.Answer.Text("Pending", s.Pending(m.ID))
+	c.writeCertificates(m.ID, certs.Node.End, certs.API.End, certs.Error)
+	c.Response.Bool("RenewsCertificates", certs.Node.Renews && (certs.API.Renews || certs.API.End.IsZero()))
+	c.Response.Text("Role", role)
+	c.Response.Text("Address", m.Address)
+	c.Response.Text("Endpoint", status.Endpoint)
+	c.Response.Bool("Answers", !m.Silent)
+	c.Response.Text("Trouble", m.Unfit)
+	c.Response.Text("Pending", s.Pending(m.ID))
 }
 
-func (c *Call) answerCertificates(id string, node, api time.Time, fault string) {
-	c.Answer.Text("NodeId", id)
-	c.Answer.Time("CertificateEnd", node)
-	c.Answer.Time("ApiCertificateEnd", api)
-	c.Answer.Text("CertificateError", fault)
+func (c *Call) writeCertificates(id string, node, api time.Time, problem string) {
+	c.Response.Text("NodeId", id)
+	c.Response.Time("CertificateEnd", node)
+	c.Response.Time("ApiCertificateEnd", api)
+	c.Response.Text("CertificateError", problem)
 }
 
-// onMembers makes the handler of an action that changes the members. Its work may be any number of commands, so its nonce goes ahead
-// in one of its own: a request that is sent again to another node must not get a token.
-func onMembers(do func(context.Context, *Call, *cluster.Membership) error) func(context.Context, *Call) error {
+// membershipHandler builds the handler of an action that changes the membership. The change may take any number of
+// commands, so a separate command uses up the request's nonce first. Otherwise a request that is replayed to another
+// node could obtain a join token.
+func membershipHandler(do func(context.Context, *Call, *cluster.Membership) error) func(context.Context, *Call) error {
 	return func(ctx context.Context, c *Call) error {
 		var err error
-		if !c.dryRun() {
-			_, err = c.propose(ctx, &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}, subject{})
+		if !c.isDryRun() {
+			_, err = c.propose(ctx, &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}, writeSubject{})
 		}
 		if err == nil {
 			err = do(ctx, c, c.service.cfg.Backend.Membership())
 		}
 		c.Index = max(c.Index, c.service.cfg.Backend.Applied())
-		switch refusal, refused := errors.AsType[*roster.Refusal](err); {
-		case refused && refusal.Unknown:
-			return saying(wire.NewError(protocol.CodeForbiddenResourceNotFound), refusal)
-		case refused:
-			return saying(wire.NewError(protocol.CodeUnsupportedOperation), refusal)
-		case err == nil && c.dryRun():
+		rejection, rejected := errors.AsType[*roster.Refusal](err)
+		switch {
+		case rejected && rejection.Unknown:
+			return withRejectionMessage(wire.NewError(protocol.CodeForbiddenResourceNotFound), rejection)
+		case rejected:
+			return withRejectionMessage(wire.NewError(protocol.CodeUnsupportedOperation), rejection)
+		case err == nil && c.isDryRun():
 			return errDryRun()
 		}
 		return err
 	}
 }
 
-func saying(e *wire.Error, refusal *roster.Refusal) *wire.Error {
-	e.Message = "Refused: " + refusal.Text + "."
+// withRejectionMessage sets the message of e to the reason why a membership change was rejected.
+func withRejectionMessage(e *wire.Error, rejection *roster.Refusal) *wire.Error {
+	e.Message = "Refused: " + rejection.Text + "."
 	return e
 }
 
 func createJoinToken(ctx context.Context, c *Call, m *cluster.Membership) error {
-	token, end, err := m.Invite(ctx, int(c.integer("Uses")), c.dryRun())
-	c.Answer.Text("Token", token.Text())
-	c.Answer.Time("ExpireTime", end)
+	token, end, err := m.Invite(ctx, int(c.intParam("Uses")), c.isDryRun())
+	c.Response.Text("Token", token.Text())
+	c.Response.Time("ExpireTime", end)
 	return err
 }
 
 func setNodeRole(ctx context.Context, c *Call, m *cluster.Membership) error {
-	role := map[string]roster.Role{"voter": roster.Voter, "non-voter": roster.NonVoter, "removed": roster.Leaving}[c.value("Role")]
-	return m.Assign(ctx, c.value("NodeId"), role, c.dryRun())
+	roles := map[string]roster.Role{"voter": roster.Voter, "non-voter": roster.NonVoter, "removed": roster.Leaving}
+	return m.Assign(ctx, c.param("NodeId"), roles[c.param("Role")], c.isDryRun())
 }
 
 func revokeNode(ctx context.Context, c *Call, m *cluster.Membership) error {
-	err := m.Revoke(ctx, c.value("NodeId"), isTrue(c.value("NeverJoined")), c.dryRun())
+	err := m.Revoke(ctx, c.param("NodeId"), isTrue(c.param("NeverJoined")), c.isDryRun())
 	if errors.Is(err, cluster.ErrRevokesItself) {
 		return wire.Unavailable("it is the node to be revoked, which is for another to do", time.Second)
 	}
@@ -112,33 +115,34 @@ func revokeNode(ctx context.Context, c *Call, m *cluster.Membership) error {
 }
 
 func transferLeadership(ctx context.Context, c *Call, m *cluster.Membership) error {
-	leader, err := m.TransferLeader(ctx, c.value("NodeId"), c.dryRun())
-	c.Answer.Text("NodeId", leader)
+	leader, err := m.TransferLeader(ctx, c.param("NodeId"), c.isDryRun())
+	c.Response.Text("NodeId", leader)
 	return err
 }
 
 func renewCertificates(ctx context.Context, c *Call, m *cluster.Membership) error {
-	return c.answerCertified(m.Renew(ctx, c.value("NodeId"), c.dryRun()))
+	return c.writeRenewedCertificates(m.Renew(ctx, c.param("NodeId"), c.isDryRun()))
 }
 
-func importAuthority(ctx context.Context, c *Call, m *cluster.Membership) error {
-	a, err := authority.Parse([]byte(c.value("Certificates")), []byte(c.value("PrivateKey")), nil)
+func importCA(ctx context.Context, c *Call, m *cluster.Membership) error {
+	a, err := authority.Parse([]byte(c.param("Certificates")), []byte(c.param("PrivateKey")), nil)
 	if err != nil {
-		return dryRunRefusal(c.Action, c.Params, wire.Invalid("Certificates", err.Error()))
+		return asDryRunError(c.Action, c.Params, wire.Invalid("Certificates", err.Error()))
 	}
-	return c.answerCertified(m.ImportAuthority(ctx, cluster.Import{
-		Authority: a, Nodes: c.value("For") != "api", API: c.value("For") != "nodes", ClientsTrustIt: isTrue(c.value("ClientsTrustIt")), DryRun: c.dryRun(),
+	return c.writeRenewedCertificates(m.ImportAuthority(ctx, cluster.Import{
+		Authority: a, Nodes: c.param("For") != "api", API: c.param("For") != "nodes", ClientsTrustIt: isTrue(c.param("ClientsTrustIt")), DryRun: c.isDryRun(),
 	}))
 }
 
-func (c *Call) answerCertified(all []cluster.Certified, err error) error {
+// writeRenewedCertificates writes the state of each node's certificates after a renewal, and returns err unchanged.
+func (c *Call) writeRenewedCertificates(all []cluster.Certified, err error) error {
 	none := new(x509.Certificate)
-	c.Answer.List("Nodes", "Node")
+	c.Response.List("Nodes", "Node")
 	for _, one := range all {
-		c.Answer.Item()
-		c.answerCertificates(one.ID, cmp.Or(one.Node, none).NotAfter, cmp.Or(one.API, none).NotAfter, one.Error)
-		c.Answer.EndItem()
+		c.Response.Item()
+		c.writeCertificates(one.ID, cmp.Or(one.Node, none).NotAfter, cmp.Or(one.API, none).NotAfter, one.Error)
+		c.Response.EndItem()
 	}
-	c.Answer.EndList()
+	c.Response.EndList()
 	return err
 }

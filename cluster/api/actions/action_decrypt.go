@@ -13,27 +13,27 @@ func handleDecrypt(ctx context.Context, c *Call) (err error) {
 	if err != nil {
 		return err
 	}
-	w.context, err = c.encryptionContext(contextOfBlob)
+	w.context, err = c.parseEncryptionContext(contextOfBlob)
 	if err != nil {
 		return err
 	}
-	return w.onOneView(ctx, func(w *cryptoCall, v *store.View) error {
-		k, x, err := w.openingKey(v, w.Action.Permissions[0])
+	return w.runOnView(ctx, func(w *cryptoCall, v *store.View) error {
+		k, x, err := w.findDecryptionKey(v, w.Action.Permissions[0])
 		if err != nil {
 			return err
 		}
-		if w.dryRun() {
+		if w.isDryRun() {
 			return errDryRun()
 		}
-		plaintext, err := w.open(x, w.context)
+		plaintext, err := w.decryptBlob(x, w.context)
 		if err != nil {
 			return err
 		}
-		w.answerKeyVersion(k.ID, w.blob.VersionID)
+		w.writeKeyVersion(k.ID, w.blob.VersionID)
 		if w.blob.Text {
-			w.Answer.Text("Plaintext", wire.StringOf(plaintext))
+			w.Response.Text("Plaintext", wire.StringOf(plaintext))
 		} else {
-			w.Answer.Base64("Plaintext", plaintext)
+			w.Response.Base64("Plaintext", plaintext)
 		}
 		clear(plaintext)
 		return nil

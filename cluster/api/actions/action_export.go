@@ -13,82 +13,83 @@ func handleExportDataKey(ctx context.Context, c *Call) (err error) {
 	if err != nil {
 		return err
 	}
-	w.context, err = c.encryptionContext(contextOfBlob)
+	w.context, err = c.parseEncryptionContext(contextOfBlob)
 	if err != nil {
 		return err
 	}
-	w.target, err = c.exportTarget()
+	target, err := c.parseExportTarget()
 	if err != nil {
 		return err
 	}
-	return w.onOneView(ctx, func(w *cryptoCall, v *store.View) error {
-		k, x, err := w.openingKey(v, w.Action.Permissions[0])
+	return w.runOnView(ctx, func(w *cryptoCall, v *store.View) error {
+		k, x, err := w.findDecryptionKey(v, w.Action.Permissions[0])
 		if err != nil {
 			return err
 		}
-		if err := w.allowExport(v, w.target); err != nil {
+		if err := w.checkExportAllowed(v, target); err != nil {
 			return err
 		}
 		if w.blob.Text {
-			return w.errUnsupported(holdsText)
+			return w.errUnsupported(reasonTextBlob)
 		}
-		// The length is no secret to who may have the content.
-		if err := w.target.fits(paramPublicKey, w.blob.PlaintextBytes()); err != nil {
+		// The plaintext's length is no secret to a caller that may export the plaintext.
+		if err := target.checkLength(paramPublicKey, w.blob.PlaintextBytes()); err != nil {
 			return err
 		}
-		if w.dryRun() {
+		if w.isDryRun() {
 			return errDryRun()
 		}
-		plaintext, err := w.open(x, w.context)
+		plaintext, err := w.decryptBlob(x, w.context)
 		if err != nil {
 			return err
 		}
 		defer clear(plaintext)
-		w.answerKeyVersion(k.ID, w.blob.VersionID)
-		return w.exportTo(w.target, plaintext)
+		w.writeKeyVersion(k.ID, w.blob.VersionID)
+		return w.writeExportedDataKey(target, plaintext)
 	})
 }
 
-// holdsText is why a blob is not exported: nobody behind the public key would know that it holds no bytes.
-const holdsText = "the blob holds a text, which only Decrypt gives back, and no data key"
+// reasonTextBlob explains why a text blob is not exported: the recipient could not tell that it is text and not a data
+// key.
+const reasonTextBlob = "the blob holds a text, which only Decrypt gives back, and no data key"
 
 func handleGenerateAndExportDataKey(ctx context.Context, c *Call) (err error) {
 	w := c.crypto
-	w.context, err = c.encryptionContext(contextOfBlob)
+	w.context, err = c.parseEncryptionContext(contextOfBlob)
 	if err != nil {
 		return err
 	}
-	w.target, err = c.exportTarget()
+	target, err := c.parseExportTarget()
 	if err != nil {
 		return err
 	}
-	if err := w.target.fits("NumberOfBytes", int(c.dataKeyBytes())); err != nil {
+	if err := target.checkLength("NumberOfBytes", int(c.dataKeyLength())); err != nil {
 		return err
 	}
-	w.plaintext = c.Scratch(maxDataKeyBytes)[:c.dataKeyBytes()]
-	return w.onOneView(ctx, func(w *cryptoCall, v *store.View) error {
-		k, err := w.usableKey(v, paramKeyID, w.Action.Permissions[0])
+	w.plaintext = c.Scratch(maxDataKeyBytes)[:c.dataKeyLength()]
+	return w.runOnView(ctx, func(w *cryptoCall, v *store.View) error {
+		k, err := w.findSymmetricKey(v, paramKeyID, w.Action.Permissions[0])
 		if err != nil {
 			return err
 		}
-		if err := w.allowExport(v, w.target); err != nil {
+		if err := w.checkExportAllowed(v, target); err != nil {
 			return err
 		}
 		rand.Read(w.plaintext)
 		defer clear(w.plaintext)
-		if err := w.sealFor(v, k); err != nil {
+		if err := w.encryptAndRespond(v, k); err != nil {
 			return err
 		}
-		return w.exportTo(w.target, w.plaintext)
+		return w.writeExportedDataKey(target, w.plaintext)
 	})
 }
 
-// exportTo answers with a data key, encrypted under the target.
-func (c *Call) exportTo(t *target, plaintext []byte) error {
+// writeExportedDataKey encrypts a data key under the target's public key and writes it to the response.
+func (c *Call) writeExportedDataKey(t *exportTarget, plaintext []byte) error {
 	exported, err := t.public.Encrypt(t.scheme, plaintext)
 	if err != nil {
 		return err
 	}
-	c.Answer.Base64("ExportedDataKey", exported)
+	c.Response.Base64("ExportedDataKey", exported)
 	return nil
 }

@@ -19,15 +19,15 @@ const (
 	paramMaterialExpire = "KeyMaterialExpireUnix"
 )
 
-// importing is what an import of key material stands on: the key and the token, of one view.
-type importing struct {
+// materialImport holds the key and the import token of an ImportKeyMaterial request, read from one view.
+type materialImport struct {
 	key   *store.Key
-	hash  [16]byte
+	hash  [16]byte // of the token
 	token *store.ImportToken
-	used  bool // the token is used up already
+	used  bool // this request has already consumed the token
 }
 
-func (im *importing) scheme() crypto.EncryptionScheme {
+func (im *materialImport) scheme() crypto.EncryptionScheme {
 	return crypto.EncryptionScheme(im.token.Scheme)
 }
 
@@ -47,16 +47,16 @@ func handleImportKeyMaterial(ctx context.Context, c *Call) error {
 	if im.scheme() != crypto.RSAESPKCS1v15 {
 		return c.decryptAndImport(ctx, im, encrypted, expires)
 	}
-	if err := c.useToken(ctx, im); err != nil {
+	if err := c.consumeToken(ctx, im); err != nil {
 		return err
 	}
 	if err := c.decryptAndImport(ctx, im, encrypted, expires); err != nil {
-		return c.errTokenGone(err)
+		return c.errTokenConsumed(err)
 	}
 	return nil
 }
 
-func (c *Call) decryptAndImport(ctx context.Context, im *importing, encrypted []byte, expires int64) error {
+func (c *Call) decryptAndImport(ctx context.Context, im *materialImport, encrypted []byte, expires int64) error {
 	material, err := c.decryptImport(ctx, im, encrypted)
 	if err != nil {
 		return err
@@ -65,11 +65,12 @@ func (c *Call) decryptAndImport(ctx context.Context, im *importing, encrypted []
 	return c.importMaterial(ctx, im, material, expires)
 }
 
-// errTokenGone says of an import that failed that its token is used up. It is never one that clients repeat as it is.
-func (c *Call) errTokenGone(err error) error {
-	e := apiError(c, err)
+// errTokenConsumed adds to the error of a failed import that its token is used up. It replaces the codes that clients
+// retry automatically, because a retry with the same token cannot succeed.
+func (c *Call) errTokenConsumed(err error) error {
+	e := toAPIError(c, err)
 	switch e.Code {
-	case protocol.CodeInternalFailure: // and whether it was done may be unknown
+	case protocol.CodeInternalFailure: // the outcome may be unknown
 		return err
 	case protocol.CodeRejectedThrottling, protocol.CodeServiceUnavailableTemporary:
 		cause := e.Message
@@ -80,9 +81,9 @@ func (c *Call) errTokenGone(err error) error {
 	return e
 }
 
-// importMaterial proposes the import. When another import of the key comes first, what is proposed no longer fits, and is
-// made once more.
-func (c *Call) importMaterial(ctx context.Context, im *importing, material crypto.Secret, expires int64) error {
+// importMaterial proposes the import. If a concurrent write invalidates the command, it reads the key again and builds
+// a new command.
+func (c *Call) importMaterial(ctx context.Context, im *materialImport, material crypto.Secret, expires int64) error {
 	propose := c.propose
 	for {
 		body, err := c.importCommand(im, material)
@@ -91,11 +92,11 @@ func (c *Call) importMaterial(ctx context.Context, im *importing, material crypt
 		}
 		body.ExpiresMs = expires
 		command := &storepb.Command{Body: &storepb.Command_ImportKeyMaterial{ImportKeyMaterial: body}}
-		_, err = propose(ctx, command, im.subject())
+		_, err = propose(ctx, command, im.writeSubject())
 		switch err {
 		case errPrimaryChanged:
-			propose = c.proposeOwn // the nonce is used
-		case errOvertaken: // the handler can't begin anew: the token may be used
+			propose = c.proposeWithoutNonce // the first attempt used the nonce
+		case errConflict: // retry here: rerunning the handler could find the token consumed
 		default:
 			return err
 		}
@@ -109,23 +110,24 @@ func (c *Call) importMaterial(ctx context.Context, im *importing, material crypt
 	}
 }
 
-// useToken uses the token up before the decryption, in the name of the region: whoever asks a second time is told that
-// there is no such token, on whatever node and however often at once. Under PKCS #1 v1.5 whether a ciphertext decrypts
-// tells about what is in it.
-func (c *Call) useToken(ctx context.Context, im *importing) error {
-	_, err := c.proposeOwn(ctx, &storepb.Command{Body: &storepb.Command_UseImportToken{UseImportToken: &storepb.UseImportToken{
+// consumeToken consumes the token through the Raft log before the material is decrypted. Under PKCS #1 v1.5, whether a
+// ciphertext decrypts reveals something about its plaintext (a padding oracle). A token therefore allows one attempt,
+// even if requests go to several nodes concurrently.
+func (c *Call) consumeToken(ctx context.Context, im *materialImport) error {
+	_, err := c.proposeWithoutNonce(ctx, &storepb.Command{Body: &storepb.Command_UseImportToken{UseImportToken: &storepb.UseImportToken{
 		KeyId: idBytes(im.key.ID), TokenHash: im.hash[:],
-	}}}, im.subject())
+	}}}, im.writeSubject())
 	im.used = err == nil
 	return err
 }
 
-// subject has what ImportKeyMaterial alone comes to: what was seen before may have changed since.
-func (im *importing) subject() subject {
-	return subject{key: im.key.ID, refusals: refusals{
+// writeSubject maps the result codes that are specific to an import. The handler has checked the same conditions, but
+// the state may change before the command is applied.
+func (im *materialImport) writeSubject() writeSubject {
+	return writeSubject{key: im.key.ID, errors: resultErrors{
 		storepb.Code_TOKEN_UNKNOWN:    wire.NewError(protocol.CodeInvalidImportToken),
 		storepb.Code_TOKEN_EXPIRED:    wire.NewError(protocol.CodeExpiredImportToken, im.token.Expires.UTC().Format(wire.TimeLayout)),
-		storepb.Code_MATERIAL_DIFFERS: errOtherMaterial(),
+		storepb.Code_MATERIAL_DIFFERS: errDifferentMaterial(),
 		storepb.Code_IN_PAST:          wire.Invalid(paramMaterialExpire, "it must be later than now"),
 		storepb.Code_PRIMARY_CHANGED:  errPrimaryChanged,
 	}}
@@ -134,9 +136,9 @@ func (im *importing) subject() subject {
 // maxExpiry is the end of the year 9999, in seconds since 1970.
 const maxExpiry = 253402300799
 
-// materialExpiry reads when the material is to expire, in Unix milliseconds; 0: never.
+// materialExpiry returns when the material expires, in Unix milliseconds, or 0 if it never does.
 func (c *Call) materialExpiry() (int64, error) {
-	seconds := c.integer(paramMaterialExpire)
+	seconds := c.intParam(paramMaterialExpire)
 	switch {
 	case seconds == 0:
 		return 0, nil
@@ -148,13 +150,13 @@ func (c *Call) materialExpiry() (int64, error) {
 	return seconds * 1000, nil
 }
 
-// findImport finds key and token of the request. A token of another key is an unknown one.
-func (c *Call) findImport(ctx context.Context) (*importing, error) {
+// findImport finds the request's key and import token. A token of another key is treated as unknown.
+func (c *Call) findImport(ctx context.Context) (*materialImport, error) {
 	raw, err := c.readBase64(paramImportToken)
 	if err != nil {
 		return nil, err
 	}
-	im := &importing{hash: importTokenHash(raw)}
+	im := &materialImport{hash: importTokenHash(raw)}
 	err = c.read(ctx, func(v *store.View) error {
 		im.key, err = c.findExternalKey(v)
 		if err != nil {
@@ -173,7 +175,7 @@ func (c *Call) findImport(ctx context.Context) (*importing, error) {
 }
 
 // decryptImport decrypts the material with the private key of the token.
-func (c *Call) decryptImport(ctx context.Context, im *importing, encrypted []byte) (crypto.Secret, error) {
+func (c *Call) decryptImport(ctx context.Context, im *materialImport, encrypted []byte) (crypto.Secret, error) {
 	binding := c.importBinding(im.key.ID, im.hash, im.scheme())
 	private, err := c.service.cfg.Backend.Unwrap(binding, im.token.Wrapped)
 	if err != nil {
@@ -182,8 +184,9 @@ func (c *Call) decryptImport(ctx context.Context, im *importing, encrypted []byt
 	defer private.Wipe()
 	var material crypto.Secret
 	size := algorithmOf(im.key.Spec).MaterialBytes()
-	// In a line of their own: to be sent away for the caller's signatures may cost the token.
-	err = c.inTurn(ctx, c.service.asymmetric, "imports of "+c.Owner(), func() error {
+	// Imports queue separately from the caller's other asymmetric work, because being throttled for that work could
+	// waste the token.
+	err = c.runQueued(ctx, c.service.asymmetric, "imports of "+c.Owner(), func() error {
 		pair, err := crypto.ParsePrivateKey(binding.Algorithm, private)
 		if err == nil {
 			material, err = pair.DecryptImport(im.scheme(), encrypted, size)
@@ -199,9 +202,9 @@ func (c *Call) decryptImport(ctx context.Context, im *importing, encrypted []byt
 	return material, err
 }
 
-// importCommand wraps the material for its version: a new one at first, later always the same, since only the same
-// material can be imported again and what was sealed under it has to open.
-func (c *Call) importCommand(im *importing, material crypto.Secret) (*storepb.ImportKeyMaterial, error) {
+// importCommand wraps the material and builds the command that stores it. The first import creates a key version. A
+// later import must bring the same material and reuses that version, so that existing ciphertexts still decrypt.
+func (c *Call) importCommand(im *materialImport, material crypto.Secret) (*storepb.ImportKeyMaterial, error) {
 	k := im.key
 	backend := c.service.cfg.Backend
 	algorithm := algorithmOf(k.Spec)
@@ -210,27 +213,27 @@ func (c *Call) importCommand(im *importing, material crypto.Secret) (*storepb.Im
 	if len(fingerprint) == 0 {
 		version = crypto.NewVersionID()
 	}
-	place := crypto.MaterialOf(c.service.cfg.RegionID, k.ID, version, algorithm)
+	binding := crypto.MaterialOf(c.service.cfg.RegionID, k.ID, version, algorithm)
 	if len(fingerprint) == 0 {
 		var err error
-		fingerprint, err = backend.Fingerprint(place, material)
+		fingerprint, err = backend.Fingerprint(binding, material)
 		if err != nil {
 			return nil, err
 		}
 	} else {
-		same, err := backend.SameMaterial(place, fingerprint, material)
+		same, err := backend.SameMaterial(binding, fingerprint, material)
 		if err != nil {
 			return nil, err
 		}
 		if !same {
-			return nil, errOtherMaterial()
+			return nil, errDifferentMaterial()
 		}
 	}
-	wrapped, err := backend.Wrap(place, material)
+	wrapped, err := backend.Wrap(binding, material)
 	if err != nil {
 		return nil, err
 	}
-	if err := backend.SelfCheck(place, wrapped); err != nil {
+	if err := backend.SelfCheck(binding, wrapped); err != nil {
 		return nil, err
 	}
 	token := im.hash[:]
@@ -242,15 +245,15 @@ func (c *Call) importCommand(im *importing, material crypto.Secret) (*storepb.Im
 	}, nil
 }
 
-func errOtherMaterial() error {
+func errDifferentMaterial() error {
 	return wire.NewError(protocol.CodeInvalidKeyMaterial, "it is not the material that the key had before")
 }
 
 func handleDeleteKeyMaterial(ctx context.Context, c *Call) error {
-	return c.changeKey(ctx, func(id crypto.KeyID) (*storepb.Command, refusals) {
+	return c.changeKey(ctx, func(id crypto.KeyID) (*storepb.Command, resultErrors) {
 		body := &storepb.DeleteKeyMaterial{KeyId: idBytes(id)}
-		return &storepb.Command{Body: &storepb.Command_DeleteKeyMaterial{DeleteKeyMaterial: body}}, refusals{
-			storepb.Code_UNSUPPORTED_ORIGIN: c.errUnsupportedOrigin(id, originOwn),
+		return &storepb.Command{Body: &storepb.Command_DeleteKeyMaterial{DeleteKeyMaterial: body}}, resultErrors{
+			storepb.Code_UNSUPPORTED_ORIGIN: c.errUnsupportedOrigin(id, originKMS),
 		}
 	})
 }

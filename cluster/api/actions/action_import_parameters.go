@@ -13,22 +13,23 @@ import (
 )
 
 const (
-	// importTokenTime is how long a token is good for one import (API page GetParametersForImport).
-	importTokenTime = 24 * time.Hour
+	// importTokenTTL is how long an import token is valid (see Alibaba Cloud's page on GetParametersForImport).
+	importTokenTTL = 24 * time.Hour
 	// importTokenBytes is the length of a token, which is random.
 	importTokenBytes = 32
-	// maxImportTokens bounds the tokens of the region, a kilobyte each. One key has ten at the most, and one that has some
-	// gets another for its oldest.
+	// maxImportTokens bounds the region's import tokens, which take a kilobyte each. A key has at most ten. At the
+	// limit, a key that already has tokens gets a new one in place of its oldest.
 	maxImportTokens = 10_000
 )
 
-// importTokenHash is how the state knows a token, which it does not hold.
+// importTokenHash returns the hash under which a token is stored. The token itself is never stored.
 func importTokenHash(token []byte) (hash [16]byte) {
 	sum := sha256.Sum256(token)
 	return [16]byte(sum[:])
 }
 
-// importBinding is the place of the private key of a token, which decrypts under one scheme only.
+// importBinding returns the binding under which a token's private key is wrapped. It includes the scheme, so that the
+// private key cannot be used with another one.
 func (c *Call) importBinding(id crypto.KeyID, hash [16]byte, scheme crypto.EncryptionScheme) crypto.Binding {
 	return crypto.Binding{
 		Region: c.service.cfg.RegionID, KeyID: id, VersionID: crypto.VersionID(hash), Algorithm: crypto.AlgorithmRSA2048,
@@ -46,7 +47,7 @@ func handleGetParametersForImport(ctx context.Context, c *Call) error {
 	case scheme.Available() != nil:
 		return wire.Invalid("WrappingAlgorithm", string(scheme)+" is not served in FIPS-only mode")
 	}
-	k, err := c.keyForToken(ctx)
+	k, err := c.findKeyForToken(ctx)
 	if err != nil {
 		return err
 	}
@@ -68,39 +69,39 @@ func handleGetParametersForImport(ctx context.Context, c *Call) error {
 		return err
 	}
 	result, err := c.propose(ctx, &storepb.Command{Body: &storepb.Command_CreateImportToken{CreateImportToken: &storepb.CreateImportToken{
-		KeyId: idBytes(k.ID), TokenHash: hash[:], Wrapped: wrapped, Scheme: string(scheme), TtlMs: importTokenTime.Milliseconds(), Limit: maxImportTokens,
-	}}}, subject{key: k.ID, refusals: refusals{storepb.Code_LIMIT: errTokens()}})
+		KeyId: idBytes(k.ID), TokenHash: hash[:], Wrapped: wrapped, Scheme: string(scheme), TtlMs: importTokenTTL.Milliseconds(), Limit: maxImportTokens,
+	}}}, writeSubject{key: k.ID, errors: resultErrors{storepb.Code_LIMIT: errTooManyTokens()}})
 	if err != nil {
 		return err
 	}
-	c.Answer.Text("KeyId", k.ID.String())
-	c.Answer.Base64(paramImportToken, token)
-	c.Answer.Base64("PublicKey", pair.Public().DER())
-	c.Answer.Time("TokenExpireTime", time.UnixMilli(result.ExpiresMs))
+	c.Response.Text("KeyId", k.ID.String())
+	c.Response.Base64(paramImportToken, token)
+	c.Response.Base64("PublicKey", pair.Public().DER())
+	c.Response.Time("TokenExpireTime", time.UnixMilli(result.ExpiresMs))
 	return nil
 }
 
-func errTokens() *wire.Error {
+func errTooManyTokens() *wire.Error {
 	return wire.Throttled("too many import tokens of the region wait to be used or to expire", time.Minute)
 }
 
-// keyForToken finds the key of the request. It refuses early, before a pair is made, what the region would refuse in the
-// end because it has no room for tokens.
-func (c *Call) keyForToken(ctx context.Context) (found *store.Key, err error) {
+// findKeyForToken finds the request's key, and fails early if the region has reached its limit of tokens, so that no
+// key pair is generated in vain.
+func (c *Call) findKeyForToken(ctx context.Context) (found *store.Key, err error) {
 	err = c.read(ctx, func(v *store.View) error {
 		found, err = c.findExternalKey(v)
 		if err != nil {
 			return err
 		}
 		if found.ImportTokens == 0 && v.Totals().ImportTokens >= maxImportTokens {
-			return errTokens()
+			return errTooManyTokens()
 		}
 		return nil
 	})
 	return found, err
 }
 
-// findExternalKey finds the key of the request, allowed, in a state for the action and of origin EXTERNAL.
+// findExternalKey finds and authorizes the request's key, and checks its state and that its origin is EXTERNAL.
 func (c *Call) findExternalKey(v *store.View) (*store.Key, error) {
 	k, err := c.findKey(v, paramKeyID, c.Action.Permissions[0])
 	if err != nil {
@@ -112,7 +113,7 @@ func (c *Call) findExternalKey(v *store.View) (*store.Key, error) {
 	return k, c.checkState(k)
 }
 
-// errOrigin refuses a key because of where its material comes from.
+// errOrigin rejects the action because of the origin of the key's material.
 func (c *Call) errOrigin(k *store.Key) error {
 	return c.errUnsupportedOrigin(k.ID, k.Origin)
 }

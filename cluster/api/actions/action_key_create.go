@@ -15,12 +15,12 @@ import (
 )
 
 func handleCreateKey(ctx context.Context, c *Call) error {
-	body, err := c.newKey()
+	body, err := c.buildCreateKey()
 	if err != nil {
 		return err
 	}
-	body.Policy = c.value(paramPolicy)
-	if err := c.authorizeTerms(ctx, body); err != nil {
+	body.Policy = c.param(paramPolicy)
+	if err := c.authorizeTagsAndPolicy(ctx, body); err != nil {
 		return err
 	}
 	if body.Policy != "" {
@@ -29,8 +29,8 @@ func handleCreateKey(ctx context.Context, c *Call) error {
 			return err
 		}
 	}
-	if body.Origin == originOwn {
-		if err := c.roomForPair(ctx, body); err != nil {
+	if body.Origin == originKMS {
+		if err := c.checkLimitsForPair(ctx, body); err != nil {
 			return err
 		}
 		if err := c.addMaterial(ctx, body); err != nil {
@@ -38,7 +38,7 @@ func handleCreateKey(ctx context.Context, c *Call) error {
 		}
 	}
 	command := &storepb.Command{Body: &storepb.Command_CreateKey{CreateKey: body}}
-	result, err := c.propose(ctx, command, subject{key: crypto.KeyID(body.KeyId)})
+	result, err := c.propose(ctx, command, writeSubject{key: crypto.KeyID(body.KeyId)})
 	if err != nil {
 		return err
 	}
@@ -46,36 +46,37 @@ func handleCreateKey(ctx context.Context, c *Call) error {
 	if !ok {
 		return fmt.Errorf("api: the result of CreateKey holds no key")
 	}
-	c.keyMetadata(k)
+	c.writeKeyMetadata(k)
 	return nil
 }
 
-// authorizeTerms judges tags and policy of a new key as if they were set afterwards, for both give rights. Conditions see the new tags.
-func (c *Call) authorizeTerms(ctx context.Context, body *storepb.CreateKey) error {
+// authorizeTagsAndPolicy authorizes a new key's tags and policy as if the caller set them afterwards, because both can
+// grant access. Policy conditions see the new tags.
+func (c *Call) authorizeTagsAndPolicy(ctx context.Context, body *storepb.CreateKey) error {
 	tags := map[string]string{}
 	for _, tag := range body.Tags {
 		tags[tag.Key] = tag.Value
 	}
-	return c.judging(ctx, func(v *store.View) (err error) {
+	return c.withAuthView(ctx, func(v *store.View) (err error) {
 		if len(tags) > 0 {
-			err = c.authorizeTagged(v, "kms:TagResource", c.arn(keyPrefix, "*"), tags)
+			err = c.authorizeTagged(v, "kms:TagResource", c.ARN(keyPrefix, "*"), tags)
 		}
 		if err == nil && body.Policy != "" {
-			err = c.authorizeTagged(v, "kms:SetKeyPolicy", c.arn(keyPrefix, "*"), tags)
+			err = c.authorizeTagged(v, "kms:SetKeyPolicy", c.ARN(keyPrefix, "*"), tags)
 		}
 		return err
 	})
 }
 
-// newKey reads what kind of key is asked for, and refuses what does not fit together.
-func (c *Call) newKey() (*storepb.CreateKey, error) {
+// buildCreateKey builds the command from the parameters, still without key material, and rejects invalid combinations.
+func (c *Call) buildCreateKey() (*storepb.CreateKey, error) {
 	p := c.Params
 	body := &storepb.CreateKey{
 		KeyId:           idBytes(crypto.NewKeyID()),
-		Spec:            c.value("KeySpec"),
+		Spec:            c.param("KeySpec"),
 		Usage:           p.Value("KeyUsage"),
-		Origin:          c.value("Origin"),
-		ProtectionLevel: c.value("ProtectionLevel"),
+		Origin:          c.param("Origin"),
+		ProtectionLevel: c.param("ProtectionLevel"),
 		Description:     p.Value("Description"),
 		Creator:         c.Identity.Account,
 		Limit:           uint64(c.service.cfg.Limits.Keys),
@@ -86,7 +87,7 @@ func (c *Call) newKey() (*storepb.CreateKey, error) {
 	}
 	if isTrue(p.Value("EnableAutomaticRotation")) {
 		switch {
-		case body.Origin != originOwn:
+		case body.Origin != originKMS:
 			return nil, wire.Invalid("EnableAutomaticRotation", "keys of Origin "+originExternal+" are not rotated automatically")
 		case !algorithmOf(body.Spec).Symmetric():
 			return nil, wire.Invalid("EnableAutomaticRotation", "keys of spec "+body.Spec+" are not rotated automatically")
@@ -102,27 +103,28 @@ func (c *Call) newKey() (*storepb.CreateKey, error) {
 	return body, nil
 }
 
-// checkNewKey refuses what does not fit together, and fills in what keys of the spec are for.
+// checkNewKey rejects invalid combinations of spec, usage, origin and protection level. It also fills in the spec's
+// default usage.
 func checkNewKey(body *storepb.CreateKey) error {
 	algorithm := algorithmOf(body.Spec)
-	possible := usages(algorithm)
+	possible := keyUsages(algorithm)
 	body.Usage = cmp.Or(body.Usage, possible[0])
 	switch {
-	case body.ProtectionLevel != levelSoftware:
+	case body.ProtectionLevel != protectionSoftware:
 		return wire.NewError(protocol.CodeUnsupportedProtectionLevel, body.ProtectionLevel)
 	case algorithm.Available() != nil:
 		return wire.Invalid("KeySpec", body.Spec+" is not served in FIPS-only mode")
 	case !slices.Contains(possible, body.Usage):
 		return wire.Invalid("KeyUsage", body.Spec+" is for "+typo.OrList(possible)+" only")
-	case body.Origin != originOwn && !algorithm.Symmetric():
+	case body.Origin != originKMS && !algorithm.Symmetric():
 		return wire.Invalid("Origin", "keys of spec "+body.Spec+" cannot be imported")
 	}
 	return nil
 }
 
-// roomForPair refuses early, before a pair is made, what the region would refuse in the end for its limits, as far as this
-// node can tell.
-func (c *Call) roomForPair(ctx context.Context, body *storepb.CreateKey) error {
+// checkLimitsForPair fails early if this node's state shows that an asymmetric key would exceed the region's limits, so
+// that no key pair is generated in vain. The limits are enforced when the command is applied.
+func (c *Call) checkLimitsForPair(ctx context.Context, body *storepb.CreateKey) error {
 	if algorithmOf(body.Spec).Symmetric() {
 		return nil
 	}
@@ -130,11 +132,11 @@ func (c *Call) roomForPair(ctx context.Context, body *storepb.CreateKey) error {
 		if total := v.Totals(); total.Keys >= body.Limit {
 			return wire.NewError(protocol.CodeRejectedLimitExceeded, body.Limit, "keys")
 		}
-		return c.roomForVersion(v)
+		return c.checkRegionVersionLimit(v)
 	})
 }
 
-// addMaterial makes the first version of a key.
+// addMaterial generates the key's first version and adds it to the command.
 func (c *Call) addMaterial(ctx context.Context, body *storepb.CreateKey) (err error) {
 	version := crypto.NewVersionID()
 	algorithm := algorithmOf(body.Spec)

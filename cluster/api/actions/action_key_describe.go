@@ -8,7 +8,7 @@ import (
 
 func handleDescribeKey(ctx context.Context, c *Call) error {
 	return c.readKey(ctx, func(_ *store.View, k *store.Key) error {
-		c.keyMetadata(k)
+		c.writeKeyMetadata(k)
 		return nil
 	})
 }

@@ -8,50 +8,52 @@ import (
 
 func handleListKeys(ctx context.Context, c *Call) error {
 	return c.listKeys(ctx, func(_ *store.View, k *store.Key) error {
-		c.Answer.Text("KeyId", k.ID.String())
-		c.Answer.Text("KeyArn", c.keyARN(k.ID))
+		c.Response.Text("KeyId", k.ID.String())
+		c.Response.Text("KeyArn", c.keyARN(k.ID))
 		return nil
 	})
 }
 
+// handleDescribeKeys lists keys with their metadata. For a key that the caller may not describe, it writes only the ID
+// and ARN.
 func handleDescribeKeys(ctx context.Context, c *Call) error {
 	describe := func(v *store.View, k *store.Key) error {
-		may, err := c.maySee(v, c.Action.Permissions[1].Action, k.ID)
-		if may {
-			c.keyMetadata(k)
+		allowed, err := c.isAllowedOnKey(v, c.Action.Permissions[1].Action, k.ID)
+		if allowed {
+			c.writeKeyMetadata(k)
 			return nil
 		}
-		c.Answer.Object("KeyMetadata")
-		c.Answer.Text("KeyId", k.ID.String())
-		c.Answer.Text("Arn", c.keyARN(k.ID))
-		c.Answer.End()
+		c.Response.Object("KeyMetadata")
+		c.Response.Text("KeyId", k.ID.String())
+		c.Response.Text("Arn", c.keyARN(k.ID))
+		c.Response.End()
 		return err
 	}
-	return c.largeRead(ctx, func() error { return c.listKeys(ctx, describe) })
+	return c.runLargeRead(ctx, func() error { return c.listKeys(ctx, describe) })
 }
 
-// listKeys answers a page of keys, each with the members that item adds.
+// listKeys writes one page of keys, and calls item to write the fields of each.
 func (c *Call) listKeys(ctx context.Context, item func(*store.View, *store.Key) error) error {
 	filters, err := parseFilters(c.Params.Value("Filters"))
 	if err != nil {
 		return err
 	}
-	p := c.page()
+	p := c.requestedPage()
 	return c.read(ctx, func(v *store.View) error {
-		keys, total, err := v.Keys(p.offset(), int(p.size), filters.at(c.service.cfg.Now()))
+		keys, total, err := v.Keys(p.offset(), int(p.size), filters.storeFilter(c.service.cfg.Now()))
 		if err != nil {
 			return err
 		}
-		c.Answer.List("Keys", "Key")
+		c.Response.List("Keys", "Key")
 		for _, k := range keys {
-			c.Answer.Item()
+			c.Response.Item()
 			if err := item(v, k); err != nil {
 				return err
 			}
-			c.Answer.EndItem()
+			c.Response.EndItem()
 		}
-		c.Answer.EndList()
-		c.answerPage(p, total)
+		c.Response.EndList()
+		c.writePage(p, total)
 		return nil
 	})
 }

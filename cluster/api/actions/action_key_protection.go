@@ -16,11 +16,11 @@ const (
 )
 
 func handleSetDeletionProtection(ctx context.Context, c *Call) error {
-	param, err := c.protectedKey()
+	param, err := c.protectedKeyParam()
 	if err != nil {
 		return err
 	}
-	id, err := c.writtenKey(ctx, param, c.Action.Permissions[0])
+	id, err := c.authorizeKeyWrite(ctx, param, c.Action.Permissions[0])
 	if err != nil {
 		return err
 	}
@@ -29,12 +29,13 @@ func handleSetDeletionProtection(ctx context.Context, c *Call) error {
 		Enabled:     isTrue(c.Params.Value("EnableDeletionProtection")),
 		Description: c.Params.Value("DeletionProtectionDescription"),
 	}
-	_, err = c.propose(ctx, &storepb.Command{Body: &storepb.Command_SetDeletionProtection{SetDeletionProtection: body}}, subject{key: id})
+	_, err = c.propose(ctx, &storepb.Command{Body: &storepb.Command_SetDeletionProtection{SetDeletionProtection: body}}, writeSubject{key: id})
 	return err
 }
 
-// protectedKey returns the parameter that names the key: the ARN where there is one, which must not contradict the id.
-func (c *Call) protectedKey() (param string, err error) {
+// protectedKeyParam returns the name of the parameter that identifies the key. The ARN takes precedence; if both are
+// sent, they must name the same key.
+func (c *Call) protectedKeyParam() (param string, err error) {
 	arn := c.Params.Value(paramProtectedARN)
 	id := c.Params.Value(paramKeyID)
 	switch {
@@ -47,7 +48,7 @@ func (c *Call) protectedKey() (param string, err error) {
 	case id == "":
 		return paramProtectedARN, nil
 	}
-	if a, b := c.keyName(paramProtectedARN), c.keyName(paramKeyID); a.kind != b.kind || a.id != b.id {
+	if a, b := c.keyRefParam(paramProtectedARN), c.keyRefParam(paramKeyID); a.kind != b.kind || a.id != b.id {
 		return "", wire.Invalid(paramKeyID, "it names another key than "+paramProtectedARN)
 	}
 	return paramProtectedARN, nil

@@ -15,9 +15,9 @@ func handleUpdateRotationPolicy(ctx context.Context, c *Call) error {
 		interval, _ := parseDuration(c.Params.Value("RotationInterval"))
 		milliseconds = interval.Milliseconds()
 	}
-	return c.changeKey(ctx, func(id crypto.KeyID) (*storepb.Command, refusals) {
+	return c.changeKey(ctx, func(id crypto.KeyID) (*storepb.Command, resultErrors) {
 		body := &storepb.UpdateRotationPolicy{KeyId: idBytes(id), IntervalMs: milliseconds}
-		return &storepb.Command{Body: &storepb.Command_UpdateRotationPolicy{UpdateRotationPolicy: body}}, refusals{
+		return &storepb.Command{Body: &storepb.Command_UpdateRotationPolicy{UpdateRotationPolicy: body}}, resultErrors{
 			storepb.Code_UNSUPPORTED_ORIGIN: c.errUnsupportedOrigin(id, originExternal),
 			storepb.Code_UNSUPPORTED_SPEC:   wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name, "key "+id.String()+" is asymmetric"),
 		}

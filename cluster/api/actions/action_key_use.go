@@ -16,69 +16,78 @@ import (
 	"meridian/store/policy"
 )
 
-// keyUse answers what is known of the use of a key. Who may describe the key learns when; all else takes what shows it elsewhere.
-type keyUse struct {
+// keyUsageWriter writes the response of DescribeKeyUse. The action's own permission reveals when the key was used.
+// Every other part needs the permission of the action that normally shows that information.
+type keyUsageWriter struct {
 	*Call
 	view     *store.View
 	key      *store.Key
 	report   *usage.Report
-	withheld []string
+	withheld []string // the permissions that the caller lacks
 }
 
 func handleDescribeKeyUse(ctx context.Context, c *Call) error {
 	var id crypto.KeyID
-	if err := c.readKey(ctx, func(_ *store.View, k *store.Key) error { id = k.ID; return nil }); err != nil {
+	err := c.readKey(ctx, func(_ *store.View, k *store.Key) error {
+		id = k.ID
+		return nil
+	})
+	if err != nil {
 		return err
 	}
 	report, err := usage.Gather(ctx, c.service.cfg.Backend, usage.Question{Key: &id})
 	if err != nil {
 		return err
 	}
-	answer := func() error {
+	respond := func() error {
 		return c.readKey(ctx, func(v *store.View, k *store.Key) error {
 			if k.ID != id { // the alias was moved meanwhile
-				return errOvertaken
+				return errConflict
 			}
-			return (&keyUse{Call: c, view: v, key: k, report: report}).answer()
+			return (&keyUsageWriter{Call: c, view: v, key: k, report: report}).write()
 		})
 	}
-	if isTrue(c.value(paramWithPolicies)) {
-		return c.largeRead(ctx, answer)
+	if isTrue(c.param(paramWithPolicies)) {
+		return c.runLargeRead(ctx, respond)
 	}
-	return answer()
+	return respond()
 }
 
-func (u *keyUse) answer() error {
+func (u *keyUsageWriter) write() error {
 	var calls uint64
 	for _, use := range u.report.Uses {
 		calls += use.Calls
 	}
-	u.Answer.Text(paramKeyID, u.key.ID.String())
-	u.Answer.Number("Calls", int64(calls))
-	u.answerLastUse(u.report.Last, u.key.Created)
-	err := cmp.Or(u.answerCallers(), u.answerVersions(), u.answerKeyPolicy(), u.answerPolicies())
-	u.answerTexts("Withheld", "Permission", slices.Compact(u.withheld))
-	u.answerCounted(u.report)
+	u.Response.Text(paramKeyID, u.key.ID.String())
+	u.Response.Number("Calls", int64(calls))
+	u.writeLastUse(u.report.Last, u.key.Created)
+	err := cmp.Or(u.writeCallers(), u.writeVersions(), u.writeKeyPolicyUsers(), u.writePolicies())
+	u.writeStrings("Withheld", "Permission", slices.Compact(u.withheld))
+	u.writeUsageCoverage(u.report)
 	return err
 }
 
-func (u *keyUse) answerLastUse(last, made time.Time) {
-	u.Answer.Time("LastUsedDate", last)
-	u.Answer.Bool("NeverUsed", last.IsZero() && u.report.Whole(made))
+// writeLastUse writes when a key or version was last used. NeverUsed is true only if usage has been counted without a
+// gap since its creation.
+func (u *keyUsageWriter) writeLastUse(last, created time.Time) {
+	u.Response.Time("LastUsedDate", last)
+	u.Response.Bool("NeverUsed", last.IsZero() && u.report.Whole(created))
 }
 
-func (c *Call) answerCounted(r *usage.Report) {
-	c.Answer.Time("KnownSince", r.Since)
-	c.answerNodes("SilentNodes", r.Silent)
-	c.Answer.Bool("UsesTruncated", r.Truncated)
+// writeUsageCoverage writes the fields that say how complete a usage report is.
+func (c *Call) writeUsageCoverage(r *usage.Report) {
+	c.Response.Time("KnownSince", r.Since)
+	c.writeNodeIDs("SilentNodes", r.Silent)
+	c.Response.Bool("UsesTruncated", r.Truncated)
 }
 
-// may judges a permission on a resource, or without one on the key, and notes it if the caller lacks it.
-func (u *keyUse) may(action, resource string) (allowed bool, err error) {
+// isAllowed reports whether the caller has a permission on resource, or on the key if resource is empty. A missing
+// permission is added to u.withheld.
+func (u *keyUsageWriter) isAllowed(action, resource string) (allowed bool, err error) {
 	if resource == "" {
-		allowed, err = u.maySee(u.view, action, u.key.ID)
+		allowed, err = u.isAllowedOnKey(u.view, action, u.key.ID)
 	} else {
-		allowed, err = u.unlessDenied(u.authorize(u.view, action, resource))
+		allowed, err = u.denialAsFalse(u.authorize(u.view, action, resource))
 	}
 	if !allowed {
 		u.withheld = append(u.withheld, action)
@@ -86,47 +95,47 @@ func (u *keyUse) may(action, resource string) (allowed bool, err error) {
 	return allowed, err
 }
 
-func (u *keyUse) answerCallers() error {
+func (u *keyUsageWriter) writeCallers() error {
 	uses := u.report.Uses
-	may, err := u.may("ram:ListUsers", u.resource(protocol.ResourceUsers))
-	if !may {
+	allowed, err := u.isAllowed("ram:ListUsers", u.resourceARN(protocol.ResourceUsers))
+	if !allowed {
 		uses = nil
 	}
-	answerList(u.Call, "Callers", "Caller", uses, func(use usage.Use) {
-		u.Answer.Text("Principal", use.Who)
-		u.answerUse(use)
+	writeList(u.Call, "Callers", "Caller", uses, func(use usage.Use) {
+		u.Response.Text("Principal", use.Who)
+		u.writeUse(use)
 	})
 	return err
 }
 
-func (c *Call) answerUse(use usage.Use) {
-	c.Answer.Number("Calls", int64(use.Calls))
-	c.Answer.Time("LastUsedDate", time.Unix(use.Last, 0))
+func (c *Call) writeUse(use usage.Use) {
+	c.Response.Number("Calls", int64(use.Calls))
+	c.Response.Time("LastUsedDate", time.Unix(use.Last, 0))
 }
 
-func (u *keyUse) answerVersions() error {
+func (u *keyUsageWriter) writeVersions() error {
 	var versions []store.ListedVersion
-	may, err := u.may("kms:ListKeyVersions", "")
-	if may {
+	allowed, err := u.isAllowed("kms:ListKeyVersions", "")
+	if allowed {
 		versions, err = u.view.VersionList(u.key)
 	}
 	number := len(versions)
-	answerList(u.Call, "KeyVersions", "KeyVersion", versions[:min(number, usage.MaxRows)], func(version store.ListedVersion) {
-		u.Answer.Text("KeyVersionId", version.ID.String())
-		u.Answer.Number("Number", int64(number))
-		u.answerLastUse(u.report.LastUse(version.ID), version.Created)
+	writeList(u.Call, "KeyVersions", "KeyVersion", versions[:min(number, usage.MaxRows)], func(version store.ListedVersion) {
+		u.Response.Text("KeyVersionId", version.ID.String())
+		u.Response.Number("Number", int64(number))
+		u.writeLastUse(u.report.LastUse(version.ID), version.Created)
 		number--
 	})
 	return err
 }
 
-func (u *keyUse) answerKeyPolicy() (err error) {
+func (u *keyUsageWriter) writeKeyPolicyUsers() (err error) {
 	var names []string
-	defer func() { u.answerTexts("KeyPolicyUsers", paramUser, names) }()
-	if !isTrue(u.value(paramWithPolicies)) {
+	defer func() { u.writeStrings("KeyPolicyUsers", paramUser, names) }()
+	if !isTrue(u.param(paramWithPolicies)) {
 		return nil
 	}
-	if may, err := u.may("kms:GetKeyPolicy", ""); !may {
+	if allowed, err := u.isAllowed("kms:GetKeyPolicy", ""); !allowed {
 		return err
 	}
 	terms, err := u.view.Terms(u.key.ID)
@@ -136,53 +145,58 @@ func (u *keyUse) answerKeyPolicy() (err error) {
 	return err
 }
 
-// naming is a policy that bears on a key.
-type naming struct {
+// matchingPolicy is a policy that applies to a key.
+type matchingPolicy struct {
 	name      string
-	byPattern bool
+	byPattern bool // the policy matches the key only through a wildcard
 }
 
-func (u *keyUse) answerPolicies() (err error) {
-	var found []naming
-	if isTrue(u.value(paramWithPolicies)) {
+func (u *keyUsageWriter) writePolicies() (err error) {
+	var found []matchingPolicy
+	if isTrue(u.param(paramWithPolicies)) {
 		found, err = u.findPolicies()
 	}
-	answerList(u.Call, "Policies", "Policy", found, func(n naming) {
-		u.Answer.Text(paramPolicyName, n.name)
-		u.Answer.Bool("ByPattern", n.byPattern)
+	writeList(u.Call, "Policies", "Policy", found, func(n matchingPolicy) {
+		u.Response.Text(paramPolicyName, n.name)
+		u.Response.Bool("ByPattern", n.byPattern)
 	})
 	return err
 }
 
-func (u *keyUse) findPolicies() (found []naming, _ error) {
-	if may, err := u.may("ram:ListPolicies", u.resource(protocol.ResourcePolicies)); !may {
+// findPolicies returns the policies that name the key or one of its aliases, and the attached policies that match the
+// key through a wildcard.
+func (u *keyUsageWriter) findPolicies() (found []matchingPolicy, _ error) {
+	if allowed, err := u.isAllowed("ram:ListPolicies", u.resourceARN(protocol.ResourcePolicies)); !allowed {
 		return nil, err
 	}
 	custom, errCustom := u.view.NamedPolicies("", math.MaxInt)
-	held, errHeld := heldPolicies(u.view)
+	held, errHeld := attachedPolicyNames(u.view)
 	if err := cmp.Or(errCustom, errHeld); err != nil {
 		return nil, err
 	}
 	for _, named := range slices.Concat(custom, access.SystemPolicies) {
-		// One that the caller may not read is withheld whatever it says.
-		if may, err := u.may("ram:GetPolicy", u.policyResource(named.Name, isSystem(named))); err != nil {
+		// A policy that the caller may not read is reported as withheld whether or not it applies to the key.
+		allowed, err := u.isAllowed("ram:GetPolicy", u.policyResource(named.Name, isSystem(named)))
+		if err != nil {
 			return nil, err
-		} else if !may {
+		}
+		if !allowed {
 			continue
 		}
 		p, err := policy.Parse(named.Name, named.Default().GetDocument())
 		if err != nil {
 			return nil, err
 		}
-		if names := slices.ContainsFunc(p.Resources(), u.isNamedBy); names || held[named.Name] && u.isCoveredBy(p) {
-			found = append(found, naming{named.Name, !names})
+		namesKey := slices.ContainsFunc(p.Resources(), u.isNamedBy)
+		if namesKey || held[named.Name] && u.isCoveredBy(p) {
+			found = append(found, matchingPolicy{named.Name, !namesKey})
 		}
 	}
 	return found, nil
 }
 
-// heldPolicies are the names of those that a user has.
-func heldPolicies(v *store.View) (map[string]bool, error) {
+// attachedPolicyNames returns the names of the policies that are attached to at least one user.
+func attachedPolicyNames(v *store.View) (map[string]bool, error) {
 	users, err := v.Users("", math.MaxInt)
 	held := map[string]bool{}
 	for _, user := range users {
@@ -193,17 +207,17 @@ func heldPolicies(v *store.View) (map[string]bool, error) {
 	return held, err
 }
 
-// isNamedBy reports whether a resource of a policy spells the key out, or one of its aliases.
-func (u *keyUse) isNamedBy(resource string) bool {
+// isNamedBy reports whether a policy's resource explicitly names the key or one of its aliases.
+func (u *keyUsageWriter) isNamedBy(resource string) bool {
 	if at := strings.Index(resource, aliasPrefix); at >= 0 {
 		id, err := u.view.Alias(resource[at:])
-		return err == nil && id == u.key.ID && policy.Matches(resource, u.arn("", resource[at:]))
+		return err == nil && id == u.key.ID && policy.Matches(resource, u.ARN("", resource[at:]))
 	}
 	return strings.HasSuffix(resource, u.key.ID.String()) && policy.Matches(resource, u.keyARN(u.key.ID))
 }
 
-// isCoveredBy reports whether a statement is about an action on the key, whatever its conditions say.
-func (u *keyUse) isCoveredBy(p *policy.Policy) bool {
+// isCoveredBy reports whether any statement of p covers an action on the key, ignoring conditions.
+func (u *keyUsageWriter) isCoveredBy(p *policy.Policy) bool {
 	r := policy.Request{Resource: u.keyARN(u.key.ID)}
 	for _, r.Action = range u.service.permissions[protocol.ResourceKey] {
 		if slices.ContainsFunc(p.Statements, func(s policy.Statement) bool { return s.Covers(&r) }) {

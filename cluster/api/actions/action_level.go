@@ -14,33 +14,33 @@ import (
 )
 
 func handleDescribeFeatureLevel(ctx context.Context, c *Call) error {
-	levels, err := c.levels(ctx)
+	levels, err := c.queryLevels(ctx)
 	if err == nil {
-		c.answerLevels(&levels)
+		c.writeLevels(&levels)
 	}
 	return err
 }
 
 func handleRaiseFeatureLevel(ctx context.Context, c *Call) error {
-	levels, err := c.levels(ctx)
+	levels, err := c.queryLevels(ctx)
 	if err != nil {
 		return err
 	}
 	switch {
 	case levels.Common > levels.Region:
-		if _, err := c.propose(ctx, &storepb.Command{Body: cluster.RaiseTo(levels.Common)}, subject{}); err != nil {
+		if _, err := c.propose(ctx, &storepb.Command{Body: cluster.RaiseTo(levels.Common)}, writeSubject{}); err != nil {
 			return err
 		}
 		levels.Region = levels.Common
 	case levels.Highest > levels.Region:
 		return wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name, "older builds run on "+strings.Join(levels.Below(levels.Highest), ", ")+"; upgrade them first")
 	}
-	c.answerLevels(&levels)
+	c.writeLevels(&levels)
 	return nil
 }
 
-// levels asks the nodes.
-func (c *Call) levels(ctx context.Context) (cluster.Levels, error) {
+// queryLevels asks the nodes which feature levels their builds support.
+func (c *Call) queryLevels(ctx context.Context) (cluster.Levels, error) {
 	levels, err := c.service.cfg.Backend.Levels(ctx)
 	if errors.Is(err, cluster.ErrUnavailable) {
 		return levels, wire.Unavailable("no majority of the nodes tells which build it runs", time.Second)
@@ -48,20 +48,22 @@ func (c *Call) levels(ctx context.Context) (cluster.Levels, error) {
 	return levels, err
 }
 
-func (c *Call) answerLevels(levels *cluster.Levels) {
-	c.Answer.Number("FeatureLevel", int64(levels.Region))
-	c.Answer.Number("KnownLevel", int64(levels.Common))
-	c.answerNodes("OlderNodes", levels.Below(levels.Highest))
-	c.answerNodes("SilentNodes", levels.Silent)
+func (c *Call) writeLevels(levels *cluster.Levels) {
+	c.Response.Number("FeatureLevel", int64(levels.Region))
+	c.Response.Number("KnownLevel", int64(levels.Common))
+	c.writeNodeIDs("OlderNodes", levels.Below(levels.Highest))
+	c.writeNodeIDs("SilentNodes", levels.Silent)
 }
 
-func (c *Call) answerNodes(name string, ids []string) { c.answerTexts(name, "NodeId", ids) }
+// writeNodeIDs writes a list of node IDs.
+func (c *Call) writeNodeIDs(name string, ids []string) { c.writeStrings(name, "NodeId", ids) }
 
-// hasLevel reports whether the region has a feature level.
-func hasLevel(v *store.View, level uint32) bool { return needLevel(v, level) == nil }
+// hasLevel reports whether the region has reached a feature level.
+func hasLevel(v *store.View, level uint32) bool { return requireLevel(v, level) == nil }
 
-// needLevel rejects a value that needs a feature level, although the fields of its command do not.
-func needLevel(v *store.View, level uint32) error {
+// requireLevel fails if the region has not reached a feature level. It is for values that need a level although the
+// fields of their command do not.
+func requireLevel(v *store.View, level uint32) error {
 	region, _ := v.Region()
 	if region.FeatureLevel >= level {
 		return nil

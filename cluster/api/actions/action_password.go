@@ -9,14 +9,14 @@ import (
 	"meridian/cluster/api/wire"
 )
 
-// Limits of the length of a password (API page GetRandomPassword).
+// Bounds of a password's length (see Alibaba Cloud's page on GetRandomPassword).
 const (
-	minPassword = 8
-	maxPassword = 128
+	minPasswordLength = 8
+	maxPasswordLength = 128
 )
 
-// passwordKinds are the kinds of characters, each with the parameter that leaves it out.
-var passwordKinds = []struct{ exclude, characters string }{
+// characterClasses lists the character classes, each with the parameter that excludes it.
+var characterClasses = []struct{ exclude, characters string }{
 	{"ExcludeLowercase", "abcdefghijklmnopqrstuvwxyz"},
 	{"ExcludeUppercase", "ABCDEFGHIJKLMNOPQRSTUVWXYZ"},
 	{"ExcludeNumbers", "0123456789"},
@@ -28,37 +28,37 @@ func handleGetRandomPassword(_ context.Context, c *Call) error {
 	if err != nil {
 		return err
 	}
-	kinds, err := c.passwordCharacters()
+	classes, err := c.passwordCharacters()
 	if err != nil {
 		return err
 	}
 	password := c.Scratch(int(length))[:length]
-	all := strings.Join(kinds, "")
-	each := c.value("RequireEachIncludedType") == "true"
+	all := strings.Join(classes, "")
+	each := c.param("RequireEachIncludedType") == "true"
 	for {
 		for i := range password {
 			password[i] = drawCharacter(all)
 		}
-		// Drawing all of it again until it fits leaves every password that fits equally likely. One of eight characters
-		// of four kinds fits more often than not, unless nearly all of a kind are excluded.
-		if !each || hasEach(password, kinds) {
+		// Drawing the whole password again keeps all valid passwords equally likely. Retries are few unless nearly all
+		// characters of a class are excluded.
+		if !each || hasEveryClass(password, classes) {
 			break
 		}
 	}
-	c.Answer.Text("RandomPassword", wire.StringOf(password))
+	c.Response.Text("RandomPassword", wire.StringOf(password))
 	return nil
 }
 
 func (c *Call) passwordLength() (int64, error) {
 	const name = "PasswordLength"
-	if fault := wholeFault(c.value(name), minPassword, maxPassword, maxPassword); fault != "" {
-		return 0, wire.Invalid(name, fault)
+	if problem := integerProblem(c.param(name), minPasswordLength, maxPasswordLength, maxPasswordLength); problem != "" {
+		return 0, wire.Invalid(name, problem)
 	}
-	return c.integer(name), nil
+	return c.intParam(name), nil
 }
 
-// passwordCharacters returns the characters of each kind that is left.
-func (c *Call) passwordCharacters() (kinds []string, err error) {
+// passwordCharacters returns the allowed characters of each class that is not excluded entirely.
+func (c *Call) passwordCharacters() (classes []string, err error) {
 	const name = "ExcludeCharacters"
 	excluded := c.Params.Value(name)
 	for _, r := range excluded {
@@ -66,8 +66,8 @@ func (c *Call) passwordCharacters() (kinds []string, err error) {
 			return nil, wire.Invalid(name, "it must be printable ASCII")
 		}
 	}
-	for _, kind := range passwordKinds {
-		if c.Params.Value(kind.exclude) == "true" {
+	for _, class := range characterClasses {
+		if c.Params.Value(class.exclude) == "true" {
 			continue
 		}
 		left := strings.Map(func(r rune) rune {
@@ -75,27 +75,27 @@ func (c *Call) passwordCharacters() (kinds []string, err error) {
 				return -1
 			}
 			return r
-		}, kind.characters)
+		}, class.characters)
 		if left != "" {
-			kinds = append(kinds, left)
+			classes = append(classes, left)
 		}
 	}
-	if len(kinds) == 0 {
+	if len(classes) == 0 {
 		return nil, wire.Invalid(name, "with the other parameters it leaves no character to choose from")
 	}
-	return kinds, nil
+	return classes, nil
 }
 
-// drawCharacter returns one of characters, each as likely as the others.
+// drawCharacter picks one of characters uniformly at random.
 func drawCharacter(characters string) byte {
 	n, _ := rand.Int(rand.Reader, big.NewInt(int64(len(characters)))) // never fails
 	return characters[n.Int64()]
 }
 
-// hasEach reports whether every kind of characters occurs.
-func hasEach(password []byte, kinds []string) bool {
-	for _, kind := range kinds {
-		if !strings.ContainsAny(string(password), kind) {
+// hasEveryClass reports whether the password has a character of every class.
+func hasEveryClass(password []byte, classes []string) bool {
+	for _, class := range classes {
+		if !strings.ContainsAny(string(password), class) {
 			return false
 		}
 	}

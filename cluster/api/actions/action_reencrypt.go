@@ -9,7 +9,7 @@ import (
 	"meridian/store"
 )
 
-// Parameters of a source that is an asymmetric key: all of them or none.
+// These parameters identify an asymmetric source key, which needs all three.
 const (
 	paramSourceKey       = "SourceKeyId"
 	paramSourceVersion   = "SourceKeyVersionId"
@@ -18,56 +18,56 @@ const (
 
 func handleReEncrypt(ctx context.Context, c *Call) (err error) {
 	w := c.crypto
-	w.context, err = c.encryptionContext(contextOfDestination)
+	w.context, err = c.parseEncryptionContext(contextOfDestination)
 	if err != nil {
 		return err
 	}
-	w.source, err = c.encryptionContext(contextOfSource)
+	w.sourceContext, err = c.parseEncryptionContext(contextOfSource)
 	if err != nil {
 		return err
 	}
 	if c.Params.Value(paramSourceVersion) != "" || c.Params.Value(paramSourceAlgorithm) != "" {
-		return w.fromPair(ctx)
+		return w.reEncryptFromPair(ctx)
 	}
 	w.blob, err = c.readBlob()
 	if err != nil {
 		return err
 	}
-	return w.onOneView(ctx, reEncrypt)
+	return w.runOnView(ctx, reEncrypt)
 }
 
-// reEncrypt does the work for a blob of ours on one view.
+// reEncrypt decrypts a symmetric ciphertext and encrypts the plaintext under the destination key, on one view.
 func reEncrypt(w *cryptoCall, v *store.View) error {
 	from := w.Action.Permissions[0]
 	to := w.Action.Permissions[1]
-	source, x, err := w.openingKey(v, from)
+	source, x, err := w.findDecryptionKey(v, from)
 	if err != nil {
 		return err
 	}
 	if err := w.checkSource(v, source, from); err != nil {
 		return err
 	}
-	destination, err := w.usableKey(v, "DestinationKeyId", to)
+	destination, err := w.findSymmetricKey(v, "DestinationKeyId", to)
 	if err != nil {
 		return err
 	}
-	if !w.dryRun() {
-		w.plaintext, err = w.open(x, w.source)
+	if !w.isDryRun() {
+		w.plaintext, err = w.decryptBlob(x, w.sourceContext)
 		if err != nil {
 			return err
 		}
 		defer clear(w.plaintext)
 		w.isText = w.blob.Text
 	}
-	return w.sealFor(v, destination)
+	return w.encryptAndRespond(v, destination)
 }
 
-// checkSource compares the source key of the request, where one is named, with the one that the blob names.
-func (w *cryptoCall) checkSource(v *store.View, source *store.Key, need protocol.Permission) error {
+// checkSource checks that SourceKeyId, if it was sent, names the key in the blob's header.
+func (w *cryptoCall) checkSource(v *store.View, source *store.Key, permission protocol.Permission) error {
 	if w.Params.Value(paramSourceKey) == "" {
 		return nil
 	}
-	named, err := w.findKey(v, paramSourceKey, need)
+	named, err := w.findKey(v, paramSourceKey, permission)
 	if err != nil {
 		return err
 	}
@@ -77,15 +77,15 @@ func (w *cryptoCall) checkSource(v *store.View, source *store.Key, need protocol
 	return nil
 }
 
-// fromPair takes a ciphertext that was made with the public half of a key of this region, as another region exports data
-// keys.
-func (w *cryptoCall) fromPair(ctx context.Context) error {
+// reEncryptFromPair re-encrypts a ciphertext that was encrypted with the public half of one of this region's keys.
+// Another region's ExportDataKey produces such ciphertexts.
+func (w *cryptoCall) reEncryptFromPair(ctx context.Context) error {
 	for _, name := range []string{paramSourceKey, paramSourceVersion, paramSourceAlgorithm} {
 		if w.Params.Value(name) == "" {
 			return wire.Missing(name)
 		}
 	}
-	if !w.source.Empty() {
+	if !w.sourceContext.Empty() {
 		return wire.Invalid("SourceEncryptionContext", "what an asymmetric key encrypted has none")
 	}
 	ciphertext, err := w.readBase64(paramBlob)
@@ -93,16 +93,16 @@ func (w *cryptoCall) fromPair(ctx context.Context) error {
 		return errNotDecrypted()
 	}
 	scheme := crypto.EncryptionScheme(w.Params.Value(paramSourceAlgorithm))
-	p, err := w.sourcePair(ctx, scheme, ciphertext)
+	p, err := w.findSourcePair(ctx, scheme, ciphertext)
 	if err != nil {
 		return err
 	}
-	if w.dryRun() {
+	if w.isDryRun() {
 		return errDryRun()
 	}
 	var plaintext crypto.Secret
 	defer func() { plaintext.Wipe() }()
-	err = w.inTurn(ctx, w.service.asymmetric, w.Owner(), func() (err error) {
+	err = w.runQueued(ctx, w.service.asymmetric, w.Owner(), func() (err error) {
 		plaintext, err = p.decrypt(scheme, ciphertext)
 		return err
 	})
@@ -113,21 +113,22 @@ func (w *cryptoCall) fromPair(ctx context.Context) error {
 		return errNotDecrypted()
 	}
 	w.plaintext = plaintext
-	return w.onOneView(ctx, func(w *cryptoCall, v *store.View) error {
-		if err := p.stillAllowed(v, w.Action.Permissions[0]); err != nil {
+	return w.runOnView(ctx, func(w *cryptoCall, v *store.View) error {
+		if err := p.recheckKey(v, w.Action.Permissions[0]); err != nil {
 			return err
 		}
-		destination, err := w.usableKey(v, "DestinationKeyId", w.Action.Permissions[1])
+		destination, err := w.findSymmetricKey(v, "DestinationKeyId", w.Action.Permissions[1])
 		if err != nil {
 			return err
 		}
-		return w.sealFor(v, destination)
+		return w.encryptAndRespond(v, destination)
 	})
 }
 
-// sourcePair finds the pair and judges everything before it is used, the destination too.
-func (w *cryptoCall) sourcePair(ctx context.Context, scheme crypto.EncryptionScheme, ciphertext []byte) (p *pairCall, err error) {
-	err = w.onOneView(ctx, func(w *cryptoCall, v *store.View) (err error) {
+// findSourcePair finds the source key pair. It checks both keys and the ciphertext's length before the expensive
+// decryption.
+func (w *cryptoCall) findSourcePair(ctx context.Context, scheme crypto.EncryptionScheme, ciphertext []byte) (p *pairCall, err error) {
+	err = w.runOnView(ctx, func(w *cryptoCall, v *store.View) (err error) {
 		p, err = w.findPair(v, paramSourceKey, paramSourceVersion, w.Action.Permissions[0])
 		if err != nil {
 			return err
@@ -138,7 +139,7 @@ func (w *cryptoCall) sourcePair(ctx context.Context, scheme crypto.EncryptionSch
 		if err := p.checkCiphertext(paramSourceAlgorithm, scheme, ciphertext); err != nil {
 			return err
 		}
-		_, err = w.usableKey(v, "DestinationKeyId", w.Action.Permissions[1])
+		_, err = w.findSymmetricKey(v, "DestinationKeyId", w.Action.Permissions[1])
 		return err
 	})
 	return p, err

@@ -16,8 +16,9 @@ func handleDescribeRegions(ctx context.Context, c *Call) error {
 		trusted, err = v.TrustedRegions()
 		return err
 	})
-	if errors.Is(err, cluster.ErrUnavailable) && c.Identity.Root && c.Wanted == (cluster.ReadOptions{}) {
-		trusted = nil // a node without a leader still says who it is
+	wantsFreshRead := c.ReadOptions != (cluster.ReadOptions{})
+	if errors.Is(err, cluster.ErrUnavailable) && c.Identity.Root && !wantsFreshRead {
+		trusted = nil // a node without a leader still reports its own region
 	} else if err != nil {
 		return err
 	}
@@ -25,14 +26,14 @@ func handleDescribeRegions(ctx context.Context, c *Call) error {
 	for _, r := range trusted {
 		ids = append(ids, r.Id)
 	}
-	c.Answer.List("Regions", "Region")
+	c.Response.List("Regions", "Region")
 	for i, id := range ids {
 		if slices.Index(ids, id) == i {
-			c.Answer.Item()
-			c.Answer.Text("RegionId", id)
-			c.Answer.EndItem()
+			c.Response.Item()
+			c.Response.Text("RegionId", id)
+			c.Response.EndItem()
 		}
 	}
-	c.Answer.EndList()
+	c.Response.EndList()
 	return nil
 }

@@ -17,7 +17,7 @@ func handleTagResource(ctx context.Context, c *Call) error {
 	if len(tags) == 0 {
 		return wire.Invalid("Tags", "it holds no tag")
 	}
-	id, err := c.taggedKey(ctx)
+	id, err := c.authorizeTaggedKey(ctx)
 	if err != nil {
 		return err
 	}
@@ -25,11 +25,11 @@ func handleTagResource(ctx context.Context, c *Call) error {
 }
 
 func handleTagResources(ctx context.Context, c *Call) error {
-	tags, err := c.numberedTags()
+	tags, err := c.parseNumberedTags()
 	if err != nil {
 		return err
 	}
-	ids, err := c.resourceKeys(ctx)
+	ids, err := c.authorizeResourceKeys(ctx)
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func handleUntagResource(ctx context.Context, c *Call) error {
 	if err != nil {
 		return err
 	}
-	id, err := c.taggedKey(ctx)
+	id, err := c.authorizeTaggedKey(ctx)
 	if err != nil {
 		return err
 	}
@@ -49,58 +49,58 @@ func handleUntagResource(ctx context.Context, c *Call) error {
 }
 
 func handleUntagResources(ctx context.Context, c *Call) error {
-	keys, err := numbered(c.Params, "TagKey", maxTags)
+	keys, err := parseNumberedList(c.Params, "TagKey", maxTags)
 	if err != nil {
 		return err
 	}
 	for i, key := range keys {
-		if fault := tagKeyFault(key); fault != "" {
-			return wire.Invalid("TagKey."+decimal(int64(i+1)), fault)
+		if problem := tagKeyProblem(key); problem != "" {
+			return wire.Invalid("TagKey."+decimal(int64(i+1)), problem)
 		}
 	}
 	all := isTrue(c.Params.Value("All")) && len(keys) == 0
 	if len(keys) == 0 && !all {
 		return wire.Missing("TagKey.1")
 	}
-	ids, err := c.resourceKeys(ctx)
+	ids, err := c.authorizeResourceKeys(ctx)
 	if err != nil {
 		return err
 	}
 	return c.untagKeys(ctx, ids, keys, all)
 }
 
-// taggedKey returns the one key that the request is about, allowed.
-func (c *Call) taggedKey(ctx context.Context) (crypto.KeyID, error) {
+// authorizeTaggedKey returns the ID in the parameter KeyId, and authorizes the action on that key.
+func (c *Call) authorizeTaggedKey(ctx context.Context) (crypto.KeyID, error) {
 	if c.Params.Value(paramKeyID) == "" {
 		return crypto.KeyID{}, wire.Missing(paramKeyID)
 	}
-	return c.writtenKey(ctx, paramKeyID, c.Action.Permissions[0])
+	return c.authorizeKeyWrite(ctx, paramKeyID, c.Action.Permissions[0])
 }
 
 func (c *Call) tagKeys(ctx context.Context, ids []crypto.KeyID, tags []*storepb.Tag) error {
-	body := &storepb.TagKeys{KeyIds: manyIDs(ids), Tags: tags, Limit: maxTags}
+	body := &storepb.TagKeys{KeyIds: keyIDsToBytes(ids), Tags: tags, Limit: maxTags}
 	return c.proposeForKeys(ctx, &storepb.Command{Body: &storepb.Command_TagKeys{TagKeys: body}})
 }
 
 func (c *Call) untagKeys(ctx context.Context, ids []crypto.KeyID, tagKeys []string, all bool) error {
-	body := &storepb.UntagKeys{KeyIds: manyIDs(ids), TagKeys: tagKeys, All: all}
+	body := &storepb.UntagKeys{KeyIds: keyIDsToBytes(ids), TagKeys: tagKeys, All: all}
 	return c.proposeForKeys(ctx, &storepb.Command{Body: &storepb.Command_UntagKeys{UntagKeys: body}})
 }
 
-// proposeForKeys proposes a command about several keys: the result says which of them refused.
+// proposeForKeys proposes a command on several keys. If it fails, its result names the key that caused the failure.
 func (c *Call) proposeForKeys(ctx context.Context, command *storepb.Command) error {
-	_, err := c.propose(ctx, command, subject{})
+	_, err := c.propose(ctx, command, writeSubject{})
 	return err
 }
 
-func manyIDs(ids []crypto.KeyID) (all [][]byte) {
+func keyIDsToBytes(ids []crypto.KeyID) (all [][]byte) {
 	for _, id := range ids {
 		all = append(all, idBytes(id))
 	}
 	return all
 }
 
-// parseTagKeys reads ["k"].
+// parseTagKeys parses a JSON list of tag keys, such as ["k"].
 func parseTagKeys(text string) ([]string, error) {
 	const name = "TagKeys"
 	var keys []*string
@@ -112,12 +112,13 @@ func parseTagKeys(text string) ([]string, error) {
 	}
 	all := make([]string, len(keys))
 	for i, key := range keys {
-		fault := "it must be a text"
+		problem := "it must be a text"
 		if key != nil {
-			all[i], fault = *key, tagKeyFault(*key)
+			all[i] = *key
+			problem = tagKeyProblem(*key)
 		}
-		if fault != "" {
-			return nil, wire.Invalid(name, "entry "+decimal(int64(i+1))+": "+fault)
+		if problem != "" {
+			return nil, wire.Invalid(name, "entry "+decimal(int64(i+1))+": "+problem)
 		}
 	}
 	return all, nil

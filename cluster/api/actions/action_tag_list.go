@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	// paramNextToken goes on where an answer ended.
+	// paramNextToken continues a listing where the previous response ended.
 	paramNextToken = "NextToken"
-	// tagRows is how many rows ListTagResources answers with.
-	tagRows = 200
-	// tagScan is how many keys it looks at for one answer, tens of milliseconds of work at the most: an answer to a rare tag
-	// may hold no row but a NextToken.
-	tagScan = 1000
+	// maxTagRows bounds the rows of one ListTagResources response.
+	maxTagRows = 200
+	// maxScannedKeys bounds the keys that one request examines, which takes tens of milliseconds at most. The response
+	// for a rare tag may therefore have a NextToken but no rows.
+	maxScannedKeys = 1000
 )
 
 func handleListResourceTags(ctx context.Context, c *Call) error {
@@ -26,21 +26,21 @@ func handleListResourceTags(ctx context.Context, c *Call) error {
 		if err != nil {
 			return err
 		}
-		c.Answer.List("Tags", "Tag")
+		c.Response.List("Tags", "Tag")
 		for _, tag := range tags {
-			c.Answer.Item()
-			c.Answer.Text("KeyId", k.ID.String())
-			c.Answer.Text("TagKey", tag.Key)
-			c.Answer.Text("TagValue", tag.Value)
-			c.Answer.EndItem()
+			c.Response.Item()
+			c.Response.Text("KeyId", k.ID.String())
+			c.Response.Text("TagKey", tag.Key)
+			c.Response.Text("TagValue", tag.Value)
+			c.Response.EndItem()
 		}
-		c.Answer.EndList()
+		c.Response.EndList()
 		return nil
 	})
 }
 
 func handleListTagResources(ctx context.Context, c *Call) error {
-	query, err := c.tagQuery()
+	query, err := c.parseTagQuery()
 	if err != nil {
 		return err
 	}
@@ -48,34 +48,35 @@ func handleListTagResources(ctx context.Context, c *Call) error {
 		if err := c.authorizeTagQuery(v, query.Keys); err != nil {
 			return err
 		}
-		query.Shown = func(id crypto.KeyID) (bool, error) { return c.maySee(v, c.Action.Permissions[0].Action, id) }
+		query.Shown = func(id crypto.KeyID) (bool, error) { return c.isAllowedOnKey(v, c.Action.Permissions[0].Action, id) }
 		rows, next, more, err := v.TagRows(query)
 		if err != nil {
 			return err
 		}
-		c.Answer.List("TagResources", "TagResource")
+		c.Response.List("TagResources", "TagResource")
 		for _, row := range rows {
-			c.Answer.Item()
-			c.Answer.Text("ResourceId", row.KeyID.String())
-			c.Answer.Text("ResourceType", "key")
-			c.Answer.Text("TagKey", row.Key)
-			c.Answer.Text("TagValue", row.Value)
-			c.Answer.EndItem()
+			c.Response.Item()
+			c.Response.Text("ResourceId", row.KeyID.String())
+			c.Response.Text("ResourceType", "key")
+			c.Response.Text("TagKey", row.Key)
+			c.Response.Text("TagValue", row.Value)
+			c.Response.EndItem()
 		}
-		c.Answer.EndList()
+		c.Response.EndList()
 		if !more {
 			return nil
 		}
-		token, err := c.tagToken(next)
+		token, err := c.newTagToken(next)
 		if err != nil {
 			return err
 		}
-		c.Answer.Text(paramNextToken, token)
+		c.Response.Text(paramNextToken, token)
 		return nil
 	})
 }
 
-// authorizeTagQuery wants the permission on each key that is named. Who names none needs it on some key, by a policy of its own.
+// authorizeTagQuery requires the permission on each named key. A caller that names no key needs an attached policy that
+// allows the action on at least some key.
 func (c *Call) authorizeTagQuery(v *store.View, named []crypto.KeyID) error {
 	action := c.Action.Permissions[0].Action
 	for _, id := range named {
@@ -86,46 +87,47 @@ func (c *Call) authorizeTagQuery(v *store.View, named []crypto.KeyID) error {
 	if len(named) > 0 || slices.ContainsFunc(c.Identity.Policies, func(p *policy.Policy) bool { return p.Offers(action) }) {
 		return nil
 	}
-	return c.authorize(v, action, c.arn(keyPrefix, "*"))
+	return c.authorize(v, action, c.ARN(keyPrefix, "*"))
 }
 
-// tagQuery reads which rows are asked for.
-func (c *Call) tagQuery() (q store.TagQuery, err error) {
-	if err := c.onlyKeys(); err != nil {
+// parseTagQuery builds the store's query from the parameters.
+func (c *Call) parseTagQuery() (q store.TagQuery, err error) {
+	if err := c.checkResourceType(); err != nil {
 		return q, err
 	}
 	q.From, err = c.parseTagToken(c.Params.Value(paramNextToken))
 	if err != nil {
 		return q, err
 	}
-	tags, err := c.numberedTags()
+	tags, err := c.parseNumberedTags()
 	if err != nil {
 		return q, err
 	}
 	for _, tag := range tags {
 		q.Have = append(q.Have, store.TagMatch{Tag: store.Tag{Key: tag.Key, Value: tag.Value}, AnyValue: tag.Value == ""})
 	}
-	q.Keys, err = c.listedKeys()
+	q.Keys, err = c.parseListedKeys()
 	if err != nil {
 		return q, err
 	}
-	q.Limit = tagRows
-	q.Scan = tagScan
+	q.Limit = maxTagRows
+	q.Scan = maxScannedKeys
 	return q, nil
 }
 
-// listedKeys reads the keys whose rows are asked for; nil: all keys. A text that names no key of this region has no rows.
-func (c *Call) listedKeys() ([]crypto.KeyID, error) {
-	texts, err := numbered(c.Params, "ResourceId", maxTaggedKeys)
+// parseListedKeys returns the keys that ResourceId.N names, or nil, meaning all keys, if the parameter is absent. An
+// entry that is not the ID or ARN of a key in this region is skipped.
+func (c *Call) parseListedKeys() ([]crypto.KeyID, error) {
+	texts, err := parseNumberedList(c.Params, "ResourceId", maxTaggedKeys)
 	if err != nil || len(texts) == 0 {
 		return nil, err
 	}
 	ids := []crypto.KeyID{}
 	for i, text := range texts {
-		if fault := textFault(text, maxKeyIDChars); fault != "" {
-			return nil, wire.Invalid("ResourceId."+decimal(int64(i+1)), fault)
+		if problem := textProblem(text, maxKeyIDChars); problem != "" {
+			return nil, wire.Invalid("ResourceId."+decimal(int64(i+1)), problem)
 		}
-		if name := parseKeyName(text, c.service.cfg.RegionID, c.service.cfg.Account); name.kind == nameID {
+		if name := parseKeyRef(text, c.service.cfg.RegionID, c.service.cfg.Account); name.kind == refID {
 			ids = append(ids, name.id)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 
 func handleGetTransportKey(ctx context.Context, c *Call) error {
 	return c.read(ctx, func(v *store.View) error {
-		if _, made := v.Region(); !made {
+		if _, exists := v.Region(); !exists {
 			return wire.Unavailable("the region has not been made yet", time.Second)
 		}
 		record, err := v.TransportKey(0)
@@ -30,11 +30,11 @@ func handleGetTransportKey(ctx context.Context, c *Call) error {
 			return err
 		}
 		fingerprint := key.Public().Fingerprint()
-		c.Answer.Text("RegionId", c.service.cfg.RegionID)
-		c.Answer.Number(paramTransportVersion, int64(record.Version))
-		c.Answer.Base64("PublicKey", key.Public().Bytes())
-		c.Answer.Text("Fingerprint", "sha256:"+hex.EncodeToString(fingerprint[:]))
-		c.Answer.Time("CreationDate", record.Created)
+		c.Response.Text("RegionId", c.service.cfg.RegionID)
+		c.Response.Number(paramTransportVersion, int64(record.Version))
+		c.Response.Base64("PublicKey", key.Public().Bytes())
+		c.Response.Text("Fingerprint", "sha256:"+hex.EncodeToString(fingerprint[:]))
+		c.Response.Time("CreationDate", record.Created)
 		return nil
 	})
 }
@@ -58,12 +58,12 @@ func handleRotateTransportKey(ctx context.Context, c *Call) error {
 	if err != nil {
 		return err
 	}
-	result, err := c.propose(ctx, &storepb.Command{Body: &storepb.Command_AddTransportKey{AddTransportKey: command}}, subject{refusals: refusals{
+	result, err := c.propose(ctx, &storepb.Command{Body: &storepb.Command_AddTransportKey{AddTransportKey: command}}, writeSubject{errors: resultErrors{
 		storepb.Code_PRIMARY_CHANGED: wire.Throttled("another rotation of the transport key came first", time.Second),
 	}})
 	if err != nil {
 		return err
 	}
-	c.Answer.Number(paramTransportVersion, int64(result.TransportVersion))
+	c.Response.Number(paramTransportVersion, int64(result.TransportVersion))
 	return nil
 }

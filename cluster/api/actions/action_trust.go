@@ -19,37 +19,39 @@ import (
 )
 
 func handleTrustRegion(ctx context.Context, c *Call) error {
-	region, err := c.regionToTrust()
+	region, err := c.parseTrustedRegion()
 	if err != nil {
 		return err
 	}
-	if c.dryRun() {
-		return c.read(ctx, func(v *store.View) error { return wouldTrust(v, region.Id) })
+	if c.isDryRun() {
+		return c.read(ctx, func(v *store.View) error { return dryRunTrustRegion(v, region.Id) })
 	}
 	body := &storepb.TrustRegion{Region: region, Limit: maxTrustedRegions}
-	_, err = c.propose(ctx, &storepb.Command{Body: &storepb.Command_TrustRegion{TrustRegion: body}}, subject{})
+	_, err = c.propose(ctx, &storepb.Command{Body: &storepb.Command_TrustRegion{TrustRegion: body}}, writeSubject{})
 	return err
 }
 
-// wouldTrust is the answer of a dry run.
-func wouldTrust(v *store.View, id string) error {
-	if own, _ := v.Region(); own.FeatureLevel < store.TrustLevel {
-		return &cluster.LevelError{Needed: store.TrustLevel, Levels: cluster.Levels{Region: own.FeatureLevel}}
+// dryRunTrustRegion returns the error with which a dry run of TrustRegion responds.
+func dryRunTrustRegion(v *store.View, id string) error {
+	if local, _ := v.Region(); local.FeatureLevel < store.TrustLevel {
+		return &cluster.LevelError{Needed: store.TrustLevel, Levels: cluster.Levels{Region: local.FeatureLevel}}
 	}
 	trusted, err := v.TrustedRegions()
 	if err != nil {
 		return err
 	}
-	if len(trusted) >= maxTrustedRegions && !slices.ContainsFunc(trusted, func(r *storepb.TrustedRegion) bool { return r.Id == id }) {
+	alreadyTrusted := slices.ContainsFunc(trusted, func(r *storepb.TrustedRegion) bool { return r.Id == id })
+	if len(trusted) >= maxTrustedRegions && !alreadyTrusted {
 		return wire.NewError(protocol.CodeRejectedLimitExceeded, maxTrustedRegions, "trusted regions")
 	}
 	return errDryRun()
 }
 
-func (c *Call) regionToTrust() (*storepb.TrustedRegion, error) {
-	digits, named := strings.CutPrefix(c.value("Fingerprint"), "sha256:")
+// parseTrustedRegion validates the parameters of TrustRegion and builds the record to store.
+func (c *Call) parseTrustedRegion() (*storepb.TrustedRegion, error) {
+	digits, named := strings.CutPrefix(c.param("Fingerprint"), "sha256:")
 	hash, err := hex.DecodeString(digits)
-	r := &storepb.TrustedRegion{Id: c.value("Region"), TransportKey: hash, Endpoints: strings.Split(c.value("Endpoints"), ",")}
+	r := &storepb.TrustedRegion{Id: c.param("Region"), TransportKey: hash, Endpoints: strings.Split(c.param("Endpoints"), ",")}
 	switch {
 	case !crypto.ValidRegion(r.Id):
 		return nil, wire.Invalid("Region", "it must be lower-case letters, digits and hyphens")
@@ -63,12 +65,13 @@ func (c *Call) regionToTrust() (*storepb.TrustedRegion, error) {
 			return nil, wire.Invalid("Endpoints", "each must be https://HOST:PORT")
 		}
 	}
-	r.Ca, err = onlyCertificates(c.value("CA"))
+	r.Ca, err = extractCertificates(c.param("CA"))
 	return r, err
 }
 
-// onlyCertificates writes PEM anew, so that nothing gets into the state that lay beside the certificates.
-func onlyCertificates(text string) (string, error) {
+// extractCertificates re-encodes the certificates in a PEM text, so that nothing else in the text is stored. A PEM
+// block that is not a certificate is an error.
+func extractCertificates(text string) (string, error) {
 	var all []byte
 	for block, rest := pem.Decode([]byte(text)); block != nil; block, rest = pem.Decode(rest) {
 		if _, err := x509.ParseCertificate(block.Bytes); err != nil {
@@ -83,8 +86,8 @@ func onlyCertificates(text string) (string, error) {
 }
 
 func handleUntrustRegion(ctx context.Context, c *Call) error {
-	body := &storepb.UntrustRegion{Id: c.value("Region")}
-	_, err := c.propose(ctx, &storepb.Command{Body: &storepb.Command_UntrustRegion{UntrustRegion: body}}, subject{})
+	body := &storepb.UntrustRegion{Id: c.param("Region")}
+	_, err := c.propose(ctx, &storepb.Command{Body: &storepb.Command_UntrustRegion{UntrustRegion: body}}, writeSubject{})
 	return err
 }
 
@@ -94,23 +97,23 @@ func handleListTrustedRegions(ctx context.Context, c *Call) error {
 		if err != nil {
 			return err
 		}
-		c.Answer.List("Regions", "Region")
+		c.Response.List("Regions", "Region")
 		for _, r := range trusted {
-			c.Answer.Item()
-			c.Answer.Text("RegionId", r.Id)
-			c.Answer.Text("Fingerprint", "sha256:"+hex.EncodeToString(r.TransportKey))
-			c.Answer.Text("Endpoints", strings.Join(r.Endpoints, ","))
-			c.Answer.Text("CA", r.Ca)
-			c.Answer.EndItem()
+			c.Response.Item()
+			c.Response.Text("RegionId", r.Id)
+			c.Response.Text("Fingerprint", "sha256:"+hex.EncodeToString(r.TransportKey))
+			c.Response.Text("Endpoints", strings.Join(r.Endpoints, ","))
+			c.Response.Text("CA", r.Ca)
+			c.Response.EndItem()
 		}
-		c.Answer.EndList()
+		c.Response.EndList()
 		peers := c.service.peers.Load()
-		c.Answer.List("Peers", "RegionId")
+		c.Response.List("Peers", "RegionId")
 		for _, id := range peers.Regions {
-			c.Answer.ItemText(id)
+			c.Response.ItemText(id)
 		}
-		c.Answer.EndList()
-		c.Answer.Bool("ExportToAny", peers.ExportToAny)
+		c.Response.EndList()
+		c.Response.Bool("ExportToAny", peers.ExportToAny)
 		return nil
 	})
 }

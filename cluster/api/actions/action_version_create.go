@@ -15,13 +15,14 @@ import (
 	"meridian/store/storepb"
 )
 
-// maxVersions bounds the versions of one key (API page CreateKeyVersion).
+// maxVersions bounds the versions of a key that CreateKeyVersion accepts (see Alibaba Cloud's page on that action).
 const maxVersions = 50
 
-// handleCreateKeyVersion adds a version. Under one of a symmetric key nothing is sealed before every node that may
-// answer can open it: it is added first, which is acknowledged once they all have it, and becomes the primary one then.
+// handleCreateKeyVersion adds a key version. For a symmetric key this takes two commands, so that no node encrypts
+// under the new version before every serving node can decrypt with it. The first command adds the version and is
+// acknowledged once all serving nodes have it. The second makes the version primary.
 func handleCreateKeyVersion(ctx context.Context, c *Call) error {
-	k, err := c.versionedKey(ctx)
+	k, err := c.findKeyToRotate(ctx)
 	if err != nil {
 		return err
 	}
@@ -35,9 +36,10 @@ func handleCreateKeyVersion(ctx context.Context, c *Call) error {
 		Place: binding, Wrapped: wrapped, KeyLimit: maxVersions, RegionLimit: c.service.cfg.Limits.KeyVersions,
 		Interval: max(c.service.cfg.Limits.VersionInterval, 0),
 	})
-	result, err := c.propose(ctx, command, subject{key: k.ID, refusals: refusals{
-		storepb.Code_TOO_SOON: c.errTooYoung(k.ID),
-		// Whether all nodes have the other version is known to who added it, and in the end to the leader.
+	result, err := c.propose(ctx, command, writeSubject{key: k.ID, errors: resultErrors{
+		storepb.Code_TOO_SOON: c.errVersionTooRecent(k.ID),
+		// Another version is waiting to become primary. Only the request that added it, or eventually the leader, knows
+		// when all nodes have it.
 		storepb.Code_PRIMARY_CHANGED: wire.Throttled("another version of key "+k.ID.String()+" is being made", time.Second),
 	}})
 	if err != nil {
@@ -49,32 +51,33 @@ func handleCreateKeyVersion(ctx context.Context, c *Call) error {
 	}
 	if binding.Algorithm.Symmetric() {
 		if err := c.switchPrimary(ctx, k.ID, version); err != nil {
-			// The version is there, and will be primary: whoever is told that nothing was done would make another.
+			// The version exists and will become primary. If the call reported a failure, the caller would create
+			// another.
 			return fmt.Errorf("%w: switch to version %s of key %s: %v", cluster.ErrOutcomeUnknown, version, k.ID, err)
 		}
 	}
-	c.Answer.Object("KeyVersion")
-	c.answerVersion(k.ID, version, added.LastRotation)
-	c.Answer.End()
+	c.Response.Object("KeyVersion")
+	c.writeVersion(k.ID, version, added.LastRotation)
+	c.Response.End()
 	return nil
 }
 
-// mayAddVersion refuses early what the region would refuse in the end, as far as this node can tell: a pair costs a
-// hundred thousand times what a refusal does.
-func (c *Call) mayAddVersion(k *store.Key) error {
-	const clocksApart = 10 * time.Second // a refusal must not hang on whose clock is judged by
+// checkKeyVersionLimits fails early if this node's state shows that the key cannot get another version yet. Generating
+// a key pair costs a hundred thousand times as much as this check.
+func (c *Call) checkKeyVersionLimits(k *store.Key) error {
+	const maxClockSkew = 10 * time.Second // clock skew must not cause a rejection that the leader would not make
 	interval := c.service.cfg.Limits.VersionInterval
 	switch {
-	case c.service.cfg.Now().Sub(k.LastRotation) < interval-clocksApart:
-		return c.errTooYoung(k.ID)
+	case c.service.cfg.Now().Sub(k.LastRotation) < interval-maxClockSkew:
+		return c.errVersionTooRecent(k.ID)
 	case k.Versions >= maxVersions:
 		return wire.NewError(protocol.CodeRejectedLimitExceeded, decimal(maxVersions), "versions")
 	}
 	return nil
 }
 
-// roomForVersion refuses early what the region's limit of versions would refuse.
-func (c *Call) roomForVersion(v *store.View) error {
+// checkRegionVersionLimit fails early if the region has reached its limit of key versions.
+func (c *Call) checkRegionVersionLimit(v *store.View) error {
 	limit := uint64(c.service.cfg.Limits.KeyVersions)
 	if v.Totals().Versions < limit {
 		return nil
@@ -82,44 +85,45 @@ func (c *Call) roomForVersion(v *store.View) error {
 	return wire.NewError(protocol.CodeRejectedLimitExceeded, limit, "versions of the region")
 }
 
-// roomForRotation also rejects a rotation that would take one of the versions that are kept for new keys.
-func (c *Call) roomForRotation(v *store.View) error {
+// checkRotationLimit also rejects a rotation that would use one of the versions that are reserved for new keys.
+func (c *Call) checkRotationLimit(v *store.View) error {
 	limits := c.service.cfg.Limits
 	limit := keys.RotationLimit(limits.KeyVersions, limits.Keys, v.Totals())
-	if err := c.roomForVersion(v); err != nil || int(v.Totals().Versions) < limit {
+	if err := c.checkRegionVersionLimit(v); err != nil || int(v.Totals().Versions) < limit {
 		return err
 	}
 	return wire.NewError(protocol.CodeRejectedLimitExceeded, limit, "versions that rotation may use (the rest is kept for new keys)")
 }
 
-func (c *Call) errTooYoung(id crypto.KeyID) error {
+func (c *Call) errVersionTooRecent(id crypto.KeyID) error {
 	interval := c.service.cfg.Limits.VersionInterval
 	reason := "the newest version of key " + id.String() + " is younger than " + interval.String()
 	e := wire.NewError(protocol.CodeRejectedUnsupportedOperation, c.Action.Name, reason)
 	return e.With(protocol.ErrorDetails{Reason: protocol.ReasonVersionTooRecent, KeyID: id.String()})
 }
 
-// versionedKey finds the key of the request, allowed and fit for a new version, for which there is room.
-func (c *Call) versionedKey(ctx context.Context) (found store.Key, err error) {
+// findKeyToRotate finds and authorizes the request's key, and checks that its state, its origin and the limits allow a
+// new version.
+func (c *Call) findKeyToRotate(ctx context.Context) (found store.Key, err error) {
 	err = c.readKey(ctx, func(v *store.View, k *store.Key) error {
 		if err := c.checkState(k); err != nil {
 			return err
 		}
-		if k.Origin != originOwn {
+		if k.Origin != originKMS {
 			return c.errOrigin(k)
 		}
 		found = *k
-		if err := c.mayAddVersion(k); err != nil {
+		if err := c.checkKeyVersionLimits(k); err != nil {
 			return err
 		}
-		return c.roomForRotation(v)
+		return c.checkRotationLimit(v)
 	})
 	return found, err
 }
 
-// switchPrimary looks once more whether a version works, as it is stored, and makes it the primary one. Its AddKeyVersion
-// was acknowledged to this request: every node that may answer has it. Should this node end before the switch is done,
-// the leader does it.
+// switchPrimary tests the version once more as it is stored, and makes it primary. The caller's AddKeyVersion must have
+// been acknowledged, so that every serving node has the version. If this node stops before the switch, the leader
+// completes it.
 func (c *Call) switchPrimary(ctx context.Context, id crypto.KeyID, version crypto.VersionID) error {
 	var wrapped []byte
 	var binding crypto.Binding
@@ -128,7 +132,8 @@ func (c *Call) switchPrimary(ctx context.Context, id crypto.KeyID, version crypt
 		if err != nil {
 			return err
 		}
-		wrapped, binding = record.Wrapped, crypto.MaterialOf(c.service.cfg.RegionID, id, version, record.Algorithm)
+		wrapped = record.Wrapped
+		binding = crypto.MaterialOf(c.service.cfg.RegionID, id, version, record.Algorithm)
 		return nil
 	})
 	if err != nil {
@@ -137,24 +142,25 @@ func (c *Call) switchPrimary(ctx context.Context, id crypto.KeyID, version crypt
 	if err := c.selfCheck(ctx, binding, wrapped); err != nil {
 		return err
 	}
-	c.grounds = nil // what was allowed is done
-	_, err = c.proposeOwn(ctx, keys.SwitchPrimary(binding), subject{key: id, refusals: refusals{
+	c.preconditions = nil // the authorized write is done; the switch must follow regardless
+	_, err = c.proposeWithoutNonce(ctx, keys.SwitchPrimary(binding), writeSubject{key: id, errors: resultErrors{
 		storepb.Code_PRIMARY_CHANGED: errPrimaryChanged,
 	}})
 	if err != errPrimaryChanged {
 		return err
 	}
-	return c.read(ctx, func(v *store.View) error { // unless the leader found that it does not work, and replaced it
+	// That is a success, unless the leader found the version unusable and replaced it.
+	return c.read(ctx, func(v *store.View) error {
 		_, err := v.Version(id, version)
 		return err
 	})
 }
 
-// errPrimaryChanged says that the leader or another request was faster, and another version is primary by now.
+// errPrimaryChanged means that the leader or another request changed the key's primary version first.
 var errPrimaryChanged = errors.New("api: another version is primary")
 
-func (c *Call) answerVersion(id crypto.KeyID, version crypto.VersionID, created time.Time) {
-	c.Answer.Text("KeyId", id.String())
-	c.Answer.Text("KeyVersionId", version.String())
-	c.Answer.Time("CreationDate", created)
+func (c *Call) writeVersion(id crypto.KeyID, version crypto.VersionID, created time.Time) {
+	c.Response.Text("KeyId", id.String())
+	c.Response.Text("KeyVersionId", version.String())
+	c.Response.Time("CreationDate", created)
 }

@@ -16,17 +16,17 @@ func handleDescribeKeyVersion(ctx context.Context, c *Call) error {
 		if err != nil {
 			return err
 		}
-		c.Answer.Object("KeyVersion")
-		c.answerVersion(k.ID, version.ID, version.Created)
-		c.Answer.End()
+		c.Response.Object("KeyVersion")
+		c.writeVersion(k.ID, version.ID, version.Created)
+		c.Response.End()
 		return nil
 	})
 }
 
-// paramKeyVersionID names a version of the key that KeyId names.
+// paramKeyVersionID names a version of the key in KeyId.
 const paramKeyVersionID = "KeyVersionId"
 
-// findVersion finds the version of a key that a parameter names.
+// findVersion finds the key version whose ID is in the given parameter.
 func (c *Call) findVersion(v *store.View, id crypto.KeyID, param string) (*store.Version, error) {
 	text := c.Params.Value(param)
 	version, ok := crypto.ParseVersionID(text)
@@ -41,21 +41,21 @@ func (c *Call) findVersion(v *store.View, id crypto.KeyID, param string) (*store
 }
 
 func handleListKeyVersions(ctx context.Context, c *Call) error {
-	p := c.page()
+	p := c.requestedPage()
 	return c.readKey(ctx, func(v *store.View, k *store.Key) error {
 		versions, err := v.VersionList(k)
 		if err != nil {
 			return err
 		}
 		from := min(p.offset(), len(versions))
-		c.Answer.List("KeyVersions", "KeyVersion")
+		c.Response.List("KeyVersions", "KeyVersion")
 		for _, version := range versions[from:min(from+int(p.size), len(versions))] {
-			c.Answer.Item()
-			c.answerVersion(k.ID, version.ID, version.Created)
-			c.Answer.EndItem()
+			c.Response.Item()
+			c.writeVersion(k.ID, version.ID, version.Created)
+			c.Response.EndItem()
 		}
-		c.Answer.EndList()
-		c.answerPage(p, len(versions))
+		c.Response.EndList()
+		c.writePage(p, len(versions))
 		return nil
 	})
 }

@@ -130,9 +130,9 @@ func documentAction(b *strings.Builder, a *Action) {
 			fmt.Fprintf(b, "| %s | %s | %s | %s | %s |\n", p.Name, p.Type, needed(p), cell(values(p)), p.Default)
 		}
 	}
-	if len(a.Answers) > 0 {
+	if len(a.ResponseFields) > 0 {
 		b.WriteString("\n| answer | type | |\n| --- | --- | --- |\n")
-		for _, m := range a.Answers {
+		for _, m := range a.ResponseFields {
 			fmt.Fprintf(b, "| %s | %s | %s |\n", m.Path, m.Type, cell(m.Note))
 		}
 	}
@@ -159,8 +159,8 @@ func needed(p ParamSpec) string {
 func values(p ParamSpec) string {
 	var parts []string
 	switch {
-	case p.Unserved != "" || p.Refused != "":
-		return cmp.Or(p.Note, p.Unserved+p.Refused)
+	case p.InvalidReason != "" || p.UnsupportedReason != "":
+		return cmp.Or(p.Note, p.InvalidReason+p.UnsupportedReason)
 	case len(p.Enum) > 0:
 		parts = append(parts, typo.OrList(p.Enum))
 	case p.Type == TypeDuration:
@@ -176,8 +176,8 @@ func values(p ParamSpec) string {
 	case p.Max > 0:
 		parts = append(parts, "at most "+decimal(p.Max)+" "+unit(p.Type))
 	}
-	if p.Marks != "" {
-		parts = append(parts, "letters, digits and `"+p.Marks+"`")
+	if p.Punctuation != "" {
+		parts = append(parts, "letters, digits and `"+p.Punctuation+"`")
 	}
 	if p.Note != "" {
 		parts = append(parts, p.Note)
@@ -198,9 +198,9 @@ func unit(t ParamType) string {
 	return "bytes"
 }
 
-func permissions(need []protocol.Permission) string {
+func permissions(permission []protocol.Permission) string {
 	var all []string
-	for _, p := range need {
+	for _, p := range permission {
 		if p.Resource == protocol.ResourceRegion {
 			return "the root alone"
 		}
@@ -232,15 +232,15 @@ func cell(text string) string { return strings.ReplaceAll(text, "|", `\|`) }
 func documentSpecs(b *strings.Builder) {
 	b.WriteString("\n## Key specs\n\n| KeySpec | usages | algorithms of the asymmetric actions | in FIPS-only mode |\n| --- | --- | --- | --- |\n")
 	for _, s := range keySpecs {
-		algorithms := append(words(s.algorithm.EncryptionSchemes()), words(s.algorithm.SignatureSchemes())...)
-		for i, e := range s.algorithm.EncryptionSchemes() {
-			algorithms[i] += " (at most " + decimal(int64(s.algorithm.MaxPlaintext(e))) + " bytes)"
+		algorithms := append(schemeNames(s.Algorithm.EncryptionSchemes()), schemeNames(s.Algorithm.SignatureSchemes())...)
+		for i, e := range s.Algorithm.EncryptionSchemes() {
+			algorithms[i] += " (at most " + decimal(int64(s.Algorithm.MaxPlaintext(e))) + " bytes)"
 		}
 		served := "served"
-		if !approvedSpecs[s.name] {
+		if !approvedSpecs[s.Name] {
 			served = "refused"
 		}
-		fmt.Fprintf(b, "| %s | %s | %s | %s |\n", s.name, strings.Join(usages(s.algorithm), ", "), strings.Join(algorithms, ", "), served)
+		fmt.Fprintf(b, "| %s | %s | %s | %s |\n", s.Name, strings.Join(keyUsages(s.Algorithm), ", "), strings.Join(algorithms, ", "), served)
 	}
 	b.WriteString("\nAliyun_AES_256 seals with XAES-256-GCM, which C2SP describes. Aliyun_SM4 seals with XSM4-GCM, a construction of Meridian's own that no standard describes: XAES-256-GCM with the block cipher SM4 in place of AES-256. Each message is sealed with SM4-GCM (RFC 8998) under a key of its own, the CMAC by SM4 of four fixed bytes and the first half of a random nonce of 24 bytes; `crypto/xgcm.go` has it bit by bit.\n")
 	b.WriteString("\nFIPS-only mode is `GODEBUG=fips140=only`. There RSAES_OAEP_SHA_1 and RSAES_PKCS1_V1_5 are refused as well, and requests are signed with HMAC-SHA256 or ACS3-HMAC-SHA256.\n")

@@ -12,13 +12,13 @@ import (
 	"meridian/store/typo"
 )
 
-// paramAlgorithm is the parameter that names how an asymmetric key is used.
+// paramAlgorithm selects the encryption or signature scheme of an asymmetric action.
 const paramAlgorithm = "Algorithm"
 
 // digestBytes is the length of every digest that is signed.
 const digestBytes = 32
 
-// pairCall is an asymmetric request on one view of the state.
+// pairCall is a call together with the asymmetric key version that it uses.
 type pairCall struct {
 	*Call
 	key     *store.Key
@@ -26,11 +26,14 @@ type pairCall struct {
 	pair    *crypto.PrivateKey
 }
 
-// withPair does an asymmetric request: it finds the pair that KeyId and KeyVersionId name, for a key of the given usage,
-// empty for any, has check judge the rest, and stops there on a dry run. Then it does the work in a slot, which is held
-// for nothing else: neither while the region is waited for, nor for who may not use the key. What the key is
-// allowed is judged once more after the work, on the view that the answer stands on.
-func (c *Call) withPair(ctx context.Context, usage string, check, work func(*pairCall) error, answer func(*pairCall)) error {
+// runWithPair runs an asymmetric action in three steps:
+//
+//  1. On one view, it finds the key pair that KeyId and KeyVersionId name, checks the key's usage (empty allows any)
+//     and calls check. A dry run ends here.
+//  2. It runs work, if not nil, in a slot of the asymmetric queue. The slot is never held while waiting for the region,
+//     or for an unauthorized caller.
+//  3. On a new view, it checks the permission and the key's state again, and calls respond.
+func (c *Call) runWithPair(ctx context.Context, usage string, check, work func(*pairCall) error, respond func(*pairCall)) error {
 	var p *pairCall
 	err := c.read(ctx, func(v *store.View) (err error) {
 		p, err = c.findPair(v, paramKeyID, paramKeyVersionID, c.Action.Permissions[0])
@@ -45,27 +48,27 @@ func (c *Call) withPair(ctx context.Context, usage string, check, work func(*pai
 	switch {
 	case err != nil:
 		return err
-	case c.dryRun():
+	case c.isDryRun():
 		return errDryRun()
 	}
 	if work != nil {
-		if err := c.inTurn(ctx, c.service.asymmetric, c.Owner(), func() error { return work(p) }); err != nil {
+		if err := c.runQueued(ctx, c.service.asymmetric, c.Owner(), func() error { return work(p) }); err != nil {
 			return err
 		}
 	}
 	return c.read(ctx, func(v *store.View) error {
-		if err := p.stillAllowed(v, c.Action.Permissions[0]); err != nil {
+		if err := p.recheckKey(v, c.Action.Permissions[0]); err != nil {
 			return err
 		}
-		c.answerKeyVersion(p.key.ID, p.version)
-		answer(p)
+		c.writeKeyVersion(p.key.ID, p.version)
+		respond(p)
 		return nil
 	})
 }
 
-// stillAllowed judges permission and state of the key on a later view.
-func (p *pairCall) stillAllowed(v *store.View, need protocol.Permission) error {
-	k, err := p.keyByID(v, p.key.ID, need.Action)
+// recheckKey checks the permission on the key and its state again, on a later view.
+func (p *pairCall) recheckKey(v *store.View, permission protocol.Permission) error {
+	k, err := p.findKeyByID(v, p.key.ID, permission.Action)
 	if err != nil {
 		return err
 	}
@@ -73,9 +76,9 @@ func (p *pairCall) stillAllowed(v *store.View, need protocol.Permission) error {
 	return p.checkState(k)
 }
 
-// findPair finds the pair of a key and version that parameters name, allowed and in a state for cryptography.
-func (c *Call) findPair(v *store.View, keyParam, versionParam string, need protocol.Permission) (*pairCall, error) {
-	k, err := c.findKey(v, keyParam, need)
+// findPair finds the key pair that two parameters name. It authorizes the caller and checks the key's state.
+func (c *Call) findPair(v *store.View, keyParam, versionParam string, permission protocol.Permission) (*pairCall, error) {
+	k, err := c.findKey(v, keyParam, permission)
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +103,8 @@ func (c *Call) findPair(v *store.View, keyParam, versionParam string, need proto
 	return &pairCall{Call: c, key: k, version: version.ID, pair: pair}, nil
 }
 
-// errUnsupported refuses what a key cannot do, with the code that the pages of the action have for it.
+// errUnsupported rejects an operation that the key does not support. It uses the code that the action lists for this
+// case, or else InvalidParameter.
 func (c *Call) errUnsupported(reason string) error {
 	for _, code := range []string{protocol.CodeRejectedUnsupportedOperation, protocol.CodeUnsupportedOperation} {
 		if slices.Contains(c.Action.Errors, code) {
@@ -114,29 +118,30 @@ func (c *Call) errUnsupported(reason string) error {
 	return wire.Invalid(named, reason)
 }
 
-// words are schemes as the API writes them.
-func words[S ~string](schemes []S) (all []string) {
+// schemeNames converts schemes to their names in the API.
+func schemeNames[S ~string](schemes []S) (all []string) {
 	for _, s := range schemes {
 		all = append(all, string(s))
 	}
 	return all
 }
 
-// checkScheme refuses an algorithm that the key does not have, or that is off.
+// checkScheme rejects a scheme that the key does not support, or that FIPS-only mode disables.
 func checkScheme[S interface {
 	~string
 	Available() error
 }](param string, chosen S, possible []S) error {
 	switch {
 	case !slices.Contains(possible, chosen):
-		return wire.Invalid(param, "it must be "+typo.OrList(words(possible))+" for this key")
+		return wire.Invalid(param, "it must be "+typo.OrList(schemeNames(possible))+" for this key")
 	case chosen.Available() != nil:
 		return wire.Invalid(param, string(chosen)+" is not served in FIPS-only mode")
 	}
 	return nil
 }
 
-// errNotDecrypted is the one answer to a ciphertext that an asymmetric key does not decrypt, whatever the reason.
+// errNotDecrypted is the only error for a ciphertext that an asymmetric key cannot decrypt. It does not reveal the
+// cause.
 func errNotDecrypted() *wire.Error {
 	e := wire.Invalid(paramBlob, "")
 	e.Details.Reason = protocol.ReasonInvalidAsymmetricCiphertext
@@ -144,22 +149,22 @@ func errNotDecrypted() *wire.Error {
 	return e
 }
 
-// checkCiphertext checks the algorithm that a parameter names. It refuses a ciphertext whose length is none that the pair
-// makes, so that a dry run finds it as well.
+// checkCiphertext checks the scheme s, which came from param, and rejects a ciphertext whose length is impossible for
+// the key pair. A dry run therefore detects a wrong length too.
 func (p *pairCall) checkCiphertext(param string, s crypto.EncryptionScheme, ciphertext []byte) error {
 	algorithm := p.pair.Algorithm()
 	if err := checkScheme(param, s, algorithm.EncryptionSchemes()); err != nil {
 		return err
 	}
-	least := algorithm.CiphertextBytes(s, 1)
-	oneLength := algorithm.CiphertextBytes(s, 2) == least // as RSA has
-	if len(ciphertext) < least || oneLength && len(ciphertext) != least {
+	minLength := algorithm.CiphertextBytes(s, 1)
+	oneLength := algorithm.CiphertextBytes(s, 2) == minLength // true for RSA
+	if len(ciphertext) < minLength || oneLength && len(ciphertext) != minLength {
 		return errNotDecrypted()
 	}
 	return nil
 }
 
-// decrypt decrypts a ciphertext of the request.
+// decrypt decrypts a ciphertext with the private key, and turns a decryption failure into an API error.
 func (p *pairCall) decrypt(s crypto.EncryptionScheme, ciphertext []byte) (crypto.Secret, error) {
 	plaintext, err := p.pair.Decrypt(s, ciphertext)
 	if errors.Is(err, crypto.ErrDecrypt) {
@@ -168,12 +173,13 @@ func (p *pairCall) decrypt(s crypto.EncryptionScheme, ciphertext []byte) (crypto
 	return plaintext, err
 }
 
-// readBase64 decodes a parameter whose length is checked, into scratch space, which is wiped.
+// readBase64 decodes a Base64 parameter into scratch space, which is wiped later. Parameter validation has already
+// checked its length.
 func (c *Call) readBase64(name string) ([]byte, error) {
 	text := c.Params.Value(name)
 	b, ok := decodeBase64(c.Scratch(len(text)/4*3), text)
 	if !ok {
-		return nil, wire.Invalid(name, errBase64)
+		return nil, wire.Invalid(name, reasonNotBase64)
 	}
 	return b, nil
 }

@@ -15,10 +15,10 @@ import (
 	"meridian/store/typo"
 )
 
-// A search that finds nothing tells an auditor that nothing happened. So a filter value that no record can have is an
-// error, and the usual other spellings are translated.
+// An empty search result tells an auditor that nothing happened. A filter value that no record can have is therefore an
+// error, and common alternative spellings are translated.
 
-// splitList returns the entries of a list with commas or blanks.
+// splitList splits a list at commas and white space.
 func splitList(list string) []string { return strings.Fields(strings.ReplaceAll(list, ",", " ")) }
 
 // AuditActions translates a list of actions or permissions, in any case, to the names that audit records have.
@@ -78,19 +78,19 @@ func unknownName(kind, name string, known []string) error {
 	return fmt.Errorf("there is no %s %.64q", kind, name)
 }
 
-// whoMembers returns the fields by which a record names any of some callers. A user called root or meridian is
-// user/root or user/meridian.
-func whoMembers(account string, callers []string) (members []string) {
+// callerFields returns the audit record fields that identify any of the callers. A user whose name is root or meridian
+// must be given as user/root or user/meridian.
+func callerFields(account string, callers []string) (fields []string) {
 	for _, who := range callers {
 		switch who {
 		case "root":
-			members = append(members, audit.Member("who", policy.RootARN(account)))
+			fields = append(fields, audit.Member("who", policy.RootARN(account)))
 		case cluster.Principal:
-			members = append(members, audit.Member("who", who))
+			fields = append(fields, audit.Member("who", who))
 		default:
 			user := policy.UserARN(account, strings.TrimPrefix(who, "user/"))
-			members = append(members, audit.Member("who", who), audit.Member("who", user), audit.Member("access_key", who))
+			fields = append(fields, audit.Member("who", who), audit.Member("who", user), audit.Member("access_key", who))
 		}
 	}
-	return members
+	return fields
 }

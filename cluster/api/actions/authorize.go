@@ -16,22 +16,23 @@ import (
 	"meridian/store/storepb"
 )
 
-// A user is judged as of a view: its access key, its policies and the key's terms. Permissions on a key are judged where the handler
-// finds the key, all others before the handler runs. The root is judged by nothing, and needs no view for it.
+// A user is authorized against one view, which supplies its access key, its policies, and the key's tags and policy.
+// The root user is always allowed and needs no view. The package documentation says where these checks run.
 
-// judging runs f, which does nothing but judge, on a view; for the root on nil.
-func (c *Call) judging(ctx context.Context, f func(*store.View) error) error {
+// withAuthView runs f, which must only check permissions, on a view. For the root user it passes a nil view.
+func (c *Call) withAuthView(ctx context.Context, f func(*store.View) error) error {
 	if c.Identity.Root {
 		return f(nil)
 	}
-	return c.service.cfg.Backend.ReadWith(ctx, c.Wanted, func(v *store.View) error {
-		c.Denial = nil // of a view that proved too old
+	return c.service.cfg.Backend.ReadWith(ctx, c.ReadOptions, func(v *store.View) error {
+		c.Denial = nil // left by an earlier attempt on a stale view
 		return f(v)
 	})
 }
 
-// confirmCaller takes the identity that a view has for the access key.
-func (c *Call) confirmCaller(v *store.View) error {
+// refreshCaller reloads the caller's identity from v, and fails if the access key is no longer usable. For a write it
+// also records the preconditions under which the command may be applied.
+func (c *Call) refreshCaller(v *store.View) error {
 	if c.Identity.Root {
 		return nil
 	}
@@ -39,29 +40,29 @@ func (c *Call) confirmCaller(v *store.View) error {
 	if err != nil {
 		return err
 	}
-	if refused := auth.Usable(id, c.Identity.AccessKeyID, c.Arrived); refused != nil {
-		return refused
+	if rejection := auth.Usable(id, c.Identity.AccessKeyID, c.Arrived); rejection != nil {
+		return rejection
 	}
 	c.Identity = id
-	if c.Action.Kind == protocol.KindWrite && c.grounds == nil { // as of the first view
-		c.grounds = &storepb.Grounds{AccessKeyId: id.AccessKeyID, User: id.UserName, Index: v.Index()}
+	if c.Action.Kind == protocol.KindWrite && c.preconditions == nil { // only the first view counts
+		c.preconditions = &storepb.Grounds{AccessKeyId: id.AccessKeyID, User: id.UserName, Index: v.Index()}
 	}
 	return nil
 }
 
-// authorizeAhead judges the permissions of the action that are not on a key.
-func (c *Call) authorizeAhead(v *store.View) error {
-	if err := c.confirmCaller(v); err != nil || c.Identity.Root {
+// authorizeNonKey checks all permissions of the action that are not on a key.
+func (c *Call) authorizeNonKey(v *store.View) error {
+	if err := c.refreshCaller(v); err != nil || c.Identity.Root {
 		return err
 	}
-	for _, need := range c.Action.Permissions {
-		switch need.Resource {
+	for _, permission := range c.Action.Permissions {
+		switch permission.Resource {
 		case protocol.ResourceKey:
 		case protocol.ResourceRegion:
-			c.Denial = &access.Denial{Action: need.Action, Resource: string(need.Resource), RootOnly: true}
-			return c.errDenied(need.Action, "the region: that is for the root alone")
+			c.Denial = &access.Denial{Action: permission.Action, Resource: string(permission.Resource), RootOnly: true}
+			return c.errDenied(permission.Action, "the region: that is for the root alone")
 		default:
-			if err := c.authorize(v, need.Action, c.resource(need.Resource)); err != nil {
+			if err := c.authorize(v, permission.Action, c.resourceARN(permission.Resource)); err != nil {
 				return err
 			}
 		}
@@ -69,15 +70,15 @@ func (c *Call) authorizeAhead(v *store.View) error {
 	return nil
 }
 
-// resource puts what the request names in place of the words of a form.
-func (c *Call) resource(form protocol.Resource) string {
+// resourceARN returns the ARN for a resource form, with the placeholders filled in from the region and the request.
+func (c *Call) resourceARN(form protocol.Resource) string {
 	switch form {
 	case protocol.ResourceAlias:
-		return c.arn("", c.value("AliasName"))
+		return c.ARN("", c.param("AliasName"))
 	case protocol.ResourceUser:
 		return c.userResource(c.userName())
 	case protocol.ResourcePolicy:
-		return c.policyResource(c.value(paramPolicyName), c.isSystemPolicy())
+		return c.policyResource(c.param(paramPolicyName), c.isSystemPolicy())
 	}
 	return strings.Replace(strings.Replace(string(form), "REGION", c.service.cfg.RegionID, 1), "ACCOUNT", c.service.cfg.Account, 1)
 }
@@ -93,86 +94,93 @@ func (c *Call) policyResource(name string, system bool) string {
 	return "acs:ram:*:" + c.service.cfg.Account + ":policy/" + name
 }
 
-// authorize judges an action on what is no key.
+// authorize checks a permission on a resource other than a specific key, so no key policy applies.
 func (c *Call) authorize(v *store.View, action, resource string) error {
 	return c.authorizeTagged(v, action, resource, nil)
 }
 
+// authorizeTagged is like Authorize, with tags for the policies' conditions to test.
 func (c *Call) authorizeTagged(v *store.View, action, resource string, tags map[string]string) error {
-	if err := c.confirmCaller(v); err != nil || c.Identity.Root {
+	if err := c.refreshCaller(v); err != nil || c.Identity.Root {
 		return err
 	}
-	if r := c.request(action, resource, tags); !policy.Allowed(&r, c.Identity.Policies, nil) {
-		c.noteDenial(&r, crypto.KeyID{}, nil)
+	if r := c.policyRequest(action, resource, tags); !policy.Allowed(&r, c.Identity.Policies, nil) {
+		c.recordDenial(&r, crypto.KeyID{}, nil)
 		return c.errDenied(action, resource)
 	}
 	return nil
 }
 
-// authorizeKey judges an action on a key, whether it exists or not. If the caller named it by an alias, so does the refusal.
+// authorizeKey checks a permission on a key, whether or not the key exists. If the caller named the key by an alias,
+// the error names the alias and not the key's ID.
 func (c *Call) authorizeKey(v *store.View, action string, id crypto.KeyID, alias string) error {
 	if c.Identity.Root {
 		return nil
 	}
 	terms, err := v.Terms(id)
-	if err = cmp.Or(err, c.confirmCaller(v)); err != nil {
+	if err = cmp.Or(err, c.refreshCaller(v)); err != nil {
 		return err
 	}
-	r := c.request(action, c.keyARN(id), terms.Tags)
+	r := c.policyRequest(action, c.keyARN(id), terms.Tags)
 	if policy.Allowed(&r, c.Identity.Policies, terms.Policy) {
-		if c.grounds != nil {
-			c.grounds.KeyIds = append(c.grounds.KeyIds, idBytes(id))
+		if c.preconditions != nil {
+			c.preconditions.KeyIds = append(c.preconditions.KeyIds, idBytes(id))
 		}
 		return nil
 	}
-	c.noteDenial(&r, id, terms.Policy)
+	c.recordDenial(&r, id, terms.Policy)
 	if alias != "" {
 		return c.errDenied(action, keyBehind(alias))
 	}
 	return c.errDenied(action, r.Resource)
 }
 
-// maySee is authorizeKey for a part of an answer, which is left out and not refused.
-func (c *Call) maySee(v *store.View, action string, id crypto.KeyID) (bool, error) {
-	return c.unlessDenied(c.authorizeKey(v, action, id, ""))
+// isAllowedOnKey is like AuthorizeKey, but reports a denial as false. It is for parts of a response that are omitted if
+// the caller may not see them.
+func (c *Call) isAllowedOnKey(v *store.View, action string, id crypto.KeyID) (bool, error) {
+	return c.denialAsFalse(c.authorizeKey(v, action, id, ""))
 }
 
-func (c *Call) unlessDenied(verdict error) (allowed bool, _ error) {
+// denialAsFalse converts the result of an authorization check: a denial becomes false without an error, and is not
+// recorded in the call.
+func (c *Call) denialAsFalse(authErr error) (allowed bool, _ error) {
 	c.Denial = nil
-	if errors.Is(verdict, &wire.Error{Code: protocol.CodeForbiddenNoPermission}) {
+	if errors.Is(authErr, &wire.Error{Code: protocol.CodeForbiddenNoPermission}) {
 		return false, nil
 	}
-	return verdict == nil, verdict
+	return authErr == nil, authErr
 }
 
-func (c *Call) request(action, resource string, tags map[string]string) policy.Request {
+// policyRequest builds the input for policy evaluation. For ReEncryptFrom, conditions see the source's encryption
+// context.
+func (c *Call) policyRequest(action, resource string, tags map[string]string) policy.Request {
 	r := policy.Request{
 		User: c.Identity.UserID, UserName: c.Identity.UserName, Action: action, Resource: resource,
 		Source: c.Source, Time: c.Arrived, Secure: c.Secure, Tags: tags,
 	}
-	given := &c.crypto.context
+	parsed := &c.crypto.context
 	switch action {
 	case policy.ActionExportDataKey:
 		r.DecryptAction = policy.ActionDecrypt
 	case policy.ActionReEncryptFrom:
-		given = &c.crypto.source
+		parsed = &c.crypto.sourceContext
 		r.DecryptAction = policy.ActionDecrypt
 		if c.Params.Value(paramSourceAlgorithm) != "" {
 			r.DecryptAction = policy.ActionAsymmetricDecrypt
 		}
 	}
-	r.Context = meant(given.Context)
+	r.Context = contextForPolicy(parsed.Context)
 	return r
 }
 
-// keyBehind names a key in a denial without revealing its id. The alias's ARN would mislead: a policy that names it
-// never matches a use of the key.
+// keyBehind names a key in a denial without revealing its ID. The alias's ARN would mislead, because a policy that
+// names that ARN never matches a use of the key.
 func keyBehind(alias string) string { return "the key behind " + alias }
 
-// noteDenial keeps the first of a batch.
-func (c *Call) noteDenial(r *policy.Request, key crypto.KeyID, ofKey *policy.Policy) {
+// recordDenial records why a permission was denied, for ExplainRefusal. In a batch, only the first denial is kept.
+func (c *Call) recordDenial(r *policy.Request, key crypto.KeyID, keyPolicy *policy.Policy) {
 	if c.Denial == nil {
-		c.Denial = &access.Denial{Action: r.Action, Resource: excerpt(r.Resource), Key: key, Reason: policy.Explain(r, c.Identity.Policies, ofKey)}
+		c.Denial = &access.Denial{Action: r.Action, Resource: excerpt(r.Resource), Key: key, Reason: policy.Explain(r, c.Identity.Policies, keyPolicy)}
 		c.Denial.Text = excerpt(c.Denial.Text)
 		for i, mismatch := range c.Denial.Mismatch {
 			c.Denial.Mismatch[i] = excerpt(mismatch)
@@ -180,20 +188,21 @@ func (c *Call) noteDenial(r *policy.Request, key crypto.KeyID, ofKey *policy.Pol
 	}
 }
 
-// excerpt is a copy that is short enough to be kept by the thousand.
+// excerpt returns a copy of text that is truncated to about a kilobyte, so that thousands can be kept in memory.
 func excerpt(text string) string {
-	const most = 1024
-	if len(text) > most {
-		return strings.ToValidUTF8(text[:most], "") + "…"
+	const maxBytes = 1024
+	if len(text) > maxBytes {
+		return strings.ToValidUTF8(text[:maxBytes], "") + "…"
 	}
 	return strings.Clone(text)
 }
 
-// errDenied is all that the caller is told: nothing of policies, or of whether the resource exists.
+// errDenied builds the error for a denied permission. It reveals nothing about policies or about whether the resource
+// exists.
 func (c *Call) errDenied(action, resource string) error {
 	code := protocol.CodeForbiddenNoPermission
 	switch {
-	case c.dryRun():
+	case c.isDryRun():
 		code = protocol.CodeAccessDeniedError
 	case c.Action.Version == protocol.RAMVersion:
 		code = protocol.CodeNoPermission

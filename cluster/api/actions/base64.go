@@ -7,13 +7,13 @@ import (
 	"meridian/cluster/api/wire"
 )
 
-// strictBase64 refuses set bits after the end. It still skips CR and LF, which decodeBase64 refuses.
+// strictBase64 rejects non-zero padding bits. It still skips CR and LF, which DecodeBase64 rejects.
 var strictBase64 = base64.StdEncoding.Strict()
 
-// errBase64 is the fault of a text that is not padded standard Base64.
-const errBase64 = "it must be standard Base64 with padding and without line breaks"
+// reasonNotBase64 is the reason given for a value that is not padded standard Base64.
+const reasonNotBase64 = "it must be standard Base64 with padding and without line breaks"
 
-// decodedLen returns how many bytes a padded Base64 text of the right length holds, or -1.
+// decodedLen returns how many bytes a padded Base64 text decodes to, or -1 if its length is not a multiple of four.
 func decodedLen(text string) int {
 	if len(text)%4 != 0 {
 		return -1
@@ -28,12 +28,13 @@ func decodedLen(text string) int {
 	return n
 }
 
-// base64Fault checks the length that a text will have decoded, before anything is decoded. decodeBase64 checks the rest.
-func base64Fault(value string, low, high int64) string {
+// base64Problem checks the decoded length of a value without decoding it, and returns the problem or "". DecodeBase64
+// checks the rest.
+func base64Problem(value string, low, high int64) string {
 	n := int64(decodedLen(value))
 	switch {
 	case n < 0:
-		return errBase64
+		return reasonNotBase64
 	case n < low:
 		return "it must hold " + decimal(low) + " byte or more"
 	case high > 0 && n > high:
@@ -42,8 +43,8 @@ func base64Fault(value string, low, high int64) string {
 	return ""
 }
 
-// decodeBase64 appends what a padded standard Base64 text holds to dst, whose spare room may be written to even when the
-// text is refused. The package skips line breaks; a text with some in it holds fewer bytes than its length says.
+// decodeBase64 decodes padded standard Base64 and appends the result to dst. It may write to the spare capacity of dst
+// even if it fails. Line breaks, which encoding/base64 skips, are detected by the result being shorter than expected.
 func decodeBase64(dst []byte, text string) ([]byte, bool) {
 	out, err := strictBase64.AppendDecode(dst, wire.BytesOf(text))
 	if err != nil || len(out)-len(dst) != decodedLen(text) {

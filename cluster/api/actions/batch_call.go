@@ -12,87 +12,91 @@ import (
 	"meridian/store"
 )
 
-// batchCall is a batch action on one view of the state. Rows are judged one by one: what is wrong with one is its outcome
-// and stops no other. What is wrong with the node or the caller is the answer to the whole call.
+// batchCall is a batch action that runs on one view. Rows are processed independently: a problem with a row becomes
+// that row's outcome, while a problem with the node or the caller fails the whole call. Methods that return both a
+// *wire.Error and an error use the first for the row and the second for the call.
 type batchCall struct {
 	*cryptoCall
 	view    *store.View
-	ciphers map[versionName]readyRow
-	tally   rowTally
+	ciphers map[versionCacheKey]cachedCipher
+	counts  rowCounts
 	tags    *crypto.DataKeyTags
-	room    []byte // for one data key, wiped after use
+	buffer  []byte // holds one data key; wiped after use
 }
 
-// versionName names a key version, and readyRow is what was found of it for all rows that need it. What the header of a
-// blob says of the algorithm is part of the name: nobody vouches for it, and one row must not decide for the others.
-type versionName struct {
+// versionCacheKey identifies a key version in a batch's cache. It includes the algorithm from the blob's header,
+// because the header is not authenticated yet and one row must not affect the outcome of others.
+type versionCacheKey struct {
 	key       crypto.KeyID
 	version   crypto.VersionID
 	algorithm crypto.Algorithm
 }
 
-type readyRow struct {
+// cachedCipher is the cached result of looking up a key version: its cipher, or the error for all rows that need it.
+type cachedCipher struct {
 	key    *store.Key
 	cipher crypto.Cipher
 	err    *wire.Error
 }
 
-// onRows does a batch action on one view of the state.
-func (c *Call) onRows(ctx context.Context, work func(*batchCall) error) error {
-	return c.largeRead(ctx, func() error { return c.doRows(ctx, work) })
+// runBatch runs a batch action on one view, in a slot of the asymmetric queue.
+func (c *Call) runBatch(ctx context.Context, work func(*batchCall) error) error {
+	return c.runLargeRead(ctx, func() error { return c.runBatchOnView(ctx, work) })
 }
 
-func (c *Call) doRows(ctx context.Context, work func(*batchCall) error) error {
+func (c *Call) runBatchOnView(ctx context.Context, work func(*batchCall) error) error {
 	w := c.crypto
-	b := &batchCall{cryptoCall: w, room: c.Scratch(protocol.MaxPlaintext)}
-	defer func() { clear(b.room[:cap(b.room)]) }()
-	return w.onOneView(ctx, func(_ *cryptoCall, v *store.View) error {
-		// A second view may show keys in other states.
+	b := &batchCall{cryptoCall: w, buffer: c.Scratch(protocol.MaxPlaintext)}
+	defer func() { clear(b.buffer[:cap(b.buffer)]) }()
+	return w.runOnView(ctx, func(_ *cryptoCall, v *store.View) error {
+		// Start afresh, because keys may be in other states if the work is repeated on a newer view.
 		b.view = v
-		b.ciphers = map[versionName]readyRow{}
-		b.tally = rowTally{}
-		defer b.tally.record(c.Record)
-		defer func() { b.tags.Wipe() }() // those of this try
-		if err := c.confirmCaller(v); err != nil {
+		b.ciphers = map[versionCacheKey]cachedCipher{}
+		b.counts = rowCounts{}
+		defer b.counts.record(c.Record)
+		defer func() { b.tags.Wipe() }() // the tags of this attempt
+		if err := c.refreshCaller(v); err != nil {
 			return err
 		}
 		return work(b)
 	})
 }
 
-// rowError tells what is wrong with a row apart from what is wrong with the node, which is returned as it is.
+// rowError returns err as the row's error or, if the node failed or is overloaded, as the call's error.
 func (b *batchCall) rowError(err error) (*wire.Error, error) {
-	e := apiError(b.Call, err)
+	e := toAPIError(b.Call, err)
 	if e.Status >= http.StatusInternalServerError || e.Status == http.StatusTooManyRequests {
 		return nil, err
 	}
-	if e.Code == protocol.CodeForbiddenNoPermission { // a row has no Recommend, and no request id of its own
+	// a row has no Recommend field and no request ID of its own
+	if e.Code == protocol.CodeForbiddenNoPermission {
 		e.Message += " " + e.Recommend
 	}
 	return e, nil
 }
 
-// authorizeRow comes before anything that rows of one key share, for each has its own context.
-func (b *batchCall) authorizeRow(id crypto.KeyID, sealing crypto.Context) error {
-	b.context.Context = sealing
+// authorizeRow checks the permission for one row. The result cannot be cached by key, because each row has its own
+// encryption context.
+func (b *batchCall) authorizeRow(id crypto.KeyID, encContext crypto.Context) error {
+	b.context.Context = encContext
 	return b.authorizeKey(b.view, b.Action.Permissions[0].Action, id, "")
 }
 
-// opening returns the cipher that opens a blob, with the refusal of its row if there is none.
-func (b *batchCall) opening(blob *crypto.Blob, sealing crypto.Context) (crypto.Cipher, *wire.Error, error) {
-	err := b.ownBlob(blob)
+// decryptionCipher authorizes a row and returns the cipher that decrypts its blob.
+func (b *batchCall) decryptionCipher(blob *crypto.Blob, encContext crypto.Context) (crypto.Cipher, *wire.Error, error) {
+	err := b.checkBlobRegion(blob)
 	if err == nil {
-		err = b.authorizeRow(blob.KeyID, sealing)
+		err = b.authorizeRow(blob.KeyID, encContext)
 	}
 	if err != nil {
-		refused, err := b.rowError(err)
-		return nil, refused, err
+		rejection, err := b.rowError(err)
+		return nil, rejection, err
 	}
-	name := versionName{blob.KeyID, blob.VersionID, blob.Algorithm}
+	name := versionCacheKey{blob.KeyID, blob.VersionID, blob.Algorithm}
 	found, ok := b.ciphers[name]
 	if !ok {
 		b.blob = *blob
-		found.key, found.cipher, err = b.openingKey(b.view, b.Action.Permissions[0])
+		found.key, found.cipher, err = b.findDecryptionKey(b.view, b.Action.Permissions[0])
 		if err != nil {
 			found.err, err = b.rowError(err)
 			if err != nil {
@@ -104,17 +108,18 @@ func (b *batchCall) opening(blob *crypto.Blob, sealing crypto.Context) (crypto.C
 	return found.cipher, found.err, nil
 }
 
-// sealing returns the cipher of the primary version of a key, with the refusal of its row if there is none.
-func (b *batchCall) sealing(id crypto.KeyID, sealing crypto.Context) (readyRow, error) {
-	if err := b.authorizeRow(id, sealing); err != nil {
-		refused, err := b.rowError(err)
-		return readyRow{err: refused}, err
+// encryptionCipher authorizes a row and returns the cipher of the key's primary version. The row's error, if any, is in
+// the result.
+func (b *batchCall) encryptionCipher(id crypto.KeyID, encContext crypto.Context) (cachedCipher, error) {
+	if err := b.authorizeRow(id, encContext); err != nil {
+		rejection, err := b.rowError(err)
+		return cachedCipher{err: rejection}, err
 	}
-	name := versionName{key: id} // under which no blob's version is
+	name := versionCacheKey{key: id} // the zero version stands for the primary one
 	if found, ok := b.ciphers[name]; ok {
 		return found, nil
 	}
-	found, err := b.findSealing(id)
+	found, err := b.findEncryptionCipher(id)
 	if err != nil {
 		found.err, err = b.rowError(err)
 		if err != nil {
@@ -125,90 +130,90 @@ func (b *batchCall) sealing(id crypto.KeyID, sealing crypto.Context) (readyRow, 
 	return found, nil
 }
 
-func (b *batchCall) findSealing(id crypto.KeyID) (found readyRow, err error) {
-	found.key, err = b.existingKey(b.view, id)
+func (b *batchCall) findEncryptionCipher(id crypto.KeyID) (found cachedCipher, err error) {
+	found.key, err = b.loadKey(b.view, id)
 	if err != nil {
 		return found, err
 	}
-	if err := b.checkKey(found.key); err != nil {
+	if err := b.checkSymmetricKey(found.key); err != nil {
 		return found, err
 	}
 	found.cipher, err = b.service.cfg.Backend.Cipher(b.view, found.key, found.key.PrimaryVersion)
 	return found, err
 }
 
-// sealedRow reads a row with a blob and its context.
-func sealedRow(r *batch.Reader) (blob crypto.Blob, sealing crypto.Context, refused *wire.Error) {
+// readBlobRow reads a row that consists of a blob and its encryption context.
+func readBlobRow(r *batch.Reader) (blob crypto.Blob, encContext crypto.Context, rejection *wire.Error) {
 	raw := r.Bytes()
 	canonical := r.Bytes()
 	blob, err := crypto.ParseBlob(raw)
 	if err != nil {
-		return blob, sealing, errBlob()
+		return blob, encContext, errInvalidBlob()
 	}
-	sealing, err = crypto.ParseCanonicalContext(canonical)
-	return blob, sealing, contextRefusal("EncryptionContext", err)
+	encContext, err = crypto.ParseCanonicalContext(canonical)
+	return blob, encContext, contextParamError("EncryptionContext", err)
 }
 
-// openRow opens a blob of a row into the room for one data key. A dry run stops short of that.
-func (b *batchCall) openRow(blob *crypto.Blob, sealing crypto.Context) ([]byte, *wire.Error, error) {
-	x, refused, err := b.opening(blob, sealing)
-	if refused != nil || err != nil || b.dryRun() {
-		return nil, refused, err
+// decryptRow decrypts a row's blob into b.buffer. A dry run stops before decrypting.
+func (b *batchCall) decryptRow(blob *crypto.Blob, encContext crypto.Context) ([]byte, *wire.Error, error) {
+	x, rejection, err := b.decryptionCipher(blob, encContext)
+	if rejection != nil || err != nil || b.isDryRun() {
+		return nil, rejection, err
 	}
-	plaintext, err := blob.Open(b.room[:0], x, sealing)
+	plaintext, err := blob.Open(b.buffer[:0], x, encContext)
 	if err != nil {
-		return nil, errBlob(), nil
+		return nil, errInvalidBlob(), nil
 	}
 	return plaintext, nil, nil
 }
 
-// openRows hands the data key of each row with a blob to work, or why the row was refused: also a text, if what is opened is
-// carried away. Of a dry run the first refusal is the answer to the whole call.
-func (b *batchCall) openRows(r *batch.Reader, carried bool, work func(row int, dataKey []byte, refused *wire.Error)) error {
+// decryptRows decrypts each row and calls work with the data key or the row's error. If the plaintexts are exported, a
+// blob that holds text is rejected. A dry run does not call work, and fails the whole call with the first row error.
+func (b *batchCall) decryptRows(r *batch.Reader, exported bool, work func(row int, dataKey []byte, rejection *wire.Error)) error {
 	for rows := 0; r.More(); {
 		if err := countRow(&rows); err != nil {
 			return err
 		}
-		blob, sealing, refused := sealedRow(r)
+		blob, encContext, rejection := readBlobRow(r)
 		if r.Err() != nil {
 			break
 		}
-		if refused == nil && carried && blob.Text {
-			refused = wire.NewError(protocol.CodeUnsupportedOperation, b.Action.Name, holdsText)
+		if rejection == nil && exported && blob.Text {
+			rejection = wire.NewError(protocol.CodeUnsupportedOperation, b.Action.Name, reasonTextBlob)
 		}
 		var dataKey []byte
-		if refused == nil {
+		if rejection == nil {
 			var err error
-			dataKey, refused, err = b.openRow(&blob, sealing)
+			dataKey, rejection, err = b.decryptRow(&blob, encContext)
 			if err != nil {
 				return err
 			}
 		}
-		if blob.Region != "" { // else it names no key
-			b.tally.count(blob.KeyID, blob.VersionID, refused)
+		if blob.Region != "" { // otherwise the blob could not be parsed and names no key
+			b.counts.count(blob.KeyID, blob.VersionID, rejection)
 		}
 		switch {
-		case !b.dryRun():
-			work(rows-1, dataKey, refused)
-		case refused != nil:
-			return refused
+		case !b.isDryRun():
+			work(rows-1, dataKey, rejection)
+		case rejection != nil:
+			return rejection
 		}
 	}
 	return b.finish(r)
 }
 
-// finish ends a batch: a dry run that came so far would have succeeded.
+// finish checks that the body was well formed. A dry run that gets this far would have succeeded.
 func (b *batchCall) finish(r *batch.Reader) error {
 	switch {
 	case r.Err() != nil:
 		return errMalformedRows()
-	case b.dryRun():
+	case b.isDryRun():
 		return errDryRun()
 	}
 	return nil
 }
 
-// countRow counts the rows of a body.
+// countRow increments *rows and enforces the limit of rows in a body.
 func countRow(rows *int) error {
 	*rows++
 	if *rows > batch.MaxRows {
@@ -217,13 +222,14 @@ func countRow(rows *int) error {
 	return nil
 }
 
-// errMalformedRows says that a body is not of the form that the action takes.
+// errMalformedRows rejects a body that does not have the format that the action expects.
 func errMalformedRows() *wire.Error { return wire.Unreadable("the body is cut short or malformed") }
 
-func (c *Call) transportVersion() uint32 { return uint32(c.integer(paramTransportVersion)) }
+func (c *Call) transportVersion() uint32 { return uint32(c.intParam(paramTransportVersion)) }
 
-// openMessage opens what another region sealed for this one.
-func (c *Call) openMessage(v *store.View, r *batch.Reader, purpose crypto.JourneyPurpose) (crypto.Secret, error) {
+// decryptMessage reads the next message from r and decrypts it with this region's transport key. The message must be
+// bound to the region in From, to this region, and to purpose.
+func (c *Call) decryptMessage(v *store.View, r *batch.Reader, purpose crypto.JourneyPurpose) (crypto.Secret, error) {
 	message := r.Message()
 	if r.Err() != nil {
 		return nil, errMalformedRows()
@@ -235,8 +241,8 @@ func (c *Call) openMessage(v *store.View, r *batch.Reader, purpose crypto.Journe
 	if err != nil {
 		return nil, err
 	}
-	journey := crypto.Journey{From: c.Params.Value(paramFrom), To: c.service.cfg.RegionID, Version: c.transportVersion(), Purpose: purpose}
-	plaintext, err := k.Open(journey, message)
+	transfer := crypto.Journey{From: c.Params.Value(paramFrom), To: c.service.cfg.RegionID, Version: c.transportVersion(), Purpose: purpose}
+	plaintext, err := k.Open(transfer, message)
 	if err != nil {
 		return nil, wire.Unreadable("the message does not open under the transport key: it is damaged, of another region, or for another one or another version")
 	}

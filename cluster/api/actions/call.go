@@ -13,53 +13,54 @@ import (
 	"meridian/store/storepb"
 )
 
-// Call is one authenticated request on its way to an answer. It, its parameters and its scratch space are wiped and used
-// again as soon as the action has returned: keep nothing of it.
+// Call holds an authenticated request and its response. A Call is reused: its parameters and scratch space are wiped as
+// soon as the action returns, so a handler must not keep references to them.
 type Call struct {
 	auth.Caller
-	RequestID string // lower-case UUID
-	Action    *Action
-	Params    wire.Params
-	Body      []byte // rows of a batch action, see package batch; nil for every other
-	Index     uint64 // index of the view that was answered from, sent as X-Meridian-Index; zero: of the node's state
-	Wanted    cluster.ReadOptions
-	Answer    *wire.Answer
-	Stream    io.ReadCloser  // is the answer, if the action sets it; who sends it closes it
-	Denial    *access.Denial // the permission that was missing
-	Record    *audit.Record  // it outlasts Wipe
+	RequestID   string // lower-case UUID
+	Action      *Action
+	Params      wire.Params
+	Body        []byte              // the rows of a batch action (see package batch), otherwise nil
+	Index       uint64              // log index for X-Meridian-Index; zero means the node's applied index
+	ReadOptions cluster.ReadOptions // the consistency that the request's headers ask for
+	Response    *wire.Answer
+	Stream      io.ReadCloser  // if set, replaces Response; the sender closes it
+	Denial      *access.Denial // the permission that was denied, if any
+	Record      *audit.Record  // the audit record, which Wipe does not clear
 
-	grounds *storepb.Grounds // of a user's write
-	crypto  *cryptoCall      // for what uses key material
-	service *Service
-	scratch []byte
-	retired [][]byte // scratch that became too small, still to be wiped
+	crypto *cryptoCall // the state of an action that uses key material
+
+	preconditions *storepb.Grounds // the state under which a user's write was authorized
+	service       *Service
+	scratch       []byte
+	retired       [][]byte // outgrown scratch buffers that still have to be wiped
 }
 
-// NewCall makes a call for one request after the other, with Wipe between them.
-func (s *Service) NewCall(answer *wire.Answer) *Call {
-	c := &Call{Answer: answer, Record: new(audit.Record), service: s}
+// NewCall returns a Call that can serve one request after another, with a call of Wipe in between.
+func (s *Service) NewCall(respond *wire.Answer) *Call {
+	c := &Call{Response: respond, Record: new(audit.Record), service: s}
 	c.crypto = newCryptoCall(c)
 	return c
 }
 
-// Owner is who the call's share of the node is counted for.
+// Owner returns the user or access key to which the call's use of the node's resources is charged.
 func (c *Call) Owner() share.Owner { return c.Identity.Owner }
 
-// Size is the memory of the scratch space.
+// Size returns the capacity of the scratch space in bytes.
 func (c *Call) Size() int { return cap(c.scratch) }
 
-// Wipe clears all but the answer and the record.
+// Wipe zeroes the scratch space and resets the call for reuse. It leaves the response and the audit record alone.
 func (c *Call) Wipe() {
 	wire.Wipe(&c.scratch)
 	for _, b := range c.retired {
 		clear(b)
 	}
 	*c.crypto = cryptoCall{Call: c, onView: c.crypto.onView}
-	*c = Call{Answer: c.Answer, Record: c.Record, crypto: c.crypto, service: c.service, scratch: c.scratch}
+	*c = Call{Response: c.Response, Record: c.Record, crypto: c.crypto, service: c.service, scratch: c.scratch}
 }
 
-// Scratch returns an empty slice with room for n bytes that no other part of the request uses. It is wiped when the
-// action has returned.
+// Scratch returns an empty slice with capacity n that no other part of the request uses. It is wiped when the action
+// has returned.
 func (c *Call) Scratch(n int) []byte {
 	at := len(c.scratch)
 	if cap(c.scratch)-at < n {
@@ -71,8 +72,9 @@ func (c *Call) Scratch(n int) []byte {
 	return c.scratch[at : at : at+n]
 }
 
-// ownParams copies the parameters out of the buffer that is going to be wiped, into one string.
-func (c *Call) ownParams() {
+// copyParams copies the parameters and the nonce out of the request's buffer, which will be wiped, with a single
+// allocation.
+func (c *Call) copyParams() {
 	size := 0
 	for i := range c.Params {
 		size += len(c.Params[i].Name) + len(c.Params[i].Value)

@@ -54,7 +54,7 @@ func TestScratchIsWiped(t *testing.T) {
 func TestTagTokensHaveOneLength(t *testing.T) {
 	c, lengths := newTestService(t).testCall("ListTagResources", "root"), map[int]bool{}
 	for _, tagKey := range []string{"a", strings.Repeat("𠀀", maxTagKeyChars)} {
-		token, err := c.tagToken(store.TagPosition{TagKey: tagKey})
+		token, err := c.newTagToken(store.TagPosition{TagKey: tagKey})
 		if lengths[len(token)] = true; err != nil || len(lengths) != 1 {
 			t.Errorf("lengths %v: %v", lengths, err)
 		}
@@ -70,14 +70,14 @@ func TestPanicInTurn(t *testing.T) {
 		var log bytes.Buffer
 		counted := 0
 		s := &Service{cfg: Config{Logger: slog.New(slog.NewTextHandler(&log, nil)), Panicked: func() { counted++ }}}
-		one, c := &turns{Queue: share.Queue{Slots: 1, Places: 1, Patience: time.Hour}}, s.testCall("AsymmetricSign", "root")
+		one, c := &workQueue{Queue: share.Queue{Slots: 1, Places: 1, Patience: time.Hour}}, s.testCall("AsymmetricSign", "root")
 		go one.Do(t.Context(), "other", func() { time.Sleep(time.Second) })
 		synctest.Wait()
-		err := c.inTurn(t.Context(), one, c.Owner(), func() error { panic("canary") })
+		err := c.runQueued(t.Context(), one, c.Owner(), func() error { panic("canary") })
 		if !errors.Is(err, wire.Internal("")) || counted != 1 || strings.Contains(log.String(), "canary") || !strings.Contains(log.String(), "TestPanicInTurn") {
 			t.Errorf("%v, counted %d, log %s", err, counted, &log)
 		}
-		if err := c.inTurn(t.Context(), one, c.Owner(), func() error { return nil }); err != nil {
+		if err := c.runQueued(t.Context(), one, c.Owner(), func() error { return nil }); err != nil {
 			t.Errorf("afterwards: %v", err)
 		}
 	})
@@ -91,11 +91,11 @@ func (behind) ReadWith(context.Context, cluster.ReadOptions, func(*store.View) e
 }
 
 func TestWaitingForAnIndexTakesNoSlot(t *testing.T) {
-	s := &Service{cfg: Config{Backend: behind{}}, asymmetric: new(turns)} // which refuse everybody
+	s := &Service{cfg: Config{Backend: behind{}}, asymmetric: new(workQueue)} // which refuse everybody
 	for _, name := range []string{"ImportDataKeys", "TagDataKeys", "DescribeKeys"} {
 		for index, want := range map[uint64]error{0: wire.Throttled("", 0), 1 << 60: cluster.ErrBehind} {
 			c := s.testCall("", "root")
-			c.Action, c.Wanted.MinIndex = meridianByName[name], index
+			c.Action, c.ReadOptions.MinIndex = meridianByName[name], index
 			if err := c.Action.Handle(t.Context(), c); !errors.Is(err, want) {
 				t.Errorf("%s from index %d: %v", name, index, err)
 			}

@@ -12,13 +12,13 @@ import (
 	"meridian/store/typo"
 )
 
-// checkParams checks the parameters of a request against the action's table entry: presence, type, limits and
-// enumerations. It returns nil or MissingParameter, InvalidParameter, UnsupportedOperation, Unsupported.Alias and,
-// for a dry run, ValidationError in place of the first two. Unknown parameters are ignored.
+// checkParams validates a request's parameters against the action's specs: presence, type, limits and enumerations. It
+// returns nil, MissingParameter, InvalidParameter, UnsupportedOperation or Unsupported.Alias. For a dry run,
+// ValidationError replaces the first two. Unknown parameters are ignored.
 func checkParams(a *Action, p wire.Params) *wire.Error {
 	for i := range a.Params {
 		if err := checkParam(a, &a.Params[i], p); err != nil {
-			return dryRunRefusal(a, p, err)
+			return asDryRunError(a, p, err)
 		}
 	}
 	return nil
@@ -26,7 +26,9 @@ func checkParams(a *Action, p wire.Params) *wire.Error {
 
 // checkParam checks one parameter of a request.
 func checkParam(a *Action, spec *ParamSpec, p wire.Params) *wire.Error {
-	if spec.OnlyIf != "" && !isTrue(p.Value(spec.OnlyIf)) || spec.Unless != "" && p.Value(spec.Unless) != "" {
+	switchedOff := spec.OnlyIf != "" && !isTrue(p.Value(spec.OnlyIf))
+	overridden := spec.Unless != "" && p.Value(spec.Unless) != ""
+	if switchedOff || overridden {
 		return nil
 	}
 	value, sent := p.Get(spec.Name)
@@ -44,14 +46,14 @@ func checkParam(a *Action, spec *ParamSpec, p wire.Params) *wire.Error {
 		}
 		return nil
 	}
-	if spec.Refused != "" {
-		return wire.NewError(protocol.CodeUnsupportedOperation, a.Name, spec.Refused)
+	if spec.UnsupportedReason != "" {
+		return wire.NewError(protocol.CodeUnsupportedOperation, a.Name, spec.UnsupportedReason)
 	}
-	if spec.Unserved != "" {
-		return wire.Invalid(spec.Name, spec.Unserved)
+	if spec.InvalidReason != "" {
+		return wire.Invalid(spec.Name, spec.InvalidReason)
 	}
-	if reason := valueFault(spec, value); reason != "" {
-		return errInvalid(a, spec, value, reason)
+	if reason := valueProblem(spec, value); reason != "" {
+		return errInvalidValue(a, spec, value, reason)
 	}
 	if spec.Type == TypeKeyID && !spec.Alias && isAlias(value) {
 		return wire.NewError(protocol.CodeUnsupportedAlias, a.Name)
@@ -59,8 +61,9 @@ func checkParam(a *Action, spec *ParamSpec, p wire.Params) *wire.Error {
 	return nil
 }
 
-// valueFault says what is wrong with a value, empty if nothing is. It never repeats the value.
-func valueFault(spec *ParamSpec, value string) string {
+// valueProblem returns why a value does not satisfy spec, or "" if it does. The reason never quotes the value, which
+// may be a secret.
+func valueProblem(spec *ParamSpec, value string) string {
 	if len(spec.Enum) > 0 {
 		if slices.Contains(spec.Enum, value) {
 			return ""
@@ -69,28 +72,28 @@ func valueFault(spec *ParamSpec, value string) string {
 	}
 	switch spec.Type {
 	case TypeString:
-		return cmp.Or(nameFault(spec, value), textFault(value, spec.Max))
+		return cmp.Or(charactersProblem(spec, value), textProblem(value, spec.Max))
 	case TypeInteger:
-		return wholeFault(value, spec.Min, spec.Max, math.MaxInt32)
+		return integerProblem(value, spec.Min, spec.Max, math.MaxInt32)
 	case TypeLong:
-		return wholeFault(value, spec.Min, spec.Max, math.MaxInt64)
+		return integerProblem(value, spec.Min, spec.Max, math.MaxInt64)
 	case TypeBoolean:
 		if !isTrue(value) && !strings.EqualFold(value, "false") {
 			return "it must be true or false"
 		}
 	case TypeBase64:
-		if spec.OrText {
-			return "" // the handler knows which it is once it has decoded it
+		if spec.AllowText {
+			return "" // the handler finds out whether it is Base64 or text
 		}
-		return base64Fault(value, spec.Min, spec.Max)
+		return base64Problem(value, spec.Min, spec.Max)
 	case TypeJSON, TypeContext:
-		return tooLong(len(value), spec.Max, "bytes")
+		return lengthProblem(len(value), spec.Max, "bytes")
 	case TypeDuration:
-		return durationFault(value, spec.Min, spec.Max)
+		return durationProblem(value, spec.Min, spec.Max)
 	case TypeKeyID:
-		return textFault(value, maxKeyIDChars)
+		return textProblem(value, maxKeyIDChars)
 	case TypeAliasName:
-		return aliasNameFault(value)
+		return aliasNameProblem(value)
 	case TypeVersionID:
 		if id, ok := crypto.ParseVersionID(value); !ok || id.String() != value {
 			return "it must be a UUID in lower case"
@@ -101,13 +104,13 @@ func valueFault(spec *ParamSpec, value string) string {
 	return ""
 }
 
-// maxKeyIDChars bounds the text of a key id, ARN or alias: no form of them is longer than an ARN with the longest
-// alias. What is longer cannot name a key, and is not worth repeating in an answer.
+// maxKeyIDChars bounds a key ID, ARN or alias. The longest valid form is the ARN of the longest alias. A longer value
+// cannot name a key, and should not be echoed in a response.
 const maxKeyIDChars = 1024
 
-// textFault refuses control characters other than tab, CR and LF, code points that XML cannot hold, and texts of
-// more than limit characters.
-func textFault(value string, limit int64) string {
+// textProblem returns why a string is invalid, or "". It rejects control characters other than tab, CR and LF, code
+// points that XML cannot represent, and more than limit characters (0 for no limit).
+func textProblem(value string, limit int64) string {
 	chars := int64(0)
 	for _, r := range value {
 		chars++
@@ -115,18 +118,19 @@ func textFault(value string, limit int64) string {
 			return "it holds a control character"
 		}
 	}
-	return tooLong(int(chars), limit, "characters")
+	return lengthProblem(int(chars), limit, "characters")
 }
 
-func tooLong(n int, limit int64, unit string) string {
+func lengthProblem(n int, limit int64, unit string) string {
 	if limit > 0 && int64(n) > limit {
 		return "it has more than " + decimal(limit) + " " + unit
 	}
 	return ""
 }
 
-// aliasNameFault applies the rules of alias names: ^alias/[A-Za-z0-9_/-]{1,255}$, not starting with alias/acs.
-func aliasNameFault(value string) string {
+// aliasNameProblem returns why an alias name is invalid, or "". The name must match ^alias/[A-Za-z0-9_/-]{1,255}$ and
+// must not start with alias/acs.
+func aliasNameProblem(value string) string {
 	if !isAliasName(value) {
 		return "it must be alias/ and 1 to 255 of A-Z a-z 0-9 _ / -"
 	}
@@ -136,5 +140,5 @@ func aliasNameFault(value string) string {
 	return ""
 }
 
-// isTrue reports whether a boolean parameter is true, in any case.
+// isTrue reports whether a boolean parameter's value is "true", ignoring case.
 func isTrue(value string) bool { return strings.EqualFold(value, "true") }

@@ -12,73 +12,75 @@ import (
 // paramBlob is the parameter with the ciphertext of Decrypt and ReEncrypt.
 const paramBlob = "CiphertextBlob"
 
-// errBlob is the one answer to a blob that does not open: damaged, sealed in another context, or none of ours. A caller
-// who could tell these apart would learn something about what is inside.
-func errBlob() *wire.Error {
-	return errBlobBecause("it is damaged, its encryption context is another, or it is not one of ours")
+// errInvalidBlob is the only error for a blob that is corrupt, has another encryption context, or is not Meridian's.
+// Telling these cases apart would leak information about the plaintext.
+func errInvalidBlob() *wire.Error {
+	return errInvalidBlobBecause("it is damaged, its encryption context is another, or it is not one of ours")
 }
 
-// errBlobBecause is for a reason that the blob's header shows, and that says nothing about its plaintext.
-func errBlobBecause(reason string) *wire.Error {
+// errInvalidBlobBecause rejects a blob for a reason that its header shows, and that reveals nothing about its
+// plaintext.
+func errInvalidBlobBecause(reason string) *wire.Error {
 	e := wire.Invalid(paramBlob, "")
 	e.Details.Reason = protocol.ReasonInvalidCiphertext
 	e.Message = "CiphertextBlob does not open: " + reason + "."
 	return e
 }
 
-// errMissingVersion is for a caller who may use the blob's key.
+// errMissingVersion reports that the blob's key version does not exist. The caller must already be authorized on the
+// key.
 func errMissingVersion(blob *crypto.Blob) *wire.Error {
-	return errBlobBecause("it needs version " + blob.VersionID.String() + " of key " + blob.KeyID.String() + ", which this region does not have. " +
+	return errInvalidBlobBecause("it needs version " + blob.VersionID.String() + " of key " + blob.KeyID.String() + ", which this region does not have. " +
 		"The ciphertext is damaged, or the region was restored from a backup that is older than the version")
 }
 
-// readBlob decodes the blob of a request and takes it apart. It points into the scratch space of the request.
+// readBlob decodes and parses CiphertextBlob. The result points into the call's scratch space.
 func (c *Call) readBlob() (crypto.Blob, error) {
 	text := c.Params.Value(paramBlob)
 	n := decodedLen(text)
 	if int64(n) > blobParam.Max {
-		return crypto.Blob{}, errBlob()
+		return crypto.Blob{}, errInvalidBlob()
 	}
 	if n < 0 {
-		return crypto.Blob{}, wire.Invalid(paramBlob, errBase64)
+		return crypto.Blob{}, wire.Invalid(paramBlob, reasonNotBase64)
 	}
 	raw, ok := decodeBase64(c.Scratch(n), text)
 	if !ok {
-		return crypto.Blob{}, wire.Invalid(paramBlob, errBase64)
+		return crypto.Blob{}, wire.Invalid(paramBlob, reasonNotBase64)
 	}
 	blob, err := crypto.ParseBlob(raw)
 	if err != nil && crypto.IsBase64OfBlob(raw) {
-		return crypto.Blob{}, errBlobBecause("it is Base64-encoded twice. Send the CiphertextBlob of the response as it is")
+		return crypto.Blob{}, errInvalidBlobBecause("it is Base64-encoded twice. Send the CiphertextBlob of the response as it is")
 	}
 	if err != nil {
-		return crypto.Blob{}, errBlob()
+		return crypto.Blob{}, errInvalidBlob()
 	}
-	if err := c.ownBlob(&blob); err != nil {
+	if err := c.checkBlobRegion(&blob); err != nil {
 		return crypto.Blob{}, err
 	}
 	return blob, nil
 }
 
-// ownBlob refuses a blob of another region, and says where it belongs.
-func (c *Call) ownBlob(blob *crypto.Blob) error {
-	own := c.service.cfg.RegionID
-	if blob.Region == own {
+// checkBlobRegion rejects a blob of another region, and names that region.
+func (c *Call) checkBlobRegion(blob *crypto.Blob) error {
+	local := c.service.cfg.RegionID
+	if blob.Region == local {
 		return nil
 	}
 	e := c.errWrongRegion(paramBlob, blob.Region)
 	e.Message = "This blob was sealed in " + blob.Region + " by key " + blob.KeyID.String() + " version " + blob.VersionID.String() +
-		". This region, " + own + ", can't open it. Ask that region, or move the ciphertext: meridian reencrypt KEY --to-region " + own
+		". This region, " + local + ", can't open it. Ask that region, or move the ciphertext: meridian reencrypt KEY --to-region " + local
 	return e
 }
 
-// openingKey finds the key that a blob names, judges permission and state, and returns the cipher of its version. The
-// record decides which algorithm opens it, never the blob.
-func (w *cryptoCall) openingKey(v *store.View, need protocol.Permission) (*store.Key, crypto.Cipher, error) {
-	k, err := w.keyByID(v, w.blob.KeyID, need.Action)
+// findDecryptionKey finds the key that w.Blob names, checks the permission and the key's state, and returns the cipher
+// of the blob's version. The stored version decides the algorithm, never the blob's header.
+func (w *cryptoCall) findDecryptionKey(v *store.View, permission protocol.Permission) (*store.Key, crypto.Cipher, error) {
+	k, err := w.findKeyByID(v, w.blob.KeyID, permission.Action)
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := w.checkKey(k); err != nil {
+	if err := w.checkSymmetricKey(k); err != nil {
 		return nil, nil, err
 	}
 	version, err := v.Version(k.ID, w.blob.VersionID)
@@ -89,21 +91,22 @@ func (w *cryptoCall) openingKey(v *store.View, need protocol.Permission) (*store
 		return nil, nil, err
 	}
 	if version.Algorithm != w.blob.Algorithm {
-		return nil, nil, errBlob()
+		return nil, nil, errInvalidBlob()
 	}
 	w.Record.Used(k.ID, version.ID)
 	x, err := w.service.cfg.Backend.Cipher(v, k, version.ID)
 	return k, x, err
 }
 
-// open opens the blob of the request in context into scratch space.
-func (w *cryptoCall) open(x crypto.Cipher, context givenContext) ([]byte, error) {
+// decryptBlob decrypts w.Blob into scratch space. If that fails and the context has a legacy form, it tries that form
+// too.
+func (w *cryptoCall) decryptBlob(x crypto.Cipher, context requestContext) ([]byte, error) {
 	plaintext, err := w.blob.Open(w.Scratch(w.blob.PlaintextBytes()), x, context.Context)
-	if err != nil && context.asNames != nil {
-		plaintext, err = w.blob.Open(w.Scratch(w.blob.PlaintextBytes()), x, *context.asNames)
+	if err != nil && context.legacy != nil {
+		plaintext, err = w.blob.Open(w.Scratch(w.blob.PlaintextBytes()), x, *context.legacy)
 	}
 	if err != nil {
-		return nil, errBlob()
+		return nil, errInvalidBlob()
 	}
 	return plaintext, nil
 }

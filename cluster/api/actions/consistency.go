@@ -8,20 +8,20 @@ import (
 	"meridian/cluster/api/wire"
 )
 
-// Headers of a request that ask for more than every answer gives: one that is never from before an acknowledged write.
-// They are not parameters of the API, so that its clients can send them without knowing about them, and they can only
-// make an answer fresher.
+// By default a response reflects every acknowledged write. These request headers ask for stronger guarantees. They are
+// headers and not API parameters so that existing SDKs can send them, and they can only make a response fresher.
 const (
-	// HeaderConsistency takes ConsistencyLinearizable: the leader is asked how far the region is.
+	// HeaderConsistency takes the value ConsistencyLinearizable, which makes the node ask the leader for the current
+	// log index.
 	HeaderConsistency = "X-Meridian-Consistency"
-	// HeaderMinIndex takes an index, as X-Meridian-Index of an earlier answer told it: the answer is not from before.
+	// HeaderMinIndex takes the X-Meridian-Index of an earlier response. The response reflects at least that index.
 	HeaderMinIndex = "X-Meridian-Min-Index"
 
 	ConsistencyLinearizable = "linearizable"
 )
 
-// readOptions reads both headers. They count for what a request reads; a write is decided by the region in any case.
-func readOptions(h http.Header) (o cluster.ReadOptions, _ *wire.Error) {
+// parseReadOptions parses both headers. They affect only reads, because a write always goes through the Raft log.
+func parseReadOptions(h http.Header) (o cluster.ReadOptions, _ *wire.Error) {
 	if values := h[HeaderConsistency]; len(values) > 0 {
 		if len(values) > 1 || values[0] != ConsistencyLinearizable {
 			return o, wire.Invalid(HeaderConsistency, "the only value is "+ConsistencyLinearizable)

@@ -9,25 +9,26 @@ import (
 	"meridian/store"
 )
 
-// cryptoCall is the part of a crypto request that is ready before the state is looked at, and what is to be done on one
-// view of it. It is kept with its call, and so is the function that Region.ReadWith gets: a request allocates neither.
+// cryptoCall holds the inputs of a cryptographic action, which the handler parses before it reads the state. The struct
+// and the function passed to the backend are reused with their Call, so a request allocates neither.
+//
+// A handler keeps its inputs here and not in local variables, because a closure that captures variables would allocate.
 type cryptoCall struct {
 	*Call
-	work      func(*cryptoCall, *store.View) error
-	context   givenContext // of the blob that is made, or opened
-	source    givenContext // ReEncrypt: of the blob that is opened
-	blob      crypto.Blob  // that is opened
-	plaintext []byte       // that is sealed; scratch of the request, which is wiped
-	isText    bool         // the plaintext
-	target    *target      // that a data key is exported to
-	onView    func(*store.View) error
+	work          func(*cryptoCall, *store.View) error
+	context       requestContext // of the blob that is created or decrypted
+	sourceContext requestContext // ReEncrypt only: of the blob that is decrypted
+	blob          crypto.Blob    // the blob to decrypt
+	plaintext     []byte         // the bytes to encrypt, in scratch space
+	isText        bool           // the plaintext was sent as text and not as Base64
+	onView        func(*store.View) error
 }
 
 func newCryptoCall(c *Call) *cryptoCall {
 	w := &cryptoCall{Call: c}
 	w.onView = func(v *store.View) error {
-		// The view may be of an older state than allowed by the time the work is done; then all of it is done again.
-		w.Answer.Reset()
+		// If the view turns out to be stale when the work is done, all of the work is repeated on a newer one.
+		w.Response.Reset()
 		w.Index = v.Index()
 		w.Denial = nil
 		w.Record.Keys = w.Record.Keys[:0]
@@ -36,14 +37,14 @@ func newCryptoCall(c *Call) *cryptoCall {
 	return w
 }
 
-// onOneView does the work of a crypto request on one view of the state, twice if need be.
-func (w *cryptoCall) onOneView(ctx context.Context, work func(*cryptoCall, *store.View) error) error {
+// runOnView runs work on a view of the state. It runs work again, with an empty response, if the view was stale.
+func (w *cryptoCall) runOnView(ctx context.Context, work func(*cryptoCall, *store.View) error) error {
 	w.work = work
-	return w.service.cfg.Backend.ReadWith(ctx, w.Wanted, w.onView)
+	return w.service.cfg.Backend.ReadWith(ctx, w.ReadOptions, w.onView)
 }
 
-// checkKey refuses a key that the symmetric actions cannot use, for its state or for what it is.
-func (w *cryptoCall) checkKey(k *store.Key) error {
+// checkSymmetricKey rejects a key that the symmetric actions cannot use because of its state or its spec.
+func (w *cryptoCall) checkSymmetricKey(k *store.Key) error {
 	if err := w.checkState(k); err != nil {
 		return err
 	}
@@ -56,18 +57,18 @@ func (w *cryptoCall) checkKey(k *store.Key) error {
 	return nil
 }
 
-// usableKey finds the key that a parameter names, allowed and in a state for cryptography.
-func (w *cryptoCall) usableKey(v *store.View, param string, need protocol.Permission) (*store.Key, error) {
-	k, err := w.findKey(v, param, need)
+// findSymmetricKey finds the symmetric key that a parameter names, and checks the permission and the key's state.
+func (w *cryptoCall) findSymmetricKey(v *store.View, param string, permission protocol.Permission) (*store.Key, error) {
+	k, err := w.findKey(v, param, permission)
 	if err != nil {
 		return nil, err
 	}
-	return k, w.checkKey(k)
+	return k, w.checkSymmetricKey(k)
 }
 
-// sealFor seals w.plaintext under the primary version of a key, with the algorithm of its record, and writes the answer.
-// On a dry run it stops short of that.
-func (w *cryptoCall) sealFor(v *store.View, k *store.Key) error {
+// encryptAndRespond encrypts w.Plaintext under the key's primary version, with that version's stored algorithm, and
+// writes the response. A dry run stops before encrypting.
+func (w *cryptoCall) encryptAndRespond(v *store.View, k *store.Key) error {
 	version, err := v.Version(k.ID, k.PrimaryVersion)
 	if err != nil {
 		return err
@@ -76,25 +77,26 @@ func (w *cryptoCall) sealFor(v *store.View, k *store.Key) error {
 	if err != nil {
 		return err
 	}
-	if w.dryRun() {
+	if w.isDryRun() {
 		return errDryRun()
 	}
 	region := w.service.cfg.RegionID
 	header := crypto.Header{Algorithm: version.Algorithm, Region: region, KeyID: k.ID, VersionID: k.PrimaryVersion, Text: w.isText}
-	blob, err := crypto.SealBlob(w.Scratch(crypto.BlobBytes(region, len(w.plaintext))), x, header, w.context.sealing(v), w.plaintext)
+	buffer := w.Scratch(crypto.BlobBytes(region, len(w.plaintext)))
+	blob, err := crypto.SealBlob(buffer, x, header, w.context.forEncryption(v), w.plaintext)
 	if err != nil {
 		return err
 	}
-	w.answerKeyVersion(k.ID, k.PrimaryVersion)
-	w.Answer.Base64("CiphertextBlob", blob)
+	w.writeKeyVersion(k.ID, k.PrimaryVersion)
+	w.Response.Base64("CiphertextBlob", blob)
 	return nil
 }
 
-// answerKeyVersion says which key and version did the work.
-func (c *Call) answerKeyVersion(id crypto.KeyID, version crypto.VersionID) {
+// writeKeyVersion writes the key and version that were used to the response and to the audit record.
+func (c *Call) writeKeyVersion(id crypto.KeyID, version crypto.VersionID) {
 	c.Record.Used(id, version)
 	text := id.AppendTo(c.Scratch(keyIDChars))
-	c.Answer.Text("KeyId", wire.StringOf(text))
+	c.Response.Text("KeyId", wire.StringOf(text))
 	text = version.AppendTo(text[:0])
-	c.Answer.Text("KeyVersionId", wire.StringOf(text))
+	c.Response.Text("KeyVersionId", wire.StringOf(text))
 }

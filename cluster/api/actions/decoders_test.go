@@ -60,7 +60,7 @@ func FuzzTags(f *testing.F) {
 			t.Errorf("%d tags", len(tags))
 		}
 		for _, tag := range tags {
-			if tag.Key == "" || textFault(tag.Key+tag.Value, 0) != "" {
+			if tag.Key == "" || textProblem(tag.Key+tag.Value, 0) != "" {
 				t.Errorf("tag %q = %q", tag.Key, tag.Value)
 			}
 		}
@@ -119,13 +119,13 @@ func FuzzNumberedTags(f *testing.F) {
 				slices.SortFunc(p, func(a, b wire.Param) int { return strings.Compare(a.Name, b.Name) })
 			}
 		}
-		tags, err := (&Call{Params: p}).numberedTags()
+		tags, err := (&Call{Params: p}).parseNumberedTags()
 		if err != nil {
 			return
 		}
 		named := 0
 		for i, tag := range tags {
-			if tagFault(tag.Key, tag.Value) != "" || p.Value("Tag."+decimal(int64(i+1))+".Key") != tag.Key {
+			if tagProblem(tag.Key, tag.Value) != "" || p.Value("Tag."+decimal(int64(i+1))+".Key") != tag.Key {
 				t.Errorf("%q gives tag %q=%q", text, tag.Key, tag.Value)
 			}
 			named++
@@ -152,7 +152,7 @@ func FuzzNumberedList(f *testing.F) {
 				slices.SortFunc(p, func(a, b wire.Param) int { return strings.Compare(a.Name, b.Name) })
 			}
 		}
-		values, err := numbered(p, "TagKey", maxTags)
+		values, err := parseNumberedList(p, "TagKey", maxTags)
 		if err == nil && (len(values) != len(p.Prefix("TagKey.")) || slices.Contains(values, "") || len(values) > maxTags) {
 			t.Errorf("%q gives %q", text, values)
 		}
@@ -164,7 +164,7 @@ func FuzzTagKeys(f *testing.F) {
 	f.Add(`[null]`)
 	f.Fuzz(func(t *testing.T, text string) {
 		keys, err := parseTagKeys(text)
-		if err == nil && (len(keys) == 0 || len(keys) > maxTags || slices.ContainsFunc(keys, func(key string) bool { return tagKeyFault(key) != "" })) {
+		if err == nil && (len(keys) == 0 || len(keys) > maxTags || slices.ContainsFunc(keys, func(key string) bool { return tagKeyProblem(key) != "" })) {
 			t.Errorf("%q gives %q", text, keys)
 		}
 	})
@@ -174,14 +174,14 @@ func FuzzTagKeys(f *testing.F) {
 func FuzzTagToken(f *testing.F) {
 	c := newTestService(f).testCall("ListTagResources", "root")
 	made := store.TagPosition{KeyID: crypto.KeyID{1}, TagKey: "team"}
-	token, err := c.tagToken(made)
+	token, err := c.newTagToken(made)
 	if err != nil {
 		f.Fatal(err)
 	}
 	f.Add(token)
 	f.Add(token + "\n")
 	f.Add("AAAA")
-	place, err := appendTagPlace(nil, made)
+	place, err := appendTagPosition(nil, made)
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -191,11 +191,11 @@ func FuzzTagToken(f *testing.F) {
 		if err == nil && text != "" && (text != token || at != made) {
 			t.Errorf("%q was taken for %v", text, at)
 		}
-		if at, err = parseTagPlace([]byte(text)); err != nil {
+		if at, err = parseTagPosition([]byte(text)); err != nil {
 			return
 		}
-		again, err := appendTagPlace(nil, at)
-		if err != nil || len(again) != len(text) || string(again[:tagPlaceHead+len(at.TagKey)]) != text[:tagPlaceHead+len(at.TagKey)] {
+		again, err := appendTagPosition(nil, at)
+		if err != nil || len(again) != len(text) || string(again[:tagPositionHeaderBytes+len(at.TagKey)]) != text[:tagPositionHeaderBytes+len(at.TagKey)] {
 			t.Errorf("%q is written %q, %v", text, again, err)
 		}
 	})

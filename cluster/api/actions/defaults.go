@@ -2,8 +2,8 @@ package actions
 
 import "math"
 
-// value returns the value of a parameter of the action, or the default of its entry in the table where none was sent.
-func (c *Call) value(name string) string {
+// param returns a parameter's value, or the default from its spec if the value is absent or empty.
+func (c *Call) param(name string) string {
 	if v := c.Params.Value(name); v != "" {
 		return v
 	}
@@ -15,8 +15,8 @@ func (c *Call) value(name string) string {
 	return ""
 }
 
-// integer is value of a checked integer or long parameter; 0 without a default.
-func (c *Call) integer(name string) int64 {
-	n, _ := parseDecimal(c.value(name), math.MaxInt64)
+// intParam is like Param for a validated integer parameter. It returns 0 if there is neither a value nor a default.
+func (c *Call) intParam(name string) int64 {
+	n, _ := parseDecimal(c.param(name), math.MaxInt64)
 	return n
 }

@@ -18,24 +18,24 @@ func TestDefaults(t *testing.T) {
 			c := &Call{Action: kmsByName[a.Name]}
 			for _, sent := range []wire.Params{nil, {{Name: spec.Name}}} {
 				c.Params = sent
-				if got := c.value(spec.Name); got != spec.Default {
+				if got := c.param(spec.Name); got != spec.Default {
 					t.Errorf("%s %s is %q, want %q", a.Name, spec.Name, got, spec.Default)
 				}
 			}
-			if want, err := strconv.ParseInt(spec.Default, 10, 64); err == nil && c.integer(spec.Name) != want {
-				t.Errorf("%s %s is %d, want %d", a.Name, spec.Name, c.integer(spec.Name), want)
+			if want, err := strconv.ParseInt(spec.Default, 10, 64); err == nil && c.intParam(spec.Name) != want {
+				t.Errorf("%s %s is %d, want %d", a.Name, spec.Name, c.intParam(spec.Name), want)
 			}
-			if fault := valueFault(&spec, spec.Default); fault != "" {
-				t.Errorf("the default of %s %s: %s", a.Name, spec.Name, fault)
+			if problem := valueProblem(&spec, spec.Default); problem != "" {
+				t.Errorf("the default of %s %s: %s", a.Name, spec.Name, problem)
 			}
 			c.Params = wire.Params{{Name: spec.Name, Value: "7"}}
-			if c.value(spec.Name) != "7" || c.integer(spec.Name) != 7 {
+			if c.param(spec.Name) != "7" || c.intParam(spec.Name) != 7 {
 				t.Errorf("%s %s is not what was sent", a.Name, spec.Name)
 			}
 		}
 	}
 	c := &Call{Action: kmsByName["CreateKey"]}
-	if got := fmt.Sprint(c.value("Description"), c.value("None"), c.integer("Description")); got != "0" {
+	if got := fmt.Sprint(c.param("Description"), c.param("None"), c.intParam("Description")); got != "0" {
 		t.Errorf("without a default: %s", got)
 	}
 }

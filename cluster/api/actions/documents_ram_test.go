@@ -15,10 +15,10 @@ func TestRAMTablesAgreeWithDocuments(t *testing.T) {
 	d := readDocumentsOf(t, "ram-actions.json")
 	served := []string{"ListGroupsForUser", "DeleteLoginProfile", "UnbindMFADevice", "UpdatePolicyDescription", "ListTagResources"} // for Terraform
 	for _, doc := range d.Actions {
-		a, refusal := Lookup(doc.Version, doc.Name)
-		if refusal != nil {
+		a, rejection := Lookup(doc.Version, doc.Name)
+		if rejection != nil {
 			if !doc.Later {
-				t.Error(refusal)
+				t.Error(rejection)
 			}
 			continue
 		}
@@ -57,13 +57,13 @@ func compareRAMParams(t *testing.T, a *Action, doc documentedAction) {
 	for _, spec := range a.Params {
 		i := slices.IndexFunc(doc.Params, func(p documentedParam) bool { return p.Name == spec.Name })
 		if i < 0 {
-			if spec.Required || !strings.HasPrefix(spec.Note, ours) {
+			if spec.Required || !strings.HasPrefix(spec.Note, extensionNote) {
 				t.Errorf("%s is not documented", spec.Name)
 			}
 			continue
 		}
 		c := doc.Params[i].Constraints
-		if spec.Marks != "" {
+		if spec.Punctuation != "" {
 			comparePattern(t, &spec, regexp.MustCompile(c.Pattern))
 		}
 		if spec.Type == TypeString && c.MaxChars == 0 { // every text has a bound here
@@ -83,8 +83,8 @@ func comparePattern(t *testing.T, spec *ParamSpec, pattern *regexp.Regexp) {
 		values = append(values, string(c), "a"+string(c)+"a")
 	}
 	for _, value := range values {
-		if fault := valueFault(spec, value); (fault == "") != pattern.MatchString(value) {
-			t.Errorf("%s %q: %q, documented %s", spec.Name, value, fault, pattern)
+		if problem := valueProblem(spec, value); (problem == "") != pattern.MatchString(value) {
+			t.Errorf("%s %q: %q, documented %s", spec.Name, value, problem, pattern)
 		}
 	}
 }
@@ -92,10 +92,10 @@ func comparePattern(t *testing.T, spec *ParamSpec, pattern *regexp.Regexp) {
 func compareRAMAnswers(t *testing.T, a *Action, doc documentedAction) {
 	t.Helper()
 	for _, m := range doc.Response {
-		agrees := func(have Member) bool {
+		agrees := func(have ResponseField) bool {
 			return have.Path == m.Path && (have.Type == m.Type || have.Type == "timestamp" && m.Type == "string")
 		}
-		if m.Path != "RequestId" && m.Path != "RoleId" && !slices.ContainsFunc(a.Answers, agrees) { // there are no roles
+		if m.Path != "RequestId" && m.Path != "RoleId" && !slices.ContainsFunc(a.ResponseFields, agrees) { // there are no roles
 			t.Errorf("no %s %s is answered", m.Type, m.Path)
 		}
 	}

@@ -82,9 +82,9 @@ func TestTableAgreesWithDocuments(t *testing.T) {
 	}
 	for _, doc := range d.Actions {
 		t.Run(doc.Name, func(t *testing.T) {
-			a, refusal := Lookup(protocol.KMSVersion, doc.Name)
-			if refusal != nil {
-				t.Fatal(refusal)
+			a, rejection := Lookup(protocol.KMSVersion, doc.Name)
+			if rejection != nil {
+				t.Fatal(rejection)
 			}
 			if string(a.Kind) != doc.Kind {
 				t.Errorf("kind %s, documented %s", a.Kind, doc.Kind)
@@ -177,7 +177,7 @@ func compareAnswers(t *testing.T, a *Action, doc documentedAction) {
 			want[m.Path] = m.Type
 		}
 	}
-	for _, m := range a.Answers {
+	for _, m := range a.ResponseFields {
 		have[m.Path] = m.Type
 	}
 	if !maps.Equal(want, have) {
@@ -210,10 +210,10 @@ func comparePermissions(t *testing.T, a *Action, doc documentedAction) {
 		t.Fatalf("%d permissions, documented %v on %v", len(a.Permissions), actions, resources)
 	}
 	forms := map[protocol.Resource]string{protocol.ResourceKeys: "key", protocol.ResourceKey: "key/KEYID", protocol.ResourceAliases: "alias", protocol.ResourceAlias: "alias/NAME", protocol.ResourceAll: "*"}
-	for i, need := range a.Permissions {
+	for i, permission := range a.Permissions {
 		action := actions[min(i, len(actions)-1)]
-		if resource := strings.Replace(strings.TrimPrefix(resources[i], "acs:kms:REGION:ACCOUNT:"), "key/*", "key/KEYID", 1); need.Action != action || forms[need.Resource] != resource {
-			t.Errorf("needs %s on %s, documented %s on %s", need.Action, forms[need.Resource], action, resource)
+		if resource := strings.Replace(strings.TrimPrefix(resources[i], "acs:kms:REGION:ACCOUNT:"), "key/*", "key/KEYID", 1); permission.Action != action || forms[permission.Resource] != resource {
+			t.Errorf("needs %s on %s, documented %s on %s", permission.Action, forms[permission.Resource], action, resource)
 		}
 	}
 }
@@ -241,12 +241,12 @@ func TestLookup(t *testing.T) {
 		{"2015-05-02", "Encrypt", protocol.CodeInvalidVersion},
 		{"", "Encrypt", protocol.CodeInvalidVersion},
 	} {
-		a, refusal := Lookup(tt.version, tt.name)
-		if tt.code == "" && (refusal != nil || a.Name != tt.name) {
-			t.Errorf("Lookup(%q, %q): %v, %v", tt.version, tt.name, a, refusal)
+		a, rejection := Lookup(tt.version, tt.name)
+		if tt.code == "" && (rejection != nil || a.Name != tt.name) {
+			t.Errorf("Lookup(%q, %q): %v, %v", tt.version, tt.name, a, rejection)
 		}
-		if tt.code != "" && (refusal == nil || refusal.Code != tt.code) {
-			t.Errorf("Lookup(%q, %q): %v, want %s", tt.version, tt.name, refusal, tt.code)
+		if tt.code != "" && (rejection == nil || rejection.Code != tt.code) {
+			t.Errorf("Lookup(%q, %q): %v, want %s", tt.version, tt.name, rejection, tt.code)
 		}
 	}
 }

@@ -7,17 +7,17 @@ import (
 	"meridian/cluster/api/wire"
 )
 
-// paramDryRun is the parameter that asks for everything but the work.
+// paramDryRun asks to run all checks of an action without performing it.
 const paramDryRun = "DryRun"
 
-// dryRun reports whether the request asks for everything but the work. On actions without the parameter it means nothing.
-func (c *Call) dryRun() bool { return wantsDryRun(c.Action, c.Params) }
+// isDryRun reports whether the request is a dry run. It is false for actions that do not support dry runs.
+func (c *Call) isDryRun() bool { return wantsDryRun(c.Action, c.Params) }
 
 func wantsDryRun(a *Action, p wire.Params) bool { return a.DryRun && p.Value(paramDryRun) == "true" }
 
-// dryRunRefusal turns the refusal of a parameter into ValidationError where the request is a dry run. A missing key, a
-// wrong key state and faults keep their own codes.
-func dryRunRefusal(a *Action, p wire.Params, err *wire.Error) *wire.Error {
+// asDryRunError turns a parameter error into ValidationError if the request is a dry run. All other errors keep their
+// codes.
+func asDryRunError(a *Action, p wire.Params, err *wire.Error) *wire.Error {
 	if !wantsDryRun(a, p) {
 		return err
 	}
@@ -28,5 +28,5 @@ func dryRunRefusal(a *Action, p wire.Params, err *wire.Error) *wire.Error {
 	return err
 }
 
-// errDryRun is the answer of a dry run that came as far as the work.
+// errDryRun is the response to a dry run that would have succeeded.
 func errDryRun() error { return wire.NewError(protocol.CodeDryRunOperationError) }

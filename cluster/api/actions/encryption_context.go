@@ -10,73 +10,82 @@ import (
 	"meridian/store"
 )
 
-// Parameters that hold an encryption context, with the dot behind which the names of flattened ones stand.
+// The parameters that hold an encryption context, each with the dot that precedes the names in the flattened form.
 const (
 	contextOfBlob        = "EncryptionContext."
 	contextOfSource      = "SourceEncryptionContext."
 	contextOfDestination = "DestinationEncryptionContext."
 )
 
-// givenContext is an encryption context of a request.
-type givenContext struct {
+// requestContext is an encryption context as a request sent it.
+type requestContext struct {
 	crypto.Context
-	// asNames, if not nil, is what the first release made of numbered pairs: a context of the names 1.Key, 1.Value and so on.
-	// Ciphertexts may be bound to it.
-	asNames *crypto.Context
+	// legacy, if not nil, is how the first release interpreted numbered pairs: as a context with the literal names
+	// 1.Key, 1.Value and so on. Existing ciphertexts may be bound to it.
+	legacy *crypto.Context
 }
 
-// sealing is the context that a new ciphertext is bound to, so that every node of the region opens it.
-func (g givenContext) sealing(v *store.View) crypto.Context {
-	if g.asNames != nil && !knowsForms(v) {
-		return *g.asNames
+// forEncryption returns the context to bind a new ciphertext to. It is the legacy form until every node understands the
+// current one.
+func (g requestContext) forEncryption(v *store.View) crypto.Context {
+	if g.legacy != nil && !supportsNewForms(v) {
+		return *g.legacy
 	}
 	return g.Context
 }
 
-// knowsForms says that every node of the region opens what is sealed in forms that the first release did not know.
-func knowsForms(v *store.View) bool {
+// supportsNewForms reports whether every node can decrypt the ciphertext forms that the first release lacked: text
+// plaintexts, and contexts sent as numbered pairs.
+func supportsNewForms(v *store.View) bool {
 	region, _ := v.Region()
 	return region.FeatureLevel >= store.SealingLevel
 }
 
-// encryptionContext reads an encryption context of a request: a JSON object in the parameter, or NAME.KEY=value
-// parameters, where KEY is all that follows the first dot, or a list of pairs, NAME.N.Key=... and NAME.N.Value=... Both
-// at once are refused.
-func (c *Call) encryptionContext(prefix string) (given givenContext, err error) {
+// parseEncryptionContext parses the encryption context in the parameters that start with prefix. It accepts these
+// forms:
+//
+//   - NAME holds a JSON object.
+//   - NAME.KEY=value, where KEY is everything after the first dot.
+//   - NAME.N.Key=key and NAME.N.Value=value, for N from 1.
+//
+// JSON cannot be combined with the other forms.
+func (c *Call) parseEncryptionContext(prefix string) (parsed requestContext, err error) {
 	name := prefix[:len(prefix)-1]
 	text := c.Params.Value(name)
 	flattened := c.Params.Prefix(prefix)
 	switch {
 	case len(flattened) == 0:
-		given.Context, err = crypto.ParseContext(wire.BytesOf(text))
+		parsed.Context, err = crypto.ParseContext(wire.BytesOf(text))
 	case text != "":
-		return given, wire.Invalid(name, "it is given as one text and as "+prefix+"KEY parameters; send one form")
+		return parsed, wire.Invalid(name, "it is given as one text and as "+prefix+"KEY parameters; send one form")
 	default:
-		given, err = flattenedContext(prefix, flattened)
+		parsed, err = flattenedContext(prefix, flattened)
 	}
-	if refused := contextRefusal(name, err); refused != nil {
-		return given, refused
+	if rejection := contextParamError(name, err); rejection != nil {
+		return parsed, rejection
 	}
-	return given, err
+	return parsed, err
 }
 
-func flattenedContext(prefix string, flattened wire.Params) (givenContext, error) {
+// flattenedContext builds a context from NAME.KEY parameters, and recognizes numbered pairs among them.
+func flattenedContext(prefix string, flattened wire.Params) (requestContext, error) {
 	named := make([]crypto.Pair, len(flattened))
 	for i, p := range flattened {
 		named[i] = crypto.Pair{Name: p.Name[len(prefix):], Value: p.Value}
 	}
 	asNames, err := crypto.NewContext(named)
 	if listed, ok := listedPairs(named); ok && err == nil {
-		if context, err := crypto.NewContext(listed); err == nil { // else a name is empty, or given twice
-			return givenContext{context, &asNames}, nil
+		if context, err := crypto.NewContext(listed); err == nil { // fails if a name is empty or repeated
+			return requestContext{context, &asNames}, nil
 		}
 	}
-	return givenContext{Context: asNames}, err
+	return requestContext{Context: asNames}, err
 }
 
-// meant is the context that policies judge. One of the names 1.Key, 1.Value and so on opens what the first release sealed for the
-// pairs that they list, and must not get past a Deny of those.
-func meant(context crypto.Context) crypto.Context {
+// contextForPolicy returns the context that policies evaluate. A context with the literal names 1.Key, 1.Value and so
+// on decrypts ciphertexts that the first release created for those pairs. It is converted to the pairs, so that it
+// cannot bypass a Deny on them.
+func contextForPolicy(context crypto.Context) crypto.Context {
 	if _, numbered := context.Value("1.Key"); !numbered {
 		return context
 	}
@@ -88,7 +97,8 @@ func meant(context crypto.Context) crypto.Context {
 	return context
 }
 
-// listedPairs are the pairs that the names N.Key and N.Value stand for: only if there are no others, from 1 on without a gap.
+// listedPairs converts entries named N.Key and N.Value into the pairs that they list. It fails if there are other
+// names, or if N does not count from 1 without a gap.
 func listedPairs(named []crypto.Pair) (listed []crypto.Pair, ok bool) {
 	listed = make([]crypto.Pair, len(named)/2)
 	for _, p := range named {
@@ -106,13 +116,14 @@ func listedPairs(named []crypto.Pair) (listed []crypto.Pair, ok bool) {
 			return nil, false
 		}
 	}
-	return listed, 2*len(listed) == len(named) // no name comes twice, so each number has both
+	return listed, 2*len(listed) == len(named) // names are unique, so every number has both parts
 }
 
-// contextRefusal names the parameter and the reason; reasons repeat nothing of a context.
-func contextRefusal(name string, err error) *wire.Error {
-	if fault, ok := errors.AsType[*crypto.ContextError](err); ok {
-		return wire.Invalid(name, fault.Reason)
+// contextParamError turns an invalid-context error into InvalidParameter, and returns nil for any other error. The
+// reason never quotes the context.
+func contextParamError(name string, err error) *wire.Error {
+	if problem, ok := errors.AsType[*crypto.ContextError](err); ok {
+		return wire.Invalid(name, problem.Reason)
 	}
 	return nil
 }

@@ -14,15 +14,15 @@ import (
 // paramPublicKey is the parameter with the public key to export to.
 const paramPublicKey = "PublicKeyBlob"
 
-// target is the public key that a data key is exported to.
-type target struct {
+// exportTarget is the public key and scheme under which a data key is exported.
+type exportTarget struct {
 	public *crypto.PublicKey
 	scheme crypto.EncryptionScheme
 }
 
-// exportTarget reads the public key of the request and how to encrypt under it. Only who holds the private half can read
-// what is exported; so the region says whose keys those may be.
-func (c *Call) exportTarget() (*target, error) {
+// parseExportTarget parses the request's public key and wrapping scheme. The holder of the private key can read the
+// exported data key, so the caller must also call checkExportAllowed.
+func (c *Call) parseExportTarget() (*exportTarget, error) {
 	der, err := c.readBase64(paramPublicKey)
 	if err != nil {
 		return nil, err
@@ -32,7 +32,7 @@ func (c *Call) exportTarget() (*target, error) {
 	if algorithm.Available() != nil {
 		return nil, wire.Invalid("WrappingKeySpec", spec+" is not served in FIPS-only mode")
 	}
-	t := &target{scheme: crypto.EncryptionScheme(c.Params.Value("WrappingAlgorithm"))}
+	t := &exportTarget{scheme: crypto.EncryptionScheme(c.Params.Value("WrappingAlgorithm"))}
 	if err := checkScheme("WrappingAlgorithm", t.scheme, algorithm.EncryptionSchemes()); err != nil {
 		return nil, err
 	}
@@ -43,13 +43,13 @@ func (c *Call) exportTarget() (*target, error) {
 	return t, nil
 }
 
-// allowExport refuses a target that belongs to no pinned region, where only those may be exported to.
-func (c *Call) allowExport(v *store.View, t *target) error {
-	return c.allowExportTo(v, sha256.Sum256(t.public.DER()))
+// checkExportAllowed rejects a public key that is not pinned, unless the node allows exports to any key.
+func (c *Call) checkExportAllowed(v *store.View, t *exportTarget) error {
+	return c.checkExportAllowedTo(v, sha256.Sum256(t.public.DER()))
 }
 
-// allowExportTo is allowExport for the hash of a public key.
-func (c *Call) allowExportTo(v *store.View, hash [sha256.Size]byte) error {
+// checkExportAllowedTo is like checkExportAllowed, given the SHA-256 hash of the public key.
+func (c *Call) checkExportAllowedTo(v *store.View, hash [sha256.Size]byte) error {
 	peers := c.service.peers.Load()
 	if peers.ExportToAny || slices.Contains(peers.Pinned, hash) {
 		return nil
@@ -66,10 +66,10 @@ func (c *Call) allowExportTo(v *store.View, hash [sha256.Size]byte) error {
 	return wire.NewError(protocol.CodeForbiddenExportNotAllowed)
 }
 
-// fits refuses a data key that is too long for the target.
-func (t *target) fits(param string, bytes int) error {
-	if most := t.public.Algorithm().MaxPlaintext(t.scheme); bytes > most {
-		return wire.Invalid(param, "the public key and algorithm carry data keys of at most "+decimal(int64(most))+" bytes")
+// checkLength rejects a data key that is too long to encrypt under the target.
+func (t *exportTarget) checkLength(param string, bytes int) error {
+	if limit := t.public.Algorithm().MaxPlaintext(t.scheme); bytes > limit {
+		return wire.Invalid(param, "the public key and algorithm carry data keys of at most "+decimal(int64(limit))+" bytes")
 	}
 	return nil
 }

@@ -11,10 +11,10 @@ import (
 	"meridian/cluster/api/wire"
 )
 
-// Failure turns any error into an answer. Faults of ours are logged with the request id and answered
-// without their cause.
+// Failure converts any error to an API error. An internal error is logged with the request ID, and its cause is not
+// sent to the caller.
 func (c *Call) Failure(err error) *wire.Error {
-	e := apiError(c, err)
+	e := toAPIError(c, err)
 	if e.Code == protocol.CodeInternalFailure {
 		c.service.cfg.Logger.Error("request failed", slog.String("event", "api.failure"), slog.String("request_id", c.RequestID),
 			slog.String("action", c.actionName()), slog.String("error", err.Error()))
@@ -22,13 +22,14 @@ func (c *Call) Failure(err error) *wire.Error {
 	return e
 }
 
-// Recovered is for the deferred function that has recovered p. It logs where that was: functions and lines, but no arguments, which
-// hold what was in the request. What the panic said is kept only if it came from the runtime, which quotes no data but indexes and types.
+// Recovered logs the recovered panic value p and returns InternalFailure. It must be called directly by the deferred
+// function. The log has functions and line numbers but no arguments, which may hold request data. The panic's message
+// is logged only for a runtime error, which quotes nothing but indexes and types.
 func (c *Call) Recovered(p any) *wire.Error {
 	text := fmt.Sprintf("%T", p)
-	var fault runtime.Error
-	if err, ok := p.(error); ok && errors.As(err, &fault) {
-		text = fault.Error()
+	var problem runtime.Error
+	if err, ok := p.(error); ok && errors.As(err, &problem) {
+		text = problem.Error()
 	}
 	c.service.cfg.Logger.Error("handler panicked", slog.String("event", "api.panic"), slog.String("request_id", c.RequestID),
 		slog.String("action", c.actionName()), slog.String("panic", text), slog.String("at", panicFrames()))
@@ -36,11 +37,12 @@ func (c *Call) Recovered(p any) *wire.Error {
 	return wire.Internal(c.RequestID)
 }
 
-// panicFrames lists the frames of the panic under way, innermost first.
+// panicFrames lists the stack frames of the current panic, innermost first.
 func panicFrames() string {
-	const depth, ofRecovery = 16, 4 // runtime.Callers, this, Recovered and the deferred function
+	const depth = 16
+	const skip = 4 // runtime.Callers, this function, Recovered and the deferred function
 	var pcs [depth]uintptr
-	frames := runtime.CallersFrames(pcs[:runtime.Callers(ofRecovery, pcs[:])])
+	frames := runtime.CallersFrames(pcs[:runtime.Callers(skip, pcs[:])])
 	var b strings.Builder
 	for {
 		frame, more := frames.Next()

@@ -15,11 +15,11 @@ const (
 	maxFilterValues = 10
 )
 
-// filters narrows ListKeys: a key must pass every one of them.
-type filters []filter
+// keyFilters narrows ListKeys. A key must match every filter.
+type keyFilters []keyFilter
 
-// filter lets a key pass whose property has one of the values.
-type filter struct {
+// keyFilter matches the keys whose property has one of the values.
+type keyFilter struct {
 	property string
 	values   []string
 }
@@ -27,8 +27,8 @@ type filter struct {
 // filterProperties are the properties that a filter may name.
 var filterProperties = []string{"KeyState", "KeySpec", "KeyUsage", "ProtectionLevel", "CreatorType"}
 
-// parseFilters reads [{"Key":"KeyState","Values":["Enabled"]}].
-func parseFilters(text string) (filters, error) {
+// parseFilters parses a JSON list such as [{"Key":"KeyState","Values":["Enabled"]}].
+func parseFilters(text string) (keyFilters, error) {
 	const name = "Filters"
 	if text == "" {
 		return nil, nil
@@ -40,21 +40,21 @@ func parseFilters(text string) (filters, error) {
 	if len(rows) > maxFilters {
 		return nil, wire.Invalid(name, "it has more than "+decimal(maxFilters)+" entries")
 	}
-	list := make(filters, len(rows))
+	list := make(keyFilters, len(rows))
 	for i, row := range rows {
-		fault := ""
-		list[i], fault = parseFilter(row)
-		if fault != "" {
-			return nil, wire.Invalid(name, "entry "+decimal(int64(i+1))+": "+fault)
+		problem := ""
+		list[i], problem = parseFilter(row)
+		if problem != "" {
+			return nil, wire.Invalid(name, "entry "+decimal(int64(i+1))+": "+problem)
 		}
 	}
 	return list, nil
 }
 
-// parseFilter reads one entry and says what is wrong with it.
-func parseFilter(row map[string]any) (f filter, fault string) {
-	for member := range row {
-		if member != "Key" && member != "Values" {
+// parseFilter parses one entry. If the entry is invalid, it returns the reason.
+func parseFilter(row map[string]any) (f keyFilter, problem string) {
+	for field := range row {
+		if field != "Key" && field != "Values" {
 			return f, "only Key and Values belong in it"
 		}
 	}
@@ -76,20 +76,22 @@ func parseFilter(row map[string]any) (f filter, fault string) {
 	return f, ""
 }
 
-// at is the filter for the store, for keys as they are now; nil if every key passes, so that no key is read for nothing.
-func (fs filters) at(now time.Time) *store.KeyFilter {
+// storeFilter converts the filters for the store, which evaluates key states at the time now. It returns nil if there
+// are no filters, so that the store need not read every key.
+func (fs keyFilters) storeFilter(now time.Time) *store.KeyFilter {
 	if len(fs) == 0 {
 		return nil
 	}
-	if creators := fs.allowed("CreatorType"); creators != nil && !slices.Contains(creators, "User") { // no service makes keys here
+	creators := fs.allowedValues("CreatorType")
+	if creators != nil && !slices.Contains(creators, "User") { // all keys are created by users, so none matches
 		return &store.KeyFilter{States: []string{}}
 	}
 	return &store.KeyFilter{Now: now,
-		States: fs.allowed("KeyState"), Specs: fs.allowed("KeySpec"), Usages: fs.allowed("KeyUsage"), ProtectionLevels: fs.allowed("ProtectionLevel")}
+		States: fs.allowedValues("KeyState"), Specs: fs.allowedValues("KeySpec"), Usages: fs.allowedValues("KeyUsage"), ProtectionLevels: fs.allowedValues("ProtectionLevel")}
 }
 
-// allowed are the values that all filters of a property have; nil if there is no such filter.
-func (fs filters) allowed(property string) (values []string) {
+// allowedValues returns the intersection of all filters on a property, or nil if there is no such filter.
+func (fs keyFilters) allowedValues(property string) (values []string) {
 	for _, f := range fs {
 		if f.property != property {
 			continue

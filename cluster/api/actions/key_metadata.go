@@ -6,20 +6,20 @@ import (
 	"meridian/store"
 )
 
-// Words of the API for what is on or off.
+// The API's values for a setting that is on, off or suspended.
 const (
-	wordEnabled   = "Enabled"
-	wordDisabled  = "Disabled"
-	wordSuspended = "Suspended"
+	statusEnabled   = "Enabled"
+	statusDisabled  = "Disabled"
+	statusSuspended = "Suspended"
 )
 
-// keyMetadata adds the member KeyMetadata, as CreateKey and DescribeKey answer it.
-func (c *Call) keyMetadata(k *store.Key) {
-	a := c.Answer
+// writeKeyMetadata writes the object KeyMetadata, as in the responses of CreateKey and DescribeKey.
+func (c *Call) writeKeyMetadata(k *store.Key) {
+	a := c.Response
 	a.Object("KeyMetadata")
 	a.Text("KeyId", k.ID.String())
 	a.Text("Arn", c.keyARN(k.ID))
-	a.Text("KeyState", c.stateOf(k).String())
+	a.Text("KeyState", c.keyState(k).String())
 	a.Text("KeySpec", k.Spec)
 	a.Text("KeyUsage", k.Usage)
 	a.Text("Origin", k.Origin)
@@ -38,35 +38,36 @@ func (c *Call) keyMetadata(k *store.Key) {
 		a.Text("RotationInterval", decimal(int64(k.RotationInterval/time.Second))+"s")
 		a.Time("NextRotationDate", k.NextRotation)
 	}
-	a.Text("DeletionProtection", onOff(k.DeletionProtection))
+	a.Text("DeletionProtection", enabledStatus(k.DeletionProtection))
 	if k.DeletionProtection {
 		a.Text("DeletionProtectionDescription", k.DeletionProtectionDescription)
 	}
 	a.End()
 }
 
-// primaryVersion is the id of the version that seals, empty while there is no material.
+// primaryVersion returns the ID of the key's primary version, or "" if the key has no material.
 func (c *Call) primaryVersion(k *store.Key) string {
-	if k.PrimaryVersion.IsZero() || c.stateOf(k) == store.PendingImport {
+	if k.PrimaryVersion.IsZero() || c.keyState(k) == store.PendingImport {
 		return ""
 	}
 	return k.PrimaryVersion.String()
 }
 
-// automaticRotation is Suspended where rotation is on but the state of the key does not let it happen.
+// automaticRotation returns the value of AutomaticRotation. It is Suspended if rotation is on but the key is not
+// enabled.
 func automaticRotation(k *store.Key) string {
 	switch {
 	case k.RotationInterval == 0:
-		return wordDisabled
+		return statusDisabled
 	case k.State != store.Enabled:
-		return wordSuspended
+		return statusSuspended
 	}
-	return wordEnabled
+	return statusEnabled
 }
 
-func onOff(on bool) string {
+func enabledStatus(on bool) string {
 	if on {
-		return wordEnabled
+		return statusEnabled
 	}
-	return wordDisabled
+	return statusDisabled
 }

@@ -6,8 +6,8 @@ import (
 	"meridian/crypto"
 )
 
-// newMaterial makes the material of a new version, for the place that it belongs to: it leaves this node wrapped only,
-// and only after it has been seen to work.
+// newMaterial generates the material of a new key version, wraps it under the binding b and tests the result. Key
+// material leaves this node only in wrapped form.
 func (c *Call) newMaterial(ctx context.Context, b crypto.Binding) (wrapped []byte, err error) {
 	var material crypto.Secret
 	if b.Algorithm.Symmetric() {
@@ -31,11 +31,12 @@ func (c *Call) newMaterial(ctx context.Context, b crypto.Binding) (wrapped []byt
 	return wrapped, c.selfCheck(ctx, b, wrapped)
 }
 
-// selfCheck proves that wrapped material does what it is for.
+// selfCheck verifies that wrapped material is usable. Testing a key pair is slow and takes a slot of the asymmetric
+// queue.
 func (c *Call) selfCheck(ctx context.Context, b crypto.Binding, wrapped []byte) error {
 	check := func() error { return c.service.cfg.Backend.SelfCheck(b, wrapped) }
 	if b.Algorithm.Symmetric() {
 		return check()
 	}
-	return c.inTurn(ctx, c.service.asymmetric, c.Owner(), check)
+	return c.runQueued(ctx, c.service.asymmetric, c.Owner(), check)
 }

@@ -16,13 +16,13 @@ const (
 	specSM2     = "EC_SM2"
 )
 
-// keySpec is a key spec and how its versions work.
+// keySpec pairs the name of a key spec with the algorithm of its versions.
 type keySpec struct {
-	name      string
-	algorithm crypto.Algorithm
+	Name      string
+	Algorithm crypto.Algorithm
 }
 
-// keySpecs are the key specs of the API in the order of its documents.
+// keySpecs lists the key specs in the order of Alibaba Cloud's documentation.
 var keySpecs = []keySpec{
 	{specAES256, crypto.AlgorithmXAES256GCM},
 	{specSM4, crypto.AlgorithmXSM4GCM},
@@ -35,23 +35,23 @@ var keySpecs = []keySpec{
 
 var keySpecNames = func() (names []string) {
 	for _, s := range keySpecs {
-		names = append(names, s.name)
+		names = append(names, s.Name)
 	}
 	return names
 }()
 
-// algorithmOf is how the versions of keys of a spec work; 0 for an unknown spec.
+// algorithmOf returns the algorithm of a key spec, or 0 if the spec is unknown.
 func algorithmOf(spec string) crypto.Algorithm {
 	for _, s := range keySpecs {
-		if s.name == spec {
-			return s.algorithm
+		if s.Name == spec {
+			return s.Algorithm
 		}
 	}
 	return 0
 }
 
-// usages are what keys of an algorithm can be for; the first is what they are for if nobody says.
-func usages(a crypto.Algorithm) (all []string) {
+// keyUsages returns the key usages that an algorithm supports. The first is the default.
+func keyUsages(a crypto.Algorithm) (all []string) {
 	if a.Symmetric() || len(a.EncryptionSchemes()) > 0 {
 		all = append(all, usageEncrypt)
 	}
@@ -64,7 +64,7 @@ func usages(a crypto.Algorithm) (all []string) {
 // isSymmetric reports whether the symmetric actions can use a key.
 func isSymmetric(k *store.Key) bool { return k.Spec == specAES256 || k.Spec == specSM4 }
 
-// Algorithms of the asymmetric actions, in the order of the API's documents.
+// The schemes of the asymmetric actions, in the order of Alibaba Cloud's documentation.
 var (
 	encryptionSchemes = []string{string(crypto.RSAESOAEPSHA256), string(crypto.RSAESOAEPSHA1), string(crypto.SM2PKE)}
 	signatureSchemes  = []string{string(crypto.RSAPSSSHA256), string(crypto.RSAPKCS1SHA256), string(crypto.ECDSASHA256), string(crypto.SM2DSA)}
@@ -72,10 +72,10 @@ var (
 
 // Key usages, origins and protection levels of the API.
 const (
-	usageEncrypt   = "ENCRYPT/DECRYPT"
-	usageSign      = "SIGN/VERIFY"
-	originOwn      = "Aliyun_KMS"
-	originExternal = "EXTERNAL"
-	levelSoftware  = "SOFTWARE"
-	levelHSM       = "HSM"
+	usageEncrypt       = "ENCRYPT/DECRYPT"
+	usageSign          = "SIGN/VERIFY"
+	originKMS          = "Aliyun_KMS"
+	originExternal     = "EXTERNAL"
+	protectionSoftware = "SOFTWARE"
+	protectionHSM      = "HSM"
 )

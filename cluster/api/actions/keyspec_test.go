@@ -8,9 +8,9 @@ import (
 
 func TestEachSpecHasAnAlgorithmAndAUsage(t *testing.T) {
 	for _, spec := range keySpecs {
-		possible := usages(spec.algorithm)
-		if len(possible) == 0 || spec.algorithm.Symmetric() != (spec.name == specAES256 || spec.name == specSM4) {
-			t.Errorf("%s: %v", spec.name, possible)
+		possible := keyUsages(spec.Algorithm)
+		if len(possible) == 0 || spec.Algorithm.Symmetric() != (spec.Name == specAES256 || spec.Name == specSM4) {
+			t.Errorf("%s: %v", spec.Name, possible)
 		}
 	}
 	if algorithmOf("none") != 0 || algorithmOf(specRSA3072) != crypto.AlgorithmRSA3072 {

@@ -7,21 +7,21 @@ import (
 	"meridian/store"
 )
 
-// checkState judges the state of a key against the rule of the action.
+// checkState rejects a key whose state the action does not allow.
 func (c *Call) checkState(k *store.Key) error {
-	if code := c.Action.States.refusal(c.stateOf(k)); code != "" {
+	if code := c.Action.States.errorCode(c.keyState(k)); code != "" {
 		return c.errKeyState(code, k)
 	}
 	return nil
 }
 
-// stateOf is the state of a key by this node's clock.
-func (c *Call) stateOf(k *store.Key) store.KeyState { return k.StateAt(c.service.cfg.Now()) }
+// keyState returns a key's state at this node's current time, which accounts for expired key material.
+func (c *Call) keyState(k *store.Key) store.KeyState { return k.StateAt(c.service.cfg.Now()) }
 
-// errKeyState refuses a key because of its state, and says since when it is in it and by whom.
+// errKeyState rejects a key because of its state. The message says when the key entered the state, and who caused that.
 func (c *Call) errKeyState(code string, k *store.Key) *wire.Error {
 	since := ""
-	state := c.stateOf(k)
+	state := c.keyState(k)
 	switch {
 	case state != k.State:
 		since = " since " + k.MaterialExpires.UTC().Format(wire.TimeLayout)
@@ -29,7 +29,8 @@ func (c *Call) errKeyState(code string, k *store.Key) *wire.Error {
 		since = " since " + k.StateChanged.UTC().Format(wire.TimeLayout) + " by " + k.StateChangedBy
 	}
 	id := k.ID.String()
-	err := wire.NewError(code, id, state.String()+since, c.Action.Name) // messages say of these what they have places for
+	// Each code's message uses only as many of these arguments as it has placeholders.
+	err := wire.NewError(code, id, state.String()+since, c.Action.Name)
 	err.Details.KeyID = id
 	switch code {
 	case protocol.CodeRejectedPendingDeletion:

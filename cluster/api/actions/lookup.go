@@ -35,11 +35,11 @@ func byName(version string, actions []Action) map[string]*Action {
 		a.xmlRoot = "KMS"
 		if version == protocol.RAMVersion || version == protocol.STSVersion {
 			a.xmlRoot = a.Name + "Response"
-		} else if a.Rows && a.Kind == protocol.KindCrypto {
+		} else if a.TakesRows && a.Kind == protocol.KindCrypto {
 			a.xmlRoot = ""
 		}
-		a.recorded = recordedOf(a)
-		a.onKeysOnly = len(a.Permissions) > 0 && !slices.ContainsFunc(a.Permissions, func(p protocol.Permission) bool { return p.Resource != protocol.ResourceKey })
+		a.auditedParams = auditedParamsOf(a)
+		a.hasOnlyKeyPermissions = len(a.Permissions) > 0 && !slices.ContainsFunc(a.Permissions, func(p protocol.Permission) bool { return p.Resource != protocol.ResourceKey })
 	}
 	return index
 }

@@ -16,32 +16,32 @@ const (
 	arnPrefix   = "acs:kms:"
 	aliasPrefix = "alias/"
 	keyPrefix   = "key/"
-	// maxAliasChars bounds what follows alias/ (API page CreateAlias, 2018).
+	// maxAliasChars bounds the part of an alias after alias/ (see Alibaba Cloud's 2018 page on CreateAlias).
 	maxAliasChars = 255
 )
 
-// keyName is what a text that should name a key turned out to be.
-type keyName struct {
-	kind   nameKind
-	id     crypto.KeyID // nameID
-	alias  string       // nameAlias: with its prefix
-	text   string       // as written
-	region string       // nameElsewhere: the region of the ARN
+// keyRef is a parsed reference to a key: an ID, an alias, or the ARN of either.
+type keyRef struct {
+	kind   refKind
+	id     crypto.KeyID // set for RefID
+	alias  string       // set for RefAlias; includes the prefix alias/
+	text   string       // as the request sent it
+	region string       // set for RefOtherRegion
 }
 
-type nameKind uint8
+type refKind uint8
 
 const (
-	nameNothing   nameKind = iota // no form that names anything
-	nameID                        // a key id, or the ARN of one
-	nameAlias                     // an alias, or the ARN of one, of any characters
-	nameElsewhere                 // an ARN of another region
-	nameForeign                   // an ARN of another account
+	refInvalid      refKind = iota // not a valid reference
+	refID                          // a key id, or the ARN of one
+	refAlias                       // an alias or its ARN; the characters are not validated
+	refOtherRegion                 // an ARN of another region
+	refOtherAccount                // an ARN of another account
 )
 
-// parseKeyName reads a key id, key ARN, alias or alias ARN of the given region and account.
-func parseKeyName(text, region, account string) keyName {
-	name := keyName{text: text}
+// parseKeyRef parses a key ID, key ARN, alias or alias ARN, relative to the given region and account.
+func parseKeyRef(text, region, account string) keyRef {
+	name := keyRef{text: text}
 	rest := text
 	if arn, ok := strings.CutPrefix(text, arnPrefix); ok {
 		arnRegion, after, ok1 := strings.Cut(arn, ":")
@@ -52,11 +52,11 @@ func parseKeyName(text, region, account string) keyName {
 		}
 		switch {
 		case arnRegion != region:
-			name.kind = nameElsewhere
+			name.kind = refOtherRegion
 			name.region = arnRegion
 			return name
 		case arnAccount != account:
-			name.kind = nameForeign
+			name.kind = refOtherAccount
 			return name
 		}
 		rest = strings.TrimPrefix(resource, keyPrefix)
@@ -65,12 +65,12 @@ func parseKeyName(text, region, account string) keyName {
 		}
 	}
 	if strings.HasPrefix(rest, aliasPrefix) {
-		name.kind = nameAlias
+		name.kind = refAlias
 		name.alias = rest
 		return name
 	}
 	if id, ok := crypto.ParseKeyID(rest); ok {
-		name.kind = nameID
+		name.kind = refID
 		name.id = id
 	}
 	return name
@@ -101,42 +101,44 @@ func isAliasName(text string) bool {
 	return true
 }
 
-// keyName reads the parameter that names a key.
-func (c *Call) keyName(param string) keyName {
-	return parseKeyName(c.Params.Value(param), c.service.cfg.RegionID, c.service.cfg.Account)
+// keyRefParam parses a parameter that refers to a key.
+func (c *Call) keyRefParam(param string) keyRef {
+	return parseKeyRef(c.Params.Value(param), c.service.cfg.RegionID, c.service.cfg.Account)
 }
 
-// findKey finds the key that a parameter names and judges the permission on it. Alias and key come from the one view.
-// If there is none the permission is judged on the name as written, so that only who would be allowed learns of it.
-func (c *Call) findKey(v *store.View, param string, need protocol.Permission) (*store.Key, error) {
-	name := c.keyName(param)
+// findKey finds the key that a parameter refers to, and checks the permission on it. The alias and the key are read
+// from the same view. If there is no such key, the permission is checked on the name as sent, so that only an
+// authorized caller learns that the key does not exist.
+func (c *Call) findKey(v *store.View, param string, permission protocol.Permission) (*store.Key, error) {
+	name := c.keyRefParam(param)
 	switch name.kind {
-	case nameAlias:
-		id, err := c.aliasTarget(v, name.alias, need.Action)
+	case refAlias:
+		id, err := c.resolveAlias(v, name.alias, permission.Action)
 		if err != nil {
 			return nil, err
 		}
 		c.Record.Named(id)
-		if err := c.authorizeKey(v, need.Action, id, name.alias); err != nil {
+		if err := c.authorizeKey(v, permission.Action, id, name.alias); err != nil {
 			return nil, err
 		}
-		return c.existingKey(v, id)
-	case nameID:
-		return c.keyByID(v, name.id, need.Action)
+		return c.loadKey(v, id)
+	case refID:
+		return c.findKeyByID(v, name.id, permission.Action)
 	}
-	return nil, c.nameRefusal(v, name, param, need.Action)
+	return nil, c.errUnresolvableRef(v, name, param, permission.Action)
 }
 
-// keyByID finds a key and judges the permission on it, whether it exists or not.
-func (c *Call) keyByID(v *store.View, id crypto.KeyID, action string) (*store.Key, error) {
+// findKeyByID checks the permission on a key, whether or not it exists, and then reads the key.
+func (c *Call) findKeyByID(v *store.View, id crypto.KeyID, action string) (*store.Key, error) {
 	c.Record.Named(id)
 	if err := c.authorizeKey(v, action, id, ""); err != nil {
 		return nil, err
 	}
-	return c.existingKey(v, id)
+	return c.loadKey(v, id)
 }
 
-func (c *Call) existingKey(v *store.View, id crypto.KeyID) (*store.Key, error) {
+// loadKey reads a key without checking any permission.
+func (c *Call) loadKey(v *store.View, id crypto.KeyID) (*store.Key, error) {
 	k, err := v.Key(id)
 	if errors.Is(err, store.ErrKeyNotFound) {
 		return nil, c.errKeyNotFound(id.String())
@@ -144,8 +146,9 @@ func (c *Call) existingKey(v *store.View, id crypto.KeyID) (*store.Key, error) {
 	return k, err
 }
 
-// aliasTarget finds the key behind an alias. Where there is none, permission is judged on the alias.
-func (c *Call) aliasTarget(v *store.View, alias, action string) (crypto.KeyID, error) {
+// resolveAlias returns the ID of the key behind an alias. If the alias does not exist, it checks the permission on the
+// alias's ARN before it reports that.
+func (c *Call) resolveAlias(v *store.View, alias, action string) (crypto.KeyID, error) {
 	err := store.ErrAliasNotFound
 	var id crypto.KeyID
 	if isAliasName(alias) {
@@ -153,7 +156,7 @@ func (c *Call) aliasTarget(v *store.View, alias, action string) (crypto.KeyID, e
 		id, err = v.Alias(alias)
 	}
 	if errors.Is(err, store.ErrAliasNotFound) {
-		err := c.authorize(v, action, c.arn("", alias))
+		err := c.authorize(v, action, c.ARN("", alias))
 		if err != nil && c.Denial != nil { // the same response as for an alias that exists
 			c.Denial.Resource = excerpt(keyBehind(alias)) + " (there is no such alias)"
 			return id, c.errDenied(action, keyBehind(alias))
@@ -166,37 +169,39 @@ func (c *Call) aliasTarget(v *store.View, alias, action string) (crypto.KeyID, e
 	return id, err
 }
 
-// writtenKey returns the id that a parameter of a write names, which takes no alias, and judges the permission on it.
-// Whether the key exists is decided when the command is applied.
-func (c *Call) writtenKey(ctx context.Context, param string, need protocol.Permission) (crypto.KeyID, error) {
-	name := c.keyName(param)
-	return name.id, c.authorizeWritten(ctx, name, param, need.Action)
+// authorizeKeyWrite returns the key ID in a parameter of a write, and checks the permission on that key. Aliases are
+// not accepted. Whether the key exists is decided when the command is applied.
+func (c *Call) authorizeKeyWrite(ctx context.Context, param string, permission protocol.Permission) (crypto.KeyID, error) {
+	name := c.keyRefParam(param)
+	return name.id, c.authorizeKeyRefWrite(ctx, name, param, permission.Action)
 }
 
-func (c *Call) authorizeWritten(ctx context.Context, name keyName, param, action string) error {
-	if name.kind == nameID {
+// authorizeKeyRefWrite is like AuthorizeKeyWrite for a reference that is already parsed.
+func (c *Call) authorizeKeyRefWrite(ctx context.Context, name keyRef, param, action string) error {
+	if name.kind == refID {
 		c.Record.Named(name.id)
 	}
-	return c.judging(ctx, func(v *store.View) error {
-		if name.kind != nameID {
-			return c.nameRefusal(v, name, param, action)
+	return c.withAuthView(ctx, func(v *store.View) error {
+		if name.kind != refID {
+			return c.errUnresolvableRef(v, name, param, action)
 		}
 		return c.authorizeKey(v, action, name.id, "")
 	})
 }
 
-// nameRefusal is the answer to a name that can be of no key of this region, judged as written first.
-func (c *Call) nameRefusal(v *store.View, name keyName, param, action string) error {
-	if name.kind == nameElsewhere {
+// errUnresolvableRef returns the error for a reference that cannot name a key of this region. Unless it points to
+// another region, the permission is checked first, on the name as sent.
+func (c *Call) errUnresolvableRef(v *store.View, name keyRef, param, action string) error {
+	if name.kind == refOtherRegion {
 		return c.errWrongRegion(param, name.region)
 	}
 	resource := name.text
-	if name.kind == nameNothing {
-		resource = c.arn(keyPrefix, name.text)
+	if name.kind == refInvalid {
+		resource = c.ARN(keyPrefix, name.text)
 	}
 	if err := c.authorize(v, action, resource); err != nil {
-		if c.Denial != nil && name.kind == nameNothing { // it may be a secret in the wrong place
-			c.Denial.Resource = c.arn(keyPrefix, "(no key id)")
+		if c.Denial != nil && name.kind == refInvalid { // the text may be a secret sent in the wrong parameter
+			c.Denial.Resource = c.ARN(keyPrefix, "(no key id)")
 		}
 		return err
 	}
@@ -205,7 +210,7 @@ func (c *Call) nameRefusal(v *store.View, name keyName, param, action string) er
 
 var plainName = regexp.MustCompile(`^[\w.-]{1,64}$`)
 
-// quoted shows a text that came from outside: as it is if it has the form of a region id such as cn-hangzhou, else in quotes.
+// quoted prepares untrusted text for a message. It adds quotes unless the text is a simple name such as cn-hangzhou.
 func quoted(text string) string {
 	if plainName.MatchString(text) {
 		return text
@@ -220,12 +225,12 @@ func (c *Call) errWrongRegion(param, owner string) *wire.Error {
 	return e.With(protocol.ErrorDetails{Parameter: param, Region: local, OwnerRegion: owner})
 }
 
-// arn appends kind and name to the account's prefix: acs:kms:REGION:ACCOUNT:kind name.
-func (c *Call) arn(kind, name string) string {
+// ARN returns acs:kms:REGION:ACCOUNT: followed by kind and name.
+func (c *Call) ARN(kind, name string) string {
 	return arnPrefix + c.service.cfg.RegionID + ":" + c.service.cfg.Account + ":" + kind + name
 }
 
-// keyARN is the ARN of a key, in the scratch space of the request: valid until the action returns.
+// keyARN returns a key's ARN. The string is in the call's scratch space, so it is valid only until the action returns.
 func (c *Call) keyARN(id crypto.KeyID) string {
 	region := c.service.cfg.RegionID
 	account := c.service.cfg.Account

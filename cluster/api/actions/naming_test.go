@@ -12,41 +12,41 @@ func TestParseKeyName(t *testing.T) {
 	own := "acs:kms:" + testRegionID + ":" + testAccount + ":"
 	for _, tt := range []struct {
 		text  string
-		kind  nameKind
+		kind  refKind
 		alias string
 	}{
-		{id, nameID, ""},
-		{strings.ToUpper(id), nameID, ""},
-		{own + "key/" + id, nameID, ""},
-		{own + "key/" + strings.ToUpper(id), nameID, ""},
-		{"alias/x", nameAlias, "alias/x"},
-		{"alias/", nameAlias, "alias/"},
-		{"alias/a b", nameAlias, "alias/a b"},
-		{"alias/" + id, nameAlias, "alias/" + id},
-		{own + "alias/x/y", nameAlias, "alias/x/y"},
-		{"acs:kms:cn-shanghai:" + testAccount + ":key/" + id, nameElsewhere, ""},
-		{"acs:kms:cn-shanghai:" + testAccount + ":alias/x", nameElsewhere, ""},
-		{"acs:kms:cn-shanghai:1:key/" + id, nameElsewhere, ""},
-		{"acs:kms:" + testRegionID + ":1:key/" + id, nameForeign, ""},
-		{"acs:kms:" + testRegionID + "::alias/x", nameForeign, ""},
-		{own + "key/alias/x", nameNothing, ""},
-		{own + "secret/x", nameNothing, ""},
-		{own + id, nameNothing, ""},
-		{own + "key/", nameNothing, ""},
-		{"acs:kms:" + id, nameNothing, ""},
-		{"acs:ram::" + testAccount + ":key/" + id, nameNothing, ""},
-		{"", nameNothing, ""},
-		{"key/" + id, nameNothing, ""},
-		{id + "0", nameNothing, ""},
-		{"{" + id + "}", nameNothing, ""},
-		{strings.ReplaceAll(id, "-", ""), nameNothing, ""},
-		{"ALIAS/x", nameNothing, ""},
+		{id, refID, ""},
+		{strings.ToUpper(id), refID, ""},
+		{own + "key/" + id, refID, ""},
+		{own + "key/" + strings.ToUpper(id), refID, ""},
+		{"alias/x", refAlias, "alias/x"},
+		{"alias/", refAlias, "alias/"},
+		{"alias/a b", refAlias, "alias/a b"},
+		{"alias/" + id, refAlias, "alias/" + id},
+		{own + "alias/x/y", refAlias, "alias/x/y"},
+		{"acs:kms:cn-shanghai:" + testAccount + ":key/" + id, refOtherRegion, ""},
+		{"acs:kms:cn-shanghai:" + testAccount + ":alias/x", refOtherRegion, ""},
+		{"acs:kms:cn-shanghai:1:key/" + id, refOtherRegion, ""},
+		{"acs:kms:" + testRegionID + ":1:key/" + id, refOtherAccount, ""},
+		{"acs:kms:" + testRegionID + "::alias/x", refOtherAccount, ""},
+		{own + "key/alias/x", refInvalid, ""},
+		{own + "secret/x", refInvalid, ""},
+		{own + id, refInvalid, ""},
+		{own + "key/", refInvalid, ""},
+		{"acs:kms:" + id, refInvalid, ""},
+		{"acs:ram::" + testAccount + ":key/" + id, refInvalid, ""},
+		{"", refInvalid, ""},
+		{"key/" + id, refInvalid, ""},
+		{id + "0", refInvalid, ""},
+		{"{" + id + "}", refInvalid, ""},
+		{strings.ReplaceAll(id, "-", ""), refInvalid, ""},
+		{"ALIAS/x", refInvalid, ""},
 	} {
-		got := parseKeyName(tt.text, testRegionID, testAccount)
-		if got.kind != tt.kind || got.alias != tt.alias || got.kind == nameID && got.id.String() != id {
+		got := parseKeyRef(tt.text, testRegionID, testAccount)
+		if got.kind != tt.kind || got.alias != tt.alias || got.kind == refID && got.id.String() != id {
 			t.Errorf("parseKeyName(%q): kind %d alias %q id %s, want kind %d alias %q", tt.text, got.kind, got.alias, got.id, tt.kind, tt.alias)
 		}
-		if form := isAlias(tt.text); form != (tt.alias != "" || tt.kind == nameElsewhere && strings.HasSuffix(tt.text, "/x") || tt.text == "acs:kms:"+testRegionID+"::alias/x") {
+		if form := isAlias(tt.text); form != (tt.alias != "" || tt.kind == refOtherRegion && strings.HasSuffix(tt.text, "/x") || tt.text == "acs:kms:"+testRegionID+"::alias/x") {
 			t.Errorf("isAlias(%q) is %v", tt.text, form)
 		}
 	}
@@ -60,13 +60,13 @@ func FuzzParseKeyName(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		name := parseKeyName(text, testRegionID, testAccount)
+		name := parseKeyRef(text, testRegionID, testAccount)
 		switch name.kind {
-		case nameID:
+		case refID:
 			if !strings.HasSuffix(strings.ToLower(text), name.id.String()) {
 				t.Errorf("%q names key %s", text, name.id)
 			}
-		case nameAlias:
+		case refAlias:
 			if !strings.HasSuffix(text, name.alias) || !strings.HasPrefix(name.alias, aliasPrefix) || !isAlias(text) {
 				t.Errorf("%q names alias %q", text, name.alias)
 			}

@@ -9,15 +9,15 @@ import (
 // decimal formats a number for a message.
 func decimal(n int64) string { return strconv.FormatInt(n, 10) }
 
-// parseDecimal reads decimal digits and nothing else, up to limit.
+// parseDecimal parses a number that consists only of decimal digits and does not exceed limit.
 func parseDecimal(text string, limit int64) (int64, bool) {
 	n, err := strconv.ParseUint(text, 10, 63)
 	return int64(n), err == nil && int64(n) <= limit
 }
 
-// wholeFault checks a whole number against limits, or against the most that its type holds.
-func wholeFault(value string, low, high, most int64) string {
-	high = cmp.Or(high, most)
+// integerProblem returns why value is not an integer from low to high, or "". If high is 0, typeMax is the upper bound.
+func integerProblem(value string, low, high, typeMax int64) string {
+	high = cmp.Or(high, typeMax)
 	if n, ok := parseDecimal(value, high); !ok || n < low {
 		return "it must be a whole number from " + decimal(low) + " to " + decimal(high)
 	}
@@ -26,10 +26,10 @@ func wholeFault(value string, low, high, most int64) string {
 
 const secondsPerDay = 24 * 3600
 
-// maxDurationSeconds keeps a duration far from the end of time.Duration.
+// maxDurationSeconds keeps a duration far from overflowing time.Duration.
 const maxDurationSeconds = 100 * 365 * secondsPerDay
 
-// parseDuration reads ^[1-9][0-9]*[dhms]$.
+// parseDuration parses a duration of the form ^[1-9][0-9]*[dhms]$.
 func parseDuration(value string) (time.Duration, bool) {
 	if len(value) < 2 || value[0] == '0' {
 		return 0, false
@@ -43,8 +43,8 @@ func parseDuration(value string) (time.Duration, bool) {
 	return time.Duration(n*unit) * time.Second, ok
 }
 
-// durationFault checks a duration against limits in seconds.
-func durationFault(value string, low, high int64) string {
+// durationProblem returns why value is not a duration from low to high seconds, or "".
+func durationProblem(value string, low, high int64) string {
 	d, ok := parseDuration(value)
 	if seconds := int64(d / time.Second); !ok || seconds < low || high > 0 && seconds > high {
 		return "it must be a number and d, h, m or s, from " + decimal(low/secondsPerDay) + "d to " + decimal(high/secondsPerDay) + "d"

@@ -2,22 +2,22 @@ package actions
 
 import "math"
 
-// page is the part of a list that a request asks for. Numbers count from 1.
-type page struct {
+// listPage is the page of a list that a request asks for. Page numbers start at 1.
+type listPage struct {
 	number, size int64
 }
 
-// page reads PageNumber and PageSize, which are checked.
-func (c *Call) page() page {
-	return page{number: c.integer("PageNumber"), size: c.integer("PageSize")}
+// requestedPage reads the validated parameters PageNumber and PageSize.
+func (c *Call) requestedPage() listPage {
+	return listPage{number: c.intParam("PageNumber"), size: c.intParam("PageSize")}
 }
 
-// offset is how many rows stand before the page.
-func (p page) offset() int { return int(min((p.number-1)*p.size, math.MaxInt)) }
+// offset returns the number of rows before the page.
+func (p listPage) offset() int { return int(min((p.number-1)*p.size, math.MaxInt)) }
 
-// answerPage adds the members that follow every list.
-func (c *Call) answerPage(p page, total int) {
-	c.Answer.Number("PageNumber", p.number)
-	c.Answer.Number("PageSize", p.size)
-	c.Answer.Number("TotalCount", int64(total))
+// writePage writes the paging fields that follow a list.
+func (c *Call) writePage(p listPage, total int) {
+	c.Response.Number("PageNumber", p.number)
+	c.Response.Number("PageSize", p.size)
+	c.Response.Number("TotalCount", int64(total))
 }

@@ -11,24 +11,26 @@ import (
 	"meridian/crypto"
 )
 
-// stockRest is how long after the start the stock begins to fill: other work comes first then.
-const stockRest = 10 * time.Second
+// poolFillInterval is how long the pool waits before it fills, unless a pair is taken. The delay gives other work
+// priority at startup.
+const poolFillInterval = 10 * time.Second
 
-// pairStock makes RSA key pairs for callers, one after the other, and some ahead of need. A pair takes a tenth of a second on
-// average and seconds at times, for which no signature should wait: so they have turns of their own.
-type pairStock struct {
-	turns
+// keyPairPool generates RSA key pairs, one request at a time, and keeps a few in advance. A pair takes 0.1 s on average
+// and sometimes seconds. The pool has its own queue, so that signatures never wait for it.
+type keyPairPool struct {
+	workQueue
 	generate func(crypto.Algorithm) (*crypto.PrivateKey, error)
 	ready    map[crypto.Algorithm]chan *crypto.PrivateKey
 	running  context.Context
-	stop     context.CancelFunc // ends the making and the waiting. A pair under way can't be broken off, and is not waited for
-	taken    chan struct{}
-	callers  atomic.Int32 // that found none ready
+	// stop ends the filling and the waiting. A generation in progress cannot be interrupted, and is not waited for.
+	stop    context.CancelFunc
+	taken   chan struct{} // wakes fill when a pair was taken
+	callers atomic.Int32  // the number of callers that found no pair ready
 }
 
-func newPairStock(generate func(crypto.Algorithm) (*crypto.PrivateKey, error)) *pairStock {
-	s := &pairStock{
-		turns: turns{share.Queue{Slots: 1, Places: WaitingPairs, Patience: Patience}, "requests for RSA keys"}, generate: generate, taken: make(chan struct{}, 1),
+func newKeyPairPool(generate func(crypto.Algorithm) (*crypto.PrivateKey, error)) *keyPairPool {
+	s := &keyPairPool{
+		workQueue: workQueue{share.Queue{Slots: 1, Places: MaxQueuedPairs, Patience: MaxWait}, "requests for RSA keys"}, generate: generate, taken: make(chan struct{}, 1),
 		ready: map[crypto.Algorithm]chan *crypto.PrivateKey{crypto.AlgorithmRSA2048: make(chan *crypto.PrivateKey, 4), crypto.AlgorithmRSA3072: make(chan *crypto.PrivateKey, 2)},
 	}
 	s.running, s.stop = context.WithCancel(context.Background())
@@ -36,10 +38,11 @@ func newPairStock(generate func(crypto.Algorithm) (*crypto.PrivateKey, error)) *
 	return s
 }
 
-// fill takes no turn, or a caller would be refused for waiting behind a slow pair of another kind. It rests while callers make their
-// own, and after a failure, whose reason they will hear.
-func (s *pairStock) fill() {
-	for wait.Sleep(s.running, stockRest, s.taken) == nil {
+// fill keeps the pool full until it is stopped. It takes no slot of the queue, because a caller could otherwise time
+// out behind a slow pair of another size. It pauses while callers generate their own pairs, and after an error, which
+// those callers will get too.
+func (s *keyPairPool) fill() {
+	for wait.Sleep(s.running, poolFillInterval, s.taken) == nil {
 		for a, ready := range s.ready {
 			for len(ready) < cap(ready) && s.callers.Load() == 0 && s.running.Err() == nil {
 				pair, err := s.generate(a)
@@ -52,7 +55,7 @@ func (s *pairStock) fill() {
 	}
 }
 
-// newKeyPair returns a pair that nobody else gets.
+// newKeyPair returns a new key pair that no other call gets. An RSA pair comes from the pool if one is ready.
 func (c *Call) newKeyPair(ctx context.Context, a crypto.Algorithm) (pair *crypto.PrivateKey, err error) {
 	s := c.service.pairs
 	if s.ready[a] == nil {
@@ -69,7 +72,7 @@ func (c *Call) newKeyPair(ctx context.Context, a crypto.Algorithm) (pair *crypto
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(s.running, func() { cancel(cluster.ErrStopped) })()
-	err = c.inTurn(ctx, &s.turns, c.Owner(), func() (err error) {
+	err = c.runQueued(ctx, &s.workQueue, c.Owner(), func() (err error) {
 		pair, err = s.generate(a)
 		return err
 	})

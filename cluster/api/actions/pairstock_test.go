@@ -16,7 +16,7 @@ import (
 func withStock(t *testing.T, failure error, test func(t *testing.T, s *Service, made *atomic.Int32)) {
 	synctest.Test(t, func(t *testing.T) {
 		var made atomic.Int32
-		s := &Service{pairs: newPairStock(func(crypto.Algorithm) (*crypto.PrivateKey, error) {
+		s := &Service{pairs: newKeyPairPool(func(crypto.Algorithm) (*crypto.PrivateKey, error) {
 			time.Sleep(time.Second)
 			made.Add(1)
 			return new(crypto.PrivateKey), failure
@@ -28,24 +28,24 @@ func withStock(t *testing.T, failure error, test func(t *testing.T, s *Service, 
 }
 
 func (s *Service) askForPair(caller string) (*crypto.PrivateKey, time.Duration, error) {
-	began := time.Now()
+	start := time.Now()
 	pair, err := s.testCall("CreateKey", caller).newKeyPair(context.Background(), crypto.AlgorithmRSA2048)
-	return pair, time.Since(began), err
+	return pair, time.Since(start), err
 }
 
 func TestPairsAreMadeAhead(t *testing.T) {
 	withStock(t, nil, func(t *testing.T, s *Service, made *atomic.Int32) {
-		given := map[*crypto.PrivateKey]bool{}
+		parsed := map[*crypto.PrivateKey]bool{}
 		for _, want := range []int32{6, 10} {
 			if time.Sleep(time.Hour); made.Load() != want {
 				t.Errorf("%d pairs were made, want %d", made.Load(), want)
 			}
 			for range 4 {
 				pair, took, err := s.askForPair("a")
-				if err != nil || took != 0 || given[pair] {
-					t.Errorf("after %v, given before: %v, %v", took, given[pair], err)
+				if err != nil || took != 0 || parsed[pair] {
+					t.Errorf("after %v, given before: %v, %v", took, parsed[pair], err)
 				}
-				given[pair] = true
+				parsed[pair] = true
 			}
 		}
 	})
@@ -53,7 +53,7 @@ func TestPairsAreMadeAhead(t *testing.T) {
 
 func TestNobodyWaitsForAPairThatIsMadeAhead(t *testing.T) {
 	withStock(t, nil, func(t *testing.T, s *Service, made *atomic.Int32) {
-		time.Sleep(stockRest + time.Millisecond)
+		time.Sleep(poolFillInterval + time.Millisecond)
 		if _, took, err := s.askForPair("a"); err != nil || took != time.Second {
 			t.Errorf("a caller, after %v: %v", took, err)
 		}
@@ -66,12 +66,12 @@ func TestNobodyWaitsForAPairThatIsMadeAhead(t *testing.T) {
 
 func TestFloodOfPairs(t *testing.T) {
 	withStock(t, nil, func(t *testing.T, s *Service, _ *atomic.Int32) {
-		const flood = 2 * WaitingPairs
+		const flood = 2 * MaxQueuedPairs
 		errs := make(chan error, flood)
 		for range flood {
 			go func() { _, _, err := s.askForPair("flood"); errs <- err }()
 		}
-		if synctest.Wait(); len(errs) != flood-1-WaitingPairs/8*7 {
+		if synctest.Wait(); len(errs) != flood-1-MaxQueuedPairs/8*7 {
 			t.Errorf("%d are refused at once", len(errs))
 		}
 		if _, took, err := s.askForPair("other"); err != nil || took != 3*time.Second {
@@ -84,7 +84,7 @@ func TestFloodOfPairs(t *testing.T) {
 				stopped++
 			}
 		}
-		if stopped < WaitingPairs/8*7-2 {
+		if stopped < MaxQueuedPairs/8*7-2 {
 			t.Errorf("%d were told that the node stops", stopped)
 		}
 	})

@@ -16,42 +16,47 @@ import (
 	"meridian/store/storepb"
 )
 
-// inOneTurn is how many resources are read from one view, and compared at once.
-const inOneTurn = 100
+// resourcesPerStep is how many resources CheckPolicy reads from one view and compares in one step.
+const resourcesPerStep = 100
 
-// The changes that CheckPolicy looks at.
+// The kinds of change that CheckPolicy analyzes.
 const (
-	changeDocument, changeAttach, changeDetach = "PolicyVersion", "Attach", "Detach"
-	changeKeyPolicy, changeJudge               = "KeyPolicy", "Judge"
+	changeDocument  = "PolicyVersion"
+	changeAttach    = "Attach"
+	changeDetach    = "Detach"
+	changeKeyPolicy = "KeyPolicy"
+	changeJudge     = "Judge" // start enforcing key policies that were stored before there were users
 )
 
-// changeNeeds are the parameters that each can't do without.
-var changeNeeds = map[string][]string{
+// requiredByChange lists the parameters that each kind of change requires.
+var requiredByChange = map[string][]string{
 	changeDocument:  {paramPolicyName, paramDocument},
 	changeAttach:    {paramPolicyName, paramUser},
 	changeDetach:    {paramPolicyName, paramUser},
 	changeKeyPolicy: {paramKeyID, paramPolicy},
 }
 
-// policyCheck reads what a change touches, and gives it to an impact.
+// policyCheck is the state of a CheckPolicy request. It reads the users and resources that a change affects, and passes
+// them to its policyImpact.
 type policyCheck struct {
 	*Call
-	impact
+	policyImpact
 	change    string
-	keyPolicy *policy.Policy // that is to be put
+	keyPolicy *policy.Policy // the proposed key policy
 
-	// What the last view had, and whether there is more of that list.
+	// The resources that the last step read, and whether their list continues.
 	keys  []checkedKey
 	named []namedResource
 	more  bool
 }
 
-// handleCheckPolicy takes resources a few at a time, so that it holds neither a view nor a processor for long.
+// handleCheckPolicy processes resources in small steps, so that it holds neither a view nor a processor for long.
 func handleCheckPolicy(ctx context.Context, c *Call) error {
-	pc := &policyCheck{Call: c, impact: newImpact(c), change: c.value(paramChange)}
+	pc := &policyCheck{Call: c, policyImpact: newPolicyImpact(c), change: c.param(paramChange)}
 	err := pc.readParams(ctx)
-	if err == nil && isTrue(c.value(paramWithUses)) {
-		if err = c.largeRead(ctx, func() error { return pc.readAnew(ctx, pc.readChange) }); err == nil {
+	if err == nil && isTrue(c.param(paramWithUses)) {
+		err = c.runLargeRead(ctx, func() error { return pc.readStep(ctx, pc.readChange) })
+		if err == nil {
 			err = pc.gatherUses(ctx, pc.keys)
 		}
 	}
@@ -60,24 +65,28 @@ func handleCheckPolicy(ctx context.Context, c *Call) error {
 	}
 	for _, list := range pc.lists() {
 		pc.more = true
-		for at := (place{}); err == nil && pc.more && !pc.truncated; at = pc.after(at) {
+		for at := (listCursor{}); err == nil && pc.more && !pc.truncated; at = pc.nextCursor(at) {
 			err = pc.step(ctx, func(v *store.View) error { return list(v, at) })
 		}
 	}
-	for some := range slices.Chunk(pc.holders, inOneTurn/10) {
-		if err == nil && !pc.ofKeys() {
-			err = c.largeRead(ctx, func() error { pc.compareWhatMayCome(some); return nil })
+	for some := range slices.Chunk(pc.users, resourcesPerStep/10) {
+		if err == nil && !pc.changesKeyPolicies() {
+			err = c.runLargeRead(ctx, func() error {
+				pc.compareFutureResources(some)
+				return nil
+			})
 		}
 	}
 	if err != nil {
 		return err
 	}
-	return pc.step(ctx, pc.answer)
+	return pc.step(ctx, pc.write)
 }
 
+// step calls read on a new view and compares the resources that it collected, in one slot of the asymmetric queue.
 func (pc *policyCheck) step(ctx context.Context, read func(*store.View) error) error {
-	return pc.largeRead(ctx, func() error {
-		err := pc.readAnew(ctx, read)
+	return pc.runLargeRead(ctx, func() error {
+		err := pc.readStep(ctx, read)
 		if err == nil {
 			pc.compareKeys(pc.keys)
 			pc.compareNamed(pc.named)
@@ -86,40 +95,48 @@ func (pc *policyCheck) step(ctx context.Context, read func(*store.View) error) e
 	})
 }
 
-func (pc *policyCheck) readAnew(ctx context.Context, read func(*store.View) error) error {
-	return pc.read(ctx, func(v *store.View) error { pc.keys, pc.named = nil, nil; return read(v) })
+// readStep discards the previous step's resources and calls read on a new view.
+func (pc *policyCheck) readStep(ctx context.Context, read func(*store.View) error) error {
+	return pc.read(ctx, func(v *store.View) error {
+		pc.keys = nil
+		pc.named = nil
+		return read(v)
+	})
 }
 
-// place is where a list goes on: by number, or by name.
-type place struct {
+// listCursor is a position in a list of resources. Keys and aliases use offset; users and policies use from, a name.
+type listCursor struct {
 	offset int
 	from   string
 }
 
-func (pc *policyCheck) after(at place) place {
-	next := place{offset: at.offset + inOneTurn}
+func (pc *policyCheck) nextCursor(at listCursor) listCursor {
+	next := listCursor{offset: at.offset + resourcesPerStep}
 	if n := len(pc.named); n > 0 {
 		next.from = path.Base(pc.named[n-1].arn) + "\x00"
 	}
 	return next
 }
 
-// lists are those of the resources on which the change may bear.
-func (pc *policyCheck) lists() []func(*store.View, place) error {
+// lists returns a function for each list of resources that the change may affect.
+func (pc *policyCheck) lists() []func(*store.View, listCursor) error {
 	switch {
-	case pc.ofKeys() && pc.value(paramKeyID) != "", len(pc.holders) == 0 && pc.change != changeJudge:
+	case pc.changesKeyPolicies() && pc.param(paramKeyID) != "", len(pc.users) == 0 && pc.change != changeJudge:
 		return nil
-	case pc.ofKeys():
-		return []func(*store.View, place) error{pc.listKeys}
+	case pc.changesKeyPolicies():
+		return []func(*store.View, listCursor) error{pc.listKeys}
 	}
-	return []func(*store.View, place) error{pc.listKeys, pc.listAliases, pc.listUsers, pc.listPolicies}
+	return []func(*store.View, listCursor) error{pc.listKeys, pc.listAliases, pc.listUsers, pc.listPolicies}
 }
 
-func (pc *policyCheck) ofKeys() bool { return pc.change == changeKeyPolicy || pc.change == changeJudge }
+// changesKeyPolicies reports whether the change is to key policies and not to a user's policies.
+func (pc *policyCheck) changesKeyPolicies() bool {
+	return pc.change == changeKeyPolicy || pc.change == changeJudge
+}
 
 func (pc *policyCheck) readParams(ctx context.Context) error {
-	for _, name := range changeNeeds[pc.change] {
-		if pc.value(name) == "" {
+	for _, name := range requiredByChange[pc.change] {
+		if pc.param(name) == "" {
 			return wire.Missing(name)
 		}
 	}
@@ -128,7 +145,7 @@ func (pc *policyCheck) readParams(ctx context.Context) error {
 	}
 	principals, err := pc.readKeyPolicy(ctx, protocol.CodeMalformedPolicyDocument)
 	if err == nil {
-		pc.keyPolicy, err = catalog.ParseKeyPolicy(pc.value(paramPolicy))
+		pc.keyPolicy, err = catalog.ParseKeyPolicy(pc.param(paramPolicy))
 	}
 	if err == nil {
 		pc.keyPolicy.Bind(pc.service.cfg.Account, principals.IDs())
@@ -136,11 +153,12 @@ func (pc *policyCheck) readParams(ctx context.Context) error {
 	return err
 }
 
+// readChange reads the affected users and, if the change is to one key's policy, that key.
 func (pc *policyCheck) readChange(v *store.View) error {
-	if err := pc.readHolders(v); err != nil {
+	if err := pc.readAffectedUsers(v); err != nil {
 		return err
 	}
-	if pc.ofKeys() && pc.value(paramKeyID) != "" {
+	if pc.changesKeyPolicies() && pc.param(paramKeyID) != "" {
 		k, err := pc.findKey(v, paramKeyID, protocol.Permission{Action: "kms:GetKeyPolicy", Resource: protocol.ResourceKey})
 		if err != nil {
 			return err
@@ -150,28 +168,28 @@ func (pc *policyCheck) readChange(v *store.View) error {
 	return nil
 }
 
-// readHolders finds the users whose rights may change.
-func (pc *policyCheck) readHolders(v *store.View) error {
+// readAffectedUsers finds the users whose permissions may change, with their policies before and after the change.
+func (pc *policyCheck) readAffectedUsers(v *store.View) error {
 	users, err := pc.readUsers(v)
 	if err != nil {
 		return err
 	}
 	var named *storepb.NamedPolicy
 	var next *policy.Policy
-	if !pc.ofKeys() {
+	if !pc.changesKeyPolicies() {
 		named, next, err = pc.readPolicy(v)
 		if err != nil {
 			return err
 		}
 	}
-	pc.holders = nil
+	pc.users = nil
 	pc.comparer = policy.Comparer{}
 	for _, u := range users {
 		at := slices.Index(u.Policies, u.Attachment(named.GetName(), isSystem(named)))
 		if pc.change == changeDocument && at < 0 {
 			continue
 		}
-		h := holder{user: u}
+		h := affectedUser{user: u}
 		h.before, err = access.Policies(v, u)
 		if err != nil {
 			return err
@@ -183,20 +201,20 @@ func (pc *policyCheck) readHolders(v *store.View) error {
 		if next != nil {
 			h.after = append(h.after, next)
 		}
-		pc.addHolder(h)
+		pc.addUser(h)
 	}
 	return nil
 }
 
 func (pc *policyCheck) readUsers(v *store.View) ([]*storepb.User, error) {
-	if pc.value(paramUser) == "" {
+	if pc.param(paramUser) == "" {
 		return v.Users("", math.MaxInt)
 	}
 	u, err := pc.findUser(v)
 	return []*storepb.User{u}, err
 }
 
-// readPolicy returns the policy that changes, and what stands in its place; nil if it is detached.
+// readPolicy returns the policy that changes and its new content, which is nil if the policy is detached.
 func (pc *policyCheck) readPolicy(v *store.View) (*storepb.NamedPolicy, *policy.Policy, error) {
 	named, err := pc.findPolicy(v)
 	if err != nil || pc.change == changeDetach {
@@ -204,7 +222,7 @@ func (pc *policyCheck) readPolicy(v *store.View) (*storepb.NamedPolicy, *policy.
 	}
 	document := named.Default().Document
 	if pc.change == changeDocument {
-		document = pc.value(paramDocument)
+		document = pc.param(paramDocument)
 	}
 	next, err := catalog.ParsePolicy(named.Name, document)
 	if err != nil {
@@ -213,45 +231,47 @@ func (pc *policyCheck) readPolicy(v *store.View) (*storepb.NamedPolicy, *policy.
 	return named, next, nil
 }
 
-func (pc *policyCheck) listKeys(v *store.View, at place) error {
-	keys, _, err := v.Keys(at.offset, inOneTurn, nil)
-	pc.more = len(keys) == inOneTurn
+func (pc *policyCheck) listKeys(v *store.View, at listCursor) error {
+	keys, _, err := v.Keys(at.offset, resourcesPerStep, nil)
+	pc.more = len(keys) == resourcesPerStep
 	for i := 0; err == nil && i < len(keys); i++ {
 		err = pc.readKey(v, keys[i].ID)
 	}
 	return err
 }
 
-func (pc *policyCheck) listAliases(v *store.View, at place) error {
-	aliases, _, err := v.Aliases(at.offset, inOneTurn)
-	listed(pc, protocol.ResourceAlias, aliases, func(a store.Alias) string { return pc.arn("", a.Name) })
+func (pc *policyCheck) listAliases(v *store.View, at listCursor) error {
+	aliases, _, err := v.Aliases(at.offset, resourcesPerStep)
+	addListed(pc, protocol.ResourceAlias, aliases, func(a store.Alias) string { return pc.ARN("", a.Name) })
 	return err
 }
 
-func (pc *policyCheck) listUsers(v *store.View, at place) error {
-	users, err := v.Users(at.from, inOneTurn)
-	listed(pc, protocol.ResourceUser, users, func(u *storepb.User) string { return pc.userResource(u.Name) })
+func (pc *policyCheck) listUsers(v *store.View, at listCursor) error {
+	users, err := v.Users(at.from, resourcesPerStep)
+	addListed(pc, protocol.ResourceUser, users, func(u *storepb.User) string { return pc.userResource(u.Name) })
 	return err
 }
 
-// listPolicies ends with those of the system.
-func (pc *policyCheck) listPolicies(v *store.View, at place) error {
-	policies, err := v.NamedPolicies(at.from, inOneTurn)
+// listPolicies adds the system policies after the last page of custom ones.
+func (pc *policyCheck) listPolicies(v *store.View, at listCursor) error {
+	policies, err := v.NamedPolicies(at.from, resourcesPerStep)
 	arn := func(p *storepb.NamedPolicy) string { return pc.policyResource(p.Name, isSystem(p)) }
-	listed(pc, protocol.ResourcePolicy, policies, arn)
+	addListed(pc, protocol.ResourcePolicy, policies, arn)
 	if !pc.more {
-		listed(pc, protocol.ResourcePolicy, access.SystemPolicies, arn)
+		addListed(pc, protocol.ResourcePolicy, access.SystemPolicies, arn)
 	}
 	return err
 }
 
-func listed[T any](pc *policyCheck, form protocol.Resource, items []T, arn func(T) string) {
+// addListed adds one page of items to the resources of the current step.
+func addListed[T any](pc *policyCheck, form protocol.Resource, items []T, arn func(T) string) {
 	for _, item := range items {
 		pc.named = append(pc.named, namedResource{form, arn(item)})
 	}
-	pc.more = len(items) == inOneTurn
+	pc.more = len(items) == resourcesPerStep
 }
 
+// readKey adds a key, with its policy before and after the change, to the current step.
 func (pc *policyCheck) readKey(v *store.View, id crypto.KeyID) error {
 	terms, err := v.Terms(id)
 	if err != nil {
@@ -262,11 +282,11 @@ func (pc *policyCheck) readKey(v *store.View, id crypto.KeyID) error {
 	case changeKeyPolicy:
 		k.after = pc.keyPolicy
 	case changeJudge:
-		k.judged, err = pc.asJudged(v, id)
-		if k.judged == nil {
+		k.bound, err = pc.bindUnenforcedPolicy(v, id)
+		if k.bound == nil {
 			return err
 		}
-		k.after = k.judged.policy
+		k.after = k.bound.policy
 	}
 	pc.keys = append(pc.keys, k)
 	return nil

@@ -14,41 +14,40 @@ import (
 	"meridian/store/storepb"
 )
 
-const (
-	namedResources = 5 // of a row
-)
+// maxExamples bounds the example resources, and the recent uses, that one row of the result lists.
+const maxExamples = 5
 
-// impact gathers who gains and loses what.
-type impact struct {
+// policyImpact collects which users gain or lose which permissions through a change.
+type policyImpact struct {
 	call      *Call
-	holders   []holder
-	rows      map[rowName]*impactRow
-	toJudge   []*judgedPolicy
+	users     []affectedUser
+	rows      map[impactRowKey]*impactRow
+	toEnforce []*boundKeyPolicy
 	truncated bool
 	recent    recentUses
 
 	comparer policy.Comparer
-	compared map[comparison][]policy.Difference // most keys are alike, and many users
+	compared map[comparison][]policy.Difference // a cache, because most keys and many users are alike
 }
 
-// holder is a user with its policies before and after the change.
-type holder struct {
+// affectedUser is a user with its policies before and after the change.
+type affectedUser struct {
 	user          *storepb.User
 	before, after []*policy.Policy
 
 	statements *policy.Holder
 	principal  string
-	rows       map[comparison][]*impactRow // those that a resource with these statements adds to
+	rows       map[comparison][]*impactRow // caches the rows to which a resource with these statements belongs
 }
 
-// maxCachedComparisons bounds holder.rows.
+// maxCachedComparisons bounds affectedUser.rows.
 const maxCachedComparisons = 64
 
-func (im *impact) addHolder(h holder) {
+func (im *policyImpact) addUser(h affectedUser) {
 	h.statements = im.comparer.AddHolder(h.user.Id, h.user.Name, h.before, h.after)
 	h.principal = policy.UserARN(im.call.service.cfg.Account, h.user.Name)
 	h.rows = map[comparison][]*impactRow{}
-	im.holders = append(im.holders, h)
+	im.users = append(im.users, h)
 }
 
 // checkedKey is a key with its policy before and after the change.
@@ -56,31 +55,35 @@ type checkedKey struct {
 	id            crypto.KeyID
 	tags          map[string]string
 	before, after *policy.Policy
-	judged        *judgedPolicy
+	bound         *boundKeyPolicy
 }
 
+// comparison is a cache key: a resource form and a digest of the statements that apply before and after the change.
 type comparison struct {
 	form protocol.Resource
 	sums policy.Sums
 }
 
-type rowName struct{ user, actions, before, after string }
+// impactRowKey identifies a row of the result: a user, some actions, and the conditions under which they are allowed
+// before and after the change.
+type impactRowKey struct{ user, actions, before, after string }
 
+// impactRow collects the resources to which one difference applies.
 type impactRow struct {
-	resources  []string
+	resources  []string // the first few
 	count      int
-	keys, used int // of those
+	keys, used int // how many resources are existing keys, and how many of those the user has used
 	uses       []usage.Use
 }
 
-func newImpact(c *Call) impact {
-	return impact{call: c, recent: recentUses{Report: new(usage.Report)}, rows: map[rowName]*impactRow{}, compared: map[comparison][]policy.Difference{}}
+func newPolicyImpact(c *Call) policyImpact {
+	return policyImpact{call: c, recent: recentUses{Report: new(usage.Report)}, rows: map[impactRowKey]*impactRow{}, compared: map[comparison][]policy.Difference{}}
 }
 
-// permissionsByForm returns the actions of all tables by the form of their resource.
+// permissionsByForm returns the permissions that policies can grant, grouped by the form of their resource.
 func permissionsByForm() map[protocol.Resource][]string {
 	all := map[protocol.Resource][]string{}
-	for _, a := range All() {
+	for _, a := range protocol.Actions() {
 		for _, p := range a.Permissions {
 			all[p.Resource] = append(all[p.Resource], p.Action)
 		}
@@ -92,17 +95,17 @@ func permissionsByForm() map[protocol.Resource][]string {
 	return all
 }
 
-func (im *impact) compareKeys(keys []checkedKey) {
+func (im *policyImpact) compareKeys(keys []checkedKey) {
 	for _, k := range keys {
-		im.truncated = im.truncated || len(im.toJudge) == protocol.MaxDifferences
+		im.truncated = im.truncated || len(im.toEnforce) == protocol.MaxDifferences
 		if im.truncated {
 			return
 		}
-		arn := im.call.arn(keyPrefix, k.id.String())
+		arn := im.call.ARN(keyPrefix, k.id.String())
 		im.comparer.SetResource(arn, k.tags, k.before, k.after)
 		uses := im.recent.byKey[k.id]
-		for i := range im.holders {
-			h := &im.holders[i]
+		for i := range im.users {
+			h := &im.users[i]
 			for _, row := range im.changedRows(h, protocol.ResourceKey) {
 				row.addResource(arn)
 				row.keys++
@@ -111,8 +114,8 @@ func (im *impact) compareKeys(keys []checkedKey) {
 				}
 			}
 		}
-		if k.judged != nil && !im.truncated { // else not all that it gives is shown
-			im.toJudge = append(im.toJudge, k.judged)
+		if k.bound != nil && !im.truncated { // a truncated result does not show all that the policy grants
+			im.toEnforce = append(im.toEnforce, k.bound)
 		}
 	}
 }
@@ -123,31 +126,32 @@ type namedResource struct {
 	arn  string
 }
 
-func (im *impact) compareNamed(resources []namedResource) {
+func (im *policyImpact) compareNamed(resources []namedResource) {
 	for _, r := range resources {
 		im.comparer.SetResource(r.arn, nil, nil, nil)
-		for i := range im.holders {
-			for _, row := range im.changedRows(&im.holders[i], r.form) {
+		for i := range im.users {
+			for _, row := range im.changedRows(&im.users[i], r.form) {
 				row.addResource(r.arn)
 			}
 		}
 	}
 }
 
-// compareWhatMayCome tries the containers, and each name that a user's policies have for aliases, users and policies. With a * it
-// stands for those that are still to be made, as key/* does.
-func (im *impact) compareWhatMayCome(holders []holder) {
+// compareFutureResources compares resources that need not exist: the containers, key/*, and each name or pattern for
+// aliases, users and policies that a user's policies mention. A pattern with * stands for resources that are created
+// later.
+func (im *policyImpact) compareFutureResources(holders []affectedUser) {
 	c := im.call
 	prefixes := map[protocol.Resource][]string{
-		protocol.ResourceAlias: {c.arn(aliasPrefix, "")}, protocol.ResourceUser: {c.userResource("")},
-		protocol.ResourcePolicy: {strings.TrimSuffix(c.resource(protocol.ResourcePolicies), "*"), "acs:ram:*:system:policy/"},
+		protocol.ResourceAlias: {c.ARN(aliasPrefix, "")}, protocol.ResourceUser: {c.userResource("")},
+		protocol.ResourcePolicy: {strings.TrimSuffix(c.resourceARN(protocol.ResourcePolicies), "*"), "acs:ram:*:system:policy/"},
 	}
 	for i := range holders {
 		h := &holders[i]
 		for _, form := range []protocol.Resource{protocol.ResourceKeys, protocol.ResourceAliases, protocol.ResourceUsers, protocol.ResourcePolicies, protocol.ResourceAll} {
-			im.compareFuture(h, form, c.resource(form))
+			im.compareFuture(h, form, c.resourceARN(form))
 		}
-		im.compareFuture(h, protocol.ResourceKey, c.arn(keyPrefix, "*"))
+		im.compareFuture(h, protocol.ResourceKey, c.ARN(keyPrefix, "*"))
 		for _, form := range slices.Sorted(maps.Keys(prefixes)) {
 			for _, prefix := range prefixes[form] {
 				for _, name := range h.names(prefix[strings.LastIndex(prefix, ":"):]) {
@@ -158,8 +162,8 @@ func (im *impact) compareWhatMayCome(holders []holder) {
 	}
 }
 
-// names returns * and what follows kind, such as :alias/, in the user's policies.
-func (h *holder) names(kind string) []string {
+// names returns "*" and every name that follows kind, such as ":alias/", in the user's policies.
+func (h *affectedUser) names(kind string) []string {
 	names := []string{"*"}
 	for _, p := range slices.Concat(h.before, h.after) {
 		for _, resource := range p.Resources() {
@@ -172,46 +176,47 @@ func (h *holder) names(kind string) []string {
 }
 
 // compareFuture compares a resource that need not exist.
-func (im *impact) compareFuture(h *holder, form protocol.Resource, resource string) {
+func (im *policyImpact) compareFuture(h *affectedUser, form protocol.Resource, resource string) {
 	im.comparer.SetResource(resource, nil, nil, nil)
 	for _, row := range im.changedRows(h, form) {
-		if !slices.Contains(row.resources, resource) { // else it exists, and a policy names it
+		if !slices.Contains(row.resources, resource) { // otherwise it was already added as an existing resource
 			row.addResource(resource)
 		}
 	}
 }
 
 // changedRows returns the rows for the changes of a user's permissions on the comparer's current resource.
-func (im *impact) changedRows(h *holder, form protocol.Resource) []*impactRow {
+func (im *policyImpact) changedRows(h *affectedUser, form protocol.Resource) []*impactRow {
 	sums, changed := im.comparer.Sums(h.statements)
 	if !changed {
 		return nil
 	}
-	what := comparison{form, sums}
-	rows, known := h.rows[what]
+	key := comparison{form, sums}
+	rows, known := h.rows[key]
 	if known {
 		return rows
 	}
-	for _, d := range im.differences(h, what) {
-		if row := im.row(rowName{h.user.Name, d.Actions[0], d.Before, d.After}); row != nil {
+	for _, d := range im.differences(h, key) {
+		if row := im.row(impactRowKey{h.user.Name, d.Actions[0], d.Before, d.After}); row != nil {
 			rows = append(rows, row)
 		}
 	}
 	if len(h.rows) == maxCachedComparisons {
 		clear(h.rows)
 	}
-	h.rows[what] = rows
+	h.rows[key] = rows
 	return rows
 }
 
-// differences returns them with all actions joined into the first.
-func (im *impact) differences(h *holder, what comparison) []policy.Difference {
-	differences, known := im.compared[what]
+// differences compares a user's statements before and after the change, with caching. In each result, Actions has one
+// element: all actions joined by commas.
+func (im *policyImpact) differences(h *affectedUser, key comparison) []policy.Difference {
+	differences, known := im.compared[key]
 	if known {
 		return differences
 	}
 	before, after := im.comparer.Statements(h.statements)
-	differences = policy.Compare(before, after, im.call.service.permissions[what.form])
+	differences = policy.Compare(before, after, im.call.service.permissions[key.form])
 	for i, d := range differences {
 		actions := []string{strings.Join(d.Actions, ",")}
 		differences[i] = policy.Difference{Actions: actions, Before: excerpt(d.Before), After: excerpt(d.After)}
@@ -219,12 +224,12 @@ func (im *impact) differences(h *holder, what comparison) []policy.Difference {
 	if len(im.compared) == protocol.MaxDifferences {
 		clear(im.compared)
 	}
-	im.compared[what] = differences
+	im.compared[key] = differences
 	return differences
 }
 
 // row finds or adds a row. It returns nil if the result is full.
-func (im *impact) row(name rowName) *impactRow {
+func (im *policyImpact) row(name impactRowKey) *impactRow {
 	if im.rows[name] == nil {
 		if len(im.rows) == protocol.MaxDifferences {
 			im.truncated = true
@@ -237,43 +242,44 @@ func (im *impact) row(name rowName) *impactRow {
 
 func (row *impactRow) addResource(resource string) {
 	row.count++
-	if len(row.resources) < namedResources {
+	if len(row.resources) < maxExamples {
 		row.resources = append(row.resources, excerpt(resource))
 	}
 }
 
-func (im *impact) answer(v *store.View) (err error) {
+func (im *policyImpact) write(v *store.View) (err error) {
 	c := im.call
-	names := slices.SortedFunc(maps.Keys(im.rows), func(a, b rowName) int {
+	names := slices.SortedFunc(maps.Keys(im.rows), func(a, b impactRowKey) int {
 		return cmp.Or(cmp.Compare(a.user, b.user), cmp.Compare(a.actions, b.actions), cmp.Compare(a.before, b.before), cmp.Compare(a.after, b.after))
 	})
-	answerList(c, "Differences", "Difference", names, func(name rowName) {
-		c.Answer.Text(paramUser, name.user)
-		c.answerTexts("Actions", "Action", strings.Split(name.actions, ","))
-		c.Answer.Text("Before", name.before)
-		c.Answer.Text("After", name.after)
-		c.Answer.Number("ResourceCount", int64(im.rows[name].count))
-		answerList(c, "Resources", "Resource", im.rows[name].resources, func(resource string) {
-			c.Answer.Text("Arn", resource)
-			err = cmp.Or(err, c.answerFirstAlias(v, resource))
+	writeList(c, "Differences", "Difference", names, func(name impactRowKey) {
+		c.Response.Text(paramUser, name.user)
+		c.writeStrings("Actions", "Action", strings.Split(name.actions, ","))
+		c.Response.Text("Before", name.before)
+		c.Response.Text("After", name.after)
+		c.Response.Number("ResourceCount", int64(im.rows[name].count))
+		writeList(c, "Resources", "Resource", im.rows[name].resources, func(resource string) {
+			c.Response.Text("Arn", resource)
+			err = cmp.Or(err, c.writeFirstAlias(v, resource))
 		})
-		err = cmp.Or(err, im.answerUses(v, im.rows[name]))
+		err = cmp.Or(err, im.writeUses(v, im.rows[name]))
 	})
-	answerList(c, "KeysToJudge", "Key", im.toJudge, func(j *judgedPolicy) {
-		c.Answer.Text(paramKeyID, j.key.String())
-		c.Answer.Text(paramDigest, j.digest)
-		c.answerTexts("UnknownUsers", paramUser, j.unknown)
+	writeList(c, "KeysToJudge", "Key", im.toEnforce, func(j *boundKeyPolicy) {
+		c.Response.Text(paramKeyID, j.key.String())
+		c.Response.Text(paramDigest, j.digest)
+		c.writeStrings("UnknownUsers", paramUser, j.unknown)
 	})
-	c.Answer.Bool("IsTruncated", im.truncated)
-	c.answerCounted(im.recent.Report)
+	c.Response.Bool("IsTruncated", im.truncated)
+	c.writeUsageCoverage(im.recent.Report)
 	return err
 }
 
-func (c *Call) answerFirstAlias(v *store.View, resource string) (err error) {
+// writeFirstAlias writes the first alias of the key that resource names, or an empty string.
+func (c *Call) writeFirstAlias(v *store.View, resource string) (err error) {
 	aliases := []store.Alias{}
 	if _, id, _, named := cutKeyID(resource); named {
 		aliases, _, err = v.AliasesOf(id, 0, 1)
 	}
-	c.Answer.Text("AliasName", append(aliases, store.Alias{})[0].Name)
+	c.Response.Text("AliasName", append(aliases, store.Alias{})[0].Name)
 	return err
 }

@@ -13,17 +13,18 @@ import (
 	"meridian/store/storepb"
 )
 
-// judgedPolicy is what a key's policy will be that was stored before there were users.
-type judgedPolicy struct {
+// boundKeyPolicy is a key policy that was stored before there were users, in the form in which it would be enforced.
+type boundKeyPolicy struct {
 	key     crypto.KeyID
 	command *storepb.SetKeyPolicy
 	policy  *policy.Policy
 	unknown []string // names that no user has
-	digest  string   // of the text, and of whom it grants to
+	digest  string   // of the policy's text and the IDs of its users
 }
 
-// asJudged returns nil for a key whose policy is judged, or names no user.
-func (c *Call) asJudged(v *store.View, id crypto.KeyID) (*judgedPolicy, error) {
+// bindUnenforcedPolicy binds a key's unenforced policy to the current users. It returns nil if the key has no policy,
+// or if the policy is already enforced or names no user.
+func (c *Call) bindUnenforcedPolicy(v *store.View, id crypto.KeyID) (*boundKeyPolicy, error) {
 	stored, err := v.Policy(id)
 	if err != nil || stored == nil || stored.Principals != nil {
 		return nil, err
@@ -39,7 +40,7 @@ func (c *Call) asJudged(v *store.View, id crypto.KeyID) (*judgedPolicy, error) {
 	}
 	ids := principals.IDs()
 	p.Bind(c.service.cfg.Account, ids)
-	return &judgedPolicy{
+	return &boundKeyPolicy{
 		key: id, policy: p, command: &storepb.SetKeyPolicy{KeyId: idBytes(id), Policy: stored.Policy, Principals: principals, SeenAt: v.Index()},
 		unknown: slices.DeleteFunc(names, func(name string) bool { return ids[name] != "" }),
 		digest:  fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %q", stored.Policy, ids))),
@@ -47,20 +48,20 @@ func (c *Call) asJudged(v *store.View, id crypto.KeyID) (*judgedPolicy, error) {
 }
 
 func handleJudgeKeyPolicy(ctx context.Context, c *Call) error {
-	var judged *judgedPolicy
+	var bound *boundKeyPolicy
 	err := c.read(ctx, func(v *store.View) error {
 		k, err := c.findKey(v, paramKeyID, c.Action.Permissions[0])
 		if err == nil {
-			judged, err = c.asJudged(v, k.ID)
+			bound, err = c.bindUnenforcedPolicy(v, k.ID)
 		}
 		return err
 	})
 	switch {
 	case err != nil:
 		return err
-	case judged == nil || judged.digest != c.value(paramDigest):
+	case bound == nil || bound.digest != c.param(paramDigest):
 		return wire.Invalid(paramDigest, "the key's policy, or a user that it names, is no longer what was checked")
 	}
-	_, err = c.propose(ctx, &storepb.Command{Body: &storepb.Command_SetKeyPolicy{SetKeyPolicy: judged.command}}, subject{key: judged.key})
+	_, err = c.propose(ctx, &storepb.Command{Body: &storepb.Command_SetKeyPolicy{SetKeyPolicy: bound.command}}, writeSubject{key: bound.key})
 	return err
 }

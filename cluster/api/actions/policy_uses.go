@@ -10,19 +10,20 @@ import (
 	"meridian/store"
 )
 
-// recentUses are those by the users whose rights a change may touch.
+// recentUses holds the recent key usage of the users that a change may affect.
 type recentUses struct {
 	*usage.Report
-	byKey map[crypto.KeyID]map[string]usage.Use // and by principal
+	byKey map[crypto.KeyID]map[string]usage.Use // by key, then by principal
 }
 
-// gatherUses comes when the holders are known, and before they are compared. keys are those that were read with them.
-func (im *impact) gatherUses(ctx context.Context, keys []checkedKey) (err error) {
+// gatherUses asks all nodes for recent key usage: of the one key in keys, or else of the affected users. It must run
+// after those users are read and before they are compared.
+func (im *policyImpact) gatherUses(ctx context.Context, keys []checkedKey) (err error) {
 	var q usage.Question
 	if len(keys) == 1 {
 		q.Key = &keys[0].id
 	} else {
-		for _, h := range im.holders {
+		for _, h := range im.users {
 			q.Who = append(q.Who, h.principal)
 		}
 	}
@@ -40,22 +41,22 @@ func (im *impact) gatherUses(ctx context.Context, keys []checkedKey) (err error)
 	return nil
 }
 
-// addUse keeps the latest few uses of a row.
+// addUse counts a used key in the row, and keeps the most recent uses.
 func (row *impactRow) addUse(use usage.Use) {
 	row.used++
 	row.uses = append(row.uses, use)
 	slices.SortStableFunc(row.uses, func(a, b usage.Use) int { return cmp.Compare(b.Last, a.Last) })
-	row.uses = row.uses[:min(len(row.uses), namedResources)]
+	row.uses = row.uses[:min(len(row.uses), maxExamples)]
 }
 
-func (im *impact) answerUses(v *store.View, row *impactRow) (err error) {
+func (im *policyImpact) writeUses(v *store.View, row *impactRow) (err error) {
 	c := im.call
-	c.Answer.Number("KeyCount", int64(row.keys))
-	c.Answer.Number("UsedKeyCount", int64(row.used))
-	answerList(c, "Uses", "Use", row.uses, func(use usage.Use) {
-		c.Answer.Text(paramKeyID, use.Key.String())
-		err = cmp.Or(err, c.answerFirstAlias(v, c.arn(keyPrefix, use.Key.String())))
-		c.answerUse(use)
+	c.Response.Number("KeyCount", int64(row.keys))
+	c.Response.Number("UsedKeyCount", int64(row.used))
+	writeList(c, "Uses", "Use", row.uses, func(use usage.Use) {
+		c.Response.Text(paramKeyID, use.Key.String())
+		err = cmp.Or(err, c.writeFirstAlias(v, c.ARN(keyPrefix, use.Key.String())))
+		c.writeUse(use)
 	})
 	return err
 }

@@ -14,7 +14,7 @@ func TestEveryActionOfTheProtocolIsServed(t *testing.T) {
 			t.Errorf("%s: %v", declared.Name, err)
 			continue
 		}
-		hasContext := served.Rows || slices.ContainsFunc(served.Params, func(p ParamSpec) bool { return p.Type == TypeContext })
+		hasContext := served.TakesRows || slices.ContainsFunc(served.Params, func(p ParamSpec) bool { return p.Type == TypeContext })
 		if declared.HasContext != hasContext {
 			t.Errorf("%s: HasContext is %v, but its parameters say %v", declared.Name, declared.HasContext, hasContext)
 		}

@@ -20,10 +20,12 @@ func attachPolicy(c *Call, v *store.View, set *storepb.SetUser) error {
 			return err
 		}
 	}
-	switch u := set.User; {
+	u := set.User
+	isCustom := func(a *storepb.Attachment) bool { return !a.System }
+	switch {
 	case u.Attachment(p.Name, isSystem(p)) != nil:
 		return wire.NewError(protocol.CodeEntityAlreadyExistsUserPolicy, p.Name, u.Name)
-	case !isSystem(p) && count(u.Policies, func(a *storepb.Attachment) bool { return !a.System }) >= protocol.MaxUserPolicies:
+	case !isSystem(p) && countFunc(u.Policies, isCustom) >= protocol.MaxUserPolicies:
 		return wire.NewError(protocol.CodeLimitExceededUserPolicy, protocol.MaxUserPolicies)
 	}
 	attachment := &storepb.Attachment{Name: p.Name, System: isSystem(p), AttachedMs: c.Arrived.UnixMilli()}
@@ -44,6 +46,7 @@ func detachPolicy(c *Call, v *store.View, set *storepb.SetUser) error {
 	u := set.User
 	u.Policies = without(u.Policies, a)
 	set.Withdraws = true
+	// Remember the detachment, so that an import from another region does not attach the policy again.
 	if u.Transferred() && hasLevel(v, store.PolicyLevel) {
 		u.Detached = append(u.Detached, &storepb.Attachment{Name: a.Name, System: a.System})
 		u.Detached = u.Detached[max(0, len(u.Detached)-MaxDetachedPolicies):]
@@ -54,32 +57,32 @@ func detachPolicy(c *Call, v *store.View, set *storepb.SetUser) error {
 func listPoliciesForUser(c *Call, v *store.View, u *storepb.User) error {
 	var policies []*storepb.NamedPolicy
 	for _, a := range u.Policies {
-		p, err := namedPolicy(v, a.Name, a.System)
+		p, err := loadPolicy(v, a.Name, a.System)
 		if err != nil {
 			return err
 		}
 		policies = append(policies, p)
 	}
-	answerList(c, "Policies", "Policy", policies, func(p *storepb.NamedPolicy) {
-		c.policyMembers(p)
-		c.answerAttached(u, p)
+	writeList(c, "Policies", "Policy", policies, func(p *storepb.NamedPolicy) {
+		c.writePolicyFields(p)
+		c.writeAttachDate(u, p)
 	})
 	return nil
 }
 
 func listEntitiesForPolicy(c *Call, v *store.View, p *storepb.NamedPolicy) error {
-	users, err := holders(v)
-	answerList(c, "Users", "User", users[typedName(p)], func(u *storepb.User) {
-		c.Answer.Text("UserId", u.Id)
-		c.Answer.Text("UserName", u.Name)
-		c.Answer.Text("DisplayName", u.DisplayName)
-		c.answerAttached(u, p)
+	users, err := usersByPolicy(v)
+	writeList(c, "Users", "User", users[qualifiedName(p)], func(u *storepb.User) {
+		c.Response.Text("UserId", u.Id)
+		c.Response.Text("UserName", u.Name)
+		c.Response.Text("DisplayName", u.DisplayName)
+		c.writeAttachDate(u, p)
 	})
-	c.answerNone("Groups", "Group")
-	c.answerNone("Roles", "Role")
+	c.writeEmptyList("Groups", "Group")
+	c.writeEmptyList("Roles", "Role")
 	return err
 }
 
-func (c *Call) answerAttached(u *storepb.User, p *storepb.NamedPolicy) {
-	c.Answer.Time("AttachDate", time.UnixMilli(u.Attachment(p.Name, isSystem(p)).AttachedMs))
+func (c *Call) writeAttachDate(u *storepb.User, p *storepb.NamedPolicy) {
+	c.Response.Time("AttachDate", time.UnixMilli(u.Attachment(p.Name, isSystem(p)).AttachedMs))
 }

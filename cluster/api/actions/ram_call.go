@@ -13,79 +13,83 @@ import (
 	"meridian/store/storepb"
 )
 
-// change proposes a command that replaces a record which it was made from; full is the refusal where the region has no room for it. A
-// node makes one after the other, or all but one of those for the same record would be overtaken.
-func (c *Call) change(ctx context.Context, full error, plan func(*store.View) (*storepb.Command, error)) error {
-	if err := c.awaitWanted(ctx); err != nil {
+// readModifyWrite runs a read-modify-write of a user or policy: plan builds a command from a view, and the command is
+// proposed. limitErr is returned if the region has reached its limit of such records. A node runs these changes one at
+// a time, because concurrent changes to one record would conflict.
+func (c *Call) readModifyWrite(ctx context.Context, limitErr error, plan func(*store.View) (*storepb.Command, error)) error {
+	if err := c.awaitConsistency(ctx); err != nil {
 		return err
 	}
-	return c.inTurn(ctx, c.service.changes, c.Owner(), func() error {
+	return c.runQueued(ctx, c.service.changes, c.Owner(), func() error {
 		var command *storepb.Command
 		err := c.read(ctx, func(v *store.View) (err error) {
 			command, err = plan(v)
 			return err
 		})
 		if err == nil {
-			_, err = c.propose(ctx, command, subject{refusals: refusals{storepb.Code_LIMIT: cmp.Or[error](full, wire.Internal(c.RequestID))}})
+			_, err = c.propose(ctx, command, writeSubject{errors: resultErrors{storepb.Code_LIMIT: cmp.Or[error](limitErr, wire.Internal(c.RequestID))}})
 		}
 		return err
 	})
 }
 
-// scanning makes the handler of a read that may look at every user or policy.
-func scanning(answer func(*Call, *store.View) error) func(context.Context, *Call) error {
+// scanHandler builds the handler of a read that may scan all users or policies.
+func scanHandler(respond func(*Call, *store.View) error) func(context.Context, *Call) error {
 	return func(ctx context.Context, c *Call) error {
-		return c.largeRead(ctx, func() error { return c.read(ctx, func(v *store.View) error { return answer(c, v) }) })
+		return c.runLargeRead(ctx, func() error { return c.read(ctx, func(v *store.View) error { return respond(c, v) }) })
 	}
 }
 
-func (c *Call) maxItems() int { return int(c.integer("MaxItems")) }
+func (c *Call) maxItems() int { return int(c.intParam("MaxItems")) }
 
-// answerMarked answers MaxItems of the items, and the marker of the next if there are more.
-func answerMarked[T any](c *Call, outer, inner string, items []T, marker func(T) string, members func(T)) {
+// writeMarkerPage writes up to MaxItems items and, if more remain, the marker of the next one.
+func writeMarkerPage[T any](c *Call, outer, inner string, items []T, marker func(T) string, fields func(T)) {
 	n := min(len(items), c.maxItems())
-	answerList(c, outer, inner, items[:n], members)
-	c.Answer.Bool("IsTruncated", n < len(items))
+	writeList(c, outer, inner, items[:n], fields)
+	c.Response.Bool("IsTruncated", n < len(items))
 	if n < len(items) {
-		c.Answer.Text(paramMarker, marker(items[n]))
+		c.Response.Text(paramMarker, marker(items[n]))
 	}
 }
 
-func answerList[T any](c *Call, outer, inner string, items []T, members func(T)) {
-	c.Answer.List(outer, inner)
+// writeList writes a list of objects, and calls writeFields for each. outer and inner name the list and its elements.
+func writeList[T any](c *Call, outer, inner string, items []T, writeFields func(T)) {
+	c.Response.List(outer, inner)
 	for _, item := range items {
-		c.Answer.Item()
-		members(item)
-		c.Answer.EndItem()
+		c.Response.Item()
+		writeFields(item)
+		c.Response.EndItem()
 	}
-	c.Answer.EndList()
+	c.Response.EndList()
 }
 
-func (c *Call) answerTexts(outer, inner string, texts []string) {
-	c.Answer.List(outer, inner)
+// writeStrings writes a list of strings.
+func (c *Call) writeStrings(outer, inner string, texts []string) {
+	c.Response.List(outer, inner)
 	for _, text := range texts {
-		c.Answer.ItemText(text)
+		c.Response.ItemText(text)
 	}
-	c.Answer.EndList()
+	c.Response.EndList()
 }
 
-func (c *Call) answerNone(outer, inner string) { c.answerTexts(outer, inner, nil) }
+func (c *Call) writeEmptyList(outer, inner string) { c.writeStrings(outer, inner, nil) }
 
-// nameFault applies ParamSpec.Marks.
-func nameFault(spec *ParamSpec, value string) string {
+// charactersProblem returns why a value violates ParamSpec.Punctuation, or "".
+func charactersProblem(spec *ParamSpec, value string) string {
 	const lettersAndDigits = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
-	if spec.Marks != "" && strings.Trim(value, lettersAndDigits+spec.Marks) != "" {
-		return "it may hold letters, digits and " + spec.Marks
+	if spec.Punctuation != "" && strings.Trim(value, lettersAndDigits+spec.Punctuation) != "" {
+		return "it may hold letters, digits and " + spec.Punctuation
 	}
 	return ""
 }
 
-// errInvalid refuses a value with the code that RAM has for that fault of that parameter, if the action lists one.
-func errInvalid(a *Action, spec *ParamSpec, value, reason string) *wire.Error {
+// errInvalidValue rejects a parameter's value. It uses RAM's specific code, such as InvalidParameter.UserName.Length,
+// if the action lists that code.
+func errInvalidValue(a *Action, spec *ParamSpec, value, reason string) *wire.Error {
 	e := wire.Invalid(spec.Name, reason)
 	code := protocol.CodeInvalidParameter + "." + spec.Name
 	switch {
-	case nameFault(spec, value) != "":
+	case charactersProblem(spec, value) != "":
 		code += ".InvalidChars"
 	case spec.Max > 0 && int64(len(value)) > spec.Max:
 		code += ".Length"
@@ -96,6 +100,6 @@ func errInvalid(a *Action, spec *ParamSpec, value, reason string) *wire.Error {
 	return e
 }
 
-func changeTurns() *turns {
-	return &turns{share.Queue{Slots: 1, Places: WaitingWrites, Patience: Patience}, "changes to users and policies"}
+func newChangeQueue() *workQueue {
+	return &workQueue{share.Queue{Slots: 1, Places: MaxQueuedWrites, Patience: MaxWait}, "changes to users and policies"}
 }

@@ -13,40 +13,42 @@ import (
 	"meridian/store/storepb"
 )
 
-// recall asks all nodes, and returns the answers by node and those that gave none.
-func (c *Call) recall(ctx context.Context, q access.Question) (answers map[string]access.Answer, silent []string) {
-	question, _ := json.Marshal(q) // texts can't fail
-	answers = map[string]access.Answer{}
+// queryNodes asks all nodes about an access key or a rejected request. It returns the responses by node ID, and the
+// nodes that did not respond.
+func (c *Call) queryNodes(ctx context.Context, q access.Question) (responses map[string]access.Answer, unreachable []string) {
+	question, _ := json.Marshal(q) // cannot fail for strings
+	responses = map[string]access.Answer{}
 	for _, r := range c.service.cfg.Backend.Recall(ctx, access.Topic, question) {
 		var a access.Answer
 		if r.Err != nil || json.Unmarshal(r.Answer, &a) != nil {
-			silent = append(silent, r.Node)
+			unreachable = append(unreachable, r.Node)
 		} else {
-			answers[r.Node] = a
+			responses[r.Node] = a
 		}
 	}
-	return answers, silent
+	return responses, unreachable
 }
 
 func handleGetAccessKeyLastUsed(ctx context.Context, c *Call) error {
 	var k *storepb.AccessKey
-	err := onUser(func(c *Call, _ *store.View, u *storepb.User) (err error) {
+	err := userReadHandler(func(c *Call, _ *store.View, u *storepb.User) (err error) {
 		k, err = c.findAccessKey(u)
 		return err
 	})(ctx, c)
 	if err != nil {
 		return err
 	}
-	answers, silent := c.recall(ctx, access.Question{AccessKeyID: k.Id})
+	responses, unreachable := c.queryNodes(ctx, access.Question{AccessKeyID: k.Id})
 	var last, since time.Time
-	for _, a := range answers {
-		last, since = later(last, a.LastUsed), later(since, a.Since)
+	for _, a := range responses {
+		last = later(last, a.LastUsed)
+		since = later(since, a.Since)
 	}
-	c.Answer.Object("AccessKeyLastUsed")
-	c.Answer.Time("LastUsedDate", last)
-	c.Answer.Time("KnownSince", later(since, time.UnixMilli(k.CreatedMs)))
-	c.Answer.End()
-	c.answerNodes("SilentNodes", silent)
+	c.Response.Object("AccessKeyLastUsed")
+	c.Response.Time("LastUsedDate", last)
+	c.Response.Time("KnownSince", later(since, time.UnixMilli(k.CreatedMs)))
+	c.Response.End()
+	c.writeNodeIDs("SilentNodes", unreachable)
 	return nil
 }
 
@@ -58,23 +60,23 @@ func later(a, b time.Time) time.Time {
 }
 
 func handleExplainRefusal(ctx context.Context, c *Call) error {
-	id := strings.ToLower(c.value("Request"))
-	answers, silent := c.recall(ctx, access.Question{RequestID: id})
-	for node, a := range answers {
+	id := strings.ToLower(c.param("Request"))
+	responses, unreachable := c.queryNodes(ctx, access.Question{RequestID: id})
+	for node, a := range responses {
 		if a.Refusal != nil {
-			return c.answerRefusal(ctx, node, a.Refusal)
+			return c.writeRejection(ctx, node, a.Refusal)
 		}
 	}
 	e := wire.NewError(protocol.CodeForbiddenResourceNotFound, "refusal of request", quoted(id))
-	if len(silent) > 0 {
-		e.Message += " No answer came from " + strings.Join(silent, ", ") + "."
+	if len(unreachable) > 0 {
+		e.Message += " No answer came from " + strings.Join(unreachable, ", ") + "."
 	}
 	e.Recommend = "Until it stops, a node keeps its last " + decimal(access.RefusalsKept) + " refusals of access keys that it knows."
 	return e
 }
 
-func (c *Call) answerRefusal(ctx context.Context, node string, r *access.Refusal) error {
-	a := c.Answer
+func (c *Call) writeRejection(ctx context.Context, node string, r *access.Refusal) error {
+	a := c.Response
 	a.Text("NodeId", node)
 	a.Time("Time", r.Time)
 	a.Time("CallerTime", r.Dated)
@@ -86,29 +88,29 @@ func (c *Call) answerRefusal(ctx context.Context, node string, r *access.Refusal
 	if r.Denial == nil {
 		return nil
 	}
-	return c.answerDenial(ctx, r.Denial)
+	return c.writeDenial(ctx, r.Denial)
 }
 
-// hideStatement takes the text out of a denial unless the caller may read the policy that it is of.
+// hideStatement removes the statement's text from a denial, unless the caller may read the policy that contains it.
 func (c *Call) hideStatement(v *store.View, d *access.Denial) error {
-	var verdict error
+	var authErr error
 	if d.Policy == "" {
-		verdict = c.authorizeKey(v, "kms:GetKeyPolicy", d.Key, "")
+		authErr = c.authorizeKey(v, "kms:GetKeyPolicy", d.Key, "")
 	} else {
-		verdict = c.authorize(v, "ram:GetPolicy", c.policyResource(d.Policy, access.SystemPolicy(d.Policy) != nil))
+		authErr = c.authorize(v, "ram:GetPolicy", c.policyResource(d.Policy, access.SystemPolicy(d.Policy) != nil))
 	}
-	may, err := c.unlessDenied(verdict)
-	if !may {
+	allowed, err := c.denialAsFalse(authErr)
+	if !allowed {
 		d.Text = ""
 	}
 	return err
 }
 
-func (c *Call) answerDenial(ctx context.Context, d *access.Denial) error {
-	if err := c.judging(ctx, func(v *store.View) error { return c.hideStatement(v, d) }); err != nil {
+func (c *Call) writeDenial(ctx context.Context, d *access.Denial) error {
+	if err := c.withAuthView(ctx, func(v *store.View) error { return c.hideStatement(v, d) }); err != nil {
 		return err
 	}
-	a := c.Answer
+	a := c.Response
 	decision := "NotAllowed"
 	if d.RootOnly {
 		decision = "RootOnly"
@@ -122,7 +124,7 @@ func (c *Call) answerDenial(ctx context.Context, d *access.Denial) error {
 	a.Text(paramPolicyName, d.Policy)
 	a.Number("StatementNumber", int64(d.Statement))
 	a.Text("Statement", d.Text)
-	c.answerTexts("Mismatches", "Mismatch", d.Mismatch)
+	c.writeStrings("Mismatches", "Mismatch", d.Mismatch)
 	a.End()
 	return nil
 }

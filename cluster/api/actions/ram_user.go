@@ -14,10 +14,10 @@ import (
 	"meridian/store/storepb"
 )
 
-// userName is of the user that the request is about: the caller, unless it names one.
-func (c *Call) userName() string { return cmp.Or(c.value(paramUser), c.Identity.UserName) }
+// userName returns the name of the user that the request is about: the parameter UserName, or else the caller's name.
+func (c *Call) userName() string { return cmp.Or(c.param(paramUser), c.Identity.UserName) }
 
-// findUser returns that user without the access keys whose time is over.
+// findUser returns the user that the request is about, without its expired access keys.
 func (c *Call) findUser(v *store.View) (*storepb.User, error) {
 	if c.userName() == "" {
 		return nil, wire.Missing(paramUser) // the root's access keys are in the configuration
@@ -30,23 +30,24 @@ func (c *Call) findUser(v *store.View) (*storepb.User, error) {
 	return u, nil
 }
 
-// onUser makes the handler of a read about a user.
-func onUser(answer func(*Call, *store.View, *storepb.User) error) func(context.Context, *Call) error {
+// userReadHandler builds the handler of a read of the user that the request is about.
+func userReadHandler(respond func(*Call, *store.View, *storepb.User) error) func(context.Context, *Call) error {
 	return func(ctx context.Context, c *Call) error {
 		return c.read(ctx, func(v *store.View) error {
 			u, err := c.findUser(v)
 			if err != nil {
 				return err
 			}
-			return answer(c, v, u)
+			return respond(c, v, u)
 		})
 	}
 }
 
-// changingUser makes the handler of a write: edit gets a command that changes nothing yet, and writes the answer.
-func changingUser(edit func(*Call, *store.View, *storepb.SetUser) error) func(context.Context, *Call) error {
+// userWriteHandler builds the handler of a write to a user. edit receives a command that holds the user's current
+// record; it modifies the command and writes the response.
+func userWriteHandler(edit func(*Call, *store.View, *storepb.SetUser) error) func(context.Context, *Call) error {
 	return func(ctx context.Context, c *Call) error {
-		return c.change(ctx, nil, func(v *store.View) (*storepb.Command, error) {
+		return c.readModifyWrite(ctx, nil, func(v *store.View) (*storepb.Command, error) {
 			u, err := c.findUser(v)
 			if err != nil {
 				return nil, err
@@ -57,29 +58,31 @@ func changingUser(edit func(*Call, *store.View, *storepb.SetUser) error) func(co
 	}
 }
 
-// newUserID has 18 digits, as clients expect of one.
+// newUserID returns a random ID of 18 digits, the format that RAM clients expect.
 func newUserID() string { return decimal(1e17 + rand.Int64N(9e17)) }
 
 func handleCreateUser(ctx context.Context, c *Call) error {
 	now := c.Arrived.UnixMilli()
 	u := &storepb.User{Id: newUserID(), Name: c.userName(), CreatedMs: now, UpdatedMs: now}
-	c.describeUser(u, "")
-	return c.change(ctx, wire.NewError(protocol.CodeLimitExceededUser, MaxUsers), func(v *store.View) (*storepb.Command, error) {
-		c.answerUser(u)
-		return &storepb.Command{Body: &storepb.Command_SetUser{SetUser: &storepb.SetUser{Name: u.Name, User: u, Limit: MaxUsers}}}, freeName(v, u.Name)
+	c.copyUserProfile(u, "")
+	return c.readModifyWrite(ctx, wire.NewError(protocol.CodeLimitExceededUser, MaxUsers), func(v *store.View) (*storepb.Command, error) {
+		c.writeUser(u)
+		return &storepb.Command{Body: &storepb.Command_SetUser{SetUser: &storepb.SetUser{Name: u.Name, User: u, Limit: MaxUsers}}}, checkNameAvailable(v, u.Name)
 	})
 }
 
-func freeName(v *store.View, name string) error {
+// checkNameAvailable fails if a user has this name.
+func checkNameAvailable(v *store.View, name string) error {
 	if u, err := v.User(name); u == nil {
 		return err
 	}
 	return wire.NewError(protocol.CodeEntityAlreadyExistsUser, name)
 }
 
-// describeUser takes over the texts that were sent, empty ones too.
-func (c *Call) describeUser(u *storepb.User, prefix string) {
-	for name, field := range map[string]*string{"DisplayName": &u.DisplayName, "MobilePhone": &u.MobilePhone, "Email": &u.Email, "Comments": &u.Comments} {
+// copyUserProfile copies the descriptive parameters that were sent, including empty ones, to u.
+func (c *Call) copyUserProfile(u *storepb.User, prefix string) {
+	fields := map[string]*string{"DisplayName": &u.DisplayName, "MobilePhone": &u.MobilePhone, "Email": &u.Email, "Comments": &u.Comments}
+	for name, field := range fields {
 		if value, sent := c.Params.Get(prefix + name); sent {
 			*field = value
 		}
@@ -88,32 +91,35 @@ func (c *Call) describeUser(u *storepb.User, prefix string) {
 
 func updateUser(c *Call, v *store.View, set *storepb.SetUser) error {
 	u := set.User
-	u.Name = cmp.Or(c.value("NewUserName"), u.Name)
+	u.Name = cmp.Or(c.param("NewUserName"), u.Name)
 	if u.Name != set.Name {
-		if err := cmp.Or(c.authorize(v, c.Action.Permissions[0].Action, c.userResource(u.Name)), freeName(v, u.Name)); err != nil {
+		errDenied := c.authorize(v, c.Action.Permissions[0].Action, c.userResource(u.Name))
+		if err := cmp.Or(errDenied, checkNameAvailable(v, u.Name)); err != nil {
 			return err
 		}
 	}
-	c.describeUser(u, "New")
+	c.copyUserProfile(u, "New")
 	u.UpdatedMs = c.Arrived.UnixMilli()
-	c.answerUser(u)
+	c.writeUser(u)
 	return nil
 }
 
 func restrictUser(c *Call, _ *store.View, set *storepb.SetUser) error {
 	u := set.User
-	if status := c.value(paramStatus); status != "" {
-		u.Disabled = status == wordInactive
-		set.Withdraws = status == wordInactive
+	if status := c.param(paramStatus); status != "" {
+		u.Disabled = status == statusInactive
+		set.Withdraws = status == statusInactive
 	}
 	r := cmp.Or(u.Rates, new(storepb.Rates))
-	for name, field := range map[string]*uint32{"SymmetricRate": &r.Symmetric, "AsymmetricRate": &r.Asymmetric, "KeyMakingRate": &r.KeyMaking, "WriteRate": &r.Writes} {
-		if c.value(name) != "" {
-			u.Rates, *field = r, uint32(c.integer(name))
+	fields := map[string]*uint32{"SymmetricRate": &r.Symmetric, "AsymmetricRate": &r.Asymmetric, "KeyMakingRate": &r.KeyMaking, "WriteRate": &r.Writes}
+	for name, field := range fields {
+		if c.param(name) != "" {
+			u.Rates = r
+			*field = uint32(c.intParam(name))
 		}
 	}
 	u.UpdatedMs = c.Arrived.UnixMilli()
-	c.answerUser(u)
+	c.writeUser(u)
 	return nil
 }
 
@@ -130,34 +136,35 @@ func deleteUser(_ *Call, _ *store.View, set *storepb.SetUser) error {
 }
 
 func getUser(c *Call, _ *store.View, u *storepb.User) error {
-	c.answerUser(u)
+	c.writeUser(u)
 	return nil
 }
 
 func listGroups(c *Call, _ *store.View, _ *storepb.User) error {
-	c.answerNone("Groups", "Group")
+	c.writeEmptyList("Groups", "Group")
 	return nil
 }
 
-// lacking answers that a user has nothing of what no user has here.
-func lacking(code string) func(context.Context, *Call) error {
-	return onUser(func(_ *Call, _ *store.View, u *storepb.User) error { return wire.NewError(code, u.Name) })
+// notExistHandler builds the handler of an action on something that Meridian's users never have, such as a login
+// profile. It fails with code if the user exists.
+func notExistHandler(code string) func(context.Context, *Call) error {
+	return userReadHandler(func(_ *Call, _ *store.View, u *storepb.User) error { return wire.NewError(code, u.Name) })
 }
 
 func listUsers(c *Call, v *store.View) error {
-	users, err := v.Users(c.value(paramMarker), c.maxItems()+1)
-	answerMarked(c, "Users", "User", users, (*storepb.User).GetName, c.userMembers)
+	users, err := v.Users(c.param(paramMarker), c.maxItems()+1)
+	writeMarkerPage(c, "Users", "User", users, (*storepb.User).GetName, c.writeUserFields)
 	return err
 }
 
-func (c *Call) answerUser(u *storepb.User) {
-	c.Answer.Object("User")
-	c.userMembers(u)
-	c.Answer.End()
+func (c *Call) writeUser(u *storepb.User) {
+	c.Response.Object("User")
+	c.writeUserFields(u)
+	c.Response.End()
 }
 
-func (c *Call) userMembers(u *storepb.User) {
-	a := c.Answer
+func (c *Call) writeUserFields(u *storepb.User) {
+	a := c.Response
 	a.Text("UserId", u.Id)
 	a.Text("UserName", u.Name)
 	a.Text("DisplayName", u.DisplayName)
@@ -167,7 +174,7 @@ func (c *Call) userMembers(u *storepb.User) {
 	a.Time("CreateDate", time.UnixMilli(u.CreatedMs))
 	a.Time("UpdateDate", time.UnixMilli(u.UpdatedMs))
 	a.Text("LastLoginDate", "")
-	a.Text(paramStatus, statusWord(u.Disabled))
+	a.Text(paramStatus, activeStatus(u.Disabled))
 	a.Number("SymmetricRate", int64(u.Rates.GetSymmetric()))
 	a.Number("AsymmetricRate", int64(u.Rates.GetAsymmetric()))
 	a.Number("KeyMakingRate", int64(u.Rates.GetKeyMaking()))
@@ -200,10 +207,10 @@ func handleGetCallerIdentity(_ context.Context, c *Call) error {
 	if id.Root {
 		kind = "Account"
 	}
-	c.Answer.Text("AccountId", id.Account)
-	c.Answer.Text("Arn", id.Principal)
-	c.Answer.Text("IdentityType", kind)
-	c.Answer.Text("PrincipalId", cmp.Or(id.UserID, id.Account))
-	c.Answer.Text("UserId", cmp.Or(id.UserID, id.Account))
+	c.Response.Text("AccountId", id.Account)
+	c.Response.Text("Arn", id.Principal)
+	c.Response.Text("IdentityType", kind)
+	c.Response.Text("PrincipalId", cmp.Or(id.UserID, id.Account))
+	c.Response.Text("UserId", cmp.Or(id.UserID, id.Account))
 	return nil
 }

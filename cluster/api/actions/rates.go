@@ -10,16 +10,19 @@ import (
 	"meridian/cluster/api/wire"
 )
 
-// rated names a limiter of this node.
-type rated struct{ user, kind string }
+// limiterKey identifies one of this node's rate limiters.
+type limiterKey struct{ user, kind string }
 
-// rate returns what kind of call this is, and how many of it the caller may make in a second; 0: any number.
-func (c *Call) rate() (kind string, perSecond uint32) {
-	switch a, rates := c.Action, c.Identity.Rates; {
+// rateClass returns the call's class for rate limiting, and how many such calls the caller may make per second. Zero
+// means no limit.
+func (c *Call) rateClass() (kind string, perSecond uint32) {
+	a := c.Action
+	rates := c.Identity.Rates
+	switch {
 	case rates == nil:
 	case a.Name == protocol.ActionCreateKey, a.Name == protocol.ActionCreateKeyVersion, a.Name == protocol.ActionGetParametersForImport:
 		return "key-making", rates.KeyMaking
-	case a.Rows, strings.HasPrefix(a.Name, "Asymmetric"), strings.HasSuffix(a.Name, protocol.ActionExportDataKey), a.Name == protocol.ActionImportKeyMaterial,
+	case a.TakesRows, strings.HasPrefix(a.Name, "Asymmetric"), strings.HasSuffix(a.Name, protocol.ActionExportDataKey), a.Name == protocol.ActionImportKeyMaterial,
 		a.Name == protocol.ActionReEncrypt && c.Params.Value(paramSourceAlgorithm) != "":
 		return "asymmetric", rates.Asymmetric
 	case a.Kind == protocol.KindCrypto:
@@ -38,7 +41,7 @@ func (c *Call) checkRate() *wire.Error {
 			return throttled
 		}
 	}
-	return c.checkLimit(c.rate())
+	return c.checkLimit(c.rateClass())
 }
 
 // checkLimit counts the call against one limit, which allows a burst of one second's calls.
@@ -46,7 +49,7 @@ func (c *Call) checkLimit(kind string, perSecond uint32) *wire.Error {
 	if perSecond == 0 {
 		return nil
 	}
-	name := rated{c.Identity.UserID, kind}
+	name := limiterKey{c.Identity.UserID, kind}
 	limiters := &c.service.limiters
 	found, ok := limiters.Load(name)
 	if !ok || found.(*rate.Limiter).Burst() != int(perSecond) {
@@ -60,7 +63,8 @@ func (c *Call) checkLimit(kind string, perSecond uint32) *wire.Error {
 	return wire.Throttled(string(c.Owner())+" may make "+decimal(int64(perSecond))+" "+kind+" calls a second on a node", time.Second)
 }
 
-// dropIdleLimiters keeps those of users that are gone from piling up. One that has been full for a minute is as good as a new one.
+// dropIdleLimiters deletes the limiters that have been full for a minute, which are equivalent to new ones. This keeps
+// the limiters of deleted users from accumulating.
 func (s *Service) dropIdleLimiters() {
 	before := s.cfg.Now().Add(-time.Minute)
 	for name, found := range s.limiters.Range {

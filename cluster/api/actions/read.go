@@ -8,14 +8,15 @@ import (
 	"meridian/store"
 )
 
-// read answers from one view of the state. The view may turn out to be too old once the work is done; then f runs again
-// on a newer one, with an empty answer.
+// read runs f on a view of the state. If the view turns out to be stale afterwards, f runs again on a newer one, with
+// an empty response. Except in a write, the permissions that are not on a key are checked on the same view.
 func (c *Call) read(ctx context.Context, f func(v *store.View) error) error {
-	return c.service.cfg.Backend.ReadWith(ctx, c.Wanted, func(v *store.View) error {
-		c.Answer.Reset()
-		c.Index, c.Denial = v.Index(), nil
-		if c.Action.Kind != protocol.KindWrite { // which has its grounds
-			if err := c.authorizeAhead(v); err != nil {
+	return c.service.cfg.Backend.ReadWith(ctx, c.ReadOptions, func(v *store.View) error {
+		c.Response.Reset()
+		c.Index = v.Index()
+		c.Denial = nil
+		if c.Action.Kind != protocol.KindWrite { // a write is guarded by its preconditions
+			if err := c.authorizeNonKey(v); err != nil {
 				return err
 			}
 		}
@@ -23,7 +24,7 @@ func (c *Call) read(ctx context.Context, f func(v *store.View) error) error {
 	})
 }
 
-// readKey is read for the key that KeyId names, if the caller may see it.
+// readKey is like Read, and passes f the key that KeyId names after checking the action's first permission on it.
 func (c *Call) readKey(ctx context.Context, f func(*store.View, *store.Key) error) error {
 	return c.read(ctx, func(v *store.View) error {
 		k, err := c.findKey(v, paramKeyID, c.Action.Permissions[0])
@@ -34,19 +35,20 @@ func (c *Call) readKey(ctx context.Context, f func(*store.View, *store.Key) erro
 	})
 }
 
-// largeRead does work that reads much, or answers megabytes, in a slot of the asymmetric work.
-func (c *Call) largeRead(ctx context.Context, work func() error) error {
-	if err := c.awaitWanted(ctx); err != nil {
+// runLargeRead runs work, which reads a lot or writes megabytes, in a slot of the asymmetric queue.
+func (c *Call) runLargeRead(ctx context.Context, work func() error) error {
+	if err := c.awaitConsistency(ctx); err != nil {
 		return err
 	}
-	return c.inTurn(ctx, c.service.asymmetric, c.Owner(), work)
+	return c.runQueued(ctx, c.service.asymmetric, c.Owner(), work)
 }
 
-// awaitWanted comes before a slot is taken: an index that never comes must not hold one.
-func (c *Call) awaitWanted(ctx context.Context) (err error) {
-	if c.Wanted != (cluster.ReadOptions{}) {
+// awaitConsistency waits until the node's state satisfies the request's consistency headers. It runs before a queue
+// slot is taken, so that waiting for an index that never comes does not hold a slot.
+func (c *Call) awaitConsistency(ctx context.Context) (err error) {
+	if c.ReadOptions != (cluster.ReadOptions{}) {
 		err = c.read(ctx, func(*store.View) error { return nil })
-		c.Wanted = cluster.ReadOptions{MinIndex: c.Index}
+		c.ReadOptions = cluster.ReadOptions{MinIndex: c.Index}
 	}
 	return err
 }

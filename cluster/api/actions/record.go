@@ -10,56 +10,62 @@ import (
 	"meridian/crypto"
 )
 
-// A call's line in the audit trail has the keys that it has found or judged, which naming.go notes for all actions, and the
-// parameters below. No other parameter gets there.
+// A call's audit record has the keys that the call looked up or was authorized on (see key_ref.go), and the parameters
+// listed below. No other parameter is recorded.
 
-// paramReason is a parameter of every action, for the trail alone.
+// paramReason is accepted by every action, and is used only for the audit record.
 const paramReason = "Reason"
 
-// recordedParams say whom or what an action is about, and which way it goes.
-var recordedParams = []string{
+// auditedParamNames lists the parameters that say what an action affects and how.
+var auditedParamNames = []string{
 	paramUser, "NewUserName", paramAccessKey, paramStatus, paramPolicyName, "VersionId",
 	"NodeId", "Role", "Region", paramFrom, paramTo, "Fingerprint", paramApply, paramWithKeys,
 	"PendingWindowInDays", "EnableDeletionProtection", "EnableAutomaticRotation", "RotationInterval", "KeySpec", "Origin", "Level", "Digest",
 }
 
-// recordedOf returns those of an action. What is hot has none but for batches: nothing is looked up for it.
-func recordedOf(a *Action) (names []string) {
+// auditedParamsOf returns the audited parameters of an action. Crypto actions other than batches have none, which keeps
+// lookups off the hot path.
+func auditedParamsOf(a *Action) (names []string) {
 	for _, p := range a.Params {
-		if (a.Kind != protocol.KindCrypto || a.Rows) && (p.Type == TypeAliasName || slices.Contains(recordedParams, p.Name)) {
+		isHotPath := a.Kind == protocol.KindCrypto && !a.TakesRows
+		if !isHotPath && (p.Type == TypeAliasName || slices.Contains(auditedParamNames, p.Name)) {
 			names = append(names, p.Name)
 		}
 	}
 	return names
 }
 
-// recordParams comes after their check.
+// recordParams adds the audited parameters to the record. They must have been validated.
 func (c *Call) recordParams() {
-	for _, name := range c.Action.recorded {
-		switch value := c.Params.Value(name); {
+	for _, name := range c.Action.auditedParams {
+		value := c.Params.Value(name)
+		switch {
 		case name == "AliasName":
 			c.recordAlias(value)
-		case name != paramAccessKey || access.IsUserKeyID(value): // else it may be the secret
+		// anything else may be the access key's secret
+		case name != paramAccessKey || access.IsUserKeyID(value):
 			c.Record.Param(name, excerpt(value))
 		}
 	}
 }
 
-// recordAlias leaves out what is no alias: it may be a secret in the wrong place.
+// recordAlias records an alias only if it is valid, because anything else may be a secret sent in the wrong parameter.
 func (c *Call) recordAlias(alias string) {
 	if isAliasName(alias) {
 		c.Record.Alias = alias
 	}
 }
 
-// RecordCaller notes who has asked for what, as far as that is known.
+// RecordCaller adds the access key and the action to the audit record, as far as they are known. The principal and the
+// reason are added only if the request is authentic.
 func (c *Call) RecordCaller(x *wire.Request, authentic bool) {
 	r := c.Record
 	if c.Identity != nil {
 		r.AccessKeyID = c.Identity.AccessKeyID
 	}
 	if authentic {
-		r.Who, r.Reason = c.Identity.Principal, x.Params.Value(paramReason)
+		r.Who = c.Identity.Principal
+		r.Reason = x.Params.Value(paramReason)
 	}
 	a := c.Action
 	if a == nil {
@@ -67,7 +73,7 @@ func (c *Call) RecordCaller(x *wire.Request, authentic bool) {
 	}
 	if a != nil {
 		r.Action = a.Name
-		r.Lasting = a.Lasting || a.Kind == protocol.KindWrite
+		r.Lasting = a.AuditAsChange || a.Kind == protocol.KindWrite
 	}
 }
 
@@ -83,26 +89,28 @@ func (c *Call) IsMinor(failure *wire.Error) bool {
 	return c.Record.Batch && !slices.ContainsFunc(c.Record.Keys, func(u audit.Use) bool { return u.Rows > 0 })
 }
 
-// recordContexts notes them as policies judge them. Those of a batch are its rows'.
+// recordContexts records the encryption contexts in the form that policies evaluate. A batch has none, because each row
+// has its own.
 func (c *Call) recordContexts() {
-	if !c.Action.Rows {
-		c.Record.Context, c.Record.SourceContext = meant(c.crypto.context.Context), meant(c.crypto.source.Context)
+	if !c.Action.TakesRows {
+		c.Record.Context = contextForPolicy(c.crypto.context.Context)
+		c.Record.SourceContext = contextForPolicy(c.crypto.sourceContext.Context)
 	}
 }
 
-// rowTally counts the rows of a batch by their keys.
-type rowTally map[crypto.KeyID][]audit.Use
+// rowCounts counts the rows of a batch by key, for the audit record.
+type rowCounts map[crypto.KeyID][]audit.Use
 
-// count takes a row that was refused under whatever version, or done under one.
-func (t rowTally) count(key crypto.KeyID, version crypto.VersionID, refused *wire.Error) {
+// count counts one row. A successful row is counted for its key version, and a rejected row for the key's first entry.
+func (t rowCounts) count(key crypto.KeyID, version crypto.VersionID, rejection *wire.Error) {
 	uses := t[key]
-	at := slices.IndexFunc(uses, func(u audit.Use) bool { return refused != nil || u.Version == version || u.Version.IsZero() })
+	at := slices.IndexFunc(uses, func(u audit.Use) bool { return rejection != nil || u.Version == version || u.Version.IsZero() })
 	if at < 0 {
 		at = len(uses)
 		uses = append(uses, audit.Use{Key: key})
 		t[key] = uses
 	}
-	if refused != nil {
+	if rejection != nil {
 		uses[at].Refused++
 	} else {
 		uses[at].Version = version
@@ -110,7 +118,8 @@ func (t rowTally) count(key crypto.KeyID, version crypto.VersionID, refused *wir
 	}
 }
 
-func (t rowTally) record(r *audit.Record) {
+// record replaces the keys of an audit record with the counts, sorted by key ID.
+func (t rowCounts) record(r *audit.Record) {
 	r.Batch = true
 	r.Keys = r.Keys[:0]
 	for _, uses := range t {

@@ -31,7 +31,7 @@ func (c *Call) recordGrant(command *storepb.Command) {
 	case *storepb.Command_SetNamedPolicy:
 		m = c.appendNamedPolicy(m, b.SetNamedPolicy)
 	case *storepb.Command_SetUser:
-		if c.Action.Rows { // an import; other actions name their one policy or access key in a parameter
+		if c.Action.TakesRows { // an import; other actions name their one policy or access key in a parameter
 			m = appendImportedUser(m, b.SetUser.User)
 		}
 	}
@@ -67,7 +67,7 @@ func appendKeyPolicy(m auditlog.Members, document string) auditlog.Members {
 
 // appendNamedPolicy records the document of the request, or else the one that is in force afterwards.
 func (c *Call) appendNamedPolicy(m auditlog.Members, set *storepb.SetNamedPolicy) auditlog.Members {
-	if c.Action.Rows {
+	if c.Action.TakesRows {
 		m = m.Text(paramPolicyName, set.Name)
 	}
 	if document := c.Params.Value(paramDocument); document != "" && slices.ContainsFunc(c.Action.Params, isDocumentParam) {

@@ -43,13 +43,13 @@ func TestRecordedParameters(t *testing.T) {
 				sent = append(sent, wire.Param{Name: name, Value: sample.Params[name]})
 			}
 			checked++
-			refusal := checkParams(a, sent)
+			rejection := checkParams(a, sent)
 			if sample.Name == "missing_parameter_empty_query" {
-				if refusal == nil || refusal.Code != protocol.CodeMissingParameter {
-					t.Errorf("%s, %s: %v", filepath.Base(file), sample.Name, refusal)
+				if rejection == nil || rejection.Code != protocol.CodeMissingParameter {
+					t.Errorf("%s, %s: %v", filepath.Base(file), sample.Name, rejection)
 				}
-			} else if refusal != nil {
-				t.Errorf("%s, %s: %v", filepath.Base(file), sample.Name, refusal)
+			} else if rejection != nil {
+				t.Errorf("%s, %s: %v", filepath.Base(file), sample.Name, rejection)
 			}
 		}
 	}

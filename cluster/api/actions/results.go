@@ -19,23 +19,24 @@ import (
 	"meridian/store/storepb"
 )
 
-// subject is what a write is about, for the message of a refusal.
-type subject struct {
-	key      crypto.KeyID // zero: the result of a command about several names the one that refused
-	alias    string       // with its prefix
-	refusals refusals
+// writeSubject names what a write affects, for the error message if the command is rejected.
+type writeSubject struct {
+	key    crypto.KeyID // zero if the command affects several keys; the result then names the key
+	alias  string       // includes the prefix alias/
+	errors resultErrors
 }
 
-// refusals are the errors for codes that only one action's commands come to, or that mean something else for them.
-type refusals map[storepb.Code]error
+// resultErrors maps the result codes that are specific to an action, or have a special meaning for it, to errors.
+type resultErrors map[storepb.Code]error
 
-// errOvertaken says that something has changed which a command was made from or allowed by: it is to be judged and made anew.
-var errOvertaken = errors.New("api: a write was overtaken")
+// errConflict means that the state from which a command was built, or under which it was authorized, has changed. If a
+// handler returns it, the call is authorized and handled again.
+var errConflict = errors.New("api: a write was overtaken")
 
-// propose carries a command of this request to the region and turns a refusal by the state into an *wire.Error. The nonce goes
-// with it: a write is answered once in the region, however often it is sent.
-func (c *Call) propose(ctx context.Context, command *storepb.Command, about subject) (*storepb.Result, error) {
-	if c.grounds == nil && !c.Identity.Root {
+// propose replicates the request's command, and converts a rejection by the state machine into an error. The command
+// carries the request's nonce, so the region applies the write once even if the request is replayed.
+func (c *Call) propose(ctx context.Context, command *storepb.Command, subject writeSubject) (*storepb.Result, error) {
+	if c.preconditions == nil && !c.Identity.Root {
 		return nil, errors.New("api: a write was not judged")
 	}
 	command.Nonce = &storepb.Nonce{
@@ -43,24 +44,24 @@ func (c *Call) propose(ctx context.Context, command *storepb.Command, about subj
 		Nonce:         c.Nonce,
 		ExpiresUnixMs: c.Time.Add(auth.NonceWindow).UnixMilli(),
 	}
-	return c.proposeOwn(ctx, command, about)
+	return c.proposeWithoutNonce(ctx, command, subject)
 }
 
-// proposeOwn carries a command of the service's own, for this request: one before or after the command that the request
-// asks for, which has the nonce.
-func (c *Call) proposeOwn(ctx context.Context, command *storepb.Command, about subject) (*storepb.Result, error) {
+// proposeWithoutNonce is like Propose for an additional command of the same request, before or after the one that
+// carries the nonce.
+func (c *Call) proposeWithoutNonce(ctx context.Context, command *storepb.Command, subject writeSubject) (*storepb.Result, error) {
 	command.Version = store.CommandVersion
-	command.Grounds = proto.CloneOf(c.grounds)
+	command.Grounds = proto.CloneOf(c.preconditions)
 	command.Origin = &storepb.Origin{RequestId: c.RequestID, Principal: c.Identity.Principal}
 	command.Id = cluster.NewCommandID()
 	var result *storepb.Result
-	err := c.inTurn(ctx, c.service.writes, c.Owner(), func() (err error) {
+	err := c.runQueued(ctx, c.service.writes, c.Owner(), func() (err error) {
 		if err := c.checkSpace(command); err != nil {
 			return err
 		}
 		c.recordGrant(command)
-		if c.service.cfg.Audit.Begin(c.Record, command) != nil { // the trail has logged why
-			return ErrUnrecorded()
+		if c.service.cfg.Audit.Begin(c.Record, command) != nil { // the recorder has logged the cause
+			return ErrAuditUnavailable()
 		}
 		result, err = c.service.cfg.Backend.Propose(ctx, command)
 		return err
@@ -69,7 +70,7 @@ func (c *Call) proposeOwn(ctx context.Context, command *storepb.Command, about s
 		return nil, err
 	}
 	c.Record.NamedBytes(result.AliasKeyId)
-	if err := c.resultError(ctx, result, about); err != nil {
+	if err := c.resultError(ctx, result, subject); err != nil {
 		return nil, err
 	}
 	c.Index = result.CommandIndex
@@ -79,8 +80,8 @@ func (c *Call) proposeOwn(ctx context.Context, command *storepb.Command, about s
 // lowDiskWriteRate is how many writes a user may make per second on a nearly full disk.
 const lowDiskWriteRate = 2
 
-// checkSpace keeps the last space of a disk for the writes that revoke access. It runs before the audit record, which
-// takes space too. One user must not use that space up with such writes either.
+// checkSpace reserves the last free disk space for writes that revoke access, and rate-limits those so that one user
+// cannot use the space up. It runs before the audit record is written, which takes space too.
 func (c *Call) checkSpace(command *storepb.Command) error {
 	low, err := c.service.cfg.Backend.CheckSpace(command)
 	if err != nil || !low || c.Identity.Root || c.Record.Begun() {
@@ -92,53 +93,53 @@ func (c *Call) checkSpace(command *storepb.Command) error {
 	return nil
 }
 
-// resultError turns what applying a command came to into an error of the API; nil if it had its effect.
-func (c *Call) resultError(ctx context.Context, result *storepb.Result, about subject) error {
-	if about.key == (crypto.KeyID{}) && len(result.KeyId) == len(about.key) {
-		about.key = crypto.KeyID(result.KeyId)
+// resultError converts a command's result to an error, or to nil if the command succeeded.
+func (c *Call) resultError(ctx context.Context, result *storepb.Result, subject writeSubject) error {
+	if subject.key == (crypto.KeyID{}) && len(result.KeyId) == len(subject.key) {
+		subject.key = crypto.KeyID(result.KeyId)
 	}
-	if err, ok := about.refusals[result.Code]; ok {
+	if err, ok := subject.errors[result.Code]; ok {
 		return err
 	}
 	switch result.Code {
 	case storepb.Code_OK:
 		return nil
 	case storepb.Code_OVERTAKEN:
-		c.grounds = nil
-		return errOvertaken
+		c.preconditions = nil
+		return errConflict
 	case storepb.Code_KEY_NOT_FOUND:
-		return c.errKeyNotFound(about.key.String())
+		return c.errKeyNotFound(subject.key.String())
 	case storepb.Code_ALIAS_NOT_FOUND:
-		return c.errAliasNotFound(about.alias)
+		return c.errAliasNotFound(subject.alias)
 	case storepb.Code_ALIAS_EXISTS:
-		return wire.NewError(protocol.CodeAliasAlreadyExists, about.alias, c.service.cfg.RegionID)
+		return wire.NewError(protocol.CodeAliasAlreadyExists, subject.alias, c.service.cfg.RegionID)
 	case storepb.Code_KEY_STATE:
-		return c.stateResult(ctx, result, about)
+		return c.keyStateResultError(ctx, result, subject)
 	case storepb.Code_LIMIT:
 		return wire.NewError(protocol.CodeRejectedLimitExceeded, result.Limit, result.What)
 	case storepb.Code_NONCE_USED:
 		return wire.NewError(protocol.CodeSignatureNonceUsed, c.Nonce)
 	case storepb.Code_DELETION_PROTECTION:
-		e := wire.NewError(protocol.CodeRejectedDeletionProtection, about.key)
-		return e.With(protocol.ErrorDetails{KeyID: about.key.String()})
+		e := wire.NewError(protocol.CodeRejectedDeletionProtection, subject.key)
+		return e.With(protocol.ErrorDetails{KeyID: subject.key.String()})
 	case storepb.Code_REGION_MISSING:
 		return wire.Unavailable("the region is still being formed", time.Second)
 	}
 	return fmt.Errorf("api: command of %s came to %s %s", c.Action.Name, result.Code, result.What)
 }
 
-// stateResult refuses a write because of the state of the key, as it was when the command was applied. Since when the key
-// is in that state, and by whom, is looked up for the message; it is left out if the key has moved on meanwhile.
-func (c *Call) stateResult(ctx context.Context, result *storepb.Result, about subject) error {
+// keyStateResultError builds the error for a write that was rejected because of the key's state. It reads the key to
+// report when and by whom the state was set, and omits that if the state has changed again.
+func (c *Call) keyStateResultError(ctx context.Context, result *storepb.Result, subject writeSubject) error {
 	state := store.KeyState(result.State)
-	code := c.Action.States.refusal(state)
+	code := c.Action.States.errorCode(state)
 	if code == "" {
 		return fmt.Errorf("api: command of %s was refused for state %s, which the table allows", c.Action.Name, state)
 	}
-	k := &store.Key{ID: about.key, State: state}
+	k := &store.Key{ID: subject.key, State: state}
 	err := c.read(ctx, func(v *store.View) error {
-		now, err := v.Key(about.key)
-		if err == nil && c.stateOf(now) == state {
+		now, err := v.Key(subject.key)
+		if err == nil && c.keyState(now) == state {
 			k = now
 		}
 		return err
@@ -150,9 +151,9 @@ func (c *Call) stateResult(ctx context.Context, result *storepb.Result, about su
 	return c.errKeyState(code, k)
 }
 
-// apiError turns any error of an action into one of the API. What is not an *wire.Error and no known error of the region is a
-// fault of ours: its text goes to the log, never to the caller.
-func apiError(c *Call, err error) *wire.Error {
+// toAPIError converts any error of an action to an API error. An unknown error becomes InternalFailure, and its text is
+// never sent to the caller.
+func toAPIError(c *Call, err error) *wire.Error {
 	if known, ok := errors.AsType[*wire.Error](err); ok {
 		return known
 	}
@@ -189,12 +190,13 @@ func apiError(c *Call, err error) *wire.Error {
 	return wire.Internal(c.RequestID)
 }
 
-// ErrUnrecorded is the answer while the audit trail can't be written.
-func ErrUnrecorded() *wire.Error {
+// ErrAuditUnavailable is the response while the audit log cannot be written.
+func ErrAuditUnavailable() *wire.Error {
 	return wire.Unavailable("its disk does not take the audit trail", time.Second)
 }
 
-// ErrOutcomeUnknown is the answer to a write that may or may not have been done. It is never reported as failed.
+// ErrOutcomeUnknown is the response to a write that may or may not have been applied. Such a write is never reported as
+// failed.
 func ErrOutcomeUnknown(requestID string) *wire.Error {
 	e := wire.Internal(requestID)
 	e.Message = "Whether this write was done is unknown; look before you repeat it. Request " + requestID + "."
@@ -206,5 +208,5 @@ func isContextError(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }
 
-// idBytes is a key or version id as commands hold it.
+// idBytes converts a key ID or version ID to the form used in commands.
 func idBytes[ID ~[16]byte](id ID) []byte { return id[:] }

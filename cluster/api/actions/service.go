@@ -18,68 +18,70 @@ import (
 	"meridian/crypto"
 )
 
-// Limits bounds what the region holds and what one call carries.
+// Limits bounds the region's contents and the size of a plaintext. The fields are described at api.Limits.
 type Limits struct {
 	Keys, Aliases, KeyVersions, Plaintext int
 	VersionInterval                       time.Duration
 }
 
-// Peers are the other regions, and say where data keys may be exported to.
+// Peers lists the other regions in the node's configuration, and says where data keys may be exported to.
 type Peers struct {
 	Regions     []string // for DescribeRegions
-	ExportToAny bool     // to whatever public key a caller sends
-	// Pinned are the SHA-256 hashes of public keys of other regions: of a SubjectPublicKeyInfo in DER, or of the public
-	// half of a transport key.
+	ExportToAny bool     // allows exports to any public key that a caller sends
+	// Pinned holds the SHA-256 hashes of other regions' public keys, each of a DER SubjectPublicKeyInfo or of a public
+	// transport key.
 	Pinned [][sha256.Size]byte
 }
 
-// Config is what actions work with. All of it is needed.
+// Config holds the dependencies of a Service. All fields but Audit are required.
 type Config struct {
 	Backend           Backend
 	RegionID, Account string
 	Users             *access.Users
-	Audit             *audit.Recorder // nil: there is no trail
+	Audit             *audit.Recorder // nil if the node keeps no audit log
 	Limits            Limits
 	Now               func() time.Time
 	Logger            *slog.Logger
 	GenerateKey       func(crypto.Algorithm) (*crypto.PrivateKey, error)
-	Panicked          func() // counts
+	Panicked          func() // called for each recovered panic
 }
 
 // Service runs the calls of one node.
 type Service struct {
 	cfg                         Config
 	peers                       atomic.Pointer[Peers]
-	asymmetric, writes, changes *turns
-	searches                    *turns
-	limiters                    sync.Map // rated to *rate.Limiter
+	asymmetric, writes, changes *workQueue
+	searches                    *workQueue
+	limiters                    sync.Map // limiterKey to *rate.Limiter
 	permissions                 map[protocol.Resource][]string
-	pairs                       *pairStock
-	backups                     share.Pool // that are being sent
+	pairs                       *keyPairPool
+	backups                     share.Pool // one slot for each backup that is being sent
 }
 
-// NewService starts one; Drain ends what it does by itself.
+// NewService creates a Service and starts generating key pairs in the background. Drain stops that.
 func NewService(cfg Config, peers Peers) *Service {
-	s := &Service{cfg: cfg, asymmetric: asymmetricTurns(), writes: writeTurns(), changes: changeTurns(), pairs: newPairStock(cfg.GenerateKey), backups: share.Pool{Size: BackupsAtOnce}}
-	s.permissions, s.searches = permissionsByForm(), searchTurns()
+	s := &Service{cfg: cfg, asymmetric: newAsymmetricQueue(), writes: newWriteQueue(), changes: newChangeQueue(), pairs: newKeyPairPool(cfg.GenerateKey), backups: share.Pool{Size: MaxConcurrentBackups}}
+	s.searches = newSearchQueue()
+	s.permissions = permissionsByForm()
 	s.SetPeers(peers)
 	return s
 }
 
-// SetPeers changes what is known of the other regions: for requests that come from now on, and for those under way that
-// have not looked yet. It keeps peers, which must not change any more.
+// SetPeers replaces the configured peers. The change also affects requests in flight that have not read them yet. The
+// caller must not modify peers afterwards.
 func (s *Service) SetPeers(peers Peers) { s.peers.Store(&peers) }
 
-// Drain makes ready for the end of a node: who waits for a key pair to be made is refused with 503 now, rather than after its
-// time. All else is answered as before.
+// Drain prepares for shutdown. Requests that wait for a key pair fail with 503 immediately instead of timing out. All
+// other requests are served as before.
 func (s *Service) Drain() { s.pairs.stop() }
 
-// Run does what an authenticated request asks for. It leaves the finished answer in the call, or returns the error to answer with.
+// Run validates, authorizes and handles an authenticated request. It leaves the finished response in c.Response, or
+// returns the error to respond with.
 func (c *Call) Run(x *wire.Request) (failure *wire.Error) {
 	if x.Format == wire.UnknownFormat {
 		return wire.NewError(protocol.CodeInvalidParameterFormat)
 	}
-	c.Wanted, failure = readOptions(x.HTTP.Header)
+	c.ReadOptions, failure = parseReadOptions(x.HTTP.Header)
 	if failure != nil {
 		return failure
 	}
@@ -89,7 +91,7 @@ func (c *Call) Run(x *wire.Request) (failure *wire.Error) {
 	}
 	c.Params = x.Params
 	if c.Action.Kind != protocol.KindCrypto {
-		c.ownParams()
+		c.copyParams()
 	}
 	failure = checkParams(c.Action, c.Params)
 	if failure == nil {
@@ -99,39 +101,40 @@ func (c *Call) Run(x *wire.Request) (failure *wire.Error) {
 	if failure != nil {
 		return failure
 	}
-	c.Answer.Begin(x, c.Action.xmlRoot)
+	c.Response.Begin(x, c.Action.xmlRoot)
 	defer c.recordContexts()
 	if err := c.handle(x.HTTP.Context()); err != nil {
-		return dryRunRefusal(c.Action, c.Params, c.Failure(err))
+		return asDryRunError(c.Action, c.Params, c.Failure(err))
 	}
-	c.Answer.Finish(c.RequestID)
+	c.Response.Finish(c.RequestID)
 	return nil
 }
 
-// handle judges and does the action, and again while it is overtaken.
+// handle checks the permissions that are not on a key and calls the handler. It repeats both after ErrConflict, until
+// MaxWait has passed since the request arrived.
 func (c *Call) handle(ctx context.Context) error {
 	for {
-		if !c.Identity.Root && !c.Action.onKeysOnly {
-			if err := c.judging(ctx, c.authorizeAhead); err != nil {
+		if !c.Identity.Root && !c.Action.hasOnlyKeyPermissions {
+			if err := c.withAuthView(ctx, c.authorizeNonKey); err != nil {
 				return err
 			}
 		}
-		if err := c.Action.Handle(ctx, c); err != errOvertaken {
+		if err := c.Action.Handle(ctx, c); err != errConflict {
 			return err
 		}
-		c.Answer.Reset()
-		if c.service.cfg.Now().Sub(c.Arrived) > Patience {
+		c.Response.Reset()
+		if c.service.cfg.Now().Sub(c.Arrived) > MaxWait {
 			return wire.Throttled("what this write depends on keeps changing", time.Second)
 		}
 	}
 }
 
-// takeRows demands rows for the actions that take them, and for no other.
+// takeRows requires a body of rows if the action takes one, and rejects it otherwise.
 func (c *Call) takeRows(x *wire.Request) *wire.Error {
 	switch {
-	case x.Rows && !c.Action.Rows:
+	case x.Rows && !c.Action.TakesRows:
 		return wire.Unreadable("the body of " + c.Action.Name + " must be of type " + wire.FormType)
-	case !x.Rows && c.Action.Rows:
+	case !x.Rows && c.Action.TakesRows:
 		return wire.Unreadable(c.Action.Name + " needs a body of type " + batch.ContentType + ", signed with V3")
 	case x.Rows:
 		c.Body = x.Body

@@ -9,7 +9,7 @@ func rateParam(name, calls string) ParamSpec {
 // accessActions is the table of the actions about users that RAM does not have.
 var accessActions = []Action{
 	{
-		Name: protocol.ActionRestrictUser, Handle: changingUser(restrictUser),
+		Name: protocol.ActionRestrictUser, Handle: userWriteHandler(restrictUser),
 		Summary: "Switches all access keys of a user off or on, each keeping its own status, and sets its rates. What is absent stays.",
 		Params: []ParamSpec{
 			userParam, statusParam,
@@ -18,18 +18,18 @@ var accessActions = []Action{
 			rateParam("KeyMakingRate", "CreateKey, CreateKeyVersion, GetParametersForImport"),
 			rateParam("WriteRate", "every write; needs feature level 7"),
 		},
-		Answers: under("User", userAnswer),
-		Errors:  []string{protocol.CodeEntityNotExistUser, protocol.CodeUnsupportedOperation},
+		ResponseFields: nestFields("User", userFields),
+		Errors:         []string{protocol.CodeEntityNotExistUser, protocol.CodeUnsupportedOperation},
 	},
 	{
 		Name: protocol.ActionExplainRefusal, Handle: handleExplainRefusal,
 		Summary: "Says why a request, or the first row of a batch that lacked a permission, was refused on any node.",
 		Params:  []ParamSpec{{Name: "Request", Required: true, Max: 36, Note: "its RequestId"}},
-		Answers: append([]Member{
+		ResponseFields: append([]ResponseField{
 			{"NodeId", "string", ""}, {"Time", "timestamp", "by that node's clock"}, {"CallerTime", "timestamp", "the request's date; empty: unreadable"},
 			{"AccessKeyId", "string", ""}, {"Principal", "string", ""}, {"Source", "string", "address and port"},
 			{"Action", "string", "empty: there is no such"}, {"RefusedWith", "string", "the code"},
-		}, under("Permission", []Member{
+		}, nestFields("Permission", []ResponseField{
 			{"Action", "string", "only if one was missing"}, {"Resource", "string", "as it was judged: the key behind an alias"},
 			{"Decision", "string", "Denied by the statement; NotAllowed by any, and the statement came nearest; RootOnly"},
 			{"PolicyName", "string", "empty: the key's policy"}, {"StatementNumber", "integer", "from 1; 0: none allows the user anything"},

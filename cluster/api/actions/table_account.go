@@ -5,13 +5,13 @@ import "meridian/cluster/api/protocol"
 var accountActions = []Action{
 	{
 		Name: protocol.ActionDescribeRegions, Handle: handleDescribeRegions,
-		Summary: "Lists the regions that this deployment knows, itself first. A node without a leader leaves out those of TrustRegion.",
-		Answers: []Member{{"Regions.Region[].RegionId", "string", ""}},
+		Summary:        "Lists the regions that this deployment knows, itself first. A node without a leader leaves out those of TrustRegion.",
+		ResponseFields: []ResponseField{{"Regions.Region[].RegionId", "string", ""}},
 	},
 	{
 		Name: protocol.ActionDescribeAccountKmsStatus, Handle: handleDescribeAccountKmsStatus,
-		Summary: "Tells that the service is on.",
-		Answers: []Member{{"AccountStatus", "string", "Enabled"}},
+		Summary:        "Tells that the service is on.",
+		ResponseFields: []ResponseField{{"AccountStatus", "string", "Enabled"}},
 	},
 	{
 		Name: protocol.ActionOpenKmsService, Handle: handleOpenKmsService,
@@ -23,16 +23,16 @@ var accountActions = []Action{
 		Summary: "Makes a random password.",
 		Params: []ParamSpec{
 			{Name: "PasswordLength", Type: TypeString, Default: "32", Note: "8 to 128"},
-			yesNo("ExcludeLowercase", "false"), yesNo("ExcludeUppercase", "false"), yesNo("ExcludeNumbers", "false"), yesNo("ExcludePunctuation", "false"),
+			trueOrFalseParam("ExcludeLowercase", "false"), trueOrFalseParam("ExcludeUppercase", "false"), trueOrFalseParam("ExcludeNumbers", "false"), trueOrFalseParam("ExcludePunctuation", "false"),
 			{Name: "ExcludeCharacters", Note: "printable ASCII"},
-			yesNo("RequireEachIncludedType", "true"),
+			trueOrFalseParam("RequireEachIncludedType", "true"),
 		},
-		Answers: []Member{{"RandomPassword", "string", ""}},
-		Errors:  []string{protocol.CodeInvalidParameter},
+		ResponseFields: []ResponseField{{"RandomPassword", "string", ""}},
+		Errors:         []string{protocol.CodeInvalidParameter},
 	},
 }
 
-// yesNo is a parameter that is the word true or false.
-func yesNo(name, absent string) ParamSpec {
+// trueOrFalseParam returns the spec of a parameter that must be exactly "true" or "false".
+func trueOrFalseParam(name, absent string) ParamSpec {
 	return ParamSpec{Name: name, Default: absent, Enum: []string{"true", "false"}}
 }

@@ -10,7 +10,7 @@ var aliasActions = []Action{
 	{
 		Name: protocol.ActionCreateAlias, Handle: handleCreateAlias,
 		Summary: "Gives a key a name.",
-		Params:  []ParamSpec{aliasParam, keyIDParam}, States: unlessDying,
+		Params:  []ParamSpec{aliasParam, keyIDParam}, States: exceptPendingDeletion,
 		Errors: keyErrors(protocol.CodeAliasAlreadyExists, protocol.CodeRejectedStateModifiedFailed, protocol.CodeInvalidParameter, protocol.CodeRejectedLimitExceeded),
 	},
 	{
@@ -27,20 +27,20 @@ var aliasActions = []Action{
 	},
 	{
 		Name: protocol.ActionListAliases, Handle: handleListAliases,
-		Summary: "Lists the aliases of the region, page by page, by name.",
-		Params:  []ParamSpec{pageNumber, pageSize},
-		Answers: aliasAnswers,
-		Errors:  []string{protocol.CodeInvalidParameter},
+		Summary:        "Lists the aliases of the region, page by page, by name.",
+		Params:         []ParamSpec{pageNumberParam, pageSizeParam},
+		ResponseFields: aliasListFields,
+		Errors:         []string{protocol.CodeInvalidParameter},
 	},
 	{
 		Name: protocol.ActionListAliasesByKeyId, Handle: handleListAliasesByKeyId,
-		Summary: "Lists the aliases of one key, page by page, by name.",
-		Params:  []ParamSpec{keyIDParam, pageNumber, pageSize},
-		Answers: aliasAnswers,
-		Errors:  keyErrors(protocol.CodeInvalidParameter),
+		Summary:        "Lists the aliases of one key, page by page, by name.",
+		Params:         []ParamSpec{keyIDParam, pageNumberParam, pageSizeParam},
+		ResponseFields: aliasListFields,
+		Errors:         keyErrors(protocol.CodeInvalidParameter),
 	},
 }
 
-var aliasAnswers = slices.Concat([]Member{
+var aliasListFields = slices.Concat([]ResponseField{
 	{"Aliases.Alias[].AliasName", "string", ""}, {"Aliases.Alias[].AliasArn", "string", ""}, {"Aliases.Alias[].KeyId", "string", ""},
-}, pageAnswers)
+}, pageFields)

@@ -34,7 +34,7 @@ var auditActions = []Action{
 			{Name: "Last", Type: TypeInteger, Min: 1, Max: 100, Note: "without both, begin so many lines before the end of each file"},
 			{Name: "BestEffort", Type: TypeBoolean, Default: "false", Note: "take from a failing disk what it gives; a cursor may miss lines then"},
 		},
-		Answers: []Member{
+		ResponseFields: []ResponseField{
 			{"Lines.Line[]", "string", "a JSON object, as the file has it"},
 			{"More", "boolean", "false: the members that answered have no more for now"},
 			{"Cursor", "string", "before the first line"},
@@ -55,7 +55,7 @@ var auditActions = []Action{
 	{
 		Name: protocol.ActionGetAuditCheckpoints, Handle: handleGetAuditCheckpoints,
 		Summary: "Has each member sign its audit trail as it is now, and returns the checkpoints.",
-		Answers: []Member{
+		ResponseFields: []ResponseField{
 			{"Checkpoints.Checkpoint[]", "string", "a signed note"},
 			{"SilentNodes.NodeId[]", "string", "theirs are the last that the others hold"},
 		},

@@ -7,7 +7,7 @@ import (
 	"meridian/cluster/roster"
 )
 
-// maxPEM bounds the certificates, and the key, of an authority that is imported.
+// maxPEM bounds the certificates, and the private key, of an imported CA.
 const maxPEM = 16 << 10
 
 var (
@@ -16,7 +16,7 @@ var (
 	clusterErrors = slices.Concat([]string{protocol.CodeUnsupportedOperation}, dryRunErrors)
 	nodeErrors    = slices.Concat([]string{protocol.CodeForbiddenResourceNotFound}, clusterErrors)
 
-	certifiedMembers = []Member{
+	certificateFields = []ResponseField{
 		{"Nodes.Node[].NodeId", "string", ""},
 		{"Nodes.Node[].CertificateEnd", "timestamp", "of the one between the nodes; empty: not known"},
 		{"Nodes.Node[].ApiCertificateEnd", "timestamp", ""},
@@ -29,7 +29,7 @@ var clusterActions = []Action{
 	{
 		Name: protocol.ActionDescribeCluster, Handle: handleDescribeCluster,
 		Summary: "Returns the members of the region, as they answer this node now; also while it has no leader.",
-		Answers: slices.Concat(certifiedMembers, []Member{
+		ResponseFields: slices.Concat(certificateFields, []ResponseField{
 			{"Nodes.Node[].RenewsCertificates", "boolean", "false: the operator does, at least one"},
 			{"Nodes.Node[].Role", "string", "leader, voter or non-voter"},
 			{"Nodes.Node[].Address", "string", "for the other nodes"},
@@ -41,45 +41,45 @@ var clusterActions = []Action{
 		}),
 	},
 	{
-		Name: protocol.ActionSaveBackup, Lasting: true, Handle: handleSaveBackup,
-		Summary: "Answers with a backup of the region, as `" + BackupType + "`: it has all that any node has answered before. A node sends two at a time, and breaks one off that is not read for a minute.",
+		Name: protocol.ActionSaveBackup, AuditAsChange: true, Handle: handleSaveBackup,
+		Summary: "Answers with a backup of the region, as `" + BackupContentType + "`: it has all that any node has answered before. A node sends two at a time, and breaks one off that is not read for a minute.",
 		Params:  []ParamSpec{{Name: "AllowStale", Type: TypeBoolean, Default: "false", Note: "without a leader, send what this node has; the manifest says so"}},
 	},
 	{
-		Name: protocol.ActionCreateJoinToken, DryRun: true, Handle: onMembers(createJoinToken),
-		Summary: "Makes a token with which hosts join for 15 minutes. Its holder gets the root key and the root's access key.",
-		Params:  []ParamSpec{{Name: "Uses", Type: TypeInteger, Default: "1", Min: 1, Max: roster.MaxVoters - 1, Note: "how many may"}, dryRunParam},
-		Answers: []Member{{"Token", "string", "for meridian join"}, {"ExpireTime", "timestamp", ""}},
-		Errors:  clusterErrors,
+		Name: protocol.ActionCreateJoinToken, DryRun: true, Handle: membershipHandler(createJoinToken),
+		Summary:        "Makes a token with which hosts join for 15 minutes. Its holder gets the root key and the root's access key.",
+		Params:         []ParamSpec{{Name: "Uses", Type: TypeInteger, Default: "1", Min: 1, Max: roster.MaxVoters - 1, Note: "how many may"}, dryRunParam},
+		ResponseFields: []ResponseField{{"Token", "string", "for meridian join"}, {"ExpireTime", "timestamp", ""}},
+		Errors:         clusterErrors,
 	},
 	{
-		Name: protocol.ActionSetNodeRole, DryRun: true, Handle: onMembers(setNodeRole),
+		Name: protocol.ActionSetNodeRole, DryRun: true, Handle: membershipHandler(setNodeRole),
 		Summary: "Decides that a node is promoted, demoted or removed, unless that would cost the majority. DescribeCluster tells when the leader has done it.",
 		Params:  []ParamSpec{required(nodeParam), {Name: "Role", Required: true, Enum: []string{"voter", "non-voter", "removed"}}, dryRunParam},
 		Errors:  nodeErrors,
 	},
 	{
-		Name: protocol.ActionRevokeNode, DryRun: true, Handle: onMembers(revokeNode),
+		Name: protocol.ActionRevokeNode, DryRun: true, Handle: membershipHandler(revokeNode),
 		Summary: "Ends all certificates and connections of a node, and all join tokens; then the leader removes it. The node itself answers 503.",
 		Params:  []ParamSpec{required(nodeParam), {Name: "NeverJoined", Type: TypeBoolean, Default: "false", Note: "take an id that the region does not know"}, dryRunParam},
 		Errors:  nodeErrors,
 	},
 	{
-		Name: protocol.ActionTransferLeadership, DryRun: true, Handle: onMembers(transferLeadership),
-		Summary: "Has a voter lead the region; without NodeId, any other than the present one.",
-		Params:  []ParamSpec{nodeParam, dryRunParam},
-		Answers: []Member{{"NodeId", "string", "that leads now"}},
-		Errors:  nodeErrors,
+		Name: protocol.ActionTransferLeadership, DryRun: true, Handle: membershipHandler(transferLeadership),
+		Summary:        "Has a voter lead the region; without NodeId, any other than the present one.",
+		Params:         []ParamSpec{nodeParam, dryRunParam},
+		ResponseFields: []ResponseField{{"NodeId", "string", "that leads now"}},
+		Errors:         nodeErrors,
 	},
 	{
-		Name: protocol.ActionRenewCertificates, DryRun: true, Handle: onMembers(renewCertificates),
-		Summary: "Has a node make new certificates now; without NodeId, all of them.",
-		Params:  []ParamSpec{nodeParam, dryRunParam},
-		Answers: certifiedMembers,
-		Errors:  nodeErrors,
+		Name: protocol.ActionRenewCertificates, DryRun: true, Handle: membershipHandler(renewCertificates),
+		Summary:        "Has a node make new certificates now; without NodeId, all of them.",
+		Params:         []ParamSpec{nodeParam, dryRunParam},
+		ResponseFields: certificateFields,
+		Errors:         nodeErrors,
 	},
 	{
-		Name: protocol.ActionImportAuthority, DryRun: true, Handle: onMembers(importAuthority),
+		Name: protocol.ActionImportAuthority, DryRun: true, Handle: membershipHandler(importCA),
 		Summary: "Makes a certificate authority the region's. The nodes take their certificates from it at once.",
 		Params: []ParamSpec{
 			{Name: "Certificates", Required: true, Max: maxPEM, Note: "PEM: its own, then those above it up to the root"},
@@ -88,7 +88,7 @@ var clusterActions = []Action{
 			{Name: "ClientsTrustIt", Type: TypeBoolean, Default: "false", Note: "go on although the API's present authority can't vouch for it"},
 			dryRunParam,
 		},
-		Answers: certifiedMembers,
-		Errors:  clusterErrors,
+		ResponseFields: certificateFields,
+		Errors:         clusterErrors,
 	},
 }

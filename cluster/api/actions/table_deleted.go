@@ -6,9 +6,9 @@ import "meridian/cluster/api/protocol"
 var deletedActions = []Action{
 	{
 		Name: protocol.ActionListDeletedKeys, Handle: handleListDeletedKeys,
-		Summary: "Lists the keys that are gone for all other actions and can still be undeleted, " + decimal(deletedPage) + " at a time in the order of their ids.",
+		Summary: "Lists the keys that are gone for all other actions and can still be undeleted, " + decimal(deletedKeysPageSize) + " at a time in the order of their ids.",
 		Params:  []ParamSpec{{Name: "From", Max: 36, Note: "the key id to begin at"}},
-		Answers: []Member{
+		ResponseFields: []ResponseField{
 			{"Keys.Key[].KeyId", "string", ""},
 			{"Keys.Key[].Description", "string", ""},
 			{"Keys.Key[].DeleteDate", "timestamp", "since when it is gone"},
@@ -18,9 +18,9 @@ var deletedActions = []Action{
 	},
 	{
 		Name: protocol.ActionUndeleteKey, Handle: handleUndeleteKey,
-		Summary: "Gives a key of ListDeletedKeys back, with its versions, tags and policy and without aliases, also beyond the region's limits.",
-		Params:  []ParamSpec{keyIDParam},
-		Answers: []Member{{"KeyState", "string", "Disabled, or PendingImport without material"}},
-		Errors:  keyErrors(),
+		Summary:        "Gives a key of ListDeletedKeys back, with its versions, tags and policy and without aliases, also beyond the region's limits.",
+		Params:         []ParamSpec{keyIDParam},
+		ResponseFields: []ResponseField{{"KeyState", "string", "Disabled, or PendingImport without material"}},
+		Errors:         keyErrors(),
 	},
 }

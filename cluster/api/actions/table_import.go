@@ -16,7 +16,7 @@ var importActions = []Action{
 			}, Note: string(crypto.SM2PKE) + " is refused"},
 			{Name: "WrappingKeySpec", Required: true, Enum: []string{specRSA2048, specSM2}, Note: specSM2 + " is refused"},
 		},
-		Answers: []Member{
+		ResponseFields: []ResponseField{
 			{"KeyId", "string", "id of the key"}, {"ImportToken", "base64", "good for one import"},
 			{"PublicKey", "base64", "SubjectPublicKeyInfo in DER"}, {"TokenExpireTime", "timestamp", "in 24 hours"},
 		},
@@ -31,7 +31,7 @@ var importActions = []Action{
 			{Name: "ImportToken", Type: TypeBase64, Required: true},
 			{Name: "KeyMaterialExpireUnix", Type: TypeLong, Default: "0", Note: "seconds since 1970; 0: never"},
 		},
-		States: unlessDying,
+		States: exceptPendingDeletion,
 		Errors: keyErrors(protocol.CodeUnsupportedOrigin, protocol.CodeInvalidImportToken, protocol.CodeExpiredImportToken, protocol.CodeInvalidKeyMaterial,
 			protocol.CodeRejectedStateModifiedFailed, protocol.CodeInvalidParameter),
 	},

@@ -11,45 +11,45 @@ var keyActions = []Action{
 		Name: protocol.ActionCreateKey, Handle: handleCreateKey,
 		Summary: "Makes a key and, unless its material is to be imported, its first version. Tags need kms:TagResource and Policy needs kms:SetKeyPolicy, on all keys that have those tags.",
 		Params: []ParamSpec{
-			description,
+			descriptionParam,
 			{Name: "KeySpec", Default: specAES256, Enum: keySpecNames},
 			{Name: "KeyUsage", Enum: []string{usageEncrypt, usageSign}, Note: "default: " + usageEncrypt + " where the spec can, else " + usageSign},
-			{Name: "Origin", Default: originOwn, Enum: []string{originOwn, originExternal}, Note: "EXTERNAL with symmetric specs only; such a key starts as PendingImport"},
-			{Name: "ProtectionLevel", Default: levelSoftware, Enum: []string{levelSoftware, levelHSM}, Note: "HSM is refused"},
-			automatic, interval, tagList, policyParam,
-			noInstance("DKMSInstanceId"),
+			{Name: "Origin", Default: originKMS, Enum: []string{originKMS, originExternal}, Note: "EXTERNAL with symmetric specs only; such a key starts as PendingImport"},
+			{Name: "ProtectionLevel", Default: protectionSoftware, Enum: []string{protectionSoftware, protectionHSM}, Note: "HSM is refused"},
+			autoRotationParam, rotationIntervalParam, tagsParam, policyParam,
+			instanceParam("DKMSInstanceId"),
 			{Name: "KeyStorageMechanism", Note: "ignored"},
 		},
-		Answers: metadataAnswer,
-		Errors:  []string{protocol.CodeInvalidParameter, protocol.CodeUnsupportedProtectionLevel, protocol.CodeRejectedLimitExceeded},
+		ResponseFields: keyMetadataFields,
+		Errors:         []string{protocol.CodeInvalidParameter, protocol.CodeUnsupportedProtectionLevel, protocol.CodeRejectedLimitExceeded},
 	},
 	{
 		Name: protocol.ActionDescribeKey, Handle: handleDescribeKey,
-		Summary: "Tells the metadata of one key.",
-		Params:  []ParamSpec{anyKeyParam},
-		Answers: metadataAnswer,
-		Errors:  aliasOrKeyErrors,
+		Summary:        "Tells the metadata of one key.",
+		Params:         []ParamSpec{anyKeyParam},
+		ResponseFields: keyMetadataFields,
+		Errors:         aliasOrKeyErrors,
 	},
 	{
 		Name: protocol.ActionListKeys, Handle: handleListKeys,
 		Summary: "Lists the keys of the region, page by page, in the order of their creation.",
 		Params: []ParamSpec{
-			pageNumber, pageSize,
+			pageNumberParam, pageSizeParam,
 			{Name: "Filters", Type: TypeJSON, Note: `list of {"Key":...,"Values":[...]}, at most 10 of 10 values; Key: KeyState, KeySpec, KeyUsage, ProtectionLevel, CreatorType`},
 		},
-		Answers: slices.Concat([]Member{{"Keys.Key[].KeyId", "string", ""}, {"Keys.Key[].KeyArn", "string", ""}}, pageAnswers),
-		Errors:  []string{protocol.CodeInvalidParameter},
+		ResponseFields: slices.Concat([]ResponseField{{"Keys.Key[].KeyId", "string", ""}, {"Keys.Key[].KeyArn", "string", ""}}, pageFields),
+		Errors:         []string{protocol.CodeInvalidParameter},
 	},
 	{
 		Name: protocol.ActionEnableKey, Handle: handleEnableKey,
 		Summary: "Makes a Disabled key usable again; does nothing to an Enabled one.",
-		Params:  []ParamSpec{keyIDParam}, States: switchStates,
+		Params:  []ParamSpec{keyIDParam}, States: enableDisableStates,
 		Errors: keyErrors(protocol.CodeRejectedStateModifiedFailed),
 	},
 	{
 		Name: protocol.ActionDisableKey, Handle: handleDisableKey,
 		Summary: "Makes a key unusable until it is enabled; does nothing to a Disabled one.",
-		Params:  []ParamSpec{keyIDParam}, States: switchStates,
+		Params:  []ParamSpec{keyIDParam}, States: enableDisableStates,
 		Errors: keyErrors(protocol.CodeRejectedStateModifiedFailed),
 	},
 	{
@@ -58,13 +58,13 @@ var keyActions = []Action{
 		Params: []ParamSpec{
 			keyIDParam, {Name: "PendingWindowInDays", Type: TypeInteger, Required: true, Min: 7, Max: 366},
 		},
-		States: unlessDying,
+		States: exceptPendingDeletion,
 		Errors: keyErrors(protocol.CodeRejectedStateModifiedFailed, protocol.CodeRejectedDeletionProtection, protocol.CodeInvalidParameter),
 	},
 	{
 		Name: protocol.ActionCancelKeyDeletion, Handle: handleCancelKeyDeletion,
 		Summary: "Ends the deletion window: the key is Enabled again, or PendingImport without material.",
-		Params:  []ParamSpec{keyIDParam}, States: onlyDying,
+		Params:  []ParamSpec{keyIDParam}, States: onlyPendingDeletion,
 		Errors: keyErrors(protocol.CodeRejectedStateModifiedFailed),
 	},
 	{
@@ -84,28 +84,28 @@ var keyActions = []Action{
 			{Name: "KeyId", Type: TypeKeyID, Note: "key id or key ARN"},
 			{Name: "EnableDeletionProtection", Type: TypeBoolean, Required: true},
 			{Name: "DeletionProtectionDescription", Max: 8192, Note: "kept while protection is on"},
-			noInstance("KmsInstanceId"),
+			instanceParam("KmsInstanceId"),
 		},
-		States: unlessDying,
+		States: exceptPendingDeletion,
 		Errors: keyErrors(protocol.CodeRejectedStateModifiedFailed, protocol.CodeMissingParameter),
 	},
 	{
 		Name: protocol.ActionUpdateRotationPolicy, Handle: handleUpdateRotationPolicy,
 		Summary: "Turns automatic rotation on or off.",
-		Params:  []ParamSpec{keyIDParam, {Name: "EnableAutomaticRotation", Type: TypeBoolean, Required: true}, interval},
+		Params:  []ParamSpec{keyIDParam, {Name: "EnableAutomaticRotation", Type: TypeBoolean, Required: true}, rotationIntervalParam},
 		States:  cryptoStates,
 		Errors: keyErrors(protocol.CodeRejectedDisabled, protocol.CodeRejectedPendingDeletion, protocol.CodeRejectedPendingImport, protocol.CodeUnsupportedOrigin, protocol.CodeUnsupportedOperation,
 			protocol.CodeInvalidParameter, protocol.CodeMissingParameter),
 	},
 }
 
-// noInstance is a parameter that names an instance of the public service: there are none here.
-func noInstance(name string) ParamSpec {
-	return ParamSpec{Name: name, Unserved: "there are no instances here; leave it out", Note: "there are no instances: a value is refused"}
+// instanceParam returns the spec of a parameter that names an Alibaba Cloud KMS instance. Meridian has no instances.
+func instanceParam(name string) ParamSpec {
+	return ParamSpec{Name: name, InvalidReason: "there are no instances here; leave it out", Note: "there are no instances: a value is refused"}
 }
 
-// metadataAnswer is the member that CreateKey and DescribeKey answer with.
-var metadataAnswer = []Member{
+// keyMetadataFields documents the object KeyMetadata.
+var keyMetadataFields = []ResponseField{
 	{"KeyMetadata.Arn", "string", "acs:kms:REGION:ACCOUNT:key/KEYID"},
 	{"KeyMetadata.AutomaticRotation", "string", "Enabled, Disabled, or Suspended: on, but the key is not Enabled"},
 	{"KeyMetadata.CreationDate", "timestamp", ""},
@@ -121,8 +121,8 @@ var metadataAnswer = []Member{
 	{"KeyMetadata.LastRotationDate", "timestamp", "creation of the newest version; of the key itself at first"},
 	{"KeyMetadata.MaterialExpireTime", "string", "timestamp for imported material that expires, else empty"},
 	{"KeyMetadata.NextRotationDate", "timestamp", "only if AutomaticRotation is Enabled or Suspended"},
-	{"KeyMetadata.Origin", "string", originOwn + " or " + originExternal},
+	{"KeyMetadata.Origin", "string", originKMS + " or " + originExternal},
 	{"KeyMetadata.PrimaryKeyVersion", "string", "symmetric keys only; empty while PendingImport"},
-	{"KeyMetadata.ProtectionLevel", "string", levelSoftware},
+	{"KeyMetadata.ProtectionLevel", "string", protectionSoftware},
 	{"KeyMetadata.RotationInterval", "string", "seconds with an s, such as 604800s; only with NextRotationDate"},
 }

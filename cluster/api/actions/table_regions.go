@@ -7,10 +7,10 @@ import (
 	"meridian/crypto"
 )
 
-// Limits of trust, which is one record of the state.
+// Limits of the trusted regions, which are all stored in one record.
 const (
 	maxTrustedRegions   = 32
-	maxTrustedEndpoints = 4096     // characters, of all together
+	maxTrustedEndpoints = 4096     // characters of one region's list
 	maxTrustedCA        = 16 << 10 // characters
 )
 
@@ -39,7 +39,7 @@ var regionActions = []Action{
 	{
 		Name: protocol.ActionListTrustedRegions, Handle: handleListTrustedRegions,
 		Summary: "Lists the trusted regions, and what the configuration of the node that answers adds to them.",
-		Answers: []Member{
+		ResponseFields: []ResponseField{
 			{"Regions.Region[].RegionId", "string", ""},
 			{"Regions.Region[].Fingerprint", "string", "of the transport key that is pinned"},
 			{"Regions.Region[].Endpoints", "string", "with commas between"},

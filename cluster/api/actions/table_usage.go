@@ -7,10 +7,13 @@ import (
 	"meridian/cluster/audit/usage"
 )
 
-const paramWithPolicies, paramWithUses = "WithPolicies", "WithUses"
+const (
+	paramWithPolicies = "WithPolicies"
+	paramWithUses     = "WithUses"
+)
 
-// countedAnswer says how far counts of uses can be relied on.
-var countedAnswer = []Member{
+// usageCoverageFields documents the fields that say how complete a usage report is.
+var usageCoverageFields = []ResponseField{
 	{"KnownSince", "timestamp", "no use is missing from then on, but on silent nodes; empty: from the beginning"},
 	{"SilentNodes.NodeId[]", "string", "nodes that did not answer, or whose build does not count"},
 	{"UsesTruncated", "boolean", "there are more than the " + decimal(usage.MaxRows) + " latest pairs of caller and key"},
@@ -22,7 +25,7 @@ var usageActions = []Action{
 		Name: protocol.ActionDescribeKeyUse, Handle: handleDescribeKeyUse,
 		Summary: "Says when a key was last used, and by whom in the last " + decimal(usage.Days) + " days, as all nodes have counted: crypto calls that succeeded, and rows of batches.",
 		Params:  []ParamSpec{anyKeyParam, {Name: paramWithPolicies, Type: TypeBoolean, Default: "false", Note: "also which policies name it"}},
-		Answers: slices.Concat([]Member{
+		ResponseFields: slices.Concat([]ResponseField{
 			{"KeyId", "string", ""}, {"LastUsedDate", "timestamp", "empty: none is known"}, {"Calls", "integer", "in those days"},
 			{"NeverUsed", "boolean", "none is known, and all nodes have counted all the time"},
 			{"Callers.Caller[].Principal", "string", "the latest first; only with ram:ListUsers"},
@@ -34,7 +37,7 @@ var usageActions = []Action{
 			{"Policies.Policy[].PolicyName", "string", "only with ram:ListPolicies, and ram:GetPolicy on it"},
 			{"Policies.Policy[].ByPattern", "boolean", "it names neither the key nor an alias of it, but covers the key, and a user has it"},
 			{"Withheld.Permission[]", "string", "for want of which something is left out"},
-		}, countedAnswer),
+		}, usageCoverageFields),
 		Errors: aliasOrKeyErrors,
 	},
 }

@@ -14,57 +14,58 @@ import (
 	"meridian/store"
 )
 
-// A token of ListTagResources is the place where the next answer goes on, in Base64 for URLs without padding. The last
-// row that was looked at may be of a key that the caller may not see, so the place is sealed under the region's KEK, and
-// has one length: every node of the region opens it, and it tells nothing. It is good for the caller and the query that
-// it was given for, lest other queries find out how the place compares with keys of theirs.
+// A NextToken of ListTagResources is the position at which the listing continues, in unpadded URL-safe Base64. The
+// position may name a key that the caller may not see, so it is padded to a fixed length and encrypted under the
+// region's KEK; every node can decrypt it. The token is bound to the caller and the query, because other queries could
+// reveal how the position compares with known keys.
 //
-// Sealed is the key id, u16(len) || tag key, and zeros up to the length of the longest tag key.
+// The plaintext is key ID || u16(len) || tag key, padded with zeros to the length of the longest tag key.
 const (
-	tagPlaceHead  = len(crypto.KeyID{}) + 2
-	tagPlaceBytes = tagPlaceHead + 4*maxTagKeyChars
-	tagTokenBytes = crypto.WrapOverhead + tagPlaceBytes
+	tagPositionHeaderBytes = len(crypto.KeyID{}) + 2
+	tagPositionBytes       = tagPositionHeaderBytes + 4*maxTagKeyChars
+	tagTokenBytes          = crypto.WrapOverhead + tagPositionBytes
 )
 
-var tagTokenText = base64.RawURLEncoding.Strict()
+var tagTokenEncoding = base64.RawURLEncoding.Strict()
 
-// tagToken seals a place for this caller and query. Errors: those of Region.Wrap.
-func (c *Call) tagToken(at store.TagPosition) (string, error) {
-	place, err := appendTagPlace(nil, at)
+// newTagToken encrypts a position for this caller and query.
+func (c *Call) newTagToken(at store.TagPosition) (string, error) {
+	position, err := appendTagPosition(nil, at)
 	if err != nil {
 		return "", err
 	}
-	sealed, err := c.service.cfg.Backend.Wrap(c.tagTokenBinding(), place)
+	sealed, err := c.service.cfg.Backend.Wrap(c.tagTokenBinding(), position)
 	if err != nil {
 		return "", err
 	}
-	return tagTokenText.EncodeToString(sealed), nil
+	return tagTokenEncoding.EncodeToString(sealed), nil
 }
 
-// parseTagToken opens what tagToken sealed for this caller and query; empty: the beginning.
+// parseTagToken decrypts a token that newTagToken issued for this caller and query. An empty token means the beginning.
 func (c *Call) parseTagToken(text string) (at store.TagPosition, err error) {
 	if text == "" {
 		return at, nil
 	}
-	refused := wire.Invalid(paramNextToken, "it is none that an answer to this caller and query gave")
-	if len(text) != tagTokenText.EncodedLen(tagTokenBytes) || strings.ContainsAny(text, "\r\n") { // which the decoder would pass over
-		return at, refused
+	rejection := wire.Invalid(paramNextToken, "it is none that an answer to this caller and query gave")
+	hasLineBreak := strings.ContainsAny(text, "\r\n") // the decoder would skip it
+	if len(text) != tagTokenEncoding.EncodedLen(tagTokenBytes) || hasLineBreak {
+		return at, rejection
 	}
-	sealed, err := tagTokenText.DecodeString(text)
+	sealed, err := tagTokenEncoding.DecodeString(text)
 	if err != nil {
-		return at, refused
+		return at, rejection
 	}
-	place, err := c.service.cfg.Backend.Unwrap(c.tagTokenBinding(), sealed)
+	position, err := c.service.cfg.Backend.Unwrap(c.tagTokenBinding(), sealed)
 	switch {
 	case errors.Is(err, crypto.ErrUnwrap):
-		return at, refused
+		return at, rejection
 	case err != nil:
 		return at, err
 	}
-	return parseTagPlace(place)
+	return parseTagPosition(position)
 }
 
-// tagTokenBinding is the place that tokens of this caller and query belong to.
+// tagTokenBinding returns the binding that ties a token to this caller and query.
 func (c *Call) tagTokenBinding() crypto.Binding {
 	query := sha256.New()
 	hashText(query, c.Identity.Principal)
@@ -77,7 +78,7 @@ func (c *Call) tagTokenBinding() crypto.Binding {
 	return crypto.Binding{Region: c.service.cfg.RegionID, Purpose: crypto.PurposePlace, Name: c.Action.Name + " " + string(query.Sum(nil))}
 }
 
-// hashText adds a text with its length, so that no two lists of texts are the same to the hash.
+// hashText hashes text with a length prefix, so that different lists of strings never produce the same input.
 func hashText(h hash.Hash, text string) {
 	var length [4]byte
 	binary.BigEndian.PutUint32(length[:], uint32(len(text)))
@@ -85,9 +86,9 @@ func hashText(h hash.Hash, text string) {
 	h.Write([]byte(text))
 }
 
-// appendTagPlace writes a place, always as long.
-func appendTagPlace(dst []byte, at store.TagPosition) ([]byte, error) {
-	spare := tagPlaceBytes - tagPlaceHead - len(at.TagKey)
+// appendTagPosition appends the fixed-length encoding of a position.
+func appendTagPosition(dst []byte, at store.TagPosition) ([]byte, error) {
+	spare := tagPositionBytes - tagPositionHeaderBytes - len(at.TagKey)
 	if spare < 0 {
 		return nil, fmt.Errorf("api: a tag key of %d bytes has no place in a token", len(at.TagKey))
 	}
@@ -97,14 +98,15 @@ func appendTagPlace(dst []byte, at store.TagPosition) ([]byte, error) {
 	return append(dst, make([]byte, spare)...), nil
 }
 
-// parseTagPlace reads what appendTagPlace wrote. What it is given was sealed by this region: an error is a fault of ours.
-func parseTagPlace(b []byte) (at store.TagPosition, err error) {
-	if len(b) != tagPlaceBytes {
+// parseTagPosition is the inverse of appendTagPosition. Its input was encrypted by this region, so a failure is an
+// internal error.
+func parseTagPosition(b []byte) (at store.TagPosition, err error) {
+	if len(b) != tagPositionBytes {
 		return at, fmt.Errorf("api: place of %d bytes in a token", len(b))
 	}
 	n := int(binary.BigEndian.Uint16(b[len(at.KeyID):]))
-	if n == 0 || n > len(b)-tagPlaceHead {
+	if n == 0 || n > len(b)-tagPositionHeaderBytes {
 		return at, fmt.Errorf("api: place with a tag key of %d bytes in a token", n)
 	}
-	return store.TagPosition{KeyID: crypto.KeyID(b[:len(at.KeyID)]), TagKey: string(b[tagPlaceHead : tagPlaceHead+n])}, nil
+	return store.TagPosition{KeyID: crypto.KeyID(b[:len(at.KeyID)]), TagKey: string(b[tagPositionHeaderBytes : tagPositionHeaderBytes+n])}, nil
 }

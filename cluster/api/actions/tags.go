@@ -16,10 +16,10 @@ const (
 	maxTagValueChars = 128
 )
 
-// reservedTagPrefixes are the starts of tag keys that belong to the public service.
+// reservedTagPrefixes lists the tag key prefixes that Alibaba Cloud reserves.
 var reservedTagPrefixes = []string{"aliyun", "acs:"}
 
-// parseTags reads [{"TagKey":"k","TagValue":"v"}].
+// parseTags parses a JSON list such as [{"TagKey":"k","TagValue":"v"}].
 func parseTags(text string) ([]*storepb.Tag, error) {
 	const name = "Tags"
 	if text == "" {
@@ -35,12 +35,12 @@ func parseTags(text string) ([]*storepb.Tag, error) {
 	tags := make([]*storepb.Tag, len(rows))
 	seen := make(map[string]bool, len(rows))
 	for i, row := range rows {
-		tag, fault := parseTag(row)
-		if fault == "" && seen[tag.Key] {
-			fault = "its TagKey is given twice"
+		tag, problem := parseTag(row)
+		if problem == "" && seen[tag.Key] {
+			problem = "its TagKey is given twice"
 		}
-		if fault != "" {
-			return nil, wire.Invalid(name, "tag "+decimal(int64(i+1))+": "+fault)
+		if problem != "" {
+			return nil, wire.Invalid(name, "tag "+decimal(int64(i+1))+": "+problem)
 		}
 		seen[tag.Key] = true
 		tags[i] = tag
@@ -48,10 +48,10 @@ func parseTags(text string) ([]*storepb.Tag, error) {
 	return tags, nil
 }
 
-// parseTag reads one tag and says what is wrong with it.
+// parseTag parses one tag. If the tag is invalid, it returns the reason.
 func parseTag(row map[string]any) (*storepb.Tag, string) {
-	for member := range row {
-		if member != "TagKey" && member != "TagValue" {
+	for field := range row {
+		if field != "TagKey" && field != "TagValue" {
 			return nil, "only TagKey and TagValue belong in it"
 		}
 	}
@@ -60,8 +60,8 @@ func parseTag(row map[string]any) (*storepb.Tag, string) {
 	if !ok && row["TagValue"] != nil {
 		return nil, "TagValue must be a text"
 	}
-	if fault := tagFault(key, value); fault != "" {
-		return nil, fault
+	if problem := tagProblem(key, value); problem != "" {
+		return nil, problem
 	}
 	return &storepb.Tag{Key: key, Value: value}, ""
 }

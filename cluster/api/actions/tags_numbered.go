@@ -10,15 +10,15 @@ import (
 	"meridian/store/storepb"
 )
 
-// maxTaggedKeys is how many resources one call may name (API page TagResources).
+// maxTaggedKeys bounds the resources of one call (see Alibaba Cloud's page on TagResources).
 const maxTaggedKeys = 50
 
-// numbered reads NAME.1, NAME.2 and so on, in order: a gap, an empty value and anything else that starts with NAME. are
-// refused. A list that is not there is empty.
-func numbered(p wire.Params, name string, most int64) ([]string, error) {
+// parseNumberedList returns the values of NAME.1, NAME.2 and so on, in order. It rejects a gap, an empty value, and any
+// other parameter that starts with "NAME.". An absent list is empty.
+func parseNumberedList(p wire.Params, name string, maxEntries int64) ([]string, error) {
 	sent := p.Prefix(name + ".")
-	if int64(len(sent)) > most {
-		return nil, wire.Invalid(name, "it has more than "+decimal(most)+" entries")
+	if int64(len(sent)) > maxEntries {
+		return nil, wire.Invalid(name, "it has more than "+decimal(maxEntries)+" entries")
 	}
 	values := make([]string, len(sent))
 	for i := range values {
@@ -35,8 +35,8 @@ func numbered(p wire.Params, name string, most int64) ([]string, error) {
 	return values, nil
 }
 
-// numberedTags reads Tag.1.Key, Tag.1.Value and so on. Fields other than these, and gaps, are refused.
-func (c *Call) numberedTags() ([]*storepb.Tag, error) {
+// parseNumberedTags parses Tag.1.Key, Tag.1.Value and so on. It rejects gaps and other fields.
+func (c *Call) parseNumberedTags() ([]*storepb.Tag, error) {
 	const name = "Tag"
 	var tags []*storepb.Tag
 	used := 0
@@ -50,8 +50,8 @@ func (c *Call) numberedTags() ([]*storepb.Tag, error) {
 		if i > maxTags {
 			return nil, wire.Invalid(name, "it has more than "+decimal(maxTags)+" tags")
 		}
-		if fault := tagFault(key, value); fault != "" {
-			return nil, wire.Invalid(entry, fault)
+		if problem := tagProblem(key, value); problem != "" {
+			return nil, wire.Invalid(entry, problem)
 		}
 		tags = append(tags, &storepb.Tag{Key: key, Value: value})
 		used++
@@ -72,27 +72,27 @@ func (c *Call) numberedTags() ([]*storepb.Tag, error) {
 	return tags, nil
 }
 
-// resourceKeys reads ResourceId.N, which name keys by id or ARN, and judges the permission on each. A key that is named
-// twice counts once.
-func (c *Call) resourceKeys(ctx context.Context) (ids []crypto.KeyID, err error) {
-	if err := c.onlyKeys(); err != nil {
+// authorizeResourceKeys returns the keys that ResourceId.N names by ID or ARN, without duplicates, and checks the
+// permission on each.
+func (c *Call) authorizeResourceKeys(ctx context.Context) (ids []crypto.KeyID, err error) {
+	if err := c.checkResourceType(); err != nil {
 		return nil, err
 	}
-	texts, err := numbered(c.Params, "ResourceId", maxTaggedKeys)
+	texts, err := parseNumberedList(c.Params, "ResourceId", maxTaggedKeys)
 	if err != nil {
 		return nil, err
 	}
 	seen := make(map[crypto.KeyID]bool, len(texts))
 	for i, text := range texts {
-		name := parseKeyName(text, c.service.cfg.RegionID, c.service.cfg.Account)
+		name := parseKeyRef(text, c.service.cfg.RegionID, c.service.cfg.Account)
 		param := "ResourceId." + decimal(int64(i+1))
-		if fault := textFault(text, maxKeyIDChars); fault != "" {
-			return nil, wire.Invalid(param, fault)
+		if problem := textProblem(text, maxKeyIDChars); problem != "" {
+			return nil, wire.Invalid(param, problem)
 		}
-		if name.kind == nameAlias {
+		if name.kind == refAlias {
 			return nil, wire.Invalid(param, "it must be a key id or key ARN, not an alias")
 		}
-		if err := c.authorizeWritten(ctx, name, param, c.Action.Permissions[0].Action); err != nil {
+		if err := c.authorizeKeyRefWrite(ctx, name, param, c.Action.Permissions[0].Action); err != nil {
 			return nil, err
 		}
 		if !seen[name.id] {
@@ -103,35 +103,36 @@ func (c *Call) resourceKeys(ctx context.Context) (ids []crypto.KeyID, err error)
 	return ids, nil
 }
 
-// onlyKeys refuses resources of other types.
-func (c *Call) onlyKeys() error {
+// checkResourceType rejects any ResourceType other than "key".
+func (c *Call) checkResourceType() error {
 	if c.Params.Value("ResourceType") != "key" {
 		return wire.Invalid("ResourceType", "secrets are not served here; key is")
 	}
 	return nil
 }
 
-// tagFault says what is wrong with a tag, empty if nothing is.
-func tagFault(key, value string) string {
-	if fault := tagKeyFault(key); fault != "" {
-		return fault
+// tagProblem returns why a tag is invalid, or "".
+func tagProblem(key, value string) string {
+	if problem := tagKeyProblem(key); problem != "" {
+		return problem
 	}
 	switch {
 	case utf8.RuneCountInString(value) > maxTagValueChars:
 		return "the value must have at most " + decimal(maxTagValueChars) + " characters"
 	case !isTagText(value):
-		return tagCharacters
+		return reasonTagCharacters
 	}
 	return ""
 }
 
-// tagKeyFault says what is wrong with a tag key, empty if nothing is.
-func tagKeyFault(key string) string {
-	switch n := utf8.RuneCountInString(key); {
+// tagKeyProblem returns why a tag key is invalid, or "".
+func tagKeyProblem(key string) string {
+	n := utf8.RuneCountInString(key)
+	switch {
 	case n == 0 || n > maxTagKeyChars:
 		return "the key must have 1 to " + decimal(maxTagKeyChars) + " characters"
 	case !isTagText(key):
-		return tagCharacters
+		return reasonTagCharacters
 	}
 	for _, reserved := range reservedTagPrefixes {
 		if strings.HasPrefix(key, reserved) {
@@ -141,4 +142,4 @@ func tagKeyFault(key string) string {
 	return ""
 }
 
-const tagCharacters = `only letters, digits, blanks and / \ _ - . + = : @ are allowed`
+const reasonTagCharacters = `only letters, digits, blanks and / \ _ - . + = : @ are allowed`

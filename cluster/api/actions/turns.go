@@ -11,40 +11,43 @@ import (
 	"meridian/cluster/share"
 )
 
-// How much work waits and runs on a node.
+// Limits of the work that waits and runs on a node.
 const (
-	WaitingAsymmetric = 2048
-	WaitingPairs      = 256
-	WaitingWrites     = 4096
-	WritesAtOnce      = 128 // a follower that takes longer than a renewal to apply them loses its lease
-	WaitingSearches   = 64
-	SearchesAtOnce    = 4 // each holds what all members have answered
-	// Patience lets a write that waits, and is then held for an election, be answered before clients give up, after 15 to 30 s.
-	Patience = 6 * time.Second
+	MaxQueuedAsymmetric   = 2048
+	MaxQueuedPairs        = 256
+	MaxQueuedWrites       = 4096
+	MaxConcurrentWrites   = 128 // a follower loses its lease if applying them takes longer than a renewal
+	MaxQueuedSearches     = 64
+	MaxConcurrentSearches = 4 // each search holds the responses of all members in memory
+	// MaxWait bounds the wait in a queue. It is short enough that a write which waits, and is then delayed by an
+	// election, gets its response before clients time out after 15 to 30 s.
+	MaxWait = 6 * time.Second
 )
 
-// turns is a queue, and what its refusals call the work.
-type turns struct {
+// workQueue is a bounded queue that is fair among callers.
+type workQueue struct {
 	share.Queue
-	what string
+	workName string // names the work in throttling errors
 }
 
-// asymmetricTurns leave one processor, if there are several, to symmetric requests, which are a hundred times as quick.
-func asymmetricTurns() *turns {
-	return &turns{share.Queue{Slots: max(1, runtime.GOMAXPROCS(0)-1), Places: WaitingAsymmetric, Patience: Patience, Group: 8}, "asymmetric operations"}
+// newAsymmetricQueue leaves one processor, if there are several, to symmetric requests, which are a hundred times
+// faster.
+func newAsymmetricQueue() *workQueue {
+	return &workQueue{share.Queue{Slots: max(1, runtime.GOMAXPROCS(0)-1), Places: MaxQueuedAsymmetric, Patience: MaxWait, Group: 8}, "asymmetric operations"}
 }
 
-func writeTurns() *turns {
-	return &turns{share.Queue{Slots: WritesAtOnce, Places: WaitingWrites, Patience: Patience}, "writes"}
+func newWriteQueue() *workQueue {
+	return &workQueue{share.Queue{Slots: MaxConcurrentWrites, Places: MaxQueuedWrites, Patience: MaxWait}, "writes"}
 }
 
-// searchTurns are their own: a search waits for other nodes, and must keep nothing else waiting.
-func searchTurns() *turns {
-	return &turns{share.Queue{Slots: SearchesAtOnce, Places: WaitingSearches, Patience: Patience}, "searches of the audit trail"}
+// newSearchQueue returns a separate queue for audit searches, which wait for other nodes and must not delay other work.
+func newSearchQueue() *workQueue {
+	return &workQueue{share.Queue{Slots: MaxConcurrentSearches, Places: MaxQueuedSearches, Patience: MaxWait}, "searches of the audit trail"}
 }
 
-// inTurn does work, maybe in another goroutine, when it is the turn of owner.
-func (c *Call) inTurn(ctx context.Context, t *turns, owner share.Owner, work func() error) (failed error) {
+// runQueued waits for a slot of the queue on behalf of owner, and runs work, possibly in another goroutine. A panic in
+// work becomes InternalFailure, and an overloaded queue a throttling error.
+func (c *Call) runQueued(ctx context.Context, t *workQueue, owner share.Owner, work func() error) (failed error) {
 	err := t.Do(ctx, owner, func() {
 		defer func() {
 			if p := recover(); p != nil {
@@ -54,7 +57,7 @@ func (c *Call) inTurn(ctx context.Context, t *turns, owner share.Owner, work fun
 		failed = work()
 	})
 	if errors.Is(err, share.ErrBusy) {
-		return wire.Throttled(t.what+" of "+string(c.Owner())+" come faster than this node does them", time.Second)
+		return wire.Throttled(t.workName+" of "+string(c.Owner())+" come faster than this node does them", time.Second)
 	}
 	return cmp.Or(err, failed)
 }

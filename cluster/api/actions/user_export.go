@@ -18,21 +18,22 @@ import (
 	"meridian/store/storepb"
 )
 
-// exportUser answers a parcel only once the access keys in it say where they went.
+// exportUser encrypts a user with its access keys and policies for another region. It is a write, so the bundle is
+// returned only after the user's record says where the access keys went.
 func exportUser(c *Call, v *store.View, set *storepb.SetUser) error {
 	public, err := c.pinnedTransportKey(v)
 	if err != nil {
 		return err
 	}
-	p := &storepb.Parcel{Account: c.service.cfg.Account, MadeMs: c.Arrived.UnixMilli(), User: proto.CloneOf(set.User), WithAccessKeys: isTrue(c.value(paramWithKeys))}
-	defer wipeParcel(p)
-	// The history is this region's own, and an older build would reject it.
+	p := &storepb.Parcel{Account: c.service.cfg.Account, MadeMs: c.Arrived.UnixMilli(), User: proto.CloneOf(set.User), WithAccessKeys: isTrue(c.param(paramWithKeys))}
+	defer wipeBundle(p)
+	// The history of transfers is specific to this region, and an older build would reject it.
 	p.User.Transfers = nil
 	p.User.Detached = nil
 	if hasLevel(v, store.PolicyLevel) {
-		set.User.TransferWith(c.value(paramTo))
+		set.User.TransferWith(c.param(paramTo))
 	}
-	if err := cmp.Or(c.packAccessKeys(p, set.User), packPolicies(v, p)); err != nil {
+	if err := cmp.Or(c.exportAccessKeys(p, set.User), exportPolicies(v, p)); err != nil {
 		return err
 	}
 	plaintext, err := proto.Marshal(p)
@@ -43,12 +44,13 @@ func exportUser(c *Call, v *store.View, set *storepb.SetUser) error {
 	if len(plaintext) > batch.MaxBytes/2 {
 		return wire.NewError(protocol.CodeUnsupportedOperation, c.Action.Name, "the keys that the user's policies name have too many aliases to travel with them")
 	}
-	message, err := public.Seal(crypto.Journey{From: c.service.cfg.RegionID, To: c.value(paramTo), Version: c.transportVersion(), Purpose: crypto.CarriesUser}, plaintext)
-	c.Answer.Base64("Parcel", message)
+	message, err := public.Seal(crypto.Journey{From: c.service.cfg.RegionID, To: c.param(paramTo), Version: c.transportVersion(), Purpose: crypto.CarriesUser}, plaintext)
+	c.Response.Base64("Parcel", message)
 	return err
 }
 
-// pinnedTransportKey reads the request's public key. Secrets of users go to no other than a pinned one, whatever export.allow says.
+// pinnedTransportKey parses the request's public transport key, and requires that it is pinned. Users' secrets go only
+// to pinned keys, regardless of the setting export.allow.
 func (c *Call) pinnedTransportKey(v *store.View) (*crypto.TransportPublic, error) {
 	b, err := c.readBase64(paramTransportKey)
 	if err != nil {
@@ -58,19 +60,21 @@ func (c *Call) pinnedTransportKey(v *store.View) (*crypto.TransportPublic, error
 	if err != nil {
 		return nil, wire.Invalid(paramTransportKey, "it is not the public half of a transport key")
 	}
-	to := c.value(paramTo)
+	to := c.param(paramTo)
 	hash := public.Fingerprint()
 	peers := c.service.peers.Load()
 	trusted, err := v.TrustedRegions()
 	pins := func(r *storepb.TrustedRegion) bool { return r.Id == to && [sha256.Size]byte(r.TransportKey) == hash }
-	if err == nil && !slices.ContainsFunc(trusted, pins) && !(slices.Contains(peers.Regions, to) && slices.Contains(peers.Pinned, hash)) {
+	isConfigured := slices.Contains(peers.Regions, to) && slices.Contains(peers.Pinned, hash)
+	if err == nil && !slices.ContainsFunc(trusted, pins) && !isConfigured {
 		err = wire.NewError(protocol.CodeForbiddenExportNotAllowed)
 	}
 	return public, err
 }
 
-// packAccessKeys also notes the journey in the user's record.
-func (c *Call) packAccessKeys(p *storepb.Parcel, u *storepb.User) (err error) {
+// exportAccessKeys adds the secrets of the user's access keys to the bundle, if they are requested, and records the
+// destination in u.
+func (c *Call) exportAccessKeys(p *storepb.Parcel, u *storepb.User) (err error) {
 	if !p.WithAccessKeys {
 		p.User.AccessKeys = nil
 		return nil
@@ -82,26 +86,28 @@ func (c *Call) packAccessKeys(p *storepb.Parcel, u *storepb.User) (err error) {
 			return err
 		}
 		p.User.AccessKeys[i].Wrapped = nil
-		if !slices.Contains(k.ExportedTo, c.value(paramTo)) {
-			k.ExportedTo = append(k.ExportedTo, c.value(paramTo))
+		if !slices.Contains(k.ExportedTo, c.param(paramTo)) {
+			k.ExportedTo = append(k.ExportedTo, c.param(paramTo))
 		}
 	}
 	return nil
 }
 
-func wipeParcel(p *storepb.Parcel) {
+func wipeBundle(p *storepb.Parcel) {
 	for _, secret := range p.Secrets {
 		clear(secret)
 	}
 }
 
-func packPolicies(v *store.View, p *storepb.Parcel) error {
+// exportPolicies adds the default version of each of the user's custom policies, and the aliases of the keys that they
+// name.
+func exportPolicies(v *store.View, p *storepb.Parcel) error {
 	p.Aliases = map[string]*storepb.Aliases{}
 	for _, a := range p.User.Policies {
 		if a.System {
 			continue
 		}
-		named, err := namedPolicy(v, a.Name, false)
+		named, err := loadPolicy(v, a.Name, false)
 		if err != nil {
 			return err
 		}
@@ -110,17 +116,18 @@ func packPolicies(v *store.View, p *storepb.Parcel) error {
 		p.Policies = append(p.Policies, named)
 		compiled, err := v.AttachedPolicy(a.Name)
 		if err == nil {
-			err = packAliases(v, p, compiled)
+			err = exportAliases(v, p, compiled)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	return packKeyPolicies(v, p)
+	return listKeyPolicies(v, p)
 }
 
-// packKeyPolicies names a few of those that have a say about the user.
-func packKeyPolicies(v *store.View, p *storepb.Parcel) error {
+// listKeyPolicies counts the key policies that allow or deny the user something, and lists the first few. Key policies
+// are not exported, so the import warns about them.
+func listKeyPolicies(v *store.View, p *storepb.Parcel) error {
 	const named = 10
 	keys, err := v.KeysWithJudgedPolicy()
 	for _, id := range keys {
@@ -138,8 +145,10 @@ func packKeyPolicies(v *store.View, p *storepb.Parcel) error {
 	return err
 }
 
-func packAliases(v *store.View, p *storepb.Parcel, of *policy.Policy) error {
-	for _, resource := range of.Resources() {
+// exportAliases adds the aliases of each key that a policy names. The destination uses them to find its corresponding
+// keys.
+func exportAliases(v *store.View, p *storepb.Parcel, compiled *policy.Policy) error {
+	for _, resource := range compiled.Resources() {
 		_, id, _, named := cutKeyID(resource)
 		if !named {
 			continue

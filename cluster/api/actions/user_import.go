@@ -21,89 +21,90 @@ import (
 	"meridian/store/storepb"
 )
 
-// handleImportUser changes policies first and the user last, so that one which broke off goes on by being repeated.
+// handleImportUser writes the policies first and the user last, so that repeating an interrupted import completes it.
 func handleImportUser(ctx context.Context, c *Call) error {
-	if !isTrue(c.value(paramApply)) {
+	if !isTrue(c.param(paramApply)) {
 		_, err := c.planImport(ctx)
 		return err
 	}
-	if _, err := c.propose(ctx, &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}, subject{}); err != nil {
+	if _, err := c.propose(ctx, &storepb.Command{Body: &storepb.Command_UseNonce{UseNonce: new(storepb.UseNonce)}}, writeSubject{}); err != nil {
 		return err
 	}
-	for c.service.cfg.Now().Sub(c.Arrived) <= Patience {
+	for c.service.cfg.Now().Sub(c.Arrived) <= MaxWait {
 		commands, err := c.planImport(ctx)
 		for i := 0; err == nil && i < len(commands); i++ {
-			_, err = c.proposeOwn(ctx, commands[i], subject{})
+			_, err = c.proposeWithoutNonce(ctx, commands[i], writeSubject{})
 		}
-		if err != errOvertaken { // else the handler would begin anew, with a nonce that is used
+		if err != errConflict { // retry a conflict here: rerunning the handler would reuse the nonce
 			return err
 		}
 	}
 	return wire.Throttled("what this import depends on keeps changing", time.Second)
 }
 
-// planImport answers what the parcel would change, and returns the commands for it.
+// planImport writes the changes that the import would make to the response, and returns the commands that make them.
 func (c *Call) planImport(ctx context.Context) (commands []*storepb.Command, _ error) {
 	err := c.read(ctx, func(v *store.View) error {
-		if err := needLevel(v, store.AccessLevel); err != nil {
+		if err := requireLevel(v, store.AccessLevel); err != nil {
 			return err
 		}
-		a := &arrival{Call: c, view: v, from: c.value(paramFrom), parcel: new(storepb.Parcel)}
-		defer wipeParcel(a.parcel)
-		if err := a.open(); err != nil {
+		a := &importPlan{Call: c, view: v, from: c.param(paramFrom), bundle: new(storepb.Parcel)}
+		defer wipeBundle(a.bundle)
+		if err := a.decryptBundle(); err != nil {
 			return err
 		}
-		c.Record.Param(paramUser, a.parcel.User.Name)
+		c.Record.Param(paramUser, a.bundle.User.Name)
 		if err := a.plan(); err != nil {
 			return err
 		}
-		c.Answer.Text(paramUser, a.parcel.User.Name)
-		c.Answer.Time("ExportDate", time.UnixMilli(a.parcel.MadeMs))
-		c.answerTexts("Changes", "Change", a.changes)
-		c.answerTexts("LeftOut", "Item", a.leftOut)
-		c.answerTexts("Findings", "Finding", a.findings)
+		c.Response.Text(paramUser, a.bundle.User.Name)
+		c.Response.Time("ExportDate", time.UnixMilli(a.bundle.MadeMs))
+		c.writeStrings("Changes", "Change", a.changes)
+		c.writeStrings("LeftOut", "Item", a.leftOut)
+		c.writeStrings("Findings", "Finding", a.findings)
 		commands = a.commands
 		return nil
 	})
 	return commands, err
 }
 
-// arrival holds a parcel against a view.
-type arrival struct {
+// importPlan compares a user exported from another region with a view, and collects the commands that import it.
+type importPlan struct {
 	*Call
 	view   *store.View
-	from   string
-	parcel *storepb.Parcel
+	from   string // the source region
+	bundle *storepb.Parcel
 
-	user             *storepb.User // as it will be
+	user             *storepb.User // the user after the import
 	commands         []*storepb.Command
 	changes, leftOut []string
-	findings         []string // of the linter in the policies as this region gets them, and the Denies that end
+	findings         []string // the linter's findings in the rewritten policies, and the Denies that are lifted
 }
 
-func (a *arrival) does(format string, args ...any) {
+func (a *importPlan) addChange(format string, args ...any) {
 	a.changes = append(a.changes, fmt.Sprintf(format, args...))
 }
 
-func (a *arrival) leaves(format string, args ...any) {
+func (a *importPlan) addLeftOut(format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); !slices.Contains(a.leftOut, text) {
 		a.leftOut = append(a.leftOut, text)
 	}
 }
 
-func (a *arrival) open() error {
+// decryptBundle decrypts and validates the bundle in the request body. It rejects fields that this build does not know.
+func (a *importPlan) decryptBundle() error {
 	if !crypto.ValidRegion(a.from) {
 		return wire.Invalid(paramFrom, "it must be lower-case letters, digits and hyphens")
 	}
-	plaintext, err := a.openMessage(a.view, batch.NewReader(a.Body), crypto.CarriesUser)
+	plaintext, err := a.decryptMessage(a.view, batch.NewReader(a.Body), crypto.CarriesUser)
 	if err != nil {
 		return err
 	}
 	defer plaintext.Wipe()
-	if proto.Unmarshal(plaintext, a.parcel) != nil || !wellFormed(a.parcel) {
+	if proto.Unmarshal(plaintext, a.bundle) != nil || !isValidBundle(a.bundle) {
 		return wire.Unreadable("the message holds no user")
 	}
-	return protorange.Range(a.parcel.ProtoReflect(), func(at protopath.Values) error {
+	return protorange.Range(a.bundle.ProtoReflect(), func(at protopath.Values) error {
 		if m, ok := at.Index(-1).Value.Interface().(protoreflect.Message); ok && len(m.GetUnknown()) > 0 {
 			return wire.NewError(protocol.CodeUnsupportedOperation, a.Action.Name, "the user has something that this build does not know; upgrade this region first")
 		}
@@ -111,22 +112,23 @@ func (a *arrival) open() error {
 	})
 }
 
-// wellFormed holds a parcel to what the actions that make users and policies would take.
-func wellFormed(p *storepb.Parcel) bool {
+// isValidBundle applies the same validation to a bundle as the actions that create users and policies.
+func isValidBundle(p *storepb.Parcel) bool {
 	fits := func(spec ParamSpec, value string) bool {
-		return (value != "" || !spec.Required) && valueFault(&spec, value) == ""
+		return (value != "" || !spec.Required) && valueProblem(&spec, value) == ""
 	}
 	u := p.GetUser()
 	ok := fits(userParam, u.GetName()) && fits(userParam, u.OriginalID()) &&
-		len(u.AccessKeys) <= protocol.MaxAccessKeys+protocol.MaxEndingAccessKeys && len(u.Policies) <= protocol.MaxUserPolicies+len(access.SystemPolicies)
+		len(u.AccessKeys) <= protocol.MaxAccessKeys+protocol.MaxEndingAccessKeys &&
+		len(u.Policies) <= protocol.MaxUserPolicies+len(access.SystemPolicies)
 	for _, text := range []string{u.GetDisplayName(), u.GetMobilePhone(), u.GetEmail(), u.GetComments()} {
-		ok = ok && fits(userTexts("")[0], text)
+		ok = ok && fits(userProfileParams("")[0], text)
 	}
 	for _, k := range u.GetAccessKeys() {
 		ok = ok && access.IsUserKeyID(k.Id) && u.AccessKey(k.Id) == k && access.CheckSecret(p.Secrets[k.Id]) == nil
 	}
 	for _, at := range u.GetPolicies() {
-		named := parcelPolicy(p, at.Name)
+		named := bundlePolicy(p, at.Name)
 		ok = ok && fits(policyNameParam, at.Name) && u.Attachment(at.Name, at.System) == at &&
 			(at.System || named.Default() != nil && fits(policyDescriptionParam, named.Description))
 	}
@@ -136,7 +138,7 @@ func wellFormed(p *storepb.Parcel) bool {
 	return ok && !slices.ContainsFunc(p.GetKeyPolicies(), func(id string) bool { return wholeKeyID.FindString(id) != id })
 }
 
-func parcelPolicy(p *storepb.Parcel, name string) *storepb.NamedPolicy {
+func bundlePolicy(p *storepb.Parcel, name string) *storepb.NamedPolicy {
 	for _, named := range p.Policies {
 		if named.Name == name {
 			return named
@@ -145,13 +147,13 @@ func parcelPolicy(p *storepb.Parcel, name string) *storepb.NamedPolicy {
 	return nil
 }
 
-func (a *arrival) plan() error {
-	deleted, err := a.view.DeletedUser(a.parcel.User.OriginalID())
+func (a *importPlan) plan() error {
+	deleted, err := a.view.DeletedUser(a.bundle.User.OriginalID())
 	if err != nil {
 		return err
 	}
-	if deleted != nil && !isTrue(a.value(paramRecreate)) {
-		a.leaves("the user was deleted here, and stays deleted; --recreate creates it again")
+	if deleted != nil && !isTrue(a.param(paramRecreate)) {
+		a.addLeftOut("the user was deleted here, and stays deleted; --recreate creates it again")
 		return nil
 	}
 	before, err := a.planUser()
@@ -175,86 +177,89 @@ func (a *arrival) plan() error {
 	return nil
 }
 
-// planUser returns the user as it is. Another one of the same name must not come to the parcel's access keys, nor they to its rights.
-func (a *arrival) planUser() (*storepb.User, error) {
-	came := a.parcel.User
+// planUser sets a.user and returns the existing user, or nil if there is none. It rejects a different user of the same
+// name, who must not get the imported access keys or lend them its permissions.
+func (a *importPlan) planUser() (*storepb.User, error) {
+	exported := a.bundle.User
 	now := a.Arrived.UnixMilli()
-	first := came.OriginalID()
-	before, err := a.view.User(came.Name)
+	first := exported.OriginalID()
+	before, err := a.view.User(exported.Name)
 	a.user = proto.CloneOf(before)
 	switch {
 	case err != nil:
 		return nil, err
 	case before == nil:
 		a.user = &storepb.User{
-			Id: newUserID(), FirstId: first, Name: came.Name, CreatedMs: now, Rates: came.Rates,
-			DisplayName: came.DisplayName, MobilePhone: came.MobilePhone, Email: came.Email, Comments: came.Comments,
+			Id: newUserID(), FirstId: first, Name: exported.Name, CreatedMs: now, Rates: exported.Rates,
+			DisplayName: exported.DisplayName, MobilePhone: exported.MobilePhone, Email: exported.Email, Comments: exported.Comments,
 		}
-		a.does("the user is made")
+		a.addChange("the user is made")
 	case before.OriginalID() != first:
-		return nil, conflict(protocol.CodeEntityAlreadyExistsUser, "User %s of this region is another than that of %s; delete or rename one of them.", came.Name, a.from)
+		return nil, errImportConflict(protocol.CodeEntityAlreadyExistsUser, "User %s of this region is another than that of %s; delete or rename one of them.", exported.Name, a.from)
 	}
 	a.user.AccessKeys = slices.DeleteFunc(a.user.AccessKeys, func(k *storepb.AccessKey) bool { return k.Ended(a.Arrived) })
-	if came.Disabled && !a.user.Disabled {
+	if exported.Disabled && !a.user.Disabled {
 		a.user.Disabled = true
-		a.does("the user is disabled, as in %s", a.from)
-	} else if a.user.Disabled && !came.Disabled {
-		a.leaves("the user stays disabled")
+		a.addChange("the user is disabled, as in %s", a.from)
+	} else if a.user.Disabled && !exported.Disabled {
+		a.addLeftOut("the user stays disabled")
 	}
 	return before, nil
 }
 
 // planRevision rejects an export that is older than one that was imported before. Every export is a write to the user's
 // record in its region, so the record's revision orders the exports without a clock.
-func (a *arrival) planRevision() error {
+func (a *importPlan) planRevision() error {
 	if !hasLevel(a.view, store.PolicyLevel) {
-		a.leaves("this region needs feature level %d to recognize an older export, or a policy or user that was removed here: "+
+		a.addLeftOut("this region needs feature level %d to recognize an older export, or a policy or user that was removed here: "+
 			"check the changes yourself, or run meridian cluster upgrade first", store.PolicyLevel)
 		return nil
 	}
 	transfer := a.user.TransferWith(a.from)
-	if a.parcel.User.Revision < transfer.ImportedRevision {
-		return conflict(protocol.CodeEntityAlreadyExistsUser,
+	if a.bundle.User.Revision < transfer.ImportedRevision {
+		return errImportConflict(protocol.CodeEntityAlreadyExistsUser,
 			"This region has imported a newer export of user %s; export the user again in %s.", a.user.Name, a.from)
 	}
-	transfer.ImportedRevision = a.parcel.User.Revision
+	transfer.ImportedRevision = a.bundle.User.Revision
 	return nil
 }
 
-// toWhom marks such a change, because an export is not authenticated.
-func (a *arrival) toWhom() string {
+// localUserWarning returns a warning suffix for a change that grants something to a user created in this region,
+// because an export is not authenticated.
+func (a *importPlan) localUserWarning() string {
 	if a.user.FirstId == "" {
 		return protocol.ToLocalUser
 	}
 	return ""
 }
 
-func conflict(code, format string, args ...any) error {
+func errImportConflict(code, format string, args ...any) error {
 	e := wire.NewError(code, "")
 	e.Message = fmt.Sprintf(format, args...)
 	return e
 }
 
-// planAccessKeys passes on what was withdrawn there, and takes back nothing that was withdrawn here.
-func (a *arrival) planAccessKeys() error {
+// planAccessKeys adds the exported access keys, and disables those that were revoked in the source region. It never
+// undoes a revocation made in this region.
+func (a *importPlan) planAccessKeys() error {
 	for _, k := range a.user.AccessKeys {
-		came := a.parcel.User.AccessKey(k.Id)
-		gone := came == nil && a.parcel.WithAccessKeys && k.ImportedFrom == a.from && k.CreatedMs < a.parcel.MadeMs
+		exported := a.bundle.User.AccessKey(k.Id)
+		gone := exported == nil && a.bundle.WithAccessKeys && k.ImportedFrom == a.from && k.CreatedMs < a.bundle.MadeMs
 		switch {
-		case !k.Inactive && (gone || came.GetInactive()):
+		case !k.Inactive && (gone || exported.GetInactive()):
 			k.Inactive = true
-			a.does("access key %s is disabled: it no longer works in %s", k.Id, a.from)
-		case !k.Inactive && !a.parcel.WithAccessKeys && k.ImportedFrom == a.from:
-			a.leaves("access key %s keeps working: an export without access keys does not show whether %s still has it", k.Id, a.from)
-		case k.Inactive && came != nil && !came.Inactive:
-			a.leaves("access key %s stays disabled", k.Id)
-		case !k.Inactive && came == nil && a.parcel.WithAccessKeys && k.ImportedFrom != "" && k.ImportedFrom != a.from:
-			a.leaves("access key %s, which %s does not have, came from %s and goes on working", k.Id, a.from, k.ImportedFrom)
+			a.addChange("access key %s is disabled: it no longer works in %s", k.Id, a.from)
+		case !k.Inactive && !a.bundle.WithAccessKeys && k.ImportedFrom == a.from:
+			a.addLeftOut("access key %s keeps working: an export without access keys does not show whether %s still has it", k.Id, a.from)
+		case k.Inactive && exported != nil && !exported.Inactive:
+			a.addLeftOut("access key %s stays disabled", k.Id)
+		case !k.Inactive && exported == nil && a.bundle.WithAccessKeys && k.ImportedFrom != "" && k.ImportedFrom != a.from:
+			a.addLeftOut("access key %s, which %s does not have, came from %s and goes on working", k.Id, a.from, k.ImportedFrom)
 		}
 	}
-	for _, came := range a.parcel.User.AccessKeys {
-		if a.user.AccessKey(came.Id) == nil && !came.Ended(a.Arrived) {
-			if err := a.planAccessKey(came); err != nil {
+	for _, exported := range a.bundle.User.AccessKeys {
+		if a.user.AccessKey(exported.Id) == nil && !exported.Ended(a.Arrived) {
+			if err := a.planAccessKey(exported); err != nil {
 				return err
 			}
 		}
@@ -262,20 +267,20 @@ func (a *arrival) planAccessKeys() error {
 	return nil
 }
 
-func (a *arrival) planAccessKey(came *storepb.AccessKey) error {
-	k := &storepb.AccessKey{Id: came.Id, Inactive: came.Inactive, OnlyV3: came.OnlyV3, CreatedMs: came.CreatedMs, ExpiresMs: came.ExpiresMs, ImportedFrom: a.from}
+func (a *importPlan) planAccessKey(exported *storepb.AccessKey) error {
+	k := &storepb.AccessKey{Id: exported.Id, Inactive: exported.Inactive, OnlyV3: exported.OnlyV3, CreatedMs: exported.CreatedMs, ExpiresMs: exported.ExpiresMs, ImportedFrom: a.from}
 	owner, spent, err := a.view.Owner(k.Id)
 	switch {
 	case err != nil:
 	case owner != nil:
-		err = conflict(protocol.CodeEntityAlreadyExistsUser, "Access key %s is that of user %s in this region; give the user one name in both.", k.Id, owner.Name)
+		err = errImportConflict(protocol.CodeEntityAlreadyExistsUser, "Access key %s is that of user %s in this region; give the user one name in both.", k.Id, owner.Name)
 	case spent:
-		a.leaves("access key %s was deleted here, and stays so", k.Id)
+		a.addLeftOut("access key %s was deleted here, and stays so", k.Id)
 	case addAccessKey(a.user, k) != nil:
-		a.leaves("access key %s: the user has as many as it may; delete one and import again", k.Id)
+		a.addLeftOut("access key %s: the user has as many as it may; delete one and import again", k.Id)
 	default:
-		a.does("access key %s is added (%s)%s", k.Id, statusWord(k.Inactive), a.toWhom())
-		k.Wrapped, err = a.service.cfg.Backend.Wrap(crypto.AccessKeyOf(a.service.cfg.RegionID, a.user.Id, k.Id), a.parcel.Secrets[k.Id])
+		a.addChange("access key %s is added (%s)%s", k.Id, activeStatus(k.Inactive), a.localUserWarning())
+		k.Wrapped, err = a.service.cfg.Backend.Wrap(crypto.AccessKeyOf(a.service.cfg.RegionID, a.user.Id, k.Id), a.bundle.Secrets[k.Id])
 	}
 	return err
 }

@@ -16,56 +16,57 @@ import (
 	"meridian/store/storepb"
 )
 
-// planPolicies gives the user all policies of the parcel or fails: without one that denies, it would be allowed more. What was attached
-// here stays.
-func (a *arrival) planPolicies() error {
+// planPolicies attaches the exported policies, except those that were detached in this region. It fails if a policy
+// cannot be imported, because omitting one with a Deny would widen the user's access. Policies attached in this region
+// stay.
+func (a *importPlan) planPolicies() error {
 	u := a.user
 	for _, at := range slices.Clone(u.Policies) {
-		if at.ImportedFrom == a.from && a.parcel.User.Attachment(at.Name, at.System) == nil {
+		if at.ImportedFrom == a.from && a.bundle.User.Attachment(at.Name, at.System) == nil {
 			u.Policies = without(u.Policies, at)
-			a.does("policy %s is detached, as in %s", at.Name, a.from)
+			a.addChange("policy %s is detached, as in %s", at.Name, a.from)
 		}
 	}
-	for _, came := range a.parcel.User.Policies {
-		if slices.ContainsFunc(u.Detached, came.SamePolicy) {
-			a.leaves("policy %s stays detached, with whatever it allows or denies: it was detached here", came.Name)
+	for _, exported := range a.bundle.User.Policies {
+		if slices.ContainsFunc(u.Detached, exported.SamePolicy) {
+			a.addLeftOut("policy %s stays detached, with whatever it allows or denies: it was detached here", exported.Name)
 			continue
 		}
 		var err error
-		if came.System {
-			_, err = namedPolicy(a.view, came.Name, true)
-			err = cmp.Or(err, checkAttachable(a.view, came.Name))
+		if exported.System {
+			_, err = loadPolicy(a.view, exported.Name, true)
+			err = cmp.Or(err, checkAttachable(a.view, exported.Name))
 		} else {
-			err = a.planPolicy(parcelPolicy(a.parcel, came.Name))
+			err = a.planPolicy(bundlePolicy(a.bundle, exported.Name))
 		}
 		if err != nil {
 			return err
 		}
-		if u.Attachment(came.Name, came.System) == nil {
-			u.Policies = append(u.Policies, &storepb.Attachment{Name: came.Name, System: came.System, AttachedMs: a.Arrived.UnixMilli(), ImportedFrom: a.from})
-			a.does("policy %s is attached%s", came.Name, a.toWhom())
+		if u.Attachment(exported.Name, exported.System) == nil {
+			u.Policies = append(u.Policies, &storepb.Attachment{Name: exported.Name, System: exported.System, AttachedMs: a.Arrived.UnixMilli(), ImportedFrom: a.from})
+			a.addChange("policy %s is attached%s", exported.Name, a.localUserWarning())
 		}
 	}
-	if count(u.Policies, func(at *storepb.Attachment) bool { return !at.System }) > protocol.MaxUserPolicies {
+	if countFunc(u.Policies, func(at *storepb.Attachment) bool { return !at.System }) > protocol.MaxUserPolicies {
 		return wire.NewError(protocol.CodeLimitExceededUserPolicy, protocol.MaxUserPolicies)
 	}
-	if keys := a.parcel.KeyPolicies; len(keys) > 0 {
-		a.leaves("policies of keys stay in %s, where those of %d allow or deny the user something: %s", a.from, a.parcel.KeyPolicyCount, strings.Join(keys, ", "))
+	if keys := a.bundle.KeyPolicies; len(keys) > 0 {
+		a.addLeftOut("policies of keys stay in %s, where those of %d allow or deny the user something: %s", a.from, a.bundle.KeyPolicyCount, strings.Join(keys, ", "))
 	}
 	return nil
 }
 
-// planPolicy replaces only what an import from the same region has written last, and only by a newer revision. Users
-// share policies, so a user's first export can still hold an old one.
-func (a *arrival) planPolicy(came *storepb.NamedPolicy) error {
-	document, mapped, err := a.rewrite(came)
+// planPolicy creates or updates a custom policy. It replaces only a version that was imported from the same region, and
+// never with an older revision. Users share policies, so even a user's first export can hold an outdated one.
+func (a *importPlan) planPolicy(exported *storepb.NamedPolicy) error {
+	document, mapped, err := a.rewrite(exported)
 	if err != nil {
 		return err
 	}
-	if err := a.lint(came.Name, document); err != nil {
+	if err := a.lint(exported.Name, document); err != nil {
 		return err
 	}
-	p, err := a.view.NamedPolicy(came.Name)
+	p, err := a.view.NamedPolicy(exported.Name)
 	if err != nil {
 		return err
 	}
@@ -73,31 +74,31 @@ func (a *arrival) planPolicy(came *storepb.NamedPolicy) error {
 	imported := p.Default().GetImportedFrom() == a.from && p.DefaultVersion == p.LastVersion
 	switch {
 	case p.Default().GetDocument() == document:
-		if imported && came.Revision > p.ImportedRevision && hasLevel(a.view, store.PolicyLevel) {
-			a.storePolicy(p, came)
+		if imported && exported.Revision > p.ImportedRevision && hasLevel(a.view, store.PolicyLevel) {
+			a.storePolicy(p, exported)
 		}
 		return nil
-	case p == nil && !access.IsReservedPolicyName(came.Name):
-		p = &storepb.NamedPolicy{Name: came.Name, Description: came.Description, CreatedMs: now}
-		a.does("policy %s is made", p.Name)
-	case imported && came.Revision < p.ImportedRevision:
-		a.leaves("policy %s stays as a newer export has it", p.Name)
+	case p == nil && !access.IsReservedPolicyName(exported.Name):
+		p = &storepb.NamedPolicy{Name: exported.Name, Description: exported.Description, CreatedMs: now}
+		a.addChange("policy %s is made", p.Name)
+	case imported && exported.Revision < p.ImportedRevision:
+		a.addLeftOut("policy %s stays as a newer export has it", p.Name)
 		return nil
 	case imported:
 		lifted := a.liftedRestrictions(p.Default().Document, document)
-		if len(lifted) > 0 && came.Revision == p.ImportedRevision {
-			a.leaves("policy %s stays: it has not changed in %s, but an alias has moved here, which would end its Deny on %s", p.Name, a.from, lifted[0])
+		if len(lifted) > 0 && exported.Revision == p.ImportedRevision {
+			a.addLeftOut("policy %s stays: it has not changed in %s, but an alias has moved here, which would end its Deny on %s", p.Name, a.from, lifted[0])
 			return nil
 		}
 		for _, resource := range lifted {
 			a.findings = append(a.findings, excerpt("policy "+p.Name+" no longer denies anything on "+resource))
 		}
-		a.does("policy %s gets a new version, for all who have it", p.Name)
-	case a.user.Attachment(came.Name, false) != nil:
-		a.leaves("policy %s stays as it was changed here", came.Name)
+		a.addChange("policy %s gets a new version, for all who have it", p.Name)
+	case a.user.Attachment(exported.Name, false) != nil:
+		a.addLeftOut("policy %s stays as it was changed here", exported.Name)
 		return nil
 	default:
-		return conflict(protocol.CodeEntityAlreadyExistsPolicy, "Policy %s of this region is another than that of %s; give one of them another name.", came.Name, a.from)
+		return errImportConflict(protocol.CodeEntityAlreadyExistsPolicy, "Policy %s of this region is another than that of %s; give one of them another name.", exported.Name, a.from)
 	}
 	if err := a.addPolicyVersion(a.view, p, document, true); err != nil {
 		return err
@@ -106,13 +107,13 @@ func (a *arrival) planPolicy(came *storepb.NamedPolicy) error {
 	p.UpdatedMs = now
 	p.Default().ImportedFrom = a.from
 	a.changes = append(a.changes, mapped...)
-	a.does("policy %s says %s", p.Name, strings.Join(strings.Fields(document), " "))
-	a.storePolicy(p, came)
+	a.addChange("policy %s says %s", p.Name, strings.Join(strings.Fields(document), " "))
+	a.storePolicy(p, exported)
 	return nil
 }
 
 // liftedRestrictions returns the keys of this region that one document restricts and the next does not.
-func (a *arrival) liftedRestrictions(before, after string) []string {
+func (a *importPlan) liftedRestrictions(before, after string) []string {
 	restricted := func(document string) (keys []string) {
 		_, _ = policy.Rewrite(document, func(resource string, restricts bool) string { // both have been parsed before
 			_, id, _, named := cutKeyID(resource)
@@ -130,16 +131,16 @@ func (a *arrival) liftedRestrictions(before, after string) []string {
 	return slices.DeleteFunc(restricted(before), func(resource string) bool { return slices.Contains(kept, resource) })
 }
 
-func (a *arrival) storePolicy(p, came *storepb.NamedPolicy) {
+func (a *importPlan) storePolicy(p, exported *storepb.NamedPolicy) {
 	if hasLevel(a.view, store.PolicyLevel) {
-		p.ImportedRevision = came.Revision
+		p.ImportedRevision = exported.Revision
 	}
 	set := &storepb.SetNamedPolicy{Name: p.Name, Revision: p.Revision, Policy: p, Limit: MaxPolicies}
 	a.commands = append(a.commands, &storepb.Command{Body: &storepb.Command_SetNamedPolicy{SetNamedPolicy: set}})
 }
 
 // lint notes the linter's findings in a policy as this region gets it.
-func (a *arrival) lint(name, document string) (failure error) {
+func (a *importPlan) lint(name, document string) (failure error) {
 	p, err := catalog.ParsePolicy(name, document)
 	if err != nil {
 		return wire.NewError(protocol.CodeMalformedPolicyDocument, name+": "+err.Error())
@@ -163,18 +164,19 @@ func (a *arrival) lint(name, document string) (failure error) {
 	return failure
 }
 
-// rewrite returns a policy as it has to be here, and which keys it names now. What can't be mapped stays as it is.
-func (a *arrival) rewrite(p *storepb.NamedPolicy) (document string, mapped []string, failed error) {
+// rewrite adapts a policy's resources to this region. It returns the new document and a description of each key that
+// was mapped through an alias. A resource that cannot be mapped stays unchanged and is reported.
+func (a *importPlan) rewrite(p *storepb.NamedPolicy) (document string, mapped []string, failed error) {
 	document, err := policy.Rewrite(p.Default().Document, func(resource string, restricts bool) string {
 		m, err := a.mapResource(resource)
 		failed = cmp.Or(failed, err)
 		switch {
-		case m.why != "" && restricts:
-			a.leaves("policy %s: %q is not mapped, and may FORBID NOTHING here: %s", p.Name, resource, m.why)
-		case m.why != "":
-			a.leaves("policy %s: %q is not mapped, and may allow nothing here: %s", p.Name, resource, m.why)
-		case m.by != "":
-			mapped = append(mapped, "policy "+p.Name+" names "+m.by+": "+m.resource)
+		case m.problem != "" && restricts:
+			a.addLeftOut("policy %s: %q is not mapped, and may FORBID NOTHING here: %s", p.Name, resource, m.problem)
+		case m.problem != "":
+			a.addLeftOut("policy %s: %q is not mapped, and may allow nothing here: %s", p.Name, resource, m.problem)
+		case m.alias != "":
+			mapped = append(mapped, "policy "+p.Name+" names "+m.alias+": "+m.resource)
 		}
 		return cmp.Or(m.resource, resource)
 	})
@@ -182,7 +184,7 @@ func (a *arrival) rewrite(p *storepb.NamedPolicy) (document string, mapped []str
 		return "", nil, wire.NewError(protocol.CodeMalformedPolicyDocument, p.Name+": "+err.Error())
 	}
 	if strings.Contains(document, policy.KeyTag) {
-		a.leaves("policy %s depends on tags, which stay with their keys", p.Name)
+		a.addLeftOut("policy %s depends on tags, which stay with their keys", p.Name)
 	}
 	if len(document) > protocol.MaxPolicyBytes {
 		return "", nil, wire.NewError(protocol.CodeMalformedPolicyDocument, p.Name+": with the names of this region it has more than "+decimal(protocol.MaxPolicyBytes)+" bytes")

@@ -11,74 +11,86 @@ import (
 	"meridian/store/typo"
 )
 
-// mapping is what becomes of a resource, maybe by an alias; or why nothing does.
-type mapping struct{ resource, by, why string }
+// resourceMapping is the result of translating a policy's resource to this region. The zero value leaves the resource
+// unchanged.
+type resourceMapping struct {
+	resource string
+	alias    string // the alias through which a key was mapped, if any
+	problem  string // why the resource cannot be mapped
+}
 
 var (
 	wholeKeyID = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
-	// sameEverywhere is the end of a resource that is the same in all regions: everything, all keys, or aliases, users and policies.
-	sameEverywhere = regexp.MustCompile(`(^|:)(\*|key(/?\*)?|(alias|user|policy|secret)([/*][^:]*)?)$`)
+	// regionIndependent matches the end of a resource that means the same in every region: everything, all keys, or any
+	// alias, user, policy or secret.
+	regionIndependent = regexp.MustCompile(`(^|:)(\*|key(/?\*)?|(alias|user|policy|secret)([/*][^:]*)?)$`)
 )
 
-// cutKeyID finds the whole id of a key in a resource.
+// cutKeyID splits a resource around the complete key ID in it. named is false if there is none.
 func cutKeyID(resource string) (before string, id crypto.KeyID, after string, named bool) {
 	at := wholeKeyID.FindStringIndex(resource)
-	if at == nil || sameEverywhere.MatchString(resource) && !strings.HasSuffix(resource, ":*") {
+	if at == nil || regionIndependent.MatchString(resource) && !strings.HasSuffix(resource, ":*") {
 		return "", id, "", false
 	}
 	id, named = crypto.ParseKeyID(resource[at[0]:at[1]])
 	return resource[:at[0]], id, resource[at[1]:], named
 }
 
-// mapResource goes by what the parts between colons say, not by where they stand: a * may stand for several.
-func (a *arrival) mapResource(resource string) (mapping, error) {
+// mapResource replaces the source's region and account in a resource with this region's, and then maps the key. It
+// matches the colon-separated parts by value and not by position, because a * may span several parts.
+func (a *importPlan) mapResource(resource string) (resourceMapping, error) {
 	parts := strings.Split(resource, ":")
-	here := a.service.cfg
-	if len(parts) > 4 && !strings.ContainsAny(strings.Join(parts[:3], ""), "*?") && parts[2] != "" && parts[2] != a.from {
-		return mapping{}, nil // it is about another region, or this one
+	cfg := a.service.cfg
+	hasLiteralRegion := len(parts) > 4 && !strings.ContainsAny(strings.Join(parts[:3], ""), "*?") && parts[2] != ""
+	if hasLiteralRegion && parts[2] != a.from {
+		return resourceMapping{}, nil // the resource is in this region or in a third one
 	}
 	for i, part := range parts {
-		for _, name := range [][2]string{{a.from, here.RegionID}, {a.parcel.Account, here.Account}} {
-			switch from, to := name[0], name[1]; {
+		for _, name := range [][2]string{{a.from, cfg.RegionID}, {a.bundle.Account, cfg.Account}} {
+			from, to := name[0], name[1]
+			switch {
 			case part == from:
 				parts[i] = to
 			case policy.Matches(part, from) && !policy.Matches(part, to):
-				return mapping{why: "it fits " + quoted(from) + " and not " + to}, nil
+				return resourceMapping{problem: "it fits " + quoted(from) + " and not " + to}, nil
 			}
 		}
 	}
 	return a.mapKey(strings.Join(parts, ":"))
 }
 
-func (a *arrival) mapKey(resource string) (mapping, error) {
+// mapKey replaces the ID of a source region's key with the ID of the local key that has the same alias. It fails if the
+// key's aliases lead to several local keys, or to none.
+func (a *importPlan) mapKey(resource string) (resourceMapping, error) {
 	before, id, after, named := cutKeyID(resource)
 	switch {
-	case !named && sameEverywhere.MatchString(resource):
-		return mapping{resource: resource}, nil
+	case !named && regionIndependent.MatchString(resource):
+		return resourceMapping{resource: resource}, nil
 	case !named:
-		return mapping{why: "it may name keys by a part of their ids"}, nil
+		return resourceMapping{problem: "it may name keys by a part of their ids"}, nil
 	}
 	if _, err := a.view.Key(id); !errors.Is(err, store.ErrKeyNotFound) {
-		return mapping{resource: resource}, err
+		return resourceMapping{resource: resource}, err
 	}
-	aliases := a.parcel.Aliases[id.String()].GetNames()
+	aliases := a.bundle.Aliases[id.String()].GetNames()
 	if len(aliases) == 0 {
-		return mapping{why: "no alias names that key in " + a.from}, nil
+		return resourceMapping{problem: "no alias names that key in " + a.from}, nil
 	}
-	var m mapping
+	var m resourceMapping
 	for _, alias := range aliases {
-		switch id, err := a.view.Alias(alias); {
+		id, err := a.view.Alias(alias)
+		switch {
 		case errors.Is(err, store.ErrAliasNotFound):
 		case err != nil:
 			return m, err
-		case m.by == "":
-			m = mapping{resource: before + id.String() + after, by: alias}
+		case m.alias == "":
+			m = resourceMapping{resource: before + id.String() + after, alias: alias}
 		case m.resource != before+id.String()+after:
-			return mapping{why: m.by + " and " + alias + " are different keys here"}, nil
+			return resourceMapping{problem: m.alias + " and " + alias + " are different keys here"}, nil
 		}
 	}
-	if m.by == "" {
-		m.why = "this region has no " + excerpt(typo.OrList(aliases))
+	if m.alias == "" {
+		m.problem = "this region has no " + excerpt(typo.OrList(aliases))
 	}
 	return m, nil
 }
